@@ -20,13 +20,20 @@ func (g *ground) digests() []tableDigest {
 }
 
 func digestOf(name string, epoch uint64, parts []*partition) tableDigest {
-	d := tableDigest{Table: name, Epoch: epoch}
-	for _, p := range parts {
+	d, _ := digestWithClocks(name, epoch, parts)
+	return d
+}
+
+// digestWithClocks also returns the hashes of the clocks that the digest is made of.
+func digestWithClocks(name string, epoch uint64, parts []*partition) (d tableDigest, clocks [Partitions]uint64) {
+	d = tableDigest{Table: name, Epoch: epoch}
+	for i, p := range parts {
 		hash, sum := p.digest()
+		clocks[i] = hash
 		d.Clocks = d.Clocks*31 + hash
 		d.Sum = d.Sum*31 + sum
 	}
-	return d
+	return d, clocks
 }
 
 // compareDigests learns from a hello: a peer whose clocks hash like ours has what we have.
@@ -36,22 +43,24 @@ func (r *repairs) compareDigests(p *peer) {
 		if parts == nil {
 			continue
 		}
-		ours := digestOf(theirs.Table, theirs.Epoch, parts)
+		ours, clocks := digestWithClocks(theirs.Table, theirs.Epoch, parts)
 		switch {
 		case ours.Clocks != theirs.Clocks:
 		case ours.Sum != theirs.Sum:
 			p.nextSync = r.now
 		default:
-			r.witnessEqual(p.actor, parts)
+			r.witnessEqual(p.actor, parts, clocks)
 		}
 	}
 }
 
-func (r *repairs) witnessEqual(member clock.Actor, parts []*partition) {
+// witnessEqual notes that a member has all of the partitions whose clocks still hash as they did: clients write meanwhile.
+func (r *repairs) witnessEqual(member clock.Actor, parts []*partition, clocks [Partitions]uint64) {
 	touched := map[*partition]struct{}{}
-	for _, p := range parts {
+	for i, p := range parts {
 		p.change(func(rep *replica.Replica) {
-			if rep.NumUnstable()+rep.NumPasts()+rep.NumLone() > 0 || len(r.waiting.waiters[p]) > 0 {
+			isAwaited := rep.NumUnstable()+rep.NumPasts()+rep.NumLone() > 0 || len(r.waiting.waiters[p]) > 0
+			if isAwaited && rep.ClockHash() == clocks[i] {
 				rep.Witness(member, rep.Clock())
 				touched[p] = struct{}{}
 			}
