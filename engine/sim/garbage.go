@@ -17,6 +17,9 @@ func (h *history) garbage(n *node) {
 		return
 	}
 	n.step(engine.Flush{}) // what clients have left is not the garbage's doing
+	if !n.isUp() || n.ending {
+		return
+	}
 	if h.chance(0.2) {
 		h.stranger(n)
 		return
