@@ -44,7 +44,20 @@ func (c Clock) Len() int {
 
 // Actors returns the actors of the clock in the order of their bytes.
 func (c Clock) Actors() []Actor {
-	return slices.SortedFunc(maps.Keys(c.entries), Actor.Compare)
+	return SortedActors(c.entries)
+}
+
+// SortedActors returns the keys of a map in the order of their bytes; nil when it has none.
+func SortedActors[T any](m map[Actor]T) []Actor {
+	if len(m) == 0 {
+		return nil
+	}
+	out := make([]Actor, 0, len(m))
+	for a := range m {
+		out = append(out, a)
+	}
+	slices.SortFunc(out, Actor.Compare)
+	return out
 }
 
 // Add puts the mutation d into the clock.
@@ -67,6 +80,8 @@ func (c *Clock) Join(other Clock) {
 	for a, f := range other.entries {
 		e := c.entries[a]
 		switch {
+		case len(f.Ext) == 0 && f.Base <= e.Base:
+			continue
 		case len(e.Ext) == 0 && len(f.Ext) == 0:
 			e.Base = max(e.Base, f.Base)
 		default:
@@ -159,7 +174,8 @@ func (c Clock) All() iter.Seq2[Actor, Entry] {
 
 // Hash returns 64 bits of the SHA-256 of the clock's encoding: equal on every node for equal clocks.
 func (c Clock) Hash() uint64 {
-	sum := sha256.Sum256(c.AppendBinary(nil))
+	var room [256]byte
+	sum := sha256.Sum256(c.AppendBinary(room[:0]))
 	return binary.BigEndian.Uint64(sum[:])
 }
 

@@ -53,7 +53,7 @@ func (a *acks) add(to clock.Actor, ack frameAcked, applied []*partition) {
 
 func (o *outgoing) sendAcks() {
 	send := func(acks map[clock.Actor][]frameAcked, kind frameKind, early, patient bool) {
-		for _, to := range sortedActors(acks) {
+		for _, to := range clock.SortedActors(acks) {
 			o.do(Transmit{To: to.String(), Lane: LaneFast, Payload: o.codec.frame(kind, ackFrame{Acks: acks[to]}), early: early, patient: patient})
 		}
 		clear(acks)

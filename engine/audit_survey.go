@@ -2,7 +2,6 @@ package engine
 
 import (
 	"fmt"
-	"maps"
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
@@ -137,7 +136,7 @@ func (s surveyed) parse() (replica.Survey, error) {
 
 // pursueInquiries ends inquiries that nobody answers, and asks members again that have not.
 func (a *audit) pursueInquiries() {
-	for _, p := range sortedPartitions(maps.Keys(a.inquiries)) {
+	for _, p := range sortedPartitions(a.inquiries) {
 		q := a.inquiries[p]
 		switch over := a.now.After(q.deadline); {
 		case q.surveyed != nil:

@@ -188,7 +188,7 @@ func (c *closing) allHere() bool {
 // closingQuestions are the next steps of the incarnations that have been gone for long enough.
 func (c *closing) closingQuestions() []closingActor {
 	var out []closingActor
-	for _, a := range sortedActors(c.gone) {
+	for _, a := range clock.SortedActors(c.gone) {
 		if len(out) == maxClosing {
 			break
 		}

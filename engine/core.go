@@ -301,8 +301,9 @@ func (c *Core) collect() {
 
 // everyPartition lists the replicated partitions, catalogue first, then by table and index.
 func (g *ground) everyPartition() []*partition {
-	out := []*partition{g.space.catalogue}
-	for _, t := range g.space.sortedTables() {
+	tables := g.space.sortedTables()
+	out := append(make([]*partition, 0, 1+len(tables)*Partitions), g.space.catalogue)
+	for _, t := range tables {
 		if !t.options.Local {
 			out = append(out, t.parts[:]...)
 		}

@@ -131,6 +131,17 @@ func (p *parking) Err() error {
 	return nil
 }
 
+// Ready says whether the node serves.
+func (d *Driver) Ready() bool { return d.engine.Ready() }
+
+// Release is what all members understand as far as the node knows; 0 while it is not ready.
+func (d *Driver) Release() Release {
+	if !d.Ready() {
+		return 0
+	}
+	return Release(d.engine.core.space.release.Load())
+}
+
 // MadeAgain returns what the last Step made again of closed incarnations' mutations.
 func (d *Driver) MadeAgain() []MadeAgain { return d.again }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -271,7 +270,7 @@ func (e *Engine) end(why Ending) {
 
 // abandon ends the waits of writers that are still there.
 func (e *Engine) abandon() {
-	for _, p := range sortedPartitions(maps.Keys(e.core.waiting.waiters)) {
+	for _, p := range sortedPartitions(e.core.waiting.waiters) {
 		for _, w := range e.core.waiting.waiters[p] {
 			if !w.over {
 				w.end(1, fmt.Errorf("%w: %w", ErrNotAcknowledged, ErrClosed))

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
 )
 
@@ -245,14 +246,14 @@ func (k *keeper) isOver(id catalogue.PartitionID) bool {
 func (k *keeper) record() nodeRecord {
 	r := nodeRecord{
 		Format: diskFormat, Cluster: k.cfg.Cluster, Actor: k.cfg.Actor, Former: k.members.former, Loner: k.boot.loner,
-		Retired: sortedActors(k.closing.retired), Fenced: sortedActors(k.closing.fenced),
+		Retired: clock.SortedActors(k.closing.retired), Fenced: clock.SortedActors(k.closing.fenced),
 	}
 	for _, key := range slices.Sorted(maps.Keys(k.cases.seen)) {
 		r.Seen = append(r.Seen, seenQuarantine{Key: []byte(key), At: k.cases.seen[key].UnixMilli()})
 	}
 	k.space.mu.RLock()
 	defer k.space.mu.RUnlock()
-	for _, a := range sortedActors(k.space.facts.Told) {
+	for _, a := range clock.SortedActors(k.space.facts.Told) {
 		r.Told = append(r.Told, k.space.facts.Told[a])
 	}
 	return r

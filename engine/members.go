@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -312,11 +311,6 @@ func (m *membership) liveActors() map[clock.Actor]struct{} {
 // smallestActor says whether this node's actor is the smallest of the connected members.
 func (m *membership) smallestActor() bool {
 	return !slices.ContainsFunc(m.sorted, func(p *peer) bool { return m.cfg.Actor.Compare(p.actor) > 0 })
-}
-
-// sortedActors returns the keys in a fixed order, so that a simulation replays.
-func sortedActors[T any](m map[clock.Actor]T) []clock.Actor {
-	return slices.SortedFunc(maps.Keys(m), clock.Actor.Compare)
 }
 
 // broadcast sends a frame to all members; only a hello goes out when there are none. Others do not hear from a loner what it does with its data.

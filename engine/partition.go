@@ -36,10 +36,20 @@ func (p *partition) look(do func(r *replica.Replica)) {
 
 // change runs do on the replica, with nobody else at it.
 func (p *partition) change(do func(r *replica.Replica)) {
-	changeAll([]*partition{p}, func() { do(p.rep) })
+	p.mu.Lock()
+	defer p.unlock()
+	do(p.rep)
 }
 
-// changeAll runs do with nobody else at the replicas of these partitions. All changes of data pass here: what is to be kept elsewhere too is told in this place.
+// unlock ends a change. All changes of data pass here: what is to be kept elsewhere too is told in this place.
+func (p *partition) unlock() {
+	if s := p.shelf.Load(); s != nil && p.rep.IsUnkept() {
+		s.note(p)
+	}
+	p.mu.Unlock()
+}
+
+// changeAll runs do with nobody else at the replicas of these partitions.
 func changeAll(parts []*partition, do func()) {
 	slices.SortFunc(parts, func(p, q *partition) int { return p.id.Index - q.id.Index })
 	for _, p := range parts {
@@ -47,10 +57,7 @@ func changeAll(parts []*partition, do func()) {
 	}
 	defer func() {
 		for _, p := range parts {
-			if s := p.shelf.Load(); s != nil && p.rep.IsUnkept() {
-				s.note(p)
-			}
-			p.mu.Unlock()
+			p.unlock()
 		}
 	}()
 	do()

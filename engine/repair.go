@@ -61,7 +61,7 @@ func (r *repairs) witnessEqual(member clock.Actor, parts []*partition, clocks [P
 		p.change(func(rep *replica.Replica) {
 			isAwaited := rep.NumUnstable()+rep.NumPasts()+rep.NumLone() > 0 || len(r.waiting.waiters[p]) > 0
 			if isAwaited && rep.ClockHash() == clocks[i] {
-				rep.Witness(member, rep.Clock())
+				rep.WitnessEqual(member)
 				touched[p] = struct{}{}
 			}
 		})
@@ -166,7 +166,7 @@ func (r *repairs) onEqual(from clock.Actor, p *partition, e partitionEqual) {
 	var same bool
 	p.change(func(rep *replica.Replica) {
 		if same = rep.ClockHash() == e.Hash; same && !e.SumDiffers {
-			rep.Witness(from, rep.Clock())
+			rep.WitnessEqual(from)
 		}
 	})
 	if same && e.SumDiffers {

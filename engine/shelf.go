@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -47,7 +46,7 @@ func (s *shelf) waits() (patience time.Duration, some bool) {
 func (s *shelf) take() []*partition {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := sortedPartitions(maps.Keys(s.changed))
+	out := sortedPartitions(s.changed)
 	clear(s.changed)
 	return out
 }

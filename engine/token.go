@@ -42,7 +42,7 @@ func newToken(secret []byte, t *table, key string, seen clock.Context) []byte {
 	b := make([]byte, 0, tokenHeader+len(seen)*(actorBytes+4)+tokenCode)
 	b = append(b, tokenVersion)
 	b = binary.BigEndian.AppendUint64(b, tokenBinding(t, key))
-	for _, a := range sortedActors(seen) {
+	for _, a := range clock.SortedActors(seen) {
 		id := a.Bytes()
 		b = binary.AppendUvarint(append(b, id[:]...), seen[a])
 	}

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"fmt"
-	"iter"
 	"maps"
 	"slices"
 	"time"
@@ -177,15 +176,21 @@ func (q *waiting) noteApplied(member clock.Actor, p *partition, dots []clock.Dot
 
 // checkWaiters looks at the waiters of partitions of which some member's knowledge grew, each once.
 func (q *waiting) checkWaiters(touched map[*partition]struct{}) {
+	if len(q.waiters) == 0 {
+		return
+	}
 	checked := map[*waiter]struct{}{}
-	for _, p := range sortedPartitions(maps.Keys(touched)) {
+	for _, p := range sortedPartitions(touched) {
 		q.checkPartitionWaiters(p, checked)
 	}
 }
 
 // sortedPartitions puts partitions in a fixed order, so that a simulation replays.
-func sortedPartitions(ps iter.Seq[*partition]) []*partition {
-	return slices.SortedFunc(ps, func(a, b *partition) int { return catalogue.ComparePartitions(a.id, b.id) })
+func sortedPartitions[T any](ps map[*partition]T) []*partition {
+	if len(ps) == 0 {
+		return nil
+	}
+	return slices.SortedFunc(maps.Keys(ps), func(a, b *partition) int { return catalogue.ComparePartitions(a.id, b.id) })
 }
 
 func (q *waiting) checkPartitionWaiters(p *partition, checked map[*waiter]struct{}) {
@@ -213,7 +218,7 @@ func (q *waiting) checkAllWaiters() {
 		has.isIdle = true
 	}
 	checked := map[*waiter]struct{}{}
-	for _, p := range sortedPartitions(maps.Keys(q.waiters)) {
+	for _, p := range sortedPartitions(q.waiters) {
 		q.checkPartitionWaiters(p, checked)
 	}
 }

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"encoding/binary"
-	"maps"
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
@@ -127,7 +126,7 @@ func (e *encoder) actors(d Delta) {
 		}
 	}
 	e.uvarint(uint64(len(e.index)))
-	sorted := slices.SortedFunc(maps.Keys(e.index), clock.Actor.Compare)
+	sorted := clock.SortedActors(e.index)
 	for i, a := range sorted {
 		e.index[a] = uint64(i)
 		e.actor(a)

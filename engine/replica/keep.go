@@ -92,7 +92,7 @@ func (r *Replica) appendState(b []byte) []byte {
 	b = r.sum.append(b)
 	b = r.clock.AppendBinary(b)
 	b = binary.AppendUvarint(b, uint64(len(r.sealed)))
-	for _, a := range slices.SortedFunc(maps.Keys(r.sealed), clock.Actor.Compare) {
+	for _, a := range clock.SortedActors(r.sealed) {
 		var counts clock.Clock
 		for _, iv := range r.sealed[a].Intervals() {
 			counts.AddRange(a, iv.Lo, iv.Hi)

@@ -1,11 +1,11 @@
 package replica
 
 import (
-	"maps"
 	"slices"
 
-	"github.com/kvnode/kvnode/clock"
 	"github.com/tidwall/btree"
+
+	"github.com/kvnode/kvnode/clock"
 )
 
 // A delete that is visible stands beside what it has not seen, as a value does. When deletes are all that is left of a key, they go as soon as they are
@@ -82,6 +82,9 @@ type Reaped struct {
 
 // NumLone returns the number of keys of which deletes are left alone.
 func (r *Replica) NumLone() (n int) {
+	if len(r.lone) == 0 { // every tick asks, and to begin a walk costs more
+		return 0
+	}
 	for _, list := range r.lone {
 		n += list.Len()
 	}
@@ -107,7 +110,7 @@ func (r *Replica) Reap(known, connected []clock.Actor) []Reaped {
 // ripe lists keys whose deletes can go and are for this replica to end.
 func (r *Replica) ripe(known, connected []clock.Actor) []string {
 	var keys []string
-	for _, a := range slices.SortedFunc(maps.Keys(r.lone), clock.Actor.Compare) {
+	for _, a := range clock.SortedActors(r.lone) {
 		if len(keys) >= reapKeys || r.reaperOf(a, connected) != r.self {
 			continue
 		}

@@ -11,6 +11,9 @@ func (r *Replica) Witness(member clock.Actor, c clock.Clock) {
 	}
 }
 
+// WitnessEqual records that the member has the same clock as this replica.
+func (r *Replica) WitnessEqual(member clock.Actor) { r.Witness(member, r.clock) }
+
 // WitnessDots records that the member has the mutations.
 func (r *Replica) WitnessDots(member clock.Actor, dots []clock.Dot) {
 	if member == r.self {

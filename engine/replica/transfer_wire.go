@@ -3,9 +3,7 @@ package replica
 import (
 	"encoding/binary"
 	"fmt"
-	"maps"
 	"math"
-	"slices"
 
 	"github.com/kvnode/kvnode/clock"
 )
@@ -66,7 +64,7 @@ func (e *encoder) held(held []heldDots) {
 		}
 	}
 	e.uvarint(uint64(len(e.index)))
-	for i, a := range slices.SortedFunc(maps.Keys(e.index), clock.Actor.Compare) {
+	for i, a := range clock.SortedActors(e.index) {
 		e.index[a] = uint64(i)
 		e.actor(a)
 	}

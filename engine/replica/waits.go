@@ -1,12 +1,11 @@
 package replica
 
 import (
-	"maps"
 	"reflect"
-	"slices"
+
+	"github.com/tidwall/btree"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/tidwall/btree"
 )
 
 // wait says that the context of key can lose an actor's counter once the clock's base reaches it.
@@ -65,7 +64,7 @@ func (r *Replica) advance() {
 func (r *Replica) tidy(limit int) (left int) {
 	left = limit
 	var last shrunk
-	for _, a := range slices.SortedFunc(maps.Keys(r.waits), clock.Actor.Compare) { // in a fixed order, since the limit may end it anywhere
+	for _, a := range clock.SortedActors(r.waits) { // in a fixed order, since the limit may end it anywhere
 		list, base := r.waits[a], r.clock.Base(a)
 		for least, ok := list.Min(); ok && least.counter <= base && left > 0; least, ok = list.Min() {
 			list.PopMin()

@@ -76,7 +76,7 @@ func (w *world) forgetRetired() {
 			continue
 		}
 		for _, m := range w.up() {
-			if m.status().Ready && slices.ContainsFunc(m.members(), func(l engine.Member) bool { return l.Name == n.name && !l.Connected }) {
+			if m.driver.Ready() && slices.ContainsFunc(m.members(), func(l engine.Member) bool { return l.Name == n.name && !l.Connected }) {
 				m.forget(n)
 				break
 			}

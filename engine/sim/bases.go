@@ -98,7 +98,7 @@ func (w *world) checkBases() {
 
 // baseOf returns the base that the node gives the handler.
 func (n *node) baseOf(siblings []replica.Version) *replica.Ancestor {
-	if n.status().Release == engine.FirstRelease {
+	if n.driver.Release() == engine.FirstRelease {
 		return replica.Base(siblings)
 	}
 	base, _ := replica.Origin(siblings)

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"context"
 	"errors"
 	"math/rand/v2"
 	"strings"
@@ -360,17 +359,4 @@ func (n *node) mayReport(e engine.Event) bool {
 		return true
 	}
 	return e.Err == nil || strings.Contains(e.Err.Error(), "module's bytes are not all here")
-}
-
-// status asks the node how it is.
-func (n *node) status() engine.Status {
-	var s engine.Status
-	_, err := n.driver.Call(func(ctx context.Context, e *engine.Engine) (err error) {
-		s, err = e.Status(ctx)
-		return err
-	}, nil)
-	if err != nil {
-		return engine.Status{Name: n.name}
-	}
-	return s
 }

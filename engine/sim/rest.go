@@ -58,7 +58,7 @@ func (w *world) unrest() string {
 		switch {
 		case !n.isUp():
 			return n.name + " is down"
-		case !n.status().Ready:
+		case !n.driver.Ready():
 			return n.name + " is not ready"
 		case n.isTwinned():
 			return n.name + " is not alone with its name"

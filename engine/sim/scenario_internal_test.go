@@ -114,7 +114,7 @@ func (s *scenario) start() string {
 	}
 	s.run(5 * time.Second)
 	for _, a := range names {
-		require.True(s.t, s.node(a.Key).status().Ready, "%s is not ready", a.Key)
+		require.True(s.t, s.node(a.Key).driver.Ready(), "%s is not ready", a.Key)
 	}
 	return ""
 }

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"reflect"
+	"strconv"
 	"time"
 
 	"github.com/zeebo/xxh3"
@@ -15,16 +17,17 @@ import (
 type trace struct {
 	hash *xxh3.Hasher
 	out  io.Writer // nil: nobody reads
+	text []byte    // of the last line
 }
 
 func newTrace(out io.Writer) *trace { return &trace{hash: xxh3.New(), out: out} }
 
 // line records something that happened.
 func (t *trace) line(at time.Duration, format string, args ...any) {
-	text := fmt.Sprintf("%9.3fs  %s\n", at.Seconds(), fmt.Sprintf(format, args...))
-	t.add([]byte(text))
+	t.text = fmt.Appendf(t.text[:0], format, args...)
+	t.add(binary.BigEndian.AppendUint64(t.text, uint64(at)))
 	if t.out != nil {
-		_, _ = io.WriteString(t.out, text) // a trace that is cut off fails no test
+		_, _ = fmt.Fprintf(t.out, "%9.3fs  %s\n", at.Seconds(), t.text) // a trace that is cut off fails no test
 	}
 }
 
@@ -46,7 +49,7 @@ func (t *trace) input(n *node, in engine.Input) {
 		t.add([]byte(n.name + " from " + e.From))
 		t.add(e.Payload)
 	default:
-		t.add(fmt.Appendf(nil, "%s %T", n.name, in))
+		t.add([]byte(n.name + " " + reflect.TypeOf(in).String()))
 	}
 }
 
@@ -54,7 +57,7 @@ func (t *trace) input(n *node, in engine.Input) {
 func (t *trace) effect(n *node, out engine.Effect) {
 	switch e := out.(type) {
 	case engine.Transmit:
-		t.add(fmt.Appendf(nil, "%s lane %d to %s", n.name, e.Lane, e.To))
+		t.add([]byte(n.name + " lane " + strconv.Itoa(e.Lane) + " to " + e.To))
 		t.add(e.Payload)
 	case engine.Save:
 		t.add([]byte(n.name + " writes"))

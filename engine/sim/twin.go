@@ -15,7 +15,7 @@ const established = 10 * time.Second
 // mistake.
 func (h *history) twin() {
 	n := h.anyNode()
-	if !n.isUp() || n.ending || n.paused || n.isTwinned() || !n.status().Ready || h.now.Sub(n.bootedAt) < established {
+	if !n.isUp() || n.ending || n.paused || n.isTwinned() || !n.driver.Ready() || h.now.Sub(n.bootedAt) < established {
 		return
 	}
 	h.counts[CountTwin]++

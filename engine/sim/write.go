@@ -128,7 +128,7 @@ func (w *asked) hasMade() bool {
 
 // ask notes what a node holds before a write.
 func (n *node) ask(w write) *asked {
-	a := &asked{write: w, there: true, level: n.levelOf(w), knowsTags: w.token != nil && n.status().Release > engine.FirstRelease}
+	a := &asked{write: w, there: true, level: n.levelOf(w), knowsTags: w.token != nil && n.driver.Release() > engine.FirstRelease}
 	for _, key := range w.keys {
 		before, err := n.driver.Held(w.table, key)
 		a.there = a.there && err == nil
