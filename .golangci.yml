@@ -66,7 +66,12 @@ linters:
           allow:
             - $gostd
             - github.com/kvnode/kvnode/clock$
+            - github.com/kvnode/kvnode/kv/counter$
             - github.com/kvnode/kvnode/kv/internal/pair$
+        counter:
+          files: ["**/kv/counter/*.go", "!$test"]
+          list-mode: strict
+          allow: [$gostd]
         pair:
           files: ["**/kv/internal/pair/*.go", "!$test"]
           list-mode: strict
@@ -150,6 +155,7 @@ linters:
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/kv/archive$
             - github.com/kvnode/kvnode/kv/backend$
+            - github.com/kvnode/kvnode/kv/counter$
           deny:
             - {pkg: github.com/kvnode/kvnode, desc: "the engine knows only its own packages, kv, what engines share of it, and clock"}
             - {pkg: github.com/nats-io, desc: "the engine speaks Peers"}
@@ -324,6 +330,8 @@ linters:
             - github.com/kvnode/kvnode/engine/replica$
             - github.com/kvnode/kvnode/engine/sim/ghost$
             - github.com/kvnode/kvnode/engine/sim/handlers$
+            - github.com/kvnode/kvnode/kv$
+            - github.com/kvnode/kvnode/kv/counter$
           deny:
             - {pkg: github.com/kvnode/kvnode, desc: "the simulation runs engines, and nothing around them"}
             - {pkg: testing$, desc: "the command line runs the simulation"}
