@@ -28,8 +28,8 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 	if len(changes) == 0 {
 		return e.Table(ctx, name)
 	}
-	if !e.core.space.understands(releaseFour) {
-		return TableInfo{}, fmt.Errorf("%w: not all members understand yet that options change (%s): upgrade them", ErrBadOption, e.core.published.Load().before(releaseFour))
+	if err := e.core.needs(releaseFour, "options that change"); err != nil {
+		return TableInfo{}, err
 	}
 	if err := e.bringIn(ctx, o.Handler); err != nil {
 		return TableInfo{}, err
@@ -53,11 +53,9 @@ func altered(is, o TableOptions, name string) (TableOptions, error) {
 	}
 	is.Ack, is.Unresolved, is.Deletes = cmp.Or(o.Ack, is.Ack), cmp.Or(o.Unresolved, is.Unresolved), cmp.Or(o.Deletes, is.Deletes)
 	is.Handler, is.Sync = cmp.Or(o.Handler, is.Handler), cmp.Or(o.Sync, is.Sync)
+	is.Order, is.TTL = cmp.Or(o.Order, is.Order), cmp.Or(o.TTL, is.TTL)
 	wanted, err := normalise(is, name)
-	if wanted.Sync == SyncAlways {
-		wanted.Sync = ""
-	}
-	return wanted, err
+	return recorded(wanted), err
 }
 
 // writeAltered writes a record for each option that changes, and waits until the connected members have them.

@@ -85,9 +85,6 @@ func (g *ground) stored(o TableOptions, instead string) (TableOptions, error) {
 		}
 		return o, nil
 	}
-	if o.Sync == SyncAlways {
-		o.Sync = ""
-	}
 	v := g.published.Load()
 	if !g.space.understands(releaseThree) {
 		return o, fmt.Errorf("%w: storage %q: not all members understand it yet (%s): upgrade them, or %s", ErrBadOption, o.Storage, v.before(releaseThree), instead)
@@ -98,7 +95,7 @@ func (g *ground) stored(o TableOptions, instead string) (TableOptions, error) {
 	return o, nil
 }
 
-// asFound are the options with which somebody asks for a table that is there: without a storage any is right, and so is any sync without one, or one that waits as long.
+// asFound are the options with which somebody asks for a table that is there: without a storage, an order or a time to live any is right, and so is any sync without one, or one that waits as long.
 func asFound(asked, there TableOptions) TableOptions {
 	switch asked.Storage {
 	case "":
@@ -110,7 +107,8 @@ func asFound(asked, there TableOptions) TableOptions {
 	if asked.Sync == "" || asked.Sync.Patience() == there.Sync.Patience() {
 		asked.Sync = there.Sync
 	}
-	return asked
+	asked.Order, asked.TTL = cmp.Or(asked.Order, there.Order), cmp.Or(asked.TTL, there.TTL)
+	return recorded(asked)
 }
 
 // before names the members that do not understand a release.

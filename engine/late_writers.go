@@ -84,7 +84,7 @@ func (c *Core) forgetLate() {
 	for _, t := range s.sortedTables() {
 		parts = append(parts, t.parts[:]...)
 	}
-	now, before := momentOf(s.passed), momentOf(max(s.passed-lateFor, 0))
+	now, before := stampAfter(s.passed), stampAfter(max(s.passed-lateFor, 0))
 	forget := func(room int64) (sizes []int64, all int64) {
 		for _, p := range parts {
 			sizes = append(sizes, p.forgetLate(now, before, room))
@@ -100,7 +100,7 @@ func (c *Core) forgetLate() {
 	s.catalogue.forgetLate(now, clock.MaxTimestamp, 0) // its conflicts are never merged
 }
 
-func momentOf(d time.Duration) clock.Timestamp { return clock.Timestamp(d.Milliseconds()) }
+func stampAfter(d time.Duration) clock.Timestamp { return clock.Timestamp(d.Milliseconds()) }
 
 // shareOf returns the most that each may have so that all fit into the room; who has less leaves the rest to the others.
 func shareOf(room int64, sizes []int64) int64 {

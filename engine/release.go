@@ -8,6 +8,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/kv"
 )
 
 const (
@@ -17,7 +18,7 @@ const (
 	releaseTwo Release = 2
 	// releaseThree brought tables on disc, and the date of what the catalogue has forgotten.
 	releaseThree Release = 3
-	// releaseFour brought options of tables that change.
+	// releaseFour brought options of tables that change, homes of keys, and expiry.
 	releaseFour Release = 4
 	// LatestRelease is what this program understands.
 	LatestRelease = releaseFour
@@ -66,6 +67,14 @@ func (h helloFrame) digests() []tableDigest {
 
 // understands says whether every known member understands what a release has brought. It is cheap, and safe for concurrent use.
 func (s *space) understands(r Release) bool { return Release(s.release.Load()) >= r }
+
+// needs refuses something that a release has brought while some member does not understand it.
+func (g *ground) needs(r Release, what string) error {
+	if g.space.understands(r) {
+		return nil
+	}
+	return fmt.Errorf("%s: %w (%s)", what, kv.ErrOldMembers, g.published.Load().before(r))
+}
 
 // noteReleases finds out what all known members understand. A node that does not know yet who the members are takes them to be of the first release.
 func (m *membership) noteReleases() {

@@ -148,7 +148,7 @@ func recordedVersions(versions []Version) []replica.Version {
 }
 
 func recordedVersion(v Version) replica.Version {
-	return replica.Version{Dot: clock.Dot{Actor: v.Actor}, Stamp: v.Stamp, Value: v.Value, Deleted: v.Deleted}
+	return replica.Version{Dot: clock.Dot{Actor: v.Actor}, Stamp: v.Stamp, Value: v.Value, Deleted: v.Deleted, Ends: momentAt(v.Expires)}
 }
 
 func recordedBase(base *Version) *replica.Version {

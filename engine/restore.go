@@ -101,7 +101,7 @@ func (o *restoration) survey(ctx context.Context, r archive.Record) error {
 
 // asIs are the options with which a table is made: as they are in the backup, but for where it is to be kept.
 func (o *restoration) asIs(t TableOptions) TableOptions {
-	t.Storage = cmp.Or(o.asked.Storage, t.Storage)
+	t.Storage, t.Order, t.TTL = cmp.Or(o.asked.Storage, t.Storage), cmp.Or(t.Order, kv.AnyOrder), cmp.Or(t.TTL, kv.NoTTL)
 	switch {
 	case t.Storage == InMemory:
 		t.Sync = ""
@@ -117,7 +117,7 @@ func (o *restoration) asIs(t TableOptions) TableOptions {
 func (o *restoration) checkOptions(t *archive.Table) error {
 	options, err := normalise(t.Options, t.Name)
 	if _, absent := o.core.space.table(t.Name); err == nil && (absent != nil || o.asked.Mode == kv.RestoreReplace) {
-		_, err = o.core.stored(options, "restore into memory with --storage memory")
+		_, err = o.core.creatable(options, "restore into memory with --storage memory")
 	}
 	return err
 }

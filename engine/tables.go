@@ -51,7 +51,7 @@ func (g *ground) creationAsked(held []replica.Version, there catalogue.TableFact
 		fact.Options = there.Options
 	}
 	if !known || !fact.Live {
-		o, err := g.stored(o, "create the table with --storage memory")
+		o, err := g.creatable(o, "create the table with --storage memory")
 		if err != nil {
 			return nil, err
 		}
@@ -61,6 +61,15 @@ func (g *ground) creationAsked(held []replica.Version, there catalogue.TableFact
 		return nil, fmt.Errorf("%w: it has %s", ErrTableExists, unlike(fact.Options, same))
 	}
 	return nil, errAsItIs
+}
+
+// creatable are the options of a new table as its record has them, unless the cluster cannot have such a table; see stored.
+func (g *ground) creatable(o TableOptions, instead string) (TableOptions, error) {
+	o, err := g.stored(o, instead)
+	if o = recorded(o); err == nil && (o.Order != "" || o.TTL != "") {
+		err = g.needs(releaseFour, "a table with an order or a time to live")
+	}
+	return o, err
 }
 
 // creation is the record of a table that is created, where there is none.

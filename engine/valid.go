@@ -60,8 +60,32 @@ func normalise(o TableOptions, name string) (TableOptions, error) {
 		return o, fmt.Errorf("%w: sync %q: a table in memory has no disc", ErrBadOption, o.Sync)
 	case !validName(o.Handler):
 		return o, fmt.Errorf("%w: handler %q: %w", ErrBadOption, o.Handler, ErrBadPluginName)
+	case !slices.Contains([]kv.Order{"", kv.AnyOrder, kv.HomeOrder}, o.Order):
+		return o, fmt.Errorf("%w: order %.40q: use %s or %s", ErrBadOption, o.Order, kv.AnyOrder, kv.HomeOrder)
+	case o.Order == kv.HomeOrder && o.Local:
+		return o, fmt.Errorf("%w: order %q: the keys of a local table are at home where they are written", ErrBadOption, o.Order)
+	}
+	ttl, err := o.TTL.Duration()
+	if err != nil {
+		return o, fmt.Errorf("%w: %w", ErrBadOption, err)
+	}
+	if o.TTL != "" {
+		o.TTL = kv.TTLOf(ttl)
 	}
 	return o, nil
+}
+
+// recorded leaves out the defaults of options that the first release lacks, as the catalogue has them.
+func recorded(o TableOptions) TableOptions {
+	o.Sync, o.Order, o.TTL = unless(o.Sync, SyncAlways), unless(o.Order, kv.AnyOrder), unless(o.TTL, kv.NoTTL)
+	return o
+}
+
+func unless[T ~string](v, usual T) T {
+	if v == usual {
+		return ""
+	}
+	return v
 }
 
 func validAck(a AckLevel) bool {

@@ -49,7 +49,10 @@ type Conflict struct {
 func (c Conflict) Inputs() []Version {
 	var out []Version
 	for i, v := range c.Versions {
-		if !slices.ContainsFunc(c.Versions[i+1:], func(later Version) bool { return later.Deleted == v.Deleted && bytes.Equal(later.Value, v.Value) }) {
+		isEqual := func(later Version) bool {
+			return later.Deleted == v.Deleted && later.Expires.Equal(v.Expires) && bytes.Equal(later.Value, v.Value)
+		}
+		if !slices.ContainsFunc(c.Versions[i+1:], isEqual) {
 			out = append(out, v)
 		}
 	}

@@ -56,6 +56,8 @@ type Version struct {
 	Dot   string          `json:"dot"`
 	// Deleted says that this version is a delete; it has no value then.
 	Deleted bool `json:"deleted,omitempty"`
+	// Expires is when this version ends; zero for never.
+	Expires time.Time `json:"expires,omitzero"`
 }
 
 // Entry is what a reader sees of a key. The byte slices belong to the store and must not be
@@ -81,15 +83,21 @@ type Entry struct {
 	// Conflict is the ID in the journal of what these siblings are; empty when there is one, or
 	// none.
 	Conflict string
+	// Expires is when the key ends, with the last of its versions, and TTL the time that is left by
+	// the cluster's clock. Both are zero for a key that stays.
+	Expires time.Time
+	TTL     time.Duration
+	// Persistent says that the key stays although its table has a time to live.
+	Persistent bool
 }
 
 // KV returns what Put takes to bring the entry back as it was read: its value, or the siblings of a
 // conflict with their base.
 func (e Entry) KV() KV {
 	if len(e.Siblings) < 2 {
-		return KV{Key: e.Key, Value: e.Value}
+		return KV{Key: e.Key, Value: e.Value, Expires: e.Expires, Persistent: e.Persistent}
 	}
-	return KV{Key: e.Key, Siblings: e.Siblings, Base: e.Base, New: e.New}
+	return KV{Key: e.Key, Siblings: e.Siblings, Base: e.Base, New: e.New, Persistent: e.Persistent}
 }
 
 // KV is a key with its new value, or with several.
@@ -98,12 +106,16 @@ type KV struct {
 	Value []byte
 	// Siblings, when there are any, are what the key gets instead of Value: versions that have not
 	// seen each other, for the handler to judge, in the order in which it is to see them. So the
-	// conflicts of an export come back. Only Value and Deleted of a Version count.
+	// conflicts of an export come back. Only Value, Deleted and Expires of a Version count.
 	Siblings []Version
 	// Base is what all Siblings have overwritten, if that is known.
 	Base *Version
 	// New says that there never was a Base: every side has made the key anew.
 	New bool
+	// Expires is when Value ends. What has no such moment gets the time to live of the write or the
+	// table, unless it is Persistent.
+	Expires    time.Time
+	Persistent bool
 }
 
 // Written is the outcome of a write.

@@ -25,6 +25,8 @@ var (
 	// ErrBuiltinName refuses a module under the name of a handler that every node brings along.
 	ErrBuiltinName   = errors.New("this name belongs to a built-in handler: install the module under another name, and give that to 'kvnode plugin activate'")
 	ErrBadPluginName = errors.New("bad plugin name: use 1 to 128 letters, digits, '-', '_' or '.', starting with a letter or digit")
+	// ErrBadTTL is about a time to live, or a moment at which a key is to end.
+	ErrBadTTL = errors.New("bad time to live: use seconds, a time from 1ms to 100 years such as 30m, 12h or 7d, or none")
 	// ErrBadBackup is about a file that is no backup, is damaged or cut off, or of a later format.
 	ErrBadBackup = errors.New("bad backup")
 )
@@ -49,6 +51,10 @@ var (
 	ErrNoMember   = errors.New("no such member: 'kvnode cluster members' lists them")
 	// ErrNotEmpty refuses to restore a table over one that has data.
 	ErrNotEmpty = errors.New("a table has data already: restore with --merge to add what is missing and keep the rest, or with --replace to have the table as in the backup")
+	// ErrNotNumber refuses to count on a value that is no whole number, or would not be one of 64 bits.
+	ErrNotNumber = errors.New("the value is no number to count on")
+	// ErrOldMembers refuses what some known member does not understand yet.
+	ErrOldMembers = errors.New("not all members understand this yet: upgrade them, or 'kvnode cluster forget' those that are gone for good")
 	// ErrMemberConnected refuses to forget a live member.
 	ErrMemberConnected = errors.New("this member is connected: stop it first")
 )
@@ -74,7 +80,8 @@ var (
 	ErrNoQuorum = errors.New("no quorum: too few members are reachable for this level; nothing was written")
 	// ErrNotAcknowledged means that the write is applied here and may spread, but the asked number
 	// of nodes has not confirmed it in time. With ErrClosed or a context's error in its chain, that
-	// is why nobody waited longer.
+	// is why nobody waited longer. Of a write that the home of its key has not answered it means that
+	// it may have been applied there.
 	ErrNotAcknowledged = errors.New("not acknowledged in time: written here, it may still spread")
 	// ErrOverloaded ends a watch whose reader does not keep up, and refuses work beyond a bound.
 	ErrOverloaded = errors.New("overloaded: try again later, or ask for less at once")
@@ -84,3 +91,19 @@ var (
 	// what it does not.
 	ErrOldRelease = errors.New("this node is of an older release than the cluster")
 )
+
+// RefusedKeysError is the error of a batch that some homes have written and others have not, in a
+// table with [HomeOrder]. It is an ErrNotAcknowledged, since something is written, and an Err.
+type RefusedKeysError struct {
+	// Keys were not written, for the reason Err.
+	Keys []string
+	Err  error
+}
+
+// Error implements error. It names the first keys.
+func (e *RefusedKeysError) Error() string {
+	return fmt.Sprintf("written in part: the homes of %d keys have refused them, first of all %.64q: %v", len(e.Keys), e.Keys[:min(len(e.Keys), 8)], e.Err)
+}
+
+// Unwrap makes it both errors.
+func (e *RefusedKeysError) Unwrap() []error { return []error{ErrNotAcknowledged, e.Err} }

@@ -1,5 +1,7 @@
 package kv
 
+import "time"
+
 // WriteOption changes one write.
 type WriteOption func(*WriteOptions)
 
@@ -11,6 +13,10 @@ type WriteOptions struct {
 	Unchanged bool
 	// Ack is the level of WithAck, empty for the table's.
 	Ack AckLevel
+	// Exists is what IfPresent or IfAbsent asks for, nil for neither.
+	Exists *bool
+	// TTL is the time of WithTTL, nil for the table's.
+	TTL *time.Duration
 }
 
 // WithContext makes the write replace only what the read that returned the token has seen; versions
@@ -24,6 +30,23 @@ func WithContext(token string) WriteOption {
 // writes of one key.
 func IfUnchanged(token string) WriteOption {
 	return func(o *WriteOptions) { o.Context, o.Unchanged = token, true }
+}
+
+// IfAbsent makes the write conditional: ErrConflict when readers see a value at the key. Only for
+// writes of one key, at an [Updater].
+func IfAbsent() WriteOption {
+	return func(o *WriteOptions) { o.Exists = new(false) }
+}
+
+// IfPresent is the opposite of IfAbsent.
+func IfPresent() WriteOption {
+	return func(o *WriteOptions) { o.Exists = new(true) }
+}
+
+// WithTTL lets what is written end after a time from MinTTL to MaxTTL, or stay [Forever], whatever
+// the table says. Only at an [Updater].
+func WithTTL(ttl time.Duration) WriteOption {
+	return func(o *WriteOptions) { o.TTL = &ttl }
 }
 
 // WithAck overrides the table's acknowledgement level.

@@ -99,6 +99,18 @@ func (s Sync) Patience() time.Duration {
 // MaxSync is the longest time that a Sync may name, and for which changes wait at most.
 const MaxSync = 10 * time.Second
 
+// Order says where the writes of a table are decided.
+type Order string
+
+// Where writes are decided.
+const (
+	// AnyOrder lets every node take plain writes by itself. TableInfo leaves it out.
+	AnyOrder Order = "any"
+	// HomeOrder sends all writes through the homes of their keys, so that connected nodes make no
+	// conflicts. A context is a condition then, and a batch all or nothing for each home.
+	HomeOrder Order = "home"
+)
+
 // TableAlterer is a Store whose tables can change.
 type TableAlterer interface {
 	// AlterTable gives a table other options in the whole cluster; zero fields of o stay as they are.
@@ -125,12 +137,18 @@ type TableOptions struct {
 	// Sync is when a table on disc is written there: SyncAlways, the default, which TableInfo
 	// leaves out; SyncNever; or a time such as "100ms", MaxSync at most.
 	Sync Sync `json:"sync,omitempty"`
+	// Order is where writes are decided. A table that is there agrees with none.
+	Order Order `json:"order,omitempty"`
+	// TTL is the time to live of what is written without one; TableInfo leaves NoTTL out. A table
+	// that is there agrees with the empty one.
+	TTL TTL `json:"ttl,omitempty"`
 }
 
 // String names the options as the command line takes them.
 func (o TableOptions) String() string {
-	return fmt.Sprintf("type=%s ack=%s unresolved=%s deletes=%s handler=%s local=%t storage=%s sync=%s",
-		o.Type, o.Ack, o.Unresolved, o.Deletes, o.Handler, o.Local, cmp.Or(o.Storage, InMemory), cmp.Or(o.Sync, SyncAlways))
+	return fmt.Sprintf("type=%s ack=%s unresolved=%s deletes=%s handler=%s local=%t storage=%s sync=%s order=%s ttl=%s",
+		o.Type, o.Ack, o.Unresolved, o.Deletes, o.Handler, o.Local, cmp.Or(o.Storage, InMemory), cmp.Or(o.Sync, SyncAlways),
+		cmp.Or(o.Order, AnyOrder), cmp.Or(o.TTL, NoTTL))
 }
 
 // TableInfo describes one table at this node.

@@ -33,6 +33,8 @@ func options() []option {
 		{"deletes", func(o kv.TableOptions) string { return string(o.Deletes) }, func(o *kv.TableOptions, v string) { o.Deletes = kv.Deletes(v) }},
 		{"handler", func(o kv.TableOptions) string { return o.Handler }, func(o *kv.TableOptions, v string) { o.Handler = v }},
 		{"sync", func(o kv.TableOptions) string { return string(o.Sync) }, func(o *kv.TableOptions, v string) { o.Sync = kv.Sync(v) }},
+		{"order", func(o kv.TableOptions) string { return string(o.Order) }, func(o *kv.TableOptions, v string) { o.Order = kv.Order(v) }},
+		{"ttl", func(o kv.TableOptions) string { return string(o.TTL) }, func(o *kv.TableOptions, v string) { o.TTL = kv.TTL(v) }},
 	}
 }
 

@@ -76,7 +76,7 @@ func (r *Replica) Reissue(key string, vs []Version, now clock.Timestamp) []clock
 	var dots []clock.Dot
 	for _, v := range vs {
 		dot := r.mint(key)
-		next.Versions = withVersion(next.Versions, Version{Dot: dot, Stamp: r.hybrid.Next(now, floor), Value: bytes.Clone(v.Value), Deleted: v.Deleted})
+		next.Versions = withVersion(next.Versions, Version{Dot: dot, Stamp: r.hybrid.Next(now, floor), Value: bytes.Clone(v.Value), Deleted: v.Deleted, Ends: v.Ends})
 		r.outbox.wrote(key, dot, false)
 		dots = append(dots, dot)
 	}

@@ -199,6 +199,13 @@ func (d *decoder) oneVersion() Version {
 	if isDelete {
 		counter = d.uvarint()
 	}
+	var ends Moment
+	if counter == 0 {
+		if copy(ends[:], d.bytes(len(ends))); ends.IsNever() {
+			d.fail("version that expires without a moment")
+		}
+		isDelete, counter = false, d.uvarint()
+	}
 	stamp := d.bytes(8)
 	var value []byte
 	if !isDelete {
@@ -212,6 +219,7 @@ func (d *decoder) oneVersion() Version {
 		Stamp:   clock.Timestamp(binary.BigEndian.Uint64(stamp)),
 		Value:   value,
 		Deleted: isDelete,
+		Ends:    ends,
 	}
 }
 

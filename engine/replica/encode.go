@@ -32,7 +32,7 @@ const (
 // The number of ancestors is sent plus one; a zero stands for versions none of which has a past. A past that was forgotten has one elder more than there
 // can be, and nothing else.
 //
-// A version that is a delete has a zero before its counter, and no value.
+// A version that is a delete has a zero before its counter, and no value. One that expires has two zeros there, and its moment.
 //
 // Actors are named by their place in the list, counters of successive dots of one actor by their distance, numbers are unsigned varints,
 // stamps eight bytes big-endian.
@@ -56,6 +56,9 @@ func (d Delta) sizeOf(p Packed) int {
 	n := objectSize + len(p.Key)
 	for _, v := range p.Object.Versions {
 		n += versionSize + len(v.Value) + d.sizeOfActor(v.Dot.Actor)
+		if !v.Ends.IsNever() {
+			n += 2 + len(v.Ends)
+		}
 	}
 	for a := range p.Object.Context {
 		n += dotSize + d.sizeOfActor(a)
@@ -151,6 +154,8 @@ func (e *encoder) version(v Version) {
 	e.uvarint(e.index[v.Dot.Actor])
 	if v.Deleted {
 		e.uvarint(0)
+	} else if !v.Ends.IsNever() {
+		e.b = append(append(e.b, 0, 0), v.Ends[:]...)
 	}
 	e.uvarint(v.Dot.Counter)
 	e.b = binary.BigEndian.AppendUint64(e.b, uint64(v.Stamp))

@@ -16,6 +16,8 @@ type Version struct {
 	Value []byte
 	// Deleted says that this version is a delete; Value is nil then.
 	Deleted bool
+	// Ends is when a value expires. What has been overwritten has no such moment any more.
+	Ends Moment
 	// Past is what the version has overwritten; nil when nothing, or when its author did not know. One that is of no use any more is forgotten. See Base.
 	Past *Past
 }
@@ -25,9 +27,9 @@ func IsAbsent(vs []Version) bool {
 	return !slices.ContainsFunc(vs, Version.isPut)
 }
 
-// Equals reports whether readers see the same in both versions: the same bytes, or a delete.
+// Equals reports whether readers see the same in both versions: the same bytes until the same moment, or a delete.
 func (v Version) Equals(w Version) bool {
-	return v.Deleted == w.Deleted && bytes.Equal(v.Value, w.Value)
+	return v.Deleted == w.Deleted && v.Ends == w.Ends && bytes.Equal(v.Value, w.Value)
 }
 
 func (v Version) isPut() bool {

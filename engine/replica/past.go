@@ -75,7 +75,7 @@ func (p *Past) isNewborn() bool {
 }
 
 func (v Version) withoutPast() Version {
-	v.Past = nil
+	v.Past, v.Ends = nil, Moment{}
 	return v
 }
 

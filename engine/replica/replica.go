@@ -58,6 +58,7 @@ type Replica struct {
 	sum       sum128
 	conflicts btree.Set[string]
 	contested int // keys with two or more values
+	endings   endings
 	scratch   []byte
 	aged      btree.Set[string] // those of the keys with pasts to which no trail leads any more
 	sweep     sweep

@@ -13,7 +13,7 @@ func (r *Replica) Restore(w Write) (Written, error) {
 	isThere := func(v Version) bool { return slices.ContainsFunc(old.Versions, v.Equals) }
 	kept, missing := old.Versions, slices.DeleteFunc(slices.Clone(w.Fork.Siblings), isThere)
 	var past *Past
-	switch isEmpty := IsAbsent(old.Versions); {
+	switch isEmpty := IsAbsent(Living(old.Versions, w.Time)); {
 	case !isEmpty && len(missing) == 0:
 		return Written{Dot: r.dots.newest(w.Key), Previous: old.Versions, Versions: old.Versions}, nil
 	case r.isTooWide(&Fork{Siblings: missing}, w.Key, old.Versions):
@@ -26,7 +26,7 @@ func (r *Replica) Restore(w Write) (Written, error) {
 	next := Object{Versions: kept, Context: old.Context}
 	for _, v := range missing {
 		done.Dot = r.mint(w.Key)
-		next.Versions = withVersion(next.Versions, Version{Dot: done.Dot, Stamp: v.Stamp, Value: v.Value, Deleted: v.Deleted, Past: past})
+		next.Versions = withVersion(next.Versions, Version{Dot: done.Dot, Stamp: v.Stamp, Value: v.Value, Deleted: v.Deleted, Ends: v.Ends, Past: past})
 		r.outbox.wrote(w.Key, done.Dot, false)
 	}
 	r.swap(w.Key, old, next)

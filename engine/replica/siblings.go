@@ -6,7 +6,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// Fork is what a Write stores as versions that have not seen each other, as an export has kept them. Of a Version only Value and Deleted count, and
+// Fork is what a Write stores as versions that have not seen each other, as an export has kept them. Of a Version only Value, Deleted and Ends count, and
 // for Restore its Stamp.
 type Fork struct {
 	// Siblings are the versions in canonical order, one of them a value. Their values become the property of the replica.
@@ -21,7 +21,7 @@ type Fork struct {
 // saw.
 func (r *Replica) fork(w Write, old entry, kept []Version) Written {
 	if r.alreadyForked(w, old, kept) {
-		done := Written{Dot: old.Versions[0].Dot, Previous: old.Versions, Context: r.filled(old.Object)}
+		done := Written{Dot: old.Versions[0].Dot, Previous: old.Versions, Versions: old.Versions, Context: r.filled(old.Object)}
 		for _, v := range old.Versions[1:] {
 			done.Others = append(done.Others, v.Dot)
 		}
@@ -34,11 +34,11 @@ func (r *Replica) fork(w Write, old entry, kept []Version) Written {
 	for _, s := range w.Fork.Siblings {
 		stamp = r.hybrid.Next(w.Now, stamp)
 		done.Dot = r.mint(w.Key)
-		next.Versions = withVersion(next.Versions, Version{Dot: done.Dot, Stamp: stamp, Value: s.Value, Deleted: s.Deleted, Past: past})
+		next.Versions = withVersion(next.Versions, Version{Dot: done.Dot, Stamp: stamp, Value: s.Value, Deleted: s.Deleted, Ends: s.Ends, Past: past})
 		r.outbox.wrote(w.Key, done.Dot, false)
 	}
 	r.swap(w.Key, old, next)
-	done.Context = r.filled(next)
+	done.Versions, done.Context = next.Versions, r.filled(next)
 	return done
 }
 

@@ -88,11 +88,18 @@ func (r *Replica) expect(w *Write, old entry) error {
 	if w.If == nil {
 		return nil
 	}
+	hasEnded := HasEnded(old.Versions, w.Time)
+	if hasEnded {
+		old.Versions = nil
+	}
 	standing, refusal := StandingOf(old.Versions), ErrConflict
 	for _, seen := range w.If {
 		switch {
 		case seen.Standing == nil && r.isCovered(seen, old), seen.Standing != nil && *seen.Standing == standing:
 			w.Context, w.Over, w.Read = seen.Context, seen.Over, seen.Standing
+			if hasEnded { // it goes, whether the author has seen it or not
+				w.Context, w.Over, w.Read = nil, nil, nil
+			}
 			return nil
 		case seen.Standing != nil && r.isBehind(seen, old):
 			refusal = ErrBehind

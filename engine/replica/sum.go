@@ -33,6 +33,9 @@ func fingerprint(scratch []byte, key string, vs []Version) (sum128, []byte) {
 		if v.Deleted {
 			b = append(b, 1)
 		}
+		if !v.Ends.IsNever() {
+			b = append(append(b, 2), v.Ends[:]...)
+		}
 	}
 	h := xxh3.Hash128(b)
 	return sum128{h.Hi, h.Lo}, b

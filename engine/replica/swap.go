@@ -80,6 +80,7 @@ func (r *Replica) count(key string, old, next []Version) {
 	r.bytes += size(key, next) - size(key, old)
 	r.countWriters(old, next)
 	r.countLone(key, old, next)
+	r.endings.move(key, EndOf(old), EndOf(next))
 	switch was, is := IsAbsent(old), IsAbsent(next); {
 	case was && !is:
 		r.live++

@@ -13,6 +13,8 @@ type Write struct {
 	Key string
 	// Value becomes the property of the replica: the caller must not change it any more.
 	Value []byte
+	// Ends is when the value expires.
+	Ends Moment
 	// Delete makes the key lose what the context covers; Value is ignored.
 	Delete bool
 	// Visible makes a delete a version without a value, which stands beside what it has not seen, until a write covers it or Reap ends it. Puts
@@ -36,6 +38,8 @@ type Write struct {
 	Origin bool
 	// Now is the time, for the stamp.
 	Now clock.Timestamp
+	// Time is the cluster's: for If a key that has ended by then is absent. With the zero Moment nothing has ended.
+	Time Moment
 }
 
 // Written is the outcome of a Write.
@@ -83,7 +87,7 @@ func (r *Replica) Write(w Write) (Written, error) {
 	next := Object{Versions: kept, Context: r.stripped(old.Context, w.Context)}
 	switch {
 	case !w.Delete:
-		next.Versions = withVersion(kept, Version{Dot: dot, Stamp: r.stamp(w, old, past), Value: w.Value, Past: past})
+		next.Versions = withVersion(kept, Version{Dot: dot, Stamp: r.stamp(w, old, past), Value: w.Value, Ends: w.Ends, Past: past})
 	case w.Visible:
 		next.Versions = withVersion(kept, Version{Dot: dot, Stamp: r.stamp(w, old, past), Deleted: true, Past: past})
 	}
@@ -133,7 +137,7 @@ func (r *Replica) isCrowded(key string, vs []Version) bool {
 // alreadySo reports whether the write would change nothing, here or anywhere, and the dot to wait for then. The context must bring no news: one
 // that covers versions which have not arrived yet removes them by its dot, also when what it writes is here already.
 //
-// A put changes nothing when its value is the only version, and is covered. A delete changes nothing when no value here is covered: whatever
+// A put changes nothing when its value is the only version, is covered, and neither expires. A delete changes nothing when no value here is covered: whatever
 // the context covers is known here, hence was removed by a mutation that travels by itself. A visible one changes nothing where there is no value:
 // beside one that it has not seen it has to stand. See lastRemoval for what a replica does not know that has just started.
 func (r *Replica) alreadySo(w Write, old entry, kept []Version) (clock.Dot, bool) {
@@ -145,6 +149,8 @@ func (r *Replica) alreadySo(w Write, old entry, kept []Version) (clock.Dot, bool
 	case w.Delete:
 		return r.lastRemoval(w.Key)
 	case len(old.Versions) != 1 || len(kept) != 0 || old.Versions[0].Deleted || !bytes.Equal(old.Versions[0].Value, w.Value):
+		return clock.Dot{}, false
+	case !w.Ends.IsNever() || !old.Versions[0].Ends.IsNever():
 		return clock.Dot{}, false
 	default:
 		return old.Versions[0].Dot, true

@@ -1,0 +1,134 @@
+package replica
+
+import (
+	"bytes"
+	"encoding/binary"
+	"sort"
+
+	"github.com/tidwall/btree"
+)
+
+// Moment is a time in milliseconds since 1970, high byte first; the zero Moment never comes. With
+// six bytes it takes no room of its own in a Version.
+type Moment [6]byte
+
+// MomentOf returns the moment of a millisecond, or the nearest that there is.
+func MomentOf(unixMilli int64) Moment {
+	var b [8]byte
+	binary.BigEndian.PutUint64(b[:], uint64(min(max(unixMilli, 1), 1<<48-1)))
+	return Moment(b[2:])
+}
+
+// UnixMilli returns the milliseconds since 1970, 0 for never.
+func (m Moment) UnixMilli() int64 {
+	return int64(binary.BigEndian.Uint16(m[:]))<<32 | int64(binary.BigEndian.Uint32(m[2:]))
+}
+
+// IsNever reports whether this is the zero Moment.
+func (m Moment) IsNever() bool { return m == Moment{} }
+
+func (m Moment) isAfter(other Moment) bool { return bytes.Compare(m[:], other[:]) > 0 }
+
+// EndOf returns when a key with these versions ends: with the last of its values, and never if one
+// of them stays.
+func EndOf(vs []Version) (end Moment) {
+	for _, v := range vs {
+		switch {
+		case v.Deleted:
+		case v.Ends.IsNever():
+			return Moment{}
+		case v.Ends.isAfter(end):
+			end = v.Ends
+		}
+	}
+	return end
+}
+
+// HasEnded reports whether a key with these versions has expired by now.
+func HasEnded(vs []Version, now Moment) bool {
+	end := EndOf(vs)
+	return !end.IsNever() && !end.isAfter(now)
+}
+
+// Living returns the versions, or none when they have ended.
+func Living(vs []Version, now Moment) []Version {
+	if HasEnded(vs, now) {
+		return nil
+	}
+	return vs
+}
+
+// endings are the keys that expire, the first to end first.
+type endings struct {
+	queue *btree.BTreeG[ending] // nil when there are none
+	fresh int                   // how many have come since somebody asked
+}
+
+type ending struct {
+	at  int64
+	key string
+}
+
+func (e ending) isBefore(other ending) bool {
+	return e.at < other.at || e.at == other.at && e.key < other.key
+}
+
+// move notes that a key ends at another moment.
+func (s *endings) move(key string, from, to Moment) {
+	if from == to {
+		return
+	}
+	if s.queue == nil {
+		s.queue = btree.NewBTreeGOptions(ending.isBefore, btree.Options{NoLocks: true})
+	}
+	if from.IsNever() {
+		s.fresh++
+	} else {
+		s.queue.Delete(ending{from.UnixMilli(), key})
+	}
+	if !to.IsNever() {
+		s.queue.Set(ending{to.UnixMilli(), key})
+	}
+	if s.queue.Len() == 0 {
+		*s = endings{} // it would keep the room of what it once had
+	}
+}
+
+// HasEndings reports whether any key expires.
+func (r *Replica) HasEndings() bool { return r.endings.queue != nil }
+
+// TakeFreshEndings returns how many keys have begun to expire since the last call.
+func (r *Replica) TakeFreshEndings() (n int) {
+	n, r.endings.fresh = r.endings.fresh, 0
+	return n
+}
+
+// NumEnded returns the number of keys that have expired by now and are still here.
+func (r *Replica) NumEnded(now Moment) int {
+	if !r.HasEndings() {
+		return 0
+	}
+	return sort.Search(r.endings.queue.Len(), func(i int) bool {
+		e, _ := r.endings.queue.GetAt(i)
+		return e.at > now.UnixMilli()
+	})
+}
+
+// Expire deletes up to limit keys that have ended by now, by mutations of this replica. Each
+// removes exactly what is known here, and is no version, so that no handler ever sees it.
+func (r *Replica) Expire(now Moment, limit int) (out []Reaped) {
+	n := min(limit, r.NumEnded(now))
+	if n <= 0 {
+		return nil
+	}
+	bases := r.clock.Bases()
+	for ; n > 0 && r.HasEndings(); n-- {
+		next, _ := r.endings.queue.Min()
+		if e, _ := r.objects.get(next.key); EndOf(e.Versions).UnixMilli() != next.at {
+			r.endings.move(next.key, MomentOf(next.at), Moment{}) // memory has broken: see Mend
+			continue
+		}
+		out = append(out, r.reap(next.key, bases))
+	}
+	return out
+}
