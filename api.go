@@ -1,6 +1,8 @@
 package kvnode
 
 import (
+	"time"
+
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/input"
 	"github.com/kvnode/kvnode/kv"
@@ -24,6 +26,12 @@ type (
 	Pattern = kv.Pattern
 	// Change is one step of a watched key.
 	Change = kv.Change
+	// Counted is the outcome of Incr.
+	Counted = kv.Counted
+	// UpdateFunc returns the next value of a key, given what is there.
+	UpdateFunc = kv.UpdateFunc
+	// RefusedKeysError names the keys of a batch that their homes have not written.
+	RefusedKeysError = kv.RefusedKeysError
 
 	// TableOptions say what a table is like.
 	TableOptions = kv.TableOptions
@@ -39,6 +47,10 @@ type (
 	Storage = kv.Storage
 	// Deletes says what becomes of a delete that a concurrent put has not seen, nor it the put.
 	Deletes = kv.Deletes
+	// Order says where the writes of a table are decided.
+	Order = kv.Order
+	// TTL is a table's time to live, as people write it.
+	TTL = kv.TTL
 	// TableInfo describes one table at this node.
 	TableInfo = kv.TableInfo
 
@@ -143,6 +155,20 @@ const (
 	SyncNever  = kv.SyncNever
 )
 
+// Where writes are decided.
+const (
+	AnyOrder  = kv.AnyOrder
+	HomeOrder = kv.HomeOrder
+)
+
+// Times to live: none for a table, none for a write, and the bounds of others.
+const (
+	NoTTL   = kv.NoTTL
+	Forever = kv.Forever
+	MinTTL  = kv.MinTTL
+	MaxTTL  = kv.MaxTTL
+)
+
 // What a handler's call may find of the calls before it.
 const (
 	ResetStrict = kv.ResetStrict
@@ -218,6 +244,7 @@ var (
 	ErrBuiltinName    = kv.ErrBuiltinName
 	ErrBadPluginName  = kv.ErrBadPluginName
 	ErrBadBackup      = kv.ErrBadBackup
+	ErrBadTTL         = kv.ErrBadTTL
 )
 
 // Errors about what is there.
@@ -235,6 +262,14 @@ var (
 	ErrNoMember        = kv.ErrNoMember
 	ErrNotEmpty        = kv.ErrNotEmpty
 	ErrMemberConnected = kv.ErrMemberConnected
+	ErrNotNumber       = kv.ErrNotNumber
+	ErrOldMembers      = kv.ErrOldMembers
+)
+
+// What an UpdateFunc returns in place of a value.
+var (
+	ErrDeleteKey = kv.ErrDeleteKey
+	ErrLeaveKey  = kv.ErrLeaveKey
 )
 
 // Errors about other versions. The caller reads again and decides anew.
@@ -261,6 +296,15 @@ func WithContext(token string) WriteOption { return kv.WithContext(token) }
 
 // IfUnchanged makes a write conditional; see [kv.IfUnchanged].
 func IfUnchanged(token string) WriteOption { return kv.IfUnchanged(token) }
+
+// IfAbsent makes a write conditional: ErrConflict when the key has a value.
+func IfAbsent() WriteOption { return kv.IfAbsent() }
+
+// IfPresent makes a write conditional: ErrConflict when the key has no value.
+func IfPresent() WriteOption { return kv.IfPresent() }
+
+// WithTTL lets what is written end after a time, or stay Forever, whatever the table says.
+func WithTTL(ttl time.Duration) WriteOption { return kv.WithTTL(ttl) }
 
 // WithAck overrides the table's acknowledgement level; see [kv.WithAck].
 func WithAck(level AckLevel) WriteOption { return kv.WithAck(level) }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func alter(t *testing.T, n *enginetest.Node, o engine.TableOptions) {
@@ -106,13 +107,14 @@ func TestOptionsThatCannotChangeAreRefused(t *testing.T) {
 			"stays where it was":         {Storage: engine.OnDisc},
 			"has no disc":                {Sync: engine.SyncNever},
 			`ack "some"`:                 {Ack: "some"},
-			"not all members":            {Ack: engine.AckOne},
 			`handler "?": bad plugin na`: {Handler: "?"},
 		} {
 			_, err = c.Node("a").AlterTable(t.Context(), "t", o)
 			require.ErrorIs(t, err, engine.ErrBadOption, told)
 			require.ErrorContains(t, err, told)
 		}
+		_, err = c.Node("a").AlterTable(t.Context(), "t", engine.TableOptions{Ack: engine.AckOne})
+		require.ErrorIs(t, err, kv.ErrOldMembers)
 		alter(t, c.Node("a"), engine.TableOptions{Type: engine.Set, Storage: engine.InMemory, Ack: engine.AckAll}) // as it is
 	})
 }

@@ -158,7 +158,7 @@ func (c *Core) archivedEntry(key string, versions []replica.Version) *archive.En
 }
 
 func archivedVersion(v replica.Version) archive.Version {
-	return archive.Version{Value: v.Value, Stamp: v.Stamp, Deleted: v.Deleted}
+	return archive.Version{Value: v.Value, Stamp: v.Stamp, Deleted: v.Deleted, Expires: v.Ends.UnixMilli()}
 }
 
 // ExportPlugin returns the bytes of an installed module, as they were installed: of the newest one of a name, or of the one that NAME@NUMBER, NAME@SHA-256, a SHA-256, or

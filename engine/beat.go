@@ -25,7 +25,8 @@ type beats struct {
 	digest     uint64 // of its tables
 	generation uint64 // of the members that it was said to
 	due        time.Time
-	asked      bool // somebody missed it
+	began      time.Time // by the wall clock, as hellos tell it
+	asked      bool      // somebody missed it
 }
 
 // beatFrame is a heartbeat without news.
@@ -57,7 +58,10 @@ func (b *beats) sayHello() {
 
 func (b *beats) hello() helloFrame {
 	uptime := b.now.Sub(b.started)
-	tables := withRelease(b.boot.told(), b.cfg.Release, b.cfg.Now().Add(-uptime))
+	if began := b.wall.Round(0).Add(-uptime); began.Sub(b.began).Abs() > clockSlack {
+		b.began = began
+	}
+	tables := withRelease(b.boot.told(), b.cfg.Release, b.began)
 	if b.keeps() {
 		tables = withDisc(tables)
 	}
@@ -103,5 +107,6 @@ func (b *beats) noteSequence(p *peer, sequence uint64) {
 	if sequence > p.sequence {
 		p.sequence = sequence
 		p.nextSync = b.now
+		b.members.home.canvassing.doubt()
 	}
 }

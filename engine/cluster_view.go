@@ -58,6 +58,9 @@ func (m *membership) publish() {
 	}
 	m.space.mu.RUnlock()
 	v.renews = m.boot.ready && m.space.understands(m.cfg.Release) && m.smallestActor()
+	if v.ready {
+		m.space.clocks.read(v, m.now, m.wall)
+	}
 	if before := m.published.Swap(v); v.renews && (before == nil || !before.renews) {
 		m.do(PrepareHandlers{})
 	}
@@ -76,6 +79,12 @@ func (v *clusterView) knownConnected() int {
 
 func (v *clusterView) isConnected(m catalogue.Member) bool {
 	return slices.ContainsFunc(v.peers, func(p peerView) bool { return p.actor == m.Actor })
+}
+
+// hasName says whether a known or connected member has a name.
+func (v *clusterView) hasName(name string) bool {
+	return slices.ContainsFunc(v.known, func(m catalogue.Member) bool { return m.Name == name }) ||
+		slices.ContainsFunc(v.peers, func(p peerView) bool { return p.name == name })
 }
 
 // maxAway bounds the members that an error names.

@@ -29,6 +29,9 @@ type Core struct {
 	closing  closing
 	keeper   keeper
 	catchUps catchUps
+	home     home
+	errands  errands
+	sweeper  sweeper
 	// receivers take the frames, by kind.
 	receivers []receiver
 
@@ -61,7 +64,8 @@ type ground struct {
 	// frozen says that this node goes down and takes nothing any more.
 	frozen atomic.Bool
 
-	now       time.Time
+	// now is the time of the step, and wall what the wall clock showed then.
+	now, wall time.Time
 	started   time.Time
 	lastTick  time.Time
 	nextHello time.Time
@@ -87,6 +91,8 @@ func NewCore(cfg Config, resolver Resolver) *Core {
 		boot:     newBoot(),
 		cases:    newCases(),
 		closing:  newClosing(),
+		home:     newHome(),
+		errands:  newErrands(),
 		handlers: map[string]catalogue.Handler{},
 	}
 	if cfg.Legacy != nil {
@@ -106,6 +112,7 @@ func NewCore(cfg Config, resolver Resolver) *Core {
 	c.introduce()
 	c.receivers = c.newReceivers()
 	c.loader = newLoader(c.space, resolver, cfg.Now, c.report)
+	c.space.clocks.last.CompareAndSwap(nil, &reading{time: cfg.Now().UnixMilli(), at: cfg.Now()})
 	c.members.publish()
 	return c
 }
@@ -134,11 +141,22 @@ func (c *Core) introduce() {
 	c.catchUps.ground, c.catchUps.members, c.catchUps.outgoing, c.catchUps.closing = g, &c.members, &c.outgoing, &c.closing
 	c.repair.catchUps, c.outgoing.catchUps = &c.catchUps, &c.catchUps
 	c.boot.packUp = c.packUp
+	c.sweeper.ground, c.sweeper.members, c.sweeper.outgoing = g, &c.members, &c.outgoing
+	c.introduceHome(courier{ground: g, members: &c.members, closing: &c.closing, outgoing: &c.outgoing, audit: &c.audit})
+}
+
+// introduceHome does so for the parts that ask homes, and are one.
+func (c *Core) introduceHome(by courier) {
+	h := &c.home
+	h.courier, h.waiting, h.cases, c.members.home = by, &c.waiting, &c.cases, h
+	h.askers.courier, h.askers.home = by, h
+	h.canvassing.courier, h.canvassing.home, h.canvassing.beats = by, h, &c.beats
+	c.errands.courier, c.errands.home, c.errands.keeper = by, h, &c.keeper
 }
 
 // Step takes events in order, at one moment of time, and returns what is to be done, in order.
 func (c *Core) Step(now time.Time, events ...Input) []Effect {
-	c.now, c.again, c.reaped, c.packed = now, nil, nil, false
+	c.now, c.wall, c.again, c.reaped, c.packed = now, c.cfg.Now(), nil, nil, false
 	if c.started.IsZero() {
 		c.start()
 	}
@@ -146,6 +164,7 @@ func (c *Core) Step(now time.Time, events ...Input) []Effect {
 		e.apply(c)
 	}
 	c.settleFacts()
+	c.home.decideDue()
 	c.outgoing.flush()
 	c.outgoing.sendAcks()
 	c.unfinished = c.repair.serveDue()
@@ -168,6 +187,7 @@ func (c *Core) start() {
 func (c *Core) tick() {
 	if c.stopped {
 		c.waiting.checkAllWaiters()
+		c.pursueHomes()
 		return
 	}
 	c.members.forgive()
@@ -178,7 +198,7 @@ func (c *Core) tick() {
 	c.boot.advance()
 	c.boot.seekOthers()
 	c.waiting.checkAllWaiters()
-	c.cases.expireLookups()
+	c.pursueHomes()
 	c.catchUps.pursue()
 	c.repair.syncPeers()
 	c.audit.scrub()
@@ -200,6 +220,21 @@ func (c *Core) tick() {
 		c.nextClosing = c.now.Add(c.cfg.CloseAfter / closingRounds)
 		c.closing.closeDead()
 	}
+	c.clean()
+	c.lastTick = c.now
+}
+
+// pursueHomes goes on with what waits for homes, at this one, and for keys that have none.
+func (c *Core) pursueHomes() {
+	c.cases.expireLookups()
+	c.errands.pursue()
+	c.home.tick()
+}
+
+// clean removes what is over.
+func (c *Core) clean() {
+	c.space.clocks.read(c.published.Load(), c.now, c.wall)
+	c.sweeper.sweep()
 	c.forgetLate()
 	c.collect()
 	if !c.now.Before(c.nextTidy) {
@@ -209,7 +244,6 @@ func (c *Core) tick() {
 		c.cases.tidyShadows()
 	}
 	c.tidyLocals()
-	c.lastTick = c.now
 }
 
 // sweepInterval is the pause between looks for quarantines that are lifted.

@@ -21,6 +21,8 @@ type Driver struct {
 	again   []MadeAgain // by the last Step, as what follows
 	reaped  []Reaped
 	packed  bool
+	// coroutines are the calls of Go that wait.
+	coroutines []*coroutine
 }
 
 // NewDriver boots an incarnation. Config.Now should be set: it is the time that local writes see. The error names the field of a bad Config.
@@ -37,11 +39,11 @@ func NewDriver(cfg Config, resolver Resolver) (*Driver, error) {
 func (d *Driver) Step(now time.Time, events ...Input) []Effect {
 	d.collect(nil)
 	d.again, d.reaped, d.packed = nil, nil, false
-	effects := d.step(now, append(d.pending, events...)...)
+	events, d.pending = append(d.pending, events...), nil
+	effects := d.step(now, events...)
 	for d.engine.core.unfinished {
 		effects = append(effects, d.step(now)...)
 	}
-	d.pending = nil
 	if d.engine.Ready() {
 		d.engine.readyOnce.Do(func() { close(d.engine.ready) })
 	}
@@ -58,7 +60,8 @@ func (d *Driver) step(now time.Time, events ...Input) []Effect {
 // Call runs one call of the API to its end, or up to where it would wait for acknowledgements: then waits is true, its local effect is complete, and
 // acked is called in a later Step, or by Close, with the number of nodes that have it and the error that the caller would have had. While the node is
 // not ready the error is ErrNotReady at once; of a conditional write whose author has read what is not here it is replica.ErrBehind at once, and the members
-// are asked meanwhile. The call must hand on the context that it is given.
+// are asked meanwhile. A write that its home decides is applied, or refused, in a later Step: acked tells. Updates need Go.
+// The call must hand on the context that it is given.
 func (d *Driver) Call(call func(ctx context.Context, e *Engine) error, acked func(nodes int, err error)) (waits bool, err error) {
 	if !d.engine.Ready() {
 		return false, ErrNotReady
@@ -85,7 +88,10 @@ func (d *Driver) collect(acked func(int, error)) (waits bool) {
 					acked(nodes, err)
 				}
 			}
-			if _, ok := in.(*lookup); ok {
+			switch in := in.(type) {
+			case *errand:
+				in.acked, waits = acked, true
+			case *lookup:
 				waits = true
 			}
 			d.pending = append(d.pending, in)

@@ -1,17 +1,134 @@
 package engine
 
 import (
+	"context"
 	"time"
 
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/counter"
 )
+
+// Expire lets a key end after a time from now, as an update at its home; see [kv.Updater].
+func (e *Engine) Expire(ctx context.Context, table, key string, ttl time.Duration, opts ...WriteOption) (Written, error) {
+	o := GatherOptions(opts...)
+	o.TTL = &ttl
+	t, err := e.updatable(ctx, table, key, o, "expiry")
+	if err != nil {
+		return Written{}, err
+	}
+	return e.update(ctx, t, key, orDefault(o.Ack, t.options.Ack), func(there Entry) (replica.Write, error) {
+		if !there.Exists() {
+			return replica.Write{}, ErrNotFound
+		}
+		w, err := writeOf(e.core.space.again(t, there))
+		end := e.core.endAfter(ttl)
+		eachEnd(&w, func(m *replica.Moment) { *m = end })
+		return w, err
+	})
+}
+
+// Persist lets a key stay for good; see Expire.
+func (e *Engine) Persist(ctx context.Context, table, key string, opts ...WriteOption) (Written, error) {
+	return e.Expire(ctx, table, key, kv.Forever, opts...)
+}
+
+// again is what has to be written for a key to stay as readers see it. Siblings that nobody has
+// decided stay siblings. The plain number of a counter becomes its line: written anew it would set
+// aside what others count meanwhile.
+func (s *space) again(t *table, there Entry) KV {
+	if !isDecided(there) {
+		return there.KV()
+	}
+	if _, isPlain := counter.Plain(there.Value); isPlain && s.isCounter(t) {
+		if c, err := counter.Parse(there.Value, uint64(there.Siblings[len(there.Siblings)-1].Stamp)); err == nil {
+			there.Value = c.Bytes()
+		}
+	}
+	return KV{Key: there.Key, Value: there.Value}
+}
+
+// limit gives the values that have no end that of the write or the table.
+func (g *ground) limit(t *table, ws []replica.Write, kvs []KV, o WriteOptions) error {
+	end, expires := g.endAfter(ttlOf(t, o)), false
+	for i := range kvs {
+		eachEnd(&ws[i], func(m *replica.Moment) {
+			if m.IsNever() && !kvs[i].Persistent {
+				*m = end
+			}
+			expires = expires || !m.IsNever()
+		})
+	}
+	if !expires || t.options.TTL != "" {
+		return nil
+	}
+	return g.needs(releaseFour, "expiry")
+}
+
+// eachEnd visits the moments of the values of a write.
+func eachEnd(w *replica.Write, visit func(*replica.Moment)) {
+	if w.Fork == nil {
+		visit(&w.Ends)
+		return
+	}
+	for i := range w.Fork.Siblings {
+		if v := &w.Fork.Siblings[i]; !v.Deleted {
+			visit(&v.Ends)
+		}
+	}
+}
+
+// ttlOf is the time to live of a write.
+func ttlOf(t *table, o WriteOptions) time.Duration {
+	if o.TTL != nil {
+		return *o.TTL
+	}
+	if ttl, err := t.options.TTL.Duration(); err == nil {
+		return ttl
+	}
+	return kv.Forever // of a later release
+}
+
+func validTTL(ttl time.Duration) bool {
+	return ttl == kv.Forever || ttl >= kv.MinTTL && ttl <= kv.MaxTTL
+}
+
+// endAfter is the moment at which a time from now is over.
+func (g *ground) endAfter(ttl time.Duration) replica.Moment {
+	if ttl == kv.Forever {
+		return replica.Moment{}
+	}
+	return replica.MomentOf(g.time().UnixMilli() + ttl.Milliseconds())
+}
+
+// living returns the versions of a key, or none when it has ended. Most keys need no clock for that.
+func (g *ground) living(versions []replica.Version) []replica.Version {
+	if replica.EndOf(versions).IsNever() {
+		return versions
+	}
+	return replica.Living(versions, g.time())
+}
+
+// showEnd tells in an entry when its versions end.
+func (g *ground) showEnd(e *Entry, t *table, versions []replica.Version) {
+	end := replica.EndOf(versions)
+	if end.IsNever() {
+		e.Persistent = len(versions) > 0 && t.options.TTL != ""
+		return
+	}
+	e.Expires = timeOf(end)
+	e.TTL = max(e.Expires.Sub(timeOf(g.time())), kv.MinTTL)
+}
+
+// lastMoment is the last one that JSON can name, at the end of the year 9999.
+const lastMoment = 253402300799999
 
 // momentAt is the moment of a time; the zero time never comes.
 func momentAt(t time.Time) replica.Moment {
 	if t.IsZero() {
 		return replica.Moment{}
 	}
-	return replica.MomentOf(t.UnixMilli())
+	return replica.MomentOf(min(t.UnixMilli(), lastMoment))
 }
 
 // timeOf is the reverse of momentAt.

@@ -147,3 +147,24 @@ func NumShadowPages(e *Engine) int {
 
 // NumLone counts the keys of all tables of which nothing but deletes is left.
 func NumLone(e *Engine) int { return e.core.space.numLone() }
+
+// inStep is an input that runs in the step.
+type inStep func(*Core)
+
+func (do inStep) apply(c *Core) { do(c) }
+
+// HomeOf names the member that a node takes for the home of a key.
+func HomeOf(e *Engine, table, key string) clock.Actor {
+	home := make(chan clock.Actor)
+	e.post(inStep(func(c *Core) { home <- c.members.homeOf(c.space.tables[table], key) }))
+	return <-home
+}
+
+// NumHeld counts the keys of a table that a node holds, those that have ended included.
+func NumHeld(e *Engine, table string) (n int) {
+	t, _ := e.core.space.table(table)
+	for _, p := range t.parts {
+		n += p.numKeys()
+	}
+	return n
+}

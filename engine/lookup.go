@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
+// While keys have no homes, because some member is of an earlier release, a condition is decided where it is sent.
 // A client may read a key at one node and write it at another that lacks what was read. That one asks the connected members for the key before it refuses
 // the condition.
 

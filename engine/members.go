@@ -22,6 +22,7 @@ type membership struct {
 	outgoing *outgoing
 	waiting  *waiting
 	cases    *cases
+	home     *home
 
 	peers  map[clock.Actor]*peer
 	sorted []*peer // by name, then actor
@@ -53,6 +54,7 @@ type peer struct {
 	asked   time.Time
 	told    bool
 	window  window
+	hearing hearing
 	// chunks are those of repairs that it was sent and has not asked on after. Answered is when the question was asked that it answered last, and arriving
 	// when a part of its mutations came that are not complete.
 	chunks             window
@@ -123,6 +125,7 @@ func (m *membership) onHello(from clock.Actor, h helloFrame) error {
 	p.hello = h
 	p.noteAlone(m.now)
 	p.since = m.now.Add(-time.Duration(h.Uptime) * time.Millisecond)
+	m.space.clocks.hear(p, m.now)
 	if wall, told := h.wall(); told {
 		p.ahead = wall.Sub(m.cfg.Now())
 	}
@@ -269,6 +272,7 @@ func (m *membership) expirePeers() {
 }
 
 func (m *membership) sayBye() {
+	m.home.close()
 	m.broadcast(m.codec.frame(frameBye, byeFrame{}))
 }
 

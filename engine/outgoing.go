@@ -121,6 +121,7 @@ func (o *outgoing) onMutations(from clock.Actor, f mutationsFrame) error {
 	}
 	if f.Sequence > member.sequence+1 {
 		member.nextSync = o.now // frames are missing: repair at once
+		o.members.home.canvassing.doubt()
 	}
 	member.sequence, member.arriving = max(member.sequence, f.Sequence), time.Time{}
 	ack, applied := frameAcked{Sequence: f.Sequence}, make([]*partition, len(f.Groups))

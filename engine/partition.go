@@ -20,6 +20,8 @@ type partition struct {
 	// waiting is how much of the space's backlog is this partition's.
 	waiting int
 	dirty   atomic.Bool
+	// expires says that some key ends.
+	expires atomic.Bool
 	// shelf takes what changes, where the partition is to outlive the process.
 	shelf atomic.Pointer[shelf]
 	isNew bool // nothing on disc is of it; guarded by mu
@@ -45,6 +47,9 @@ func (p *partition) change(do func(r *replica.Replica)) {
 func (p *partition) unlock() {
 	if s := p.shelf.Load(); s != nil && p.rep.IsUnkept() {
 		s.note(p)
+	}
+	if expires := p.rep.HasEndings(); expires != p.expires.Load() {
+		p.expires.Store(expires)
 	}
 	p.mu.Unlock()
 }

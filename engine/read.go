@@ -32,6 +32,7 @@ func (e *Engine) Get(ctx context.Context, table, key string) (Entry, error) {
 
 func (e *Engine) read(ctx context.Context, t *table, key string) Entry {
 	versions, seen := t.partition(key).read(key)
+	versions = e.core.living(versions)
 	entry := e.entry(ctx, t, key, replica.Canonical(versions))
 	entry.Context = e.core.token(t, key, seen, versions)
 	return entry
@@ -45,6 +46,7 @@ func (e *Engine) entry(ctx context.Context, t *table, key string, versions []rep
 		e.post(*tell)
 	}
 	out := Entry{Key: key, Value: v.value, Deleted: v.absent, State: v.state, Siblings: publicVersions(versions), Reason: v.reason}
+	e.core.showEnd(&out, t, versions)
 	if len(versions) > 1 {
 		out.Conflict = conflictID(t.name, t.epoch, key, siblingsHash(versions))
 		out.Base, out.New = e.core.space.originOf(versions).public()
@@ -87,7 +89,7 @@ func (e *Engine) matchKey(ctx context.Context, t *table, m backend.Matcher, key 
 }
 
 // isAbsent says whether readers see nothing at the key.
-func isAbsent(e Entry) bool { return len(e.Siblings) == 0 || e.Deleted }
+func isAbsent(e Entry) bool { return !e.Exists() }
 
 func (e *Engine) prepareMatch(ctx context.Context, table string, p Pattern) (backend.Matcher, *table, error) {
 	m, err := backend.Compile(p)

@@ -28,6 +28,7 @@ func (c *Core) receive(e Arrived) {
 	}
 	if p, known := c.members.peers[from]; known {
 		p.heard = c.now
+		p.hearing.note(kind)
 		if !isForLoners(kind) {
 			p.alone = time.Time{} // it has begun a cluster, or joined one, and has not come to say so
 		}

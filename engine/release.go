@@ -24,8 +24,8 @@ const (
 	LatestRelease = releaseFour
 )
 
-// releaseDigest is the name under which a hello tells the release, as the epoch of a table that nobody can create. The sum is the minute at which the incarnation
-// began, by its wall clock as that is now: hellos are alike until somebody sets it.
+// releaseDigest is the name under which a hello tells the release, as the epoch of a table that nobody can create. The sum is when the incarnation
+// began, by its wall clock as that is now, before the fourth release to the minute: hellos are alike until somebody sets it.
 const releaseDigest = "/release"
 
 // refusedFrame tells a node that it cannot join, and why.
@@ -40,7 +40,7 @@ func withRelease(digests []tableDigest, r Release, began time.Time) []tableDiges
 	if r == FirstRelease {
 		return digests
 	}
-	return append(digests, tableDigest{Table: releaseDigest, Epoch: uint64(r), Sum: uint64(began.Round(time.Minute).UnixMilli())})
+	return append(digests, tableDigest{Table: releaseDigest, Epoch: uint64(r), Sum: uint64(began.UnixMilli())})
 }
 
 // release is what the sender of a hello understands.
@@ -51,13 +51,16 @@ func (h helloFrame) release() Release {
 	return FirstRelease
 }
 
-// wall is what the sender's wall clock shows, give or take a minute. Nodes of the first release do not say.
+// wall is what the sender's wall clock shows. Nodes of the first release do not say.
 func (h helloFrame) wall() (at time.Time, told bool) {
 	if h.release() == FirstRelease {
 		return time.Time{}, false
 	}
-	return time.UnixMilli(int64(h.Tables[len(h.Tables)-1].Sum + h.Uptime)), true
+	return time.UnixMilli(h.began() + int64(h.Uptime)), true
 }
+
+// began is what that clock showed at the sender's start, in milliseconds.
+func (h helloFrame) began() int64 { return int64(h.Tables[len(h.Tables)-1].Sum) }
 
 // digests are those of the sender's tables.
 func (h helloFrame) digests() []tableDigest {

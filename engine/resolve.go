@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +25,7 @@ func (e *Engine) Resolve(ctx context.Context, id string, r Resolution) (Written,
 	if err != nil {
 		return Written{}, fmt.Errorf("%w: its table was dropped", ErrNotOpen)
 	}
-	versions, seen := t.state(entry.Key)
+	versions, seen := t.state(entry.Key, e.core.time())
 	if conflictID(t.name, t.epoch, entry.Key, siblingsHash(versions)) != entry.ID {
 		return Written{}, ErrNotOpen
 	}
@@ -35,12 +36,12 @@ func (e *Engine) Resolve(ctx context.Context, id string, r Resolution) (Written,
 	if err != nil {
 		return Written{}, err
 	}
-	w.If = seen
-	out, err := e.writeTo(ctx, t, []replica.Write{w}, t.options.Ack)
+	w.If, w.Ends = seen, replica.EndOf(versions)
+	out, err := e.writeTo(ctx, t, []replica.Write{w}, task{Level: t.options.Ack})
 	switch {
 	case errors.Is(err, ErrConflict):
 		return Written{}, fmt.Errorf("%w (another version has come just now)", ErrNotOpen)
-	case err == nil || errors.Is(err, ErrNotAcknowledged):
+	case len(out.Contexts) > 0:
 		e.endConflicts(t, ByHand, entry.ID)
 	}
 	return out, err
@@ -91,8 +92,9 @@ func given(r Resolution) int {
 }
 
 // state reads what the table shows of a key's versions, in canonical order, and what a write has to expect to replace exactly these.
-func (t *table) state(key string) ([]replica.Version, []replica.Seen) {
+func (t *table) state(key string, now replica.Moment) ([]replica.Version, []replica.Seen) {
 	versions, seen := t.partition(key).read(key)
+	versions = replica.Living(versions, now)
 	standing := replica.StandingOf(versions)
 	return t.shown(replica.Canonical(versions)), []replica.Seen{{Context: seen, Standing: &standing}}
 }
@@ -133,12 +135,58 @@ func (e *Engine) settleBatch(ctx context.Context, t *table, keys []string, out *
 	if err := e.core.reachable(t, t.options.Ack); err != nil {
 		return err
 	}
+	if e.core.space.hasHomes(t) {
+		return e.settleAtHome(ctx, t, keys, out)
+	}
 	ws, done, over, refused := e.settleKeys(ctx, t, keys, out)
 	e.endConflicts(t, Settled, over...)
 	e.poke()
 	e.announce(t, ws, done)
 	_, err := e.awaitAcks(ctx, t, ws, done, t.options.Ack)
 	return errors.Join(refused, err)
+}
+
+// settleAtHome lets the homes of the keys write, as much at a time as they take.
+func (e *Engine) settleAtHome(ctx context.Context, t *table, keys []string, out *Settlement) error {
+	var ws []replica.Write
+	var ids []string
+	for i, key := range keys {
+		if err := ctx.Err(); err != nil {
+			return fmt.Errorf("settle: %w", err)
+		}
+		if w, id, decided := e.settlement(ctx, t, key, out); decided {
+			ws, ids = append(ws, w), append(ids, id)
+		}
+		if len(ws) > 0 && (i == len(keys)-1 || sizeOf(ws) >= windowBytes) {
+			if err := e.writeSettlements(ctx, t, ws, ids, out); err != nil {
+				return err
+			}
+			ws, ids = nil, nil
+		}
+	}
+	return nil
+}
+
+// writeSettlements sends each write to its home, and ends the conflicts of those that hold.
+func (e *Engine) writeSettlements(ctx context.Context, t *table, ws []replica.Write, ids []string, out *Settlement) (failed error) {
+	r := newErrand(t, task{Level: t.options.Ack}, ws...)
+	r.singly = true
+	if err := e.runErrand(ctx, r); err != nil {
+		return err
+	}
+	var over []string
+	for i, err := range r.errs {
+		if errors.Is(err, ErrConflict) {
+			out.Changed++
+			continue
+		}
+		if failed = cmp.Or(failed, err); r.done[i].Context != nil {
+			out.Settled++
+			over = append(over, ids[i])
+		}
+	}
+	e.endConflicts(t, Settled, over...)
+	return failed
 }
 
 // settleKeys writes one key after the other, and returns what was written, and the conflicts that are over, also when the error ends it.
@@ -169,7 +217,7 @@ func (e *Engine) settleKeys(
 
 // settlement is the write of what readers see of a key, and the conflict that it ends, if somebody has decided that; else it is counted why not.
 func (e *Engine) settlement(ctx context.Context, t *table, key string, out *Settlement) (w replica.Write, id string, decided bool) {
-	versions, seen := t.state(key)
+	versions, seen := t.state(key, e.core.time())
 	if len(versions) < 2 {
 		out.Single++
 		return w, "", false
@@ -191,7 +239,7 @@ func (e *Engine) settlement(ctx context.Context, t *table, key string, out *Sett
 		out.Unavailable++
 	case Single, Resolved, Pending, ByHand, Settled, Overwritten:
 		id = conflictID(t.name, t.epoch, key, siblingsHash(versions))
-		return replica.Write{Key: key, Value: v.value, Delete: v.absent, If: seen}, id, true
+		return replica.Write{Key: key, Value: v.value, Ends: replica.EndOf(versions), Delete: v.absent, If: seen}, id, true
 	}
 	return w, "", false
 }

@@ -40,10 +40,11 @@ func TestSettlingDoesNotBringBackWhatIsDeletedMeanwhile(t *testing.T) {
 			s.install("carts", "any")
 			s.fork("k")
 			var done Settlement
-			s.call(func(ctx context.Context, e *Engine) (err error) {
-				done, err = e.Settle(ctx, "carts")
-				return err
-			})
+			var err error
+			s.d.Go(func(ctx context.Context, e *Engine) { done, err = e.Settle(ctx, "carts") }, nil)
+			s.step()
+			require.True(t, s.d.Resume())
+			require.NoError(t, err)
 			require.Equal(t, Settlement{Changed: 1}, done)
 			s.call(func(ctx context.Context, e *Engine) error {
 				_, err := e.Get(ctx, "carts", "k")

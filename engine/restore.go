@@ -95,6 +95,11 @@ func (o *restoration) survey(ctx context.Context, r archive.Record) error {
 			return fmt.Errorf("table %s: %w", r.Table.Name, err)
 		}
 		o.tables[r.Table.Name] = &restored{Table: *r.Table, count: kv.RestoredTable{Name: r.Table.Name}}
+		o.now = o.tables[r.Table.Name]
+	case r.Table != nil:
+		o.now = nil
+	case r.Entry != nil && o.now != nil && slices.ContainsFunc(r.Entry.Versions, func(v archive.Version) bool { return v.Expires != 0 }):
+		return o.core.needs(releaseFour, "expiry")
 	}
 	return nil
 }
@@ -156,7 +161,7 @@ func (o *restoration) unsuitable() error {
 		want, _ := normalise(o.tables[name].Options, name)
 		switch want = asFound(want, t.options); {
 		case o.asked.Mode == kv.RestoreMerge:
-		case t.hasValues():
+		case o.core.info(t).Keys > 0:
 			full = append(full, name)
 		case want != t.options:
 			return fmt.Errorf("%w: %s is empty and has %s: drop it, or restore with --replace", ErrTableExists, name, unlike(t.options, want))
@@ -169,14 +174,6 @@ func (o *restoration) unsuitable() error {
 }
 
 func (o *restoration) names() []string { return slices.Sorted(maps.Keys(o.tables)) }
-
-// hasValues says whether readers find anything.
-func (t *table) hasValues() bool {
-	return slices.ContainsFunc(t.parts[:], func(p *partition) (has bool) {
-		p.look(func(r *replica.Replica) { has = r.Len() > r.NumLone() })
-		return has
-	})
-}
 
 // write writes what is wanted: the handlers last, so that no conflict is judged, and no node restarts, before all entries are there. Where a policy would have nodes
 // restart for conflicts without a handler, they come first.
@@ -230,10 +227,7 @@ func (o *restoration) writeEntries(ctx context.Context) error {
 			}
 			o.now = o.tables[r.Table.Name]
 		case r.Entry != nil && o.now != nil:
-			o.batch = append(o.batch, restoredWrite(*r.Entry))
-			if o.size += size(o.batch[len(o.batch)-1]); o.size >= restoreBytes || len(o.batch) == restoreKeys {
-				return o.flush(ctx)
-			}
+			return o.add(ctx, restoredWrite(*r.Entry))
 		}
 		return nil
 	})
@@ -244,6 +238,19 @@ func (o *restoration) writeEntries(ctx context.Context) error {
 		o.out.Tables = append(o.out.Tables, o.tables[name].count)
 	}
 	return err
+}
+
+// add puts a key into the batch, unless it has ended.
+func (o *restoration) add(ctx context.Context, w replica.Write) error {
+	if o.core.living(w.Fork.Siblings) == nil {
+		o.now.count.Expired++
+		return nil
+	}
+	o.batch = append(o.batch, w)
+	if o.size += size(w); o.size >= restoreBytes || len(o.batch) == restoreKeys {
+		return o.flush(ctx)
+	}
+	return nil
 }
 
 func restoredWrite(e archive.Entry) replica.Write {
@@ -265,7 +272,7 @@ func restoredVersion(v archive.Version) replica.Version {
 	if v.Value == nil {
 		v.Value = []byte{} // an empty value is one
 	}
-	return replica.Version{Stamp: v.Stamp, Value: v.Value}
+	return replica.Version{Stamp: v.Stamp, Value: v.Value, Ends: momentAt(v.End())}
 }
 
 // flush writes the batch, and waits until all connected members have it.
@@ -295,7 +302,7 @@ func (o *restoration) flush(ctx context.Context) error {
 		case !d.New:
 			count.Equal++
 			continue
-		case !replica.IsAbsent(d.Previous):
+		case !replica.IsAbsent(o.core.living(d.Previous)):
 			count.Beside++
 		}
 		count.Written++
@@ -349,9 +356,10 @@ func (c *Core) restoreLocked(t *table, ws []replica.Write, parts []*partition) (
 		return nil, err
 	}
 	var refused error
+	now := c.time()
 	done, origin := make([]replica.Written, len(ws)), c.space.understands(releaseTwo)
 	for i, w := range ws {
-		w.Origin = origin
+		w.Origin, w.Time = origin, now
 		var err error
 		if done[i], err = t.partition(w.Key).rep.Restore(w); err != nil {
 			refused = refusal(w.Key, err)

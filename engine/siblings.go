@@ -11,12 +11,12 @@ import (
 
 // writeOf is the write of what Put was given. It copies the values.
 func writeOf(kv KV) (replica.Write, error) {
-	w := replica.Write{Key: kv.Key, Value: slices.Clone(kv.Value)}
+	w := replica.Write{Key: kv.Key, Value: slices.Clone(kv.Value), Ends: momentAt(kv.Expires)}
 	switch {
 	case len(kv.Siblings) == 0:
 		return w, checkValue(kv.Key, kv.Value)
 	case len(kv.Siblings) == 1 && !kv.Siblings[0].Deleted:
-		return writeOf(KV{Key: kv.Key, Value: kv.Siblings[0].Value})
+		return writeOf(KV{Key: kv.Key, Value: kv.Siblings[0].Value, Expires: kv.Siblings[0].Expires})
 	}
 	w.Value, w.Fork = nil, &replica.Fork{New: kv.New}
 	for _, s := range kv.Siblings {
@@ -32,7 +32,7 @@ func writeOf(kv KV) (replica.Write, error) {
 		return w, nil
 	}
 	base := givenVersion(*kv.Base)
-	w.Fork.Base = &base
+	base.Ends, w.Fork.Base = replica.Moment{}, &base
 	return w, checkValue(kv.Key, base.Value)
 }
 
@@ -40,7 +40,7 @@ func givenVersion(v Version) replica.Version {
 	if v.Deleted {
 		return replica.Version{Deleted: true}
 	}
-	return replica.Version{Value: slices.Clone(v.Value)}
+	return replica.Version{Value: slices.Clone(v.Value), Ends: momentAt(v.Expires)}
 }
 
 func checkValue(key string, value []byte) error {

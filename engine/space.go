@@ -72,6 +72,7 @@ type space struct {
 	awake  time.Duration
 	looked time.Time
 
+	clocks  clocks
 	watches watchCounts
 	tallies tallies
 	runs    *runs
@@ -95,6 +96,7 @@ func newSpace(self clock.Actor) *space {
 		catalogue: &partition{rep: newCatalogue(self)},
 		tables:    map[string]*table{},
 		facts:     catalogue.NewFacts(),
+		clocks:    clocks{heard: map[string]heardClock{}},
 		backlog:   newBacklog(),
 		runs:      newRuns(),
 		shadows:   newShadowBook(),
@@ -141,9 +143,17 @@ func (s *space) table(name string) (*table, error) {
 	return t, nil
 }
 
+// tableAt returns a table, unless it was dropped since it had this epoch.
+func (s *space) tableAt(name string, epoch uint64) (*table, error) {
+	if t, err := s.table(name); err == nil && t.epoch == epoch {
+		return t, nil
+	}
+	return nil, ErrNoTable
+}
+
 // current returns the table as it is now: its options may have changed since t was found. A table that is dropped stays as it was.
 func (s *space) current(t *table) *table {
-	if now, err := s.table(t.name); err == nil && now.epoch == t.epoch {
+	if now, err := s.tableAt(t.name, t.epoch); err == nil {
 		return now
 	}
 	return t

@@ -53,7 +53,7 @@ func (e *Engine) Stats() Stats {
 		RepairsByLog: s.tallies.byLog.Load(), RepairsByFull: s.tallies.byFull.Load(), RepairBytes: s.tallies.repaired.Load(),
 	}
 	for _, t := range s.sortedTables() {
-		out.Tables = append(out.Tables, s.info(t))
+		out.Tables = append(out.Tables, e.core.info(t))
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -60,7 +60,7 @@ func (e *Engine) Status(ctx context.Context) (Status, error) {
 		Findings: e.core.audit.findings.Load(), Release: Release(e.core.space.release.Load()),
 	}
 	for _, t := range e.core.space.sortedTables() {
-		info := e.core.space.info(t)
+		info := e.core.info(t)
 		out.Tables++
 		out.Keys += info.Keys
 		out.Conflicts += info.Conflicts

@@ -126,7 +126,7 @@ func (e *Engine) Tables(ctx context.Context) ([]TableInfo, error) {
 	}
 	out := []TableInfo{}
 	for _, t := range e.core.space.sortedTables() {
-		out = append(out, e.core.space.info(t))
+		out = append(out, e.core.info(t))
 	}
 	return out, nil
 }
@@ -140,7 +140,7 @@ func (e *Engine) Table(ctx context.Context, name string) (TableInfo, error) {
 	if err != nil {
 		return TableInfo{}, err
 	}
-	return e.core.space.info(t), nil
+	return e.core.info(t), nil
 }
 
 func (s *space) tableFact(name string) (catalogue.TableFact, bool) {
@@ -150,7 +150,8 @@ func (s *space) tableFact(name string) (catalogue.TableFact, bool) {
 	return f, ok
 }
 
-func (s *space) info(t *table) TableInfo {
+func (g *ground) info(t *table) TableInfo {
+	s, now := g.space, g.time()
 	s.mu.RLock()
 	out := TableInfo{Name: t.name, Epoch: t.epoch, Options: t.options, RejectedOptions: slices.Clone(s.facts.Tables[t.name].Rejected)}
 	if r, ok := s.facts.Handler(t.name, t.epoch, t.options.Handler); ok {
@@ -167,7 +168,7 @@ func (s *space) info(t *table) TableInfo {
 	s.mu.RUnlock()
 	for _, p := range t.parts {
 		p.look(func(r *replica.Replica) {
-			out.Keys += r.Len()
+			out.Keys += r.Len() - r.NumEnded(now)
 			out.Bytes += r.Bytes()
 			out.Conflicts += t.numConflicts(r)
 			out.Unstable += r.NumUnstable()

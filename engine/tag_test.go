@@ -104,15 +104,16 @@ func TestNodeAsksForWhatAWriterHasReadBeforeItRefuses(t *testing.T) {
 func TestConditionOnWhatNobodyHasIsRefusedSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openPatient(t, "a", "b", "c")
-		put(t, c.Node("a"), "carts", "k", "1")
+		k := homedAt(t, c, "c")
+		put(t, c.Node("a"), "carts", k, "1")
 		c.Net().Cut([]string{"b"}, []string{"a", "c"})
-		put(t, c.Node("b"), "carts", "k", "2", engine.WithAck(engine.AckLocal))
-		read := token(t, c.Node("b"), "carts", "k")
+		put(t, c.Node("b"), "carts", k, "2", engine.WithAck(engine.AckLocal))
+		read := token(t, c.Node("b"), "carts", k)
 		began := time.Now()
-		_, err := c.Node("a").Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: []byte("3")}}, engine.IfUnchanged(read))
+		_, err := c.Node("a").Put(t.Context(), "carts", []engine.KV{{Key: k, Value: []byte("3")}}, engine.IfUnchanged(read))
 		require.ErrorIs(t, err, engine.ErrConflict)
 		require.LessOrEqual(t, time.Since(began), 2*time.Second, "b is connected as far as a knows, and says nothing")
-		require.Equal(t, "1", c.Node("c").Value(t.Context(), "carts", "k"))
+		require.Equal(t, "1", c.Node("c").Value(t.Context(), "carts", k))
 	})
 }
 

@@ -107,7 +107,7 @@ func TestRepairUnderWayToAMemberIsBoundedInBytes(t *testing.T) {
 		toA, _ = arrivals(b, b.step(toB...))
 		toB = nil
 	}
-	require.Equal(t, 3*Partitions, b.core().space.info(b.core().space.sortedTables()[0]).Keys)
+	require.Equal(t, 3*Partitions, b.core().info(b.core().space.sortedTables()[0]).Keys)
 	require.Empty(t, a.core().repair.given, "the last chunks are known to have arrived")
 }
 

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/replica"
 )
 
 // waiting is who waits for acknowledgements.
@@ -37,6 +39,8 @@ func newWaiting() waiting {
 type waiter struct {
 	dots  []waitDot
 	level AckLevel
+	// table is that of the dots' keys, whose homes have to have them too; nil where that does not matter.
+	table *table
 	// onDisc says that the table is: then those that have written it there count alone.
 	onDisc bool
 	// lax says that it is enough if they have it in memory.
@@ -52,6 +56,28 @@ type waiter struct {
 type waitDot struct {
 	p   *partition
 	dot clock.Dot
+	key string
+}
+
+// newWaiter waits for writes that were applied here.
+func newWaiter(t *table, ws []replica.Write, done []replica.Written, level AckLevel, timeout time.Duration) *waiter {
+	if t.options.Local {
+		level = AckLocal
+	}
+	w := &waiter{level: level, onDisc: t.options.Storage == OnDisc, lax: t.parts[0].isLax(), timeout: timeout}
+	if level == AckOne || level == AckQuorum {
+		w.table = t
+	}
+	for i, d := range done {
+		key := ws[i].Key
+		if !d.Dot.Actor.IsZero() {
+			w.dots = append(w.dots, waitDot{p: t.partition(key), dot: d.Dot, key: key})
+		}
+		for _, dot := range d.Others {
+			w.dots = append(w.dots, waitDot{p: t.partition(key), dot: dot, key: key})
+		}
+	}
+	return w
 }
 
 func (q *waiting) await(w *waiter) {
@@ -74,7 +100,7 @@ func (q *waiting) checkWaiter(w *waiter) bool {
 	}
 	acked, enough := q.countAcks(w)
 	switch {
-	case enough:
+	case enough && q.isAtHome(w):
 		q.end(w, acked, nil)
 	case !q.now.Before(w.deadline) || q.stopped: // then nobody confirms anything any more
 		q.end(w, acked, ErrNotAcknowledged)
@@ -89,11 +115,26 @@ func (q *waiting) end(w *waiter, acked int, err error) {
 		return
 	}
 	w.over = true
-	q.keeper.afterwards(func(failed error) {
-		if err == nil && failed != nil {
-			err = fmt.Errorf("%w: this node could not write it to its disc: %w", ErrNotAcknowledged, failed)
-		}
-		w.done(acked, err)
+	q.keeper.afterwards(func(failed error) { w.done(acked, cmp.Or(err, unsaved(failed))) })
+}
+
+// unsaved is the error of a write whose batch has failed, if it has.
+func unsaved(failed error) error {
+	if failed == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: this node could not write it to its disc: %w", ErrNotAcknowledged, failed)
+}
+
+// isAtHome says whether the homes of the keys have the dots. Else a condition could hold there that a confirmed write has ended. One that is behind is sent
+// nothing: it sees that it misses frames, and asks the members before it decides.
+func (q *waiting) isAtHome(w *waiter) bool {
+	if w.table == nil || !q.space.hasHomes(w.table) {
+		return true
+	}
+	return !slices.ContainsFunc(w.dots, func(d waitDot) bool {
+		home := q.members.homeOf(w.table, d.key)
+		return home != q.cfg.Actor && !q.members.peers[home].window.behind && q.lacks(home, w, d)
 	})
 }
 
@@ -151,7 +192,11 @@ func quorum(known int) int { return max(known, 1)/2 + 1 }
 
 // knows says whether a member has what a writer waits for.
 func (q *waiting) knows(member clock.Actor, w *waiter) bool {
-	return !slices.ContainsFunc(w.dots, func(d waitDot) bool { return !d.p.knows(member, d.dot) && (!w.lax || !q.hasApplied(member, d)) })
+	return !slices.ContainsFunc(w.dots, func(d waitDot) bool { return q.lacks(member, w, d) })
+}
+
+func (q *waiting) lacks(member clock.Actor, w *waiter, d waitDot) bool {
+	return !d.p.knows(member, d.dot) && (!w.lax || !q.hasApplied(member, d))
 }
 
 func (q *waiting) hasApplied(member clock.Actor, d waitDot) bool {

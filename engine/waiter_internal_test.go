@@ -54,7 +54,7 @@ func TestWriterThatAsksLateIsToldWhoHasItsWriteInMemory(t *testing.T) {
 	c.waiting.checkWaiters(map[*partition]struct{}{p: {}})
 	acked := 0
 	c.waiting.await(&waiter{
-		level: AckAll, onDisc: true, lax: true, timeout: time.Minute, dots: []waitDot{{p, d}}, done: func(n int, _ error) { acked = n },
+		level: AckAll, onDisc: true, lax: true, timeout: time.Minute, dots: []waitDot{{p: p, dot: d}}, done: func(n int, _ error) { acked = n },
 	})
 	require.Equal(t, 2, acked)
 	f.run(time.Second)

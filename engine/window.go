@@ -93,6 +93,7 @@ func (o *outgoing) sendToAll(sequence uint64, frame []byte, size int) map[clock.
 	for _, p := range o.members.sorted {
 		if !p.window.behind {
 			p.window.add(sequence, size, o.now)
+			p.hearing.expect(o.now)
 			to[p.actor] = struct{}{}
 		}
 	}

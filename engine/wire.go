@@ -41,6 +41,11 @@ const (
 	frameEnded
 	frameRefused
 	frameApplied
+	frameRequest
+	frameAnswer
+	frameFarewell
+	frameCanvass
+	frameCanvassed
 )
 
 // frames says of each kind of frame how traces call it, and who takes it. None of these may call FrameName: it reads the table.
@@ -75,6 +80,11 @@ var frames = [...]struct {
 	frameEnded:        {"ended", func(c *Core) receiver { return on(c, c.cases.onEnded) }},
 	frameRefused:      {"refused", func(c *Core) receiver { return on(c, c.members.onRefused) }},
 	frameApplied:      {"applied", func(c *Core) receiver { return on(c, c.outgoing.onApplied) }},
+	frameRequest:      {"request", func(c *Core) receiver { return on(c, c.home.askers.onRequest) }},
+	frameAnswer:       {"answer", func(c *Core) receiver { return on(c, c.errands.onAnswer) }},
+	frameFarewell:     {"farewell", func(c *Core) receiver { return on(c, c.errands.onFarewell) }},
+	frameCanvass:      {"canvass", func(c *Core) receiver { return on(c, c.home.canvassing.onCanvass) }},
+	frameCanvassed:    {"canvassed", func(c *Core) receiver { return on(c, c.home.canvassing.onCanvassed) }},
 }
 
 // FrameName names the kind of a payload, for traces.

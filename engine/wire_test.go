@@ -27,6 +27,7 @@ func goldenFrames() []struct {
 } {
 	one, two := clock.ActorFrom([16]byte{1}), clock.ActorFrom([16]byte{2})
 	id := catalogue.PartitionID{Table: "carts", Epoch: 2, Index: 3}
+	dots, objects := []clock.Dot{{Actor: one, Counter: 3}}, []mutationGroup{{ID: id, Delta: []byte("delta")}}
 	return []struct {
 		name string
 		kind frameKind
@@ -74,6 +75,22 @@ func goldenFrames() []struct {
 		{"ended", frameEnded, endedFrame{End: ByHand, IDs: []string{"0123456789ab"}}},
 		{"refused", frameRefused, refusedFrame{Actor: one, Reason: "too old"}},
 		{"applied", frameApplied, ackFrame{Acks: []frameAcked{{Sequence: 7, Skipped: []int{1}}}}},
+		{"request", frameRequest, requestFrame{
+			Number: 7, Floor: 5, Seals: 8, View: 9, Final: true, Objects: objects,
+			Task: task{Table: "carts", Epoch: 2, Verb: verbCount, Level: AckAll, Turn: 6, By: -3, Limits: true},
+			Writes: []sentWrite{{
+				Key: []byte{'k', 0xff}, Has: []byte("has"), Versions: []sentVersion{{Value: []byte("v"), Ends: replica.MomentOf(10)}},
+				Base: &sentVersion{Deleted: true}, New: true,
+				If: []sentSeen{{Context: dots, Standing: []byte("read"), Whole: true}, {Context: []clock.Dot{}, Standing: []byte{}}, {}},
+			}},
+		}},
+		{"answer", frameAnswer, answerFrame{
+			Number: 7, Seals: 8, Errors: 9, Reason: "why", Homes: []clock.Actor{two}, Acked: 3, Count: -4, Time: replica.MomentOf(10),
+			Results: []sentResult{{New: true, Previous: []byte("delta"), Stands: dots, Context: dots}}, Objects: objects,
+		}},
+		{"farewell", frameFarewell, farewellFrame{Floor: 5, Decided: []uint64{7}}},
+		{"canvass", frameCanvass, canvassFrame{Number: 7, Table: "carts", Epoch: 2, Keys: [][]byte{{'k', 0xff}}, Has: [][]byte{[]byte("has")}}},
+		{"canvassed", frameCanvassed, canvassedFrame{Number: 7, Seals: 8, Objects: objects}},
 		{"chunk", frameChunk, chunkFrame{ID: id, Xfer: 9, Step: 11, Seals: 8, Gone: true, Same: true, Answer: []byte("answer")}},
 	}
 }
@@ -103,6 +120,16 @@ func TestFramesReadBackAreWhatWasSent(t *testing.T) {
 		switch kind {
 		case frameHello:
 			back, err = decode[helloFrame](c, body)
+		case frameRequest:
+			back, err = decode[requestFrame](c, body)
+		case frameAnswer:
+			back, err = decode[answerFrame](c, body)
+		case frameFarewell:
+			back, err = decode[farewellFrame](c, body)
+		case frameCanvass:
+			back, err = decode[canvassFrame](c, body)
+		case frameCanvassed:
+			back, err = decode[canvassedFrame](c, body)
 		case frameBye:
 			back, err = decode[byeFrame](c, body)
 		case frameMutations:

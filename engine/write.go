@@ -9,23 +9,25 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Put writes values and returns what they replaced. Several keys are written together: all are refused or all are applied here; at other nodes they
-// may appear one after the other. Without a context a put replaces everything that this node knows of the key.
+// may appear one after the other. Without a context a put replaces everything that this node knows of the key. A condition is decided at the home of its
+// key, and so is every write of a table with kv.HomeOrder, where a batch may end with a kv.RefusedKeysError.
 //
-// Errors: ErrNoTable, ErrBadKey, ErrValueTooLarge, ErrBadContext, ErrConflict, ErrTooManySiblings, ErrNoQuorum, ErrNotReady and ErrOverloaded leave
+// Errors: ErrNoTable, ErrBadKey, ErrValueTooLarge, ErrBadContext, ErrBadTTL, ErrOldMembers, ErrConflict, ErrTooManySiblings, ErrNoQuorum, ErrNotReady and ErrOverloaded leave
 // everything as it was; ErrNotAcknowledged does not. The values are copied.
 func (e *Engine) Put(ctx context.Context, table string, kvs []KV, opts ...WriteOption) (Written, error) {
 	ws := make([]replica.Write, len(kvs))
-	for i, kv := range kvs {
-		w, err := writeOf(kv)
+	for i, given := range kvs {
+		w, err := writeOf(given)
 		if err != nil {
 			return Written{}, err
 		}
 		ws[i] = w
 	}
-	return e.write(ctx, table, ws, GatherOptions(opts...))
+	return e.write(ctx, table, ws, kvs, GatherOptions(opts...))
 }
 
 // Delete removes keys and returns what was there; an absent key is no error. Options and errors are those of Put.
@@ -34,18 +36,16 @@ func (e *Engine) Delete(ctx context.Context, table string, keys []string, opts .
 	for i, key := range keys {
 		ws[i] = replica.Write{Key: key, Delete: true}
 	}
-	return e.write(ctx, table, ws, GatherOptions(opts...))
+	return e.write(ctx, table, ws, nil, GatherOptions(opts...))
 }
 
-func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, o WriteOptions) (Written, error) {
-	if err := validWrites(ws, o); err != nil {
-		return Written{}, err
-	}
-	if err := e.AwaitReady(ctx); err != nil {
-		return Written{}, err
-	}
-	t, err := e.core.space.table(name)
+// write writes ws, which are made of kvs unless they are deletes.
+func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs []KV, o WriteOptions) (Written, error) {
+	t, err := e.writable(ctx, name, ws, o)
 	if err != nil {
+		return Written{}, err
+	}
+	if err := e.core.limit(t, ws, kvs, o); err != nil {
 		return Written{}, err
 	}
 	if t.options.Deletes != VisibleDeletes {
@@ -53,8 +53,11 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, o W
 			return Written{}, err
 		}
 	}
+	level := orDefault(o.Ack, t.options.Ack)
 	switch {
-	case o.Unchanged:
+	case o.Exists != nil:
+		return e.writeIfExists(ctx, t, ws[0], level, *o.Exists)
+	case o.Unchanged, t.options.Order == kv.HomeOrder && strings.TrimSpace(o.Context) != "":
 		ws[0].If, err = e.core.readCondition(t, ws[0].Key, o.Context)
 	case o.Context != "":
 		var seen replica.Seen
@@ -64,13 +67,28 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, o W
 	if err != nil {
 		return Written{}, err
 	}
-	return e.writeTo(ctx, t, ws, orDefault(o.Ack, t.options.Ack))
+	return e.writeTo(ctx, t, ws, task{Level: level})
+}
+
+// writable finds the table for writes that are valid.
+func (e *Engine) writable(ctx context.Context, name string, ws []replica.Write, o WriteOptions) (*table, error) {
+	if err := validWrites(ws, o); err != nil {
+		return nil, err
+	}
+	if err := e.AwaitReady(ctx); err != nil {
+		return nil, err
+	}
+	return e.core.space.table(name)
 }
 
 // writeTo applies writes and waits for their acknowledgements.
-func (e *Engine) writeTo(ctx context.Context, t *table, ws []replica.Write, level AckLevel) (Written, error) {
+func (e *Engine) writeTo(ctx context.Context, t *table, ws []replica.Write, what task) (Written, error) {
+	level := what.Level
 	if err := e.core.reachable(t, level); err != nil {
 		return Written{}, err
+	}
+	if e.core.space.goesHome(t, ws, what) {
+		return e.writeAtHome(ctx, t, ws, what)
 	}
 	done, err := e.applyExpected(ctx, t, ws)
 	if err != nil {
@@ -91,12 +109,9 @@ func validWrites(ws []replica.Write, o WriteOptions) error {
 		return fmt.Errorf("%w: %d keys at once, at most %d", ErrOverloaded, len(ws), MaxBatch)
 	case len(ws) > 1 && sizeOf(ws) > MaxBatchBytes:
 		return fmt.Errorf("%w: %d bytes at once, at most %d", ErrOverloaded, sizeOf(ws), MaxBatchBytes)
-	case o.Context != "" && len(ws) > 1:
-		return fmt.Errorf("%w: a context belongs to one key", ErrBadContext)
-	case o.Unchanged && strings.TrimSpace(o.Context) == "":
-		return fmt.Errorf("%w: the condition has no token", ErrBadContext)
-	case o.Ack != "" && !validAck(o.Ack):
-		return errBadAck(o.Ack)
+	}
+	if err := validOptions(o, len(ws)); err != nil {
+		return err
 	}
 	seen := make(map[string]struct{}, len(ws))
 	for _, w := range ws {
@@ -111,9 +126,25 @@ func validWrites(ws []replica.Write, o WriteOptions) error {
 	return nil
 }
 
+func validOptions(o WriteOptions, keys int) error {
+	switch {
+	case o.Context != "" && keys > 1:
+		return fmt.Errorf("%w: a context belongs to one key", ErrBadContext)
+	case o.Exists != nil && (keys > 1 || o.Context != ""):
+		return fmt.Errorf("%w: whether a key exists is asked of one key, and without a context", ErrBadContext)
+	case o.Unchanged && strings.TrimSpace(o.Context) == "":
+		return fmt.Errorf("%w: the condition has no token", ErrBadContext)
+	case o.Ack != "" && !validAck(o.Ack):
+		return errBadAck(o.Ack)
+	case o.TTL != nil && !validTTL(*o.TTL):
+		return fmt.Errorf("%w, not %v", kv.ErrBadTTL, *o.TTL)
+	}
+	return nil
+}
+
 // reachable refuses a write that cannot be acknowledged at its level, before anything is applied.
-func (c *Core) reachable(t *table, level AckLevel) error {
-	v := c.published.Load()
+func (g *ground) reachable(t *table, level AckLevel) error {
+	v := g.published.Load()
 	switch {
 	case t.options.Storage == OnDisc:
 		return v.reachableOnDisc(t, level)
@@ -151,6 +182,21 @@ func (e *Engine) applyBounded(ctx context.Context, t *table, ws []replica.Write)
 	return done, err
 }
 
+// applyNowLocked is applyBounded for the step, which cannot wait.
+func (g *ground) applyNowLocked(t *table, ws []replica.Write, parts []*partition) ([]replica.Written, error) {
+	if t.options.Local {
+		return g.applyLocked(t, ws, parts)
+	}
+	if g.space.backlog.reserve(sizeOf(ws)) != nil {
+		return nil, g.space.backlog.refuse()
+	}
+	done, err := g.applyLocked(t, ws, parts)
+	if err != nil {
+		g.space.backlog.release(sizeOf(ws))
+	}
+	return done, err
+}
+
 // sizeOf counts the bytes of the keys and values.
 func sizeOf(ws []replica.Write) int {
 	n := 0
@@ -169,13 +215,15 @@ func (c *Core) apply(t *table, ws []replica.Write) (done []replica.Written, err 
 	return done, err
 }
 
-func (c *Core) applyLocked(t *table, ws []replica.Write, parts []*partition) ([]replica.Written, error) {
-	if err := c.takesLocked(parts); err != nil {
+func (g *ground) applyLocked(t *table, ws []replica.Write, parts []*partition) ([]replica.Written, error) {
+	if err := g.takesLocked(parts); err != nil {
 		return nil, err
 	}
-	now, origin := c.stamp(), c.space.understands(releaseTwo)
+	now, origin := g.stamp(), g.space.understands(releaseTwo)
 	for i := range ws {
-		ws[i].Origin = origin
+		if ws[i].Origin = origin; ws[i].If != nil {
+			ws[i].Time = g.time()
+		}
 		ws[i].Now, ws[i].Visible = now, t.options.Deletes == VisibleDeletes
 		if err := t.partition(ws[i].Key).rep.Check(ws[i]); err != nil {
 			return nil, refusal(ws[i].Key, err)
@@ -188,23 +236,23 @@ func (c *Core) applyLocked(t *table, ws []replica.Write, parts []*partition) ([]
 			return nil, refusal(w.Key, err) // cannot happen after Check
 		}
 	}
-	c.queue(t, ws, parts)
+	g.queue(t, ws, parts)
 	return done, nil
 }
 
 // takesLocked refuses writes that come when this incarnation is over, or about to be.
-func (c *Core) takesLocked(parts []*partition) error {
-	if parts[0].rep.Self() != c.cfg.Actor {
+func (g *ground) takesLocked(parts []*partition) error {
+	if parts[0].rep.Self() != g.cfg.Actor {
 		return ErrClosed // a later incarnation has taken the replicas over
 	}
-	if c.frozen.Load() {
+	if g.frozen.Load() {
 		return ErrClosed // it goes down; a peer may have been asked whether it has all that is here
 	}
 	return nil
 }
 
 // queue leaves what was written to be sent. The partitions are locked.
-func (c *Core) queue(t *table, ws []replica.Write, parts []*partition) {
+func (g *ground) queue(t *table, ws []replica.Write, parts []*partition) {
 	if t.options.Local {
 		for _, p := range parts {
 			leaveNothing(p.rep)
@@ -215,7 +263,7 @@ func (c *Core) queue(t *table, ws []replica.Write, parts []*partition) {
 		t.partition(w.Key).waiting += size(w)
 	}
 	for _, p := range parts {
-		c.space.touch(p)
+		g.space.touch(p)
 	}
 }
 
@@ -242,6 +290,10 @@ func refusal(key string, err error) error {
 
 // announce tells the step of conflicts that began or ended, and the watchers of everything.
 func (e *Engine) announce(t *table, ws []replica.Write, done []replica.Written) {
+	t.announce(ws, done, func(key string) { e.post(noticed{t: t, key: key}) })
+}
+
+func (t *table) announce(ws []replica.Write, done []replica.Written, notice func(key string)) {
 	keys := make([]string, 0, len(ws))
 	for i, w := range ws {
 		if !done[i].New {
@@ -249,7 +301,7 @@ func (e *Engine) announce(t *table, ws []replica.Write, done []replica.Written) 
 		}
 		keys = append(keys, w.Key)
 		if w.Context != nil || w.If != nil || w.Fork != nil || len(done[i].Previous) > 1 {
-			e.post(noticed{t: t, key: w.Key})
+			notice(w.Key)
 		}
 	}
 	if len(keys) > 0 {
@@ -261,6 +313,10 @@ func (e *Engine) announce(t *table, ws []replica.Write, done []replica.Written) 
 func (e *Engine) describe(ctx context.Context, t *table, ws []replica.Write, done []replica.Written) Written {
 	out := Written{Previous: make([]Entry, len(ws)), Contexts: make([]string, len(ws))}
 	for i, d := range done {
+		if d.Context == nil {
+			continue // its home has not written it
+		}
+		d.Previous = e.core.living(d.Previous)
 		out.Previous[i] = e.entry(ctx, t, ws[i].Key, replica.Canonical(d.Previous))
 		out.Contexts[i] = e.core.token(t, ws[i].Key, d.Context, d.Versions)
 		if len(d.Previous) > 1 {
@@ -285,23 +341,10 @@ func replacedBy(w replica.Write, d replica.Written) (n int) {
 
 // awaitAcks waits until enough members have applied the writes.
 func (e *Engine) awaitAcks(ctx context.Context, t *table, ws []replica.Write, done []replica.Written, level AckLevel) (int, error) {
-	if t.options.Local {
-		level = AckLocal
-	}
-	onDisc := t.options.Storage == OnDisc
-	if level == AckLocal && !onDisc {
+	if (level == AckLocal || t.options.Local) && t.options.Storage != OnDisc {
 		return 1, nil
 	}
-	w := &waiter{level: level, onDisc: onDisc, lax: t.parts[0].isLax(), timeout: e.core.cfg.AckTimeout}
-	for i, d := range done {
-		if !d.Dot.Actor.IsZero() {
-			w.dots = append(w.dots, waitDot{p: t.partition(ws[i].Key), dot: d.Dot})
-		}
-		for _, dot := range d.Others {
-			w.dots = append(w.dots, waitDot{p: t.partition(ws[i].Key), dot: dot})
-		}
-	}
-	return e.awaitWaiter(ctx, w)
+	return e.awaitWaiter(ctx, newWaiter(t, ws, done, level, e.core.cfg.AckTimeout))
 }
 
 func (e *Engine) awaitWaiter(ctx context.Context, w *waiter) (int, error) {

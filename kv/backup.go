@@ -108,4 +108,6 @@ type RestoredTable struct {
 	Written int `json:"written"`
 	Beside  int `json:"beside"`
 	Equal   int `json:"equal"`
+	// Expired counts the keys that were left out because they have ended.
+	Expired int `json:"expired,omitempty"`
 }

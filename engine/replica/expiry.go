@@ -114,9 +114,9 @@ func (r *Replica) NumEnded(now Moment) int {
 	})
 }
 
-// Expire deletes up to limit keys that have ended by now, by mutations of this replica. Each
+// Expire deletes up to limit keys that have ended by now, and returns them. Each mutation
 // removes exactly what is known here, and is no version, so that no handler ever sees it.
-func (r *Replica) Expire(now Moment, limit int) (out []Reaped) {
+func (r *Replica) Expire(now Moment, limit int) (keys []string) {
 	n := min(limit, r.NumEnded(now))
 	if n <= 0 {
 		return nil
@@ -128,7 +128,7 @@ func (r *Replica) Expire(now Moment, limit int) (out []Reaped) {
 			r.endings.move(next.key, MomentOf(next.at), Moment{}) // memory has broken: see Mend
 			continue
 		}
-		out = append(out, r.reap(next.key, bases))
+		keys = append(keys, r.reap(next.key, bases).Key)
 	}
-	return out
+	return keys
 }

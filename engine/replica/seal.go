@@ -209,10 +209,13 @@ func (r *Replica) Reassign(a clock.Actor, match func(key string) bool) []Again {
 
 // IsOver reports whether nothing is left of a dead actor here but its closed entry: no version that it wrote, and nothing that may still arrive. Once
 // that is so it stays so.
-func (r *Replica) IsOver(a clock.Actor) bool {
+func (r *Replica) IsOver(a clock.Actor) bool { return r.IsClosed(a) && r.writers[a] == 0 }
+
+// IsClosed reports whether an actor is dead, and all its mutations that count are here.
+func (r *Replica) IsClosed(a clock.Actor) bool {
 	_, sealed := r.sealed[a]
 	_, open := r.sealing[a]
-	return sealed && !open && r.writers[a] == 0
+	return sealed && !open
 }
 
 // NumVersions returns the number of versions here that the actor wrote.

@@ -1,6 +1,10 @@
 package replica
 
-import "github.com/kvnode/kvnode/clock"
+import (
+	"slices"
+
+	"github.com/kvnode/kvnode/clock"
+)
 
 // Witness records that the member has every mutation of c. Member is an incarnation: nothing that one was known to have says anything of the
 // next of the same node. It must be the whole clock that the member had at some moment.
@@ -35,6 +39,15 @@ func (r *Replica) Knows(member clock.Actor, d clock.Dot) bool {
 	default:
 		return mark != nil && mark.Has(d)
 	}
+}
+
+// KnowsKey reports whether the member is known to have the versions of a key, and all its mutations that the log has. Of a key without either nothing is known.
+func (r *Replica) KnowsKey(member clock.Actor, key string) bool {
+	dots := r.dots.latest(key)
+	for _, v := range r.Get(key) {
+		dots = append(dots, v.Dot)
+	}
+	return len(dots) > 0 && !slices.ContainsFunc(dots, func(d clock.Dot) bool { return !r.Knows(member, d) })
 }
 
 // Covers reports whether the member is known to have every mutation of c.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // create, drop, install and activate change the catalogue at a node. The errors they may meet are few.
@@ -123,7 +124,7 @@ func (n *node) alter(what string, call func(ctx context.Context, e *engine.Engin
 		n.w.answered(n, what, nodes, err)
 	})
 	n.observe()
-	if err == nil || errors.Is(err, engine.ErrNotReady) {
+	if err == nil || errors.Is(err, engine.ErrNotReady) || errors.Is(err, kv.ErrOldMembers) && n.driver.Release() < engine.LatestRelease {
 		return err
 	}
 	isFull := func(m *node) bool { return !m.relies() }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // token is what a client has read of a key.
@@ -29,6 +30,8 @@ type clients struct {
 	tokens []token
 	values int
 	over   bool
+	// updaters make the calls instead, unless there are none.
+	updaters *updaters
 }
 
 // bulk is the length of long values in bytes: two of them do not fit into one frame or chunk.
@@ -60,6 +63,10 @@ func (c *clients) reachable() []*node {
 
 // call makes one random call. These clients go on whatever they are told; what the outcome may be is checked elsewhere.
 func (c *clients) call(n *node) {
+	if c.updaters != nil {
+		c.updaters.call(n)
+		return
+	}
 	table, key := c.table(), []string{pick(c.w, keys())}
 	x := c.w.rand.Float64()
 	for _, choice := range []struct {
@@ -162,7 +169,12 @@ func (c *clients) options(table string) engine.TableOptions {
 	if !c.w.weather.traps {
 		unresolved = unresolved[:3]
 	}
+	var order kv.Order
+	if table == "lists" && c.w.options.Seed%8 == 0 && c.w.weather.upgrade == 0 {
+		order = kv.HomeOrder
+	}
 	return engine.TableOptions{
+		Order:      order,
 		Type:       pick(c.w, []engine.TableType{engine.Set, engine.Set, engine.OrderedSet}),
 		Ack:        pick(c.w, []engine.AckLevel{engine.AckAll, engine.AckAll, engine.AckOne, engine.AckQuorum}),
 		Unresolved: pick(c.w, unresolved),

@@ -73,6 +73,12 @@ const (
 	CountBoth         = "delete seen beside a value"
 	CountBehind       = "conditional write at a node that lacks what was read"
 
+	CountAtHome     = "decided at the home for another node"
+	CountUnanswered = "applied at the home and not acknowledged"
+	CountUpdate     = "update or count"
+	CountTwoHomes   = "update that another home has granted too"
+	CountExpired    = "key seen to have ended"
+
 	CountBase          = "siblings with their base"
 	CountBaseForgotten = "siblings whose base is forgotten"
 	CountBaseLacking   = "siblings whose base is elsewhere"

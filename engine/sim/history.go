@@ -29,9 +29,12 @@ func newHistory(o Options) *history {
 	if o.Nodes > 0 {
 		nodes = o.Nodes
 	}
-	h.clients = &clients{w: h.world}
+	h.clients = &clients{w: h.world, updaters: drawUpdaters(h.world)}
 	for i := range nodes {
 		n := h.node("n" + strconv.Itoa(i))
+		if i == 1 && h.clients.updaters != nil && o.Faults.Has(Skew) {
+			n.skew = pick(h.world, []time.Duration{-24 * time.Hour, 24 * time.Hour})
+		}
 		h.after(h.upTo(500*time.Millisecond), func() { n.boot(nil) })
 	}
 	return h
@@ -46,5 +49,11 @@ func (h *history) play() error {
 	h.run(h.length)
 	h.clients.over = true
 	h.rest()
+	if u := h.clients.updaters; u != nil {
+		u.check()
+	}
+	for _, n := range h.running() {
+		n.driver.Cancel()
+	}
 	return h.err
 }

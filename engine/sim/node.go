@@ -114,6 +114,7 @@ func (n *node) boot(legacy *engine.Legacy) {
 		n.w.fail("boot %s: %w", n.name, err)
 		return
 	}
+	n.driver.WatchDecisions(n.decides)
 	if n.disc != nil && n.disc.lacks {
 		n.mendDisc()
 	}
@@ -255,6 +256,9 @@ func (n *node) step(in ...engine.Input) {
 	n.observe()
 	n.hear()
 	n.beginWaits()
+	if n.driver.Resume() {
+		n.wake(0)
+	}
 	life := n.life
 	for _, e := range effects {
 		n.w.trace.effect(n, e)

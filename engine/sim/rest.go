@@ -224,8 +224,11 @@ func (n *node) kept(s *story, e *ghost.Event) bool {
 	return slices.ContainsFunc(s.Events, func(f *ghost.Event) bool { return f.Past.Has(e.Index) && n.kept(s, f) })
 }
 
-func (w *world) survives(e *ghost.Event) bool {
-	return slices.ContainsFunc(w.holders[e], func(h holder) bool { return w.node(h.name).memory == h.memory })
+func (w *world) survives(e *ghost.Event) bool { return w.remembers(w.holders[e]) }
+
+// remembers says whether one of these has kept its memory.
+func (w *world) remembers(holders []holder) bool {
+	return slices.ContainsFunc(holders, func(h holder) bool { return w.node(h.name).memory == h.memory })
 }
 
 func (w *world) storyIDs() []storyID {

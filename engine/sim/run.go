@@ -20,6 +20,8 @@ type Options struct {
 	Length time.Duration
 	// Discs gives every node a disc, and keeps all tables on it.
 	Discs bool
+	// Updates lets the clients update, count and write keys that end; else they do so in some histories.
+	Updates bool
 	// Trace receives a line for everything that happens; nil: nobody reads.
 	Trace io.Writer
 }

@@ -102,6 +102,7 @@ func reached() map[string]int {
 		sim.CountReaped: 900, sim.CountBoth: 1_000, sim.CountBehind: 50, sim.CountUpgrade: 50,
 		sim.CountLoner: 100, sim.CountLonerFound: 100, sim.CountLonerWrite: 250,
 		sim.CountBase: 3_000, sim.CountLateBase: 500, sim.CountNew: 1_000,
+		sim.CountAtHome: 2_500, sim.CountUnanswered: 50, sim.CountUpdate: 2_500,
 		sim.CountMatch: 1_000, sim.CountWatch: 500, sim.CountChange: 2_500,
 	}
 }

@@ -37,6 +37,8 @@ type world struct {
 	brought map[*ghost.Event]written
 	// estates are what those knew who are down.
 	estates map[clock.Actor]estate
+	// errands are the calls for which homes were asked.
+	errands map[engine.Ticket]*errand
 	trace   *trace
 	ledger  ledger
 	counts  Counts
@@ -65,7 +67,7 @@ func newWorld(o Options) *world {
 		options: o, rand: rand.New(rand.NewPCG(o.Seed, 0x73696d)), now: begin, begin: begin, stories: ghost.Histories[storyID]{},
 		holders: map[*ghost.Event][]holder{}, brought: map[*ghost.Event]written{}, estates: map[clock.Actor]estate{}, trace: newTrace(o.Trace),
 		ledger: newLedger(), counts: Counts{}, bases: map[string]clock.Dot{}, origins: map[string]origin{},
-		interrupted: func() error { return nil },
+		errands: map[engine.Ticket]*errand{}, interrupted: func() error { return nil },
 	}
 	w.net = newNetwork(w)
 	return w

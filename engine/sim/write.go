@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // write is one write of a client: one value for each key, or their deletion.
@@ -91,6 +92,8 @@ type asked struct {
 	// left are those of them that were away since, at a node with a disc: it answers later than it knows who has the write. isOver says that it has.
 	left   []clock.Actor
 	isOver bool
+	// isAtHome says that the node decides as the home of the keys.
+	isAtHome bool
 }
 
 // part is what a write does to one key.
@@ -140,17 +143,28 @@ func (n *node) ask(w write) *asked {
 
 // write writes, tells the oracle, and returns what the client is told before any acknowledgement.
 func (n *node) write(w write) error {
+	isOrdered := n.table(w.table).Options.Order == kv.HomeOrder
+	w.ifUnchanged = w.ifUnchanged || isOrdered
 	a := n.ask(w)
+	if n.goesHome(w, isOrdered) {
+		n.writeAtHome(a)
+		return nil
+	}
 	err := n.invoke(w.String(), w.call, func(nodes int, err error) { n.onAck(a, nodes, err) })
+	n.took(a, err)
+	return err
+}
+
+// took tells the oracle that the node has applied a write, or why not.
+func (n *node) took(a *asked, err error) {
 	if err != nil {
 		n.checkRefusal(a, err)
-		return err
+		return
 	}
 	n.wrote(a)
 	a.awaited = n.driver.Awaited()
 	n.fresh = append(n.fresh, a)
 	n.observe()
-	return nil
 }
 
 // wrote tells the oracle of a write that a node has taken. The mutations of one partition are numbered in the order of the keys.
@@ -276,6 +290,8 @@ func (n *node) isBehind(a *asked, p *part) {
 	switch {
 	case !lacks && canTell && !n.mayLag():
 		n.w.fail("%s says that it lacks what %v has read, and has all of it", n.name, a)
+	case a.isAtHome: // it has asked, or does so now
+		return
 	case a.isRetry && n.w.weather.isStill() && lacks && !isLocal(a.table):
 		n.w.fail("%s still lacks what %v has read", n.name, a)
 	case a.isRetry:

@@ -1,6 +1,6 @@
 // Package archive reads and writes backups: a stream of tables with their entries, and of handlers.
 //
-// An archive begins with a line of text, "kvnode backup 1.0". Blocks follow: four bytes that say how
+// An archive begins with a line of text, "kvnode backup 1.1". Blocks follow: four bytes that say how
 // long a block is, four bytes that check this length, the block, packed with zstd, and eight bytes
 // that check everything from the first byte of the archive on. A block holds records in CBOR, maps
 // whose keys are small numbers. What a reader does not know in them it passes over, so that a record
@@ -24,7 +24,7 @@ import (
 // The version of the format that this package writes. It reads all of the same major version.
 const (
 	Major = 1
-	Minor = 0
+	Minor = 1
 )
 
 // Record is one thing in an archive: one of its fields is set, or none when a later minor version has
@@ -98,6 +98,16 @@ type Version struct {
 	Value   []byte          `cbor:"1,keyasint,omitempty"`
 	Stamp   clock.Timestamp `cbor:"2,keyasint"`
 	Deleted bool            `cbor:"3,keyasint,omitempty"`
+	// Expires is when a value ends, in milliseconds since 1970; 0 for never. Since version 1.1.
+	Expires int64 `cbor:"4,keyasint,omitempty"`
+}
+
+// End is when the version ends, the zero time for never.
+func (v Version) End() time.Time {
+	if v.Expires == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(v.Expires).UTC()
 }
 
 // end is the last record. Records counts those before it.
@@ -158,5 +168,5 @@ func (e *Entry) check() error {
 
 // Equals reports whether readers see the same in both versions.
 func (v Version) Equals(w Version) bool {
-	return v.Deleted == w.Deleted && bytes.Equal(v.Value, w.Value)
+	return v.Deleted == w.Deleted && v.Expires == w.Expires && bytes.Equal(v.Value, w.Value)
 }

@@ -1,0 +1,243 @@
+package engine_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/kv"
+)
+
+const gone = "(key not found)"
+
+// skewed is a cluster with the table carts in which the clock of a is wrong.
+func skewed(t *testing.T, by time.Duration) *enginetest.Cluster {
+	t.Helper()
+	c := enginetest.NewCluster(t, 1)
+	c.Start("a", func(cfg *engine.Config) { cfg.Now = func() time.Time { return time.Now().Add(by) } })
+	c.StartAll("b", "c")
+	create(t, c.Node("a"), "carts", "")
+	c.Pass(2 * time.Second)
+	return c
+}
+
+func TestOneWrongClockNeitherEndsNorProlongsASession(t *testing.T) {
+	for _, by := range []time.Duration{24 * time.Hour, -24 * time.Hour} {
+		for _, sides := range [][2][]string{{}, {{"a"}, {"b", "c"}}, {{"a", "b"}, {"c"}}} {
+			synctest.Test(t, func(t *testing.T) {
+				c := skewed(t, by)
+				for _, name := range c.Names() {
+					put(t, c.Node(name), "carts", name, "session", kv.WithTTL(5*time.Second))
+				}
+				c.Net().Cut(sides[0], sides[1])
+				c.Pass(4900 * time.Millisecond)
+				for _, name := range c.Names() {
+					everywhere(t, c, name, "session")
+					require.InDelta(t, 100, get(t, c.Node(name), "a").TTL.Milliseconds(), 20)
+				}
+				c.Pass(200 * time.Millisecond)
+				for _, name := range c.Names() {
+					everywhere(t, c, name, gone)
+					require.Zero(t, info(t, c.Node(name), "carts").Keys)
+				}
+				c.Converge()
+				c.Await("nothing is left", func() bool { return engine.NumHeld(c.Node("a").Engine, "carts") == 0 })
+			})
+		}
+	}
+}
+
+func TestWithoutAMajorityWhatHasEndedIsAbsentAndNotDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openWith(t, engine.TableOptions{TTL: "3s"})
+		a := c.Node("a")
+		for _, key := range []string{"claimed", "counted", "changed", "put"} {
+			put(t, a, "carts", key, "7")
+		}
+		read := token(t, a, "carts", "changed")
+		isolate(c)
+		c.Pass(2 * time.Second)
+		require.Equal(t, 4, engine.NumHeld(a.Engine, "carts"))
+		require.Zero(t, engine.NumHeld(c.Node("b").Engine, "carts"))
+		for e := range a.Match(t.Context(), "carts", engine.Pattern{}) {
+			require.Fail(t, "a key that has ended is matched", e.Key)
+		}
+
+		require.ErrorIs(t, tryPut(t.Context(), a, "changed", "8", engine.IfUnchanged(read)), engine.ErrConflict)
+		_, err := a.Persist(t.Context(), "carts", "changed")
+		require.ErrorIs(t, err, engine.ErrNotFound)
+		put(t, a, "carts", "claimed", "8", kv.IfAbsent())
+		require.EqualValues(t, 1, incr(t, a, "counted", 1))
+		require.False(t, write(t, a, engine.KV{Key: "put"}).Previous[0].Exists())
+	})
+}
+
+func TestSameValueWithAnotherMomentIsAWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openWith(t, engine.TableOptions{})
+		put(t, c.Node("a"), "carts", "k", "same")
+		for range 3 {
+			put(t, c.Node("a"), "carts", "k", "same", kv.WithTTL(time.Second))
+			c.Pass(700 * time.Millisecond)
+			require.Positive(t, get(t, c.Node("b"), "k").TTL)
+		}
+		put(t, c.Node("a"), "carts", "k", "same")
+		c.Pass(time.Second)
+		everywhere(t, c, "k", "same")
+	})
+}
+
+func TestWriteBesideAnExpirySurvivesAndMeetsNoDelete(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openWith(t, engine.TableOptions{Deletes: engine.VisibleDeletes, TTL: "3s"})
+		part(t, c, "session")
+		_, err := c.Node("a").Persist(t.Context(), "carts", "k")
+		require.NoError(t, err)
+		c.Await("the others have deleted it", func() bool { return engine.NumHeld(c.Node("b").Engine, "carts") == 0 })
+		c.Converge()
+		everywhere(t, c, "k", "session")
+		require.Len(t, get(t, c.Node("c"), "k").Siblings, 1)
+	})
+}
+
+func TestKeyEndsWithTheLastOfItsVersions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openWith(t, engine.TableOptions{})
+		a := c.Node("a")
+		for key, ttl := range map[string]time.Duration{"later": 3 * time.Second, "stays": kv.Forever} {
+			read := engine.WithContext(token(t, a, "carts", key))
+			put(t, a, "carts", key, "long", read, kv.WithTTL(ttl))
+			put(t, a, "carts", key, "short", read, kv.WithTTL(time.Second))
+		}
+		c.Pass(2 * time.Second)
+		require.Len(t, get(t, c.Node("b"), "later").Siblings, 2)
+		c.Pass(2 * time.Second)
+		everywhere(t, c, "later", gone)
+		_, err := c.Node("b").Expire(t.Context(), "carts", "stays", time.Second)
+		require.NoError(t, err)
+		require.Len(t, get(t, a, "stays").Siblings, 2, "nobody has decided them")
+		c.Pass(2 * time.Second)
+		everywhere(t, c, "stays", gone)
+	})
+}
+
+func TestCountingUpdatingAndSettlingProlongNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openWith(t, engine.TableOptions{TTL: "1h", Unresolved: engine.LWW})
+		a := c.Node("a")
+		fork(t, a, "k", "1", "2")
+		end := get(t, a, "k").Expires
+		c.Pass(time.Second)
+		_, err := a.Settle(t.Context(), "carts")
+		require.NoError(t, err)
+		incr(t, a, "k", 1, kv.WithTTL(2*time.Hour))
+		_, err = a.Update(t.Context(), "carts", "k", addOne)
+		require.NoError(t, err)
+		require.Equal(t, end, get(t, c.Node("b"), "k").Expires)
+
+		put(t, a, "carts", "k", "1", kv.WithTTL(kv.Forever))
+		incr(t, a, "k", 1)
+		require.True(t, get(t, a, "k").Persistent)
+		incr(t, a, "k", 1, kv.WithTTL(time.Minute))
+		require.InDelta(t, 60, get(t, a, "k").TTL.Seconds(), 1)
+		require.ErrorIs(t, tryPut(t.Context(), a, "k", "1", kv.WithTTL(0)), kv.ErrBadTTL)
+	})
+}
+
+func TestWatchersSeeKeysEndAlsoInLocalTables(t *testing.T) {
+	for _, local := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := openWith(t, engine.TableOptions{TTL: "1s", Local: local})
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			defer cancel()
+			for _, name := range c.Names() {
+				put(t, c.Node(name), "carts", "k", "v")
+				for change, err := range c.Node(name).Watch(ctx, "carts", engine.Pattern{}) {
+					require.NoError(t, err)
+					require.True(t, change.Deleted)
+					break
+				}
+			}
+		})
+	}
+}
+
+func TestDeletingKeepsUpWithWritersOfKeysThatEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := open(t, "", "a")
+		batch := make([]engine.KV, 1000)
+		for round := range 20 {
+			for i := range batch {
+				batch[i].Key = fmt.Sprint(round, i)
+			}
+			_, err := c.Node("a").Put(t.Context(), "carts", batch, kv.WithTTL(100*time.Millisecond))
+			require.NoError(t, err)
+			c.Pass(engine.TickInterval)
+			require.LessOrEqual(t, engine.NumHeld(c.Node("a").Engine, "carts"), 5*len(batch))
+		}
+	})
+}
+
+func TestMomentsComeBackFromBackupsAndExports(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openWith(t, engine.TableOptions{TTL: "60m"})
+		a := c.Node("a")
+		fork(t, a, "siblings", "1", "2")
+		put(t, a, "carts", "ends", "v", kv.WithTTL(time.Minute))
+		put(t, a, "carts", "stays", "v", kv.WithTTL(kv.Forever))
+		put(t, a, "carts", "ended", "v", kv.WithTTL(time.Second))
+		backup := backUp(t, a)
+		c.Pass(2 * time.Second)
+
+		restored, imported := fresh(t, 2), fresh(t, 3)
+		require.Equal(t, 1, restore(t, restored, backup).Tables[0].Expired)
+		options := info(t, restored, "carts").Options
+		require.EqualValues(t, "1h", options.TTL)
+		_, err := imported.CreateTable(t.Context(), "carts", options)
+		require.NoError(t, err)
+		for _, key := range []string{"siblings", "ends", "stays"} {
+			was := get(t, a, key)
+			write(t, imported, was.KV())
+			require.Equal(t, was.Expires, get(t, restored, key).Expires, key)
+			require.Equal(t, was.Expires, get(t, imported, key).Expires, key)
+		}
+	})
+}
+
+func TestKeysOnDiscEndAfterAStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, disc := enginetest.NewCluster(t, 1), &enginetest.Disc{}
+		_, err := c.Start("a", disc.Use).CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisc, TTL: "5s"})
+		require.NoError(t, err)
+		incr(t, c.Node("a"), "k", 1)
+		end := get(t, c.Node("a"), "k").Expires
+		c.Crash("a")
+		require.Equal(t, end, get(t, c.Start("a", disc.Use), "k").Expires)
+		c.Pass(6 * time.Second)
+		require.Zero(t, engine.NumHeld(c.Node("a").Engine, "carts"))
+	})
+}
+
+func TestOrderAndTimeToLiveChangeOnBothSidesOfASplit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openWith(t, engine.TableOptions{TTL: "1h"})
+		part(t, c, "from before")
+		for name, o := range map[string]engine.TableOptions{"a": {TTL: kv.NoTTL}, "b": {Order: kv.HomeOrder}} {
+			_, err := c.Node(name).AlterTable(t.Context(), "carts", o)
+			require.NoError(t, err)
+		}
+		c.Converge()
+		again, err := c.Node("c").CreateTable(t.Context(), "carts", engine.TableOptions{TTL: kv.NoTTL})
+		require.NoError(t, err)
+		require.Equal(t, kv.HomeOrder, again.Options.Order)
+		put(t, c.Node("c"), "carts", "l", "from now")
+		require.Zero(t, get(t, c.Node("a"), "l").TTL)
+		require.Positive(t, get(t, c.Node("a"), "k").TTL)
+	})
+}

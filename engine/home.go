@@ -1,0 +1,240 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/replica"
+)
+
+// What depends on the state of a key is decided at one member, its home, in that one's step. The
+// members do not agree on who that is: each goes by whom it sees, and a home asks the others for a
+// key before it decides for the first time (see canvassing). While they see different things there
+// may be two homes. What both have decided then stands side by side, as any concurrent writes do.
+
+const (
+	// maxRequestBytes bounds the requests that wait at a home; each counts requestBytes besides its
+	// keys and values.
+	maxRequestBytes = 64 << 20
+	requestBytes    = 1 << 10
+)
+
+var (
+	// errMoved says that the receiver has not decided a request, and never will.
+	errMoved = errors.New("the key is not at home here")
+	errFull  = fmt.Errorf("%w: too many requests wait at the home of the key; nothing was written", ErrOverloaded)
+	errBusy  = fmt.Errorf("%w: others keep the key busy; nothing was written", ErrOverloaded)
+)
+
+// home decides for the keys that are at home here.
+type home struct {
+	courier
+
+	waiting *waiting
+	cases   *cases
+
+	askers     askers
+	canvassing canvassing
+	turns      turns
+	// due are the requests to look at when the step ends; bytes is the size of all undecided ones.
+	due      []*request
+	bytes    int
+	isClosed bool
+	// watch is told of each decision before it is taken; see Driver.WatchDecisions.
+	watch func(*request) Observer
+}
+
+// Ticket names a request to a home in the whole cluster.
+type Ticket struct {
+	Asker  clock.Actor
+	Number uint64
+}
+
+// request is what a node, this one too, wants decided here.
+type request struct {
+	task
+	Ticket
+
+	ws      []replica.Write
+	isFinal bool
+	tell    func(answer)
+
+	came time.Time
+	size int
+	// canvassed is the round in which the members were asked for its keys, 0 for none.
+	canvassed uint64
+	isDecided bool
+}
+
+// answer is what has come of a request.
+type answer struct {
+	err error
+	// homes are those of the keys, with errMoved; nil when the receiver cannot tell.
+	homes []clock.Actor
+	// done is nil when nothing was applied.
+	done  []replica.Written
+	acked int
+	count int64
+	// time is the cluster's at the home.
+	time replica.Moment
+}
+
+func newHome() home {
+	return home{
+		askers: askers{by: map[clock.Actor]*asker{}}, canvassing: canvassing{round: 1, open: map[uint64]*canvass{}}, turns: turns{},
+		watch: func(*request) Observer { return nobody{} },
+	}
+}
+
+// key names the first key.
+func (r *request) key() caseID { return caseID{r.Table, r.Epoch, r.ws[0].Key} }
+
+// admit takes a request, if there is room for it.
+func (h *home) admit(r *request) {
+	if h.bytes >= maxRequestBytes && r.Turn == 0 {
+		r.tell(answer{err: errFull})
+		return
+	}
+	r.came, r.size = h.now, requestBytes+sizeOf(r.ws)
+	h.bytes += r.size
+	h.due = append(h.due, r)
+}
+
+// tick ends the waits that have lasted long enough.
+func (h *home) tick() {
+	h.canvassing.pursue()
+	h.askers.expire()
+	h.due = append(h.due, h.turns.expire(h.now, h.members.isHere, h.isLate)...)
+}
+
+// decideDue decides all that has nothing to wait for.
+func (h *home) decideDue() {
+	for len(h.due) > 0 {
+		due := h.due
+		h.due = nil
+		for _, r := range due {
+			for key := r.key(); r != nil; r = h.turns.next(key) {
+				h.consider(r)
+			}
+		}
+	}
+}
+
+// consider decides a request, refuses it, or lets it wait.
+func (h *home) consider(r *request) {
+	t, err := h.space.tableAt(r.Table, r.Epoch)
+	if err != nil || !h.serves(t, r) || r.Verb == verbEndTurn {
+		h.conclude(r, answer{err: errMoved})
+		return
+	}
+	homes := make([]clock.Actor, len(r.ws))
+	for i, w := range r.ws {
+		homes[i] = h.members.homeOf(t, w.Key)
+	}
+	isHome := !slices.ContainsFunc(homes, func(a clock.Actor) bool { return a != h.cfg.Actor })
+	switch {
+	case !isHome && !r.isFinal:
+		h.conclude(r, answer{err: errMoved, homes: homes})
+	case !isHome && h.leaving != nil:
+		h.conclude(r, answer{err: errMoved})
+	case h.isLate(r):
+		h.conclude(r, answer{err: errBusy})
+	case h.turns.holdsUp(r):
+	case h.canvassing.knows(t, r, isHome):
+		h.decide(t, r)
+	default:
+		h.canvassing.begin(t, r)
+	}
+}
+
+// serves says whether this node can decide a request now.
+func (h *home) serves(t *table, r *request) bool {
+	isUp := h.members.boot.ready && !h.isClosed && !h.stopped && !h.frozen.Load()
+	return isUp && h.members.isHere(r.Asker) && (!t.options.Local || r.Asker == h.cfg.Actor)
+}
+
+// isLate says whether a request has waited so long that there is little time to confirm it.
+func (h *home) isLate(r *request) bool {
+	return h.now.Sub(r.came) > max(h.cfg.AckTimeout/2, 2*canvassPatience)
+}
+
+func (h *home) decide(t *table, r *request) {
+	a := answer{time: h.time()}
+	if r.Verb == verbTakeTurn {
+		h.turns.give(r, h.now)
+		h.conclude(r, a)
+		return
+	}
+	observer := h.watch(r)
+	a.err = h.write(t, r, &a)
+	observer.Decided(a.err)
+	switch {
+	case errors.Is(a.err, replica.ErrBehind) && r.canvassed == 0:
+		h.canvassing.begin(t, r)
+	case a.err != nil || !r.writes():
+		h.conclude(r, a)
+	default:
+		h.confirm(t, r, a, observer)
+	}
+}
+
+// write applies a request. The step sends what waits in the backlog, so it must not wait for room.
+func (h *home) write(t *table, r *request, a *answer) (err error) {
+	if r.writes() {
+		if err := h.reachable(t, r.Level); err != nil {
+			return err
+		}
+	}
+	parts, isCounter := t.partitionsOf(r.ws), r.Verb == verbCount && h.space.isCounter(t)
+	changeAll(parts, func() {
+		if r.Verb == verbCount {
+			a.count, err = h.countLocked(t, r, isCounter, a.time)
+		}
+		if err == nil && r.writes() {
+			a.done, err = h.applyNowLocked(t, r.ws, parts)
+		}
+	})
+	return err
+}
+
+// confirm answers once enough members have what was written.
+func (h *home) confirm(t *table, r *request, a answer, observer Observer) {
+	r.isDecided = true
+	h.leave(r)
+	t.announce(r.ws, a.done, func(key string) { h.cases.noticeConflict(t, key) })
+	w := newWaiter(t, r.ws, a.done, r.Level, max(h.cfg.AckTimeout-h.now.Sub(r.came), h.cfg.AckTimeout/2))
+	w.done = func(acked int, err error) {
+		observer.Confirmed(acked, err)
+		a.acked, a.err = acked, err
+		r.tell(a)
+	}
+	h.waiting.await(w)
+}
+
+// conclude answers a request that has written nothing.
+func (h *home) conclude(r *request, a answer) {
+	h.leave(r)
+	r.tell(a)
+}
+
+// leave gives back the room of a request, and the turn that it ends.
+func (h *home) leave(r *request) {
+	h.bytes -= r.size
+	h.turns.end(r)
+}
+
+// close decides nothing any more, and tells the members, so that they can ask elsewhere.
+func (h *home) close() {
+	if h.isClosed || h.members.boot.loner || !h.space.understands(releaseFour) {
+		return
+	}
+	h.isClosed = true
+	for _, p := range h.members.sorted {
+		if p.knowsHomes() {
+			h.carry(p.actor, frameFarewell, h.askers.farewell(p.actor))
+		}
+	}
+}

@@ -1,0 +1,249 @@
+package engine_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/bus"
+	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// homedAt returns a key of carts whose home is this node, once all nodes agree on that.
+func homedAt(t *testing.T, c *enginetest.Cluster, name string) string {
+	t.Helper()
+	c.Pass(2 * time.Second)
+	s, err := c.Node(name).Status(t.Context())
+	require.NoError(t, err)
+	for i := 0; ; i++ {
+		if key := "k" + strconv.Itoa(i); engine.HomeOf(c.Node(name).Engine, "carts", key) == s.Actor {
+			return key
+		}
+	}
+}
+
+// together runs clients at all nodes in turn, and returns their errors.
+func together(c *enginetest.Cluster, clients int, do func(i int, n *enginetest.Node) error) []error {
+	var all sync.WaitGroup
+	errs := make([]error, clients)
+	for i := range clients {
+		n := c.Node(c.Names()[i%len(c.Names())])
+		all.Go(func() { errs[i] = do(i, n) })
+	}
+	all.Wait()
+	return errs
+}
+
+func tryPut(ctx context.Context, n *enginetest.Node, key, value string, opts ...engine.WriteOption) error {
+	_, err := n.Put(ctx, "carts", []engine.KV{{Key: key, Value: []byte(value)}}, opts...)
+	return err
+}
+
+func openWith(t *testing.T, o engine.TableOptions) *enginetest.Cluster {
+	t.Helper()
+	c := enginetest.NewCluster(t, 1)
+	c.StartAll("a", "b", "c")
+	_, err := c.Node("a").CreateTable(t.Context(), "carts", o)
+	require.NoError(t, err)
+	c.Pass(2 * time.Second)
+	return c
+}
+
+func TestOfConditionalWritesAtAllNodesExactlyOneHolds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openWith(t, engine.TableOptions{})
+		c.Net().SetFaults(bus.Faults{Delay: time.Millisecond, Jitter: 5 * time.Millisecond})
+		for round := range 20 {
+			key, condition := strconv.Itoa(round/2), kv.IfAbsent()
+			if round%2 == 1 {
+				condition = engine.IfUnchanged(token(t, c.Node("b"), "carts", key))
+			}
+			seen := make([]string, 9)
+			errs := together(c, len(seen), func(i int, n *enginetest.Node) error {
+				defer func() { seen[i] = n.Value(t.Context(), "carts", key) }()
+				return tryPut(t.Context(), n, key, fmt.Sprint(round, i), condition, engine.WithAck(engine.AckLocal))
+			})
+			winner := slices.Index(errs, nil)
+			for i, err := range errs {
+				require.Equal(t, i != winner, errors.Is(err, engine.ErrConflict), "%v", errs)
+				require.Equal(t, fmt.Sprint(round, winner), seen[i], "who is refused sees why")
+			}
+		}
+		require.Zero(t, c.Count(engine.EventConflict))
+	})
+}
+
+func TestHomeAsksTheMembersBeforeItDecidesForTheFirstTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openWith(t, engine.TableOptions{})
+		key := homedAt(t, c, "a")
+		c.Net().CutLink("b", "a")
+		put(t, c.Node("b"), "carts", key, "first", engine.WithAck(engine.AckLocal))
+		synctest.Wait()
+		c.Net().Heal()
+		require.ErrorIs(t, tryPut(t.Context(), c.Node("a"), key, "second", kv.IfAbsent()), engine.ErrConflict)
+	})
+}
+
+func TestRequestBringsWhatTheAskingNodeHas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openWith(t, engine.TableOptions{})
+		key := homedAt(t, c, "a")
+		incr(t, c.Node("b"), key, 1)
+		c.Net().CutLink("b", "a")
+		put(t, c.Node("b"), "carts", key, "10", engine.WithAck(engine.AckLocal))
+		synctest.Wait()
+		c.Net().Heal()
+		require.EqualValues(t, 11, incr(t, c.Node("b"), key, 1))
+	})
+}
+
+func TestHomeIsAmongThoseThatConfirmAWrite(t *testing.T) {
+	for _, level := range []engine.AckLevel{engine.AckOne, engine.AckQuorum} {
+		synctest.Test(t, func(t *testing.T) {
+			c := openWith(t, engine.TableOptions{Ack: level})
+			key := homedAt(t, c, "a")
+			c.Net().Cut([]string{"a"}, []string{"b", "c"})
+			time.AfterFunc(300*time.Millisecond, c.Net().Heal)
+			put(t, c.Node("b"), "carts", key, "confirmed")
+			require.Equal(t, "confirmed", c.Node("a").Value(t.Context(), "carts", key))
+		})
+	}
+}
+
+func TestHomeThatHearsNothingHoldsNobodyUpForLong(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openWith(t, engine.TableOptions{Ack: engine.AckQuorum})
+		key := homedAt(t, c, "a")
+		c.Net().CutLink("b", "a")
+		c.Net().CutLink("c", "a")
+		put(t, c.Node("c"), "carts", key, "0")
+		put(t, c.Node("b"), "carts", key, "1")
+		require.EqualValues(t, 2, incr(t, c.Node("b"), key, 1))
+		require.EqualValues(t, 3, incr(t, c.Node("c"), key, 1))
+	})
+}
+
+func TestWriteWhoseAnswerIsLostIsRepeatedAtNoOtherHome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openWith(t, engine.TableOptions{Handler: "counter"})
+		key := homedAt(t, c, "a")
+		incr(t, c.Node("b"), key, 1)
+		c.Net().CutLink("a", "b")
+		_, err := c.Node("b").Incr(t.Context(), "carts", key, 1)
+		require.ErrorIs(t, err, engine.ErrNotAcknowledged)
+		require.ErrorContains(t, err, "may have been applied")
+		c.Converge()
+		require.EqualValues(t, 2, incr(t, c.Node("c"), key, 0), "once, however often it was sent")
+	})
+}
+
+func TestWhatAHomeThatLeavesHasNotDecidedGoesToTheNextOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openWith(t, engine.TableOptions{})
+		key, b := homedAt(t, c, "a"), c.Node("b")
+		c.Net().CutLink("b", "a")
+		told := make(chan error)
+		go func() {
+			_, err := b.Incr(t.Context(), "carts", key, 1, engine.WithAck(engine.AckOne))
+			told <- err
+		}()
+		synctest.Wait()
+		c.Net().Heal()
+		c.Restart("a")
+		require.NoError(t, <-told)
+		require.Equal(t, "1", b.Value(t.Context(), "carts", key))
+	})
+}
+
+func TestConnectedNodesMakeNoConflictInATableWithOrderHome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openWith(t, engine.TableOptions{Order: kv.HomeOrder, Ack: engine.AckLocal})
+		c.Net().SetFaults(bus.Faults{Delay: time.Millisecond, Jitter: 5 * time.Millisecond})
+		before, replaced := token(t, c.Node("a"), "carts", "0"), make([]string, 30)
+		require.NoError(t, errors.Join(together(c, len(replaced), func(i int, n *enginetest.Node) error {
+			var batch []engine.KV
+			for key := range 8 {
+				batch = append(batch, engine.KV{Key: strconv.Itoa(key), Value: []byte(strconv.Itoa(i))})
+			}
+			done, err := n.Put(t.Context(), "carts", batch)
+			if err == nil {
+				replaced[i] = string(done.Previous[3].Value)
+			}
+			return err
+		})...))
+		require.Len(t, slices.Compact(slices.Sorted(slices.Values(replaced))), len(replaced), "each has replaced another one")
+		require.ErrorIs(t, tryPut(t.Context(), c.Node("b"), "0", "late", engine.WithContext(before)), engine.ErrConflict)
+		c.Converge()
+		require.Zero(t, c.Count(engine.EventConflict))
+
+		isolate(c)
+		put(t, c.Node("a"), "carts", "0", "left")
+		put(t, c.Node("b"), "carts", "0", "right")
+		c.Converge()
+		require.Len(t, get(t, c.Node("c"), "0").Siblings, 2)
+	})
+}
+
+func TestBatchSaysWhichKeysTheirHomeHasRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openWith(t, engine.TableOptions{Order: kv.HomeOrder})
+		good, bad := homedAt(t, c, "b"), homedAt(t, c, "c")
+		done, err := c.Node("a").Put(t.Context(), "carts", []engine.KV{{Key: good, Value: []byte("v")}, {Key: bad, Siblings: make([]engine.Version, 300)}})
+		refused, ok := errors.AsType[*kv.RefusedKeysError](err)
+		require.True(t, ok, "%v", err)
+		require.Equal(t, []string{bad}, refused.Keys)
+		require.ErrorIs(t, err, engine.ErrTooManySiblings)
+		require.Empty(t, done.Contexts[1])
+		put(t, c.Node("c"), "carts", good, "w", engine.IfUnchanged(done.Contexts[0]))
+	})
+}
+
+func TestLargestValuesAreDecidedAtTheirHome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openWith(t, engine.TableOptions{Order: kv.HomeOrder, Ack: engine.AckLocal})
+		key, value := homedAt(t, c, "a"), strings.Repeat("x", engine.MaxValueBytes)
+		put(t, c.Node("b"), "carts", key, value, kv.IfAbsent())
+		require.Len(t, get(t, c.Node("b"), key).Value, len(value))
+		large := []byte(value)
+		_, err := c.Node("b").Put(t.Context(), "carts", []engine.KV{{Key: "1", Value: large}, {Key: "2", Value: large}, {Key: "3", Value: large}})
+		require.ErrorContains(t, err, "in a table with order home")
+	})
+}
+
+func TestWhatNeedsHomesIsRefusedUntilAllMembersKnowThem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := enginetest.NewCluster(t, 1)
+		require.NoError(t, c.Start("elder", ofRelease(3)).AwaitReady(t.Context()))
+		a := c.Start("a")
+		create(t, a, "carts", "")
+		put(t, a, "carts", "k", "1", kv.IfAbsent())
+		require.ErrorIs(t, tryPut(t.Context(), a, "k", "2", kv.IfAbsent()), engine.ErrConflict)
+		_, counting := a.Incr(t.Context(), "carts", "k", 1)
+		_, updating := a.Update(t.Context(), "carts", "k", addOne)
+		_, expiring := a.Expire(t.Context(), "carts", "k", time.Hour)
+		_, ordering := a.CreateTable(t.Context(), "t", engine.TableOptions{Order: kv.HomeOrder})
+		_, limiting := a.CreateTable(t.Context(), "t", engine.TableOptions{TTL: "1h"})
+		for _, err := range []error{counting, updating, expiring, ordering, limiting, tryPut(t.Context(), a, "k", "2", kv.WithTTL(time.Hour))} {
+			require.ErrorIs(t, err, kv.ErrOldMembers)
+			require.ErrorContains(t, err, "elder")
+		}
+
+		c.Net().CutLink("elder", "a")
+		put(t, c.Node("elder"), "carts", "k", "2", engine.WithAck(engine.AckLocal))
+		synctest.Wait()
+		c.Net().Heal()
+		put(t, a, "carts", "k", "3", engine.IfUnchanged(token(t, c.Node("elder"), "carts", "k")))
+	})
+}

@@ -1,0 +1,292 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// verb is what a home is asked to do.
+type verb int
+
+const (
+	// verbWrite writes all keys or none.
+	verbWrite verb = iota
+	// verbCount adds to the number at a key.
+	verbCount
+	// verbTakeTurn lets others wait for a key until a request names the turn; verbEndTurn does no
+	// more than that.
+	verbTakeTurn
+	verbEndTurn
+)
+
+// task is what a client wants of the homes of some keys.
+type task struct {
+	_     struct{} `cbor:",toarray"`
+	Table string
+	Epoch uint64
+	Verb  verb
+	Level AckLevel
+	// Turn is the number of the request that has taken the turn which this one ends, or 0.
+	Turn uint64
+	// By is what is counted. Limits says that a key without an end gets that of the write.
+	By     int64
+	Limits bool
+}
+
+// writes says whether doing it twice could do harm.
+func (t task) writes() bool { return t.Verb == verbWrite || t.Verb == verbCount && t.By != 0 }
+
+// requestFrame asks a home to decide. It is sent again until it is answered.
+type requestFrame struct {
+	_ struct{} `cbor:",toarray"`
+	// Number counts the sender's requests; it waits for none below Floor.
+	Number, Floor uint64
+	Seals, View   uint64
+	// Final says that the request was passed on, so that the receiver decides, home or not.
+	Final   bool
+	Task    task
+	Writes  []sentWrite
+	Objects []mutationGroup
+}
+
+// sentWrite is a replica.Write, with the name of the versions that its sender has of the key.
+type sentWrite struct {
+	_        struct{} `cbor:",toarray"`
+	Key, Has []byte
+	// Versions are one, or the siblings of a fork.
+	Versions []sentVersion
+	Base     *sentVersion
+	New      bool
+	If       []sentSeen
+}
+
+type sentVersion struct {
+	_       struct{} `cbor:",toarray"`
+	Value   []byte
+	Deleted bool
+	Ends    replica.Moment
+}
+
+// sentSeen is a replica.Seen; what is nil there is nil here.
+type sentSeen struct {
+	_        struct{} `cbor:",toarray"`
+	Context  []clock.Dot
+	Standing []byte
+	Whole    bool
+}
+
+// answerFrame tells what has come of a request.
+type answerFrame struct {
+	_             struct{} `cbor:",toarray"`
+	Number, Seals uint64
+	// Errors has a bit for each of toldErrors that the error is whose text is Reason.
+	Errors  uint64
+	Reason  string
+	Homes   []clock.Actor
+	Acked   int
+	Count   int64
+	Time    replica.Moment
+	Results []sentResult
+	Objects []mutationGroup
+}
+
+// sentResult is a replica.Written. Previous is a delta, and nil where the asking node had the same.
+type sentResult struct {
+	_               struct{} `cbor:",toarray"`
+	New             bool
+	Previous        []byte
+	Stands, Context []clock.Dot
+}
+
+// farewellFrame is the last word of a home: of the receiver's requests from Floor on it has decided
+// these, and will never decide another.
+type farewellFrame struct {
+	_       struct{} `cbor:",toarray"`
+	Floor   uint64
+	Decided []uint64
+}
+
+// canvassFrame asks for the objects of keys, unless their versions are those that Has names.
+type canvassFrame struct {
+	_         struct{} `cbor:",toarray"`
+	Number    uint64
+	Table     string
+	Epoch     uint64
+	Keys, Has [][]byte
+}
+
+// canvassedFrame answers it.
+type canvassedFrame struct {
+	_             struct{} `cbor:",toarray"`
+	Number, Seals uint64
+	Objects       []mutationGroup
+}
+
+// toldErrors are the errors that keep their identity between nodes. Their places are on the wire.
+func toldErrors() []error {
+	return []error{
+		errMoved, errBusy, errUnjudged, ErrConflict, replica.ErrBehind, ErrBadContext, ErrTooManySiblings, ErrNoQuorum,
+		ErrOverloaded, ErrNotAcknowledged, ErrClosed, kv.ErrNotNumber, ErrValueTooLarge,
+	}
+}
+
+// wordedError is some errors in other words.
+type wordedError struct {
+	text string
+	is   []error
+}
+
+func (e *wordedError) Error() string   { return e.text }
+func (e *wordedError) Unwrap() []error { return e.is }
+
+// sendWrite is a write on its way from a node that has these versions of the key.
+func sendWrite(w replica.Write, has []replica.Version) sentWrite {
+	out := sentWrite{Key: []byte(w.Key), Has: []byte(replica.StandingOf(has))}
+	for _, seen := range w.If {
+		s := sentSeen{Context: append(dotsOf(seen.Context), dotsOf(seen.Over)...), Whole: seen.Whole}
+		if seen.Standing != nil {
+			s.Standing = []byte(*seen.Standing)
+		}
+		out.If = append(out.If, s)
+	}
+	if w.Fork == nil {
+		out.Versions = []sentVersion{{Value: w.Value, Deleted: w.Delete, Ends: w.Ends}}
+		return out
+	}
+	for _, v := range w.Fork.Siblings {
+		out.Versions = append(out.Versions, sentVersion{Value: v.Value, Deleted: v.Deleted, Ends: v.Ends})
+	}
+	if out.New = w.Fork.New; w.Fork.Base != nil {
+		out.Base = &sentVersion{Value: w.Fork.Base.Value, Deleted: w.Fork.Base.Deleted}
+	}
+	return out
+}
+
+// write is the reverse of sendWrite.
+func (s sentWrite) write(at *space) (replica.Write, error) {
+	w := replica.Write{Key: string(s.Key)}
+	for _, sent := range s.If {
+		seen := replica.Seen{Context: contextOf(sent.Context), Whole: sent.Whole}
+		if seen.Over = at.takeRetired(seen.Context); sent.Standing != nil {
+			seen.Standing = new(replica.Standing(sent.Standing))
+		}
+		w.If = append(w.If, seen)
+	}
+	if len(s.Versions) == 1 {
+		w.Value, w.Delete, w.Ends = s.Versions[0].Value, s.Versions[0].Deleted, s.Versions[0].Ends
+		return w, validKey(w.Key)
+	}
+	w.Fork = &replica.Fork{New: s.New}
+	for _, v := range s.Versions {
+		w.Fork.Siblings = append(w.Fork.Siblings, v.version())
+	}
+	if s.Base != nil {
+		w.Fork.Base = new(s.Base.version())
+	}
+	if replica.IsAbsent(w.Fork.Siblings) {
+		return w, ErrBadSiblings
+	}
+	return w, validKey(w.Key)
+}
+
+func (v sentVersion) version() replica.Version {
+	if v.Deleted {
+		return replica.Version{Deleted: true}
+	}
+	return replica.Version{Value: v.Value, Ends: v.Ends}
+}
+
+// sendAnswer is an answer on its way to a node that had these versions of the keys.
+func sendAnswer(a answer, has []replica.Standing) *answerFrame {
+	f := &answerFrame{Homes: a.homes, Acked: a.acked, Count: a.count, Time: a.time}
+	if a.err != nil {
+		f.Reason = strings.ToValidUTF8(a.err.Error(), "?")
+		for bit, told := range toldErrors() {
+			if errors.Is(a.err, told) {
+				f.Errors |= 1 << bit
+			}
+		}
+	}
+	for i, d := range a.done {
+		f.Results = append(f.Results, sendResult(d, has[i]))
+	}
+	return f
+}
+
+func sendResult(d replica.Written, has replica.Standing) sentResult {
+	r := sentResult{New: d.New, Context: dotsOf(d.Context)}
+	if replica.StandingOf(d.Previous) != has {
+		r.Previous = replica.Delta{Base: d.Context, Objects: []replica.Packed{{Object: replica.Object{Versions: d.Previous}}}}.AppendBinary(nil)
+	}
+	if !replica.IsAbsent(d.Versions) {
+		for _, v := range d.Versions {
+			r.Stands = append(r.Stands, v.Dot)
+		}
+	}
+	return r
+}
+
+// answer is the reverse of sendAnswer. Of the versions that stand it has the dots alone.
+func (f answerFrame) answer(had [][]replica.Version) (answer, error) {
+	a := answer{homes: f.Homes, acked: f.Acked, count: f.Count, time: f.Time, err: f.err()}
+	if len(f.Results) > 0 && len(f.Results) != len(had) || len(f.Homes) > 0 && len(f.Homes) != len(had) {
+		return a, fmt.Errorf("%w: an answer about other keys than were asked for", errFrame)
+	}
+	for i, r := range f.Results {
+		d := replica.Written{New: r.New, Previous: had[i], Context: contextOf(r.Context)}
+		for _, dot := range r.Stands {
+			d.Versions = append(d.Versions, replica.Version{Dot: dot})
+		}
+		if r.Previous != nil {
+			delta, err := replica.ParseDelta(r.Previous)
+			if err != nil || len(delta.Objects) != 1 {
+				return a, errors.Join(errFrame, err)
+			}
+			d.Previous = delta.Objects[0].Object.Versions
+		}
+		a.done = append(a.done, d)
+	}
+	return a, nil
+}
+
+func (f answerFrame) err() error {
+	if f.Reason == "" {
+		return nil
+	}
+	err := &wordedError{text: f.Reason}
+	for bit, told := range toldErrors() {
+		if f.Errors&(1<<bit) != 0 {
+			err.is = append(err.is, told)
+		}
+	}
+	return err
+}
+
+func dotsOf(c clock.Context) []clock.Dot {
+	if c == nil {
+		return nil
+	}
+	out := make([]clock.Dot, 0, len(c))
+	for _, a := range clock.SortedActors(c) {
+		out = append(out, clock.Dot{Actor: a, Counter: c[a]})
+	}
+	return out
+}
+
+func contextOf(dots []clock.Dot) clock.Context {
+	if dots == nil {
+		return nil
+	}
+	out := make(clock.Context, len(dots))
+	for _, d := range dots {
+		if !d.Actor.IsZero() {
+			out[d.Actor] = d.Counter
+		}
+	}
+	return out
+}

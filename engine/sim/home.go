@@ -1,0 +1,135 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/engine/sim/ghost"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// errand is a call that homes decide, as the oracle follows it. What a home writes is held against
+// the oracle as if the client had asked there.
+type errand struct {
+	what string
+	// decides is told of a decision that a node is about to take.
+	decides func(home *node, d engine.Decision) engine.Observer
+	// applied are the keys that some home has written; refused those of which the client was told
+	// that nobody has.
+	applied, refused []string
+	isSent           bool
+}
+
+// run makes a call whose keys have homes. Whatever it is told must be true, then and later.
+func (n *node) run(r *errand, keys []string, call func(context.Context, *engine.Engine) error, told func(error)) {
+	n.w.note("%s: %s, at home", n.name, r.what)
+	n.driver.Go(func(ctx context.Context, e *engine.Engine) {
+		err := call(ctx, e)
+		n.w.note("%s: %s -> %v", n.name, r.what, err)
+		if some, inPart := errors.AsType[*kv.RefusedKeysError](err); inPart {
+			r.refused = some.Keys
+		} else if err != nil && !errors.Is(err, engine.ErrNotAcknowledged) {
+			r.refused = keys
+		}
+		n.w.checkErrand(r)
+		if errors.Is(err, engine.ErrNotAcknowledged) && len(r.applied) > 0 {
+			n.w.counts[CountUnanswered]++
+		}
+		if ctx.Err() == nil {
+			told(err)
+		}
+	}, func(t engine.Ticket) { n.w.errands[t], r.isSent = r, true })
+	n.wake(0)
+}
+
+func (w *world) checkErrand(r *errand) {
+	for i, key := range r.applied {
+		if slices.Contains(r.applied[:i], key) || slices.Contains(r.refused, key) {
+			w.fail("homes have applied %v of %s, and its client was told that nobody has %v", r.applied, r.what, r.refused)
+		}
+	}
+}
+
+// decides follows a decision that the node is about to take as a home.
+func (n *node) decides(d engine.Decision) engine.Observer {
+	n.again(n.driver.MadeAgain())
+	n.reaped(n.driver.Reaped())
+	n.observe()
+	r := n.w.errands[d.Ticket]
+	inner := r.decides(n, d)
+	return observer{confirmed: inner.Confirmed, decided: func(err error) {
+		n.w.note("%s decides %s: %v", n.name, r.what, err)
+		if d.Asker != n.actor {
+			n.w.counts[CountAtHome]++
+		}
+		if err == nil {
+			r.applied = append(r.applied, d.Keys...)
+			n.w.checkErrand(r)
+		}
+		inner.Decided(err)
+	}}
+}
+
+// observer implements engine.Observer.
+type observer struct {
+	decided   func(error)
+	confirmed func(int, error)
+}
+
+func (o observer) Decided(err error)              { o.decided(err) }
+func (o observer) Confirmed(nodes int, err error) { o.confirmed(nodes, err) }
+
+// goesHome says whether the node lets homes decide a write.
+func (n *node) goesHome(w write, isOrdered bool) bool {
+	return (isOrdered || w.ifUnchanged && w.token != nil) && n.driver.Ready() && !n.driver.Home(w.table, w.keys[0]).IsZero()
+}
+
+// writeAtHome is write for these. Its client is told nothing at once.
+func (n *node) writeAtHome(here *asked) {
+	var decided []*part
+	r := &errand{what: here.String()}
+	r.decides = func(home *node, d engine.Decision) engine.Observer {
+		w := here.write
+		w.keys = d.Keys
+		a := home.ask(w)
+		a.level, a.knowsTags, a.isAtHome = d.Level, here.knowsTags, true
+		decided = append(decided, a.parts...)
+		return observer{func(err error) { home.took(a, err) }, func(nodes int, err error) { home.onAck(a, nodes, err) }}
+	}
+	n.run(r, here.keys, here.call, func(err error) {
+		switch isDecided := err == nil || errors.Is(err, engine.ErrConflict); {
+		case !r.isSent && err != nil:
+			n.checkRefusal(here, err)
+		case err == nil && !here.isClear && len(r.applied) < len(here.keys):
+			n.w.fail("%s says that %v is written, and homes have applied %v", n.name, here, r.applied)
+		case isDecided:
+			n.checkJoined(decided)
+		case n.mustAcknowledge(here) && len(decided) == 0 && !errors.Is(err, engine.ErrClosed):
+			n.w.fail("%s: no trouble in the world, and no home decides %v: %w", n.name, here, err)
+		}
+		if err != nil {
+			n.w.answer = err.Error() + "\n"
+		}
+	})
+}
+
+// checkJoined checks that a node which answers its client has what the homes had when they decided.
+func (n *node) checkJoined(decided []*part) {
+	if n.ending || n.isRestarting || n.w.weather.exit || n.mayLag() {
+		return // it may take nothing any more
+	}
+	for _, p := range decided {
+		stood := p.story.Shown(p.known)
+		if p.made != nil {
+			stood = []*ghost.Event{p.made}
+		}
+		isLost := func(e *ghost.Event) bool { return e.Lost }
+		for _, e := range stood {
+			if !e.Over && !n.has(p.story.ID, e) && !slices.ContainsFunc(p.story.Events, isLost) {
+				n.w.fail("%s answers its client, and lacks %v of %v, which the home had", n.name, e.Dot, p.story.ID)
+			}
+		}
+	}
+}

@@ -1,0 +1,202 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/counter"
+)
+
+// The tables of histories whose clients update, count, and let keys end.
+const (
+	seats    = "seats"
+	hits     = "hits"
+	sessions = "sessions"
+)
+
+// updaters are these clients, with their oracle. An update adds a name to the list at a key.
+type updaters struct {
+	w        *world
+	deeds    []*deed
+	sessions expiry
+	// taken is what a client has got for itself alone: a version to replace, or a number.
+	taken map[string]*deed
+	// wereApart says that a home has decided while two ready nodes had not met.
+	wereApart bool
+}
+
+// deed is one update or count.
+type deed struct {
+	place
+
+	name string
+	by   int64
+	// holders have to keep it.
+	holders   []holder
+	isApplied bool
+}
+
+// drawUpdaters gives some histories these clients in place of the others, with a weather for them. It
+// has randomness of its own, as drawUpgrade.
+func drawUpdaters(w *world) *updaters {
+	r := rand.New(rand.NewPCG(w.options.Seed, 0x686f6d65))
+	if r.Float64() > 0.08 && !w.options.Updates {
+		return nil
+	}
+	v := &w.weather
+	v.skew, v.skews, v.upgrade, v.twins, v.full, v.garbage = 0, 0, 0, 0, 0, 0
+	if r.Float64() < 0.4 { // members join and frames are late, and that is all
+		*v = v.only(Join | Delay | Duplicate)
+		if v.calls = 20 * time.Millisecond; w.options.Faults.Has(Join) {
+			v.joins = 4 * time.Second
+		}
+	}
+	return &updaters{w: w, taken: map[string]*deed{}, sessions: expiry{w: w, sure: map[clock.Actor]bool{}}}
+}
+
+// call makes one random call.
+func (u *updaters) call(n *node) {
+	at := place{pick(u.w, []string{seats, seats, hits, hits, sessions}), pick(u.w, keys())}
+	_, isThere := n.driver.TableEpoch(at.table)
+	switch {
+	case !n.driver.Ready() || n.paused:
+	case !isThere:
+		_ = n.create(at.table, engine.TableOptions{Handler: "counter", Storage: u.w.storage()})
+	case at.table == sessions:
+		u.sessions.call(n)
+	default:
+		u.do(n, &deed{place: at, name: strconv.Itoa(len(u.deeds)), by: 1 + u.w.rand.Int64N(3)})
+	}
+}
+
+func (u *updaters) do(n *node, d *deed) {
+	u.deeds = append(u.deeds, d)
+	r := &errand{what: fmt.Sprint("update ", d.name, " of ", d.place)}
+	r.decides = func(home *node, _ engine.Decision) engine.Observer {
+		return observer{func(err error) { u.decided(home, d, err) }, func(int, error) {}}
+	}
+	var got string
+	level := engine.WithAck(pick(u.w, kv.AckLevels()))
+	n.run(r, []string{d.key}, func(ctx context.Context, e *engine.Engine) (err error) {
+		got, err = d.call(ctx, e, level)
+		return err
+	}, func(err error) { u.told(n, d, got, err) })
+}
+
+// call returns the number that the client has got, or the versions that it has replaced.
+func (d *deed) call(ctx context.Context, e *engine.Engine, level engine.WriteOption) (got string, err error) {
+	if d.table == hits {
+		counted, err := e.Incr(ctx, d.table, d.key, d.by, level)
+		return strconv.FormatInt(counted.Number, 10), err
+	}
+	_, err = e.Update(ctx, d.table, d.key, func(there engine.Entry) ([]byte, error) {
+		got = face(there)
+		return []byte(strings.Join(append(namesIn(there), d.name), " ")), nil
+	}, level)
+	return got, err
+}
+
+func namesIn(e engine.Entry) (names []string) {
+	for _, v := range e.Siblings {
+		names = append(names, strings.Fields(string(v.Value))...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+func (u *updaters) decided(home *node, d *deed, err error) {
+	if err != nil {
+		return
+	}
+	if d.isApplied = true; home.disc == nil {
+		d.holders = append(d.holders, holder{name: home.name, memory: home.memory})
+	}
+	ready := slices.DeleteFunc(u.w.up(), func(n *node) bool { return !n.driver.Ready() })
+	for _, n := range ready {
+		met := n.driver.Awaited()
+		u.wereApart = u.wereApart || slices.ContainsFunc(ready, func(m *node) bool { return m != n && !slices.Contains(met, m.actor) })
+	}
+}
+
+// told checks that, while the members see each other, no two clients get the same.
+func (u *updaters) told(n *node, d *deed, got string, err error) {
+	isCalm := u.w.weather.isStill() && !u.wereApart
+	if err != nil {
+		if isCalm && !errors.Is(err, engine.ErrNoQuorum) && !errors.Is(err, engine.ErrOverloaded) {
+			u.w.fail("%s: no trouble in the world, and update %s fails: %w", n.name, d.name, err)
+		}
+		return
+	}
+	u.w.counts[CountUpdate]++
+	d.holders = append(d.holders, holder{name: n.name, memory: n.memory})
+	got = fmt.Sprint(d.place, " ", got)
+	if other := u.taken[got]; other != nil {
+		if u.w.counts[CountTwoHomes]++; isCalm {
+			u.w.fail("updates %s and %s have both got %s", other.name, d.name, got)
+		}
+	}
+	u.taken[got] = d
+}
+
+// check holds the cluster at rest against all that was done: what a node had that has kept its memory
+// is there, once, and nothing that no home has applied.
+func (u *updaters) check() {
+	for _, n := range u.w.staying() {
+		for _, key := range keys() {
+			if u.w.err == nil {
+				u.checkNames(n, place{seats, key})
+				u.checkSum(n, place{hits, key})
+			}
+		}
+		u.sessions.check(n)
+	}
+}
+
+func (u *updaters) checkNames(n *node, at place) {
+	names := namesIn(n.get(at))
+	for _, d := range u.deeds {
+		if _, has := slices.BinarySearch(names, d.name); d.place == at && (has && !d.isApplied || !has && u.w.remembers(d.holders)) {
+			u.w.fail("%s has update %s of %v: %v; applied %v, at %v", n.name, d.name, at, has, d.isApplied, d.holders)
+		}
+	}
+}
+
+func (u *updaters) checkSum(n *node, at place) {
+	var least, most int64
+	for _, d := range u.deeds {
+		if d.place == at && d.isApplied {
+			most += d.by
+		}
+		if d.place == at && u.w.remembers(d.holders) {
+			least += d.by
+		}
+	}
+	var versions []counter.Counter
+	for _, v := range n.get(at).Siblings {
+		c, err := counter.Parse(v.Value, uint64(v.Stamp))
+		if versions = append(versions, c); err != nil {
+			u.w.fail("%s reads %v: %w", n.name, at, err)
+		}
+	}
+	if sum, _ := counter.Merge(versions).Number(); sum < least || sum > most {
+		u.w.fail("%s has counted %d at %v, and not %d to %d", n.name, sum, at, least, most)
+	}
+}
+
+// get reads a key of which the oracle has no story.
+func (n *node) get(at place) (entry engine.Entry) {
+	_, _ = n.driver.Call(func(ctx context.Context, e *engine.Engine) (err error) { // without a table nothing is there
+		entry, err = e.Get(ctx, at.table, at.key)
+		return err
+	}, nil)
+	return entry
+}

@@ -1,0 +1,24 @@
+package sim_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestHistoriesOfClientsWhoUpdateAndCount(t *testing.T) {
+	t.Parallel()
+	counts := sim.Counts{}
+	for seed := range uint64(40) {
+		r, err := sim.Run(t.Context(), sim.Options{Seed: seed, Updates: true, Discs: seed%4 == 0, Length: 12 * time.Second})
+		require.NoError(t, err)
+		counts.Add(r.Counts)
+	}
+	for what, least := range map[string]int{
+		sim.CountUpdate: 4000, sim.CountAtHome: 2000, sim.CountTwoHomes: 5, sim.CountUnanswered: 10, sim.CountExpired: 200,
+		sim.CountJoin: 20, sim.CountCrash: 5, sim.CountOrderly: 3, sim.CountSlow: 3,
+	} {
+		require.GreaterOrEqual(t, counts[what], least, "the histories hardly reach: %s", what)
+	}
+}

@@ -1,0 +1,134 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv"
+)
+
+var _ kv.Updater = (*Engine)(nil)
+
+// Update replaces the value of a key by what fn makes of it. While the members see each other no
+// other update, count or conditional write of the key comes between, wherever it is sent. Those
+// wait while fn runs, for a second at most; fn runs in the caller's goroutine, and again if the key
+// has changed all the same. The key ends when it would have, unless WithTTL says otherwise.
+//
+// The errors are those of fn and of Put. After ErrNotAcknowledged the value may have been written.
+func (e *Engine) Update(ctx context.Context, table, key string, fn kv.UpdateFunc, opts ...WriteOption) (Written, error) {
+	o := GatherOptions(opts...)
+	t, err := e.updatable(ctx, table, key, o, "an update")
+	if err != nil {
+		return Written{}, err
+	}
+	return e.update(ctx, t, key, orDefault(o.Ack, t.options.Ack), func(there Entry) (replica.Write, error) {
+		value, err := fn(there)
+		switch {
+		case errors.Is(err, kv.ErrDeleteKey):
+			return replica.Write{Delete: true}, nil
+		case err != nil:
+			return replica.Write{}, err
+		}
+		w, err := writeOf(KV{Key: key, Value: value, Expires: there.Expires})
+		if o.TTL != nil || !there.Exists() {
+			w.Ends = e.core.endAfter(ttlOf(t, o))
+		}
+		return w, err
+	})
+}
+
+// UpdateAll is Update for each key that this node has of a table and that is still there at its
+// turn, one after the other. It is no transaction: what was updated before an error stays. It
+// returns for how many keys fn has given a value or a delete.
+func (e *Engine) UpdateAll(ctx context.Context, table string, fn kv.UpdateFunc, opts ...WriteOption) (updated int, err error) {
+	_, t, err := e.prepareMatch(ctx, table, Pattern{})
+	if err != nil {
+		return 0, err
+	}
+	ifThere := func(there Entry) ([]byte, error) {
+		if !there.Exists() {
+			return nil, kv.ErrLeaveKey
+		}
+		return fn(there)
+	}
+	for key := range t.keys("") {
+		written, err := e.Update(ctx, table, key, ifThere, opts...)
+		if err != nil {
+			return updated, fmt.Errorf("update key %.64q: %w", key, err)
+		}
+		updated += len(written.Contexts)
+	}
+	return updated, nil
+}
+
+// updatable finds the table for a verb that needs the home of a key.
+func (e *Engine) updatable(ctx context.Context, name, key string, o WriteOptions, what string) (*table, error) {
+	if o.Context != "" || o.Exists != nil {
+		return nil, fmt.Errorf("%w: %s takes no context or condition", ErrBadContext, what)
+	}
+	t, err := e.writable(ctx, name, []replica.Write{{Key: key}}, o)
+	if err != nil {
+		return nil, err
+	}
+	return t, e.core.needs(releaseFour, what)
+}
+
+// revision makes the write of a key out of what is there; kv.ErrLeaveKey stands for none.
+type revision func(there Entry) (replica.Write, error)
+
+// update writes what revise makes of a key as its home has it.
+func (e *Engine) update(ctx context.Context, t *table, key string, level AckLevel, revise revision) (Written, error) {
+	for ctx.Err() == nil {
+		out, again, err := e.tryUpdate(ctx, e.core.space.current(t), key, level, revise)
+		if errors.Is(err, kv.ErrLeaveKey) {
+			return out, nil
+		}
+		if !again {
+			return out, err
+		}
+	}
+	return Written{}, fmt.Errorf("update: %w", ctx.Err())
+}
+
+func (e *Engine) tryUpdate(ctx context.Context, t *table, key string, level AckLevel, revise revision) (out Written, again bool, err error) {
+	what, now, isEnded := task{Level: level}, e.core.time(), false
+	if e.core.space.understands(releaseFour) {
+		turn := newErrand(t, task{Verb: verbTakeTurn}, replica.Write{Key: key})
+		defer func() {
+			if !isEnded {
+				e.post(endTurn{turn})
+			}
+		}()
+		if err := e.runErrand(ctx, turn); err != nil {
+			return out, false, err
+		}
+		if err := turn.last.err; err != nil {
+			return out, errors.Is(err, errBusy), err
+		}
+		what.Turn, now = turn.trip.number, turn.last.time
+	}
+	versions, seen := t.state(key, now)
+	w, err := revise(e.entry(ctx, t, key, versions))
+	if err != nil {
+		return out, false, err
+	}
+	w.Key, w.If = key, seen
+	out, err = e.writeTo(ctx, t, []replica.Write{w}, what)
+	isEnded = err == nil
+	return out, errors.Is(err, ErrConflict), err
+}
+
+// writeIfExists writes a key if readers see a value there, or if they see none.
+func (e *Engine) writeIfExists(ctx context.Context, t *table, w replica.Write, level AckLevel, wanted bool) (Written, error) {
+	return e.update(ctx, t, w.Key, level, func(there Entry) (replica.Write, error) {
+		switch {
+		case there.Exists() == wanted:
+			return w, nil
+		case wanted:
+			return w, fmt.Errorf("%w: the key does not exist", ErrConflict)
+		}
+		return w, fmt.Errorf("%w: the key exists", ErrConflict)
+	})
+}

@@ -1,0 +1,80 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// goesHome says whether writes are decided by the homes of their keys.
+func (s *space) goesHome(t *table, ws []replica.Write, what task) bool {
+	return what.Turn != 0 || (ws[0].If != nil || t.options.Order == kv.HomeOrder) && s.hasHomes(t)
+}
+
+// writeAtHome lets the homes of the keys write, and waits for their answers.
+func (e *Engine) writeAtHome(ctx context.Context, t *table, ws []replica.Write, what task) (Written, error) {
+	if size := sizeOf(ws); len(ws) > 1 && size > maxHomeBytes {
+		return Written{}, fmt.Errorf("%w: %d bytes at once, at most %d in a table with order %s", ErrOverloaded, size, maxHomeBytes, kv.HomeOrder)
+	}
+	r := newErrand(t, what, ws...)
+	if err := e.runErrand(ctx, r); err != nil {
+		return Written{}, err
+	}
+	return e.outcome(ctx, t, r)
+}
+
+// runErrand waits until an errand is over. The error says why nobody waited so long.
+func (e *Engine) runErrand(ctx context.Context, r *errand) error {
+	e.post(r)
+	why := ErrClosed
+	select {
+	case <-r.over:
+		return nil
+	case <-ctx.Done():
+		why = ctx.Err()
+	case <-e.ctx.Done():
+	}
+	select {
+	case <-r.over: // both have happened
+		return nil
+	default:
+	}
+	if r.writes() {
+		return fmt.Errorf("%w: %w", errUnanswered, why)
+	}
+	return fmt.Errorf("ask the home of the key: %w", why)
+}
+
+// outcome is what the client of an errand is told.
+func (e *Engine) outcome(ctx context.Context, t *table, r *errand) (out Written, err error) {
+	if slices.ContainsFunc(r.done, func(d replica.Written) bool { return d.Context != nil }) {
+		out = e.describe(ctx, t, r.ws, r.done)
+		out.Acked = r.nodes
+	}
+	return out, r.err()
+}
+
+// err sums up the errors of an errand that is over.
+func (e *errand) err() error {
+	var refused kv.RefusedKeysError
+	var unconfirmed error
+	for i, err := range e.errs {
+		switch {
+		case errors.Is(err, ErrNotAcknowledged):
+			unconfirmed = err
+		case err != nil:
+			refused.Keys, refused.Err = append(refused.Keys, e.ws[i].Key), err
+		}
+	}
+	switch len(refused.Keys) {
+	case 0:
+		return unconfirmed
+	case len(e.ws):
+		return refused.Err
+	}
+	return errors.Join(&refused, unconfirmed)
+}
