@@ -19,7 +19,6 @@ type errand struct {
 	// applied are the keys that some home has written; refused those of which the client was told
 	// that nobody has.
 	applied, refused []string
-	isSent           bool
 }
 
 // run makes a call whose keys have homes. Whatever it is told must be true, then and later.
@@ -40,7 +39,7 @@ func (n *node) run(r *errand, keys []string, call func(context.Context, *engine.
 		if ctx.Err() == nil {
 			told(err)
 		}
-	}, func(t engine.Ticket) { n.w.errands[t], r.isSent = r, true })
+	}, func(t engine.Ticket) { n.w.errands[t] = r })
 	n.wake(0)
 }
 
@@ -89,6 +88,7 @@ func (n *node) goesHome(w write, isOrdered bool) bool {
 // writeAtHome is write for these. Its client is told nothing at once.
 func (n *node) writeAtHome(here *asked) {
 	var decided []*part
+	var hasWaited bool
 	r := &errand{what: here.String()}
 	r.decides = func(home *node, d engine.Decision) engine.Observer {
 		w := here.write
@@ -100,7 +100,7 @@ func (n *node) writeAtHome(here *asked) {
 	}
 	n.run(r, here.keys, here.call, func(err error) {
 		switch isDecided := err == nil || errors.Is(err, engine.ErrConflict); {
-		case !r.isSent && err != nil:
+		case !hasWaited && err != nil:
 			n.checkRefusal(here, err)
 		case err == nil && !here.isClear && len(r.applied) < len(here.keys):
 			n.w.fail("%s says that %v is written, and homes have applied %v", n.name, here, r.applied)
@@ -113,6 +113,7 @@ func (n *node) writeAtHome(here *asked) {
 			n.w.answer = err.Error() + "\n"
 		}
 	})
+	hasWaited = true
 }
 
 // checkJoined checks that a node which answers its client has what the homes had when they decided.

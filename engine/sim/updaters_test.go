@@ -5,12 +5,14 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/engine/sim"
 )
 
 func TestHistoriesOfClientsWhoUpdateAndCount(t *testing.T) {
 	t.Parallel()
 	counts := sim.Counts{}
-	for seed := range uint64(40) {
+	for seed := range uint64(60) {
 		r, err := sim.Run(t.Context(), sim.Options{Seed: seed, Updates: true, Discs: seed%4 == 0, Length: 12 * time.Second})
 		require.NoError(t, err)
 		counts.Add(r.Counts)
