@@ -1,0 +1,55 @@
+package replica_test
+
+import (
+	"encoding/hex"
+	"math"
+	"testing"
+	"unsafe"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/replica"
+)
+
+func ending(t *testing.T, r *replica.Replica, key string, at int64) {
+	t.Helper()
+	_, err := r.Write(replica.Write{Key: key, Value: []byte("v"), Ends: replica.MomentOf(at)})
+	require.NoError(t, err)
+}
+
+func TestMomentTravelsAndBelongsToTheFingerprint(t *testing.T) {
+	author, reader := clock.ActorFrom([16]byte{1}), replica.New(clock.ActorFrom([16]byte{2}), replica.Options{})
+	one, other := replica.New(author, replica.Options{}), replica.New(author, replica.Options{})
+	ending(t, one, "k", 0x0a0b0c0d0e0f)
+	ending(t, other, "k", 5)
+	require.NotEqual(t, one.Sum(), other.Sum())
+
+	sent, _ := one.Drain(math.MaxInt)
+	wire := sent.AppendBinary(nil)
+	require.Equal(t, "0101"+"01000000000000000000000000000000"+"0101016b01"+"0000000a0b0c0d0e0f01"+"00000000000000010176000000", hex.EncodeToString(wire))
+	arrived, err := replica.ParseDelta(wire)
+	require.NoError(t, err)
+	_, err = reader.Receive(arrived)
+	require.NoError(t, err)
+	require.Equal(t, one.Sum(), reader.Sum())
+	require.EqualValues(t, 0x0a0b0c0d0e0f, replica.EndOf(reader.Get("k")).UnixMilli())
+}
+
+func TestKeysExpireInTheOrderOfTheirLastMoments(t *testing.T) {
+	r := replica.New(clock.ActorFrom([16]byte{1}), replica.Options{})
+	ending(t, r, "prolonged", 1)
+	ending(t, r, "second", 3)
+	ending(t, r, "first", 2)
+	ending(t, r, "prolonged", 4)
+	require.Equal(t, 2, r.NumEnded(replica.MomentOf(3)))
+	require.Equal(t, []string{"first"}, r.Expire(replica.MomentOf(3), 1))
+	require.Equal(t, []string{"second"}, r.Expire(replica.MomentOf(3), 9))
+	require.Equal(t, []string{"prolonged"}, r.Expire(replica.MomentOf(4), 9))
+	require.False(t, r.HasEndings())
+	require.Zero(t, r.Len())
+}
+
+func TestMomentTakesNoRoomInAVersion(t *testing.T) {
+	require.LessOrEqual(t, unsafe.Sizeof(replica.Version{}), uintptr(64))
+}
