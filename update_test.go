@@ -46,9 +46,10 @@ func oneMore(e kvnode.Entry) ([]byte, error) {
 
 // sumOf adds up what readers see of the ten keys.
 func sumOf(ctx context.Context, n *kvnode.Node, table string) (sum int) {
-	for e := range n.Match(ctx, table, kvnode.Pattern{}) {
-		number, _ := e.Number() // what is none is missing in the sum
-		sum += int(number)
+	for e, err := range n.Match(ctx, table, kvnode.Pattern{}) {
+		if number, none := e.Number(); err == nil && none == nil {
+			sum += int(number)
+		}
 	}
 	return sum
 }

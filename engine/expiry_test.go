@@ -65,8 +65,8 @@ func TestWithoutAMajorityWhatHasEndedIsAbsentAndNotDeleted(t *testing.T) {
 		c.Pass(2 * time.Second)
 		require.Equal(t, 4, engine.NumHeld(a.Engine, "carts"))
 		require.Zero(t, engine.NumHeld(c.Node("b").Engine, "carts"))
-		for e := range a.Match(t.Context(), "carts", engine.Pattern{}) {
-			require.Fail(t, "a key that has ended is matched", e.Key)
+		for e, err := range a.Match(t.Context(), "carts", engine.Pattern{}) {
+			require.Fail(t, "a key that has ended is matched", "%s %v", e.Key, err)
 		}
 
 		require.ErrorIs(t, tryPut(t.Context(), a, "changed", "8", engine.IfUnchanged(read)), engine.ErrConflict)
