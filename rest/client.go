@@ -121,7 +121,7 @@ func (r *refusal) Error() string { return r.message }
 func (r *refusal) Unwrap() error { return r.err }
 
 func (c *Client) refusal(resp *http.Response) error {
-	raw, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
+	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxBatchBytes)) // it may name all keys of a batch
 	if err != nil {
 		return fmt.Errorf("%w at %s: read answer: %w", ErrUnreachable, c.base, err)
 	}
@@ -129,7 +129,7 @@ func (c *Client) refusal(resp *http.Response) error {
 	if err := json.Unmarshal(raw, &body); err != nil || body.Code == "" {
 		return fmt.Errorf("%w: what listens at %s says %s, and nothing that a node would say", ErrBadAnswer, c.base, resp.Status)
 	}
-	return &refusal{message: body.Message, err: problemByCode(body.Code).Err}
+	return body.err()
 }
 
 // call sends a request and decodes the answer into out, unless that is nil.

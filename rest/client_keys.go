@@ -9,6 +9,7 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -42,6 +43,16 @@ func IfAbsent() WriteOption {
 	return func(o *writeOptions) { o.header.Set("If-None-Match", "*") }
 }
 
+// IfPresent is the opposite of IfAbsent.
+func IfPresent() WriteOption {
+	return func(o *writeOptions) { o.header.Set("If-Match", "*") }
+}
+
+// WithTTL lets what is written end after a time, or stay kv.Forever, whatever the table says. Only for Put and Incr.
+func WithTTL(ttl time.Duration) WriteOption {
+	return func(o *writeOptions) { o.query.Set("ttl", string(kv.TTLOf(ttl))) }
+}
+
 // WithAck overrides the table's acknowledgement level.
 func WithAck(level kv.AckLevel) WriteOption {
 	return func(o *writeOptions) { o.query.Set("ack", string(level)) }
@@ -52,33 +63,48 @@ func WithPrevious() WriteOption {
 	return func(o *writeOptions) { o.query.Set("previous", "true") }
 }
 
-// Put stores one entry or, atomically at the node, many. Nodes of the first release know no siblings: they refuse a KV that has any, and the error says so.
+// Put stores one entry or, atomically at the node, many; in a table with kv.HomeOrder a batch may end with a kv.RefusedKeysError. Nodes that know no
+// siblings, or no time to live, refuse a write that has any: ErrOlderNode.
 func (c *Client) Put(ctx context.Context, table string, kvs []kv.KV, opts ...WriteOption) (kv.Written, error) {
-	o := gather(opts)
-	if len(kvs) == 1 && len(kvs[0].Siblings) == 0 {
-		o.header.Set("Content-Type", "application/octet-stream")
-		return c.write(ctx, request{method: http.MethodPut, path: KeyPath(table, kvs[0].Key), query: o.query, header: o.header, body: kvs[0].Value})
-	}
-	body := EntriesJSON{Entries: make([]EntryJSON, len(kvs))}
-	hasSiblings := false
-	for i, item := range kvs {
-		body.Entries[i] = newKVJSON(item)
-		hasSiblings = hasSiblings || len(item.Siblings) > 0
-	}
-	r, err := request{method: http.MethodPost, path: tablePath(table, "/entries"), query: o.query, header: o.header}.withJSON(body)
+	r, err := putRequest(table, kvs, gather(opts))
 	if err != nil {
 		return kv.Written{}, err
 	}
 	written, err := c.write(ctx, r)
-	if hasSiblings && isOfAnOlderNode(err) {
-		return written, fmt.Errorf("%w; it takes no siblings, which some of these entries have, and nothing was written", ErrOlderNode)
+	hasSiblings := slices.ContainsFunc(kvs, func(item kv.KV) bool { return len(item.Siblings) > 0 })
+	switch {
+	case complainsOf(err, `unknown query parameter "ttl"`, `unknown query parameter "expires"`, `unknown field "expires"`, `unknown field "persistent"`):
+		err = fmt.Errorf("%w; %s", ErrOlderNode, lacksExpiry)
+	case hasSiblings && complainsOf(err, "neither value nor value_base64", `unknown field "base"`, `unknown field "new"`):
+		err = fmt.Errorf("%w; it takes no siblings, which some of these entries have, and nothing was written", ErrOlderNode)
 	}
 	return written, err
 }
 
-// isOfAnOlderNode recognises how a node of the first release refuses siblings: it misses the value, and does not know a base.
-func isOfAnOlderNode(err error) bool {
-	return errors.Is(err, ErrBadRequest) && (strings.Contains(err.Error(), "neither value nor value_base64") || strings.Contains(err.Error(), `unknown field "base"`))
+// putRequest says when values end in the query or in JSON, never in a header: nodes refuse parameters and fields that they do not know.
+func putRequest(table string, kvs []kv.KV, o writeOptions) (request, error) {
+	if len(kvs) != 1 || len(kvs[0].Siblings) > 0 {
+		body := EntriesJSON{Entries: make([]EntryJSON, len(kvs))}
+		for i, item := range kvs {
+			body.Entries[i] = newKVJSON(item)
+		}
+		return request{method: http.MethodPost, path: tablePath(table, "/entries"), query: o.query, header: o.header}.withJSON(body)
+	}
+	item := kvs[0]
+	switch {
+	case !item.Expires.IsZero():
+		o.query.Del("ttl")
+		o.query.Set("expires", item.Expires.UTC().Format(time.RFC3339Nano))
+	case item.Persistent:
+		o.query.Set("ttl", string(kv.NoTTL))
+	}
+	o.header.Set("Content-Type", "application/octet-stream")
+	return request{method: http.MethodPut, path: KeyPath(table, item.Key), query: o.query, header: o.header, body: item.Value}, nil
+}
+
+// complainsOf says whether a node has refused a request with one of these phrases, by which an older one is recognised.
+func complainsOf(err error, phrases ...string) bool {
+	return errors.Is(err, ErrBadRequest) && slices.ContainsFunc(phrases, func(phrase string) bool { return strings.Contains(err.Error(), phrase) })
 }
 
 // Delete deletes one key or, atomically at the node, many. An absent key is no error.
@@ -87,10 +113,7 @@ func (c *Client) Delete(ctx context.Context, table string, keys []string, opts .
 	if len(keys) == 1 {
 		return c.write(ctx, request{method: http.MethodDelete, path: KeyPath(table, keys[0]), query: o.query, header: o.header})
 	}
-	body := KeysJSON{Keys: make([]KeyJSON, len(keys))}
-	for i, key := range keys {
-		body.Keys[i] = newKeyJSON(key)
-	}
+	body := KeysJSON{Keys: newKeysJSON(keys)}
 	r, err := request{method: http.MethodPost, path: tablePath(table, "/entries/delete"), query: o.query, header: o.header}.withJSON(body)
 	if err != nil {
 		return kv.Written{}, err
@@ -141,7 +164,7 @@ func (c *Client) Match(ctx context.Context, table string, p kv.Pattern) iter.Seq
 			r.query.Set("deleted", "true")
 		}
 		resp, err := c.send(ctx, r)
-		if errors.Is(err, ErrBadRequest) && strings.Contains(err.Error(), `unknown query parameter "deleted"`) {
+		if complainsOf(err, `unknown query parameter "deleted"`) {
 			err = fmt.Errorf("%w; it leaves out the conflicts that were decided to be deletes", ErrOlderNode)
 		}
 		if err != nil {
@@ -172,7 +195,7 @@ func (c *Client) nextEntry(ctx context.Context, lines *json.Decoder) (kv.Entry, 
 	case err != nil:
 		return kv.Entry{}, c.unreachable(ctx, err)
 	case line.Error != nil:
-		return kv.Entry{}, &refusal{message: line.Error.Message, err: problemByCode(line.Error.Code).Err}
+		return kv.Entry{}, line.Error.err()
 	default:
 		return line.Entry()
 	}
@@ -220,7 +243,7 @@ func (c *Client) nextChange(ctx context.Context, table string, lines *json.Decod
 	}
 	switch {
 	case line.Error != nil:
-		return change, false, &refusal{message: line.Error.Message, err: problemByCode(line.Error.Code).Err}
+		return change, false, line.Error.err()
 	case line.Entry == nil:
 		return change, true, nil
 	default:

@@ -2,6 +2,8 @@ package rest
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 
@@ -21,6 +23,12 @@ func (c *Client) sendTable(ctx context.Context, method, name string, o kv.TableO
 		return info, err
 	}
 	_, err = c.call(ctx, r, &info)
+	switch {
+	case errors.Is(err, ErrBadMethod):
+		err = fmt.Errorf("%w; it cannot alter tables", ErrOlderNode)
+	case complainsOf(err, "unknown field"):
+		err = fmt.Errorf("%w; it does not know one of these options, and nothing was changed (%s)", ErrOlderNode, err.Error())
+	}
 	return info, err
 }
 

@@ -41,6 +41,16 @@ func conditionOf(r *http.Request) (c condition, err error) {
 	return c, err
 }
 
+// conditionHeader names a header by which a request gives a context or a condition, if there is any.
+func conditionHeader(r *http.Request) string {
+	for _, header := range []string{headerContext, "If-Match", "If-None-Match"} {
+		if len(linesOf(r, header)) > 0 {
+			return header
+		}
+	}
+	return ""
+}
+
 // linesOf returns what a header says, in however many lines.
 func linesOf(r *http.Request, header string) []string {
 	return slices.DeleteFunc(slices.Clone(r.Header.Values(header)), func(line string) bool { return strings.TrimSpace(line) == "" })
@@ -64,9 +74,19 @@ func (s *Server) writeIf(r *http.Request, key string, c condition, write writeFu
 		return writeIfMatch(r, c.tags, write)
 	case c.exists == nil:
 		return write(r.Context(), nil)
+	case !s.hasUpdater():
+		return s.writeAsRead(r, key, *c.exists, write)
+	case *c.exists:
+		return write(r.Context(), []kv.WriteOption{kv.IfPresent()})
+	default:
+		return write(r.Context(), []kv.WriteOption{kv.IfAbsent()})
 	}
+}
+
+// writeAsRead stands in for kv.IfPresent and kv.IfAbsent at a store that does not know them.
+func (s *Server) writeAsRead(r *http.Request, key string, exists bool, write writeFunc) (kv.Written, error) {
 	for try := 1; ; try++ {
-		opts, err := s.existence(r, key, *c.exists)
+		opts, err := s.existence(r, key, exists)
 		if err != nil {
 			return kv.Written{}, err
 		}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
-	"github.com/kvnode/kvnode/rest/resttest"
 )
 
 func TestIfMatchTakesAListOfTags(t *testing.T) {
@@ -56,9 +55,9 @@ func TestTagThatIsNoTagOfTheKeyIsABadContextForTheClient(t *testing.T) {
 	require.Equal(t, rest.ExitUsage, rest.ProblemOf(err).Exit)
 }
 
-// busy is a store of which every read is followed by a write of somebody else, for some time.
+// busy is a store of which every read is followed by a write of somebody else, for some time. It is no kv.Updater.
 type busy struct {
-	*resttest.Store
+	rest.Store
 
 	left *int
 }

@@ -185,6 +185,9 @@ func (s *Server) putEntries(w *tracked, r *http.Request) error {
 		if err != nil {
 			return fmt.Errorf("entry %d: %w", i, err)
 		}
+		if hasMoment(item) && !s.hasUpdater() {
+			return fmt.Errorf("entry %d: %w", i, errLacksExpiry)
+		}
 		kvs[i], keys[i] = item, item.Key
 	}
 	return s.writeMany(w, r, keys, func(opts []kv.WriteOption) (kv.Written, error) {
@@ -212,12 +215,10 @@ func (s *Server) writeMany(w *tracked, r *http.Request, keys []string, write fun
 	if len(keys) > kv.MaxBatch {
 		return fmt.Errorf("%w: %d entries, at most %d", ErrRequestTooLarge, len(keys), kv.MaxBatch)
 	}
-	for _, header := range []string{headerContext, "If-Match", "If-None-Match"} {
-		if r.Header.Get(header) != "" {
-			return fmt.Errorf("%w: %s is for writes of one key", ErrBadRequest, header)
-		}
+	if header := conditionHeader(r); header != "" {
+		return fmt.Errorf("%w: %s is for writes of one key", ErrBadRequest, header)
 	}
-	opts, err := ackOption(r)
+	opts, err := s.optionsOf(r)
 	if err != nil {
 		return err
 	}

@@ -81,6 +81,7 @@ func storeProblems() []Problem {
 		{kv.ErrBadResolution, "bad_resolution", http.StatusBadRequest, ExitUsage},
 		{kv.ErrBadSiblings, "bad_siblings", http.StatusBadRequest, ExitError},
 		{kv.ErrBadCheck, "bad_check", http.StatusUnprocessableEntity, ExitError},
+		{kv.ErrBadTTL, "bad_ttl", http.StatusBadRequest, ExitUsage},
 		{kv.ErrBadBackup, "bad_backup", http.StatusUnprocessableEntity, ExitError},
 
 		{kv.ErrNotFound, "not_found", http.StatusNotFound, ExitNotFound},
@@ -96,6 +97,8 @@ func storeProblems() []Problem {
 		{kv.ErrNoMember, "no_member", http.StatusNotFound, ExitNotFound},
 		{kv.ErrMemberConnected, "member_connected", http.StatusConflict, ExitConflict},
 		{kv.ErrNotEmpty, "not_empty", http.StatusConflict, ExitConflict},
+		{kv.ErrNotNumber, "not_number", http.StatusConflict, ExitConflict},
+		{kv.ErrOldMembers, "old_members", http.StatusConflict, ExitConflict},
 
 		{kv.ErrConflict, "conflict", http.StatusPreconditionFailed, ExitConflict},
 		{kv.ErrNotOpen, "not_open", http.StatusConflict, ExitConflict},
@@ -133,6 +136,9 @@ func ownProblems() []Problem {
 
 // ProblemOf returns the row of the error; ErrInternal's when no row matches.
 func ProblemOf(err error) Problem {
+	if _, ok := errors.AsType[*kv.RefusedKeysError](err); ok {
+		err = kv.ErrNotAcknowledged // the row of its reason would say that nothing was written
+	}
 	problems := Problems()
 	for _, p := range problems {
 		if !errors.Is(err, p.Err) {

@@ -32,6 +32,7 @@ func TestEveryNamedErrorHasARow(t *testing.T) {
 		codes[p.Code] = true
 	}
 	declared := slices.Concat(declaredErrors(t, filepath.Join("..", "kv")), declaredErrors(t, "."))
+	declared = slices.DeleteFunc(declared, func(name string) bool { return name == "ErrDeleteKey" || name == "ErrLeaveKey" }) // no store returns them
 	require.Contains(t, declared, "ErrNotFound")
 	for _, name := range declared {
 		require.True(t, codes[snake(strings.TrimPrefix(name, "Err"))], "%s has no row", name)
@@ -81,7 +82,7 @@ func errorNames(group *ast.GenDecl) []string {
 func snake(name string) string {
 	var b strings.Builder
 	for i, r := range name {
-		if unicode.IsUpper(r) && i > 0 {
+		if unicode.IsUpper(r) && i > 0 && unicode.IsLower(rune(name[i-1])) {
 			b.WriteByte('_')
 		}
 		b.WriteRune(unicode.ToLower(r))

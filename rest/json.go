@@ -39,6 +39,11 @@ type EntryJSON struct {
 	Reason  string `json:"reason,omitempty"`
 	// Conflict is the id of the conflict that the siblings are.
 	Conflict string `json:"conflict,omitempty"`
+	// Expires is when the key ends. TTLMillis is the time that was left at the read, and means nothing to a write.
+	Expires   time.Time `json:"expires,omitzero"`
+	TTLMillis int64     `json:"ttl_ms,omitempty"`
+	// Persistent says that the key stays although its table has a time to live.
+	Persistent bool `json:"persistent,omitempty"`
 }
 
 // VersionJSON is a kv.Version in JSON; without a value it is a delete.
@@ -52,6 +57,9 @@ type VersionJSON struct {
 	Dot   string          `json:"dot"`
 	// Deleted says that this version is a delete.
 	Deleted bool `json:"deleted,omitempty"`
+	// Expires is when this version ends. TTLMillis is the time until then, in an entry that ends.
+	Expires   time.Time `json:"expires,omitzero"`
+	TTLMillis int64     `json:"ttl_ms,omitempty"`
 }
 
 // ChangeJSON is one line of a watch.
@@ -66,6 +74,8 @@ type ChangeJSON struct {
 type ErrorJSON struct {
 	Code    string `json:"code"`
 	Message string `json:"message"`
+	// Refused is there when a batch was written in part.
+	Refused *RefusedJSON `json:"refused,omitempty"`
 }
 
 // WrittenJSON is a kv.Written in JSON.
@@ -117,7 +127,11 @@ func NewEntryJSON(e kv.Entry) EntryJSON {
 	if !e.Deleted {
 		j.ValueJSON = newValueJSON(e.Value)
 	}
+	j.Expires, j.TTLMillis, j.Persistent = e.Expires, e.TTL.Milliseconds(), e.Persistent
 	j.Siblings = newVersionsJSON(e.Siblings)
+	for i, v := range e.Siblings {
+		j.Siblings[i].TTLMillis = timeLeft(e, v).Milliseconds()
+	}
 	if e.Base != nil {
 		base := newVersionJSON(*e.Base)
 		j.Base = &base
@@ -140,6 +154,7 @@ func (j EntryJSON) Entry() (kv.Entry, error) {
 		return kv.Entry{}, err
 	}
 	e := kv.Entry{Key: key, Value: value, Deleted: j.Deleted, State: j.State, Siblings: siblings, Context: j.Context, Reason: j.Reason, Conflict: j.Conflict, New: j.New}
+	e.Expires, e.TTL, e.Persistent = j.Expires, time.Duration(j.TTLMillis)*time.Millisecond, j.Persistent
 	if j.Base != nil {
 		base, err := j.Base.version()
 		if err != nil {
@@ -153,16 +168,20 @@ func (j EntryJSON) Entry() (kv.Entry, error) {
 // KV decodes what a write stores: the key with its value or, where that is left out, with its siblings and their base. The error wraps ErrBadRequest.
 func (j EntryJSON) KV() (kv.KV, error) {
 	e, err := j.Entry()
+	if err == nil {
+		err = checkEnd(e)
+	}
 	switch {
 	case err != nil:
 		return kv.KV{}, err
 	case e.Value != nil:
-		return kv.KV{Key: e.Key, Value: e.Value}, nil
+		return kv.KV{Key: e.Key, Value: e.Value, Expires: e.Expires, Persistent: e.Persistent}, nil
 	case len(e.Siblings) > 0:
 		if i := slices.IndexFunc(e.Siblings, func(v kv.Version) bool { return v.Value == nil && !v.Deleted }); i >= 0 {
 			return kv.KV{}, fmt.Errorf("%w: key %.64q: siblings[%d] has neither a value nor \"deleted\": true", ErrBadRequest, e.Key, i)
 		}
-		return kv.KV{Key: e.Key, Siblings: e.Siblings, Base: e.Base, New: e.New}, nil
+		inheritEnd(e)
+		return kv.KV{Key: e.Key, Siblings: e.Siblings, Base: e.Base, New: e.New, Persistent: e.Persistent}, nil
 	default:
 		return kv.KV{}, fmt.Errorf("%w: key %.64q has neither value nor value_base64", ErrBadRequest, e.Key)
 	}
@@ -171,7 +190,7 @@ func (j EntryJSON) KV() (kv.KV, error) {
 // newKVJSON is the inverse of EntryJSON.KV.
 func newKVJSON(item kv.KV) EntryJSON {
 	if len(item.Siblings) == 0 {
-		return EntryJSON{KeyJSON: newKeyJSON(item.Key), ValueJSON: newValueJSON(orEmpty(item.Value))}
+		return NewEntryJSON(kv.Entry{Key: item.Key, Value: orEmpty(item.Value), Expires: item.Expires, Persistent: item.Persistent && item.Expires.IsZero()})
 	}
 	siblings := slices.Clone(item.Siblings)
 	for i, v := range siblings {
@@ -179,7 +198,7 @@ func newKVJSON(item kv.KV) EntryJSON {
 			siblings[i].Value = orEmpty(v.Value)
 		}
 	}
-	return NewEntryJSON(kv.Entry{Key: item.Key, Siblings: siblings, Base: item.Base, New: item.New})
+	return NewEntryJSON(kv.Entry{Key: item.Key, Siblings: siblings, Base: item.Base, New: item.New, Persistent: item.Persistent})
 }
 
 // NewChangeJSON encodes a change. It shares the entry's bytes.
@@ -302,6 +321,14 @@ func (j KeyJSON) key() (string, error) {
 	return string(key), err
 }
 
+func newKeysJSON(keys []string) []KeyJSON {
+	all := make([]KeyJSON, len(keys))
+	for i, key := range keys {
+		all[i] = newKeyJSON(key)
+	}
+	return all
+}
+
 // keysOf decodes the keys of a request.
 func keysOf(all []KeyJSON) ([]string, error) {
 	keys := make([]string, len(all))
@@ -333,7 +360,7 @@ func newVersionsJSON(versions []kv.Version) []VersionJSON {
 }
 
 func newVersionJSON(v kv.Version) VersionJSON {
-	return VersionJSON{ValueJSON: newValueJSON(v.Value), Stamp: v.Stamp, Time: v.Time, Actor: v.Actor, Dot: v.Dot, Deleted: v.Deleted}
+	return VersionJSON{ValueJSON: newValueJSON(v.Value), Stamp: v.Stamp, Time: v.Time, Actor: v.Actor, Dot: v.Dot, Deleted: v.Deleted, Expires: v.Expires}
 }
 
 func versions(js []VersionJSON) ([]kv.Version, error) {
@@ -350,5 +377,5 @@ func versions(js []VersionJSON) ([]kv.Version, error) {
 
 func (j VersionJSON) version() (kv.Version, error) {
 	value, err := j.value()
-	return kv.Version{Value: value, Stamp: j.Stamp, Time: j.Time, Actor: j.Actor, Dot: j.Dot, Deleted: j.Deleted}, err
+	return kv.Version{Value: value, Stamp: j.Stamp, Time: j.Time, Actor: j.Actor, Dot: j.Dot, Deleted: j.Deleted, Expires: j.Expires}, err
 }

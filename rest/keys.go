@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/kvnode/kvnode/kv"
 )
@@ -20,6 +21,8 @@ const (
 	headerSiblings = "Kvnode-Siblings"
 	headerProxied  = "Kvnode-Proxied"
 	headerBase     = "Kvnode-Base"
+	headerExpires  = "Kvnode-Expires"
+	headerTTL      = "Kvnode-Ttl-Ms"
 )
 
 // keyOf is the key in the path, or in the query where the path has none.
@@ -63,6 +66,10 @@ func setEntryHeaders(h http.Header, e kv.Entry, tag string) {
 	if e.State != "" {
 		h.Set(headerState, string(e.State))
 	}
+	if !e.Expires.IsZero() {
+		h.Set(headerExpires, e.Expires.UTC().Format(time.RFC3339Nano))
+		h.Set(headerTTL, strconv.FormatInt(e.TTL.Milliseconds(), 10))
+	}
 	h.Set(headerSiblings, strconv.Itoa(len(e.Siblings)))
 }
 
@@ -77,13 +84,17 @@ func etag(e kv.Entry) string {
 
 // putKey stores the body as the key's value.
 func (s *Server) putKey(w *tracked, r *http.Request) error {
+	expires, err := s.expiresParam(r)
+	if err != nil {
+		return err
+	}
 	value, err := readBody(w, r, kv.MaxValueBytes, kv.ErrValueTooLarge)
 	if err != nil {
 		return err
 	}
 	table, key := r.PathValue("table"), keyOf(r)
 	return s.writeKey(w, r, key, func(ctx context.Context, opts []kv.WriteOption) (kv.Written, error) {
-		return s.store.Put(ctx, table, []kv.KV{{Key: key, Value: value}}, opts...)
+		return s.store.Put(ctx, table, []kv.KV{{Key: key, Value: value, Expires: expires}}, opts...)
 	})
 }
 
@@ -98,7 +109,7 @@ type writeFunc func(ctx context.Context, opts []kv.WriteOption) (kv.Written, err
 
 // writeKey is what putting and deleting one key have in common.
 func (s *Server) writeKey(w *tracked, r *http.Request, key string, write writeFunc) error {
-	opts, err := ackOption(r)
+	opts, err := s.optionsOf(r)
 	if err != nil {
 		return err
 	}
@@ -116,11 +127,30 @@ func (s *Server) writeKey(w *tracked, r *http.Request, key string, write writeFu
 	if err != nil {
 		return err
 	}
-	if len(written.Contexts) == 1 && written.Contexts[0] != "" {
-		w.Header().Set(headerContext, written.Contexts[0])
-		w.Header().Set("ETag", strconv.Quote(kv.Tag(written.Contexts[0])))
-	}
+	return writeWritten(w, key, written, previous)
+}
+
+// writeWritten answers with the outcome of writing one key.
+func writeWritten(w *tracked, key string, written kv.Written, previous bool) error {
+	setWrittenHeaders(w.Header(), written)
 	return writeJSON(w, NewWrittenJSON([]string{key}, written, previous))
+}
+
+func setWrittenHeaders(h http.Header, written kv.Written) {
+	if len(written.Contexts) == 1 && written.Contexts[0] != "" {
+		h.Set(headerContext, written.Contexts[0])
+		h.Set("ETag", strconv.Quote(kv.Tag(written.Contexts[0])))
+	}
+}
+
+// optionsOf are those that the query of a write names.
+func (s *Server) optionsOf(r *http.Request) ([]kv.WriteOption, error) {
+	ack, err := ackOption(r)
+	if err != nil {
+		return nil, err
+	}
+	ttl, err := s.ttlOption(r)
+	return append(ack, ttl...), err
 }
 
 func ackOption(r *http.Request) ([]kv.WriteOption, error) {

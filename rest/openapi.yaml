@@ -19,6 +19,10 @@ info:
     token of what a read has seen: a write with it is always taken, replaces what the read has seen, and leaves the rest as
     siblings. A write with neither replaces all that the node knows of the key.
 
+    **Homes.** Conditions, `incr`, `expire` and `persist` are decided at the home of the key, and so are all writes of a
+    table with the order `home`, where `Kvnode-Context` is a condition too. They are atomic over the cluster while its
+    members see each other. For such a write 504 `not_acknowledged` means that it may have been applied.
+
     **Errors.** Every error has the body `{"code", "message"}`. A node that is not ready passes requests on to a ready
     one. If it knows none it waits for up to five seconds until it is ready itself, and answers 503 `not_ready` otherwise.
 
@@ -74,7 +78,7 @@ paths:
     patch:
       operationId: alterTable
       summary: Give a table other options; those that are left out stay as they are
-      description: The type, where the table is kept and whether it is replicated cannot change. Unfinished.
+      description: The type of a table and whether it is replicated cannot change.
       requestBody:
         required: true
         content:
@@ -112,6 +116,8 @@ paths:
             Kvnode-Context: {$ref: "#/components/headers/Context"}
             Kvnode-State: {$ref: "#/components/headers/State"}
             Kvnode-Siblings: {$ref: "#/components/headers/Siblings"}
+            Kvnode-Expires: {$ref: "#/components/headers/Expires"}
+            Kvnode-Ttl-Ms: {$ref: "#/components/headers/TimeLeft"}
           content:
             application/octet-stream:
               schema: {type: string, format: binary}
@@ -130,7 +136,9 @@ paths:
     put:
       operationId: putKey
       summary: Write a key
-      parameters: &writeParameters
+      parameters: &putParameters
+        - {$ref: "#/components/parameters/ttl"}
+        - {$ref: "#/components/parameters/expires"}
         - {$ref: "#/components/parameters/ack"}
         - {$ref: "#/components/parameters/previous"}
         - {$ref: "#/components/parameters/context"}
@@ -149,7 +157,12 @@ paths:
     delete:
       operationId: deleteKey
       summary: Delete a key; an absent one is no error
-      parameters: *writeParameters
+      parameters: &deleteParameters
+        - {$ref: "#/components/parameters/ack"}
+        - {$ref: "#/components/parameters/previous"}
+        - {$ref: "#/components/parameters/context"}
+        - {$ref: "#/components/parameters/ifMatch"}
+        - {$ref: "#/components/parameters/ifNoneMatchAny"}
       responses: *writeResponses
   /v1/tables/{table}/keys:
     parameters:
@@ -171,7 +184,7 @@ paths:
     put:
       operationId: putKeyByQuery
       summary: Write a key that no path can carry
-      parameters: *writeParameters
+      parameters: *putParameters
       requestBody:
         required: false
         description: The value, at most 8 MiB
@@ -182,8 +195,54 @@ paths:
     delete:
       operationId: deleteKeyByQuery
       summary: Delete a key that no path can carry
-      parameters: *writeParameters
+      parameters: *deleteParameters
       responses: *writeResponses
+  /v1/tables/{table}/incr:
+    parameters: [{$ref: "#/components/parameters/table"}, {$ref: "#/components/parameters/key"}]
+    post:
+      operationId: incr
+      summary: Add to the number at a key, of which an absent one has 0
+      description: |
+        Counting prolongs nothing: `ttl` is for a key that has no end yet. The answer is 409 `not_number` when the value is no
+        whole number or the sum would leave 64 bits, and 412 `conflict` for siblings that nobody has decided. After 502, 504 or
+        no answer it may have counted, so that the same request again may count twice.
+      parameters:
+        - {name: by, in: query, description: What to add; 0 only reads; absent means 1, schema: {type: integer, format: int64}}
+        - {$ref: "#/components/parameters/ttl"}
+        - {$ref: "#/components/parameters/ack"}
+        - {$ref: "#/components/parameters/previous"}
+      responses:
+        "200":
+          description: Counted
+          headers:
+            ETag: {$ref: "#/components/headers/ETag"}
+            Kvnode-Context: {$ref: "#/components/headers/Context"}
+          content:
+            application/json:
+              schema:
+                allOf: [{$ref: "#/components/schemas/Written"}, {type: object, required: [number]}]
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/tables/{table}/expire:
+    parameters: [{$ref: "#/components/parameters/table"}, {$ref: "#/components/parameters/key"}]
+    post:
+      operationId: expire
+      summary: Let a key that is there end after a time from now
+      parameters:
+        - {name: ttl, in: query, required: true, schema: {$ref: "#/components/schemas/TTL"}}
+        - {$ref: "#/components/parameters/ack"}
+        - {$ref: "#/components/parameters/previous"}
+      responses: &expiryResponses
+        "200": {$ref: "#/components/responses/Written"}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/tables/{table}/persist:
+    parameters: [{$ref: "#/components/parameters/table"}, {$ref: "#/components/parameters/key"}]
+    post:
+      operationId: persist
+      summary: Let a key that is there stay for good
+      parameters:
+        - {$ref: "#/components/parameters/ack"}
+        - {$ref: "#/components/parameters/previous"}
+      responses: *expiryResponses
   /v1/tables/{table}/entries:
     parameters: [{$ref: "#/components/parameters/table"}]
     get:
@@ -219,9 +278,13 @@ paths:
       operationId: putEntries
       summary: Write up to 10,000 entries, atomically at the node that takes them; of a key that comes twice the last one counts
       description: |
-        An entry with `value` stores that, whatever else it says. One with `siblings` and no value stores these, as versions that have not seen each other: so the
-        conflicts of an export come back. Of a sibling only the value and `deleted` count, and `base` is what all have overwritten; `new` says that there never was one.
+        An entry with `value` stores that, whatever siblings it has. One with `siblings` and no value stores these, as versions that have not seen each other: so the
+        conflicts of an export come back. Of a sibling only the value, `deleted` and `expires` count, and `base` is what all have overwritten; `new` says that there never was one.
+        What has neither `expires` nor `persistent` gets the `ttl` of the request, or else that of the table.
+
+        In a table with the order `home` a batch has at most 24 MiB, and is all or nothing for each home: see `refused` in Error.
       parameters:
+        - {$ref: "#/components/parameters/ttl"}
         - {$ref: "#/components/parameters/ack"}
         - {$ref: "#/components/parameters/previous"}
       requestBody:
@@ -477,6 +540,7 @@ paths:
                         written: {type: integer, description: Keys that were changed}
                         beside: {type: integer, description: 'Those of them that had another value, which stays'}
                         equal: {type: integer, description: Keys that were left as they are}
+                        expired: {type: integer, description: Keys that were left out because they have ended; absent for none}
                   plugins: {type: array, description: 'The modules that were not there, as NAME@NUMBER', items: {type: string}}
         default: {$ref: "#/components/responses/Problem"}
   /v1/replay:
@@ -713,6 +777,23 @@ components:
       in: path
       required: true
       schema: {type: string}
+    key:
+      name: key
+      in: query
+      required: true
+      description: The key, percent-encoded
+      allowEmptyValue: true
+      schema: {type: string}
+    ttl:
+      name: ttl
+      in: query
+      description: After what time the written values end; absent means the table's time to live
+      schema: {$ref: "#/components/schemas/TTL"}
+    expires:
+      name: expires
+      in: query
+      description: When the value ends, instead of ttl
+      schema: {type: string, format: date-time}
     siblings:
       name: siblings
       in: query
@@ -780,6 +861,12 @@ components:
     Siblings:
       description: The number of versions
       schema: {type: integer}
+    Expires:
+      description: When the key ends; absent for one that stays
+      schema: {type: string, format: date-time}
+    TimeLeft:
+      description: Milliseconds until the key ends, by the cluster's clock; absent for one that stays
+      schema: {type: integer, format: int64}
   responses:
     Problem:
       description: An error; code says which
@@ -811,6 +898,7 @@ components:
               status: {type: string, enum: [ok, ready]}
   schemas:
     Uint64: {type: integer, minimum: 0}
+    TTL: {type: string, description: 'A time to live: seconds, a time from 1ms to 100 years such as 30m, 12h or 7d, or none'}
     Error:
       type: object
       required: [code, message]
@@ -834,6 +922,7 @@ components:
             - bad_resolution
             - bad_siblings
             - bad_check
+            - bad_ttl
             - bad_backup
             - not_found
             - no_table
@@ -848,6 +937,8 @@ components:
             - no_member
             - member_connected
             - not_empty
+            - not_number
+            - old_members
             - conflict
             - not_open
             - too_many_siblings
@@ -872,6 +963,15 @@ components:
             - canceled
             - internal
         message: {type: string, description: What happened and what to do about it}
+        refused:
+          type: object
+          description: With not_acknowledged, for a batch that only some homes have written; all keys that were not written, and why
+          required: [keys, code, message]
+          additionalProperties: false
+          properties:
+            keys: {type: array, items: {$ref: "#/components/schemas/Key"}}
+            code: {type: string}
+            message: {type: string}
     AckLevel:
       type: string
       enum: [local, one, quorum, all]
@@ -906,9 +1006,11 @@ components:
         actor: {type: string}
         dot: {type: string, description: Names the write}
         deleted: {type: boolean, description: This version is a delete that stands beside what it has not seen}
+        expires: {type: string, format: date-time, description: When this version ends; it stands until all versions of its key have ended}
+        ttl_ms: {type: integer, format: int64, description: 'Milliseconds until then, if any are left; only in an entry that ends'}
     Entry:
       type: object
-      description: A key with what a reader sees of it. For a write key and value count or, without a value, siblings and base.
+      description: A key with what a reader sees of it. For a write key and value count or, without a value, siblings and base; and expires or persistent.
       additionalProperties: false
       properties:
         key: {type: string}
@@ -923,6 +1025,9 @@ components:
         context: {type: string}
         reason: {type: string, description: Why the handler's verdict is missing}
         conflict: {type: string, description: 'The id of the conflict that the siblings are, where there are several'}
+        expires: {type: string, format: date-time, description: 'When the key ends, with the last of its versions; absent for one that stays'}
+        ttl_ms: {type: integer, format: int64, description: "Milliseconds until then, by the cluster's clock; a write ignores it beside expires, and refuses it alone"}
+        persistent: {type: boolean, description: The key stays although its table has a time to live}
     Change:
       type: object
       description: One line of a watch
@@ -938,6 +1043,7 @@ components:
       additionalProperties: false
       properties:
         acked: {type: integer, description: "The nodes, this one included, that had applied the write when it returned"}
+        number: {type: string, pattern: "^-?[0-9]+$", description: 'Only from incr: the sum, as a string so that all 64 bits stay exact'}
         entries:
           type: array
           items:
@@ -966,6 +1072,8 @@ components:
         local: {type: boolean, description: Not replicated}
         storage: {type: string, enum: ["", memory, disc], description: "Where it is kept; a new table without one is kept where the node was told to, and an answer without one means memory"}
         sync: {type: string, description: "When a table on disc is written there: always, never, or a time such as 100ms, 10s at most; an answer without one means always"}
+        order: {type: string, enum: ["", any, home], description: "Where writes are decided: at any node, or at the home of their key; an answer without one means any"}
+        ttl: {type: string, description: "The time to live of what is written without one, such as 90, 30m or 7d, or none; an answer without one means none"}
     TableInfo:
       type: object
       required: [name, epoch, options, keys, bytes, conflicts, unstable]

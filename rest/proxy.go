@@ -44,6 +44,9 @@ func (s *Server) passOn(w *tracked, r *http.Request, handle handler) error {
 			// The path stays as it is, percent-encoding included: keys may hold anything.
 			p.Out.URL.Scheme, p.Out.URL.Host, p.Out.Host = "http", addr, ""
 			p.Out.Header.Set(headerProxied, "1")
+			// With one of these net/http would send a POST again whose answer was lost, and so count twice.
+			p.Out.Header.Del("Idempotency-Key")
+			p.Out.Header.Del("X-Idempotency-Key")
 			p.SetXForwarded()
 		},
 		ErrorHandler: func(_ http.ResponseWriter, _ *http.Request, err error) {

@@ -51,7 +51,7 @@ func (s *Server) fail(t *tracked, err error) {
 }
 
 func newErrorJSON(err error) *ErrorJSON {
-	return &ErrorJSON{Code: ProblemOf(err).Code, Message: err.Error()}
+	return &ErrorJSON{Code: ProblemOf(err).Code, Message: err.Error(), Refused: NewRefusedJSON(err)}
 }
 
 // encodeJSON encodes on one line and leaves '<', '>' and '&' as they are.

@@ -41,7 +41,7 @@ func (s *Server) register() {
 		write := append([]string{"ack", "previous"}, query...)
 		return map[string]route{
 			http.MethodGet:    {handle: s.getKey, query: append([]string{"siblings"}, query...)},
-			http.MethodPut:    {handle: s.putKey, query: write},
+			http.MethodPut:    {handle: s.putKey, query: append([]string{"ttl", "expires"}, write...)},
 			http.MethodDelete: {handle: s.deleteKey, query: write},
 		}
 	}
@@ -55,7 +55,7 @@ func (s *Server) register() {
 		"/v1/tables/{table}/keys": single("key"),
 		"/v1/tables/{table}/entries": {
 			http.MethodGet:    {handle: s.match, query: []string{"key", "value", "deleted"}, stream: true},
-			http.MethodPost:   {handle: s.putEntries, query: []string{"ack", "previous"}},
+			http.MethodPost:   {handle: s.putEntries, query: []string{"ack", "previous", "ttl"}},
 			http.MethodDelete: {handle: s.clearTable},
 		},
 		"/v1/tables/{table}/entries/delete": {http.MethodPost: {handle: s.deleteEntries, query: []string{"ack", "previous"}}},
@@ -86,6 +86,17 @@ func (s *Server) register() {
 		"/":                          {},
 	} {
 		s.mux.Handle(pattern, methods{server: s, routes: routes})
+	}
+}
+
+// registerUpdates adds the verbs of kv.Updater. They take the key in the query, since all that follows "/keys/" in a path is a key.
+func (s *Server) registerUpdates() {
+	for pattern, rt := range map[string]route{
+		"/v1/tables/{table}/incr":    {handle: s.incr, query: []string{"key", "by", "ttl", "ack", "previous"}},
+		"/v1/tables/{table}/expire":  {handle: s.expire, query: []string{"key", "ttl", "ack", "previous"}},
+		"/v1/tables/{table}/persist": {handle: s.persist, query: []string{"key", "ack", "previous"}},
+	} {
+		s.mux.Handle(pattern, methods{server: s, routes: map[string]route{http.MethodPost: rt}})
 	}
 }
 

@@ -112,6 +112,7 @@ func NewServer(config Config) (*Server, error) {
 	}
 	s.room = newRoom(config.MaxStreamBytes)
 	s.register()
+	s.registerUpdates()
 	s.registerFiles()
 	s.http = &http.Server{
 		Handler:           s,

@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 
@@ -57,8 +58,8 @@ func (s *Server) getTable(w *tracked, r *http.Request) error {
 
 // putTable creates a table. Asking again for the same is no error.
 func (s *Server) putTable(w *tracked, r *http.Request) error {
-	var options kv.TableOptions
-	if err := readJSON(w, r, maxSmallBytes, true, &options); err != nil {
+	options, err := s.readOptions(w, r, true)
+	if err != nil {
 		return err
 	}
 	table, err := s.store.CreateTable(r.Context(), r.PathValue("table"), options)
@@ -74,8 +75,8 @@ func (s *Server) alterTable(w *tracked, r *http.Request) error {
 	if !ok {
 		return errLacksVerb
 	}
-	var options kv.TableOptions
-	if err := readJSON(w, r, maxSmallBytes, false, &options); err != nil {
+	options, err := s.readOptions(w, r, false)
+	if err != nil {
 		return err
 	}
 	table, err := store.AlterTable(r.Context(), r.PathValue("table"), options)
@@ -83,6 +84,17 @@ func (s *Server) alterTable(w *tracked, r *http.Request) error {
 		return err
 	}
 	return writeJSON(w, NewTableJSON(table))
+}
+
+// readOptions reads the options of a table, and refuses those that the store would ignore.
+func (s *Server) readOptions(w *tracked, r *http.Request, optional bool) (o kv.TableOptions, err error) {
+	if err := readJSON(w, r, maxSmallBytes, optional, &o); err != nil {
+		return o, err
+	}
+	if !s.hasUpdater() && (cmp.Or(o.Order, kv.AnyOrder) != kv.AnyOrder || cmp.Or(o.TTL, kv.NoTTL) != kv.NoTTL) {
+		return o, errLacksHomes
+	}
+	return o, nil
 }
 
 func (s *Server) dropTable(w *tracked, r *http.Request) error {

@@ -1,0 +1,96 @@
+package rest
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// What a store that is no kv.Updater would ignore.
+var (
+	errLacksExpiry = fmt.Errorf("%w: what stands behind this server cannot let keys end", ErrBadRequest)
+	errLacksHomes  = fmt.Errorf("%w: what stands behind this server knows neither order nor ttl", kv.ErrBadOption)
+)
+
+func (s *Server) hasUpdater() bool {
+	_, ok := s.store.(kv.Updater)
+	return ok
+}
+
+// ttlOption is the time to live of a write, if it names one.
+func (s *Server) ttlOption(r *http.Request) ([]kv.WriteOption, error) {
+	if !r.URL.Query().Has("ttl") {
+		return nil, nil
+	}
+	switch ttl, err := ttlParam(r); {
+	case err != nil:
+		return nil, err
+	case ttl != kv.Forever && !s.hasUpdater():
+		return nil, errLacksExpiry
+	default:
+		return []kv.WriteOption{kv.WithTTL(ttl)}, nil
+	}
+}
+
+// ttlParam refuses an empty time: a variable that nobody has set must not keep a key for good.
+func ttlParam(r *http.Request) (time.Duration, error) {
+	ttl := kv.TTL(r.URL.Query().Get("ttl"))
+	if ttl == "" {
+		return 0, fmt.Errorf("%w; give it in the query, as in ttl=30m", kv.ErrBadTTL)
+	}
+	return ttl.Duration()
+}
+
+// expiresParam is the moment at which a value is to end; zero when the request names none.
+func (s *Server) expiresParam(r *http.Request) (time.Time, error) {
+	query := r.URL.Query()
+	switch {
+	case !query.Has("expires"):
+		return time.Time{}, nil
+	case query.Has("ttl"):
+		return time.Time{}, fmt.Errorf("%w: give ttl or expires, not both", ErrBadRequest)
+	case !s.hasUpdater():
+		return time.Time{}, errLacksExpiry
+	}
+	moment, err := time.Parse(time.RFC3339, query.Get("expires"))
+	if err != nil || moment.IsZero() {
+		return time.Time{}, fmt.Errorf("%w: expires is a moment such as 2030-01-31T12:00:00Z, not %.40q", ErrBadRequest, query.Get("expires"))
+	}
+	return moment, nil
+}
+
+// hasMoment says whether a value, or one of its siblings, is to end.
+func hasMoment(item kv.KV) bool {
+	return !item.Expires.IsZero() || slices.ContainsFunc(item.Siblings, func(v kv.Version) bool { return !v.Expires.IsZero() })
+}
+
+// checkEnd refuses an entry to be written whose end is unclear.
+func checkEnd(e kv.Entry) error {
+	switch {
+	case e.Expires.IsZero() && e.TTL != 0:
+		return fmt.Errorf("%w: key %.64q has ttl_ms without expires: it only tells what was left at a read; leave it out, and write with a ttl", ErrBadRequest, e.Key)
+	case !e.Expires.IsZero() && e.Persistent:
+		return fmt.Errorf("%w: key %.64q: give expires or persistent, not both", ErrBadRequest, e.Key)
+	}
+	return nil
+}
+
+// inheritEnd gives the moment of an entry to those of its siblings that have none.
+func inheritEnd(e kv.Entry) {
+	for i, v := range e.Siblings {
+		if v.Expires.IsZero() && !v.Deleted {
+			e.Siblings[i].Expires = e.Expires
+		}
+	}
+}
+
+// timeLeft is that of a version, by the cluster's clock. Only an entry that ends tells what that clock says.
+func timeLeft(e kv.Entry, v kv.Version) time.Duration {
+	if e.Expires.IsZero() || v.Expires.IsZero() {
+		return 0
+	}
+	return max(v.Expires.Sub(e.Expires.Add(-e.TTL)), 0)
+}

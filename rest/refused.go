@@ -1,0 +1,35 @@
+package rest
+
+import (
+	"errors"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// RefusedJSON is a kv.RefusedKeysError in JSON: the keys of a batch that were not written, and why.
+type RefusedJSON struct {
+	Keys    []KeyJSON `json:"keys"`
+	Code    string    `json:"code"`
+	Message string    `json:"message"`
+}
+
+// NewRefusedJSON encodes the kv.RefusedKeysError within an error; nil when there is none.
+func NewRefusedJSON(err error) *RefusedJSON {
+	refused, ok := errors.AsType[*kv.RefusedKeysError](err)
+	if !ok {
+		return nil
+	}
+	return &RefusedJSON{Keys: newKeysJSON(refused.Keys), Code: ProblemOf(refused.Err).Code, Message: refused.Err.Error()}
+}
+
+// err is the error that a node has answered.
+func (j ErrorJSON) err() error {
+	out := &refusal{message: j.Message, err: problemByCode(j.Code).Err}
+	if j.Refused == nil {
+		return out
+	}
+	if keys, err := keysOf(j.Refused.Keys); err == nil {
+		out.err = &kv.RefusedKeysError{Keys: keys, Err: ErrorJSON{Code: j.Refused.Code, Message: j.Refused.Message}.err()}
+	}
+	return out
+}

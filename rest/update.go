@@ -1,0 +1,102 @@
+package rest
+
+import (
+	"fmt"
+	"net/http"
+	"strconv"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// CountedJSON is a kv.Counted in JSON.
+type CountedJSON struct {
+	WrittenJSON
+
+	// Number is a string: it may have more digits than a number in JavaScript keeps.
+	Number int64 `json:"number,string"`
+}
+
+// NewCountedJSON encodes the outcome of counting at a key.
+func NewCountedJSON(key string, c kv.Counted) CountedJSON {
+	return CountedJSON{WrittenJSON: NewWrittenJSON([]string{key}, c.Written, false), Number: c.Number}
+}
+
+// update is what a request for a verb of kv.Updater asks for.
+type update struct {
+	store      kv.Updater
+	table, key string
+	opts       []kv.WriteOption
+	previous   bool
+}
+
+// updateOf reads a request that says everything in its query. A body or a condition is refused, since nothing would heed it.
+func (s *Server) updateOf(w *tracked, r *http.Request) (u update, err error) {
+	store, ok := s.store.(kv.Updater)
+	switch header := conditionHeader(r); {
+	case !ok:
+		return u, errLacksVerb
+	case header != "":
+		return u, fmt.Errorf("%w: %s is for puts and deletes", ErrBadRequest, header)
+	case !r.URL.Query().Has("key"):
+		return u, fmt.Errorf("%w: name the key in the query, as in ?key=visits", ErrBadRequest)
+	}
+	if _, err := readBody(w, r, 0, fmt.Errorf("%w: this takes query parameters and no body", ErrBadRequest)); err != nil {
+		return u, err
+	}
+	u = update{store: store, table: r.PathValue("table"), key: keyOf(r)}
+	if u.opts, err = s.optionsOf(r); err != nil {
+		return u, err
+	}
+	u.previous, err = boolParam(r, "previous")
+	return u, err
+}
+
+// incr adds to the number at a key.
+func (s *Server) incr(w *tracked, r *http.Request) error {
+	u, err := s.updateOf(w, r)
+	if err != nil {
+		return err
+	}
+	by := int64(1)
+	if query := r.URL.Query(); query.Has("by") {
+		if by, err = strconv.ParseInt(query.Get("by"), 10, 64); err != nil {
+			return fmt.Errorf("%w: by is a whole number of 64 bits, not %.40q", ErrBadRequest, query.Get("by"))
+		}
+	}
+	counted, err := u.store.Incr(r.Context(), u.table, u.key, by, u.opts...)
+	if err != nil {
+		return err
+	}
+	setWrittenHeaders(w.Header(), counted.Written)
+	return writeJSON(w, CountedJSON{WrittenJSON: NewWrittenJSON([]string{u.key}, counted.Written, u.previous), Number: counted.Number})
+}
+
+// expire lets a key end after a time.
+func (s *Server) expire(w *tracked, r *http.Request) error {
+	u, err := s.updateOf(w, r)
+	if err != nil {
+		return err
+	}
+	ttl, err := ttlParam(r)
+	if err != nil {
+		return err
+	}
+	written, err := u.store.Expire(r.Context(), u.table, u.key, ttl, u.opts...)
+	if err != nil {
+		return err
+	}
+	return writeWritten(w, u.key, written, u.previous)
+}
+
+// persist lets a key stay for good.
+func (s *Server) persist(w *tracked, r *http.Request) error {
+	u, err := s.updateOf(w, r)
+	if err != nil {
+		return err
+	}
+	written, err := u.store.Persist(r.Context(), u.table, u.key, u.opts...)
+	if err != nil {
+		return err
+	}
+	return writeWritten(w, u.key, written, u.previous)
+}
