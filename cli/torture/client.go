@@ -181,7 +181,7 @@ func (r *run) write(ctx context.Context, n *node, api *rest.Client, w write, id 
 	}
 	done, err := w.send(ctx, api, kvs)
 	for i, e := range entries {
-		a := judge(err)
+		a := w.judge(err)
 		if err == nil {
 			a.Acked, a.Told = done.Acked, true
 			a.Previous = ids(done.Previous[i])
@@ -224,10 +224,12 @@ func (w write) describe(id, node string) string {
 }
 
 // judge says what an error promises about the write.
-func judge(err error) ledger.Answer {
+func (w write) judge(err error) ledger.Answer {
 	switch {
 	case err == nil:
 		return ledger.Answer{Outcome: ledger.Written}
+	case errors.Is(err, kv.ErrNotAcknowledged) && w.unchanged: // the home of the key may never have heard of it
+		return ledger.Answer{Outcome: ledger.Unknown, Why: err}
 	case errors.Is(err, kv.ErrNotAcknowledged):
 		return ledger.Answer{Outcome: ledger.Written, Acked: 1, Why: err}
 	}

@@ -39,7 +39,7 @@ type Write struct {
 	What string
 	// Read is what the author had read, and replaces; nil when it replaces whatever its node holds.
 	Read *Sight
-	// Unchanged says that it is to be refused if its node holds more than Read has shown.
+	// Unchanged says that it is to be refused if the key's home holds more than Read has shown.
 	Unchanged bool
 
 	// seen are the writes of the key that the author knew of, and replaced. When it is not known
