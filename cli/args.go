@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"os"
 	"slices"
 	"strconv"
@@ -83,7 +84,7 @@ func (a *arranger) take(args []string) (int, error) {
 		a.operands = append(a.operands, arg)
 	case arg == "--":
 		a.literal = true
-	case len(arg) > 1 && arg[0] == '-':
+	case len(arg) > 1 && arg[0] == '-' && !a.isNegative(arg):
 		return a.takeFlag(args)
 	case len(a.last().commands) > 0 && arg == "help":
 		a.help = true
@@ -96,6 +97,12 @@ func (a *arranger) take(args []string) (int, error) {
 }
 
 func (a *arranger) last() *level { return &a.levels[len(a.levels)-1] }
+
+// isNegative says whether an argument that begins with '-' is a number, at a place where the command takes one.
+func (a *arranger) isNegative(arg string) bool {
+	words, at := strings.Fields(a.last().usage), len(a.operands)
+	return '0' <= arg[1] && arg[1] <= '9' && at < len(words) && (words[at] == "[N]" || words[at] == "TIME")
+}
 
 func (a *arranger) descend(name string) error {
 	for _, c := range a.last().commands {
@@ -265,7 +272,7 @@ func operandsBeside(c *cli.Context, usage, flag string) ([]string, error) {
 	case len(given) < required:
 		return nil, usagef("%s is missing: the usage is '%s'", strings.TrimSuffix(words[len(given)], "..."), command)
 	case len(given) > len(words) && !repeats:
-		return nil, usagef("%s is one argument too many: the usage is '%s'%s", quoted(given[len(words)]), command, unquoted(usage))
+		return nil, usagef("%s is one argument too many: the usage is '%s'%s", quoted(given[len(words)]), command, cmp.Or(unquoted(usage), flagAmong(c, given)))
 	}
 	for i, word := range words[:min(len(words), len(given))] {
 		if kind := naming(word); kind != "" && given[i] == "" {
@@ -284,6 +291,20 @@ func unquoted(usage string) string {
 		return ""
 	}
 	return "; put patterns in quotes, as in '*'"
+}
+
+// flagAmong names the flag for a word that other tools take behind the operands, as in SET k v EX 60, if there is one.
+func flagAmong(c *cli.Context, args []string) string {
+	var names []string
+	for _, flag := range c.Command.Flags {
+		names = append(names, flag.Names()[0])
+	}
+	for _, arg := range args {
+		if flag := foreignFlag(names, strings.ToLower(arg)); flag != "" && len(arg) > 1 {
+			return "; for " + arg + " there is --" + flag
+		}
+	}
+	return ""
 }
 
 // naming says what an operand names; nothing when it is free text.

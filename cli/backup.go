@@ -269,12 +269,19 @@ func (sh *shell) restore(c *cli.Context) error {
 		case err != nil:
 			return fmt.Errorf("restore: %w", err)
 		}
-		return sh.show(c, out, func(w *grid) {
-			w.row("TABLE", "WRITTEN", "BESIDE", "EQUAL")
-			for _, t := range out.Tables {
-				w.row(t.Name, t.Written, t.Beside, t.Equal)
+		return sh.showRestored(c, out)
+	})
+}
+
+func (sh *shell) showRestored(c *cli.Context, out kv.Restored) error {
+	return sh.show(c, out, func(w *grid) {
+		w.row("TABLE", "WRITTEN", "BESIDE", "EQUAL")
+		for _, t := range out.Tables {
+			w.row(t.Name, t.Written, t.Beside, t.Equal)
+			if t.Expired > 0 {
+				sh.say("left out of %s: %s whose time to live is over", t.Name, counted(t.Expired, "key"))
 			}
-		})
+		}
 	})
 }
 

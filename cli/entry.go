@@ -3,6 +3,9 @@ package cli
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
+	"strings"
+	"time"
 
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -14,6 +17,13 @@ type entryJSON struct {
 
 	// ValueSHA256 tells of a conflict which value readers saw. The siblings are what comes back, but who has changed the value since means that.
 	ValueSHA256 string `json:"value_sha256,omitempty"`
+}
+
+// numberJSON is an entry with its number, which is a string as in rest.CountedJSON.
+type numberJSON struct {
+	entryJSON
+
+	Number int64 `json:"number,string"`
 }
 
 func newEntryJSON(e kv.Entry) entryJSON {
@@ -35,6 +45,35 @@ func (j entryJSON) kv() (kv.KV, error) {
 		j.ValueJSON = rest.ValueJSON{}
 	}
 	return j.KV()
+}
+
+// importedJSON is an entry in the file of 'put --from'.
+type importedJSON struct {
+	entryJSON
+
+	// TTL is a number of seconds, or a string as for --ttl. No export has it, so it overrules what one says of the end.
+	TTL *json.RawMessage `json:"ttl"`
+}
+
+// imported is what an entry of a file stores, with its own time to live; 0 when it has none.
+type imported struct {
+	kv.KV
+
+	ttl time.Duration
+}
+
+func (j importedJSON) imported() (item imported, err error) {
+	if j.TTL != nil {
+		if item.ttl, err = parseTTL(strings.Trim(string(*j.TTL), `"`)); err != nil {
+			return item, err
+		}
+		j.Expires, j.TTLMillis, j.Persistent = time.Time{}, 0, false
+		for i := range j.Siblings {
+			j.Siblings[i].Expires = time.Time{}
+		}
+	}
+	item.KV, err = j.kv()
+	return item, err
 }
 
 func hashOf(value []byte) string {

@@ -105,6 +105,8 @@ func stepAfter(code string) string {
 		return "see what the key has now with 'kvnode get TABLE KEY --siblings'"
 	case "conflict":
 		return "read the key again with 'kvnode get TABLE KEY --output json' and write with its context"
+	case "not_number":
+		return "see the value with 'kvnode get TABLE KEY', or begin anew with 'kvnode put TABLE KEY 0'"
 	case "too_many_siblings":
 		return "read the key and write it without --context: that replaces all of them"
 	case "not_ready", "closed", "overloaded":
@@ -112,7 +114,7 @@ func stepAfter(code string) string {
 	case "no_quorum":
 		return "see who is connected with 'kvnode cluster members'; forget who is gone for good with 'kvnode cluster forget NODE...', or choose a lower level where the command has --ack"
 	case "not_acknowledged":
-		return "see who is connected with 'kvnode cluster members', or choose a lower level where the command has --ack"
+		return "it may have been applied: read it back before you repeat it; see who is connected with 'kvnode cluster members', or choose a lower level where the command has --ack"
 	case "peer_failed":
 		return "read back what you wrote, or ask another node with --addr"
 	case "unreachable":

@@ -27,7 +27,7 @@ import (
 // commands are all commands but demo, whose help is its own.
 func commands() []string {
 	return []string{
-		"", "start", "table", "table create", "table ls", "table info", "table alter", "table clear", "table drop", "put", "get", "del", "match", "watch",
+		"", "start", "table", "table create", "table ls", "table info", "table alter", "table clear", "table drop", "put", "get", "del", "incr", "expire", "persist", "match", "watch",
 		"plugin new", "plugin build",
 		"plugin", "plugin install", "plugin ls", "plugin show", "plugin activate", "plugin shadow", "plugin logs", "plugin rm", "plugin rollback", "plugin disable", "conflict", "conflict ls", "conflict show", "conflict resolve", "conflict settle", "conflict export", "conflict replay", "torture", "cluster", "cluster members", "cluster forget",
 		"cluster status", "version",
@@ -292,4 +292,15 @@ func TestAFileThatIsNotThereIsAFailureWhereverItIsNamed(t *testing.T) {
 		require.Equal(t, rest.ExitError, code, command)
 		require.Contains(t, talk, "nosuch", command)
 	}
+}
+
+func TestARestoreTellsOfKeysThatHaveEnded(t *testing.T) {
+	t.Parallel()
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"tables":[{"name":"carts"},{"name":"sessions","expired":2}]}`) // else the command fails
+	}))
+	defer node.Close()
+	_, talk, code := run(t, []string{"restore", "-", "--addr", node.URL})
+	require.Zero(t, code, talk)
+	require.Equal(t, "left out of sessions: 2 keys whose time to live is over\n", talk)
 }

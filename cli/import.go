@@ -8,7 +8,9 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -18,7 +20,7 @@ import (
 )
 
 const (
-	// batchEntries and batchBytes bound one request of an import.
+	// batchEntries and batchBytes bound one request of an import. A larger entry goes alone: so it is no batch, whose size a table may bound.
 	batchEntries = 1000
 	batchBytes   = 4 << 20
 	// maxEntryBytes bounds the JSON of one entry: no node takes more in one request.
@@ -39,10 +41,10 @@ func (sh *shell) putFrom(c *cli.Context, opts []rest.WriteOption) error {
 	}
 	return sh.stream(c, func(ctx context.Context, client *rest.Client) error {
 		replaced := 0
-		b := &batches{at: map[string]int{}, store: func(batch []kv.KV) error {
+		b := &batches{at: map[string]int{}, store: func(batch []kv.KV, more ...rest.WriteOption) error {
 			ctx, cancel := within(ctx, c)
 			defer cancel()
-			written, err := client.Put(ctx, args[0], batch, opts...)
+			written, err := client.Put(ctx, args[0], batch, slices.Concat(opts, more)...)
 			for _, n := range written.Replaced {
 				replaced += n
 			}
@@ -72,12 +74,14 @@ func (sh *shell) open(c *cli.Context) (io.ReadCloser, error) {
 
 // batches gathers entries and stores many at once.
 type batches struct {
-	store func([]kv.KV) error
+	store func([]kv.KV, ...rest.WriteOption) error
 	// batch are the entries to store, and at their places by key: of those with one key the last counts. They are gathered from so many entries, of size
 	// bytes, that begin in the lines first to last.
 	batch                       []kv.KV
 	at                          map[string]int
 	gathered, size, first, last int
+	// ttl is the time to live that all entries of the batch name, or 0. It is sent as it is, so that the clock of this machine does not count.
+	ttl time.Duration
 	// done counts the entries that are stored.
 	done int
 }
@@ -85,7 +89,7 @@ type batches struct {
 // read stores the entries of a text. One that is wrong ends it; those before it are stored.
 func (b *batches) read(source io.Reader) error {
 	for v, err := range input.Values(source, entriesField, maxEntryBytes) {
-		var item kv.KV
+		var item imported
 		if err == nil {
 			item, err = parseEntry(v)
 		}
@@ -114,15 +118,20 @@ func (b *batches) bad(err error) error {
 	return &fileError{message}
 }
 
-func (b *batches) add(item kv.KV, v input.Value) error {
+func (b *batches) add(item imported, v input.Value) error {
+	if item.ttl != b.ttl || b.size+len(v.Raw) > batchBytes {
+		if err := b.flush(); err != nil {
+			return err
+		}
+	}
 	if b.gathered == 0 {
-		b.first = v.Line
+		b.first, b.ttl = v.Line, item.ttl
 	}
 	if at, again := b.at[item.Key]; again {
-		b.batch[at] = item
+		b.batch[at] = item.KV
 	} else {
 		b.at[item.Key] = len(b.batch)
-		b.batch = append(b.batch, item)
+		b.batch = append(b.batch, item.KV)
 	}
 	b.gathered, b.size, b.last = b.gathered+1, b.size+len(v.Raw), v.Line
 	if b.gathered == batchEntries || b.size >= batchBytes {
@@ -135,7 +144,11 @@ func (b *batches) flush() error {
 	if b.gathered == 0 {
 		return nil
 	}
-	if err := b.store(b.batch); err != nil {
+	var opts []rest.WriteOption
+	if b.ttl != 0 {
+		opts = append(opts, rest.WithTTL(b.ttl))
+	}
+	if err := b.store(b.batch, opts...); err != nil {
 		return fmt.Errorf("put %s: %w", b.lines(), err)
 	}
 	b.done += b.gathered
@@ -153,16 +166,19 @@ func (b *batches) lines() string {
 }
 
 // parseEntry decodes an entry. Its error is an *input.Error.
-func parseEntry(v input.Value) (kv.KV, error) {
+func parseEntry(v input.Value) (imported, error) {
 	if v.Raw[0] != '{' {
-		return kv.KV{}, &input.Error{Line: v.Line, Err: fmt.Errorf("%s is no entry", cut(string(v.Raw)))}
+		return imported{}, &input.Error{Line: v.Line, Err: fmt.Errorf("%s is no entry", cut(string(v.Raw)))}
 	}
-	var entry entryJSON
+	var entry importedJSON
 	err := json.Unmarshal(v.Raw, &entry)
-	if err != nil {
-		return kv.KV{}, &input.Error{Line: v.Line, Err: errors.New(withoutCode(err))}
+	if wrong, ok := errors.AsType[*time.ParseError](err); ok {
+		err = fmt.Errorf("%s is no moment such as 2030-01-31T12:00:00Z", quoted(wrong.Value))
 	}
-	item, err := entry.kv()
+	if err != nil {
+		return imported{}, &input.Error{Line: v.Line, Err: errors.New(withoutCode(err))}
+	}
+	item, err := entry.imported()
 	if err != nil {
 		err = &input.Error{Line: v.Line, Err: errors.New(withoutCode(err))}
 	}

@@ -22,8 +22,11 @@ func (sh *shell) getCommand() *cli.Command {
 	return withExamples(&cli.Command{
 		Name: "get", Usage: "print the value of a key", ArgsUsage: "TABLE KEY",
 		Description: "Without a terminal the value is printed byte for byte, with nothing added.",
-		Flags:       []cli.Flag{&cli.BoolFlag{Name: "siblings", Usage: "print all its versions"}},
-		Action:      sh.get,
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "siblings", Usage: "print all its versions, and the time that it has left"},
+			&cli.BoolFlag{Name: "number", Usage: "print the number that 'kvnode incr' has counted"},
+		},
+		Action: sh.get,
 	}, "kvnode get carts alice", "kvnode get carts alice --siblings")
 }
 
@@ -31,6 +34,9 @@ func (sh *shell) get(c *cli.Context) error {
 	args, err := operands(c, "TABLE KEY")
 	if err != nil {
 		return err
+	}
+	if c.Bool("number") && c.Bool("siblings") {
+		return usagef("--number and --siblings exclude each other")
 	}
 	table, key := args[0], args[1]
 	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
@@ -42,14 +48,28 @@ func (sh *shell) get(c *cli.Context) error {
 			}
 			return failed
 		}
-		if c.Bool("siblings") || c.String("output") == "json" {
-			return sh.show(c, newEntryJSON(e), func(w *grid) { fillEntry(w, e) })
-		}
-		if len(e.Siblings) > 1 {
-			sh.say("%d siblings (%s): see them with --siblings", len(e.Siblings), e.State)
-		}
-		return sh.showValue(e.Value)
+		return sh.showEntry(c, e)
 	})
+}
+
+// showEntry prints as much of an entry as the flags ask for.
+func (sh *shell) showEntry(c *cli.Context, e kv.Entry) error {
+	isWhole := c.Bool("siblings") || c.String("output") == "json"
+	if len(e.Siblings) > 1 && !isWhole {
+		sh.say("%d siblings (%s): see them with --siblings", len(e.Siblings), e.State)
+	}
+	switch {
+	case c.Bool("number"):
+		n, err := e.Number()
+		if err != nil {
+			return &placed{step: "get a number from " + quoted(c.Args().First()), table: c.Args().First(), key: e.Key, err: err}
+		}
+		return sh.show(c, numberJSON{entryJSON: newEntryJSON(e), Number: n}, func(w *grid) { w.row(n) })
+	case isWhole:
+		return sh.show(c, newEntryJSON(e), func(w *grid) { fillEntry(w, e) })
+	default:
+		return sh.showValue(e.Value)
+	}
 }
 
 // showValue prints the bytes as they are; a terminal gets a line of its own, and control characters quoted.
@@ -71,6 +91,13 @@ func fillEntry(w *grid, e kv.Entry) {
 	w.row("value", shownValue(e))
 	if e.Reason != "" {
 		w.row("reason", cell(e.Reason))
+	}
+	switch {
+	case !e.Expires.IsZero():
+		w.row("expires", e.Expires.Format(time.RFC3339Nano))
+		w.row("ttl", kv.TTLOf(e.TTL))
+	case e.Persistent:
+		w.row("ttl", kv.NoTTL)
 	}
 	w.row("context", e.Context)
 	w.fact("conflict", e.Conflict)
@@ -101,6 +128,9 @@ func fillVersion(w *grid, name string, v kv.Version) {
 	}
 	w.row(name, value)
 	w.row("", "written "+v.Time.Format(time.RFC3339Nano)+", "+v.Dot)
+	if !v.Expires.IsZero() {
+		w.row("", "expires "+v.Expires.Format(time.RFC3339Nano))
+	}
 }
 
 func (sh *shell) matchCommand() *cli.Command {

@@ -23,7 +23,8 @@ func (sh *shell) report(err error) int {
 		return rest.ExitDone
 	}
 	if sh.json {
-		_ = writeLine(sh.talk, errorJSON{ErrorJSON: rest.ErrorJSON{Code: codeOf(err), Message: err.Error()}, Next: nextStep(err), Exit: exitCode(err)}) // when that fails there is nobody left to tell
+		body := rest.ErrorJSON{Code: codeOf(err), Message: err.Error(), Refused: rest.NewRefusedJSON(err)}
+		_ = writeLine(sh.talk, errorJSON{ErrorJSON: body, Next: nextStep(err), Exit: exitCode(err)}) // when that fails there is nobody left to tell
 		return exitCode(err)
 	}
 	prefix := "kvnode:"

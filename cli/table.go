@@ -29,6 +29,8 @@ func (sh *shell) tableCommand() *cli.Command {
 					&cli.BoolFlag{Name: "local", Usage: "do not replicate it"},
 					&cli.StringFlag{Name: "storage", Usage: "`WHERE` it is kept: memory, or disc, so that it outlives the processes", DefaultText: "as the node was started"},
 					&cli.StringFlag{Name: "sync", Usage: "`WHEN` a table on disc is written there: always, before a write is acknowledged; or a time such as 100ms, 10s at most, or never, which may lose the last writes when all its nodes die at once", DefaultText: "always"},
+					orderFlag(string(kv.AnyOrder)),
+					tableTTLFlag(string(kv.NoTTL)),
 				},
 				Action: sh.tableCreate,
 			}, "kvnode table create carts", "kvnode table create sessions --type ordered_set --ack one --unresolved lww"),
@@ -45,11 +47,20 @@ func (sh *shell) tableCommand() *cli.Command {
 	}, "kvnode table create carts", "kvnode table ls")
 }
 
+func orderFlag(byDefault string) cli.Flag {
+	return &cli.StringFlag{Name: "order", Usage: "`WHERE` its writes are decided: any, at the node that is asked; or home, at one member for each key, so that connected nodes make no conflicts", DefaultText: byDefault}
+}
+
+func tableTTLFlag(byDefault string) cli.Flag {
+	return &cli.StringFlag{Name: "ttl", Usage: "`TIME` after which keys end that are written without one: " + times, DefaultText: byDefault}
+}
+
 // tableOptions are those that the flags name; a command has some of these flags.
 func tableOptions(c *cli.Context) kv.TableOptions {
 	return kv.TableOptions{
 		Type: kv.TableType(c.String("type")), Ack: kv.AckLevel(c.String("ack")), Unresolved: kv.Policy(c.String("unresolved")),
 		Deletes: kv.Deletes(c.String("deletes")), Handler: c.String("handler"), Local: c.Bool("local"), Storage: kv.Storage(c.String("storage")), Sync: kv.Sync(c.String("sync")),
+		Order: kv.Order(c.String("order")), TTL: kv.TTL(c.String("ttl")),
 	}
 }
 
@@ -154,6 +165,8 @@ func fillTable(w *grid, t kv.TableInfo) {
 	if t.Options.Storage == kv.OnDisc {
 		w.row("sync", cmp.Or(t.Options.Sync, kv.SyncAlways))
 	}
+	w.row("order", cmp.Or(t.Options.Order, kv.AnyOrder))
+	w.row("ttl", cmp.Or(t.Options.TTL, kv.NoTTL))
 	w.row("handler", handlerName(t))
 	if t.Active != nil {
 		w.row("module", t.Active.SHA256)
@@ -170,7 +183,8 @@ func fillTable(w *grid, t kv.TableInfo) {
 	w.row("conflicts", t.Conflicts)
 	w.row("unstable", t.Unstable)
 	for _, o := range t.RejectedOptions {
-		w.row("rejected", fmt.Sprintf("type %s, ack %s, unresolved %s, deletes %s, handler %s, storage %s", o.Type, o.Ack, o.Unresolved, o.Deletes, o.Handler, storageOf(o)))
+		w.row("rejected", fmt.Sprintf("type %s, ack %s, unresolved %s, deletes %s, handler %s, storage %s, order %s, ttl %s",
+			o.Type, o.Ack, o.Unresolved, o.Deletes, o.Handler, storageOf(o), cmp.Or(o.Order, kv.AnyOrder), cmp.Or(o.TTL, kv.NoTTL)))
 	}
 }
 

@@ -13,14 +13,18 @@ import (
 func (sh *shell) tableAlterCommand() *cli.Command {
 	const asItIs = "as it is"
 	return withExamples(&cli.Command{
-		Name: "alter", Usage: "give a table other options (unfinished)", ArgsUsage: "TABLE",
-		Description: "What is not named stays as it is. The type of a table, where it is kept and whether it is replicated cannot change: create another one.",
+		Name: "alter", Usage: "give a table other options", ArgsUsage: "TABLE",
+		Description: "What is not named stays as it is. The type of a table and whether it is replicated cannot change: create another one.\n" +
+			"Another --ttl is for later writes: the keys that are there end when they would have.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "ack", Usage: "`LEVEL` of its writes: " + ackLevels, DefaultText: asItIs},
 			&cli.StringFlag{Name: "unresolved", Usage: "`POLICY` for conflicts without a handler: keep, lww, restart", DefaultText: asItIs},
 			&cli.StringFlag{Name: "deletes", Usage: "`WHAT` becomes of deletes: hidden or visible", DefaultText: asItIs},
 			&cli.StringFlag{Name: "handler", Usage: "`PLUGIN` that judges its conflicts: an installed one, or " + joined(kvnode.Builtins()), DefaultText: asItIs},
+			&cli.StringFlag{Name: "storage", Usage: "`WHERE` it is kept: memory or disc", DefaultText: asItIs},
 			&cli.StringFlag{Name: "sync", Usage: "`WHEN` a table on disc is written there: always, a time such as 100ms, or never", DefaultText: asItIs},
+			orderFlag(asItIs),
+			tableTTLFlag(asItIs),
 		},
 		Action: sh.tableAlter,
 	}, "kvnode table alter carts --ack quorum", "kvnode table alter carts --unresolved lww --handler set-union")

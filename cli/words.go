@@ -18,6 +18,7 @@ func wordsOf(path string) []synonyms {
 			{"ls", "list all"},
 			{"info", "show describe status stat stats inspect view"},
 			{"create", "add new make mk init"},
+			{"alter", "edit update change modify"},
 			{"drop", "delete del rm remove destroy"},
 			{"clear", "truncate empty flush purge wipe reset"},
 		}
@@ -66,6 +67,10 @@ func firstWords() []synonyms {
 		{"put", "set setnx mset hset write store insert add update upsert replace edit apply assign publish pub"},
 		{"put|get|del|match|watch", "kv"},
 		{"put --from|restore", "import load"},
+		{"put --ttl", "setex psetex ex px"},
+		{"put --ttl|expire", "lease"},
+		{"expire", "pexpire expireat pexpireat expiry getex touch keep-alive renew"},
+		{"incr", "incrby hincrby increment counter sequence"},
 		{"restore", "recover"},
 		{"match --output json|backup", "export"},
 		{"get", "read fetch cat mget hget value exists"},
@@ -105,9 +110,11 @@ func absent(word string) string {
 	switch word {
 	case "stop", "shutdown", "quit", "exit", "down", "kill", "restart":
 		return "A node ends in order when its process is interrupted. "
-	case "expire", "ttl", "expireat", "pexpire", "persist", "setex", "lease", "ex", "px":
-		return "Keys do not expire: 'kvnode del' deletes them. "
-	case "incr", "decr", "incrby", "decrby", "append":
+	case "ttl", "pttl", "expiretime", "timetolive":
+		return "'kvnode get TABLE KEY --siblings' shows the time that a key has left; 'kvnode expire' and 'kvnode put --ttl' set it. "
+	case "decr", "decrby", "decrement", "by":
+		return "'kvnode incr TABLE KEY N' adds N, and 'kvnode incr TABLE KEY -1' counts down. "
+	case "append":
 		return "Read the key, and put it with --if-unchanged and the context that you have read. "
 	case "multi", "txn", "lock", "elect":
 		return "There are no transactions: 'kvnode put --if-unchanged' writes a key only as you have read it. "
@@ -135,7 +142,9 @@ func flagWords() []synonyms {
 		{"if-absent", "nx if-not-exists"},
 		{"if-unchanged", "cas if-match prev-value"},
 		{"limit|count", "n max"},
-		{"storage disc", "persist persistent persistence durable durability disc disk on-disc on-disk"},
+		{"ttl", "ex px expire expires expiry expiration lease max-age"},
+		{"storage disc|ttl none", "persist persistent"},
+		{"storage disc", "persistence durable durability disc disk on-disc on-disk"},
 		{"storage memory", "memory in-memory ram"},
 		{"sync", "fsync appendfsync"},
 	}

@@ -15,9 +15,13 @@ import (
 // ackLevels are the values of --ack, in words.
 const ackLevels = "local, one (another node), quorum (a majority of the known members), all (those that are connected, if any)"
 
+func ackFlag() cli.Flag {
+	return &cli.StringFlag{Name: "ack", Usage: "`LEVEL` to wait for: " + ackLevels, DefaultText: "the table's"}
+}
+
 func writeFlags(more ...cli.Flag) []cli.Flag {
 	return append([]cli.Flag{
-		&cli.StringFlag{Name: "ack", Usage: "`LEVEL` to wait for: " + ackLevels, DefaultText: "the table's"},
+		ackFlag(),
 		&cli.StringFlag{Name: "context", Usage: "replace only what the read with this `TOKEN` has seen"},
 		&cli.StringFlag{Name: "if-unchanged", Usage: "write only when nothing was written since the read with this `TOKEN`"},
 	}, more...)
@@ -27,9 +31,11 @@ func (sh *shell) putCommand() *cli.Command {
 	return withExamples(&cli.Command{
 		Name: "put", Usage: "store a value, or many from a file", ArgsUsage: "TABLE KEY VALUE | TABLE --from FILE",
 		Description: "The value '-' is read from stdin. --from reads JSON like {\"key\":\"k\",\"value\":\"v\"}, one after the other or in an array, as 'kvnode match --output\n" +
-			"json' prints it; bytes that are not text are in \"key_base64\" and \"value_base64\". Of a key that comes twice the last entry counts.",
+			"json' prints it; bytes that are not text are in \"key_base64\" and \"value_base64\". Of a key that comes twice the last entry counts.\n" +
+			"An entry ends after its \"ttl\" if it has one, or else as its \"expires\" or \"persistent\" says; --ttl is for the others.",
 		Flags: writeFlags(
 			&cli.BoolFlag{Name: "if-absent", Usage: "write only when the key is absent"},
+			&cli.StringFlag{Name: "ttl", Usage: "`TIME` after which the key ends: " + times, DefaultText: "the table's"},
 			&cli.StringFlag{Name: "from", Usage: "`FILE` with entries in JSON, '-' for stdin"},
 		),
 		Action: sh.put,
@@ -128,6 +134,13 @@ func (sh *shell) writeOptions(c *cli.Context) ([]rest.WriteOption, error) {
 	}
 	if c.IsSet("ack") {
 		opts = append(opts, rest.WithAck(kv.AckLevel(c.String("ack"))))
+	}
+	if c.IsSet("ttl") {
+		ttl, err := parseTTL(c.String("ttl"))
+		if err != nil {
+			return nil, fmt.Errorf("--ttl: %w", err)
+		}
+		opts = append(opts, rest.WithTTL(ttl))
 	}
 	return opts, nil
 }

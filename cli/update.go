@@ -1,0 +1,127 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+// times are the values of a time to live, in words.
+const times = "seconds, a time such as 30m, 12h or 7d, or none"
+
+func (sh *shell) incrCommand() *cli.Command {
+	return withExamples(&cli.Command{
+		Name: "incr", Usage: "add to the number at a key, and print the sum", ArgsUsage: "TABLE KEY [N]",
+		Description: "N is 1 unless it is given; a negative one counts down, and 0 only reads. An absent key has 0. The count is exact over the cluster while its\n" +
+			"members see each other; in a table with --handler counter what both sides of a split have counted adds up, too.",
+		Flags: []cli.Flag{
+			ackFlag(),
+			&cli.StringFlag{Name: "ttl", Usage: "`TIME` after which the key ends, unless it has an end already: " + times, DefaultText: "the table's, for a new key"},
+		},
+		Action: sh.incr,
+	}, "kvnode incr carts visits --ttl 1h", "kvnode incr carts stock -5")
+}
+
+func (sh *shell) expireCommand() *cli.Command {
+	return withExamples(&cli.Command{
+		Name: "expire", Usage: "let a key end after a time from now", ArgsUsage: "TABLE KEY TIME",
+		Description: "TIME is " + times + ". 'kvnode get TABLE KEY --siblings' shows what is left of it.",
+		Flags:       []cli.Flag{ackFlag()}, Action: sh.expire,
+	}, "kvnode expire carts alice 30m", "kvnode expire carts alice 7d --ack quorum")
+}
+
+func (sh *shell) persistCommand() *cli.Command {
+	return withExamples(&cli.Command{
+		Name: "persist", Usage: "let a key stay for good", ArgsUsage: "TABLE KEY",
+		Description: "The next put gives the key the time to live of that write, or of the table.",
+		Flags:       []cli.Flag{ackFlag()}, Action: sh.persist,
+	}, "kvnode persist carts alice", "kvnode persist carts alice --ack quorum")
+}
+
+func (sh *shell) incr(c *cli.Context) error {
+	opts, err := sh.writeOptions(c)
+	if err != nil {
+		return err
+	}
+	args, err := operands(c, "TABLE KEY [N]")
+	if err != nil {
+		return err
+	}
+	table, key, by := args[0], args[1], int64(1)
+	if c.NArg() == len(args) {
+		if by, err = strconv.ParseInt(args[2], 10, 64); err != nil {
+			return usagef("N is a whole number of 64 bits, not %s", quoted(args[2]))
+		}
+	}
+	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+		sum, err := client.Incr(ctx, table, key, by, opts...)
+		if err != nil {
+			return &placed{step: fmt.Sprintf("incr %s in %s", quoted(key), quoted(table)), table: table, key: key, next: stepAfterIncr(err), err: err}
+		}
+		return sh.show(c, rest.NewCountedJSON(key, sum), func(w *grid) { w.row(sum.Number) })
+	})
+}
+
+// stepAfterIncr says what to do where the advice for other writes would mislead.
+func stepAfterIncr(err error) string {
+	const look = "read the number with 'kvnode incr TABLE KEY 0' before you count again"
+	switch code := rest.ProblemOf(err).Code; code {
+	case "not_acknowledged", "peer_failed", "deadline_exceeded":
+		return "it may have counted: " + look
+	case "unreachable":
+		return stepAfter(code) + "; if the connection broke it may have counted: " + look
+	case "conflict":
+		return "see its versions with 'kvnode get TABLE KEY --siblings'"
+	default:
+		return ""
+	}
+}
+
+func (sh *shell) expire(c *cli.Context) error {
+	args, err := operands(c, "TABLE KEY TIME")
+	if err != nil {
+		return err
+	}
+	ttl, err := parseTTL(args[2])
+	if err != nil {
+		return err
+	}
+	return sh.endAfter(c, args[0], args[1], ttl)
+}
+
+func (sh *shell) persist(c *cli.Context) error {
+	args, err := operands(c, "TABLE KEY")
+	if err != nil {
+		return err
+	}
+	return sh.endAfter(c, args[0], args[1], kv.Forever)
+}
+
+// endAfter gives a key another time to live.
+func (sh *shell) endAfter(c *cli.Context, table, key string, ttl time.Duration) error {
+	opts, err := sh.writeOptions(c)
+	if err != nil {
+		return err
+	}
+	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+		written, err := client.Expire(ctx, table, key, ttl, opts...)
+		if err != nil {
+			return &placed{step: fmt.Sprintf("%s %s in %s", c.Command.Name, quoted(key), quoted(table)), table: table, key: key, err: err}
+		}
+		return sh.show(c, rest.NewWrittenJSON([]string{key}, written, false), func(*grid) {})
+	})
+}
+
+// parseTTL refuses an empty time: a variable that nobody has set must not keep a key for good.
+func parseTTL(text string) (time.Duration, error) {
+	if text == "" {
+		return 0, fmt.Errorf("%w, not %q", kv.ErrBadTTL, text)
+	}
+	return kv.TTL(text).Duration()
+}
