@@ -10,8 +10,13 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 )
 
-// AlterTable gives a table other options in the whole cluster; zero fields of o stay as they are. A table cannot become another type, nor change whether it is replicated or
-// where it is kept. When both sides of a split alter a table all changes hold, and of one option the later one.
+// AlterTable gives a table other options in the whole cluster; zero fields of o stay as they are. A
+// table cannot become another type, nor change whether it is replicated. When both sides of a split
+// alter a table all changes hold, and of one option the later one. A table in memory has no sync.
+//
+// With storage OnDisc it returns once every connected member with a disc has the table there, which
+// takes as long as writing it does. Meanwhile the table serves as one in memory, and its options say
+// so. After ErrNotAcknowledged the change goes on, and the same call waits for it again.
 func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (TableInfo, error) {
 	if err := e.AwaitReady(ctx); err != nil {
 		return TableInfo{}, err
@@ -25,31 +30,45 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 		return TableInfo{}, err
 	}
 	changes := catalogue.Differences(t.options, wanted)
-	if len(changes) == 0 {
+	awaitsDisc := o.Storage == OnDisc && (t.needsTurn(OnDisc) || t.turn.Stamp != 0)
+	if len(changes) == 0 && !t.needsTurn(o.Storage) && !awaitsDisc {
 		return e.Table(ctx, name)
 	}
-	if err := e.core.needs(releaseFour, "options that change"); err != nil {
+	if err := e.prepareAltered(ctx, t, o); err != nil {
 		return TableInfo{}, err
 	}
-	if err := e.bringIn(ctx, o.Handler); err != nil {
-		return TableInfo{}, err
+	if err = e.writeAltered(ctx, t, changes, o.Storage); err == nil && awaitsDisc {
+		err = e.awaitOnDisc(ctx, t)
 	}
-	if err := e.writeAltered(ctx, t, changes); err != nil {
+	if err != nil {
 		return TableInfo{}, err
 	}
 	return e.Table(ctx, name)
 }
 
+// prepareAltered refuses options that the cluster cannot have, and brings in the handler that they name.
+func (e *Engine) prepareAltered(ctx context.Context, t *table, o TableOptions) error {
+	if err := e.core.needs(releaseFour, "options that change"); err != nil {
+		return err
+	}
+	if o.Local = t.options.Local; o.Storage == OnDisc {
+		if _, err := e.core.stored(o, "leave the table as it is"); err != nil {
+			return err
+		}
+	}
+	return e.bringIn(ctx, o.Handler)
+}
+
 // altered are the options of a table once those are changed that o names.
 func altered(is, o TableOptions, name string) (TableOptions, error) {
-	is.Storage = cmp.Or(is.Storage, InMemory)
+	is.Storage = cmp.Or(o.Storage, is.Storage, InMemory)
 	switch {
 	case o.Type != "" && o.Type != is.Type:
 		return is, fmt.Errorf("%w: type %q: it stays what it was created with, %s: create another table, and copy the entries there", ErrBadOption, o.Type, is.Type)
 	case o.Local && !is.Local:
 		return is, fmt.Errorf("%w: a table that is replicated stays so: create another one", ErrBadOption)
-	case o.Storage != "" && o.Storage != is.Storage:
-		return is, fmt.Errorf("%w: storage %q: a table stays where it was created, %s: create another one, and copy the entries there", ErrBadOption, o.Storage, is.Storage)
+	case is.Storage == InMemory:
+		is.Sync = ""
 	}
 	is.Ack, is.Unresolved, is.Deletes = cmp.Or(o.Ack, is.Ack), cmp.Or(o.Unresolved, is.Unresolved), cmp.Or(o.Deletes, is.Deletes)
 	is.Handler, is.Sync = cmp.Or(o.Handler, is.Handler), cmp.Or(o.Sync, is.Sync)
@@ -59,13 +78,21 @@ func altered(is, o TableOptions, name string) (TableOptions, error) {
 }
 
 // writeAltered writes a record for each option that changes, and waits until the connected members have them.
-func (e *Engine) writeAltered(ctx context.Context, t *table, changes map[string]string) error {
+func (e *Engine) writeAltered(ctx context.Context, t *table, changes map[string]string, to Storage) error {
 	var dots []waitDot
 	for _, option := range slices.Sorted(maps.Keys(changes)) {
 		rec := e.core.codec.Encode(catalogue.Altered{Epoch: t.epoch, Value: changes[option]})
 		dot, events, err := e.core.putCatalogue(catalogue.KeyOfAltered(t.name, option), rec, e.core.stamp())
 		if err != nil {
 			return fmt.Errorf("alter %s: %w", option, err)
+		}
+		e.core.report(events...)
+		dots = append(dots, waitDot{p: e.core.space.catalogue, dot: dot})
+	}
+	if t.needsTurn(to) {
+		dot, events, err := e.core.beginTurn(t, to)
+		if err != nil {
+			return fmt.Errorf("alter storage: %w", err)
 		}
 		e.core.report(events...)
 		dots = append(dots, waitDot{p: e.core.space.catalogue, dot: dot})

@@ -1,6 +1,8 @@
 package engine_test
 
 import (
+	"strconv"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,6 +11,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func alter(t *testing.T, n *enginetest.Node, o engine.TableOptions) {
@@ -31,6 +34,8 @@ func TestOptionsOfATableChangeAtAllNodes(t *testing.T) {
 		created(t, c.Node("a"))
 		_, err := putTo(t, c.Node("a"), "k", "v", engine.AckAll)
 		require.NoError(t, err)
+		_, err = c.Node("a").AlterTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisc})
+		require.ErrorContains(t, err, "no connected member has a disc")
 		change := engine.TableOptions{Ack: engine.AckLocal, Unresolved: engine.LWW, Deletes: engine.VisibleDeletes, Handler: "other"}
 		alter(t, c.Node("b"), change)
 		alter(t, c.Node("a"), engine.TableOptions{}) // changes nothing
@@ -103,16 +108,99 @@ func TestOptionsThatCannotChangeAreRefused(t *testing.T) {
 		for told, o := range map[string]engine.TableOptions{
 			"create another table":       {Type: engine.OrderedSet},
 			"replicated stays so":        {Local: true},
-			"stays where it was":         {Storage: engine.OnDisc},
+			`storage "tape"`:             {Storage: "tape"},
 			"has no disc":                {Sync: engine.SyncNever},
 			`ack "some"`:                 {Ack: "some"},
-			"not all members":            {Ack: engine.AckOne},
 			`handler "?": bad plugin na`: {Handler: "?"},
 		} {
 			_, err = c.Node("a").AlterTable(t.Context(), "t", o)
 			require.ErrorIs(t, err, engine.ErrBadOption, told)
 			require.ErrorContains(t, err, told)
 		}
+		_, err = c.Node("a").AlterTable(t.Context(), "t", engine.TableOptions{Ack: engine.AckOne})
+		require.ErrorIs(t, err, kv.ErrOldMembers)
 		alter(t, c.Node("a"), engine.TableOptions{Type: engine.Set, Storage: engine.InMemory, Ack: engine.AckAll}) // as it is
+	})
+}
+
+func TestTableThatWasAlteredToDiscIsOnEachOfThem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, a, b := onTwoDiscs(t)
+		c.StartAll("c")
+		c.Converge()
+		n := c.Node("c")
+		created(t, n)
+		for i := range 100 {
+			_, err := putTo(t, n, "large "+strconv.Itoa(i), strings.Repeat("v", 200_000), engine.AckAll)
+			require.NoError(t, err)
+		}
+		const batch = 100 * time.Millisecond
+		b.SetSlow(batch)
+		done, keys := make(chan error, 1), 100
+		go func() {
+			_, err := n.AlterTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisc})
+			done <- err
+		}()
+		for ; len(done) == 0; keys++ {
+			began := time.Now()
+			_, err := putTo(t, n, strconv.Itoa(keys), "v", engine.AckAll)
+			require.NoError(t, err)
+			require.Less(t, time.Since(began), 3*batch, "no writer waits for the whole table")
+			c.Pass(time.Millisecond)
+		}
+		require.NoError(t, <-done)
+		for _, name := range c.Names() {
+			require.Equal(t, engine.OnDisc, info(t, c.Node(name), "t").Options.Storage)
+			c.Crash(name)
+		}
+		for name, disc := range map[string]*enginetest.Disc{"a": a, "b": b} {
+			c.Await("ready", c.Start(name, disc.Use).Ready)
+			require.Equal(t, keys, info(t, c.Node(name), "t").Keys)
+			c.Crash(name)
+		}
+	})
+}
+
+func TestLocalTableIsAlteredToDiscWhereThereIsOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _, b := onTwoDiscs(t)
+		c.StartAll("c")
+		c.Converge()
+		_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Local: true})
+		require.NoError(t, err)
+		_, err = putTo(t, c.Node("b"), "k", "v", engine.AckLocal)
+		require.NoError(t, err)
+		_, err = c.Node("c").AlterTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisc})
+		require.ErrorIs(t, err, engine.ErrBadOption)
+		alter(t, c.Node("a"), engine.TableOptions{Storage: engine.OnDisc})
+		c.Crash("b")
+		c.Await("ready", c.Start("b", b.Use).Ready)
+		require.Equal(t, "v", c.Node("b").Value(t.Context(), "t", "k"))
+	})
+}
+
+func TestTableInMemoryHasNoSyncAfterASplit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _, _ := onTwoDiscs(t)
+		c.Converge()
+		created(t, c.Node("a"))
+		has := func(storage engine.Storage, sync engine.Sync) {
+			for _, name := range c.Names() {
+				o := info(t, c.Node(name), "t").Options
+				require.Equal(t, storage, o.Storage, name)
+				require.Equal(t, sync, o.Sync, name)
+			}
+		}
+		alter(t, c.Node("a"), engine.TableOptions{Storage: engine.OnDisc, Sync: "1s"})
+		has(engine.OnDisc, "1s")
+		isolate(c)
+		c.Pass(2 * time.Second)
+		alter(t, c.Node("a"), engine.TableOptions{Storage: engine.InMemory})
+		c.Pass(time.Second)
+		alter(t, c.Node("b"), engine.TableOptions{Sync: engine.SyncNever})
+		c.Converge()
+		has("", "")
+		alter(t, c.Node("b"), engine.TableOptions{Storage: engine.OnDisc})
+		has(engine.OnDisc, "")
 	})
 }

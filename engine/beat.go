@@ -57,7 +57,7 @@ func (b *beats) sayHello() {
 
 func (b *beats) hello() helloFrame {
 	uptime := b.now.Sub(b.started)
-	tables := withRelease(b.boot.told(), b.cfg.Release, b.cfg.Now().Add(-uptime))
+	tables := withRelease(b.withTurns(b.boot.told()), b.cfg.Release, b.cfg.Now().Add(-uptime))
 	if b.keeps() {
 		tables = withDisc(tables)
 	}

@@ -180,6 +180,7 @@ func (c *Core) tick() {
 	c.waiting.checkAllWaiters()
 	c.cases.expireLookups()
 	c.catchUps.pursue()
+	c.keeper.pursueTurns()
 	c.repair.syncPeers()
 	c.audit.scrub()
 	c.audit.pursueInquiries()

@@ -3,9 +3,6 @@ package engine
 import (
 	"errors"
 	"fmt"
-	"slices"
-
-	"github.com/kvnode/kvnode/engine/replica"
 )
 
 // A disc that works again, or another one, lacks what the node has. It gets that piece by piece, while the node goes on as one without a disc: nobody waits for it, and nobody
@@ -18,18 +15,9 @@ type Spare interface {
 	Install() error
 }
 
-const (
-	// pieceBytes is how much of what has not changed is written at a time, and pieceKeys for how many keys nobody else gets at their partition.
-	pieceBytes = 1 << 20
-	pieceKeys  = 256
-)
-
 // filling is how far a spare disc is.
 type filling struct {
 	disc Spare
-	// parts are still to be written, and keys are left of the first one.
-	parts []*partition
-	keys  []string
 	// isLast says that the piece under way is the last one.
 	isLast bool
 }
@@ -55,7 +43,8 @@ func (k *keeper) beginFilling(disc Spare) {
 		k.closing.reincarnate("the disc is replaced by another one")
 		return
 	}
-	k.filling = &filling{disc: disc, parts: k.space.fillShelf()}
+	k.filling = &filling{disc: disc}
+	k.space.fillShelf()
 	k.saving, k.anew, k.rest, k.node = false, true, nil, nil
 	for _, l := range k.boot.luggage {
 		l.isKept = false
@@ -68,57 +57,16 @@ func (k *keeper) fill() []Effect {
 	if f == nil || k.saving || k.closes {
 		return nil
 	}
-	// What writers have changed since comes after the piece, with the clocks that belong to it.
 	changes := k.nextPiece()
 	changes = append(changes, k.gather()...)
 	// What a loner brings may be on the disc before, and nowhere else.
-	f.isLast = len(f.parts) == 0 && len(k.boot.luggage) == 0
+	f.isLast = k.space.shelf.Load().next() == nil && len(k.boot.luggage) == 0
 	if !f.isLast && len(changes) == 0 {
 		return nil
 	}
 	k.number++
 	k.saving = true
 	return []Effect{Save{Number: k.number, Changes: changes, disc: f.disc, install: f.isLast}}
-}
-
-// nextPiece takes the next keys that the disc lacks.
-func (k *keeper) nextPiece() (out []DiskChange) {
-	f := k.filling
-	here := volume{number: k.boot.volumes.Current}
-	for size := 0; len(f.parts) > 0 && size < pieceBytes; {
-		p := f.parts[0]
-		if !k.space.shelve(p) {
-			f.parts, f.keys = f.parts[1:], nil
-			continue
-		}
-		prefix := partitionKey(p.id)
-		for _, o := range f.take(p, pieceBytes-size) {
-			out = append(out, DiskChange{Key: here.key(objectKey(prefix, o.Key)), Value: o.Object})
-			size += len(o.Object)
-		}
-		if len(f.keys) == 0 {
-			f.parts, f.keys = f.parts[1:], nil
-		}
-	}
-	return out
-}
-
-// take returns the next keys of a partition that are still there, of some bytes and one more at most.
-func (f *filling) take(p *partition, bytes int) (out []replica.KeptObject) {
-	if f.keys == nil {
-		p.look(func(r *replica.Replica) { f.keys = r.ToKeep() })
-		slices.Sort(f.keys) // so that a simulation replays
-	}
-	p.look(func(r *replica.Replica) {
-		for n := 0; n < pieceKeys && bytes > 0 && len(f.keys) > 0; n++ {
-			if o := r.KeepKey(f.keys[0]); o.Object != nil {
-				out = append(out, o)
-				bytes -= len(o.Object)
-			}
-			f.keys = f.keys[1:]
-		}
-	})
-	return out
 }
 
 // onFilled goes on after a piece.

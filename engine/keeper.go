@@ -108,7 +108,7 @@ func (k *keeper) hold() (out []Effect) {
 		if k.saving || k.closes || !k.isDue() {
 			return out
 		}
-		if changes := k.gather(); len(changes) > 0 {
+		if changes := append(k.nextPiece(), k.gather()...); len(changes) > 0 {
 			k.since = time.Time{}
 			k.number++
 			k.saving, k.waits, k.later = true, k.later, departure{}
@@ -118,10 +118,13 @@ func (k *keeper) hold() (out []Effect) {
 	}
 }
 
-// isDue says whether a batch has to begin: somebody waits for it, or the changes have waited for as long as their tables allow.
+// isDue says whether a batch has to begin: somebody waits for it, a partition is partial, or the changes have waited for as long as their tables allow.
 func (k *keeper) isDue() bool {
 	patience, some := k.space.shelf.Load().waits()
 	if len(k.later.answers) > 0 || slices.ContainsFunc(k.later.effects, func(e Effect) bool { return !e.(Transmit).patient }) {
+		return true
+	}
+	if k.space.shelf.Load().next() != nil {
 		return true
 	}
 	if some && k.since.IsZero() {
@@ -219,16 +222,18 @@ func (k *keeper) settle(failed uint64) error {
 
 // gather takes all that has changed, of one moment.
 func (k *keeper) gather() (out []DiskChange) {
+	k.space.mu.RLock() // where a table is kept changes in one batch with the record that says so
 	parts := k.space.shelf.Load().take()
 	changeAll(parts, func() {
 		for _, p := range parts {
 			out = append(out, p.keepLocked()...)
 		}
 	})
-	for _, id := range k.space.shelf.Load().clear(k.isOver) {
+	for _, id := range k.space.shelf.Load().clear(k.isOverLocked) {
 		prefix := partitionKey(id)
 		out = append(out, DiskChange{Key: prefix, Until: after(prefix)})
 	}
+	k.space.mu.RUnlock()
 	if node := k.codec.Encode(k.record()); !bytes.Equal(node, k.node) {
 		k.node = node
 		out = append(out, DiskChange{Key: nodeKey(), Value: node})
@@ -236,10 +241,10 @@ func (k *keeper) gather() (out []DiskChange) {
 	return k.placed(out)
 }
 
-// isOver says whether a partition on disc can go: its table was dropped since, or is in memory now. A node that is not ready may not know of its table yet.
-func (k *keeper) isOver(id catalogue.PartitionID) bool {
-	fact, known := k.space.tableFact(id.Table)
-	return k.boot.ready && known && (fact.Epoch > id.Epoch || fact.Epoch == id.Epoch && fact.Live && fact.Options.Storage != OnDisc)
+// isOverLocked says whether a partition on disc can go: its table was dropped since, or is in memory now. A node that is not ready may not know of its table yet.
+func (k *keeper) isOverLocked(id catalogue.PartitionID) bool {
+	fact, known := k.space.facts.Tables[id.Table]
+	return k.boot.ready && known && (fact.Epoch > id.Epoch || fact.Epoch == id.Epoch && fact.Live && !fact.IsKept())
 }
 
 // record is what the node knows besides its partitions.

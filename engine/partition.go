@@ -23,6 +23,10 @@ type partition struct {
 	// shelf takes what changes, where the partition is to outlive the process.
 	shelf atomic.Pointer[shelf]
 	isNew bool // nothing on disc is of it; guarded by mu
+	// isPartial says that the disc has yet to get some of its keys.
+	isPartial atomic.Bool
+	// turned is the stamp of the turn that has brought it to disc, lingers that of a turn to memory of which the disc does not know yet; 0 for none.
+	turned, lingers atomic.Uint64
 	// patience is how long what changes may wait to be written there, a time.Duration.
 	patience atomic.Int64
 }
@@ -97,6 +101,7 @@ func (p *partition) abandon() (size int) {
 func (p *partition) keepOn(s *shelf) {
 	p.change(func(r *replica.Replica) {
 		p.shelf.Store(s)
+		p.isPartial.Store(false)
 		p.isNew = true
 		r.BeginKeeping()
 	})
@@ -110,8 +115,8 @@ func (p *partition) goOn(r *replica.Replica, s *shelf) {
 	})
 }
 
-// isKept says whether the partition is to outlive the process. It takes no lock: every write asks.
-func (p *partition) isKept() bool { return p.shelf.Load() != nil }
+// isKept says whether the partition may outlive the process. It takes no lock: every write asks.
+func (p *partition) isKept() bool { return p.shelf.Load() != nil || p.lingers.Load() != 0 }
 
 // keepLocked returns what of a partition has changed since it was kept last.
 func (p *partition) keepLocked() (out []DiskChange) {
@@ -126,6 +131,9 @@ func (p *partition) keepLocked() (out []DiskChange) {
 	}
 	for _, o := range kept.Objects {
 		out = append(out, DiskChange{Key: objectKey(prefix, o.Key), Value: o.Object})
+	}
+	if p.isPartial.Load() {
+		kept.State = []byte(partialState)
 	}
 	return append(out, DiskChange{Key: stateKey(prefix), Value: kept.State})
 }

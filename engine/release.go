@@ -61,7 +61,7 @@ func (h helloFrame) wall() (at time.Time, told bool) {
 
 // digests are those of the sender's tables.
 func (h helloFrame) digests() []tableDigest {
-	marks := []string{releaseDigest, droppedDigest, behindDigest}
+	marks := []string{releaseDigest, droppedDigest, behindDigest, turnedDigest}
 	return slices.DeleteFunc(slices.Clone(h.Tables), func(d tableDigest) bool { return slices.Contains(marks, d.Table) })
 }
 

@@ -159,7 +159,7 @@ func (s *space) reopen(d Disk, self clock.Actor) (damage error) {
 	isThere := map[catalogue.PartitionID]bool{s.catalogue.id: true}
 	for _, t := range s.sortedTables() {
 		for _, p := range t.parts {
-			if isThere[p.id] = t.options.Storage == OnDisc; isThere[p.id] {
+			if isThere[p.id] = t.isKept; isThere[p.id] {
 				read(p, replicaOptions(t.options))
 			}
 		}
@@ -169,7 +169,7 @@ func (s *space) reopen(d Disk, self clock.Actor) (damage error) {
 	return errors.Join(damage, err)
 }
 
-// reopen reads a partition. What cannot be read makes it write all that could be anew.
+// reopen reads a partition, unless it is partial. What cannot be read makes it write all that could be anew.
 func (p *partition) reopen(d Disk, self clock.Actor, o replica.Options, s *shelf) error {
 	prefix := partitionKey(p.id)
 	var state []byte
@@ -177,6 +177,10 @@ func (p *partition) reopen(d Disk, self clock.Actor, o replica.Options, s *shelf
 		state = slices.Clone(value)
 		return false
 	})
+	if string(state) == partialState {
+		p.keepOn(s)
+		return unread
+	}
 	objects := func(yield func(string, []byte) bool) {
 		first := objectKey(prefix, "")
 		unread = errors.Join(unread, d.Scan(first, after(first), func(key, value []byte) bool { return yield(string(key[len(first):]), value) }))

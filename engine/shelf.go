@@ -17,7 +17,9 @@ type shelf struct {
 	// patience is how long these may wait to be written.
 	patience time.Duration
 	// stale are partitions on disc that are none of this node's: of dropped tables, and of those that its catalogue does not know.
-	stale  map[catalogue.PartitionID]struct{}
+	stale map[catalogue.PartitionID]struct{}
+	// lacks are the partial partitions, in the order in which they are written.
+	lacks  []*remainder
 	failed atomic.Bool // nothing can be written any more
 	fills  atomic.Bool // the disc does not have everything yet
 }
@@ -51,6 +53,30 @@ func (s *shelf) take() []*partition {
 	return out
 }
 
+// enqueue notes that a partition is to be written in pieces.
+func (s *shelf) enqueue(p *partition) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lacks = append(s.lacks, &remainder{p: p})
+}
+
+// dequeue notes that no more pieces of it are to be written.
+func (s *shelf) dequeue(p *partition) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lacks = slices.DeleteFunc(s.lacks, func(m *remainder) bool { return m.p == p })
+}
+
+// next is what the next piece is taken from, nil when no partition is partial.
+func (s *shelf) next() *remainder {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.lacks) == 0 {
+		return nil
+	}
+	return s.lacks[0]
+}
+
 // leave notes that partitions on disc are nobody's any more.
 func (s *shelf) leave(ids ...catalogue.PartitionID) {
 	s.mu.Lock()
@@ -82,51 +108,28 @@ func (s *space) hasDisc() bool {
 
 // keepOnDisc gives this space an empty disc, on which everything is written at once, or none.
 func (s *space) keepOnDisc(has bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	var next *shelf
 	if has {
 		next = newShelf()
 	}
-	s.shelf.Store(next)
-	s.place(s.catalogue, true)
-	for _, t := range s.tables {
-		s.placeTable(t)
-	}
+	s.useShelf(next)
 }
 
-// fillShelf gives this space a disc that gets everything little by little, and returns the partitions that are to be there.
-func (s *space) fillShelf() []*partition {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+// fillShelf gives this space a disc that gets everything little by little.
+func (s *space) fillShelf() {
 	next := newShelf()
 	next.fills.Store(true)
-	s.shelf.Store(next)
-	out := []*partition{s.catalogue}
-	for _, t := range s.sortedTablesLocked() {
-		if t.options.Storage == OnDisc {
-			out = append(out, t.parts[:]...)
-		}
-	}
-	return out
+	s.useShelf(next)
 }
 
-// shelve notes from now on what changes of a partition, and says whether it is to be on disc: its table may have been dropped meanwhile.
-func (s *space) shelve(p *partition) bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	t, open := s.tables[p.id.Table]
-	if p != s.catalogue && (!open || t.parts[p.id.Index] != p || t.options.Storage != OnDisc) {
-		return false
+func (s *space) useShelf(next *shelf) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.shelf.Store(next)
+	s.place(s.catalogue, true)
+	for _, t := range s.sortedTablesLocked() {
+		s.placeTable(t)
 	}
-	if shelf := s.shelf.Load(); p.shelf.Load() != shelf {
-		p.change(func(r *replica.Replica) {
-			p.shelf.Store(shelf)
-			p.isNew = false
-			r.NoteChanges()
-		})
-	}
-	return true
 }
 
 // hasTablesOnDisc says whether any table is to be on disc.
@@ -134,41 +137,56 @@ func (s *space) hasTablesOnDisc() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for _, t := range s.tables {
-		if t.options.Storage == OnDisc {
+		if t.isKept {
 			return true
 		}
 	}
 	return false
 }
 
-// placeTable keeps a table where its options say.
+// placeTable keeps a table where the catalogue says.
 func (s *space) placeTable(t *table) {
 	for _, p := range t.parts {
 		p.patience.Store(int64(t.options.Sync.Patience()))
-		s.place(p, t.options.Storage == OnDisc)
+		if t.isKept {
+			p.turned.Store(t.turn.Stamp)
+			s.place(p, true)
+			p.lingers.Store(0)
+			continue
+		}
+		if p.isKept() {
+			p.lingers.Store(t.turn.Stamp)
+		}
+		p.turned.Store(0)
+		s.place(p, false)
 	}
 }
 
-// place keeps a partition on disc from now on, or in memory alone. What turns to disc is written whole.
+// place keeps a partition on disc from now on, or in memory alone. What turns to disc is written whole: in pieces where nobody counts on it before this node says
+// that it is there.
 func (s *space) place(p *partition, onDisc bool) {
-	shelf, before := s.shelf.Load(), p.shelf.Load()
-	switch {
-	case onDisc && shelf != nil:
-		if before != shelf && (!shelf.fills.Load() || !p.hasKeys()) { // what has keys gets its turn
-			p.keepOn(shelf)
-		}
-	case before != nil:
+	switch shelf := s.shelf.Load(); {
+	case !onDisc || shelf == nil:
 		p.keepNot()
-		if shelf != nil {
-			shelf.leave(p.id)
-		}
+	case p.shelf.Load() == shelf:
+	case (shelf.fills.Load() || p.turned.Load() != 0) && p.hasKeys():
+		p.keepInPieces(shelf)
+	default:
+		p.keepOn(shelf)
 	}
 }
 
 // keepNot keeps the partition in memory alone from now on.
 func (p *partition) keepNot() {
+	before := p.shelf.Load()
+	if before == nil {
+		return
+	}
 	p.change(func(r *replica.Replica) {
 		p.shelf.Store(nil)
+		p.isPartial.Store(false)
 		r.StopKeeping()
 	})
+	before.dequeue(p)
+	before.leave(p.id)
 }

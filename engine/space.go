@@ -27,6 +27,9 @@ type table struct {
 	parts   [Partitions]*partition
 	views   *viewCache
 	hub     *hub
+	// turn is the last change of its storage, and isKept says that it is on disc or on its way there.
+	turn   catalogue.Turn
+	isKept bool
 }
 
 func newTable(name string, epoch uint64, o TableOptions, self clock.Actor, watches *watchCounts) *table {
@@ -307,6 +310,7 @@ func (s *space) closeLocked(t *table) {
 	delete(s.tables, t.name)
 	for _, p := range t.parts {
 		s.place(p, false)
+		p.lingers.Store(0)
 	}
 	t.hub.close()
 	s.opened.Add(1)
@@ -335,11 +339,13 @@ func (s *space) alignLocked(name string) []Event {
 	switch {
 	case live && !open:
 		s.opened.Add(1)
-		s.tables[name] = newTable(name, want.Epoch, want.Options, s.self, &s.watches)
-		s.placeTable(s.tables[name])
-	case live && have.options != want.Options:
+		t := newTable(name, want.Epoch, want.Options, s.self, &s.watches)
+		t.turn, t.isKept = want.Turn, want.IsKept()
+		s.tables[name] = t
+		s.placeTable(t)
+	case live && (have.options != want.Options || have.turn != want.Turn):
 		same := *have // the other side's options win; the index that the keys are in stays as it was built here
-		same.options = want.Options
+		same.options, same.turn, same.isKept = want.Options, want.Turn, want.IsKept()
 		s.tables[name] = &same
 		s.placeTable(&same)
 		same.hub.notify(same.conflicts()...) // the policy shows something else of these

@@ -105,14 +105,14 @@ func (w *waiter) end(acked int, err error) {
 // countAcks counts the members that have the dots, this one included. Of a table on disc only those count that keep it there.
 func (q *waiting) countAcks(w *waiter) (acked int, enough bool) {
 	if !w.onDisc || q.keeps() {
-		acked = 1
+		acked = q.weight(q.cfg.Actor, w)
 	}
 	all := true
 	for _, p := range q.members.sorted {
 		switch {
 		case w.onDisc && !p.hello.hasDisc():
 		case q.knows(p.actor, w):
-			acked++
+			acked += q.weight(p.actor, w)
 		case q.boot.awaits(p):
 			all = false
 		}
@@ -132,7 +132,7 @@ func (q *waiting) countAcks(w *waiter) (acked int, enough bool) {
 // hasQuorum says whether most of the known members that count have the dots, this one included: also those that have left since they confirmed.
 func (q *waiting) hasQuorum(w *waiter) bool {
 	v := q.published.Load()
-	known, n := v.known, 1
+	known, n := v.known, q.weight(q.cfg.Actor, w)
 	if w.onDisc {
 		if known = v.withDiscs(); !q.keeps() {
 			n = 0
@@ -140,7 +140,7 @@ func (q *waiting) hasQuorum(w *waiter) bool {
 	}
 	for _, m := range known {
 		if m.Actor != q.cfg.Actor && q.knows(m.Actor, w) {
-			n++
+			n += q.weight(m.Actor, w)
 		}
 	}
 	return n >= quorum(len(known))

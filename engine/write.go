@@ -289,7 +289,7 @@ func (e *Engine) awaitAcks(ctx context.Context, t *table, ws []replica.Write, do
 		level = AckLocal
 	}
 	onDisc := t.options.Storage == OnDisc
-	if level == AckLocal && !onDisc {
+	if level == AckLocal && !onDisc && !t.parts[0].isKept() {
 		return 1, nil
 	}
 	w := &waiter{level: level, onDisc: onDisc, lax: t.parts[0].isLax(), timeout: e.core.cfg.AckTimeout}

@@ -114,7 +114,8 @@ const (
 // TableAlterer is a Store whose tables can change.
 type TableAlterer interface {
 	// AlterTable gives a table other options in the whole cluster; zero fields of o stay as they are.
-	// The type, the place where it is kept and whether it is replicated cannot change: ErrBadOption.
+	// The type and whether it is replicated cannot change: ErrBadOption. With storage OnDisc it returns
+	// once every connected member with a disc has the table there; InMemory drops the sync.
 	AlterTable(ctx context.Context, name string, o TableOptions) (TableInfo, error)
 }
 

@@ -39,11 +39,12 @@ func options() []option {
 }
 
 // Differences are the options that can change in which a table is to differ from what it is, by
-// name.
+// name. The storage is not among them: see Turn. What goes to disc is always given its sync, or one
+// of an earlier time there would hold again.
 func Differences(is, wanted kv.TableOptions) map[string]string {
 	out := map[string]string{}
 	for _, o := range options() {
-		if o.get(is) != o.get(wanted) {
+		if o.get(is) != o.get(wanted) || o.name == "sync" && is.Storage != kv.OnDisc && wanted.Storage == kv.OnDisc {
 			out[o.name] = o.get(wanted)
 		}
 	}
@@ -57,13 +58,23 @@ func (f *Facts) AlteredKeys(table string) (keys []string) {
 			keys = append(keys, KeyOfAltered(table, o.name))
 		}
 	}
+	if _, turned := f.turns[table]; turned {
+		keys = append(keys, KeyOfTurn(table))
+	}
 	return keys
 }
 
 // learnAltered keeps what an option of a table has become, and names the table.
 func (f *Facts) learnAltered(key string, versions []replica.Version) (table string) {
-	_, table, _ = strings.Cut(key, "/")
-	put(f.altered, key, versions, f.codec, func(held, than Altered) bool { return held.Epoch > than.Epoch })
+	name, table, _ := strings.Cut(key, "/")
+	switch {
+	case name != storageOption:
+		put(f.altered, key, versions, f.codec, func(held, than Altered) bool { return held.Epoch > than.Epoch })
+	case len(versions) == 0:
+		delete(f.turns, table)
+	default:
+		f.turns[table] = TurnOf(f.codec, versions)
+	}
 	f.alter(table)
 	return table
 }
@@ -80,5 +91,5 @@ func (f *Facts) alter(table string) {
 			o.set(&fact.Options, a.Value)
 		}
 	}
-	f.Tables[table] = fact
+	f.Tables[table] = fact.turned(f.turns[table])
 }

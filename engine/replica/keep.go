@@ -45,6 +45,9 @@ func (r *Replica) BeginKeeping() {
 // NoteChanges notes from now on what changes. Whoever keeps the replica takes the keys that are here by itself, with ToKeep and KeepKey.
 func (r *Replica) NoteChanges() { r.unkept, r.isUnkept = map[string]struct{}{}, true }
 
+// NoteState has the next Keep return the state, even if nothing changes until then.
+func (r *Replica) NoteState() { r.isUnkept = r.unkept != nil }
+
 // ToKeep lists all keys, in no order.
 func (r *Replica) ToKeep() []string {
 	keys := make([]string, 0, r.objects.len())

@@ -1,0 +1,64 @@
+package catalogue
+
+import (
+	"cmp"
+
+	"github.com/kvnode/kvnode/engine/record"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// storageOption is the option whose record is a Turn.
+const storageOption = "storage"
+
+// Turn is the last change of where a table is kept.
+type Turn struct {
+	_     struct{} `cbor:",toarray"`
+	Epoch uint64   // of the table
+	// Stamp is the date of the change, and later than that of the turn before. It is never 0.
+	Stamp uint64
+	Stage Stage
+}
+
+// Stage is how far a table is on its way from memory to disc.
+type Stage int
+
+const (
+	// InMemory is a table that nobody keeps on disc.
+	InMemory Stage = iota
+	// ToDisc is one that members write to their discs, while its options still say memory.
+	ToDisc
+	// OnDisc is one that the connected members have written.
+	OnDisc
+)
+
+// KeyOfTurn is the key of that record.
+func KeyOfTurn(table string) string { return KeyOfAltered(table, storageOption) }
+
+// TurnOf picks the record that holds: the latest turn, as far as it has come. It is the zero Turn
+// when there is none.
+func TurnOf(c record.Codec, versions []replica.Version) (held Turn) {
+	for _, v := range versions {
+		r, err := record.Decode[Turn](c, v.Value)
+		if err == nil && cmp.Or(cmp.Compare(r.Epoch, held.Epoch), cmp.Compare(r.Stamp, held.Stamp), cmp.Compare(r.Stage, held.Stage)) > 0 {
+			held = r
+		}
+	}
+	return held
+}
+
+// IsKept says whether members with a disc write the table there.
+func (f TableFact) IsKept() bool { return f.Options.Storage == kv.OnDisc || f.Turn.Stage == ToDisc }
+
+// turned is the table after a turn. In memory it has no sync, whatever the other side of a split set.
+func (f TableFact) turned(t Turn) TableFact {
+	if t.Stamp != 0 && t.Epoch == f.Epoch {
+		if f.Turn, f.Options.Storage = t, ""; t.Stage == OnDisc {
+			f.Options.Storage = kv.OnDisc
+		}
+	}
+	if f.Options.Storage != kv.OnDisc {
+		f.Options.Sync = ""
+	}
+	return f
+}

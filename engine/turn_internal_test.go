@@ -1,0 +1,174 @@
+package engine
+
+import (
+	"context"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// turnKeys is how many keys make a table of some pieces.
+const turnKeys = 120
+
+// withPieces is a and b with such a table.
+func withPieces(t *testing.T, storage Storage) *few {
+	t.Helper()
+	f := newFew(t, "a", "b")
+	f.run(6 * time.Second)
+	f.create("a", "t", TableOptions{Storage: storage})
+	f.run(time.Second)
+	for i := range turnKeys {
+		f.put("a", "t", strconv.Itoa(i), strings.Repeat("v", 3*pieceBytes/turnKeys))
+	}
+	f.run(time.Second)
+	return f
+}
+
+func (f *few) turn(to Storage) {
+	f.t.Helper()
+	f.call("a", func(ctx context.Context, e *Engine) error {
+		_, err := e.AlterTable(ctx, "t", TableOptions{Storage: to})
+		return err
+	})
+}
+
+func (f *few) isOnDisc() bool {
+	fact, _ := f.core("a").space.tableFact("t")
+	return fact.Options.Storage == OnDisc
+}
+
+// removeThen deletes a key at a, and calls acked when that is acknowledged.
+func (f *few) removeThen(key string, level AckLevel, acked func()) {
+	f.t.Helper()
+	waits, err := f.nodes["a"].d.Call(func(ctx context.Context, e *Engine) error {
+		_, err := e.Delete(ctx, "t", []string{key}, WithAck(level))
+		return err
+	}, func(_ int, err error) {
+		require.NoError(f.t, err)
+		acked()
+	})
+	require.NoError(f.t, err)
+	if !waits {
+		acked()
+	}
+}
+
+// found are the keys that a start would find on a node's disc.
+func (f *few) found(name string) map[string]bool {
+	f.t.Helper()
+	legacy, damage, err := Reopen(f.discs[name])
+	require.NoError(f.t, err)
+	require.NoError(f.t, damage)
+	out := map[string]bool{}
+	for key := range legacy.space.tables["t"].keys("") {
+		out[key] = true
+	}
+	return out
+}
+
+func TestCrashAtAnyBatchOfAChangeOfStorage(t *testing.T) {
+	for _, dead := range [][]string{{"a"}, {"b"}, {"a", "b"}} {
+		for steps, isOver := 1, false; !isOver; steps++ {
+			require.Less(t, steps, 50)
+			isOver = crashAfter(t, steps, dead)
+		}
+	}
+}
+
+// crashAfter moves a table to memory and back while keys are deleted, and kills nodes after some steps, each
+// of which writes a batch at most. It says whether the table was on disc again by then.
+func crashAfter(t *testing.T, steps int, dead []string) (isOver bool) {
+	t.Helper()
+	random := rand.New(rand.NewPCG(uint64(dead[0][0]), uint64(len(dead))))
+	f, back, order := withPieces(t, OnDisc), random.IntN(4), random.Perm(turnKeys)
+	var deleted []string
+	f.saved = nil
+	f.turn(InMemory)
+	for step := range steps {
+		key := strconv.Itoa(order[step])
+		f.removeThen(key, AckAll, func() { deleted = append(deleted, key) })
+		if step == back {
+			f.turn(OnDisc)
+		}
+		f.run(TickInterval / 2)
+	}
+	for _, s := range f.saved {
+		require.Less(t, bytesOf(s.Changes), 2*pieceBytes)
+	}
+	isOver = f.isOnDisc()
+	for _, name := range dead {
+		f.kill(name)
+		f.start(name)
+	}
+	f.run(5 * time.Second)
+	require.Equal(t, steps > back, f.isOnDisc(), "the change goes on")
+	require.Equal(t, f.nodes["a"].d.Digests(), f.nodes["b"].d.Digests())
+	for _, key := range deleted {
+		require.Empty(t, f.values("a", "t", key), "%v after %d steps", dead, steps)
+	}
+	if isOver || len(dead) == 1 {
+		for _, i := range order[steps:] {
+			require.NotEmpty(t, f.values("a", "t", strconv.Itoa(i)), "%v after %d steps", dead, steps)
+		}
+	}
+	return isOver
+}
+
+func TestMemberThatWasAwayCountsOnceItHasWrittenTheTable(t *testing.T) {
+	f := withPieces(t, InMemory)
+	f.keep = func(string, string, Transmit) bool { return false }
+	f.run(3 * time.Second)
+	f.turn(OnDisc)
+	f.run(time.Second)
+	require.True(t, f.isOnDisc())
+	f.keep = func(_, _ string, e Transmit) bool { return frameKind(e.Payload[1]) != frameClocks } // b does not learn of it
+	f.run(time.Second)
+	var found map[string]bool
+	f.removeThen("0", AckQuorum, func() { found = f.found("b") })
+	f.run(4 * TickInterval)
+	f.keep = nil
+	f.run(5 * time.Second)
+	require.Len(t, found, turnKeys-1)
+}
+
+func TestNothingStaysOnDiscOfATableInMemory(t *testing.T) {
+	for _, storage := range []Storage{OnDisc, InMemory} {
+		f := withPieces(t, storage)
+		f.turn(OnDisc)
+		f.run(TickInterval)
+		f.turn(InMemory)
+		f.removeThen("0", AckLocal, func() { require.Empty(t, f.found("a"), "a crash would bring the key back") })
+		f.run(time.Second)
+		for name, disc := range f.discs {
+			require.False(t, f.core(name).space.tables["t"].parts[0].isKept(), "writers wait for no disc")
+			for key := range disc {
+				require.NotContains(t, key, string(partitionMark)+"t\x00")
+			}
+		}
+	}
+}
+
+func TestTurnGoesOnAfterARestartInPlace(t *testing.T) {
+	f := withPieces(t, InMemory)
+	f.turn(OnDisc)
+	f.run(TickInterval)
+	f.restart("a")
+	f.run(3 * time.Second)
+	require.True(t, f.isOnDisc())
+	require.Len(t, f.found("a"), turnKeys)
+}
+
+func TestTableThatTurnsWhileADiscIsFilledGetsThere(t *testing.T) {
+	f := withoutDisc(t, 300)
+	f.turn(InMemory)
+	f.replaceDisc()
+	f.run(TickInterval / 2)
+	f.turn(OnDisc)
+	f.run(2 * time.Second)
+	require.True(t, f.core("a").space.hasDisc())
+	require.Len(t, f.found("a"), 300)
+}
