@@ -200,6 +200,7 @@ func (c *Core) tick() {
 	c.waiting.checkAllWaiters()
 	c.pursueHomes()
 	c.catchUps.pursue()
+	c.keeper.pursueTurns()
 	c.repair.syncPeers()
 	c.audit.scrub()
 	c.audit.pursueInquiries()

@@ -341,7 +341,7 @@ func replacedBy(w replica.Write, d replica.Written) (n int) {
 
 // awaitAcks waits until enough members have applied the writes.
 func (e *Engine) awaitAcks(ctx context.Context, t *table, ws []replica.Write, done []replica.Written, level AckLevel) (int, error) {
-	if (level == AckLocal || t.options.Local) && t.options.Storage != OnDisc {
+	if (level == AckLocal || t.options.Local) && t.options.Storage != OnDisc && !t.parts[0].isKept() {
 		return 1, nil
 	}
 	return e.awaitWaiter(ctx, newWaiter(t, ws, done, level, e.core.cfg.AckTimeout))
