@@ -30,8 +30,8 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 		return TableInfo{}, err
 	}
 	changes := catalogue.Differences(t.options, wanted)
-	awaitsDisc := o.Storage == OnDisc && (t.needsTurn(OnDisc) || t.turn.Stamp != 0)
-	if len(changes) == 0 && !t.needsTurn(o.Storage) && !awaitsDisc {
+	awaitsDisc := o.Storage == OnDisc && (t.needsShift(OnDisc) || t.shift.Stamp != 0)
+	if len(changes) == 0 && !t.needsShift(o.Storage) && !awaitsDisc {
 		return e.Table(ctx, name)
 	}
 	if err := e.prepareAltered(ctx, t, o); err != nil {
@@ -89,8 +89,8 @@ func (e *Engine) writeAltered(ctx context.Context, t *table, changes map[string]
 		e.core.report(events...)
 		dots = append(dots, waitDot{p: e.core.space.catalogue, dot: dot})
 	}
-	if t.needsTurn(to) {
-		dot, events, err := e.core.beginTurn(t, to)
+	if t.needsShift(to) {
+		dot, events, err := e.core.beginShift(t, to)
 		if err != nil {
 			return fmt.Errorf("alter storage: %w", err)
 		}

@@ -11,29 +11,29 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// turnPoll is the pause between looks at a table that turns to disc.
-const turnPoll = 100 * time.Millisecond
+// shiftPoll is the pause between looks at a table that shifts to disc.
+const shiftPoll = 100 * time.Millisecond
 
 // Why a table does not get to disc.
 var (
-	errTurnedBack = errors.New("it was dropped or altered to memory meanwhile")
-	errNoDiscLeft = errors.New("no connected member has a disc that works")
+	errShiftedBack = errors.New("it was dropped or altered to memory meanwhile")
+	errNoDiscLeft  = errors.New("no connected member has a disc that works")
 )
 
-// needsTurn says whether the table is not where somebody wants it. One on its way to disc is in
+// needsShift says whether the table is not where somebody wants it. One on its way to disc is in
 // neither place.
-func (t *table) needsTurn(to Storage) bool {
+func (t *table) needsShift(to Storage) bool {
 	return to == OnDisc && t.options.Storage != OnDisc || to == InMemory && t.isKept
 }
 
-// beginTurn writes the record that moves a table.
-func (g *ground) beginTurn(t *table, to Storage) (clock.Dot, []Event, error) {
-	now, next := g.stamp(), catalogue.Turn{Epoch: t.epoch, Stage: catalogue.InMemory}
+// beginShift writes the record that moves a table.
+func (g *ground) beginShift(t *table, to Storage) (clock.Dot, []Event, error) {
+	now, next := g.stamp(), catalogue.Shift{Epoch: t.epoch, Stage: catalogue.InMemory}
 	if to == OnDisc {
 		next.Stage = catalogue.ToDisc
 	}
-	return g.decideCatalogue(catalogue.KeyOfTurn(t.name), now, func(held []replica.Version) ([]byte, error) {
-		before := catalogue.TurnOf(g.codec.Codec, held)
+	return g.decideCatalogue(catalogue.KeyOfShift(t.name), now, func(held []replica.Version) ([]byte, error) {
+		before := catalogue.ShiftOf(g.codec.Codec, held)
 		if before.Epoch > t.epoch {
 			return nil, ErrNoTable
 		}
@@ -45,11 +45,11 @@ func (g *ground) beginTurn(t *table, to Storage) (clock.Dot, []Event, error) {
 // awaitOnDisc waits until all connected members take a table for one on disc, and those with a
 // disc have there what anybody was given before.
 func (e *Engine) awaitOnDisc(ctx context.Context, t *table) error {
-	err := e.awaitTurn(ctx, t, func(k *keeper, now *table) bool { return now.options.Storage == OnDisc && k.isOnAllDiscs(now) })
+	err := e.awaitShift(ctx, t, func(k *keeper, now *table) bool { return now.options.Storage == OnDisc && k.isOnAllDiscs(now) })
 	if err != nil {
 		return err
 	}
-	if err := e.awaitRecord(ctx, e.core.space.turnDots(t)...); err != nil {
+	if err := e.awaitRecord(ctx, e.core.space.shiftDots(t)...); err != nil {
 		return err
 	}
 	if !t.options.Local {
@@ -57,12 +57,12 @@ func (e *Engine) awaitOnDisc(ctx context.Context, t *table) error {
 			return err
 		}
 	}
-	return e.awaitRecord(ctx, e.core.space.turnDots(t)...) // it ends after this node's next batch
+	return e.awaitRecord(ctx, e.core.space.shiftDots(t)...) // it ends after this node's next batch
 }
 
-// turnDots are the mutations that say where a table is kept.
-func (s *space) turnDots(t *table) (out []waitDot) {
-	for _, dot := range s.catalogueDots(catalogue.KeyOfTurn(t.name)) {
+// shiftDots are the mutations that say where a table is kept.
+func (s *space) shiftDots(t *table) (out []waitDot) {
+	for _, dot := range s.catalogueDots(catalogue.KeyOfShift(t.name)) {
 		out = append(out, waitDot{p: s.catalogue, dot: dot})
 	}
 	return out
@@ -78,7 +78,7 @@ func (e *Engine) awaitSpread(ctx context.Context, t *table) error {
 	for i, p := range t.parts {
 		clocks[i] = p.clock()
 	}
-	return e.awaitTurn(ctx, t, func(k *keeper, now *table) bool { return k.discsCover(now, clocks) && k.isOnAllDiscs(now) })
+	return e.awaitShift(ctx, t, func(k *keeper, now *table) bool { return k.discsCover(now, clocks) && k.isOnAllDiscs(now) })
 }
 
 // discsCover says whether the other members with a disc are known to have what the clocks of a
@@ -99,19 +99,19 @@ func (k *keeper) discsCover(t *table, clocks []clock.Clock) bool {
 	return all
 }
 
-// turnCheck asks the step whether a table on its way to disc has come so far.
-type turnCheck struct {
+// shiftCheck asks the step whether a table on its way to disc has come so far.
+type shiftCheck struct {
 	t       *table
 	reached func(k *keeper, now *table) bool
 	// over gets the first outcome.
 	over chan error
 }
 
-func (q turnCheck) apply(c *Core) {
+func (q shiftCheck) apply(c *Core) {
 	switch now, err := c.space.table(q.t.name); {
 	case len(q.over) > 0:
 	case err != nil || now.epoch != q.t.epoch || !now.isKept:
-		q.over <- errTurnedBack
+		q.over <- errShiftedBack
 	case !c.keeps() && len(c.keeper.peersWithDiscs()) == 0:
 		q.over <- errNoDiscLeft
 	case q.reached(&c.keeper, now):
@@ -119,9 +119,9 @@ func (q turnCheck) apply(c *Core) {
 	}
 }
 
-// awaitTurn asks until it has. That takes as long as the table is large, so ctx alone bounds it.
-func (e *Engine) awaitTurn(ctx context.Context, t *table, reached func(k *keeper, now *table) bool) (err error) {
-	check := turnCheck{t: t, reached: reached, over: make(chan error, 1)}
+// awaitShift asks until it has. That takes as long as the table is large, so ctx alone bounds it.
+func (e *Engine) awaitShift(ctx context.Context, t *table, reached func(k *keeper, now *table) bool) (err error) {
+	check := shiftCheck{t: t, reached: reached, over: make(chan error, 1)}
 	for err == nil {
 		e.post(check)
 		select {
@@ -129,7 +129,7 @@ func (e *Engine) awaitTurn(ctx context.Context, t *table, reached func(k *keeper
 			if err == nil {
 				return nil
 			}
-		case <-time.After(turnPoll):
+		case <-time.After(shiftPoll):
 		case <-ctx.Done():
 			err = ctx.Err()
 		case <-e.ctx.Done():

@@ -61,7 +61,7 @@ func (b *beats) hello() helloFrame {
 	if began := b.wall.Round(0).Add(-uptime); began.Sub(b.began).Abs() > clockSlack {
 		b.began = began
 	}
-	tables := withRelease(b.withTurns(b.boot.told()), b.cfg.Release, b.began)
+	tables := withRelease(b.withShifts(b.boot.told()), b.cfg.Release, b.began)
 	if b.keeps() {
 		tables = withDisc(tables)
 	}

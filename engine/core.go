@@ -200,7 +200,7 @@ func (c *Core) tick() {
 	c.waiting.checkAllWaiters()
 	c.pursueHomes()
 	c.catchUps.pursue()
-	c.keeper.pursueTurns()
+	c.keeper.pursueShifts()
 	c.repair.syncPeers()
 	c.audit.scrub()
 	c.audit.pursueInquiries()

@@ -27,8 +27,8 @@ type partition struct {
 	isNew bool // nothing on disc is of it; guarded by mu
 	// isPartial says that the disc has yet to get some of its keys.
 	isPartial atomic.Bool
-	// turned is the stamp of the turn that has brought it to disc, lingers that of a turn to memory of which the disc does not know yet; 0 for none.
-	turned, lingers atomic.Uint64
+	// shifted is the stamp of the shift that has brought it to disc, lingers that of a shift to memory of which the disc does not know yet; 0 for none.
+	shifted, lingers atomic.Uint64
 	// patience is how long what changes may wait to be written there, a time.Duration.
 	patience atomic.Int64
 }

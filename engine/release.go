@@ -64,7 +64,7 @@ func (h helloFrame) began() int64 { return int64(h.Tables[len(h.Tables)-1].Sum) 
 
 // digests are those of the sender's tables.
 func (h helloFrame) digests() []tableDigest {
-	marks := []string{releaseDigest, droppedDigest, behindDigest, turnedDigest}
+	marks := []string{releaseDigest, droppedDigest, behindDigest, shiftedDigest}
 	return slices.DeleteFunc(slices.Clone(h.Tables), func(d tableDigest) bool { return slices.Contains(marks, d.Table) })
 }
 

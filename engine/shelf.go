@@ -149,27 +149,27 @@ func (s *space) placeTable(t *table) {
 	for _, p := range t.parts {
 		p.patience.Store(int64(t.options.Sync.Patience()))
 		if t.isKept {
-			p.turned.Store(t.turn.Stamp)
+			p.shifted.Store(t.shift.Stamp)
 			s.place(p, true)
 			p.lingers.Store(0)
 			continue
 		}
 		if p.isKept() {
-			p.lingers.Store(t.turn.Stamp)
+			p.lingers.Store(t.shift.Stamp)
 		}
-		p.turned.Store(0)
+		p.shifted.Store(0)
 		s.place(p, false)
 	}
 }
 
-// place keeps a partition on disc from now on, or in memory alone. What turns to disc is written whole: in pieces where nobody counts on it before this node says
+// place keeps a partition on disc from now on, or in memory alone. What shifts to disc is written whole: in pieces where nobody counts on it before this node says
 // that it is there.
 func (s *space) place(p *partition, onDisc bool) {
 	switch shelf := s.shelf.Load(); {
 	case !onDisc || shelf == nil:
 		p.keepNot()
 	case p.shelf.Load() == shelf:
-	case (shelf.fills.Load() || p.turned.Load() != 0) && p.hasKeys():
+	case (shelf.fills.Load() || p.shifted.Load() != 0) && p.hasKeys():
 		p.keepInPieces(shelf)
 	default:
 		p.keepOn(shelf)

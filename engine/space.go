@@ -27,8 +27,8 @@ type table struct {
 	parts   [Partitions]*partition
 	views   *viewCache
 	hub     *hub
-	// turn is the last change of its storage, and isKept says that it is on disc or on its way there.
-	turn   catalogue.Turn
+	// shift is the last change of its storage, and isKept says that it is on disc or on its way there.
+	shift  catalogue.Shift
 	isKept bool
 }
 
@@ -350,12 +350,12 @@ func (s *space) alignLocked(name string) []Event {
 	case live && !open:
 		s.opened.Add(1)
 		t := newTable(name, want.Epoch, want.Options, s.self, &s.watches)
-		t.turn, t.isKept = want.Turn, want.IsKept()
+		t.shift, t.isKept = want.Shift, want.IsKept()
 		s.tables[name] = t
 		s.placeTable(t)
-	case live && (have.options != want.Options || have.turn != want.Turn):
+	case live && (have.options != want.Options || have.shift != want.Shift):
 		same := *have // the other side's options win; the index that the keys are in stays as it was built here
-		same.options, same.turn, same.isKept = want.Options, want.Turn, want.IsKept()
+		same.options, same.shift, same.isKept = want.Options, want.Shift, want.IsKept()
 		s.tables[name] = &same
 		s.placeTable(&same)
 		same.hub.notify(same.conflicts()...) // the policy shows something else of these

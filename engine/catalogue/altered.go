@@ -39,7 +39,7 @@ func options() []option {
 }
 
 // Differences are the options that can change in which a table is to differ from what it is, by
-// name. The storage is not among them: see Turn. What goes to disc is always given its sync, or one
+// name. The storage is not among them: see Shift. What goes to disc is always given its sync, or one
 // of an earlier time there would hold again.
 func Differences(is, wanted kv.TableOptions) map[string]string {
 	out := map[string]string{}
@@ -58,8 +58,8 @@ func (f *Facts) AlteredKeys(table string) (keys []string) {
 			keys = append(keys, KeyOfAltered(table, o.name))
 		}
 	}
-	if _, turned := f.turns[table]; turned {
-		keys = append(keys, KeyOfTurn(table))
+	if _, shifted := f.shifts[table]; shifted {
+		keys = append(keys, KeyOfShift(table))
 	}
 	return keys
 }
@@ -71,9 +71,9 @@ func (f *Facts) learnAltered(key string, versions []replica.Version) (table stri
 	case name != storageOption:
 		put(f.altered, key, versions, f.codec, func(held, than Altered) bool { return held.Epoch > than.Epoch })
 	case len(versions) == 0:
-		delete(f.turns, table)
+		delete(f.shifts, table)
 	default:
-		f.turns[table] = TurnOf(f.codec, versions)
+		f.shifts[table] = ShiftOf(f.codec, versions)
 	}
 	f.alter(table)
 	return table
@@ -91,5 +91,5 @@ func (f *Facts) alter(table string) {
 			o.set(&fact.Options, a.Value)
 		}
 	}
-	f.Tables[table] = fact.turned(f.turns[table])
+	f.Tables[table] = fact.shifted(f.shifts[table])
 }

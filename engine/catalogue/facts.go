@@ -18,7 +18,7 @@ type Facts struct {
 	Tables      map[string]TableFact
 	created     map[string]TableFact // what Tables would say if nothing was altered
 	altered     map[string]Altered   // by option and table
-	turns       map[string]Turn      // by table
+	shifts      map[string]Shift     // by table
 	Handlers    map[string]Handlers
 	Shadows     map[string]Handler
 	Plugins     map[string]Plugin // by catalogue key
@@ -47,7 +47,7 @@ func NewFacts() *Facts {
 		Tables:      map[string]TableFact{},
 		created:     map[string]TableFact{},
 		altered:     map[string]Altered{},
-		turns:       map[string]Turn{},
+		shifts:      map[string]Shift{},
 		Handlers:    map[string]Handlers{},
 		Shadows:     map[string]Handler{},
 		Plugins:     map[string]Plugin{},

@@ -39,7 +39,7 @@ type Table struct {
 type TableFact struct {
 	Table
 	Rejected []kv.TableOptions
-	Turn     Turn // zero for a table whose storage was never altered
+	Shift    Shift // zero for a table whose storage was never altered
 }
 
 // Handler says what runs for a table of this epoch. Its limits and metering are those that the

@@ -12,26 +12,26 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// A table turns to disc in two stages (catalogue.Turn). In the first its options still say memory,
+// A table shifts to disc in two stages (catalogue.Shift). In the first its options still say memory,
 // so nobody waits while each member writes it in pieces. A member that has all of it on disc says
 // so in its hellos, and whoever hears that of all connected ones writes the second stage. From then
-// on the levels count those who say so: one that was away may not even know of the turn yet.
+// on the levels count those who say so: one that was away may not even know of the shift yet.
 //
-// A table turns to memory at once. It lingers until the disc knows of that: a start would still
+// A table shifts to memory at once. It lingers until the disc knows of that: a start would still
 // find it there, with the keys that were deleted since, so writers go on waiting for the disc.
 
-// turnedDigest is the name under which a hello tells of a table that has turned to disc, and is
+// shiftedDigest is the name under which a hello tells of a table that has shifted to disc, and is
 // whole there.
-const turnedDigest = "/turned"
+const shiftedDigest = "/shifted"
 
-func digestOfTurn(id catalogue.PartitionID, stamp uint64) tableDigest {
-	return tableDigest{Table: turnedDigest, Epoch: id.Epoch, Clocks: stamp, Sum: xxh3.HashString(id.Table)}
+func digestOfShift(id catalogue.PartitionID, stamp uint64) tableDigest {
+	return tableDigest{Table: shiftedDigest, Epoch: id.Epoch, Clocks: stamp, Sum: xxh3.HashString(id.Table)}
 }
 
-// withTurns adds these tables to the digests of a hello.
-func (g *ground) withTurns(digests []tableDigest) []tableDigest {
-	for _, t := range g.space.tablesWhere(func(t *table) bool { return t.turn.Stamp != 0 && g.hasWhole(t) }) {
-		digests = append(digests, digestOfTurn(t.parts[0].id, t.turn.Stamp))
+// withShifts adds these tables to the digests of a hello.
+func (g *ground) withShifts(digests []tableDigest) []tableDigest {
+	for _, t := range g.space.tablesWhere(func(t *table) bool { return t.shift.Stamp != 0 && g.hasWhole(t) }) {
+		digests = append(digests, digestOfShift(t.parts[0].id, t.shift.Stamp))
 	}
 	return digests
 }
@@ -54,43 +54,43 @@ func (g *ground) hasWhole(t *table) bool {
 	return t.isKept && g.keeps() && !slices.ContainsFunc(t.parts[:], func(p *partition) bool { return p.isPartial.Load() })
 }
 
-// hasTurned says whether a member has followed the turn to disc of a partition's table, if there
+// hasShifted says whether a member has followed the shift to disc of a partition's table, if there
 // was one.
-func (m *membership) hasTurned(member clock.Actor, p *partition) bool {
+func (m *membership) hasShifted(member clock.Actor, p *partition) bool {
 	if member == m.cfg.Actor {
 		return !p.isPartial.Load()
 	}
-	stamp := p.turned.Load()
+	stamp := p.shifted.Load()
 	if stamp == 0 {
 		return true
 	}
 	peer, connected := m.peers[member]
-	return connected && slices.Contains(peer.hello.Tables, digestOfTurn(p.id, stamp))
+	return connected && slices.Contains(peer.hello.Tables, digestOfShift(p.id, stamp))
 }
 
 // weight is 1 for a member whose confirmation counts for a writer, and 0 for one that has yet to
 // write the table to its disc.
 func (q *waiting) weight(member clock.Actor, w *waiter) int {
-	if w.onDisc && slices.ContainsFunc(w.dots, func(d waitDot) bool { return !q.members.hasTurned(member, d.p) }) {
+	if w.onDisc && slices.ContainsFunc(w.dots, func(d waitDot) bool { return !q.members.hasShifted(member, d.p) }) {
 		return 0
 	}
 	return 1
 }
 
-// pursueTurns ends the turns that have come far enough.
-func (k *keeper) pursueTurns() {
-	for _, t := range k.space.tablesWhere(func(t *table) bool { return t.turn.Stage == catalogue.ToDisc || t.parts[0].lingers.Load() != 0 }) {
+// pursueShifts ends the shifts that have come far enough.
+func (k *keeper) pursueShifts() {
+	for _, t := range k.space.tablesWhere(func(t *table) bool { return t.shift.Stage == catalogue.ToDisc || t.parts[0].lingers.Load() != 0 }) {
 		switch {
 		case !t.isKept:
 			k.afterwards(func(error) {
 				for _, p := range t.parts {
-					p.lingers.CompareAndSwap(t.turn.Stamp, 0)
+					p.lingers.CompareAndSwap(t.shift.Stamp, 0)
 				}
 			})
 		case k.boot.ready && k.leaving == nil && k.isOnAllDiscs(t):
 			k.afterwards(func(failed error) {
 				if failed == nil {
-					k.concludeTurn(t)
+					k.concludeShift(t)
 				}
 			})
 		}
@@ -105,21 +105,21 @@ func (k *keeper) peersWithDiscs() []*peer {
 // isOnAllDiscs says whether some connected member has a disc, and each of these the whole table.
 func (k *keeper) isOnAllDiscs(t *table) bool {
 	peers := k.peersWithDiscs()
-	if slices.ContainsFunc(peers, func(p *peer) bool { return !k.members.hasTurned(p.actor, t.parts[0]) }) {
+	if slices.ContainsFunc(peers, func(p *peer) bool { return !k.members.hasShifted(p.actor, t.parts[0]) }) {
 		return false
 	}
 	return k.hasWhole(t) || !k.keeps() && len(peers) > 0
 }
 
-// concludeTurn writes that a table is on disc, unless its record has changed meanwhile.
-func (k *keeper) concludeTurn(t *table) {
-	_, events, err := k.decideCatalogue(catalogue.KeyOfTurn(t.name), k.stamp(), func(held []replica.Version) ([]byte, error) {
-		turn := catalogue.TurnOf(k.codec.Codec, held)
-		if turn != t.turn {
+// concludeShift writes that a table is on disc, unless its record has changed meanwhile.
+func (k *keeper) concludeShift(t *table) {
+	_, events, err := k.decideCatalogue(catalogue.KeyOfShift(t.name), k.stamp(), func(held []replica.Version) ([]byte, error) {
+		shift := catalogue.ShiftOf(k.codec.Codec, held)
+		if shift != t.shift {
 			return nil, errAsItIs
 		}
-		turn.Stage = catalogue.OnDisc
-		return k.codec.Encode(turn), nil
+		shift.Stage = catalogue.OnDisc
+		return k.codec.Encode(shift), nil
 	})
 	if !errors.Is(err, errAsItIs) {
 		k.reportWritten(events, err)

@@ -8,14 +8,14 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// storageOption is the option whose record is a Turn.
+// storageOption is the option whose record is a Shift.
 const storageOption = "storage"
 
-// Turn is the last change of where a table is kept.
-type Turn struct {
+// Shift is the last change of where a table is kept.
+type Shift struct {
 	_     struct{} `cbor:",toarray"`
 	Epoch uint64   // of the table
-	// Stamp is the date of the change, and later than that of the turn before. It is never 0.
+	// Stamp is the date of the change, and later than that of the shift before. It is never 0.
 	Stamp uint64
 	Stage Stage
 }
@@ -32,14 +32,14 @@ const (
 	OnDisc
 )
 
-// KeyOfTurn is the key of that record.
-func KeyOfTurn(table string) string { return KeyOfAltered(table, storageOption) }
+// KeyOfShift is the key of that record.
+func KeyOfShift(table string) string { return KeyOfAltered(table, storageOption) }
 
-// TurnOf picks the record that holds: the latest turn, as far as it has come. It is the zero Turn
+// ShiftOf picks the record that holds: the latest shift, as far as it has come. It is the zero Shift
 // when there is none.
-func TurnOf(c record.Codec, versions []replica.Version) (held Turn) {
+func ShiftOf(c record.Codec, versions []replica.Version) (held Shift) {
 	for _, v := range versions {
-		r, err := record.Decode[Turn](c, v.Value)
+		r, err := record.Decode[Shift](c, v.Value)
 		if err == nil && cmp.Or(cmp.Compare(r.Epoch, held.Epoch), cmp.Compare(r.Stamp, held.Stamp), cmp.Compare(r.Stage, held.Stage)) > 0 {
 			held = r
 		}
@@ -48,12 +48,12 @@ func TurnOf(c record.Codec, versions []replica.Version) (held Turn) {
 }
 
 // IsKept says whether members with a disc write the table there.
-func (f TableFact) IsKept() bool { return f.Options.Storage == kv.OnDisc || f.Turn.Stage == ToDisc }
+func (f TableFact) IsKept() bool { return f.Options.Storage == kv.OnDisc || f.Shift.Stage == ToDisc }
 
-// turned is the table after a turn. In memory it has no sync, whatever the other side of a split set.
-func (f TableFact) turned(t Turn) TableFact {
+// shifted is the table after a shift. In memory it has no sync, whatever the other side of a split set.
+func (f TableFact) shifted(t Shift) TableFact {
 	if t.Stamp != 0 && t.Epoch == f.Epoch {
-		if f.Turn, f.Options.Storage = t, ""; t.Stage == OnDisc {
+		if f.Shift, f.Options.Storage = t, ""; t.Stage == OnDisc {
 			f.Options.Storage = kv.OnDisc
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// turnKeys is how many keys make a table of some pieces.
-const turnKeys = 120
+// shiftKeys is how many keys make a table of some pieces.
+const shiftKeys = 120
 
 // withPieces is a and b with such a table.
 func withPieces(t *testing.T, storage Storage) *few {
@@ -21,14 +21,14 @@ func withPieces(t *testing.T, storage Storage) *few {
 	f.run(6 * time.Second)
 	f.create("a", "t", TableOptions{Storage: storage})
 	f.run(time.Second)
-	for i := range turnKeys {
-		f.put("a", "t", strconv.Itoa(i), strings.Repeat("v", 3*pieceBytes/turnKeys))
+	for i := range shiftKeys {
+		f.put("a", "t", strconv.Itoa(i), strings.Repeat("v", 3*pieceBytes/shiftKeys))
 	}
 	f.run(time.Second)
 	return f
 }
 
-func (f *few) turn(to Storage) {
+func (f *few) shift(to Storage) {
 	f.t.Helper()
 	f.call("a", func(ctx context.Context, e *Engine) error {
 		_, err := e.AlterTable(ctx, "t", TableOptions{Storage: to})
@@ -84,15 +84,15 @@ func TestCrashAtAnyBatchOfAChangeOfStorage(t *testing.T) {
 func crashAfter(t *testing.T, steps int, dead []string) (isOver bool) {
 	t.Helper()
 	random := rand.New(rand.NewPCG(uint64(dead[0][0]), uint64(len(dead))))
-	f, back, order := withPieces(t, OnDisc), random.IntN(4), random.Perm(turnKeys)
+	f, back, order := withPieces(t, OnDisc), random.IntN(4), random.Perm(shiftKeys)
 	var deleted []string
 	f.saved = nil
-	f.turn(InMemory)
+	f.shift(InMemory)
 	for step := range steps {
 		key := strconv.Itoa(order[step])
 		f.removeThen(key, AckAll, func() { deleted = append(deleted, key) })
 		if step == back {
-			f.turn(OnDisc)
+			f.shift(OnDisc)
 		}
 		f.run(TickInterval / 2)
 	}
@@ -122,7 +122,7 @@ func TestMemberThatWasAwayCountsOnceItHasWrittenTheTable(t *testing.T) {
 	f := withPieces(t, InMemory)
 	f.keep = func(string, string, Transmit) bool { return false }
 	f.run(3 * time.Second)
-	f.turn(OnDisc)
+	f.shift(OnDisc)
 	f.run(time.Second)
 	require.True(t, f.isOnDisc())
 	f.keep = func(_, _ string, e Transmit) bool { return frameKind(e.Payload[1]) != frameClocks } // b does not learn of it
@@ -132,15 +132,15 @@ func TestMemberThatWasAwayCountsOnceItHasWrittenTheTable(t *testing.T) {
 	f.run(4 * TickInterval)
 	f.keep = nil
 	f.run(5 * time.Second)
-	require.Len(t, found, turnKeys-1)
+	require.Len(t, found, shiftKeys-1)
 }
 
 func TestNothingStaysOnDiscOfATableInMemory(t *testing.T) {
 	for _, storage := range []Storage{OnDisc, InMemory} {
 		f := withPieces(t, storage)
-		f.turn(OnDisc)
+		f.shift(OnDisc)
 		f.run(TickInterval)
-		f.turn(InMemory)
+		f.shift(InMemory)
 		f.removeThen("0", AckLocal, func() { require.Empty(t, f.found("a"), "a crash would bring the key back") })
 		f.run(time.Second)
 		for name, disc := range f.discs {
@@ -152,22 +152,22 @@ func TestNothingStaysOnDiscOfATableInMemory(t *testing.T) {
 	}
 }
 
-func TestTurnGoesOnAfterARestartInPlace(t *testing.T) {
+func TestShiftGoesOnAfterARestartInPlace(t *testing.T) {
 	f := withPieces(t, InMemory)
-	f.turn(OnDisc)
+	f.shift(OnDisc)
 	f.run(TickInterval)
 	f.restart("a")
 	f.run(3 * time.Second)
 	require.True(t, f.isOnDisc())
-	require.Len(t, f.found("a"), turnKeys)
+	require.Len(t, f.found("a"), shiftKeys)
 }
 
-func TestTableThatTurnsWhileADiscIsFilledGetsThere(t *testing.T) {
+func TestTableThatShiftsWhileADiscIsFilledGetsThere(t *testing.T) {
 	f := withoutDisc(t, 300)
-	f.turn(InMemory)
+	f.shift(InMemory)
 	f.replaceDisc()
 	f.run(TickInterval / 2)
-	f.turn(OnDisc)
+	f.shift(OnDisc)
 	f.run(2 * time.Second)
 	require.True(t, f.core("a").space.hasDisc())
 	require.Len(t, f.found("a"), 300)
