@@ -102,7 +102,7 @@ func (j judge) resolve(ctx context.Context, in plugins.Input) (engine.Verdict, e
 }
 
 func inputVersion(v replica.Version) plugins.Version {
-	return plugins.Version{Value: v.Value, Time: uint64(v.Stamp), Origin: v.Dot.Actor.Origin(), Deleted: v.Deleted}
+	return plugins.Version{Value: v.Value, Time: uint64(v.Stamp), Origin: v.Dot.Actor.Origin(), Deleted: v.Deleted, Expires: uint64(v.Ends.UnixMilli())}
 }
 
 func verdictKind(k plugins.Kind) engine.VerdictKind {

@@ -102,7 +102,11 @@ func inputOf(f kv.Conflict) plugins.Input {
 }
 
 func inputVersion(v kv.Version) plugins.Version {
-	return plugins.Version{Value: v.Value, Time: uint64(v.Stamp), Origin: v.Actor.Origin(), Deleted: v.Deleted}
+	out := plugins.Version{Value: v.Value, Time: uint64(v.Stamp), Origin: v.Actor.Origin(), Deleted: v.Deleted}
+	if !v.Expires.IsZero() {
+		out.Expires = uint64(v.Expires.UnixMilli())
+	}
+	return out
 }
 
 // wantOf is the recorded verdict as an expectation; nil, and why, where there is none that a handler could be held to.

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -13,4 +14,11 @@ func TestExportedConflictOfANewKeySaysSo(t *testing.T) {
 	of := func(f kv.Conflict) bool { return fixture.New("", inputOf(f)).New }
 	require.True(t, of(kv.Conflict{Key: "k", New: true}))
 	require.False(t, of(kv.Conflict{Key: "k"}))
+}
+
+func TestExportKeepsVersionsThatDifferOnlyInTheirExpiry(t *testing.T) {
+	in := inputOf(kv.Conflict{Versions: []kv.Version{{Value: []byte("a")}, {Value: []byte("a"), Expires: time.UnixMilli(1790000000123)}}})
+	require.Len(t, in.Versions, 2)
+	require.Zero(t, in.Versions[0].Expires)
+	require.Equal(t, uint64(1790000000123), in.Versions[1].Expires)
 }

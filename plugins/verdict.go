@@ -12,6 +12,9 @@ import (
 // Version is one of the concurrent versions of a key. The host reads its Value during Resolve only.
 type Version = abi.Sibling
 
+// MaxExpires is the latest moment at which a Version can expire.
+const MaxExpires = abi.MaxExpires
+
 // Input is one conflict.
 type Input struct {
 	Key []byte
@@ -110,6 +113,9 @@ func (in *Input) seed() uint64 {
 	seed := xxh3.Hash(in.Key)
 	for i := range in.Versions {
 		seed = mix(seed, &in.Versions[i])
+		if moment := in.Versions[i].Expires; moment != 0 {
+			seed = fold(seed^moment, foldStep)
+		}
 	}
 	if in.Base != nil {
 		seed = mix(seed, in.Base)

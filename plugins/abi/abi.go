@@ -17,7 +17,7 @@
 //	56 u32 aux        index of the picked version     (written by the guest)
 //	60 u32 flags      bit 0: a base follows the versions; bit 1: there never was a base
 //	64 version[n], 32 bytes each:
-//	    0 u64 time  8 u64 origin  16 u32 value  20 u32 value_len  24 u32 flags (bit 0: delete)  28 u32 reserved
+//	    0 u64 time  8 u64 origin  16 u32 value  20 u32 value_len  24 u32 flags (bit 0: delete)  28 u32 expires
 //
 // With the base flag one more version stands right after version[n-1], at index n: the base, which is the version that all
 // others overwrote. A module that does not know the flag reads n versions and never sees it. Bit 1 is never set beside it: every side has made
@@ -25,11 +25,16 @@
 //
 // The key and the values follow, each starting at a multiple of 8.
 //
+// A version's expires is 0 when it never expires, as with every delete and base. Otherwise it points to a u64 behind the
+// values: the moment of expiry in Unix milliseconds, from 1 to MaxExpires. No bit of the version's flags announces it,
+// because there are modules that take any bit there for a delete.
+//
 // # Versions of the contract
 //
 // A module says with kv_abi_version which contract it was built for. What a module may ignore is added without a new
-// number and announced by a bit of flags, so that a module of version 1 runs on every later host. Only what an old module
-// would misread makes a version 2, which a host then speaks beside version 1.
+// number and announced by a bit of the frame's flags, or by a reserved field that is not 0, so that a module of version 1
+// runs on every later host. Only what an old module would misread makes a version 2, which a host then speaks beside
+// version 1.
 package abi
 
 // Version is the version of the contract, the number that a module's kv_abi_version returns.
@@ -71,6 +76,7 @@ const (
 const (
 	HeaderBytes  = 64
 	VersionBytes = 32
+	ExpiresBytes = 8
 	// Align divides the address of the frame and of everything in it.
 	Align = 8
 	// InitialFrameBytes is what a host asks of kv_alloc when it loads a module. It asks again, for the next power of
@@ -98,7 +104,11 @@ const (
 	OffVersionValue    = 16
 	OffVersionValueLen = 20
 	OffVersionFlags    = 24
+	OffVersionExpires  = 28
 )
+
+// MaxExpires is the latest moment of expiry. It has 48 bits, so a float64 holds every moment exactly.
+const MaxExpires uint64 = 1<<48 - 1
 
 // FlagDelete marks a version that is a delete: it has no value.
 const FlagDelete = 1

@@ -41,6 +41,11 @@ func frames() map[string]abi.Frame {
 			Versions: []abi.Sibling{{Value: []byte("left"), Time: 4, Origin: 1}, {Value: []byte("right"), Time: 5, Origin: 2}},
 			Base:     &abi.Sibling{Value: []byte("trunk"), Time: 3, Origin: 9},
 		},
+		"expires": {
+			Key: []byte("doc"), Now: 5, Seed: 2,
+			Versions: []abi.Sibling{{Value: []byte("left"), Time: 4, Origin: 1}, {Value: []byte("right"), Time: 5, Origin: 2, Expires: 0x112233445566}},
+			Base:     &abi.Sibling{Value: []byte("trunk"), Time: 3, Origin: 9},
+		},
 		"new": {
 			Key: []byte("doc"), Now: 5, Seed: 2, New: true,
 			Versions: []abi.Sibling{{Value: []byte("left"), Time: 4, Origin: 1}, {Value: []byte("right"), Time: 5, Origin: 2}},
@@ -88,6 +93,7 @@ func genFrame(t *rapid.T) abi.Frame {
 	f.Versions = make([]abi.Sibling, rapid.IntRange(0, 5).Draw(t, "n"))
 	for i := range f.Versions {
 		f.Versions[i] = version.Draw(t, "version")
+		f.Versions[i].Expires = rapid.Uint64Range(0, abi.MaxExpires).Draw(t, "expires")
 	}
 	if rapid.Bool().Draw(t, "has base") {
 		base := version.Draw(t, "base")
@@ -122,6 +128,13 @@ func TestTheBaseChangesNothingThatAnOldModuleReads(t *testing.T) {
 	require.Equal(t, with.Versions, old.Versions)
 }
 
+func TestAMomentChangesNothingThatAnOldModuleReadsButTheSize(t *testing.T) {
+	plain, expiring := frames()["base"], frames()["expires"]
+	want, got := encode(&plain, address), encode(&expiring, address)
+	binary.LittleEndian.PutUint32(got[abi.HeaderBytes+abi.VersionBytes+abi.OffVersionExpires:], 0)
+	require.Equal(t, want[abi.OffVersions:], got[abi.OffVersions:len(got)-abi.ExpiresBytes])
+}
+
 func TestABaseWithoutRoomIsRefused(t *testing.T) {
 	f := abi.Frame{}
 	buf := encode(&f, address)
@@ -146,10 +159,13 @@ func TestEverythingInTheFrameIsAligned(t *testing.T) {
 func TestDecodeRefusesWhatPointsOutside(t *testing.T) {
 	f := frames()["two"]
 	for name, spoil := range map[string]func([]byte){
-		"size":    func(b []byte) { binary.LittleEndian.PutUint32(b[abi.OffSize:], uint32(len(b)+1)) },
-		"small":   func(b []byte) { binary.LittleEndian.PutUint32(b[abi.OffSize:], abi.HeaderBytes-1) },
-		"count":   func(b []byte) { binary.LittleEndian.PutUint32(b[abi.OffVersions:], 1<<31) },
-		"key":     func(b []byte) { binary.LittleEndian.PutUint32(b[abi.OffKey:], address-8) },
+		"size":  func(b []byte) { binary.LittleEndian.PutUint32(b[abi.OffSize:], uint32(len(b)+1)) },
+		"small": func(b []byte) { binary.LittleEndian.PutUint32(b[abi.OffSize:], abi.HeaderBytes-1) },
+		"count": func(b []byte) { binary.LittleEndian.PutUint32(b[abi.OffVersions:], 1<<31) },
+		"key":   func(b []byte) { binary.LittleEndian.PutUint32(b[abi.OffKey:], address-8) },
+		"expires": func(b []byte) {
+			binary.LittleEndian.PutUint32(b[abi.HeaderBytes+abi.OffVersionExpires:], uint32(address+len(b)-4))
+		},
 		"key_len": func(b []byte) { binary.LittleEndian.PutUint32(b[abi.OffKeyLen:], 1<<32-1) },
 	} {
 		buf := encode(&f, address)

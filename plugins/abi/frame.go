@@ -9,6 +9,9 @@ type Sibling struct {
 	Time, Origin uint64
 	// Deleted says that this version is a delete; Value is empty then.
 	Deleted bool
+	// Expires is when this version expires, in Unix milliseconds up to MaxExpires; 0 for never, as with every delete and
+	// base. It may have passed.
+	Expires uint64
 }
 
 // Frame is the input of one call.
@@ -31,6 +34,9 @@ func (f *Frame) Size() uint64 {
 	size := align(HeaderBytes + VersionBytes*uint64(f.records()) + uint64(len(f.Key)))
 	for i := range f.Versions {
 		size = align(size + uint64(len(f.Versions[i].Value)))
+		if f.Versions[i].Expires != 0 {
+			size += ExpiresBytes
+		}
 	}
 	if f.Base != nil {
 		size = align(size + uint64(len(f.Base.Value)))
@@ -63,6 +69,7 @@ func (f *Frame) Encode(buf []byte, addr uint32) {
 	} else if f.New {
 		binary.LittleEndian.PutUint32(header[OffFlags:], FlagNew)
 	}
+	at = w.moments(f.Versions, at)
 	if at > len(buf) || uint64(addr)+uint64(at) > 1<<32 {
 		panic("abi: frame does not fit its buffer")
 	}
@@ -101,6 +108,18 @@ func (w writer) version(off int, v *Sibling, at int) int {
 	}
 	binary.LittleEndian.PutUint64(record[OffVersionFlags:], flags)
 	return w.blob(record[OffVersionValue:], v.Value, at)
+}
+
+// moments writes the moments of the versions that expire at an offset, and points their records to them. It returns the offset behind them.
+func (w writer) moments(versions []Sibling, at int) int {
+	for i := range versions {
+		if moment := versions[i].Expires; moment != 0 {
+			binary.LittleEndian.PutUint32(w.buf[HeaderBytes+VersionBytes*i+OffVersionExpires:], w.addr+uint32(at))
+			binary.LittleEndian.PutUint64(w.buf[at:], moment)
+			at += ExpiresBytes
+		}
+	}
+	return at
 }
 
 // Decode reads the frame at the start of buf, which begins at the guest address addr. The result aliases buf. It
@@ -144,8 +163,22 @@ type reader struct {
 func (r *reader) u32(off int) uint32 { return binary.LittleEndian.Uint32(r.buf[off:]) }
 func (r *reader) u64(off int) uint64 { return binary.LittleEndian.Uint64(r.buf[off:]) }
 
-func (r *reader) bytes(off int) []byte {
-	ptr, n := uint64(r.u32(off)), uint64(r.u32(off+4))
+func (r *reader) bytes(off int) []byte { return r.span(uint64(r.u32(off)), uint64(r.u32(off+4))) }
+
+func (r *reader) moment(off int) uint64 {
+	ptr := r.u32(off)
+	if ptr == 0 {
+		return 0
+	}
+	b := r.span(uint64(ptr), ExpiresBytes)
+	if b == nil {
+		return 0
+	}
+	return binary.LittleEndian.Uint64(b)
+}
+
+// span returns the n bytes at a guest address, nil when they are not in the frame.
+func (r *reader) span(ptr, n uint64) []byte {
 	from := ptr - uint64(r.addr)
 	if ptr < uint64(r.addr) || from+n > uint64(len(r.buf)) {
 		r.err = explain(ErrFrame, "pointer", ptr)
@@ -160,6 +193,7 @@ func (r *reader) version(off int) Sibling {
 		Origin:  r.u64(off + OffVersionOrigin),
 		Value:   r.bytes(off + OffVersionValue),
 		Deleted: r.u32(off+OffVersionFlags)&FlagDelete != 0,
+		Expires: r.moment(off + OffVersionExpires),
 	}
 }
 

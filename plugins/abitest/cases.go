@@ -53,6 +53,7 @@ func cases() []testCase {
 	all = append(all, contentCases()...)
 	all = append(all, numberCases()...)
 	all = append(all, baseCases()...)
+	all = append(all, expiryCases()...)
 	return append(all, frameCases()...)
 }
 
@@ -169,6 +170,17 @@ func baseCases() []testCase {
 			like: func(v plugins.Verdict) bool { return v.Kind == plugins.Failed },
 		},
 	}
+}
+
+// expiryCases have versions that differ only in when they expire, beside a delete.
+func expiryCases() []testCase {
+	in := plugins.Input{Key: []byte("echo"), Versions: []plugins.Version{{Time: 1, Deleted: true}}}
+	for i, moment := range []uint64{1, 0, 1 << 31, 1 << 32, 1_790_000_000_123, abi.MaxExpires} {
+		in.Versions = append(in.Versions, plugins.Version{Value: []byte("a"), Time: 2, Origin: uint64(i), Expires: moment})
+	}
+	withBase := in
+	withBase.Base = &plugins.Version{Value: []byte("trunk")}
+	return []testCase{echo("versions that expire", in), echo("versions that expire, and a base", withBase)}
 }
 
 // frameCases have frames of many versions and bytes.

@@ -2,6 +2,7 @@ package abitest
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/kvnode/kvnode/plugins"
@@ -13,6 +14,9 @@ func dump(in plugins.Input, seed uint64) []byte {
 	out = fmt.Appendf(out, "\nnow %d\nseed %d\n", in.Versions[len(in.Versions)-1].Time, seed)
 	for i := range in.Versions {
 		out = version(out, "version", &in.Versions[i])
+		if moment := in.Versions[i].Expires; moment != 0 {
+			out = fmt.Appendf(out, "expires %d\n", moment)
+		}
 	}
 	switch {
 	case in.Base != nil:
@@ -22,6 +26,15 @@ func dump(in plugins.Input, seed uint64) []byte {
 	default:
 		return append(out, "base none\n"...)
 	}
+}
+
+// required is a conflict without what an SDK need not tell: that the key is new, and when versions expire.
+func required(in plugins.Input) plugins.Input {
+	in.New, in.Versions = false, slices.Clone(in.Versions)
+	for i := range in.Versions {
+		in.Versions[i].Expires = 0
+	}
+	return in
 }
 
 // version appends the line of one version.

@@ -111,7 +111,8 @@ func TestEveryFaultIsFound(t *testing.T) {
 				in.Base = &plugins.Version{}
 			}
 		}},
-		"echo: 256 versions": {in: func(in *plugins.Input) { in.Versions = in.Versions[:min(len(in.Versions), 255)] }},
+		"echo: versions that expire": {in: func(in *plugins.Input) { in.Versions[len(in.Versions)-1].Expires &= 1<<32 - 1 }},
+		"echo: 256 versions":         {in: func(in *plugins.Input) { in.Versions = in.Versions[:min(len(in.Versions), 255)] }},
 		"echo: a frame of 64 KiB and 8 bytes": answer(func(in plugins.Input, _ plugins.Verdict) bool {
 			return len(in.Versions[0].Value) > 65536-64-64-8-8
 		}, plugins.Verdict{Kind: plugins.Failed, Message: "the handler has no room"}),
@@ -160,6 +161,13 @@ func TestAProbeNeedNotTellThatAKeyIsNew(t *testing.T) {
 	require.Empty(t, report.Failed())
 	require.Contains(t, report.String(), "unsupported  echo: a key that is new on every side\n")
 	require.Contains(t, report.String(), " ok, 1 unsupported, 0 failed\n")
+}
+
+func TestAProbeNeedNotTellWhenVersionsExpire(t *testing.T) {
+	report, err := abitest.Run(t.Context(), readGolden(t, "probe/c.wasm"))
+	require.NoError(t, err)
+	require.Empty(t, report.Failed())
+	require.Contains(t, report.String(), "unsupported  echo: versions that expire\n")
 }
 
 func TestTheKitSaysWhyItCannotLoadAModule(t *testing.T) {

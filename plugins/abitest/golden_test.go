@@ -9,11 +9,13 @@ import (
 	"os"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/fixture"
 )
 
@@ -84,7 +86,22 @@ func decidesAsItDid(t *testing.T, name string) {
 		require.Equal(t, v, anew, "%s: the contract of this module has no new keys, and it sees nothing of them", c.Name)
 		c.Want.Value, v.Value = seed.ReplaceAll(c.Want.Value, nil), seed.ReplaceAll(v.Value, nil)
 		require.NoError(t, c.Compare(v), c.Name)
+		v, err = m.Resolve(t.Context(), expiring(in))
+		require.NoError(t, err, c.Name)
+		v.Value = seed.ReplaceAll(v.Value, nil)
+		require.NoError(t, c.Compare(v), "%s, with versions that expire", c.Name)
 	}
+}
+
+// expiring is a conflict whose values all expire.
+func expiring(in plugins.Input) plugins.Input {
+	in.Versions = slices.Clone(in.Versions)
+	for i, v := range in.Versions {
+		if !v.Deleted {
+			in.Versions[i].Expires = plugins.MaxExpires
+		}
+	}
+	return in
 }
 
 func golden() fs.FS { return os.DirFS("../../testdata/golden/v1") }

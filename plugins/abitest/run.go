@@ -71,10 +71,8 @@ func (s *suite) run(ctx context.Context) ([]Check, error) {
 				return checks, fmt.Errorf("%s: ask for the seed: %w", c.name, err)
 			}
 			c.want = plugins.Verdict{Kind: plugins.Set, Value: dump(c.in, seed)}
-			if c.in.New {
-				unknown := c.in
-				unknown.New = false
-				c.without = dump(unknown, seed)
+			if without := dump(required(c.in), seed); !bytes.Equal(without, c.want.Value) {
+				c.without = without
 			}
 		}
 		check, err := s.check(ctx, c)

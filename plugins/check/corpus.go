@@ -19,6 +19,8 @@ type corpus struct {
 	keys            [][]byte
 	values          [][]byte
 	known           map[string]struct{}
+	// moments are those at which the given versions expire.
+	moments []uint64
 	// words are the parts of texts, by what divides them.
 	words map[byte][]string
 	// parts are the parts of JSON values, by their place: that of all elements of one array is the same.
@@ -56,6 +58,9 @@ func (c *corpus) add(one fixture.Case) {
 	for _, v := range one.Versions {
 		if !v.Deleted {
 			c.learn(v.Value)
+		}
+		if v.Expires != 0 {
+			c.moments = append(c.moments, v.Expires)
 		}
 	}
 	if one.Base != nil && !one.Base.Deleted {

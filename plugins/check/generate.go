@@ -85,7 +85,7 @@ func withDeletes(_ *checker, g *generator) iter.Seq[plugins.Input] {
 		one := g.IntN(len(in.Versions))
 		for i := range in.Versions {
 			if i == one || g.oneIn(4) {
-				in.Versions[i].Value, in.Versions[i].Deleted = nil, true
+				in.Versions[i].Value, in.Versions[i].Deleted, in.Versions[i].Expires = nil, true, 0
 			}
 		}
 		if g.oneIn(3) {
@@ -180,10 +180,18 @@ func (g *generator) conflict(n int) plugins.Input {
 	in := plugins.Input{Key: pick(g.Rand, g.corpus.keys), Versions: make([]plugins.Version, n), New: g.oneIn(2)}
 	time := 1 + g.Uint64N(1<<g.IntN(60))
 	for i := range in.Versions {
-		in.Versions[i] = plugins.Version{Value: g.another(in.Versions[:i]), Time: time, Origin: g.Uint64()}
+		in.Versions[i] = plugins.Version{Value: g.another(in.Versions[:i]), Time: time, Origin: g.Uint64(), Expires: g.moment()}
 		time += 1 + g.Uint64N(1<<g.IntN(40))
 	}
 	return in
+}
+
+// moment is when a version expires: never, unless a given version does.
+func (g *generator) moment() uint64 {
+	if len(g.corpus.moments) == 0 || g.oneIn(3) {
+		return 0
+	}
+	return pick(g.Rand, []uint64{pick(g.Rand, g.corpus.moments), 1, plugins.MaxExpires, 1 + g.Uint64N(plugins.MaxExpires)})
 }
 
 // another is a value that none of the versions has, unless that is hard to find.

@@ -33,7 +33,7 @@ func step(in plugins.Input, least int, fails func(plugins.Input) (bool, error)) 
 
 // smaller are the conflicts that are one step simpler.
 func smaller(in plugins.Input, least int) iter.Seq[plugins.Input] {
-	return chain(fewer(in, least), plainer(in), shorter(in))
+	return chain(fewer(in, least), plainer(in), lasting(in), shorter(in))
 }
 
 // chain is one sequence after the other.
@@ -90,6 +90,22 @@ func plainer(in plugins.Input) iter.Seq[plugins.Input] {
 }
 
 func sameStamp(a, b plugins.Version) bool { return a.Time == b.Time && a.Origin == b.Origin }
+
+// lasting has one version fewer that expires.
+func lasting(in plugins.Input) iter.Seq[plugins.Input] {
+	return func(yield func(plugins.Input) bool) {
+		for i, v := range in.Versions {
+			if v.Expires == 0 {
+				continue
+			}
+			versions := slices.Clone(in.Versions)
+			versions[i].Expires = 0
+			if !yield(with(in, versions)) {
+				return
+			}
+		}
+	}
+}
 
 // shorter has one value that is shorter or simpler.
 func shorter(in plugins.Input) iter.Seq[plugins.Input] {

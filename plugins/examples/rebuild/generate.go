@@ -60,11 +60,14 @@ func (g *generator) conflict() plugins.Input {
 	return in
 }
 
-// version is a delete one time in eight.
+// version is a delete one time in eight. A quarter of the others expire, but no base, whose time is 0.
 func (g *generator) version(time uint64) plugins.Version {
 	v := plugins.Version{Time: time, Origin: g.rng.Uint64(), Deleted: g.rng.IntN(8) == 0}
 	if !v.Deleted {
 		v.Value = g.value()
+		if time != 0 && g.rng.IntN(4) == 0 {
+			v.Expires = 1 + g.rng.Uint64N(plugins.MaxExpires)
+		}
 	}
 	return v
 }

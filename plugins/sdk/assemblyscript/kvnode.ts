@@ -34,6 +34,7 @@ const HEADER_BYTES: usize = 64;
 const VERSION_BYTES: usize = 32;
 const VALUE: usize = 16;
 const VERSION_FLAGS: usize = 24;
+const EXPIRES: usize = 28;
 
 // Bytes is a piece of memory: a key, a value, or an output in the making.
 export class Bytes {
@@ -119,6 +120,12 @@ export class Version {
   // deleted says that this version is a delete: it has no value.
   get deleted(): bool {
     return (load<u32>(this.record, VERSION_FLAGS) & 1) != 0;
+  }
+
+  // expires is when this version expires, in Unix milliseconds; 0 for never, as with every delete and base.
+  get expires(): u64 {
+    const at = load<usize>(this.record, EXPIRES);
+    return at ? load<u64>(at) : 0;
   }
 
   get value(): Bytes {

@@ -51,6 +51,8 @@ int main(void) {
 		free(a);
 		free(b);
 	}
+	struct kv_frame *f = kv_expiring(kv_conflict("k", "a", "a"), 1, 1790000000123);
+	check(kv_expires(&f->version[0]) == 0 && kv_expires(&f->version[1]) == 1790000000123, "kv_expires is not the moment");
 	kv_expect("set o", kv_with_base(kv_as_new(kv_conflict("k", "a", "b")), "o"));
 	kv_expect("error new", kv_as_new(kv_conflict("k", "a", "b")));
 	kv_expect("error not known", kv_conflict("k", "a", "b"));

@@ -30,7 +30,7 @@ struct kv_version {
 	uint32_t value_len;
 	uint32_t deleted : 1; // this version is a delete and has no value; tables with deletes = visible show them
 	uint32_t reserved_flags : 31;
-	uint32_t reserved;
+	const uint64_t *expires_ptr; // see kv_expires
 };
 
 // The input of a call, and where the answer goes. It and all it points to are the handler's to read and overwrite.
@@ -66,6 +66,9 @@ int32_t kv_handle(struct kv_frame *f);
 // all that they have are additions. When that is 0 too, the base is not known, and what one side lacks may have been removed there: a handler that
 // merges three ways decides where that makes no difference, and else returns kv_fail.
 static inline const struct kv_version *kv_base(const struct kv_frame *f) { return f->has_base ? &f->version[f->n] : 0; }
+
+// kv_expires returns when this version expires, in Unix milliseconds; 0 for never, as with every delete and base.
+static inline uint64_t kv_expires(const struct kv_version *v) { return v->expires_ptr ? *v->expires_ptr : 0; }
 
 // All versions stay; readers see the newest and that there are others.
 static inline int32_t kv_keep(struct kv_frame *f) { return (void)f, 0; }

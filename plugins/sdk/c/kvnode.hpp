@@ -63,6 +63,9 @@ public:
 	uint64_t origin() const { return v_->origin; }
 	bool deleted() const { return v_->deleted; }
 
+	// expires is when this version expires, in Unix milliseconds; 0 for never, as with every delete and base.
+	uint64_t expires() const { return kv_expires(v_); }
+
 	// explicit operator bool is false for a base that there is not.
 	explicit operator bool() const { return v_ != nullptr; }
 

@@ -59,6 +59,13 @@ static inline struct kv_frame *kv_deleted(struct kv_frame *f, uint32_t i) {
 	return f;
 }
 
+// kv_expiring lets version i of a frame expire at a moment in Unix milliseconds, and returns the frame.
+static inline struct kv_frame *kv_expiring(struct kv_frame *f, uint32_t i, uint64_t moment) {
+	f->version[i].expires_ptr = (const uint64_t *)memcpy(malloc(sizeof moment), &moment, sizeof moment);
+	f->size += sizeof moment;
+	return f;
+}
+
 // kv_with_base gives a frame a base, and returns the frame.
 static inline struct kv_frame *kv_with_base(struct kv_frame *f, const char *value) {
 	f->has_base = 1;

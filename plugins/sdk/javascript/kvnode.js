@@ -43,8 +43,8 @@ function shallow(parse) {
   };
 }
 
-// Places in the frame, which plugins/abi describes: of 32-bit numbers (N to RECORD_FLAGS) or of 64-bit ones.
-const N = 1, KEY = 2, AUX = 14, FLAGS = 15, HEADER = 16, RECORD = 8, VALUE = 4, RECORD_FLAGS = 6;
+// Places in the frame, which plugins/abi describes: of 32-bit numbers (N to EXPIRES) or of 64-bit ones.
+const N = 1, KEY = 2, AUX = 14, FLAGS = 15, HEADER = 16, RECORD = 8, VALUE = 4, RECORD_FLAGS = 6, EXPIRES = 7;
 const NOW = 3, SEED = 4, ORIGIN = 1;
 const ERROR = -1, KEEP = 0, SET = 1, DELETE = 2, PICK = 3;
 
@@ -89,6 +89,12 @@ export class Version {
   // deleted says that this version is a delete: its value is empty.
   get deleted() {
     return (this._frame.u32[this._at + RECORD_FLAGS] & 1) !== 0;
+  }
+
+  // expires is when this version expires, in Unix milliseconds; 0 for never, as with every delete and base. It is a Number, and exact.
+  get expires() {
+    const frame = this._frame, at = frame.u32[this._at + EXPIRES];
+    return at === 0 ? 0 : Number(new BigUint64Array(frame.u32.buffer, frame.start + at, 1)[0]);
   }
 
   // value is a Uint8Array, valid during the call.

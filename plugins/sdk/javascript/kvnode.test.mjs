@@ -29,6 +29,13 @@ test("a new key is told from a base that is not known", () => {
   assert.throws(() => seen({ base, new: true }), /^AssertionError.*: new and base: /);
 });
 
+test("a version tells when it expires", () => {
+  const versions = [{ value: "a", expires: 2 ** 48 - 1 }, { value: "a" }, { value: "a", expires: "7" }];
+  const moments = judge((c) => c.setJSON([...c.versions, c.base].map((v) => v.expires)));
+  assert.equal(text(moments(conflict({ key: "k", versions, base: { value: "o" } })).value), "[281474976710655,0,7,0]");
+  assert.throws(() => conflict({ key: "k", versions, base: versions[0] }), /expires: a base/);
+});
+
 test("each method makes its verdict", () => {
   const say = (f) => judge(f)(two);
   assert.deepEqual(say((c) => c.keep()), { verdict: "keep" });

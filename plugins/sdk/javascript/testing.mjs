@@ -13,7 +13,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { Conflict, Frame, ask } from "./kvnode.js";
 
-const HEADER = 64, RECORD = 32, BUFFER = 64 << 10;
+const HEADER = 64, RECORD = 32, MOMENT = 8, BUFFER = 64 << 10;
 const utf8 = new TextEncoder();
 const align = (n) => (n + 7) & ~7;
 
@@ -51,12 +51,13 @@ function resolve(module, conflict) {
 const records = (c) => (c.base ? [...c.versions, c.base] : c.versions);
 
 function frameSize(c) {
-  return records(c).reduce((n, v) => n + RECORD + align(v.value.length), HEADER + align(c.key.length));
+  return records(c).reduce((n, v) => n + RECORD + align(v.value.length) + (v.expires ? MOMENT : 0), HEADER + align(c.key.length));
 }
 
 // encode writes the frame of the contract, which plugins/abi describes.
 function encode(buf, address, c) {
   const view = new DataView(buf.buffer, buf.byteOffset, buf.length);
+  buf.fill(0);
   let at = HEADER + RECORD * records(c).length;
   const blob = (off, b) => {
     view.setUint32(off, address + at, true);
@@ -76,6 +77,12 @@ function encode(buf, address, c) {
     view.setBigUint64(off + 8, BigInt(v.origin), true);
     blob(off + 16, v.value);
     view.setUint32(off + 24, v.deleted ? 1 : 0, true);
+  });
+  c.versions.forEach((v, i) => {
+    if (!v.expires) return;
+    view.setUint32(HEADER + RECORD * i + 28, address + at, true);
+    view.setBigUint64(at, BigInt(v.expires), true);
+    at += MOMENT;
   });
 }
 
@@ -98,12 +105,13 @@ function bytes(v = "") {
   return "base64" in v ? new Uint8Array(Buffer.from(v.base64, "base64")) : utf8.encode(JSON.stringify(v.json));
 }
 
-const version = (v, time, origin) => ({ time, origin, deleted: false, ...v, value: bytes(v.value) });
+const version = (v, time, origin) => ({ time, origin, deleted: false, ...v, value: bytes(v.value), expires: Number(v.expires ?? 0) });
 
 // conflict makes one of what stands in a fixture: values are text, {base64} or {json}; missing times and origins are 1, 2, 3. Without a base it is
 // not known, unless new is true: then every side has made the key anew.
 export function conflict({ key, versions, base, new: isNew = false, seed }) {
   assert.ok(!(base && isNew), "new and base: a key that is new on every side has no base, leave out one of them");
+  assert.ok(![base, ...versions.filter((v) => v.deleted)].some((v) => Number(v?.expires)), "expires: a base or a deleted version has none");
   return {
     key: bytes(key), new: isNew, seed,
     versions: versions.map((v, i) => version(v, i + 1, i + 1)), base: base && version(base, 0, 0),

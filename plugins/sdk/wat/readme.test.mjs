@@ -8,7 +8,7 @@ import { test } from "node:test";
 import { conflict, load } from "../javascript/testing.mjs";
 
 const page = readFileSync(new URL("README.md", import.meta.url), "utf8");
-const [newest, base] = [...page.matchAll(/```wat\n(.*?)```/gs)].map((m) => m[1]);
+const [newest, base, expires] = [...page.matchAll(/```wat\n(.*?)```/gs)].map((m) => m[1]);
 const frame = newest.slice(0, newest.indexOf("  ;; Takes the frame's address"));
 
 function build(source) {
@@ -35,4 +35,16 @@ test("the handler that reads the base picks the first version of another length"
   assert.deepEqual(handler(conflict({ key: "k", versions, base: { value: "oo" } })), { verdict: "pick", index: 1 });
   assert.deepEqual(handler(conflict({ key: "k", versions: versions.slice(0, 2), base: { value: "" } })), { verdict: "pick", index: 0 });
   assert.deepEqual(handler(conflict({ key: "k", versions: [{ value: "a" }, { value: "b" }], base: { value: "c" } })), { verdict: "keep" });
+});
+
+test("$expires reads the moment of a version", () => {
+  const handler = build(`${frame}${expires}
+    (func (export "handle_conflict") (param $frame i32) (result i32)
+      (i64.store (i32.const 0) (call $expires (i32.add (local.get $frame) (i32.const 64))))
+      (i32.store offset=44 (local.get $frame) (i32.const 8))
+      (i32.const 1)))`);
+  for (const moment of [0, 1790000000123]) {
+    const { value } = handler(conflict({ key: "k", versions: [{ value: "a", expires: moment }, { value: "b", expires: 5 }] }));
+    assert.equal(new DataView(value.buffer).getBigUint64(0, true), BigInt(moment));
+  }
 });

@@ -30,7 +30,8 @@ pub const Version = extern struct {
     ptr: [*]const u8,
     len: u32,
     flags: u32 = 0,
-    reserved: u32 = 0,
+    /// What expires reads. A test points it to a moment.
+    expires_ptr: ?*const u64 = null,
 
     /// Returns the value; empty for a delete.
     pub fn value(v: *const Version) []const u8 {
@@ -40,6 +41,11 @@ pub const Version = extern struct {
     /// Returns whether this version is a delete. Only tables with deletes = visible show them.
     pub fn deleted(v: *const Version) bool {
         return v.flags & 1 != 0;
+    }
+
+    /// Returns when this version expires, in Unix milliseconds; 0 for never, as with every delete and base.
+    pub fn expires(v: *const Version) u64 {
+        return if (v.expires_ptr) |moment| moment.* else 0;
     }
 
     /// Makes a version for a test.
@@ -217,6 +223,14 @@ test "a conflict shows what it was made of" {
     try std.testing.expectEqualStrings("", c.versions[1].value());
     try std.testing.expect(!c.versions[0].deleted() and c.versions[1].deleted());
     try std.testing.expect(c.now == 2 and c.base == null and !c.is_new);
+}
+
+test "a version tells when it expires" {
+    const moment: u64 = 1790000000123;
+    var v = Version.init("a", 1, 7);
+    try std.testing.expect(v.expires() == 0);
+    v.expires_ptr = &moment;
+    try std.testing.expect(v.expires() == moment);
 }
 
 test "the frame tells a new key from a base that is not known" {

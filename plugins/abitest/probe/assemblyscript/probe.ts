@@ -49,7 +49,8 @@ class Dump {
   }
 
   version(name: string, v: Version): Dump {
-    return this.text(name + " " + v.time.toString() + " " + v.origin.toString() + (v.deleted ? " 1 " : " 0 ")).blob(v.value);
+    this.text(name + " " + v.time.toString() + " " + v.origin.toString() + (v.deleted ? " 1 " : " 0 ")).blob(v.value);
+    return v.expires != 0 ? this.text("expires " + v.expires.toString() + "\n") : this;
   }
 }
 

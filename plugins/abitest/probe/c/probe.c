@@ -36,6 +36,10 @@ static void version(const char *name, const struct kv_version *v) {
 	number(v->origin);
 	text(v->deleted ? " 1 " : " 0 ");
 	blob(v->value, v->value_len);
+	if (!kv_expires(v)) return;
+	text("expires ");
+	number(kv_expires(v));
+	text("\n");
 }
 
 static int32_t echo(struct kv_frame *f) {

@@ -8,6 +8,7 @@ static void blob(Buffer &out, Bytes bytes) { out << uint64_t(bytes.size) << ":" 
 static void version(Buffer &out, const char *name, Version v) {
 	out << name << " " << v.time() << " " << v.origin() << (v.deleted() ? " 1 " : " 0 ");
 	blob(out, v.value());
+	if (v.expires()) out << "expires " << v.expires() << "\n";
 }
 
 static Verdict echo(const Conflict &c) {

@@ -59,6 +59,9 @@ func dump(c sdk.Conflict) []byte {
 	out = append(strconv.AppendUint(out, c.Seed, 10), '\n')
 	for _, v := range c.Versions {
 		out = version(append(out, "version "...), v)
+		if v.Expires != 0 {
+			out = append(strconv.AppendUint(append(out, "expires "...), v.Expires, 10), '\n')
+		}
 	}
 	switch {
 	case c.Base != nil:

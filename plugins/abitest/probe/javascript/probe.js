@@ -77,10 +77,10 @@ function dump(c) {
   let before = `\nnow ${c.now}\nseed ${c.seed}`;
   for (const v of c.versions) {
     version(before + "\nversion", v);
-    before = "";
+    before = v.expires ? `\nexpires ${v.expires}` : "";
   }
-  if (c.base) version("\nbase", c.base);
-  add(c.base ? "\n" : c.isNew ? "\nbase new\n" : "\nbase none\n", new Uint8Array());
+  if (c.base) version(before + "\nbase", c.base);
+  add(c.base ? "\n" : before + (c.isNew ? "\nbase new\n" : "\nbase none\n"), new Uint8Array());
   const out = new Uint8Array(length);
   for (let i = 0, at = 0; i < pieces.length; at += pieces[i++].length) out.set(pieces[i], at);
   return out;

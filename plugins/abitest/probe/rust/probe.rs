@@ -46,6 +46,9 @@ fn echo(c: &Conflict) -> Vec<u8> {
 fn version(out: &mut Vec<u8>, name: &str, v: &Version) {
     out.extend(format!("{} {} {} {} ", name, v.time(), v.origin(), v.deleted() as u8).bytes());
     blob(out, v.value());
+    if v.expires() != 0 {
+        out.extend(format!("expires {}\n", v.expires()).bytes());
+    }
 }
 
 fn blob(out: &mut Vec<u8>, bytes: &[u8]) {

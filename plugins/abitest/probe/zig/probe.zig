@@ -49,4 +49,5 @@ fn version(out: anytype, name: []const u8, v: *const kvnode.Version) !void {
     try out.print("{s} {d} {d} {d} {d}:", .{ name, v.time, v.origin, @intFromBool(v.deleted()), v.value().len });
     try out.writeAll(v.value());
     try out.writeByte('\n');
+    if (v.expires() != 0) try out.print("expires {d}\n", .{v.expires()});
 }

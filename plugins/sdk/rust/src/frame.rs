@@ -16,7 +16,7 @@ pub struct Version<'a> {
     value: *const u8,
     value_len: u32,
     flags: u32,
-    reserved: u32,
+    expires: Option<&'a u64>,
     bytes: PhantomData<&'a [u8]>,
 }
 
@@ -25,12 +25,17 @@ impl<'a> Version<'a> {
     pub fn new(value: &'a str, time: u64, origin: u64) -> Self {
         let bytes = value.as_bytes();
         let (value, value_len) = (bytes.as_ptr(), bytes.len() as u32);
-        Version { time, origin, value, value_len, flags: 0, reserved: 0, bytes: PhantomData }
+        Version { time, origin, value, value_len, flags: 0, expires: None, bytes: PhantomData }
     }
 
     /// Makes a version that is a delete, for a test.
     pub fn delete(time: u64, origin: u64) -> Self {
         Version { flags: DELETE, ..Version::new("", time, origin) }
+    }
+
+    /// Returns the same version with a moment of expiry, for a test.
+    pub fn expiring(self, moment: &'a u64) -> Self {
+        Version { expires: Some(moment), ..self }
     }
 
     /// The value; empty for a delete.
@@ -56,6 +61,11 @@ impl<'a> Version<'a> {
     pub fn deleted(&self) -> bool {
         self.flags & DELETE != 0
     }
+
+    /// When this version expires, in Unix milliseconds; 0 for never, as with every delete and base.
+    pub fn expires(&self) -> u64 {
+        self.expires.copied().unwrap_or(0)
+    }
 }
 
 impl fmt::Debug for Version<'_> {
@@ -65,6 +75,7 @@ impl fmt::Debug for Version<'_> {
             .field("time", &self.time)
             .field("origin", &self.origin)
             .field("deleted", &self.deleted())
+            .field("expires", &self.expires())
             .finish()
     }
 }

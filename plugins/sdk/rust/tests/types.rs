@@ -44,3 +44,9 @@ fn an_error_becomes_a_verdict() {
     assert_eq!(bad.into_verdict(), Verdict::error("no"));
     assert_eq!(newest(Conflict::new("k", &[Version::new("", 1, 1), Version::new("", 2, 1)])), Verdict::Pick(1));
 }
+
+#[test]
+fn a_version_tells_when_it_expires() {
+    let v = Version::new("a", 1, 7);
+    assert_eq!((v.expires(), v.expiring(&1790000000123).expires()), (0, 1790000000123));
+}

@@ -1,0 +1,15 @@
+package kvnode
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/engine/replica"
+)
+
+func TestHandlersAreGivenTheMomentOfEachVersion(t *testing.T) {
+	in := inputOf("k", []replica.Version{{}, {Ends: replica.MomentOf(1790000000123)}})
+	require.Zero(t, in.Versions[0].Expires)
+	require.Equal(t, uint64(1790000000123), in.Versions[1].Expires)
+}
