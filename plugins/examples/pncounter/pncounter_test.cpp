@@ -10,6 +10,17 @@ int main() {
 	kv_expect("set ", kv_conflict("k", "", "\n"));
 	kv_expect("set a 1 4\nb 2 5\nc 3 6\n", kv_conflict("k", "c 3 4\nb 2 5\na 1 0\n", "c 0 6\nb 1 1", "a 0 4"));
 	kv_expect("set a 18446744073709551615 0\n", kv_conflict("k", "a 18446744073709551615 0", "a 0 0"));
+	// The later of two plain numbers wins.
+	kv_expect("set @set.0000000000000002 0 3\n", kv_conflict("k", "7", " -3\n"));
+	// A plain number sets aside what was counted on an earlier one.
+	kv_expect("set @set.0000000000000002 0 0\n", kv_conflict("k", "@0000000000000002.000000000000000a 3 0\n@set.0000000000000001 100 0\n", "0"));
+	// Counting from nothing after a plain number adds to it.
+	kv_expect("set @0000000000000002.000000000000000a 3 0\n@set.0000000000000001 100 0\n",
+	          kv_conflict("k", "100", "@0000000000000002.000000000000000a 3 0\n"));
+	// A folded line is not counted again.
+	kv_expect("set @0000000000000002.000000000000000b 5 0\n@old.0000000000000001 3 0\n",
+	          kv_conflict("k", "@0000000000000001.000000000000000a 3 0\n@0000000000000002.000000000000000b 5 0\n",
+	                      "@0000000000000002.000000000000000b 4 0\n@old.0000000000000001 3 0\n"));
 	// What would take too much fuel is refused.
 	static char long_name[max_bytes / 2 - 4 + 5];
 	memset(long_name, 'x', max_bytes / 2 - 4);
@@ -18,6 +29,7 @@ int main() {
 	kv_expect("error a line is not a name and two numbers", kv_conflict("k", long_name, long_name + 1, "x"));
 	// A delete has counted nothing.
 	kv_expect("set ada 3 2\n", kv_deleted(kv_conflict("k", "ada 3 2", ""), 1));
-	const char *const bad[] = {"ada", "ada 1", "ada 1 ", "ada 1 2 3", " 1 2", "ada -1 2", "ada 1 18446744073709551616"};
+	const char *const bad[] = {" ",    "-",        "9223372036854775808",       "ada", "ada 1", "ada 1 ", "ada 1 2 3",
+	                           " 1 2", "ada -1 2", "ada 1 18446744073709551616"};
 	for (const char *line : bad) kv_expect("error a line is not a name and two numbers", kv_conflict("k", "ada 1 1", line));
 }

@@ -1,0 +1,114 @@
+package examples_test
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/kv/counter"
+	"github.com/kvnode/kvnode/plugins"
+	"github.com/kvnode/kvnode/plugins/examples"
+)
+
+func TestPNCounterDecidesAsPackageCounter(t *testing.T) {
+	const seeds = 20_000
+	m, merged := load(t, examples.PNCounter()), 0
+	for seed := range uint64(seeds) {
+		in := counters{rand.New(rand.NewPCG(seed, 0))}.conflict()
+		want := mergeCounters(in)
+		require.Equal(t, want.String(), resolve(t, m, in), "seed %d", seed)
+		if want.Kind == plugins.Set {
+			merged++
+		}
+	}
+	require.Greater(t, merged, seeds/2)
+	require.Less(t, merged, seeds)
+}
+
+// TestPNCounterHasFuelForTheLargestThatItTakes merges 40 KiB of lines of each kind, in descending order and in none.
+func TestPNCounterHasFuelForTheLargestThatItTakes(t *testing.T) {
+	m := load(t, examples.PNCounter())
+	for shape, line := range map[string]func(n int) string{
+		"empty": func(int) string { return "\n" },
+		"tiny":  func(n int) string { return fmt.Sprintf("%c 1 1\n", '!'+n%90) },
+		"short": func(n int) string { return fmt.Sprintf("%c%c 1 1\n", '!'+n/90, '!'+n%90) },
+		"alike": func(n int) string { return fmt.Sprintf("%07d 1 1\n", n) },
+		"long":  func(n int) string { return fmt.Sprintf("%015d 1 1\n", n) },
+		"homes": func(n int) string { return fmt.Sprintf("@%016x.%016x 1 1\n", 1, n) },
+		"folds": func(n int) string { return fmt.Sprintf("@old.%016x 1 1\n", n) },
+	} {
+		for _, c := range []struct{ versions, step int }{{2, 8099}, {2, 4999}, {256, 8099}, {256, 4999}} {
+			in := conflict("k", make([]string, c.versions)...)
+			lines := 40 << 10 / len(line(0))
+			for i := range lines {
+				v := &in.Versions[i*c.versions/lines]
+				v.Value = append(v.Value, line(i*c.step%8100)...)
+			}
+			v, err := m.Resolve(t.Context(), in)
+			require.NoError(t, err, shape)
+			require.Equal(t, mergeCounters(in).String(), v.String(), shape)
+			require.Less(t, v.Fuel, plugins.DefaultLimits().Fuel*3/4, shape)
+		}
+	}
+}
+
+// mergeCounters is the verdict of package counter.
+func mergeCounters(in plugins.Input) plugins.Verdict {
+	var all []counter.Counter
+	for _, v := range in.Versions {
+		if v.Deleted {
+			continue
+		}
+		c, err := counter.Parse(v.Value, v.Time)
+		if err != nil {
+			return plugins.Verdict{Kind: plugins.Failed, Message: "a line is not a name and two numbers"}
+		}
+		all = append(all, c)
+	}
+	return plugins.Verdict{Kind: plugins.Set, Value: counter.Merge(all).Bytes()}
+}
+
+// counters makes conflicts of few stamps and numbers, so that generations, folds and lines often tie.
+type counters struct{ *rand.Rand }
+
+func (g counters) conflict() (in plugins.Input) {
+	var time uint64
+	for i := range 2 + g.Uint64N(3) {
+		time = max(time, g.stamp())
+		v := plugins.Version{Time: time, Origin: i, Deleted: g.IntN(10) == 0}
+		if !v.Deleted {
+			v.Value = g.value()
+		}
+		if len(v.Value) > 0 && g.IntN(8) == 0 {
+			const damage = "@. \n\r\v+-_/09:`afgAF\x00\xff"
+			v.Value[g.IntN(len(v.Value))] = damage[g.IntN(len(damage))]
+		}
+		in.Versions = append(in.Versions, v)
+	}
+	return in
+}
+
+func (g counters) value() (out []byte) {
+	if g.IntN(8) == 0 {
+		digits := g.oneOf("0", "7", "0012", "9223372036854775807", "9223372036854775808", "9223372036854775809", "")
+		return []byte(g.oneOf("", " ", "\n\t") + g.oneOf("", "+", "-") + digits + g.oneOf("", "\r\n"))
+	}
+	kinds := 1 + g.IntN(4)
+	for range g.IntN(6) {
+		names := []string{
+			fmt.Sprintf("@%016x.%016x", g.stamp(), g.IntN(2)), fmt.Sprintf("@old.%016x", g.stamp()),
+			g.oneOf("ada", "ada\x00", "@set.000", "7", "@", "@set.1", "@old.00000000000000001"), fmt.Sprintf("@set.%016x", g.stamp()),
+		}
+		out = fmt.Appendf(out, "%s %s %d%s", names[g.IntN(kinds)], g.oneOf("0", "01", "18446744073709551615"), g.IntN(2), g.oneOf("\n", "\n\n"))
+	}
+	return out[:max(0, len(out)-g.IntN(2))]
+}
+
+func (g counters) stamp() uint64 {
+	return []uint64{0, 1, 10, 0xfedcba9876543210, math.MaxUint64}[g.IntN(5)]
+}
+
+func (g counters) oneOf(texts ...string) string { return texts[g.IntN(len(texts))] }
