@@ -37,6 +37,10 @@ func fillStore(t *testing.T, dir string) {
 	require.NoError(t, err)
 	_, err = n.Delete(t.Context(), stored, []string{"gone"})
 	require.NoError(t, err)
+	_, err = n.CreateTable(t.Context(), "sessions", kvnode.TableOptions{Order: kvnode.HomeOrder, TTL: "36500d", Handler: "counter"})
+	require.NoError(t, err)
+	_, err = n.Incr(t.Context(), "sessions", "visits", 3)
+	require.NoError(t, err)
 	closed(t, n)
 	closed(t, open(t, onDisc("a", dir))) // moves what is in the log into a table
 }
@@ -74,6 +78,13 @@ func TestStoresOfAllFormatsOpen(t *testing.T) {
 			module, err := n.ExportPlugin(t.Context(), "max-file")
 			require.NoError(t, err)
 			require.Equal(t, examples.Max(), module)
+			if filepath.Base(format) == "1" {
+				return // nothing in it ends
+			}
+			counted, err := n.Incr(t.Context(), "sessions", "visits", 1)
+			require.NoError(t, err)
+			require.EqualValues(t, 4, counted.Number)
+			require.Positive(t, counted.Previous[0].TTL)
 		})
 	}
 }
