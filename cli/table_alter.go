@@ -15,7 +15,8 @@ func (sh *shell) tableAlterCommand() *cli.Command {
 	return withExamples(&cli.Command{
 		Name: "alter", Usage: "give a table other options", ArgsUsage: "TABLE",
 		Description: "What is not named stays as it is. The type of a table and whether it is replicated cannot change: create another one.\n" +
-			"Another --ttl is for later writes: the keys that are there end when they would have.",
+			"Another --ttl is for later writes: the keys that are there end when they would have.\n" +
+			"With --storage disc it returns when the connected members have written the table, however long that takes without --timeout.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "ack", Usage: "`LEVEL` of its writes: " + ackLevels, DefaultText: asItIs},
 			&cli.StringFlag{Name: "unresolved", Usage: "`POLICY` for conflicts without a handler: keep, lww, restart", DefaultText: asItIs},
@@ -39,7 +40,11 @@ func (sh *shell) tableAlter(c *cli.Context) error {
 	if options == (kv.TableOptions{}) {
 		return usagef("say what is to change, such as --ack quorum")
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	ask := sh.ask
+	if options.Storage == kv.OnDisc && !c.IsSet("timeout") {
+		ask = sh.stream
+	}
+	return ask(c, func(ctx context.Context, client *rest.Client) error {
 		info, err := client.AlterTable(ctx, args[0], options)
 		if err != nil {
 			return onTable("alter", args[0], err)
