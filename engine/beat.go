@@ -62,6 +62,9 @@ func (b *beats) hello() helloFrame {
 		b.began = began
 	}
 	tables := withRelease(b.withShifts(b.boot.told()), b.cfg.Release, b.began)
+	if b.cfg.Release >= releaseFour {
+		b.space.clocks.tell(tables)
+	}
 	if b.keeps() {
 		tables = withDisc(tables)
 	}

@@ -15,11 +15,19 @@ const (
 	clockSlack = 20 * time.Millisecond
 	// clockDrift is the part of the time by which the clocks of two machines run apart at most.
 	clockDrift = 1000
+	// sureClocks is of how many clocks the median is right though one is wrong.
+	sureClocks = 3
+	// isSure is a flag in the digest that tells the release: its sender has heard that many. The bits
+	// from aheadShift on say how far the cluster's time is ahead of the sender's clock, in aheadUnit.
+	isSure     = 2
+	aheadShift = 8
+	aheadUnit  = 250 // milliseconds; a finer one would make each hello news
 )
 
 // clocks make the cluster's time, by which keys end: the lower median of the wall clocks of the
 // known members. Those of members that are away run on as they were heard last, so that a wrong
-// clock decides nothing when its node is cut off, or when a right one is.
+// clock decides nothing when its node is cut off, or when a right one is. Who has heard too few clocks
+// for that since its start takes the time of a member that has heard enough.
 type clocks struct {
 	// heard are the others' clocks, by name; the step owns them.
 	heard map[string]heardClock
@@ -30,21 +38,35 @@ type clocks struct {
 type heardClock struct {
 	began     int64
 	since, at time.Time
+	// ahead is what its node adds to it, if that isSure.
+	ahead  int64
+	isSure bool
 }
 
 // reading is the cluster's time, in milliseconds, at a time of this node. What has passed since then
 // is measured by the monotonic clock, which nobody sets.
 type reading struct {
-	time int64
-	at   time.Time
+	time   int64
+	at     time.Time
+	isSure bool
 }
+
+// tell adds to the digests of a hello what this node knows of the cluster's time.
+func (c *clocks) tell(digests []tableDigest) {
+	if last := c.last.Load(); last.isSure {
+		digests[len(digests)-1].Clocks |= isSure | uint64((last.time-last.at.UnixMilli())/aheadUnit)<<aheadShift
+	}
+}
+
+func (h heardClock) shows(now time.Time) int64 { return h.began + now.Sub(h.since).Milliseconds() }
 
 // hear notes what a hello says. Of several hellos the one counts that was fastest.
 func (c *clocks) hear(p *peer, now time.Time) {
 	if p.hello.release() < releaseFour {
 		return // it tells the minute
 	}
-	next := heardClock{began: p.hello.began(), since: p.since, at: now}
+	flags := p.hello.Tables[len(p.hello.Tables)-1].Clocks
+	next := heardClock{began: p.hello.began(), since: p.since, at: now, ahead: int64(flags) >> aheadShift * aheadUnit, isSure: flags&isSure != 0}
 	if last, known := c.heard[p.hello.Name]; known && last.began == next.began {
 		if latest := last.since.Add(now.Sub(last.at) / clockDrift); latest.Before(next.since) {
 			next.since = latest
@@ -58,8 +80,15 @@ func (c *clocks) read(v *clusterView, now, wall time.Time) {
 	if len(c.heard) > len(v.peers) {
 		maps.DeleteFunc(c.heard, func(name string, _ heardClock) bool { return !v.hasName(name) })
 	}
-	all, _ := c.median(v, now, wall, func(catalogue.Member) bool { return true })
-	c.last.Store(&reading{time: all, at: wall})
+	all, n := c.median(v, now, wall, func(catalogue.Member) bool { return true })
+	if n < sureClocks {
+		for _, m := range v.known {
+			if h := c.heard[m.Name]; h.isSure {
+				all = h.shows(now) + h.ahead
+			}
+		}
+	}
+	c.last.Store(&reading{time: all, at: wall, isSure: n >= sureClocks})
 }
 
 // agreed is a time that has come by the clocks of the connected members too. There is none unless
@@ -74,7 +103,7 @@ func (c *clocks) median(v *clusterView, now, wall time.Time, counts func(catalog
 	times := append(make([]int64, 0, 8), wall.UnixMilli())
 	for _, m := range v.known {
 		if h, heard := c.heard[m.Name]; heard && counts(m) {
-			times = append(times, h.began+now.Sub(h.since).Milliseconds())
+			times = append(times, h.shows(now))
 		}
 	}
 	slices.Sort(times)

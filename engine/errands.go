@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -55,6 +56,7 @@ type errand struct {
 	trip *trip
 
 	open      int // writes without an answer
+	begun     []*trip
 	deadline  time.Time
 	isGivenUp bool
 }
@@ -68,10 +70,11 @@ type trip struct {
 	isFinal bool
 	had     [][]replica.Version // of the keys, when it began
 	again   time.Time
+	here    *request // where this node is the home
 }
 
-// endTurn says that the client of an errand has no use for the turn that it has, or waits for.
-type endTurn struct{ errand *errand }
+// giveUp says that the client of an errand waits no longer, or has no use for the turn that it has.
+type giveUp struct{ errand *errand }
 
 func newErrands() errands { return errands{trips: map[uint64]*trip{}} }
 
@@ -90,9 +93,24 @@ func (e *errand) apply(c *Core) {
 	c.errands.route(all, nil)
 }
 
-func (e endTurn) apply(c *Core) {
-	e.errand.isGivenUp = true
-	c.errands.maybeEndTurn(e.errand)
+// apply implements Input. What is not written yet stays so, as far as this node can see to that: it
+// would replace what the client writes next.
+func (g giveUp) apply(c *Core) {
+	e := g.errand
+	if e.Verb == verbTakeTurn {
+		e.isGivenUp = true
+		c.errands.maybeEndTurn(e)
+		return
+	}
+	if e.acked != nil {
+		return // a simulation waits on
+	}
+	e.deadline = c.now
+	for _, r := range e.begun {
+		if c.errands.answered(r, answer{err: errUnanswered}); r.here != nil {
+			r.here.isGivenUp = true
+		}
+	}
 }
 
 // route sends writes that nobody has decided to their homes: those that the last receiver has
@@ -140,6 +158,7 @@ func (s *errands) mayAsk(a clock.Actor) bool {
 func (s *errands) begin(r *trip) {
 	s.last++
 	r.number, s.trips[s.last] = s.last, r
+	r.errand.begun = append(r.errand.begun, r)
 	if r.errand.sent != nil {
 		r.errand.sent(Ticket{s.cfg.Actor, r.number})
 	}
@@ -147,10 +166,11 @@ func (s *errands) begin(r *trip) {
 		s.ask(r)
 		return
 	}
-	s.home.admit(&request{
+	r.here = &request{
 		task: r.errand.task, Ticket: Ticket{r.home, r.number}, ws: r.writes(), isFinal: r.isFinal,
 		tell: func(a answer) { s.answered(r, a) },
-	})
+	}
+	s.home.admit(r.here)
 }
 
 func (r *trip) writes() []replica.Write {
@@ -186,6 +206,9 @@ func (s *errands) onAnswer(from clock.Actor, f answerFrame) error {
 	a, err := f.answer(r.had)
 	if err != nil {
 		return err
+	}
+	if a.err == nil && a.done == nil && r.errand.writes() {
+		return fmt.Errorf("%w: an answer without what was written", errFrame)
 	}
 	if joined, err := s.join(from, f.Seals, f.Objects); !joined {
 		return err

@@ -17,7 +17,7 @@ func (e *Engine) Expire(ctx context.Context, table, key string, ttl time.Duratio
 	if err != nil {
 		return Written{}, err
 	}
-	return e.update(ctx, t, key, orDefault(o.Ack, t.options.Ack), func(there Entry) (replica.Write, error) {
+	return e.update(ctx, t, key, taskOf(t, o), func(there Entry) (replica.Write, error) {
 		if !there.Exists() {
 			return replica.Write{}, ErrNotFound
 		}
@@ -40,7 +40,7 @@ func (s *space) again(t *table, there Entry) KV {
 	if !isDecided(there) {
 		return there.KV()
 	}
-	if _, isPlain := counter.Plain(there.Value); isPlain && s.isCounter(t) {
+	if _, isNumber := counter.Plain(there.Value); isNumber && s.isCounter(t) {
 		if c, err := counter.Parse(there.Value, uint64(there.Siblings[len(there.Siblings)-1].Stamp)); err == nil {
 			there.Value = c.Bytes()
 		}
@@ -59,10 +59,24 @@ func (g *ground) limit(t *table, ws []replica.Write, kvs []KV, o WriteOptions) e
 			expires = expires || !m.IsNever()
 		})
 	}
-	if !expires || t.options.TTL != "" {
+	if !expires {
 		return nil
 	}
 	return g.needs(releaseFour, "expiry")
+}
+
+// lasting lets the value of a task end after the time to live of the write, counted from when its home
+// decides: it may have to wait there.
+func (t task) lasting(ttl time.Duration) task {
+	if ttl != kv.Forever {
+		t.Lasts = ttl
+	}
+	return t
+}
+
+// isPlain says whether there is just one value, which says nothing of its end.
+func isPlain(kvs []KV) bool {
+	return len(kvs) == 1 && len(kvs[0].Siblings) == 0 && kvs[0].Expires.IsZero() && !kvs[0].Persistent
 }
 
 // eachEnd visits the moments of the values of a write.

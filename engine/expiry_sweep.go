@@ -3,8 +3,8 @@ package engine
 import "github.com/kvnode/kvnode/engine/replica"
 
 const (
-	// expireKeys is how many keys that have ended a tick deletes, besides as many as have come since
-	// the last one: so it keeps up with any writers, and takes little from others.
+	// expireKeys is how many keys that have ended a tick deletes, besides as many as have come while
+	// some were left: so it keeps up with their writers, and takes little from others.
 	expireKeys = 128
 	// maxExpireKeys bounds both together, so that heartbeats go on.
 	maxExpireKeys = 8192
@@ -17,13 +17,15 @@ type sweeper struct {
 	members  *membership
 	outgoing *outgoing
 
-	// turn counts the sweeps, so that each partition is the first in turn.
-	turn int
+	// sweeps counts them, so that each partition is the first now and then.
+	sweeps int
+	// owed is how many keys have come while others were left, and were not made up for.
+	owed int
 }
 
 // sweep deletes some. Of replicated tables one member does that; no harm is done where several do.
 func (s *sweeper) sweep() {
-	parts, budget := s.expiring()
+	parts := s.expiring()
 	if len(parts) == 0 || !s.members.mayBeHome() || s.outgoing.held() {
 		return
 	}
@@ -31,10 +33,15 @@ func (s *sweeper) sweep() {
 	if !agreed {
 		return
 	}
-	s.turn++
+	s.sweeps++
+	budget := min(expireKeys+s.owed, maxExpireKeys)
+	s.owed -= budget - expireKeys
 	for i := 0; i < len(parts) && budget > 0; i++ {
-		at := parts[(s.turn+i)%len(parts)]
+		at := parts[(s.sweeps+i)%len(parts)]
 		budget -= s.expire(at.t, at.p, now, budget)
+	}
+	if budget > 0 {
+		s.owed = 0 // none is left
 	}
 }
 
@@ -43,18 +50,17 @@ type tablePart struct {
 	p *partition
 }
 
-// expiring lists the partitions with keys that end and are this node's to delete, and says how many
-// it may delete now.
-func (s *sweeper) expiring() (parts []tablePart, budget int) {
+// expiring lists the partitions with keys that end and are this node's to delete.
+func (s *sweeper) expiring() (parts []tablePart) {
 	for _, t := range s.space.sortedTables() {
 		for _, p := range t.parts {
 			if p.expires.Load() && s.members.homeOf(t, "") == s.cfg.Actor {
 				parts = append(parts, tablePart{t, p})
-				p.change(func(r *replica.Replica) { budget += r.TakeFreshEndings() })
+				p.change(func(r *replica.Replica) { s.owed += r.TakeFreshEndings() })
 			}
 		}
 	}
-	return parts, min(budget+expireKeys, maxExpireKeys)
+	return parts
 }
 
 // expire deletes up to limit keys of a partition, and returns how many.

@@ -3,6 +3,7 @@ package engine_test
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -239,5 +240,80 @@ func TestOrderAndTimeToLiveChangeOnBothSidesOfASplit(t *testing.T) {
 		put(t, c.Node("c"), "carts", "l", "from now")
 		require.Zero(t, get(t, c.Node("a"), "l").TTL)
 		require.Positive(t, get(t, c.Node("a"), "k").TTL)
+	})
+}
+
+func TestTimeToLiveBeginsWhenTheHomeDecides(t *testing.T) {
+	for _, verb := range []string{"incr", "absent"} {
+		t.Run(verb, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := openWith(t, engine.TableOptions{TTL: "1s", Ack: engine.AckOne})
+				key := homedAt(t, c, "a")
+				c.Crash("c")
+				got := make([]bool, 6)
+				together(c, 6, func(i int, n *enginetest.Node) error {
+					if verb == "incr" {
+						r, err := n.Incr(t.Context(), "carts", key, 1)
+						got[i] = err == nil && r.Number == 1
+					} else {
+						got[i] = tryPut(t.Context(), n, key, fmt.Sprint(i), kv.IfAbsent()) == nil
+					}
+					return nil
+				})
+				require.Equal(t, 1, strings.Count(fmt.Sprint(got), "true"))
+			})
+		})
+	}
+}
+
+func TestNodeThatHasHeardTwoClocksTakesTheTimeOfOneThatHasHeardThree(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := skewed(t, -24*time.Hour)
+		c.Crash("c")
+		c.Crash("b")
+		b := c.Start("b")
+		c.Pass(15 * time.Second)
+		put(t, b, "carts", "k", "session", kv.WithTTL(time.Hour))
+		c.Start("c")
+		c.Pass(5 * time.Second)
+		require.Equal(t, 1, engine.NumHeld(b.Engine, "carts"))
+	})
+}
+
+func TestNodeThatWasAloneBringsNoMomentsToOlderMembers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := enginetest.NewCluster(t, 1)
+		require.NoError(t, c.Start("elder", ofRelease(3)).AwaitReady(t.Context()))
+		create(t, c.Start("a"), "other", "")
+		a := startAlone(t, c)
+		_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{TTL: "1h"})
+		require.NoError(t, err)
+		put(t, a, "carts", "k", "v")
+		c.Converge()
+		c.Pass(5 * time.Second)
+		put(t, c.Node("a"), "carts", "l", "v")
+		require.Zero(t, get(t, c.Node("elder"), "l").Expires)
+		require.Len(t, eventsOf(c, "a", engine.EventAlarm), 1)
+		require.Zero(t, get(t, c.Node("elder"), "k").Expires)
+	})
+}
+
+func TestDeletingKeepsUpWithBurstsOfKeysThatEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := open(t, "", "a")
+		batch := make([]engine.KV, 10000)
+		var held []int
+		for round := range 3 {
+			for j := range 2 {
+				for i := range batch {
+					batch[i].Key = fmt.Sprint(round, j, i)
+				}
+				_, err := c.Node("a").Put(t.Context(), "carts", batch, kv.WithTTL(100*time.Millisecond))
+				require.NoError(t, err)
+			}
+			c.Pass(time.Second)
+			held = append(held, engine.NumHeld(c.Node("a").Engine, "carts"))
+		}
+		require.Less(t, held[2], 20000, "%v", held)
 	})
 }

@@ -67,6 +67,8 @@ type request struct {
 	// canvassed is the round in which the members were asked for its keys, 0 for none.
 	canvassed uint64
 	isDecided bool
+	// isGivenUp says that nobody waits for it any more.
+	isGivenUp bool
 }
 
 // answer is what has come of a request.
@@ -153,7 +155,7 @@ func (h *home) consider(r *request) {
 // serves says whether this node can decide a request now.
 func (h *home) serves(t *table, r *request) bool {
 	isUp := h.members.boot.ready && !h.isClosed && !h.stopped && !h.frozen.Load()
-	return isUp && h.members.isHere(r.Asker) && (!t.options.Local || r.Asker == h.cfg.Actor)
+	return isUp && !r.isGivenUp && h.members.isHere(r.Asker) && (!t.options.Local || r.Asker == h.cfg.Actor)
 }
 
 // isLate says whether a request has waited so long that there is little time to confirm it.
@@ -188,6 +190,10 @@ func (h *home) write(t *table, r *request, a *answer) (err error) {
 			return err
 		}
 	}
+	if r.Lasts > 0 {
+		r.ws[0].Ends = h.endAfter(r.Lasts)
+	}
+	r.ws[0].Anew = r.ws[0].If != nil // or its condition would hold for the next writer too
 	parts, isCounter := t.partitionsOf(r.ws), r.Verb == verbCount && h.space.isCounter(t)
 	changeAll(parts, func() {
 		if r.Verb == verbCount {

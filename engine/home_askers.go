@@ -139,6 +139,9 @@ func (a *asker) find(number uint64) (at int, found bool) {
 func (a *asker) raise(floor uint64) {
 	a.floor = max(a.floor, floor)
 	at, _ := a.find(a.floor)
+	for _, one := range a.asked[:at] {
+		one.isGivenUp = true
+	}
 	clear(a.asked[:at])
 	if a.asked = a.asked[at:]; len(a.asked) == 0 {
 		a.asked = nil

@@ -247,3 +247,41 @@ func TestWhatNeedsHomesIsRefusedUntilAllMembersKnowThem(t *testing.T) {
 		put(t, a, "carts", "k", "3", engine.IfUnchanged(token(t, c.Node("elder"), "carts", "k")))
 	})
 }
+
+func TestWriteWhoseClientHasGivenUpIsNotSentAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openWith(t, engine.TableOptions{Order: kv.HomeOrder})
+		key, b := homedAt(t, c, "a"), c.Node("b")
+		c.Net().CutLink("b", "a")
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		require.ErrorIs(t, tryPut(ctx, b, key, "old"), engine.ErrNotAcknowledged)
+		c.Net().Heal()
+		put(t, b, "carts", key, "new")
+		c.Pass(time.Second)
+		everywhere(t, c, key, "new")
+	})
+}
+
+func TestWriteThatIsNotAnsweredHasAPlaceForEachKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openWith(t, engine.TableOptions{})
+		key, b := homedAt(t, c, "a"), c.Node("b")
+		read := token(t, b, "carts", key)
+		c.Crash("a")
+		w, err := b.Put(t.Context(), "carts", []engine.KV{{Key: key}}, engine.IfUnchanged(read), engine.WithAck(engine.AckLocal))
+		require.ErrorIs(t, err, engine.ErrNotAcknowledged)
+		require.Len(t, w.Contexts, 1)
+		require.Zero(t, w.Acked)
+	})
+}
+
+func TestConditionHoldsOnceAlsoForTheValueThatIsThere(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openWith(t, engine.TableOptions{})
+		put(t, c.Node("a"), "carts", "k", "v")
+		read := engine.IfUnchanged(token(t, c.Node("a"), "carts", "k"))
+		put(t, c.Node("a"), "carts", "k", "v", read)
+		require.Error(t, tryPut(t.Context(), c.Node("b"), "k", "w", read))
+	})
+}

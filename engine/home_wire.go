@@ -1,9 +1,11 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/replica"
@@ -36,7 +38,12 @@ type task struct {
 	// By is what is counted. Limits says that a key without an end gets that of the write.
 	By     int64
 	Limits bool
+	// Lasts is the time to live of the only value; with 0 the write has its moment, or none.
+	Lasts time.Duration
 }
+
+// taskOf is the task to write with these options.
+func taskOf(t *table, o WriteOptions) task { return task{Level: orDefault(o.Ack, t.options.Ack)} }
 
 // writes says whether doing it twice could do harm.
 func (t task) writes() bool { return t.Verb == verbWrite || t.Verb == verbCount && t.By != 0 }
@@ -179,7 +186,7 @@ func (s sentWrite) write(at *space) (replica.Write, error) {
 	}
 	if len(s.Versions) == 1 {
 		w.Value, w.Delete, w.Ends = s.Versions[0].Value, s.Versions[0].Deleted, s.Versions[0].Ends
-		return w, validKey(w.Key)
+		return w, cmp.Or(validKey(w.Key), checkValue(w.Key, w.Value))
 	}
 	w.Fork = &replica.Fork{New: s.New}
 	for _, v := range s.Versions {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,33 +30,37 @@ func (e *Engine) Incr(ctx context.Context, table, key string, by int64, opts ...
 	if err != nil {
 		return kv.Counted{}, err
 	}
-	w := replica.Write{Key: key, Ends: e.core.endAfter(ttlOf(t, o))}
-	r := newErrand(t, task{Verb: verbCount, Level: orDefault(o.Ack, t.options.Ack), By: by, Limits: o.TTL != nil}, w)
+	what := taskOf(t, o).lasting(ttlOf(t, o))
+	what.Verb, what.By, what.Limits = verbCount, by, o.TTL != nil
+	r := newErrand(t, what, replica.Write{Key: key})
 	if err := e.runErrand(ctx, r); err != nil {
 		return kv.Counted{}, err
 	}
 	if errors.Is(r.last.err, errUnjudged) {
-		return e.incrJudged(ctx, t, r.task, w)
+		return e.incrJudged(ctx, t, key, what)
 	}
 	written, err := e.outcome(ctx, t, r)
 	return kv.Counted{Written: written, Number: r.last.count}, err
 }
 
 // incrJudged counts on from what the handler, or the policy, makes of siblings.
-func (e *Engine) incrJudged(ctx context.Context, t *table, what task, w replica.Write) (out kv.Counted, err error) {
-	out.Written, err = e.update(ctx, t, w.Key, what.Level, func(there Entry) (next replica.Write, err error) {
-		if !isDecided(there) {
-			return w, fmt.Errorf("key %.64q: %w: it has %d versions that nobody has merged: put the right number, or give the table a handler such as max",
-				w.Key, ErrConflict, len(there.Siblings))
+func (e *Engine) incrJudged(ctx context.Context, t *table, key string, what task) (out kv.Counted, err error) {
+	out.Written, err = e.update(ctx, t, key, task{Level: what.Level}, func(there Entry) (next replica.Write, err error) {
+		if there.State == Unavailable {
+			return next, errUnavailable
 		}
-		next = replica.Write{Ends: what.endOfCount(w.Ends, momentAt(there.Expires), there.Exists())}
+		if !isDecided(there) {
+			return next, fmt.Errorf("key %.64q: %w: it has %d versions that nobody has merged: put the right number, or give the table a handler such as max",
+				key, ErrConflict, len(there.Siblings))
+		}
+		next = replica.Write{Ends: what.endOfCount(e.core.endAfter(cmp.Or(what.Lasts, kv.Forever)), momentAt(there.Expires), there.Exists())}
 		if !there.Exists() {
 			there.Value = []byte("0")
 		}
 		if next.Value, out.Number, err = addDecimal(there.Value, what.By); err == nil && what.By == 0 {
 			return next, kv.ErrLeaveKey
 		}
-		return next, notNumber(w.Key, err)
+		return next, notNumber(key, err)
 	})
 	return out, err
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"log/slog"
 	"math"
+	"slices"
 
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
@@ -14,6 +15,9 @@ const (
 	unpackKeys  = 4096
 	unpackBytes = 4 << 20
 )
+
+var errStripped = errors.New("members of an earlier release know neither expiry nor order home: what this node was given alone stays without these; " +
+	"upgrade them, and give them again with 'kvnode table alter' and 'kvnode expire'")
 
 // luggage is what a loner was given before it joined others. It is written like what clients write who have seen nothing of what the others have: values stand
 // beside theirs, tables and modules that they do not have are added, and everything else that they have decided holds.
@@ -28,6 +32,8 @@ type luggage struct {
 	parts   []*partition // of the first table that are left
 	keys    []string     // of the first of these that are left
 	written int
+	// isStripped says that something was left out which the others would not understand.
+	isStripped bool
 }
 
 // setAside takes everything out of the space.
@@ -74,6 +80,9 @@ func (b *boot) unpack() (done bool) {
 			continue
 		}
 		b.luggage = b.luggage[1:]
+		if l.isStripped {
+			b.report(Event{Kind: EventAlarm, Err: errStripped})
+		}
 		b.report(Event{Kind: EventBrought, Attrs: []slog.Attr{slog.Int("keys", l.written)}})
 	}
 	return len(b.luggage) == 0
@@ -134,7 +143,7 @@ func (b *boot) unpackKey(l *luggage, from *partition, key string) (size int) {
 	if err != nil {
 		return 0 // dropped by others in this moment
 	}
-	versions := from.versions(key)
+	versions := b.understood(l, from.versions(key))
 	p := t.partition(key)
 	again := replica.Again{Key: key}
 	p.change(func(r *replica.Replica) {
@@ -150,6 +159,19 @@ func (b *boot) unpackKey(l *luggage, from *partition, key string) (size int) {
 		size += len(v.Value)
 	}
 	return size + len(key)
+}
+
+// understood returns the versions of a key that has not ended, without their moments where some member could not read these.
+func (b *boot) understood(l *luggage, versions []replica.Version) []replica.Version {
+	if !slices.ContainsFunc(versions, func(v replica.Version) bool { return !v.Ends.IsNever() }) {
+		return versions
+	}
+	if versions = slices.Clone(b.living(versions)); b.members.leastRelease() < releaseFour {
+		for i := range versions {
+			versions[i].Ends, l.isStripped = replica.Moment{}, true
+		}
+	}
+	return versions
 }
 
 // unpackCatalogue writes the tables, the modules and the handlers that the others do not have.
@@ -169,7 +191,11 @@ func (b *boot) unpackCatalogue(l *luggage) {
 		}
 	}
 	for _, t := range l.tables {
-		b.unpackRecord(catalogue.KeyTable+t.name, func(held []replica.Version) ([]byte, error) { return b.creation(held, t.options) })
+		o := t.options
+		if (o.Order != "" || o.TTL != "") && b.members.leastRelease() < releaseFour {
+			o.Order, o.TTL, l.isStripped = "", "", true
+		}
+		b.unpackRecord(catalogue.KeyTable+t.name, func(held []replica.Version) ([]byte, error) { return b.creation(held, o) })
 		if !there[t.name] {
 			b.unpackHandlers(l, t)
 		}

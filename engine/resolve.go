@@ -41,7 +41,7 @@ func (e *Engine) Resolve(ctx context.Context, id string, r Resolution) (Written,
 	switch {
 	case errors.Is(err, ErrConflict):
 		return Written{}, fmt.Errorf("%w (another version has come just now)", ErrNotOpen)
-	case len(out.Contexts) > 0:
+	case len(out.Contexts) > 0 && out.Contexts[0] != "":
 		e.endConflicts(t, ByHand, entry.ID)
 	}
 	return out, err

@@ -4,12 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/kv"
 )
 
 var _ kv.Updater = (*Engine)(nil)
+
+// errUnavailable is about siblings whose handler has yet to see them: an update would drop all but one.
+var errUnavailable error = &wordedError{"the key has versions that its handler cannot judge just now: nothing was written, try again", []error{ErrNotReady}}
+
+// unavailablePause is how long an update waits before it looks at these again, for AckTimeout in all.
+const unavailablePause = 100 * time.Millisecond
 
 // Update replaces the value of a key by what fn makes of it. While the members see each other no
 // other update, count or conditional write of the key comes between, wherever it is sent. Those
@@ -23,7 +30,10 @@ func (e *Engine) Update(ctx context.Context, table, key string, fn kv.UpdateFunc
 	if err != nil {
 		return Written{}, err
 	}
-	return e.update(ctx, t, key, orDefault(o.Ack, t.options.Ack), func(there Entry) (replica.Write, error) {
+	return e.update(ctx, t, key, taskOf(t, o), func(there Entry) (replica.Write, error) {
+		if there.State == Unavailable {
+			return replica.Write{}, errUnavailable
+		}
 		value, err := fn(there)
 		switch {
 		case errors.Is(err, kv.ErrDeleteKey):
@@ -79,26 +89,32 @@ func (e *Engine) updatable(ctx context.Context, name, key string, o WriteOptions
 type revision func(there Entry) (replica.Write, error)
 
 // update writes what revise makes of a key as its home has it.
-func (e *Engine) update(ctx context.Context, t *table, key string, level AckLevel, revise revision) (Written, error) {
-	for ctx.Err() == nil {
-		out, again, err := e.tryUpdate(ctx, e.core.space.current(t), key, level, revise)
-		if errors.Is(err, kv.ErrLeaveKey) {
+func (e *Engine) update(ctx context.Context, t *table, key string, what task, revise revision) (Written, error) {
+	for waited := time.Duration(0); ctx.Err() == nil; {
+		out, again, err := e.tryUpdate(ctx, e.core.space.current(t), key, what, revise)
+		switch {
+		case errors.Is(err, kv.ErrLeaveKey):
 			return out, nil
-		}
-		if !again {
+		case errors.Is(err, errUnavailable) && waited < e.core.cfg.AckTimeout:
+			waited += unavailablePause
+			select {
+			case <-time.After(unavailablePause):
+			case <-ctx.Done():
+			}
+		case !again:
 			return out, err
 		}
 	}
 	return Written{}, fmt.Errorf("update: %w", ctx.Err())
 }
 
-func (e *Engine) tryUpdate(ctx context.Context, t *table, key string, level AckLevel, revise revision) (out Written, again bool, err error) {
-	what, now, isEnded := task{Level: level}, e.core.time(), false
+func (e *Engine) tryUpdate(ctx context.Context, t *table, key string, what task, revise revision) (out Written, again bool, err error) {
+	now, isEnded := e.core.time(), false
 	if e.core.space.understands(releaseFour) {
 		turn := newErrand(t, task{Verb: verbTakeTurn}, replica.Write{Key: key})
 		defer func() {
 			if !isEnded {
-				e.post(endTurn{turn})
+				e.post(giveUp{turn})
 			}
 		}()
 		if err := e.runErrand(ctx, turn); err != nil {
@@ -121,8 +137,8 @@ func (e *Engine) tryUpdate(ctx context.Context, t *table, key string, level AckL
 }
 
 // writeIfExists writes a key if readers see a value there, or if they see none.
-func (e *Engine) writeIfExists(ctx context.Context, t *table, w replica.Write, level AckLevel, wanted bool) (Written, error) {
-	return e.update(ctx, t, w.Key, level, func(there Entry) (replica.Write, error) {
+func (e *Engine) writeIfExists(ctx context.Context, t *table, w replica.Write, what task, wanted bool) (Written, error) {
+	return e.update(ctx, t, w.Key, what, func(there Entry) (replica.Write, error) {
 		switch {
 		case there.Exists() == wanted:
 			return w, nil

@@ -172,3 +172,29 @@ func TestCountingRefusesWhatIsNoNumber(t *testing.T) {
 		})
 	}
 }
+
+func TestUpdateWaitsUntilTheHandlerCanJudge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := open(t, "base", "a", "b")
+		told, _ := forkedDeltas(t)
+		for _, name := range c.Names() {
+			require.NoError(t, engine.Give(c.Node(name).Engine, "carts", "k", told...))
+		}
+		_, err := c.Node("a").Update(t.Context(), "carts", "k", func(e engine.Entry) ([]byte, error) {
+			return []byte(string(e.Value) + "+"), nil
+		})
+		require.NoError(t, err)
+		everywhere(t, c, "k", "?>left,right+")
+	})
+}
+
+func TestUpdateWhoseContextHasEndedWritesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openWith(t, engine.TableOptions{})
+		ctx, cancel := context.WithCancel(t.Context())
+		_, err := c.Node("a").Update(ctx, "carts", "k", func(engine.Entry) ([]byte, error) { cancel(); return []byte("v"), nil })
+		require.ErrorIs(t, err, context.Canceled)
+		c.Pass(time.Second)
+		everywhere(t, c, "k", gone)
+	})
+}

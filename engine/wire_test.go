@@ -77,7 +77,7 @@ func goldenFrames() []struct {
 		{"applied", frameApplied, ackFrame{Acks: []frameAcked{{Sequence: 7, Skipped: []int{1}}}}},
 		{"request", frameRequest, requestFrame{
 			Number: 7, Floor: 5, Seals: 8, View: 9, Final: true, Objects: objects,
-			Task: task{Table: "carts", Epoch: 2, Verb: verbCount, Level: AckAll, Turn: 6, By: -3, Limits: true},
+			Task: task{Table: "carts", Epoch: 2, Verb: verbCount, Level: AckAll, Turn: 6, By: -3, Limits: true, Lasts: 11},
 			Writes: []sentWrite{{
 				Key: []byte{'k', 0xff}, Has: []byte("has"), Versions: []sentVersion{{Value: []byte("v"), Ends: replica.MomentOf(10)}},
 				Base: &sentVersion{Deleted: true}, New: true,

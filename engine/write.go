@@ -53,10 +53,13 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs
 			return Written{}, err
 		}
 	}
-	level := orDefault(o.Ack, t.options.Ack)
+	what := taskOf(t, o)
+	if isPlain(kvs) {
+		what = what.lasting(ttlOf(t, o))
+	}
 	switch {
 	case o.Exists != nil:
-		return e.writeIfExists(ctx, t, ws[0], level, *o.Exists)
+		return e.writeIfExists(ctx, t, ws[0], what, *o.Exists)
 	case o.Unchanged, t.options.Order == kv.HomeOrder && strings.TrimSpace(o.Context) != "":
 		ws[0].If, err = e.core.readCondition(t, ws[0].Key, o.Context)
 	case o.Context != "":
@@ -67,7 +70,7 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs
 	if err != nil {
 		return Written{}, err
 	}
-	return e.writeTo(ctx, t, ws, task{Level: level})
+	return e.writeTo(ctx, t, ws, what)
 }
 
 // writable finds the table for writes that are valid.

@@ -22,13 +22,25 @@ func (e *Engine) writeAtHome(ctx context.Context, t *table, ws []replica.Write, 
 	}
 	r := newErrand(t, what, ws...)
 	if err := e.runErrand(ctx, r); err != nil {
-		return Written{}, err
+		return untold(len(ws), err), err
 	}
 	return e.outcome(ctx, t, r)
 }
 
+// untold is the outcome of writes of which no home has told. With ErrNotAcknowledged callers count on
+// a place for each key.
+func untold(keys int, err error) Written {
+	if !errors.Is(err, ErrNotAcknowledged) {
+		return Written{}
+	}
+	return Written{Previous: make([]Entry, keys), Contexts: make([]string, keys)}
+}
+
 // runErrand waits until an errand is over. The error says why nobody waited so long.
 func (e *Engine) runErrand(ctx context.Context, r *errand) error {
+	if err := ctx.Err(); err != nil {
+		return fmt.Errorf("ask the home of the key: %w", err)
+	}
 	e.post(r)
 	why := ErrClosed
 	select {
@@ -44,6 +56,7 @@ func (e *Engine) runErrand(ctx context.Context, r *errand) error {
 	default:
 	}
 	if r.writes() {
+		e.post(giveUp{r})
 		return fmt.Errorf("%w: %w", errUnanswered, why)
 	}
 	return fmt.Errorf("ask the home of the key: %w", why)
@@ -51,11 +64,12 @@ func (e *Engine) runErrand(ctx context.Context, r *errand) error {
 
 // outcome is what the client of an errand is told.
 func (e *Engine) outcome(ctx context.Context, t *table, r *errand) (out Written, err error) {
-	if slices.ContainsFunc(r.done, func(d replica.Written) bool { return d.Context != nil }) {
-		out = e.describe(ctx, t, r.ws, r.done)
-		out.Acked = r.nodes
+	if err = r.err(); !slices.ContainsFunc(r.done, func(d replica.Written) bool { return d.Context != nil }) {
+		return untold(len(r.ws), err), err
 	}
-	return out, r.err()
+	out = e.describe(ctx, t, r.ws, r.done)
+	out.Acked = r.nodes
+	return out, err
 }
 
 // err sums up the errors of an errand that is over.

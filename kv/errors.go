@@ -81,7 +81,7 @@ var (
 	// ErrNotAcknowledged means that the write is applied here and may spread, but the asked number
 	// of nodes has not confirmed it in time. With ErrClosed or a context's error in its chain, that
 	// is why nobody waited longer. Of a write that the home of its key has not answered it means that
-	// it may have been applied there.
+	// it may have been applied there: the Contexts of its Written are empty strings then.
 	ErrNotAcknowledged = errors.New("not acknowledged in time: written here, it may still spread")
 	// ErrOverloaded ends a watch whose reader does not keep up, and refuses work beyond a bound.
 	ErrOverloaded = errors.New("overloaded: try again later, or ask for less at once")

@@ -15,6 +15,8 @@ type Write struct {
 	Value []byte
 	// Ends is when the value expires.
 	Ends Moment
+	// Anew makes a put a mutation also where its value stands already.
+	Anew bool
 	// Delete makes the key lose what the context covers; Value is ignored.
 	Delete bool
 	// Visible makes a delete a version without a value, which stands beside what it has not seen, until a write covers it or Reap ends it. Puts
@@ -150,7 +152,7 @@ func (r *Replica) alreadySo(w Write, old entry, kept []Version) (clock.Dot, bool
 		return r.lastRemoval(w.Key)
 	case len(old.Versions) != 1 || len(kept) != 0 || old.Versions[0].Deleted || !bytes.Equal(old.Versions[0].Value, w.Value):
 		return clock.Dot{}, false
-	case !w.Ends.IsNever() || !old.Versions[0].Ends.IsNever():
+	case w.Anew, !w.Ends.IsNever() || !old.Versions[0].Ends.IsNever():
 		return clock.Dot{}, false
 	default:
 		return old.Versions[0].Dot, true
