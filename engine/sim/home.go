@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/kvnode/kvnode/engine"
@@ -122,15 +123,26 @@ func (n *node) checkJoined(decided []*part) {
 		return // it may take nothing any more
 	}
 	for _, p := range decided {
+		if n.w.isDropped(p.story.ID) || slices.ContainsFunc(p.story.Events, func(e *ghost.Event) bool { return e.Lost }) {
+			continue // the home has nothing to send any more, or what is not taken here
+		}
 		stood := p.story.Shown(p.known)
 		if p.made != nil {
 			stood = []*ghost.Event{p.made}
 		}
-		isLost := func(e *ghost.Event) bool { return e.Lost }
 		for _, e := range stood {
-			if !e.Over && !n.has(p.story.ID, e) && !slices.ContainsFunc(p.story.Events, isLost) {
+			if !e.Over && !n.has(p.story.ID, e) {
 				n.w.fail("%s answers its client, and lacks %v of %v, which the home had", n.name, e.Dot, p.story.ID)
 			}
 		}
 	}
+}
+
+// isDropped says whether some node knows, or knew, that the table of a story is gone.
+func (w *world) isDropped(id storyID) bool {
+	all := slices.Collect(maps.Values(w.estates))
+	for _, n := range w.running() {
+		all = append(all, n.estate())
+	}
+	return slices.ContainsFunc(all, func(e estate) bool { return e.epochs[id.table] > id.epoch })
 }
