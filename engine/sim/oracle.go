@@ -164,11 +164,22 @@ func (n *node) checkPurged(donor map[storyID]ghost.Set) {
 	for _, p := range n.purged {
 		n.w.counts[CountPurged]++
 		id := p.story.ID
-		if epoch, _ := n.driver.TableEpoch(id.table); epoch == id.epoch && p.isReplaced(donor[id]) && !p.isReplaced(n.known[id]) {
+		if epoch, _ := n.driver.TableEpoch(id.table); epoch == id.epoch && p.isReplaced(n.audible(p.story, donor[id])) && !p.isReplaced(n.known[id]) {
 			n.w.fail("%s is ready, has dropped of %v write %v, and does not know what replaced it", n.name, id, p.event.Dot)
 		}
 	}
 	n.purged = nil
+}
+
+// audible leaves out the writes of which a node that lags cannot have heard: no clock names those that are over, and what these have replaced it has
+// dropped. None of them stands, and what has replaced them stays in.
+func (n *node) audible(s *story, writes ghost.Set) ghost.Set {
+	for _, i := range writes.Events() {
+		if e := s.Events[i]; e.Over && n.mayLag() {
+			writes = writes.Without(e.Past.With(i))
+		}
+	}
+	return writes
 }
 
 // isReplaced reports whether one of these writes has replaced it.

@@ -24,3 +24,14 @@ func TestForgottenMemberShowsWhatIsLostForTheOthersUntilItIsBack(t *testing.T) {
 	n.isForgotten, n.isReady = false, false
 	require.Equal(t, versions, n.withoutRevived(s, versions), "it is back, and has made again what only it had")
 }
+
+func TestNodeThatLagsNeedNotHaveHeardOfWhatIsOver(t *testing.T) {
+	w := newWorld(Options{Seed: 1})
+	n, s := &node{w: w}, w.stories.Story(storyID{table: "carts"})
+	first := ghost.Set{}.With(0)
+	dropped := purged{s, s.Add(ghost.Event{Value: "x"})}
+	s.Add(ghost.Event{Deleted: true, Past: first, Over: true})
+	s.Add(ghost.Event{Value: "y", Past: first.With(1)})
+	require.False(t, dropped.isReplaced(n.audible(s, first.With(1))))
+	require.True(t, dropped.isReplaced(n.audible(s, first.With(1).With(2))), "what stands it must have")
+}

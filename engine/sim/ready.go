@@ -42,7 +42,7 @@ func (n *node) becomesReady(e engine.Event) {
 		if epoch, _ := n.driver.TableEpoch(id.table); epoch > id.epoch || isLocal(id.table) {
 			continue
 		}
-		if !n.knows(id, known) {
+		if !n.knows(id, n.audible(n.w.stories.Story(id), known)) {
 			n.w.fail("%s is ready, and lacks writes of %v that %s had when it booted", n.name, id, name)
 		}
 	}
