@@ -274,6 +274,8 @@ type Held struct {
 	Known clock.Context
 	// Newest is the last mutation of the key that some member may lack, the zero Dot when none is known.
 	Newest clock.Dot
+	// Vague says that the partition has had lost mutations whose keys it does not know.
+	Vague bool
 
 	clock   clock.Clock
 	retired func(clock.Actor) bool
@@ -294,6 +296,7 @@ func (d *Driver) Held(table, key string) (Held, error) {
 	held := Held{Epoch: t.epoch, retired: d.engine.core.space.isRetired, lost: lost}
 	p.look(func(r *replica.Replica) {
 		held.Versions, held.Known, held.Newest, held.clock = r.Get(key), r.Context(key), r.Newest(key), r.Clock()
+		held.Vague = r.IsVague()
 	})
 	return held, nil
 }

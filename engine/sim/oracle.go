@@ -65,11 +65,15 @@ func (n *node) learn(s *story, held engine.Held) {
 		case known.Has(i) && !has && e.Lost:
 			known = known.Without(ghost.Set{}.With(i))
 			n.purged = append(n.purged, purged{s, e})
+			e.Nameless = e.Nameless || held.Vague
 		case known.Has(i) && !has:
 			n.w.fail("%s forgot of %v write %v", n.name, s.ID, e.Dot)
 		case has && !known.Has(i):
 			known = known.With(i)
 		}
+	}
+	if !n.mayLag() {
+		known = s.WithNameless(known, held.Versions)
 	}
 	known = n.purge(s, known, held)
 	n.known[s.ID] = known

@@ -35,3 +35,17 @@ func TestNodeThatLagsNeedNotHaveHeardOfWhatIsOver(t *testing.T) {
 	require.False(t, dropped.isReplaced(n.audible(s, first.With(1))))
 	require.True(t, dropped.isReplaced(n.audible(s, first.With(1).With(2))), "what stands it must have")
 }
+
+func TestLostDeleteThatCouldNotBeMadeAgainMayTakeEffect(t *testing.T) {
+	w := newWorld(Options{Seed: 1})
+	s, known := w.stories.Story(storyID{table: "carts"}), ghost.Set{}.With(0)
+	put := s.Add(ghost.Event{Dot: clock.Dot{Actor: w.actor(), Counter: 1}, Value: "x"})
+	lost := s.Add(ghost.Event{Deleted: true, Past: known, Lost: true})
+	shows := func(versions ...replica.Version) error { return s.Check(s.WithNameless(known, versions), versions) }
+	require.Error(t, shows(), "it has died with its author, or was made again")
+	lost.Nameless = true
+	require.NoError(t, shows())
+	require.NoError(t, shows(replica.Version{Dot: put.Dot, Value: []byte("x")}), "not yet")
+	lost.Deleted = false
+	require.Error(t, shows(), "a value is always made again")
+}

@@ -27,6 +27,8 @@ type Event struct {
 	Value   string
 	// Lost says that the write does not count any more: those who had it have made it again, if anybody had.
 	Lost bool
+	// Nameless says of a lost write that a node had it which did not know the keys of such writes any more, and so could not make it again at once.
+	Nameless bool
 	// Over says that every node knows a write that succeeds it, so that a node need not know it any more.
 	Over bool
 }
@@ -161,6 +163,20 @@ func (s *Story[K]) Settled() Set {
 		}
 	}
 	return out
+}
+
+// WithNameless adds to the writes that a node knows the nameless deletes that have taken effect there, as its versions show. What they removed goes wherever
+// everything is compared with a node that had them, though no mutation stands for them.
+func (s *Story[K]) WithNameless(known Set, versions []replica.Version) Set {
+	for i, e := range s.Events {
+		isRemoved := func(old *Event) bool {
+			return e.Past.Has(old.Index) && !slices.ContainsFunc(versions, func(v replica.Version) bool { return v.Dot == old.Dot })
+		}
+		if e.Nameless && !e.stands() && slices.ContainsFunc(s.Shown(known), isRemoved) {
+			known = known.With(i)
+		}
+	}
+	return known
 }
 
 // ShowsUnseen reports whether a node that knows these writes shows one that is not in seen.
