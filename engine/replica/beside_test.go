@@ -370,3 +370,24 @@ func TestLateWriteIsYoungerThanWhatItsAuthorRead(t *testing.T) {
 	send(t, b, c) // in an encoding that has versions in order
 	require.Equal(t, []string{"late", "ahead"}, values(c, "k"))
 }
+
+// The past of a merger names one side from the beginning, and of the other the end alone.
+func TestWhatAMergerDoesNotNameIsNotTakenForTheOldest(t *testing.T) {
+	a, b := open(1), open(2)
+	puts(t, a, "root", 1, b)
+	agreeButRemember(a, b)
+	early := readAt(a)
+	put(t, b, "k", "aside")
+	aside := drain(t, b)
+	puts(t, a, "unnamed", 1, b)
+	later := readAt(a)
+	puts(t, a, "everywhere", 1, b)
+	agreeButRemember(a, b)
+	puts(t, a, "last", 1, b)
+	receive(t, a, aside)
+	puts(t, b, "merged", 1, a)
+	save(t, b, "x", later)
+	save(t, b, "y", early)
+	require.Len(t, b.Get("k"), 3)
+	require.Contains(t, []string{"root1", "unknown"}, origin(b))
+}

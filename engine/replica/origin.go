@@ -139,14 +139,15 @@ func baseOn(vs []Version, trunk int) *Ancestor {
 	}
 	first := slices.MinFunc(ends, vs[trunk].Past.compareOrder)
 	isBeside := func(e elder) bool { return !e.sole && !first.sole && e.Dot != first.Dot }
-	if slices.ContainsFunc(ends, isBeside) {
+	mayBeOlder := func(e elder) bool { return e.compareAge(first.Version) < 0 && !vs[trunk].Past.namesAllSince(e.Version) }
+	if slices.ContainsFunc(ends, isBeside) || slices.ContainsFunc(ends, mayBeOlder) {
 		return nil
 	}
 	return valued(first.Ancestor, vs)
 }
 
-// compareOrder orders versions that were all overwritten on the way to this one. What the past does not name came before what it names, as long as it has no gap;
-// else the stamps tell, which are in another order where authors had read what their nodes lacked.
+// compareOrder orders versions that were all overwritten on the way to this one. What the past does not name is taken to have come before what it names, as long as it has no
+// gap (but see namesAllSince); else the stamps tell, which are in another order where authors had read what their nodes lacked.
 func (p *Past) compareOrder(a, b elder) int {
 	_, hasA := p.search(a.Version)
 	_, hasB := p.search(b.Version)
@@ -157,6 +158,13 @@ func (p *Past) compareOrder(a, b elder) int {
 		return -1
 	}
 	return 1
+}
+
+// namesAllSince reports whether a past without a gap surely names all that came after one of its versions. Before the first that stood alone it may not: it
+// joins the pasts of siblings, of which one may reach further back than the other.
+func (p *Past) namesAllSince(v Version) bool {
+	i, found := p.search(v)
+	return found && slices.ContainsFunc(p.elders[:i+1], func(e elder) bool { return e.sole })
 }
 
 // leaves returns the version that v has seen last on the way to trunk.
