@@ -30,14 +30,29 @@ func (h helloFrame) hasDisc() bool {
 
 // enlistDisc writes into the catalogue that this incarnation has a disc, unless that is there: others count it for a quorum while it is away.
 func (m *membership) enlistDisc() {
-	m.space.mu.RLock()
-	listed := m.space.facts.HasDisc(catalogue.Member{Name: m.cfg.Name, Actor: m.cfg.Actor})
-	m.space.mu.RUnlock()
-	if listed || !m.keeps() {
+	if !m.hasUnlistedDisc() {
 		return
 	}
 	_, events, err := m.putCatalogue(catalogue.KeyDisc+m.cfg.Name, m.codec.Encode(catalogue.Disc{Actor: m.cfg.Actor}), m.stamp())
 	m.reportWritten(events, err)
+}
+
+// enlistDiscAgain does so when somebody who had forgotten this member has deleted the record. A disc that was filled just now may lack what was confirmed last.
+func (m *membership) enlistDiscAgain() {
+	if !m.hasUnlistedDisc() {
+		return
+	}
+	m.closing.keeper.afterwards(func(failed error) {
+		if failed == nil {
+			m.enlistDisc()
+		}
+	})
+}
+
+func (m *membership) hasUnlistedDisc() bool {
+	m.space.mu.RLock()
+	defer m.space.mu.RUnlock()
+	return m.keeps() && !m.space.facts.HasDisc(catalogue.Member{Name: m.cfg.Name, Actor: m.cfg.Actor})
 }
 
 // keeps says whether this node keeps tables on disc, and tells others so.

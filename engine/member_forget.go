@@ -109,5 +109,6 @@ func (m *membership) noteForgotten() {
 		m.boot.enlist()
 	} else if m.boot.ready {
 		m.enlistRelease()
+		m.enlistDiscAgain()
 	}
 }

@@ -114,7 +114,8 @@ func (m *membership) enlistRelease() {
 	m.reportWritten(events, err)
 }
 
-// dropReleases deletes the records of members that were forgotten. The smallest actor does it.
+// dropReleases deletes the records of members that were forgotten. The smallest actor does it, once the others know that they were: who still
+// lists a member without these records takes it for one of the first release.
 func (m *membership) dropReleases() {
 	m.space.mu.RLock()
 	var gone []string
@@ -129,6 +130,10 @@ func (m *membership) dropReleases() {
 		}
 	}
 	m.space.mu.RUnlock()
+	mayList := func(p *peer) bool { return !m.closing.hasSameCatalogue(p) }
+	if len(gone) == 0 || !m.closing.allHere() || slices.ContainsFunc(m.sorted, mayList) {
+		return
+	}
 	slices.Sort(gone)
 	m.deleteRecords(gone)
 }
