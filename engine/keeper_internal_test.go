@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/catalogue"
 )
 
 // alone is a node with a disc and a table there, which serves alone.
@@ -70,4 +73,89 @@ func TestNothingFollowsABatchThatHasFailedWhileTheNodeCloses(t *testing.T) {
 	f.start("a")
 	require.Equal(t, "v", f.values("a", "t", "k"))
 	require.Equal(t, "v", f.values("a", "t", "other"))
+}
+
+// toldAround lets b take a write to a table that is never synced, and a frame of a, while its disc takes its time. It returns the kinds of the frames that b sends
+// before the disc has the write, and afterwards.
+func toldAround(t *testing.T, frame func(a *Core) []byte) (before, afterwards []frameKind) {
+	t.Helper()
+	f := newFew(t, "a", "b")
+	f.run(6 * time.Second)
+	f.create("a", "t", TableOptions{Storage: OnDisc, Sync: SyncNever})
+	f.run(time.Second)
+	var saved []Input
+	step := func(in ...Input) (kinds []frameKind) {
+		for _, effect := range f.nodes["b"].d.Step(f.now, in...) {
+			switch e := effect.(type) {
+			case Transmit:
+				kinds = append(kinds, frameKind(e.Payload[1]))
+			case Save:
+				saved = append(saved, Saved{Number: e.Number, Err: e.Write()})
+			}
+		}
+		return kinds
+	}
+	step(f.nodes["b"].in...)
+	f.put("b", "t", "k", "v")
+	f.core("b").nextHello = f.now
+	before = step(Arrived{From: f.core("a").cfg.Actor.String(), Payload: frame(f.core("a"))}, Tick{})
+	afterwards = step(saved...)
+	f.start("b")
+	require.Equal(t, "v", f.values("b", "t", "k"))
+	return before, afterwards
+}
+
+func TestHellosAndClocksWaitForTheDisc(t *testing.T) {
+	before, afterwards := toldAround(t, func(a *Core) []byte {
+		return a.codec.frame(frameProbe, probeOf("t", 1, a.space.replicated("t", 1)))
+	})
+	require.Equal(t, []frameKind{frameMutations}, before)
+	require.Subset(t, afterwards, []frameKind{frameHello, frameClocks})
+}
+
+// aboutTheDead asks about an incarnation that has left nothing.
+func aboutTheDead(c *Core) []closingActor {
+	return []closingActor{{Actor: clock.ActorFrom([16]byte{99}), Digest: c.closing.entriesDigest(nil)}}
+}
+
+func TestAgreementWaitsForTheDisc(t *testing.T) {
+	before, afterwards := toldAround(t, func(a *Core) []byte {
+		return a.codec.frame(frameClosing, closingFrame{Round: 1, Actors: aboutTheDead(a)})
+	})
+	require.NotContains(t, before, frameClosingReply)
+	require.Contains(t, afterwards, frameClosingReply)
+}
+
+func TestConclusionOfAnAgreementWaitsForTheDisc(t *testing.T) {
+	f := alone(t)
+	a := f.core("a")
+	f.put("a", "t", "k", "v")
+	a.closing.asked = aboutTheDead(a)
+	a.closing.concludeClosing()
+	require.Empty(t, a.space.seals(), "the record is a mutation, and would leave at once")
+	f.run(time.Second)
+	require.Len(t, a.space.seals(), 1)
+}
+
+func TestOneBatchHasAllPartitionsThatHaveChanged(t *testing.T) {
+	f := alone(t)
+	f.create("a", "u", TableOptions{Storage: OnDisc})
+	f.put("a", "t", "k", "v")
+	f.put("a", "u", "k", "v")
+	f.saved = nil
+	f.run(TickInterval / 2)
+	require.Len(t, f.saved, 1)
+	f.start("a")
+	require.Equal(t, "v", f.values("a", "t", "k"))
+	require.Equal(t, "v", f.values("a", "u", "k"))
+}
+
+func TestDataStayOnDiscUntilAReadyNodeKnowsOfALaterEpoch(t *testing.T) {
+	f := alone(t)
+	earlier := catalogue.PartitionID{Table: "t"}
+	require.True(t, f.core("a").keeper.isOver(earlier))
+	require.False(t, f.core("a").keeper.isOver(catalogue.PartitionID{Table: "t", Epoch: 2}))
+	require.False(t, f.core("a").keeper.isOver(catalogue.PartitionID{Table: "unknown", Epoch: 1}))
+	f.start("a")
+	require.False(t, f.core("a").keeper.isOver(earlier), "it is not ready")
 }
