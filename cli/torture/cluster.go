@@ -129,7 +129,8 @@ func (c *cluster) arguments(n *node) ([]string, error) {
 	return args, nil
 }
 
-// mourn waits for the end of a process; one that nobody asked for is a broken promise.
+// mourn waits for the end of a process; one that nobody asked for is a broken promise; but a kill may cut a
+// commit off that nobody was told of, and the node has to say so.
 func (c *cluster) mourn(ctx context.Context, n *node, p *process) {
 	<-p.done
 	if !p.wanted.Load() && ctx.Err() == nil {
@@ -185,7 +186,8 @@ func (n *node) hear(line string, l *ledger.Ledger) {
 	if err != nil {
 		l.Fail("the log of node %s cannot be written: %v", n.name, err)
 	}
-	if strings.Contains(line, "msg=alarm") || strings.Contains(line, `msg="audit:`) || strings.HasPrefix(line, "panic:") {
+	isAlarm := strings.Contains(line, "msg=alarm") && !strings.Contains(line, "a crash has cut off the last commits")
+	if isAlarm || strings.Contains(line, `msg="audit:`) || strings.HasPrefix(line, "panic:") {
 		l.Fail("node %s says: %s", n.name, line)
 	}
 }
