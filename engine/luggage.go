@@ -28,6 +28,8 @@ type luggage struct {
 	packedVolume
 	isKept bool // it is on disc
 	skip   int  // how many of the keys on disc an earlier process has written
+	// onDisc are the partitions that a later process finds whole.
+	onDisc map[*partition]bool
 
 	parts   []*partition // of the first table that are left
 	keys    []string     // of the first of these that are left
@@ -40,14 +42,15 @@ type luggage struct {
 func (s *space) setAside() *luggage {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	l := &luggage{facts: s.facts, tables: s.sortedTablesLocked()}
+	l := &luggage{facts: s.facts, tables: s.sortedTablesLocked(), onDisc: map[*partition]bool{}}
 	s.facts = catalogue.NewFacts()
 	s.facts.Version, s.facts.Judging, s.facts.Modules = l.facts.Version+1, l.facts.Judging+1, l.facts.Modules+1
 	for _, t := range l.tables {
-		s.closeLocked(t)
 		for _, p := range t.parts {
+			l.onDisc[p] = t.isKept && !p.isPartial.Load()
 			s.backlog.release(p.abandon())
 		}
+		s.closeLocked(t)
 	}
 	l.catalogue = s.catalogue.replace(newCatalogue(s.self))
 	s.setRetired(nil)
@@ -126,7 +129,7 @@ func (b *boot) unpackNext(l *luggage) (size int, more bool) {
 
 // isNews says whether the next key is still to be written, and counts it: their order is the same after a start from disc.
 func (l *luggage) isNews() bool {
-	if !l.parts[0].isKept() {
+	if !l.onDisc[l.parts[0]] {
 		return true
 	}
 	if l.skip > 0 {

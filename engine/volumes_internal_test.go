@@ -71,3 +71,20 @@ func TestWhatIsWrittenOfALuggageIsNotWrittenAgainAfterACrash(t *testing.T) {
 	_, err := f.core("a").space.table("ours")
 	require.ErrorIs(t, err, ErrNoTable, "another process had created it, and somebody has dropped it since")
 }
+
+func TestKeysOfALuggageThatAreWrittenAreCountedAndLeftOutAfterACrash(t *testing.T) {
+	f, slow := packed(t)
+	l := f.core("a").boot.luggage[0]
+	*slow = false
+	f.run(10 * time.Second)
+	require.Equal(t, 1, l.Written)
+
+	f, slow = packed(t)
+	f.core("a").boot.luggage[0].Written = 1 // and somebody has deleted that key since
+	f.run(time.Second)
+	f.kill("a")
+	*slow = false
+	f.start("a")
+	f.run(10 * time.Second)
+	require.Empty(t, f.values("b", "ours", "k"))
+}
