@@ -28,7 +28,7 @@ func (sh *shell) tableCommand() *cli.Command {
 					&cli.StringFlag{Name: "handler", Usage: "`PLUGIN` that judges its conflicts: an installed one, or " + joined(kvnode.Builtins()), DefaultText: "the one named like the table"},
 					&cli.BoolFlag{Name: "local", Usage: "do not replicate it"},
 					&cli.StringFlag{Name: "storage", Usage: "`WHERE` it is kept: memory, or disc, so that it outlives the processes", DefaultText: "as the node was started"},
-					&cli.StringFlag{Name: "sync", Usage: "`WHEN` a table on disc is written there: always, before a write is acknowledged; or a time such as 100ms, 10s at most, or never, which may lose the last writes when all its nodes die at once", DefaultText: "always"},
+					syncFlag(string(kv.SyncAlways)),
 					orderFlag(string(kv.AnyOrder)),
 					tableTTLFlag(string(kv.NoTTL)),
 				},
@@ -223,5 +223,13 @@ func (sh *shell) tableDo(verb func(*rest.Client, context.Context, string) error,
 			}
 			return sh.showDone(c, "table", args[0], done)
 		})
+	}
+}
+
+func syncFlag(usual string) cli.Flag {
+	return &cli.StringFlag{
+		Name: "sync", DefaultText: usual,
+		Usage: "`WHEN` a table on disc is written there: always, before a write is acknowledged; " +
+			"or a time such as 100ms, 10s at most, or never, which may lose the last writes when all its nodes die at once",
 	}
 }

@@ -23,12 +23,14 @@ func (sh *shell) tableAlterCommand() *cli.Command {
 			&cli.StringFlag{Name: "deletes", Usage: "`WHAT` becomes of deletes: hidden or visible", DefaultText: asItIs},
 			&cli.StringFlag{Name: "handler", Usage: "`PLUGIN` that judges its conflicts: an installed one, or " + joined(kvnode.Builtins()), DefaultText: asItIs},
 			&cli.StringFlag{Name: "storage", Usage: "`WHERE` it is kept: memory or disc", DefaultText: asItIs},
-			&cli.StringFlag{Name: "sync", Usage: "`WHEN` a table on disc is written there: always, a time such as 100ms, or never", DefaultText: asItIs},
+			syncFlag(asItIs),
+			&cli.StringFlag{Name: "type", Hidden: true}, // the node says why these cannot change
+			&cli.BoolFlag{Name: "local", Hidden: true},
 			orderFlag(asItIs),
 			tableTTLFlag(asItIs),
 		},
 		Action: sh.tableAlter,
-	}, "kvnode table alter carts --ack quorum", "kvnode table alter carts --unresolved lww --handler set-union")
+	}, "kvnode table alter carts --ack quorum", "kvnode table alter carts --unresolved lww --ttl 7d")
 }
 
 func (sh *shell) tableAlter(c *cli.Context) error {

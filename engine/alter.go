@@ -3,16 +3,19 @@ package engine
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/replica"
 )
 
 // AlterTable gives a table other options in the whole cluster; zero fields of o stay as they are. A
 // table cannot become another type, nor change whether it is replicated. When both sides of a split
 // alter a table all changes hold, and of one option the later one. A table in memory has no sync.
+// A handler that replaces another one has to be installed or built in: ErrNoPlugin.
 //
 // With storage OnDisc it returns once every connected member with a disc has the table there, which
 // takes as long as writing it does. Meanwhile the table serves as one in memory, and its options say
@@ -31,7 +34,7 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 	}
 	changes := catalogue.Differences(t.options, wanted)
 	awaitsDisc := o.Storage == OnDisc && (t.needsShift(OnDisc) || t.shift.Stamp != 0)
-	if len(changes) == 0 && !t.needsShift(o.Storage) && !awaitsDisc {
+	if len(changes) == 0 && !t.needsShift(o.Storage) && !awaitsDisc && !e.core.space.hasOtherHandler(t, o.Handler) {
 		return e.Table(ctx, name)
 	}
 	if err := e.prepareAltered(ctx, t, o); err != nil {
@@ -40,15 +43,18 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 	if err = e.writeAltered(ctx, t, changes, o.Storage); err == nil && awaitsDisc {
 		err = e.awaitOnDisc(ctx, t)
 	}
+	if err == nil && o.Handler != "" {
+		err = e.renewBuiltin(ctx, e.core.space.current(t))
+	}
 	if err != nil {
 		return TableInfo{}, err
 	}
 	return e.Table(ctx, name)
 }
 
-// prepareAltered refuses options that the cluster cannot have, and brings in the handler that they name.
+// prepareAltered refuses options that the cluster cannot have, and brings in the handler that they name, or puts it in force.
 func (e *Engine) prepareAltered(ctx context.Context, t *table, o TableOptions) error {
-	if err := e.core.needs(releaseFour, "options that change"); err != nil {
+	if err := e.core.needsFour("options that change"); err != nil {
 		return err
 	}
 	if o.Local = t.options.Local; o.Storage == OnDisc {
@@ -56,7 +62,20 @@ func (e *Engine) prepareAltered(ctx context.Context, t *table, o TableOptions) e
 			return err
 		}
 	}
-	return e.bringIn(ctx, o.Handler)
+	if !e.core.space.hasOtherHandler(t, o.Handler) {
+		return e.bringIn(ctx, o.Handler)
+	}
+	if _, err := e.Activate(ctx, t.name, o.Handler); err != nil {
+		return fmt.Errorf("replace the handler by %s ('kvnode plugin disable' lets none judge): %w", o.Handler, err)
+	}
+	return nil
+}
+
+// hasOtherHandler says whether a handler is wanted, and another one is in force or this one disabled.
+// The option alone would not replace one that was activated.
+func (s *space) hasOtherHandler(t *table, wanted string) bool {
+	rec, ok := s.handler(t)
+	return wanted != "" && ok && (rec.Plugin != wanted || rec.Disabled)
 }
 
 // altered are the options of a table once those are changed that o names.
@@ -100,10 +119,21 @@ func (e *Engine) writeAltered(ctx context.Context, t *table, changes map[string]
 	return e.awaitRecord(ctx, dots...)
 }
 
-// dropAltered deletes what is known of the options of a table that is gone.
+// dropAltered deletes what is known of the options of a table that is gone. Records of a later table of that name stay.
 func (g *ground) dropAltered(table string) {
 	g.space.mu.RLock()
 	keys := g.space.facts.AlteredKeys(table)
+	epoch := g.space.facts.Tables[table].Epoch
 	g.space.mu.RUnlock()
-	g.deleteRecords(keys)
+	for _, key := range keys {
+		_, events, err := g.decideCatalogue(key, g.stamp(), func(held []replica.Version) ([]byte, error) {
+			if catalogue.AlteredEpoch(g.codec.Codec, held) >= epoch {
+				return nil, errAsItIs
+			}
+			return nil, nil
+		})
+		if !errors.Is(err, errAsItIs) {
+			g.reportWritten(events, err)
+		}
+	}
 }

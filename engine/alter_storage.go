@@ -37,6 +37,9 @@ func (g *ground) beginShift(t *table, to Storage) (clock.Dot, []Event, error) {
 		if before.Epoch > t.epoch {
 			return nil, ErrNoTable
 		}
+		if to == OnDisc && before.Epoch == t.epoch && before.Stage != catalogue.InMemory {
+			return g.codec.Encode(before), nil // somebody was faster
+		}
 		next.Stamp = max(uint64(now), before.Stamp+1)
 		return g.codec.Encode(next), nil
 	})

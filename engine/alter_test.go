@@ -204,3 +204,22 @@ func TestTableInMemoryHasNoSyncAfterASplit(t *testing.T) {
 		has(engine.OnDisc, "")
 	})
 }
+
+func TestAlteredHandlerReplacesOneThatWasActivated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := open(t, "union", "a", "b")
+		a := c.Node("a")
+		fork(t, a, "k", "1", "2")
+		_, err := a.InstallPlugin(t.Context(), "other", []byte("latest"), engine.Limits{})
+		require.NoError(t, err)
+		_, err = a.Activate(t.Context(), "carts", "other")
+		require.NoError(t, err)
+		_, err = a.AlterTable(t.Context(), "carts", engine.TableOptions{Handler: "misspelt", Ack: engine.AckOne})
+		require.ErrorIs(t, err, engine.ErrNoPlugin)
+		require.Equal(t, engine.AckAll, info(t, a, "carts").Options.Ack)
+		everywhere(t, c, "k", "2")
+		_, err = a.AlterTable(t.Context(), "carts", engine.TableOptions{Handler: "carts"})
+		require.NoError(t, err)
+		everywhere(t, c, "k", "1,2")
+	})
+}

@@ -226,6 +226,9 @@ func (c *closing) agrees(q closingActor) bool {
 	if alive || !c.boot.ready || c.leaving != nil || len(c.repair.taking)+len(c.repair.serving) > 0 {
 		return false
 	}
+	if c.space.hasDisc() && c.space.shelf.Load().next() != nil {
+		return false // a start would not find what it agrees to have
+	}
 	if q.Retire {
 		return c.isOver(q.Actor)
 	}

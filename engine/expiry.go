@@ -62,7 +62,7 @@ func (g *ground) limit(t *table, ws []replica.Write, kvs []KV, o WriteOptions) e
 	if !expires {
 		return nil
 	}
-	return g.needs(releaseFour, "expiry")
+	return g.needsFour("expiry")
 }
 
 // lasting lets the value of a task end after the time to live of the write, counted from when its home

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -107,10 +108,12 @@ func (t task) endOfCount(given, there replica.Moment, exists bool) replica.Momen
 func addDecimal(value []byte, by int64) (next []byte, sum int64, err error) {
 	n, ok := counter.Plain(value)
 	switch sum = n + by; {
+	case !ok && bytes.HasPrefix(value, []byte("@")):
+		return nil, 0, fmt.Errorf("%.32q may be the lines of a counter, and the table's handler is not %s", value, counterHandler)
 	case !ok:
 		return nil, 0, fmt.Errorf("%.32q is no whole number of 64 bits", value)
 	case sum < n != (by < 0):
-		return nil, 0, counter.ErrRange
+		return nil, 0, fmt.Errorf("%d and %d: %w", n, by, counter.ErrRange)
 	}
 	return strconv.AppendInt(nil, sum, 10), sum, nil
 }

@@ -153,9 +153,9 @@ func TestOneBatchHasAllPartitionsThatHaveChanged(t *testing.T) {
 func TestDataStayOnDiscUntilAReadyNodeKnowsOfALaterEpoch(t *testing.T) {
 	f := alone(t)
 	earlier := catalogue.PartitionID{Table: "t"}
-	require.True(t, f.core("a").keeper.isOver(earlier))
-	require.False(t, f.core("a").keeper.isOver(catalogue.PartitionID{Table: "t", Epoch: 2}))
-	require.False(t, f.core("a").keeper.isOver(catalogue.PartitionID{Table: "unknown", Epoch: 1}))
+	require.True(t, f.core("a").keeper.isOverLocked(earlier))
+	require.False(t, f.core("a").keeper.isOverLocked(catalogue.PartitionID{Table: "t", Epoch: 2}))
+	require.False(t, f.core("a").keeper.isOverLocked(catalogue.PartitionID{Table: "unknown", Epoch: 1}))
 	f.start("a")
-	require.False(t, f.core("a").keeper.isOver(earlier), "it is not ready")
+	require.False(t, f.core("a").keeper.isOverLocked(earlier), "it is not ready")
 }

@@ -71,12 +71,12 @@ func (h helloFrame) digests() []tableDigest {
 // understands says whether every known member understands what a release has brought. It is cheap, and safe for concurrent use.
 func (s *space) understands(r Release) bool { return Release(s.release.Load()) >= r }
 
-// needs refuses something that a release has brought while some member does not understand it.
-func (g *ground) needs(r Release, what string) error {
-	if g.space.understands(r) {
+// needsFour refuses something that the fourth release has brought while some member does not understand it.
+func (g *ground) needsFour(what string) error {
+	if g.space.understands(releaseFour) {
 		return nil
 	}
-	return fmt.Errorf("%s: %w (%s)", what, kv.ErrOldMembers, g.published.Load().before(r))
+	return fmt.Errorf("%s: %w (%s)", what, kv.ErrOldMembers, g.published.Load().before(releaseFour))
 }
 
 // noteReleases finds out what all known members understand. A node that does not know yet who the members are takes them to be of the first release.

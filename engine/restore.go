@@ -99,7 +99,7 @@ func (o *restoration) survey(ctx context.Context, r archive.Record) error {
 	case r.Table != nil:
 		o.now = nil
 	case r.Entry != nil && o.now != nil && slices.ContainsFunc(r.Entry.Versions, func(v archive.Version) bool { return v.Expires != 0 }):
-		return o.core.needs(releaseFour, "expiry")
+		return o.core.needsFour("expiry")
 	}
 	return nil
 }

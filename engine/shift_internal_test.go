@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/clock"
 )
 
 // shiftKeys is how many keys make a table of some pieces.
@@ -171,4 +173,37 @@ func TestTableThatShiftsWhileADiscIsFilledGetsThere(t *testing.T) {
 	f.run(2 * time.Second)
 	require.True(t, f.core("a").space.hasDisc())
 	require.Len(t, f.found("a"), 300)
+}
+
+func TestSecondShiftToDiscLeavesTheTableThere(t *testing.T) {
+	f := withPieces(t, InMemory)
+	stale, err := f.core("a").space.table("t")
+	require.NoError(t, err)
+	f.shift(OnDisc)
+	f.run(2 * time.Second)
+	_, _, err = f.core("a").beginShift(stale, OnDisc)
+	require.NoError(t, err)
+	require.True(t, f.isOnDisc())
+}
+
+func TestDropThatEndsLateLeavesTheNextTableOnDisc(t *testing.T) {
+	f := withPieces(t, InMemory)
+	f.call("b", func(ctx context.Context, e *Engine) error { return e.DropTable(ctx, "t") })
+	f.run(200 * time.Millisecond)
+	f.create("a", "t", TableOptions{})
+	f.shift(OnDisc)
+	f.run(time.Second)
+	f.core("b").dropAltered("t")
+	f.run(time.Second)
+	require.True(t, f.isOnDisc())
+}
+
+func TestNodeAgreesToNoSealWhileItsDiscLacksPieces(t *testing.T) {
+	f := withPieces(t, InMemory)
+	c := &f.core("a").closing
+	seal := closingActor{Actor: clock.ActorFrom([16]byte{99}), Digest: c.entriesDigest(nil)}
+	f.shift(OnDisc)
+	require.False(t, c.agrees(seal))
+	f.run(3 * time.Second)
+	require.True(t, c.agrees(seal))
 }

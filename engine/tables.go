@@ -67,7 +67,7 @@ func (g *ground) creationAsked(held []replica.Version, there catalogue.TableFact
 func (g *ground) creatable(o TableOptions, instead string) (TableOptions, error) {
 	o, err := g.stored(o, instead)
 	if o = recorded(o); err == nil && (o.Order != "" || o.TTL != "") {
-		err = g.needs(releaseFour, "a table with an order or a time to live")
+		err = g.needsFour("a table with an order or a time to live")
 	}
 	return o, err
 }

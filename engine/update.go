@@ -82,7 +82,7 @@ func (e *Engine) updatable(ctx context.Context, name, key string, o WriteOptions
 	if err != nil {
 		return nil, err
 	}
-	return t, e.core.needs(releaseFour, what)
+	return t, e.core.needsFour(what)
 }
 
 // revision makes the write of a key out of what is there; kv.ErrLeaveKey stands for none.

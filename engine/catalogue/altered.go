@@ -3,6 +3,7 @@ package catalogue
 import (
 	"strings"
 
+	"github.com/kvnode/kvnode/engine/record"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -62,6 +63,17 @@ func (f *Facts) AlteredKeys(table string) (keys []string) {
 		keys = append(keys, KeyOfShift(table))
 	}
 	return keys
+}
+
+// AlteredEpoch is the latest epoch of a table that the versions of one of these records name.
+func AlteredEpoch(c record.Codec, versions []replica.Version) uint64 {
+	epoch := ShiftOf(c, versions).Epoch
+	for _, v := range versions {
+		if a, err := record.Decode[Altered](c, v.Value); err == nil {
+			epoch = max(epoch, a.Epoch)
+		}
+	}
+	return epoch
 }
 
 // learnAltered keeps what an option of a table has become, and names the table.
