@@ -3,6 +3,7 @@ package kvnode_test
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -73,6 +74,26 @@ func TestSecondNodeInADirectoryIsRefused(t *testing.T) {
 	_, err := kvnode.Open(ctx, onDisc("b", dir))
 	require.ErrorIs(t, err, kvnode.ErrStore)
 	require.ErrorContains(t, err, "belongs to another node that is running")
+}
+
+func TestSecondNodeInADirectoryWaitsForTheFirstAndThenDoesWithoutADisc(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	first, err := kvnode.Open(t.Context(), onDisc("a", dir))
+	require.NoError(t, err)
+	_, err = first.CreateTable(patient(t), "t", kvnode.TableOptions{})
+	require.NoError(t, err)
+	left := make(chan error)
+	time.AfterFunc(time.Second, func() { left <- first.Close(t.Context()) })
+	_, err = open(t, onDisc("a", dir)).Table(patient(t), "t")
+	require.NoError(t, errors.Join(err, <-left), "it has taken over")
+
+	cfg := local("b")
+	logger, log := captureLog()
+	cfg.DataDir, cfg.Logger = dir, logger
+	_, err = open(t, cfg).CreateTable(patient(t), "u", kvnode.TableOptions{})
+	require.NoError(t, err)
+	require.Contains(t, log(), "this node has nothing on disc")
 }
 
 func TestDataOfAnotherClusterAreRefused(t *testing.T) {
