@@ -3,8 +3,7 @@ package cli
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/kvnode/kvnode/kv"
@@ -51,27 +50,36 @@ func (j entryJSON) kv() (kv.KV, error) {
 type importedJSON struct {
 	entryJSON
 
-	// TTL is a number of seconds, or a string as for --ttl. No export has it, so it overrules what one says of the end.
-	TTL *json.RawMessage `json:"ttl"`
+	// Other fields are passed over, but with one of these somebody means the key to end.
+	TTL       any `json:"ttl"`
+	Expire    any `json:"expire"`
+	Expiry    any `json:"expiry"`
+	ExpiresAt any `json:"expires_at"`
 }
 
-// imported is what an entry of a file stores, with its own time to live; 0 when it has none.
+// imported is what an entry of a file stores.
 type imported struct {
 	kv.KV
 
-	ttl time.Duration
+	isMisspelt bool
+}
+
+// hasEnded says whether all values of the entry have.
+func (i imported) hasEnded(now time.Time) bool {
+	lasts := func(v kv.Version) bool { return !v.Deleted && (v.Expires.IsZero() || v.Expires.After(now)) }
+	if len(i.Siblings) == 0 {
+		return !lasts(kv.Version{Expires: i.Expires})
+	}
+	return !slices.ContainsFunc(i.Siblings, lasts) && slices.ContainsFunc(i.Siblings, func(v kv.Version) bool { return !v.Deleted })
+}
+
+// isMisspelt says whether the entry seems to name an end, and will have none by that.
+func (j importedJSON) isMisspelt() bool {
+	return j.Expires.IsZero() && (j.TTL != nil || j.Expire != nil || j.Expiry != nil || j.ExpiresAt != nil)
 }
 
 func (j importedJSON) imported() (item imported, err error) {
-	if j.TTL != nil {
-		if item.ttl, err = parseTTL(strings.Trim(string(*j.TTL), `"`)); err != nil {
-			return item, err
-		}
-		j.Expires, j.TTLMillis, j.Persistent = time.Time{}, 0, false
-		for i := range j.Siblings {
-			j.Siblings[i].Expires = time.Time{}
-		}
-	}
+	item.isMisspelt = j.isMisspelt()
 	item.KV, err = j.kv()
 	return item, err
 }

@@ -106,7 +106,7 @@ func stepAfter(code string) string {
 	case "conflict":
 		return "read the key again with 'kvnode get TABLE KEY --output json' and write with its context"
 	case "not_number":
-		return "see the value with 'kvnode get TABLE KEY', or begin anew with 'kvnode put TABLE KEY 0'"
+		return "see the value with 'kvnode get TABLE KEY', and its number with --number; 'kvnode put TABLE KEY N' sets one"
 	case "too_many_siblings":
 		return "read the key and write it without --context: that replaces all of them"
 	case "not_ready", "closed", "overloaded":

@@ -8,7 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -41,10 +40,10 @@ func (sh *shell) putFrom(c *cli.Context, opts []rest.WriteOption) error {
 	}
 	return sh.stream(c, func(ctx context.Context, client *rest.Client) error {
 		replaced := 0
-		b := &batches{at: map[string]int{}, store: func(batch []kv.KV, more ...rest.WriteOption) error {
+		b := &batches{at: map[string]int{}, store: func(batch []kv.KV) error {
 			ctx, cancel := within(ctx, c)
 			defer cancel()
-			written, err := client.Put(ctx, args[0], batch, slices.Concat(opts, more)...)
+			written, err := client.Put(ctx, args[0], batch, opts...)
 			for _, n := range written.Replaced {
 				replaced += n
 			}
@@ -52,6 +51,12 @@ func (sh *shell) putFrom(c *cli.Context, opts []rest.WriteOption) error {
 		}}
 		err := errors.Join(b.read(source), source.Close())
 		sh.say("put %d entries into %s", b.done, args[0])
+		if b.ended > 0 {
+			sh.say("left out %d whose time to live is over by the clock of this machine", b.ended)
+		}
+		if b.misspelt > 0 {
+			sh.say(`line %d has a field that is passed over: a key ends by --ttl, or by "expires":"2030-01-31T12:00:00Z"`, b.misspelt)
+		}
 		if replaced > 0 {
 			sh.say("replaced %d siblings: 'kvnode conflict ls --table %s' lists the conflicts that they were", replaced, args[0])
 		}
@@ -74,16 +79,14 @@ func (sh *shell) open(c *cli.Context) (io.ReadCloser, error) {
 
 // batches gathers entries and stores many at once.
 type batches struct {
-	store func([]kv.KV, ...rest.WriteOption) error
+	store func([]kv.KV) error
 	// batch are the entries to store, and at their places by key: of those with one key the last counts. They are gathered from so many entries, of size
 	// bytes, that begin in the lines first to last.
 	batch                       []kv.KV
 	at                          map[string]int
 	gathered, size, first, last int
-	// ttl is the time to live that all entries of the batch name, or 0. It is sent as it is, so that the clock of this machine does not count.
-	ttl time.Duration
-	// done counts the entries that are stored.
-	done int
+	// done counts the entries that are stored, ended those that would only remove what is there. misspelt is the first line that seems to name an end.
+	done, ended, misspelt int
 }
 
 // read stores the entries of a text. One that is wrong ends it; those before it are stored.
@@ -119,13 +122,20 @@ func (b *batches) bad(err error) error {
 }
 
 func (b *batches) add(item imported, v input.Value) error {
-	if item.ttl != b.ttl || b.size+len(v.Raw) > batchBytes {
+	if item.isMisspelt && b.misspelt == 0 {
+		b.misspelt = v.Line
+	}
+	if item.hasEnded(time.Now()) {
+		b.ended++
+		return nil
+	}
+	if b.size+len(v.Raw) > batchBytes {
 		if err := b.flush(); err != nil {
 			return err
 		}
 	}
 	if b.gathered == 0 {
-		b.first, b.ttl = v.Line, item.ttl
+		b.first = v.Line
 	}
 	if at, again := b.at[item.Key]; again {
 		b.batch[at] = item.KV
@@ -144,11 +154,7 @@ func (b *batches) flush() error {
 	if b.gathered == 0 {
 		return nil
 	}
-	var opts []rest.WriteOption
-	if b.ttl != 0 {
-		opts = append(opts, rest.WithTTL(b.ttl))
-	}
-	if err := b.store(b.batch, opts...); err != nil {
+	if err := b.store(b.batch); err != nil {
 		return fmt.Errorf("put %s: %w", b.lines(), err)
 	}
 	b.done += b.gathered
@@ -174,6 +180,8 @@ func parseEntry(v input.Value) (imported, error) {
 	err := json.Unmarshal(v.Raw, &entry)
 	if wrong, ok := errors.AsType[*time.ParseError](err); ok {
 		err = fmt.Errorf("%s is no moment such as 2030-01-31T12:00:00Z", quoted(wrong.Value))
+	} else if err != nil && strings.HasPrefix(err.Error(), "Time.UnmarshalJSON") { // it has no type
+		err = errors.New(`a moment is a string, as in "expires":"2030-01-31T12:00:00Z"; --ttl gives a time from now`)
 	}
 	if err != nil {
 		return imported{}, &input.Error{Line: v.Line, Err: errors.New(withoutCode(err))}

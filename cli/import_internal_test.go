@@ -7,13 +7,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/rest"
 )
 
 func TestALargeEntryIsImportedAlone(t *testing.T) {
 	t.Parallel()
 	var sizes []int
-	b := &batches{at: map[string]int{}, store: func(batch []kv.KV, _ ...rest.WriteOption) error {
+	b := &batches{at: map[string]int{}, store: func(batch []kv.KV) error {
 		sizes = append(sizes, len(batch))
 		return nil
 	}}

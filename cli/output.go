@@ -1,8 +1,9 @@
 package cli
 
 import (
+	"bufio"
+	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"strconv"
@@ -74,12 +75,15 @@ func asOutput(err error) error {
 
 // grid is a table that aligns its columns. It keeps its first error for flush.
 type grid struct {
-	w   *tabwriter.Writer
+	w *tabwriter.Writer
+	// out gathers the cells, so that the lines of processes which share a pipe stay whole.
+	out *bufio.Writer
 	err error
 }
 
 func newGrid(w io.Writer) *grid {
-	return &grid{w: tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)}
+	out := bufio.NewWriter(w)
+	return &grid{w: tabwriter.NewWriter(out, 0, 0, 2, ' ', 0), out: out}
 }
 
 // row writes the cells of one line.
@@ -102,7 +106,7 @@ func (g *grid) fact(name, value string) {
 
 // flush aligns what was written and prints it.
 func (g *grid) flush() error {
-	return asOutput(errors.Join(g.err, g.w.Flush()))
+	return asOutput(cmp.Or(g.err, g.w.Flush(), g.out.Flush()))
 }
 
 // maxQuoted is how many bytes of a name or key a message shows.

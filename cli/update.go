@@ -59,6 +59,9 @@ func (sh *shell) incr(c *cli.Context) error {
 			return usagef("N is a whole number of 64 bits, not %s", quoted(args[2]))
 		}
 	}
+	if by == 0 && c.IsSet("ttl") {
+		return usagef("adding 0 only reads: 'kvnode expire TABLE KEY TIME' lets the key end")
+	}
 	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
 		sum, err := client.Incr(ctx, table, key, by, opts...)
 		if err != nil {
@@ -73,7 +76,7 @@ func stepAfterIncr(err error) string {
 	const look = "read the number with 'kvnode incr TABLE KEY 0' before you count again"
 	switch code := rest.ProblemOf(err).Code; code {
 	case "not_acknowledged", "peer_failed", "deadline_exceeded":
-		return "it may have counted: " + look
+		return "it may have counted, or do so when a member that is away comes back: " + look
 	case "unreachable":
 		return stepAfter(code) + "; if the connection broke it may have counted: " + look
 	case "conflict":

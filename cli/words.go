@@ -64,9 +64,10 @@ func wordsOf(path string) []synonyms {
 // firstWords are what stands right behind the program's name elsewhere.
 func firstWords() []synonyms {
 	return []synonyms{
-		{"put", "set setnx mset hset write store insert add update upsert replace edit apply assign publish pub"},
+		{"put", "set mset hset write store insert add update upsert replace edit apply assign publish pub"},
 		{"put|get|del|match|watch", "kv"},
 		{"put --from|restore", "import load"},
+		{"put --if-absent", "setnx hsetnx"},
 		{"put --ttl", "setex psetex ex px"},
 		{"put --ttl|expire", "lease"},
 		{"expire", "pexpire expireat pexpireat expiry getex touch keep-alive renew"},
@@ -111,7 +112,7 @@ func absent(word string) string {
 	case "stop", "shutdown", "quit", "exit", "down", "kill", "restart":
 		return "A node ends in order when its process is interrupted. "
 	case "ttl", "pttl", "expiretime", "timetolive":
-		return "'kvnode get TABLE KEY --siblings' shows the time that a key has left; 'kvnode expire' and 'kvnode put --ttl' set it. "
+		return "'kvnode get TABLE KEY --siblings' shows the time that a key has left; 'kvnode expire TABLE KEY TIME' and 'kvnode put --ttl' set it. "
 	case "decr", "decrby", "decrement", "by":
 		return "'kvnode incr TABLE KEY N' adds N, and 'kvnode incr TABLE KEY -1' counts down. "
 	case "append":

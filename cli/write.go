@@ -32,7 +32,7 @@ func (sh *shell) putCommand() *cli.Command {
 		Name: "put", Usage: "store a value, or many from a file", ArgsUsage: "TABLE KEY VALUE | TABLE --from FILE",
 		Description: "The value '-' is read from stdin. --from reads JSON like {\"key\":\"k\",\"value\":\"v\"}, one after the other or in an array, as 'kvnode match --output\n" +
 			"json' prints it; bytes that are not text are in \"key_base64\" and \"value_base64\". Of a key that comes twice the last entry counts.\n" +
-			"An entry ends after its \"ttl\" if it has one, or else as its \"expires\" or \"persistent\" says; --ttl is for the others.",
+			"An entry ends as its \"expires\" or \"persistent\" says; --ttl is for the others.",
 		Flags: writeFlags(
 			&cli.BoolFlag{Name: "if-absent", Usage: "write only when the key is absent"},
 			&cli.StringFlag{Name: "ttl", Usage: "`TIME` after which the key ends: " + times, DefaultText: "the table's"},

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/kvnode/kvnode/kv"
@@ -55,7 +56,7 @@ func (s *Server) expiresParam(r *http.Request) (time.Time, error) {
 	case !s.hasUpdater():
 		return time.Time{}, errLacksExpiry
 	}
-	moment, err := time.Parse(time.RFC3339, query.Get("expires"))
+	moment, err := time.Parse(time.RFC3339, strings.ReplaceAll(query.Get("expires"), " ", "+")) // in a query + stands for a space
 	if err != nil || moment.IsZero() {
 		return time.Time{}, fmt.Errorf("%w: expires is a moment such as 2030-01-31T12:00:00Z, not %.40q", ErrBadRequest, query.Get("expires"))
 	}
@@ -71,7 +72,7 @@ func hasMoment(item kv.KV) bool {
 func checkEnd(e kv.Entry) error {
 	switch {
 	case e.Expires.IsZero() && e.TTL != 0:
-		return fmt.Errorf("%w: key %.64q has ttl_ms without expires: it only tells what was left at a read; leave it out, and write with a ttl", ErrBadRequest, e.Key)
+		return fmt.Errorf("%w: key %.64q has ttl_ms without expires: it only tells what was left at a read; leave it out, and write with a ttl (?ttl=60 over HTTP, --ttl 60)", ErrBadRequest, e.Key)
 	case !e.Expires.IsZero() && e.Persistent:
 		return fmt.Errorf("%w: key %.64q: give expires or persistent, not both", ErrBadRequest, e.Key)
 	}
