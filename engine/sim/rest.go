@@ -213,6 +213,9 @@ func (n *node) kept(s *story, e *ghost.Event) bool {
 	if by, ok := n.w.brought[e]; ok {
 		return n.kept(by.story, by.event)
 	}
+	if held, err := n.driver.Held(s.ID.table, s.ID.key); err == nil && held.Epoch == s.ID.epoch && held.Lost(e.Dot) {
+		e.Lost = true // where it was known from its successors alone, no clock has changed by that
+	}
 	switch {
 	case n.has(s.ID, e), e.Over: // the record that said that it is over may have been dropped
 		return true
