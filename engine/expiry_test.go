@@ -3,6 +3,7 @@ package engine_test
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -256,7 +257,7 @@ func TestTimeToLiveBeginsWhenTheHomeDecides(t *testing.T) {
 						r, err := n.Incr(t.Context(), "carts", key, 1)
 						got[i] = err == nil && r.Number == 1
 					} else {
-						got[i] = tryPut(t.Context(), n, key, fmt.Sprint(i), kv.IfAbsent()) == nil
+						got[i] = tryPut(t.Context(), n, key, strconv.Itoa(i), kv.IfAbsent()) == nil
 					}
 					return nil
 				})

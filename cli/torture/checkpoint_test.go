@@ -118,6 +118,7 @@ func TestLogOfANodeIsKeptAndAnAlarmInItIsABrokenPromise(t *testing.T) {
 	w := newLineWriter(func(line string) { n.hear(line, l) })
 	text := `node n0 of cluster c: HTTP on 127.0.0.1:1, routes on 127.0.0.1:2, known to others as 127.0.0.1:3
 level=INFO msg="member down" node=n0 peer=n1 incarnation=x
+level=ERROR msg=alarm node=n0 error="a crash has cut off the last commits: log 1 ends within a commit"
 `
 	for _, part := range []string{text[:20], text[20:150], text[150:]} {
 		written, err := w.Write([]byte(part))
