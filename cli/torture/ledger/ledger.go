@@ -48,7 +48,7 @@ type story struct {
 	writes []*Write
 	// visible is what a reader has to be shown, or something that has replaced it, by node.
 	visible map[string][]*Write
-	// reads are those that had to show something.
+	// reads are those since the first of these.
 	reads []*Sight
 }
 
@@ -218,8 +218,7 @@ func (l *Ledger) Show(r *Sight, where string, values []string) {
 	l.counts.Reads++
 	r.where, r.ended = where, l.tickLocked()
 	r.seen = l.lookLocked(r.place, where, values)
-	if len(r.must) > 0 {
-		s := l.storyLocked(r.place)
+	if s := l.stories[r.place]; s != nil {
 		s.reads = append(s.reads, r)
 	}
 }

@@ -63,6 +63,7 @@ func (l *Ledger) Checkpoint(held map[Place][]string) {
 		l.checkLostLocked(p, s.writes, found)
 		l.checkReplacedLocked(p, s.writes, found)
 		l.checkReadsLocked(p, s)
+		l.noteRevivedLocked(s, found)
 	}
 	for p, s := range l.stories {
 		l.buryLocked(s, held[p])
@@ -108,13 +109,27 @@ func (l *Ledger) checkReplacedLocked(p Place, writes, held []*Write) {
 // may have replaced it by then.
 func (l *Ledger) checkReadsLocked(p Place, s *story) {
 	for _, r := range s.reads {
-		if l.lostSinceLocked(r.begun) > 0 {
+		if len(r.must) == 0 || l.lostSinceLocked(r.begun) > 0 {
 			continue
 		}
 		excused := excusedBy(r.seen, s.writes, r.ended)
 		for _, w := range r.must {
 			if _, ok := excused[w]; !ok && !slices.Contains(r.seen, w) {
 				l.failLocked(p, "%s shows %v, and not %s, which was acknowledged there", r.where, idsOf(r.seen), w.ID)
+			}
+		}
+	}
+}
+
+// noteRevivedLocked notes for each reader what stands, though it may have seen that replaced.
+func (l *Ledger) noteRevivedLocked(s *story, held []*Write) {
+	for _, r := range s.reads {
+		for _, w := range held {
+			if w.begun > r.ended || slices.Contains(r.seen, w) {
+				continue
+			}
+			if _, ok := excusedBy(r.seen, s.writes, r.ended)[w]; ok {
+				r.revived = append(r.revived, w)
 			}
 		}
 	}
@@ -150,7 +165,19 @@ func excusedBy(shown, writes []*Write, moment int) map[*Write]struct{} {
 		}
 		grows = len(excused) > before
 	}
+	for _, w := range slices.AppendSeq(roots, maps.Keys(excused)) {
+		for _, gone := range w.revived() {
+			excused[gone] = struct{}{}
+		}
+	}
 	return excused
+}
+
+func (w *Write) revived() []*Write {
+	if w.Read == nil {
+		return nil
+	}
+	return w.Read.revived
 }
 
 // blindUntil returns when the last of the blind ones among these writes ended.

@@ -87,6 +87,9 @@ type Sight struct {
 	// must is what the node that answers has acknowledged, and no later write there has replaced.
 	must []*Write
 	seen []*Write
+	// revived may have been replaced for this reader, by a write that was lost since. They stand
+	// again, and its token covers them.
+	revived []*Write
 
 	begun, ended int
 }
