@@ -74,7 +74,9 @@ func (d *Disc) write(on engine.Records, changes []engine.DiskChange) error {
 	d.mu.Lock()
 	slow := d.slow
 	d.mu.Unlock()
-	<-time.After(slow)
+	if slow > 0 { // timers that are due at once share one context of the race detector in a bubble, and crash it
+		<-time.After(slow)
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.full {
