@@ -68,6 +68,7 @@ type trip struct {
 	home    clock.Actor
 	number  uint64
 	isFinal bool
+	passes  int                 // how many were asked since the last tick that found no home
 	had     [][]replica.Version // of the keys, when it began
 	again   time.Time
 	here    *request // where this node is the home
@@ -130,20 +131,31 @@ func (s *errands) route(was *trip, named []clock.Actor) {
 	}
 	var trips []*trip
 	for i, place := range was.places {
-		home := s.members.homeOf(t, e.ws[place].Key)
-		if named != nil && s.mayAsk(named[i]) {
-			home = named[i]
+		home, isFinal := s.members.homeOf(t, e.ws[place].Key), false
+		if named != nil {
+			home, isFinal = s.passOn(was, named[i])
 		}
 		at := slices.IndexFunc(trips, func(r *trip) bool { return r.home == home })
 		if at < 0 || e.singly {
-			at, trips = len(trips), append(trips, &trip{errand: e, home: home, isFinal: named != nil})
+			at, trips = len(trips), append(trips, &trip{errand: e, home: home, passes: was.passes + 1})
 		}
 		r, key := trips[at], e.ws[place].Key
+		r.isFinal = r.isFinal || isFinal
 		r.places, r.had = append(r.places, place), append(r.had, t.partition(key).versions(key))
 	}
 	for _, r := range trips {
 		s.begin(r)
 	}
+}
+
+// passOn says where a request goes whose receiver has named another home. That one may name a third:
+// were it to decide, there would be two homes whenever two members become ready in a row. Only where
+// this node cannot reach the home does the receiver decide in its place.
+func (s *errands) passOn(was *trip, named clock.Actor) (home clock.Actor, isFinal bool) {
+	if s.mayAsk(named) {
+		return named, false
+	}
+	return was.home, true
 }
 
 // mayAsk says whether a request can be passed on to somebody, who may not have said yet that it is
@@ -239,10 +251,10 @@ func (s *errands) answered(r *trip, a answer) {
 	switch {
 	case !errors.Is(a.err, errMoved) || r.errand.Verb == verbEndTurn:
 		s.endWhenKept(r, a)
-	case len(a.homes) > 0:
+	case len(a.homes) > 0 && r.passes <= len(s.members.sorted)+1: // else they name each other
 		s.route(r, a.homes)
 	default:
-		s.parked = append(s.parked, r)
+		r.passes, s.parked = 0, append(s.parked, r)
 	}
 }
 

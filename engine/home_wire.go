@@ -54,7 +54,7 @@ type requestFrame struct {
 	// Number counts the sender's requests; it waits for none below Floor.
 	Number, Floor uint64
 	Seals, View   uint64
-	// Final says that the request was passed on, so that the receiver decides, home or not.
+	// Final says that the sender cannot reach the home, so that the receiver decides, home or not.
 	Final   bool
 	Task    task
 	Writes  []sentWrite

@@ -24,3 +24,9 @@ func TestHistoriesOfClientsWhoUpdateAndCount(t *testing.T) {
 		require.GreaterOrEqual(t, counts[what], least, "the histories hardly reach: %s", what)
 	}
 }
+
+// In this history four members become ready within a third of a second.
+func TestRequestIsPassedOnUntilItIsAtHome(t *testing.T) {
+	_, err := sim.Run(t.Context(), sim.Options{Seed: 1259, Discs: true, Length: 5 * time.Second})
+	require.NoError(t, err)
+}
