@@ -33,16 +33,17 @@ func TestAckLevelSaysHowManyNodesAreWaitedFor(t *testing.T) {
 		t.Run(string(level), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := openPatient(t, "a", "b", "c", "d", "e")
+				key := homedAt(t, c, "a")                      // another home would be waited for anyway
 				for _, from := range []string{"a", "b", "c"} { // others would pass the write on
 					c.Net().CutLink(from, "d")
 					c.Net().CutLink(from, "e")
 				}
 				begin := time.Now()
-				w, err := putAt(t, c.Node("a"), level)
+				w, err := c.Node("a").Put(t.Context(), "carts", []engine.KV{{Key: key, Value: []byte("v")}}, engine.WithAck(level))
 				require.ErrorIs(t, err, want.err)
 				require.GreaterOrEqual(t, w.Acked, want.acked)
 				require.Equal(t, err != nil, time.Since(begin) >= 5*time.Second)
-				require.Equal(t, "v", c.Node("a").Value(t.Context(), "carts", "k"))
+				require.Equal(t, "v", c.Node("a").Value(t.Context(), "carts", key))
 			})
 		})
 	}

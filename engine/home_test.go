@@ -23,7 +23,7 @@ import (
 // homedAt returns a key of carts whose home is this node, once all nodes agree on that.
 func homedAt(t *testing.T, c *enginetest.Cluster, name string) string {
 	t.Helper()
-	c.Pass(2 * time.Second)
+	c.Pass(2*time.Second + time.Millisecond) // between two ticks, so that no heartbeat comes in between
 	s, err := c.Node(name).Status(t.Context())
 	require.NoError(t, err)
 	for i := 0; ; i++ {
@@ -93,6 +93,19 @@ func TestHomeAsksTheMembersBeforeItDecidesForTheFirstTime(t *testing.T) {
 		synctest.Wait()
 		c.Net().Heal()
 		require.ErrorIs(t, tryPut(t.Context(), c.Node("a"), key, "second", kv.IfAbsent()), engine.ErrConflict)
+	})
+}
+
+func TestHomeAsksAgainForWhatAWriterHasRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openWith(t, engine.TableOptions{})
+		key := homedAt(t, c, "a")
+		incr(t, c.Node("a"), key, 1)
+		c.Net().CutLink("b", "a")
+		put(t, c.Node("b"), "carts", key, "2", engine.WithAck(engine.AckLocal))
+		synctest.Wait()
+		c.Net().Heal()
+		put(t, c.Node("a"), "carts", key, "3", engine.IfUnchanged(token(t, c.Node("b"), "carts", key)))
 	})
 }
 
@@ -240,6 +253,7 @@ func TestWhatNeedsHomesIsRefusedUntilAllMembersKnowThem(t *testing.T) {
 			require.ErrorContains(t, err, "elder")
 		}
 
+		c.Pass(time.Second + time.Millisecond)
 		c.Net().CutLink("elder", "a")
 		put(t, c.Node("elder"), "carts", "k", "2", engine.WithAck(engine.AckLocal))
 		synctest.Wait()
