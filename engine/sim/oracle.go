@@ -60,7 +60,7 @@ func (n *node) learn(s *story, held engine.Held) {
 	for i, e := range s.Events {
 		e.Lost, e.Over = e.Lost || held.Lost(e.Dot), e.Over || held.Over(e.Dot)
 		// The record that said that it is over may have been dropped: who comes later takes what came of it, and never hears of it.
-		isTaken := known.Has(i) || n.disc != nil && !n.isForgotten && !n.mayLag()
+		isTaken := known.Has(i) || n.disc != nil && !n.isForgotten && !n.mayLag() && !cameToNothing(s, e, held)
 		switch has := held.Has(e.Dot) || e.Over && isTaken; {
 		case known.Has(i) && !has && e.Lost:
 			known = known.Without(ghost.Set{}.With(i))
@@ -78,6 +78,15 @@ func (n *node) learn(s *story, held engine.Held) {
 	known = n.purge(s, known, held)
 	n.known[s.ID] = known
 	n.checkPasts(s, known)
+}
+
+// cameToNothing says whether a write is lost, and what it had replaced stands: it has reached nobody before its incarnation was closed.
+func cameToNothing(s *story, e *ghost.Event, held engine.Held) bool {
+	return e.Lost && slices.ContainsFunc(e.Past.Events(), func(i int) bool { return stands(s.Events[i], held) })
+}
+
+func stands(e *ghost.Event, held engine.Held) bool {
+	return slices.ContainsFunc(held.Versions, func(v replica.Version) bool { return v.Dot == e.Dot })
 }
 
 // checkPasts finds writes of which the node knows, and not of all that they replaced.
@@ -99,8 +108,7 @@ func (n *node) purge(s *story, known ghost.Set, held engine.Held) ghost.Set {
 	}
 	for {
 		at := slices.IndexFunc(s.Shown(known), func(e *ghost.Event) bool {
-			isHere := slices.ContainsFunc(held.Versions, func(v replica.Version) bool { return v.Dot == e.Dot })
-			return !isHere && (e.Over || past.Has(e.Index))
+			return !stands(e, held) && (e.Over || past.Has(e.Index))
 		})
 		if at < 0 {
 			return known
@@ -228,8 +236,7 @@ func (n *node) replaced(s *story, held engine.Held) ghost.Set {
 	known := n.known[s.ID]
 	out := known
 	for _, e := range s.Shown(known) {
-		stands := slices.ContainsFunc(held.Versions, func(v replica.Version) bool { return v.Dot == e.Dot }) // its incarnation's turn has not come
-		if e.Lost = e.Lost || held.Lost(e.Dot); !e.Lost || stands {
+		if e.Lost = e.Lost || held.Lost(e.Dot); !e.Lost || stands(e, held) { // its incarnation's turn has not come
 			out = out.Without(ghost.Set{}.With(e.Index))
 		}
 	}
