@@ -157,6 +157,13 @@ func (d *Driver) Reaped() []Reaped { return d.reaped }
 // Lags says whether others have ended incarnations while this node was away, and nobody is ready from whom it could take what came after these.
 func (d *Driver) Lags() bool { return len(d.engine.core.closing.postponed) > 0 }
 
+// HasOutlasted says whether the others have dropped records that the node has missed, and it keeps its data all the same: it has been up for so long that it is a
+// cluster of its own.
+func (d *Driver) HasOutlasted() bool {
+	c := d.engine.core
+	return c.boot.age < c.space.facts.Dropped && c.space.passed-c.space.awake >= c.cfg.ForgetAfter
+}
+
 // Awaited returns the members for which a write at level all waits.
 func (d *Driver) Awaited() (out []clock.Actor) {
 	for _, p := range d.engine.core.members.sorted {

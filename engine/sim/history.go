@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"strconv"
 	"time"
 )
@@ -54,6 +55,10 @@ func (h *history) play() error {
 	}
 	for _, n := range h.running() {
 		n.driver.Cancel()
+	}
+	if errors.Is(h.err, errBeyond) {
+		h.counts[CountBeyond]++
+		return nil
 	}
 	return h.err
 }

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/kvnode/kvnode/engine"
@@ -47,11 +48,26 @@ func (n *node) check(at place) {
 	n.learn(s, held)
 	n.countRemoved(at, held)
 	if err := s.Check(n.known[s.ID], n.withoutRevived(s, held.Versions)); err != nil {
+		if n.w.err == nil && n.bringsBack(s, held) {
+			n.w.err = errBeyond
+		}
 		n.w.fail("%s shows %w", n.name, err)
 	}
 	if !n.mayLag() {
 		n.checkBase(s, held.Versions)
 	}
+}
+
+// errBeyond ends a history in which something has happened that the guarantees allow, and the oracle cannot follow.
+var errBeyond = errors.New("beyond what is promised")
+
+// bringsBack says whether the node shows a write of an incarnation whose record was dropped while it served on by itself, and nothing else is wrong. That counts as
+// new; it takes more ends of incarnations than are remembered, which are few in some histories.
+func (n *node) bringsBack(s *story, held engine.Held) bool {
+	others := slices.DeleteFunc(slices.Clone(held.Versions), func(v replica.Version) bool {
+		return !held.Over(v.Dot) && slices.ContainsFunc(s.Events, func(e *ghost.Event) bool { return e.Dot == v.Dot && e.Over })
+	})
+	return n.driver.HasOutlasted() && s.Check(n.known[s.ID], others) == nil
 }
 
 // learn adds the writes that the node knows of now. It never forgets one, and never knows one without its past.
