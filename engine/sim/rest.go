@@ -86,7 +86,7 @@ func (w *world) unrest() string {
 func (w *world) readAll(n *node) {
 	for _, table := range tables() {
 		for _, key := range keys() {
-			if w.err == nil {
+			if w.err == nil && n.isUp() { // what is left of the trouble may come after the rest
 				_, _, _ = n.read(table, key) // the node is ready; read checks everything else
 			}
 		}
