@@ -76,7 +76,7 @@ func (n *node) learn(s *story, held engine.Held) {
 	for i, e := range s.Events {
 		e.Lost, e.Over = e.Lost || held.Lost(e.Dot), e.Over || held.Over(e.Dot)
 		// The record that said that it is over may have been dropped: who comes later takes what came of it, and never hears of it.
-		isTaken := known.Has(i) || n.disc != nil && !n.isForgotten && !n.mayLag() && !cameToNothing(s, e, held)
+		isTaken := known.Has(i) || n.disc != nil && !n.isForgotten && !n.mayLag()
 		switch has := held.Has(e.Dot) || e.Over && isTaken; {
 		case known.Has(i) && !has && e.Lost:
 			known = known.Without(ghost.Set{}.With(i))
@@ -84,7 +84,7 @@ func (n *node) learn(s *story, held engine.Held) {
 			e.Nameless = e.Nameless || held.Vague
 		case known.Has(i) && !has:
 			n.w.fail("%s forgot of %v write %v", n.name, s.ID, e.Dot)
-		case has && !known.Has(i):
+		case has && !known.Has(i) && !cameToNothing(s, e, held):
 			known = known.With(i)
 		}
 	}
@@ -96,9 +96,11 @@ func (n *node) learn(s *story, held engine.Held) {
 	n.checkPasts(s, known)
 }
 
-// cameToNothing says whether a write is lost, and what it had replaced stands: it has reached nobody before its incarnation was closed.
+// cameToNothing says whether a write is lost, and what it had replaced stands: it has reached nobody before its incarnation was closed or, in a local
+// table, whose clock forgets nobody, not the disc before a crash.
 func cameToNothing(s *story, e *ghost.Event, held engine.Held) bool {
-	return e.Lost && slices.ContainsFunc(e.Past.Events(), func(i int) bool { return stands(s.Events[i], held) })
+	isLost := e.Lost && !held.Has(e.Dot) || isLocal(s.ID.table) && e.Over && held.Made(e.Dot.Actor) < e.Dot.Counter
+	return isLost && slices.ContainsFunc(e.Past.Events(), func(i int) bool { return stands(s.Events[i], held) })
 }
 
 func stands(e *ghost.Event, held engine.Held) bool {
