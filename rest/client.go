@@ -2,8 +2,8 @@ package rest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,37 +13,48 @@ import (
 	"net/url"
 	"strings"
 	"syscall"
+	"time"
 )
 
-// Client asks one node. It is safe for concurrent use. Its errors match those of package kv and of this package (errors.Is), and their text is the
+// Errors that say more about an ErrUnreachable or ErrBadAnswer, with which they come.
+var (
+	ErrWantsTLS           = errors.New("speaks https, and was asked by http")
+	ErrCertificateRefused = errors.New("the node wants a client certificate that it trusts")
+	ErrRedirected         = errors.New("redirects")
+	ErrNotRepeated        = errors.New("the write may have been applied, so no other node was asked")
+)
+
+// Client asks a node. It is safe for concurrent use. Its errors match those of package kv and of this package (errors.Is), and their text is the
 // node's; ErrUnreachable means that no answer came. How long to wait is for the caller's context to say.
+//
+// With several addresses it goes on to the next when a node does not answer, is not ready or closes.
+// A write that may have arrived is never sent again, and a stream that breaks off ends with its error.
 type Client struct {
-	base string
-	http *http.Client
+	nodes *endpoints
+	http  *http.Client
 }
 
 // NewClient returns a client of the node at the address: host:port, or a URL with http or https. It connects when it is used.
 func NewClient(addr string) (*Client, error) {
-	base := addr
-	if !strings.Contains(base, "://") {
-		base = "http://" + base
+	return NewClientWith(ClientConfig{Addrs: []string{addr}})
+}
+
+// NewClientWith is NewClient for several addresses, a login or certificates.
+func NewClientWith(config ClientConfig) (*Client, error) {
+	all, err := config.endpoints()
+	if err := cmp.Or(err, config.validateFields()); err != nil {
+		return nil, err
 	}
-	u, err := url.Parse(base)
-	if err != nil {
-		return nil, fmt.Errorf("%w: address: %w", ErrBadRequest, err)
-	}
-	if u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.RawQuery != "" || u.Fragment != "" {
-		return nil, fmt.Errorf("%w: address %q: want host:port or http://host:port", ErrBadRequest, addr)
-	}
-	if !validPort(u.Port()) {
-		return nil, fmt.Errorf("%w: address %q: the port is a number from 1 to 65535", ErrBadRequest, addr)
-	}
-	// Another transport than the default one: the proxies of the environment are for the web, not for a node.
-	transport := &http.Transport{MaxIdleConnsPerHost: 64}
-	if u.Scheme == "http" {
-		transport.DialContext, transport.DialTLSContext = dialHTTP, new(tls.Dialer).DialContext
-	}
-	return &Client{base: strings.TrimRight(base, "/"), http: &http.Client{Transport: transport}}, nil
+	config.Patience = cmp.Or(config.Patience, time.Second)
+	c := &Client{http: &http.Client{Transport: newClientTransport(config), CheckRedirect: config.checkRedirect}}
+	c.nodes = &endpoints{all: all, patience: config.Patience, probe: c.probe}
+	return c, nil
+}
+
+// Addr returns the URL of the node that the client asks at present, without any login.
+func (c *Client) Addr() string {
+	node, _ := c.nodes.current()
+	return node.base
 }
 
 // Close drops idle connections. The client can be used again.
@@ -57,11 +68,22 @@ type request struct {
 	body         []byte
 	// stream is the body instead, if it is set.
 	stream io.Reader
+	// isRead says that it changes nothing, though its method is not GET.
+	isRead bool
+	// answer is what the JSON of a good answer is decoded into, if it is set.
+	answer any
 }
 
 // send returns the answer when it is a good one; the caller closes its body.
 func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
-	target := c.base + r.path
+	if len(c.nodes.all) > 1 {
+		return c.sendToAny(ctx, r)
+	}
+	return c.sendTo(ctx, c.nodes.all[0], r)
+}
+
+func (c *Client) sendTo(ctx context.Context, node *endpoint, r request) (*http.Response, error) {
+	target := node.base + r.path
 	if len(r.query) > 0 {
 		target += separator(r.path) + r.query.Encode()
 	}
@@ -73,15 +95,22 @@ func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 		return nil, fmt.Errorf("%w: %w", ErrBadRequest, err)
 	}
 	maps.Copy(req.Header, r.header)
+	if node.authorization != "" {
+		req.Header.Set("Authorization", node.authorization)
+	}
 	resp, err := c.http.Do(req)
-	if err != nil {
-		return nil, c.unreachable(ctx, err)
-	}
-	if resp.StatusCode >= http.StatusBadRequest {
+	switch {
+	case err != nil:
+		return nil, node.failure(ctx, err)
+	case resp.StatusCode >= http.StatusBadRequest:
 		defer hangUp(resp)
-		return resp, c.refusal(resp)
+		return resp, node.refusal(resp)
+	case r.answer != nil:
+		defer hangUp(resp)
+		return resp, node.decode(ctx, resp, r.answer)
+	default:
+		return resp, nil
 	}
-	return resp, nil
 }
 
 // hangUp ends the reading of an answer; all that mattered of it is read.
@@ -94,21 +123,33 @@ func separator(path string) string {
 	return "?"
 }
 
-// unreachable names the failure of a request or of the reading of its answer.
+// unreachable names the failure of the reading of an answer. The node has to show that it lives before
+// it is preferred to the others again.
 func (c *Client) unreachable(ctx context.Context, err error) error {
-	if ctx.Err() != nil {
-		return fmt.Errorf("wait for %s: %w", c.base, context.Cause(ctx))
-	}
-	if errors.Is(err, errNotHTTP) {
-		return fmt.Errorf("%w: what listens at %s does not speak HTTP", ErrBadAnswer, c.base)
-	}
+	node, _ := c.nodes.current()
+	c.nodes.note(node, false)
+	return node.failure(ctx, err)
+}
+
+// failure names the failure of a request or of the reading of its answer.
+func (e *endpoint) failure(ctx context.Context, err error) error {
 	if inner, ok := errors.AsType[*url.Error](err); ok {
 		err = inner.Err
 	}
-	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) {
-		return &refusal{message: fmt.Sprintf("the answer of %s has broken off: the node ended, or the connection did", c.base), err: ErrUnreachable}
+	switch {
+	case ctx.Err() != nil:
+		return fmt.Errorf("wait for %s: %w", e.base, context.Cause(ctx))
+	case errors.Is(err, errNotHTTP):
+		return fmt.Errorf("%w: what listens at %s does not speak HTTP", ErrBadAnswer, e.base)
+	case errors.Is(err, ErrRedirected):
+		return fmt.Errorf("%w: what listens at %s %w", ErrBadAnswer, e.base, err)
+	case refusesCertificate(err):
+		return fmt.Errorf("%w at %s: %w (%w)", ErrUnreachable, e.base, ErrCertificateRefused, err)
+	case errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET):
+		return &refusal{message: fmt.Sprintf("the answer of %s has broken off: the node ended, or the connection did", e.base), err: ErrUnreachable}
+	default:
+		return fmt.Errorf("%w at %s: %w", ErrUnreachable, e.base, err)
 	}
-	return fmt.Errorf("%w at %s: %w", ErrUnreachable, c.base, err)
 }
 
 // refusal is an error that a node answered: its text, and the error of its code.
@@ -120,37 +161,45 @@ type refusal struct {
 func (r *refusal) Error() string { return r.message }
 func (r *refusal) Unwrap() error { return r.err }
 
-func (c *Client) refusal(resp *http.Response) error {
+func (e *endpoint) refusal(resp *http.Response) error {
 	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxBatchBytes)) // it may name all keys of a batch
+	if bytes.HasPrefix(raw, []byte("Client sent an HTTP request to an HTTPS server")) {
+		return &refusal{message: fmt.Sprintf("the node at %s %s", e.base, ErrWantsTLS), err: errors.Join(ErrBadAnswer, ErrWantsTLS)}
+	}
 	if err != nil {
-		return fmt.Errorf("%w at %s: read answer: %w", ErrUnreachable, c.base, err)
+		return fmt.Errorf("%w at %s: read answer: %w", ErrUnreachable, e.base, err)
 	}
 	var body ErrorJSON
 	if err := json.Unmarshal(raw, &body); err != nil || body.Code == "" {
-		return fmt.Errorf("%w: what listens at %s says %s, and nothing that a node would say", ErrBadAnswer, c.base, resp.Status)
+		return fmt.Errorf("%w: what listens at %s says %s, and nothing that a node would say", ErrBadAnswer, e.base, resp.Status)
 	}
 	return body.err()
 }
 
+func (e *endpoint) decode(ctx context.Context, resp *http.Response, out any) error {
+	raw, err := io.ReadAll(resp.Body)
+	if err != nil {
+		return e.failure(ctx, err)
+	}
+	if err := json.Unmarshal(raw, out); err != nil {
+		return fmt.Errorf("%w: what listens at %s says nothing that a node would say: %w", ErrBadAnswer, e.base, err)
+	}
+	return nil
+}
+
 // call sends a request and decodes the answer into out, unless that is nil.
 func (c *Client) call(ctx context.Context, r request, out any) (http.Header, error) {
+	r.answer = out
 	resp, err := c.send(ctx, r)
 	if resp == nil {
 		return nil, err
 	}
-	if err != nil {
+	defer hangUp(resp)
+	if err != nil || out != nil {
 		return resp.Header, err
 	}
-	defer hangUp(resp)
-	raw, err := io.ReadAll(resp.Body)
-	if err != nil {
+	if _, err := io.Copy(io.Discard, resp.Body); err != nil {
 		return resp.Header, c.unreachable(ctx, err)
-	}
-	if out == nil {
-		return resp.Header, nil
-	}
-	if err := json.Unmarshal(raw, out); err != nil {
-		return resp.Header, fmt.Errorf("%w: what listens at %s says nothing that a node would say: %w", ErrBadAnswer, c.base, err)
 	}
 	return resp.Header, nil
 }

@@ -3,21 +3,42 @@ package rest
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"net"
+	"net/http"
 	"strconv"
+	"strings"
 )
 
 // errNotHTTP says that what was dialled speaks another protocol: the route address of a node, for example, where NATS listens.
 var errNotHTTP = errors.New("not HTTP")
 
-// dialHTTP dials for a client without TLS.
-func dialHTTP(ctx context.Context, network, addr string) (net.Conn, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-	if err != nil {
-		return nil, err
+// newClientTransport is another transport than the default one: the proxies of the environment are for
+// the web, not for a node.
+func newClientTransport(config ClientConfig) *http.Transport {
+	dialer := new(net.Dialer)
+	if len(config.Addrs) > 1 {
+		dialer.Timeout = giveUpAfter * config.Patience
 	}
-	return &httpConn{Conn: conn}, nil
+	return &http.Transport{
+		MaxIdleConnsPerHost: 64,
+		DialTLSContext:      (&tls.Dialer{NetDialer: dialer, Config: config.TLS.Clone()}).DialContext,
+		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := dialer.DialContext(ctx, network, addr)
+			if err != nil {
+				return nil, err
+			}
+			return &httpConn{Conn: conn}, nil
+		},
+	}
+}
+
+// refusesCertificate says whether the other end has sent a TLS alert about the client's certificate.
+// Package tls exports no type for alerts that arrive.
+func refusesCertificate(err error) bool {
+	_, alert, ok := strings.Cut(err.Error(), "remote error: tls: ")
+	return ok && strings.Contains(alert, "certificate")
 }
 
 // httpConn looks at the first bytes that the other end says: net/http would put those of another protocol into its error, and into the log. Like

@@ -1,0 +1,123 @@
+package rest
+
+import (
+	"cmp"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+)
+
+// ClientConfig says which nodes a client asks, and as whom. Zero fields mean the defaults.
+type ClientConfig struct {
+	// Addrs are nodes of one cluster, each host:port or a URL with http or https. Required. The client
+	// asks the first that is ready, and stays with it for as long as it answers.
+	Addrs []string
+	// User and Password log in by Basic authentication. Default: those in the address, or no login.
+	User, Password string
+	// Token logs in as a bearer instead.
+	Token string
+	// TLS has the authorities to trust and the client's certificate. When it is set, host:port means
+	// https. Default: the system's authorities, and no certificate.
+	TLS *tls.Config
+	// Patience is how long one of several nodes may give no sign of life before the next is tried.
+	// Default 1 s; less leaves nodes that are only busy.
+	Patience time.Duration
+}
+
+// Validate refuses a configuration that cannot work, with an ErrBadRequest that names no secret.
+func (c ClientConfig) Validate() error {
+	_, err := c.endpoints()
+	return cmp.Or(err, c.validateFields())
+}
+
+func (c ClientConfig) validateFields() error {
+	switch {
+	case len(c.Addrs) == 0:
+		return fmt.Errorf("%w: there is no address", ErrBadRequest)
+	case c.Token != "" && c.User != "":
+		return fmt.Errorf("%w: log in with a user or with a token, not with both", ErrBadRequest)
+	case c.Password != "" && c.User == "":
+		return fmt.Errorf("%w: there is a password, but no user", ErrBadRequest)
+	case strings.Contains(c.User, ":"):
+		return fmt.Errorf("%w: the name of a user has no colon", ErrBadRequest)
+	case strings.ContainsFunc(c.Token, func(r rune) bool { return r <= ' ' || r > '~' }):
+		return fmt.Errorf("%w: a token is one word of ASCII characters, and this is not", ErrBadRequest)
+	case c.Patience < 0:
+		return fmt.Errorf("%w: Patience is negative: %s", ErrBadRequest, c.Patience)
+	default:
+		return nil
+	}
+}
+
+func (c ClientConfig) endpoints() ([]*endpoint, error) {
+	// A list that was split at commas may have the parts of one password in several addresses.
+	hasSecret := slices.ContainsFunc(c.Addrs, func(addr string) bool { return strings.Contains(addr, "@") })
+	var all []*endpoint
+	for i, addr := range c.Addrs {
+		u, err := c.parse(addr)
+		switch {
+		case err != nil && hasSecret:
+			return nil, fmt.Errorf("%w: address %d: %w; percent-encode a password in it", ErrBadRequest, i+1, err)
+		case err != nil:
+			return nil, fmt.Errorf("%w: address %q: %w", ErrBadRequest, addr, err)
+		}
+		login := c.authorization(u.User)
+		u.User = nil
+		all = append(all, &endpoint{base: strings.TrimRight(u.String(), "/"), authorization: login})
+	}
+	return all, nil
+}
+
+func (c ClientConfig) parse(addr string) (*url.URL, error) {
+	switch {
+	case strings.Contains(addr, "://"):
+	case c.TLS != nil:
+		addr = "https://" + addr
+	default:
+		addr = "http://" + addr
+	}
+	u, err := url.Parse(addr)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.RawQuery != "" || u.Fragment != "" {
+		return nil, errors.New("want host:port or http://host:port")
+	}
+	if !validPort(u.Port()) {
+		return nil, errors.New("the port is a number from 1 to 65535")
+	}
+	return u, nil
+}
+
+// authorization is the value of the header that logs in; empty for no login.
+func (c ClientConfig) authorization(inAddress *url.Userinfo) string {
+	r := http.Request{Header: http.Header{}}
+	switch {
+	case c.Token != "":
+		return "Bearer " + c.Token
+	case c.User != "":
+		r.SetBasicAuth(c.User, c.Password)
+	case inAddress != nil:
+		password, _ := inAddress.Password()
+		r.SetBasicAuth(inAddress.Username(), password)
+	}
+	return r.Header.Get("Authorization")
+}
+
+// maxRedirects is as many as net/http follows.
+const maxRedirects = 10
+
+// checkRedirect keeps a login or a certificate at the address that it was given for: net/http would
+// take them to any port of the host. With several addresses no redirect is followed, since a failure
+// behind one does not say whether the request has arrived.
+func (c ClientConfig) checkRedirect(next *http.Request, via []*http.Request) error {
+	first := via[0]
+	leaves := next.URL.Scheme != first.URL.Scheme || next.URL.Host != first.URL.Host
+	isPrivate := first.Header.Get("Authorization") != "" || c.TLS != nil
+	if leaves && isPrivate || len(c.Addrs) > 1 || len(via) >= maxRedirects {
+		return fmt.Errorf("%w to %s://%s", ErrRedirected, next.URL.Scheme, next.URL.Host)
+	}
+	return nil
+}

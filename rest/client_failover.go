@@ -1,0 +1,111 @@
+package rest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptrace"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// sendToAny sends a request to one node after the other, each at most once, for as long as it is
+// certain that the request has changed nothing.
+func (c *Client) sendToAny(ctx context.Context, r request) (*http.Response, error) {
+	var failed failures
+	for left := c.nodes.inTurn(); len(left) > 0; {
+		node, err := c.nodes.choose(ctx, left)
+		if err != nil {
+			return nil, append(failed, err)
+		}
+		left = slices.DeleteFunc(left, func(other *endpoint) bool { return other == node })
+		var resp *http.Response
+		var mayRepeat bool
+		if r.method == http.MethodGet || r.isRead {
+			resp, mayRepeat, err = c.tryRead(ctx, node, left, r)
+		} else {
+			resp, mayRepeat, err = c.tryWrite(ctx, node, r)
+		}
+		c.nodes.note(node, isOfNode(err) && !isUnavailable(err))
+		if !mayRepeat || ctx.Err() != nil {
+			return resp, err // alone: the earlier failures would say that nothing was written
+		}
+		failed = append(failed, err)
+	}
+	return nil, failed
+}
+
+// isUnavailable says whether a node has answered that it has done nothing, as it is not in service.
+func isUnavailable(err error) bool {
+	if err == nil {
+		return false
+	}
+	row := ProblemOf(err).Err
+	return errors.Is(row, kv.ErrNotReady) || errors.Is(row, kv.ErrClosed)
+}
+
+// tryWrite lets a write be repeated only if it had no connection to travel on, or was turned down.
+func (c *Client) tryWrite(ctx context.Context, node *endpoint, r request) (_ *http.Response, mayRepeat bool, _ error) {
+	var wasConnected atomic.Bool
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { wasConnected.Store(true) }}
+	resp, err := c.sendTo(httptrace.WithClientTrace(ctx, trace), node, r)
+	switch {
+	case !errors.Is(err, ErrUnreachable):
+		return resp, isUnavailable(err) && r.stream == nil, err
+	case wasConnected.Load():
+		return resp, false, fmt.Errorf("%w; %w", err, ErrNotRepeated)
+	default:
+		return resp, true, err
+	}
+}
+
+// tryRead gives a read up when the node falls silent before its answer and one of the others is there.
+func (c *Client) tryRead(ctx context.Context, node *endpoint, others []*endpoint, r request) (_ *http.Response, mayRepeat bool, _ error) {
+	ctx, end := context.WithCancelCause(ctx)
+	waiting, stopWaiting := context.WithCancel(ctx)
+	var guard sync.WaitGroup
+	guard.Go(func() {
+		if c.nodes.awaitSilence(waiting, node, others) {
+			end(ErrUnreachable)
+		}
+	})
+	resp, err := c.sendTo(ctx, node, r)
+	stopWaiting()
+	guard.Wait()
+	if err == nil && ctx.Err() != nil {
+		hangUp(resp)
+		err = node.failure(ctx, ctx.Err())
+	}
+	if err != nil {
+		end(nil)
+		return resp, !isOfNode(err) || isUnavailable(err) || errors.Is(err, ErrPeerFailed), err
+	}
+	resp.Body = endingBody{resp.Body, end}
+	return resp, false, nil
+}
+
+// endingBody ends the context of its request when it is closed.
+type endingBody struct {
+	io.ReadCloser
+
+	end context.CancelCauseFunc
+}
+
+func (b endingBody) Close() error {
+	defer b.end(nil)
+	return b.ReadCloser.Close()
+}
+
+// probe asks whether a node is ready.
+func (c *Client) probe(ctx context.Context, node *endpoint) error {
+	resp, err := c.sendTo(ctx, node, request{method: http.MethodGet, path: "/readyz", answer: new(HealthJSON)})
+	if err == nil {
+		hangUp(resp)
+	}
+	return err
+}

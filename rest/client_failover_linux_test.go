@@ -1,0 +1,15 @@
+package rest_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/rest"
+)
+
+func TestAWritePassesOverAnAddressWhoseDialHangs(t *testing.T) {
+	t.Parallel()
+	client := clientWith(t, rest.ClientConfig{Addrs: []string{silent(t), newPuppet(t, agrees, agrees).URL}})
+	require.NoError(t, putOne(t.Context(), client))
+}

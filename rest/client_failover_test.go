@@ -1,0 +1,194 @@
+package rest_test
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+// puppet is a node that does what a test says, and counts what it is asked beside probes.
+type puppet struct {
+	*httptest.Server
+
+	asked            atomic.Int32
+	onProbe, onOther atomic.Pointer[http.HandlerFunc]
+}
+
+func newPuppet(t *testing.T, onProbe, onOther http.HandlerFunc) *puppet {
+	t.Helper()
+	p := new(puppet)
+	p.act(onProbe, onOther)
+	p.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		if r.URL.Path == "/readyz" {
+			(*p.onProbe.Load())(w, r)
+			return
+		}
+		p.asked.Add(1)
+		(*p.onOther.Load())(w, r)
+	}))
+	t.Cleanup(p.Close)
+	return p
+}
+
+func (p *puppet) act(onProbe, onOther http.HandlerFunc) {
+	p.onProbe.Store(&onProbe)
+	p.onOther.Store(&onOther)
+}
+
+func agrees(w http.ResponseWriter, _ *http.Request)      { _, _ = io.WriteString(w, "{}\n") }
+func saysNothing(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
+func dies(http.ResponseWriter, *http.Request)            { panic(http.ErrAbortHandler) }
+
+func diesInTheAnswer(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Content-Length", "100")
+	_, _ = io.WriteString(w, "{}\n")
+}
+
+func turnsDown(code string) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, `{"code":"`+code+`","message":"`+code+`"}`, http.StatusServiceUnavailable)
+	}
+}
+
+// refusing returns an address at which nobody listens or can begin to: the near end of a connection.
+func refusing(t *testing.T) string {
+	t.Helper()
+	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", newPuppet(t, agrees, agrees).Listener.Addr().String())
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = conn.Close() })
+	return conn.LocalAddr().String()
+}
+
+func clientWith(t *testing.T, config rest.ClientConfig) *rest.Client {
+	t.Helper()
+	client, err := rest.NewClientWith(config)
+	require.NoError(t, err)
+	t.Cleanup(client.Close)
+	return client
+}
+
+// patientClient takes no node for silent, however busy the machine is.
+func patientClient(t *testing.T, addrs ...string) *rest.Client {
+	t.Helper()
+	return clientWith(t, rest.ClientConfig{Addrs: addrs, Patience: time.Hour})
+}
+
+func putOne(ctx context.Context, client *rest.Client) error {
+	_, err := client.Put(ctx, "t", []kv.KV{{Key: "k", Value: []byte("v")}})
+	return err
+}
+
+func TestAWriteIsNotSentToANodeThatIsOutOfService(t *testing.T) {
+	t.Parallel()
+	for name, does := range map[string]http.HandlerFunc{"stopped": saysNothing, "dying": dies, "not ready": turnsDown("not_ready"), "no node": http.NotFound} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			bad, good := newPuppet(t, does, does), newPuppet(t, agrees, agrees)
+			client := clientWith(t, rest.ClientConfig{Addrs: []string{refusing(t), bad.URL, good.URL}})
+			require.NoError(t, putOne(t.Context(), client))
+			require.Zero(t, bad.asked.Load())
+			require.Equal(t, good.URL, client.Addr())
+		})
+	}
+}
+
+func TestAWriteThatWasTurnedDownGoesToTheNextNodeAndTheClientStaysThere(t *testing.T) {
+	t.Parallel()
+	for _, code := range []string{"not_ready", "closed"} {
+		first, second := newPuppet(t, agrees, turnsDown(code)), newPuppet(t, agrees, agrees)
+		client := patientClient(t, first.URL, second.URL)
+		require.NoError(t, putOne(t.Context(), client))
+		first.act(agrees, agrees)
+		require.NoError(t, putOne(t.Context(), client))
+		require.EqualValues(t, 1, first.asked.Load())
+		require.EqualValues(t, 2, second.asked.Load())
+	}
+}
+
+func TestAWriteThatFindsNoConnectionGoesToTheNextNode(t *testing.T) {
+	t.Parallel()
+	first, second := newPuppet(t, agrees, agrees), newPuppet(t, agrees, agrees)
+	client := patientClient(t, first.URL, second.URL)
+	require.NoError(t, putOne(t.Context(), client))
+	first.Close()
+	client.Close()
+	require.NoError(t, putOne(t.Context(), client))
+	require.EqualValues(t, 1, second.asked.Load())
+}
+
+func TestAWriteThatMayHaveArrivedIsNeverRepeated(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		does http.HandlerFunc
+		want error
+	}{
+		{dies, rest.ErrNotRepeated},
+		{diesInTheAnswer, rest.ErrNotRepeated},
+		{turnsDown("not_acknowledged"), kv.ErrNotAcknowledged},
+		{turnsDown("peer_failed"), rest.ErrPeerFailed},
+		{http.NotFound, rest.ErrBadAnswer},
+		{http.RedirectHandler("http://"+refusing(t), http.StatusSeeOther).ServeHTTP, rest.ErrRedirected},
+	} {
+		closing, asked, spare := newPuppet(t, agrees, turnsDown("closed")), newPuppet(t, agrees, c.does), newPuppet(t, agrees, agrees)
+		err := putOne(t.Context(), patientClient(t, closing.URL, asked.URL, spare.URL))
+		require.ErrorIs(t, err, c.want)
+		require.NotErrorIs(t, err, kv.ErrClosed, "that would say that nothing was written")
+		require.EqualValues(t, 1, asked.asked.Load())
+		require.Zero(t, spare.asked.Load())
+	}
+}
+
+func TestARestoreThatHasBegunIsNotRepeated(t *testing.T) {
+	t.Parallel()
+	first, second := newPuppet(t, agrees, turnsDown("closed")), newPuppet(t, agrees, agrees)
+	_, err := patientClient(t, first.URL, second.URL).Restore(t.Context(), strings.NewReader("backup"))
+	require.ErrorIs(t, err, kv.ErrClosed)
+	require.Zero(t, second.asked.Load())
+}
+
+func TestAReadIsRepeatedAtTheNextNode(t *testing.T) {
+	t.Parallel()
+	for _, does := range []http.HandlerFunc{dies, diesInTheAnswer, turnsDown("peer_failed"), turnsDown("closed")} {
+		_, err := patientClient(t, newPuppet(t, agrees, does).URL, newPuppet(t, agrees, agrees).URL).Tables(t.Context())
+		require.NoError(t, err)
+	}
+}
+
+func TestAReadLeavesANodeThatStopsMeanwhile(t *testing.T) {
+	t.Parallel()
+	first, second := newPuppet(t, agrees, agrees), newPuppet(t, agrees, agrees)
+	first.act(agrees, func(w http.ResponseWriter, r *http.Request) {
+		first.act(saysNothing, saysNothing)
+		saysNothing(w, r)
+	})
+	_, err := clientWith(t, rest.ClientConfig{Addrs: []string{first.URL, second.URL}}).Tables(t.Context())
+	require.NoError(t, err)
+	require.EqualValues(t, 1, second.asked.Load())
+}
+
+func TestANodeThatIsNotReadyIsAskedWhenThereIsNoOther(t *testing.T) {
+	t.Parallel()
+	_, err := patientClient(t, refusing(t), newPuppet(t, turnsDown("not_ready"), agrees).URL).Status(t.Context())
+	require.NoError(t, err)
+}
+
+func TestWhenNoNodeAnswersTheErrorNamesEach(t *testing.T) {
+	t.Parallel()
+	addrs := []string{refusing(t), newPuppet(t, saysNothing, saysNothing).URL}
+	err := putOne(t.Context(), clientWith(t, rest.ClientConfig{Addrs: addrs, Patience: time.Millisecond}))
+	require.ErrorIs(t, err, rest.ErrUnreachable)
+	require.ErrorContains(t, err, addrs[0])
+	require.ErrorContains(t, err, addrs[1])
+}
