@@ -76,6 +76,16 @@ func (l *level) give(name, value string, hasValue bool) {
 	l.given = append(l.given, given)
 }
 
+// values are the flags that were given, each with its last value.
+func (l *level) values() map[string]string {
+	values := map[string]string{}
+	for _, given := range l.given {
+		name, value, _ := strings.Cut(strings.TrimPrefix(given, "--"), "=")
+		values[name] = value
+	}
+	return values
+}
+
 // take reads the next argument and returns how many it used.
 func (a *arranger) take(args []string) (int, error) {
 	arg := args[0]
@@ -147,6 +157,7 @@ func (a *arranger) takeFlag(args []string) (int, error) {
 }
 
 func (a *arranger) unknown(arg, name, value string) error {
+	arg, _, _ = strings.Cut(arg, "=") // the value may be a password
 	return usagef("unknown flag %s: %ssee '%s --help'; put keys and values that begin with '-' behind '--'", cut(arg), a.flagMeant(name, value), a.path())
 }
 
@@ -176,13 +187,7 @@ func (a *arranger) flagMeant(name, value string) string {
 
 // asksForJSON says whether the command line, or else the environment, asks for JSON.
 func (a *arranger) asksForJSON() bool {
-	format := os.Getenv("KVNODE_OUTPUT")
-	for _, given := range a.levels[0].given {
-		if value, ok := strings.CutPrefix(given, "--output="); ok {
-			format = value
-		}
-	}
-	return format == "json"
+	return cmp.Or(a.levels[0].values()["output"], os.Getenv("KVNODE_OUTPUT")) == "json"
 }
 
 // path is the command so far.

@@ -8,17 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
-
-	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/rest"
 )
 
 // ExitTrap is the exit code of `kvnode start --on-trap exit` after a trap: a supervisor should start the node again.
@@ -47,7 +41,8 @@ type shell struct {
 	stdin        io.Reader
 	stdout, talk io.Writer
 	// json says that programs read the output, and the talk too.
-	json bool
+	json  bool
+	login login
 }
 
 // Run runs the command line args, whose first element is the program's name, and returns the exit code. When ctx ends, it ends what it does in
@@ -56,6 +51,7 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	sh := &shell{stdin: stdin, stdout: stdout, talk: stderr}
 	app := sh.app()
 	line, err := arrange(app, args)
+	sh.login.typed = line.levels[0].values()
 	if line.asksForJSON() {
 		objects := &objectWriter{w: stderr}
 		defer objects.end()
@@ -76,7 +72,7 @@ func (sh *shell) app() *cli.App {
 		HideHelpCommand: true,
 		HideVersion:     true,
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "addr", Value: "http://" + kvnode.DefaultHTTP, EnvVars: []string{"KVNODE_ADDR"}, Usage: "node to ask, `HOST:PORT`, HOST or URL"},
+			addrFlag(),
 			&cli.StringFlag{Name: "output", Value: "table", EnvVars: []string{"KVNODE_OUTPUT"}, Usage: "`FORMAT` of the data: table for people, json for programs, with errors as lines of JSON too"},
 			&cli.DurationFlag{Name: "timeout", Value: 30 * time.Second, EnvVars: []string{"KVNODE_TIMEOUT"}, Usage: "`TIME` to wait for an answer, 0 for ever; does not end match and watch"},
 		},
@@ -89,7 +85,7 @@ func (sh *shell) app() *cli.App {
 		ErrWriter:      sh.talk,
 	}
 	app.CustomAppHelpTemplate = cli.AppHelpTemplate + exitCodeLines() + exampleLines("kvnode start --name a", "kvnode help put")
-	app.Flags = append(app.Flags, helpFlag())
+	app.Flags = append(append(app.Flags, loginFlags()...), helpFlag())
 	tellDefaults(app.Flags)
 	prepare(app.Commands)
 	return app
@@ -172,49 +168,6 @@ func needsVerb(c *cli.Context) error {
 		names[i] = sub.Name
 	}
 	return usagef("%s needs a verb: %s", c.Command.HelpName, joined(names))
-}
-
-// ask calls do with a client of the node and a context that ends with --timeout.
-func (sh *shell) ask(c *cli.Context, do func(ctx context.Context, client *rest.Client) error) error {
-	return sh.stream(c, func(ctx context.Context, client *rest.Client) error {
-		ctx, cancel := within(ctx, c)
-		defer cancel()
-		return do(ctx, client)
-	})
-}
-
-// stream is ask without a time limit.
-func (sh *shell) stream(c *cli.Context, do func(ctx context.Context, client *rest.Client) error) error {
-	client, err := rest.NewClient(fullAddr(c.String("addr")))
-	if err != nil {
-		return usagef("--addr: %s", strings.TrimPrefix(err.Error(), rest.ErrBadRequest.Error()+": "))
-	}
-	defer client.Close()
-	return withNearest(c, client, do(c.Context, client))
-}
-
-// fullAddr completes an address as people shorten it: a host stands for the port that nodes take by default, a port for this machine. A URL means what it says.
-func fullAddr(addr string) string {
-	_, port, _ := net.SplitHostPort(kvnode.DefaultHTTP)
-	host := strings.Trim(addr, "[]")
-	switch _, err := strconv.ParseUint(addr, 10, 16); {
-	case err == nil:
-		return net.JoinHostPort("localhost", addr)
-	case net.ParseIP(host) != nil, addr != "" && !strings.ContainsAny(addr, ":/"):
-		return net.JoinHostPort(host, port)
-	case strings.HasPrefix(addr, ":"):
-		return "localhost" + addr
-	default:
-		return addr
-	}
-}
-
-// within limits one request.
-func within(ctx context.Context, c *cli.Context) (context.Context, context.CancelFunc) {
-	if limit := c.Duration("timeout"); limit > 0 {
-		return context.WithTimeout(ctx, limit)
-	}
-	return context.WithCancel(ctx)
 }
 
 func isTerminal(w io.Writer) bool {

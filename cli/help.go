@@ -83,7 +83,7 @@ func nextStep(err error) string {
 	if _, ok := errors.AsType[*noTableError](err); ok {
 		return "list the tables with 'kvnode table ls'"
 	}
-	step := stepAfter(rest.ProblemOf(err).Code)
+	step := cmp.Or(stepToConnect(err), stepAfter(rest.ProblemOf(err).Code))
 	if at, ok := errors.AsType[*placed](err); ok {
 		return at.fill(cmp.Or(at.next, step))
 	}

@@ -26,13 +26,7 @@ import (
 
 // commands are all commands but demo, whose help is its own.
 func commands() []string {
-	return []string{
-		"", "start", "table", "table create", "table ls", "table info", "table alter", "table clear", "table drop", "put", "get", "del", "incr", "expire", "persist", "match", "watch",
-		"plugin new", "plugin build",
-		"plugin", "plugin install", "plugin ls", "plugin show", "plugin activate", "plugin shadow", "plugin logs", "plugin rm", "plugin rollback", "plugin disable", "conflict", "conflict ls", "conflict show", "conflict resolve", "conflict settle", "conflict export", "conflict replay", "torture", "cluster", "cluster members", "cluster forget",
-		"cluster status", "version",
-		"plugin test", "plugin check", "plugin bench", "plugin export", "backup", "backup verify", "restore",
-	}
+	return slices.DeleteFunc(cli.Commands(), func(command string) bool { return command == "demo" })
 }
 
 func TestTheHelpOfEveryCommandEndsInTwoWorkingExamples(t *testing.T) {

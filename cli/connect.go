@@ -1,0 +1,139 @@
+package cli
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"net"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/rest"
+)
+
+func addrFlag() cli.Flag {
+	return &cli.StringSliceFlag{
+		Name: "addr", DefaultText: kvnode.DefaultHTTP, EnvVars: []string{"KVNODE_ADDR"},
+		Usage: "node to ask, `HOST:PORT`, HOST or URL; of several, repeated or with commas, the first that answers",
+	}
+}
+
+// globals is where the flags of kvnode itself are read: a command may have one of the same name.
+func globals(c *cli.Context) *cli.Context {
+	for _, outer := range c.Lineage() {
+		if outer.App != nil {
+			c = outer
+		}
+	}
+	return c
+}
+
+// addrsOf returns the addresses that the command line names.
+func addrsOf(c *cli.Context) (addrs []string) {
+	given := globals(c).StringSlice("addr")
+	if len(given) == 0 {
+		return []string{kvnode.DefaultHTTP}
+	}
+	for _, addr := range given {
+		if addr = strings.TrimSpace(addr); addr != "" {
+			addrs = append(addrs, fullAddr(addr))
+		}
+	}
+	return addrs
+}
+
+// clientOf returns a client of these addresses with the login and the certificates that the command
+// line names. The caller closes it. Safe for concurrent use.
+func (sh *shell) clientOf(c *cli.Context, addrs ...string) (*rest.Client, error) {
+	if err := (rest.ClientConfig{Addrs: addrs}).Validate(); err != nil {
+		return nil, usagef("--addr: %s", complaint(err))
+	}
+	config, err := sh.login.config(globals(c), sh.askPassword)
+	if err != nil {
+		return nil, err
+	}
+	config.Addrs = addrs
+	client, err := rest.NewClientWith(config)
+	if err != nil {
+		return nil, usagef("%s", complaint(err))
+	}
+	return client, nil
+}
+
+// complaint is what package rest has against a configuration.
+func complaint(err error) string {
+	return strings.TrimPrefix(err.Error(), rest.ErrBadRequest.Error()+": ")
+}
+
+// stepToConnect says what to do about a failure on the way to a node, if more is known of it than
+// that nobody answers.
+func stepToConnect(err error) string {
+	switch {
+	case errors.Is(err, rest.ErrWantsTLS):
+		return "write https:// before the address, and name the node's authority with --cacert FILE"
+	case errors.Is(err, http.ErrSchemeMismatch):
+		return "the node speaks no TLS: write http:// before the address"
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		return "name the authority that signed the node's certificate with --cacert FILE or KVNODE_CACERT"
+	case errors.As(err, new(x509.HostnameError)):
+		return "give --addr a name that the node's certificate has, or make the node one for this name"
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		return "check this machine's clock, or give the node a new certificate"
+	case errors.Is(err, rest.ErrCertificateRefused):
+		return "name a valid certificate of an authority that the node trusts with --cert FILE --key FILE"
+	case errors.Is(err, rest.ErrRedirected):
+		return "if you trust that address, name it with --addr"
+	case errors.Is(err, rest.ErrNotRepeated):
+		return "read back what you wrote before you repeat it"
+	default:
+		return ""
+	}
+}
+
+// ask calls do with a client of the node and a context that ends with --timeout.
+func (sh *shell) ask(c *cli.Context, do func(ctx context.Context, client *rest.Client) error) error {
+	return sh.stream(c, func(ctx context.Context, client *rest.Client) error {
+		ctx, cancel := within(ctx, c)
+		defer cancel()
+		return do(ctx, client)
+	})
+}
+
+// stream is ask without a time limit.
+func (sh *shell) stream(c *cli.Context, do func(ctx context.Context, client *rest.Client) error) error {
+	client, err := sh.clientOf(c, addrsOf(c)...)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	return withNearest(c, client, do(c.Context, client))
+}
+
+// fullAddr completes an address as people shorten it: a host stands for the port that nodes take by default, a port for this machine. A URL means what it says.
+func fullAddr(addr string) string {
+	_, port, _ := net.SplitHostPort(kvnode.DefaultHTTP)
+	host := strings.Trim(addr, "[]")
+	switch _, err := strconv.ParseUint(addr, 10, 16); {
+	case err == nil:
+		return net.JoinHostPort("localhost", addr)
+	case net.ParseIP(host) != nil, addr != "" && !strings.ContainsAny(addr, ":/"):
+		return net.JoinHostPort(host, port)
+	case strings.HasPrefix(addr, ":"):
+		return "localhost" + addr
+	default:
+		return addr
+	}
+}
+
+// within limits one request.
+func within(ctx context.Context, c *cli.Context) (context.Context, context.CancelFunc) {
+	if limit := c.Duration("timeout"); limit > 0 {
+		return context.WithTimeout(ctx, limit)
+	}
+	return context.WithCancel(ctx)
+}

@@ -1,0 +1,148 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"sync"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/rest"
+)
+
+// loginFlags name files, never a secret itself: all users of a machine can read a command line.
+func loginFlags() []cli.Flag {
+	flag := func(name, usage string) cli.Flag {
+		return &cli.StringFlag{Name: name, EnvVars: []string{loginVariable(name)}, Usage: usage}
+	}
+	return []cli.Flag{
+		flag("user", "`USER` to log in as; the password is asked for, unless --password-file or KVNODE_PASSWORD has it"),
+		flag("password-file", "`FILE` with the user's password"),
+		flag("token-file", "`FILE` with a token to log in with; KVNODE_TOKEN takes the token itself"),
+		flag("cacert", "`FILE` with the authorities that sign the certificates of nodes; with it or --cert, HOST:PORT means https"),
+		flag("cert", "`FILE` with the certificate of this client"),
+		flag("key", "`FILE` with the key of that certificate; put it before a command that has a --key of its own"),
+	}
+}
+
+func loginVariable(flag string) string {
+	return "KVNODE_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+}
+
+// login is who asks. It is read once, however many clients a command makes: it may come from a person
+// or from a pipe.
+type login struct {
+	// typed are the flags of kvnode itself that stand on the command line, with their values.
+	typed map[string]string
+
+	once   sync.Once
+	client rest.ClientConfig
+	err    error
+}
+
+// prompter asks a person for a password.
+type prompter func(ctx context.Context, prompt string) (string, error)
+
+// config returns all that a client needs but its addresses.
+func (l *login) config(c *cli.Context, ask prompter) (rest.ClientConfig, error) {
+	l.once.Do(func() {
+		if l.client.TLS, l.err = clientTLS(c); l.err == nil {
+			l.err = l.identify(c, ask)
+		}
+	})
+	return l.client, l.err
+}
+
+// identify reads the user or the token. What the command line names wins over the environment.
+func (l *login) identify(c *cli.Context, ask prompter) (err error) {
+	user, tokenFile, token := c.String("user"), c.String("token-file"), strings.TrimSpace(os.Getenv("KVNODE_TOKEN"))
+	byUser, byToken := l.typed["user"] != "" || l.typed["password-file"] != "", l.typed["token-file"] != ""
+	if !byUser && !byToken {
+		byUser, byToken = user != "", tokenFile != "" || token != ""
+	}
+	switch {
+	case byUser && byToken:
+		return usagef("there is both a user and a token to log in with: choose one with --user or --token-file")
+	case byUser:
+		l.client.User = user
+		l.client.Password, err = passwordFor(c, user, ask)
+	case tokenFile != "":
+		token, err = readSecret("token-file", tokenFile)
+		l.client.Token = strings.TrimSpace(token)
+	default:
+		l.client.Token = token
+	}
+	return err
+}
+
+func passwordFor(c *cli.Context, user string, ask prompter) (string, error) {
+	const elsewhere = "put it into KVNODE_PASSWORD, or name a file with --password-file"
+	switch {
+	case user == "":
+		return "", usagef("--password-file needs --user")
+	case strings.Contains(user, ":"):
+		return "", usagef("--user takes the name alone, since others can read a command line: type the password when asked, %s", elsewhere)
+	case c.String("password-file") != "":
+		return readSecret("password-file", c.String("password-file"))
+	case os.Getenv("KVNODE_PASSWORD") != "":
+		return os.Getenv("KVNODE_PASSWORD"), nil
+	}
+	password, err := ask(c.Context, "Password of "+cell(user)+": ")
+	if errors.Is(err, errNoTerminal) {
+		return "", usagef("there is no terminal to ask for the password of %s: %s", quoted(user), elsewhere)
+	}
+	return password, err
+}
+
+// clientTLS returns nil when the command line names no certificates.
+func clientTLS(c *cli.Context) (config *tls.Config, err error) {
+	authorities, cert, key := c.String("cacert"), c.String("cert"), c.String("key")
+	if cert == "" && key != "" {
+		return nil, usagef("--key is the file with the key of a certificate, and needs --cert; the key of an entry is an argument")
+	}
+	if authorities == "" && cert == "" {
+		return nil, nil
+	}
+	config = &tls.Config{MinVersion: tls.VersionTLS12}
+	if authorities != "" {
+		config.RootCAs, err = readAuthorities(authorities)
+	}
+	if cert != "" && err == nil {
+		config.Certificates, err = readClientCertificate(cert, cmp.Or(key, cert))
+	}
+	return config, err
+}
+
+func readAuthorities(path string) (*x509.CertPool, error) {
+	text, err := readCredential("cacert", path)
+	if err != nil {
+		return nil, err
+	}
+	pool := x509.NewCertPool()
+	if !pool.AppendCertsFromPEM([]byte(text)) {
+		return nil, fmt.Errorf("--cacert: %s has no certificate in PEM, which begins with -----BEGIN CERTIFICATE-----", path)
+	}
+	return pool, nil
+}
+
+func readClientCertificate(certFile, keyFile string) ([]tls.Certificate, error) {
+	cert, certErr := readCredential("cert", certFile)
+	key, keyErr := readCredential("key", keyFile)
+	if err := cmp.Or(certErr, keyErr); err != nil {
+		return nil, err
+	}
+	if certFile == keyFile && !strings.Contains(key, "PRIVATE KEY") {
+		return nil, usagef("--cert: %s has no key in it: name that with --key before the command, or with KVNODE_KEY", certFile)
+	}
+	pair, err := tls.X509KeyPair([]byte(cert), []byte(key))
+	if err != nil {
+		return nil, fmt.Errorf("--cert and --key want a certificate and its key in PEM, without a passphrase: %w", err)
+	}
+	return []tls.Certificate{pair}, nil
+}

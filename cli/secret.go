@@ -1,0 +1,97 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"strings"
+
+	"golang.org/x/term"
+
+	"github.com/kvnode/kvnode/input"
+)
+
+// errNoTerminal says that nobody can be asked.
+var errNoTerminal = errors.New("there is no terminal")
+
+// maxCredentialBytes has room for all the authorities that a system trusts.
+const maxCredentialBytes = 4 << 20
+
+// readCredential returns the text of the file that a flag names, with LF at the ends of its lines. Errors
+// leave the path out, since people put the secret itself there by mistake.
+func readCredential(flag, path string) (string, error) {
+	file, err := os.Open(path)
+	if failed, ok := errors.AsType[*fs.PathError](err); ok {
+		return "", fmt.Errorf("open the file that --%s names: %w", flag, failed.Err)
+	}
+	defer func() { _ = file.Close() }() // it was only read
+	text, err := io.ReadAll(io.LimitReader(input.NewReader(file), maxCredentialBytes+1))
+	switch {
+	case err != nil:
+		return "", fmt.Errorf("--%s: %w", flag, err)
+	case len(text) > maxCredentialBytes:
+		return "", fmt.Errorf("--%s: the file has more than %d MiB: name another one", flag, maxCredentialBytes>>20)
+	default:
+		return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)), nil
+	}
+}
+
+// readSecret returns the one line of the file that a flag names. Spaces are part of it.
+func readSecret(flag, path string) (string, error) {
+	text, err := readCredential(flag, path)
+	switch secret := strings.Trim(text, "\n"); {
+	case err != nil:
+		return "", err
+	case strings.TrimSpace(secret) == "":
+		return "", fmt.Errorf("--%s: %s is empty", flag, path)
+	case strings.Contains(secret, "\n"):
+		return "", fmt.Errorf("--%s: %s has several lines: keep only the one with the secret", flag, path)
+	default:
+		return secret, nil
+	}
+}
+
+// askPassword reads a line from the terminal without showing it, also while data is piped in.
+func (sh *shell) askPassword(ctx context.Context, prompt string) (string, error) {
+	in, ok := sh.stdin.(*os.File)
+	if !ok {
+		return "", errNoTerminal
+	}
+	if tty, err := os.OpenFile("/dev/tty", os.O_RDWR, 0); err == nil {
+		defer func() { _ = tty.Close() }() // nothing is buffered
+		return readUnseen(ctx, tty, tty, prompt)
+	}
+	return readUnseen(ctx, in, sh.talk, prompt)
+}
+
+func readUnseen(ctx context.Context, in *os.File, out io.Writer, prompt string) (string, error) {
+	fd := int(in.Fd())
+	before, err := term.MakeRaw(fd)
+	if err != nil {
+		return "", errNoTerminal
+	}
+	defer func() { _ = term.Restore(fd, before) }() // fails when the terminal is gone
+	terminal := term.NewTerminal(struct {
+		io.Reader
+		io.Writer
+	}{in, out}, "")
+	typed := make(chan string, 1)
+	go func() { // a read of a terminal cannot be ended: after a signal it ends with the process
+		defer close(typed)
+		if line, err := terminal.ReadPassword(prompt); err == nil {
+			typed <- line
+		}
+	}()
+	select {
+	case line, ok := <-typed:
+		if ok {
+			return line, nil
+		}
+	case <-ctx.Done():
+	}
+	_, _ = io.WriteString(out, "\r\n")
+	return "", errors.New("no password was typed")
+}
