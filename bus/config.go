@@ -45,11 +45,15 @@ type Config struct {
 	// their own, apart from the nodes' traffic. Default: empty, no client is let in.
 	ClientAddr string
 	// Password, when set, is asked of every node that opens a route here, and shown to every node that a route is opened to. It
-	// travels in the clear.
+	// travels in the clear unless TLS is set, which makes it needless.
 	Password string
+	// TLS encrypts the routes and keeps strangers off them; see also [NATS.SetTLS]. Not with URL. Default: plain routes.
+	TLS RouteTLS
 	// URL names an external NATS ("nats://user:password@host:4222"; several separated by commas). When it is set no server is
 	// embedded, and Route, Advertise, Join, ClientAddr and Password are not used.
 	URL string
+	// External holds certificates and credentials for the NATS that URL names. Default: none.
+	External External
 	// Persist lets Open succeed although the external NATS cannot be reached, or refuses the node: the bus goes on trying, and [NATS.Health] tells. For a node
 	// that has run before, and must not end with its server.
 	Persist bool
@@ -68,7 +72,7 @@ type Config struct {
 	// OnPart, when set, is called when a part of a large payload has come from a node, and more of it is on its way: the node lives, though what it sends
 	// behind that has to wait. It is called by the goroutines that call the listener, and must not block. Those of ports are not told.
 	OnPart func(from string, lane int)
-	// OnError, when set, is called with what goes wrong at run time and a person should know: ErrClusterName, ErrPassword. The
+	// OnError, when set, is called with what goes wrong at run time and a person should know: ErrClusterName, ErrPassword, ErrTLS. The
 	// same error is repeated once a minute at most.
 	OnError func(err error)
 	// Logger gets the server's lines, nearly all at debug level. Default: nothing is logged.
@@ -92,9 +96,27 @@ func (c Config) Validate() error {
 		return fmt.Errorf("%w: StaleAfter %v is negative", ErrConfig, c.StaleAfter)
 	}
 	if c.URL != "" {
-		return nil
+		return c.validateExternal()
+	}
+	if c.External.wantsTLS() || c.External.CredentialsFile != "" {
+		return fmt.Errorf("%w: certificates and credentials for an external NATS need its URL", ErrConfig)
+	}
+	if err := c.TLS.Validate(); err != nil {
+		return err
 	}
 	return c.validateAddrs()
+}
+
+func (c Config) validateExternal() error {
+	switch {
+	case c.TLS.Enabled():
+		return fmt.Errorf("%w: with an external NATS there are no routes for a cluster secret or certificates to protect", ErrConfig)
+	case !wellFormed(c.URL):
+		return fmt.Errorf("%w: the URL of the external NATS is not like nats://user:password@host:4222; "+
+			"percent-encode signs in the password, such as %%2F for / and %%2C for a comma", ErrConfig)
+	default:
+		return nil
+	}
 }
 
 func (c Config) validateAddrs() error {

@@ -24,6 +24,8 @@ var (
 	ErrClusterName = errors.New("the cluster names differ")
 	// ErrPassword says that another node refused this one's route password.
 	ErrPassword = errors.New("the route password was refused")
+	// ErrTLS says that two nodes do not trust each other, that only one has TLS, or that this node's certificate is of no use; the message says which.
+	ErrTLS = errors.New("TLS on routes does not fit")
 	// ErrNotNode says that something answered that does not speak as a node does.
 	ErrNotNode = errors.New("not a node's route address")
 	// ErrHTTP says that HTTP is spoken at every address that was to be joined.

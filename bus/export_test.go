@@ -1,5 +1,11 @@
 package bus
 
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"time"
+)
+
 // FragmentSize is the number of bytes above which a payload is cut.
 const FragmentSize = fragmentSize
 
@@ -49,4 +55,30 @@ func (p *Port) SetRoom(limit int) {
 		l.inbox.limit = limit
 		l.inbox.mu.Unlock()
 	}
+}
+
+// EndGrace lets the time run out that routes from before a switch have.
+func (n *NATS) EndGrace() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.switched.deadline = time.Now()
+}
+
+// NumRoutes returns the number of connections to other nodes.
+func (n *NATS) NumRoutes() int { return len(n.standing()) }
+
+// ClientURL returns where the embedded server listens for clients.
+func (n *NATS) ClientURL() string { return n.server.ClientURL() }
+
+// ParseGreeting reads the first line of a server.
+func ParseGreeting(line []byte) (name, cluster string, err error) { return parseGreeting(line) }
+
+// Trust returns what a node with this setting shows, and how it judges what others show.
+func (t RouteTLS) Trust() (*tls.Certificate, func([]*x509.Certificate) error, error) {
+	g, err := newGuard(t)
+	if err != nil {
+		return nil, nil, err
+	}
+	own, err := g.trust.certificate()
+	return own, func(chain []*x509.Certificate) error { return g.verify(tls.ConnectionState{PeerCertificates: chain}) }, err
 }

@@ -25,7 +25,7 @@ func (n *NATS) Health() error {
 	}
 	for _, l := range n.openLanes() {
 		if err := l.health(); err != nil {
-			return fmt.Errorf("external NATS %s: %w", redact(n.cfg.URL), err)
+			return fmt.Errorf("external NATS %s: %w", Redact(n.cfg.URL), err)
 		}
 	}
 	return nil
@@ -104,7 +104,7 @@ func (l *lane) health() error {
 	case conn.IsConnected():
 		return checkMaxPayload(conn)
 	case isRefusal(away):
-		return fmt.Errorf("%w: %w; check the user and the password in its URL", ErrRefused, away)
+		return fmt.Errorf("%w: %w; check the user and the password in its URL, or the credentials file", ErrRefused, away)
 	case away == nil:
 		return ErrUnreachable
 	default:

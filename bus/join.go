@@ -1,34 +1,25 @@
 package bus
 
 import (
-	"bufio"
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 )
 
 const (
-	probeTimeout  = time.Second
 	probeInterval = 500 * time.Millisecond
 	// joinLook is the pause between looks for a first route.
 	joinLook = 10 * time.Millisecond
-	// maxGreeting bounds the first line that a server may say, in bytes.
-	maxGreeting = 64 << 10
 )
 
 // Joined waits until the routes to one other node are up. It returns nil at once if nobody is to be joined or the NATS is external.
 //
 // It gives up when ctx ends: [ErrNotJoined], with what each address of Config.Join answered; and at once when every address
-// belongs to another cluster: [ErrClusterName], naming both; or when HTTP is spoken at all of them: [ErrHTTP]. [ErrPassword],
+// belongs to another cluster: [ErrClusterName], naming both; when the TLS of none fits: [ErrTLS]; or when HTTP is spoken at all of them: [ErrHTTP]. [ErrPassword],
 // [ErrNotNode] and [ErrUnreachable] can be among the answers. The node goes on dialling after any error.
 func (n *NATS) Joined(ctx context.Context) error {
 	addrs := n.joinAddrs()
@@ -46,7 +37,7 @@ func (n *NATS) Joined(ctx context.Context) error {
 	look := time.NewTicker(joinLook)
 	defer look.Stop()
 	for {
-		if n.routed() {
+		if len(n.routed()) > 0 {
 			return nil
 		}
 		select {
@@ -55,32 +46,13 @@ func (n *NATS) Joined(ctx context.Context) error {
 			switch {
 			case answers.allAre(errSelf):
 				return nil
-			case answers.allAre(ErrClusterName), answers.allAre(errHTTP):
+			case answers.allAre(ErrClusterName), answers.allAre(errHTTP), answers.allAre(ErrTLS):
 				return n.joinError(addrs, answers)
 			}
 		case <-ctx.Done():
 			return n.joinError(addrs, answers)
 		}
 	}
-}
-
-// routed reports whether all connections to another node are up. The first alone proves little: it counts as up before the other
-// side has looked at the password.
-func (n *NATS) routed() bool {
-	routez, err := n.server.Routez(nil)
-	if err != nil {
-		return false
-	}
-	connections := make(map[string]int)
-	for _, route := range routez.Routes {
-		if route.Account == "" { // one of the pool
-			connections[route.RemoteID]++
-		}
-		if connections[route.RemoteID] >= routePoolSize {
-			return true
-		}
-	}
-	return false
 }
 
 // joinAddrs returns Config.Join without this node's own address.
@@ -101,8 +73,13 @@ func (n *NATS) joinError(addrs []string, answers *answers) error {
 		}
 		named.causes = append(named.causes, fmt.Errorf("%s: %w", addr, err))
 	}
-	if answers.allAre(errHTTP) {
+	switch own := n.guard.Load().check(); {
+	case answers.allAre(errHTTP):
 		named.kind = ErrHTTP
+	case answers.allAre(ErrTLS):
+		named.kind = errNoneFits
+	case own != nil:
+		named.kind = own
 	}
 	return named
 }
@@ -141,6 +118,7 @@ func newAnswers(count int) *answers {
 
 var (
 	errNotAsked = fmt.Errorf("%w: no answer yet", ErrUnreachable)
+	errNoneFits = errors.New("no route can be opened")
 	errSelf     = errors.New("it is this node itself")
 	errHTTP     = fmt.Errorf("%w: it speaks HTTP", ErrNotNode)
 )
@@ -172,7 +150,7 @@ func (n *NATS) probeOften(ctx context.Context, addr string, answer func(error)) 
 	ticker := time.NewTicker(probeInterval)
 	defer ticker.Stop()
 	for {
-		err := n.probe(ctx, n.cfg.RewriteRoute(addr))
+		_, err := n.probe(ctx, n.cfg.RewriteRoute(addr))
 		if ctx.Err() != nil {
 			return
 		}
@@ -188,85 +166,9 @@ func (n *NATS) probeOften(ctx context.Context, addr string, answer func(error)) 
 // diagnose asks every address that this node dials who it is, and returns the first that is of another cluster.
 func (n *NATS) diagnose(ctx context.Context) error {
 	for _, addr := range n.explicit() {
-		if err := n.probe(ctx, addr); errors.Is(err, ErrClusterName) {
+		if _, err := n.probe(ctx, addr); errors.Is(err, ErrClusterName) {
 			return fmt.Errorf("%s: %w", addr, err)
 		}
 	}
 	return nil
-}
-
-// probe asks addr who it is, in the way a route does: a server greets first. It returns nil if it is a node of this cluster.
-func (n *NATS) probe(ctx context.Context, addr string) error {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	line, err := greeting(ctx, addr, "")
-	if err != nil {
-		return whyNot(ctx, addr, err)
-	}
-	text, ok := bytes.CutPrefix(line, []byte("INFO "))
-	var info struct {
-		Name    string `json:"server_name"`
-		Cluster string `json:"cluster"`
-	}
-	if !ok || json.Unmarshal(text, &info) != nil {
-		return fmt.Errorf("%w: something else answers there", ErrNotNode)
-	}
-	switch {
-	case info.Name == n.server.Name():
-		return errSelf
-	case info.Cluster != n.cfg.Cluster:
-		return fmt.Errorf("%w: it is of cluster %q, this node is of cluster %q; give both the same cluster name",
-			ErrClusterName, info.Cluster, n.cfg.Cluster)
-	default:
-		return nil
-	}
-}
-
-// whyNot says why a server did not greet. One that is silent may wait for a request, as the HTTP address of a node does.
-func whyNot(ctx context.Context, addr string, err error) error {
-	if isTimeout(err) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout/2)
-		defer cancel()
-		line, err := greeting(ctx, addr, "HEAD / HTTP/1.0\r\n\r\n")
-		if err == nil && bytes.HasPrefix(line, []byte("HTTP/")) {
-			return fmt.Errorf("%w; 'kvnode cluster members --addr %s' shows the route address of a node there", errHTTP, addr)
-		}
-	}
-	return describe(err)
-}
-
-// greeting returns the first line that addr says, to a request if one is given.
-func greeting(ctx context.Context, addr, request string) ([]byte, error) {
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
-	if err != nil {
-		return nil, fmt.Errorf("dial: %w", err)
-	}
-	defer func() { _ = conn.Close() }() // nothing was written that could be lost
-	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
-	defer stop()
-	if _, err := io.WriteString(conn, request); err != nil {
-		return nil, fmt.Errorf("ask: %w", err)
-	}
-	line, err := bufio.NewReader(io.LimitReader(conn, maxGreeting)).ReadBytes('\n')
-	if err != nil {
-		return nil, fmt.Errorf("read greeting: %w", err)
-	}
-	return line, nil
-}
-
-// describe says in a few words why addr did not answer.
-func describe(err error) error {
-	switch {
-	case errors.Is(err, syscall.ECONNREFUSED):
-		return fmt.Errorf("%w: connection refused; is the node running?", ErrUnreachable)
-	case isTimeout(err):
-		return fmt.Errorf("%w: no answer within %v", ErrUnreachable, probeTimeout)
-	default:
-		return fmt.Errorf("%w: %w", ErrUnreachable, err)
-	}
-}
-
-func isTimeout(err error) bool {
-	timeout, ok := errors.AsType[net.Error](err)
-	return ok && timeout.Timeout()
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,9 +30,12 @@ type NATS struct {
 	cancel  context.CancelFunc // ends the chores
 	chores  sync.WaitGroup
 
-	mu     sync.Mutex // guards what follows; held over a reload
-	routes []string   // the explicit routes after rewriting, sorted
-	strict bool       // somebody is silent, see suspect
+	mu       sync.Mutex // guards what follows; held over a reload
+	routes   []string   // the explicit routes after rewriting, sorted
+	strict   bool       // somebody is silent, see suspect
+	switched switchover
+
+	guard atomic.Pointer[guard] // replaced with mu held
 
 	opening sync.Mutex      // guards what follows; held while a port opens, so that none outlives the node
 	names   map[string]bool // of the ports
@@ -45,13 +47,19 @@ type NATS struct {
 // Open starts the bus that cfg describes: its server listens and its connections stand when Open returns, but it need not have met
 // another node (see [NATS.Joined]). What arrives is kept, within bounds, until Listen is called. ctx limits the start only.
 //
-// Errors: [ErrConfig], [ErrAddrInUse], [ErrListen], [ErrUnreachable] (external NATS).
+// Errors: [ErrConfig], [ErrAddrInUse], [ErrListen], [ErrUnreachable] (external NATS), and [ErrTLS] if the certificate of a new node that
+// joins nobody is of no use.
 func Open(ctx context.Context, cfg Config) (*NATS, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
 	n := &NATS{cfg: cfg.withDefaults(), main: newPort(""), cancel: func() {}, names: make(map[string]bool)}
-	n.watch = newWatch(n.cfg, n.main.losses, n.diagnose)
+	first, err := newGuard(cfg.TLS)
+	if err != nil {
+		return nil, err
+	}
+	n.guard.Store(first)
+	n.watch = newWatch(n.cfg, n.main.losses, n.diagnose, n.guard.Load)
 	n.watch.start()
 	if err := n.open(ctx); err != nil {
 		n.shutdown()
@@ -67,6 +75,12 @@ func (n *NATS) open(ctx context.Context) error {
 		}
 		n.cfg.OnListen(n.listens)
 	}
+	if err := n.guard.Load().check(); err != nil {
+		if !n.cfg.Persist && len(n.joinAddrs()) == 0 {
+			return err
+		}
+		n.watch.tell(err) // Joined fails with it, once the others have seen the certificate and can tell too
+	}
 	if err := n.openPort(n.main); err != nil {
 		return err
 	}
@@ -77,6 +91,7 @@ func (n *NATS) open(ctx context.Context) error {
 		return nil
 	}
 	n.chores.Go(func() { n.tendRoutes(chores) })
+	n.chores.Go(func() { n.tendSwitch(chores) })
 	return n.openLanes()[LaneControl].hearPulses()
 }
 
@@ -146,11 +161,7 @@ func (n *NATS) Held() int {
 	if n.server == nil {
 		return held
 	}
-	routes, err := n.server.Routez(nil)
-	if err != nil {
-		return held // the server is down, and holds nothing
-	}
-	for _, route := range routes.Routes {
+	for _, route := range n.standing() {
 		held += route.Pending
 	}
 	return held
@@ -211,7 +222,7 @@ func (n *NATS) openPort(p *Port) error {
 // openLane connects lane i of p and subscribes it.
 func (n *NATS) openLane(p *Port, i int) (*lane, error) {
 	l := newLane(p, i, n.cfg)
-	url, options := n.cfg.URL, n.externalOptions(&l.verdict)
+	url, options := n.cfg.URL, append(n.externalOptions(&l.verdict), n.cfg.External.options()...)
 	if n.server != nil {
 		url, options = "", n.embeddedOptions(i)
 	}
@@ -238,11 +249,7 @@ func (n *NATS) openLane(p *Port, i int) (*lane, error) {
 	}
 	conn, err := l.connect(n.cfg.Persist)
 	if err != nil {
-		hint := "check the URL, and that the server runs"
-		if isRefusal(err) {
-			hint = "check the user and the password in the URL"
-		}
-		return nil, fmt.Errorf("connect to NATS at %s: %w: %w; %s", redact(url), ErrUnreachable, err, hint)
+		return nil, fmt.Errorf("connect to NATS at %s: %w: %w; %s", Redact(url), ErrUnreachable, err, n.cfg.External.hint(err))
 	}
 	if err := l.open(conn); err != nil {
 		l.close()
@@ -270,20 +277,4 @@ func (n *NATS) externalOptions(v *verdict) []nats.Option {
 		nats.ReconnectWait(250 * time.Millisecond),
 		nats.ReconnectJitter(100*time.Millisecond, 100*time.Millisecond),
 	}
-}
-
-// redact hides the passwords of a comma-separated list of URLs.
-func redact(urls string) string {
-	list := strings.Split(urls, ",")
-	for i, u := range list {
-		scheme, rest, found := strings.Cut(u, "://")
-		if !found {
-			scheme, rest = "nats", u
-		}
-		if at := strings.LastIndex(rest, "@"); at >= 0 {
-			rest = "xxxxx" + rest[at:]
-		}
-		list[i] = strings.TrimSpace(scheme) + "://" + rest
-	}
-	return strings.Join(list, ",")
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net"
 	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
 )
 
 // SetRoutes makes the addresses (host:port) of the cluster's members the routes that this node keeps dialling for ever, in place of
@@ -96,4 +98,28 @@ func (n *NATS) explicit() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.Clone(n.routes)
+}
+
+// standing returns the connections to other nodes.
+func (n *NATS) standing() []*server.RouteInfo {
+	routez, err := n.server.Routez(nil)
+	if err != nil {
+		return nil // the server is down
+	}
+	return routez.Routes
+}
+
+// routed returns the server names of the nodes to which all connections are up. The first alone proves little: it counts as up before the other
+// side has looked at the password.
+func (n *NATS) routed() map[string]bool {
+	connections, names := make(map[string]int), make(map[string]bool)
+	for _, route := range n.standing() {
+		if route.Account == "" { // one of the pool
+			connections[route.RemoteID]++
+		}
+		if connections[route.RemoteID] >= routePoolSize {
+			names[route.RemoteName] = true
+		}
+	}
+	return names
 }

@@ -88,6 +88,7 @@ func (n *NATS) options() (*server.Options, error) {
 		Advertise:    n.cfg.Advertise,
 		NoAdvertise:  true, // of clients' addresses; nothing to do with Advertise
 		PoolSize:     routePoolSize,
+		TLSTimeout:   serverTimeout.Seconds(),
 		PingInterval: n.cfg.StaleAfter / pingsInSilence,
 		Compression:  server.CompressionOpts{Mode: server.CompressionOff},
 	}
@@ -123,9 +124,10 @@ func (n *NATS) accountsConfig() string {
 	return b.String()
 }
 
-// optionsWith returns the server's options with these explicit routes, and strict or patient pings.
+// optionsWith returns the server's options with these explicit routes, the present TLS, and strict or patient pings.
 func (n *NATS) optionsWith(routes []string) (*server.Options, error) {
 	options := n.base.Clone()
+	options.Cluster.TLSConfig = n.guard.Load().config()
 	options.Cluster.MaxPingsOut = patientPings
 	if n.strict {
 		options.Cluster.MaxPingsOut = strictPings

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,8 +16,18 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// repeatAfter is how long the same error is not reported again.
-const repeatAfter = time.Minute
+const (
+	// repeatAfter is how long the same error is not reported again.
+	repeatAfter = time.Minute
+	// maxReports bounds the errors that are reported in that time: strangers can cause ever new ones.
+	maxReports = 64
+)
+
+// failedHandshake is a route that TLS did not let come up.
+type failedHandshake struct {
+	host string
+	err  error
+}
 
 // watch calls Config.OnLoss and Config.OnError, in one goroutine. It is also the embedded server's logger, because the server tells some things to its log
 // only: an address that is taken, a node of another cluster, a password that was refused. The server calls it with its own locks held, so it only takes notes.
@@ -24,13 +35,15 @@ const repeatAfter = time.Minute
 type watch struct {
 	cfg      Config
 	diagnose func(ctx context.Context) error // asks the other nodes which cluster they are of
+	guard    func() *guard
 
-	losses   <-chan struct{} // payloads of the node's own port may have been lost
-	conflict chan struct{}   // a route was closed because of its cluster's name
-	errs     chan error      // to be reported
-	fatal    chan error      // why the server cannot start
-	cancel   context.CancelFunc
-	wg       sync.WaitGroup
+	losses     <-chan struct{}      // payloads of the node's own port may have been lost
+	conflict   chan struct{}        // a route was closed because of its cluster's name
+	handshakes chan failedHandshake // to be explained, which may read files
+	errs       chan error           // to be reported
+	fatal      chan error           // why the server cannot start
+	cancel     context.CancelFunc
+	wg         sync.WaitGroup
 
 	mu      sync.Mutex // guards what follows
 	refused error      // what the last route was refused for
@@ -38,14 +51,16 @@ type watch struct {
 
 var _ server.Logger = (*watch)(nil)
 
-func newWatch(cfg Config, losses <-chan struct{}, diagnose func(context.Context) error) *watch {
+func newWatch(cfg Config, losses <-chan struct{}, diagnose func(context.Context) error, guard func() *guard) *watch {
 	return &watch{
-		cfg:      cfg,
-		diagnose: diagnose,
-		losses:   losses,
-		conflict: make(chan struct{}, 1),
-		errs:     make(chan error, 16),
-		fatal:    make(chan error, 1),
+		cfg:        cfg,
+		diagnose:   diagnose,
+		guard:      guard,
+		handshakes: make(chan failedHandshake, 16),
+		losses:     losses,
+		conflict:   make(chan struct{}, 1),
+		errs:       make(chan error, 16),
+		fatal:      make(chan error, 1),
 	}
 }
 
@@ -70,6 +85,10 @@ func (w *watch) run(ctx context.Context) {
 			w.cfg.OnLoss()
 		case err := <-w.errs:
 			w.report(reported, err)
+		case failed := <-w.handshakes:
+			if err := w.guard().explain(failed.err); err != nil {
+				w.report(reported, fmt.Errorf("node at %s: %w", failed.host, err))
+			}
 		case <-w.conflict:
 			if err := w.diagnose(ctx); err != nil {
 				w.report(reported, err)
@@ -86,7 +105,7 @@ func (w *watch) report(reported map[string]time.Time, err error) {
 			delete(reported, text)
 		}
 	}
-	if _, known := reported[err.Error()]; known {
+	if _, known := reported[err.Error()]; known || len(reported) >= maxReports {
 		return
 	}
 	reported[err.Error()] = now
@@ -148,7 +167,29 @@ func (w *watch) Errorf(format string, v ...any) {
 	if strings.Contains(format, "Route Error %s") && len(v) == 1 {
 		w.routeError(fmt.Sprint(v[0]))
 	}
+	w.routeTLSError(format, v)
 	w.log(slog.LevelDebug, format, v)
+}
+
+// routeTLSError notes what a line of the log says about the TLS of a route. Such a line begins with the other end's address.
+func (w *watch) routeTLSError(format string, v []any) {
+	addr, _, ofRoute := strings.Cut(format, " - rid:")
+	host, _, err := net.SplitHostPort(addr) // the port differs with every attempt
+	if !ofRoute || err != nil {
+		return
+	}
+	// Without a password the server says this only of a connection that does not begin with CONNECT.
+	if strings.HasSuffix(format, server.ErrAuthentication.Error()) && w.cfg.Password == "" && w.guard().plain() {
+		w.tell(fmt.Errorf("caller at %s: %w", host, misfit("it has TLS on routes, and this node has not, or it is no node; "+sameTLSHint)))
+	}
+	for _, arg := range v {
+		if err, ok := arg.(error); ok {
+			select {
+			case w.handshakes <- failedHandshake{host: host, err: err}:
+			default: // it will be tried again
+			}
+		}
+	}
 }
 
 // refuse notes that a node was refused, whose cluster's name is quoted at the beginning of text.

@@ -1,0 +1,130 @@
+package bus
+
+import (
+	"bytes"
+	"crypto/ed25519"
+	"crypto/hkdf"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+)
+
+const (
+	// Whoever reaches a route port is shown a certificate, and can try guesses against it at home.
+	minSecretBytes = 24
+	maxSecretBytes = 1024
+	// Every secret adds a certificate to every handshake.
+	maxSecrets = 8
+
+	// secretPurpose and secretIssuer are part of the protocol between nodes.
+	secretPurpose = "kvnode route authority 1"
+	secretIssuer  = "kvnode cluster secret"
+
+	secretHint = "make one with 'openssl rand -base64 32'"
+)
+
+// ParseSecrets returns the secrets in the text of a file, one a line. Space around them, empty lines
+// and lines that begin with # are skipped. Errors name the line and never quote it.
+func ParseSecrets(text string) ([]string, error) {
+	var secrets []string
+	text = strings.NewReplacer("\r\n", "\n", "\r", "\n", "\ufeff", "").Replace(text)
+	for i, line := range strings.Split(text, "\n") {
+		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+			continue
+		}
+		if err := checkSecret(line); err != nil {
+			return nil, fmt.Errorf("line %d: %w", i+1, err)
+		}
+		if secrets = append(secrets, line); len(secrets) > maxSecrets {
+			return nil, fmt.Errorf("line %d: more than %d cluster secrets; every line is one", i+1, maxSecrets)
+		}
+	}
+	if len(secrets) == 0 {
+		return nil, errors.New("there is no cluster secret in it; " + secretHint)
+	}
+	return secrets, nil
+}
+
+func checkSecret(secret string) error {
+	switch {
+	case !utf8.ValidString(secret) || strings.ContainsFunc(secret, unicode.IsControl):
+		return errors.New("a cluster secret is a line of text, and this is not; " + secretHint)
+	case strings.HasPrefix(secret, "-----"): // a line that everybody knows would open the cluster
+		return errors.New("a key or certificate in PEM is no cluster secret; " + secretHint)
+	case len(secret) < minSecretBytes || len(secret) > maxSecretBytes:
+		return fmt.Errorf("a cluster secret has %d to %d bytes, not %d; %s", minSecretBytes, maxSecretBytes, len(secret), secretHint)
+	default:
+		return nil
+	}
+}
+
+// secretTrust knows nodes by cluster secrets. Each secret yields the key of an authority. A node
+// makes a key of its own and shows a certificate for it from each of its authorities, so two nodes
+// fit if they share any secret. Clocks play no part.
+type secretTrust struct {
+	authorities []ed25519.PublicKey
+	own         tls.Certificate
+}
+
+func newSecretTrust(secrets []string) (*secretTrust, error) {
+	public, private, err := ed25519.GenerateKey(rand.Reader)
+	if err != nil {
+		return nil, fmt.Errorf("make a key for routes: %w", err)
+	}
+	s := &secretTrust{own: tls.Certificate{PrivateKey: private}}
+	issuer := &x509.Certificate{Subject: pkix.Name{CommonName: secretIssuer}}
+	node := &x509.Certificate{
+		Subject:     pkix.Name{CommonName: "kvnode"},
+		NotBefore:   time.Unix(0, 0),
+		NotAfter:    time.Date(9999, time.December, 31, 23, 59, 59, 0, time.UTC), // never: RFC 5280, 4.1.2.5
+		KeyUsage:    x509.KeyUsageDigitalSignature,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+	}
+	for _, secret := range secrets {
+		seed, err := hkdf.Key(sha256.New, []byte(secret), nil, secretPurpose, ed25519.SeedSize)
+		if err != nil {
+			return nil, fmt.Errorf("derive an authority from the cluster secret: %w", err)
+		}
+		authority := ed25519.NewKeyFromSeed(seed)
+		der, err := x509.CreateCertificate(rand.Reader, node, issuer, public, authority)
+		if err != nil {
+			return nil, fmt.Errorf("make a certificate for routes: %w", err)
+		}
+		s.authorities = append(s.authorities, authority.Public().(ed25519.PublicKey))
+		s.own.Certificate = append(s.own.Certificate, der)
+	}
+	return s, nil
+}
+
+func (s *secretTrust) certificate() (*tls.Certificate, error) { return &s.own, nil }
+
+func (s *secretTrust) check() error { return nil }
+
+func (s *secretTrust) verify(chain []*x509.Certificate) error {
+	if chain[0].Issuer.CommonName != secretIssuer {
+		return misfit("it shows a certificate from %.64q, and this node has a cluster secret; give all nodes the same", chain[0].Issuer)
+	}
+	for _, c := range chain[:min(len(chain), maxSecrets)] {
+		if !bytes.Equal(c.RawSubjectPublicKeyInfo, chain[0].RawSubjectPublicKeyInfo) {
+			continue // the handshake proves only the key of the first; anybody can copy a certificate
+		}
+		for _, authority := range s.authorities {
+			if ed25519.Verify(authority, c.RawTBSCertificate, c.Signature) {
+				return nil
+			}
+		}
+	}
+	return misfit("the cluster secrets differ; give all nodes the same")
+}
+
+func (s *secretTrust) whyRefused() error {
+	return misfit("it refused this node: the cluster secrets differ, or it uses certificates instead; give all nodes the same")
+}

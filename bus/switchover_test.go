@@ -1,0 +1,105 @@
+package bus_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/bus"
+)
+
+// members returns three nodes that keep routes to each other, as those of an engine do.
+func members(t *testing.T, setting bus.RouteTLS) (a, b, c *tapped) {
+	t.Helper()
+	a, b, c = trio(t, setting)
+	for _, n := range []*tapped{a, b, c} {
+		require.NoError(t, n.SetRoutes([]string{a.RouteAddr(), b.RouteAddr(), c.RouteAddr()}))
+	}
+	return a, b, c
+}
+
+func setTLS(t *testing.T, setting bus.RouteTLS, nodes ...*tapped) {
+	t.Helper()
+	for _, n := range nodes {
+		require.NoError(t, n.bus.SetTLS(setting))
+	}
+}
+
+func awaitTLS(t *testing.T, nodes ...*tapped) {
+	t.Helper()
+	eventually(t, "no outdated route stands", func() bool {
+		return !slices.ContainsFunc(nodes, func(n *tapped) bool { return n.bus.Security() != bus.SecurityTLS })
+	})
+}
+
+func TestPlainRoutesStandUntilAllHaveSwitched(t *testing.T) {
+	t.Parallel()
+	a, b, c := members(t, bus.RouteTLS{})
+	setTLS(t, secrets(oldSecret), a)
+	setTLS(t, secrets(newSecret), b) // by mistake
+	a.awaitError(t, b.RouteAddr()+": TLS on routes does not fit: the cluster secrets differ")
+	a.awaitError(t, c.RouteAddr()+": TLS on routes does not fit: it has no TLS")
+	setTLS(t, secrets(oldSecret), b)
+	require.Contains(t, overhear(t, "half way", a, b, c), "half way")
+	require.Equal(t, bus.SecuritySwitching, a.bus.Security())
+
+	setTLS(t, secrets(oldSecret), c)
+	awaitTLS(t, a, b, c)
+	require.NotContains(t, overhear(t, "confidential", a, b, c), "confidential")
+}
+
+func TestPlainRoutesEndWithTheGraceWhoeverOpenedThem(t *testing.T) {
+	t.Parallel()
+	a, b, c := trio(t, bus.RouteTLS{})
+	setTLS(t, secrets(oldSecret), a, b)
+	a.bus.EndGrace()
+	b.bus.EndGrace()
+	eventually(t, "c is out", func() bool { return c.bus.NumRoutes() == 0 })
+	awaitTLS(t, a, b)
+	require.NotContains(t, overhear(t, "confidential", a, b), "confidential")
+}
+
+func TestNewSecretIsAcceptedBesideTheOldUntilThatIsRemoved(t *testing.T) {
+	t.Parallel()
+	a, b, c := members(t, secrets(oldSecret))
+	setTLS(t, secrets(oldSecret, newSecret), a, b)
+	require.Equal(t, bus.SecurityTLS, a.bus.Security(), "an added secret makes no route outdated")
+	for _, secret := range []string{oldSecret, newSecret} {
+		n := newTapped(t, secret, secrets(secret), a.RouteAddr())
+		require.NoError(t, n.join(t))
+		require.NoError(t, n.Close())
+	}
+
+	setTLS(t, secrets(newSecret), a, b)
+	eventually(t, "c is out", func() bool { return c.bus.NumRoutes() == 0 })
+	c.awaitError(t, "the cluster secrets differ")
+	meet(t, a.node, b.node)
+}
+
+func TestClusterMovesFromASecretToCertificates(t *testing.T) {
+	t.Parallel()
+	ca := newAuthority(t, "ours")
+	a, b, c := members(t, secrets(oldSecret))
+	setTLS(t, ca.showing(ca.issue(t)), a, b)
+	a.awaitError(t, c.RouteAddr())
+	meet(t, a.node, b.node, c.node)
+	setTLS(t, ca.showing(ca.issue(t)), c)
+	awaitTLS(t, a, b, c)
+	meet(t, a.node, b.node, c.node)
+}
+
+func TestSettingThatIsRefusedChangesNothing(t *testing.T) {
+	t.Parallel()
+	ca := newAuthority(t, "ours")
+	both := ca.showing(ca.issue(t))
+	both.Secrets = []string{newSecret}
+	a := newTapped(t, "a", secrets(oldSecret))
+	for _, setting := range []bus.RouteTLS{{}, secrets("short"), {CA: ca.pool}, both} {
+		require.ErrorIs(t, a.bus.SetTLS(setting), bus.ErrConfig)
+	}
+	require.ErrorIs(t, a.bus.SetTLS(ca.showing(ca.issue(t, expired))), bus.ErrTLS)
+	require.NoError(t, newTapped(t, "b", secrets(oldSecret), a.RouteAddr()).join(t))
+	require.NoError(t, a.Close())
+	require.ErrorIs(t, a.bus.SetTLS(secrets(newSecret)), bus.ErrClosed)
+}
