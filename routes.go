@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/google/renameio/v2"
+	"github.com/google/renameio/v2/maybe"
 
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/input"
@@ -82,7 +82,7 @@ func (c Config) saveRoutes(addrs []string) error {
 	if err != nil {
 		return fmt.Errorf("encode members: %w", err)
 	}
-	if err := renameio.WriteFile(c.routesFile(), append(b, '\n'), 0o600); err != nil {
+	if err := maybe.WriteFile(c.routesFile(), append(b, '\n'), 0o600); err != nil {
 		return fmt.Errorf("%w: %w", ErrDataDir, err)
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 
 	"github.com/kvnode/kvnode/rest"
 )
@@ -74,6 +75,9 @@ func giveName(file, name string, force bool) error {
 
 // syncFolder makes the name of a file last.
 func syncFolder(name string) error {
+	if runtime.GOOS == "windows" {
+		return nil // it refuses to sync a folder
+	}
 	folder, err := os.Open(filepath.Dir(name))
 	if err != nil {
 		return fmt.Errorf("write %s: %w", quoted(name), err)

@@ -124,9 +124,9 @@ func (r *run) loseAll(ctx context.Context, a action) bool {
 // stop keeps a process from running for a time.
 func (r *run) stop(ctx context.Context, n *node, lasts time.Duration) {
 	if p := n.running(); p != nil {
-		p.signal(syscall.SIGSTOP)
+		p.signal(stopSignal)
 		sleep(ctx, lasts)
-		p.signal(syscall.SIGCONT)
+		p.signal(continueSignal)
 	}
 }
 

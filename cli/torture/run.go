@@ -121,6 +121,8 @@ type run struct {
 func Run(ctx context.Context, o Options) (Report, error) {
 	o = o.withDefaults()
 	switch {
+	case !hasSignals:
+		return Report{Seed: o.Seed}, fmt.Errorf("%w: real processes are troubled by signals, which this system lacks; leave out --real", ErrOptions)
 	case o.Nodes < 2 || o.Nodes > 9 || o.Duration < 0 || o.Episodes < 0 || o.Clients < 0:
 		return Report{Seed: o.Seed}, fmt.Errorf("%w: 2 to 9 nodes, a positive time", ErrOptions)
 	case slices.Contains(o.Faults, Power) && !o.OnDisc:
