@@ -97,6 +97,23 @@ linters:
           files: ["**/input/*.go", "!$test"]
           list-mode: strict
           allow: [$gostd]
+        access:
+          files: ["${config-path}/access/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/goccy/go-yaml
+            - github.com/kvnode/kvnode/input$
+            - golang.org/x/crypto/bcrypt$
+            - golang.org/x/time/rate$
+          deny:
+            - {pkg: net/http, desc: "every protocol asks access the same question"}
+        certs:
+          files: ["${config-path}/certs/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/kvnode/kvnode/input$
         abi:
           files: ["**/plugins/abi/*.go", "!$test"]
           list-mode: strict
@@ -165,6 +182,8 @@ linters:
           files: ["**/rest/*.go", "!$test"]
           list-mode: lax
           allow:
+            - github.com/kvnode/kvnode/access$
+            - github.com/kvnode/kvnode/certs$
             - github.com/kvnode/kvnode/clock$
             - github.com/kvnode/kvnode/input$
             - github.com/kvnode/kvnode/kv$
@@ -277,6 +296,8 @@ linters:
           list-mode: lax
           allow:
             - github.com/kvnode/kvnode$
+            - github.com/kvnode/kvnode/access$
+            - github.com/kvnode/kvnode/certs$
             - github.com/kvnode/kvnode/cli/torture$
             - github.com/kvnode/kvnode/engine/sim$
             - github.com/kvnode/kvnode/input$

@@ -1,0 +1,121 @@
+package access
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/goccy/go-yaml"
+)
+
+// MaxFileBytes bounds a file of users; that is room for some five thousand.
+const MaxFileBytes = 1 << 20
+
+var errNoAdmin = errors.New("there has to be an admin: a user who can log in and has the role admin on all tables, as 'kvnode user add NAME --admin \"*\"' makes one")
+
+// File is what a file of users says.
+type File struct {
+	// RequestsPerSecond bounds each user at each node; 0 is no bound.
+	RequestsPerSecond uint32  `yaml:"requests_per_second,omitempty"`
+	Users             []*User `yaml:"users"`
+
+	// comments are those that belong to no user, by their paths.
+	comments yaml.CommentMap
+}
+
+// ReadFile is Parse for the file at a path.
+func ReadFile(path string) (*File, error) {
+	in, err := os.Open(path)
+	if err != nil {
+		return nil, fmt.Errorf("read users: %w", err)
+	}
+	raw, err := io.ReadAll(io.LimitReader(in, MaxFileBytes+1))
+	if err := errors.Join(err, in.Close()); err != nil {
+		return nil, fmt.Errorf("read users: %w", err)
+	}
+	f, err := Parse(raw)
+	if err != nil {
+		return nil, fmt.Errorf("users in %s: %w", path, err)
+	}
+	return f, nil
+}
+
+// User returns the user of a name, or nil.
+func (f *File) User(name string) *User {
+	if i := slices.IndexFunc(f.Users, func(u *User) bool { return u.Name == name }); i >= 0 {
+		return f.Users[i]
+	}
+	return nil
+}
+
+// Encode returns the file as YAML, with the comments that were read. It refuses what Open would.
+func (f *File) Encode() ([]byte, error) {
+	if !f.hasAdmin() {
+		return nil, errNoAdmin
+	}
+	raw, err := yaml.MarshalWithOptions(f, yaml.IndentSequence(true), yaml.WithComment(f.gatherComments()))
+	if err != nil {
+		return nil, fmt.Errorf("encode users: %w", err)
+	}
+	again, err := Parse(raw)
+	if err != nil {
+		return nil, fmt.Errorf("encode users: %w", err)
+	}
+	if again.Fingerprint() != f.Fingerprint() {
+		return nil, errors.New("encode users: they would be read differently; change the file in an editor")
+	}
+	return raw, nil
+}
+
+// Fingerprint is equal for files that differ in layout, comments and order alone. It does not help
+// to guess a password, since the salts go into it.
+func (f *File) Fingerprint() string {
+	set := func(list []string) []string { return slices.Compact(slices.Sorted(slices.Values(list))) }
+	lines := make([]string, len(f.Users))
+	for i, u := range f.Users {
+		lines[i] = fmt.Sprintf("%q %q %q %t %q %q %q %t %d", u.Name, u.Password, set(u.Tokens), u.Certificate,
+			set(u.Read), set(u.Write), set(u.Admin), u.Metrics, f.RateOf(u))
+	}
+	sum := sha256.Sum256([]byte(strings.Join(set(lines), "\n")))
+	return hex.EncodeToString(sum[:8])
+}
+
+// RateOf returns how many requests a second the user may send to a node; 0 is no bound.
+func (f *File) RateOf(u *User) uint32 { return cmp.Or(u.RequestsPerSecond, f.RequestsPerSecond) }
+
+func (f *File) hasAdmin() bool { return slices.ContainsFunc(f.Users, (*User).isAdmin) }
+
+// entryPath is the YAML path of the user at an index.
+const entryPath = "$.users[%d]"
+
+// spreadComments gives users their comments, so that these stay with them when others come and go.
+func (f *File) spreadComments(all yaml.CommentMap) {
+	f.comments = yaml.CommentMap{}
+	for path, comments := range all {
+		var i int
+		if _, err := fmt.Sscanf(path, entryPath, &i); err != nil || i < 0 || i >= len(f.Users) {
+			f.comments[path] = comments
+			continue
+		}
+		_, within, _ := strings.Cut(path, "]")
+		f.Users[i].comments[within] = comments
+	}
+}
+
+func (f *File) gatherComments() yaml.CommentMap {
+	all := yaml.CommentMap{}
+	maps.Copy(all, f.comments)
+	for i, u := range f.Users {
+		for within, comments := range u.comments {
+			all[fmt.Sprintf(entryPath, i)+within] = comments
+		}
+	}
+	return all
+}

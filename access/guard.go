@@ -1,0 +1,182 @@
+package access
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+)
+
+// errWrong does not tell whether there is such a user.
+var errWrong = fmt.Errorf("%w: wrong name, password or token", ErrUnauthenticated)
+
+// Guard holds the users of a node. It is safe for concurrent use, and starts no goroutine. A nil
+// *Guard is that of a node without users, where everybody may do everything.
+type Guard struct {
+	path      string
+	now       func() time.Time
+	roster    atomic.Pointer[roster]
+	passwords *passwords
+
+	reloading sync.Mutex // lets the last reader of the file have the last word; taken before mu
+
+	mu     sync.Mutex // guards leases
+	leases map[*lease]struct{}
+}
+
+// Credentials are what a client has shown. Of several, a token counts first and a certificate last.
+type Credentials struct {
+	Token string
+	// Password may also be one of User's tokens, for programs that know nothing but passwords.
+	User, Password string
+	// Certified is the name in a certificate that the caller has verified.
+	Certified string
+	// From is the client's host; wrong passwords are counted by it.
+	From string
+}
+
+// Open reads a file of users, which must have an admin.
+func Open(path string) (*Guard, error) {
+	g := &Guard{path: path, now: time.Now, passwords: newPasswords(), leases: map[*lease]struct{}{}}
+	if err := g.Reload(); err != nil {
+		return nil, err
+	}
+	return g, nil
+}
+
+// Reload reads the file again. After an error all is as it was. Otherwise those who have lost a right
+// have been told when it returns: see Session.OnLoss.
+func (g *Guard) Reload() error {
+	if g == nil {
+		return nil
+	}
+	g.reloading.Lock()
+	defer g.reloading.Unlock()
+	f, err := ReadFile(g.path)
+	if err != nil {
+		return err
+	}
+	if !f.hasAdmin() {
+		return fmt.Errorf("users in %s: %w", g.path, errNoAdmin)
+	}
+	g.roster.Store(newRoster(f))
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for l := range g.leases {
+		g.reviewLocked(l)
+	}
+	return nil
+}
+
+// Fingerprint is File.Fingerprint of the users in force; empty without users.
+func (g *Guard) Fingerprint() string {
+	if g == nil {
+		return ""
+	}
+	return g.roster.Load().fingerprint
+}
+
+// Login finds out who a client is. It is cheap enough for every request, but for the first one with
+// each password. Errors: ErrUnauthenticated, ErrTooManyRequests, and that of ctx.
+func (g *Guard) Login(ctx context.Context, c Credentials) (Session, error) {
+	if g == nil {
+		return Session{means: noUsers}, nil
+	}
+	users := g.roster.Load()
+	switch {
+	case c.Token != "":
+		return g.byToken(users, c.Token)
+	case c.User != "" || c.Password != "":
+		return g.byPassword(ctx, users, c)
+	case c.Certified == "":
+		return Session{}, fmt.Errorf("%w: this node has users; give a name and password, a token or a certificate", ErrUnauthenticated)
+	}
+	s := Session{guard: g, name: c.Certified, means: byCertificate}
+	if s.account() == nil {
+		return Session{}, fmt.Errorf("%w: no user logs in with a certificate for %.64q", ErrUnauthenticated, c.Certified)
+	}
+	return s, nil
+}
+
+func (g *Guard) byToken(users *roster, token string) (Session, error) {
+	hash := hashToken(token)
+	a := users.byToken[hash]
+	if a == nil {
+		return Session{}, errWrong
+	}
+	return Session{guard: g, name: a.Name, means: byToken, hash: hash}, nil
+}
+
+func (g *Guard) byPassword(ctx context.Context, users *roster, c Credentials) (Session, error) {
+	if s, err := g.byToken(users, c.Password); err == nil && s.name == c.User {
+		return s, nil
+	}
+	try := attempt{Credentials: c, hash: users.decoy, isDecoy: true}
+	if a := users.byName[c.User]; a != nil && a.Password != "" {
+		try.hash, try.isDecoy = a.Password, false
+	}
+	if err := g.passwords.check(ctx, try, g.now()); err != nil {
+		return Session{}, err
+	}
+	return Session{guard: g, name: c.User, means: byPassword, hash: try.hash}, nil
+}
+
+// lease is a right that somebody goes on using.
+type lease struct {
+	session Session
+	right   Right
+	lost    func(error)
+}
+
+func (g *Guard) hold(l *lease) (release func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.leases[l] = struct{}{}
+	g.reviewLocked(l)
+	return func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		delete(g.leases, l)
+	}
+}
+
+func (g *Guard) reviewLocked(l *lease) {
+	if err := l.session.Check(l.right); err != nil {
+		delete(g.leases, l)
+		l.lost(err)
+	}
+}
+
+// roster is one reading of the file. It does not change.
+type roster struct {
+	byName, byToken map[string]*account
+	fingerprint     string
+	// decoy is a hash that is checked for names without one, so that time does not give them away.
+	decoy string
+}
+
+type account struct {
+	*User
+
+	requests *rate.Limiter // nil without a bound
+}
+
+func newRoster(f *File) *roster {
+	r := &roster{byName: map[string]*account{}, byToken: map[string]*account{}, fingerprint: f.Fingerprint()}
+	for _, u := range f.Users {
+		a := &account{User: u}
+		if n := f.RateOf(u); n > 0 {
+			a.requests = rate.NewLimiter(rate.Limit(n), int(n))
+		}
+		r.byName[u.Name] = a
+		for _, hash := range u.Tokens {
+			r.byToken[hash] = a
+		}
+		r.decoy = cmp.Or(r.decoy, u.Password)
+	}
+	return r
+}

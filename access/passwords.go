@@ -1,0 +1,150 @@
+package access
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+)
+
+const (
+	// maxHashing passwords are hashed at a time, and maxPending wait for that or are hashed.
+	maxHashing = 2
+	maxPending = 128
+	// A host may try maxGuesses different passwords for a name, and then one more each guessEvery.
+	maxGuesses = 10
+	guessEvery = 5 * time.Second
+	// maxRemembered bounds each kind of thing that is remembered.
+	maxRemembered = 1 << 14
+)
+
+var (
+	errGuessing = fmt.Errorf("%w: too many wrong passwords for this name have come from this host; try again in %s", ErrTooManyRequests, guessEvery)
+	errLogins   = fmt.Errorf("%w: %d passwords wait to be checked; try again in a moment, or use a token", ErrTooManyRequests, maxPending)
+)
+
+// passwords checks each password slowly once, and remembers the outcome under a fast hash whose key
+// never leaves memory. It is safe for concurrent use.
+type passwords struct {
+	key     []byte
+	compare func(hash, password string) bool
+	hashing chan struct{}
+
+	mu sync.Mutex // guards what follows
+	// right and wrong are apart, so that guesses cannot push the right ones out.
+	right, wrong, pending map[digest]*outcome
+	guesses               map[digest]*rate.Limiter
+}
+
+type digest [sha256.Size]byte
+
+// attempt is a password with the hash that it should have. With a decoy it fails in any case.
+type attempt struct {
+	Credentials
+
+	hash    string
+	isDecoy bool
+}
+
+// outcome has its err once done is closed.
+type outcome struct {
+	done chan struct{}
+	err  error
+}
+
+func newPasswords() *passwords {
+	return &passwords{
+		key: []byte(rand.Text()), compare: isPassword, hashing: make(chan struct{}, maxHashing),
+		right: map[digest]*outcome{}, wrong: map[digest]*outcome{}, pending: map[digest]*outcome{}, guesses: map[digest]*rate.Limiter{},
+	}
+}
+
+func (p *passwords) check(ctx context.Context, a attempt, now time.Time) error {
+	id := p.digest(a.User, a.Password, a.hash)
+	if a.isDecoy {
+		id = p.digest(a.User, a.Password)
+	}
+	o, isNew, err := p.find(id, p.digest(a.From, a.User), now)
+	if err != nil {
+		return err
+	}
+	if isNew { // to its end, whatever ctx says: others may wait for it
+		p.hashing <- struct{}{}
+		isRight := p.compare(a.hash, a.Password) && !a.isDecoy
+		<-p.hashing
+		p.settle(id, o, isRight)
+	}
+	select {
+	case <-o.done:
+		return o.err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// find returns the outcome of an attempt; a new one is the caller's to settle. Who has guessed too often
+// is refused the right password too, or the fast hash would answer guesses at full speed. A program that
+// repeats an outdated password guesses only once, and so locks nobody out.
+func (p *passwords) find(id, guesser digest, now time.Time) (o *outcome, isNew bool, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	guesses := p.guesses[guesser]
+	if guesses != nil && guesses.TokensAt(now) < 1 {
+		return nil, false, errGuessing
+	}
+	for _, known := range [...]map[digest]*outcome{p.right, p.wrong, p.pending} {
+		if o := known[id]; o != nil {
+			return o, false, nil
+		}
+	}
+	if guesses == nil {
+		guesses = rate.NewLimiter(rate.Every(guessEvery), maxGuesses)
+		remember(p.guesses, guesser, guesses)
+	}
+	guesses.AllowN(now, 1)
+	if len(p.pending) == maxPending {
+		return nil, false, errLogins
+	}
+	p.pending[id] = &outcome{done: make(chan struct{})}
+	return p.pending[id], true, nil
+}
+
+func (p *passwords) settle(id digest, o *outcome, isRight bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.pending, id)
+	if isRight {
+		remember(p.right, id, o)
+	} else {
+		o.err = errWrong
+		remember(p.wrong, id, o)
+	}
+	close(o.done)
+}
+
+func (p *passwords) digest(parts ...string) digest {
+	message := make([]byte, 0, 256)
+	for _, part := range parts {
+		message = append(binary.AppendUvarint(message, uint64(len(part))), part...)
+	}
+	mac := hmac.New(sha256.New, p.key)
+	mac.Write(message)
+	return digest(mac.Sum(message[:0]))
+}
+
+// remember adds to a map; a full one forgets something at random.
+func remember[V any](m map[digest]V, id digest, v V) {
+	for other := range m {
+		if len(m) < maxRemembered {
+			break
+		}
+		delete(m, other)
+	}
+	m[id] = v
+}

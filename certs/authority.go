@@ -1,0 +1,138 @@
+// Package certs makes certificates for nodes and clients, and keeps those in files at hand for TLS while
+// the files change.
+package certs
+
+import (
+	"crypto"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"fmt"
+	"net"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// backdating lets a new certificate hold at a machine whose clock is behind.
+const backdating = time.Hour
+
+var hostForm = regexp.MustCompile(`^(\*\.)?[A-Za-z0-9_-]{1,63}(\.[A-Za-z0-9_-]{1,63})*$`)
+
+// Pair is a certificate and its private key, both in PEM.
+type Pair struct {
+	Cert, Key []byte
+}
+
+// Authority signs certificates.
+type Authority struct {
+	// Pair is the authority's own.
+	Pair
+
+	cert *x509.Certificate
+	key  crypto.PrivateKey
+}
+
+// NewAuthority makes an authority with a new key.
+func NewAuthority(name string, notAfter time.Time) (*Authority, error) {
+	cert := template(name, notAfter)
+	cert.IsCA, cert.MaxPathLenZero, cert.KeyUsage = true, true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign
+	pair, err := issue(cert, nil)
+	if err != nil {
+		return nil, err
+	}
+	return authorityOf(pair)
+}
+
+// ReadAuthority reads an authority from the files of its certificate and its key.
+func ReadAuthority(certFile, keyFile string) (*Authority, error) {
+	pair, err := readPair(certFile, keyFile)
+	if err != nil {
+		return nil, err
+	}
+	a, err := authorityOf(pair)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("%s and %s: %w", certFile, keyFile, err)
+	case !a.cert.IsCA:
+		return nil, fmt.Errorf("%s is not the certificate of an authority: 'kvnode cert create-ca' makes one", certFile)
+	}
+	return a, nil
+}
+
+// Expires is when the authority ends, and with it all that it has signed.
+func (a *Authority) Expires() time.Time { return a.cert.NotAfter }
+
+// Node makes a certificate with which a node both accepts and dials connections. It holds for the
+// hosts, which are names or IP addresses, for loopback, and for the name if that can be a host's.
+func (a *Authority) Node(name string, hosts []string, notAfter time.Time) (Pair, error) {
+	cert := template(name, notAfter)
+	cert.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
+	hosts = append([]string{"localhost", "127.0.0.1", "::1"}, hosts...)
+	if hostForm.MatchString(name) {
+		hosts = append(hosts, name)
+	}
+	slices.Sort(hosts)
+	for _, host := range slices.Compact(hosts) {
+		switch ip := net.ParseIP(strings.Trim(host, "[]")); {
+		case ip != nil:
+			cert.IPAddresses = append(cert.IPAddresses, ip)
+		case hostForm.MatchString(host):
+			cert.DNSNames = append(cert.DNSNames, host)
+		default:
+			return Pair{}, fmt.Errorf("bad host %.80q: use a name in ASCII or an IP address, without scheme and port", host)
+		}
+	}
+	return issue(cert, a)
+}
+
+// Client makes a certificate that names a user. No node can serve or join with it.
+func (a *Authority) Client(user string, notAfter time.Time) (Pair, error) {
+	cert := template(user, notAfter)
+	cert.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
+	return issue(cert, a)
+}
+
+func authorityOf(pair Pair) (*Authority, error) {
+	parsed, err := pair.parse()
+	if err != nil {
+		return nil, err
+	}
+	return &Authority{Pair: pair, cert: parsed.Leaf, key: parsed.PrivateKey}, nil
+}
+
+func template(name string, notAfter time.Time) *x509.Certificate {
+	begin := slices.MinFunc([]time.Time{time.Now(), notAfter}, time.Time.Compare)
+	return &x509.Certificate{
+		Subject: pkix.Name{CommonName: name}, NotBefore: begin.Add(-backdating), NotAfter: notAfter,
+		KeyUsage: x509.KeyUsageDigitalSignature, BasicConstraintsValid: true,
+	}
+}
+
+// issue makes a key and its certificate, which signs itself without an authority. The curve is P-256,
+// since browsers take no Ed25519.
+func issue(cert *x509.Certificate, by *Authority) (Pair, error) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return Pair{}, fmt.Errorf("make key: %w", err)
+	}
+	if by == nil {
+		by = &Authority{cert: cert, key: key}
+	}
+	signed, err := x509.CreateCertificate(rand.Reader, cert, by.cert, key.Public(), by.key)
+	if err != nil {
+		return Pair{}, fmt.Errorf("sign certificate: %w", err)
+	}
+	private, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		return Pair{}, fmt.Errorf("encode key: %w", err)
+	}
+	return Pair{
+		Cert: pem.EncodeToMemory(&pem.Block{Type: certificateBlock, Bytes: signed}),
+		Key:  pem.EncodeToMemory(&pem.Block{Type: keyBlock, Bytes: private}),
+	}, nil
+}
