@@ -33,7 +33,7 @@ func (s *Server) forgetMember(w *tracked, r *http.Request) error {
 }
 
 func (s *Server) status(w *tracked, r *http.Request) error {
-	status, err := s.store.Status(r.Context())
+	status, err := s.visibleTo(w).status(r.Context())
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -32,7 +33,7 @@ func (s *Server) listConflicts(w *tracked, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	conflicts, err := s.store.Conflicts(r.Context(), opts...)
+	conflicts, err := s.visibleTo(w).conflicts(r.Context(), opts...)
 	if err != nil {
 		return err
 	}
@@ -63,7 +64,11 @@ func journalOptions(r *http.Request) ([]kv.JournalOption, error) {
 }
 
 func (s *Server) getConflict(w *tracked, r *http.Request) error {
-	conflict, err := s.store.Conflict(r.Context(), r.PathValue("id"))
+	id, err := s.visibleTo(w).conflictID(r.Context(), r.PathValue("id"), access.Read)
+	if err != nil {
+		return err
+	}
+	conflict, err := s.store.Conflict(r.Context(), id)
 	if err != nil {
 		return err
 	}
@@ -72,6 +77,11 @@ func (s *Server) getConflict(w *tracked, r *http.Request) error {
 
 // resolveConflict ends a conflict by hand.
 func (s *Server) resolveConflict(w *tracked, r *http.Request) error {
+	// The right is looked at before the body takes room, and again when that has come.
+	id, err := s.visibleTo(w).conflictID(r.Context(), r.PathValue("id"), access.Write)
+	if err != nil {
+		return err
+	}
 	var body ResolutionJSON
 	if err := readJSON(w, r, maxBatchBytes, false, &body); err != nil {
 		return err
@@ -80,7 +90,10 @@ func (s *Server) resolveConflict(w *tracked, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	written, err := s.store.Resolve(r.Context(), r.PathValue("id"), kv.Resolution{Value: value, Pick: body.Pick, Delete: body.Delete})
+	if id, err = s.visibleTo(w).conflictID(r.Context(), id, access.Write); err != nil {
+		return err
+	}
+	written, err := s.store.Resolve(r.Context(), id, kv.Resolution{Value: value, Pick: body.Pick, Delete: body.Delete})
 	if err != nil {
 		return err
 	}

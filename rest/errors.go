@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -46,6 +47,8 @@ const (
 	ExitConflict = 4
 	// ExitUnavailable: no node answers, or it cannot do it now. Trying again may help.
 	ExitUnavailable = 5
+	// ExitDenied: the credentials are missing or wrong, or the user lacks the right.
+	ExitDenied = 6
 )
 
 // Problem is one row of the error table.
@@ -123,6 +126,9 @@ func ownProblems() []Problem {
 		{ErrNoResource, "no_resource", http.StatusNotFound, ExitError},
 		{ErrRequestTooLarge, "request_too_large", http.StatusRequestEntityTooLarge, ExitUsage},
 		{ErrCrossOrigin, "cross_origin", http.StatusForbidden, ExitError},
+		{access.ErrUnauthenticated, "unauthenticated", http.StatusUnauthorized, ExitDenied},
+		{access.ErrForbidden, "forbidden", http.StatusForbidden, ExitDenied},
+		{access.ErrTooManyRequests, "too_many_requests", http.StatusTooManyRequests, ExitUnavailable},
 
 		{ErrPeerFailed, "peer_failed", http.StatusBadGateway, ExitUnavailable},
 		{ErrUnreachable, "unreachable", http.StatusBadGateway, ExitUnavailable},

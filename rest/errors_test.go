@@ -31,7 +31,7 @@ func TestEveryNamedErrorHasARow(t *testing.T) {
 		require.False(t, codes[p.Code], "%s is there twice", p.Code)
 		codes[p.Code] = true
 	}
-	declared := slices.Concat(declaredErrors(t, filepath.Join("..", "kv")), declaredErrors(t, "."))
+	declared := slices.Concat(declaredErrors(t, filepath.Join("..", "kv")), declaredErrors(t, filepath.Join("..", "access")), declaredErrors(t, "."))
 	declared = slices.DeleteFunc(declared, func(name string) bool { return name == "ErrDeleteKey" || name == "ErrLeaveKey" }) // no store returns them
 	require.Contains(t, declared, "ErrNotFound")
 	for _, name := range declared {

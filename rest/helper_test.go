@@ -125,7 +125,7 @@ func (c *checker) checkRequest(r *http.Request) *openapi3filter.RequestValidatio
 	}
 	input := &openapi3filter.RequestValidationInput{
 		Request: r, PathParams: params, Route: route,
-		Options: &openapi3filter.Options{IncludeResponseStatus: true, RejectWhenRequestBodyNotSpecified: r.ContentLength > 0},
+		Options: &openapi3filter.Options{AuthenticationFunc: openapi3filter.NoopAuthenticationFunc, IncludeResponseStatus: true, RejectWhenRequestBodyNotSpecified: r.ContentLength > 0},
 	}
 	if err := openapi3filter.ValidateRequest(r.Context(), input); err != nil {
 		c.t.Errorf("%s %s: %s", r.Method, r.URL, err)

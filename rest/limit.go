@@ -3,6 +3,7 @@ package rest
 import (
 	"fmt"
 	"io"
+	"net/http"
 	"sync/atomic"
 
 	"github.com/kvnode/kvnode/kv"
@@ -16,6 +17,10 @@ type Load struct {
 	BodyBytes, StreamBytes int64
 	// Refused counts the requests that were answered with kv.ErrOverloaded since the server was made.
 	Refused uint64
+	// Connections are open; only those count that Serve has accepted.
+	Connections int
+	// Unauthenticated, Forbidden and Throttled count the requests that were refused with the errors of package access.
+	Unauthenticated, Forbidden, Throttled uint64
 }
 
 // Load returns what the server is doing now. It is safe for concurrent use.
@@ -25,22 +30,29 @@ func (s *Server) Load() Load {
 		BodyBytes:   s.load.bytes.Load(),
 		StreamBytes: s.room.held(),
 		Refused:     s.load.refused.Load(),
+		Connections: int(s.connections.count.Load()),
+
+		Unauthenticated: s.load.unauthenticated.Load(),
+		Forbidden:       s.load.forbidden.Load(),
+		Throttled:       s.load.throttled.Load(),
 	}
 }
 
 // load counts what is under way.
 type load struct {
-	requests, streams, bytes atomic.Int64
-	refused                  atomic.Uint64
+	requests, streams, bytes                       atomic.Int64
+	refused, unauthenticated, forbidden, throttled atomic.Uint64
 }
 
 // admit lets a request in if there are not too many under way; then the caller calls leave when it is over. What is asked of a node about itself
 // is always let in, so that one can look at it.
-func (s *Server) admit(rt route) (leave func(), err error) {
+func (s *Server) admit(r *http.Request, rt route) (leave func(), err error) {
 	counted, limit, what := &s.load.requests, s.config.MaxRequests, "requests"
 	switch {
 	case rt.here && !rt.stream:
 		return func() {}, nil
+	case connectionOf(r).isTooMany():
+		return nil, s.overloaded(fmt.Sprintf("%d connections are open", s.config.MaxConnections))
 	case rt.stream:
 		counted, limit, what = &s.load.streams, s.config.MaxStreams, "watches and matches"
 	}

@@ -30,6 +30,11 @@ info:
     nodes. Beyond a bound it answers 503 `overloaded` with `Retry-After`, and nothing was written. A watch that does not
     keep up ends with a line of type `end` and the code `overloaded`: read the entries, and watch again.
 
+    **Users.** A node with users takes a name and password, a token, or a client certificate. It answers 401
+    `unauthenticated` without valid ones, 403 `forbidden` when the user lacks the role, and 429 `too_many_requests` with
+    `Retry-After` beyond the user's rate. Lists leave out the tables that the user may not read. A watch whose user loses
+    the right ends with a line of type `end` and one of the first two codes. A node without users asks for nothing.
+
     **Query parameters** that a path does not know are refused with 400, not ignored.
 
     **JSON bodies** are taken as `application/json`, and also when they say that they are a form, as `curl -d` does, or
@@ -39,6 +44,7 @@ info:
 servers:
   - url: /
     description: any node
+security: [{}, {password: []}, {token: []}]
 paths:
   /v1/tables:
     get:
@@ -745,6 +751,7 @@ paths:
           content:
             application/yaml:
               schema: {type: object}
+        default: {$ref: "#/components/responses/Problem"}
   /metrics:
     get:
       operationId: metrics
@@ -759,6 +766,7 @@ paths:
   /healthz:
     get:
       operationId: healthz
+      security: []
       summary: Say that the process answers
       responses:
         "200": {$ref: "#/components/responses/Health"}
@@ -766,11 +774,15 @@ paths:
   /readyz:
     get:
       operationId: readyz
+      security: []
       summary: Say whether the node answers from its own data
       responses:
         "200": {$ref: "#/components/responses/Health"}
         default: {$ref: "#/components/responses/Problem"}
 components:
+  securitySchemes:
+    password: {type: http, scheme: basic, description: "A user's name, with the password or one of the user's tokens"}
+    token: {type: http, scheme: bearer, description: "What `kvnode user token` has printed"}
   parameters:
     table:
       name: table
@@ -955,6 +967,9 @@ components:
             - no_resource
             - request_too_large
             - cross_origin
+            - unauthenticated
+            - forbidden
+            - too_many_requests
             - peer_failed
             - unreachable
             - bad_answer
@@ -1294,5 +1309,12 @@ components:
         clock_bytes: {type: integer, description: Size of that clock in bytes}
         disc: {type: string, description: 'What is wrong with the disc of the node, and what may be lost with it; absent when nothing is'}
         network: {type: string, description: What is wrong with the external NATS that the node uses; absent when nothing is}
+        exposed: {type: boolean, description: The node lets in everybody at an address beyond loopback}
+        routes: {type: string, enum: [plain, switching, tls], description: How what travels between nodes is protected}
+        users: {type: string, description: Fingerprint of the node's users; absent when it has none}
+        other_users:
+          type: object
+          description: The connected members whose users are not those of this node, by name
+          additionalProperties: {type: string, enum: [different, none, unknown]}
         findings: {type: integer, description: What the self-audit has found since this incarnation began}
         digest: {type: string, description: Equal on two nodes when they know the same mutations}

@@ -25,7 +25,7 @@ type ActivateJSON struct {
 }
 
 func (s *Server) listPlugins(w *tracked, r *http.Request) error {
-	plugins, err := s.store.Plugins(r.Context())
+	plugins, err := s.visibleTo(w).plugins(r.Context())
 	if err != nil {
 		return err
 	}
@@ -34,7 +34,7 @@ func (s *Server) listPlugins(w *tracked, r *http.Request) error {
 
 // getPlugin describes in full the modules that a reference names.
 func (s *Server) getPlugin(w *tracked, r *http.Request) error {
-	plugins, err := s.store.Plugin(r.Context(), r.PathValue("name"))
+	plugins, err := s.visibleTo(w).plugin(r.Context(), r.PathValue("name"))
 	if err != nil {
 		return err
 	}

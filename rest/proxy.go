@@ -2,10 +2,12 @@ package rest
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"net"
 	"net/http"
 	"net/http/httputil"
+	"strings"
 	"time"
 
 	"github.com/kvnode/kvnode/kv"
@@ -18,9 +20,33 @@ const (
 	dialPatience = 2 * time.Second
 )
 
-func newPeerTransport() *http.Transport {
+func newPeerTransport(config Config) *http.Transport {
 	dialer := &net.Dialer{Timeout: dialPatience}
-	return &http.Transport{DialContext: dialer.DialContext, MaxIdleConnsPerHost: 16, IdleConnTimeout: time.Minute}
+	transport := &http.Transport{DialContext: dialer.DialContext, MaxIdleConnsPerHost: 16, IdleConnTimeout: time.Minute}
+	if config.TLS == nil {
+		return transport
+	}
+	transport.DialTLSContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		secured := tls.Dialer{NetDialer: dialer, Config: config.TLS.Client()}
+		if !config.RequireClientCert {
+			secured.Config.GetClientCertificate = nil // it must not open a peer to clients who have shown none
+		}
+		return secured.DialContext(ctx, network, addr)
+	}
+	return transport
+}
+
+// peerFor returns the ready peer to which a request can go with its client's own credentials. A certificate cannot be passed on, what came
+// with TLS does not go on without, and a node without TLS has no authority to verify a peer by.
+func (s *Server) peerFor(r *http.Request) (scheme, addr string, ok bool) {
+	addr, ok = s.store.ReadyPeer()
+	if !ok || s.config.Users != nil && r.Header.Get("Authorization") == "" {
+		return "", "", false
+	}
+	if addr, ok := strings.CutPrefix(addr, "https://"); ok {
+		return "https", addr, s.config.TLS != nil
+	}
+	return "http", addr, s.config.TLS == nil
 }
 
 // passOn lets a ready peer answer while this node is not ready. Without one the request waits for a moment until this node is. A request that was passed
@@ -29,7 +55,7 @@ func (s *Server) passOn(w *tracked, r *http.Request, handle handler) error {
 	if r.Header.Get(headerProxied) != "" {
 		return kv.ErrNotReady
 	}
-	addr, ok := s.store.ReadyPeer()
+	scheme, addr, ok := s.peerFor(r)
 	if !ok {
 		ctx, cancel := context.WithTimeout(r.Context(), readyPatience)
 		defer cancel()
@@ -42,11 +68,14 @@ func (s *Server) passOn(w *tracked, r *http.Request, handle handler) error {
 	proxy := &httputil.ReverseProxy{
 		Rewrite: func(p *httputil.ProxyRequest) {
 			// The path stays as it is, percent-encoding included: keys may hold anything.
-			p.Out.URL.Scheme, p.Out.URL.Host, p.Out.Host = "http", addr, ""
+			p.Out.URL.Scheme, p.Out.URL.Host, p.Out.Host = scheme, addr, ""
 			p.Out.Header.Set(headerProxied, "1")
 			// With one of these net/http would send a POST again whose answer was lost, and so count twice.
 			p.Out.Header.Del("Idempotency-Key")
 			p.Out.Header.Del("X-Idempotency-Key")
+			// The page was judged here; to the peer, which has another name, every page is foreign.
+			p.Out.Header.Del("Origin")
+			p.Out.Header.Del("Sec-Fetch-Site")
 			p.SetXForwarded()
 		},
 		ErrorHandler: func(_ http.ResponseWriter, _ *http.Request, err error) {

@@ -65,7 +65,7 @@ func (s *Server) replay(w *tracked, r *http.Request) error {
 	if err := readJSON(w, r, maxSmallBytes, false, &body); err != nil {
 		return err
 	}
-	replayed, err := s.store.Replay(r.Context(), kv.ReplayQuery{ID: body.ID, Table: body.Table, Limit: body.Limit, Plugin: body.Plugin})
+	replayed, err := s.visibleTo(w).replay(r.Context(), kv.ReplayQuery{ID: body.ID, Table: body.Table, Limit: body.Limit, Plugin: body.Plugin})
 	if err != nil {
 		return err
 	}

@@ -38,11 +38,13 @@ func (s *Server) fail(t *tracked, err error) {
 	if p.Status == http.StatusServiceUnavailable {
 		t.Header().Set("Retry-After", "1")
 	}
+	s.noteDenial(t.Header(), err)
 	body, encodeErr := encodeJSON(newErrorJSON(err))
 	if encodeErr != nil {
 		panic(http.ErrAbortHandler)
 	}
 	t.Header().Set("Content-Type", "application/json")
+	t.Header().Set("X-Content-Type-Options", "nosniff")
 	t.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	t.WriteHeader(p.Status)
 	if _, writeErr := t.Write(body); writeErr != nil {

@@ -19,6 +19,7 @@ type handler func(w *tracked, r *http.Request) error
 // route is what one method does at one path.
 type route struct {
 	handle handler
+	need   need
 	// query names the parameters that may be given, each at most once.
 	query []string
 	// here routes are about this node and are never passed on to a ready one.
@@ -35,79 +36,96 @@ type methods struct {
 	routes map[string]route
 }
 
-// register fills the mux. The patterns carry no methods, so that a wrong one is answered in JSON as any other error.
-func (s *Server) register() {
-	single := func(query ...string) map[string]route {
-		write := append([]string{"ack", "previous"}, query...)
-		return map[string]route{
-			http.MethodGet:    {handle: s.getKey, query: append([]string{"siblings"}, query...)},
-			http.MethodPut:    {handle: s.putKey, query: append([]string{"ttl", "expires"}, write...)},
-			http.MethodDelete: {handle: s.deleteKey, query: write},
+// keyPattern is not for the mux, which would clean the key: see cutKeyPath.
+const keyPattern = "/v1/tables/{table}/keys/{key}"
+
+// on adds a route, "METHOD /path", with the right that it takes. The mux is told no methods, so that a wrong one is answered in JSON as any other error.
+func (s *Server) on(pattern string, need need, rt route) {
+	method, path, _ := strings.Cut(pattern, " ")
+	if _, ok := s.paths[path]; !ok {
+		s.paths[path] = methods{server: s, routes: map[string]route{}}
+		if path != keyPattern {
+			s.mux.Handle(path, s.paths[path])
 		}
 	}
-	s.keys = methods{server: s, routes: single()}
+	rt.need = need
+	s.paths[path].routes[method] = rt
+}
+
+func (s *Server) register() {
+	s.mux.Handle("/", methods{server: s})
+	s.registerKey(keyPattern)
+	s.registerKey("/v1/tables/{table}/keys", "key")
+	s.registerEntries()
+	s.registerTables()
+	s.registerHandlers()
+	s.registerConflicts()
+	s.registerNode()
+}
+
+func (s *Server) registerKey(path string, query ...string) {
+	write := append([]string{"ack", "previous"}, query...)
+	s.on("GET "+path, readTable, route{handle: s.getKey, query: append([]string{"siblings"}, query...)})
+	s.on("PUT "+path, writeTable, route{handle: s.putKey, query: append([]string{"ttl", "expires"}, write...)})
+	s.on("DELETE "+path, writeTable, route{handle: s.deleteKey, query: write})
+}
+
+// registerEntries adds the other verbs on data. Those of one key take it in the query, since all that follows "/keys/" in a path is a key.
+func (s *Server) registerEntries() {
+	s.on("GET /v1/tables/{table}/entries", readTable, route{handle: s.match, query: []string{"key", "value", "deleted"}, stream: true})
+	s.on("GET /v1/tables/{table}/watch", readTable, route{handle: s.watch, query: []string{"key", "value"}, stream: true})
+	s.on("POST /v1/tables/{table}/entries", writeTable, route{handle: s.putEntries, query: []string{"ack", "previous", "ttl"}})
+	s.on("POST /v1/tables/{table}/entries/delete", writeTable, route{handle: s.deleteEntries, query: []string{"ack", "previous"}})
+	s.on("DELETE /v1/tables/{table}/entries", writeTable, route{handle: s.clearTable})
+	s.on("POST /v1/tables/{table}/incr", writeTable, route{handle: s.incr, query: []string{"key", "by", "ttl", "ack", "previous"}})
+	s.on("POST /v1/tables/{table}/expire", writeTable, route{handle: s.expire, query: []string{"key", "ttl", "ack", "previous"}})
+	s.on("POST /v1/tables/{table}/persist", writeTable, route{handle: s.persist, query: []string{"key", "ack", "previous"}})
+}
+
+func (s *Server) registerTables() {
+	s.on("GET /v1/tables", anyUser, route{handle: s.listTables})
+	s.on("GET /v1/tables/{table}", readTable, route{handle: s.getTable})
+	s.on("PUT /v1/tables/{table}", writeTable, route{handle: s.putTable})
+	s.on("PATCH /v1/tables/{table}", adminTable, route{handle: s.alterTable})
+	s.on("DELETE /v1/tables/{table}", adminTable, route{handle: s.dropTable})
+	s.on("GET /v1/backup", readNamed, route{handle: s.backup, query: []string{"tables", "wait_seconds"}, stream: true})
+	// A backup brings modules along, so to restore one is to install code.
+	s.on("POST /v1/restore", adminAll, route{handle: s.restore, query: []string{"tables", "mode", "storage"}, large: true})
+}
+
+func (s *Server) registerHandlers() {
+	s.on("PUT /v1/tables/{table}/handler", adminTable, route{handle: s.putHandler})
+	s.on("DELETE /v1/tables/{table}/handler", adminTable, route{handle: s.disableHandler})
+	s.on("POST /v1/tables/{table}/handler/rollback", adminTable, route{handle: s.rollBack})
+	s.on("GET /v1/tables/{table}/shadow", readTable, route{handle: s.getShadow})
+	s.on("PUT /v1/tables/{table}/shadow", adminTable, route{handle: s.putShadow})
+	s.on("DELETE /v1/tables/{table}/shadow", adminTable, route{handle: s.endShadow})
+	s.on("GET /v1/plugins", anyUser, route{handle: s.listPlugins})
+	s.on("GET /v1/plugins/{name}", anyUser, route{handle: s.getPlugin})
+	s.on("GET /v1/plugins/{name}/module", readAll, route{handle: s.getModule})
+	s.on("PUT /v1/plugins/{name}", adminAll, route{handle: s.putPlugin, query: []string{"memory_bytes", "fuel", "output_bytes", "reset"}})
+	s.on("DELETE /v1/plugins/{name}", adminAll, route{handle: s.removePlugin})
+	// What a handler prints does not say of which table it is.
+	s.on("GET /v1/logs", readAll, route{handle: s.logs, query: []string{"plugin", "follow"}, here: true, stream: true})
+}
+
+func (s *Server) registerConflicts() {
+	s.on("GET /v1/conflicts", anyUser, route{handle: s.listConflicts, query: []string{"table", "key", "open", "limit"}})
+	s.on("GET /v1/conflicts/{id}", anyUser, route{handle: s.getConflict})
+	s.on("POST /v1/conflicts/{id}/resolve", anyUser, route{handle: s.resolveConflict})
+	s.on("POST /v1/replay", anyUser, route{handle: s.replay})
+	s.on("POST /v1/tables/{table}/settle", writeTable, route{handle: s.settle})
+}
+
+func (s *Server) registerNode() {
+	s.on("GET /v1/cluster/status", anyUser, route{handle: s.status, here: true})
+	s.on("GET /v1/cluster/members", anyUser, route{handle: s.members, here: true})
+	s.on("DELETE /v1/cluster/members/{name}", adminAll, route{handle: s.forgetMember})
+	s.on("GET /v1/openapi.yaml", anyUser, route{handle: openAPI, here: true})
+	s.on("GET /healthz", noLogin, route{handle: s.healthz, here: true})
+	s.on("GET /readyz", noLogin, route{handle: s.readyz, here: true})
 	if s.config.Metrics != nil {
-		s.mux.Handle("/metrics", methods{server: s, routes: map[string]route{http.MethodGet: {handle: s.metrics, here: true}}})
-	}
-	for pattern, routes := range map[string]map[string]route{
-		"/v1/tables":              {http.MethodGet: {handle: s.listTables}},
-		"/v1/tables/{table}":      {http.MethodGet: {handle: s.getTable}, http.MethodPut: {handle: s.putTable}, http.MethodPatch: {handle: s.alterTable}, http.MethodDelete: {handle: s.dropTable}},
-		"/v1/tables/{table}/keys": single("key"),
-		"/v1/tables/{table}/entries": {
-			http.MethodGet:    {handle: s.match, query: []string{"key", "value", "deleted"}, stream: true},
-			http.MethodPost:   {handle: s.putEntries, query: []string{"ack", "previous", "ttl"}},
-			http.MethodDelete: {handle: s.clearTable},
-		},
-		"/v1/tables/{table}/entries/delete": {http.MethodPost: {handle: s.deleteEntries, query: []string{"ack", "previous"}}},
-		"/v1/tables/{table}/watch":          {http.MethodGet: {handle: s.watch, query: []string{"key", "value"}, stream: true}},
-		"/v1/tables/{table}/handler":        {http.MethodPut: {handle: s.putHandler}, http.MethodDelete: {handle: s.disableHandler}},
-		"/v1/tables/{table}/shadow": {
-			http.MethodPut: {handle: s.putShadow}, http.MethodGet: {handle: s.getShadow}, http.MethodDelete: {handle: s.endShadow},
-		},
-		"/v1/tables/{table}/handler/rollback": {http.MethodPost: {handle: s.rollBack}},
-		"/v1/plugins":                         {http.MethodGet: {handle: s.listPlugins}},
-		"/v1/plugins/{name}": {
-			http.MethodGet:    {handle: s.getPlugin},
-			http.MethodDelete: {handle: s.removePlugin},
-			http.MethodPut:    {handle: s.putPlugin, query: []string{"memory_bytes", "fuel", "output_bytes", "reset"}},
-		},
-		"/v1/tables/{table}/settle":  {http.MethodPost: {handle: s.settle}},
-		"/v1/replay":                 {http.MethodPost: {handle: s.replay}},
-		"/v1/logs":                   {http.MethodGet: {handle: s.logs, query: []string{"plugin", "follow"}, here: true, stream: true}},
-		"/v1/conflicts":              {http.MethodGet: {handle: s.listConflicts, query: []string{"table", "key", "open", "limit"}}},
-		"/v1/conflicts/{id}":         {http.MethodGet: {handle: s.getConflict}},
-		"/v1/conflicts/{id}/resolve": {http.MethodPost: {handle: s.resolveConflict}},
-		"/v1/cluster/members":        {http.MethodGet: {handle: s.members, here: true}},
-		"/v1/cluster/members/{name}": {http.MethodDelete: {handle: s.forgetMember}},
-		"/v1/cluster/status":         {http.MethodGet: {handle: s.status, here: true}},
-		"/v1/openapi.yaml":           {http.MethodGet: {handle: openAPI, here: true}},
-		"/healthz":                   {http.MethodGet: {handle: s.healthz, here: true}},
-		"/readyz":                    {http.MethodGet: {handle: s.readyz, here: true}},
-		"/":                          {},
-	} {
-		s.mux.Handle(pattern, methods{server: s, routes: routes})
-	}
-}
-
-// registerUpdates adds the verbs of kv.Updater. They take the key in the query, since all that follows "/keys/" in a path is a key.
-func (s *Server) registerUpdates() {
-	for pattern, rt := range map[string]route{
-		"/v1/tables/{table}/incr":    {handle: s.incr, query: []string{"key", "by", "ttl", "ack", "previous"}},
-		"/v1/tables/{table}/expire":  {handle: s.expire, query: []string{"key", "ttl", "ack", "previous"}},
-		"/v1/tables/{table}/persist": {handle: s.persist, query: []string{"key", "ack", "previous"}},
-	} {
-		s.mux.Handle(pattern, methods{server: s, routes: map[string]route{http.MethodPost: rt}})
-	}
-}
-
-// registerFiles adds the paths at which bytes go in and out whose form is not the API's.
-func (s *Server) registerFiles() {
-	for pattern, routes := range map[string]map[string]route{
-		"/v1/plugins/{name}/module": {http.MethodGet: {handle: s.getModule}},
-		"/v1/backup":                {http.MethodGet: {handle: s.backup, query: []string{"tables", "wait_seconds"}, stream: true}},
-		"/v1/restore":               {http.MethodPost: {handle: s.restore, query: []string{"tables", "mode", "storage"}, large: true}},
-	} {
-		s.mux.Handle(pattern, methods{server: s, routes: routes})
+		s.on("GET /metrics", s.seeMetrics, route{handle: s.metrics, here: true})
 	}
 }
 
@@ -121,7 +139,7 @@ func (m methods) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (m methods) serve(t *tracked, r *http.Request) (err error) {
+func (m methods) serve(t *tracked, r *http.Request) error {
 	method := r.Method
 	if method == http.MethodHead {
 		method = http.MethodGet
@@ -133,17 +151,22 @@ func (m methods) serve(t *tracked, r *http.Request) (err error) {
 	if !ok {
 		return m.refuse(t, r)
 	}
+	return m.server.guard(t, r, rt)
+}
+
+// run answers a request that is allowed.
+func (s *Server) run(t *tracked, r *http.Request, rt route) (err error) {
 	if err := checkQuery(r.URL.RawQuery, rt.query); err != nil {
 		return err
 	}
-	leave, err := m.server.admit(rt)
+	leave, err := s.admit(r, rt)
 	if err != nil {
 		return err
 	}
 	defer leave()
 	if rt.stream {
 		t.stream()
-		ctx, cancel := m.server.untilClosing(r.Context(), t.hurry)
+		ctx, cancel := s.untilClosing(r.Context(), t.hurry)
 		defer cancel()
 		r = r.WithContext(ctx)
 		defer func() {
@@ -155,8 +178,8 @@ func (m methods) serve(t *tracked, r *http.Request) (err error) {
 	if rt.large {
 		t.takeLong()
 	}
-	if !rt.here && !m.server.store.Ready() {
-		return m.server.passOn(t, r, rt.handle)
+	if !rt.here && !s.store.Ready() {
+		return s.passOn(t, r, rt.handle)
 	}
 	return rt.handle(t, r)
 }

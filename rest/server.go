@@ -2,6 +2,7 @@ package rest
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,6 +12,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/certs"
 )
 
 // Config is what a server needs. Zero fields mean the defaults.
@@ -34,7 +38,23 @@ type Config struct {
 	// MaxStreamBytes bounds what watches and matches hold of entries that are being written, in bytes; beyond it they wait for each other. Default
 	// 256 MiB. A client that takes nothing for 15 s is cut, and gives its part back.
 	MaxStreamBytes int64
+	// MaxConnections bounds the connections of Serve; one more is answered with kv.ErrOverloaded, and closed. Default 32768; each takes a file descriptor.
+	MaxConnections int
+
+	// Users says who may do what. Default: everybody may do everything.
+	Users *access.Guard
+	// OpenMetrics lets everybody read the metrics, which name all tables. Default: they take access.Metrics.
+	OpenMetrics bool
+	// TLS makes Serve speak HTTPS. Its authorities verify the certificates of clients, and of peers to which requests are passed on. Default: HTTP.
+	TLS *certs.Source
+	// RequireClientCert refuses clients without a certificate by one of these authorities, wherever users would have to log in.
+	RequireClientCert bool
+	// AllowOrigins are the web pages that may read and write, such as https://app.example.com. Default: none.
+	AllowOrigins []string
 }
+
+// DefaultConfig returns the defaults; it lacks a Store.
+func DefaultConfig() Config { return Config{}.withDefaults() }
 
 // Validate refuses a configuration that cannot work.
 func (c Config) Validate() error {
@@ -48,9 +68,19 @@ func (c Config) Validate() error {
 	case c.MaxRequests < 0 || c.MaxStreams < 0 || c.MaxBodyBytes < 0 || c.MaxStreamBytes < 0:
 		return fmt.Errorf("config: MaxRequests, MaxStreams, MaxBodyBytes or MaxStreamBytes is negative: %d, %d, %d, %d",
 			c.MaxRequests, c.MaxStreams, c.MaxBodyBytes, c.MaxStreamBytes)
-	default:
-		return nil
+	case c.MaxConnections < 0:
+		return fmt.Errorf("config: MaxConnections is negative: %d", c.MaxConnections)
+	case c.TLS != nil && c.TLS.Certificate() == nil:
+		return errors.New("config: TLS has no certificate")
+	case c.RequireClientCert && (c.TLS == nil || c.TLS.Authorities() == nil):
+		return errors.New("config: RequireClientCert needs TLS with a CA")
 	}
+	for _, origin := range c.AllowOrigins {
+		if err := CheckOrigin(origin); err != nil {
+			return fmt.Errorf("config: AllowOrigins: %w", err)
+		}
+	}
+	return nil
 }
 
 func (c Config) withDefaults() Config {
@@ -75,21 +105,27 @@ func (c Config) withDefaults() Config {
 	if c.MaxStreamBytes == 0 {
 		c.MaxStreamBytes = 256 << 20
 	}
+	if c.MaxConnections == 0 {
+		c.MaxConnections = 32_768
+	}
 	return c
 }
 
 // Server answers the HTTP requests of one node. It is safe for concurrent use. It is an http.Handler for embedding; Serve and Close run it as a
 // server of its own.
 type Server struct {
-	config Config
-	store  Store
-	log    *slog.Logger
-	mux    *http.ServeMux
-	keys   methods
-	origin *http.CrossOriginProtection
-	http   *http.Server
-	load   load
-	room   *room
+	config      Config
+	store       Store
+	log         *slog.Logger
+	mux         *http.ServeMux
+	paths       map[string]methods
+	origins     origins
+	http        *http.Server
+	load        load
+	room        *room
+	connections connections
+	// troubles is the log of what clients do wrong.
+	troubles *slog.Logger
 	// peers carries the requests that are passed on while this node is not ready.
 	peers *http.Transport
 
@@ -107,24 +143,29 @@ func NewServer(config Config) (*Server, error) {
 	}
 	config = config.withDefaults()
 	s := &Server{
-		config: config, store: config.Store, log: config.Logger,
-		mux: http.NewServeMux(), origin: http.NewCrossOriginProtection(), peers: newPeerTransport(), closing: make(chan struct{}),
+		config: config, store: config.Store, log: config.Logger, troubles: newSparing(config.Logger),
+		mux: http.NewServeMux(), paths: map[string]methods{}, origins: newOrigins(config), peers: newPeerTransport(config), closing: make(chan struct{}),
 	}
 	s.room = newRoom(config.MaxStreamBytes)
 	s.register()
-	s.registerUpdates()
-	s.registerFiles()
+	s.connections.limit = int64(config.MaxConnections)
 	s.http = &http.Server{
 		Handler:           s,
-		ReadHeaderTimeout: 10 * time.Second,
+		ReadHeaderTimeout: headerPatience,
+		MaxHeaderBytes:    maxHeaderBytes,
+		ConnContext:       s.connections.accept,
+		ConnState:         s.connections.change,
 		IdleTimeout:       2 * time.Minute,
-		ErrorLog:          slog.NewLogLogger(config.Logger.Handler(), slog.LevelWarn),
+		ErrorLog:          slog.NewLogLogger(s.troubles.Handler(), slog.LevelWarn),
 	}
 	return s, nil
 }
 
-// Serve accepts connections until Close, and then returns nil. It owns the listener.
+// Serve accepts connections until Close, and then returns nil. It owns the listener, and adds Config.TLS to it.
 func (s *Server) Serve(listener net.Listener) error {
+	if s.config.TLS != nil {
+		listener = tls.NewListener(listener, s.config.TLS.Server())
+	}
 	if err := s.http.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("serve http: %w", err)
 	}
@@ -153,14 +194,20 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *Server) answer(t *tracked, r *http.Request) {
 	defer t.let()
 	defer s.contain(t, r)
-	if err := s.origin.Check(r); err != nil {
-		s.fail(t, fmt.Errorf("%w: %w", ErrCrossOrigin, err))
+	if connectionOf(r).isTooMany() {
+		t.Header().Set("Connection", "close")
+	}
+	if err := s.origins.check(r); err != nil {
+		s.fail(t, err)
+		return
+	}
+	if s.origins.share(t, r) {
 		return
 	}
 	if table, key, ok := cutKeyPath(r.URL.EscapedPath()); ok {
 		r.SetPathValue("table", table)
 		r.SetPathValue("key", key)
-		s.keys.ServeHTTP(t, r)
+		s.paths[keyPattern].ServeHTTP(t, r)
 		return
 	}
 	s.mux.ServeHTTP(t, r)
@@ -183,6 +230,10 @@ func (s *Server) contain(t *tracked, r *http.Request) {
 }
 
 const (
+	// headerPatience is how long a client may take for the handshake of TLS, and for the headers of a request.
+	headerPatience = 10 * time.Second
+	// maxHeaderBytes bounds these, with path and query.
+	maxHeaderBytes = 128 << 10
 	// streamPatience is how long the client of a watch or a match may take nothing.
 	streamPatience = 15 * time.Second
 	// lastPatience is how long it may take nothing once the server closes: as what is cut then need not hold up the node, this is less than a node waits for requests.
@@ -196,6 +247,7 @@ type tracked struct {
 	http.ResponseWriter
 
 	server     *Server
+	user       access.Session // may do nothing before the login
 	controller *http.ResponseController
 	timeout    time.Duration
 	incoming   *incoming // nil for a request without a body
@@ -203,7 +255,7 @@ type tracked struct {
 	isBare     bool // the answer has no body
 	isEarly    bool // the answer is whole before the request is
 	held       int64
-	isHurried  atomic.Bool // the server closes
+	isHurried  atomic.Bool // the server closes, or the user has lost the right
 }
 
 // begin sets the deadlines of a new request, and returns it with a body that knows what is left of it. Writers without deadlines, as in tests, go on

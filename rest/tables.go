@@ -37,7 +37,7 @@ func LacksHandler(t kv.TableInfo) bool {
 }
 
 func (s *Server) listTables(w *tracked, r *http.Request) error {
-	tables, err := s.store.Tables(r.Context())
+	tables, err := s.visibleTo(w).tables(r.Context())
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,95 @@
+package rest
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+
+	"github.com/kvnode/kvnode/access"
+)
+
+// maxSurplus connections beyond Config.MaxConnections get one answer each; more are closed unheard.
+const maxSurplus = 128
+
+// connections are those that a server has accepted. It is safe for concurrent use.
+type connections struct {
+	limit int64
+	count atomic.Int64
+	open  sync.Map // net.Conn to *connection
+}
+
+type connectionKey struct{}
+
+// accept is the server's ConnContext.
+func (all *connections) accept(ctx context.Context, conn net.Conn) context.Context {
+	n := all.count.Add(1)
+	c := &connection{socket: conn, isSurplus: n > all.limit, release: func() {}}
+	if secured, ok := conn.(*tls.Conn); ok {
+		c.socket = secured.NetConn() // to close TLS is to write, which may wait
+	}
+	all.open.Store(conn, c)
+	if n-maxSurplus > all.limit {
+		_ = c.socket.Close()
+	}
+	return context.WithValue(ctx, connectionKey{}, c)
+}
+
+// change is the server's ConnState.
+func (all *connections) change(conn net.Conn, state http.ConnState) {
+	found, _ := all.open.Load(conn)
+	c, ok := found.(*connection)
+	if !ok {
+		return
+	}
+	c.isIdle.Store(state == http.StateIdle)
+	c.maybeClose()
+	if state == http.StateClosed || state == http.StateHijacked {
+		c.release()
+		all.open.Delete(conn)
+		all.count.Add(-1)
+	}
+}
+
+// connection is one of a client. It is nil for requests that somebody else's server has accepted.
+type connection struct {
+	socket          net.Conn
+	isSurplus       bool
+	isIdle, isEnded atomic.Bool
+
+	// user has sent the latest request. It and release belong to the goroutine that serves the connection.
+	user    access.Session
+	release func()
+}
+
+func connectionOf(r *http.Request) *connection {
+	c, _ := r.Context().Value(connectionKey{}).(*connection)
+	return c
+}
+
+func (c *connection) isTooMany() bool { return c != nil && c.isSurplus }
+
+// belongTo lets the connection end when the user's credentials do.
+func (c *connection) belongTo(user access.Session) {
+	if c == nil || c.user == user {
+		return
+	}
+	c.release()
+	c.user, c.release = user, user.OnLoss(access.AnyUser(), func(error) { c.end() })
+}
+
+// end closes the connection as soon as no answer is under way.
+func (c *connection) end() {
+	if c != nil {
+		c.isEnded.Store(true)
+		c.maybeClose()
+	}
+}
+
+func (c *connection) maybeClose() {
+	if c.isEnded.Load() && c.isIdle.Load() {
+		_ = c.socket.Close()
+	}
+}

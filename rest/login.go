@@ -1,0 +1,118 @@
+package rest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/kvnode/kvnode/access"
+)
+
+var (
+	errNoCertificate = fmt.Errorf("%w: this node takes only clients with a certificate; 'kvnode cert create-client' makes one", access.ErrUnauthenticated)
+	errAuthorization = fmt.Errorf("%w: send one header Authorization, with 'Bearer TOKEN' or 'Basic' and NAME:PASSWORD in base64", access.ErrUnauthenticated)
+)
+
+// guard runs a route if its client has the right, and for as long as that is so.
+func (s *Server) guard(t *tracked, r *http.Request, rt route) error {
+	right, needsLogin := rt.need(r)
+	if !needsLogin {
+		return s.run(t, r, rt)
+	}
+	if err := s.login(t, r); err != nil {
+		return err
+	}
+	if err := t.user.Check(right); err != nil {
+		return err
+	}
+	if s.config.Users == nil {
+		return s.run(t, r, rt)
+	}
+	ctx, cancel := context.WithCancelCause(r.Context())
+	defer cancel(nil)
+	conn := connectionOf(r)
+	conn.belongTo(t.user)
+	defer t.user.OnLoss(right, func(why error) {
+		cancel(why)
+		conn.end()
+		t.hurry()
+		if t.incoming.isLeft() {
+			_ = t.incoming.Close()
+			_ = t.controller.SetReadDeadline(time.Now())
+		}
+	})()
+	err := s.run(t, r.WithContext(ctx), rt)
+	// A write that was cut short while it waited may be applied, and keeps the error that says so.
+	if why := context.Cause(ctx); err != nil && isDenial(why) && (rt.stream || t.incoming.isLeft()) {
+		return why
+	}
+	return err
+}
+
+func isDenial(err error) bool {
+	return errors.Is(err, access.ErrUnauthenticated) || errors.Is(err, access.ErrForbidden)
+}
+
+// login finds out who asks, and counts the request.
+func (s *Server) login(t *tracked, r *http.Request) (err error) {
+	if s.config.RequireClientCert && !isCertified(r) {
+		return errNoCertificate
+	}
+	var shown access.Credentials
+	if s.config.Users != nil { // without users the header may be meant for a proxy
+		if shown, err = credentialsOf(r); err != nil {
+			return err
+		}
+	}
+	if t.user, err = s.config.Users.Login(r.Context(), shown); err != nil {
+		if shown != (access.Credentials{From: shown.From}) {
+			s.troubles.Warn("login refused", "from", shown.From, "error", err) // no name: people type passwords there
+		}
+		return err
+	}
+	return t.user.Count()
+}
+
+func isCertified(r *http.Request) bool { return r.TLS != nil && len(r.TLS.VerifiedChains) > 0 }
+
+func credentialsOf(r *http.Request) (c access.Credentials, err error) {
+	c.From, _, _ = net.SplitHostPort(r.RemoteAddr)
+	lines := r.Header.Values("Authorization")
+	if len(lines) == 0 {
+		// The certificate on a request that was passed on is a node's, and says nothing of the client.
+		if isCertified(r) && r.Header.Get(headerProxied) == "" {
+			c.Certified = r.TLS.VerifiedChains[0][0].Subject.CommonName
+		}
+		return c, nil
+	}
+	var ok bool
+	if scheme, token, _ := strings.Cut(lines[0], " "); strings.EqualFold(scheme, "Bearer") {
+		c.Token = strings.TrimSpace(token)
+		ok = c.Token != ""
+	} else {
+		c.User, c.Password, ok = r.BasicAuth()
+	}
+	if !ok || len(lines) > 1 {
+		return access.Credentials{}, errAuthorization
+	}
+	return c, nil
+}
+
+// noteDenial counts an error of package access, and tells the client how to go on.
+func (s *Server) noteDenial(h http.Header, err error) {
+	switch {
+	case errors.Is(err, access.ErrUnauthenticated):
+		s.load.unauthenticated.Add(1)
+		h.Add("WWW-Authenticate", `Basic realm="kvnode", charset="UTF-8"`)
+		h.Add("WWW-Authenticate", `Bearer realm="kvnode"`)
+	case errors.Is(err, access.ErrForbidden):
+		s.load.forbidden.Add(1)
+	case errors.Is(err, access.ErrTooManyRequests):
+		s.load.throttled.Add(1)
+		h.Set("Retry-After", "1")
+	}
+}

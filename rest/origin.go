@@ -1,0 +1,97 @@
+package rest
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+)
+
+var originForm = regexp.MustCompile(`^[a-z][a-z0-9+.-]*://([a-z0-9._-]+|\[[0-9a-f:.]+\])(:[0-9]{1,5})?$`)
+
+// CheckOrigin refuses what cannot stand in Config.AllowOrigins.
+func CheckOrigin(origin string) error {
+	if !originForm.MatchString(asBrowsersSay(origin)) {
+		return fmt.Errorf("bad origin %.80q: use scheme, host and port if any, as in https://app.example.com, without a path or '*'", origin)
+	}
+	return nil
+}
+
+// asBrowsersSay spells an origin that was copied from an address bar as the header Origin has it.
+func asBrowsersSay(origin string) string {
+	origin = strings.TrimSuffix(strings.ToLower(origin), "/")
+	if strings.HasPrefix(origin, "https://") {
+		return strings.TrimSuffix(origin, ":443")
+	}
+	return strings.TrimSuffix(origin, ":80")
+}
+
+// origins decides what web pages may do.
+type origins struct {
+	allowed  map[string]bool
+	cross    *http.CrossOriginProtection
+	hasUsers bool
+}
+
+func newOrigins(config Config) origins {
+	o := origins{allowed: map[string]bool{}, cross: http.NewCrossOriginProtection(), hasUsers: config.Users != nil}
+	for _, origin := range config.AllowOrigins {
+		o.allowed[asBrowsersSay(origin)] = true
+	}
+	return o
+}
+
+// check refuses the writes of foreign pages. By DNS rebinding such a page gives its own name the address
+// of this machine, and is no longer foreign to the browser: but its Origin still has that name. With users
+// it gains nothing, since it has no credentials.
+func (o origins) check(r *http.Request) error {
+	origin := r.Header.Get("Origin")
+	if o.allowed[origin] {
+		return nil
+	}
+	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead || r.Method == http.MethodOptions
+	mayBeRebound := origin != "" && !isRead && !o.hasUsers && cameByLoopback(r) && !isLoopbackOrigin(origin)
+	if mayBeRebound || o.cross.Check(r) != nil {
+		return fmt.Errorf("%w (%.80q): if the page is yours, start the node with --allow-origin", ErrCrossOrigin, origin)
+	}
+	return nil
+}
+
+// share lets an allowed page read the answer (CORS). It reports whether the request only asked for that,
+// and is answered. Credentials that the browser keeps are not shared: a page sends its own.
+func (o origins) share(w http.ResponseWriter, r *http.Request) (isAnswered bool) {
+	if len(o.allowed) == 0 {
+		return false
+	}
+	h, origin := w.Header(), r.Header.Get("Origin")
+	h.Add("Vary", "Origin")
+	if !o.allowed[origin] {
+		return false
+	}
+	h.Set("Access-Control-Allow-Origin", origin)
+	h.Set("Access-Control-Expose-Headers", "*")
+	if r.Method != http.MethodOptions || r.Header.Get("Access-Control-Request-Method") == "" {
+		return false
+	}
+	h.Set("Access-Control-Allow-Methods", "*")
+	h.Set("Access-Control-Allow-Headers", "Authorization, *")
+	h.Set("Access-Control-Max-Age", "600")
+	w.WriteHeader(http.StatusNoContent)
+	return true
+}
+
+func cameByLoopback(r *http.Request) bool {
+	local, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	return ok && local.IP.IsLoopback()
+}
+
+func isLoopbackOrigin(origin string) bool {
+	u, err := url.Parse(origin)
+	if err != nil {
+		return false
+	}
+	host := strings.TrimSuffix(u.Hostname(), ".")
+	return host == "localhost" || strings.HasSuffix(host, ".localhost") || net.ParseIP(host).IsLoopback()
+}
