@@ -35,11 +35,17 @@ type arranger struct {
 	operands []string
 	literal  bool
 	help     bool
+	// open is the flag in which the line ends, if it lacks its value.
+	open string
+	// isLost says that the line names a command that there is not.
+	isLost bool
 }
 
 // level is the program itself, a command, or a command's command.
 type level struct {
 	name string
+	// command is nil for the program itself.
+	command *cli.Command
 	// usage shows the operands.
 	usage    string
 	flags    []cli.Flag
@@ -117,10 +123,11 @@ func (a *arranger) isNegative(arg string) bool {
 func (a *arranger) descend(name string) error {
 	for _, c := range a.last().commands {
 		if c.HasName(name) {
-			a.levels = append(a.levels, level{name: name, usage: c.ArgsUsage, flags: c.Flags, commands: c.Subcommands, isBoth: len(c.Subcommands) > 0 && c.ArgsUsage != verb})
+			a.levels = append(a.levels, level{name: name, command: c, usage: c.ArgsUsage, flags: c.Flags, commands: c.Subcommands, isBoth: len(c.Subcommands) > 0 && c.ArgsUsage != verb})
 			return nil
 		}
 	}
+	a.isLost = true
 	return usagef("unknown command %s: %sSee '%s --help'", quoted(name), a.didYouMean(name), a.path())
 }
 
@@ -143,6 +150,7 @@ func (a *arranger) takeFlag(args []string) (int, error) {
 		used := 1
 		if _, isSwitch := flag.(*cli.BoolFlag); !isSwitch && !hasValue {
 			if len(args) < 2 {
+				a.open = name
 				return 0, usagef("--%s needs a value", name)
 			}
 			value, hasValue, used = args[1], true, 2
@@ -212,9 +220,6 @@ func (a *arranger) ordered() []string {
 	var args []string
 	for _, l := range a.levels {
 		args = append(append(args, l.name), l.given...)
-	}
-	if a.help {
-		return append(args, "--help") // with operands urfave/cli would look for topics of these names
 	}
 	if len(a.operands) > 0 {
 		args = append(append(args, "--"), a.operands...)

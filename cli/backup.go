@@ -188,7 +188,7 @@ func (sh *shell) verify(c *cli.Context) error {
 		return err
 	}
 	defer func() { _ = from.Close() }()
-	bar := sh.newCount("reading", int(size))
+	bar := sh.newByteCount("reading", size)
 	contents, err := archive.Check(&metered{Reader: from, bar: bar})
 	if bar.end(); err != nil {
 		return fmt.Errorf("%s: %w", printable(args[0]), err)
@@ -205,11 +205,8 @@ func (sh *shell) openBackup(ctx context.Context, name string) (io.ReadCloser, in
 	if err != nil {
 		return nil, 0, fmt.Errorf("read the backup: %w", err)
 	}
-	about, err := file.Stat()
-	if err != nil {
-		return nil, 0, errors.Join(fmt.Errorf("read the backup: %w", err), file.Close())
-	}
-	return file, about.Size(), nil
+	size, _ := sizeOf(file)
+	return file, size, nil
 }
 
 func (sh *shell) showContents(c *cli.Context, contents archive.Contents) error {
@@ -258,7 +255,7 @@ func (sh *shell) restore(c *cli.Context) error {
 	}
 	defer func() { _ = from.Close() }()
 	return sh.stream(c, func(ctx context.Context, client *rest.Client) error {
-		bar := sh.newCount("sending; then the node checks it and writes", int(size))
+		bar := sh.newByteCount("restoring", size)
 		out, err := client.Restore(ctx, &metered{Reader: from, bar: bar}, opts...)
 		bar.end()
 		switch {

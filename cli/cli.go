@@ -3,7 +3,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,6 +39,8 @@ func (e *fileError) Error() string { return e.message }
 type shell struct {
 	stdin        io.Reader
 	stdout, talk io.Writer
+	// screen is where progress is drawn: stderr if that is a terminal, else nil.
+	screen io.Writer
 	// json says that programs read the output, and the talk too.
 	json  bool
 	login login
@@ -49,7 +50,13 @@ type shell struct {
 // order: a node leaves its cluster, a watch stops.
 func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	sh := &shell{stdin: stdin, stdout: stdout, talk: stderr}
+	if isTerminal(stderr) {
+		sh.screen = stderr
+	}
 	app := sh.app()
+	if len(args) > 2 && args[1] == completeWord {
+		return sh.report(sh.complete(ctx, app, args[2:]))
+	}
 	line, err := arrange(app, args)
 	sh.login.typed = line.levels[0].values()
 	if line.asksForJSON() {
@@ -57,7 +64,11 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 		defer objects.end()
 		sh.json, sh.talk, app.ErrWriter = true, objects, objects
 	}
-	if err == nil {
+	switch {
+	case err != nil:
+	case line.help, len(line.levels) == 1 && len(line.operands) == 0:
+		err = sh.showHelp(app, line)
+	default:
 		err = app.RunContext(ctx, line.ordered())
 	}
 	return sh.report(err)
@@ -84,9 +95,7 @@ func (sh *shell) app() *cli.App {
 		Writer:         sh.stdout,
 		ErrWriter:      sh.talk,
 	}
-	app.CustomAppHelpTemplate = cli.AppHelpTemplate + exitCodeLines() + exampleLines("kvnode start --name a", "kvnode help put")
 	app.Flags = append(append(app.Flags, loginFlags()...), helpFlag())
-	tellDefaults(app.Flags)
 	prepare(app.Commands)
 	return app
 }
@@ -110,13 +119,14 @@ func (sh *shell) commands() []*cli.Command {
 		sh.clusterCommand(),
 		sh.backupCommand(),
 		sh.restoreCommand(),
+		sh.completionCommand(),
 		sh.versionCommand(),
 	}
 }
 
 // helpFlag is --help. That of urfave/cli is a variable of the package, which every run of a program would write to.
 func helpFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "help", Aliases: []string{"h"}, Usage: "show help", DisableDefaultText: true}
+	return &cli.BoolFlag{Name: "help", Aliases: []string{"h"}, Usage: "show help"}
 }
 
 // prepare switches off what urfave/cli would do on its own: a command "help" within every command would swallow a key of that name.
@@ -124,24 +134,11 @@ func prepare(commands []*cli.Command) {
 	for _, c := range commands {
 		c.HideHelp, c.HideHelpCommand = true, true
 		c.Flags = append(c.Flags, helpFlag())
-		tellDefaults(c.Flags)
 		c.OnUsageError = func(c *cli.Context, err error, _ bool) error { return onUsageError(c, err, false) }
 		if len(c.Subcommands) > 0 && c.Action == nil {
 			c.Action, c.ArgsUsage = needsVerb, verb
 		}
 		prepare(c.Subcommands)
-	}
-}
-
-// tellDefaults lets the help say defaults as people type them, and none of switches.
-func tellDefaults(flags []cli.Flag) {
-	for _, flag := range flags {
-		switch flag := flag.(type) {
-		case *cli.BoolFlag:
-			flag.DisableDefaultText = true
-		case *cli.StringFlag:
-			flag.DefaultText = cmp.Or(flag.DefaultText, flag.Value)
-		}
 	}
 }
 
@@ -170,7 +167,7 @@ func needsVerb(c *cli.Context) error {
 	return usagef("%s needs a verb: %s", c.Command.HelpName, joined(names))
 }
 
-func isTerminal(w io.Writer) bool {
-	file, ok := w.(*os.File)
+func isTerminal(stream any) bool {
+	file, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(file.Fd()))
 }

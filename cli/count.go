@@ -1,35 +1,104 @@
 package cli
 
-import "io"
+import (
+	"fmt"
+	"io"
+	"iter"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
 
-// count is how much of something is done, shown on a terminal alone.
+	"github.com/schollz/progressbar/v3"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// redrawEvery is how often a count is drawn. What ends sooner shows none.
+const redrawEvery = 500 * time.Millisecond
+
+// count is how much of something is done, shown on a terminal alone. Safe for concurrent use.
 type count struct {
-	*progress
-
-	what        string
-	done, total int
+	done atomic.Int64
+	// end takes it off the screen, and waits for the goroutine that draws it.
+	end func()
 }
 
-// newCount begins to count up to a total, 0 when that is not known.
+// newCount begins to count entries up to a total, 0 when that is not known.
 func (sh *shell) newCount(what string, total int) *count {
-	b := &count{what: what, total: max(total, 1)}
-	if isTerminal(sh.talk) {
-		b.progress = sh.newProgress(what)
+	return startCount(sh.screen, int64(total), func(done int64) string { return what + ": " + counted(int(done), "key") })
+}
+
+// newByteCount is newCount for bytes.
+func (sh *shell) newByteCount(what string, total int64) *count {
+	return startCount(sh.screen, total, func(done int64) string { return fmt.Sprintf("%s: %.1f MiB", what, float64(done)/(1<<20)) })
+}
+
+// newExportCount counts entries that go to stdout. It is shown only if that is a file: behind a pipe
+// may be a program that writes to the same terminal.
+func (sh *shell) newExportCount() *count {
+	if _, isFile := sizeOf(sh.stdout); !isFile {
+		return startCount(nil, 0, nil)
 	}
+	return sh.newCount("exporting", 0)
+}
+
+// exporting counts entries on their way to stdout.
+func (sh *shell) exporting(entries iter.Seq2[kv.Entry, error]) iter.Seq2[kv.Entry, error] {
+	return func(yield func(kv.Entry, error) bool) {
+		bar := sh.newExportCount()
+		defer bar.end()
+		for e, err := range entries {
+			if bar.done.Add(1); !yield(e, err) {
+				return
+			}
+		}
+	}
+}
+
+// startCount draws on a screen, if there is one, also while nothing moves: the time shows that it lives.
+func startCount(screen io.Writer, total int64, describe func(done int64) string) *count {
+	if screen == nil {
+		return &count{end: func() {}}
+	}
+	var drawing sync.WaitGroup
+	ended := make(chan struct{})
+	b := &count{end: sync.OnceFunc(func() {
+		close(ended)
+		drawing.Wait()
+	})}
+	drawing.Go(func() { b.draw(newBar(screen, total), total, describe, ended) })
 	return b
 }
 
-func (b *count) tell(done int) {
-	if b.done = done; b.progress != nil {
-		b.progress.tell(float64(done)/float64(b.total), b.what)
+func (b *count) draw(bar *progressbar.ProgressBar, total int64, describe func(int64) string, ended <-chan struct{}) {
+	for began := time.Now(); ; {
+		select {
+		case <-ended:
+			_ = bar.Clear() // a bar that cannot be drawn stops nothing
+			return
+		case <-time.After(redrawEvery):
+		}
+		done := b.done.Load()
+		bar.Describe(fmt.Sprintf("%s, %s", describe(done), time.Since(began).Truncate(time.Second)))
+		if total > 0 {
+			_ = bar.Set64(min(done, total-1)) // a full bar is not drawn again
+		}
 	}
 }
 
-func (b *count) end() {
-	if b.progress != nil {
-		b.progress.end()
+// newBar returns a spinner where the total is not known.
+func newBar(screen io.Writer, total int64) *progressbar.ProgressBar {
+	if total <= 0 {
+		total = -1
 	}
+	return progressbar.NewOptions64(
+		total, progressbar.OptionSetWriter(screen), progressbar.OptionSetWidth(20), progressbar.OptionSetPredictTime(false),
+		progressbar.OptionSetElapsedTime(false), progressbar.OptionSetSpinnerChangeInterval(0),
+	)
 }
+
+func (b *count) tell(done int) { b.done.Store(int64(done)) }
 
 // metered counts what is read.
 type metered struct {
@@ -40,6 +109,16 @@ type metered struct {
 
 func (r *metered) Read(p []byte) (int, error) {
 	n, err := r.Reader.Read(p)
-	r.bar.tell(r.bar.done + n)
+	r.bar.done.Add(int64(n))
 	return n, err
+}
+
+// sizeOf returns the bytes of a stream that is a regular file.
+func sizeOf(stream any) (size int64, isFile bool) {
+	if file, ok := stream.(*os.File); ok {
+		if about, err := file.Stat(); err == nil && about.Mode().IsRegular() {
+			return about.Size(), true
+		}
+	}
+	return 0, false
 }

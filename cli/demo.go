@@ -17,12 +17,12 @@ import (
 const demoTimeout = 60 * time.Second
 
 func demoCommand() *cli.Command {
-	return &cli.Command{
+	return withExamples(&cli.Command{
 		Name:      "demo",
 		Usage:     "three nodes, a network split, a conflict, a trap: see the whole product work, and check it",
 		ArgsUsage: " ",
 		Description: "Starts three nodes in this process, with real NATS routes on loopback, and checks every claim that it makes.\n" +
-			"Nothing is left behind.\n\nExamples:\n   kvnode demo\n   kvnode demo > demo.txt",
+			"Nothing is left behind.",
 		Action: func(c *cli.Context) error {
 			if c.Args().Present() {
 				return cli.Exit("demo takes no arguments", 2)
@@ -31,7 +31,7 @@ func demoCommand() *cli.Command {
 			defer cancel()
 			return runDemo(ctx, c.App.Writer)
 		},
-	}
+	}, "kvnode demo", "kvnode demo > demo.txt")
 }
 
 // demoNames are the nodes.

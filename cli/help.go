@@ -3,26 +3,11 @@ package cli
 import (
 	"cmp"
 	"errors"
-	"fmt"
-	"strconv"
-	"strings"
-
-	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/rest"
 )
-
-// withExamples ends the help of a command in examples.
-func withExamples(c *cli.Command, lines ...string) *cli.Command {
-	template := cli.CommandHelpTemplate
-	if len(c.Subcommands) > 0 {
-		template = cli.SubcommandHelpTemplate
-	}
-	c.CustomHelpTemplate = template + exampleLines(lines...)
-	return c
-}
 
 // exitCodes is the table of the exit codes, which all commands hold to; README.md has the same.
 func exitCodes() []struct {
@@ -41,26 +26,6 @@ func exitCodes() []struct {
 		{rest.ExitUnavailable, "unavailable: no node answers, or it cannot do it now; trying again may help"},
 		{ExitTrap, "trap: a node that was started with --on-trap exit ended after one; start it again"},
 	}
-}
-
-// exitCodeLines is a part of a help template.
-func exitCodeLines() string {
-	var b strings.Builder
-	b.WriteString("\nEXIT CODES:\n")
-	for _, e := range exitCodes() {
-		fmt.Fprintf(&b, "   %-2d  %s\n", e.code, e.means)
-	}
-	return b.String()
-}
-
-// exampleLines is the end of a help template.
-func exampleLines(lines ...string) string {
-	var b strings.Builder
-	b.WriteString("\nEXAMPLES:\n")
-	for _, line := range lines {
-		b.WriteString("   {{" + strconv.Quote(line) + "}}\n")
-	}
-	return b.String()
 }
 
 // badModule is what to do about a module that no node takes.

@@ -24,9 +24,21 @@ import (
 	"github.com/kvnode/kvnode/rest/resttest"
 )
 
-// commands are all commands but demo, whose help is its own.
-func commands() []string {
-	return slices.DeleteFunc(cli.Commands(), func(command string) bool { return command == "demo" })
+// unwrapped joins the lines of a page that were broken to fit it.
+func unwrapped(page string) string {
+	return regexp.MustCompile(`( \\)?\n {4,}`).ReplaceAllString(page, " ")
+}
+
+func TestTheHelpOfEveryCommandFits80Columns(t *testing.T) {
+	t.Parallel()
+	for _, command := range cli.Commands() {
+		out, _, code := run(t, append(strings.Fields(command), "--help"))
+		require.Zero(t, code)
+		require.Contains(t, out, strings.TrimSpace("kvnode "+command)+" - ")
+		for line := range strings.SplitSeq(out, "\n") {
+			require.Regexp(t, `^\PC{0,80}$`, line, command)
+		}
+	}
 }
 
 func TestTheHelpOfEveryCommandEndsInTwoWorkingExamples(t *testing.T) {
@@ -43,12 +55,12 @@ func TestTheHelpOfEveryCommandEndsInTwoWorkingExamples(t *testing.T) {
 	for _, name := range []string{"carts.json", "fixtures.json"} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(`{"key":"k","versions":[{"value":"a"},{"value":"b"}]}`), 0o600))
 	}
-	for _, command := range commands() {
+	for _, command := range cli.Commands() {
 		t.Run("kvnode "+command, func(t *testing.T) {
 			t.Parallel()
 			out, _, code := run(t, append(strings.Fields(command), "--help"))
 			require.Zero(t, code)
-			_, tail, ok := strings.Cut(out, "EXAMPLES:\n")
+			_, tail, ok := strings.Cut(unwrapped(out), "EXAMPLES:\n")
 			require.True(t, ok, out)
 			examples := strings.Split(strings.TrimSpace(tail), "\n")
 			require.Len(t, examples, 2)
@@ -73,7 +85,7 @@ func TestTheHelpOfEveryCommandEndsInTwoWorkingExamples(t *testing.T) {
 // isForScripts says that an example does not end by itself, or wants a folder of its own: scripts run it.
 func isForScripts(words []string) bool {
 	line := strings.Join(words, " ") + " "
-	return slices.ContainsFunc([]string{"start", "watch", "plugin new", "plugin build"}, func(command string) bool {
+	return slices.ContainsFunc([]string{"start", "demo", "watch", "plugin new", "plugin build"}, func(command string) bool {
 		return strings.HasPrefix(line, "kvnode "+command+" ")
 	})
 }
@@ -156,12 +168,12 @@ func optionsOf(table string) kv.TableOptions {
 
 func TestHelpSaysADefaultOnceAndNeverAZeroThatMeansAnother(t *testing.T) {
 	t.Parallel()
-	for _, command := range commands() {
+	for _, command := range cli.Commands() {
 		out, _, code := run(t, append(strings.Fields(command), "--help"))
 		require.Zero(t, code)
 		require.NotContains(t, out, "(default: 0", command)
 		require.NotContains(t, out, "(default: false)", command)
-		for line := range strings.Lines(out) {
+		for line := range strings.Lines(unwrapped(out)) {
 			require.LessOrEqual(t, strings.Count(line, "default"), 1, line)
 		}
 	}
@@ -170,7 +182,7 @@ func TestHelpSaysADefaultOnceAndNeverAZeroThatMeansAnother(t *testing.T) {
 func TestTheExitCodesOfTheHelpAreThoseOfTheReadme(t *testing.T) {
 	t.Parallel()
 	out, _, _ := run(t, []string{"--help"})
-	_, tail, ok := strings.Cut(out, "EXIT CODES:\n")
+	_, tail, ok := strings.Cut(unwrapped(out), "EXIT CODES:\n")
 	require.True(t, ok, out)
 	table, _, _ := strings.Cut(tail, "\n\n")
 	readme, err := os.ReadFile(filepath.Join("..", "README.md"))
@@ -249,6 +261,7 @@ func TestTheHelpOfListsSaysWhatProgramsGet(t *testing.T) {
 	} {
 		out, _, code := run(t, append(strings.Fields(command), "--help"))
 		require.Zero(t, code)
+		out = strings.Join(strings.Fields(out), " ")
 		require.Contains(t, out, want, command)
 		require.Equal(t, 1, strings.Count(out, "With --output json"), command)
 	}
@@ -257,7 +270,7 @@ func TestTheHelpOfListsSaysWhatProgramsGet(t *testing.T) {
 func TestEveryFlagThatTheDocsNameExists(t *testing.T) {
 	t.Parallel()
 	var help strings.Builder
-	for _, command := range commands() {
+	for _, command := range cli.Commands() {
 		out, _, _ := run(t, append(strings.Fields(command), "--help"))
 		help.WriteString(out)
 	}

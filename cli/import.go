@@ -49,7 +49,9 @@ func (sh *shell) putFrom(c *cli.Context, opts []rest.WriteOption) error {
 			}
 			return err
 		}}
-		err := errors.Join(b.read(source), source.Close())
+		bar := sh.newImportCount(c, source)
+		err := errors.Join(b.read(&metered{Reader: source, bar: bar}), source.Close())
+		bar.end()
 		sh.say("put %d entries into %s", b.done, args[0])
 		if b.ended > 0 {
 			sh.say("left out %d whose time to live is over by the clock of this machine", b.ended)
@@ -62,6 +64,18 @@ func (sh *shell) putFrom(c *cli.Context, opts []rest.WriteOption) error {
 		}
 		return err
 	})
+}
+
+// newImportCount counts the bytes of an import, unless somebody types them.
+func (sh *shell) newImportCount(c *cli.Context, source io.Reader) *count {
+	if c.String("from") == "-" {
+		source = sh.stdin
+	}
+	if isTerminal(source) {
+		return startCount(nil, 0, nil)
+	}
+	size, _ := sizeOf(source)
+	return sh.newByteCount("importing", size)
 }
 
 // open opens the file of --from.

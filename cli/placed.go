@@ -35,11 +35,14 @@ func (e *placed) fill(hint string) string {
 	return hint
 }
 
-// isWord says that a name is one plain word of a command line.
-func isWord(s string) bool {
+// isWord says that a name is one plain word of a command line, and short enough for a message.
+func isWord(s string) bool { return len(s) <= maxQuoted && isShellWord(s) }
+
+// isShellWord says that no shell reads a text as anything but one word, and no command as a flag.
+func isShellWord(s string) bool {
 	const others = "_.:/@%+,="
 	plain := func(r rune) bool {
 		return 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || r == '-' || strings.ContainsRune(others, r)
 	}
-	return s != "" && len(s) <= maxQuoted && s[0] != '-' && strings.TrimLeftFunc(s, plain) == ""
+	return s != "" && s[0] != '-' && strings.TrimLeftFunc(s, plain) == ""
 }

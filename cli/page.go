@@ -1,0 +1,106 @@
+package cli
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"unicode/utf8"
+)
+
+const (
+	pageWidth = 80
+	margin    = "   "
+	// maxTerm is the width of the longest term that has its text beside it.
+	maxTerm = 22
+	// glue is a space at which no line ends.
+	glue = "\x00"
+)
+
+// page lays text out for a terminal of pageWidth columns.
+type page struct{ strings.Builder }
+
+// listItem is a term with its meaning; without a term, the title of those that follow.
+type listItem struct{ term, text string }
+
+func (p *page) heading(title string) {
+	if p.Len() > 0 {
+		p.WriteString("\n")
+	}
+	p.WriteString(title + ":\n")
+}
+
+// section fills paragraphs anew. An indented line stays one of its own.
+func (p *page) section(title, text string) {
+	p.heading(title)
+	var paragraphs []string
+	goesOn := false
+	for line := range strings.SplitSeq(text, "\n") {
+		isProse := line != "" && line[0] != ' '
+		if isProse && goesOn {
+			paragraphs[len(paragraphs)-1] += " " + line
+		} else {
+			paragraphs = append(paragraphs, line)
+		}
+		goesOn = isProse
+	}
+	for _, paragraph := range paragraphs {
+		words := strings.TrimLeft(paragraph, " ")
+		p.hang(margin+strings.TrimSuffix(paragraph, words), words)
+	}
+}
+
+func (p *page) list(items []listItem) {
+	width := 0
+	for _, item := range items {
+		if len(item.term) <= maxTerm {
+			width = max(width, len(item.term))
+		}
+	}
+	for _, item := range items {
+		switch {
+		case item.term == "":
+			p.WriteString("\n " + item.text + "\n")
+			continue
+		case len(item.term) > width:
+			p.WriteString(margin + item.term + "\n")
+			item.term = ""
+		}
+		p.hang(fmt.Sprintf("%s%-*s  ", margin, width, item.term), item.text)
+	}
+}
+
+// hang writes a text behind a lead, and its further lines below its beginning.
+func (p *page) hang(lead, text string) {
+	lines := wrapped(text, pageWidth-len(lead))
+	p.WriteString(strings.TrimRight(lead+strings.Join(lines, "\n"+strings.Repeat(" ", len(lead))), " ") + "\n")
+}
+
+// commandLines writes what people paste into a shell: a long line goes on behind a backslash, outside
+// quotes, and a flag stays with its value.
+func (p *page) commandLines(title string, lines ...string) {
+	const indent, more = margin + "  ", " \\"
+	together := regexp.MustCompile(`(--[a-z-]+ )?('[^']*'|"[^"]*")|--[a-z-]+ [^-]`)
+	p.heading(title)
+	for _, line := range lines {
+		if len(margin+line) > pageWidth {
+			line = together.ReplaceAllStringFunc(line, func(s string) string { return strings.ReplaceAll(s, " ", glue) })
+			line = strings.Join(wrapped(line, pageWidth-len(indent+more)), more+"\n"+indent)
+		}
+		p.WriteString(margin + strings.TrimSpace(line) + "\n")
+	}
+}
+
+// wrapped breaks a text at spaces, and a list that is longer than a line behind its commas.
+func wrapped(text string, width int) (lines []string) {
+	for utf8.RuneCountInString(text) > width {
+		end := strings.LastIndex(string([]rune(text)[:width+1]), " ")
+		if end <= 0 {
+			end = strings.LastIndex(text[:width], ",") + 1
+		}
+		if end <= 0 {
+			break
+		}
+		lines, text = append(lines, strings.ReplaceAll(text[:end], glue, " ")), strings.TrimLeft(text[end:], " ")
+	}
+	return append(lines, strings.ReplaceAll(text, glue, " "))
+}
