@@ -76,7 +76,7 @@ func (sh *shell) backup(c *cli.Context) error {
 		if file == "-" {
 			return nil
 		}
-		sh.say("%s written: a backup of %s", printable(file), cmp.Or(printable(joined(tables)), "all tables"))
+		sh.say("%s written: a backup of %s", file, cmp.Or(joined(tables), "all tables"))
 		return sh.showContents(c, contents)
 	})
 }

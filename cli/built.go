@@ -45,7 +45,7 @@ func (sh *shell) built(dir string) (project.Project, error) {
 	}
 	source, err := os.Stat(filepath.Join(dir, p.Source))
 	if err == nil && source.ModTime().After(module.ModTime()) {
-		sh.say("kvnode: %s is newer than %s: run 'kvnode plugin build' again", printable(p.Source), printable(p.Module()))
+		sh.say("kvnode: %s is newer than %s: run 'kvnode plugin build' again", p.Source, p.Module())
 	}
 	return p, nil
 }

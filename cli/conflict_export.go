@@ -78,7 +78,7 @@ func counted(n int, noun string) string {
 // writeCases writes fixtures to a file, or to stdout.
 func (sh *shell) writeCases(file string, cases []fixture.Case) error {
 	var out bytes.Buffer
-	if err := fixture.Write(&out, cases); err != nil {
+	if err := fixture.Write(escaping{&out}, cases); err != nil {
 		return fmt.Errorf("encode the conflicts: %w", err)
 	}
 	if file != "" {

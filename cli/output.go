@@ -30,7 +30,7 @@ func isFormat(s string) bool { return s == "table" || s == "json" }
 // show prints a value: in JSON, or as the table that fill writes, cells separated by tabs.
 func (sh *shell) show(c *cli.Context, value any, fill func(w *grid)) error {
 	if c.String("output") == "json" {
-		encoder := json.NewEncoder(sh.stdout)
+		encoder := json.NewEncoder(escaping{sh.stdout})
 		encoder.SetEscapeHTML(false)
 		encoder.SetIndent("", "  ")
 		return asOutput(encoder.Encode(value))
@@ -45,7 +45,7 @@ func (sh *shell) showDone(c *cli.Context, kind, name, done string) error {
 	if c.String("output") == "json" {
 		return sh.show(c, map[string]any{kind: name, done: true}, func(*grid) {})
 	}
-	sh.say("%s %s %s", kind, printable(name), done)
+	sh.say("%s %s %s", kind, name, done)
 	return nil
 }
 
@@ -61,7 +61,7 @@ func (sh *shell) showLine(value any) error { return asOutput(writeLine(sh.stdout
 
 // writeLine writes a value in JSON, on one line.
 func writeLine(w io.Writer, value any) error {
-	encoder := json.NewEncoder(w)
+	encoder := json.NewEncoder(escaping{w})
 	encoder.SetEscapeHTML(false)
 	return encoder.Encode(value)
 }
@@ -90,7 +90,7 @@ func newGrid(w io.Writer) *grid {
 func (g *grid) row(cells ...any) {
 	texts := make([]string, len(cells))
 	for i, cell := range cells {
-		texts[i] = fmt.Sprint(cell)
+		texts[i] = inOneCell(fmt.Sprint(cell))
 	}
 	if _, err := fmt.Fprintln(g.w, strings.Join(texts, "	")); g.err == nil {
 		g.err = err
@@ -172,17 +172,6 @@ func isPlain(s string) bool {
 		return false
 	}
 	return strings.IndexFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) < 0
-}
-
-// printable makes text that came from elsewhere harmless for a terminal; lines, tabs, all kinds of spaces and what joins characters stay.
-func printable(s string) string {
-	const joiners = "\u200c\u200d"
-	return strings.Map(func(r rune) rune {
-		if r == '\n' || r == '\t' || unicode.IsPrint(r) || unicode.Is(unicode.Zs, r) || strings.ContainsRune(joiners, r) {
-			return r
-		}
-		return utf8.RuneError
-	}, s)
 }
 
 // orDash fills an empty cell.

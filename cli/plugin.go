@@ -128,14 +128,14 @@ func (sh *shell) sayNotActive(ctx context.Context, client *rest.Client, info kv.
 func (sh *shell) sayChecked(p rest.InstalledJSON, moduleFile string, outdated bool) {
 	switch {
 	case outdated:
-		sh.say("kvnode: %s is outdated: run 'kvnode plugin check' again", printable(reportBeside(moduleFile)))
+		sh.say("kvnode: %s is outdated: run 'kvnode plugin check' again", reportBeside(moduleFile))
 	case p.Checked == nil && moduleFile == "-":
 		sh.say("not checked: kvnode plugin check FILE")
 	case p.Checked == nil:
-		sh.say("not checked: kvnode plugin check %s", printable(moduleFile))
+		sh.say("not checked: kvnode plugin check %s", forShell(moduleFile))
 	}
 	if p.Warning != "" {
-		sh.say("kvnode: warning: %s", printable(p.Warning))
+		sh.say("kvnode: warning: %s", p.Warning)
 	}
 }
 

@@ -55,7 +55,7 @@ func (sh *shell) pluginBuild(c *cli.Context) error {
 func (sh *shell) showBuilt(c *cli.Context, file string, info plugins.Info) error {
 	built := buildJSON{file, info.SHA256, info.Size, info.MemoryBytes, info.InitFuel, info.Imports}
 	return sh.show(c, built, func(w *grid) {
-		w.row("module", printable(built.Module))
+		w.row("module", built.Module)
 		w.row("sha256", built.SHA256)
 		w.row("bytes", built.Size)
 		w.row("memory", built.MemoryBytes)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"strings"
-	"unicode/utf16"
 
 	"github.com/urfave/cli/v2"
 
@@ -73,7 +72,7 @@ func (sh *shell) writeReport(c *cli.Context, module string, report check.Report)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(reportBeside(module), append(raw, '\n'), 0o644)
+	return os.WriteFile(reportBeside(module), []byte(escaped(string(raw))+"\n"), 0o644)
 }
 
 func fillReport(w *grid, report check.Report) {
@@ -89,7 +88,7 @@ func fillReport(w *grid, report check.Report) {
 		w.row(l.Name, kind, state, l.Count, l.Rule)
 		for _, text := range []string{l.Problem, l.Note, example(l.Counterexample)} {
 			for line := range strings.Lines(text) {
-				w.row("", "", "", "", "  "+printable(strings.TrimSuffix(line, "\n")))
+				w.row("", "", "", "", "  "+strings.TrimSuffix(line, "\n"))
 			}
 		}
 	}
@@ -113,19 +112,4 @@ func example(c *fixture.Case) string {
 		return fmt.Sprintf("(a conflict of %d bytes: see --output json)", b.Len())
 	}
 	return escaped(b.String())
-}
-
-// escaped is JSON in which what a terminal would not show stands as \u escapes, so that it can be pasted.
-func escaped(text string) string {
-	var b strings.Builder
-	for _, r := range text {
-		if one := string(r); printable(one) == one {
-			b.WriteString(one)
-			continue
-		}
-		for _, unit := range utf16.Encode([]rune{r}) {
-			fmt.Fprintf(&b, `\u%04x`, unit)
-		}
-	}
-	return b.String()
 }

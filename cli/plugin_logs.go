@@ -102,7 +102,7 @@ func (p *logPrinter) print(lines iter.Seq2[kv.LogLine, error]) error {
 	for line, err := range lines {
 		switch {
 		case err != nil && rest.ProblemOf(err).Code == "overloaded":
-			p.sh.say("kvnode: %s", printable(err.Error()))
+			p.sh.say("kvnode: %s", err.Error())
 			continue
 		case err != nil:
 			return err
@@ -139,10 +139,10 @@ func (sh *shell) showLogLine(c *cli.Context, line kv.LogLine) error {
 	if c.String("output") == "json" {
 		return sh.showLine(rest.NewLogLineJSON(line))
 	}
-	text := fmt.Sprintf("%s %s %-5s %s", line.Time.Format(time.RFC3339Nano), short(line.SHA256), line.Level, printable(line.Text))
+	text := fmt.Sprintf("%s %s %-5s %s", line.Time.Format(time.RFC3339Nano), short(line.SHA256), line.Level, line.Text)
 	if line.Table != "" {
 		text += fmt.Sprintf(" (table %s, key %s%s)", line.Table, cell(line.Key), atNode(line.Node))
 	}
-	_, err := fmt.Fprintln(sh.stdout, text)
+	_, err := fmt.Fprintln(sh.stdout, indented(text))
 	return asOutput(err)
 }

@@ -46,9 +46,9 @@ func (sh *shell) pluginNew(c *cli.Context) error {
 	}
 	err = sh.show(c, newJSON{dir, p, files}, func(w *grid) {
 		for _, file := range files {
-			w.row(printable(filepath.Join(dir, file)))
+			w.row(filepath.Join(dir, file))
 		}
 	})
-	sh.say("the handler is in %s; next: cd %s && kvnode plugin build", printable(filepath.Join(dir, p.Source)), printable(dir))
+	sh.say("the handler is in %s; next: cd %s && kvnode plugin build", filepath.Join(dir, p.Source), forShell(dir))
 	return err
 }

@@ -114,6 +114,6 @@ func (sh *shell) load(ctx context.Context, w workpiece, printed bool, do func(*p
 // block writes text of several lines into a column of a table, below what stands there.
 func block(w *grid, text string) {
 	for line := range strings.Lines(text) {
-		w.row("", printable(strings.TrimSuffix(line, "\n")))
+		w.row("", strings.TrimSuffix(line, "\n"))
 	}
 }

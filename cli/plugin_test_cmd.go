@@ -65,12 +65,12 @@ func fillResults(w *grid, results []fixture.Result) {
 	for _, r := range results {
 		switch {
 		case r.Passed:
-			w.row("ok", printable(r.Case), fmt.Sprintf("fuel %d", r.Fuel))
+			w.row("ok", r.Case, fmt.Sprintf("fuel %d", r.Fuel))
 		case r.Trap != "":
-			w.row("TRAP", printable(r.Case), fmt.Sprintf("fuel %d", r.Fuel))
+			w.row("TRAP", r.Case, fmt.Sprintf("fuel %d", r.Fuel))
 			block(w, r.Trap)
 		default:
-			w.row("FAIL", printable(r.Case), fmt.Sprintf("fuel %d", r.Fuel))
+			w.row("FAIL", r.Case, fmt.Sprintf("fuel %d", r.Fuel))
 			block(w, r.Difference)
 		}
 	}

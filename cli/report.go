@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"strings"
 	"sync"
 
 	"github.com/urfave/cli/v2"
@@ -31,7 +32,7 @@ func (sh *shell) report(err error) int {
 	if isTerminal(sh.talk) && os.Getenv("NO_COLOR") == "" {
 		prefix = "\x1b[31mkvnode:\x1b[0m"
 	}
-	sh.say("%s %s", prefix, printable(err.Error()))
+	_, _ = fmt.Fprintln(sh.talk, prefix, indented(err.Error()))
 	if next := nextStep(err); next != "" {
 		sh.say("  next: %s", next)
 	}
@@ -52,9 +53,19 @@ type noteJSON struct {
 	Note string `json:"note"`
 }
 
-// say writes a line for people. When that fails there is nobody left to tell.
+// say writes a message for people, harmless whatever is in it. When that fails there is nobody left to tell.
 func (sh *shell) say(format string, args ...any) {
-	_, _ = fmt.Fprintf(sh.talk, format+"\n", args...)
+	text := fmt.Sprintf(format, args...)
+	if sh.json {
+		for line := range strings.Lines(text) {
+			_ = writeLine(sh.talk, noteJSON{strings.TrimSpace(line)})
+		}
+		return
+	}
+	if strings.Count(text, "\n") > strings.Count(format, "\n") {
+		text = indented(text)
+	}
+	_, _ = fmt.Fprintln(sh.talk, printable(text))
 }
 
 // logger logs where the talk goes.
@@ -131,7 +142,7 @@ func (o *objectWriter) line(line []byte) error {
 		return nil
 	}
 	if line[0] == '{' && json.Valid(line) {
-		_, err := o.w.Write(append(line, '\n'))
+		_, err := escaping{o.w}.Write(append(line, '\n'))
 		return err
 	}
 	return writeLine(o.w, noteJSON{string(line)})

@@ -1,0 +1,115 @@
+package cli_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// unruly would clear a screen in two ways, turn a line round, overwrite it, and begin one of its own.
+const (
+	unruly       = "\x1b[2J\u009b2J\u202e\x7f\r\nFORGED"
+	unrulyInJSON = `\u001b[2J\u009b2J\u202e\u007f\r\nFORGED`
+)
+
+func requireHarmless(t *testing.T, text, where string) {
+	t.Helper()
+	require.Empty(t, regexp.MustCompile(`[^\PC\n]|\nFORGED`).FindString(text), "%s: %+q", where, text)
+}
+
+// unrulyNode is a node in whose answers all names, keys, values and messages end in unruly.
+func unrulyNode(t *testing.T) string {
+	t.Helper()
+	texts := regexp.MustCompile(`("(?:name|key|value|table|plugin|handler|node|cluster|http|reason|message|dot|context|state|merger)": ?"(?:[^"\\]|\\.)*)"`)
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: filled(t)})
+	proxy.ModifyResponse = func(r *http.Response) error {
+		body, err := io.ReadAll(r.Body)
+		r.Header.Del("Content-Length")
+		r.Body = io.NopCloser(bytes.NewReader(texts.ReplaceAll(body, []byte(`${1}`+unrulyInJSON+`"`))))
+		return err
+	}
+	mux := http.NewServeMux()
+	mux.Handle("/", proxy)
+	for path, answer := range map[string]string{
+		"/v1/logs":               `{"text":"#","level":"#","table":"#","key":"#","node":"#"}`,
+		"/v1/tables/carts/watch": `{}` + "\n" + `{"type":"put","entry":{"key":"#","value":"#"}}`,
+	} {
+		mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) {
+			_, _ = io.WriteString(w, strings.ReplaceAll(answer, "#", unrulyInJSON)+"\n")
+		})
+	}
+	node := httptest.NewServer(mux)
+	t.Cleanup(node.Close)
+	return node.URL
+}
+
+func TestWhatANodeSaysStaysTextInEveryCommand(t *testing.T) {
+	t.Parallel()
+	for _, command := range []string{
+		"get carts alice --siblings", "get carts nosuch", "get nosuch k", "match carts", "watch carts --count 1", "incr carts alice",
+		"table ls", "table info carts", "table create new", "table alter carts --ack one",
+		"plugin ls", "plugin show carts", "plugin logs", "plugin activate carts next", "plugin shadow carts", "plugin rollback carts", "plugin disable carts",
+		"conflict ls", "conflict show 3f", "conflict export", "conflict replay 3f", "conflict resolve 3f --value v",
+		"cluster members", "cluster status", "cluster forget nosuch",
+	} {
+		t.Run(command, func(t *testing.T) {
+			t.Parallel()
+			addr, all := unrulyNode(t), ""
+			for _, format := range []string{"json", "table"} {
+				out, talk, _ := run(t, append(strings.Fields(command), "--addr", addr, "--output", format))
+				requireHarmless(t, out+talk, format)
+				all += out + talk
+			}
+			require.Contains(t, all, "FORGED")
+		})
+	}
+}
+
+func TestWhatIsTypedStaysTextInMessages(t *testing.T) {
+	t.Parallel()
+	addr := filled(t)
+	for _, args := range [][]string{{unruly}, {"--" + unruly}, {"put", unruly, "--from", "-"}, {"restore", unruly}, {"get", "carts", unruly}} {
+		out, talk, _ := run(t, append(args, "--addr", addr))
+		requireHarmless(t, out+talk, args[0])
+		require.Contains(t, talk, "FORGED")
+	}
+	_, talk, _ := run(t, []string{"put", "t\n" + `{"code":"forged"}`, "--from", "-", "--output", "json", "--addr", addr})
+	for line := range strings.Lines(talk) {
+		require.Regexp(t, `^{"note":`, line)
+	}
+}
+
+func TestExportsAreHarmlessAndLoseNothing(t *testing.T) {
+	t.Parallel()
+	addr, file := unrulyNode(t), filepath.Join(t.TempDir(), "conflicts.json")
+	_, talk, code := run(t, []string{"conflict", "export", "-o", file, "--addr", addr})
+	require.Zero(t, code, talk)
+	written, err := os.ReadFile(file)
+	require.NoError(t, err)
+	matched, _, _ := run(t, []string{"match", "carts", "--output", "json", "--addr", addr})
+	for _, text := range []string{string(written), "[" + matched + "]"} {
+		requireHarmless(t, text, "export")
+		var entries []struct{ Key string }
+		require.NoError(t, json.Unmarshal([]byte(text), &entries))
+		require.Equal(t, "alice"+unruly, entries[0].Key)
+	}
+}
+
+func TestACommandThatIsSuggestedHasAFolderAsOneWord(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	_, talk, code := run(t, []string{"plugin", "new", "h", filepath.Join(dir, "it's $HOME"), "--lang", "wat"})
+	require.Zero(t, code, talk)
+	require.Contains(t, talk, "cd '"+filepath.Join(dir, "it")+`'\''s $HOME' && `)
+}
