@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/rest"
 )
 
 // Defaults of a node.
@@ -77,6 +79,32 @@ type Config struct {
 	// of 256 KiB, and a node counts as gone after three tenths of this, 1.2 s at least: that asks for links of 2 Mbit/s. With a longer time slower ones do,
 	// and cuts are noticed later. Default 4 s.
 	StaleAfter time.Duration
+	// ClusterSecretFile holds secrets, one a line. Routes then have TLS, and lead only to nodes that
+	// share one of them. Default: none, routes are open to whoever reaches them.
+	ClusterSecretFile string
+	// RouteTLS protects routes by certificates instead; all three files are needed. Default: none.
+	RouteTLS TLSFiles
+	// NATSTLS has the authority of an external NATS, and the certificate that it is shown. Default:
+	// the system's authorities, and no certificate.
+	NATSTLS TLSFiles
+	// NATSCredentialsFile holds the JWT and the seed of a user of an external NATS. Default: none.
+	NATSCredentialsFile string
+	// TLS makes the HTTP API speak HTTPS. Its CA verifies clients, and the peers that requests are
+	// passed on to. The files are read again when they change. Default: plain HTTP.
+	TLS TLSFiles
+	// RequireClientCert refuses connections without a certificate from TLS.CA. Default false.
+	RequireClientCert bool
+	// UsersFile says who may do what over HTTP; the methods of Node ask for no login. Routes beyond
+	// loopback then need ClusterSecretFile or RouteTLS. Default: none, everybody may do everything.
+	UsersFile string
+	// OpenMetrics serves GET /metrics without a login although there are users. Default false.
+	OpenMetrics bool
+	// AllowOrigins are web pages, such as https://app.example, that may write to a node on loopback
+	// without users. Default: only pages that are on loopback themselves.
+	AllowOrigins []string
+	// MaxConnections bounds the open connections of the HTTP API; each costs a file descriptor.
+	// Default 32768.
+	MaxConnections int
 	// Logger gets what an operator should know. Default: nothing is logged.
 	Logger *slog.Logger
 	// Events receives what happens in the engine, on its own goroutines; it must not block nor call the node. Default: nowhere.
@@ -96,7 +124,7 @@ func DefaultConfig() Config {
 	}
 	return Config{
 		Name: name, HTTP: DefaultHTTP, Route: DefaultRoute, Cluster: DefaultCluster, OnTrap: OnTrapRestart, Storage: InMemory, ReadyWait: 3 * time.Second,
-		ForgetAfter: 24 * time.Hour, LateBytes: engine.DefaultConfig().LateBytes, StaleAfter: bus.DefaultStaleAfter,
+		ForgetAfter: 24 * time.Hour, LateBytes: engine.DefaultConfig().LateBytes, StaleAfter: bus.DefaultStaleAfter, MaxConnections: rest.DefaultConfig().MaxConnections,
 		Logger: slog.New(slog.DiscardHandler), Events: func(Event) {}, WrapBus: func(c bus.Config) bus.Config { return c },
 	}
 }
@@ -112,6 +140,7 @@ func (c Config) withDefaults() Config {
 		}
 	}
 	c.Storage = cmp.Or(c.Storage, d.Storage)
+	c.MaxConnections = cmp.Or(c.MaxConnections, d.MaxConnections)
 	if c.ReadyWait == 0 {
 		c.ReadyWait = d.ReadyWait
 	}
@@ -150,15 +179,18 @@ func (e *ConfigError) Error() string {
 	return fmt.Sprintf("config: %s %q: use %s", e.Field, e.Given, e.Want)
 }
 
+// configCheck is one rule for a field, and the ConfigError if it is broken.
+type configCheck struct {
+	ok                 bool
+	field, given, want string
+}
+
 // Validate refuses nonsense with a *ConfigError about the first field that is wrong. Zero fields that have a default are right. It looks at the values
 // alone: whether an address is free shows when the node opens.
 func (c Config) Validate() error {
 	c = c.withDefaults()
 	const dialled = "host:port that others can dial, such as " + DefaultRoute
-	checks := []struct {
-		ok                 bool
-		field, given, want string
-	}{
+	checks := []configCheck{
 		{validName(c.Name), "Name", c.Name, "1 to 128 letters, digits, '-', '_' or '.', starting with a letter or digit"},
 		{c.HTTP == noHTTP || validListen(c.HTTP), "HTTP", c.HTTP, "host:port such as " + DefaultHTTP + ", or '-' for no HTTP"},
 		{validListen(c.Route), "Route", c.Route, "host:port such as " + DefaultRoute},
@@ -172,19 +204,15 @@ func (c Config) Validate() error {
 		{c.LateBytes > 0, "LateBytes", strconv.FormatInt(c.LateBytes, 10), "a positive number of bytes such as 67108864"},
 		{c.StaleAfter > 0, "StaleAfter", c.StaleAfter.String(), "a positive time such as 4s"},
 	}
-	for _, check := range checks {
-		if !check.ok {
-			return &ConfigError{Field: check.field, Given: check.given, Want: check.want}
-		}
-	}
 	for _, addr := range c.Join {
-		if !validDial(addr) {
-			return &ConfigError{Field: "Join", Given: addr, Want: dialled}
-		}
+		checks = append(checks, configCheck{validDial(addr), "Join", addr, dialled})
 	}
 	for addr, instead := range c.Dial {
-		if !validDial(addr) || !validDial(instead) {
-			return &ConfigError{Field: "Dial", Given: addr + "=" + instead, Want: "two addresses, each " + dialled}
+		checks = append(checks, configCheck{validDial(addr) && validDial(instead), "Dial", addr + "=" + instead, "two addresses, each " + dialled})
+	}
+	for _, check := range slices.Concat(checks, c.clientChecks(), c.routeChecks()) {
+		if !check.ok {
+			return &ConfigError{Field: check.field, Given: check.given, Want: check.want}
 		}
 	}
 	return nil

@@ -34,6 +34,8 @@ type incarnation struct {
 	http   string
 	served chan error
 	chores sync.WaitGroup
+
+	fingerprints *fingerprints // nil if the node compares no users
 }
 
 // secretBytes is the length of what a new cluster authenticates its tokens with.
@@ -143,7 +145,7 @@ func (i *incarnation) openEngine(ctx context.Context, n *Node, legacy *engine.Le
 	}
 	network := &remembering{NATS: i.bus, cfg: n.cfg}
 	cfg := engine.Config{
-		Name: n.cfg.Name, Cluster: n.cfg.Cluster, Actor: actor, Secret: secret, HTTP: reachableAt(i.http, i.bus.RouteAddr()), Route: i.bus.RouteAddr(), ReadyWait: n.cfg.ReadyWait,
+		Name: n.cfg.Name, Cluster: n.cfg.Cluster, Actor: actor, Secret: secret, HTTP: i.announcedHTTP(n), Route: i.bus.RouteAddr(), ReadyWait: n.cfg.ReadyWait,
 		ExpectPeers: n.cfg.AwaitOthers || n.cfg.NATSURL != "" || len(n.cfg.Join)+len(known) > 0, Restarts: restarts,
 		ForgetAfter: n.cfg.ForgetAfter, LateBytes: n.cfg.LateBytes, SuspectAfter: n.cfg.suspectAfter(), Attached: i.attached(again),
 		OnTrap: engine.TrapAction(n.cfg.OnTrap), Events: n.event, Legacy: legacy, Builtin: builtinHandler, Storage: n.cfg.Storage,
@@ -158,6 +160,9 @@ func (i *incarnation) openEngine(ctx context.Context, n *Node, legacy *engine.Le
 	i.chores.Go(func() { i.passOn(news) })
 	i.chores.Go(func() { i.keepSaving(network) })
 	i.chores.Go(func() { i.watchDisc(n.storage) })
+	if i.fingerprints != nil {
+		i.chores.Go(func() { i.fingerprints.run(i.engine) })
+	}
 	return nil
 }
 
@@ -210,7 +215,25 @@ func (i *incarnation) openBus(ctx context.Context, n *Node, actor clock.Actor, k
 	if n.cfg.NATSURL == "" {
 		n.keepRoute(i.bus.ListenAddr())
 	}
+	if err := i.openFingerprints(n); err != nil {
+		return err
+	}
 	return i.join(ctx, n, len(known) > 0)
+}
+
+// announcedHTTP is where other nodes pass requests on to. The scheme is part of the address, since
+// nodes of earlier releases take no further field.
+func (i *incarnation) announcedHTTP(n *Node) string {
+	addr := reachableAt(i.http, i.bus.RouteAddr())
+	if addr == "" || n.credentials.http == nil {
+		return addr
+	}
+	// A certificate is more often for the name that was given than for the address behind it.
+	if name, _, _ := net.SplitHostPort(n.opened.HTTP); name != "" && net.ParseIP(name) == nil {
+		_, port, _ := net.SplitHostPort(addr)
+		addr = net.JoinHostPort(name, port)
+	}
+	return "https://" + addr
 }
 
 // reachableAt is what other nodes are told of an HTTP address: one that listens on all interfaces is reached where the routes are.
@@ -257,6 +280,7 @@ func (n *Node) busConfig(actor clock.Actor, known []string, news news) bus.Confi
 	return bus.Config{
 		ID: actor.String(), Name: n.cfg.Name, Cluster: n.cfg.Cluster, Route: n.cfg.Route, Advertise: n.cfg.Advertise,
 		Join: append(known, n.cfg.Join...), URL: n.cfg.NATSURL, StaleAfter: n.cfg.StaleAfter, Logger: n.cfg.Logger,
+		TLS: n.credentials.ofRoutes().tls, External: n.credentials.external,
 		RewriteRoute: n.cfg.dial,
 		OnLoss:       func() { tell(news.lost, struct{}{}) },
 		OnPart:       func(from string, lane int) { tell(news.heard, engine.Heard{From: from, Lane: lane}) },
@@ -274,7 +298,7 @@ func (n *Node) keepRoute(addr string) {
 	n.cfg.Route = addr
 }
 
-// join waits for a first route, where one is expected. Nobody answering is worth a warning. Another cluster's node, or addresses at which there is nothing but
+// join waits for a first route, where one is expected. Nobody answering is worth a warning. Another cluster's node, TLS that does not fit, or addresses at which there is nothing but
 // HTTP, is an error at the start; a node that has run goes on with its data.
 func (i *incarnation) join(ctx context.Context, n *Node, again bool) error {
 	patience := n.cfg.ReadyWait
@@ -292,6 +316,8 @@ func (i *incarnation) join(ctx context.Context, n *Node, again bool) error {
 	err := i.bus.Joined(ctx)
 	restarts, _, _ := n.tally()
 	switch {
+	case restarts == 0 && errors.Is(err, bus.ErrTLS):
+		return err
 	case err == nil || len(n.cfg.Join) == 0:
 	case restarts == 0 && (errors.Is(err, bus.ErrClusterName) || errors.Is(err, bus.ErrPassword) || errors.Is(err, bus.ErrHTTP)):
 		return err
@@ -305,7 +331,10 @@ func (i *incarnation) serve(n *Node, l net.Listener) error {
 	if l == nil {
 		return nil
 	}
-	server, err := rest.NewServer(rest.Config{Store: n, Metrics: n.metrics.handler(), Logger: n.cfg.Logger})
+	server, err := rest.NewServer(rest.Config{
+		Store: n, Metrics: n.metrics.handler(), Logger: n.cfg.Logger, Users: n.credentials.users, OpenMetrics: n.cfg.OpenMetrics,
+		TLS: n.credentials.http, RequireClientCert: n.cfg.RequireClientCert, AllowOrigins: n.cfg.AllowOrigins, MaxConnections: n.cfg.MaxConnections,
+	})
 	if err != nil {
 		return errors.Join(fmt.Errorf("HTTP: %w", err), l.Close())
 	}
@@ -373,6 +402,9 @@ func (n *Node) event(e engine.Event) {
 	n.metrics.count(e)
 	n.logTrap(e)
 	n.storage.noteReady(e)
+	if e.Kind == engine.EventMemberUp {
+		n.compareUsers()
+	}
 	n.cfg.Events(e)
 	level := slog.LevelInfo
 	switch e.Kind {

@@ -21,6 +21,10 @@ type Node struct {
 	log     *engine.Log // of the handlers, over all incarnations
 	storage *storage
 
+	opened      Config // cfg before the node took free ports
+	credentials *credentials
+	reloading   sync.Mutex // held during Reload; taken before all others
+
 	// mu guards what follows; changed is closed and replaced whenever the incarnation changes.
 	mu       sync.Mutex
 	current  *incarnation
@@ -41,8 +45,11 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	n := &Node{cfg: cfg, log: engine.NewLog(), changed: make(chan struct{}), closing: make(chan struct{}), done: make(chan struct{})}
+	n := &Node{cfg: cfg, opened: cfg, log: engine.NewLog(), changed: make(chan struct{}), closing: make(chan struct{}), done: make(chan struct{})}
 	var err error
+	if n.credentials, err = readCredentials(cfg); err != nil {
+		return nil, err
+	}
 	if n.metrics, err = newMetrics(n); err != nil {
 		return nil, err
 	}
@@ -52,6 +59,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		return nil, err
 	}
 	n.install(first)
+	n.warnOfExposure(first)
 	go n.supervise(first)
 	return n, nil
 }
@@ -238,12 +246,21 @@ func (n *Node) peek() *incarnation {
 
 // engine returns the current incarnation's engine; between two incarnations it waits for the next.
 func (n *Node) engine(ctx context.Context) (*engine.Engine, error) {
+	i, err := n.incarnation(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return i.engine, nil
+}
+
+// incarnation returns the current incarnation, or waits for the next.
+func (n *Node) incarnation(ctx context.Context) (*incarnation, error) {
 	for {
 		n.mu.Lock()
 		i, changed := n.current, n.changed
 		n.mu.Unlock()
 		if i != nil {
-			return i.engine, nil
+			return i, nil
 		}
 		select {
 		case <-changed:

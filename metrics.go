@@ -80,7 +80,18 @@ func families() map[string]family {
 	define(gauge, "kvnode_http_requests", "HTTP requests under way, watches included.")
 	define(gauge, "kvnode_http_body_bytes", "Bytes of request bodies that the HTTP API holds.")
 	define(gauge, "kvnode_http_stream_bytes", "Bytes of entries that watches and matches are writing.")
+	defineSecurity(define)
 	return all
+}
+
+func defineSecurity(define func(kind prometheus.ValueType, name, help string, labels ...string)) {
+	const gauge, counter = prometheus.GaugeValue, prometheus.CounterValue
+	define(gauge, "kvnode_exposed", "Whether the node lets in everybody at an address beyond loopback.")
+	define(gauge, "kvnode_routes_encrypted", "Whether all that the node sends to other nodes has TLS.")
+	define(gauge, "kvnode_members_with_other_users", "Connected members whose users are not those of this node, or that do not say.")
+	define(gauge, "kvnode_certificate_expiry_timestamp_seconds", "When a certificate of this node expires, in Unix time; absent without one.", "use")
+	define(gauge, "kvnode_http_connections", "Open connections of the HTTP API.")
+	define(counter, "kvnode_http_denied_total", "HTTP requests that were refused for their login, their user's rights or their user's rate.", "reason")
 }
 
 // newMetrics registers the metrics of a node.
@@ -159,26 +170,33 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	show("restarts_total", float64(restarts))
 	show("traps_total", float64(m.traps.Load()))
 	show("alarms_total", float64(m.alarms.Load()))
+	m.node.credentials.show(show)
 	if now == nil {
 		show("ready", 0)
 		return
 	}
-	showBus(show, past.plus(now.totals()), now.bus)
-	showHTTP(show, now)
+	counted := past.plus(now.totals())
+	showBus(show, counted, now.bus)
+	showHTTP(show, counted, now)
+	show("exposed", oneIf(len(m.node.exposed(now)) > 0))
 	showEngine(show, now.engine.Stats())
-	showMembers(show, now.engine)
+	showMembers(show, now)
 	m.node.storage.show(show)
 }
 
 // shower takes one value of a metric.
 type shower func(name string, value float64, labels ...string)
 
-func showBus(show shower, t totals, b *bus.NATS) {
-	up := 0.0
-	if b.Health() == nil {
-		up = 1
+func oneIf(is bool) float64 {
+	if is {
+		return 1
 	}
-	show("network_up", up)
+	return 0
+}
+
+func showBus(show shower, t totals, b *bus.NATS) {
+	show("network_up", oneIf(b.Health() == nil))
+	show("routes_encrypted", oneIf(b.Security() == bus.SecurityTLS))
 	for lane, name := range [bus.NumLanes]string{bus.LaneControl: "control", bus.LaneBulk: "bulk"} {
 		s := t.bus[lane]
 		show("bus_sent_frames_total", float64(s.Sent), name)
@@ -191,11 +209,15 @@ func showBus(show shower, t totals, b *bus.NATS) {
 	show("overloaded_total", float64(t.refused), "request")
 }
 
-func showHTTP(show shower, i *incarnation) {
+func showHTTP(show shower, t totals, i *incarnation) {
 	if i.server == nil {
 		return
 	}
 	l := i.server.Load()
+	show("http_denied_total", float64(t.unauthenticated), "unauthenticated")
+	show("http_denied_total", float64(t.forbidden), "forbidden")
+	show("http_denied_total", float64(t.throttled), "too_many_requests")
+	show("http_connections", float64(l.Connections))
 	show("http_requests", float64(l.Requests))
 	show("http_body_bytes", float64(l.BodyBytes))
 	show("http_stream_bytes", float64(l.StreamBytes))
@@ -234,8 +256,8 @@ func showRuns(show shower, r engine.RunStats) {
 	show("handler_seconds_total", r.Took.Seconds())
 }
 
-func showMembers(show shower, e *engine.Engine) {
-	members, err := e.Members(context.Background())
+func showMembers(show shower, i *incarnation) {
+	members, err := i.engine.Members(context.Background())
 	if err != nil {
 		return
 	}
@@ -247,17 +269,15 @@ func showMembers(show shower, e *engine.Engine) {
 	}
 	show("members", float64(len(members)), "known")
 	show("members", float64(connected), "connected")
-	ready := 0.0
-	if e.Ready() {
-		ready = 1
-	}
-	show("ready", ready)
+	show("members_with_other_users", float64(len(i.fingerprints.mismatches(members))))
+	show("ready", oneIf(i.engine.Ready()))
 }
 
 // totals are counts that begin anew with every incarnation.
 type totals struct {
-	bus     bus.Stats
-	refused uint64 // requests
+	bus bus.Stats
+
+	refused, unauthenticated, forbidden, throttled uint64 // requests
 }
 
 func (t totals) plus(u totals) totals {
@@ -265,6 +285,9 @@ func (t totals) plus(u totals) totals {
 		t.bus[lane] = t.bus[lane].Plus(u.bus[lane])
 	}
 	t.refused += u.refused
+	t.unauthenticated += u.unauthenticated
+	t.forbidden += u.forbidden
+	t.throttled += u.throttled
 	return t
 }
 
@@ -272,7 +295,8 @@ func (t totals) plus(u totals) totals {
 func (i *incarnation) totals() totals {
 	t := totals{bus: i.bus.Stats()}
 	if i.server != nil {
-		t.refused = i.server.Load().Refused
+		l := i.server.Load()
+		t.refused, t.unauthenticated, t.forbidden, t.throttled = l.Refused, l.Unauthenticated, l.Forbidden, l.Throttled
 	}
 	return t
 }

@@ -12,7 +12,8 @@ import (
 // release before.
 type Release int
 
-// Member is one known node of the cluster.
+// Member is one known node of the cluster. Its HTTP is host:port, with https:// before it if the
+// node speaks TLS, and empty if it serves no HTTP.
 type Member struct {
 	Name        string      `json:"name"`
 	Incarnation clock.Actor `json:"incarnation"`
@@ -59,4 +60,28 @@ type Status struct {
 	Findings int64 `json:"findings"`
 	// Digest is equal on two nodes when they know the same mutations of all tables.
 	Digest string `json:"digest"`
+	// Routes says how what travels between nodes is protected: "plain", "tls", or "switching" while
+	// routes from before a reload still stand.
+	Routes string `json:"routes,omitempty"`
+	// Exposed says that the node lets in everybody at an address beyond loopback: HTTP without users
+	// or required certificates, or plain routes.
+	Exposed bool `json:"exposed,omitempty"`
+	// Users is the fingerprint of the node's users and their rights; empty when it has none.
+	Users string `json:"users,omitempty"`
+	// OtherUsers names the connected members whose users are not those of this node. Every member
+	// holds all data, so these let in whom this node refuses, or the reverse.
+	OtherUsers map[string]UsersMismatch `json:"other_users,omitempty"`
 }
+
+// UsersMismatch says how the users of a member differ from those of the asked node.
+type UsersMismatch string
+
+// The ways in which users differ.
+const (
+	// UsersDifferent is a member with other users, or other rights.
+	UsersDifferent UsersMismatch = "different"
+	// UsersNone is a member that asks nobody to log in.
+	UsersNone UsersMismatch = "none"
+	// UsersUnknown is a member that does not say, as nodes of releases without users do not.
+	UsersUnknown UsersMismatch = "unknown"
+)
