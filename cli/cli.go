@@ -103,6 +103,7 @@ func (sh *shell) app() *cli.App {
 func (sh *shell) commands() []*cli.Command {
 	return []*cli.Command{
 		sh.startCommand(),
+		sh.configCommand(),
 		demoCommand(),
 		sh.tortureCommand(),
 		sh.tableCommand(),

@@ -6,9 +6,7 @@ import (
 	"errors"
 	"flag"
 	"net"
-	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -31,12 +29,7 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "4"); err != nil { // they wait for nodes more than they compute
 		panic(err)
 	}
-	testscript.Main(m, map[string]func(){"kvnode": func() {
-		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-		code := cli.Run(ctx, os.Args, os.Stdin, os.Stdout, os.Stderr)
-		stop()
-		os.Exit(code)
-	}})
+	testscript.Main(m, map[string]func(){"kvnode": cli.Main})
 }
 
 // TestScripts runs testdata/script. Besides testscript's own commands a script has:

@@ -3,8 +3,10 @@ package cli
 import (
 	"context"
 	"fmt"
+	"maps"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,12 +19,13 @@ import (
 func (sh *shell) clusterCommand() *cli.Command {
 	return withExamples(&cli.Command{
 		Name:  "cluster",
-		Usage: "show the nodes, and forget those that are gone for good",
+		Usage: "show the nodes, check their health, and forget those that are gone for good",
 		Subcommands: []*cli.Command{
 			withExamples(&cli.Command{Name: "members", Usage: "list the nodes that the asked one knows", Description: jsonArray, Action: sh.members},
 				"kvnode cluster members", "kvnode cluster members --output json"),
 			withExamples(&cli.Command{Name: "status", Usage: "describe the asked node", Action: sh.status},
 				"kvnode cluster status", "kvnode cluster status --addr 127.0.0.1:7070"),
+			sh.healthCommand(),
 			withExamples(&cli.Command{
 				Name: "forget", Usage: "forget members that are gone for good: nothing waits for them any more", ArgsUsage: "NODE...", Action: sh.forget,
 			}, "kvnode cluster forget b", "kvnode cluster forget b c --addr 127.0.0.1:7070"),
@@ -118,13 +121,42 @@ func fillStatus(w *grid, s kv.Status) {
 	w.row("restarts", s.Restarts)
 	w.row("members", fmt.Sprintf("%d known, %d connected", len(s.Members), connected))
 	w.row("release", fmt.Sprintf("%d is understood by all known members", max(s.Release, 1)))
+	w.fact("routes", s.Routes)
 	w.fact("network", s.Network)
 	w.fact("disc", s.Disc)
+	w.fact("users", s.Users)
+	if s.Exposed {
+		w.row("warning", exposedWarning)
+	}
+	for _, mismatch := range usersMismatches(s) {
+		w.row("warning", mismatch)
+	}
 	w.row("tables", s.Tables)
 	w.row("keys", s.Keys)
 	w.row("conflicts", s.Conflicts)
 	w.row("findings", s.Findings)
 	w.row("digest", s.Digest)
+}
+
+// exposedWarning is what kv.Status.Exposed means.
+const exposedWarning = "open beyond loopback: whoever reaches it may do everything; see --users and --cluster-secret-file"
+
+// usersMismatches names the members whose users are not those of the node.
+func usersMismatches(s kv.Status) []string {
+	var all []string
+	for _, name := range slices.Sorted(maps.Keys(s.OtherUsers)) {
+		how := "has other users"
+		switch mismatch := s.OtherUsers[name]; {
+		case mismatch == kv.UsersNone:
+			how = "has no users, and opens all data"
+		case mismatch == kv.UsersUnknown:
+			how = "does not say which users it has, and may open all data"
+		case s.Users == "":
+			how = "has users, and this node has none"
+		}
+		all = append(all, "member "+word(name)+" "+how)
+	}
+	return all
 }
 
 // version is what this program is.

@@ -1,0 +1,101 @@
+package cli_test
+
+import (
+	"encoding/json"
+	"encoding/pem"
+	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+// answering returns a server, not yet started, that answers everything with a status.
+func answering(t *testing.T, status func() kv.Status) *httptest.Server {
+	t.Helper()
+	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_ = json.NewEncoder(w).Encode(status()) // else the command fails
+	}))
+	t.Cleanup(s.Close)
+	return s
+}
+
+// knowing returns a node a that is well, and takes b for well.
+func knowing(t *testing.T, b func() kv.Status) *httptest.Server {
+	t.Helper()
+	other := answering(t, b)
+	other.Start()
+	return answering(t, func() kv.Status {
+		return kv.Status{Name: "a", Ready: true, Members: []kv.Member{
+			{Name: "a", Self: true, Connected: true, Ready: true},
+			{Name: "b", HTTP: other.Listener.Addr().String(), Connected: true, Ready: true},
+			{Name: "without-http", Connected: true, Ready: true},
+		}}
+	})
+}
+
+func TestHealthIsWhatEachMemberSaysOfItself(t *testing.T) {
+	t.Parallel()
+	for want, c := range map[string]struct {
+		b    kv.Status
+		code int
+	}{
+		"healthy +-":                      {kv.Status{Name: "b", Ready: true}, rest.ExitDone},
+		"healthy +open beyond loopback":   {kv.Status{Name: "b", Ready: true, Exposed: true}, rest.ExitDone},
+		"degraded +disc full":             {kv.Status{Name: "b", Ready: true, Disc: "disc\nfull"}, rest.ExitError},
+		"degraded +member c has no users": {kv.Status{Name: "b", Ready: true, OtherUsers: map[string]kv.UsersMismatch{"c": kv.UsersNone}}, rest.ExitError},
+		"degraded +is not connected to a": {kv.Status{Name: "b", Ready: true, Members: []kv.Member{{Name: "a"}}}, rest.ExitUnavailable},
+		"unavailable +is not ready; full": {kv.Status{Name: "b", Disc: "full"}, rest.ExitUnavailable},
+		"unavailable +NATS is away":       {kv.Status{Name: "b", Ready: true, Network: "NATS is away"}, rest.ExitUnavailable},
+		"unavailable +node x answers":     {kv.Status{Name: "x", Ready: true}, rest.ExitUnavailable},
+	} {
+		a := knowing(t, func() kv.Status { return c.b })
+		a.Start()
+		out, said, code := run(t, []string{"cluster", "health", "--addr", a.URL, "--timeout", "1m"})
+		require.Equal(t, c.code, code, said)
+		require.Regexp(t, `\nb +\S+ +`+want, out)
+	}
+}
+
+func TestHealthWaitsUntilAllAreWell(t *testing.T) {
+	t.Parallel()
+	var asked atomic.Int32
+	a := knowing(t, func() kv.Status { return kv.Status{Name: "b", Ready: asked.Add(1) > 1} })
+	a.Start()
+	out, said, code := run(t, []string{"cluster", "health", "--wait", "1m", "--output", "json", "--addr", a.URL})
+	require.Zero(t, code, said)
+	var members []struct{ Name, Health string }
+	require.NoError(t, json.Unmarshal([]byte(out), &members))
+	require.Equal(t, "healthy", members[1].Health)
+	require.Greater(t, asked.Load(), int32(1))
+}
+
+func TestHealthTakesNoCredentialsFromHTTPSToHTTP(t *testing.T) {
+	t.Parallel()
+	var asked atomic.Bool
+	a := knowing(t, func() kv.Status {
+		asked.Store(true)
+		return kv.Status{}
+	})
+	a.StartTLS()
+	ca := configWith(t, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.Certificate().Raw})))
+	out, said, code := run(t, []string{"cluster", "health", "--addr", a.URL, "--cacert", ca, "--timeout", "1m"})
+	require.Zero(t, code, said)
+	require.Contains(t, out, "not asked: it has no TLS")
+	require.False(t, asked.Load())
+}
+
+func TestStatusWarnsOfWhoCanGetAtTheData(t *testing.T) {
+	t.Parallel()
+	a := answering(t, func() kv.Status {
+		return kv.Status{Exposed: true, Users: "0123", OtherUsers: map[string]kv.UsersMismatch{"b": kv.UsersDifferent, "c": kv.UsersUnknown}}
+	})
+	a.Start()
+	out, said, code := run(t, []string{"cluster", "status", "--addr", a.URL})
+	require.Zero(t, code, said)
+	require.Regexp(t, `users +0123\nwarning +open beyond loopback.*\nwarning +member b has other users\nwarning +member c does not say`, out)
+}

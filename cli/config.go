@@ -1,0 +1,58 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+)
+
+func (sh *shell) configCommand() *cli.Command {
+	examples := []string{"kvnode config show", "kvnode config show --name a --output json"}
+	return withExamples(&cli.Command{
+		Name:  "config",
+		Usage: "show the configuration of a node",
+		Subcommands: []*cli.Command{withExamples(&cli.Command{
+			Name:        "show",
+			Usage:       "print what start would take from these flags, the environment and the file, and where each value comes from",
+			Description: "It asks no node, and prints no secret. " + jsonArray,
+			Flags:       nodeFlags(),
+			Action:      sh.showConfig,
+		}, examples...)},
+	}, examples...)
+}
+
+// settingJSON is what holds for one setting.
+type settingJSON struct {
+	Name   string `json:"name"`
+	Value  any    `json:"value"`
+	Source string `json:"source"`
+	// Where is the variable, or the file and its line.
+	Where string `json:"where,omitempty"`
+}
+
+func (sh *shell) showConfig(c *cli.Context) error {
+	if _, err := operands(c, ""); err != nil {
+		return err
+	}
+	config, err := readConfiguration(c)
+	if err != nil {
+		return err
+	}
+	var all []settingJSON
+	for _, s := range config.settings() {
+		if source, where := config.sourceOf(s); s.usage != "" || source != fromDefault {
+			all = append(all, settingJSON{Name: s.name, Value: s.value(), Source: source, Where: where})
+		}
+	}
+	return sh.show(c, all, func(w *grid) {
+		w.row("SETTING", "VALUE", "FROM")
+		for _, s := range all {
+			text := fmt.Sprint(s.Value)
+			if list, ok := s.Value.([]string); ok {
+				text = strings.Join(list, ",")
+			}
+			w.row(s.Name, cell(orDash(text)), strings.TrimSpace(s.Source+" "+printable(s.Where)))
+		}
+	})
+}

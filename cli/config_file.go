@@ -1,0 +1,202 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/goccy/go-yaml"
+	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/parser"
+	"github.com/goccy/go-yaml/token"
+
+	"github.com/kvnode/kvnode/input"
+)
+
+const (
+	// maxConfigBytes bounds a configuration file.
+	maxConfigBytes = 64 << 10
+	// maxConfigBrackets bounds its nesting, with whose square the parser's memory grows.
+	maxConfigBrackets = 1000
+)
+
+// configFile is a YAML file that maps the names of settings to values, or to lists of them. A value
+// is the text that stands there, as on a command line: a node may be called 007, or no.
+type configFile struct {
+	path  string
+	lines []string
+	given map[string][]givenValue
+}
+
+// readConfigFile returns the values of a file, by setting; an empty path is no file.
+func readConfigFile(path string) (map[string][]givenValue, error) {
+	f := &configFile{path: path, given: map[string][]givenValue{}}
+	if path == "" {
+		return f.given, nil
+	}
+	text, err := configText(path)
+	if err != nil {
+		return nil, fmt.Errorf("read the configuration: %w", err)
+	}
+	return f.given, f.parse(text)
+}
+
+// configText returns the text of a file in UTF-8, with lines that end in LF.
+func configText(path string) (string, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	raw, err := io.ReadAll(io.LimitReader(file, maxConfigBytes+1))
+	if err := errors.Join(err, file.Close()); err != nil {
+		return "", err
+	}
+	if len(raw) > maxConfigBytes {
+		return "", fmt.Errorf("%s has more than %d KiB: is it the right file?", path, maxConfigBytes>>10)
+	}
+	if raw, err = input.Text(raw); err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
+	}
+	text := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(raw))
+	if strings.Count(text, "[")+strings.Count(text, "{") > maxConfigBrackets {
+		return "", fmt.Errorf("%s has more than %d brackets: is it the right file?", path, maxConfigBrackets)
+	}
+	return text, nil
+}
+
+func (f *configFile) parse(text string) error {
+	f.lines = strings.Split(text, "\n")
+	if i := slices.IndexFunc(f.lines, func(line string) bool { return !utf8.ValidString(line) }); i >= 0 {
+		return fmt.Errorf("%s:%d: this is not UTF-8: save the file as UTF-8", f.path, i+1)
+	}
+	tree, err := parser.ParseBytes([]byte(text), 0)
+	if wrong, ok := errors.AsType[yaml.Error](err); ok && wrong.GetToken() != nil {
+		return f.at(wrong.GetToken()).errorf("%s", withoutLogins(wrong.GetMessage()))
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", f.path, err)
+	}
+	for _, document := range tree.Docs {
+		if err := f.takeDocument(document.Body); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f *configFile) takeDocument(body ast.Node) error {
+	switch body := body.(type) {
+	case nil, *ast.NullNode, *ast.DirectiveNode:
+		return nil
+	case *ast.MappingNode:
+		if len(f.given) > 0 {
+			return f.at(body.GetToken()).errorf("this is a second document: remove the '---' before it")
+		}
+		for _, pair := range body.Values {
+			if err := f.takePair(pair); err != nil {
+				return err
+			}
+		}
+		return nil
+	default: // it may be a file with a secret, so the line is not shown
+		return fmt.Errorf("%s:%d: write one setting a line, with a colon and a space, as in 'name: a'", f.path, f.at(body.GetToken()).line)
+	}
+}
+
+func (f *configFile) takePair(pair *ast.MappingValueNode) error {
+	s, err := f.settingAt(pair.Key.GetToken())
+	if err != nil {
+		return err
+	}
+	f.given[s.name] = nil
+	nodes := []ast.Node{pair.Value}
+	if list, ok := pair.Value.(*ast.SequenceNode); ok && s.isList() {
+		nodes = list.Values
+	}
+	for _, node := range nodes {
+		if err := f.takeValue(s, node); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// settingAt returns the setting that a key names.
+func (f *configFile) settingAt(key *token.Token) (setting, error) {
+	var names []string
+	for _, s := range defaultOptions().settings() {
+		if s.name == key.Value {
+			return s, nil
+		}
+		names = append(names, s.name)
+	}
+	hint := "the keys are the flags of 'kvnode start --help'"
+	plain := strings.TrimPrefix(strings.ToLower(strings.TrimLeft(key.Value, "-")), "kvnode_")
+	if guess := nearest(names, strings.ReplaceAll(plain, "_", "-")); guess != "" {
+		hint = "did you mean " + guess + "?"
+	}
+	return setting{}, f.at(key).errorf("unknown setting %s: %s", quoted(withoutLogins(key.Value)), hint)
+}
+
+func (f *configFile) takeValue(s setting, node ast.Node) error {
+	at, text := f.at(node.GetToken()), node.GetToken().Value
+	switch node := node.(type) {
+	case *ast.StringNode, *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode:
+	case *ast.LiteralNode:
+		text = strings.TrimSpace(node.Value.Value)
+	case *ast.NullNode:
+		if s.isList() {
+			return nil
+		}
+		// A template that leaves "users:" empty must not start a node that is open to all.
+		return at.errorf("%s has no value: give one, or remove the line", s.name)
+	default:
+		return at.errorf("%s takes a plain value: put it in quotes if it begins with one of - [ { & * !", s.name)
+	}
+	texts := []string{text}
+	switch {
+	case s.isList():
+		texts = strings.Fields(strings.ReplaceAll(text, ",", " "))
+	case s.isPath() && strings.HasPrefix(text, "~/"):
+		return at.errorf("%s begins with ~, which only a shell understands: write the whole path", s.name)
+	case s.isPath() && text != "" && !filepath.IsAbs(text):
+		texts[0] = filepath.Join(filepath.Dir(f.path), text)
+	}
+	for _, text := range texts {
+		v := givenValue{text: text, source: fromFile, at: at}
+		if err := s.set(text); err != nil { // a mistake also where a flag overrides it
+			return v.blame(s, err)
+		}
+		f.given[s.name] = append(f.given[s.name], v)
+	}
+	return nil
+}
+
+func (f *configFile) at(t *token.Token) filePlace {
+	return filePlace{file: f, line: min(max(t.Position.Line, 1), len(f.lines)), column: max(t.Position.Column, 1)}
+}
+
+// filePlace is a place in a configuration file, counted from 1.
+type filePlace struct {
+	file         *configFile
+	line, column int
+}
+
+// errorf returns an error that shows the line, and a caret below the place. It shows no other line,
+// and of this one nothing that looks like a secret.
+func (p filePlace) errorf(format string, args ...any) error {
+	line := strings.ReplaceAll(p.file.lines[p.line-1], "\t", " ")
+	line = regexp.MustCompile(`(?i)((?:secret|pass|password|token|key)["']?\s*[:=]\s*)\S.*`).ReplaceAllString(line, "${1}"+hiddenLogin)
+	shown := []rune(withoutLogins(line))
+	caret := min(p.column-1, len(shown))
+	from := max(0, caret-maxCell)
+	shown = shown[from:min(len(shown), caret+maxCell)]
+	return &fileError{message: fmt.Sprintf("%s:%d:%d: %s\n%5d | %s\n      | %*s",
+		p.file.path, p.line, p.column, fmt.Sprintf(format, args...), p.line, string(shown), caret-from+1, "^")}
+}

@@ -1,0 +1,136 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode"
+)
+
+// Where the value of a setting comes from; each wins over those below it.
+const (
+	fromFlag        = "flag"
+	fromEnvironment = "environment"
+	fromFile        = "file"
+	fromDefault     = "default"
+)
+
+// givenValue is the value of a setting, or an element of it, as somebody has written it.
+type givenValue struct {
+	text   string
+	source string
+	at     filePlace // if the source is the file
+}
+
+// blame says a mistake in the value, which begins with its flag, in the words of its source.
+func (v givenValue) blame(s setting, err error) error {
+	switch v.source {
+	case fromFile:
+		return v.at.errorf("%s", strings.TrimPrefix(err.Error(), "--"))
+	case fromEnvironment:
+		return usagef("%s: %s", s.variable(), err)
+	default:
+		return err
+	}
+}
+
+// configuration is what holds for a node, and who says so.
+type configuration struct {
+	*nodeOptions
+
+	given map[string][]givenValue // by setting; nothing where the default holds
+}
+
+// readConfiguration puts flags, environment and file together. Each call reads the file anew.
+func readConfiguration(c *cli.Context) (configuration, error) {
+	given, err := readConfigFile(c.String("config"))
+	if err != nil {
+		return configuration{}, err
+	}
+	config := configuration{nodeOptions: defaultOptions(), given: given}
+	for _, s := range config.settings() {
+		if values := flagValues(c, s); values != nil {
+			given[s.name] = values
+		}
+		for _, v := range given[s.name] {
+			if err := s.set(v.text); err != nil {
+				return configuration{}, v.blame(s, err)
+			}
+		}
+	}
+	if err := config.readNATSURL(); err != nil {
+		return configuration{}, err
+	}
+	return config, config.explain(config.Validate())
+}
+
+// readNATSURL takes the URL of the external NATS from its own file, if it has one.
+func (c configuration) readNATSURL() error {
+	if c.natsURLFile == "" {
+		return nil
+	}
+	if c.NATSURL != "" {
+		return c.given[natsURLFile][0].blame(setting{name: natsURLFile}, usagef("--%s and --%s are both set: keep one", natsURLFile, natsURL))
+	}
+	url, err := readSecret(natsURLFile, c.natsURLFile)
+	c.NATSURL = strings.TrimSpace(url)
+	c.given[natsURL] = []givenValue{{source: fromFile, at: filePlace{file: &configFile{path: c.natsURLFile, lines: []string{url}}, line: 1, column: 1}}}
+	return err
+}
+
+// flagValues returns what the command line says of a setting, or else the environment.
+func flagValues(c *cli.Context, s setting) []givenValue {
+	typed := *c
+	typed.Command = nil // with it, flags that the environment has set are listed too
+	source := fromFlag
+	if !slices.Contains(typed.LocalFlagNames(), s.name) {
+		if source = fromEnvironment; os.Getenv(s.variable()) == "" || !c.IsSet(s.name) {
+			return nil
+		}
+	}
+	if !s.isList() {
+		return []givenValue{{text: fmt.Sprint(c.Value(s.name)), source: source}}
+	}
+	var values []givenValue
+	for _, text := range c.StringSlice(s.name) {
+		values = append(values, givenValue{text: text, source: source})
+	}
+	return values
+}
+
+// explain says what a node finds wrong with a field at the place where its setting was given.
+// Other errors stay as they are.
+func (c configuration) explain(err error) error {
+	wrong, ok := errors.AsType[*kvnode.ConfigError](err)
+	if !ok {
+		return err
+	}
+	s := setting{name: settingOf(wrong.Field)}
+	err = usagef("--%s %s: use %s", s.name, quoted(withoutLogins(wrong.Given)), wrong.Want)
+	values := c.given[s.name]
+	if len(values) == 0 {
+		return err
+	}
+	i := slices.IndexFunc(values, func(v givenValue) bool { return v.text == wrong.Given })
+	return values[max(i, 0)].blame(s, err)
+}
+
+// sourceOf says where the value of a setting comes from, and which variable or line it is.
+func (c configuration) sourceOf(s setting) (source, where string) {
+	values := c.given[s.name]
+	switch {
+	case len(values) == 0:
+		return fromDefault, ""
+	case values[0].source == fromFile:
+		return fromFile, fmt.Sprintf("%s:%d", values[0].at.file.path, values[0].at.line)
+	case values[0].source == fromEnvironment:
+		return fromEnvironment, s.variable()
+	default:
+		return fromFlag, ""
+	}
+}

@@ -1,0 +1,134 @@
+package cli_test
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/rest"
+)
+
+func configWith(t *testing.T, text string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "kvnode.yaml")
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+	return path
+}
+
+// shownConfig returns the values that config show prints, and their sources.
+func shownConfig(t *testing.T, args ...string) (values map[string]any, sources map[string]string) {
+	t.Helper()
+	out, said, code := run(t, append([]string{"config", "show", "--output", "json"}, args...))
+	require.Zero(t, code, said)
+	var settings []struct {
+		Name, Source string
+		Value        any
+	}
+	require.NoError(t, json.Unmarshal([]byte(out), &settings))
+	values, sources = map[string]any{}, map[string]string{}
+	for _, s := range settings {
+		values[s.Name], sources[s.Name] = s.Value, s.Source
+	}
+	return values, sources
+}
+
+func TestConfigTakesFlagsOverTheEnvironmentOverTheFile(t *testing.T) {
+	t.Setenv("KVNODE_CONFIG", configWith(t, "name: file\ncluster: file\njoin: [file:1]\nready-wait: 9s\nforget-on-leave: yes\nopen-metrics: true\n"))
+	for name, value := range map[string]string{"NAME": "env", "CLUSTER": "env", "JOIN": "env:1", "READY_WAIT": "", "FORGET_ON_LEAVE": "", "OPEN_METRICS": "false"} {
+		t.Setenv("KVNODE_"+name, value)
+	}
+	values, sources := shownConfig(t, "--name", "flag", "--join", "flag:1")
+	for name, want := range map[string][2]any{
+		"name": {"flag", "flag"}, "join": {[]any{"flag:1"}, "flag"}, "cluster": {"env", "environment"}, "open-metrics": {false, "environment"},
+		"ready-wait": {"9s", "file"}, "forget-on-leave": {true, "file"}, "storage": {"memory", "default"},
+	} {
+		require.Equal(t, want, [2]any{values[name], sources[name]}, name)
+	}
+}
+
+func TestConfigFileTakesEverySettingAsItIsShown(t *testing.T) {
+	t.Parallel()
+	defaults, _ := shownConfig(t)
+	text, err := json.Marshal(defaults)
+	require.NoError(t, err)
+	for _, text := range []string{string(text), "", "# nothing\n", "---\n", "join:\n"} {
+		values, _ := shownConfig(t, "--config", configWith(t, text))
+		require.Equal(t, defaults, values, text)
+	}
+}
+
+func TestConfigFileIsReadAsPeopleSaveIt(t *testing.T) {
+	t.Parallel()
+	const text = "# a node\nname: 007\ncluster: 1.10 # text\ndata: here\njoin:\n  - a:1\n  - '[::1]:2'\n"
+	for _, saved := range []string{
+		text, "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n"), "\xff\xfe" + strings.Join(strings.Split(text, ""), "\x00") + "\x00",
+		"%YAML 1.2\n---\n" + text + "...\n", "name:\t\"007\"\ncluster: 1.10\ndata: >\n  ./here\njoin: a:1, [::1]:2",
+	} {
+		path := configWith(t, saved)
+		values, _ := shownConfig(t, "--config", path)
+		require.Subset(t, values, map[string]any{
+			"name": "007", "cluster": "1.10", "data": filepath.Join(filepath.Dir(path), "here"), "join": []any{"a:1", "[::1]:2"},
+		}, saved)
+	}
+}
+
+func TestConfigFileMistakesAreShownWhereTheyStand(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		"name: a\r\nready_wait: 3s":  ":2:1: unknown setting \"ready_wait\": did you mean ready-wait?\n    2 | ready_wait: 3s\n      | ^\n",
+		"ready-wait: 3":              "lacks a unit: write \"3s\" for seconds\n    1 | ready-wait: 3\n      |             ^\n",
+		"join:\n  - a:1\n  - b\n":    `:3:5: join "b": use host:port`,
+		"name: a\nname: b":           `:2:1: mapping key "name" already defined`,
+		"name: a\n---\nname: b":      "second document",
+		"name: [a, b]":               ":1:7: name takes a plain value",
+		"name: &x a":                 "name takes a plain value",
+		"name: 'a":                   ":1:7: ",
+		"users:\nname: a":            "users has no value",
+		"open-metrics: perhaps":      "open-metrics is true or false",
+		"max-connections: 0":         "use a positive number",
+		"data: ~/kvnode":             "write the whole path",
+		"name=a":                     ":1: write one setting a line",
+		"data: caf\xe9":              "UTF-8",
+		"tls-cert: a.crt":            "with its key, --tls-key",
+		"nats-ca: ca.crt":            "with an external NATS",
+		"allow-origin: app":          "a scheme and a host",
+		"route: ':1'\nusers: u":      ":2:8: users ",
+		strings.Repeat("[", 2000):    "brackets",
+		strings.Repeat("#\n", 40000): "more than 64 KiB",
+	} {
+		_, said, code := run(t, []string{"config", "show", "--config", configWith(t, text)})
+		require.Equal(t, rest.ExitError, code, said)
+		require.Contains(t, said, want)
+	}
+}
+
+func TestConfigShowsNoSecret(t *testing.T) {
+	const url = "nats://ann:hunter2@a:1,tls://hunter2@b:1"
+	values, _ := shownConfig(t, "--nats-url-file", configWith(t, url+"\r\n"))
+	require.Equal(t, "nats://xxxxx@a:1,tls://xxxxx@b:1", values["nats-url"])
+	for _, text := range []string{
+		"nats-url: " + url, "nats-url: ann:hunter2,/@x@a:1", "nats_url: " + url, "nats-url: '" + url, "nats-url: [" + url + "]", "join: " + url,
+		"nats-url: " + url + "\nname: [", "cluster-secret: hunter2", "hunter2", "name: a\n" + url,
+	} {
+		out, said, _ := run(t, []string{"config", "show", "--config", configWith(t, text)})
+		require.NotEmpty(t, out+said)
+		require.NotContains(t, out+said, "hunter2")
+	}
+	t.Setenv("KVNODE_NATS_URL", url)
+	help, _, _ := run(t, []string{"start", "--help"})
+	require.NotContains(t, help, "hunter2")
+}
+
+func FuzzConfigFile(f *testing.F) {
+	f.Add("name: a\njoin:\n  - a:1\n")
+	f.Add("{name: &a 'b', ? data : !!str *a, http: |\n x}\n---\n")
+	f.Fuzz(func(t *testing.T, text string) {
+		out, said, code := run(t, []string{"config", "show", "--config", configWith(t, text)})
+		require.Contains(t, []int{rest.ExitDone, rest.ExitError}, code, said)
+		require.NotContains(t, out+said, "\x1b")
+	})
+}

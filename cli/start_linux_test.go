@@ -1,0 +1,81 @@
+package cli_test
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/stretchr/testify/require"
+)
+
+func TestTheCommandsOfThePageOnOperationWork(t *testing.T) {
+	t.Parallel()
+	log := runPage(t, "OPERATE.md")
+	require.Contains(t, log, "configuration reloaded; these changes need a restart: forget-after\n")
+}
+
+func TestAHangupKeepsWhatHoldsUntilTheFileIsMended(t *testing.T) {
+	t.Parallel()
+	log := runBlocks(t, "```sh"+`
+echo 'log-level: error' >a.yaml
+kvnode start --config a.yaml --name a --http 127.0.0.1:7070 --route 127.0.0.1:0 --ready-wait 1ms &
+echo 'log-level: loud' >a.yaml
+kill -HUP %1
+kvnode table create first && kvnode table drop first
+echo 'log-level: info' >a.yaml
+kill -HUP %1
+kvnode table create second && kvnode table drop second
+kill $! && wait $!
+`+"```")
+	require.Contains(t, log, "configuration not reloaded: a.yaml:1:12: log-level is debug")
+	require.NotContains(t, log, "table=first")
+	require.Contains(t, log, "table=second")
+}
+
+func TestSystemdHearsReadyOnceThoughTheNodeRestartsInPlace(t *testing.T) {
+	t.Parallel()
+	socket := fmt.Sprintf("@kvnode-test-%d", os.Getpid())
+	systemd, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, systemd.Close()) }()
+	trap, err := filepath.Abs("../plugins/examples/trap/trap.wasm")
+	require.NoError(t, err)
+	runBlocks(t, "```sh\nexport NOTIFY_SOCKET="+socket+" TRAP='"+trap+`'
+kvnode start --name a --http 127.0.0.1:7070 --route 127.0.0.1:0 --ready-wait 1ms &
+kvnode table create t && kvnode plugin install t "$TRAP" && kvnode put t poison 0
+seen=$(kvnode get t poison --output json | sed -n 's/.*"context": *"\([^"]*\)".*/\1/p')
+kvnode put t poison 1 --context "$seen" && kvnode put t poison 2 --context "$seen"
+until kvnode cluster status | grep -E 'restarts +1'; do sleep 0.3; done
+kvnode cluster health --wait 1m
+kill $! && wait $!
+`+"```")
+	require.NoError(t, systemd.SetReadDeadline(time.Now().Add(scriptTimeout)))
+	for _, want := range []string{"READY=1", "STOPPING=1"} {
+		state := make([]byte, 64)
+		n, err := systemd.Read(state)
+		require.NoError(t, err)
+		require.Equal(t, want, string(state[:n]))
+	}
+}
+
+func TestThePasswordOfNATSIsInNoProcessListAndNoLog(t *testing.T) {
+	t.Parallel()
+	nats, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true, Username: "ann", Password: "hunter2"})
+	require.NoError(t, err)
+	nats.Start()
+	defer nats.Shutdown()
+	require.True(t, nats.ReadyForConnections(scriptTimeout))
+	log := runBlocks(t, "```console\n$ url=nats://ann:hunter2@"+nats.Addr().String()+`
+$ kvnode start --name a --http - --route 127.0.0.1:0 --log-level debug --nats-url $url --nats-url=$url &
+$ tr '\0' '\n' </proc/$!/cmdline
+nats://xxxxxxxxxxx@127.0.0.1:…
+--nats-url=nats://xxxxxxxxxxx@127.0.0.1:…
+$ kill $! && wait $!
+`+"```")
+	require.Contains(t, log, "use --nats-url-file")
+	require.NotContains(t, log, "hunter2")
+}
