@@ -24,6 +24,7 @@ func exitCodes() []struct {
 		{rest.ExitNotFound, "not found: a table, key, plugin, handler, conflict or member is not there"},
 		{rest.ExitConflict, "conflict: what is there stands against it, such as a live node of the same name"},
 		{rest.ExitUnavailable, "unavailable: no node answers, or it cannot do it now; trying again may help"},
+		{rest.ExitDenied, "denied: the login is missing or wrong, or the user lacks the right"},
 		{ExitTrap, "trap: a node that was started with --on-trap exit ended after one; start it again"},
 	}
 }
@@ -84,6 +85,10 @@ func stepAfter(code string) string {
 		return "read back what you wrote, or ask another node with --addr"
 	case "unreachable":
 		return "start a node with 'kvnode start', or name a running one with --addr or KVNODE_ADDR"
+	case "unauthenticated":
+		return "log in with --user NAME, with --token-file FILE or KVNODE_TOKEN, or with --cert FILE --key FILE"
+	case "forbidden":
+		return "ask an admin for the right, or log in as another user with --user or --token-file"
 	case "bad_answer":
 		return "give the node's HTTP address with --addr, not its route address"
 	case "deadline_exceeded":

@@ -188,7 +188,7 @@ func TestTheExitCodesOfTheHelpAreThoseOfTheReadme(t *testing.T) {
 	readme, err := os.ReadFile(filepath.Join("..", "README.md"))
 	require.NoError(t, err)
 	lines := strings.Split(strings.TrimSpace(table), "\n")
-	require.Len(t, lines, 7)
+	require.Len(t, lines, 8)
 	for _, line := range lines {
 		code, means, _ := strings.Cut(strings.TrimSpace(line), " ")
 		require.Contains(t, string(readme), "| "+code+" | "+strings.TrimSpace(means)+" |\n")

@@ -1,18 +1,16 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
-	"fmt"
 	"os"
 	"strings"
 	"sync"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/kvnode/kvnode/certs"
 	"github.com/kvnode/kvnode/rest"
 )
 
@@ -101,48 +99,21 @@ func passwordFor(c *cli.Context, user string, ask prompter) (string, error) {
 }
 
 // clientTLS returns nil when the command line names no certificates.
-func clientTLS(c *cli.Context) (config *tls.Config, err error) {
-	authorities, cert, key := c.String("cacert"), c.String("cert"), c.String("key")
-	if cert == "" && key != "" {
-		return nil, usagef("--key is the file with the key of a certificate, and needs --cert; the key of an entry is an argument")
-	}
-	if authorities == "" && cert == "" {
+func clientTLS(c *cli.Context) (*tls.Config, error) {
+	files := certs.Files{CA: c.String("cacert"), Cert: c.String("cert"), Key: c.String("key")}
+	switch {
+	case files == certs.Files{}:
 		return nil, nil
+	case strings.Contains(files.CA+files.Cert+files.Key, "-----BEGIN"):
+		return nil, usagef("--cacert, --cert, --key and their variables take the name of a file, not what is in it")
+	case files.Cert == "" && files.Key != "":
+		return nil, usagef("--key is the file with the key of a certificate, and needs --cert; the key of an entry is an argument")
+	case files.Cert != "" && files.Key == "":
+		return nil, usagef("--cert needs its key, which may be in the same file: put --key FILE before the command, or set KVNODE_KEY")
 	}
-	config = &tls.Config{MinVersion: tls.VersionTLS12}
-	if authorities != "" {
-		config.RootCAs, err = readAuthorities(authorities)
-	}
-	if cert != "" && err == nil {
-		config.Certificates, err = readClientCertificate(cert, cmp.Or(key, cert))
-	}
-	return config, err
-}
-
-func readAuthorities(path string) (*x509.CertPool, error) {
-	text, err := readCredential("cacert", path)
+	source, err := certs.Open(files, nil)
 	if err != nil {
 		return nil, err
 	}
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM([]byte(text)) {
-		return nil, fmt.Errorf("--cacert: %s has no certificate in PEM, which begins with -----BEGIN CERTIFICATE-----", path)
-	}
-	return pool, nil
-}
-
-func readClientCertificate(certFile, keyFile string) ([]tls.Certificate, error) {
-	cert, certErr := readCredential("cert", certFile)
-	key, keyErr := readCredential("key", keyFile)
-	if err := cmp.Or(certErr, keyErr); err != nil {
-		return nil, err
-	}
-	if certFile == keyFile && !strings.Contains(key, "PRIVATE KEY") {
-		return nil, usagef("--cert: %s has no key in it: name that with --key before the command, or with KVNODE_KEY", certFile)
-	}
-	pair, err := tls.X509KeyPair([]byte(cert), []byte(key))
-	if err != nil {
-		return nil, fmt.Errorf("--cert and --key want a certificate and its key in PEM, without a passphrase: %w", err)
-	}
-	return []tls.Certificate{pair}, nil
+	return source.Client(), nil
 }

@@ -1,10 +1,21 @@
 package cli_test
 
 import (
+	"crypto/tls"
 	"fmt"
+	"io"
+	"log"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"strings"
 	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/certs"
+	"github.com/kvnode/kvnode/rest"
 )
 
 // tellLogin answers with one table, which is named after the login of the request.
@@ -21,4 +32,142 @@ func tellingLogin(t *testing.T) string {
 	node := httptest.NewServer(http.HandlerFunc(tellLogin))
 	t.Cleanup(node.Close)
 	return node.URL
+}
+
+// attempt is a command line, with variables before it as a shell takes them, and how it has to end.
+type attempt struct {
+	line string
+	code int
+	want string
+}
+
+// check also holds that no message has the secret, which is "sesame".
+func (a attempt) check(t *testing.T) {
+	args := strings.Fields(a.line)
+	for ; strings.HasPrefix(args[0], "KVNODE_"); args = args[1:] {
+		name, value, _ := strings.Cut(args[0], "=")
+		t.Setenv(name, value)
+	}
+	out, talk, code := run(t, args)
+	require.Equal(t, a.code, code, talk)
+	require.Contains(t, out+talk, a.want)
+	require.NotContains(t, strings.Replace(out, a.want, "", 1)+talk, "sesame")
+}
+
+// amongFiles lets a test work in a folder with these files.
+func amongFiles(t *testing.T, files map[string]string) {
+	t.Helper()
+	t.Chdir(t.TempDir())
+	for name, text := range files {
+		require.NoError(t, os.WriteFile(name, []byte(text), 0o600))
+	}
+}
+
+func TestALoginComesFromFlagsFilesOrTheEnvironment(t *testing.T) {
+	addr := tellingLogin(t)
+	t.Setenv("KVNODE_ADDR", addr)
+	amongFiles(t, map[string]string{
+		"plain": "sesame\n", "notepad": "\ufeffsesame\r\n", "powershell": "\xff\xfeo\x00k\x00\r\x00\n\x00",
+		"spaced": " open sesame \n", "empty": "\n", "two": "sesame\nsesame\n", "large": strings.Repeat("sesame", 20_000),
+	})
+	for _, a := range []attempt{
+		{"KVNODE_USER= KVNODE_TOKEN= table ls", 0, "<>"},
+		{"KVNODE_TOKEN=sesame table ls", 0, "<Bearer sesame>"},
+		{"KVNODE_TOKEN_FILE=powershell table ls", 0, "<Bearer ok>"},
+		{"KVNODE_USER=app KVNODE_TOKEN=other table ls --token-file notepad", 0, "<Bearer sesame>"},
+		{"KVNODE_USER=app KVNODE_PASSWORD=sesame table ls", 0, "<app:sesame>"},
+		{"KVNODE_TOKEN=other KVNODE_PASSWORD=other table ls --user app --password-file spaced", 0, "<app: open sesame >"},
+		{"table ls --addr " + strings.Replace(addr, "//", "//app:sesame@", 1), 0, "<app:sesame>"},
+		{"KVNODE_ADDR=http://app:sesame@localhost KVNODE_USER=app:sesame KVNODE_TOKEN=sesame --help", 0, "KVNODE_TOKEN"},
+		{"KVNODE_USER=app KVNODE_TOKEN=sesame table ls", rest.ExitUsage, "both a user and a token"},
+		{"table ls --user app", rest.ExitUsage, "put it into KVNODE_PASSWORD"},
+		{"table ls --user app:sesame", rest.ExitUsage, "the name alone"},
+		{"table ls --password=sesame", rest.ExitUsage, "--password-file"},
+		{"table ls --password-file plain", rest.ExitUsage, "needs --user"},
+		{"table ls --token-file spaced", rest.ExitUsage, "one word"},
+		{"table ls --token-file sesame", rest.ExitError, "the file that --token-file names"},
+		{"table ls --token-file empty", rest.ExitError, "is empty"},
+		{"table ls --token-file two", rest.ExitError, "several lines"},
+		{"table ls --token-file large", rest.ExitError, "more than 64 KiB"},
+		{"KVNODE_KEY=-----BEGIN-sesame table ls --cert plain", rest.ExitUsage, "the name of a file"},
+	} {
+		t.Run(a.line, a.check)
+	}
+}
+
+func TestARefusedLoginSaysWhatToDo(t *testing.T) {
+	t.Parallel()
+	for code, want := range map[string]string{"unauthenticated": "next: log in with --user", "forbidden": "next: ask an admin"} {
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			http.Error(w, `{"code":"`+code+`"}`, http.StatusForbidden)
+		}))
+		attempt{"get t k --addr " + node.URL, rest.ExitDenied, want}.check(t)
+		node.Close()
+	}
+}
+
+func TestOfSeveralAddressesTheFirstThatAnswersIsAsked(t *testing.T) {
+	dying := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
+	defer dying.Close()
+	bad, good := dying.URL, filled(t)
+	for _, a := range []attempt{
+		{"incr carts n --addr " + bad + "," + good, 0, "1"},
+		{"--addr " + good + " incr carts n --addr " + bad, 0, "2"},
+		{"KVNODE_ADDR=" + bad + "," + good + ", incr carts n", 0, "3"},
+		{"KVNODE_ADDR=" + good + " incr carts n --addr " + bad, rest.ExitUnavailable, bad},
+		{"table ls --addr " + good + ",ftp://a", rest.ExitUsage, `--addr: address "ftp://a"`},
+		{"KVNODE_ADDR=" + good + " table ls --addr=", rest.ExitUsage, "--addr: there is no address"},
+	} {
+		t.Run(a.line, a.check)
+	}
+}
+
+// behindTLS returns the address of a node that shows a certificate, and verifies that of a client.
+func behindTLS(t *testing.T, file string) string {
+	t.Helper()
+	source, err := certs.Open(certs.Files{Cert: file, Key: file, CA: "ca"}, nil)
+	require.NoError(t, err)
+	node := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		for _, shown := range r.TLS.PeerCertificates {
+			r.Header.Set("Authorization", shown.Subject.CommonName)
+		}
+		tellLogin(w, r)
+	}))
+	node.Listener, node.Config.ErrorLog = tls.NewListener(node.Listener, source.Server()), log.New(io.Discard, "", 0)
+	node.Start()
+	t.Cleanup(node.Close)
+	return node.Listener.Addr().String()
+}
+
+func TestCertificatesAreUsedAndMistakesWithThemSayWhatToDo(t *testing.T) {
+	later := time.Now().Add(time.Hour)
+	ca, err := certs.NewAuthority("ours", later)
+	require.NoError(t, err)
+	other, err := certs.NewAuthority("theirs", later)
+	require.NoError(t, err)
+	both := func(pair certs.Pair, err error) string {
+		require.NoError(t, err)
+		return string(pair.Cert) + string(pair.Key)
+	}
+	amongFiles(t, map[string]string{
+		"ca": string(ca.Cert), "other": string(other.Cert), "app": both(ca.Client("app", later)), "foreign": both(other.Client("app", later)),
+		"node": both(ca.Node("a", []string{"127.0.0.1"}, later)), "expired": both(ca.Node("a", []string{"127.0.0.1"}, time.Now().Add(-time.Minute))),
+	})
+	t.Setenv("KVNODE_ADDR", behindTLS(t, "node"))
+	for _, a := range []attempt{
+		{"table ls --cacert ca", 0, "<>"},
+		{"table ls --cacert ca --cert app --key app", 0, "<app>"},
+		{"KVNODE_CACERT=ca KVNODE_CERT=app KVNODE_KEY=app table ls", 0, "<app>"},
+		{"--key app conflict ls --cacert ca --cert app --key alice --output json", 0, ""},
+		{"conflict ls --cacert ca --cert app --key app", rest.ExitUsage, "put --key FILE before the command"},
+		{"table ls --key app", rest.ExitUsage, "needs --cert"},
+		{"table ls", rest.ExitError, "next: write https://"},
+		{"table ls --cacert ca --addr " + filled(t), rest.ExitUnavailable, "next: the node speaks no TLS"},
+		{"table ls --cacert other", rest.ExitUnavailable, "next: name the authority"},
+		{"table ls --cacert ca --addr " + behindTLS(t, "app"), rest.ExitUnavailable, "next: give --addr a name"},
+		{"table ls --cacert ca --addr " + behindTLS(t, "expired"), rest.ExitUnavailable, "next: check this machine's clock"},
+		{"table ls --cacert ca --cert foreign --key foreign", rest.ExitUnavailable, "next: name a valid certificate"},
+	} {
+		t.Run(a.line, a.check)
+	}
 }

@@ -17,8 +17,8 @@ import (
 // errNoTerminal says that nobody can be asked.
 var errNoTerminal = errors.New("there is no terminal")
 
-// maxCredentialBytes has room for all the authorities that a system trusts.
-const maxCredentialBytes = 4 << 20
+// maxCredentialBytes bounds a file with a password or a token.
+const maxCredentialBytes = 64 << 10
 
 // readCredential returns the text of the file that a flag names, with LF at the ends of its lines. Errors
 // leave the path out, since people put the secret itself there by mistake.
@@ -33,7 +33,7 @@ func readCredential(flag, path string) (string, error) {
 	case err != nil:
 		return "", fmt.Errorf("--%s: %w", flag, err)
 	case len(text) > maxCredentialBytes:
-		return "", fmt.Errorf("--%s: the file has more than %d MiB: name another one", flag, maxCredentialBytes>>20)
+		return "", fmt.Errorf("--%s: the file has more than %d KiB: name another one", flag, maxCredentialBytes>>10)
 	default:
 		return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)), nil
 	}
