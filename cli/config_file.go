@@ -22,8 +22,9 @@ import (
 const (
 	// maxConfigBytes bounds a configuration file.
 	maxConfigBytes = 64 << 10
-	// maxConfigBrackets bounds its nesting, with whose square the parser's memory grows.
-	maxConfigBrackets = 1000
+	// maxConfigOpenings bounds what may open a list or a map: the parser's memory grows with the
+	// square of their depth.
+	maxConfigOpenings = 1000
 )
 
 // configFile is a YAML file that maps the names of settings to values, or to lists of them. A value
@@ -64,8 +65,8 @@ func configText(path string) (string, error) {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}
 	text := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(raw))
-	if strings.Count(text, "[")+strings.Count(text, "{") > maxConfigBrackets {
-		return "", fmt.Errorf("%s has more than %d brackets: is it the right file?", path, maxConfigBrackets)
+	if len(regexp.MustCompile(`[\[{]|[-?:]\s`).FindAllStringIndex(text, -1)) > maxConfigOpenings {
+		return "", fmt.Errorf("%s has more than %d keys, list items and brackets: is it the right file?", path, maxConfigOpenings)
 	}
 	return text, nil
 }
@@ -77,7 +78,8 @@ func (f *configFile) parse(text string) error {
 	}
 	tree, err := parser.ParseBytes([]byte(text), 0)
 	if wrong, ok := errors.AsType[yaml.Error](err); ok && wrong.GetToken() != nil {
-		return f.at(wrong.GetToken()).errorf("%s", withoutLogins(wrong.GetMessage()))
+		at := f.at(wrong.GetToken())
+		return at.errorf("%s%s", withoutLogins(wrong.GetMessage()), syntaxHint(f.lines[at.line-1]))
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", f.path, err)
@@ -88,6 +90,21 @@ func (f *configFile) parse(text string) error {
 		}
 	}
 	return nil
+}
+
+// syntaxHint says how to mend a line that is no YAML, if its mistake is a common one.
+func syntaxHint(line string) string {
+	for _, common := range [][2]string{
+		{`\x{a0}`, "replace the no-break space in this line by a plain one"},
+		{`^ *\t`, "indent with spaces, not with tabs"},
+		{`^[\w-]+(:\S| *=)`, "write a colon and a space behind the key"},
+		{`: +-\s*(#|$)|\]:\d`, "put the value in quotes"},
+	} {
+		if regexp.MustCompile(common[0]).MatchString(line) {
+			return ": " + common[1]
+		}
+	}
+	return ""
 }
 
 func (f *configFile) takeDocument(body ast.Node) error {
@@ -151,11 +168,7 @@ func (f *configFile) takeValue(s setting, node ast.Node) error {
 	case *ast.LiteralNode:
 		text = strings.TrimSpace(node.Value.Value)
 	case *ast.NullNode:
-		if s.isList() {
-			return nil
-		}
-		// A template that leaves "users:" empty must not start a node that is open to all.
-		return at.errorf("%s has no value: give one, or remove the line", s.name)
+		text = ""
 	default:
 		return at.errorf("%s takes a plain value: put it in quotes if it begins with one of - [ { & * !", s.name)
 	}
@@ -163,9 +176,11 @@ func (f *configFile) takeValue(s setting, node ast.Node) error {
 	switch {
 	case s.isList():
 		texts = strings.Fields(strings.ReplaceAll(text, ",", " "))
+	case text == "": // a template that leaves users empty must not start a node that is open to all
+		return at.errorf("%s has no value: give one, or remove the line", s.name)
 	case s.isPath() && strings.HasPrefix(text, "~/"):
 		return at.errorf("%s begins with ~, which only a shell understands: write the whole path", s.name)
-	case s.isPath() && text != "" && !filepath.IsAbs(text):
+	case s.isPath() && !filepath.IsAbs(text):
 		texts[0] = filepath.Join(filepath.Dir(f.path), text)
 	}
 	for _, text := range texts {
@@ -193,7 +208,8 @@ type filePlace struct {
 func (p filePlace) errorf(format string, args ...any) error {
 	line := strings.ReplaceAll(p.file.lines[p.line-1], "\t", " ")
 	line = regexp.MustCompile(`(?i)((?:secret|pass|password|token|key)["']?\s*[:=]\s*)\S.*`).ReplaceAllString(line, "${1}"+hiddenLogin)
-	shown := []rune(withoutLogins(line))
+	key := regexp.MustCompile(`^[\w -]+: `).FindString(line)
+	shown := []rune(key + withoutLogins(line[len(key):]))
 	caret := min(p.column-1, len(shown))
 	from := max(0, caret-maxCell)
 	shown = shown[from:min(len(shown), caret+maxCell)]

@@ -2,6 +2,7 @@ package cli_test
 
 import (
 	"encoding/json"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -50,10 +51,12 @@ func TestConfigTakesFlagsOverTheEnvironmentOverTheFile(t *testing.T) {
 	}
 }
 
-func TestConfigFileTakesEverySettingAsItIsShown(t *testing.T) {
+func TestConfigFileTakesTheDefaultsAsTheyAreShown(t *testing.T) {
 	t.Parallel()
 	defaults, _ := shownConfig(t)
-	text, err := json.Marshal(defaults)
+	given := maps.Clone(defaults)
+	maps.DeleteFunc(given, func(_ string, value any) bool { return value == "" })
+	text, err := json.Marshal(given)
 	require.NoError(t, err)
 	for _, text := range []string{string(text), "", "# nothing\n", "---\n", "join:\n"} {
 		values, _ := shownConfig(t, "--config", configWith(t, text))
@@ -91,6 +94,14 @@ func TestConfigFileMistakesAreShownWhereTheyStand(t *testing.T) {
 		"open-metrics: perhaps":      "open-metrics is true or false",
 		"max-connections: 0":         "use a positive number",
 		"data: ~/kvnode":             "write the whole path",
+		"users: ''":                  "users has no value",
+		"http: -":                    "put the value in quotes",
+		"route: [::1]:6222":          "put the value in quotes",
+		"name:a\ndata: x":            "a colon and a space",
+		"name:\u00a0a\ndata: x":      "no-break space",
+		"join:\n\t- a:1":             "not with tabs",
+		"nats_url: ann:secret@a:1":   "1 | nats_url: xxxxx@a:1",
+		strings.Repeat("- ", 2000):   "list items",
 		"name=a":                     ":1: write one setting a line",
 		"data: caf\xe9":              "UTF-8",
 		"tls-cert: a.crt":            "with its key, --tls-key",
