@@ -256,6 +256,7 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 	}
 	status, err := e.Status(ctx)
 	if i := n.peek(); i != nil {
+		n.describeExposure(i, &status)
 		if trouble := i.bus.Health(); trouble != nil {
 			status.Network = trouble.Error()
 		}
