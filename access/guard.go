@@ -18,7 +18,6 @@ var errWrong = fmt.Errorf("%w: wrong name, password or token", ErrUnauthenticate
 // *Guard is that of a node without users, where everybody may do everything.
 type Guard struct {
 	path      string
-	now       func() time.Time
 	roster    atomic.Pointer[roster]
 	passwords *passwords
 
@@ -41,7 +40,7 @@ type Credentials struct {
 
 // Open reads a file of users, which must have an admin.
 func Open(path string) (*Guard, error) {
-	g := &Guard{path: path, now: time.Now, passwords: newPasswords(), leases: map[*lease]struct{}{}}
+	g := &Guard{path: path, passwords: newPasswords(), leases: map[*lease]struct{}{}}
 	if err := g.Reload(); err != nil {
 		return nil, err
 	}
@@ -119,7 +118,7 @@ func (g *Guard) byPassword(ctx context.Context, users *roster, c Credentials) (S
 	if a := users.byName[c.User]; a != nil && a.Password != "" {
 		try.hash, try.isDecoy = a.Password, false
 	}
-	if err := g.passwords.check(ctx, try, g.now()); err != nil {
+	if err := g.passwords.check(ctx, try, time.Now()); err != nil {
 		return Session{}, err
 	}
 	return Session{guard: g, name: c.User, means: byPassword, hash: try.hash}, nil

@@ -62,8 +62,11 @@ func hashToken(token string) string {
 	return tokenHashPrefix + hex.EncodeToString(sum[:])
 }
 
+// isPassword refuses what bcrypt would take for another password: it cuts one that is too long, and
+// repeats one with NUL between.
 func isPassword(hash, password string) bool {
-	return len(password) <= MaxPasswordBytes && bcrypt.CompareHashAndPassword([]byte(hash), []byte(password)) == nil
+	return len(password) <= MaxPasswordBytes && !strings.Contains(password, "\x00") &&
+		bcrypt.CompareHashAndPassword([]byte(hash), []byte(password)) == nil
 }
 
 func checkPasswordHash(hash string) error {

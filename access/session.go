@@ -48,7 +48,7 @@ func (s Session) Check(right Right) error {
 // Count counts one request, or refuses it with ErrTooManyRequests.
 func (s Session) Count() error {
 	a := s.account()
-	if a == nil || a.requests == nil || a.requests.AllowN(s.guard.now(), 1) {
+	if a == nil || a.requests == nil || a.requests.Allow() {
 		return nil
 	}
 	return fmt.Errorf("%w: the user %s may send %d a second; try again in a moment", ErrTooManyRequests, s.name, a.requests.Burst())
