@@ -118,6 +118,8 @@ func (sh *shell) commands() []*cli.Command {
 		sh.pluginCommand(),
 		sh.conflictCommand(),
 		sh.clusterCommand(),
+		sh.userCommand(),
+		sh.certCommand(),
 		sh.backupCommand(),
 		sh.restoreCommand(),
 		sh.completionCommand(),

@@ -1,0 +1,168 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/certs"
+)
+
+// For how many days certificates hold. Apple's systems refuse that of a server beyond 825.
+const (
+	authorityDays   = 3650
+	certificateDays = 730
+	maxDays         = 36500
+)
+
+func (sh *shell) certCommand() *cli.Command {
+	return withExamples(&cli.Command{
+		Name:  "cert",
+		Usage: "make certificates for TLS",
+		Subcommands: []*cli.Command{
+			withExamples(&cli.Command{
+				Name: "create-ca", Usage: "make the authority that signs the others", Flags: certFlags(authorityDays), Action: sh.createAuthority,
+				Description: "Writes ca.crt, which all nodes and clients get, and ca.key, which none of them needs.",
+			}, "kvnode cert create-ca --dir staging", "kvnode cert create-ca --dir trial --days 30"),
+			withExamples(&cli.Command{
+				Name: "create-node", Usage: "make the certificate of a node", ArgsUsage: "NODE [HOST...]", Flags: certFlags(certificateDays), Action: sh.createNodeCert,
+				Description: "Writes node-NODE.crt and node-NODE.key, for HTTP and for routes. Give all names and IP addresses by which clients and other nodes " +
+					"reach the node; NODE itself and loopback are always among them.",
+			}, "kvnode cert create-node a a.example.com 192.0.2.1", "kvnode cert create-node a --days 90 --force"),
+			withExamples(&cli.Command{
+				Name: "create-client", Usage: "make the certificate of a user", ArgsUsage: "USER", Flags: certFlags(certificateDays), Action: sh.createClientCert,
+				Description: "Writes client-USER.crt and client-USER.key. They log in a user who was given --certificate by 'kvnode user add' or 'grant'.",
+			}, "kvnode cert create-client anna", "kvnode cert create-client shop --days 90"),
+		},
+	}, "kvnode cert create-ca --dir staging", "kvnode cert create-node a a.example.com")
+}
+
+func certFlags(days int) []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{Name: "dir", Value: "certs", Usage: "`DIR` of the authority, and of what is made"},
+		&cli.IntFlag{Name: "days", Value: days, Usage: "the certificate holds for `N` days"},
+		&cli.BoolFlag{Name: "force", Usage: "replace files that are there"},
+	}
+}
+
+func (sh *shell) createAuthority(c *cli.Context) error {
+	if _, err := operands(c, ""); err != nil {
+		return err
+	}
+	end, err := certEnd(c)
+	if err != nil {
+		return err
+	}
+	authority, err := certs.NewAuthority("kvnode CA of "+time.Now().UTC().Format(time.DateTime), end)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Clean(c.String("dir")), 0o755); err != nil {
+		return fmt.Errorf("make the folder for certificates: %w", err)
+	}
+	return sh.writePair(c, "ca", authority.Pair, end)
+}
+
+func (sh *shell) createNodeCert(c *cli.Context) error {
+	args, err := operands(c, "NODE [HOST...]")
+	if err != nil {
+		return err
+	}
+	name, hosts := args[0], strings.Fields(strings.ReplaceAll(strings.Join(args[1:], " "), ",", " "))
+	if !isPlain(name) || strings.ContainsAny(name, `/\:*, `) {
+		return usagef("bad node name %s: give the node's name first, and its hosts behind that", quoted(name))
+	}
+	authority, end, err := signer(c)
+	if err != nil {
+		return err
+	}
+	pair, err := authority.Node(name, hosts, end)
+	if err != nil {
+		return usagef("%s", err)
+	}
+	return sh.writePair(c, "node-"+name, pair, end)
+}
+
+func (sh *shell) createClientCert(c *cli.Context) error {
+	name, err := userOperand(c)
+	if err != nil {
+		return err
+	}
+	authority, end, err := signer(c)
+	if err != nil {
+		return err
+	}
+	pair, err := authority.Client(name, end)
+	if err != nil {
+		return err
+	}
+	return sh.writePair(c, "client-"+name, pair, end)
+}
+
+func certEnd(c *cli.Context) (time.Time, error) {
+	days := c.Int("days")
+	if days < 1 || days > maxDays {
+		return time.Time{}, usagef("--days is a number from 1 to %d, not %d", maxDays, days)
+	}
+	return time.Now().UTC().Truncate(time.Second).AddDate(0, 0, days), nil
+}
+
+// signer returns the folder's authority, and when a new certificate ends: with the authority at the latest.
+func signer(c *cli.Context) (*certs.Authority, time.Time, error) {
+	end, err := certEnd(c)
+	if err != nil {
+		return nil, end, err
+	}
+	authority, err := certs.ReadAuthority(pairPaths(c, "ca"))
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, end, fmt.Errorf("%w: make an authority with 'kvnode cert create-ca', or name its folder with --dir", err)
+	case err != nil:
+		return nil, end, err
+	case authority.Expires().Before(time.Now()):
+		return nil, end, fmt.Errorf("the authority expired on %s: make a new one with 'kvnode cert create-ca'", authority.Expires().Format(time.DateOnly))
+	}
+	return authority, slices.MinFunc([]time.Time{end, authority.Expires()}, time.Time.Compare), nil
+}
+
+func pairPaths(c *cli.Context, name string) (cert, key string) {
+	base := filepath.Join(c.String("dir"), name)
+	return base + ".crt", base + ".key"
+}
+
+func (sh *shell) writePair(c *cli.Context, name string, pair certs.Pair, end time.Time) error {
+	cert, key := pairPaths(c, name)
+	if _, err := os.Lstat(cert); err == nil && !c.Bool("force") { // before there is a key that does not fit it
+		return &thereError{cert}
+	}
+	if err := sh.writePEM(key, c.Bool("force"), pair.Key, 0o600); err != nil {
+		return err
+	}
+	if err := sh.writePEM(cert, c.Bool("force"), pair.Cert, 0o644); err != nil {
+		return err
+	}
+	return sh.show(c, map[string]any{"certificate": cert, "key": key, "expires": end}, func(w *grid) {
+		w.fact("certificate", printable(cert))
+		w.fact("key", printable(key))
+		w.fact("expires", end.Format(time.DateOnly))
+	})
+}
+
+// writePEM gives a new file the mode; a renewed one stays readable for the node that uses it.
+func (sh *shell) writePEM(path string, force bool, text []byte, mode fs.FileMode) error {
+	return sh.writeFile(path, force, func(to io.Writer) error {
+		_, err := to.Write(text)
+		if file, ok := to.(*os.File); ok {
+			err = errors.Join(err, file.Chmod(mode), unlessGone(inheritAccess(file, path)))
+		}
+		return err
+	})
+}
