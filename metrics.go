@@ -77,19 +77,20 @@ func families() map[string]family {
 	define(gauge, "kvnode_disc_free_bytes", "Bytes that are free on that disc.")
 	define(gauge, "kvnode_watchers", "Open watches.")
 	define(counter, "kvnode_overloaded_total", "What ended with ErrOverloaded: writes, HTTP requests, watches.", "what")
-	define(gauge, "kvnode_http_requests", "HTTP requests under way, watches included.")
-	define(gauge, "kvnode_http_body_bytes", "Bytes of request bodies that the HTTP API holds.")
-	define(gauge, "kvnode_http_stream_bytes", "Bytes of entries that watches and matches are writing.")
-	defineSecurity(define)
+	defineAccess(define)
 	return all
 }
 
-func defineSecurity(define func(kind prometheus.ValueType, name, help string, labels ...string)) {
+// defineAccess defines the metrics of who asks the node, and who can.
+func defineAccess(define func(kind prometheus.ValueType, name, help string, labels ...string)) {
 	const gauge, counter = prometheus.GaugeValue, prometheus.CounterValue
 	define(gauge, "kvnode_exposed", "Whether the node lets in everybody at an address beyond loopback.")
 	define(gauge, "kvnode_routes_encrypted", "Whether all that the node sends to other nodes has TLS.")
 	define(gauge, "kvnode_members_with_other_users", "Connected members whose users are not those of this node, or that do not say.")
 	define(gauge, "kvnode_certificate_expiry_timestamp_seconds", "When a certificate of this node expires, in Unix time; absent without one.", "use")
+	define(gauge, "kvnode_http_requests", "HTTP requests under way, watches included.")
+	define(gauge, "kvnode_http_body_bytes", "Bytes of request bodies that the HTTP API holds.")
+	define(gauge, "kvnode_http_stream_bytes", "Bytes of entries that watches and matches are writing.")
 	define(gauge, "kvnode_http_connections", "Open connections of the HTTP API.")
 	define(counter, "kvnode_http_denied_total", "HTTP requests that were refused for their login, their user's rights or their user's rate.", "reason")
 }
