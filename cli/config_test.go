@@ -82,8 +82,8 @@ func TestConfigFileIsReadAsPeopleSaveIt(t *testing.T) {
 func TestConfigFileMistakesAreShownWhereTheyStand(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
-		"name: a\r\nready_wait: 3s":  ":2:1: unknown setting \"ready_wait\": did you mean ready-wait?\n    2 | ready_wait: 3s\n      | ^\n",
-		"ready-wait: 3":              "lacks a unit: write \"3s\" for seconds\n    1 | ready-wait: 3\n      |             ^\n",
+		"name: a\r\nready_wait: 3s":  ":2:1: unknown setting \"ready_wait\": did you mean ready-wait?\n        2 | ready_wait: 3s\n          | ^\n",
+		"ready-wait: 3":              "lacks a unit: write \"3s\" for seconds\n        1 | ready-wait: 3\n          |             ^\n",
 		"join:\n  - a:1\n  - b\n":    `:3:5: join "b": use host:port`,
 		"name: a\nname: b":           `:2:1: mapping key "name" already defined`,
 		"name: a\n---\nname: b":      "second document",
