@@ -7,27 +7,10 @@
 # KEEP=1 leaves the nodes' logs behind.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+source scripts/lib.sh
 
 readonly RELEASED=${1:-7804e0a}
 declare -A PIDS=() HTTP=() ROUTE=()
-
-ok() { printf 'ok    %-78s %4d s\n' "$1" "$SECONDS"; }
-
-fail() {
-	printf 'FAIL  %s\n' "$1" >&2
-	exit 1
-}
-
-# await SECONDS WHAT COMMAND...: ask until the command succeeds.
-await() {
-	local until=$((SECONDS + $1)) what=$2
-	shift 2
-	until "$@"; do
-		((SECONDS < until)) || fail "$what: not in time"
-		sleep 0.1
-	done
-	ok "$what"
-}
 
 cleanup() {
 	local code=$? log
@@ -263,9 +246,9 @@ outlive() {
 }
 
 main() {
-	local tool writer
+	local writer
 	local -a writers=()
-	for tool in go git jq curl tar; do command -v "$tool" >/dev/null || fail "$tool is missing"; done
+	need go git jq curl tar
 	WORK=$(mktemp -d "${TMPDIR:-/tmp}/kvnode-upgrade.XXXXXX")
 	trap cleanup EXIT
 	trap 'exit 130' INT TERM
