@@ -58,6 +58,18 @@ race-core: ## The race detector on clock, engine and bus only (what CI has time 
 build: ## Build bin/kvnode.
 	$(GO) build -trimpath -o bin/kvnode ./cmd/kvnode
 
+.PHONY: dist
+dist: ## Build binaries for five systems, .deb, .rpm and checksums into dist/ (TARGETS=linux/amd64 for one).
+	scripts/dist.sh $(TARGETS)
+
+.PHONY: deb
+deb: ## Install, start, upgrade and purge the .deb of dist/ on a bare Debian (root, Debian).
+	scripts/deb.sh
+
+.PHONY: goget
+goget: ## Install the command and import the library from a git URL.
+	scripts/goget.sh
+
 .PHONY: demo
 demo: ## Three nodes in one process: a split, a conflict, a heal.
 	$(GO) run ./cmd/kvnode demo
@@ -109,6 +121,10 @@ split: ## Split a real cluster of three in network namespaces (root, Linux).
 upgrade: ## Upgrade three nodes of the released commit one by one, under load, and compare all that clients see.
 	scripts/upgrade.sh
 
+.PHONY: switchover
+switchover: ## Switch three nodes to TLS and then to a new secret, under load (root, Linux).
+	scripts/switchover.sh
+
 .PHONY: slow
 slow: ## Send large values over slow links, in network namespaces (root, Linux).
 	scripts/slow.sh
@@ -138,5 +154,5 @@ ci: ## What CI runs, all of it (root, installs packages).
 	.ci/run
 
 .PHONY: clean
-clean: ## Remove what `make build` made.
-	rm -rf bin
+clean: ## Remove what `make build` and `make dist` made.
+	rm -rf bin dist

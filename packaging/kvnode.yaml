@@ -1,0 +1,14 @@
+# The keys are the flags of "kvnode start"; "kvnode start --help" lists them.
+# "systemctl reload kvnode" reads secrets, certificates and users again.
+# Everybody on this machine can read this file: keep secrets in files of their own.
+
+data: /var/lib/kvnode
+
+# Only this machine reaches these addresses. Before you open them to a network, read
+# SECURITY.md and ROUTES.md in /usr/share/doc/kvnode/docs.
+http: 127.0.0.1:7070
+route: 127.0.0.1:6222
+
+# name: a
+# join: [b.example.com:6222, c.example.com:6222]
+# cluster-secret-file: /etc/kvnode/cluster.secret

@@ -1,0 +1,37 @@
+# The .deb and the .rpm. scripts/dist.sh sets the variables.
+name: kvnode
+version: ${VERSION}
+arch: ${ARCH}
+platform: linux
+section: database
+maintainer: The kvnode authors
+license: MIT
+description: |-
+  Distributed key-value store
+  Every node holds every table and accepts writes at any time. Conflicts are
+  judged by handlers in WebAssembly.
+umask: 0o022
+contents:
+  - {src: "${BINARY}", dst: /usr/bin/kvnode, expand: true, file_info: {mode: 0o755}}
+  - {src: packaging/kvnode.service, dst: /lib/systemd/system/kvnode.service, packager: deb}
+  - {src: packaging/kvnode.service, dst: /usr/lib/systemd/system/kvnode.service, packager: rpm}
+  - {dst: /etc/kvnode, type: dir}
+  - {src: packaging/kvnode.yaml, dst: /etc/kvnode/kvnode.yaml, type: config|noreplace}
+  - {src: cli/completion/kvnode.bash, dst: /usr/share/bash-completion/completions/kvnode}
+  - {src: cli/completion/kvnode.zsh, dst: /usr/share/zsh/vendor-completions/_kvnode, packager: deb}
+  - {src: cli/completion/kvnode.zsh, dst: /usr/share/zsh/site-functions/_kvnode, packager: rpm}
+  - {src: cli/completion/kvnode.fish, dst: /usr/share/fish/vendor_completions.d/kvnode.fish}
+  - {dst: /usr/share/doc/kvnode, type: dir}
+  - {src: LICENSE, dst: /usr/share/doc/kvnode/copyright}
+  - {src: README.md, dst: /usr/share/doc/kvnode/README.md}
+  - {src: CHANGELOG.md, dst: /usr/share/doc/kvnode/CHANGELOG.md}
+  - {src: docs, dst: /usr/share/doc/kvnode/docs, type: tree}
+scripts:
+  postinstall: packaging/postinstall.sh
+  preremove: packaging/preremove.sh
+  postremove: packaging/postremove.sh
+overrides:
+  deb:
+    depends: [passwd]
+  rpm:
+    depends: [/usr/sbin/useradd]

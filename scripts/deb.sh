@@ -1,0 +1,138 @@
+#!/usr/bin/env bash
+# The .deb of dist/ on a bare Debian that is booted with systemd, in a container without a network: install, start, join a second node, put, reload,
+# upgrade, remove, purge. The commands are those of docs/INSTALL.md. Debian comes from this machine's apt source, or from MIRROR.
+#
+# Usage: scripts/deb.sh     as root on Debian, after scripts/dist.sh; needs the packages debootstrap and systemd-container
+# BASE=DIR keeps the bare Debian there for the next run.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+source scripts/lib.sh
+
+cleanup() {
+	local code=$?
+	trap - EXIT
+	set +e
+	if ((code != 0)); then
+		tail -n 20 "$WORK"/*.log >&2
+		[[ -z ${INIT:-} ]] || inside journalctl --no-pager -n 40 -u kvnode -u second >&2
+	fi
+	[[ -z ${CONTAINER:-} ]] || kill "$CONTAINER"
+	wait
+	rm -rf --one-file-system "$WORK"
+	exit "$code"
+}
+
+# shellcheck disable=SC2016 # apt fills in its format
+bootstrap() {
+	local base=${BASE:-$ROOT} suite mirror
+	suite=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
+	mirror=${MIRROR:-$(apt-get indextargets --format '$(REPO_URI)' "Codename: $suite" "Origin: Debian" | sed -n 1p)}
+	[[ -n $mirror ]] || fail "apt knows no source of Debian $suite: run 'apt-get update', or set MIRROR"
+	[[ -d $base ]] || debootstrap --variant=minbase --include=systemd "$suite" "$base" "$mirror" >"$WORK/debootstrap.log" 2>&1
+	[[ $base == "$ROOT" ]] || cp -a "$base" "$ROOT"
+	ok "a bare Debian $suite"
+}
+
+boot() {
+	local -a unit=()
+	[[ -d /run/systemd/system ]] || unit=(--keep-unit) # nobody here could make one
+	systemd-nspawn --directory "$ROOT" --machine "kvnode-$$" --boot --private-network --register=no --link-journal=no "${unit[@]}" \
+		>"$WORK/boot.log" 2>&1 </dev/null &
+	CONTAINER=$!
+	await 60 "it is booted" booted
+}
+
+booted() {
+	INIT=$(pgrep -P "$CONTAINER" -x systemd) && inside systemctl is-active --quiet multi-user.target 2>/dev/null
+}
+
+inside() { timeout 120 nsenter --target "$INIT" --all env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root DEBIAN_FRONTEND=noninteractive "$@"; }
+
+# follow HEADING: do what the manual says there, as root.
+follow() {
+	local commands
+	commands=$(blocks docs/INSTALL.md "$1")
+	inside bash -euo pipefail -c "cd /srv; ${commands//sudo /}" >>"$WORK/commands.log" 2>&1 </dev/null || fail "the commands under \"$1\""
+}
+
+unit() { inside systemctl show kvnode --value --property "$1"; }
+
+has_value() { [[ $(inside kvnode --addr "127.0.0.1:$1" get fruit apple 2>/dev/null) == red ]]; }
+
+logged() { [[ $(inside journalctl -u kvnode) == *"$1"* ]]; }
+
+install_package() {
+	cp dist/kvnode_*_"$ARCH".deb "$ROOT/srv"
+	follow "Install a package"
+	[[ $(unit ActiveState) == inactive ]] || fail "the package starts the node by itself"
+	ok "installed: $(inside kvnode version)"
+	follow "Configure and start"
+	[[ $(inside stat -c %U "/proc/$(unit MainPID)") == kvnode ]] || fail "the node does not run as its own user"
+	ok "the service is ready, and runs as the user kvnode"
+}
+
+join_second() {
+	inside systemd-run --quiet --unit second --uid kvnode --service-type notify kvnode start --name second \
+		--http 127.0.0.1:7071 --route 127.0.0.1:6223 --join 127.0.0.1:6222 --cluster-secret-file /etc/kvnode/cluster.secret
+	{
+		inside kvnode table create fruit --handler set-union
+		inside kvnode put fruit apple red
+		inside kvnode table create kept --storage disc
+		inside kvnode put kept pear green
+	} >>"$WORK/commands.log" 2>&1
+	await 30 "a second node joins, and has what was put at the first" has_value 7071
+}
+
+# offer_later replaces the package by a copy with a higher version.
+offer_later() {
+	dpkg-deb --raw-extract "$ROOT"/srv/*.deb "$WORK/later"
+	sed -i 's/^Version: .*/&+later/' "$WORK/later/DEBIAN/control"
+	rm "$ROOT"/srv/*.deb
+	dpkg-deb -Znone --build "$WORK/later" "$ROOT/srv" >/dev/null
+}
+
+upgrade() {
+	local pid
+	pid=$(unit MainPID)
+	inside systemctl reload kvnode
+	await 30 "a reload reads the configuration again" logged "configuration reloaded"
+	offer_later
+	follow "Install a package"
+	[[ $(inside dpkg-query --show kvnode) == *+later ]] || fail "the later package is not installed"
+	[[ "$(unit MainPID) $(unit UnitFileState)" == "$pid enabled" ]] || fail "the upgrade has stopped, restarted or disabled the node"
+	grep -q ^cluster-secret-file "$ROOT/etc/kvnode/kvnode.yaml" || fail "the upgrade has replaced the configuration"
+	ok "an upgrade keeps the process and the configuration"
+	follow "Upgrade"
+	[[ $(unit MainPID) != "$pid" ]] || fail "the node has not restarted"
+	has_value 7070 || fail "the node is ready without its table in memory"
+	ok "after a restart it has its table in memory again"
+}
+
+remove() {
+	local pid left
+	pid=$(unit MainPID)
+	inside systemctl stop second
+	inside apt-get remove -y kvnode >>"$WORK/commands.log" 2>&1
+	inside test ! -e "/proc/$pid" || fail "the node outlives its package"
+	[[ -e $ROOT/var/lib/kvnode/members.json && -e $ROOT/etc/kvnode/kvnode.yaml ]] || fail "removing deletes data or configuration"
+	ok "removing stops the node, and keeps data and configuration"
+	follow "Remove"
+	left=$(find "$ROOT"/{etc,usr,var/lib} -name '*kvnode*')
+	[[ -z $left ]] || fail "purging leaves $left"
+	ok "purging leaves no file"
+}
+
+((EUID == 0)) || fail "run me as root"
+need debootstrap systemd-nspawn nsenter pgrep dpkg-deb
+ARCH=$(dpkg --print-architecture)
+compgen -G "dist/kvnode_*_$ARCH.deb" >/dev/null || fail "dist/ has no package: run 'make dist'"
+WORK=$(mktemp -d /var/tmp/kvnode-deb.XXXXXX)
+ROOT=$WORK/root
+trap cleanup EXIT
+trap 'exit 130' INT TERM
+bootstrap
+boot
+install_package
+join_second
+upgrade
+remove
