@@ -167,6 +167,7 @@ linters:
           allow:
             - github.com/kvnode/kvnode/clock$
             - github.com/kvnode/kvnode/engine/catalogue$
+            - github.com/kvnode/kvnode/engine/changes$
             - github.com/kvnode/kvnode/engine/record$
             - github.com/kvnode/kvnode/engine/replica$
             - github.com/kvnode/kvnode/kv$
@@ -178,6 +179,13 @@ linters:
             - {pkg: github.com/nats-io, desc: "the engine speaks Peers"}
             - {pkg: github.com/tetratelabs, desc: "the engine speaks Resolver"}
             - {pkg: net/http, desc: "people ask through rest"}
+        changes:
+          files: ["**/engine/changes/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/kvnode/kvnode/clock$
+            - github.com/kvnode/kvnode/engine/replica$
         rest:
           files: ["**/rest/*.go", "!$test"]
           list-mode: lax
@@ -187,6 +195,7 @@ linters:
             - github.com/kvnode/kvnode/clock$
             - github.com/kvnode/kvnode/input$
             - github.com/kvnode/kvnode/kv$
+            - github.com/kvnode/kvnode/kv/backend$
           deny:
             - {pkg: github.com/kvnode/kvnode, desc: "rest asks a kv.Store, whatever is behind it"}
             - {pkg: github.com/nats-io, desc: "only bus speaks NATS"}
