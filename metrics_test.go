@@ -55,7 +55,7 @@ func row(f *dto.MetricFamily) string {
 
 func TestTheMetricsOfANodeAreThoseOfTheirPage(t *testing.T) {
 	cfg, registry := local("a"), prometheus.NewRegistry()
-	cfg.Metrics, cfg.DataDir = registry, t.TempDir()
+	cfg.Metrics, cfg.DataDir, cfg.TLS = registry, t.TempDir(), nodeCertificate(t)
 	n := open(t, cfg)
 	_, err := n.CreateTable(patient(t), "t", kvnode.TableOptions{})
 	require.NoError(t, err)

@@ -43,7 +43,7 @@ func (s *service) reloadOn(ctx context.Context, signals <-chan os.Signal, c *cli
 		}
 		switch waiting, err := s.reload(ctx, c); {
 		case err != nil:
-			s.say("configuration not reloaded: %s", printable(err.Error()))
+			s.say("configuration not reloaded: %s", err)
 		case len(waiting) > 0:
 			s.say("configuration reloaded; these changes need a restart: %s", joined(waiting))
 		default:
