@@ -60,7 +60,9 @@ func (f *File) Encode() ([]byte, error) {
 	if !f.hasAdmin() {
 		return nil, errNoAdmin
 	}
-	raw, err := yaml.MarshalWithOptions(f, yaml.IndentSequence(true), yaml.WithComment(f.gatherComments()))
+	// Left alone, the encoder writes the pattern "?" without quotes.
+	quoted := yaml.CustomMarshaler(func(text string) ([]byte, error) { return fmt.Appendf(nil, "%q", text), nil })
+	raw, err := yaml.MarshalWithOptions(f, quoted, yaml.IndentSequence(true), yaml.WithComment(f.gatherComments()))
 	if err != nil {
 		return nil, fmt.Errorf("encode users: %w", err)
 	}

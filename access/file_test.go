@@ -70,7 +70,7 @@ func TestTheFingerprintIsOfTheMeaning(t *testing.T) {
 	for _, same := range []string{
 		"\ufeff" + strings.ReplaceAll(commented, "\n", "\r\n"),
 		"\xff\xfe" + strings.Join(strings.Split(commented, ""), "\x00") + "\x00",
-		"---\n" + commented,
+		"---\n" + strings.ReplaceAll(commented, ": ", ":\u00a0"),
 		`{"users": [{"name": "007", "read": ["no", "1.10"]}, {"name": "flow", "read": ["a"]}, {"name": "ben"},
 		  {"name": "root", "admin": ["*"], "certificate": true}], "requests_per_second": 100}`,
 	} {
@@ -87,14 +87,14 @@ func TestCommentsStayWithTheirUsers(t *testing.T) {
 	f.Users = f.Users[1:]
 	raw, err := f.Encode()
 	require.NoError(t, err)
-	require.Regexp(t, `(?s)^# of the shop.*# for each.*# on call\s+- name: root # the first.*# all of it.*007.*# old releases.*# not 1.1`, string(raw))
+	require.Regexp(t, `(?s)^# of the shop.*# for each.*# on call\s+- name: "root" # the first.*# all of it.*007.*# old releases.*# not 1.1.*# on one line`, string(raw))
 	require.NotContains(t, string(raw), "May")
 }
 
 // FuzzParse holds that a file is refused, or can be written again.
 func FuzzParse(f *testing.F) {
 	f.Add(commented)
-	f.Add(root)
+	f.Add(root + `  - {name: "null", read: ["?", "-", ".inf", "[a-z]"]}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		file, err := access.Parse([]byte(text))
 		if err != nil {

@@ -78,8 +78,16 @@ func TestOnlyOwnCredentialsLogIn(t *testing.T) {
 		require.Equal(t, "anna", login(t, g, c).Name())
 	}
 	for _, c := range []access.Credentials{
-		{}, {Token: hash}, {User: "anna"}, {User: "anna", Password: password + "more"}, {Certified: "anna"}, {Token: "wrong", Certified: "root"},
-		{User: "root"}, {User: "root", Password: password}, {User: "root", Password: token}, {User: "nobody", Password: password},
+		{},
+		{Token: hash},
+		{User: "anna"},
+		{User: "anna", Password: password + "more"},
+		{Certified: "anna"},
+		{Token: "wrong", Certified: "root"},
+		{User: "root"},
+		{User: "root", Password: password},
+		{User: "root", Password: token},
+		{User: "nobody", Password: password},
 	} {
 		_, err := g.Login(t.Context(), c)
 		require.ErrorIs(t, err, access.ErrUnauthenticated, c)
