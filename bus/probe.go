@@ -113,7 +113,7 @@ func whyNot(ctx context.Context, addr string, g *guard, err error) error {
 	switch reason := g.explain(err); {
 	case reason != nil:
 		return reason
-	case errors.Is(err, errHTTP), isTimeout(err) && speaksHTTP(ctx, addr):
+	case errors.Is(err, errHTTP), g.plain() && errors.Is(ctx.Err(), context.DeadlineExceeded) && speaksHTTP(ctx, addr):
 		return fmt.Errorf("%w; 'kvnode cluster members --addr %s' shows the route address of a node there", errHTTP, addr)
 	case errors.Is(err, errStranger):
 		return err
