@@ -66,6 +66,7 @@ func TestMisfitIsRefusedWithItsReasonOnBothSides(t *testing.T) {
 	} {
 		try := func(accepts, dials bus.RouteTLS, acceptorSays, diallerSays string) func(*testing.T) {
 			return func(t *testing.T) {
+				t.Helper()
 				t.Parallel()
 				a := newTapped(t, "a", accepts)
 				b := newTapped(t, "b", dials, a.RouteAddr())
