@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/kv"
 )
 
 var (
@@ -46,8 +47,10 @@ func (s *Server) guard(t *tracked, r *http.Request, rt route) error {
 		}
 	})()
 	err := s.run(t, r.WithContext(ctx), rt)
-	// A write that was cut short while it waited may be applied, and keeps the error that says so.
-	if why := context.Cause(ctx); err != nil && isDenial(why) && (rt.stream || t.incoming.isLeft()) {
+	if err == nil || errors.Is(err, kv.ErrNotAcknowledged) { // what is written is never said to be refused
+		return err
+	}
+	if why := context.Cause(ctx); isDenial(why) && (rt.stream || t.incoming.isLeft()) {
 		return why
 	}
 	return err

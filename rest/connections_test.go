@@ -1,0 +1,83 @@
+package rest_test
+
+import (
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/rest"
+	"github.com/kvnode/kvnode/rest/resttest"
+)
+
+func TestAConnectionTooManyIsToldSoAndClosed(t *testing.T) {
+	t.Parallel()
+	addr := start(t, resttest.New(t), func(c *rest.Config) { c.MaxConnections = 1 })
+	status, _ := dialWire(t, addr).ask(t, "GET /v1/tables")
+	require.Equal(t, http.StatusOK, status)
+	for path, want := range map[string]string{"/v1/tables": "1 connections are open", "/healthz": `"ok"`} {
+		surplus := dialWire(t, addr)
+		surplus.ask(t, "GET "+path)
+		require.Contains(t, toEnd(t, surplus.in), want)
+	}
+}
+
+func TestHeadersHaveALimit(t *testing.T) {
+	t.Parallel()
+	addr := start(t, resttest.New(t))
+	for size, want := range map[int]int{127 << 10: http.StatusOK, 133 << 10: http.StatusRequestHeaderFieldsTooLarge} {
+		status, _ := dialWire(t, addr).ask(t, "GET /healthz", "Cookie", strings.Repeat("x", size))
+		require.Equal(t, want, status)
+	}
+}
+
+// pipeListener accepts connections in memory, for which time can be made up.
+type pipeListener chan net.Conn
+
+func (l pipeListener) Addr() net.Addr { return &net.UnixAddr{} }
+
+func (l pipeListener) Close() error {
+	close(l)
+	return nil
+}
+
+func (l pipeListener) Accept() (net.Conn, error) {
+	if conn, ok := <-l; ok {
+		return conn, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func TestSilentClientsAreCutAndFillNeitherNodeNorLog(t *testing.T) {
+	t.Parallel()
+	store, own := resttest.New(t), newAuthority(t).node(t, "a")
+	synctest.Test(t, func(t *testing.T) {
+		log, listener := &syncBuffer{}, make(pipeListener)
+		server, err := rest.NewServer(rest.Config{Store: store, TLS: own, MaxConnections: 2, Logger: slog.New(slog.NewTextHandler(log, nil))})
+		require.NoError(t, err)
+		go func() { _ = server.Serve(listener) }()
+		var clients []net.Conn
+		for range 200 {
+			client, accepted := net.Pipe()
+			listener <- accepted
+			clients = append(clients, client)
+		}
+		synctest.Wait()
+		require.Equal(t, 2+128, server.Load().Connections)
+		began := time.Now()
+		_, err = clients[0].Read(make([]byte, 1))
+		require.ErrorIs(t, err, io.EOF)
+		require.Equal(t, 10*time.Second, time.Since(began))
+		synctest.Wait()
+		require.Zero(t, server.Load().Connections)
+		require.Equal(t, 20+10, strings.Count(log.String(), "\n"))
+		require.Contains(t, log.String(), "omitted=")
+		require.NoError(t, server.Close(t.Context()))
+	})
+}

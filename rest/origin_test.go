@@ -1,0 +1,48 @@
+package rest_test
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/rest"
+	"github.com/kvnode/kvnode/rest/resttest"
+)
+
+func TestOnlyLoopbackPagesWriteToALoopbackNodeWithoutUsers(t *testing.T) {
+	t.Parallel()
+	g := newGuarded(t, "write: [t]")
+	open, closed := start(t, g), start(t, g, g.users)
+	for origin, want := range map[string]int{
+		"": 200, "http://localhost:7070": 200, "http://127.0.0.1": 200, "http://[::1]:7070": 200, "https://kv.localhost": 200,
+		"http://page.example:7070": 403, "http://localhost.example": 403, "http://127.0.0.1.example": 403, "null": 403,
+	} {
+		headers := append(g.bearer(), "Origin", origin, "Sec-Fetch-Site", "same-origin") // as a page whose name leads here
+		require.Equal(t, want, do(t, open, "PUT", "/v1/tables/t/keys/k", "v", headers...).status, origin)
+		require.Equal(t, http.StatusOK, do(t, closed, "PUT", "/v1/tables/t/keys/k", "v", headers...).status, origin)
+	}
+	foreign := append(g.bearer(), "Origin", "http://page.example", "Sec-Fetch-Site", "cross-site")
+	require.Equal(t, "cross_origin", do(t, closed, "PUT", "/v1/tables/t/keys/k", "v", foreign...).code(t))
+}
+
+func TestAnAllowedPageReadsAndWritesAlsoThroughAPeer(t *testing.T) {
+	t.Parallel()
+	const page = "https://app.example"
+	g, unready := newGuarded(t, "write: [t]"), resttest.New(t)
+	unready.SetReady(false, start(t, g, g.users))
+	addr := start(t, unready, g.users, func(c *rest.Config) { c.AllowOrigins = []string{"https://App.example:443/"} })
+
+	asked := do(t, addr, "OPTIONS", "/v1/tables/t/keys/k", "", "Origin", page, "Access-Control-Request-Method", "PUT")
+	require.Equal(t, http.StatusNoContent, asked.status)
+	require.Contains(t, asked.header.Get("Access-Control-Allow-Headers"), "Authorization")
+	got := do(t, addr, "PUT", "/v1/tables/t/keys/k", "v", append(g.bearer(), "Origin", page, "Sec-Fetch-Site", "cross-site")...)
+	require.Equal(t, http.StatusOK, got.status, got.body)
+	require.Equal(t, []string{page}, got.header.Values("Access-Control-Allow-Origin"))
+	require.Equal(t, "unauthenticated", do(t, addr, "GET", "/v1/tables", "", "Origin", page).code(t))
+	require.Empty(t, do(t, addr, "GET", "/healthz", "", "Origin", page+".org").header.Get("Access-Control-Allow-Origin"))
+
+	for _, wrong := range []string{"", "*", "null", "app.example", "https://*.example", page + "/shop"} {
+		require.ErrorContains(t, rest.Config{Store: g, AllowOrigins: []string{wrong}}.Validate(), "bad origin")
+	}
+}
