@@ -69,3 +69,11 @@ func TestANewKeyIsPrivateAndARenewedOneKeepsItsMode(t *testing.T) {
 	require.Zero(t, code, talk)
 	require.EqualValues(t, 0o640, modeOf(t, dir, "ca.key"))
 }
+
+func TestThePageOnSecurityWorksAndNoSecretIsLogged(t *testing.T) {
+	t.Parallel()
+	log := runPage(t, "SECURITY.md")
+	require.Contains(t, log, "login refused")
+	require.Contains(t, log, "certificates read again")
+	require.NotRegexp(t, `kvn_|correct horse|\$2a\$|PRIVATE`, log)
+}

@@ -1,0 +1,260 @@
+package cli_test
+
+import (
+	"bytes"
+	"context"
+	"flag"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/getkin/kin-openapi/openapi3"
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/cli"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+	"github.com/kvnode/kvnode/rest/resttest"
+)
+
+var rewrite = flag.Bool("rewrite", false, "write the tables of docs/SECURITY.md anew")
+
+// TestWhoMayDoWhat tries every route and every command as every kind of user. Each try must succeed or be
+// refused, and none may show the table payroll to a user who may not read it.
+func TestWhoMayDoWhat(t *testing.T) {
+	t.Parallel()
+	tr := newTrial(t)
+	tables := tr.table(t, "command", commandTries(t, tr)) + tr.table(t, "route", routeTries(t, tr))
+	const mark = "<!-- generated -->\n"
+	path := filepath.Join("..", "docs", "SECURITY.md")
+	text, err := os.ReadFile(path)
+	require.NoError(t, err)
+	prose, written, _ := strings.Cut(string(text), mark)
+	if *rewrite {
+		require.NoError(t, os.WriteFile(path, []byte(prose+mark+tables), 0o600))
+		return
+	}
+	require.Equal(t, written, tables, "if that is meant, run this test with -rewrite")
+}
+
+// candidate is a column of the tables.
+type candidate struct{ title, rights, token, tokenFile string }
+
+// try does one thing as somebody, and returns the exit code that stands for the outcome.
+type try func(ctx context.Context, node *httptest.Server, who candidate) (code int, said string)
+
+type trial struct {
+	candidates []candidate
+	guard      *access.Guard
+	backup     bytes.Buffer
+}
+
+func newTrial(t *testing.T) *trial {
+	t.Helper()
+	tr := &trial{candidates: []candidate{
+		{title: "no login"},
+		{title: "metrics", rights: "metrics: true"},
+		{title: "admin `other`", rights: "admin: [other]"},
+	}}
+	for _, pattern := range []string{"carts", "*"} {
+		for _, role := range access.Roles() {
+			tr.candidates = append(tr.candidates, candidate{title: fmt.Sprintf("%s `%s`", role, pattern), rights: fmt.Sprintf("%s: [%q]", role, pattern)})
+		}
+	}
+	users := []byte("users:\n")
+	for i := 1; i < len(tr.candidates); i++ {
+		token, hash := access.NewToken()
+		tr.candidates[i].token, tr.candidates[i].tokenFile = token, fileWith(t, token)
+		users = fmt.Appendf(users, "- {name: u%d, tokens: [%q], %s}\n", i, hash, tr.candidates[i].rights)
+	}
+	var err error
+	tr.guard, err = access.Open(fileWith(t, string(users)))
+	require.NoError(t, err)
+	require.NoError(t, resttest.New(t).Backup(t.Context(), &tr.backup))
+	return tr
+}
+
+func fileWith(t *testing.T, text string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "file")
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+	return path
+}
+
+func (tr *trial) table(t *testing.T, title string, tries map[string]try) string {
+	t.Helper()
+	head := []string{title}
+	for _, who := range tr.candidates {
+		head = append(head, who.title)
+	}
+	lines := []string{"", "| " + strings.Join(head, " | ") + " |", strings.Repeat("|---", len(head)) + "|"}
+	byPath := func(name string) string { return strings.TrimLeft(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") + " " + name }
+	for _, name := range slices.SortedFunc(maps.Keys(tries), func(a, b string) int { return strings.Compare(byPath(a), byPath(b)) }) {
+		t.Run(name, func(t *testing.T) {
+			lines = append(lines, "| `"+name+"` | "+strings.Join(tr.row(t, tries[name]), " | ")+" |")
+		})
+	}
+	return strings.Join(lines, "\n") + "\n"
+}
+
+// row keeps a node until somebody has succeeded there, which also shows that the refused removed nothing.
+func (tr *trial) row(t *testing.T, do try) (cells []string) {
+	t.Helper()
+	var (
+		store *resttest.Store
+		node  *httptest.Server
+		shown []bool
+	)
+	for _, who := range tr.candidates {
+		if node == nil {
+			store, node = tr.serve(t)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		go func(store *resttest.Store) { // a watch that has begun is ended
+			_ = store.AwaitWatchers(ctx, 1)
+			cancel()
+		}(store)
+		code, said := do(ctx, node, who)
+		if ctx.Err() != nil || code == rest.ExitDone {
+			code, node = rest.ExitDone, nil
+		}
+		cancel()
+		cell, ok := map[int]string{rest.ExitDone: "yes", rest.ExitDenied: "-", rest.ExitNotFound: "hidden"}[code]
+		require.True(t, ok, "%s: %s", who.title, said)
+		if !strings.Contains(who.rights, "*") {
+			require.NotContains(t, said, "payroll", who.title)
+		}
+		cells, shown = append(cells, cell), append(shown, strings.Contains(said, "payroll"))
+	}
+	require.Equal(t, "yes", cells[len(cells)-1])
+	for i := range cells {
+		if cells[i] == "yes" && !shown[i] && shown[len(shown)-1] {
+			cells[i] = "own"
+		}
+	}
+	return cells
+}
+
+// serve returns a node at which all tries can succeed.
+func (tr *trial) serve(t *testing.T) (*resttest.Store, *httptest.Server) {
+	t.Helper()
+	store, ctx := resttest.New(t), t.Context()
+	must := func(_ any, err error) { require.NoError(t, err) }
+	for _, plugin := range []string{"old", "next", "merge"} {
+		must(store.InstallPlugin(ctx, plugin, []byte("\x00asm"+plugin), kv.Limits{}))
+	}
+	for i, table := range []string{"carts", "payroll"} {
+		must(store.CreateTable(ctx, table, kv.TableOptions{}))
+		must(store.Put(ctx, table, []kv.KV{{Key: "k", Value: []byte("1")}}))
+		must(store.Activate(ctx, table, "next"))
+		must(store.Activate(ctx, table, "merge"))
+		must(store.ActivateShadow(ctx, table, "next"))
+		store.AddConflict(kv.Conflict{
+			ID: fmt.Sprint("c", i), Table: table, Key: "k", State: kv.Kept, Open: true, Versions: []kv.Version{{Value: []byte(table), Stamp: 1}, {Value: []byte("2"), Stamp: 2}},
+		})
+		store.Say(kv.LogLine{Level: "info", Text: table})
+	}
+	server, err := rest.NewServer(rest.Config{Store: forgetful{store}, Users: tr.guard, Metrics: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})})
+	require.NoError(t, err)
+	node := httptest.NewServer(server)
+	t.Cleanup(node.Close)
+	return store, node
+}
+
+// forgetful has a member to forget, and is a healthy cluster until then.
+type forgetful struct{ *resttest.Store }
+
+func (f forgetful) Forget(ctx context.Context, member string) error {
+	f.AddMember(kv.Member{Name: member})
+	return f.Store.Forget(ctx, member)
+}
+
+func commandTries(t *testing.T, tr *trial) map[string]try {
+	t.Helper()
+	operands := map[string]string{
+		"put": "carts k v", "get": "carts k", "del": "carts k", "incr": "carts k", "expire": "carts k 1h", "persist": "carts k",
+		"match": "carts *", "watch": "carts",
+		"table create": "carts", "table ls": "", "table info": "carts", "table alter": "carts --ack one", "table clear": "carts", "table drop": "carts",
+		"plugin install": "new " + fileWith(t, "\x00asm\x01\x00\x00\x00"), "plugin ls": "", "plugin show": "merge", "plugin rm": "old", "plugin export": "merge -",
+		"plugin activate": "carts next", "plugin shadow": "carts", "plugin logs": "", "plugin rollback": "carts", "plugin disable": "carts",
+		"conflict ls": "", "conflict show": "c0", "conflict resolve": "c0 --value 2", "conflict settle": "carts --all", "conflict replay": "--table carts", "conflict export": "",
+		"cluster members": "", "cluster status": "", "cluster health": "", "cluster forget": "b",
+		"backup": "-", "backup FILE carts": "", "restore": fileWith(t, tr.backup.String()),
+	}
+	const asksNoNode = `^(|table|plugin( (new|build|test|check|bench))?|conflict|cluster|backup verify|(start|demo|torture|config|user|cert|completion|version)\b.*)$`
+	for _, command := range cli.Commands() {
+		if _, ok := operands[command]; !ok {
+			require.Regexp(t, asksNoNode, command, "a command that asks a node needs its operands here")
+		}
+	}
+	tries := map[string]try{}
+	for command, more := range operands {
+		tries[command] = func(ctx context.Context, node *httptest.Server, who candidate) (int, string) {
+			args := strings.Fields("kvnode --output json --addr " + node.URL + " " + strings.Replace(command, "FILE", "-", 1) + " " + more)
+			if who.token != "" {
+				args = append(args, "--token-file", who.tokenFile)
+			}
+			var out, talk bytes.Buffer
+			code := cli.Run(ctx, args, strings.NewReader(""), &out, &talk)
+			return code, out.String() + talk.String()
+		}
+	}
+	return tries
+}
+
+func routeTries(t *testing.T, tr *trial) map[string]try {
+	t.Helper()
+	const keys, plugin = `{"keys":[{"key":"k"}]}`, `{"plugin":"next"}`
+	bodies := map[string]string{
+		"alterTable": `{"ack":"one"}`, "putEntries": `{"entries":[{"key":"k","value":"v"}]}`, "getEntries": keys, "deleteEntries": keys, "settle": keys,
+		"activate": plugin, "activateShadow": plugin, "installPlugin": "\x00asm", "restore": tr.backup.String(), "replay": `{"id":"c0"}`, "resolveConflict": `{"pick":1}`,
+	}
+	queries := map[string]string{"expire": "?key=k&ttl=1h"}
+	for _, id := range []string{"getKeyByQuery", "putKeyByQuery", "deleteKeyByQuery", "incr", "persist", "explain", "deleteMatching"} {
+		queries[id] = "?key=k"
+	}
+	doc, err := openapi3.NewLoader().LoadFromData([]byte(rest.OpenAPI()))
+	require.NoError(t, err)
+	tries := map[string]try{}
+	for path, item := range doc.Paths.Map() {
+		for method, operation := range item.Operations() {
+			name := "merge"
+			if method == http.MethodDelete {
+				name = "old"
+			}
+			target := strings.NewReplacer("{table}", "carts", "{key}", "k", "{id}", "c0", "{name}", name).Replace(path) + queries[operation.OperationID]
+			tries[method+" "+path] = func(ctx context.Context, node *httptest.Server, who candidate) (int, string) {
+				w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, method, target, strings.NewReader(bodies[operation.OperationID]))
+				if who.token != "" {
+					r.Header.Set("Authorization", "Bearer "+who.token)
+				}
+				node.Config.Handler.ServeHTTP(w, r)
+				if code, ok := map[int]int{200: rest.ExitDone, 204: rest.ExitDone, 401: rest.ExitDenied, 403: rest.ExitDenied, 404: rest.ExitNotFound}[w.Code]; ok {
+					return code, w.Body.String()
+				}
+				return rest.ExitError, w.Body.String()
+			}
+		}
+	}
+	return tries
+}
+
+func TestAMisspeltNameIsNotCorrectedToOneThatTheUserMayNotRead(t *testing.T) {
+	t.Parallel()
+	tr := newTrial(t)
+	store, node := tr.serve(t)
+	_, err := store.CreateTable(t.Context(), "others", kv.TableOptions{})
+	require.NoError(t, err)
+	for who, isTold := range map[candidate]bool{tr.candidates[2]: false, tr.candidates[len(tr.candidates)-1]: true} {
+		_, talk, code := run(t, []string{"get", "other", "k", "--addr", node.URL, "--token-file", who.tokenFile})
+		require.Equal(t, rest.ExitNotFound, code, talk)
+		require.Equal(t, isTold, strings.Contains(talk, "others"), talk)
+	}
+}
