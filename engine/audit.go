@@ -13,11 +13,6 @@ import (
 )
 
 const (
-	// scrubInterval is the pause between the beginnings of two looks at all data. With more data than fits into it, they follow one another.
-	scrubInterval = 4 * time.Second
-	// scrubKeys and scrubBytes bound what one tick looks at.
-	scrubKeys  = 4096
-	scrubBytes = 4 << 20
 	// scrubTurnKeys and scrubTurnBytes bound what is looked at while a partition's lock is held.
 	scrubTurnKeys  = 256
 	scrubTurnBytes = 256 << 10
@@ -49,6 +44,7 @@ type audit struct {
 	scrubbing []*partition // what this pass has not looked at; the first is under way
 	at        replica.Scrub
 	nextPass  time.Time
+	pace      pace
 
 	broken    map[brokenID]*brokenKey
 	diverging map[*partition]divergence
@@ -96,9 +92,13 @@ func (a *audit) scrub() {
 		a.pass++
 		a.nextPass = a.now.Add(scrubInterval)
 		a.scrubbing = a.allPartitions()
+		a.pace = pace{}
 	}
-	for keys, bytes := scrubKeys, int64(scrubBytes); keys > 0 && bytes > 0 && len(a.scrubbing) > 0; {
-		done := a.scrubTurn(a.scrubbing[0])
+	if !a.now.Before(a.pace.until) {
+		a.pace.keepUp(a.now, a.allPartitions())
+	}
+	for keys, bytes := a.pace.keys, a.pace.bytes; keys > 0 && bytes > 0 && len(a.scrubbing) > 0; {
+		done := a.scrubTurn(a.scrubbing[0], min(keys, scrubTurnKeys), min(bytes, scrubTurnBytes))
 		keys -= done.Keys + 1
 		bytes -= done.Bytes
 	}
@@ -117,9 +117,9 @@ func (a *audit) allPartitions() []*partition {
 }
 
 // scrubTurn goes on with a partition, and with the next one when that is done.
-func (a *audit) scrubTurn(p *partition) replica.Scrubbed {
+func (a *audit) scrubTurn(p *partition, keys int, bytes int64) replica.Scrubbed {
 	var done replica.Scrubbed
-	p.look(func(r *replica.Replica) { done = r.Scrub(&a.at, scrubTurnKeys, scrubTurnBytes) })
+	p.look(func(r *replica.Replica) { done = r.Scrub(&a.at, keys, bytes) })
 	a.foundBroken(p, done.Broken)
 	if done.Done {
 		a.scrubbing, a.at = a.scrubbing[1:], replica.Scrub{}

@@ -373,3 +373,15 @@ func flipAtRandom(t *testing.T, seed uint64) {
 	})
 	require.Subset(t, []engine.EventKind{engine.EventCorrupt, engine.EventDiverged, engine.EventMended}, kinds)
 }
+
+func TestFlippedBitsAmongManyKeysAreFoundWithinTwoMinutes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := open(t, "", "a")
+		putMany(t, c.Node("a"), 200_000, "apple") // more than the least pace gets through
+		for i := range 50 {
+			engine.Break(c.Node("a").Engine, "carts", "k"+strconv.Itoa(i), 0)
+		}
+		c.Pass(2 * time.Minute)
+		require.Equal(t, 50, audits(c, "a")[engine.EventCorrupt])
+	})
+}
