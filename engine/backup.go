@@ -127,7 +127,7 @@ func (c *Core) backUpTable(ctx context.Context, to *archive.Writer, t *table) er
 	if err := to.Write(archive.Record{Table: &about}); err != nil {
 		return err
 	}
-	for key := range t.keys("") {
+	for key := range t.allKeys() {
 		if err := ctx.Err(); err != nil {
 			return fmt.Errorf("back up table %s: %w", t.name, err)
 		}

@@ -74,6 +74,9 @@ type closing struct {
 	closed map[clock.Actor]sealedAt
 	// digest is of the records.
 	digest uint64
+	// era names the seals for watches, and isTurned says that it has begun in all tables.
+	era      uint64
+	isTurned bool
 	// compared is when this node and a member last told each other of records, or found that they know others.
 	compared time.Time
 	// postponed are those that are over and that this node could not remove yet, in the order of their actors.

@@ -18,20 +18,21 @@ import (
 type Core struct {
 	ground
 
-	members  membership
-	beats    beats
-	outgoing outgoing
-	waiting  waiting
-	repair   repairs
-	audit    audit
-	boot     boot
-	cases    cases
-	closing  closing
-	keeper   keeper
-	catchUps catchUps
-	home     home
-	errands  errands
-	sweeper  sweeper
+	members   membership
+	beats     beats
+	outgoing  outgoing
+	waiting   waiting
+	repair    repairs
+	audit     audit
+	boot      boot
+	cases     cases
+	closing   closing
+	keeper    keeper
+	catchUps  catchUps
+	home      home
+	errands   errands
+	sweeper   sweeper
+	questions questions
 	// receivers take the frames, by kind.
 	receivers []receiver
 
@@ -141,6 +142,7 @@ func (c *Core) introduce() {
 	c.catchUps.ground, c.catchUps.members, c.catchUps.outgoing, c.catchUps.closing = g, &c.members, &c.outgoing, &c.closing
 	c.repair.catchUps, c.outgoing.catchUps = &c.catchUps, &c.catchUps
 	c.boot.packUp = c.packUp
+	c.questions = questions{ground: g, open: map[uint64]*question{}}
 	c.sweeper.ground, c.sweeper.members, c.sweeper.outgoing = g, &c.members, &c.outgoing
 	c.introduceHome(courier{ground: g, members: &c.members, closing: &c.closing, outgoing: &c.outgoing, audit: &c.audit})
 }
@@ -237,6 +239,8 @@ func (c *Core) clean() {
 	c.space.clocks.read(c.published.Load(), c.now, c.wall)
 	c.sweeper.sweep()
 	c.forgetLate()
+	c.questions.expire()
+	c.closing.turnLogs()
 	c.collect()
 	if !c.now.Before(c.nextTidy) {
 		c.nextTidy = c.now.Add(tidyInterval)
@@ -250,13 +254,13 @@ func (c *Core) clean() {
 // sweepInterval is the pause between looks for quarantines that are lifted.
 const sweepInterval = 10 * time.Second
 
-// tidyInterval is the pause between looks for the room of changes that all watchers have seen, and of what versions of local tables have overwritten.
+// tidyInterval is the pause between looks for the room of changes that no watcher can ask for, and of what versions of local tables have overwritten.
 const tidyInterval = 5 * time.Second
 
 // tidyWatches gives it back.
 func (c *Core) tidyWatches() {
 	for _, t := range c.space.sortedTables() {
-		t.hub.tidy()
+		t.log.Age(c.space.passed)
 	}
 }
 
@@ -272,6 +276,7 @@ func (c *Core) settleFacts() {
 	c.cases.noteQuarantines()
 	c.members.noteForgotten()
 	c.closing.noteSeals()
+	c.closing.turnLogs()
 	c.updateRoutes()
 	c.announceHandlers()
 	if judging != c.judgingVersion {
@@ -309,7 +314,7 @@ func (c *Core) announceHandlers() {
 			continue
 		}
 		c.handlers[t.name] = rec
-		t.hub.notify(t.conflicts()...)
+		c.space.rejudge(t)
 	}
 }
 

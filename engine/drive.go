@@ -9,7 +9,6 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/kv/backend"
 )
 
 // Driver runs one incarnation of a node without goroutines, timers or a network, for simulations: whoever holds it owns the time, delivers what
@@ -206,41 +205,6 @@ func (d *Driver) Close(now time.Time) ([]Effect, *Legacy, error) {
 	d.engine.abandon()
 	legacy, err := d.engine.Close()
 	return effects, legacy, err
-}
-
-// Subscription is a watch that is looked at now and then, instead of waited for. Not safe for concurrent use.
-type Subscription struct {
-	engine  *Engine
-	table   *table
-	matcher backend.Matcher
-	watcher *watcher
-}
-
-// Watch is Engine.Watch for whoever must not block. Errors: ErrNotReady, ErrNoTable, ErrBadPattern.
-func (d *Driver) Watch(table string, p Pattern) (*Subscription, error) {
-	if !d.engine.Ready() {
-		return nil, ErrNotReady
-	}
-	m, t, err := d.engine.prepareMatch(context.Background(), table, p)
-	if err != nil {
-		return nil, err
-	}
-	return &Subscription{engine: d.engine, table: t, matcher: m, watcher: t.hub.add()}, nil
-}
-
-// Changes returns what has changed since the last call. The error ends the subscription: ErrNoTable, ErrOverloaded.
-func (s *Subscription) Changes() ([]Change, error) {
-	var out []Change
-	for {
-		keys, _, err := s.table.hub.read(s.watcher)
-		if err != nil || len(keys) == 0 {
-			return out, err
-		}
-		s.engine.yieldChanges(context.Background(), s.table, s.matcher, keys, func(c Change, _ error) bool {
-			out = append(out, c)
-			return true
-		})
-	}
 }
 
 // Transfers names the repairs that this node takes from others now, in the order of their beginning.

@@ -107,7 +107,7 @@ func (e *Engine) Close() (*Legacy, error) {
 	e.loop.Wait()
 	e.work.Wait()
 	for _, t := range e.core.space.sortedTables() {
-		t.hub.close()
+		t.log.Close()
 	}
 	err := errors.Join(e.core.keeper.settle(e.unsaved.Load()), e.core.loader.close())
 	return e.core.handOver(), err
@@ -246,7 +246,7 @@ func (e *Engine) prepareHandlers(ctx context.Context) error {
 	changed, err := e.core.loader.prepare(ctx)
 	for _, t := range e.core.space.sortedTables() {
 		if rec, ok := e.core.space.handler(t); ok && slices.Contains(changed, moduleOf(rec)) {
-			t.hub.notify(t.conflicts()...)
+			t.log.Rejudge(t.conflicts()...)
 		}
 	}
 	return err

@@ -121,9 +121,7 @@ func WatchLog(e *Engine, table string) int {
 	if err != nil {
 		return 0
 	}
-	t.hub.mu.Lock()
-	defer t.hub.mu.Unlock()
-	return len(t.hub.log)
+	return t.log.Len()
 }
 
 // Remembers says whether a node remembers what an incarnation of another has seen of its records.

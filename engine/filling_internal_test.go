@@ -224,7 +224,7 @@ func TestProcessThatEndsAsItsDiscIsReplacedFindsEverythingAgain(t *testing.T) {
 		f.start("a")
 		table, err := f.core("a").space.table("t")
 		require.NoError(t, err)
-		require.Len(t, slices.Collect(table.keys("")), keys)
+		require.Len(t, slices.Collect(table.allKeys()), keys)
 	}
 }
 

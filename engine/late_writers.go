@@ -63,7 +63,7 @@ func judgeFrom(ctx context.Context, judge Judge, key string, versions []replica.
 func (c *cases) reviewOrigins() {
 	c.rescan = true
 	for _, t := range c.space.sortedTables() {
-		t.hub.notify(t.conflicts()...)
+		c.space.rejudge(t)
 	}
 }
 

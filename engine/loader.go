@@ -116,7 +116,7 @@ func (l *loader) distrust(job Job, doubt error) {
 	for _, t := range l.space.sortedTables() {
 		if rec, ok := l.space.handler(t); ok && rec.SHA256 == sha {
 			t.views.clear()
-			t.hub.notify(t.conflicts()...)
+			t.log.Rejudge(t.conflicts()...)
 		}
 	}
 	if l.doubtsFirst(sha) {

@@ -115,7 +115,7 @@ func TestNoTableStaysWhenALonerSetsAsideWhatItHas(t *testing.T) {
 		space.mu.RUnlock()
 		runtime.Gosched()
 	}
-	space.tables["late"] = newTable("late", 1, TableOptions{}, space.self, &space.watches)
+	space.tables["late"] = newTable("late", 1, TableOptions{}, space.self)
 	space.mu.RUnlock()
 	require.Len(t, (<-aside).tables, 1)
 	require.Empty(t, space.tables)

@@ -56,7 +56,7 @@ func (c *cases) fetchBase(job Job) bool {
 	}
 	if q.rounds == baseRounds || len(c.members.sorted) == 0 || job.t.options.Local {
 		job.t.views.waive(job.key, job.siblings)
-		job.t.hub.notify(job.key)
+		job.t.log.Rejudge(job.key)
 		delete(c.bases, job.id())
 		return false
 	}
@@ -111,7 +111,7 @@ func (c *cases) onObjects(from clock.Actor, f objectsFrame) error {
 	for _, id := range c.later {
 		if _, asked := c.bases[id]; asked && id.table == t.name {
 			c.enqueue(id)
-			t.hub.notify(id.key)
+			t.log.Rejudge(id.key)
 		}
 	}
 	return nil

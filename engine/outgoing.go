@@ -173,11 +173,10 @@ func (o *outgoing) changed(p *partition, keys []string) {
 		o.report(o.space.refresh(keys)...)
 		return
 	}
-	t, err := o.space.table(p.id.Table)
-	if err != nil || t.epoch != p.id.Epoch {
+	t, err := o.space.tableAt(p.id.Table, p.id.Epoch)
+	if err != nil {
 		return
 	}
-	t.hub.notify(keys...)
 	for _, key := range keys {
 		o.cases.noticeConflict(t, key)
 	}

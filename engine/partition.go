@@ -17,6 +17,8 @@ type partition struct {
 	// mu guards rep and waiting. Several partitions are locked in the order of their index.
 	mu  sync.RWMutex
 	rep *replica.Replica
+	// listener hears of what the replica learns; nil for the catalogue.
+	listener replica.Listener
 	// waiting is how much of the space's backlog is this partition's.
 	waiting int
 	dirty   atomic.Bool
@@ -116,6 +118,7 @@ func (p *partition) keepOn(s *shelf) {
 func (p *partition) goOn(r *replica.Replica, s *shelf) {
 	p.change(func(*replica.Replica) {
 		p.rep, p.isNew = r, false
+		r.Listen(p.listener)
 		p.shelf.Store(s)
 	})
 }
@@ -151,6 +154,12 @@ func (p *partition) isBlank() bool {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	return len(p.rep.Actors()) == 0
+}
+
+func (p *partition) isOrdered() bool {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	return p.rep.IsOrdered()
 }
 
 func (p *partition) hasKeys() bool { return p.numKeys() > 0 }

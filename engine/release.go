@@ -20,8 +20,10 @@ const (
 	releaseThree Release = 3
 	// releaseFour brought options of tables that change, homes of keys, and expiry.
 	releaseFour Release = 4
+	// releaseFive brought questions on behalf of readers.
+	releaseFive Release = 5
 	// LatestRelease is what this program understands.
-	LatestRelease = releaseFour
+	LatestRelease = releaseFive
 )
 
 // releaseDigest is the name under which a hello tells the release, as the epoch of a table that nobody can create. The sum is when the incarnation

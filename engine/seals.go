@@ -248,6 +248,7 @@ func (c *closing) removeRetired(seals []catalogue.Seal) {
 		delete(c.closed, s.Actor)
 		c.report(Event{Kind: EventRetired, Peer: s.Actor.Short()})
 	}
+	c.isTurned = false
 	c.space.setRetired(c.retired)
 	c.members.former = slices.DeleteFunc(c.members.former, c.space.isRetired)
 	parts := c.everyPartition()
@@ -285,6 +286,7 @@ func (c *closing) learnSealed(seals []catalogue.Seal) {
 	}
 	c.sealed = kept
 	c.digest = c.digestSeals(seals)
+	c.era, c.isTurned = eraOf(seals), false
 	before := len(c.retired)
 	maps.DeleteFunc(c.retired, func(a clock.Actor, _ struct{}) bool {
 		_, still := kept[a]

@@ -66,7 +66,7 @@ func (f *few) found(name string) map[string]bool {
 	require.NoError(f.t, err)
 	require.NoError(f.t, damage)
 	out := map[string]bool{}
-	for key := range legacy.space.tables["t"].keys("") {
+	for key := range legacy.space.tables["t"].allKeys() {
 		out[key] = true
 	}
 	return out

@@ -13,11 +13,12 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/changes"
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
 // Partitions is the number of replicas of a table at every node; the same in the whole cluster.
-const Partitions = 16
+const Partitions = changes.Partitions
 
 // table is one open table: a name with an epoch.
 type table struct {
@@ -26,19 +27,21 @@ type table struct {
 	options TableOptions
 	parts   [Partitions]*partition
 	views   *viewCache
-	hub     *hub
+	log     *changes.Log
 	// shift is the last change of its storage, and isKept says that it is on disc or on its way there.
 	shift  catalogue.Shift
 	isKept bool
 }
 
-func newTable(name string, epoch uint64, o TableOptions, self clock.Actor, watches *watchCounts) *table {
-	t := &table{name: name, epoch: epoch, options: o, views: newViewCache(), hub: newHub(watches)}
+func newTable(name string, epoch uint64, o TableOptions, self clock.Actor) *table {
+	t := &table{name: name, epoch: epoch, options: o, views: newViewCache(), log: &changes.Log{}}
 	for i := range t.parts {
 		t.parts[i] = &partition{
-			id:  catalogue.PartitionID{Table: name, Epoch: epoch, Index: i},
-			rep: replica.New(self, replicaOptions(o)),
+			id:       catalogue.PartitionID{Table: name, Epoch: epoch, Index: i},
+			rep:      replica.New(self, replicaOptions(o)),
+			listener: t.log.Listener(i),
 		}
+		t.parts[i].rep.Listen(t.parts[i].listener)
 	}
 	return t
 }
@@ -63,6 +66,8 @@ type space struct {
 	facts  *catalogue.Facts
 	// opened counts the tables that were opened or closed.
 	opened atomic.Uint64
+	// rejudged counts how often some table may have got another judge.
+	rejudged atomic.Uint64
 	// retired are the incarnations that no clock names any more; the set is replaced, never changed.
 	retired atomic.Pointer[map[clock.Actor]struct{}]
 	// release is the latest that every known member understands; 0 before anybody has asked.
@@ -120,7 +125,7 @@ func (s *space) adopt(self clock.Actor) {
 				p.change(leaveNothing) // also after a start from disc, where it could not know that nobody lacks anything
 			}
 		}
-		t.hub.reopen()
+		t.log.Reopen()
 	}
 }
 
@@ -322,7 +327,7 @@ func (s *space) closeLocked(t *table) {
 		s.place(p, false)
 		p.lingers.Store(0)
 	}
-	t.hub.close()
+	t.log.Close()
 	s.opened.Add(1)
 }
 
@@ -349,7 +354,7 @@ func (s *space) alignLocked(name string) []Event {
 	switch {
 	case live && !open:
 		s.opened.Add(1)
-		t := newTable(name, want.Epoch, want.Options, s.self, &s.watches)
+		t := newTable(name, want.Epoch, want.Options, s.self)
 		t.shift, t.isKept = want.Shift, want.IsKept()
 		s.tables[name] = t
 		s.placeTable(t)
@@ -358,7 +363,7 @@ func (s *space) alignLocked(name string) []Event {
 		same.options, same.shift, same.isKept = want.Options, want.Shift, want.IsKept()
 		s.tables[name] = &same
 		s.placeTable(&same)
-		same.hub.notify(same.conflicts()...) // the policy shows something else of these
+		s.rejudge(&same)
 	}
 	return events
 }

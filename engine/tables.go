@@ -9,6 +9,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv/backend"
 )
 
 // CreateTable creates a table in the whole cluster, or finds it there with the same options: creating is idempotent. When the table exists with other
@@ -111,7 +112,7 @@ func (e *Engine) ClearTable(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	for batch := range slices.Chunk(slices.Sorted(t.keys("")), MaxBatch) {
+	for batch := range slices.Chunk(slices.Collect(t.sortedKeys(backend.Range{}, backend.Ascending)), MaxBatch) {
 		if _, err := e.Delete(ctx, name, batch); err != nil {
 			return err
 		}

@@ -13,7 +13,7 @@ import (
 )
 
 func tokenTable() *table {
-	return newTable("carts", 3, TableOptions{Type: Set}, clock.ActorFrom([16]byte{1}), &watchCounts{})
+	return newTable("carts", 3, TableOptions{Type: Set}, clock.ActorFrom([16]byte{1}))
 }
 
 func tokenSecret() []byte { return []byte("sixteen bytes of") }

@@ -53,7 +53,7 @@ func (e *Engine) Update(ctx context.Context, table, key string, fn kv.UpdateFunc
 // turn, one after the other. It is no transaction: what was updated before an error stays. It
 // returns for how many keys fn has given a value or a delete.
 func (e *Engine) UpdateAll(ctx context.Context, table string, fn kv.UpdateFunc, opts ...WriteOption) (updated int, err error) {
-	_, t, err := e.prepareMatch(ctx, table, Pattern{})
+	t, err := e.readable(ctx, table)
 	if err != nil {
 		return 0, err
 	}
@@ -63,7 +63,7 @@ func (e *Engine) UpdateAll(ctx context.Context, table string, fn kv.UpdateFunc, 
 		}
 		return fn(there)
 	}
-	for key := range t.keys("") {
+	for key := range t.allKeys() {
 		written, err := e.Update(ctx, table, key, ifThere, opts...)
 		if err != nil {
 			return updated, fmt.Errorf("update key %.64q: %w", key, err)

@@ -1,58 +1,25 @@
 package engine
 
 import (
+	"context"
+	"errors"
 	"fmt"
-	"maps"
-	"slices"
+	"iter"
 	"sync"
 	"sync/atomic"
+	"time"
+
+	"github.com/kvnode/kvnode/engine/changes"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
 )
 
-const (
-	// maxWatchBacklog and maxWatchBytes bound the changed keys of a table that are kept for its watchers; a watcher that is further behind ends with
-	// ErrOverloaded.
-	maxWatchBacklog = 65_536
-	maxWatchBytes   = 16 << 20
-	// watchPage is how many keys a watcher takes at a time.
-	watchPage = 256
-	// minWatchTrim is the length of the log at which it is looked for what nobody needs any more.
-	minWatchTrim = 1024
-	// looseWatchLog is how many times larger than its content the room of the log may be before some of it is given back.
-	looseWatchLog = 4
-)
+var _ kv.Resumer = (*Engine)(nil)
 
-// hub tells a table's watchers which keys changed. All watchers share one log of the changed keys, each key at the place of its latest change; a
-// watcher is no more than its place in the log. So a watcher that never reads costs nothing but the log, which is bounded. Safe for concurrent
-// use; it never blocks a writer.
-type hub struct {
-	counts *watchCounts
+// progressInterval is how often at most a watch that has nothing to show tells a newer token.
+const progressInterval = 10 * time.Second
 
-	mu       sync.Mutex // guards what follows
-	watchers map[*watcher]struct{}
-	log      []changedKey      // by place, ascending; also what is outdated
-	latest   map[string]uint64 // the places that count, by key
-	bytes    int               // of the keys in latest
-	next     uint64            // the next place
-	trimAt   int               // the length of the log at which it is trimmed
-	news     chan struct{}     // closed and replaced when something happens while a watcher waits for it
-	awaited  bool
-	closed   bool
-	// era counts how often the table was taken over: watchers of an earlier one have ended.
-	era int
-}
-
-// changedKey is one change in the log. It is outdated when the key has a later place.
-type changedKey struct {
-	place uint64
-	key   string
-}
-
-// watcher is a place in the log: what changes there, and later, its reader has not seen. The hub's lock guards it.
-type watcher struct {
-	place uint64
-	era   int
-	over  bool // it was too far behind
-}
+var errWatchOverloaded = fmt.Errorf("%w: this watch did not keep up with the changes; read the entries, and watch again", ErrOverloaded)
 
 // watchCounts counts a node's watchers.
 type watchCounts struct {
@@ -60,187 +27,122 @@ type watchCounts struct {
 	overloaded atomic.Uint64
 }
 
-func newHub(counts *watchCounts) *hub {
-	return &hub{
-		counts: counts, watchers: map[*watcher]struct{}{}, latest: map[string]uint64{}, trimAt: minWatchTrim, news: make(chan struct{}),
+// Watch yields the keys that a pattern selects as they change: each key's newest state, not every
+// state in between. It has subscribed when it returns; the subscription ends with ctx or with the
+// iteration, which can be run once. It ends with ErrOverloaded when the reader does not keep up, with
+// ErrNoTable when the table is dropped, with ErrClosed when the node closes, and with the context's
+// error.
+func (e *Engine) Watch(ctx context.Context, table string, p Pattern) iter.Seq2[Change, error] {
+	all, err := e.WatchSince(ctx, table, p, kv.SinceNow)
+	return func(yield func(Change, error) bool) {
+		if err != nil {
+			yield(Change{}, err)
+			return
+		}
+		all(func(c Change, err error) bool { return c.Mark != "" || yield(c, err) })
 	}
 }
 
-func (h *hub) add() *watcher {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	w := &watcher{place: h.next, era: h.era}
-	h.watchers[w] = struct{}{}
-	h.counts.open.Add(1)
-	return w
+// WatchSince is Watch from a token on; see [kv.Resumer]. It waits up to two seconds for what the
+// token's watcher has seen and this node lacks.
+func (e *Engine) WatchSince(ctx context.Context, table string, p Pattern, since string) (iter.Seq2[Change, error], error) {
+	s, err := backend.Select(table, kv.Query{Pattern: p, AnyOrder: true})
+	if err != nil {
+		return nil, err
+	}
+	t, err := e.readable(ctx, table)
+	if err != nil {
+		return nil, err
+	}
+	f, err := e.openFeed(t, s, since, func(from changes.Position) *resumption { return e.resume(ctx, t, from) })
+	if err != nil {
+		return nil, err
+	}
+	e.core.space.watches.open.Add(1)
+	end := sync.OnceFunc(func() {
+		f.reader.Close()
+		e.core.space.watches.open.Add(-1)
+	})
+	unsubscribe := context.AfterFunc(ctx, end)
+	return func(yield func(Change, error) bool) {
+		defer end()
+		defer unsubscribe()
+		w := watch{feed: f, yield: yield}
+		if err := w.run(ctx); err != nil {
+			yield(Change{}, err)
+		}
+	}, nil
 }
 
-// remove ends a watch; again does nothing.
-func (h *hub) remove(w *watcher) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.removeLocked(w)
+// watch hands a feed to a reader, and waits when it has nothing.
+type watch struct {
+	*feed
+
+	yield    func(Change, error) bool
+	told     string           // the last token
+	progress <-chan time.Time // nil unless there may be a newer one
 }
 
-func (h *hub) removeLocked(w *watcher) {
-	if _, there := h.watchers[w]; !there {
-		return
-	}
-	delete(h.watchers, w)
-	h.counts.open.Add(-1)
-	if len(h.watchers) == 0 {
-		h.log, h.bytes, h.trimAt = nil, 0, minWatchTrim
-		h.latest = map[string]uint64{}
-	}
-}
-
-// close ends all watches once they have seen what is in the log: the table is dropped, or the node closes.
-func (h *hub) close() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.closed = true
-	h.wakeLocked()
-}
-
-// reopen lets watchers in again: a new incarnation has taken the table over.
-func (h *hub) reopen() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.closed = false
-	h.era++
-	h.wakeLocked()
-}
-
-// notify tells the watchers that keys changed.
-func (h *hub) notify(keys ...string) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if len(h.watchers) == 0 || len(keys) == 0 {
-		return
-	}
-	for _, key := range keys {
-		h.appendLocked(key)
-	}
-	h.wakeLocked()
-}
-
-func (h *hub) appendLocked(key string) {
-	if _, known := h.latest[key]; !known {
-		h.bytes += len(key)
-	}
-	h.latest[key] = h.next
-	h.log = append(h.log, changedKey{place: h.next, key: key})
-	h.next++
-	if len(h.latest) > maxWatchBacklog || h.bytes > maxWatchBytes {
-		h.dropLocked()
-	}
-	if len(h.log) >= h.trimAt {
-		h.trimLocked()
-	}
-}
-
-// dropLocked makes room: the eighth of the log that changed longest ago goes, and with it the watchers that have not seen it.
-func (h *hub) dropLocked() {
-	h.compactLocked(0)
-	cut := h.log[len(h.log)/8].place
-	for w := range h.watchers {
-		if w.place < cut {
-			w.over = true
-			h.removeLocked(w)
-			h.counts.overloaded.Add(1)
+// run returns nil when the reader has had enough.
+func (w *watch) run(ctx context.Context) error {
+	for {
+		news, err := w.drain(func(key string, mark kv.WatchMark) bool { return w.tell(ctx, key, mark) })
+		if err = w.ending(ctx, err); err != nil || news == nil {
+			return err
+		}
+		if !w.await(ctx, news) {
+			return w.ending(ctx, ErrClosed)
 		}
 	}
-	h.compactLocked(cut)
 }
 
-// trimLocked forgets what all watchers have seen. It is due when the log has doubled since, so that it costs a change next to nothing.
-func (h *hub) trimLocked() {
-	first := h.next
-	for w := range h.watchers {
-		first = min(first, w.place)
-	}
-	h.compactLocked(first)
-	h.trimAt = max(minWatchTrim, 2*len(h.log))
-}
-
-// tidy gives back the room of what all watchers have seen, when nothing changes any more.
-func (h *hub) tidy() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if cap(h.log) == 0 {
-		return
-	}
-	h.trimLocked()
-	if len(h.log) > cap(h.log)/looseWatchLog {
-		return
-	}
-	h.log = append([]changedKey(nil), h.log...)
-	tight := make(map[string]uint64, len(h.latest))
-	maps.Copy(tight, h.latest) // a clone would have the room of the old one
-	h.latest = tight
-}
-
-// compactLocked forgets the changes before a place, and those that are outdated.
-func (h *hub) compactLocked(first uint64) {
-	h.log = slices.DeleteFunc(h.log, func(c changedKey) bool {
-		switch {
-		case h.latest[c.key] != c.place:
-			return true
-		case c.place < first:
-			delete(h.latest, c.key)
-			h.bytes -= len(c.key)
-			return true
-		}
+// tell reports whether the reader wants more.
+func (w *watch) tell(ctx context.Context, key string, mark kv.WatchMark) bool {
+	if ctx.Err() != nil {
 		return false
-	})
+	}
+	c, isShown := w.change(ctx, key, mark)
+	if !isShown || mark == kv.Progressed && c.Token == w.told {
+		return true
+	}
+	if w.told = c.Token; !w.yield(c, nil) {
+		w.yield = nil
+	}
+	return w.yield != nil
 }
 
-func (h *hub) wakeLocked() {
-	if h.awaited {
-		close(h.news)
-		h.news, h.awaited = make(chan struct{}), false
+// await reports whether there is news.
+func (w *watch) await(ctx context.Context, news <-chan struct{}) bool {
+	if w.progress == nil {
+		w.progress = time.After(progressInterval)
+	}
+	for {
+		select {
+		case <-news:
+			return true
+		case <-w.progress:
+			if w.progress = nil; !w.tell(ctx, "", kv.Progressed) {
+				return false
+			}
+		case <-ctx.Done():
+			return false
+		case <-w.engine.ctx.Done():
+			return false
+		}
 	}
 }
 
-var errWatchOverloaded = fmt.Errorf("%w: this watch did not keep up with the changes; read the entries, and watch again", ErrOverloaded)
-
-// read returns some of the keys that changed since the last call, or a channel that is closed when there is news. The error is ErrOverloaded or
-// ErrNoTable when the watch is over.
-func (h *hub) read(w *watcher) (keys []string, news <-chan struct{}, err error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if w.over {
-		return nil, nil, errWatchOverloaded
-	}
-	for _, c := range h.log[h.indexLocked(w.place):] {
-		w.place = c.place + 1
-		if h.latest[c.key] == c.place {
-			keys = append(keys, c.key)
-		}
-		if len(keys) == watchPage {
-			break
-		}
-	}
+// ending is what the reader is told of the end of a feed, or of its context.
+func (w *watch) ending(ctx context.Context, err error) error {
 	switch {
-	case len(keys) > 0:
-		return keys, nil, nil
-	case h.closed || w.era != h.era:
-		return nil, nil, ErrNoTable
+	case w.yield == nil:
+		return nil
+	case ctx.Err() != nil:
+		return fmt.Errorf("watch: %w", ctx.Err())
+	case err != nil && w.engine.ctx.Err() != nil:
+		return ErrClosed
+	case errors.Is(err, ErrOverloaded):
+		w.engine.core.space.watches.overloaded.Add(1)
 	}
-	h.awaited = true
-	return nil, h.news, nil
-}
-
-// indexLocked finds the first change in the log that is not before a place.
-func (h *hub) indexLocked(place uint64) int {
-	i, _ := slices.BinarySearchFunc(h.log, place, func(c changedKey, p uint64) int {
-		switch {
-		case c.place < p:
-			return -1
-		case c.place > p:
-			return 1
-		}
-		return 0
-	})
-	return i
+	return err
 }

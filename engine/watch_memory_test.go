@@ -89,13 +89,13 @@ func TestTenThousandWatchersOfWhichHalfNeverReadShareOneBoundedLog(t *testing.T)
 
 func TestSlowWatchersEndOverloadedAndTheOthersSeeEveryFinalState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const keys = 80_000
+		const keys = 120_000
 		n := open(t, "", "a").Node("a")
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		slow := n.Watch(t.Context(), "carts", engine.Pattern{})
 		end := lastSeen(t, n, ctx, engine.Pattern{})
-		putMany(t, n, keys, "old")
+		putMany(t, n, keys/10, "old")
 		putMany(t, n, keys, "new")
 		for _, err := range slow {
 			require.ErrorIs(t, err, engine.ErrOverloaded)

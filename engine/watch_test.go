@@ -163,7 +163,7 @@ func TestWatchOfASlowReaderEndsOverloadedAndHoldsUpNobody(t *testing.T) {
 		defer cancel()
 		changes := c.Node("a").Watch(ctx, "carts", engine.Pattern{})
 		kvs := make([]engine.KV, engine.MaxBatch)
-		for batch := range 7 {
+		for batch := range 12 {
 			for i := range kvs {
 				kvs[i] = engine.KV{Key: strconv.Itoa(batch*engine.MaxBatch + i)}
 			}

@@ -46,6 +46,8 @@ const (
 	frameFarewell
 	frameCanvass
 	frameCanvassed
+	frameQuestion
+	frameReply
 )
 
 // frames says of each kind of frame how traces call it, and who takes it. None of these may call FrameName: it reads the table.
@@ -85,6 +87,8 @@ var frames = [...]struct {
 	frameFarewell:     {"farewell", func(c *Core) receiver { return on(c, c.errands.onFarewell) }},
 	frameCanvass:      {"canvass", func(c *Core) receiver { return on(c, c.home.canvassing.onCanvass) }},
 	frameCanvassed:    {"canvassed", func(c *Core) receiver { return on(c, c.home.canvassing.onCanvassed) }},
+	frameQuestion:     {"question", func(c *Core) receiver { return on(c, c.questions.onQuestion) }},
+	frameReply:        {"reply", func(c *Core) receiver { return on(c, c.questions.onReply) }},
 }
 
 // FrameName names the kind of a payload, for traces.

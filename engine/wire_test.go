@@ -91,6 +91,8 @@ func goldenFrames() []struct {
 		{"farewell", frameFarewell, farewellFrame{Floor: 5, Decided: []uint64{7}}},
 		{"canvass", frameCanvass, canvassFrame{Number: 7, Table: "carts", Epoch: 2, Keys: [][]byte{{'k', 0xff}}, Has: [][]byte{[]byte("has")}}},
 		{"canvassed", frameCanvassed, canvassedFrame{Number: 7, Seals: 8, Objects: objects}},
+		{"question", frameQuestion, questionFrame{Number: 7, Table: "carts", Epoch: 2, Key: []byte{'k', 0xff}, Since: []byte("since")}},
+		{"reply", frameReply, replyFrame{Number: 7, Knows: true, Versions: dots, Seen: dots, Keys: [][]byte{{'k', 0xff}}, Position: []byte("at")}},
 		{"chunk", frameChunk, chunkFrame{ID: id, Xfer: 9, Step: 11, Seals: 8, Gone: true, Same: true, Answer: []byte("answer")}},
 	}
 }
@@ -174,6 +176,10 @@ func TestFramesReadBackAreWhatWasSent(t *testing.T) {
 			back, err = decode[askObjectsFrame](c, body)
 		case frameObjects:
 			back, err = decode[objectsFrame](c, body)
+		case frameQuestion:
+			back, err = decode[questionFrame](c, body)
+		case frameReply:
+			back, err = decode[replyFrame](c, body)
 		case frameEnded:
 			back, err = decode[endedFrame](c, body)
 		}

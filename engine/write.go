@@ -291,24 +291,19 @@ func refusal(key string, err error) error {
 	return fmt.Errorf("key %.64q: %w", key, err)
 }
 
-// announce tells the step of conflicts that began or ended, and the watchers of everything.
+// announce tells the step of conflicts that began or ended.
 func (e *Engine) announce(t *table, ws []replica.Write, done []replica.Written) {
 	t.announce(ws, done, func(key string) { e.post(noticed{t: t, key: key}) })
 }
 
 func (t *table) announce(ws []replica.Write, done []replica.Written, notice func(key string)) {
-	keys := make([]string, 0, len(ws))
 	for i, w := range ws {
 		if !done[i].New {
 			continue
 		}
-		keys = append(keys, w.Key)
 		if w.Context != nil || w.If != nil || w.Fork != nil || len(done[i].Previous) > 1 {
 			notice(w.Key)
 		}
-	}
-	if len(keys) > 0 {
-		t.hub.notify(keys...)
 	}
 }
 

@@ -131,11 +131,3 @@ type Written struct {
 	// no key had siblings.
 	Replaced []int
 }
-
-// Change is one step of a watched key: its newest state, not every state in between.
-type Change struct {
-	Table string
-	Entry Entry
-	// Deleted says that the key is absent now.
-	Deleted bool
-}

@@ -27,6 +27,8 @@ var (
 	ErrBadPluginName = errors.New("bad plugin name: use 1 to 128 letters, digits, '-', '_' or '.', starting with a letter or digit")
 	// ErrBadTTL is about a time to live, or a moment at which a key is to end.
 	ErrBadTTL = errors.New("bad time to live: use seconds, a time from 1ms to 100 years such as 30m, 12h or 7d, or none")
+	// ErrBadToken is about the token of a page or of a watch.
+	ErrBadToken = errors.New("bad token")
 	// ErrBadBackup is about a file that is no backup, is damaged or cut off, or of a later format.
 	ErrBadBackup = errors.New("bad backup")
 )

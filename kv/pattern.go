@@ -9,4 +9,6 @@ type Pattern struct {
 	// Deleted lets Match also yield the conflicts of which the handler, or the policy, decided that
 	// the key goes: an export without them would lose their versions.
 	Deleted bool
+	// JSONKey, when not empty, selects the keys that are JSON and match it as a partial JSON value.
+	JSONKey string
 }

@@ -44,6 +44,7 @@ func (r *Replica) Mend(key string, theirs []Version) bool {
 	for _, vs := range [][]Version{corrected(e.Versions, theirs), taken(theirs, e.Versions)} {
 		if r.fingerprint(key, vs) == e.sum {
 			r.swap(key, e, Object{Versions: vs, Context: e.Context})
+			r.telling.mended(key)
 			return true
 		}
 	}
@@ -63,6 +64,9 @@ func (r *Replica) Correct(key string, right []Version) bool {
 	next := entry{Object: Object{Versions: corrected(old.Versions, right), Context: old.Context}}
 	next.sum = r.fingerprint(key, next.Versions)
 	r.store(key, old, next)
+	if next.sum != old.sum {
+		r.telling.mended(key)
+	}
 	return next.sum != old.sum
 }
 

@@ -276,6 +276,7 @@ func (r *Replica) takeLate(in *Intake) (changed []string) {
 // finish removes the versions that are gone, and joins C0 into the clock. Later versions stay.
 func (r *Replica) finish(in *Intake) []string {
 	r.intake = nil
+	r.telling.next.IsSkipped = !r.clock.Covers(in.clock)
 	changed := r.takeLate(in)
 	for _, key := range slices.Sorted(maps.Keys(in.compared)) {
 		e, _ := r.objects.get(key)
@@ -287,9 +288,11 @@ func (r *Replica) finish(in *Intake) []string {
 			changed = append(changed, key)
 		}
 	}
+	before := r.Clock()
 	r.clock.Join(in.clock)
 	r.vague = r.vague && !in.everything
 	r.cutRumours()
+	r.tellSkipped(before)
 	r.clockChanged()
 	r.outbox.touchAll()
 	r.closeSealed()

@@ -76,6 +76,8 @@ type Replica struct {
 	lone    map[clock.Actor]*btree.BTreeG[wait] // keys of which deletes are left alone, by the first of these
 	sights  map[clock.Actor]*sight              // what the members have seen, while there are such keys, or pasts
 
+	telling telling
+
 	dots   *dotKeys
 	outbox outbox
 	marks  map[clock.Actor]*clock.Clock // what each other member is known to have

@@ -230,6 +230,9 @@ func (r *Replica) Retire(a clock.Actor) (changed []string) {
 	if a == r.self {
 		return nil
 	}
+	if !r.IsOver(a) {
+		r.telling.missed()
+	}
 	r.intake = nil
 	r.dots.drop(a, clock.Interval{Lo: 1, Hi: math.MaxUint64})
 	if r.writers[a] > 0 {

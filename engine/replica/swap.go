@@ -10,7 +10,9 @@ func (r *Replica) swap(key string, old entry, next Object) bool {
 		e.sum = r.fingerprint(key, next.Versions)
 	}
 	r.store(key, old, e)
-	return changed && (!IsAbsent(old.Versions) || !IsAbsent(next.Versions))
+	isShown := changed && (!IsAbsent(old.Versions) || !IsAbsent(next.Versions))
+	r.telling.swapped(key, old.Versions, next.Versions, isShown)
+	return isShown
 }
 
 // store puts e in place of old, and keeps the counts, the audit sum, the set of conflicts, the waiting list and the index by place.

@@ -205,4 +205,5 @@ func (r *Replica) learn(d clock.Dot, key string) {
 	r.clock.Add(d)
 	r.clockChanged()
 	r.dots.add(d, key)
+	r.telling.learn(d, r.clock)
 }

@@ -63,6 +63,7 @@ func (c *clients) reachable() []*node {
 
 // call makes one random call. These clients go on whatever they are told; what the outcome may be is checked elsewhere.
 func (c *clients) call(n *node) {
+	c.w.rove()
 	if c.updaters != nil {
 		c.updaters.call(n)
 		return

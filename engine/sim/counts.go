@@ -58,6 +58,8 @@ const (
 	CountMatch        = "match"
 	CountWatch        = "watch"
 	CountChange       = "change seen by a watcher"
+	CountMove         = "watcher that moves"
+	CountReset        = "watcher that is given all"
 	CountRollBack     = "way back to an older handler"
 	CountStepBack     = "way back to the handler before"
 	CountRemove       = "module removed"

@@ -40,6 +40,7 @@ func (w *world) awaitRest() {
 	since := w.now
 	for end := w.now.Add(patience); w.err == nil; w.run(250 * time.Millisecond) {
 		w.forgetRetired()
+		w.rove()
 		switch why := w.unrest(); {
 		case why == "" && w.now.Sub(since) >= calm:
 			return

@@ -103,7 +103,7 @@ func reached() map[string]int {
 		sim.CountLoner: 100, sim.CountLonerFound: 100, sim.CountLonerWrite: 250,
 		sim.CountBase: 3_000, sim.CountLateBase: 500, sim.CountNew: 1_000,
 		sim.CountAtHome: 2_500, sim.CountUnanswered: 50, sim.CountUpdate: 2_500,
-		sim.CountMatch: 1_000, sim.CountWatch: 500, sim.CountChange: 2_500,
+		sim.CountMatch: 1_000, sim.CountWatch: 500, sim.CountChange: 2_500, sim.CountMove: 4_000, sim.CountReset: 1_000,
 	}
 }
 

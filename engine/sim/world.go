@@ -39,6 +39,7 @@ type world struct {
 	estates map[clock.Actor]estate
 	// errands are the calls for which homes were asked.
 	errands map[engine.Ticket]*errand
+	rovers  []*rover
 	trace   *trace
 	ledger  ledger
 	counts  Counts

@@ -20,6 +20,7 @@ var (
 // Matcher is a compiled kv.Pattern. The zero Matcher is not usable; see Compile.
 type Matcher struct {
 	key     glob
+	jsonKey func([]byte) bool // nil for any key
 	value   func([]byte) bool
 	deleted bool
 }
@@ -33,15 +34,20 @@ func Compile(p kv.Pattern) (Matcher, error) {
 	if err != nil {
 		return Matcher{}, err
 	}
-	value, err := compileValue(p.Value)
-	return Matcher{key: key, value: value, deleted: p.Deleted}, err
+	m := Matcher{key: key, deleted: p.Deleted}
+	if m.value, err = compileValue(p.Value); err == nil && p.JSONKey != "" {
+		m.jsonKey, err = compileJSON(p.JSONKey)
+	}
+	return m, err
 }
 
 // Prefix is what every key begins with that the pattern selects.
 func (m Matcher) Prefix() string { return m.key.prefix() }
 
 // MatchKey says whether the pattern selects the key.
-func (m Matcher) MatchKey(key string) bool { return m.key.match(key) }
+func (m Matcher) MatchKey(key string) bool {
+	return m.key.match(key) && (m.jsonKey == nil || m.jsonKey([]byte(key)))
+}
 
 // MatchValue says whether the pattern selects the value.
 func (m Matcher) MatchValue(value []byte) bool { return m.value(value) }
@@ -54,20 +60,24 @@ func compileValue(pattern string) (func([]byte) bool, error) {
 	case pattern == "":
 		return func([]byte) bool { return true }, nil
 	case pattern[0] == '{', pattern[0] == '[' && json.Valid([]byte(pattern)):
-		want, err := parseJSON([]byte(pattern))
-		if err != nil {
-			return nil, fmt.Errorf("%w %q: no JSON: %w", kv.ErrBadPattern, pattern, err)
-		}
-		return func(value []byte) bool {
-			have, err := parseJSON(value)
-			return err == nil && jsonMatches(want, have)
-		}, nil
+		return compileJSON(pattern)
 	}
 	g, err := parseGlob(pattern)
 	if err != nil {
 		return nil, err
 	}
 	return func(value []byte) bool { return g.match(string(value)) }, nil
+}
+
+func compileJSON(pattern string) (func([]byte) bool, error) {
+	want, err := parseJSON([]byte(pattern))
+	if err != nil {
+		return nil, fmt.Errorf("%w %q: no JSON: %w", kv.ErrBadPattern, pattern, err)
+	}
+	return func(value []byte) bool {
+		have, err := parseJSON(value)
+		return err == nil && jsonMatches(want, have)
+	}, nil
 }
 
 func parseJSON(b []byte) (any, error) {

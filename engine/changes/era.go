@@ -1,0 +1,55 @@
+package changes
+
+import (
+	"slices"
+
+	"github.com/kvnode/kvnode/clock"
+)
+
+// era is a time in which the same actors are dead, and the node has exactly what counts of them. A
+// position names its era in place of these actors, so that it does not grow with every restart.
+type era struct {
+	name   uint64 // the same at all nodes; never 0
+	number int    // counts the eras of this log from 1
+	place  uint64 // at which it began
+}
+
+// Turn begins an era, unless it is the current one. Its name stands for the dead actors and what
+// counts of them, and is not 0. All replicas must have exactly that.
+func (l *Log) Turn(name uint64, isDead func(clock.Actor) bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if n := len(l.eras); n > 0 && l.eras[n-1].name == name {
+		return
+	}
+	l.numEras++
+	l.next++ // an era ages as a change does
+	l.eras = append(l.eras, era{name: name, number: l.numEras, place: l.next})
+	for _, by := range l.lines {
+		if by.ended == 0 && isDead(by.actor) {
+			by.ended = l.numEras
+		}
+	}
+	l.wakeLocked()
+}
+
+// forgetErasLocked forgets the eras that were over at a place, and the actors that only these knew.
+func (l *Log) forgetErasLocked(place uint64) {
+	for len(l.eras) > 1 && l.eras[1].place <= place {
+		l.eras = l.eras[1:]
+	}
+	if len(l.eras) > 0 {
+		l.lines = slices.DeleteFunc(l.lines, func(by *line) bool { return by.isOverIn(l.eras[0].number) })
+	}
+}
+
+// eraLocked returns the latest era that had begun at a place, or has at least a number. It is the
+// zero era when that one is forgotten.
+func (l *Log) eraLocked(place uint64, number int) era {
+	for _, e := range slices.Backward(l.eras) {
+		if e.place <= place || e.number == number {
+			return e
+		}
+	}
+	return era{}
+}

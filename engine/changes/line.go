@@ -1,0 +1,116 @@
+package changes
+
+import (
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/replica"
+)
+
+// counters has one counter of an actor for each partition.
+type counters [Partitions]uint64
+
+func (c *counters) raise(partition uint8, to uint64) { c[partition] = max(c[partition], to) }
+
+func (c *counters) join(other *counters) {
+	for i, n := range other {
+		c[i] = max(c[i], n)
+	}
+}
+
+func (c *counters) covers(other *counters) bool {
+	for i, n := range other {
+		if c[i] < n {
+			return false
+		}
+	}
+	return true
+}
+
+// line is what a log knows of one actor. The node has all its mutations up to base and none beyond
+// top. The log has the keys of those beyond floor.
+type line struct {
+	actor            clock.Actor
+	base, top, floor counters
+	// ended is the number of the first era in which the actor is dead; 0 while it is not.
+	ended int
+}
+
+// isOverIn says whether everybody of an era has all that the actor did.
+func (l *line) isOverIn(era int) bool { return l.ended != 0 && l.ended <= era }
+
+func (l *Log) findLocked(a clock.Actor) *line {
+	for i := len(l.lines) - 1; i >= 0; i-- {
+		if l.lines[i].actor == a {
+			return l.lines[i]
+		}
+	}
+	return nil
+}
+
+func (l *Log) lineLocked(a clock.Actor) *line {
+	found := l.findLocked(a)
+	if found == nil {
+		found = &line{actor: a}
+		l.lines = append(l.lines, found)
+	}
+	return found
+}
+
+// Listener returns what fills the log from the replica of a partition.
+func (l *Log) Listener(partition int) replica.Listener { return listener{l, uint8(partition)} }
+
+type listener struct {
+	*Log
+
+	partition uint8
+}
+
+// Changed implements replica.Listener.
+func (l listener) Changed(key string, n replica.News) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	k := kindOf(n)
+	if len(n.Learnt) == 0 {
+		l.appendLocked(key, k, nil)
+	}
+	for _, m := range n.Learnt {
+		by := l.lineLocked(m.Dot.Actor)
+		by.base.raise(l.partition, m.Base)
+		by.top.raise(l.partition, m.Dot.Counter)
+		if !n.IsReaped { // who was given the deletes knows all
+			r := l.appendLocked(key, k, by)
+			r.partition, r.counter, r.base = l.partition, max(r.counter, m.Dot.Counter), m.Base
+		}
+	}
+	l.boundLocked()
+	l.wakeLocked()
+}
+
+func kindOf(n replica.News) kind {
+	switch {
+	case !n.IsShown:
+		return unseen
+	case len(n.Learnt) > 0:
+		return shown
+	case n.IsSkipped:
+		return skipped
+	}
+	return unexplained
+}
+
+// Skipped implements replica.Listener.
+func (l listener) Skipped(a clock.Actor, last uint64, known clock.Entry) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	by := l.lineLocked(a)
+	by.base.raise(l.partition, known.Base)
+	by.top.raise(l.partition, known.Max())
+	by.floor.raise(l.partition, last)
+	l.wakeLocked()
+}
+
+// Missed implements replica.Listener. No position of the eras so far can be trusted here.
+func (l listener) Missed() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.eras = nil
+}

@@ -1,0 +1,255 @@
+// Package changes remembers which keys of a table have changed at one node, by which mutations, so
+// that a watcher can follow them there and go on at another node.
+//
+// Nodes learn mutations in different orders, so a place in one node's log means nothing to another.
+// A [Position] names mutations instead: those whose keys a watcher has been given, and those that it
+// may have seen. A log goes on from it when it has all of the second kind, and still knows the keys
+// of all that it has beyond the first. The package reads no clock and starts no goroutine.
+package changes
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// Partitions is the number of a table's replicas, in each of which an actor counts by itself.
+	Partitions = 16
+	// MaxKeys bounds the keys of a log. Those that changed longest ago go first.
+	MaxKeys = 110_000
+	// Lasts is how long a change is remembered that no reader waits for.
+	Lasts = 10 * time.Minute
+
+	// maxRecords bounds a log in which many actors change the same keys.
+	maxRecords = 8 * MaxKeys
+	// minSlots is the length below which outdated slots are not worth removing.
+	minSlots = 1024
+	// loose is how many times larger than its content a log may have been before its room is given back.
+	loose = 4
+)
+
+// Log is the changed keys of a table, each at the place of its latest change. A reader is little
+// more than a place in it, so one that never reads costs nothing. The zero Log is empty and ready.
+// Safe for concurrent use; it never waits for a reader.
+type Log struct {
+	mu      sync.Mutex         // guards what follows; taken after the lock of a partition
+	slots   []slot             // by place, outdated ones included
+	keys    map[string]*record // the first record of each key
+	records int
+	peak    int    // the most records since keys was made
+	next    uint64 // the place of the next change
+	dropped uint64 // no record before this place is left
+	ages    []age
+
+	lines   []*line
+	eras    []era
+	numEras int
+
+	readers map[*Reader]struct{}
+	news    chan struct{} // closed when something happens; nil while nobody waits
+	closed  bool
+	// life counts how often the log was reopened: readers of an earlier one have ended.
+	life int
+}
+
+// slot is a place in the log. It is outdated when its record has moved on.
+type slot struct {
+	place uint64
+	*record
+}
+
+func (s slot) isOutdated() bool { return s.place != s.last }
+
+// record is the changes of one key that are of one kind and one actor.
+type record struct {
+	key   string
+	other *record // of the same key
+	// first and last are the places of the earliest and the latest of these changes.
+	first, last uint64
+	// line is the actor's, counter the greatest of the mutations, and base that of the line after
+	// the latest. Only records of mutations have them.
+	line          *line
+	counter, base uint64
+	partition     uint8
+	kind          kind
+}
+
+// kind says why a key is in the log.
+type kind uint8
+
+const (
+	// shown: a mutation has changed what readers see.
+	shown kind = iota
+	// unseen: a mutation has changed nothing here. At a node that learnt it earlier it may have.
+	unseen
+	// skipped: versions have gone by mutations below the floor of some line.
+	skipped
+	// unexplained: versions have changed by no mutation that was learnt with it.
+	unexplained
+	// judged: the same versions may be shown as something else.
+	judged
+)
+
+// age says that all changes before a place are older than a time.
+type age struct {
+	at    time.Duration
+	place uint64
+}
+
+// Rejudge tells the readers that keys may show something else, though their versions are the same.
+func (l *Log) Rejudge(keys ...string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.readers) == 0 || len(keys) == 0 {
+		return
+	}
+	for _, key := range keys {
+		l.appendLocked(key, judged, nil)
+		l.boundLocked()
+	}
+	l.wakeLocked()
+}
+
+// Wake tells the readers that wait that there is news, though no key has changed.
+func (l *Log) Wake() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.wakeLocked()
+}
+
+// Close ends all readers once they have seen what is in the log.
+func (l *Log) Close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.closed = true
+	l.wakeLocked()
+}
+
+// Reopen lets new readers in again.
+func (l *Log) Reopen() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.closed = false
+	l.life++
+	l.wakeLocked()
+}
+
+// Len returns the number of places that take memory.
+func (l *Log) Len() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.slots)
+}
+
+// Age forgets what is older than Lasts and all readers have seen. A change is as old as the first
+// call after it; now must not go back.
+func (l *Log) Age(now time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if n := len(l.ages); n == 0 || l.ages[n-1].place < l.next {
+		l.ages = append(l.ages, age{at: now, place: l.next})
+	}
+	for len(l.ages) > 1 && now-l.ages[1].at >= Lasts {
+		l.ages = l.ages[1:]
+	}
+	if now-l.ages[0].at < Lasts {
+		return
+	}
+	before := l.ages[0].place
+	l.forgetErasLocked(before)
+	for r := range l.readers {
+		if r.place >= l.dropped {
+			before = min(before, r.place)
+		}
+	}
+	for len(l.slots) > 0 && l.slots[0].place < before {
+		l.dropFirstLocked()
+	}
+	l.tightenLocked()
+}
+
+// appendLocked moves the key's record to the end of the log, or makes one there. Changes without a
+// mutation keep their places: behind these a reader takes for known what has caused them.
+func (l *Log) appendLocked(key string, k kind, by *line) *record {
+	head := l.keys[key]
+	r := head
+	for r != nil && (r.kind != k || r.line != by) {
+		r = r.other
+	}
+	if r == nil || k == skipped || k == unexplained {
+		if l.keys == nil {
+			l.keys = map[string]*record{}
+		}
+		r = &record{key: key, other: head, first: l.next, line: by, kind: k}
+		l.keys[key] = r
+		l.records++
+		l.peak = max(l.peak, l.records)
+	}
+	r.last = l.next
+	l.slots = append(l.slots, slot{place: l.next, record: r})
+	l.next++
+	return r
+}
+
+func (l *Log) boundLocked() {
+	for len(l.keys) > MaxKeys || l.records > maxRecords {
+		l.dropFirstLocked()
+	}
+	if len(l.slots) >= max(minSlots, 2*l.records) {
+		l.slots = slices.DeleteFunc(l.slots, slot.isOutdated)
+	}
+}
+
+func (l *Log) dropFirstLocked() {
+	s := l.slots[0]
+	l.slots[0] = slot{}
+	l.slots = l.slots[1:]
+	if s.isOutdated() {
+		return
+	}
+	l.dropped = s.place + 1
+	if s.line != nil {
+		s.line.floor.raise(s.partition, s.counter)
+	}
+	l.unlinkLocked(s.record)
+}
+
+func (l *Log) unlinkLocked(r *record) {
+	l.records--
+	switch before := l.keys[r.key]; {
+	case before != r:
+		for before.other != r {
+			before = before.other
+		}
+		before.other = r.other
+	case r.other != nil:
+		l.keys[r.key] = r.other
+	default:
+		delete(l.keys, r.key)
+	}
+}
+
+// tightenLocked gives room back, which maps and slices keep.
+func (l *Log) tightenLocked() {
+	if l.records*loose >= l.peak {
+		return
+	}
+	l.slots, l.ages = append([]slot(nil), l.slots...), slices.Clone(l.ages)
+	l.keys, l.peak = maps.Collect(maps.All(l.keys)), l.records
+}
+
+// fromLocked returns the slots from a place on.
+func (l *Log) fromLocked(place uint64) []slot {
+	i, _ := slices.BinarySearchFunc(l.slots, place, func(s slot, p uint64) int { return cmp.Compare(s.place, p) })
+	return l.slots[i:]
+}
+
+func (l *Log) wakeLocked() {
+	if l.news != nil {
+		close(l.news)
+		l.news = nil
+	}
+}

@@ -1,0 +1,114 @@
+package changes_test
+
+import (
+	"strconv"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/changes"
+	"github.com/kvnode/kvnode/engine/replica"
+)
+
+// written is a log of one actor's mutations.
+type written struct {
+	changes.Log
+
+	counter uint64
+}
+
+func newWritten() *written {
+	w := &written{}
+	w.Turn(1, func(clock.Actor) bool { return false })
+	return w
+}
+
+func (w *written) write(key string) {
+	w.counter++
+	dot := clock.Dot{Actor: clock.ActorFrom([clock.ActorSize]byte{1}), Counter: w.counter}
+	w.Listener(3).Changed(key, replica.News{Learnt: []replica.Learnt{{Dot: dot, Base: w.counter}}, IsShown: true})
+}
+
+func (w *written) position() changes.Position {
+	r := w.Follow()
+	defer r.Close()
+	return r.Position()
+}
+
+func keysOf(t *testing.T, r *changes.Reader) (keys []string) {
+	t.Helper()
+	for {
+		key, news, err := r.Next()
+		if news != nil || err != nil {
+			require.NoError(t, err)
+			return keys
+		}
+		keys = append(keys, key)
+	}
+}
+
+func TestAKeyThatChangesAllTheTimeDrivesNoOtherOut(t *testing.T) {
+	w := newWritten()
+	from := w.position()
+	w.write("cold")
+	for range 3 * changes.MaxKeys {
+		w.write("hot")
+	}
+	r, err := w.Resume(from)
+	require.NoError(t, err)
+	require.Equal(t, []string{"cold", "hot"}, keysOf(t, r))
+	require.LessOrEqual(t, w.Len(), 1024)
+}
+
+func TestAFullLogForgetsTheOldestKeyAndSaysSo(t *testing.T) {
+	w := newWritten()
+	tooOld, slow := w.position(), w.Follow()
+	w.write("oldest")
+	oldest := w.position()
+	for i := range changes.MaxKeys {
+		w.write(strconv.Itoa(i))
+	}
+	_, err := w.Resume(tooOld)
+	require.ErrorIs(t, err, changes.ErrForgotten)
+	_, _, err = slow.Next()
+	require.ErrorIs(t, err, changes.ErrOverrun)
+	r, err := w.Resume(oldest)
+	require.NoError(t, err)
+	require.Len(t, keysOf(t, r), changes.MaxKeys)
+
+	r, err = w.Resume(r.Position())
+	require.NoError(t, err)
+	w.write("newest")
+	require.Equal(t, []string{"newest"}, keysOf(t, r), "what it had seen may go")
+}
+
+func TestOldChangesStayUntilEveryReaderHasThem(t *testing.T) {
+	w := newWritten()
+	slow := w.Follow()
+	w.write("k")
+	w.Age(0)
+	w.Age(changes.Lasts)
+	require.Equal(t, []string{"k"}, keysOf(t, slow))
+	w.Age(changes.Lasts)
+	require.Zero(t, w.Len())
+}
+
+func FuzzParsePosition(f *testing.F) {
+	w := newWritten()
+	w.write("k")
+	f.Add(w.position().AppendBinary(nil))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		p, err := changes.ParsePosition(b)
+		if err != nil {
+			return
+		}
+		again, err := changes.ParsePosition(p.AppendBinary(nil))
+		require.NoError(t, err)
+		require.Equal(t, p, again)
+		if r, err := w.Resume(p); err == nil {
+			defer r.Close()
+			require.LessOrEqual(t, len(keysOf(t, r)), 1)
+		}
+	})
+}

@@ -1,0 +1,68 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/kvnode/kvnode/engine/changes"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
+)
+
+// Subscription is a watch that is looked at now and then, instead of waited for. Not safe for concurrent use.
+type Subscription struct{ feed *feed }
+
+// Watch is Engine.Watch for whoever must not block. Errors: ErrNotReady, ErrNoTable, ErrBadPattern.
+func (d *Driver) Watch(table string, p Pattern) (*Subscription, error) {
+	return d.WatchSince(table, p, kv.SinceNow, nil)
+}
+
+// WatchSince is that for Engine.WatchSince. The members that it may ask reply at once.
+func (d *Driver) WatchSince(table string, p Pattern, since string, members []*Driver) (*Subscription, error) {
+	if !d.engine.Ready() {
+		return nil, ErrNotReady
+	}
+	s, err := backend.Select(table, kv.Query{Pattern: p, AnyOrder: true})
+	if err != nil {
+		return nil, err
+	}
+	t, err := d.engine.core.space.table(table)
+	if err != nil {
+		return nil, err
+	}
+	var others []func(questionFrame) replyFrame
+	for _, m := range members {
+		others = append(others, m.engine.core.space.replyTo)
+	}
+	f, err := d.engine.openFeed(t, s, since, func(from changes.Position) *resumption { return t.resume(from, t.log.Resume, others) })
+	if err != nil {
+		return nil, err
+	}
+	return &Subscription{feed: f}, nil
+}
+
+// Changes returns what has changed since the last call. The error ends the subscription: ErrNoTable, ErrOverloaded.
+func (s *Subscription) Changes() (out []Change, err error) {
+	_, err = s.feed.drain(func(key string, mark kv.WatchMark) bool {
+		if c, isShown := s.feed.change(context.Background(), key, mark); isShown && mark == "" {
+			out = append(out, c)
+		}
+		return true
+	})
+	return out, err
+}
+
+// Keys gives what Changes would read, with the marks and tokens, until take has had enough. It runs no
+// handler, and so leaves no trace in a history.
+func (s *Subscription) Keys(take func(key string, mark kv.WatchMark, token string) bool) error {
+	_, err := s.feed.drain(func(key string, mark kv.WatchMark) bool { return take(key, mark, s.feed.token()) })
+	return err
+}
+
+// Versions are what the watched table holds of a key.
+func (s *Subscription) Versions(key string) []replica.Version {
+	return s.feed.table.partition(key).versions(key)
+}
+
+// Close ends the subscription.
+func (s *Subscription) Close() { s.feed.reader.Close() }

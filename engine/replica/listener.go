@@ -1,0 +1,98 @@
+package replica
+
+import (
+	"slices"
+
+	"github.com/kvnode/kvnode/clock"
+)
+
+// Listener hears of everything that a replica learns, in order, within the call that brings it. It
+// must not call the replica.
+type Listener interface {
+	// Changed tells of one key. The slice in the news is not the listener's to keep.
+	Changed(key string, n News)
+	// Skipped tells of mutations of an actor that are known from now on, though their keys are not.
+	// The last one has the counter last; known is the actor's entry with them.
+	Skipped(a clock.Actor, last uint64, known clock.Entry)
+	// Missed tells that a dead actor has done more than the listener has heard or can be told.
+	Missed()
+}
+
+// News is what has happened to a key.
+type News struct {
+	// Learnt are the mutations of the key that the replica did not have before.
+	Learnt []Learnt
+	// IsShown says that readers see other versions than before.
+	IsShown bool
+	// IsReaped says that deletes have gone which were all that was left.
+	IsReaped bool
+	// IsSkipped says that the cause is among the mutations of which Skipped will tell next.
+	IsSkipped bool
+}
+
+// Learnt is a mutation, with the counter up to which all of its actor's are known once it is.
+type Learnt struct {
+	Dot  clock.Dot
+	Base uint64
+}
+
+// telling is what a replica has yet to tell its listener.
+type telling struct {
+	to   Listener // nil for nobody
+	next News
+}
+
+// Listen makes l the listener. What the replica knows already is told as skipped.
+func (r *Replica) Listen(l Listener) {
+	r.telling.to = l
+	r.tellSkipped(clock.Clock{})
+}
+
+// learn notes a mutation of the key that is swapped next.
+func (t *telling) learn(d clock.Dot, known clock.Clock) {
+	if t.to != nil {
+		t.next.Learnt = append(t.next.Learnt, Learnt{Dot: d, Base: known.Base(d.Actor)})
+	}
+}
+
+// swapped tells of a key whose versions were old, and are next.
+func (t *telling) swapped(key string, old, next []Version, isShown bool) {
+	n := t.next
+	if t.to == nil || !isShown && len(n.Learnt) == 0 {
+		return
+	}
+	isOwn := func(v Version) bool { return v.Dot.Actor == n.Learnt[0].Dot.Actor }
+	n.IsShown = isShown
+	n.IsReaped = !isShown && len(n.Learnt) == 1 && len(next) == 0 && slices.ContainsFunc(old, isOwn)
+	t.to.Changed(key, n)
+	if t.next.Learnt = n.Learnt[:0]; cap(n.Learnt) > looseKeys {
+		t.next.Learnt = nil
+	}
+}
+
+// mended tells of a key that shows something else under the same dots.
+func (t *telling) mended(key string) { t.swapped(key, nil, nil, true) }
+
+func (t *telling) missed() {
+	if t.to != nil {
+		t.to.Missed()
+	}
+}
+
+// tellSkipped tells what the clock has beyond an earlier one. Of a dead actor it may have been
+// given mutations that nobody has: a closed entry has no gaps.
+func (r *Replica) tellSkipped(before clock.Clock) {
+	r.telling.next.IsSkipped = false
+	if r.telling.to == nil {
+		return
+	}
+	for a, skipped := range r.clock.Missing(before) {
+		r.telling.to.Skipped(a, skipped.Hi, r.clock.Entry(a))
+		if _, dead := r.sealed[a]; dead {
+			r.telling.missed()
+		}
+	}
+}
+
+// HasAllOfTheDead reports whether the replica has exactly those mutations of dead actors that count.
+func (r *Replica) HasAllOfTheDead() bool { return len(r.sealing) == 0 && !r.vague }

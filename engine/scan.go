@@ -1,0 +1,111 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"iter"
+
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
+)
+
+var _ kv.Scanner = (*Engine)(nil)
+
+// Match yields the entries that a pattern selects: in key order within a table of type ordered_set,
+// in no order otherwise. It sees each key that is there during the whole call; writes meanwhile may
+// be seen or not. ErrBadPattern, ErrNoTable and ErrNotReady come as the only element.
+func (e *Engine) Match(ctx context.Context, table string, p Pattern) iter.Seq2[Entry, error] {
+	return e.Scan(ctx, table, kv.Query{Pattern: p, AnyOrder: true})
+}
+
+// Scan is Match for a query; see [kv.Scanner].
+func (e *Engine) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[Entry, error] {
+	return func(yield func(Entry, error) bool) {
+		if err := e.scan(ctx, table, q, func(found Entry) bool { return yield(found, nil) }); err != nil {
+			yield(Entry{}, err)
+		}
+	}
+}
+
+// Count says how many entries a query selects; see [kv.Scanner].
+func (e *Engine) Count(ctx context.Context, table string, q kv.Query) (n int, err error) {
+	if q.After != "" {
+		return 0, backend.ErrCountOfPage
+	}
+	q.KeysOnly, q.AnyOrder, q.Reverse = true, true, false
+	err = e.scan(ctx, table, q, func(Entry) bool {
+		n++
+		return true
+	})
+	return n, err
+}
+
+// DeleteMatching deletes the keys that a pattern selects; see [kv.Scanner].
+func (e *Engine) DeleteMatching(ctx context.Context, table string, p Pattern, opts ...WriteOption) (n int, err error) {
+	switch o := GatherOptions(opts...); {
+	case p.Key == "" && p.JSONKey == "":
+		return 0, fmt.Errorf("%w: it is empty; '*' deletes all keys", ErrBadPattern)
+	case p.Value != "":
+		return 0, fmt.Errorf("%w: a value may change before its key is deleted; select by keys alone", ErrBadPattern)
+	case o.Context != "" || o.Unchanged || o.Exists != nil:
+		return 0, fmt.Errorf("%w (contexts and conditions are for writes of one key)", ErrBadContext)
+	}
+	p.Deleted = false
+	for q := (kv.Query{Pattern: p, AnyOrder: true, KeysOnly: true, Limit: MaxBatch}); ; {
+		var keys []string
+		q.After, err = backend.EachOfPage(ctx, e, table, q, func(found Entry) error {
+			keys = append(keys, found.Key)
+			return nil
+		})
+		if err != nil {
+			return n, err
+		}
+		if _, err := e.Delete(ctx, table, keys, opts...); err != nil {
+			return n, fmt.Errorf("after %d keys: %w", n, err)
+		}
+		if n += len(keys); q.After == "" {
+			return n, nil
+		}
+	}
+}
+
+func (e *Engine) scan(ctx context.Context, table string, q kv.Query, yield func(Entry) bool) error {
+	s, err := backend.Select(table, q)
+	if err != nil {
+		return err
+	}
+	t, err := e.readable(ctx, table)
+	if err != nil {
+		return err
+	}
+	for key := range t.keys(s) {
+		if err := ctx.Err(); err != nil {
+			return fmt.Errorf("read entries: %w", err)
+		}
+		entry, isSelected := e.pick(ctx, t, s.Matcher, key, q.KeysOnly)
+		if !isSelected {
+			continue
+		}
+		if s.Limit--; !yield(entry) || s.Limit == 0 {
+			break
+		}
+	}
+	return nil
+}
+
+// pick reads a key if its value is selected. Most keys have one version, which tells that cheaply.
+func (e *Engine) pick(ctx context.Context, t *table, m backend.Matcher, key string, keyOnly bool) (Entry, bool) {
+	switch versions := e.core.living(t.partition(key).versions(key)); {
+	case replica.IsAbsent(versions), len(versions) == 1 && !m.MatchValue(versions[0].Value):
+		return Entry{}, false
+	case len(versions) == 1 && keyOnly:
+		return Entry{Key: key}, true
+	}
+	entry := e.read(ctx, t, key)
+	isSelected := (entry.Exists() || m.Deleted() && len(entry.Siblings) > 0) && m.MatchValue(entry.Value)
+	if keyOnly {
+		entry = Entry{Key: key, Deleted: entry.Deleted}
+	}
+	return entry, isSelected
+}

@@ -1,0 +1,109 @@
+package sim
+
+import (
+	"errors"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// rover is a watcher that goes from node to node with its last token, also in the middle of what it
+// is given, across cuts and after crashes. Whenever it has taken all, it must know what its node
+// holds. It has random numbers of its own and runs no handler: a history is the same without it.
+type rover struct {
+	w     *world
+	rand  *rand.Rand
+	table string
+	token string
+	knows map[string][]clock.Dot
+
+	at     *node
+	driver *engine.Driver
+	sub    *engine.Subscription // nil between two nodes
+}
+
+// rove lets each rover take a step.
+func (w *world) rove() {
+	if w.rovers == nil {
+		for i, table := range tables() {
+			r := rand.New(rand.NewPCG(w.options.Seed, uint64(i)))
+			w.rovers = append(w.rovers, &rover{w: w, rand: r, table: table, token: kv.SinceStart, knows: map[string][]clock.Dot{}})
+		}
+	}
+	for _, r := range w.rovers {
+		r.step()
+	}
+}
+
+func (r *rover) step() {
+	if r.sub != nil && (!r.at.isUp() || r.at.driver != r.driver || r.rand.IntN(16) == 0) {
+		r.leave()
+	}
+	if r.sub == nil && r.rand.IntN(6) == 0 {
+		r.arrive()
+	}
+	if r.sub != nil && r.rand.IntN(3) == 0 {
+		r.look()
+	}
+}
+
+func (r *rover) leave() {
+	r.sub.Close()
+	r.sub = nil
+}
+
+func (r *rover) arrive() {
+	up := r.w.up()
+	if len(up) == 0 {
+		return
+	}
+	r.at = up[r.rand.IntN(len(up))]
+	r.driver = r.at.driver
+	var others []*engine.Driver
+	for _, n := range up {
+		others = append(others, n.driver)
+	}
+	var err error
+	switch r.sub, err = r.driver.WatchSince(r.table, engine.Pattern{}, r.token, others); {
+	case err == nil:
+		r.w.counts[CountMove]++
+	case !errors.Is(err, engine.ErrNotReady) && !errors.Is(err, engine.ErrNoTable):
+		r.w.fail("%s refuses the token of a watcher of %s: %w", r.at.name, r.table, err)
+	}
+}
+
+func (r *rover) look() {
+	stays := true
+	err := r.sub.Keys(func(key string, mark kv.WatchMark, token string) bool {
+		if r.token = token; mark == kv.Restarted {
+			r.w.counts[CountReset]++
+			clear(r.knows)
+		} else if slices.Contains(keys(), key) {
+			r.knows[key], stays = r.held(key), r.rand.IntN(8) > 0
+		}
+		return stays
+	})
+	if err != nil || !stays {
+		r.leave()
+		return
+	}
+	for _, key := range keys() {
+		if held := r.held(key); !slices.Equal(held, r.knows[key]) {
+			r.w.fail("a watcher of %s that has moved to %s last saw of %s %v, the node holds %v", r.table, r.at.name, key, r.knows[key], held)
+		}
+	}
+}
+
+// held names the versions of a key that is not absent.
+func (r *rover) held(key string) (dots []clock.Dot) {
+	if versions := r.sub.Versions(key); !replica.IsAbsent(versions) {
+		for _, v := range versions {
+			dots = append(dots, v.Dot)
+		}
+	}
+	return dots
+}

@@ -1,0 +1,97 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/kvnode/kvnode/engine/changes"
+)
+
+const (
+	// resumePatience is how long a watch waits for what its token has seen, looking every resumePause.
+	resumePatience = 2 * time.Second
+	resumePause    = 20 * time.Millisecond
+	// maxToldBytes bounds the keys that a member tells another.
+	maxToldBytes = 16 << 20
+)
+
+// resumption is how a watcher gets from a position to the present: by the keys that another member
+// has told, if this node's log does not reach back so far, and then by a reader of that log.
+type resumption struct {
+	from   changes.Position
+	told   [][]byte
+	reader *changes.Reader
+}
+
+// resume returns nil when neither this node nor another can tell what has changed since a position.
+func (e *Engine) resume(ctx context.Context, t *table, from changes.Position) *resumption {
+	ctx, cancel := context.WithTimeout(ctx, resumePatience)
+	defer cancel()
+	own := func(p changes.Position) (*changes.Reader, error) { return t.awaitPosition(ctx, p) }
+	var others []func(questionFrame) replyFrame
+	for _, p := range e.core.published.Load().peers {
+		others = append(others, func(q questionFrame) replyFrame { return e.question(ctx, p, q) })
+	}
+	return t.resume(from, own, others)
+}
+
+// awaitPosition is Resume of the log, once the node has all that the position has seen.
+func (t *table) awaitPosition(ctx context.Context, p changes.Position) (*changes.Reader, error) {
+	for {
+		r, err := t.log.Resume(p)
+		if !errors.Is(err, changes.ErrAhead) || t.options.Local {
+			return r, err
+		}
+		select {
+		case <-time.After(resumePause):
+		case <-ctx.Done():
+			return nil, err
+		}
+	}
+}
+
+// resume asks the own log, and then one member after the other: a node that has just started, or has
+// taken a whole table from another, does not know which keys were deleted before.
+func (t *table) resume(from changes.Position, own func(changes.Position) (*changes.Reader, error), others []func(questionFrame) replyFrame) *resumption {
+	switch r, err := own(from); {
+	case err == nil:
+		return &resumption{reader: r}
+	case !errors.Is(err, changes.ErrForgotten) || t.options.Local:
+		return nil
+	}
+	for _, ask := range others {
+		reply := ask(questionFrame{Table: t.name, Epoch: t.epoch, Since: from.AppendBinary(nil)})
+		if reached, err := changes.ParsePosition(reply.Position); err == nil {
+			if r, err := own(reached); err == nil {
+				return &resumption{from: from.Seeing(reached), told: reply.Keys, reader: r}
+			}
+		}
+	}
+	return nil
+}
+
+// changedSince tells another member which keys have changed since a position, and where that leads.
+func (t *table) changedSince(position []byte) (reply replyFrame) {
+	from, err := changes.ParsePosition(position)
+	if err != nil {
+		return reply
+	}
+	r, err := t.log.Resume(from)
+	if err != nil {
+		return reply
+	}
+	defer r.Close()
+	for size := 0; size < maxToldBytes && len(reply.Keys) <= changes.MaxKeys; {
+		key, news, err := r.Next()
+		if err != nil {
+			break
+		}
+		if news != nil {
+			reply.Knows, reply.Position = true, r.Position().AppendBinary(nil)
+			return reply
+		}
+		reply.Keys, size = append(reply.Keys, []byte(key)), size+len(key)
+	}
+	return replyFrame{}
+}

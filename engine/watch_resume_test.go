@@ -1,0 +1,200 @@
+package engine_test
+
+import (
+	"iter"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// since returns what a watch of carts yields until it is synced, and the token after each, that of Synced too.
+func since(t *testing.T, n *enginetest.Node, token string) (news, tokens []string) {
+	t.Helper()
+	changes, err := n.WatchSince(t.Context(), "carts", engine.Pattern{}, token)
+	require.NoError(t, err)
+	for c, err := range changes {
+		switch tokens = append(tokens, c.Token); {
+		case err != nil, c.Mark == kv.Synced:
+			require.NoError(t, err)
+			return news, tokens
+		case c.Mark != "":
+			news = append(news, string(c.Mark))
+		case c.Deleted:
+			news = append(news, c.Entry.Key+" deleted")
+		default:
+			news = append(news, c.Entry.Key+"="+string(c.Entry.Value))
+		}
+	}
+	return news, tokens
+}
+
+// resumes expects these news since a token, in any order, and returns the next token.
+func resumes(t *testing.T, n *enginetest.Node, token string, want ...string) string {
+	t.Helper()
+	news, tokens := since(t, n, token)
+	require.ElementsMatch(t, want, news, "at %s", n.Name)
+	return tokens[len(tokens)-1]
+}
+
+// stocked returns three nodes with the keys quiet and gone, and a token of a.
+func stocked(t *testing.T) (*enginetest.Cluster, string) {
+	t.Helper()
+	c := open(t, "", "a", "b", "c")
+	put(t, c.Node("a"), "carts", "quiet", "0")
+	put(t, c.Node("a"), "carts", "gone", "0")
+	return c, resumes(t, c.Node("a"), kv.SinceNow)
+}
+
+func TestEveryTokenGoesOnAtEveryNodeWithExactlyWhatIsLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, token := stocked(t)
+		for _, name := range c.Names() {
+			put(t, c.Node(name), "carts", "shared", name)
+			put(t, c.Node(name), "carts", name, "1")
+		}
+		remove(t, c.Node("b"), "gone")
+		news, tokens := since(t, c.Node("b"), token)
+		require.Equal(t, []string{"a=1", "b=1", "shared=c", "c=1", "gone deleted"}, news)
+		for i := range news {
+			for _, name := range c.Names() {
+				resumes(t, c.Node(name), tokens[i], news[i+1:]...)
+			}
+		}
+	})
+}
+
+func TestAHundredThousandChangedKeysResumeAfterTenMinutesWithoutAnyOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := open(t, "", "a", "b")
+		put(t, c.Node("a"), "carts", "quiet", "0")
+		token, began := resumes(t, c.Node("a"), kv.SinceNow), time.Now()
+		putMany(t, c.Node("a"), 100_000, "1")
+		remove(t, c.Node("a"), "k7")
+		c.Crash("a")
+		c.Pass(10*time.Minute - time.Since(began))
+		news, _ := since(t, c.Node("b"), token)
+		require.Len(t, news, 100_000)
+		require.Len(t, slices.Compact(slices.Sorted(slices.Values(news))), 100_000)
+		require.False(t, slices.Contains(news, "quiet=0"))
+		require.Equal(t, "k7 deleted", news[len(news)-1])
+	})
+}
+
+func TestATokenThatIsTooOldGetsAllEntriesMarkedAsSuch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, old := stocked(t)
+		remove(t, c.Node("a"), "gone")
+		last := resumes(t, c.Node("a"), old, "gone deleted")
+		c.Pass(11 * time.Minute)
+		news, tokens := since(t, c.Node("b"), old)
+		require.Equal(t, []string{"reset", "quiet=0"}, news)
+		resumes(t, c.Node("c"), tokens[1], news...) // it does not know yet that this was all
+		resumes(t, c.Node("c"), tokens[2])
+		resumes(t, c.Node("c"), last) // age alone does no harm
+	})
+}
+
+func TestANodeThatHasJustJoinedAsksAnotherWhatWasDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, token := stocked(t)
+		remove(t, c.Node("a"), "gone")
+		put(t, c.Node("a"), "carts", "new", "1")
+		c.Pass(5 * time.Second)
+		c.StartAll("d")
+		news, tokens := since(t, c.Node("d"), token)
+		require.Equal(t, []string{"gone deleted", "new=1"}, news)
+		resumes(t, c.Node("b"), tokens[0], news...)
+		resumes(t, c.Node("b"), tokens[1])
+		c.Net().Cut([]string{"d"}, []string{"a", "b", "c"})
+		resumes(t, c.Node("d"), token, "reset", "quiet=0", "new=1")
+	})
+}
+
+func TestAWatcherThatHasSeenWhatDiedWithItsNodeGetsAllEntries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, token := stocked(t)
+		isolate(c)
+		put(t, c.Node("a"), "carts", "quiet", "lost")
+		token = resumes(t, c.Node("a"), token, "quiet=lost")
+		c.Crash("a")
+		resumes(t, c.Node("b"), token, "reset", "quiet=0", "gone=0")
+	})
+}
+
+func TestAWatchWaitsForWhatItsTokenHasSeen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, token := stocked(t)
+		isolate(c)
+		put(t, c.Node("a"), "carts", "left", "1")
+		put(t, c.Node("b"), "carts", "right", "1")
+		token = resumes(t, c.Node("a"), token, "left=1")
+		c.Net().Heal()
+		resumes(t, c.Node("b"), token, "right=1")
+	})
+}
+
+func TestTokensOutliveIncarnationsAndDoNotGrowWithThem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, token := stocked(t)
+		remove(t, c.Node("c"), "gone")
+		c.Restart("c")
+		c.Pass(3 * time.Minute)
+		require.NotEmpty(t, eventsOf(c, "b", engine.EventRetired))
+		next := resumes(t, c.Node("b"), token, "gone deleted")
+		require.Len(t, next, len(token))
+		c.StartAll("d")
+		resumes(t, c.Node("d"), next)
+		resumes(t, c.Node("d"), token, "gone deleted")
+	})
+}
+
+func TestConflictsComeAgainOnlyWhenTheirJudgeHasChanged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := open(t, "union", "a", "b")
+		put(t, c.Node("a"), "carts", "quiet", "0")
+		fork(t, c.Node("a"), "k", "x", "y")
+		token := resumes(t, c.Node("a"), kv.SinceStart, "reset", "quiet=0", "k=x,y")
+		resumes(t, c.Node("b"), token)
+		_, err := c.Node("a").Disable(t.Context(), "carts")
+		require.NoError(t, err)
+		resumes(t, c.Node("a"), resumes(t, c.Node("b"), token, "k=y"))
+	})
+}
+
+func TestAVisibleDeleteComesOnceAndANewTableOfTheNameWhole(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, token := stocked(t)
+		a := c.Node("a")
+		require.NoError(t, a.DropTable(t.Context(), "carts"))
+		_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{Deletes: engine.VisibleDeletes})
+		require.NoError(t, err)
+		put(t, a, "carts", "k", "1")
+		token = resumes(t, a, token, "reset", "k=1")
+		remove(t, a, "k")
+		token = resumes(t, a, token, "k deleted")
+		c.Pass(time.Minute)
+		resumes(t, c.Node("b"), token)
+	})
+}
+
+func TestAWatchThatSelectsNothingKeepsItsTokenYoung(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, token := stocked(t)
+		changes, err := c.Node("a").WatchSince(t.Context(), "carts", engine.Pattern{Key: "quiet"}, token)
+		require.NoError(t, err)
+		next, stop := iter.Pull2(changes)
+		defer stop()
+		_, _, _ = next()
+		remove(t, c.Node("b"), "gone")
+		progress, _, _ := next()
+		require.Equal(t, kv.Progressed, progress.Mark)
+		resumes(t, c.Node("c"), progress.Token)
+	})
+}

@@ -1,0 +1,143 @@
+package backend
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"strings"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// ErrCountOfPage refuses to count behind a page.
+var ErrCountOfPage = fmt.Errorf("%w: a count has no pages; narrow it by from or to", kv.ErrBadToken)
+
+// Order is the way in which a query goes through the keys. A page's token begins with it.
+type Order byte
+
+// The orders.
+const (
+	Ascending Order = iota
+	Descending
+	AnyOrder
+)
+
+// Compare orders two keys: against their bytes when descending, otherwise by them.
+func (o Order) Compare(a, b string) int {
+	if o == Descending {
+		a, b = b, a
+	}
+	return strings.Compare(a, b)
+}
+
+func orderOf(q kv.Query) Order {
+	switch {
+	case q.Reverse:
+		return Descending
+	case q.AnyOrder:
+		return AnyOrder
+	}
+	return Ascending
+}
+
+// Range is the keys from From on that are less than To. An empty To is no bound.
+type Range struct{ From, To string }
+
+// Has says whether a key is in the range.
+func (r Range) Has(key string) bool { return key >= r.From && (r.To == "" || key < r.To) }
+
+// After returns what is left of the range behind a key, in the order of the keys or against it.
+func (r Range) After(key string, o Order) Range {
+	switch {
+	case key == "":
+		return r
+	case o == Descending:
+		return r.within(Range{To: key})
+	}
+	return r.within(Range{From: key + "\x00"})
+}
+
+func (r Range) within(other Range) Range {
+	if r.To == "" || other.To != "" && other.To < r.To {
+		r.To = other.To
+	}
+	return Range{From: max(r.From, other.From), To: r.To}
+}
+
+// beginningWith returns the range of the keys that have a prefix.
+func beginningWith(prefix string) Range {
+	for end := []byte(prefix); len(end) > 0; end = end[:len(end)-1] {
+		if end[len(end)-1]++; end[len(end)-1] != 0 {
+			return Range{From: prefix, To: string(end)}
+		}
+	}
+	return Range{From: prefix}
+}
+
+// Selection is a compiled kv.Query.
+type Selection struct {
+	Matcher
+
+	// Range has all keys that are selected.
+	Range Range
+	Order Order
+	// Last is the last key of the page before; empty for the first page.
+	Last string
+	// Limit is the most entries, never 0.
+	Limit int
+}
+
+// Select compiles a query of a table. Errors: kv.ErrBadPattern, kv.ErrBadToken.
+func Select(table string, q kv.Query) (Selection, error) {
+	m, err := Compile(q.Pattern)
+	switch {
+	case err != nil:
+		return Selection{}, err
+	case q.Limit < 0:
+		return Selection{}, fmt.Errorf("%w: the limit is %d: give a positive one, or 0 for all", kv.ErrBadPattern, q.Limit)
+	case q.To != "" && q.From > q.To:
+		return Selection{}, fmt.Errorf("%w: from %.64q comes after to %.64q: from is the lesser key, also in reverse", kv.ErrBadPattern, q.From, q.To)
+	case q.Limit == 0:
+		q.Limit = math.MaxInt
+	}
+	s := Selection{Matcher: m, Order: orderOf(q), Limit: q.Limit}
+	s.Range = Range{From: q.From, To: q.To}.within(beginningWith(q.Prefix)).within(beginningWith(m.Prefix()))
+	s.Last, err = lastKey(table, q)
+	return s, err
+}
+
+func lastKey(table string, q kv.Query) (string, error) {
+	if q.After == "" {
+		return "", nil
+	}
+	b, err := PageToken.Unwrap(table, q.After)
+	switch {
+	case err != nil:
+		return "", err
+	case len(b) == 0 || Order(b[0]) != orderOf(q):
+		return "", fmt.Errorf("%w: its page was read in another order; ask as for that page", kv.ErrBadToken)
+	}
+	return string(b[1:]), nil
+}
+
+// EachOfPage hands the entries of one page to take, and returns the token of the next page if there
+// is one.
+func EachOfPage(ctx context.Context, s kv.Scanner, table string, q kv.Query, take func(kv.Entry) error) (next string, err error) {
+	limit, taken, last := q.Limit, 0, ""
+	if limit > 0 && limit < math.MaxInt {
+		q.Limit++ // to see whether anything follows
+	}
+	for e, err := range s.Scan(ctx, table, q) {
+		if err != nil {
+			return "", err
+		}
+		if taken > 0 && taken == limit {
+			return PageToken.Wrap(table, append([]byte{byte(orderOf(q))}, last...)), nil
+		}
+		if err := take(e); err != nil {
+			return "", err
+		}
+		taken, last = taken+1, e.Key
+	}
+	return "", nil
+}
