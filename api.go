@@ -26,6 +26,16 @@ type (
 	Pattern = kv.Pattern
 	// Change is one step of a watched key.
 	Change = kv.Change
+	// WatchMark is what a watch says of itself.
+	WatchMark = kv.WatchMark
+	// Query selects entries by pattern, prefix and range, a page at a time; see [kv.Query].
+	Query = kv.Query
+	// Page is some of the entries that a Query selects.
+	Page = kv.Page
+	// Explanation is how a key stands in the cluster.
+	Explanation = kv.Explanation
+	// Holding is what one member has of a key.
+	Holding = kv.Holding
 	// Counted is the outcome of Incr.
 	Counted = kv.Counted
 	// UpdateFunc returns the next value of a key, given what is there.
@@ -245,6 +255,7 @@ var (
 	ErrBadPluginName  = kv.ErrBadPluginName
 	ErrBadBackup      = kv.ErrBadBackup
 	ErrBadTTL         = kv.ErrBadTTL
+	ErrBadToken       = kv.ErrBadToken
 )
 
 // Errors about what is there.
@@ -339,3 +350,12 @@ func plain(report []byte) []byte {
 
 // Tag returns what of a context names the versions that stand at the key; see [kv.Tag].
 func Tag(context string) string { return kv.Tag(context) }
+
+// What WatchSince takes in place of a token, and the marks that it yields; see [kv.Resumer].
+const (
+	SinceNow   = kv.SinceNow
+	SinceStart = kv.SinceStart
+	Restarted  = kv.Restarted
+	Synced     = kv.Synced
+	Progressed = kv.Progressed
+)

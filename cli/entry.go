@@ -26,7 +26,7 @@ type numberJSON struct {
 }
 
 func newEntryJSON(e kv.Entry) entryJSON {
-	j := entryJSON{EntryJSON: rest.NewEntryJSON(e)}
+	j := entryJSON{EntryJSON: rest.NewEntryJSON(e).OrAbsent()}
 	if len(e.Siblings) > 1 && !e.Deleted {
 		j.ValueSHA256 = hashOf(e.Value)
 	}

@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,13 +15,11 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// rowsTogether is how many rows of a match are aligned with each other; more would have to wait in memory.
-const rowsTogether = 1000
-
 func (sh *shell) getCommand() *cli.Command {
 	return withExamples(&cli.Command{
-		Name: "get", Usage: "print the value of a key", ArgsUsage: "TABLE KEY",
-		Description: "Without a terminal the value is printed byte for byte, with nothing added.",
+		Name: "get", Usage: "print the value of a key, or the entries of several", ArgsUsage: "TABLE KEY...",
+		Description: "Without a terminal the value is printed byte for byte, with nothing added. " +
+			"Several keys are printed as 'kvnode match' does, in the order given; if one is absent the exit code is 3.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "siblings", Usage: "print all its versions, and the time that it has left"},
 			&cli.BoolFlag{Name: "number", Usage: "print the number that 'kvnode incr' has counted"},
@@ -31,12 +29,15 @@ func (sh *shell) getCommand() *cli.Command {
 }
 
 func (sh *shell) get(c *cli.Context) error {
-	args, err := operands(c, "TABLE KEY")
+	args, err := operands(c, "TABLE KEY...")
 	if err != nil {
 		return err
 	}
 	if c.Bool("number") && c.Bool("siblings") {
 		return usagef("--number and --siblings exclude each other")
+	}
+	if len(args) > 2 {
+		return sh.getMany(c, args[0], args[1:])
 	}
 	table, key := args[0], args[1]
 	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
@@ -49,6 +50,28 @@ func (sh *shell) get(c *cli.Context) error {
 			return failed
 		}
 		return sh.showEntry(c, e)
+	})
+}
+
+// getMany prints a row for each key.
+func (sh *shell) getMany(c *cli.Context, table string, keys []string) error {
+	if c.Bool("number") || c.Bool("siblings") {
+		return usagef("--number and --siblings are for one key; with --output json several come with their siblings")
+	}
+	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+		entries, err := client.GetMany(ctx, table, keys)
+		printer := sh.newEntryPrinter(c)
+		for i := 0; err == nil && i < len(entries); i++ {
+			err = printer.add(entries[i])
+		}
+		if err = errors.Join(err, printer.table.flush()); err != nil {
+			return &placed{step: "get from " + quoted(table), table: table, err: err}
+		}
+		if absent := slices.DeleteFunc(entries, kv.Entry.Exists); len(absent) > 0 {
+			step := fmt.Sprintf("get from %s: %d of %d keys, the first of them %s", quoted(table), len(absent), len(keys), quoted(absent[0].Key))
+			return &placed{step: step, table: table, key: absent[0].Key, err: kv.ErrNotFound}
+		}
+		return nil
 	})
 }
 
@@ -131,153 +154,4 @@ func fillVersion(w *grid, name string, v kv.Version) {
 	if !v.Expires.IsZero() {
 		w.row("", "expires "+v.Expires.Format(time.RFC3339Nano))
 	}
-}
-
-func (sh *shell) matchCommand() *cli.Command {
-	return withExamples(&cli.Command{
-		Name: "match", Usage: "print the entries whose key and value match", ArgsUsage: "TABLE [KEYPATTERN [VALUEPATTERN]]",
-		Description: "A pattern is a glob: '*', '?', '[a-z]', and '\\' quotes; an empty one, or none, matches everything, as '*' does. A value pattern that begins with '{' or '[' is a part of a JSON value, in which\n" +
-			"\"_\" matches anything. With --output json each line is an entry, as 'kvnode put --from' takes it, conflicts with their siblings.",
-		Flags:  []cli.Flag{&cli.BoolFlag{Name: "deleted", Usage: "also the conflicts of which the handler, or the policy, decided that the key goes: for an export of all there is"}},
-		Action: sh.match,
-	}, "kvnode match carts 'a*'", "kvnode match carts '*' --deleted --output json")
-}
-
-func (sh *shell) match(c *cli.Context) error {
-	args, err := operands(c, "TABLE [KEYPATTERN] [VALUEPATTERN]")
-	if err != nil {
-		return err
-	}
-	isJSON := c.String("output") == "json"
-	pattern := kv.Pattern{Key: args[1], Value: args[2], Deleted: c.Bool("deleted") || isJSON}
-	return sh.stream(c, func(ctx context.Context, client *rest.Client) error {
-		entries := &entryPrinter{sh: sh, json: isJSON, deleted: c.Bool("deleted"), table: newGrid(sh.stdout)}
-		err := entries.addAll(client.Match(ctx, args[0], pattern))
-		if errors.Is(err, rest.ErrOlderNode) && !entries.deleted {
-			pattern.Deleted = false
-			err = entries.addAll(client.Match(ctx, args[0], pattern))
-		}
-		if err != nil {
-			return errors.Join(fmt.Errorf("match in %s: %w", quoted(args[0]), err), entries.end())
-		}
-		entries.header()
-		if entries.left > 0 {
-			sh.say("left out: %s of which it was decided that the key goes; --deleted prints them too", counted(entries.left, "conflict"))
-		}
-		return entries.end()
-	})
-}
-
-// entryPrinter prints entries as they come.
-type entryPrinter struct {
-	sh    *shell
-	json  bool
-	table *grid
-	rows  int
-	// deleted says to print also conflicts that were decided to be deletes; left counts those that are not printed.
-	deleted bool
-	left    int
-}
-
-func (p *entryPrinter) addAll(entries iter.Seq2[kv.Entry, error]) error {
-	for e, err := range entries {
-		switch {
-		case err != nil:
-			return err
-		case e.Deleted && !p.deleted:
-			p.left++
-			continue
-		}
-		if err := p.add(e); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (p *entryPrinter) add(e kv.Entry) error {
-	if p.json {
-		return p.sh.showLine(newEntryJSON(e))
-	}
-	p.header()
-	p.table.row(cell(e.Key), shownValue(e), e.State)
-	if p.rows++; p.rows%rowsTogether == 0 {
-		return p.end()
-	}
-	return nil
-}
-
-// header comes before the first row, and alone where there is none.
-func (p *entryPrinter) header() {
-	if p.rows == 0 && !p.json {
-		p.table.row("KEY", "VALUE", "STATE")
-	}
-}
-
-func (p *entryPrinter) end() error { return p.table.flush() }
-
-func (sh *shell) watchCommand() *cli.Command {
-	return withExamples(&cli.Command{
-		Name: "watch", Usage: "print the changes of keys as they happen", ArgsUsage: "TABLE [KEYPATTERN [VALUEPATTERN]]", Description: jsonLines,
-		Flags:  []cli.Flag{&cli.IntFlag{Name: "count", Usage: "end after this many `CHANGES`", DefaultText: "never"}},
-		Action: sh.watch,
-	}, "kvnode watch carts 'a*'", "kvnode watch carts --count 1 --output json")
-}
-
-func (sh *shell) watch(c *cli.Context) error {
-	args, err := operands(c, "TABLE [KEYPATTERN] [VALUEPATTERN]")
-	if err != nil {
-		return err
-	}
-	pattern := kv.Pattern{Key: "*", Value: args[2]}
-	if args[1] != "" {
-		pattern.Key = args[1]
-	}
-	return sh.stream(c, func(ctx context.Context, client *rest.Client) error {
-		err := sh.follow(ctx, c, client, args[0], pattern)
-		if errors.Is(ctx.Err(), context.Canceled) {
-			err = nil // an interrupt is how a watch ends
-		}
-		return err
-	})
-}
-
-func (sh *shell) follow(ctx context.Context, c *cli.Context, client *rest.Client, table string, pattern kv.Pattern) error {
-	changes, err := client.Watch(ctx, table, pattern)
-	if err != nil {
-		return fmt.Errorf("watch %s: %w", quoted(table), err)
-	}
-	sh.say("watching %s: interrupt to end", table)
-	seen := 0
-	for change, err := range changes {
-		if err != nil {
-			return fmt.Errorf("watch %s: %w", quoted(table), err)
-		}
-		if err := sh.showChange(c, change); err != nil {
-			return err
-		}
-		if seen++; seen == c.Int("count") {
-			break
-		}
-	}
-	return nil
-}
-
-// siblingsEnd ends the line of a key with siblings. A value that ends so is quoted.
-const siblingsEnd = " siblings)"
-
-// showChange prints a change: for people so that the key ends at the first space, unless it is quoted, and the value with the line.
-func (sh *shell) showChange(c *cli.Context, change kv.Change) error {
-	if c.String("output") == "json" {
-		return sh.showLine(rest.NewChangeJSON(change))
-	}
-	line := "delete " + word(change.Entry.Key)
-	if !change.Deleted {
-		line = "put " + word(change.Entry.Key) + " " + shown(change.Entry.Value, func(s string) bool { return isTidy(s) && !strings.HasSuffix(s, siblingsEnd) })
-	}
-	if len(change.Entry.Siblings) > 1 {
-		line += fmt.Sprintf(" (%s, %d%s", change.Entry.State, len(change.Entry.Siblings), siblingsEnd)
-	}
-	_, err := fmt.Fprintln(sh.stdout, line)
-	return asOutput(err)
 }

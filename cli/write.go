@@ -44,7 +44,15 @@ func (sh *shell) putCommand() *cli.Command {
 
 func (sh *shell) delCommand() *cli.Command {
 	return withExamples(&cli.Command{
-		Name: "del", Usage: "delete keys; an absent one is no error", ArgsUsage: "TABLE KEY...", Flags: writeFlags(), Action: sh.del,
+		Name: "del", Usage: "delete keys; an absent one is no error", ArgsUsage: "TABLE KEY... | TABLE --match PATTERN",
+		Description: "With --match, --prefix or --json-key it first says how many keys that is, and asks. Without a terminal it needs --yes.",
+		Flags: writeFlags(
+			&cli.StringFlag{Name: "match", Usage: "the keys that this `PATTERN` selects, as in 'kvnode match'"},
+			prefixFlag(),
+			jsonKeyFlag(),
+			&cli.BoolFlag{Name: "yes", Usage: "do not ask"},
+		),
+		Action: sh.del,
 	}, "kvnode del carts alice bob", "kvnode del carts -- -alice")
 }
 
@@ -82,6 +90,9 @@ func (sh *shell) del(c *cli.Context) error {
 	opts, err := sh.writeOptions(c)
 	if err != nil {
 		return err
+	}
+	if c.IsSet("match") || c.IsSet("prefix") || c.IsSet("json-key") {
+		return sh.delMatching(c, opts)
 	}
 	args, err := operands(c, "TABLE KEY...")
 	if err != nil {

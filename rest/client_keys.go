@@ -2,11 +2,8 @@ package rest
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"iter"
 	"net/http"
 	"net/url"
 	"slices"
@@ -16,9 +13,6 @@ import (
 
 	"github.com/kvnode/kvnode/kv"
 )
-
-// maxSilence is how long a watch may say nothing: four heartbeats.
-const maxSilence = time.Minute
 
 // WriteOption changes one write of a Client.
 type WriteOption func(*writeOptions)
@@ -152,110 +146,4 @@ func (c *Client) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 		err = fmt.Errorf("%w: the handler decided to delete it", kv.ErrNotFound)
 	}
 	return e, err
-}
-
-// Match reads the matching entries one after the other. An entry without a conflict has no Siblings here. An empty key pattern matches every
-// key, as "*" does.
-func (c *Client) Match(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Entry, error] {
-	return func(yield func(kv.Entry, error) bool) {
-		r := streamRequest(tablePath(table, "/entries"), p)
-		r.header.Set(headerBase, "true")
-		if p.Deleted {
-			r.query.Set("deleted", "true")
-		}
-		resp, err := c.send(ctx, r)
-		if complainsOf(err, `unknown query parameter "deleted"`) {
-			err = fmt.Errorf("%w; it leaves out the conflicts that were decided to be deletes", ErrOlderNode)
-		}
-		if err != nil {
-			yield(kv.Entry{}, err)
-			return
-		}
-		defer hangUp(resp)
-		lines := json.NewDecoder(resp.Body)
-		for {
-			e, err := c.nextEntry(ctx, lines)
-			if errors.Is(err, io.EOF) || !yield(e, err) || err != nil {
-				return
-			}
-		}
-	}
-}
-
-// nextEntry returns io.EOF, unwrapped, only at the end of a whole answer.
-func (c *Client) nextEntry(ctx context.Context, lines *json.Decoder) (kv.Entry, error) {
-	var line struct {
-		EntryJSON
-
-		Error *ErrorJSON `json:"error"`
-	}
-	switch err := lines.Decode(&line); {
-	case errors.Is(err, io.EOF):
-		return kv.Entry{}, io.EOF
-	case err != nil:
-		return kv.Entry{}, c.unreachable(ctx, err)
-	case line.Error != nil:
-		return kv.Entry{}, line.Error.err()
-	default:
-		return line.Entry()
-	}
-}
-
-// Watch subscribes to the changes of the matching keys. It has subscribed when it returns: a write that begins afterwards is seen. The
-// subscription ends with ctx or with the iteration, which the caller must begin or else end ctx; the last step is the error that ended it.
-func (c *Client) Watch(ctx context.Context, table string, p kv.Pattern) (iter.Seq2[kv.Change, error], error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	resp, err := c.send(ctx, streamRequest(tablePath(table, "/watch"), p)) //nolint:bodyclose // the iteration closes it
-	if err != nil {
-		cancel(nil)
-		return nil, err
-	}
-	lines := json.NewDecoder(resp.Body)
-	if _, _, err := c.nextChange(ctx, table, lines); err != nil {
-		hangUp(resp)
-		cancel(nil)
-		return nil, err
-	}
-	return func(yield func(kv.Change, error) bool) {
-		defer cancel(nil)
-		defer hangUp(resp)
-		silence := time.AfterFunc(maxSilence, func() { cancel(fmt.Errorf("%w: nothing heard for %s", ErrUnreachable, maxSilence)) })
-		defer silence.Stop()
-		for {
-			change, alive, err := c.nextChange(ctx, table, lines)
-			silence.Reset(maxSilence)
-			if !alive && (!yield(change, err) || err != nil) {
-				return
-			}
-		}
-	}, nil
-}
-
-// nextChange reads one line; alive says that it is only a sign of life.
-func (c *Client) nextChange(ctx context.Context, table string, lines *json.Decoder) (change kv.Change, alive bool, err error) {
-	var line ChangeJSON
-	if err := lines.Decode(&line); err != nil {
-		err = c.unreachable(ctx, err)
-		if ctx.Err() == nil {
-			err = fmt.Errorf("the watch broke off, because the node ended or this reader did not keep up; read the entries, and watch again: %w", err)
-		}
-		return change, false, err
-	}
-	switch {
-	case line.Error != nil:
-		return change, false, line.Error.err()
-	case line.Entry == nil:
-		return change, true, nil
-	default:
-		e, err := line.Entry.Entry()
-		return kv.Change{Table: table, Entry: e, Deleted: line.Type == "delete"}, false, err
-	}
-}
-
-func streamRequest(path string, p kv.Pattern) request {
-	query := url.Values{"key": {p.Key}}
-	if p.Value != "" {
-		query.Set("value", p.Value)
-	}
-	return request{method: http.MethodGet, path: path, query: query, header: http.Header{"Accept": {typeNDJSON}}}
 }

@@ -1,10 +1,8 @@
 package rest
 
 import (
-	"bufio"
 	"fmt"
 	"net/http"
-	"strings"
 
 	"github.com/kvnode/kvnode/kv"
 )
@@ -19,7 +17,7 @@ type EntriesJSON struct {
 	Entries []EntryJSON `json:"entries"`
 }
 
-// KeysJSON is the body of a batch of deletes.
+// KeysJSON is the body of a batch of deletes or reads.
 type KeysJSON struct {
 	Keys []KeyJSON `json:"keys"`
 }
@@ -38,138 +36,6 @@ func shownTo(r *http.Request, e kv.Entry) EntryJSON {
 		e.Base, e.New = nil, false
 	}
 	return NewEntryJSON(e)
-}
-
-func patternOf(r *http.Request) kv.Pattern {
-	query := r.URL.Query()
-	p := kv.Pattern{Key: "*", Value: query.Get("value")}
-	if query.Has("key") {
-		p.Key = query.Get("key")
-	}
-	return p
-}
-
-// match streams the matching entries: as lines when NDJSON is accepted, and otherwise as one JSON document.
-func (s *Server) match(w *tracked, r *http.Request) error {
-	deleted, err := boolParam(r, "deleted")
-	if err != nil {
-		return err
-	}
-	pattern := patternOf(r)
-	pattern.Deleted = deleted
-	stream := newEntryStream(w, r)
-	for e, err := range s.store.Match(r.Context(), r.PathValue("table"), pattern) {
-		if err == nil {
-			err = r.Context().Err()
-		}
-		if err != nil {
-			return stream.fail(err)
-		}
-		if r.Method == http.MethodHead {
-			break
-		}
-		if err := s.writeEntry(stream, e); err != nil {
-			return err
-		}
-	}
-	if r.Method == http.MethodHead {
-		stream.begin()
-		w.WriteHeader(http.StatusOK)
-		return nil
-	}
-	return stream.end()
-}
-
-// writeEntry adds an entry, which takes room until the client has taken it.
-func (s *Server) writeEntry(stream *entryStream, e kv.Entry) error {
-	size := lineBytes(e)
-	if err := s.room.take(stream.r.Context(), size); err != nil {
-		return stream.fail(err)
-	}
-	defer s.room.give(size)
-	return stream.add(e)
-}
-
-// entryStream writes entries as they come. Nothing is sent before the first one, so that an early error is still an HTTP status.
-type entryStream struct {
-	w     *tracked
-	r     *http.Request
-	buf   *bufio.Writer
-	lines bool
-	begun bool
-}
-
-func newEntryStream(w *tracked, r *http.Request) *entryStream {
-	return &entryStream{w: w, r: r, buf: bufio.NewWriterSize(w, 32<<10), lines: strings.Contains(r.Header.Get("Accept"), typeNDJSON)}
-}
-
-func (s *entryStream) begin() string {
-	if s.begun {
-		return ","
-	}
-	s.begun = true
-	s.w.Header().Set("X-Content-Type-Options", "nosniff")
-	if s.lines {
-		s.w.Header().Set("Content-Type", typeNDJSON)
-	} else {
-		s.w.Header().Set("Content-Type", "application/json")
-	}
-	return `{"entries":[`
-}
-
-func (s *entryStream) add(e kv.Entry) error {
-	line, err := encodeJSON(brief(shownTo(s.r, e)))
-	if err != nil {
-		return err
-	}
-	separator := s.begin()
-	if !s.lines {
-		line = append([]byte(separator), line[:len(line)-1]...)
-	}
-	return s.write(line)
-}
-
-func (s *entryStream) write(p []byte) error {
-	if _, err := s.buf.Write(p); err != nil {
-		return fmt.Errorf("write entry: %w", err)
-	}
-	return nil
-}
-
-// fail ends the stream early. Lines say why in a last line; a document cannot and is cut.
-func (s *entryStream) fail(err error) error {
-	if !s.begun || !s.lines {
-		return err
-	}
-	line, encodeErr := encodeJSON(ChangeJSON{Type: "end", Error: newErrorJSON(err)})
-	if encodeErr != nil {
-		return encodeErr
-	}
-	if err := s.write(line); err != nil {
-		return err
-	}
-	return s.flush()
-}
-
-func (s *entryStream) end() error {
-	if !s.lines {
-		tail := "]}\n"
-		if !s.begun {
-			tail = s.begin() + tail
-		}
-		if err := s.write([]byte(tail)); err != nil {
-			return err
-		}
-	}
-	s.begin()
-	return s.flush()
-}
-
-func (s *entryStream) flush() error {
-	if err := s.buf.Flush(); err != nil {
-		return fmt.Errorf("write entries: %w", err)
-	}
-	return nil
 }
 
 // putEntries stores many entries at once.
@@ -197,17 +63,24 @@ func (s *Server) putEntries(w *tracked, r *http.Request) error {
 
 // deleteEntries deletes many keys at once.
 func (s *Server) deleteEntries(w *tracked, r *http.Request) error {
-	var body KeysJSON
-	if err := readJSON(w, r, maxBatchBytes, false, &body); err != nil {
-		return err
-	}
-	keys, err := keysOf(body.Keys)
+	keys, err := readKeys(w, r)
 	if err != nil {
 		return err
 	}
 	return s.writeMany(w, r, keys, func(opts []kv.WriteOption) (kv.Written, error) {
 		return s.store.Delete(r.Context(), r.PathValue("table"), keys, opts...)
 	})
+}
+
+func readKeys(w *tracked, r *http.Request) ([]string, error) {
+	var body KeysJSON
+	if err := readJSON(w, r, maxBatchBytes, false, &body); err != nil {
+		return nil, err
+	}
+	if len(body.Keys) > kv.MaxBatch {
+		return nil, fmt.Errorf("%w: %d keys, at most %d", ErrRequestTooLarge, len(body.Keys), kv.MaxBatch)
+	}
+	return keysOf(body.Keys)
 }
 
 // writeMany is what putting and deleting many keys have in common.

@@ -85,6 +85,7 @@ func storeProblems() []Problem {
 		{kv.ErrBadSiblings, "bad_siblings", http.StatusBadRequest, ExitError},
 		{kv.ErrBadCheck, "bad_check", http.StatusUnprocessableEntity, ExitError},
 		{kv.ErrBadTTL, "bad_ttl", http.StatusBadRequest, ExitUsage},
+		{kv.ErrBadToken, "bad_token", http.StatusBadRequest, ExitUsage},
 		{kv.ErrBadBackup, "bad_backup", http.StatusUnprocessableEntity, ExitError},
 
 		{kv.ErrNotFound, "not_found", http.StatusNotFound, ExitNotFound},

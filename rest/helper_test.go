@@ -174,7 +174,9 @@ func (c *checker) copy(w http.ResponseWriter, body io.Reader, lines bool) {
 			c.t.Errorf("line %s: %s", raw, err)
 		}
 		schema := schemas["Entry"]
-		if _, ok := line["type"]; ok {
+		if line["type"] == "next" {
+			schema = schemas["Next"]
+		} else if _, ok := line["type"]; ok {
 			schema = schemas["Change"]
 		} else if _, ok := line["level"]; ok {
 			schema = schemas["LogLine"]

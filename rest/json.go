@@ -44,6 +44,8 @@ type EntryJSON struct {
 	TTLMillis int64     `json:"ttl_ms,omitempty"`
 	// Persistent says that the key stays although its table has a time to live.
 	Persistent bool `json:"persistent,omitempty"`
+	// Absent says that a key which was asked for by name has no version.
+	Absent bool `json:"absent,omitempty"`
 }
 
 // VersionJSON is a kv.Version in JSON; without a value it is a delete.
@@ -64,10 +66,13 @@ type VersionJSON struct {
 
 // ChangeJSON is one line of a watch.
 type ChangeJSON struct {
-	// Type is ready (once, first), put, delete, heartbeat, or end (the last line, with the reason).
+	// Type is ready (once, first), put, delete, heartbeat, or end (the last line, with the reason). A watch
+	// that was given a token has the kv.WatchMark too.
 	Type  string     `json:"type"`
 	Entry *EntryJSON `json:"entry,omitempty"`
 	Error *ErrorJSON `json:"error,omitempty"`
+	// Token lets a watch go on after this line.
+	Token string `json:"token,omitempty"`
 }
 
 // ErrorJSON is the body of every answer that is an error.
@@ -139,6 +144,14 @@ func NewEntryJSON(e kv.Entry) EntryJSON {
 	return j
 }
 
+// OrAbsent returns the entry, or what is left to say of a key that has no version.
+func (j EntryJSON) OrAbsent() EntryJSON {
+	if j.Deleted && len(j.Siblings) == 0 {
+		return EntryJSON{KeyJSON: j.KeyJSON, Context: j.Context, Absent: true}
+	}
+	return j
+}
+
 // Entry decodes an entry; the error wraps ErrBadRequest.
 func (j EntryJSON) Entry() (kv.Entry, error) {
 	key, err := j.key()
@@ -153,7 +166,7 @@ func (j EntryJSON) Entry() (kv.Entry, error) {
 	if err != nil {
 		return kv.Entry{}, err
 	}
-	e := kv.Entry{Key: key, Value: value, Deleted: j.Deleted, State: j.State, Siblings: siblings, Context: j.Context, Reason: j.Reason, Conflict: j.Conflict, New: j.New}
+	e := kv.Entry{Key: key, Value: value, Deleted: j.Deleted || j.Absent, State: j.State, Siblings: siblings, Context: j.Context, Reason: j.Reason, Conflict: j.Conflict, New: j.New}
 	e.Expires, e.TTL, e.Persistent = j.Expires, time.Duration(j.TTLMillis)*time.Millisecond, j.Persistent
 	if j.Base != nil {
 		base, err := j.Base.version()
@@ -203,9 +216,12 @@ func newKVJSON(item kv.KV) EntryJSON {
 
 // NewChangeJSON encodes a change. It shares the entry's bytes.
 func NewChangeJSON(c kv.Change) ChangeJSON {
+	if c.Mark != "" {
+		return ChangeJSON{Type: string(c.Mark), Token: c.Token}
+	}
 	e := NewEntryJSON(c.Entry)
 	e.Base, e.New = nil, false
-	j := ChangeJSON{Type: "put", Entry: &e}
+	j := ChangeJSON{Type: "put", Entry: &e, Token: c.Token}
 	if c.Deleted {
 		j.Type = "delete"
 	}

@@ -209,10 +209,10 @@ func TestWatchThatDoesNotKeepUpIsToldSo(t *testing.T) {
 	store, addr := table(t)
 	changes, err := newPlainClient(t, addr).Watch(t.Context(), "t", kv.Pattern{Key: "*"})
 	require.NoError(t, err)
-	for batch := range 4 { // more than sockets take, and the engine remembers for watches
+	for batch := range 14 { // more than sockets take, and the engine remembers for watches
 		kvs := make([]kv.KV, 10_000)
 		for i := range kvs {
-			kvs[i].Key = fmt.Sprintf("%d%0*d", batch, kv.MaxKeyBytes-1, i)
+			kvs[i].Key = fmt.Sprintf("%02d%0*d", batch, kv.MaxKeyBytes>>(batch/2)-2, i)
 		}
 		_, err = store.Put(t.Context(), "t", kvs)
 		require.NoError(t, err)

@@ -257,28 +257,23 @@ paths:
       description: |
         Entries without a conflict come without `siblings`. With `Accept: application/x-ndjson` the answer is one Entry a
         line; when it has to end early, the last line is `{"type":"end","error":{...}}`. Otherwise it is one JSON document,
-        which is cut in that case.
-      parameters:
+        which is cut in that case. When `limit` leaves entries out, the document has `next`, and the last line is a Next.
+        An ordered_set comes in the order of its keys, a set in one that is the same at all nodes.
+      parameters: &pageParameters
         - {$ref: "#/components/parameters/keyPattern"}
+        - {$ref: "#/components/parameters/jsonKey"}
         - {$ref: "#/components/parameters/valuePattern"}
+        - {$ref: "#/components/parameters/deleted"}
+        - {$ref: "#/components/parameters/prefix"}
+        - {$ref: "#/components/parameters/from"}
+        - {$ref: "#/components/parameters/to"}
+        - {$ref: "#/components/parameters/limit"}
+        - {$ref: "#/components/parameters/reverse"}
+        - {$ref: "#/components/parameters/keysOnly"}
+        - {$ref: "#/components/parameters/after"}
         - {$ref: "#/components/parameters/base"}
-        - name: deleted
-          in: query
-          description: Also the conflicts of which the handler, or the policy, decided that the key goes
-          schema: {type: boolean}
       responses:
-        "200":
-          description: The entries
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [entries]
-                additionalProperties: false
-                properties:
-                  entries: {type: array, items: {$ref: "#/components/schemas/Entry"}}
-            application/x-ndjson:
-              schema: {type: string}
+        "200": {$ref: "#/components/responses/Entries"}
         default: {$ref: "#/components/responses/Problem"}
     post:
       operationId: putEntries
@@ -318,7 +313,7 @@ paths:
       parameters:
         - {$ref: "#/components/parameters/ack"}
         - {$ref: "#/components/parameters/previous"}
-      requestBody:
+      requestBody: &keysBody
         required: true
         content:
           application/json:
@@ -329,6 +324,66 @@ paths:
               properties:
                 keys: {type: array, items: {$ref: "#/components/schemas/Key"}}
       responses: *writeResponses
+  /v1/tables/{table}/entries/delete-matching:
+    parameters: [{$ref: "#/components/parameters/table"}]
+    post:
+      operationId: deleteMatching
+      summary: Delete the keys that match, 10,000 at a time; it needs `key` or `json_key`
+      parameters:
+        - {$ref: "#/components/parameters/keyPattern"}
+        - {$ref: "#/components/parameters/jsonKey"}
+        - {$ref: "#/components/parameters/ack"}
+      responses:
+        "200": {$ref: "#/components/responses/Count"}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/tables/{table}/entries/get:
+    parameters: [{$ref: "#/components/parameters/table"}]
+    post:
+      operationId: getEntries
+      summary: Read up to 10,000 keys; each has an entry, in their order, which may say `absent`
+      parameters:
+        - {$ref: "#/components/parameters/siblings"}
+        - {$ref: "#/components/parameters/base"}
+      requestBody: *keysBody
+      responses:
+        "200": {$ref: "#/components/responses/Entries"}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/tables/{table}/scan:
+    parameters: [{$ref: "#/components/parameters/table"}]
+    get:
+      operationId: scan
+      summary: As match, in the order of the keys' bytes; a set looks at all its keys for that
+      parameters: *pageParameters
+      responses:
+        "200": {$ref: "#/components/responses/Entries"}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/tables/{table}/count:
+    parameters: [{$ref: "#/components/parameters/table"}]
+    get:
+      operationId: count
+      summary: Count the entries that a scan would return
+      parameters:
+        - {$ref: "#/components/parameters/keyPattern"}
+        - {$ref: "#/components/parameters/jsonKey"}
+        - {$ref: "#/components/parameters/valuePattern"}
+        - {$ref: "#/components/parameters/deleted"}
+        - {$ref: "#/components/parameters/prefix"}
+        - {$ref: "#/components/parameters/from"}
+        - {$ref: "#/components/parameters/to"}
+        - {$ref: "#/components/parameters/limit"}
+      responses:
+        "200": {$ref: "#/components/responses/Count"}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/tables/{table}/explain:
+    parameters: [{$ref: "#/components/parameters/table"}]
+    get:
+      operationId: explain
+      summary: Tell which versions of a key the members have and lack; an absent key is no error
+      parameters:
+        - {$ref: "#/components/parameters/key"}
+      responses:
+        "200": {$ref: "#/components/responses/Explanation"}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/tables/{table}/watch:
     parameters: [{$ref: "#/components/parameters/table"}]
     get:
@@ -337,7 +392,14 @@ paths:
       description: |
         Endless: one Change a line (NDJSON), or with `Accept: text/event-stream` one event each, named by its type. The first
         is `ready`: writes that begin after it are seen. `heartbeat` is a sign of life. `end` is the last and says why.
+
+        A change has a `token`, which is also the id of its event. With one, any node first sends the newest state of each key that
+        has changed since, and then `synced`. Where it cannot, it sends `reset` and all entries: a key that has not come by `synced`
+        is absent. `progress` only brings a newer token. A watch without `since` or `Last-Event-ID` has none of these three.
       parameters:
+        - {name: since, in: query, schema: {type: string}, description: 'A token; `now`; or `start`, for all entries first'}
+        - {name: Last-Event-ID, in: header, schema: {type: string}, description: 'A token; it counts before `since`'}
+        - {$ref: "#/components/parameters/jsonKey"}
         - {$ref: "#/components/parameters/keyPattern"}
         - {$ref: "#/components/parameters/valuePattern"}
       responses:
@@ -832,6 +894,15 @@ components:
       description: Glob of keys ('*', '?', '[a-z]', '\' quotes); absent or empty means all
       allowEmptyValue: true
       schema: {type: string}
+    jsonKey: {name: json_key, in: query, schema: {type: string}, description: 'Only keys that are JSON and fit this partial JSON value, in which "_" is anything'}
+    deleted: {name: deleted, in: query, schema: {type: boolean}, description: 'Also the conflicts of which the handler, or the policy, decided that the key goes'}
+    prefix: {name: prefix, in: query, schema: {type: string}, description: 'Only keys that begin with this'}
+    from: {name: from, in: query, schema: {type: string}, description: 'The least key'}
+    to: {name: to, in: query, schema: {type: string}, description: 'Only keys before this one'}
+    limit: {name: limit, in: query, schema: {type: integer}, description: 'The most entries; 0 for all'}
+    reverse: {name: reverse, in: query, schema: {type: boolean}, description: 'Begin with the greatest key'}
+    keysOnly: {name: keys_only, in: query, schema: {type: boolean}, description: 'Entries have nothing but their keys'}
+    after: {name: after, in: query, schema: {type: string}, description: 'The `next` of the page before, from any node'}
     valuePattern:
       name: value
       in: query
@@ -880,6 +951,37 @@ components:
       description: Milliseconds until the key ends, by the cluster's clock; absent for one that stays
       schema: {type: integer, format: int64}
   responses:
+    Entries:
+      description: The entries
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [entries]
+            additionalProperties: false
+            properties:
+              entries: {type: array, items: {$ref: "#/components/schemas/Entry"}}
+              next: {type: string, description: 'The `after` of the next page; absent on the last one'}
+        application/x-ndjson:
+          schema: {type: string}
+    Count:
+      description: How many keys
+      content:
+        application/json:
+          schema: {type: object, required: [count], additionalProperties: false, properties: {count: {type: integer}}}
+    Explanation:
+      description: What readers see at this node, who decides conflicts, and what each member has
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [entry, options, members]
+            additionalProperties: false
+            properties:
+              entry: {$ref: "#/components/schemas/Entry"}
+              options: {$ref: "#/components/schemas/TableOptions"}
+              handler: {$ref: "#/components/schemas/Handler"}
+              members: {type: array, items: {$ref: "#/components/schemas/Holding"}}
     Problem:
       description: An error; code says which
       content: *problemContent
@@ -935,6 +1037,7 @@ components:
             - bad_siblings
             - bad_check
             - bad_ttl
+            - bad_token
             - bad_backup
             - not_found
             - no_table
@@ -1043,13 +1146,37 @@ components:
         expires: {type: string, format: date-time, description: 'When the key ends, with the last of its versions; absent for one that stays'}
         ttl_ms: {type: integer, format: int64, description: "Milliseconds until then, by the cluster's clock; a write ignores it beside expires, and refuses it alone"}
         persistent: {type: boolean, description: The key stays although its table has a time to live}
+        absent: {type: boolean, description: 'The key was asked for by name, and has no version'}
+    Next:
+      type: object
+      description: The last line of a page that another one follows
+      required: [type, next]
+      additionalProperties: false
+      properties:
+        type: {type: string, enum: [next]}
+        next: {type: string}
+    Holding:
+      type: object
+      description: What a member has of a key; versions are named by their dots
+      required: [name, incarnation, self, connected, answered, has, lacks, outdated]
+      additionalProperties: false
+      properties:
+        name: {type: string}
+        incarnation: {type: string, description: What the dots begin with that it writes now}
+        self: {type: boolean}
+        connected: {type: boolean}
+        answered: {type: boolean, description: 'It has told what it has; otherwise `has` is what it has confirmed earlier'}
+        has: {type: array, items: {type: string}}
+        lacks: {type: array, items: {type: string}}
+        outdated: {type: array, items: {type: string}, description: 'Those of `has` that another member has replaced or deleted'}
     Change:
       type: object
       description: One line of a watch
       required: [type]
       additionalProperties: false
       properties:
-        type: {type: string, enum: [ready, put, delete, heartbeat, end]}
+        type: {type: string, enum: [ready, put, delete, heartbeat, end, reset, synced, progress]}
+        token: {type: string, description: Lets a watch go on after this line}
         entry: {$ref: "#/components/schemas/Entry"}
         error: {$ref: "#/components/schemas/Error"}
     Written:

@@ -72,10 +72,15 @@ func (s *Server) registerKey(path string, query ...string) {
 
 // registerEntries adds the other verbs on data. Those of one key take it in the query, since all that follows "/keys/" in a path is a key.
 func (s *Server) registerEntries() {
-	s.on("GET /v1/tables/{table}/entries", readTable, route{handle: s.match, query: []string{"key", "value", "deleted"}, stream: true})
-	s.on("GET /v1/tables/{table}/watch", readTable, route{handle: s.watch, query: []string{"key", "value"}, stream: true})
+	s.on("GET /v1/tables/{table}/entries", readTable, route{handle: s.match, query: queryParams("reverse", "keys_only", "after"), stream: true})
+	s.on("GET /v1/tables/{table}/scan", readTable, route{handle: s.scan, query: queryParams("reverse", "keys_only", "after"), stream: true})
+	s.on("GET /v1/tables/{table}/count", readTable, route{handle: s.count, query: queryParams(), stream: true})
+	s.on("GET /v1/tables/{table}/explain", readTable, route{handle: s.explain, query: []string{"key"}})
+	s.on("POST /v1/tables/{table}/entries/get", readTable, route{handle: s.getEntries, query: []string{"siblings"}})
+	s.on("GET /v1/tables/{table}/watch", readTable, route{handle: s.watch, query: []string{"key", "json_key", "value", "since"}, stream: true})
 	s.on("POST /v1/tables/{table}/entries", writeTable, route{handle: s.putEntries, query: []string{"ack", "previous", "ttl"}})
 	s.on("POST /v1/tables/{table}/entries/delete", writeTable, route{handle: s.deleteEntries, query: []string{"ack", "previous"}})
+	s.on("POST /v1/tables/{table}/entries/delete-matching", writeTable, route{handle: s.deleteMatching, query: []string{"key", "json_key", "value", "ack"}})
 	s.on("DELETE /v1/tables/{table}/entries", writeTable, route{handle: s.clearTable})
 	s.on("POST /v1/tables/{table}/incr", writeTable, route{handle: s.incr, query: []string{"key", "by", "ttl", "ack", "previous"}})
 	s.on("POST /v1/tables/{table}/expire", writeTable, route{handle: s.expire, query: []string{"key", "ttl", "ack", "previous"}})

@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,14 +27,18 @@ func (s *Server) watch(w *tracked, r *http.Request) error {
 	if _, err := s.store.Table(r.Context(), table); err != nil {
 		return err
 	}
-	writer := newChangeWriter(w, r)
 	if r.Method == http.MethodHead {
+		newChangeWriter(w, r)
 		w.WriteHeader(http.StatusOK)
 		return nil
 	}
 	ctx, cancel := context.WithCancel(r.Context())
+	changes, err := s.subscribe(ctx, r)
+	if err != nil {
+		cancel()
+		return err
+	}
 	steps := make(chan step)
-	changes := s.store.Watch(ctx, table, patternOf(r))
 	var pump sync.WaitGroup
 	pump.Go(func() {
 		defer close(steps)
@@ -41,7 +46,22 @@ func (s *Server) watch(w *tracked, r *http.Request) error {
 	})
 	defer pump.Wait()
 	defer cancel()
-	return s.writeChanges(ctx, writer, steps)
+	return s.writeChanges(ctx, newChangeWriter(w, r), steps)
+}
+
+// subscribe begins the watch. A browser that connects again repeats its URL, so the header counts first.
+func (s *Server) subscribe(ctx context.Context, r *http.Request) (iter.Seq2[kv.Change, error], error) {
+	table, pattern := r.PathValue("table"), patternOf(r)
+	since := cmp.Or(r.Header.Get("Last-Event-ID"), r.URL.Query().Get("since"))
+	switch store, resumes := s.store.(kv.Resumer); {
+	case !resumes && (since != "" || pattern.JSONKey != ""):
+		return nil, errLacksVerb
+	case since != "":
+		return store.WatchSince(ctx, table, pattern, since)
+	case r.URL.Query().Has("since"):
+		return nil, fmt.Errorf("%w: since is empty; give the token of a change, now or start", kv.ErrBadToken)
+	}
+	return s.store.Watch(ctx, table, pattern), nil
 }
 
 // forward owns the iteration and ends with it or with ctx.
@@ -103,7 +123,7 @@ func (s *Server) endOfWatch(ctx context.Context, err error, more bool) error {
 	case err != nil && !errors.Is(err, context.Canceled):
 		return err
 	case ctx.Err() != nil:
-		return ctx.Err()
+		return context.Cause(ctx)
 	case !more:
 		return fmt.Errorf("%w: the watch ended", kv.ErrClosed)
 	default:
@@ -135,7 +155,11 @@ func (c changeWriter) write(line ChangeJSON) error {
 		return err
 	}
 	if c.events {
-		body = fmt.Appendf(nil, "event: %s\ndata: %s\n", line.Type, body)
+		body = fmt.Appendf(nil, "event: %s\ndata: %s", line.Type, body)
+		if line.Token != "" {
+			body = fmt.Appendf(body, "id: %s\n", line.Token)
+		}
+		body = append(body, '\n')
 	}
 	if _, err := c.w.Write(body); err != nil {
 		return fmt.Errorf("write change: %w", err)

@@ -26,8 +26,6 @@ func TestAWatchSeesEveryWriteThatBeginsAfterIt(t *testing.T) {
 	next, stop := iter.Pull2(changes)
 	put(t, store, "b", "not watched")
 	put(t, store, "a\xff", "1")
-	_, err = store.Delete(t.Context(), "t", []string{"a\xff"})
-	require.NoError(t, err)
 
 	change, err, ok := next()
 	require.True(t, ok)
@@ -36,6 +34,8 @@ func TestAWatchSeesEveryWriteThatBeginsAfterIt(t *testing.T) {
 	require.Equal(t, "1", string(change.Entry.Value))
 	require.Equal(t, "t", change.Table)
 	require.False(t, change.Deleted)
+	_, err = store.Delete(t.Context(), "t", []string{"a\xff"})
+	require.NoError(t, err)
 	change, err, ok = next()
 	require.True(t, ok)
 	require.NoError(t, err)
@@ -134,6 +134,7 @@ func TestAWatchIsAlsoServerSentEvents(t *testing.T) {
 	data, ok := strings.CutPrefix(<-lines, "data: ")
 	require.True(t, ok)
 	require.Contains(t, data, `"value":"a\nb"`, "an event is one line, whatever the value holds")
+	require.Regexp(t, "^id: w", <-lines)
 	require.Empty(t, <-lines)
 }
 

@@ -1,0 +1,156 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+func (sh *shell) explainCommand() *cli.Command {
+	return withExamples(&cli.Command{
+		Name: "explain", Usage: "say why a key reads as it does, and which members have it", ArgsUsage: "TABLE KEY",
+		Description: "All connected members are asked, and nothing is changed. An absent key is no error.",
+		Action:      sh.explain,
+	}, "kvnode explain carts alice", "kvnode explain carts alice --output json")
+}
+
+func (sh *shell) explain(c *cli.Context) error {
+	args, err := operands(c, "TABLE KEY")
+	if err != nil {
+		return err
+	}
+	table, key := args[0], args[1]
+	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+		x, err := client.Explain(ctx, table, key)
+		if err != nil {
+			return &placed{step: fmt.Sprintf("explain %s of %s", quoted(key), quoted(table)), table: table, key: key, err: err}
+		}
+		return sh.show(c, rest.NewExplanationJSON(x), explanation(x).fill)
+	})
+}
+
+// explanation puts a kv.Explanation into words.
+type explanation kv.Explanation
+
+func (x explanation) fill(w *grid) {
+	e := x.Entry
+	w.row("key", cell(e.Key))
+	if e.Exists() {
+		w.row("readers see", cell(e.Value))
+	} else {
+		w.row("readers see", "nothing: the key is absent")
+	}
+	w.row("because", x.why())
+	if e.Reason != "" {
+		w.row("reason", cell(e.Reason))
+	}
+	w.row("handler", x.judge())
+	if e.Conflict != "" {
+		w.row("conflict", e.Conflict+", until a write replaces these versions")
+	}
+	if !e.Expires.IsZero() {
+		w.row("expires", fmt.Sprintf("in %s, at %s", kv.TTLOf(e.TTL), e.Expires.Format(time.RFC3339)))
+	}
+	if e.Base != nil {
+		fillVersion(w, "base", *e.Base)
+	}
+	for i, v := range e.Siblings {
+		v.Dot += x.author(v.Dot)
+		fillVersion(w, fmt.Sprintf("version %d", i+1), v)
+	}
+	for _, m := range x.Members {
+		w.row("node "+cell(m.Name), x.holding(m))
+	}
+}
+
+func (x explanation) why() string {
+	n := len(x.Entry.Siblings)
+	switch n {
+	case 0:
+		return "the node that was asked has no version of it"
+	case 1:
+		return "there is one version, and no conflict"
+	}
+	who := "the handler"
+	if x.Handler == nil {
+		who = "the policy"
+	}
+	const latest = ", so the latest is shown"
+	return fmt.Sprintf("%d versions have not seen each other; ", n) + map[kv.State]string{
+		kv.Single:      "they are equal",
+		kv.Resolved:    who + " has decided",
+		kv.Kept:        who + " keeps them all" + latest,
+		kv.Failed:      "the handler has answered with an error" + latest,
+		kv.Quarantined: "the handler has trapped on them" + latest,
+		kv.Disabled:    "the handler is disabled" + latest,
+		kv.Unavailable: "the handler cannot judge them just now" + latest,
+	}[x.Entry.State]
+}
+
+func (x explanation) judge() string {
+	switch h := x.Handler; {
+	case h == nil:
+		return fmt.Sprintf("none; the policy for conflicts is %s", x.Options.Unresolved)
+	case h.Disabled:
+		return fmt.Sprintf("%s@%d, disabled", h.Plugin, h.Number)
+	default:
+		return fmt.Sprintf("%s@%d", h.Plugin, h.Number)
+	}
+}
+
+func (x explanation) holding(m kv.Holding) string {
+	has, lacks := "has ", "lacks "
+	var parts []string
+	switch {
+	case m.Self:
+		parts = append(parts, "was asked")
+	case !m.Connected:
+		has, lacks, parts = "had confirmed ", "has not confirmed ", append(parts, "is away")
+	case !m.Answered:
+		has, lacks, parts = "has confirmed ", "has not confirmed ", append(parts, "does not say")
+	}
+	if len(m.Has) > 0 {
+		parts = append(parts, has+x.named(m.Has))
+	}
+	if len(m.Outdated) > 0 {
+		parts = append(parts, "does not know yet that another node has removed "+x.named(m.Outdated))
+	}
+	if len(m.Lacks) > 0 {
+		parts = append(parts, lacks+x.named(m.Lacks))
+	} else if len(m.Has) == 0 && m.Answered {
+		parts = append(parts, "has no version")
+	}
+	return strings.Join(parts, "; ")
+}
+
+// named calls versions by their numbers; those that only other nodes have, by their dots.
+func (x explanation) named(dots []string) string {
+	var names []string
+	dots = slices.Clone(dots)
+	for i, v := range x.Entry.Siblings {
+		if at := slices.Index(dots, v.Dot); at >= 0 {
+			names, dots = append(names, fmt.Sprintf("version %d", i+1)), slices.Delete(dots, at, at+1)
+		}
+	}
+	for _, dot := range dots {
+		names = append(names, dot+x.author(dot))
+	}
+	return joined(names)
+}
+
+// author names the node that has written a version, unless it has restarted since.
+func (x explanation) author(dot string) string {
+	for _, m := range x.Members {
+		if strings.HasPrefix(dot, m.Incarnation+":") {
+			return " by " + m.Name
+		}
+	}
+	return ""
+}

@@ -1,0 +1,128 @@
+package rest
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"maps"
+	"net/http"
+	"net/url"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
+)
+
+// Match reads the matching entries one after the other. An entry without a conflict has no Siblings
+// here. An empty key pattern matches every key, as "*" does.
+func (c *Client) Match(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Entry, error] {
+	return c.Scan(ctx, table, kv.Query{Pattern: p, AnyOrder: true})
+}
+
+// Scan is Match for a query; see [kv.Scanner].
+func (c *Client) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[kv.Entry, error] {
+	return func(yield func(kv.Entry, error) bool) {
+		if _, err := c.ScanEach(ctx, table, q, func(e kv.Entry) bool { return yield(e, nil) }); err != nil {
+			yield(kv.Entry{}, err)
+		}
+	}
+}
+
+// ScanPage returns what Scan yields, and the token of the next page.
+func (c *Client) ScanPage(ctx context.Context, table string, q kv.Query) (page kv.Page, err error) {
+	page.Next, err = c.ScanEach(ctx, table, q, func(e kv.Entry) bool {
+		page.Entries = append(page.Entries, e)
+		return true
+	})
+	return page, err
+}
+
+// ScanEach is ScanPage for pages that are too large to be kept. It ends early when take returns false.
+func (c *Client) ScanEach(ctx context.Context, table string, q kv.Query, take func(kv.Entry) bool) (next string, err error) {
+	verb := "/scan"
+	if q.AnyOrder {
+		verb = "/entries"
+	}
+	return c.readEntries(ctx, request{method: http.MethodGet, path: tablePath(table, verb), query: valuesOf(q), header: http.Header{}}, take)
+}
+
+// Count says how many entries a query selects; see [kv.Scanner].
+func (c *Client) Count(ctx context.Context, table string, q kv.Query) (int, error) {
+	q.Reverse, q.KeysOnly = false, false
+	if q.After != "" {
+		return 0, backend.ErrCountOfPage
+	}
+	var body CountJSON
+	_, err := c.call(ctx, request{method: http.MethodGet, path: tablePath(table, "/count"), query: valuesOf(q)}, &body)
+	return body.Count, ofLaterNodes(err, "it cannot count entries")
+}
+
+// GetMany reads several keys, there or not; see [kv.Scanner].
+func (c *Client) GetMany(ctx context.Context, table string, keys []string) (entries []kv.Entry, err error) {
+	r := request{method: http.MethodPost, path: tablePath(table, "/entries/get"), query: url.Values{"siblings": {"true"}}, isRead: true}
+	if r, err = r.withJSON(KeysJSON{Keys: newKeysJSON(keys)}); err != nil {
+		return nil, err
+	}
+	_, err = c.readEntries(ctx, r, func(e kv.Entry) bool {
+		entries = append(entries, e)
+		return true
+	})
+	return entries, err
+}
+
+// DeleteMatching deletes the keys that a pattern selects, and says how many; see [kv.Scanner]. An
+// error's text says how many were deleted before it.
+func (c *Client) DeleteMatching(ctx context.Context, table string, p kv.Pattern, opts ...WriteOption) (int, error) {
+	o := gather(opts)
+	p.Deleted = false
+	maps.Copy(o.query, valuesOf(kv.Query{Pattern: p}))
+	var body CountJSON
+	_, err := c.call(ctx, request{method: http.MethodPost, path: tablePath(table, "/entries/delete-matching"), query: o.query, header: o.header}, &body)
+	return body.Count, ofLaterNodes(err, "it cannot delete by a pattern")
+}
+
+func (c *Client) readEntries(ctx context.Context, r request, take func(kv.Entry) bool) (next string, err error) {
+	r.header.Set("Accept", typeNDJSON)
+	r.header.Set(headerBase, "true")
+	resp, err := c.send(ctx, r)
+	if err != nil {
+		return "", ofLaterReaders(err)
+	}
+	defer hangUp(resp)
+	for lines := json.NewDecoder(resp.Body); ; {
+		var line struct {
+			EntryJSON
+
+			Next  string     `json:"next"`
+			Error *ErrorJSON `json:"error"`
+		}
+		switch err := lines.Decode(&line); {
+		case errors.Is(err, io.EOF):
+			return next, nil
+		case err != nil:
+			return "", c.unreachable(ctx, err)
+		case line.Error != nil:
+			return "", line.Error.err()
+		case line.Next != "":
+			next = line.Next
+			continue
+		}
+		if e, err := line.Entry(); err != nil || !take(e) {
+			return "", err
+		}
+	}
+}
+
+// ofLaterReaders says so when a read was refused because the node is of an earlier release.
+func ofLaterReaders(err error) error {
+	const lacks = "it reads one key or all that match a glob, and watches from now on"
+	switch {
+	case complainsOf(err, `unknown query parameter "deleted"`):
+		return fmt.Errorf("%w; it leaves out the conflicts that were decided to be deletes", ErrOlderNode)
+	case complainsOf(err, "unknown query parameter"):
+		return fmt.Errorf("%w; %s", ErrOlderNode, lacks)
+	}
+	return ofLaterNodes(err, lacks)
+}
