@@ -134,7 +134,7 @@ func Example_conflict() {
 }
 
 // A backup of one cluster is restored into another one.
-func Example_backup() {
+func ExampleNode_Backup() {
 	ctx := context.Background()
 	var nodes []*kvnode.Node
 	for _, name := range []string{"old", "new"} {

@@ -1,0 +1,202 @@
+package kvnode_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"time"
+
+	"github.com/kvnode/kvnode"
+)
+
+// withCarts opens a node whose table carts has three keys.
+func withCarts() (ctx context.Context, node *kvnode.Node, done func()) {
+	ctx = context.Background()
+	node = must(kvnode.Open(ctx, kvnode.Config{Name: "a", HTTP: "-", Route: "127.0.0.1:0"}))
+	must(node.CreateTable(ctx, "carts", kvnode.TableOptions{Type: kvnode.OrderedSet, Unresolved: kvnode.Keep}))
+	for _, key := range []string{"anna", "bert", "cleo"} {
+		must(node.Put(ctx, "carts", []kvnode.KV{{Key: key, Value: []byte("apples")}}))
+	}
+	return ctx, node, func() { orEnd(node.Close(ctx)) }
+}
+
+func must[T any](result T, err error) T {
+	orEnd(err)
+	return result
+}
+
+func orEnd(err error) {
+	if err != nil {
+		log.Panic(err)
+	}
+}
+
+func ExampleNode_Get() {
+	ctx, node, done := withCarts() // anna, bert and cleo have apples
+	defer done()
+
+	fmt.Printf("%s\n", must(node.Get(ctx, "carts", "anna")).Value)
+	_, err := node.Get(ctx, "carts", "zoe")
+	fmt.Println(errors.Is(err, kvnode.ErrNotFound))
+	// Output:
+	// apples
+	// true
+}
+
+func ExampleNode_GetMany() {
+	ctx, node, done := withCarts() // anna, bert and cleo have apples
+	defer done()
+
+	for _, entry := range must(node.GetMany(ctx, "carts", []string{"zoe", "anna"})) {
+		fmt.Println(entry.Key, entry.Exists())
+	}
+	// Output:
+	// zoe false
+	// anna true
+}
+
+func ExampleNode_Match() {
+	ctx, node, done := withCarts() // anna, bert and cleo have apples
+	defer done()
+
+	for entry, err := range node.Match(ctx, "carts", kvnode.Pattern{Key: "*e*"}) {
+		orEnd(err)
+		fmt.Println(entry.Key)
+	}
+	// Output:
+	// bert
+	// cleo
+}
+
+func ExampleNode_Scan() {
+	ctx, node, done := withCarts() // anna, bert and cleo have apples
+	defer done()
+
+	for entry, err := range node.Scan(ctx, "carts", kvnode.Query{From: "a", To: "c", Reverse: true}) {
+		orEnd(err)
+		fmt.Println(entry.Key)
+	}
+	// Output:
+	// bert
+	// anna
+}
+
+func ExampleNode_ScanPage() {
+	ctx, node, done := withCarts() // anna, bert and cleo have apples
+	defer done()
+
+	query := kvnode.Query{Limit: 2}
+	for {
+		page := must(node.ScanPage(ctx, "carts", query))
+		fmt.Println(len(page.Entries), "from", page.Entries[0].Key)
+		if query.After = page.Next; query.After == "" {
+			break
+		}
+	}
+	// Output:
+	// 2 from anna
+	// 1 from cleo
+}
+
+func ExampleNode_Count() {
+	ctx, node, done := withCarts() // anna, bert and cleo have apples
+	defer done()
+
+	fmt.Println(must(node.Count(ctx, "carts", kvnode.Query{Prefix: "b"})))
+	// Output: 1
+}
+
+func ExampleNode_WatchSince() {
+	ctx, node, done := withCarts() // anna, bert and cleo have apples
+	defer done()
+
+	token := kvnode.SinceNow
+	catchUp := func() { // at this node or any other
+		for change, err := range must(node.WatchSince(ctx, "carts", kvnode.Pattern{}, token)) {
+			orEnd(err)
+			switch token = change.Token; change.Mark {
+			case kvnode.Restarted:
+				fmt.Println("forget everything: all entries follow")
+			case kvnode.Synced, kvnode.Progressed:
+				return // or stay, for what changes next
+			default:
+				fmt.Println(change.Entry.Key, "deleted:", change.Deleted)
+			}
+		}
+	}
+	catchUp()
+	must(node.Delete(ctx, "carts", []string{"bert"}))
+	catchUp()
+	// Output: bert deleted: true
+}
+
+func ExampleNode_Delete() {
+	ctx, node, done := withCarts() // anna, bert and cleo have apples
+	defer done()
+
+	must(node.Delete(ctx, "carts", []string{"anna", "bert"}))
+	fmt.Println(must(node.Count(ctx, "carts", kvnode.Query{})))
+	// Output: 1
+}
+
+func ExampleNode_DeleteMatching() {
+	ctx, node, done := withCarts() // anna, bert and cleo have apples
+	defer done()
+
+	fmt.Println(must(node.DeleteMatching(ctx, "carts", kvnode.Pattern{Key: "[ab]*"})))
+	// Output: 2
+}
+
+func ExampleNode_Update() {
+	ctx, node, done := withCarts() // anna, bert and cleo have apples
+	defer done()
+
+	must(node.Update(ctx, "carts", "anna", func(entry kvnode.Entry) ([]byte, error) {
+		return fmt.Appendf(nil, "%s and pears", entry.Value), nil
+	}))
+	fmt.Printf("%s\n", must(node.Get(ctx, "carts", "anna")).Value)
+	// Output: apples and pears
+}
+
+func ExampleNode_UpdateAll() {
+	ctx, node, done := withCarts() // anna, bert and cleo have apples
+	defer done()
+
+	upper := func(entry kvnode.Entry) ([]byte, error) { return bytes.ToUpper(entry.Value), nil }
+	fmt.Println(must(node.UpdateAll(ctx, "carts", upper)))
+	fmt.Printf("%s\n", must(node.Get(ctx, "carts", "anna")).Value)
+	// Output:
+	// 3
+	// APPLES
+}
+
+func ExampleNode_Incr() {
+	ctx, node, done := withCarts() // anna, bert and cleo have apples
+	defer done()
+
+	must(node.CreateTable(ctx, "visits", kvnode.TableOptions{Handler: "counter"}))
+	must(node.Incr(ctx, "visits", "shop", 5))
+	fmt.Println(must(node.Incr(ctx, "visits", "shop", -2)).Number)
+	// Output: 3
+}
+
+func ExampleNode_Expire() {
+	ctx, node, done := withCarts() // anna, bert and cleo have apples
+	defer done()
+
+	must(node.Expire(ctx, "carts", "anna", time.Hour))
+	fmt.Println(must(node.Get(ctx, "carts", "anna")).TTL.Round(time.Hour))
+	// Output: 1h0m0s
+}
+
+func ExampleNode_Persist() {
+	ctx, node, done := withCarts() // anna, bert and cleo have apples
+	defer done()
+
+	must(node.Expire(ctx, "carts", "anna", time.Hour))
+	must(node.Persist(ctx, "carts", "anna"))
+	fmt.Println(must(node.Get(ctx, "carts", "anna")).Expires.IsZero())
+	// Output: true
+}
