@@ -203,6 +203,7 @@ func (c *Core) tick() {
 	c.pursueHomes()
 	c.catchUps.pursue()
 	c.keeper.pursueShifts()
+	c.repair.maybeHurry()
 	c.repair.syncPeers()
 	c.audit.scrub()
 	c.audit.pursueInquiries()

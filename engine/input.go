@@ -67,7 +67,7 @@ type ended struct{ told endedFrame }
 
 func (Tick) apply(c *Core) { c.tick() }
 func (Flush) apply(*Core)  {}
-func (Lost) apply(c *Core) { c.repair.syncSoon() }
+func (Lost) apply(c *Core) { c.repair.onLoss() }
 func (Leave) apply(c *Core) {
 	c.members.sayBye()
 	c.keeper.closes = true

@@ -46,6 +46,7 @@ type repairs struct {
 	due []*served
 	// arrived are the transfers with a chunk to take, in their turn.
 	arrived []*transfer
+	losses  losses
 }
 
 // transfer is one partition's repair from one peer.

@@ -1,0 +1,55 @@
+package engine
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// A route that is replaced loses a write, and its lanes come back one after the other.
+func TestWriteIsConfirmedSoonAfterALossThatAlsoTookItsRepair(t *testing.T) {
+	t.Parallel()
+	f := newFew(t)
+	f.change = func(cfg *Config) { cfg.SyncInterval = time.Hour }
+	f.start("a")
+	f.start("b")
+	f.run(3 * time.Second)
+	f.create("a", "t", TableOptions{})
+	f.run(time.Second)
+
+	f.keep = func(string, string, Transmit) bool { return false }
+	acked := 0
+	_, err := f.nodes["a"].d.Call(func(ctx context.Context, e *Engine) error {
+		_, err := e.Put(ctx, "t", []KV{{Key: "k", Value: []byte("lost")}})
+		return err
+	}, func(n int, _ error) { acked = n })
+	require.NoError(t, err)
+	f.run(TickInterval)
+	f.keep = func(_, _ string, e Transmit) bool { return e.Lane == LaneFast }
+	f.run(time.Second)
+	require.NotEmpty(t, f.core("b").repair.taking, "b waits for a chunk that is lost")
+
+	f.keep = nil
+	for _, n := range f.nodes {
+		n.in = append(n.in, Lost{})
+	}
+	for range 20 { // others write on, so that no heartbeat finds the clocks equal
+		f.put("a", "t", "other", "a")
+		f.put("b", "t", "another", "b")
+		f.run(TickInterval / 2)
+	}
+	require.Equal(t, "lost", f.values("b", "t", "k"))
+	require.Equal(t, 2, acked)
+}
+
+func TestEndlessLossesStopRestartingTransfers(t *testing.T) {
+	t.Parallel()
+	var l losses
+	began := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+	for passed := time.Duration(0); passed < time.Minute; passed += time.Second {
+		require.Equal(t, passed < lossSpell, l.note(began.Add(passed)), passed)
+	}
+	require.True(t, l.note(began.Add(time.Minute+lossSpell)))
+}
