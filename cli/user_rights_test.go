@@ -179,8 +179,8 @@ func (f forgetful) Forget(ctx context.Context, member string) error {
 func commandTries(t *testing.T, tr *trial) map[string]try {
 	t.Helper()
 	operands := map[string]string{
-		"put": "carts k v", "get": "carts k", "del": "carts k", "incr": "carts k", "expire": "carts k 1h", "persist": "carts k",
-		"match": "carts *", "watch": "carts",
+		"put": "carts k v", "get": "carts k", "del": "carts k", "del --match": "k* carts --yes", "incr": "carts k", "expire": "carts k 1h", "persist": "carts k",
+		"match": "carts *", "scan": "carts", "watch": "carts", "explain": "carts k",
 		"table create": "carts", "table ls": "", "table info": "carts", "table alter": "carts --ack one", "table clear": "carts", "table drop": "carts",
 		"plugin install": "new " + fileWith(t, "\x00asm\x01\x00\x00\x00"), "plugin ls": "", "plugin show": "merge", "plugin rm": "old", "plugin export": "merge -",
 		"plugin activate": "carts next", "plugin shadow": "carts", "plugin logs": "", "plugin rollback": "carts", "plugin disable": "carts",

@@ -135,9 +135,9 @@ func TestAReloadEndsWhatHasLostItsRight(t *testing.T) {
 	g.put(t, "payroll", "after")
 	g.put(t, "t", "after")
 	last := toEnd(t, watch)
-	require.Contains(t, last, `"type":"end"`)
+	require.Contains(t, last, `"code":"forbidden"`)
 	require.NotContains(t, last, "after")
-	require.Contains(t, toEnd(t, logs), `"error"`)
+	require.Contains(t, toEnd(t, logs), `"code":"forbidden"`)
 	require.Contains(t, toEnd(t, upload.in), `"code":"forbidden"`)
 	for lines := bufio.NewScanner(stays); !strings.Contains(lines.Text(), "after"); {
 		require.True(t, lines.Scan())
@@ -145,7 +145,7 @@ func TestAReloadEndsWhatHasLostItsRight(t *testing.T) {
 
 	_, g.hash = access.NewToken()
 	g.give(t, "read: [t]")
-	require.Contains(t, toEnd(t, stays), `"type":"end"`)
+	require.Contains(t, toEnd(t, stays), `"code":"unauthenticated"`)
 	require.Equal(t, "v", toEnd(t, idle.in))
 }
 
