@@ -71,7 +71,7 @@ func (l *login) identify(c *cli.Context, ask prompter) (err error) {
 		l.client.User = user
 		l.client.Password, err = passwordFor(c, user, ask)
 	case tokenFile != "":
-		token, err = readSecret("token-file", tokenFile)
+		token, err = readOnlyLine("token-file", tokenFile)
 		l.client.Token = strings.TrimSpace(token)
 	default:
 		l.client.Token = token

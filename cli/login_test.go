@@ -43,6 +43,7 @@ type attempt struct {
 
 // check also holds that no message has the secret, which is "sesame".
 func (a attempt) check(t *testing.T) {
+	t.Helper()
 	args := strings.Fields(a.line)
 	for ; strings.HasPrefix(args[0], "KVNODE_"); args = args[1:] {
 		name, value, _ := strings.Cut(args[0], "=")
@@ -67,7 +68,7 @@ func TestALoginComesFromFlagsFilesOrTheEnvironment(t *testing.T) {
 	addr := tellingLogin(t)
 	t.Setenv("KVNODE_ADDR", addr)
 	amongFiles(t, map[string]string{
-		"plain": "sesame\n", "notepad": "\ufeffsesame\r\n", "powershell": "\xff\xfeo\x00k\x00\r\x00\n\x00",
+		"plain": "open sesame\n \n", "notepad": "\ufeffsesame\r\n", "powershell": "\xff\xfeo\x00k\x00\r\x00\n\x00",
 		"spaced": " open sesame \n", "empty": "\n", "two": "sesame\nsesame\n", "large": strings.Repeat("sesame", 20_000),
 	})
 	for _, a := range []attempt{
@@ -76,7 +77,8 @@ func TestALoginComesFromFlagsFilesOrTheEnvironment(t *testing.T) {
 		{"KVNODE_TOKEN_FILE=powershell table ls", 0, "<Bearer ok>"},
 		{"KVNODE_USER=app KVNODE_TOKEN=other table ls --token-file notepad", 0, "<Bearer sesame>"},
 		{"KVNODE_USER=app KVNODE_PASSWORD=sesame table ls", 0, "<app:sesame>"},
-		{"KVNODE_TOKEN=other KVNODE_PASSWORD=other table ls --user app --password-file spaced", 0, "<app: open sesame >"},
+		{"KVNODE_TOKEN=other KVNODE_PASSWORD=other table ls --user app --password-file plain", 0, "<app:open sesame>"},
+		{"table ls --user app --password-file spaced", rest.ExitError, "ends with a space"},
 		{"table ls --addr " + strings.Replace(addr, "//", "//app:sesame@", 1), 0, "<app:sesame>"},
 		{"KVNODE_ADDR=http://app:sesame@localhost KVNODE_USER=app:sesame KVNODE_TOKEN=sesame --help", 0, "KVNODE_TOKEN"},
 		{"KVNODE_USER=app KVNODE_TOKEN=sesame table ls", rest.ExitUsage, "both a user and a token"},

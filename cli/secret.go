@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 
 	"golang.org/x/term"
@@ -39,19 +40,29 @@ func readCredential(flag, path string) (string, error) {
 	}
 }
 
-// readSecret returns the one line of the file that a flag names. Spaces are part of it.
-func readSecret(flag, path string) (string, error) {
+// readOnlyLine returns the one line of the file that a flag names, apart from blank ones.
+func readOnlyLine(flag, path string) (string, error) {
 	text, err := readCredential(flag, path)
-	switch secret := strings.Trim(text, "\n"); {
+	lines := slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool { return strings.TrimSpace(line) == "" })
+	switch {
 	case err != nil:
 		return "", err
-	case strings.TrimSpace(secret) == "":
+	case len(lines) == 0:
 		return "", fmt.Errorf("--%s: %s is empty", flag, path)
-	case strings.Contains(secret, "\n"):
+	case len(lines) > 1:
 		return "", fmt.Errorf("--%s: %s has several lines: keep only the one with the secret", flag, path)
 	default:
-		return secret, nil
+		return lines[0], nil
 	}
+}
+
+// readSecret reads a password. It does not guess whether a space at one of its ends belongs to it.
+func readSecret(flag, path string) (string, error) {
+	secret, err := readOnlyLine(flag, path)
+	if secret != strings.TrimSpace(secret) {
+		return "", fmt.Errorf("--%s: the line in %s begins or ends with a space: remove that", flag, path)
+	}
+	return secret, err
 }
 
 // askPassword reads a line from the terminal without showing it, also while data is piped in.
