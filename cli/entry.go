@@ -55,6 +55,8 @@ type importedJSON struct {
 	Expire    any `json:"expire"`
 	Expiry    any `json:"expiry"`
 	ExpiresAt any `json:"expires_at"`
+	// Type is "next" in the line that ends a page.
+	Type any `json:"type"`
 }
 
 // imported is what an entry of a file stores.
@@ -62,6 +64,8 @@ type imported struct {
 	kv.KV
 
 	isMisspelt bool
+	// isAbsent and endsPage mark the lines of 'get' and 'scan' that store nothing.
+	isAbsent, endsPage bool
 }
 
 // hasEnded says whether all values of the entry have.
@@ -79,6 +83,9 @@ func (j importedJSON) isMisspelt() bool {
 }
 
 func (j importedJSON) imported() (item imported, err error) {
+	if j.Value == nil && j.ValueBase64 == nil && len(j.Siblings) == 0 && (j.Absent || j.Type == "next") {
+		return imported{isAbsent: j.Absent, endsPage: !j.Absent}, nil
+	}
 	item.isMisspelt = j.isMisspelt()
 	item.KV, err = j.kv()
 	return item, err

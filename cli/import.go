@@ -56,6 +56,9 @@ func (sh *shell) putFrom(c *cli.Context, opts []rest.WriteOption) error {
 		if b.ended > 0 {
 			sh.say("left out %d whose time to live is over by the clock of this machine", b.ended)
 		}
+		if b.isPage {
+			sh.say("the file ends before the next page of a scan: without --limit an export has all entries")
+		}
 		if b.misspelt > 0 {
 			sh.say(`line %d has a field that is passed over: a key ends by --ttl, or by "expires":"2030-01-31T12:00:00Z"`, b.misspelt)
 		}
@@ -101,6 +104,8 @@ type batches struct {
 	gathered, size, first, last int
 	// done counts the entries that are stored, ended those that would only remove what is there. misspelt is the first line that seems to name an end.
 	done, ended, misspelt int
+	// isPage says that the last line has named a next page.
+	isPage bool
 }
 
 // read stores the entries of a text. One that is wrong ends it; those before it are stored.
@@ -136,6 +141,9 @@ func (b *batches) bad(err error) error {
 }
 
 func (b *batches) add(item imported, v input.Value) error {
+	if b.isPage = item.endsPage; item.endsPage || item.isAbsent {
+		return nil
+	}
 	if item.isMisspelt && b.misspelt == 0 {
 		b.misspelt = v.Line
 	}
