@@ -280,7 +280,7 @@ func operandsBeside(c *cli.Context, usage, flag string) ([]string, error) {
 	command := strings.Join(strings.Fields(c.Command.HelpName+" "+usage+" "+flag), " ")
 	switch {
 	case len(given) < required:
-		return nil, usagef("%s is missing: the usage is '%s'", strings.TrimSuffix(words[len(given)], "..."), command)
+		return nil, usagef("%s is missing: the usage is '%s'%s", strings.TrimSuffix(words[len(given)], "..."), command, tableFirst(usage, given))
 	case len(given) > len(words) && !repeats:
 		return nil, usagef("%s is one argument too many: the usage is '%s'%s", quoted(given[len(words)]), command, cmp.Or(unquoted(usage), flagAmong(c, given)))
 	}
@@ -293,6 +293,14 @@ func operandsBeside(c *cli.Context, usage, flag string) ([]string, error) {
 		given = append(given, "")
 	}
 	return given, nil
+}
+
+// tableFirst is for those who come from a store without tables, and begin with the key.
+func tableFirst(usage string, given []string) string {
+	if !strings.HasPrefix(usage, "TABLE KEY") || len(given) == 0 {
+		return ""
+	}
+	return "; every key is in a table, which comes first"
 }
 
 // unquoted says where too many arguments come from when a command takes patterns: the shell has put the names of files in their place.

@@ -85,7 +85,7 @@ func (sh *shell) app() *cli.App {
 		Flags: []cli.Flag{
 			addrFlag(),
 			&cli.StringFlag{Name: "output", Value: "table", EnvVars: []string{"KVNODE_OUTPUT"}, Usage: "`FORMAT` of the data: table for people, json for programs, with errors as lines of JSON too"},
-			&cli.DurationFlag{Name: "timeout", Value: 30 * time.Second, EnvVars: []string{"KVNODE_TIMEOUT"}, Usage: "`TIME` to wait for an answer, 0 for ever; does not end match and watch"},
+			&cli.DurationFlag{Name: "timeout", Value: 30 * time.Second, EnvVars: []string{"KVNODE_TIMEOUT"}, Usage: "`TIME` to wait for an answer, 0 for ever; does not end match, scan and watch"},
 		},
 		Commands:       sh.commands(),
 		Before:         checkGlobals,

@@ -114,6 +114,7 @@ func choicesOf(flag string) []string {
 		"deletes":    "hidden visible",
 		"storage":    "memory disc",
 		"order":      "any home",
+		"since":      "now start",
 		"reset":      "strict none",
 		"on-trap":    "restart exit",
 		"log-level":  "debug info warn error",

@@ -3,15 +3,12 @@ package cli
 import (
 	"fmt"
 	"io"
-	"iter"
 	"os"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/schollz/progressbar/v3"
-
-	"github.com/kvnode/kvnode/kv"
 )
 
 // redrawEvery is how often a count is drawn. What ends sooner shows none.
@@ -41,19 +38,6 @@ func (sh *shell) newExportCount() *count {
 		return startCount(nil, 0, nil)
 	}
 	return sh.newCount("exporting", 0)
-}
-
-// exporting counts entries on their way to stdout.
-func (sh *shell) exporting(entries iter.Seq2[kv.Entry, error]) iter.Seq2[kv.Entry, error] {
-	return func(yield func(kv.Entry, error) bool) {
-		bar := sh.newExportCount()
-		defer bar.end()
-		for e, err := range entries {
-			if bar.done.Add(1); !yield(e, err) {
-				return
-			}
-		}
-	}
 }
 
 // startCount draws on a screen, if there is one, also while nothing moves: the time shows that it lives.

@@ -58,6 +58,7 @@ func TestWhatANodeSaysStaysTextInEveryCommand(t *testing.T) {
 	t.Parallel()
 	for _, command := range []string{
 		"get carts alice --siblings", "get carts nosuch", "get nosuch k", "match carts", "watch carts --count 1", "incr carts alice",
+		"get carts alice nosuch", "scan carts --limit 1", "scan carts --keys-only", "explain carts alice", "del nosuch --match * --yes",
 		"table ls", "table info carts", "table create new", "table alter carts --ack one",
 		"plugin ls", "plugin show carts", "plugin logs", "plugin activate carts next", "plugin shadow carts", "plugin rollback carts", "plugin disable carts",
 		"conflict ls", "conflict show 3f", "conflict export", "conflict replay 3f", "conflict resolve 3f --value v",
@@ -65,13 +66,13 @@ func TestWhatANodeSaysStaysTextInEveryCommand(t *testing.T) {
 	} {
 		t.Run(command, func(t *testing.T) {
 			t.Parallel()
-			addr, all := unrulyNode(t), ""
+			addr, all := unrulyNode(t), new(strings.Builder)
 			for _, format := range []string{"json", "table"} {
 				out, talk, _ := run(t, append(strings.Fields(command), "--addr", addr, "--output", format))
 				requireHarmless(t, out+talk, format)
-				all += out + talk
+				all.WriteString(out + talk)
 			}
-			require.Contains(t, all, "FORGED")
+			require.Contains(t, all.String(), "FORGED")
 		})
 	}
 }

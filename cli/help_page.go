@@ -113,8 +113,8 @@ func flagItems(flags []cli.Flag) (items []listItem) {
 		if value := defaultOf(flag); value != "" {
 			text += fmt.Sprintf(" (default:%s%s)", glue, value)
 		}
-		for _, variable := range flag.GetEnvVars() {
-			text += " [$" + variable + "]"
+		if variables := flag.GetEnvVars(); len(variables) > 0 {
+			text += " [$" + strings.Join(variables, ", $") + "]"
 		}
 		items = append(items, listItem{strings.TrimSpace(joined(names) + " " + placeholderOf(flag)), text})
 	}

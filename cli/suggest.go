@@ -17,6 +17,9 @@ const (
 // that is closest, or one that stands elsewhere. It is empty when there is none.
 func (a *arranger) didYouMean(given string) string {
 	word := strings.ToLower(given)
+	if a.help && (word == "localhost" || strings.ContainsAny(word, ".:")) {
+		return "-h asks for help, and --addr names a node. "
+	}
 	guesses := here(a.path(), word)
 	if why := absent(word); len(guesses) == 0 && why != "" {
 		return why

@@ -126,9 +126,10 @@ func TestWhatTakesLongShowsProgressOnATerminal(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "in"), []byte(`{"key":"k","value":"`+strings.Repeat("v", 100<<10)+`"}`), 0o600))
 	for c, want := range map[*console][]string{
-		atConsole(t, dir, slow.URL, "kvnode put t --from in"):   {"importing: 0.1 MiB", "99%"},
-		atConsole(t, dir, slow.URL, "kvnode restore in"):        {"restoring: 0.1 MiB", "99%"},
-		atConsole(t, dir, slow.URL, "kvnode backup all.kvnode"): {"backing up: 0 keys"},
+		atConsole(t, dir, slow.URL, "kvnode put t --from in"):            {"importing: 0.1 MiB", "99%"},
+		atConsole(t, dir, slow.URL, "kvnode restore in"):                 {"restoring: 0.1 MiB", "99%"},
+		atConsole(t, dir, slow.URL, "kvnode backup all.kvnode"):          {"backing up: 0 keys"},
+		atConsole(t, dir, slow.URL, "kvnode match t --output json >out"): {"exporting: 2 keys"},
 	} {
 		for _, text := range want {
 			c.until(text)

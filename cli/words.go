@@ -49,13 +49,38 @@ func wordsOf(path string) []synonyms {
 			{"replay", "rerun retry simulate"},
 			{"export", "dump save"},
 		}
+	default:
+		return operatorWords(path)
+	}
+}
+
+// operatorWords is wordsOf for the commands that set a cluster up and look after it.
+func operatorWords(path string) []synonyms {
+	switch path {
 	case "kvnode cluster":
 		return []synonyms{
 			{"members", "list ls all nodes node member peers peer servers"},
-			{"status", "info show health ping describe get stats"},
+			{"status", "info show describe get stats"},
+			{"health", "ping check healthz alive ready"},
 			{"forget", "remove rm delete del leave evict decommission"},
 			{"kvnode start --join", "join add meet"},
 		}
+	case "kvnode config":
+		return []synonyms{
+			{"show", "get view print dump list ls check validate"},
+			{"kvnode start --config", "set edit rewrite"},
+		}
+	case "kvnode user":
+		return []synonyms{
+			{"add", "create new setuser"},
+			{"ls", "get show info getuser"},
+			{"rm", "del remove deluser"},
+			{"grant", "grant-role grant-permission allow"},
+			{"revoke", "revoke-role revoke-permission deny"},
+			{"passwd", "password"},
+		}
+	case "kvnode cert":
+		return []synonyms{{"create-ca|create-node|create-client", "create new generate init issue"}}
 	default:
 		return nil
 	}
@@ -64,9 +89,10 @@ func wordsOf(path string) []synonyms {
 // firstWords are what stands right behind the program's name elsewhere.
 func firstWords() []synonyms {
 	return []synonyms{
-		{"put", "set mset hset write store insert add update upsert replace edit apply assign publish pub"},
+		{"put", "set hset write store insert add update upsert replace edit apply assign publish pub"},
 		{"put|get|del|match|watch", "kv"},
 		{"put --from|restore", "import load"},
+		{"put --from", "mset hmset"},
 		{"put --if-absent", "setnx hsetnx"},
 		{"put --ttl", "setex psetex ex px"},
 		{"put --ttl|expire", "lease"},
@@ -74,10 +100,15 @@ func firstWords() []synonyms {
 		{"incr", "incrby hincrby increment counter sequence"},
 		{"restore", "recover"},
 		{"match --output json|backup", "export"},
-		{"get", "read fetch cat mget hget value exists"},
+		{"get", "read fetch cat hget value exists"},
+		{"get TABLE KEY KEY...", "mget hmget"},
+		{"explain", "why debug object history"},
 		{"del", "delete rm remove unset unlink erase hdel"},
 		{"table ls|match", "ls list"},
-		{"match", "keys key scan search find query select filter entries getall hgetall dbsize count range"},
+		{"match", "search find query filter grep"},
+		{"match --keys-only", "keys key hkeys"},
+		{"scan", "entries getall hgetall hscan range zrange zrangebylex"},
+		{"scan --count", "dbsize count hlen"},
 		{"backup", "dump snapshot save bgsave"},
 		{"watch", "subscribe sub psubscribe monitor tail follow observe listen stream changes events"},
 		{"table", "tables bucket buckets collection collections database databases db keyspace namespace namespaces"},
@@ -85,7 +116,12 @@ func firstWords() []synonyms {
 		{"table clear", "flushall flushdb truncate purge empty"},
 		{"start", "run serve server daemon up launch boot"},
 		{"start --join", "join meet"},
-		{"cluster status", "health healthz ping info status endpoint alive ready stats"},
+		{"cluster status", "info status stats"},
+		{"cluster health", "health healthz ping alive ready"},
+		{"cluster health|cluster status", "endpoint"},
+		{"user", "users acl role roles"},
+		{"cert", "certs certificate tls"},
+		{"completion", "completions complete autocomplete"},
 		{"cluster members", "members member nodes node peers peer servers"},
 		{"cluster forget", "leave evict decommission"},
 		{"plugin", "plugins handler handlers module modules function functions script eval wasm"},
@@ -119,8 +155,20 @@ func absent(word string) string {
 		return "Read the key, and put it with --if-unchanged and the context that you have read. "
 	case "multi", "txn", "lock", "elect":
 		return "There are no transactions: 'kvnode put --if-unchanged' writes a key only as you have read it. "
-	case "prefix", "pattern":
+	case "prefix", "from-key", "keys-only", "count-only":
+		return "'kvnode scan TABLE' reads ranges, with --prefix, --from, --to, --limit, --keys-only and --count. "
+	case "pattern", "scan":
 		return "'kvnode match' takes patterns such as 'a*'. "
+	case "select", "use":
+		return "Each command names its table, and 'kvnode table ls' lists them. "
+	case "auth", "login":
+		return "Each command logs in, by --user or --token-file; 'kvnode start --users FILE' makes a node ask for that. "
+	case "print-value-only", "raw":
+		return "'kvnode get TABLE KEY' prints the value alone. "
+	case "rev", "revision", "compact", "compaction":
+		return "No history of keys is kept; 'kvnode watch --since TOKEN' tells what has changed. "
+	case "insecure", "insecure-skip-tls-verify":
+		return "Certificates are always verified: name their authority with --cacert. "
 	default:
 		return ""
 	}
@@ -147,6 +195,13 @@ func flagWords() []synonyms {
 		{"data", "dir data-dir datadir"},
 		{"cluster", "cluster-name cluster_name"},
 		{"from", "f file input"},
+		{"count", "count-only"},
+		{"keys-only", "keys"},
+		{"reverse", "order desc descend"},
+		{"after", "cursor continue page"},
+		{"since", "rev revision resume"},
+		{"match", "pattern glob"},
+		{"yes", "y force"},
 		{"if-absent", "nx if-not-exists"},
 		{"if-unchanged", "cas if-match prev-value"},
 		{"limit|count", "n max"},

@@ -148,7 +148,7 @@ func isOfNode(err error) bool {
 }
 
 // failures says for each of several nodes why it has not done what was asked.
-type failures []error //nolint:errname // a list of them
+type failures []error
 
 func (f failures) Unwrap() []error { return f }
 
