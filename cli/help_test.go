@@ -257,7 +257,7 @@ func TestTheHelpOfListsSaysWhatProgramsGet(t *testing.T) {
 	t.Parallel()
 	for command, want := range map[string]string{
 		"table ls": "one array", "plugin ls": "one array", "plugin show": "one array", "conflict ls": "one array", "cluster members": "one array",
-		"plugin logs": "one object a line", "watch": "one object a line", "match": "each line is an entry",
+		"plugin logs": "one object a line", "watch": "each line is a change", "match": "each line is an entry",
 	} {
 		out, _, code := run(t, append(strings.Fields(command), "--help"))
 		require.Zero(t, code)
