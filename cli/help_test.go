@@ -31,12 +31,13 @@ func unwrapped(page string) string {
 
 func TestTheHelpOfEveryCommandFits80Columns(t *testing.T) {
 	t.Parallel()
+	fits := regexp.MustCompile(`^\PC{0,80}$`)
 	for _, command := range cli.Commands() {
 		out, _, code := run(t, append(strings.Fields(command), "--help"))
 		require.Zero(t, code)
 		require.Contains(t, out, strings.TrimSpace("kvnode "+command)+" - ")
 		for line := range strings.SplitSeq(out, "\n") {
-			require.Regexp(t, `^\PC{0,80}$`, line, command)
+			require.Regexp(t, fits, line, command)
 		}
 	}
 }
@@ -257,7 +258,7 @@ func TestTheHelpOfListsSaysWhatProgramsGet(t *testing.T) {
 	t.Parallel()
 	for command, want := range map[string]string{
 		"table ls": "one array", "plugin ls": "one array", "plugin show": "one array", "conflict ls": "one array", "cluster members": "one array",
-		"plugin logs": "one object a line", "watch": "each line is a change", "match": "each line is an entry",
+		"plugin logs": "one object a line", "watch": "one object a line", "match": "each line is an entry",
 	} {
 		out, _, code := run(t, append(strings.Fields(command), "--help"))
 		require.Zero(t, code)
