@@ -172,6 +172,7 @@ func (c *Core) Step(now time.Time, events ...Input) []Effect {
 	c.unfinished = c.repair.serveDue()
 	c.unfinished = c.repair.takeArrived() || c.unfinished // what it learns is acted upon in the next step
 	c.unfinished = c.boot.unpackMore() || c.unfinished
+	c.unfinished = c.questions.serveDue() || c.unfinished
 	c.outgoing.countWindows()
 	return c.keeper.hold()
 }

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"math"
 
 	"github.com/kvnode/kvnode/engine/changes"
 	"github.com/kvnode/kvnode/engine/replica"
@@ -32,13 +33,23 @@ func (d *Driver) WatchSince(table string, p Pattern, since string, members []*Dr
 	}
 	var others []func(questionFrame) replyFrame
 	for _, m := range members {
-		others = append(others, m.engine.core.space.replyTo)
+		others = append(others, m.retell)
 	}
 	f, err := d.engine.openFeed(t, s, since, func(from changes.Position) *resumption { return t.resume(from, t.log.Resume, others) })
 	if err != nil {
 		return nil, err
 	}
 	return &Subscription{feed: f}, nil
+}
+
+func (d *Driver) retell(f questionFrame) replyFrame {
+	r := d.engine.core.space.retell(f)
+	if r == nil {
+		return replyFrame{}
+	}
+	defer r.reader.Close()
+	r.gather(math.MaxInt)
+	return r.reply
 }
 
 // Changes returns what has changed since the last call. The error ends the subscription: ErrNoTable, ErrOverloaded.

@@ -11,6 +11,9 @@ import (
 // questionPatience bounds how long a reader waits for one member.
 const questionPatience = time.Second
 
+// stepKeys is how many changed keys one step gathers for another member: acknowledgements wait for it.
+const stepKeys = 1024
+
 // questionFrame asks on behalf of a reader what a member has of a Key, or else which keys have changed
 // Since a position. Neither it nor the reply changes anything.
 type questionFrame struct {
@@ -47,6 +50,9 @@ type questions struct {
 
 	last uint64
 	open map[uint64]*question
+	// due are other members' questions about changes, in their turn; retelling is of the first.
+	due       []question
+	retelling *retelling
 }
 
 // question asks a member. Who does not understand that, or is silent, knows nothing.
@@ -75,12 +81,39 @@ func (qs *questions) ask(q *question) {
 }
 
 func (qs *questions) onQuestion(from clock.Actor, f questionFrame) error {
-	reply, lane := qs.space.replyTo(f), LaneFast
-	if reply.Number = f.Number; len(reply.Keys) > 0 {
-		lane = LaneBulk
+	if len(f.Key) == 0 {
+		qs.due = append(qs.due, question{to: from, frame: f, deadline: qs.now.Add(questionPatience)})
+		return nil
 	}
-	qs.send(from, lane, qs.codec.frame(frameReply, reply))
+	var reply replyFrame
+	if t, err := qs.space.tableAt(f.Table, f.Epoch); err == nil {
+		reply = t.holding(string(f.Key))
+	}
+	reply.Number = f.Number
+	qs.send(from, LaneFast, qs.codec.frame(frameReply, reply))
 	return nil
+}
+
+// serveDue works on the first question about changes, unless its reader has given up, and reports
+// whether there is more to do.
+func (qs *questions) serveDue() (more bool) {
+	if len(qs.due) == 0 {
+		return false
+	}
+	q, reply := qs.due[0], replyFrame{}
+	if qs.retelling == nil && qs.now.Before(q.deadline) {
+		qs.retelling = qs.space.retell(q.frame)
+	}
+	if r := qs.retelling; r != nil {
+		if !r.gather(stepKeys) {
+			return true
+		}
+		r.reader.Close()
+		reply = r.reply
+	}
+	reply.Number, qs.due, qs.retelling = q.frame.Number, qs.due[1:], nil
+	qs.send(q.to, LaneBulk, qs.codec.frame(frameReply, reply))
+	return len(qs.due) > 0
 }
 
 func (qs *questions) onReply(from clock.Actor, f replyFrame) error {
@@ -94,15 +127,4 @@ func (qs *questions) onReply(from clock.Actor, f replyFrame) error {
 // expire forgets the readers who have given up.
 func (qs *questions) expire() {
 	maps.DeleteFunc(qs.open, func(_ uint64, q *question) bool { return qs.now.After(q.deadline) })
-}
-
-func (s *space) replyTo(f questionFrame) replyFrame {
-	t, err := s.tableAt(f.Table, f.Epoch)
-	switch {
-	case err != nil:
-		return replyFrame{}
-	case len(f.Key) > 0:
-		return t.holding(string(f.Key))
-	}
-	return t.changedSince(f.Since)
 }

@@ -83,7 +83,7 @@ func (e *Engine) scan(ctx context.Context, table string, q kv.Query, yield func(
 		if err := ctx.Err(); err != nil {
 			return fmt.Errorf("read entries: %w", err)
 		}
-		entry, isSelected := e.pick(ctx, t, s.Matcher, key, q.KeysOnly)
+		entry, isSelected := e.pick(ctx, t, &s, key, q.KeysOnly)
 		if !isSelected {
 			continue
 		}
@@ -94,8 +94,11 @@ func (e *Engine) scan(ctx context.Context, table string, q kv.Query, yield func(
 	return nil
 }
 
-// pick reads a key if its value is selected. Most keys have one version, which tells that cheaply.
-func (e *Engine) pick(ctx context.Context, t *table, m backend.Matcher, key string, keyOnly bool) (Entry, bool) {
+// pick reads a key if it is selected. Most keys have one version, which tells that cheaply.
+func (e *Engine) pick(ctx context.Context, t *table, m *backend.Selection, key string, keyOnly bool) (Entry, bool) {
+	if !m.Range.Has(key) || !m.MatchKey(key) {
+		return Entry{}, false
+	}
 	switch versions := e.core.living(t.partition(key).versions(key)); {
 	case replica.IsAbsent(versions), len(versions) == 1 && !m.MatchValue(versions[0].Value):
 		return Entry{}, false

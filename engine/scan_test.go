@@ -1,6 +1,7 @@
 package engine_test
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -181,4 +182,15 @@ func filled(b *testing.B, kind engine.TableType, keys int) *enginetest.Node {
 		require.NoError(b, err)
 	}
 	return c.Node("a")
+}
+
+func TestAScanThatFindsNothingEndsWithItsContext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := open(t, "", "a").Node("a")
+		put(t, a, "carts", "k", "v")
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		_, err := a.Count(ctx, "carts", kv.Query{Pattern: kv.Pattern{JSONKey: "[1]"}})
+		require.ErrorIs(t, err, context.Canceled)
+	})
 }

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
@@ -16,28 +15,20 @@ const (
 	mostKeys  = 256
 )
 
-// keys yields the keys that a selection's range and pattern have, in its order. No lock is held while
-// it yields. Keys at which readers see nothing may be among them.
+// keys yields, in a selection's order, the keys that it may have: others may be among them, also some
+// at which readers see nothing. No lock is held while it yields.
 func (t *table) keys(s backend.Selection) iter.Seq[string] {
-	var all iter.Seq[string]
 	switch {
 	case t.options.Type != OrderedSet && s.Order == backend.AnyOrder:
-		all = t.placedKeys(s.Last)
+		return t.placedKeys(s.Last)
 	case t.parts[0].isOrdered():
-		all = t.mergedKeys(s.Range.After(s.Last, s.Order), s.Order)
-	default:
-		all = t.sortedKeys(s.Range.After(s.Last, s.Order), s.Order)
+		return t.mergedKeys(s.Range.After(s.Last, s.Order), s.Order)
 	}
-	return func(yield func(string) bool) {
-		all(func(key string) bool { return !s.Range.Has(key) || !s.MatchKey(key) || yield(key) })
-	}
+	return t.sortedKeys(s.Range.After(s.Last, s.Order), s.Order)
 }
 
 // allKeys yields all keys; those of an ordered table in order.
-func (t *table) allKeys() iter.Seq[string] {
-	all, _ := backend.Select(t.name, kv.Query{AnyOrder: true}) // nothing in it can be wrong
-	return t.keys(all)
-}
+func (t *table) allKeys() iter.Seq[string] { return t.keys(backend.Selection{Order: backend.AnyOrder}) }
 
 // placedKeys yields the keys behind one in the order in which repair walks them.
 func (t *table) placedKeys(last string) iter.Seq[string] {

@@ -82,7 +82,7 @@ func (f *feed) giveAll(take taker) bool {
 		return false
 	}
 	for key := range f.table.keys(f.selection) {
-		if !take(key, "") {
+		if !f.give(key, take) {
 			return false
 		}
 	}

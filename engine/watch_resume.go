@@ -71,27 +71,45 @@ func (t *table) resume(from changes.Position, own func(changes.Position) (*chang
 	return nil
 }
 
-// changedSince tells another member which keys have changed since a position, and where that leads.
-func (t *table) changedSince(position []byte) (reply replyFrame) {
-	from, err := changes.ParsePosition(position)
+// retelling gathers for another member which keys have changed since a position, and where that leads.
+type retelling struct {
+	reader *changes.Reader
+	reply  replyFrame
+	bytes  int
+}
+
+// retell returns nil when this node cannot tell either.
+func (s *space) retell(f questionFrame) *retelling {
+	t, err := s.tableAt(f.Table, f.Epoch)
 	if err != nil {
-		return reply
+		return nil
+	}
+	from, err := changes.ParsePosition(f.Since)
+	if err != nil {
+		return nil
 	}
 	r, err := t.log.Resume(from)
 	if err != nil {
-		return reply
+		return nil
 	}
-	defer r.Close()
-	for size := 0; size < maxToldBytes && len(reply.Keys) <= changes.MaxKeys; {
-		key, news, err := r.Next()
-		if err != nil {
-			break
+	return &retelling{reader: r}
+}
+
+// gather takes up to so many keys, and reports whether the reply is complete.
+func (r *retelling) gather(keys int) (done bool) {
+	for range keys {
+		key, news, err := r.reader.Next()
+		if err != nil || r.bytes > maxToldBytes {
+			r.reply = replyFrame{}
+			return true
 		}
-		if news != nil {
-			reply.Knows, reply.Position = true, r.Position().AppendBinary(nil)
-			return reply
+		if news == nil {
+			r.reply.Keys, r.bytes = append(r.reply.Keys, []byte(key)), r.bytes+len(key)
 		}
-		reply.Keys, size = append(reply.Keys, []byte(key)), size+len(key)
+		if r.reader.IsCaughtUp() {
+			r.reply.Knows, r.reply.Position = true, r.reader.Position().AppendBinary(nil)
+			return true
+		}
 	}
-	return replyFrame{}
+	return false
 }

@@ -198,3 +198,36 @@ func TestAWatchThatSelectsNothingKeepsItsTokenYoung(t *testing.T) {
 		resumes(t, c.Node("c"), progress.Token)
 	})
 }
+
+func TestAMutationThatNobodyHasResetsNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := stocked(t)
+		c.Net().Cut([]string{"a"}, []string{"b", "c"})
+		put(t, c.Node("a"), "carts", "k", "lost", engine.WithAck(engine.AckLocal))
+		synctest.Wait()
+		c.Net().Heal()
+		c.Net().CutLink("b", "a")
+		c.Net().CutLink("c", "a") // nobody can ask for it
+		put(t, c.Node("a"), "carts", "k", "behind a gap", engine.WithAck(engine.AckLocal))
+		c.Pass(100 * time.Millisecond)
+		c.Crash("a")
+		everywhere(t, c, "k", "behind a gap")
+		token := resumes(t, c.Node("c"), resumes(t, c.Node("b"), kv.SinceNow))
+		c.Pass(11 * time.Minute)
+		remove(t, c.Node("b"), "gone")
+		resumes(t, c.Node("b"), token, "gone deleted")
+	})
+}
+
+func TestMoreKeysAreToldThanOneStepGathers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, token := stocked(t)
+		putMany(t, c.Node("a"), 2500, "1")
+		remove(t, c.Node("a"), "gone")
+		c.Pass(5 * time.Second)
+		c.StartAll("d")
+		news, _ := since(t, c.Node("d"), token)
+		require.Len(t, news, 2501)
+		require.Equal(t, "gone deleted", news[2500])
+	})
+}

@@ -1,6 +1,8 @@
 package changes
 
 import (
+	"slices"
+
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/replica"
 )
@@ -30,6 +32,7 @@ func (c *counters) covers(other *counters) bool {
 type line struct {
 	actor            clock.Actor
 	base, top, floor counters
+	gaps             gaps
 	// ended is the number of the first era in which the actor is dead; 0 while it is not.
 	ended int
 }
@@ -38,9 +41,9 @@ type line struct {
 func (l *line) isOverIn(era int) bool { return l.ended != 0 && l.ended <= era }
 
 func (l *Log) findLocked(a clock.Actor) *line {
-	for i := len(l.lines) - 1; i >= 0; i-- {
-		if l.lines[i].actor == a {
-			return l.lines[i]
+	for _, by := range slices.Backward(l.lines) {
+		if by.actor == a {
+			return by
 		}
 	}
 	return nil
@@ -81,6 +84,9 @@ func (l listener) Changed(key string, n replica.News) {
 			r.partition, r.counter, r.base = l.partition, max(r.counter, m.Dot.Counter), m.Base
 		}
 	}
+	for _, m := range n.Learnt {
+		l.lineLocked(m.Dot.Actor).gaps.note(l.partition, n.Known.Entry(m.Dot.Actor), l.next)
+	}
 	l.boundLocked()
 	l.wakeLocked()
 }
@@ -105,6 +111,7 @@ func (l listener) Skipped(a clock.Actor, last uint64, known clock.Entry) {
 	by.base.raise(l.partition, known.Base)
 	by.top.raise(l.partition, known.Max())
 	by.floor.raise(l.partition, last)
+	by.gaps.note(l.partition, known, l.next)
 	l.wakeLocked()
 }
 

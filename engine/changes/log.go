@@ -161,7 +161,7 @@ func (l *Log) Age(now time.Duration) {
 	before := l.ages[0].place
 	l.forgetErasLocked(before)
 	for r := range l.readers {
-		if r.place >= l.dropped {
+		if r.place >= l.dropped && r.life == l.life {
 			before = min(before, r.place)
 		}
 	}
@@ -182,6 +182,9 @@ func (l *Log) appendLocked(key string, k kind, by *line) *record {
 	if r == nil || k == skipped || k == unexplained {
 		if l.keys == nil {
 			l.keys = map[string]*record{}
+		}
+		if head != nil {
+			key = head.key // one copy of its bytes
 		}
 		r = &record{key: key, other: head, first: l.next, line: by, kind: k}
 		l.keys[key] = r

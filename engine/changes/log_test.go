@@ -112,3 +112,20 @@ func FuzzParsePosition(f *testing.F) {
 		}
 	})
 }
+
+func TestAReaderHasNotCaughtUpWhileAKeyIsOwedThatHasChangedAgain(t *testing.T) {
+	w := newWritten()
+	from := w.position()
+	w.write("hot")
+	r, err := w.Resume(from)
+	require.NoError(t, err)
+	w.write("other")
+	w.write("hot")
+	var keys []string
+	for !r.IsCaughtUp() {
+		key, _, err := r.Next()
+		require.NoError(t, err)
+		keys = append(keys, key)
+	}
+	require.Contains(t, keys, "hot")
+}

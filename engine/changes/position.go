@@ -24,19 +24,23 @@ type Position struct {
 type reach struct {
 	actor       clock.Actor
 	given, seen counters
+	gaps        gaps
 }
 
 // IsZero reports whether the position says nothing.
 func (p Position) IsZero() bool { return p.era == 0 }
 
-// Seeing returns the position of who is at p, and may have seen what one at q has.
+// Seeing returns the position of who is at p, and may have seen what one at q has, whose node has
+// gone on from p.
 func (p Position) Seeing(q Position) Position {
 	if q.IsZero() {
 		return q
 	}
 	p.actors = slices.Clone(p.actors)
 	for _, r := range q.actors {
-		p.of(r.actor).seen.join(&r.seen)
+		to := p.of(r.actor)
+		to.seen, to.gaps = r.seen, r.gaps.passed(0)
+		to.seen.join(&to.given)
 	}
 	return p
 }
@@ -52,7 +56,7 @@ func (p *Position) of(a clock.Actor) *reach {
 	return &p.actors[len(p.actors)-1]
 }
 
-// AppendBinary appends the era and, for each actor, its bytes, given, and how far seen is beyond.
+// AppendBinary appends the era and, for each actor, its bytes, given, how far seen is beyond, and gaps.
 func (p Position) AppendBinary(b []byte) []byte {
 	b = binary.BigEndian.AppendUint64(b, p.era)
 	for _, r := range p.actors {
@@ -60,7 +64,7 @@ func (p Position) AppendBinary(b []byte) []byte {
 		for i, n := range r.given {
 			r.seen[i] -= n
 		}
-		b = r.seen.append(r.given.append(append(b, id[:]...)))
+		b = r.gaps.append(r.seen.append(r.given.append(append(b, id[:]...))))
 	}
 	return b
 }
@@ -83,49 +87,52 @@ const maxActors = 4096
 
 // ParsePosition reads what AppendBinary wrote.
 func ParsePosition(b []byte) (Position, error) {
-	if len(b) < 8 {
-		return Position{}, ErrBadPosition
-	}
-	p := Position{era: binary.BigEndian.Uint64(b)}
-	for b = b[8:]; len(b) > 0; {
-		var r reach
-		if !r.parse(&b) || len(p.actors) == maxActors {
-			return Position{}, ErrBadPosition
+	in := &parser{left: b}
+	p := Position{era: binary.BigEndian.Uint64(in.bytes(8))}
+	for len(in.left) > 0 && !in.isBad {
+		actor := clock.ActorFrom([clock.ActorSize]byte(in.bytes(clock.ActorSize)))
+		r := reach{actor: actor, given: in.counters(), seen: in.counters(), gaps: in.gaps()}
+		for i, n := range r.given {
+			r.seen[i] += n
 		}
+		in.need(r.seen.covers(&r.given) && len(p.actors) < maxActors)
 		p.actors = append(p.actors, r)
+	}
+	if in.isBad {
+		return Position{}, ErrBadPosition
 	}
 	return p, nil
 }
 
-func (r *reach) parse(b *[]byte) bool {
-	if len(*b) < clock.ActorSize {
-		return false
-	}
-	r.actor, *b = clock.ActorFrom([clock.ActorSize]byte(*b)), (*b)[clock.ActorSize:]
-	if !r.given.parse(b) || !r.seen.parse(b) {
-		return false
-	}
-	for i, n := range r.given {
-		r.seen[i] += n
-	}
-	return r.seen.covers(&r.given)
+// parser reads zeros for what is missing, and remembers that it did.
+type parser struct {
+	left  []byte
+	isBad bool
 }
 
-func (c *counters) parse(b *[]byte) bool {
-	if len(*b) < 2 {
-		return false
+func (p *parser) need(so bool) { p.isBad = p.isBad || !so }
+
+func (p *parser) bytes(n int) (b []byte) {
+	if p.need(len(p.left) >= n); p.isBad {
+		return make([]byte, n)
 	}
-	bits, rest := (*b)[:2], (*b)[2:]
+	b, p.left = p.left[:n], p.left[n:]
+	return b
+}
+
+func (p *parser) uvarint() uint64 {
+	n, size := binary.Uvarint(p.left)
+	p.need(size > 0)
+	p.left = p.left[max(size, 0):]
+	return n
+}
+
+func (p *parser) counters() (c counters) {
+	bits := p.bytes(2)
 	for i := range c {
-		if bits[i/8]&(1<<(i%8)) == 0 {
-			continue
+		if bits[i/8]&(1<<(i%8)) != 0 {
+			c[i] = p.uvarint()
 		}
-		n, size := binary.Uvarint(rest)
-		if size <= 0 {
-			return false
-		}
-		c[i], rest = n, rest[size:]
 	}
-	*b = rest
-	return true
+	return c
 }

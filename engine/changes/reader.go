@@ -31,6 +31,8 @@ type Reader struct {
 	began   uint64
 	from    Position
 	fromEra int
+	// isReplaying says that the last page of that is not made yet.
+	isReplaying, isCaughtUp bool
 
 	place uint64 // of the next page; guarded by the log's lock
 	page  []step
@@ -62,6 +64,7 @@ func (l *Log) Follow() *Reader {
 // Resume returns a reader of what has changed since a position, and of what changes from now on.
 // Errors: ErrAhead, ErrForgotten.
 func (l *Log) Resume(from Position) (*Reader, error) {
+	at := Position{actors: slices.Clone(from.actors)}
 	from.actors = slices.Clone(from.actors)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -73,16 +76,23 @@ func (l *Log) Resume(from Position) (*Reader, error) {
 		return nil, err
 	}
 	r := l.addLocked()
-	r.from, r.fromEra, r.at.actors = from, l.eras[i].number, slices.Clone(from.actors)
+	r.from, r.fromEra, r.at = from, l.eras[i].number, at
+	r.isReplaying = true
 	if first := slices.IndexFunc(l.slots, func(s slot) bool { return !s.isOutdated() && r.lacks(s.record) }); first >= 0 {
 		r.place = l.slots[first].place
 	}
+	r.passed = r.place
 	return r, nil
 }
 
+// checkLocked bridges the gaps of a position, and says whether the log goes on from it.
 func (l *Log) checkLocked(from *Position, era int) error {
 	for _, by := range l.lines {
-		if !by.isOverIn(era) && !from.of(by.actor).given.covers(&by.floor) {
+		if by.isOverIn(era) {
+			continue
+		}
+		r := from.of(by.actor)
+		if *r = by.bridge(*r); !r.given.covers(&by.floor) {
 			return ErrForgotten
 		}
 	}
@@ -128,8 +138,8 @@ func (r *Reader) Next() (key string, news <-chan struct{}, err error) {
 	return "", news, err
 }
 
-// IsCaughtUp reports whether the reader is past what was in the log when it came.
-func (r *Reader) IsCaughtUp() bool { return r.passed >= r.began }
+// IsCaughtUp reports whether the reader was given every key that had changed when it came.
+func (r *Reader) IsCaughtUp() bool { return r.isCaughtUp }
 
 // Position says how far the reader is. Ask after reading the key that Next has returned: the
 // position has to name all that may have been seen there.
@@ -141,7 +151,8 @@ func (r *Reader) Position() Position {
 	p := Position{era: e.name}
 	for _, by := range l.lines {
 		if !p.IsZero() && !by.isOverIn(e.number) {
-			p.actors = append(p.actors, reach{actor: by.actor, given: r.at.of(by.actor).given, seen: by.top})
+			given := r.at.of(by.actor).given
+			p.actors = append(p.actors, reach{actor: by.actor, given: given, seen: by.top, gaps: by.gaps.passed(r.passed)})
 		}
 	}
 	return p
@@ -155,16 +166,15 @@ func (r *Reader) turnPage() (news <-chan struct{}, err error) {
 		return nil, ErrOverrun
 	}
 	clear(r.page)
-	r.page, r.taken = r.page[:0], 0
-	for _, s := range l.fromLocked(r.place) {
-		if r.place = s.place + 1; s.isOutdated() {
-			continue
-		}
-		r.page = append(r.page, step{key: s.key, line: s.line, place: s.place, base: s.base, partition: s.partition, isDue: r.isDueLocked(s.record)})
-		if len(r.page) == pageSteps {
-			break
-		}
+	if r.page, r.taken = r.page[:0], 0; cap(r.page) > 2*pageSteps {
+		r.page = nil
 	}
+	if r.isReplaying {
+		r.replayLocked()
+		return nil, nil
+	}
+	r.isCaughtUp = true
+	r.fillLocked(l.next)
 	switch {
 	case len(r.page) > 0:
 		return nil, nil
@@ -177,9 +187,44 @@ func (r *Reader) turnPage() (news <-chan struct{}, err error) {
 	return l.news, nil
 }
 
+// fillLocked makes a page of the next records before a place.
+func (r *Reader) fillLocked(end uint64) {
+	for _, s := range r.log.fromLocked(r.place) {
+		if s.place >= end || len(r.page) == pageSteps {
+			return
+		}
+		if r.place = s.place + 1; !s.isOutdated() {
+			r.page = append(r.page, step{key: s.key, line: s.line, place: s.place, base: s.base, partition: s.partition, isDue: r.isDueLocked(s.record)})
+		}
+	}
+}
+
+// replayLocked makes a page of what had changed when the reader came. The last one has the keys that
+// have changed again since, out of turn: their records may move on for ever.
+func (r *Reader) replayLocked() {
+	if r.fillLocked(r.began); len(r.page) > 0 {
+		return
+	}
+	r.isReplaying = false
+	for _, s := range r.log.fromLocked(r.began) {
+		if !s.isOutdated() && r.isDueLocked(s.record) && r.wasOwedLocked(s.key) {
+			r.page = append(r.page, step{key: s.key, place: r.began - 1, isDue: true})
+		}
+	}
+}
+
+func (r *Reader) wasOwedLocked(key string) bool {
+	for c := r.log.keys[key]; c != nil; c = c.other {
+		if c.first < r.began && r.lacks(c) {
+			return true
+		}
+	}
+	return false
+}
+
 // catchUpLocked puts the reader at the end of the log.
 func (r *Reader) catchUpLocked() {
-	r.place, r.passed = r.log.next, r.log.next
+	r.place, r.passed, r.isCaughtUp = r.log.next, r.log.next, true
 	r.from, r.at.actors = Position{}, r.at.actors[:0]
 	for _, by := range r.log.lines {
 		r.at.actors = append(r.at.actors, reach{actor: by.actor, given: by.base})

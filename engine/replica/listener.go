@@ -9,7 +9,7 @@ import (
 // Listener hears of everything that a replica learns, in order, within the call that brings it. It
 // must not call the replica.
 type Listener interface {
-	// Changed tells of one key. The slice in the news is not the listener's to keep.
+	// Changed tells of one key. Nothing in the news is the listener's to keep.
 	Changed(key string, n News)
 	// Skipped tells of mutations of an actor that are known from now on, though their keys are not.
 	// The last one has the counter last; known is the actor's entry with them.
@@ -22,6 +22,8 @@ type Listener interface {
 type News struct {
 	// Learnt are the mutations of the key that the replica did not have before.
 	Learnt []Learnt
+	// Known is the replica's clock with these, if there are any.
+	Known clock.Clock
 	// IsShown says that readers see other versions than before.
 	IsShown bool
 	// IsReaped says that deletes have gone which were all that was left.
@@ -51,6 +53,7 @@ func (r *Replica) Listen(l Listener) {
 // learn notes a mutation of the key that is swapped next.
 func (t *telling) learn(d clock.Dot, known clock.Clock) {
 	if t.to != nil {
+		t.next.Known = known
 		t.next.Learnt = append(t.next.Learnt, Learnt{Dot: d, Base: known.Base(d.Actor)})
 	}
 }
