@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
@@ -57,12 +56,12 @@ func (m *mirror) equals(entries []kvnode.Entry) bool {
 
 // churn writes and deletes at all nodes, dead or alive. It moves on through the keys, so that what a
 // watcher has missed is not made good by a later write.
-func churn(ctx context.Context, nodes []childNode) {
+func churn(ctx context.Context, nodes []childNode, prefix string) {
 	pace := time.NewTicker(2 * time.Millisecond)
 	defer pace.Stop()
 	for i := 0; ctx.Err() == nil; i++ {
 		<-pace.C
-		n, key := nodes[rand.IntN(len(nodes))], strconv.Itoa(i/2-rand.IntN(30))
+		n, key := nodes[rand.IntN(len(nodes))], prefix+strconv.Itoa(i/2-rand.IntN(30))
 		if i%4 == 0 {
 			_, _ = n.Delete(ctx, "t", []string{key})
 		} else {
@@ -85,7 +84,8 @@ func TestAWatcherWhoseNodesAreKilledOneByOneKnowsTheTableInTheEnd(t *testing.T) 
 	for _, n := range nodes {
 		await(func() bool {
 			status, err := n.Status(t.Context())
-			return assert.NoError(t, err) && status.Ready
+			return err == nil && status.Ready && len(status.Members) == len(nodes) &&
+				!slices.ContainsFunc(status.Members, func(m kvnode.Member) bool { return !m.Connected })
 		})
 	}
 	client, err := rest.NewClientWith(rest.ClientConfig{Addrs: addrs})
@@ -96,21 +96,30 @@ func TestAWatcherWhoseNodesAreKilledOneByOneKnowsTheTableInTheEnd(t *testing.T) 
 	changes, err := client.Follow(t.Context(), "t", kvnode.Pattern{}, kvnode.SinceStart, 0)
 	require.NoError(t, err)
 	m := &mirror{values: map[string]string{}, counts: map[kvnode.WatchMark]int{}}
-	writing, stop := context.WithCancel(t.Context())
 	work.Go(func() { changes(m.take) })
-	work.Go(func() { churn(writing, nodes) })
 
-	for range len(nodes) - 1 {
+	for round := range len(nodes) - 1 {
+		await(func() bool { return m.count(kvnode.Synced) > round })
+		at := slices.IndexFunc(nodes, func(n childNode) bool { return n.HTTP == strings.TrimPrefix(client.Addr(), "http://") })
+		doomed, writers, isLast := nodes[at], slices.Clone(nodes), len(nodes) == 2
+		if nodes = slices.Delete(nodes, at, at+1); !isLast {
+			writers = nodes // so nothing dies with it
+		}
+		writing, stop := context.WithCancel(t.Context())
+		var writer sync.WaitGroup
+		writer.Go(func() { churn(writing, writers, doomed.HTTP) })
 		seen := m.count("")
 		await(func() bool { return m.count("") > seen+50 })
-		synced := m.count(kvnode.Synced)
-		at := slices.Index(addrs, strings.TrimPrefix(client.Addr(), "http://"))
-		require.NoError(t, nodes[at].process.Kill())
-		await(func() bool { return m.count(kvnode.Synced) > synced })
+		require.NoError(t, doomed.process.Kill())
+		await(func() bool { return m.count(kvnode.Synced) > round+1 })
+		stop()
+		writer.Wait()
+		for _, n := range nodes {
+			await(func() bool {
+				all, err := n.ScanPage(t.Context(), "t", kvnode.Query{})
+				return err == nil && len(all.Entries) > 0 && m.equals(all.Entries)
+			})
+		}
+		require.True(t, isLast || m.count(kvnode.Restarted) == 1, "all entries came only at the start")
 	}
-	stop()
-	await(func() bool {
-		all, err := client.ScanPage(t.Context(), "t", kvnode.Query{})
-		return assert.NoError(t, err) && len(all.Entries) > 0 && m.equals(all.Entries)
-	})
 }

@@ -25,12 +25,12 @@ var _ kv.Resumer = (*Client)(nil)
 // that begins afterwards is seen. The subscription ends with ctx or with the iteration, which the
 // caller must begin or else end ctx; the last step is the error that ended it.
 func (c *Client) Watch(ctx context.Context, table string, p kv.Pattern) (iter.Seq2[kv.Change, error], error) {
-	return c.watch(ctx, table, p, "")
+	return c.watch(ctx, table, p, "", maxSilence)
 }
 
 // WatchSince is Watch from a token on; see [kv.Resumer].
 func (c *Client) WatchSince(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error) {
-	return c.watch(ctx, table, p, cmp.Or(since, kv.SinceNow))
+	return c.watch(ctx, table, p, cmp.Or(since, kv.SinceNow), maxSilence)
 }
 
 // Follow is WatchSince that goes on by itself when the watch breaks off, at whichever of the client's
@@ -53,7 +53,7 @@ func (c *Client) Follow(ctx context.Context, table string, p kv.Pattern, since s
 				return
 			}
 			err = persist(ctx, err, patience, func() (err error) {
-				changes, err = c.WatchSince(ctx, table, p, since)
+				changes, err = c.watch(ctx, table, p, since, min(cmp.Or(patience, maxSilence), maxSilence))
 				return err
 			})
 		}
@@ -73,13 +73,18 @@ func persist(ctx context.Context, err error, patience time.Duration, try func() 
 	return err
 }
 
-func (c *Client) watch(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error) {
+// watch gives the node so much time to begin its answer.
+func (c *Client) watch(ctx context.Context, table string, p kv.Pattern, since string, patience time.Duration) (iter.Seq2[kv.Change, error], error) {
 	p.Deleted = false
 	r := request{method: http.MethodGet, path: tablePath(table, "/watch"), query: valuesOf(kv.Query{Pattern: p}), header: http.Header{"Accept": {typeNDJSON}}}
 	if since != "" {
 		r.query.Set("since", since)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
+	giveUp := func(after time.Duration) *time.Timer {
+		return time.AfterFunc(after, func() { cancel(fmt.Errorf("%w: nothing heard for %s", ErrUnreachable, after)) })
+	}
+	defer giveUp(patience).Stop()
 	resp, err := c.send(ctx, r) //nolint:bodyclose // the iteration closes it
 	if err != nil {
 		cancel(nil)
@@ -87,7 +92,7 @@ func (c *Client) watch(ctx context.Context, table string, p kv.Pattern, since st
 	}
 	lines := json.NewDecoder(resp.Body)
 	next := func() (kv.Change, bool, error) {
-		defer time.AfterFunc(maxSilence, func() { cancel(fmt.Errorf("%w: nothing heard for %s", ErrUnreachable, maxSilence)) }).Stop()
+		defer giveUp(maxSilence).Stop()
 		return c.nextChange(ctx, table, lines)
 	}
 	if _, _, err := next(); err != nil {
