@@ -3,6 +3,8 @@ package rest
 import (
 	"fmt"
 	"net/http"
+	"slices"
+	"strings"
 
 	"github.com/kvnode/kvnode/kv"
 )
@@ -70,6 +72,19 @@ func (s *Server) deleteEntries(w *tracked, r *http.Request) error {
 	return s.writeMany(w, r, keys, func(opts []kv.WriteOption) (kv.Written, error) {
 		return s.store.Delete(r.Context(), r.PathValue("table"), keys, opts...)
 	})
+}
+
+var errClearsAll = fmt.Errorf("%w: this deletes every key of the table, and takes no body and no query; "+
+	"delete some keys with POST .../entries/delete or POST .../entries/delete-matching", ErrBadRequest)
+
+// checkNamesNoKeys refuses a body, but for what some clients send with every request.
+func checkNamesNoKeys(w *tracked, r *http.Request) error {
+	const maxBlankBytes = 1 << 10
+	body, err := readBody(w, r, maxBlankBytes, errClearsAll)
+	if err == nil && !slices.Contains([]string{"", "{}", "null"}, strings.Join(strings.Fields(string(body)), "")) {
+		return errClearsAll
+	}
+	return err
 }
 
 func readKeys(w *tracked, r *http.Request) ([]string, error) {

@@ -84,7 +84,7 @@ func (s *Server) getEntries(w *tracked, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	siblings, err := boolParam(r, "siblings")
+	siblings, err := explicitBoolParam(r, "siblings")
 	if err != nil {
 		return err
 	}
@@ -121,6 +121,12 @@ func (s *Server) deleteMatching(w *tracked, r *http.Request) error {
 	}
 	p := patternOf(r)
 	p.Key = r.URL.Query().Get("key") // none does not stand for all here
+	if query := r.URL.Query(); query.Has("prefix") {
+		if query.Get("prefix") == "" || query.Has("key") {
+			return fmt.Errorf("%w: give either key or a prefix that is not empty; key=* deletes all keys", ErrBadRequest)
+		}
+		p.Key = PrefixGlob(query.Get("prefix"))
+	}
 	n, err := store.DeleteMatching(r.Context(), r.PathValue("table"), p, opts...)
 	if err != nil {
 		return err

@@ -76,6 +76,8 @@ func TestReadsThatMakeNoSenseAreRefusedBeforeAnyEntry(t *testing.T) {
 	require.NoError(t, err)
 	for request, code := range map[string]string{
 		"GET scan?limit=ten":                       "bad_request",
+		"GET scan?keys_only":                       "bad_request",
+		"GET entries?reverse=":                     "bad_request",
 		"GET scan?limit=-1":                        "bad_pattern",
 		"GET scan?from=b&to=a":                     "bad_pattern",
 		"GET count?json_key=[user]":                "bad_pattern",
