@@ -35,6 +35,8 @@ type arranger struct {
 	operands []string
 	literal  bool
 	help     bool
+	// shortHelp says that help was asked for by -h, which names a host in other tools.
+	shortHelp bool
 	// open is the flag in which the line ends, if it lacks its value.
 	open string
 	// isLost says that the line names a command that there is not.
@@ -73,13 +75,20 @@ func (l *level) takesFile() bool {
 	return false
 }
 
-// give notes a flag, with its value if it has one.
-func (l *level) give(name, value string, hasValue bool) {
+// give notes a flag, with its value if it has one. Of a repeated flag the last counts, but one that
+// selects keys is refused: whoever repeats that means both.
+func (l *level) give(name, value string, hasValue bool) error {
+	if slices.Contains(selectingFlags(), name) {
+		if _, again := l.values()[name]; again {
+			return usagef("--%s is given twice: run the command once for each", name)
+		}
+	}
 	given := "--" + name
 	if hasValue {
 		given += "=" + value
 	}
 	l.given = append(l.given, given)
+	return nil
 }
 
 // values are the flags that were given, each with its last value.
@@ -136,7 +145,7 @@ func (a *arranger) takeFlag(args []string) (int, error) {
 	name := strings.TrimPrefix(strings.TrimPrefix(args[0], "-"), "-")
 	name, value, hasValue := strings.Cut(name, "=")
 	if slices.Contains(cli.HelpFlag.Names(), name) {
-		a.help = true
+		a.help, a.shortHelp = true, name == "h"
 		return 1, nil
 	}
 	if name == "version" && len(a.levels) == 1 {
@@ -155,8 +164,7 @@ func (a *arranger) takeFlag(args []string) (int, error) {
 			}
 			value, hasValue, used = args[1], true, 2
 		}
-		a.levels[i].give(name, value, hasValue)
-		return used, checkValue(flag, name, value)
+		return used, cmp.Or(a.levels[i].give(name, value, hasValue), checkValue(flag, name, value))
 	}
 	if !hasValue && len(args) > 1 {
 		value = args[1]
@@ -173,6 +181,9 @@ func (a *arranger) unknown(arg, name, value string) error {
 func (a *arranger) flagMeant(name, value string) string {
 	if a.last().takesFile() && isFileFlag(name) && !isFormat(value) {
 		return "FILE is an argument of its own, as in '" + a.path() + " " + a.last().usage + "'. "
+	}
+	if strings.Contains(a.last().usage, "KEYPATTERN") && slices.Contains([]string{"match", "pattern", "glob"}, name) {
+		return "The pattern is an argument, as in \"" + a.path() + " TABLE 'a*'\". "
 	}
 	var names []string
 	for _, l := range a.levels {

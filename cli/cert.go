@@ -14,6 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/certs"
+	"github.com/kvnode/kvnode/rest"
 )
 
 // For how many days certificates hold. Apple's systems refuse that of a server beyond 825.
@@ -61,6 +62,9 @@ func (sh *shell) createAuthority(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := sh.guardAuthority(c); err != nil {
+		return err
+	}
 	authority, err := certs.NewAuthority("kvnode CA of "+time.Now().UTC().Format(time.DateTime), end)
 	if err != nil {
 		return err
@@ -69,6 +73,26 @@ func (sh *shell) createAuthority(c *cli.Context) error {
 		return fmt.Errorf("make the folder for certificates: %w", err)
 	}
 	return sh.writePair(c, "ca", authority.Pair, end)
+}
+
+// guardAuthority lets nobody replace an authority without hearing what that costs.
+func (sh *shell) guardAuthority(c *cli.Context) error {
+	const cost = "--force destroys its key, and you have to make all certificates anew and give everybody the new ca.crt"
+	cert, key := pairPaths(c, "ca")
+	there := "there is an authority in " + quoted(c.String("dir")) + " already"
+	switch {
+	case !isThere(cert) && !isThere(key):
+	case c.Bool("force"):
+		sh.say("%s: %s", there, cost)
+	default:
+		return cli.Exit(there+": go on with 'kvnode cert create-node NODE'; "+cost, rest.ExitConflict)
+	}
+	return nil
+}
+
+func isThere(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
 }
 
 func (sh *shell) createNodeCert(c *cli.Context) error {
@@ -128,7 +152,7 @@ func signer(c *cli.Context) (*certs.Authority, time.Time, error) {
 	case err != nil:
 		return nil, end, err
 	case authority.Expires().Before(time.Now()):
-		return nil, end, fmt.Errorf("the authority expired on %s: make a new one with 'kvnode cert create-ca'", authority.Expires().Format(time.DateOnly))
+		return nil, end, fmt.Errorf("the authority expired on %s: make a new one with 'kvnode cert create-ca --force'", authority.Expires().Format(time.DateOnly))
 	}
 	return authority, slices.MinFunc([]time.Time{end, authority.Expires()}, time.Time.Compare), nil
 }
@@ -140,7 +164,7 @@ func pairPaths(c *cli.Context, name string) (cert, key string) {
 
 func (sh *shell) writePair(c *cli.Context, name string, pair certs.Pair, end time.Time) error {
 	cert, key := pairPaths(c, name)
-	if _, err := os.Lstat(cert); err == nil && !c.Bool("force") { // before there is a key that does not fit it
+	if isThere(cert) && !c.Bool("force") { // before there is a key that does not fit it
 		return &thereError{cert}
 	}
 	if err := sh.writePEM(key, c.Bool("force"), pair.Key, 0o600); err != nil {

@@ -22,6 +22,22 @@ func (sh *shell) configCommand() *cli.Command {
 	}, examples...)
 }
 
+// checkNodeLine refuses what a node would pass over on its command line, and so be open to all.
+// The variables of a client may well be set where a node starts.
+func (sh *shell) checkNodeLine(c *cli.Context) error {
+	for _, flag := range loginFlags() {
+		name := flag.Names()[0]
+		if _, typed := sh.login.typed[name]; typed {
+			return usagef("--%s is a flag of clients: a node takes --tls-cert, --tls-key, --tls-ca and --users", name)
+		}
+	}
+	if c.IsSet("config") && c.String("config") == "" {
+		return emptyFileFlag("config")
+	}
+	_, err := operands(c, "")
+	return err
+}
+
 // settingJSON is what holds for one setting.
 type settingJSON struct {
 	Name   string `json:"name"`
@@ -32,7 +48,7 @@ type settingJSON struct {
 }
 
 func (sh *shell) showConfig(c *cli.Context) error {
-	if _, err := operands(c, ""); err != nil {
+	if err := sh.checkNodeLine(c); err != nil {
 		return err
 	}
 	config, err := readConfiguration(c)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/goccy/go-yaml"
@@ -92,10 +94,13 @@ func (f *configFile) parse(text string) error {
 	return nil
 }
 
+const backslashHint = "a backslash begins an escape within double quotes, so put the path in single ones"
+
 // syntaxHint says how to mend a line that is no YAML, if its mistake is a common one.
 func syntaxHint(line string) string {
 	for _, common := range [][2]string{
 		{`\x{a0}`, "replace the no-break space in this line by a plain one"},
+		{`: +"[^"]*\\`, backslashHint},
 		{`^ *\t`, "indent with spaces, not with tabs"},
 		{`^[\w-]+(:\S| *=)`, "write a colon and a space behind the key"},
 		{`: +-\s*(#|$)|\]:\d`, "put the value in quotes"},
@@ -155,7 +160,8 @@ func (f *configFile) settingAt(key *token.Token) (setting, error) {
 	}
 	hint := "the keys are the flags of 'kvnode start --help'"
 	plain := strings.TrimPrefix(strings.ToLower(strings.TrimLeft(key.Value, "-")), "kvnode_")
-	if guess := nearest(names, strings.ReplaceAll(plain, "_", "-")); guess != "" {
+	plain = strings.ReplaceAll(plain, "_", "-")
+	if guess := cmp.Or(nearest(names, plain), nearest(names, plain+"-file")); guess != "" {
 		hint = "did you mean " + guess + "?"
 	}
 	return setting{}, f.at(key).errorf("unknown setting %s: %s", quoted(withoutLogins(key.Value)), hint)
@@ -178,9 +184,12 @@ func (f *configFile) takeValue(s setting, node ast.Node) error {
 		texts = strings.Fields(strings.ReplaceAll(text, ",", " "))
 	case text == "": // a template that leaves users empty must not start a node that is open to all
 		return at.errorf("%s has no value: give one, or remove the line", s.name)
-	case s.isPath() && strings.HasPrefix(text, "~/"):
+	case !s.isPath():
+	case strings.ContainsFunc(text, unicode.IsControl):
+		return at.errorf("%s has a control character: %s", s.name, backslashHint)
+	case strings.HasPrefix(text, "~/"):
 		return at.errorf("%s begins with ~, which only a shell understands: write the whole path", s.name)
-	case s.isPath() && !filepath.IsAbs(text):
+	case !filepath.IsAbs(text):
 		texts[0] = filepath.Join(filepath.Dir(f.path), text)
 	}
 	for _, text := range texts {

@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/urfave/cli/v2"
 
@@ -56,7 +58,7 @@ func (o *nodeOptions) settings() []setting {
 		{"log-level", "", &o.logLevel, "least `LEVEL` to log: debug, info, warn, error"},
 		{"users", "UsersFile", &o.UsersFile, "`FILE` that says who may do what, made by 'kvnode user add'; without it everybody may do everything"},
 		{"open-metrics", "OpenMetrics", &o.OpenMetrics, "serve /metrics without a login"},
-		{"allow-origin", "AllowOrigins", &o.AllowOrigins, "`ORIGIN` of a web page that may write to a node on loopback without users; repeat it or separate by commas"},
+		{"allow-origin", "AllowOrigins", &o.AllowOrigins, "`ORIGIN` of a web page that may read from and write to a node on loopback without users; repeat it or separate by commas"},
 		{"max-connections", "MaxConnections", &o.MaxConnections, "`NUMBER` of connections that the HTTP API keeps open at most"},
 		{"tls-cert", "TLS.Cert", &o.TLS.Cert, "`FILE` with the certificate of the HTTP API, which then speaks HTTPS"},
 		{"tls-key", "TLS.Key", &o.TLS.Key, "`FILE` with the key of --tls-cert"},
@@ -158,7 +160,7 @@ func (s setting) set(text string) error {
 	if on, ok := s.into.(*bool); ok {
 		return s.setSwitch(on, text)
 	}
-	err := checkValue(s.flag(), s.name, text)
+	err := cmp.Or(checkValue(s.flag(), s.name, text), s.checkFileName(text))
 	if err != nil {
 		return err
 	}
@@ -188,6 +190,23 @@ func (s setting) set(text string) error {
 		}
 	}
 	return err
+}
+
+// checkFileName refuses what names no file. An empty flag is most likely a variable that is not set,
+// and would switch off what the configuration file asks for.
+func (s setting) checkFileName(text string) error {
+	switch {
+	case !strings.Contains(s.usage, "`FILE`"):
+	case text == "":
+		return emptyFileFlag(s.name)
+	case strings.ContainsFunc(text, unicode.IsControl):
+		return usagef("--%s has a control character: give the name of a file", s.name)
+	}
+	return nil
+}
+
+func emptyFileFlag(name string) error {
+	return usagef("--%s is empty: name a file, or leave the flag out", name)
 }
 
 func (s setting) setSwitch(on *bool, text string) error {

@@ -69,18 +69,30 @@ func readConfiguration(c *cli.Context) (configuration, error) {
 	return config, config.explain(config.Validate())
 }
 
-// readNATSURL takes the URL of the external NATS from its own file, if it has one.
+// readNATSURL takes the URL of the external NATS from its own file, if it has one. Of the URL
+// and that file, the one from the stronger source counts.
 func (c configuration) readNATSURL() error {
 	if c.natsURLFile == "" {
 		return nil
 	}
-	if c.NATSURL != "" {
+	switch url, file := c.strength(natsURL), c.strength(natsURLFile); {
+	case url > file:
+		c.natsURLFile = ""
+		delete(c.given, natsURLFile)
+		return nil
+	case url == file && c.NATSURL != "":
 		return c.given[natsURLFile][0].blame(setting{name: natsURLFile}, usagef("--%s and --%s are both set: keep one", natsURLFile, natsURL))
 	}
 	url, err := readSecret(natsURLFile, c.natsURLFile)
 	c.NATSURL = strings.TrimSpace(url)
 	c.given[natsURL] = []givenValue{{source: fromFile, at: filePlace{file: &configFile{path: c.natsURLFile, lines: []string{url}}, line: 1, column: 1}}}
 	return err
+}
+
+// strength is the greater, the more sources that of a setting wins over.
+func (c configuration) strength(name string) int {
+	source, _ := c.sourceOf(setting{name: name})
+	return slices.Index([]string{fromDefault, fromFile, fromEnvironment, fromFlag}, source)
 }
 
 // flagValues returns what the command line says of a setting, or else the environment.

@@ -53,7 +53,7 @@ func (sh *shell) clientOf(c *cli.Context, addrs ...string) (*rest.Client, error)
 	if err := (rest.ClientConfig{Addrs: addrs}).Validate(); err != nil {
 		return nil, usagef("--addr: %s", complaint(err))
 	}
-	config, err := sh.login.config(globals(c), sh.askPassword)
+	config, err := sh.login.config(globals(c), sh.askPassword, sh.say)
 	if err != nil {
 		return nil, err
 	}

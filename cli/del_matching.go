@@ -27,9 +27,13 @@ func (sh *shell) delMatching(c *cli.Context, opts []rest.WriteOption) error {
 	}
 	return sh.stream(c, func(ctx context.Context, client *rest.Client) error {
 		n, err := client.Count(ctx, table, kv.Query{Pattern: pattern})
+		if err == nil && n > 0 && !c.Bool("yes") {
+			err = sh.saySample(ctx, client, table, pattern)
+		}
 		if err != nil {
 			return &placed{step: "count in " + quoted(table), table: table, err: err}
 		}
+		sh.hintAtSelection(c, n)
 		if err := sh.confirm(c, fmt.Sprintf("delete %s of %s", counted(n, "key"), quoted(table)), n > 0); err != nil {
 			return err
 		}
@@ -42,15 +46,36 @@ func (sh *shell) delMatching(c *cli.Context, opts []rest.WriteOption) error {
 	})
 }
 
+// saySample names the first few keys that a pattern selects.
+func (sh *shell) saySample(ctx context.Context, client *rest.Client, table string, p kv.Pattern) error {
+	const few = 5
+	page, err := client.ScanPage(ctx, table, kv.Query{Pattern: p, Limit: few, KeysOnly: true})
+	if err != nil {
+		return err
+	}
+	var keys []string
+	for _, e := range page.Entries {
+		keys = append(keys, quoted(e.Key))
+	}
+	if page.Next != "" {
+		keys = append(keys, "…")
+	}
+	sh.say("selected: %s", joined(keys))
+	return nil
+}
+
 // doomed reads which keys are to go. An empty flag is most likely a variable that is not set.
 func doomed(c *cli.Context) (kv.Pattern, error) {
-	for _, flag := range []string{"match", "prefix", "json-key"} {
+	for _, flag := range selectingFlags() {
 		if c.IsSet(flag) && c.String(flag) == "" {
 			return kv.Pattern{}, usagef("--%s is empty: --match '*' deletes all keys", flag)
 		}
 	}
 	if c.IsSet("context") || c.IsSet("if-unchanged") {
 		return kv.Pattern{}, usagef("--context and --if-unchanged are for one key, not for a pattern")
+	}
+	if looksLikeJSONArray(c.String("match")) {
+		return kv.Pattern{}, usagef("--match: %s", classNotJSON)
 	}
 	glob, err := orPrefix(c, c.String("match"))
 	return kv.Pattern{Key: glob, JSONKey: c.String("json-key")}, err

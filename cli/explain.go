@@ -127,6 +127,9 @@ func (x explanation) holding(m kv.Holding) string {
 	} else if len(m.Has) == 0 && m.Answered {
 		parts = append(parts, "has no version")
 	}
+	if !m.Self && !m.Answered && len(x.Entry.Siblings) == 0 {
+		parts = append(parts, "may still hold a version")
+	}
 	return strings.Join(parts, "; ")
 }
 

@@ -58,11 +58,11 @@ func TestWhatANodeSaysStaysTextInEveryCommand(t *testing.T) {
 	t.Parallel()
 	for _, command := range []string{
 		"get carts alice --siblings", "get carts nosuch", "get nosuch k", "match carts", "watch carts --count 1", "incr carts alice",
-		"get carts alice nosuch", "scan carts --limit 1", "scan carts --keys-only", "explain carts alice", "del nosuch --match * --yes",
+		"get carts alice nosuch", "scan carts --limit 1", "scan carts --keys-only", "explain carts alice", "del nosuch --match * --yes", "del carts --match *",
 		"table ls", "table info carts", "table create new", "table alter carts --ack one",
 		"plugin ls", "plugin show carts", "plugin logs", "plugin activate carts next", "plugin shadow carts", "plugin rollback carts", "plugin disable carts",
 		"conflict ls", "conflict show 3f", "conflict export", "conflict replay 3f", "conflict resolve 3f --value v",
-		"cluster members", "cluster status", "cluster forget nosuch",
+		"cluster members", "cluster status", "cluster health", "cluster forget nosuch",
 	} {
 		t.Run(command, func(t *testing.T) {
 			t.Parallel()
@@ -88,6 +88,25 @@ func TestWhatIsTypedStaysTextInMessages(t *testing.T) {
 	_, talk, _ := run(t, []string{"put", "t\n" + `{"code":"forged"}`, "--from", "-", "--output", "json", "--addr", addr})
 	for line := range strings.Lines(talk) {
 		require.Regexp(t, `^{"note":`, line)
+	}
+}
+
+func TestOthersTextStaysTextInCommandsThatAskNoNode(t *testing.T) {
+	t.Parallel()
+	const text = `"` + unrulyInJSON + `"`
+	for _, args := range [][]string{
+		{"config", "show", "--config", configWith(t, text+": a")},
+		{"config", "show", "--config", configWith(t, "name: "+text)},
+		{"config", "show", "--data", unruly},
+		{"user", "add", "a", "--users", unruly},
+		{"user", "ls", "--users", configWith(t, "users: [{name: a, certificate: true, admin: ['*'], read: ["+text+"]}]")},
+		{"cert", "create-node", "a", "--dir", unruly},
+	} {
+		for _, format := range []string{"json", "table"} {
+			out, talk, _ := run(t, append(args, "--output", format))
+			requireHarmless(t, out+talk, args[0])
+			require.Contains(t, out+talk, "FORGED")
+		}
 	}
 }
 

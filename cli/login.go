@@ -48,13 +48,30 @@ type login struct {
 type prompter func(ctx context.Context, prompt string) (string, error)
 
 // config returns all that a client needs but its addresses.
-func (l *login) config(c *cli.Context, ask prompter) (rest.ClientConfig, error) {
+func (l *login) config(c *cli.Context, ask prompter, say func(string, ...any)) (rest.ClientConfig, error) {
 	l.once.Do(func() {
 		if l.client.TLS, l.err = clientTLS(c); l.err == nil {
+			if variable := l.variableOverCertificate(); variable != "" {
+				say("%s says who you are, not --cert: unset it to log in by the certificate", variable)
+			}
 			l.err = l.identify(c, ask)
 		}
 	})
 	return l.client, l.err
+}
+
+// variableOverCertificate names the variable that logs in although --cert is typed, if there is one.
+// Both are sent, since a node may want a certificate and a login.
+func (l *login) variableOverCertificate() string {
+	if l.typed["cert"] == "" || l.typed["user"]+l.typed["password-file"]+l.typed["token-file"] != "" {
+		return ""
+	}
+	for _, flag := range []string{"user", "token-file", "token"} {
+		if _, emptied := l.typed[flag]; !emptied && os.Getenv(loginVariable(flag)) != "" {
+			return loginVariable(flag)
+		}
+	}
+	return ""
 }
 
 // identify reads the user or the token. What the command line names wins over the environment.

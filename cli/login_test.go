@@ -159,6 +159,7 @@ func TestCertificatesAreUsedAndMistakesWithThemSayWhatToDo(t *testing.T) {
 	for _, a := range []attempt{
 		{"table ls --cacert ca", 0, "<>"},
 		{"table ls --cacert ca --cert app --key app", 0, "<app>"},
+		{"KVNODE_TOKEN=sesame table ls --cacert ca --cert app --key app", 0, "KVNODE_TOKEN says who you are"},
 		{"KVNODE_CACERT=ca KVNODE_CERT=app KVNODE_KEY=app table ls", 0, "<app>"},
 		{"--key app conflict ls --cacert ca --cert app --key alice --output json", 0, ""},
 		{"conflict ls --cacert ca --cert app --key app", rest.ExitUsage, "put --key FILE before the command"},

@@ -53,6 +53,8 @@ func queryFlags() []cli.Flag {
 	}
 }
 
+func selectingFlags() []string { return []string{"match", "prefix", "json-key"} }
+
 func prefixFlag() cli.Flag {
 	return &cli.StringFlag{Name: "prefix", Usage: "only keys that begin with this `TEXT`"}
 }
@@ -62,16 +64,19 @@ func jsonKeyFlag() cli.Flag {
 }
 
 // tableAndPattern reads the operands of match, scan and watch.
-func tableAndPattern(c *cli.Context) (string, kv.Pattern, error) {
+func (sh *shell) tableAndPattern(c *cli.Context) (string, kv.Pattern, error) {
 	args, err := operands(c, "TABLE [KEYPATTERN] [VALUEPATTERN]")
 	if err != nil {
 		return "", kv.Pattern{}, err
+	}
+	if looksLikeJSONArray(args[1]) {
+		sh.say(classNotJSON)
 	}
 	return args[0], kv.Pattern{Key: args[1], Value: args[2], JSONKey: c.String("json-key"), Deleted: c.Bool("deleted")}, nil
 }
 
 func (sh *shell) scan(c *cli.Context) error {
-	table, pattern, err := tableAndPattern(c)
+	table, pattern, err := sh.tableAndPattern(c)
 	if err != nil {
 		return err
 	}
@@ -80,24 +85,28 @@ func (sh *shell) scan(c *cli.Context) error {
 		AnyOrder: c.Command.Name == "match", Limit: c.Int("limit"), KeysOnly: c.Bool("keys-only"), After: c.String("after"),
 	}
 	return sh.stream(c, func(ctx context.Context, client *rest.Client) error {
+		var n int
 		if c.Bool("count") {
-			err = sh.printCount(ctx, c, client, table, q)
+			n, err = sh.printCount(ctx, c, client, table, q)
 		} else {
-			err = sh.newEntryPrinter(c).printPage(ctx, client, table, q)
+			printer := sh.newEntryPrinter(c)
+			err = printer.printPage(ctx, client, table, q)
+			n = printer.rows
 		}
 		if err != nil {
 			return fmt.Errorf("%s in %s: %w", c.Command.Name, quoted(table), err)
 		}
+		sh.hintAtSelection(c, n)
 		return nil
 	})
 }
 
-func (sh *shell) printCount(ctx context.Context, c *cli.Context, client *rest.Client, table string, q kv.Query) error {
+func (sh *shell) printCount(ctx context.Context, c *cli.Context, client *rest.Client, table string, q kv.Query) (int, error) {
 	n, err := client.Count(ctx, table, q)
 	if err != nil {
-		return err
+		return 0, err
 	}
-	return sh.show(c, rest.CountJSON{Count: n}, func(w *grid) { w.row(n) })
+	return n, sh.show(c, rest.CountJSON{Count: n}, func(w *grid) { w.row(n) })
 }
 
 // entryPrinter prints entries as they come.

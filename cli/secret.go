@@ -24,6 +24,9 @@ const maxCredentialBytes = 64 << 10
 // readCredential returns the text of the file that a flag names, with LF at the ends of its lines. Errors
 // leave the path out, since people put the secret itself there by mistake.
 func readCredential(flag, path string) (string, error) {
+	if path == "-" {
+		return "", usagef("--%s takes no '-' here, since stdin is kept for data: name a file, which may be /dev/stdin", flag)
+	}
 	file, err := os.Open(path)
 	if failed, ok := errors.AsType[*fs.PathError](err); ok {
 		return "", fmt.Errorf("open the file that --%s names: %w", flag, failed.Err)

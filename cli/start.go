@@ -30,7 +30,7 @@ func (sh *shell) startCommand() *cli.Command {
 }
 
 func (sh *shell) start(c *cli.Context) error {
-	if _, err := operands(c, ""); err != nil {
+	if err := sh.checkNodeLine(c); err != nil {
 		return err
 	}
 	hangups := make(chan os.Signal, 1)

@@ -17,7 +17,7 @@ const (
 // that is closest, or one that stands elsewhere. It is empty when there is none.
 func (a *arranger) didYouMean(given string) string {
 	word := strings.ToLower(given)
-	if a.help && (word == "localhost" || strings.ContainsAny(word, ".:")) {
+	if a.shortHelp {
 		return "-h asks for help, and --addr names a node. "
 	}
 	guesses := here(a.path(), word)

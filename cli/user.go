@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 	"slices"
 	"strings"
@@ -75,13 +77,16 @@ func (sh *shell) addUser(c *cli.Context) error {
 	if err := grantTo(c, u); err != nil {
 		return err
 	}
+	if err := checkNewUser(c, u); err != nil {
+		return err
+	}
 	token, err := sh.giveLogin(c, u)
 	if err != nil {
 		return err
 	}
 	err = changeUsers(c, true, func(f *access.File) error {
 		if f.User(name) != nil {
-			return cli.Exit(fmt.Sprintf("the user %s is there already: change it with 'kvnode user grant', 'passwd' or 'token'", name), rest.ExitConflict)
+			return userIsThere(name)
 		}
 		f.Users = append(f.Users, u)
 		return nil
@@ -90,6 +95,28 @@ func (sh *shell) addUser(c *cli.Context) error {
 		return err
 	}
 	return sh.showUserDone(c, name, "added", token)
+}
+
+// checkNewUser says what speaks against a user before anybody types a password.
+func checkNewUser(c *cli.Context, u *access.User) error {
+	path, err := usersPath(c)
+	if err != nil {
+		return err
+	}
+	switch f, err := access.ReadFile(path); {
+	case err == nil && f.User(u.Name) != nil:
+		return userIsThere(u.Name)
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
+	case !slices.Contains(u.Admin, "*"):
+		return fmt.Errorf("%s is not there: check its name; in a new file there has to be an admin, so give the first user --admin '*'", path)
+	default:
+		return nil
+	}
+}
+
+func userIsThere(name string) error {
+	return cli.Exit(fmt.Sprintf("the user %s is there already: change it with 'kvnode user grant', 'passwd' or 'token'", name), rest.ExitConflict)
 }
 
 func (sh *shell) removeUser(c *cli.Context) error {

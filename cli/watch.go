@@ -19,7 +19,8 @@ func (sh *shell) watchCommand() *cli.Command {
 		Name: "watch", Usage: "print the changes of keys as they happen", ArgsUsage: "TABLE [KEYPATTERN [VALUEPATTERN]]",
 		Description: jsonLines + " Each has a token; otherwise the last token is told at the end. " +
 			"With --since, or several --addr, a watch that breaks off goes on by itself, if a node answers within --timeout. " +
-			"The line 'synced' then says that it has caught up. Where the changes cannot be told any more, 'reset' and all entries come before that.",
+			"The line 'synced' then says that it has caught up. Where the changes cannot be told any more, 'reset' and all entries come before that. " +
+			"If you poll with --since and --count, only a token from 'synced' on is sure to get you further.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "since", Usage: "begin with what has changed since this `TOKEN` of any node, since now, or since start: with all entries"},
 			prefixFlag(),
@@ -31,7 +32,7 @@ func (sh *shell) watchCommand() *cli.Command {
 }
 
 func (sh *shell) watch(c *cli.Context) error {
-	table, pattern, err := tableAndPattern(c)
+	table, pattern, err := sh.tableAndPattern(c)
 	if err == nil {
 		pattern.Key, err = orPrefix(c, pattern.Key)
 	}
@@ -62,7 +63,7 @@ func orPrefix(c *cli.Context, glob string) (string, error) {
 	case glob != "":
 		return "", usagef("give --prefix or a pattern of keys, not both")
 	default:
-		return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(prefix) + "*", nil
+		return rest.PrefixGlob(prefix), nil
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -45,7 +46,7 @@ func (sh *shell) putCommand() *cli.Command {
 func (sh *shell) delCommand() *cli.Command {
 	return withExamples(&cli.Command{
 		Name: "del", Usage: "delete keys; an absent one is no error", ArgsUsage: "TABLE KEY... | TABLE --match PATTERN",
-		Description: "With --match, --prefix or --json-key it first says how many keys that is, and asks. Without a terminal it needs --yes.",
+		Description: "With --match, --prefix or --json-key it first says how many keys that is, shows a few, and asks. Without a terminal it needs --yes.",
 		Flags: writeFlags(
 			&cli.StringFlag{Name: "match", Usage: "the keys that this `PATTERN` selects, as in 'kvnode match'"},
 			prefixFlag(),
@@ -91,7 +92,7 @@ func (sh *shell) del(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	if c.IsSet("match") || c.IsSet("prefix") || c.IsSet("json-key") {
+	if slices.ContainsFunc(selectingFlags(), c.IsSet) {
 		return sh.delMatching(c, opts)
 	}
 	args, err := operands(c, "TABLE KEY...")
@@ -106,6 +107,9 @@ func (sh *shell) del(c *cli.Context) error {
 				failed.key = args[1]
 			}
 			return failed
+		}
+		if len(args) == 2 && strings.Contains(args[1], "*") {
+			sh.say("%s was taken as one key: --match deletes by a pattern", quoted(args[1]))
 		}
 		return sh.showWritten(c, "deleted", args[1:], written)
 	})

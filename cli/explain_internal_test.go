@@ -1,0 +1,17 @@
+package cli
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+func TestAMemberThatIsAwayDoesNotAgreeThatAKeyIsAbsent(t *testing.T) {
+	t.Parallel()
+	var m kv.Holding
+	require.Equal(t, "is away; may still hold a version", explanation{}.holding(m))
+	m.Connected, m.Answered = true, true
+	require.Equal(t, "has no version", explanation{}.holding(m))
+}
