@@ -4,6 +4,8 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
 )
 
 // FragmentSize is the number of bytes above which a payload is cut.
@@ -81,4 +83,15 @@ func (t RouteTLS) Trust() (*tls.Certificate, func([]*x509.Certificate) error, er
 	}
 	own, err := g.trust.certificate()
 	return own, func(chain []*x509.Certificate) error { return g.verify(tls.ConnectionState{PeerCertificates: chain}) }, err
+}
+
+// Reload gives the server new options, and returns them.
+func (n *NATS) Reload() (*server.Options, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	options, err := n.optionsWith(n.routes)
+	if err != nil {
+		return nil, err
+	}
+	return options, n.server.ReloadOptions(options)
 }

@@ -97,6 +97,9 @@ func Redact(urls string) string {
 	list := strings.Split(urls, ",")
 	for i, u := range list {
 		scheme, rest, found := strings.Cut(u, "://")
+		if !found && i > 0 && strings.Contains(u, "@") {
+			return hidden // the comma before it may be part of a password
+		}
 		if !found {
 			scheme, rest = "nats", u
 		}

@@ -80,5 +80,12 @@ func TestMalformedURLIsRefusedWithoutItsPassword(t *testing.T) {
 		require.ErrorIs(t, err, bus.ErrConfig, password)
 		require.NotContains(t, err.Error()+bus.Redact(url), "hunter")
 	}
-	require.Equal(t, "tls://xxxxx@a:4222,nats://xxxxx@b,nats://c", bus.Redact("tls://anna:hun@ter%2F@a:4222, token@b,c"))
+	require.Equal(t, "tls://xxxxx@a:4222,nats://xxxxx@b,nats://c", bus.Redact("tls://anna:hun@ter%2F@a:4222, nats://token@b,c"))
+}
+
+func TestPasswordWithACommaIsHiddenWhole(t *testing.T) {
+	t.Parallel()
+	for _, login := range []string{"nats://1234,more", "user:1234,abcd", "nats://user:p@1234,1234,x"} {
+		require.NotContains(t, bus.Redact(login+"@127.0.0.1:1"), "1234")
+	}
 }

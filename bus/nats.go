@@ -25,7 +25,9 @@ type NATS struct {
 	secret  string // password of the lanes' in-process connections
 	listens string // host:port that the server is bound to
 	watch   *watch
-	main    *Port // what is sent and heard without naming a port
+	gate    *gate
+	awaited string // the nodes that a switch was last said to wait for; tendSwitch alone uses it
+	main    *Port  // what is sent and heard without naming a port
 	close   sync.Once
 	cancel  context.CancelFunc // ends the chores
 	chores  sync.WaitGroup
@@ -34,6 +36,7 @@ type NATS struct {
 	routes   []string   // the explicit routes after rewriting, sorted
 	strict   bool       // somebody is silent, see suspect
 	switched switchover
+	plain    plainOptions
 
 	guard atomic.Pointer[guard] // replaced with mu held
 
@@ -59,6 +62,7 @@ func Open(ctx context.Context, cfg Config) (*NATS, error) {
 		return nil, err
 	}
 	n.guard.Store(first)
+	n.gate = newGate(n.cfg.Password, n.guard.Load)
 	n.watch = newWatch(n.cfg, n.main.losses, n.diagnose, n.guard.Load)
 	n.watch.start()
 	if err := n.open(ctx); err != nil {

@@ -130,6 +130,15 @@ func speaksHTTP(ctx context.Context, addr string) bool {
 	return err == nil && bytes.HasPrefix(line, []byte("HTTP/"))
 }
 
+// greetsUnasked reports whether addr has plain routes. It sends nothing, so no node takes it for a
+// caller that does not fit. One that is slow to greet is missed.
+func greetsUnasked(ctx context.Context, addr string) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout/4)
+	defer cancel()
+	_, err := firstLine(ctx, addr, nil, "")
+	return err == nil
+}
+
 // firstLine returns the first line that addr says: over TLS if config is set, to a request if one is given.
 func firstLine(ctx context.Context, addr string, config *tls.Config, request string) ([]byte, error) {
 	socket, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)

@@ -78,6 +78,7 @@ func (n *NATS) options() (*server.Options, error) {
 	}
 	o.ServerName = escape(n.cfg.ID)
 	o.NoSigs = true
+	o.CustomRouterAuthentication = n.gate
 	o.DisableJetStreamBanner = true
 	o.NoSystemAccount = true // its events do not matter here, and it would have a connection of its own to every node
 	o.MaxPending = maxPendingBytes
@@ -125,9 +126,13 @@ func (n *NATS) accountsConfig() string {
 }
 
 // optionsWith returns the server's options with these explicit routes, the present TLS, and strict or patient pings.
+// Once the server runs, n.mu must be held.
 func (n *NATS) optionsWith(routes []string) (*server.Options, error) {
 	options := n.base.Clone()
 	options.Cluster.TLSConfig = n.guard.Load().config()
+	if options.Cluster.TLSConfig == nil {
+		n.plain.add(options)
+	}
 	options.Cluster.MaxPingsOut = patientPings
 	if n.strict {
 		options.Cluster.MaxPingsOut = strictPings

@@ -92,6 +92,7 @@ func (n *NATS) setGuard(next *guard) error {
 		return fmt.Errorf("%w: TLS on routes cannot be switched off while the node runs", ErrConfig)
 	}
 	switching := len(n.switched.outdated(n.standing())) > 0
+	n.plain.secure(next.config())
 	n.guard.Store(next)
 	if err := n.reloadLocked(n.routes); err != nil {
 		n.guard.Store(last)
@@ -119,7 +120,7 @@ func (n *NATS) Security() Security {
 	switch {
 	case n.guard.Load().plain():
 		return SecurityPlain
-	case len(n.switched.outdated(n.standing())) > 0:
+	case len(n.switched.outdated(n.standing())) > 0, len(n.gate.admittedUntil(n.switched.at)) > 0:
 		return SecuritySwitching
 	default:
 		return SecurityTLS
@@ -129,6 +130,7 @@ func (n *NATS) Security() Security {
 // tendSwitch replaces outdated routes, until ctx ends.
 func (n *NATS) tendSwitch(ctx context.Context) {
 	for pause(ctx, switchLook) {
+		n.gate.forgetClosed()
 		if err := n.maybeReplaceRoutes(ctx); err != nil {
 			n.watch.tell(err)
 		}
@@ -140,18 +142,29 @@ func (n *NATS) maybeReplaceRoutes(ctx context.Context) error {
 	last := n.switched
 	n.mu.Unlock()
 	// Nodes that are switched together are not called on in the middle of their reloads.
-	if last.at.IsZero() || time.Since(last.at) < switchLook || len(last.outdated(n.standing())) == 0 {
+	if last.at.IsZero() || time.Since(last.at) < switchLook {
 		return nil
 	}
-	fit := n.canvass(ctx)
+	if len(last.outdated(n.standing())) == 0 {
+		n.gate.dismiss(last.at)
+		n.awaited = ""
+		return nil
+	}
+	patient := time.Now().Before(last.deadline)
+	fit := n.canvass(ctx, patient)
 	outdated := last.outdated(n.standing()) // the other ends may have replaced them meanwhile
 	awaited := slices.ContainsFunc(outdated, func(name string) bool { return fit[name] == "" })
-	if len(outdated) == 0 || awaited && time.Now().Before(last.deadline) {
+	if awaited && patient {
+		n.logAwaited(fit, last.deadline)
+		return nil
+	}
+	if len(outdated) == 0 {
 		return nil
 	}
 	if err := n.replaceRoutes(); err != nil {
 		return err
 	}
+	n.gate.dismiss(last.at)
 	n.cfg.Logger.Info("routes are replaced after a change of their TLS", "node", n.cfg.Name)
 	for wait := firstRedial; wait <= lastRedial && pause(ctx, wait); wait *= 2 {
 		if err := n.redial(fit); err != nil {
@@ -161,16 +174,32 @@ func (n *NATS) maybeReplaceRoutes(ctx context.Context) error {
 	return nil
 }
 
+// logAwaited says which addresses have not switched yet, if that has changed.
+func (n *NATS) logAwaited(fit map[string]string, deadline time.Time) {
+	addrs := n.explicit()
+	for _, addr := range fit {
+		addrs = slices.DeleteFunc(addrs, func(a string) bool { return a == addr })
+	}
+	if awaited := strings.Join(addrs, ","); awaited != n.awaited {
+		n.awaited = awaited
+		n.cfg.Logger.Info("routes are switching, and wait for other nodes to be reloaded", "node", n.cfg.Name, "until", deadline, "awaited", awaited)
+	}
+}
+
 // canvass returns the addresses of the nodes that would take a new route, by server name, and
-// reports those whose TLS does not fit.
-func (n *NATS) canvass(ctx context.Context) map[string]string {
+// reports those whose TLS does not fit. While it is patient, a node that is still plain is no error.
+func (n *NATS) canvass(ctx context.Context, patient bool) map[string]string {
 	addrs := n.explicit()
 	names := make([]string, len(addrs))
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
 		wg.Go(func() {
+			if patient && greetsUnasked(ctx, addr) {
+				return
+			}
 			var err error
-			if names[i], err = n.probe(ctx, addr); errors.Is(err, ErrTLS) {
+			names[i], err = n.probe(ctx, addr)
+			if expected := patient && errors.Is(err, errPlainPeer); !expected && errors.Is(err, ErrTLS) {
 				n.watch.tell(fmt.Errorf("%s: %w", addr, err))
 			}
 		})

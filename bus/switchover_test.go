@@ -2,6 +2,7 @@ package bus_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -39,8 +40,9 @@ func TestPlainRoutesStandUntilAllHaveSwitched(t *testing.T) {
 	setTLS(t, secrets(oldSecret), a)
 	setTLS(t, secrets(newSecret), b) // by mistake
 	a.awaitError(t, b.RouteAddr()+": TLS on routes does not fit: the cluster secrets differ")
-	a.awaitError(t, c.RouteAddr()+": TLS on routes does not fit: it has no TLS")
 	setTLS(t, secrets(oldSecret), b)
+	require.NotContains(t, a.errs.String(), c.RouteAddr())
+	eventually(t, "a says whom it waits for", func() bool { return strings.Contains(a.log.String(), "awaited="+c.RouteAddr()+"\n") })
 	require.Contains(t, overhear(t, "half way", a, b, c), "half way")
 	require.Equal(t, bus.SecuritySwitching, a.bus.Security())
 
@@ -102,4 +104,17 @@ func TestSettingThatIsRefusedChangesNothing(t *testing.T) {
 	require.NoError(t, newTapped(t, "b", secrets(oldSecret), a.RouteAddr()).join(t))
 	require.NoError(t, a.Close())
 	require.ErrorIs(t, a.bus.SetTLS(secrets(newSecret)), bus.ErrClosed)
+}
+
+func TestRouteThatBeginsDuringTheSwitchFindsTLSInItsOptions(t *testing.T) {
+	t.Parallel()
+	a := newTapped(t, "a", bus.RouteTLS{})
+	earlier, err := a.bus.Reload()
+	require.NoError(t, err)
+	last, err := a.bus.Reload()
+	require.NoError(t, err)
+	setTLS(t, secrets(oldSecret), a)
+	require.NotNil(t, earlier.Cluster.TLSConfig)
+	require.NotNil(t, last.Cluster.TLSConfig)
+	require.NoError(t, newTapped(t, "b", secrets(oldSecret), a.RouteAddr()).join(t), "the reload has seen a change")
 }

@@ -137,7 +137,7 @@ func (g *guard) explain(err error) error {
 	case g.plain():
 		return nil
 	case begins == "INFO " || begins == "CONNE": // how a plain route is accepted, and how it is opened
-		return misfit("it has no TLS on routes, and this node has; " + sameTLSHint)
+		return errPlainPeer
 	case isBadCertificate(err):
 		return g.trust.whyRefused()
 	default:
@@ -154,6 +154,8 @@ func isBadCertificate(err error) bool {
 }
 
 const sameTLSHint = "give all nodes the same cluster secret, or certificates from the same authority"
+
+var errPlainPeer = misfit("it has no TLS on routes, and this node has; " + sameTLSHint)
 
 // misfit returns an [ErrTLS] with its reason, in which "it" is the other node.
 func misfit(format string, v ...any) error {
