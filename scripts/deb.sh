@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The .deb of dist/ on a bare Debian that is booted with systemd, in a container without a network: install, start, join a second node, put, reload,
-# upgrade, remove, purge. The commands are those of docs/INSTALL.md. Debian comes from this machine's apt source, or from MIRROR.
+# upgrade, crash, remove, purge. The commands are those of docs/INSTALL.md. Debian comes from this machine's apt source, or from MIRROR.
 #
 # Usage: scripts/deb.sh     as root on Debian, after scripts/dist.sh; needs the packages debootstrap and systemd-container
 # BASE=DIR keeps the bare Debian there for the next run.
@@ -108,6 +108,22 @@ upgrade() {
 	ok "after a restart it has its table in memory again"
 }
 
+reload_mistake() {
+	echo 'no-such-setting: 1' >>"$ROOT/etc/kvnode/kvnode.yaml"
+	if inside systemctl reload kvnode 2>>"$WORK/commands.log"; then fail "a reload succeeds with a mistake in the file"; fi
+	sed -i '$d' "$ROOT/etc/kvnode/kvnode.yaml"
+	has_value 7070 || fail "a reload that fails stops the node"
+	ok "a reload fails with a mistake in the file, and the node serves on"
+}
+
+is_back() { [[ "$(unit NRestarts) $(unit ActiveState)" == "1 active" ]] && has_value 7070; }
+
+# crash: at SIGQUIT a Go program ends as after a panic, with exit code 2.
+crash() {
+	inside systemctl kill --signal QUIT kvnode
+	await 60 "after a crash the node comes back by itself" is_back
+}
+
 remove() {
 	local pid left
 	pid=$(unit MainPID)
@@ -135,4 +151,6 @@ boot
 install_package
 join_second
 upgrade
+reload_mistake
+crash
 remove
