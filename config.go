@@ -92,15 +92,17 @@ type Config struct {
 	// TLS makes the HTTP API speak HTTPS. Its CA verifies clients, and the peers that requests are
 	// passed on to. The files are read again when they change. Default: plain HTTP.
 	TLS TLSFiles
-	// RequireClientCert refuses connections without a certificate from TLS.CA. Default false.
+	// RequireClientCert answers requests without a certificate from TLS.CA with 401, except those for
+	// /healthz, /readyz and, with OpenMetrics, /metrics. Default false.
 	RequireClientCert bool
 	// UsersFile says who may do what over HTTP; the methods of Node ask for no login. Routes beyond
 	// loopback then need ClusterSecretFile or RouteTLS. Default: none, everybody may do everything.
 	UsersFile string
 	// OpenMetrics serves GET /metrics without a login although there are users. Default false.
 	OpenMetrics bool
-	// AllowOrigins are web pages, such as https://app.example, that may write to a node on loopback
-	// without users. Default: only pages that are on loopback themselves.
+	// AllowOrigins are web pages, such as https://app.example, that may send any request and read its
+	// answer (CORS), at any address; with users they log in like other clients. Default: none, so
+	// pages of another origin neither write nor read answers.
 	AllowOrigins []string
 	// MaxConnections bounds the open connections of the HTTP API; each costs a file descriptor.
 	// Default 32768.

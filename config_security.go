@@ -39,7 +39,7 @@ func (c Config) routeChecks() []configCheck {
 		{own.CA == "" || own.Cert != "", "RouteTLS.CA", own.CA, "it with --route-cert and --route-key (Config.RouteTLS)"},
 		{own.Cert == "" || secret == "", "RouteTLS.Cert", own.Cert, "either it or --cluster-secret-file (Config.ClusterSecretFile)"},
 		{own.Cert == "" || hasRoutes, "RouteTLS.Cert", own.Cert, embedded},
-		{secret == "" || hasRoutes, "ClusterSecretFile", secret, embedded},
+		{secret == "" || hasRoutes, "ClusterSecretFile", "xxxxx", embedded}, // the secret may stand in place of its path
 		{c.NATSTLS.Cert == "" || !hasRoutes, "NATSTLS.Cert", c.NATSTLS.Cert, external},
 		{c.NATSTLS.CA == "" || !hasRoutes, "NATSTLS.CA", c.NATSTLS.CA, external},
 		{c.NATSCredentialsFile == "" || !hasRoutes, "NATSCredentialsFile", c.NATSCredentialsFile, external},

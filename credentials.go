@@ -7,8 +7,10 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"os"
 	"sync"
+	"time"
 
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/bus"
@@ -16,8 +18,13 @@ import (
 	"github.com/kvnode/kvnode/input"
 )
 
-// maxSecretFileBytes bounds the file of cluster secrets.
-const maxSecretFileBytes = 64 << 10
+const (
+	// maxSecretFileBytes bounds the file of cluster secrets.
+	maxSecretFileBytes = 64 << 10
+	// endingNotice is how long before its end a certificate is warned of, and endingRepeat how often.
+	endingNotice = 7 * 24 * time.Hour
+	endingRepeat = 12 * time.Hour
+)
 
 // credentials are the users, certificates and secrets that a node has read from files. They outlive
 // its incarnations, so a restart in place reads none of them. What is not configured is nil.
@@ -38,8 +45,10 @@ func readCredentials(c Config) (*credentials, error) {
 			return nil, err
 		}
 	}
-	if read.http, err = openCertificates(c.TLS, c.Logger); err != nil {
-		return nil, fmt.Errorf("TLS for HTTP: %w", err)
+	if c.TLS != (TLSFiles{}) {
+		if read.http, err = certs.OpenServer(c.TLS, c.Logger); err != nil {
+			return nil, fmt.Errorf("TLS for HTTP: %w", err)
+		}
 	}
 	if read.nats, err = openCertificates(c.NATSTLS, c.Logger); err != nil {
 		return nil, fmt.Errorf("TLS for the external NATS: %w", err)
@@ -110,9 +119,42 @@ func (c *credentials) setRoutes(b *bus.NATS, next routeCredentials) error {
 
 // show tells when each certificate expires.
 func (c *credentials) show(show shower) {
+	for use, end := range c.ends() {
+		show("certificate_expiry_timestamp_seconds", float64(end.Unix()), use)
+	}
+}
+
+// ends returns when each certificate expires, by its use.
+func (c *credentials) ends() map[string]time.Time {
+	ends := map[string]time.Time{}
 	for use, source := range map[string]*certs.Source{"http": c.http, "nats": c.nats, "route": c.ofRoutes().source} {
 		if source != nil && source.Certificate() != nil {
-			show("certificate_expiry_timestamp_seconds", float64(source.Expires().Unix()), use)
+			ends[use] = source.Expires()
+		}
+	}
+	return ends
+}
+
+// ending returns those ends that are near or past; nil if none is.
+func (c *credentials) ending() map[string]time.Time {
+	ends := c.ends()
+	maps.DeleteFunc(ends, func(_ string, end time.Time) bool { return time.Until(end) > endingNotice })
+	if len(ends) == 0 {
+		return nil
+	}
+	return ends
+}
+
+// warnOfEnding logs the certificates that need renewing, until done is closed.
+func (c *credentials) warnOfEnding(done <-chan struct{}, log *slog.Logger) {
+	for {
+		for use, end := range c.ending() {
+			log.Warn("certificate ends within a week, or has ended: renew it", "use", use, "end", end)
+		}
+		select {
+		case <-time.After(endingRepeat):
+		case <-done:
+			return
 		}
 	}
 }

@@ -109,6 +109,12 @@ func TestARequestIsPassedOnOverHTTPSWithTheCredentialsOfItsClient(t *testing.T) 
 		return c
 	}
 	b := open(t, cfg)
+	awaitStatus(t, b, func(s kvnode.Status) bool { return s.OtherUsers["a"] == "different" && s.Members[0].Ready })
+	_, found := b.ReadyPeer()
+	require.False(t, found, "a has other users")
+	overwrite(t, cfg.UsersFile, usersText(root, reader))
+	_, err = b.Reload(ctx, cfg)
+	require.NoError(t, err)
 	require.Eventually(t, func() bool {
 		addr, _ := b.ReadyPeer()
 		return addr == "https://"+a.HTTPAddr()
@@ -117,8 +123,8 @@ func TestARequestIsPassedOnOverHTTPSWithTheCredentialsOfItsClient(t *testing.T) 
 	e, err := reader.at(t, b, cfg.TLS.CA).Get(ctx, "t", "k")
 	require.NoError(t, err)
 	require.Equal(t, "v", string(e.Value))
-	_, err = stranger.at(t, b, cfg.TLS.CA).Get(ctx, "t", "k")
-	require.ErrorIs(t, err, access.ErrUnauthenticated, "b knows this user, and a does not")
+	_, err = stranger.at(t, a, cfg.TLS.CA).Get(ctx, "t", "k")
+	require.ErrorIs(t, err, access.ErrUnauthenticated)
 	require.False(t, b.Ready())
 	atA := gather(t, registry)
 	require.InDelta(t, 1, valueOf(atA["kvnode_http_denied_total"], "unauthenticated"), 0)
@@ -167,4 +173,64 @@ func TestBrokenUsersMeanNoStart(t *testing.T) {
 	cfg.UsersFile = fileWith(t, usersText(newTokenUser("reader", "read")))
 	_, err := kvnode.Open(patient(t), cfg)
 	require.ErrorContains(t, err, "admin")
+}
+
+func TestASecretInPlaceOfItsPathIsNotRepeated(t *testing.T) {
+	t.Parallel()
+	cfg := local("a")
+	cfg.NATSURL, cfg.ClusterSecretFile = "nats://127.0.0.1:1", "hunter2"
+	require.ErrorContains(t, cfg.Validate(), "ClusterSecretFile")
+	require.NotContains(t, cfg.Validate().Error(), "hunter2")
+}
+
+func TestAClientsCertificateIsNotTakenForTheServers(t *testing.T) {
+	t.Parallel()
+	cfg := local("a")
+	cfg.TLS = nodeCertificate(t)
+	n := open(t, cfg)
+	authority, err := certs.NewAuthority("other", time.Now().Add(48*time.Hour))
+	require.NoError(t, err)
+	pair, err := authority.Client("anna", time.Now().Add(time.Hour))
+	require.NoError(t, err)
+	overwrite(t, cfg.TLS.Cert, string(pair.Cert))
+	overwrite(t, cfg.TLS.Key, string(pair.Key))
+	_, err = n.Reload(patient(t), cfg)
+	require.ErrorContains(t, err, "serverAuth")
+	_, err = tokenUser{}.at(t, n, cfg.TLS.CA).Status(patient(t))
+	require.NoError(t, err)
+	_, err = kvnode.Open(patient(t), cfg)
+	require.ErrorContains(t, err, "serverAuth")
+}
+
+func TestAUserChoosesOnlyAmongHandlersThatItMaySee(t *testing.T) {
+	t.Parallel()
+	ctx, cfg, user := patient(t), local("a"), newTokenUser("anna", "admin")
+	user.line = strings.Replace(user.line, "'*'", "'w*', '[0-9a-f]*'", 1)
+	cfg.UsersFile = fileWith(t, usersText(newTokenUser("root", "admin"), user))
+	n := open(t, cfg)
+	module, err := os.ReadFile("plugins/examples/trap/trap.wasm")
+	require.NoError(t, err)
+	hidden, err := n.InstallPlugin(ctx, "payroll", module, kvnode.Limits{})
+	require.NoError(t, err)
+	anna := user.at(t, n, "")
+	errOf := func(_ any, err error) error { return err }
+	for table, handler := range map[string]string{"w1": "", "w2": "set-union", "w3": "w-later"} {
+		require.NoError(t, errOf(anna.CreateTable(ctx, table, kvnode.TableOptions{Handler: handler})))
+	}
+	for _, handler := range []string{"payroll", "payroll@1", hidden.SHA256[:12], "not-yet"} {
+		for verb, err := range map[string]error{
+			"create":   errOf(anna.CreateTable(ctx, "w4", kvnode.TableOptions{Handler: handler})),
+			"alter":    errOf(anna.AlterTable(ctx, "w1", kvnode.TableOptions{Handler: handler})),
+			"activate": errOf(anna.Activate(ctx, "w1", handler)),
+			"shadow":   errOf(anna.ActivateShadow(ctx, "w1", handler)),
+			"replay":   errOf(anna.Replay(ctx, kvnode.ReplayQuery{Table: "w1", Plugin: handler})),
+		} {
+			require.ErrorIs(t, err, access.ErrForbidden, "%s %s", verb, handler)
+		}
+	}
+	named, err := anna.CreateTable(ctx, hidden.SHA256[:12], kvnode.TableOptions{})
+	require.NoError(t, err)
+	require.Nil(t, named.Active, "a table's name is not taken for a hash")
+	require.NoError(t, errOf(n.Activate(ctx, "w3", "payroll")))
+	require.NoError(t, errOf(anna.Activate(ctx, "w1", "payroll")), "it judges one of her tables now")
 }

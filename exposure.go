@@ -37,6 +37,7 @@ func (n *Node) warnOfExposure(i *incarnation) {
 // describeExposure adds to a status who can get at the node's data.
 func (n *Node) describeExposure(i *incarnation, s *Status) {
 	s.Routes, s.Exposed = string(i.bus.Security()), len(n.exposed(i)) > 0
+	s.CertificatesEnding = n.credentials.ending()
 	s.Users, s.OtherUsers = n.credentials.users.Fingerprint(), i.fingerprints.mismatches(s.Members)
 }
 

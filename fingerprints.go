@@ -132,6 +132,27 @@ func (f *fingerprints) mismatches(members []Member) map[string]kv.UsersMismatch 
 	return found
 }
 
+// readyPeer names the HTTP address of a ready member that would refuse and hide what this node does.
+// f may be nil.
+func (f *fingerprints) readyPeer(e *engine.Engine) (string, bool) {
+	preferred, ok := e.ReadyPeer()
+	if !ok || f == nil || f.own() == "" {
+		return preferred, ok
+	}
+	members, err := e.Members(context.Background())
+	if err != nil {
+		return "", false
+	}
+	others, addr := f.mismatches(members), ""
+	for _, m := range members {
+		fits := !m.Self && m.Connected && m.Ready && others[m.Name] == ""
+		if fits && (addr == "" || m.HTTP == preferred) {
+			addr = m.HTTP
+		}
+	}
+	return addr, addr != ""
+}
+
 // report logs each mismatch once, when it has outlasted the grace.
 func (f *fingerprints) report(found map[string]kv.UsersMismatch) {
 	lasted := make(map[mismatch]int, len(found))

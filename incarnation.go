@@ -160,6 +160,7 @@ func (i *incarnation) openEngine(ctx context.Context, n *Node, legacy *engine.Le
 	i.chores.Go(func() { i.passOn(news) })
 	i.chores.Go(func() { i.keepSaving(network) })
 	i.chores.Go(func() { i.watchDisc(n.storage) })
+	i.chores.Go(func() { n.credentials.warnOfEnding(i.engine.Done(), n.cfg.Logger.With("node", n.cfg.Name)) })
 	if i.fingerprints != nil {
 		i.chores.Go(func() { i.fingerprints.run(i.engine) })
 	}
@@ -332,7 +333,7 @@ func (i *incarnation) serve(n *Node, l net.Listener) error {
 		return nil
 	}
 	server, err := rest.NewServer(rest.Config{
-		Store: n, Metrics: n.metrics.handler(), Logger: n.cfg.Logger, Users: n.credentials.users, OpenMetrics: n.cfg.OpenMetrics,
+		Store: n, Metrics: n.metrics.handler(), Logger: n.cfg.Logger, Users: n.credentials.users, OpenMetrics: n.cfg.OpenMetrics, Builtins: Builtins(),
 		TLS: n.credentials.http, RequireClientCert: n.cfg.RequireClientCert, AllowOrigins: n.cfg.AllowOrigins, MaxConnections: n.cfg.MaxConnections,
 	})
 	if err != nil {

@@ -271,10 +271,10 @@ func (n *Node) Ready() bool {
 	return i != nil && i.engine.Ready()
 }
 
-// ReadyPeer names a ready member's HTTP address.
+// ReadyPeer names a ready member's HTTP address. A node with users names only one with the same.
 func (n *Node) ReadyPeer() (string, bool) {
 	if i := n.peek(); i != nil {
-		return i.engine.ReadyPeer()
+		return i.fingerprints.readyPeer(i.engine)
 	}
 	return "", false
 }

@@ -27,8 +27,9 @@ type Files struct {
 // be used, as between the renewal of a certificate and of its key, it goes on with what it has. It is safe
 // for concurrent use, and starts no goroutine.
 type Source struct {
-	files Files
-	log   *slog.Logger
+	files  Files
+	log    *slog.Logger
+	serves bool // the certificate must be fit for a server
 
 	mu   sync.Mutex    // guards what follows
 	seen []os.FileInfo // the files before they were last read, with or without success
@@ -42,11 +43,16 @@ type material struct {
 }
 
 // Open reads the files. The logger, which may be nil, hears what comes of later changes.
-func Open(files Files, log *slog.Logger) (*Source, error) {
+func Open(files Files, log *slog.Logger) (*Source, error) { return open(files, log, false) }
+
+// OpenServer is Open for a server. It takes no certificate, now or later, whose usages rule that out.
+func OpenServer(files Files, log *slog.Logger) (*Source, error) { return open(files, log, true) }
+
+func open(files Files, log *slog.Logger, serves bool) (*Source, error) {
 	if (files.Cert == "") != (files.Key == "") {
 		return nil, errors.New("a certificate and its key go together: name both files, or one file twice that has both")
 	}
-	s := &Source{files: files, log: cmp.Or(log, slog.New(slog.DiscardHandler))}
+	s := &Source{files: files, serves: serves, log: cmp.Or(log, slog.New(slog.DiscardHandler))}
 	if err := s.Reload(); err != nil {
 		return nil, err
 	}
@@ -121,11 +127,20 @@ func (s *Source) reloadLocked() error {
 	if err != nil {
 		return err
 	}
+	if s.serves && read.own != nil && !mayServe(read.own.Leaf) {
+		return fmt.Errorf("%s is not a server's certificate, since it lacks the usage serverAuth: 'kvnode cert create-node' makes one", s.files.Cert)
+	}
 	s.held = read
 	if read.own != nil && time.Now().After(read.own.Leaf.NotAfter) {
 		s.log.Warn("certificate has expired, others will refuse it", "cert", s.files.Cert, "expired", read.own.Leaf.NotAfter)
 	}
 	return nil
+}
+
+// mayServe judges as clients do: a certificate that names no usage has all.
+func mayServe(c *x509.Certificate) bool {
+	return len(c.ExtKeyUsage)+len(c.UnknownExtKeyUsage) == 0 ||
+		slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageServerAuth) || slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny)
 }
 
 func (f Files) read() (m material, err error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -176,6 +177,16 @@ func (h *memberHealth) judgeUpkeep(s kv.Status) {
 	}
 	if s.Exposed {
 		h.Notes = append(h.Notes, exposedWarning)
+	}
+	if s.Routes == "switching" {
+		h.Notes = append(h.Notes, "routes are still switching: its log says whom it waits for")
+	}
+	for _, use := range slices.Sorted(maps.Keys(s.CertificatesEnding)) {
+		end, verb := s.CertificatesEnding[use], "expires"
+		if end.Before(time.Now()) {
+			verb = "expired"
+		}
+		h.Notes = append(h.Notes, fmt.Sprintf("%s certificate %s at %s", use, verb, end.UTC().Format(time.RFC3339)))
 	}
 	if s.Findings > 0 {
 		h.Notes = append(h.Notes, fmt.Sprintf("findings of the self-audit: %d", s.Findings))

@@ -115,7 +115,7 @@ func (p *page) addCommand(t *testing.T, line string) {
 	p.script += fmt.Sprintf("{ %s\n} >\"$PAGE/%d\" 2>&1\nended $? %s %[2]d\n", command, number, code)
 	if nodes, ok := strings.CutPrefix(command, "kill -HUP "); ok {
 		p.reloads += len(strings.Fields(nodes))
-		p.script += fmt.Sprintf("logged 'configuration (not )?reloaded' %d $$\n", p.reloads)
+		p.script += fmt.Sprintf("logged 'configuration (not |partly )?reloaded' %d $$\n", p.reloads)
 	}
 }
 

@@ -79,3 +79,18 @@ $ kill $! && wait $!
 	require.Contains(t, log, "use --nats-url-file")
 	require.NotContains(t, log, "hunter2")
 }
+
+func TestABrokenFileAndACertificateNearItsEndAreTold(t *testing.T) {
+	t.Parallel()
+	log := runBlocks(t, "```sh"+`
+kvnode cert create-ca && kvnode cert create-node a --days 2
+echo '{route-cert: certs/node-a.crt, route-key: certs/node-a.key, route-ca: certs/ca.crt}' >a.yaml
+kvnode start --config a.yaml --name a --http 127.0.0.1:7070 --route 127.0.0.1:0 --ready-wait 1ms &
+kvnode cluster health --wait 1m | grep 'route certificate expires at'
+echo '{cluster-secret-file: missing, forget-after: 1h}' >a.yaml
+kill -HUP %1
+kill $! && wait $!
+`+"```")
+	require.Regexp(t, "configuration partly reloaded: the routes stay as they were.*need a restart: forget-after", log)
+	require.Contains(t, log, "certificate ends within a week")
+}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 
@@ -41,29 +42,36 @@ func (s *service) reloadOn(ctx context.Context, signals <-chan os.Signal, c *cli
 			return
 		case <-signals:
 		}
-		switch waiting, err := s.reload(ctx, c); {
-		case err != nil:
+		if outcome, err := s.reload(ctx, c); err != nil {
 			s.say("configuration not reloaded: %s", err)
-		case len(waiting) > 0:
-			s.say("configuration reloaded; these changes need a restart: %s", joined(waiting))
-		default:
-			s.say("configuration reloaded")
+		} else {
+			s.say("configuration %s", outcome)
 		}
 	}
 }
 
-// reload returns the settings that have changed and need a restart.
-func (s *service) reload(ctx context.Context, c *cli.Context) ([]string, error) {
+// reload says how far it got, and what needs a restart. After an error nothing has changed.
+func (s *service) reload(ctx context.Context, c *cli.Context) (string, error) {
 	config, err := readConfiguration(c)
 	if err != nil {
-		return nil, err
+		return "", err
+	}
+	waiting, err := s.node.Reload(ctx, config.Config)
+	if _, invalid := errors.AsType[*kvnode.ConfigError](err); invalid {
+		return "", config.explain(err)
 	}
 	s.level.Set(config.logLevel)
-	waiting, err := s.node.Reload(ctx, config.Config)
+	outcome := "reloaded"
+	if err != nil {
+		outcome = "partly reloaded: " + err.Error()
+	}
 	for i, field := range waiting {
 		waiting[i] = settingOf(field)
 	}
-	return waiting, config.explain(err)
+	if len(waiting) > 0 {
+		outcome += "; these changes need a restart: " + joined(waiting)
+	}
+	return outcome, nil
 }
 
 // leave ends the node in order; its Wait then returns. A close that does not end in time is said,

@@ -63,6 +63,9 @@ type Status struct {
 	// Routes says how what travels between nodes is protected: "plain", "tls", or "switching" while
 	// routes from before a reload still stand.
 	Routes string `json:"routes,omitempty"`
+	// CertificatesEnding says when those of the node's certificates expire that have less than a week
+	// left, by their use: "http", "route" or "nats".
+	CertificatesEnding map[string]time.Time `json:"certificates_ending,omitempty"`
 	// Exposed says that the node lets in everybody at an address beyond loopback: HTTP without users
 	// or required certificates, or plain routes.
 	Exposed bool `json:"exposed,omitempty"`

@@ -31,7 +31,7 @@ func TestAConnectionTooManyIsToldSoAndClosed(t *testing.T) {
 func TestHeadersHaveALimit(t *testing.T) {
 	t.Parallel()
 	addr := start(t, resttest.New(t))
-	for size, want := range map[int]int{127 << 10: http.StatusOK, 133 << 10: http.StatusRequestHeaderFieldsTooLarge} {
+	for size, want := range map[int]int{1023 << 10: http.StatusOK, 1029 << 10: http.StatusRequestHeaderFieldsTooLarge} {
 		status, _ := dialWire(t, addr).ask(t, "GET /healthz", "Cookie", strings.Repeat("x", size))
 		require.Equal(t, want, status)
 	}

@@ -1436,6 +1436,10 @@ components:
         clock_bytes: {type: integer, description: Size of that clock in bytes}
         disc: {type: string, description: 'What is wrong with the disc of the node, and what may be lost with it; absent when nothing is'}
         network: {type: string, description: What is wrong with the external NATS that the node uses; absent when nothing is}
+        certificates_ending:
+          type: object
+          description: When the node's certificates expire that have less than a week left, by their use (http, route or nats)
+          additionalProperties: {type: string, format: date-time}
         exposed: {type: boolean, description: The node lets in everybody at an address beyond loopback}
         routes: {type: string, enum: [plain, switching, tls], description: How what travels between nodes is protected}
         users: {type: string, description: Fingerprint of the node's users; absent when it has none}

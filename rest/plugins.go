@@ -134,6 +134,9 @@ func (s *Server) activate(w *tracked, r *http.Request, activate func(ctx context
 	if err := readJSON(w, r, maxSmallBytes, false, &body); err != nil {
 		return err
 	}
+	if err := s.visibleTo(w).checkHandler(r.Context(), r.PathValue("table"), body.Plugin); err != nil {
+		return err
+	}
 	record, err := activate(r.Context(), r.PathValue("table"), body.Plugin)
 	if err != nil {
 		return err

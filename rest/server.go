@@ -43,6 +43,8 @@ type Config struct {
 
 	// Users says who may do what. Default: everybody may do everything.
 	Users *access.Guard
+	// Builtins names the handlers that the store installs when they are first asked for; every user may choose them. Default: none.
+	Builtins []string
 	// OpenMetrics lets everybody read the metrics, which name all tables. Default: they take access.Metrics.
 	OpenMetrics bool
 	// TLS makes Serve speak HTTPS. Its authorities verify the certificates of clients, and of peers to which requests are passed on. Default: HTTP.
@@ -233,7 +235,7 @@ const (
 	// headerPatience is how long a client may take for the handshake of TLS, and for the headers of a request.
 	headerPatience = 10 * time.Second
 	// maxHeaderBytes bounds these, with path and query.
-	maxHeaderBytes = 128 << 10
+	maxHeaderBytes = 1 << 20
 	// streamPatience is how long the client of a watch or a match may take nothing.
 	streamPatience = 15 * time.Second
 	// lastPatience is how long it may take nothing once the server closes: as what is cut then need not hold up the node, this is less than a node waits for requests.

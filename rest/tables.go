@@ -86,7 +86,7 @@ func (s *Server) alterTable(w *tracked, r *http.Request) error {
 	return writeJSON(w, NewTableJSON(table))
 }
 
-// readOptions reads the options of a table, and refuses those that the store would ignore.
+// readOptions reads the options of a table, and refuses those that the store would ignore or the user may not choose.
 func (s *Server) readOptions(w *tracked, r *http.Request, optional bool) (o kv.TableOptions, err error) {
 	if err := readJSON(w, r, maxSmallBytes, optional, &o); err != nil {
 		return o, err
@@ -94,7 +94,7 @@ func (s *Server) readOptions(w *tracked, r *http.Request, optional bool) (o kv.T
 	if !s.hasUpdater() && (cmp.Or(o.Order, kv.AnyOrder) != kv.AnyOrder || cmp.Or(o.TTL, kv.NoTTL) != kv.NoTTL) {
 		return o, errLacksHomes
 	}
-	return o, nil
+	return o, s.visibleTo(w).checkHandler(r.Context(), r.PathValue("table"), o.Handler)
 }
 
 func (s *Server) dropTable(w *tracked, r *http.Request) error {

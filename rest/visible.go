@@ -14,11 +14,14 @@ import (
 // visible answers the questions that are about many tables as if there were only those that a user may
 // read. What is hidden gives the same error as what is not there.
 type visible struct {
-	store Store
-	user  access.Session
+	store    Store
+	user     access.Session
+	builtins []string
 }
 
-func (s *Server) visibleTo(t *tracked) visible { return visible{store: s.store, user: t.user} }
+func (s *Server) visibleTo(t *tracked) visible {
+	return visible{store: s.store, user: t.user, builtins: s.config.Builtins}
+}
 
 func (v visible) isAll() bool { return v.user.Check(access.Everywhere(access.Read)) == nil }
 
@@ -104,6 +107,9 @@ func (v visible) replay(ctx context.Context, q kv.ReplayQuery) (_ []kv.Replayed,
 	if err == nil && q.Table != "" {
 		err = v.user.Check(access.On(access.Admin, q.Table))
 	}
+	if err == nil {
+		err = v.checkHandler(ctx, q.Table, q.Plugin)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -128,6 +134,34 @@ func (v visible) plugin(ctx context.Context, name string) ([]kv.PluginInfo, erro
 		return nil, fmt.Errorf("%w (asked for %.80q)", kv.ErrNoPlugin, name)
 	}
 	return shown, nil
+}
+
+// checkHandler refuses a handler that the user may not see, since the backup of a table has its module.
+// A name that is not installed is judged as it would be afterwards, and refused in the same words.
+func (v visible) checkHandler(ctx context.Context, table, ref string) error {
+	if ref == "" || v.isAll() || slices.Contains(v.builtins, ref) {
+		return nil
+	}
+	var allowed bool
+	switch found, err := v.store.Plugin(ctx, ref); {
+	case len(found) > 0:
+		allowed = len(v.amongPlugins(found[len(found)-1:])) > 0 // a name stands for its newest module
+	case errors.Is(err, kv.ErrNoPlugin):
+		allowed = !v.hides(ref) || v.awaits(ctx, table, ref)
+	case err != nil && !errors.Is(err, kv.ErrAmbiguous):
+		return err
+	}
+	if !allowed {
+		return fmt.Errorf("%w: the handler %.80q is neither built-in nor one of this user's tables; an admin of all tables can choose it",
+			access.ErrForbidden, ref)
+	}
+	return nil
+}
+
+// awaits reports whether a table names the handler already.
+func (v visible) awaits(ctx context.Context, table, handler string) bool {
+	info, err := v.store.Table(ctx, table)
+	return err == nil && info.Options.Handler == handler
 }
 
 // amongPlugins keeps the built-in ones and those of the user's tables: most are named after a table.
