@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +23,8 @@ type route struct {
 	need   need
 	// query names the parameters that may be given, each at most once.
 	query []string
+	// badQuery, if set, is the answer to other parameters.
+	badQuery error
 	// here routes are about this node and are never passed on to a ready one.
 	here bool
 	// stream routes answer until the client leaves or the server closes.
@@ -80,8 +83,8 @@ func (s *Server) registerEntries() {
 	s.on("GET /v1/tables/{table}/watch", readTable, route{handle: s.watch, query: []string{"key", "json_key", "value", "since"}, stream: true})
 	s.on("POST /v1/tables/{table}/entries", writeTable, route{handle: s.putEntries, query: []string{"ack", "previous", "ttl"}})
 	s.on("POST /v1/tables/{table}/entries/delete", writeTable, route{handle: s.deleteEntries, query: []string{"ack", "previous"}})
-	s.on("POST /v1/tables/{table}/entries/delete-matching", writeTable, route{handle: s.deleteMatching, query: []string{"key", "json_key", "value", "ack"}})
-	s.on("DELETE /v1/tables/{table}/entries", writeTable, route{handle: s.clearTable})
+	s.on("POST /v1/tables/{table}/entries/delete-matching", writeTable, route{handle: s.deleteMatching, query: []string{"key", "prefix", "json_key", "value", "ack"}})
+	s.on("DELETE /v1/tables/{table}/entries", writeTable, route{handle: s.clearTable, badQuery: errClearsAll})
 	s.on("POST /v1/tables/{table}/incr", writeTable, route{handle: s.incr, query: []string{"key", "by", "ttl", "ack", "previous"}})
 	s.on("POST /v1/tables/{table}/expire", writeTable, route{handle: s.expire, query: []string{"key", "ttl", "ack", "previous"}})
 	s.on("POST /v1/tables/{table}/persist", writeTable, route{handle: s.persist, query: []string{"key", "ack", "previous"}})
@@ -162,7 +165,7 @@ func (m methods) serve(t *tracked, r *http.Request) error {
 // run answers a request that is allowed.
 func (s *Server) run(t *tracked, r *http.Request, rt route) (err error) {
 	if err := checkQuery(r.URL.RawQuery, rt.query); err != nil {
-		return err
+		return cmp.Or(rt.badQuery, err)
 	}
 	leave, err := s.admit(r, rt)
 	if err != nil {
