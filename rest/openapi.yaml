@@ -301,7 +301,7 @@ paths:
       responses: *writeResponses
     delete:
       operationId: clearTable
-      summary: Delete every key of the table
+      summary: Delete every key of the table; a query, or a body that says anything, is refused
       responses:
         "204": {description: Cleared}
         default: {$ref: "#/components/responses/Problem"}
@@ -328,8 +328,9 @@ paths:
     parameters: [{$ref: "#/components/parameters/table"}]
     post:
       operationId: deleteMatching
-      summary: Delete the keys that match, 10,000 at a time; it needs `key` or `json_key`
+      summary: Delete the keys that match, 10,000 at a time; it needs `key`, `prefix` or `json_key`
       parameters:
+        - {$ref: "#/components/parameters/prefix"}
         - {$ref: "#/components/parameters/keyPattern"}
         - {$ref: "#/components/parameters/jsonKey"}
         - {$ref: "#/components/parameters/ack"}
