@@ -168,7 +168,7 @@ func TestConflictsComeAgainOnlyWhenTheirJudgeHasChanged(t *testing.T) {
 	})
 }
 
-func TestAVisibleDeleteComesOnceAndANewTableOfTheNameWhole(t *testing.T) {
+func TestANewTableOfTheNameComesWholeAndAVisibleDeleteAgainAtItsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, token := stocked(t)
 		a := c.Node("a")
@@ -180,7 +180,7 @@ func TestAVisibleDeleteComesOnceAndANewTableOfTheNameWhole(t *testing.T) {
 		remove(t, a, "k")
 		token = resumes(t, a, token, "k deleted")
 		c.Pass(time.Minute)
-		resumes(t, c.Node("b"), token)
+		resumes(t, c.Node("c"), resumes(t, c.Node("b"), token, "k deleted"))
 	})
 }
 

@@ -79,10 +79,8 @@ func (l listener) Changed(key string, n replica.News) {
 		by := l.lineLocked(m.Dot.Actor)
 		by.base.raise(l.partition, m.Base)
 		by.top.raise(l.partition, m.Dot.Counter)
-		if !n.IsReaped { // who was given the deletes knows all
-			r := l.appendLocked(key, k, by)
-			r.partition, r.counter, r.base = l.partition, max(r.counter, m.Dot.Counter), m.Base
-		}
+		r := l.appendLocked(key, k, by)
+		r.partition, r.counter, r.base = l.partition, max(r.counter, m.Dot.Counter), m.Base
 	}
 	for _, m := range n.Learnt {
 		l.lineLocked(m.Dot.Actor).gaps.note(l.partition, n.Known.Entry(m.Dot.Actor), l.next)

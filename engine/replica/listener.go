@@ -1,10 +1,6 @@
 package replica
 
-import (
-	"slices"
-
-	"github.com/kvnode/kvnode/clock"
-)
+import "github.com/kvnode/kvnode/clock"
 
 // Listener hears of everything that a replica learns, in order, within the call that brings it. It
 // must not call the replica.
@@ -26,8 +22,6 @@ type News struct {
 	Known clock.Clock
 	// IsShown says that readers see other versions than before.
 	IsShown bool
-	// IsReaped says that deletes have gone which were all that was left.
-	IsReaped bool
 	// IsSkipped says that the cause is among the mutations of which Skipped will tell next.
 	IsSkipped bool
 }
@@ -58,15 +52,13 @@ func (t *telling) learn(d clock.Dot, known clock.Clock) {
 	}
 }
 
-// swapped tells of a key whose versions were old, and are next.
-func (t *telling) swapped(key string, old, next []Version, isShown bool) {
+// swapped tells of a key that was stored anew.
+func (t *telling) swapped(key string, isShown bool) {
 	n := t.next
 	if t.to == nil || !isShown && len(n.Learnt) == 0 {
 		return
 	}
-	isOwn := func(v Version) bool { return v.Dot.Actor == n.Learnt[0].Dot.Actor }
 	n.IsShown = isShown
-	n.IsReaped = !isShown && len(n.Learnt) == 1 && len(next) == 0 && slices.ContainsFunc(old, isOwn)
 	t.to.Changed(key, n)
 	if t.next.Learnt = n.Learnt[:0]; cap(n.Learnt) > looseKeys {
 		t.next.Learnt = nil
@@ -74,7 +66,7 @@ func (t *telling) swapped(key string, old, next []Version, isShown bool) {
 }
 
 // mended tells of a key that shows something else under the same dots.
-func (t *telling) mended(key string) { t.swapped(key, nil, nil, true) }
+func (t *telling) mended(key string) { t.swapped(key, true) }
 
 func (t *telling) missed() {
 	if t.to != nil {

@@ -11,7 +11,7 @@ func (r *Replica) swap(key string, old entry, next Object) bool {
 	}
 	r.store(key, old, e)
 	isShown := changed && (!IsAbsent(old.Versions) || !IsAbsent(next.Versions))
-	r.telling.swapped(key, old.Versions, next.Versions, isShown)
+	r.telling.swapped(key, isShown)
 	return isShown
 }
 

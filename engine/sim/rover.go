@@ -71,6 +71,7 @@ func (r *rover) arrive() {
 	switch r.sub, err = r.driver.WatchSince(r.table, engine.Pattern{}, r.token, others); {
 	case err == nil:
 		r.w.counts[CountMove]++
+		r.w.note("%s: a watcher of %s comes", r.at.name, r.table)
 	case !errors.Is(err, engine.ErrNotReady) && !errors.Is(err, engine.ErrNoTable):
 		r.w.fail("%s refuses the token of a watcher of %s: %w", r.at.name, r.table, err)
 	}
@@ -85,6 +86,7 @@ func (r *rover) look() {
 		} else if slices.Contains(keys(), key) {
 			r.knows[key], stays = r.held(key), r.rand.IntN(8) > 0
 		}
+		r.w.note("%s: the watcher of %s is given %s%s %v", r.at.name, r.table, key, mark, r.knows[key])
 		return stays
 	})
 	if err != nil || !stays {
