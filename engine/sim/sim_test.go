@@ -30,7 +30,10 @@ var (
 )
 
 // defaultHistories is how many histories the test plays when nobody says how many.
-const defaultHistories = 300
+const defaultHistories = 60
+
+// enoughHistories is how many have to reach what reached lists. CI plays so many.
+const enoughHistories = 300
 
 func TestHistories(t *testing.T) {
 	if seed := onlySeed(t); seed != 0 {
@@ -43,7 +46,7 @@ func TestHistories(t *testing.T) {
 		t.Logf("%8d %s", counts[what], what)
 	}
 	require.NoError(t, err, "replay with: go test ./engine/sim -run TestHistories -v -sim.seed N")
-	if *historiesFlag < defaultHistories {
+	if *historiesFlag < enoughHistories {
 		return // too few to say what they reach
 	}
 	for what, least := range reached() {
