@@ -58,7 +58,7 @@ func (e *Engine) DeleteMatching(ctx context.Context, table string, p Pattern, op
 			keys = append(keys, found.Key)
 			return nil
 		})
-		if err != nil {
+		if err != nil || len(keys) == 0 {
 			return n, err
 		}
 		if _, err := e.Delete(ctx, table, keys, opts...); err != nil {

@@ -134,6 +134,9 @@ func TestDeleteMatchingGoesOnBehindKeysThatAreGone(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, engine.MaxBatch+500, n)
 		require.Equal(t, []string{"other"}, paged(t, "carts", kv.Query{}, a))
+		n, err = a.DeleteMatching(t.Context(), "carts", kv.Pattern{Key: "k*"})
+		require.NoError(t, err, "that nothing matches is no error")
+		require.Zero(t, n)
 	})
 }
 
