@@ -80,6 +80,7 @@ type space struct {
 	awake  time.Duration
 	looked time.Time
 
+	signer  signer
 	clocks  clocks
 	watches watchCounts
 	tallies tallies

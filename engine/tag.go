@@ -15,7 +15,7 @@ import (
 const tagCheck = 8
 
 func newTag(t *table, key string, standing replica.Standing) []byte {
-	b := append([]byte{backend.TagVersion}, standing...)
+	b := append(append(make([]byte, 0, 1+len(standing)+tagCheck), backend.TagVersion), standing...)
 	return binary.BigEndian.AppendUint64(b, checkTag(t, key, b))
 }
 

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"crypto/hmac"
-	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
 	"maps"
@@ -35,10 +34,10 @@ func (c *Core) token(t *table, key string, seen clock.Context, standing []replic
 	if c.space.understands(releaseTwo) {
 		tag = newTag(t, key, replica.StandingOf(standing))
 	}
-	return backend.JoinContext(tag, newToken(secrets[0], t, key, seen))
+	return backend.JoinContext(tag, c.space.signer.newToken(secrets[0], t, key, seen))
 }
 
-func newToken(secret []byte, t *table, key string, seen clock.Context) []byte {
+func (s *signer) newToken(secret []byte, t *table, key string, seen clock.Context) []byte {
 	b := make([]byte, 0, tokenHeader+len(seen)*(actorBytes+4)+tokenCode)
 	b = append(b, tokenVersion)
 	b = binary.BigEndian.AppendUint64(b, tokenBinding(t, key))
@@ -46,13 +45,7 @@ func newToken(secret []byte, t *table, key string, seen clock.Context) []byte {
 		id := a.Bytes()
 		b = binary.AppendUvarint(append(b, id[:]...), seen[a])
 	}
-	return append(b, authenticate(secret, b)...)
-}
-
-func authenticate(secret, body []byte) []byte {
-	mac := hmac.New(sha256.New, secret)
-	mac.Write(body)
-	return mac.Sum(nil)[:tokenCode]
+	return s.appendCode(b, secret, b)
 }
 
 // readContext reads a token for this table and key as what its reader has seen. ErrBadContext when it is anything else.
@@ -80,7 +73,7 @@ func (c *Core) readSeen(t *table, key, text string) (seen replica.Seen, err erro
 		}
 	}
 	seen.Whole = seen.Standing == nil && c.space.understands(releaseTwo)
-	seen.Context, err = openToken(c.space.secrets(), t, key, token)
+	seen.Context, err = c.space.signer.openToken(c.space.secrets(), t, key, token)
 	if !t.options.Local { // its versions keep the names of incarnations that are over everywhere else
 		seen.Over = c.space.takeRetired(seen.Context)
 	}
@@ -116,12 +109,12 @@ func (c *Core) readCondition(t *table, key, tokens string) (seen []replica.Seen,
 }
 
 // openToken accepts the code of any of the secrets: both sides of a split may have begun with their own.
-func openToken(secrets [][]byte, t *table, key string, b []byte) (clock.Context, error) {
+func (s *signer) openToken(secrets [][]byte, t *table, key string, b []byte) (clock.Context, error) {
 	if len(b) < tokenHeader+tokenCode || b[0] != tokenVersion {
 		return nil, fmt.Errorf("%w (not a token)", ErrBadContext)
 	}
 	body, code := b[:len(b)-tokenCode], b[len(b)-tokenCode:]
-	made := slices.ContainsFunc(secrets, func(secret []byte) bool { return hmac.Equal(code, authenticate(secret, body)) })
+	made := slices.ContainsFunc(secrets, func(secret []byte) bool { return hmac.Equal(code, s.appendCode(nil, secret, body)) })
 	switch {
 	case !made:
 		return nil, fmt.Errorf("%w (this cluster has not made it)", ErrBadContext)
@@ -152,7 +145,7 @@ func decodeTokenEntries(b []byte) (clock.Context, error) {
 }
 
 func tokenBinding(t *table, key string) uint64 {
-	b := binary.BigEndian.AppendUint64(nil, t.epoch)
+	b := binary.BigEndian.AppendUint64(make([]byte, 0, 128), t.epoch)
 	b = append(append(append(b, t.name...), 0), key...)
 	return xxh3.Hash(b)
 }

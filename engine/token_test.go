@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"crypto/hmac"
+	"crypto/sha256"
 	"encoding/base64"
 	"encoding/binary"
 	"testing"
@@ -19,7 +21,7 @@ func tokenTable() *table {
 func tokenSecret() []byte { return []byte("sixteen bytes of") }
 
 func encodeToken(secret []byte, t *table, key string, seen clock.Context) string {
-	return backend.JoinContext(nil, newToken(secret, t, key, seen))
+	return backend.JoinContext(nil, new(signer).newToken(secret, t, key, seen))
 }
 
 func decodeToken(secrets [][]byte, t *table, key, text string) (clock.Context, error) {
@@ -27,7 +29,7 @@ func decodeToken(secrets [][]byte, t *table, key, text string) (clock.Context, e
 	if err != nil {
 		return nil, err
 	}
-	return openToken(secrets, t, key, b)
+	return new(signer).openToken(secrets, t, key, b)
 }
 
 func TestTokenOfAnotherSecretIsRefused(t *testing.T) {
@@ -76,4 +78,18 @@ func FuzzTokenIsReadOrRefused(f *testing.F) {
 			require.Equal(t, seen, again)
 		}
 	})
+}
+
+func authenticate(secret, body []byte) []byte {
+	mac := hmac.New(sha256.New, secret)
+	mac.Write(body)
+	return mac.Sum(nil)[:tokenCode]
+}
+
+func TestASignerMakesThePlainHMACWhateverItSignedBefore(t *testing.T) {
+	var s signer
+	for i, secret := range []string{"one", "one", "two", "one"} {
+		body := []byte{byte(i)}
+		require.Equal(t, authenticate([]byte(secret), body), s.appendCode(nil, []byte(secret), body))
+	}
 }

@@ -29,7 +29,7 @@ func StandingOf(vs []Version) Standing {
 	if IsAbsent(vs) {
 		return ""
 	}
-	b := []byte{standingDots}
+	b := append(make([]byte, 0, 64), standingDots)
 	for _, v := range vs {
 		id := v.Dot.Actor.Bytes()
 		b = binary.AppendUvarint(append(b, id[:]...), v.Dot.Counter)

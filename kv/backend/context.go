@@ -47,5 +47,5 @@ func JoinContext(tag, token []byte) string {
 	case tag != nil:
 		b = tag
 	}
-	return base64.RawURLEncoding.EncodeToString(b)
+	return string(base64.RawURLEncoding.AppendEncode(make([]byte, 0, 256), b))
 }
