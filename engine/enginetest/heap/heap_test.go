@@ -16,25 +16,29 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/engine/changes"
 	"github.com/kvnode/kvnode/engine/enginetest"
 )
 
 const (
 	// maxLeft bounds what all members together may keep of a table whose entries were deleted, in bytes.
 	maxLeft = 64 << 10
-	// patience is how long after the delete was acknowledged it is measured.
-	patience = 10 * time.Second
-	// keys is how many keys a test puts and deletes.
-	keys = 6_000
+	// patience is how long after the ten minutes for which watches may ask it is measured.
+	patience = 20 * time.Second
+	// fewKeys is how many keys a test puts and deletes, unless it is told.
+	fewKeys = 6_000
 	// stay is the number of keys that are never deleted.
 	stay = 64
 )
 
-// TestMain sets the rate of the profile before anything is allocated that counts: exact for tests, a sample every 512 bytes for benchmarks.
+//nolint:gochecknoglobals // a flag of the test binary.
+var keys = flag.Int("keys", fewKeys, "how many keys are put and deleted")
+
+// TestMain sets the rate of the profile before anything is allocated that counts: exact for few keys, a sample every 512 bytes for more.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	runtime.MemProfileRate = 1
-	if flag.Lookup("test.bench").Value.String() != "" {
+	if *keys > fewKeys {
 		runtime.MemProfileRate = 512
 	}
 	m.Run()
@@ -173,18 +177,18 @@ func (s scene) info(name string) engine.TableInfo {
 	return info
 }
 
-// cycle measures before keys are put, with them, and some seconds after all members have acknowledged their delete.
+// cycle measures before keys are put, with them, and ten minutes after all members have acknowledged their delete.
 func (s scene) cycle(keys int) (before, with, after profile) {
 	s.tb.Helper()
 	s.put("stay", stay)
 	s.put("warm", 100)
 	s.remove("warm", 100)
-	s.Pass(patience)
+	s.outwait()
 	before = measure()
 	s.put("gone", keys)
 	with = measure()
 	s.remove("gone", keys)
-	s.Pass(patience)
+	s.outwait()
 	after = measure()
 	for _, name := range s.Names() {
 		require.Equal(s.tb, stay, s.info(name).Keys)
@@ -193,12 +197,22 @@ func (s scene) cycle(keys int) (before, with, after profile) {
 	return before, with, after
 }
 
+// outwait lets the log of changes grow old. The profile rests until just before anything is forgotten: it would take minutes.
+func (s scene) outwait() {
+	s.Pass(patience / 2)
+	rate := runtime.MemProfileRate
+	runtime.MemProfileRate = 0
+	s.Pass(changes.Lasts - patience/2)
+	runtime.MemProfileRate = rate
+	s.Pass(patience)
+}
+
 // watch reads all changes of carts at all nodes until the test ends.
 func (s scene) watch() {
 	for _, name := range s.Names() {
-		changes := s.Node(name).Watch(s.tb.Context(), "carts", engine.Pattern{})
+		news := s.Node(name).Watch(s.tb.Context(), "carts", engine.Pattern{})
 		go func() {
-			for _, err := range changes {
+			for _, err := range news {
 				if err != nil {
 					return
 				}
@@ -207,45 +221,20 @@ func (s scene) watch() {
 	}
 }
 
-// kinds are the tables that are measured.
-func kinds() (out []engine.TableOptions) {
-	for _, deletes := range []engine.Deletes{engine.HiddenDeletes, engine.VisibleDeletes} {
-		for _, kind := range []engine.TableType{engine.Set, engine.OrderedSet} {
-			out = append(out, engine.TableOptions{Type: kind, Deletes: deletes})
-		}
-	}
-	return out
-}
-
 // title names a table in the output.
 func title(o engine.TableOptions) string { return fmt.Sprintf("%s %s", o.Type, o.Deletes) }
 
 func TestNothingRemainsOfDeletedEntries(t *testing.T) {
-	all := kinds()
-	for _, options := range []engine.TableOptions{all[0], all[len(all)-1]} { // which have no option in common
+	for _, options := range []engine.TableOptions{{Type: engine.Set, Deletes: engine.HiddenDeletes}, {Type: engine.OrderedSet, Deletes: engine.VisibleDeletes}} {
 		t.Run(title(options), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := open(t, options)
 				s.watch()
-				before, with, after := s.cycle(keys)
-				require.Greater(t, with.total()-before.total(), int64(3*keys*(64+14)), "the profile must show the entries")
+				before, with, after := s.cycle(*keys)
+				t.Logf("%d bytes with the keys, %d left of them", with.total()-before.total(), after.total()-before.total())
+				require.Greater(t, with.total()-before.total(), int64(*keys*3*(64+14)), "the profile must show the entries")
 				require.Less(t, after.total()-before.total(), int64(maxLeft), after.growth(before))
 			})
-		})
-	}
-}
-
-// BenchmarkCollect puts a million keys at three nodes in real time, deletes them, and reports the bytes in use of all three together: with the keys, and
-// what is left of them ten seconds after the delete was acknowledged.
-func BenchmarkCollect(b *testing.B) {
-	for _, options := range kinds() {
-		b.Run(title(options), func(b *testing.B) {
-			for b.Loop() {
-				s := open(b, options)
-				before, with, after := s.cycle(1_000_000)
-				b.ReportMetric(float64(with.total()-before.total()), "held-B")
-				b.ReportMetric(float64(after.total()-before.total()), "left-B")
-			}
 		})
 	}
 }
