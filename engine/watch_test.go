@@ -243,3 +243,16 @@ func TestWatchShowsTheHandlersViewOnceItsModuleHasArrived(t *testing.T) {
 		w.next("k=a,b")
 	})
 }
+
+// The writer races with a watcher that is about to wait.
+func TestWatchIsWokenForEveryWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := open(t, "", "a").Node("a")
+		w := watch(t, a, engine.Pattern{})
+		for i := range 3000 {
+			key, value := strconv.Itoa(i%3), strconv.Itoa(i)
+			put(t, a, "carts", key, value, engine.WithAck(engine.AckLocal))
+			w.next(key + "=" + value)
+		}
+	})
+}
