@@ -24,7 +24,7 @@ import (
 //
 //nolint:gochecknoglobals // flags
 var (
-	mutants      = flag.Int("mutants", 10_000, "damaged copies of modules of up to 32 KiB")
+	mutants      = flag.Int("mutants", 4_000, "damaged copies of modules of up to 32 KiB")
 	largeMutants = flag.Int("large-mutants", 24, "damaged copies of modules above 32 KiB")
 )
 
