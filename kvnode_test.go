@@ -285,6 +285,7 @@ func TestDialLeadsRoutesThroughAProxy(t *testing.T) {
 }
 
 func TestTrapEndsTheNodeOnceAPeerHasEverything(t *testing.T) {
+	t.Parallel()
 	ctx := patient(t)
 	l, err := kvnode.OpenLab(ctx, []string{"a", "b"}, func(c *kvnode.Config) { c.OnTrap = kvnode.OnTrapExit })
 	require.NoError(t, err)

@@ -47,6 +47,7 @@ func fillStore(t *testing.T, dir string) {
 
 // TestStoresOfAllFormatsOpen opens what each release that changed the format has written.
 func TestStoresOfAllFormatsOpen(t *testing.T) {
+	t.Parallel()
 	if *writeStore != "" {
 		fillStore(t, *writeStore)
 		require.NoError(t, os.RemoveAll(filepath.Join(*writeStore, "cache")))
