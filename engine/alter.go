@@ -21,10 +21,7 @@ import (
 // takes as long as writing it does. Meanwhile the table serves as one in memory, and its options say
 // so. After ErrNotAcknowledged the change goes on, and the same call waits for it again.
 func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (TableInfo, error) {
-	if err := e.AwaitReady(ctx); err != nil {
-		return TableInfo{}, err
-	}
-	t, err := e.core.space.table(name)
+	t, err := e.readable(ctx, name)
 	if err != nil {
 		return TableInfo{}, err
 	}

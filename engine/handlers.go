@@ -27,10 +27,7 @@ func (e *Engine) Activate(ctx context.Context, table, plugin string) (Handler, e
 
 // candidate finds a table and a module to judge its conflicts, which is installed if it is a built-in one.
 func (e *Engine) candidate(ctx context.Context, name, plugin string) (*table, catalogue.Plugin, error) {
-	if err := e.AwaitReady(ctx); err != nil {
-		return nil, catalogue.Plugin{}, err
-	}
-	t, err := e.core.space.table(name)
+	t, err := e.readable(ctx, name)
 	if err != nil {
 		return nil, catalogue.Plugin{}, err
 	}
@@ -45,10 +42,7 @@ func (e *Engine) candidate(ctx context.Context, name, plugin string) (*table, ca
 // back. A handler that somebody has disabled is itself the one before; one that was disabled because it trapped too often is not. Modules that are not
 // installed any more are passed over. Errors: ErrNoTable, ErrNoEarlier, ErrNotReady.
 func (e *Engine) Rollback(ctx context.Context, table string) (Handler, error) {
-	if err := e.AwaitReady(ctx); err != nil {
-		return Handler{}, err
-	}
-	t, err := e.core.space.table(table)
+	t, err := e.readable(ctx, table)
 	if err != nil {
 		return Handler{}, err
 	}
@@ -75,10 +69,7 @@ func (e *Engine) activated(ctx context.Context, t *table, rec catalogue.Handler)
 // Disable takes the handler of a table out of service, everywhere: conflicts are not judged, and readers see the latest version and that there are
 // siblings. Activate and Rollback lift it. Errors: ErrNoTable, ErrNoHandler, ErrNotReady.
 func (e *Engine) Disable(ctx context.Context, table string) (Handler, error) {
-	if err := e.AwaitReady(ctx); err != nil {
-		return Handler{}, err
-	}
-	t, err := e.core.space.table(table)
+	t, err := e.readable(ctx, table)
 	if err != nil {
 		return Handler{}, err
 	}

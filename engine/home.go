@@ -210,7 +210,7 @@ func (h *home) write(t *table, r *request, a *answer) (err error) {
 func (h *home) confirm(t *table, r *request, a answer, observer Observer) {
 	r.isDecided = true
 	h.leave(r)
-	t.announce(r.ws, a.done, func(key string) { h.cases.noticeConflict(t, key) })
+	noticeConflicts(r.ws, a.done, func(key string) { h.cases.noticeConflict(t, key) })
 	w := newWaiter(t, r.ws, a.done, r.Level, max(h.cfg.AckTimeout-h.now.Sub(r.came), h.cfg.AckTimeout/2))
 	w.done = func(acked int, err error) {
 		observer.Confirmed(acked, err)

@@ -112,10 +112,7 @@ func (e *Engine) Settle(ctx context.Context, table string, keys ...string) (Sett
 			return out, err
 		}
 	}
-	if err := e.AwaitReady(ctx); err != nil {
-		return out, err
-	}
-	t, err := e.core.space.table(table)
+	t, err := e.readable(ctx, table)
 	if err != nil {
 		return out, err
 	}

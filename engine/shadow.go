@@ -33,10 +33,7 @@ func (e *Engine) ActivateShadow(ctx context.Context, table, plugin string) (Hand
 
 // Shadow reports on the shadow of a table. Errors: ErrNoTable, ErrNoShadow, ErrNotReady.
 func (e *Engine) Shadow(ctx context.Context, table string) (ShadowReport, error) {
-	if err := e.AwaitReady(ctx); err != nil {
-		return ShadowReport{}, err
-	}
-	t, err := e.core.space.table(table)
+	t, err := e.readable(ctx, table)
 	if err != nil {
 		return ShadowReport{}, err
 	}

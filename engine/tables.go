@@ -105,10 +105,7 @@ func (e *Engine) DropTable(ctx context.Context, name string) error {
 
 // ClearTable deletes all entries that this node knows of; what it has not seen stays.
 func (e *Engine) ClearTable(ctx context.Context, name string) error {
-	if err := e.AwaitReady(ctx); err != nil {
-		return err
-	}
-	t, err := e.core.space.table(name)
+	t, err := e.readable(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -134,10 +131,7 @@ func (e *Engine) Tables(ctx context.Context) ([]TableInfo, error) {
 
 // Table describes one table.
 func (e *Engine) Table(ctx context.Context, name string) (TableInfo, error) {
-	if err := e.AwaitReady(ctx); err != nil {
-		return TableInfo{}, err
-	}
-	t, err := e.core.space.table(name)
+	t, err := e.readable(ctx, name)
 	if err != nil {
 		return TableInfo{}, err
 	}

@@ -78,10 +78,7 @@ func (e *Engine) writable(ctx context.Context, name string, ws []replica.Write, 
 	if err := validWrites(ws, o); err != nil {
 		return nil, err
 	}
-	if err := e.AwaitReady(ctx); err != nil {
-		return nil, err
-	}
-	return e.core.space.table(name)
+	return e.readable(ctx, name)
 }
 
 // writeTo applies writes and waits for their acknowledgements.
@@ -293,10 +290,11 @@ func refusal(key string, err error) error {
 
 // announce tells the step of conflicts that began or ended.
 func (e *Engine) announce(t *table, ws []replica.Write, done []replica.Written) {
-	t.announce(ws, done, func(key string) { e.post(noticed{t: t, key: key}) })
+	noticeConflicts(ws, done, func(key string) { e.post(noticed{t: t, key: key}) })
 }
 
-func (t *table) announce(ws []replica.Write, done []replica.Written, notice func(key string)) {
+// noticeConflicts names the keys at which writes may have begun or ended a conflict.
+func noticeConflicts(ws []replica.Write, done []replica.Written, notice func(key string)) {
 	for i, w := range ws {
 		if !done[i].New {
 			continue
