@@ -13,6 +13,15 @@ func (n *Node) Put(ctx context.Context, table string, kvs []KV, opts ...WriteOpt
 	return n.write(ctx, table, len(last), places, func(e *engine.Engine) (Written, error) { return e.Put(ctx, table, last, opts...) })
 }
 
+// Set is Put for one key, without a result, and faster for it; see [engine.Engine.Set].
+func (n *Node) Set(ctx context.Context, table, key string, value []byte, opts ...WriteOption) error {
+	e, err := n.engine(ctx)
+	if err != nil {
+		return err
+	}
+	return e.Set(ctx, table, key, value, opts...)
+}
+
 // Delete removes keys and returns what was there; see [engine.Engine.Delete]. A key may come several times, and there may be none.
 func (n *Node) Delete(ctx context.Context, table string, keys []string, opts ...WriteOption) (Written, error) {
 	last, places := lastOfEach(keys, func(key string) string { return key })

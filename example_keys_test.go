@@ -45,6 +45,24 @@ func ExampleNode_Get() {
 	// true
 }
 
+func ExampleNode_Value() {
+	ctx, node, done := withCarts() // anna, bert and cleo have apples
+	defer done()
+
+	value, _, err := node.Value(ctx, "carts", "anna")
+	fmt.Printf("%s %v\n", value, err)
+	// Output: apples <nil>
+}
+
+func ExampleNode_Set() {
+	ctx, node, done := withCarts() // anna, bert and cleo have apples
+	defer done()
+
+	err := node.Set(ctx, "carts", "anna", []byte("pears"))
+	fmt.Printf("%s %v\n", must(node.Get(ctx, "carts", "anna")).Value, err)
+	// Output: pears <nil>
+}
+
 func ExampleNode_GetMany() {
 	ctx, node, done := withCarts() // anna, bert and cleo have apples
 	defer done()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/kvnode/kvnode/engine"
@@ -27,7 +28,7 @@ type Node struct {
 
 	// mu guards what follows; changed is closed and replaced whenever the incarnation changes.
 	mu       sync.Mutex
-	current  *incarnation
+	current  atomic.Pointer[incarnation] // read without mu too
 	changed  chan struct{}
 	restarts int
 	past     totals // of the incarnations that have ended
@@ -222,7 +223,7 @@ func (n *Node) stop(i *incarnation, resign bool) (*engine.Legacy, error) {
 func (n *Node) tally() (restarts int, past totals, now *incarnation) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.restarts, n.past, n.current
+	return n.restarts, n.past, n.peek()
 }
 
 // install makes an incarnation the current one; nil while there is none.
@@ -233,16 +234,12 @@ func (n *Node) install(i *incarnation) {
 }
 
 func (n *Node) installLocked(i *incarnation) {
-	n.current = i
+	n.current.Store(i)
 	close(n.changed)
 	n.changed = make(chan struct{})
 }
 
-func (n *Node) peek() *incarnation {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.current
-}
+func (n *Node) peek() *incarnation { return n.current.Load() }
 
 // engine returns the current incarnation's engine; between two incarnations it waits for the next.
 func (n *Node) engine(ctx context.Context) (*engine.Engine, error) {
@@ -255,9 +252,12 @@ func (n *Node) engine(ctx context.Context) (*engine.Engine, error) {
 
 // incarnation returns the current incarnation, or waits for the next.
 func (n *Node) incarnation(ctx context.Context) (*incarnation, error) {
+	if i := n.peek(); i != nil {
+		return i, nil
+	}
 	for {
 		n.mu.Lock()
-		i, changed := n.current, n.changed
+		i, changed := n.peek(), n.changed
 		n.mu.Unlock()
 		if i != nil {
 			return i, nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 
+	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
 )
@@ -13,6 +14,17 @@ var (
 	_ kv.Resumer   = (*Node)(nil)
 	_ kv.Explainer = (*Node)(nil)
 )
+
+// Value is Get without an entry and its token, and faster for it. The bytes belong to the node and
+// must not be changed. The version names the write that has put them there, alike at all nodes; it is
+// zero while the key has siblings.
+func (n *Node) Value(ctx context.Context, table, key string) (value []byte, version clock.Dot, err error) {
+	e, err := n.engine(ctx)
+	if err != nil {
+		return nil, version, err
+	}
+	return e.Value(ctx, table, key)
+}
 
 // GetMany returns an entry for each key, in their order. An absent key is no error: its entry's
 // Exists is false.

@@ -1,6 +1,8 @@
 package engine_test
 
 import (
+	"context"
+	"encoding/binary"
 	"fmt"
 	"sync/atomic"
 	"testing"
@@ -21,15 +23,25 @@ func benchCluster(b *testing.B, names ...string) *enginetest.Cluster {
 	return c
 }
 
-func benchPut(b *testing.B, n *enginetest.Node, ack engine.AckLevel) {
+// benchCall is a call with a key that is there, and a value that no key has.
+type benchCall func(ctx context.Context, e *engine.Engine, key string, value []byte) error
+
+// benchKeys makes calls at node a, on 100,000 keys with values of 100 bytes.
+func benchKeys(b *testing.B, call benchCall, names ...string) {
 	b.Helper()
-	value := make([]byte, 64)
-	var i atomic.Uint64
+	ctx, e, keys := b.Context(), benchCluster(b, names...).Node("a").Engine, make([]string, 100_000)
+	for i := range keys {
+		keys[i] = fmt.Sprintf("key-%d", i)
+		require.NoError(b, e.Set(ctx, "t", keys[i], make([]byte, 100), engine.WithAck(engine.AckLocal)))
+	}
+	var calls atomic.Uint64
 	b.ReportAllocs()
+	b.ResetTimer()
 	b.RunParallel(func(pb *testing.PB) {
-		for pb.Next() {
-			kvs := []engine.KV{{Key: fmt.Sprintf("key-%d", i.Add(1)%100_000), Value: value}}
-			if _, err := n.Put(b.Context(), "t", kvs, engine.WithAck(ack)); err != nil {
+		for value := make([]byte, 100); pb.Next(); {
+			i := calls.Add(1)
+			binary.BigEndian.PutUint64(value, i)
+			if err := call(ctx, e, keys[i%uint64(len(keys))], value); err != nil {
 				b.Error(err)
 				return
 			}
@@ -37,27 +49,38 @@ func benchPut(b *testing.B, n *enginetest.Node, ack engine.AckLevel) {
 	})
 }
 
-func BenchmarkPutLocalAlone(b *testing.B) {
-	benchPut(b, benchCluster(b, "a").Node("a"), engine.AckLocal)
+func benchWrites(b *testing.B, ack engine.AckLevel, writers int, names ...string) {
+	b.Helper()
+	level := engine.WithAck(ack)
+	b.Run("Put", func(b *testing.B) {
+		b.SetParallelism(writers)
+		benchKeys(b, func(ctx context.Context, e *engine.Engine, key string, value []byte) error {
+			_, err := e.Put(ctx, "t", []engine.KV{{Key: key, Value: value}}, level)
+			return err
+		}, names...)
+	})
+	b.Run("Set", func(b *testing.B) {
+		b.SetParallelism(writers)
+		benchKeys(b, func(ctx context.Context, e *engine.Engine, key string, value []byte) error {
+			return e.Set(ctx, "t", key, value, level)
+		}, names...)
+	})
 }
 
-func BenchmarkPutLocalOfThree(b *testing.B) {
-	benchPut(b, benchCluster(b, "a", "b", "c").Node("a"), engine.AckLocal)
-}
-
-func BenchmarkPutAllOfThree(b *testing.B) {
-	b.SetParallelism(32)
-	benchPut(b, benchCluster(b, "a", "b", "c").Node("a"), engine.AckAll)
-}
+func BenchmarkLocalAlone(b *testing.B)   { benchWrites(b, engine.AckLocal, 1, "a") }
+func BenchmarkLocalOfThree(b *testing.B) { benchWrites(b, engine.AckLocal, 1, "a", "b", "c") }
+func BenchmarkAllOfThree(b *testing.B)   { benchWrites(b, engine.AckAll, 32, "a", "b", "c") }
 
 func BenchmarkGet(b *testing.B) {
-	n := benchCluster(b, "a").Node("a")
-	_, err := n.Put(b.Context(), "t", []engine.KV{{Key: "k", Value: make([]byte, 64)}})
-	require.NoError(b, err)
-	b.ReportAllocs()
-	for b.Loop() {
-		if _, err := n.Get(b.Context(), "t", "k"); err != nil {
-			b.Fatal(err)
-		}
-	}
+	benchKeys(b, func(ctx context.Context, e *engine.Engine, key string, _ []byte) error {
+		_, err := e.Get(ctx, "t", key)
+		return err
+	}, "a")
+}
+
+func BenchmarkValue(b *testing.B) {
+	benchKeys(b, func(ctx context.Context, e *engine.Engine, key string, _ []byte) error {
+		_, _, err := e.Value(ctx, "t", key)
+		return err
+	}, "a")
 }

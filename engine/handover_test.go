@@ -41,7 +41,7 @@ func TestWriteOfAnEarlierIncarnationThatIsUnderWayWritesNothing(t *testing.T) {
 	require.NoError(t, err)
 	later := bootAlone(t, 2, legacy)
 
-	_, err = earlier.engine.core.apply(carts, []replica.Write{{Key: "k", Value: []byte("v")}})
+	_, err = earlier.engine.applyBounded(t.Context(), carts, []replica.Write{{Key: "k", Value: []byte("v")}})
 	require.ErrorIs(t, err, ErrClosed)
 	held, err := later.Held("carts", "k")
 	require.NoError(t, err)

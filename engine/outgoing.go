@@ -54,6 +54,10 @@ func (o *outgoing) flush() {
 		if len(dirty) == 0 {
 			return
 		}
+		if len(o.members.sorted) == 0 || o.boot.loner {
+			o.space.discard(dirty) // whoever comes repairs
+			return
+		}
 		o.flushPartitions(dirty)
 	}
 }
@@ -71,8 +75,8 @@ func (o *outgoing) flushPartitions(dirty []*partition) {
 		if more {
 			o.space.touch(p)
 		}
-		if len(o.members.sorted) == 0 || o.boot.loner || len(own) == 0 {
-			continue // alone: whoever comes repairs
+		if len(own) == 0 {
+			continue
 		}
 		f.Groups = append(f.Groups, group)
 		sent = append(sent, sentGroup{p: p, dots: own})
@@ -83,6 +87,18 @@ func (o *outgoing) flushPartitions(dirty []*partition) {
 	}
 	if len(f.Groups) > 0 {
 		o.sendMutations(f, sent, size)
+	}
+}
+
+// discard empties the outboxes of partitions.
+func (s *space) discard(dirty []*partition) {
+	for _, p := range dirty {
+		p.dirty.Store(false)
+		p.change(func(r *replica.Replica) {
+			r.Discard()
+			s.backlog.release(p.waiting)
+			p.waiting = 0
+		})
 	}
 }
 

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -96,6 +95,13 @@ func (p *partition) versions(key string) []replica.Version {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	return p.rep.Get(key)
+}
+
+// sole returns the version of a key that has exactly one.
+func (p *partition) sole(key string) (replica.Version, bool) {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	return p.rep.Sole(key)
 }
 
 // abandon gives up what waits to be sent, and returns its size.
@@ -294,6 +300,6 @@ func (p *partition) witness(member clock.Actor, has clock.Clock) {
 
 // leaveNothing drops what a table that is not replicated has for others.
 func leaveNothing(r *replica.Replica) {
-	r.Drain(math.MaxInt)
+	r.Discard()
 	r.Collect(nil)
 }

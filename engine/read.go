@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
@@ -21,6 +22,31 @@ func (e *Engine) Get(ctx context.Context, table, key string) (Entry, error) {
 		return entry, ErrNotFound
 	}
 	return entry, nil
+}
+
+// Value is Get for callers that need no token: it returns what readers see at the key, which must
+// not be changed, and the write that has put it there. No single write has made what is seen of
+// siblings: their version is the zero Dot.
+func (e *Engine) Value(ctx context.Context, table, key string) (value []byte, version clock.Dot, err error) {
+	if err := validKey(key); err != nil {
+		return nil, version, err
+	}
+	t, err := e.readable(ctx, table)
+	if err != nil {
+		return nil, version, err
+	}
+	p := t.partition(key)
+	if v, isSole := p.sole(key); isSole && !v.Deleted && len(e.core.living([]replica.Version{v})) > 0 {
+		return v.Value, v.Dot, nil
+	}
+	versions := t.shown(replica.Canonical(e.core.living(p.versions(key))))
+	if len(versions) == 1 {
+		version = versions[0].Dot
+	}
+	if v := e.look(ctx, t, key, versions); !v.absent {
+		return v.value, version, nil
+	}
+	return nil, clock.Dot{}, ErrNotFound
 }
 
 // GetMany reads several keys, there or not; see kv.Scanner.
@@ -53,7 +79,7 @@ func (e *Engine) readable(ctx context.Context, name string) (*table, error) {
 func (e *Engine) read(ctx context.Context, t *table, key string) Entry {
 	versions, seen := t.partition(key).read(key)
 	versions = e.core.living(versions)
-	entry := e.entry(ctx, t, key, replica.Canonical(versions))
+	entry := e.entry(ctx, t, key, canonical(versions))
 	entry.Context = e.core.token(t, key, seen, versions)
 	return entry
 }
@@ -61,10 +87,7 @@ func (e *Engine) read(ctx context.Context, t *table, key string) Entry {
 // entry shows versions, given in canonical order, as a reader sees them. It may change them.
 func (e *Engine) entry(ctx context.Context, t *table, key string, versions []replica.Version) Entry {
 	versions = t.shown(versions)
-	v, tell := e.core.look(ctx, t, key, versions)
-	if tell != nil {
-		e.post(*tell)
-	}
+	v := e.look(ctx, t, key, versions)
 	out := Entry{Key: key, Value: v.value, Deleted: v.absent, State: v.state, Siblings: publicVersions(versions), Reason: v.reason}
 	e.core.showEnd(&out, t, versions)
 	if len(versions) > 1 {
@@ -72,6 +95,26 @@ func (e *Engine) entry(ctx context.Context, t *table, key string, versions []rep
 		out.Base, out.New = e.core.space.originOf(versions).public()
 	}
 	return out
+}
+
+// look is what a reader sees of versions that the table shows. The step hears of a trap.
+func (e *Engine) look(ctx context.Context, t *table, key string, versions []replica.Version) view {
+	if len(versions) == 1 {
+		return view{state: Single, value: versions[0].Value}
+	}
+	v, tell := e.core.look(ctx, t, key, versions)
+	if tell != nil {
+		e.post(*tell)
+	}
+	return v
+}
+
+// canonical is replica.Canonical without the copy of a single version, which entry never changes.
+func canonical(versions []replica.Version) []replica.Version {
+	if len(versions) < 2 {
+		return versions
+	}
+	return replica.Canonical(versions)
 }
 
 // isAbsent says whether readers see nothing at the key.

@@ -164,6 +164,7 @@ func (e *Engine) awaitRoom(ctx context.Context, size int) error {
 	if again == nil {
 		return nil
 	}
+	e.poke()
 	timer := time.NewTimer(e.core.cfg.AckTimeout)
 	defer timer.Stop()
 	for ; again != nil; again = b.reserve(size) {

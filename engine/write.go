@@ -94,7 +94,9 @@ func (e *Engine) writeTo(ctx context.Context, t *table, ws []replica.Write, what
 	if err != nil {
 		return Written{}, err
 	}
-	e.poke()
+	if len(ws) > 1 || len(done[0].Previous) > 1 {
+		e.poke() // to describe them may take long
+	}
 	out := e.describe(ctx, t, ws, done)
 	e.announce(t, ws, done)
 	out.Acked, err = e.awaitAcks(ctx, t, ws, done, level)
@@ -112,6 +114,9 @@ func validWrites(ws []replica.Write, o WriteOptions) error {
 	}
 	if err := validOptions(o, len(ws)); err != nil {
 		return err
+	}
+	if len(ws) == 1 {
+		return validKey(ws[0].Key)
 	}
 	seen := make(map[string]struct{}, len(ws))
 	for _, w := range ws {
@@ -167,19 +172,28 @@ func (g *ground) reachable(t *table, level AckLevel) error {
 }
 
 // applyBounded applies writes once there is room for them in the queue to the other nodes.
-func (e *Engine) applyBounded(ctx context.Context, t *table, ws []replica.Write) ([]replica.Written, error) {
-	if t.options.Local {
-		return e.core.apply(t, ws)
+func (e *Engine) applyBounded(ctx context.Context, t *table, ws []replica.Write) (done []replica.Written, err error) {
+	err = e.withRoom(ctx, t, ws, func(parts []*partition) (err error) {
+		done, err = e.core.applyLocked(t, ws, parts)
+		return err
+	})
+	return done, err
+}
+
+// withRoom takes that room, and runs apply under the locks of all partitions concerned.
+func (e *Engine) withRoom(ctx context.Context, t *table, ws []replica.Write, apply func([]*partition) error) (err error) {
+	size, parts := 0, t.partitionsOf(ws)
+	if !t.options.Local {
+		size = sizeOf(ws)
+		if err := e.awaitRoom(ctx, size); err != nil {
+			return err
+		}
 	}
-	size := sizeOf(ws)
-	if err := e.awaitRoom(ctx, size); err != nil {
-		return nil, err
-	}
-	done, err := e.core.apply(t, ws)
+	changeAll(parts, func() { err = apply(parts) })
 	if err != nil {
 		e.core.space.backlog.release(size)
 	}
-	return done, err
+	return err
 }
 
 // applyNowLocked is applyBounded for the step, which cannot wait.
@@ -208,23 +222,13 @@ func sizeOf(ws []replica.Write) int {
 
 func size(w replica.Write) int { return len(w.Key) + len(w.Value) + forkBytes(w.Fork) }
 
-// apply writes all or nothing, under the locks of all partitions concerned.
-func (c *Core) apply(t *table, ws []replica.Write) (done []replica.Written, err error) {
-	parts := t.partitionsOf(ws)
-	changeAll(parts, func() { done, err = c.applyLocked(t, ws, parts) })
-	return done, err
-}
-
+// applyLocked writes all or nothing.
 func (g *ground) applyLocked(t *table, ws []replica.Write, parts []*partition) ([]replica.Written, error) {
 	if err := g.takesLocked(parts); err != nil {
 		return nil, err
 	}
-	now, origin := g.stamp(), g.space.understands(releaseTwo)
+	g.date(t, ws)
 	for i := range ws {
-		if ws[i].Origin = origin; ws[i].If != nil {
-			ws[i].Time = g.time()
-		}
-		ws[i].Now, ws[i].Visible = now, t.options.Deletes == VisibleDeletes
 		if err := t.partition(ws[i].Key).rep.Check(ws[i]); err != nil {
 			return nil, refusal(ws[i].Key, err)
 		}
@@ -238,6 +242,17 @@ func (g *ground) applyLocked(t *table, ws []replica.Write, parts []*partition) (
 	}
 	g.queue(t, ws, parts)
 	return done, nil
+}
+
+// date tells writes the time, and what their table and the members expect of them.
+func (g *ground) date(t *table, ws []replica.Write) {
+	now, origin := g.stamp(), g.space.understands(releaseTwo)
+	for i := range ws {
+		if ws[i].Origin = origin; ws[i].If != nil {
+			ws[i].Time = g.time()
+		}
+		ws[i].Now, ws[i].Visible = now, t.options.Deletes == VisibleDeletes
+	}
 }
 
 // takesLocked refuses writes that come when this incarnation is over, or about to be.
@@ -269,6 +284,10 @@ func (g *ground) queue(t *table, ws []replica.Write, parts []*partition) {
 
 // partitionsOf returns the partitions of all keys.
 func (t *table) partitionsOf(ws []replica.Write) []*partition {
+	if len(ws) == 1 {
+		i := t.partition(ws[0].Key).id.Index
+		return t.parts[i : i+1 : i+1]
+	}
 	var parts []*partition
 	for _, w := range ws {
 		if p := t.partition(w.Key); !slices.Contains(parts, p) {
@@ -313,7 +332,7 @@ func (e *Engine) describe(ctx context.Context, t *table, ws []replica.Write, don
 			continue // its home has not written it
 		}
 		d.Previous = e.core.living(d.Previous)
-		out.Previous[i] = e.entry(ctx, t, ws[i].Key, replica.Canonical(d.Previous))
+		out.Previous[i] = e.entry(ctx, t, ws[i].Key, canonical(d.Previous))
 		out.Contexts[i] = e.core.token(t, ws[i].Key, d.Context, d.Versions)
 		if len(d.Previous) > 1 {
 			if out.Replaced == nil { // most writes meet no siblings
@@ -335,12 +354,17 @@ func replacedBy(w replica.Write, d replica.Written) (n int) {
 	return n
 }
 
-// awaitAcks waits until enough members have applied the writes.
+// awaitAcks has the writes sent, and waits until enough members have applied them.
 func (e *Engine) awaitAcks(ctx context.Context, t *table, ws []replica.Write, done []replica.Written, level AckLevel) (int, error) {
-	if (level == AckLocal || t.options.Local) && t.options.Storage != OnDisc && !t.parts[0].isKept() {
-		return 1, nil
+	isAlone := t.options.Local || len(e.core.published.Load().peers) == 0
+	isEnough := level == AckLocal || t.options.Local || level == AckAll && isAlone
+	if !isEnough || t.options.Storage == OnDisc || t.parts[0].isKept() {
+		return e.awaitWaiter(ctx, newWaiter(t, ws, done, level, e.core.cfg.AckTimeout))
 	}
-	return e.awaitWaiter(ctx, newWaiter(t, ws, done, level, e.core.cfg.AckTimeout))
+	if !isAlone { // else the next tick is early enough to clear up
+		e.poke()
+	}
+	return 1, nil
 }
 
 func (e *Engine) awaitWaiter(ctx context.Context, w *waiter) (int, error) {

@@ -55,7 +55,12 @@ func WithAck(level AckLevel) WriteOption {
 }
 
 // GatherOptions applies options, the later ones over the earlier ones.
-func GatherOptions(opts ...WriteOption) WriteOptions { return gather(opts) }
+func GatherOptions(opts ...WriteOption) WriteOptions {
+	if len(opts) == 0 {
+		return WriteOptions{} // without an allocation
+	}
+	return gather(opts)
+}
 
 func gather[Options any, Option ~func(*Options)](opts []Option) Options {
 	var o Options

@@ -69,6 +69,8 @@ func (w write) call(ctx context.Context, e *engine.Engine) error {
 	case w.isDelete:
 		_, err := e.Delete(ctx, w.table, w.keys, w.options()...)
 		return err //nolint:wrapcheck // the client's own call
+	case len(w.keys) == 1 && xxh3.HashString(w.value)%2 == 0:
+		return e.Set(ctx, w.table, w.keys[0], []byte(w.value), w.options()...) //nolint:wrapcheck // the client's own call
 	}
 	kvs := make([]engine.KV, len(w.keys))
 	for i, key := range w.keys {

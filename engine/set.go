@@ -1,0 +1,62 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// Set is Put for one key, for callers that need neither what it replaces nor a token. Options and
+// errors are those of Put. The value is copied.
+func (e *Engine) Set(ctx context.Context, table, key string, value []byte, opts ...WriteOption) error {
+	if err := checkValue(key, value); err != nil {
+		return err
+	}
+	o, ws, kvs := GatherOptions(opts...), []replica.Write{{Key: key, Value: value}}, []KV{{Key: key, Value: value}}
+	t, err := e.writable(ctx, table, ws, o)
+	if err != nil {
+		return err
+	}
+	if o.Context != "" || o.Exists != nil || t.options.Order == kv.HomeOrder {
+		_, err := e.Put(ctx, table, kvs, opts...)
+		return err
+	}
+	if err := e.core.limit(t, ws, kvs, o); err != nil {
+		return err
+	}
+	return e.set(ctx, t, ws, taskOf(t, o).Level)
+}
+
+// set is writeTo for one write that replaces all that is known of its key.
+func (e *Engine) set(ctx context.Context, t *table, ws []replica.Write, level AckLevel) error {
+	var done replica.Done
+	err := e.core.reachable(t, level)
+	if err == nil {
+		err = e.withRoom(ctx, t, ws, func(parts []*partition) (err error) {
+			done, err = e.core.setLocked(t, ws, parts)
+			return err
+		})
+	}
+	if err != nil {
+		return err
+	}
+	if done.New && done.NumPrevious > 1 {
+		e.post(noticed{t: t, key: ws[0].Key})
+	}
+	_, err = e.awaitAcks(ctx, t, ws, []replica.Written{{Dot: done.Dot}}, level)
+	return err
+}
+
+func (g *ground) setLocked(t *table, ws []replica.Write, parts []*partition) (replica.Done, error) {
+	if err := g.takesLocked(parts); err != nil {
+		return replica.Done{}, err
+	}
+	g.date(t, ws)
+	done, err := parts[0].rep.Set(ws[0])
+	if err != nil {
+		return done, refusal(ws[0].Key, err)
+	}
+	g.queue(t, ws, parts)
+	return done, nil
+}
