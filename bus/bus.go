@@ -66,6 +66,10 @@ func (t *tally) stats() LaneStats {
 // the payload. While it runs, later payloads of its lane wait; it must not close the bus that called it.
 type Receiver = func(from string, lane int, payload []byte)
 
+// DirectReceiver is a [Receiver] that is also told whether more has arrived: if so, the next call of
+// its lane follows at once, unless the bus closes. Calls of one lane never overlap.
+type DirectReceiver = func(from string, lane int, payload []byte, more bool)
+
 // checkSend returns the error of sending payload in lane, if there is one that needs no network to find.
 func checkSend(lane int, payload []byte) error {
 	switch {

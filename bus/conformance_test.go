@@ -35,6 +35,10 @@ func (n network) nodes(ids ...string) []*node {
 func eachKind(t *testing.T, rule func(t *testing.T, net network)) {
 	t.Helper()
 	eachNetwork(t, rule)
+	t.Run("direct", func(t *testing.T) {
+		add := embedded(t)
+		rule(t, network{t: t, add: func(id string) peer { return direct{openPort(t, add(id), "p")} }})
+	})
 	t.Run("ports", func(t *testing.T) {
 		eachNetwork(t, func(t *testing.T, net network) {
 			t.Helper()

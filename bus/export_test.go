@@ -45,7 +45,7 @@ func AccountRoute() ([NumLanes]string, int) { return laneAccounts(), routePoolSi
 // EndConnections closes the connections to NATS for good, as some errors of a server do.
 func (n *NATS) EndConnections() {
 	for _, l := range n.openLanes() {
-		l.conn.Load().Close()
+		l.link.hangUp()
 	}
 }
 
@@ -95,3 +95,12 @@ func (n *NATS) Reload() (*server.Options, error) {
 	}
 	return options, n.server.ReloadOptions(options)
 }
+
+// Pipes returns what the embedded server knows of its clients.
+func (n *NATS) Pipes() []*server.ConnInfo {
+	connz, _ := n.server.Connz(nil)
+	return connz.Conns
+}
+
+// Kick makes the embedded server hang up on a client.
+func (n *NATS) Kick(id uint64) error { return n.server.DisconnectClientByID(id) }

@@ -23,8 +23,8 @@ func (n *NATS) Health() error {
 	if n.server != nil {
 		return nil
 	}
-	for _, l := range n.openLanes() {
-		if err := l.health(); err != nil {
+	for _, c := range n.clients() {
+		if err := c.health(); err != nil {
 			return fmt.Errorf("external NATS %s: %w", Redact(n.cfg.URL), err)
 		}
 	}
@@ -45,15 +45,15 @@ func (n *NATS) tendLanes(ctx context.Context) {
 			return
 		}
 		now := uint64(0)
-		for _, l := range n.openLanes() {
-			now += l.conn.Load().Stats().InMsgs // parts of payloads too
+		for _, c := range n.clients() {
+			now += c.conn.Load().Stats().InMsgs // parts of payloads too
 		}
 		if silence += tendInterval; now != heard {
 			heard, silence = now, 0
 		}
 		var wg sync.WaitGroup
-		for _, l := range n.openLanes() {
-			wg.Go(func() { l.tend(ctx, silence, n.cfg.StaleAfter) }) // a dead connection takes its time to show
+		for _, c := range n.clients() {
+			wg.Go(func() { c.tend(ctx, silence, n.cfg.StaleAfter) }) // a dead connection takes its time to show
 		}
 		wg.Wait()
 		err := n.Health()
@@ -95,12 +95,12 @@ func (v *verdict) get() (refused, away error) {
 	return v.refused, v.away
 }
 
-func (l *lane) health() error {
-	conn := l.conn.Load()
-	refused, away := l.verdict.get()
+func (c *client) health() error {
+	conn := c.conn.Load()
+	refused, away := c.verdict.get()
 	switch {
 	case refused != nil:
-		return fmt.Errorf("%w: %w; allow its user to publish and to subscribe to %s>", ErrRefused, refused, l.prefix)
+		return fmt.Errorf("%w: %w; allow its user to publish and to subscribe to %s>", ErrRefused, refused, c.lane.prefix)
 	case conn.IsConnected():
 		return checkMaxPayload(conn)
 	case isRefusal(away):
@@ -124,16 +124,16 @@ func isRefusal(err error) bool {
 
 // tend replaces a connection that was closed for good, as some errors of the server do, tries again what was refused, and breaks a connection on which
 // nothing comes: it may be dead, and nobody said so.
-func (l *lane) tend(ctx context.Context, silence, patience time.Duration) {
-	conn := l.conn.Load()
-	refused, _ := l.verdict.get()
+func (c *client) tend(ctx context.Context, silence, patience time.Duration) {
+	conn := c.conn.Load()
+	refused, _ := c.verdict.get()
 	var err error
 	switch {
 	case conn.IsClosed():
-		err = l.reopen()
+		err = c.reopen()
 	case !conn.IsConnected():
 	case refused != nil:
-		err = l.subscribe(conn)
+		err = c.subscribe(conn)
 	case silence >= patience:
 		ctx, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
@@ -142,16 +142,16 @@ func (l *lane) tend(ctx context.Context, silence, patience time.Duration) {
 		}
 	}
 	if err != nil {
-		l.logger.Debug("nats connection", "lane", l.title, "error", err)
+		c.lane.logger.Debug("nats connection", "lane", c.lane.title, "error", err)
 	}
 }
 
-func (l *lane) reopen() error {
-	conn, err := l.connect(true)
+func (c *client) reopen() error {
+	conn, err := c.connect(true)
 	if err != nil {
 		return err
 	}
-	l.conn.Store(conn)
-	l.lost()
-	return l.subscribe(conn)
+	c.conn.Store(conn)
+	c.lane.lost()
+	return c.subscribe(conn)
 }

@@ -20,26 +20,17 @@ func newInbox(limit int) *inbox {
 // put appends raw, which the inbox owns from here on, and reports whether there was room.
 func (b *inbox) put(raw []byte) bool {
 	b.mu.Lock()
+	defer b.mu.Unlock()
 	if b.bytes+len(raw) > b.limit && len(b.queue) > 0 {
-		b.mu.Unlock()
 		return false
 	}
 	b.queue = append(b.queue, raw)
 	b.bytes += len(raw)
-	first := len(b.queue) == 1
-	b.mu.Unlock()
-	if first {
-		b.ring()
-	}
 	return true
 }
 
-func (b *inbox) ring() {
-	select {
-	case b.wake <- struct{}{}:
-	default:
-	}
-}
+// ring wakes the goroutine that empties the inbox.
+func (b *inbox) ring() { signal(b.wake) }
 
 // held returns how many bytes wait.
 func (b *inbox) held() int {
@@ -50,7 +41,6 @@ func (b *inbox) held() int {
 
 // takeAll returns all messages that wait, oldest first, and takes spent, the slice that an earlier call returned, for later ones.
 func (b *inbox) takeAll(spent [][]byte) [][]byte {
-	clear(spent)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	taken := b.queue

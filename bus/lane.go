@@ -1,29 +1,42 @@
 package bus
 
 import (
-	"errors"
 	"fmt"
 	"log/slog"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
-
-	"github.com/nats-io/nats.go"
 )
 
 const (
-	// arrivals is the room, in messages, between the connection and the pump, which empties it as fast as it can.
-	arrivals = 64 << 10
 	// inboxLimit bounds what waits for a slow receiver, in bytes, a lane.
 	inboxLimit = 256 << 20
 	// assembleBudget bounds the unfinished payloads of all senders, in bytes, a lane.
 	assembleBudget = 2 * MaxPayload
 )
 
-// lane is one lane of a port of a NATS bus: a connection of its own, in an account of its own where the server is embedded. Both of its
-// subjects arrive in one channel, because the order of one sender holds across them. The pump moves messages from there to the
-// inbox, which is bounded in bytes where a channel can only count; deliver takes them from the inbox to the receiver.
+// uplink is a lane's connection to its NATS server. What arrives it gives to lane.keep.
+type uplink interface {
+	// publish queues a frame. It may not leave before the next flush.
+	publish(to subject, frame []byte) error
+	// flush hands what is queued to the server, on the caller's goroutine where that can be done.
+	flush()
+	// flushSoon lets another goroutine flush.
+	flushSoon()
+	// drain waits until the server has all that is queued, for closeTimeout at most.
+	drain() error
+	hangUp()
+}
+
+// subject is a subject of NATS, in two parts so that naming a node allocates nothing.
+type subject struct{ stem, leaf string }
+
+func (s subject) String() string { return s.stem + s.leaf }
+
+// lane is one lane of a port of a NATS bus: a connection of its own, in an account of its own where
+// the server is embedded. Both of its subjects arrive in one inbox, because the order of one sender
+// holds across them.
 type lane struct {
 	tally
 
@@ -31,21 +44,17 @@ type lane struct {
 	title     string // the number, and which port's it is, for people
 	self      string
 	prefix    string
-	broadcast string
-	pulses    string // where nodes that have nothing to say give signs of life
+	toNode    string // the stem of the subjects of single nodes
+	broadcast subject
+	pulses    subject // where nodes that have nothing to say give signs of life
 	lost      func()
 	part      func(from string, lane int)
 	logger    *slog.Logger
 
-	// connect makes a connection; it is made anew if an external server has closed it for good.
-	connect func(retry bool) (*nats.Conn, error)
-	conn    atomic.Pointer[nats.Conn]
-	subs    []*nats.Subscription
-	verdict verdict
-
-	arrived chan *nats.Msg
-	inbox   *inbox
-	framer  framer
+	link   uplink
+	inbox  *inbox
+	framer framer
+	direct atomic.Pointer[delivery] // set if the goroutine that reads is to call the receiver
 
 	spoken atomic.Bool // something was broadcast since the last pulse was due
 
@@ -70,174 +79,101 @@ func newLane(p *Port, number int, cfg Config) *lane {
 		title:     title,
 		self:      cfg.ID,
 		prefix:    prefix,
-		broadcast: prefix + "all",
-		pulses:    prefix + "pulse",
+		broadcast: subject{prefix, "all"},
+		toNode:    prefix + "to.",
+		pulses:    subject{prefix, "pulse"},
 		lost:      p.lose,
 		part:      part,
 		logger:    cfg.Logger,
-		arrived:   make(chan *nats.Msg, arrivals),
 		inbox:     newInbox(inboxLimit),
 		framer:    framer{from: cfg.ID},
 		done:      make(chan struct{}),
 	}
 }
 
-// open takes over conn and begins to collect what arrives.
-func (l *lane) open(conn *nats.Conn) error {
-	l.conn.Store(conn)
-	l.wg.Go(l.pump)
-	if err := checkMaxPayload(conn); err != nil {
-		return err
-	}
-	if err := l.subscribe(conn); err != nil {
-		return err
-	}
-	if err := conn.LastError(); errors.Is(err, nats.ErrPermissionViolation) {
-		l.verdict.hear(err) // the connection tells it too, but perhaps too late for whoever asks now
-	}
-	return nil
-}
-
-func checkMaxPayload(conn *nats.Conn) error {
-	if limit := conn.MaxPayload(); conn.IsConnected() && limit < maxFrameLen {
-		return fmt.Errorf("NATS takes messages of at most %d bytes; set its max_payload to %d or more", limit, maxFrameLen)
-	}
-	return nil
-}
-
-// subscribe asks for what is sent to this node, in place of earlier subscriptions. That the server refuses it is no error, but a verdict.
-func (l *lane) subscribe(conn *nats.Conn) error {
-	for _, old := range l.subs {
-		_ = old.Unsubscribe() // its connection may be gone, and the subscription with it
-	}
-	l.subs = nil
-	for _, subject := range []string{l.broadcast, l.subjectOf(l.self)} {
-		sub, err := conn.ChanSubscribe(subject, l.arrived)
-		if err != nil {
-			return fmt.Errorf("subscribe %s: %w", subject, err)
-		}
-		l.subs = append(l.subs, sub)
-	}
-	if !conn.IsConnected() {
-		return nil // the server hears of them when it is there
-	}
-	if err := conn.FlushTimeout(closeTimeout); err != nil {
-		return fmt.Errorf("subscribe: %w", err)
-	}
-	return nil
-}
-
-// hearPulses makes the other servers send their pulses. This one counts what arrives, and that is all they are for.
-func (l *lane) hearPulses() error {
-	if _, err := l.conn.Load().Subscribe(l.pulses, func(*nats.Msg) {}); err != nil {
-		return fmt.Errorf("subscribe %s: %w", l.pulses, err)
-	}
-	return nil
-}
-
-func (l *lane) subjectOf(id string) string { return l.prefix + "to." + escape(id) }
+func (l *lane) subjectOf(id string) subject { return subject{l.toNode, escape(id)} }
 
 // pulse tells the others that this node lives, unless they have heard of it anyway.
 func (l *lane) pulse() {
 	if l.spoken.Swap(false) {
 		return
 	}
-	if err := l.conn.Load().Publish(l.pulses, nil); err != nil {
+	if err := l.link.publish(l.pulses, nil); err != nil {
 		l.logger.Debug("a sign of life did not leave", "error", err)
 	}
+	l.link.flushSoon()
 }
 
-func (l *lane) sendAll(payload []byte) error { return l.publish(l.broadcast, payload) }
+func (l *lane) sendAll(payload []byte) error {
+	defer l.link.flushSoon()
+	return l.publish(l.broadcast, payload)
+}
 
-func (l *lane) send(to string, payload []byte) error { return l.publish(l.subjectOf(to), payload) }
+func (l *lane) send(to string, payload []byte) error {
+	defer l.link.flushSoon()
+	return l.publish(l.subjectOf(to), payload)
+}
 
-func (l *lane) publish(subject string, payload []byte) error {
-	conn := l.conn.Load()
-	err := l.framer.emit(payload, func(frame []byte) error { return conn.Publish(subject, frame) })
+func (l *lane) queue(to string, payload []byte) error {
+	if to == "" {
+		return l.publish(l.broadcast, payload)
+	}
+	return l.publish(l.subjectOf(to), payload)
+}
+
+func (l *lane) flush() { l.link.flush() }
+
+func (l *lane) publish(to subject, payload []byte) error {
+	err := l.framer.emit(payload, func(frame []byte) error { return l.link.publish(to, frame) })
 	switch {
 	case err == nil:
-		if subject == l.broadcast {
+		if to == l.broadcast {
 			l.spoken.Store(true)
 		}
 		l.sent.Add(1)
 		l.sentBytes.Add(uint64(len(payload)))
 		return nil
-	case errors.Is(err, nats.ErrConnectionClosed) && l.closed():
+	case l.closed():
 		return ErrClosed
 	default:
 		return fmt.Errorf("publish in lane %s: %w: %w", l.title, ErrUnreachable, err)
 	}
 }
 
-func (l *lane) pump() {
-	for {
-		select {
-		case msg := <-l.arrived:
-			if !l.inbox.put(msg.Data) {
-				l.dropped.Add(1)
-				l.lost()
-			}
-		case <-l.done:
-			return
-		}
+// keep puts a message into the inbox, or loses it.
+func (l *lane) keep(raw []byte) {
+	if !l.inbox.put(raw) {
+		l.dropped.Add(1)
+		l.lost()
+	}
+}
+
+// passOn sees to it that what is kept gets to the receiver.
+func (l *lane) passOn() {
+	if d := l.direct.Load(); d != nil {
+		d.deliver()
+	} else {
+		l.inbox.ring()
 	}
 }
 
 func (l *lane) listen(receive Receiver) {
-	l.wg.Go(func() { l.deliver(receive) })
+	l.wg.Go(newDelivery(l, func(from string, lane int, payload []byte, _ bool) { receive(from, lane, payload) }).run)
 }
 
-func (l *lane) deliver(receive Receiver) {
-	assembler := newAssembler(1, assembleBudget)
-	var batch [][]byte
-	for {
-		select {
-		case <-l.inbox.wake:
-			batch = l.inbox.takeAll(batch)
-			if !l.deliverBatch(assembler, batch, receive) {
-				return
-			}
-		case <-l.done:
-			return
-		}
-	}
-}
-
-// deliverBatch reports false when the lane was closed meanwhile.
-func (l *lane) deliverBatch(assembler *assembler, batch [][]byte, receive Receiver) bool {
-	before := assembler.dropped
-	for _, raw := range batch {
-		select {
-		case <-l.done:
-			return false
-		default:
-		}
-		from, payload, whole := assembler.take(raw)
-		switch {
-		case from == l.self || from == "":
-		case whole:
-			l.received.Add(1)
-			l.receivedBytes.Add(uint64(len(payload)))
-			receive(from, l.number, payload)
-		default:
-			l.part(from, l.number)
-		}
-	}
-	if given := assembler.dropped - before; given > 0 {
-		l.dropped.Add(given)
-		l.lost()
-	}
-	return true
+func (l *lane) listenDirect(receive DirectReceiver) {
+	d := newDelivery(l, receive)
+	l.direct.Store(d)
+	l.wg.Go(d.run) // for what has come already, and for all that comes from an external NATS
 }
 
 // close sends what is still buffered, if that is possible soon, and ends the lane's goroutines.
 func (l *lane) close() {
-	conn := l.conn.Load()
-	if err := conn.FlushTimeout(closeTimeout); err != nil {
+	if err := l.link.drain(); err != nil {
 		l.logger.Debug("last payloads may be lost", "lane", l.title, "error", err)
 	}
 	close(l.done)
-	conn.Close()
+	l.link.hangUp()
 	l.wg.Wait()
 }
 

@@ -64,7 +64,7 @@ func (n *NATS) externalSecurity() Security {
 	if n.cfg.External.wantsTLS() || strings.HasPrefix(n.cfg.URL, "tls://") {
 		return SecurityTLS
 	}
-	if _, err := n.openLanes()[LaneControl].conn.Load().TLSConnectionState(); err != nil {
+	if _, err := n.clients()[LaneControl].conn.Load().TLSConnectionState(); err != nil {
 		return SecurityPlain
 	}
 	return SecurityTLS // the server asked for it

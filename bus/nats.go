@@ -2,15 +2,12 @@ package bus
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 )
 
 // closeTimeout bounds how long Close waits for what was sent last to leave.
@@ -96,7 +93,7 @@ func (n *NATS) open(ctx context.Context) error {
 	}
 	n.chores.Go(func() { n.tendRoutes(chores) })
 	n.chores.Go(func() { n.tendSwitch(chores) })
-	return n.openLanes()[LaneControl].hearPulses()
+	return nil
 }
 
 // Broadcast sends payload to every other node of the cluster, never to this one. It does not keep payload.
@@ -114,6 +111,17 @@ func (n *NATS) Send(to string, lane int, payload []byte) error {
 
 // Listen sets the receiver of all payloads that are sent without a port, for good; calls after the first do nothing.
 func (n *NATS) Listen(receive func(from string, lane int, payload []byte)) { n.main.Listen(receive) }
+
+// ListenDirect is [Port.ListenDirect] for the payloads that are sent without a port.
+func (n *NATS) ListenDirect(receive DirectReceiver) { n.main.ListenDirect(receive) }
+
+// Queue is [Port.Queue] without a port.
+func (n *NATS) Queue(to string, lane int, payload []byte) error {
+	return n.main.Queue(to, lane, payload)
+}
+
+// Flush sends what [NATS.Queue] has left waiting.
+func (n *NATS) Flush() { n.main.Flush() }
 
 // Port opens the port with this name: at most 128 bytes, printable, without spaces. Other nodes hear of it a moment later, and what they
 // send to it before is lost.
@@ -167,6 +175,13 @@ func (n *NATS) Held() int {
 	}
 	for _, route := range n.standing() {
 		held += route.Pending
+	}
+	for _, account := range laneAccounts() {
+		if pipes, err := n.server.Connz(&server.ConnzOptions{Account: account}); err == nil {
+			for _, p := range pipes.Conns {
+				held += p.Pending
+			}
+		}
 	}
 	return held
 }
@@ -226,59 +241,8 @@ func (n *NATS) openPort(p *Port) error {
 // openLane connects lane i of p and subscribes it.
 func (n *NATS) openLane(p *Port, i int) (*lane, error) {
 	l := newLane(p, i, n.cfg)
-	url, options := n.cfg.URL, append(n.externalOptions(&l.verdict), n.cfg.External.options()...)
-	if n.server != nil {
-		url, options = "", n.embeddedOptions(i)
+	if n.server == nil {
+		return l, n.openClient(l)
 	}
-	options = append(
-		options,
-		nats.Name("kvnode "+n.cfg.Name+" lane "+l.title),
-		nats.NoEcho(),
-		nats.MaxReconnects(-1),
-		nats.IgnoreAuthErrorAbort(), // without it a server that refuses the same twice ends the connection for good
-		nats.ReconnectBufSize(-1),   // what cannot be sent now is lost: the sender is told, and sends something newer later
-		nats.NoCallbacksAfterClientClose(),
-		nats.DisconnectErrHandler(func(*nats.Conn, error) { l.lost() }),
-		nats.ReconnectHandler(func(*nats.Conn) { l.lost() }),
-		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
-			l.verdict.hear(err)
-			if errors.Is(err, nats.ErrSlowConsumer) {
-				l.lost()
-			}
-			n.watch.connectionError(err)
-		}),
-	)
-	l.connect = func(retry bool) (*nats.Conn, error) {
-		return nats.Connect(url, append(slices.Clone(options), nats.RetryOnFailedConnect(retry))...)
-	}
-	conn, err := l.connect(n.cfg.Persist)
-	if err != nil {
-		return nil, fmt.Errorf("connect to NATS at %s: %w: %w; %s", Redact(url), ErrUnreachable, err, n.cfg.External.hint(err))
-	}
-	if err := l.open(conn); err != nil {
-		l.close()
-		return nil, err
-	}
-	return l, nil
-}
-
-func (n *NATS) embeddedOptions(lane int) []nats.Option {
-	return []nats.Option{
-		nats.InProcessServer(n.server),
-		nats.UserInfo(laneAccounts()[lane], n.secret),
-		nats.ReconnectWait(50 * time.Millisecond),
-	}
-}
-
-// externalOptions has patience with pings, which wait behind the data of their connection. What is dead is found by tendLanes.
-func (n *NATS) externalOptions(v *verdict) []nats.Option {
-	return []nats.Option{
-		nats.Timeout(2 * time.Second),
-		nats.PingInterval(n.cfg.StaleAfter / pingsInSilence),
-		nats.MaxPingsOutstanding(patientPings),
-		nats.FlusherTimeout(n.cfg.StaleAfter),
-		nats.ReconnectErrHandler(func(_ *nats.Conn, err error) { v.hear(err) }),
-		nats.ReconnectWait(250 * time.Millisecond),
-		nats.ReconnectJitter(100*time.Millisecond, 100*time.Millisecond),
-	}
+	return l, n.openPipe(l)
 }

@@ -22,7 +22,10 @@ type Port struct {
 type carrier interface {
 	sendAll(payload []byte) error
 	send(to string, payload []byte) error
+	queue(to string, payload []byte) error
+	flush()
 	listen(receive Receiver)
+	listenDirect(receive DirectReceiver)
 }
 
 var (
@@ -54,6 +57,23 @@ func (p *Port) Send(to string, lane int, payload []byte) error {
 	return p.lanes[lane].send(to, payload)
 }
 
+// Queue is Send, or Broadcast if to is empty, except that the payload may wait for the next Flush.
+// It keeps its place among those of Send and Broadcast.
+func (p *Port) Queue(to string, lane int, payload []byte) error {
+	if err := checkSend(lane, payload); err != nil {
+		return err
+	}
+	return p.lanes[lane].queue(to, payload)
+}
+
+// Flush sends what Queue has left waiting. An embedded server takes it straight from the caller's
+// goroutine, all at once. Flush never waits for a receiver, so one may call it.
+func (p *Port) Flush() {
+	for _, l := range p.lanes {
+		l.flush()
+	}
+}
+
 // Listen sets the receiver of all payloads of this port, for good; calls after the first do nothing. What arrives earlier is kept, within
 // bounds.
 func (p *Port) Listen(receive func(from string, lane int, payload []byte)) {
@@ -64,15 +84,29 @@ func (p *Port) Listen(receive func(from string, lane int, payload []byte)) {
 	})
 }
 
+// ListenDirect takes the place of Listen for a receiver that is quick. With an embedded server it
+// is called by the goroutine that reads the connection. It may send, and it may block: later
+// payloads then wait in the server, which gives them up after ten seconds (see [Port.Lost]).
+func (p *Port) ListenDirect(receive DirectReceiver) {
+	p.listen.Do(func() {
+		for _, l := range p.lanes {
+			l.listenDirect(receive)
+		}
+	})
+}
+
 // Lost returns a channel that has an element after something happened that may have lost payloads of this port; several causes may
 // share one. With [NATS] these are the causes of Config.OnLoss. A [MemoryNode] tells what it gave up itself, and not what faults and cuts
 // took. The channel is never closed.
 func (p *Port) Lost() <-chan struct{} { return p.losses }
 
 // lose notes that payloads may have been lost.
-func (p *Port) lose() {
+func (p *Port) lose() { signal(p.losses) }
+
+// signal puts an element into c, unless one waits there already.
+func signal(c chan<- struct{}) {
 	select {
-	case p.losses <- struct{}{}:
-	default: // it is about to be told
+	case c <- struct{}{}:
+	default:
 	}
 }

@@ -1,0 +1,64 @@
+package bus
+
+import "sync"
+
+// delivery takes the messages of a lane from its inbox to the receiver.
+type delivery struct {
+	lane    *lane
+	receive DirectReceiver
+
+	mu        sync.Mutex // held over a batch, so that calls of the receiver keep their order
+	assembler *assembler
+	batch     [][]byte
+}
+
+func newDelivery(l *lane, receive DirectReceiver) *delivery {
+	return &delivery{lane: l, receive: receive, assembler: newAssembler(1, assembleBudget)}
+}
+
+// run delivers whenever the inbox rings, until the lane closes.
+func (d *delivery) run() {
+	for {
+		select {
+		case <-d.lane.inbox.wake:
+			d.deliver()
+		case <-d.lane.done:
+			return
+		}
+	}
+}
+
+// deliver empties the inbox. It stays one payload behind, to know which is the last.
+func (d *delivery) deliver() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	l, before := d.lane, d.assembler.dropped
+	var lastFrom string
+	var last []byte
+	d.batch = l.inbox.takeAll(d.batch)
+	for _, raw := range d.batch {
+		switch from, payload, whole := d.assembler.take(raw); {
+		case from == l.self || from == "":
+		case whole:
+			d.hand(lastFrom, last, true)
+			lastFrom, last = from, payload
+		default:
+			l.part(from, l.number)
+		}
+	}
+	clear(d.batch)
+	if given := d.assembler.dropped - before; given > 0 {
+		l.dropped.Add(given)
+		l.lost()
+	}
+	d.hand(lastFrom, last, false)
+}
+
+func (d *delivery) hand(from string, payload []byte, more bool) {
+	if from == "" || d.lane.closed() {
+		return
+	}
+	d.lane.received.Add(1)
+	d.lane.receivedBytes.Add(uint64(len(payload)))
+	d.receive(from, d.lane.number, payload, more)
+}
