@@ -36,6 +36,16 @@ func BenchmarkClientGet(b *testing.B) {
 	}
 }
 
+func BenchmarkClientValue(b *testing.B) {
+	client := benched(b)
+	b.ReportAllocs()
+	for b.Loop() {
+		if _, err := client.Value(b.Context(), "t", "k"); err != nil {
+			b.Fatal(err)
+		}
+	}
+}
+
 func BenchmarkClientPut(b *testing.B) {
 	client := benched(b)
 	kvs := []kv.KV{{Key: "k", Value: bytes.Repeat([]byte("y"), 1<<10)}}

@@ -8,12 +8,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/kvnode/kvnode/rest/internal/plain"
 )
 
 // Errors that say more about an ErrUnreachable or ErrBadAnswer, with which they come.
@@ -46,7 +48,11 @@ func NewClientWith(config ClientConfig) (*Client, error) {
 		return nil, err
 	}
 	config.Patience = cmp.Or(config.Patience, time.Second)
-	c := &Client{http: &http.Client{Transport: newClientTransport(config), CheckRedirect: config.checkRedirect}}
+	transport := newClientTransport(config)
+	for _, node := range all {
+		node.plain = newPlainClient(node.url, transport)
+	}
+	c := &Client{http: &http.Client{Transport: transport, CheckRedirect: config.checkRedirect}}
 	c.nodes = &endpoints{all: all, patience: config.Patience, probe: c.probe}
 	return c, nil
 }
@@ -58,7 +64,12 @@ func (c *Client) Addr() string {
 }
 
 // Close drops idle connections. The client can be used again.
-func (c *Client) Close() { c.http.CloseIdleConnections() }
+func (c *Client) Close() {
+	c.http.CloseIdleConnections()
+	for _, node := range c.nodes.all {
+		node.plain.CloseIdle()
+	}
+}
 
 // request is one request before it has an address.
 type request struct {
@@ -70,8 +81,22 @@ type request struct {
 	stream io.Reader
 	// isRead says that it changes nothing, though its method is not GET.
 	isRead bool
-	// answer is what the JSON of a good answer is decoded into, if it is set.
+	// answer is what the JSON of a good answer is decoded into, or a *rawValue, if it is set.
 	answer any
+	// wasSent, if it is there, is set once the request may have arrived.
+	wasSent *atomic.Bool
+}
+
+// target is the path with the query.
+func (r request) target() string {
+	switch {
+	case len(r.query) == 0:
+		return r.path
+	case strings.Contains(r.path, "?"):
+		return r.path + "&" + r.query.Encode()
+	default:
+		return r.path + "?" + r.query.Encode()
+	}
 }
 
 // send returns the answer when it is a good one; the caller closes its body.
@@ -83,25 +108,10 @@ func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 }
 
 func (c *Client) sendTo(ctx context.Context, node *endpoint, r request) (*http.Response, error) {
-	target := node.base + r.path
-	if len(r.query) > 0 {
-		target += separator(r.path) + r.query.Encode()
-	}
-	if r.stream == nil {
-		r.stream = bytes.NewReader(r.body)
-	}
-	req, err := http.NewRequestWithContext(ctx, r.method, target, r.stream)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrBadRequest, err)
-	}
-	maps.Copy(req.Header, r.header)
-	if node.authorization != "" {
-		req.Header.Set("Authorization", node.authorization)
-	}
-	resp, err := c.http.Do(req)
+	resp, err := c.exchange(ctx, node, r)
 	switch {
 	case err != nil:
-		return nil, node.failure(ctx, err)
+		return nil, err
 	case resp.StatusCode >= http.StatusBadRequest:
 		defer hangUp(resp)
 		return resp, node.refusal(resp)
@@ -115,13 +125,6 @@ func (c *Client) sendTo(ctx context.Context, node *endpoint, r request) (*http.R
 
 // hangUp ends the reading of an answer; all that mattered of it is read.
 func hangUp(resp *http.Response) { _ = resp.Body.Close() }
-
-func separator(path string) string {
-	if strings.Contains(path, "?") {
-		return "&"
-	}
-	return "?"
-}
 
 // unreachable names the failure of the reading of an answer. The node has to show that it lives before
 // it is preferred to the others again.
@@ -177,17 +180,31 @@ func (e *endpoint) refusal(resp *http.Response) error {
 }
 
 func (e *endpoint) decode(ctx context.Context, resp *http.Response, out any) error {
-	raw, err := io.ReadAll(resp.Body)
+	raw, err := plain.ReadAll(resp.Body)
 	if err != nil {
 		return e.failure(ctx, err)
 	}
-	if err := json.Unmarshal(raw, out); err != nil {
+	if value, ok := out.(*rawValue); ok {
+		return value.take(raw, resp.Header, e.base)
+	}
+	if err := unmarshal(raw, out); err != nil {
 		return fmt.Errorf("%w: what listens at %s says nothing that a node would say: %w", ErrBadAnswer, e.base, err)
 	}
 	return nil
 }
 
-// call sends a request and decodes the answer into out, unless that is nil.
+// unmarshal is json.Unmarshal, and quick for a receipt.
+func unmarshal(raw []byte, out any) error {
+	if written, ok := out.(*WrittenJSON); ok {
+		if r, ok := parseReceipt(raw); ok {
+			*written = r.written()
+			return nil
+		}
+	}
+	return json.Unmarshal(raw, out)
+}
+
+// call sends a request and decodes the answer into out, unless that is nil. The header is that of a refusal.
 func (c *Client) call(ctx context.Context, r request, out any) (http.Header, error) {
 	r.answer = out
 	resp, err := c.send(ctx, r)

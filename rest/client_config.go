@@ -68,7 +68,7 @@ func (c ClientConfig) endpoints() ([]*endpoint, error) {
 		}
 		login := c.authorization(u.User)
 		u.User = nil
-		all = append(all, &endpoint{base: strings.TrimRight(u.String(), "/"), authorization: login})
+		all = append(all, &endpoint{url: u, base: strings.TrimRight(u.String(), "/"), prefix: strings.TrimRight(u.EscapedPath(), "/"), authorization: login})
 	}
 	return all, nil
 }

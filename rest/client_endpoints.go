@@ -5,9 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/kvnode/kvnode/rest/internal/plain"
 )
 
 // giveUpAfter is after how many times the client's patience a silent node counts as gone.
@@ -15,9 +18,11 @@ const giveUpAfter = 5
 
 // endpoint is one address of a client.
 type endpoint struct {
-	// base is the URL without a login.
-	base          string
+	// url has no login. Base is its text, and prefix its path, both without a slash at the end.
+	url           *url.URL
+	base, prefix  string
 	authorization string
+	plain         *plain.Client
 }
 
 // endpoints chooses the node to ask. The system accepts connections for a process that is stopped, and
@@ -124,19 +129,41 @@ func (e *endpoints) probeInTime(ctx context.Context, node *endpoint) error {
 	return e.probe(ctx, node)
 }
 
+// onSilence calls leave if awaitSilence finds that, from when the patience is used up until stop is
+// called. Most answers come before it needs a goroutine.
+func (e *endpoints) onSilence(ctx context.Context, node *endpoint, others []*endpoint, leave func()) (stop func()) {
+	begun := make(chan context.CancelFunc, 1)
+	timer := time.AfterFunc(e.patience, func() {
+		defer close(begun)
+		waiting, cancel := context.WithCancel(ctx)
+		begun <- cancel
+		if e.awaitSilence(waiting, node, others) {
+			leave()
+		}
+	})
+	return func() {
+		if timer.Stop() {
+			return
+		}
+		for cancel := range begun { // until the goroutine has ended
+			cancel()
+		}
+	}
+}
+
 // awaitSilence returns true when a node gives no sign of life and one of the others does, which is
 // then in use; false when ctx ends. A node that only works for long on a request answers its probes.
 func (e *endpoints) awaitSilence(ctx context.Context, node *endpoint, others []*endpoint) bool {
 	for {
-		select {
-		case <-ctx.Done():
-			return false
-		case <-time.After(e.patience):
-		}
 		found, _ := e.search(ctx, append([]*endpoint{node}, others...)) // when none answers, waiting is all there is
 		if cmp.Or(found, node) != node && ctx.Err() == nil {
 			e.use(found)
 			return true
+		}
+		select {
+		case <-ctx.Done():
+			return false
+		case <-time.After(e.patience):
 		}
 	}
 }

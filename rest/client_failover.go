@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptrace"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"github.com/kvnode/kvnode/kv"
@@ -51,13 +49,12 @@ func isUnavailable(err error) bool {
 
 // tryWrite lets a write be repeated only if it had no connection to travel on, or was turned down.
 func (c *Client) tryWrite(ctx context.Context, node *endpoint, r request) (_ *http.Response, mayRepeat bool, _ error) {
-	var wasConnected atomic.Bool
-	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { wasConnected.Store(true) }}
-	resp, err := c.sendTo(httptrace.WithClientTrace(ctx, trace), node, r)
+	r.wasSent = new(atomic.Bool)
+	resp, err := c.sendTo(ctx, node, r)
 	switch {
 	case !errors.Is(err, ErrUnreachable):
 		return resp, isUnavailable(err) && r.stream == nil, err
-	case wasConnected.Load():
+	case r.wasSent.Load():
 		return resp, false, fmt.Errorf("%w; %w", err, ErrNotRepeated)
 	default:
 		return resp, true, err
@@ -67,16 +64,9 @@ func (c *Client) tryWrite(ctx context.Context, node *endpoint, r request) (_ *ht
 // tryRead gives a read up when the node falls silent before its answer and one of the others is there.
 func (c *Client) tryRead(ctx context.Context, node *endpoint, others []*endpoint, r request) (_ *http.Response, mayRepeat bool, _ error) {
 	ctx, end := context.WithCancelCause(ctx)
-	waiting, stopWaiting := context.WithCancel(ctx)
-	var guard sync.WaitGroup
-	guard.Go(func() {
-		if c.nodes.awaitSilence(waiting, node, others) {
-			end(ErrUnreachable)
-		}
-	})
+	stop := c.nodes.onSilence(ctx, node, others, func() { end(ErrUnreachable) })
 	resp, err := c.sendTo(ctx, node, r)
-	stopWaiting()
-	guard.Wait()
+	stop()
 	if err == nil && ctx.Err() != nil {
 		hangUp(resp)
 		err = node.failure(ctx, ctx.Err())

@@ -92,7 +92,7 @@ func putRequest(table string, kvs []kv.KV, o writeOptions) (request, error) {
 	case item.Persistent:
 		o.query.Set("ttl", string(kv.NoTTL))
 	}
-	o.header.Set("Content-Type", "application/octet-stream")
+	o.header.Set("Content-Type", valueType)
 	return request{method: http.MethodPut, path: KeyPath(table, item.Key), query: o.query, header: o.header, body: item.Value}, nil
 }
 
@@ -146,4 +146,22 @@ func (c *Client) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 		err = fmt.Errorf("%w: the handler decided to delete it", kv.ErrNotFound)
 	}
 	return e, err
+}
+
+// Value reads the value of one key and nothing else, which costs both ends less than Get.
+func (c *Client) Value(ctx context.Context, table, key string) ([]byte, error) {
+	var value rawValue
+	_, err := c.call(ctx, request{method: http.MethodGet, path: KeyPath(table, key)}, &value)
+	return value, err
+}
+
+// rawValue is an answer that is not JSON.
+type rawValue []byte
+
+func (v *rawValue) take(body []byte, header http.Header, from string) error {
+	if got := header.Get("Content-Type"); got != valueType {
+		return fmt.Errorf("%w: what listens at %s answers with %.40q, and not with a value", ErrBadAnswer, from, got)
+	}
+	*v = body
+	return nil
 }

@@ -51,9 +51,9 @@ func conditionHeader(r *http.Request) string {
 	return ""
 }
 
-// linesOf returns what a header says, in however many lines.
+// linesOf returns what a header says, in however many lines. The name is in canonical form.
 func linesOf(r *http.Request, header string) []string {
-	return slices.DeleteFunc(slices.Clone(r.Header.Values(header)), func(line string) bool { return strings.TrimSpace(line) == "" })
+	return slices.DeleteFunc(slices.Clone(r.Header[header]), func(line string) bool { return strings.TrimSpace(line) == "" })
 }
 
 func moreThanOne(headers ...[]string) bool {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/rest/internal/plain"
 )
 
 // maxSurplus connections beyond Config.MaxConnections get one answer each; more are closed unheard.
@@ -25,8 +26,12 @@ type connectionKey struct{}
 
 // accept is the server's ConnContext.
 func (all *connections) accept(ctx context.Context, conn net.Conn) context.Context {
+	if c, isReturned := all.find(conn); isReturned {
+		c.isBorrowed = false
+		return context.WithValue(ctx, connectionKey{}, c)
+	}
 	n := all.count.Add(1)
-	c := &connection{socket: conn, isSurplus: n > all.limit, release: func() {}}
+	c := &connection{accepted: conn, socket: conn, isSurplus: n > all.limit, release: func() {}}
 	if secured, ok := conn.(*tls.Conn); ok {
 		c.socket = secured.NetConn() // to close TLS is to write, which may wait
 	}
@@ -39,29 +44,39 @@ func (all *connections) accept(ctx context.Context, conn net.Conn) context.Conte
 
 // change is the server's ConnState.
 func (all *connections) change(conn net.Conn, state http.ConnState) {
-	found, _ := all.open.Load(conn)
-	c, ok := found.(*connection)
+	c, ok := all.find(conn)
 	if !ok {
 		return
 	}
-	c.isIdle.Store(state == http.StateIdle)
-	c.maybeClose()
-	if state == http.StateClosed || state == http.StateHijacked {
-		c.release()
-		all.open.Delete(conn)
-		all.count.Add(-1)
+	c.setIdle(state == http.StateIdle)
+	if state == http.StateClosed || state == http.StateHijacked && !c.isBorrowed {
+		all.forget(c)
 	}
+}
+
+func (all *connections) find(conn net.Conn) (*connection, bool) {
+	found, _ := all.open.Load(plain.Original(conn))
+	c, ok := found.(*connection)
+	return c, ok
+}
+
+func (all *connections) forget(c *connection) {
+	c.release()
+	all.open.Delete(c.accepted)
+	all.count.Add(-1)
 }
 
 // connection is one of a client. It is nil for requests that somebody else's server has accepted.
 type connection struct {
-	socket          net.Conn
-	isSurplus       bool
-	isIdle, isEnded atomic.Bool
+	accepted, socket net.Conn
+	isSurplus        bool
+	isIdle, isEnded  atomic.Bool
 
-	// user has sent the latest request. It and release belong to the goroutine that serves the connection.
-	user    access.Session
-	release func()
+	// user has sent the latest request. It and what follows belong to the goroutine that serves the connection.
+	user       access.Session
+	release    func()
+	numPlain   int // requests in a row that could have done without net/http
+	isBorrowed bool
 }
 
 func connectionOf(r *http.Request) *connection {
@@ -86,6 +101,11 @@ func (c *connection) end() {
 		c.isEnded.Store(true)
 		c.maybeClose()
 	}
+}
+
+func (c *connection) setIdle(isIdle bool) {
+	c.isIdle.Store(isIdle)
+	c.maybeClose()
 }
 
 func (c *connection) maybeClose() {

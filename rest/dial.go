@@ -63,6 +63,9 @@ func (c *httpConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// NetConn returns the connection below, as that of TLS does.
+func (c *httpConn) NetConn() net.Conn { return c.Conn }
+
 func validPort(port string) bool {
 	n, err := strconv.ParseUint(port, 10, 16)
 	return port == "" || err == nil && n > 0

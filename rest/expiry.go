@@ -23,7 +23,7 @@ func (s *Server) hasUpdater() bool {
 
 // ttlOption is the time to live of a write, if it names one.
 func (s *Server) ttlOption(r *http.Request) ([]kv.WriteOption, error) {
-	if !r.URL.Query().Has("ttl") {
+	if !hasParam(r, "ttl") {
 		return nil, nil
 	}
 	switch ttl, err := ttlParam(r); {
@@ -38,27 +38,27 @@ func (s *Server) ttlOption(r *http.Request) ([]kv.WriteOption, error) {
 
 // ttlParam refuses an empty time: a variable that nobody has set must not keep a key for good.
 func ttlParam(r *http.Request) (time.Duration, error) {
-	ttl := kv.TTL(r.URL.Query().Get("ttl"))
+	ttl, _ := param(r, "ttl")
 	if ttl == "" {
 		return 0, fmt.Errorf("%w; give it in the query, as in ttl=30m", kv.ErrBadTTL)
 	}
-	return ttl.Duration()
+	return kv.TTL(ttl).Duration()
 }
 
 // expiresParam is the moment at which a value is to end; zero when the request names none.
 func (s *Server) expiresParam(r *http.Request) (time.Time, error) {
-	query := r.URL.Query()
+	expires, isGiven := param(r, "expires")
 	switch {
-	case !query.Has("expires"):
+	case !isGiven:
 		return time.Time{}, nil
-	case query.Has("ttl"):
+	case hasParam(r, "ttl"):
 		return time.Time{}, fmt.Errorf("%w: give ttl or expires, not both", ErrBadRequest)
 	case !s.hasUpdater():
 		return time.Time{}, errLacksExpiry
 	}
-	moment, err := time.Parse(time.RFC3339, strings.ReplaceAll(query.Get("expires"), " ", "+")) // in a query + stands for a space
+	moment, err := time.Parse(time.RFC3339, strings.ReplaceAll(expires, " ", "+")) // in a query + stands for a space
 	if err != nil || moment.IsZero() {
-		return time.Time{}, fmt.Errorf("%w: expires is a moment such as 2030-01-31T12:00:00Z, not %.40q", ErrBadRequest, query.Get("expires"))
+		return time.Time{}, fmt.Errorf("%w: expires is a moment such as 2030-01-31T12:00:00Z, not %.40q", ErrBadRequest, expires)
 	}
 	return moment, nil
 }

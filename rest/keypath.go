@@ -22,22 +22,21 @@ func KeyPath(table, key string) string {
 	}
 }
 
-// cutKeyPath takes an escaped request path apart. All that follows "/keys/" is the key, decoded once and otherwise as it is: http.ServeMux
+// keyPathOf takes a request's path apart. All that follows "/keys/" is the key, decoded once and otherwise as it is: http.ServeMux
 // would redirect "a//b" and "a/../b" to other keys.
-func cutKeyPath(escaped string) (table, key string, ok bool) {
-	rest, ok := strings.CutPrefix(escaped, tablesPath)
-	if !ok {
-		return "", "", false
+func keyPathOf(u *url.URL) (table, key string, ok bool) {
+	if u.RawPath == "" { // so no slash was escaped
+		return cutKeyPath(u.Path)
 	}
-	table, key, ok = strings.Cut(rest, "/")
-	if !ok {
-		return "", "", false
-	}
-	key, ok = strings.CutPrefix("/"+key, keysPath)
-	if !ok {
-		return "", "", false
-	}
+	table, key, ok = cutKeyPath(u.EscapedPath())
 	table, tableErr := url.PathUnescape(table)
 	key, keyErr := url.PathUnescape(key)
-	return table, key, tableErr == nil && keyErr == nil
+	return table, key, ok && tableErr == nil && keyErr == nil
+}
+
+func cutKeyPath(path string) (table, key string, ok bool) {
+	rest, isOfTable := strings.CutPrefix(path, tablesPath)
+	table, _, _ = strings.Cut(rest, "/")
+	key, isOfKey := strings.CutPrefix(rest[len(table):], keysPath)
+	return table, key, isOfTable && isOfKey
 }

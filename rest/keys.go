@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/kvnode/kvnode/kv"
@@ -25,10 +26,13 @@ const (
 	headerTTL      = "Kvnode-Ttl-Ms"
 )
 
+// valueType is the Content-Type of a value.
+const valueType = "application/octet-stream"
+
 // keyOf is the key in the path, or in the query where the path has none.
 func keyOf(r *http.Request) string {
-	if query := r.URL.Query(); query.Has("key") {
-		return query.Get("key")
+	if key, isGiven := param(r, "key"); isGiven {
+		return key
 	}
 	return r.PathValue("key")
 }
@@ -44,7 +48,7 @@ func (s *Server) getKey(w *tracked, r *http.Request) error {
 		return err
 	}
 	tag := etag(e)
-	setEntryHeaders(w.Header(), e, tag)
+	setEntryHeaders(w, e, tag)
 	switch {
 	case err != nil && (!siblings || len(e.Siblings) == 0):
 		return err
@@ -54,29 +58,29 @@ func (s *Server) getKey(w *tracked, r *http.Request) error {
 	case siblings:
 		return writeJSON(w, shownTo(r, e))
 	default:
-		return writeBytes(w, "application/octet-stream", e.Value)
+		return writeBytes(w, valueType, e.Value)
 	}
 }
 
-func setEntryHeaders(h http.Header, e kv.Entry, tag string) {
+func setEntryHeaders(w *tracked, e kv.Entry, tag string) {
 	if e.Context != "" {
-		h.Set(headerContext, e.Context)
-		h.Set("ETag", tag)
+		w.set(headerContext, e.Context)
+		w.set("Etag", tag)
 	}
 	if e.State != "" {
-		h.Set(headerState, string(e.State))
+		w.set(headerState, string(e.State))
 	}
 	if !e.Expires.IsZero() {
-		h.Set(headerExpires, e.Expires.UTC().Format(time.RFC3339Nano))
-		h.Set(headerTTL, strconv.FormatInt(e.TTL.Milliseconds(), 10))
+		w.set(headerExpires, e.Expires.UTC().Format(time.RFC3339Nano))
+		w.set(headerTTL, strconv.FormatInt(e.TTL.Milliseconds(), 10))
 	}
-	h.Set(headerSiblings, strconv.Itoa(len(e.Siblings)))
+	w.set(headerSiblings, strconv.Itoa(len(e.Siblings)))
 }
 
 // etag names the versions that were read and, where a verdict stands between them and the value, a hash of what it shows.
 func etag(e kv.Entry) string {
 	if len(e.Siblings) < 2 {
-		return strconv.Quote(kv.Tag(e.Context))
+		return quote(kv.Tag(e.Context))
 	}
 	view := sha256.Sum256(fmt.Appendf(nil, "%s %t %q %q", e.State, e.Deleted, e.Reason, e.Value))
 	return `"` + kv.Tag(e.Context) + "~" + hex.EncodeToString(view[:8]) + `"`
@@ -92,7 +96,7 @@ func (s *Server) putKey(w *tracked, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	table, key := r.PathValue("table"), keyOf(r)
+	table, key := r.PathValue("table"), strings.Clone(keyOf(r)) // a store that keeps it must not keep the request's line
 	return s.writeKey(w, r, key, func(ctx context.Context, opts []kv.WriteOption) (kv.Written, error) {
 		return s.store.Put(ctx, table, []kv.KV{{Key: key, Value: value, Expires: expires}}, opts...)
 	})
@@ -122,7 +126,7 @@ func (s *Server) writeKey(w *tracked, r *http.Request, key string, write writeFu
 		return err
 	}
 	written, err := s.writeIf(r, key, condition, func(ctx context.Context, more []kv.WriteOption) (kv.Written, error) {
-		return write(ctx, slices.Concat(opts, more))
+		return write(ctx, append(slices.Clip(opts), more...))
 	})
 	if err != nil {
 		return err
@@ -132,14 +136,18 @@ func (s *Server) writeKey(w *tracked, r *http.Request, key string, write writeFu
 
 // writeWritten answers with the outcome of writing one key.
 func writeWritten(w *tracked, key string, written kv.Written, previous bool) error {
-	setWrittenHeaders(w.Header(), written)
-	return writeJSON(w, NewWrittenJSON([]string{key}, written, previous))
+	setWrittenHeaders(w, written)
+	outcome := NewWrittenJSON([]string{key}, written, previous)
+	if r, ok := receiptOf(outcome); ok {
+		return writeBytes(w, "application/json", r.encode())
+	}
+	return writeJSON(w, outcome)
 }
 
-func setWrittenHeaders(h http.Header, written kv.Written) {
+func setWrittenHeaders(w *tracked, written kv.Written) {
 	if len(written.Contexts) == 1 && written.Contexts[0] != "" {
-		h.Set(headerContext, written.Contexts[0])
-		h.Set("ETag", strconv.Quote(kv.Tag(written.Contexts[0])))
+		w.set(headerContext, written.Contexts[0])
+		w.set("Etag", quote(kv.Tag(written.Contexts[0])))
 	}
 }
 
@@ -154,7 +162,8 @@ func (s *Server) optionsOf(r *http.Request) ([]kv.WriteOption, error) {
 }
 
 func ackOption(r *http.Request) ([]kv.WriteOption, error) {
-	level := kv.AckLevel(r.URL.Query().Get("ack"))
+	name, _ := param(r, "ack")
+	level := kv.AckLevel(name)
 	switch {
 	case level == "":
 		return nil, nil

@@ -44,13 +44,13 @@ type load struct {
 	refused, unauthenticated, forbidden, throttled atomic.Uint64
 }
 
-// admit lets a request in if there are not too many under way; then the caller calls leave when it is over. What is asked of a node about itself
-// is always let in, so that one can look at it.
-func (s *Server) admit(r *http.Request, rt route) (leave func(), err error) {
+// admit lets a request in if there are not too many under way; the caller takes it off the count when it is over. What is asked of a node about itself
+// is always let in, and has no count, so that one can look at it.
+func (s *Server) admit(r *http.Request, rt route) (*atomic.Int64, error) {
 	counted, limit, what := &s.load.requests, s.config.MaxRequests, "requests"
 	switch {
 	case rt.here && !rt.stream:
-		return func() {}, nil
+		return nil, nil
 	case connectionOf(r).isTooMany():
 		return nil, s.overloaded(fmt.Sprintf("%d connections are open", s.config.MaxConnections))
 	case rt.stream:
@@ -60,7 +60,7 @@ func (s *Server) admit(r *http.Request, rt route) (leave func(), err error) {
 		counted.Add(-1)
 		return nil, s.overloaded(fmt.Sprintf("%d %s are under way", limit, what))
 	}
-	return func() { counted.Add(-1) }, nil
+	return counted, nil
 }
 
 func (s *Server) overloaded(why string) error {

@@ -47,6 +47,9 @@ func newOrigins(config Config) origins {
 // of this machine, and is no longer foreign to the browser: but its Origin still has that name. With users
 // it gains nothing, since it has no credentials.
 func (o origins) check(r *http.Request) error {
+	if r.Header["Origin"] == nil && r.Header["Sec-Fetch-Site"] == nil {
+		return nil // no browser has sent it
+	}
 	origin := r.Header.Get("Origin")
 	if o.allowed[origin] {
 		return nil

@@ -16,6 +16,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
+var errTakesNoBody = fmt.Errorf("%w: this takes query parameters and no body", ErrBadRequest)
+
 //go:embed openapi.yaml
 var openAPIDocument string
 
@@ -36,16 +38,16 @@ func (s *Server) fail(t *tracked, err error) {
 		s.log.Error("request failed", "error", err)
 	}
 	if p.Status == http.StatusServiceUnavailable {
-		t.Header().Set("Retry-After", "1")
+		t.set("Retry-After", "1")
 	}
 	s.noteDenial(t.Header(), err)
 	body, encodeErr := encodeJSON(newErrorJSON(err))
 	if encodeErr != nil {
 		panic(http.ErrAbortHandler)
 	}
-	t.Header().Set("Content-Type", "application/json")
-	t.Header().Set("X-Content-Type-Options", "nosniff")
-	t.Header().Set("Content-Length", strconv.Itoa(len(body)))
+	t.set("Content-Type", "application/json")
+	t.set("X-Content-Type-Options", "nosniff")
+	t.set("Content-Length", strconv.Itoa(len(body)))
 	t.WriteHeader(p.Status)
 	if _, writeErr := t.Write(body); writeErr != nil {
 		s.log.Debug("error not delivered", "error", writeErr)
@@ -76,9 +78,9 @@ func writeJSON(w *tracked, v any) error {
 }
 
 func writeBytes(w *tracked, contentType string, body []byte) error {
-	w.Header().Set("Content-Type", contentType)
-	w.Header().Set("X-Content-Type-Options", "nosniff")
-	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
+	w.set("Content-Type", contentType)
+	w.set("X-Content-Type-Options", "nosniff")
+	w.set("Content-Length", strconv.Itoa(len(body)))
 	if _, err := w.Write(body); err != nil {
 		return fmt.Errorf("write answer: %w", err)
 	}
@@ -101,6 +103,12 @@ func readBody(w *tracked, r *http.Request, limit int, tooLarge error) ([]byte, e
 		return nil, fmt.Errorf("%w: read body: %w", ErrBadRequest, err)
 	}
 	return body, nil
+}
+
+// refuseBody is for requests that say everything in their query.
+func refuseBody(w *tracked, r *http.Request) error {
+	_, err := readBody(w, r, 0, errTakesNoBody)
+	return err
 }
 
 // isJSON reports whether a body may be JSON. So may one that says it is a form, or nothing: that is what 'curl -d' and others say of all they send.
@@ -151,29 +159,4 @@ func asBadRequest(err error) error {
 		return fmt.Errorf("%w: the body is empty", ErrBadRequest)
 	}
 	return fmt.Errorf("%w: %s: %w", ErrBadRequest, what, err)
-}
-
-// boolParam reads a parameter that is true or false; absent is false.
-func boolParam(r *http.Request, name string) (bool, error) {
-	switch value := r.URL.Query().Get(name); value {
-	case "":
-		return false, nil
-	case "true", "false":
-		return value == "true", nil
-	default:
-		return false, fmt.Errorf("%w: %s is true or false, not %q", ErrBadRequest, name, value)
-	}
-}
-
-// uintParam reads a parameter that is a whole number from 0; absent is 0.
-func uintParam(r *http.Request, name string) (uint64, error) {
-	value := r.URL.Query().Get(name)
-	if value == "" {
-		return 0, nil
-	}
-	n, err := strconv.ParseUint(value, 10, 64)
-	if err != nil {
-		return 0, fmt.Errorf("%w: %s is a whole number from 0, not %q", ErrBadRequest, name, value)
-	}
-	return n, nil
 }

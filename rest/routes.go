@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -39,7 +38,7 @@ type methods struct {
 	routes map[string]route
 }
 
-// keyPattern is not for the mux, which would clean the key: see cutKeyPath.
+// keyPattern is not for the mux, which would clean the key: see keyPathOf.
 const keyPattern = "/v1/tables/{table}/keys/{key}"
 
 // on adds a route, "METHOD /path", with the right that it takes. The mux is told no methods, so that a wrong one is answered in JSON as any other error.
@@ -153,7 +152,7 @@ func (m methods) serve(t *tracked, r *http.Request) error {
 		method = http.MethodGet
 	}
 	if method == http.MethodGet {
-		t.Header().Set("Cache-Control", "no-cache") // what was read must be asked for again: any node may have changed it
+		t.set("Cache-Control", "no-cache") // what was read must be asked for again: any node may have changed it
 	}
 	rt, ok := m.routes[method]
 	if !ok {
@@ -167,11 +166,13 @@ func (s *Server) run(t *tracked, r *http.Request, rt route) (err error) {
 	if err := checkQuery(r.URL.RawQuery, rt.query); err != nil {
 		return cmp.Or(rt.badQuery, err)
 	}
-	leave, err := s.admit(r, rt)
+	counted, err := s.admit(r, rt)
 	if err != nil {
 		return err
 	}
-	defer leave()
+	if counted != nil {
+		defer counted.Add(-1)
+	}
 	if rt.stream {
 		t.stream()
 		ctx, cancel := s.untilClosing(r.Context(), t.hurry)
@@ -221,25 +222,4 @@ func (s *Server) untilClosing(ctx context.Context, say func()) (context.Context,
 		cancel()
 		<-done
 	}
-}
-
-// checkQuery refuses parameters that nothing would read: a misspelt ack level must not be a weaker one.
-func checkQuery(raw string, known []string) error {
-	if raw == "" {
-		return nil
-	}
-	query, err := url.ParseQuery(raw)
-	if err != nil {
-		return fmt.Errorf("%w: query: %w", ErrBadRequest, err)
-	}
-	var problems []error
-	for _, name := range slices.Sorted(maps.Keys(query)) {
-		switch {
-		case !slices.Contains(known, name):
-			problems = append(problems, fmt.Errorf("%w: unknown query parameter %q; known here: %q", ErrBadRequest, name, known))
-		case len(query[name]) > 1:
-			problems = append(problems, fmt.Errorf("%w: query parameter %q is given more than once", ErrBadRequest, name))
-		}
-	}
-	return errors.Join(problems...)
 }

@@ -112,7 +112,7 @@ func (s *Server) deleteMatching(w *tracked, r *http.Request) error {
 	if header := conditionHeader(r); header != "" {
 		return fmt.Errorf("%w: %s is for writes of one key", ErrBadRequest, header)
 	}
-	if _, err := readBody(w, r, 0, fmt.Errorf("%w: this takes query parameters and no body", ErrBadRequest)); err != nil {
+	if err := refuseBody(w, r); err != nil {
 		return err
 	}
 	opts, err := s.optionsOf(r)

@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -10,7 +11,6 @@ import (
 	"net/http"
 	"runtime/debug"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/kvnode/kvnode/access"
@@ -126,6 +126,7 @@ type Server struct {
 	load        load
 	room        *room
 	connections connections
+	loans       loans
 	// troubles is the log of what clients do wrong.
 	troubles *slog.Logger
 	// peers carries the requests that are passed on while this node is not ready.
@@ -150,9 +151,10 @@ func NewServer(config Config) (*Server, error) {
 	}
 	s.room = newRoom(config.MaxStreamBytes)
 	s.register()
+	s.loans.open = map[*borrower]chan struct{}{}
 	s.connections.limit = int64(config.MaxConnections)
 	s.http = &http.Server{
-		Handler:           s,
+		Handler:           http.HandlerFunc(s.serveAccepted),
 		ReadHeaderTimeout: headerPatience,
 		MaxHeaderBytes:    maxHeaderBytes,
 		ConnContext:       s.connections.accept,
@@ -178,7 +180,8 @@ func (s *Server) Serve(listener net.Listener) error {
 func (s *Server) Close(ctx context.Context) error {
 	s.closeOnce.Do(func() { close(s.closing) })
 	defer s.peers.CloseIdleConnections()
-	err := s.http.Shutdown(ctx)
+	awaitLoans := s.loans.end()
+	err := cmp.Or(s.http.Shutdown(ctx), awaitLoans(ctx))
 	if err == nil {
 		return nil
 	}
@@ -186,11 +189,14 @@ func (s *Server) Close(ctx context.Context) error {
 }
 
 // ServeHTTP answers one request.
-func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	t := &tracked{ResponseWriter: w, server: s, controller: http.NewResponseController(w), timeout: s.config.RequestTimeout}
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.serve(w, r) }
+
+func (s *Server) serve(w http.ResponseWriter, r *http.Request) *tracked {
+	t := &tracked{ResponseWriter: w, server: s, controller: *http.NewResponseController(w), timeout: s.config.RequestTimeout}
 	r = t.begin(r)
 	s.answer(t, r)
 	s.readRest(r.Context(), t)
+	return t
 }
 
 func (s *Server) answer(t *tracked, r *http.Request) {
@@ -206,7 +212,7 @@ func (s *Server) answer(t *tracked, r *http.Request) {
 	if s.origins.share(t, r) {
 		return
 	}
-	if table, key, ok := cutKeyPath(r.URL.EscapedPath()); ok {
+	if table, key, ok := keyPathOf(r.URL); ok {
 		r.SetPathValue("table", table)
 		r.SetPathValue("key", key)
 		s.paths[keyPattern].ServeHTTP(t, r)
@@ -236,117 +242,4 @@ const (
 	headerPatience = 10 * time.Second
 	// maxHeaderBytes bounds these, with path and query.
 	maxHeaderBytes = 1 << 20
-	// streamPatience is how long the client of a watch or a match may take nothing.
-	streamPatience = 15 * time.Second
-	// lastPatience is how long it may take nothing once the server closes: as what is cut then need not hold up the node, this is less than a node waits for requests.
-	lastPatience = 500 * time.Millisecond
-	// writePiece is how much of an answer has a deadline of its own.
-	writePiece = 64 << 10
 )
-
-// tracked knows whether the answer has begun, gives every write its own deadline, and counts the bytes that the request holds.
-type tracked struct {
-	http.ResponseWriter
-
-	server     *Server
-	user       access.Session // may do nothing before the login
-	controller *http.ResponseController
-	timeout    time.Duration
-	incoming   *incoming // nil for a request without a body
-	wrote      bool
-	isBare     bool // the answer has no body
-	isEarly    bool // the answer is whole before the request is
-	held       int64
-	isHurried  atomic.Bool // the server closes, or the user has lost the right
-}
-
-// begin sets the deadlines of a new request, and returns it with a body that knows what is left of it. Writers without deadlines, as in tests, go on
-// without. Without a body the server reads on from the beginning, to notice that the client went away, and a deadline would end the request.
-func (t *tracked) begin(r *http.Request) *http.Request {
-	deadline := time.Now().Add(t.timeout)
-	_ = t.controller.SetWriteDeadline(deadline)
-	t.isBare = r.Method == http.MethodHead
-	if r.Body == nil || r.Body == http.NoBody {
-		return r
-	}
-	_ = t.controller.SetReadDeadline(deadline)
-	if r.ProtoMajor > 1 {
-		return r // a stream of its own can be ended without harm
-	}
-	t.incoming = &incoming{body: r.Body}
-	r = r.WithContext(r.Context())
-	r.Body = t.incoming
-	return r
-}
-
-// stream lifts the deadline of reading: the server reads on to notice that the client went away. A client that takes nothing is cut soon.
-func (t *tracked) stream() {
-	t.timeout = min(t.timeout, streamPatience)
-	_ = t.controller.SetReadDeadline(time.Time{})
-}
-
-// prolong gives the next write its time.
-func (t *tracked) prolong() {
-	_ = t.controller.SetWriteDeadline(time.Now().Add(t.timeout))
-	if t.isHurried.Load() { // looked at last: hurry may come in between
-		_ = t.controller.SetWriteDeadline(time.Now().Add(lastPatience))
-	}
-}
-
-// hurry lets the client take what is under way, if it does so at once.
-func (t *tracked) hurry() {
-	t.isHurried.Store(true)
-	_ = t.controller.SetWriteDeadline(time.Now().Add(lastPatience))
-}
-
-// takeLong gives each piece of the body its time, and the work on it as much as it needs: with a deadline the server would take the client for gone.
-func (t *tracked) takeLong() {
-	if t.incoming == nil {
-		_ = t.controller.SetReadDeadline(time.Time{})
-		return
-	}
-	t.incoming.extend = func(hasEnded bool) {
-		var deadline time.Time
-		if !hasEnded {
-			deadline = time.Now().Add(t.timeout)
-		}
-		_ = t.controller.SetReadDeadline(deadline)
-	}
-}
-
-func (t *tracked) WriteHeader(status int) {
-	if status >= http.StatusOK {
-		t.isBare = t.isBare || status == http.StatusNoContent || status == http.StatusNotModified
-		t.beginAnswer()
-	}
-	t.prolong() // however long the work has taken
-	t.ResponseWriter.WriteHeader(status)
-}
-
-// beginAnswer lets the answer go out before the whole body has come.
-func (t *tracked) beginAnswer() {
-	if t.wrote {
-		return
-	}
-	t.wrote = true
-	if t.incoming.isLeft() && (t.isBare || t.Header().Get("Content-Length") != "") {
-		t.isEarly = t.controller.EnableFullDuplex() == nil
-	}
-}
-
-// Write gives the client its time for each piece.
-func (t *tracked) Write(p []byte) (int, error) {
-	t.beginAnswer()
-	written := 0
-	for {
-		t.prolong()
-		n, err := t.ResponseWriter.Write(p[written:min(len(p), written+writePiece)])
-		written += n
-		if err != nil || written == len(p) {
-			return written, err
-		}
-	}
-}
-
-// Unwrap gives http.ResponseController the writer below.
-func (t *tracked) Unwrap() http.ResponseWriter { return t.ResponseWriter }

@@ -3,6 +3,7 @@ package rest
 import (
 	"encoding/json"
 	"fmt"
+	"strconv"
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -15,6 +16,10 @@ type text string
 func (t *text) UnmarshalJSON(raw []byte) error {
 	if len(raw) == 0 || raw[0] != '"' {
 		return fmt.Errorf("%w: %.20s is not a string: put it in quotes", ErrBadRequest, raw)
+	}
+	if s, ok := strings.CutSuffix(string(raw[1:]), `"`); ok && needsNoEscape(s) {
+		*t = text(s)
+		return nil
 	}
 	if !utf8.Valid(raw) || hasLoneSurrogate(string(raw)) {
 		return fmt.Errorf("%w: a string is not valid Unicode: send arbitrary bytes in the field that ends in _base64", ErrBadRequest)
@@ -96,4 +101,22 @@ func unpack(field string, t *text, b64 []byte) ([]byte, error) {
 	default:
 		return b64, nil
 	}
+}
+
+// needsNoEscape reports whether s is ASCII that stands between quotes as it is, in JSON and in Go.
+func needsNoEscape(s string) bool {
+	for _, c := range []byte(s) {
+		if c < ' ' || c > '~' || c == '"' || c == '\\' {
+			return false
+		}
+	}
+	return true
+}
+
+// quote is strconv.Quote, which takes long over each character.
+func quote(s string) string {
+	if needsNoEscape(s) {
+		return `"` + s + `"`
+	}
+	return strconv.Quote(s)
 }

@@ -37,10 +37,10 @@ func (s *Server) updateOf(w *tracked, r *http.Request) (u update, err error) {
 		return u, errLacksVerb
 	case header != "":
 		return u, fmt.Errorf("%w: %s is for puts and deletes", ErrBadRequest, header)
-	case !r.URL.Query().Has("key"):
+	case !hasParam(r, "key"):
 		return u, fmt.Errorf("%w: name the key in the query, as in ?key=visits", ErrBadRequest)
 	}
-	if _, err := readBody(w, r, 0, fmt.Errorf("%w: this takes query parameters and no body", ErrBadRequest)); err != nil {
+	if err := refuseBody(w, r); err != nil {
 		return u, err
 	}
 	u = update{store: store, table: r.PathValue("table"), key: keyOf(r)}
@@ -67,7 +67,7 @@ func (s *Server) incr(w *tracked, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	setWrittenHeaders(w.Header(), counted.Written)
+	setWrittenHeaders(w, counted.Written)
 	return writeJSON(w, CountedJSON{WrittenJSON: NewWrittenJSON([]string{u.key}, counted.Written, u.previous), Number: counted.Number})
 }
 

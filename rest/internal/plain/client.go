@@ -1,0 +1,141 @@
+package plain
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+)
+
+const (
+	// maxIdle connections are kept for further requests.
+	maxIdle = 256
+	// sweepEvery is how often those among them are dropped that the server has closed.
+	sweepEvery = 10 * time.Second
+)
+
+// Request is what a Client sends.
+type Request struct {
+	// Target is path and query, escaped.
+	Method, Target string
+	// Header leaves host, agent and framing to the client.
+	Header http.Header
+	Body   []byte
+}
+
+func (r Request) appendTo(b []byte, host string) []byte {
+	b = appendAll(b, r.Method, " ", r.Target, " HTTP/1.1\r\nHost: ", host, "\r\nUser-Agent: Go-http-client/1.1\r\n")
+	if len(r.Body) > 0 || r.Method != http.MethodGet && r.Method != http.MethodDelete {
+		b = strconv.AppendInt(append(b, "Content-Length: "...), int64(len(r.Body)), 10)
+		b = append(b, lineEnd...)
+	}
+	return append(append(appendHeader(b, r.Header), lineEnd...), r.Body...)
+}
+
+// Client asks one server, in the goroutine of its caller. It is safe for concurrent use.
+type Client struct {
+	// Host is sent as the header of that name.
+	Host string
+	// Dial connects. What it returns is a syscall.Conn, or has one as its NetConn.
+	Dial func(context.Context) (net.Conn, error)
+
+	mu      sync.Mutex // guards what follows
+	idle    []*line
+	sweeper *time.Timer // nil unless it runs
+}
+
+// Takes reports whether a request needs no encoding, and is so small that it can be written whole
+// before the answer is read.
+func (c *Client) Takes(r Request) bool {
+	for _, values := range r.Header {
+		if slices.ContainsFunc(values, func(value string) bool { return !isPrintable(value) }) {
+			return false
+		}
+	}
+	return canProbe && len(r.Target)+len(r.Body) < MaxBytes && r.Method != http.MethodHead && isHost(c.Host) && isTarget(r.Target)
+}
+
+// Do sends a request that the client takes, and reports whether it may have arrived. The caller closes
+// the body. The Header of an answer is not to be changed, and with status 200 may have only Content-Type.
+//
+// Only a GET is ever sent twice: when a connection that was kept ends before the answer begins.
+func (c *Client) Do(ctx context.Context, r Request) (_ *http.Response, wasSent bool, _ error) {
+	for ctx.Err() == nil {
+		l, err := c.take(ctx)
+		if err != nil {
+			return nil, wasSent, err
+		}
+		err = l.ask(ctx, r)
+		if err == nil {
+			resp, err := l.readAnswer()
+			return resp, true, err
+		}
+		l.release(false)
+		if errors.Is(err, errStale) {
+			continue
+		}
+		if !l.wasKept || r.Method != http.MethodGet {
+			return nil, true, err
+		}
+		wasSent = true
+	}
+	return nil, wasSent, ctx.Err()
+}
+
+// CloseIdle closes the connections that are not in use.
+func (c *Client) CloseIdle() {
+	for l := c.takeIdle(); l != nil; l = c.takeIdle() {
+		l.close()
+	}
+}
+
+func (c *Client) take(ctx context.Context) (*line, error) {
+	if l := c.takeIdle(); l != nil {
+		return l, nil
+	}
+	conn, err := c.Dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return newLine(c, conn)
+}
+
+func (c *Client) takeIdle() *line {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	last := len(c.idle) - 1
+	if last < 0 {
+		return nil
+	}
+	l := c.idle[last]
+	c.idle = slices.Delete(c.idle, last, last+1)
+	return l
+}
+
+// keep reports whether there was room for the connection.
+func (c *Client) keep(l *line) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.idle) == maxIdle {
+		return false
+	}
+	l.wasKept = true
+	c.idle = append(c.idle, l)
+	if c.sweeper == nil {
+		c.sweeper = time.AfterFunc(sweepEvery, c.sweep)
+	}
+	return true
+}
+
+func (c *Client) sweep() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.idle, c.sweeper = slices.DeleteFunc(c.idle, (*line).closeIfStale), nil
+	if len(c.idle) > 0 {
+		c.sweeper = time.AfterFunc(sweepEvery, c.sweep)
+	}
+}

@@ -1,0 +1,114 @@
+// Package plain carries small requests over kept-alive HTTP/1.1 connections, at either end, with one
+// read, one write and no second goroutine.
+//
+// It refuses nothing and repairs nothing. It recognises messages that have arrived whole and can be
+// read in only one way, and leaves all others, from their first byte, to net/http.
+package plain
+
+import (
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+)
+
+// MaxBytes bounds a plain message, head and body together.
+const MaxBytes = 8 << 10
+
+const (
+	lineEnd = "\r\n"
+	headEnd = "\r\n\r\n"
+)
+
+// scanFields calls found for each of the header lines, and returns the length of the body: -1 if none
+// is given. The lines are not plain if they ask anything of the protocol itself.
+func scanFields(lines string, found func(name, value string)) (length int, isPlain bool) {
+	length = -1
+	for line := range strings.SplitSeq(lines, lineEnd) {
+		name, value, ok := strings.Cut(line, ":")
+		if !ok || !isWord(name, "-_") || !isPrintable(value) {
+			return 0, false
+		}
+		name, value = http.CanonicalHeaderKey(name), strings.TrimSpace(value)
+		if isForProtocol(name, value) {
+			return 0, false
+		}
+		if name == "Content-Length" {
+			n, err := strconv.ParseUint(value, 10, 16)
+			if err != nil || length >= 0 {
+				return 0, false
+			}
+			length = int(n)
+		}
+		found(name, value)
+	}
+	return length, true
+}
+
+// isForProtocol reports whether net/http would act on a header.
+func isForProtocol(name, value string) bool {
+	switch name {
+	case "Transfer-Encoding", "Trailer", "Expect", "Upgrade", "Pragma":
+		return true
+	case "Connection":
+		return !strings.EqualFold(value, "keep-alive")
+	default:
+		return false
+	}
+}
+
+func isHost(s string) bool { return isWord(s, ".:-_[]") }
+
+func isTarget(s string) bool {
+	return strings.HasPrefix(s, "/") && isPrintable(s) && !strings.Contains(s, " ")
+}
+
+// isWord reports whether s consists of one or more ASCII letters, digits and the given signs.
+func isWord(s, signs string) bool {
+	for _, c := range []byte(s) {
+		isAlphanumeric := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
+		if !isAlphanumeric && strings.IndexByte(signs, c) < 0 {
+			return false
+		}
+	}
+	return s != ""
+}
+
+func isPrintable(s string) bool {
+	for _, c := range []byte(s) {
+		if c < ' ' || c > '~' {
+			return false
+		}
+	}
+	return true
+}
+
+func appendAll(b []byte, parts ...string) []byte {
+	for _, part := range parts {
+		b = append(b, part...)
+	}
+	return b
+}
+
+func appendField(b []byte, name, value string) []byte {
+	b = append(append(b, name...), ':', ' ')
+	return append(append(b, value...), '\r', '\n')
+}
+
+// wholeBody is a body that has arrived. It shares nothing with the buffer of its connection.
+type wholeBody struct{ strings.Reader }
+
+func newWholeBody(content string) *wholeBody { return &wholeBody{*strings.NewReader(content)} }
+
+func (*wholeBody) Close() error { return nil }
+
+// ReadAll is io.ReadAll, and takes no more memory than it needs for the body of a plain message.
+func ReadAll(body io.Reader) ([]byte, error) {
+	whole, ok := body.(*wholeBody)
+	if !ok {
+		return io.ReadAll(body)
+	}
+	all := make([]byte, whole.Len())
+	_, err := io.ReadFull(whole, all)
+	return all, err
+}

@@ -1,0 +1,69 @@
+package plain
+
+import (
+	"bytes"
+	"net/http"
+	"net/url"
+	"strings"
+)
+
+// Resembles reports whether a request that net/http has read is of the kind that may be plain.
+func Resembles(r *http.Request) bool {
+	return isMethod(r.Method) && r.Proto == "HTTP/1.1" && !r.Close && r.ContentLength >= 0 && r.ContentLength < MaxBytes
+}
+
+func isMethod(s string) bool {
+	return s == http.MethodGet || s == http.MethodPut || s == http.MethodDelete
+}
+
+// requestParser reads the requests of one connection, each into the same http.Request.
+type requestParser struct {
+	request *http.Request
+	// fields are the lines from which its Header, Host and ContentLength come. Most clients repeat them.
+	fields string
+}
+
+// parse reads the request with which in begins, and returns its size.
+func (p *requestParser) parse(in []byte) (size int, isPlain bool) {
+	head, rest, isWhole := bytes.Cut(in, []byte(headEnd))
+	line, fields, hasFields := bytes.Cut(head, []byte(lineEnd))
+	if !isWhole || !hasFields || !p.parseLine(string(line)) {
+		return 0, false
+	}
+	if string(fields) != p.fields && !p.parseFields(string(fields)) {
+		return 0, false
+	}
+	length := int(p.request.ContentLength)
+	if length > len(rest) {
+		return 0, false
+	}
+	p.request.Body = http.NoBody
+	if length > 0 {
+		p.request.Body = newWholeBody(string(rest[:length]))
+	}
+	return len(head) + len(headEnd) + length, true
+}
+
+func (p *requestParser) parseLine(line string) (isPlain bool) {
+	method, rest, _ := strings.Cut(line, " ")
+	target, ok := strings.CutSuffix(rest, " HTTP/1.1")
+	if !ok || !isMethod(method) || !isTarget(target) {
+		return false
+	}
+	u, err := url.ParseRequestURI(target)
+	p.request.Method, p.request.RequestURI, p.request.URL = method, target, u
+	return err == nil
+}
+
+func (p *requestParser) parseFields(fields string) (isPlain bool) {
+	header := http.Header{}
+	length, isPlain := scanFields(fields, func(name, value string) { header[name] = append(header[name], value) })
+	hosts := header["Host"]
+	if !isPlain || len(hosts) != 1 || !isHost(hosts[0]) {
+		return false
+	}
+	delete(header, "Host")
+	p.fields = fields
+	p.request.Header, p.request.Host, p.request.ContentLength = header, hosts[0], int64(max(length, 0))
+	return true
+}
