@@ -172,16 +172,16 @@ func (c *Config) call(ctx context.Context, m *plugins.Module) (Figures, error) {
 		Cases: len(c.Cases), Workers: c.Workers, Calls: all.latency.count, Traps: all.traps, Elapsed: elapsed,
 		PerSecond: float64(all.latency.count) / elapsed.Seconds(),
 		Latency: Latency{
-			P50: time.Duration(all.latency.quantile(50)), P90: time.Duration(all.latency.quantile(90)),
-			P99: time.Duration(all.latency.quantile(99)), Max: time.Duration(all.latency.highest),
+			P50: time.Duration(all.latency.Quantile(50)), P90: time.Duration(all.latency.Quantile(90)),
+			P99: time.Duration(all.latency.Quantile(99)), Max: time.Duration(all.latency.highest),
 		},
-		Fuel: Fuel{P50: all.fuel.quantile(50), P99: all.fuel.quantile(99), Max: all.fuel.highest, Limit: m.Limits().Fuel},
+		Fuel: Fuel{P50: all.fuel.Quantile(50), P99: all.fuel.Quantile(99), Max: all.fuel.highest, Limit: m.Limits().Fuel},
 	}, err
 }
 
 // worker is what one goroutine measures.
 type worker struct {
-	latency, fuel histogram
+	latency, fuel Histogram
 	traps         uint64
 }
 
@@ -194,13 +194,13 @@ func (w *worker) run(ctx context.Context, c *Config, m *plugins.Module, first in
 		switch {
 		case trapped:
 			w.traps++
-			w.fuel.add(trap.Fuel)
+			w.fuel.Add(trap.Fuel)
 		case err != nil:
 			return err
 		default:
-			w.fuel.add(v.Fuel)
+			w.fuel.Add(v.Fuel)
 		}
-		w.latency.add(uint64(after.Sub(now)))
+		w.latency.Add(uint64(after.Sub(now)))
 		if now = after; !now.Before(end) && n-first >= len(c.Cases)-1 {
 			return nil
 		}

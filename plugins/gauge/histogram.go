@@ -1,6 +1,9 @@
 package gauge
 
-import "math/bits"
+import (
+	"math"
+	"math/bits"
+)
 
 // Each power of two has 1<<precision buckets of equal width, so that a bucket is at most a 32nd of its numbers wide.
 const (
@@ -8,20 +11,21 @@ const (
 	numBuckets = (64 - precision + 1) << precision
 )
 
-// histogram counts numbers in buckets, so that quantiles of any count of them take the same room. Its zero value is empty.
-type histogram struct {
+// Histogram counts numbers in buckets, so that quantiles of any count of them take the same room. Its zero value is empty.
+type Histogram struct {
 	buckets [numBuckets]uint64
 	count   uint64
 	highest uint64
 }
 
-func (h *histogram) add(v uint64) {
+// Add counts a number. Not safe for concurrent use.
+func (h *Histogram) Add(v uint64) {
 	h.buckets[bucketOf(v)]++
 	h.count++
 	h.highest = max(h.highest, v)
 }
 
-func (h *histogram) merge(other *histogram) {
+func (h *Histogram) merge(other *Histogram) {
 	for i, n := range other.buckets {
 		h.buckets[i] += n
 	}
@@ -29,9 +33,9 @@ func (h *histogram) merge(other *histogram) {
 	h.highest = max(h.highest, other.highest)
 }
 
-// quantile is the number that so many percent of all do not exceed, rounded up to the end of its bucket.
-func (h *histogram) quantile(percent uint64) uint64 {
-	want := (h.count*percent + 99) / 100
+// Quantile is the number that so many percent of all do not exceed, rounded up to the end of its bucket.
+func (h *Histogram) Quantile(percent float64) uint64 {
+	want := uint64(math.Ceil(float64(h.count) * percent / 100))
 	seen := uint64(0)
 	for i, n := range h.buckets {
 		if seen += n; seen >= want && n > 0 {

@@ -24,27 +24,27 @@ func TestBucketsHoldTheirNumbers(t *testing.T) {
 func TestQuantilesAreThoseOfTheSortedNumbers(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		numbers := rapid.SliceOfN(rapid.Uint64Range(0, 1_000_000), 1, 300).Draw(t, "numbers")
-		var h, other histogram
+		var h, other Histogram
 		for i, v := range numbers {
 			if i%2 == 0 {
-				h.add(v)
+				h.Add(v)
 			} else {
-				other.add(v)
+				other.Add(v)
 			}
 		}
 		h.merge(&other)
 		slices.Sort(numbers)
 		for _, percent := range []uint64{1, 50, 90, 99, 100} {
 			exact := numbers[(uint64(len(numbers))*percent+99)/100-1]
-			got := h.quantile(percent)
+			got := h.Quantile(float64(percent))
 			require.GreaterOrEqual(t, got, exact)
 			require.LessOrEqual(t, got-exact, exact/32)
 		}
-		require.Equal(t, numbers[len(numbers)-1], h.quantile(100))
+		require.Equal(t, numbers[len(numbers)-1], h.Quantile(100))
 	})
 }
 
 func TestAnEmptyHistogramHasNoQuantiles(t *testing.T) {
-	var h histogram
-	require.Zero(t, h.quantile(99))
+	var h Histogram
+	require.Zero(t, h.Quantile(99))
 }
