@@ -59,8 +59,8 @@ var frames = [...]struct {
 }{
 	frameHello:        {"hello", func(c *Core) receiver { return on(c, c.members.onHello) }},
 	frameBye:          {"bye", func(c *Core) receiver { return on(c, c.members.onBye) }},
-	frameMutations:    {"mutations", func(c *Core) receiver { return on(c, c.outgoing.onMutations) }},
-	frameAck:          {"ack", func(c *Core) receiver { return on(c, c.outgoing.onAck) }},
+	frameMutations:    {"mutations", func(c *Core) receiver { return onQuick(c, readMutations, c.outgoing.onMutations) }},
+	frameAck:          {"ack", func(c *Core) receiver { return onQuick(c, readAcks, c.outgoing.onAck) }},
 	frameProbe:        {"probe", func(c *Core) receiver { return on(c, c.repair.onProbe) }},
 	frameClocks:       {"clocks", func(c *Core) receiver { return on(c, c.repair.onClocks) }},
 	framePull:         {"pull", func(c *Core) receiver { return on(c, c.repair.onPull) }},
@@ -81,7 +81,7 @@ var frames = [...]struct {
 	frameObjects:      {"objects", func(c *Core) receiver { return on(c, c.cases.onObjects) }},
 	frameEnded:        {"ended", func(c *Core) receiver { return on(c, c.cases.onEnded) }},
 	frameRefused:      {"refused", func(c *Core) receiver { return on(c, c.members.onRefused) }},
-	frameApplied:      {"applied", func(c *Core) receiver { return on(c, c.outgoing.onApplied) }},
+	frameApplied:      {"applied", func(c *Core) receiver { return onQuick(c, readAcks, c.outgoing.onApplied) }},
 	frameRequest:      {"request", func(c *Core) receiver { return on(c, c.home.askers.onRequest) }},
 	frameAnswer:       {"answer", func(c *Core) receiver { return on(c, c.errands.onAnswer) }},
 	frameFarewell:     {"farewell", func(c *Core) receiver { return on(c, c.errands.onFarewell) }},
@@ -339,6 +339,9 @@ type codec struct{ record.Codec }
 
 // frame encodes a message with its header.
 func (c codec) frame(kind frameKind, msg any) []byte {
+	if f, is := msg.(quickFrame); is {
+		return f.appendTo(append(make([]byte, 0, 2+f.room()), protocolVersion, byte(kind)))
+	}
 	body := c.Encode(msg)
 	out := make([]byte, 0, 2+len(body))
 	return append(append(out, protocolVersion, byte(kind)), body...)

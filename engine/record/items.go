@@ -1,0 +1,109 @@
+package record
+
+import (
+	"encoding/binary"
+	"math"
+)
+
+// Kind is the major type of an item (RFC 8949, section 3.1). Items are written and read one by one
+// where reflection costs too much.
+type Kind byte
+
+// The kinds of items.
+const (
+	Number Kind = 0 << 5
+	Bytes  Kind = 2 << 5
+	Text   Kind = 3 << 5
+	Array  Kind = 4 << 5
+)
+
+const (
+	// Null is what a nil slice is written as.
+	Null = 0xf6
+	// MaxHead is the size of the longest head.
+	MaxHead = 9
+	// oneByte says that an argument of one byte follows; the next three say 2, 4 and 8.
+	oneByte = 24
+)
+
+// AppendHead appends a number, or the length of what follows, in its shortest form.
+func (k Kind) AppendHead(b []byte, n uint64) []byte {
+	switch {
+	case n < oneByte:
+		return append(b, byte(k)|byte(n))
+	case n <= math.MaxUint8:
+		return append(b, byte(k)|oneByte, byte(n))
+	case n <= math.MaxUint16:
+		return binary.BigEndian.AppendUint16(append(b, byte(k)|(oneByte+1)), uint16(n))
+	case n <= math.MaxUint32:
+		return binary.BigEndian.AppendUint32(append(b, byte(k)|(oneByte+2)), uint32(n))
+	}
+	return binary.BigEndian.AppendUint64(append(b, byte(k)|(oneByte+3)), n)
+}
+
+// AppendLength appends the head of a slice.
+func AppendLength[T any](b []byte, k Kind, s []T) []byte {
+	if s == nil {
+		return append(b, Null)
+	}
+	return k.AppendHead(b, uint64(len(s)))
+}
+
+// Items reads items that are expected. After one that is not, it returns zeros.
+type Items struct {
+	rest   []byte
+	failed bool
+}
+
+// ItemsOf begins to read b.
+func ItemsOf(b []byte) Items { return Items{rest: b} }
+
+// Head reads a number, or a length, that is at most limit.
+func (r *Items) Head(k Kind, limit uint64) uint64 {
+	if !r.Expect(len(r.rest) > 0 && r.rest[0]^byte(k) <= oneByte+3) {
+		return 0
+	}
+	n := uint64(r.take(1)[0] ^ byte(k))
+	if n >= oneByte {
+		argument := r.take(1 << (n - oneByte))
+		n = 0
+		for _, b := range argument {
+			n = n<<8 | uint64(b)
+		}
+	}
+	if !r.Expect(n <= limit) {
+		return 0
+	}
+	return n
+}
+
+// Number reads any number that is not negative.
+func (r *Items) Number() uint64 { return r.Head(Number, math.MaxUint64) }
+
+// Fields reads the head of a struct with so many fields.
+func (r *Items) Fields(n uint64) { r.Expect(r.Head(Array, n) == n) }
+
+// Content reads Bytes or a Text. It is a part of what is read, not a copy.
+func (r *Items) Content(k Kind) []byte { return r.take(int(r.Head(k, uint64(len(r.rest))))) }
+
+// Null reads a nil slice.
+func (r *Items) Null() {
+	b := r.take(1)
+	r.Expect(len(b) == 1 && b[0] == Null)
+}
+
+// Expect ends the reading unless something holds, and reports whether it goes on.
+func (r *Items) Expect(holds bool) bool {
+	r.failed = r.failed || !holds
+	return !r.failed
+}
+
+// Done reports whether all was as expected, and nothing is left.
+func (r *Items) Done() bool { return r.Expect(len(r.rest) == 0) }
+
+func (r *Items) take(n int) (b []byte) {
+	if r.Expect(n <= len(r.rest)) {
+		b, r.rest = r.rest[:n:n], r.rest[n:]
+	}
+	return b
+}
