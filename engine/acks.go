@@ -24,22 +24,16 @@ func newAcks() acks {
 
 // add notes what a frame of mutations is answered, and where its groups were applied: nil stands for one that was skipped.
 func (a *acks) add(to clock.Actor, ack frameAcked, applied []*partition) {
-	early := frameAcked{Sequence: ack.Sequence}
 	kept, lax := 0, 0
-	for i, p := range applied {
-		switch {
-		case p == nil || !p.isKept():
-			early.Skipped = append(early.Skipped, i)
-		case p.isLax():
-			kept++
-			lax++
-		default:
-			early.Skipped = append(early.Skipped, i)
-			kept++
+	for _, p := range applied {
+		if p != nil && p.isKept() {
+			if kept++; p.isLax() {
+				lax++
+			}
 		}
 	}
 	if lax > 0 {
-		a.applied[to] = append(a.applied[to], early)
+		a.applied[to] = append(a.applied[to], ofLax(ack.Sequence, applied))
 	}
 	switch kept {
 	case 0:
@@ -51,8 +45,22 @@ func (a *acks) add(to clock.Actor, ack frameAcked, applied []*partition) {
 	}
 }
 
+// ofLax confirms those groups alone whose writers do not wait for the disc.
+func ofLax(sequence uint64, applied []*partition) frameAcked {
+	ack := frameAcked{Sequence: sequence}
+	for i, p := range applied {
+		if p == nil || !p.isKept() || !p.isLax() {
+			ack.Skipped = append(ack.Skipped, i)
+		}
+	}
+	return ack
+}
+
 func (o *outgoing) sendAcks() {
 	send := func(acks map[clock.Actor][]frameAcked, kind frameKind, early, patient bool) {
+		if len(acks) == 0 {
+			return
+		}
 		for _, to := range clock.SortedActors(acks) {
 			o.do(Transmit{To: to.String(), Lane: LaneFast, Payload: o.codec.frame(kind, ackFrame{Acks: acks[to]}), early: early, patient: patient})
 		}
@@ -83,7 +91,7 @@ func (o *outgoing) onApplied(from clock.Actor, f ackFrame) error {
 
 // confirmed has each group noted that a member confirms, and tells those who wait for it.
 func (o *outgoing) confirmed(from clock.Actor, f ackFrame, note func(sentGroup)) {
-	touched := map[*partition]struct{}{}
+	touched := make([]*partition, 0, Partitions)
 	for _, a := range f.Acks {
 		s, ok := o.sent[a.Sequence]
 		if !ok {
@@ -92,7 +100,7 @@ func (o *outgoing) confirmed(from clock.Actor, f ackFrame, note func(sentGroup))
 		for i, g := range s.groups {
 			if !slices.Contains(a.Skipped, i) {
 				note(g)
-				touched[g.p] = struct{}{}
+				touched = append(touched, g.p)
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"slices"
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
@@ -34,7 +35,7 @@ type outgoing struct {
 
 type sentFrame struct {
 	groups  []sentGroup
-	missing map[clock.Actor]struct{}
+	missing []clock.Actor
 	at      time.Time
 }
 
@@ -63,8 +64,7 @@ func (o *outgoing) flush() {
 }
 
 func (o *outgoing) flushPartitions(dirty []*partition) {
-	var f mutationsFrame
-	var sent []sentGroup
+	f, sent := mutationsFrame{Groups: make([]mutationGroup, 0, len(dirty))}, make([]sentGroup, 0, len(dirty))
 	size := 0
 	for i, p := range dirty {
 		if o.held() {
@@ -172,12 +172,25 @@ func (o *outgoing) applyGroup(g mutationGroup) error {
 	}
 	delta = delta.Without(o.space.isRetired)
 	var changed []string
-	p.change(func(r *replica.Replica) { changed, err = r.Receive(delta) })
+	p.change(func(r *replica.Replica) {
+		before := r.NumConflicts()
+		changed, err = r.Receive(delta)
+		changed = o.concerning(p, changed, before+r.NumConflicts())
+	})
 	if err != nil {
 		return o.repair.ownActor(err)
 	}
 	o.changed(p, changed)
 	return nil
+}
+
+// concerning returns the keys that have changed, or none if that concerns nobody: they are of a
+// table's partition that had no conflicts before or afterwards.
+func (o *outgoing) concerning(p *partition, keys []string, conflicts int) []string {
+	if conflicts == 0 && p != o.space.catalogue {
+		return nil
+	}
+	return keys
 }
 
 // changed tells everyone concerned that remote state altered these keys.
@@ -199,7 +212,7 @@ func (o *outgoing) changed(p *partition, keys []string) {
 }
 
 func (o *outgoing) confirmSent(seq uint64, s *sentFrame, by clock.Actor) {
-	delete(s.missing, by)
+	s.missing = slices.DeleteFunc(s.missing, func(a clock.Actor) bool { return a == by })
 	if len(s.missing) == 0 {
 		delete(o.sent, seq)
 	}

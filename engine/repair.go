@@ -56,13 +56,13 @@ func (r *repairs) compareDigests(p *peer) {
 
 // witnessEqual notes that a member has all of the partitions whose clocks still hash as they did: clients write meanwhile.
 func (r *repairs) witnessEqual(member clock.Actor, parts []*partition, clocks [Partitions]uint64) {
-	touched := map[*partition]struct{}{}
+	touched := make([]*partition, 0, Partitions)
 	for i, p := range parts {
 		p.change(func(rep *replica.Replica) {
 			isAwaited := rep.NumUnstable()+rep.NumPasts()+rep.NumLone() > 0 || len(r.waiting.waiters[p]) > 0
 			if isAwaited && rep.ClockHash() == clocks[i] {
 				rep.WitnessEqual(member)
-				touched[p] = struct{}{}
+				touched = append(touched, p)
 			}
 		})
 	}
@@ -138,13 +138,13 @@ func (r *repairs) onProbe(from clock.Actor, f probeFrame) error {
 // onClocks learns what a peer has, and takes what is missing here.
 func (r *repairs) onClocks(from clock.Actor, f clocksFrame) error {
 	parts := r.space.replicated(f.Table, f.Epoch)
-	touched := map[*partition]struct{}{}
+	touched := make([]*partition, 0, Partitions)
 	for _, e := range f.Equal {
 		if e.Index < 0 || e.Index >= len(parts) {
 			continue
 		}
 		r.onEqual(from, parts[e.Index], e)
-		touched[parts[e.Index]] = struct{}{}
+		touched = append(touched, parts[e.Index])
 	}
 	for _, pc := range f.Clocks {
 		if pc.Index < 0 || pc.Index >= len(parts) {
@@ -155,7 +155,7 @@ func (r *repairs) onClocks(from clock.Actor, f clocksFrame) error {
 			return err
 		}
 		r.onClock(from, parts[pc.Index], theirs)
-		touched[parts[pc.Index]] = struct{}{}
+		touched = append(touched, parts[pc.Index])
 	}
 	r.waiting.checkWaiters(touched)
 	r.boot.compared(from, f)

@@ -181,7 +181,11 @@ func (r *repairs) takeChunk(t *transfer, f chunkFrame) (done bool, err error) {
 	}
 	r.space.tallies.repaired.Add(uint64(len(f.Answer)))
 	var changed []string
-	t.p.change(func(rep *replica.Replica) { changed, done, err = rep.Take(t.intake, answer) })
+	t.p.change(func(rep *replica.Replica) {
+		before := rep.NumConflicts()
+		changed, done, err = rep.Take(t.intake, answer)
+		changed = r.outgoing.concerning(t.p, changed, before+rep.NumConflicts())
+	})
 	r.outgoing.changed(t.p, changed)
 	r.closing.madeAgain(t.p, t.intake.MadeAgain())
 	return done, err

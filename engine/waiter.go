@@ -21,6 +21,8 @@ type waiting struct {
 	keeper  *keeper
 
 	waiters map[*partition][]*waiter
+	// round counts the looks at them.
+	round uint64
 	// applied is what members have in memory of lax partitions, and may not have on disc yet.
 	applied map[*partition]*inMemory
 }
@@ -51,6 +53,10 @@ type waiter struct {
 	// done is called once, in the step, with the number of members, this one included, that have all dots.
 	done func(acked int, err error)
 	over bool
+	// checked is the round in which it was looked at last.
+	checked uint64
+	// first is room for the dot of a single write.
+	first [1]waitDot
 }
 
 type waitDot struct {
@@ -65,6 +71,7 @@ func newWaiter(t *table, ws []replica.Write, done []replica.Written, level AckLe
 		level = AckLocal
 	}
 	w := &waiter{level: level, onDisc: t.options.Storage == OnDisc, lax: t.parts[0].isLax(), timeout: timeout}
+	w.dots = w.first[:0]
 	if level == AckOne || level == AckQuorum {
 		w.table = t
 	}
@@ -220,13 +227,10 @@ func (q *waiting) noteApplied(member clock.Actor, p *partition, dots []clock.Dot
 }
 
 // checkWaiters looks at the waiters of partitions of which some member's knowledge grew, each once.
-func (q *waiting) checkWaiters(touched map[*partition]struct{}) {
-	if len(q.waiters) == 0 {
-		return
-	}
-	checked := map[*waiter]struct{}{}
-	for _, p := range sortedPartitions(touched) {
-		q.checkPartitionWaiters(p, checked)
+func (q *waiting) checkWaiters(touched []*partition) {
+	q.round++
+	for _, p := range touched {
+		q.checkPartitionWaiters(p)
 	}
 }
 
@@ -238,15 +242,12 @@ func sortedPartitions[T any](ps map[*partition]T) []*partition {
 	return slices.SortedFunc(maps.Keys(ps), func(a, b *partition) int { return catalogue.ComparePartitions(a.id, b.id) })
 }
 
-func (q *waiting) checkPartitionWaiters(p *partition, checked map[*waiter]struct{}) {
-	var left []*waiter
-	for _, w := range q.waiters[p] {
-		_, seen := checked[w]
-		checked[w] = struct{}{}
-		if over := w.over || !seen && q.checkWaiter(w); !over {
-			left = append(left, w)
-		}
-	}
+func (q *waiting) checkPartitionWaiters(p *partition) {
+	left := slices.DeleteFunc(q.waiters[p], func(w *waiter) bool {
+		seen := w.checked == q.round
+		w.checked = q.round
+		return w.over || !seen && q.checkWaiter(w)
+	})
 	if len(left) == 0 {
 		delete(q.waiters, p)
 		return
@@ -262,8 +263,5 @@ func (q *waiting) checkAllWaiters() {
 		}
 		has.isIdle = true
 	}
-	checked := map[*waiter]struct{}{}
-	for _, p := range sortedPartitions(q.waiters) {
-		q.checkPartitionWaiters(p, checked)
-	}
+	q.checkWaiters(sortedPartitions(q.waiters))
 }

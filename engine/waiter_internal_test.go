@@ -51,7 +51,7 @@ func TestWriterThatAsksLateIsToldWhoHasItsWriteInMemory(t *testing.T) {
 	require.NoError(t, err)
 	p, d := table.parts[0], clock.Dot{Actor: c.cfg.Actor, Counter: 1}
 	c.waiting.noteApplied(f.core("b").cfg.Actor, p, []clock.Dot{d})
-	c.waiting.checkWaiters(map[*partition]struct{}{p: {}})
+	c.waiting.checkWaiters([]*partition{p})
 	acked := 0
 	c.waiting.await(&waiter{
 		level: AckAll, onDisc: true, lax: true, timeout: time.Minute, dots: []waitDot{{p: p, dot: d}}, done: func(n int, _ error) { acked = n },

@@ -88,23 +88,21 @@ func (o *outgoing) expireWindows() {
 
 // sendToAll sends mutations to the members that keep up, and returns them. When there are no others it is a broadcast; else the network would queue
 // it for those too.
-func (o *outgoing) sendToAll(sequence uint64, frame []byte, size int) map[clock.Actor]struct{} {
-	to := map[clock.Actor]struct{}{}
+func (o *outgoing) sendToAll(sequence uint64, frame []byte, size int) []clock.Actor {
+	to := make([]clock.Actor, 0, len(o.members.sorted))
 	for _, p := range o.members.sorted {
 		if !p.window.behind {
 			p.window.add(sequence, size, o.now)
 			p.hearing.expect(o.now)
-			to[p.actor] = struct{}{}
+			to = append(to, p.actor)
 		}
 	}
 	if v := o.published.Load(); len(to) == len(o.members.sorted) && v.knownConnected() >= len(v.known) {
 		o.members.broadcast(frame)
 		return to
 	}
-	for _, p := range o.members.sorted {
-		if _, keepsUp := to[p.actor]; keepsUp {
-			o.send(p.actor, LaneFast, frame)
-		}
+	for _, member := range to {
+		o.send(member, LaneFast, frame)
 	}
 	return to
 }
