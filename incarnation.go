@@ -20,9 +20,10 @@ import (
 )
 
 var (
-	_ engine.Peers    = (*remembering)(nil)
-	_ engine.Resolver = resolver{}
-	_ rest.Store      = (*Node)(nil)
+	_ engine.Peers       = (*remembering)(nil)
+	_ engine.DirectPeers = (*remembering)(nil)
+	_ engine.Resolver    = resolver{}
+	_ rest.Store         = (*Node)(nil)
 )
 
 // incarnation is everything that runs between a boot and a close: it has an actor of its own.

@@ -97,7 +97,7 @@ func (a *audit) scrub() {
 	if !a.now.Before(a.pace.until) {
 		a.pace.keepUp(a.now, a.allPartitions())
 	}
-	for keys, bytes := a.pace.keys, a.pace.bytes; keys > 0 && bytes > 0 && len(a.scrubbing) > 0; {
+	for keys, bytes := a.pace.after(a.now.Sub(a.lastTick)); keys > 0 && bytes > 0 && len(a.scrubbing) > 0; {
 		done := a.scrubTurn(a.scrubbing[0], min(keys, scrubTurnKeys), min(bytes, scrubTurnBytes))
 		keys -= done.Keys + 1
 		bytes -= done.Bytes

@@ -129,7 +129,7 @@ func TestBrokenKeysOfADroppedTableAreForgotten(t *testing.T) {
 	s.create("carts")
 	s.step()
 	s.held("k").rep.Get("k")[0].Value[0] ^= 1
-	s.run(scrubInterval + TickInterval)
+	s.run(scrubInterval + restTicks*TickInterval)
 	require.Len(t, s.core().audit.broken, 1)
 	s.call(func(ctx context.Context, e *Engine) error { return e.DropTable(ctx, "carts") })
 	s.run(2*scrubInterval + TickInterval)

@@ -37,3 +37,14 @@ func (p *pace) keepUp(now time.Time, parts []*partition) {
 	p.bytes = min(max(p.bytes, bytes/int64(ticks/10), leastScrubBytes), mostScrubBytes)
 	p.until = now.Add(scrubInterval)
 }
+
+// after is the portion of a tick that comes so long after the one before.
+func (p *pace) after(pause time.Duration) (keys int, bytes int64) {
+	ticks := min(max(int(pause.Round(TickInterval)/TickInterval), 1), restTicks)
+	return min(p.keys*ticks, mostScrubKeys), min(p.bytes*int64(ticks), mostScrubBytes)
+}
+
+// allowsRest says whether the ticks of a node that rests are enough.
+func (p *pace) allowsRest() bool {
+	return p.keys*restTicks <= mostScrubKeys && p.bytes*restTicks <= mostScrubBytes
+}

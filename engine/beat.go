@@ -37,9 +37,20 @@ type beatFrame struct {
 	Ask      bool     // the receiver's last hello is not known here
 }
 
+// greet says a hello that new members are owed before anything else goes to them: they drop what
+// comes from a stranger.
+func (b *beats) greet() {
+	if b.generation != b.members.generation && !b.now.Before(b.nextHello) {
+		b.sayHello()
+	}
+}
+
 // sayHello tells everyone that this node lives, and how far it is.
 func (b *beats) sayHello() {
 	b.nextHello = b.now.Add(b.cfg.HelloInterval)
+	if b.isCalm() { // at round times, when the network and the other members wake the process anyway
+		b.nextHello = b.nextHello.Add(b.now.Truncate(b.cfg.HelloInterval).Sub(b.now))
+	}
 	if b.leaving != nil && b.leaving.gone {
 		return // it has said goodbye
 	}

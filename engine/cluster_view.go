@@ -42,6 +42,7 @@ type peerView struct {
 
 // publish renews the picture for readers and writers.
 func (m *membership) publish() {
+	m.stir()
 	m.noteReleases()
 	v := &clusterView{self: m.cfg.Name, ready: m.boot.ready, releases: map[string]Release{}, keeps: m.keeps(), discs: map[clock.Actor]bool{}}
 	for _, p := range m.sorted {

@@ -70,6 +70,7 @@ type ground struct {
 	started   time.Time
 	lastTick  time.Time
 	nextHello time.Time
+	stirred   time.Time // when something happened last; see rest
 	leaving   *leaving
 	// stopped says that this incarnation is over: another live node has its name, or the others have closed it.
 	stopped bool
@@ -174,6 +175,7 @@ func (c *Core) Step(now time.Time, events ...Input) []Effect {
 	c.unfinished = c.boot.unpackMore() || c.unfinished
 	c.unfinished = c.questions.serveDue() || c.unfinished
 	c.outgoing.countWindows()
+	c.noteStir(events)
 	return c.keeper.hold()
 }
 
@@ -188,6 +190,9 @@ func (c *Core) start() {
 
 // tick lets time pass: heartbeats, suspicion, deadlines, repair rounds, collection.
 func (c *Core) tick() {
+	if c.rest() > 0 {
+		return
+	}
 	if c.stopped {
 		c.waiting.checkAllWaiters()
 		c.pursueHomes()
@@ -195,6 +200,7 @@ func (c *Core) tick() {
 	}
 	c.members.forgive()
 	c.members.expirePeers()
+	c.beats.greet()
 	c.outgoing.expireSent()
 	c.repair.expireTransfers()
 	c.boot.expireComparisons()
@@ -329,8 +335,8 @@ func (c *Core) collect() {
 			if r.NumUnstable() > 0 {
 				r.Collect(known)
 			}
-			if r.NumPasts() > 0 {
-				r.CollectAged(known)
+			if r.NumPasts() > 0 && r.CollectAged(known) > 0 {
+				c.stir()
 			}
 			reaped = c.reapLocked(p, known, connected)
 		})

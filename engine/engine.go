@@ -10,13 +10,6 @@ import (
 	"time"
 )
 
-const (
-	// inputBacklog bounds the inputs that wait for the step. A network that delivers faster waits; what it then loses is repaired.
-	inputBacklog = 1024
-	// stepInputs bounds the inputs of one step.
-	stepInputs = 256
-)
-
 // Engine runs one incarnation of a node: the goroutines around a Core. Safe for concurrent use.
 //
 // The engine owns three kinds of goroutines: one that steps, one for each handler run of the merger and of its shadow, one for each loading of modules. Close ends
@@ -28,6 +21,9 @@ type Engine struct {
 	wake   chan struct{}
 	ended  chan Ending
 	opened time.Time
+	// direct is peers, if the network is of that kind.
+	direct  DirectPeers
+	stepper stepper
 
 	ctx    context.Context //nolint:containedctx // the engine's own lifetime, which its goroutines share
 	cancel context.CancelFunc
@@ -38,6 +34,7 @@ type Engine struct {
 	routes   atomic.Pointer[[]string]
 	routesMu sync.Mutex
 
+	writers atomic.Int64  // that wait for acknowledgements
 	unsaved atomic.Uint64 // the last batch that has failed
 
 	readyOnce sync.Once
@@ -63,9 +60,11 @@ func Open(cfg Config, peers Peers, resolver Resolver) (*Engine, error) {
 		return nil, err
 	}
 	e.peers = peers
-	peers.Listen(func(from string, _ int, payload []byte) {
-		e.post(Arrived{From: from, Payload: payload})
-	})
+	if e.direct, _ = peers.(DirectPeers); e.direct != nil {
+		e.direct.ListenDirect(e.arrive)
+	} else {
+		peers.Listen(func(from string, _ int, payload []byte) { e.post(Arrived{From: from, Payload: payload}) })
+	}
 	e.loop.Go(e.run)
 	return e, nil
 }
@@ -113,69 +112,6 @@ func (e *Engine) Close() (*Legacy, error) {
 	return e.core.handOver(), err
 }
 
-// post hands an input to the step; it waits while the backlog is full.
-func (e *Engine) post(in Input) {
-	select {
-	case e.inputs <- in:
-	case <-e.ctx.Done():
-	}
-}
-
-// poke wakes the step so that it sends what local writes left.
-func (e *Engine) poke() {
-	select {
-	case e.wake <- struct{}{}:
-	default:
-	}
-}
-
-// run steps until the engine closes: inputs as they come, many at a time.
-func (e *Engine) run() {
-	ticker := time.NewTicker(TickInterval)
-	defer ticker.Stop()
-	e.step(Tick{})
-	for {
-		select {
-		case in := <-e.inputs:
-			e.step(e.gather(in)...)
-		case <-e.wake:
-			e.step(Flush{})
-		case <-ticker.C:
-			e.step(Tick{})
-		case <-e.ctx.Done():
-			e.step(append(e.gather(Flush{}), Leave{})...)
-			e.abandon()
-			return
-		}
-	}
-}
-
-// gather adds the inputs that wait already.
-func (e *Engine) gather(first Input) []Input {
-	ins := []Input{first}
-	for len(ins) < stepInputs {
-		select {
-		case in := <-e.inputs:
-			ins = append(ins, in)
-		default:
-			return ins
-		}
-	}
-	return ins
-}
-
-func (e *Engine) step(ins ...Input) {
-	for _, effect := range e.core.Step(e.core.cfg.Now(), ins...) {
-		e.perform(effect)
-	}
-	if e.core.unfinished {
-		e.poke()
-	}
-	if e.core.published.Load().ready {
-		e.readyOnce.Do(func() { close(e.ready) })
-	}
-}
-
 func (e *Engine) perform(effect Effect) {
 	switch f := effect.(type) {
 	case Transmit:
@@ -209,11 +145,14 @@ func (e *Engine) save(f Save) {
 }
 
 func (e *Engine) transmit(f Transmit) {
-	if f.To == "" {
+	switch {
+	case e.direct != nil:
+		e.check("send", e.direct.Queue(f.To, f.Lane, f.Payload))
+	case f.To == "":
 		e.check("broadcast", e.peers.Broadcast(f.Lane, f.Payload))
-		return
+	default:
+		e.check("send", e.peers.Send(f.To, f.Lane, f.Payload))
 	}
-	e.check("send", e.peers.Send(f.To, f.Lane, f.Payload))
 }
 
 // check reports an effect that the network refused; repair makes up for what did not leave.

@@ -42,6 +42,8 @@ func (s *sweeper) sweep() {
 	}
 	if budget > 0 {
 		s.owed = 0 // none is left
+	} else {
+		s.stir()
 	}
 }
 

@@ -55,6 +55,7 @@ func (o *outgoing) flush() {
 		if len(dirty) == 0 {
 			return
 		}
+		o.stir()
 		if len(o.members.sorted) == 0 || o.boot.loner {
 			o.space.discard(dirty) // whoever comes repairs
 			return

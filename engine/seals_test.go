@@ -28,6 +28,10 @@ func restartClosed(t *testing.T, c *enginetest.Cluster, d time.Duration) (restar
 	return restarts
 }
 
+// restartsOfBoth are those of two nodes that have closed each other: one each, and one more if their
+// random actors let that one be ready first which counts as further behind.
+func restartsOfBoth() []int { return []int{2, 3} }
+
 // forgetEachOther makes a and b forget dead, and after a pause each other.
 func forgetEachOther(t *testing.T, c *enginetest.Cluster, pause time.Duration) {
 	t.Helper()
@@ -58,7 +62,7 @@ func TestTwoSidesOfASplitThatHaveForgottenEachOtherAreOneClusterAgain(t *testing
 		forgetEachOther(t, c, 0)
 		c.Pass(time.Minute)
 		c.Net().Heal()
-		require.Equal(t, 2, restartClosed(t, c, 30*time.Second), "each as another incarnation")
+		require.Contains(t, restartsOfBoth(), restartClosed(t, c, 30*time.Second))
 		c.Converge()
 		everywhere(t, c, "changed", "a,b,x")
 		everywhere(t, c, "of a", "y")
@@ -73,10 +77,10 @@ func TestTwoSidesOfASplitThatHaveForgottenEachOtherAreOneClusterAgain(t *testing
 func TestWhatEitherSideOfASplitHadOfTheDeadStaysWhenBothHaveClosedThem(t *testing.T) {
 	for name, closed := range map[string]struct {
 		pause, apart time.Duration
-		restarts     int
+		restarts     []int
 	}{
-		"and each other":     {apart: time.Minute, restarts: 2},
-		"but not each other": {pause: 10 * time.Second, apart: 15 * time.Second},
+		"and each other":     {apart: time.Minute, restarts: restartsOfBoth()},
+		"but not each other": {pause: 10 * time.Second, apart: 15 * time.Second, restarts: []int{0}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -88,7 +92,7 @@ func TestWhatEitherSideOfASplitHadOfTheDeadStaysWhenBothHaveClosedThem(t *testin
 				c.Pass(closed.apart)
 				require.NotZero(t, c.Count(engine.EventClosed))
 				c.Net().Heal()
-				require.Equal(t, closed.restarts, restartClosed(t, c, 30*time.Second))
+				require.Contains(t, closed.restarts, restartClosed(t, c, 30*time.Second))
 				c.Converge()
 				everywhere(t, c, "k3", "v")
 				everywhere(t, c, "k5", "v")

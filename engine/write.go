@@ -357,7 +357,8 @@ func replacedBy(w replica.Write, d replica.Written) (n int) {
 // awaitAcks has the writes sent, and waits until enough members have applied them.
 func (e *Engine) awaitAcks(ctx context.Context, t *table, ws []replica.Write, done []replica.Written, level AckLevel) (int, error) {
 	isAlone := t.options.Local || len(e.core.published.Load().peers) == 0
-	isEnough := level == AckLocal || t.options.Local || level == AckAll && isAlone
+	// Who waits for the step finds a conflict in the journal afterwards.
+	isEnough := level == AckLocal || t.options.Local || level == AckAll && isAlone && !slices.ContainsFunc(done, metSiblings)
 	if !isEnough || t.options.Storage == OnDisc || t.parts[0].isKept() {
 		return e.awaitWaiter(ctx, newWaiter(t, ws, done, level, e.core.cfg.AckTimeout))
 	}
@@ -367,6 +368,8 @@ func (e *Engine) awaitAcks(ctx context.Context, t *table, ws []replica.Write, do
 	return 1, nil
 }
 
+func metSiblings(d replica.Written) bool { return len(d.Previous) > 1 || len(d.Versions) > 1 }
+
 func (e *Engine) awaitWaiter(ctx context.Context, w *waiter) (int, error) {
 	type result struct {
 		acked int
@@ -374,6 +377,8 @@ func (e *Engine) awaitWaiter(ctx context.Context, w *waiter) (int, error) {
 	}
 	over := make(chan result, 1)
 	w.done = func(acked int, err error) { over <- result{acked, err} }
+	e.writers.Add(1)
+	defer e.writers.Add(-1)
 	e.post(await{w})
 	select {
 	case r := <-over:
