@@ -159,12 +159,17 @@ func (c Clock) Missing(other Clock) iter.Seq2[Actor, Interval] {
 // Bases returns a new context with the base of every actor that has one.
 func (c Clock) Bases() Context {
 	out := make(Context, len(c.entries))
+	c.CopyBases(out)
+	return out
+}
+
+// CopyBases is Bases into a context that is empty, and not nil.
+func (c Clock) CopyBases(to Context) {
 	for a, e := range c.entries {
 		if e.Base > 0 {
-			out[a] = e.Base
+			to[a] = e.Base
 		}
 	}
-	return out
 }
 
 // All yields the actors and their entries in no particular order. The entries share their intervals with the clock.

@@ -1,8 +1,8 @@
 package clock
 
 import (
-	"cmp"
 	"slices"
+	"sort"
 )
 
 // Interval is the counters from Lo to Hi, both included.
@@ -46,6 +46,9 @@ func (e Entry) Equal(f Entry) bool {
 
 // Covers reports whether e knows every counter that f knows.
 func (e Entry) Covers(f Entry) bool {
+	if len(f.Ext) == 0 {
+		return f.Base <= e.Base
+	}
 	return len(f.Minus(e)) == 0
 }
 
@@ -65,6 +68,9 @@ func (e Entry) Intervals() []Interval {
 
 // Intersect returns the counters that both entries know.
 func (e Entry) Intersect(f Entry) Entry {
+	if len(e.Ext)+len(f.Ext) == 0 {
+		return Entry{Base: min(e.Base, f.Base)}
+	}
 	var out []Interval
 	a, b := e.Intervals(), f.Intervals()
 	for len(a) > 0 && len(b) > 0 {
@@ -93,8 +99,7 @@ func (e Entry) Within(iv Interval) []Interval {
 
 // search returns the index of the first interval of Ext that does not end before n.
 func (e Entry) search(n uint64) int {
-	i, _ := slices.BinarySearchFunc(e.Ext, n, func(iv Interval, n uint64) int { return cmp.Compare(iv.Hi, n) })
-	return i
+	return sort.Search(len(e.Ext), func(i int) bool { return e.Ext[i].Hi >= n })
 }
 
 // add makes the counters of iv known. It may change Ext in place. Invariant kept: see Entry.
@@ -132,14 +137,22 @@ func (e *Entry) absorb() {
 		e.Ext = nil
 		return
 	}
-	e.Ext = slices.Delete(e.Ext, 0, i)
+	e.Ext = e.Ext[i:]
 }
 
 // union returns the counters that e or f knows, as an entry that shares nothing with either.
 func (e Entry) union(f Entry) Entry {
-	all := slices.Concat(e.Intervals(), f.Intervals())
-	slices.SortFunc(all, func(a, b Interval) int { return cmp.Compare(a.Lo, b.Lo) })
-	return entryOf(all)
+	out := Entry{Base: max(e.Base, f.Base), Ext: make([]Interval, 0, len(e.Ext)+len(f.Ext))}
+	for a, b := e.Ext, f.Ext; len(a)+len(b) > 0; a = a[1:] {
+		if len(a) == 0 || len(b) > 0 && b[0].Lo < a[0].Lo {
+			a, b = b, a
+		}
+		out.extend(a[0])
+	}
+	if len(out.Ext) <= cap(out.Ext)/4 {
+		out.Ext = append([]Interval(nil), out.Ext...)
+	}
+	return out
 }
 
 // Minus returns the counters that e knows and f does not, ascending. The slice is new.
@@ -177,15 +190,20 @@ func appendRest(out []Interval, iv Interval, known []Interval) []Interval {
 func entryOf(sorted []Interval) Entry {
 	var e Entry
 	for _, iv := range sorted {
-		last := len(e.Ext) - 1
-		switch {
-		case iv.Lo-1 <= e.Base && last < 0:
-			e.Base = max(e.Base, iv.Hi)
-		case last >= 0 && iv.Lo-1 <= e.Ext[last].Hi:
-			e.Ext[last].Hi = max(e.Ext[last].Hi, iv.Hi)
-		default:
-			e.Ext = append(e.Ext, iv)
-		}
+		e.extend(iv)
 	}
 	return e
+}
+
+// extend adds an interval that begins no earlier than any in Ext.
+func (e *Entry) extend(iv Interval) {
+	last := len(e.Ext) - 1
+	switch {
+	case iv.Lo-1 <= e.Base && last < 0:
+		e.Base = max(e.Base, iv.Hi)
+	case last >= 0 && iv.Lo-1 <= e.Ext[last].Hi:
+		e.Ext[last].Hi = max(e.Ext[last].Hi, iv.Hi)
+	default:
+		e.Ext = append(e.Ext, iv)
+	}
 }

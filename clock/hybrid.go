@@ -35,8 +35,10 @@ func (h *Hybrid) Next(now, floor Timestamp) Timestamp {
 		}
 		near = floor.next()
 	}
-	h.last = h.jump(near)
-	h.forget()
+	if h.last = near; len(h.far) > 0 {
+		h.last = h.jump(near)
+		h.forget()
+	}
 	return h.last
 }
 

@@ -71,7 +71,7 @@ type listener struct {
 func (l listener) Changed(key string, n replica.News) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	k := kindOf(n)
+	k, hasGaps := kindOf(n), false
 	if len(n.Learnt) == 0 {
 		l.appendLocked(key, k, nil)
 	}
@@ -81,9 +81,13 @@ func (l listener) Changed(key string, n replica.News) {
 		by.top.raise(l.partition, m.Dot.Counter)
 		r := l.appendLocked(key, k, by)
 		r.partition, r.counter, r.base = l.partition, max(r.counter, m.Dot.Counter), m.Base
+		// Only an actor with mutations beyond its base has gaps.
+		hasGaps = hasGaps || len(by.gaps) > 0 || by.top[l.partition] > m.Base
 	}
-	for _, m := range n.Learnt {
-		l.lineLocked(m.Dot.Actor).gaps.note(l.partition, n.Known.Entry(m.Dot.Actor), l.next)
+	if hasGaps {
+		for _, m := range n.Learnt {
+			l.lineLocked(m.Dot.Actor).gaps.note(l.partition, n.Known.Entry(m.Dot.Actor), l.next)
+		}
 	}
 	l.boundLocked()
 	l.wakeLocked()

@@ -9,10 +9,11 @@ package changes
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/kvnode/kvnode/engine/keyed"
 )
 
 const (
@@ -35,11 +36,12 @@ const (
 // more than a place in it, so one that never reads costs nothing. The zero Log is empty and ready.
 // Safe for concurrent use; it never waits for a reader.
 type Log struct {
-	mu      sync.Mutex         // guards what follows; taken after the lock of a partition
-	slots   []slot             // by place, outdated ones included
-	keys    map[string]*record // the first record of each key
+	mu      sync.Mutex           // guards what follows; taken after the lock of a partition
+	slots   []slot               // by place, outdated ones included
+	keys    keyed.Index[*record] // the first record of each key
+	spare   *record              // the one that was dropped last, to be used again
 	records int
-	peak    int    // the most records since keys was made
+	peak    int    // the most records since room was given back
 	next    uint64 // the place of the next change
 	dropped uint64 // no record before this place is left
 	ages    []age
@@ -73,6 +75,7 @@ type record struct {
 	// the latest. Only records of mutations have them.
 	line          *line
 	counter, base uint64
+	hash          keyed.Hash
 	partition     uint8
 	kind          kind
 }
@@ -174,20 +177,21 @@ func (l *Log) Age(now time.Duration) {
 // appendLocked moves the key's record to the end of the log, or makes one there. Changes without a
 // mutation keep their places: behind these a reader takes for known what has caused them.
 func (l *Log) appendLocked(key string, k kind, by *line) *record {
-	head := l.keys[key]
+	first, hash := l.keys.Enter(key, func(r *record) bool { return r.key == key })
+	head := *first
 	r := head
 	for r != nil && (r.kind != k || r.line != by) {
 		r = r.other
 	}
 	if r == nil || k == skipped || k == unexplained {
-		if l.keys == nil {
-			l.keys = map[string]*record{}
+		if r, l.spare = l.spare, nil; r == nil {
+			r = &record{}
 		}
 		if head != nil {
 			key = head.key // one copy of its bytes
 		}
-		r = &record{key: key, other: head, first: l.next, line: by, kind: k}
-		l.keys[key] = r
+		*r = record{key: key, hash: hash, other: head, first: l.next, line: by, kind: k}
+		*first = r
 		l.records++
 		l.peak = max(l.peak, l.records)
 	}
@@ -198,7 +202,7 @@ func (l *Log) appendLocked(key string, k kind, by *line) *record {
 }
 
 func (l *Log) boundLocked() {
-	for len(l.keys) > MaxKeys || l.records > maxRecords {
+	for l.keys.Len() > MaxKeys || l.records > maxRecords {
 		l.dropFirstLocked()
 	}
 	if len(l.slots) >= max(minSlots, 2*l.records) {
@@ -220,28 +224,31 @@ func (l *Log) dropFirstLocked() {
 	l.unlinkLocked(s.record)
 }
 
+// unlinkLocked takes out a record that no slot has any more.
 func (l *Log) unlinkLocked(r *record) {
 	l.records--
-	switch before := l.keys[r.key]; {
-	case before != r:
+	if !l.keys.Replace(r.hash, r, r.other) {
+		before := l.firstLocked(r.key)
 		for before.other != r {
 			before = before.other
 		}
 		before.other = r.other
-	case r.other != nil:
-		l.keys[r.key] = r.other
-	default:
-		delete(l.keys, r.key)
 	}
+	*r, l.spare = record{}, r
 }
 
-// tightenLocked gives room back, which maps and slices keep.
+// firstLocked returns the first record of a key, nil for none.
+func (l *Log) firstLocked(key string) *record {
+	return l.keys.Find(key, func(r *record) bool { return r.key == key })
+}
+
+// tightenLocked gives room back, which slices keep.
 func (l *Log) tightenLocked() {
 	if l.records*loose >= l.peak {
 		return
 	}
 	l.slots, l.ages = append([]slot(nil), l.slots...), slices.Clone(l.ages)
-	l.keys, l.peak = maps.Collect(maps.All(l.keys)), l.records
+	l.peak = l.records
 }
 
 // fromLocked returns the slots from a place on.

@@ -214,7 +214,7 @@ func (r *Reader) replayLocked() {
 }
 
 func (r *Reader) wasOwedLocked(key string) bool {
-	for c := r.log.keys[key]; c != nil; c = c.other {
+	for c := r.log.firstLocked(key); c != nil; c = c.other {
 		if c.first < r.began && r.lacks(c) {
 			return true
 		}
@@ -237,7 +237,7 @@ func (r *Reader) isDueLocked(at *record) bool {
 	if !r.lacks(at) {
 		return false
 	}
-	for other := r.log.keys[at.key]; other != nil; other = other.other {
+	for other := r.log.firstLocked(at.key); other != nil; other = other.other {
 		if other.last > at.last && other.line != nil && r.lacks(other) {
 			return false
 		}

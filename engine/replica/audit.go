@@ -17,43 +17,43 @@ type Fingerprint [2]uint64
 // Fingerprint returns the fingerprint that was stored with the versions of the key, and the one that they have. They differ only when memory broke.
 func (r *Replica) Fingerprint(key string) (stored, actual Fingerprint) {
 	e, _ := r.objects.get(key)
-	sum, _ := fingerprint(nil, key, e.Versions)
+	sum := fingerprint(key, e.Versions)
 	return Fingerprint(e.sum), Fingerprint(sum)
 }
 
 // Pack returns the objects of the keys, as Receive and Mend take them, as far as about maxBytes go, but at least one. Keys without an object have an
 // empty one. With them go the latest mutations of each key, or the receiver would have what these have done, and a clock that lacks them. It only reads.
 func (r *Replica) Pack(keys []string, maxBytes int) Delta {
-	out := r.packer(maxBytes)
+	out := r.packer(&Buffer{}, maxBytes)
 	for _, key := range keys {
-		if !out.add(r.pack(key, r.dots.latest(key))) {
+		if !out.add(pack(r.objects.load(placedOf(key), out.version()), r.dots.latest(key))) {
 			break
 		}
 	}
-	return out.delta
+	return out.delta()
 }
 
 // Mend gives a broken key back what was stored, out of the versions that a peer holds, and reports whether the key is whole now. What comes of it has
 // exactly the fingerprint that was stored. When the peer holds what is here, the data stand, and their fingerprint is stored anew.
 func (r *Replica) Mend(key string, theirs []Version) bool {
 	e, _ := r.objects.get(key)
-	actual := r.fingerprint(key, e.Versions)
+	actual := fingerprint(key, e.Versions)
 	if actual == e.sum {
 		return false
 	}
 	for _, vs := range [][]Version{corrected(e.Versions, theirs), taken(theirs, e.Versions)} {
-		if r.fingerprint(key, vs) == e.sum {
-			r.swap(key, e, Object{Versions: vs, Context: e.Context})
+		if fingerprint(key, vs) == e.sum {
+			r.swap(e, Object{Versions: vs, Context: e.Context})
 			r.telling.mended(key)
 			return true
 		}
 	}
-	if r.fingerprint(key, theirs) != actual {
+	if fingerprint(key, theirs) != actual {
 		return false
 	}
 	next := e
 	next.sum = actual
-	r.store(key, e, next)
+	r.store(&e, &next)
 	return true
 }
 
@@ -62,8 +62,8 @@ func (r *Replica) Mend(key string, theirs []Version) bool {
 func (r *Replica) Correct(key string, right []Version) bool {
 	old, _ := r.objects.get(key)
 	next := entry{Object: Object{Versions: corrected(old.Versions, right), Context: old.Context}}
-	next.sum = r.fingerprint(key, next.Versions)
-	r.store(key, old, next)
+	next.sum = fingerprint(key, next.Versions)
+	r.store(&old, &next)
 	if next.sum != old.sum {
 		r.telling.mended(key)
 	}
@@ -81,10 +81,10 @@ func (r *Replica) Reissue(key string, vs []Version, now clock.Timestamp) []clock
 	for _, v := range vs {
 		dot := r.mint(key)
 		next.Versions = withVersion(next.Versions, Version{Dot: dot, Stamp: r.hybrid.Next(now, floor), Value: bytes.Clone(v.Value), Deleted: v.Deleted, Ends: v.Ends})
-		r.outbox.wrote(key, dot, false)
+		r.outbox.wrote(old.at, dot, false)
 		dots = append(dots, dot)
 	}
-	r.swap(key, old, next)
+	r.swap(old, next)
 	return dots
 }
 

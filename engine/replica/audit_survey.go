@@ -48,27 +48,22 @@ type SurveyedKey struct {
 // Survey looks at a span. It only reads.
 func (r *Replica) Survey(s Span) Survey {
 	var out Survey
-	if count, _ := r.places.total(s.span()); count > surveyKeys && s.Bits < 64 {
-		sums := r.places.parts(s.span())
+	if count, _ := r.objects.places.total(s.span()); count > surveyKeys && s.Bits < 64 {
+		sums := r.objects.places.parts(s.span())
 		out.Sums = sums[:]
 		return out
 	}
-	for _, k := range r.listed(s) {
-		out.Keys = append(out.Keys, SurveyedKey{k.key, k.sum})
-	}
+	out.Keys = r.listed(s)
 	return out
 }
 
 // listed returns the first keys of the span.
-func (r *Replica) listed(s Span) (keys []placed) {
-	of := s.span()
-	r.places.ascend(of.lo, func(k placed) bool {
-		if !of.has(k.place) || len(keys) == maxListed {
-			return false
+func (r *Replica) listed(s Span) (keys []SurveyedKey) {
+	for k := range r.objects.places.within(s.span()) {
+		if keys = append(keys, SurveyedKey{k.key(), k.sum[1]}); len(keys) == maxListed {
+			break
 		}
-		keys = append(keys, k)
-		return true
-	})
+	}
 	return keys
 }
 
@@ -76,7 +71,7 @@ func (r *Replica) listed(s Span) (keys []placed) {
 // there, sorted. Replicas that know different mutations may differ rightly. It only reads; a peer's survey that is none gives nothing.
 func (r *Replica) Differences(s Span, theirs Survey) (parts []Span, keys []string) {
 	if len(theirs.Sums) == SurveyFan && s.Bits < 64 {
-		for i, sum := range r.places.parts(s.span()) {
+		for i, sum := range r.objects.places.parts(s.span()) {
 			if part := s.span().part(i); sum != theirs.Sums[i] {
 				parts = append(parts, Span{First: part.lo, Bits: part.bits})
 			}
@@ -88,10 +83,10 @@ func (r *Replica) Differences(s Span, theirs Survey) (parts []Span, keys []strin
 		held[k.Key] = k.Sum
 	}
 	for _, k := range r.listed(s) {
-		sum, there := held[k.key]
-		delete(held, k.key)
-		if !there || sum != k.sum {
-			keys = append(keys, k.key)
+		sum, there := held[k.Key]
+		delete(held, k.Key)
+		if !there || sum != k.Sum {
+			keys = append(keys, k.Key)
 		}
 	}
 	for key := range held {

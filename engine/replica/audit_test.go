@@ -160,7 +160,6 @@ func TestWritesGetOverABrokenFingerprint(t *testing.T) {
 	breaks := map[string]func(r *replica.Replica, key string){
 		"high half": func(r *replica.Replica, key string) { replica.BreakFingerprint(r, key, 0) },
 		"low half":  func(r *replica.Replica, key string) { replica.BreakFingerprint(r, key, 1) },
-		"index":     replica.BreakPlaced,
 		"value":     func(r *replica.Replica, key string) { flip(r, key, 0) },
 	}
 	changes := map[string]func(a, b *replica.Replica, key string){

@@ -135,10 +135,9 @@ func (a reader) pastOfOne(old, kept []Version) *Past {
 	if slices.ContainsFunc(kept, a.hasSeenBeside(one)) {
 		return nil
 	}
-	out := &Past{}
-	out.succeed(one)
+	out := lineOf(one, nil)
 	out.limit()
-	return out
+	return &out
 }
 
 // lastSeen returns the versions that the author had seen last of those that v comes from, in the order of their age. isSure says that it had seen nothing else of

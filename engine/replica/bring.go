@@ -23,9 +23,9 @@ func (r *Replica) Bring(key string, vs []Version) []clock.Dot {
 	if len(dots) == 0 {
 		return nil
 	}
-	r.swap(key, old, next)
+	r.swap(old, next)
 	for _, d := range dots {
-		r.outbox.wrote(key, d, false)
+		r.outbox.wrote(old.at, d, false)
 	}
 	return dots
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/kvnode/kvnode/clock"
 )
@@ -19,8 +20,11 @@ const (
 
 // ParseDelta reads what Delta.AppendBinary wrote; anything else is ErrMalformed. The values of the delta are parts of b; keys are copies. What is
 // allocated is bounded by the length of b.
-func ParseDelta(b []byte) (Delta, error) {
-	d := decoder{rest: b}
+func ParseDelta(b []byte) (Delta, error) { return ParseDeltaTo(&Buffer{}, b) }
+
+// ParseDeltaTo is ParseDelta with the delta in a buffer.
+func ParseDeltaTo(room *Buffer, b []byte) (Delta, error) {
+	d := decoder{rest: b, room: room}
 	out, err := d.delta()
 	if err == nil && len(d.rest) > 0 {
 		err = d.malformed("bytes after the end")
@@ -38,6 +42,7 @@ type decoder struct {
 	err    error
 	actors []clock.Actor
 	base   clock.Context
+	room   *Buffer
 }
 
 func (d *decoder) malformed(what string) error {
@@ -100,13 +105,17 @@ func (d *decoder) version() {
 	}
 }
 
-// nextActor reads an actor that comes after last in the order of the bytes.
-func (d *decoder) nextActor(last clock.Actor) clock.Actor {
+// nextActor reads an actor that comes after last in the order of the bytes. If it is the likely one, it
+// need not be looked up.
+func (d *decoder) nextActor(last, likely clock.Actor) clock.Actor {
 	b := d.bytes(clock.ActorSize)
 	if d.err != nil {
 		return clock.Actor{}
 	}
-	a := clock.ActorFrom([clock.ActorSize]byte(b))
+	a := likely
+	if id := [clock.ActorSize]byte(b); id != a.Bytes() {
+		a = clock.ActorFrom(id)
+	}
 	if a.Compare(last) <= 0 {
 		d.fail("actors out of order")
 	}
@@ -116,30 +125,29 @@ func (d *decoder) nextActor(last clock.Actor) clock.Actor {
 func (d *decoder) delta() (Delta, error) {
 	d.version()
 	d.header()
-	out := Delta{Base: d.base}
 	n := d.count(minObjectSize)
-	if n > 0 {
-		out.Objects = make([]Packed, 0, n)
-	}
+	d.room.objects = slices.Grow(d.room.objects, n)
 	for range n {
 		p := d.object()
 		if d.err != nil {
 			break
 		}
-		out.Objects = append(out.Objects, p)
+		d.room.objects = append(d.room.objects, p)
 	}
-	return out, d.err
+	return d.room.delta(), d.err
 }
 
 // header reads the list of actors and their bases.
 func (d *decoder) header() {
-	d.actors = make([]clock.Actor, d.count(minActorSize))
+	d.room.reuse()
+	n := d.count(minActorSize)
+	d.room.actors = slices.Grow(d.room.actors[:0], n)[:n]
+	d.actors, d.base = d.room.actors, d.room.base
 	var last clock.Actor
-	for i := range d.actors {
-		last = d.nextActor(last)
+	for i, likely := range d.actors {
+		last = d.nextActor(last, likely)
 		d.actors[i] = last
 	}
-	d.base = make(clock.Context, len(d.actors))
 	for _, a := range d.actors {
 		if n := d.uvarint(); n > 0 {
 			d.base[a] = n
@@ -178,7 +186,7 @@ func (d *decoder) versions() []Version {
 	if n == 0 {
 		return nil
 	}
-	out := make([]Version, n)
+	out := d.room.versions.take(n)
 	var last clock.Dot
 	for i := range out {
 		v := d.oneVersion()
@@ -250,7 +258,7 @@ func (d *decoder) dots() []clock.Dot {
 	if n == 0 {
 		return nil
 	}
-	out := make([]clock.Dot, n)
+	out := d.room.dots.take(n)
 	last, counter := -1, uint64(0)
 	for i := range out {
 		place := d.place()

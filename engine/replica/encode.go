@@ -37,7 +37,7 @@ const (
 // Actors are named by their place in the list, counters of successive dots of one actor by their distance, numbers are unsigned varints,
 // stamps eight bytes big-endian.
 func (d Delta) AppendBinary(b []byte) []byte {
-	e := encoder{b: append(b, wireVersion), index: map[clock.Actor]uint64{}}
+	e := encoder{b: append(b, wireVersion)}
 	e.actors(d)
 	e.uvarint(uint64(len(d.Objects)))
 	for _, p := range d.Objects {
@@ -89,10 +89,10 @@ func (d Delta) sizeOfActor(a clock.Actor) int {
 	return actorSize
 }
 
-// encoder appends values to b. index is the place of every actor in the message's list.
+// encoder appends values to b. index is the message's list of actors.
 type encoder struct {
 	b     []byte
-	index map[clock.Actor]uint64
+	index actorList
 }
 
 func (e *encoder) uvarint(n uint64) {
@@ -109,32 +109,41 @@ func (e *encoder) actor(a clock.Actor) {
 	e.b = append(e.b, id[:]...)
 }
 
+// list appends the list of actors.
+func (e *encoder) list() {
+	e.uvarint(uint64(len(e.index.all())))
+	for _, a := range e.index.all() {
+		e.actor(a)
+	}
+}
+
+// name appends the place of an actor in the list.
+func (e *encoder) name(a clock.Actor) {
+	i, _ := e.index.search(a)
+	e.uvarint(uint64(i))
+}
+
 // actors appends the list of all actors of the delta with their bases.
 func (e *encoder) actors(d Delta) {
 	for a := range d.Base {
-		e.index[a] = 0
+		e.index.add(a)
 	}
 	for _, p := range d.Objects {
 		for _, v := range p.Object.Versions {
-			e.index[v.Dot.Actor] = 0
+			e.index.add(v.Dot.Actor)
 			for _, elder := range v.Past.list() {
-				e.index[elder.Dot.Actor] = 0
+				e.index.add(elder.Dot.Actor)
 			}
 		}
 		for a := range p.Object.Context {
-			e.index[a] = 0
+			e.index.add(a)
 		}
 		for _, dot := range p.Dots {
-			e.index[dot.Actor] = 0
+			e.index.add(dot.Actor)
 		}
 	}
-	e.uvarint(uint64(len(e.index)))
-	sorted := clock.SortedActors(e.index)
-	for i, a := range sorted {
-		e.index[a] = uint64(i)
-		e.actor(a)
-	}
-	for _, a := range sorted {
+	e.list()
+	for _, a := range e.index.all() {
 		e.uvarint(d.Base[a])
 	}
 }
@@ -151,7 +160,7 @@ func (e *encoder) object(p Packed, base clock.Context) {
 }
 
 func (e *encoder) version(v Version) {
-	e.uvarint(e.index[v.Dot.Actor])
+	e.name(v.Dot.Actor)
 	if v.Deleted {
 		e.uvarint(0)
 	} else if !v.Ends.IsNever() {
@@ -167,6 +176,10 @@ func (e *encoder) version(v Version) {
 
 // context appends what ctx has beyond base.
 func (e *encoder) context(ctx, base clock.Context) {
+	if len(ctx) == 0 {
+		e.uvarint(0)
+		return
+	}
 	ahead := make([]clock.Actor, 0, len(ctx))
 	for a, n := range ctx {
 		if n > base[a] {
@@ -176,7 +189,7 @@ func (e *encoder) context(ctx, base clock.Context) {
 	slices.SortFunc(ahead, clock.Actor.Compare)
 	e.uvarint(uint64(len(ahead)))
 	for _, a := range ahead {
-		e.uvarint(e.index[a])
+		e.name(a)
 		e.uvarint(ctx[a] - base[a])
 	}
 }
@@ -186,7 +199,7 @@ func (e *encoder) dots(dots []clock.Dot) {
 	e.uvarint(uint64(len(dots)))
 	var last clock.Dot
 	for _, d := range dots {
-		e.uvarint(e.index[d.Actor])
+		e.name(d.Actor)
 		e.uvarint(distance(last, d))
 		last = d
 	}
@@ -198,4 +211,35 @@ func distance(last, d clock.Dot) uint64 {
 		return d.Counter - last.Counter
 	}
 	return d.Counter
+}
+
+// actorList is actors in the order of their bytes. It allocates nothing while they are few.
+type actorList struct {
+	few  [16]clock.Actor
+	n    int // of few
+	many []clock.Actor
+}
+
+func (l *actorList) all() []clock.Actor {
+	if l.many != nil {
+		return l.many
+	}
+	return l.few[:l.n]
+}
+
+func (l *actorList) search(a clock.Actor) (int, bool) {
+	if i := slices.Index(l.few[:l.n], a); i >= 0 {
+		return i, true
+	}
+	return slices.BinarySearchFunc(l.all(), a, clock.Actor.Compare)
+}
+
+func (l *actorList) add(a clock.Actor) {
+	switch i, found := l.search(a); {
+	case found:
+	case l.many == nil && l.n < len(l.few):
+		l.n = len(slices.Insert(l.few[:l.n], i, a))
+	default:
+		l.many, l.n = slices.Insert(append(l.many, l.few[:l.n]...), i, a), 0
+	}
 }

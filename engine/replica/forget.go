@@ -3,12 +3,14 @@ package replica
 import (
 	"slices"
 
+	"github.com/tidwall/btree"
+
 	"github.com/kvnode/kvnode/clock"
 )
 
 // sweep is how far a round of CollectPasts is.
 type sweep struct {
-	next string // the first key that was not looked at
+	next placed // the first key that was not looked at
 	news bool   // more is known to be everywhere than when the round began
 	done bool   // there is nothing new since the last round
 }
@@ -59,7 +61,8 @@ func (ts *trails) excess(oldest clock.Timestamp, room int64) clock.Timestamp {
 
 // forgetTrail forgets what a trail has from before a moment. Once nothing is left, the past of the version can go as soon as it is of no use, see CollectPasts.
 func (r *Replica) forgetTrail(q queued, before clock.Timestamp) {
-	e, _ := r.objects.get(q.key)
+	var room [1]Version
+	e := r.objects.load(q.key, &room)
 	i := slices.IndexFunc(e.Versions, func(v Version) bool { return v.Past != nil && v.Past.trail != nil && v.Past.trail.id == q.id })
 	p := e.Versions[i].Past
 	t := p.trail
@@ -86,7 +89,7 @@ func (r *Replica) CollectPasts(known []clock.Actor) int {
 // CollectAged is CollectPasts for the keys of which no trail is left.
 func (r *Replica) CollectAged(known []clock.Actor) int {
 	r.know(known)
-	if r.aged.Len() == 0 {
+	if r.aged == nil {
 		return 0
 	}
 	if r.catchUp(); r.sweep.done {
@@ -94,31 +97,33 @@ func (r *Replica) CollectAged(known []clock.Actor) int {
 	}
 	due := r.pastsOver()
 	for _, key := range due {
-		e, _ := r.objects.get(key)
-		v := e.Versions[0]
-		v.Past = r.forgotten
-		r.swap(key, e, Object{Versions: []Version{v}, Context: e.Context})
+		e := r.objects.load(key, &r.scratch.old)
+		r.scratch.next[0] = e.Versions[0]
+		r.scratch.next[0].Past = r.forgotten
+		r.swap(e, Object{Versions: r.scratch.next[:], Context: e.Context})
 	}
+	r.scratch = scratch{}
 	return len(due)
 }
 
 // pastsOver goes on with the round, and returns the keys whose pasts can go.
-func (r *Replica) pastsOver() (due []string) {
+func (r *Replica) pastsOver() (due []placed) {
 	left, s := pastKeys, &r.sweep
-	s.news = s.news && s.next != ""
+	s.news = s.news && s.next != placed{}
 	ended := true
-	r.aged.Ascend(s.next, func(key string) bool {
+	r.aged.Ascend(s.next, func(key placed) bool {
 		if left--; left < 0 {
 			s.next, ended = key, false
 			return false
 		}
-		if e, _ := r.objects.get(key); len(e.Versions) == 1 && r.isRipe(e.Versions[0].Dot, r.known) {
+		var room [1]Version
+		if e := r.objects.load(key, &room); len(e.Versions) == 1 && r.isRipe(e.Versions[0].Dot, r.known) {
 			due = append(due, key)
 		}
 		return true
 	})
 	if ended {
-		s.next, s.done = "", !s.news
+		s.next, s.done = placed{}, !s.news
 	}
 	return due
 }
@@ -132,7 +137,7 @@ func (r *Replica) know(known []clock.Actor) {
 }
 
 // age keeps the number of the keys with pasts, and the set of those to which no trail leads.
-func (r *Replica) age(key string, old, next []Version) {
+func (r *Replica) age(key placed, old, next []Version) {
 	had, has := slices.ContainsFunc(old, Version.hasElders), slices.ContainsFunc(next, Version.hasElders)
 	if !had && !has {
 		return
@@ -146,9 +151,9 @@ func (r *Replica) age(key string, old, next []Version) {
 	}
 	switch {
 	case is && !was:
-		r.aged.Insert(key)
+		r.addAged(key)
 	case was && !is:
-		r.aged.Delete(key)
+		r.removeAged(key)
 	}
 	if is && len(next) == 1 && r.isRipe(next[0].Dot, r.known) {
 		r.sweep.renew()
@@ -159,6 +164,22 @@ func (r *Replica) age(key string, old, next []Version) {
 	case had && !has:
 		r.pasts--
 		r.dropSights()
+	}
+}
+
+func (r *Replica) addAged(key placed) {
+	if r.aged == nil {
+		r.aged = btree.NewBTreeGOptions(placed.isBefore, btree.Options{NoLocks: true})
+	}
+	r.aged.Set(key)
+}
+
+func (r *Replica) removeAged(key placed) {
+	if r.aged == nil {
+		return
+	}
+	if r.aged.Delete(key); r.aged.Len() == 0 {
+		r.aged = nil
 	}
 }
 

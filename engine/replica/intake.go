@@ -227,12 +227,12 @@ func (r *Replica) hear(in *Intake, a *Answer) {
 // compare asks about the span if its sum differs from the sender's: about the one key that makes just this difference, about all if they are few, or
 // about its parts.
 func (r *Replica) compare(in *Intake, s span, theirs uint64) {
-	count, ours := r.places.total(s)
+	count, ours := r.objects.places.total(s)
 	if count == 0 || ours == theirs {
 		return
 	}
 	if count <= maxSearch {
-		if key, found := r.places.withSum(s, ours-theirs); found {
+		if key, found := r.objects.places.withSum(s, ours-theirs); found {
 			in.keys = append(in.keys, key)
 			return
 		}
@@ -241,8 +241,8 @@ func (r *Replica) compare(in *Intake, s span, theirs uint64) {
 		in.spans = append(in.spans, s)
 		return
 	}
-	for _, k := range r.places.within(s) {
-		in.keys = append(in.keys, k.key)
+	for k := range r.objects.places.within(s) {
+		in.keys = append(in.keys, k.keyToKeep(k.key()))
 	}
 }
 
@@ -270,6 +270,7 @@ func (r *Replica) takeLate(in *Intake) (changed []string) {
 			changed = append(changed, o.Key)
 		}
 	}
+	r.settle()
 	return changed
 }
 
@@ -284,7 +285,7 @@ func (r *Replica) finish(in *Intake) []string {
 			return (in.clock.Has(v.Dot) || in.gone.Has(v.Dot)) && !slices.Contains(in.compared[key], v.Dot)
 		}
 		if slices.ContainsFunc(e.Versions, goes) {
-			r.swap(key, e, Object{Versions: slices.DeleteFunc(slices.Clone(e.Versions), goes), Context: e.Context})
+			r.swap(e, Object{Versions: slices.DeleteFunc(slices.Clone(e.Versions), goes), Context: e.Context})
 			changed = append(changed, key)
 		}
 	}

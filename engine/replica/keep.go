@@ -51,8 +51,8 @@ func (r *Replica) NoteState() { r.isUnkept = r.unkept != nil }
 // ToKeep lists all keys, in no order.
 func (r *Replica) ToKeep() []string {
 	keys := make([]string, 0, r.objects.len())
-	for key := range r.objects.all() {
-		keys = append(keys, key)
+	for k := range r.objects.places.within(span{}) {
+		keys = append(keys, k.key())
 	}
 	return keys
 }
@@ -128,12 +128,13 @@ func Restore(self clock.Actor, o Options, state []byte, objects iter.Seq2[string
 	r = New(self, o)
 	sum, damage := r.readState(state)
 	for key, b := range objects {
-		e, err := r.readObject(key, b)
+		e, err := readObject(key, b)
 		if err != nil {
 			damage = fmt.Errorf("kept key %.64q: %w", key, err)
 			continue
 		}
-		r.swap(key, entry{}, e.Object)
+		old, _ := r.objects.get(key)
+		r.swap(old, e.Object)
 	}
 	if damage == nil && r.sum != sum {
 		damage = fmt.Errorf("kept keys: %w: their sum is another", ErrMalformed)
@@ -164,7 +165,7 @@ func (r *Replica) humbled() *Replica {
 		for i, v := range next.Versions {
 			next.Versions[i].Past = v.Past.untrailed()
 		}
-		out.swap(key, entry{}, next)
+		out.swap(entry{at: placed{e.at.place, e.cell.keyToKeep(key)}}, next)
 	}
 	return out
 }
@@ -226,7 +227,7 @@ func readSeals(b []byte) (sealed map[clock.Actor]clock.Entry, sealing map[clock.
 }
 
 // readObject takes what appendObject has written. It keeps no part of b.
-func (r *Replica) readObject(key string, b []byte) (e entry, err error) {
+func readObject(key string, b []byte) (e entry, err error) {
 	if len(b) == 0 || b[0] != keptVersion {
 		return e, ErrMalformed
 	}
@@ -238,7 +239,7 @@ func (r *Replica) readObject(key string, b []byte) (e entry, err error) {
 	if err != nil {
 		return e, err
 	}
-	if len(d.Objects) != 1 || r.fingerprint(key, d.Objects[0].Object.Versions) != sum {
+	if len(d.Objects) != 1 || fingerprint(key, d.Objects[0].Object.Versions) != sum {
 		return e, fmt.Errorf("%w: its fingerprint is another", ErrMalformed)
 	}
 	return entry{Object: d.Objects[0].Object, sum: sum}, nil

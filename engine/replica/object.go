@@ -24,7 +24,12 @@ type Version struct {
 
 // IsAbsent reports whether readers see nothing in these versions: there are none, or deletes alone.
 func IsAbsent(vs []Version) bool {
-	return !slices.ContainsFunc(vs, Version.isPut)
+	for i := range vs {
+		if !vs[i].Deleted {
+			return false
+		}
+	}
+	return true
 }
 
 // Equals reports whether readers see the same in both versions: the same bytes until the same moment, or a delete.
@@ -50,7 +55,7 @@ func Sync(a, b Object) Object {
 	ctx := make(clock.Context, len(a.Context)+len(b.Context))
 	ctx.Join(a.Context)
 	ctx.Join(b.Context)
-	return Object{Versions: merge(a.Versions, b.Versions, a.Context.Covers, b.Context.Covers), Context: ctx}
+	return Object{Versions: merge(nil, a.Versions, b.Versions, a.Context.Covers, b.Context.Covers), Context: ctx}
 }
 
 // Fill returns the object with its context joined with bases, the bases of the clock of the replica that the object comes from.
@@ -78,9 +83,8 @@ func Canonical(vs []Version) []Version {
 	return out
 }
 
-// merge returns a new slice with, sorted by dot, the versions in both lists and those in one that the other side has not seen.
-func merge(a, b []Version, seenA, seenB func(clock.Dot) bool) []Version {
-	var out []Version
+// merge appends to out, sorted by dot, the versions in both lists and those in one that the other side has not seen.
+func merge(out, a, b []Version, seenA, seenB func(clock.Dot) bool) []Version {
 	for len(a) > 0 || len(b) > 0 {
 		order := compareHeads(a, b)
 		switch {

@@ -3,6 +3,7 @@ package replica
 import (
 	"cmp"
 	"slices"
+	"sort"
 
 	"github.com/kvnode/kvnode/clock"
 )
@@ -50,7 +51,6 @@ type Past struct {
 	// isAged and trail belong to the replica, and are looked at under its lock alone. isAged says that no trail is left: the past waits to be forgotten.
 	isAged bool
 	trail  *trail
-	room   [1]elder // of the elders, while there is one
 }
 
 // elder is one version of a past. It is sole when each earlier one in the past precedes it, and each later one succeeds it.
@@ -89,7 +89,12 @@ func (p *Past) list() []elder {
 
 // search returns the place of the version in the past, or where it would be.
 func (p *Past) search(v Version) (int, bool) {
-	return slices.BinarySearchFunc(p.list(), v, func(e elder, v Version) int { return e.compareAge(v) })
+	elders := p.list()
+	i := sort.Search(len(elders), func(i int) bool {
+		e := elders[i]
+		return e.Stamp > v.Stamp || e.Stamp == v.Stamp && e.Dot.Compare(v.Dot) >= 0
+	})
+	return i, i < len(elders) && elders[i].Stamp == v.Stamp && elders[i].Dot == v.Dot
 }
 
 func (p *Past) isSole(v Version) bool {
@@ -98,23 +103,19 @@ func (p *Past) isSole(v Version) bool {
 }
 
 // pastOf returns the past of a local write over old that leaves some versions.
-func (r *Replica) pastOf(w Write, old entry, kept []Version) *Past {
-	isAhead := !old.Context.CoversAll(r.stripped(w.Context)) // the writer may have seen, and overwritten, what is not known here
+func (r *Replica) pastOf(w *Write, old *entry, kept []Version) *Past {
+	isAhead := r.bringsNews(w, old) // the writer may have seen, and overwritten, what is not known here
 	switch {
 	case len(kept) > 0 && len(w.Context)+len(w.Over) == 0:
 		return r.newborn
 	case len(kept) > 0:
-		return r.readerOf(w, old).past(old.Versions, kept, isAhead)
+		return r.readerOf(*w, *old).past(old.Versions, kept, isAhead)
 	case len(old.Versions) == 0 && !isAhead && len(w.Over) == 0 && (w.Read == nil || *w.Read == ""):
 		return r.newborn
 	case len(old.Versions) == 0, isAhead && len(old.Versions) > 1:
 		return nil
 	}
-	out := &Past{}
-	if out.succeed(old.Versions[0]); len(old.Versions) > 1 {
-		*out = union(linesOf(old.Versions))
-	}
-	r.raise(out)
+	out := r.pastOver(old.Versions)
 	out.limit()
 	switch {
 	case len(out.elders) == 0:
@@ -126,17 +127,29 @@ func (r *Replica) pastOf(w Write, old entry, kept []Version) *Past {
 	return out
 }
 
+// pastOver returns the past of what overwrites all these versions, without what is of no use.
+func (r *Replica) pastOver(vs []Version) *Past {
+	if len(vs) > 1 {
+		out := union(linesOf(vs))
+		out.cut(r.needless(out.elders))
+		return &out
+	}
+	var room [maxPast + 1]elder
+	line := lineOf(vs[0], room[:0])
+	return line.from(r.needless(line.elders))
+}
+
 // linesOf returns the pasts of what overwrites one of the versions each.
 func linesOf(vs []Version) []Past {
 	lines := make([]Past, len(vs))
 	for i, v := range vs {
-		lines[i].succeed(v)
+		lines[i] = lineOf(v, nil)
 	}
 	return lines
 }
 
-// succeed makes the empty past that of what overwrites v.
-func (p *Past) succeed(v Version) {
+// lineOf returns the past of what overwrites v, with the elders appended to room.
+func lineOf(v Version, room []elder) (p Past) {
 	elders := v.Past.list()
 	if n := len(elders); v.Past.isGlimpse() || n > 0 && elders[n-1].compareAge(v) >= 0 {
 		elders = nil // of a stamp that the audit has corrected nothing is known
@@ -146,16 +159,42 @@ func (p *Past) succeed(v Version) {
 	} else {
 		p.first = v.Past.isNewborn()
 	}
-	p.take(len(elders) + 1)
-	copy(p.elders, elders)
-	p.elders[len(elders)] = elder{&Ancestor{Version: v.withoutPast()}, true}
+	p.elders = append(append(room, elders...), elder{&Ancestor{Version: v.withoutPast()}, true})
+	return p
 }
 
-// take makes room for so many elders.
-func (p *Past) take(n int) {
-	if p.elders = p.room[:]; n > len(p.room) {
-		p.elders = make([]elder, n)
+// from returns a copy of the past without the oldest n.
+func (p *Past) from(n int) *Past {
+	out := newPast(len(p.elders) - n)
+	out.gap, out.first = max(p.gap-n, 0), p.first && n == 0
+	copy(out.elders, p.elders[n:])
+	return out
+}
+
+// newPast returns a past with room for n elders, in one allocation.
+func newPast(n int) *Past {
+	switch {
+	case n <= 1:
+		p := &pastWith[[1]elder]{}
+		return p.in(p.room[:n])
+	case n <= 3:
+		p := &pastWith[[3]elder]{}
+		return p.in(p.room[:n])
+	default:
+		p := &pastWith[[maxPast + 1]elder]{}
+		return p.in(slices.Grow(p.room[:0], n)[:n])
 	}
+}
+
+type pastWith[Room any] struct {
+	Past
+
+	room Room
+}
+
+func (p *Past) in(room []elder) *Past {
+	p.elders = room
+	return p
 }
 
 // isGlimpse reports whether nothing is known of what came after the elders.
@@ -210,14 +249,14 @@ func (p *Past) insert(e elder, lines []Past) {
 	p.elders = slices.Insert(p.elders, i, e)
 }
 
-// raise leaves out what is older than a version that is everywhere.
-func (r *Replica) raise(p *Past) {
-	for i := len(p.elders) - 1; i > 0; i-- {
-		if p.elders[i].sole && r.isEverywhere(p.elders[i].Dot) {
-			p.cut(i)
-			return
+// needless returns how many of the elders are older than a version that is everywhere.
+func (r *Replica) needless(elders []elder) int {
+	for i := len(elders) - 1; i > 0; i-- {
+		if elders[i].sole && r.isEverywhere(elders[i].Dot) {
+			return i
 		}
 	}
+	return 0
 }
 
 // cut leaves out the oldest n.
@@ -307,9 +346,7 @@ func (p *Past) lacks() bool {
 
 // filled returns a copy of the past, with the values that old has, and copies of those that have arrived.
 func (p *Past) filled(old, arrived []Version) *Past {
-	out := &Past{gap: p.gap, first: p.first}
-	out.take(len(p.elders))
-	copy(out.elders, p.elders)
+	out := p.from(0)
 	for i, e := range out.elders {
 		if held := ancestorIn(old, e.Version); held != nil {
 			out.elders[i].Ancestor = held

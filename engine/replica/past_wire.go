@@ -68,7 +68,7 @@ func (e *encoder) pasts(p Packed) {
 	}
 	e.uvarint(uint64(len(ancestors)) + 1)
 	for _, a := range ancestors {
-		e.uvarint(e.index[a.Dot.Actor])
+		e.name(a.Dot.Actor)
 		e.uvarint(a.Dot.Counter)
 		e.b = binary.BigEndian.AppendUint64(e.b, uint64(a.Stamp))
 		switch {
@@ -134,22 +134,24 @@ func (d *decoder) pasts(vs []Version) {
 	}
 	for i, v := range vs {
 		if len(ancestors) == 0 && hasNone || isFirst(v) {
-			vs[i].Past = v.Past.asFirst()
+			vs[i].Past = d.asFirst(v.Past)
 		}
 	}
 }
 
 // asFirst returns the past as one before which nothing came.
-func (p *Past) asFirst() *Past {
+func (d *decoder) asFirst(p *Past) *Past {
 	if p == nil {
-		return &Past{first: true}
+		p = d.room.pasts.one()
+		p.first = true
+		return p
 	}
 	p.first = len(p.elders) > 0
 	return p
 }
 
 func (d *decoder) ancestors(n uint64) []Ancestor {
-	out := make([]Ancestor, d.fitting(n, minElderSize))
+	out := d.room.ancestors.take(d.fitting(n, minElderSize))
 	for i := range out {
 		out[i] = d.ancestor()
 		if d.err == nil && i > 0 && out[i-1].compareAge(out[i].Version) >= 0 {
@@ -191,14 +193,14 @@ func (d *decoder) past(ancestors []Ancestor) *Past {
 	case d.err != nil || n == 0:
 		return nil
 	case n == pastForgotten:
-		return &Past{}
+		return d.room.pasts.one()
 	}
 	if n > maxPast || n > uint64(len(ancestors)) {
 		d.fail("past that is too long")
 		return nil
 	}
-	p := &Past{gap: int(min(d.uvarint(), maxPast+1))}
-	p.take(int(n))
+	p := d.room.pasts.one()
+	p.gap, p.elders = int(min(d.uvarint(), maxPast+1)), d.room.elders.take(int(n))
 	last := -1
 	for i := range p.elders {
 		step := d.uvarint()

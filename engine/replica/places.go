@@ -1,10 +1,11 @@
 package replica
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
+	"iter"
 	"slices"
+	"strings"
 )
 
 const (
@@ -12,13 +13,15 @@ const (
 	placeBits = 4  // bits of a place that choose the branch
 	leafKeys  = 64 // a leaf that grows beyond this becomes a node
 	fewKeys   = 16 // a node with fewer becomes a leaf
+	leafStep  = 4  // slots by which a full leaf grows at least
 )
 
 // placeOf returns the key's place: the hash by which repair orders the keys, the same at every node. The order of the keys themselves would need an
 // ordered index in every table, and ranges of it would fill unevenly. The hash is one of which nobody can make many keys of one place: each of
 // those would cost a look at all others.
 func placeOf(key string) uint64 {
-	sum := sha256.Sum256([]byte(key))
+	var room [128]byte
+	sum := sha256.Sum256(append(room[:0], key...))
 	return binary.BigEndian.Uint64(sum[:])
 }
 
@@ -50,216 +53,234 @@ func branch(place uint64, bits int) int {
 	return int(place >> (64 - placeBits - bits) % placeFan)
 }
 
-// placed is a key at its place, with the low half of its fingerprint.
+// placed is a key with its place.
 type placed struct {
 	place uint64
-	sum   uint64
 	key   string
 }
 
-// places is all keys of which something is stored, by place: a trie of places with small leaves, which knows the number of keys and the sum of their
-// fingerprints of every span. A change costs one way down. Repair compares and walks spans with it.
+func placedOf(key string) placed { return placed{placeOf(key), key} }
+
+func (k placed) isBefore(other placed) bool {
+	return k.place < other.place || k.place == other.place && k.key < other.key
+}
+
+// slot is a cell at its place.
+type slot struct {
+	place uint64
+	*cell
+}
+
+func (k slot) placed() placed { return placed{k.place, k.key()} }
+
+// places is all keys of which something is stored, by place: a trie of places with small leaves, which
+// knows the number of keys and the sum of the low halves of their fingerprints of every span. A read or
+// a change costs one way down. Repair compares and walks spans with it.
 type places struct {
 	count int
 	sum   uint64
-	keys  []placed // of a leaf, in no order
-	nodes *[placeFan]*places
+	keys  []slot // of a leaf, by place and then by key
+	nodes *[placeFan]places
 }
 
-// put adds a key that is not there.
-func (p *places) put(k placed) {
-	p.putAt(k, 0)
+// leaf returns the leaf of a place, and how many bits lead there.
+func (p *places) leaf(place uint64) (leaf *places, bits int) {
+	for ; p.nodes != nil; bits += placeBits {
+		p = &p.nodes[branch(place, bits)]
+	}
+	return p, bits
 }
 
-func (p *places) putAt(k placed, bits int) {
+// tally is leaf, and adds to the counts and sums on its way.
+func (p *places) tally(place uint64, count int, sum uint64) (leaf *places, bits int) {
 	for ; ; bits += placeBits {
-		p.count++
-		p.sum += k.sum
-		if p.nodes == nil {
-			break
-		}
-		next := &p.nodes[branch(k.place, bits)]
-		if *next == nil {
-			*next = &places{}
-		}
-		p = *next
-	}
-	p.keys = append(p.keys, k)
-	if len(p.keys) > leafKeys && bits < 64 {
-		p.split(bits)
-	}
-}
-
-// split turns a leaf into a node.
-func (p *places) split(bits int) {
-	keys := p.keys
-	p.keys, p.nodes, p.count, p.sum = nil, &[placeFan]*places{}, 0, 0
-	for _, k := range keys {
-		p.putAt(k, bits)
-	}
-}
-
-// change replaces the fingerprint of a key that is there. The key is found by itself: of its fingerprint there is a copy here, which may have broken.
-func (p *places) change(key string, old, next uint64) {
-	place := placeOf(key)
-	for bits := 0; ; bits += placeBits {
-		p.sum += next - old
-		if p.nodes == nil {
-			break
-		}
-		p = p.nodes[branch(place, bits)]
-	}
-	p.keys[p.index(key)].sum = next
-}
-
-// remove takes out a key that is there, with its fingerprint.
-func (p *places) remove(key string, sum uint64) {
-	place := placeOf(key)
-	for bits := 0; ; bits += placeBits {
-		p.count--
-		p.sum -= sum
+		p.count += count
+		p.sum += sum
 		if p.nodes != nil && p.count < fewKeys {
 			p.join()
 		}
 		if p.nodes == nil {
-			break
+			return p, bits
 		}
-		next := &p.nodes[branch(place, bits)]
-		if (*next).count > 1 {
-			p = *next
-			continue
-		}
-		*next = nil // it was the only key there
-		return
+		p = &p.nodes[branch(place, bits)]
 	}
-	i, last := p.index(key), len(p.keys)-1
-	p.keys[i] = p.keys[last]
-	p.keys[last] = placed{}
-	p.keys = p.keys[:last]
-	if last <= cap(p.keys)/looseRatio {
-		p.keys = slices.Clone(p.keys)
+}
+
+// search returns where a key is in its leaf, or would be. Places are spread evenly, so that the first
+// guess is close.
+func (p *places) search(k placed, bits int) (i int, found bool) {
+	keys := p.keys
+	i = int((k.place << bits >> 32) * uint64(len(keys)) >> 32)
+	for i > 0 && keys[i-1].place >= k.place {
+		i--
+	}
+	for i < len(keys) && keys[i].place < k.place {
+		i++
+	}
+	for ; i < len(keys) && keys[i].place == k.place; i++ {
+		if order := strings.Compare(keys[i].key(), k.key); order >= 0 {
+			return i, order == 0
+		}
+	}
+	return i, false
+}
+
+// find returns the cell of a key, nil for none.
+func (p *places) find(k placed) *cell {
+	leaf, bits := p.leaf(k.place)
+	if i, found := leaf.search(k, bits); found {
+		return leaf.keys[i].cell
+	}
+	return nil
+}
+
+// findWhere returns the first cell at a place for which is is true, nil for none.
+func (p *places) findWhere(place uint64, is func(*cell) bool) *cell {
+	leaf, bits := p.leaf(place)
+	for i, _ := leaf.search(placed{place: place}, bits); i < len(leaf.keys) && leaf.keys[i].place == place; i++ {
+		if c := leaf.keys[i].cell; is(c) {
+			return c
+		}
+	}
+	return nil
+}
+
+// put adds a key that is not there. For actual see split.
+func (p *places) put(k slot, actual func(*cell) uint64) {
+	leaf, bits := p.tally(k.place, 1, k.sum[1])
+	i, _ := leaf.search(k.placed(), bits)
+	if len(leaf.keys) == cap(leaf.keys) {
+		leaf.keys = withRoom(leaf.keys)
+	}
+	leaf.keys = slices.Insert(leaf.keys, i, k)
+	if len(leaf.keys) > leafKeys && bits < 64 {
+		leaf.split(bits, actual)
+	}
+}
+
+// withRoom returns a copy with room for a few more: to double it would waste 8 bytes a key.
+func withRoom(keys []slot) []slot {
+	return append(slices.Grow([]slot(nil), len(keys)+max(leafStep, len(keys)/4)), keys...)
+}
+
+// split turns a leaf into a node. If a stored fingerprint has broken, the parts get their sums from
+// actual, which computes them anew.
+func (p *places) split(bits int, actual func(*cell) uint64) {
+	keys, isWhole := p.keys, p.excess() == 0
+	p.keys, p.nodes = nil, &[placeFan]places{}
+	for _, k := range keys {
+		part, sum := &p.nodes[branch(k.place, bits)], k.sum[1]
+		if !isWhole {
+			sum = actual(k.cell)
+		}
+		part.count++
+		part.sum += sum
+	}
+	for i := range p.nodes {
+		part := &p.nodes[i]
+		part.keys, keys = withRoom(keys[:part.count]), keys[part.count:]
+	}
+}
+
+// excess returns what the sum of a leaf has beyond the stored fingerprints: 0 unless memory broke.
+func (p *places) excess() uint64 {
+	sum := p.sum
+	for _, k := range p.keys {
+		sum -= k.sum[1]
+	}
+	return sum
+}
+
+// change gives a key that is there another cell, whose fingerprint is greater by so much.
+func (p *places) change(k placed, c *cell, by uint64) {
+	leaf, bits := p.tally(k.place, 0, by)
+	i, _ := leaf.search(k, bits)
+	leaf.keys[i].cell = c
+}
+
+// remove takes out a key that is there, with its fingerprint.
+func (p *places) remove(k placed, sum uint64) {
+	leaf, bits := p.tally(k.place, -1, -sum)
+	i, _ := leaf.search(k, bits)
+	if leaf.keys = slices.Delete(leaf.keys, i, i+1); len(leaf.keys) <= cap(leaf.keys)/4 {
+		leaf.keys = append([]slot(nil), leaf.keys...)
 	}
 }
 
 // join turns a node with few keys into a leaf.
 func (p *places) join() {
-	keys := make([]placed, 0, fewKeys)
-	p.each(func(k placed) bool {
+	keys := make([]slot, 0, fewKeys)
+	p.each(func(k slot) bool {
 		keys = append(keys, k)
 		return true
 	})
 	p.keys, p.nodes = keys, nil
 }
 
-// index finds a key of a leaf.
-func (p *places) index(key string) int {
-	return slices.IndexFunc(p.keys, func(k placed) bool { return k.key == key })
+// down returns the node of the span, or the leaf that has its keys among others, and which of the two.
+func (p *places) down(s span) (node *places, isExact bool) {
+	bits := 0
+	for ; bits < s.bits && p.nodes != nil; bits += placeBits {
+		p = &p.nodes[branch(s.lo, bits)]
+	}
+	return p, bits == s.bits
 }
 
-// down returns the node of the span, or the leaf that has its keys among others; nil when there are none.
-func (p *places) down(s span) *places {
-	for bits := 0; bits < s.bits && p != nil && p.nodes != nil; bits += placeBits {
-		p = p.nodes[branch(s.lo, bits)]
+// within yields the keys of the span, in order.
+func (p *places) within(s span) iter.Seq[slot] {
+	return func(yield func(slot) bool) {
+		node, _ := p.down(s)
+		node.each(func(k slot) bool { return !s.has(k.place) || yield(k) })
 	}
-	return p
 }
 
 // total returns the number of the span's keys and the sum of their fingerprints.
 func (p *places) total(s span) (count int, sum uint64) {
-	p = p.down(s)
-	switch {
-	case p == nil:
-		return 0, 0
-	case p.nodes != nil:
-		return p.count, p.sum
+	if node, isExact := p.down(s); isExact {
+		return node.count, node.sum
 	}
-	for _, k := range p.keys {
-		if s.has(k.place) {
-			count, sum = count+1, sum+k.sum
-		}
+	for k := range p.within(s) {
+		count, sum = count+1, sum+k.sum[1]
 	}
 	return count, sum
 }
 
 // parts returns the sums of the span's parts.
 func (p *places) parts(s span) (sums [placeFan]uint64) {
-	p = p.down(s)
-	switch {
-	case p == nil:
-	case p.nodes != nil:
-		for i, next := range p.nodes {
-			if next != nil {
-				sums[i] = next.sum
-			}
+	if node, _ := p.down(s); node.nodes != nil {
+		for i := range sums {
+			sums[i] = node.nodes[i].sum
 		}
-	default:
-		for _, k := range p.keys {
-			if s.has(k.place) {
-				sums[branch(k.place, s.bits)] += k.sum
-			}
-		}
+		return sums
+	}
+	for k := range p.within(s) {
+		sums[branch(k.place, s.bits)] += k.sum[1]
 	}
 	return sums
 }
 
 // withSum returns the key of the span that has the fingerprint, if there is one.
 func (p *places) withSum(s span, sum uint64) (key string, found bool) {
-	p.down(s).each(func(k placed) bool {
-		if k.sum == sum && s.has(k.place) {
-			key, found = k.key, true
+	for k := range p.within(s) {
+		if k.sum[1] == sum {
+			return strings.Clone(k.key()), true
 		}
-		return !found
-	})
-	return key, found
-}
-
-// each yields all keys, in no order.
-func (p *places) each(yield func(placed) bool) bool {
-	switch {
-	case p == nil:
-		return true
-	case p.nodes == nil:
-		return !slices.ContainsFunc(p.keys, func(k placed) bool { return !yield(k) })
 	}
-	return !slices.ContainsFunc(p.nodes[:], func(next *places) bool { return !next.each(yield) })
+	return "", false
 }
 
-// within returns the keys of the span, in the order of their places.
-func (p *places) within(s span) []placed {
-	var out []placed
-	p.down(s).each(func(k placed) bool {
-		if s.has(k.place) {
-			out = append(out, k)
-		}
-		return true
-	})
-	slices.SortFunc(out, placed.compare)
-	return out
-}
+// each yields all keys, in order.
+func (p *places) each(yield func(slot) bool) bool { return p.ascend(0, yield) }
 
-func (k placed) compare(other placed) int {
-	return cmp.Or(cmp.Compare(k.place, other.place), cmp.Compare(k.key, other.key))
-}
+// ascend yields the keys from a place on, in order, and reports whether it has come to the end.
+func (p *places) ascend(from uint64, yield func(slot) bool) bool { return p.ascendAt(0, from, yield) }
 
-// ascend yields the keys from a place on, in the order of their places.
-func (p *places) ascend(from uint64, yield func(placed) bool) bool {
-	return p.ascendIn(span{}, from, yield)
-}
-
-func (p *places) ascendIn(s span, from uint64, yield func(placed) bool) bool {
-	switch {
-	case p == nil || s.hi() < from:
-		return true
-	case p.nodes == nil:
-		for _, k := range slices.SortedFunc(slices.Values(p.keys), placed.compare) {
-			if k.place >= from && !yield(k) {
-				return false
-			}
-		}
-		return true
+func (p *places) ascendAt(bits int, from uint64, yield func(slot) bool) bool {
+	if p.nodes == nil {
+		return !slices.ContainsFunc(p.keys, func(k slot) bool { return k.place >= from && !yield(k) })
 	}
-	for i, next := range p.nodes {
-		if !next.ascendIn(s.part(i), from, yield) {
+	for i := branch(from, bits); i < placeFan; i, from = i+1, 0 {
+		if !p.nodes[i].ascendAt(bits+placeBits, from, yield) {
 			return false
 		}
 	}

@@ -154,10 +154,10 @@ func TestReplicaKeepsNothingOfAFrame(t *testing.T) {
 	require.Equal(t, []string{"value"}, values(b, "k"))
 }
 
-func TestGetAllocatesNothing(t *testing.T) {
+func TestSoleAllocatesNothing(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
 		r := replica.New(actor(1), replica.Options{Ordered: ordered})
 		put(t, r, "k", "v")
-		require.Zero(t, testing.AllocsPerRun(100, func() { r.Get("k") }))
+		require.Zero(t, testing.AllocsPerRun(100, func() { r.Sole("k") }))
 	}
 }

@@ -69,6 +69,16 @@ func (r *Replica) dropReports() {
 	}
 }
 
+// wait is a key of which deletes are left alone, with the counter of the first.
+type wait struct {
+	counter uint64
+	key     string
+}
+
+func waitsBefore(a, b wait) bool {
+	return a.counter < b.counter || (a.counter == b.counter && a.key < b.key)
+}
+
 // reapKeys bounds the keys of one call of Reap.
 const reapKeys = 1024
 
@@ -142,8 +152,8 @@ func (r *Replica) reap(key string, bases clock.Context) Reaped {
 		bases = r.filled(old.Object)
 	}
 	d := r.mint(key)
-	r.swap(key, old, Object{Context: r.stripped(old.Context)})
-	r.outbox.wrote(key, d, true)
+	r.swap(old, Object{Context: r.stripped(old.Context)})
+	r.outbox.wrote(old.at, d, true)
 	return Reaped{Key: key, Dot: d, Context: bases}
 }
 

@@ -33,13 +33,15 @@ func (r *Replica) Receive(d Delta) ([]string, error) {
 		return nil, fmt.Errorf("receive: %w", err)
 	}
 	var changed []string
-	ahead := r.stripped(d.Base)
-	for _, p := range d.Objects {
+	ahead := r.joinStripped(r.waits.spare, d.Base)
+	for i, p := range d.Objects {
 		if r.take(p, d.Base, ahead) {
-			changed = append(changed, p.Key)
+			changed = append(slices.Grow(changed, len(d.Objects)-i), p.Key)
 		}
 	}
+	r.settle()
 	r.advance()
+	r.waits.recycle(ahead)
 	return changed, nil
 }
 
@@ -95,15 +97,16 @@ func (r *Replica) take(p Packed, base, ahead clock.Context) bool {
 	if r.isFromTheDead(p) {
 		return false
 	}
-	old, _ := r.objects.get(p.Key)
+	defer func() { r.scratch = scratch{} }()
+	old := r.objects.load(placedOf(p.Key), &r.scratch.old)
 	seenHere := func(d clock.Dot) bool { return r.clock.Base(d.Actor) >= d.Counter || old.Context.Covers(d) }
 	seenThere := func(d clock.Dot) bool { return base.Covers(d) || p.Object.Context.Covers(d) }
 	if r.postpones(p, old.Versions, seenThere) {
 		r.intake.late = append(r.intake.late, lateObject{p.copied(), base})
 		return false
 	}
-	versions := merge(old.Versions, p.Object.Versions, seenHere, seenThere)
-	own(versions, old.Versions)
+	versions := merge(r.scratch.next[:0], old.Versions, p.Object.Versions, seenHere, seenThere)
+	isLent := own(versions, old.Versions)
 	recall(versions, old.Versions, p.Object.Versions)
 	for i, v := range versions {
 		versions[i].Past = r.owned(v.Past)
@@ -116,8 +119,9 @@ func (r *Replica) take(p Packed, base, ahead clock.Context) bool {
 		r.learn(d, p.Key)
 	}
 	r.outbox.touch(p.Key)
-	changed := r.swap(p.Key, old, Object{Versions: versions, Context: r.joined(old.Context, p.Object.Context, ahead)})
-	r.loseTrails(p.Key, strange)
+	next := Object{Versions: versions, Context: r.joined(old.Context, p.Object.Context, ahead)}
+	changed := r.swapEntry(&old, &entry{Object: next, isLent: isLent})
+	r.loseTrails(old.at, strange)
 	r.removeAgain(p.Key, p.Object.Versions)
 	return changed
 }
@@ -128,7 +132,7 @@ func (r *Replica) postpones(p Packed, old []Version, seenThere func(clock.Dot) b
 	if r.intake == nil || !r.intake.isTaking {
 		return false
 	}
-	isNews := func(d clock.Dot) bool { return !r.clock.Has(d) }
+	isNews := func(d clock.Dot) bool { return !r.has(d) }
 	isNew := func(v Version) bool { return isNews(v.Dot) }
 	if slices.ContainsFunc(p.Dots, isNews) || slices.ContainsFunc(p.Object.Versions, isNew) {
 		return false
@@ -147,20 +151,25 @@ func (p Packed) copied() Packed {
 
 // joined returns the stripped join of the contexts. ahead is stripped, and shared by all keys of a delta to which the other contexts add nothing.
 func (r *Replica) joined(old, incoming, ahead clock.Context) clock.Context {
-	if len(old) == 0 && len(incoming) == 0 {
+	if len(old) == 0 && len(incoming) == 0 && len(ahead) > 0 {
 		return ahead
 	}
 	return r.stripped(old, incoming, ahead)
 }
 
-// own replaces the values of versions that are not in old by copies of their own, and takes their pasts away: see recall.
-func own(versions, old []Version) {
+// own replaces the values of versions that are not in old by copies of their own, and takes their pasts
+// away: see recall. The value of a sole version stays lent, until it is copied into its cell.
+func own(versions, old []Version) (isLent bool) {
 	for i, v := range versions {
-		if !hasDot(old, v.Dot) {
-			versions[i].Value = bytes.Clone(v.Value)
-			versions[i].Past = nil
+		if hasDot(old, v.Dot) {
+			continue
 		}
+		if versions[i].Past = nil; len(versions) == 1 {
+			return true
+		}
+		versions[i].Value = bytes.Clone(v.Value)
 	}
+	return false
 }
 
 // owned lets all pasts that have no elders be one of two.

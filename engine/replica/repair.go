@@ -110,8 +110,8 @@ func (r *Replica) Answer(p *Plan, q Question, a *Answer, maxBytes int) (more boo
 	case a.Stage == StageCompare:
 		err = r.answerCompare(p, q, a)
 	}
-	if len(a.out.delta.Objects) > 0 {
-		a.Delta = a.out.delta
+	if len(a.out.objects) > 0 {
+		a.Delta = a.out.delta()
 	}
 	return more, err
 }
@@ -126,11 +126,11 @@ func (p *Plan) hear(mark *clock.Clock) {
 // open prepares the answer for more objects. All objects of an answer are filled by one context: when that has changed since, the answer ends.
 func (r *Replica) open(a *Answer, maxBytes int) bool {
 	switch {
-	case a.out != nil && a.out.delta.Base.Equal(r.clock.Bases()):
-	case a.out != nil && len(a.out.delta.Objects) > 0:
+	case a.out != nil && a.out.base.Equal(r.clock.Bases()):
+	case a.out != nil && len(a.out.objects) > 0:
 		return false
 	default:
-		a.out = r.packer(maxBytes)
+		a.out = new(r.packer(&Buffer{}, maxBytes))
 	}
 	if a.seen == nil {
 		a.seen = map[string]struct{}{}
@@ -151,7 +151,7 @@ func (r *Replica) answerLog(p *Plan, began clock.Dot, a *Answer, left *int) (mor
 			if *left--; *left < 0 {
 				return true
 			}
-			if r.isDue(p, rec, began, a) && !r.send(p, rec.key, a) {
+			if r.isDue(p, rec.record, began, a) && !r.send(p, rec.key, a) {
 				return false
 			}
 			p.sent.Add(rec.dot)
@@ -180,8 +180,7 @@ func (r *Replica) isDue(p *Plan, rec *record, began clock.Dot, a *Answer) bool {
 	if _, seen := a.seen[rec.key]; seen {
 		return false
 	}
-	k, _ := r.dots.keys.get(rec.key)
-	for other := k.newest; other != nil; other = other.older {
+	for other := r.dots.last(rec.key); other != nil; other = other.older {
 		if other.dot.Compare(began) < 0 && p.Clock.Has(other.dot) && !p.theirs.Has(other.dot) {
 			a.seen[rec.key] = struct{}{}
 			return false
@@ -192,7 +191,7 @@ func (r *Replica) isDue(p *Plan, rec *record, began clock.Dot, a *Answer) bool {
 
 // send packs the key if there is room.
 func (r *Replica) send(p *Plan, key string, a *Answer) bool {
-	if !a.out.add(r.packFor(p, key)) {
+	if !a.out.add(r.packFor(p, r.objects.load(placedOf(key), a.out.version()))) {
 		return false
 	}
 	a.seen[key] = struct{}{}
@@ -201,8 +200,8 @@ func (r *Replica) send(p *Plan, key string, a *Answer) bool {
 
 // packFor packs the key. A receiver that has heard of all that a lone version has overwritten has the values, or no use for them: mutations that make
 // others known travel with the values, unless all members have these.
-func (r *Replica) packFor(p *Plan, key string) Packed {
-	out := r.pack(key, r.dots.of(key))
+func (r *Replica) packFor(p *Plan, e entry) Packed {
+	out := pack(e, r.dots.of(e.at.key))
 	vs := out.Object.Versions
 	out.told = len(vs) == 1 && !slices.ContainsFunc(vs[0].Past.list(), func(e elder) bool { return !p.theirs.Has(e.Dot) })
 	return out
@@ -210,14 +209,14 @@ func (r *Replica) packFor(p *Plan, key string) Packed {
 
 // answerWalk packs the keys from a.Place on that have something which the receiver may lack.
 func (r *Replica) answerWalk(p *Plan, a *Answer, left *int) (more bool) {
-	room := true
-	ended := r.places.ascend(a.Place, func(k placed) bool {
+	room, sole := true, a.out.version()
+	ended := r.objects.places.ascend(a.Place, func(k slot) bool {
 		a.Place = k.place
 		if *left--; *left < 0 {
 			return false
 		}
-		if e, _ := r.objects.get(k.key); p.isNews(e) || r.isAhead(e.Context) {
-			room = a.out.add(r.packFor(p, k.key))
+		if e := r.objects.read(k.placed(), k.cell, sole); p.isNews(e) || r.isAhead(e.Context) {
+			room, sole = a.out.add(r.packFor(p, e)), a.out.version()
 		}
 		return room
 	})
@@ -251,7 +250,7 @@ func (r *Replica) isAhead(ctx clock.Context) bool {
 func (r *Replica) answerFirst(p *Plan, a *Answer) {
 	p.told = r.Clock()
 	if r.owe(p, p.Clock.Clone(), a) {
-		a.Sums = []uint64{r.places.sum}
+		a.Sums = []uint64{r.objects.places.sum}
 	}
 }
 
@@ -267,7 +266,7 @@ func (r *Replica) answerCompare(p *Plan, q Question, a *Answer) error {
 		return fmt.Errorf("compare: %w", ErrStale)
 	}
 	for _, s := range q.spans {
-		sums := r.places.parts(s)
+		sums := r.objects.places.parts(s)
 		a.Sums = append(a.Sums, sums[:]...)
 	}
 	for _, h := range q.held {

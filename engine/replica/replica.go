@@ -25,10 +25,10 @@ const (
 
 // Options shape a replica. A field that is zero has its default.
 type Options struct {
-	// Ordered keeps the keys in a B-tree, so that iteration is in key order and cheap from any key; otherwise they are in a hash map.
-	// Default false. It costs about twice the time of a read or write.
+	// Ordered keeps the keys in a B-tree too, so that iteration in key order is cheap from any key.
+	// Default false. It costs a second copy of each key, and time when one comes or goes.
 	Ordered bool
-	// MaxDotKeys bounds the log of mutations that are not yet known to be everywhere, in entries of about 150 bytes. Default 65536. Past it the
+	// MaxDotKeys bounds the log of mutations that are not yet known to be everywhere, in entries of about 130 bytes. Default 65536. Past it the
 	// oldest go, and a peer that lacks one of those must take everything. If the nodes that have such a mutation then die before any peer took
 	// everything, peers can differ under equal clocks; Sum shows it, and a full transfer each way mends it.
 	MaxDotKeys int
@@ -47,11 +47,11 @@ type Replica struct {
 	options Options
 
 	clock  clock.Clock
+	strays strays
 	hybrid clock.Hybrid
 	hash   *uint64 // the clock's hash; nil when the clock changed since
 
 	objects   store
-	places    places
 	intake    *Intake // the transfer that is under way here, or nil
 	live      int     // keys with a value
 	bytes     int64   // size of those keys and their values
@@ -59,8 +59,8 @@ type Replica struct {
 	conflicts btree.Set[string]
 	contested int // keys with two or more values
 	endings   endings
-	scratch   []byte
-	aged      btree.Set[string] // those of the keys with pasts to which no trail leads any more
+	scratch   scratch
+	aged      *btree.BTreeG[placed] // the keys with pasts to which no trail leads any more; nil for none
 	sweep     sweep
 	forgotten *Past // stands for all pasts that are not remembered
 	newborn   *Past // stands for those of versions that have overwritten nothing
@@ -68,7 +68,7 @@ type Replica struct {
 	trails    trails
 	known     []clock.Actor // the known members, as of the last collection; nil before the first
 
-	waits   map[clock.Actor]*btree.BTreeG[wait]
+	waits   waits
 	writers map[clock.Actor]int                 // how many versions are here of each actor
 	sealed  map[clock.Actor]clock.Entry         // dead actors and those of their mutations that count
 	sealing map[clock.Actor]struct{}            // those of sealed whose entries are not closed yet
@@ -87,19 +87,22 @@ type Replica struct {
 	began    *clock.Clock        // what was known when the replica was restored, until all members have that
 }
 
+// scratch is room for the sole versions of a key before and after one change.
+type scratch struct {
+	old, next [1]Version
+}
+
 // New returns an empty replica at the incarnation self, which must not be the zero Actor.
 func New(self clock.Actor, o Options) *Replica {
 	if self.IsZero() {
 		panic("replica: self is the zero actor")
 	}
 	o = o.withDefaults()
-	return &Replica{
+	r := &Replica{
 		self:      self,
 		options:   o,
 		forgotten: &Past{},
 		newborn:   &Past{first: true},
-		objects:   newStore(o.Ordered),
-		waits:     map[clock.Actor]*btree.BTreeG[wait]{},
 		writers:   map[clock.Actor]int{},
 		sealed:    map[clock.Actor]clock.Entry{},
 		sealing:   map[clock.Actor]struct{}{},
@@ -108,6 +111,11 @@ func New(self clock.Actor, o Options) *Replica {
 		dots:      newDotKeys(o.MaxDotKeys),
 		marks:     map[clock.Actor]*clock.Clock{},
 	}
+	r.objects.forgotten, r.objects.newborn = r.forgotten, r.newborn
+	if o.Ordered {
+		r.objects.order = &order{}
+	}
+	return r
 }
 
 func (o Options) withDefaults() Options {
@@ -210,15 +218,49 @@ func (r *Replica) Get(key string) []Version {
 	return e.Versions
 }
 
+// Sole returns the version of a key that has exactly one, which may be a delete or have expired.
+// Unlike Get it allocates nothing.
+func (r *Replica) Sole(key string) (v Version, ok bool) {
+	c := r.objects.places.find(placedOf(key))
+	ok = c != nil && r.objects.sole(c, &v)
+	return v, ok
+}
+
 // Context returns everything that this replica knows of the key, as a new map: what a write must name to replace what Get returns.
 func (r *Replica) Context(key string) clock.Context {
-	e, _ := r.objects.get(key)
-	return r.filled(e.Object)
+	return r.filled(Object{Context: r.storedContext(key)})
+}
+
+// AppendContext appends Context to dst, as the last dot of each actor, sorted.
+func (r *Replica) AppendContext(dst []clock.Dot, key string) []clock.Dot {
+	from, stored := len(dst), r.storedContext(key)
+	for a, e := range r.clock.All() {
+		if e.Base > 0 {
+			dst = append(dst, clock.Dot{Actor: a, Counter: max(e.Base, stored[a])})
+		}
+	}
+	for a, n := range stored {
+		if r.clock.Base(a) == 0 {
+			dst = append(dst, clock.Dot{Actor: a, Counter: n})
+		}
+	}
+	slices.SortFunc(dst[from:], clock.Dot.Compare)
+	return dst
+}
+
+func (r *Replica) storedContext(key string) clock.Context {
+	if r.waits.keys == 0 {
+		return nil
+	}
+	return r.objects.context(r.objects.places.find(placedOf(key)))
 }
 
 // All yields every key that has a value, with its versions: in key order when the replica is ordered, in no order otherwise. The replica must not be changed
 // during the iteration.
 func (r *Replica) All() iter.Seq2[string, []Version] {
+	if r.options.Ordered {
+		return r.Ascend("")
+	}
 	return living(r.objects.all())
 }
 
@@ -279,12 +321,6 @@ func living(entries iter.Seq2[string, entry]) iter.Seq2[string, []Version] {
 
 // having returns the keys that have a version for which is is true, deletes included, sorted.
 func (r *Replica) having(is func(Version) bool) []string {
-	var keys []string
-	for key, e := range r.objects.all() {
-		if slices.ContainsFunc(e.Versions, is) {
-			keys = append(keys, key)
-		}
-	}
-	slices.Sort(keys)
-	return keys
+	var room [1]Version
+	return r.objects.keysWhere(func(c *cell) bool { return slices.ContainsFunc(r.objects.versions(c, &room), is) })
 }

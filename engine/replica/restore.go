@@ -27,9 +27,9 @@ func (r *Replica) Restore(w Write) (Written, error) {
 	for _, v := range missing {
 		done.Dot = r.mint(w.Key)
 		next.Versions = withVersion(next.Versions, Version{Dot: done.Dot, Stamp: v.Stamp, Value: v.Value, Deleted: v.Deleted, Ends: v.Ends, Past: past})
-		r.outbox.wrote(w.Key, done.Dot, false)
+		r.outbox.wrote(old.at, done.Dot, false)
 	}
-	r.swap(w.Key, old, next)
+	r.swap(old, next)
 	done.Versions = next.Versions
 	return done, nil
 }

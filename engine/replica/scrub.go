@@ -1,12 +1,10 @@
 package replica
 
-import "slices"
+import "strings"
 
 // Scrub is one pass of a replica's audit of itself, some keys at a time. The zero Scrub is about to begin; it belongs to one replica.
 type Scrub struct {
-	next    uint64 // place of the first key that was not looked at
-	leaf    []placed
-	scratch []byte
+	next uint64 // place of the first key that was not looked at
 }
 
 // Scrubbed is what one turn of a Scrub has found.
@@ -25,46 +23,19 @@ type Scrubbed struct {
 // side, each with its own Scrub. Keys that are written during the pass are looked at, or not.
 func (r *Replica) Scrub(s *Scrub, maxKeys int, maxBytes int64) Scrubbed {
 	var out Scrubbed
-	out.Done = r.places.leaves(span{}, s.next, func(leaf *places) bool {
-		s.leaf = append(s.leaf[:0], leaf.keys...)
-		slices.SortFunc(s.leaf, placed.compare)
-		for _, k := range s.leaf {
-			if k.place < s.next {
-				continue
-			}
-			s.next = k.place
-			if out.Keys > 0 && (out.Keys >= maxKeys || out.Bytes >= maxBytes) {
-				return false
-			}
-			r.scrubKey(s, k.key, &out)
+	var room [1]Version
+	out.Done = r.objects.places.ascend(s.next, func(k slot) bool {
+		s.next = k.place
+		if out.Keys > 0 && (out.Keys >= maxKeys || out.Bytes >= maxBytes) {
+			return false
 		}
+		key, vs := k.key(), r.objects.versions(k.cell, &room)
+		if fingerprint(key, vs) != k.sum {
+			out.Broken = append(out.Broken, strings.Clone(key))
+		}
+		out.Keys++
+		out.Bytes += size(key, vs)
 		return true
 	})
 	return out
-}
-
-func (r *Replica) scrubKey(s *Scrub, key string, out *Scrubbed) {
-	e, _ := r.objects.get(key)
-	var actual sum128
-	if actual, s.scratch = fingerprint(s.scratch, key, e.Versions); actual != e.sum {
-		out.Broken = append(out.Broken, key)
-	}
-	out.Keys++
-	out.Bytes += size(key, e.Versions)
-}
-
-// leaves yields the leaves of s, the span of p, that may have keys from a place on, in order.
-func (p *places) leaves(s span, from uint64, yield func(*places) bool) bool {
-	switch {
-	case p == nil || s.hi() < from:
-		return true
-	case p.nodes == nil:
-		return yield(p)
-	}
-	for i, next := range p.nodes {
-		if !next.leaves(s.part(i), from, yield) {
-			return false
-		}
-	}
-	return true
 }

@@ -114,9 +114,9 @@ func (r *Replica) mutateAgain(key string, givenUp func(clock.Dot) bool) []clock.
 	if len(dots) == 0 {
 		dots = append(dots, r.mint(key))
 	}
-	r.swap(key, old, next)
+	r.swap(old, next)
 	for _, d := range dots {
-		r.outbox.wrote(key, d, false)
+		r.outbox.wrote(old.at, d, false)
 	}
 	return dots
 }
@@ -141,6 +141,9 @@ func (r *Replica) removeAgain(key string, theirs []Version) {
 
 // closeSealed closes the entries of dead actors that the clock covers by now.
 func (r *Replica) closeSealed() {
+	if len(r.sealing) == 0 { // every delta asks, and to begin a walk costs more
+		return
+	}
 	for a := range r.sealing {
 		r.closeCovered(a)
 	}
@@ -249,7 +252,6 @@ func (r *Replica) Retire(a clock.Actor) (changed []string) {
 	delete(r.sealing, a)
 	r.clockChanged()
 	r.dropFromContexts(a)
-	delete(r.waits, a)
 	return changed
 }
 
@@ -259,31 +261,22 @@ func (r *Replica) purge(a clock.Actor) []string {
 	keys := r.having(isOf)
 	for _, key := range keys {
 		e, _ := r.objects.get(key)
-		r.swap(key, e, Object{Versions: slices.DeleteFunc(slices.Clone(e.Versions), isOf), Context: e.Context})
+		r.swap(e, Object{Versions: slices.DeleteFunc(slices.Clone(e.Versions), isOf), Context: e.Context})
 	}
 	return keys
 }
 
 // dropFromContexts removes the actor from all stored contexts. Each of these waits for one of its actors.
 func (r *Replica) dropFromContexts(a clock.Actor) {
-	var keys []string
-	for _, list := range r.waits {
-		list.Scan(func(w wait) bool {
-			keys = append(keys, w.key)
-			return true
-		})
-	}
-	for _, key := range keys {
-		e, ok := r.objects.get(key)
-		if _, has := e.Context[a]; !ok || !has {
-			continue
+	for _, p := range r.waits.takeAll() {
+		switch _, has := p.context[a]; {
+		case !has:
+			r.waits.list(p)
+		case len(p.context) == 1:
+			r.giveContext(p, nil)
+		default:
+			r.giveContext(p, without(p.context, func(other clock.Actor) bool { return other == a }))
 		}
-		ctx := e.Context.Clone()
-		delete(ctx, a)
-		if len(ctx) == 0 {
-			ctx = nil
-		}
-		r.swap(key, e, Object{Versions: e.Versions, Context: ctx})
 	}
 }
 
@@ -314,7 +307,7 @@ func (d Delta) names(gone func(clock.Actor) bool) bool {
 		return false
 	}
 	return isIn(d.Base) || slices.ContainsFunc(d.Objects, func(p Packed) bool {
-		return isIn(p.Object.Context) ||
+		return len(p.Object.Context) > 0 && isIn(p.Object.Context) ||
 			slices.ContainsFunc(p.Object.Versions, func(v Version) bool { return gone(v.Dot.Actor) }) ||
 			slices.ContainsFunc(p.Dots, func(d clock.Dot) bool { return gone(d.Actor) })
 	})

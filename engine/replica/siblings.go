@@ -27,7 +27,7 @@ func (r *Replica) fork(w Write, old entry, kept []Version) Written {
 		}
 		return done
 	}
-	stamp := r.stamp(w, old, nil)
+	stamp := r.stamp(&w, &old, nil)
 	past := r.pastOfFork(w, stamp)
 	next := Object{Versions: kept, Context: r.stripped(old.Context, w.Context)}
 	done := Written{New: true, Previous: old.Versions}
@@ -35,9 +35,9 @@ func (r *Replica) fork(w Write, old entry, kept []Version) Written {
 		stamp = r.hybrid.Next(w.Now, stamp)
 		done.Dot = r.mint(w.Key)
 		next.Versions = withVersion(next.Versions, Version{Dot: done.Dot, Stamp: stamp, Value: s.Value, Deleted: s.Deleted, Ends: s.Ends, Past: past})
-		r.outbox.wrote(w.Key, done.Dot, false)
+		r.outbox.wrote(old.at, done.Dot, false)
 	}
-	r.swap(w.Key, old, next)
+	r.swap(old, next)
 	done.Versions, done.Context = next.Versions, r.filled(next)
 	return done
 }
@@ -51,13 +51,13 @@ func (r *Replica) pastOfFork(w Write, stamp clock.Timestamp) *Past {
 		return nil
 	}
 	base := Version{Dot: r.mint(w.Key), Stamp: stamp, Value: w.Fork.Base.Value, Deleted: w.Fork.Base.Deleted}
-	r.outbox.wrote(w.Key, base.Dot, false)
-	return r.pastOf(Write{Key: w.Key}, entry{Object: Object{Versions: []Version{base}}}, nil)
+	r.outbox.wrote(placedOf(w.Key), base.Dot, false)
+	return r.pastOf(&Write{Key: w.Key}, &entry{Object: Object{Versions: []Version{base}}}, nil)
 }
 
 // alreadyForked reports whether the siblings are there, and nothing else. Where no base is given it may be any.
 func (r *Replica) alreadyForked(w Write, old entry, kept []Version) bool {
-	if len(kept) > 0 || !old.Context.CoversAll(r.stripped(w.Context)) || !slices.EqualFunc(Canonical(old.Versions), w.Fork.Siblings, Version.Equals) {
+	if len(kept) > 0 || r.bringsNews(&w, &old) || !slices.EqualFunc(Canonical(old.Versions), w.Fork.Siblings, Version.Equals) {
 		return false
 	}
 	base := Base(old.Versions)

@@ -24,8 +24,13 @@ func (r *Replica) WitnessDots(member clock.Actor, dots []clock.Dot) {
 		return
 	}
 	mark := r.mark(member)
-	for _, d := range dots {
-		mark.Add(d)
+	for len(dots) > 0 {
+		first, n := dots[0], 1
+		for n < len(dots) && dots[n] == (clock.Dot{Actor: first.Actor, Counter: first.Counter + uint64(n)}) {
+			n++
+		}
+		mark.AddRange(first.Actor, first.Counter, dots[n-1].Counter)
+		dots = dots[n:]
 	}
 }
 
@@ -86,7 +91,7 @@ func (r *Replica) ForgetMembers() {
 // While nothing is known of one member, nothing is dropped. It costs the number of actors and of what is dropped.
 func (r *Replica) Collect(known []clock.Actor) int {
 	r.know(known)
-	marks := make([]*clock.Clock, 0, len(known))
+	marks := make([]*clock.Clock, 0, looseKeys)
 	for _, member := range known {
 		if member == r.self {
 			continue
@@ -98,8 +103,11 @@ func (r *Replica) Collect(known []clock.Actor) int {
 		marks = append(marks, mark)
 	}
 	dropped := 0
-	for a := range r.dots.actors {
-		for _, iv := range r.everywhere(a, marks).Intervals() {
+	for i := len(r.dots.runs) - 1; i >= 0; i-- { // from the end, since a run goes with its last record
+		a := r.dots.runs[i].actor
+		stable := r.everywhere(a, marks)
+		dropped += r.dots.drop(a, clock.Interval{Lo: 1, Hi: stable.Base})
+		for _, iv := range stable.Ext {
 			dropped += r.dots.drop(a, iv)
 		}
 	}

@@ -3,64 +3,116 @@ package replica
 import (
 	"iter"
 	"slices"
+	"strings"
 
 	"github.com/tidwall/btree"
 )
 
-// entry is what is stored of one key. Invariant: it has versions or a context, and the context is stripped.
+// entry is what is stored of one key, as it was read from its cell or is to be written there.
+// Invariant of a stored one: it has versions or a context, and the context is stripped.
 type entry struct {
 	Object
-	sum sum128 // the key's share of the audit sum
+
+	sum  sum128 // the key's share of the audit sum
+	at   placed
+	cell *cell // that it was read from; nil for none
+	// isLent says that the value of the sole version is somebody else's, and must be copied.
+	isLent bool
 }
 
 // isEmpty reports whether nothing is known of the key but what the clock says.
-func (e entry) isEmpty() bool {
+func (e *entry) isEmpty() bool {
 	return len(e.Versions) == 0 && len(e.Context) == 0
 }
 
-// store is the index of the entries by key.
-type store interface {
-	get(key string) (entry, bool)
-	set(key string, e entry)
-	remove(key string)
-	len() int
-	all() iter.Seq2[string, entry]
-	ascend(from string) iter.Seq2[string, entry]
+// store is the entries of a replica. One index, that by place, serves reads, repair and the audit.
+type store struct {
+	cells
+
+	places places
+	order  *order // nil unless the replica is ordered
 }
 
-func newStore(ordered bool) store {
-	if ordered {
-		return &treeStore{}
+func (s *store) len() int { return s.places.count }
+
+// get returns the entry of a key, and whether there is one. Its versions may be kept.
+func (s *store) get(key string) (entry, bool) {
+	e := s.load(placedOf(key), nil)
+	return e, e.cell != nil
+}
+
+// load is get with room for a sole version.
+func (s *store) load(at placed, room *[1]Version) entry { return s.read(at, s.places.find(at), room) }
+
+// read returns the entry in a cell, which may be nil.
+func (s *store) read(at placed, c *cell, room *[1]Version) entry {
+	if c == nil {
+		return entry{at: at}
 	}
-	return &hashStore{}
+	return entry{Object: Object{Versions: s.versions(c, room), Context: s.context(c)}, sum: c.sum, at: at, cell: c}
 }
 
-// hashStore keeps the entries in a map.
-type hashStore struct {
-	keyed[entry]
+// put stores e in place of old, whose sum is the one that the index has counted. It keeps no slice
+// of fewer than two versions.
+func (s *store) put(old, e *entry) {
+	switch {
+	case old.cell == nil && e.isEmpty():
+	case old.cell == nil:
+		s.places.put(slot{e.at.place, s.replace(nil, e)}, s.actual)
+		s.order.add(e.at.key)
+	case e.isEmpty():
+		s.places.remove(old.at, old.sum[1])
+		s.release(old.cell)
+		s.order.remove(old.at.key)
+	default:
+		s.places.change(old.at, s.replace(old.cell, e), e.sum[1]-old.sum[1])
+	}
 }
 
-func (s *hashStore) ascend(from string) iter.Seq2[string, entry] {
+// actual computes the low half of a cell's fingerprint anew.
+func (s *store) actual(c *cell) uint64 { return fingerprint(c.key(), s.versions(c, nil))[1] }
+
+// all yields the entries by place.
+func (s *store) all() iter.Seq2[string, entry] {
 	return func(yield func(string, entry) bool) {
-		var keys []string
-		for key := range s.all() {
-			if key >= from {
-				keys = append(keys, key)
-			}
-		}
-		slices.Sort(keys)
-		for _, key := range keys {
-			if e, _ := s.get(key); !yield(key, e) {
-				return
-			}
-		}
+		var rooms slab[[1]Version]
+		s.places.each(func(k slot) bool { return yield(k.key(), s.read(k.placed(), k.cell, rooms.one())) })
 	}
 }
 
-// treeStore keeps the entries in a B-tree.
-type treeStore struct {
-	tree btree.Map[string, entry]
-	peak int // the most entries since the tree was made
+// ascend yields the entries from a key on, in key order.
+func (s *store) ascend(from string) iter.Seq2[string, entry] {
+	return func(yield func(string, entry) bool) {
+		var rooms slab[[1]Version]
+		s.ascendKeys(from, func(key string) bool { return yield(key, s.load(placedOf(key), rooms.one())) })
+	}
+}
+
+func (s *store) ascendKeys(from string, yield func(string) bool) {
+	if s.order != nil {
+		s.order.keys.Ascend(from, yield)
+		return
+	}
+	keys := s.keysWhere(func(c *cell) bool { return c.key() >= from })
+	slices.Values(keys)(yield)
+}
+
+// keysWhere returns copies of the keys of some cells, sorted.
+func (s *store) keysWhere(is func(*cell) bool) (keys []string) {
+	s.places.each(func(k slot) bool {
+		if is(k.cell) {
+			keys = append(keys, strings.Clone(k.key()))
+		}
+		return true
+	})
+	slices.Sort(keys)
+	return keys
+}
+
+// order is the keys of a replica in their own order. The nil order keeps nothing.
+type order struct {
+	keys btree.Set[string]
+	peak int // the most keys since the tree was made
 }
 
 const (
@@ -69,28 +121,23 @@ const (
 	tightTree = 16
 )
 
-func (s *treeStore) get(key string) (entry, bool)  { return s.tree.Get(key) }
-func (s *treeStore) len() int                      { return s.tree.Len() }
-func (s *treeStore) all() iter.Seq2[string, entry] { return s.tree.Scan }
-
-func (s *treeStore) set(key string, e entry) {
-	s.tree.Set(key, e)
-	s.peak = max(s.peak, s.tree.Len())
+func (o *order) add(key string) {
+	if o != nil {
+		o.keys.Insert(key)
+		o.peak = max(o.peak, o.keys.Len())
+	}
 }
 
-func (s *treeStore) remove(key string) {
-	s.tree.Delete(key)
-	if s.peak < looseTree || s.tree.Len() > tightTree {
+func (o *order) remove(key string) {
+	if o == nil {
 		return
 	}
-	loose := s.tree
-	s.tree, s.peak = btree.Map[string, entry]{}, 0
-	loose.Scan(func(key string, e entry) bool {
-		s.set(key, e)
-		return true
-	})
-}
-
-func (s *treeStore) ascend(from string) iter.Seq2[string, entry] {
-	return func(yield func(string, entry) bool) { s.tree.Ascend(from, yield) }
+	if o.keys.Delete(key); o.peak < looseTree || o.keys.Len() > tightTree {
+		return
+	}
+	left := o.keys.Keys()
+	*o = order{}
+	for _, key := range left {
+		o.add(key)
+	}
 }

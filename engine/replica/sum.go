@@ -11,17 +11,12 @@ import (
 type sum128 [2]uint64
 
 // fingerprint returns the key's share of the audit sum, 0 for a key without versions.
-func (r *Replica) fingerprint(key string, vs []Version) (sum sum128) {
-	sum, r.scratch = fingerprint(r.scratch, key, vs)
-	return sum
-}
-
-// fingerprint computes a fingerprint in scratch, and returns the room for the next.
-func fingerprint(scratch []byte, key string, vs []Version) (sum128, []byte) {
+func fingerprint(key string, vs []Version) sum128 {
 	if len(vs) == 0 {
-		return sum128{}, scratch
+		return sum128{}
 	}
-	b := binary.AppendUvarint(scratch[:0], uint64(len(key)))
+	var room [256]byte
+	b := binary.AppendUvarint(room[:0], uint64(len(key)))
 	b = append(b, key...)
 	for _, v := range vs {
 		id, value := v.Dot.Actor.Bytes(), xxh3.Hash128(v.Value)
@@ -38,7 +33,7 @@ func fingerprint(scratch []byte, key string, vs []Version) (sum128, []byte) {
 		}
 	}
 	h := xxh3.Hash128(b)
-	return sum128{h.Hi, h.Lo}, b
+	return sum128{h.Hi, h.Lo}
 }
 
 func (s sum128) plus(t sum128) sum128 {

@@ -2,67 +2,54 @@ package replica
 
 // swap stores next in place of old for the key: the only door through which what is known of a key changes, but for what the audit mends, which
 // shares store with it. next must be stripped. It returns whether the versions changed, other than from deletes alone to none or to others.
-func (r *Replica) swap(key string, old entry, next Object) bool {
-	e := entry{Object: next, sum: old.sum}
-	changed := !sameDots(old.Versions, next.Versions)
-	if changed {
-		r.follow(key, old.Versions, next.Versions)
-		e.sum = r.fingerprint(key, next.Versions)
+func (r *Replica) swap(old entry, next Object) bool { return r.swapEntry(&old, &entry{Object: next}) }
+
+// swapEntry is swap for an object whose value may be lent.
+func (r *Replica) swapEntry(old, e *entry) bool {
+	changed := !sameDots(old.Versions, e.Versions)
+	if e.sum = old.sum; changed {
+		r.follow(old.at, old.Versions, e.Versions)
+		e.sum = fingerprint(old.at.key, e.Versions)
 	}
-	r.store(key, old, e)
-	isShown := changed && (!IsAbsent(old.Versions) || !IsAbsent(next.Versions))
-	r.telling.swapped(key, isShown)
+	r.store(old, e)
+	isShown := changed && (!IsAbsent(old.Versions) || !IsAbsent(e.Versions))
+	r.telling.swapped(old.at.key, isShown)
 	return isShown
 }
 
-// store puts e in place of old, and keeps the counts, the audit sum, the set of conflicts, the waiting list and the index by place.
-func (r *Replica) store(key string, old, e entry) {
-	if old.sum != e.sum {
-		old.sum = r.summed(key, old)
+// store puts e in place of old, and keeps the counts, the audit sum, the set of conflicts, the waiting
+// list, and what a transfer remembers of a key before it changes.
+func (r *Replica) store(was, e *entry) {
+	old, key := *was, was.at.key
+	if e.at = old.at; old.sum != e.sum {
+		old.sum = r.summed(was)
 		r.sum = r.sum.minus(old.sum).plus(e.sum)
 		r.count(key, old.Versions, e.Versions)
 	}
-	r.age(key, old.Versions, e.Versions)
-	r.await(key, e.Context)
-	r.place(key, old, e)
+	r.age(old.at, old.Versions, e.Versions)
+	if r.intake != nil && old.sum != e.sum {
+		r.intake.touch(key, old.Versions)
+	}
 	if r.unkept != nil {
 		r.unkept[key] = struct{}{}
 	}
-	if e.isEmpty() {
-		r.objects.remove(key)
-	} else {
-		r.objects.set(key, e)
-	}
+	r.objects.put(&old, e)
+	r.waits.move(old.at.place, old.Context, e.Context)
 }
 
 // summed returns the fingerprint of a key that is in the sums. It is the one that is stored with it, unless memory broke: of the versions, the stored
-// fingerprint and the index by place, two agree.
-func (r *Replica) summed(key string, e entry) sum128 {
-	if actual := r.fingerprint(key, e.Versions); actual != e.sum && actual[1] == r.share(key) {
+// fingerprint and the sum of its leaf in the index by place, two agree.
+func (r *Replica) summed(e *entry) sum128 {
+	if actual := fingerprint(e.at.key, e.Versions); actual != e.sum && actual[1] == r.share(e) {
 		return actual
 	}
 	return e.sum
 }
 
-// share returns what the index by place has of a key that is there: the low half of its fingerprint.
-func (r *Replica) share(key string) uint64 {
-	leaf := r.places.down(span{lo: placeOf(key), bits: 64})
-	return leaf.keys[leaf.index(key)].sum
-}
-
-// place keeps the index by place, and what a transfer remembers of a key before it changes.
-func (r *Replica) place(key string, old, e entry) {
-	switch {
-	case old.isEmpty() && !e.isEmpty():
-		r.places.put(placed{placeOf(key), e.sum[1], key})
-	case !old.isEmpty() && e.isEmpty():
-		r.places.remove(key, old.sum[1])
-	case old.sum != e.sum:
-		r.places.change(key, old.sum[1], e.sum[1])
-	}
-	if r.intake != nil && old.sum != e.sum {
-		r.intake.touch(key, old.Versions)
-	}
+// share returns what the index by place has counted for a key: the low half of its fingerprint.
+func (r *Replica) share(e *entry) uint64 {
+	leaf, _ := r.objects.places.leaf(e.at.place)
+	return e.sum[1] + leaf.excess()
 }
 
 func sameDots(a, b []Version) bool {

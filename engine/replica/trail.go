@@ -34,7 +34,7 @@ const (
 type queued struct {
 	since clock.Timestamp
 	id    uint64
-	key   string
+	key   placed
 }
 
 func (q queued) isBefore(other queued) bool {
@@ -50,7 +50,7 @@ type trails struct {
 }
 
 // begin puts a trail of the key into the queue.
-func (ts *trails) begin(key string, t *trail) {
+func (ts *trails) begin(key placed, t *trail) {
 	if ts.queue == nil {
 		ts.queue = btree.NewBTreeGOptions(queued.isBefore, btree.Options{NoLocks: true})
 	}
@@ -60,7 +60,7 @@ func (ts *trails) begin(key string, t *trail) {
 		ts.weigh(t, trailBytes)
 	}
 	t.since = t.steps[0].left
-	ts.queue.Set(queued{t.since, t.id, key})
+	ts.queue.Load(queued{t.since, t.id, key})
 }
 
 // end takes the trail of a past out of the queue.
@@ -113,7 +113,7 @@ func (ts *trails) cut(t *trail, n int) {
 }
 
 // follow lays the trails to the versions that have come in place of old, and ends those to the versions that have gone.
-func (r *Replica) follow(key string, old, next []Version) {
+func (r *Replica) follow(key placed, old, next []Version) {
 	for _, v := range next {
 		if len(v.Past.list()) > 0 && v.Past.trail == nil && !hasDot(old, v.Dot) {
 			r.lead(key, v.Past, old, next)
@@ -127,7 +127,7 @@ func (r *Replica) follow(key string, old, next []Version) {
 }
 
 // lead lays the trail to a version with the past p.
-func (r *Replica) lead(key string, p *Past, old, next []Version) {
+func (r *Replica) lead(key placed, p *Past, old, next []Version) {
 	gone := old
 	if len(next) > 1 {
 		gone = slices.DeleteFunc(slices.Clone(old), func(v Version) bool { return hasDot(next, v.Dot) })
@@ -152,12 +152,12 @@ func (r *Replica) lead(key string, p *Past, old, next []Version) {
 // strange returns the mutations that come with an object, are not known yet, and are not among its versions that stay. Mostly there are none.
 func (r *Replica) strange(p Packed, stay []Version) (out []clock.Dot) {
 	for _, v := range p.Object.Versions {
-		if !hasDot(stay, v.Dot) && !r.clock.Has(v.Dot) {
+		if !hasDot(stay, v.Dot) && !r.has(v.Dot) {
 			out = append(out, v.Dot)
 		}
 	}
 	for _, d := range p.Dots {
-		if !r.clock.Has(d) {
+		if !r.has(d) {
 			out = append(out, d)
 		}
 	}
@@ -165,11 +165,11 @@ func (r *Replica) strange(p Packed, stay []Version) (out []clock.Dot) {
 }
 
 // loseTrails forgets the trails of a key if mutations that were replaced before they came here are not on them: nobody here knows where they belong.
-func (r *Replica) loseTrails(key string, strange []clock.Dot) {
+func (r *Replica) loseTrails(key placed, strange []clock.Dot) {
 	if len(strange) == 0 {
 		return
 	}
-	e, _ := r.objects.get(key)
+	e := r.objects.load(key, nil)
 	for _, v := range e.Versions {
 		isMissing := func(d clock.Dot) bool {
 			return !slices.ContainsFunc(v.Past.trail.steps, func(s step) bool { return s.Dot == d })
@@ -194,7 +194,7 @@ func (p *Past) since(v Version) []elder {
 }
 
 // prolong lets the trail to a version that has gone, whose past is given, lead on to its successor with the past p.
-func (r *Replica) prolong(key string, p, gone *Past, rest []elder) {
+func (r *Replica) prolong(key placed, p, gone *Past, rest []elder) {
 	t := gone.handOver()
 	t.isLoose = t.isLoose || p.isGlimpse()
 	r.trails.add(t, rest...)

@@ -36,7 +36,7 @@ const (
 //
 // A span is a byte for the number of its bits, and its first bits. A key is its bytes and the dots of its versions, as those of a Delta.
 func (q Question) AppendBinary(b []byte) []byte {
-	e := encoder{b: append(b, wireVersion, byte(q.Stage)), index: map[clock.Actor]uint64{}}
+	e := encoder{b: append(b, wireVersion, byte(q.Stage))}
 	switch q.Stage {
 	case StageLog:
 		e.actor(q.Dot.Actor)
@@ -60,14 +60,10 @@ func (q Question) AppendBinary(b []byte) []byte {
 func (e *encoder) held(held []heldDots) {
 	for _, h := range held {
 		for _, d := range h.dots {
-			e.index[d.Actor] = 0
+			e.index.add(d.Actor)
 		}
 	}
-	e.uvarint(uint64(len(e.index)))
-	for i, a := range clock.SortedActors(e.index) {
-		e.index[a] = uint64(i)
-		e.actor(a)
-	}
+	e.list()
 	e.uvarint(uint64(len(held)))
 	for _, h := range held {
 		e.text(h.key)
@@ -141,7 +137,7 @@ func (e *encoder) verdicts(verdicts []bool) {
 // ParseQuestion reads what Question.AppendBinary wrote; anything else is ErrMalformed. Nothing of b is kept. What is allocated is bounded by the length
 // of b.
 func ParseQuestion(b []byte) (Question, error) {
-	d := decoder{rest: b}
+	d := decoder{rest: b, room: &Buffer{}}
 	q := d.question()
 	if d.err == nil && len(d.rest) > 0 {
 		d.fail("bytes after the end")
@@ -255,7 +251,7 @@ func (d *decoder) held() []heldDots {
 	d.actors = make([]clock.Actor, d.count(clock.ActorSize))
 	var last clock.Actor
 	for i := range d.actors {
-		last = d.nextActor(last)
+		last = d.nextActor(last, clock.Actor{})
 		d.actors[i] = last
 	}
 	n := d.count(minHeldSize)
@@ -278,7 +274,7 @@ func (d *decoder) held() []heldDots {
 // ParseAnswer reads what Answer.AppendBinary wrote; anything else is ErrMalformed. The values of the delta are parts of b. What is allocated is
 // bounded by the length of b.
 func ParseAnswer(b []byte) (*Answer, error) {
-	d := decoder{rest: b}
+	d := decoder{rest: b, room: &Buffer{}}
 	a := d.answer()
 	if d.err != nil {
 		return nil, fmt.Errorf("parse answer at byte %d of %d: %w", len(b)-len(d.rest), len(b), d.err)

@@ -1,36 +1,124 @@
 package replica
 
 import (
+	"math"
 	"reflect"
+	"slices"
 
 	"github.com/tidwall/btree"
 
 	"github.com/kvnode/kvnode/clock"
 )
 
-// wait says that the context of key can lose an actor's counter once the clock's base reaches it.
-type wait struct {
-	counter uint64
-	key     string
+// party is keys that were stored with one and the same context, as those of a delta are. It waits for
+// one actor of the context: once that is as short as it can be for now, it is enough to look again when
+// the clock's base reaches the first actor's counter. A key that has another context by then is ignored.
+type party struct {
+	context clock.Context
+	until   clock.Dot
+	id      uint64
+	places  []uint64 // of the keys
 }
 
-func waitsBefore(a, b wait) bool {
-	return a.counter < b.counter || (a.counter == b.counter && a.key < b.key)
+func (p party) isBefore(other party) bool {
+	return p.until.Counter < other.until.Counter || p.until.Counter == other.until.Counter && p.id < other.id
 }
 
-// await puts the key on the waiting list of one actor of its stored context: once a context is as short as it can be for now, it is enough to look
-// again when the first actor's turn has come. What is on a list and no longer in the context is found and ignored when its turn comes.
-func (r *Replica) await(key string, next clock.Context) {
-	if len(next) == 0 {
+// waits is the keys with a stored context. Invariant: each is in a party with that very map.
+type waits struct {
+	open   party // the latest, which is on no list yet; mostly it ends with the delta that began it
+	lists  map[clock.Actor]*btree.BTreeG[party]
+	keys   int // that have a context
+	listed int // places on the lists
+	// spare is an empty map for the next context, or nil.
+	spare clock.Context
+}
+
+// move notes that the key at a place has another context.
+func (w *waits) move(place uint64, old, next clock.Context) {
+	if isSame(old, next) {
 		return
 	}
-	a := first(next)
-	list := r.waits[a]
-	if list == nil {
-		list = btree.NewBTreeGOptions(waitsBefore, btree.Options{NoLocks: true})
-		r.waits[a] = list
+	if len(next) > 0 {
+		w.join(place, next)
 	}
-	list.Set(wait{next[a], key})
+	if len(old) == 0 {
+		return
+	}
+	if w.keys--; w.keys == 0 {
+		w.lists, w.listed, w.open = nil, 0, party{id: w.open.id, places: emptied(w.open.places)}
+	}
+}
+
+func (w *waits) join(place uint64, ctx clock.Context) {
+	if !isSame(w.open.context, ctx) {
+		w.close()
+		a := first(ctx)
+		w.open.context, w.open.until = ctx, clock.Dot{Actor: a, Counter: ctx[a]}
+	}
+	w.open.places = append(w.open.places, place)
+	w.keys++
+}
+
+// takeOpen takes the open party out.
+func (w *waits) takeOpen() (p party) {
+	p, w.open = w.open, party{id: w.open.id + 1}
+	return p
+}
+
+// close puts the open party on its list.
+func (w *waits) close() {
+	if len(w.open.places) > 0 {
+		w.list(w.takeOpen())
+	}
+}
+
+func (w *waits) list(p party) {
+	if len(p.places) == 0 {
+		return
+	}
+	if w.lists == nil {
+		w.lists = map[clock.Actor]*btree.BTreeG[party]{}
+	}
+	if w.lists[p.until.Actor] == nil {
+		w.lists[p.until.Actor] = btree.NewBTreeGOptions(party.isBefore, btree.Options{NoLocks: true})
+	}
+	w.lists[p.until.Actor].Set(p)
+	w.listed += len(p.places)
+}
+
+// next takes out the first party that waits for an actor, if a base is enough for it.
+func (w *waits) next(a clock.Actor, base uint64) (p party, ok bool) {
+	list := w.lists[a]
+	if list == nil {
+		return p, false
+	}
+	if p, _ = list.Min(); p.until.Counter > base {
+		return p, false
+	}
+	if list.PopMin(); list.Len() == 0 {
+		delete(w.lists, a)
+	}
+	w.listed -= len(p.places)
+	return p, true
+}
+
+// recycle makes the context of the delta that was just taken the spare one, if no key has it.
+func (w *waits) recycle(ctx clock.Context) {
+	if w.spare = nil; w.keys == 0 && len(ctx) <= looseKeys {
+		clear(ctx)
+		w.spare = ctx
+	}
+}
+
+// takeAll takes all parties out.
+func (w *waits) takeAll() (all []party) {
+	w.close()
+	for _, a := range clock.SortedActors(w.lists) {
+		all = append(all, w.lists[a].Items()...)
+	}
+	w.lists, w.listed = nil, 0
+	return all
 }
 
 // first returns the least actor of the context.
@@ -62,52 +150,76 @@ func (r *Replica) advance() {
 
 // tidy strips up to limit contexts and returns how many more it might have stripped.
 func (r *Replica) tidy(limit int) (left int) {
+	w := &r.waits
 	left = limit
-	var last shrunk
-	for _, a := range clock.SortedActors(r.waits) { // in a fixed order, since the limit may end it anywhere
-		list, base := r.waits[a], r.clock.Base(a)
-		for least, ok := list.Min(); ok && least.counter <= base && left > 0; least, ok = list.Min() {
-			list.PopMin()
-			r.restrip(least.key, &last)
-			left--
-		}
-		if list.Len() == 0 {
-			delete(r.waits, a)
-		}
+	if until := w.open.until; len(w.open.places) > 0 && until.Counter <= r.clock.Base(until.Actor) {
+		left -= r.restrip(w.takeOpen(), left)
 	}
+	for _, a := range clock.SortedActors(w.lists) { // in a fixed order, since the limit may end it anywhere
+		left = r.restripUntil(a, r.clock.Base(a), left)
+	}
+	r.weed()
 	return left
+}
+
+// weed takes keys out of the parties that they have left, once these are most: behind a gap that stays
+// open, a key joins one with each change.
+func (r *Replica) weed() {
+	if r.waits.listed <= 2*r.waits.keys+looseKeys {
+		return
+	}
+	for _, p := range r.waits.takeAll() {
+		p.places = slices.DeleteFunc(p.places, func(place uint64) bool { return r.member(p.context, place) == nil })
+		p.places = slices.Clone(p.places)
+		r.waits.list(p)
+	}
+}
+
+// member returns a cell at a place that has this very context, nil for none.
+func (r *Replica) member(ctx clock.Context, place uint64) *cell {
+	return r.objects.places.findWhere(place, func(c *cell) bool { return isSame(ctx, r.objects.context(c)) })
 }
 
 // dropWaits strips every context that waits for the actor, whose base has reached its end.
 func (r *Replica) dropWaits(a clock.Actor) {
-	list := r.waits[a]
-	if list == nil {
-		return
-	}
-	delete(r.waits, a)
-	var last shrunk
-	list.Scan(func(w wait) bool {
-		r.restrip(w.key, &last)
-		return true
-	})
+	r.waits.close()
+	r.restripUntil(a, math.MaxUint64, math.MaxInt)
 }
 
-// shrunk is the context that was stripped last, and what became of it: many keys share one.
-type shrunk struct {
-	from, to clock.Context
+// restripUntil is tidy for the parties that wait for an actor to reach a base.
+func (r *Replica) restripUntil(a clock.Actor, base uint64, left int) int {
+	for left > 0 {
+		p, ok := r.waits.next(a, base)
+		if !ok {
+			break
+		}
+		left -= r.restrip(p, left)
+	}
+	return left
 }
 
-// restrip strips the stored context of the key again.
-func (r *Replica) restrip(key string, last *shrunk) {
-	e, ok := r.objects.get(key)
-	if !ok || len(e.Context) == 0 {
-		return
-	}
-	if !isSame(last.from, e.Context) {
-		*last = shrunk{from: e.Context, to: r.stripped(e.Context)}
-	}
-	if len(last.to) < len(e.Context) {
-		r.swap(key, e, Object{Versions: e.Versions, Context: last.to})
+// restrip strips the context of up to limit keys of a party again, and returns their number. The others
+// go back on the list.
+func (r *Replica) restrip(p party, limit int) int {
+	n, rest := min(limit, len(p.places)), p
+	p.places, rest.places = p.places[:n], p.places[n:]
+	r.waits.list(rest)
+	r.giveContext(p, r.stripped(p.context))
+	return n
+}
+
+// giveContext gives the keys of a party another context.
+func (r *Replica) giveContext(p party, ctx clock.Context) {
+	for _, place := range p.places {
+		switch c := r.member(p.context, place); {
+		case c == nil:
+		case ctx == nil && r.unkept == nil && r.objects.clearContext(c):
+			r.waits.move(place, p.context, nil)
+		default:
+			e := r.objects.read(placed{place, c.keyToKeep(c.key())}, c, &r.scratch.old)
+			r.swap(e, Object{Versions: e.Versions, Context: ctx})
+			r.scratch = scratch{}
+		}
 	}
 }
 
@@ -120,16 +232,24 @@ func isSame(a, b clock.Context) bool {
 func (r *Replica) stripped(contexts ...clock.Context) clock.Context {
 	var out clock.Context
 	for _, ctx := range contexts {
-		for a, n := range ctx {
-			n = r.credible(a, n)
-			if n <= out[a] || n <= r.clock.Base(a) {
-				continue
-			}
-			if out == nil {
-				out = clock.Context{}
-			}
-			out[a] = n
+		if len(ctx) > 0 { // to begin a walk costs more
+			out = r.joinStripped(out, ctx)
 		}
+	}
+	return out
+}
+
+// joinStripped adds to out, which may be nil, what ctx says beyond the clock.
+func (r *Replica) joinStripped(out, ctx clock.Context) clock.Context {
+	for a, n := range ctx {
+		n = r.credible(a, n)
+		if n <= out[a] || n <= r.clock.Base(a) {
+			continue
+		}
+		if out == nil {
+			out = clock.Context{}
+		}
+		out[a] = n
 	}
 	return out
 }

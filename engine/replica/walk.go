@@ -8,12 +8,12 @@ func (r *Replica) IsOrdered() bool { return r.options.Ordered }
 // Between yields the keys from one on that are less than another, in key order or against it. An
 // empty to is no bound. Keys without a value are among them. The replica must be ordered.
 func (r *Replica) Between(from, to string, reverse bool) iter.Seq[string] {
-	tree := &r.objects.(*treeStore).tree
+	tree := &r.objects.order.keys
 	return func(yield func(string) bool) {
-		down := func(key string, _ entry) bool { return key == to || key >= from && yield(key) }
+		down := func(key string) bool { return key == to || key >= from && yield(key) }
 		switch {
 		case !reverse:
-			tree.Ascend(from, func(key string, _ entry) bool { return (to == "" || key < to) && yield(key) })
+			tree.Ascend(from, func(key string) bool { return (to == "" || key < to) && yield(key) })
 		case to == "":
 			tree.Reverse(down)
 		default:
@@ -27,9 +27,9 @@ func (r *Replica) Between(from, to string, reverse bool) iter.Seq[string] {
 func (r *Replica) Behind(last string) iter.Seq[string] {
 	var from placed
 	if last != "" {
-		from = placed{place: placeOf(last), key: last}
+		from = placedOf(last)
 	}
 	return func(yield func(string) bool) {
-		r.places.ascend(from.place, func(k placed) bool { return k.compare(from) <= 0 || yield(k.key) })
+		r.objects.places.ascend(from.place, func(k slot) bool { return !from.isBefore(k.placed()) || yield(k.key()) })
 	}
 }

@@ -11,7 +11,7 @@ import (
 // Write is a local mutation of one key.
 type Write struct {
 	Key string
-	// Value becomes the property of the replica: the caller must not change it any more.
+	// Value is copied.
 	Value []byte
 	// Ends is when the value expires.
 	Ends Moment
@@ -59,48 +59,90 @@ type Written struct {
 	Context clock.Context
 }
 
+// Done is the outcome of Set.
+type Done struct {
+	// Dot and New are those of Written.
+	Dot clock.Dot
+	New bool
+	// NumPrevious is the number of versions that the key had before.
+	NumPrevious int
+}
+
 // Check returns the error that Write would return, and changes nothing.
 func (r *Replica) Check(w Write) error {
-	old, _ := r.objects.get(w.Key)
-	_, err := r.check(&w, old)
+	var room [1]Version
+	old := r.objects.load(placedOf(w.Key), &room)
+	_, err := r.check(&w, &old)
 	return err
 }
 
 // Write applies a local mutation and puts it into the outbox. Errors are ErrContextAhead, ErrConflict, ErrBehind and ErrTooManySiblings; nothing is
 // changed then.
 func (r *Replica) Write(w Write) (Written, error) {
-	old, _ := r.objects.get(w.Key)
-	kept, err := r.check(&w, old)
+	room := &scratch{}
+	old := r.objects.load(placedOf(w.Key), &room.old)
+	kept, err := r.check(&w, &old)
 	if err != nil {
 		return Written{}, fmt.Errorf("write %q: %w", w.Key, err)
 	}
 	if w.Fork != nil {
 		return r.fork(w, old, kept), nil
 	}
-	if dot, ok := r.alreadySo(w, old, kept); ok {
+	if dot, ok := r.alreadySo(&w, &old, kept); ok {
 		return Written{Dot: dot, Previous: old.Versions, Versions: old.Versions, Context: r.filled(old.Object)}, nil
+	}
+	next := entry{Object: Object{Versions: kept}}
+	dot := r.mutate(&w, &old, &next, &room.next)
+	return Written{Dot: dot, New: true, Previous: old.Versions, Versions: next.Versions, Context: r.filled(next.Object)}, nil
+}
+
+// Set is Write for a caller who needs neither versions nor a context. It copies the key too. The
+// write must not be a Fork.
+func (r *Replica) Set(w Write) (Done, error) {
+	defer func() { r.scratch = scratch{} }()
+	old := r.objects.load(placedOf(w.Key), &r.scratch.old)
+	kept, err := r.check(&w, &old)
+	if err != nil {
+		return Done{}, fmt.Errorf("write %q: %w", w.Key, err)
+	}
+	if dot, ok := r.alreadySo(&w, &old, kept); ok {
+		return Done{Dot: dot, NumPrevious: len(old.Versions)}, nil
+	}
+	old.at.key = old.cell.keyToKeep(w.Key)
+	next := entry{Object: Object{Versions: kept}}
+	return Done{Dot: r.mutate(&w, &old, &next, &r.scratch.next), New: true, NumPrevious: len(old.Versions)}, nil
+}
+
+// mutate makes the mutation of a write. next has the versions that stay, and becomes what is stored.
+func (r *Replica) mutate(w *Write, old, next *entry, room *[1]Version) clock.Dot {
+	kept := next.Versions
+	if next.isLent = len(kept) == 0; !next.isLent {
+		w.Value = bytes.Clone(w.Value)
 	}
 	past := r.pastOf(w, old, kept)
 	if past.isNewborn() && !w.Origin {
 		past = nil
 	}
 	lean := w.Context == nil || r.dots.covered(w.Key, w.Context)
-	dot := r.mint(w.Key)
-	next := Object{Versions: kept, Context: r.stripped(old.Context, w.Context)}
+	dot := r.mint(old.at.key)
+	next.Context = r.stripped(old.Context, w.Context)
 	switch {
 	case !w.Delete:
-		next.Versions = withVersion(kept, Version{Dot: dot, Stamp: r.stamp(w, old, past), Value: w.Value, Ends: w.Ends, Past: past})
+		room[0] = Version{Dot: dot, Stamp: r.stamp(w, old, past), Value: w.Value, Ends: w.Ends, Past: past}
+		next.Versions = withSole(kept, room)
 	case w.Visible:
-		next.Versions = withVersion(kept, Version{Dot: dot, Stamp: r.stamp(w, old, past), Deleted: true, Past: past})
+		room[0] = Version{Dot: dot, Stamp: r.stamp(w, old, past), Deleted: true, Past: past}
+		next.Versions = withSole(kept, room)
 	}
-	r.swap(w.Key, old, next)
-	r.outbox.wrote(w.Key, dot, lean)
-	return Written{Dot: dot, New: true, Previous: old.Versions, Versions: next.Versions, Context: r.filled(next)}, nil
+	r.swapEntry(old, next)
+	r.outbox.wrote(old.at, dot, lean)
+	r.weed()
+	return dot
 }
 
 // check returns the versions that the write leaves standing, or why it is refused. It gives the write the context of what its author has read.
-func (r *Replica) check(w *Write, old entry) ([]Version, error) {
-	if err := r.expect(w, old); err != nil {
+func (r *Replica) check(w *Write, old *entry) ([]Version, error) {
+	if err := r.expect(w, *old); err != nil {
 		return nil, err
 	}
 	if w.Context[r.self] > r.clock.Base(r.self) {
@@ -142,9 +184,9 @@ func (r *Replica) isCrowded(key string, vs []Version) bool {
 // A put changes nothing when its value is the only version, is covered, and neither expires. A delete changes nothing when no value here is covered: whatever
 // the context covers is known here, hence was removed by a mutation that travels by itself. A visible one changes nothing where there is no value:
 // beside one that it has not seen it has to stand. See lastRemoval for what a replica does not know that has just started.
-func (r *Replica) alreadySo(w Write, old entry, kept []Version) (clock.Dot, bool) {
+func (r *Replica) alreadySo(w *Write, old *entry, kept []Version) (clock.Dot, bool) {
 	switch {
-	case !old.Context.CoversAll(r.stripped(w.Context)):
+	case r.bringsNews(w, old):
 		return clock.Dot{}, false
 	case w.Delete && w.Visible && !IsAbsent(old.Versions), w.Delete && countPuts(kept) < countPuts(old.Versions):
 		return clock.Dot{}, false
@@ -159,6 +201,11 @@ func (r *Replica) alreadySo(w Write, old entry, kept []Version) (clock.Dot, bool
 	}
 }
 
+// bringsNews reports whether the writer has seen mutations of the key that may not be known here.
+func (r *Replica) bringsNews(w *Write, old *entry) bool {
+	return len(w.Context) > 0 && !old.Context.CoversAll(r.stripped(w.Context))
+}
+
 // countPuts returns the number of versions that are no deletes.
 func countPuts(vs []Version) (n int) {
 	for _, v := range vs {
@@ -170,7 +217,7 @@ func countPuts(vs []Version) (n int) {
 }
 
 // stamp returns the stamp of the write: beyond those of all versions that are here, and of the last one that its author had seen, which may have gone.
-func (r *Replica) stamp(w Write, old entry, past *Past) clock.Timestamp {
+func (r *Replica) stamp(w *Write, old *entry, past *Past) clock.Timestamp {
 	var floor clock.Timestamp
 	if elders := past.list(); len(elders) > 0 {
 		floor = elders[len(elders)-1].Stamp
@@ -181,29 +228,18 @@ func (r *Replica) stamp(w Write, old entry, past *Past) clock.Timestamp {
 	return r.hybrid.Next(w.Now, floor)
 }
 
+// withSole is withVersion that allocates nothing for a version which stands alone.
+func withSole(vs []Version, v *[1]Version) []Version {
+	if len(vs) == 0 {
+		return v[:]
+	}
+	return withVersion(vs, v[0])
+}
+
 // withVersion returns a new slice with v in its place.
 func withVersion(vs []Version, v Version) []Version {
 	out := make([]Version, 0, len(vs)+1)
 	i, _ := slices.BinarySearchFunc(vs, v.Dot, func(v Version, d clock.Dot) int { return v.Dot.Compare(d) })
 	out = append(append(out, vs[:i]...), v)
 	return append(out, vs[i:]...)
-}
-
-// mint returns the next dot of this replica, for a mutation of the key.
-func (r *Replica) mint(key string) clock.Dot {
-	d := clock.Dot{Actor: r.self, Counter: r.clock.Base(r.self) + 1}
-	r.learn(d, key)
-	return d
-}
-
-// learn puts the mutation d of the key into the clock and the log, unless the clock has it already: then it is in the log, or was and is
-// known to be everywhere.
-func (r *Replica) learn(d clock.Dot, key string) {
-	if r.clock.Has(d) {
-		return
-	}
-	r.clock.Add(d)
-	r.clockChanged()
-	r.dots.add(d, key)
-	r.telling.learn(d, r.clock)
 }

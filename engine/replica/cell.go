@@ -1,0 +1,245 @@
+package replica
+
+import (
+	"bytes"
+	"math"
+	"strings"
+	"unsafe"
+
+	"github.com/kvnode/kvnode/clock"
+)
+
+// cell is the memory of one key: the beginning of a flatCell or of a wideCell, as its flags say.
+// This file alone knows the difference. Cells are read and changed under the caller's lock; the bytes
+// of keys and values in them are handed out, and never change.
+type cell struct {
+	sum   sum128 // the key's share of the audit sum
+	flags uint8
+	// The rest is of a flat cell. Its author and its context are numbers: see cells.
+	keyLen          uint8
+	valueLen        uint16
+	author, context uint16
+}
+
+// flatCell is the usual key: one version, which remembers nothing that it has overwritten. Key, value
+// and moment of expiry follow it in one allocation, in which the garbage collector has nothing to read.
+type flatCell struct {
+	cell
+
+	counter uint64
+	stamp   clock.Timestamp
+}
+
+// wideCell is any other key.
+type wideCell struct {
+	cell
+
+	name    string
+	known   clock.Context
+	several *[]Version // nil when there is just the one
+	one     Version
+}
+
+// Flags of a cell.
+const (
+	cellDeleted uint8 = 1 << iota
+	cellNilValue
+	cellEnds
+	cellNewborn
+	cellForgotten
+	// cellWide is several bits, so that no flipped one has a value taken for pointers.
+	cellWide uint8 = 0b111 << 5
+)
+
+const (
+	flatSize = int(unsafe.Sizeof(flatCell{}))
+	// maxFlatValue bounds the value of a flat cell. Above it the allocator's rounding costs more than
+	// a wide cell does.
+	maxFlatValue = 1536
+)
+
+// wide returns the cell as a wide one, nil when it is flat or there is none.
+func (c *cell) wide() *wideCell {
+	if c == nil || c.flags&cellWide != cellWide {
+		return nil
+	}
+	return (*wideCell)(unsafe.Pointer(c))
+}
+
+func (c *cell) flat() *flatCell { return (*flatCell)(unsafe.Pointer(c)) }
+
+// tail returns n bytes of those that follow a flat cell.
+func (c *cell) tail(from, n int) []byte {
+	return unsafe.Slice((*byte)(unsafe.Pointer(c)), flatSize+from+n)[flatSize+from:]
+}
+
+func (c *cell) value() []byte { return c.tail(int(c.keyLen), int(c.valueLen)) }
+func (c *cell) ends() []byte  { return c.tail(int(c.keyLen)+int(c.valueLen), len(Moment{})) }
+
+// key returns the key. Whoever keeps that of a flat cell keeps the value in memory too.
+func (c *cell) key() string {
+	if w := c.wide(); w != nil {
+		return w.name
+	}
+	return unsafe.String(unsafe.SliceData(c.tail(0, int(c.keyLen))), c.keyLen)
+}
+
+// keyToKeep returns the cell's key, which is given, in memory that holds nothing else. The cell may
+// be nil.
+func (c *cell) keyToKeep(key string) string {
+	if w := c.wide(); w != nil {
+		return w.name
+	}
+	return strings.Clone(key)
+}
+
+// cells makes and reads the cells of a replica, and holds what flat ones cannot point to.
+type cells struct {
+	authors  numbered[clock.Actor]
+	contexts numbered[clock.Context]
+	// forgotten and newborn are those of the replica.
+	forgotten, newborn *Past
+}
+
+// sole reads the version of a cell into v, if there is exactly one.
+func (cs *cells) sole(c *cell, v *Version) bool {
+	if w := c.wide(); w != nil {
+		*v = w.one
+		return w.several == nil
+	}
+	dot := clock.Dot{Actor: cs.authors.at(c.author), Counter: c.flat().counter}
+	*v = Version{Dot: dot, Stamp: c.flat().stamp, Deleted: c.flags&cellDeleted != 0}
+	if c.flags&cellNilValue == 0 {
+		v.Value = c.value()
+	}
+	if c.flags&cellEnds != 0 {
+		v.Ends = Moment(c.ends())
+	}
+	switch {
+	case c.flags&cellNewborn != 0:
+		v.Past = cs.newborn
+	case c.flags&cellForgotten != 0:
+		v.Past = cs.forgotten
+	}
+	return true
+}
+
+// versions returns the versions of a cell. A sole one is copied to room, or to a new slice for nil.
+func (cs *cells) versions(c *cell, room *[1]Version) []Version {
+	if w := c.wide(); w != nil && w.several != nil {
+		return *w.several
+	}
+	if room == nil {
+		room = new([1]Version)
+	}
+	cs.sole(c, &room[0])
+	return room[:]
+}
+
+// context returns the stored context of a cell, which may be nil.
+func (cs *cells) context(c *cell) clock.Context {
+	if c == nil {
+		return nil
+	}
+	if w := c.wide(); w != nil {
+		return w.known
+	}
+	return cs.contexts.at(c.context)
+}
+
+// clearContext takes the context of a cell with a sole version away, and reports whether it is such.
+func (cs *cells) clearContext(c *cell) bool {
+	switch w := c.wide(); {
+	case w == nil:
+		cs.contexts.release(c.context)
+		c.context = 0
+	case w.several == nil:
+		w.known = nil
+	default:
+		return false
+	}
+	return true
+}
+
+// replace returns a cell with e in place of old, which may be nil, or be used again. A sole
+// version of e that was lent gets the value of the cell.
+func (cs *cells) replace(old *cell, e *entry) *cell {
+	cs.release(old)
+	if len(e.Versions) == 1 && cs.isFlat(e.at.key, &e.Versions[0]) {
+		return cs.flatten(old, e)
+	}
+	w := old.wide()
+	if w == nil {
+		w = &wideCell{cell: cell{flags: cellWide}, name: e.at.key}
+	}
+	w.sum, w.known = e.sum, e.Context
+	switch len(e.Versions) {
+	case 0:
+		w.several, w.one = new([]Version), Version{}
+	case 1:
+		if e.isLent {
+			e.Versions[0].Value = bytes.Clone(e.Versions[0].Value)
+		}
+		w.several, w.one = nil, e.Versions[0]
+	default:
+		w.several, w.one = new(e.Versions), Version{}
+	}
+	return &w.cell
+}
+
+// release gives back the numbers of a cell, which may be nil.
+func (cs *cells) release(c *cell) {
+	if c != nil && c.wide() == nil {
+		cs.authors.release(c.author)
+		cs.contexts.release(c.context)
+	}
+}
+
+func (cs *cells) isFlat(key string, v *Version) bool {
+	return len(v.Past.list()) == 0 && len(key) <= math.MaxUint8 && len(v.Value) <= maxFlatValue &&
+		!cs.authors.isFull() && !cs.contexts.isFull()
+}
+
+// flatten returns a flat cell with e: c itself, if it has the right bytes.
+func (cs *cells) flatten(c *cell, e *entry) *cell {
+	v := &e.Versions[0]
+	flags := flagsOf(v)
+	if c == nil || c.flags != flags || !bytes.Equal(c.value(), v.Value) {
+		c = newFlat(e.at.key, v.Value, flags)
+	}
+	if flags&cellEnds != 0 {
+		copy(c.ends(), v.Ends[:])
+	}
+	if e.isLent && v.Value != nil {
+		v.Value = c.value()
+	}
+	c.sum, c.flat().counter, c.flat().stamp = e.sum, v.Dot.Counter, v.Stamp
+	c.author, c.context = cs.authors.share(v.Dot.Actor, func(a clock.Actor) bool { return a == v.Dot.Actor }), 0
+	if len(e.Context) > 0 {
+		c.context = cs.contexts.shareLast(e.Context, func(last clock.Context) bool { return isSame(last, e.Context) })
+	}
+	return c
+}
+
+func newFlat(key string, value []byte, flags uint8) *cell {
+	size := flatSize + len(key) + len(value)
+	if flags&cellEnds != 0 {
+		size += len(Moment{})
+	}
+	c := (*cell)(unsafe.Pointer(unsafe.SliceData(make([]uint64, (size+7)/8))))
+	c.flags, c.keyLen, c.valueLen = flags, uint8(len(key)), uint16(len(value))
+	copy(c.tail(0, len(key)), key)
+	copy(c.value(), value)
+	return c
+}
+
+func flagsOf(v *Version) uint8 {
+	flag := func(is bool, f uint8) uint8 {
+		if is {
+			return f
+		}
+		return 0
+	}
+	return flag(v.Deleted, cellDeleted) | flag(v.Value == nil, cellNilValue) | flag(!v.Ends.IsNever(), cellEnds) |
+		flag(v.Past.isNewborn(), cellNewborn) | flag(v.Past.isForgotten(), cellForgotten)
+}

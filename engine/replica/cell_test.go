@@ -1,0 +1,121 @@
+package replica_test
+
+import (
+	"bytes"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/replica"
+)
+
+func TestValuesOfEveryShapeAreCopiedAndStayAsTheyWereRead(t *testing.T) {
+	t.Parallel()
+	var out, in replica.Buffer
+	for _, keyLen := range []int{1, 8, 255, 256} {
+		for _, valueLen := range []int{0, 8, 1536, 1537, 1 << 16} {
+			a, b, key := open(1), open(2), strings.Repeat("k", keyLen)
+			var read, want []replica.Version
+			// A new key, an overwrite, a sibling, and the end of the conflict.
+			for i, w := range []replica.Write{{}, {Ends: replica.MomentOf(7)}, {Context: clock.Context{}}, {}} {
+				value := bytes.Repeat([]byte{byte(i + 1)}, valueLen)
+				w.Key, w.Value = key, bytes.Clone(value)
+				done, err := a.Set(w)
+				require.NoError(t, err)
+				require.Equal(t, replica.Done{Dot: dot(1, uint64(i+1)), New: true, NumPrevious: len(b.Get(key))}, done)
+				clear(w.Value)
+				d, _ := a.DrainTo(&out, 1<<20)
+				frame := d.AppendBinary(nil)
+				d, err = replica.ParseDeltaTo(&in, frame)
+				require.NoError(t, err)
+				receive(t, b, d)
+				clear(frame)
+				a.CollectPasts(nil)
+				for _, r := range []*replica.Replica{a, b} {
+					vs := r.Get(key)
+					read, want = append(read, vs[len(vs)-1]), append(want, replica.Version{Value: value, Ends: w.Ends})
+					sole, isSole := r.Sole(key)
+					require.Equal(t, len(vs) == 1, isSole && sole.Equals(vs[0]))
+				}
+			}
+			require.True(t, slices.EqualFunc(read, want, replica.Version.Equals), "key of %d, value of %d", keyLen, valueLen)
+			requireWhole(t, a, b)
+		}
+	}
+}
+
+func TestWrittenSharesNothingWithTheWrite(t *testing.T) {
+	t.Parallel()
+	a := open(1)
+	for _, text := range []string{"new", "over"} {
+		value := []byte(text)
+		done := write(t, a, replica.Write{Key: "k", Value: value})
+		clear(value)
+		require.Equal(t, text, string(done.Versions[0].Value))
+	}
+}
+
+func TestIndexThatGrowsAroundABrokenFingerprintKeepsItsSums(t *testing.T) {
+	t.Parallel()
+	a, b := twins(t, 10)
+	replica.BreakFingerprint(a, "7", 1)
+	for i := range 200 {
+		put(t, a, strconv.Itoa(10+i), "pear")
+	}
+	send(t, a, b)
+	require.True(t, a.Mend("7", b.Get("7")))
+	requireSame(t, a, b)
+	requireWhole(t, a, b)
+}
+
+func TestKeyThatChangesBehindAGapWaitsOnlyAFewTimes(t *testing.T) {
+	t.Parallel()
+	a, b := open(1), open(2)
+	put(t, a, "lost", "1")
+	lost := drain(t, a)
+	for i := range 200 {
+		put(t, a, "hot", strconv.Itoa(i))
+		send(t, a, b)
+	}
+	require.Less(t, replica.NumWaiting(b), 20)
+	put(t, b, "own", "1")
+	require.Equal(t, []clock.Dot{dot(1, 201), dot(2, 1)}, b.AppendContext(nil, "hot"))
+	require.Equal(t, []clock.Dot{dot(2, 1)}, b.AppendContext(nil, "own"))
+	receive(t, b, lost)
+	require.Zero(t, replica.NumWaiting(b))
+	require.Nil(t, b.Pack([]string{"hot"}, 1).Objects[0].Object.Context)
+}
+
+func TestMutationsThatCameInNoOrderAreHandedOnFromTheLog(t *testing.T) {
+	t.Parallel()
+	a, b, c := open(1), open(2), open(3)
+	for i := range 2000 {
+		put(t, a, strconv.Itoa(i), "apple")
+	}
+	a.Discard()
+	require.Zero(t, a.Pending())
+	for keys := range slices.Chunk(slices.Collect(a.Behind("")), 300) {
+		receive(t, b, a.Pack(append(keys, keys[0]), 1<<20))
+		require.Equal(t, b.Len(), b.NumUnstable())
+		require.False(t, b.Plan(actor(3), c.Clock(), false).Full)
+		pull(t, b, c, false)
+		require.Equal(t, b.Sum(), c.Sum())
+	}
+	requireSame(t, a, c)
+}
+
+func TestDeltaOfManyActorsArrivesAsItWas(t *testing.T) {
+	t.Parallel()
+	a, b := open(100), open(101)
+	for i := range byte(40) {
+		writer := open(1 + i)
+		put(t, writer, strconv.Itoa(int(i)), "apple")
+		send(t, writer, a)
+	}
+	pull(t, a, b, false)
+	requireSame(t, a, b)
+}

@@ -1,0 +1,67 @@
+package replica
+
+import "math"
+
+// numbered gives small numbers, from 1, to values that many cells share, for as long as any does.
+type numbered[T any] struct {
+	values []shared[T]
+	free   []uint16
+	last   uint16 // the number that was given last
+}
+
+type shared[T any] struct {
+	value T
+	users int
+}
+
+func (t *numbered[T]) isFull() bool { return len(t.values) == math.MaxUint16 && len(t.free) == 0 }
+
+// has reports whether a number is in use. Cells name others only for none, or when memory broke.
+func (t *numbered[T]) has(n uint16) bool {
+	return n > 0 && int(n) <= len(t.values) && t.values[n-1].users > 0
+}
+
+// at returns the value with a number, or the zero value.
+func (t *numbered[T]) at(n uint16) (v T) {
+	if t.has(n) {
+		v = t.values[n-1].value
+	}
+	return v
+}
+
+// share returns the number of v, which is recognises, for one more user.
+func (t *numbered[T]) share(v T, is func(T) bool) uint16 {
+	for n := len(t.values); n > 0 && !is(t.at(t.last)); n-- {
+		t.last = uint16(n)
+	}
+	return t.shareLast(v, is)
+}
+
+// shareLast is share without a search: v gets another number unless it was the last to get one.
+func (t *numbered[T]) shareLast(v T, is func(T) bool) uint16 {
+	switch n := len(t.free); {
+	case t.has(t.last) && is(t.at(t.last)):
+	case n > 0:
+		t.last, t.free = t.free[n-1], t.free[:n-1]
+		t.values[t.last-1].value = v
+	default:
+		t.values = append(t.values, shared[T]{value: v})
+		t.last = uint16(len(t.values))
+	}
+	t.values[t.last-1].users++
+	return t.last
+}
+
+// release takes one user from a number.
+func (t *numbered[T]) release(n uint16) {
+	if !t.has(n) {
+		return
+	}
+	if t.values[n-1].users--; t.values[n-1].users > 0 {
+		return
+	}
+	t.values[n-1] = shared[T]{}
+	if t.free = append(t.free, n); len(t.free) == len(t.values) {
+		t.values, t.free = emptied(t.values), emptied(t.free)
+	}
+}
