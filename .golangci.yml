@@ -196,10 +196,77 @@ linters:
             - github.com/kvnode/kvnode/input$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/kv/backend$
+            - github.com/kvnode/kvnode/rest/internal/plain$
           deny:
             - {pkg: github.com/kvnode/kvnode, desc: "rest asks a kv.Store, whatever is behind it"}
             - {pkg: github.com/nats-io, desc: "only bus speaks NATS"}
             - {pkg: github.com/tetratelabs, desc: "only plugins runs WebAssembly"}
+        plain:
+          files: ["**/rest/internal/plain/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+        strong:
+          files: ["${config-path}/strong/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/kvnode/kvnode/kv$
+            - github.com/kvnode/kvnode/strong/internal/codec$
+            - github.com/kvnode/kvnode/strong/shard$
+            - github.com/kvnode/kvnode/strong/store$
+            - github.com/tidwall/btree$
+        shard:
+          files: ["${config-path}/strong/shard/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/kvnode/kvnode/kv$
+            - github.com/kvnode/kvnode/strong/internal/codec$
+            - github.com/kvnode/kvnode/strong/store$
+            - github.com/zeebo/xxh3$
+            - go.etcd.io/raft/v3
+            - google.golang.org/protobuf/proto$
+          deny:
+            - {pkg: context$, desc: "a replica of a shard is pure: its host hands in time, randomness and the store"}
+            - {pkg: crypto/rand, desc: "a replica of a shard is pure: its host hands in time, randomness and the store"}
+            - {pkg: net$, desc: "a replica of a shard is pure: its host hands in time, randomness and the store"}
+            - {pkg: os$, desc: "a replica of a shard is pure: its host hands in time, randomness and the store"}
+            - {pkg: sync$, desc: "a replica of a shard is pure: its host hands in time, randomness and the store"}
+        strong-store:
+          files: ["${config-path}/strong/store/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/tidwall/btree$
+        ondisk:
+          files: ["${config-path}/strong/store/ondisk/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/kvnode/kvnode/disk$
+            - github.com/kvnode/kvnode/strong/store$
+        codec:
+          files: ["${config-path}/strong/internal/codec/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+        strong-simulation:
+          files: ["${config-path}/strong/sim/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/anishathalye/porcupine$
+            - github.com/kvnode/kvnode/kv$
+            - github.com/kvnode/kvnode/strong$
+            - github.com/kvnode/kvnode/strong/shard$
+            - github.com/kvnode/kvnode/strong/store$
+            - github.com/zeebo/xxh3$
+        raft:
+          files: ["$all", "!**/strong/shard/*.go"]
+          list-mode: lax
+          deny:
+            - {pkg: go.etcd.io/raft, desc: "only strong/shard knows the library of Raft"}
         disk:
           files: ["**/disk/*.go", "!$test"]
           list-mode: strict
@@ -319,6 +386,7 @@ linters:
             - github.com/kvnode/kvnode/plugins/gauge$
             - github.com/kvnode/kvnode/plugins/project$
             - github.com/kvnode/kvnode/rest$
+            - github.com/kvnode/kvnode/strong/sim$
           deny:
             - {pkg: github.com/kvnode/kvnode, desc: "the command line talks to a node through kvnode and rest, and to handlers without a node through plugins"}
             - {pkg: github.com/nats-io, desc: "only bus speaks NATS"}
@@ -373,6 +441,7 @@ linters:
           deny:
             - {pkg: github.com/kvnode/kvnode/engine/enginetest, desc: "only tests use what is for tests"}
             - {pkg: github.com/kvnode/kvnode/engine/sim, desc: "only tests and the command line simulate"}
+            - {pkg: github.com/kvnode/kvnode/strong/sim, desc: "only tests and the command line simulate"}
         metrics:
           files: ["$all", "!${config-path}/*.go", "!$test"]
           list-mode: lax
