@@ -17,10 +17,13 @@ import (
 const (
 	// maxJudging bounds the handler runs that the merger has under way.
 	maxJudging = 4
-	// maxConsidered bounds the conflicts that are looked at in one step, so that heartbeats go on.
+	// maxConsidered bounds the conflicts that are looked at from one tick to the next. Nobody waits
+	// for the merger, so heartbeats, repair and readers come first.
 	maxConsidered = 500
 	// judgeRetry is the pause after this host could not run a handler.
 	judgeRetry = time.Second
+	// shortNames is the room on the stack for names that are hashed together, in bytes.
+	shortNames = 128
 )
 
 // cases are the conflicts that this node has to look at.
@@ -38,6 +41,8 @@ type cases struct {
 	pending []caseID
 	queued  map[caseID]struct{}
 	running map[caseID]struct{}
+	// allowance is how many more may be taken from pending before the next tick.
+	allowance int
 	// later holds the conflicts that this host could not judge, until retryAt.
 	later   []caseID
 	retryAt time.Time
@@ -74,8 +79,9 @@ func (c *cases) enqueue(id caseID) {
 
 // conflictID names table, key and siblings; the same on every node.
 func conflictID(table string, epoch uint64, key, siblings string) string {
-	b := binary.BigEndian.AppendUint64([]byte(table+"\x00"), epoch)
-	sum := hash128(append(b, key+"\x00"+siblings...))
+	b := append(append(make([]byte, 0, shortNames), table...), 0)
+	b = binary.BigEndian.AppendUint64(b, epoch)
+	sum := hash128(append(append(append(b, key...), 0), siblings...))
 	return hex.EncodeToString(sum[:6])
 }
 
@@ -90,7 +96,10 @@ func (t *table) siblings(key string) []replica.Version {
 
 // noticeConflict looks at a key that just changed.
 func (c *cases) noticeConflict(t *table, key string) {
-	versions := t.siblings(key)
+	var versions []replica.Version
+	if _, isSole := t.partition(key).sole(key); !isSole {
+		versions = t.siblings(key)
+	}
 	if len(versions) < 2 {
 		t.views.drop(key)
 		return
@@ -98,15 +107,20 @@ func (c *cases) noticeConflict(t *table, key string) {
 	if len(collapse(versions)) < 2 {
 		return
 	}
-	first := c.journal.note(withOrigin(Conflict{
+	first := c.journal.noteOf(versions, withOrigin(Conflict{
 		ID: conflictID(t.name, t.epoch, key, siblingsHash(versions)), Table: t.name, Key: key,
-		Versions: publicVersions(versions), Merger: c.merger(t, key), Time: c.now.UTC(),
+		Merger: c.merger(t, key), Time: c.now.UTC(),
 	}, c.space.originOf(versions)))
 	if first {
 		c.report(Event{Kind: EventConflict, Table: t.name, Key: key, Attrs: []slog.Attr{slog.Int("siblings", len(versions))}})
 	}
-	c.enqueue(caseID{t.name, t.epoch, key})
+	if !c.isRescanDue() {
+		c.enqueue(caseID{t.name, t.epoch, key})
+	}
 }
+
+// isRescanDue says whether all conflicts will be queued anyway, as they are after a split.
+func (c *cases) isRescanDue() bool { return c.rescan || c.members.generation != c.generation }
 
 // list puts all conflicts into the journal, with what is known of their quarantines.
 func (c *cases) list() {
@@ -130,7 +144,9 @@ func (c *cases) merger(t *table, key string) string {
 	rewriter := c.rewriterOf(t)
 	best, weight := "", uint64(0)
 	vote := func(name string) {
-		if w := xxh3.HashString(name + "\x00" + t.name + "\x00" + key); best == "" || w > weight {
+		b := append(append(make([]byte, 0, shortNames), name...), 0)
+		b = append(append(append(b, t.name...), 0), key...)
+		if w := xxh3.Hash(b); best == "" || w > weight {
 			best, weight = name, w
 		}
 	}
@@ -155,7 +171,7 @@ func (c *cases) rewriterOf(t *table) int {
 
 // settleConflicts judges the conflicts of which this node is the merger, once its view of the members is stable.
 func (c *cases) settleConflicts() {
-	if !c.boot.ready || c.leaving != nil || c.now.Sub(c.members.changed) < c.cfg.StableView {
+	if c.mustWait() {
 		return
 	}
 	if c.generation != c.members.generation {
@@ -167,8 +183,14 @@ func (c *cases) settleConflicts() {
 		c.enqueueAll()
 	}
 	c.retryJudging()
-	for range maxConsidered {
-		if len(c.pending) == 0 || len(c.running) >= maxJudging || c.leaving != nil {
+	c.allowance = maxConsidered
+	c.considerPending()
+}
+
+// considerPending goes on with the queue, as far as this tick allows.
+func (c *cases) considerPending() {
+	for ; c.allowance > 0; c.allowance-- {
+		if len(c.pending) == 0 || len(c.running) >= maxJudging || c.mustWait() {
 			return
 		}
 		id := c.pending[0]
@@ -176,6 +198,11 @@ func (c *cases) settleConflicts() {
 		delete(c.queued, id)
 		c.consider(id)
 	}
+}
+
+// mustWait says whether this node may not act as a merger now.
+func (c *cases) mustWait() bool {
+	return !c.boot.ready || c.leaving != nil || c.now.Sub(c.members.changed) < c.cfg.StableView
 }
 
 // enqueueAll queues every key with siblings.
@@ -242,7 +269,7 @@ func (c *cases) consider(id caseID) {
 func (c *cases) judgeAsMerger(job Job) {
 	if v, done := c.loader.cached(job); done {
 		if by, isJudged := c.journal.judgedBy(job.conflict()); !isJudged || by != job.handler.SHA256 { // in a split another handler has judged it since
-			c.journal.note(c.verdictEntry(job, v))
+			c.noteVerdict(job, v)
 			c.tellVerdict(job, v)
 		}
 		return
@@ -265,7 +292,7 @@ func (c *cases) onJudged(e judged) {
 		delete(c.running, e.job.id())
 	}
 	trap, isTrap := asTrap(e.err)
-	if !e.reader && (isTrap || e.err == nil) {
+	if !e.reader && isTrap {
 		c.enqueue(e.job.id()) // the siblings or the handler may have changed meanwhile
 	}
 	switch {
@@ -283,6 +310,18 @@ func (c *cases) onJudged(e judged) {
 			Kind: EventJudged, Table: e.job.t.name, Key: e.job.key,
 			Attrs: []slog.Attr{slog.String("verdict", e.view.verdict), slog.Uint64("fuel", e.view.fuel)},
 		})
+		c.reconsider(e.job.id())
 	}
-	c.settleConflicts()
+	c.considerPending()
+}
+
+// reconsider looks at a conflict that was just judged: a shadow may wait for that, and the siblings
+// or the handler may have changed. Behind a long queue the journal would have dropped the verdict,
+// and it would be told again.
+func (c *cases) reconsider(id caseID) {
+	if _, queued := c.queued[id]; queued || c.mustWait() || c.isRescanDue() {
+		c.enqueue(id)
+		return
+	}
+	c.consider(id)
 }

@@ -3,6 +3,8 @@ package engine
 import (
 	"slices"
 	"sync"
+
+	"github.com/kvnode/kvnode/engine/replica"
 )
 
 // maxJournal and maxJournalBytes bound the journal and the values that it keeps alive; the oldest entries go first.
@@ -14,35 +16,58 @@ const (
 // journal is the bounded record of the conflicts that this node has seen. Safe for concurrent use.
 type journal struct {
 	mu    sync.Mutex
-	m     map[string]*Conflict
-	order []string
+	m     map[string]*journalEntry
+	order []*journalEntry
 	bytes int
-	// ends are how conflicts have ended, where this node knows of it.
-	ends map[string]State
+	spare *journalEntry // the last one that was dropped, emptied for the next
 }
 
-func newJournal() *journal {
-	return &journal{m: map[string]*Conflict{}, ends: map[string]State{}}
+// journalEntry is a conflict on record. After a split most are dropped unread, so versions get their
+// public form when they are listed.
+type journalEntry struct {
+	Conflict
+
+	siblings []replica.Version // without pasts; they stand for Versions where that is empty
+	end      State             // how it has ended, where this node knows of it
 }
+
+func newJournal() *journal { return &journal{m: map[string]*journalEntry{}} }
 
 // note records a conflict, or adds to the entry that it has: what is set in c replaces what was known. first says that it is new, or that its merger is
 // known for the first time.
-func (j *journal) note(c Conflict) (first bool) {
+func (j *journal) note(c Conflict) (first bool) { return j.noteOf(nil, c) }
+
+// noteOf is note for a conflict whose versions are these siblings.
+func (j *journal) noteOf(siblings []replica.Version, c Conflict) (first bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	held, ok := j.m[c.ID]
-	if !ok {
-		j.addLocked(c)
-		return true
+	first = !ok || held.Merger == "" && c.Merger != ""
+	if ok {
+		j.bytes -= held.valueBytes()
+		held.amend(c)
+	} else {
+		held = j.addLocked(c)
 	}
-	j.bytes -= valueBytes(held)
-	addVerdict(held, c)
-	first = held.Merger == "" && c.Merger != ""
-	held.Merger = orDefault(c.Merger, held.Merger)
-	held.Restarted = orDefault(c.Restarted, held.Restarted)
-	j.bytes += valueBytes(held)
+	if len(held.Versions)+len(held.siblings) == 0 {
+		for _, v := range siblings {
+			v.Past = nil
+			held.siblings = append(held.siblings, v)
+		}
+	}
+	j.bytes += held.valueBytes()
 	j.trimLocked()
 	return first
+}
+
+// amend takes over what is set in c. The versions that were noted first stay.
+func (e *journalEntry) amend(c Conflict) {
+	if len(e.siblings) > 0 {
+		c.Versions = nil
+	}
+	addVerdict(&e.Conflict, c)
+	e.Merger = orDefault(c.Merger, e.Merger)
+	e.Restarted = orDefault(c.Restarted, e.Restarted)
 }
 
 // judgedBy returns which module's verdict on a conflict is on record, if any is.
@@ -59,8 +84,8 @@ func (j *journal) judgedBy(id string) (sha256 string, isJudged bool) {
 func (j *journal) end(id string, how State) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if _, ok := j.m[id]; ok {
-		j.ends[id] = how
+	if held, ok := j.m[id]; ok {
+		held.end = how
 	}
 }
 
@@ -68,16 +93,22 @@ func (j *journal) end(id string, how State) {
 func (j *journal) ending(id string) State {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.ends[id]
+	if held, ok := j.m[id]; ok {
+		return held.end
+	}
+	return ""
 }
 
 // trimLocked drops the oldest entries beyond the bounds, but never the newest.
 func (j *journal) trimLocked() {
 	for len(j.order) > 1 && (len(j.order) > maxJournal || j.bytes > maxJournalBytes) {
-		j.bytes -= valueBytes(j.m[j.order[0]])
-		delete(j.m, j.order[0])
-		delete(j.ends, j.order[0])
-		j.order[0], j.order = "", j.order[1:] // the others stay where they are
+		old := j.order[0]
+		j.order[0], j.order = nil, j.order[1:] // the others stay where they are
+		j.bytes -= old.valueBytes()
+		delete(j.m, old.ID)
+		clear(old.siblings)
+		*old = journalEntry{siblings: old.siblings[:0]}
+		j.spare = old
 	}
 }
 
@@ -100,11 +131,15 @@ func addOrigin(entry *Conflict, base *Version, isNew bool) {
 	}
 }
 
-func (j *journal) addLocked(c Conflict) {
-	j.m[c.ID] = &c
-	j.order = append(j.order, c.ID)
-	j.bytes += valueBytes(&c)
-	j.trimLocked()
+func (j *journal) addLocked(c Conflict) *journalEntry {
+	e := j.spare
+	if e == nil {
+		e = new(journalEntry)
+	}
+	e.Conflict, j.spare = c, nil
+	j.m[c.ID] = e
+	j.order = append(j.order, e)
+	return e
 }
 
 // list returns copies of all entries, newest first.
@@ -112,20 +147,26 @@ func (j *journal) list() []Conflict {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	out := make([]Conflict, 0, len(j.order))
-	for _, id := range slices.Backward(j.order) {
-		out = append(out, *j.m[id])
+	for _, e := range slices.Backward(j.order) {
+		if len(e.siblings) > 0 {
+			e.Versions, e.siblings = publicVersions(e.siblings), nil
+		}
+		out = append(out, e.Conflict)
 	}
 	return out
 }
 
 // valueBytes counts the bytes of the values that an entry keeps alive.
-func valueBytes(entry *Conflict) int {
-	n := len(entry.Value)
-	for _, v := range entry.Versions {
+func (e *journalEntry) valueBytes() int {
+	n := len(e.Value)
+	for _, v := range e.Versions {
 		n += len(v.Value)
 	}
-	if entry.Base != nil {
-		n += len(entry.Base.Value)
+	for _, v := range e.siblings {
+		n += len(v.Value)
+	}
+	if e.Base != nil {
+		n += len(e.Base.Value)
 	}
 	return n
 }

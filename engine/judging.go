@@ -36,7 +36,7 @@ func (g *ground) job(t *table, key string, versions []replica.Version) (job Job,
 	rec, have := g.space.handler(t)
 	return Job{
 		t: t, key: key, versions: collapse(versions), siblings: siblingsHash(versions), origin: g.space.originOf(versions), handler: rec,
-		record: rec.ID(g.codec.Codec),
+		record: t.views.record.of(rec, func() string { return rec.ID(g.codec.Codec) }),
 	}, have
 }
 
@@ -49,7 +49,7 @@ func (g *ground) run(ctx context.Context, job Job) (view, *judged) {
 	if err != nil {
 		return latest(job.versions, Unavailable, err.Error()), nil
 	}
-	g.journal.note(g.verdictEntry(job, v))
+	g.noteVerdict(job, v)
 	return v, nil
 }
 
@@ -60,13 +60,13 @@ func (g *ground) runCounted(ctx context.Context, job Job) (view, error) {
 	return v, err
 }
 
-// verdictEntry is what the journal keeps of a verdict.
-func (g *ground) verdictEntry(job Job, v view) Conflict {
-	return withOrigin(Conflict{
-		ID: job.conflict(), Table: job.t.name, Key: job.key, Versions: publicVersions(job.versions),
+// noteVerdict puts a verdict into the journal.
+func (g *ground) noteVerdict(job Job, v view) {
+	g.journal.noteOf(job.versions, withOrigin(Conflict{
+		ID: job.conflict(), Table: job.t.name, Key: job.key,
 		State: v.state, Verdict: v.verdict, Value: v.value, Reason: v.reason, Plugin: job.handler.Plugin, SHA256: job.handler.SHA256, Fuel: v.fuel,
 		Took: v.took, Time: g.cfg.Now().UTC(),
-	}, job.origin)
+	}, job.origin))
 }
 
 func publicVersions(versions []replica.Version) []Version {
@@ -79,4 +79,13 @@ func publicVersions(versions []replica.Version) []Version {
 
 func publicVersion(v replica.Version) Version {
 	return Version{Value: v.Value, Stamp: v.Stamp, Time: v.Stamp.Time().UTC(), Actor: v.Dot.Actor, Dot: v.Dot.String(), Deleted: v.Deleted, Expires: timeOf(v.Ends)}
+}
+
+// verdictEntry is what the journal keeps of a verdict.
+func (g *ground) verdictEntry(job Job, v view) Conflict {
+	return withOrigin(Conflict{
+		ID: job.conflict(), Table: job.t.name, Key: job.key, Versions: publicVersions(job.versions),
+		State: v.state, Verdict: v.verdict, Value: v.value, Reason: v.reason, Plugin: job.handler.Plugin, SHA256: job.handler.SHA256, Fuel: v.fuel,
+		Took: v.took, Time: g.cfg.Now().UTC(),
+	}, job.origin)
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -46,12 +47,17 @@ func latest(versions []replica.Version, state State, reason string) view {
 }
 
 // collapse drops versions that are equal to a later one: equal bytes are no conflict, nor are several deletes. Input and output are in canonical order.
+// Where nothing is dropped it returns its argument.
 func collapse(versions []replica.Version) []replica.Version {
-	var out []replica.Version
-	for i, v := range versions {
+	out := versions
+	for i, v := range slices.Backward(versions) {
 		if !slices.ContainsFunc(versions[i+1:], v.Equals) {
-			out = append(out, v)
+			continue
 		}
+		if len(out) == len(versions) {
+			out = slices.Clone(versions)
+		}
+		out = slices.Delete(out, i, i+1)
 	}
 	return out
 }
@@ -88,11 +94,22 @@ const maxViews = 100_000
 
 // viewCache keeps a table's views by key, each for the siblings and the handler record that it was computed from. Safe for concurrent use.
 type viewCache struct {
+	record memo[catalogue.Handler, string] // the ID of the handler record
+	judge  memo[viewRules, uint64]         // their hash, for watches
+
 	mu   sync.Mutex // guards what follows
-	m    map[string]cachedView
+	m    map[string]*cachedView
 	peak int // the most views that m has had: Go's maps keep the room
 	// waived has, by key, the siblings that are judged without their base.
 	waived map[string]string
+}
+
+// viewRules is all that views depend on besides keys and siblings.
+type viewRules struct {
+	handler    catalogue.Handler
+	unresolved Policy
+	deletes    kv.Deletes
+	knowsNew   bool
 }
 
 // looseViews is how many views are worth giving the room back once most of them are gone.
@@ -105,7 +122,7 @@ type cachedView struct {
 }
 
 func newViewCache() *viewCache {
-	return &viewCache{m: map[string]cachedView{}, waived: map[string]string{}}
+	return &viewCache{m: map[string]*cachedView{}}
 }
 
 func (c *viewCache) get(key, siblings, handler string) (view, bool) {
@@ -127,7 +144,7 @@ func (c *viewCache) put(key, siblings, handler string, v view) {
 			break
 		}
 	}
-	c.m[key] = cachedView{siblings: siblings, handler: handler, view: v}
+	c.m[key] = &cachedView{siblings: siblings, handler: handler, view: v}
 	c.peak = max(c.peak, len(c.m))
 }
 
@@ -135,7 +152,7 @@ func (c *viewCache) put(key, siblings, handler string, v view) {
 func (c *viewCache) clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.m, c.peak = map[string]cachedView{}, 0
+	c.m, c.peak = map[string]*cachedView{}, 0
 }
 
 // drop forgets a key that is no conflict any more. Once most are forgotten the others go too, with the room: they are computed again when needed.
@@ -144,10 +161,10 @@ func (c *viewCache) drop(key string) {
 	defer c.mu.Unlock()
 	delete(c.m, key)
 	if delete(c.waived, key); len(c.waived) == 0 {
-		c.waived = map[string]string{}
+		c.waived = nil
 	}
 	if c.peak >= looseViews && len(c.m) <= c.peak/looseViews {
-		c.m, c.peak = map[string]cachedView{}, 0
+		c.m, c.peak = map[string]*cachedView{}, 0
 	}
 }
 
@@ -155,6 +172,9 @@ func (c *viewCache) drop(key string) {
 func (c *viewCache) waive(key, siblings string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.waived == nil {
+		c.waived = map[string]string{}
+	}
 	c.waived[key] = siblings
 }
 
@@ -162,7 +182,7 @@ func (c *viewCache) waive(key, siblings string) {
 func (c *viewCache) insist() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.waived = map[string]string{}
+	c.waived = nil
 }
 
 func (c *viewCache) isWaived(key, siblings string) bool {
