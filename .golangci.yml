@@ -128,6 +128,7 @@ linters:
           allow:
             - $gostd
             - github.com/kvnode/kvnode/clock$
+            - github.com/kvnode/kvnode/engine/keyed$
             - github.com/kvnode/kvnode/kv$
             - github.com/tidwall/btree$
             - github.com/zeebo/xxh3$
@@ -141,6 +142,10 @@ linters:
             - {pkg: sync$, desc: "a replica is a pure state machine: its caller holds the lock"}
             - {pkg: sync/atomic, desc: "a replica is a pure state machine: its caller holds the lock"}
             - {pkg: time$, desc: "a replica is a pure state machine: time is an argument"}
+        keyed:
+          files: ["**/engine/keyed/*.go", "!$test"]
+          list-mode: strict
+          allow: [$gostd]
         record:
           files: ["**/engine/record/*.go", "!$test"]
           list-mode: strict
@@ -185,6 +190,7 @@ linters:
           allow:
             - $gostd
             - github.com/kvnode/kvnode/clock$
+            - github.com/kvnode/kvnode/engine/keyed$
             - github.com/kvnode/kvnode/engine/replica$
         rest:
           files: ["**/rest/*.go", "!$test"]
