@@ -32,15 +32,17 @@ fmt-check: ## Show what `make fmt` would change, and fail if anything.
 
 # The linter itself is built for this machine, hence the two steps for the guests.
 .PHONY: lint
-lint: ## Run golangci-lint, on the host's packages and on the guests; it guards the import picture.
+lint: ## Run golangci-lint, on the host's packages, the guests and bench/; it guards the import picture.
 	$(TOOL) golangci-lint config verify
 	$(TOOL) golangci-lint run $(PKG)
 	GOOS=wasip1 GOARCH=wasm $$($(TOOL) -n golangci-lint) run ./plugins/sdk/... ./plugins/examples/...
+	linter=$$($(TOOL) -n golangci-lint) && cd bench && GOOS=linux "$$linter" run
 
 .PHONY: vet
-vet: ## Run go vet, on the host's packages and on the guests.
+vet: ## Run go vet, on the host's packages, the guests and bench/.
 	$(GO) vet $(PKG)
 	GOOS=wasip1 GOARCH=wasm $(GO) vet ./plugins/sdk/... ./plugins/examples/...
+	GOOS=linux $(GO) vet -C bench .
 
 .PHONY: test
 test: ## Run all tests (PKG=./clock for some).
@@ -77,6 +79,16 @@ demo: ## Three nodes in one process: a split, a conflict, a heal.
 .PHONY: bench
 bench: ## Run benchmarks (PKG=./engine/replica BENCH=Receive BENCHTIME=5s).
 	$(GO) test -run '^$$' -bench '$(BENCH)' -benchtime $(BENCHTIME) -benchmem $(PKG)
+
+.PHONY: bench-peers
+bench-peers: ## Run the same work on kvnode, Redis and etcd (Linux, redis-server; ARGS='-only targets').
+	@mkdir -p bin
+	@$(GO) run -C bench . -json ../bin/bench-peers.json $(ARGS)
+
+.PHONY: bench-short
+bench-short: ## Test bench/, and run each kind of row briefly: results are checked, times mean nothing.
+	$(GO) test -C bench .
+	$(GO) run -C bench . -rounds 1 -duration 50ms -scale 0.005 -only 'targets,put-local-64,put-quorum-1,ycsb-a,size-65536,floor-1,start,join' $(ARGS)
 
 # The go command fuzzes one target of one package at a time. Without a bound it spends most of the time on making each new input smaller.
 .PHONY: fuzz

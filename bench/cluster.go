@@ -1,0 +1,67 @@
+package main
+
+import (
+	"context"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// The systems; docs/BENCHMARKS.md describes them.
+const (
+	setSystem      = "kvnode-set"
+	putSystem      = "kvnode-put"
+	togetherSystem = "kvnode-together"
+	httpSystem     = "kvnode-http"
+	discSystem     = "kvnode-disc"
+	redisSystem    = "redis"
+	etcdSystem     = "etcd"
+	mapSystem      = "map"
+	tcpSystem      = "tcp"
+	busSystem      = "bus"
+	netHTTPSystem  = "net-http"
+)
+
+// cluster is a system with its client. Writes go to member 0. All but grow is safe for concurrent use.
+type cluster interface {
+	// grow starts one more member, and returns when that serves and has what the others have.
+	grow(ctx context.Context) error
+	// put waits for the level, or for what is nearest to it. The caller keeps the value.
+	put(ctx context.Context, key string, value []byte, level kv.AckLevel) error
+	// get reads a member's own copy.
+	get(ctx context.Context, member int, key string) ([]byte, error)
+	// fill writes at most fillBatch keys at once.
+	fill(ctx context.Context, batch []kv.KV) error
+	// count is the number of keys at a member.
+	count(ctx context.Context, member int) (int, error)
+}
+
+// newCluster returns the cluster of the site's system, still without members.
+func newCluster(s *site) cluster {
+	switch s.System {
+	case redisSystem:
+		return &redisCluster{site: s}
+	case etcdSystem:
+		return &etcdCluster{site: s}
+	case mapSystem:
+		return new(shardedMap)
+	default:
+		return &kvnodeCluster{site: s}
+	}
+}
+
+// inProcess says whether clients call member 0 of the system without a network.
+func inProcess(system string) bool {
+	return system == setSystem || system == putSystem || system == togetherSystem || system == mapSystem
+}
+
+// copiesAt is how many of at most three members have a write that returns at the level.
+func copiesAt(level kv.AckLevel, members int) int {
+	switch level {
+	case kv.AckLocal:
+		return 1
+	case kv.AckOne, kv.AckQuorum:
+		return min(2, members)
+	case kv.AckAll:
+	}
+	return members
+}

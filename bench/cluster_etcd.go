@@ -1,0 +1,126 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	etcd "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// etcdCluster grows from member 0, which so stays the leader: no write is forwarded.
+type etcdCluster struct {
+	site    *site
+	peers   []string // name=URL
+	clients []*etcd.Client
+}
+
+func (c *etcdCluster) grow(ctx context.Context) error {
+	addr, peer, err := c.site.ports.reservePair()
+	if err != nil {
+		return err
+	}
+	peerURL := "http://" + peer
+	if len(c.clients) == 0 {
+		return c.start(ctx, addr, peerURL, "new")
+	}
+	// A learner does not count for the majority, so the leader keeps its own while that catches up.
+	added, err := c.clients[0].MemberAddAsLearner(ctx, []string{peerURL})
+	if err != nil {
+		return err
+	}
+	// The new member asks any of the others who belongs, so each must have applied the change.
+	for _, client := range c.clients {
+		if _, err := client.MemberList(ctx); err != nil {
+			return err
+		}
+	}
+	if err := c.start(ctx, addr, peerURL, "existing"); err != nil {
+		return err
+	}
+	return c.promote(ctx, added.Member.ID)
+}
+
+func (c *etcdCluster) start(ctx context.Context, addr, peerURL, state string) error {
+	name := fmt.Sprint("n", len(c.peers))
+	c.peers = append(c.peers, name+"="+peerURL)
+	err := c.site.serve(ctx, addr, c.site.Programs.Etcd,
+		"--name", name, "--data-dir", filepath.Join(c.site.dir, name), "--log-level", "error",
+		"--listen-client-urls", "http://"+addr, "--advertise-client-urls", "http://"+addr,
+		"--listen-peer-urls", peerURL, "--initial-advertise-peer-urls", peerURL,
+		"--initial-cluster", strings.Join(c.peers, ","), "--initial-cluster-state", state, "--strict-reconfig-check=false",
+		"--max-txn-ops", strconv.Itoa(fillBatch), "--quota-backend-bytes", strconv.Itoa(8<<30))
+	if err != nil {
+		return err
+	}
+	client, err := etcd.New(etcd.Config{Endpoints: []string{addr}, Logger: zap.NewNop()})
+	if err != nil {
+		return err
+	}
+	c.clients = append(c.clients, client)
+	return c.site.await(ctx, func() error {
+		_, err := client.Status(ctx, addr)
+		return err
+	})
+}
+
+func (c *etcdCluster) promote(ctx context.Context, id uint64) error {
+	err := c.site.await(ctx, func() error {
+		_, err := c.clients[0].MemberPromote(ctx, id)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return c.site.await(ctx, func() error {
+		if _, err := c.clients[len(c.clients)-1].Get(ctx, keyOf(0)); err != nil {
+			return err
+		}
+		status, err := c.clients[0].Status(ctx, c.clients[0].Endpoints()[0])
+		if err == nil && status.Leader != status.Header.MemberId {
+			return errors.New("member 0 is not the leader")
+		}
+		return err
+	})
+}
+
+// put waits until a majority has the write on disc: etcd has no other level.
+func (c *etcdCluster) put(ctx context.Context, key string, value []byte, _ kv.AckLevel) error {
+	_, err := c.clients[0].Put(ctx, key, string(value))
+	return err
+}
+
+// get is serializable, which is etcd's cheapest read and as much as the others promise.
+func (c *etcdCluster) get(ctx context.Context, member int, key string) ([]byte, error) {
+	answer, err := c.clients[member].Get(ctx, key, etcd.WithSerializable())
+	if err != nil {
+		return nil, err
+	}
+	if len(answer.Kvs) == 0 {
+		return nil, kv.ErrNotFound
+	}
+	return answer.Kvs[0].Value, nil
+}
+
+func (c *etcdCluster) fill(ctx context.Context, batch []kv.KV) error {
+	puts := make([]etcd.Op, len(batch))
+	for i, e := range batch {
+		puts[i] = etcd.OpPut(e.Key, string(e.Value))
+	}
+	_, err := c.clients[0].Txn(ctx).Then(puts...).Commit()
+	return err
+}
+
+func (c *etcdCluster) count(ctx context.Context, member int) (int, error) {
+	answer, err := c.clients[member].Get(ctx, "", etcd.WithPrefix(), etcd.WithCountOnly(), etcd.WithSerializable())
+	if err != nil {
+		return 0, err
+	}
+	return int(answer.Count), nil
+}

@@ -1,0 +1,135 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"path/filepath"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+const table = "bench"
+
+// kvnodeCluster has nodes that are `kvnode start` processes or, as its system says, embedded.
+type kvnodeCluster struct {
+	site    *site
+	routes  []string
+	clients []*rest.Client
+	// embedded is member 0 if that is in this process; lean says that it is asked by Value and Set.
+	embedded *kvnode.Node
+	lean     bool
+}
+
+func (c *kvnodeCluster) grow(ctx context.Context) error {
+	addr, route, err := c.site.ports.reservePair()
+	if err != nil {
+		return err
+	}
+	cfg := kvnode.Config{Name: fmt.Sprint("n", len(c.routes)), HTTP: addr, Route: route, Join: c.routes}
+	if err := c.start(ctx, cfg); err != nil {
+		return err
+	}
+	client, err := rest.NewClient(addr)
+	if err != nil {
+		return err
+	}
+	c.routes, c.clients = append(c.routes, route), append(c.clients, client)
+	if err := c.site.await(ctx, func() error { return c.whole(ctx) }); err != nil {
+		return err
+	}
+	if len(c.clients) == 1 {
+		_, err = client.CreateTable(ctx, table, kv.TableOptions{})
+	}
+	return err
+}
+
+func (c *kvnodeCluster) start(ctx context.Context, cfg kvnode.Config) (err error) {
+	args := []string{"start", "--name", cfg.Name, "--http", cfg.HTTP, "--route", cfg.Route}
+	for _, route := range cfg.Join {
+		args = append(args, "--join", route)
+	}
+	if len(cfg.Join) == 0 { // a first node would otherwise wait for members of an earlier cluster
+		args = append(args, "--ready-wait", "1ms")
+	}
+	switch system := c.site.System; {
+	case inProcess(system) && c.embedded == nil:
+		c.lean = system != putSystem
+		c.embedded, err = kvnode.Open(context.WithoutCancel(ctx), cfg)
+		return err
+	case system == togetherSystem:
+		_, err = kvnode.Open(context.WithoutCancel(ctx), cfg)
+		return err
+	case system == discSystem:
+		args = append(args, "--data", filepath.Join(c.site.dir, cfg.Name), "--storage", "disc")
+	}
+	return c.site.serve(ctx, cfg.HTTP, c.site.Programs.KVNode, args...)
+}
+
+// whole succeeds when every node sees all nodes ready: only then does level all wait for all.
+func (c *kvnodeCluster) whole(ctx context.Context) error {
+	for i, client := range c.clients {
+		status, err := client.Status(ctx)
+		if err != nil {
+			return err
+		}
+		ready := 0
+		for _, m := range status.Members {
+			if m.Ready && (m.Connected || m.Self) {
+				ready++
+			}
+		}
+		if !status.Ready || ready != len(c.clients) {
+			return fmt.Errorf("member %d sees %d of %d ready", i, ready, len(c.clients))
+		}
+	}
+	return nil
+}
+
+func (c *kvnodeCluster) put(ctx context.Context, key string, value []byte, level kv.AckLevel) (err error) {
+	var written kv.Written
+	switch {
+	case c.lean:
+		return c.embedded.Set(ctx, table, key, value, kv.WithAck(level))
+	case c.embedded != nil:
+		written, err = c.embedded.Put(ctx, table, []kv.KV{{Key: key, Value: value}}, kv.WithAck(level))
+	default:
+		written, err = c.clients[0].Put(ctx, table, []kv.KV{{Key: key, Value: value}}, rest.WithAck(level))
+	}
+	if want := copiesAt(level, len(c.clients)); err == nil && written.Acked < want {
+		return fmt.Errorf("%d of %d nodes confirmed", written.Acked, want)
+	}
+	return err
+}
+
+func (c *kvnodeCluster) get(ctx context.Context, member int, key string) ([]byte, error) {
+	switch {
+	case member > 0 || c.embedded == nil:
+		return c.clients[member].Value(ctx, table, key)
+	case c.lean:
+		value, _, err := c.embedded.Value(ctx, table, key)
+		return value, err
+	default:
+		e, err := c.embedded.Get(ctx, table, key)
+		return e.Value, err
+	}
+}
+
+func (c *kvnodeCluster) fill(ctx context.Context, batch []kv.KV) error {
+	_, err := c.clients[0].Put(ctx, table, batch)
+	return err
+}
+
+func (c *kvnodeCluster) count(ctx context.Context, member int) (int, error) {
+	status, err := c.clients[member].Status(ctx)
+	return status.Keys, err
+}
+
+func (c *kvnodeCluster) liveBytes(ctx context.Context) (float64, error) {
+	return liveHeap(c.site.servers[0].log, func() error {
+		_, err := fetch(ctx, http.DefaultClient, c.clients[0].Addr()+"/metrics")
+		return err
+	})
+}

@@ -1,0 +1,126 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+const (
+	fillBatch = 1000
+	fillBytes = 1 << 20
+	// numChecked is about how many keys are read back at each member.
+	numChecked = 100
+)
+
+// keyOf returns a key of 16 bytes.
+func keyOf(i int) string { return fmt.Sprintf("key:%012d", i) }
+
+// newValue returns bytes that do not compress; size is 16 at least.
+func newValue(size int) []byte {
+	value := make([]byte, size)
+	random := rand.NewPCG(rand.Uint64(), 0)
+	for i := range value {
+		value[i] = byte(random.Uint64())
+	}
+	return value
+}
+
+// label writes into a value whose key it is, and which write made it.
+func label(value []byte, key int, serial uint64) []byte {
+	binary.BigEndian.PutUint64(value, uint64(key))
+	binary.BigEndian.PutUint64(value[8:], serial)
+	return value
+}
+
+// data is the keys of a trial, and what is expected of their values.
+type data struct {
+	keys, size int
+	// serials are those of the last confirmed write of each key, 0 for fill's. It is nil where
+	// writers share keys, and any of them may have been the last.
+	serials []uint64
+}
+
+// fill writes all keys and waits until the members have them.
+func (d data) fill(ctx context.Context, s *site) error {
+	var g errgroup.Group
+	g.SetLimit(2)
+	step := min(fillBatch, fillBytes/d.size)
+	for from := 0; from < d.keys; from += step {
+		g.Go(func() error {
+			batch := make([]kv.KV, min(step, d.keys-from))
+			for i := range batch {
+				batch[i] = kv.KV{Key: keyOf(from + i), Value: label(newValue(d.size), from+i, 0)}
+			}
+			return s.cluster.fill(ctx, batch)
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return fmt.Errorf("fill: %w", err)
+	}
+	return s.await(ctx, func() error { return d.verifyKey(ctx, s, d.keys-1) })
+}
+
+// check holds a value that was read against its key.
+func (d data) check(key int, value []byte) error {
+	if len(value) != d.size || binary.BigEndian.Uint64(value) != uint64(key) {
+		return fmt.Errorf("%s has a wrong value of %d bytes", keyOf(key), len(value))
+	}
+	return nil
+}
+
+// verify waits until all members have the last write of each key of a sample.
+func (d data) verify(ctx context.Context, s *site) error {
+	for key := 0; key < d.keys; key += d.keys/numChecked + 1 {
+		if err := s.await(ctx, func() error { return d.verifyKey(ctx, s, key) }); err != nil {
+			return fmt.Errorf("read back: %w", err)
+		}
+	}
+	return nil
+}
+
+func (d data) verifyKey(ctx context.Context, s *site, key int) error {
+	var first []byte
+	for member := range s.members {
+		value, err := s.cluster.get(ctx, member, keyOf(key))
+		if err == nil {
+			err = d.check(key, value)
+		}
+		switch {
+		case err != nil:
+			return fmt.Errorf("member %d: %w", member, err)
+		case d.serials != nil && binary.BigEndian.Uint64(value[8:]) != d.serials[key]:
+			return fmt.Errorf("member %d lacks the last write of %s", member, keyOf(key))
+		case member == 0:
+			first = value
+		case !bytes.Equal(value, first):
+			return fmt.Errorf("members 0 and %d differ in %s", member, keyOf(key))
+		}
+	}
+	return nil
+}
+
+// zipf holds the cumulative weights of keys under YCSB's exponent of 0.99, which rand.Zipf refuses.
+type zipf []float64
+
+func newZipf(keys int) zipf {
+	z, sum := make(zipf, keys), 0.0
+	for i := range z {
+		sum += math.Pow(float64(i+1), -0.99)
+		z[i] = sum
+	}
+	return z
+}
+
+func (z zipf) pick(random *rand.Rand) int {
+	i, _ := slices.BinarySearch(z, random.Float64()*z[len(z)-1])
+	return i
+}

@@ -1,0 +1,133 @@
+package main
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+)
+
+// metric names something that is measured, as JSON has it.
+type metric string
+
+const (
+	rate           metric = "ops_per_second"
+	p50            metric = "p50_us"
+	p99            metric = "p99_us"
+	clientCPU      metric = "client_cpu_us"
+	serverCPU      metric = "server_cpu_us"
+	clientSyscalls metric = "client_syscalls"
+	serverSyscalls metric = "server_syscalls"
+	serverSwitches metric = "server_context_switches"
+	allocations    metric = "allocations"
+	healedAndRead  metric = "healed_and_read_s"
+	healed         metric = "healed_s"
+	connected      metric = "connected_s"
+	keyCPU         metric = "cpu_us_per_key"
+	resident       metric = "resident_bytes_per_key"
+	live           metric = "live_bytes_per_key"
+	coreShare      metric = "percent_of_core"
+	elapsed        metric = "elapsed_ms"
+)
+
+// column is a metric as people read it.
+type column struct {
+	metric  metric
+	heading string
+}
+
+// columns are in the order of the tables. The first that a trial has is its main figure.
+func columns() []column {
+	return []column{
+		{rate, "ops/s"},
+		{p50, "p50 µs"},
+		{p99, "p99 µs"},
+		{clientCPU, "client CPU µs"},
+		{serverCPU, "server CPU µs"},
+		{clientSyscalls, "client syscalls"},
+		{serverSyscalls, "server syscalls"},
+		{serverSwitches, "server switches"},
+		{allocations, "allocations"},
+		{healedAndRead, "s until read"},
+		{healed, "s until healed"},
+		{connected, "s until connected"},
+		{keyCPU, "CPU µs a key"},
+		{resident, "resident B a key"},
+		{live, "live B a key"},
+		{coreShare, "% of a core"},
+		{elapsed, "ms"},
+	}
+}
+
+func (m metric) heading() string {
+	all := columns()
+	return all[slices.IndexFunc(all, func(c column) bool { return c.metric == m })].heading
+}
+
+// figures are what one round of a trial has measured.
+type figures map[metric]float64
+
+func (f figures) headline() string {
+	for _, c := range columns() {
+		if v, ok := f[c.metric]; ok {
+			return number(v) + " " + c.heading
+		}
+	}
+	return "FAILED: "
+}
+
+// spread is one figure over the rounds.
+type spread struct {
+	Median float64   `json:"median"`
+	Min    float64   `json:"min"`
+	Max    float64   `json:"max"`
+	Rounds []float64 `json:"rounds"`
+}
+
+// with returns the spread after one more round.
+func (s spread) with(v float64) spread {
+	rounds := append(slices.Clone(s.Rounds), v)
+	sorted, n := slices.Sorted(slices.Values(rounds)), len(rounds)
+	return spread{Median: (sorted[(n-1)/2] + sorted[n/2]) / 2, Min: sorted[0], Max: sorted[n-1], Rounds: rounds}
+}
+
+func (s spread) median() string {
+	if len(s.Rounds) == 0 {
+		return ""
+	}
+	return number(s.Median)
+}
+
+func (s spread) String() string {
+	if len(s.Rounds) < 2 {
+		return s.median()
+	}
+	return fmt.Sprintf("%s (%s to %s)", s.median(), number(s.Min), number(s.Max))
+}
+
+// number has three digits that count, and at most two decimals.
+func number(v float64) string {
+	if v < 0 {
+		return "-" + number(-v)
+	}
+	exponent := int(math.Floor(math.Log10(max(v, 1)))) - 2
+	digits := math.Round(v / math.Pow10(exponent))
+	if exponent < 0 {
+		return strconv.FormatFloat(digits/math.Pow10(-exponent), 'f', -1, 64)
+	}
+	return grouped(int(digits * math.Pow10(exponent)))
+}
+
+func grouped(n int) string {
+	if n < 1000 {
+		return strconv.Itoa(n)
+	}
+	return fmt.Sprintf("%s,%03d", grouped(n/1000), n%1000)
+}
+
+func counted(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return grouped(n) + " " + noun + "s"
+}

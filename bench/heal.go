@@ -1,0 +1,179 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/plugins/examples"
+)
+
+// heal cuts node a off from b and c, writes on both sides, and measures from the end of the cut.
+// With a handler both sides write all keys; without one each writes half of them.
+type heal struct {
+	handler
+
+	keys int
+}
+
+func (h heal) row() row {
+	title := counted(h.keys, "key") + " without conflict"
+	if h.example != "" {
+		title = fmt.Sprintf("%s, %s (%s)", counted(h.keys, "conflict"), h.language, h.example)
+	}
+	return row{section: "After a split", title: title, serverless: true, measure: h.measure}
+}
+
+func (h heal) measure(ctx context.Context, s *site) (f figures, err error) {
+	lab, err := kvnode.OpenLab(ctx, []string{"a", "b", "c"}, func(c *kvnode.Config) { c.CacheDir = filepath.Join(s.Dir, "handlers") })
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, lab.Close(ctx)) }()
+	if err := h.createTable(ctx, lab.Node("a")); err != nil {
+		return nil, err
+	}
+	sp := h.split(s, lab)
+	if err := sp.diverge(ctx); err != nil {
+		return nil, err
+	}
+	err = s.profiled(func() error {
+		f, err = sp.mend(ctx)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	step := h.keys/numChecked + 1
+	return f, errors.Join(sp.read(ctx, "b", 0, step), sp.read(ctx, "c", 0, step))
+}
+
+func (h heal) createTable(ctx context.Context, n *kvnode.Node) error {
+	if h.example != "" {
+		module, err := examples.Read(os.DirFS("../plugins/examples"), h.example)
+		if err != nil {
+			return err
+		}
+		if _, err := n.InstallPlugin(ctx, table, module, kv.Limits{}); err != nil {
+			return err
+		}
+	}
+	_, err := n.CreateTable(ctx, table, kv.TableOptions{})
+	return err
+}
+
+func (h heal) split(s *site, lab *kvnode.Lab) split {
+	entries := func(pattern string) []kv.KV {
+		all := make([]kv.KV, h.keys)
+		for i := range all {
+			all[i] = kv.KV{Key: "eu/" + keyOf(i), Value: numbered(pattern, i)} // origin reads the region
+		}
+		return all
+	}
+	if h.example == "" {
+		all := entries("a#")
+		return split{site: s, lab: lab, atA: all[:h.keys/2], atB: all[h.keys/2:], want: all, siblings: 1}
+	}
+	return split{site: s, lab: lab, atA: entries(h.older), atB: entries(h.newer), want: entries(h.merged), siblings: 2}
+}
+
+// split is one run of a heal: what the sides write, and what must be read in the end.
+type split struct {
+	site           *site
+	lab            *kvnode.Lab
+	atA, atB, want []kv.KV
+	siblings       int
+}
+
+// diverge writes once the sides have given each other up, so that repair carries all of it.
+func (sp split) diverge(ctx context.Context) error {
+	if err := sp.awaitEqual(ctx, "a", "b", "c"); err != nil {
+		return err
+	}
+	sp.lab.Cut([]string{"a"}, []string{"b", "c"})
+	return errors.Join(
+		sp.lab.AwaitPeers(ctx, "a", 0), sp.lab.AwaitPeers(ctx, "b", 1), sp.lab.AwaitPeers(ctx, "c", 1),
+		sp.write(ctx, "a", sp.atA),
+		pause(ctx, 10*time.Millisecond), // so that the writes of b have later stamps
+		sp.write(ctx, "b", sp.atB), sp.awaitEqual(ctx, "b", "c"),
+	)
+}
+
+func (sp split) write(ctx context.Context, node string, entries []kv.KV) error {
+	for batch := range slices.Chunk(entries, fillBatch) {
+		if _, err := sp.lab.Node(node).Put(ctx, table, batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// mend ends the cut, waits until all nodes have everything, and reads every key at one of them.
+func (sp split) mend(ctx context.Context) (figures, error) {
+	before, err := processorTime(os.Getpid())
+	if err != nil {
+		return nil, err
+	}
+	f, began := figures{}, time.Now()
+	sp.lab.Heal()
+	if err := sp.lab.AwaitWhole(ctx); err != nil {
+		return nil, err
+	}
+	f[connected] = time.Since(began).Seconds()
+	if err := sp.awaitEqual(ctx, "a", "b", "c"); err != nil {
+		return nil, err
+	}
+	f[healed] = time.Since(began).Seconds()
+	var g errgroup.Group
+	readers := runtime.GOMAXPROCS(0)
+	for i := range readers {
+		g.Go(func() error { return sp.read(ctx, "a", i, readers) })
+	}
+	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	f[healedAndRead] = time.Since(began).Seconds()
+	after, err := processorTime(os.Getpid())
+	f[keyCPU] = micros(after-before) / float64(len(sp.want))
+	return f, err
+}
+
+func (sp split) awaitEqual(ctx context.Context, nodes ...string) error {
+	return sp.site.await(ctx, func() error {
+		digests := map[string]bool{}
+		for _, node := range nodes {
+			status, err := sp.lab.Node(node).Status(ctx)
+			if err != nil {
+				return err
+			}
+			digests[status.Digest] = true
+		}
+		if len(digests) > 1 {
+			return fmt.Errorf("nodes %v differ", nodes)
+		}
+		return nil
+	})
+}
+
+func (sp split) read(ctx context.Context, node string, from, step int) error {
+	for i := from; i < len(sp.want); i += step {
+		e, err := sp.lab.Node(node).Get(ctx, table, sp.want[i].Key)
+		if err != nil {
+			return err
+		}
+		if !bytes.Equal(e.Value, sp.want[i].Value) || len(e.Siblings) != sp.siblings {
+			return fmt.Errorf("%s at %s is %q of %d versions (%s %s), not %q", e.Key, node, e.Value, len(e.Siblings), e.State, e.Reason, sp.want[i].Value)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,74 @@
+// Command bench runs the same work on kvnode, Redis and etcd, in turns, and prints medians, spread
+// and the distance to kvnode's targets. It runs on Linux, from this folder; see docs/BENCHMARKS.md.
+//
+// A row is one kind of work, a trial is a row on one system, and a turn is the trials that share a
+// cluster. Each turn has a process of its own, so a crash or a hang costs one trial, and no system
+// inherits another's heap.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"syscall"
+)
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
+	stop()
+	if err != nil && !errors.Is(err, flag.ErrHelp) {
+		_, _ = fmt.Fprintln(os.Stderr, "bench:", err)
+		os.Exit(1)
+	}
+}
+
+// The first arguments with which the program starts itself.
+const (
+	roleTurn  = "turn"
+	roleFloor = "floor"
+)
+
+func run(ctx context.Context, args []string, out, talk io.Writer) error {
+	switch {
+	case len(args) == 2 && args[0] == roleTurn:
+		return takeTurn(ctx, args[1], out)
+	case len(args) == 3 && args[0] == roleFloor:
+		return serveFloor(ctx, args[1], args[2])
+	}
+	o, err := parseOptions(args, talk)
+	if err != nil {
+		return err
+	}
+	trials, err := o.trials()
+	if err != nil {
+		return err
+	}
+	if o.List {
+		_, err := io.WriteString(out, listOf(trials))
+		return err
+	}
+	return compare(ctx, o, trials, out, talk)
+}
+
+// compare runs the trials and reports what was measured, also after failures or an interrupt.
+func compare(ctx context.Context, o options, trials []trial, out, talk io.Writer) (err error) {
+	if o.Dir, err = os.MkdirTemp(o.Dir, "kvnode-bench-"); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(o.Dir)) }()
+	if o.Dir, err = filepath.Abs(o.Dir); err != nil {
+		return err
+	}
+	versions := o.Programs.prepare(ctx, trials, o.Dir, talk)
+	s := schedule{options: o, talk: talk, play: playApart}
+	r := newReport(o, trials, s.run(ctx, trials))
+	r.Machine, r.Versions = machine(), versions
+	_, err = io.WriteString(out, r.markdown())
+	return errors.Join(err, r.save(o.JSON), r.failure(), ctx.Err())
+}

@@ -1,0 +1,89 @@
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"strings"
+	"time"
+)
+
+// options are the flags. A turn gets them as JSON.
+type options struct {
+	Only, Systems      string
+	Rounds             int
+	Duration           time.Duration
+	Limit, Timeout     time.Duration
+	Scale              float64
+	List               bool
+	JSON, Profile, Dir string
+	Programs           programs
+}
+
+func parseOptions(args []string, talk io.Writer) (o options, err error) {
+	f := flag.NewFlagSet("bench", flag.ContinueOnError)
+	f.SetOutput(talk)
+	f.StringVar(&o.Only, "only", "*", "`rows` to run, with commas and *; 'targets' is what the table of targets needs")
+	f.StringVar(&o.Systems, "systems", "*", "`systems` to run, with commas and *")
+	f.IntVar(&o.Rounds, "rounds", 3, "how often everything is measured")
+	f.DurationVar(&o.Duration, "duration", time.Second, "time of a load in a row with a target; other loads take 0.4 times, idling 5 times as long")
+	f.DurationVar(&o.Limit, "limit", 18*time.Minute, "after the first round, leave out what would end later than this")
+	f.DurationVar(&o.Timeout, "timeout", 90*time.Second, "time after which one trial has failed")
+	f.Float64Var(&o.Scale, "scale", 1, "`factor` for all numbers of keys; targets are judged only at 1")
+	f.BoolVar(&o.List, "list", false, "list rows and systems, and run nothing")
+	f.StringVar(&o.JSON, "json", "", "`file` for the results as JSON")
+	f.StringVar(&o.Profile, "profile", "", "`folder` for ROW.SYSTEM.prof, CPU profiles of the clients and the nodes in their process")
+	f.StringVar(&o.Dir, "dir", "", "`folder` on the disc that the servers use (default: the temporary one)")
+	f.StringVar(&o.Programs.KVNode, "kvnode", "", "`binary` of kvnode (default: built from ..)")
+	f.StringVar(&o.Programs.Etcd, "etcd", "", "`binary` of etcd (default: built as go.mod has it)")
+	f.StringVar(&o.Programs.Redis, "redis", "redis-server", "`binary` of Redis")
+	switch err := f.Parse(args); {
+	case err != nil:
+		return o, err
+	case f.NArg() > 0:
+		return o, fmt.Errorf("unexpected argument %q: choose rows with -only", f.Arg(0))
+	case o.Rounds < 1 || o.Duration <= 0 || !(o.Scale > 0):
+		return o, errors.New("-rounds, -duration and -scale must be positive")
+	case o.Timeout <= o.idleTime():
+		return o, fmt.Errorf("-duration %s needs a -timeout well above %s", o.Duration, o.idleTime())
+	}
+	return o, nil
+}
+
+// keys scales a number of keys.
+func (o options) keys(n int) int { return max(2, int(float64(n)*o.Scale)) }
+
+// idleTime is how long idle servers are watched.
+func (o options) idleTime() time.Duration { return 5 * o.Duration }
+
+// trials returns those that the flags select.
+func (o options) trials() ([]trial, error) {
+	ofRows, err := choose(allTrials(o), "-only", o.Only, func(pattern string, t trial) bool {
+		return matches(pattern, t.Row) || pattern == "targets" && hasTarget(t.Row)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return choose(ofRows, "-systems", o.Systems, func(pattern string, t trial) bool { return matches(pattern, t.System) })
+}
+
+// choose keeps the trials that fit a pattern of the list. A pattern that fits none is a mistake.
+func choose(trials []trial, name, list string, fits func(string, trial) bool) ([]trial, error) {
+	patterns := strings.Split(strings.ReplaceAll(list, " ", ""), ",")
+	for _, pattern := range patterns {
+		if !slices.ContainsFunc(trials, func(t trial) bool { return fits(pattern, t) }) {
+			return nil, fmt.Errorf("%s %q selects nothing: -list shows the rows and their systems", name, pattern)
+		}
+	}
+	return slices.DeleteFunc(trials, func(t trial) bool {
+		return !slices.ContainsFunc(patterns, func(pattern string) bool { return fits(pattern, t) })
+	}), nil
+}
+
+func matches(pattern, name string) bool {
+	ok, _ := path.Match(pattern, name) // a malformed pattern selects nothing, which choose reports
+	return ok
+}

@@ -1,0 +1,101 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"runtime"
+	"time"
+
+	"github.com/prometheus/procfs"
+)
+
+// report is the outcome of a run.
+type report struct {
+	Machine  string        `json:"machine"`
+	Versions []string      `json:"versions"`
+	Rounds   int           `json:"rounds"`
+	Duration time.Duration `json:"duration_ns"`
+	Scale    float64       `json:"scale"`
+	Targets  []verdict     `json:"targets"`
+	Results  []*result     `json:"results"`
+}
+
+// result is a trial over all rounds.
+type result struct {
+	trialID
+
+	Section string `json:"section"`
+	Work    string `json:"work"`
+	// Rounds counts those that gave figures; Errors are of the others.
+	Rounds  int               `json:"rounds"`
+	Figures map[metric]spread `json:"figures"`
+	Errors  []string          `json:"errors,omitempty"`
+}
+
+func newReport(o options, trials []trial, samples []sample) report {
+	r := report{Rounds: o.Rounds, Duration: o.Duration, Scale: o.Scale}
+	results := map[trialID]*result{}
+	for _, t := range trials {
+		results[t.trialID] = &result{trialID: t.trialID, Section: t.section, Work: t.title, Figures: map[metric]spread{}}
+		r.Results = append(r.Results, results[t.trialID])
+	}
+	for _, s := range samples {
+		results[s.trialID].add(s)
+	}
+	for _, t := range targets() {
+		if own := results[t.trialID]; own != nil && o.Scale == 1 {
+			var peer spread
+			if theirs := results[trialID{t.Row, t.Peer}]; theirs != nil {
+				peer = theirs.Figures[t.Metric]
+			}
+			r.Targets = append(r.Targets, t.judge(own.Figures[t.Metric], peer))
+		}
+	}
+	return r
+}
+
+func (r *result) add(s sample) {
+	if s.Error != "" {
+		r.Errors = append(r.Errors, s.Error)
+		return
+	}
+	r.Rounds++
+	for m, v := range s.Figures {
+		r.Figures[m] = r.Figures[m].with(v)
+	}
+}
+
+// failure is an error if a trial has failed. A target that is missed is none.
+func (r report) failure() error {
+	failed := 0
+	for _, res := range r.Results {
+		failed += len(res.Errors)
+	}
+	if failed > 0 {
+		return fmt.Errorf("%s failed", counted(failed, "trial"))
+	}
+	return nil
+}
+
+// save writes the report as JSON, if there is a path.
+func (r report) save(path string) error {
+	if path == "" {
+		return nil
+	}
+	text, err := json.MarshalIndent(r, "", "  ")
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(path, append(text, '\n'), 0o644)
+}
+
+func machine() string {
+	model := runtime.GOARCH
+	if fs, err := procfs.NewDefaultFS(); err == nil {
+		if cpus, err := fs.CPUInfo(); err == nil && len(cpus) > 0 && cpus[0].ModelName != "" {
+			model = cpus[0].ModelName
+		}
+	}
+	return fmt.Sprintf("%s (%s), %s", counted(runtime.NumCPU(), "core"), model, runtime.Version())
+}

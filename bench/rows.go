@@ -1,0 +1,119 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// trialID names a row on one system.
+type trialID struct {
+	Row    string `json:"row"`
+	System string `json:"system"`
+}
+
+// trial is a row on one system.
+type trial struct {
+	trialID
+	row
+}
+
+// row is one kind of work.
+type row struct {
+	section, title string
+	// shares is equal for rows that may use one cluster after another; empty for a cluster of its own.
+	shares string
+	// serverless says that the row starts no other process.
+	serverless bool
+	measure    func(context.Context, *site) (figures, error)
+}
+
+// on returns the trials of the row under its name.
+func (r row) on(name string, systems ...string) (trials []trial) {
+	for _, system := range systems {
+		trials = append(trials, trial{trialID{name, system}, r})
+	}
+	return trials
+}
+
+// usualSize is the size of values in bytes, where a row names no other.
+const usualSize = 100
+
+// allTrials are all that there are, in the order of the report.
+func allTrials(o options) []trial {
+	return slices.Concat(loneTrials(), writeTrials(), readTrials(), sizeTrials(), floorTrials(), healTrials(o), lifeTrials(o))
+}
+
+func loneTrials() []trial {
+	const oneCore = "One node in process, one core"
+	return slices.Concat(
+		load{members: 1, clients: 1, reads: 100, oneCore: true}.row(oneCore, "get").on("core-get", setSystem, putSystem, mapSystem),
+		load{members: 1, clients: 1, level: kv.AckLocal, oneCore: true}.row(oneCore, "put, local").on("core-put", setSystem, putSystem, mapSystem),
+		load{members: 1, clients: 50, reads: 100}.row("One server", "get, 50 connections").on("server-get", httpSystem, redisSystem, etcdSystem),
+	)
+}
+
+func writeTrials() (trials []trial) {
+	for _, level := range kv.AckLevels() {
+		systems := []string{setSystem, httpSystem, redisSystem}
+		if level == kv.AckAll { // etcd has one level, so it is measured once
+			systems = []string{setSystem, putSystem, togetherSystem, httpSystem, redisSystem, discSystem, etcdSystem}
+		}
+		for _, n := range []int{1, 64, 256} {
+			r := load{members: 3, clients: n, level: level}.row("Writes at three nodes", fmt.Sprintf("%s, %s", level, counted(n, "writer")))
+			trials = append(trials, r.on(fmt.Sprintf("put-%s-%d", level, n), systems...)...)
+		}
+	}
+	return trials
+}
+
+func readTrials() []trial {
+	const section = "Reads and mixed work at three nodes"
+	systems := []string{setSystem, httpSystem, redisSystem, etcdSystem}
+	return slices.Concat(
+		load{members: 3, clients: 1, reads: 100}.row(section, "get, 1 reader").on("get-1", systems...),
+		load{members: 3, clients: 64, reads: 100}.row(section, "get, 64 readers").on("get-64", systems...),
+		load{members: 3, clients: 64, reads: 50, level: kv.AckAll}.row(section, "50 % gets (YCSB A), 64 clients").on("ycsb-a", systems...),
+		load{members: 3, clients: 64, reads: 95, level: kv.AckAll}.row(section, "95 % gets (YCSB B), 64 clients").on("ycsb-b", systems...),
+	)
+}
+
+func sizeTrials() (trials []trial) {
+	for _, size := range []int{16, 1 << 10, 8 << 10, 64 << 10} {
+		r := load{members: 3, clients: 64, level: kv.AckAll, size: size}.row("Sizes of values: three nodes, 64 writers, all", counted(size, "byte"))
+		trials = append(trials, r.on(fmt.Sprintf("size-%d", size), setSystem, httpSystem, redisSystem, etcdSystem)...)
+	}
+	return trials
+}
+
+func floorTrials() []trial {
+	return slices.Concat(
+		floor{clients: 1}.row("a round trip").on("floor-1", tcpSystem, busSystem, netHTTPSystem),
+		floor{clients: 50}.row("50 connections").on("floor-50", tcpSystem, netHTTPSystem),
+	)
+}
+
+func healTrials(o options) []trial {
+	trials := slices.Concat(
+		heal{keys: o.keys(100_000)}.row().on("heal-plain", togetherSystem),
+		heal{keys: o.keys(100_000), handler: unionInC()}.row().on("heal-conflicts", togetherSystem),
+	)
+	for _, h := range handlers() {
+		trials = append(trials, heal{keys: o.keys(3_000), handler: h}.row().on("handler-"+h.example, togetherSystem)...)
+	}
+	return trials
+}
+
+func lifeTrials(o options) []trial {
+	const arriving = "Starting and joining"
+	systems := []string{httpSystem, redisSystem, etcdSystem}
+	many, some, few := stock(o.keys(1_000_000)), stock(o.keys(300_000)), stock(o.keys(100_000))
+	return slices.Concat(
+		row{section: "Memory beyond key and value", title: "one node, " + many.String(), measure: many.memory}.on("memory", systems...),
+		row{section: "Idle", title: "each of three nodes, " + few.String(), measure: few.idle}.on("idle", systems...),
+		row{section: arriving, title: "start to first put (kvnode with `--ready-wait 1ms`; the default adds 3 s)", measure: firstPut}.on("start", httpSystem, redisSystem, discSystem, etcdSystem),
+		row{section: arriving, title: "an empty node takes " + some.String(), measure: some.join}.on("join", systems...),
+	)
+}

@@ -1,0 +1,87 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+)
+
+// sample is the outcome of a trial in one round.
+type sample struct {
+	trialID
+
+	Figures figures
+	Error   string
+}
+
+// schedule plays turns one at a time, round after round.
+type schedule struct {
+	options
+
+	talk io.Writer
+	// play takes a turn and yields its samples in order. It may end after any of them; its error is
+	// that of the first trial without a sample.
+	play func(ctx context.Context, t turn, yield func(sample)) error
+
+	began   time.Time
+	samples []sample
+}
+
+func (s *schedule) run(ctx context.Context, trials []trial) []sample {
+	s.began = time.Now()
+	took := map[trialID]time.Duration{}
+	for round := range s.Rounds {
+		for _, ids := range turnsOf(trials, round) {
+			if round > 0 && time.Since(s.began)+took[ids[0]] > s.Limit {
+				continue
+			}
+			began := time.Now()
+			s.finish(ctx, round, ids)
+			took[ids[0]] = time.Since(began)
+		}
+	}
+	return s.samples
+}
+
+// finish plays until each trial has a sample: after a failure the rest get a new cluster.
+func (s *schedule) finish(ctx context.Context, round int, ids []trialID) {
+	record := func(got sample) {
+		if ctx.Err() != nil {
+			return
+		}
+		s.samples, ids = append(s.samples, got), ids[1:]
+		_, _ = fmt.Fprintf(s.talk, "%4.0f s  round %d  %-18s %-16s %s%s\n",
+			time.Since(s.began).Seconds(), round+1, got.Row, got.System, got.Figures.headline(), got.Error)
+	}
+	for len(ids) > 0 && ctx.Err() == nil {
+		if err := s.play(ctx, turn{Options: s.options, Trials: ids}, record); err != nil && len(ids) > 0 {
+			record(sample{trialID: ids[0], Error: err.Error()})
+		}
+	}
+}
+
+// turnsOf groups the trials of a round. Rows with a target come first, so that what is compared
+// lies seconds apart. Every other round goes backwards, so that a drift favours nobody.
+func turnsOf(trials []trial, round int) (all [][]trialID) {
+	for _, targeted := range []bool{true, false} {
+		var turns [][]trialID
+		places := map[[2]string]int{}
+		for _, t := range trials {
+			if hasTarget(t.Row) != targeted {
+				continue
+			}
+			cluster := [2]string{t.shares, t.System}
+			if _, ok := places[cluster]; !ok || t.shares == "" {
+				places[cluster], turns = len(turns), append(turns, nil)
+			}
+			turns[places[cluster]] = append(turns[places[cluster]], t.trialID)
+		}
+		if round%2 == 1 {
+			slices.Reverse(turns)
+		}
+		all = append(all, turns...)
+	}
+	return all
+}

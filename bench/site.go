@@ -1,0 +1,120 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime/pprof"
+	"time"
+)
+
+// site is where the trials of a turn run: a folder, the servers and their cluster.
+type site struct {
+	options
+	trialID // the one that is running
+
+	dir     string
+	ports   ports
+	servers []*process
+	cluster cluster
+	members int
+}
+
+func (s *site) try(ctx context.Context, t trial) sample {
+	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
+	defer cancel()
+	s.trialID = t.trialID
+	f, err := t.measure(ctx, s)
+	if err != nil {
+		return sample{trialID: t.trialID, Error: err.Error()}
+	}
+	return sample{trialID: t.trialID, Figures: f}
+}
+
+// growTo starts members of the trial's system until there are so many.
+func (s *site) growTo(ctx context.Context, members int) error {
+	if s.cluster == nil {
+		s.cluster = newCluster(s)
+	}
+	for ; s.members < members; s.members++ {
+		if err := s.cluster.grow(ctx); err != nil {
+			return fmt.Errorf("start member %d: %w", s.members, err)
+		}
+	}
+	return nil
+}
+
+// serve starts a server that lives as long as the turn, and waits until it listens at addr.
+func (s *site) serve(ctx context.Context, addr, program string, args ...string) error {
+	log := filepath.Join(s.dir, fmt.Sprintf("server-%d.log", len(s.servers)))
+	p, err := startProcess(context.WithoutCancel(ctx), log, program, args...)
+	if err != nil {
+		return err
+	}
+	s.servers = append(s.servers, p)
+	return s.await(ctx, func() error { return knock(ctx, addr) })
+}
+
+// await calls check until it succeeds or a server has ended. Pauses are a fiftieth of the time
+// waited, so that asking neither loads the servers nor adds much to a time that is measured.
+func (s *site) await(ctx context.Context, check func() error) error {
+	for began := time.Now(); ; {
+		err := check()
+		if err == nil {
+			return nil
+		}
+		for _, p := range s.servers {
+			if ended := p.ended(); ended != nil {
+				return ended
+			}
+		}
+		if over := pause(ctx, max(time.Millisecond, time.Since(began)/50)); over != nil {
+			return fmt.Errorf("%w: %w", over, err)
+		}
+	}
+}
+
+func pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
+}
+
+// profiled runs work, under the CPU profiler if the flags ask for that.
+func (s *site) profiled(work func() error) (err error) {
+	if s.Profile == "" {
+		return work()
+	}
+	if err := os.MkdirAll(s.Profile, 0o750); err != nil {
+		return err
+	}
+	file, err := os.Create(filepath.Join(s.Profile, s.Row+"."+s.System+".prof"))
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, file.Close()) }()
+	if err := pprof.StartCPUProfile(file); err != nil {
+		return err
+	}
+	defer pprof.StopCPUProfile()
+	return work()
+}
+
+func (s *site) pids() (pids []int) {
+	for _, p := range s.servers {
+		pids = append(pids, p.cmd.Process.Pid)
+	}
+	return pids
+}
+
+func (s *site) close() {
+	for _, p := range s.servers {
+		p.kill()
+	}
+	s.ports.release()
+}

@@ -1,0 +1,117 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// stock is a number of keys that a cluster holds. Its methods measure what holding them costs.
+type stock int
+
+func (n stock) String() string { return counted(int(n), "key") }
+
+func (n stock) data() data { return data{keys: int(n), size: usualSize} }
+
+func (n stock) fill(ctx context.Context, s *site, members int) error {
+	if err := s.growTo(ctx, members); err != nil {
+		return err
+	}
+	if err := n.data().fill(ctx, s); err != nil {
+		return err
+	}
+	return s.await(ctx, func() error { return n.isAt(ctx, s, members-1) })
+}
+
+func (n stock) isAt(ctx context.Context, s *site, member int) error {
+	got, err := s.cluster.count(ctx, member)
+	if err == nil && got != int(n) {
+		return fmt.Errorf("member %d has %d of %s", member, got, n)
+	}
+	return err
+}
+
+// memory is the growth of one server for each key, less the bytes of key and value.
+func (n stock) memory(ctx context.Context, s *site) (figures, error) {
+	if err := s.growTo(ctx, 1); err != nil {
+		return nil, err
+	}
+	empty, err := weigh(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	if err := errors.Join(n.fill(ctx, s, 1), pause(ctx, 2*s.Duration)); err != nil {
+		return nil, err
+	}
+	f, err := weigh(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	for m := range f {
+		f[m] = (f[m]-empty[m])/float64(n) - float64(len(keyOf(0))+usualSize)
+	}
+	return f, n.data().verify(ctx, s)
+}
+
+// liveCounter is a cluster that can tell how many bytes member 0 has in use. That of etcd cannot: its
+// data lie in a mapped file.
+type liveCounter interface {
+	liveBytes(ctx context.Context) (float64, error)
+}
+
+// weigh reads what is resident first, since asking for what is live makes garbage.
+func weigh(ctx context.Context, s *site) (f figures, err error) {
+	f = figures{}
+	if f[resident], err = s.servers[0].resident(); err != nil {
+		return nil, err
+	}
+	if c, ok := s.cluster.(liveCounter); ok {
+		f[live], err = c.liveBytes(ctx)
+	}
+	return f, err
+}
+
+// idle is the processor time of a member that nobody asks.
+func (n stock) idle(ctx context.Context, s *site) (figures, error) {
+	const members = 3
+	if err := errors.Join(n.fill(ctx, s, members), pause(ctx, 2*s.Duration)); err != nil {
+		return nil, err
+	}
+	before, err := processorTime(s.pids()...)
+	began := time.Now()
+	if err := errors.Join(err, pause(ctx, s.idleTime())); err != nil {
+		return nil, err
+	}
+	after, err := processorTime(s.pids()...)
+	f := figures{coreShare: 100 * (after - before).Seconds() / time.Since(began).Seconds() / members}
+	return f, errors.Join(err, n.data().verify(ctx, s))
+}
+
+// join is the time from the start of a second member's process until it serves all keys.
+func (n stock) join(ctx context.Context, s *site) (figures, error) {
+	if err := n.fill(ctx, s, 1); err != nil {
+		return nil, err
+	}
+	began := time.Now()
+	if err := s.growTo(ctx, 2); err != nil {
+		return nil, err
+	}
+	f := figures{elapsed: micros(time.Since(began)) / 1000}
+	return f, errors.Join(n.isAt(ctx, s, 1), n.data().verify(ctx, s))
+}
+
+// firstPut is the time from the start of a lone server's process until it has confirmed a write.
+func firstPut(ctx context.Context, s *site) (figures, error) {
+	began := time.Now()
+	if err := s.growTo(ctx, 1); err != nil {
+		return nil, err
+	}
+	if err := s.cluster.put(ctx, keyOf(0), label(newValue(usualSize), 0, 0), kv.AckAll); err != nil {
+		return nil, err
+	}
+	f := figures{elapsed: micros(time.Since(began)) / 1000}
+	return f, stock(1).data().verify(ctx, s)
+}
