@@ -35,7 +35,8 @@ type NATS struct {
 	switched switchover
 	plain    plainOptions
 
-	guard atomic.Pointer[guard] // replaced with mu held
+	guard   atomic.Pointer[guard] // replaced with mu held
+	guarded chan struct{}         // has an element once it was replaced
 
 	opening sync.Mutex      // guards what follows; held while a port opens, so that none outlives the node
 	names   map[string]bool // of the ports
@@ -59,6 +60,7 @@ func Open(ctx context.Context, cfg Config) (*NATS, error) {
 		return nil, err
 	}
 	n.guard.Store(first)
+	n.guarded = make(chan struct{}, 1)
 	n.gate = newGate(n.cfg.Password, n.guard.Load)
 	n.watch = newWatch(n.cfg, n.main.losses, n.diagnose, n.guard.Load)
 	n.watch.start()

@@ -9,10 +9,11 @@ import (
 )
 
 const (
-	// lookInterval is the pause between looks at the routes.
-	lookInterval = 100 * time.Millisecond
-	// pulseInterval is how long a node that broadcasts nothing leaves the others without a sign of life.
-	pulseInterval = 250 * time.Millisecond
+	// beatInterval is the pause between looks at the routes, and how long a node that broadcasts
+	// nothing leaves the others without a sign of life.
+	beatInterval = 250 * time.Millisecond
+	// settleTime is how long after a notice of the server the routes are looked at out of turn.
+	settleTime = 50 * time.Millisecond
 )
 
 // remotes is who is connected by routes, by server name, and what was heard of them by the last look. The server tells only its log which routes come and
@@ -57,33 +58,45 @@ func (r remotes) silence() time.Duration {
 
 // tendRoutes lets the others know that this node lives, and notices which routes come and go, and who falls silent, until ctx ends.
 func (n *NATS) tendRoutes(ctx context.Context) {
-	pulse, look := time.NewTicker(pulseInterval), time.NewTicker(lookInterval)
-	defer pulse.Stop()
-	defer look.Stop()
+	beat := time.NewTimer(untilBeat())
+	defer beat.Stop()
+	var settled <-chan time.Time
 	known, last := remotes{}, time.Now()
 	for {
 		select {
-		case <-pulse.C:
+		case <-beat.C:
+			beat.Reset(untilBeat())
 			n.openLanes()[LaneControl].pulse()
-		case now := <-look.C:
-			routez, err := n.server.Routez(nil)
-			if err != nil {
-				return // the server is down
-			}
-			var changed bool
-			passed := min(now.Sub(last), 2*lookInterval) // while this process stood still it did not listen, so silence means nothing
-			known, changed = known.look(routez.Routes, passed)
-			last = now
-			if changed {
-				for _, l := range n.openLanes() {
-					l.lost()
-				}
-			}
-			n.suspect(known.silence() >= n.cfg.StaleAfter)
+		case <-n.watch.notices:
+			settled = time.After(settleTime)
+			continue
+		case <-settled:
 		case <-ctx.Done():
 			return
 		}
+		now := time.Now()
+		passed := min(now.Sub(last), 2*beatInterval) // while this process stood still it did not listen, so silence means nothing
+		known, last = n.lookAtRoutes(known, passed), now
 	}
+}
+
+// untilBeat returns the time to the next multiple of beatInterval. Waking an idle process costs more
+// than all that it does then, so its timers go off together.
+func untilBeat() time.Duration {
+	now := time.Now()
+	return now.Round(beatInterval).Add(beatInterval).Sub(now)
+}
+
+func (n *NATS) lookAtRoutes(before remotes, passed time.Duration) remotes {
+	known, changed := before.look(n.standing(), passed)
+	if changed {
+		for _, l := range n.openLanes() {
+			l.lost()
+		}
+	}
+	n.suspect(known.silence()+beatInterval/2 >= n.cfg.StaleAfter) // it began between two looks
+	n.gate.forgetClosed()
+	return known
 }
 
 // suspect makes the server close the routes that leave some pings unanswered, as long as somebody is silent; the server then dials those nodes anew. What TCP

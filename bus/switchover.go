@@ -98,6 +98,7 @@ func (n *NATS) setGuard(next *guard) error {
 		n.guard.Store(last)
 		return err
 	}
+	signal(n.guarded)
 	switch now := time.Now(); {
 	case !next.setting.sameKind(last.setting):
 		n.switched = switchover{at: now, deadline: now.Add(switchGrace)}
@@ -127,10 +128,13 @@ func (n *NATS) Security() Security {
 	}
 }
 
-// tendSwitch replaces outdated routes, until ctx ends.
+// tendSwitch replaces outdated routes, until ctx ends. Before the first SetTLS there are none.
 func (n *NATS) tendSwitch(ctx context.Context) {
+	select {
+	case <-n.guarded:
+	case <-ctx.Done():
+	}
 	for pause(ctx, switchLook) {
-		n.gate.forgetClosed()
 		if err := n.maybeReplaceRoutes(ctx); err != nil {
 			n.watch.tell(err)
 		}

@@ -38,6 +38,7 @@ type watch struct {
 	guard    func() *guard
 
 	losses     <-chan struct{}      // payloads of the node's own port may have been lost
+	notices    chan struct{}        // the server has said something, perhaps of a route
 	conflict   chan struct{}        // a route was closed because of its cluster's name
 	handshakes chan failedHandshake // to be explained, which may read files
 	errs       chan error           // to be reported
@@ -58,6 +59,7 @@ func newWatch(cfg Config, losses <-chan struct{}, diagnose func(context.Context)
 		guard:      guard,
 		handshakes: make(chan failedHandshake, 16),
 		losses:     losses,
+		notices:    make(chan struct{}, 1),
 		conflict:   make(chan struct{}, 1),
 		errs:       make(chan error, 16),
 		fatal:      make(chan error, 1),
@@ -147,11 +149,9 @@ func (w *watch) connectionError(err error) {
 // Noticef hears that a route was closed because of its cluster's name. Which routes there are is asked of the server.
 func (w *watch) Noticef(format string, v ...any) {
 	if slices.Contains(v, any(server.ClusterNameConflict)) {
-		select {
-		case w.conflict <- struct{}{}:
-		default:
-		}
+		signal(w.conflict)
 	}
+	signal(w.notices)
 	w.log(slog.LevelDebug, format, v)
 }
 
