@@ -40,6 +40,7 @@ func (sh *shell) start(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	defer paceCollector()()
 	s, err := sh.openService(c.Context, config)
 	if err != nil {
 		return err

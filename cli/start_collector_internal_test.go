@@ -1,0 +1,60 @@
+package cli
+
+import (
+	"runtime"
+	"runtime/debug"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestCollectorHasRoomByWhatACollectionCosts(t *testing.T) {
+	t.Parallel()
+	for h, want := range map[heapFigures]int{
+		{}:                                  400,
+		{live: 16 << 20, scanned: 8 << 20}:  200,
+		{live: 200 << 20, scanned: 8 << 20}: 16,
+		{live: 8 << 30, scanned: 100 << 20}: 12,
+		{live: 8 << 30, scanned: 9 << 30}:   50,
+	} {
+		require.Equal(t, want, h.percent(), "%+v", h)
+	}
+}
+
+func TestCollectorGivesMemoryBackOnceAfterWork(t *testing.T) {
+	t.Parallel()
+	var p collectorPace
+	var h heapFigures
+	var released []int
+	for second, bytes := range []uint64{1000, 50 << 20, 50 << 20, 1000, 1000, 2 << 20, 1000, 20 << 20, 1000} {
+		if h.allocated += bytes; p.hasComeToRest(h) {
+			released = append(released, second)
+		}
+	}
+	require.Equal(t, []int{3, 8}, released)
+}
+
+func TestCollectorFollowsTheHeapUnlessItsPaceIsChosen(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(defaultPercent))
+	percent := func() int { return int(runtimeFigure("/gc/gogc:percent")) }
+	for name, value := range map[string]string{"GOGC": "100", "GOMEMLIMIT": "1GiB"} {
+		t.Setenv(name, value)
+		stop := paceCollector()
+		require.Equal(t, defaultPercent, percent())
+		stop()
+		t.Setenv(name, "")
+	}
+	if isPaceChosen() {
+		t.Skip("the tests were started with GOMEMLIMIT")
+	}
+	stop := paceCollector()
+	values := make([]byte, 4*leastRoom)
+	require.Eventually(t, func() bool {
+		runtime.GC()
+		return percent() < 30
+	}, time.Minute, time.Millisecond)
+	runtime.KeepAlive(values)
+	stop()
+	require.Equal(t, defaultPercent, percent())
+}
