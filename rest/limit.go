@@ -3,7 +3,6 @@ package rest
 import (
 	"fmt"
 	"io"
-	"net/http"
 	"sync/atomic"
 
 	"github.com/kvnode/kvnode/kv"
@@ -46,12 +45,12 @@ type load struct {
 
 // admit lets a request in if there are not too many under way; the caller takes it off the count when it is over. What is asked of a node about itself
 // is always let in, and has no count, so that one can look at it.
-func (s *Server) admit(r *http.Request, rt route) (*atomic.Int64, error) {
+func (s *Server) admit(conn *connection, rt route) (*atomic.Int64, error) {
 	counted, limit, what := &s.load.requests, s.config.MaxRequests, "requests"
 	switch {
 	case rt.here && !rt.stream:
 		return nil, nil
-	case connectionOf(r).isTooMany():
+	case conn.isTooMany():
 		return nil, s.overloaded(fmt.Sprintf("%d connections are open", s.config.MaxConnections))
 	case rt.stream:
 		counted, limit, what = &s.load.streams, s.config.MaxStreams, "watches and matches"

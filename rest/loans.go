@@ -14,9 +14,10 @@ import (
 const borrowAfter = 8
 
 // serveAccepted answers a request on a connection of Serve. One that is busy with single keys goes on
-// without net/http, which costs more than all else in such a request, but through the same ServeHTTP.
+// without net/http, which costs more than all else in such a request, but through the same serve.
 func (s *Server) serveAccepted(w http.ResponseWriter, r *http.Request) {
-	t, c := s.serve(w, r), connectionOf(r)
+	c := connectionOf(r)
+	t := s.serve(w, r, c)
 	if !plain.Resembles(r) || !s.isForOwnKey(r) || !t.isComplete() {
 		c.numPlain = 0
 		return
@@ -55,14 +56,15 @@ func (s *Server) borrow(w http.ResponseWriter, r *http.Request, b *borrower) {
 
 // borrower is the server as one borrowed connection sees it.
 type borrower struct {
-	*Server
-
-	conn *connection
+	server *Server
+	conn   *connection
 }
 
 var _ plain.Host = (*borrower)(nil)
 
-func (b *borrower) Takes(r *http.Request) bool { return b.isForOwnKey(r) }
+func (b *borrower) ServeHTTP(w http.ResponseWriter, r *http.Request) { b.server.serve(w, r, b.conn) }
+
+func (b *borrower) Takes(r *http.Request) bool { return b.server.isForOwnKey(r) }
 func (b *borrower) SetIdle(isIdle bool)        { b.conn.setIdle(isIdle) }
 func (b *borrower) IsEnded() bool              { return b.conn.isEnded.Load() }
 

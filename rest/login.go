@@ -35,11 +35,10 @@ func (s *Server) guard(t *tracked, r *http.Request, rt route) error {
 	}
 	ctx, cancel := context.WithCancelCause(r.Context())
 	defer cancel(nil)
-	conn := connectionOf(r)
-	conn.belongTo(t.user)
+	t.conn.belongTo(t.user)
 	defer t.user.OnLoss(right, func(why error) {
 		cancel(why)
-		conn.end()
+		t.conn.end()
 		t.hurry()
 		if t.incoming.isLeft() {
 			_ = t.incoming.Close()

@@ -166,7 +166,7 @@ func (s *Server) run(t *tracked, r *http.Request, rt route) (err error) {
 	if err := checkQuery(r.URL.RawQuery, rt.query); err != nil {
 		return cmp.Or(rt.badQuery, err)
 	}
-	counted, err := s.admit(r, rt)
+	counted, err := s.admit(t.conn, rt)
 	if err != nil {
 		return err
 	}

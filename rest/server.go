@@ -189,10 +189,10 @@ func (s *Server) Close(ctx context.Context) error {
 }
 
 // ServeHTTP answers one request.
-func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.serve(w, r) }
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.serve(w, r, connectionOf(r)) }
 
-func (s *Server) serve(w http.ResponseWriter, r *http.Request) *tracked {
-	t := &tracked{ResponseWriter: w, server: s, controller: *http.NewResponseController(w), timeout: s.config.RequestTimeout}
+func (s *Server) serve(w http.ResponseWriter, r *http.Request, conn *connection) *tracked {
+	t := &tracked{ResponseWriter: w, server: s, conn: conn, controller: *http.NewResponseController(w), timeout: s.config.RequestTimeout}
 	r = t.begin(r)
 	s.answer(t, r)
 	s.readRest(r.Context(), t)
@@ -202,7 +202,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) *tracked {
 func (s *Server) answer(t *tracked, r *http.Request) {
 	defer t.let()
 	defer s.contain(t, r)
-	if connectionOf(r).isTooMany() {
+	if t.conn.isTooMany() {
 		t.Header().Set("Connection", "close")
 	}
 	if err := s.origins.check(r); err != nil {

@@ -23,6 +23,7 @@ type tracked struct {
 	http.ResponseWriter
 
 	server     *Server
+	conn       *connection
 	user       access.Session // may do nothing before the login
 	controller http.ResponseController
 	timeout    time.Duration
@@ -32,10 +33,6 @@ type tracked struct {
 	isEarly    bool // the answer is whole before the request is
 	held       int64
 	isHurried  atomic.Bool // the server closes, or the user has lost the right
-
-	// values is room for the headers of a usual answer.
-	values    [8]string
-	numValues int
 }
 
 // begin sets the deadlines of a new request, and returns it with a body that knows what is left of it. Writers without deadlines, as in tests, go on
@@ -95,16 +92,13 @@ func (t *tracked) takeLong() {
 	}
 }
 
-// set is Header().Set for a name in canonical form, without an allocation.
+// set is Header().Set for a name in canonical form.
 func (t *tracked) set(name, value string) {
-	i := t.numValues
-	if i == len(t.values) {
-		t.Header()[name] = []string{value}
+	if w, ok := t.ResponseWriter.(*plain.Writer); ok {
+		w.Set(name, value)
 		return
 	}
-	t.values[i] = value
-	t.numValues++
-	t.Header()[name] = t.values[i : i+1 : i+1]
+	t.Header()[name] = []string{value}
 }
 
 // isComplete reports whether net/http has nothing more to read of the request, or to add to the answer.

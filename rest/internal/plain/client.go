@@ -33,7 +33,8 @@ func (r Request) appendTo(b []byte, host string) []byte {
 		b = strconv.AppendInt(append(b, "Content-Length: "...), int64(len(r.Body)), 10)
 		b = append(b, lineEnd...)
 	}
-	return append(append(appendHeader(b, r.Header), lineEnd...), r.Body...)
+	b = make(fields, 0, 4).withAll(r.Header).appendTo(b)
+	return append(append(b, lineEnd...), r.Body...)
 }
 
 // Client asks one server, in the goroutine of its caller. It is safe for concurrent use.

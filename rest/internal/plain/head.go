@@ -90,11 +90,6 @@ func appendAll(b []byte, parts ...string) []byte {
 	return b
 }
 
-func appendField(b []byte, name, value string) []byte {
-	b = append(append(b, name...), ':', ' ')
-	return append(append(b, value...), '\r', '\n')
-}
-
 // wholeBody is a body that has arrived. It shares nothing with the buffer of its connection.
 type wholeBody struct{ strings.Reader }
 

@@ -109,11 +109,11 @@ func (l *line) readAnswer() (*http.Response, error) {
 // parseAnswer returns the body if in is exactly one plain answer with status 200.
 func parseAnswer(in string) (contentType, body string, isPlain bool) {
 	in, isGood := strings.CutPrefix(in, "HTTP/1.1 200 OK\r\n")
-	fields, body, isWhole := strings.Cut(in, headEnd)
+	lines, body, isWhole := strings.Cut(in, headEnd)
 	if !isGood || !isWhole {
 		return "", "", false
 	}
-	length, isPlain := scanFields(fields, func(name, value string) {
+	length, isPlain := scanFields(lines, func(name, value string) {
 		if name == "Content-Type" {
 			contentType = cmp.Or(contentType, value)
 		}

@@ -53,7 +53,7 @@ func Borrow(w http.ResponseWriter, r *http.Request, host Host) (*Loan, error) {
 	return &Loan{
 		conn: conn, host: host, cancel: cancel, buffer: make([]byte, MaxBytes), unread: slices.Concat(ahead, further),
 		parser:  requestParser{request: request.WithContext(ctx)},
-		writer:  Writer{conn: conn, out: bufio.NewWriterSize(conn, MaxBytes), host: host, header: http.Header{}},
+		writer:  Writer{conn: conn, out: bufio.NewWriterSize(conn, MaxBytes), host: host},
 		lookout: lookout{conn: conn, gone: cancel},
 	}, nil
 }

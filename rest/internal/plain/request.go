@@ -19,18 +19,18 @@ func isMethod(s string) bool {
 // requestParser reads the requests of one connection, each into the same http.Request.
 type requestParser struct {
 	request *http.Request
-	// fields are the lines from which its Header, Host and ContentLength come. Most clients repeat them.
-	fields string
+	// lines are those from which its Header, Host and ContentLength come. Most clients repeat them.
+	lines string
 }
 
 // parse reads the request with which in begins, and returns its size.
 func (p *requestParser) parse(in []byte) (size int, isPlain bool) {
 	head, rest, isWhole := bytes.Cut(in, []byte(headEnd))
-	line, fields, hasFields := bytes.Cut(head, []byte(lineEnd))
+	line, lines, hasFields := bytes.Cut(head, []byte(lineEnd))
 	if !isWhole || !hasFields || !p.parseLine(string(line)) {
 		return 0, false
 	}
-	if string(fields) != p.fields && !p.parseFields(string(fields)) {
+	if string(lines) != p.lines && !p.parseFields(string(lines)) {
 		return 0, false
 	}
 	length := int(p.request.ContentLength)
@@ -55,15 +55,15 @@ func (p *requestParser) parseLine(line string) (isPlain bool) {
 	return err == nil
 }
 
-func (p *requestParser) parseFields(fields string) (isPlain bool) {
+func (p *requestParser) parseFields(lines string) (isPlain bool) {
 	header := http.Header{}
-	length, isPlain := scanFields(fields, func(name, value string) { header[name] = append(header[name], value) })
+	length, isPlain := scanFields(lines, func(name, value string) { header[name] = append(header[name], value) })
 	hosts := header["Host"]
 	if !isPlain || len(hosts) != 1 || !isHost(hosts[0]) {
 		return false
 	}
 	delete(header, "Host")
-	p.fields = fields
+	p.lines = lines
 	p.request.Header, p.request.Host, p.request.ContentLength = header, hosts[0], int64(max(length, 0))
 	return true
 }

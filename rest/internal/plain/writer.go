@@ -6,21 +6,20 @@ import (
 	"net"
 	"net/http"
 	"net/http/httputil"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
 )
 
 // Writer is the http.ResponseWriter of a plain request, whose body has arrived whole. It guesses no
 // Content-Type, and sends neither interim answers nor trailers.
 type Writer struct {
-	conn   net.Conn
-	out    *bufio.Writer
-	host   Host
-	header http.Header
-	date   date
+	conn net.Conn
+	out  *bufio.Writer
+	host Host
+	date date
 
+	fields   fields
+	header   http.Header // nil until it is asked for; then it has the fields
 	hasBegun bool
 	isLast   bool           // the connection ends after this answer
 	owed     int            // bytes of a body whose length was announced
@@ -30,7 +29,25 @@ type Writer struct {
 var _ http.ResponseWriter = (*Writer)(nil)
 
 // Header implements http.ResponseWriter.
-func (w *Writer) Header() http.Header { return w.header }
+func (w *Writer) Header() http.Header {
+	if w.header == nil {
+		w.header = http.Header{}
+		for _, one := range w.fields {
+			w.header.Add(one.name, one.value)
+		}
+		w.fields = w.fields[:0]
+	}
+	return w.header
+}
+
+// Set is Header().Set for a name in canonical form, and makes no map.
+func (w *Writer) Set(name, value string) {
+	if w.header != nil {
+		w.header.Set(name, value)
+		return
+	}
+	w.fields = w.fields.without(name).with(name, value)
+}
 
 // SetWriteDeadline is for http.ResponseController. It is safe for concurrent use.
 func (w *Writer) SetWriteDeadline(t time.Time) error { return w.conn.SetWriteDeadline(t) }
@@ -41,29 +58,29 @@ func (w *Writer) WriteHeader(status int) {
 		return
 	}
 	w.hasBegun = true
+	w.fields = w.fields.withAll(w.header)
+	if w.fields.get("Date") == "" {
+		w.fields = append(w.fields, field{"Date", w.date.of(time.Now())})
+	}
 	w.frame(status)
 	b := strconv.AppendInt(append(w.out.AvailableBuffer(), "HTTP/1.1 "...), int64(status), 10)
-	b = appendHeader(appendAll(b, " ", http.StatusText(status), lineEnd), w.header)
-	if w.header["Date"] == nil {
-		b = appendField(b, "Date", w.date.of(time.Now()))
-	}
+	b = w.fields.appendTo(appendAll(b, " ", http.StatusText(status), lineEnd))
 	_, _ = w.out.Write(append(b, lineEnd...)) // the error stays, for Write and finish
 }
 
 // frame decides how the client finds the end of the answer, and whether it may ask again.
 func (w *Writer) frame(status int) {
 	if w.isLast = w.host.IsEnded(); w.isLast {
-		w.header.Set("Connection", "close")
+		w.fields = append(w.fields, field{"Connection", "close"})
 	}
 	if status == http.StatusNoContent || status == http.StatusNotModified {
 		return
 	}
-	if n, err := strconv.Atoi(strings.Join(w.header["Content-Length"], ",")); err == nil && n >= 0 {
+	if n, err := strconv.Atoi(w.fields.get("Content-Length")); err == nil && n >= 0 {
 		w.owed = n
 		return
 	}
-	w.header.Del("Content-Length")
-	w.header.Set("Transfer-Encoding", "chunked")
+	w.fields = append(w.fields.without("Content-Length"), field{"Transfer-Encoding", "chunked"})
 	w.chunks = httputil.NewChunkedWriter(w.out)
 }
 
@@ -87,27 +104,9 @@ func (w *Writer) finish() bool {
 		_ = w.chunks.Close() // Flush has the error
 		_, _ = w.out.WriteString(lineEnd)
 	}
-	clear(w.header)
+	w.fields, w.header = w.fields[:0], nil
 	w.hasBegun, w.chunks = false, nil
 	return w.out.Flush() == nil && w.owed == 0 && !w.isLast
-}
-
-// appendHeader writes in the order of the names, and lets no value begin a line.
-func appendHeader(b []byte, h http.Header) []byte {
-	names := make([]string, 0, 16)
-	for name := range h {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	for _, name := range names {
-		for _, value := range h[name] {
-			if strings.IndexByte(value, '\r') >= 0 || strings.IndexByte(value, '\n') >= 0 {
-				value = strings.NewReplacer("\r", " ", "\n", " ").Replace(value)
-			}
-			b = appendField(b, name, value)
-		}
-	}
-	return b
 }
 
 // date formats each second once.
