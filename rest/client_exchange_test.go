@@ -27,7 +27,7 @@ func TestAClientSendsTheSameWithAndWithoutNetHTTP(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		r.Header.Del("Accept-Encoding")
-		heard <- fmt.Sprint(r.Method, r.Host, r.RequestURI, r.Header, body)
+		heard <- fmt.Sprint(r.Method, r.Host, r.RequestURI, r.Header, string(body))
 		agrees(w, r)
 	}))
 	t.Cleanup(node.Close)

@@ -137,7 +137,7 @@ func FuzzABorrowedConnectionAnswersAsNetHTTPDoes(f *testing.F) {
 	}
 	for _, input := range []string{
 		put + "|" + get + "|" + head("DELETE", "k") + head("PUT", "k") + put,
-		put[:20] + "|" + put[20:], put[:len(put)-1] + "|c" + get, put[:len(put)-1], get + get[:30], "\r\n" + get,
+		put[:20] + "|" + put[20:], put[:len(put)-1] + "|c" + get, put[:len(put)-1], get + get[:30], put + "\r\n", "G|" + get[1:], "\r\n" + get,
 		head("PUT", "k?ack=", fmt.Sprint("Content-Length: ", len(get))) + get,
 		head("PUT", "k?refused", fmt.Sprint("Content-Length: ", len(get))) + get + put,
 		head("PUT", "k", "Content-Length: 2000") + strings.Repeat("v", 2000) + get,

@@ -4,11 +4,15 @@ import (
 	"bufio"
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"slices"
 	"time"
 )
+
+// firstBytes must have come before a request counts as begun, as in net/http.
+const firstBytes = 4
 
 // Host answers the requests of one borrowed connection. It neither changes nor keeps a request's
 // Header, and does not keep the request. Their context ends with the client or with the loan.
@@ -77,17 +81,18 @@ func (l *Loan) Serve(patience time.Duration) (goesOn bool) {
 
 // await reports whether a request has begun to arrive, and may be answered.
 func (l *Loan) await(patience time.Duration) bool {
-	if len(l.unread) == 0 {
+	if len(l.unread) < firstBytes {
 		l.host.SetIdle(true)
 		if l.parser.request.TLS != nil {
 			_ = l.conn.SetWriteDeadline(time.Time{}) // a read may have to answer a change of keys
 		}
 		_ = l.conn.SetReadDeadline(time.Now().Add(patience))
-		n, err := l.conn.Read(l.buffer)
-		if n == 0 && err != nil {
+		kept := copy(l.buffer, l.unread)
+		n, err := io.ReadAtLeast(l.conn, l.buffer[kept:], firstBytes-kept)
+		if err != nil {
 			return false
 		}
-		l.unread = l.buffer[:n]
+		l.unread = l.buffer[:kept+n]
 		l.host.SetIdle(false)
 	}
 	return !l.host.IsEnded()
