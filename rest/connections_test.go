@@ -81,3 +81,15 @@ func TestSilentClientsAreCutAndFillNeitherNodeNorLog(t *testing.T) {
 		require.NoError(t, server.Close(t.Context()))
 	})
 }
+
+func TestABodyThatNoHandlerSeesHasItsTimeLimitToo(t *testing.T) {
+	t.Parallel()
+	for _, request := range []string{head("PUT", "k", "Expect: more", "Content-Length: 1"), "OPTIONS * HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\n"} {
+		synctest.Test(t, func(t *testing.T) {
+			w, began := newLender(t, rest.Config{}).dial(), time.Now()
+			w.say(request)
+			toEnd(t, w.in)
+			require.Equal(t, time.Minute, time.Since(began).Truncate(time.Second))
+		})
+	}
+}

@@ -155,7 +155,10 @@ func FuzzABorrowedConnectionAnswersAsNetHTTPDoes(f *testing.F) {
 			synctest.Test(t, func(t *testing.T) {
 				w := connect(t, newLender(t, rest.Config{AllowOrigins: []string{"https://app.example"}, MaxBodyBytes: 1000}))
 				w.say(strings.Split(get+"|"+input, "|")...)
-				all = toEnd(t, w.in) + "closed at " + time.Now().String()
+				// After a minute the deadlines of reading and writing pass together, in either order.
+				time.AfterFunc(45*time.Second, func() { _ = w.Close() })
+				heard, _ := io.ReadAll(w.in)
+				all = string(heard) + "closed at " + time.Now().String()
 			})
 			return all
 		}
@@ -187,7 +190,7 @@ func TestABorrowedRequestEndsWithItsClientAndNoSooner(t *testing.T) {
 	})
 }
 
-func TestABorrowedConnectionIsCutWhenItTakesNoAnswer(t *testing.T) {
+func TestABorrowedConnectionIsCutWhenItTakesNoAnswerOrAsksNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLender(t, rest.Config{RequestTimeout: time.Second})
@@ -195,6 +198,9 @@ func TestABorrowedConnectionIsCutWhenItTakesNoAnswer(t *testing.T) {
 		l.borrowed(t).say(head("GET", "large"))
 		<-time.After(2 * time.Second)
 		require.Zero(t, l.Load())
+		began := time.Now()
+		require.Empty(t, toEnd(t, l.borrowed(t).in))
+		require.Equal(t, 2*time.Minute, time.Since(began))
 	})
 }
 

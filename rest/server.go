@@ -156,6 +156,7 @@ func NewServer(config Config) (*Server, error) {
 	s.http = &http.Server{
 		Handler:           http.HandlerFunc(s.serveAccepted),
 		ReadHeaderTimeout: headerPatience,
+		ReadTimeout:       max(config.RequestTimeout, headerPatience), // for requests that net/http answers itself
 		MaxHeaderBytes:    maxHeaderBytes,
 		ConnContext:       s.connections.accept,
 		ConnState:         s.connections.change,
