@@ -94,7 +94,12 @@ func (c *Core) forgetLate() {
 	}
 	sizes, left := forget(math.MaxInt64)
 	if left > c.cfg.LateBytes {
-		_, left = forget(shareOf(c.cfg.LateBytes, sizes))
+		c.nextLate = c.now // little and often while writers keep it full
+		share := shareOf(c.cfg.LateBytes, sizes)
+		for was := int64(math.MaxInt64); left > c.cfg.LateBytes && left < was; { // a replica forgets some at a time
+			was = left
+			_, left = forget(share)
+		}
 	}
 	s.tallies.lateBytes.Store(left)
 	s.catalogue.forgetLate(now, clock.MaxTimestamp, 0) // its conflicts are never merged

@@ -159,3 +159,18 @@ func TestManyPeopleWhoEditOneDocumentAreMergedWithWhatTheyRead(t *testing.T) {
 		}
 	})
 }
+
+func TestRoomForOverwrittenValuesHoldsHoweverFastTheyCome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const room = 64 << 10
+		c := enginetest.NewCluster(t, 1)
+		a := c.Start("a", func(cfg *engine.Config) { cfg.LateBytes = room })
+		create(t, a, "carts", "")
+		for i := range 80_000 {
+			require.NoError(t, a.Set(t.Context(), "carts", strconv.Itoa(i/2), []byte{byte(i)}))
+		}
+		c.Pass(1100 * time.Millisecond)
+		require.Positive(t, a.Stats().LateBytes)
+		require.LessOrEqual(t, a.Stats().LateBytes, int64(room))
+	})
+}
