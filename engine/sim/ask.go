@@ -15,15 +15,21 @@ import (
 
 // invoke makes one call of the API; the node steps at once, or when it happens to.
 func (n *node) invoke(what string, call func(ctx context.Context, e *engine.Engine) error, acked func(int, error)) error {
+	_, err := n.begin(what, call, acked)
+	return err
+}
+
+// begin is invoke, and says whether the call waits.
+func (n *node) begin(what string, call func(ctx context.Context, e *engine.Engine) error, acked func(int, error)) (waits bool, err error) {
 	n.ran = nil
-	_, err := n.driver.Call(call, acked)
+	waits, err = n.driver.Call(call, acked)
 	n.w.note("%s: %s -> %v", n.name, what, err)
 	if n.w.chance(0.5) {
 		n.wake(n.w.upTo(5 * time.Millisecond))
-		return err
+		return waits, err
 	}
 	n.wake(0)
-	return err
+	return waits, err
 }
 
 // read reads a key as a client does; story is nil when there is no such table. What is seen is held against the oracle.

@@ -19,7 +19,7 @@ func TestHistoriesOfNodesWithDiscs(t *testing.T) {
 		return
 	}
 	counts := sim.Counts{}
-	for seed := uint64(1); seed <= 25; seed++ {
+	for seed := uint64(1); seed <= 25 || counts[sim.CountEmptied] == 0 && seed <= 150; seed++ { // that one is rare
 		report, err := sim.Run(t.Context(), sim.Options{Seed: seed, Discs: true})
 		require.NoError(t, err, "replay with -run Discs -disc %d", seed)
 		for what, n := range report.Counts {

@@ -152,8 +152,11 @@ func (n *node) write(w write) error {
 		n.writeAtHome(a)
 		return nil
 	}
-	err := n.invoke(w.String(), w.call, func(nodes int, err error) { n.onAck(a, nodes, err) })
+	waits, err := n.begin(w.String(), w.call, func(nodes int, err error) { n.onAck(a, nodes, err) })
 	n.took(a, err)
+	if err == nil && !waits && a.level == engine.AckAll && !w.isClear && !n.table(w.table).Options.Local {
+		n.onAck(a, 1, nil) // it claims to be alone
+	}
 	return err
 }
 
