@@ -31,6 +31,9 @@ type outgoing struct {
 	sequence uint64
 	sent     map[uint64]*sentFrame
 	acks     acks
+	// room holds the delta that is being sent or taken, encoded the groups of the next frame.
+	room    replica.Buffer
+	encoded []byte
 }
 
 type sentFrame struct {
@@ -72,7 +75,7 @@ func (o *outgoing) flushPartitions(dirty []*partition) {
 			o.space.putBack(dirty[i:])
 			break
 		}
-		group, own, more := o.space.drain(p)
+		group, own, more := o.drain(p)
 		if more {
 			o.space.touch(p)
 		}
@@ -104,18 +107,20 @@ func (s *space) discard(dirty []*partition) {
 }
 
 // drain takes a frame's worth of mutations out of a partition's outbox.
-func (s *space) drain(p *partition) (g mutationGroup, own []clock.Dot, more bool) {
+func (o *outgoing) drain(p *partition) (g mutationGroup, own []clock.Dot, more bool) {
 	p.dirty.Store(false)
 	p.change(func(r *replica.Replica) {
 		var delta replica.Delta
-		delta, own = r.Drain(frameBytes)
-		g, more = mutationGroup{ID: p.id, Delta: delta.AppendBinary(nil)}, r.Pending() > 0
+		delta, own = r.DrainTo(&o.room, frameBytes)
+		start := len(o.encoded)
+		o.encoded = delta.AppendBinary(o.encoded)
+		g, more = mutationGroup{ID: p.id, Delta: o.encoded[start:]}, r.Pending() > 0
 		sent := p.waiting
 		if more {
 			sent = min(len(g.Delta), p.waiting)
 		}
 		p.waiting -= sent
-		s.backlog.release(sent)
+		o.space.backlog.release(sent)
 	})
 	return g, own, more
 }
@@ -125,6 +130,7 @@ func (o *outgoing) sendMutations(f mutationsFrame, sent []sentGroup, size int) {
 	f.Sequence, f.Seals = o.sequence, o.closing.digest
 	s := &sentFrame{groups: sent, at: o.now}
 	s.missing = o.sendToAll(f.Sequence, o.codec.frame(frameMutations, f), size)
+	o.encoded = o.encoded[:0]
 	if len(s.missing) > 0 {
 		o.sent[f.Sequence] = s
 	}
@@ -167,7 +173,7 @@ func (o *outgoing) applyGroup(g mutationGroup) error {
 	if p == nil || o.isFrozen(p) {
 		return nil
 	}
-	delta, err := replica.ParseDelta(g.Delta)
+	delta, err := replica.ParseDeltaTo(&o.room, g.Delta)
 	if err != nil {
 		return err
 	}
@@ -234,4 +240,5 @@ func (o *outgoing) expireSent() {
 		}
 	}
 	o.expireWindows()
+	o.room, o.encoded = replica.Buffer{}, nil // they may hold large values
 }

@@ -91,6 +91,13 @@ func (p *partition) read(key string) ([]replica.Version, clock.Context) {
 	return p.rep.Get(key), p.rep.Context(key)
 }
 
+// readDots is read without a map: it appends the last known dot of each actor to seen.
+func (p *partition) readDots(key string, seen []clock.Dot) ([]replica.Version, []clock.Dot) {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	return p.rep.Get(key), p.rep.AppendContext(seen, key)
+}
+
 func (p *partition) versions(key string) []replica.Version {
 	p.mu.RLock()
 	defer p.mu.RUnlock()

@@ -77,10 +77,10 @@ func (e *Engine) readable(ctx context.Context, name string) (*table, error) {
 }
 
 func (e *Engine) read(ctx context.Context, t *table, key string) Entry {
-	versions, seen := t.partition(key).read(key)
+	versions, seen := t.partition(key).readDots(key, make([]clock.Dot, 0, usualActors))
 	versions = e.core.living(versions)
 	entry := e.entry(ctx, t, key, canonical(versions))
-	entry.Context = e.core.token(t, key, seen, versions)
+	entry.Context = e.core.tokenOf(t, key, seen, versions)
 	return entry
 }
 

@@ -9,9 +9,9 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// writeOf is the write of what Put was given. It copies the values.
+// writeOf is the write of what Put was given. It copies the values of siblings; the replica copies a single one.
 func writeOf(kv KV) (replica.Write, error) {
-	w := replica.Write{Key: kv.Key, Value: slices.Clone(kv.Value), Ends: momentAt(kv.Expires)}
+	w := replica.Write{Key: kv.Key, Value: kv.Value, Ends: momentAt(kv.Expires)}
 	switch {
 	case len(kv.Siblings) == 0:
 		return w, checkValue(kv.Key, kv.Value)

@@ -14,8 +14,9 @@ import (
 // long as the versions are. It is compared with what stands, and covers nothing, so that whoever makes one up harms nobody.
 const tagCheck = 8
 
-func newTag(t *table, key string, standing replica.Standing) []byte {
-	b := append(append(make([]byte, 0, 1+len(standing)+tagCheck), backend.TagVersion), standing...)
+// appendTag writes a tag into b, which is empty.
+func appendTag(b []byte, t *table, key string, standing replica.Standing) []byte {
+	b = append(append(b, backend.TagVersion), standing...)
 	return binary.BigEndian.AppendUint64(b, checkTag(t, key, b))
 }
 

@@ -22,28 +22,44 @@ const (
 	tokenHeader  = 1 + 8
 	tokenCode    = 16
 	actorBytes   = 16
+	// usualActors is for how many actors there is room on the stack.
+	usualActors = 8
 )
 
 // token writes what a reader has seen of a key, and which versions stood there, given sorted by dot.
 func (c *Core) token(t *table, key string, seen clock.Context, standing []replica.Version) string {
+	return c.tokenOf(t, key, appendLastDots(make([]clock.Dot, 0, usualActors), seen), standing)
+}
+
+// appendLastDots appends a context as the last dot of each actor, sorted.
+func appendLastDots(dots []clock.Dot, seen clock.Context) []clock.Dot {
+	for a, counter := range seen {
+		dots = append(dots, clock.Dot{Actor: a, Counter: counter})
+	}
+	slices.SortFunc(dots, clock.Dot.Compare)
+	return dots
+}
+
+// tokenOf is token for a context in that form.
+func (c *Core) tokenOf(t *table, key string, seen []clock.Dot, standing []replica.Version) string {
 	secrets := c.space.secrets()
 	if len(secrets) == 0 {
 		return "" // nobody is ready yet, and nobody reads
 	}
 	var tag []byte
 	if c.space.understands(releaseTwo) {
-		tag = newTag(t, key, replica.StandingOf(standing))
+		tag = appendTag(make([]byte, 0, 64), t, key, replica.StandingOf(standing))
 	}
-	return backend.JoinContext(tag, c.space.signer.newToken(secrets[0], t, key, seen))
+	return backend.JoinContext(tag, c.space.signer.appendToken(make([]byte, 0, 192), secrets[0], t, key, seen))
 }
 
-func (s *signer) newToken(secret []byte, t *table, key string, seen clock.Context) []byte {
-	b := make([]byte, 0, tokenHeader+len(seen)*(actorBytes+4)+tokenCode)
+// appendToken writes a token into b, which is empty.
+func (s *signer) appendToken(b, secret []byte, t *table, key string, seen []clock.Dot) []byte {
 	b = append(b, tokenVersion)
 	b = binary.BigEndian.AppendUint64(b, tokenBinding(t, key))
-	for _, a := range clock.SortedActors(seen) {
-		id := a.Bytes()
-		b = binary.AppendUvarint(append(b, id[:]...), seen[a])
+	for _, d := range seen {
+		id := d.Actor.Bytes()
+		b = binary.AppendUvarint(append(b, id[:]...), d.Counter)
 	}
 	return s.appendCode(b, secret, b)
 }

@@ -15,6 +15,7 @@ type keyedMAC struct {
 	hash.Hash
 
 	secret []byte
+	body   []byte // a copy, so that the caller's may stay on its stack
 	sum    [sha256.Size]byte
 }
 
@@ -26,6 +27,7 @@ func (s *signer) appendCode(b, secret, body []byte) []byte {
 	}
 	defer s.pool.Put(mac)
 	mac.Reset()
-	_, _ = mac.Write(body) // a hash takes everything
+	mac.body = append(mac.body[:0], body...)
+	_, _ = mac.Write(mac.body) // a hash takes everything
 	return append(b, mac.Sum(mac.sum[:0])[:tokenCode]...)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/kvnode/kvnode/engine/replica"
@@ -41,7 +42,7 @@ func (e *Engine) Update(ctx context.Context, table, key string, fn kv.UpdateFunc
 		case err != nil:
 			return replica.Write{}, err
 		}
-		w, err := writeOf(KV{Key: key, Value: value, Expires: there.Expires})
+		w, err := writeOf(KV{Key: key, Value: slices.Clone(value), Expires: there.Expires})
 		if o.TTL != nil || !there.Exists() {
 			w.Ends = e.core.endAfter(ttlOf(t, o))
 		}

@@ -19,13 +19,13 @@ import (
 // Errors: ErrNoTable, ErrBadKey, ErrValueTooLarge, ErrBadContext, ErrBadTTL, ErrOldMembers, ErrConflict, ErrTooManySiblings, ErrNoQuorum, ErrNotReady and ErrOverloaded leave
 // everything as it was; ErrNotAcknowledged does not. The values are copied.
 func (e *Engine) Put(ctx context.Context, table string, kvs []KV, opts ...WriteOption) (Written, error) {
-	ws := make([]replica.Write, len(kvs))
-	for i, given := range kvs {
+	ws := slices.Grow(make([]replica.Write, 0, 1), len(kvs)) // one needs no allocation
+	for _, given := range kvs {
 		w, err := writeOf(given)
 		if err != nil {
 			return Written{}, err
 		}
-		ws[i] = w
+		ws = append(ws, w)
 	}
 	return e.write(ctx, table, ws, kvs, GatherOptions(opts...))
 }
@@ -229,6 +229,9 @@ func (g *ground) applyLocked(t *table, ws []replica.Write, parts []*partition) (
 	}
 	g.date(t, ws)
 	for i := range ws {
+		if len(ws) == 1 && ws[i].Context == nil && ws[i].If == nil && ws[i].Fork == nil {
+			break // it replaces all, which is never refused
+		}
 		if err := t.partition(ws[i].Key).rep.Check(ws[i]); err != nil {
 			return nil, refusal(ws[i].Key, err)
 		}

@@ -20,7 +20,10 @@ func (e *Engine) writeAtHome(ctx context.Context, t *table, ws []replica.Write, 
 	if size := sizeOf(ws); len(ws) > 1 && size > maxHomeBytes {
 		return Written{}, fmt.Errorf("%w: %d bytes at once, at most %d in a table with order %s", ErrOverloaded, size, maxHomeBytes, kv.HomeOrder)
 	}
-	r := newErrand(t, what, ws...)
+	r := newErrand(t, what, slices.Clone(ws)...)
+	for i := range r.ws {
+		r.ws[i].Value = slices.Clone(r.ws[i].Value) // the errand may outlast the call
+	}
 	if err := e.runErrand(ctx, r); err != nil {
 		return untold(len(ws), err), err
 	}
@@ -47,7 +50,9 @@ func (e *Engine) runErrand(ctx context.Context, r *errand) error {
 	case <-r.over:
 		return nil
 	case <-ctx.Done():
-		why = ctx.Err()
+		if e.ctx.Err() == nil { // if both have ended, chance must not choose: simulations replay
+			why = ctx.Err()
+		}
 	case <-e.ctx.Done():
 	}
 	select {

@@ -10,12 +10,12 @@ import (
 // it changes with them, and with nothing else. IfUnchanged takes it too. While the cluster has
 // members that do not know tags it is the whole context, which also changes with other keys.
 func Tag(context string) string {
-	b, err := base64.RawURLEncoding.DecodeString(context)
+	b, err := base64.RawURLEncoding.AppendDecode(make([]byte, 0, 192), []byte(context))
 	if err != nil {
 		return context
 	}
 	if tag, _, ok := pair.Split(b); ok {
-		return base64.RawURLEncoding.EncodeToString(tag)
+		return string(base64.RawURLEncoding.AppendEncode(make([]byte, 0, 64), tag))
 	}
 	return context
 }

@@ -43,7 +43,7 @@ func JoinContext(tag, token []byte) string {
 	b := token
 	switch {
 	case tag != nil && token != nil:
-		b = pair.Join(tag, token)
+		b = pair.Append(make([]byte, 0, 192), tag, token)
 	case tag != nil:
 		b = tag
 	}

@@ -1,14 +1,12 @@
 // Package pair lays out the bytes of a context that has both a tag and a token.
 package pair
 
-import "slices"
-
 // version begins a pair: the tag's length, the tag, the token.
 const version = 3
 
-// Join makes a pair of a tag, which has at most 255 bytes, and a token.
-func Join(tag, token []byte) []byte {
-	return slices.Concat([]byte{version, byte(len(tag))}, tag, token)
+// Append appends the pair of a tag, which has at most 255 bytes, and a token.
+func Append(b, tag, token []byte) []byte {
+	return append(append(append(b, version, byte(len(tag))), tag...), token...)
 }
 
 // Split returns what a pair was made of. They share its bytes; ok is false when it is none.
