@@ -421,6 +421,9 @@ func (n *Node) event(e engine.Event) {
 	case engine.EventMemberUp, engine.EventMemberDown, engine.EventReady, engine.EventTableDropped, engine.EventHandlerActive, engine.EventHandlerStopped,
 		engine.EventForgotten, engine.EventClosed, engine.EventRetired, engine.EventRestored, engine.EventBrought, engine.EventRelease:
 	}
+	if !n.cfg.Logger.Enabled(context.Background(), level) {
+		return
+	}
 	attrs := []slog.Attr{slog.String("node", n.cfg.Name)}
 	for _, a := range []slog.Attr{slog.String("table", e.Table), slog.String("key", e.Key), slog.String("peer", e.Peer)} {
 		if a.Value.String() != "" {

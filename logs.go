@@ -34,11 +34,14 @@ func (n *Node) listen(line plugins.Line) {
 
 // logTrap keeps why a handler has trapped, also as a shadow.
 func (n *Node) logTrap(e engine.Event) {
+	if e.Kind != engine.EventTrap && e.Kind != engine.EventShadowed {
+		return
+	}
 	facts := map[string]string{}
 	for _, a := range e.Attrs {
 		facts[a.Key] = a.Value.String()
 	}
-	isTrap := e.Kind == engine.EventTrap || e.Kind == engine.EventShadowed && facts["shadow"] == engine.LevelTrap
+	isTrap := e.Kind == engine.EventTrap || facts["shadow"] == engine.LevelTrap
 	if !isTrap || facts["module"] == "" {
 		return
 	}

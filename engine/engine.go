@@ -165,7 +165,7 @@ func (e *Engine) check(what string, err error) {
 func (e *Engine) runAsMerger(job Job) {
 	v, err := e.core.runCounted(e.ctx, job)
 	if err == nil {
-		e.core.journal.note(e.core.verdictEntry(job, v))
+		e.core.noteVerdict(job, v)
 	}
 	e.post(judged{job: job, view: v, err: err})
 }

@@ -80,12 +80,3 @@ func publicVersions(versions []replica.Version) []Version {
 func publicVersion(v replica.Version) Version {
 	return Version{Value: v.Value, Stamp: v.Stamp, Time: v.Stamp.Time().UTC(), Actor: v.Dot.Actor, Dot: v.Dot.String(), Deleted: v.Deleted, Expires: timeOf(v.Ends)}
 }
-
-// verdictEntry is what the journal keeps of a verdict.
-func (g *ground) verdictEntry(job Job, v view) Conflict {
-	return withOrigin(Conflict{
-		ID: job.conflict(), Table: job.t.name, Key: job.key, Versions: publicVersions(job.versions),
-		State: v.state, Verdict: v.verdict, Value: v.value, Reason: v.reason, Plugin: job.handler.Plugin, SHA256: job.handler.SHA256, Fuel: v.fuel,
-		Took: v.took, Time: g.cfg.Now().UTC(),
-	}, job.origin)
-}

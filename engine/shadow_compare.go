@@ -188,7 +188,7 @@ func (c *cases) onShadowed(e shadowed) {
 			slog.String("plugin", e.job.handler.Plugin), slog.String("module", e.job.handler.SHA256),
 		},
 	})
-	c.settleConflicts()
+	c.considerPending()
 }
 
 // onShadow notes what another member has found.

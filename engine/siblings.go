@@ -89,7 +89,7 @@ func forkBytes(f *replica.Fork) int {
 
 // siblingsHash identifies siblings, given in canonical order, by their dots.
 func siblingsHash(versions []replica.Version) string {
-	var b []byte
+	b := make([]byte, 0, shortNames)
 	for _, v := range versions {
 		actor := v.Dot.Actor.Bytes()
 		b = binary.BigEndian.AppendUint64(append(b, actor[:]...), v.Dot.Counter)

@@ -51,6 +51,9 @@ func quarantineKey(j Job) string { return catalogue.KeyQuarantine + j.conflict()
 func (s *space) quarantined(j Job) (catalogue.Quarantine, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
+	if len(s.facts.Quarantines) == 0 {
+		return catalogue.Quarantine{}, false
+	}
 	q, ok := s.facts.Quarantines[quarantineKey(j)]
 	return q, ok
 }

@@ -45,7 +45,8 @@ const noJudge = 0
 func (g *ground) judgeOf(t *table) uint64 {
 	t = g.space.current(t)
 	rec, _ := g.space.handler(t)
-	return xxh3.Hash(fmt.Append(nil, rec, t.options.Unresolved, t.options.Deletes, g.space.understands(releaseTwo))) | 1
+	r := viewRules{rec, t.options.Unresolved, t.options.Deletes, g.space.understands(releaseTwo)}
+	return t.views.judge.of(r, func() uint64 { return xxh3.Hash(fmt.Append(nil, r.handler, r.unresolved, r.deletes, r.knowsNew)) | 1 })
 }
 
 // rejudge has the watchers of a table look whether judgeOf has changed.
