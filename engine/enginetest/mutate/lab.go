@@ -212,8 +212,9 @@ var errNoTest = errors.New("no such test")
 
 // The packages that play random histories.
 const (
-	modelPackage = "./engine/enginetest/model"
-	simPackage   = "./engine/sim"
+	modelPackage  = "./engine/enginetest/model"
+	simPackage    = "./engine/sim"
+	strongPackage = "./strong/sim"
 )
 
 // seedFlags are the flags with which a package plays count histories from the first seed on, nil for a package that plays none. Package model always
@@ -222,7 +223,7 @@ func seedFlags(pkg string, first, count int) []string {
 	switch pkg {
 	case modelPackage:
 		return []string{"-histories=" + strconv.Itoa(count)}
-	case simPackage:
+	case simPackage, strongPackage:
 		return []string{"-sim.first=" + strconv.Itoa(first), "-sim.histories=" + strconv.Itoa(count)}
 	}
 	return nil
