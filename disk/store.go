@@ -75,6 +75,8 @@ type Store struct {
 	closeOnce sync.Once
 	closing   chan struct{}
 	closeErr  error
+	// views has the open views as its keys.
+	views sync.Map
 }
 
 // Open opens the store in a directory, and creates both where they are missing. Its errors are ErrInUse, ErrForeign,
@@ -226,6 +228,9 @@ func (s *Store) close() error {
 		s.reading.Lock()
 		s.working.Wait()
 		if !s.gate.isShut() {
+			for v := range s.views.Range {
+				v.(*View).release()
+			}
 			closed <- s.db.Close()
 		}
 	}()

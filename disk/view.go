@@ -1,0 +1,91 @@
+package disk
+
+import (
+	"bytes"
+	"fmt"
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// View is a store as it was at one moment. It keeps the files and memory of that moment until it or
+// the store is closed. It is safe for concurrent use.
+type View struct {
+	store *Store
+
+	mu sync.Mutex // guards keys
+	// keys is never moved, as in Scan; nil when the view is closed.
+	keys *pebble.Iterator
+}
+
+// View returns the store as it is now. Of a closed store it returns a closed view.
+func (s *Store) View() *View {
+	v := &View{store: s}
+	if s.reading.TryRLock() {
+		defer s.reading.RUnlock()
+		v.keys, _ = s.db.NewIter(nil) // only options can be refused
+		s.views.Store(v, nil)
+	}
+	return v
+}
+
+// Walk visits the keys from one, included, to another, excluded, until visit returns false. Key and value
+// are visit's until it returns. Unlike Scan it leaves nothing out: it ends at the first damage.
+func (v *View) Walk(from, to []byte, backwards bool, visit func(key, value []byte) bool) error {
+	if !v.store.reading.TryRLock() {
+		return ErrClosed
+	}
+	defer v.store.reading.RUnlock()
+	if bytes.Compare(from, to) >= 0 {
+		return nil
+	}
+	keys, err := v.clone(from, to)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = keys.Close() }()
+	first, next := keys.First, keys.Next
+	if backwards {
+		first, next = keys.Last, keys.Prev
+	}
+	for ok := first(); ok; ok = next() {
+		if value, err := keys.ValueAndErr(); err != nil || !visit(keys.Key(), value) {
+			break
+		}
+	}
+	switch err := keys.Error(); {
+	case err == nil:
+		return nil
+	case isPassing(err):
+		return fmt.Errorf("walk: %w", err)
+	default:
+		return &Damage{Dir: v.store.dir, Lost: []Span{{From: from, To: to}}, Err: err}
+	}
+}
+
+// Close ends the view. Later walks return ErrClosed.
+func (v *View) Close() {
+	if v.store.reading.TryRLock() { // else the store closes it
+		defer v.store.reading.RUnlock()
+		v.release()
+	}
+}
+
+func (v *View) clone(from, to []byte) (*pebble.Iterator, error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.keys == nil {
+		return nil, ErrClosed
+	}
+	return clone(v.keys, from, to)
+}
+
+func (v *View) release() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.keys != nil {
+		_ = v.keys.Close()
+		v.keys = nil
+		v.store.views.Delete(v)
+	}
+}
