@@ -1,0 +1,55 @@
+package strong
+
+import (
+	"errors"
+	"math"
+	"slices"
+
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+// maxVoters is how many founders vote.
+const maxVoters = 5
+
+// canvass is one attempt to collect the promises for a birth.
+type canvass struct {
+	origin  uint64
+	rules   shard.Rules
+	missing []string
+	// durable and volatile are those who have promised, by their kind of store.
+	durable, volatile []shard.Address
+}
+
+func newCanvass(h *shard.Host, wish Birth, isVolatile bool) *canvass {
+	c := &canvass{origin: drawID(h.Rand), rules: wish.Rules, missing: append(slices.Clone(wish.Nodes), h.Address.Node)}
+	c.count(h.Address, isVolatile)
+	return c
+}
+
+func (c *canvass) count(from shard.Address, isVolatile bool) {
+	if !slices.Contains(c.missing, from.Node) {
+		return
+	}
+	c.missing = slices.DeleteFunc(c.missing, func(node string) bool { return node == from.Node })
+	if isVolatile {
+		c.volatile = append(c.volatile, from)
+	} else {
+		c.durable = append(c.durable, from)
+	}
+}
+
+// charters seats all who have promised. One, three or five of them vote.
+func (c *canvass) charters(now shard.Time) ([]shard.Charter, error) {
+	if len(c.durable) == 0 && len(c.volatile) > 1 {
+		return nil, errors.New("no node has a data directory")
+	}
+	voters := min(maxVoters, (len(c.durable)-1)/2*2+1)
+	var seats []shard.Seat
+	for i, a := range slices.Concat(c.durable, c.volatile) {
+		seats = append(seats, shard.Seat{Address: a, Votes: i < voters})
+	}
+	meta := shard.Charter{Group: shard.Group{Origin: c.origin, Shard: Meta}, Keys: shard.Table(0).Span(), Seats: seats, Rules: c.rules, Time: now}
+	data := meta
+	data.Group.Shard, data.Keys = Data, shard.Span{From: meta.Keys.To, To: shard.Table(math.MaxInt64).Key("")}
+	return []shard.Charter{meta, data}, meta.Validate()
+}

@@ -1,0 +1,242 @@
+package strong
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong/shard"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+const (
+	// stallTicks is how long a write may take before the node keeps out of its groups.
+	stallTicks = 2 * shard.ElectionTicks
+	// greetTicks is how often nodes greet each other.
+	greetTicks = 2
+)
+
+// Config says what a node is.
+type Config struct {
+	// Name is where the others send frames. It stays the same from start to start.
+	Name string
+	// IsVolatile says that the store ends with the process. Such a node votes in no group that it
+	// founds with others.
+	IsVolatile bool
+	// MaxPendingBytes bounds the calls that wait; 0 means 64 MiB. Beyond it they get kv.ErrOverloaded.
+	MaxPendingBytes int
+	Tuning          shard.Tuning
+	// Rand must give other numbers at each start; nil means a source with a random seed.
+	Rand *rand.Rand
+}
+
+// Core is all groups of a node. It reads its store, and leaves all else to whoever calls Step. It is
+// not safe for concurrent use.
+type Core struct {
+	host   shard.Host
+	discs  discs
+	post   post
+	desk   desk
+	birth  birth
+	groups []*group
+	// arrival is the frame that was read last; its memory serves the next.
+	arrival frame
+	// ticks counts all ticks, and busyTicks those since the write that is under way began.
+	ticks, busyTicks int
+	mustGreet        bool
+	err              error
+}
+
+// NewCore starts a node from what its store has. The monotonic time of its steps counts from here.
+func NewCore(cfg Config, s store.Store) (*Core, error) {
+	if cfg.Name == "" || min(cfg.MaxPendingBytes, cfg.Tuning.ChunkBytes, cfg.Tuning.SnapshotBytesPerSecond) < 0 || cfg.Tuning.KeepLog < 0 {
+		return nil, errors.New("start consistent tables: give a Name, and no negative MaxPendingBytes or Tuning")
+	}
+	c := &Core{mustGreet: true, host: shard.Host{
+		Address: shard.Address{Node: cfg.Name}, Disc: store.NewBuffer(s), Tuning: cfg.Tuning,
+		Rand: cmp.Or(cfg.Rand, rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))),
+	}}
+	c.discs.host, c.desk.room = &c.host, cmp.Or(cfg.MaxPendingBytes, 64<<20)
+	c.birth = birth{core: c, isVolatile: cfg.IsVolatile}
+	if err := errors.Join(c.discs.start(), c.birth.load()); err != nil {
+		return nil, fmt.Errorf("start consistent tables: %w", err)
+	}
+	c.post.from = c.discs.stamp()
+	replicas, err := shard.Load(&c.host)
+	if err != nil {
+		return nil, fmt.Errorf("start consistent tables: %w", err)
+	}
+	for _, r := range replicas {
+		c.group(r.Status().Group.Shard).replica = r
+	}
+	return c, nil
+}
+
+// Step takes what has happened. The more inputs come at once, the more they share entries, frames and syncs.
+func (c *Core) Step(now shard.Now, inputs ...Input) Effects {
+	c.host.Now = now
+	ticks := c.ticks
+	for _, in := range inputs {
+		in.enter(c)
+	}
+	if c.err == nil {
+		c.advance()
+	}
+	e := Effects{Frames: c.post.take(), Replies: c.desk.replies, Events: c.host.Events, Write: c.host.Disc.Take(c.ticks > ticks)}
+	c.desk.replies, c.host.Events = e.Replies[:0], nil
+	if !c.takesPart() {
+		e.Frames = nil
+	}
+	return e
+}
+
+// Close ends the core, and returns the replies to the calls that were waiting.
+func (c *Core) Close() []Reply {
+	c.stop(kv.ErrClosed)
+	return c.Step(c.host.Now).Replies
+}
+
+// Status is where a node stands.
+type Status struct {
+	Address shard.Address
+	// Starts says for each disc that the node knows, its own too, how often it was started.
+	Starts map[uint64]uint64
+	Shards map[shard.ID]shard.Status
+	// Err is why the node has stopped.
+	Err error
+}
+
+// Status returns where the node stands.
+func (c *Core) Status() Status {
+	s := Status{Address: c.host.Address, Starts: c.discs.counts(), Shards: map[shard.ID]shard.Status{}, Err: c.err}
+	for _, g := range c.groups {
+		if g.replica != nil {
+			s.Shards[g.id] = g.replica.Status()
+		}
+	}
+	return s
+}
+
+// IsNeeded reports whether others might have to wait for an election if the node ended now: it
+// leads, or they may need its vote.
+func (c *Core) IsNeeded() bool {
+	return slices.ContainsFunc(c.groups, func(g *group) bool {
+		s := g.status()
+		return c.err == nil && len(s.Roster.Voters) > 1 && (s.Leads() || s.Reign.Leader == 0)
+	})
+}
+
+func (Tick) enter(c *Core) {
+	c.ticks++
+	c.mustGreet = c.mustGreet || c.ticks%greetTicks == 0
+	if c.host.Disc.IsBusy() && c.err == nil {
+		c.busyTicks++
+	}
+	if c.busyTicks == stallTicks {
+		c.tell(Stalled, nil)
+	}
+	for _, g := range c.groups {
+		g.tick(c.takesPart())
+	}
+	c.birth.tick()
+	c.abandon(func(w waiter) bool { return w.deadline <= c.host.Now.Mono }, nil)
+}
+
+func (w Written) enter(c *Core) {
+	if w.Err != nil {
+		c.fail(fmt.Errorf("write: %w", w.Err))
+		return
+	}
+	if c.busyTicks >= stallTicks {
+		c.tell(Resumed, nil)
+	}
+	c.busyTicks = 0
+	c.host.Disc.Written()
+}
+
+func (call Call) enter(c *Core) {
+	w, err := c.desk.admit(call, c.host.Now.Mono)
+	switch err = cmp.Or(c.err, err); {
+	case err != nil:
+		c.desk.reply(w, Reply{Err: err})
+	case call.Birth != nil:
+		c.birth.add(w, *call.Birth)
+	case call.Request != nil:
+		c.group(call.Shard).writes.add(w, call.Request)
+	default:
+		c.group(call.Shard).reads.add(w, call.Read, c.host.Now.Mono)
+	}
+}
+
+func (x Cancel) enter(c *Core) { c.abandon(func(w waiter) bool { return w.id == x.ID }, nil) }
+
+func (Leave) enter(c *Core) { c.host.IsLeaving = true }
+
+// takesPart reports whether the node speaks and listens. It does not before its start is on disc, nor
+// while its disc hangs: then it must neither lead, stand nor vote.
+func (c *Core) takesPart() bool {
+	return c.err == nil && !c.discs.own.isCopy && c.busyTicks < stallTicks && c.host.Disc.IsWritten(c.discs.started)
+}
+
+func (c *Core) advance() {
+	c.birth.advance()
+	for _, g := range c.groups {
+		g.advance(c.takesPart())
+	}
+	if c.mustGreet && c.takesPart() {
+		c.greet()
+	}
+	for i := range c.host.Outbox {
+		c.post.message(&c.host.Outbox[i])
+	}
+	clear(c.host.Outbox)
+	c.host.Outbox = c.host.Outbox[:0]
+	if err := c.host.Disc.Err(); err != nil {
+		c.fail(fmt.Errorf("read: %w", err))
+	} else if c.discs.own.isCopy && c.host.Disc.IsWritten(c.discs.condemned) {
+		c.fail(ErrCopiedDisc)
+	}
+}
+
+// group returns the group of a shard, of which the node need not have a replica.
+func (c *Core) group(id shard.ID) *group {
+	i, ok := slices.BinarySearchFunc(c.groups, id, func(g *group, id shard.ID) int { return cmp.Compare(g.id, id) })
+	if !ok {
+		c.groups = slices.Insert(c.groups, i, &group{id: id, host: &c.host, writes: writes{desk: &c.desk}, reads: reads{desk: &c.desk}})
+	}
+	return c.groups[i]
+}
+
+// abandon ends some calls, for a cause or else because their time is up.
+func (c *Core) abandon(which func(waiter) bool, cause error) {
+	c.birth.abandon(which, cause)
+	for _, g := range c.groups {
+		g.abandon(which, cause)
+	}
+}
+
+func (c *Core) fail(err error) {
+	c.stop(err)
+	c.tell(Failed, err)
+}
+
+func (c *Core) stop(err error) {
+	c.err = cmp.Or(c.err, err)
+	c.host.Disc.Fail(err)
+	c.abandon(everybody, err)
+	for _, g := range c.groups {
+		if g.replica != nil {
+			g.replica.Close()
+		}
+	}
+}
+
+func (c *Core) tell(kind shard.EventKind, err error) {
+	c.host.Events = append(c.host.Events, shard.Event{Kind: kind, Err: err})
+}
+
+// drawID returns a random number that is not 0.
+func drawID(r *rand.Rand) uint64 { return 1 + r.Uint64N(1<<63-1) }

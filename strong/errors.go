@@ -1,0 +1,34 @@
+package strong
+
+import (
+	"errors"
+	"fmt"
+)
+
+// Errors of calls, beside those of packages kv and shard. After any but ErrOutcomeUnknown a write
+// is not applied, and never will be.
+var (
+	// ErrOutcomeUnknown comes as an *OutcomeUnknownError.
+	ErrOutcomeUnknown = errors.New("outcome unknown: the write may have been applied, or may still be")
+	ErrLocked         = errors.New("locked: another transaction holds what this one needs, try again")
+	ErrNoReplica      = errors.New("this node has no copy of the consistent tables: ask another one")
+	ErrNotFounded     = errors.New("consistent tables could not be founded")
+	ErrTxOver         = errors.New("the transaction is over: use it only inside its function")
+)
+
+// ErrCopiedDisc stops a node. Such a disc has forgotten votes and entries that others rely on.
+var ErrCopiedDisc = errors.New("the data directory is an old copy of one that was used since: start this node with an empty one")
+
+// OutcomeUnknownError is about a write that was proposed, and whose end is not known.
+type OutcomeUnknownError struct {
+	// Session and Number name the write. They are 0 if the node could not be asked for them.
+	Session, Number uint64
+}
+
+// Error implements error.
+func (e *OutcomeUnknownError) Error() string {
+	return fmt.Sprintf("%v (number %d.%d)", ErrOutcomeUnknown, e.Session, e.Number)
+}
+
+// Unwrap makes it an ErrOutcomeUnknown.
+func (*OutcomeUnknownError) Unwrap() error { return ErrOutcomeUnknown }

@@ -1,0 +1,80 @@
+package strong
+
+import (
+	"cmp"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+// group is the node's replica of a shard, and the calls that wait for it.
+type group struct {
+	id      shard.ID
+	host    *shard.Host
+	replica *shard.Replica // nil until it is founded, or a snapshot arrives
+	writes  writes
+	reads   reads
+}
+
+func (g *group) status() shard.Status {
+	if g.replica == nil {
+		return shard.Status{}
+	}
+	return g.replica.Status()
+}
+
+func (g *group) tick(takesPart bool) {
+	switch {
+	case g.replica == nil:
+	case takesPart:
+		g.replica.Tick()
+		g.reads.refresh(g.host.Now.Mono)
+	default:
+		g.replica.Resign()
+	}
+}
+
+func (g *group) advance(takesPart bool) {
+	r, now := g.replica, g.host.Now.Mono
+	if r == nil {
+		g.reads.refuseLocal(ErrNoReplica)
+		return
+	}
+	r.Advance()
+	s, ok := g.collect()
+	if ok && takesPart && r.IsServing() && s.Reign.Leader != 0 {
+		if proposed, asked := g.writes.send(r, &s, now), g.reads.ask(r, s.Reign, now); proposed || asked {
+			r.Advance()
+			g.collect()
+		}
+	}
+}
+
+// collect replies to the calls that the replica has got far enough for, unless it has failed.
+func (g *group) collect() (shard.Status, bool) {
+	r, s := g.replica, g.replica.Status()
+	if err := cmp.Or(s.Err, g.host.Disc.Err()); err != nil {
+		g.abandon(everybody, err)
+		return s, false
+	}
+	if r.IsServing() {
+		g.writes.collect(r, s.Applied)
+	}
+	g.reads.serve(r, &s, g.host.Now.Mono)
+	g.reads.refuseLocal(kv.ErrNotReady)
+	return s, true
+}
+
+func (g *group) abandon(which func(waiter) bool, cause error) {
+	switch {
+	case cause != nil:
+	case g.replica == nil:
+		cause = ErrNoReplica
+	case !g.replica.IsServing():
+		cause = kv.ErrNotReady
+	default:
+		cause = kv.ErrNoQuorum
+	}
+	g.writes.abandon(which, cause)
+	g.reads.abandon(which, cause)
+}

@@ -1,0 +1,68 @@
+package shard
+
+// decide answers a request that is applied for the first time.
+func (s *state) decide(p *Proposal) Answer {
+	switch {
+	case p.Verb == Reseat:
+		verdict := s.roster.reseat(p.Epoch, p.Seats)
+		s.saveConstitution()
+		return Answer{Verdict: verdict}
+	case p.Verb == Release:
+		s.marks.drop(p.Owner)
+		return Answer{Verdict: Done, Owner: p.Owner}
+	case !p.liesIn(s.keys):
+		return s.refuse(p, Misplaced, 0)
+	case p.HasLocks && s.marks.find(p.Owner) == nil:
+		return s.refuse(p, LocksLost, 0)
+	default:
+		return s.certify(p)
+	}
+}
+
+// certify decides a Commit or a Lock. Serializability rests on the check of the reads alone (H. T.
+// Kung, J. T. Robinson, "On Optimistic Methods for Concurrency Control", 1981); marks say whose turn
+// it is.
+func (s *state) certify(p *Proposal) Answer {
+	var needs footprint
+	if len(s.marks.claims) > 0 || p.Hold > 0 {
+		needs = footprintOf(&p.Request)
+	}
+	if blocker := s.marks.older(p.Owner, needs); blocker != 0 {
+		return s.refuse(p, Blocked, blocker)
+	}
+	if p.Verb == Lock {
+		return s.mark(p, Done, needs)
+	}
+	holds, err := s.contents(s.disc).Confirms(&p.Request)
+	s.disc.Fail(err)
+	switch {
+	case holds:
+		s.marks.displace(p.Owner, needs)
+		s.write(p.Writes)
+		return Answer{Verdict: Done, Owner: p.Owner}
+	case p.Hold > 0:
+		return s.mark(p, Stale, needs)
+	default:
+		return s.refuse(p, Stale, 0)
+	}
+}
+
+// refuse takes all marks from the owner: whoever waits holds nothing, so nobody waits in a circle.
+func (s *state) refuse(p *Proposal, v Verdict, blocker Age) Answer {
+	s.marks.drop(p.Owner)
+	return Answer{Verdict: v, Owner: s.ageOf(p), Blocker: blocker}
+}
+
+func (s *state) mark(p *Proposal, v Verdict, needs footprint) Answer {
+	owner := s.ageOf(p)
+	s.marks.grant(&claim{owner: owner, session: p.Session, until: s.time.add(p.Hold), footprint: needs})
+	return Answer{Verdict: v, Owner: owner}
+}
+
+func (s *state) ageOf(p *Proposal) Age {
+	if p.Owner != 0 {
+		return p.Owner
+	}
+	s.lastAge++
+	return s.lastAge
+}

@@ -1,0 +1,108 @@
+package shard
+
+import (
+	"github.com/zeebo/xxh3"
+
+	"github.com/kvnode/kvnode/strong/internal/codec"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+// maxEnding is how many keys end by one entry. All replicas must agree on it.
+const maxEnding = 1000
+
+// write applies the writes of one transaction.
+func (s *state) write(writes []Write) {
+	if len(writes) > 0 {
+		s.version++
+	}
+	for _, w := range writes {
+		e := Entry{Key: w.Key, Value: w.Value}
+		switch {
+		case w.Delete:
+			e.Value, e.Fate = nil, Deleted
+		case w.TTL > 0:
+			e.Ends = s.time.add(w.TTL)
+		}
+		s.change(e)
+	}
+}
+
+// change is the one door to the data: it keeps the change log, the hash and the ends of keys in step.
+func (s *state) change(e Entry) {
+	old, err := s.contents(s.disc).Get(e.Key)
+	s.disc.Fail(err)
+	if old.Version == 0 && e.Fate != Stored {
+		return
+	}
+	if old.Ends != 0 {
+		s.disc.Set(s.endRow(old.Ends, e.Key), nil)
+	}
+	if e.Ends != 0 {
+		s.disc.Set(s.endRow(e.Ends, e.Key), []byte{format})
+		s.nextEnd = min(s.nextEnd, e.Ends)
+	}
+	e.Version = s.version
+	key, row := changeRow(s.prefix, e.Version, e.Key), codec.Encode(e.code)
+	s.disc.Set(key, row)
+	s.changeBytes += len(key) + len(row)
+	s.hash = xxh3.HashSeed(row, xxh3.HashStringSeed(key, s.hash))
+	if e.Fate != Stored {
+		row = nil
+	}
+	s.disc.Set(dataRows+string(e.Key), row)
+}
+
+func changeRow(prefix string, v Version, k Key) string {
+	return prefix + changeRows + ordered(v) + string(k)
+}
+
+// compact drops the oldest versions from a change log that is too long, each as a whole, and some
+// more than it must, so that it seldom has to.
+func (s *state) compact() {
+	if s.changeBytes <= s.rules.ChangeLogBytes {
+		return
+	}
+	goal := s.rules.ChangeLogBytes - s.rules.ChangeLogBytes/64
+	log, from := s.prefix+changeRows, changeRow(s.prefix, s.compacted+1, "")
+	s.disc.Fail(s.disc.Scan(from, log+beyond, store.Ascending, func(key string, row []byte) bool {
+		version := Version(numberAt(key[len(log):]))
+		if version > s.compacted && s.changeBytes <= goal {
+			return false
+		}
+		s.compacted = version
+		s.changeBytes -= len(key) + len(row)
+		return true
+	}))
+	s.disc.Queue(store.Op{Kind: store.Clear, Key: from, To: changeRow(s.prefix, s.compacted+1, "")})
+}
+
+func (s *state) endRow(t Time, k Key) string { return s.prefix + expiryRows + ordered(t) + string(k) }
+
+// endKeys removes keys whose time has come, as one transaction.
+func (s *state) endKeys() {
+	if s.nextEnd > s.time {
+		return
+	}
+	var keys []Key
+	if keys, s.nextEnd = s.ending(s.nextEnd, maxEnding); len(keys) > 0 {
+		s.version++
+	}
+	for _, k := range keys {
+		s.change(Entry{Key: k, Fate: Expired})
+	}
+}
+
+// ending returns the first keys that have ended since some time, and when the next one ends.
+func (s *state) ending(since Time, limit int) (keys []Key, next Time) {
+	index := s.prefix + expiryRows
+	next = never
+	s.disc.Fail(s.disc.Scan(s.endRow(since, ""), index+beyond, store.Ascending, func(key string, _ []byte) bool {
+		if t := Time(numberAt(key[len(index):])); t > s.time || len(keys) == limit {
+			next = t
+			return false
+		}
+		keys = append(keys, Key(key[len(index)+numberBytes:]))
+		return true
+	}))
+	return keys, next
+}

@@ -1,0 +1,37 @@
+package shard
+
+import (
+	"errors"
+	"fmt"
+)
+
+// Errors about what was asked.
+var (
+	ErrTooLarge   = errors.New("transaction too large: it has at most 8 MiB and 10,000 keys; split it")
+	ErrBadRequest = errors.New("bad request")
+	// ErrCompacted comes as a *CompactedError.
+	ErrCompacted = errors.New("the change log begins later")
+)
+
+// Errors that stop a replica.
+var (
+	ErrUnknownEntry = errors.New("the log has an entry that this release cannot read: upgrade this node")
+	ErrBrokenLog    = errors.New("the log cannot be used: start this node with an empty data directory")
+	// ErrForgetful is about a disc that is an old copy, or does not really sync.
+	ErrForgetful = errors.New("the log lacks entries that this replica has confirmed")
+)
+
+// CompactedError says that changes were asked for which the change log no longer has.
+type CompactedError struct {
+	// Version is where to go on: a scan at this version or a later one, and a watch from the version
+	// of that scan, miss nothing.
+	Version Version
+}
+
+// Error implements error.
+func (e *CompactedError) Error() string {
+	return fmt.Sprintf("%v: scan at version %d or later, and watch from there", ErrCompacted, e.Version)
+}
+
+// Unwrap makes it an ErrCompacted.
+func (*CompactedError) Unwrap() error { return ErrCompacted }

@@ -1,0 +1,68 @@
+package shard
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+// Host is what the replicas of a node share. Its owner sets Now before it calls them, and empties
+// Outbox and Events afterwards.
+type Host struct {
+	Address Address
+	// Start is a random number that names this start of the node.
+	Start  uint64
+	Disc   *store.Buffer
+	Rand   *rand.Rand
+	Tuning Tuning
+
+	Now Now
+	// IsLeaving makes replicas hand their leaderships over, and stand for none.
+	IsLeaving bool
+
+	Outbox []Envelope
+	Events []Event
+}
+
+// Tuning is the settings in which nodes may differ.
+type Tuning struct {
+	// KeepLog is how long applied entries stay at least; 0 means two minutes. Whoever is away for
+	// longer needs a snapshot.
+	KeepLog time.Duration
+	// ChunkBytes is the size of a snapshot's pieces, of which eight are under way; 0 means 512 KiB.
+	ChunkBytes int
+	// SnapshotBytesPerSecond limits what a leader sends; 0 means 16 MB. More slows its writes down.
+	SnapshotBytesPerSecond int
+}
+
+// Envelope is a message on its way out.
+type Envelope struct {
+	To      Address
+	Message Message
+}
+
+// Event is something that operators want to know.
+type Event struct {
+	Kind  EventKind
+	Shard ID
+	Err   error
+}
+
+// EventKind says what has happened.
+type EventKind string
+
+// What happens to replicas.
+const (
+	Elected      EventKind = "leader elected"
+	Reconfigured EventKind = "members changed"
+	Installed    EventKind = "snapshot installed"
+	Diverged     EventKind = "replica differs from the others"
+	Stopped      EventKind = "replica stopped"
+)
+
+// Patience returns how long to wait for an answer before sending again, while so many bytes are under
+// way. It allows for links of 16 Mbit/s.
+func Patience(bytes int) time.Duration {
+	return 3*TickInterval + time.Duration(bytes)*time.Second/2e6
+}

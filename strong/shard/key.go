@@ -1,0 +1,82 @@
+package shard
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sort"
+
+	"github.com/kvnode/kvnode/strong/internal/codec"
+)
+
+// Table is the number of a table.
+type Table uint64
+
+// Key is a table and a name in it. Keys compare as strings do: by table, then by name.
+type Key string
+
+// Key returns the key of a name.
+func (t Table) Key(name string) Key { return Key(ordered(t) + name) }
+
+// Span returns all keys of the table.
+func (t Table) Span() Span { return Span{t.Key(""), (t + 1).Key("")} }
+
+// Table returns the key's table.
+func (k Key) Table() Table { return Table(numberAt(string(k))) }
+
+// Name returns the key's name in its table.
+func (k Key) Name() string { return string(k[min(len(k), numberBytes):]) }
+
+// Next returns the least key that is greater.
+func (k Key) Next() Key { return k + "\x00" }
+
+// Span returns the span of this key alone.
+func (k Key) Span() Span { return Span{k, k.Next()} }
+
+// String implements fmt.Stringer.
+func (k Key) String() string { return fmt.Sprintf("%d/%q", k.Table(), k.Name()) }
+
+// Span is the keys from one, included, to another, excluded.
+type Span struct{ From, To Key }
+
+// Has reports whether the key lies in the span.
+func (s Span) Has(k Key) bool { return s.From <= k && k < s.To }
+
+func (s Span) covers(t Span) bool { return s.From <= t.From && t.To <= s.To }
+
+func (s *Span) code(c *codec.Coder) {
+	codec.Bytes(c, &s.From)
+	codec.Bytes(c, &s.To)
+}
+
+// spans is a set of keys. Invariant: s[i].From < s[i].To < s[i+1].From.
+type spans []Span
+
+// Unite returns the keys of all lists in as few spans as possible, in order.
+func Unite(lists ...[]Span) []Span {
+	all := slices.Concat(lists...)
+	slices.SortFunc(all, func(a, b Span) int { return cmp.Compare(a.From, b.From) })
+	set := all[:0]
+	for _, s := range all {
+		switch last := len(set) - 1; {
+		case s.From >= s.To:
+		case last >= 0 && s.From <= set[last].To:
+			set[last].To = max(set[last].To, s.To)
+		default:
+			set = append(set, s)
+		}
+	}
+	return set
+}
+
+func (s spans) touches(t Span) bool {
+	i := sort.Search(len(s), func(i int) bool { return s[i].To > t.From })
+	return i < len(s) && s[i].From < t.To
+}
+
+func (s spans) meets(t spans) bool {
+	if len(t) > len(s) {
+		s, t = t, s
+	}
+	return slices.ContainsFunc(t, s.touches)
+}

@@ -1,0 +1,205 @@
+package shard
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/kvnode/kvnode/strong/internal/codec"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+// cacheBytes is how much of the log stays in memory although it is applied.
+const cacheBytes = 16 << 20
+
+// position names an entry of the log.
+type position struct{ index, term uint64 }
+
+// ballot is what a replica keeps on disc about itself. No snapshot carries it.
+type ballot struct {
+	group              Group
+	id                 uint64
+	term, vote, commit uint64
+	// base is the entry before the first of the log.
+	base position
+	// hasDiverged says that the state is not to be trusted until a snapshot has replaced it.
+	hasDiverged bool
+}
+
+func (b *ballot) code(c *codec.Coder) {
+	c.Format(format)
+	b.group.code(c)
+	c.Numbers(&b.id, &b.term, &b.vote, &b.commit, &b.base.index, &b.base.term)
+	c.Bool(&b.hasDiverged)
+}
+
+// log is Raft's log on disc. An entry stays in memory at least until it is applied, and by then the
+// store has it.
+type log struct {
+	ballot
+	disc  *store.Buffer
+	slots []slot // of the entries behind base
+	// The entries behind uncached are in memory, and take cached bytes.
+	uncached uint64
+	cached   int
+	// synced is written when all entries and votes so far outlast a crash.
+	synced store.Ticket
+}
+
+type slot struct {
+	term  uint64
+	since time.Duration
+	entry *pb.Entry
+}
+
+func (l *log) load(now time.Duration) error {
+	l.slots, l.cached = nil, 0
+	var gap error
+	err := scanRows(l.disc, l.row(l.base.index+1), l.group.Shard.rows(logRows)+beyond, store.Ascending, codeEntry, func(_ string, e *pb.Entry) bool {
+		if e.GetIndex() != l.last()+1 {
+			gap = fmt.Errorf("entry %d is missing: %w", l.last()+1, ErrBrokenLog)
+		}
+		l.slots = append(l.slots, slot{term: e.GetTerm(), since: now})
+		return gap == nil
+	})
+	l.uncached = l.last()
+	if err != nil {
+		return err
+	}
+	return gap
+}
+
+func (l *log) row(index uint64) string { return l.group.Shard.rows(logRows) + ordered(index) }
+func (l *log) last() uint64            { return l.base.index + uint64(len(l.slots)) }
+func (l *log) at(index uint64) *slot   { return &l.slots[index-l.base.index-1] }
+
+func (l *log) has(p position) bool {
+	term, err := l.Term(p.index)
+	return err == nil && term == p.term
+}
+
+func (l *log) save() {
+	l.disc.Queue(store.Op{Key: l.group.Shard.rows(replicaRows), Value: codec.Encode(l.code)})
+}
+
+func (l *log) sync() {
+	l.save()
+	l.synced = l.disc.Sync()
+}
+
+// write does what a MsgStorageAppend asks for. A commit index alone is not worth a write.
+func (l *log) write(m *pb.Message, now time.Duration) {
+	mustSync := len(m.Entries) > 0
+	if m.Term != nil {
+		mustSync = mustSync || m.GetTerm() != l.term || m.GetVote() != l.vote
+		l.term, l.vote, l.commit = m.GetTerm(), m.GetVote(), m.GetCommit()
+	}
+	for _, e := range m.Entries {
+		l.cutFrom(e.GetIndex())
+		l.slots = append(l.slots, slot{e.GetTerm(), now, e})
+		l.cached += len(e.Data)
+		row := codec.Append(make([]byte, 0, len(e.Data)+16), func(c *codec.Coder) { codeEntry(&e, c) })
+		l.disc.Queue(store.Op{Key: l.row(e.GetIndex()), Value: row})
+	}
+	if mustSync {
+		l.sync()
+	}
+}
+
+// cutFrom removes the end of the log.
+func (l *log) cutFrom(index uint64) {
+	if index > l.last() {
+		return
+	}
+	l.disc.Queue(store.Op{Kind: store.Clear, Key: l.row(index), To: l.row(l.last() + 1)})
+	for l.last() >= index {
+		l.cached -= len(l.at(l.last()).entry.GetData())
+		l.slots = l.slots[:len(l.slots)-1]
+	}
+	l.uncached = min(l.uncached, l.last())
+}
+
+// beginAfter makes a committed entry the base. What follows it stays, if the log has that entry: it
+// may have been promised to a leader.
+func (l *log) beginAfter(p position) {
+	if !l.has(p) {
+		l.cutFrom(l.base.index + 1)
+	}
+	end := min(p.index, l.last())
+	l.evict(end, -1)
+	l.disc.Queue(store.Op{Kind: store.Clear, Key: l.row(l.base.index + 1), To: l.row(end + 1)})
+	l.slots = slices.Delete(l.slots, 0, int(end-l.base.index))
+	l.base, l.uncached, l.commit = p, max(l.uncached, p.index), max(l.commit, p.index)
+	l.save()
+}
+
+// evict takes entries up to an index out of memory, while that holds more than some bytes.
+func (l *log) evict(upTo uint64, bytes int) {
+	for l.uncached < upTo && l.cached > bytes {
+		l.uncached++
+		s := l.at(l.uncached)
+		l.cached -= len(s.entry.GetData())
+		s.entry = nil
+	}
+}
+
+// truncate drops the entries up to an index that are older than keep, many at a time.
+func (l *log) truncate(upTo uint64, now, keep time.Duration) {
+	if upTo <= l.base.index || now-l.slots[0].since < keep+keep/4 {
+		return
+	}
+	end := l.base.index + 1
+	for end < upTo && now-l.at(end+1).since >= keep {
+		end++
+	}
+	l.beginAfter(position{end, l.at(end).term})
+}
+
+// FirstIndex implements raft.Storage.
+func (l *log) FirstIndex() (uint64, error) { return l.base.index + 1, nil }
+
+// LastIndex implements raft.Storage.
+func (l *log) LastIndex() (uint64, error) { return l.last(), nil }
+
+// Term implements raft.Storage.
+func (l *log) Term(index uint64) (uint64, error) {
+	switch {
+	case index < l.base.index:
+		return 0, raft.ErrCompacted
+	case index == l.base.index:
+		return l.base.term, nil
+	case index > l.last():
+		return 0, raft.ErrUnavailable
+	default:
+		return l.at(index).term, nil
+	}
+}
+
+// Entries implements raft.Storage.
+func (l *log) Entries(from, to, maxBytes uint64) ([]*pb.Entry, error) {
+	if from <= l.base.index {
+		return nil, raft.ErrCompacted
+	}
+	var entries []*pb.Entry
+	for bytes := uint64(0); from < to; from++ {
+		e := l.at(from).entry
+		if e == nil {
+			e = l.read(from)
+		}
+		if bytes += uint64(len(e.Data)) + 16; bytes > maxBytes && len(entries) > 0 {
+			break
+		}
+		entries = append(entries, e)
+	}
+	return entries, nil
+}
+
+func (l *log) read(index uint64) (e *pb.Entry) {
+	if err := readRow(l.disc, l.row(index), func(c *codec.Coder) { codeEntry(&e, c) }); err != nil {
+		panic(halt{err})
+	}
+	return e
+}

@@ -1,0 +1,149 @@
+package shard
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+)
+
+// maxProbeBytes is how much is sent to a follower of which the leader does not know where its log ends.
+const maxProbeBytes = 16 << 10
+
+// drain keeps the promises whose batch is written, and does what Raft asks for until it is content.
+func (r *Replica) drain() {
+	r.promises = slices.DeleteFunc(r.promises, func(p promise) bool {
+		if !r.host.Disc.IsWritten(p.after) {
+			return false
+		}
+		r.send(p.message)
+		return true
+	})
+	for r.raft != nil && r.raft.HasReady() {
+		r.serve(r.raft.Ready())
+	}
+}
+
+func (r *Replica) serve(ready raft.Ready) {
+	if ready.SoftState != nil {
+		r.follow(ready.SoftState)
+	}
+	for _, answer := range ready.ReadStates {
+		r.confirm(answer)
+	}
+	if m := first(ready.Messages, func(m *pb.Message) bool { return m.GetType() == pb.MsgStorageAppend }); m != nil {
+		r.persist(m)
+	}
+	for _, m := range ready.Messages {
+		switch m.GetTo() {
+		case raft.LocalAppendThread:
+		case raft.LocalApplyThread:
+			r.apply(m)
+		default:
+			r.transmit(m)
+		}
+	}
+}
+
+func (r *Replica) follow(s *raft.SoftState) {
+	r.election.leader = s.Lead
+	r.leaveOffice()
+	if s.RaftState == raft.StateLeader {
+		r.office = &office{r: r, since: r.host.Now.Mono, lately: r.state.applied, sender: sender{r: r}}
+		r.election.quiet = 0
+		r.tell(Elected, nil)
+	}
+}
+
+func (r *Replica) persist(m *pb.Message) {
+	if m.GetVote() != 0 && (m.GetVote() != r.log.vote || m.GetTerm() != r.log.term) {
+		r.election.quiet = 0
+	}
+	r.log.write(m, r.host.Now.Mono)
+	for _, answer := range m.Responses {
+		r.sendAfter(r.log.synced, Message{to: answer.GetTo(), raft: answer})
+	}
+}
+
+func (r *Replica) transmit(m *pb.Message) {
+	switch kind := m.GetType(); {
+	case kind == pb.MsgVote:
+		// Others could elect a candidate whose term is not on disc, and after a crash elect it again.
+		r.sendAfter(r.log.synced, Message{to: m.GetTo(), raft: m})
+		return
+	case kind == pb.MsgSnap:
+		if r.office != nil {
+			r.office.sender.want(m.GetTo())
+		}
+		return
+	case kind == pb.MsgApp && r.isLargeProbe(m):
+		m.Entries = nil // Raft repeats a probe with every heartbeat, which would choke a slow link
+	}
+	r.send(Message{to: m.GetTo(), raft: m})
+}
+
+func (r *Replica) isLargeProbe(m *pb.Message) bool {
+	bytes := 0
+	for _, e := range m.Entries {
+		bytes += len(e.Data)
+	}
+	return bytes > maxProbeBytes && r.office != nil && r.office.progress(m.GetTo()).State == tracker.StateProbe
+}
+
+// apply does what a MsgStorageApply asks for. It needs no sync: the log has the entries.
+func (r *Replica) apply(m *pb.Message) {
+	if r.log.hasDiverged {
+		return
+	}
+	r.dropView()
+	defer r.state.save()
+	for _, e := range m.Entries {
+		if err := r.applyEntry(e); err != nil {
+			panic(halt{fmt.Errorf("entry %d: %w", e.GetIndex(), err)})
+		}
+		r.state.applied = e.GetIndex()
+		r.hashes.add(r.state.hash)
+		if r.office != nil && e.GetTerm() == r.log.term {
+			r.office.isEstablished = true
+		} else if e.GetType() == pb.EntryNormal && len(e.Data) > 0 {
+			r.pace = pace{r.state.time, r.host.Now.Mono}
+		}
+	}
+	r.log.evict(r.state.applied, cacheBytes)
+	for _, answer := range m.Responses {
+		r.send(Message{to: answer.GetTo(), raft: answer})
+	}
+}
+
+func (r *Replica) applyEntry(e *pb.Entry) error {
+	switch {
+	case e.GetType() == pb.EntryConfChangeV2:
+		return r.reconfigure(e)
+	case e.GetType() != pb.EntryNormal:
+		return ErrUnknownEntry
+	case len(e.Data) == 0: // a leader's first
+		return nil
+	default:
+		return r.state.apply(e.Data)
+	}
+}
+
+func (r *Replica) reconfigure(e *pb.Entry) error {
+	change, err := decodeChange(e.Data)
+	if err != nil {
+		return err
+	}
+	roster := &r.state.roster
+	roster.follow(r.raft.ApplyConfChange(change))
+	roster.changed = position{e.GetIndex(), e.GetTerm()}
+	r.state.saveConstitution()
+	maps.DeleteFunc(r.news, func(id uint64, _ news) bool { return roster.member(id).ID == 0 })
+	if r.office != nil {
+		r.office.isChanging = false
+		r.tell(Reconfigured, nil)
+	}
+	return nil
+}

@@ -1,0 +1,267 @@
+package shard
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/kvnode/kvnode/strong/internal/codec"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+// Replica is one member of a group. Its owner tells it what has happened, and then calls Advance
+// before it takes a batch from the host's disc. It is not safe for concurrent use.
+type Replica struct {
+	host  *Host
+	log   log
+	state *state
+	// raft is nil without a state, while a snapshot replaces it, and after err.
+	raft *raft.RawNode
+	err  error
+
+	election election
+	office   *office // nil unless it leads
+	receiver receiver
+	pace     pace
+	hashes   hashes
+	news     map[uint64]news
+	// routes say where messages came from: the roster here may not know the sender yet.
+	routes   map[uint64]Address
+	promises []promise
+	// confirmed is the latest answer to AskIndex.
+	confirmed struct{ round, index uint64 }
+	view      *View // of the state as it is, if somebody has asked
+}
+
+// Empty returns a replica without a state, which waits for a snapshot.
+func Empty(h *Host, g Group) *Replica {
+	r := &Replica{
+		host: h, log: log{ballot: ballot{group: g}, disc: h.Disc}, state: newState(h.Disc, g.Shard),
+		news: map[uint64]news{}, routes: map[uint64]Address{},
+	}
+	r.receiver.r = r
+	return r
+}
+
+// Found returns a replica of a new group. The host's disc must never have had one of that shard.
+// When a majority of the voters has founded theirs, the other members get a snapshot.
+func Found(h *Host, ch Charter) (*Replica, error) {
+	if err := ch.Validate(); err != nil {
+		return nil, err
+	}
+	r := Empty(h, ch.Group)
+	s := r.state
+	s.constitution, s.head = constitutionOf(&ch), head{applied: 1, version: ch.Version, compacted: ch.Version, time: ch.Time}
+	if r.log.id = s.roster.memberAt(h.Address.Disc).ID; r.log.id == 0 {
+		return nil, fmt.Errorf("%w: the charter has no seat for this disc", ErrBadRequest)
+	}
+	s.saveConstitution()
+	s.save()
+	r.log.term, r.log.base = 1, position{1, 1}
+	r.log.sync()
+	r.start()
+	return r, r.err
+}
+
+// Load returns the replicas that the host's disc has. One that cannot be read is stopped.
+func Load(h *Host) ([]*Replica, error) {
+	ballots, err := readRows(h.Disc, replicaRows, (*ballot).code)
+	if err != nil {
+		return nil, fmt.Errorf("load replicas: %w", err)
+	}
+	h.Disc.Queue(clearing(stagedRows))
+	var all []*Replica
+	for _, b := range ballots {
+		r := Empty(h, b.group)
+		r.log.ballot = *b
+		r.start()
+		all = append(all, r)
+	}
+	return all, nil
+}
+
+// Tick lets TickInterval pass.
+func (r *Replica) Tick() {
+	defer r.guard()
+	r.receiver.tick()
+	if r.drain(); r.raft == nil { // whether it leads must be up to date
+		return
+	}
+	r.dropView() // a view holds back the store's garbage
+	needed := r.state.applied
+	if r.office != nil {
+		r.office.tick()
+		r.raft.Tick()
+		needed = r.office.sender.needs(needed)
+	} else {
+		r.learnChanges()
+		r.election.tick(r.raft, r.host.Rand, r.mayStand())
+	}
+	r.log.truncate(needed, r.host.Now.Mono, r.keepLog())
+	if r.IsServing() {
+		r.audit()
+	}
+}
+
+// Receive takes a message that was sent to the host's disc.
+func (r *Replica) Receive(from Address, m *Message) {
+	defer r.guard()
+	if r.err != nil || m.Group != r.log.group {
+		return
+	}
+	r.routes[m.from] = from
+	switch {
+	case m.kind == chunkMessage:
+		r.receiver.take(m)
+	case r.raft == nil || m.to != r.log.id:
+	case m.kind == raftMessage:
+		r.step(m.raft)
+	case r.office == nil:
+	case m.kind == receiptMessage:
+		r.office.sender.confirm(m.receipt)
+	case isProposal(m.proposal): // anything else would stop every replica
+		r.office.enqueue(m.proposal)
+	}
+}
+
+// Resign ends a leadership at once, unless there is no other voter.
+func (r *Replica) Resign() {
+	defer r.guard()
+	if r.drain(); r.office == nil {
+		return
+	}
+	// Raft steps down when it has heard nobody for a whole timeout.
+	for i := 0; i < 2*ElectionTicks && r.raft.BasicStatus().RaftState == raft.StateLeader; i++ {
+		r.raft.Tick()
+	}
+	r.drain()
+}
+
+// Advance does all that can be done now: it sends, writes and applies.
+func (r *Replica) Advance() {
+	defer r.guard()
+	if r.drain(); r.office != nil {
+		r.office.propose()
+		r.drain()
+	}
+	if r.err == nil {
+		r.receiver.advance()
+	}
+}
+
+// Close gives back what the replica holds of the store. It does nothing afterwards.
+func (r *Replica) Close() {
+	r.pause()
+	r.dropView()
+}
+
+// start begins with what the disc has.
+func (r *Replica) start() {
+	defer r.guard()
+	r.dropView()
+	now := r.host.Now.Mono
+	s, err := loadState(r.host.Disc, r.log.group.Shard)
+	if err = errors.Join(err, r.log.load(now)); err != nil {
+		r.stop(err)
+		return
+	}
+	r.raft = newRaft(&r.log, s)
+	r.state, r.hashes, r.pace = s, hashes{s.applied, []uint64{s.hash}}, pace{s.time, now}
+	if slices.Equal(s.roster.Voters, []uint64{r.log.id}) && r.mayStand() {
+		_ = r.raft.Campaign() // there is nobody to wait for
+	}
+}
+
+func (r *Replica) step(m *pb.Message) {
+	kind := m.GetType()
+	switch {
+	case kind == pb.MsgTimeoutNow && !r.mayStand():
+		return
+	case kind == pb.MsgReadIndex && !r.mayConfirm():
+		return
+	case kind == pb.MsgHeartbeat && m.GetCommit() > r.log.last():
+		r.stop(ErrForgetful)
+		return
+	case (kind == pb.MsgHeartbeat || kind == pb.MsgApp) && m.GetTerm() >= r.log.term:
+		r.election.quiet = 0
+	}
+	_ = r.raft.Step(m) // it refuses answers of those who are no members any more
+}
+
+func (r *Replica) mayStand() bool { return !r.host.IsLeaving && !r.log.hasDiverged }
+
+// mayConfirm reports whether Raft may be asked for a read index. Where there is one voter it answers
+// at once, even before it has found out again what was committed before a crash.
+func (r *Replica) mayConfirm() bool {
+	return len(r.state.roster.Voters) > 1 || r.office == nil || r.office.isEstablished
+}
+
+func isProposal(data []byte) bool {
+	var p Proposal
+	return codec.Decode(data, p.code) == nil && (p.Verb == open || p.Validate() == nil)
+}
+
+func (r *Replica) keepLog() time.Duration { return cmp.Or(r.host.Tuning.KeepLog, 2*time.Minute) }
+
+func (r *Replica) pause() {
+	r.leaveOffice()
+	r.raft, r.promises, r.election = nil, nil, election{}
+}
+
+func (r *Replica) leaveOffice() {
+	if r.office != nil {
+		r.office.sender.close()
+		r.office = nil
+	}
+}
+
+func (r *Replica) stop(err error) {
+	r.Close()
+	r.err = fmt.Errorf("shard %d: %w", r.log.group.Shard, err)
+	r.tell(Stopped, r.err)
+}
+
+// guard is deferred wherever Raft may read the log.
+func (r *Replica) guard() {
+	switch cause := recover().(type) {
+	case nil:
+	case halt:
+		r.stop(cause.err)
+	default:
+		panic(cause)
+	}
+}
+
+func (r *Replica) tell(kind EventKind, err error) {
+	r.host.Events = append(r.host.Events, Event{kind, r.log.group.Shard, err})
+}
+
+// promise is a message that may leave once a batch is written.
+type promise struct {
+	after   store.Ticket
+	message Message
+}
+
+func (r *Replica) sendAfter(t store.Ticket, m Message) {
+	if r.host.Disc.IsWritten(t) {
+		r.send(m)
+		return
+	}
+	r.promises = append(r.promises, promise{t, m})
+}
+
+func (r *Replica) send(m Message) {
+	if m.kind == raftMessage && m.to == r.log.id {
+		_ = r.raft.Step(m.raft) // see step
+		return
+	}
+	m.Group, m.from = r.log.group, cmp.Or(m.from, r.log.id)
+	if to := cmp.Or(r.routes[m.to], r.state.roster.member(m.to).Address); to.Disc != 0 {
+		r.host.Outbox = append(r.host.Outbox, Envelope{to, m})
+	}
+}

@@ -1,0 +1,153 @@
+package shard
+
+import (
+	"fmt"
+	"slices"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/kvnode/kvnode/strong/internal/codec"
+)
+
+// Address names a disc, and the node at which it is.
+type Address struct {
+	Node string
+	Disc uint64
+}
+
+// Seat is a place in a group that a disc is to have.
+type Seat struct {
+	Address
+	Votes bool
+}
+
+// Member is a replica of a group.
+type Member struct {
+	Seat
+	// ID is never given out twice in a group: a disc that is removed and added again has another.
+	ID uint64
+	// IsLeaving says that the member has no seat any more.
+	IsLeaving bool
+}
+
+// Roster says who is to be in a group, and how far Raft has followed. The leader closes the gap.
+// Its slices are replaced, never changed.
+type Roster struct {
+	// Epoch counts how often the seats were set.
+	Epoch   uint64
+	Members []Member
+	// Voters and Learners are IDs. During a joint change a decision also needs a majority of Outgoing.
+	Voters, Outgoing, Learners []uint64
+
+	demoted []uint64 // those of Outgoing that will be learners
+	lastID  uint64
+	// changed is the entry of the last change that Raft has made.
+	changed position
+}
+
+func checkSeats(seats []Seat) error {
+	for i, s := range seats {
+		if s.Node == "" || s.Disc == 0 || slices.ContainsFunc(seats[:i], func(t Seat) bool { return t.Disc == s.Disc }) {
+			return fmt.Errorf("%w: seat %d needs a node, and a disc of its own", ErrBadRequest, i+1)
+		}
+	}
+	if !slices.ContainsFunc(seats, func(s Seat) bool { return s.Votes }) {
+		return fmt.Errorf("%w: a group needs a voter", ErrBadRequest)
+	}
+	return nil
+}
+
+func firstRoster(seats []Seat) Roster {
+	var r Roster
+	r.reseat(0, seats)
+	for _, m := range r.Members {
+		if m.Votes {
+			r.Voters = append(r.Voters, m.ID)
+		} else {
+			r.Learners = append(r.Learners, m.ID)
+		}
+	}
+	return r
+}
+
+// IsSettled reports whether everybody has the seat that was asked for, and nobody else has one.
+func (r *Roster) IsSettled() bool {
+	return len(r.Outgoing) == 0 && !slices.ContainsFunc(r.Members, func(m Member) bool {
+		return m.IsLeaving || !r.has(m.ID) || m.Votes != r.votes(m.ID)
+	})
+}
+
+func (r *Roster) votes(id uint64) bool {
+	return slices.Contains(r.Voters, id) || slices.Contains(r.Outgoing, id)
+}
+
+func (r *Roster) has(id uint64) bool { return r.votes(id) || slices.Contains(r.Learners, id) }
+
+func (r *Roster) member(id uint64) Member {
+	return first(r.Members, func(m Member) bool { return m.ID == id })
+}
+
+func (r *Roster) memberAt(disc uint64) Member {
+	return first(r.Members, func(m Member) bool { return m.Disc == disc })
+}
+
+func (r *Roster) reseat(epoch uint64, seats []Seat) Verdict {
+	if epoch != r.Epoch {
+		return Stale
+	}
+	r.Epoch++
+	r.Members = slices.Clone(r.Members)
+	for i := range r.Members {
+		r.Members[i].Votes, r.Members[i].IsLeaving = false, true
+	}
+	for _, s := range seats {
+		if i := slices.IndexFunc(r.Members, func(m Member) bool { return m.Disc == s.Disc }); i >= 0 {
+			r.Members[i].Seat, r.Members[i].IsLeaving = s, false
+		} else {
+			r.admit(s)
+		}
+	}
+	return Done
+}
+
+func (r *Roster) admit(s Seat) {
+	r.lastID++
+	r.Members = append(r.Members, Member{Seat: s, ID: r.lastID})
+}
+
+// follow takes over Raft's configuration.
+func (r *Roster) follow(conf *pb.ConfState) {
+	before := *r
+	r.Voters, r.Outgoing, r.Learners, r.demoted = conf.Voters, conf.VotersOutgoing, conf.Learners, conf.LearnersNext
+	r.Members = nil
+	for _, m := range before.Members {
+		switch {
+		case r.has(m.ID) || !before.has(m.ID):
+			r.Members = append(r.Members, m)
+		case !m.IsLeaving: // it got its seat back while its removal was under way
+			r.admit(m.Seat)
+		}
+	}
+}
+
+func (r *Roster) conf() *pb.ConfState {
+	return pb.EnsureConfState(&pb.ConfState{Voters: r.Voters, VotersOutgoing: r.Outgoing, Learners: r.Learners, LearnersNext: r.demoted})
+}
+
+func (r *Roster) code(c *codec.Coder) {
+	c.Numbers(&r.Epoch, &r.lastID, &r.changed.index, &r.changed.term)
+	codec.List(c, &r.Members, func(m *Member, c *codec.Coder) {
+		m.code(c)
+		c.Numbers(&m.ID)
+		c.Bool(&m.IsLeaving)
+	})
+	for _, ids := range []*[]uint64{&r.Voters, &r.Outgoing, &r.Learners, &r.demoted} {
+		c.NumberList(ids)
+	}
+}
+
+func (s *Seat) code(c *codec.Coder) {
+	codec.Bytes(c, &s.Node)
+	c.Numbers(&s.Disc)
+	c.Bool(&s.Votes)
+}

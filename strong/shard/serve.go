@@ -1,0 +1,126 @@
+package shard
+
+import (
+	"go.etcd.io/raft/v3"
+
+	"github.com/kvnode/kvnode/strong/internal/codec"
+)
+
+// Status is where a replica stands.
+type Status struct {
+	Group Group
+	// ID is the replica's in the roster, 0 before its first snapshot.
+	ID      uint64
+	Reign   Reign
+	Applied uint64
+	Version Version
+	Time    Time
+	Hash    uint64
+	Keys    Span
+	Rules   Rules
+	Roster  Roster
+	// Err is why the replica has stopped.
+	Err error
+}
+
+// Leads reports whether the replica takes itself for the leader.
+func (s Status) Leads() bool { return s.ID != 0 && s.ID == s.Reign.Leader }
+
+// Reign is a leader and its term. The leader is 0 while none is known. What was sent in one reign and
+// not answered is best sent again in the next.
+type Reign struct{ Leader, Term uint64 }
+
+// Status returns where the replica stands.
+func (r *Replica) Status() Status {
+	s := r.state
+	return Status{
+		Group: r.log.group, ID: r.log.id, Reign: Reign{r.election.leader, r.log.term}, Err: r.err,
+		Applied: s.applied, Version: s.version, Time: s.time, Hash: s.hash, Keys: s.keys, Rules: s.rules, Roster: s.roster,
+	}
+}
+
+// Err returns why the replica has stopped, or nil.
+func (r *Replica) Err() error { return r.err }
+
+// IsServing reports whether the replica has a state that it trusts, and follows the log. Only then do
+// Session, Answer and IsMarked tell the truth.
+func (r *Replica) IsServing() bool { return r.raft != nil && !r.log.hasDiverged }
+
+// OpenSession proposes a session for this start of the node, or that the one it has lives on.
+func (r *Replica) OpenSession() {
+	r.Propose(&Proposal{Session: r.host.Start, Request: Request{Verb: open}})
+}
+
+// Session returns the session of this start of the node, or 0.
+func (r *Replica) Session() uint64 {
+	if s := r.state.sessions.of(r.host.Start); s != nil {
+		return s.id
+	}
+	return 0
+}
+
+// Propose sends a valid proposal to the leader. It may be lost.
+func (r *Replica) Propose(p *Proposal) {
+	data := codec.Append(make([]byte, 0, p.Size()+48), p.code)
+	if r.office != nil {
+		r.office.enqueue(data)
+		return
+	}
+	r.send(Message{to: r.election.leader, kind: proposalMessage, proposal: data})
+}
+
+// Answer returns the answer to a proposal, once this replica has applied it.
+func (r *Replica) Answer(session, number uint64) (Answer, bool) {
+	if s := r.state.sessions.find(session); s != nil {
+		if i, ok := s.place(number); ok {
+			return s.answers[i].answer, true
+		}
+	}
+	return Answer{}, false
+}
+
+// IsMarked reports whether an owner has marks.
+func (r *Replica) IsMarked(owner Age) bool { return r.state.marks.find(owner) != nil }
+
+// AskIndex asks the leader how far the log is committed, and reports whether it could. The question
+// may be lost. Rounds count up from 1 in each start of the node.
+func (r *Replica) AskIndex(round uint64) bool {
+	if r.election.leader == 0 || !r.mayConfirm() {
+		return false
+	}
+	r.raft.ReadIndex([]byte(ordered(r.host.Start) + ordered(round)))
+	return true
+}
+
+// Confirmed returns the latest round that was answered, and an index that includes all that was
+// committed when it was asked.
+func (r *Replica) Confirmed() (round, index uint64) { return r.confirmed.round, r.confirmed.index }
+
+func (r *Replica) confirm(answer raft.ReadState) {
+	asked := string(answer.RequestCtx)
+	if len(asked) != 2*numberBytes || numberAt(asked) != r.host.Start {
+		return
+	}
+	if round := numberAt(asked[numberBytes:]); round > r.confirmed.round {
+		r.confirmed.round, r.confirmed.index = round, answer.Index
+	}
+}
+
+// View returns the shard as far as it is applied here, or nil if there is no state to trust.
+func (r *Replica) View() *View {
+	if r.view == nil && r.IsServing() {
+		frozen := r.host.Disc.Freeze()
+		r.view = (&View{contents: r.state.contents(frozen), frozen: frozen}).share()
+	}
+	if r.view == nil {
+		return nil
+	}
+	return r.view.share()
+}
+
+func (r *Replica) dropView() {
+	if r.view != nil {
+		r.view.Close()
+		r.view = nil
+	}
+}

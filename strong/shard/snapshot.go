@@ -1,0 +1,66 @@
+package shard
+
+import (
+	"cmp"
+
+	"github.com/kvnode/kvnode/strong/internal/codec"
+)
+
+// transferID names one attempt to send a snapshot. Later ones are greater.
+type transferID struct{ term, number uint64 }
+
+func (a transferID) compare(b transferID) int {
+	return cmp.Or(cmp.Compare(a.term, b.term), cmp.Compare(a.number, b.number))
+}
+
+// chunk is some rows of a snapshot. Chunks are numbered from 1, and may arrive in any order.
+type chunk struct {
+	transfer transferID
+	at       position
+	keys     Span
+	number   uint64
+	isLast   bool
+	rows     []row
+}
+
+type row struct {
+	key   string
+	value []byte
+}
+
+func (k *chunk) code(c *codec.Coder) {
+	c.Format(format)
+	c.Numbers(&k.transfer.term, &k.transfer.number, &k.at.index, &k.at.term, &k.number)
+	k.keys.code(c)
+	c.Bool(&k.isLast)
+	codec.List(c, &k.rows, func(r *row, c *codec.Coder) {
+		codec.Bytes(c, &r.key)
+		codec.Bytes(c, &r.value)
+	})
+}
+
+func (k *chunk) size() (bytes int) {
+	for _, r := range k.rows {
+		bytes += len(r.key) + len(r.value)
+	}
+	return bytes
+}
+
+// receipt says that a chunk is on disc, or with number 0 that the replica is as far as the snapshot.
+type receipt struct {
+	transfer transferID
+	number   uint64
+}
+
+func (r *receipt) code(c *codec.Coder) { c.Numbers(&r.transfer.term, &r.transfer.number, &r.number) }
+
+// extent is the rows from one key of the store, included, to another, excluded.
+type extent struct{ from, to string }
+
+// extentsOf returns the rows of a shard's state, with the changes after a version.
+func extentsOf(prefix string, keys Span, after Version) []extent {
+	return []extent{
+		{dataRows + string(keys.From), dataRows + string(keys.To)},
+		{changeRow(prefix, after+1, ""), prefix + beyond}, // changes sort before the other rows
+	}
+}

@@ -1,0 +1,179 @@
+package shard
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3"
+
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+const (
+	// window is how many chunks are under way.
+	window = 8
+	// maxResends is how often they are sent again without any answer.
+	maxResends = 3
+	// maxTransferTime ends a transfer that would hold back the log for ever.
+	maxTransferTime = time.Hour
+)
+
+// sender sends a leader's snapshots, one at a time, to each member in its turn.
+type sender struct {
+	r       *Replica
+	waiting []uint64
+	current *transfer
+	count   uint64
+	// budget is how many bytes may still be sent in this tick.
+	budget int
+	// recent are the transfers whose receivers may still be catching up with the log.
+	recent []*transfer
+}
+
+type transfer struct {
+	to           uint64
+	head         chunk // what all chunks say, and the number of the last one made
+	view         *View
+	left         []extent
+	unconfirmed  []*chunk
+	began, heard time.Duration
+	resends      int
+}
+
+func (s *sender) want(id uint64) {
+	if !slices.Contains(s.waiting, id) && (s.current == nil || s.current.to != id) {
+		s.waiting = append(s.waiting, id)
+	}
+}
+
+// needs returns the index up to which the log may be truncated.
+func (s *sender) needs(index uint64) uint64 {
+	for _, t := range s.recent {
+		index = min(index, t.head.at.index)
+	}
+	return index
+}
+
+func (s *sender) tick() {
+	r, now := s.r, s.r.host.Now.Mono
+	s.recent = slices.DeleteFunc(s.recent, func(t *transfer) bool { return t != s.current && now-t.heard > r.keepLog() })
+	s.budget = min(s.budget, 0) + cmp.Or(r.host.Tuning.SnapshotBytesPerSecond, 16e6)/int(time.Second/TickInterval)
+	for _, m := range r.state.roster.Members {
+		if n, ok := r.recent(m.ID); ok && n.report.id != m.ID && r.state.roster.has(m.ID) {
+			s.want(m.ID)
+		}
+	}
+	if s.current != nil {
+		s.remind(s.current, now)
+	}
+	if s.current == nil && len(s.waiting) > 0 {
+		s.begin(s.waiting[0], now)
+		s.waiting = s.waiting[1:]
+	}
+	s.fill()
+}
+
+func (s *sender) begin(to uint64, now time.Duration) {
+	state := s.r.state
+	term, _ := s.r.log.Term(state.applied) // the log never begins behind what is applied
+	s.count++
+	s.current = &transfer{
+		to: to, view: s.r.View(), left: extentsOf(state.prefix, state.keys, state.compacted), began: now, heard: now,
+		head: chunk{transfer: transferID{s.r.log.term, s.count}, at: position{state.applied, term}, keys: state.keys},
+	}
+	s.recent = append(slices.DeleteFunc(s.recent, func(t *transfer) bool { return t.to == to }), s.current)
+}
+
+// remind sends again what is overdue, or gives up.
+func (s *sender) remind(t *transfer, now time.Duration) {
+	bytes := 0
+	for _, k := range t.unconfirmed {
+		bytes += k.size()
+	}
+	switch {
+	case now-t.began > maxTransferTime:
+		s.end(raft.SnapshotFailure)
+	case len(t.unconfirmed) == 0 && len(t.left) > 0: // it waits for the budget
+		t.heard = now
+	case now-t.heard < Patience(bytes):
+	case t.resends == maxResends:
+		s.end(raft.SnapshotFailure)
+	default:
+		t.heard = now
+		t.resends++
+		for _, k := range t.unconfirmed {
+			s.send(k)
+		}
+	}
+}
+
+func (s *sender) fill() {
+	for t := s.current; t != nil && len(t.left) > 0 && len(t.unconfirmed) < window && s.budget > 0; {
+		k, err := t.next(cmp.Or(s.r.host.Tuning.ChunkBytes, 512<<10))
+		if err != nil {
+			s.r.host.Disc.Fail(err)
+			return
+		}
+		t.unconfirmed = append(t.unconfirmed, k)
+		s.send(k)
+	}
+}
+
+func (s *sender) send(k *chunk) {
+	s.budget -= k.size()
+	s.r.send(Message{to: s.current.to, kind: chunkMessage, chunk: k})
+}
+
+func (s *sender) confirm(r *receipt) {
+	t := s.current
+	if t == nil || t.head.transfer != r.transfer {
+		return
+	}
+	t.heard, t.resends = s.r.host.Now.Mono, 0
+	if r.number == 0 {
+		if n, ok := s.r.news[t.to]; ok { // its last greeting still asks for a snapshot
+			n.report = Report{id: t.to}
+			s.r.news[t.to] = n
+		}
+		s.end(raft.SnapshotFinish)
+		return
+	}
+	t.unconfirmed = slices.DeleteFunc(t.unconfirmed, func(k *chunk) bool { return k.number == r.number })
+	s.fill()
+}
+
+func (s *sender) end(status raft.SnapshotStatus) {
+	s.r.raft.ReportSnapshot(s.current.to, status)
+	s.close()
+}
+
+func (s *sender) close() {
+	if t := s.current; t != nil {
+		t.view.Close()
+		s.current, t.view, t.unconfirmed = nil, nil, nil
+	}
+}
+
+// next reads the next chunk.
+func (t *transfer) next(room int) (*chunk, error) {
+	t.head.number++
+	k := t.head
+	for room > 0 && len(t.left) > 0 {
+		err := t.view.rows.Scan(t.left[0].from, t.left[0].to, store.Ascending, func(key string, value []byte) bool {
+			k.rows = append(k.rows, row{key, value})
+			room -= len(key) + len(value)
+			return room > 0
+		})
+		switch {
+		case err != nil:
+			return nil, err
+		case room > 0:
+			t.left = t.left[1:]
+		default:
+			t.left[0].from = k.rows[len(k.rows)-1].key + "\x00"
+		}
+	}
+	k.isLast = len(t.left) == 0
+	return &k, nil
+}

@@ -1,0 +1,133 @@
+package shard
+
+import (
+	"errors"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/kvnode/kvnode/strong/internal/codec"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+// state is the state machine. It follows from the entries alone, and is the same at every replica
+// that has applied as many. Data, changes and the ends of keys are read from the store; the rest is
+// also in memory. A read that fails makes the buffer fail, so that nothing of its entry is written.
+type state struct {
+	head
+	constitution
+	disc     *store.Buffer
+	prefix   string
+	sessions sessions
+	marks    marks
+	// nextEnd is a time before which no key ends.
+	nextEnd Time
+}
+
+// head is what changes with every entry.
+type head struct {
+	applied uint64
+	version Version
+	time    Time
+	// hash runs over all changes and answers.
+	hash uint64
+	// The change log has all changes above compacted, which take changeBytes.
+	compacted   Version
+	changeBytes int
+	lastAge     Age
+	lastSession uint64
+}
+
+func (h *head) code(c *codec.Coder) {
+	c.Format(format)
+	c.Numbers(&h.applied, &h.hash, &h.lastSession)
+	codec.Number(c, &h.version)
+	codec.Number(c, &h.time)
+	codec.Number(c, &h.compacted)
+	codec.Number(c, &h.changeBytes)
+	codec.Number(c, &h.lastAge)
+}
+
+// agenda is what an entry of Raft's log holds.
+type agenda struct {
+	time      Time
+	proposals []Proposal
+}
+
+func (a *agenda) code(c *codec.Coder) {
+	c.Format(format)
+	codec.Number(c, &a.time)
+	codec.Rest(c, &a.proposals, (*Proposal).code)
+}
+
+func newState(disc *store.Buffer, id ID) *state {
+	prefix := id.rows(stateRows)
+	return &state{
+		disc: disc, prefix: prefix, nextEnd: never,
+		sessions: sessions{disc: disc, prefix: prefix + sessionRows},
+		marks:    marks{disc: disc, prefix: prefix + markRows},
+	}
+}
+
+func loadState(disc *store.Buffer, id ID) (*state, error) {
+	s := newState(disc, id)
+	_, s.nextEnd = s.ending(0, 0)
+	return s, errors.Join(
+		readRow(disc, s.prefix+headRow, s.head.code), readRow(disc, s.prefix+groupRow, s.constitution.code),
+		s.sessions.load(), s.marks.load(), disc.Err(),
+	)
+}
+
+// apply does all that an entry says, or nothing if any of it is unknown.
+func (s *state) apply(data []byte) error {
+	var a agenda
+	if codec.Decode(data, a.code) != nil {
+		return ErrUnknownEntry
+	}
+	s.time = max(s.time, a.time)
+	s.endKeys()
+	s.marks.dropIf(func(c *claim) bool { return c.until <= s.time })
+	for i := range a.proposals {
+		s.take(&a.proposals[i])
+	}
+	for _, id := range s.sessions.end(s.time) {
+		s.marks.dropSession(id)
+	}
+	s.compact()
+	return nil
+}
+
+func (s *state) take(p *Proposal) {
+	switch p.Verb {
+	case open:
+		s.sessions.open(p.Session, &s.lastSession).touch(s.time.add(s.rules.SessionLife))
+	case evict:
+		s.marks.dropSession(p.Session)
+	case Commit, Lock, Release, Reseat:
+		session := s.sessions.find(p.Session)
+		if session == nil || !session.isNew(p.Number) {
+			return
+		}
+		answer := s.decide(p)
+		answer.Version = s.version
+		s.hash = xxh3.HashSeed(codec.Encode(answer.code), s.hash)
+		session.remember(p, answer)
+		session.touch(s.time.add(s.rules.SessionLife))
+	}
+}
+
+// save writes what is in memory. It is called before the buffer's batch is taken, so that the applied
+// index is in one batch with its effects.
+func (s *state) save() {
+	s.sessions.save()
+	s.disc.Set(s.prefix+headRow, codec.Encode(s.head.code))
+}
+
+func (s *state) saveConstitution() { s.disc.Set(s.prefix+groupRow, codec.Encode(s.constitution.code)) }
+
+// due returns when something ends next.
+func (s *state) due() Time { return min(s.nextEnd, s.marks.due(), s.sessions.due()) }
+
+// contents reads the shard in rows, which are as far as the state is now.
+func (s *state) contents(rows store.Reader) contents {
+	return contents{rows: rows, prefix: s.prefix, keys: s.keys, version: s.version, compacted: s.compacted}
+}

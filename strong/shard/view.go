@@ -1,0 +1,135 @@
+package shard
+
+import (
+	"fmt"
+	"sync/atomic"
+
+	"github.com/kvnode/kvnode/strong/internal/codec"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+// Entry is a key as a transaction left it. Its value must not be changed.
+type Entry struct {
+	Key     Key
+	Value   []byte
+	Version Version
+	// Ends is when the key expires, by the shard's time; 0 is never.
+	Ends Time
+	Fate Fate
+}
+
+// Fate says what a change did to its key.
+type Fate uint8
+
+// The fates. Their numbers are on disc.
+const (
+	Stored Fate = iota
+	Deleted
+	Expired
+)
+
+func (e *Entry) code(c *codec.Coder) {
+	codec.Number(c, &e.Fate)
+	c.Require(e.Fate <= Expired)
+	codec.Number(c, &e.Version)
+	codec.Number(c, &e.Ends)
+	codec.Bytes(c, &e.Value)
+}
+
+// View is a shard at one version, whatever happens to its replica later. It is safe for concurrent
+// use. Whoever is given one closes it, once.
+type View struct {
+	contents
+	frozen store.Frozen
+	users  atomic.Int64
+}
+
+func (v *View) share() *View {
+	v.users.Add(1)
+	return v
+}
+
+// Close gives the view back.
+func (v *View) Close() {
+	if v.users.Add(-1) == 0 {
+		v.frozen.Close()
+	}
+}
+
+// contents reads the data and the change log of a shard.
+type contents struct {
+	rows               store.Reader
+	prefix             string
+	keys               Span
+	version, compacted Version
+}
+
+// Version returns the version of the shard.
+func (c contents) Version() Version { return c.version }
+
+// Get returns the entry of a key. That of an absent key has version 0.
+func (c contents) Get(k Key) (Entry, error) {
+	e := Entry{Key: k}
+	if !c.keys.Has(k) {
+		return e, misplaced(k.Span())
+	}
+	key := dataRows + string(k)
+	row, err := c.rows.Get(key)
+	if err == nil && row != nil {
+		err = decodeRow(key, row, e.code)
+	}
+	return e, err
+}
+
+// Scan visits the entries of a span, until visit returns false.
+func (c contents) Scan(s Span, order store.Order, visit func(Entry) bool) error {
+	if !c.keys.covers(s) {
+		return misplaced(s)
+	}
+	return c.scan(dataRows+string(s.From), dataRows+string(s.To), len(dataRows), order, visit)
+}
+
+// Changes visits what has changed after a version, by version and then by key, until visit returns
+// false. The error is a *CompactedError when the change log begins later.
+func (c contents) Changes(after Version, visit func(Entry) bool) error {
+	switch {
+	case after < c.compacted:
+		return &CompactedError{Version: c.version}
+	case after >= c.version:
+		return nil
+	}
+	from := changeRow(c.prefix, after+1, "")
+	return c.scan(from, changeRow(c.prefix, c.version+1, ""), len(from), store.Ascending, visit)
+}
+
+// Confirms reports whether the Reads and Ranges of a request are known to be unchanged.
+func (c contents) Confirms(r *Request) (bool, error) {
+	for _, read := range r.Reads {
+		if e, err := c.Get(read.Key); err != nil || e.Version != read.Version {
+			return false, err
+		}
+	}
+	if len(r.Ranges) == 0 {
+		return true, nil
+	}
+	if r.At < c.compacted || r.At > c.version {
+		return false, nil
+	}
+	ranges, holds := spans(Unite(r.Ranges)), true
+	err := c.Changes(r.At, func(e Entry) bool {
+		holds = !ranges.touches(e.Key.Span())
+		return holds
+	})
+	return holds && err == nil, err
+}
+
+func (c contents) scan(from, to string, keyAt int, order store.Order, visit func(Entry) bool) error {
+	return scanRows(c.rows, from, to, order, (*Entry).code, func(key string, e Entry) bool {
+		e.Key = Key(key[keyAt:])
+		return visit(e)
+	})
+}
+
+func misplaced(s Span) error {
+	return fmt.Errorf("%w: keys from %v to %v belong to another shard", ErrBadRequest, s.From, s.To)
+}

@@ -1,0 +1,198 @@
+package sim
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/shard"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+// numNames is how many keys a table of the bank can have.
+const numNames = 16
+
+var errAborted = errors.New("the client has thought better of it")
+
+// bank runs transactions. Accounts begin absent, which is a balance of 0, so their sum is always 0.
+// Each value names the run that wrote it, and each key is read before it is written.
+type bank struct {
+	w    *world
+	runs []*run
+}
+
+// teller is one run of a transaction. After the first error it does nothing.
+type teller struct {
+	*run
+	w   *world
+	tx  *strong.Tx
+	id  int
+	err error
+}
+
+func nth(t shard.Table, i int) shard.Key { return t.Key(string(rune('a' + i))) }
+
+func (b *bank) anyOf(t shard.Table) shard.Key { return nth(t, b.w.rand.IntN(numNames)) }
+
+// transfer moves an amount that depends on a third account, which an inner transaction reads before it aborts.
+func (b *bank) transfer(ctx context.Context, c strong.Client) error {
+	from, to, third := b.anyOf(accountTable), b.anyOf(accountTable), b.anyOf(accountTable)
+	return b.transact(ctx, c, func(t *teller) {
+		var amount int64
+		_ = t.tx.Nest(func(tx *strong.Tx) error {
+			amount = 1 + t.get(third)&7
+			return errors.Join(tx.Put(third, t.value(1e6)), errAborted)
+		})
+		t.move(from, to, amount)
+		if t.err == nil && b.w.chance(0.05) {
+			t.err = errAborted
+		}
+	})
+}
+
+// transferLocked locks all that it reads, in any order. It may lose its locks, but cannot conflict.
+func (b *bank) transferLocked(ctx context.Context, c strong.Client) error {
+	from, to := b.anyOf(accountTable), b.anyOf(accountTable)
+	c.Node = unconflicted{c.Node, b.w}
+	return b.transact(ctx, c, func(t *teller) {
+		t.err = t.tx.Lock(from.Span())
+		t.get(from)
+		t.err = t.tx.Lock(to.Span())
+		b.w.sleep(b.w.upTo(50 * ms))
+		t.move(from, to, 1)
+	})
+}
+
+type unconflicted struct {
+	strong.Caller
+	w *world
+}
+
+func (u unconflicted) Call(ctx context.Context, call strong.Call) strong.Reply {
+	reply := u.Caller.Call(ctx, call)
+	if reply.Answer.Verdict == shard.Stale {
+		u.w.fail("one of %v has changed under a lock", call.Request.Reads)
+	}
+	if reply.Answer.Verdict == shard.LocksLost {
+		u.w.counts["locks lost"]++
+	}
+	return reply
+}
+
+// audit reads everything, and writes nothing.
+func (b *bank) audit(ctx context.Context, c strong.Client) error {
+	return b.transact(ctx, c, func(t *teller) {
+		t.checkSum()
+		t.scan(guestTable, numNames)
+	})
+}
+
+// levy is a long transaction: it reads all accounts, takes its time, and writes.
+func (b *bank) levy(ctx context.Context, c strong.Client) error {
+	from, to := b.anyOf(accountTable), b.anyOf(accountTable)
+	return b.transact(ctx, c, func(t *teller) {
+		t.checkSum()
+		b.w.sleep(b.w.upTo(100 * ms))
+		t.move(from, to, 3)
+		t.checkSum()
+	})
+}
+
+// invite reads one end of a table with gaps, and writes anywhere in it.
+func (b *bank) invite(ctx context.Context, c strong.Client) error {
+	guest, limit := b.anyOf(guestTable), 1+b.w.rand.IntN(numNames/2)
+	return b.transact(ctx, c, func(t *teller) { t.add(guest, t.scan(guestTable, limit)&7) })
+}
+
+func (b *bank) transact(ctx context.Context, c strong.Client, do func(*teller)) error {
+	var last *run
+	began, runs := b.w.moment(), 0
+	version, err := c.Transact(ctx, strong.TxOptions{Attempts: pick(b.w, 0, 0, 1, 4)}, func(tx *strong.Tx) error {
+		last = &run{began: began}
+		t := &teller{run: last, w: b.w, tx: tx, id: len(b.runs)}
+		b.runs = append(b.runs, last)
+		runs++
+		do(t)
+		return t.err
+	})
+	last.isUnknown = errors.Is(err, strong.ErrOutcomeUnknown)
+	if err == nil {
+		last.ended, last.version = b.w.moment(), version
+		b.w.counts["transactions"]++
+		if runs > 3 {
+			b.w.counts["transactions of over three runs"]++
+		}
+	}
+	return err
+}
+
+func (t *teller) move(from, to shard.Key, amount int64) {
+	t.add(from, -amount)
+	t.add(to, amount)
+}
+
+func (t *teller) add(k shard.Key, amount int64) {
+	if balance := t.get(k); t.err == nil {
+		t.err = t.tx.Put(k, t.value(balance+amount))
+		t.writes = append(t.writes, k)
+	}
+}
+
+func (t *teller) value(balance int64) []byte {
+	return binary.AppendVarint(binary.AppendVarint(nil, int64(t.id)), balance)
+}
+
+func (t *teller) get(k shard.Key) int64 {
+	e, err := t.tx.Get(k)
+	if err != nil && !errors.Is(err, kv.ErrNotFound) {
+		t.err = err
+		return 0
+	}
+	e.Key = k
+	return t.note(e)
+}
+
+// note writes down that an entry was read, unless it is the run's own, and returns its balance.
+func (t *teller) note(e shard.Entry) int64 {
+	author, size := binary.Varint(e.Value)
+	balance, _ := binary.Varint(e.Value[size:])
+	if e.Version != 0 || e.Value == nil {
+		t.reads = append(t.reads, sight{e.Key, e.Version, int(author)})
+	}
+	return balance
+}
+
+// scan adds up some entries from either end of a table. The keys that it passes were read as absent.
+func (t *teller) scan(table shard.Table, limit int) (sum int64) {
+	order, at, step := store.Ascending, 0, 1
+	if t.w.chance(0.5) {
+		order, at, step = store.Descending, numNames-1, -1
+	}
+	passTo := func(name string) {
+		for ; at >= 0 && at < numNames && string(rune('a'+at)) != name; at += step {
+			t.note(shard.Entry{Key: nth(table, at)})
+		}
+		at += step
+	}
+	for e, err := range t.tx.Scan(table.Span(), order) {
+		if err != nil {
+			t.err = err
+			return 0
+		}
+		passTo(e.Key.Name())
+		sum += t.note(e)
+		if limit--; limit == 0 {
+			return sum
+		}
+	}
+	passTo("")
+	return sum
+}
+
+func (t *teller) checkSum() {
+	if sum := t.scan(accountTable, numNames); sum != 0 {
+		t.w.fail("the accounts add up to %d instead of 0", sum)
+	}
+}

@@ -1,0 +1,63 @@
+package sim
+
+import (
+	"time"
+
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+// disc is a store that forgets, in a crash, some of the last batches that were not synced.
+type disc struct {
+	*store.Memory
+	// past are the states to which a crash may go back, the last synced one first.
+	past []*store.Memory
+	// Writes take up to latency, and none ends before hung.
+	latency, hung time.Duration
+	// frozen counts the views that are not closed.
+	frozen int
+	isCopy bool
+}
+
+func (d *disc) write(b store.Batch) {
+	if b.Sync {
+		d.past = nil
+	} else {
+		d.past = append(d.past, d.Clone())
+	}
+	d.Write(b)
+}
+
+// synced returns what any crash leaves.
+func (d *disc) synced() *store.Memory {
+	if len(d.past) > 0 {
+		return d.past[0].Clone()
+	}
+	return d.Clone()
+}
+
+func (d *disc) crash(w *world, underWay *store.Batch) {
+	if underWay != nil {
+		d.write(store.Batch{Ops: underWay.Ops})
+	}
+	if len(d.past) > 0 && w.chance(0.8) {
+		d.Memory = pick(w, d.past...)
+		w.counts["crash that forgot writes"]++
+	}
+	d.past, d.hung = nil, 0
+}
+
+func (d *disc) Freeze() store.Frozen {
+	d.frozen++
+	return &frozen{d.Clone(), d}
+}
+
+// frozen panics when it is used after Close.
+type frozen struct {
+	store.Reader
+	disc *disc
+}
+
+func (f *frozen) Close() {
+	f.disc.frozen--
+	*f = frozen{}
+}

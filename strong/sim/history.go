@@ -1,0 +1,157 @@
+package sim
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+const (
+	// Operations is how many operations get a definite answer in a history, at least.
+	Operations = 400
+	// CountOperations is their name in a report's counts.
+	CountOperations = "operations"
+
+	numClients = 8
+	// restTime is how long a cluster may take to come to rest when the faults have ended.
+	restTime = 30 * time.Second
+)
+
+// The tables of a history.
+const (
+	registerTable shard.Table = iota + 1
+	accountTable
+	guestTable
+	leaseTable
+	endOfTables
+)
+
+// history is a cluster, its clients and its troubles.
+type history struct {
+	w         *world
+	troubles  troubles
+	operator  operator
+	registers registers
+	bank      bank
+	watcher   watcher
+}
+
+func newHistory(w *world, o Options) *history {
+	h := &history{
+		w: w, troubles: troubles{w: w, allowed: o.Faults}, operator: operator{w: w},
+		registers: newRegisters(w), bank: bank{w: w}, watcher: newWatcher(w),
+	}
+	if o.Faults == nil {
+		h.troubles.allowed = AllFaults()
+	}
+	w.net.latency = pick(w, ms, 4*ms, 8*ms)
+	tuning := shard.Tuning{KeepLog: pick(w, 300*ms, time.Second, 0), ChunkBytes: pick(w, 512, 4096, 0)}
+	for range cmp.Or(o.Nodes, pick(w, 1, 2, 3, 3, 3, 3, 3, 4, 4, 5)) {
+		n := w.addNode(strong.Config{Tuning: tuning})
+		n.disc.latency = pick(w, ms, 5*ms, 20*ms)
+		if slices.Contains(h.troubles.allowed, Clocks) {
+			n.speed = pick(w, minSpeed, 1, 1, 1, 1, maxSpeed)
+		}
+		n.start()
+	}
+	return h
+}
+
+func (h *history) play(ctx context.Context) {
+	w := h.w
+	h.troubles.setWeather()
+	actors := []*actor{w.spawn(h.troubles.rage)}
+	rules := shard.Rules{ChangeLogBytes: pick(w, 300, 4000, 0), SessionLife: pick(w, 1500*ms, 0)}
+	h.operator.found(ctx, rules, pick(w, w.nodes...), pick(w, w.nodes...), pick(w, w.nodes...))
+	actors = append(actors, w.spawn(func() { h.operator.work(ctx, &h.troubles) }))
+	actors = append(actors, h.repeat(func() { h.expect(h.watcher.follow(ctx, h.client())) }))
+	for range numClients {
+		actors = append(actors, h.repeat(func() { h.operate(ctx) }))
+	}
+	w.within(doomsday, func() bool { return w.counts[CountOperations] >= Operations })
+	h.troubles.end()
+	w.join(actors...)
+	h.conclude(ctx)
+}
+
+func (h *history) repeat(do func()) *actor {
+	return h.w.spawn(func() {
+		for !h.troubles.isOver {
+			do()
+			h.w.sleep(h.w.upTo(40 * ms))
+		}
+	})
+}
+
+// client asks a member, and now and then a node that may be none any more.
+func (h *history) client() strong.Client {
+	n := h.operator.member()
+	if h.w.chance(0.05) {
+		n = pick(h.w, h.w.nodes...)
+	}
+	return hurried(n, strong.Data, pick(h.w, 100*ms, 100*ms, 500*ms, strong.DefaultTimeout))
+}
+
+func (h *history) operate(ctx context.Context) {
+	do := pick(h.w,
+		h.registers.get, h.registers.get, h.registers.get, h.registers.write, h.registers.write, h.registers.write,
+		h.bank.transfer, h.bank.transfer, h.bank.audit, h.bank.invite, pick(h.w, h.bank.transferLocked, h.bank.levy, h.watcher.lease),
+	)
+	err := do(ctx, h.client())
+	if err == nil || errors.Is(err, kv.ErrConflict) {
+		h.w.counts[CountOperations]++
+	}
+	h.expect(err)
+}
+
+// expect counts an error that faults or other clients can cause. Any other is a violation.
+func (h *history) expect(err error) {
+	is := func(known error) bool { return errors.Is(err, known) }
+	switch {
+	case err == nil, is(errAborted):
+	case is(strong.ErrOutcomeUnknown):
+		h.w.counts["outcome unknown"]++
+	case is(kv.ErrConflict), is(strong.ErrLocked):
+		h.w.counts["conflict"]++
+	case is(kv.ErrNoQuorum), is(kv.ErrClosed), is(kv.ErrNotReady), is(strong.ErrNoReplica),
+		is(strong.ErrCopiedDisc), is(shard.ErrForgetful), is(context.DeadlineExceeded):
+		h.w.counts["unavailable"]++
+	default:
+		h.w.fail("a client got: %w", err)
+	}
+}
+
+// conclude reads everything at every member, and judges the whole history.
+func (h *history) conclude(ctx context.Context) {
+	w := h.w
+	if !w.within(restTime, h.operator.isAtRest) {
+		w.fail("the members do not come to the same state")
+	}
+	for _, seat := range h.operator.seats {
+		var err error
+		if !w.within(restTime, func() bool {
+			c := w.named(seat.Node).client(strong.Data)
+			err = errors.Join(h.bank.audit(ctx, c), h.registers.get(ctx, c), h.watcher.finish(ctx, c))
+			return err == nil
+		}) {
+			w.fail("%s after all faults: %w", seat.Node, err)
+		}
+	}
+	if w.counts[string(shard.Diverged)] > 0 {
+		w.fail("replicas have differed")
+	}
+	for _, n := range w.nodes {
+		if n.crash(); n.disc.frozen != 0 {
+			w.fail("%s has left %d views open", n.name, n.disc.frozen)
+		}
+	}
+	if err := errors.Join(h.registers.check(), checkRuns(h.bank.runs)); err != nil {
+		w.fail("%w", err)
+	}
+}

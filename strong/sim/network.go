@@ -1,0 +1,75 @@
+package sim
+
+import (
+	"time"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/kvnode/kvnode/strong"
+)
+
+// network carries frames, in order within each lane of a link unless a fault says otherwise.
+type network struct {
+	w       *world
+	latency time.Duration
+	// bytesPerSecond is what each lane of a link carries; 0 is any amount.
+	bytesPerSecond int
+	weather        weather
+	links          [MaxNodes][MaxNodes]link
+}
+
+// weather is how likely each fault is to meet a frame.
+type weather struct{ loss, doubling, delay, reordering float64 }
+
+type link struct {
+	// The link loses all until cut, and keeps all back until held.
+	cut, held time.Duration
+	// busy is when the last frame of each lane arrives.
+	busy  [2]time.Duration
+	bytes int
+}
+
+func (n *network) send(from *node, f strong.Frame) {
+	w, to := n.w, n.w.named(f.To)
+	w.hash = xxh3.HashSeed(f.Payload, w.hash+uint64(w.now))
+	l := &n.links[from.index][to.index]
+	l.bytes += len(f.Payload)
+	if w.now < l.cut || n.meets(Loss, n.weather.loss) {
+		return
+	}
+	l.busy[f.Lane] = max(l.busy[f.Lane], w.now+n.latency/2+w.upTo(n.latency))
+	if n.bytesPerSecond > 0 {
+		l.busy[f.Lane] += time.Duration(len(f.Payload)) * time.Second / time.Duration(n.bytesPerSecond)
+	}
+	takes := max(l.busy[f.Lane], l.held) - w.now
+	arrive := func() { to.tell(strong.Arrived{From: from.name, Payload: f.Payload}) }
+	switch {
+	case n.meets(Doubling, n.weather.doubling):
+		w.after(takes+w.upTo(pick(w, 10*ms, 4*time.Second)), arrive)
+	case n.meets(Delay, n.weather.delay):
+		takes += w.upTo(4 * time.Second)
+	case n.meets(Reordering, n.weather.reordering):
+		takes += w.upTo(10 * n.latency)
+	}
+	w.after(takes, arrive)
+}
+
+func (n *network) meets(f Fault, p float64) bool {
+	if !n.w.chance(p) {
+		return false
+	}
+	n.w.counts[string(f)]++
+	return true
+}
+
+// cut loses the frames from one node to another for a while; 0 heals.
+func (n *network) cut(from, to *node, d time.Duration) {
+	n.links[from.index][to.index].cut = n.w.now + d
+}
+
+func (n *network) isolate(a *node, d time.Duration) {
+	for _, b := range n.w.nodes {
+		n.cut(a, b, d)
+		n.cut(b, a, d)
+	}
+}

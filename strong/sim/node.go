@@ -1,0 +1,219 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/shard"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+// dawn is what right clocks show when a world begins.
+const dawn shard.Time = 1_800_000_000e9
+
+// node is a machine.
+type node struct {
+	w      *world
+	index  int
+	name   string
+	config strong.Config
+	disc   *disc
+	// skew is by how much its wall clock is wrong, and speed how fast the clocks of its next process run.
+	skew  time.Duration
+	speed float64
+	// process is the running one, or the last.
+	*process
+}
+
+// process is one start of a node, and a strong.Caller.
+type process struct {
+	n     *node
+	core  *strong.Core
+	isUp  bool
+	began time.Duration
+	rate  float64
+	// inbox is for the next step, which is not before paused.
+	inbox      []strong.Input
+	paused     time.Duration
+	writing    *store.Batch
+	hasWritten bool
+	calls      map[uint64]func(strong.Reply)
+	// shown is the greatest version of each shard that it has answered with.
+	shown [2]shard.Version
+}
+
+func (w *world) addNode(config strong.Config) *node {
+	n := &node{w: w, index: len(w.nodes), name: string(rune('a' + len(w.nodes))), config: config, speed: 1}
+	n.disc, n.process = &disc{Memory: store.NewMemory(), latency: ms}, &process{n: n}
+	n.config.Name, n.config.Rand = n.name, w.rand
+	w.nodes = append(w.nodes, n)
+	return n
+}
+
+func (w *world) named(name string) *node { return w.nodes[name[0]-'a'] }
+
+// leader returns the node that leads the data in the latest term, or nil.
+func (w *world) leader() (found *node) {
+	var term uint64
+	for _, n := range w.nodes {
+		if s := n.status(strong.Data); n.isUp && s.Leads() && s.Reign.Term > term {
+			found, term = n, s.Reign.Term
+		}
+	}
+	return found
+}
+
+func (n *node) start() {
+	if n.isUp {
+		return
+	}
+	core, err := strong.NewCore(n.config, n.disc)
+	if err != nil {
+		n.failed(err)
+		return
+	}
+	n.w.say("%s starts", n.name)
+	n.process = &process{n: n, core: core, isUp: true, began: n.w.now, rate: n.speed, calls: map[uint64]func(strong.Reply){}}
+	n.w.after(n.w.upTo(shard.TickInterval), n.tick)
+}
+
+func (n *node) crash() {
+	if !n.isUp {
+		return
+	}
+	n.w.say("%s ends", n.name)
+	n.isUp = false
+	n.reply(n.core.Close())
+	n.reply(n.core.Step(shard.Now{}, n.inbox...).Replies)
+	n.disc.crash(n.w, n.writing)
+}
+
+// swapDisc starts the node with other contents.
+func (n *node) swapDisc(contents *store.Memory, isCopy bool) {
+	n.crash()
+	n.disc.Memory, n.disc.isCopy = contents, isCopy
+	n.start()
+}
+
+// failed does what an operator would for a copied disc. No other failure is expected.
+func (n *node) failed(err error) {
+	if !n.disc.isCopy || !errors.Is(err, strong.ErrCopiedDisc) {
+		n.w.fail("%s has stopped: %w", n.name, err)
+		return
+	}
+	n.swapDisc(store.NewMemory(), false)
+}
+
+// afterCrash returns where the node would stand if it had only what is synced.
+func (n *node) afterCrash() strong.Status {
+	core, err := strong.NewCore(strong.Config{Name: n.name, Rand: rand.New(rand.NewPCG(0, 0))}, n.disc.synced())
+	if err != nil {
+		return strong.Status{Err: err}
+	}
+	return core.Status()
+}
+
+func (p *process) status(id shard.ID) shard.Status { return p.core.Status().Shards[id] }
+
+func (p *process) client(id shard.ID) strong.Client { return strong.Client{Node: p, Shard: id} }
+
+// Now implements strong.Caller.
+func (p *process) Now() time.Duration { return time.Duration(float64(p.n.w.now-p.began) * p.rate) }
+
+// Call implements strong.Caller.
+func (p *process) Call(_ context.Context, call strong.Call) (reply strong.Reply) {
+	if !p.isUp {
+		return strong.Reply{Err: kv.ErrClosed}
+	}
+	w, caller, shown := p.n.w, p.n.w.acting, p.shown[call.Shard]
+	call.ID = uint64(w.moment())
+	p.calls[call.ID] = func(r strong.Reply) {
+		reply = r
+		w.wake(caller, 0)
+	}
+	p.tell(call)
+	w.wait()
+	version := reply.Answer.Version
+	if reply.View != nil {
+		if version = reply.View.Version(); version < max(shown, call.Read.AtLeast) {
+			w.fail("%s shows version %d after %d, asked for %d", p.n.name, version, shown, call.Read.AtLeast)
+		}
+	}
+	p.shown[call.Shard] = max(p.shown[call.Shard], version)
+	if w.trace != nil {
+		w.say("%s shard %d: %v %v: version %d %+v, error %v", p.n.name, call.Shard, call.Request, call.Read, version, reply.Answer, reply.Err)
+	}
+	return reply
+}
+
+func (p *process) tick() {
+	if w := p.n.w; p.isUp {
+		p.tell(strong.Tick{})
+		w.after(max(time.Duration(float64(shard.TickInterval)/p.rate), p.paused-w.now), p.tick)
+	}
+}
+
+func (p *process) tell(in strong.Input) {
+	if !p.isUp {
+		return
+	}
+	if p.inbox = append(p.inbox, in); len(p.inbox) == 1 {
+		w := p.n.w
+		w.after(max(w.upTo(w.net.latency), p.paused-w.now), p.step)
+	}
+}
+
+func (p *process) step() {
+	if !p.isUp {
+		return
+	}
+	n, w := p.n, p.n.w
+	e := p.core.Step(shard.Now{Wall: dawn + shard.Time(p.began+p.Now()+n.skew), Mono: p.Now()}, p.inbox...)
+	p.inbox = p.inbox[:0]
+	for _, f := range e.Frames {
+		w.net.send(n, f)
+	}
+	if e.Write != nil {
+		p.writing = e.Write
+		w.after(max(w.upTo(n.disc.latency), n.disc.hung-w.now), p.written)
+	}
+	p.reply(e.Replies)
+	for _, event := range e.Events {
+		p.notice(event)
+	}
+}
+
+func (p *process) written() {
+	if p.isUp {
+		p.n.disc.write(*p.writing)
+		p.writing, p.hasWritten = nil, true
+		p.tell(strong.Written{})
+	}
+}
+
+func (p *process) reply(replies []strong.Reply) {
+	for _, r := range replies {
+		p.calls[r.ID](r)
+		delete(p.calls, r.ID)
+	}
+}
+
+func (p *process) notice(e shard.Event) {
+	w := p.n.w
+	w.say("%s shard %d: %s", p.n.name, e.Shard, e.Kind)
+	w.counts[string(e.Kind)]++
+	if e.Err != nil && !errors.Is(e.Err, shard.ErrForgetful) { // the whole node is about to stop for that
+		p.n.failed(e.Err)
+	}
+	if s := p.status(e.Shard); e.Kind == shard.Elected && s.Leads() {
+		r := reign{s.Group, s.Reign.Term}
+		if w.reigns[r] {
+			w.fail("shard %d has had two leaders in term %d", e.Shard, r.term)
+		}
+		w.reigns[r] = true
+	}
+}

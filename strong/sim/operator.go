@@ -1,0 +1,181 @@
+package sim
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/shard"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+// operator founds a cluster, changes its members, and replaces discs, one thing after the other.
+type operator struct {
+	w *world
+	// seats are those that were last asked for, in the roster with this epoch.
+	seats []shard.Seat
+	epoch uint64
+}
+
+func shards() []shard.ID { return []shard.ID{strong.Meta, strong.Data} }
+
+// found asks some nodes at once to found the groups with all nodes.
+func (o *operator) found(ctx context.Context, rules shard.Rules, askers ...*node) {
+	w, wish := o.w, &strong.Birth{Rules: rules}
+	for _, n := range w.nodes {
+		wish.Nodes = append(wish.Nodes, n.name)
+	}
+	var asking []*actor
+	for _, n := range askers {
+		asking = append(asking, w.spawn(func() {
+			for n.Call(ctx, strong.Call{Birth: wish}).Err != nil {
+				w.sleep(100 * ms)
+			}
+		}))
+	}
+	w.join(asking...)
+	first := askers[0].status(strong.Data)
+	for _, n := range askers {
+		if n.status(strong.Data).Group != first.Group {
+			w.fail("%s and %s have founded two clusters", askers[0].name, n.name)
+		}
+	}
+	o.epoch = first.Roster.Epoch
+	for _, m := range first.Roster.Members {
+		o.seats = append(o.seats, m.Seat)
+	}
+}
+
+// member returns some node with a seat.
+func (o *operator) member() *node { return o.w.named(pick(o.w, o.seats...).Node) }
+
+func (o *operator) work(ctx context.Context, t *troubles) {
+	w, kinds := o.w, t.among(Members, LostDisc, CopiedDisc)
+	for w.sleep(w.upTo(3 * time.Second)); !t.isOver && len(kinds) > 0; w.sleep(w.upTo(3 * time.Second)) {
+		f, n := pick(w, kinds...), o.member()
+		switch {
+		case f == Members:
+			o.reseat(ctx, o.drawSeats())
+		case !o.canSpare(n):
+			continue
+		case f == LostDisc:
+			n.swapDisc(store.NewMemory(), false)
+			o.replace(ctx, n)
+		case o.restoreCopy(n):
+			o.replace(ctx, n)
+		default:
+			continue
+		}
+		w.counts[string(f)]++
+	}
+}
+
+func (o *operator) drawSeats() (seats []shard.Seat) {
+	voters := pick(o.w, 1, 2, 3, 3, 3, 5)
+	for i, at := range o.w.rand.Perm(len(o.w.nodes)) {
+		if i < voters || o.w.chance(0.6) {
+			seats = append(seats, shard.Seat{Address: o.address(o.w.nodes[at]), Votes: i < voters})
+		}
+	}
+	return seats
+}
+
+// address waits until the ID of a node's disc would outlast a crash.
+func (o *operator) address(n *node) shard.Address {
+	o.w.within(doomsday, func() bool { return n.hasWritten })
+	return n.core.Status().Address
+}
+
+func (o *operator) reseat(ctx context.Context, seats []shard.Seat) {
+	w := o.w
+	w.say("seats %v", seats)
+	for _, id := range shards() {
+		for !slices.ContainsFunc(w.nodes, func(n *node) bool { return n.status(id).Roster.Epoch > o.epoch }) {
+			if hurried(o.member(), id, time.Second).Reseat(ctx, o.epoch, seats) != nil {
+				w.sleep(50 * ms)
+			}
+		}
+	}
+	o.seats = seats
+	o.epoch++
+}
+
+// canSpare reports whether a majority is left without a node's disc, whatever crashes follow.
+func (o *operator) canSpare(victim *node) bool {
+	for _, seat := range o.seats {
+		status := o.w.named(seat.Node).afterCrash()
+		for _, id := range shards() {
+			r := status.Shards[id].Roster
+			if r.Epoch != o.epoch || !r.IsSettled() || seat.Node == victim.name && seat.Votes && len(r.Voters) < 3 {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// restoreCopy copies a disc, lets the node go on until all members know of a later start, and puts the
+// copy back. It reports whether it got so far.
+func (o *operator) restoreCopy(n *node) bool {
+	w := o.w
+	n.crash()
+	backup := n.disc.synced()
+	n.start()
+	status := n.core.Status()
+	isUnaware := func(s shard.Seat) bool {
+		return w.named(s.Node).afterCrash().Starts[status.Address.Disc] < status.Starts[status.Address.Disc]
+	}
+	if w.sleep(time.Second); slices.ContainsFunc(o.seats, isUnaware) {
+		return false
+	}
+	w.say("%s gets a copy of its disc", n.name)
+	n.swapDisc(backup, true)
+	if w.chance(0.5) { // its count of starts overtakes the one that the others know
+		w.net.isolate(n, 200*ms)
+		w.sleep(200 * ms)
+		n.crash()
+		n.start()
+	}
+	if !w.within(time.Minute, func() bool { return !n.disc.isCopy }) {
+		w.fail("%s goes on with a copied disc", n.name)
+	}
+	return true
+}
+
+// replace gives a node's seat to its new disc.
+func (o *operator) replace(ctx context.Context, n *node) {
+	seats := slices.Clone(o.seats)
+	seats[slices.IndexFunc(seats, func(s shard.Seat) bool { return s.Node == n.name })].Address = o.address(n)
+	o.reseat(ctx, seats)
+}
+
+// isAtRest reports whether all have their seats, and the same state.
+func (o *operator) isAtRest() bool {
+	for _, id := range shards() {
+		first := o.w.named(o.seats[0].Node).status(id)
+		for _, seat := range o.seats {
+			n := o.w.named(seat.Node)
+			s := n.status(id)
+			if !n.isUp || s.Reign.Leader == 0 || s.Roster.Epoch != o.epoch || !s.Roster.IsSettled() || s.Applied != first.Applied || s.Hash != first.Hash {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// hurry is a caller with less patience.
+type hurry struct {
+	strong.Caller
+	patience time.Duration
+}
+
+func hurried(n *node, id shard.ID, patience time.Duration) strong.Client {
+	return strong.Client{Node: hurry{n.process, patience}, Shard: id}
+}
+
+func (h hurry) Call(ctx context.Context, call strong.Call) strong.Reply {
+	call.Timeout = min(call.Timeout, h.patience)
+	return h.Caller.Call(ctx, call)
+}

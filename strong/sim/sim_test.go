@@ -1,0 +1,73 @@
+package sim_test
+
+import (
+	"flag"
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/strong/sim"
+)
+
+var (
+	seedFirst = flag.Uint64("sim.first", 1, "first seed of TestHistories")
+	seedCount = flag.Int("sim.histories", 10, "number of histories; one alone is traced with -v")
+)
+
+func TestHistories(t *testing.T) {
+	t.Parallel()
+	counts := map[string]int{}
+	for i := range *seedCount {
+		o := sim.Options{Seed: *seedFirst + uint64(i)}
+		if *seedCount == 1 && testing.Verbose() {
+			o.Trace = os.Stdout
+		}
+		report, err := sim.Run(t.Context(), o)
+		require.NoError(t, err)
+		require.GreaterOrEqual(t, report.Counts[sim.CountOperations], sim.Operations)
+		for what, n := range report.Counts {
+			counts[what] += n
+		}
+		counts["seconds"] += int(report.Virtual.Seconds())
+	}
+	t.Log(counts)
+	require.Empty(t, sim.Rare(sim.AllFaults(), counts, *seedCount))
+}
+
+func TestOneSeedGivesOneHistory(t *testing.T) {
+	t.Parallel()
+	first, err := sim.Run(t.Context(), sim.Options{Seed: 7, Nodes: 3})
+	require.NoError(t, err)
+	second, err := sim.Run(t.Context(), sim.Options{Seed: 7, Nodes: 3})
+	require.NoError(t, err)
+	require.Equal(t, first, second)
+}
+
+func TestOnlyTheFaultsThatAreAskedForHappen(t *testing.T) {
+	t.Parallel()
+	faults, err := sim.ParseFaults("crash, crash")
+	require.NoError(t, err)
+	report, err := sim.Run(t.Context(), sim.Options{Seed: 1, Nodes: 2, Faults: faults})
+	require.NoError(t, err)
+	for _, f := range sim.AllFaults() {
+		require.Equal(t, f == sim.Crash, report.Counts[string(f)] > 0, f)
+	}
+	_, err = sim.ParseFaults("crash,flood")
+	require.ErrorContains(t, err, `"flood": use loss,`)
+}
+
+func TestLongRunNamesTheFaultsThatWereRare(t *testing.T) {
+	t.Parallel()
+	faults, counts := []sim.Fault{sim.Cut, sim.Power}, map[string]int{"cut": 50, "power": 49}
+	require.Equal(t, []sim.Fault{sim.Power}, sim.Rare(faults, counts, 1000))
+	require.Empty(t, sim.Rare(faults, nil, 10))
+}
+
+func BenchmarkHistory(b *testing.B) {
+	b.ReportAllocs()
+	for seed := uint64(1); b.Loop(); seed++ {
+		_, err := sim.Run(b.Context(), sim.Options{Seed: seed})
+		require.NoError(b, err)
+	}
+}

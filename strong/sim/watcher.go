@@ -1,0 +1,117 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"strconv"
+	"time"
+
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/shard"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+// watcher keeps a mirror of all tables from their changes, which it asks one node after the other for.
+// It also writes keys that expire, and sees that they do, and not too soon.
+type watcher struct {
+	w      *world
+	at     shard.Version
+	mirror map[shard.Key]mirrored
+	// last is the latest change, and seen all values that keys were given.
+	last shard.Entry
+	seen map[[2]string]bool
+	// leases say, by their values, before when keys must not end.
+	leases map[string]time.Duration
+}
+
+type mirrored struct {
+	version shard.Version
+	value   string
+}
+
+func newWatcher(w *world) watcher {
+	return watcher{w: w, mirror: map[shard.Key]mirrored{}, seen: map[[2]string]bool{}, leases: map[string]time.Duration{}}
+}
+
+func (wt *watcher) lease(ctx context.Context, c strong.Client) error {
+	w := wt.w
+	value, ttl := strconv.FormatInt(w.moment(), 10), ms+w.upTo(time.Second)
+	wt.leases[value] = w.now + time.Duration(float64(ttl)/maxSpeed)
+	_, err := c.Write(ctx, nil, shard.Write{Key: nth(leaseTable, w.rand.IntN(2)), Value: []byte(value), TTL: ttl})
+	return err
+}
+
+func (wt *watcher) follow(ctx context.Context, c strong.Client) (err error) {
+	c.Node = hurry{c.Node, 200 * ms}
+	wt.at, err = c.Changes(ctx, wt.at, wt.take)
+	read := strong.Read{Local: true, AtLeast: wt.at}
+	if gap, ok := errors.AsType[*shard.CompactedError](err); ok {
+		read.AtLeast = gap.Version
+	} else if err != nil || !wt.w.chance(0.1) {
+		return err
+	}
+	return wt.compare(ctx, c, read)
+}
+
+func (wt *watcher) take(e shard.Entry) {
+	w, write := wt.w, [2]string{string(e.Key), string(e.Value)}
+	old, isThere := wt.mirror[e.Key]
+	switch {
+	case e.Version <= wt.at || e.Version < wt.last.Version || e.Version == wt.last.Version && e.Key <= wt.last.Key:
+		w.fail("a watcher at %d sees version %d of %v after version %d of %v", wt.at, e.Version, e.Key, wt.last.Version, wt.last.Key)
+	case e.Fate == shard.Stored && wt.seen[write]:
+		w.fail("a write of %v is applied again as version %d", e.Key, e.Version)
+	case e.Fate == shard.Stored:
+		wt.seen[write], wt.mirror[e.Key] = true, mirrored{e.Version, string(e.Value)}
+	case !isThere:
+		w.fail("a watcher sees %v go, and has not seen it come", e.Key)
+	case e.Fate == shard.Expired && (e.Key.Table() != leaseTable || w.now < wt.leases[old.value]):
+		w.fail("%v has expired before its time", e.Key)
+	default:
+		delete(wt.mirror, e.Key)
+	}
+	wt.last = e
+	w.counts["changes watched"]++
+}
+
+// compare holds the mirror against a scan, or begins anew with that if the change log begins later.
+func (wt *watcher) compare(ctx context.Context, c strong.Client, read strong.Read) error {
+	view, _, err := c.View(ctx, read)
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	scanned := make(map[shard.Key]mirrored, len(wt.mirror))
+	err = errors.Join(view.Changes(wt.at, func(e shard.Entry) bool {
+		wt.take(e)
+		return true
+	}), view.Scan(shard.Span{From: registerTable.Key(""), To: endOfTables.Key("")}, store.Ascending, func(e shard.Entry) bool {
+		scanned[e.Key] = mirrored{e.Version, string(e.Value)}
+		return true
+	}))
+	switch {
+	case errors.Is(err, shard.ErrCompacted):
+		wt.w.counts["watcher fell out of the log"]++
+	case err != nil:
+		return err
+	case !maps.Equal(scanned, wt.mirror):
+		wt.w.fail("at version %d a scan finds other keys than the changes have led to", view.Version())
+	}
+	wt.at, wt.mirror = view.Version(), scanned
+	return nil
+}
+
+// finish compares once more. It fails while a key is there that has to expire.
+func (wt *watcher) finish(ctx context.Context, c strong.Client) error {
+	if err := wt.compare(ctx, c, strong.Read{}); err != nil {
+		return err
+	}
+	for k := range wt.mirror {
+		if k.Table() == leaseTable {
+			return fmt.Errorf("%v does not expire", k)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,85 @@
+// Package ondisk keeps the store of consistent tables in a data directory.
+package ondisk
+
+import (
+	"bytes"
+	"errors"
+
+	"github.com/kvnode/kvnode/disk"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+// Store is those keys of a disk.Store that begin with a prefix. It is safe for concurrent use.
+type Store struct {
+	Disk   *disk.Store
+	Prefix string
+}
+
+var _ store.Store = Store{}
+
+// Get implements store.Reader.
+func (s Store) Get(key string) ([]byte, error) {
+	value, err := s.Disk.Get(s.key(key))
+	if errors.Is(err, disk.ErrNotFound) {
+		return nil, nil
+	}
+	return value, err
+}
+
+// Scan implements store.Reader.
+func (s Store) Scan(from, to string, order store.Order, visit func(string, []byte) bool) error {
+	f := s.Freeze()
+	defer f.Close()
+	return f.Scan(from, to, order, visit)
+}
+
+// Freeze implements store.Store.
+func (s Store) Freeze() store.Frozen { return frozen{s, s.Disk.View()} }
+
+// Write commits a batch. The rows of a Lift pass through memory, and must fit into one disk.Batch.
+func (s Store) Write(batch store.Batch) error {
+	var b disk.Batch
+	for _, op := range batch.Ops {
+		switch {
+		case op.Kind == store.Lift:
+			if err := s.lift(&b, op); err != nil {
+				return err
+			}
+		case op.Kind == store.Clear:
+			b.DeleteRange(s.key(op.Key), s.key(op.To))
+		case op.Value == nil:
+			b.Delete(s.key(op.Key))
+		default:
+			b.Set(s.key(op.Key), op.Value)
+		}
+	}
+	return s.Disk.Commit(&b, batch.Sync)
+}
+
+func (s Store) lift(b *disk.Batch, op store.Op) error {
+	return s.Scan(op.Key, op.To, store.Ascending, func(key string, value []byte) bool {
+		b.Set(s.key(key[len(op.Key):]), value)
+		return true
+	})
+}
+
+func (s Store) key(key string) []byte { return []byte(s.Prefix + key) }
+
+type frozen struct {
+	store Store
+	*disk.View
+}
+
+func (f frozen) Get(key string) (found []byte, err error) {
+	err = f.Scan(key, key+"\x00", store.Ascending, func(_ string, value []byte) bool {
+		found = value
+		return false
+	})
+	return found, err
+}
+
+func (f frozen) Scan(from, to string, order store.Order, visit func(string, []byte) bool) error {
+	return f.Walk(f.store.key(from), f.store.key(to), order == store.Descending, func(key, value []byte) bool {
+		return visit(string(key[len(f.store.Prefix):]), bytes.Clone(value))
+	})
+}

@@ -1,0 +1,96 @@
+package store
+
+import "github.com/tidwall/btree"
+
+// overlay is a Reader with changes on top of another one.
+type overlay struct {
+	base    Reader
+	changes *btree.Map[string, []byte] // nil: removed
+}
+
+func newOverlay(base Reader) overlay { return overlay{base, btree.NewMap[string, []byte](degree)} }
+
+// over returns a copy of the changes on top of another base, in constant time.
+func (o overlay) over(base Reader) Reader {
+	if o.changes.Len() == 0 {
+		return base
+	}
+	return overlay{base, o.changes.Copy()}
+}
+
+// Get implements Reader.
+func (o overlay) Get(key string) ([]byte, error) {
+	if value, ok := o.changes.Get(key); ok {
+		return value, nil
+	}
+	return o.base.Get(key)
+}
+
+// Scan implements Reader.
+func (o overlay) Scan(from, to string, order Order, visit func(string, []byte) bool) error {
+	m := NewMerge(o.changes, from, to, order, func(key string, value []byte) bool { return value == nil || visit(key, value) })
+	if err := o.base.Scan(from, to, order, m.Below); err != nil {
+		return err
+	}
+	m.Finish()
+	return nil
+}
+
+// Merge weaves the keys of a tree into a scan of what lies below it. Of equal keys the tree's wins.
+type Merge[V any] struct {
+	tree     *btree.Map[string, V]
+	from, to string // what is left of the tree
+	order    Order
+	visit    func(string, V) bool
+
+	key         string // the tree's next
+	value       V
+	has, isOver bool
+}
+
+// NewMerge begins a scan with the arguments of [Reader.Scan].
+func NewMerge[V any](tree *btree.Map[string, V], from, to string, order Order, visit func(string, V) bool) *Merge[V] {
+	m := &Merge[V]{tree: tree, from: from, to: to, order: order, visit: visit}
+	m.seek()
+	return m
+}
+
+// Below takes the next key of the scan below, and reports whether more are wanted.
+func (m *Merge[V]) Below(key string, value V) bool {
+	for m.has && !m.isOver && m.key != key && (m.key < key) == (m.order == Ascending) {
+		m.pass()
+	}
+	switch {
+	case m.isOver:
+	case m.has && m.key == key:
+		m.pass()
+	default:
+		m.isOver = !m.visit(key, value)
+	}
+	return !m.isOver
+}
+
+// Finish visits what the tree has beyond the last key below.
+func (m *Merge[V]) Finish() {
+	for m.has && !m.isOver {
+		m.pass()
+	}
+}
+
+func (m *Merge[V]) pass() {
+	m.isOver = !m.visit(m.key, m.value)
+	if m.order == Ascending {
+		m.from = m.key + "\x00"
+	} else {
+		m.to = m.key
+	}
+	m.seek()
+}
+
+func (m *Merge[V]) seek() {
+	m.has = false
+	walk(m.tree, m.from, m.to, m.order, func(key string, value V) bool {
+		m.key, m.value, m.has = key, value, true
+		return false
+	})
+}

@@ -1,0 +1,103 @@
+package strong
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+const (
+	// markingRun is the first run that leaves marks when it conflicts.
+	markingRun = 3
+	// releaseTimeout is how long a transaction that has failed tries to give its marks back. They end
+	// with its deadline in any case.
+	releaseTimeout = time.Second
+)
+
+// TxOptions modify a transaction.
+type TxOptions struct {
+	// Attempts is how often the function runs at most; 0 is as often as there is time for. After the
+	// last the error is kv.ErrConflict or ErrLocked.
+	Attempts int
+}
+
+// Transact runs a function, and applies its writes as if nothing else had happened meanwhile. It
+// returns their version, or that at which the function has read if it wrote nothing.
+//
+// The function runs again after a conflict, and never after an outcome that is not known. When it
+// returns an error or panics nothing is written, and the caller gets that error or panic.
+func (c Client) Transact(ctx context.Context, o TxOptions, do func(*Tx) error) (shard.Version, error) {
+	t := &transaction{errand: c.errand(ctx)}
+	defer t.release(context.WithoutCancel(ctx))
+	for run := 1; ; run++ {
+		version, again, err := t.run(ctx, do, run >= markingRun && run != o.Attempts)
+		if !again || run == o.Attempts || t.left() <= 0 {
+			return version, err
+		}
+		if err := t.awaitTurn(ctx); err != nil {
+			return 0, err
+		}
+	}
+}
+
+// transaction is what lasts from one run of a function to the next.
+type transaction struct {
+	*errand
+	mayHaveMarks bool
+}
+
+func (t *transaction) run(ctx context.Context, do func(*Tx) error, leavesMarks bool) (v shard.Version, again bool, err error) {
+	tx := newTx(
+		func() (*shard.View, error) { return t.view(ctx) },
+		func(r shard.Request) error { return t.ask(ctx, r, true) },
+	)
+	defer tx.close()
+	err = do(tx)
+	switch {
+	case tx.err != nil: // whatever the function has made of it
+		return 0, isConflict(tx.err), tx.err
+	case err != nil:
+		return 0, false, err
+	case tx.writes.Len() == 0 && !tx.hasLocks:
+		return tx.version(), false, nil
+	}
+	if err := t.ask(ctx, tx.commit(), leavesMarks); err != nil {
+		return 0, isConflict(err), err
+	}
+	return t.last.Version, false, nil
+}
+
+func isConflict(err error) bool { return errors.Is(err, kv.ErrConflict) || errors.Is(err, ErrLocked) }
+
+// view asks no leader once a request was answered: the copy here has all that came before that.
+func (t *transaction) view(ctx context.Context) (*shard.View, error) {
+	reply := t.call(ctx, Call{Read: Read{Local: t.last.Verdict != 0, AtLeast: t.last.Version}})
+	return reply.View, reply.Err
+}
+
+func (t *transaction) ask(ctx context.Context, r shard.Request, marks bool) error {
+	if marks {
+		r.Hold = t.left()
+	}
+	err := t.request(ctx, r)
+	switch v := t.last.Verdict; {
+	case v == 0 && r.Verb == shard.Lock && errors.Is(err, ErrOutcomeUnknown):
+		t.mayHaveMarks = true
+		return errors.Join(kv.ErrNoQuorum, ctx.Err()) // the lock is in doubt, but nothing was written
+	case v == 0:
+		t.mayHaveMarks = t.mayHaveMarks || marks
+	default:
+		t.mayHaveMarks = v == shard.Stale && marks || v == shard.Done && r.Verb == shard.Lock
+	}
+	return err
+}
+
+func (t *transaction) release(ctx context.Context) {
+	if t.mayHaveMarks && t.owner != 0 {
+		t.deadline = min(t.deadline, t.Node.Now()+releaseTimeout)
+		_ = t.request(ctx, shard.Request{Verb: shard.Release}) // see releaseTimeout
+	}
+}

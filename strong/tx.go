@@ -1,0 +1,238 @@
+package strong
+
+import (
+	"bytes"
+	"cmp"
+	"iter"
+	"time"
+
+	"github.com/tidwall/btree"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong/shard"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+// Tx is one run of a transaction's function. It shows the shard at one version, with its own writes on
+// top; those have version 0. It is not safe for concurrent use.
+type Tx struct {
+	open    func() (*shard.View, error)
+	request func(shard.Request) error
+
+	// views are empty before the first read. The last is the current one, and scans may use the others.
+	views    []*shard.View
+	scans    int
+	reads    btree.Map[shard.Key, shard.Version]
+	ranges   []shard.Span
+	writes   *btree.Map[string, draft]
+	hasLocks bool
+	// err ends the run, also if the function takes no notice.
+	err error
+}
+
+// draft is an entry as a transaction sees it, and how long it is to live if the transaction wrote it.
+type draft struct {
+	shard.Entry
+	ttl time.Duration
+}
+
+func newTx(open func() (*shard.View, error), request func(shard.Request) error) *Tx {
+	return &Tx{open: open, request: request, writes: new(btree.Map[string, draft])}
+}
+
+// Get returns the entry of a key, or kv.ErrNotFound.
+func (tx *Tx) Get(k shard.Key) (shard.Entry, error) {
+	d, isOwn := tx.writes.Get(string(k))
+	if !isOwn && tx.prepare() {
+		d.Entry, tx.err = tx.view().Get(k)
+		tx.reads.Set(k, d.Version)
+	}
+	if tx.err != nil || d.Fate == shard.Deleted || !isOwn && d.Version == 0 {
+		return shard.Entry{}, cmp.Or(tx.err, kv.ErrNotFound)
+	}
+	return d.Entry, nil
+}
+
+// Put gives a key a copy of a value.
+func (tx *Tx) Put(k shard.Key, value []byte) error {
+	return tx.Write(shard.Write{Key: k, Value: value})
+}
+
+// Delete removes a key, if it is there.
+func (tx *Tx) Delete(k shard.Key) error { return tx.Write(shard.Write{Key: k, Delete: true}) }
+
+// Write is Put or Delete, and can give the key a time to live.
+func (tx *Tx) Write(w shard.Write) error {
+	if err := cmp.Or(tx.err, w.Validate()); err != nil {
+		return err
+	}
+	d := draft{shard.Entry{Key: w.Key, Value: bytes.Clone(w.Value)}, w.TTL}
+	if w.Delete {
+		d.Fate = shard.Deleted
+	}
+	if tx.writes.Set(string(w.Key), d); tx.writes.Len() > shard.MaxKeys {
+		tx.err = shard.ErrTooLarge
+	}
+	return tx.err
+}
+
+// Scan returns the entries of a span as they are when the loop begins. The transaction depends on as
+// much of the span as the loop gets to, absent keys included.
+func (tx *Tx) Scan(s shard.Span, order store.Order) iter.Seq2[shard.Entry, error] {
+	return func(yield func(shard.Entry, error) bool) {
+		wantsMore := true
+		if tx.prepare() {
+			tx.scan(s, order, func(e shard.Entry) bool {
+				wantsMore = yield(e, nil)
+				return wantsMore
+			})
+		}
+		if wantsMore && tx.err != nil {
+			yield(shard.Entry{}, tx.err)
+		}
+	}
+}
+
+// First returns the first entry of a table. Like Last, Next and Prev it returns kv.ErrNotFound if there is none.
+func (tx *Tx) First(t shard.Table) (shard.Entry, error) { return tx.nearest(t.Span(), store.Ascending) }
+
+// Last returns the last entry of a table.
+func (tx *Tx) Last(t shard.Table) (shard.Entry, error) { return tx.nearest(t.Span(), store.Descending) }
+
+// Next returns the entry that follows a key in its table. The key need not be there.
+func (tx *Tx) Next(k shard.Key) (shard.Entry, error) {
+	return tx.nearest(shard.Span{From: k.Next(), To: k.Table().Span().To}, store.Ascending)
+}
+
+// Prev returns the entry before a key in its table. The key need not be there.
+func (tx *Tx) Prev(k shard.Key) (shard.Entry, error) {
+	return tx.nearest(shard.Span{From: k.Table().Span().From, To: k}, store.Descending)
+}
+
+// Nest runs a function as a part of the transaction. If it returns an error or panics its writes are
+// dropped. Its reads and locks stay: what happens next depends on them.
+func (tx *Tx) Nest(do func(*Tx) error) error {
+	kept := tx.writes.Copy()
+	defer func() { tx.writes = kept }()
+	err := do(tx)
+	if err == nil {
+		kept = tx.writes
+	}
+	return err
+}
+
+// Lock keeps other transactions from writing and locking these keys, and from committing writes that
+// rest on a read of them, until this one ends. An older one may take them away; then this one runs again.
+func (tx *Tx) Lock(s ...shard.Span) error { return tx.lock(shard.Request{Exclusive: s}) }
+
+// RLock is like Lock, but lets others read and RLock.
+func (tx *Tx) RLock(s ...shard.Span) error { return tx.lock(shard.Request{Shared: s}) }
+
+func (tx *Tx) lock(r shard.Request) error {
+	if tx.err != nil {
+		return tx.err
+	}
+	r.Verb, r.HasLocks = shard.Lock, tx.hasLocks
+	if tx.err = tx.request(r); tx.err == nil {
+		tx.hasLocks = true
+		tx.err = tx.catchUp()
+	}
+	return tx.err
+}
+
+// catchUp moves to a version at which a new lock holds. All that was read must be the same there.
+func (tx *Tx) catchUp() error {
+	if len(tx.views) == 0 {
+		return nil
+	}
+	view, err := tx.open()
+	if err != nil {
+		return err
+	}
+	read := tx.conditions()
+	if tx.scans == 0 {
+		tx.closeViews()
+	}
+	tx.views = append(tx.views, view)
+	if holds, err := view.Confirms(&read); !holds {
+		return cmp.Or(err, kv.ErrConflict)
+	}
+	return nil
+}
+
+func (tx *Tx) nearest(s shard.Span, order store.Order) (shard.Entry, error) {
+	for e, err := range tx.Scan(s, order) {
+		return e, err
+	}
+	return shard.Entry{}, kv.ErrNotFound
+}
+
+func (tx *Tx) scan(s shard.Span, order store.Order, visit func(shard.Entry) bool) {
+	i := len(tx.ranges)
+	tx.ranges = append(tx.ranges, s)
+	tx.scans++
+	defer func() { tx.scans-- }()
+	merge := store.NewMerge(tx.writes.Copy(), string(s.From), string(s.To), order, func(_ string, d draft) bool {
+		switch {
+		case d.Fate == shard.Deleted || visit(d.Entry):
+			return tx.err == nil
+		case order == store.Ascending:
+			tx.ranges[i].To = d.Key.Next()
+		default:
+			tx.ranges[i].From = d.Key
+		}
+		return false
+	})
+	err := tx.view().Scan(s, order, func(e shard.Entry) bool { return merge.Below(string(e.Key), draft{Entry: e}) })
+	if tx.err = cmp.Or(tx.err, err); tx.err == nil {
+		merge.Finish()
+	}
+}
+
+// prepare reports whether there is a view to read.
+func (tx *Tx) prepare() bool {
+	if tx.err == nil && len(tx.views) == 0 {
+		var view *shard.View
+		if view, tx.err = tx.open(); tx.err == nil {
+			tx.views = append(tx.views, view)
+		}
+	}
+	return tx.err == nil
+}
+
+func (tx *Tx) view() *shard.View { return tx.views[len(tx.views)-1] }
+
+func (tx *Tx) version() shard.Version {
+	if len(tx.views) == 0 {
+		return 0
+	}
+	return tx.view().Version()
+}
+
+func (tx *Tx) conditions() shard.Request {
+	r := shard.Request{At: tx.version(), Ranges: shard.Unite(tx.ranges), HasLocks: tx.hasLocks}
+	for k, version := range tx.reads.Scan {
+		r.Reads = append(r.Reads, shard.Read{Key: k, Version: version})
+	}
+	return r
+}
+
+func (tx *Tx) commit() shard.Request {
+	r := tx.conditions()
+	for _, d := range tx.writes.Scan {
+		r.Writes = append(r.Writes, shard.Write{Key: d.Key, Value: d.Value, Delete: d.Fate == shard.Deleted, TTL: d.ttl})
+	}
+	return r
+}
+
+func (tx *Tx) closeViews() {
+	for _, view := range tx.views {
+		view.Close()
+	}
+	tx.views = nil
+}
+
+func (tx *Tx) close() {
+	tx.closeViews()
+	tx.err = ErrTxOver
+}
