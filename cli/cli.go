@@ -106,6 +106,7 @@ func (sh *shell) commands() []*cli.Command {
 		sh.configCommand(),
 		demoCommand(),
 		sh.tortureCommand(),
+		sh.benchCommand(),
 		sh.tableCommand(),
 		sh.putCommand(),
 		sh.getCommand(),

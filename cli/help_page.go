@@ -40,7 +40,7 @@ func topics() []topic {
 		{"Tables and backups", "table backup restore"},
 		{"Conflicts and their handlers", "explain conflict plugin"},
 		{"Run a cluster", "start cluster config user cert"},
-		{"Try it out", "demo torture"},
+		{"Try it out", "demo torture bench"},
 		{"This program", "completion version"},
 	}
 }

@@ -1,0 +1,113 @@
+package cli
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// benchGrace is how long after the planned end overdue requests are still sent.
+	benchGrace = time.Second
+	// benchTick is the pause between two reports of progress.
+	benchTick = 100 * time.Millisecond
+)
+
+// benchPlan is an open loop: request i is due at i/Rate, whatever became of those before it, and its
+// latency counts from then. A stall so shows in every request that it delays, where a client that
+// waits before it asks again would record it once (coordinated omission).
+type benchPlan struct {
+	Rate        int           `json:"rate"`
+	Time        time.Duration `json:"time_ns"`
+	Reads       int           `json:"reads_percent"`
+	Connections int           `json:"connections"`
+}
+
+func (p benchPlan) due(i int64) time.Duration {
+	rate := time.Duration(p.Rate)
+	return time.Duration(i)/rate*time.Second + time.Duration(i)%rate*time.Second/rate // i seconds could overflow
+}
+
+// isGet spreads the gets evenly among the puts.
+func (p benchPlan) isGet(i int64) bool { return int(i%100)*p.Reads%100 < p.Reads }
+
+// run makes the requests until the plan or ctx ends, and tells the figures so far now and then.
+func (p benchPlan) run(ctx context.Context, request func(ctx context.Context, isGet bool) error, tell func(benchFigures)) benchFigures {
+	l := &benchLoad{benchPlan: p, request: request, began: time.Now()}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		l.drive(ctx)
+	}()
+	for tick := time.Tick(benchTick); ; {
+		select {
+		case <-tick:
+			tell(l.tally.figures(l.now()))
+		case <-done:
+			return l.conclude(ctx.Err() != nil)
+		}
+	}
+}
+
+// benchLoad is one run of a plan.
+type benchLoad struct {
+	benchPlan
+
+	request func(ctx context.Context, isGet bool) error
+	began   time.Time
+	taken   atomic.Int64 // how many requests the connections have taken on
+	tally   benchTally
+}
+
+func (l *benchLoad) now() time.Duration { return time.Since(l.began) }
+
+func (l *benchLoad) drive(ctx context.Context) {
+	var connections sync.WaitGroup
+	for range l.Connections {
+		connections.Go(func() { l.work(ctx) })
+	}
+	l.await(ctx, l.Time)
+	connections.Wait()
+}
+
+// work is one connection: whenever it is free it takes on the next request.
+func (l *benchLoad) work(ctx context.Context) {
+	for ctx.Err() == nil && l.now()-benchGrace < l.Time {
+		i := l.taken.Add(1) - 1
+		due := l.due(i)
+		if due >= l.Time || !l.await(ctx, due) {
+			return
+		}
+		sent := l.now()
+		err := l.request(ctx, l.isGet(i))
+		if now := l.now(); err != nil && ctx.Err() != nil {
+			l.tally.miss(l.isGet(i), now-due)
+		} else {
+			l.tally.add(l.isGet(i), now-due, now-sent, err)
+		}
+	}
+}
+
+// await reports whether the moment came before ctx ended.
+func (l *benchLoad) await(ctx context.Context, moment time.Duration) bool {
+	if wait := moment - l.now(); wait > 0 {
+		select {
+		case <-time.After(wait):
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
+}
+
+// conclude counts the requests that were due and never sent, with the time that they have waited.
+func (l *benchLoad) conclude(interrupted bool) benchFigures {
+	end := l.now()
+	for i := l.taken.Load(); l.due(i) < min(end, l.Time); i++ {
+		l.tally.miss(l.isGet(i), end-l.due(i))
+	}
+	f := l.tally.figures(end)
+	f.Interrupted = interrupted
+	return f
+}

@@ -1,0 +1,109 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	cryptorand "crypto/rand"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+// benchDropTime is how long the drop may take, whatever --timeout says.
+const benchDropTime = 30 * time.Second
+
+// benchTable is the only table that bench touches. Its name has 64 random bits, so it is nobody else's.
+type benchTable struct {
+	client           *rest.Client
+	within           func(context.Context) (context.Context, context.CancelFunc)
+	name             string
+	options          kv.TableOptions
+	keys, valueBytes int
+	// noise has all values: that of key i begins at byte i.
+	noise []byte
+}
+
+func newBenchTable(c *cli.Context, client *rest.Client) *benchTable {
+	t := &benchTable{
+		client: client, name: fmt.Sprintf("bench-%016x", rand.Uint64()), keys: c.Int("keys"), valueBytes: c.Int("value-bytes"),
+		options: kv.TableOptions{Ack: kv.AckLevel(c.String("ack")), Storage: kv.Storage(c.String("storage"))},
+		within:  func(ctx context.Context) (context.Context, context.CancelFunc) { return within(ctx, c) },
+	}
+	t.noise = make([]byte, t.keys+t.valueBytes)
+	_, _ = cryptorand.Read(t.noise) // it never fails
+	return t
+}
+
+// create is not interrupted: a table that came to be without an answer would stay.
+func (t *benchTable) create(ctx context.Context) error {
+	ctx, cancel := t.within(context.WithoutCancel(ctx))
+	defer cancel()
+	info, err := t.client.CreateTable(ctx, t.name, t.options)
+	if err != nil {
+		return fmt.Errorf("create table %s: %w", t.name, err)
+	}
+	t.options = info.Options
+	return nil
+}
+
+func (t *benchTable) drop(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), benchDropTime)
+	defer cancel()
+	if err := t.client.DropTable(ctx, t.name); err != nil && !errors.Is(err, kv.ErrNoTable) {
+		return fmt.Errorf("the table is left, remove it with 'kvnode table drop %s': %w", t.name, err)
+	}
+	return nil
+}
+
+func (t *benchTable) entry(i int) kv.KV {
+	return kv.KV{Key: "key-" + strconv.Itoa(i), Value: t.noise[i : i+t.valueBytes]}
+}
+
+// fill writes all keys, in batches of about a MiB at most.
+func (t *benchTable) fill(ctx context.Context, p *progress) error {
+	step := min(1000, 1+(1<<20)/(1+t.valueBytes))
+	for from := 0; from < t.keys; from += step {
+		batch := make([]kv.KV, min(step, t.keys-from))
+		for i := range batch {
+			batch[i] = t.entry(from + i)
+		}
+		if err := t.put(ctx, batch...); err != nil {
+			return err
+		}
+		p.tell(0, fmt.Sprintf("%d of %d keys written", from+len(batch), t.keys))
+	}
+	return nil
+}
+
+// request gets or puts a random key. Safe for concurrent use.
+func (t *benchTable) request(ctx context.Context, isGet bool) error {
+	e := t.entry(rand.IntN(t.keys))
+	if isGet {
+		return t.get(ctx, e)
+	}
+	return t.put(ctx, e)
+}
+
+func (t *benchTable) put(ctx context.Context, entries ...kv.KV) error {
+	ctx, cancel := t.within(ctx)
+	defer cancel()
+	_, err := t.client.Put(ctx, t.name, entries)
+	return err
+}
+
+func (t *benchTable) get(ctx context.Context, want kv.KV) error {
+	ctx, cancel := t.within(ctx)
+	defer cancel()
+	value, err := t.client.Value(ctx, t.name, want.Key)
+	if err == nil && !bytes.Equal(value, want.Value) {
+		return fmt.Errorf("%s has another value than was written", want.Key)
+	}
+	return err
+}
