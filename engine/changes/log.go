@@ -196,6 +196,9 @@ func (l *Log) appendLocked(key string, k kind, by *line) *record {
 		l.peak = max(l.peak, l.records)
 	}
 	r.last = l.next
+	if len(l.slots) == cap(l.slots) { // a full log moves through its room, and append would add little
+		l.slots = slices.Grow(l.slots, len(l.slots)/2+1)
+	}
 	l.slots = append(l.slots, slot{place: l.next, record: r})
 	l.next++
 	return r

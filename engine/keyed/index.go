@@ -22,6 +22,7 @@ type Hash uint32
 type Index[V comparable] struct {
 	slots []slot[V] // a power of two, of which a quarter or more is free
 	count int
+	peak  int // the most slots that it has had
 	seed  maphash.Seed
 }
 
@@ -48,7 +49,7 @@ func (x *Index[V]) Enter(key string, is func(V) bool) (*V, Hash) {
 	case x.slots == nil:
 		x.slots, x.seed = make([]slot[V], minSlots), maphash.MakeSeed()
 	case 4*x.count >= 3*len(x.slots):
-		x.resize(2 * len(x.slots))
+		x.grow()
 	}
 	h := x.hash(key)
 	s := &x.slots[x.seek(h, is)]
@@ -104,8 +105,14 @@ func (x *Index[V]) remove(free int) {
 	}
 	x.slots[free] = slot[V]{}
 	if x.count--; len(x.slots) > max(minSlots, loose*x.count) {
-		x.resize(max(minSlots, len(x.slots)/4))
+		x.resize(max(minSlots, len(x.slots)/8))
 	}
+}
+
+// grow doubles the slots. An index that fills and empties in waves takes longer steps.
+func (x *Index[V]) grow() {
+	x.resize(min(max(x.peak, 2*len(x.slots)), 8*len(x.slots)))
+	x.peak = max(x.peak, len(x.slots))
 }
 
 func (x *Index[V]) resize(size int) {

@@ -55,6 +55,6 @@ func (k *packer) add(p Packed) bool {
 	if k.room < 0 && len(k.objects) > 0 {
 		return false
 	}
-	k.objects = append(k.objects, p)
+	k.objects = append(doubled(k.objects), p)
 	return true
 }

@@ -34,6 +34,7 @@ type flatCell struct {
 type wideCell struct {
 	cell
 
+	parity  uint64 // of the sum, as it was computed last by a swap
 	name    string
 	known   clock.Context
 	several *[]Version // nil when there is just the one
@@ -67,6 +68,12 @@ func (c *cell) wide() *wideCell {
 }
 
 func (c *cell) flat() *flatCell { return (*flatCell)(unsafe.Pointer(c)) }
+
+// isSumSure reports whether the stored fingerprint is known to be whole without a look at the versions.
+func (c *cell) isSumSure() bool {
+	w := c.wide()
+	return w != nil && w.parity == w.sum[0]^w.sum[1]
+}
 
 // tail returns n bytes of those that follow a flat cell.
 func (c *cell) tail(from, n int) []byte {
@@ -171,6 +178,9 @@ func (cs *cells) replace(old *cell, e *entry) *cell {
 	w := old.wide()
 	if w == nil {
 		w = &wideCell{cell: cell{flags: cellWide}, name: e.at.key}
+	}
+	if e.isSummed {
+		w.parity = e.sum[0] ^ e.sum[1]
 	}
 	w.sum, w.known = e.sum, e.Context
 	switch len(e.Versions) {

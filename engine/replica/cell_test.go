@@ -63,13 +63,38 @@ func TestIndexThatGrowsAroundABrokenFingerprintKeepsItsSums(t *testing.T) {
 	t.Parallel()
 	a, b := twins(t, 10)
 	replica.BreakFingerprint(a, "7", 1)
-	for i := range 200 {
+	for i := range 600 {
 		put(t, a, strconv.Itoa(10+i), "pear")
 	}
 	send(t, a, b)
 	require.True(t, a.Mend("7", b.Get("7")))
 	requireSame(t, a, b)
 	requireWhole(t, a, b)
+}
+
+func TestWriteGetsOverTheBrokenFingerprintOfAKeyWithAPast(t *testing.T) {
+	t.Parallel()
+	a, b := twins(t, 10)
+	put(t, a, "7", "pear")
+	replica.BreakFingerprint(a, "7", 1)
+	put(t, a, "7", "plum")
+	send(t, a, b)
+	requireSame(t, a, b)
+	requireWhole(t, a, b)
+}
+
+func TestWhatWasWrittenAloneReachesOthersByAFullTransfer(t *testing.T) {
+	t.Parallel()
+	a, b := twins(t, 2)
+	done := write(t, a, replica.Write{Key: "0", Delete: true, Alone: true})
+	require.Equal(t, done.Dot, a.Newest("0"), "the log had the key")
+	send(t, a, b)
+	a.Collect(nil)
+	write(t, a, replica.Write{Key: "1", Delete: true, Alone: true})
+	write(t, a, replica.Write{Key: "2", Value: []byte("pear"), Alone: true})
+	require.Zero(t, a.Pending()+a.NumUnstable())
+	pull(t, a, b, false)
+	requireSame(t, a, b)
 }
 
 func TestKeyThatChangesBehindAGapWaitsOnlyAFewTimes(t *testing.T) {

@@ -17,6 +17,9 @@ type dotKeys struct {
 	runs  []run                // one for each actor with records, in no order
 	keys  keyed.Index[*record] // the newest of each key
 	room  slab[record]
+	// spare is the room of the last run, if that was short: a log that is emptied after each write
+	// allocates nothing.
+	spare []counted
 	// strays belong far back in their runs, where settle puts them all at once.
 	strays []*record
 }
@@ -79,7 +82,7 @@ func (l *dotKeys) add(d clock.Dot, key string) {
 	if len(run.records)-i > farBack {
 		l.strays = append(l.strays, rec)
 	} else {
-		run.records = slices.Insert(run.records, i, counted{d.Counter, rec})
+		run.records = slices.Insert(doubled(run.records), i, counted{d.Counter, rec})
 	}
 	l.link(rec)
 	if l.count++; l.count > l.limit && len(l.strays) == 0 {
@@ -88,7 +91,7 @@ func (l *dotKeys) add(d clock.Dot, key string) {
 }
 
 func (l *dotKeys) begin(a clock.Actor) *run {
-	l.runs = append(l.runs, run{actor: a})
+	l.runs, l.spare = append(l.runs, run{actor: a, records: l.spare}), nil
 	return &l.runs[len(l.runs)-1]
 }
 
@@ -169,7 +172,8 @@ func (l *dotKeys) drop(a clock.Actor, iv clock.Interval) int {
 	}
 	lo, hi := bounds(of.records, iv)
 	if l.count -= hi - lo; l.count == 0 {
-		l.runs, l.room = emptied(l.runs), slab[record]{}
+		l.spare = emptied(of.records)
+		l.runs, l.room.block = emptied(l.runs), emptied(l.room.block)
 		l.keys.Clear()
 		return hi - lo
 	}

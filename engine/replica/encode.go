@@ -37,13 +37,25 @@ const (
 // Actors are named by their place in the list, counters of successive dots of one actor by their distance, numbers are unsigned varints,
 // stamps eight bytes big-endian.
 func (d Delta) AppendBinary(b []byte) []byte {
-	e := encoder{b: append(b, wireVersion)}
+	e := encoder{b: append(slices.Grow(b, d.likelySize()), wireVersion)}
 	e.actors(d)
 	e.uvarint(uint64(len(d.Objects)))
 	for _, p := range d.Objects {
 		e.object(p, d.Base)
 	}
 	return e.b
+}
+
+// likelySize is a quick guess of the encoded size, so that the bytes need not be moved as they grow.
+func (d Delta) likelySize() int {
+	n := d.sizeOfHead()
+	for i := range d.Objects {
+		n += len(d.Objects[i].Key) + minObjectSize
+		for _, v := range d.Objects[i].Object.Versions {
+			n += versionSize + len(v.Value) + elderSize*len(v.Past.list())
+		}
+	}
+	return n
 }
 
 // sizeOfHead returns an upper bound of the encoded size of a delta without objects.

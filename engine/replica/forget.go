@@ -47,35 +47,33 @@ func (r *Replica) ForgetTrails(now, before clock.Timestamp, room int64) {
 		if oldest.since >= until {
 			return
 		}
-		r.forgetTrail(oldest, until)
+		r.forgetTrail(oldest.trail, until)
 	}
 }
 
 // excess returns before which moment versions must have been overwritten to go, for the others to have room: as if they had come evenly since the oldest.
+// A trail loses a quarter of that time at least, so that a full replica need not visit one for each write.
 func (ts *trails) excess(oldest clock.Timestamp, room int64) clock.Timestamp {
 	if ts.bytes <= room {
 		return 0
 	}
-	return oldest + 1 + clock.Timestamp(float64(ts.now-oldest)*float64(ts.bytes-room)/float64(ts.bytes))
+	return oldest + 1 + clock.Timestamp(float64(ts.now-oldest)*max(float64(ts.bytes-room)/float64(ts.bytes), 0.25))
 }
 
 // forgetTrail forgets what a trail has from before a moment. Once nothing is left, the past of the version can go as soon as it is of no use, see CollectPasts.
-func (r *Replica) forgetTrail(q queued, before clock.Timestamp) {
-	var room [1]Version
-	e := r.objects.load(q.key, &room)
-	i := slices.IndexFunc(e.Versions, func(v Version) bool { return v.Past != nil && v.Past.trail != nil && v.Past.trail.id == q.id })
-	p := e.Versions[i].Past
-	t := p.trail
-	left := slices.IndexFunc(t.steps, func(s step) bool { return s.left >= before })
-	if left < 0 {
-		r.trails.end(p)
-		r.age(q.key, e.Versions, e.Versions)
-		r.sweep.renew()
+func (r *Replica) forgetTrail(t *trail, before clock.Timestamp) {
+	if left := slices.IndexFunc(t.steps, func(s step) bool { return s.left >= before }); left >= 0 {
+		r.trails.leave(t)
+		r.trails.cut(t, left)
+		r.trails.begin(t.key, t)
 		return
 	}
-	r.trails.leave(t)
-	r.trails.cut(t, left)
-	r.trails.begin(q.key, t)
+	var room [1]Version
+	vs := r.objects.load(t.key, &room).Versions
+	i := slices.IndexFunc(vs, func(v Version) bool { return v.Past != nil && v.Past.trail == t })
+	r.trails.end(vs[i].Past)
+	r.age(t.key, vs, vs)
+	r.sweep.renew()
 }
 
 // CollectPasts forgets, but for that there were any, the pasts of versions that stand alone, when nothing concurrent to them can be under way any more: every

@@ -16,9 +16,16 @@ type strays struct {
 
 // mint returns the next dot of this replica, for a mutation of the key.
 func (r *Replica) mint(key string) clock.Dot {
+	d := r.nextDot()
+	r.dots.add(d, key)
+	return d
+}
+
+// nextDot is mint without the log.
+func (r *Replica) nextDot() clock.Dot {
 	d := clock.Dot{Actor: r.self, Counter: r.clock.Base(r.self) + 1}
 	r.clock.Add(d)
-	r.learnt(d, key)
+	r.learnt(d)
 	return d
 }
 
@@ -43,12 +50,12 @@ func (r *Replica) learn(d clock.Dot, key string) {
 		}
 		r.clock.Add(d)
 	}
-	r.learnt(d, key)
+	r.dots.add(d, key)
+	r.learnt(d)
 }
 
-func (r *Replica) learnt(d clock.Dot, key string) {
+func (r *Replica) learnt(d clock.Dot) {
 	r.clockChanged()
-	r.dots.add(d, key)
 	r.telling.learn(d, r.clock)
 }
 

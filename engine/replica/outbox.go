@@ -44,9 +44,17 @@ func (o *outbox) pending(at int) *pending { return &o.queue[at-1-o.drained] }
 
 // touch records that something else than a local write changed what is known of the key.
 func (o *outbox) touch(key string) {
-	if at := o.at.Find(key, func(at int) bool { return o.pending(at).key == key }); at > 0 {
-		o.pending(at).lean = false
+	if p := o.find(key); p != nil {
+		p.lean = false
 	}
+}
+
+// find returns what is pending of the key, nil for nothing.
+func (o *outbox) find(key string) *pending {
+	if at := o.at.Find(key, func(at int) bool { return o.pending(at).key == key }); at > 0 {
+		return o.pending(at)
+	}
+	return nil
 }
 
 // touchAll is touch for every key.

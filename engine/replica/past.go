@@ -134,6 +134,11 @@ func (r *Replica) pastOver(vs []Version) *Past {
 		out.cut(r.needless(out.elders))
 		return &out
 	}
+	if v := &vs[0]; r.isEverywhere(v.Dot) { // as below, without a look at its elders
+		out := newPast(1)
+		out.first, out.elders[0] = v.Past.isNewborn(), elder{&Ancestor{Version: v.withoutPast()}, true}
+		return out
+	}
 	var room [maxPast + 1]elder
 	line := lineOf(vs[0], room[:0])
 	return line.from(r.needless(line.elders))

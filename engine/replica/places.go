@@ -9,11 +9,10 @@ import (
 )
 
 const (
-	placeFan  = 16 // branches of a node, and parts of a span
-	placeBits = 4  // bits of a place that choose the branch
-	leafKeys  = 64 // a leaf that grows beyond this becomes a node
-	fewKeys   = 16 // a node with fewer becomes a leaf
-	leafStep  = 4  // slots by which a full leaf grows at least
+	placeFan  = 16  // branches of a node, and parts of a span
+	placeBits = 4   // bits of a place that choose the branch
+	leafKeys  = 512 // a leaf that grows beyond this becomes a node
+	fewKeys   = 128 // a node with fewer becomes a leaf
 )
 
 // placeOf returns the key's place: the hash by which repair orders the keys, the same at every node. The order of the keys themselves would need an
@@ -65,21 +64,13 @@ func (k placed) isBefore(other placed) bool {
 	return k.place < other.place || k.place == other.place && k.key < other.key
 }
 
-// slot is a cell at its place.
-type slot struct {
-	place uint64
-	*cell
-}
-
-func (k slot) placed() placed { return placed{k.place, k.key()} }
-
-// places is all keys of which something is stored, by place: a trie of places with small leaves, which
+// places is all keys of which something is stored, by place: a trie of places with leaves of up to some hundred keys, which
 // knows the number of keys and the sum of the low halves of their fingerprints of every span. A read or
 // a change costs one way down. Repair compares and walks spans with it.
 type places struct {
 	count int
 	sum   uint64
-	keys  []slot // of a leaf, by place and then by key
+	keys  leaf // unless there are nodes
 	nodes *[placeFan]places
 }
 
@@ -97,7 +88,7 @@ func (p *places) tally(place uint64, count int, sum uint64) (leaf *places, bits 
 		p.count += count
 		p.sum += sum
 		if p.nodes != nil && p.count < fewKeys {
-			p.join()
+			p.join(bits)
 		}
 		if p.nodes == nil {
 			return p, bits
@@ -106,29 +97,10 @@ func (p *places) tally(place uint64, count int, sum uint64) (leaf *places, bits 
 	}
 }
 
-// search returns where a key is in its leaf, or would be. Places are spread evenly, so that the first
-// guess is close.
-func (p *places) search(k placed, bits int) (i int, found bool) {
-	keys := p.keys
-	i = int((k.place << bits >> 32) * uint64(len(keys)) >> 32)
-	for i > 0 && keys[i-1].place >= k.place {
-		i--
-	}
-	for i < len(keys) && keys[i].place < k.place {
-		i++
-	}
-	for ; i < len(keys) && keys[i].place == k.place; i++ {
-		if order := strings.Compare(keys[i].key(), k.key); order >= 0 {
-			return i, order == 0
-		}
-	}
-	return i, false
-}
-
 // find returns the cell of a key, nil for none.
 func (p *places) find(k placed) *cell {
 	leaf, bits := p.leaf(k.place)
-	if i, found := leaf.search(k, bits); found {
+	if i, found := leaf.keys.search(k, bits); found {
 		return leaf.keys[i].cell
 	}
 	return nil
@@ -137,8 +109,8 @@ func (p *places) find(k placed) *cell {
 // findWhere returns the first cell at a place for which is is true, nil for none.
 func (p *places) findWhere(place uint64, is func(*cell) bool) *cell {
 	leaf, bits := p.leaf(place)
-	for i, _ := leaf.search(placed{place: place}, bits); i < len(leaf.keys) && leaf.keys[i].place == place; i++ {
-		if c := leaf.keys[i].cell; is(c) {
+	for i := leaf.keys.seek(place, bits); i < len(leaf.keys) && leaf.keys[i].place == place; i++ {
+		if c := leaf.keys[i].cell; c != nil && is(c) {
 			return c
 		}
 	}
@@ -148,25 +120,20 @@ func (p *places) findWhere(place uint64, is func(*cell) bool) *cell {
 // put adds a key that is not there. For actual see split.
 func (p *places) put(k slot, actual func(*cell) uint64) {
 	leaf, bits := p.tally(k.place, 1, k.sum[1])
-	i, _ := leaf.search(k.placed(), bits)
-	if len(leaf.keys) == cap(leaf.keys) {
-		leaf.keys = withRoom(leaf.keys)
+	if leaf.keys.isTight(leaf.count) {
+		leaf.keys = spread(leaf.keys, leaf.count, bits)
 	}
-	leaf.keys = slices.Insert(leaf.keys, i, k)
-	if len(leaf.keys) > leafKeys && bits < 64 {
+	leaf.keys.insert(k, bits)
+	if leaf.count > leafKeys && bits < 64 {
 		leaf.split(bits, actual)
 	}
-}
-
-// withRoom returns a copy with room for a few more: to double it would waste 8 bytes a key.
-func withRoom(keys []slot) []slot {
-	return append(slices.Grow([]slot(nil), len(keys)+max(leafStep, len(keys)/4)), keys...)
 }
 
 // split turns a leaf into a node. If a stored fingerprint has broken, the parts get their sums from
 // actual, which computes them anew.
 func (p *places) split(bits int, actual func(*cell) uint64) {
-	keys, isWhole := p.keys, p.excess() == 0
+	isWhole := p.excess() == 0
+	keys := slices.DeleteFunc(p.keys, slot.isFree)
 	p.keys, p.nodes = nil, &[placeFan]places{}
 	for _, k := range keys {
 		part, sum := &p.nodes[branch(k.place, bits)], k.sum[1]
@@ -178,7 +145,7 @@ func (p *places) split(bits int, actual func(*cell) uint64) {
 	}
 	for i := range p.nodes {
 		part := &p.nodes[i]
-		part.keys, keys = withRoom(keys[:part.count]), keys[part.count:]
+		part.keys, keys = spread(keys[:part.count], part.count, bits+placeBits), keys[part.count:]
 	}
 }
 
@@ -186,7 +153,9 @@ func (p *places) split(bits int, actual func(*cell) uint64) {
 func (p *places) excess() uint64 {
 	sum := p.sum
 	for _, k := range p.keys {
-		sum -= k.sum[1]
+		if !k.isFree() {
+			sum -= k.sum[1]
+		}
 	}
 	return sum
 }
@@ -194,27 +163,27 @@ func (p *places) excess() uint64 {
 // change gives a key that is there another cell, whose fingerprint is greater by so much.
 func (p *places) change(k placed, c *cell, by uint64) {
 	leaf, bits := p.tally(k.place, 0, by)
-	i, _ := leaf.search(k, bits)
+	i, _ := leaf.keys.search(k, bits)
 	leaf.keys[i].cell = c
 }
 
 // remove takes out a key that is there, with its fingerprint.
 func (p *places) remove(k placed, sum uint64) {
 	leaf, bits := p.tally(k.place, -1, -sum)
-	i, _ := leaf.search(k, bits)
-	if leaf.keys = slices.Delete(leaf.keys, i, i+1); len(leaf.keys) <= cap(leaf.keys)/4 {
-		leaf.keys = append([]slot(nil), leaf.keys...)
+	i, _ := leaf.keys.search(k, bits)
+	if leaf.keys[i].cell = nil; leaf.count < len(leaf.keys)/3 {
+		leaf.keys = spread(leaf.keys, leaf.count, bits)
 	}
 }
 
 // join turns a node with few keys into a leaf.
-func (p *places) join() {
+func (p *places) join(bits int) {
 	keys := make([]slot, 0, fewKeys)
 	p.each(func(k slot) bool {
 		keys = append(keys, k)
 		return true
 	})
-	p.keys, p.nodes = keys, nil
+	p.keys, p.nodes = spread(keys, len(keys), bits), nil
 }
 
 // down returns the node of the span, or the leaf that has its keys among others, and which of the two.
@@ -229,8 +198,7 @@ func (p *places) down(s span) (node *places, isExact bool) {
 // within yields the keys of the span, in order.
 func (p *places) within(s span) iter.Seq[slot] {
 	return func(yield func(slot) bool) {
-		node, _ := p.down(s)
-		node.each(func(k slot) bool { return !s.has(k.place) || yield(k) })
+		p.ascend(s.lo, func(k slot) bool { return s.has(k.place) && yield(k) })
 	}
 }
 
@@ -277,7 +245,8 @@ func (p *places) ascend(from uint64, yield func(slot) bool) bool { return p.asce
 
 func (p *places) ascendAt(bits int, from uint64, yield func(slot) bool) bool {
 	if p.nodes == nil {
-		return !slices.ContainsFunc(p.keys, func(k slot) bool { return k.place >= from && !yield(k) })
+		i := p.keys.seek(from, bits)
+		return !slices.ContainsFunc(p.keys[i:], func(k slot) bool { return !k.isFree() && !yield(k) })
 	}
 	for i := branch(from, bits); i < placeFan; i, from = i+1, 0 {
 		if !p.nodes[i].ascendAt(bits+placeBits, from, yield) {

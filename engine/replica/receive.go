@@ -33,7 +33,7 @@ func (r *Replica) Receive(d Delta) ([]string, error) {
 		return nil, fmt.Errorf("receive: %w", err)
 	}
 	var changed []string
-	ahead := r.joinStripped(r.waits.spare, d.Base)
+	ahead := r.aheadOf(d)
 	for i, p := range d.Objects {
 		if r.take(p, d.Base, ahead) {
 			changed = append(slices.Grow(changed, len(d.Objects)-i), p.Key)
@@ -41,8 +41,35 @@ func (r *Replica) Receive(d Delta) ([]string, error) {
 	}
 	r.settle()
 	r.advance()
-	r.waits.recycle(ahead)
 	return changed, nil
+}
+
+// aheadOf returns what the base of a delta says beyond the clock. What the delta brings itself is left
+// out, or its keys would get a context only to be stripped of it within the same call.
+func (r *Replica) aheadOf(d Delta) (ahead clock.Context) {
+	for a, n := range d.Base {
+		if n = r.credible(a, n); n <= r.clock.Base(a) || r.intake == nil && n <= r.baseAfter(d, a) {
+			continue
+		}
+		if ahead == nil {
+			ahead = clock.Context{}
+		}
+		ahead[a] = n
+	}
+	return ahead
+}
+
+// baseAfter returns how far the base of an actor comes at least with a delta: over the mutations that
+// follow each other in it, up to the first object that brings none of them.
+func (r *Replica) baseAfter(d Delta, a clock.Actor) uint64 {
+	next := clock.Dot{Actor: a, Counter: r.clock.Base(a) + 1}
+	for _, p := range d.Objects {
+		if r.isFromTheDead(p) || !hasDot(p.Object.Versions, next) {
+			break
+		}
+		next.Counter++
+	}
+	return next.Counter - 1
 }
 
 // admit checks the whole delta before any of it is taken.
@@ -151,7 +178,7 @@ func (p Packed) copied() Packed {
 
 // joined returns the stripped join of the contexts. ahead is stripped, and shared by all keys of a delta to which the other contexts add nothing.
 func (r *Replica) joined(old, incoming, ahead clock.Context) clock.Context {
-	if len(old) == 0 && len(incoming) == 0 && len(ahead) > 0 {
+	if len(old) == 0 && len(incoming) == 0 {
 		return ahead
 	}
 	return r.stripped(old, incoming, ahead)

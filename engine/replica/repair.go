@@ -151,7 +151,7 @@ func (r *Replica) answerLog(p *Plan, began clock.Dot, a *Answer, left *int) (mor
 			if *left--; *left < 0 {
 				return true
 			}
-			if r.isDue(p, rec.record, began, a) && !r.send(p, rec.key, a) {
+			if !r.sendLogged(p, rec.record, began, a) {
 				return false
 			}
 			p.sent.Add(rec.dot)
@@ -175,6 +175,15 @@ func startOf(a clock.Actor, iv clock.Interval, from clock.Dot) uint64 {
 	}
 }
 
+// sendLogged packs the key of a record unless that has been done, and reports whether there was room.
+func (r *Replica) sendLogged(p *Plan, rec *record, began clock.Dot, a *Answer) bool {
+	if rec.newer == nil && rec.older == nil { // no other record will ask for the key
+		_, seen := a.seen[rec.key]
+		return seen || r.add(p, rec.key, a)
+	}
+	return !r.isDue(p, rec, began, a) || r.send(p, rec.key, a)
+}
+
 // isDue reports whether the record is the first of its key: neither this answer nor one before has sent the key.
 func (r *Replica) isDue(p *Plan, rec *record, began clock.Dot, a *Answer) bool {
 	if _, seen := a.seen[rec.key]; seen {
@@ -191,11 +200,16 @@ func (r *Replica) isDue(p *Plan, rec *record, began clock.Dot, a *Answer) bool {
 
 // send packs the key if there is room.
 func (r *Replica) send(p *Plan, key string, a *Answer) bool {
-	if !a.out.add(r.packFor(p, r.objects.load(placedOf(key), a.out.version()))) {
+	if !r.add(p, key, a) {
 		return false
 	}
 	a.seen[key] = struct{}{}
 	return true
+}
+
+// add is send without a note of the key.
+func (r *Replica) add(p *Plan, key string, a *Answer) bool {
+	return a.out.add(r.packFor(p, r.objects.load(placedOf(key), a.out.version())))
 }
 
 // packFor packs the key. A receiver that has heard of all that a lone version has overwritten has the values, or no use for them: mutations that make

@@ -1,5 +1,7 @@
 package replica
 
+import "slices"
+
 const (
 	// looseKeys is the number of things up to which the room of a list is not worth giving back.
 	looseKeys = 8
@@ -14,6 +16,14 @@ func emptied[T any](s []T) []T {
 	}
 	clear(s)
 	return s[:0]
+}
+
+// doubled returns a list with room for one more. To a long one append adds only a quarter at a time.
+func doubled[T any](s []T) []T {
+	if len(s) < cap(s) {
+		return s
+	}
+	return slices.Grow(s, len(s)+1)
 }
 
 // slab allocates things that go at about the same time together, the more at once the more it is asked.

@@ -18,6 +18,8 @@ type entry struct {
 	cell *cell // that it was read from; nil for none
 	// isLent says that the value of the sole version is somebody else's, and must be copied.
 	isLent bool
+	// isSummed says that sum was computed just now.
+	isSummed bool
 }
 
 // isEmpty reports whether nothing is known of the key but what the clock says.

@@ -9,7 +9,7 @@ func (r *Replica) swapEntry(old, e *entry) bool {
 	changed := !sameDots(old.Versions, e.Versions)
 	if e.sum = old.sum; changed {
 		r.follow(old.at, old.Versions, e.Versions)
-		e.sum = fingerprint(old.at.key, e.Versions)
+		e.sum, e.isSummed = fingerprint(old.at.key, e.Versions), true
 	}
 	r.store(old, e)
 	isShown := changed && (!IsAbsent(old.Versions) || !IsAbsent(e.Versions))
@@ -40,6 +40,9 @@ func (r *Replica) store(was, e *entry) {
 // summed returns the fingerprint of a key that is in the sums. It is the one that is stored with it, unless memory broke: of the versions, the stored
 // fingerprint and the sum of its leaf in the index by place, two agree.
 func (r *Replica) summed(e *entry) sum128 {
+	if e.cell.isSumSure() {
+		return e.sum
+	}
 	if actual := fingerprint(e.at.key, e.Versions); actual != e.sum && actual[1] == r.share(e) {
 		return actual
 	}
@@ -68,6 +71,9 @@ func sameDots(a, b []Version) bool {
 func (r *Replica) count(key string, old, next []Version) {
 	r.bytes += size(key, next) - size(key, old)
 	r.countWriters(old, next)
+	if isPlain(old) && isPlain(next) {
+		return
+	}
 	r.countLone(key, old, next)
 	r.endings.move(key, EndOf(old), EndOf(next))
 	switch was, is := IsAbsent(old), IsAbsent(next); {
@@ -89,6 +95,9 @@ func (r *Replica) count(key string, old, next []Version) {
 		r.contested--
 	}
 }
+
+// isPlain reports whether there is just one value, which stays.
+func isPlain(vs []Version) bool { return len(vs) == 1 && !vs[0].Deleted && vs[0].Ends.IsNever() }
 
 // isContested reports whether two or more of the versions are values.
 func isContested(vs []Version) bool {

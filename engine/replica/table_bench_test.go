@@ -52,9 +52,9 @@ func keysUpTo(n int) numberedKeys {
 func (k numberedKeys) at(i int) string { return string(k[i*keyBytes%len(k):][:keyBytes]) }
 
 // set makes the i-th write.
-func (t *benchTable) set(keys numberedKeys, i int) {
+func (t *benchTable) set(keys numberedKeys, i int, isAlone bool) {
 	binary.BigEndian.PutUint64(t.value, uint64(i))
-	if _, err := t.parts[i%len(t.parts)].Set(replica.Write{Key: keys.at(i), Value: t.value, Origin: true}); err != nil {
+	if _, err := t.parts[i%len(t.parts)].Set(replica.Write{Key: keys.at(i), Value: t.value, Origin: true, Alone: isAlone}); err != nil {
 		panic(err)
 	}
 }
@@ -62,8 +62,7 @@ func (t *benchTable) set(keys numberedKeys, i int) {
 // fill makes writes at a node that is alone.
 func (t *benchTable) fill(keys numberedKeys, from, to int) {
 	for i := from; i < to; i++ {
-		t.set(keys, i)
-		t.parts[i%len(t.parts)].Discard()
+		t.set(keys, i, true)
 		if i%tickWrites == 0 {
 			t.tick(nil)
 		}
@@ -169,7 +168,7 @@ func BenchmarkTableReplicate(b *testing.B) {
 			}
 			measure(b, func() {
 				for i := range b.N {
-					if nodes[0].set(keys, i); nodes[0].parts[i%changes.Partitions].Pending() == each {
+					if nodes[0].set(keys, i, false); nodes[0].parts[i%changes.Partitions].Pending() == each {
 						send(i % changes.Partitions)
 					}
 					if i%tickWrites == 0 {
@@ -189,7 +188,7 @@ func BenchmarkTableTransfer(b *testing.B) {
 		b.Run(fmt.Sprintf("logged=%v", isLogged), func(b *testing.B) {
 			keys, from, to := keysUpTo(b.N), newBenchTable(1, 100, replica.Options{}), newBenchTable(2, 100, replica.Options{})
 			for i := range b.N {
-				from.set(keys, i)
+				from.set(keys, i, false)
 				from.parts[i%changes.Partitions].Discard()
 			}
 			if !isLogged {
@@ -197,7 +196,9 @@ func BenchmarkTableTransfer(b *testing.B) {
 			}
 			measure(b, func() {
 				for i, r := range from.parts {
-					begin(r, to.parts[i], false).end(b, 256<<10)
+					if x := begin(r, to.parts[i], false); x != nil {
+						x.end(b, 256<<10)
+					}
 				}
 			})
 			require.Equal(b, from.parts[0].Sum(), to.parts[0].Sum())

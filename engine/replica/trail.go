@@ -16,6 +16,7 @@ import (
 type trail struct {
 	way
 
+	key   placed
 	bytes int64
 	id    uint64
 	since clock.Timestamp // its place in the queue
@@ -34,7 +35,7 @@ const (
 type queued struct {
 	since clock.Timestamp
 	id    uint64
-	key   placed
+	trail *trail
 }
 
 func (q queued) isBefore(other queued) bool {
@@ -56,11 +57,11 @@ func (ts *trails) begin(key placed, t *trail) {
 	}
 	if t.id == 0 {
 		ts.last++
-		t.id = ts.last
+		t.id, t.key = ts.last, key
 		ts.weigh(t, trailBytes)
 	}
 	t.since = t.steps[0].left
-	ts.queue.Load(queued{t.since, t.id, key})
+	ts.queue.Load(queued{t.since, t.id, t})
 }
 
 // end takes the trail of a past out of the queue.
@@ -74,7 +75,11 @@ func (ts *trails) end(p *Past) {
 }
 
 func (ts *trails) leave(t *trail) {
-	ts.queue.Delete(queued{since: t.since, id: t.id})
+	if oldest, _ := ts.queue.Min(); oldest.trail == t {
+		ts.queue.PopMin() // without a search
+	} else {
+		ts.queue.Delete(queued{since: t.since, id: t.id})
+	}
 	if ts.queue.Len() == 0 {
 		ts.queue = nil // it would keep the room of what it once had
 	}
@@ -83,8 +88,9 @@ func (ts *trails) leave(t *trail) {
 // add appends versions that have been overwritten just now.
 func (ts *trails) add(t *trail, elders ...elder) {
 	for _, e := range elders {
-		t.steps = append(t.steps, step{elder: e, left: ts.now})
-		ts.weigh(t, t.steps[len(t.steps)-1].size())
+		s := step{elder: e, left: ts.now}
+		t.steps = append(t.steps, s)
+		ts.weigh(t, s.size())
 	}
 	if len(t.steps) > maxSteps {
 		ts.cut(t, maxSteps/2)

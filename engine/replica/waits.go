@@ -30,8 +30,6 @@ type waits struct {
 	lists  map[clock.Actor]*btree.BTreeG[party]
 	keys   int // that have a context
 	listed int // places on the lists
-	// spare is an empty map for the next context, or nil.
-	spare clock.Context
 }
 
 // move notes that the key at a place has another context.
@@ -101,14 +99,6 @@ func (w *waits) next(a clock.Actor, base uint64) (p party, ok bool) {
 	}
 	w.listed -= len(p.places)
 	return p, true
-}
-
-// recycle makes the context of the delta that was just taken the spare one, if no key has it.
-func (w *waits) recycle(ctx clock.Context) {
-	if w.spare = nil; w.keys == 0 && len(ctx) <= looseKeys {
-		clear(ctx)
-		w.spare = ctx
-	}
 }
 
 // takeAll takes all parties out.

@@ -38,6 +38,9 @@ type Write struct {
 	// Origin lets the version say that it has overwritten nothing, where that is so, for Origin. It is for when all members are of the second release: the
 	// first does not hand it on.
 	Origin bool
+	// Alone says that no other member is known. The mutation then leaves outbox and log at once, as with
+	// Discard and Collect, unless these have earlier ones of the key.
+	Alone bool
 	// Now is the time, for the stamp.
 	Now clock.Timestamp
 	// Time is the cluster's: for If a key that has ended by then is absent. With the zero Moment nothing has ended.
@@ -124,7 +127,11 @@ func (r *Replica) mutate(w *Write, old, next *entry, room *[1]Version) clock.Dot
 		past = nil
 	}
 	lean := w.Context == nil || r.dots.covered(w.Key, w.Context)
-	dot := r.mint(old.at.key)
+	dot := r.nextDot()
+	if !w.Alone || r.dots.last(w.Key) != nil || r.outbox.find(w.Key) != nil {
+		r.dots.add(dot, old.at.key)
+		r.outbox.wrote(old.at, dot, lean)
+	}
 	next.Context = r.stripped(old.Context, w.Context)
 	switch {
 	case !w.Delete:
@@ -135,7 +142,6 @@ func (r *Replica) mutate(w *Write, old, next *entry, room *[1]Version) clock.Dot
 		next.Versions = withSole(kept, room)
 	}
 	r.swapEntry(old, next)
-	r.outbox.wrote(old.at, dot, lean)
 	r.weed()
 	return dot
 }
