@@ -10,10 +10,10 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// arrivals is the room, in messages, between the connection and the pump, which empties it as fast as it can.
+// arrivals is the room, in messages, between an external NATS and the pump, which empties it as fast as it can.
 const arrivals = 64 << 10
 
-// client connects a lane to an external NATS.
+// client connects a lane to its server, embedded or external.
 type client struct {
 	lane *lane
 	// connect makes a connection; it is made anew if the server has closed it for good.
@@ -24,11 +24,15 @@ type client struct {
 	arrived chan *nats.Msg
 }
 
-// openClient connects l to the external NATS.
+// openClient connects l and subscribes it.
 func (n *NATS) openClient(l *lane) error {
-	c := &client{lane: l, arrived: make(chan *nats.Msg, arrivals)}
-	l.link = c
-	url, options := n.cfg.URL, append(n.externalOptions(&c.verdict), n.cfg.External.options()...)
+	c := &client{lane: l}
+	l.client = c
+	url, options, room := n.cfg.URL, append(n.externalOptions(&c.verdict), n.cfg.External.options()...), arrivals
+	if n.server != nil {
+		options, room = n.embeddedOptions(c), pipeArrivals
+	}
+	c.arrived = make(chan *nats.Msg, room)
 	options = append(
 		options,
 		nats.Name("kvnode "+n.cfg.Name+" lane "+l.title),
@@ -54,6 +58,9 @@ func (n *NATS) openClient(l *lane) error {
 	if err != nil {
 		return fmt.Errorf("connect to NATS at %s: %w: %w; %s", Redact(url), ErrUnreachable, err, n.cfg.External.hint(err))
 	}
+	if n.server == nil {
+		l.wg.Go(c.pump)
+	}
 	if err := c.open(conn); err != nil {
 		l.close()
 		return err
@@ -74,20 +81,17 @@ func (n *NATS) externalOptions(v *verdict) []nats.Option {
 	}
 }
 
-// clients returns the connections of all lanes to an external NATS.
+// clients returns the connections of all lanes.
 func (n *NATS) clients() (all []*client) {
 	for _, l := range n.openLanes() {
-		if c, ok := l.link.(*client); ok {
-			all = append(all, c)
-		}
+		all = append(all, l.client)
 	}
 	return all
 }
 
-// open takes over conn and begins to collect what arrives.
+// open takes over conn and subscribes.
 func (c *client) open(conn *nats.Conn) error {
 	c.conn.Store(conn)
-	c.lane.wg.Go(c.pump)
 	if err := checkMaxPayload(conn); err != nil {
 		return err
 	}
@@ -113,8 +117,8 @@ func (c *client) subscribe(conn *nats.Conn) error {
 		_ = old.Unsubscribe() // its connection may be gone, and the subscription with it
 	}
 	c.subs = nil
-	for _, subject := range []subject{c.lane.broadcast, c.lane.subjectOf(c.lane.self)} {
-		sub, err := conn.ChanSubscribe(subject.String(), c.arrived)
+	for _, subject := range []string{c.lane.broadcast, c.lane.subjectOf(c.lane.self)} {
+		sub, err := conn.ChanSubscribe(subject, c.arrived)
 		if err != nil {
 			return fmt.Errorf("subscribe %s: %w", subject, err)
 		}
@@ -127,6 +131,29 @@ func (c *client) subscribe(conn *nats.Conn) error {
 		return fmt.Errorf("subscribe: %w", err)
 	}
 	return nil
+}
+
+// hearPulses makes the other servers send their pulses. This one counts what arrives, and that is all they are for.
+func (c *client) hearPulses() error {
+	if _, err := c.conn.Load().ChanSubscribe(c.lane.pulses, c.arrived); err != nil {
+		return fmt.Errorf("subscribe %s: %w", c.lane.pulses, err)
+	}
+	return nil
+}
+
+// collect moves the messages that have arrived to the inbox, and reports whether there were any.
+func (c *client) collect() (found bool) {
+	for {
+		select {
+		case msg := <-c.arrived:
+			if msg.Subject != c.lane.pulses {
+				c.lane.keep(msg.Data)
+				found = true
+			}
+		default:
+			return found
+		}
+	}
 }
 
 // pump moves messages to the inbox, which is bounded in bytes where a channel can only count.
@@ -142,14 +169,11 @@ func (c *client) pump() {
 	}
 }
 
-func (c *client) publish(to subject, frame []byte) error {
-	return c.conn.Load().Publish(to.String(), frame)
+func (c *client) publish(subject string, frame []byte) error {
+	return c.conn.Load().Publish(subject, frame)
 }
 
-// flush and flushSoon have nothing to do: nats.go flushes after every Publish.
-func (*client) flush()     {}
-func (*client) flushSoon() {}
-
+// drain waits until the server has all that was published, for closeTimeout at most.
 func (c *client) drain() error { return c.conn.Load().FlushTimeout(closeTimeout) }
 
 func (c *client) hangUp() { c.conn.Load().Close() }

@@ -32,6 +32,9 @@ func (d *delivery) run() {
 func (d *delivery) deliver() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.lane.closed() {
+		return
+	}
 	l, before := d.lane, d.assembler.dropped
 	var lastFrom string
 	var last []byte

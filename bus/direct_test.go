@@ -1,7 +1,10 @@
 package bus_test
 
 import (
+	"bytes"
+	"runtime/debug"
 	"strconv"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -10,21 +13,14 @@ import (
 	"github.com/kvnode/kvnode/bus"
 )
 
-// direct is a node that uses Queue, Flush and ListenDirect.
+// direct is a node that uses ListenDirect.
 type direct struct{ viaPort }
-
-func (d direct) Broadcast(lane int, payload []byte) error { return d.Send("", lane, payload) }
-
-func (d direct) Send(to string, lane int, payload []byte) error {
-	defer d.port.Flush()
-	return d.port.Queue(to, lane, payload)
-}
 
 func (d direct) Listen(receive bus.Receiver) {
 	d.port.ListenDirect(func(from string, lane int, payload []byte, _ bool) { receive(from, lane, payload) })
 }
 
-func TestDirectCallsWorkOnEveryNetwork(t *testing.T) {
+func TestDirectReceiverWorksOnEveryNetwork(t *testing.T) {
 	t.Parallel()
 	eachNetwork(t, func(t *testing.T, net network) {
 		t.Helper()
@@ -48,10 +44,9 @@ func echoing(t *testing.T, first func(payload string)) (a *node, b *bus.NATS) {
 			return
 		}
 		for _, p := range gathered {
-			_ = b.Queue(from, lane, p) // the test misses the answer
+			_ = b.Send(from, lane, p) // the test misses the answer
 		}
 		gathered = nil
-		b.Flush()
 	})
 	require.Eventually(t, func() bool {
 		return a.Send("b", bus.LaneControl, []byte(hello)) == nil && a.Stats().Total().Received > 0
@@ -81,33 +76,35 @@ func TestDirectReceiverMayBlockAndAnswerAndIsToldTheLastOfABatch(t *testing.T) {
 	}
 }
 
-func TestPayloadThatLooksLikeTheProtocolStaysAPayload(t *testing.T) {
+func TestDirectReceiverRunsOnTheReadLoopAndAnswersAfterAReconnect(t *testing.T) {
 	t.Parallel()
-	const payload = "\r\nPING\r\n-ERR 'no'\r\nMSG a 0 1\r\n"
-	a, _ := echoing(t, func(string) {})
-	require.NoError(t, a.Send("b", bus.LaneControl, []byte(payload)))
-	a.awaitMessage(t, message{from: "b", payload: payload})
-}
-
-func TestCloseSendsWhatIsQueued(t *testing.T) {
-	t.Parallel()
-	a, b := echoing(t, func(string) {})
-	require.NoError(t, b.Queue("a", bus.LaneControl, []byte("last")))
-	require.NoError(t, b.Close())
-	a.awaitMessage(t, message{from: "b", payload: "last"})
-}
-
-func TestLaneOnWhichTheEmbeddedServerHangsUpTellsTheLossAndComesBack(t *testing.T) {
-	t.Parallel()
-	lost, losses := signal()
-	n := newNATS(t, bus.Config{ID: "a", OnLoss: lost})
-	a := record(t, "a", n)
-	for _, pipe := range n.Pipes() {
-		require.NoError(t, n.Kick(pipe.Cid))
+	var isOnReadLoop atomic.Bool
+	a, b := echoing(t, func(payload string) {
+		if payload == "again" && bytes.Contains(debug.Stack(), []byte("(*Conn).readLoop")) {
+			isOnReadLoop.Store(true)
+		}
+	})
+	for _, pipe := range b.Pipes() {
+		require.NoError(t, b.Kick(pipe.Cid))
 	}
-	awaitSignal(t, losses, "OnLoss")
 	require.Eventually(t, func() bool {
-		return n.Broadcast(bus.LaneControl, nil) == nil && n.Broadcast(bus.LaneBulk, nil) == nil
+		return a.Send("b", bus.LaneControl, []byte("again")) == nil && len(a.messages()) > 0 && isOnReadLoop.Load()
 	}, patience, time.Millisecond)
-	meet(t, a, record(t, "b", newNATS(t, bus.Config{ID: "b", Join: []string{a.RouteAddr()}})))
+}
+
+func TestCloseWaitsForADirectReceiver(t *testing.T) {
+	t.Parallel()
+	entered, goOn, closed := make(chan struct{}), make(chan struct{}), make(chan error, 1)
+	a, b := echoing(t, func(payload string) {
+		if payload == "wait" {
+			close(entered)
+			<-goOn
+		}
+	})
+	defer close(goOn)
+	require.NoError(t, a.Send("b", bus.LaneControl, []byte("wait")))
+	awaitSignal(t, entered, "the receiver")
+	go func() { closed <- b.Close() }()
+	require.Eventually(t, func() bool { return len(b.Pipes()) == 0 }, patience, 10*time.Millisecond)
+	require.Never(t, func() bool { return len(closed) > 0 }, 100*time.Millisecond, 10*time.Millisecond)
 }

@@ -45,7 +45,7 @@ func AccountRoute() ([NumLanes]string, int) { return laneAccounts(), routePoolSi
 // EndConnections closes the connections to NATS for good, as some errors of a server do.
 func (n *NATS) EndConnections() {
 	for _, l := range n.openLanes() {
-		l.link.hangUp()
+		l.client.hangUp()
 	}
 }
 

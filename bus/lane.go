@@ -16,24 +16,6 @@ const (
 	assembleBudget = 2 * MaxPayload
 )
 
-// uplink is a lane's connection to its NATS server. What arrives it gives to lane.keep.
-type uplink interface {
-	// publish queues a frame. It may not leave before the next flush.
-	publish(to subject, frame []byte) error
-	// flush hands what is queued to the server, on the caller's goroutine where that can be done.
-	flush()
-	// flushSoon lets another goroutine flush.
-	flushSoon()
-	// drain waits until the server has all that is queued, for closeTimeout at most.
-	drain() error
-	hangUp()
-}
-
-// subject is a subject of NATS, in two parts so that naming a node allocates nothing.
-type subject struct{ stem, leaf string }
-
-func (s subject) String() string { return s.stem + s.leaf }
-
 // lane is one lane of a port of a NATS bus: a connection of its own, in an account of its own where
 // the server is embedded. Both of its subjects arrive in one inbox, because the order of one sender
 // holds across them.
@@ -44,14 +26,13 @@ type lane struct {
 	title     string // the number, and which port's it is, for people
 	self      string
 	prefix    string
-	toNode    string // the stem of the subjects of single nodes
-	broadcast subject
-	pulses    subject // where nodes that have nothing to say give signs of life
+	broadcast string
+	pulses    string // where nodes that have nothing to say give signs of life
 	lost      func()
 	part      func(from string, lane int)
 	logger    *slog.Logger
 
-	link   uplink
+	client *client
 	inbox  *inbox
 	framer framer
 	direct atomic.Pointer[delivery] // set if the goroutine that reads is to call the receiver
@@ -79,9 +60,8 @@ func newLane(p *Port, number int, cfg Config) *lane {
 		title:     title,
 		self:      cfg.ID,
 		prefix:    prefix,
-		broadcast: subject{prefix, "all"},
-		toNode:    prefix + "to.",
-		pulses:    subject{prefix, "pulse"},
+		broadcast: prefix + "all",
+		pulses:    prefix + "pulse",
 		lost:      p.lose,
 		part:      part,
 		logger:    cfg.Logger,
@@ -91,43 +71,31 @@ func newLane(p *Port, number int, cfg Config) *lane {
 	}
 }
 
-func (l *lane) subjectOf(id string) subject { return subject{l.toNode, escape(id)} }
+func (l *lane) subjectOf(id string) string { return l.prefix + "to." + escape(id) }
 
 // pulse tells the others that this node lives, unless they have heard of it anyway.
 func (l *lane) pulse() {
 	if l.spoken.Swap(false) {
 		return
 	}
-	if err := l.link.publish(l.pulses, nil); err != nil {
+	if err := l.client.publish(l.pulses, nil); err != nil {
 		l.logger.Debug("a sign of life did not leave", "error", err)
 	}
-	l.link.flushSoon()
 }
 
 func (l *lane) sendAll(payload []byte) error {
-	defer l.link.flushSoon()
 	return l.publish(l.broadcast, payload)
 }
 
 func (l *lane) send(to string, payload []byte) error {
-	defer l.link.flushSoon()
 	return l.publish(l.subjectOf(to), payload)
 }
 
-func (l *lane) queue(to string, payload []byte) error {
-	if to == "" {
-		return l.publish(l.broadcast, payload)
-	}
-	return l.publish(l.subjectOf(to), payload)
-}
-
-func (l *lane) flush() { l.link.flush() }
-
-func (l *lane) publish(to subject, payload []byte) error {
-	err := l.framer.emit(payload, func(frame []byte) error { return l.link.publish(to, frame) })
+func (l *lane) publish(subject string, payload []byte) error {
+	err := l.framer.emit(payload, func(frame []byte) error { return l.client.publish(subject, frame) })
 	switch {
 	case err == nil:
-		if to == l.broadcast {
+		if subject == l.broadcast {
 			l.spoken.Store(true)
 		}
 		l.sent.Add(1)
@@ -169,12 +137,15 @@ func (l *lane) listenDirect(receive DirectReceiver) {
 
 // close sends what is still buffered, if that is possible soon, and ends the lane's goroutines.
 func (l *lane) close() {
-	if err := l.link.drain(); err != nil {
+	if err := l.client.drain(); err != nil {
 		l.logger.Debug("last payloads may be lost", "lane", l.title, "error", err)
 	}
 	close(l.done)
-	l.link.hangUp()
+	l.client.hangUp()
 	l.wg.Wait()
+	if d := l.direct.Load(); d != nil {
+		d.deliver() // hands on nothing now, but waits for the read loop to leave the receiver
+	}
 }
 
 func (l *lane) closed() bool {

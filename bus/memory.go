@@ -124,15 +124,6 @@ func (l *memoryLane) drop(count uint64) {
 	l.lost()
 }
 
-func (l *memoryLane) queue(to string, payload []byte) error {
-	if to == "" {
-		return l.sendAll(payload)
-	}
-	return l.send(to, payload)
-}
-
-func (*memoryLane) flush() {}
-
 func (l *memoryLane) listenDirect(receive DirectReceiver) {
 	l.listen(func(from string, lane int, payload []byte) { receive(from, lane, payload, false) })
 }

@@ -95,7 +95,7 @@ func (n *NATS) open(ctx context.Context) error {
 	}
 	n.chores.Go(func() { n.tendRoutes(chores) })
 	n.chores.Go(func() { n.tendSwitch(chores) })
-	return nil
+	return n.clients()[LaneControl].hearPulses()
 }
 
 // Broadcast sends payload to every other node of the cluster, never to this one. It does not keep payload.
@@ -117,13 +117,16 @@ func (n *NATS) Listen(receive func(from string, lane int, payload []byte)) { n.m
 // ListenDirect is [Port.ListenDirect] for the payloads that are sent without a port.
 func (n *NATS) ListenDirect(receive DirectReceiver) { n.main.ListenDirect(receive) }
 
-// Queue is [Port.Queue] without a port.
+// Queue is Send, or Broadcast if to is empty.
 func (n *NATS) Queue(to string, lane int, payload []byte) error {
-	return n.main.Queue(to, lane, payload)
+	if to == "" {
+		return n.Broadcast(lane, payload)
+	}
+	return n.Send(to, lane, payload)
 }
 
-// Flush sends what [NATS.Queue] has left waiting.
-func (n *NATS) Flush() { n.main.Flush() }
+// Flush has nothing to do: nats.go writes what has gathered as soon as it can.
+func (*NATS) Flush() {}
 
 // Port opens the port with this name: at most 128 bytes, printable, without spaces. Other nodes hear of it a moment later, and what they
 // send to it before is lost.
@@ -227,8 +230,8 @@ func closeLanes(lanes []*lane) {
 func (n *NATS) openPort(p *Port) error {
 	lanes := make([]*lane, 0, NumLanes)
 	for i := range p.lanes {
-		l, err := n.openLane(p, i)
-		if err != nil {
+		l := newLane(p, i, n.cfg)
+		if err := n.openClient(l); err != nil {
 			closeLanes(lanes)
 			return err
 		}
@@ -238,13 +241,4 @@ func (n *NATS) openPort(p *Port) error {
 	lanes = slices.Concat(n.openLanes(), lanes)
 	n.lanes.Store(&lanes)
 	return nil
-}
-
-// openLane connects lane i of p and subscribes it.
-func (n *NATS) openLane(p *Port, i int) (*lane, error) {
-	l := newLane(p, i, n.cfg)
-	if n.server == nil {
-		return l, n.openClient(l)
-	}
-	return l, n.openPipe(l)
 }

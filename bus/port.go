@@ -22,8 +22,6 @@ type Port struct {
 type carrier interface {
 	sendAll(payload []byte) error
 	send(to string, payload []byte) error
-	queue(to string, payload []byte) error
-	flush()
 	listen(receive Receiver)
 	listenDirect(receive DirectReceiver)
 }
@@ -55,23 +53,6 @@ func (p *Port) Send(to string, lane int, payload []byte) error {
 		return err
 	}
 	return p.lanes[lane].send(to, payload)
-}
-
-// Queue is Send, or Broadcast if to is empty, except that the payload may wait for the next Flush.
-// It keeps its place among those of Send and Broadcast.
-func (p *Port) Queue(to string, lane int, payload []byte) error {
-	if err := checkSend(lane, payload); err != nil {
-		return err
-	}
-	return p.lanes[lane].queue(to, payload)
-}
-
-// Flush sends what Queue has left waiting. An embedded server takes it straight from the caller's
-// goroutine, all at once. Flush never waits for a receiver, so one may call it.
-func (p *Port) Flush() {
-	for _, l := range p.lanes {
-		l.flush()
-	}
 }
 
 // Listen sets the receiver of all payloads of this port, for good; calls after the first do nothing. What arrives earlier is kept, within
