@@ -52,7 +52,7 @@ type transaction struct {
 func (t *transaction) run(ctx context.Context, do func(*Tx) error, leavesMarks bool) (v shard.Version, again bool, err error) {
 	tx := newTx(
 		func() (*shard.View, error) { return t.view(ctx) },
-		func(r shard.Request) error { return t.ask(ctx, r, true) },
+		func(r shard.Request) error { return t.lock(ctx, r) },
 	)
 	defer tx.close()
 	err = do(tx)
@@ -76,6 +76,17 @@ func isConflict(err error) bool { return errors.Is(err, kv.ErrConflict) || error
 func (t *transaction) view(ctx context.Context) (*shard.View, error) {
 	reply := t.call(ctx, Call{Read: Read{Local: t.last.Verdict != 0, AtLeast: t.last.Version}})
 	return reply.View, reply.Err
+}
+
+// lock first asks for an age alone if the deadline is far off: a lock whose answer is not awaited can be
+// given back only under a known age.
+func (t *transaction) lock(ctx context.Context, r shard.Request) error {
+	if t.owner == 0 && t.left() > DefaultTimeout {
+		if err := t.ask(ctx, shard.Request{Verb: shard.Lock}, true); err != nil {
+			return err
+		}
+	}
+	return t.ask(ctx, r, true)
 }
 
 func (t *transaction) ask(ctx context.Context, r shard.Request, marks bool) error {

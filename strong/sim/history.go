@@ -18,7 +18,7 @@ const (
 	// CountOperations is their name in a report's counts.
 	CountOperations = "operations"
 
-	numClients = 8
+	numClients = 16
 	// restTime is how long a cluster may take to come to rest when the faults have ended.
 	restTime = 30 * time.Second
 )

@@ -137,6 +137,9 @@ func (p *process) Call(_ context.Context, call strong.Call) (reply strong.Reply)
 	}
 	p.tell(call)
 	w.wait()
+	if reply.Answer.Verdict == shard.Done && len(call.Request.Writes) > 0 {
+		w.counts["write"]++
+	}
 	version := reply.Answer.Version
 	if reply.View != nil {
 		if version = reply.View.Version(); version < max(shown, call.Read.AtLeast) {

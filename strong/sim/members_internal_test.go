@@ -1,0 +1,129 @@
+package sim
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+func (s *stage) bear(asker string, with ...string) error {
+	return s.named(asker).Call(s.t.Context(), strong.Call{Birth: &strong.Birth{Nodes: with}}).Err
+}
+
+func TestOneThreeOrFiveFoundersWithDiscsVote(t *testing.T) {
+	t.Parallel()
+	for discs, voters := range []int{1, 1, 1, 3, 3, 5, 5, 5} {
+		unborn(t, append([]strong.Config{{IsVolatile: true}}, make([]strong.Config, discs)...), func(s *stage) {
+			s.found(t.Context(), shard.Rules{}, s.nodes[0])
+			roster := s.nodes[0].status(strong.Meta).Roster
+			require.Len(t, roster.Members, discs+1)
+			require.Len(t, roster.Voters, voters)
+			require.Equal(t, discs == 0, slices.ContainsFunc(s.seats, func(seat shard.Seat) bool { return seat.Node == "a" && seat.Votes }))
+		})
+	}
+	unborn(t, []strong.Config{{IsVolatile: true}, {IsVolatile: true}}, func(s *stage) {
+		require.ErrorContains(t, s.bear("a", "b"), "no node has a data directory")
+	})
+}
+
+func TestBirthNamesWhoIsMissingAndTakesThePromisesBack(t *testing.T) {
+	t.Parallel()
+	unborn(t, make([]strong.Config, 3), func(s *stage) {
+		s.named("c").crash()
+		err := s.bear("a", "b", "c")
+		require.ErrorIs(t, err, strong.ErrNotFounded)
+		require.ErrorContains(t, err, `no promise from ["c"]`)
+		require.NoError(t, s.bear("b", "a"))
+		s.put(s.named("a"), "k", "v")
+		s.named("c").start()
+		require.ErrorContains(t, s.bear("c", "a"), "a belongs to other groups")
+		require.ErrorIs(t, s.tryPut(s.named("c"), "k", "v"), strong.ErrNoReplica)
+	})
+}
+
+func TestPromiseBindsThroughACrashUntilItsAskerIsBack(t *testing.T) {
+	t.Parallel()
+	unborn(t, make([]strong.Config, 3), func(s *stage) {
+		a, b, c := s.nodes[0], s.nodes[1], s.nodes[2]
+		c.crash()
+		s.after(time.Second, a.crash)
+		require.Error(t, s.bear("a", "b", "c"))
+		b.swapDisc(b.disc.synced(), false)
+		require.ErrorContains(t, s.bear("b"), "promised to wait for a")
+		c.start()
+		require.ErrorIs(t, s.bear("c", "b"), strong.ErrNotFounded)
+		a.start()
+		require.NoError(t, s.bear("c", "b"))
+	})
+}
+
+func TestNewMemberVotesOnlyWhenItHasCaughtUpAndGetsANewID(t *testing.T) {
+	t.Parallel()
+	trio(t, func(s *stage) {
+		all := s.seats
+		stays, returns := s.named(all[0].Node), s.named(all[1].Node)
+		s.reseat(t.Context(), all[:1])
+		s.rest()
+		s.named(all[2].Node).crash()
+		s.reseat(t.Context(), all)
+		s.sleep(3 * time.Second)
+		require.Len(t, stays.status(strong.Data).Roster.Voters, 1)
+		s.named(all[2].Node).start()
+		s.rest()
+		require.Equal(t, []uint64{1, 4, 5}, returns.status(strong.Data).Roster.Voters)
+	})
+}
+
+func TestVoterThatHasForgottenAChangeLearnsItFromTheDemoted(t *testing.T) {
+	t.Parallel()
+	trio(t, func(s *stage) {
+		leader, demoted, seats := s.leader(), s.follower(0), slices.Clone(s.seats)
+		for i := range seats {
+			seats[i].Votes = seats[i].Node == leader.name
+		}
+		s.reseat(t.Context(), seats)
+		s.rest()
+		leader.disc.hung = s.now + time.Second
+		s.spawn(func() { _ = s.tryPut(leader, "k", "only the learners have it") })
+		s.sleep(50 * ms)
+		require.NotEmpty(t, leader.afterCrash().Shards[strong.Data].Roster.Outgoing, "the scene needs the change unsynced")
+		leader.swapDisc(leader.disc.synced(), false)
+		s.put(demoted, "k", "v")
+	})
+}
+
+func TestCopiedDiscIsFoundOut(t *testing.T) {
+	t.Parallel()
+	for name, is := range map[string]struct{ before, after int }{
+		"lower count": {2, 0}, "same count": {1, 0}, "higher count": {1, 2}, "made while it ran": {0, 0},
+	} {
+		trio(t, func(s *stage) {
+			n := s.follower(0)
+			restart := func(times int) {
+				for range times {
+					s.sleep(200 * ms)
+					n.crash()
+					n.start()
+				}
+				s.sleep(300 * ms)
+			}
+			for n.status(strong.Meta).Leads() {
+				n = s.follower(1)
+			}
+			backup := n.disc.synced()
+			if restart(is.before); is.before == 0 {
+				s.put(n, "k", "confirmed")
+				s.sleep(50 * ms)
+			}
+			s.net.isolate(n, time.Second)
+			n.swapDisc(backup, true)
+			restart(is.after)
+			require.True(t, s.within(3*time.Second, func() bool { return !n.disc.isCopy }), name)
+		})
+	}
+}

@@ -1,0 +1,106 @@
+package sim
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+// stage is a world in which only that happens which a test says.
+type stage struct {
+	*world
+	operator
+	t *testing.T
+}
+
+// unborn plays a scene with nodes that belong to no group.
+func unborn(t *testing.T, configs []strong.Config, scene func(*stage)) {
+	t.Helper()
+	w := newWorld(1, nil)
+	for _, config := range configs {
+		w.addNode(config).start()
+	}
+	w.run(func() { scene(&stage{w, operator{w: w}, t}) })
+	require.NoError(t, w.err)
+}
+
+// cluster plays a scene with a cluster in which every node has written.
+func cluster(t *testing.T, nodes int, config strong.Config, scene func(*stage)) {
+	t.Helper()
+	unborn(t, slices.Repeat([]strong.Config{config}, nodes), func(s *stage) {
+		s.begin(shard.Rules{})
+		scene(s)
+	})
+}
+
+func trio(t *testing.T, scene func(*stage)) {
+	t.Helper()
+	cluster(t, 3, strong.Config{}, scene)
+}
+
+func (s *stage) begin(rules shard.Rules) {
+	s.found(s.t.Context(), rules, s.nodes[0])
+	for _, n := range s.nodes {
+		s.put(n, "hello", n.name)
+	}
+	s.rest()
+}
+
+func (s *stage) rest() {
+	s.t.Helper()
+	require.True(s.t, s.within(restTime, s.isAtRest))
+}
+
+func key(name string) shard.Key { return registerTable.Key(name) }
+
+func (s *stage) follower(i int) *node { return s.nodes[(s.leader().index+1+i)%len(s.nodes)] }
+
+func (s *stage) tryPut(n *node, name, value string) error {
+	_, err := n.client(strong.Data).Write(s.t.Context(), nil, shard.Write{Key: key(name), Value: []byte(value)})
+	return err
+}
+
+func (s *stage) put(n *node, name, value string) {
+	s.t.Helper()
+	require.NoError(s.t, s.tryPut(n, name, value))
+}
+
+func (s *stage) get(n *node, name string) string {
+	s.t.Helper()
+	view, _, err := n.client(strong.Data).View(s.t.Context(), strong.Read{})
+	require.NoError(s.t, err)
+	defer view.Close()
+	e, err := view.Get(key(name))
+	require.NoError(s.t, err)
+	return string(e.Value)
+}
+
+func (s *stage) transact(n *node, attempts int, do func(*strong.Tx) error) error {
+	_, err := n.client(strong.Data).Transact(s.t.Context(), strong.TxOptions{Attempts: attempts}, do)
+	return err
+}
+
+func (s *stage) together(count int, do func(i int)) {
+	var all []*actor
+	for i := range count {
+		all = append(all, s.spawn(func() { do(i) }))
+	}
+	s.join(all...)
+}
+
+// takes returns the virtual time of something.
+func (s *stage) takes(do func()) time.Duration {
+	began := s.now
+	do()
+	return s.now - began
+}
+
+// hold keeps back the frames from one node to another.
+func (s *stage) hold(from, to *node, d time.Duration) {
+	s.net.links[from.index][to.index].held = s.now + d
+}
