@@ -29,7 +29,7 @@ func (t *numbered[T]) at(n uint16) (v T) {
 	return v
 }
 
-// share returns the number of v, which is recognises, for one more user.
+// share returns the number of v for one more user. The function tells whether a value is v.
 func (t *numbered[T]) share(v T, is func(T) bool) uint16 {
 	for n := len(t.values); n > 0 && !is(t.at(t.last)); n-- {
 		t.last = uint16(n)

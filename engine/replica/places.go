@@ -64,9 +64,9 @@ func (k placed) isBefore(other placed) bool {
 	return k.place < other.place || k.place == other.place && k.key < other.key
 }
 
-// places is all keys of which something is stored, by place: a trie of places with leaves of up to some hundred keys, which
-// knows the number of keys and the sum of the low halves of their fingerprints of every span. A read or
-// a change costs one way down. Repair compares and walks spans with it.
+// places is all keys of which something is stored, by place: a trie that knows the number of keys and
+// the sum of the low halves of their fingerprints of every span. Its leaves are large, so that the nodes
+// are few and stay in the processor's cache. Repair compares and walks spans with it.
 type places struct {
 	count int
 	sum   uint64
@@ -238,7 +238,7 @@ func (p *places) withSum(s span, sum uint64) (key string, found bool) {
 }
 
 // each yields all keys, in order.
-func (p *places) each(yield func(slot) bool) bool { return p.ascend(0, yield) }
+func (p *places) each(yield func(slot) bool) { p.ascend(0, yield) }
 
 // ascend yields the keys from a place on, in order, and reports whether it has come to the end.
 func (p *places) ascend(from uint64, yield func(slot) bool) bool { return p.ascendAt(0, from, yield) }

@@ -103,8 +103,8 @@ func (r *Replica) Collect(known []clock.Actor) int {
 		marks = append(marks, mark)
 	}
 	dropped := 0
-	for i := len(r.dots.runs) - 1; i >= 0; i-- { // from the end, since a run goes with its last record
-		a := r.dots.runs[i].actor
+	for _, run := range slices.Backward(r.dots.runs) { // from the end, since a run goes with its last record
+		a := run.actor
 		stable := r.everywhere(a, marks)
 		dropped += r.dots.drop(a, clock.Interval{Lo: 1, Hi: stable.Base})
 		for _, iv := range stable.Ext {

@@ -1,10 +1,11 @@
 package replica
 
 // swap stores next in place of old for the key: the only door through which what is known of a key changes, but for what the audit mends, which
-// shares store with it. next must be stripped. It returns whether the versions changed, other than from deletes alone to none or to others.
-func (r *Replica) swap(old entry, next Object) bool { return r.swapEntry(&old, &entry{Object: next}) }
+// shares store with it. next must be stripped.
+func (r *Replica) swap(old entry, next Object) { r.swapEntry(&old, &entry{Object: next}) }
 
-// swapEntry is swap for an object whose value may be lent.
+// swapEntry is swap for an object whose value may be lent. It returns whether the versions changed,
+// other than from deletes alone to none or to others.
 func (r *Replica) swapEntry(old, e *entry) bool {
 	changed := !sameDots(old.Versions, e.Versions)
 	if e.sum = old.sum; changed {
