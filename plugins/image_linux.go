@@ -11,8 +11,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// copyOnWriteFrom is the size in bytes from which looking for changed pages is cheaper than copying all of them.
-const copyOnWriteFrom = 384 << 10
+const (
+	// copyOnWriteFrom is the size in bytes from which looking for changed pages is cheaper than copying
+	// all of them. In a loop copying keeps up for longer, but beside other work it misses the caches.
+	copyOnWriteFrom = 128 << 10
+	// discardFrom is that size where the kernel does not show which pages have changed.
+	discardFrom = 384 << 10
+)
 
 // image is what a memory contained after initialisation. A small one is a copy. A larger one is a file that instances
 // map privately: what they write to becomes a page of their own, the page table tells those pages from the file's, and
@@ -35,11 +40,22 @@ const (
 
 // newImage keeps the contents of memory.
 func newImage(memory []byte) (*image, error) {
-	i := &image{fd: -1, pagemap: -1}
-	if len(memory) < copyOnWriteFrom {
-		i.bytes = bytes.Clone(memory)
-		return i, nil
+	if len(memory) >= discardFrom {
+		return sharedImage(memory)
 	}
+	if len(memory) >= copyOnWriteFrom {
+		if i, err := sharedImage(memory); err == nil {
+			if i.pagemap >= 0 {
+				return i, nil
+			}
+			_ = i.close() // a copy does without it
+		}
+	}
+	return &image{bytes: bytes.Clone(memory), fd: -1, pagemap: -1}, nil
+}
+
+func sharedImage(memory []byte) (*image, error) {
+	i := &image{fd: -1, pagemap: -1}
 	if err := i.share(memory); err != nil {
 		return nil, fmt.Errorf("%w: make memory image: %w", ErrHost, errors.Join(err, i.close()))
 	}
