@@ -20,6 +20,8 @@ const (
 	// maxConsidered bounds the conflicts that are looked at from one tick to the next. Nobody waits
 	// for the merger, so heartbeats, repair and readers come first.
 	maxConsidered = 500
+	// leastConsidered is that bound while repair or readers are at work.
+	leastConsidered = 50
 	// judgeRetry is the pause after this host could not run a handler.
 	judgeRetry = time.Second
 	// shortNames is the room on the stack for names that are hashed together, in bytes.
@@ -184,7 +186,16 @@ func (c *cases) settleConflicts() {
 	}
 	c.retryJudging()
 	c.allowance = maxConsidered
+	if c.isBusy() {
+		c.allowance = leastConsidered
+	}
 	c.considerPending()
+}
+
+// isBusy says whether the node takes a transfer, or readers have had more conflicts judged since it
+// was last asked than the merger could have.
+func (c *cases) isBusy() bool {
+	return c.space.runs.byReaders.Swap(0) > maxConsidered || len(c.repair.taking) > 0
 }
 
 // considerPending goes on with the queue, as far as this tick allows.

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"sync"
+	"sync/atomic"
 )
 
 // plus adds two counts.
@@ -38,6 +39,8 @@ func runOf(v view, err error) RunStats {
 
 // runs counts the runs of all modules, by SHA-256. Safe for concurrent use.
 type runs struct {
+	byReaders atomic.Int64 // since the merger last looked
+
 	mu sync.Mutex
 	m  map[string]RunStats
 }

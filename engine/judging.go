@@ -42,6 +42,7 @@ func (g *ground) job(t *table, key string, versions []replica.Version) (job Job,
 
 // run judges in the caller's goroutine. What has to reach the step comes back too: a trap at a reader quarantines without a restart.
 func (g *ground) run(ctx context.Context, job Job) (view, *judged) {
+	g.space.runs.byReaders.Add(1)
 	v, err := g.runCounted(ctx, job)
 	if trap, ok := asTrap(err); ok {
 		return latest(job.versions, Quarantined, trap.Reason), &judged{job: job, err: err, reader: true}

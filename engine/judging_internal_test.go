@@ -42,6 +42,18 @@ func TestMergerJudgesABoundedNumberOfConflictsBetweenTicks(t *testing.T) {
 	require.Len(t, judging(s.step()), maxJudging)
 }
 
+func TestMergerSlowsDownWhileReadersJudge(t *testing.T) {
+	t.Parallel()
+	s, job := underWay(t, "union")
+	for range maxConsidered + 1 {
+		s.core().run(t.Context(), job)
+	}
+	for _, want := range []int{leastConsidered, maxConsidered} {
+		s.step()
+		require.Equal(t, want, s.core().cases.allowance)
+	}
+}
+
 func TestJournalEntryInheritsNothingFromOneThatWasDropped(t *testing.T) {
 	t.Parallel()
 	j := newJournal()
