@@ -25,6 +25,7 @@ const (
 	connected      metric = "connected_s"
 	keyCPU         metric = "cpu_us_per_key"
 	resident       metric = "resident_bytes_per_key"
+	residentBusy   metric = "resident_with_garbage_bytes_per_key"
 	live           metric = "live_bytes_per_key"
 	coreShare      metric = "percent_of_core"
 	elapsed        metric = "elapsed_ms"
@@ -54,6 +55,7 @@ func columns() []column {
 		{keyCPU, "CPU µs a key"},
 		{resident, "resident B a key"},
 		{live, "live B a key"},
+		{residentBusy, "resident with garbage"},
 		{coreShare, "% of a core"},
 		{elapsed, "ms"},
 	}

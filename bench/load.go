@@ -15,6 +15,7 @@ type load struct {
 	members, clients int
 	reads            int // of a hundred operations
 	size             int // of values; default usualSize
+	keys             int // default loadKeys
 	level            kv.AckLevel
 	oneCore          bool
 }
@@ -30,19 +31,23 @@ func (l load) row(section, title string) row {
 }
 
 func (l load) measure(ctx context.Context, s *site) (figures, error) {
-	if l.oneCore {
-		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	}
 	if err := s.growTo(ctx, l.members); err != nil {
 		return nil, err
 	}
 	d := data{size: cmp.Or(l.size, usualSize)}
-	d.keys = max(l.clients, min(s.keys(loadKeys), loadBytes/d.size))
+	d.keys = max(l.clients, cmp.Or(l.keys, min(s.keys(loadKeys), loadBytes/d.size)))
 	if l.reads == 0 {
 		d.serials = make([]uint64, d.keys)
 	}
-	if err := d.fill(ctx, s); err != nil {
-		return nil, err
+	// Readers can use what an earlier load has left; writers must know what each key holds.
+	if l.reads == 0 || s.filled.keys != d.keys || s.filled.size != d.size {
+		if err := d.fill(ctx, s); err != nil {
+			return nil, err
+		}
+		s.filled = d
+	}
+	if l.oneCore {
+		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	}
 	c := crowd{clients: l.operations(ctx, s.cluster, d), timeEvery: 1}
 	if inProcess(s.System) && (l.reads == 100 || l.level == kv.AckLocal) {

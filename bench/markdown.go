@@ -80,7 +80,7 @@ func (p *page) section(results []*result, rounds int) {
 	p.table(results[0].Section, headings...)
 	for i, r := range results {
 		cells := []string{r.Work, r.System}
-		if i > 0 && results[i-1].Row == r.Row {
+		if i > 0 && results[i-1].Work == r.Work {
 			cells[0] = ""
 		}
 		if r.Rounds < rounds {

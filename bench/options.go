@@ -30,7 +30,7 @@ func parseOptions(args []string, talk io.Writer) (o options, err error) {
 	f.StringVar(&o.Systems, "systems", "*", "`systems` to run, with commas and *")
 	f.IntVar(&o.Rounds, "rounds", 3, "how often everything is measured")
 	f.DurationVar(&o.Duration, "duration", time.Second, "time of a load in a row with a target; other loads take 0.4 times, idling 5 times as long")
-	f.DurationVar(&o.Limit, "limit", 18*time.Minute, "after the first round, leave out what would end later than this")
+	f.DurationVar(&o.Limit, "limit", 18*time.Minute, "leave out repetitions that would end later than this")
 	f.DurationVar(&o.Timeout, "timeout", 90*time.Second, "time after which one trial has failed")
 	f.Float64Var(&o.Scale, "scale", 1, "`factor` for all numbers of keys; targets are judged only at 1")
 	f.BoolVar(&o.List, "list", false, "list rows and systems, and run nothing")
@@ -47,8 +47,8 @@ func parseOptions(args []string, talk io.Writer) (o options, err error) {
 		return o, fmt.Errorf("unexpected argument %q: choose rows with -only", f.Arg(0))
 	case o.Rounds < 1 || o.Duration <= 0 || !(o.Scale > 0):
 		return o, errors.New("-rounds, -duration and -scale must be positive")
-	case o.Timeout <= o.idleTime():
-		return o, fmt.Errorf("-duration %s needs a -timeout well above %s", o.Duration, o.idleTime())
+	case o.Timeout <= 2*o.idleTime():
+		return o, fmt.Errorf("-duration %s needs a -timeout well above %s", o.Duration, 2*o.idleTime())
 	}
 	return o, nil
 }
@@ -56,7 +56,7 @@ func parseOptions(args []string, talk io.Writer) (o options, err error) {
 // keys scales a number of keys.
 func (o options) keys(n int) int { return max(2, int(float64(n)*o.Scale)) }
 
-// idleTime is how long idle servers are watched.
+// idleTime is how long idle servers may settle, and how long they are watched then.
 func (o options) idleTime() time.Duration { return 5 * o.Duration }
 
 // trials returns those that the flags select.

@@ -43,14 +43,17 @@ const usualSize = 100
 
 // allTrials are all that there are, in the order of the report.
 func allTrials(o options) []trial {
-	return slices.Concat(loneTrials(), writeTrials(), readTrials(), sizeTrials(), floorTrials(), healTrials(o), lifeTrials(o))
+	return slices.Concat(loneTrials(o), writeTrials(), readTrials(), sizeTrials(), floorTrials(), healTrials(o), lifeTrials(o))
 }
 
-func loneTrials() []trial {
+func loneTrials(o options) []trial {
 	const oneCore = "One node in process, one core"
+	many := o.keys(1_000_000)
 	return slices.Concat(
 		load{members: 1, clients: 1, reads: 100, oneCore: true}.row(oneCore, "get").on("core-get", setSystem, putSystem, mapSystem),
 		load{members: 1, clients: 1, level: kv.AckLocal, oneCore: true}.row(oneCore, "put, local").on("core-put", setSystem, putSystem, mapSystem),
+		load{members: 1, clients: 1, level: kv.AckLocal, oneCore: true, keys: many}.row(oneCore, "put, local, "+counted(many, "key")).on("core-put-large", setSystem, mapSystem),
+		load{members: 1, clients: 1, reads: 100, oneCore: true, keys: many}.row(oneCore, "get, "+counted(many, "key")).on("core-get-large", setSystem, mapSystem),
 		load{members: 1, clients: 50, reads: 100}.row("One server", "get, 50 connections").on("server-get", httpSystem, redisSystem, etcdSystem),
 	)
 }
@@ -110,10 +113,14 @@ func lifeTrials(o options) []trial {
 	const arriving = "Starting and joining"
 	systems := []string{httpSystem, redisSystem, etcdSystem}
 	many, some, few := stock(o.keys(1_000_000)), stock(o.keys(300_000)), stock(o.keys(100_000))
+	// These two take long with etcd, which their targets do not need: it has rows of its own.
+	memory := row{section: "Memory beyond key and value", title: "one node, " + many.String(), measure: many.memory}
+	idle := row{section: "Idle", title: "each of three nodes, " + few.String(), measure: few.idle}
 	return slices.Concat(
-		row{section: "Memory beyond key and value", title: "one node, " + many.String(), measure: many.memory}.on("memory", systems...),
-		row{section: "Idle", title: "each of three nodes, " + few.String(), measure: few.idle}.on("idle", systems...),
+		memory.on("memory", httpSystem, redisSystem), memory.on("memory-etcd", etcdSystem),
+		idle.on("idle", httpSystem, redisSystem), idle.on("idle-etcd", etcdSystem),
 		row{section: arriving, title: "start to first put (kvnode with `--ready-wait 1ms`; the default adds 3 s)", measure: firstPut}.on("start", httpSystem, redisSystem, discSystem, etcdSystem),
 		row{section: arriving, title: "an empty node takes " + some.String(), measure: some.join}.on("join", systems...),
+		row{section: arriving, title: "an empty node takes " + many.String(), measure: many.join}.on("join-large", httpSystem),
 	)
 }

@@ -29,11 +29,21 @@ type schedule struct {
 	samples []sample
 }
 
+// run has all rounds of the rows with a target first: what is compared then lies seconds apart, and
+// the limit takes rounds from the other rows.
 func (s *schedule) run(ctx context.Context, trials []trial) []sample {
 	s.began = time.Now()
+	for _, targeted := range []bool{true, false} {
+		s.rounds(ctx, turnsOf(slices.DeleteFunc(slices.Clone(trials), func(t trial) bool { return hasTarget(t.Row) != targeted })))
+	}
+	return s.samples
+}
+
+// rounds go forwards and backwards by turns, so that a drift of the machine favours nobody.
+func (s *schedule) rounds(ctx context.Context, turns [][]trialID) {
 	took := map[trialID]time.Duration{}
 	for round := range s.Rounds {
-		for _, ids := range turnsOf(trials, round) {
+		for _, ids := range turns {
 			if round > 0 && time.Since(s.began)+took[ids[0]] > s.Limit {
 				continue
 			}
@@ -41,8 +51,8 @@ func (s *schedule) run(ctx context.Context, trials []trial) []sample {
 			s.finish(ctx, round, ids)
 			took[ids[0]] = time.Since(began)
 		}
+		slices.Reverse(turns)
 	}
-	return s.samples
 }
 
 // finish plays until each trial has a sample: after a failure the rest get a new cluster.
@@ -62,26 +72,15 @@ func (s *schedule) finish(ctx context.Context, round int, ids []trialID) {
 	}
 }
 
-// turnsOf groups the trials of a round. Rows with a target come first, so that what is compared
-// lies seconds apart. Every other round goes backwards, so that a drift favours nobody.
-func turnsOf(trials []trial, round int) (all [][]trialID) {
-	for _, targeted := range []bool{true, false} {
-		var turns [][]trialID
-		places := map[[2]string]int{}
-		for _, t := range trials {
-			if hasTarget(t.Row) != targeted {
-				continue
-			}
-			cluster := [2]string{t.shares, t.System}
-			if _, ok := places[cluster]; !ok || t.shares == "" {
-				places[cluster], turns = len(turns), append(turns, nil)
-			}
-			turns[places[cluster]] = append(turns[places[cluster]], t.trialID)
+// turnsOf groups the trials that share a cluster.
+func turnsOf(trials []trial) (turns [][]trialID) {
+	places := map[[2]string]int{}
+	for _, t := range trials {
+		cluster := [2]string{t.shares, t.System}
+		if _, ok := places[cluster]; !ok || t.shares == "" {
+			places[cluster], turns = len(turns), append(turns, nil)
 		}
-		if round%2 == 1 {
-			slices.Reverse(turns)
-		}
-		all = append(all, turns...)
+		turns[places[cluster]] = append(turns[places[cluster]], t.trialID)
 	}
-	return all
+	return turns
 }

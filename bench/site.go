@@ -20,6 +20,7 @@ type site struct {
 	servers []*process
 	cluster cluster
 	members int
+	filled  data // by the last load
 }
 
 func (s *site) try(ctx context.Context, t trial) sample {

@@ -43,7 +43,7 @@ func (n stock) memory(ctx context.Context, s *site) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(n.fill(ctx, s, 1), pause(ctx, 2*s.Duration)); err != nil {
+	if err := errors.Join(n.fill(ctx, s, 1), pause(ctx, 3*s.Duration)); err != nil {
 		return nil, err
 	}
 	f, err := weigh(ctx, s)
@@ -62,14 +62,17 @@ type liveCounter interface {
 	liveBytes(ctx context.Context) (float64, error)
 }
 
-// weigh reads what is resident first, since asking for what is live makes garbage.
+// weigh reads what is resident before and after it asks what is live, which makes garbage.
 func weigh(ctx context.Context, s *site) (f figures, err error) {
 	f = figures{}
 	if f[resident], err = s.servers[0].resident(); err != nil {
 		return nil, err
 	}
 	if c, ok := s.cluster.(liveCounter); ok {
-		f[live], err = c.liveBytes(ctx)
+		if f[live], err = c.liveBytes(ctx); err != nil {
+			return nil, err
+		}
+		f[residentBusy], err = s.servers[0].resident()
 	}
 	return f, err
 }
@@ -77,7 +80,7 @@ func weigh(ctx context.Context, s *site) (f figures, err error) {
 // idle is the processor time of a member that nobody asks.
 func (n stock) idle(ctx context.Context, s *site) (figures, error) {
 	const members = 3
-	if err := errors.Join(n.fill(ctx, s, members), pause(ctx, 2*s.Duration)); err != nil {
+	if err := errors.Join(n.fill(ctx, s, members), pause(ctx, s.idleTime())); err != nil {
 		return nil, err
 	}
 	before, err := processorTime(s.pids()...)

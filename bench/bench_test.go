@@ -1,0 +1,141 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+func selected(t *testing.T, flags string) (options, []trial) {
+	t.Helper()
+	o, err := parseOptions(strings.Fields(flags), io.Discard)
+	require.NoError(t, err)
+	trials, err := o.trials()
+	require.NoError(t, err)
+	return o, trials
+}
+
+func TestEveryTargetHasItsTrials(t *testing.T) {
+	_, trials := selected(t, "-only targets")
+	for _, target := range targets() {
+		for _, system := range strings.Fields(target.System + " " + target.Peer) {
+			require.True(t, slices.ContainsFunc(trials, func(tr trial) bool { return tr.trialID == trialID{target.Row, system} }), target)
+		}
+	}
+}
+
+func TestAMisspeltRowIsRefused(t *testing.T) {
+	require.ErrorContains(t, run(t.Context(), []string{"-only", "idle,memroy"}, io.Discard, io.Discard), `"memroy" selects nothing`)
+}
+
+func TestTargetsAreJudgedByMedians(t *testing.T) {
+	o, trials := selected(t, "-only put-all-1,put-all-64")
+	var samples []sample
+	for system, rounds := range map[string][]float64{httpSystem: {900, 100, 300}, setSystem: {250}, redisSystem: {150, 250}} {
+		for _, v := range rounds {
+			samples = append(samples,
+				sample{trialID: trialID{"put-all-1", system}, Figures: figures{p50: v}},
+				sample{trialID: trialID{"put-all-64", system}, Figures: figures{rate: 100.1 * v}})
+		}
+	}
+	r := newReport(o, trials, samples)
+	require.NoError(t, r.failure())
+	for _, line := range []string{
+		"| 300 (100 to 900) | redis 200 (150 to 250) | 1.5 | ≤ 1.5 × redis | 1 | yes |",
+		"| 1.25 | ≤ 1 × redis | 1.25 | no |",
+		"| 25,000 | redis 20,000 (15,000 to 25,000) | 1.25 | ≥ 1 × redis | 1.25 | yes |",
+		"| ≥ 5 × etcd |  | not measured |",
+	} {
+		require.Contains(t, r.markdown(), line)
+	}
+}
+
+func TestACrashCostsOneTrialAndTheLimitOnlyLaterRounds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, trials := selected(t, "-only put-one-* -systems redis -rounds 9 -limit 7s")
+		s := schedule{options: o, talk: io.Discard, play: func(_ context.Context, t turn, yield func(sample)) error {
+			for _, id := range t.Trials {
+				<-time.After(time.Second)
+				if id.Row == "put-one-64" {
+					return errors.New("crashed")
+				}
+				yield(sample{trialID: id, Figures: figures{rate: 1}})
+			}
+			return nil
+		}}
+		r := newReport(o, trials, s.run(t.Context(), trials))
+		require.Equal(t, []int{2, 0, 2}, []int{r.Results[0].Rounds, r.Results[1].Rounds, r.Results[2].Rounds})
+		require.EqualError(t, r.failure(), "2 trials failed")
+		require.Contains(t, r.markdown(), "| put-one-64 | redis | crashed |")
+	})
+}
+
+// forgetful confirms writes that it drops.
+type forgetful struct{ shardedMap }
+
+func (*forgetful) put(context.Context, string, []byte, kv.AckLevel) error { return nil }
+
+// confused has one value for all keys.
+type confused struct{ shardedMap }
+
+func (c *confused) get(ctx context.Context, member int, _ string) ([]byte, error) {
+	return c.shardedMap.get(ctx, member, keyOf(49))
+}
+
+func TestAStoreThatCheatsGetsNoFigures(t *testing.T) {
+	for row, tc := range map[string]struct {
+		store cluster
+		said  string
+	}{"core-put": {new(forgetful), "lacks the last write"}, "core-get": {new(confused), "operations failed"}} {
+		o, trials := selected(t, "-systems map -duration 1ms -timeout 100ms -scale 0.005 -only "+row)
+		got := (&site{options: o, cluster: tc.store}).try(t.Context(), trials[0])
+		require.Contains(t, got.Error, tc.said)
+		require.Empty(t, got.Figures)
+	}
+}
+
+func TestZipfGivesTheFirstOfTenThousandKeysATenth(t *testing.T) {
+	z, random, hits := newZipf(10_000), rand.New(rand.NewPCG(1, 1)), map[int]int{}
+	for range 100_000 {
+		hits[z.pick(random)]++
+	}
+	require.InEpsilon(t, 9780, hits[0], 0.05)
+	require.InEpsilon(t, 1000, hits[9], 0.1)
+}
+
+func TestTheLiveHeapIsOfANewCollectionAndWithoutLitter(t *testing.T) {
+	log, old := filepath.Join(t.TempDir(), "log"), "gc 1 @0.1s 1%: 4->4->1 MB, 4 MB goal\n"
+	require.NoError(t, os.WriteFile(log, []byte(old), 0o600))
+	got, err := liveHeap(log, func() error {
+		return os.WriteFile(log, []byte(old+"gc 2: 300->310->250 MB\ngc 3: 400->430->230 MB\n"), 0o600)
+	})
+	require.NoError(t, err)
+	require.Equal(t, 200<<20, int(got))
+}
+
+func TestSystemCallsOfAnyKindAreCounted(t *testing.T) {
+	var c syscallCounter
+	defer c.close()
+	if err := c.attach(os.Getpid()); err != nil {
+		t.Skip("this user cannot count system calls:", err)
+	}
+	for range 100_000 {
+		unix.Getppid()
+	}
+	calls, err := c.read()
+	require.NoError(t, err)
+	require.InEpsilon(t, 100_000, calls, 0.2)
+}
