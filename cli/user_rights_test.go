@@ -186,6 +186,7 @@ func commandTries(t *testing.T, tr *trial) map[string]try {
 		"plugin activate": "carts next", "plugin shadow": "carts", "plugin logs": "", "plugin rollback": "carts", "plugin disable": "carts",
 		"conflict ls": "", "conflict show": "c0", "conflict resolve": "c0 --value 2", "conflict settle": "carts --all", "conflict replay": "--table carts", "conflict export": "",
 		"cluster members": "", "cluster status": "", "cluster health": "", "cluster forget": "b",
+		"bench":  "--keys 1 --time 1ms",
 		"backup": "-", "backup FILE carts": "", "restore": fileWith(t, tr.backup.String()),
 	}
 	const asksNoNode = `^(|table|plugin( (new|build|test|check|bench))?|conflict|cluster|backup verify|(start|demo|torture|config|user|cert|completion|version)\b.*)$`
