@@ -12,12 +12,13 @@ import (
 
 // Engine runs one incarnation of a node: the goroutines around a Core. Safe for concurrent use.
 //
-// The engine owns three kinds of goroutines: one that steps, one for each handler run of the merger and of its shadow, one for each loading of modules. Close ends
+// The engine owns three kinds of goroutines: one that steps, those that run handlers for the merger and its shadow, one for each loading of modules. Close ends
 // and awaits them all.
 type Engine struct {
 	core   *Core
 	peers  Peers
 	inputs chan Input
+	jobs   chan Job // of the merger, with room for all that it has under way
 	wake   chan struct{}
 	ended  chan Ending
 	opened time.Time
@@ -65,6 +66,9 @@ func Open(cfg Config, peers Peers, resolver Resolver) (*Engine, error) {
 	} else {
 		peers.Listen(func(from string, _ int, payload []byte) { e.post(Arrived{From: from, Payload: payload}) })
 	}
+	for range maxJudging {
+		e.work.Go(e.merge)
+	}
 	e.loop.Go(e.run)
 	return e, nil
 }
@@ -78,6 +82,7 @@ func newEngine(cfg Config, resolver Resolver) (*Engine, error) {
 	e := &Engine{
 		core:   NewCore(cfg, resolver),
 		inputs: make(chan Input, inputBacklog),
+		jobs:   make(chan Job, maxJudging),
 		wake:   make(chan struct{}, 1),
 		ended:  make(chan Ending, 1),
 		opened: cfg.Now(),
@@ -117,7 +122,7 @@ func (e *Engine) perform(effect Effect) {
 	case Transmit:
 		e.transmit(f)
 	case JudgeConflict:
-		e.work.Go(func() { e.runAsMerger(f.Job) })
+		e.jobs <- f.Job
 	case ShadowConflict:
 		e.work.Go(func() { e.shadow(f) })
 	case PrepareHandlers:
@@ -159,6 +164,19 @@ func (e *Engine) transmit(f Transmit) {
 func (e *Engine) check(what string, err error) {
 	if err != nil && e.ctx.Err() == nil {
 		e.core.cfg.Events(Event{Kind: EventError, Err: fmt.Errorf("%s: %w", what, err)})
+	}
+}
+
+// merge runs the merger's jobs until the engine closes. A goroutine for each would spend more on
+// growing its stack than on a small handler.
+func (e *Engine) merge() {
+	for {
+		select {
+		case job := <-e.jobs:
+			e.runAsMerger(job)
+		case <-e.ctx.Done():
+			return
+		}
 	}
 }
 
