@@ -117,17 +117,6 @@ func (n *NATS) Listen(receive func(from string, lane int, payload []byte)) { n.m
 // ListenDirect is [Port.ListenDirect] for the payloads that are sent without a port.
 func (n *NATS) ListenDirect(receive DirectReceiver) { n.main.ListenDirect(receive) }
 
-// Queue is Send, or Broadcast if to is empty.
-func (n *NATS) Queue(to string, lane int, payload []byte) error {
-	if to == "" {
-		return n.Broadcast(lane, payload)
-	}
-	return n.Send(to, lane, payload)
-}
-
-// Flush has nothing to do: nats.go writes what has gathered as soon as it can.
-func (*NATS) Flush() {}
-
 // Port opens the port with this name: at most 128 bytes, printable, without spaces. Other nodes hear of it a moment later, and what they
 // send to it before is lost.
 //

@@ -22,8 +22,7 @@ type Engine struct {
 	wake   chan struct{}
 	ended  chan Ending
 	opened time.Time
-	// direct is peers, if the network is of that kind.
-	direct  DirectPeers
+
 	stepper stepper
 
 	ctx    context.Context //nolint:containedctx // the engine's own lifetime, which its goroutines share
@@ -61,8 +60,8 @@ func Open(cfg Config, peers Peers, resolver Resolver) (*Engine, error) {
 		return nil, err
 	}
 	e.peers = peers
-	if e.direct, _ = peers.(DirectPeers); e.direct != nil {
-		e.direct.ListenDirect(e.arrive)
+	if direct, is := peers.(DirectPeers); is {
+		direct.ListenDirect(e.arrive)
 	} else {
 		peers.Listen(func(from string, _ int, payload []byte) { e.post(Arrived{From: from, Payload: payload}) })
 	}
@@ -150,14 +149,11 @@ func (e *Engine) save(f Save) {
 }
 
 func (e *Engine) transmit(f Transmit) {
-	switch {
-	case e.direct != nil:
-		e.check("send", e.direct.Queue(f.To, f.Lane, f.Payload))
-	case f.To == "":
+	if f.To == "" {
 		e.check("broadcast", e.peers.Broadcast(f.Lane, f.Payload))
-	default:
-		e.check("send", e.peers.Send(f.To, f.Lane, f.Payload))
+		return
 	}
+	e.check("send", e.peers.Send(f.To, f.Lane, f.Payload))
 }
 
 // check reports an effect that the network refused; repair makes up for what did not leave.

@@ -26,16 +26,12 @@ type Peers interface {
 	SetRoutes(addrs []string) error
 }
 
-// DirectPeers are Peers that let the engine work on their goroutines, and work on the engine's: each
-// hand-over between two costs more than a small frame does.
+// DirectPeers are Peers that let the engine work on their goroutines: a hand-over to another one
+// costs more than a small frame does.
 type DirectPeers interface {
 	// ListenDirect is called in place of Listen. The receiver may block and send; more says that the
 	// next payload of the lane follows at once.
 	ListenDirect(receive func(from string, lane int, payload []byte, more bool))
-	// Queue is Send, or Broadcast if to is empty, but the payload need not leave before Flush.
-	Queue(to string, lane int, payload []byte) error
-	// Flush sends what is queued.
-	Flush()
 }
 
 // Resolver turns a module's bytes into something that judges conflicts. It must be safe for concurrent use.

@@ -68,7 +68,7 @@ func (e *Engine) arrive(from string, lane int, payload []byte, more bool) {
 	case more:
 	case lane == LaneFast && e.stepper.mu.TryLock():
 		e.stepLocked(Flush{})
-		e.endStep()
+		e.stepper.mu.Unlock()
 	default:
 		e.poke()
 	}
@@ -84,13 +84,13 @@ func (e *Engine) run() {
 			s.pace(0)
 		}
 		e.stepLocked(in)
-		e.endStep()
+		s.mu.Unlock()
 	}
 	s.mu.Lock()
 	e.stepLocked(Leave{})
 	e.abandon()
 	s.ticker = nil
-	e.endStep()
+	s.mu.Unlock()
 }
 
 // next waits for a reason to step.
@@ -129,13 +129,5 @@ func (e *Engine) stepLocked(last Input) {
 	}
 	if e.core.published.Load().ready {
 		e.readyOnce.Do(func() { close(e.ready) })
-	}
-}
-
-// endStep lets others step, and sends the frames of this one together.
-func (e *Engine) endStep() {
-	e.stepper.mu.Unlock()
-	if e.direct != nil {
-		e.direct.Flush()
 	}
 }
