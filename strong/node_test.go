@@ -196,7 +196,7 @@ func TestTransactionThatIsCancelledWhileItLocksLeavesNoLock(t *testing.T) {
 		disc.write.Store(new(func() error {
 			cancel()
 			<-time.After(time.Millisecond)
-			return nil
+			return t.Context().Err()
 		}))
 		_, err := c.Transact(ctx, strong.TxOptions{}, func(tx *strong.Tx) error { return tx.Lock(accounts.Span()) })
 		require.ErrorIs(t, err, context.Canceled)

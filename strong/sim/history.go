@@ -136,7 +136,7 @@ func (h *history) conclude(ctx context.Context) {
 	for _, seat := range h.operator.seats {
 		var err error
 		if !w.within(restTime, func() bool {
-			c := w.named(seat.Node).client(strong.Data)
+			c := w.named(seat.Node).client()
 			err = errors.Join(h.bank.audit(ctx, c), h.registers.get(ctx, c), h.watcher.finish(ctx, c))
 			return err == nil
 		}) {

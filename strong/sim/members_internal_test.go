@@ -9,6 +9,7 @@ import (
 
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/shard"
+	"github.com/kvnode/kvnode/strong/store"
 )
 
 func (s *stage) bear(asker string, with ...string) error {
@@ -126,4 +127,19 @@ func TestCopiedDiscIsFoundOut(t *testing.T) {
 			require.True(t, s.within(3*time.Second, func() bool { return !n.disc.isCopy }), name)
 		})
 	}
+}
+
+func TestNewDiscDoesNotTakeTheSnapshotThatWasMeantForTheOldOne(t *testing.T) {
+	t.Parallel()
+	cluster(t, 3, strong.Config{Tuning: shard.Tuning{KeepLog: 300 * ms}}, func(s *stage) {
+		leader, n := s.leader(), s.follower(0)
+		s.net.cut(leader, n, time.Second)
+		s.put(leader, "k", "v")
+		s.sleep(900 * ms)
+		n.disc.hung = s.now + time.Minute // so the snapshot is sent again
+		s.sleep(500 * ms)
+		n.swapDisc(store.NewMemory(), false)
+		s.sleep(2 * time.Second)
+		require.Empty(t, n.core.Status().Shards, "it would vote under the old disc's ID")
+	})
 }

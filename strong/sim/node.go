@@ -119,7 +119,7 @@ func (n *node) afterCrash() strong.Status {
 
 func (p *process) status(id shard.ID) shard.Status { return p.core.Status().Shards[id] }
 
-func (p *process) client(id shard.ID) strong.Client { return strong.Client{Node: p, Shard: id} }
+func (p *process) client() strong.Client { return strong.Client{Node: p, Shard: strong.Data} }
 
 // Now implements strong.Caller.
 func (p *process) Now() time.Duration { return time.Duration(float64(p.n.w.now-p.began) * p.rate) }

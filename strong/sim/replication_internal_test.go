@@ -69,10 +69,10 @@ func TestMinorityTellsWhatIsUnknownFromWhatIsNotApplied(t *testing.T) {
 		s.net.cut(leader, alone, time.Minute)
 		require.InDelta(t, 5, s.takes(func() { require.ErrorIs(t, s.tryPut(alone, "k", "1"), strong.ErrOutcomeUnknown) }).Seconds(), 0.2)
 		require.ErrorIs(t, s.tryPut(alone, "k", "2"), kv.ErrNoQuorum)
-		_, _, err := alone.client(strong.Data).View(t.Context(), strong.Read{})
+		_, _, err := alone.client().View(t.Context(), strong.Read{})
 		require.ErrorIs(t, err, kv.ErrNoQuorum)
 		for n, seconds := range []float64{15.5, 0.5} {
-			view, staleness, err := []*node{alone, leader}[n].client(strong.Data).View(t.Context(), strong.Read{Local: true})
+			view, staleness, err := []*node{alone, leader}[n].client().View(t.Context(), strong.Read{Local: true})
 			require.NoError(t, err)
 			view.Close()
 			require.InDelta(t, seconds, staleness.Seconds(), 0.9)
@@ -189,7 +189,7 @@ func TestKeyEndsOnTimeWhateverTheLeadersClockSays(t *testing.T) {
 	trio(t, func(s *stage) {
 		for _, skews := range [][2]time.Duration{{-time.Hour, 0}, {time.Hour, 0}, {time.Hour, time.Hour}} {
 			n := s.leader()
-			_, err := n.client(strong.Data).Write(t.Context(), nil, shard.Write{Key: key("k"), Value: []byte("v"), TTL: time.Second})
+			_, err := n.client().Write(t.Context(), nil, shard.Write{Key: key("k"), Value: []byte("v"), TTL: time.Second})
 			require.NoError(t, err)
 			n.skew, s.follower(0).skew = skews[0], skews[1]
 			s.sleep(900 * ms)

@@ -61,7 +61,7 @@ func key(name string) shard.Key { return registerTable.Key(name) }
 func (s *stage) follower(i int) *node { return s.nodes[(s.leader().index+1+i)%len(s.nodes)] }
 
 func (s *stage) tryPut(n *node, name, value string) error {
-	_, err := n.client(strong.Data).Write(s.t.Context(), nil, shard.Write{Key: key(name), Value: []byte(value)})
+	_, err := n.client().Write(s.t.Context(), nil, shard.Write{Key: key(name), Value: []byte(value)})
 	return err
 }
 
@@ -72,7 +72,7 @@ func (s *stage) put(n *node, name, value string) {
 
 func (s *stage) get(n *node, name string) string {
 	s.t.Helper()
-	view, _, err := n.client(strong.Data).View(s.t.Context(), strong.Read{})
+	view, _, err := n.client().View(s.t.Context(), strong.Read{})
 	require.NoError(s.t, err)
 	defer view.Close()
 	e, err := view.Get(key(name))
@@ -81,7 +81,7 @@ func (s *stage) get(n *node, name string) string {
 }
 
 func (s *stage) transact(n *node, attempts int, do func(*strong.Tx) error) error {
-	_, err := n.client(strong.Data).Transact(s.t.Context(), strong.TxOptions{Attempts: attempts}, do)
+	_, err := n.client().Transact(s.t.Context(), strong.TxOptions{Attempts: attempts}, do)
 	return err
 }
 
