@@ -125,7 +125,7 @@ func (l *ledger) recent(r trapRestart) int {
 	return count
 }
 
-// knewOf reports whether the node must have known of a restart: it was its own, or it had been told, in a network that loses nothing and had not
+// knewOf reports whether the node must have known of a restart: it was its own and it has its memory, or it had been told, in a network that loses nothing and had not
 // changed about that time. Nobody need know when all who were there have lost their memory since.
 func (l *ledger) knewOf(n *node, r trapRestart) bool {
 	v := n.w.weather
@@ -133,10 +133,10 @@ func (l *ledger) knewOf(n *node, r trapRestart) bool {
 	if v.crashes > 0 || v.upgrade > 0 || !slices.ContainsFunc(r.island, remembers) {
 		return false
 	}
-	if r.node == n.name {
+	if r.node == n.name && slices.Contains(r.island, holder{name: n.name, memory: n.memory}) {
 		return true
 	}
-	calm := v.loss == 0 && v.pauses == 0 && !n.w.net.changedWithin(r.at.Add(-told), r.at.Add(told))
+	calm := v.loss == 0 && v.pauses == 0 && v.slows == 0 && !n.w.net.changedWithin(r.at.Add(-told), r.at.Add(told))
 	wasThere := slices.ContainsFunc(r.island, func(h holder) bool { return h.name == n.name })
 	return calm && wasThere && n.w.now.Sub(r.at) > told
 }

@@ -129,12 +129,11 @@ func (s *scenario) wait(err error) string {
 	if err != nil {
 		return err.Error() + "\n"
 	}
-	s.answer = ""
+	defer func() { s.answer = "" }()
 	for range 60 {
-		if s.answer != "" {
+		if s.run(100 * time.Millisecond); s.answer != "" {
 			break
 		}
-		s.run(100 * time.Millisecond)
 	}
 	return s.answer
 }
