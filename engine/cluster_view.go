@@ -82,6 +82,11 @@ func (v *clusterView) isConnected(m catalogue.Member) bool {
 	return slices.ContainsFunc(v.peers, func(p peerView) bool { return p.actor == m.Actor })
 }
 
+// isSolitary says that no other member is known or connected.
+func (v *clusterView) isSolitary() bool {
+	return len(v.peers) == 0 && len(v.known) == 1 && v.known[0].Name == v.self
+}
+
 // hasName says whether a known or connected member has a name.
 func (v *clusterView) hasName(name string) bool {
 	return slices.ContainsFunc(v.known, func(m catalogue.Member) bool { return m.Name == name }) ||

@@ -250,7 +250,9 @@ func (g *ground) applyLocked(t *table, ws []replica.Write, parts []*partition) (
 // date tells writes the time, and what their table and the members expect of them.
 func (g *ground) date(t *table, ws []replica.Write) {
 	now, origin := g.stamp(), g.space.understands(releaseTwo)
+	alone := t.options.Local || g.published.Load().isSolitary()
 	for i := range ws {
+		ws[i].Alone = alone && !ws[i].Delete
 		if ws[i].Origin = origin; ws[i].If != nil {
 			ws[i].Time = g.time()
 		}
