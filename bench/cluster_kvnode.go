@@ -117,8 +117,12 @@ func (c *kvnodeCluster) get(ctx context.Context, member int, key string) ([]byte
 	}
 }
 
-func (c *kvnodeCluster) fill(ctx context.Context, batch []kv.KV) error {
-	_, err := c.clients[0].Put(ctx, table, batch)
+func (c *kvnodeCluster) fill(ctx context.Context, batch []kv.KV) (err error) {
+	if c.embedded != nil {
+		_, err = c.embedded.Put(ctx, table, batch)
+	} else {
+		_, err = c.clients[0].Put(ctx, table, batch)
+	}
 	return err
 }
 
