@@ -449,7 +449,7 @@ linters:
             - {pkg: github.com/kvnode/kvnode/engine/sim, desc: "only tests and the command line simulate"}
             - {pkg: github.com/kvnode/kvnode/strong/sim, desc: "only tests and the command line simulate"}
         metrics:
-          files: ["$all", "!${config-path}/*.go", "!$test"]
+          files: ["$all", "!${config-path}/*.go", "!${config-path}/bench/*.go", "!$test"]
           list-mode: lax
           deny:
             - {pkg: github.com/prometheus, desc: "metrics are wired in package kvnode alone; the others have Stats, Status and events"}
