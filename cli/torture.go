@@ -15,6 +15,7 @@ import (
 
 	"github.com/kvnode/kvnode/cli/torture"
 	"github.com/kvnode/kvnode/engine/sim"
+	strongsim "github.com/kvnode/kvnode/strong/sim"
 )
 
 // errBroken says that a promise was broken.
@@ -39,6 +40,9 @@ func (sh *shell) tortureCommand() *cli.Command {
 			"Faults: " + realFaults() + ".\n\n" +
 			"With --storage disc tables outlive the processes. All nodes may end at the same moment then (with --real the fault is power), and every\n" +
 			"write that was acknowledged has to be there afterwards.\n\n" +
+			"--consistency strong simulates consistent tables instead, which are unfinished: no node offers them yet. Keys must be linearizable and\n" +
+			"transactions serializable. A run of 200 histories or more also fails if some kind of fault was met too seldom.\n" +
+			"Faults: " + strongsim.FormatFaults(strongsim.AllFaults()) + ".\n\n" +
 			"Exit code 1: a promise was broken.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "real", Usage: "run real processes"},
@@ -48,6 +52,7 @@ func (sh *shell) tortureCommand() *cli.Command {
 			&cli.Uint64Flag{Name: "seed", Usage: "first `SEED`, the others count up from it", DefaultText: "a random one"},
 			&cli.StringFlag{Name: "faults", Usage: "`KINDS` of faults, separated by commas", DefaultText: "all"},
 			&cli.StringFlag{Name: "storage", Usage: "`WHERE` nodes keep their tables: memory, or disc, so that all may lose power at once", DefaultText: "memory"},
+			&cli.StringFlag{Name: "consistency", Usage: "`KIND` of tables: strong (unfinished, simulated only)", DefaultText: "always writable ones"},
 			&cli.IntFlag{Name: "episodes", Hidden: true, Usage: "`NUMBER` of episodes of --real, instead of --minutes"},
 			&cli.BoolFlag{Name: "trace", Usage: "print all that happens in one simulated history"},
 		},
@@ -81,6 +86,10 @@ func (sh *shell) torture(c *cli.Context) error {
 		return usagef("--seeds %d: use 1 or more", c.Int("seeds"))
 	case c.IsSet("seeds") && (c.IsSet("minutes") || c.Bool("real")):
 		return usagef("--seeds counts simulated histories: leave out --minutes and --real")
+	case isStrong(c):
+		return sh.tortureStrong(c)
+	case c.IsSet("consistency"):
+		return usagef("--consistency %q: use strong, or leave it out", c.String("consistency"))
 	case c.Bool("real"):
 		return sh.tortureReally(c)
 	default:
@@ -142,6 +151,9 @@ func (sh *shell) conclude(c *cli.Context, v tortureVerdict) error {
 func sameAgain(c *cli.Context, seed uint64, flags ...string) string {
 	words := []string{"kvnode", "torture"}
 	words = append(words, flags...)
+	if isStrong(c) {
+		words = append(words, "--consistency", "strong")
+	}
 	if c.IsSet("nodes") {
 		words = append(words, "--nodes", strconv.Itoa(c.Int("nodes")))
 	}

@@ -24,6 +24,7 @@ const (
 // simulation plays histories, each on one core, and adds up what happens. The methods are safe for concurrent use.
 type simulation struct {
 	o     sim.Options
+	play  func(context.Context, sim.Options) (sim.Report, error)
 	began time.Time
 	count int           // of histories; 0 for as many as there is time for
 	lasts time.Duration // 0 for no limit
@@ -41,10 +42,13 @@ func (sh *shell) tortureSimulated(c *cli.Context) error {
 	if err != nil {
 		return usagef("--faults: %s", err)
 	}
-	s := &simulation{
-		o: sim.Options{Seed: seedOf(c), Nodes: c.Int("nodes"), Faults: faults, Discs: c.String("storage") == "disc"}, began: time.Now(), count: c.Int("seeds"), lasts: minutesOf(c),
-		counts: sim.Counts{},
-	}
+	return sh.simulate(c, &simulation{o: sim.Options{Faults: faults, Discs: c.String("storage") == "disc"}, play: sim.Run})
+}
+
+// simulate plays the histories that the flags ask for.
+func (sh *shell) simulate(c *cli.Context, s *simulation) error {
+	s.o.Seed, s.o.Nodes = seedOf(c), c.Int("nodes")
+	s.began, s.count, s.lasts, s.counts = time.Now(), c.Int("seeds"), minutesOf(c), sim.Counts{}
 	switch {
 	case s.lasts > 0:
 	case s.count == 0 && c.IsSet("seed"):
@@ -91,7 +95,7 @@ func (s *simulation) work(ctx context.Context, bar *progress) {
 		if !ok {
 			return
 		}
-		report, err := sim.Run(ctx, o)
+		report, err := s.play(ctx, o)
 		if ctx.Err() != nil {
 			return
 		}
