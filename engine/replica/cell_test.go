@@ -2,10 +2,12 @@ package replica_test
 
 import (
 	"bytes"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"weak"
 
 	"github.com/stretchr/testify/require"
 
@@ -143,4 +145,36 @@ func TestDeltaOfManyActorsArrivesAsItWas(t *testing.T) {
 	}
 	pull(t, a, b, false)
 	requireSame(t, a, b)
+}
+
+func TestBrokenVersionOfAUsualKeyIsMendedAndHarmsNoOther(t *testing.T) {
+	for _, flips := range [][3]uint64{{1, 0, 0}, {2, 0, 0}, {4, 0, 0}, {0, 1 << 40, 0}, {0, 0, 1 << 40}} {
+		a, b := open(1), open(2)
+		put(t, a, "k", "apple")
+		send(t, a, b)
+		for key, author := range map[string]*replica.Replica{"second": open(3), "third": open(4)} {
+			put(t, author, key, "pear")
+			send(t, author, a, b)
+		}
+		replica.BreakVersion(a, "k", uint16(flips[0]), flips[1], flips[2])
+		broken, _ := scrub(a, 1000, 1<<20)
+		require.Equal(t, []string{"k"}, broken)
+		require.True(t, a.Mend("k", b.Get("k")))
+		broken, _ = scrub(a, 1000, 1<<20)
+		require.Empty(t, broken)
+		requireSame(t, a, b)
+	}
+}
+
+func TestDeleteOfAListedKeyKeepsNoValueInMemory(t *testing.T) {
+	a, listed := open(1), ""
+	put(t, a, "key", "apple")
+	for key := range a.All() {
+		listed = key
+	}
+	value := weak.Make(&a.Get("key")[0].Value[0])
+	write(t, a, replica.Write{Key: listed, Delete: true})
+	runtime.GC()
+	require.Nil(t, value.Value())
+	require.Equal(t, 1, a.Pending())
 }

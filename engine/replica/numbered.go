@@ -1,6 +1,9 @@
 package replica
 
-import "math"
+import (
+	"math"
+	"math/bits"
+)
 
 // numbered gives small numbers, from 1, to values that many cells share, for as long as any does.
 type numbered[T any] struct {
@@ -14,7 +17,18 @@ type shared[T any] struct {
 	users int
 }
 
-func (t *numbered[T]) isFull() bool { return len(t.values) == math.MaxUint16 && len(t.free) == 0 }
+func (t *numbered[T]) isFull() bool { return len(t.values) == math.MaxInt16 && len(t.free) == 0 }
+
+// withParity is a number as cells have it, so that no flipped bit makes another one of it.
+func withParity(n uint16) uint16 { return n<<1 | uint16(bits.OnesCount16(n)&1) }
+
+// withoutParity is the reverse; 0 for what has broken.
+func withoutParity(kept uint16) uint16 {
+	if bits.OnesCount16(kept)&1 != 0 {
+		return 0
+	}
+	return kept >> 1
+}
 
 // has reports whether a number is in use. Cells name others only for none, or when memory broke.
 func (t *numbered[T]) has(n uint16) bool {
@@ -22,8 +36,8 @@ func (t *numbered[T]) has(n uint16) bool {
 }
 
 // at returns the value with a number, or the zero value.
-func (t *numbered[T]) at(n uint16) (v T) {
-	if t.has(n) {
+func (t *numbered[T]) at(kept uint16) (v T) {
+	if n := withoutParity(kept); t.has(n) {
 		v = t.values[n-1].value
 	}
 	return v
@@ -31,7 +45,7 @@ func (t *numbered[T]) at(n uint16) (v T) {
 
 // share returns the number of v for one more user. The function tells whether a value is v.
 func (t *numbered[T]) share(v T, is func(T) bool) uint16 {
-	for n := len(t.values); n > 0 && !is(t.at(t.last)); n-- {
+	for n := len(t.values); n > 0 && !is(t.at(withParity(t.last))); n-- {
 		t.last = uint16(n)
 	}
 	return t.shareLast(v, is)
@@ -40,7 +54,7 @@ func (t *numbered[T]) share(v T, is func(T) bool) uint16 {
 // shareLast is share without a search: v gets another number unless it was the last to get one.
 func (t *numbered[T]) shareLast(v T, is func(T) bool) uint16 {
 	switch n := len(t.free); {
-	case t.has(t.last) && is(t.at(t.last)):
+	case t.has(t.last) && is(t.at(withParity(t.last))):
 	case n > 0:
 		t.last, t.free = t.free[n-1], t.free[:n-1]
 		t.values[t.last-1].value = v
@@ -49,11 +63,12 @@ func (t *numbered[T]) shareLast(v T, is func(T) bool) uint16 {
 		t.last = uint16(len(t.values))
 	}
 	t.values[t.last-1].users++
-	return t.last
+	return withParity(t.last)
 }
 
 // release takes one user from a number.
-func (t *numbered[T]) release(n uint16) {
+func (t *numbered[T]) release(kept uint16) {
+	n := withoutParity(kept)
 	if !t.has(n) {
 		return
 	}

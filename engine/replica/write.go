@@ -88,7 +88,8 @@ func (r *Replica) Write(w Write) (Written, error) {
 	if err != nil {
 		return Written{}, fmt.Errorf("write %q: %w", w.Key, err)
 	}
-	if w.Fork != nil {
+	w.Key = old.cell.keyToKeep(w.Key) // it may have been listed, and be a part of the old value's memory
+	if old.at.key = w.Key; w.Fork != nil {
 		return r.fork(w, old, kept), nil
 	}
 	if dot, ok := r.alreadySo(&w, &old, kept); ok {
@@ -99,7 +100,7 @@ func (r *Replica) Write(w Write) (Written, error) {
 	return Written{Dot: dot, New: true, Previous: old.Versions, Versions: next.Versions, Context: r.filled(next.Object)}, nil
 }
 
-// Set is Write for a caller who needs neither versions nor a context. It copies the key too. The
+// Set is Write for a caller who needs neither versions nor a context. The
 // write must not be a Fork.
 func (r *Replica) Set(w Write) (Done, error) {
 	defer func() { r.scratch = scratch{} }()
