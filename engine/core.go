@@ -167,6 +167,9 @@ func (c *Core) Step(now time.Time, events ...Input) []Effect {
 		e.apply(c)
 	}
 	c.settleFacts()
+	if len(c.members.sorted) == 0 {
+		c.outgoing.flush() // lone writers wake nobody, and have taken room that the home needs
+	}
 	c.home.decideDue()
 	c.outgoing.flush()
 	c.outgoing.sendAcks()

@@ -63,3 +63,17 @@ func TestSetIsAPutWithoutAResult(t *testing.T) {
 		})
 	}
 }
+
+func TestLoneNodeIsNotOverloadedByWhatNobodyIsSent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := open(t, "", "a")
+		a, large := c.Node("a"), make([]byte, engine.MaxValueBytes)
+		put(t, a, "carts", "small", "1")
+		read := token(t, a, "carts", "small")
+		c.Pass(time.Second)
+		for range 8 {
+			require.NoError(t, a.Set(t.Context(), "carts", "large", large))
+		}
+		put(t, a, "carts", "small", "2", kv.IfUnchanged(read))
+	})
+}
