@@ -193,9 +193,9 @@ func (c *cases) settleConflicts() {
 }
 
 // isBusy says whether the node takes a transfer, or readers have had more conflicts judged since it
-// was last asked than the merger could have.
+// was last asked than a merger that holds back would have.
 func (c *cases) isBusy() bool {
-	return c.space.runs.byReaders.Swap(0) > maxConsidered || len(c.repair.taking) > 0
+	return c.space.runs.byReaders.Swap(0) > leastConsidered || len(c.repair.taking) > 0
 }
 
 // considerPending goes on with the queue, as far as this tick allows.

@@ -70,6 +70,10 @@ func (c *cases) reviewOrigins() {
 // lateInterval is how often overwritten versions are forgotten.
 const lateInterval = time.Second
 
+// lateRounds bounds how often one tick has each replica forget its thousand keys: more than writers
+// can overwrite meanwhile.
+const lateRounds = 4
+
 // forgetLate forgets what was overwritten long ago, and what there is no room for. The oldest versions go of those partitions that have the most, so that a busy
 // table does not take the room of the others. Its clock is the time that has passed between ticks, which nobody sets.
 func (c *Core) forgetLate() {
@@ -96,8 +100,7 @@ func (c *Core) forgetLate() {
 	if left > c.cfg.LateBytes {
 		c.nextLate = c.now // little and often while writers keep it full
 		share := shareOf(c.cfg.LateBytes, sizes)
-		for was := int64(math.MaxInt64); left > c.cfg.LateBytes && left < was; { // a replica forgets some at a time
-			was = left
+		for round := 0; round < lateRounds && left > c.cfg.LateBytes; round++ {
 			_, left = forget(share)
 		}
 	}

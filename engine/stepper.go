@@ -19,19 +19,24 @@ type stepper struct {
 	mu sync.Mutex // guards what follows, and the Core
 	// ticker is nil before the first step and after the last.
 	ticker *time.Ticker
-	rests  bool
+	rests  time.Time // until when; zero while ticks come as usual
 	batch  []Input
 }
 
-// pace has the next tick come after a rest, or as usual if there is none.
-func (s *stepper) pace(rest time.Duration) {
+// pace has the next tick come after a rest, or soon if there is none.
+func (s *stepper) pace(now time.Time, rest time.Duration) {
 	switch {
-	case rest > 0 && !s.rests:
+	case rest > 0 && s.rests.IsZero():
+		s.rests = now.Add(rest)
 		s.ticker.Reset(rest)
-	case rest <= 0 && s.rests:
-		s.ticker.Reset(TickInterval)
+	case rest <= 0 && s.rests.After(now.Add(TickInterval)):
+		s.endRest()
 	}
-	s.rests = rest > 0
+}
+
+func (s *stepper) endRest() {
+	s.rests = time.Time{}
+	s.ticker.Reset(TickInterval)
 }
 
 // post hands an input to the step; it waits while the backlog is full.
@@ -80,8 +85,8 @@ func (e *Engine) run() {
 	defer ticker.Stop()
 	for in := Input(Tick{}); in != (Leave{}); in = e.next(ticker) {
 		s.mu.Lock()
-		if s.ticker = ticker; in == (Tick{}) {
-			s.pace(0)
+		if s.ticker = ticker; in == (Tick{}) && !s.rests.IsZero() {
+			s.endRest()
 		}
 		e.stepLocked(in)
 		s.mu.Unlock()
@@ -123,7 +128,7 @@ func (e *Engine) stepLocked(last Input) {
 	}
 	clear(s.batch)
 	s.batch = s.batch[:0]
-	s.pace(e.core.rest())
+	s.pace(e.core.now, e.core.rest())
 	if e.core.unfinished || len(e.inputs) > 0 {
 		e.poke()
 	}
