@@ -133,10 +133,11 @@ func (l *ledger) knewOf(n *node, r trapRestart) bool {
 	if v.crashes > 0 || v.upgrade > 0 || !slices.ContainsFunc(r.island, remembers) {
 		return false
 	}
-	if r.node == n.name && slices.Contains(r.island, holder{name: n.name, memory: n.memory}) {
+	hasMemory := slices.Contains(r.island, holder{name: n.name, memory: n.memory})
+	if r.node == n.name && hasMemory {
 		return true
 	}
-	calm := v.loss == 0 && v.pauses == 0 && v.slows == 0 && !n.w.net.changedWithin(r.at.Add(-told), r.at.Add(told))
+	calm := v.loss == 0 && v.pauses == 0 && (hasMemory || v.slows == 0) && !n.w.net.changedWithin(r.at.Add(-told), r.at.Add(told))
 	wasThere := slices.ContainsFunc(r.island, func(h holder) bool { return h.name == n.name })
 	return calm && wasThere && n.w.now.Sub(r.at) > told
 }

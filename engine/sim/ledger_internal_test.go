@@ -7,16 +7,19 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestNodeWithoutMemoryKnowsOfItsRestartOnlyWhatOthersWereSureToHear(t *testing.T) {
-	w := &world{now: time.Time{}.Add(time.Hour)}
-	n := &node{w: w, name: "a"}
-	w.nodes = []*node{n, {w: w, name: "b"}}
-	restart, l := trapRestart{node: "a", island: []holder{{name: "a"}, {name: "b"}}}, &ledger{}
-
-	w.weather.slows = time.Second
-	require.True(t, l.knewOf(n, restart), "it remembers")
+func TestRestartIsKnownAsLongAsSomebodyRemembersIt(t *testing.T) {
+	w := newWorld(Options{Seed: 1})
+	w.weather = weather{}
+	n, other := w.node("n0"), w.node("n1")
+	alone := trapRestart{node: "n0", island: []holder{{name: "n0"}}}
+	both := trapRestart{node: "n0", island: []holder{{name: "n0"}, {name: "n1"}}}
+	require.True(t, w.ledger.knewOf(n, alone))
 	n.memory++
-	require.False(t, l.knewOf(n, restart), "a slow node loses frames")
+	require.False(t, w.ledger.knewOf(n, alone))
+	require.True(t, w.ledger.knewOf(n, both))
+	w.weather.slows = time.Second
+	require.False(t, w.ledger.knewOf(n, both), "a slow node loses frames")
 	w.weather.slows = 0
-	require.True(t, l.knewOf(n, restart), "b has heard of it")
+	other.memory++
+	require.False(t, w.ledger.knewOf(n, both))
 }
