@@ -338,6 +338,8 @@ func (n *node) hear() {
 			n.traps(e)
 		case e.Kind == engine.EventRestart && e.Table != "": // else the others had closed it
 			n.w.ledger.restarts(n)
+		case e.Kind == engine.EventClosed, e.Kind == engine.EventRetired:
+			n.w.note("%s: %s %s", n.name, e.Kind, e.Peer)
 		case e.Kind == engine.EventBrought:
 			n.unpacks()
 		case e.Kind == engine.EventReady:

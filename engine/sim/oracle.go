@@ -51,10 +51,19 @@ func (n *node) check(at place) {
 		if n.w.err == nil && n.bringsBack(s, held) {
 			n.w.err = errBeyond
 		}
+		n.noteStory(s)
 		n.w.fail("%s shows %w", n.name, err)
 	}
 	if !n.mayLag() {
 		n.checkBase(s, held.Versions)
+	}
+}
+
+// noteStory writes into the trace what the oracle knows of a key.
+func (n *node) noteStory(s *story) {
+	for i, e := range s.Events {
+		n.w.note("write %d is %v: delete %v, replaces %v, lost %v, nameless %v, over %v, known at %s %v",
+			i, e.Dot, e.Deleted, e.Past.Events(), e.Lost, e.Nameless, e.Over, n.name, n.known[s.ID].Has(i))
 	}
 }
 
