@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/tls"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -21,7 +23,13 @@ func newPlainClient(u *url.URL, transport *http.Transport) *plain.Client {
 		dial, port = transport.DialTLSContext, "443"
 	}
 	addr := net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port))
-	return &plain.Client{Host: u.Host, Dial: func(ctx context.Context) (net.Conn, error) { return dial(ctx, "tcp", addr) }}
+	return &plain.Client{Host: u.Host, Dial: func(ctx context.Context) (net.Conn, error) {
+		conn, err := dial(ctx, "tcp", addr)
+		if wrong, ok := errors.AsType[tls.RecordHeaderError](err); ok && string(wrong.RecordHeader[:]) == "HTTP/" {
+			return nil, http.ErrSchemeMismatch // as http.Client says
+		}
+		return conn, err
+	}}
 }
 
 // exchange returns whatever a node answers. Small requests whose answer is read at once go without
