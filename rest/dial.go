@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+
+	"github.com/kvnode/kvnode/rest/internal/plain"
 )
 
 // errNotHTTP says that what was dialled speaks another protocol: the route address of a node, for example, where NATS listens.
@@ -22,7 +24,7 @@ func newClientTransport(config ClientConfig) *http.Transport {
 		dialer.Timeout = giveUpAfter * config.Patience
 	}
 	return &http.Transport{
-		MaxIdleConnsPerHost: 64,
+		MaxIdleConnsPerHost: plain.MaxIdle,
 		DialTLSContext:      (&tls.Dialer{NetDialer: dialer, Config: config.TLS.Clone()}).DialContext,
 		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			conn, err := dialer.DialContext(ctx, network, addr)

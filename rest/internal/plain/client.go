@@ -8,12 +8,13 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 const (
-	// maxIdle connections are kept for further requests.
-	maxIdle = 256
+	// MaxIdle connections are kept for further requests.
+	MaxIdle = 256
 	// sweepEvery is how often those among them are dropped that the server has closed.
 	sweepEvery = 10 * time.Second
 )
@@ -44,8 +45,12 @@ type Client struct {
 	// Dial connects. What it returns is a syscall.Conn, or has one as its NetConn.
 	Dial func(context.Context) (net.Conn, error)
 
+	// era counts the calls of CloseIdle. It changes under mu.
+	era atomic.Uint64
+
 	mu      sync.Mutex // guards what follows
 	idle    []*line
+	spare   []*dialling // that no request waits for
 	sweeper *time.Timer // nil unless it runs
 }
 
@@ -65,8 +70,9 @@ func (c *Client) Takes(r Request) bool {
 //
 // Only a GET is ever sent twice: when a connection that was kept ends before the answer begins.
 func (c *Client) Do(ctx context.Context, r Request) (_ *http.Response, wasSent bool, _ error) {
+	era := c.era.Load()
 	for ctx.Err() == nil {
-		l, err := c.take(ctx)
+		l, err := c.take(ctx, era, wasSent)
 		if err != nil {
 			return nil, wasSent, err
 		}
@@ -87,22 +93,31 @@ func (c *Client) Do(ctx context.Context, r Request) (_ *http.Response, wasSent b
 	return nil, wasSent, ctx.Err()
 }
 
-// CloseIdle closes the connections that are not in use.
+// CloseIdle closes the connections that are not in use, and the others when their requests end.
 func (c *Client) CloseIdle() {
-	for l := c.takeIdle(); l != nil; l = c.takeIdle() {
+	c.mu.Lock()
+	c.era.Add(1)
+	idle := c.idle
+	c.idle = nil
+	for _, d := range c.spare {
+		d.cancel()
+	}
+	c.mu.Unlock()
+	for _, l := range idle {
 		l.close()
 	}
 }
 
-func (c *Client) take(ctx context.Context) (*line, error) {
-	if l := c.takeIdle(); l != nil {
-		return l, nil
+// take dials for a request that is repeated: what broke one kept connection may have broken them all.
+func (c *Client) take(ctx context.Context, era uint64, isRepeated bool) (*line, error) {
+	if !isRepeated {
+		for l := c.takeIdle(); l != nil; l = c.takeIdle() {
+			if !l.mayGetTickets() || !l.closeIfStale() {
+				return l, nil
+			}
+		}
 	}
-	conn, err := c.Dial(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return newLine(c, conn)
+	return c.dial(ctx, era)
 }
 
 func (c *Client) takeIdle() *line {
@@ -117,11 +132,11 @@ func (c *Client) takeIdle() *line {
 	return l
 }
 
-// keep reports whether there was room for the connection.
+// keep reports whether the connection is still wanted.
 func (c *Client) keep(l *line) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.idle) == maxIdle {
+	if len(c.idle) == MaxIdle || l.era != c.era.Load() {
 		return false
 	}
 	l.wasKept = true

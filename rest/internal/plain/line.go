@@ -4,14 +4,17 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"math"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"syscall"
+	"time"
 )
 
 // errStale says that nothing was sent, since the server had closed the connection or spoken unasked.
@@ -29,17 +32,20 @@ type line struct {
 	in      *bufio.Reader
 	out     []byte
 	header  http.Header // of the latest plain answer
+	era     uint64      // of the client, when the request began that dialled
+	hasTLS  bool
 	wasKept bool
 	// detach frees the connection from the context of the request; false if that has ended.
 	detach func() bool
 }
 
-func newLine(client *Client, conn net.Conn) (*line, error) {
+func newLine(client *Client, conn net.Conn, era uint64) (*line, error) {
 	socket, err := socketOf(conn)
 	if err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
-	l := &line{client: client, conn: conn, socket: socket, limited: io.LimitedReader{R: conn}}
+	l := &line{client: client, conn: conn, socket: socket, limited: io.LimitedReader{R: conn, N: maxHeadBytes}, era: era}
+	_, l.hasTLS = conn.(*tls.Conn)
 	l.in = bufio.NewReaderSize(&l.limited, MaxBytes)
 	return l, nil
 }
@@ -129,14 +135,48 @@ func (l *line) headerOf(contentType string) http.Header {
 }
 
 func (l *line) release(isReusable bool) {
-	if !l.detach() || !isReusable || l.in.Buffered() > 0 || !l.client.keep(l) {
+	if !l.detach() || !isReusable || l.holdsMore() || !l.client.keep(l) {
 		l.close()
 	}
 }
 
+// holdsMore reports whether more than the answer was taken from the socket. TLS has a buffer of its own,
+// which a read past its deadline looks into without a system call.
+func (l *line) holdsMore() bool {
+	return l.in.Buffered() > 0 || l.hasTLS && l.hearsWithin(-time.Second)
+}
+
+// hearsWithin reports whether data or the end of the connection arrive in time.
+func (l *line) hearsWithin(wait time.Duration) bool {
+	if l.conn.SetReadDeadline(time.Now().Add(wait)) != nil {
+		return true
+	}
+	_, err := l.in.Peek(1)
+	return !errors.Is(err, os.ErrDeadlineExceeded) || l.conn.SetReadDeadline(time.Time{}) != nil
+}
+
+// mayGetTickets reports whether TLS has had no request yet. Session tickets that follow its handshake
+// stay in the socket until something is read.
+func (l *line) mayGetTickets() bool { return l.hasTLS && l.out == nil }
+
+func (l *line) isQuiet() (quiet bool) {
+	_ = l.socket.Control(func(fd uintptr) { quiet = isQuiet(fd) })
+	return quiet
+}
+
+// isStale lets TLS read its tickets, in several tries: a short deadline can pass before the read begins.
+func (l *line) isStale() bool {
+	const firstWait, lastWait = 100 * time.Microsecond, 100 * time.Millisecond
+	for wait := firstWait; !l.isQuiet(); wait *= 10 {
+		if !l.mayGetTickets() || wait > lastWait || l.hearsWithin(wait) {
+			return true
+		}
+	}
+	return l.holdsMore()
+}
+
 func (l *line) closeIfStale() bool {
-	isStale := true
-	_ = l.socket.Control(func(fd uintptr) { isStale = !isQuiet(fd) })
+	isStale := l.isStale()
 	if isStale {
 		l.close()
 	}

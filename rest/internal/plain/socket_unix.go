@@ -9,9 +9,9 @@ import (
 
 const canProbe = true
 
-// isQuiet reports whether a socket is open and has nothing to read. If not, it is of no more use.
+// isQuiet reports whether a socket is open and has nothing to read.
 func isQuiet(fd uintptr) bool {
 	var one [1]byte
-	_, err := syscall.Read(int(fd), one[:])
+	_, _, err := syscall.Recvfrom(int(fd), one[:], syscall.MSG_PEEK)
 	return errors.Is(err, syscall.EAGAIN)
 }
