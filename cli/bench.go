@@ -57,6 +57,9 @@ func (sh *shell) bench(c *cli.Context) error {
 	}
 	return sh.stream(c, func(ctx context.Context, client *rest.Client) error {
 		table := newBenchTable(c, client)
+		if err := table.checkDrop(ctx); err != nil {
+			return err
+		}
 		if err := table.create(ctx); err != nil {
 			return err
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -41,22 +42,49 @@ func newBenchTable(c *cli.Context, client *rest.Client) *benchTable {
 	return t
 }
 
+// checkDrop drops the table before it exists: the right to create one does not include that.
+func (t *benchTable) checkDrop(ctx context.Context) error {
+	ctx, cancel := t.within(ctx)
+	defer cancel()
+	switch err := t.client.DropTable(ctx, t.name); {
+	case errors.Is(err, kv.ErrNoTable):
+		return nil
+	case errors.Is(err, access.ErrForbidden):
+		return fmt.Errorf("no table was created, since dropping it takes the role admin on bench-*: %w", err)
+	default:
+		return err
+	}
+}
+
 // create is not interrupted: a table that came to be without an answer would stay.
 func (t *benchTable) create(ctx context.Context) error {
 	ctx, cancel := t.within(context.WithoutCancel(ctx))
 	defer cancel()
 	info, err := t.client.CreateTable(ctx, t.name, t.options)
 	if err != nil {
-		return fmt.Errorf("create table %s: %w", t.name, err)
+		return t.undo(ctx, fmt.Errorf("create table %s: %w", t.name, err))
 	}
 	t.options = info.Options
 	return nil
 }
 
-func (t *benchTable) drop(ctx context.Context) error {
+// undo drops the table if a create that failed may have made it. It returns that failure, with advice
+// unless the table is known to be gone.
+func (t *benchTable) undo(ctx context.Context, failure error) error {
+	if code := exitCode(failure); code == rest.ExitUsage || code == rest.ExitDenied || t.askToDrop(ctx) == nil {
+		return failure
+	}
+	return fmt.Errorf("%w; if the table appears, remove it with 'kvnode table drop %s'", failure, t.name)
+}
+
+func (t *benchTable) askToDrop(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), benchDropTime)
 	defer cancel()
-	if err := t.client.DropTable(ctx, t.name); err != nil && !errors.Is(err, kv.ErrNoTable) {
+	return t.client.DropTable(ctx, t.name)
+}
+
+func (t *benchTable) drop(ctx context.Context) error {
+	if err := t.askToDrop(ctx); err != nil && !errors.Is(err, kv.ErrNoTable) {
 		return fmt.Errorf("the table is left, remove it with 'kvnode table drop %s': %w", t.name, err)
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -22,7 +23,10 @@ func TestBenchLeavesTheClusterAsItWasOrSaysWhatIsLeft(t *testing.T) {
 	for name, tc := range map[string]struct {
 		args string
 		// instead answers requests of this method in the node's place.
-		method     string
+		method string
+		// spared is how many of them the node answers first; isApplied lets it do the others too, unheard.
+		spared     int32
+		isApplied  bool
 		instead    func(w http.ResponseWriter, r *http.Request, interrupt func())
 		code, left int
 		said       string
@@ -43,7 +47,23 @@ func TestBenchLeavesTheClusterAsItWasOrSaysWhatIsLeft(t *testing.T) {
 			},
 		},
 		"the drop fails": {
-			args: "--time 4ms", method: http.MethodDelete, code: rest.ExitUnavailable, left: 1, said: "(?s)P99.*kvnode table drop bench-[0-9a-f]{16}",
+			args: "--time 4ms", method: http.MethodDelete, spared: 1, code: rest.ExitUnavailable, left: 1, said: "(?s)P99.*kvnode table drop bench-[0-9a-f]{16}",
+			instead: func(http.ResponseWriter, *http.Request, func()) { panic(http.ErrAbortHandler) },
+		},
+		"no right to drop": {
+			args: "--time 4ms", method: http.MethodDelete, code: rest.ExitDenied, said: "no table was created",
+			instead: func(w http.ResponseWriter, _ *http.Request, _ func()) {
+				w.Header().Set("Content-Type", "application/json")
+				w.WriteHeader(http.StatusForbidden)
+				_, _ = io.WriteString(w, `{"code":"forbidden","message":"not allowed"}`)
+			},
+		},
+		"the answer to create is lost": {
+			method: http.MethodPut, isApplied: true, code: rest.ExitUnavailable, said: "create table bench-",
+			instead: func(http.ResponseWriter, *http.Request, func()) { panic(http.ErrAbortHandler) },
+		},
+		"create may be under way": {
+			method: http.MethodPut, code: rest.ExitUnavailable, said: "kvnode table drop bench-[0-9a-f]{16}",
 			instead: func(http.ResponseWriter, *http.Request, func()) { panic(http.ErrAbortHandler) },
 		},
 		"no other node": {args: "--ack one --timeout 2s", code: rest.ExitUnavailable, said: "write the keys"},
@@ -62,8 +82,12 @@ func TestBenchLeavesTheClusterAsItWasOrSaysWhatIsLeft(t *testing.T) {
 			require.NoError(t, err)
 			ctx, interrupt := context.WithCancel(t.Context())
 			defer interrupt()
+			var seen atomic.Int32
 			node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				if r.Method == tc.method {
+				if r.Method == tc.method && seen.Add(1) > tc.spared {
+					if tc.isApplied {
+						server.ServeHTTP(httptest.NewRecorder(), r)
+					}
 					tc.instead(w, r, interrupt)
 					return
 				}
