@@ -62,6 +62,15 @@ func (b *boot) anyAhead() bool {
 	return slices.ContainsFunc(b.members.sorted, func(p *peer) bool { return b.mayGive(p) && p.hello.lag().compare(ours) < 0 })
 }
 
+// hasMissedNothing says whether a member, ready or not, has removed every incarnation that is known here to be over: one hello has told that it has the same records,
+// and is not behind.
+func (c *closing) hasMissedNothing(p *peer) bool {
+	c.space.mu.RLock()
+	isAllRecorded := len(c.space.facts.Told) == 0
+	c.space.mu.RUnlock()
+	return isAllRecorded && c.hasSameCatalogue(p) && p.hello.release() >= releaseThree && p.hello.lag().missed == 0
+}
+
 // namedBy are the incarnations that a member has not removed, as far as its clocks have told.
 func (c *closing) namedBy(member clock.Actor) map[clock.Actor]struct{} {
 	named := map[clock.Actor]struct{}{}

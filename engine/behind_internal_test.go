@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/clock"
 )
 
-// newBehind is a cluster of two. One has missed how an incarnation of its own has ended: the other, which knows, has replaced what that had written, and closed it. It has
-// told that this is over, and nothing else.
-func newBehind(t *testing.T, knows string, r Release) *few {
+// newCutOff is a cluster of two. One is cut off, and has missed how an incarnation of its own has ended: the other, which knows, has replaced what that had written, and
+// closed it.
+func newCutOff(t *testing.T, knows string, r Release) (*few, clock.Actor) {
 	t.Helper()
 	f := newFew(t)
 	f.change = func(cfg *Config) { cfg.Disk, cfg.CloseAfter, cfg.Release = nil, 6*time.Second, r }
@@ -30,11 +32,18 @@ func newBehind(t *testing.T, knows string, r Release) *few {
 	f.run(20 * time.Second)
 	rec, _ := f.core(knows).space.seal(gone)
 	require.True(t, rec.Retired)
+	return f, gone
+}
+
+// newBehind is that cluster when the one that knows has told that the incarnation is over, and nothing else.
+func newBehind(t *testing.T, knows string, r Release) *few {
+	t.Helper()
+	f, gone := newCutOff(t, knows, r)
 	f.keep = nil
 	isTold := false
 	for end := f.now.Add(5 * time.Second); !isTold && f.now.Before(end); {
 		f.run(TickInterval / 2)
-		rec, _ = f.core("behind").space.seal(gone)
+		rec, _ := f.core("behind").space.seal(gone)
 		isTold = rec.Retired
 	}
 	require.True(t, isTold)
@@ -82,4 +91,44 @@ func TestWhoDoesNotSayThatItIsBehindIsAskedInVainAFewTimes(t *testing.T) {
 	require.LessOrEqual(t, f.next-began, byte(2*maxVain))
 	require.Equal(t, "v", f.values("behind", "carts", "k"))
 	require.Equal(t, "v", f.values("a", "carts", "k"))
+}
+
+// goFirst starts an empty node a while the only member that it can reach restarts, and ends that one as soon as a is ready.
+func (f *few) goFirst(member string) {
+	f.t.Helper()
+	f.start("a")
+	f.restart(member)
+	for end := f.now.Add(10 * time.Second); len(f.ready()) == 0 && f.now.Before(end); {
+		f.run(TickInterval / 2)
+	}
+	require.Equal(f.t, []string{"a"}, f.ready())
+	require.False(f.t, f.nodes[member].d.Ready())
+	f.kill(member)
+}
+
+// Else it would close the incarnation anew, as one of which nothing counts, and whoever has its values would make them again.
+func TestFirstToBeReadyIsNotBehindWhenItHasAllOfOneThatIsNot(t *testing.T) {
+	f, _ := newCutOff(t, "knows", LatestRelease)
+	f.goFirst("knows")
+	f.run(3 * time.Second)
+	f.call("a", func(ctx context.Context, e *Engine) error { return e.Forget(ctx, "knows") })
+	f.run(20 * time.Second)
+	f.keep = nil
+	f.run(30 * time.Second)
+	for name := range f.nodes {
+		require.Equal(t, "later", f.values(name, "carts", "k"), "%s", name)
+	}
+}
+
+// Their clocks name the incarnation as little as those of a member that has removed it.
+func TestFirstToBeReadyStaysBehindBesideOneThatHasTheCatalogueAlone(t *testing.T) {
+	f, gone := newCutOff(t, "knows", LatestRelease)
+	f.kill("behind")
+	f.start("half")
+	for end := f.now.Add(5 * time.Second); !f.core("half").space.facts.Seals[gone].Retired && f.now.Before(end); {
+		f.run(TickInterval / 2)
+	}
+	f.kill("knows")
+	f.goFirst("half")
+	require.True(t, f.nodes["a"].d.Lags())
 }

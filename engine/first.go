@@ -55,8 +55,12 @@ func (b *boot) gathered(p *peer) bool {
 		b.repair.forgetTransfers(func(t *transfer) bool { return t.peer == p.actor && b.now.Sub(t.asked) >= askAgain })
 	}
 	b.donor = p.actor
-	if !b.pulledAll() && b.now.Sub(g.answered) < b.cfg.ReadyWait {
+	hasAll := b.pulledAll()
+	if !hasAll && b.now.Sub(g.answered) < b.cfg.ReadyWait {
 		return false
+	}
+	if hasAll && b.closing.hasMissedNothing(p) {
+		b.closing.retirePostponed(p.actor)
 	}
 	if g.done == nil {
 		g.done = map[clock.Actor]struct{}{}
