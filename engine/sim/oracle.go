@@ -83,7 +83,7 @@ func (n *node) bringsBack(s *story, held engine.Held) bool {
 func (n *node) learn(s *story, held engine.Held) {
 	known := n.known[s.ID]
 	for i, e := range s.Events {
-		e.Lost, e.Over = e.Lost || held.Lost(e.Dot), e.Over || held.Over(e.Dot)
+		e.End(held.Lost(e.Dot), held.Over(e.Dot))
 		// The record that said that it is over may have been dropped: who comes later takes what came of it, and never hears of it.
 		isTaken := known.Has(i) || n.disc != nil && !n.isForgotten && !n.mayLag()
 		switch has := held.Has(e.Dot) || e.Over && isTaken; {

@@ -62,6 +62,12 @@ func (s *Story[K]) Add(e Event) *Event {
 	return &e
 }
 
+// End notes that a node takes the write for lost, or for over. One that is lost after it was over is nameless: those who had it have kept nothing to make it again from.
+func (e *Event) End(isLost, isOver bool) {
+	e.Nameless = e.Nameless || e.Over && isLost && !e.Lost
+	e.Lost, e.Over = e.Lost || isLost, e.Over || isOver
+}
+
 // stands reports whether the event is a version until another one succeeds it.
 func (e *Event) stands() bool { return !e.Deleted || e.Visible }
 

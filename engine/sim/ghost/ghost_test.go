@@ -88,3 +88,15 @@ func TestWithoutLeavesTheSetAsItWas(t *testing.T) {
 	require.Equal(t, []int{1, 130}, s.Without(setOf(70, 5)).Events())
 	require.Equal(t, []int{1, 70, 130}, s.Events())
 }
+
+func TestWriteThatIsLostAfterItWasOverIsNameless(t *testing.T) {
+	var lostFirst, overFirst ghost.Event
+	lostFirst.End(true, false)
+	overFirst.End(false, true)
+	for range 2 {
+		lostFirst.End(true, true)
+		overFirst.End(true, true)
+	}
+	require.False(t, lostFirst.Nameless)
+	require.True(t, overFirst.Nameless)
+}
