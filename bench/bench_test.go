@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -104,6 +105,36 @@ func TestAStoreThatCheatsGetsNoFigures(t *testing.T) {
 		got := (&site{options: o, cluster: tc.store}).try(t.Context(), trials[0])
 		require.Contains(t, got.Error, tc.said)
 		require.Empty(t, got.Figures)
+	}
+}
+
+func TestSetFailsOnceAMemberWasMissing(t *testing.T) {
+	ctx, s := t.Context(), &site{trialID: trialID{System: setSystem}}
+	defer s.close()
+	c := &kvnodeCluster{site: s}
+	require.NoError(t, c.grow(ctx))
+	defer func() { require.NoError(t, c.embedded.Close(ctx)) }()
+	addr, route, err := s.ports.reservePair()
+	require.NoError(t, err)
+	other, err := kvnode.Open(ctx, kvnode.Config{Name: "other", HTTP: addr, Route: route, Join: c.routes})
+	require.NoError(t, err)
+	require.NoError(t, c.put(ctx, "k", nil, kv.AckAll))
+	require.NoError(t, s.await(ctx, func() error {
+		_, err := other.Get(ctx, table, "k")
+		return err
+	}))
+	require.NoError(t, other.Close(ctx))
+	require.Eventually(t, func() bool { return errors.Is(c.put(ctx, "k", nil, kv.AckAll), errMemberMissing) }, 10*time.Second, time.Millisecond)
+}
+
+func TestOnlyTheServersOfOneSystemAreHeldToOneCore(t *testing.T) {
+	t.Setenv("GOMAXPROCS", "7")
+	for system, want := range map[string]string{httpSystem: "7", oneCoreSystem: "1"} {
+		s := &site{trialID: trialID{System: system}, dir: t.TempDir()}
+		t.Cleanup(s.close)
+		addr, _, err := s.ports.reservePair()
+		require.NoError(t, err)
+		require.ErrorContains(t, s.serve(t.Context(), addr, "sh", "-c", "echo cores=$GOMAXPROCS"), "cores="+want)
 	}
 }
 

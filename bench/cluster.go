@@ -12,6 +12,7 @@ const (
 	putSystem      = "kvnode-put"
 	togetherSystem = "kvnode-together"
 	httpSystem     = "kvnode-http"
+	oneCoreSystem  = "kvnode-http-1"
 	discSystem     = "kvnode-disc"
 	redisSystem    = "redis"
 	etcdSystem     = "etcd"

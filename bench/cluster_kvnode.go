@@ -2,9 +2,11 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"path/filepath"
+	"sync/atomic"
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/kv"
@@ -12,6 +14,8 @@ import (
 )
 
 const table = "bench"
+
+var errMemberMissing = errors.New("a member was missing, so writes may have waited for fewer nodes: run it again on a quiet machine")
 
 // kvnodeCluster has nodes that are `kvnode start` processes or, as its system says, embedded.
 type kvnodeCluster struct {
@@ -21,6 +25,8 @@ type kvnodeCluster struct {
 	// embedded is member 0 if that is in this process; lean says that it is asked by Value and Set.
 	embedded *kvnode.Node
 	lean     bool
+	// hasLostMember stands in for the count of confirmations, which Set does not return.
+	hasLostMember atomic.Bool
 }
 
 func (c *kvnodeCluster) grow(ctx context.Context) error {
@@ -56,7 +62,7 @@ func (c *kvnodeCluster) start(ctx context.Context, cfg kvnode.Config) (err error
 	}
 	switch system := c.site.System; {
 	case inProcess(system) && c.embedded == nil:
-		c.lean = system != putSystem
+		c.lean, cfg.Events = system != putSystem, c.note
 		c.embedded, err = kvnode.Open(context.WithoutCancel(ctx), cfg)
 		return err
 	case system == togetherSystem:
@@ -66,6 +72,12 @@ func (c *kvnodeCluster) start(ctx context.Context, cfg kvnode.Config) (err error
 		args = append(args, "--data", filepath.Join(c.site.dir, cfg.Name), "--storage", "disc")
 	}
 	return c.site.serve(ctx, cfg.HTTP, c.site.Programs.KVNode, args...)
+}
+
+func (c *kvnodeCluster) note(e kvnode.Event) {
+	if e.Kind == kvnode.EventMemberDown {
+		c.hasLostMember.Store(true)
+	}
 }
 
 // whole succeeds when every node sees all nodes ready: only then does level all wait for all.
@@ -92,7 +104,10 @@ func (c *kvnodeCluster) put(ctx context.Context, key string, value []byte, level
 	var written kv.Written
 	switch {
 	case c.lean:
-		return c.embedded.Set(ctx, table, key, value, kv.WithAck(level))
+		if err = c.embedded.Set(ctx, table, key, value, kv.WithAck(level)); err == nil && c.hasLostMember.Load() {
+			return errMemberMissing
+		}
+		return err
 	case c.embedded != nil:
 		written, err = c.embedded.Put(ctx, table, []kv.KV{{Key: key, Value: value}}, kv.WithAck(level))
 	default:

@@ -25,6 +25,7 @@ const (
 	connected      metric = "connected_s"
 	keyCPU         metric = "cpu_us_per_key"
 	resident       metric = "resident_bytes_per_key"
+	residentFilled metric = "resident_after_filling_bytes_per_key"
 	residentBusy   metric = "resident_with_garbage_bytes_per_key"
 	live           metric = "live_bytes_per_key"
 	coreShare      metric = "percent_of_core"
@@ -53,9 +54,10 @@ func columns() []column {
 		{healed, "s until healed"},
 		{connected, "s until connected"},
 		{keyCPU, "CPU µs a key"},
-		{resident, "resident B a key"},
+		{resident, "resident B a key at rest"},
+		{residentFilled, "resident B a key after filling"},
+		{residentBusy, "resident B a key under requests"},
 		{live, "live B a key"},
-		{residentBusy, "resident with garbage"},
 		{coreShare, "% of a core"},
 		{elapsed, "ms"},
 	}

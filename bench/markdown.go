@@ -9,7 +9,9 @@ import (
 const legend = `etcd and kvnode-disc sync each write to disc before they confirm it, etcd on a majority; all others keep
 data in memory only. CPU time, system calls (all kinds, all threads), context switches and allocations are for one
 operation. *Server* is the sum of the server processes. *Client* is the process that asks, with any node embedded in it:
-one for kvnode-set (Value, Set) and kvnode-put (Get, Put), all three for kvnode-together.
+one for kvnode-set (Value, Set) and kvnode-put (Get, Put), all three for kvnode-together (Value, Set; Get after a split).
+kvnode-http calls Value and Put; so does kvnode-http-1, whose servers have GOMAXPROCS=1. etcd's clients share one gRPC
+connection. Resident memory includes garbage.
 `
 
 // page is Markdown that is being written.

@@ -32,13 +32,13 @@ type process struct {
 	done chan struct{}
 }
 
-func startProcess(ctx context.Context, log, program string, args ...string) (*process, error) {
+func startProcess(cmd *exec.Cmd, log string) (*process, error) {
 	file, err := os.Create(log)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = file.Close() }() // the server has its own descriptor
-	p := &process{cmd: command(ctx, program, args...), log: log, done: make(chan struct{})}
+	p := &process{cmd: cmd, log: log, done: make(chan struct{})}
 	p.cmd.Stdout, p.cmd.Stderr = file, file
 	p.cmd.Env = append(p.cmd.Env, "GODEBUG=gctrace=1,"+os.Getenv("GODEBUG"))
 	if err := p.cmd.Start(); err != nil {

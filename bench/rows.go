@@ -54,22 +54,29 @@ func loneTrials(o options) []trial {
 		load{members: 1, clients: 1, level: kv.AckLocal, oneCore: true}.row(oneCore, "put, local").on("core-put", setSystem, putSystem, mapSystem),
 		load{members: 1, clients: 1, level: kv.AckLocal, oneCore: true, keys: many}.row(oneCore, "put, local, "+counted(many, "key")).on("core-put-large", setSystem, mapSystem),
 		load{members: 1, clients: 1, reads: 100, oneCore: true, keys: many}.row(oneCore, "get, "+counted(many, "key")).on("core-get-large", setSystem, mapSystem),
-		load{members: 1, clients: 50, reads: 100}.row("One server", "get, 50 connections").on("server-get", httpSystem, redisSystem, etcdSystem),
+		load{members: 1, clients: 50, reads: 100}.row("One node over the network", "get, 50 connections").on("server-get", httpSystem, redisSystem, etcdSystem),
 	)
 }
 
 func writeTrials() (trials []trial) {
 	for _, level := range kv.AckLevels() {
-		systems := []string{setSystem, httpSystem, redisSystem}
-		if level == kv.AckAll { // etcd has one level, so it is measured once
-			systems = []string{setSystem, putSystem, togetherSystem, httpSystem, redisSystem, discSystem, etcdSystem}
-		}
 		for _, n := range []int{1, 64, 256} {
 			r := load{members: 3, clients: n, level: level}.row("Writes at three nodes", fmt.Sprintf("%s, %s", level, counted(n, "writer")))
-			trials = append(trials, r.on(fmt.Sprintf("put-%s-%d", level, n), systems...)...)
+			trials = append(trials, r.on(fmt.Sprintf("put-%s-%d", level, n), writeSystems(level, n)...)...)
 		}
 	}
 	return trials
+}
+
+func writeSystems(level kv.AckLevel, writers int) []string {
+	if level != kv.AckAll { // etcd has one level, so it is measured once
+		return []string{setSystem, httpSystem, redisSystem}
+	}
+	systems := []string{setSystem, putSystem, togetherSystem, httpSystem}
+	if writers <= 64 {
+		systems = append(systems, oneCoreSystem)
+	}
+	return append(systems, redisSystem, discSystem, etcdSystem)
 }
 
 func readTrials() []trial {
@@ -119,8 +126,8 @@ func lifeTrials(o options) []trial {
 	return slices.Concat(
 		memory.on("memory", httpSystem, redisSystem), memory.on("memory-etcd", etcdSystem),
 		idle.on("idle", httpSystem, redisSystem), idle.on("idle-etcd", etcdSystem),
-		row{section: arriving, title: "start to first put (kvnode with `--ready-wait 1ms`; the default adds 3 s)", measure: firstPut}.on("start", httpSystem, redisSystem, discSystem, etcdSystem),
-		row{section: arriving, title: "an empty node takes " + some.String(), measure: some.join}.on("join", systems...),
-		row{section: arriving, title: "an empty node takes " + many.String(), measure: many.join}.on("join-large", httpSystem),
+		row{section: arriving, title: "one node, start to first put (kvnode with `--ready-wait 1ms`; the default adds 3 s)", measure: firstPut}.on("start", httpSystem, redisSystem, discSystem, etcdSystem),
+		row{section: arriving, title: "an empty node takes " + some.String() + " from one node", measure: some.join}.on("join", systems...),
+		row{section: arriving, title: "an empty node takes " + many.String() + " from one node", measure: many.join}.on("join-large", httpSystem),
 	)
 }

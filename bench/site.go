@@ -50,7 +50,11 @@ func (s *site) growTo(ctx context.Context, members int) error {
 // serve starts a server that lives as long as the turn, and waits until it listens at addr.
 func (s *site) serve(ctx context.Context, addr, program string, args ...string) error {
 	log := filepath.Join(s.dir, fmt.Sprintf("server-%d.log", len(s.servers)))
-	p, err := startProcess(context.WithoutCancel(ctx), log, program, args...)
+	cmd := command(context.WithoutCancel(ctx), program, args...)
+	if s.System == oneCoreSystem {
+		cmd.Env = append(cmd.Env, "GOMAXPROCS=1")
+	}
+	p, err := startProcess(cmd, log)
 	if err != nil {
 		return err
 	}

@@ -43,13 +43,18 @@ func (n stock) memory(ctx context.Context, s *site) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(n.fill(ctx, s, 1), pause(ctx, 3*s.Duration)); err != nil {
+	if err := n.fill(ctx, s, 1); err != nil {
+		return nil, err
+	}
+	filled, err := s.servers[0].resident()
+	if err := errors.Join(err, pause(ctx, 3*s.Duration)); err != nil {
 		return nil, err
 	}
 	f, err := weigh(ctx, s)
 	if err != nil {
 		return nil, err
 	}
+	f[residentFilled], empty[residentFilled] = filled, empty[resident]
 	for m := range f {
 		f[m] = (f[m]-empty[m])/float64(n) - float64(len(keyOf(0))+usualSize)
 	}

@@ -22,26 +22,27 @@ type target struct {
 func targets() []target {
 	const (
 		absolute, relative = false, true
-		get, put           = "get in process, one core", "put in process, one core, local"
+		get, put           = "one node, `Value` in process, one core", "one node, `Set` in process, one core, local"
 		one, many          = "three nodes, one writer, all, ", "three nodes, 64 writers, all, "
-		memory             = "memory beyond key and value, a million keys"
+		memory             = "one node, memory beyond key and value, a million keys"
 	)
 	return []target{
 		{trialID{"core-get", setSystem}, get, rate, mapSystem, 1_000_000, absolute},
 		{trialID{"core-get", setSystem}, get, allocations, "", 1, absolute},
 		{trialID{"core-put", setSystem}, put, rate, mapSystem, 350_000, absolute},
 		{trialID{"core-put", setSystem}, put, allocations, "", 6, absolute},
-		{trialID{"put-all-1", httpSystem}, one + "over HTTP", p50, redisSystem, 1.5, relative},
-		{trialID{"put-all-1", setSystem}, one + "in process", p50, redisSystem, 1, relative},
-		{trialID{"put-all-64", httpSystem}, many + "over HTTP", rate, etcdSystem, 5, relative},
-		{trialID{"put-all-64", setSystem}, many + "in process", rate, etcdSystem, 15, relative},
-		{trialID{"put-all-64", setSystem}, many + "in process", rate, redisSystem, 1, relative},
-		{trialID{"server-get", httpSystem}, "HTTP get, 50 connections", serverCPU, redisSystem, 25, absolute},
+		{trialID{"put-all-1", httpSystem}, one + "`Put` over HTTP", p50, redisSystem, 1.5, relative},
+		{trialID{"put-all-1", setSystem}, one + "`Set` in process", p50, redisSystem, 1, relative},
+		{trialID{"put-all-64", httpSystem}, many + "`Put` over HTTP", rate, etcdSystem, 5, relative},
+		{trialID{"put-all-64", setSystem}, many + "`Set` in process", rate, etcdSystem, 15, relative},
+		{trialID{"put-all-64", setSystem}, many + "`Set` in process", rate, redisSystem, 1, relative},
+		{trialID{"server-get", httpSystem}, "one node, `Value` over HTTP, 50 connections", serverCPU, redisSystem, 25, absolute},
 		{trialID{"heal-conflicts", togetherSystem}, "100,000 conflicting keys, C handler", healedAndRead, "", 2, absolute},
 		{trialID{"heal-plain", togetherSystem}, "100,000 keys without conflict", healed, "", 1, absolute},
 		{trialID{"memory", httpSystem}, memory, live, redisSystem, 100, absolute},
 		{trialID{"memory", httpSystem}, memory, resident, redisSystem, 150, absolute},
-		{trialID{"idle", httpSystem}, "an idle node with 100,000 keys", coreShare, redisSystem, 0.3, absolute},
+		{trialID{"memory", httpSystem}, memory, residentFilled, redisSystem, 150, absolute},
+		{trialID{"idle", httpSystem}, "each of three idle nodes with 100,000 keys", coreShare, redisSystem, 0.3, absolute},
 	}
 }
 
