@@ -1,13 +1,13 @@
 package rest_test
 
 import (
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httptrace"
 	"sync"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/rest"
@@ -29,10 +29,12 @@ func TestTheTransportKeepsTheConnectionsOf256Writers(t *testing.T) {
 	defer client.Close()
 	kept := make(chan error, writers)
 	ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{PutIdleConn: func(err error) { kept <- err }})
-	for range writers {
-		done.Go(func() { assert.NoError(t, client.ClearTable(ctx, "t")) })
+	errs := make([]error, writers)
+	for i := range writers {
+		done.Go(func() { errs[i] = client.ClearTable(ctx, "t") })
 	}
 	done.Wait()
+	require.NoError(t, errors.Join(errs...))
 	close(kept)
 	require.NotEmpty(t, kept)
 	for err := range kept {
