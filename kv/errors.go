@@ -94,6 +94,19 @@ var (
 	ErrOldRelease = errors.New("this node is of an older release than the cluster")
 )
 
+// Errors of consistent tables, which are unfinished. After any error but ErrOutcomeUnknown a write
+// to them is not applied, and never will be.
+var (
+	ErrOutcomeUnknown = errors.New("outcome unknown: the write may have been applied, or may still be")
+	ErrLocked         = errors.New("locked: another transaction holds what this one needs, try again")
+	ErrTxnTooLarge    = errors.New("transaction too large: it has at most 8 MiB and 10,000 keys; split it")
+	ErrBadTxn         = errors.New("bad transaction")
+	// ErrCompacted ends a watch that would miss changes.
+	ErrCompacted = errors.New("the change log begins later")
+	// ErrUnsupported refuses what this kind of table, or this node, cannot do.
+	ErrUnsupported = errors.New("not supported")
+)
+
 // RefusedKeysError is the error of a batch that some homes have written and others have not, in a
 // table with [HomeOrder]. It is an ErrNotAcknowledged, since something is written, and an Err.
 type RefusedKeysError struct {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/kv"
@@ -64,7 +65,19 @@ type Problem struct {
 
 // Problems returns the error table. Where an error matches two rows, the first counts: that a write is applied comes before why nobody confirmed it.
 func Problems() []Problem {
-	return append(storeProblems(), ownProblems()...)
+	return slices.Concat(consistentProblems(), storeProblems(), ownProblems())
+}
+
+// consistentProblems are the rows of what only consistent tables answer.
+func consistentProblems() []Problem {
+	return []Problem{
+		{kv.ErrOutcomeUnknown, "outcome_unknown", http.StatusGatewayTimeout, ExitUnavailable},
+		{kv.ErrLocked, "locked", http.StatusServiceUnavailable, ExitUnavailable},
+		{kv.ErrTxnTooLarge, "txn_too_large", http.StatusRequestEntityTooLarge, ExitUsage},
+		{kv.ErrBadTxn, "bad_txn", http.StatusBadRequest, ExitUsage},
+		{kv.ErrCompacted, "compacted", http.StatusGone, ExitConflict},
+		{kv.ErrUnsupported, "unsupported", http.StatusBadRequest, ExitUsage},
+	}
 }
 
 // storeProblems are the rows of what a store refuses.

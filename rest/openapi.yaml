@@ -1023,6 +1023,12 @@ components:
           type: string
           description: The name of the error
           enum:
+            - outcome_unknown
+            - locked
+            - txn_too_large
+            - bad_txn
+            - compacted
+            - unsupported
             - bad_table_name
             - bad_option
             - bad_key

@@ -3,14 +3,16 @@ package strong
 import (
 	"errors"
 	"fmt"
+
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Errors of calls, beside those of packages kv and shard. After any but ErrOutcomeUnknown a write
 // is not applied, and never will be.
 var (
 	// ErrOutcomeUnknown comes as an *OutcomeUnknownError.
-	ErrOutcomeUnknown = errors.New("outcome unknown: the write may have been applied, or may still be")
-	ErrLocked         = errors.New("locked: another transaction holds what this one needs, try again")
+	ErrOutcomeUnknown = kv.ErrOutcomeUnknown
+	ErrLocked         = kv.ErrLocked
 	ErrNoReplica      = errors.New("this node has no copy of the consistent tables: ask another one")
 	ErrNotFounded     = errors.New("consistent tables could not be founded")
 	ErrTxOver         = errors.New("the transaction is over: use it only inside its function")

@@ -3,14 +3,16 @@ package shard
 import (
 	"errors"
 	"fmt"
+
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Errors about what was asked.
 var (
-	ErrTooLarge   = errors.New("transaction too large: it has at most 8 MiB and 10,000 keys; split it")
+	ErrTooLarge   = kv.ErrTxnTooLarge
 	ErrBadRequest = errors.New("bad request")
 	// ErrCompacted comes as a *CompactedError.
-	ErrCompacted = errors.New("the change log begins later")
+	ErrCompacted = kv.ErrCompacted
 )
 
 // Errors that stop a replica.

@@ -1,0 +1,51 @@
+package kv
+
+import (
+	"context"
+	"time"
+)
+
+// Consistency is the kind of a table. Unfinished: it may change, like all about consistent tables.
+type Consistency string
+
+// The kinds of table. Unfinished.
+const (
+	// Eventual tables are always writable. TableInfo leaves it out.
+	Eventual Consistency = "eventual"
+	// Strong tables are consistent: a majority agrees on each write, and they have transactions.
+	Strong Consistency = "strong"
+)
+
+// Terms say how a consistent table is asked. Unfinished.
+type Terms struct {
+	// Local lets a read take the asked node's copy as it is, also without a majority.
+	Local bool
+	// AtLeast lets a read wait until the copy has this version.
+	AtLeast uint64
+	// IdempotencyKey names one write. For an hour the same write with the same key is not applied
+	// again, at any node, and gets the first answer. Tables that are always writable ignore it.
+	IdempotencyKey string
+	// Report, unless it is nil, is told what an answer rests on, in the caller's goroutine.
+	Report func(Basis)
+}
+
+// Basis is the state of all consistent tables that was read, or that a write has made. Unfinished.
+type Basis struct {
+	Version uint64
+	// Staleness is how long ago the copy of a local read was last known to be up to date. It is
+	// Forever if it has reached no leader since its node started.
+	Staleness time.Duration
+}
+
+type termsKey struct{}
+
+// WithTerms returns a context whose calls have these terms. Unfinished.
+func WithTerms(ctx context.Context, t Terms) context.Context {
+	return context.WithValue(ctx, termsKey{}, t)
+}
+
+// TermsOf returns what WithTerms has put into a context, or the zero Terms. Unfinished.
+func TermsOf(ctx context.Context) Terms {
+	t, _ := ctx.Value(termsKey{}).(Terms)
+	return t
+}
