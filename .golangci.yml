@@ -239,6 +239,30 @@ linters:
             - {pkg: net$, desc: "a replica of a shard is pure: its host hands in time, randomness and the store"}
             - {pkg: os$, desc: "a replica of a shard is pure: its host hands in time, randomness and the store"}
             - {pkg: sync$, desc: "a replica of a shard is pure: its host hands in time, randomness and the store"}
+        strong-tables:
+          files: ["${config-path}/strong/tables/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/kvnode/kvnode/kv$
+            - github.com/kvnode/kvnode/kv/backend$
+            - github.com/kvnode/kvnode/strong$
+            - github.com/kvnode/kvnode/strong/internal/codec$
+            - github.com/kvnode/kvnode/strong/shard$
+            - github.com/kvnode/kvnode/strong/store$
+        strong-member:
+          files: ["${config-path}/strong/member/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/kvnode/kvnode/disk$
+            - github.com/kvnode/kvnode/kv$
+            - github.com/kvnode/kvnode/strong$
+            - github.com/kvnode/kvnode/strong/internal/codec$
+            - github.com/kvnode/kvnode/strong/shard$
+            - github.com/kvnode/kvnode/strong/store$
+            - github.com/kvnode/kvnode/strong/store/ondisk$
+            - github.com/kvnode/kvnode/strong/tables$
         strong-store:
           files: ["${config-path}/strong/store/*.go", "!$test"]
           list-mode: strict

@@ -102,6 +102,8 @@ func (c *Core) Close() []Reply {
 // Status is where a node stands.
 type Status struct {
 	Address shard.Address
+	// Origin is that of the groups to which the node belongs, or has promised to; else 0.
+	Origin uint64
 	// Starts says for each disc that the node knows, its own too, how often it was started.
 	Starts map[uint64]uint64
 	Shards map[shard.ID]shard.Status
@@ -111,7 +113,7 @@ type Status struct {
 
 // Status returns where the node stands.
 func (c *Core) Status() Status {
-	s := Status{Address: c.host.Address, Starts: c.discs.counts(), Shards: map[shard.ID]shard.Status{}, Err: c.err}
+	s := Status{Address: c.host.Address, Origin: c.birth.origin, Starts: c.discs.counts(), Shards: map[shard.ID]shard.Status{}, Err: c.err}
 	for _, g := range c.groups {
 		if g.replica != nil {
 			s.Shards[g.id] = g.replica.Status()

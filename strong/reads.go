@@ -68,15 +68,16 @@ func (rs *reads) serve(r *shard.Replica, s *shard.Status, now time.Duration) {
 		if !q.Local {
 			rs.isConfirmed, rs.fresh = true, max(rs.fresh, q.came)
 		}
-		return q.id == 0 || rs.show(q, r.View(), now)
+		return q.id == 0 || rs.show(q, r, now)
 	})
 }
 
-func (rs *reads) show(q *read, view *shard.View, now time.Duration) bool {
+func (rs *reads) show(q *read, r *shard.Replica, now time.Duration) bool {
+	view := r.View()
 	if view == nil {
 		return false
 	}
-	reply := Reply{View: view, Staleness: NeverConfirmed}
+	reply := Reply{View: view, Staleness: NeverConfirmed, Time: r.Time()}
 	if rs.isConfirmed {
 		reply.Staleness = now - rs.fresh
 	}

@@ -73,6 +73,8 @@ type Reply struct {
 	// View is the caller's to close. It has all that was answered up to Staleness ago.
 	View      *shard.View
 	Staleness time.Duration
+	// Time comes with a view: about what the shard's is now.
+	Time shard.Time
 }
 
 // Effects are what a step wants done. The slices are valid until the next step.

@@ -66,6 +66,9 @@ func (tx *Tx) Write(w shard.Write) error {
 	if err := cmp.Or(tx.err, w.Validate()); err != nil {
 		return err
 	}
+	if own, ok := tx.writes.Get(string(w.Key)); ok && w.TTL == shard.SameEnd {
+		w.TTL = own.ttl
+	}
 	d := draft{shard.Entry{Key: w.Key, Value: bytes.Clone(w.Value)}, w.TTL}
 	if w.Delete {
 		d.Fate = shard.Deleted

@@ -20,6 +20,10 @@ func (s *state) write(writes []Write) {
 		switch {
 		case w.Delete:
 			e.Value, e.Fate = nil, Deleted
+		case w.TTL == SameEnd:
+			old, err := s.contents(s.disc).Get(w.Key)
+			s.disc.Fail(err)
+			e.Ends = old.Ends
 		case w.TTL > 0:
 			e.Ends = s.time.add(w.TTL)
 		}

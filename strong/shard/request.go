@@ -11,8 +11,9 @@ import (
 
 // The limits of a request.
 const (
-	// MaxKeys bounds the keys that are read, those that are written, and ranges and locks, each.
-	MaxKeys = 10_000
+	// MaxKeys bounds the keys that are read, those that are written, and ranges and locks, each: the
+	// largest batch, with room for the records of its tables.
+	MaxKeys = kv.MaxBatch + 64
 	// MaxBytes bounds keys and values together: the largest value, with room for its key and conditions.
 	MaxBytes = maxValueBytes + 16<<10
 
@@ -87,6 +88,9 @@ type Write struct {
 	TTL time.Duration
 }
 
+// SameEnd as the TTL of a write lets the key end when it would have. Its number is in logs.
+const SameEnd = maxLife + 1
+
 // Verdict says what came of a request. Only with Done is anything written.
 type Verdict uint8
 
@@ -139,7 +143,7 @@ func (w *Write) Validate() error {
 		return kv.ErrBadKey
 	case len(w.Value) > maxValueBytes:
 		return kv.ErrValueTooLarge
-	case w.TTL < 0 || w.TTL > maxLife:
+	case w.TTL < 0 || w.TTL > SameEnd:
 		return kv.ErrBadTTL
 	}
 	return nil

@@ -39,6 +39,10 @@ func (r *Replica) Status() Status {
 	}
 }
 
+// Time estimates the time of an entry that would be made now. It is behind the clocks by as long as
+// the whole group has been down.
+func (r *Replica) Time() Time { return r.pace.next([]Time{r.host.Now.Wall}, r.host.Now.Mono) }
+
 // Err returns why the replica has stopped, or nil.
 func (r *Replica) Err() error { return r.err }
 

@@ -1,0 +1,48 @@
+package tables
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
+)
+
+// DeleteMatching deletes the keys that a pattern selects, 5,000 in a transaction; see [kv.Scanner].
+func (s *Store) DeleteMatching(ctx context.Context, table string, p kv.Pattern, opts ...kv.WriteOption) (n int, err error) {
+	if p.Key == "" && p.JSONKey == "" || p.Value != "" {
+		return 0, fmt.Errorf("%w: select by keys alone; '*' deletes all", kv.ErrBadPattern)
+	}
+	o := kv.GatherOptions(opts...)
+	if err := cmp.Or(checkAck(o.Ack), checkCondition(o, nil), refuseKey(ctx, "a delete of many batches")); err != nil {
+		return 0, err
+	}
+	for q := (kv.Query{Pattern: p, KeysOnly: true, Limit: batchKeys}); ; {
+		keys, err := s.deleteBatch(ctx, table, q)
+		if err != nil && n > 0 { // its cause would say that nothing was written
+			return n, fmt.Errorf("%w: %d keys are deleted, ask again for the rest (%s)", kv.ErrOutcomeUnknown, n, err.Error())
+		}
+		if n += len(keys); len(keys) < batchKeys {
+			return n, err
+		}
+		q.From = keys[len(keys)-1] + "\x00"
+	}
+}
+
+func (s *Store) deleteBatch(ctx context.Context, table string, q kv.Query) (keys []string, err error) {
+	err = s.Transact(ctx, strong.TxOptions{}, func(tx *Tx) error {
+		keys = nil
+		for e, err := range tx.Scan(table, q) {
+			if err := cmp.Or(err, tx.Delete(table, e.Key)); err != nil {
+				return err
+			}
+			keys = append(keys, e.Key)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return keys, nil
+}

@@ -1,0 +1,70 @@
+package tables
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+var validName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,127}$`)
+
+// Check refuses a name or options that no consistent table can have.
+func Check(name string, o kv.TableOptions) error {
+	if !validName.MatchString(name) {
+		return kv.ErrBadTableName
+	}
+	const noConflicts = "a consistent table has no conflicts: leave it out"
+	for _, rule := range []struct {
+		isBroken    bool
+		option, why string
+	}{
+		{!slices.Contains([]kv.TableType{"", kv.Set, kv.OrderedSet}, o.Type), "type", "use set or ordered_set"},
+		{!slices.Contains([]kv.Storage{"", kv.InMemory, kv.OnDisc}, o.Storage), "storage", "use memory or disc"},
+		{o.Unresolved != "", "unresolved", noConflicts},
+		{o.Deletes != "", "deletes", noConflicts},
+		{o.Handler != "", "handler", noConflicts},
+		{o.Order != "", "order", "a majority orders the writes of a consistent table: leave it out"},
+		{o.Local, "local", "a consistent table is replicated: leave it out"},
+		{o.Sync != "" && o.Sync != kv.SyncAlways, "sync", "a consistent table is always synced: leave it out"},
+	} {
+		if rule.isBroken {
+			return fmt.Errorf("%w: %s: %s", kv.ErrBadOption, rule.option, rule.why)
+		}
+	}
+	if _, err := o.TTL.Duration(); err != nil {
+		return fmt.Errorf("%w: %w", kv.ErrBadOption, err)
+	}
+	return checkAck(o.Ack)
+}
+
+func checkAck(level kv.AckLevel) error {
+	if !slices.Contains([]kv.AckLevel{"", kv.AckLocal, kv.AckOne, kv.AckQuorum}, level) {
+		return fmt.Errorf("%w: ack %.40q: a consistent table waits for a majority, and cannot wait for more yet: leave it out", kv.ErrBadOption, level)
+	}
+	return nil
+}
+
+// recorded returns checked options as a record has them. Those that are not given come from others.
+func recorded(o, others kv.TableOptions) kv.TableOptions {
+	out := kv.TableOptions{Type: cmp.Or(o.Type, others.Type, kv.OrderedSet), Storage: cmp.Or(o.Storage, others.Storage, kv.OnDisc)}
+	if ttl, _ := cmp.Or(o.TTL, others.TTL).Duration(); ttl != kv.Forever {
+		out.TTL = kv.TTLOf(ttl)
+	}
+	return out
+}
+
+// agree says in what a table differs from the one that was asked for.
+func agree(there, asked kv.TableOptions) error {
+	switch asked = recorded(asked, there); {
+	case there.Type != asked.Type:
+		return fmt.Errorf("%w: it has type=%s", kv.ErrTableExists, there.Type)
+	case there.Storage != asked.Storage:
+		return fmt.Errorf("%w: it has storage=%s", kv.ErrTableExists, there.Storage)
+	case there.TTL != asked.TTL:
+		return fmt.Errorf("%w: it has ttl=%s", kv.ErrTableExists, cmp.Or(there.TTL, kv.NoTTL))
+	}
+	return nil
+}

@@ -1,0 +1,134 @@
+package tables
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
+	"github.com/kvnode/kvnode/strong/shard"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+var _ kv.Scanner = (*Store)(nil)
+
+var errLargeAnswer = fmt.Errorf("%w (its answer, with the values that it reads or replaces, has at most 64 MiB)", kv.ErrTxnTooLarge)
+
+// Get reads one key. Its context is its version.
+func (s *Store) Get(ctx context.Context, table, key string) (kv.Entry, error) {
+	entries, err := s.GetMany(ctx, table, []string{key})
+	if err != nil {
+		return kv.Entry{}, err
+	}
+	return found(entries[0])
+}
+
+func found(e kv.Entry) (kv.Entry, error) {
+	if !e.Exists() {
+		return e, kv.ErrNotFound
+	}
+	return e, nil
+}
+
+// GetMany reads keys at one version.
+func (s *Store) GetMany(ctx context.Context, table string, keys []string) ([]kv.Entry, error) {
+	var out outcome
+	err := s.read(ctx, table, func(view *shard.View, t record) error {
+		for _, name := range keys {
+			k, err := t.key(name)
+			if err != nil {
+				return err
+			}
+			e, err := view.Get(k)
+			if err := cmp.Or(err, out.add(t.row(e, e.Version != 0))); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return s.entries(out.rows), nil
+}
+
+func (s *Store) entries(rows []row) []kv.Entry {
+	entries := make([]kv.Entry, len(rows))
+	for i, r := range rows {
+		entries[i] = s.entry(r)
+	}
+	return entries
+}
+
+// Scan yields what a query selects at one version, always in the order of the keys.
+func (s *Store) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[kv.Entry, error] {
+	return func(yield func(kv.Entry, error) bool) {
+		sc := scan{store: s, yield: yield}
+		sc.end(s.read(ctx, table, func(view *shard.View, t record) error {
+			span, order, err := sc.begin(t, q)
+			if err != nil {
+				return err
+			}
+			return cmp.Or(view.Scan(span, order, func(e shard.Entry) bool { return ctx.Err() == nil && sc.visit(e) }), ctx.Err())
+		}))
+	}
+}
+
+// Count says how many entries Scan would yield.
+func (s *Store) Count(ctx context.Context, table string, q kv.Query) (n int, err error) {
+	if q.After != "" {
+		return 0, backend.ErrCountOfPage
+	}
+	q.KeysOnly = true
+	for _, err := range s.Scan(ctx, table, q) {
+		if err != nil {
+			return 0, err
+		}
+		n++
+	}
+	return n, nil
+}
+
+// scan yields those of the entries that it is shown which a query selects.
+type scan struct {
+	backend.Selection
+	store            *Store
+	table            record
+	yield            func(kv.Entry, error) bool
+	keysOnly, isOver bool
+}
+
+// begin returns what the scan is to be shown.
+func (sc *scan) begin(t record, q kv.Query) (span shard.Span, order store.Order, err error) {
+	sc.table, sc.keysOnly = t, q.KeysOnly
+	sc.Selection, err = backend.Select(t.name, q)
+	return spanOf(t.number, sc.Range.After(sc.Last, sc.Order)), store.Order(q.Reverse), err
+}
+
+func spanOf(t shard.Table, r backend.Range) shard.Span {
+	if r.To == "" {
+		return shard.Span{From: t.Key(r.From), To: t.Span().To}
+	}
+	return shard.Span{From: t.Key(r.From), To: t.Key(max(r.From, r.To))}
+}
+
+func (sc *scan) visit(e shard.Entry) bool {
+	if !sc.MatchKey(e.Key.Name()) || !sc.MatchValue(e.Value) {
+		return true
+	}
+	entry := kv.Entry{Key: e.Key.Name()}
+	if !sc.keysOnly {
+		entry = sc.store.entry(sc.table.row(e, true))
+	}
+	sc.Limit--
+	sc.isOver = !sc.yield(entry, nil) || sc.Limit == 0
+	return !sc.isOver
+}
+
+func (sc *scan) end(err error) {
+	if err != nil && !sc.isOver {
+		sc.yield(kv.Entry{}, err)
+	}
+}

@@ -1,0 +1,95 @@
+package tables
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong/internal/codec"
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+// receiptLife is how long an idempotency key is remembered.
+const receiptLife = time.Hour
+
+// request is a verb and its arguments, which tell two writes with one idempotency key apart. Keys
+// are in it as bytes: JSON would change a string that is not UTF-8.
+type request []any
+
+func (r request) digest() (string, error) {
+	hash := sha256.New()
+	if err := json.NewEncoder(hash).Encode(r); err != nil {
+		return "", fmt.Errorf("%w: %w", kv.ErrBadTxn, err)
+	}
+	return string(hash.Sum(nil)), nil
+}
+
+// receipt is the answer to a write with an idempotency key. It is written in the same transaction,
+// which has read that there was none: of all tries one commits.
+type receipt struct {
+	outcome
+	digest  string
+	refusal error
+}
+
+// refusals are the errors that depend on what is stored. They get a receipt too, or an earlier try
+// that is still under way could commit after a later one was refused. Their places are on disc.
+func refusals() []error { return []error{nil, kv.ErrConflict, kv.ErrNotFound, kv.ErrNotNumber} }
+
+func placeOf(refusal error) int {
+	return slices.IndexFunc(refusals(), func(known error) bool { return errors.Is(refusal, known) })
+}
+
+func (r *receipt) code(c *codec.Coder) {
+	c.Format(format)
+	codec.Bytes(c, &r.digest)
+	codec.Number(c, &r.effect)
+	codec.List(c, &r.rows, (*row).code)
+	place := uint8(placeOf(r.refusal))
+	codec.Number(c, &place)
+	isKnown := int(place) < len(refusals())
+	if c.Require(isKnown); isKnown && c.Reads() {
+		r.refusal = refusals()[place]
+	}
+}
+
+// once fills the receipt by doing the work, or from what was kept under the key if there is one.
+func (r *receipt) once(tx *Tx, key string, asked request, do work) error {
+	if key == "" {
+		return do(tx, &r.outcome)
+	}
+	digest, err := asked.digest()
+	if err != nil {
+		return err
+	}
+	hash := sha256.Sum256([]byte(key))
+	place := receipts.Key(string(hash[:]))
+	switch r.version, err = load(tx.raw, place, r.code); {
+	case err != nil || r.digest == digest:
+		return err
+	case r.version != 0:
+		return fmt.Errorf("%w: its idempotency key was used for another request: give each write a key of its own", kv.ErrBadTxn)
+	}
+	r.digest, r.refusal = digest, tx.Nest(func(tx *Tx) error { return do(tx, &r.outcome) })
+	if placeOf(r.refusal) < 0 {
+		return r.refusal
+	}
+	err = tx.raw.Write(shard.Write{Key: place, Value: codec.Encode(r.code), TTL: receiptLife})
+	if errors.Is(err, kv.ErrValueTooLarge) {
+		return fmt.Errorf("%w (with an idempotency key the values that it reads or replaces count too)", kv.ErrTxnTooLarge)
+	}
+	return err
+}
+
+// refuseKey is for verbs that are several transactions.
+func refuseKey(ctx context.Context, verb string) error {
+	if kv.TermsOf(ctx).IdempotencyKey != "" {
+		return fmt.Errorf("%w: %s takes no idempotency key: leave it out", kv.ErrUnsupported, verb)
+	}
+	return nil
+}

@@ -1,0 +1,79 @@
+package tables
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong/internal/codec"
+	"github.com/kvnode/kvnode/strong/shard"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+// record is the last creation or drop of a name. The zero value stands for a name that was never used.
+type record struct {
+	name string
+	// number is greater than that of all earlier records. A live table's keys are filed under it.
+	number  shard.Table
+	isLive  bool
+	options kv.TableOptions
+}
+
+func (r *record) code(c *codec.Coder) {
+	c.Format(format)
+	codec.Bytes(c, &r.name)
+	codec.Number(c, &r.number)
+	c.Bool(&r.isLive)
+	codec.Bytes(c, &r.options.Type)
+	codec.Bytes(c, &r.options.Storage)
+	codec.Bytes(c, &r.options.TTL)
+}
+
+func (r *record) key(name string) (shard.Key, error) {
+	if name == "" || len(name) > kv.MaxKeyBytes {
+		return "", fmt.Errorf("%w, this one has %d", kv.ErrBadKey, len(name))
+	}
+	return r.number.Key(name), nil
+}
+
+// getter is a view or a transaction.
+type getter interface {
+	Get(k shard.Key) (shard.Entry, error)
+}
+
+// load reads one of this package's own rows. It leaves the fields as they are if that is absent.
+func load(from getter, k shard.Key, fields func(*codec.Coder)) (shard.Version, error) {
+	e, err := from.Get(k)
+	switch {
+	case err != nil && !errors.Is(err, kv.ErrNotFound):
+		return 0, err
+	case len(e.Value) == 0:
+		return 0, nil
+	}
+	return e.Version, decode(e, fields)
+}
+
+func decode(e shard.Entry, fields func(*codec.Coder)) error {
+	if err := codec.Decode(e.Value, fields); err != nil {
+		return fmt.Errorf("row %v: %w", e.Key, err)
+	}
+	return nil
+}
+
+func liveRecord(from getter, name string) (r record, err error) {
+	if _, err = load(from, published.Key(name), r.code); err == nil && !r.isLive {
+		err = kv.ErrNoTable
+	}
+	return r, err
+}
+
+func recordsIn(view *shard.View, t shard.Table) (all []record, unreadable error) {
+	err := view.Scan(t.Span(), store.Ascending, func(e shard.Entry) bool {
+		var r record
+		unreadable = decode(e, r.code)
+		all = append(all, r)
+		return unreadable == nil
+	})
+	return all, cmp.Or(err, unreadable)
+}

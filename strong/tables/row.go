@@ -1,0 +1,55 @@
+package tables
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong/internal/codec"
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+// absent is the context of a key that is not there.
+const absent = "0"
+
+// row is a key as it was read. One that exists with version 0 is the transaction's own write.
+type row struct {
+	shard.Entry
+	exists, isPersistent bool
+}
+
+func (r *row) code(c *codec.Coder) {
+	codec.Bytes(c, &r.Key)
+	codec.Bytes(c, &r.Value)
+	codec.Number(c, &r.Version)
+	codec.Number(c, &r.Ends)
+	c.Bool(&r.exists)
+	c.Bool(&r.isPersistent)
+}
+
+func (r *record) row(e shard.Entry, exists bool) row {
+	return row{e, exists, e.Version != 0 && e.Ends == 0 && r.options.TTL != ""}
+}
+
+func (r *row) number() (int64, error) { return kv.Entry{Key: r.Key.Name(), Value: r.Value}.Number() }
+
+func (s *Store) entry(r row) kv.Entry {
+	if !r.exists {
+		return kv.Entry{Key: r.Key.Name(), Deleted: true, Context: absent}
+	}
+	e := kv.Entry{Key: r.Key.Name(), Value: r.Value, State: kv.Single, Persistent: r.isPersistent}
+	if e.Value == nil {
+		e.Value = []byte{}
+	}
+	if r.Version != 0 {
+		e.Context = contextOf(r.Version)
+	}
+	if r.Ends != 0 {
+		e.TTL = max(s.clock.until(r.Ends), kv.MinTTL).Round(time.Millisecond)
+		e.Expires = time.Now().Add(e.TTL).UTC().Round(time.Millisecond)
+	}
+	e.Siblings = []kv.Version{{Value: e.Value, Dot: e.Context, Expires: e.Expires}}
+	return e
+}
+
+func contextOf(v shard.Version) string { return strconv.FormatUint(uint64(v), 10) }

@@ -1,0 +1,101 @@
+// Package tables gives the shards of package strong the verbs of package kv: tables with names and
+// options, entries, conditions, watches and transactions. It is unfinished, and its names and formats
+// may still change.
+//
+// The meta group decides which tables there are. A decision takes effect when its record is copied
+// to the shard of the data, where every transaction reads it like a key. So no verb asks two groups,
+// and nothing is written to a table after its drop.
+package tables
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+// format is the version of rows and tokens.
+const format = 1
+
+// The tables that have no name. Their numbers are on disc.
+const (
+	decided   shard.Table = iota // in the meta group, by name: record
+	published                    // by name: record
+	litter                       // by number: the record of a dropped table that may still have keys
+	receipts                     // by the hash of an idempotency key: receipt
+
+	lastReserved shard.Table = 15
+)
+
+// Store is the consistent tables as one node serves them. Its verbs heed [kv.Terms]. It is safe for
+// concurrent use if the node is.
+type Store struct {
+	meta, data strong.Client
+	clock      clock
+}
+
+// New returns the tables of a node.
+func New(node strong.Caller) *Store {
+	s := &Store{meta: strong.Client{Node: node, Shard: strong.Meta}, clock: clock{Caller: node}}
+	s.data = strong.Client{Node: &s.clock, Shard: strong.Data}
+	return s
+}
+
+// view returns the data as the terms ask for them, to be closed.
+func (s *Store) view(ctx context.Context) (*shard.View, error) {
+	terms := kv.TermsOf(ctx)
+	view, staleness, err := s.data.View(ctx, strong.Read{Local: terms.Local, AtLeast: shard.Version(terms.AtLeast)})
+	switch {
+	case err != nil && terms.AtLeast > 0:
+		return nil, fmt.Errorf("version %d has not reached this node: %w", terms.AtLeast, err)
+	case err != nil:
+		return nil, err
+	case !terms.Local:
+		staleness = 0
+	}
+	report(ctx, view.Version(), staleness)
+	return view, nil
+}
+
+// read calls a function with a table at one version.
+func (s *Store) read(ctx context.Context, table string, do func(*shard.View, record) error) error {
+	view, err := s.view(ctx)
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	t, err := liveRecord(view, table)
+	if err != nil {
+		return err
+	}
+	return do(view, t)
+}
+
+func report(ctx context.Context, v shard.Version, staleness time.Duration) {
+	if tell := kv.TermsOf(ctx).Report; tell != nil {
+		tell(kv.Basis{Version: uint64(v), Staleness: staleness})
+	}
+}
+
+// clock learns the shard's time from the replies that pass through it.
+type clock struct {
+	strong.Caller
+	// began is the shard's time when the node started.
+	began atomic.Int64
+}
+
+func (c *clock) Call(ctx context.Context, call strong.Call) strong.Reply {
+	reply := c.Caller.Call(ctx, call)
+	if reply.View != nil {
+		c.began.Store(int64(reply.Time) - int64(c.Now()))
+	}
+	return reply
+}
+
+func (c *clock) until(t shard.Time) time.Duration {
+	return time.Duration(int64(t)-c.began.Load()) - c.Now()
+}

@@ -1,0 +1,221 @@
+package tables
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"iter"
+	"strconv"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+// Tx is one run of a transaction's function. It shows all consistent tables at one version, with its
+// own writes on top; those show neither a context nor an end. It is not safe for concurrent use.
+// Unfinished.
+type Tx struct {
+	store  *Store
+	raw    *strong.Tx
+	tables map[string]record
+	// missing is the last table that was not there.
+	missing string
+}
+
+// Get returns the entry of a key, or kv.ErrNotFound.
+func (tx *Tx) Get(table, key string) (kv.Entry, error) {
+	r, err := tx.get(table, key)
+	if err != nil {
+		return kv.Entry{}, err
+	}
+	return found(tx.store.entry(r))
+}
+
+// Put gives a key a copy of a value, with the table's time to live.
+func (tx *Tx) Put(table, key string, value []byte) error { return tx.put(table, key, value, nil) }
+
+// PutFor is Put with a time to live, which may be kv.Forever.
+func (tx *Tx) PutFor(table, key string, value []byte, ttl time.Duration) error {
+	return tx.put(table, key, value, &ttl)
+}
+
+// Delete removes a key, if it is there.
+func (tx *Tx) Delete(table, key string) error {
+	_, k, err := tx.locate(table, key)
+	if err != nil {
+		return err
+	}
+	return tx.raw.Delete(k)
+}
+
+// Incr adds to the number at a key, of which an absent one has 0, and returns the sum.
+func (tx *Tx) Incr(table, key string, by int64) (int64, error) { return tx.incr(table, key, by, nil) }
+
+// Scan yields what a query selects when the loop begins, in the order of the keys. The transaction
+// depends on as much of the query's range as the loop gets to, absent keys included.
+func (tx *Tx) Scan(table string, q kv.Query) iter.Seq2[kv.Entry, error] {
+	return func(yield func(kv.Entry, error) bool) {
+		sc := scan{store: tx.store, yield: yield}
+		sc.end(tx.scan(&sc, table, q))
+	}
+}
+
+// Match is Scan for a pattern.
+func (tx *Tx) Match(table string, p kv.Pattern) iter.Seq2[kv.Entry, error] {
+	return tx.Scan(table, kv.Query{Pattern: p})
+}
+
+// First returns the first entry of a table. Like Last, Next and Prev it returns kv.ErrNotFound if there is none.
+func (tx *Tx) First(table string) (kv.Entry, error) { return tx.nearest(table, kv.Query{}) }
+
+// Last returns the last entry of a table.
+func (tx *Tx) Last(table string) (kv.Entry, error) { return tx.nearest(table, kv.Query{Reverse: true}) }
+
+// Next returns the entry after a key, which need not be there.
+func (tx *Tx) Next(table, key string) (kv.Entry, error) {
+	return tx.nearest(table, kv.Query{From: key + "\x00"})
+}
+
+// Prev returns the entry before a key, which need not be there.
+func (tx *Tx) Prev(table, key string) (kv.Entry, error) {
+	return tx.nearest(table, kv.Query{To: cmp.Or(key, "\x00"), Reverse: true})
+}
+
+// Nest runs a function as a part of the transaction. If it returns an error or panics its writes are
+// dropped; its reads and locks stay.
+func (tx *Tx) Nest(do func(*Tx) error) error {
+	return tx.raw.Nest(func(*strong.Tx) error { return do(tx) })
+}
+
+// Lock keeps others from writing and locking a key until the transaction ends. An older transaction
+// may take it away; then this one runs again. No lock is needed for a correct result.
+func (tx *Tx) Lock(table, key string) error { return tx.lockKey(tx.raw.Lock, table, key) }
+
+// RLock is like Lock, but lets others RLock.
+func (tx *Tx) RLock(table, key string) error { return tx.lockKey(tx.raw.RLock, table, key) }
+
+// LockTable is Lock for all keys of a table.
+func (tx *Tx) LockTable(table string) error { return tx.lockTable(tx.raw.Lock, table) }
+
+// RLockTable is RLock for all keys of a table.
+func (tx *Tx) RLockTable(table string) error { return tx.lockTable(tx.raw.RLock, table) }
+
+func (tx *Tx) lockKey(lock func(...shard.Span) error, table, key string) error {
+	_, k, err := tx.locate(table, key)
+	if err != nil {
+		return err
+	}
+	return lock(k.Span())
+}
+
+func (tx *Tx) lockTable(lock func(...shard.Span) error, table string) error {
+	t, err := tx.table(table)
+	if err != nil {
+		return err
+	}
+	return lock(t.number.Span())
+}
+
+func (tx *Tx) table(name string) (record, error) {
+	if t, ok := tx.tables[name]; ok {
+		return t, nil
+	}
+	t, err := liveRecord(tx.raw, name)
+	if err == nil {
+		tx.tables[name] = t
+	} else if errors.Is(err, kv.ErrNoTable) {
+		tx.missing = name
+	}
+	return t, err
+}
+
+func (tx *Tx) locate(table, key string) (t record, k shard.Key, err error) {
+	if t, err = tx.table(table); err == nil {
+		k, err = t.key(key)
+	}
+	return t, k, err
+}
+
+func (tx *Tx) get(table, key string) (row, error) {
+	t, k, err := tx.locate(table, key)
+	if err != nil {
+		return row{}, err
+	}
+	e, err := tx.raw.Get(k)
+	if errors.Is(err, kv.ErrNotFound) {
+		return t.row(shard.Entry{Key: k}, false), nil
+	}
+	return t.row(e, true), err
+}
+
+// put takes the table's time to live for nil.
+func (tx *Tx) put(table, key string, value []byte, ttl *time.Duration) error {
+	t, k, err := tx.locate(table, key)
+	if err := cmp.Or(err, checkTTL(ttl)); err != nil {
+		return err
+	}
+	usual, _ := t.options.TTL.Duration() // it was checked at the creation
+	w := shard.Write{Key: k, Value: value, TTL: *cmp.Or(ttl, &usual)}
+	if w.TTL == kv.Forever {
+		w.TTL = 0
+	}
+	return tx.raw.Write(w)
+}
+
+func checkTTL(ttl *time.Duration) error {
+	if ttl != nil && *ttl != kv.Forever && (*ttl < kv.MinTTL || *ttl > kv.MaxTTL) {
+		return fmt.Errorf("%w, not %v", kv.ErrBadTTL, *ttl)
+	}
+	return nil
+}
+
+// replace is put, but for nil a key that is there ends when it would have.
+func (tx *Tx) replace(table string, old row, value []byte, ttl *time.Duration) error {
+	if old.exists && ttl == nil {
+		return tx.raw.Write(shard.Write{Key: old.Key, Value: value, TTL: shard.SameEnd})
+	}
+	return tx.put(table, old.Key.Name(), value, ttl)
+}
+
+func (tx *Tx) incr(table, key string, by int64, ttl *time.Duration) (int64, error) {
+	old, err := tx.get(table, key)
+	if err != nil {
+		return 0, err
+	}
+	n, err := old.number()
+	switch {
+	case err != nil || by == 0:
+		return n, err
+	case (n+by > n) != (by > 0):
+		return 0, fmt.Errorf("key %.64q: %w: the sum does not fit into 64 bits", key, kv.ErrNotNumber)
+	case old.Ends != 0:
+		ttl = nil
+	}
+	return n + by, tx.replace(table, old, strconv.AppendInt(nil, n+by, 10), ttl)
+}
+
+func (tx *Tx) scan(sc *scan, table string, q kv.Query) error {
+	t, err := tx.table(table)
+	if err != nil {
+		return err
+	}
+	span, order, err := sc.begin(t, q)
+	if err != nil {
+		return err
+	}
+	for e, err := range tx.raw.Scan(span, order) {
+		if err != nil || !sc.visit(e) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (tx *Tx) nearest(table string, q kv.Query) (kv.Entry, error) {
+	for e, err := range tx.Scan(table, q) {
+		return e, err
+	}
+	return kv.Entry{}, kv.ErrNotFound
+}

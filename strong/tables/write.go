@@ -1,0 +1,162 @@
+package tables
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
+)
+
+var errTakesNoCondition = fmt.Errorf("%w (contexts and conditions are for a put or delete of one key)", kv.ErrBadContext)
+
+// Put writes values in one transaction. A context is a condition.
+func (s *Store) Put(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
+	keys := make([]string, len(kvs))
+	for i, item := range kvs {
+		if keys[i] = item.Key; len(item.Siblings) > 0 {
+			return kv.Written{}, fmt.Errorf("%w: key %.64q: a consistent table has one value for each key", kv.ErrBadSiblings, item.Key)
+		}
+	}
+	return s.write(ctx, table, keys, o, request{"put", kvs}, func(tx *Tx, _ *outcome) (err error) {
+		for i := 0; err == nil && i < len(kvs); i++ {
+			err = tx.putKV(table, kvs[i], o.TTL)
+		}
+		return err
+	})
+}
+
+func (tx *Tx) putKV(table string, item kv.KV, ttl *time.Duration) error {
+	switch {
+	case !item.Expires.IsZero():
+		if ttl = new(min(time.Until(item.Expires), kv.MaxTTL+1)); *ttl < kv.MinTTL {
+			return tx.Delete(table, item.Key)
+		}
+	case item.Persistent:
+		ttl = new(kv.Forever)
+	}
+	return tx.put(table, item.Key, item.Value, ttl)
+}
+
+// Delete removes keys in one transaction.
+func (s *Store) Delete(ctx context.Context, table string, keys []string, o kv.WriteOptions) (kv.Written, error) {
+	return s.write(ctx, table, keys, o, request{"delete"}, func(tx *Tx, out *outcome) (err error) {
+		out.effect = deleted
+		for i := 0; err == nil && i < len(keys); i++ {
+			err = tx.Delete(table, keys[i])
+		}
+		return err
+	})
+}
+
+// Incr adds to the number at a key; see [kv.Updater].
+func (s *Store) Incr(ctx context.Context, table, key string, by int64, o kv.WriteOptions) (kv.Counted, error) {
+	w, err := s.write(ctx, table, []string{key}, o, request{"incr", by}, func(tx *Tx, out *outcome) error {
+		if by == 0 {
+			out.effect = untouched
+		}
+		_, err := tx.incr(table, key, by, o.TTL)
+		return err
+	})
+	if err != nil {
+		return kv.Counted{}, err
+	}
+	n, err := w.Previous[0].Number()
+	return kv.Counted{Written: w, Number: n + by}, err
+}
+
+// Expire lets a key end after a time from now; see [kv.Updater].
+func (s *Store) Expire(ctx context.Context, table, key string, ttl time.Duration, o kv.WriteOptions) (kv.Written, error) {
+	o.TTL = &ttl
+	return s.write(ctx, table, []string{key}, o, request{"expire"}, func(tx *Tx, out *outcome) error {
+		if !out.rows[0].exists {
+			return kv.ErrNotFound
+		}
+		return tx.put(table, key, out.rows[0].Value, o.TTL)
+	})
+}
+
+// Update replaces the value of a key by what fn makes of it.
+func (s *Store) Update(ctx context.Context, table, key string, fn kv.UpdateFunc, o kv.WriteOptions) (kv.Written, error) {
+	return s.write(ctx, table, []string{key}, o, request{"update"}, func(tx *Tx, out *outcome) error {
+		switch value, err := fn(s.entry(out.rows[0])); {
+		case errors.Is(err, kv.ErrLeaveKey):
+			out.effect = untouched
+			return nil
+		case errors.Is(err, kv.ErrDeleteKey):
+			out.effect = deleted
+			return tx.Delete(table, key)
+		case err != nil:
+			return err
+		default:
+			return tx.replace(table, out.rows[0], value, o.TTL)
+		}
+	})
+}
+
+// write does some work whose outcome begins with the rows of the keys, if the options' condition holds.
+func (s *Store) write(ctx context.Context, table string, keys []string, o kv.WriteOptions, asked request, do work) (kv.Written, error) {
+	asked = append(asked, table, o)
+	for _, key := range keys {
+		asked = append(asked, []byte(key))
+	}
+	out, err := s.transact(ctx, strong.TxOptions{}, asked, func(tx *Tx, out *outcome) error {
+		_, err := tx.table(table)
+		for i := 0; err == nil && i < len(keys); i++ {
+			err = tx.note(out, table, keys[i])
+		}
+		if err := cmp.Or(err, checkAck(o.Ack), checkTTL(o.TTL), checkCondition(o, out.rows)); err != nil {
+			return err
+		}
+		return do(tx, out)
+	})
+	if err != nil {
+		return kv.Written{}, err
+	}
+	w := kv.Written{Previous: s.entries(out.rows), Acked: 1}
+	switch out.effect {
+	case stored:
+		w.Contexts = slices.Repeat([]string{contextOf(out.version)}, len(keys))
+	case deleted:
+		w.Contexts = slices.Repeat([]string{absent}, len(keys))
+	case untouched:
+	}
+	return w, nil
+}
+
+// note adds a key to an outcome, as it is now.
+func (tx *Tx) note(out *outcome, table, key string) error {
+	r, err := tx.get(table, key)
+	return cmp.Or(err, out.add(r))
+}
+
+func checkCondition(o kv.WriteOptions, rows []row) error {
+	hasVersions := o.Context != "" || o.Unchanged
+	switch {
+	case !hasVersions && o.Exists == nil:
+		return nil
+	case len(rows) != 1:
+		return errTakesNoCondition
+	}
+	versions, is := strings.Fields(o.Context), contextOf(rows[0].Version)
+	switch {
+	case hasVersions && !slices.ContainsFunc(versions, isVersion):
+		return fmt.Errorf("%w (in a consistent table that is the key's version, a number)", kv.ErrBadContext)
+	case (!hasVersions || slices.Contains(versions, is)) && (o.Exists == nil || *o.Exists == rows[0].exists):
+		return nil
+	case !rows[0].exists:
+		return fmt.Errorf("%w: the key does not exist", kv.ErrConflict)
+	}
+	return fmt.Errorf("%w: the key exists with version %s", kv.ErrConflict, is)
+}
+
+func isVersion(text string) bool {
+	_, err := strconv.ParseUint(text, 10, 64)
+	return err == nil
+}
