@@ -1,0 +1,55 @@
+package member
+
+import (
+	"fmt"
+	"sync"
+
+	"github.com/kvnode/kvnode/disk"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/store"
+	"github.com/kvnode/kvnode/strong/store/ondisk"
+)
+
+// prefix begins all keys on disc, so that others can share the store.
+const prefix = "S"
+
+// openDisc also returns what closes it, however often that is called.
+func openDisc(cfg Config) (strong.Disc, func() error, error) {
+	if cfg.Dir == "" {
+		return &volatile{rows: store.NewMemory()}, func() error { return nil }, nil
+	}
+	d, err := disk.Open(cfg.Dir, disk.Options{Report: func(n disk.Notice) { cfg.Alarm(fmt.Errorf("%s: %w", n.Text, n.Err)) }})
+	if err != nil {
+		return nil, nil, err
+	}
+	return ondisk.Store{Disk: d, Prefix: prefix}, d.Close, nil
+}
+
+// volatile is a disc in memory.
+type volatile struct {
+	mu   sync.Mutex // guards rows
+	rows *store.Memory
+}
+
+func (v *volatile) Get(key string) ([]byte, error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.rows.Get(key)
+}
+
+func (v *volatile) Scan(from, to string, order store.Order, visit func(string, []byte) bool) error {
+	return v.Freeze().Scan(from, to, order, visit)
+}
+
+func (v *volatile) Freeze() store.Frozen {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.rows.Freeze()
+}
+
+func (v *volatile) Write(b store.Batch) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.rows.Write(b)
+	return nil
+}

@@ -1,0 +1,176 @@
+// Package member is one process's part in the consistent tables of a cluster: its store, its way to
+// the other nodes, and the chores that somebody has to do. It outlives the networks that it is
+// attached to. It is unfinished, and its names and formats may still change.
+package member
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/shard"
+	"github.com/kvnode/kvnode/strong/tables"
+)
+
+// closePatience is how long Close waits for a write before it closes the store under it.
+const closePatience = 5 * time.Second
+
+// Config says what a member is.
+type Config struct {
+	// Name stays the same from start to start.
+	Name string
+	// Dir is the directory of its store; without one that is in memory.
+	Dir string
+	// Logger is told what happens, and Alarm what needs an operator. Both are required.
+	Logger *slog.Logger
+	Alarm  func(error)
+}
+
+// Member serves consistent tables. Close ends its goroutines. It is safe for concurrent use.
+type Member struct {
+	*tables.Store
+
+	cfg       Config
+	node      *strong.Node
+	closeDisc func() error
+	network   *network
+	// names are the tables of the copy here, a moment ago.
+	names      atomic.Pointer[[]string]
+	hasReplica atomic.Bool
+
+	stop   context.CancelFunc
+	chores sync.WaitGroup
+}
+
+// Open starts a member. It hears nobody before Attach.
+func Open(cfg Config) (*Member, error) {
+	disc, closeDisc, err := openDisc(cfg)
+	if err != nil {
+		return nil, fmt.Errorf("open the store of consistent tables: %w", err)
+	}
+	m := &Member{cfg: cfg, closeDisc: closeDisc, network: newNetwork(cfg.Alarm)}
+	if m.node, err = strong.Start(strong.Config{Name: cfg.Name, IsVolatile: cfg.Dir == ""}, disc, m.network, m.report); err != nil {
+		return nil, errors.Join(err, closeDisc())
+	}
+	m.Store = tables.New(gate{m})
+	m.names.Store(new([]string))
+	ctx, stop := context.WithCancel(context.Background())
+	m.stop = stop
+	m.look(ctx)
+	m.chores.Go(func() { repeat(ctx, m.look) })
+	m.chores.Go(func() { repeat(ctx, m.lead) })
+	return m, nil
+}
+
+// Attach puts the member on two ports of a network, in place of earlier ones.
+func (m *Member) Attach(frames, hellos Port) { m.network.attach(frames, hellos) }
+
+// Greet tells the others of this member now, and not with the next chores.
+func (m *Member) Greet() { m.network.greet() }
+
+// Close hands the member's leaderships over, and ends it. It may be called more than once.
+func (m *Member) Close() error {
+	m.stop()
+	defer time.AfterFunc(closePatience, func() { _ = m.closeDisc() }).Stop() // the call below returns its error
+	m.node.Close()
+	m.chores.Wait()
+	return m.closeDisc()
+}
+
+// Knows reports whether the copy here had a table a moment ago. It never waits.
+func (m *Member) Knows(table string) bool {
+	_, ok := slices.BinarySearch(*m.names.Load(), table)
+	return ok
+}
+
+// IsFounded reports whether this node, or one that it has heard, has a replica.
+func (m *Member) IsFounded() bool { return m.hasReplica.Load() || m.network.hasHeardOfGroups() }
+
+// Found founds the groups with the promises of all these nodes.
+func (m *Member) Found(ctx context.Context, nodes []string) error {
+	err := m.node.Call(ctx, strong.Call{Birth: &strong.Birth{Nodes: nodes}}).Err
+	m.look(ctx)
+	return err
+}
+
+// CreateTable creates a table where the voters keep theirs, and refuses another storage.
+func (m *Member) CreateTable(ctx context.Context, name string, o kv.TableOptions) error {
+	status, err := m.status(ctx)
+	if err != nil {
+		return err
+	}
+	storage := kv.OnDisc
+	if s := status.Shards[strong.Data]; m.cfg.Dir == "" && slices.Contains(s.Roster.Voters, s.ID) {
+		storage = kv.InMemory
+	}
+	if o.Storage = cmp.Or(o.Storage, storage); o.Storage != storage {
+		return fmt.Errorf("%w: storage: consistent tables are on disc if their voters have --data, and else in memory: leave it out", kv.ErrBadOption)
+	}
+	defer m.look(ctx)
+	return m.Store.CreateTable(ctx, name, o)
+}
+
+// Voters returns the names of the voters in order, as far as the copy here knows. That of a node
+// which has come back with another disc says so.
+func (m *Member) Voters(ctx context.Context) ([]string, error) {
+	status, err := m.status(ctx)
+	return votersOf(status.Shards[strong.Data].Roster.Members), err
+}
+
+func votersOf(members []shard.Member) (names []string) {
+	for _, m := range members {
+		switch {
+		case !m.Votes:
+		case slices.ContainsFunc(members, func(other shard.Member) bool { return other.Node == m.Node && other.Disc != m.Disc }):
+			names = append(names, m.Node+" (an earlier disc)")
+		default:
+			names = append(names, m.Node)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// status does not wait for ever for a step that hangs in a read.
+func (m *Member) status(ctx context.Context) (strong.Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, strong.DefaultTimeout)
+	defer cancel()
+	return m.node.Status(ctx)
+}
+
+func (m *Member) report(e shard.Event) {
+	switch {
+	case e.Err != nil:
+		m.cfg.Alarm(fmt.Errorf("%s: %w", e.Kind, e.Err))
+	case e.Kind == strong.Stalled || e.Kind == shard.Diverged:
+		m.cfg.Alarm(errors.New(string(e.Kind)))
+	default:
+		m.cfg.Logger.Info("consistent tables", "event", string(e.Kind), "shard", uint64(e.Shard))
+	}
+}
+
+// gate lets no call wait for groups that nobody has founded.
+type gate struct{ m *Member }
+
+func (g gate) Now() time.Duration { return g.m.node.Now() }
+
+func (g gate) Call(ctx context.Context, call strong.Call) strong.Reply {
+	if !g.m.IsFounded() {
+		if status, err := g.m.status(ctx); status.Origin == 0 {
+			return strong.Reply{Err: cmp.Or(err, kv.ErrNoTable)}
+		}
+	}
+	reply := g.m.node.Call(ctx, call)
+	if errors.Is(reply.Err, strong.ErrNoReplica) {
+		reply.Err = fmt.Errorf("%w (%w)", kv.ErrNotReady, reply.Err)
+	}
+	return reply
+}
