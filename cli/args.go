@@ -126,7 +126,8 @@ func (a *arranger) last() *level { return &a.levels[len(a.levels)-1] }
 // isNegative says whether an argument that begins with '-' is a number, at a place where the command takes one.
 func (a *arranger) isNegative(arg string) bool {
 	words, at := strings.Fields(a.last().usage), len(a.operands)
-	return '0' <= arg[1] && arg[1] <= '9' && at < len(words) && (words[at] == "[N]" || words[at] == "TIME")
+	takesOne := at < len(words) && (words[at] == "[N]" || words[at] == "TIME") || strings.HasPrefix(a.last().usage, txnWords)
+	return '0' <= arg[1] && arg[1] <= '9' && takesOne
 }
 
 func (a *arranger) descend(name string) error {

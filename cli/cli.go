@@ -117,6 +117,7 @@ func (sh *shell) commands() []*cli.Command {
 		sh.matchCommand(),
 		sh.scanCommand(),
 		sh.watchCommand(),
+		sh.txnCommand(),
 		sh.explainCommand(),
 		sh.pluginCommand(),
 		sh.conflictCommand(),

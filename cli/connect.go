@@ -106,12 +106,16 @@ func (sh *shell) ask(c *cli.Context, do func(ctx context.Context, client *rest.C
 
 // stream is ask without a time limit.
 func (sh *shell) stream(c *cli.Context, do func(ctx context.Context, client *rest.Client) error) error {
+	ctx, err := sh.withTerms(c)
+	if err != nil {
+		return err
+	}
 	client, err := sh.clientOf(c, addrsOf(c)...)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	return withNearest(c, client, do(c.Context, client))
+	return withNearest(c, client, do(ctx, client))
 }
 
 // fullAddr completes an address as people shorten it: a host stands for the port that nodes take by default, a port for this machine. A URL means what it says.

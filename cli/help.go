@@ -81,7 +81,7 @@ func stepAfter(code string) string {
 		return "see who is connected with 'kvnode cluster members'; forget who is gone for good with 'kvnode cluster forget NODE...', or choose a lower level where the command has --ack"
 	case "not_acknowledged":
 		return "it may have been applied: read it back before you repeat it; see who is connected with 'kvnode cluster members', or choose a lower level where the command has --ack"
-	case "peer_failed":
+	case "peer_failed", "outcome_unknown":
 		return "read back what you wrote, or ask another node with --addr"
 	case "unreachable":
 		return "start a node with 'kvnode start', or name a running one with --addr or KVNODE_ADDR"

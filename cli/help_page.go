@@ -36,7 +36,7 @@ type topic struct{ title, commands string }
 // topics are in the order of the first page. The last one also takes the commands that none names.
 func topics() []topic {
 	return []topic{
-		{"Read and write", "put get del incr expire persist match scan watch"},
+		{"Read and write", "put get del incr expire persist match scan watch txn"},
 		{"Tables and backups", "table backup restore"},
 		{"Conflicts and their handlers", "explain conflict plugin"},
 		{"Run a cluster", "start cluster config user cert"},

@@ -20,10 +20,10 @@ func (sh *shell) getCommand() *cli.Command {
 		Name: "get", Usage: "print the value of a key, or the entries of several", ArgsUsage: "TABLE KEY...",
 		Description: "Without a terminal the value is printed byte for byte, with nothing added. " +
 			"Several keys are printed as 'kvnode match' does, in the order given; if one is absent the exit code is 3.",
-		Flags: []cli.Flag{
+		Flags: withTermFlags(
 			&cli.BoolFlag{Name: "siblings", Usage: "print all its versions, and the time that it has left"},
 			&cli.BoolFlag{Name: "number", Usage: "print the number that 'kvnode incr' has counted"},
-		},
+		),
 		Action: sh.get,
 	}, "kvnode get carts alice", "kvnode get carts alice --siblings")
 }
@@ -150,7 +150,9 @@ func fillVersion(w *grid, name string, v kv.Version) {
 		value = "(deleted)"
 	}
 	w.row(name, value)
-	w.row("", "written "+v.Time.Format(time.RFC3339Nano)+", "+v.Dot)
+	if !v.Time.IsZero() { // consistent tables keep none
+		w.row("", "written "+v.Time.Format(time.RFC3339Nano)+", "+v.Dot)
+	}
 	if !v.Expires.IsZero() {
 		w.row("", "expires "+v.Expires.Format(time.RFC3339Nano))
 	}

@@ -22,7 +22,7 @@ func (sh *shell) matchCommand() *cli.Command {
 			"A value pattern that begins with '{' or '[' is a part of a JSON value, in which \"_\" matches anything. " +
 			"With --output json each line is an entry, as 'kvnode put --from' takes it, conflicts with their siblings. " +
 			"Only an ordered_set comes in the order of its keys; 'kvnode scan' sorts any table.",
-		Flags:  queryFlags(),
+		Flags:  withTermFlags(queryFlags()...),
 		Action: sh.scan,
 	}, "kvnode match carts 'a*'", "kvnode match carts '*' --deleted --output json")
 }
@@ -33,7 +33,7 @@ func (sh *shell) scanCommand() *cli.Command {
 		Description: "Keys are ordered by their bytes. In an ordered_set a page costs what it returns; a set looks at all its keys for each. " +
 			"When --limit leaves entries out, the token of the next page is told on stderr, or with --output json in a last line " +
 			"{\"type\":\"next\",\"next\":TOKEN}. Any node takes it. Patterns are those of 'kvnode match'.",
-		Flags:  queryFlags(),
+		Flags:  withTermFlags(queryFlags()...),
 		Action: sh.scan,
 	}, "kvnode scan carts --prefix a --limit 10", "kvnode scan carts --from a --to n --count")
 }

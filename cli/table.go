@@ -31,6 +31,7 @@ func (sh *shell) tableCommand() *cli.Command {
 					syncFlag(string(kv.SyncAlways)),
 					orderFlag(string(kv.AnyOrder)),
 					tableTTLFlag(string(kv.NoTTL)),
+					&cli.StringFlag{Name: "consistency", Usage: "`KIND` of table: eventual, always writable; or strong (unfinished), with a majority and transactions", DefaultText: "eventual"},
 				},
 				Action: sh.tableCreate,
 			}, "kvnode table create carts", "kvnode table create sessions --type ordered_set --ack one --unresolved lww"),
@@ -60,7 +61,7 @@ func tableOptions(c *cli.Context) kv.TableOptions {
 	return kv.TableOptions{
 		Type: kv.TableType(c.String("type")), Ack: kv.AckLevel(c.String("ack")), Unresolved: kv.Policy(c.String("unresolved")),
 		Deletes: kv.Deletes(c.String("deletes")), Handler: c.String("handler"), Local: c.Bool("local"), Storage: kv.Storage(c.String("storage")), Sync: kv.Sync(c.String("sync")),
-		Order: kv.Order(c.String("order")), TTL: kv.TTL(c.String("ttl")),
+		Order: kv.Order(c.String("order")), TTL: kv.TTL(c.String("ttl")), Consistency: kv.Consistency(c.String("consistency")),
 	}
 }
 
@@ -78,6 +79,7 @@ func (sh *shell) tableCreate(c *cli.Context) error {
 		if err := sh.showTable(c, info); err != nil {
 			return err
 		}
+		sh.warnOfVoters(info)
 		if rest.LacksHandler(info) {
 			sh.warnOfHandler(ctx, client, info)
 		}
@@ -112,7 +114,7 @@ func (sh *shell) tableList(c *cli.Context) error {
 		return sh.show(c, values, func(w *grid) {
 			w.row("TABLE", "TYPE", "ACK", "UNRESOLVED", "HANDLER", "KEYS", "BYTES", "CONFLICTS", "UNSTABLE", "STORAGE")
 			for _, t := range tables {
-				w.row(t.Name, t.Options.Type, t.Options.Ack, t.Options.Unresolved, handlerName(t), t.Keys, t.Bytes, t.Conflicts, t.Unstable, storageOf(t.Options))
+				w.row(t.Name, t.Options.Type, t.Options.Ack, cmp.Or(string(t.Options.Unresolved), "(strong)"), handlerName(t), t.Keys, t.Bytes, t.Conflicts, t.Unstable, storageOf(t.Options))
 			}
 		})
 	})
@@ -157,6 +159,10 @@ func fillTable(w *grid, t kv.TableInfo) {
 	w.row("table", t.Name)
 	w.row("epoch", t.Epoch)
 	w.row("type", t.Options.Type)
+	if t.Options.Consistency == kv.Strong {
+		fillConsistentTable(w, t)
+		return
+	}
 	w.row("ack", t.Options.Ack)
 	w.row("unresolved", t.Options.Unresolved)
 	w.row("deletes", t.Options.Deletes)

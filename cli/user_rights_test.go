@@ -176,11 +176,32 @@ func (f forgetful) Forget(ctx context.Context, member string) error {
 	return f.Store.Forget(ctx, member)
 }
 
+// Txn lets every transaction succeed that the server has let through.
+func (forgetful) Txn(context.Context, kv.Txn) (kv.TxnResult, error) {
+	return kv.TxnResult{Succeeded: true}, nil
+}
+
+func TestATransactionTakesTheRightsForAllItsTables(t *testing.T) {
+	t.Parallel()
+	tr := newTrial(t)
+	_, node := tr.serve(t)
+	who := tr.candidates[slices.IndexFunc(tr.candidates, func(c candidate) bool { return c.title == "write `carts`" })]
+	for words, want := range map[string]int{
+		"if carts k min 1 del carts k else get carts k":   rest.ExitDone,
+		"if payroll k min 1 del carts k":                  rest.ExitDenied,
+		"del carts k get payroll k":                       rest.ExitDenied,
+		"if carts k min 1 del carts k else del payroll k": rest.ExitDenied,
+	} {
+		_, talk, code := run(t, append(strings.Fields("txn "+words), "--addr", node.URL, "--token-file", who.tokenFile))
+		require.Equal(t, want, code, "%s: %s", words, talk)
+	}
+}
+
 func commandTries(t *testing.T, tr *trial) map[string]try {
 	t.Helper()
 	operands := map[string]string{
 		"put": "carts k v", "get": "carts k", "del": "carts k", "del --match": "k* carts --yes", "incr": "carts k", "expire": "carts k 1h", "persist": "carts k",
-		"match": "carts *", "scan": "carts", "watch": "carts", "explain": "carts k",
+		"match": "carts *", "scan": "carts", "watch": "carts", "explain": "carts k", "txn": "put carts k v", "txn get": "carts k",
 		"table create": "carts", "table ls": "", "table info": "carts", "table alter": "carts --ack one", "table clear": "carts", "table drop": "carts",
 		"plugin install": "new " + fileWith(t, "\x00asm\x01\x00\x00\x00"), "plugin ls": "", "plugin show": "merge", "plugin rm": "old", "plugin export": "merge -",
 		"plugin activate": "carts next", "plugin shadow": "carts", "plugin logs": "", "plugin rollback": "carts", "plugin disable": "carts",
@@ -216,6 +237,7 @@ func routeTries(t *testing.T, tr *trial) map[string]try {
 	bodies := map[string]string{
 		"alterTable": `{"ack":"one"}`, "putEntries": `{"entries":[{"key":"k","value":"v"}]}`, "getEntries": keys, "deleteEntries": keys, "settle": keys,
 		"activate": plugin, "activateShadow": plugin, "installPlugin": "\x00asm", "restore": tr.backup.String(), "replay": `{"id":"c0"}`, "resolveConflict": `{"pick":1}`,
+		"txn": `{"then":[{"op":"del","table":"carts","key":"k"}]}`,
 	}
 	queries := map[string]string{"expire": "?key=k&ttl=1h"}
 	for _, id := range []string{"getKeyByQuery", "putKeyByQuery", "deleteKeyByQuery", "incr", "persist", "explain", "deleteMatching"} {

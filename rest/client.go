@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest/internal/plain"
 )
 
@@ -83,6 +84,8 @@ type request struct {
 	isRead bool
 	// answer is what the JSON of a good answer is decoded into, or a *rawValue, if it is set.
 	answer any
+	// needsHeaders says that those of a good answer are read, which the plain client leaves out.
+	needsHeaders bool
 	// wasSent, if it is there, is set once the request may have arrived.
 	wasSent *atomic.Bool
 }
@@ -101,6 +104,9 @@ func (r request) target() string {
 
 // send returns the answer when it is a good one; the caller closes its body.
 func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
+	if t := kv.TermsOf(ctx); t.Local || t.AtLeast > 0 || t.IdempotencyKey != "" || t.Report != nil {
+		return c.sendOnTerms(ctx, r, t)
+	}
 	if len(c.nodes.all) > 1 {
 		return c.sendToAny(ctx, r)
 	}

@@ -36,7 +36,7 @@ func newPlainClient(u *url.URL, transport *http.Transport) *plain.Client {
 // net/http's transport, unless the caller traces that.
 func (c *Client) exchange(ctx context.Context, node *endpoint, r request) (*http.Response, error) {
 	small := plain.Request{Method: r.method, Target: node.prefix + r.target(), Header: node.withLogin(r.header), Body: r.body}
-	if r.answer == nil || r.stream != nil || httptrace.ContextClientTrace(ctx) != nil || !node.plain.Takes(small) {
+	if r.answer == nil || r.stream != nil || r.needsHeaders || httptrace.ContextClientTrace(ctx) != nil || !node.plain.Takes(small) {
 		return node.exchangeBy(ctx, c.http, r)
 	}
 	resp, wasSent, err := node.plain.Do(ctx, small)

@@ -111,6 +111,8 @@ paths:
       operationId: getKey
       summary: Read a key
       parameters:
+        - {$ref: "#/components/parameters/read"}
+        - {$ref: "#/components/parameters/atLeast"}
         - {$ref: "#/components/parameters/siblings"}
         - {$ref: "#/components/parameters/base"}
         - {$ref: "#/components/parameters/ifNoneMatch"}
@@ -143,6 +145,7 @@ paths:
       operationId: putKey
       summary: Write a key
       parameters: &putParameters
+        - {$ref: "#/components/parameters/idempotencyKey"}
         - {$ref: "#/components/parameters/ttl"}
         - {$ref: "#/components/parameters/expires"}
         - {$ref: "#/components/parameters/ack"}
@@ -164,6 +167,7 @@ paths:
       operationId: deleteKey
       summary: Delete a key; an absent one is no error
       parameters: &deleteParameters
+        - {$ref: "#/components/parameters/idempotencyKey"}
         - {$ref: "#/components/parameters/ack"}
         - {$ref: "#/components/parameters/previous"}
         - {$ref: "#/components/parameters/context"}
@@ -183,6 +187,8 @@ paths:
       operationId: getKeyByQuery
       summary: Read a key that no path can carry
       parameters:
+        - {$ref: "#/components/parameters/read"}
+        - {$ref: "#/components/parameters/atLeast"}
         - {$ref: "#/components/parameters/siblings"}
         - {$ref: "#/components/parameters/base"}
         - {$ref: "#/components/parameters/ifNoneMatch"}
@@ -213,6 +219,7 @@ paths:
         whole number or the sum would leave 64 bits, and 412 `conflict` for siblings that nobody has decided. After 502, 504 or
         no answer it may have counted, so that the same request again may count twice.
       parameters:
+        - {$ref: "#/components/parameters/idempotencyKey"}
         - {name: by, in: query, description: What to add; 0 only reads; absent means 1, schema: {type: integer, format: int64}}
         - {$ref: "#/components/parameters/ttl"}
         - {$ref: "#/components/parameters/ack"}
@@ -234,6 +241,7 @@ paths:
       operationId: expire
       summary: Let a key that is there end after a time from now
       parameters:
+        - {$ref: "#/components/parameters/idempotencyKey"}
         - {name: ttl, in: query, required: true, schema: {$ref: "#/components/schemas/TTL"}}
         - {$ref: "#/components/parameters/ack"}
         - {$ref: "#/components/parameters/previous"}
@@ -246,6 +254,7 @@ paths:
       operationId: persist
       summary: Let a key that is there stay for good
       parameters:
+        - {$ref: "#/components/parameters/idempotencyKey"}
         - {$ref: "#/components/parameters/ack"}
         - {$ref: "#/components/parameters/previous"}
       responses: *expiryResponses
@@ -260,6 +269,8 @@ paths:
         which is cut in that case. When `limit` leaves entries out, the document has `next`, and the last line is a Next.
         An ordered_set comes in the order of its keys, a set in one that is the same at all nodes.
       parameters: &pageParameters
+        - {$ref: "#/components/parameters/read"}
+        - {$ref: "#/components/parameters/atLeast"}
         - {$ref: "#/components/parameters/keyPattern"}
         - {$ref: "#/components/parameters/jsonKey"}
         - {$ref: "#/components/parameters/valuePattern"}
@@ -285,6 +296,7 @@ paths:
 
         In a table with the order `home` a batch has at most 24 MiB, and is all or nothing for each home: see `refused` in Error.
       parameters:
+        - {$ref: "#/components/parameters/idempotencyKey"}
         - {$ref: "#/components/parameters/ttl"}
         - {$ref: "#/components/parameters/ack"}
         - {$ref: "#/components/parameters/previous"}
@@ -311,6 +323,7 @@ paths:
       operationId: deleteEntries
       summary: Delete up to 10,000 keys, atomically at the node that takes them
       parameters:
+        - {$ref: "#/components/parameters/idempotencyKey"}
         - {$ref: "#/components/parameters/ack"}
         - {$ref: "#/components/parameters/previous"}
       requestBody: &keysBody
@@ -343,6 +356,8 @@ paths:
       operationId: getEntries
       summary: Read up to 10,000 keys; each has an entry, in their order, which may say `absent`
       parameters:
+        - {$ref: "#/components/parameters/read"}
+        - {$ref: "#/components/parameters/atLeast"}
         - {$ref: "#/components/parameters/siblings"}
         - {$ref: "#/components/parameters/base"}
       requestBody: *keysBody
@@ -364,6 +379,8 @@ paths:
       operationId: count
       summary: Count the entries that a scan would return
       parameters:
+        - {$ref: "#/components/parameters/read"}
+        - {$ref: "#/components/parameters/atLeast"}
         - {$ref: "#/components/parameters/keyPattern"}
         - {$ref: "#/components/parameters/jsonKey"}
         - {$ref: "#/components/parameters/valuePattern"}
@@ -398,6 +415,8 @@ paths:
         has changed since, and then `synced`. Where it cannot, it sends `reset` and all entries: a key that has not come by `synced`
         is absent. `progress` only brings a newer token. A watch without `since` or `Last-Event-ID` has none of these three.
       parameters:
+        - {$ref: "#/components/parameters/read"}
+        - {$ref: "#/components/parameters/atLeast"}
         - {name: since, in: query, schema: {type: string}, description: 'A token; `now`; or `start`, for all entries first'}
         - {name: Last-Event-ID, in: header, schema: {type: string}, description: 'A token; it counts before `since`'}
         - {$ref: "#/components/parameters/jsonKey"}
@@ -474,6 +493,36 @@ paths:
       operationId: endShadow
       summary: End the table's shadow, and answer with the last report
       responses: *shadowResponses
+  /v1/txn:
+    post:
+      operationId: txn
+      summary: Run a transaction on consistent tables (unfinished)
+      description: The steps of `then` are taken if all conditions hold, otherwise those of `else`. The user needs the rights for both.
+      parameters: [{$ref: "#/components/parameters/idempotencyKey"}]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                if: {type: array, items: {$ref: "#/components/schemas/Condition"}}
+                then: {type: array, items: {$ref: "#/components/schemas/Step"}}
+                else: {type: array, items: {$ref: "#/components/schemas/Step"}}
+      responses:
+        "200":
+          description: One of the branches was taken
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [succeeded, version, entries]
+                properties:
+                  succeeded: {type: boolean, description: The conditions held}
+                  version: {type: string}
+                  entries: {type: array, description: The key after each get and incr, items: {$ref: "#/components/schemas/Entry"}}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/plugins:
     get:
       operationId: listPlugins
@@ -847,6 +896,9 @@ components:
     password: {type: http, scheme: basic, description: "A user's name, with the password or one of the user's tokens"}
     token: {type: http, scheme: bearer, description: "What `kvnode user token` has printed"}
   parameters:
+    read: {name: read, in: query, schema: {type: string, enum: [majority, local]}, description: "Unfinished, for consistent tables: local takes the node's copy as it is, and Kvnode-Staleness-Ms says how old that is"}
+    atLeast: {name: at_least, in: query, schema: {type: integer, minimum: 0}, description: "Unfinished, for consistent tables: wait for this version, as Kvnode-Version of an answer has named it"}
+    idempotencyKey: {name: Idempotency-Key, in: header, schema: {type: string}, description: "Unfinished, for consistent tables: the same write with this key is applied once within an hour; other tables ignore it"}
     table:
       name: table
       in: path
@@ -1205,6 +1257,35 @@ components:
               context: {type: string}
               replaced: {type: integer, description: 'How many siblings the write has replaced, where there were any'}
               previous: {$ref: "#/components/schemas/Entry"}
+    Condition:
+      type: object
+      description: Unfinished. It holds if all hold that it has of value, version, exists, min and max.
+      additionalProperties: false
+      required: [table]
+      properties:
+        table: {type: string}
+        key: {type: string}
+        key_base64: {type: string, format: byte}
+        value: {type: string}
+        value_base64: {type: string, format: byte}
+        version: {oneOf: [{type: string}, {type: integer}], description: "That of the key's last write; 0 for an absent key"}
+        exists: {type: boolean}
+        min: {type: integer, format: int64, description: "The least number at the key; an absent one has 0"}
+        max: {type: integer, format: int64}
+    Step:
+      type: object
+      description: Unfinished. One verb on one key.
+      additionalProperties: false
+      required: [op, table]
+      properties:
+        op: {type: string, enum: [get, put, del, incr]}
+        table: {type: string}
+        key: {type: string}
+        key_base64: {type: string, format: byte}
+        value: {type: string}
+        value_base64: {type: string, format: byte}
+        by: {type: integer, format: int64, description: What incr adds; absent means 1}
+        ttl: {$ref: "#/components/schemas/TTL"}
     TableOptions:
       type: object
       description: Absent or empty fields mean the defaults
@@ -1223,6 +1304,7 @@ components:
         sync: {type: string, description: "When a table on disc is written there: always, never, or a time such as 100ms, 10s at most; an answer without one means always"}
         order: {type: string, enum: ["", any, home], description: "Where writes are decided: at any node, or at the home of their key; an answer without one means any"}
         ttl: {type: string, description: "The time to live of what is written without one, such as 90, 30m or 7d, or none; an answer without one means none"}
+        consistency: {type: string, enum: ["", eventual, strong], description: "Unfinished: with strong a majority agrees on each write; an answer without one means eventual"}
     TableInfo:
       type: object
       required: [name, epoch, options, keys, bytes, conflicts, unstable]
@@ -1237,6 +1319,7 @@ components:
         active: {$ref: "#/components/schemas/Handler"}
         shadow: {$ref: "#/components/schemas/Handler"}
         earlier: {type: array, description: 'The handlers before the active one that are installed still, the latest last', items: {$ref: "#/components/schemas/Handler"}}
+        voters: {type: array, items: {type: string}, description: "Unfinished: the nodes of which a consistent table needs a majority"}
         rejected_options: {type: array, items: {$ref: "#/components/schemas/TableOptions"}}
         warning: {type: string, description: 'What is amiss: the handler that the table names is not installed'}
     Limits:

@@ -73,6 +73,7 @@ func (s *Server) passOn(w *tracked, r *http.Request, handle handler) error {
 			// With one of these net/http would send a POST again whose answer was lost, and so count twice.
 			p.Out.Header.Del("Idempotency-Key")
 			p.Out.Header.Del("X-Idempotency-Key")
+			p.Out.Header[sentOnce] = p.In.Header[headerOnce]
 			// The page was judged here; to the peer, which has another name, every page is foreign.
 			p.Out.Header.Del("Origin")
 			p.Out.Header.Del("Sec-Fetch-Site")

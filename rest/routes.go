@@ -67,19 +67,19 @@ func (s *Server) register() {
 
 func (s *Server) registerKey(path string, query ...string) {
 	write := append([]string{"ack", "previous"}, query...)
-	s.on("GET "+path, readTable, route{handle: s.getKey, query: append([]string{"siblings"}, query...)})
+	s.on("GET "+path, readTable, route{handle: s.getKey, query: append(s.reading("siblings"), query...)})
 	s.on("PUT "+path, writeTable, route{handle: s.putKey, query: append([]string{"ttl", "expires"}, write...)})
 	s.on("DELETE "+path, writeTable, route{handle: s.deleteKey, query: write})
 }
 
 // registerEntries adds the other verbs on data. Those of one key take it in the query, since all that follows "/keys/" in a path is a key.
 func (s *Server) registerEntries() {
-	s.on("GET /v1/tables/{table}/entries", readTable, route{handle: s.match, query: queryParams("reverse", "keys_only", "after"), stream: true})
-	s.on("GET /v1/tables/{table}/scan", readTable, route{handle: s.scan, query: queryParams("reverse", "keys_only", "after"), stream: true})
-	s.on("GET /v1/tables/{table}/count", readTable, route{handle: s.count, query: queryParams(), stream: true})
+	s.on("GET /v1/tables/{table}/entries", readTable, route{handle: s.match, query: queryParams(s.reading("reverse", "keys_only", "after")...), stream: true})
+	s.on("GET /v1/tables/{table}/scan", readTable, route{handle: s.scan, query: queryParams(s.reading("reverse", "keys_only", "after")...), stream: true})
+	s.on("GET /v1/tables/{table}/count", readTable, route{handle: s.count, query: queryParams(s.reading()...), stream: true})
 	s.on("GET /v1/tables/{table}/explain", readTable, route{handle: s.explain, query: []string{"key"}})
-	s.on("POST /v1/tables/{table}/entries/get", readTable, route{handle: s.getEntries, query: []string{"siblings"}})
-	s.on("GET /v1/tables/{table}/watch", readTable, route{handle: s.watch, query: []string{"key", "json_key", "value", "since"}, stream: true})
+	s.on("POST /v1/tables/{table}/entries/get", readTable, route{handle: s.getEntries, query: s.reading("siblings")})
+	s.on("GET /v1/tables/{table}/watch", readTable, route{handle: s.watch, query: s.reading("key", "json_key", "value", "since"), stream: true})
 	s.on("POST /v1/tables/{table}/entries", writeTable, route{handle: s.putEntries, query: []string{"ack", "previous", "ttl"}})
 	s.on("POST /v1/tables/{table}/entries/delete", writeTable, route{handle: s.deleteEntries, query: []string{"ack", "previous"}})
 	s.on("POST /v1/tables/{table}/entries/delete-matching", writeTable, route{handle: s.deleteMatching, query: []string{"key", "prefix", "json_key", "value", "ack"}})
@@ -87,6 +87,7 @@ func (s *Server) registerEntries() {
 	s.on("POST /v1/tables/{table}/incr", writeTable, route{handle: s.incr, query: []string{"key", "by", "ttl", "ack", "previous"}})
 	s.on("POST /v1/tables/{table}/expire", writeTable, route{handle: s.expire, query: []string{"key", "ttl", "ack", "previous"}})
 	s.on("POST /v1/tables/{table}/persist", writeTable, route{handle: s.persist, query: []string{"key", "ack", "previous"}})
+	s.on("POST /v1/txn", anyUser, route{handle: s.txn}) // its body names the tables
 }
 
 func (s *Server) registerTables() {
@@ -186,6 +187,16 @@ func (s *Server) run(t *tracked, r *http.Request, rt route) (err error) {
 	}
 	if rt.large {
 		t.takeLong()
+	}
+	return s.dispatch(t, r, rt)
+}
+
+// dispatch hands a request to its route, or to a ready peer.
+func (s *Server) dispatch(t *tracked, r *http.Request, rt route) (err error) {
+	if s.config.ConsistentTables && !rt.here {
+		if r, err = withTerms(t, r); err != nil {
+			return err
+		}
 	}
 	if !rt.here && !s.store.Ready() {
 		return s.passOn(t, r, rt.handle)

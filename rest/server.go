@@ -53,6 +53,8 @@ type Config struct {
 	RequireClientCert bool
 	// AllowOrigins are the web pages that may read and write, such as https://app.example.com. Default: none.
 	AllowOrigins []string
+	// ConsistentTables hands the kv.Terms of each request to the store. Unfinished. Default: reads that name any are refused.
+	ConsistentTables bool
 }
 
 // DefaultConfig returns the defaults; it lacks a Store.

@@ -33,7 +33,7 @@ func NewTableJSON(t kv.TableInfo) TableJSON {
 
 // LacksHandler says whether a table names a handler, other than its namesake, that is not installed.
 func LacksHandler(t kv.TableInfo) bool {
-	return t.Active == nil && t.Options.Handler != t.Name
+	return t.Active == nil && t.Options.Handler != t.Name && t.Options.Consistency != kv.Strong
 }
 
 func (s *Server) listTables(w *tracked, r *http.Request) error {
@@ -93,6 +93,12 @@ func (s *Server) readOptions(w *tracked, r *http.Request, optional bool) (o kv.T
 	}
 	if !s.hasUpdater() && (cmp.Or(o.Order, kv.AnyOrder) != kv.AnyOrder || cmp.Or(o.TTL, kv.NoTTL) != kv.NoTTL) {
 		return o, errLacksHomes
+	}
+	if o.Consistency == kv.Eventual {
+		o.Consistency = ""
+	}
+	if _, ok := s.store.(kv.Transactor); !ok && o.Consistency != "" {
+		return o, fmt.Errorf("%w: consistency: what stands behind this server has no consistent tables", kv.ErrBadOption)
 	}
 	return o, s.visibleTo(w).checkHandler(r.Context(), r.PathValue("table"), o.Handler)
 }

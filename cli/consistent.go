@@ -1,0 +1,64 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// withTermFlags adds the flags that say how a consistent table is read.
+func withTermFlags(flags ...cli.Flag) []cli.Flag {
+	return append(flags,
+		&cli.StringFlag{Name: "read", Usage: "`HOW` a consistent table is read (unfinished): majority, or local for the node's copy as it is", DefaultText: "majority"},
+		&cli.Uint64Flag{Name: "at-least", Usage: "wait for this `VERSION` of the consistent tables (unfinished)", DefaultText: "any"},
+	)
+}
+
+// withTerms returns the command's context, with the terms that its flags name.
+func (sh *shell) withTerms(c *cli.Context) (context.Context, error) {
+	read := c.String("read")
+	if c.IsSet("read") && read != "majority" && read != "local" {
+		return nil, usagef("--read is majority or local, not %s", quoted(read))
+	}
+	terms := kv.Terms{Local: read == "local", AtLeast: c.Uint64("at-least"), IdempotencyKey: c.String("idempotency-key")}
+	if c.IsSet("idempotency-key") && (strings.TrimSpace(terms.IdempotencyKey) == "" || !isPlain(terms.IdempotencyKey)) {
+		return nil, usagef("--idempotency-key is empty or has control characters: give a name that no other transaction has")
+	}
+	if terms.Local {
+		terms.Report = sh.sayBasis
+	}
+	return kv.WithTerms(c.Context, terms), nil
+}
+
+func (sh *shell) sayBasis(b kv.Basis) {
+	if b.Staleness == kv.Forever {
+		sh.say("version %d, of unknown age: the node has reached no leader since it started", b.Version)
+		return
+	}
+	sh.say("version %d, up to date %v ago", b.Version, b.Staleness.Round(time.Millisecond))
+}
+
+func fillConsistentTable(w *grid, t kv.TableInfo) {
+	w.row("consistency", t.Options.Consistency)
+	w.row("voters", cell(strings.Join(t.Voters, ", ")))
+	w.row("storage", storageOf(t.Options))
+	w.row("ttl", cmp.Or(t.Options.TTL, kv.NoTTL))
+	w.row("keys", t.Keys)
+	w.row("bytes", t.Bytes)
+}
+
+// warnOfVoters says what a consistent table hangs on.
+func (sh *shell) warnOfVoters(t kv.TableInfo) {
+	switch {
+	case len(t.Voters) != 1:
+	case t.Options.Storage == kv.InMemory:
+		sh.say("kvnode: warning: the table ends with the node's process: start the node with --data to keep it")
+	default:
+		sh.say("kvnode: warning: only %s votes: the table stops with that node, and hangs on its disc", quoted(t.Voters[0]))
+	}
+}

@@ -1,0 +1,100 @@
+package rest
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// How kv.Terms and kv.Basis travel.
+const (
+	paramRead       = "read"
+	paramAtLeast    = "at_least"
+	headerVersion   = "Kvnode-Version"
+	headerStaleness = "Kvnode-Staleness-Ms"
+	headerOnce      = "Idempotency-Key"
+	// sentOnce is headerOnce in a spelling at which net/http does not send a request again whose answer
+	// was lost: a table that is always writable would count twice.
+	sentOnce = "idempotency-key"
+
+	unknownStaleness = "unknown"
+)
+
+// reading adds the parameters of the terms to those of a read.
+func (s *Server) reading(params ...string) []string {
+	if !s.config.ConsistentTables {
+		return params
+	}
+	return append(params, paramRead, paramAtLeast)
+}
+
+// withTerms puts the terms of a request into its context.
+func withTerms(w *tracked, r *http.Request) (*http.Request, error) {
+	read, isGiven := param(r, paramRead)
+	if isGiven && read != "local" && read != "majority" {
+		return nil, fmt.Errorf("%w: read is majority or local, not %.40q", ErrBadRequest, read)
+	}
+	atLeast, err := uintParam(r, paramAtLeast)
+	terms := kv.Terms{Local: read == "local", AtLeast: atLeast}
+	if key := r.Header.Get(headerOnce); key != "" {
+		terms.IdempotencyKey = w.user.Name() + "\n" + key // no user takes another one's keys
+	}
+	terms.Report = func(b kv.Basis) {
+		w.Header().Set(headerVersion, strconv.FormatUint(b.Version, 10))
+		switch {
+		case b.Staleness == kv.Forever:
+			w.Header().Set(headerStaleness, unknownStaleness)
+		case terms.Local:
+			w.Header().Set(headerStaleness, strconv.FormatInt(b.Staleness.Milliseconds(), 10))
+		}
+	}
+	return r.WithContext(kv.WithTerms(r.Context(), terms)), err
+}
+
+// under returns the request with those terms that it has a use for.
+func (r request) under(t kv.Terms) request {
+	r.needsHeaders = t.Report != nil
+	isRead := r.method == http.MethodGet || r.isRead
+	if !isRead && t.IdempotencyKey != "" {
+		header := http.Header{sentOnce: {t.IdempotencyKey}}
+		maps.Copy(header, r.header)
+		r.header = header
+	}
+	if isRead && (t.Local || t.AtLeast > 0) {
+		query := url.Values{paramAtLeast: {strconv.FormatUint(t.AtLeast, 10)}}
+		if maps.Copy(query, r.query); t.Local {
+			query.Set(paramRead, "local")
+		}
+		r.query = query
+	}
+	return r
+}
+
+// sendOnTerms is send for a context that has terms.
+func (c *Client) sendOnTerms(ctx context.Context, r request, terms kv.Terms) (*http.Response, error) {
+	resp, err := c.send(kv.WithTerms(ctx, kv.Terms{}), r.under(terms))
+	if complainsOf(err, `unknown query parameter "`+paramAtLeast+`"`) {
+		err = fmt.Errorf("%w: read and at-least are for reads of keys, at a node with --consistent-tables", kv.ErrUnsupported)
+	}
+	if resp == nil || terms.Report == nil {
+		return resp, err
+	}
+	if version, err := strconv.ParseUint(resp.Header.Get(headerVersion), 10, 64); err == nil {
+		terms.Report(kv.Basis{Version: version, Staleness: stalenessOf(resp.Header.Get(headerStaleness))})
+	}
+	return resp, err
+}
+
+func stalenessOf(header string) time.Duration {
+	if header == unknownStaleness {
+		return kv.Forever
+	}
+	millis, _ := strconv.ParseInt(header, 10, 64) // it is absent unless the read was local
+	return time.Duration(millis) * time.Millisecond
+}
