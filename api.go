@@ -302,6 +302,30 @@ var (
 	ErrOldRelease      = kv.ErrOldRelease
 )
 
+// The words of consistent tables. Unfinished: they may change.
+type (
+	// Consistency is the kind of a table.
+	Consistency = kv.Consistency
+	// Terms say how a consistent table is asked; see [kv.WithTerms].
+	Terms = kv.Terms
+)
+
+// The kinds of table. Unfinished.
+const (
+	Eventual = kv.Eventual
+	Strong   = kv.Strong
+)
+
+// Errors of consistent tables; see package kv. Unfinished.
+var (
+	ErrOutcomeUnknown = kv.ErrOutcomeUnknown
+	ErrLocked         = kv.ErrLocked
+	ErrTxnTooLarge    = kv.ErrTxnTooLarge
+	ErrBadTxn         = kv.ErrBadTxn
+	ErrCompacted      = kv.ErrCompacted
+	ErrUnsupported    = kv.ErrUnsupported
+)
+
 // WithContext makes a write replace only what the read that returned the token has seen; see [kv.WithContext].
 func WithContext(token string) WriteOption { return kv.WithContext(token) }
 

@@ -52,6 +52,9 @@ func RestoreStorage(where Storage) RestoreOption { return kv.RestoreStorage(wher
 // Backup writes tables and handlers, with all that ready, connected members had confirmed when it began; see [engine.Engine.Backup]. What was written is a backup only if the
 // error is nil.
 func (n *Node) Backup(ctx context.Context, w io.Writer, opts ...BackupOption) error {
+	if err := n.checkBackup(ctx, kv.GatherBackupOptions(opts...).Tables); err != nil {
+		return err
+	}
 	e, err := n.engine(ctx)
 	if err != nil {
 		return err
@@ -62,6 +65,9 @@ func (n *Node) Backup(ctx context.Context, w io.Writer, opts ...BackupOption) er
 // Restore writes what a backup has, once all of it has been read and found whole; see [engine.Engine.Restore]. ErrClosed when the node restarts meanwhile: then restore
 // again, with RestoreMerge unless it was to replace.
 func (n *Node) Restore(ctx context.Context, r io.ReadSeeker, opts ...RestoreOption) (Restored, error) {
+	if err := n.checkRestore(ctx, r, kv.GatherRestoreOptions(opts...).Tables); err != nil {
+		return Restored{}, err
+	}
 	e, err := n.engine(ctx)
 	if err != nil {
 		return Restored{}, err

@@ -2,20 +2,34 @@ package kvnode
 
 import (
 	"context"
+	"slices"
+	"strings"
 
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Put writes values and returns what they replaced; see [engine.Engine.Put]. Of a key that comes several times the last value counts, and no keys at all are
 // nothing to do.
 func (n *Node) Put(ctx context.Context, table string, kvs []KV, opts ...WriteOption) (Written, error) {
-	last, places := lastOfEach(kvs, func(kv KV) string { return kv.Key })
-	return n.write(ctx, table, len(last), places, func(e *engine.Engine) (Written, error) { return e.Put(ctx, table, last, opts...) })
+	c, e, err := n.keeper(ctx, table)
+	if c != nil {
+		return c.Put(ctx, strings.Clone(table), slices.Clone(kvs), kv.GatherOptions(opts...))
+	}
+	if err != nil {
+		return Written{}, err
+	}
+	last, places := lastOfEach(kvs, func(item KV) string { return item.Key })
+	return writeKeys(ctx, e, table, len(last), places, func() (Written, error) { return e.Put(ctx, table, last, opts...) })
 }
 
 // Set is Put for one key, without a result, and faster for it; see [engine.Engine.Set].
 func (n *Node) Set(ctx context.Context, table, key string, value []byte, opts ...WriteOption) error {
-	e, err := n.engine(ctx)
+	c, e, err := n.keeper(ctx, table)
+	if c != nil {
+		_, err := c.Put(ctx, strings.Clone(table), []KV{{Key: key, Value: value}}, kv.GatherOptions(opts...))
+		return err
+	}
 	if err != nil {
 		return err
 	}
@@ -24,21 +38,24 @@ func (n *Node) Set(ctx context.Context, table, key string, value []byte, opts ..
 
 // Delete removes keys and returns what was there; see [engine.Engine.Delete]. A key may come several times, and there may be none.
 func (n *Node) Delete(ctx context.Context, table string, keys []string, opts ...WriteOption) (Written, error) {
-	last, places := lastOfEach(keys, func(key string) string { return key })
-	return n.write(ctx, table, len(last), places, func(e *engine.Engine) (Written, error) { return e.Delete(ctx, table, last, opts...) })
-}
-
-// write writes so many keys, and tells of them at the places where they were given; nil is as they are written.
-func (n *Node) write(ctx context.Context, table string, keys int, places []int, write func(*engine.Engine) (Written, error)) (Written, error) {
-	e, err := n.engine(ctx)
+	c, e, err := n.keeper(ctx, table)
+	if c != nil {
+		return c.Delete(ctx, strings.Clone(table), keys, kv.GatherOptions(opts...))
+	}
 	if err != nil {
 		return Written{}, err
 	}
+	last, places := lastOfEach(keys, func(key string) string { return key })
+	return writeKeys(ctx, e, table, len(last), places, func() (Written, error) { return e.Delete(ctx, table, last, opts...) })
+}
+
+// writeKeys writes so many keys, and tells of them at the places where they were given; nil is as they are written.
+func writeKeys(ctx context.Context, e *engine.Engine, table string, keys int, places []int, write func() (Written, error)) (Written, error) {
 	if keys == 0 {
 		_, err := e.Table(ctx, table)
 		return Written{Acked: 1}, err
 	}
-	w, err := write(e)
+	w, err := write()
 	if places == nil || len(w.Contexts) == 0 {
 		return w, err
 	}

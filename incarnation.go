@@ -220,6 +220,9 @@ func (i *incarnation) openBus(ctx context.Context, n *Node, actor clock.Actor, k
 	if err := i.openFingerprints(n); err != nil {
 		return err
 	}
+	if err := i.attachConsistent(n.consistent); err != nil {
+		return err
+	}
 	return i.join(ctx, n, len(known) > 0)
 }
 
@@ -336,6 +339,7 @@ func (i *incarnation) serve(n *Node, l net.Listener) error {
 	server, err := rest.NewServer(rest.Config{
 		Store: n, Metrics: n.metrics.handler(), Logger: n.cfg.Logger, Users: n.credentials.users, OpenMetrics: n.cfg.OpenMetrics, Builtins: Builtins(),
 		TLS: n.credentials.http, RequireClientCert: n.cfg.RequireClientCert, AllowOrigins: n.cfg.AllowOrigins, MaxConnections: n.cfg.MaxConnections,
+		ConsistentTables: n.cfg.ConsistentTables,
 	})
 	if err != nil {
 		return errors.Join(fmt.Errorf("HTTP: %w", err), l.Close())
@@ -406,6 +410,9 @@ func (n *Node) event(e engine.Event) {
 	n.storage.noteReady(e)
 	if e.Kind == engine.EventMemberUp {
 		n.compareUsers()
+		if n.consistent != nil {
+			n.consistent.Greet()
+		}
 	}
 	n.cfg.Events(e)
 	level := slog.LevelInfo

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/strong/member"
 )
 
 // ErrExitOnTrap ends a node with OnTrapExit after a handler trapped; a supervisor should start it again.
@@ -21,6 +22,8 @@ type Node struct {
 	metrics *metrics
 	log     *engine.Log // of the handlers, over all incarnations
 	storage *storage
+	// consistent is nil without Config.ConsistentTables. It runs on while incarnations change.
+	consistent *member.Member
 
 	opened      Config // cfg before the node took free ports
 	credentials *credentials
@@ -71,9 +74,12 @@ func (n *Node) bootFirst(ctx context.Context) (*incarnation, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := n.openConsistent(); err != nil {
+		return nil, errors.Join(err, n.storage.close())
+	}
 	first, _, err := boot(ctx, n, legacy)
 	if err != nil {
-		return nil, errors.Join(err, n.storage.close())
+		return nil, errors.Join(err, n.closeConsistent(), n.storage.close())
 	}
 	return first, nil
 }
@@ -141,11 +147,11 @@ func (n *Node) AwaitReady(ctx context.Context) error {
 func (n *Node) supervise(i *incarnation) {
 	defer close(n.done)
 	defer n.metrics.unregister()
-	defer func() { n.err = errors.Join(n.err, n.storage.close()) }()
+	defer func() { n.err = errors.Join(n.err, n.closeConsistent(), n.storage.close()) }()
 	for {
 		select {
 		case <-n.closing:
-			_, n.err = n.stop(i, n.cfg.ForgetOnLeave)
+			_, n.err = n.stop(i, true, n.cfg.ForgetOnLeave)
 			return
 		case why := <-i.engine.Ended():
 			if i, n.err = n.next(i, why); i == nil {
@@ -158,7 +164,7 @@ func (n *Node) supervise(i *incarnation) {
 // next ends an incarnation and boots another, or says why the node ends.
 func (n *Node) next(i *incarnation, why engine.Ending) (*incarnation, error) {
 	n.cfg.Logger.Warn("node goes down", "node", n.cfg.Name, "reason", why.Reason, "restart", why.Restart, "error", why.Err)
-	legacy, err := n.stop(i, false)
+	legacy, err := n.stop(i, why.Err != nil || why.Exit, false)
 	switch {
 	case why.Err != nil:
 		return nil, errors.Join(why.Err, err)
@@ -206,12 +212,15 @@ func (n *Node) bootAgain(legacy *engine.Legacy) (*incarnation, error) {
 }
 
 // stop takes an incarnation out of service, for good if it shall resign, and closes it.
-func (n *Node) stop(i *incarnation, resign bool) (*engine.Legacy, error) {
+func (n *Node) stop(i *incarnation, isLast, resign bool) (*engine.Legacy, error) {
 	n.mu.Lock()
 	n.past = n.past.plus(i.totals())
 	n.installLocked(nil)
 	n.mu.Unlock()
 	err := i.endRequests()
+	if isLast {
+		_ = n.closeConsistent() // it hands over while there is a network; supervise gets its error
+	}
 	if resign {
 		n.resign(i.engine)
 	}

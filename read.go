@@ -3,6 +3,8 @@ package kvnode
 import (
 	"context"
 	"iter"
+	"strconv"
+	"strings"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/kv"
@@ -17,9 +19,14 @@ var (
 
 // Value is Get without an entry and its token, and faster for it. The bytes belong to the node and
 // must not be changed. The version names the write that has put them there, alike at all nodes; it is
-// zero while the key has siblings.
+// zero while the key has siblings, and has no actor in a consistent table.
 func (n *Node) Value(ctx context.Context, table, key string) (value []byte, version clock.Dot, err error) {
-	e, err := n.engine(ctx)
+	c, e, err := n.keeper(ctx, table)
+	if c != nil {
+		entry, err := c.Get(ctx, strings.Clone(table), key)
+		version.Counter, _ = strconv.ParseUint(entry.Context, 10, 64) // 0 with an error
+		return entry.Value, version, err
+	}
 	if err != nil {
 		return nil, version, err
 	}
@@ -29,7 +36,10 @@ func (n *Node) Value(ctx context.Context, table, key string) (value []byte, vers
 // GetMany returns an entry for each key, in their order. An absent key is no error: its entry's
 // Exists is false.
 func (n *Node) GetMany(ctx context.Context, table string, keys []string) ([]Entry, error) {
-	e, err := n.engine(ctx)
+	c, e, err := n.keeper(ctx, table)
+	if c != nil {
+		return c.GetMany(ctx, strings.Clone(table), keys)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +48,10 @@ func (n *Node) GetMany(ctx context.Context, table string, keys []string) ([]Entr
 
 // Scan yields the entries that a query selects, in the order of their keys; see [kv.Scanner].
 func (n *Node) Scan(ctx context.Context, table string, q Query) iter.Seq2[Entry, error] {
-	e, err := n.engine(ctx)
+	c, e, err := n.keeper(ctx, table)
+	if c != nil {
+		return c.Scan(ctx, table, q)
+	}
 	if err != nil {
 		return func(yield func(Entry, error) bool) { yield(Entry{}, err) }
 	}
@@ -56,7 +69,10 @@ func (n *Node) ScanPage(ctx context.Context, table string, q Query) (page Page, 
 
 // Count says how many entries Scan would yield.
 func (n *Node) Count(ctx context.Context, table string, q Query) (int, error) {
-	e, err := n.engine(ctx)
+	c, e, err := n.keeper(ctx, table)
+	if c != nil {
+		return c.Count(ctx, table, q)
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -65,7 +81,10 @@ func (n *Node) Count(ctx context.Context, table string, q Query) (int, error) {
 
 // DeleteMatching deletes the keys that a pattern selects, and says how many; see [kv.Scanner].
 func (n *Node) DeleteMatching(ctx context.Context, table string, p Pattern, opts ...WriteOption) (int, error) {
-	e, err := n.engine(ctx)
+	c, e, err := n.keeper(ctx, table)
+	if c != nil {
+		return c.DeleteMatching(ctx, table, p, opts...)
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -75,7 +94,10 @@ func (n *Node) DeleteMatching(ctx context.Context, table string, p Pattern, opts
 // WatchSince is Watch from the token of a change on, whichever node has yielded it, or from
 // [SinceNow] or [SinceStart]; see [kv.Resumer].
 func (n *Node) WatchSince(ctx context.Context, table string, p Pattern, since string) (iter.Seq2[Change, error], error) {
-	e, err := n.engine(ctx)
+	c, e, err := n.keeper(ctx, table)
+	if c != nil {
+		return c.WatchSince(ctx, table, p, since)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +106,7 @@ func (n *Node) WatchSince(ctx context.Context, table string, p Pattern, since st
 
 // Explain tells which versions of a key the members have and lack; see [kv.Explainer].
 func (n *Node) Explain(ctx context.Context, table, key string) (Explanation, error) {
-	e, err := n.engine(ctx)
+	e, err := n.engineFor(ctx, table, "has one version of each key, and nothing to explain")
 	if err != nil {
 		return Explanation{}, err
 	}

@@ -2,7 +2,10 @@ package kvnode
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"iter"
+	"strings"
 
 	"github.com/kvnode/kvnode/kv"
 )
@@ -12,10 +15,17 @@ var (
 	_ kv.TableAlterer = (*Node)(nil)
 )
 
-// The verbs are the engine's; between two incarnations a call waits for the next one.
+// The verbs are the engine's, unless the table is a consistent one; between two incarnations a call waits for the next one.
 
 // CreateTable creates a table in the whole cluster; see [engine.Engine.CreateTable].
 func (n *Node) CreateTable(ctx context.Context, name string, o TableOptions) (TableInfo, error) {
+	if o.Consistency == Strong {
+		return n.createConsistent(ctx, name, o)
+	}
+	if err := n.checkCreation(ctx, name, o.Consistency); err != nil {
+		return TableInfo{}, err
+	}
+	o.Consistency = ""
 	e, err := n.engine(ctx)
 	if err != nil {
 		return TableInfo{}, err
@@ -25,16 +35,22 @@ func (n *Node) CreateTable(ctx context.Context, name string, o TableOptions) (Ta
 
 // AlterTable gives a table other options; see [engine.Engine.AlterTable].
 func (n *Node) AlterTable(ctx context.Context, name string, o TableOptions) (TableInfo, error) {
-	e, err := n.engine(ctx)
+	e, err := n.engineFor(ctx, name, "cannot be altered yet: create another one")
 	if err != nil {
 		return TableInfo{}, err
+	}
+	if o.Consistency != "" && o.Consistency != Eventual {
+		return TableInfo{}, fmt.Errorf("%w: consistency: it stays what it was created with: create another table", ErrBadOption)
 	}
 	return e.AlterTable(ctx, name, o)
 }
 
 // DropTable removes a table with its entries; see [engine.Engine.DropTable].
 func (n *Node) DropTable(ctx context.Context, name string) error {
-	e, err := n.engine(ctx)
+	c, e, err := n.keeper(ctx, name)
+	if c != nil {
+		return c.DropTable(ctx, name)
+	}
 	if err != nil {
 		return err
 	}
@@ -43,7 +59,11 @@ func (n *Node) DropTable(ctx context.Context, name string) error {
 
 // ClearTable deletes all entries that this node knows of; see [engine.Engine.ClearTable].
 func (n *Node) ClearTable(ctx context.Context, name string) error {
-	e, err := n.engine(ctx)
+	c, e, err := n.keeper(ctx, name)
+	if c != nil {
+		_, err := c.DeleteMatching(ctx, name, Pattern{Key: "*"})
+		return err
+	}
 	if err != nil {
 		return err
 	}
@@ -56,12 +76,19 @@ func (n *Node) Tables(ctx context.Context) ([]TableInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	return e.Tables(ctx)
+	all, err := e.Tables(ctx)
+	if err != nil || n.consistent == nil {
+		return all, err
+	}
+	return n.withConsistent(ctx, all)
 }
 
 // Table describes one table; [ErrNoTable].
 func (n *Node) Table(ctx context.Context, name string) (TableInfo, error) {
-	e, err := n.engine(ctx)
+	c, e, err := n.keeper(ctx, name)
+	if c != nil {
+		return n.consistentTable(ctx, name)
+	}
 	if err != nil {
 		return TableInfo{}, err
 	}
@@ -70,7 +97,10 @@ func (n *Node) Table(ctx context.Context, name string) (TableInfo, error) {
 
 // Get reads one key; see [engine.Engine.Get].
 func (n *Node) Get(ctx context.Context, table, key string) (Entry, error) {
-	e, err := n.engine(ctx)
+	c, e, err := n.keeper(ctx, table)
+	if c != nil {
+		return c.Get(ctx, strings.Clone(table), key)
+	}
 	if err != nil {
 		return Entry{}, err
 	}
@@ -79,7 +109,10 @@ func (n *Node) Get(ctx context.Context, table, key string) (Entry, error) {
 
 // Match yields the entries that a pattern selects; see [engine.Engine.Match].
 func (n *Node) Match(ctx context.Context, table string, p Pattern) iter.Seq2[Entry, error] {
-	e, err := n.engine(ctx)
+	c, e, err := n.keeper(ctx, table)
+	if c != nil {
+		return c.Scan(ctx, table, Query{Pattern: p})
+	}
 	if err != nil {
 		return func(yield func(Entry, error) bool) { yield(Entry{}, err) }
 	}
@@ -88,7 +121,10 @@ func (n *Node) Match(ctx context.Context, table string, p Pattern) iter.Seq2[Ent
 
 // Watch yields keys as they change; see [engine.Engine.Watch]. A restart of the node ends it with ErrClosed: watch again.
 func (n *Node) Watch(ctx context.Context, table string, p Pattern) iter.Seq2[Change, error] {
-	e, err := n.engine(ctx)
+	c, e, err := n.keeper(ctx, table)
+	if c != nil {
+		return c.Watch(ctx, table, p)
+	}
 	if err != nil {
 		return func(yield func(Change, error) bool) { yield(Change{}, err) }
 	}
@@ -142,7 +178,7 @@ func (n *Node) Replay(ctx context.Context, q ReplayQuery) ([]Replayed, error) {
 
 // Activate makes a module the judge of a table's conflicts; see [engine.Engine.Activate].
 func (n *Node) Activate(ctx context.Context, table, plugin string) (Handler, error) {
-	e, err := n.engine(ctx)
+	e, err := n.engineFor(ctx, table, lacksConflicts)
 	if err != nil {
 		return Handler{}, err
 	}
@@ -151,7 +187,7 @@ func (n *Node) Activate(ctx context.Context, table, plugin string) (Handler, err
 
 // Rollback goes back to the handler before the one in force; see [engine.Engine.Rollback].
 func (n *Node) Rollback(ctx context.Context, table string) (Handler, error) {
-	e, err := n.engine(ctx)
+	e, err := n.engineFor(ctx, table, lacksConflicts)
 	if err != nil {
 		return Handler{}, err
 	}
@@ -160,7 +196,7 @@ func (n *Node) Rollback(ctx context.Context, table string) (Handler, error) {
 
 // Disable takes a table's handler out of service; see [engine.Engine.Disable].
 func (n *Node) Disable(ctx context.Context, table string) (Handler, error) {
-	e, err := n.engine(ctx)
+	e, err := n.engineFor(ctx, table, lacksConflicts)
 	if err != nil {
 		return Handler{}, err
 	}
@@ -169,7 +205,7 @@ func (n *Node) Disable(ctx context.Context, table string) (Handler, error) {
 
 // ActivateShadow lets a module run beside the handler in force, without effect; see [engine.Engine.ActivateShadow].
 func (n *Node) ActivateShadow(ctx context.Context, table, plugin string) (Handler, error) {
-	e, err := n.engine(ctx)
+	e, err := n.engineFor(ctx, table, lacksConflicts)
 	if err != nil {
 		return Handler{}, err
 	}
@@ -178,7 +214,7 @@ func (n *Node) ActivateShadow(ctx context.Context, table, plugin string) (Handle
 
 // Shadow reports on the shadow of a table; see [engine.Engine.Shadow].
 func (n *Node) Shadow(ctx context.Context, table string) (ShadowReport, error) {
-	e, err := n.engine(ctx)
+	e, err := n.engineFor(ctx, table, lacksConflicts)
 	if err != nil {
 		return ShadowReport{}, err
 	}
@@ -187,7 +223,7 @@ func (n *Node) Shadow(ctx context.Context, table string) (ShadowReport, error) {
 
 // EndShadow ends the shadow of a table; see [engine.Engine.EndShadow].
 func (n *Node) EndShadow(ctx context.Context, table string) (ShadowReport, error) {
-	e, err := n.engine(ctx)
+	e, err := n.engineFor(ctx, table, lacksConflicts)
 	if err != nil {
 		return ShadowReport{}, err
 	}
@@ -200,7 +236,11 @@ func (n *Node) Conflicts(ctx context.Context, opts ...JournalOption) ([]Conflict
 	if err != nil {
 		return nil, err
 	}
-	return e.Conflicts(ctx, opts...)
+	all, err := e.Conflicts(ctx, opts...)
+	if errors.Is(err, ErrNoTable) && n.isConsistent(ctx, kv.GatherJournalOptions(opts...).Table) {
+		return []Conflict{}, nil
+	}
+	return all, err
 }
 
 // Resolve ends a conflict by hand; see [engine.Engine.Resolve].
@@ -214,7 +254,7 @@ func (n *Node) Resolve(ctx context.Context, id string, r Resolution) (Written, e
 
 // Settle writes what readers see of keys with conflicts; see [engine.Engine.Settle].
 func (n *Node) Settle(ctx context.Context, table string, keys ...string) (Settlement, error) {
-	e, err := n.engine(ctx)
+	e, err := n.engineFor(ctx, table, lacksConflicts)
 	if err != nil {
 		return Settlement{}, err
 	}
@@ -241,6 +281,9 @@ func (n *Node) Members(ctx context.Context) ([]Member, error) {
 
 // Forget removes a member that is gone for good; see [engine.Engine.Forget].
 func (n *Node) Forget(ctx context.Context, member string) error {
+	if err := n.checkForget(ctx, member); err != nil {
+		return err
+	}
 	e, err := n.engine(ctx)
 	if err != nil {
 		return err

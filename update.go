@@ -2,6 +2,7 @@ package kvnode
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/kvnode/kvnode/kv"
@@ -12,7 +13,10 @@ var _ kv.Updater = (*Node)(nil)
 // Update replaces the value of a key by what fn makes of it, atomically while the members see each
 // other; see [engine.Engine.Update].
 func (n *Node) Update(ctx context.Context, table, key string, fn UpdateFunc, opts ...WriteOption) (Written, error) {
-	e, err := n.engine(ctx)
+	c, e, err := n.keeper(ctx, table)
+	if c != nil {
+		return c.Update(ctx, strings.Clone(table), key, fn, kv.GatherOptions(opts...))
+	}
 	if err != nil {
 		return Written{}, err
 	}
@@ -21,7 +25,7 @@ func (n *Node) Update(ctx context.Context, table, key string, fn UpdateFunc, opt
 
 // UpdateAll updates each key of a table by itself; see [engine.Engine.UpdateAll].
 func (n *Node) UpdateAll(ctx context.Context, table string, fn UpdateFunc, opts ...WriteOption) (updated int, err error) {
-	e, err := n.engine(ctx)
+	e, err := n.engineFor(ctx, table, "has no UpdateAll yet: use Transact")
 	if err != nil {
 		return 0, err
 	}
@@ -30,7 +34,10 @@ func (n *Node) UpdateAll(ctx context.Context, table string, fn UpdateFunc, opts 
 
 // Incr adds to the number at a key and returns the sum; see [engine.Engine.Incr].
 func (n *Node) Incr(ctx context.Context, table, key string, by int64, opts ...WriteOption) (Counted, error) {
-	e, err := n.engine(ctx)
+	c, e, err := n.keeper(ctx, table)
+	if c != nil {
+		return c.Incr(ctx, strings.Clone(table), key, by, kv.GatherOptions(opts...))
+	}
 	if err != nil {
 		return Counted{}, err
 	}
@@ -39,7 +46,10 @@ func (n *Node) Incr(ctx context.Context, table, key string, by int64, opts ...Wr
 
 // Expire lets a key end after a time from now; see [engine.Engine.Expire].
 func (n *Node) Expire(ctx context.Context, table, key string, ttl time.Duration, opts ...WriteOption) (Written, error) {
-	e, err := n.engine(ctx)
+	c, e, err := n.keeper(ctx, table)
+	if c != nil {
+		return c.Expire(ctx, strings.Clone(table), key, ttl, kv.GatherOptions(opts...))
+	}
 	if err != nil {
 		return Written{}, err
 	}

@@ -1,0 +1,120 @@
+package kvnode_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"path/filepath"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/bus"
+	"github.com/kvnode/kvnode/kv"
+)
+
+func consistentAt(name, dir string, join ...string) kvnode.Config {
+	cfg := local(name)
+	cfg.ConsistentTables, cfg.DataDir, cfg.Join = true, dir, join
+	return cfg
+}
+
+func createBank(ctx context.Context, n *kvnode.Node) error {
+	return errOf(n.CreateTable(ctx, "bank", kvnode.TableOptions{Consistency: kvnode.Strong}))
+}
+
+func TestConsistentTablesAreOffByDefaultAndThenNobodyFoundsThem(t *testing.T) {
+	t.Parallel()
+	ctx, dir := patient(t), t.TempDir()
+	l := lab(t, func(c *kvnode.Config) { c.ConsistentTables, c.DataDir = c.Name == "on", filepath.Join(dir, c.Name) }, "on", "off")
+	require.ErrorIs(t, createBank(ctx, l.Node("off")), kvnode.ErrUnsupported)
+	require.ErrorIs(t, l.Node("off").Transact(ctx, nil), kvnode.ErrUnsupported)
+	require.NoDirExists(t, filepath.Join(dir, "off", "consistent"))
+
+	short, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
+	defer cancel()
+	require.Error(t, createBank(short, l.Node("on")))
+	require.ErrorIs(t, l.Node("on").Set(ctx, "bank", "k", nil), kvnode.ErrNoTable)
+	require.NoError(t, l.Node("on").Backup(ctx, io.Discard))
+}
+
+func TestConsistentTablesAreNotFoundedWithoutTheJoinedNode(t *testing.T) {
+	t.Parallel()
+	links := bus.NewLinks()
+	t.Cleanup(links.Close)
+	cfg := consistentAt("a", "", links.Addr("absent"))
+	cfg.ReadyWait = time.Millisecond
+	cfg.WrapBus = func(c bus.Config) bus.Config { return links.Wrap("a", c) }
+	err := createBank(patient(t), open(t, cfg))
+	require.ErrorIs(t, err, kvnode.ErrNoQuorum)
+	require.ErrorContains(t, err, cfg.Join[0])
+}
+
+func TestConsistentTablesReachALaterNodeAndOutliveATrap(t *testing.T) {
+	t.Parallel()
+	ctx, cfg := patient(t), consistentAt("a", t.TempDir())
+	a := open(t, cfg)
+	require.NoError(t, createBank(ctx, a))
+	changes := a.Watch(ctx, "bank", kvnode.Pattern{})
+	require.NoError(t, a.Transact(ctx, func(tx *kvnode.Tx) error {
+		require.NoError(t, tx.Lock("bank", "k"))
+		trapOn(t, a)
+		require.Eventually(t, func() bool {
+			s, err := a.Status(ctx)
+			return err == nil && s.Restarts == 1
+		}, patience, 10*time.Millisecond)
+		return tx.Put("bank", "k", []byte("1"))
+	}, kvnode.Attempts(1)))
+	for c, err := range changes {
+		require.NoError(t, err)
+		require.Equal(t, "k", c.Entry.Key)
+		break
+	}
+
+	b := open(t, consistentAt("b", "", a.RouteAddr()))
+	require.NoError(t, createBank(ctx, b))
+	require.EqualValues(t, 2, must(b.Incr(ctx, "bank", "k", 1)).Number)
+	require.Equal(t, []string{"a"}, must(b.Table(ctx, "bank")).Voters)
+
+	require.NoError(t, a.Close(ctx))
+	cfg.ConsistentTables = false
+	require.ErrorIs(t, open(t, cfg).Backup(ctx, io.Discard), kvnode.ErrUnsupported)
+}
+
+func TestConsistentTablesHaveTheVerbsOfTheLibrary(t *testing.T) {
+	t.Parallel()
+	ctx, n := patient(t), open(t, consistentAt("a", ""))
+	require.NoError(t, createBank(ctx, n))
+	w := must(n.Put(ctx, "bank", []kv.KV{{Key: "k"}, {Key: "k", Value: []byte("1")}, {Key: "ended", Expires: time.Unix(1, 0)}}, kv.WithTTL(time.Hour)))
+	require.Equal(t, "k=1", pairsOf(n.Match(ctx, "bank", kv.Pattern{})))
+	_, version, err := n.Value(ctx, "bank", "k")
+	require.NoError(t, err)
+	require.Equal(t, w.Contexts[1], strconv.FormatUint(version.Counter, 10))
+
+	update := func(value string, decision error) error {
+		return errOf(n.Update(ctx, "bank", "k", func(kv.Entry) ([]byte, error) { return []byte(value), decision }))
+	}
+	require.NoError(t, errors.Join(update("2", nil), update("3", kv.ErrLeaveKey)))
+	require.ErrorIs(t, update("4", errAbort), errAbort)
+	e := must(n.Get(ctx, "bank", "k"))
+	require.Equal(t, "2", string(e.Value))
+	require.Positive(t, e.TTL)
+	require.NoError(t, update("", kv.ErrDeleteKey))
+	require.ErrorIs(t, errOf(n.Get(ctx, "bank", "k")), kv.ErrNotFound)
+	require.ErrorIs(t, errOf(n.UpdateAll(ctx, "bank", nil)), kv.ErrUnsupported)
+
+	many := make([]kv.KV, kv.MaxBatch+1)
+	for i := range many {
+		many[i].Key = strconv.Itoa(i)
+	}
+	require.ErrorIs(t, errOf(n.Put(ctx, "bank", many)), kv.ErrTxnTooLarge)
+	must(n.Put(ctx, "bank", many[:5002]))
+	page := must(n.ScanPage(ctx, "bank", kv.Query{Reverse: true, Limit: 2}))
+	require.Equal(t, "997=", pairsOf(n.Scan(ctx, "bank", kv.Query{Reverse: true, Limit: 1, After: page.Next})))
+	require.Equal(t, 5001, must(n.DeleteMatching(ctx, "bank", kv.Pattern{Key: "[1-9]*"})))
+	require.NoError(t, n.Set(ctx, "bank", "large", make([]byte, kv.MaxValueBytes)))
+	require.Equal(t, 2, must(n.Count(ctx, "bank", kv.Query{})))
+}

@@ -1,0 +1,58 @@
+package kvnode_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// withBank returns a node with the consistent table bank, in which anna has 50.
+func withBank() (ctx context.Context, node *kvnode.Node, done func()) {
+	ctx = context.Background()
+	node = must(kvnode.Open(ctx, kvnode.Config{HTTP: "-", Route: "127.0.0.1:0", ConsistentTables: true}))
+	must(node.CreateTable(ctx, "bank", kvnode.TableOptions{Consistency: kvnode.Strong}))
+	orEnd(node.Set(ctx, "bank", "anna", []byte("50")))
+	return ctx, node, func() { orEnd(node.Close(ctx)) }
+}
+
+func ExampleNode_Transact() {
+	ctx, node, done := withBank()
+	defer done()
+
+	transfer := func(tx *kvnode.Tx) error {
+		left, err := tx.Incr("bank", "anna", -30)
+		if err != nil {
+			return err
+		}
+		if left < 0 {
+			return errors.New("anna has too little")
+		}
+		_, err = tx.Incr("bank", "bob", 30)
+		return err
+	}
+	fmt.Println(node.Transact(ctx, transfer))
+	fmt.Println(node.Transact(ctx, transfer))
+	fmt.Printf("anna has %s\n", must(node.Get(ctx, "bank", "anna")).Value)
+	// Output:
+	// <nil>
+	// anna has too little
+	// anna has 20
+}
+
+func ExampleNode_Txn() {
+	ctx, node, done := withBank()
+	defer done()
+
+	result := must(node.Txn(ctx, kv.Txn{
+		If: []kv.Condition{{Table: "bank", Key: "anna", Min: new(int64(30))}},
+		Then: []kv.Step{
+			{Op: kv.OpIncr, Table: "bank", Key: "anna", By: -30},
+			{Op: kv.OpIncr, Table: "bank", Key: "bob", By: 30},
+		},
+	}))
+	fmt.Printf("%t: %s and %s\n", result.Succeeded, result.Entries[0].Value, result.Entries[1].Value)
+	// Output: true: 20 and 30
+}

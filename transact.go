@@ -1,0 +1,61 @@
+package kvnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/tables"
+)
+
+var _ kv.Transactor = (*Node)(nil)
+
+// Tx is one run of a transaction's function; see [tables.Tx]. Unfinished.
+type Tx = tables.Tx
+
+// TxOption changes one transaction. Unfinished.
+type TxOption func(*strong.TxOptions)
+
+// Attempts lets a transaction's function run so often at most; after the last run the error is
+// ErrConflict or ErrLocked. Less than 1 is no limit. Unfinished.
+func Attempts(n int) TxOption { return func(o *strong.TxOptions) { o.Attempts = max(n, 0) } }
+
+// Transact runs a function on consistent tables, and applies its writes as if nothing else had
+// happened meanwhile. The function runs again after a conflict, until ctx ends, or for 5 s if that
+// has no deadline. When it returns an error or panics nothing is written, and the caller gets that
+// error or panic. Of all errors only ErrOutcomeUnknown leaves open whether it was applied.
+//
+// Unfinished: it needs Config.ConsistentTables, and may change.
+func (n *Node) Transact(ctx context.Context, do func(*Tx) error, opts ...TxOption) error {
+	if n.consistent == nil {
+		return errConsistentOff
+	}
+	var o strong.TxOptions
+	for _, opt := range opts {
+		opt(&o)
+	}
+	return n.nameMissing(ctx, n.consistent.Transact(ctx, o, do))
+}
+
+// Txn is a transaction as one request of conditions and steps; see [kv.Txn]. Unfinished.
+func (n *Node) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
+	if n.consistent == nil {
+		return kv.TxnResult{}, errConsistentOff
+	}
+	result, err := n.consistent.Txn(ctx, t)
+	return result, n.nameMissing(ctx, err)
+}
+
+// nameMissing says which table a transaction has not found, and why.
+func (n *Node) nameMissing(ctx context.Context, err error) error {
+	missing, ok := errors.AsType[*tables.NoTableError](err)
+	if !ok {
+		return err
+	}
+	if _, lack := n.engineWith(ctx, missing.Table); lack == nil {
+		return fmt.Errorf("%w: %s is always writable: a transaction needs tables with --consistency strong", ErrUnsupported, missing.Table)
+	}
+	return fmt.Errorf("table %.128q: %w", missing.Table, err)
+}
