@@ -45,28 +45,36 @@ func acknowledged(n *kvnode.Node, table string, stop <-chan struct{}) (count int
 }
 
 // suffer installs a hostile module for the table named like it and has it judge a conflict, by a read.
-func suffer(t *testing.T, n *kvnode.Node, name string, m hostile.Module) {
+func suffer(t *testing.T, n *kvnode.Node, name string, m hostile.Module) error {
 	t.Helper()
 	ctx := patient(t)
-	_, err := n.CreateTable(ctx, name, kvnode.TableOptions{})
-	require.NoError(t, err)
-	_, err = n.InstallPlugin(ctx, name, m.Code, kvnode.Limits{})
-	if m.Want == hostile.Refused {
-		require.ErrorIs(t, err, engine.ErrBadModule, m.Name)
-		return
+	if _, err := n.CreateTable(ctx, name, kvnode.TableOptions{}); err != nil {
+		return err
 	}
-	require.NoError(t, err, m.Name)
-	_, err = n.Activate(ctx, name, name)
-	require.NoError(t, err, m.Name)
-	fork(t, n, name, "k", "x", "y")
+	_, err := n.InstallPlugin(ctx, name, m.Code, kvnode.Limits{})
+	if m.Want == hostile.Refused && !isRestarting(err) {
+		require.ErrorIs(t, err, engine.ErrBadModule, m.Name)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if _, err := n.Activate(ctx, name, name); err != nil {
+		return err
+	}
+	if err := siblings(ctx, n, name, "k", "x", "y"); err != nil {
+		return err
+	}
 	e, err := n.Get(ctx, name, "k")
-	require.NoError(t, err)
+	if err != nil {
+		return err
+	}
 	want := map[hostile.Fate][]engine.State{
 		hostile.Trapped: {kvnode.Quarantined}, hostile.Judged: {kvnode.Kept, kvnode.Resolved},
 	}[m.Want]
 	require.Contains(t, want, e.State, m.Name)
 	require.Len(t, e.Siblings, 2, m.Name)
-	require.NoError(t, n.DropTable(ctx, name))
+	return n.DropTable(ctx, name)
 }
 
 func TestHostileHandlersOfOneTableHarmNoOther(t *testing.T) {
@@ -85,7 +93,12 @@ func TestHostileHandlersOfOneTableHarmNoOther(t *testing.T) {
 		if len(m.Code) > hostileBytes {
 			continue
 		}
-		suffer(t, n, "victim"+strconv.Itoa(i), m)
+		err := suffer(t, n, "victim"+strconv.Itoa(i), m)
+		for try := 0; try < 20 && isRestarting(err); try++ { // the merger has met a trap before the reader
+			time.Sleep(100 * time.Millisecond)
+			err = suffer(t, n, "victim"+strconv.Itoa(i)+"-"+strconv.Itoa(try), m)
+		}
+		require.NoError(t, err, m.Name)
 	}
 	close(stop)
 	writer.Wait()
