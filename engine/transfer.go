@@ -16,6 +16,8 @@ const (
 	questionBytes = 32 << 10
 	// transferPatience is how long nothing may arrive before a transfer is given up.
 	transferPatience = 5 * time.Second
+	// leavingPatience is that time with a member which is about to go: it does not wait for many tries.
+	leavingPatience = 2 * time.Second
 	// lossPatience is how long an unanswered request may be kept alive by what else arrives from the same peer, and how long a served transfer is remembered.
 	lossPatience = time.Minute
 	// noMoreSteps is the step of a pull that asks nothing.
@@ -51,15 +53,15 @@ type repairs struct {
 
 // transfer is one partition's repair from one peer.
 type transfer struct {
-	p        *partition
-	peer     clock.Actor
-	id       uint64
-	step     uint64      // of the question that was asked last
-	chunk    *chunkFrame // its answer, when it has arrived and was not taken yet
-	intake   *replica.Intake
-	keys     int
-	asked    time.Time
-	deadline time.Time
+	p      *partition
+	peer   clock.Actor
+	id     uint64
+	step   uint64      // of the question that was asked last
+	chunk  *chunkFrame // its answer, when it has arrived and was not taken yet
+	intake *replica.Intake
+	keys   int
+	asked  time.Time
+	alive  time.Time // when it began, or its answer last seemed to be on its way
 }
 
 func newRepairs() repairs {
@@ -72,7 +74,7 @@ func (r *repairs) take(from clock.Actor, p *partition, full bool) {
 		return
 	}
 	r.next++
-	t := &transfer{p: p, peer: from, id: r.next, deadline: r.now.Add(transferPatience)}
+	t := &transfer{p: p, peer: from, id: r.next, alive: r.now}
 	var have clock.Clock
 	p.change(func(rep *replica.Replica) {
 		if t.intake = rep.Begin(); rep.IsVague() {
@@ -164,7 +166,7 @@ func (r *repairs) askNoMore(t *transfer) {
 func (r *repairs) extendTransfers(from clock.Actor) {
 	for _, t := range r.taking {
 		if t.peer == from && r.now.Sub(t.asked) < lossPatience && r.members.peers[from].answered.Sub(t.asked) < transferPatience {
-			t.deadline = r.now.Add(transferPatience)
+			t.alive = r.now
 		}
 	}
 }
@@ -231,11 +233,18 @@ func (r *repairs) dropTransfers(member clock.Actor) {
 
 // expireTransfers gives up transfers whose peer does not answer; the next round tries again.
 func (r *repairs) expireTransfers() {
-	r.forgetTransfers(func(t *transfer) bool { return t.chunk == nil && r.now.After(t.deadline) })
+	r.forgetTransfers(func(t *transfer) bool { return t.chunk == nil && r.now.Sub(t.alive) > r.patienceWith(t.peer) })
 	r.forgetServed(func(s *served) bool { return s.answer == nil && r.now.After(s.deadline) })
 	for _, p := range r.members.sorted {
 		p.chunks.free(func(f windowFrame) bool { return r.now.Sub(f.at) > lossPatience })
 	}
+}
+
+func (r *repairs) patienceWith(member clock.Actor) time.Duration {
+	if p, ok := r.members.peers[member]; ok && p.hello.Leaving {
+		return leavingPatience
+	}
+	return transferPatience
 }
 
 func (r *repairs) forgetTransfers(which func(*transfer) bool) {

@@ -126,3 +126,25 @@ func arrivals(from *solo, effects []Effect) (small, bulk []Input) {
 	}
 	return small, bulk
 }
+
+func TestNodeThatLeavesHandsOverThoughQuestionsAreLost(t *testing.T) {
+	f := newFew(t, "a", "b")
+	f.run(6 * time.Second)
+	f.create("a", "carts", TableOptions{})
+	f.run(time.Second)
+	pulls := 0
+	f.keep = func(_, _ string, e Transmit) bool {
+		kind := FrameName(e.Payload)
+		if kind == "pull" {
+			pulls++
+		}
+		return pulls > 2 || kind != "pull" && kind != "mutations"
+	}
+	f.put("b", "carts", "k", "v")
+	outcome := ErrNotReady
+	f.nodes["b"].in = append(f.nodes["b"].in, resign{done: func(err error) { outcome = err }})
+	f.run(2 * handOverTimeout)
+	require.Greater(t, pulls, 2)
+	require.NoError(t, outcome)
+	require.Equal(t, "v", f.values("a", "carts", "k"))
+}
