@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -56,6 +58,8 @@ func (sh *shell) bench(c *cli.Context) error {
 		return err
 	}
 	return sh.stream(c, func(ctx context.Context, client *rest.Client) error {
+		ctx, stop := untilHangup(ctx)
+		defer stop()
 		table := newBenchTable(c, client)
 		if err := table.checkDrop(ctx); err != nil {
 			return err
@@ -74,6 +78,14 @@ func (sh *shell) bench(c *cli.Context) error {
 	})
 }
 
+// untilHangup ends when the terminal is closed, unless that is ignored, as under nohup.
+func untilHangup(ctx context.Context) (context.Context, context.CancelFunc) {
+	if signal.Ignored(syscall.SIGHUP) {
+		return context.WithCancel(ctx)
+	}
+	return signal.NotifyContext(ctx, syscall.SIGHUP)
+}
+
 func checkBench(c *cli.Context) error {
 	if _, err := operands(c, ""); err != nil {
 		return err
@@ -85,7 +97,7 @@ func checkBench(c *cli.Context) error {
 		{"rate", 1, maxBenchRate},
 		{"reads", 0, 100},
 		{"keys", 1, maxBenchKeys},
-		{"value-bytes", 0, kv.MaxValueBytes},
+		{"value-bytes", 1, kv.MaxValueBytes},
 		{"connections", 1, maxBenchConnections},
 	} {
 		if n := c.Int(flag.name); n < flag.least || n > flag.most {
@@ -112,10 +124,15 @@ func (sh *shell) loadTable(ctx context.Context, table *benchTable, plan benchPla
 	if err := table.fill(ctx, p); err != nil {
 		return benchFigures{}, fmt.Errorf("write the keys: %w", err)
 	}
-	return plan.run(ctx, table.request, func(f benchFigures) {
-		p.tell(f.Elapsed.Seconds()/plan.Time.Seconds(),
-			fmt.Sprintf("%s: %.0f/s, p99 %s, %d failed", f.Elapsed.Round(time.Second), f.PerSecond, rounded(f.All.Latency.P99), f.All.Failed))
-	}), nil
+	table.connect(ctx, plan.Connections)
+	return plan.run(ctx, table.request, func(f benchFigures) { p.tell(f.Elapsed.Seconds()/plan.Time.Seconds(), plan.progress(f)) }), nil
+}
+
+// progress tells the totals so far. Requests that are due and not done show a stall while it lasts.
+func (p benchPlan) progress(f benchFigures) string {
+	due := int64(min(f.Elapsed, p.Time).Seconds() * float64(p.Rate))
+	return fmt.Sprintf("%s: %d done, %d waiting, %d failed, p99 so far %s",
+		f.Elapsed.Round(time.Second), f.All.Requests, max(0, due-f.All.Requests), f.All.Failed, rounded(f.All.Latency.P99))
 }
 
 // showBench returns an error if requests have failed.

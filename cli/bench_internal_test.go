@@ -89,3 +89,20 @@ func TestBenchCountsFailuresAndGoesOn(t *testing.T) {
 		require.ErrorIs(t, f.firstError, kv.ErrOverloaded)
 	})
 }
+
+// A put of the value that is there makes no version, and waits for nobody.
+func TestBenchPutsANewValueEachTime(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{1, 8, 100} {
+		table := &benchTable{keys: 1, valueBytes: size, noise: make([]byte, 1+size)}
+		first, second := table.entry(0), table.entry(0)
+		require.Len(t, first.Value, size)
+		require.NotEqual(t, first.Value, second.Value)
+	}
+}
+
+func TestBenchProgressShowsAStallWhileItLasts(t *testing.T) {
+	t.Parallel()
+	plan := benchPlan{Rate: 500, Time: 5 * time.Second}
+	require.Contains(t, plan.progress(benchFigures{Elapsed: 3 * time.Second, All: requestFigures{Requests: 700}}), "700 done, 800 waiting")
+}

@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"context"
 	cryptorand "crypto/rand"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strconv"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -20,6 +23,9 @@ import (
 // benchDropTime is how long the drop may take, whatever --timeout says.
 const benchDropTime = 30 * time.Second
 
+// serialBytes is how much of a value is its serial number.
+const serialBytes = 8
+
 // benchTable is the only table that bench touches. Its name has 64 random bits, so it is nobody else's.
 type benchTable struct {
 	client           *rest.Client
@@ -27,8 +33,9 @@ type benchTable struct {
 	name             string
 	options          kv.TableOptions
 	keys, valueBytes int
-	// noise has all values: that of key i begins at byte i.
-	noise []byte
+	// noise has all values but for their serial numbers: that of key i begins at byte i.
+	noise  []byte
+	serial atomic.Uint64
 }
 
 func newBenchTable(c *cli.Context, client *rest.Client) *benchTable {
@@ -90,8 +97,29 @@ func (t *benchTable) drop(ctx context.Context) error {
 	return nil
 }
 
+func benchKey(i int) string { return "key-" + strconv.Itoa(i) }
+
+// entry has another value each time: to put the one that is there would write nothing.
 func (t *benchTable) entry(i int) kv.KV {
-	return kv.KV{Key: "key-" + strconv.Itoa(i), Value: t.noise[i : i+t.valueBytes]}
+	value := bytes.Clone(t.noise[i : i+t.valueBytes])
+	copy(value, binary.LittleEndian.AppendUint64(nil, t.serial.Add(1)))
+	return kv.KV{Key: benchKey(i), Value: value}
+}
+
+func (t *benchTable) isValueOf(i int, value []byte) bool {
+	from := min(serialBytes, t.valueBytes)
+	return len(value) == t.valueBytes && bytes.Equal(value[from:], t.noise[i+from:i+t.valueBytes])
+}
+
+// connect opens so many connections, so that their handshakes are not measured.
+func (t *benchTable) connect(ctx context.Context, n int) {
+	ctx, cancel := t.within(ctx)
+	defer cancel()
+	var all sync.WaitGroup
+	for range n {
+		all.Go(func() { _, _ = t.client.Value(ctx, t.name, "absent") }) // the load will tell what fails
+	}
+	all.Wait()
 }
 
 // fill writes all keys, in batches of about a MiB at most.
@@ -112,11 +140,11 @@ func (t *benchTable) fill(ctx context.Context, p *progress) error {
 
 // request gets or puts a random key. Safe for concurrent use.
 func (t *benchTable) request(ctx context.Context, isGet bool) error {
-	e := t.entry(rand.IntN(t.keys))
+	i := rand.IntN(t.keys)
 	if isGet {
-		return t.get(ctx, e)
+		return t.get(ctx, i)
 	}
-	return t.put(ctx, e)
+	return t.put(ctx, t.entry(i))
 }
 
 func (t *benchTable) put(ctx context.Context, entries ...kv.KV) error {
@@ -126,12 +154,12 @@ func (t *benchTable) put(ctx context.Context, entries ...kv.KV) error {
 	return err
 }
 
-func (t *benchTable) get(ctx context.Context, want kv.KV) error {
+func (t *benchTable) get(ctx context.Context, i int) error {
 	ctx, cancel := t.within(ctx)
 	defer cancel()
-	value, err := t.client.Value(ctx, t.name, want.Key)
-	if err == nil && !bytes.Equal(value, want.Value) {
-		return fmt.Errorf("%s has another value than was written", want.Key)
+	value, err := t.client.Value(ctx, t.name, benchKey(i))
+	if err == nil && !t.isValueOf(i, value) {
+		return fmt.Errorf("%s has another value than was written", benchKey(i))
 	}
 	return err
 }

@@ -33,7 +33,7 @@ func TestBenchLeavesTheClusterAsItWasOrSaysWhatIsLeft(t *testing.T) {
 	}{
 		"as a table":   {args: "--time 4ms", said: `(?m)^all +latency +4 +0 `},
 		"as JSON":      {args: "--time 4ms --output json", said: `(?s)"put": ?\{\s*"requests": ?2,.*"p999_ns": ?[1-9]`},
-		"empty values": {args: "--time 4ms --value-bytes 0", said: `(?m)^get +latency +2 +0 `},
+		"short values": {args: "--time 4ms --value-bytes 1", said: `(?m)^get +latency +2 +0 `},
 		"interrupted": {
 			args: "--time 1h", method: http.MethodGet, said: "interrupted",
 			instead: func(_ http.ResponseWriter, r *http.Request, interrupt func()) { interrupt(); <-r.Context().Done() },
