@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -115,7 +116,21 @@ func (sh *shell) stream(c *cli.Context, do func(ctx context.Context, client *res
 		return err
 	}
 	defer client.Close()
-	return withNearest(c, client, do(ctx, client))
+	return withNearest(c, client, orWantsTLS(c, client, do(ctx, client)))
+}
+
+// orWantsTLS finds out whether the one node that was asked has hung up because it speaks TLS: net/http
+// says so to a GET, and not to a DELETE or a PATCH.
+func orWantsTLS(c *cli.Context, client *rest.Client, err error) error {
+	if !errors.Is(err, rest.ErrUnreachable) || errors.As(err, new(*net.OpError)) || stepToConnect(err) != "" || len(addrsOf(c)) > 1 {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(c.Context, time.Second)
+	defer cancel()
+	if _, why := client.Status(ctx); errors.Is(why, rest.ErrWantsTLS) {
+		return why
+	}
+	return err
 }
 
 // fullAddr completes an address as people shorten it: a host stands for the port that nodes take by default, a port for this machine. A URL means what it says.

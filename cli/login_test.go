@@ -165,6 +165,8 @@ func TestCertificatesAreUsedAndMistakesWithThemSayWhatToDo(t *testing.T) {
 		{"conflict ls --cacert ca --cert app --key app", rest.ExitUsage, "put --key FILE before the command"},
 		{"table ls --key app", rest.ExitUsage, "needs --cert"},
 		{"table ls", rest.ExitError, "next: write https://"},
+		{"table drop carts", rest.ExitError, "next: write https://"},
+		{"bench", rest.ExitError, "next: write https://"},
 		{"table ls --cacert ca --addr " + filled(t), rest.ExitUnavailable, "next: the node speaks no TLS"},
 		{"table ls --cacert other", rest.ExitUnavailable, "next: name the authority"},
 		{"table ls --cacert ca --addr " + behindTLS(t, "app"), rest.ExitUnavailable, "next: give --addr a name"},
