@@ -90,10 +90,11 @@ func (r *restarts) settle() (bytes, incarnations int) {
 	return r.look()
 }
 
+// The records of incarnations that are over are kept for members that were away, but not for ever: here 256 of them, and those of the last rounds.
 func TestClocksStaySmallThroughHundredsOfRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := openRestarts(t, 10*time.Second, 10, 2*time.Second)
-		for r.done < 200 {
+		for r.done < 320 {
 			r.turn()
 			r.look()
 		}
@@ -102,6 +103,9 @@ func TestClocksStaySmallThroughHundredsOfRestarts(t *testing.T) {
 		require.Less(t, bytes, maxClockBytes)
 		require.LessOrEqual(t, incarnations, len(r.Names()))
 		require.Less(t, r.incarnations, 60, "the dead go also while others restart, more often than one must have been gone")
+		for _, name := range r.Names() {
+			require.LessOrEqual(t, engine.NumSeals(r.Node(name).Engine), 260, "records of the dead pile up at %s", name)
+		}
 	})
 }
 
@@ -150,20 +154,6 @@ func inVirtualTime(b *testing.B, f func(t *testing.T)) {
 		synctest.Test(t, f)
 	}}
 	require.True(b, testing.RunTests(all, []testing.InternalTest{bubble}))
-}
-
-// The records of incarnations that are over are kept for members that were away, but not for ever: here 256 of them, and those of the last rounds.
-func TestRecordsOfTheDeadDoNotPileUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := openRestarts(t, 10*time.Second, 10, 2*time.Second)
-		for r.done < 320 {
-			r.turn()
-		}
-		r.settle()
-		for _, name := range r.Names() {
-			require.LessOrEqual(t, engine.NumSeals(r.Node(name).Engine), 260, name)
-		}
-	})
 }
 
 func TestRestartedNodeIsListedAlthoughItsWallClockWentBack(t *testing.T) {
