@@ -2,7 +2,8 @@
 
 GO        ?= go
 TOOL      := $(GO) tool -modfile=tools/go.mod
-CORE      := ./clock ./engine ./engine/replica ./bus
+CORE      := ./clock ./engine ./engine/replica ./bus ./rest/internal/plain
+LONGEST   := HundredsOfRestarts|RepairMovesLittleMore|LaggardFarBeyond
 PKG       ?= ./...
 BENCH     ?= .
 BENCHTIME ?= 1s
@@ -50,11 +51,11 @@ test: ## Run all tests (PKG=./clock for some).
 
 .PHONY: race
 race: ## Run all tests under the race detector.
-	$(GO) test -race $(PKG)
+	$(GO) test -race -timeout 30m $(PKG)
 
 .PHONY: race-core
-race-core: ## The race detector on clock, engine and bus only (what CI has time for).
-	$(GO) test -race $(CORE)
+race-core: ## The race detector on clock, engine, bus and small HTTP requests, without the three longest tests (what CI has time for).
+	$(GO) test -race -timeout 30m -skip '$(LONGEST)' $(CORE)
 
 .PHONY: build
 build: ## Build bin/kvnode.
