@@ -26,7 +26,7 @@ func (r *Replica) Fingerprint(key string) (stored, actual Fingerprint) {
 func (r *Replica) Pack(keys []string, maxBytes int) Delta {
 	out := r.packer(&Buffer{}, maxBytes)
 	for _, key := range keys {
-		if !out.add(pack(r.objects.lookUp(key, out.version()), r.dots.latest(key))) {
+		if !out.add(pack(r.objects.load(placedOf(key), out.version()), r.dots.latest(key))) {
 			break
 		}
 	}

@@ -106,17 +106,6 @@ func (p *places) find(k placed) *cell {
 	return nil
 }
 
-// first returns the first key from one place to another in the leaf of the former, or a free slot.
-func (p *places) first(lo, hi uint64) slot {
-	leaf, bits := p.leaf(lo)
-	for i := leaf.keys.seek(lo, bits); i < len(leaf.keys) && leaf.keys[i].place <= hi; i++ {
-		if !leaf.keys[i].isFree() {
-			return leaf.keys[i]
-		}
-	}
-	return slot{}
-}
-
 // findWhere returns the first cell at a place for which is is true, nil for none.
 func (p *places) findWhere(place uint64, is func(*cell) bool) *cell {
 	leaf, bits := p.leaf(place)

@@ -125,7 +125,7 @@ func (r *Replica) take(p Packed, base, ahead clock.Context) bool {
 		return false
 	}
 	defer func() { r.scratch = scratch{} }()
-	old := r.objects.lookUp(p.Key, &r.scratch.old)
+	old := r.objects.load(placedOf(p.Key), &r.scratch.old)
 	seenHere := func(d clock.Dot) bool { return r.clock.Base(d.Actor) >= d.Counter || old.Context.Covers(d) }
 	seenThere := func(d clock.Dot) bool { return base.Covers(d) || p.Object.Context.Covers(d) }
 	if r.postpones(p, old.Versions, seenThere) {

@@ -209,7 +209,7 @@ func (r *Replica) send(p *Plan, key string, a *Answer) bool {
 
 // add is send without a note of the key.
 func (r *Replica) add(p *Plan, key string, a *Answer) bool {
-	return a.out.add(r.packFor(p, r.objects.lookUp(key, a.out.version())))
+	return a.out.add(r.packFor(p, r.objects.load(placedOf(key), a.out.version())))
 }
 
 // packFor packs the key. A receiver that has heard of all that a lone version has overwritten has the values, or no use for them: mutations that make

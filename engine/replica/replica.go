@@ -221,7 +221,7 @@ func (r *Replica) Get(key string) []Version {
 // Sole returns the version of a key that has exactly one, which may be a delete or have expired.
 // Unlike Get it allocates nothing.
 func (r *Replica) Sole(key string) (v Version, ok bool) {
-	_, c := r.objects.locate(key)
+	c := r.objects.places.find(placedOf(key))
 	ok = c != nil && r.objects.sole(c, &v)
 	return v, ok
 }
@@ -252,8 +252,7 @@ func (r *Replica) storedContext(key string) clock.Context {
 	if r.waits.keys == 0 {
 		return nil
 	}
-	_, c := r.objects.locate(key)
-	return r.objects.context(c)
+	return r.objects.context(r.objects.places.find(placedOf(key)))
 }
 
 // All yields every key that has a value, with its versions: in key order when the replica is ordered, in no order otherwise. The replica must not be changed

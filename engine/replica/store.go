@@ -32,7 +32,6 @@ type store struct {
 	cells
 
 	places places
-	hints  hints
 	order  *order // nil unless the replica is ordered
 }
 
@@ -40,20 +39,11 @@ func (s *store) len() int { return s.places.count }
 
 // get returns the entry of a key, and whether there is one. Its versions may be kept.
 func (s *store) get(key string) (entry, bool) {
-	e := s.lookUp(key, nil)
+	e := s.load(placedOf(key), nil)
 	return e, e.cell != nil
 }
 
-// locate returns the place of a key, and its cell, nil for none.
-func (s *store) locate(key string) (placed, *cell) { return s.hints.locate(&s.places, key) }
-
-// lookUp is get with room for a sole version.
-func (s *store) lookUp(key string, room *[1]Version) entry {
-	at, c := s.locate(key)
-	return s.read(at, c, room)
-}
-
-// load is lookUp for a key whose place is known.
+// load is get with room for a sole version.
 func (s *store) load(at placed, room *[1]Version) entry { return s.read(at, s.places.find(at), room) }
 
 // read returns the entry in a cell, which may be nil.
@@ -72,12 +62,10 @@ func (s *store) put(old, e *entry) {
 	case old.cell == nil:
 		s.places.put(slot{e.at.place, s.replace(nil, e)}, s.actual)
 		s.order.add(e.at.key)
-		s.hints.fit(s.len())
 	case e.isEmpty():
 		s.places.remove(old.at, old.sum[1])
 		s.release(old.cell)
 		s.order.remove(old.at.key)
-		s.hints.fit(s.len())
 	default:
 		s.places.change(old.at, s.replace(old.cell, e), e.sum[1]-old.sum[1])
 	}
@@ -98,7 +86,7 @@ func (s *store) all() iter.Seq2[string, entry] {
 func (s *store) ascend(from string) iter.Seq2[string, entry] {
 	return func(yield func(string, entry) bool) {
 		var rooms slab[[1]Version]
-		s.ascendKeys(from, func(key string) bool { return yield(key, s.lookUp(key, rooms.one())) })
+		s.ascendKeys(from, func(key string) bool { return yield(key, s.load(placedOf(key), rooms.one())) })
 	}
 }
 

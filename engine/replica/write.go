@@ -74,7 +74,7 @@ type Done struct {
 // Check returns the error that Write would return, and changes nothing.
 func (r *Replica) Check(w Write) error {
 	var room [1]Version
-	old := r.objects.lookUp(w.Key, &room)
+	old := r.objects.load(placedOf(w.Key), &room)
 	_, err := r.check(&w, &old)
 	return err
 }
@@ -83,7 +83,7 @@ func (r *Replica) Check(w Write) error {
 // changed then.
 func (r *Replica) Write(w Write) (Written, error) {
 	room := &scratch{}
-	old := r.objects.lookUp(w.Key, &room.old)
+	old := r.objects.load(placedOf(w.Key), &room.old)
 	kept, err := r.check(&w, &old)
 	if err != nil {
 		return Written{}, fmt.Errorf("write %q: %w", w.Key, err)
@@ -104,7 +104,7 @@ func (r *Replica) Write(w Write) (Written, error) {
 // write must not be a Fork.
 func (r *Replica) Set(w Write) (Done, error) {
 	defer func() { r.scratch = scratch{} }()
-	old := r.objects.lookUp(w.Key, &r.scratch.old)
+	old := r.objects.load(placedOf(w.Key), &r.scratch.old)
 	kept, err := r.check(&w, &old)
 	if err != nil {
 		return Done{}, fmt.Errorf("write %q: %w", w.Key, err)
