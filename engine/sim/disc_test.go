@@ -19,7 +19,7 @@ func TestHistoriesOfNodesWithDiscs(t *testing.T) {
 		return
 	}
 	counts := sim.Counts{}
-	for seed := uint64(1); seed <= 25 || counts[sim.CountEmptied] == 0 && seed <= 150; seed++ { // that one is rare
+	for seed := uint64(1); seed <= 25; seed++ {
 		report, err := sim.Run(t.Context(), sim.Options{Seed: seed, Discs: true})
 		require.NoError(t, err, "replay with -run Discs -disc %d", seed)
 		for what, n := range report.Counts {
@@ -28,8 +28,18 @@ func TestHistoriesOfNodesWithDiscs(t *testing.T) {
 	}
 	require.Greater(t, counts[sim.CountReopened], 40)
 	require.Greater(t, counts[sim.CountPowerCut], 2)
-	require.Positive(t, counts[sim.CountEmptied])
 	require.Greater(t, counts[sim.CountDiscFull], 5)
 	require.Greater(t, counts[sim.CountDiscReplaced], 5)
 	require.Greater(t, counts[sim.CountAckedFull], 50)
+}
+
+func TestDiscOfANodeThatWasAwayTooLongIsSetAside(t *testing.T) {
+	for seed := range uint64(300) {
+		report, err := sim.Run(t.Context(), sim.Options{Seed: seed, Discs: true, Faults: sim.Crash | sim.Restart | sim.Forget})
+		require.NoError(t, err)
+		if report.Counts[sim.CountEmptied] > 0 {
+			return
+		}
+	}
+	t.Fatal("no history reaches it")
 }

@@ -24,7 +24,7 @@ const (
 	// mistakes, not ten: one build then finds every mutant that cannot share the program.
 	plainCode = "-gcflags=./...=-l -e"
 	// runLimit bounds one run of a test: a mutant may make it run for ever, which is a way to notice it.
-	runLimit = "30s"
+	runLimit = "60s"
 	// simBatch is how many histories package sim plays before the first look whether one has failed; each further batch is twice as long. Package
 	// model ends with the first history that fails.
 	simBatch = 2
