@@ -78,7 +78,9 @@ func suffer(t *testing.T, n *kvnode.Node, name string, m hostile.Module) error {
 }
 
 func TestHostileHandlersOfOneTableHarmNoOther(t *testing.T) {
-	n := open(t, local("a"))
+	cfg := local("a")
+	cfg.LateBytes = 1 << 20 // so that the heap does not depend on how many values the writer replaces
+	n := open(t, cfg)
 	ctx := patient(t)
 	_, err := n.CreateTable(ctx, "other", kvnode.TableOptions{})
 	require.NoError(t, err)
@@ -95,7 +97,10 @@ func TestHostileHandlersOfOneTableHarmNoOther(t *testing.T) {
 		}
 		err := suffer(t, n, "victim"+strconv.Itoa(i), m)
 		for try := 0; try < 20 && isRestarting(err); try++ { // the merger has met a trap before the reader
-			time.Sleep(100 * time.Millisecond)
+			require.Eventually(t, func() bool {
+				_, err := n.Get(ctx, "other", "0")
+				return !isRestarting(err)
+			}, time.Minute, 10*time.Millisecond)
 			err = suffer(t, n, "victim"+strconv.Itoa(i)+"-"+strconv.Itoa(try), m)
 		}
 		require.NoError(t, err, m.Name)
