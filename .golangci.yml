@@ -259,10 +259,19 @@ linters:
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/strong$
             - github.com/kvnode/kvnode/strong/internal/codec$
+            - github.com/kvnode/kvnode/strong/seats$
             - github.com/kvnode/kvnode/strong/shard$
             - github.com/kvnode/kvnode/strong/store$
             - github.com/kvnode/kvnode/strong/store/ondisk$
             - github.com/kvnode/kvnode/strong/tables$
+        strong-seats:
+          files: ["${config-path}/strong/seats/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/kvnode/kvnode/kv$
+            - github.com/kvnode/kvnode/strong$
+            - github.com/kvnode/kvnode/strong/shard$
         strong-store:
           files: ["${config-path}/strong/store/*.go", "!$test"]
           list-mode: strict

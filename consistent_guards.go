@@ -69,14 +69,3 @@ func (n *Node) checkRestore(ctx context.Context, r io.ReadSeeker, named []string
 	}
 	return err
 }
-
-func (n *Node) checkForget(ctx context.Context, name string) error {
-	if n.consistent == nil {
-		return nil
-	}
-	voters, err := n.consistent.Voters(ctx)
-	if slices.Contains(voters, name) {
-		return fmt.Errorf("%w: %s votes for the consistent tables, and voters cannot be replaced yet: start it again", ErrUnsupported, name)
-	}
-	return err
-}

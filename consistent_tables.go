@@ -63,9 +63,11 @@ func (n *Node) maybeFound(ctx context.Context) error {
 
 func (n *Node) consistentTable(ctx context.Context, name string) (TableInfo, error) {
 	info, err := n.consistent.Table(ctx, name)
-	if err == nil {
-		info.Voters, err = n.consistent.Voters(ctx)
+	if err != nil {
+		return info, err
 	}
+	voters, err := n.consistent.Voters(ctx)
+	info.Voters = voters.Names()
 	return info, err
 }
 

@@ -276,19 +276,25 @@ func (n *Node) Members(ctx context.Context) ([]Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	return e.Members(ctx)
+	members, err := e.Members(ctx)
+	n.seatMembers(ctx, members)
+	return members, err
 }
 
 // Forget removes a member that is gone for good; see [engine.Engine.Forget].
 func (n *Node) Forget(ctx context.Context, member string) error {
-	if err := n.checkForget(ctx, member); err != nil {
+	hadSeat, err := n.unseat(ctx, member)
+	if err != nil {
 		return err
 	}
 	e, err := n.engine(ctx)
 	if err != nil {
 		return err
 	}
-	return e.Forget(ctx, member)
+	if err = e.Forget(ctx, member); hadSeat && errors.Is(err, ErrNoMember) {
+		return nil // a seat outlasts ForgetAfter
+	}
+	return err
 }
 
 // Status describes this node, also while it is not ready.

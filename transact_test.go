@@ -292,6 +292,7 @@ func (v *voters) splits(t *testing.T) {
 func (v *voters) restarts(t *testing.T) {
 	ctx, table := patient(t), v.table(t, "")
 	require.NoError(t, v.at(2).Close(ctx))
+	awaitGone(t, v.at(0), "c")
 	require.ErrorIs(t, v.at(0).Forget(ctx, "c"), kvnode.ErrUnsupported)
 	want := make([]string, 100)
 	require.NoError(t, atOnce(len(want), func(i int) (err error) {

@@ -26,6 +26,7 @@ func (sh *shell) clusterCommand() *cli.Command {
 			withExamples(&cli.Command{Name: "status", Usage: "describe the asked node", Action: sh.status},
 				"kvnode cluster status", "kvnode cluster status --addr 127.0.0.1:7070"),
 			sh.healthCommand(),
+			sh.votersCommand(),
 			withExamples(&cli.Command{
 				Name: "forget", Usage: "forget members that are gone for good: nothing waits for them any more", ArgsUsage: "NODE...", Action: sh.forget,
 			}, "kvnode cluster forget b", "kvnode cluster forget b c --addr 127.0.0.1:7070"),
@@ -43,6 +44,10 @@ func (sh *shell) members(c *cli.Context) error {
 			return fmt.Errorf("list members: %w", err)
 		}
 		sh.sayLacking(members)
+		if hasSeats(members) {
+			voters, _ := client.Voters(ctx) // for a warning alone; a voter may be no member any more
+			sh.warnOfFew(voters.Names())
+		}
 		return sh.show(c, members, func(w *grid) { fillMembers(w, members) })
 	})
 }
@@ -83,14 +88,26 @@ func (sh *shell) forget(c *cli.Context) error {
 }
 
 func fillMembers(w *grid, members []kv.Member) {
-	w.row("NODE", "INCARNATION", "HTTP", "ROUTE", "CONNECTED", "READY", "RESTARTS", "UPTIME", "RELEASE", "DISC")
+	head := []any{"NODE", "INCARNATION", "HTTP", "ROUTE", "CONNECTED", "READY", "RESTARTS", "UPTIME", "RELEASE", "DISC"}
+	if hasSeats(members) {
+		head = append(head, "ROLE", "LAG")
+	}
+	w.row(head...)
 	for _, m := range members {
 		name := m.Name
 		if m.Self {
 			name += " (asked)"
 		}
-		w.row(name, short(m.Incarnation.String()), orDash(m.HTTP), orDash(m.Route), yesNo(m.Connected), yesNo(m.Ready), m.Restarts, orDash(m.Uptime), max(m.Release, 1), yesNo(m.Disc))
+		cells := []any{
+			name, short(m.Incarnation.String()), orDash(m.HTTP), orDash(m.Route), yesNo(m.Connected), yesNo(m.Ready),
+			m.Restarts, orDash(m.Uptime), max(m.Release, 1), yesNo(m.Disc), roleOf(m.Seat), lagOf(m.Seat),
+		}
+		w.row(cells[:len(head)]...)
 	}
+}
+
+func hasSeats(members []kv.Member) bool {
+	return slices.ContainsFunc(members, func(m kv.Member) bool { return m.Seat != nil })
 }
 
 func (sh *shell) status(c *cli.Context) error {

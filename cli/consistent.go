@@ -54,11 +54,9 @@ func fillConsistentTable(w *grid, t kv.TableInfo) {
 
 // warnOfVoters says what a consistent table hangs on.
 func (sh *shell) warnOfVoters(t kv.TableInfo) {
-	switch {
-	case len(t.Voters) != 1:
-	case t.Options.Storage == kv.InMemory:
+	if len(t.Voters) == 1 && t.Options.Storage == kv.InMemory {
 		sh.say("kvnode: warning: the table ends with the node's process: start the node with --data to keep it")
-	default:
-		sh.say("kvnode: warning: only %s votes: the table stops with that node, and hangs on its disc", quoted(t.Voters[0]))
+	} else {
+		sh.warnOfFew(t.Voters)
 	}
 }

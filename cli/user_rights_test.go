@@ -176,6 +176,10 @@ func (f forgetful) Forget(ctx context.Context, member string) error {
 	return f.Store.Forget(ctx, member)
 }
 
+func (forgetful) Voters(context.Context) (kv.Voters, error) { return kv.Voters{}, nil }
+
+func (forgetful) SetVoters(context.Context, []string) error { return nil }
+
 // Txn lets every transaction succeed that the server has let through.
 func (forgetful) Txn(context.Context, kv.Txn) (kv.TxnResult, error) {
 	return kv.TxnResult{Succeeded: true}, nil
@@ -206,7 +210,7 @@ func commandTries(t *testing.T, tr *trial) map[string]try {
 		"plugin install": "new " + fileWith(t, "\x00asm\x01\x00\x00\x00"), "plugin ls": "", "plugin show": "merge", "plugin rm": "old", "plugin export": "merge -",
 		"plugin activate": "carts next", "plugin shadow": "carts", "plugin logs": "", "plugin rollback": "carts", "plugin disable": "carts",
 		"conflict ls": "", "conflict show": "c0", "conflict resolve": "c0 --value 2", "conflict settle": "carts --all", "conflict replay": "--table carts", "conflict export": "",
-		"cluster members": "", "cluster status": "", "cluster health": "", "cluster forget": "b",
+		"cluster members": "", "cluster status": "", "cluster health": "", "cluster forget": "b", "cluster voters": "", "cluster voters NODE": "",
 		"bench":  "--keys 1 --time 1ms",
 		"backup": "-", "backup FILE carts": "", "restore": fileWith(t, tr.backup.String()),
 	}
@@ -237,7 +241,7 @@ func routeTries(t *testing.T, tr *trial) map[string]try {
 	bodies := map[string]string{
 		"alterTable": `{"ack":"one"}`, "putEntries": `{"entries":[{"key":"k","value":"v"}]}`, "getEntries": keys, "deleteEntries": keys, "settle": keys,
 		"activate": plugin, "activateShadow": plugin, "installPlugin": "\x00asm", "restore": tr.backup.String(), "replay": `{"id":"c0"}`, "resolveConflict": `{"pick":1}`,
-		"txn": `{"then":[{"op":"del","table":"carts","key":"k"}]}`,
+		"txn": `{"then":[{"op":"del","table":"carts","key":"k"}]}`, "setVoters": `{"nodes":["a"]}`,
 	}
 	queries := map[string]string{"expire": "?key=k&ttl=1h"}
 	for _, id := range []string{"getKeyByQuery", "putKeyByQuery", "deleteKeyByQuery", "incr", "persist", "explain", "deleteMatching"} {

@@ -29,6 +29,8 @@ type Member struct {
 	Release Release `json:"release"`
 	// Disc says that the node keeps tables on disc, and counts for the levels of their writes.
 	Disc bool `json:"disc,omitempty"`
+	// Seat is its copy of the consistent tables, or nil. Status leaves it out. Unfinished.
+	Seat *Seat `json:"seat,omitempty"`
 }
 
 // Status describes this node.

@@ -842,6 +842,39 @@ paths:
       responses:
         "204": {description: Nothing waits for the member any more}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/cluster/voters:
+    get:
+      operationId: listVoters
+      summary: List the copies of the consistent tables, and which of them vote (unfinished)
+      responses:
+        "200":
+          description: What this node knows of them
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [seats, fixed, changing]
+                properties:
+                  seats: {type: array, items: {$ref: "#/components/schemas/Seat"}}
+                  fixed: {type: boolean, description: The number of voters does not grow}
+                  changing: {type: boolean, description: A change is under way}
+        default: {$ref: "#/components/responses/Problem"}
+    put:
+      operationId: setVoters
+      summary: Choose the voters, and fix their number (unfinished)
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [nodes]
+              additionalProperties: false
+              properties:
+                nodes: {type: array, items: {type: string}, description: An empty list lets the number grow again}
+      responses:
+        "204": {description: These nodes vote}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/cluster/status:
     get:
       operationId: getStatus
@@ -1506,6 +1539,18 @@ components:
           type: integer
           description: What the node understands of what others write and send; 1 also where that is not known. Nodes of the first release leave it out
         disc: {type: boolean, description: "The node keeps tables on disc, and counts for the levels of their writes"}
+        seat: {$ref: "#/components/schemas/Seat"}
+    Seat:
+      type: object
+      description: One copy of the consistent tables (unfinished)
+      required: [node, votes, leads, connected, lost, lag]
+      properties:
+        node: {type: string}
+        votes: {type: boolean}
+        leads: {type: boolean}
+        connected: {type: boolean}
+        lost: {type: boolean, description: The node has come back with another disc than this one}
+        lag: {type: integer, description: By how many transactions a connected copy is behind the foremost}
     Status:
       type: object
       required:

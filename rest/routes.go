@@ -129,6 +129,8 @@ func (s *Server) registerNode() {
 	s.on("GET /v1/cluster/status", anyUser, route{handle: s.status, here: true})
 	s.on("GET /v1/cluster/members", anyUser, route{handle: s.members, here: true})
 	s.on("DELETE /v1/cluster/members/{name}", adminAll, route{handle: s.forgetMember})
+	s.on("GET "+votersPath, anyUser, route{handle: s.voters, here: true})
+	s.on("PUT "+votersPath, adminAll, route{handle: s.setVoters})
 	s.on("GET /v1/openapi.yaml", anyUser, route{handle: openAPI, here: true})
 	s.on("GET /healthz", noLogin, route{handle: s.healthz, here: true})
 	s.on("GET /readyz", noLogin, route{handle: s.readyz, here: true})

@@ -8,8 +8,11 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// maxVoters is how many founders vote.
-const maxVoters = 5
+// MaxVoters bounds the voters of a group.
+const MaxVoters = 5
+
+// VotersOf returns how many of so many nodes vote: one, three or five.
+func VotersOf(nodes int) int { return min(MaxVoters, (nodes-1)/2*2+1) }
 
 // canvass is one attempt to collect the promises for a birth.
 type canvass struct {
@@ -43,7 +46,7 @@ func (c *canvass) charters(now shard.Time) ([]shard.Charter, error) {
 	if len(c.durable) == 0 && len(c.volatile) > 1 {
 		return nil, errors.New("no node has a data directory")
 	}
-	voters := min(maxVoters, (len(c.durable)-1)/2*2+1)
+	voters := VotersOf(len(c.durable))
 	var seats []shard.Seat
 	for i, a := range slices.Concat(c.durable, c.volatile) {
 		seats = append(seats, shard.Seat{Address: a, Votes: i < voters})

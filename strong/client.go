@@ -73,8 +73,8 @@ func (c Client) Changes(ctx context.Context, after shard.Version, visit func(sha
 
 // Reseat says who the members are to be, and leaves it to the leader to get there. The error is
 // kv.ErrConflict if the roster has another epoch by now.
-func (c Client) Reseat(ctx context.Context, epoch uint64, seats []shard.Seat) error {
-	return c.errand(ctx).request(ctx, shard.Request{Verb: shard.Reseat, Epoch: epoch, Seats: seats})
+func (c Client) Reseat(ctx context.Context, s shard.Seating) error {
+	return c.errand(ctx).request(ctx, shard.Request{Verb: shard.Reseat, Seating: s})
 }
 
 // errand is the calls that one method of a client makes. They share a deadline and an age.

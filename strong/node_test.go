@@ -90,7 +90,7 @@ func TestLoneNodeRestartsGrowsToThreeAndLeaves(t *testing.T) {
 		require.NoError(t, err)
 		seats = append(seats, shard.Seat{Address: status.Address, Votes: true})
 	}
-	require.NoError(t, a.Reseat(ctx, 1, seats))
+	require.NoError(t, a.Reseat(ctx, shard.Seating{Epoch: 1, Seats: seats}))
 	var clients sync.WaitGroup
 	errs := make([]error, 30)
 	for i := range errs {

@@ -2,12 +2,11 @@ package member
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
-	"github.com/kvnode/kvnode/strong/shard"
+	"github.com/kvnode/kvnode/strong/seats"
 )
 
 // choreInterval is the pause between two rounds of chores. What fails in one is tried in the next.
@@ -32,26 +31,32 @@ func (m *Member) look(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	origin := status.Shards[strong.Data].Group.Origin
-	if origin != 0 {
+	data := status.Shards[strong.Data]
+	if data.Group.Origin != 0 {
 		m.hasReplica.Store(true)
 	}
-	m.network.announce(hello{status.Address, origin})
+	m.network.announce(hello{status.Address, data.Group.Origin, data.Version, m.cfg.Dir == ""})
 	if names, err := m.Names(kv.WithTerms(ctx, kv.Terms{Local: true})); err == nil {
 		m.names.Store(&names)
 	}
 }
 
-// lead does the chores of the groups that the member leads.
-func (m *Member) lead(ctx context.Context) {
+// tend keeps the seats of the groups that the member leads.
+func (m *Member) tend(ctx context.Context, steward *seats.Steward) {
+	ctx, cancel := context.WithTimeout(ctx, presence) // the steward must not look away for long
+	defer cancel()
+	steward.See(m.node.Now(), m.nodes())
 	status, _ := m.status(ctx) // without one it leads nothing
 	for id, s := range status.Shards {
-		// A voter in memory stays alone: copies on other discs would wait for it for ever.
-		if seats, isNew := withLearners(s, m.network.present()); isNew && s.Leads() && m.cfg.Dir != "" {
-			m.note("admit nodes", strong.Client{Node: m.node, Shard: id}.Reseat(ctx, s.Roster.Epoch, seats))
+		if next, ok := steward.Next(status, id); ok && !m.isLoneInMemory(s.Roster) {
+			m.note("change seats", strong.Client{Node: m.node, Shard: id}.Reseat(ctx, next))
 		}
 	}
-	if status.Shards[strong.Data].Leads() {
+}
+
+// sweep tidies up if the member leads.
+func (m *Member) sweep(ctx context.Context) {
+	if status, err := m.status(ctx); err == nil && status.Shards[strong.Data].Leads() {
 		m.note("tidy", m.Tidy(ctx))
 	}
 }
@@ -60,23 +65,4 @@ func (m *Member) note(chore string, err error) {
 	if err != nil {
 		m.cfg.Logger.Debug("chore of consistent tables put off", "chore", chore, "error", err)
 	}
-}
-
-// withLearners seats new discs without a vote, each in place of a learner of the same name. Voters
-// stay as they are.
-func withLearners(s shard.Status, present []hello) (seats []shard.Seat, isNew bool) {
-	for _, member := range s.Roster.Members {
-		if !member.IsLeaving {
-			seats = append(seats, member.Seat)
-		}
-	}
-	for _, h := range present {
-		isSeated := slices.ContainsFunc(seats, func(seat shard.Seat) bool { return seat.Disc == h.Disc })
-		if isSeated || h.isStrangerTo(s.Group.Origin) {
-			continue
-		}
-		seats = slices.DeleteFunc(seats, func(seat shard.Seat) bool { return seat.Node == h.Node && !seat.Votes })
-		seats, isNew = append(seats, shard.Seat{Address: h.Address}), true
-	}
-	return seats, isNew
 }

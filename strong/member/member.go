@@ -16,6 +16,7 @@ import (
 
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/seats"
 	"github.com/kvnode/kvnode/strong/shard"
 	"github.com/kvnode/kvnode/strong/tables"
 )
@@ -66,7 +67,9 @@ func Open(cfg Config) (*Member, error) {
 	m.stop = stop
 	m.look(ctx)
 	m.chores.Go(func() { repeat(ctx, m.look) })
-	m.chores.Go(func() { repeat(ctx, m.lead) })
+	m.chores.Go(func() { repeat(ctx, m.sweep) })
+	steward := seats.NewSteward(seats.Usual())
+	m.chores.Go(func() { repeat(ctx, func(ctx context.Context) { m.tend(ctx, steward) }) })
 	return m, nil
 }
 
@@ -108,7 +111,7 @@ func (m *Member) CreateTable(ctx context.Context, name string, o kv.TableOptions
 		return err
 	}
 	storage := kv.OnDisc
-	if s := status.Shards[strong.Data]; m.cfg.Dir == "" && slices.Contains(s.Roster.Voters, s.ID) {
+	if m.isLoneInMemory(status.Shards[strong.Data].Roster) {
 		storage = kv.InMemory
 	}
 	if o.Storage = cmp.Or(o.Storage, storage); o.Storage != storage {
@@ -116,27 +119,6 @@ func (m *Member) CreateTable(ctx context.Context, name string, o kv.TableOptions
 	}
 	defer m.look(ctx)
 	return m.Store.CreateTable(ctx, name, o)
-}
-
-// Voters returns the names of the voters in order, as far as the copy here knows. That of a node
-// which has come back with another disc says so.
-func (m *Member) Voters(ctx context.Context) ([]string, error) {
-	status, err := m.status(ctx)
-	return votersOf(status.Shards[strong.Data].Roster.Members), err
-}
-
-func votersOf(members []shard.Member) (names []string) {
-	for _, m := range members {
-		switch {
-		case !m.Votes:
-		case slices.ContainsFunc(members, func(other shard.Member) bool { return other.Node == m.Node && other.Disc != m.Disc }):
-			names = append(names, m.Node+" (an earlier disc)")
-		default:
-			names = append(names, m.Node)
-		}
-	}
-	slices.Sort(names)
-	return names
 }
 
 // status does not wait for ever for a step that hangs in a read.

@@ -5,32 +5,38 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-func TestNewDiscsBecomeLearnersAndTakeNoVotersSeat(t *testing.T) {
+func TestSeatsShowWhoVotesLeadsLagsAndHasLostItsDisc(t *testing.T) {
 	t.Parallel()
-	at := func(node string, disc uint64) shard.Address { return shard.Address{Node: node, Disc: disc} }
-	voter := shard.Seat{Address: at("a", 1), Votes: true}
-	s := shard.Status{Group: shard.Group{Origin: 7}, Roster: shard.Roster{Members: []shard.Member{{Seat: voter}, {Seat: shard.Seat{Address: at("b", 2)}}}}}
-	_, isNew := withLearners(s, []hello{{at("b", 2), 7}, {at("stranger", 3), 8}})
-	require.False(t, isNew)
-	seats, isNew := withLearners(s, []hello{{at("a", 4), 0}, {at("b", 5), 0}})
-	require.True(t, isNew)
-	require.Equal(t, []shard.Seat{voter, {Address: at("a", 4)}, {Address: at("b", 5)}}, seats)
-	require.Equal(t, []string{"a (an earlier disc)"}, votersOf([]shard.Member{{Seat: seats[0]}, {Seat: seats[1]}}))
+	s := shard.Status{Reign: shard.Reign{Leader: 2}, Roster: shard.Roster{Voters: []uint64{1, 2, 3}, Learners: []uint64{4}}}
+	for i, name := range []string{"a", "b", "c", "a"} {
+		id := uint64(i + 1)
+		s.Roster.Members = append(s.Roster.Members, shard.Member{ID: id, Seat: shard.Seat{Address: shard.Address{Node: name, Disc: id}, Votes: id < 4}})
+	}
+	v := votersOf(s, []hello{{Address: s.Roster.Members[3].Address, version: 2}, {Address: s.Roster.Members[1].Address, version: 9}})
+	require.Equal(t, kv.Voters{Seats: []kv.Seat{
+		{Node: "a", Votes: true, Lost: true},
+		{Node: "a", Connected: true, Lag: 7},
+		{Node: "b", Votes: true, Leads: true, Connected: true},
+		{Node: "c", Votes: true},
+	}}, v)
+	require.Equal(t, []string{"a (an earlier disc)", "b", "c"}, v.Names())
 }
 
 func TestNodeOfOtherGroupsRaisesOneAlarm(t *testing.T) {
 	t.Parallel()
 	var alarms []error
 	n := newNetwork(func(err error) { alarms = append(alarms, err) })
-	n.announce(hello{shard.Address{Node: "a", Disc: 1}, 7})
-	n.hear("1", 0, []byte("\x01\x01b\x02\x07"))
-	n.hear("2", 0, []byte("\x01\x01c\x03\x08"))
-	n.hear("3", 0, []byte("\x01\x01c\x03\x08"))
-	n.hear("4", 0, []byte("\x02\x01d\x04\x09"))
+	n.announce(hello{Address: shard.Address{Node: "a", Disc: 1}, origin: 7})
+	n.hear("1", 0, []byte("\x01\x01b\x02\x07\x00\x00"))
+	n.hear("2", 0, []byte("\x01\x01c\x03\x08\x00\x00"))
+	n.hear("3", 0, []byte("\x01\x01c\x03\x08\x00\x00"))
+	n.hear("4", 0, []byte("\x02\x01d\x04\x09\x00\x00"))
 	require.Len(t, alarms, 1)
 	require.ErrorContains(t, alarms[0], "node c ")
 	require.Equal(t, map[string]string{"1": "b", "3": "c"}, n.names)
+	require.NotContains(t, n.present(), n.peers["c"].hello)
 }

@@ -1,7 +1,9 @@
 package member
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -26,12 +28,17 @@ type Port interface {
 type hello struct {
 	shard.Address
 	origin uint64
+	// version is that of its copy of the data.
+	version    shard.Version
+	isVolatile bool
 }
 
 func (h *hello) code(c *codec.Coder) {
 	c.Format(helloFormat)
 	codec.Bytes(c, &h.Node)
 	c.Numbers(&h.Disc, &h.origin)
+	codec.Number(c, &h.version)
+	c.Bool(&h.isVolatile)
 	c.Require(h.Node != "" && h.Disc != 0)
 }
 
@@ -126,14 +133,17 @@ func (n *network) hear(id string, _ int, payload []byte) {
 	}
 }
 
-func (n *network) present() (all []hello) {
+// present returns this node and those that are there and belong to no other groups, by name.
+func (n *network) present() []hello {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
+	all := []hello{n.own}
 	for _, p := range n.peers {
-		if time.Since(p.heard) < presence && p.Node != n.own.Node {
+		if time.Since(p.heard) < presence && p.Node != n.own.Node && !p.isStrangerTo(n.own.origin) {
 			all = append(all, p.hello)
 		}
 	}
+	slices.SortFunc(all, func(a, b hello) int { return cmp.Compare(a.Node, b.Node) })
 	return all
 }
 

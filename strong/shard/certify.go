@@ -4,7 +4,7 @@ package shard
 func (s *state) decide(p *Proposal) Answer {
 	switch {
 	case p.Verb == Reseat:
-		verdict := s.roster.reseat(p.Epoch, p.Seats)
+		verdict := s.roster.reseat(p.Seating)
 		s.saveConstitution()
 		return Answer{Verdict: verdict}
 	case p.Verb == Release:

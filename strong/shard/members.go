@@ -17,7 +17,7 @@ func (r *Roster) nextChange(keepsUp func(id uint64) bool) *pb.ConfChangeV2 {
 		switch {
 		case !r.has(m.ID):
 			return &pb.ConfChangeV2{Changes: changeOf(pb.ConfChangeAddLearnerNode, m.ID)}
-		case m.IsLeaving && !r.votes(m.ID):
+		case m.IsLeaving && !r.Votes(m.ID):
 			return &pb.ConfChangeV2{Changes: changeOf(pb.ConfChangeRemoveNode, m.ID)}
 		}
 	}
@@ -30,14 +30,14 @@ func (r *Roster) jointChange(keepsUp func(id uint64) bool) *pb.ConfChangeV2 {
 	lead := 0 // of the future voters that keep up over those that do not
 	for _, m := range r.Members {
 		switch {
-		case !m.Votes && r.votes(m.ID):
+		case !m.Votes && r.Votes(m.ID):
 			changes = append(changes, changeOf(pb.ConfChangeAddLearnerNode, m.ID)...)
 		case !m.Votes:
-		case !keepsUp(m.ID) && !r.votes(m.ID):
+		case !keepsUp(m.ID) && !r.Votes(m.ID):
 			return nil
 		case !keepsUp(m.ID):
 			lead--
-		case !r.votes(m.ID):
+		case !r.Votes(m.ID):
 			changes = append(changes, changeOf(pb.ConfChangeAddNode, m.ID)...)
 			lead++
 		default:

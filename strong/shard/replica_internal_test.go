@@ -235,7 +235,7 @@ func TestRequestsBeyondTheLimitsAreRefused(t *testing.T) {
 		{Request{Writes: []Write{{Key: a, TTL: -1}}}, kv.ErrBadTTL},
 		{Request{Writes: []Write{{Key: a}, {Key: a}}}, ErrBadRequest},
 		{Request{Verb: evict}, ErrBadRequest},
-		{Request{Verb: Reseat, Seats: []Seat{{Address: Address{"a", 1}}}}, ErrBadRequest},
+		{Request{Verb: Reseat, Seating: Seating{Seats: []Seat{{Address: Address{"a", 1}}}}}, ErrBadRequest},
 	} {
 		require.ErrorIs(t, is.Validate(), is.err, i)
 	}
@@ -248,7 +248,7 @@ func everyRequest() []Request {
 		{At: 1, Ranges: []Span{{a, b}}, Reads: []Read{{a, 1}}, Writes: []Write{{Key: a, Delete: true}, {Key: b, Value: []byte("w"), TTL: time.Hour}}},
 		{Verb: Lock, Hold: time.Minute, Shared: []Span{a.Span()}, Exclusive: []Span{b.Span()}},
 		{Verb: Release, Owner: 5},
-		{Verb: Reseat, Epoch: 1, Seats: []Seat{{Address{"a", 1}, true}, {Address{"b", 2}, false}}},
+		{Verb: Reseat, Seating: Seating{1, []Seat{{Address{"a", 1}, true}, {Address{"b", 2}, false}}, true}},
 		{Owner: 6, HasLocks: true},
 	}
 }

@@ -68,9 +68,8 @@ type Request struct {
 
 	Shared, Exclusive []Span
 
-	// Seats replace those of the roster with this Epoch.
-	Epoch uint64
-	Seats []Seat
+	// Seating is for Reseat.
+	Seating
 }
 
 // Read is a condition: the key has this version.
@@ -187,6 +186,7 @@ func (r *Request) code(c *codec.Coder) {
 		codec.Number(c, &r.Owner)
 	case Reseat:
 		c.Numbers(&r.Epoch)
+		c.Bool(&r.IsFixed)
 		codec.List(c, &r.Seats, (*Seat).code)
 	case open, evict:
 	default:

@@ -21,6 +21,20 @@ type Seat struct {
 	Votes bool
 }
 
+// Seating is who is to be in a group, in place of those of the roster with this Epoch.
+type Seating struct {
+	Epoch uint64
+	Seats []Seat
+	// IsFixed says that a person has chosen how many vote. The group only remembers it.
+	IsFixed bool
+}
+
+// IsLike reports whether two seatings are equal but for their epochs and the order of their seats.
+func (s Seating) IsLike(other Seating) bool {
+	return s.IsFixed == other.IsFixed && len(s.Seats) == len(other.Seats) &&
+		!slices.ContainsFunc(s.Seats, func(seat Seat) bool { return !slices.Contains(other.Seats, seat) })
+}
+
 // Member is a replica of a group.
 type Member struct {
 	Seat
@@ -36,6 +50,7 @@ type Roster struct {
 	// Epoch counts how often the seats were set.
 	Epoch   uint64
 	Members []Member
+	IsFixed bool // as in the last Seating
 	// Voters and Learners are IDs. During a joint change a decision also needs a majority of Outgoing.
 	Voters, Outgoing, Learners []uint64
 
@@ -59,7 +74,7 @@ func checkSeats(seats []Seat) error {
 
 func firstRoster(seats []Seat) Roster {
 	var r Roster
-	r.reseat(0, seats)
+	r.reseat(Seating{Seats: seats})
 	for _, m := range r.Members {
 		if m.Votes {
 			r.Voters = append(r.Voters, m.ID)
@@ -70,18 +85,30 @@ func firstRoster(seats []Seat) Roster {
 	return r
 }
 
+// Seating returns the seats that were last asked for.
+func (r *Roster) Seating() Seating {
+	s := Seating{Epoch: r.Epoch, IsFixed: r.IsFixed}
+	for _, m := range r.Members {
+		if !m.IsLeaving {
+			s.Seats = append(s.Seats, m.Seat)
+		}
+	}
+	return s
+}
+
 // IsSettled reports whether everybody has the seat that was asked for, and nobody else has one.
 func (r *Roster) IsSettled() bool {
 	return len(r.Outgoing) == 0 && !slices.ContainsFunc(r.Members, func(m Member) bool {
-		return m.IsLeaving || !r.has(m.ID) || m.Votes != r.votes(m.ID)
+		return m.IsLeaving || !r.has(m.ID) || m.Votes != r.Votes(m.ID)
 	})
 }
 
-func (r *Roster) votes(id uint64) bool {
+// Votes reports whether Raft counts the vote of a member by now.
+func (r *Roster) Votes(id uint64) bool {
 	return slices.Contains(r.Voters, id) || slices.Contains(r.Outgoing, id)
 }
 
-func (r *Roster) has(id uint64) bool { return r.votes(id) || slices.Contains(r.Learners, id) }
+func (r *Roster) has(id uint64) bool { return r.Votes(id) || slices.Contains(r.Learners, id) }
 
 func (r *Roster) member(id uint64) Member {
 	return first(r.Members, func(m Member) bool { return m.ID == id })
@@ -91,16 +118,16 @@ func (r *Roster) memberAt(disc uint64) Member {
 	return first(r.Members, func(m Member) bool { return m.Disc == disc })
 }
 
-func (r *Roster) reseat(epoch uint64, seats []Seat) Verdict {
-	if epoch != r.Epoch {
+func (r *Roster) reseat(next Seating) Verdict {
+	if next.Epoch != r.Epoch {
 		return Stale
 	}
 	r.Epoch++
-	r.Members = slices.Clone(r.Members)
+	r.Members, r.IsFixed = slices.Clone(r.Members), next.IsFixed
 	for i := range r.Members {
 		r.Members[i].Votes, r.Members[i].IsLeaving = false, true
 	}
-	for _, s := range seats {
+	for _, s := range next.Seats {
 		if i := slices.IndexFunc(r.Members, func(m Member) bool { return m.Disc == s.Disc }); i >= 0 {
 			r.Members[i].Seat, r.Members[i].IsLeaving = s, false
 		} else {
@@ -136,6 +163,7 @@ func (r *Roster) conf() *pb.ConfState {
 
 func (r *Roster) code(c *codec.Coder) {
 	c.Numbers(&r.Epoch, &r.lastID, &r.changed.index, &r.changed.term)
+	c.Bool(&r.IsFixed)
 	codec.List(c, &r.Members, func(m *Member, c *codec.Coder) {
 		m.code(c)
 		c.Numbers(&m.ID)

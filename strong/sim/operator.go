@@ -41,10 +41,7 @@ func (o *operator) found(ctx context.Context, rules shard.Rules, askers ...*node
 			w.fail("%s and %s have founded two clusters", askers[0].name, n.name)
 		}
 	}
-	o.epoch = first.Roster.Epoch
-	for _, m := range first.Roster.Members {
-		o.seats = append(o.seats, m.Seat)
-	}
+	o.epoch, o.seats = first.Roster.Epoch, first.Roster.Seating().Seats
 }
 
 // member returns some node with a seat.
@@ -92,7 +89,7 @@ func (o *operator) reseat(ctx context.Context, seats []shard.Seat) {
 	w.say("seats %v", seats)
 	for _, id := range shards() {
 		for !slices.ContainsFunc(w.nodes, func(n *node) bool { return n.status(id).Roster.Epoch > o.epoch }) {
-			if hurried(o.member(), id, time.Second).Reseat(ctx, o.epoch, seats) != nil {
+			if hurried(o.member(), id, time.Second).Reseat(ctx, shard.Seating{Epoch: o.epoch, Seats: seats}) != nil {
 				w.sleep(50 * ms)
 			}
 		}

@@ -1,0 +1,94 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+func (sh *shell) votersCommand() *cli.Command {
+	return withExamples(&cli.Command{
+		Name: "voters", Usage: "show or choose who votes for consistent tables (unfinished)", ArgsUsage: "[NODE...]",
+		Description: "The named nodes become the voters, and the others keep a copy without a vote. That fixes the number of voters. " +
+			"Otherwise it grows to three or five, as nodes with --data have been there for ten minutes.",
+		Flags:  []cli.Flag{&cli.BoolFlag{Name: "grow", Usage: "let the number of voters grow by itself again"}},
+		Action: sh.voters,
+	}, "kvnode cluster voters", "kvnode cluster voters a b c")
+}
+
+func (sh *shell) voters(c *cli.Context) error {
+	var names []string
+	for _, arg := range c.Args().Slice() {
+		names = append(names, strings.Split(strings.TrimSuffix(arg, ","), ",")...)
+	}
+	if len(names) > 0 && c.Bool("grow") {
+		return usagef("naming voters fixes their number: give --grow in a command of its own")
+	}
+	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+		if len(names) > 0 || c.Bool("grow") {
+			if err := client.SetVoters(ctx, names); err != nil {
+				return fmt.Errorf("choose the voters: %w", err)
+			}
+		}
+		v, err := client.Voters(ctx)
+		if err != nil {
+			return fmt.Errorf("list the voters: %w", err)
+		}
+		sh.sayOfVoters(v)
+		return sh.show(c, v, func(w *grid) {
+			w.row("NODE", "CONNECTED", "ROLE", "LAG")
+			for _, s := range v.Seats {
+				w.row(s.Node, yesNo(s.Connected), roleOf(&s), lagOf(&s))
+			}
+		})
+	})
+}
+
+func (sh *shell) sayOfVoters(v kv.Voters) {
+	switch {
+	case len(v.Seats) == 0:
+		sh.say("this node has no copy of consistent tables: the first 'kvnode table create --consistency strong' finds the voters")
+	case v.Changing:
+		sh.say("a change is under way")
+	case v.Fixed:
+		sh.say("the number of voters is fixed until 'kvnode cluster voters --grow'")
+	}
+	sh.warnOfFew(v.Names())
+}
+
+// warnOfFew says what consistent tables hang on if they cannot spare a voter.
+func (sh *shell) warnOfFew(voters []string) {
+	switch len(voters) {
+	case 1:
+		sh.say("kvnode: warning: only %s votes: consistent tables stop with that node, and hang on its disc", quoted(voters[0]))
+	case 2:
+		sh.say("kvnode: warning: only %s and %s vote: consistent tables stop with either node, and hang on each disc", quoted(voters[0]), quoted(voters[1]))
+	}
+}
+
+func roleOf(s *kv.Seat) string {
+	switch {
+	case s == nil:
+		return "-"
+	case s.Lost:
+		return "lost disc"
+	case s.Leads:
+		return "leader"
+	case s.Votes:
+		return "voter"
+	}
+	return "learner"
+}
+
+func lagOf(s *kv.Seat) string {
+	if s == nil || !s.Connected {
+		return "-"
+	}
+	return strconv.FormatUint(s.Lag, 10)
+}

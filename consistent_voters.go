@@ -1,0 +1,57 @@
+package kvnode
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+var _ kv.Electorate = (*Node)(nil)
+
+// Voters says who votes for the consistent tables; see [kv.Electorate]. Unfinished.
+func (n *Node) Voters(ctx context.Context) (kv.Voters, error) {
+	if n.consistent == nil {
+		return kv.Voters{}, errConsistentOff
+	}
+	return n.consistent.Voters(ctx)
+}
+
+// SetVoters chooses who votes for the consistent tables; see [kv.Electorate]. Unfinished.
+func (n *Node) SetVoters(ctx context.Context, names []string) error {
+	if n.consistent == nil {
+		return errConsistentOff
+	}
+	return n.consistent.SetVoters(ctx, names)
+}
+
+// seatMembers tells of each member what it is to the consistent tables.
+func (n *Node) seatMembers(ctx context.Context, members []Member) {
+	voters, _ := n.Voters(ctx) // members are listed also where those tables are off, or have failed
+	for _, seat := range voters.Seats {
+		if i := slices.IndexFunc(members, func(m Member) bool { return m.Name == seat.Node }); i >= 0 && !seat.Lost {
+			members[i].Seat = &seat
+		}
+	}
+}
+
+// unseat takes a node's copy of the consistent tables off the list, and reports whether it had one.
+func (n *Node) unseat(ctx context.Context, name string) (bool, error) {
+	if n.consistent == nil {
+		return false, nil
+	}
+	voters, err := n.consistent.Voters(ctx)
+	i := slices.IndexFunc(voters.Seats, func(s kv.Seat) bool { return s.Node == name })
+	if i < 0 {
+		return false, err
+	}
+	members, err := n.Members(ctx)
+	switch {
+	case err != nil:
+		return true, err
+	case slices.ContainsFunc(members, func(m Member) bool { return m.Name == name && m.Connected }):
+		return true, fmt.Errorf("%w (%s)", ErrMemberConnected, name)
+	}
+	return true, n.consistent.Unseat(ctx, name)
+}

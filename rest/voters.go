@@ -1,0 +1,66 @@
+package rest
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+const (
+	votersPath = "/v1/cluster/voters"
+	// maxVotersBytes bounds a choice of voters.
+	maxVotersBytes = 4 << 10
+)
+
+// choiceJSON is a choice of voters.
+type choiceJSON struct {
+	Nodes []string `json:"nodes"`
+}
+
+func (s *Server) voters(w *tracked, r *http.Request) error {
+	store, ok := s.store.(kv.Electorate)
+	if !ok {
+		return errLacksVerb
+	}
+	voters, err := store.Voters(r.Context())
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, voters)
+}
+
+func (s *Server) setVoters(w *tracked, r *http.Request) error {
+	store, ok := s.store.(kv.Electorate)
+	if !ok {
+		return errLacksVerb
+	}
+	var body choiceJSON
+	if err := readJSON(w, r, maxVotersBytes, false, &body); err != nil {
+		return err
+	}
+	if body.Nodes == nil {
+		return fmt.Errorf(`%w: give "nodes": the names of the voters, or [] to let their number grow`, ErrBadRequest)
+	}
+	if err := store.SetVoters(r.Context(), body.Nodes); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+// Voters says who votes for the consistent tables; see [kv.Electorate]. Unfinished.
+func (c *Client) Voters(ctx context.Context) (voters kv.Voters, err error) {
+	_, err = c.call(ctx, request{method: http.MethodGet, path: votersPath}, &voters)
+	return voters, ofLaterNodes(err, "it has no consistent tables")
+}
+
+// SetVoters chooses who votes for the consistent tables; see [kv.Electorate]. Unfinished.
+func (c *Client) SetVoters(ctx context.Context, names []string) error {
+	r, err := request{method: http.MethodPut, path: votersPath}.withJSON(choiceJSON{orEmpty(names)})
+	if err == nil {
+		_, err = c.call(ctx, r, nil)
+	}
+	return ofLaterNodes(err, "it has no consistent tables")
+}

@@ -1,0 +1,129 @@
+package member
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/seats"
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+// Voters says who votes, as far as the copy here knows. It waits for no other node.
+func (m *Member) Voters(ctx context.Context) (kv.Voters, error) {
+	status, err := m.status(ctx)
+	return votersOf(status.Shards[strong.Data], m.network.present()), err
+}
+
+func votersOf(s shard.Status, present []hello) kv.Voters {
+	v, r := kv.Voters{Fixed: s.Roster.IsFixed, Changing: !s.Roster.IsSettled(), Seats: []kv.Seat{}}, s.Roster
+	var latest shard.Version
+	for _, h := range present {
+		latest = max(latest, h.version)
+	}
+	for _, m := range r.Members {
+		seat := kv.Seat{Node: m.Node, Votes: r.Votes(m.ID), Leads: m.ID == s.Reign.Leader}
+		switch i := slices.IndexFunc(present, func(h hello) bool { return h.Node == m.Node }); {
+		case i < 0:
+		case present[i].Disc != m.Disc:
+			seat.Lost = true
+		default:
+			seat.Connected, seat.Lag = true, uint64(latest-present[i].version)
+		}
+		v.Seats = append(v.Seats, seat)
+	}
+	slices.SortStableFunc(v.Seats, func(a, b kv.Seat) int { return cmp.Compare(a.Node, b.Node) })
+	return v
+}
+
+// SetVoters is that of [kv.Electorate].
+func (m *Member) SetVoters(ctx context.Context, names []string) error {
+	if !m.IsFounded() {
+		return fmt.Errorf("%w: nobody votes before the first 'kvnode table create --consistency strong'", kv.ErrUnsupported)
+	}
+	return m.reseat(ctx, func(r shard.Roster) (shard.Seating, error) {
+		if m.isLoneInMemory(r) {
+			return shard.Seating{}, fmt.Errorf("%w: consistent tables of a node without --data stay with it: export them", kv.ErrUnsupported)
+		}
+		return seats.Choose(r, m.nodes(), names)
+	})
+}
+
+// Unseat takes a node out of the groups, after another has taken its vote.
+func (m *Member) Unseat(ctx context.Context, name string) error {
+	return m.reseat(ctx, func(r shard.Roster) (shard.Seating, error) { return seats.Without(r, m.nodes(), name) })
+}
+
+// reseat returns when all groups have made a change.
+func (m *Member) reseat(ctx context.Context, change func(shard.Roster) (shard.Seating, error)) error {
+	if _, ok := ctx.Deadline(); !ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, strong.DefaultTimeout)
+		defer cancel()
+	}
+	for {
+		switch wish, err := m.propose(ctx, change); {
+		case err == nil:
+			return m.awaitVoters(ctx, wish)
+		case !errors.Is(err, kv.ErrConflict):
+			return err
+		}
+	}
+}
+
+func (m *Member) propose(ctx context.Context, change func(shard.Roster) (shard.Seating, error)) (shard.Seating, error) {
+	data := strong.Client{Node: gate{m}, Shard: strong.Data}
+	view, _, err := data.View(ctx, strong.Read{}) // brings the roster here up to date
+	if err != nil {
+		return shard.Seating{}, err
+	}
+	view.Close()
+	status, err := m.status(ctx)
+	if err != nil {
+		return shard.Seating{}, err
+	}
+	wish, err := change(status.Shards[strong.Data].Roster)
+	if err != nil {
+		return wish, err
+	}
+	return wish, data.Reseat(ctx, wish)
+}
+
+func (m *Member) awaitVoters(ctx context.Context, wish shard.Seating) error {
+	for {
+		status, _ := m.status(ctx) // without one nothing is settled
+		if hasVoters(status.Shards[strong.Meta].Roster, wish) && hasVoters(status.Shards[strong.Data].Roster, wish) {
+			return nil
+		}
+		select {
+		case <-time.After(shard.TickInterval):
+		case <-ctx.Done():
+			return fmt.Errorf("%w: the change is agreed, and waits until the new voters have caught up: see 'kvnode cluster voters'", kv.ErrOutcomeUnknown)
+		}
+	}
+}
+
+func hasVoters(r shard.Roster, wish shard.Seating) bool {
+	votersOnly := func(s shard.Seating) shard.Seating {
+		return shard.Seating{Seats: slices.DeleteFunc(slices.Clone(s.Seats), func(s shard.Seat) bool { return !s.Votes })}
+	}
+	return r.IsSettled() && votersOnly(r.Seating()).IsLike(votersOnly(wish))
+}
+
+// isLoneInMemory reports whether the member votes without a disc. Then it stays alone: copies on other
+// discs would wait for it for ever.
+func (m *Member) isLoneInMemory(r shard.Roster) bool {
+	return m.cfg.Dir == "" && len(r.Members) == 1 && r.Members[0].Node == m.cfg.Name
+}
+
+func (m *Member) nodes() (all []seats.Node) {
+	for _, h := range m.network.present() {
+		all = append(all, seats.Node{Address: h.Address, IsVolatile: h.isVolatile})
+	}
+	return all
+}

@@ -1,0 +1,118 @@
+package seats
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+// Patience is how long the steward waits.
+type Patience struct {
+	// Long is how long a learner is there before it votes, and a voter away before it is replaced.
+	// Guests must not take the majority with them.
+	Long time.Duration
+	// Short is the longest absence that does not count, and how long a voter's node is there with
+	// another disc before that gets the vote. A second process of one name ends sooner.
+	Short time.Duration
+}
+
+// Usual is the patience of nodes.
+func Usual() Patience { return Patience{Long: 10 * time.Minute, Short: 10 * time.Second} }
+
+// Steward changes the seats as nodes come and go. Each node has one that watches, and the leader's acts.
+// It is not safe for concurrent use.
+type Steward struct {
+	patience Patience
+	// began is since when it has watched without a break, and now when it last did.
+	began, now time.Duration
+	present    []Node
+	stays      map[uint64]stay // by disc
+}
+
+// stay is from when to when a disc was last there.
+type stay struct{ from, to time.Duration }
+
+// NewSteward returns a steward for a monotonic clock that begins at 0.
+func NewSteward(p Patience) *Steward { return &Steward{patience: p, stays: map[uint64]stay{}} }
+
+// See notes who is there, the own node included. It is to be called several times within Short.
+func (s *Steward) See(now time.Duration, present []Node) {
+	if now-s.now > s.patience.Short {
+		s.began = now
+	}
+	s.now, s.present = now, present
+	for _, n := range present {
+		last, ok := s.stays[n.Disc]
+		if !ok || now-last.to > s.patience.Short {
+			last.from = now
+		}
+		s.stays[n.Disc] = stay{last.from, now}
+	}
+	maps.DeleteFunc(s.stays, func(_ uint64, last stay) bool { return now-last.to > s.patience.Long })
+}
+
+// Next returns the seating that the node should propose for a shard, if any. The others follow that of the data.
+func (s *Steward) Next(status strong.Status, id shard.ID) (shard.Seating, bool) {
+	own, data := status.Shards[id], status.Shards[strong.Data]
+	if !own.Leads() || data.ID == 0 {
+		return shard.Seating{}, false
+	}
+	next := data.Roster.Seating()
+	if id == strong.Data {
+		next = s.improve(data.Roster)
+	}
+	next.Epoch = own.Roster.Epoch
+	return next, !next.IsLike(own.Roster.Seating())
+}
+
+func (s *Steward) improve(r shard.Roster) shard.Seating {
+	p := plan{r.Seating()}
+	switch {
+	case s.isStuck(r):
+		p.Seats = nil
+		for _, m := range r.Members {
+			if m.Votes = slices.Contains(r.Voters, m.ID); m.Votes || !m.IsLeaving {
+				p.Seats = append(p.Seats, m.Seat)
+			}
+		}
+	case r.IsSettled() && !s.replace(&p) && !p.IsFixed:
+		s.grow(&p)
+	}
+	p.admit(s.present)
+	return p.Seating
+}
+
+// isStuck reports whether a change waits for a future voter that has gone. It would hold up all others.
+func (s *Steward) isStuck(r shard.Roster) bool {
+	return len(r.Outgoing) == 0 && slices.ContainsFunc(r.Members, func(m shard.Member) bool {
+		return m.Votes && !slices.Contains(r.Voters, m.ID) && s.away(m.Address) > s.patience.Short
+	})
+}
+
+// replace passes on one vote whose disc is gone, and reports whether it has.
+func (s *Steward) replace(p *plan) bool {
+	return slices.ContainsFunc(p.voters(), func(voter shard.Address) bool {
+		isSuccessor := func(n Node) bool { return n.Node == voter.Node && s.there(n) >= s.patience.Short }
+		return s.away(voter) >= s.patience.Short && p.pass(voter, p.spares(s.present, isSuccessor)) ||
+			s.away(voter) >= s.patience.Long && p.pass(voter, p.spares(s.present, s.isSeasoned))
+	})
+}
+
+// grow makes three or five: an even number needs one more for a majority, and can lose no more.
+func (s *Steward) grow(p *plan) {
+	voters, spares := len(p.voters()), p.spares(s.present, s.isSeasoned)
+	for _, n := range spares[:max(strong.VotersOf(voters+len(spares))-voters, 0)] {
+		p.seat(n.Address).Votes = true
+	}
+}
+
+func (s *Steward) isSeasoned(n Node) bool { return s.there(n) >= s.patience.Long }
+
+func (s *Steward) there(n Node) time.Duration { return s.now - s.stays[n.Disc].from }
+
+func (s *Steward) away(a shard.Address) time.Duration {
+	return s.now - max(s.began, s.stays[a.Disc].to)
+}

@@ -1,0 +1,200 @@
+package sim
+
+import (
+	"flag"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/seats"
+	"github.com/kvnode/kvnode/strong/shard"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+var stewardSeeds = flag.Uint64("stewards", 10, "number of histories in which stewards change the voters")
+
+// The patience of stewards.
+const (
+	long  = 20 * time.Second
+	short = 4 * time.Second
+)
+
+// tended plays a scene with nodes that have stewards, of which the first ones have founded the groups.
+func tended(t *testing.T, seed uint64, founders, nodes int, scene func(*stage)) {
+	t.Helper()
+	w := newWorld(seed, nil)
+	s := &stage{w, operator{w: w}, t}
+	w.run(func() {
+		for range founders {
+			w.addNode(strong.Config{}).start()
+		}
+		s.begin(shard.Rules{})
+		for range nodes - founders {
+			w.addNode(strong.Config{}).start()
+		}
+		for _, n := range w.nodes {
+			w.spawn(func() { s.tend(n) })
+		}
+		scene(s)
+	})
+	require.NoError(t, w.err, "seed %d", seed)
+}
+
+// tend gives each process of a node a new steward.
+func (s *stage) tend(n *node) {
+	for ; ; s.sleep(250 * ms) {
+		steward := seats.NewSteward(seats.Patience{Long: long, Short: short})
+		for p := n.process; p.isUp; s.sleep(250 * ms) {
+			steward.See(p.Now(), s.presentAt(n))
+			for _, id := range shards() {
+				if next, ok := steward.Next(p.core.Status(), id); ok {
+					_ = hurried(n, id, time.Second).Reseat(s.t.Context(), next) // the next round tries again
+				}
+			}
+		}
+	}
+}
+
+func (s *stage) presentAt(n *node) (all []seats.Node) {
+	for _, m := range s.nodes {
+		if m.isUp && (m == n || s.net.links[m.index][n.index].cut <= s.now) {
+			all = append(all, seats.Node{Address: m.core.Status().Address, IsVolatile: m.config.IsVolatile})
+		}
+	}
+	return all
+}
+
+// vote reports whether each of these nodes knows that their present discs, and no others, vote in all groups.
+func (s *stage) vote(names string) bool {
+	for _, name := range names {
+		for _, id := range shards() {
+			at := s.named(string(name)).status(id)
+			if !at.Roster.IsSettled() || len(at.Roster.Voters) != len(names) || !at.Roster.Votes(at.ID) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func (s *stage) awaitVoters(names string, d time.Duration) {
+	if !s.within(d, func() bool { return s.vote(names) }) {
+		s.fail("%s do not vote: %+v", names, s.named(names).status(strong.Data).Roster)
+	}
+}
+
+func (s *stage) keepVoters(names string, d time.Duration) {
+	if s.within(d, func() bool { return len(s.named(names).status(strong.Data).Roster.Outgoing) > 0 }) || !s.vote(names) {
+		s.fail("%s do not stay the voters", names)
+	}
+}
+
+func (s *stage) choose(present []seats.Node, names ...string) {
+	wish, err := seats.Choose(s.leader().status(strong.Data).Roster, present, names)
+	require.NoError(s.t, err)
+	require.NoError(s.t, s.leader().client().Reseat(s.t.Context(), wish))
+}
+
+func TestGuestsGetNoVoteHoweverOftenTheyCome(t *testing.T) {
+	t.Parallel()
+	tended(t, 1, 1, 3, func(s *stage) {
+		for range 3 {
+			s.keepVoters("a", long/2)
+			require.Equal(t, "a", s.get(s.named("c"), "hello"))
+			s.net.isolate(s.named("a"), 2*short)
+			s.put(s.named("a"), "alone", "yes")
+			s.sleep(2 * short)
+		}
+		s.awaitVoters("abc", long+short)
+	})
+}
+
+func TestVotersGrowToAnOddNumberOfDiscs(t *testing.T) {
+	t.Parallel()
+	tended(t, 1, 1, 5, func(s *stage) {
+		s.named("b").config.IsVolatile = true
+		s.awaitVoters("acd", long+short)
+		s.keepVoters("acd", long)
+	})
+}
+
+func TestChosenVotersAreReplacedLateAndDoNotGrow(t *testing.T) {
+	t.Parallel()
+	tended(t, 1, 1, 5, func(s *stage) {
+		s.choose(s.presentAt(s.leader()), "e", "d", "c", "c")
+		s.awaitVoters("cde", short)
+		s.keepVoters("cde", 2*long)
+		s.named("e").crash()
+		s.keepVoters("cde", long-time.Second)
+		s.awaitVoters("acd", short)
+		s.named("e").start()
+		s.choose(nil)
+		s.awaitVoters("abcde", long+short)
+	})
+}
+
+func TestAbsentVoterKeepsItsSeatIfNobodyCanTakeIt(t *testing.T) {
+	t.Parallel()
+	tended(t, 1, 3, 3, func(s *stage) {
+		s.named("c").crash()
+		s.keepVoters("abc", 2*long)
+	})
+}
+
+func TestChangeThatWaitsForANodeThatIsGoneIsTakenBack(t *testing.T) {
+	t.Parallel()
+	tended(t, 1, 3, 4, func(s *stage) {
+		present := s.presentAt(s.leader())
+		s.named("d").crash()
+		s.choose(present, "a", "b", "d")
+		require.False(t, s.vote("abc"))
+		s.awaitVoters("abc", 2*short)
+	})
+}
+
+func TestStewardsLoseNoWriteWhileDiscsAndNodesAreReplacedUnderFaults(t *testing.T) {
+	t.Parallel()
+	for seed := range *stewardSeeds {
+		tended(t, seed, 1, 4, func(s *stage) {
+			trouble := &troubles{w: s.world, allowed: AllFaults()}
+			trouble.setWeather()
+			var written []string
+			writer := s.spawn(func() {
+				for i := 0; !trouble.isOver; i++ {
+					if s.sleep(100 * ms); s.tryPut(pick(s.world, s.nodes...), strconv.Itoa(i), "v") == nil {
+						written = append(written, strconv.Itoa(i))
+					}
+				}
+			})
+			voters := s.storm("abc", "abd", "acd")
+			s.named(voters).swapDisc(store.NewMemory(), false)
+			voters = s.storm("abc", "abd", "acd", "bcd")
+			s.named(voters[1:]).crash()
+			others := string(slices.DeleteFunc([]byte("abcd"), func(name byte) bool { return name == voters[1] }))
+			s.awaitVoters(others, 2*long)
+			trouble.end()
+			s.join(writer)
+			require.Greater(t, len(written), 50, "seed %d", seed)
+			for _, name := range written {
+				require.Equal(t, "v", s.get(s.named(others), name), "seed %d", seed)
+			}
+		})
+	}
+}
+
+// storm lets faults rage at about the time of a change, and returns which of some sets of voters comes of it.
+func (s *stage) storm(outcomes ...string) string {
+	s.sleep(s.upTo(long))
+	trouble := &troubles{w: s.world, allowed: AllFaults()}
+	s.after(long/2, func() { trouble.isOver = true })
+	trouble.rage()
+	s.sleep(2 * maxOutage)
+	if !s.within(2*long, func() bool { return slices.ContainsFunc(outcomes, s.vote) }) {
+		s.fail("none of %v vote", outcomes)
+	}
+	return outcomes[max(slices.IndexFunc(outcomes, s.vote), 0)]
+}
