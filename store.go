@@ -25,7 +25,6 @@ func (n *Node) CreateTable(ctx context.Context, name string, o TableOptions) (Ta
 	if err := n.checkCreation(ctx, name, o.Consistency); err != nil {
 		return TableInfo{}, err
 	}
-	o.Consistency = ""
 	e, err := n.engine(ctx)
 	if err != nil {
 		return TableInfo{}, err

@@ -36,6 +36,10 @@ func validKey(key string) error {
 
 // normalise fills the defaults of a table's options and refuses unknown ones with ErrBadOption.
 func normalise(o TableOptions, name string) (TableOptions, error) {
+	if o.Consistency != "" && o.Consistency != kv.Eventual {
+		return o, fmt.Errorf("%w: consistency %.40q: an engine has only tables that are %s", ErrBadOption, o.Consistency, kv.Eventual)
+	}
+	o.Consistency = ""
 	o.Type = orDefault(o.Type, Set)
 	o.Ack = orDefault(o.Ack, AckAll)
 	o.Unresolved = orDefault(o.Unresolved, Keep)

@@ -143,7 +143,7 @@ type TableOptions struct {
 	// TTL is the time to live of what is written without one; TableInfo leaves NoTTL out. A table
 	// that is there agrees with the empty one.
 	TTL TTL `json:"ttl,omitempty"`
-	// Consistency is the kind of table. Unfinished: only a whole node heeds it, and no record of the
+	// Consistency is the kind of table. Unfinished: only a whole node takes Strong, and no record of the
 	// catalogue or of a backup has it.
 	Consistency Consistency `cbor:"-" json:"consistency,omitempty"`
 }
