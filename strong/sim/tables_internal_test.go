@@ -198,6 +198,18 @@ func TestRefusalIsKeptUnderItsIdempotencyKey(t *testing.T) {
 	})
 }
 
+func TestTransactionThatOnlyReadsLeavesNoReceipt(t *testing.T) {
+	t.Parallel()
+	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+		read := kv.Txn{Then: []kv.Step{{Op: kv.OpGet, Table: "t", Key: "k"}}}
+		before, err := s.at(0).Txn(ctx, read)
+		require.NoError(t, err)
+		after, err := s.at(0).Txn(kv.WithTerms(ctx, kv.Terms{IdempotencyKey: "x"}), read)
+		require.NoError(t, err)
+		require.Equal(t, before.Version, after.Version)
+	})
+}
+
 func TestCountingProlongsNoKeyAndTheTimeLeftIsTheShards(t *testing.T) {
 	t.Parallel()
 	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {

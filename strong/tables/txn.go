@@ -20,6 +20,10 @@ func (s *Store) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
 	if err != nil {
 		return kv.TxnResult{}, err
 	}
+	if terms := kv.TermsOf(ctx); terms.IdempotencyKey != "" && !writes(t) {
+		terms.IdempotencyKey = "" // a receipt is a write, and the caller may lack the right to one
+		ctx = kv.WithTerms(ctx, terms)
+	}
 	out, err := s.transact(ctx, strong.TxOptions{}, asked, func(tx *Tx, out *outcome) error { return tx.play(t, out) })
 	if err != nil {
 		return kv.TxnResult{}, err
@@ -28,6 +32,10 @@ func (s *Store) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
 		out.rows[i].Version = cmp.Or(r.Version, out.version)
 	}
 	return kv.TxnResult{Succeeded: out.effect == stored, Version: uint64(out.version), Entries: s.entries(out.rows)}, nil
+}
+
+func writes(t kv.Txn) bool {
+	return slices.ContainsFunc(slices.Concat(t.Then, t.Else), func(s kv.Step) bool { return s.Op != kv.OpGet })
 }
 
 // requestOf refuses a transaction that makes no sense.
