@@ -47,7 +47,7 @@ func (n *Node) checkBackup(ctx context.Context, named []string) error {
 	case n.cfg.DataDir != "":
 		if _, err := os.Stat(filepath.Join(n.cfg.DataDir, consistentFolder)); err == nil {
 			return fmt.Errorf("%w: the backup would leave out what is in the folder %q of the data directory: "+
-				"name the tables, or start the node with --consistent-tables again", ErrUnsupported, consistentFolder)
+				"name the tables, or remove that folder if you need no consistent tables", ErrUnsupported, consistentFolder)
 		}
 	}
 	return nil

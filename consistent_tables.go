@@ -71,7 +71,7 @@ func (n *Node) consistentTable(ctx context.Context, name string) (TableInfo, err
 	return info, err
 }
 
-// consistentNames returns what a majority says, or else what the copy here does, if there is one.
+// consistentNames returns what a majority says, or else what the copy here has said last.
 func (n *Node) consistentNames(ctx context.Context) []string {
 	if n.consistent == nil {
 		return nil
@@ -80,7 +80,7 @@ func (n *Node) consistentNames(ctx context.Context) []string {
 	defer cancel()
 	names, err := n.consistent.Names(hurried)
 	if err != nil {
-		names, _ = n.consistent.Names(locally(context.WithoutCancel(ctx)))
+		return n.consistent.Known()
 	}
 	return names
 }

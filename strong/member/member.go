@@ -94,6 +94,9 @@ func (m *Member) Knows(table string) bool {
 	return ok
 }
 
+// Known returns the tables that the copy here had when it last answered.
+func (m *Member) Known() []string { return slices.Clone(*m.names.Load()) }
+
 // IsFounded reports whether this node, or one that it has heard, has a replica.
 func (m *Member) IsFounded() bool { return m.hasReplica.Load() || m.network.hasHeardOfGroups() }
 

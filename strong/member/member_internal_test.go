@@ -2,6 +2,7 @@ package member
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -39,4 +40,13 @@ func TestNodeOfOtherGroupsRaisesOneAlarm(t *testing.T) {
 	require.ErrorContains(t, alarms[0], "node c ")
 	require.Equal(t, map[string]string{"1": "b", "3": "c"}, n.names)
 	require.NotContains(t, n.present(), n.peers["c"].hello)
+}
+
+func TestGroupsInMemoryEndWithTheirNode(t *testing.T) {
+	t.Parallel()
+	for _, isVolatile := range []bool{false, true} {
+		n := newNetwork(nil)
+		n.peers["a"] = peer{hello: hello{origin: 7, isVolatile: isVolatile}, heard: time.Now().Add(-presence)}
+		require.Equal(t, !isVolatile, n.hasHeardOfGroups())
+	}
 }

@@ -151,7 +151,7 @@ func (n *network) hasHeardOfGroups() bool {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	for _, p := range n.peers {
-		if p.origin != 0 {
+		if p.origin != 0 && (!p.isVolatile || time.Since(p.heard) < presence) {
 			return true
 		}
 	}
