@@ -27,6 +27,9 @@ func Attempts(n int) TxOption { return func(o *strong.TxOptions) { o.Attempts = 
 // has no deadline. When it returns an error or panics nothing is written, and the caller gets that
 // error or panic. Of all errors only ErrOutcomeUnknown leaves open whether it was applied.
 //
+// Functions cannot be compared: once one is applied under an idempotency key, any other under that key
+// succeeds without running.
+//
 // Unfinished: it needs Config.ConsistentTables, and may change.
 func (n *Node) Transact(ctx context.Context, do func(*Tx) error, opts ...TxOption) error {
 	if n.consistent == nil {

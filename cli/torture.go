@@ -40,7 +40,7 @@ func (sh *shell) tortureCommand() *cli.Command {
 			"Faults: " + realFaults() + ".\n\n" +
 			"With --storage disc tables outlive the processes. All nodes may end at the same moment then (with --real the fault is power), and every\n" +
 			"write that was acknowledged has to be there afterwards.\n\n" +
-			"--consistency strong simulates consistent tables instead, which are unfinished: no node offers them yet. Keys must be linearizable and\n" +
+			"--consistency strong simulates consistent tables instead, which are unfinished. Keys must be linearizable and\n" +
 			"transactions serializable. A run of 200 histories or more also fails if some kind of fault was met too seldom.\n" +
 			"Faults: " + strongsim.FormatFaults(strongsim.AllFaults()) + ".\n\n" +
 			"Exit code 1: a promise was broken.",
