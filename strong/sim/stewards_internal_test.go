@@ -15,6 +15,7 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
+//nolint:gochecknoglobals // a flag of the test binary.
 var stewardSeeds = flag.Uint64("stewards", 10, "number of histories in which stewards change the voters")
 
 // The patience of stewards.
