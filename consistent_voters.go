@@ -42,8 +42,7 @@ func (n *Node) unseat(ctx context.Context, name string) (bool, error) {
 		return false, nil
 	}
 	voters, err := n.consistent.Voters(ctx)
-	i := slices.IndexFunc(voters.Seats, func(s kv.Seat) bool { return s.Node == name })
-	if i < 0 {
+	if !slices.ContainsFunc(voters.Seats, func(s kv.Seat) bool { return s.Node == name }) {
 		return false, err
 	}
 	members, err := n.Members(ctx)

@@ -53,6 +53,8 @@ type peer struct {
 	isStranger bool
 }
 
+func (p *peer) isThere() bool { return time.Since(p.heard) < presence }
+
 // network is a strong.Port: it carries frames between names, over ports that come and go. Frames to
 // and from a node whose hello has not come are lost.
 type network struct {
@@ -139,7 +141,7 @@ func (n *network) present() []hello {
 	defer n.mu.RUnlock()
 	all := []hello{n.own}
 	for _, p := range n.peers {
-		if time.Since(p.heard) < presence && p.Node != n.own.Node && !p.isStrangerTo(n.own.origin) {
+		if p.isThere() && p.Node != n.own.Node && !p.isStrangerTo(n.own.origin) {
 			all = append(all, p.hello)
 		}
 	}
@@ -151,7 +153,7 @@ func (n *network) hasHeardOfGroups() bool {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	for _, p := range n.peers {
-		if p.origin != 0 && (!p.isVolatile || time.Since(p.heard) < presence) {
+		if p.origin != 0 && (!p.isVolatile || p.isThere()) {
 			return true
 		}
 	}

@@ -78,8 +78,10 @@ func (s *Steward) improve(r shard.Roster) shard.Seating {
 				p.Seats = append(p.Seats, m.Seat)
 			}
 		}
-	case r.IsSettled() && !s.replace(&p) && !p.IsFixed:
-		s.grow(&p)
+	case r.IsSettled():
+		if replaced := s.replace(&p); !replaced && !p.IsFixed {
+			s.grow(&p)
+		}
 	}
 	p.admit(s.present)
 	return p.Seating
@@ -94,11 +96,23 @@ func (s *Steward) isStuck(r shard.Roster) bool {
 
 // replace passes on one vote whose disc is gone, and reports whether it has.
 func (s *Steward) replace(p *plan) bool {
-	return slices.ContainsFunc(p.voters(), func(voter shard.Address) bool {
-		isSuccessor := func(n Node) bool { return n.Node == voter.Node && s.there(n) >= s.patience.Short }
-		return s.away(voter) >= s.patience.Short && p.pass(voter, p.spares(s.present, isSuccessor)) ||
-			s.away(voter) >= s.patience.Long && p.pass(voter, p.spares(s.present, s.isSeasoned))
-	})
+	for _, voter := range p.voters() {
+		if p.pass(voter, s.heirs(p, voter)) {
+			return true
+		}
+	}
+	return false
+}
+
+// heirs returns who may take a vote by now, the new disc of the voter's own node first.
+func (s *Steward) heirs(p *plan, voter shard.Address) (all []Node) {
+	if s.away(voter) >= s.patience.Short {
+		all = p.spares(s.present, func(n Node) bool { return n.Node == voter.Node && s.there(n) >= s.patience.Short })
+	}
+	if s.away(voter) >= s.patience.Long {
+		all = append(all, p.spares(s.present, s.isSeasoned)...)
+	}
+	return all
 }
 
 // grow makes three or five: an even number needs one more for a majority, and can lose no more.
