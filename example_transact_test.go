@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/kv"
@@ -55,4 +56,27 @@ func ExampleNode_Txn() {
 	}))
 	fmt.Printf("%t: %s and %s\n", result.Succeeded, result.Entries[0].Value, result.Entries[1].Value)
 	// Output: true: 20 and 30
+}
+
+func ExampleNode_Voters() {
+	ctx, node, done := withBank()
+	defer done()
+
+	for _, seat := range must(node.Voters(ctx)).Seats {
+		fmt.Printf("votes: %t, leads: %t\n", seat.Votes, seat.Leads)
+	}
+	// Output: votes: true, leads: true
+}
+
+func ExampleNode_SetVoters() {
+	ctx, dir := context.Background(), must(os.MkdirTemp("", "kvnode"))
+	defer func() { orEnd(os.RemoveAll(dir)) }()
+	node := must(kvnode.Open(ctx, kvnode.Config{Name: "a", HTTP: "-", Route: "127.0.0.1:0", DataDir: dir, ConsistentTables: true}))
+	defer func() { orEnd(node.Close(ctx)) }()
+	must(node.CreateTable(ctx, "bank", kvnode.TableOptions{Consistency: kvnode.Strong}))
+
+	orEnd(node.SetVoters(ctx, []string{"a"})) // nodes that join get a copy, and no vote
+	voters := must(node.Voters(ctx))
+	fmt.Println(voters.Names(), voters.Fixed)
+	// Output: [a] true
 }
