@@ -189,6 +189,7 @@ func TestLocalTableStaysLocal(t *testing.T) {
 		require.Equal(t, "a", c.Node("a").Value(t.Context(), "carts", "k"))
 		require.Equal(t, "b", c.Node("b").Value(t.Context(), "carts", "k"))
 		require.Zero(t, info(t, c.Node("a"), "carts").Unstable)
+		require.Zero(t, c.Node("a").Stats().Waiting, "it has no part in the queue to the others")
 	})
 }
 

@@ -231,16 +231,19 @@ func manyTraps(t *testing.T, c *enginetest.Cluster) {
 }
 
 func TestOfMergersThatTrapAtOneMomentOneRestarts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := open(t, "trap", "a", "b", "c")
-		manyTraps(t, c)
-		c.Pass(5 * time.Second)
-		ended := 0
-		for _, name := range c.Names() {
-			ended += len(c.Node(name).Ended())
-		}
-		require.Equal(t, 1, ended)
-	})
+	for _, delay := range []time.Duration{5 * time.Millisecond, 200 * time.Millisecond} { // with the longer one they trap before they hear of each other
+		synctest.Test(t, func(t *testing.T) {
+			c := open(t, "trap", "a", "b", "c")
+			manyTraps(t, c)
+			c.Net().SetFaults(bus.Faults{Delay: delay})
+			c.Pass(5 * time.Second)
+			ended := 0
+			for _, name := range c.Names() {
+				ended += len(c.Node(name).Ended())
+			}
+			require.Equal(t, 1, ended)
+		})
+	}
 }
 
 func TestOfTwoNodesThatTrapAtOneMomentAtMostOneExits(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -88,6 +89,14 @@ func TestMendGivesBackExactlyWhatWasStored(t *testing.T) {
 	require.False(t, a.Mend("7", b.Get("8")), "a whole key is not touched")
 	flip(b, "7", 0)
 	require.Equal(t, []string{"apple"}, values(a, "7"), "the bytes are copies")
+
+	large := strings.Repeat("x", 4096) // a cell points to such a value, and copies a small one anyway
+	put(t, a, "large", large)
+	send(t, a, b)
+	flip(a, "large", 0)
+	require.True(t, a.Mend("large", b.Get("large")))
+	flip(b, "large", 0)
+	require.Equal(t, []string{large}, values(a, "large"))
 }
 
 func TestMendTakesVersionsOneByOneWhenThePeerHasOthersToo(t *testing.T) {

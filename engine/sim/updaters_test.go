@@ -12,7 +12,7 @@ import (
 func TestHistoriesOfClientsWhoUpdateAndCount(t *testing.T) {
 	t.Parallel()
 	counts := sim.Counts{}
-	for seed := uint64(25); seed < 75; seed++ {
+	for seed := uint64(25); seed < 90; seed++ {
 		r, err := sim.Run(t.Context(), sim.Options{Seed: seed, Updates: true, Discs: seed%4 == 0, Length: 12 * time.Second})
 		require.NoError(t, err)
 		counts.Add(r.Counts)
