@@ -56,6 +56,14 @@ type Node struct {
 // Ended is that of the engine, but for restarts that the cluster sees to.
 func (n *Node) Ended() <-chan engine.Ending { return n.ended }
 
+// AwaitReady is that of the engine, and lets the greetings arrive that are under way: a node is ready once it has
+// everything of one member, and its writes wait only for those that it has heard.
+func (n *Node) AwaitReady(ctx context.Context) error {
+	err := n.Engine.AwaitReady(ctx)
+	<-time.After(time.Nanosecond) // virtual time passes only when nothing else can happen
+	return err
+}
+
 // NewCluster returns a cluster without nodes; it is closed when the test ends.
 func NewCluster(tb testing.TB, seed uint64) *Cluster {
 	tb.Helper()
