@@ -19,6 +19,7 @@ func (n *node) checkBase(s *story, siblings []replica.Version) {
 	n.checkOrigin(s, siblings)
 	base := replica.Base(siblings)
 	if err := s.CheckBase(siblings, base); err != nil {
+		n.noteStory(s)
 		n.w.fail("base at %s of %w", n.name, err)
 	}
 	of, is := fmt.Sprint(s.ID, ghost.Name(siblings)), clock.Dot{}
@@ -55,6 +56,7 @@ type origin struct {
 func (n *node) checkOrigin(s *story, siblings []replica.Version) {
 	base, isSure := replica.Origin(siblings)
 	if err := s.CheckOrigin(siblings, base, isSure); err != nil {
+		n.noteStory(s)
 		n.w.fail("origin at %s of %w", n.name, err)
 	}
 	of, is := fmt.Sprint(s.ID, ghost.Name(siblings)), origin{isNone: base == nil && isSure}

@@ -211,11 +211,11 @@ func (n *node) wrote(a *asked) {
 // tell tells the oracle of one mutation.
 func (n *node) tell(w write, p *part, counter uint64) {
 	n.w.counts[CountWrite]++
-	past := p.known
+	e := ghost.Event{Dot: clock.Dot{Actor: n.actor, Counter: counter}, Past: p.known, Had: p.known, Deleted: w.isDelete, Value: w.value}
 	if w.token != nil && !w.byTag {
-		past = p.counting(w.token.seen)
+		e.Past = p.counting(w.token.seen)
+		e.Lapsed = w.token.seen.Without(e.Past)
 	}
-	e := ghost.Event{Dot: clock.Dot{Actor: n.actor, Counter: counter}, Past: past, Had: p.known, Deleted: w.isDelete, Value: w.value}
 	if w.isDelete {
 		e.Value, e.Visible = "", n.isVisible(w.table)
 	}

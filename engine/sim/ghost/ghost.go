@@ -19,6 +19,9 @@ type Event struct {
 	Dot   clock.Dot
 	// Past are the writes of the same key that the author had seen.
 	Past Set
+	// Lapsed are those that the author had seen too, and that were lost by then. The write replaces
+	// none of them, but it comes from them.
+	Lapsed Set
 	// Had are those that the author's node had: a node may have writes that the author has not seen.
 	Had     Set
 	Deleted bool
@@ -94,7 +97,7 @@ func (s *Story[K]) Shown(known Set) []*Event {
 
 // Bases returns the versions that siblings come from: those that a node shows which knows what all their authors had seen, and nothing else.
 func (s *Story[K]) Bases(siblings []replica.Version) []*Event {
-	common, _ := s.pasts(siblings)
+	common, _ := s.pasts(siblings, nil)
 	return s.Shown(common)
 }
 
@@ -104,8 +107,8 @@ func (s *Story[K]) CheckBase(siblings []replica.Version, base *replica.Ancestor)
 	if base == nil || base.Dot.IsZero() && base.Lacks {
 		return nil
 	}
-	common, all := s.pasts(siblings)
 	e, ok := s.byDot[base.Dot]
+	common, all := s.pasts(siblings, e)
 	switch {
 	case !ok || e.Deleted != base.Deleted || !common.Has(e.Index):
 		return fmt.Errorf("%v: not all of %d siblings come from %v", s.ID, len(siblings), base.Dot)
@@ -137,7 +140,7 @@ func (s *Story[K]) CheckOrigin(siblings []replica.Version, base *replica.Ancesto
 	}
 	for i := range siblings {
 		for j := range i {
-			if common, _ := s.pasts([]replica.Version{siblings[i], siblings[j]}); len(s.Shown(common)) > 0 {
+			if common, _ := s.pasts([]replica.Version{siblings[i], siblings[j]}, nil); len(s.Shown(common)) > 0 {
 				return fmt.Errorf("%v: siblings %v and %v come from %s, and are said to come from nothing", s.ID, siblings[i].Dot, siblings[j].Dot, Dots(s.Shown(common)))
 			}
 		}
@@ -145,17 +148,22 @@ func (s *Story[K]) CheckOrigin(siblings []replica.Version, base *replica.Ancesto
 	return nil
 }
 
-// pasts returns the writes that all authors of siblings had seen, and those that the node of any had.
-func (s *Story[K]) pasts(siblings []replica.Version) (common, all Set) {
+// pasts returns the writes that all authors of siblings had seen, and those that the node of any had. Of
+// the lapsed ones only the base counts, which may be nil: a node need not remember them.
+func (s *Story[K]) pasts(siblings []replica.Version, base *Event) (common, all Set) {
 	for i, v := range siblings {
 		e, ok := s.byDot[v.Dot]
 		if !ok {
 			return nil, nil
 		}
-		if all = all.And(e.Had); i == 0 {
-			common = e.Past
+		past := e.Past
+		if base != nil && e.Lapsed.Has(base.Index) {
+			past = past.With(base.Index)
 		}
-		common = common.Without(common.Without(e.Past))
+		if all = all.And(e.Had); i == 0 {
+			common = past
+		}
+		common = common.Without(common.Without(past))
 	}
 	return common, all
 }

@@ -100,3 +100,15 @@ func TestWriteThatIsLostAfterItWasOverIsNameless(t *testing.T) {
 	require.False(t, lostFirst.Nameless)
 	require.True(t, overFirst.Nameless)
 }
+
+func TestBaseMayBeALostWriteOnlyIfAllAuthorsHadReadIt(t *testing.T) {
+	s := ghost.Histories[string]{}.Story("k")
+	s.Add(ghost.Event{Dot: dot(1), Value: "milk", Lost: true})
+	s.Add(ghost.Event{Dot: dot(2), Past: setOf(0)})
+	s.Add(ghost.Event{Dot: dot(3), Lapsed: setOf(0)})
+	s.Add(ghost.Event{Dot: dot(4)})
+	milk := &replica.Ancestor{Version: replica.Version{Dot: dot(1), Value: []byte("milk")}}
+
+	require.NoError(t, s.CheckBase([]replica.Version{{Dot: dot(2)}, {Dot: dot(3)}}, milk))
+	require.ErrorContains(t, s.CheckBase([]replica.Version{{Dot: dot(2)}, {Dot: dot(4)}}, milk), "not all of 2 siblings")
+}
