@@ -245,6 +245,7 @@ linters:
           allow:
             - $gostd
             - github.com/kvnode/kvnode/kv$
+            - github.com/kvnode/kvnode/kv/archive$
             - github.com/kvnode/kvnode/kv/backend$
             - github.com/kvnode/kvnode/strong$
             - github.com/kvnode/kvnode/strong/internal/codec$

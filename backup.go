@@ -52,27 +52,29 @@ func RestoreStorage(where Storage) RestoreOption { return kv.RestoreStorage(wher
 // Backup writes tables and handlers, with all that ready, connected members had confirmed when it began; see [engine.Engine.Backup]. What was written is a backup only if the
 // error is nil.
 func (n *Node) Backup(ctx context.Context, w io.Writer, opts ...BackupOption) error {
-	if err := n.checkBackup(ctx, kv.GatherBackupOptions(opts...).Tables); err != nil {
-		return err
-	}
 	e, err := n.engine(ctx)
 	if err != nil {
 		return err
 	}
-	return e.Backup(ctx, w, opts...)
+	annex, done, err := n.consistentAnnex(ctx, kv.GatherBackupOptions(opts...).Tables)
+	if err != nil {
+		return err
+	}
+	defer done()
+	return e.BackupWith(ctx, w, annex, opts...)
 }
 
 // Restore writes what a backup has, once all of it has been read and found whole; see [engine.Engine.Restore]. ErrClosed when the node restarts meanwhile: then restore
 // again, with RestoreMerge unless it was to replace.
 func (n *Node) Restore(ctx context.Context, r io.ReadSeeker, opts ...RestoreOption) (Restored, error) {
-	if err := n.checkRestore(ctx, r, kv.GatherRestoreOptions(opts...).Tables); err != nil {
-		return Restored{}, err
-	}
 	e, err := n.engine(ctx)
-	if err != nil {
+	switch {
+	case err != nil:
 		return Restored{}, err
+	case n.consistent == nil:
+		return e.Restore(ctx, r, opts...)
 	}
-	return e.Restore(ctx, r, opts...)
+	return n.restoreBothKinds(kv.WithTerms(ctx, Terms{}), e, r, opts)
 }
 
 // ExportPlugin returns the bytes of an installed module, as they were installed; see [engine.Engine.ExportPlugin].

@@ -24,7 +24,7 @@ func (sh *shell) backupCommand() *cli.Command {
 		Name: "backup", Usage: "write tables and handlers into a file, while the cluster goes on", ArgsUsage: "FILE [TABLE...]",
 		Description: "The FILE '-' is stdout. It has all that ready, connected members had confirmed when it began; --timeout is how long\n" +
 			"the node may take to get that.",
-		Flags:  []cli.Flag{forceFlag()},
+		Flags:  withTermFlags(forceFlag()),
 		Action: sh.backup,
 		Subcommands: []*cli.Command{
 			withExamples(&cli.Command{
@@ -120,7 +120,7 @@ func fetch(to io.Writer, bar *count, ask func(into io.Writer) error) (archive.Co
 			}
 			return contents, err
 		}
-		if contents.Add(r); r.Entry == nil || contents.Keys()%tellKeys == 0 {
+		if contents.Add(r); r.Entry == nil && r.Row == nil || contents.Keys()%tellKeys == 0 {
 			bar.tell(contents.Keys())
 		}
 	}
@@ -220,6 +220,9 @@ func (sh *shell) showContents(c *cli.Context, contents archive.Contents) error {
 			if t.Disabled {
 				handler += " (disabled)"
 			}
+			if t.Options.Consistency == kv.Strong {
+				handler = "(strong)"
+			}
 			w.row(t.Name, t.Keys, t.Siblings, t.Bytes, handler, storageOf(t.Options))
 		}
 		if len(contents.Plugins) > 0 {
@@ -277,6 +280,9 @@ func (sh *shell) showRestored(c *cli.Context, out kv.Restored) error {
 			w.row(t.Name, t.Written, t.Beside, t.Equal)
 			if t.Expired > 0 {
 				sh.say("left out of %s: %s whose time to live is over", t.Name, counted(t.Expired, "key"))
+			}
+			if t.Kept > 0 {
+				sh.say("left out of %s: %s with another value, since a consistent table has no siblings", t.Name, counted(t.Kept, "key"))
 			}
 		}
 	})

@@ -23,6 +23,19 @@ var (
 // confirmed when Backup was called is in it; of what is written meanwhile each key is there as it was at some moment. Nobody waits for a backup. Of a table that is not
 // replicated it has the keys of this node. Errors: ErrNoTable, and ErrNotReady when this node cannot get what others have; then nothing was written.
 func (e *Engine) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption) error {
+	return e.BackupWith(ctx, w, Annex{}, opts...)
+}
+
+// Annex is the tables of a backup that somebody else keeps. Unfinished.
+type Annex struct {
+	// Tables hide those of the engine that have their names.
+	Tables []string
+	// Write adds their records. It is called only if there are any.
+	Write func(*archive.Writer) error
+}
+
+// BackupWith is Backup with an annex. Unfinished.
+func (e *Engine) BackupWith(ctx context.Context, w io.Writer, annex Annex, opts ...kv.BackupOption) error {
 	o := kv.GatherBackupOptions(opts...)
 	if err := e.AwaitReady(ctx); err != nil {
 		return err
@@ -30,7 +43,7 @@ func (e *Engine) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOptio
 	if err := e.catchUp(ctx, o.Wait); err != nil {
 		return err
 	}
-	tables, err := e.core.space.chosen(o.Tables)
+	tables, err := e.core.space.chosen(o.Tables, annex.Tables)
 	if err != nil {
 		return err
 	}
@@ -48,16 +61,23 @@ func (e *Engine) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOptio
 			return err
 		}
 	}
+	if len(annex.Tables) > 0 {
+		if err := annex.Write(to); err != nil {
+			return err
+		}
+	}
 	return to.Close()
 }
 
-// chosen returns the open tables with these names, or all when there are none, by name.
-func (s *space) chosen(names []string) ([]*table, error) {
-	all := s.sortedTables()
+// chosen returns the open tables with these names, or all when there are none, by name. It leaves out the annexed ones.
+func (s *space) chosen(names, annexed []string) ([]*table, error) {
+	all := slices.DeleteFunc(slices.Clone(s.sortedTables()), func(t *table) bool { return slices.Contains(annexed, t.name) })
 	if len(names) == 0 {
 		return all, nil
 	}
-	isThere := func(name string) bool { return slices.ContainsFunc(all, func(t *table) bool { return t.name == name }) }
+	isThere := func(name string) bool {
+		return slices.Contains(annexed, name) || slices.ContainsFunc(all, func(t *table) bool { return t.name == name })
+	}
 	if absent := slices.DeleteFunc(slices.Clone(names), isThere); len(absent) > 0 {
 		return nil, &lacksTablesError{"the cluster", absent, "kvnode table ls"}
 	}

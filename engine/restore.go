@@ -30,8 +30,14 @@ const (
 // repeated with kv.RestoreMerge. Errors: ErrBadBackup, ErrNotEmpty, ErrTableExists for an empty table with other options, ErrNoTable for one that is not in the backup;
 // with these nothing was written; and those of CreateTable, InstallPlugin and Put.
 func (e *Engine) Restore(ctx context.Context, r io.ReadSeeker, opts ...kv.RestoreOption) (kv.Restored, error) {
+	return e.RestoreWithout(ctx, r, nil, opts...)
+}
+
+// RestoreWithout is Restore for a backup whose annexed tables, consistent ones, somebody else restores. It
+// refuses any other consistent table that is wanted. Unfinished.
+func (e *Engine) RestoreWithout(ctx context.Context, r io.ReadSeeker, annexed []string, opts ...kv.RestoreOption) (kv.Restored, error) {
 	o := &restoration{
-		Engine: e, asked: kv.GatherRestoreOptions(opts...), from: r, tables: map[string]*restored{}, modules: map[string]error{},
+		Engine: e, asked: kv.GatherRestoreOptions(opts...), annexed: annexed, from: r, tables: map[string]*restored{}, modules: map[string]error{},
 		out: kv.Restored{Tables: []kv.RestoredTable{}, Plugins: []string{}},
 	}
 	if !slices.Contains([]kv.RestoreMode{kv.RestoreEmpty, kv.RestoreMerge, kv.RestoreReplace}, o.asked.Mode) {
@@ -56,8 +62,9 @@ func (e *Engine) Restore(ctx context.Context, r io.ReadSeeker, opts ...kv.Restor
 type restoration struct {
 	*Engine
 
-	asked kv.RestoreOptions
-	from  io.ReadSeeker
+	asked   kv.RestoreOptions
+	annexed []string
+	from    io.ReadSeeker
 	// tables are those to restore, by name, and modules what is wrong with each module of the backup.
 	tables  map[string]*restored
 	modules map[string]error
@@ -86,7 +93,9 @@ func (o *restoration) survey(ctx context.Context, r archive.Record) error {
 			_, err := o.core.loader.resolver.Check(ctx, r.Plugin.Module, r.Plugin.Limits)
 			o.modules[r.Plugin.SHA256] = err
 		}
-	case r.Table != nil && (len(o.asked.Tables) == 0 || slices.Contains(o.asked.Tables, r.Table.Name)):
+	case r.Consistent != nil && o.asked.Wants(r.Consistent.Name) && !slices.Contains(o.annexed, r.Consistent.Name):
+		return fmt.Errorf("%w: %.128q is a consistent table: restore at a node with --consistent-tables, or name the other tables", kv.ErrUnsupported, r.Consistent.Name)
+	case r.Table != nil && o.asked.Wants(r.Table.Name):
 		if !validName(r.Table.Name) {
 			return fmt.Errorf("%w: table %.128q: %w", ErrBadBackup, r.Table.Name, ErrBadTableName)
 		}
@@ -129,7 +138,7 @@ func (o *restoration) checkOptions(t *archive.Table) error {
 
 // missing says what of the wanted is not in the backup, or cannot be used.
 func (o *restoration) missing() error {
-	absent := slices.DeleteFunc(slices.Clone(o.asked.Tables), func(name string) bool { return o.tables[name] != nil })
+	absent := slices.DeleteFunc(slices.Clone(o.asked.Tables), func(name string) bool { return o.tables[name] != nil || slices.Contains(o.annexed, name) })
 	if len(absent) > 0 {
 		return &lacksTablesError{"the backup", absent, "kvnode backup verify"}
 	}

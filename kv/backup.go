@@ -3,6 +3,7 @@ package kv
 import (
 	"context"
 	"io"
+	"slices"
 	"time"
 )
 
@@ -74,6 +75,11 @@ type RestoreOptions struct {
 	Storage Storage
 }
 
+// Wants reports whether a table of the backup is to be restored.
+func (o RestoreOptions) Wants(table string) bool {
+	return len(o.Tables) == 0 || slices.Contains(o.Tables, table)
+}
+
 // RestoreTables leaves out all tables but these, and the handlers that none of these uses.
 func RestoreTables(names ...string) RestoreOption {
 	return func(o *RestoreOptions) { o.Tables = append(o.Tables, names...) }
@@ -110,4 +116,7 @@ type RestoredTable struct {
 	Equal   int `json:"equal"`
 	// Expired counts the keys that were left out because they have ended.
 	Expired int `json:"expired,omitempty"`
+	// Kept counts the keys of a consistent table that were left out because they have another value.
+	// Unfinished.
+	Kept int `json:"kept,omitempty"`
 }

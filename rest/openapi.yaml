@@ -611,6 +611,8 @@ paths:
       parameters:
         - {name: tables, in: query, description: 'Names of tables, separated by commas; all when absent', schema: {type: string}}
         - {name: wait_seconds, in: query, description: 'How long the node may take until it has what the others have; 0 or absent means 30', schema: {$ref: "#/components/schemas/Uint64"}}
+        - $ref: "#/components/parameters/read"
+        - $ref: "#/components/parameters/atLeast"
       responses:
         "200":
           description: The backup
@@ -659,6 +661,7 @@ paths:
                         beside: {type: integer, description: 'Those of them that had another value, which stays'}
                         equal: {type: integer, description: Keys that were left as they are}
                         expired: {type: integer, description: Keys that were left out because they have ended; absent for none}
+                        kept: {type: integer, description: 'Keys of a consistent table that were left out because they have another value; absent for none. Unfinished'}
                   plugins: {type: array, description: 'The modules that were not there, as NAME@NUMBER', items: {type: string}}
         default: {$ref: "#/components/responses/Problem"}
   /v1/replay:

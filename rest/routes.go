@@ -96,7 +96,7 @@ func (s *Server) registerTables() {
 	s.on("PUT /v1/tables/{table}", writeTable, route{handle: s.putTable})
 	s.on("PATCH /v1/tables/{table}", adminTable, route{handle: s.alterTable})
 	s.on("DELETE /v1/tables/{table}", adminTable, route{handle: s.dropTable})
-	s.on("GET /v1/backup", readNamed, route{handle: s.backup, query: []string{"tables", "wait_seconds"}, stream: true})
+	s.on("GET /v1/backup", readNamed, route{handle: s.backup, query: s.reading("tables", "wait_seconds"), stream: true})
 	// A backup brings modules along, so to restore one is to install code.
 	s.on("POST /v1/restore", adminAll, route{handle: s.restore, query: []string{"tables", "mode", "storage"}, large: true})
 }

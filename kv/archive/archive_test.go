@@ -170,9 +170,12 @@ func TestTroubleOfTheSourceIsNoBadBackup(t *testing.T) {
 func TestRecordsThatNoNodeWritesAreRefused(t *testing.T) {
 	t.Parallel()
 	head, table := sample()[0], archive.Record{Table: &archive.Table{Name: "t"}}
-	value := []archive.Version{{Value: []byte("v")}}
+	value, consistent := []archive.Version{{Value: []byte("v")}}, archive.Record{Consistent: &archive.Table{Name: "c"}}
 	for what, records := range map[string][]archive.Record{
 		"in no table":       {head, {Entry: &archive.Entry{Key: []byte("k"), Versions: value}}},
+		"is in no table":    {head, table, {Row: &archive.Entry{Key: []byte("k"), Versions: value}}},
+		"entry is in no":    {head, table, consistent, {Entry: &archive.Entry{Key: []byte("k"), Versions: value}}},
+		"several versions":  {head, consistent, {Row: &archive.Entry{Key: []byte("k"), Versions: append(value, value...)}}},
 		"where it begins":   {head, head},
 		"comes twice":       {head, table, table},
 		"after the tables":  {head, table, {Plugin: sample()[1].Plugin}},

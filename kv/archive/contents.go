@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"io"
 	"time"
 
@@ -75,9 +76,13 @@ func (c *Contents) Add(r Record) {
 			t.Handler, t.Disabled = h.Plugin, h.Disabled
 		}
 		c.Tables = append(c.Tables, t)
-	case r.Entry != nil:
+	case r.Consistent != nil:
+		t := TableContents{Name: r.Consistent.Name, Options: r.Consistent.Options}
+		t.Options.Consistency = kv.Strong
+		c.Tables = append(c.Tables, t)
+	case r.Entry != nil, r.Row != nil:
 		c.keys++
-		c.Tables[len(c.Tables)-1].add(*r.Entry)
+		c.Tables[len(c.Tables)-1].add(*cmp.Or(r.Entry, r.Row))
 	}
 }
 

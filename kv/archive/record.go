@@ -1,6 +1,6 @@
 // Package archive reads and writes backups: a stream of tables with their entries, and of handlers.
 //
-// An archive begins with a line of text, "kvnode backup 1.1". Blocks follow: four bytes that say how
+// An archive begins with a line of text, "kvnode backup 1.2". Blocks follow: four bytes that say how
 // long a block is, four bytes that check this length, the block, packed with zstd, and eight bytes
 // that check everything from the first byte of the archive on. A block holds records in CBOR, maps
 // whose keys are small numbers. What a reader does not know in them it passes over, so that a record
@@ -10,6 +10,7 @@ package archive
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -24,7 +25,7 @@ import (
 // The version of the format that this package writes. It reads all of the same major version.
 const (
 	Major = 1
-	Minor = 1
+	Minor = 2
 )
 
 // Record is one thing in an archive: one of its fields is set, or none when a later minor version has
@@ -37,6 +38,11 @@ type Record struct {
 	// Table begins a table; the entries after it are in it.
 	Table *Table `cbor:"3,keyasint,omitempty"`
 	Entry *Entry `cbor:"4,keyasint,omitempty"`
+
+	// Consistent and Row are Table and Entry for a consistent table. They are records of their own, so
+	// that no reader takes it for one that is always writable. Since version 1.2; unfinished.
+	Consistent *Table `cbor:"6,keyasint,omitempty"`
+	Row        *Entry `cbor:"7,keyasint,omitempty"`
 
 	End *end `cbor:"5,keyasint,omitempty"`
 }
@@ -117,9 +123,10 @@ type end struct {
 
 // place is what a reader knows of the records before the next one.
 type place struct {
-	records  uint64
-	hasTable bool
-	tables   map[string]struct{}
+	records uint64
+	tables  map[string]struct{}
+	// One of these says of which kind the last table is.
+	takesEntries, takesRows bool
 }
 
 // take says what is wrong with a record at this place, and goes on behind it.
@@ -129,20 +136,28 @@ func (p *place) take(r Record) error {
 	}
 	p.records++
 	switch {
-	case r.Plugin != nil && p.hasTable:
+	case r.Plugin != nil && len(p.tables) > 0:
 		return errors.New("a handler comes after the tables")
 	case r.Plugin != nil:
 		return r.Plugin.check()
-	case r.Table != nil:
-		if _, twice := p.tables[r.Table.Name]; twice {
-			return fmt.Errorf("the table %.128q comes twice", r.Table.Name)
-		}
-		p.hasTable, p.tables[r.Table.Name] = true, struct{}{}
-	case r.Entry != nil && !p.hasTable:
+	case r.Table != nil, r.Consistent != nil:
+		p.takesEntries, p.takesRows = r.Table != nil, r.Table == nil
+		return p.begin(cmp.Or(r.Table, r.Consistent).Name)
+	case r.Entry != nil && !p.takesEntries, r.Row != nil && !p.takesRows:
 		return errors.New("an entry is in no table")
-	case r.Entry != nil:
-		return r.Entry.check()
+	case r.Row != nil && len(r.Row.Versions) > 1:
+		return fmt.Errorf("the key %.64q of a consistent table has several versions", r.Row.Key)
+	case r.Entry != nil, r.Row != nil:
+		return cmp.Or(r.Entry, r.Row).check()
 	}
+	return nil
+}
+
+func (p *place) begin(table string) error {
+	if _, twice := p.tables[table]; twice {
+		return fmt.Errorf("the table %.128q comes twice", table)
+	}
+	p.tables[table] = struct{}{}
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"slices"
 	"sync"
@@ -109,19 +110,32 @@ func (m *Member) Found(ctx context.Context, nodes []string) error {
 
 // CreateTable creates a table where the voters keep theirs, and refuses another storage.
 func (m *Member) CreateTable(ctx context.Context, name string, o kv.TableOptions) error {
-	status, err := m.status(ctx)
+	storage, err := m.storage(ctx)
 	if err != nil {
 		return err
-	}
-	storage := kv.OnDisc
-	if m.isLoneInMemory(status.Shards[strong.Data].Roster) {
-		storage = kv.InMemory
 	}
 	if o.Storage = cmp.Or(o.Storage, storage); o.Storage != storage {
 		return fmt.Errorf("%w: storage: consistent tables are on disc if their voters have --data, and else in memory: leave it out", kv.ErrBadOption)
 	}
 	defer m.look(ctx)
 	return m.Store.CreateTable(ctx, name, o)
+}
+
+// Restore makes its tables where the voters keep theirs, whatever the backup and the options say.
+func (m *Member) Restore(ctx context.Context, from io.Reader, o kv.RestoreOptions) (counts []kv.RestoredTable, err error) {
+	if o.Storage, err = m.storage(ctx); err != nil {
+		return nil, err
+	}
+	defer m.look(ctx)
+	return m.Store.Restore(ctx, from, o)
+}
+
+func (m *Member) storage(ctx context.Context) (kv.Storage, error) {
+	status, err := m.status(ctx)
+	if m.isLoneInMemory(status.Shards[strong.Data].Roster) {
+		return kv.InMemory, err
+	}
+	return kv.OnDisc, err
 }
 
 // status does not wait for ever for a step that hangs in a read.

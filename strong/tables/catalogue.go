@@ -36,19 +36,14 @@ func (s *Store) DropTable(ctx context.Context, name string) error {
 }
 
 // Names returns the names of all tables, in order.
-func (s *Store) Names(ctx context.Context) (names []string, err error) {
+func (s *Store) Names(ctx context.Context) ([]string, error) {
 	view, err := s.view(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Close()
-	all, err := recordsIn(view, published)
-	for _, r := range all {
-		if r.isLive {
-			names = append(names, r.name)
-		}
-	}
-	return names, err
+	all, err := liveRecords(view)
+	return namesOf(all), err
 }
 
 // Table describes a table. It reads all its keys to count them.

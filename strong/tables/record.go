@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong/internal/codec"
@@ -66,6 +67,18 @@ func liveRecord(from getter, name string) (r record, err error) {
 		err = kv.ErrNoTable
 	}
 	return r, err
+}
+
+func liveRecords(view *shard.View) ([]record, error) {
+	all, err := recordsIn(view, published)
+	return slices.DeleteFunc(all, func(r record) bool { return !r.isLive }), err
+}
+
+func namesOf(records []record) (names []string) {
+	for _, r := range records {
+		names = append(names, r.name)
+	}
+	return names
 }
 
 func recordsIn(view *shard.View, t shard.Table) (all []record, unreadable error) {

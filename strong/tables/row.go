@@ -45,11 +45,16 @@ func (s *Store) entry(r row) kv.Entry {
 		e.Context = contextOf(r.Version)
 	}
 	if r.Ends != 0 {
-		e.TTL = max(s.clock.until(r.Ends), kv.MinTTL).Round(time.Millisecond)
-		e.Expires = time.Now().Add(e.TTL).UTC().Round(time.Millisecond)
+		e.TTL, e.Expires = s.lifeOf(r.Ends)
 	}
 	e.Siblings = []kv.Version{{Value: e.Value, Dot: e.Context, Expires: e.Expires}}
 	return e
+}
+
+// lifeOf translates a moment of the shard's time into the time left, and a moment of the clock here.
+func (s *Store) lifeOf(ends shard.Time) (time.Duration, time.Time) {
+	left := max(s.clock.until(ends), kv.MinTTL).Round(time.Millisecond)
+	return left, time.Now().Add(left).UTC().Round(time.Millisecond)
 }
 
 func contextOf(v shard.Version) string { return strconv.FormatUint(uint64(v), 10) }

@@ -1,0 +1,119 @@
+package kvnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/archive"
+)
+
+// consistentAnnex returns those of the named tables, or of all, that are consistent, at one version.
+// That is held until done is called.
+func (n *Node) consistentAnnex(ctx context.Context, named []string) (annex engine.Annex, done func(), err error) {
+	done = func() {}
+	if n.consistent == nil {
+		return annex, done, n.checkNothingLeftOut(named)
+	}
+	mayBeConsistent := func(table string) bool {
+		c, _, _ := n.keeper(ctx, table) // the backup itself meets any error
+		return c != nil
+	}
+	if len(named) > 0 && !slices.ContainsFunc(named, mayBeConsistent) {
+		return annex, done, nil // so these need no majority
+	}
+	b, err := n.consistent.Backup(ctx, named)
+	switch {
+	case errors.Is(err, ErrNoTable): // nobody has founded any
+		return annex, done, nil
+	case err != nil:
+		return annex, done, fmt.Errorf("consistent tables (name the others, or take this node's copy with --read local): %w", err)
+	}
+	return engine.Annex{Tables: b.Names(), Write: func(to *archive.Writer) error { return b.Write(ctx, to) }}, b.Close, nil
+}
+
+// checkNothingLeftOut refuses a backup of all tables at a node that has consistent ones, and runs without them.
+func (n *Node) checkNothingLeftOut(named []string) error {
+	if _, err := os.Stat(filepath.Join(n.cfg.DataDir, consistentFolder)); err == nil && n.cfg.DataDir != "" && len(named) == 0 {
+		return fmt.Errorf("%w: the backup would leave out what is in the folder %q of the data directory: "+
+			"name the tables, or remove that folder if you need no consistent tables", ErrUnsupported, consistentFolder)
+	}
+	return nil
+}
+
+// restoreBothKinds writes nothing before the engine and the consistent tables have made their checks.
+func (n *Node) restoreBothKinds(ctx context.Context, e *engine.Engine, r io.ReadSeeker, opts []RestoreOption) (Restored, error) {
+	o := kv.GatherRestoreOptions(opts...)
+	annexed, err := n.surveyBackup(ctx, r, o)
+	if err != nil {
+		return Restored{}, err
+	}
+	out, err := e.RestoreWithout(ctx, r, annexed, opts...)
+	if err != nil || len(annexed) == 0 {
+		return out, err
+	}
+	counts, err := n.restoreConsistent(ctx, r, o)
+	if out.Tables = append(out.Tables, counts...); err != nil { // its cause might say that nothing was written
+		return out, fmt.Errorf("%w: the restore broke off: repeat it with --merge, or with --replace (%s)", kv.ErrOutcomeUnknown, err.Error())
+	}
+	return out, nil
+}
+
+// surveyBackup returns the consistent tables that are to be restored, or what stands against the restore.
+func (n *Node) surveyBackup(ctx context.Context, r io.ReadSeeker, o kv.RestoreOptions) (annexed []string, err error) {
+	if err := rewind(r); err != nil {
+		return nil, err
+	}
+	contents, err := archive.Check(r)
+	if err != nil {
+		return nil, err
+	}
+	consistent := n.consistentNames(ctx)
+	for _, t := range contents.Tables {
+		switch {
+		case !o.Wants(t.Name):
+		case t.Options.Consistency == Strong:
+			annexed, err = append(annexed, t.Name), n.checkRestorable(ctx, t, o.Mode)
+		case slices.Contains(consistent, t.Name):
+			err = otherKindError(Strong)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("table %.128s: %w", t.Name, err)
+		}
+	}
+	return annexed, nil
+}
+
+func (n *Node) checkRestorable(ctx context.Context, t archive.TableContents, mode RestoreMode) error {
+	switch c, _, err := n.keeper(ctx, t.Name); {
+	case err != nil:
+		return err
+	case c == nil:
+		return otherKindError(Eventual)
+	}
+	return n.consistent.CheckRestore(ctx, t.Name, t.Options, mode)
+}
+
+func otherKindError(is Consistency) error {
+	return fmt.Errorf("%w: it has consistency=%s; drop it, or name the other tables", ErrTableExists, is)
+}
+
+func (n *Node) restoreConsistent(ctx context.Context, r io.ReadSeeker, o kv.RestoreOptions) ([]RestoredTable, error) {
+	if err := errors.Join(rewind(r), n.maybeFound(ctx)); err != nil {
+		return nil, err
+	}
+	return n.consistent.Restore(ctx, r, o)
+}
+
+func rewind(backup io.Seeker) error {
+	if _, err := backup.Seek(0, io.SeekStart); err != nil {
+		return fmt.Errorf("read the backup from its beginning: %w", err)
+	}
+	return nil
+}

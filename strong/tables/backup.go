@@ -1,0 +1,66 @@
+package tables
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/kvnode/kvnode/kv/archive"
+	"github.com/kvnode/kvnode/strong/shard"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+// Backup is some tables at one version, whatever is written meanwhile. Whoever is given one closes it.
+type Backup struct {
+	store  *Store
+	view   *shard.View
+	tables []record
+}
+
+// Backup returns those of the named tables that there are; all if none is named.
+func (s *Store) Backup(ctx context.Context, named []string) (*Backup, error) {
+	view, err := s.view(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all, err := liveRecords(view)
+	if err != nil {
+		view.Close()
+		return nil, err
+	}
+	isLeftOut := func(r record) bool { return len(named) > 0 && !slices.Contains(named, r.name) }
+	return &Backup{store: s, view: view, tables: slices.DeleteFunc(all, isLeftOut)}, nil
+}
+
+// Names returns those of the tables, in order.
+func (b *Backup) Names() []string { return namesOf(b.tables) }
+
+// Write adds the tables with their keys to an archive.
+func (b *Backup) Write(ctx context.Context, to *archive.Writer) error {
+	for _, t := range b.tables {
+		if err := b.writeTable(ctx, to, t); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Close gives the version back.
+func (b *Backup) Close() { b.view.Close() }
+
+func (b *Backup) writeTable(ctx context.Context, to *archive.Writer, t record) error {
+	err := to.Write(archive.Record{Consistent: &archive.Table{Name: t.name, Options: t.options}})
+	if err != nil {
+		return err
+	}
+	unreadable := b.view.Scan(t.number.Span(), store.Ascending, func(e shard.Entry) bool {
+		v := archive.Version{Value: e.Value}
+		if e.Ends != 0 {
+			_, end := b.store.lifeOf(e.Ends)
+			v.Expires = end.UnixMilli()
+		}
+		err = cmp.Or(ctx.Err(), to.Write(archive.Record{Row: &archive.Entry{Key: []byte(e.Key.Name()), Versions: []archive.Version{v}}}))
+		return err == nil
+	})
+	return cmp.Or(unreadable, err)
+}

@@ -1,0 +1,150 @@
+package tables
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/archive"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/shard"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+// restoreKeys and restoreBytes bound one transaction of a restore; a larger value has one to itself.
+const (
+	restoreKeys  = 1024
+	restoreBytes = 1 << 20
+)
+
+// CheckRestore returns what stands against restoring a table of a backup.
+func (s *Store) CheckRestore(ctx context.Context, name string, o kv.TableOptions, mode kv.RestoreMode) error {
+	if err := Check(name, o); err != nil {
+		return fmt.Errorf("%w: %w", kv.ErrBadBackup, err)
+	}
+	err := s.read(ctx, name, func(view *shard.View, t record) error {
+		if mode != kv.RestoreEmpty {
+			return nil
+		}
+		var full error
+		err := view.Scan(t.number.Span(), store.Ascending, func(shard.Entry) bool {
+			full = kv.ErrNotEmpty
+			return false
+		})
+		o.Storage, o.TTL = "", cmp.Or(o.TTL, kv.NoTTL)
+		return cmp.Or(err, full, agree(t.options, o))
+	})
+	if errors.Is(err, kv.ErrNoTable) {
+		return nil
+	}
+	return err
+}
+
+// Restore writes the wanted consistent tables of a backup that was found whole, in many transactions.
+// They are made with the storage of the options. A key that is there stays as it is.
+func (s *Store) Restore(ctx context.Context, from io.Reader, o kv.RestoreOptions) ([]kv.RestoredTable, error) {
+	r := restoration{store: s, asked: o}
+	for record, err := range archive.Read(from) {
+		if err == nil {
+			err = r.take(ctx, record)
+		}
+		if err != nil {
+			return r.counts, err
+		}
+	}
+	err := r.flush(ctx)
+	return r.counts, err
+}
+
+// restoration is one restore under way.
+type restoration struct {
+	store *Store
+	asked kv.RestoreOptions
+	// The last of the counts is of the table whose rows are read, if isWanted.
+	counts   []kv.RestoredTable
+	isWanted bool
+	batch    []kv.KV
+	bytes    int
+}
+
+func (r *restoration) take(ctx context.Context, record archive.Record) error {
+	switch {
+	case record.Consistent != nil:
+		if err := r.flush(ctx); err != nil {
+			return err
+		}
+		if r.isWanted = r.asked.Wants(record.Consistent.Name); r.isWanted {
+			return r.begin(ctx, *record.Consistent)
+		}
+	case record.Row != nil && r.isWanted:
+		v := record.Row.Versions[0]
+		return r.add(ctx, kv.KV{Key: string(record.Row.Key), Value: v.Value, Expires: v.End(), Persistent: v.Expires == 0})
+	}
+	return nil
+}
+
+// begin makes a table, unless it is there and stays.
+func (r *restoration) begin(ctx context.Context, t archive.Table) error {
+	r.counts = append(r.counts, kv.RestoredTable{Name: t.Name})
+	if r.asked.Mode == kv.RestoreReplace {
+		if err := r.store.DropTable(ctx, t.Name); err != nil && !errors.Is(err, kv.ErrNoTable) {
+			return fmt.Errorf("drop table %s: %w", t.Name, err)
+		}
+	}
+	t.Options.Storage = r.asked.Storage
+	if err := r.store.CreateTable(ctx, t.Name, t.Options); err != nil && !errors.Is(err, kv.ErrTableExists) {
+		return fmt.Errorf("create table %s: %w", t.Name, err)
+	}
+	return nil
+}
+
+func (r *restoration) add(ctx context.Context, item kv.KV) (err error) {
+	size := len(item.Key) + len(item.Value)
+	if len(r.batch) == restoreKeys || r.bytes+size > restoreBytes {
+		err = r.flush(ctx)
+	}
+	r.batch, r.bytes = append(r.batch, item), r.bytes+size
+	return err
+}
+
+func (r *restoration) flush(ctx context.Context) error {
+	if len(r.batch) == 0 {
+		return nil
+	}
+	before := &r.counts[len(r.counts)-1]
+	var count kv.RestoredTable
+	err := r.store.Transact(ctx, strong.TxOptions{}, func(tx *Tx) (err error) {
+		count = *before
+		for i := 0; err == nil && i < len(r.batch); i++ {
+			err = tx.restore(r.batch[i], &count)
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("write table %s: %w", before.Name, err)
+	}
+	*before, r.batch, r.bytes = count, nil, 0
+	return nil
+}
+
+func (tx *Tx) restore(item kv.KV, count *kv.RestoredTable) error {
+	switch there, err := tx.get(count.Name, item.Key); {
+	case err != nil:
+		return err
+	case !item.Persistent && time.Until(item.Expires) < kv.MinTTL:
+		count.Expired++
+	case !there.exists:
+		count.Written++
+		return tx.putKV(count.Name, item, nil)
+	case bytes.Equal(there.Value, item.Value):
+		count.Equal++
+	default:
+		count.Kept++
+	}
+	return nil
+}
