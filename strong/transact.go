@@ -53,6 +53,7 @@ func (t *transaction) run(ctx context.Context, do func(*Tx) error, leavesMarks b
 	tx := newTx(
 		func() (*shard.View, error) { return t.view(ctx) },
 		func(r shard.Request) error { return t.lock(ctx, r) },
+		func() error { return t.late(ctx) },
 	)
 	defer tx.close()
 	err = do(tx)
@@ -68,6 +69,13 @@ func (t *transaction) run(ctx context.Context, do func(*Tx) error, leavesMarks b
 		return 0, isConflict(err), err
 	}
 	return t.last.Version, false, nil
+}
+
+func (t *transaction) late(ctx context.Context) error {
+	if t.left() <= 0 {
+		return context.DeadlineExceeded
+	}
+	return ctx.Err()
 }
 
 func isConflict(err error) bool { return errors.Is(err, kv.ErrConflict) || errors.Is(err, ErrLocked) }

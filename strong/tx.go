@@ -18,6 +18,8 @@ import (
 type Tx struct {
 	open    func() (*shard.View, error)
 	request func(shard.Request) error
+	// late returns an error once the transaction's time is up.
+	late func() error
 
 	// views are empty before the first read. The last is the current one, and scans may use the others.
 	views    []*shard.View
@@ -25,6 +27,7 @@ type Tx struct {
 	reads    btree.Map[shard.Key, shard.Version]
 	ranges   []shard.Span
 	writes   *btree.Map[string, draft]
+	bytes    int // of the writes
 	hasLocks bool
 	// err ends the run, also if the function takes no notice.
 	err error
@@ -36,8 +39,10 @@ type draft struct {
 	ttl time.Duration
 }
 
-func newTx(open func() (*shard.View, error), request func(shard.Request) error) *Tx {
-	return &Tx{open: open, request: request, writes: new(btree.Map[string, draft])}
+func (d draft) size() int { return len(d.Key) + len(d.Value) }
+
+func newTx(open func() (*shard.View, error), request func(shard.Request) error, late func() error) *Tx {
+	return &Tx{open: open, request: request, late: late, writes: new(btree.Map[string, draft])}
 }
 
 // Get returns the entry of a key, or kv.ErrNotFound.
@@ -73,7 +78,8 @@ func (tx *Tx) Write(w shard.Write) error {
 	if w.Delete {
 		d.Fate = shard.Deleted
 	}
-	if tx.writes.Set(string(w.Key), d); tx.writes.Len() > shard.MaxKeys {
+	old, _ := tx.writes.Set(string(w.Key), d)
+	if tx.bytes += d.size() - old.size(); tx.writes.Len() > shard.MaxKeys || tx.bytes > shard.MaxBytes {
 		tx.err = shard.ErrTooLarge
 	}
 	return tx.err
@@ -115,11 +121,11 @@ func (tx *Tx) Prev(k shard.Key) (shard.Entry, error) {
 // Nest runs a function as a part of the transaction. If it returns an error or panics its writes are
 // dropped. Its reads and locks stay: what happens next depends on them.
 func (tx *Tx) Nest(do func(*Tx) error) error {
-	kept := tx.writes.Copy()
-	defer func() { tx.writes = kept }()
+	kept, size := tx.writes.Copy(), tx.bytes
+	defer func() { tx.writes, tx.bytes = kept, size }()
 	err := do(tx)
 	if err == nil {
-		kept = tx.writes
+		kept, size = tx.writes, tx.bytes
 	}
 	return err
 }
@@ -178,7 +184,7 @@ func (tx *Tx) scan(s shard.Span, order store.Order, visit func(shard.Entry) bool
 	merge := store.NewMerge(tx.writes.Copy(), string(s.From), string(s.To), order, func(_ string, d draft) bool {
 		switch {
 		case d.Fate == shard.Deleted || visit(d.Entry):
-			return tx.err == nil
+			return tx.prepare()
 		case order == store.Ascending:
 			tx.ranges[i].To = d.Key.Next()
 		default:
@@ -192,9 +198,11 @@ func (tx *Tx) scan(s shard.Span, order store.Order, visit func(shard.Entry) bool
 	}
 }
 
-// prepare reports whether there is a view to read.
+// prepare reports whether there is a view to read, and time.
 func (tx *Tx) prepare() bool {
-	if tx.err == nil && len(tx.views) == 0 {
+	if tx.err == nil && len(tx.views) > 0 {
+		tx.err = tx.late()
+	} else if tx.err == nil {
 		var view *shard.View
 		if view, tx.err = tx.open(); tx.err == nil {
 			tx.views = append(tx.views, view)

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"errors"
 	"strconv"
 	"strings"
@@ -191,5 +192,31 @@ func TestLockEndsASecondAfterItsNodeFellSilentAndItsCommitIsRefused(t *testing.T
 			return tx.Put(key("k"), []byte("holder"))
 		}), strong.ErrLocked)
 		require.Equal(t, "other", s.get(holder, "k"))
+	})
+}
+
+func TestTransactionEndsAtTheStepThatPassesItsBytesOrItsTime(t *testing.T) {
+	t.Parallel()
+	trio(t, func(s *stage) {
+		half, undone := make([]byte, shard.MaxBytes/2), errors.New("undone")
+		require.ErrorIs(t, s.transact(s.nodes[0], 0, func(tx *strong.Tx) error {
+			require.ErrorIs(t, tx.Nest(func(tx *strong.Tx) error { return errors.Join(tx.Put(key("inner"), half), undone) }), undone)
+			require.NoError(t, errors.Join(tx.Put(key("a"), half), tx.Put(key("a"), half)))
+			require.ErrorIs(t, tx.Put(key("b"), half), shard.ErrTooLarge)
+			return nil
+		}), shard.ErrTooLarge)
+
+		s.put(s.nodes[0], "later", "")
+		seen := 0
+		require.ErrorIs(t, s.transact(s.nodes[0], 0, func(tx *strong.Tx) error {
+			for _, err := range tx.Scan(registerTable.Span(), store.Ascending) {
+				if err == nil {
+					seen++
+					s.sleep(strong.DefaultTimeout)
+				}
+			}
+			return nil
+		}), context.DeadlineExceeded)
+		require.Equal(t, 1, seen)
 	})
 }
