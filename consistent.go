@@ -60,6 +60,13 @@ func (n *Node) closeConsistent() error {
 	return n.consistent.Close()
 }
 
+func (n *Node) consistentHealth(ctx context.Context) *kv.CopyStatus {
+	if n.consistent == nil {
+		return nil
+	}
+	return n.consistent.Health(ctx)
+}
+
 // keeper returns either of the two that may have a table. Verbs on keys hand the first one copies of
 // their arguments, which would otherwise escape to the heap for all tables.
 func (n *Node) keeper(ctx context.Context, table string) (*member.Member, *engine.Engine, error) {

@@ -1,6 +1,7 @@
 package kvnode_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -104,7 +105,11 @@ func TestConsistentTablesHaveTheVerbsOfTheLibrary(t *testing.T) {
 	require.Positive(t, e.TTL)
 	require.NoError(t, update("", kv.ErrDeleteKey))
 	require.ErrorIs(t, errOf(n.Get(ctx, "bank", "k")), kv.ErrNotFound)
-	require.ErrorIs(t, errOf(n.UpdateAll(ctx, "bank", nil)), kv.ErrUnsupported)
+	must(n.Put(ctx, "bank", []kv.KV{{Key: "a"}, {Key: "b"}, {Key: "c"}}))
+	require.Equal(t, 2, must(n.UpdateAll(ctx, "bank", func(e kv.Entry) ([]byte, error) {
+		require.NotEqual(t, "b", e.Key)
+		return nil, cmp.Or(errOf(n.Delete(ctx, "bank", []string{"b"})), kv.ErrDeleteKey)
+	})))
 
 	many := make([]kv.KV, kv.MaxBatch+1)
 	for i := range many {

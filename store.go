@@ -34,14 +34,19 @@ func (n *Node) CreateTable(ctx context.Context, name string, o TableOptions) (Ta
 
 // AlterTable gives a table other options; see [engine.Engine.AlterTable].
 func (n *Node) AlterTable(ctx context.Context, name string, o TableOptions) (TableInfo, error) {
-	e, err := n.engineFor(ctx, name, "cannot be altered yet: create another one")
-	if err != nil {
+	c, e, err := n.keeper(ctx, name)
+	switch {
+	case err != nil:
+		return TableInfo{}, err
+	case o.Consistency != "" && (c == nil && o.Consistency != Eventual || c != nil && o.Consistency != Strong):
+		return TableInfo{}, fmt.Errorf("%w: consistency: it stays what it was created with: create another table", ErrBadOption)
+	case c == nil:
+		return e.AlterTable(ctx, name, o)
+	}
+	if err := c.AlterTable(ctx, name, o); err != nil {
 		return TableInfo{}, err
 	}
-	if o.Consistency != "" && o.Consistency != Eventual {
-		return TableInfo{}, fmt.Errorf("%w: consistency: it stays what it was created with: create another table", ErrBadOption)
-	}
-	return e.AlterTable(ctx, name, o)
+	return n.consistentTable(locally(ctx), name)
 }
 
 // DropTable removes a table with its entries; see [engine.Engine.DropTable].
@@ -309,7 +314,7 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 			status.Network = trouble.Error()
 		}
 	}
-	status.Disc = n.storage.trouble()
+	status.Disc, status.Consistent = n.storage.trouble(), n.consistentHealth(ctx)
 	return status, err
 }
 

@@ -81,6 +81,7 @@ func TestTransactionsOverRealNodes(t *testing.T) {
 	}, "a", "b", "c")
 	v.nodes = []*kvnode.Node{v.lab.Node("a"), v.lab.Node("b"), v.lab.Node("c")}
 	t.Run("a commit is seen whole everywhere", v.commits)
+	t.Run("a write at level all is in every copy", v.spreads)
 	t.Run("an abort leaves nothing", v.aborts)
 	t.Run("only the exact value is removed", v.removesExactly)
 	t.Run("100 clients count to 100", v.counts)
@@ -105,6 +106,21 @@ func (v *voters) commits(t *testing.T) {
 			require.Equal(t, "k="+value+"l="+value, pairsOf(tx.Scan(one, kvnode.Query{}))+pairsOf(tx.Scan(two, kvnode.Query{})))
 			return nil
 		}))
+	}
+}
+
+func (v *voters) spreads(t *testing.T) {
+	ctx, table := patient(t), v.table(t, "")
+	must(v.at(0).AlterTable(ctx, table, kvnode.TableOptions{Ack: kvnode.AckAll}))
+	for i, n := range v.nodes {
+		require.Eventually(t, func() bool { // on a busy machine a copy may have been silent for a second
+			counted, err := n.Incr(ctx, table, strconv.Itoa(i), 1)
+			return err == nil && counted.Acked == len(v.nodes)
+		}, patience, time.Millisecond)
+		local := kv.WithTerms(ctx, kv.Terms{Local: true})
+		for _, other := range v.nodes {
+			require.Equal(t, pairsOf(n.Scan(local, table, kvnode.Query{})), pairsOf(other.Scan(local, table, kvnode.Query{})))
+		}
 	}
 }
 

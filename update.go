@@ -25,7 +25,10 @@ func (n *Node) Update(ctx context.Context, table, key string, fn UpdateFunc, opt
 
 // UpdateAll updates each key of a table by itself; see [engine.Engine.UpdateAll].
 func (n *Node) UpdateAll(ctx context.Context, table string, fn UpdateFunc, opts ...WriteOption) (updated int, err error) {
-	e, err := n.engineFor(ctx, table, "has no UpdateAll yet: use Transact")
+	c, e, err := n.keeper(ctx, table)
+	if c != nil {
+		return c.UpdateAll(ctx, table, fn, kv.GatherOptions(opts...))
+	}
 	if err != nil {
 		return 0, err
 	}

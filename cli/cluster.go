@@ -141,6 +141,7 @@ func fillStatus(w *grid, s kv.Status) {
 	w.fact("routes", s.Routes)
 	w.fact("network", s.Network)
 	w.fact("disc", s.Disc)
+	w.fact("consistent", describeCopy(s.Consistent))
 	w.fact("users", s.Users)
 	if s.Exposed {
 		w.row("warning", exposedWarning)

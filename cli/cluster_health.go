@@ -160,6 +160,9 @@ func (h *memberHealth) judgeService(s kv.Status) {
 	if s.Network != "" {
 		h.found(unavailable, s.Network)
 	}
+	if s.Consistent != nil && s.Consistent.Problem != "" {
+		h.found(unavailable, "consistent tables: "+s.Consistent.Problem)
+	}
 	for _, m := range s.Members {
 		if !m.Connected {
 			h.found(degraded, "is not connected to "+word(m.Name))

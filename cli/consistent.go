@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"strings"
 	"time"
 
@@ -46,10 +47,22 @@ func (sh *shell) sayBasis(b kv.Basis) {
 func fillConsistentTable(w *grid, t kv.TableInfo) {
 	w.row("consistency", t.Options.Consistency)
 	w.row("voters", cell(strings.Join(t.Voters, ", ")))
+	w.row("ack", t.Options.Ack)
 	w.row("storage", storageOf(t.Options))
 	w.row("ttl", cmp.Or(t.Options.TTL, kv.NoTTL))
 	w.row("keys", t.Keys)
 	w.row("bytes", t.Bytes)
+}
+
+// describeCopy is empty for a node without consistent tables.
+func describeCopy(c *kv.CopyStatus) string {
+	switch {
+	case c == nil:
+		return ""
+	case c.Problem != "":
+		return fmt.Sprintf("version %d; %s", c.Version, c.Problem)
+	}
+	return fmt.Sprintf("version %d, led by %s", c.Version, c.Leader)
 }
 
 // warnOfVoters says what a consistent table hangs on.

@@ -57,6 +57,8 @@ type Status struct {
 	// Disc says what is wrong with the disc of a node that has one, and what may be lost with it; empty
 	// when nothing is. A loss is told until somebody removes the damaged store that was set aside.
 	Disc string `json:"disc,omitempty"`
+	// Consistent is nil where there are no consistent tables. Unfinished.
+	Consistent *CopyStatus `json:"consistent,omitempty"`
 	// Findings counts what the self-audit has found at this incarnation: keys whose data broke, and
 	// partitions that differ from a peer's.
 	Findings int64 `json:"findings"`

@@ -35,6 +35,15 @@ type Seat struct {
 	Lag uint64 `json:"lag"`
 }
 
+// CopyStatus is how a node's copy of the consistent tables is. Unfinished.
+type CopyStatus struct {
+	Version uint64 `json:"version"`
+	// Leader is the node that this one follows, or itself; empty while it knows none.
+	Leader string `json:"leader,omitempty"`
+	// Problem says why the node cannot serve these tables; empty when it can.
+	Problem string `json:"problem,omitempty"`
+}
+
 // Names returns those of the voters. That of a lost disc says so.
 func (v Voters) Names() (names []string) {
 	for _, s := range v.Seats {

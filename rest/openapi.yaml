@@ -1573,6 +1573,14 @@ components:
         incarnations: {type: integer, description: 'Incarnations, dead ones included, that the longest of the replicas'' clocks names'}
         clock_bytes: {type: integer, description: Size of that clock in bytes}
         disc: {type: string, description: 'What is wrong with the disc of the node, and what may be lost with it; absent when nothing is'}
+        consistent:
+          type: object
+          description: Unfinished. How the node's copy of the consistent tables is; absent where there are none
+          required: [version]
+          properties:
+            version: {type: integer}
+            leader: {type: string, description: The node that this one follows; absent while it knows none}
+            problem: {type: string, description: Why the node cannot serve these tables; absent when it can}
         network: {type: string, description: What is wrong with the external NATS that the node uses; absent when nothing is}
         certificates_ending:
           type: object

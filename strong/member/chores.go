@@ -27,6 +27,13 @@ func repeat(ctx context.Context, chore func(context.Context)) {
 
 // look finds out where the member stands, and tells the others. It waits for no other node.
 func (m *Member) look(ctx context.Context) {
+	m.announce(ctx)
+	if names, err := m.Names(kv.WithTerms(ctx, kv.Terms{Local: true})); err == nil {
+		m.names.Store(&names)
+	}
+}
+
+func (m *Member) announce(ctx context.Context) {
 	status, err := m.status(ctx)
 	if err != nil {
 		return
@@ -35,10 +42,7 @@ func (m *Member) look(ctx context.Context) {
 	if data.Group.Origin != 0 {
 		m.hasReplica.Store(true)
 	}
-	m.network.announce(hello{status.Address, data.Group.Origin, data.Version, m.cfg.Dir == ""})
-	if names, err := m.Names(kv.WithTerms(ctx, kv.Terms{Local: true})); err == nil {
-		m.names.Store(&names)
-	}
+	m.network.announce(hello{Address: status.Address, origin: data.Group.Origin, version: data.Version, isVolatile: m.cfg.Dir == ""})
 }
 
 // tend keeps the seats of the groups that the member leads.

@@ -69,6 +69,7 @@ func Open(cfg Config) (*Member, error) {
 	m.look(ctx)
 	m.chores.Go(func() { repeat(ctx, m.look) })
 	m.chores.Go(func() { repeat(ctx, m.sweep) })
+	m.chores.Go(func() { m.confirm(ctx) })
 	steward := seats.NewSteward(seats.Usual())
 	m.chores.Go(func() { repeat(ctx, func(ctx context.Context) { m.tend(ctx, steward) }) })
 	return m, nil

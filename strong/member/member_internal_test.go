@@ -1,12 +1,17 @@
 package member
 
 import (
+	"context"
+	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/internal/codec"
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
@@ -32,10 +37,10 @@ func TestNodeOfOtherGroupsRaisesOneAlarm(t *testing.T) {
 	var alarms []error
 	n := newNetwork(func(err error) { alarms = append(alarms, err) })
 	n.announce(hello{Address: shard.Address{Node: "a", Disc: 1}, origin: 7})
-	n.hear("1", 0, []byte("\x01\x01b\x02\x07\x00\x00"))
-	n.hear("2", 0, []byte("\x01\x01c\x03\x08\x00\x00"))
-	n.hear("3", 0, []byte("\x01\x01c\x03\x08\x00\x00"))
-	n.hear("4", 0, []byte("\x02\x01d\x04\x09\x00\x00"))
+	n.hear("1", 0, []byte("\x01\x01b\x02\x07\x00\x00\x00"))
+	n.hear("2", 0, []byte("\x01\x01c\x03\x08\x00\x00\x00"))
+	n.hear("3", 0, []byte("\x01\x01c\x03\x08\x00\x00\x00"))
+	n.hear("4", 0, []byte("\x02\x01d\x04\x09\x00\x00\x00"))
 	require.Len(t, alarms, 1)
 	require.ErrorContains(t, alarms[0], "node c ")
 	require.Equal(t, map[string]string{"1": "b", "3": "c"}, n.names)
@@ -49,4 +54,49 @@ func TestGroupsInMemoryEndWithTheirNode(t *testing.T) {
 		n.peers["a"] = peer{hello: hello{origin: 7, isVolatile: isVolatile}, heard: time.Now().Add(-presence)}
 		require.Equal(t, !isVolatile, n.hasHeardOfGroups())
 	}
+}
+
+func TestWriterWaitsForTheCopiesThatAreConnectedAndForNoOthers(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n, own := newNetwork(func(error) {}), hello{Address: shard.Address{Node: "a", Disc: 1}, origin: 7}
+		hear := func(name string, origin uint64, version shard.Version) {
+			h := hello{Address: shard.Address{Node: name, Disc: 2}, origin: origin, version: version}
+			n.hear(name, 0, codec.Encode(h.code))
+		}
+		await := func(patience time.Duration) (int, error) {
+			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			defer cancel()
+			return n.awaitCopies(ctx, 5)
+		}
+		n.announce(own)
+		hear("late", 7, 4)
+		hear("falls silent", 7, 4)
+		hear("stranger", 8, 0)
+		hear("without a copy", 0, 0)
+		time.AfterFunc(presence/4, func() { hear("late", 7, 5) })
+		have, err := await(presence / 2)
+		require.ErrorIs(t, err, kv.ErrNotAcknowledged)
+		require.ErrorContains(t, err, "falls silent")
+		require.Equal(t, 2, have)
+
+		time.AfterFunc(presence/2, func() { n.announce(own) })
+		have, err = await(presence)
+		require.NoError(t, err)
+		require.Equal(t, 2, have)
+		require.EqualValues(t, 5, n.own.wanted)
+	})
+}
+
+func TestHealthNamesTheLeaderOrWhatIsWrong(t *testing.T) {
+	t.Parallel()
+	of := func(applied, leader uint64, err error) kv.CopyStatus {
+		data := shard.Status{Applied: applied, Reign: shard.Reign{Leader: leader}, Err: err}
+		data.Roster.Members = []shard.Member{{ID: 1, Seat: shard.Seat{Address: shard.Address{Node: "a"}}}}
+		return *healthOf(strong.Status{Shards: map[shard.ID]shard.Status{strong.Data: data}})
+	}
+	require.Equal(t, kv.CopyStatus{Leader: "a"}, of(1, 1, nil))
+	require.Contains(t, of(1, 0, nil).Problem, "no majority")
+	require.Contains(t, of(0, 0, nil).Problem, "no copy")
+	require.Equal(t, kv.CopyStatus{Problem: "they have stopped: full"}, of(1, 1, errors.New("full")))
 }

@@ -28,9 +28,9 @@ type Port interface {
 type hello struct {
 	shard.Address
 	origin uint64
-	// version is that of its copy of the data.
-	version    shard.Version
-	isVolatile bool
+	// version is that of its copy of the data, and wanted the last that it has waited for all copies to have.
+	version, wanted shard.Version
+	isVolatile      bool
 }
 
 func (h *hello) code(c *codec.Coder) {
@@ -38,6 +38,7 @@ func (h *hello) code(c *codec.Coder) {
 	codec.Bytes(c, &h.Node)
 	c.Numbers(&h.Disc, &h.origin)
 	codec.Number(c, &h.version)
+	codec.Number(c, &h.wanted)
 	c.Bool(&h.isVolatile)
 	c.Require(h.Node != "" && h.Disc != 0)
 }
@@ -61,16 +62,19 @@ type network struct {
 	alarm func(error)
 	// receive is set before the first attach.
 	receive func(from string, lane int, payload []byte)
+	// asked says that somebody waits for a version which this node has not told.
+	asked chan struct{}
 
 	mu             sync.RWMutex // guards what follows
 	frames, hellos Port
 	own            hello
 	peers          map[string]peer   // by name
 	names          map[string]string // by ID
+	news           chan struct{}     // closed with each hello, this node's own too
 }
 
 func newNetwork(alarm func(error)) *network {
-	return &network{alarm: alarm, peers: map[string]peer{}, names: map[string]string{}}
+	return &network{alarm: alarm, asked: make(chan struct{}, 1), peers: map[string]peer{}, names: map[string]string{}, news: make(chan struct{})}
 }
 
 func (n *network) Listen(receive func(from string, lane int, payload []byte)) { n.receive = receive }
@@ -105,9 +109,16 @@ func (n *network) deliver(id string, lane int, payload []byte) {
 
 func (n *network) announce(own hello) {
 	n.mu.Lock()
+	own.wanted = n.own.wanted
 	n.own = own
+	n.wakeLocked()
 	n.mu.Unlock()
 	n.greet()
+}
+
+func (n *network) wakeLocked() {
+	close(n.news)
+	n.news = make(chan struct{})
 }
 
 func (n *network) greet() {
@@ -129,6 +140,9 @@ func (n *network) hear(id string, _ int, payload []byte) {
 	p.isStranger = p.isStrangerTo(n.own.origin)
 	delete(n.names, before.id)
 	n.peers[p.Node], n.names[id] = p, p.Node
+	if n.wakeLocked(); p.wanted > n.own.version && len(n.asked) == 0 {
+		n.asked <- struct{}{} // only who has the lock sends
+	}
 	n.mu.Unlock()
 	if p.isStranger && !before.isStranger {
 		n.alarm(fmt.Errorf("node %s has founded others than this node, and the two never agree: export the tables of one side, and start it without their folder", p.Node))

@@ -61,11 +61,8 @@ func (m *Member) Unseat(ctx context.Context, name string) error {
 
 // reseat returns when all groups have made a change.
 func (m *Member) reseat(ctx context.Context, change func(shard.Roster) (shard.Seating, error)) error {
-	if _, ok := ctx.Deadline(); !ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, strong.DefaultTimeout)
-		defer cancel()
-	}
+	ctx, cancel := limited(ctx)
+	defer cancel()
 	for {
 		switch wish, err := m.propose(ctx, change); {
 		case err == nil:

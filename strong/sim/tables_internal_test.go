@@ -277,3 +277,29 @@ func TestWatchGoesOnAtAnyNodeAlsoWithinATransaction(t *testing.T) {
 		expect(2, "reset synced ")
 	})
 }
+
+func TestChangeOfOptionsThatBreaksOffIsFinishedAndKeepsKeysAndWatchers(t *testing.T) {
+	t.Parallel()
+	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+		s.fill("t", "before")
+		changes, err := s.at(1).WatchSince(ctx, "t", kv.Pattern{}, kv.SinceNow)
+		require.NoError(t, err)
+		require.ErrorIs(t, tables.New(metaOnly{s.nodes[0].process}).AlterTable(ctx, "t", kv.TableOptions{TTL: "1h"}), kv.ErrOutcomeUnknown)
+		require.NoError(t, errors.Join(s.at(0).Tidy(ctx), s.at(0).Tidy(ctx)))
+		s.fill("t", "after")
+		for c, err := range changes {
+			require.NoError(t, err)
+			if c.Mark == "" {
+				require.Equal(t, "after", c.Entry.Key)
+				require.InDelta(t, time.Hour, c.Entry.TTL, float64(time.Minute))
+				break
+			}
+		}
+		before, err := s.at(2).Get(ctx, "t", "before")
+		require.NoError(t, err)
+		require.True(t, before.Persistent)
+		require.ErrorIs(t, s.at(2).AlterTable(ctx, "t", kv.TableOptions{Type: kv.Set}), kv.ErrBadOption)
+		require.NoError(t, s.at(2).DropTable(ctx, "t"))
+		require.ErrorIs(t, s.at(2).AlterTable(ctx, "t", kv.TableOptions{TTL: "2h"}), kv.ErrNoTable)
+	})
+}

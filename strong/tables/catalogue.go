@@ -19,8 +19,29 @@ func (s *Store) CreateTable(ctx context.Context, name string, o kv.TableOptions)
 	if err := Check(name, o); err != nil {
 		return err
 	}
-	r, _, err := s.decide(ctx, record{name: name, isLive: true, options: recorded(o, kv.TableOptions{})})
+	r, _, err := s.decide(ctx, name, becomes(record{name: name, isLive: true, options: recorded(o, kv.TableOptions{})}))
 	return cmp.Or(err, agree(r.options, o))
+}
+
+// AlterTable changes the time to live and the level of a table at one moment; zero fields stay as they are.
+func (s *Store) AlterTable(ctx context.Context, name string, o kv.TableOptions) error {
+	if err := cmp.Or(Check(name, o), refuseKey(ctx, "a change of options")); err != nil {
+		return err
+	}
+	r, _, err := s.decide(ctx, name, func(_ *strong.Tx, r *record) error {
+		switch next := recorded(o, r.options); {
+		case !r.isLive || next == r.options:
+		case next.Type != r.options.Type || next.Storage != r.options.Storage:
+			return fmt.Errorf("%w: type and storage of a consistent table stay as they are, %s and %s", kv.ErrBadOption, r.options.Type, r.options.Storage)
+		default:
+			r.options, r.revision = next, r.revision+1
+		}
+		return nil
+	})
+	if err == nil && !r.isLive {
+		return kv.ErrNoTable
+	}
+	return err
 }
 
 // DropTable removes a table at one moment. Tidy frees the room of its keys.
@@ -28,7 +49,7 @@ func (s *Store) DropTable(ctx context.Context, name string) error {
 	if err := refuseKey(ctx, "a drop"); err != nil {
 		return err
 	}
-	_, isNew, err := s.decide(ctx, record{name: name})
+	_, isNew, err := s.decide(ctx, name, becomes(record{name: name}))
 	if err == nil && !isNew {
 		return kv.ErrNoTable
 	}
@@ -50,7 +71,7 @@ func (s *Store) Names(ctx context.Context) ([]string, error) {
 func (s *Store) Table(ctx context.Context, name string) (info kv.TableInfo, err error) {
 	err = s.read(ctx, name, func(view *shard.View, t record) error {
 		info = kv.TableInfo{Name: name, Epoch: uint64(t.number), Options: t.options}
-		info.Options.Consistency, info.Options.Ack = kv.Strong, kv.AckQuorum
+		info.Options.Consistency = kv.Strong
 		return cmp.Or(view.Scan(t.number.Span(), store.Ascending, func(e shard.Entry) bool {
 			info.Keys++
 			info.Bytes += int64(len(e.Key.Name()) + len(e.Value))
@@ -60,16 +81,30 @@ func (s *Store) Table(ctx context.Context, name string) (info kv.TableInfo, err 
 	return info, err
 }
 
-// decide makes a name live or dropped, unless it is, and returns its record once that is in effect.
-func (s *Store) decide(ctx context.Context, wanted record) (r record, isNew bool, err error) {
+// decision changes the record of a name, or leaves it.
+type decision func(*strong.Tx, *record) error
+
+// becomes makes a name live or dropped, unless it is.
+func becomes(wanted record) decision {
+	return func(tx *strong.Tx, r *record) (err error) {
+		if r.isLive != wanted.isLive {
+			*r = wanted
+			r.number, err = nextNumber(tx)
+		}
+		return err
+	}
+}
+
+// decide returns the record of a name once the decision is in effect.
+func (s *Store) decide(ctx context.Context, name string, change decision) (r record, isNew bool, err error) {
 	_, err = s.meta.Transact(ctx, strong.TxOptions{}, func(tx *strong.Tx) (err error) {
 		r = record{}
-		_, err = load(tx, decided.Key(wanted.name), r.code)
-		if isNew = r.isLive != wanted.isLive; err != nil || !isNew {
+		if _, err := load(tx, decided.Key(name), r.code); err != nil {
 			return err
 		}
-		r = wanted
-		if r.number, err = nextNumber(tx); err != nil {
+		old := r
+		err = change(tx, &r)
+		if isNew = r != old; err != nil || !isNew {
 			return err
 		}
 		return tx.Put(decided.Key(r.name), codec.Encode(r.code))
@@ -105,10 +140,10 @@ func (s *Store) publish(ctx context.Context, r record) error {
 	_, err := s.data.Transact(ctx, strong.TxOptions{}, func(tx *strong.Tx) error {
 		var old record
 		_, err := load(tx, published.Key(r.name), old.code)
-		if err != nil || old.number >= r.number {
+		if err != nil || !r.isAfter(old) {
 			return err
 		}
-		if old.isLive {
+		if old.isLive && old.number != r.number {
 			err = tx.Put(litterKey(old.number), codec.Encode(old.code))
 		}
 		return cmp.Or(err, tx.Put(published.Key(r.name), codec.Encode(r.code)))

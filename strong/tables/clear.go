@@ -15,24 +15,32 @@ func (s *Store) DeleteMatching(ctx context.Context, table string, p kv.Pattern, 
 		return 0, fmt.Errorf("%w: select by keys alone; '*' deletes all", kv.ErrBadPattern)
 	}
 	o := kv.GatherOptions(opts...)
-	if err := cmp.Or(checkAck(o.Ack), checkCondition(o, nil), refuseKey(ctx, "a delete of many batches")); err != nil {
+	if err := cmp.Or(checkCondition(o, nil), refuseKey(ctx, "a delete of many batches")); err != nil {
 		return 0, err
 	}
 	for q := (kv.Query{Pattern: p, KeysOnly: true, Limit: batchKeys}); ; {
-		keys, err := s.deleteBatch(ctx, table, q)
-		if err != nil && n > 0 { // its cause would say that nothing was written
+		keys, out, err := s.deleteBatch(ctx, table, q, o.Ack)
+		switch {
+		case err != nil && n > 0: // its cause would say that nothing was written
 			return n, fmt.Errorf("%w: %d keys are deleted, ask again for the rest (%s)", kv.ErrOutcomeUnknown, n, err.Error())
+		case err != nil:
+			return 0, err
 		}
 		if n += len(keys); len(keys) < batchKeys {
+			_, err = s.spread(ctx, out)
 			return n, err
 		}
 		q.From = keys[len(keys)-1] + "\x00"
 	}
 }
 
-func (s *Store) deleteBatch(ctx context.Context, table string, q kv.Query) (keys []string, err error) {
-	err = s.Transact(ctx, strong.TxOptions{}, func(tx *Tx) error {
+func (s *Store) deleteBatch(ctx context.Context, table string, q kv.Query, level kv.AckLevel) (keys []string, out outcome, err error) {
+	out, err = s.transact(ctx, strong.TxOptions{}, nil, func(tx *Tx, out *outcome) error {
 		keys = nil
+		t, err := tx.table(table)
+		if err := cmp.Or(err, out.expect(level, t)); err != nil {
+			return err
+		}
 		for e, err := range tx.Scan(table, q) {
 			if err := cmp.Or(err, tx.Delete(table, e.Key)); err != nil {
 				return err
@@ -41,8 +49,5 @@ func (s *Store) deleteBatch(ctx context.Context, table string, q kv.Query) (keys
 		}
 		return nil
 	})
-	if err != nil {
-		return nil, err
-	}
-	return keys, nil
+	return keys, out, err
 }

@@ -41,15 +41,18 @@ func Check(name string, o kv.TableOptions) error {
 }
 
 func checkAck(level kv.AckLevel) error {
-	if !slices.Contains([]kv.AckLevel{"", kv.AckLocal, kv.AckOne, kv.AckQuorum}, level) {
-		return fmt.Errorf("%w: ack %.40q: a consistent table waits for a majority, and cannot wait for more yet: leave it out", kv.ErrBadOption, level)
+	if level != "" && !slices.Contains(kv.AckLevels(), level) {
+		return fmt.Errorf("%w: ack %.40q: use quorum or all", kv.ErrBadOption, level)
 	}
 	return nil
 }
 
 // recorded returns checked options as a record has them. Those that are not given come from others.
 func recorded(o, others kv.TableOptions) kv.TableOptions {
-	out := kv.TableOptions{Type: cmp.Or(o.Type, others.Type, kv.OrderedSet), Storage: cmp.Or(o.Storage, others.Storage, kv.OnDisc)}
+	out := kv.TableOptions{Ack: kv.AckQuorum, Type: cmp.Or(o.Type, others.Type, kv.OrderedSet), Storage: cmp.Or(o.Storage, others.Storage, kv.OnDisc)}
+	if cmp.Or(o.Ack, others.Ack) == kv.AckAll { // a majority meets all other levels
+		out.Ack = kv.AckAll
+	}
 	if ttl, _ := cmp.Or(o.TTL, others.TTL).Duration(); ttl != kv.Forever {
 		out.TTL = kv.TTLOf(ttl)
 	}
@@ -63,6 +66,8 @@ func agree(there, asked kv.TableOptions) error {
 		return fmt.Errorf("%w: it has type=%s", kv.ErrTableExists, there.Type)
 	case there.Storage != asked.Storage:
 		return fmt.Errorf("%w: it has storage=%s", kv.ErrTableExists, there.Storage)
+	case there.Ack != asked.Ack:
+		return fmt.Errorf("%w: it has ack=%s", kv.ErrTableExists, there.Ack)
 	case there.TTL != asked.TTL:
 		return fmt.Errorf("%w: it has ttl=%s", kv.ErrTableExists, cmp.Or(there.TTL, kv.NoTTL))
 	}

@@ -49,6 +49,7 @@ func (r *receipt) code(c *codec.Coder) {
 	c.Format(format)
 	codec.Bytes(c, &r.digest)
 	codec.Number(c, &r.effect)
+	c.Bool(&r.waitsForAll)
 	codec.List(c, &r.rows, (*row).code)
 	place := uint8(placeOf(r.refusal))
 	codec.Number(c, &place)

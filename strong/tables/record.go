@@ -12,13 +12,19 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// record is the last creation or drop of a name. The zero value stands for a name that was never used.
+// record is the last creation, change or drop of a name. The zero value stands for a name that was never used.
 type record struct {
 	name string
 	// number is greater than that of all earlier records. A live table's keys are filed under it.
 	number  shard.Table
 	isLive  bool
 	options kv.TableOptions
+	// revision counts the changes of the options.
+	revision uint64
+}
+
+func (r *record) isAfter(other record) bool {
+	return cmp.Or(cmp.Compare(r.number, other.number), cmp.Compare(r.revision, other.revision)) > 0
 }
 
 func (r *record) code(c *codec.Coder) {
@@ -29,6 +35,8 @@ func (r *record) code(c *codec.Coder) {
 	codec.Bytes(c, &r.options.Type)
 	codec.Bytes(c, &r.options.Storage)
 	codec.Bytes(c, &r.options.TTL)
+	codec.Bytes(c, &r.options.Ack)
+	c.Numbers(&r.revision)
 }
 
 func (r *record) key(name string) (shard.Key, error) {

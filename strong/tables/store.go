@@ -36,13 +36,30 @@ const (
 type Store struct {
 	meta, data strong.Client
 	clock      clock
+	copies     Copies // nil where the node knows of no others
+}
+
+// Copies is a node that finds out how far the other copies are.
+type Copies interface {
+	// AwaitCopies returns when all connected copies have a version, or with kv.ErrNotAcknowledged. It
+	// says how many have it, the one here included.
+	AwaitCopies(ctx context.Context, v shard.Version) (int, error)
 }
 
 // New returns the tables of a node.
 func New(node strong.Caller) *Store {
 	s := &Store{meta: strong.Client{Node: node, Shard: strong.Meta}, clock: clock{Caller: node}}
 	s.data = strong.Client{Node: &s.clock, Shard: strong.Data}
+	s.copies, _ = node.(Copies)
 	return s
+}
+
+// spread waits until a write has got as far as it was asked to.
+func (s *Store) spread(ctx context.Context, out outcome) (acked int, err error) {
+	if !out.waitsForAll || s.copies == nil {
+		return 1, nil
+	}
+	return s.copies.AwaitCopies(ctx, out.version)
 }
 
 // view returns the data as the terms ask for them, to be closed.

@@ -33,7 +33,7 @@ func (s *Store) publishLate(ctx context.Context, meta, data *shard.View) error {
 	all, err := recordsIn(meta, decided)
 	for i := 0; err == nil && i < len(all); i++ {
 		var copied record
-		if _, err = load(data, published.Key(all[i].name), copied.code); err == nil && copied.number < all[i].number {
+		if _, err = load(data, published.Key(all[i].name), copied.code); err == nil && all[i].isAfter(copied) {
 			err = s.publish(ctx, all[i])
 		}
 	}

@@ -37,6 +37,14 @@ type outcome struct {
 	rows    []row
 	bytes   int
 	effect  effect
+	// waitsForAll says that a majority is not enough.
+	waitsForAll bool
+}
+
+// expect notes the level of a write: the one that is given, or else the table's.
+func (o *outcome) expect(level kv.AckLevel, t record) error {
+	o.waitsForAll = cmp.Or(level, t.options.Ack) == kv.AckAll
+	return checkAck(level)
 }
 
 // effect is what a write has done to its keys, or a kv.Txn to those of its Then.

@@ -154,13 +154,23 @@ func (w *watcher) restart(view *shard.View) error {
 func (w *watcher) change(e shard.Entry) bool {
 	switch {
 	case e.Key == published.Key(w.table.name):
-		w.fail(kv.ErrNoTable)
-		return false
+		w.fail(w.follow(e))
+		return w.err == nil
 	case e.Key.Table() != w.table.number || e.Version == w.at.version+1 && e.Key.Name() <= w.at.key:
 		return true
 	}
 	w.at.version, w.at.key = e.Version-1, e.Key.Name()
 	return w.show(e)
+}
+
+// follow takes a later record of the table's name, which is its drop unless only options have changed.
+func (w *watcher) follow(e shard.Entry) error {
+	var t record
+	if err := decode(e, t.code); err != nil || t.number != w.table.number {
+		return cmp.Or(err, kv.ErrNoTable)
+	}
+	w.table = t
+	return nil
 }
 
 func (w *watcher) show(e shard.Entry) bool {

@@ -64,11 +64,11 @@ func (s *Store) Incr(ctx context.Context, table, key string, by int64, o kv.Writ
 		_, err := tx.incr(table, key, by, o.TTL)
 		return err
 	})
-	if err != nil {
+	if w.Previous == nil {
 		return kv.Counted{}, err
 	}
-	n, err := w.Previous[0].Number()
-	return kv.Counted{Written: w, Number: n + by}, err
+	n, unreadable := w.Previous[0].Number()
+	return kv.Counted{Written: w, Number: n + by}, cmp.Or(err, unreadable)
 }
 
 // Expire lets a key end after a time from now; see [kv.Updater].
@@ -100,6 +100,31 @@ func (s *Store) Update(ctx context.Context, table, key string, fn kv.UpdateFunc,
 	})
 }
 
+// UpdateAll is Update for each key that is still there at its turn, a transaction for each. It returns
+// for how many fn has given a value or a delete.
+func (s *Store) UpdateAll(ctx context.Context, table string, fn kv.UpdateFunc, o kv.WriteOptions) (updated int, err error) {
+	if err := refuseKey(ctx, "an update of all keys"); err != nil {
+		return 0, err
+	}
+	ifThere := func(there kv.Entry) ([]byte, error) {
+		if !there.Exists() {
+			return nil, kv.ErrLeaveKey
+		}
+		return fn(there)
+	}
+	for e, err := range s.Scan(ctx, table, kv.Query{KeysOnly: true}) {
+		if err != nil {
+			return updated, err
+		}
+		written, err := s.Update(ctx, table, e.Key, ifThere, o)
+		if err != nil {
+			return updated, fmt.Errorf("update key %.64q: %w", e.Key, err)
+		}
+		updated += len(written.Contexts)
+	}
+	return updated, nil
+}
+
 // write does some work whose outcome begins with the rows of the keys, if the options' condition holds.
 func (s *Store) write(ctx context.Context, table string, keys []string, o kv.WriteOptions, asked request, do work) (kv.Written, error) {
 	asked = append(asked, table, o)
@@ -107,11 +132,11 @@ func (s *Store) write(ctx context.Context, table string, keys []string, o kv.Wri
 		asked = append(asked, []byte(key))
 	}
 	out, err := s.transact(ctx, strong.TxOptions{}, asked, func(tx *Tx, out *outcome) error {
-		_, err := tx.table(table)
+		t, err := tx.table(table)
 		for i := 0; err == nil && i < len(keys); i++ {
 			err = tx.note(out, table, keys[i])
 		}
-		if err := cmp.Or(err, checkAck(o.Ack), checkTTL(o.TTL), checkCondition(o, out.rows)); err != nil {
+		if err := cmp.Or(err, out.expect(o.Ack, t), checkTTL(o.TTL), checkCondition(o, out.rows)); err != nil {
 			return err
 		}
 		return do(tx, out)
@@ -119,7 +144,7 @@ func (s *Store) write(ctx context.Context, table string, keys []string, o kv.Wri
 	if err != nil {
 		return kv.Written{}, err
 	}
-	w := kv.Written{Previous: s.entries(out.rows), Acked: 1}
+	w := kv.Written{Previous: s.entries(out.rows)}
 	switch out.effect {
 	case stored:
 		w.Contexts = slices.Repeat([]string{contextOf(out.version)}, len(keys))
@@ -127,7 +152,8 @@ func (s *Store) write(ctx context.Context, table string, keys []string, o kv.Wri
 		w.Contexts = slices.Repeat([]string{absent}, len(keys))
 	case untouched:
 	}
-	return w, nil
+	w.Acked, err = s.spread(ctx, out)
+	return w, err
 }
 
 // note adds a key to an outcome, as it is now.
