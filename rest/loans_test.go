@@ -28,6 +28,8 @@ type mirror struct {
 
 	// goOn lets a read of the key "slow" end.
 	goOn chan struct{}
+	// tidied counts the reads of the key "untidy" whose context has ended.
+	tidied *atomic.Int32
 }
 
 func (mirror) Ready() bool { return true }
@@ -40,6 +42,8 @@ func (m mirror) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 		return kv.Entry{Value: make([]byte, 100<<10)}, nil
 	case "defect":
 		panic("defect")
+	case "untidy":
+		context.AfterFunc(ctx, func() { m.tidied.Add(1) })
 	case "slow":
 		select {
 		case <-m.goOn:
@@ -67,7 +71,7 @@ type lender struct {
 
 func newLender(t *testing.T, config rest.Config) lender {
 	t.Helper()
-	l := lender{mirror: mirror{goOn: make(chan struct{})}, listener: make(pipeListener)}
+	l := lender{mirror: mirror{goOn: make(chan struct{}), tidied: new(atomic.Int32)}, listener: make(pipeListener)}
 	config.Store = l.mirror
 	var err error
 	l.Server, err = rest.NewServer(config)
@@ -187,6 +191,20 @@ func TestABorrowedRequestEndsWithItsClientAndNoSooner(t *testing.T) {
 		go func() { all, _ := io.ReadAll(waits.in); heard <- all }()
 		require.Regexp(t, "(?s)t slow.*t next$", toEnd(t, asksOn.in))
 		require.Regexp(t, "(?s)t slow.*t next$", string(<-heard))
+	})
+}
+
+func TestTheContextOfABorrowedRequestEndsWithItsAnswer(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := newLender(t, rest.Config{})
+		w := l.borrowed(t)
+		for i := range 2 {
+			status, body := w.ask(t, "GET "+keysOfT+"untidy")
+			require.Equal(t, http.StatusOK, status, toEnd(t, body))
+			synctest.Wait()
+			require.EqualValues(t, i+1, l.tidied.Load())
+		}
 	})
 }
 

@@ -15,7 +15,7 @@ import (
 const firstBytes = 4
 
 // Host answers the requests of one borrowed connection. It neither changes nor keeps a request's
-// Header, and does not keep the request. Their context ends with the client or with the loan.
+// Header, and does not keep the request. Its context ends with the client, or when it is answered.
 type Host interface {
 	http.Handler
 
@@ -34,9 +34,11 @@ type Loan struct {
 	parser  requestParser
 	writer  Writer
 	lookout lookout
-	cancel  context.CancelFunc
-	buffer  []byte
-	unread  []byte
+	// client ends when that is gone, or with the loan.
+	client context.Context //nolint:containedctx // a loan is one call, in three steps
+	cancel context.CancelFunc
+	buffer []byte
+	unread []byte
 }
 
 // Borrow takes the connection of a request whose body has been read, and whose answer is whole and not
@@ -55,8 +57,8 @@ func Borrow(w http.ResponseWriter, r *http.Request, host Host) (*Loan, error) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(r.Context()))
 	request := http.Request{Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, RemoteAddr: r.RemoteAddr, TLS: r.TLS}
 	return &Loan{
-		conn: conn, host: host, cancel: cancel, buffer: make([]byte, MaxBytes), unread: slices.Concat(ahead, further),
-		parser:  requestParser{request: request.WithContext(ctx)},
+		conn: conn, host: host, client: ctx, cancel: cancel, buffer: make([]byte, MaxBytes), unread: slices.Concat(ahead, further),
+		parser:  requestParser{request: &request},
 		writer:  Writer{conn: conn, out: bufio.NewWriterSize(conn, MaxBytes), host: host},
 		lookout: lookout{conn: conn, gone: cancel},
 	}, nil
@@ -100,12 +102,16 @@ func (l *Loan) await(patience time.Duration) bool {
 
 // answer takes every panic for http.ErrAbortHandler: the host reports its own defects.
 func (l *Loan) answer() (isWhole bool) {
+	ctx, cancel := context.WithCancel(l.client)
+	defer cancel()
+	r := l.parser.request
+	*r = *r.WithContext(ctx) // without an allocation
 	l.lookout.begin()
 	defer func() {
 		isWhole = recover() == nil
 		l.unread = append(l.unread, l.lookout.end()...)
 	}()
-	l.host.ServeHTTP(&l.writer, l.parser.request)
+	l.host.ServeHTTP(&l.writer, r)
 	return true
 }
 
