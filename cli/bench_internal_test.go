@@ -63,6 +63,17 @@ func TestBenchEndsUnderOverloadAndCountsWhatItCouldNotSend(t *testing.T) {
 	})
 }
 
+func TestBenchCountsBillionsOfMissedRequestsWithoutATurnForEach(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := benchLoad{benchPlan: benchPlan{Rate: 1_000_000, Time: 24 * time.Hour, Reads: 25}, began: time.Now()}
+		<-time.After(l.Time)
+		f := l.conclude(false)
+		require.Equal(t, []int64{21_600_000_000, 64_800_000_000}, []int64{f.Get.Missed, f.Put.Missed})
+		require.InEpsilon(t, 12*time.Hour, f.All.Latency.P50, 0.04)
+	})
+}
+
 func TestBenchInterruptedCountsWhatWasDueAndBlamesNobody(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -82,7 +82,7 @@ func (l *benchLoad) work(ctx context.Context) {
 		sent := l.now()
 		err := l.request(ctx, l.isGet(i))
 		if now := l.now(); err != nil && ctx.Err() != nil {
-			l.tally.miss(l.isGet(i), now-due)
+			l.tally.miss(l.isGet(i), 1, now-due)
 		} else {
 			l.tally.add(l.isGet(i), now-due, now-sent, err)
 		}
@@ -104,8 +104,19 @@ func (l *benchLoad) await(ctx context.Context, moment time.Duration) bool {
 // conclude counts the requests that were due and never sent, with the time that they have waited.
 func (l *benchLoad) conclude(interrupted bool) benchFigures {
 	end := l.now()
-	for i := l.taken.Load(); l.due(i) < min(end, l.Time); i++ {
-		l.tally.miss(l.isGet(i), end-l.due(i))
+	until, i := min(end, l.Time), l.taken.Load()
+	// There may be billions. Those that are due within a thousandth of their wait count as one block.
+	for {
+		hundreds := int64((until - l.due(i)).Seconds() * float64(l.Rate) / 1000 / 100)
+		if hundreds <= 0 {
+			break
+		}
+		l.tally.miss(true, hundreds*int64(l.Reads), end-l.due(i))
+		l.tally.miss(false, hundreds*int64(100-l.Reads), end-l.due(i))
+		i += hundreds * 100
+	}
+	for ; l.due(i) < until; i++ {
+		l.tally.miss(l.isGet(i), 1, end-l.due(i))
 	}
 	f := l.tally.figures(end)
 	f.Interrupted = interrupted

@@ -66,13 +66,13 @@ func (t *benchTally) add(isGet bool, latency, service time.Duration, err error) 
 	}
 }
 
-func (t *benchTally) miss(isGet bool, waited time.Duration) {
+func (t *benchTally) miss(isGet bool, n int64, waited time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, r := range t.kindsLocked(isGet) {
-		r.requests++
-		r.missed++
-		r.latency.Add(uint64(waited))
+		r.requests += n
+		r.missed += n
+		r.latency.AddMany(uint64(waited), uint64(n))
 	}
 }
 

@@ -19,10 +19,15 @@ type Histogram struct {
 }
 
 // Add counts a number. Not safe for concurrent use.
-func (h *Histogram) Add(v uint64) {
-	h.buckets[bucketOf(v)]++
-	h.count++
-	h.highest = max(h.highest, v)
+func (h *Histogram) Add(v uint64) { h.AddMany(v, 1) }
+
+// AddMany counts a number so many times.
+func (h *Histogram) AddMany(v, times uint64) {
+	if times > 0 {
+		h.buckets[bucketOf(v)] += times
+		h.count += times
+		h.highest = max(h.highest, v)
+	}
 }
 
 func (h *Histogram) merge(other *Histogram) {
