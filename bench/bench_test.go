@@ -84,6 +84,24 @@ func TestACrashCostsOneTrialAndTheLimitOnlyLaterRounds(t *testing.T) {
 	})
 }
 
+func TestATrialHasFailedWhenAllItsTriesHave(t *testing.T) {
+	o, trials := selected(t, "-only put-one-* -systems redis -rounds 1 -tries 3")
+	played, failing := map[string]int{}, map[string]int{"put-one-1": 2, "put-one-64": 3}
+	s := schedule{options: o, talk: io.Discard, play: func(_ context.Context, t turn, yield func(sample)) error {
+		for _, id := range t.Trials {
+			if played[id.Row]++; played[id.Row] <= failing[id.Row] {
+				yield(sample{trialID: id, Error: "stalled"})
+				return nil
+			}
+			yield(sample{trialID: id, Figures: figures{rate: 1}})
+		}
+		return nil
+	}}
+	r := newReport(o, trials, s.run(t.Context(), trials))
+	require.Equal(t, []int{1, 0, 1}, []int{r.Results[0].Rounds, r.Results[1].Rounds, r.Results[2].Rounds})
+	require.Equal(t, map[string]int{"put-one-1": 3, "put-one-64": 3, "put-one-256": 1}, played)
+}
+
 // forgetful confirms writes that it drops.
 type forgetful struct{ shardedMap }
 

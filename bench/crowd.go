@@ -30,14 +30,15 @@ type tally struct {
 	elapsed      time.Duration
 }
 
-// measure has three passes: one warms connections and caches up, one is timed, and one counts
+// measure has three passes: one warms connections, caches and the heap up, one is timed, and one counts
 // system calls, which slows them down.
 func (c crowd) measure(s *site) (f figures, err error) {
-	duration := s.Duration
+	duration, warming := s.Duration, s.Duration
 	if !hasTarget(s.Row) {
 		duration = duration * 2 / 5
+		warming = duration / 5
 	}
-	if _, err := c.run(duration / 5); err != nil {
+	if _, err := c.run(warming); err != nil {
 		return nil, err
 	}
 	err = s.profiled(func() error {

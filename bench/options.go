@@ -14,7 +14,7 @@ import (
 // options are the flags. A turn gets them as JSON.
 type options struct {
 	Only, Systems      string
-	Rounds             int
+	Rounds, Tries      int
 	Duration           time.Duration
 	Limit, Timeout     time.Duration
 	Scale              float64
@@ -29,6 +29,7 @@ func parseOptions(args []string, talk io.Writer) (o options, err error) {
 	f.StringVar(&o.Only, "only", "*", "`rows` to run, with commas and *; 'targets' is what the table of targets needs")
 	f.StringVar(&o.Systems, "systems", "*", "`systems` to run, with commas and *")
 	f.IntVar(&o.Rounds, "rounds", 3, "how often everything is measured")
+	f.IntVar(&o.Tries, "tries", 1, "how often a trial is played until it has failed; more are for machines that stall")
 	f.DurationVar(&o.Duration, "duration", time.Second, "time of a load in a row with a target; other loads take 0.4 times, idling 5 times as long")
 	f.DurationVar(&o.Limit, "limit", 18*time.Minute, "leave out repetitions that would end later than this")
 	f.DurationVar(&o.Timeout, "timeout", 90*time.Second, "time after which one trial has failed")
@@ -45,8 +46,8 @@ func parseOptions(args []string, talk io.Writer) (o options, err error) {
 		return o, err
 	case f.NArg() > 0:
 		return o, fmt.Errorf("unexpected argument %q: choose rows with -only", f.Arg(0))
-	case o.Rounds < 1 || o.Duration <= 0 || !(o.Scale > 0):
-		return o, errors.New("-rounds, -duration and -scale must be positive")
+	case o.Rounds < 1 || o.Tries < 1 || o.Duration <= 0 || !(o.Scale > 0):
+		return o, errors.New("-rounds, -tries, -duration and -scale must be positive")
 	case o.Timeout <= 2*o.idleTime():
 		return o, fmt.Errorf("-duration %s needs a -timeout well above %s", o.Duration, 2*o.idleTime())
 	}

@@ -57,11 +57,17 @@ func (s *schedule) rounds(ctx context.Context, turns [][]trialID) {
 
 // finish plays until each trial has a sample: after a failure the rest get a new cluster.
 func (s *schedule) finish(ctx context.Context, round int, ids []trialID) {
+	failures := map[trialID]int{}
 	record := func(got sample) {
 		if ctx.Err() != nil {
 			return
 		}
-		s.samples, ids = append(s.samples, got), ids[1:]
+		if got.Error != "" {
+			failures[got.trialID]++
+		}
+		if got.Error == "" || failures[got.trialID] >= s.Tries {
+			s.samples, ids = append(s.samples, got), ids[1:]
+		}
 		_, _ = fmt.Fprintf(s.talk, "%4.0f s  round %d  %-18s %-16s %s%s\n",
 			time.Since(s.began).Seconds(), round+1, got.Row, got.System, got.Figures.headline(), got.Error)
 	}
