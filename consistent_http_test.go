@@ -36,3 +36,29 @@ func TestConsistentTablesHeedTermsOverHTTPAlsoThroughAPeer(t *testing.T) {
 		}
 	}
 }
+
+func TestSessionOverHTTPIsOneTransaction(t *testing.T) {
+	t.Parallel()
+	ctx, n := patient(t), open(t, consistentAt("a", ""))
+	require.NoError(t, createBank(ctx, n))
+	client := must(rest.NewClient(n.HTTPAddr()))
+	t.Cleanup(client.Close)
+	count := kv.Step{Op: kv.OpIncr, Table: "bank", Key: "n", By: 1}
+	countTwice := func(meanwhile func() error) error {
+		return errOf(client.Converse(ctx, func(part kv.TxnPart) error {
+			must(part(kv.Txn{Then: []kv.Step{count}}))
+			require.ErrorIs(t, errOf(part(kv.Txn{Then: []kv.Step{count, {Op: kv.OpPut, Table: "bank", Key: "text", Value: []byte("x")}, {Op: kv.OpIncr, Table: "bank", Key: "text"}}})), kv.ErrNotNumber)
+			require.ErrorContains(t, errOf(part(kv.Txn{Then: []kv.Step{{Op: kv.OpGet, Table: "lost", Key: "k"}}})), `"lost"`)
+			must(part(kv.Txn{Then: []kv.Step{count}}))
+			return meanwhile()
+		}))
+	}
+	require.NoError(t, countTwice(func() error {
+		require.Empty(t, pairsOf(n.Scan(ctx, "bank", kv.Query{})))
+		return nil
+	}))
+	require.ErrorIs(t, countTwice(func() error { return errAbort }), errAbort)
+	require.Equal(t, "n=2", pairsOf(n.Scan(ctx, "bank", kv.Query{})))
+	require.ErrorIs(t, countTwice(func() error { return n.Set(ctx, "bank", "n", []byte("7")) }), kv.ErrConflict)
+	require.Equal(t, "n=7", pairsOf(n.Scan(ctx, "bank", kv.Query{})))
+}

@@ -58,6 +58,19 @@ func ExampleNode_Txn() {
 	// Output: true: 20 and 30
 }
 
+func ExampleNode_Converse() {
+	ctx, node, done := withBank()
+	defer done()
+
+	must(node.Converse(ctx, func(part kv.TxnPart) error { // rest.Client has the same call
+		anna := must(part(kv.Txn{Then: []kv.Step{{Op: kv.OpGet, Table: "bank", Key: "anna"}}})).Entries[0]
+		_, err := part(kv.Txn{Then: []kv.Step{{Op: kv.OpPut, Table: "bank", Key: "bob", Value: anna.Value}}})
+		return err
+	}))
+	fmt.Printf("%s\n", must(node.Get(ctx, "bank", "bob")).Value)
+	// Output: 50
+}
+
 func ExampleNode_Voters() {
 	ctx, node, done := withBank()
 	defer done()

@@ -10,7 +10,10 @@ import (
 	"github.com/kvnode/kvnode/strong/tables"
 )
 
-var _ kv.Transactor = (*Node)(nil)
+var (
+	_ kv.Transactor = (*Node)(nil)
+	_ kv.Converser  = (*Node)(nil)
+)
 
 // Tx is one run of a transaction's function; see [tables.Tx]. Unfinished.
 type Tx = tables.Tx
@@ -49,6 +52,20 @@ func (n *Node) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
 	}
 	result, err := n.consistent.Txn(ctx, t)
 	return result, n.nameMissing(ctx, err)
+}
+
+// Converse is a transaction of several such requests, as a session over HTTP is; see [kv.Converser].
+// Programs with a node of their own have Transact. Unfinished.
+func (n *Node) Converse(ctx context.Context, talk func(kv.TxnPart) error) (version uint64, err error) {
+	if n.consistent == nil {
+		return 0, errConsistentOff
+	}
+	return n.consistent.Converse(ctx, func(part kv.TxnPart) error {
+		return talk(func(t kv.Txn) (kv.TxnResult, error) {
+			result, err := part(t)
+			return result, n.nameMissing(ctx, err)
+		})
+	})
 }
 
 // nameMissing says which table a transaction has not found, and why.

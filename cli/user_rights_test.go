@@ -3,6 +3,7 @@ package cli_test
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"flag"
 	"fmt"
 	"maps"
@@ -164,7 +165,10 @@ func (tr *trial) serve(t *testing.T) (*resttest.Store, *httptest.Server) {
 	server, err := rest.NewServer(rest.Config{Store: forgetful{store}, Users: tr.guard, Metrics: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})})
 	require.NoError(t, err)
 	node := httptest.NewServer(server)
-	t.Cleanup(node.Close)
+	t.Cleanup(func() {
+		node.Close()
+		require.NoError(t, server.Close(context.Background()))
+	})
 	return store, node
 }
 
@@ -183,6 +187,38 @@ func (forgetful) SetVoters(context.Context, []string) error { return nil }
 // Txn lets every transaction succeed that the server has let through.
 func (forgetful) Txn(context.Context, kv.Txn) (kv.TxnResult, error) {
 	return kv.TxnResult{Succeeded: true}, nil
+}
+
+func (f forgetful) Converse(ctx context.Context, talk func(kv.TxnPart) error) (uint64, error) {
+	return 0, talk(func(t kv.Txn) (kv.TxnResult, error) { return f.Txn(ctx, t) })
+}
+
+// serveTo answers a request of a candidate.
+func serveTo(ctx context.Context, node *httptest.Server, who candidate, method, target, body string) *httptest.ResponseRecorder {
+	w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, method, target, strings.NewReader(body))
+	if who.token != "" {
+		r.Header.Set("Authorization", "Bearer "+who.token)
+	}
+	node.Config.Handler.ServeHTTP(w, r)
+	return w
+}
+
+// sessionOf begins a session, and returns its ID; any for who may not.
+func sessionOf(ctx context.Context, node *httptest.Server, who candidate) string {
+	answer := struct{ Session string }{"none"}
+	_ = json.NewDecoder(serveTo(ctx, node, who, http.MethodPost, "/v1/txn/sessions?timeout_ms=60000", "").Body).Decode(&answer)
+	return answer.Session
+}
+
+func TestASessionIsOfTheUserWhoHasBegunIt(t *testing.T) {
+	t.Parallel()
+	tr := newTrial(t)
+	_, node := tr.serve(t)
+	owner, admin := tr.candidates[2], tr.candidates[len(tr.candidates)-1]
+	session := "/v1/txn/sessions/" + sessionOf(t.Context(), node, owner)
+	require.Equal(t, http.StatusGatewayTimeout, serveTo(t.Context(), node, admin, http.MethodPost, session+"/commit", "").Code)
+	serveTo(t.Context(), node, admin, http.MethodDelete, session, "")
+	require.Equal(t, http.StatusOK, serveTo(t.Context(), node, owner, http.MethodPost, session+"/commit", "").Code)
 }
 
 func TestATransactionTakesTheRightsForAllItsTables(t *testing.T) {
@@ -243,6 +279,7 @@ func routeTries(t *testing.T, tr *trial) map[string]try {
 		"activate": plugin, "activateShadow": plugin, "installPlugin": "\x00asm", "restore": tr.backup.String(), "replay": `{"id":"c0"}`, "resolveConflict": `{"pick":1}`,
 		"txn": `{"then":[{"op":"del","table":"carts","key":"k"}]}`, "setVoters": `{"nodes":["a"]}`,
 	}
+	bodies["playInSession"] = bodies["txn"]
 	queries := map[string]string{"expire": "?key=k&ttl=1h"}
 	for _, id := range []string{"getKeyByQuery", "putKeyByQuery", "deleteKeyByQuery", "incr", "persist", "explain", "deleteMatching"} {
 		queries[id] = "?key=k"
@@ -258,11 +295,11 @@ func routeTries(t *testing.T, tr *trial) map[string]try {
 			}
 			target := strings.NewReplacer("{table}", "carts", "{key}", "k", "{id}", "c0", "{name}", name).Replace(path) + queries[operation.OperationID]
 			tries[method+" "+path] = func(ctx context.Context, node *httptest.Server, who candidate) (int, string) {
-				w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, method, target, strings.NewReader(bodies[operation.OperationID]))
-				if who.token != "" {
-					r.Header.Set("Authorization", "Bearer "+who.token)
+				target := target
+				if strings.Contains(target, "{session}") {
+					target = strings.Replace(target, "{session}", sessionOf(ctx, node, who), 1)
 				}
-				node.Config.Handler.ServeHTTP(w, r)
+				w := serveTo(ctx, node, who, method, target, bodies[operation.OperationID])
 				if code, ok := map[int]int{200: rest.ExitDone, 204: rest.ExitDone, 401: rest.ExitDenied, 403: rest.ExitDenied, 404: rest.ExitNotFound}[w.Code]; ok {
 					return code, w.Body.String()
 				}

@@ -8,6 +8,19 @@ type Transactor interface {
 	Txn(ctx context.Context, t Txn) (TxnResult, error)
 }
 
+// Converser is a Store with transactions in several parts. Unfinished.
+type Converser interface {
+	// Converse calls talk once, and commits what its parts have done unless it returns an error. It
+	// returns the version of the writes, or that at which it has read if there were none. After
+	// ErrConflict or ErrLocked nothing is written, and the caller may begin again.
+	Converse(ctx context.Context, talk func(TxnPart) error) (version uint64, err error)
+}
+
+// TxnPart takes a Txn as a part of a larger transaction. It sees the parts before it; one that fails
+// writes nothing. Its result has no version, and what the transaction has written has no context.
+// Unfinished.
+type TxnPart func(Txn) (TxnResult, error)
+
 // Txn is a transaction as one request: Then if all conditions hold, otherwise Else. Unfinished.
 type Txn struct {
 	If         []Condition

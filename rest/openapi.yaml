@@ -499,7 +499,7 @@ paths:
       summary: Run a transaction on consistent tables (unfinished)
       description: The steps of `then` are taken if all conditions hold, otherwise those of `else`. The user needs the rights for both.
       parameters: [{$ref: "#/components/parameters/idempotencyKey"}]
-      requestBody:
+      requestBody: &txnBody
         required: true
         content:
           application/json:
@@ -510,7 +510,7 @@ paths:
                 if: {type: array, items: {$ref: "#/components/schemas/Condition"}}
                 then: {type: array, items: {$ref: "#/components/schemas/Step"}}
                 else: {type: array, items: {$ref: "#/components/schemas/Step"}}
-      responses:
+      responses: &txnResponses
         "200":
           description: One of the branches was taken
           content:
@@ -522,6 +522,46 @@ paths:
                   succeeded: {type: boolean, description: The conditions held}
                   version: {type: string}
                   entries: {type: array, description: The key after each get and incr, items: {$ref: "#/components/schemas/Entry"}}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/txn/sessions:
+    post:
+      operationId: beginSession
+      summary: Begin a transaction of several requests at this node (unfinished)
+      parameters:
+        - {name: timeout_ms, in: query, description: 'How long the session lasts; 0 or absent means 5000', schema: {type: integer, minimum: 0, maximum: 60000}}
+      responses:
+        "200":
+          description: The session, which only this user can use, and only at this node
+          content:
+            application/json:
+              schema: {type: object, required: [session], properties: {session: {type: string}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/txn/sessions/{session}:
+    parameters: &sessionParameters
+      - {name: session, in: path, required: true, schema: {type: string}}
+    post:
+      operationId: playInSession
+      summary: Take conditions and steps as a part of a session (unfinished)
+      description: Others see nothing of it before the commit. The answer's version is "0".
+      requestBody: *txnBody
+      responses: *txnResponses
+    delete:
+      operationId: abortSession
+      summary: Give a session up (unfinished)
+      responses:
+        "204": {description: It has ended}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/txn/sessions/{session}/commit:
+    parameters: *sessionParameters
+    post:
+      operationId: commitSession
+      summary: Apply what a session has written, unless what it has read has changed (unfinished)
+      responses:
+        "200":
+          description: It is applied
+          content:
+            application/json:
+              schema: {type: object, required: [version], properties: {version: {type: string}}}
         default: {$ref: "#/components/responses/Problem"}
   /v1/plugins:
     get:

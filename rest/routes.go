@@ -59,6 +59,7 @@ func (s *Server) register() {
 	s.registerKey(keyPattern)
 	s.registerKey("/v1/tables/{table}/keys", "key")
 	s.registerEntries()
+	s.registerTransactions()
 	s.registerTables()
 	s.registerHandlers()
 	s.registerConflicts()
@@ -87,7 +88,15 @@ func (s *Server) registerEntries() {
 	s.on("POST /v1/tables/{table}/incr", writeTable, route{handle: s.incr, query: []string{"key", "by", "ttl", "ack", "previous"}})
 	s.on("POST /v1/tables/{table}/expire", writeTable, route{handle: s.expire, query: []string{"key", "ttl", "ack", "previous"}})
 	s.on("POST /v1/tables/{table}/persist", writeTable, route{handle: s.persist, query: []string{"key", "ack", "previous"}})
-	s.on("POST /v1/txn", anyUser, route{handle: s.txn}) // its body names the tables
+}
+
+// registerTransactions adds routes whose bodies name the tables.
+func (s *Server) registerTransactions() {
+	s.on("POST /v1/txn", anyUser, route{handle: s.txn})
+	s.on("POST "+sessionsPath, anyUser, route{handle: s.beginSession, query: []string{"timeout_ms"}, here: true})
+	s.on("POST "+sessionsPath+"/{session}", anyUser, route{handle: s.playInSession, here: true})
+	s.on("DELETE "+sessionsPath+"/{session}", anyUser, route{handle: s.abortSession, here: true})
+	s.on("POST "+sessionsPath+"/{session}/commit", anyUser, route{handle: s.commitSession, here: true})
 }
 
 func (s *Server) registerTables() {

@@ -129,6 +129,7 @@ type Server struct {
 	room        *room
 	connections connections
 	loans       loans
+	sessions    sessions
 	// troubles is the log of what clients do wrong.
 	troubles *slog.Logger
 	// peers carries the requests that are passed on while this node is not ready.
@@ -183,6 +184,7 @@ func (s *Server) Serve(listener net.Listener) error {
 func (s *Server) Close(ctx context.Context) error {
 	s.closeOnce.Do(func() { close(s.closing) })
 	defer s.peers.CloseIdleConnections()
+	defer s.sessions.close()
 	awaitLoans := s.loans.end()
 	err := cmp.Or(s.http.Shutdown(ctx), awaitLoans(ctx))
 	if err == nil {

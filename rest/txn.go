@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -10,33 +11,36 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// txn runs a transaction, if the user may do all that either branch does.
 func (s *Server) txn(w *tracked, r *http.Request) error {
 	store, ok := s.store.(kv.Transactor)
 	if !ok {
 		return errLacksVerb
 	}
-	if header := conditionHeader(r); header != "" {
-		return fmt.Errorf("%w: %s is for writes of one key; the conditions of a transaction are in its body", ErrBadRequest, header)
-	}
-	var body TxnJSON
-	if err := readJSON(w, r, maxBatchBytes, false, &body); err != nil {
-		return err
-	}
-	t, err := body.Txn()
+	t, err := readTxn(w, r)
 	if err != nil {
 		return err
-	}
-	for _, right := range rightsOf(t) {
-		if err := w.user.Check(right); err != nil {
-			return err
-		}
 	}
 	result, err := store.Txn(r.Context(), t)
 	if err != nil {
 		return err
 	}
 	return writeJSON(w, NewTxnResultJSON(result))
+}
+
+// readTxn refuses a transaction unless the user may do all that either branch does.
+func readTxn(w *tracked, r *http.Request) (kv.Txn, error) {
+	if header := conditionHeader(r); header != "" {
+		return kv.Txn{}, fmt.Errorf("%w: %s is for writes of one key; the conditions of a transaction are in its body", ErrBadRequest, header)
+	}
+	var body TxnJSON
+	if err := readJSON(w, r, maxBatchBytes, false, &body); err != nil {
+		return kv.Txn{}, err
+	}
+	t, err := body.Txn()
+	for _, right := range rightsOf(t) {
+		err = cmp.Or(err, w.user.Check(right))
+	}
+	return t, err
 }
 
 func rightsOf(t kv.Txn) (rights []access.Right) {
@@ -55,7 +59,11 @@ func rightsOf(t kv.Txn) (rights []access.Right) {
 
 // Txn runs a transaction on consistent tables; see [kv.Transactor]. Unfinished.
 func (c *Client) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
-	r, err := request{method: http.MethodPost, path: "/v1/txn"}.withJSON(newTxnJSON(t))
+	return c.txnAt(ctx, "/v1/txn", t)
+}
+
+func (c *Client) txnAt(ctx context.Context, path string, t kv.Txn) (kv.TxnResult, error) {
+	r, err := request{method: http.MethodPost, path: path}.withJSON(newTxnJSON(t))
 	if err != nil {
 		return kv.TxnResult{}, err
 	}

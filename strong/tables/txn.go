@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -12,7 +13,10 @@ import (
 	"github.com/kvnode/kvnode/strong"
 )
 
-var _ kv.Transactor = (*Store)(nil)
+var (
+	_ kv.Transactor = (*Store)(nil)
+	_ kv.Converser  = (*Store)(nil)
+)
 
 // Txn implements kv.Transactor.
 func (s *Store) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
@@ -32,6 +36,30 @@ func (s *Store) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
 		out.rows[i].Version = cmp.Or(r.Version, out.version)
 	}
 	return kv.TxnResult{Succeeded: out.effect == stored, Version: uint64(out.version), Entries: s.entries(out.rows)}, nil
+}
+
+// Converse implements kv.Converser.
+func (s *Store) Converse(ctx context.Context, talk func(kv.TxnPart) error) (uint64, error) {
+	if err := refuseKey(ctx, "a transaction in parts"); err != nil {
+		return 0, err
+	}
+	out, err := s.transact(ctx, strong.TxOptions{Attempts: 1}, nil, func(tx *Tx, _ *outcome) error { return talk(tx.part) })
+	return uint64(out.version), err
+}
+
+func (tx *Tx) part(t kv.Txn) (kv.TxnResult, error) {
+	var out outcome
+	_, err := requestOf(t)
+	if err == nil {
+		err = tx.Nest(func(tx *Tx) error { return tx.play(t, &out) })
+	}
+	switch {
+	case errors.Is(err, kv.ErrNoTable):
+		return kv.TxnResult{}, &NoTableError{tx.missing, err}
+	case err != nil:
+		return kv.TxnResult{}, err
+	}
+	return kv.TxnResult{Succeeded: out.effect == stored, Entries: tx.store.entries(out.rows)}, nil
 }
 
 func writes(t kv.Txn) bool {

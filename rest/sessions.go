@@ -1,0 +1,233 @@
+package rest
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/kv"
+)
+
+const (
+	// maxSessionBytes bounds what all open sessions of a node have been asked. Each counts with
+	// sessionBytes more, and each condition and step with stepBytes.
+	maxSessionBytes = 64 << 20
+	sessionBytes    = 64 << 10
+	stepBytes       = 128
+)
+
+var (
+	errSessionOver  = fmt.Errorf("%w: the session has ended, or is another node's: begin again", kv.ErrConflict)
+	errCommitLate   = fmt.Errorf("%w: the session has ended, or is another node's; only an earlier commit can have applied it", kv.ErrOutcomeUnknown)
+	errSessionsFull = fmt.Errorf("%w (open sessions hold 64 MiB)", kv.ErrOverloaded)
+	errAborted      = errors.New("the session was given up")
+)
+
+// sessions are the open transactions of several requests. Each is a goroutine that ends with its
+// deadline at the latest. Safe for concurrent use.
+type sessions struct {
+	mu       sync.Mutex // guards what follows, and bytes and rights of each session
+	open     map[string]*session
+	bytes    int
+	isClosed bool
+	running  sync.WaitGroup
+}
+
+// session is one of them. Only the user who has begun it finds it.
+type session struct {
+	id, user string
+	cancel   context.CancelFunc
+	bytes    int
+	rights   []access.Right
+
+	// turns are taken one at a time. One that reports true commits.
+	turns chan func(kv.TxnPart) (commits bool)
+	// over is closed once version and err say how it has ended.
+	over    chan struct{}
+	version uint64
+	err     error
+}
+
+// begin returns the ID of a new session once the store runs it.
+func (ss *sessions) begin(store kv.Converser, user string, life time.Duration) (string, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), life)
+	s := &session{
+		id: rand.Text(), user: user, cancel: cancel,
+		turns: make(chan func(kv.TxnPart) bool), over: make(chan struct{}),
+	}
+	if err := ss.start(s, func() { s.run(ctx, store) }); err != nil {
+		cancel()
+		return "", err
+	}
+	if !s.take(func(kv.TxnPart) bool { return false }) {
+		return "", s.err
+	}
+	return s.id, nil
+}
+
+func (ss *sessions) start(s *session, run func()) error {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	if ss.isClosed {
+		return kv.ErrClosed
+	}
+	if err := ss.chargeLocked(s, sessionBytes); err != nil {
+		return err
+	}
+	if ss.open == nil {
+		ss.open = map[string]*session{}
+	}
+	ss.open[s.id] = s
+	ss.running.Go(func() {
+		defer close(s.over)
+		defer ss.remove(s)
+		run()
+	})
+	return nil
+}
+
+func (ss *sessions) remove(s *session) {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	s.cancel()
+	ss.bytes -= s.bytes
+	delete(ss.open, s.id)
+}
+
+func (ss *sessions) chargeLocked(s *session, bytes int) error {
+	if ss.bytes+bytes > maxSessionBytes {
+		return errSessionsFull
+	}
+	ss.bytes, s.bytes = ss.bytes+bytes, s.bytes+bytes
+	return nil
+}
+
+func (ss *sessions) findLocked(id string, user access.Session) *session {
+	if s := ss.open[id]; s != nil && s.user == user.Name() {
+		return s
+	}
+	return nil
+}
+
+// play takes one part of a session's transaction.
+func (ss *sessions) play(id string, user access.Session, t kv.Txn) (result kv.TxnResult, err error) {
+	s, err := ss.admit(id, user, t)
+	if err != nil {
+		return result, err
+	}
+	isTaken := s.take(func(part kv.TxnPart) bool {
+		result, err = part(t)
+		return false
+	})
+	if !isTaken {
+		return result, errSessionOver
+	}
+	return result, err
+}
+
+func (ss *sessions) admit(id string, user access.Session, t kv.Txn) (*session, error) {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	s := ss.findLocked(id, user)
+	if s == nil {
+		return nil, errSessionOver
+	}
+	if err := ss.chargeLocked(s, weightOf(t)); err != nil {
+		return nil, err
+	}
+	s.rights = append(s.rights, rightsOf(t)...)
+	return s, nil
+}
+
+func weightOf(t kv.Txn) (bytes int) {
+	for _, c := range t.If {
+		bytes += stepBytes + len(c.Table) + len(c.Key)
+	}
+	for _, steps := range [][]kv.Step{t.Then, t.Else} {
+		for _, s := range steps {
+			bytes += stepBytes + len(s.Table) + len(s.Key) + len(s.Value)
+		}
+	}
+	return bytes
+}
+
+// commit ends a session, and applies it if the user still has the rights for all its parts.
+func (ss *sessions) commit(id string, user access.Session) (version uint64, err error) {
+	s, err := ss.committable(id, user)
+	if err != nil {
+		return 0, err
+	}
+	if !s.take(func(kv.TxnPart) bool { return true }) {
+		return 0, errCommitLate
+	}
+	<-s.over
+	return s.version, s.err
+}
+
+func (ss *sessions) committable(id string, user access.Session) (*session, error) {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	s := ss.findLocked(id, user)
+	if s == nil {
+		return nil, errCommitLate
+	}
+	for _, right := range s.rights {
+		if err := user.Check(right); err != nil {
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
+// abort ends a session, if it is there.
+func (ss *sessions) abort(id string, user access.Session) {
+	ss.mu.Lock()
+	s := ss.findLocked(id, user)
+	ss.mu.Unlock()
+	if s != nil {
+		s.cancel()
+		<-s.over
+	}
+}
+
+// close ends all sessions, and waits for that.
+func (ss *sessions) close() {
+	ss.mu.Lock()
+	ss.isClosed = true
+	for _, s := range ss.open {
+		s.cancel()
+	}
+	ss.mu.Unlock()
+	ss.running.Wait()
+}
+
+func (s *session) run(ctx context.Context, store kv.Converser) {
+	s.version, s.err = store.Converse(ctx, func(part kv.TxnPart) error {
+		for {
+			select {
+			case turn := <-s.turns:
+				if turn(part) {
+					return nil
+				}
+			case <-ctx.Done():
+				return errAborted
+			}
+		}
+	})
+}
+
+// take has the session's goroutine do a turn, and reports false if it has ended without.
+func (s *session) take(turn func(kv.TxnPart) bool) bool {
+	done := make(chan struct{})
+	select {
+	case s.turns <- func(part kv.TxnPart) bool { defer close(done); return turn(part) }:
+		<-done
+		return true
+	case <-s.over:
+		return false
+	}
+}

@@ -1,0 +1,69 @@
+package rest_test
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+// talker is a store that counts its transactions, and agrees to all.
+type talker struct {
+	kv.Store
+
+	open, committed *atomic.Int32
+}
+
+func (s talker) Converse(_ context.Context, talk func(kv.TxnPart) error) (uint64, error) {
+	s.open.Add(1)
+	defer s.open.Add(-1)
+	if err := talk(func(kv.Txn) (kv.TxnResult, error) { return kv.TxnResult{Succeeded: true}, nil }); err != nil {
+		return 0, err
+	}
+	return uint64(s.committed.Add(1)), nil
+}
+
+func TestSessionsAreBoundedInTimeAndBytesAndCommitOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store := talker{open: new(atomic.Int32), committed: new(atomic.Int32)}
+		server, err := rest.NewServer(rest.Config{Store: store})
+		require.NoError(t, err)
+		post := func(path, body string) (answer struct{ Session, Code, Version string }) {
+			w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/txn/sessions"+path, strings.NewReader(body))
+			r.Header.Set("Content-Type", "application/json")
+			server.ServeHTTP(w, r)
+			require.NoError(t, json.Unmarshal(w.Body.Bytes(), &answer))
+			return answer
+		}
+		put := `{"then":[{"op":"put","table":"t","key":"k","value":"` + strings.Repeat("v", 1<<20) + `"}]}`
+		require.Equal(t, "bad_request", post("?timeout_ms=60001", "").Code)
+		short, long := "/"+post("", "").Session, "/"+post("?timeout_ms=60000", "").Session
+		require.Empty(t, post(short, put).Code)
+		for post("", "").Code == "" {
+			require.Less(t, store.open.Load(), int32(1024))
+		}
+		require.Equal(t, "overloaded", post(long, put).Code)
+
+		<-time.After(6 * time.Second)
+		require.EqualValues(t, 1, store.open.Load())
+		require.Equal(t, "conflict", post(short, put).Code)
+		require.Empty(t, post(long, put).Code)
+		require.Equal(t, "1", post(long+"/commit", "").Version)
+		require.Equal(t, "outcome_unknown", post(long+"/commit", "").Code)
+
+		require.NotEmpty(t, post("", "").Session)
+		require.NoError(t, server.Close(t.Context()))
+		require.Equal(t, []int32{0, 1}, []int32{store.open.Load(), store.committed.Load()})
+	})
+}

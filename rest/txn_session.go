@@ -1,0 +1,114 @@
+package rest
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+const (
+	sessionsPath = "/v1/txn/sessions"
+	// usualSession and longestSession are how long a session lasts, in milliseconds.
+	usualSession   = 5_000
+	longestSession = 60_000
+	// abortPatience is how long a client tries to give a session up, which ends by itself anyway.
+	abortPatience = time.Second
+)
+
+type sessionJSON struct {
+	Session string `json:"session"`
+}
+
+type committedJSON struct {
+	Version uint64 `json:"version,string"`
+}
+
+func (s *Server) beginSession(w *tracked, r *http.Request) error {
+	store, ok := s.store.(kv.Converser)
+	if !ok {
+		return errLacksVerb
+	}
+	millis, err := uintParam(r, "timeout_ms")
+	if err := cmp.Or(err, refuseOnce(r)); err != nil {
+		return err
+	}
+	if millis > longestSession {
+		return fmt.Errorf("%w: timeout_ms is at most %d", ErrBadRequest, longestSession)
+	}
+	id, err := s.sessions.begin(store, w.user.Name(), time.Duration(cmp.Or(millis, usualSession))*time.Millisecond)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, sessionJSON{id})
+}
+
+func (s *Server) playInSession(w *tracked, r *http.Request) error {
+	t, err := readTxn(w, r)
+	if err := cmp.Or(err, refuseOnce(r)); err != nil {
+		return err
+	}
+	result, err := s.sessions.play(r.PathValue("session"), w.user, t)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, NewTxnResultJSON(result))
+}
+
+func (s *Server) commitSession(w *tracked, r *http.Request) error {
+	if err := refuseOnce(r); err != nil {
+		return err
+	}
+	version, err := s.sessions.commit(r.PathValue("session"), w.user)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, committedJSON{version})
+}
+
+func (s *Server) abortSession(w *tracked, r *http.Request) error {
+	s.sessions.abort(r.PathValue("session"), w.user)
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+func refuseOnce(r *http.Request) error {
+	if r.Header.Get(headerOnce) != "" {
+		return fmt.Errorf("%w: a session takes no %s: let it write a key that tells whether it was applied", kv.ErrUnsupported, headerOnce)
+	}
+	return nil
+}
+
+// Converse runs a transaction as a session at one node; see [kv.Converser]. That lasts until ctx ends, a
+// minute at most, or 5 s if it has no deadline. Unfinished.
+func (c *Client) Converse(ctx context.Context, talk func(kv.TxnPart) error) (uint64, error) {
+	path, err := c.beginSession(ctx)
+	if err != nil {
+		return 0, ofLaterNodes(err, "it has no transactions")
+	}
+	err = talk(func(t kv.Txn) (kv.TxnResult, error) { return c.txnAt(ctx, path, t) })
+	if err != nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortPatience)
+		defer cancel()
+		_, _ = c.call(ctx, request{method: http.MethodDelete, path: path}, nil) // see abortPatience
+		return 0, err
+	}
+	var body committedJSON
+	_, err = c.call(ctx, request{method: http.MethodPost, path: path + "/commit"}, &body)
+	return body.Version, err
+}
+
+func (c *Client) beginSession(ctx context.Context) (path string, err error) {
+	r := request{method: http.MethodPost, path: sessionsPath}
+	if deadline, ok := ctx.Deadline(); ok {
+		r.query = url.Values{"timeout_ms": {strconv.FormatInt(min(max(time.Until(deadline).Milliseconds(), 1), longestSession), 10)}}
+	}
+	var body sessionJSON
+	_, err = c.call(ctx, r, &body)
+	return sessionsPath + "/" + url.PathEscape(body.Session), err
+}
