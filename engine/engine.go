@@ -23,7 +23,8 @@ type Engine struct {
 	ended  chan Ending
 	opened time.Time
 
-	stepper stepper
+	stepper  stepper
+	settling settling
 
 	ctx    context.Context //nolint:containedctx // the engine's own lifetime, which its goroutines share
 	cancel context.CancelFunc

@@ -37,6 +37,7 @@ func (e *Engine) Resolve(ctx context.Context, id string, r Resolution) (Written,
 		return Written{}, err
 	}
 	w.If, w.Ends = seen, replica.EndOf(versions)
+	defer e.settling.begin(t.name, w)()
 	out, err := e.writeTo(ctx, t, []replica.Write{w}, task{Level: t.options.Ack})
 	switch {
 	case errors.Is(err, ErrConflict):
@@ -168,6 +169,7 @@ func (e *Engine) settleAtHome(ctx context.Context, t *table, keys []string, out 
 func (e *Engine) writeSettlements(ctx context.Context, t *table, ws []replica.Write, ids []string, out *Settlement) (failed error) {
 	r := newErrand(t, task{Level: t.options.Ack}, ws...)
 	r.singly = true
+	defer e.settling.begin(t.name, ws...)()
 	if err := e.runErrand(ctx, r); err != nil {
 		return err
 	}

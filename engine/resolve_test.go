@@ -1,14 +1,20 @@
 package engine_test
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // openConflict is the one conflict that is open.
@@ -245,4 +251,41 @@ func TestRunsAreCountedOverRestarts(t *testing.T) {
 func TestAnEntryKnowsWhatAHandlerIsGiven(t *testing.T) {
 	entry := engine.Conflict{Versions: []engine.Version{{Value: []byte("1"), Stamp: 1}, {Value: []byte("2"), Stamp: 2}, {Value: []byte("1"), Stamp: 3}}}
 	require.Equal(t, entry.Versions[1:], entry.Inputs())
+}
+
+func TestDeleteWhileAConflictIsEndedAtAnotherHomeStaysDeleted(t *testing.T) {
+	for name, end := range map[string]func(ctx context.Context, n *enginetest.Node, key string) error{
+		"settled": func(ctx context.Context, n *enginetest.Node, key string) error {
+			done, err := n.Settle(ctx, "carts", key)
+			if err == nil && done.Settled != 1 {
+				err = fmt.Errorf("not settled: %+v", done)
+			}
+			return err
+		},
+		"resolved": func(ctx context.Context, n *enginetest.Node, key string) error {
+			all, err := n.Conflicts(ctx, kv.OfTable("carts"), kv.OfKey(key))
+			if err == nil {
+				_, err = n.Resolve(ctx, all[0].ID, engine.Resolution{Pick: 1})
+			}
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := open(t, "union", "a", "b")
+				a := c.Node("a")
+				c.Net().SetFaults(bus.Faults{Delay: 20 * time.Millisecond})
+				for i := range 40 { // some are at home at b
+					key, ended := strconv.Itoa(i), make(chan error, 1)
+					fork(t, a, key, "1", "2")
+					go func() { ended <- end(t.Context(), a, key) }()
+					c.Pass(time.Duration(1+i%8*10) * time.Millisecond) // before, while and after the home decides
+					_, err := a.Delete(t.Context(), "carts", []string{key})
+					c.Pass(time.Second)
+					everywhere(t, c, key, "(key not found)")
+					require.NoError(t, errors.Join(err, <-ended))
+				}
+			})
+		})
+	}
 }

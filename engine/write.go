@@ -171,13 +171,24 @@ func (g *ground) reachable(t *table, level AckLevel) error {
 	return nil
 }
 
-// applyBounded applies writes once there is room for them in the queue to the other nodes.
+// applyBounded applies writes once there is room for them in the queue to the other nodes, and no settlement is in their way.
 func (e *Engine) applyBounded(ctx context.Context, t *table, ws []replica.Write) (done []replica.Written, err error) {
-	err = e.withRoom(ctx, t, ws, func(parts []*partition) (err error) {
-		done, err = e.core.applyLocked(t, ws, parts)
-		return err
-	})
-	return done, err
+	for {
+		var first *settlement
+		err = e.withRoom(ctx, t, ws, func(parts []*partition) (err error) {
+			if first = e.settling.before(t.name, ws); first != nil {
+				return errBusy
+			}
+			done, err = e.core.applyLocked(t, ws, parts)
+			return err
+		})
+		if first == nil {
+			return done, err
+		}
+		if err := first.await(ctx); err != nil {
+			return nil, err
+		}
+	}
 }
 
 // withRoom takes that room, and runs apply under the locks of all partitions concerned.
