@@ -54,6 +54,11 @@ func (n *Node) restoreBothKinds(ctx context.Context, e *engine.Engine, r io.Read
 	if err != nil {
 		return Restored{}, err
 	}
+	if len(annexed) > 0 {
+		if err := n.maybeFound(ctx); err != nil {
+			return Restored{}, err
+		}
+	}
 	out, err := e.RestoreWithout(ctx, r, annexed, opts...)
 	if err != nil || len(annexed) == 0 {
 		return out, err
@@ -105,7 +110,7 @@ func otherKindError(is Consistency) error {
 }
 
 func (n *Node) restoreConsistent(ctx context.Context, r io.ReadSeeker, o kv.RestoreOptions) ([]RestoredTable, error) {
-	if err := errors.Join(rewind(r), n.maybeFound(ctx)); err != nil {
+	if err := rewind(r); err != nil {
 		return nil, err
 	}
 	return n.consistent.Restore(ctx, r, o)
