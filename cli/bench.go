@@ -69,6 +69,9 @@ func (sh *shell) bench(c *cli.Context) error {
 		}
 		sh.say("working in table %s, which is dropped at the end", table.name)
 		figures, err := sh.loadTable(ctx, table, benchPlanOf(c))
+		if ctx.Err() != nil {
+			sh.say("dropping the table, for %s at most", benchDropTime)
+		}
 		// The drop comes before the output: a closed pipe ends the process.
 		dropErr := table.drop(ctx)
 		if err == nil {

@@ -92,7 +92,7 @@ func (t *benchTable) askToDrop(ctx context.Context) error {
 
 func (t *benchTable) drop(ctx context.Context) error {
 	if err := t.askToDrop(ctx); err != nil && !errors.Is(err, kv.ErrNoTable) {
-		return fmt.Errorf("the table is left, remove it with 'kvnode table drop %s': %w", t.name, err)
+		return fmt.Errorf("the table may be left, remove it with 'kvnode table drop %s': %w", t.name, err)
 	}
 	return nil
 }

@@ -78,7 +78,8 @@ func stepAfter(code string) string {
 	case "not_ready", "closed", "overloaded":
 		return "try again, or ask another node with --addr; 'kvnode cluster members' lists them"
 	case "no_quorum":
-		return "see who is connected with 'kvnode cluster members'; forget who is gone for good with 'kvnode cluster forget NODE...', or choose a lower level where the command has --ack"
+		return "see who is connected with 'kvnode cluster members'; forget who is gone for good with 'kvnode cluster forget NODE...', or choose a lower level where the command has --ack; " +
+			"a consistent table needs most of 'kvnode cluster voters', or --read local"
 	case "not_acknowledged":
 		return "it may have been applied: read it back before you repeat it; see who is connected with 'kvnode cluster members', or choose a lower level where the command has --ack"
 	case "peer_failed", "outcome_unknown":

@@ -295,11 +295,11 @@ func routeTries(t *testing.T, tr *trial) map[string]try {
 			}
 			target := strings.NewReplacer("{table}", "carts", "{key}", "k", "{id}", "c0", "{name}", name).Replace(path) + queries[operation.OperationID]
 			tries[method+" "+path] = func(ctx context.Context, node *httptest.Server, who candidate) (int, string) {
-				target := target
-				if strings.Contains(target, "{session}") {
-					target = strings.Replace(target, "{session}", sessionOf(ctx, node, who), 1)
+				own := target
+				if before, after, ok := strings.Cut(target, "{session}"); ok {
+					own = before + sessionOf(ctx, node, who) + after
 				}
-				w := serveTo(ctx, node, who, method, target, bodies[operation.OperationID])
+				w := serveTo(ctx, node, who, method, own, bodies[operation.OperationID])
 				if code, ok := map[int]int{200: rest.ExitDone, 204: rest.ExitDone, 401: rest.ExitDenied, 403: rest.ExitDenied, 404: rest.ExitNotFound}[w.Code]; ok {
 					return code, w.Body.String()
 				}
