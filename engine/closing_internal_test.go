@@ -162,6 +162,40 @@ func TestFrameThatNamesARetiredIncarnationIsTakenWithoutIt(t *testing.T) {
 	require.NotContains(t, held.Known, gone)
 }
 
+// The sender was away when the incarnation was closed, and has yet to make the mutation again.
+func TestLostMutationOfARetiredIncarnationRemovesNothing(t *testing.T) {
+	gone, peer := peerActor(3), peerActor(2)
+	for name, bring := range map[string]func(*solo, *partition, replica.Delta) Input{
+		"with mutations": func(s *solo, p *partition, d replica.Delta) Input {
+			return s.arrived(peer, frameMutations, mutationsFrame{Sequence: 2, Groups: []mutationGroup{{ID: p.id, Delta: d.AppendBinary(nil)}}})
+		},
+		"by repair": func(s *solo, p *partition, d replica.Delta) Input {
+			s.core().repair.take(peer, p, false)
+			answer := replica.Answer{Delta: d, Stage: replica.StageDone}
+			return s.arrived(peer, frameChunk, chunkFrame{ID: p.id, Xfer: s.core().repair.next, Step: 1, Answer: answer.AppendBinary(nil)})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSolo(t)
+			s.create("carts")
+			c := s.core()
+			_, _, err := c.putCatalogue(catalogue.KeySeal+gone.String(), c.codec.Encode(catalogue.Seal{Actor: gone, Retired: true}), c.stamp())
+			require.NoError(t, err)
+			s.step(s.hello("b", peer))
+			s.step(s.mutation(peer, 1, "k", nil))
+			carts, err := c.space.table("carts")
+			require.NoError(t, err)
+
+			author := replica.New(gone, replica.Options{})
+			_, err = author.Write(replica.Write{Key: "k", Value: []byte("lost"), Context: clock.Context{peer: 1}})
+			require.NoError(t, err)
+			lost, _ := author.Drain(1 << 20)
+			s.step(bring(s, carts.partition("k"), lost))
+			require.Equal(t, 1, s.shown("k"))
+		})
+	}
+}
+
 func TestIncarnationThatTheOthersHaveClosedGoesOnAsAnother(t *testing.T) {
 	s := newSolo(t)
 	peer := peerActor(2)

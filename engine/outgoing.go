@@ -177,6 +177,7 @@ func (o *outgoing) applyGroup(g mutationGroup) error {
 	if err != nil {
 		return err
 	}
+	delta.Objects = slices.DeleteFunc(delta.Objects, func(object replica.Packed) bool { return o.space.bringsLost(p, object) })
 	delta = delta.Without(o.space.isRetired)
 	var changed []string
 	p.change(func(r *replica.Replica) {

@@ -236,6 +236,19 @@ func (s *space) isRetired(a clock.Actor) bool {
 	return retired
 }
 
+// bringsLost reports whether an object has a mutation that does not count, of an incarnation that is over. Its sender will
+// make that again. Until then no part of it may be taken: what the mutation has replaced would go with nothing in its place.
+// The replicas see to that for incarnations that they still name.
+func (s *space) bringsLost(p *partition, object replica.Packed) bool {
+	return object.Brings(func(d clock.Dot) bool {
+		if !s.isRetired(d.Actor) {
+			return false
+		}
+		rec, known := s.seal(d.Actor)
+		return known && !rec.Of(p.id).Has(d.Counter)
+	})
+}
+
 // secrets are what tokens are authenticated with, the current one first. They must not be changed.
 func (s *space) secrets() [][]byte {
 	s.mu.RLock()

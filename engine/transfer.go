@@ -4,6 +4,7 @@ import (
 	"errors"
 	"log/slog"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
@@ -175,6 +176,9 @@ func (r *repairs) takeChunk(t *transfer, f chunkFrame) (done bool, err error) {
 	answer, err := replica.ParseAnswer(f.Answer)
 	if err != nil {
 		return false, err
+	}
+	if slices.ContainsFunc(answer.Delta.Objects, func(object replica.Packed) bool { return r.space.bringsLost(t.p, object) }) {
+		return false, replica.ErrStale
 	}
 	t.keys += len(answer.Delta.Objects)
 	answer.Delta = answer.Delta.Without(r.space.isRetired)

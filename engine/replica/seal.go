@@ -182,15 +182,17 @@ func (r *Replica) credible(a clock.Actor, n uint64) uint64 {
 // left its sender before that, or comes from a member that was forgotten and will make its mutations again. What it replaced still stands everywhere, so
 // that no part of it may be taken.
 func (r *Replica) isFromTheDead(p Packed) bool {
-	if len(r.sealed) == 0 {
-		return false
-	}
-	for _, v := range p.Object.Versions {
-		if r.IsLost(v.Dot) {
+	return len(r.sealed) > 0 && p.Brings(r.IsLost)
+}
+
+// Brings reports whether the object comes with a mutation of some kind.
+func (p Packed) Brings(is func(clock.Dot) bool) bool {
+	for i := range p.Object.Versions {
+		if is(p.Object.Versions[i].Dot) {
 			return true
 		}
 	}
-	return slices.ContainsFunc(p.Dots, r.IsLost)
+	return slices.ContainsFunc(p.Dots, is)
 }
 
 // IsLost reports whether d is a mutation of a dead actor that its closed entry does not count: the clock may say that it is known, and nobody has it.
