@@ -294,6 +294,14 @@ func (h Held) Over(dot clock.Dot) bool { return h.retired(dot.Actor) }
 // Made counts the mutations of the key's partition that an actor is known to have made without a gap.
 func (h Held) Made(by clock.Actor) uint64 { return h.clock.Base(by) }
 
+// Logs says whether the node still knows that a mutation is of this key.
+func (d *Driver) Logs(table, key string, dot clock.Dot) (is bool) {
+	if t, err := d.engine.core.space.table(table); err == nil {
+		t.partition(key).look(func(r *replica.Replica) { is = r.Logs(dot) })
+	}
+	return is
+}
+
 // Digests describes, a line for each table, what this node knows and holds: two nodes with equal lines hold the same. The catalogue is first.
 func (d *Driver) Digests() []string {
 	var out []string

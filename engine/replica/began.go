@@ -17,6 +17,11 @@ func (r *Replica) lastRemoval(key string) (d clock.Dot, known bool) {
 // Newest returns the last mutation of a key that some member may lack, as far as the log knows; the zero Dot for none.
 func (r *Replica) Newest(key string) clock.Dot { return r.dots.newest(key) }
 
+// Logs reports whether the log still knows the key of a mutation.
+func (r *Replica) Logs(d clock.Dot) bool {
+	return len(r.dots.within(d.Actor, clock.Interval{Lo: d.Counter, Hi: d.Counter})) > 0
+}
+
 // isBegunEverywhere reports whether the members that were known at the last collection have all that this replica had when it was restored. Once that is so it stays
 // so: whoever joins later takes that with everything else.
 func (r *Replica) isBegunEverywhere() bool {

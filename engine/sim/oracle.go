@@ -98,11 +98,22 @@ func (n *node) learn(s *story, held engine.Held) {
 		}
 	}
 	if !n.mayLag() {
+		n.w.noteNameless(s)
 		known = s.WithNameless(known, held.Versions)
 	}
 	known = n.purge(s, known, held)
 	n.known[s.ID] = known
 	n.checkPasts(s, known)
+}
+
+// noteNameless finds the lost deletes that a node has without knowing their key. Its objects show their effect and name no mutation for it, also
+// before it has heard that they are lost.
+func (w *world) noteNameless(s *story) {
+	for i, e := range s.Events {
+		if e.Lost && e.Deleted && !e.Nameless {
+			e.Nameless = slices.ContainsFunc(w.up(), func(n *node) bool { return n.known[s.ID].Has(i) && !n.driver.Logs(s.ID.table, s.ID.key, e.Dot) })
+		}
+	}
 }
 
 // cameToNothing says whether a write is lost, and what it had replaced stands: it has reached nobody before its incarnation was closed or, in a local

@@ -200,3 +200,12 @@ func TestFaultsAreReadAsTheyAreWritten(t *testing.T) {
 	_, err = sim.ParseFaults("loss,rain")
 	require.ErrorContains(t, err, `fault "rain" is unknown; use all, or some of loss,`)
 }
+
+// A member comes back, and is asked for its data before it has heard that an incarnation is over of which it has more than counts.
+func TestWhatWasLostWithAnIncarnationThatIsOverComesBackWithAMember(t *testing.T) {
+	t.Parallel()
+	for _, seed := range []uint64{2750326743, 2750329053} {
+		_, err := sim.Run(t.Context(), sim.Options{Seed: seed})
+		require.NoError(t, err)
+	}
+}
