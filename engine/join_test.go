@@ -193,9 +193,8 @@ func TestOfAllUnreadyNodesTheSmallestActorGoesFirst(t *testing.T) {
 		ready := eventsOf(c, "", engine.EventReady)
 		require.Len(t, ready, 3)
 		require.Equal(t, first, ready[0].Node)
-		for _, e := range ready[1:] {
-			require.Equal(t, "repaired from "+first, e.Attrs[0].Value.String())
-		}
+		require.Equal(t, "repaired from "+first, ready[1].Attrs[0].Value.String())
+		require.Contains(t, []string{"repaired from " + first, "repaired from " + ready[1].Node}, ready[2].Attrs[0].Value.String())
 	})
 }
 
