@@ -53,3 +53,32 @@ func TestEndlessLossesStopRestartingTransfers(t *testing.T) {
 	}
 	require.True(t, l.note(began.Add(time.Minute+lossSpell)))
 }
+
+// The member has taken the write by a repair, as one does that has just joined, and has all later ones before it is asked.
+func TestWriteIsConfirmedThoughTheClockMovesOnWhileItIsCompared(t *testing.T) {
+	t.Parallel()
+	s, peer, acked := newSolo(t, func(cfg *Config) { cfg.SuspectAfter = time.Hour }), peerActor(2), 0
+	s.create("carts")
+	s.step(s.hello("b", peer))
+	put := func(value string, level AckLevel, done func(int, error)) {
+		_, err := s.d.Call(func(ctx context.Context, e *Engine) error {
+			return e.Set(ctx, "carts", "k", []byte(value), WithAck(level))
+		}, done)
+		require.NoError(t, err)
+	}
+	put("waits", AckAll, func(n int, _ error) { acked = n })
+	s.run(2 * overdueAfter)
+	carts, err := s.core().space.table("carts")
+	require.NoError(t, err)
+	p := carts.partition("k")
+	hash, _ := p.digest()
+	theirs := p.clock().AppendBinary(nil)
+	put("later", AckLocal, func(int, error) {})
+
+	answer := clocksFrame{Table: "carts", Epoch: carts.epoch, Equal: []partitionEqual{{Index: p.id.Index, Hash: hash}}}
+	require.Contains(t, sentKinds(s.d.Step(s.now, s.arrived(peer, frameClocks, answer))), frameProbe)
+	require.Zero(t, acked)
+	answer.Equal, answer.Clocks = nil, []partitionClock{{Index: p.id.Index, Clock: theirs}}
+	require.NotContains(t, sentKinds(s.d.Step(s.now, s.arrived(peer, frameClocks, answer))), frameProbe)
+	require.Equal(t, 2, acked)
+}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
@@ -146,6 +147,9 @@ func (r *repairs) onClocks(from clock.Actor, f clocksFrame) error {
 		r.onEqual(from, parts[e.Index], e)
 		touched = append(touched, parts[e.Index])
 	}
+	if slices.ContainsFunc(touched, func(p *partition) bool { return r.waiting.isOverdue(from, p) }) {
+		r.askClocks(from, probeOf(f.Table, f.Epoch, parts))
+	}
 	for _, pc := range f.Clocks {
 		if pc.Index < 0 || pc.Index >= len(parts) {
 			continue
@@ -160,6 +164,15 @@ func (r *repairs) onClocks(from clock.Actor, f clocksFrame) error {
 	r.waiting.checkWaiters(touched)
 	r.boot.compared(from, f)
 	return r.catchUps.told(from, f)
+}
+
+// askClocks asks for whole clocks, by hashes that none is equal to. That a member had the same clock says nothing once the one here has
+// moved on, and under load it always has.
+func (r *repairs) askClocks(member clock.Actor, f probeFrame) {
+	for i, hash := range f.Hashes {
+		f.Hashes[i] = ^hash
+	}
+	r.send(member, LaneFast, r.codec.frame(frameProbe, f))
 }
 
 func (r *repairs) onEqual(from clock.Actor, p *partition, e partitionEqual) {

@@ -202,6 +202,16 @@ func (q *waiting) knows(member clock.Actor, w *waiter) bool {
 	return !slices.ContainsFunc(w.dots, func(d waitDot) bool { return q.lacks(member, w, d) })
 }
 
+// overdueAfter is how long a confirmation may take before it is taken for one that will not come.
+const overdueAfter = time.Second
+
+// isOverdue says whether a writer has waited that long for a member that is not known to have its mutation in a partition.
+func (q *waiting) isOverdue(member clock.Actor, p *partition) bool {
+	return slices.ContainsFunc(q.waiters[p], func(w *waiter) bool {
+		return !w.over && w.timeout-w.deadline.Sub(q.now) >= overdueAfter && !q.knows(member, w)
+	})
+}
+
 func (q *waiting) lacks(member clock.Actor, w *waiter, d waitDot) bool {
 	return !d.p.knows(member, d.dot) && (!w.lax || !q.hasApplied(member, d))
 }
