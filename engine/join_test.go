@@ -178,6 +178,7 @@ func TestNodeThatWaitsForNobodyIsReadyAtOnce(t *testing.T) {
 func TestOfAllUnreadyNodesTheSmallestActorGoesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
+		c.Net().SetFaults(bus.Faults{Delay: time.Millisecond}) // or one may tick between two frames of the first
 		names := []string{"a", "b", "c"}
 		for _, name := range names {
 			c.Start(name, func(cfg *engine.Config) { cfg.ExpectPeers, cfg.ReadyWait = true, time.Hour })

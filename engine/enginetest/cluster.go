@@ -60,9 +60,12 @@ func (n *Node) Ended() <-chan engine.Ending { return n.ended }
 // everything of one member, and its writes wait only for those that it has heard.
 func (n *Node) AwaitReady(ctx context.Context) error {
 	err := n.Engine.AwaitReady(ctx)
-	<-time.After(time.Nanosecond) // virtual time passes only when nothing else can happen
+	settle()
 	return err
 }
+
+// settle lets the nodes finish what they do at this moment: virtual time passes only when nothing else can happen.
+func settle() { <-time.After(time.Nanosecond) }
 
 // NewCluster returns a cluster without nodes; it is closed when the test ends.
 func NewCluster(tb testing.TB, seed uint64) *Cluster {
@@ -116,6 +119,7 @@ func (c *Cluster) Pass(d time.Duration) {
 		case n := <-c.found:
 			c.rejoin(n)
 		case <-end:
+			settle()
 			return
 		}
 	}
