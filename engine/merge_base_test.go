@@ -244,7 +244,9 @@ func TestBaseThatNobodyHadIsAskedForAgainWhenAMemberComes(t *testing.T) {
 
 func TestMemberThatWasAwayHasTheBasesOfWhatItMissed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := open(t, "base", "a", "b", "c")
+		c := open(t, "base", "a", "b", "c", "d")
+		c.Crash("d") // or a may forget what it was told as soon as all have it: it has missed too much to keep a trail
+		c.Pass(2 * time.Second)
 		part(t, c, "before")
 		for i := range 9 {
 			put(t, c.Node("b"), "carts", "k", "b"+strconv.Itoa(i))
