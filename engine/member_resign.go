@@ -27,6 +27,9 @@ func (e *Engine) Resign(ctx context.Context) error {
 	if err := e.AwaitReady(ctx); err != nil {
 		return err
 	}
+	if err := ctx.Err(); err != nil { // once begun, it cannot be called off
+		return fmt.Errorf("resign: %w", err)
+	}
 	over := make(chan error, 1)
 	e.post(resign{done: func(err error) { over <- err }})
 	select {

@@ -85,9 +85,21 @@ func TestNodeThatNobodyHearsCannotResign(t *testing.T) {
 		c := open(t, "", "a", "b", "c")
 		isolate(c)
 		require.ErrorContains(t, c.Node("a").Resign(t.Context()), "no other member was there")
+	})
+}
+
+func TestNodeDoesNotResignWhenTheContextHasEnded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := open(t, "", "a", "b")
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		require.ErrorIs(t, c.Node("b").Resign(ctx), context.Canceled)
+		c.Pass(time.Second)
+		members, err := c.Node("a").Members(t.Context())
+		require.NoError(t, err)
+		require.Len(t, members, 2)
+		_, err = putAt(t, c.Node("b"), engine.AckQuorum)
+		require.NoError(t, err)
 	})
 }
 
