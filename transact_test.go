@@ -294,7 +294,7 @@ func (v *voters) splits(t *testing.T) {
 		defer v.lab.Heal()
 		short, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 		defer cancel()
-		err := a.Set(short, table, "minority", nil)
+		err := a.Transact(short, func(tx *kvnode.Tx) error { return tx.Put(table, "minority", nil) })
 		require.Error(t, err)
 		require.NotErrorIs(t, err, kvnode.ErrOutcomeUnknown)
 		require.NoError(t, v.at(1).Set(ctx, table, "k", []byte("majority")))

@@ -15,13 +15,24 @@ const (
 	// releaseTimeout is how long a transaction that has failed tries to give its marks back. They end
 	// with its deadline in any case.
 	releaseTimeout = time.Second
+	// maxGuessAge is how stale a copy may be for a guess. One that reaches a majority is fresher. A node that
+	// does not had better propose nothing: then it can say that the write is surely not applied.
+	maxGuessAge = refreshInterval * 3 / 2
 )
+
+// errOnlyGuessed ends a run that has read the copy here as it was, and leaves the shard nothing to certify.
+var errOnlyGuessed = errors.New("the outcome rests on a copy that may be stale")
 
 // TxOptions modify a transaction.
 type TxOptions struct {
 	// Attempts is how often the function runs at most; 0 is as often as there is time for. After the
 	// last the error is kv.ErrConflict or ErrLocked.
 	Attempts int
+	// Guess lets the first run read this node's copy as it is, so that a majority is asked only once, for
+	// the commit. That fails if anything that was read has changed. A run that commits nothing does not
+	// count, and is repeated at a version that a majority confirms. So the outcome is as without Guess,
+	// but the function may be shown the past: it must keep what it sees to itself.
+	Guess bool
 }
 
 // Transact runs a function, and applies its writes as if nothing else had happened meanwhile. It
@@ -30,10 +41,14 @@ type TxOptions struct {
 // The function runs again after a conflict, and never after an outcome that is not known. When it
 // returns an error or panics nothing is written, and the caller gets that error or panic.
 func (c Client) Transact(ctx context.Context, o TxOptions, do func(*Tx) error) (shard.Version, error) {
-	t := &transaction{errand: c.errand(ctx)}
+	t := &transaction{errand: c.errand(ctx), isGuessing: o.Guess}
 	defer t.release(context.WithoutCancel(ctx))
 	for run := 1; ; run++ {
 		version, again, err := t.run(ctx, do, run >= markingRun && run != o.Attempts)
+		if t.isGuessing = false; errors.Is(err, errOnlyGuessed) {
+			run--
+			continue
+		}
 		if !again || run == o.Attempts || t.left() <= 0 {
 			return version, err
 		}
@@ -47,6 +62,7 @@ func (c Client) Transact(ctx context.Context, o TxOptions, do func(*Tx) error) (
 type transaction struct {
 	*errand
 	mayHaveMarks bool
+	isGuessing   bool
 }
 
 func (t *transaction) run(ctx context.Context, do func(*Tx) error, leavesMarks bool) (v shard.Version, again bool, err error) {
@@ -58,6 +74,8 @@ func (t *transaction) run(ctx context.Context, do func(*Tx) error, leavesMarks b
 	defer tx.close()
 	err = do(tx)
 	switch {
+	case t.isGuessing && (err != nil || tx.err != nil || tx.writes.Len() == 0):
+		return 0, false, errOnlyGuessed
 	case tx.err != nil: // whatever the function has made of it
 		return 0, isConflict(tx.err), tx.err
 	case err != nil:
@@ -65,7 +83,11 @@ func (t *transaction) run(ctx context.Context, do func(*Tx) error, leavesMarks b
 	case tx.writes.Len() == 0 && !tx.hasLocks:
 		return tx.version(), false, nil
 	}
-	if err := t.ask(ctx, tx.commit(), leavesMarks); err != nil {
+	commit := tx.commit()
+	if t.isGuessing && commit.Validate() != nil {
+		return 0, false, errOnlyGuessed
+	}
+	if err := t.ask(ctx, commit, leavesMarks); err != nil {
 		return 0, isConflict(err), err
 	}
 	return t.last.Version, false, nil
@@ -82,7 +104,20 @@ func isConflict(err error) bool { return errors.Is(err, kv.ErrConflict) || error
 
 // view asks no leader once a request was answered: the copy here has all that came before that.
 func (t *transaction) view(ctx context.Context) (*shard.View, error) {
+	if t.isGuessing {
+		return t.recentView(ctx)
+	}
 	reply := t.call(ctx, Call{Read: Read{Local: t.last.Verdict != 0, AtLeast: t.last.Version}})
+	return reply.View, reply.Err
+}
+
+// recentView returns the copy here as it is, if that is fit for a guess.
+func (t *transaction) recentView(ctx context.Context) (*shard.View, error) {
+	reply := t.call(ctx, Call{Read: Read{Local: true}})
+	if reply.View != nil && reply.Staleness > maxGuessAge {
+		reply.View.Close()
+		return nil, errOnlyGuessed
+	}
 	return reply.View, reply.Err
 }
 

@@ -28,7 +28,7 @@ func (s *Store) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
 		terms.IdempotencyKey = "" // a receipt is a write, and the caller may lack the right to one
 		ctx = kv.WithTerms(ctx, terms)
 	}
-	out, err := s.transact(ctx, strong.TxOptions{}, asked, func(tx *Tx, out *outcome) error { return tx.play(t, out) })
+	out, err := s.transact(ctx, strong.TxOptions{Guess: writes(t)}, asked, func(tx *Tx, out *outcome) error { return tx.play(t, out) })
 	if err != nil {
 		return kv.TxnResult{}, err
 	}

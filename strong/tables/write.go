@@ -24,7 +24,7 @@ func (s *Store) Put(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOp
 			return kv.Written{}, fmt.Errorf("%w: key %.64q: a consistent table has one value for each key", kv.ErrBadSiblings, item.Key)
 		}
 	}
-	return s.write(ctx, table, keys, o, request{"put", kvs}, func(tx *Tx, _ *outcome) (err error) {
+	return s.write(ctx, guessing(), table, keys, o, request{"put", kvs}, func(tx *Tx, _ *outcome) (err error) {
 		for i := 0; err == nil && i < len(kvs); i++ {
 			err = tx.putKV(table, kvs[i], o.TTL)
 		}
@@ -46,7 +46,7 @@ func (tx *Tx) putKV(table string, item kv.KV, ttl *time.Duration) error {
 
 // Delete removes keys in one transaction.
 func (s *Store) Delete(ctx context.Context, table string, keys []string, o kv.WriteOptions) (kv.Written, error) {
-	return s.write(ctx, table, keys, o, request{"delete"}, func(tx *Tx, out *outcome) (err error) {
+	return s.write(ctx, guessing(), table, keys, o, request{"delete"}, func(tx *Tx, out *outcome) (err error) {
 		out.effect = deleted
 		for i := 0; err == nil && i < len(keys); i++ {
 			err = tx.Delete(table, keys[i])
@@ -57,7 +57,7 @@ func (s *Store) Delete(ctx context.Context, table string, keys []string, o kv.Wr
 
 // Incr adds to the number at a key; see [kv.Updater].
 func (s *Store) Incr(ctx context.Context, table, key string, by int64, o kv.WriteOptions) (kv.Counted, error) {
-	w, err := s.write(ctx, table, []string{key}, o, request{"incr", by}, func(tx *Tx, out *outcome) error {
+	w, err := s.write(ctx, guessing(), table, []string{key}, o, request{"incr", by}, func(tx *Tx, out *outcome) error {
 		if by == 0 {
 			out.effect = untouched
 		}
@@ -74,7 +74,7 @@ func (s *Store) Incr(ctx context.Context, table, key string, by int64, o kv.Writ
 // Expire lets a key end after a time from now; see [kv.Updater].
 func (s *Store) Expire(ctx context.Context, table, key string, ttl time.Duration, o kv.WriteOptions) (kv.Written, error) {
 	o.TTL = &ttl
-	return s.write(ctx, table, []string{key}, o, request{"expire"}, func(tx *Tx, out *outcome) error {
+	return s.write(ctx, guessing(), table, []string{key}, o, request{"expire"}, func(tx *Tx, out *outcome) error {
 		if !out.rows[0].exists {
 			return kv.ErrNotFound
 		}
@@ -84,7 +84,7 @@ func (s *Store) Expire(ctx context.Context, table, key string, ttl time.Duration
 
 // Update replaces the value of a key by what fn makes of it.
 func (s *Store) Update(ctx context.Context, table, key string, fn kv.UpdateFunc, o kv.WriteOptions) (kv.Written, error) {
-	return s.write(ctx, table, []string{key}, o, request{"update"}, func(tx *Tx, out *outcome) error {
+	return s.write(ctx, strong.TxOptions{}, table, []string{key}, o, request{"update"}, func(tx *Tx, out *outcome) error {
 		switch value, err := fn(s.entry(out.rows[0])); {
 		case errors.Is(err, kv.ErrLeaveKey):
 			out.effect = untouched
@@ -125,13 +125,16 @@ func (s *Store) UpdateAll(ctx context.Context, table string, fn kv.UpdateFunc, o
 	return updated, nil
 }
 
+// guessing is for the verbs that call no function of their caller, which must not be shown the past.
+func guessing() strong.TxOptions { return strong.TxOptions{Guess: true} }
+
 // write does some work whose outcome begins with the rows of the keys, if the options' condition holds.
-func (s *Store) write(ctx context.Context, table string, keys []string, o kv.WriteOptions, asked request, do work) (kv.Written, error) {
+func (s *Store) write(ctx context.Context, how strong.TxOptions, table string, keys []string, o kv.WriteOptions, asked request, do work) (kv.Written, error) {
 	asked = append(asked, table, o)
 	for _, key := range keys {
 		asked = append(asked, []byte(key))
 	}
-	out, err := s.transact(ctx, strong.TxOptions{}, asked, func(tx *Tx, out *outcome) error {
+	out, err := s.transact(ctx, how, asked, func(tx *Tx, out *outcome) error {
 		t, err := tx.table(table)
 		for i := 0; err == nil && i < len(keys); i++ {
 			err = tx.note(out, table, keys[i])

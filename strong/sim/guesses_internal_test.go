@@ -1,0 +1,248 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/shard"
+	"github.com/kvnode/kvnode/strong/tables"
+)
+
+// rounds notes the calls for which a node asks a majority: r is a read, c a commit, and s one that is stale.
+type rounds struct {
+	strong.Caller
+	asked string
+}
+
+func (r *rounds) Call(ctx context.Context, call strong.Call) strong.Reply {
+	reply := r.Caller.Call(ctx, call)
+	switch {
+	case reply.Answer.Verdict == shard.Stale:
+		r.asked += "s"
+	case call.Request != nil:
+		r.asked += "c"
+	case !call.Read.Local:
+		r.asked += "r"
+	}
+	return reply
+}
+
+func roundsOf(n *node, do func(*tables.Store)) string {
+	r := &rounds{Caller: n.process}
+	do(tables.New(r))
+	return r.asked
+}
+
+// withGuesses plays a scene in which every node has heard from a majority lately.
+func withGuesses(t *testing.T, seed uint64, scene func(context.Context, *stage)) {
+	t.Helper()
+	withTable(t, seed, shard.Rules{}, func(ctx context.Context, s *stage) {
+		for _, n := range s.nodes {
+			s.get(n, "k")
+		}
+		scene(ctx, s)
+	})
+}
+
+// behind returns a node that lacks what the leader is told meanwhile, for too short to doubt that leader.
+func (s *stage) behind(meanwhile func(*tables.Store)) *node {
+	leader, n := s.leader(), s.follower(0)
+	s.get(n, "k")
+	s.hold(leader, n, 200*ms)
+	meanwhile(tables.New(leader.process))
+	return n
+}
+
+func errOf[T any](_ T, err error) error { return err }
+
+func putOne(ctx context.Context, at *tables.Store, value string, opts ...kv.WriteOption) (kv.Written, error) {
+	return at.Put(ctx, "t", []kv.KV{{Key: "k", Value: []byte(value)}}, kv.GatherOptions(opts...))
+}
+
+func TestWriteOfOneRequestAsksTheMajorityOnce(t *testing.T) {
+	t.Parallel()
+	withGuesses(t, 1, func(ctx context.Context, s *stage) {
+		for _, n := range s.nodes {
+			s.get(n, "k")
+			once := kv.WithTerms(ctx, kv.Terms{IdempotencyKey: n.name})
+			require.Equal(t, "cccccc", roundsOf(n, func(at *tables.Store) {
+				require.NoError(t, errors.Join(
+					errOf(putOne(ctx, at, "1", kv.IfAbsent())),
+					errOf(putOne(once, at, "2")),
+					errOf(at.Incr(ctx, "t", "k", 1, kv.WriteOptions{})),
+					errOf(at.Expire(ctx, "t", "k", time.Hour, kv.WriteOptions{})),
+					errOf(at.Txn(ctx, kv.Txn{Then: []kv.Step{{Op: kv.OpIncr, Table: "t", Key: "k", By: 1}}})),
+					errOf(at.Delete(ctx, "t", []string{"k"}, kv.WriteOptions{})),
+				))
+			}))
+		}
+	})
+}
+
+func TestCopyThatIsBehindAnswersAsTheLeaderWould(t *testing.T) {
+	t.Parallel()
+	seen := map[string]int{}
+	for seed := range uint64(5) {
+		withGuesses(t, seed, func(ctx context.Context, s *stage) {
+			m := &model{s: s, hasTable: true}
+			for range 60 {
+				n := s.behind(func(leader *tables.Store) { m.upset(ctx, leader) })
+				seen[roundsOf(n, func(at *tables.Store) { m.write(ctx, at) })]++
+			}
+		})
+	}
+	// A guess holds, or is refused and its second run commits or does not, or proposes nothing.
+	for _, asked := range []string{"c", "sc", "s", "rc", "r"} {
+		require.Positive(t, seen[asked], asked)
+		delete(seen, asked)
+	}
+	require.Empty(t, seen, "no write asks more than twice")
+}
+
+// model is the table t and its key k, as one client leaves them who waits for each answer.
+type model struct {
+	s        *stage
+	hasTable bool
+	// value is empty while the key is absent.
+	value  string
+	serial int
+}
+
+func (m *model) upset(ctx context.Context, at *tables.Store) {
+	switch {
+	case !m.hasTable:
+		m.hasTable = true
+		require.NoError(m.s.t, at.CreateTable(ctx, "t", kv.TableOptions{}))
+	case m.s.chance(0.1):
+		m.hasTable, m.value = false, ""
+		require.NoError(m.s.t, at.DropTable(ctx, "t"))
+	default:
+		m.write(ctx, at)
+	}
+}
+
+// write checks the answer to any write, with an idempotency key or without.
+func (m *model) write(ctx context.Context, at *tables.Store) {
+	if m.serial++; m.s.chance(0.2) {
+		ctx = kv.WithTerms(ctx, kv.Terms{IdempotencyKey: strconv.Itoa(m.serial)})
+	}
+	pick(m.s.world, m.put, m.putIf, m.remove, m.expire, m.incr, m.swap)(ctx, at)
+}
+
+func (m *model) put(ctx context.Context, at *tables.Store) {
+	value := pick(m.s.world, "text", strconv.Itoa(m.serial))
+	w, err := putOne(ctx, at, value)
+	m.check(w.Previous, err, nil, value)
+}
+
+func (m *model) putIf(ctx context.Context, at *tables.Store) {
+	w, err := putOne(ctx, at, "1", kv.IfAbsent())
+	m.check(w.Previous, err, errorIf(m.value != "", kv.ErrConflict), "1")
+}
+
+func (m *model) remove(ctx context.Context, at *tables.Store) {
+	w, err := at.Delete(ctx, "t", []string{"k"}, kv.WriteOptions{})
+	m.check(w.Previous, err, nil, "")
+}
+
+func (m *model) expire(ctx context.Context, at *tables.Store) {
+	w, err := at.Expire(ctx, "t", "k", time.Hour, kv.WriteOptions{})
+	m.check(w.Previous, err, errorIf(m.value == "", kv.ErrNotFound), m.value)
+}
+
+// incr only reads if it adds 0.
+func (m *model) incr(ctx context.Context, at *tables.Store) {
+	by, next := m.s.rand.IntN(2), m.value
+	if n, _ := strconv.Atoi(m.value); by != 0 {
+		next = strconv.Itoa(n + by)
+	}
+	counted, err := at.Incr(ctx, "t", "k", int64(by), kv.WriteOptions{})
+	m.check(counted.Previous, err, errorIf(m.value == "text", kv.ErrNotNumber), next)
+}
+
+// swap only reads if the key is absent.
+func (m *model) swap(ctx context.Context, at *tables.Store) {
+	get, next := kv.Step{Op: kv.OpGet, Table: "t", Key: "k"}, ""
+	if m.value != "" {
+		next = strconv.Itoa(m.serial)
+	}
+	result, err := at.Txn(ctx, kv.Txn{
+		If:   []kv.Condition{{Table: "t", Key: "k", Exists: new(true)}},
+		Then: []kv.Step{get, {Op: kv.OpPut, Table: "t", Key: "k", Value: []byte(next)}},
+		Else: []kv.Step{get},
+	})
+	require.Equal(m.s.t, next != "", result.Succeeded)
+	m.check(result.Entries, err, nil, next)
+}
+
+func (m *model) check(previous []kv.Entry, err, want error, next string) {
+	m.s.t.Helper()
+	if !m.hasTable {
+		want = kv.ErrNoTable
+	}
+	if require.ErrorIs(m.s.t, err, want); err == nil {
+		require.Equal(m.s.t, m.value, string(previous[0].Value))
+		m.value = next
+	}
+}
+
+func errorIf(holds bool, err error) error {
+	if holds {
+		return err
+	}
+	return nil
+}
+
+func TestFunctionsOfCallersAreNotShownACopyThatIsBehind(t *testing.T) {
+	t.Parallel()
+	withGuesses(t, 1, func(ctx context.Context, s *stage) {
+		var shown []string
+		after := func(value string) *tables.Store {
+			return s.at(s.behind(func(leader *tables.Store) { require.NoError(t, errOf(putOne(ctx, leader, value))) }).index)
+		}
+		require.NoError(t, errOf(after("1").Update(ctx, "t", "k", func(e kv.Entry) ([]byte, error) {
+			shown = append(shown, string(e.Value))
+			return nil, nil
+		}, kv.WriteOptions{})))
+		require.NoError(t, after("2").Transact(ctx, strong.TxOptions{}, func(tx *tables.Tx) error {
+			e, _ := tx.Get("t", "k")
+			shown = append(shown, string(e.Value))
+			return tx.Put("t", "k", nil)
+		}))
+		require.Equal(t, []string{"1", "2"}, shown)
+	})
+}
+
+func TestGuessThatIsTooLargeToCommitIsNoAnswerAndNoAttempt(t *testing.T) {
+	t.Parallel()
+	trio(t, func(s *stage) {
+		n := s.behind(func(*tables.Store) { s.put(s.leader(), "hello", "new") })
+		_, err := n.client().Transact(t.Context(), strong.TxOptions{Guess: true, Attempts: 1}, func(tx *strong.Tx) error {
+			if e, _ := tx.Get(key("hello")); string(e.Value) != "new" {
+				for i := range shard.MaxKeys {
+					_, _ = tx.Get(key(strconv.Itoa(i)))
+				}
+			}
+			return tx.Put(key("k"), nil)
+		})
+		require.NoError(t, err)
+	})
+}
+
+func TestNodeThatHasLongReachedNoMajorityProposesNothing(t *testing.T) {
+	t.Parallel()
+	withGuesses(t, 1, func(ctx context.Context, s *stage) {
+		n := s.follower(0)
+		require.NoError(t, errOf(putOne(ctx, s.at(n.index), "1")))
+		s.net.cut(n, s.leader(), time.Minute) // it still hears the leader
+		require.ErrorIs(t, errOf(putOne(ctx, s.at(n.index), "2")), kv.ErrOutcomeUnknown)
+		require.ErrorIs(t, errOf(putOne(ctx, s.at(n.index), "3")), kv.ErrNoQuorum)
+	})
+}
