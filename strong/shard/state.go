@@ -21,6 +21,8 @@ type state struct {
 	marks    marks
 	// nextEnd is a time before which no key ends.
 	nextEnd Time
+	// peeked are the keys that the entry which is being applied has read, and not changed since.
+	peeked map[Key]Entry
 }
 
 // head is what changes with every entry.
@@ -83,6 +85,7 @@ func (s *state) apply(data []byte) error {
 	if codec.Decode(data, a.code) != nil {
 		return ErrUnknownEntry
 	}
+	s.peeked = map[Key]Entry{}
 	s.time = max(s.time, a.time)
 	s.endKeys()
 	s.marks.dropIf(func(c *claim) bool { return c.until <= s.time })

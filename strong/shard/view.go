@@ -103,9 +103,11 @@ func (c contents) Changes(after Version, visit func(Entry) bool) error {
 }
 
 // Confirms reports whether the Reads and Ranges of a request are known to be unchanged.
-func (c contents) Confirms(r *Request) (bool, error) {
+func (c contents) Confirms(r *Request) (bool, error) { return c.confirms(r, c.Get) }
+
+func (c contents) confirms(r *Request, get func(Key) (Entry, error)) (bool, error) {
 	for _, read := range r.Reads {
-		if e, err := c.Get(read.Key); err != nil || e.Version != read.Version {
+		if e, err := get(read.Key); err != nil || e.Version != read.Version {
 			return false, err
 		}
 	}
