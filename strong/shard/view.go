@@ -42,6 +42,25 @@ type View struct {
 	contents
 	frozen store.Frozen
 	users  atomic.Int64
+	// recalled are the first entries that Recall was asked for.
+	recalled [8]atomic.Pointer[Entry]
+}
+
+// Recall is Get for the few keys that most users of a view read. It keeps them in memory.
+func (v *View) Recall(k Key) (Entry, error) {
+	for i := range v.recalled {
+		switch known := v.recalled[i].Load(); {
+		case known == nil:
+			e, err := v.Get(k)
+			if err == nil {
+				v.recalled[i].Store(&e) // in place of another one at worst
+			}
+			return e, err
+		case known.Key == k:
+			return *known, nil
+		}
+	}
+	return v.Get(k)
 }
 
 func (v *View) share() *View {
