@@ -30,11 +30,18 @@ func selected(t *testing.T, flags string) (options, []trial) {
 }
 
 func TestEveryTargetHasItsTrials(t *testing.T) {
-	_, trials := selected(t, "-only targets")
+	_, trials := selected(t, "-only targets,strong-*")
 	for _, target := range targets() {
 		for system := range strings.FieldsSeq(target.System + " " + target.Peer) {
 			require.True(t, slices.ContainsFunc(trials, func(tr trial) bool { return tr.trialID == trialID{target.Row, system} }), target)
 		}
+	}
+}
+
+func TestRowsOfConsistentTablesRunOnlyIfNamed(t *testing.T) {
+	for flags, want := range map[string]bool{"": false, "-only targets": false, "-only *-64": false, "-only strong-get-*": true, "-list": true} {
+		_, trials := selected(t, flags)
+		require.Equal(t, want, slices.ContainsFunc(trials, func(tr trial) bool { return tr.System == strongLibSystem }), flags)
 	}
 }
 

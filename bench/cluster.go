@@ -2,6 +2,9 @@ package main
 
 import (
 	"context"
+	"slices"
+
+	etcd "go.etcd.io/etcd/client/v3"
 
 	"github.com/kvnode/kvnode/kv"
 )
@@ -20,6 +23,12 @@ const (
 	tcpSystem      = "tcp"
 	busSystem      = "bus"
 	netHTTPSystem  = "net-http"
+
+	// These sync each write on a majority, and their reads are linearizable.
+	strongLibSystem  = "kvnode-strong-lib"
+	strongHTTPSystem = "kvnode-strong-http"
+	etcdLibSystem    = "etcd-lib"
+	etcdGRPCSystem   = "etcd-grpc"
 )
 
 // cluster is a system with its client. Writes go to member 0. All but grow is safe for concurrent use.
@@ -28,7 +37,7 @@ type cluster interface {
 	grow(ctx context.Context) error
 	// put waits for the level, or for what is nearest to it. The caller keeps the value.
 	put(ctx context.Context, key string, value []byte, level kv.AckLevel) error
-	// get reads a member's own copy.
+	// get reads a member's own copy, linearizably if the system is one of the strong rows.
 	get(ctx context.Context, member int, key string) ([]byte, error)
 	// fill writes at most fillBatch keys at once.
 	fill(ctx context.Context, batch []kv.KV) error
@@ -41,8 +50,12 @@ func newCluster(s *site) cluster {
 	switch s.System {
 	case redisSystem:
 		return &redisCluster{site: s}
-	case etcdSystem:
+	case etcdSystem: // its cheapest read, and as much as the others promise
+		return &etcdCluster{site: s, reading: []etcd.OpOption{etcd.WithSerializable()}}
+	case etcdLibSystem, etcdGRPCSystem:
 		return &etcdCluster{site: s}
+	case strongLibSystem, strongHTTPSystem:
+		return &strongCluster{kvnodeCluster{site: s}}
 	case mapSystem:
 		return new(shardedMap)
 	default:
@@ -52,7 +65,7 @@ func newCluster(s *site) cluster {
 
 // inProcess says whether clients call member 0 of the system without a network.
 func inProcess(system string) bool {
-	return system == setSystem || system == putSystem || system == togetherSystem || system == mapSystem
+	return slices.Contains([]string{setSystem, putSystem, togetherSystem, mapSystem, strongLibSystem, etcdLibSystem}, system)
 }
 
 // copiesAt is how many of at most three members have a write that returns at the level.

@@ -19,6 +19,9 @@ type etcdCluster struct {
 	site    *site
 	peers   []string // name=URL
 	clients []*etcd.Client
+	// embedded calls member 0 without a network, if that is in this process.
+	embedded *etcd.Client
+	reading  []etcd.OpOption
 }
 
 func (c *etcdCluster) grow(ctx context.Context) error {
@@ -50,7 +53,7 @@ func (c *etcdCluster) grow(ctx context.Context) error {
 func (c *etcdCluster) start(ctx context.Context, addr, peerURL, state string) error {
 	name := fmt.Sprint("n", len(c.peers))
 	c.peers = append(c.peers, name+"="+peerURL)
-	err := c.site.serve(ctx, addr, c.site.Programs.Etcd,
+	err := c.serve(ctx, addr,
 		"--name", name, "--data-dir", filepath.Join(c.site.dir, name), "--log-level", "error",
 		"--listen-client-urls", "http://"+addr, "--advertise-client-urls", "http://"+addr,
 		"--listen-peer-urls", peerURL, "--initial-advertise-peer-urls", peerURL,
@@ -68,6 +71,22 @@ func (c *etcdCluster) start(ctx context.Context, addr, peerURL, state string) er
 		_, err := client.Status(ctx, addr)
 		return err
 	})
+}
+
+func (c *etcdCluster) serve(ctx context.Context, addr string, args ...string) (err error) {
+	if inProcess(c.site.System) && c.embedded == nil {
+		c.embedded, err = embedEtcd(ctx, args)
+		return err
+	}
+	return c.site.serve(ctx, addr, c.site.Programs.Etcd, args...)
+}
+
+// at returns the shortest way to a member.
+func (c *etcdCluster) at(member int) *etcd.Client {
+	if member == 0 && c.embedded != nil {
+		return c.embedded
+	}
+	return c.clients[member]
 }
 
 func (c *etcdCluster) promote(ctx context.Context, id uint64) error {
@@ -92,13 +111,12 @@ func (c *etcdCluster) promote(ctx context.Context, id uint64) error {
 
 // put waits until a majority has the write on disc: etcd has no other level.
 func (c *etcdCluster) put(ctx context.Context, key string, value []byte, _ kv.AckLevel) error {
-	_, err := c.clients[0].Put(ctx, key, string(value))
+	_, err := c.at(0).Put(ctx, key, string(value))
 	return err
 }
 
-// get is serializable, which is etcd's cheapest read and as much as the others promise.
 func (c *etcdCluster) get(ctx context.Context, member int, key string) ([]byte, error) {
-	answer, err := c.clients[member].Get(ctx, key, etcd.WithSerializable())
+	answer, err := c.at(member).Get(ctx, key, c.reading...)
 	if err != nil {
 		return nil, err
 	}

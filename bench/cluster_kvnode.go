@@ -30,11 +30,23 @@ type kvnodeCluster struct {
 }
 
 func (c *kvnodeCluster) grow(ctx context.Context) error {
+	err := c.add(ctx, false)
+	if err == nil && len(c.clients) == 1 {
+		_, err = c.clients[0].CreateTable(ctx, table, kv.TableOptions{})
+	}
+	return err
+}
+
+// add starts a member, and waits until all know each other.
+func (c *kvnodeCluster) add(ctx context.Context, isConsistent bool) error {
 	addr, route, err := c.site.ports.reservePair()
 	if err != nil {
 		return err
 	}
 	cfg := kvnode.Config{Name: fmt.Sprint("n", len(c.routes)), HTTP: addr, Route: route, Join: c.routes}
+	if isConsistent {
+		cfg.ConsistentTables, cfg.DataDir = true, filepath.Join(c.site.dir, cfg.Name)
+	}
 	if err := c.start(ctx, cfg); err != nil {
 		return err
 	}
@@ -43,13 +55,7 @@ func (c *kvnodeCluster) grow(ctx context.Context) error {
 		return err
 	}
 	c.routes, c.clients = append(c.routes, route), append(c.clients, client)
-	if err := c.site.await(ctx, func() error { return c.whole(ctx) }); err != nil {
-		return err
-	}
-	if len(c.clients) == 1 {
-		_, err = client.CreateTable(ctx, table, kv.TableOptions{})
-	}
-	return err
+	return c.site.await(ctx, func() error { return c.whole(ctx) })
 }
 
 func (c *kvnodeCluster) start(ctx context.Context, cfg kvnode.Config) (err error) {
@@ -59,6 +65,9 @@ func (c *kvnodeCluster) start(ctx context.Context, cfg kvnode.Config) (err error
 	}
 	if len(cfg.Join) == 0 { // a first node would otherwise wait for members of an earlier cluster
 		args = append(args, "--ready-wait", "1ms")
+	}
+	if cfg.ConsistentTables {
+		args = append(args, "--consistent-tables", "--data", cfg.DataDir)
 	}
 	switch system := c.site.System; {
 	case inProcess(system) && c.embedded == nil:

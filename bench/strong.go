@@ -1,0 +1,69 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// strongPrefix begins the names of the rows that set consistent tables beside etcd. They take minutes,
+// so they run only if a pattern begins with it too.
+const strongPrefix = "strong-"
+
+func isStrong(name string) bool { return strings.HasPrefix(name, strongPrefix) }
+
+// strongLoad is a load on a consistent table, and the multiple of etcd's figure that it is to reach.
+type strongLoad struct {
+	load
+
+	metric metric
+	bound  float64
+}
+
+func strongLoads() (all []strongLoad) {
+	for _, size := range []int{64, 4 << 10} {
+		of := func(clients, reads int) load {
+			return load{members: strongMembers, clients: clients, reads: reads, size: size, level: kv.AckQuorum}
+		}
+		all = append(all,
+			strongLoad{of(1, 0), p50, 1}, strongLoad{of(64, 0), rate, 1.5}, strongLoad{of(256, 0), rate, 2},
+			strongLoad{of(16, 100), rate, 2}, strongLoad{of(64, 100), rate, 2},
+		)
+	}
+	return all
+}
+
+func (l strongLoad) verb() string {
+	if l.reads > 0 {
+		return "get"
+	}
+	return "put"
+}
+
+func (l strongLoad) name() string {
+	return fmt.Sprintf("%s%s-%d-%db", strongPrefix, l.verb(), l.clients, l.size)
+}
+
+func (l strongLoad) title() string {
+	return fmt.Sprintf("%s, %s, %s", l.verb(), counted(l.size, "byte"), counted(l.clients, "client"))
+}
+
+func strongTrials() (trials []trial) {
+	for _, l := range strongLoads() {
+		r := l.row("Consistent tables: three nodes, synced writes, linearizable reads", l.title())
+		trials = append(trials, r.on(l.name(), strongLibSystem, etcdLibSystem, strongHTTPSystem, etcdGRPCSystem)...)
+	}
+	return trials
+}
+
+func strongTargets() (all []target) {
+	for _, l := range strongLoads() {
+		work := "consistent " + l.title()
+		all = append(all,
+			target{trialID{l.name(), strongLibSystem}, work + ", in process", l.metric, etcdLibSystem, l.bound, true},
+			target{trialID{l.name(), strongHTTPSystem}, work + ", over HTTP", l.metric, etcdGRPCSystem, l.bound, true},
+		)
+	}
+	return all
+}
