@@ -15,15 +15,11 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
+	"github.com/kvnode/kvnode/kv/backend"
 )
 
-const (
-	// restoreKeys and restoreBytes bound what is restored under one lock, and acknowledged together.
-	restoreKeys  = 1024
-	restoreBytes = 1 << 20
-	// restorePatience is how long the members may take to confirm that.
-	restorePatience = time.Minute
-)
+// restorePatience is how long the members may take to confirm what is restored under one lock.
+const restorePatience = time.Minute
 
 // Restore writes the tables and handlers of a backup, or some of the tables, as new mutations with the stamps that they had, and returns when all connected members have
 // them. Nothing is written before all of the backup has been read and found whole. See [kv.RestoreMode] for tables that have data. A restore that broke off can be
@@ -256,7 +252,7 @@ func (o *restoration) add(ctx context.Context, w replica.Write) error {
 		return nil
 	}
 	o.batch = append(o.batch, w)
-	if o.size += size(w); o.size >= restoreBytes || len(o.batch) == restoreKeys {
+	if o.size += size(w); o.size >= backend.RestoreBytes || len(o.batch) == backend.RestoreKeys {
 		return o.flush(ctx)
 	}
 	return nil

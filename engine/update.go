@@ -9,6 +9,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
 )
 
 var _ kv.Updater = (*Engine)(nil)
@@ -58,20 +59,9 @@ func (e *Engine) UpdateAll(ctx context.Context, table string, fn kv.UpdateFunc, 
 	if err != nil {
 		return 0, err
 	}
-	ifThere := func(there Entry) ([]byte, error) {
-		if !there.Exists() {
-			return nil, kv.ErrLeaveKey
-		}
-		return fn(there)
-	}
-	for key := range t.allKeys() {
-		written, err := e.Update(ctx, table, key, ifThere, opts...)
-		if err != nil {
-			return updated, fmt.Errorf("update key %.64q: %w", key, err)
-		}
-		updated += len(written.Contexts)
-	}
-	return updated, nil
+	return backend.UpdateAll(t.allKeys(), fn, func(key string, fn kv.UpdateFunc) (Written, error) {
+		return e.Update(ctx, table, key, fn, opts...)
+	})
 }
 
 // updatable finds the table for a verb that needs the home of a key.

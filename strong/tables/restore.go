@@ -11,15 +11,10 @@ import (
 
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
+	"github.com/kvnode/kvnode/kv/backend"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/shard"
 	"github.com/kvnode/kvnode/strong/store"
-)
-
-// restoreKeys and restoreBytes bound one transaction of a restore; a larger value has one to itself.
-const (
-	restoreKeys  = 1024
-	restoreBytes = 1 << 20
 )
 
 // CheckRestore returns what stands against restoring a table of a backup.
@@ -103,9 +98,10 @@ func (r *restoration) begin(ctx context.Context, t archive.Table) error {
 	return nil
 }
 
+// add gives a value that is larger than a batch a transaction to itself.
 func (r *restoration) add(ctx context.Context, item kv.KV) (err error) {
 	size := len(item.Key) + len(item.Value)
-	if len(r.batch) == restoreKeys || r.bytes+size > restoreBytes {
+	if len(r.batch) == backend.RestoreKeys || r.bytes+size > backend.RestoreBytes {
 		err = r.flush(ctx)
 	}
 	r.batch, r.bytes = append(r.batch, item), r.bytes+size

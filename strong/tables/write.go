@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
 	"github.com/kvnode/kvnode/strong"
 )
 
@@ -106,23 +107,18 @@ func (s *Store) UpdateAll(ctx context.Context, table string, fn kv.UpdateFunc, o
 	if err := refuseKey(ctx, "an update of all keys"); err != nil {
 		return 0, err
 	}
-	ifThere := func(there kv.Entry) ([]byte, error) {
-		if !there.Exists() {
-			return nil, kv.ErrLeaveKey
+	var unread error
+	keys := func(yield func(string) bool) {
+		for e, err := range s.Scan(ctx, table, kv.Query{KeysOnly: true}) {
+			if unread = err; err != nil || !yield(e.Key) {
+				return
+			}
 		}
-		return fn(there)
 	}
-	for e, err := range s.Scan(ctx, table, kv.Query{KeysOnly: true}) {
-		if err != nil {
-			return updated, err
-		}
-		written, err := s.Update(ctx, table, e.Key, ifThere, o)
-		if err != nil {
-			return updated, fmt.Errorf("update key %.64q: %w", e.Key, err)
-		}
-		updated += len(written.Contexts)
-	}
-	return updated, nil
+	updated, err = backend.UpdateAll(keys, fn, func(key string, fn kv.UpdateFunc) (kv.Written, error) {
+		return s.Update(ctx, table, key, fn, o)
+	})
+	return updated, cmp.Or(err, unread)
 }
 
 // guessing is for the verbs that call no function of their caller, which must not be shown the past.
