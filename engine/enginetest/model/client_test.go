@@ -174,9 +174,11 @@ func (s *sim) checkBehind(n *node, t token, w replica.Write, isBehind bool) {
 	s.stats["refused"]++
 	read := s.stories.Story(t.key).Shown(t.known)
 	lacks := slices.ContainsFunc(read, func(e *ghost.Event) bool { return !n.known[t.key].Has(e.Index) && !s.lost[e.Dot] })
+	// The oracle takes for known what another client's context has named. The node waits for it until it has heard that it is lost.
+	waits := slices.ContainsFunc(read, func(e *ghost.Event) bool { return s.lost[e.Dot] && !n.rep.IsLost(e.Dot) })
 	switch {
 	case w.If == nil || ghost.IsAbsent(read) || len(read) > 8:
-	case isBehind && n.known[t.key].Covers(t.known):
+	case isBehind && !waits && n.known[t.key].Covers(t.known):
 		s.fail("%s is behind a reader of %s, and knows all that was read", n.name, t.key)
 	case lacks && !isBehind:
 		s.fail("%s lacks what was read of %s, and does not say so", n.name, t.key)

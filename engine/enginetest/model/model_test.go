@@ -35,7 +35,7 @@ func TestHistories(t *testing.T) {
 
 // TestRareHistories plays what thousands of others do not show: authors who had read what came later than what had replaced it, or never.
 func TestRareHistories(t *testing.T) {
-	for _, seed := range []uint64{5007011, 5010667, 5019831, 5053828} {
+	for _, seed := range []uint64{5007011, 5010667, 5019831, 5053828, 77003249, 77003700} {
 		require.NoError(t, newSim(seed, wrong{}).run(), "replay with -run TestHistories -seed %d", seed)
 	}
 }
