@@ -180,9 +180,6 @@ func (s *sim) plan(n, peer *node) {
 	for _, key := range s.keys {
 		p.known[key] = peer.known[key]
 	}
-	if s.wrong.planned != nil {
-		s.wrong.planned(s, peer, n)
-	}
 }
 
 // question brings the receiver's next question to the sender.

@@ -18,8 +18,6 @@ type wrong struct {
 	sent func(to *node, d replica.Delta) replica.Delta
 	// chunk alters a decoded chunk before the receiver takes it.
 	chunk func(to *node, d replica.Delta) replica.Delta
-	// planned is called once a transfer was planned.
-	planned func(s *sim, from, to *node)
 	// answer alters a decoded answer, or the plan that it follows, before the receiver takes it.
 	answer func(from *node, p *replica.Plan, q replica.Question, a *replica.Answer)
 	// deleting replaces a delete by a client.

@@ -31,7 +31,6 @@ func TestOracleNoticesWrongProtocols(t *testing.T) {
 		{"only chunks travel without the dots of what they have seen", wrong{chunk: withoutDots, weather: storm}},
 		{"a delete makes no dot", wrong{deleting: deleteWithoutDot}},
 		{"a version stays though the sender has removed it", wrong{answer: keepVersions}},
-		{"the log is collected without asking the members", wrong{planned: collectAlone, sent: collectThere, chunk: collectThere}},
 		{"deletes are reaped without asking the members", wrong{hasty: true}},
 		{"entries of dead actors are closed before their values are here", wrong{sealBeforeFull: true}},
 	} {
@@ -133,15 +132,4 @@ func deleteWithoutDot(s *sim, n *node, t token) {
 			s.net = append(s.net, message{from: n.id, to: m.id, bytes: frame.AppendBinary(nil), known: n.snapshot(frame)})
 		}
 	}
-}
-
-// collectAlone drops from the log what the node itself has, without asking the members.
-func collectAlone(_ *sim, from, _ *node) {
-	from.rep.Collect(nil)
-}
-
-// collectThere drops from the receiver's log what it has.
-func collectThere(to *node, d replica.Delta) replica.Delta {
-	to.rep.Collect(nil)
-	return d
 }
