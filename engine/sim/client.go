@@ -15,6 +15,8 @@ type token struct {
 	story *story
 	text  string
 	seen  ghost.Set
+	// lapsed are those of seen that the reader's node took for lost, and no longer named.
+	lapsed ghost.Set
 	// members are those that the reader's node listed, while there are nodes of two releases.
 	members []string
 	// isRevived says that the reader's node showed what is over elsewhere: it lagged.
@@ -219,7 +221,7 @@ func (c *clients) read(n *node, table, key string) {
 	if len(c.tokens) == maxTokens {
 		c.tokens = c.tokens[1:]
 	}
-	t := token{story: story, text: entry.Context, seen: n.known[story.ID], isRevived: n.showsRevived(table, story)}
+	t := token{story: story, text: entry.Context, seen: n.known[story.ID], lapsed: n.lapsed(story), isRevived: n.showsRevived(table, story)}
 	if n.w.weather.upgrade > 0 {
 		for _, m := range n.members() {
 			t.members = append(t.members, m.Name)

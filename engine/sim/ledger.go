@@ -19,6 +19,8 @@ const (
 	// window and intensity bound the restarts for one module, as the design says.
 	window    = time.Minute
 	intensity = 3
+	// trustedSkew is from which age on a node believes the date of a restart.
+	trustedSkew = 10 * time.Minute
 	// settled is how long after a boot the nodes' views of one another may still differ.
 	settled = 10 * time.Second
 )
@@ -39,6 +41,8 @@ type trapRestart struct {
 	what, module, node string
 	island             []holder
 	at                 time.Time
+	// skew is how far the node's clock was off.
+	skew time.Duration
 }
 
 func newLedger() ledger {
@@ -84,7 +88,7 @@ func (n *node) traps(e engine.Event) {
 // often, and that no two nodes are down for restarts at once.
 func (l *ledger) restarts(n *node) {
 	r := n.trapped
-	r.island, r.at = n.w.net.island(n), n.w.now
+	r.island, r.at, r.skew = n.w.net.island(n), n.w.now, n.skew
 	n.w.note("%s restarts because of %s", n.name, r.what)
 	for _, before := range l.traps {
 		switch {
@@ -96,8 +100,8 @@ func (l *ledger) restarts(n *node) {
 	}
 	n.isRestarting = true
 	l.traps = append(l.traps, r)
-	if n.w.weather.isStill() && l.recent(r) > intensity {
-		n.w.fail("%d restarts within %v because of %s", l.recent(r), window, r.module)
+	if n.w.weather.isStill() && l.recent(n, r) > intensity {
+		n.w.fail("%d restarts within %v because of %s", l.recent(n, r), window, r.module)
 	}
 }
 
@@ -114,11 +118,13 @@ func (l *ledger) merges(n *node, job string) {
 	l.mergers[job] = n.name
 }
 
-// recent counts the restarts for one module in the window that ends with r.
-func (l *ledger) recent(r trapRestart) int {
+// recent counts the restarts for one module in the window that ends with the node's r. One from before the node booted seems old to it if the clock of the node
+// that restarted was set far ahead since.
+func (l *ledger) recent(n *node, r trapRestart) int {
 	count := 0
 	for _, before := range l.traps {
-		if before.module == r.module && r.at.Sub(before.at) < window {
+		seemsOld := before.at.Before(n.bootedAt) && n.w.node(before.node).mostSkew(before.at)-before.skew > trustedSkew-window
+		if before.module == r.module && r.at.Sub(before.at) < window && !seemsOld {
 			count++
 		}
 	}

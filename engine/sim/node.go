@@ -16,6 +16,8 @@ type node struct {
 	w    *world
 	name string
 	skew time.Duration
+	// settings are the skews that it was given later.
+	settings []setting
 
 	driver *engine.Driver // nil while it is down
 	actor  clock.Actor

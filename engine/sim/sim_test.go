@@ -201,6 +201,15 @@ func TestFaultsAreReadAsTheyAreWritten(t *testing.T) {
 	require.ErrorContains(t, err, `fault "rain" is unknown; use all, or some of loss,`)
 }
 
+// Neither can be known: that a context would cover a lost write, which its node no longer names; and how old a restart is whose node has had its clock set since.
+func TestOracleAsksNothingThatNodesCannotKnow(t *testing.T) {
+	t.Parallel()
+	for _, seed := range []uint64{93581622, 93580858} {
+		_, err := sim.Run(t.Context(), sim.Options{Seed: seed})
+		require.NoError(t, err)
+	}
+}
+
 // A member comes back, and is asked for its data before it has heard that an incarnation is over of which it has more than counts.
 func TestWhatWasLostWithAnIncarnationThatIsOverComesBackWithAMember(t *testing.T) {
 	t.Parallel()

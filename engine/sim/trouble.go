@@ -111,8 +111,25 @@ func (h *history) join() {
 func (h *history) setClock() {
 	n := h.anyNode()
 	n.skew = h.anySkew()
+	n.settings = append(n.settings, setting{h.now, n.skew})
 	h.counts[CountSetClock]++
 	h.note("%s has its clock set, %v off", n.name, n.skew)
+}
+
+type setting struct {
+	at   time.Time
+	skew time.Duration
+}
+
+// mostSkew returns the furthest ahead that the node's clock is, or was set since some time.
+func (n *node) mostSkew(since time.Time) time.Duration {
+	most := n.skew
+	for _, s := range n.settings {
+		if !s.at.Before(since) {
+			most = max(most, s.skew)
+		}
+	}
+	return most
 }
 
 // slowDown makes a node listen late for a while: what its inbox has no room for is lost, of which it is told in the end, or not.

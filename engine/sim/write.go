@@ -127,6 +127,17 @@ func (p *part) counting(seen ghost.Set) ghost.Set {
 	return seen
 }
 
+// lapsed returns the lost writes that a context which is read here does not cover. A node that has not heard of the loss still shows them after a write with it.
+func (n *node) lapsed(s *story) (out ghost.Set) {
+	held, err := n.driver.Held(s.ID.table, s.ID.key)
+	for _, i := range n.known[s.ID].Events() {
+		if dot := s.Events[i].Dot; err == nil && held.Lost(dot) && !held.Known.Covers(dot) {
+			out = out.With(i)
+		}
+	}
+	return out
+}
+
 func (w *asked) hasMade() bool {
 	return slices.ContainsFunc(w.parts, func(p *part) bool { return p.made != nil })
 }
@@ -213,7 +224,8 @@ func (n *node) tell(w write, p *part, counter uint64) {
 	n.w.counts[CountWrite]++
 	e := ghost.Event{Dot: clock.Dot{Actor: n.actor, Counter: counter}, Past: p.known, Had: p.known, Deleted: w.isDelete, Value: w.value}
 	if w.token != nil && !w.byTag {
-		e.Past = p.counting(w.token.seen)
+		p.story.Lapse(w.token.lapsed, p.known)
+		e.Past = p.counting(w.token.seen.Without(w.token.lapsed))
 		e.Lapsed = w.token.seen.Without(e.Past)
 	}
 	if w.isDelete {

@@ -71,6 +71,20 @@ func (e *Event) End(isLost, isOver bool) {
 	e.Lost, e.Over = e.Lost || isLost, e.Over || isOver
 }
 
+// Lapse takes lost writes out of all pasts, if a node that knows these writes still shows them: what has replaced them elsewhere no longer says so.
+func (s *Story[K]) Lapse(lost, known Set) {
+	for _, shown := range s.Shown(known) {
+		if !lost.Has(shown.Index) {
+			continue
+		}
+		for _, e := range s.Events {
+			if e.Past.Has(shown.Index) {
+				e.Past, e.Lapsed = e.Past.Without(Set{}.With(shown.Index)), e.Lapsed.With(shown.Index)
+			}
+		}
+	}
+}
+
 // stands reports whether the event is a version until another one succeeds it.
 func (e *Event) stands() bool { return !e.Deleted || e.Visible }
 
