@@ -72,6 +72,35 @@ func TestTwoSavesWithOneReadAreMergedUpToTenMinutesLater(t *testing.T) {
 	}
 }
 
+// TestSaveIsMergedWithWhatWasReadBeforeItsNodeMissedMuch cuts the editor's node off twice, each time for more versions than a past names.
+func TestSaveIsMergedWithWhatWasReadBeforeItsNodeMissedMuch(t *testing.T) {
+	for before := range 3 { // versions between the read and the first cut
+		synctest.Test(t, func(t *testing.T) {
+			c := open(t, "base", "a", "b", "c")
+			overwrite := func(times int) {
+				for i := range times {
+					put(t, c.Node("b"), "carts", "k", strconv.Itoa(i), engine.WithAck(engine.AckLocal))
+				}
+				c.Pass(5 * time.Second)
+			}
+			put(t, c.Node("a"), "carts", "k", "read")
+			c.Pass(5 * time.Second)
+			read := token(t, c.Node("a"), "carts", "k")
+			overwrite(before)
+			for range 2 {
+				c.Net().Cut([]string{"a"}, []string{"b", "c"})
+				c.Pass(5 * time.Second)
+				overwrite(20)
+				c.Converge()
+				c.Pass(time.Minute)
+			}
+			put(t, c.Node("a"), "carts", "k", "saved", engine.WithContext(read))
+			c.Pass(5 * time.Second)
+			everywhere(t, c, "k", "read>19,saved")
+		})
+	}
+}
+
 // TestValuesForLateWritersHaveTheirBound: beyond it the oldest go, and what was written over them is known to lack its base.
 func TestValuesForLateWritersHaveTheirBound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

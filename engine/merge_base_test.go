@@ -244,9 +244,7 @@ func TestBaseThatNobodyHadIsAskedForAgainWhenAMemberComes(t *testing.T) {
 
 func TestMemberThatWasAwayHasTheBasesOfWhatItMissed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := open(t, "base", "a", "b", "c", "d")
-		c.Crash("d") // or a may forget what it was told as soon as all have it: it has missed too much to keep a trail
-		c.Pass(2 * time.Second)
+		c := open(t, "base", "a", "b", "c")
 		part(t, c, "before")
 		for i := range 9 {
 			put(t, c.Node("b"), "carts", "k", "b"+strconv.Itoa(i))
@@ -255,6 +253,7 @@ func TestMemberThatWasAwayHasTheBasesOfWhatItMissed(t *testing.T) {
 		read := token(t, c.Node("c"), "carts", "k")
 		put(t, c.Node("b"), "carts", "k", "quick")
 		c.Converge()
+		c.Pass(time.Minute)
 		put(t, c.Node("a"), "carts", "k", "slow", engine.WithContext(read))
 		require.Equal(t, "c8>quick,slow", string(get(t, c.Node("a"), "k").Value), "at once")
 		everywhere(t, c, "k", "c8>quick,slow")

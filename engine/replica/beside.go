@@ -164,6 +164,9 @@ func (a reader) lastSeen(v Version) (last []elder, isSure bool) {
 		before.add(s.over)
 		isVague = isVague || len(s.over) == 0
 	}
+	if !way.first && len(last) == 0 && !isHidden {
+		return a.readEarly(v)
+	}
 	if !way.first || isHidden {
 		return nil, false
 	}

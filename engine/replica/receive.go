@@ -148,7 +148,7 @@ func (r *Replica) take(p Packed, base, ahead clock.Context) bool {
 	r.outbox.touch(p.Key)
 	next := Object{Versions: versions, Context: r.joined(old.Context, p.Object.Context, ahead)}
 	changed := r.swapEntry(&old, &entry{Object: next, isLent: isLent})
-	r.loseTrails(old.at, strange)
+	r.breakTrails(old.at, strange)
 	r.removeAgain(p.Key, p.Object.Versions)
 	return changed
 }

@@ -16,6 +16,8 @@ import (
 type trail struct {
 	way
 
+	// hole is how many steps lie before the last hole.
+	hole  int
 	key   placed
 	bytes int64
 	id    uint64
@@ -115,7 +117,7 @@ func (ts *trails) cut(t *trail, n int) {
 		clear(t.steps[len(left):])
 		t.steps = t.steps[:len(left)]
 	}
-	t.first = t.first && n == 0
+	t.first, t.hole = t.first && n == 0, max(t.hole-n, 0)
 }
 
 // follow lays the trails to the versions that have come in place of old, and ends those to the versions that have gone.
@@ -144,47 +146,24 @@ func (r *Replica) lead(key placed, p *Past, old, next []Version) {
 			return
 		}
 	}
-	t := &trail{way: p.branch(old, gone, r.trails.now)}
-	if len(t.steps) == 0 {
+	w := p.branch(old, gone, r.trails.now)
+	r.trails.lay(key, p, p.early(w, old, r.trails.now), w)
+}
+
+// lay gives the past p a trail: the early steps, a hole, and the way.
+func (ts *trails) lay(key placed, p *Past, early []step, w way) {
+	if len(early) > 0 {
+		w.steps, w.first = append(early, w.steps...), false
+	}
+	if len(w.steps) == 0 {
 		return
 	}
+	t := &trail{way: w, hole: len(early)}
 	for _, s := range t.steps {
-		r.trails.weigh(t, s.size())
+		ts.weigh(t, s.size())
 	}
 	p.trail = t
-	r.trails.begin(key, t)
-}
-
-// strange returns the mutations that come with an object, are not known yet, and are not among its versions that stay. Mostly there are none.
-func (r *Replica) strange(p Packed, stay []Version) (out []clock.Dot) {
-	for _, v := range p.Object.Versions {
-		if !hasDot(stay, v.Dot) && !r.has(v.Dot) {
-			out = append(out, v.Dot)
-		}
-	}
-	for _, d := range p.Dots {
-		if !r.has(d) {
-			out = append(out, d)
-		}
-	}
-	return out
-}
-
-// loseTrails forgets the trails of a key if mutations that were replaced before they came here are not on them: nobody here knows where they belong.
-func (r *Replica) loseTrails(key placed, strange []clock.Dot) {
-	if len(strange) == 0 {
-		return
-	}
-	e := r.objects.load(key, nil)
-	for _, v := range e.Versions {
-		isMissing := func(d clock.Dot) bool {
-			return !slices.ContainsFunc(v.Past.trail.steps, func(s step) bool { return s.Dot == d })
-		}
-		if v.Past != nil && v.Past.trail != nil && slices.ContainsFunc(strange, isMissing) {
-			r.trails.end(v.Past)
-		}
-	}
-	r.age(key, e.Versions, e.Versions)
+	ts.begin(key, t)
 }
 
 // since returns v, which has gone, with what the past names after it. There is none when that may not be all.

@@ -42,7 +42,7 @@ func (v Version) way() way {
 	case p == nil, p.isBeside() && p.trail == nil:
 		return way{}
 	case p.trail != nil:
-		return p.trail.way
+		return p.trail.whole()
 	case p.isNewborn():
 		return way{first: true}
 	default:

@@ -32,7 +32,7 @@ type wrong struct {
 // weather is how rough a history is: chances for each frame, transfer step or step.
 type weather struct {
 	loss, abort, crash, restart, calm float64
-	deletes, errands                  float64
+	deletes, errands, bursts          float64
 }
 
 // sim is one random history of one small cluster, in one goroutine; everything in it follows from the seed.
@@ -200,6 +200,7 @@ func (s *sim) step() {
 		{s.weather.errands, s.straggler},
 		{s.weather.errands, s.funeral},
 		{s.weather.errands, s.burial},
+		{s.weather.bursts, s.burst},
 	}
 	total := 0.0
 	for _, a := range actions {
