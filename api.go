@@ -320,6 +320,7 @@ const (
 var (
 	ErrOutcomeUnknown = kv.ErrOutcomeUnknown
 	ErrLocked         = kv.ErrLocked
+	ErrTwoGroups      = kv.ErrTwoGroups
 	ErrTxnTooLarge    = kv.ErrTxnTooLarge
 	ErrBadTxn         = kv.ErrBadTxn
 	ErrCompacted      = kv.ErrCompacted

@@ -98,6 +98,7 @@ var (
 // to them is not applied, and never will be.
 var (
 	ErrOutcomeUnknown = errors.New("outcome unknown: the write may have been applied, or may still be")
+	ErrTwoGroups      = errors.New("two groups of voters have kept consistent tables, and 'kvnode cluster adopt' has to join them")
 	ErrLocked         = errors.New("locked: another transaction holds what this one needs, try again")
 	ErrTxnTooLarge    = errors.New("transaction too large: it has at most 8 MiB and 10,000 keys; split it")
 	ErrBadTxn         = errors.New("bad transaction")

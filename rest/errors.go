@@ -73,6 +73,7 @@ func consistentProblems() []Problem {
 	return []Problem{
 		{kv.ErrOutcomeUnknown, "outcome_unknown", http.StatusGatewayTimeout, ExitUnavailable},
 		{kv.ErrLocked, "locked", http.StatusServiceUnavailable, ExitUnavailable},
+		{kv.ErrTwoGroups, "two_groups", http.StatusConflict, ExitUnavailable},
 		{kv.ErrTxnTooLarge, "txn_too_large", http.StatusRequestEntityTooLarge, ExitUsage},
 		{kv.ErrBadTxn, "bad_txn", http.StatusBadRequest, ExitUsage},
 		{kv.ErrCompacted, "compacted", http.StatusGone, ExitConflict},

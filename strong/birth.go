@@ -29,6 +29,7 @@ type birth struct {
 	origin   uint64
 	asker    shard.Address
 	charters []shard.Charter // if it is a founder
+	standing Standing
 	// saved is written when these are on disc. Until then nothing is said.
 	saved store.Ticket
 
@@ -77,6 +78,8 @@ func (b *birth) code(c *codec.Coder) {
 	c.Numbers(&b.origin, &b.asker.Disc)
 	codec.Bytes(c, &b.asker.Node)
 	codec.List(c, &b.charters, (*shard.Charter).Code)
+	codec.Number(c, &b.standing)
+	c.Require(b.standing <= Stranded)
 }
 
 func (b *birth) load() error { return loadRow(b.core.host.Disc, birthRow, b.code) }
@@ -84,6 +87,12 @@ func (b *birth) load() error { return loadRow(b.core.host.Disc, birthRow, b.code
 func (b *birth) bind(origin uint64, asker shard.Address) {
 	b.origin, b.asker, b.canvass, b.mustSpeak = origin, asker, nil, true
 	b.saved = saveRow(b.core.host.Disc, birthRow, b.code)
+}
+
+// yield writes down that the disc's groups are over.
+func (b *birth) yield(s Standing) {
+	b.standing = s
+	b.bind(b.origin, shard.Address{})
 }
 
 func (b *birth) isPromised() bool { return b.asker.Disc != 0 }

@@ -103,7 +103,8 @@ func (c *Core) Close() []Reply {
 type Status struct {
 	Address shard.Address
 	// Origin is that of the groups to which the node belongs, or has promised to; else 0.
-	Origin uint64
+	Origin   uint64
+	Standing Standing
 	// Starts says for each disc that the node knows, its own too, how often it was started.
 	Starts map[uint64]uint64
 	Shards map[shard.ID]shard.Status
@@ -113,7 +114,7 @@ type Status struct {
 
 // Status returns where the node stands.
 func (c *Core) Status() Status {
-	s := Status{Address: c.host.Address, Origin: c.birth.origin, Starts: c.discs.counts(), Shards: map[shard.ID]shard.Status{}, Err: c.err}
+	s := Status{Address: c.host.Address, Origin: c.birth.origin, Standing: c.birth.standing, Starts: c.discs.counts(), Shards: map[shard.ID]shard.Status{}, Err: c.err}
 	for _, g := range c.groups {
 		if g.replica != nil {
 			s.Shards[g.id] = g.replica.Status()
@@ -127,7 +128,7 @@ func (c *Core) Status() Status {
 func (c *Core) IsNeeded() bool {
 	return slices.ContainsFunc(c.groups, func(g *group) bool {
 		s := g.status()
-		return c.err == nil && len(s.Roster.Voters) > 1 && (s.Leads() || s.Reign.Leader == 0)
+		return c.err == nil && c.birth.standing == Current && len(s.Roster.Voters) > 1 && (s.Leads() || s.Reign.Leader == 0)
 	})
 }
 
@@ -164,6 +165,10 @@ func (call Call) enter(c *Core) {
 	switch err = cmp.Or(c.err, err); {
 	case err != nil:
 		c.desk.reply(w, Reply{Err: err})
+	case c.birth.standing != Current && !call.Read.Local:
+		c.desk.reply(w, Reply{Err: ErrSuperseded})
+	case call.Recovery != nil:
+		c.desk.reply(w, Reply{Err: c.recover(*call.Recovery)})
 	case call.Birth != nil:
 		c.birth.add(w, *call.Birth)
 	case call.Request != nil:
@@ -178,9 +183,9 @@ func (x Cancel) enter(c *Core) { c.abandon(func(w waiter) bool { return w.id == 
 func (Leave) enter(c *Core) { c.host.IsLeaving = true }
 
 // takesPart reports whether the node speaks and listens. It does not before its start is on disc, nor
-// while its disc hangs: then it must neither lead, stand nor vote.
+// while its disc hangs or its groups are over: then it must neither lead, stand nor vote.
 func (c *Core) takesPart() bool {
-	return c.err == nil && !c.discs.own.isCopy && c.busyTicks < stallTicks && c.host.Disc.IsWritten(c.discs.started)
+	return c.err == nil && !c.discs.own.isCopy && c.birth.standing == Current && c.busyTicks < stallTicks && c.host.Disc.IsWritten(c.discs.started)
 }
 
 func (c *Core) advance() {

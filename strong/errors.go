@@ -18,6 +18,12 @@ var (
 	ErrTxOver         = errors.New("the transaction is over: use it only inside its function")
 )
 
+// Errors about recoveries.
+var (
+	ErrHasMajority = fmt.Errorf("%w: a majority of the voters is there, so nothing is to be recovered", kv.ErrUnsupported)
+	ErrSuperseded  = fmt.Errorf("%w: the others have recovered the consistent tables without this node's copy", kv.ErrTwoGroups)
+)
+
 // ErrCopiedDisc stops a node. Such a disc has forgotten votes and entries that others rely on.
 var ErrCopiedDisc = errors.New("the data directory is an old copy of one that was used since: start this node with an empty one")
 

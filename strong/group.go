@@ -23,6 +23,8 @@ func (g *group) status() shard.Status {
 	return g.replica.Status()
 }
 
+func (g *group) isServing() bool { return g.replica != nil && g.replica.IsServing() }
+
 func (g *group) tick(takesPart bool) {
 	switch {
 	case g.replica == nil:

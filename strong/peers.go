@@ -37,7 +37,7 @@ func (a Arrived) enter(c *Core) {
 		c.mustGreet = true
 	case familiar:
 	}
-	for i := range f.parts {
+	for i := 0; i < len(f.parts) && c.birth.standing == Current; i++ {
 		c.take(from, f.from.start, &f.parts[i])
 	}
 }
@@ -52,6 +52,7 @@ func (c *Core) take(from shard.Address, start uint64, p *part) {
 				g.replica.Hear(shard.Greeting{From: from, Start: start, Wall: p.greeting.wall, Reports: p.greeting.reports})
 			}
 		}
+		c.maybeYield(p.greeting.reports)
 	case refusalPart:
 		if p.refused == c.host.Start { // else it is about a late frame of an earlier start
 			c.discs.condemn()

@@ -19,7 +19,7 @@ const (
 // DefaultTimeout is that of calls without one.
 const DefaultTimeout = 5 * time.Second
 
-// Input is something that has happened: a Tick, Arrived, Written, Call, Cancel or Leave.
+// Input is something that has happened: a Tick, Arrived, Written, Call, Cancel, Sighted or Leave.
 type Input interface{ enter(c *Core) }
 
 type (
@@ -38,7 +38,7 @@ type (
 	Leave struct{}
 )
 
-// Call is a client's question: a Request, a Birth, or else a Read. It gets exactly one Reply.
+// Call is a client's question: a Request, a Birth, a Recovery, or else a Read. It gets exactly one Reply.
 type Call struct {
 	// ID comes back in the reply. It is not 0.
 	ID    uint64
@@ -49,7 +49,9 @@ type Call struct {
 	// Request is answered when this node has applied it. It must not change until then.
 	Request *shard.Request
 	Birth   *Birth
-	Read    Read
+	// Recovery is answered when it has begun. It is over when the node leads.
+	Recovery *Recovery
+	Read     Read
 }
 
 // Read asks for a view. The zero value is linearizable: it shows all that was answered before, anywhere.
@@ -103,6 +105,7 @@ const (
 const (
 	Founded    shard.EventKind = "groups founded"
 	GaveWay    shard.EventKind = "birth given up for another"
+	Superseded shard.EventKind = "a later generation has taken over"
 	Stalled    shard.EventKind = "disc does not answer"
 	Resumed    shard.EventKind = "disc answers again"
 	Unreadable shard.EventKind = "frame not understood"

@@ -21,12 +21,14 @@ type Report struct {
 	id            uint64
 	applied, hash uint64
 	changed       position // as in its roster
+	heritage      Reach
 }
 
 // Code writes or reads the report.
 func (r *Report) Code(c *codec.Coder) {
 	r.Group.code(c)
 	c.Numbers(&r.id, &r.applied, &r.hash, &r.changed.index, &r.changed.term)
+	r.heritage.Code(c)
 }
 
 // Greeting is a sign of life from a node.
@@ -67,7 +69,7 @@ func (h *hashes) contradict(r Report) bool {
 func (r *Replica) Report() Report {
 	switch {
 	case r.IsServing():
-		return Report{r.log.group, r.log.id, r.state.applied, r.state.hash, r.state.roster.changed}
+		return Report{r.log.group, r.log.id, r.state.applied, r.state.hash, r.state.roster.changed, r.state.heritage}
 	case r.log.hasDiverged:
 		return Report{Group: r.log.group}
 	default:

@@ -16,11 +16,14 @@ type Group struct {
 	// Origin is drawn at random by whoever founds the group. Groups of different origins ignore each
 	// other.
 	Origin uint64
-	Shard  ID
+	// Generation is 0 until the group is recovered. Generations ignore each other's messages.
+	Generation Generation
+	Shard      ID
 }
 
 func (g *Group) code(c *codec.Coder) {
 	c.Numbers(&g.Origin)
+	codec.Number(c, &g.Generation)
 	codec.Number(c, &g.Shard)
 }
 
@@ -73,6 +76,8 @@ type constitution struct {
 	keys   Span
 	rules  Rules
 	roster Roster
+	// heritage is how far the log went from which this generation was recovered.
+	heritage Reach
 }
 
 func constitutionOf(ch *Charter) constitution {
@@ -87,4 +92,5 @@ func (k *constitution) code(c *codec.Coder) {
 	k.keys.code(c)
 	k.rules.code(c)
 	k.roster.code(c)
+	k.heritage.Code(c)
 }

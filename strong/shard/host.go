@@ -57,6 +57,7 @@ const (
 	Elected      EventKind = "leader elected"
 	Reconfigured EventKind = "members changed"
 	Installed    EventKind = "snapshot installed"
+	Refounded    EventKind = "recovered as a new generation"
 	Diverged     EventKind = "replica differs from the others"
 	Stopped      EventKind = "replica stopped"
 )

@@ -36,6 +36,8 @@ type Replica struct {
 	// confirmed is the latest answer to AskIndex.
 	confirmed struct{ round, index uint64 }
 	view      *View // of the state as it is, if somebody has asked
+	// refounded is written when a new generation is on disc; 0 unless the replica waits for that.
+	refounded store.Ticket
 }
 
 // Empty returns a replica without a state, which waits for a snapshot.
@@ -145,6 +147,7 @@ func (r *Replica) Resign() {
 // Advance does all that can be done now: it sends, writes and applies.
 func (r *Replica) Advance() {
 	defer r.guard()
+	r.maybeResume()
 	if r.drain(); r.office != nil {
 		r.office.propose()
 		r.drain()

@@ -34,7 +34,7 @@ func hostOn(s store.Store) *Host {
 
 func newRig(tb testing.TB, voters int, rules Rules) *rig {
 	tb.Helper()
-	ch := Charter{Group: Group{9, 1}, Keys: table.Span(), Rules: rules, Time: 1000}
+	ch := Charter{Group: Group{Origin: 9, Shard: 1}, Keys: table.Span(), Rules: rules, Time: 1000}
 	for i := range voters {
 		ch.Seats = append(ch.Seats, Seat{Address{string(rune('a' + i)), uint64(i + 1)}, true})
 	}
@@ -265,7 +265,7 @@ func everyMessage() []Message {
 		{kind: receiptMessage, receipt: &receipt{transferID{3, 4}, 5}},
 	}
 	for i := range all {
-		all[i].Group, all[i].from, all[i].to = Group{9, 1}, 1, 2
+		all[i].Group, all[i].from, all[i].to = Group{Origin: 9, Shard: 1}, 1, 2
 	}
 	return all
 }

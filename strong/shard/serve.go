@@ -12,6 +12,7 @@ type Status struct {
 	// ID is the replica's in the roster, 0 before its first snapshot.
 	ID      uint64
 	Reign   Reign
+	Reach   Reach
 	Applied uint64
 	Version Version
 	Time    Time
@@ -34,7 +35,7 @@ type Reign struct{ Leader, Term uint64 }
 func (r *Replica) Status() Status {
 	s := r.state
 	return Status{
-		Group: r.log.group, ID: r.log.id, Reign: Reign{r.election.leader, r.log.term}, Err: r.err,
+		Group: r.log.group, ID: r.log.id, Reign: Reign{r.election.leader, r.log.term}, Reach: r.log.reach(), Err: r.err,
 		Applied: s.applied, Version: s.version, Time: s.time, Hash: s.hash, Keys: s.keys, Rules: s.rules, Roster: s.roster,
 	}
 }

@@ -1,0 +1,80 @@
+package strong
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+// Recovery asks a node to go on alone with its replicas, as a new generation of the groups. What only
+// the other members had is gone, and these stop when they hear of it.
+type Recovery struct {
+	// From is the generation that has lost its majority. The call is refused in any other.
+	From shard.Generation
+}
+
+// Sighted is a disc that seems to have missed a recovery. It is greeted, and so hears of it.
+type Sighted struct{ shard.Address }
+
+func (s Sighted) enter(c *Core) { c.post.add(s.Address, LaneQuick, c.greeting()) }
+
+// Sight tells the core of such a disc.
+func (n *Node) Sight(ctx context.Context, a shard.Address) { n.tell(Sighted{a}, ctx.Done()) }
+
+// Standing is whether a node's replicas still count.
+type Standing uint8
+
+// The standings. Their numbers are on disc.
+const (
+	// Current replicas are of the latest generation that the node has heard of.
+	Current Standing = iota
+	// Spent ones are of an earlier generation, and have nothing that the later one has not taken over.
+	Spent
+	// Stranded ones may have more. They serve local reads, so that it can be saved.
+	Stranded
+)
+
+// recover founds the next generation of all groups in one batch.
+func (c *Core) recover(wish Recovery) error {
+	meta, data := c.group(Meta), c.group(Data)
+	switch {
+	case !c.takesPart() || !meta.isServing() || !data.isServing():
+		return fmt.Errorf("%w: this node has no whole copy to go on with", kv.ErrNotReady)
+	case data.status().Group.Generation != wish.From:
+		return fmt.Errorf("%w: the consistent tables were recovered meanwhile", kv.ErrUnsupported)
+	case meta.status().Reign.Leader != 0 && data.status().Reign.Leader != 0:
+		return ErrHasMajority
+	}
+	next := wish.From.Next(c.host.Rand)
+	meta.replica.Refound(next)
+	data.replica.Refound(next)
+	return nil
+}
+
+// maybeYield takes the node out of its groups for good if a greeting tells of a later generation.
+func (c *Core) maybeYield(reports []shard.Report) {
+	i := slices.IndexFunc(reports, func(r shard.Report) bool { return r.Group.Shard == Data })
+	if i < 0 {
+		return
+	}
+	for _, g := range c.groups {
+		if heritage, ok := reports[i].Succeeds(g.status().Group); ok {
+			c.birth.yield(c.group(Data).standingBeside(heritage))
+			c.abandon(everybody, ErrSuperseded)
+			c.tell(Superseded, nil)
+			return
+		}
+	}
+}
+
+// standingBeside says what a replica is worth beside a generation that has taken over a log up to somewhere.
+func (g *group) standingBeside(heritage shard.Reach) Standing {
+	own := g.status().Reach
+	if g.isServing() && (own.Generation != heritage.Generation || own.Compare(heritage) > 0) {
+		return Stranded
+	}
+	return Spent
+}

@@ -1,0 +1,102 @@
+package shard
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/kvnode/kvnode/strong/internal/codec"
+)
+
+// versionGap is by how much versions leap in a recovery. Nobody knows how far the lost have got; at
+// 100,000 transactions a second they would need four months for so many.
+const versionGap = 1 << 40
+
+// Generation counts the recoveries of a group in its upper half. The lower half is drawn, so that of
+// two recoveries from the same generation one is the later.
+type Generation uint64
+
+// Next returns a generation for a recovery from this one.
+func (g Generation) Next(r *rand.Rand) Generation { return (g>>32+1)<<32 | Generation(r.Uint32()) }
+
+// Reach is how far a log goes.
+type Reach struct {
+	Generation  Generation
+	Term, Index uint64
+}
+
+// Compare orders logs as Raft's elections do: the greater has all that is known to be committed.
+func (a Reach) Compare(b Reach) int {
+	return cmp.Or(cmp.Compare(a.Generation, b.Generation), cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index))
+}
+
+// Code writes or reads the reach.
+func (a *Reach) Code(c *codec.Coder) {
+	codec.Number(c, &a.Generation)
+	c.Numbers(&a.Term, &a.Index)
+}
+
+func (l *log) reach() Reach {
+	term, _ := l.Term(l.last()) // it has its last entry
+	return Reach{l.group.Generation, term, l.last()}
+}
+
+// Refound makes a replica that is serving the only member of a later generation of its group. It takes
+// its whole log for committed: a leader may have answered for entries that only the two of them had.
+// It serves again when that is on disc.
+func (r *Replica) Refound(g Generation) {
+	defer r.guard()
+	r.drain()
+	r.Close()
+	r.receiver.drop()
+	s, from := r.state, r.log.reach()
+	r.applyRest()
+	s.leap()
+	s.roster, s.heritage = firstRoster([]Seat{{r.host.Address, true}}), from
+	s.saveConstitution()
+	s.save()
+	clear(r.news)
+	clear(r.routes)
+	r.log.group.Generation, r.log.id, r.log.vote = g, s.roster.Voters[0], 0
+	r.log.beginAfter(position{from.Index, from.Term})
+	r.refounded = r.host.Disc.Sync()
+}
+
+// applyRest applies what is not known to be committed, but for changes of the members.
+func (r *Replica) applyRest() {
+	for s := r.state; s.applied < r.log.last(); {
+		entries, _ := r.log.Entries(s.applied+1, r.log.last()+1, maxEntryBytes) // they are behind the base
+		for _, e := range entries {
+			if s.applied = e.GetIndex(); e.GetType() == pb.EntryConfChangeV2 {
+				continue
+			}
+			if err := r.applyEntry(e); err != nil {
+				panic(halt{fmt.Errorf("entry %d: %w", e.GetIndex(), err)})
+			}
+		}
+	}
+}
+
+// leap goes on above all versions that the lost may have given out. The change log begins there: who
+// has watched the lost must not take this for the sequel.
+func (s *state) leap() {
+	s.version += versionGap
+	s.compacted, s.changeBytes = s.version, 0
+	s.disc.Queue(clearing(s.prefix + changeRows))
+}
+
+func (r *Replica) maybeResume() {
+	if r.refounded != 0 && r.host.Disc.IsWritten(r.refounded) {
+		r.refounded = 0
+		r.start()
+		r.tell(Refounded, nil)
+	}
+}
+
+// Succeeds reports whether the report is of a replica that serves a later generation of a group. If so,
+// it says up to where that has taken over the log of the one before.
+func (r *Report) Succeeds(g Group) (heritage Reach, ok bool) {
+	return r.heritage, r.applied > 0 && r.Group.Origin == g.Origin && r.Group.Generation > g.Generation
+}

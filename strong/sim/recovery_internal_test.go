@@ -1,0 +1,162 @@
+package sim
+
+import (
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/shard"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+func (s *stage) tryRecover(n *node) error {
+	wish := &strong.Recovery{From: n.status(strong.Data).Group.Generation}
+	return n.Call(s.t.Context(), strong.Call{Recovery: wish}).Err
+}
+
+func (s *stage) recover(n *node) {
+	s.t.Helper()
+	require.True(s.t, s.within(10*time.Second, func() bool { return s.tryRecover(n) == nil }))
+	require.True(s.t, s.within(time.Second, func() bool { return n.status(strong.Data).Leads() }))
+}
+
+func (s *stage) awaitStanding(n *node, want strong.Standing) {
+	s.t.Helper()
+	s.within(5*time.Second, func() bool { return n.afterCrash().Standing != strong.Current })
+	require.Equal(s.t, want, n.afterCrash().Standing)
+}
+
+func (s *stage) local(n *node, name string) shard.Entry {
+	s.t.Helper()
+	view, _, err := n.client().View(s.t.Context(), strong.Read{Local: true})
+	require.NoError(s.t, err)
+	defer view.Close()
+	e, err := view.Get(key(name))
+	require.NoError(s.t, err)
+	return e
+}
+
+func TestRecoveryIsRefusedBesideAMajority(t *testing.T) {
+	t.Parallel()
+	trio(t, func(s *stage) {
+		s.follower(0).crash()
+		require.ErrorIs(t, s.tryRecover(s.follower(1)), strong.ErrHasMajority)
+		s.put(s.leader(), "k", "v")
+	})
+}
+
+func TestRecoveryKeepsAWriteThatTheSurvivorHasConfirmedAndNotApplied(t *testing.T) {
+	t.Parallel()
+	trio(t, func(s *stage) {
+		leader, heir := s.leader(), s.follower(0)
+		s.follower(1).crash()
+		reach := heir.status(strong.Data).Reach
+		s.spawn(func() {
+			for heir.status(strong.Data).Reach == reach {
+				s.sleep(ms / 10)
+			}
+			s.hold(leader, heir, time.Hour)
+		})
+		s.put(leader, "k", "answered")
+		leader.crash()
+		require.Empty(t, s.local(heir, "k").Value)
+		s.recover(heir)
+		require.Equal(t, "answered", s.get(heir, "k"))
+		heir.swapDisc(heir.disc.synced(), false)
+		s.put(heir, "other", "v")
+		require.Equal(t, "answered", s.get(heir, "k"))
+	})
+}
+
+func TestLostVotersThatLiveStopWhenTheyHearOfARecovery(t *testing.T) {
+	t.Parallel()
+	trio(t, func(s *stage) {
+		heir, lost := s.follower(0), []*node{s.leader(), s.follower(1)}
+		s.net.isolate(heir, 20*time.Second)
+		s.recover(heir)
+		for i := range 20 {
+			s.put(lost[i%2], "k", "lost "+strconv.Itoa(i))
+		}
+		s.put(heir, "k", "recovered")
+		theirs := s.local(lost[1], "k")
+		require.Greater(t, s.local(heir, "k").Version, theirs.Version)
+		_, err := heir.client().Changes(t.Context(), theirs.Version, func(shard.Entry) {})
+		require.ErrorIs(t, err, shard.ErrCompacted)
+
+		s.sleep(20 * time.Second)
+		for _, n := range lost {
+			s.awaitStanding(n, strong.Stranded)
+		}
+		heir.crash()
+		for _, n := range lost {
+			n.crash()
+			n.start()
+		}
+		s.sleep(5 * time.Second)
+		for _, n := range lost {
+			require.False(t, n.status(strong.Data).Leads())
+			require.ErrorIs(t, s.tryPut(n, "k", "late"), strong.ErrSuperseded)
+		}
+		require.Equal(t, theirs, s.local(lost[1], "k"))
+	})
+}
+
+func TestSurvivorWithNothingMoreJoinsAsANewDiscAndTellsTheLost(t *testing.T) {
+	t.Parallel()
+	cluster(t, 5, strong.Config{}, func(s *stage) {
+		heir, survivor, lost := s.follower(0), s.follower(1), []*node{s.leader(), s.follower(2), s.follower(3)}
+		for _, n := range lost {
+			n.crash()
+		}
+		s.recover(heir)
+		s.awaitStanding(survivor, strong.Spent)
+		survivor.swapDisc(store.NewMemory(), false)
+		s.seats, s.epoch = []shard.Seat{{Address: s.address(heir), Votes: true}}, 1
+		s.reseat(t.Context(), append(s.seats, shard.Seat{Address: s.address(survivor)}))
+		s.rest()
+		require.NotEmpty(t, s.get(survivor, "hello"))
+
+		heir.crash()
+		lost[1].start()
+		s.sleep(time.Second)
+		survivor.tell(strong.Sighted{Address: s.address(lost[1])})
+		s.awaitStanding(lost[1], strong.Spent)
+	})
+}
+
+func TestOfTwoRecoveriesOneGoesOn(t *testing.T) {
+	t.Parallel()
+	trio(t, func(s *stage) {
+		one, other := s.follower(0), s.follower(1)
+		s.leader().crash()
+		s.net.isolate(one, 10*time.Second)
+		s.recover(one)
+		s.recover(other)
+		if one.status(strong.Data).Group.Generation < other.status(strong.Data).Group.Generation {
+			one, other = other, one
+		}
+		s.sleep(15 * time.Second)
+		other.tell(strong.Sighted{Address: s.address(one)})
+		one.tell(strong.Sighted{Address: s.address(other)})
+		s.awaitStanding(other, strong.Stranded)
+		s.put(one, "k", "v")
+	})
+}
+
+func TestNobodyHearsOfARecoveryThatIsNotOnDisc(t *testing.T) {
+	t.Parallel()
+	cluster(t, 5, strong.Config{}, func(s *stage) {
+		heir, survivor := s.follower(0), s.follower(1)
+		for _, n := range []*node{s.leader(), s.follower(2), s.follower(3)} {
+			n.crash()
+		}
+		s.sleep(5 * time.Second)
+		heir.disc.hung = s.now + time.Minute
+		require.NoError(t, s.tryRecover(heir))
+		s.sleep(time.Second)
+		require.Equal(t, strong.Current, survivor.core.Status().Standing)
+	})
+}
