@@ -54,12 +54,7 @@ func (n *Node) restoreBothKinds(ctx context.Context, e *engine.Engine, r io.Read
 	if err != nil {
 		return Restored{}, err
 	}
-	if len(annexed) > 0 {
-		if err := n.maybeFound(ctx); err != nil {
-			return Restored{}, err
-		}
-	}
-	out, err := e.RestoreWithout(ctx, r, annexed, opts...)
+	out, err := e.RestoreWithout(ctx, r, engine.Annexed{Tables: annexed, Prepare: n.maybeFound}, opts...)
 	if err != nil || len(annexed) == 0 {
 		return out, err
 	}

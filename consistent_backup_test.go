@@ -62,3 +62,17 @@ func TestBackupHasOneVersionOfAllConsistentTablesAndFoundsThemAgain(t *testing.T
 	again := must(b.Restore(ctx, bytes.NewReader(file.Bytes()), kvnode.RestoreAs(kvnode.RestoreMerge), kvnode.RestoreTables("vault")))
 	require.Equal(t, []kv.RestoredTable{{Name: "vault", Equal: 3}}, again.Tables)
 }
+
+func TestRestoreThatIsRefusedFoundsNoGroup(t *testing.T) {
+	t.Parallel()
+	ctx, a, b := patient(t), open(t, consistentAt("a", "")), open(t, consistentAt("b", ""))
+	require.NoError(t, createBank(ctx, a))
+	for _, n := range []*kvnode.Node{a, b} {
+		must(n.CreateTable(ctx, "carts", kvnode.TableOptions{}))
+		require.NoError(t, n.Set(ctx, "carts", "k", nil))
+	}
+	var file bytes.Buffer
+	require.NoError(t, a.Backup(ctx, &file))
+	require.ErrorIs(t, errOf(b.Restore(ctx, bytes.NewReader(file.Bytes()))), kv.ErrNotEmpty)
+	require.Empty(t, must(b.Voters(ctx)).Seats)
+}

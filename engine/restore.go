@@ -26,14 +26,21 @@ const restorePatience = time.Minute
 // repeated with kv.RestoreMerge. Errors: ErrBadBackup, ErrNotEmpty, ErrTableExists for an empty table with other options, ErrNoTable for one that is not in the backup;
 // with these nothing was written; and those of CreateTable, InstallPlugin and Put.
 func (e *Engine) Restore(ctx context.Context, r io.ReadSeeker, opts ...kv.RestoreOption) (kv.Restored, error) {
-	return e.RestoreWithout(ctx, r, nil, opts...)
+	return e.RestoreWithout(ctx, r, Annexed{}, opts...)
 }
 
-// RestoreWithout is Restore for a backup whose annexed tables, consistent ones, somebody else restores. It
-// refuses any other consistent table that is wanted. Unfinished.
-func (e *Engine) RestoreWithout(ctx context.Context, r io.ReadSeeker, annexed []string, opts ...kv.RestoreOption) (kv.Restored, error) {
+// Annexed are the tables of a backup, consistent ones, that somebody else restores. Unfinished.
+type Annexed struct {
+	Tables []string
+	// Prepare is called if there are any, after all checks and before the first write.
+	Prepare func(context.Context) error
+}
+
+// RestoreWithout is Restore for a backup with annexed tables. It refuses any other consistent table
+// that is wanted. Unfinished.
+func (e *Engine) RestoreWithout(ctx context.Context, r io.ReadSeeker, annexed Annexed, opts ...kv.RestoreOption) (kv.Restored, error) {
 	o := &restoration{
-		Engine: e, asked: kv.GatherRestoreOptions(opts...), annexed: annexed, from: r, tables: map[string]*restored{}, modules: map[string]error{},
+		Engine: e, asked: kv.GatherRestoreOptions(opts...), annexed: annexed.Tables, from: r, tables: map[string]*restored{}, modules: map[string]error{},
 		out: kv.Restored{Tables: []kv.RestoredTable{}, Plugins: []string{}},
 	}
 	if !slices.Contains([]kv.RestoreMode{kv.RestoreEmpty, kv.RestoreMerge, kv.RestoreReplace}, o.asked.Mode) {
@@ -50,6 +57,11 @@ func (e *Engine) RestoreWithout(ctx context.Context, r io.ReadSeeker, annexed []
 	}
 	if err := errors.Join(o.missing(), o.unsuitable()); err != nil {
 		return o.out, err
+	}
+	if len(annexed.Tables) > 0 {
+		if err := annexed.Prepare(ctx); err != nil {
+			return o.out, err
+		}
 	}
 	return o.out, o.write(ctx)
 }
