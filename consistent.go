@@ -40,7 +40,7 @@ func (n *Node) openConsistent() (err error) {
 	return nil
 }
 
-func (i *incarnation) attachConsistent(m *member.Member) error {
+func (i *incarnation) attachConsistent(m *member.Slot) error {
 	if m == nil {
 		return nil
 	}
@@ -64,7 +64,7 @@ func (n *Node) consistentHealth(ctx context.Context) *kv.CopyStatus {
 	if n.consistent == nil {
 		return nil
 	}
-	return n.consistent.Health(ctx)
+	return n.consistent.Member().Health(ctx)
 }
 
 // keeper returns either of the two that may have a table. Verbs on keys hand the first one copies of
@@ -83,14 +83,14 @@ func (n *Node) keeper(ctx context.Context, table string) (*member.Member, *engin
 // chooseKeeper lets neither kind of table wait for the other, unless a name is known as both. Then the
 // consistent one counts.
 func (n *Node) chooseKeeper(ctx context.Context, table string) (*member.Member, *engine.Engine, error) {
-	isKnown := n.consistent.Knows(table)
+	isKnown := n.consistent.Member().Knows(table)
 	if isKnown && !n.Ready() {
-		return n.consistent, nil, nil
+		return n.consistent.Member(), nil, nil
 	}
 	e, err := n.engineWith(ctx, table)
 	switch {
 	case errors.Is(err, ErrNoTable), isKnown && n.isConsistent(ctx, table):
-		return n.consistent, nil, nil
+		return n.consistent.Member(), nil, nil
 	case err == nil && kv.TermsOf(ctx).AtLeast > 0:
 		return nil, nil, fmt.Errorf("%w: at-least: a table that is always writable has no version: leave it out", ErrUnsupported)
 	}

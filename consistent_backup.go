@@ -28,7 +28,7 @@ func (n *Node) consistentAnnex(ctx context.Context, named []string) (annex engin
 	if len(named) > 0 && !slices.ContainsFunc(named, mayBeConsistent) {
 		return annex, done, nil // so these need no majority
 	}
-	b, err := n.consistent.Backup(ctx, named)
+	b, err := n.consistent.Member().Backup(ctx, named)
 	switch {
 	case errors.Is(err, ErrNoTable): // nobody has founded any
 		return annex, done, nil
@@ -97,7 +97,7 @@ func (n *Node) checkRestorable(ctx context.Context, t archive.TableContents, mod
 	case c == nil:
 		return otherKindError(Eventual)
 	}
-	return n.consistent.CheckRestore(ctx, t.Name, t.Options, mode)
+	return n.consistent.Member().CheckRestore(ctx, t.Name, t.Options, mode)
 }
 
 func otherKindError(is Consistency) error {
@@ -108,7 +108,7 @@ func (n *Node) restoreConsistent(ctx context.Context, r io.ReadSeeker, o kv.Rest
 	if err := rewind(r); err != nil {
 		return nil, err
 	}
-	return n.consistent.Restore(ctx, r, o)
+	return n.consistent.Member().Restore(ctx, r, o)
 }
 
 func rewind(backup io.Seeker) error {

@@ -5,10 +5,9 @@ import (
 	"fmt"
 )
 
-// The engine knows nothing of consistent tables. These checks keep its verbs from passing them over.
-
 const lacksConflicts = "has no conflicts and no handler"
 
+// checkCreation keeps the engine, which knows nothing of consistent tables, from taking the name of one.
 func (n *Node) checkCreation(ctx context.Context, name string, c Consistency) error {
 	switch {
 	case c != "" && c != Eventual:

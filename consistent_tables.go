@@ -29,7 +29,7 @@ func (n *Node) createConsistent(ctx context.Context, name string, o TableOptions
 	if err := n.maybeFound(ctx); err != nil {
 		return TableInfo{}, err
 	}
-	if err := n.consistent.CreateTable(ctx, name, o); err != nil {
+	if err := n.consistent.Member().CreateTable(ctx, name, o); err != nil {
 		return TableInfo{}, err
 	}
 	return n.consistentTable(locally(ctx), name)
@@ -37,7 +37,7 @@ func (n *Node) createConsistent(ctx context.Context, name string, o TableOptions
 
 // maybeFound founds the groups with all known members, unless somebody has.
 func (n *Node) maybeFound(ctx context.Context) error {
-	if n.consistent.IsFounded() {
+	if n.consistent.Member().IsFounded() {
 		return nil
 	}
 	members, err := n.Members(ctx)
@@ -54,7 +54,7 @@ func (n *Node) maybeFound(ctx context.Context) error {
 	if len(unmet) > 0 && len(members) < max(len(joined), 2) {
 		return fmt.Errorf("%w (%w: no member is known at %q: start it, or start this node without that --join)", ErrNoQuorum, strong.ErrNotFounded, unmet)
 	}
-	if err = n.consistent.Found(ctx, names); errors.Is(err, strong.ErrNotFounded) {
+	if err = n.consistent.Member().Found(ctx, names); errors.Is(err, strong.ErrNotFounded) {
 		return fmt.Errorf("%w (%w; every member must run with --consistent-tables, and one of several with --data; "+
 			"'kvnode cluster forget NODE' goes on without one that is gone)", ErrNoQuorum, err)
 	}
@@ -62,11 +62,11 @@ func (n *Node) maybeFound(ctx context.Context) error {
 }
 
 func (n *Node) consistentTable(ctx context.Context, name string) (TableInfo, error) {
-	info, err := n.consistent.Table(ctx, name)
+	info, err := n.consistent.Member().Table(ctx, name)
 	if err != nil {
 		return info, err
 	}
-	voters, err := n.consistent.Voters(ctx)
+	voters, err := n.consistent.Member().Voters(ctx)
 	info.Voters = voters.Names()
 	return info, err
 }
@@ -78,9 +78,9 @@ func (n *Node) consistentNames(ctx context.Context) []string {
 	}
 	hurried, cancel := context.WithTimeout(kv.WithTerms(ctx, Terms{}), namesPatience)
 	defer cancel()
-	names, err := n.consistent.Names(hurried)
+	names, err := n.consistent.Member().Names(hurried)
 	if err != nil {
-		return n.consistent.Known()
+		return n.consistent.Member().Known()
 	}
 	return names
 }

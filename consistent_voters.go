@@ -15,7 +15,7 @@ func (n *Node) Voters(ctx context.Context) (kv.Voters, error) {
 	if n.consistent == nil {
 		return kv.Voters{}, errConsistentOff
 	}
-	return n.consistent.Voters(ctx)
+	return n.consistent.Member().Voters(ctx)
 }
 
 // SetVoters chooses who votes for the consistent tables; see [kv.Electorate]. Unfinished.
@@ -23,7 +23,7 @@ func (n *Node) SetVoters(ctx context.Context, names []string) error {
 	if n.consistent == nil {
 		return errConsistentOff
 	}
-	return n.consistent.SetVoters(ctx, names)
+	return n.consistent.Member().SetVoters(ctx, names)
 }
 
 // seatMembers tells of each member what it is to the consistent tables.
@@ -41,7 +41,7 @@ func (n *Node) unseat(ctx context.Context, name string) (bool, error) {
 	if n.consistent == nil {
 		return false, nil
 	}
-	voters, err := n.consistent.Voters(ctx)
+	voters, err := n.consistent.Member().Voters(ctx)
 	if !slices.ContainsFunc(voters.Seats, func(s kv.Seat) bool { return s.Node == name }) {
 		return false, err
 	}
@@ -52,5 +52,5 @@ func (n *Node) unseat(ctx context.Context, name string) (bool, error) {
 	case slices.ContainsFunc(members, func(m Member) bool { return m.Name == name && m.Connected }):
 		return true, fmt.Errorf("%w (%s)", ErrMemberConnected, name)
 	}
-	return true, n.consistent.Unseat(ctx, name)
+	return true, n.consistent.Member().Unseat(ctx, name)
 }

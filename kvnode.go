@@ -23,7 +23,7 @@ type Node struct {
 	log     *engine.Log // of the handlers, over all incarnations
 	storage *storage
 	// consistent is nil without Config.ConsistentTables. It runs on while incarnations change.
-	consistent *member.Member
+	consistent *member.Slot
 
 	opened      Config // cfg before the node took free ports
 	credentials *credentials

@@ -42,7 +42,7 @@ func (n *Node) Transact(ctx context.Context, do func(*Tx) error, opts ...TxOptio
 	for _, opt := range opts {
 		opt(&o)
 	}
-	return n.nameMissing(ctx, n.consistent.Transact(ctx, o, do))
+	return n.nameMissing(ctx, n.consistent.Member().Transact(ctx, o, do))
 }
 
 // Txn is a transaction as one request of conditions and steps; see [kv.Txn]. Unfinished.
@@ -50,7 +50,7 @@ func (n *Node) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
 	if n.consistent == nil {
 		return kv.TxnResult{}, errConsistentOff
 	}
-	result, err := n.consistent.Txn(ctx, t)
+	result, err := n.consistent.Member().Txn(ctx, t)
 	return result, n.nameMissing(ctx, err)
 }
 
@@ -60,7 +60,7 @@ func (n *Node) Converse(ctx context.Context, talk func(kv.TxnPart) error) (versi
 	if n.consistent == nil {
 		return 0, errConsistentOff
 	}
-	return n.consistent.Converse(ctx, func(part kv.TxnPart) error {
+	return n.consistent.Member().Converse(ctx, func(part kv.TxnPart) error {
 		return talk(func(t kv.Txn) (kv.TxnResult, error) {
 			result, err := part(t)
 			return result, n.nameMissing(ctx, err)

@@ -27,6 +27,8 @@ func (sh *shell) clusterCommand() *cli.Command {
 				"kvnode cluster status", "kvnode cluster status --addr 127.0.0.1:7070"),
 			sh.healthCommand(),
 			sh.votersCommand(),
+			sh.recoverCommand(),
+			sh.adoptCommand(),
 			withExamples(&cli.Command{
 				Name: "forget", Usage: "forget members that are gone for good: nothing waits for them any more", ArgsUsage: "NODE...", Action: sh.forget,
 			}, "kvnode cluster forget b", "kvnode cluster forget b c --addr 127.0.0.1:7070"),

@@ -22,11 +22,16 @@ func (sh *shell) votersCommand() *cli.Command {
 	}, "kvnode cluster voters", "kvnode cluster voters a b c")
 }
 
-func (sh *shell) voters(c *cli.Context) error {
-	var names []string
+// nodeNames returns the operands, which may be separated by commas too.
+func nodeNames(c *cli.Context) (names []string) {
 	for _, arg := range c.Args().Slice() {
 		names = append(names, strings.Split(strings.TrimSuffix(arg, ","), ",")...)
 	}
+	return names
+}
+
+func (sh *shell) voters(c *cli.Context) error {
+	names := nodeNames(c)
 	if len(names) > 0 && c.Bool("grow") {
 		return usagef("naming voters fixes their number: give --grow in a command of its own")
 	}

@@ -86,7 +86,7 @@ func TestTheHelpOfEveryCommandEndsInTwoWorkingExamples(t *testing.T) {
 // isForScripts says that an example does not end by itself, or wants a folder of its own: scripts run it.
 func isForScripts(words []string) bool {
 	line := strings.Join(words, " ") + " "
-	return slices.ContainsFunc([]string{"start", "cluster health", "demo", "watch", "plugin new", "plugin build", "user", "cert", "txn", "cluster voters"}, func(command string) bool {
+	return slices.ContainsFunc([]string{"start", "cluster health", "demo", "watch", "plugin new", "plugin build", "user", "cert", "txn", "cluster voters", "cluster recover", "cluster adopt"}, func(command string) bool {
 		return strings.HasPrefix(line, "kvnode "+command+" ")
 	})
 }

@@ -184,6 +184,10 @@ func (forgetful) Voters(context.Context) (kv.Voters, error) { return kv.Voters{}
 
 func (forgetful) SetVoters(context.Context, []string) error { return nil }
 
+func (forgetful) Recover(context.Context, []string) (kv.Recovery, error) { return kv.Recovery{}, nil }
+
+func (forgetful) Adopt(context.Context) ([]kv.RestoredTable, error) { return nil, nil }
+
 // Txn lets every transaction succeed that the server has let through.
 func (forgetful) Txn(context.Context, kv.Txn) (kv.TxnResult, error) {
 	return kv.TxnResult{Succeeded: true}, nil
@@ -247,6 +251,7 @@ func commandTries(t *testing.T, tr *trial) map[string]try {
 		"plugin activate": "carts next", "plugin shadow": "carts", "plugin logs": "", "plugin rollback": "carts", "plugin disable": "carts",
 		"conflict ls": "", "conflict show": "c0", "conflict resolve": "c0 --value 2", "conflict settle": "carts --all", "conflict replay": "--table carts", "conflict export": "",
 		"cluster members": "", "cluster status": "", "cluster health": "", "cluster forget": "b", "cluster voters": "", "cluster voters NODE": "",
+		"cluster recover": "", "cluster adopt": "",
 		"bench":  "--keys 1 --time 1ms",
 		"backup": "-", "backup FILE carts": "", "restore": fileWith(t, tr.backup.String()),
 	}

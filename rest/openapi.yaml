@@ -691,17 +691,7 @@ paths:
                 properties:
                   tables:
                     type: array
-                    items:
-                      type: object
-                      required: [name, written, beside, equal]
-                      additionalProperties: false
-                      properties:
-                        name: {type: string}
-                        written: {type: integer, description: Keys that were changed}
-                        beside: {type: integer, description: 'Those of them that had another value, which stays'}
-                        equal: {type: integer, description: Keys that were left as they are}
-                        expired: {type: integer, description: Keys that were left out because they have ended; absent for none}
-                        kept: {type: integer, description: 'Keys of a consistent table that were left out because they have another value; absent for none. Unfinished'}
+                    items: {$ref: "#/components/schemas/RestoredTable"}
                   plugins: {type: array, description: 'The modules that were not there, as NAME@NUMBER', items: {type: string}}
         default: {$ref: "#/components/responses/Problem"}
   /v1/replay:
@@ -917,6 +907,47 @@ paths:
                 nodes: {type: array, items: {type: string}, description: An empty list lets the number grow again}
       responses:
         "204": {description: These nodes vote}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/cluster/recover:
+    post:
+      operationId: recoverConsistentTables
+      summary: Go on with consistent tables whose majority is gone for good (unfinished)
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                lost: {type: array, items: {type: string}, description: All voters that are away; without names nothing is done}
+      responses:
+        "200":
+          description: What was done, or would be
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [lost, node, version, done]
+                properties:
+                  lost: {type: array, items: {type: string}}
+                  node: {type: string, description: Whose copy goes on}
+                  version: {type: integer, description: Later writes may be gone}
+                  done: {type: boolean}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/cluster/adopt:
+    post:
+      operationId: adoptConsistentTables
+      summary: Put this node's consistent tables beside those of another group of voters, and join that (unfinished)
+      responses:
+        "200":
+          description: The tables, by their new names
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [tables]
+                properties:
+                  tables: {type: array, items: {$ref: "#/components/schemas/RestoredTable"}}
         default: {$ref: "#/components/responses/Problem"}
   /v1/cluster/status:
     get:
@@ -1141,6 +1172,17 @@ components:
               status: {type: string, enum: [ok, ready]}
   schemas:
     Uint64: {type: integer, minimum: 0}
+    RestoredTable:
+      type: object
+      required: [name, written, beside, equal]
+      additionalProperties: false
+      properties:
+        name: {type: string}
+        written: {type: integer, description: Keys that were changed}
+        beside: {type: integer, description: 'Those of them that had another value, which stays'}
+        equal: {type: integer, description: Keys that were left as they are}
+        expired: {type: integer, description: Keys that were left out because they have ended; absent for none}
+        kept: {type: integer, description: 'Keys of a consistent table that were left out because they have another value; absent for none. Unfinished'}
     TTL: {type: string, description: 'A time to live: seconds, a time from 1ms to 100 years such as 30m, 12h or 7d, or none'}
     Error:
       type: object
@@ -1153,6 +1195,7 @@ components:
           enum:
             - outcome_unknown
             - locked
+            - two_groups
             - txn_too_large
             - bad_txn
             - compacted

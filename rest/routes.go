@@ -140,6 +140,8 @@ func (s *Server) registerNode() {
 	s.on("DELETE /v1/cluster/members/{name}", adminAll, route{handle: s.forgetMember})
 	s.on("GET "+votersPath, anyUser, route{handle: s.voters, here: true})
 	s.on("PUT "+votersPath, adminAll, route{handle: s.setVoters})
+	s.on("POST "+recoverPath, adminAll, route{handle: s.recoverTables, here: true})
+	s.on("POST "+adoptPath, adminAll, route{handle: s.adoptTables, here: true})
 	s.on("GET /v1/openapi.yaml", anyUser, route{handle: openAPI, here: true})
 	s.on("GET /healthz", noLogin, route{handle: s.healthz, here: true})
 	s.on("GET /readyz", noLogin, route{handle: s.readyz, here: true})

@@ -166,7 +166,7 @@ func (call Call) enter(c *Core) {
 	case err != nil:
 		c.desk.reply(w, Reply{Err: err})
 	case c.birth.standing != Current && !call.Read.Local:
-		c.desk.reply(w, Reply{Err: ErrSuperseded})
+		c.desk.reply(w, Reply{Err: c.birth.standing.refusal()})
 	case call.Recovery != nil:
 		c.desk.reply(w, Reply{Err: c.recover(*call.Recovery)})
 	case call.Birth != nil:

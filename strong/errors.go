@@ -25,7 +25,7 @@ var (
 )
 
 // ErrCopiedDisc stops a node. Such a disc has forgotten votes and entries that others rely on.
-var ErrCopiedDisc = errors.New("the data directory is an old copy of one that was used since: start this node with an empty one")
+var ErrCopiedDisc = errors.New("the data directory is an old copy of one that was used since")
 
 // OutcomeUnknownError is about a write that was proposed, and whose end is not known.
 type OutcomeUnknownError struct {

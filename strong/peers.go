@@ -37,7 +37,7 @@ func (a Arrived) enter(c *Core) {
 		c.mustGreet = true
 	case familiar:
 	}
-	for i := 0; i < len(f.parts) && c.birth.standing == Current; i++ {
+	for i := 0; i < len(f.parts) && c.takesPart(); i++ {
 		c.take(from, f.from.start, &f.parts[i])
 	}
 }

@@ -62,12 +62,28 @@ func (c *Core) maybeYield(reports []shard.Report) {
 	}
 	for _, g := range c.groups {
 		if heritage, ok := reports[i].Succeeds(g.status().Group); ok {
-			c.birth.yield(c.group(Data).standingBeside(heritage))
-			c.abandon(everybody, ErrSuperseded)
-			c.tell(Superseded, nil)
+			c.yield(c.group(Data).standingBeside(heritage))
 			return
 		}
 	}
+}
+
+func (c *Core) yield(s Standing) {
+	c.birth.yield(s)
+	c.abandon(everybody, s.refusal())
+	if s == Stranded {
+		c.tell(LeftBehind, nil)
+	} else {
+		c.tell(Superseded, nil)
+	}
+}
+
+// refusal is what calls get that need the others.
+func (s Standing) refusal() error {
+	if s == Stranded {
+		return ErrSuperseded
+	}
+	return fmt.Errorf("%w (it joins the consistent tables anew after their recovery)", kv.ErrNotReady)
 }
 
 // standingBeside says what a replica is worth beside a generation that has taken over a log up to somewhere.

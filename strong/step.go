@@ -106,6 +106,7 @@ const (
 	Founded    shard.EventKind = "groups founded"
 	GaveWay    shard.EventKind = "birth given up for another"
 	Superseded shard.EventKind = "a later generation has taken over"
+	LeftBehind shard.EventKind = "a later generation has taken over, and lacks some of what is here"
 	Stalled    shard.EventKind = "disc does not answer"
 	Resumed    shard.EventKind = "disc answers again"
 	Unreadable shard.EventKind = "frame not understood"

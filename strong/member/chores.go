@@ -2,6 +2,7 @@ package member
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/kvnode/kvnode/kv"
@@ -27,10 +28,14 @@ func repeat(ctx context.Context, chore func(context.Context)) {
 
 // look finds out where the member stands, and tells the others. It waits for no other node.
 func (m *Member) look(ctx context.Context) {
-	m.announce(ctx)
 	if names, err := m.Names(kv.WithTerms(ctx, kv.Terms{Local: true})); err == nil {
 		m.names.Store(&names)
 	}
+	if lineage, err := m.Lineage(ctx); err == nil {
+		m.lineage.Store(&lineage)
+	}
+	m.announce(ctx)
+	m.rival.Store(m.network.rival())
 }
 
 func (m *Member) announce(ctx context.Context) {
@@ -38,11 +43,21 @@ func (m *Member) announce(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	data := status.Shards[strong.Data]
+	data, lineage := status.Shards[strong.Data], m.lineage.Load()
 	if data.Group.Origin != 0 {
-		m.hasReplica.Store(true)
+		m.isFounded.Store(true)
 	}
-	m.network.announce(hello{Address: status.Address, origin: data.Group.Origin, version: data.Version, isVolatile: m.cfg.Dir == ""})
+	own := hello{
+		Address: status.Address, origin: data.Group.Origin, reach: data.Reach, version: data.Version, isVolatile: m.cfg.Dir == "",
+		isStranded: status.Standing == strong.Stranded, adopted: lineage.Adopted,
+	}
+	if !lineage.IsCeded && status.Standing == strong.Current {
+		own.weight = len(data.Roster.Voters)
+	}
+	if slices.ContainsFunc(m.network.all(), func(h hello) bool { return h.isRivalOf(&own) }) {
+		own.tables = *m.names.Load()
+	}
+	m.network.announce(own)
 }
 
 // tend keeps the seats of the groups that the member leads.
@@ -50,6 +65,9 @@ func (m *Member) tend(ctx context.Context, steward *seats.Steward) {
 	ctx, cancel := context.WithTimeout(ctx, presence) // the steward must not look away for long
 	defer cancel()
 	steward.See(m.node.Now(), m.nodes())
+	if all := m.network.all(); all[0].weight == 0 || slices.ContainsFunc(all, func(h hello) bool { return h.outweighs(&all[0]) }) {
+		return // new discs are for the group that stays
+	}
 	status, _ := m.status(ctx) // without one it leads nothing
 	for id, s := range status.Shards {
 		if next, ok := steward.Next(status, id); ok && !m.isLoneInMemory(s.Roster) {

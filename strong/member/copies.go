@@ -89,7 +89,7 @@ func (n *network) owed() (v shard.Version) {
 }
 
 func (n *network) isCopyLocked(p *peer) bool {
-	return p.isThere() && p.Node != n.own.Node && p.origin != 0 && !p.isStrangerTo(n.own.origin)
+	return p.isThere() && p.Node != n.own.Node && p.origin != 0 && !p.isStrangerTo(&n.own)
 }
 
 // limited gives a context without a deadline the usual one.

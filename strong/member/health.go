@@ -13,14 +13,18 @@ import (
 func (m *Member) Health(ctx context.Context) *kv.CopyStatus {
 	ctx, cancel := context.WithTimeout(ctx, presence)
 	defer cancel()
-	status, err := m.node.Status(ctx)
+	status, err := m.status(ctx)
 	if err != nil {
 		return &kv.CopyStatus{Problem: "they do not answer: " + err.Error()}
 	}
 	if status.Err == nil && !m.IsFounded() {
 		return nil
 	}
-	return healthOf(status)
+	h := healthOf(status)
+	if h.Problem == "" && (m.rival.Load() != nil || m.lineage.Load().IsCeded) {
+		h.Problem = "another group of voters has others: run 'kvnode cluster adopt' at this node"
+	}
+	return h
 }
 
 func healthOf(status strong.Status) *kv.CopyStatus {
@@ -34,6 +38,8 @@ func healthOf(status strong.Status) *kv.CopyStatus {
 	switch err := cmp.Or(status.Err, data.Err, meta.Err); {
 	case err != nil:
 		h.Leader, h.Problem = "", "they have stopped: "+err.Error()
+	case status.Standing == strong.Stranded:
+		h.Leader, h.Problem = "", "they were recovered without this node's copy: run 'kvnode cluster adopt' at this node"
 	case data.Applied == 0:
 		h.Problem = "this node has no copy"
 	case h.Leader == "":

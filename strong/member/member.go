@@ -36,7 +36,7 @@ type Config struct {
 	Alarm  func(error)
 }
 
-// Member serves consistent tables. Close ends its goroutines. It is safe for concurrent use.
+// Member serves consistent tables from one disc. Its Slot ends its goroutines. It is safe for concurrent use.
 type Member struct {
 	*tables.Store
 
@@ -45,44 +45,42 @@ type Member struct {
 	closeDisc func() error
 	network   *network
 	// names are the tables of the copy here, a moment ago.
-	names      atomic.Pointer[[]string]
-	hasReplica atomic.Bool
+	names     atomic.Pointer[[]string]
+	isFounded atomic.Bool
+	// lineage is that of the copy here, and rival the hello of a larger group or nil, a moment ago.
+	lineage atomic.Pointer[tables.Lineage]
+	rival   atomic.Pointer[hello]
 
 	stop   context.CancelFunc
 	chores sync.WaitGroup
 }
 
-// Open starts a member. It hears nobody before Attach.
-func Open(cfg Config) (*Member, error) {
+func open(cfg Config, network *network) (*Member, error) {
 	disc, closeDisc, err := openDisc(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("open the store of consistent tables: %w", err)
 	}
-	m := &Member{cfg: cfg, closeDisc: closeDisc, network: newNetwork(cfg.Alarm)}
+	m := &Member{cfg: cfg, closeDisc: closeDisc, network: network}
 	if m.node, err = strong.Start(strong.Config{Name: cfg.Name, IsVolatile: cfg.Dir == ""}, disc, m.network, m.report); err != nil {
 		return nil, errors.Join(err, closeDisc())
 	}
 	m.Store = tables.New(gate{m})
 	m.names.Store(new([]string))
+	m.lineage.Store(new(tables.Lineage))
 	ctx, stop := context.WithCancel(context.Background())
 	m.stop = stop
 	m.look(ctx)
 	m.chores.Go(func() { repeat(ctx, m.look) })
 	m.chores.Go(func() { repeat(ctx, m.sweep) })
+	m.chores.Go(func() { repeat(ctx, m.mind) })
 	m.chores.Go(func() { m.confirm(ctx) })
 	steward := seats.NewSteward(seats.Usual())
 	m.chores.Go(func() { repeat(ctx, func(ctx context.Context) { m.tend(ctx, steward) }) })
 	return m, nil
 }
 
-// Attach puts the member on two ports of a network, in place of earlier ones.
-func (m *Member) Attach(frames, hellos Port) { m.network.attach(frames, hellos) }
-
-// Greet tells the others of this member now, and not with the next chores.
-func (m *Member) Greet() { m.network.greet() }
-
-// Close hands the member's leaderships over, and ends it. It may be called more than once.
-func (m *Member) Close() error {
+// close hands the member's leaderships over, and ends it. It may be called more than once.
+func (m *Member) close() error {
 	m.stop()
 	defer time.AfterFunc(closePatience, func() { _ = m.closeDisc() }).Stop() // the call below returns its error
 	m.node.Close()
@@ -100,7 +98,7 @@ func (m *Member) Knows(table string) bool {
 func (m *Member) Known() []string { return slices.Clone(*m.names.Load()) }
 
 // IsFounded reports whether this node, or one that it has heard, has a replica.
-func (m *Member) IsFounded() bool { return m.hasReplica.Load() || m.network.hasHeardOfGroups() }
+func (m *Member) IsFounded() bool { return m.isFounded.Load() || m.network.hasHeardOfGroups() }
 
 // Found founds the groups with the promises of all these nodes.
 func (m *Member) Found(ctx context.Context, nodes []string) error {
@@ -148,6 +146,8 @@ func (m *Member) status(ctx context.Context) (strong.Status, error) {
 
 func (m *Member) report(e shard.Event) {
 	switch {
+	case e.Kind == strong.LeftBehind:
+		m.cfg.Alarm(strong.ErrSuperseded)
 	case e.Err != nil:
 		m.cfg.Alarm(fmt.Errorf("%s: %w", e.Kind, e.Err))
 	case e.Kind == strong.Stalled || e.Kind == shard.Diverged:

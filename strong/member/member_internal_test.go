@@ -37,10 +37,13 @@ func TestNodeOfOtherGroupsRaisesOneAlarm(t *testing.T) {
 	var alarms []error
 	n := newNetwork(func(err error) { alarms = append(alarms, err) })
 	n.announce(hello{Address: shard.Address{Node: "a", Disc: 1}, origin: 7})
-	n.hear("1", 0, []byte("\x01\x01b\x02\x07\x00\x00\x00"))
-	n.hear("2", 0, []byte("\x01\x01c\x03\x08\x00\x00\x00"))
-	n.hear("3", 0, []byte("\x01\x01c\x03\x08\x00\x00\x00"))
-	n.hear("4", 0, []byte("\x02\x01d\x04\x09\x00\x00\x00"))
+	of := func(name string, origin uint64) []byte {
+		return codec.Encode((&hello{Address: shard.Address{Node: name, Disc: 2}, origin: origin}).code)
+	}
+	n.hear("1", 0, of("b", 7))
+	n.hear("2", 0, of("c", 8))
+	n.hear("3", 0, of("c", 8))
+	n.hear("4", 0, append([]byte{helloFormat + 1}, of("d", 9)[1:]...))
 	require.Len(t, alarms, 1)
 	require.ErrorContains(t, alarms[0], "node c ")
 	require.Equal(t, map[string]string{"1": "b", "3": "c"}, n.names)

@@ -9,14 +9,10 @@ import (
 
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/internal/codec"
-	"github.com/kvnode/kvnode/strong/shard"
 )
 
-const (
-	helloFormat = 1
-	// presence is how long a node counts as there after its hello.
-	presence = 4 * choreInterval
-)
+// presence is how long a node counts as there after its hello.
+const presence = 4 * choreInterval
 
 // Port is a port of a network on which a node has another ID after each start.
 type Port interface {
@@ -24,34 +20,11 @@ type Port interface {
 	Broadcast(lane int, payload []byte) error
 }
 
-// hello says who has an ID, and of which groups it has a replica: origin is 0 for none.
-type hello struct {
-	shard.Address
-	origin uint64
-	// version is that of its copy of the data, and wanted the last that it has waited for all copies to have.
-	version, wanted shard.Version
-	isVolatile      bool
-}
-
-func (h *hello) code(c *codec.Coder) {
-	c.Format(helloFormat)
-	codec.Bytes(c, &h.Node)
-	c.Numbers(&h.Disc, &h.origin)
-	codec.Number(c, &h.version)
-	codec.Number(c, &h.wanted)
-	c.Bool(&h.isVolatile)
-	c.Require(h.Node != "" && h.Disc != 0)
-}
-
-func (h *hello) isStrangerTo(origin uint64) bool {
-	return h.origin != 0 && origin != 0 && h.origin != origin
-}
-
 type peer struct {
 	hello
-	id         string
-	heard      time.Time
-	isStranger bool
+	id      string
+	heard   time.Time
+	isRival bool
 }
 
 func (p *peer) isThere() bool { return time.Since(p.heard) < presence }
@@ -60,12 +33,11 @@ func (p *peer) isThere() bool { return time.Since(p.heard) < presence }
 // and from a node whose hello has not come are lost.
 type network struct {
 	alarm func(error)
-	// receive is set before the first attach.
-	receive func(from string, lane int, payload []byte)
 	// asked says that somebody waits for a version which this node has not told.
 	asked chan struct{}
 
 	mu             sync.RWMutex // guards what follows
+	receive        func(from string, lane int, payload []byte)
 	frames, hellos Port
 	own            hello
 	peers          map[string]peer   // by name
@@ -77,7 +49,12 @@ func newNetwork(alarm func(error)) *network {
 	return &network{alarm: alarm, asked: make(chan struct{}, 1), peers: map[string]peer{}, names: map[string]string{}, news: make(chan struct{})}
 }
 
-func (n *network) Listen(receive func(from string, lane int, payload []byte)) { n.receive = receive }
+// Listen gives the network to a new member.
+func (n *network) Listen(receive func(from string, lane int, payload []byte)) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.receive, n.own.wanted = receive, 0
+}
 
 func (n *network) Send(to string, lane int, payload []byte) error {
 	n.mu.RLock()
@@ -100,18 +77,26 @@ func (n *network) attach(frames, hellos Port) {
 
 func (n *network) deliver(id string, lane int, payload []byte) {
 	n.mu.RLock()
-	name := n.names[id]
+	name, receive := n.names[id], n.receive
 	n.mu.RUnlock()
 	if name != "" {
-		n.receive(name, lane, payload)
+		receive(name, lane, payload)
 	}
 }
 
 func (n *network) announce(own hello) {
 	n.mu.Lock()
-	own.wanted = n.own.wanted
+	own.wanted, own.heir = n.own.wanted, n.own.heir
 	n.own = own
 	n.wakeLocked()
+	n.mu.Unlock()
+	n.greet()
+}
+
+// nameHeir asks a node to recover the groups, until another or none is named.
+func (n *network) nameHeir(node string) {
+	n.mu.Lock()
+	n.own.heir = node
 	n.mu.Unlock()
 	n.greet()
 }
@@ -137,28 +122,36 @@ func (n *network) hear(id string, _ int, payload []byte) {
 	}
 	n.mu.Lock()
 	before := n.peers[p.Node]
-	p.isStranger = p.isStrangerTo(n.own.origin)
+	p.isRival = p.isRivalOf(&n.own)
 	delete(n.names, before.id)
 	n.peers[p.Node], n.names[id] = p, p.Node
 	if n.wakeLocked(); p.wanted > n.own.version && len(n.asked) == 0 {
 		n.asked <- struct{}{} // only who has the lock sends
 	}
 	n.mu.Unlock()
-	if p.isStranger && !before.isStranger {
-		n.alarm(fmt.Errorf("node %s has founded others than this node, and the two never agree: export the tables of one side, and start it without their folder", p.Node))
+	if p.isRival && !before.isRival {
+		n.alarm(fmt.Errorf("node %s has founded others than this node: run 'kvnode cluster adopt' at a node of the smaller group", p.Node))
 	}
 }
 
-// present returns this node and those that are there and belong to no other groups, by name.
-func (n *network) present() []hello {
+// all returns this node, and then those that are there.
+func (n *network) all() []hello {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	all := []hello{n.own}
 	for _, p := range n.peers {
-		if p.isThere() && p.Node != n.own.Node && !p.isStrangerTo(n.own.origin) {
+		if p.isThere() && p.Node != n.own.Node {
 			all = append(all, p.hello)
 		}
 	}
+	return all
+}
+
+// present returns this node and those that are there and belong to no other groups, by name.
+func (n *network) present() []hello {
+	all := n.all()
+	own := all[0]
+	all = slices.DeleteFunc(all, func(h hello) bool { return h.isStrangerTo(&own) })
 	slices.SortFunc(all, func(a, b hello) int { return cmp.Compare(a.Node, b.Node) })
 	return all
 }

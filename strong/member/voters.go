@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
@@ -92,17 +91,14 @@ func (m *Member) propose(ctx context.Context, change func(shard.Roster) (shard.S
 }
 
 func (m *Member) awaitVoters(ctx context.Context, wish shard.Seating) error {
-	for {
+	isSettled := func() bool {
 		status, _ := m.status(ctx) // without one nothing is settled
-		if hasVoters(status.Shards[strong.Meta].Roster, wish) && hasVoters(status.Shards[strong.Data].Roster, wish) {
-			return nil
-		}
-		select {
-		case <-time.After(shard.TickInterval):
-		case <-ctx.Done():
-			return fmt.Errorf("%w: the change is agreed, and waits until the new voters have caught up: see 'kvnode cluster voters'", kv.ErrOutcomeUnknown)
-		}
+		return hasVoters(status.Shards[strong.Meta].Roster, wish) && hasVoters(status.Shards[strong.Data].Roster, wish)
 	}
+	if !until(ctx, isSettled) {
+		return fmt.Errorf("%w: the change is agreed, and waits until the new voters have caught up: see 'kvnode cluster voters'", kv.ErrOutcomeUnknown)
+	}
+	return nil
 }
 
 func hasVoters(r shard.Roster, wish shard.Seating) bool {
@@ -120,7 +116,7 @@ func (m *Member) isLoneInMemory(r shard.Roster) bool {
 
 func (m *Member) nodes() (all []seats.Node) {
 	for _, h := range m.network.present() {
-		all = append(all, seats.Node{Address: h.Address, IsVolatile: h.isVolatile})
+		all = append(all, h.node())
 	}
 	return all
 }

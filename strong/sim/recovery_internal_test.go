@@ -1,15 +1,18 @@
 package sim
 
 import (
+	"context"
 	"strconv"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/shard"
 	"github.com/kvnode/kvnode/strong/store"
+	"github.com/kvnode/kvnode/strong/tables"
 )
 
 func (s *stage) tryRecover(n *node) error {
@@ -158,5 +161,48 @@ func TestNobodyHearsOfARecoveryThatIsNotOnDisc(t *testing.T) {
 		require.NoError(t, s.tryRecover(heir))
 		s.sleep(time.Second)
 		require.Equal(t, strong.Current, survivor.core.Status().Standing)
+	})
+}
+
+// The log of the meta group may end sooner than that of the data at the node that recovers both.
+func TestTableThatTheMetaGroupHasForgottenSharesItsKeysWithNoNewOne(t *testing.T) {
+	t.Parallel()
+	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+		s.fill("t", "k")
+		meta := strong.Client{Node: s.nodes[0].process, Shard: strong.Meta}
+		_, err := meta.Write(ctx, nil, shard.Write{Key: shard.Table(0).Key("t"), Delete: true})
+		require.NoError(t, err)
+		require.NoError(t, s.at(1).CreateTable(ctx, "new", kv.TableOptions{}))
+		_, err = s.at(1).Get(ctx, "new", "k")
+		require.ErrorIs(t, err, kv.ErrNotFound)
+		require.NoError(t, s.at(1).DropTable(ctx, "t"))
+	})
+}
+
+func TestNothingChangesTablesThatWereCeded(t *testing.T) {
+	t.Parallel()
+	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+		s.fill("t", "before")
+		changes, err := s.at(2).WatchSince(ctx, "t", kv.Pattern{}, kv.SinceNow)
+		require.NoError(t, err)
+		err = s.at(1).Transact(ctx, strong.TxOptions{}, func(tx *tables.Tx) error {
+			if err := tx.Put("t", "during", nil); err != nil {
+				return err
+			}
+			return s.at(0).Cede(ctx)
+		})
+		require.ErrorIs(t, err, kv.ErrTwoGroups)
+		_, err = s.at(2).Put(ctx, "t", []kv.KV{{Key: "after"}}, kv.WriteOptions{})
+		require.ErrorIs(t, err, kv.ErrTwoGroups)
+		require.ErrorIs(t, s.at(2).CreateTable(ctx, "new", kv.TableOptions{}), kv.ErrTwoGroups)
+		require.ErrorIs(t, s.at(2).DropTable(ctx, "t"), kv.ErrTwoGroups)
+		for c, end := range changes {
+			require.Empty(t, c.Entry.Key)
+			err = end
+		}
+		require.ErrorIs(t, err, kv.ErrTwoGroups)
+		info, err := s.at(1).Table(ctx, "t")
+		require.NoError(t, err)
+		require.Equal(t, 1, info.Keys)
 	})
 }

@@ -105,7 +105,7 @@ func TestTableIsCreatedAndDroppedOnceWhoeverAsks(t *testing.T) {
 type metaOnly struct{ strong.Caller }
 
 func (m metaOnly) Call(ctx context.Context, call strong.Call) strong.Reply {
-	if call.Shard != strong.Meta {
+	if call.Shard != strong.Meta && call.Request != nil {
 		return strong.Reply{Err: kv.ErrClosed}
 	}
 	return m.Caller.Call(ctx, call)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/kvnode/kvnode/kv"
@@ -67,18 +68,25 @@ func (s *Store) Names(ctx context.Context) ([]string, error) {
 	return namesOf(all), err
 }
 
-// Table describes a table. It reads all its keys to count them.
-func (s *Store) Table(ctx context.Context, name string) (info kv.TableInfo, err error) {
-	err = s.read(ctx, name, func(view *shard.View, t record) error {
-		info = kv.TableInfo{Name: name, Epoch: uint64(t.number), Options: t.options}
-		info.Options.Consistency = kv.Strong
-		return cmp.Or(view.Scan(t.number.Span(), store.Ascending, func(e shard.Entry) bool {
-			info.Keys++
-			info.Bytes += int64(len(e.Key.Name()) + len(e.Value))
-			return ctx.Err() == nil
-		}), ctx.Err())
+// Table describes a table, also one that another group contests. It reads all its keys to count them.
+func (s *Store) Table(ctx context.Context, name string) (kv.TableInfo, error) {
+	view, err := s.view(ctx)
+	if err != nil {
+		return kv.TableInfo{}, err
+	}
+	defer view.Close()
+	t, err := liveRecord(view, name)
+	if err != nil {
+		return kv.TableInfo{}, err
+	}
+	info := kv.TableInfo{Name: name, Epoch: uint64(t.number), Options: t.options}
+	info.Options.Consistency = kv.Strong
+	err = view.Scan(t.number.Span(), store.Ascending, func(e shard.Entry) bool {
+		info.Keys++
+		info.Bytes += int64(len(e.Key.Name()) + len(e.Value))
+		return ctx.Err() == nil
 	})
-	return info, err
+	return info, cmp.Or(err, ctx.Err())
 }
 
 // decision changes the record of a name, or leaves it.
@@ -97,6 +105,9 @@ func becomes(wanted record) decision {
 
 // decide returns the record of a name once the decision is in effect.
 func (s *Store) decide(ctx context.Context, name string, change decision) (r record, isNew bool, err error) {
+	if err = cmp.Or(s.checkName(name), s.recallDecisions(ctx)); err != nil {
+		return r, false, err
+	}
 	_, err = s.meta.Transact(ctx, strong.TxOptions{}, func(tx *strong.Tx) (err error) {
 		r = record{}
 		if _, err := load(tx, decided.Key(name), r.code); err != nil {
@@ -122,6 +133,30 @@ func (s *Store) decide(ctx context.Context, name string, change decision) (r rec
 	return r, isNew, err
 }
 
+// recallDecisions gives the meta group back what is in effect and not decided. After a recovery its
+// log may end sooner than that of the data, and it would give out a table's number again.
+func (s *Store) recallDecisions(ctx context.Context) error {
+	view, _, err := s.data.View(ctx, strong.Read{})
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	inEffect, err := recordsIn(view, published)
+	if err != nil || slices.ContainsFunc(inEffect, func(r record) bool { return r.isCeded }) {
+		return cmp.Or(err, errCeded)
+	}
+	_, err = s.meta.Transact(ctx, strong.TxOptions{}, func(tx *strong.Tx) (err error) {
+		for i := 0; err == nil && i < len(inEffect); i++ {
+			r, old := inEffect[i], record{}
+			if _, err = load(tx, decided.Key(r.name), old.code); err == nil && r.isAfter(old) {
+				err = tx.Put(decided.Key(r.name), codec.Encode(r.code))
+			}
+		}
+		return err
+	})
+	return err
+}
+
 // nextNumber relies on records never being removed.
 func nextNumber(tx *strong.Tx) (shard.Table, error) {
 	last := lastReserved
@@ -141,6 +176,9 @@ func (s *Store) publish(ctx context.Context, r record) error {
 		var old record
 		_, err := load(tx, published.Key(r.name), old.code)
 		if err != nil || !r.isAfter(old) {
+			return err
+		}
+		if err := refuseCeded(tx); err != nil {
 			return err
 		}
 		if old.isLive && old.number != r.number {

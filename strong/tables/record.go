@@ -21,6 +21,8 @@ type record struct {
 	options kv.TableOptions
 	// revision counts the changes of the options.
 	revision uint64
+	// isCeded says that the table is being adopted by another group.
+	isCeded bool
 }
 
 func (r *record) isAfter(other record) bool {
@@ -37,6 +39,7 @@ func (r *record) code(c *codec.Coder) {
 	codec.Bytes(c, &r.options.TTL)
 	codec.Bytes(c, &r.options.Ack)
 	c.Numbers(&r.revision)
+	c.Bool(&r.isCeded)
 }
 
 func (r *record) key(name string) (shard.Key, error) {

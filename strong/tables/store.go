@@ -27,6 +27,7 @@ const (
 	published                    // by name: record
 	litter                       // by number: the record of a dropped table that may still have keys
 	receipts                     // by the hash of an idempotency key: receipt
+	adoptions                    // by the label of a group that was adopted, and "ceded" if this one has ceded its tables
 
 	lastReserved shard.Table = 15
 )
@@ -37,6 +38,7 @@ type Store struct {
 	meta, data strong.Client
 	clock      clock
 	copies     Copies // nil where the node knows of no others
+	rivals     Rivals // likewise
 }
 
 // Copies is a node that finds out how far the other copies are.
@@ -51,6 +53,7 @@ func New(node strong.Caller) *Store {
 	s := &Store{meta: strong.Client{Node: node, Shard: strong.Meta}, clock: clock{Caller: node}}
 	s.data = strong.Client{Node: &s.clock, Shard: strong.Data}
 	s.copies, _ = node.(Copies)
+	s.rivals, _ = node.(Rivals)
 	return s
 }
 
@@ -85,7 +88,7 @@ func (s *Store) read(ctx context.Context, table string, do func(*shard.View, rec
 		return err
 	}
 	defer view.Close()
-	t, err := liveRecord(view, table)
+	t, err := s.usable(view, table)
 	if err != nil {
 		return err
 	}

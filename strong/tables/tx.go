@@ -122,7 +122,7 @@ func (tx *Tx) table(name string) (record, error) {
 	if t, ok := tx.tables[name]; ok {
 		return t, nil
 	}
-	t, err := liveRecord(tx.raw, name)
+	t, err := tx.store.usable(tx.raw, name)
 	if err == nil {
 		tx.tables[name] = t
 	} else if errors.Is(err, kv.ErrNoTable) {

@@ -169,6 +169,9 @@ func (w *watcher) follow(e shard.Entry) error {
 	if err := decode(e, t.code); err != nil || t.number != w.table.number {
 		return cmp.Or(err, kv.ErrNoTable)
 	}
+	if t.isCeded {
+		return errCeded
+	}
 	w.table = t
 	return nil
 }

@@ -1,0 +1,69 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+func (sh *shell) recoverCommand() *cli.Command {
+	return withExamples(&cli.Command{
+		Name: "recover", Usage: "go on with consistent tables whose majority is gone for good (unfinished)", ArgsUsage: "[LOST-NODE...]",
+		Description: "The most advanced copy that can be reached becomes the only voter, and the other nodes get a new copy from it. " +
+			"Writes that only the lost voters had are gone. Without names it changes nothing, and says what it would do.",
+		Action: sh.recover,
+	}, "kvnode cluster recover", "kvnode cluster recover b c")
+}
+
+func (sh *shell) recover(c *cli.Context) error {
+	return sh.stream(c, func(ctx context.Context, client *rest.Client) error {
+		r, err := client.Recover(ctx, nodeNames(c))
+		if err != nil {
+			return fmt.Errorf("recover: %w", err)
+		}
+		sh.sayOfRecovery(r)
+		return sh.show(c, r, func(w *grid) {
+			w.row("LOST", "COPY", "VERSION", "DONE")
+			w.row(strings.Join(r.Lost, ","), r.Node, r.Version, yesNo(r.Done))
+		})
+	})
+}
+
+func (sh *shell) sayOfRecovery(r kv.Recovery) {
+	lost := strings.Join(r.Lost, " ")
+	if !r.Done {
+		sh.say("nothing was changed. Writes after version %d may be gone after a recovery, though they were answered. "+
+			"If these voters are gone for good, and not just cut off, run: kvnode cluster recover %s", r.Version, lost)
+		return
+	}
+	sh.say("writes after version %d may be gone. Give votes to more nodes with 'kvnode cluster voters NODE...', "+
+		"and take those that stay away off the list with 'kvnode cluster forget NODE...'", r.Version)
+	sh.warnOfFew([]string{r.Node})
+}
+
+func (sh *shell) adoptCommand() *cli.Command {
+	return withExamples(&cli.Command{
+		Name: "adopt", Usage: "bring the asked node's consistent tables to the others (unfinished)",
+		Description: "For the smaller of two groups of voters that have met, and for a node that a recovery has left behind. " +
+			"Its tables are put beside the others as NAME.GROUP, and its nodes join these with a new copy. If it breaks off, repeat it at the same node.",
+		Action: sh.adopt,
+	}, "kvnode cluster adopt", "kvnode cluster adopt --addr 127.0.0.1:7070")
+}
+
+func (sh *shell) adopt(c *cli.Context) error {
+	if _, err := operands(c, ""); err != nil {
+		return err
+	}
+	return sh.stream(c, func(ctx context.Context, client *rest.Client) error {
+		tables, err := client.Adopt(ctx)
+		if err != nil {
+			return fmt.Errorf("adopt: %w", err)
+		}
+		return sh.showRestored(c, kv.Restored{Tables: tables, Plugins: []string{}})
+	})
+}

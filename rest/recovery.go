@@ -1,0 +1,67 @@
+package rest
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+const (
+	recoverPath = "/v1/cluster/recover"
+	adoptPath   = "/v1/cluster/adopt"
+)
+
+// lossJSON names the voters that are gone for good.
+type lossJSON struct {
+	Lost []string `json:"lost"`
+}
+
+// adoptionJSON lists the tables that were adopted, by their new names.
+type adoptionJSON struct {
+	Tables []kv.RestoredTable `json:"tables"`
+}
+
+func (s *Server) recoverTables(w *tracked, r *http.Request) error {
+	store, ok := s.store.(kv.Rescuer)
+	if !ok {
+		return errLacksVerb
+	}
+	var body lossJSON
+	if err := readJSON(w, r, maxVotersBytes, true, &body); err != nil {
+		return err
+	}
+	recovery, err := store.Recover(r.Context(), body.Lost)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, recovery)
+}
+
+func (s *Server) adoptTables(w *tracked, r *http.Request) error {
+	store, ok := s.store.(kv.Rescuer)
+	if !ok {
+		return errLacksVerb
+	}
+	tables, err := store.Adopt(r.Context())
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, adoptionJSON{orEmpty(tables)})
+}
+
+// Recover lets the consistent tables go on without a majority that is gone for good; see [kv.Rescuer]. Unfinished.
+func (c *Client) Recover(ctx context.Context, lost []string) (recovery kv.Recovery, err error) {
+	r, err := request{method: http.MethodPost, path: recoverPath, isRead: len(lost) == 0}.withJSON(lossJSON{orEmpty(lost)})
+	if err == nil {
+		_, err = c.call(ctx, r, &recovery)
+	}
+	return recovery, ofLaterNodes(err, "it has no consistent tables")
+}
+
+// Adopt brings the asked node's consistent tables to another group of voters; see [kv.Rescuer]. Unfinished.
+func (c *Client) Adopt(ctx context.Context) ([]kv.RestoredTable, error) {
+	var adoption adoptionJSON
+	_, err := c.call(ctx, request{method: http.MethodPost, path: adoptPath}, &adoption)
+	return adoption.Tables, ofLaterNodes(err, "it has no consistent tables")
+}

@@ -1,0 +1,174 @@
+package member
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/archive"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/tables"
+)
+
+// An adoption saves the node's tables to a file, gives the node an empty disc, and restores the file
+// to the group that it joins then. The file is named after the label, and stays until all is done.
+
+const (
+	savedSuffix = ".adopt"
+	// joinTime is how long an adoption waits for the node's copy of the others' tables.
+	joinTime = 10 * time.Minute
+)
+
+// Adopt is that of [kv.Rescuer].
+func (s *Slot) Adopt(ctx context.Context) ([]kv.RestoredTable, error) {
+	if !s.adopting.TryLock() {
+		return nil, fmt.Errorf("%w (an adoption is under way at this node)", kv.ErrLocked)
+	}
+	defer s.adopting.Unlock()
+	ctx = kv.WithTerms(ctx, kv.Terms{})
+	if err := s.maybeGiveWay(ctx); err != nil {
+		return nil, err
+	}
+	labels, err := s.savedLabels()
+	if err != nil || len(labels) == 0 {
+		return nil, cmp.Or(err, s.network.whoIsToAdopt())
+	}
+	var all []kv.RestoredTable
+	for _, label := range labels {
+		counts, err := s.restore(ctx, label)
+		if all = append(all, counts...); err != nil { // its cause might say that nothing was written
+			return all, fmt.Errorf("%w: the adoption broke off: repeat it at this node, which keeps the tables in %s (%s)", kv.ErrOutcomeUnknown, s.fileOf(label), err.Error())
+		}
+	}
+	return all, nil
+}
+
+// maybeGiveWay saves the member's tables and replaces it, if there are others whom it could join.
+func (s *Slot) maybeGiveWay(ctx context.Context) error {
+	m := s.Member()
+	m.look(ctx)
+	all := s.network.all()
+	own := &all[0]
+	if !slices.ContainsFunc(all, func(h hello) bool { return own.givesWayTo(&h) }) {
+		return nil
+	}
+	if !own.isStranded {
+		if err := m.Cede(ctx); err != nil {
+			return fmt.Errorf("close the tables of this node's group, which takes a majority of its voters (or 'kvnode cluster recover'): %w", err)
+		}
+	}
+	if err := s.save(ctx, m); err != nil {
+		return fmt.Errorf("save this node's tables: %w", err)
+	}
+	return s.renew(m, "this node's tables are being adopted")
+}
+
+// save writes the member's own copy, which nothing changes any more.
+func (s *Slot) save(ctx context.Context, m *Member) (err error) {
+	status, err := m.status(ctx)
+	if err != nil {
+		return err
+	}
+	b, err := m.Backup(kv.WithTerms(ctx, kv.Terms{Local: true}), nil)
+	if err != nil {
+		return err
+	}
+	defer b.Close()
+	if s.cfg.Dir == "" && s.saved == "" {
+		if s.saved, err = os.MkdirTemp("", "kvnode-adopt-"); err != nil {
+			return err
+		}
+	}
+	label := labelOf(status)
+	b.Label(label)
+	part := s.fileOf(label) + ".part"
+	if err := writeBackup(ctx, part, b, archive.Head{Made: time.Now().UnixMilli(), Node: s.cfg.Name}); err != nil {
+		return errors.Join(err, os.Remove(part))
+	}
+	return os.Rename(part, s.fileOf(label))
+}
+
+// writeBackup returns when the file is on disc, and can be read.
+func writeBackup(ctx context.Context, name string, b *tables.Backup, head archive.Head) (err error) {
+	file, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600) //nolint:gosec // the name is the node's own
+	if err != nil {
+		return err
+	}
+	defer func() { err = cmp.Or(err, file.Close()) }()
+	to, err := archive.NewWriter(file, head)
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(b.Write(ctx, to), to.Close(), file.Sync()); err != nil {
+		return err
+	}
+	if _, err = file.Seek(0, 0); err == nil {
+		_, err = archive.Check(bufio.NewReader(file))
+	}
+	return err
+}
+
+func (s *Slot) restore(ctx context.Context, label string) ([]kv.RestoredTable, error) {
+	joining, cancel := context.WithTimeout(ctx, joinTime)
+	defer cancel()
+	if err := s.awaitCopy(joining); err != nil {
+		return nil, fmt.Errorf("join the others: %w", err)
+	}
+	file, err := os.Open(s.fileOf(label))
+	if err != nil {
+		return nil, err
+	}
+	m := s.Member()
+	counts, err := m.Restore(ctx, bufio.NewReader(file), kv.RestoreOptions{Mode: kv.RestoreMerge})
+	if err = cmp.Or(err, file.Close()); err != nil {
+		return counts, err
+	}
+	if err := m.NoteAdoption(ctx, label); err != nil {
+		return counts, err
+	}
+	m.look(ctx)
+	return counts, os.Remove(file.Name())
+}
+
+// savedFolder is empty while nothing can have been saved.
+func (s *Slot) savedFolder() string {
+	if s.cfg.Dir == "" {
+		return s.saved
+	}
+	return filepath.Dir(s.cfg.Dir)
+}
+
+func (s *Slot) fileOf(label string) string { return filepath.Join(s.savedFolder(), label+savedSuffix) }
+
+func (s *Slot) savedLabels() (labels []string, err error) {
+	if s.savedFolder() == "" {
+		return nil, nil
+	}
+	files, err := os.ReadDir(s.savedFolder())
+	for _, f := range files {
+		if label, ok := strings.CutSuffix(f.Name(), savedSuffix); ok {
+			labels = append(labels, label)
+		}
+	}
+	return labels, err
+}
+
+// labelOf names what a node would bring to an adoption. All copies of a group that has ceded its
+// tables bring the same; those that were left behind may each have got to another version.
+func labelOf(status strong.Status) string {
+	data := status.Shards[strong.Data]
+	if status.Standing != strong.Stranded {
+		data.Version, data.Hash = 0, 0
+	}
+	return fmt.Sprintf("%08x", uint32(xxh3.HashString(fmt.Sprint(data.Group.Origin, data.Group.Generation, data.Version, data.Hash))))
+}

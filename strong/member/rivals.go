@@ -1,0 +1,54 @@
+package member
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong/tables"
+)
+
+var _ tables.Rivals = gate{}
+
+func (g gate) CheckName(table string) error {
+	if rival := g.m.rival.Load(); rival != nil && slices.Contains(rival.tables, table) {
+		return fmt.Errorf("%w: the larger group of node %s has a table of this name: run it at this node", kv.ErrTwoGroups, rival.Node)
+	}
+	return nil
+}
+
+// givesWayTo reports whether a node's tables are to be adopted by the group of another.
+func (h *hello) givesWayTo(other *hello) bool {
+	isHeir := other.origin == h.origin && other.reach.Generation > h.reach.Generation
+	return other.outweighs(h) || h.isStranded && isHeir && !other.isStranded
+}
+
+// rival returns what a node of a larger group has said last, also one that has fallen silent: its
+// names stay taken. It is nil if there is none.
+func (n *network) rival() (latest *hello) {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	var found peer
+	for _, p := range n.peers {
+		if p.outweighs(&n.own) && len(p.tables) > 0 && p.heard.After(found.heard) {
+			found, latest = p, &p.hello
+		}
+	}
+	return latest
+}
+
+func (n *network) hasHeardOfAdoption(label string) bool {
+	all := n.all()
+	return slices.ContainsFunc(all, func(h hello) bool { return h.isStrangerTo(&all[0]) && slices.Contains(h.adopted, label) })
+}
+
+// whoIsToAdopt explains why this node has nothing to bring.
+func (n *network) whoIsToAdopt() error {
+	all := n.all()
+	for _, h := range all {
+		if h.givesWayTo(&all[0]) {
+			return fmt.Errorf("%w: this node's tables stay as they are: ask node %s, whose tables are to be adopted", kv.ErrUnsupported, h.Node)
+		}
+	}
+	return fmt.Errorf("%w: this node hears no other group of voters, so nothing is to be adopted", kv.ErrUnsupported)
+}

@@ -1,0 +1,66 @@
+package seats
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+// Copy is a node that is there with a replica of the data.
+type Copy struct {
+	Node
+	Reach   shard.Reach
+	Version shard.Version
+}
+
+// PlanRecovery finds the voters that are lost, and the copy to go on from. It refuses while a majority
+// of each roster is there. There is at least one copy.
+func PlanRecovery(rosters []shard.Roster, copies []Copy) (plan kv.Recovery, err error) {
+	hasMajority := true
+	for _, r := range rosters {
+		for _, voters := range [][]uint64{r.Voters, r.Outgoing} {
+			lost := absent(r, voters, copies)
+			hasMajority = hasMajority && (len(voters) == 0 || 2*len(lost) < len(voters))
+			plan.Lost = append(plan.Lost, lost...)
+		}
+	}
+	heir := slices.MaxFunc(copies, func(a, b Copy) int { return cmp.Or(a.Reach.Compare(b.Reach), a.durability()-b.durability()) })
+	plan.Lost, plan.Node, plan.Version = slices.Compact(slices.Sorted(slices.Values(plan.Lost))), heir.Address.Node, uint64(heir.Version)
+	switch {
+	case hasMajority:
+		return plan, strong.ErrHasMajority
+	case heir.IsVolatile:
+		return plan, fmt.Errorf("%w: %s has the most advanced copy, and no --data: save that with 'kvnode backup --read local', "+
+			"then stop the node and recover without it", kv.ErrUnsupported, plan.Node)
+	}
+	return plan, nil
+}
+
+// CheckLost refuses names that are not those of the lost voters.
+func CheckLost(plan kv.Recovery, named []string) error {
+	if named = slices.Compact(slices.Sorted(slices.Values(named))); !slices.Equal(named, plan.Lost) {
+		return fmt.Errorf("%w: the voters that are away are %s: name just these, and only if they are gone for good", kv.ErrBadOption, strings.Join(plan.Lost, ", "))
+	}
+	return nil
+}
+
+func absent(r shard.Roster, voters []uint64, copies []Copy) (names []string) {
+	for _, m := range r.Members {
+		if slices.Contains(voters, m.ID) && !slices.ContainsFunc(copies, func(c Copy) bool { return c.Disc == m.Disc }) {
+			names = append(names, m.Node)
+		}
+	}
+	return names
+}
+
+func (c Copy) durability() int {
+	if c.IsVolatile {
+		return 0
+	}
+	return 1
+}

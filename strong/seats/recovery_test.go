@@ -1,0 +1,51 @@
+package seats_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/seats"
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+func TestRecoveryGoesOnFromTheLatestLogAndOnlyWithoutAMajority(t *testing.T) {
+	t.Parallel()
+	roster := shard.Roster{Voters: []uint64{1, 2, 3}}
+	for i, name := range []string{"a", "b", "c", "learner"} {
+		id := uint64(i + 1)
+		roster.Members = append(roster.Members, shard.Member{ID: id, Seat: shard.Seat{Address: shard.Address{Node: name, Disc: id}}})
+	}
+	at := func(name string, disc, term, index uint64) seats.Copy {
+		node := seats.Node{Address: shard.Address{Node: name, Disc: disc}}
+		return seats.Copy{Node: node, Reach: shard.Reach{Term: term, Index: index}, Version: shard.Version(index)}
+	}
+	plan := func(copies ...seats.Copy) (kv.Recovery, error) {
+		return seats.PlanRecovery([]shard.Roster{roster}, copies)
+	}
+
+	_, err := plan(at("a", 1, 2, 9), at("b", 2, 2, 9))
+	require.ErrorIs(t, err, strong.ErrHasMajority)
+
+	learner := at("learner", 4, 3, 7)
+	got, err := plan(at("a", 1, 2, 9), at("b", 99, 2, 5), learner)
+	require.NoError(t, err)
+	require.Equal(t, kv.Recovery{Lost: []string{"b", "c"}, Node: "learner", Version: 7}, got)
+	require.NoError(t, seats.CheckLost(got, []string{"c", "b", "c"}))
+	require.ErrorContains(t, seats.CheckLost(got, []string{"c"}), "away are b, c")
+	require.ErrorIs(t, seats.CheckLost(got, []string{"a", "b", "c"}), kv.ErrBadOption)
+
+	learner.IsVolatile = true
+	_, err = plan(at("a", 1, 2, 9), learner)
+	require.ErrorContains(t, err, "learner has the most advanced copy, and no --data")
+	got, err = plan(learner, at("a", 1, 3, 7))
+	require.NoError(t, err)
+	require.Equal(t, "a", got.Node)
+
+	roster.Outgoing, roster.Voters = roster.Voters, []uint64{1}
+	got, err = plan(at("a", 1, 2, 9))
+	require.NoError(t, err, "a joint change needs both majorities")
+	require.Equal(t, []string{"b", "c"}, got.Lost)
+}
