@@ -138,6 +138,10 @@ upgrade: ## Upgrade three nodes of the released commit one by one, under load, a
 switchover: ## Switch three nodes to TLS and then to a new secret, under load (root, Linux).
 	scripts/switchover.sh
 
+.PHONY: births
+births: ## Play births and losses of consistent tables with real processes (SCENES=guests for the one of five minutes).
+	scripts/births.sh $(SCENES)
+
 .PHONY: slow
 slow: ## Send large values over slow links, in network namespaces (root, Linux).
 	scripts/slow.sh
