@@ -24,8 +24,7 @@ import (
 const DefaultReserve = 256 << 20
 
 const (
-	// All data is in the node's memory as well, and read from here at its start: so the caches are small.
-	cacheBytes    = 8 << 20
+	// memtableBytes is how much is written before it is sorted into a file. Pebble takes two of these from its cache.
 	memtableBytes = 4 << 20
 	// closePatience is how long Close waits for the disk, and for reads that are under way.
 	closePatience = 10 * time.Second
@@ -41,6 +40,8 @@ type Options struct {
 	// ReserveBytes is how much of the disk stays free: below it commits are refused. Default 256 MiB. With less than
 	// what the store needs to tidy up, some 50 MiB, it may fail instead of refusing.
 	ReserveBytes uint64
+	// CacheBytes is the memory for blocks that were read. Default none, which suits data that is read once, at the start.
+	CacheBytes int64
 
 	// files and patience are for tests: another file system, and closePatience.
 	files    vfs.FS
@@ -64,6 +65,8 @@ type Store struct {
 	room *room
 	// patience is how long Close waits for the disk.
 	patience time.Duration
+	// cacheBytes is that of the Options.
+	cacheBytes int64
 
 	commits chan *commit
 	syncs   chan *commit
@@ -99,7 +102,7 @@ func Open(dir string, o Options) (*Store, error) {
 		return nil, explain(dir, err)
 	}
 	s := &Store{
-		dir: dir, gate: newGate(o.files), lock: lock, patience: o.patience,
+		dir: dir, gate: newGate(o.files), lock: lock, patience: o.patience, cacheBytes: o.CacheBytes,
 		room:    &room{files: o.files, dir: dir, reserve: o.ReserveBytes},
 		commits: make(chan *commit), syncs: make(chan *commit, maxSyncs), closing: make(chan struct{}),
 	}
@@ -170,7 +173,7 @@ func (s *Store) options(report func(Notice)) *pebble.Options {
 		// Pebble moves files to a later format by itself and never back. A release that pins another one here writes
 		// another number into the store's marker, so that earlier releases say what is wrong.
 		FormatMajorVersion: pebble.FormatWALSyncChunks,
-		CacheSize:          cacheBytes,
+		CacheSize:          2*memtableBytes + s.cacheBytes,
 		MemTableSize:       memtableBytes,
 		// Commits never wait for tables to be merged: where one is damaged that would be for ever.
 		L0StopWritesThreshold: math.MaxInt32,

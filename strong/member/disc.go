@@ -10,15 +10,22 @@ import (
 	"github.com/kvnode/kvnode/strong/store/ondisk"
 )
 
-// prefix begins all keys on disc, so that others can share the store.
-const prefix = "S"
+const (
+	// prefix begins all keys on disc, so that others can share the store.
+	prefix = "S"
+	// cacheBytes is the memory for rows that were read: every read of a key, and every write, asks the store.
+	cacheBytes = 64 << 20
+)
 
 // openDisc also returns what closes it, however often that is called.
 func openDisc(cfg Config) (strong.Disc, func() error, error) {
 	if cfg.Dir == "" {
 		return &volatile{rows: store.NewMemory()}, func() error { return nil }, nil
 	}
-	d, err := disk.Open(cfg.Dir, disk.Options{Report: func(n disk.Notice) { cfg.Alarm(fmt.Errorf("%s: %w", n.Text, n.Err)) }})
+	d, err := disk.Open(cfg.Dir, disk.Options{
+		Report:     func(n disk.Notice) { cfg.Alarm(fmt.Errorf("%s: %w", n.Text, n.Err)) },
+		CacheBytes: cacheBytes,
+	})
 	if err != nil {
 		return nil, nil, err
 	}
