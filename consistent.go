@@ -64,7 +64,7 @@ func (n *Node) consistentHealth(ctx context.Context) *kv.CopyStatus {
 	if n.consistent == nil {
 		return nil
 	}
-	return n.consistent.Member().Health(ctx)
+	return n.consistent.Health(ctx)
 }
 
 // keeper returns either of the two that may have a table. Verbs on keys hand the first one copies of

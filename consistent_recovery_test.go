@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
+	"github.com/kvnode/kvnode/strong"
 )
 
 func clientOf(t *testing.T, n *kvnode.Node) *rest.Client {
@@ -52,7 +53,7 @@ func TestRecoveryWhileTheLostLiveLosesNothingThatTheyHave(t *testing.T) {
 	awaitEnd(t, nil, func() error { return a.SetVoters(ctx, []string{"a", "b", "c"}) })
 	setEventually(t, a, "bank", "before")
 	awaitValue(t, learner, "bank", "before")
-	awaitEnd(t, kv.ErrUnsupported, func() error { return errOf(a.Recover(ctx, []string{"x"})) })
+	awaitEnd(t, strong.ErrHasMajority, func() error { return errOf(a.Recover(ctx, []string{"x"})) })
 
 	l.Cut([]string{"a", "learner"}, []string{"b", "c"})
 	asked := clientOf(t, learner)
@@ -60,7 +61,7 @@ func TestRecoveryWhileTheLostLiveLosesNothingThatTheyHave(t *testing.T) {
 		plan, err := asked.Recover(ctx, nil)
 		return err == nil && !plan.Done && len(plan.Lost) == 2
 	}, patience, 20*time.Millisecond)
-	require.ErrorIs(t, errOf(asked.Recover(ctx, []string{"b"})), kv.ErrBadOption)
+	require.ErrorContains(t, errOf(asked.Recover(ctx, []string{"b"})), "the voters that are away are")
 	awaitEnd(t, nil, func() error { return errOf(asked.Recover(ctx, []string{"b", "c"})) })
 	awaitValue(t, a, "bank", "before")
 	setEventually(t, learner, "bank", "recovered")
@@ -128,6 +129,9 @@ func TestSmallerOfTwoGroupsRefusesSharedNamesUntilItIsAdopted(t *testing.T) {
 		awaitValue(t, n, adopted[1].Name, "late")
 	}
 	require.Empty(t, must(filepath.Glob(filepath.Join(yCfg.DataDir, "*.adopt*"))))
+
+	require.NoError(t, os.WriteFile(filepath.Join(yCfg.DataDir, "0123abcd.adopt"), nil, 0o600))
+	require.Contains(t, must(y.Status(ctx)).Consistent.Problem, "an adoption is not over")
 }
 
 func TestNodeWithAnOldCopyOfItsDiscJoinsAsANewOne(t *testing.T) {

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -37,11 +38,11 @@ func (sh *shell) recover(c *cli.Context) error {
 func (sh *shell) sayOfRecovery(r kv.Recovery) {
 	lost := strings.Join(r.Lost, " ")
 	if !r.Done {
-		sh.say("nothing was changed. Writes after version %d may be gone after a recovery, though they were answered. "+
+		sh.say("nothing was changed. A recovery keeps all up to version %d; later writes may be gone, though they were answered. "+
 			"If these voters are gone for good, and not just cut off, run: kvnode cluster recover %s", r.Version, lost)
 		return
 	}
-	sh.say("writes after version %d may be gone. Give votes to more nodes with 'kvnode cluster voters NODE...', "+
+	sh.say("all up to version %d is kept; later writes are gone if only the lost had them. Give votes to more nodes with 'kvnode cluster voters NODE...', "+
 		"and take those that stay away off the list with 'kvnode cluster forget NODE...'", r.Version)
 	sh.warnOfFew([]string{r.Node})
 }
@@ -62,8 +63,16 @@ func (sh *shell) adopt(c *cli.Context) error {
 	return sh.stream(c, func(ctx context.Context, client *rest.Client) error {
 		tables, err := client.Adopt(ctx)
 		if err != nil {
-			return fmt.Errorf("adopt: %w", err)
+			return fmt.Errorf("adopt: %w%s", err, ifBrokenOff(err))
 		}
+		sh.say("these tables have new names now: compare them with the others, and drop what you do not need")
 		return sh.showRestored(c, kv.Restored{Tables: tables, Plugins: []string{}})
 	})
+}
+
+func ifBrokenOff(err error) string {
+	if errors.Is(err, kv.ErrUnsupported) {
+		return ""
+	}
+	return "; if it had begun, repeat it at this same node"
 }

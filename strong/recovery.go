@@ -49,6 +49,7 @@ func (c *Core) recover(wish Recovery) error {
 		return ErrHasMajority
 	}
 	next := wish.From.Next(c.host.Rand)
+	meta.replica.DropRest() // a decision that was answered is in effect in the data; another may have been overruled
 	meta.replica.Refound(next)
 	data.replica.Refound(next)
 	return nil
@@ -62,7 +63,7 @@ func (c *Core) maybeYield(reports []shard.Report) {
 	}
 	for _, g := range c.groups {
 		if heritage, ok := reports[i].Succeeds(g.status().Group); ok {
-			c.yield(c.group(Data).standingBeside(heritage))
+			c.yield(c.group(Data).standingBeside(reports[i].Group.Generation, heritage))
 			return
 		}
 	}
@@ -71,11 +72,14 @@ func (c *Core) maybeYield(reports []shard.Report) {
 func (c *Core) yield(s Standing) {
 	c.birth.yield(s)
 	c.abandon(everybody, s.refusal())
-	if s == Stranded {
-		c.tell(LeftBehind, nil)
-	} else {
+	if s == Spent {
 		c.tell(Superseded, nil)
+		return
 	}
+	if data := c.group(Data); data.isServing() {
+		data.replica.Conclude()
+	}
+	c.tell(LeftBehind, nil)
 }
 
 // refusal is what calls get that need the others.
@@ -86,10 +90,12 @@ func (s Standing) refusal() error {
 	return fmt.Errorf("%w (it joins the consistent tables anew after their recovery)", kv.ErrNotReady)
 }
 
-// standingBeside says what a replica is worth beside a generation that has taken over a log up to somewhere.
-func (g *group) standingBeside(heritage shard.Reach) Standing {
-	own := g.status().Reach
-	if g.isServing() && (own.Generation != heritage.Generation || own.Compare(heritage) > 0) {
+// standingBeside says what a replica is worth beside a later generation that has taken over a log up to somewhere.
+func (g *group) standingBeside(later shard.Generation, heritage shard.Reach) Standing {
+	switch own := g.status().Reach; {
+	case own.Index == 0, own.Generation == later:
+		return Spent
+	case own.Generation != heritage.Generation, own.Compare(heritage) > 0:
 		return Stranded
 	}
 	return Spent

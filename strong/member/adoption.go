@@ -46,8 +46,9 @@ func (s *Slot) Adopt(ctx context.Context) ([]kv.RestoredTable, error) {
 	var all []kv.RestoredTable
 	for _, label := range labels {
 		counts, err := s.restore(ctx, label)
-		if all = append(all, counts...); err != nil { // its cause might say that nothing was written
-			return all, fmt.Errorf("%w: the adoption broke off: repeat it at this node, which keeps the tables in %s (%s)", kv.ErrOutcomeUnknown, s.fileOf(label), err.Error())
+		if all = append(all, counts...); err != nil {
+			s.cfg.Alarm(fmt.Errorf("adoption broke off: %w", err)) // not told: it might say that nothing was written
+			return all, fmt.Errorf("%w: it broke off, see the log; this node keeps the tables in %s", kv.ErrTwoGroups, s.fileOf(label))
 		}
 	}
 	return all, nil
@@ -84,10 +85,12 @@ func (s *Slot) save(ctx context.Context, m *Member) (err error) {
 		return err
 	}
 	defer b.Close()
-	if s.cfg.Dir == "" && s.saved == "" {
-		if s.saved, err = os.MkdirTemp("", "kvnode-adopt-"); err != nil {
+	if s.saved.Load() == nil {
+		folder, err := os.MkdirTemp("", "kvnode-adopt-")
+		if err != nil {
 			return err
 		}
+		s.saved.Store(&folder)
 	}
 	label := labelOf(status)
 	b.Label(label)
@@ -140,21 +143,13 @@ func (s *Slot) restore(ctx context.Context, label string) ([]kv.RestoredTable, e
 	return counts, os.Remove(file.Name())
 }
 
-// savedFolder is empty while nothing can have been saved.
-func (s *Slot) savedFolder() string {
-	if s.cfg.Dir == "" {
-		return s.saved
-	}
-	return filepath.Dir(s.cfg.Dir)
-}
-
-func (s *Slot) fileOf(label string) string { return filepath.Join(s.savedFolder(), label+savedSuffix) }
+func (s *Slot) fileOf(label string) string { return filepath.Join(*s.saved.Load(), label+savedSuffix) }
 
 func (s *Slot) savedLabels() (labels []string, err error) {
-	if s.savedFolder() == "" {
+	if s.saved.Load() == nil {
 		return nil, nil
 	}
-	files, err := os.ReadDir(s.savedFolder())
+	files, err := os.ReadDir(*s.saved.Load())
 	for _, f := range files {
 		if label, ok := strings.CutSuffix(f.Name(), savedSuffix); ok {
 			labels = append(labels, label)

@@ -51,7 +51,7 @@ func (m *Member) announce(ctx context.Context) {
 		Address: status.Address, origin: data.Group.Origin, reach: data.Reach, version: data.Version, isVolatile: m.cfg.Dir == "",
 		isStranded: status.Standing == strong.Stranded, adopted: lineage.Adopted,
 	}
-	if !lineage.IsCeded && status.Standing == strong.Current {
+	if !lineage.IsCeded && status.Standing == strong.Current && !data.IsConcluding {
 		own.weight = len(data.Roster.Voters)
 	}
 	if slices.ContainsFunc(m.network.all(), func(h hello) bool { return h.isRivalOf(&own) }) {

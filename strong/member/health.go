@@ -10,7 +10,16 @@ import (
 
 // Health says how the copy here is; nil while nobody has founded any and nothing is wrong. It waits
 // for no other node.
-func (m *Member) Health(ctx context.Context) *kv.CopyStatus {
+func (s *Slot) Health(ctx context.Context) *kv.CopyStatus {
+	h := s.Member().health(ctx)
+	if labels, _ := s.savedLabels(); len(labels) > 0 { // a folder that cannot be read shows otherwise
+		h = cmp.Or(h, &kv.CopyStatus{})
+		h.Problem = "an adoption is not over: unless it is under way, repeat 'kvnode cluster adopt' at this node"
+	}
+	return h
+}
+
+func (m *Member) health(ctx context.Context) *kv.CopyStatus {
 	ctx, cancel := context.WithTimeout(ctx, presence)
 	defer cancel()
 	status, err := m.status(ctx)
@@ -43,7 +52,7 @@ func healthOf(status strong.Status) *kv.CopyStatus {
 	case data.Applied == 0:
 		h.Problem = "this node has no copy"
 	case h.Leader == "":
-		h.Problem = "this node reaches no majority of the voters"
+		h.Problem = "this node reaches no majority of the voters: start them, or see 'kvnode cluster recover' if they are gone for good"
 	}
 	return h
 }

@@ -19,7 +19,7 @@ type hello struct {
 	// version is that of this copy, and wanted the last that it has waited for all copies to have.
 	version, wanted shard.Version
 	isVolatile      bool
-	// weight is the number of its group's voters, and 0 once that has ceded its tables.
+	// weight is the number of its group's voters, and 0 while that is not on disc, and once it has ceded its tables.
 	weight int
 	// isStranded says that a recovery has left it behind with more than the others have.
 	isStranded bool

@@ -103,3 +103,15 @@ func TestHealthNamesTheLeaderOrWhatIsWrong(t *testing.T) {
 	require.Contains(t, of(0, 0, nil).Problem, "no copy")
 	require.Equal(t, kv.CopyStatus{Problem: "they have stopped: full"}, of(1, 1, errors.New("full")))
 }
+
+func TestHeirIsNamedForOneGenerationOnly(t *testing.T) {
+	t.Parallel()
+	n, own := newNetwork(nil), hello{Address: shard.Address{Node: "a", Disc: 1}, origin: 7}
+	n.announce(own)
+	n.nameHeir("a")
+	n.announce(own)
+	require.Equal(t, "a", n.all()[0].heir)
+	own.reach.Generation++
+	n.announce(own)
+	require.Empty(t, n.all()[0].heir)
+}

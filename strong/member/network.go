@@ -86,7 +86,9 @@ func (n *network) deliver(id string, lane int, payload []byte) {
 
 func (n *network) announce(own hello) {
 	n.mu.Lock()
-	own.wanted, own.heir = n.own.wanted, n.own.heir
+	if own.wanted = n.own.wanted; own.origin == n.own.origin && own.reach.Generation == n.own.reach.Generation {
+		own.heir = n.own.heir // else it would be asked for one more recovery
+	}
 	n.own = own
 	n.wakeLocked()
 	n.mu.Unlock()

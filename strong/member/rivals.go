@@ -19,8 +19,17 @@ func (g gate) CheckName(table string) error {
 
 // givesWayTo reports whether a node's tables are to be adopted by the group of another.
 func (h *hello) givesWayTo(other *hello) bool {
-	isHeir := other.origin == h.origin && other.reach.Generation > h.reach.Generation
-	return other.outweighs(h) || h.isStranded && isHeir && !other.isStranded
+	return other.outweighs(h) || h.isStranded && other.succeeds(h)
+}
+
+// succeeds reports whether a node serves a later generation of another's groups.
+func (h *hello) succeeds(other *hello) bool {
+	return h.origin == other.origin && h.reach.Generation > other.reach.Generation && h.weight > 0
+}
+
+// hearsRecovered reports whether somebody is there who serves a recovered generation of an origin.
+func (n *network) hearsRecovered(origin uint64) bool {
+	return slices.ContainsFunc(n.all(), func(h hello) bool { return h.succeeds(&hello{origin: origin}) })
 }
 
 // rival returns what a node of a larger group has said last, also one that has fallen silent: its

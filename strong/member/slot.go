@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,10 +22,10 @@ type Slot struct {
 	network *network
 	member  atomic.Pointer[Member]
 
-	// adopting lets one adoption run at a time, and guards saved; taken before mu.
+	// adopting lets one adoption run at a time; taken before mu.
 	adopting sync.Mutex
-	// saved is where tables wait for their adoption without a data directory; empty until some do.
-	saved string
+	// saved is the folder in which tables wait for their adoption. Without a data directory it is nil until some do.
+	saved atomic.Pointer[string]
 	// mu guards isClosed, and is held while the member is replaced.
 	mu       sync.Mutex
 	isClosed bool
@@ -36,6 +37,9 @@ type Slot struct {
 // Open starts a member. It hears nobody before Attach.
 func Open(cfg Config) (*Slot, error) {
 	s := &Slot{cfg: cfg, network: newNetwork(cfg.Alarm)}
+	if cfg.Dir != "" {
+		s.saved.Store(new(filepath.Dir(cfg.Dir)))
+	}
 	m, err := open(cfg, s.network)
 	if errors.Is(err, strong.ErrCopiedDisc) {
 		m, err = s.openEmpty(err.Error())
@@ -122,7 +126,7 @@ func (m *Member) whySpent(ctx context.Context) string {
 	switch {
 	case errors.Is(status.Err, strong.ErrCopiedDisc):
 		return status.Err.Error()
-	case status.Standing == strong.Spent:
+	case status.Standing == strong.Spent && m.network.hearsRecovered(status.Origin): // else its copy may be the last
 		return "they were recovered from another copy"
 	case status.Origin != 0 && m.network.hasHeardOfAdoption(labelOf(status)):
 		return "the others have adopted this node's tables"

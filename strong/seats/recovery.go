@@ -44,7 +44,7 @@ func PlanRecovery(rosters []shard.Roster, copies []Copy) (plan kv.Recovery, err 
 // CheckLost refuses names that are not those of the lost voters.
 func CheckLost(plan kv.Recovery, named []string) error {
 	if named = slices.Compact(slices.Sorted(slices.Values(named))); !slices.Equal(named, plan.Lost) {
-		return fmt.Errorf("%w: the voters that are away are %s: name just these, and only if they are gone for good", kv.ErrBadOption, strings.Join(plan.Lost, ", "))
+		return fmt.Errorf("%w: the voters that are away are %s: name just these, and only if they are gone for good", kv.ErrUnsupported, strings.Join(plan.Lost, ", "))
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func TestRecoveryGoesOnFromTheLatestLogAndOnlyWithoutAMajority(t *testing.T) {
 	require.Equal(t, kv.Recovery{Lost: []string{"b", "c"}, Node: "learner", Version: 7}, got)
 	require.NoError(t, seats.CheckLost(got, []string{"c", "b", "c"}))
 	require.ErrorContains(t, seats.CheckLost(got, []string{"c"}), "away are b, c")
-	require.ErrorIs(t, seats.CheckLost(got, []string{"a", "b", "c"}), kv.ErrBadOption)
+	require.ErrorIs(t, seats.CheckLost(got, []string{"a", "b", "c"}), kv.ErrUnsupported)
 
 	learner.IsVolatile = true
 	_, err = plan(at("a", 1, 2, 9), learner)

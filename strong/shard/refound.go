@@ -43,25 +43,45 @@ func (l *log) reach() Reach {
 	return Reach{l.group.Generation, term, l.last()}
 }
 
-// Refound makes a replica that is serving the only member of a later generation of its group. It takes
-// its whole log for committed: a leader may have answered for entries that only the two of them had.
-// It serves again when that is on disc.
-func (r *Replica) Refound(g Generation) {
+// Conclude takes the whole log of a replica that is serving for committed: a leader may have answered
+// for entries that only the two of them had. It is for one that never takes part in its group again,
+// and serves again when that is on disc.
+func (r *Replica) Conclude() {
 	defer r.guard()
 	r.drain()
 	r.Close()
 	r.receiver.drop()
-	s, from := r.state, r.log.reach()
 	r.applyRest()
+	r.state.save()
+	end := r.log.reach()
+	r.log.beginAfter(position{end.Index, end.Term})
+	r.concluded = r.host.Disc.Sync()
+}
+
+// DropRest leaves out of a Refound that follows at once what is not applied yet.
+func (r *Replica) DropRest() {
+	defer r.guard()
+	r.drain()
+	r.Close()
+	r.log.cutFrom(r.state.applied + 1)
+	r.log.commit = r.state.applied
+}
+
+// Refound is Conclude, and makes the replica the only member of a later generation of its group.
+func (r *Replica) Refound(g Generation) {
+	if r.Conclude(); r.err != nil {
+		return
+	}
+	s := r.state
 	s.leap()
-	s.roster, s.heritage = firstRoster([]Seat{{r.host.Address, true}}), from
+	s.roster, s.heritage = firstRoster([]Seat{{r.host.Address, true}}), r.log.reach()
 	s.saveConstitution()
 	s.save()
 	clear(r.news)
 	clear(r.routes)
 	r.log.group.Generation, r.log.id, r.log.vote = g, s.roster.Voters[0], 0
-	r.log.beginAfter(position{from.Index, from.Term})
-	r.refounded = r.host.Disc.Sync()
+	r.log.save()
+	r.tell(Refounded, nil)
 }
 
 // applyRest applies what is not known to be committed, but for changes of the members.
@@ -88,10 +108,9 @@ func (s *state) leap() {
 }
 
 func (r *Replica) maybeResume() {
-	if r.refounded != 0 && r.host.Disc.IsWritten(r.refounded) {
-		r.refounded = 0
+	if r.concluded != 0 && r.host.Disc.IsWritten(r.concluded) {
+		r.concluded = 0
 		r.start()
-		r.tell(Refounded, nil)
 	}
 }
 

@@ -36,8 +36,8 @@ type Replica struct {
 	// confirmed is the latest answer to AskIndex.
 	confirmed struct{ round, index uint64 }
 	view      *View // of the state as it is, if somebody has asked
-	// refounded is written when a new generation is on disc; 0 unless the replica waits for that.
-	refounded store.Ticket
+	// concluded is written when what Conclude has done is on disc; 0 unless the replica waits for that.
+	concluded store.Ticket
 }
 
 // Empty returns a replica without a state, which waits for a snapshot.

@@ -20,6 +20,8 @@ type Status struct {
 	Keys    Span
 	Rules   Rules
 	Roster  Roster
+	// IsConcluding says that what Refound or Conclude has done is not on disc yet.
+	IsConcluding bool
 	// Err is why the replica has stopped.
 	Err error
 }
@@ -35,7 +37,7 @@ type Reign struct{ Leader, Term uint64 }
 func (r *Replica) Status() Status {
 	s := r.state
 	return Status{
-		Group: r.log.group, ID: r.log.id, Reign: Reign{r.election.leader, r.log.term}, Reach: r.log.reach(), Err: r.err,
+		Group: r.log.group, ID: r.log.id, Reign: Reign{r.election.leader, r.log.term}, Reach: r.log.reach(), IsConcluding: r.concluded != 0, Err: r.err,
 		Applied: s.applied, Version: s.version, Time: s.time, Hash: s.hash, Keys: s.keys, Rules: s.rules, Roster: s.roster,
 	}
 }

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -51,20 +52,69 @@ func TestRecoveryIsRefusedBesideAMajority(t *testing.T) {
 	})
 }
 
+// confirmOnly has the leader answer a write that one follower has confirmed, and end before it tells that one.
+func (s *stage) confirmOnly(follower *node, id shard.ID, w shard.Write) {
+	s.t.Helper()
+	for s.nodes[0].status(id).Reign.Leader == follower.status(id).ID {
+		follower.crash()
+		s.sleep(5 * time.Second)
+		follower.start()
+		s.rest()
+	}
+	leader := s.nodes[slices.IndexFunc(s.nodes, func(n *node) bool { return n.status(id).Leads() })]
+	client := strong.Client{Node: leader.process, Shard: id}
+	_, err := client.Write(s.t.Context(), nil, shard.Write{Key: w.Key, Delete: true}) // opens its session
+	require.NoError(s.t, err)
+	s.rest()
+	s.nodes[3-leader.index-follower.index].crash()
+	reach := follower.status(id).Reach
+	s.spawn(func() {
+		for follower.status(id).Reach == reach {
+			s.sleep(ms / 10)
+		}
+		s.hold(leader, follower, time.Hour)
+	})
+	_, err = client.Write(s.t.Context(), nil, w)
+	require.NoError(s.t, err)
+	leader.crash()
+}
+
+func TestNodeThatIsLeftBehindShowsAWriteThatItHasConfirmedAndNotApplied(t *testing.T) {
+	t.Parallel()
+	trio(t, func(s *stage) {
+		lost, heir := s.follower(0), s.follower(1)
+		s.confirmOnly(lost, strong.Data, shard.Write{Key: key("k"), Value: []byte("answered")})
+		lost.crash()
+		heir.start()
+		s.recover(heir)
+		lost.start()
+		s.awaitStanding(lost, strong.Stranded)
+		lost.swapDisc(lost.disc.synced(), false)
+		require.Equal(t, "answered", string(s.local(lost, "k").Value))
+	})
+}
+
+// A decision may have been overruled by a later leader, whose own is in effect.
+func TestRecoveryTakesNoDecisionOfTheMetaGroupThatIsNotCommitted(t *testing.T) {
+	t.Parallel()
+	trio(t, func(s *stage) {
+		heir, decision := s.follower(0), shard.Table(0).Key("u")
+		s.confirmOnly(heir, strong.Meta, shard.Write{Key: decision, Value: []byte("17")})
+		s.recover(heir)
+		view, _, err := strong.Client{Node: heir.process, Shard: strong.Meta}.View(t.Context(), strong.Read{})
+		require.NoError(t, err)
+		defer view.Close()
+		e, err := view.Get(decision)
+		require.NoError(t, err)
+		require.Empty(t, e.Value)
+	})
+}
+
 func TestRecoveryKeepsAWriteThatTheSurvivorHasConfirmedAndNotApplied(t *testing.T) {
 	t.Parallel()
 	trio(t, func(s *stage) {
-		leader, heir := s.leader(), s.follower(0)
-		s.follower(1).crash()
-		reach := heir.status(strong.Data).Reach
-		s.spawn(func() {
-			for heir.status(strong.Data).Reach == reach {
-				s.sleep(ms / 10)
-			}
-			s.hold(leader, heir, time.Hour)
-		})
-		s.put(leader, "k", "answered")
-		leader.crash()
+		heir := s.follower(0)
+		s.confirmOnly(heir, strong.Data, shard.Write{Key: key("k"), Value: []byte("answered")})
 		require.Empty(t, s.local(heir, "k").Value)
 		s.recover(heir)
 		require.Equal(t, "answered", s.get(heir, "k"))
@@ -160,6 +210,7 @@ func TestNobodyHearsOfARecoveryThatIsNotOnDisc(t *testing.T) {
 		heir.disc.hung = s.now + time.Minute
 		require.NoError(t, s.tryRecover(heir))
 		s.sleep(time.Second)
+		require.True(t, heir.status(strong.Data).IsConcluding)
 		require.Equal(t, strong.Current, survivor.core.Status().Standing)
 	})
 }

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/internal/codec"
@@ -76,10 +78,13 @@ func (s *Store) NoteAdoption(ctx context.Context, label string) error {
 	return err
 }
 
-// Label names the tables NAME.LABEL, cutting names that would be too long.
+// Label names the tables NAME.LABEL. A name that would be too long is cut, and ends in its hash.
 func (b *Backup) Label(label string) {
 	for i, t := range b.tables {
-		b.tables[i].name = t.name[:min(len(t.name), maxNameBytes-len(label)-1)] + "." + label
+		if room := maxNameBytes - len(label) - 1; len(t.name) > room {
+			t.name = fmt.Sprintf("%s%016x", t.name[:room-16], xxh3.HashString(t.name))
+		}
+		b.tables[i].name = t.name + "." + label
 	}
 }
 
