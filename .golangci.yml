@@ -291,14 +291,20 @@ linters:
           list-mode: strict
           allow:
             - $gostd
+        strong-check:
+          files: ["${config-path}/strong/check/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/anishathalye/porcupine$
         strong-simulation:
           files: ["${config-path}/strong/sim/*.go", "!$test"]
           list-mode: strict
           allow:
             - $gostd
-            - github.com/anishathalye/porcupine$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/strong$
+            - github.com/kvnode/kvnode/strong/check$
             - github.com/kvnode/kvnode/strong/shard$
             - github.com/kvnode/kvnode/strong/store$
             - github.com/zeebo/xxh3$

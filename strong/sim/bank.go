@@ -7,6 +7,7 @@ import (
 
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/check"
 	"github.com/kvnode/kvnode/strong/shard"
 	"github.com/kvnode/kvnode/strong/store"
 )
@@ -15,6 +16,8 @@ import (
 const numNames = 16
 
 var errAborted = errors.New("the client has thought better of it")
+
+type run = check.Run[shard.Key]
 
 // bank runs transactions. Accounts begin absent, which is a balance of 0, so their sum is always 0.
 // Each value names the run that wrote it, and each key is read before it is written.
@@ -110,16 +113,16 @@ func (b *bank) transact(ctx context.Context, c strong.Client, do func(*teller)) 
 	var last *run
 	began, runs := b.w.moment(), 0
 	version, err := c.Transact(ctx, strong.TxOptions{Attempts: pick(b.w, 0, 0, 1, 4)}, func(tx *strong.Tx) error {
-		last = &run{began: began}
+		last = &run{Began: began}
 		t := &teller{run: last, w: b.w, tx: tx, id: len(b.runs)}
 		b.runs = append(b.runs, last)
 		runs++
 		do(t)
 		return t.err
 	})
-	last.isUnknown = errors.Is(err, strong.ErrOutcomeUnknown)
+	last.IsUnknown = errors.Is(err, strong.ErrOutcomeUnknown)
 	if err == nil {
-		last.ended, last.version = b.w.moment(), version
+		last.Ended, last.Version = b.w.moment(), uint64(version)
 		b.w.counts["transactions"]++
 		if runs > 3 {
 			b.w.counts["transactions of over three runs"]++
@@ -136,7 +139,7 @@ func (t *teller) move(from, to shard.Key, amount int64) {
 func (t *teller) add(k shard.Key, amount int64) {
 	if balance := t.get(k); t.err == nil {
 		t.err = t.tx.Put(k, t.value(balance+amount))
-		t.writes = append(t.writes, k)
+		t.Writes = append(t.Writes, k)
 	}
 }
 
@@ -159,7 +162,7 @@ func (t *teller) note(e shard.Entry) int64 {
 	author, size := binary.Varint(e.Value)
 	balance, _ := binary.Varint(e.Value[size:])
 	if e.Version != 0 || e.Value == nil {
-		t.reads = append(t.reads, sight{e.Key, e.Version, int(author)})
+		t.Reads = append(t.Reads, check.Sight[shard.Key]{Key: e.Key, Version: uint64(e.Version), Author: int(author)})
 	}
 	return balance
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/check"
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
@@ -151,7 +152,7 @@ func (h *history) conclude(ctx context.Context) {
 			w.fail("%s has left %d views open", n.name, n.disc.frozen)
 		}
 	}
-	if err := errors.Join(h.registers.check(), checkRuns(h.bank.runs)); err != nil {
+	if err := errors.Join(h.registers.check(), check.Serializable(h.bank.runs)); err != nil {
 		w.fail("%w", err)
 	}
 }

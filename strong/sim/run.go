@@ -3,7 +3,7 @@
 // discs and clocks are simulated. One seed gives one history.
 //
 // The checks see what clients see. Single keys must be linearizable (registers.go). Transactions must
-// form no cycle (cycles.go), and no read may find another sum in the bank (bank.go). A watcher that
+// form no cycle (package check), and no read may find another sum in the bank (bank.go). A watcher that
 // moves from node to node sees each change once and in order (watcher.go). When the faults end, all
 // members must come to the same state (history.go).
 //

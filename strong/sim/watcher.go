@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/check"
 	"github.com/kvnode/kvnode/strong/shard"
 	"github.com/kvnode/kvnode/strong/store"
 )
@@ -19,9 +20,7 @@ type watcher struct {
 	w      *world
 	at     shard.Version
 	mirror map[shard.Key]mirrored
-	// last is the latest change, and seen all values that keys were given.
-	last shard.Entry
-	seen map[[2]string]bool
+	feed   check.Feed[shard.Key]
 	// leases say, by their values, before when keys must not end.
 	leases map[string]time.Duration
 }
@@ -32,7 +31,7 @@ type mirrored struct {
 }
 
 func newWatcher(w *world) watcher {
-	return watcher{w: w, mirror: map[shard.Key]mirrored{}, seen: map[[2]string]bool{}, leases: map[string]time.Duration{}}
+	return watcher{w: w, mirror: map[shard.Key]mirrored{}, leases: map[string]time.Duration{}}
 }
 
 func (wt *watcher) lease(ctx context.Context, c strong.Client) error {
@@ -56,15 +55,14 @@ func (wt *watcher) follow(ctx context.Context, c strong.Client) (err error) {
 }
 
 func (wt *watcher) take(e shard.Entry) {
-	w, write := wt.w, [2]string{string(e.Key), string(e.Value)}
+	w := wt.w
 	old, isThere := wt.mirror[e.Key]
-	switch {
-	case e.Version <= wt.at || e.Version < wt.last.Version || e.Version == wt.last.Version && e.Key <= wt.last.Key:
-		w.fail("a watcher at %d sees version %d of %v after version %d of %v", wt.at, e.Version, e.Key, wt.last.Version, wt.last.Key)
-	case e.Fate == shard.Stored && wt.seen[write]:
-		w.fail("a write of %v is applied again as version %d", e.Key, e.Version)
+	change := check.Change[shard.Key]{Key: e.Key, Version: uint64(e.Version), Value: string(e.Value), IsGone: e.Fate != shard.Stored}
+	switch err := wt.feed.Take(change, uint64(wt.at)); {
+	case err != nil:
+		w.fail("%w", err)
 	case e.Fate == shard.Stored:
-		wt.seen[write], wt.mirror[e.Key] = true, mirrored{e.Version, string(e.Value)}
+		wt.mirror[e.Key] = mirrored{e.Version, string(e.Value)}
 	case !isThere:
 		w.fail("a watcher sees %v go, and has not seen it come", e.Key)
 	case e.Fate == shard.Expired && (e.Key.Table() != leaseTable || w.now < wt.leases[old.value]):
@@ -72,7 +70,6 @@ func (wt *watcher) take(e shard.Entry) {
 	default:
 		delete(wt.mirror, e.Key)
 	}
-	wt.last = e
 	w.counts["changes watched"]++
 }
 
