@@ -443,6 +443,7 @@ linters:
           allow:
             - github.com/kvnode/kvnode/bus$
             - github.com/kvnode/kvnode/cli/torture/ledger$
+            - github.com/kvnode/kvnode/cli/torture/workload$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/plugins/examples$
             - github.com/kvnode/kvnode/rest$
@@ -450,6 +451,14 @@ linters:
             - {pkg: github.com/kvnode/kvnode, desc: "the torturer cuts the links (bus) and asks as a client does (rest); its nodes are processes"}
             - {pkg: github.com/nats-io, desc: "only bus speaks NATS"}
             - {pkg: github.com/tetratelabs, desc: "only plugins runs WebAssembly"}
+        workload:
+          files: ["**/cli/torture/workload/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/kvnode/kvnode/kv$
+            - github.com/kvnode/kvnode/rest$
+            - github.com/kvnode/kvnode/strong/check$
         ledger:
           files: ["**/cli/torture/ledger/*.go", "!$test"]
           list-mode: strict

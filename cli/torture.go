@@ -37,12 +37,16 @@ func (sh *shell) tortureCommand() *cli.Command {
 			"there that was deleted, replaced or refused. Entries are in memory: a write that N nodes acknowledged survives fewer than N losses of\n" +
 			"a node's memory (kill, leave) until all nodes were found to hold it, so nodes lose it one after the other, each when the one before is\n" +
 			"ready again. The seed gives the faults and what clients ask for; when exactly things happen differs from run to run.\n" +
-			"Faults: " + realFaults() + ".\n\n" +
+			"Faults: " + realFaults(torture.Faults()) + ".\n\n" +
 			"With --storage disc tables outlive the processes. All nodes may end at the same moment then (with --real the fault is power), and every\n" +
 			"write that was acknowledged has to be there afterwards.\n\n" +
-			"--consistency strong simulates consistent tables instead, which are unfinished. Keys must be linearizable and\n" +
+			"--consistency strong troubles consistent tables instead, which are unfinished. Keys must be linearizable and\n" +
 			"transactions serializable. A run of 200 histories or more also fails if some kind of fault was met too seldom.\n" +
 			"Faults: " + strongsim.FormatFaults(strongsim.AllFaults()) + ".\n\n" +
+			"With --real too, 3 or more processes hold them, and many faults are aimed at the leader. Clients use single keys, move money in a\n" +
+			"bank, repeat writes under idempotency keys, and watch. An episode fails too if too little succeeds to prove anything. A takeover\n" +
+			"is the time from a kill of the leader to the next write; it is reported, and not judged.\n" +
+			"Faults: " + realFaults(torture.FaultsOfConsistent()) + ".\n\n" +
 			"Exit code 1: a promise was broken.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "real", Usage: "run real processes"},
@@ -52,7 +56,7 @@ func (sh *shell) tortureCommand() *cli.Command {
 			&cli.Uint64Flag{Name: "seed", Usage: "first `SEED`, the others count up from it", DefaultText: "a random one"},
 			&cli.StringFlag{Name: "faults", Usage: "`KINDS` of faults, separated by commas", DefaultText: "all"},
 			&cli.StringFlag{Name: "storage", Usage: "`WHERE` nodes keep their tables: memory, or disc, so that all may lose power at once", DefaultText: "memory"},
-			&cli.StringFlag{Name: "consistency", Usage: "`KIND` of tables: strong (unfinished, simulated only)", DefaultText: "always writable ones"},
+			&cli.StringFlag{Name: "consistency", Usage: "`KIND` of tables: strong (unfinished)", DefaultText: "always writable ones"},
 			&cli.IntFlag{Name: "episodes", Hidden: true, Usage: "`NUMBER` of episodes of --real, instead of --minutes"},
 			&cli.BoolFlag{Name: "trace", Usage: "print all that happens in one simulated history"},
 		},
@@ -60,9 +64,9 @@ func (sh *shell) tortureCommand() *cli.Command {
 	}, "kvnode torture --seeds 20", "kvnode torture --real --nodes 3 --minutes 0.1")
 }
 
-func realFaults() string {
+func realFaults(all []torture.Fault) string {
 	var kinds []string
-	for _, f := range torture.Faults() {
+	for _, f := range all {
 		kinds = append(kinds, string(f))
 	}
 	return strings.Join(kinds, ",")

@@ -35,14 +35,17 @@ func (sh *shell) tortureReally(c *cli.Context) error {
 	bar := sh.newProgress("time")
 	o := torture.Options{
 		Program: program, Logs: logs, Nodes: c.Int("nodes"), Seed: seedOf(c), Faults: faults, Duration: realDuration(c),
-		Episodes: c.Int("episodes"), OnDisc: isOnDisc(c),
+		Episodes: c.Int("episodes"), OnDisc: isOnDisc(c), Consistent: isStrong(c),
 		Progress: func(p torture.Progress) {
 			part := float64(p.Elapsed) / float64(p.Of)
 			if episodes := c.Int("episodes"); episodes > 0 {
-				part = float64(p.Counts.Checkpoints) / float64(episodes)
+				part = float64(p.Episodes) / float64(episodes)
 			}
-			bar.tell(part, fmt.Sprintf("%d writes, %d checkpoints, %d violations; %s",
-				p.Counts.Writes, p.Counts.Checkpoints, p.Violations, p.Doing))
+			done := fmt.Sprintf("%d writes, %d checkpoints", p.Counts.Writes, p.Counts.Checkpoints)
+			if isStrong(c) {
+				done = fmt.Sprintf("%d episodes", p.Episodes)
+			}
+			bar.tell(part, fmt.Sprintf("%s, %d violations; %s", done, p.Violations, p.Doing))
 		},
 	}
 	report, err := torture.Run(c.Context, o)
@@ -55,10 +58,15 @@ func isOnDisc(c *cli.Context) bool { return c.String("storage") == string(kv.OnD
 
 // faultsOf are the faults asked for, or all.
 func faultsOf(c *cli.Context) ([]torture.Fault, error) {
-	faults, err := torture.ParseFaults(c.String("faults"))
+	parse := torture.ParseFaults
+	if isStrong(c) {
+		parse = torture.ParseFaultsOfConsistent
+	}
+	faults, err := parse(c.String("faults"))
 	switch {
 	case err != nil:
 		return nil, usagef("--faults: %s", err)
+	case isStrong(c):
 	case isOnDisc(c) && c.String("faults") == "":
 		return torture.FaultsOnDisc(), nil
 	case !isOnDisc(c) && slices.Contains(faults, torture.Power):
@@ -81,9 +89,18 @@ func (sh *shell) judgeReal(c *cli.Context, r torture.Report, logs string, failed
 		v.Logs = ""
 		failed = errors.Join(failed, os.RemoveAll(logs))
 	}
-	v.add("episodes", r.Episodes)
+	if v.add("episodes", r.Episodes); isStrong(c) {
+		v.addConsistent(r)
+	} else {
+		v.addWritable(r, isOnDisc(c))
+	}
+	return errors.Join(sh.conclude(c, v), failed)
+}
+
+// addWritable adds the counts of a run on always writable tables.
+func (v *tortureVerdict) addWritable(r torture.Report, onDisc bool) {
 	for _, f := range torture.FaultsOnDisc() {
-		if f != torture.Power || isOnDisc(c) {
+		if f != torture.Power || onDisc {
 			v.add(string(f), r.Faults[f])
 		}
 	}
@@ -100,7 +117,24 @@ func (sh *shell) judgeReal(c *cli.Context, r torture.Report, logs string, failed
 	v.add("checkpoints", r.Checkpoints)
 	v.add("keys compared", r.Keys)
 	v.add("watches compared", r.Watches)
-	return errors.Join(sh.conclude(c, v), failed)
+}
+
+// addConsistent adds the counts of a run on consistent tables.
+func (v *tortureVerdict) addConsistent(r torture.Report) {
+	for _, f := range torture.FaultsOfConsistent() {
+		if v.add(string(f), r.Faults[f]); f != torture.Power {
+			v.add(string(f)+", aimed at the leader", r.AtLeader[f])
+		}
+	}
+	v.addAll(r.Operations)
+	v.addTakeovers("takeovers", r.Takeovers)
+	v.addTakeovers("takeovers without other faults", r.LoneTakeovers)
+}
+
+func (v *tortureVerdict) addTakeovers(what string, t torture.Takeovers) {
+	if v.add(what, t.Count); t.Count > 0 {
+		v.add(what+", longest in ms", int(t.Longest.Milliseconds()))
+	}
 }
 
 // realDuration is how long to go on.

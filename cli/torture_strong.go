@@ -13,14 +13,16 @@ import (
 
 func isStrong(c *cli.Context) bool { return c.String("consistency") == "strong" }
 
-// tortureStrong simulates clusters with consistent tables.
+// tortureStrong troubles clusters with consistent tables.
 func (sh *shell) tortureStrong(c *cli.Context) error {
 	faults, err := strongsim.ParseFaults(c.String("faults"))
 	switch {
-	case c.Bool("real"):
-		return usagef("--consistency strong is unfinished, and only simulated: leave out --real")
 	case c.String("storage") == "memory":
 		return usagef("--consistency strong keeps its tables on disc: leave out --storage")
+	case c.Bool("real") && c.Int("nodes") == 2:
+		return usagef("--nodes 2: consistent tables need 3 or more to outlive the loss of one")
+	case c.Bool("real"):
+		return sh.tortureReally(c)
 	case err != nil:
 		return usagef("--faults: %s", err)
 	}

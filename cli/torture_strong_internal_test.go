@@ -2,8 +2,11 @@ package cli
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/cli/torture"
 )
 
 func TestTortureSimulatesConsistentTables(t *testing.T) {
@@ -15,11 +18,28 @@ func TestTortureSimulatesConsistentTables(t *testing.T) {
 	require.Equal(t, "kvnode torture --consistency strong --faults loss,hung-disc --seed 3", sameAgain(c, 3))
 
 	for says, args := range map[string][]string{
-		"unfinished":            {"strong", "--real"},
+		"need 3 or more":        {"strong", "--real", "--nodes", "2"},
+		"power, lost-disc":      {"strong", "--real", "--faults", "trap"},
 		"leave out --storage":   {"strong", "--storage", "memory"},
 		`unknown fault "flood"`: {"strong", "--faults", "flood"},
 		"use strong":            {"strict"},
 	} {
 		require.ErrorContains(t, sh.torture(asked(t, sh, append([]string{"--consistency"}, args...)...)), says)
 	}
+}
+
+func TestReportOfRealConsistentTablesCountsFaultsOperationsAndTakeovers(t *testing.T) {
+	t.Parallel()
+	sh, out, talk := captured()
+	report := torture.Report{
+		Seed: 3, Faults: map[torture.Fault]int{torture.LostDisc: 4}, AtLeader: map[torture.Fault]int{torture.LostDisc: 2},
+		Operations: map[string]int{"transfers": 70}, Takeovers: torture.Takeovers{Count: 1, Longest: time.Minute},
+	}
+	c := asked(t, sh, "--real", "--consistency", "strong")
+	require.NoError(t, sh.judgeReal(c, report, t.TempDir(), nil), "a slow takeover breaks no promise")
+	require.Regexp(t, `lost-disc +4\nlost-disc, aimed at the leader +2\ntransfers +70\ntakeovers +1\ntakeovers, longest in ms +60000\n`, out.String())
+
+	report.Violations = []string{"the sum has changed"}
+	require.ErrorIs(t, sh.judgeReal(c, report, t.TempDir(), nil), errBroken)
+	require.Contains(t, talk.String(), "replay: kvnode torture --real --minutes 1 --consistency strong --seed 3\n")
 }

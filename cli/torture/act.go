@@ -2,6 +2,7 @@ package torture
 
 import (
 	"context"
+	"os"
 	"slices"
 	"sync"
 	"syscall"
@@ -44,13 +45,15 @@ func breathe(ctx context.Context) { sleep(ctx, pollEvery) }
 
 // act makes one trouble, and undoes it after its time. It reports whether the lane can go on.
 func (r *run) act(ctx context.Context, a action) bool {
-	r.note("%s", a)
-	r.mu.Lock()
-	r.faults[a.fault]++
-	r.mu.Unlock()
+	a = r.aim(ctx, a)
 	n := r.cluster.nodes[a.nodes[0]]
+	if a.fault == Stop && n.running() == nil {
+		return true
+	}
+	r.count(a)
+	defer r.stopwatch.trouble()()
 	switch a.fault {
-	case Kill, Leave:
+	case Kill, Leave, LostDisc:
 		return r.lose(ctx, n, a)
 	case Power:
 		return r.loseAll(ctx, a)
@@ -65,6 +68,16 @@ func (r *run) act(ctx context.Context, a action) bool {
 	return ctx.Err() == nil
 }
 
+// count notes a trouble that begins.
+func (r *run) count(a action) {
+	r.note("%s", a)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.faults[a.fault]++; a.isAimed {
+		r.aimed[a.fault]++
+	}
+}
+
 // lose ends a process and starts it again. It reports whether the node has caught up, so that another may go.
 func (r *run) lose(ctx context.Context, n *node, a action) bool {
 	p := n.takeDown()
@@ -72,14 +85,23 @@ func (r *run) lose(ctx context.Context, n *node, a action) bool {
 		return false
 	}
 	l := r.ledger.BeginLoss()
-	if a.fault == Kill {
+	if a.fault != Leave {
 		p.kill()
 	} else if !p.leave() {
 		r.ledger.Fail("node %s does not end in order within %s of SIGTERM", n.name, leavePatience)
 	}
 	r.ledger.EndLoss(l)
+	if a.isAimed && a.fault != Leave {
+		r.stopwatch.start(time.Now())
+	}
 	r.note("%s is gone", n.name)
-	return sleep(ctx, a.lasts) && r.revive(ctx, n) && n.awaitReady(ctx, startPatience)
+	if a.fault == LostDisc {
+		if err := os.RemoveAll(n.data); err != nil {
+			r.ledger.Fail("the directory of node %s cannot be removed: %v", n.name, err)
+		}
+	}
+	// What consistent tables have agreed on is on a majority's discs, whoever has caught up.
+	return sleep(ctx, a.lasts) && r.revive(ctx, n) && (r.o.Consistent || n.awaitReady(ctx, startPatience))
 }
 
 // revive starts a node again.

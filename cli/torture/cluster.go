@@ -42,6 +42,8 @@ type cluster struct {
 	nodes   []*node
 	ledger  *ledger.Ledger
 	watches sync.WaitGroup // of the processes
+	// isConsistent says that the nodes have consistent tables.
+	isConsistent bool
 }
 
 // nodeNames names the nodes of a cluster.
@@ -54,7 +56,7 @@ func nodeNames(size int) []string {
 }
 
 func newCluster(ctx context.Context, name string, o Options, l *ledger.Ledger) (*cluster, error) {
-	c := &cluster{program: o.Program, name: name, links: bus.NewLinks(), ledger: l}
+	c := &cluster{program: o.Program, name: name, links: bus.NewLinks(), ledger: l, isConsistent: o.Consistent}
 	for _, name := range nodeNames(o.Nodes) {
 		log, err := os.Create(filepath.Join(o.Logs, name+".log"))
 		if err != nil {
@@ -115,6 +117,9 @@ func (c *cluster) arguments(n *node) ([]string, error) {
 	if n.data != "" {
 		args = append(args, "--data", n.data, "--storage", string(kv.OnDisc))
 	}
+	if c.isConsistent {
+		args = append(args, "--consistent-tables")
+	}
 	for _, other := range c.nodes {
 		if other == n {
 			continue
@@ -158,6 +163,13 @@ func (n *node) running() *process {
 	return n.proc
 }
 
+// api is a client of the node, nil while it is down.
+func (n *node) api() *rest.Client {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.client
+}
+
 // ask returns a client of the node as soon as it is up.
 func (n *node) ask(ctx context.Context) (*rest.Client, error) {
 	for {
@@ -186,7 +198,9 @@ func (n *node) hear(line string, l *ledger.Ledger) {
 	if err != nil {
 		l.Fail("the log of node %s cannot be written: %v", n.name, err)
 	}
-	isAlarm := strings.Contains(line, "msg=alarm") && !strings.Contains(line, "a crash has cut off the last commits")
+	// A kill may cut commits off, and on a busy machine a disc may take seconds.
+	isExcused := strings.Contains(line, "a crash has cut off the last commits") || strings.Contains(line, "consistent tables: disc does not answer")
+	isAlarm := strings.Contains(line, "msg=alarm") && !isExcused
 	if isAlarm || strings.Contains(line, `msg="audit:`) || strings.HasPrefix(line, "panic:") {
 		l.Fail("node %s says: %s", n.name, line)
 	}

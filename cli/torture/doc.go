@@ -7,4 +7,7 @@
 // clients pause, and a checkpoint follows: all nodes must hold equal siblings and show equal views
 // of every key, and package ledger, which was told all that the clients did, must find nothing
 // wrong with them.
+//
+// Consistent tables (docs/CONSISTENT-TABLES.md) get the same processes and troubles, many of them aimed at
+// the leader, and lose discs too. Their clients and checks are those of package workload.
 package torture

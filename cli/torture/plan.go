@@ -30,6 +30,8 @@ const (
 	Trap Fault = "trap"
 	// Power ends all processes at the same moment; they start again with what they have on disc.
 	Power Fault = "power"
+	// LostDisc ends a process at once; it starts again with an empty directory.
+	LostDisc Fault = "lost-disc"
 )
 
 // Faults returns all kinds of trouble that a cluster in memory may have.
@@ -38,16 +40,33 @@ func Faults() []Fault { return []Fault{Kill, Leave, Stop, Cut, Split, OneWay, Tr
 // FaultsOnDisc returns all kinds of trouble that a cluster may have whose tables are on disc.
 func FaultsOnDisc() []Fault { return append(Faults(), Power) }
 
+// FaultsOfConsistent returns all kinds of trouble that a cluster with consistent tables may have.
+func FaultsOfConsistent() []Fault {
+	return []Fault{Kill, Leave, Stop, Cut, Split, OneWay, Power, LostDisc}
+}
+
 // ParseFaults reads kinds separated by commas; none given are those of a cluster in memory.
 func ParseFaults(text string) ([]Fault, error) {
 	if text == "" {
 		return Faults(), nil
 	}
+	return parseFaults(text, FaultsOnDisc())
+}
+
+// ParseFaultsOfConsistent is ParseFaults for consistent tables; none given are all.
+func ParseFaultsOfConsistent(text string) ([]Fault, error) {
+	if text == "" {
+		return FaultsOfConsistent(), nil
+	}
+	return parseFaults(text, FaultsOfConsistent())
+}
+
+func parseFaults(text string, known []Fault) ([]Fault, error) {
 	var out []Fault
 	for word := range strings.SplitSeq(text, ",") {
 		f := Fault(strings.TrimSpace(word))
-		if !slices.Contains(FaultsOnDisc(), f) {
-			return nil, fmt.Errorf("%w: %.40q; use some of %s, separated by commas", ErrFault, word, names(FaultsOnDisc()))
+		if !slices.Contains(known, f) {
+			return nil, fmt.Errorf("%w: %.40q; use some of %s, separated by commas", ErrFault, word, names(known))
 		}
 		if !slices.Contains(out, f) {
 			out = append(out, f)
@@ -71,12 +90,17 @@ type action struct {
 	lasts  time.Duration // after a power cut, the pause between two starts
 	nodes  []int         // whom it strikes; of a split one side, of a one-way cut the sender first, after a power cut who starts first
 	others []int         // the other side
+	// isAimed says that the leader of the consistent tables changes places with the first of nodes.
+	isAimed bool
 }
 
 func (a action) String() string {
 	text := fmt.Sprintf("%s %v", a.fault, a.nodes)
 	if len(a.others) > 0 {
 		text += fmt.Sprintf(" | %v", a.others)
+	}
+	if a.isAimed {
+		text += " (the leader first)"
 	}
 	return fmt.Sprintf("%s at %s for %s", text, a.at.Round(time.Millisecond), a.lasts.Round(time.Millisecond))
 }
@@ -159,9 +183,14 @@ func (p *planner) next() episode {
 
 func (p *planner) upTo(d time.Duration) time.Duration { return time.Duration(p.rand.Int64N(int64(d))) }
 
+// allowed keeps those of some kinds that were asked for.
+func (p *planner) allowed(kinds ...Fault) []Fault {
+	return slices.DeleteFunc(kinds, func(f Fault) bool { return !slices.Contains(p.faults, f) })
+}
+
 // draw picks one of these kinds, if there is any among those asked for and chance wants it.
 func (p *planner) draw(kinds ...Fault) (Fault, bool) {
-	kinds = slices.DeleteFunc(kinds, func(f Fault) bool { return !slices.Contains(p.faults, f) })
+	kinds = p.allowed(kinds...)
 	if wanted := p.rand.Float64() < likely; !wanted || len(kinds) == 0 {
 		return "", false
 	}
@@ -173,6 +202,11 @@ func (p *planner) network(lasts time.Duration) []action {
 	if !ok {
 		return nil
 	}
+	return []action{p.sever(fault, lasts)}
+}
+
+// sever draws one trouble of the network.
+func (p *planner) sever(fault Fault, lasts time.Duration) action {
 	order := p.rand.Perm(p.nodes)
 	a := action{fault: fault, at: p.upTo(lasts / 2), nodes: order[:1], others: order[1:2]}
 	a.lasts = lasts/4 + p.upTo(lasts/2)
@@ -180,7 +214,7 @@ func (p *planner) network(lasts time.Duration) []action {
 		size := 1 + p.rand.IntN(p.nodes/2)
 		a.nodes, a.others = order[:size], order[size:]
 	}
-	return []action{a}
+	return a
 }
 
 // losses takes memories. The first is often that of a node which the network has just cut off: what it wrote meanwhile is nowhere else.

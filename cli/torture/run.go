@@ -32,6 +32,8 @@ type Options struct {
 	Episodes int
 	// OnDisc says that the nodes have directories that outlive their processes, and tables on disc.
 	OnDisc bool
+	// Consistent says that the tables are consistent ones. That needs three nodes, and means OnDisc.
+	Consistent bool
 	// Seed gives the episodes and the clients' choices. Default: a random one.
 	Seed uint64
 	// Faults are the kinds of trouble. Default: all.
@@ -46,6 +48,7 @@ type Options struct {
 type Progress struct {
 	Elapsed, Of time.Duration
 	Doing       string
+	Episodes    int // that are over
 	Counts      ledger.Counts
 	Violations  int
 }
@@ -63,9 +66,18 @@ type Report struct {
 	Restarts, Watches int
 	// Refusals counts the refused writes by the beginning of the reason.
 	Refusals map[string]int
+	// What follows up to Violations is of consistent tables. AtLeader counts the Faults that were aimed at
+	// the leader and found one, Operations what the clients did.
+	AtLeader   map[Fault]int
+	Operations map[string]int
+	// LoneTakeovers are those of the Takeovers beside which there was no other trouble.
+	Takeovers, LoneTakeovers Takeovers
 	// Violations are the broken promises, each with the story of its key.
 	Violations []string
 }
+
+// minVoters is the least number of voters that outlives the loss of a disc.
+const minVoters = 3
 
 func (o Options) withDefaults() Options {
 	if o.Nodes == 0 {
@@ -77,7 +89,10 @@ func (o Options) withDefaults() Options {
 	for o.Seed == 0 {
 		o.Seed = uint64(rand.Uint32()) // short enough to type
 	}
+	o.OnDisc = o.OnDisc || o.Consistent
 	switch {
+	case o.Faults == nil && o.Consistent:
+		o.Faults = FaultsOfConsistent()
 	case o.Faults == nil && o.OnDisc:
 		o.Faults = FaultsOnDisc()
 	case o.Faults == nil:
@@ -111,9 +126,12 @@ type run struct {
 	restarts restartLedger
 	traps    int
 
-	mu     sync.Mutex // guards doing and faults
-	doing  string
-	faults map[Fault]int
+	stopwatch stopwatch
+
+	mu            sync.Mutex // guards what follows
+	doing         string
+	over          int // episodes
+	faults, aimed map[Fault]int
 }
 
 // Run runs a cluster, troubles it until the time is over or a promise is broken, and says what it found. All processes have ended when it returns.
@@ -125,12 +143,14 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		return Report{Seed: o.Seed}, fmt.Errorf("%w: real processes are troubled by signals, which this system lacks; leave out --real", ErrOptions)
 	case o.Nodes < 2 || o.Nodes > 9 || o.Duration < 0 || o.Episodes < 0 || o.Clients < 0:
 		return Report{Seed: o.Seed}, fmt.Errorf("%w: 2 to 9 nodes, a positive time", ErrOptions)
+	case o.Consistent && o.Nodes < minVoters:
+		return Report{Seed: o.Seed}, fmt.Errorf("%w: consistent tables need %d nodes to outlive the loss of one", ErrOptions, minVoters)
 	case slices.Contains(o.Faults, Power) && !o.OnDisc:
 		return Report{Seed: o.Seed}, fmt.Errorf("%w: nothing outlives %q but what is on disc", ErrOptions, Power)
 	}
 	r := &run{
 		o: o, began: time.Now(), ledger: ledger.New(nodeNames(o.Nodes)...), before: make([]int, o.Nodes), faults: map[Fault]int{},
-		restarts: restartLedger{by: map[string][]string{}, limits: map[string]int{}},
+		aimed: map[Fault]int{}, restarts: restartLedger{by: map[string][]string{}, limits: map[string]int{}},
 	}
 	if o.OnDisc {
 		r.ledger = ledger.NewOnDisc(nodeNames(o.Nodes)...)
@@ -139,7 +159,11 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	defer cancel()
 	r.ctx = ctx
 	err := r.open(ctx)
-	if err == nil {
+	switch {
+	case err != nil:
+	case o.Consistent:
+		err = r.tortureConsistent(ctx)
+	default:
 		err = r.torture(ctx)
 	}
 	if r.cluster != nil {
@@ -151,7 +175,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 // finish closes the log and fills the report.
 func (r *run) finish(err error) (Report, error) {
 	r.report.Counts, r.report.Violations = r.ledger.Counts(), r.ledger.Violations()
-	r.report.Refusals = r.ledger.Refusals()
+	r.report.Refusals, r.report.AtLeader = r.ledger.Refusals(), r.aimed
 	r.report.Seed, r.report.Faults, r.report.Elapsed = r.o.Seed, r.faults, time.Since(r.began)
 	for _, v := range r.report.Violations {
 		r.note("VIOLATION %s", v)
@@ -162,7 +186,7 @@ func (r *run) finish(err error) (Report, error) {
 	return r.report, err
 }
 
-// open starts the nodes, and gives them tables and a handler.
+// open starts the nodes.
 func (r *run) open(ctx context.Context) (err error) {
 	if r.log, err = os.Create(filepath.Join(r.o.Logs, "torture.log")); err != nil {
 		return fmt.Errorf("logs: %w", err)
@@ -178,10 +202,7 @@ func (r *run) open(ctx context.Context) (err error) {
 		wg.Go(func() { starts[i] = r.cluster.start(ctx, n) })
 	}
 	wg.Wait()
-	if err := errors.Join(starts...); err != nil {
-		return err
-	}
-	return r.furnish(ctx)
+	return errors.Join(starts...)
 }
 
 // furnish waits until the nodes have met, and makes the tables.
@@ -213,8 +234,11 @@ func (r *run) furnish(ctx context.Context) error {
 	return nil
 }
 
-// torture plays episodes, each followed by a checkpoint.
+// torture makes always writable tables, and plays episodes, each followed by a checkpoint.
 func (r *run) torture(ctx context.Context) error {
+	if err := r.furnish(ctx); err != nil {
+		return err
+	}
 	working, stop := context.WithCancel(ctx)
 	var work sync.WaitGroup
 	defer work.Wait()
@@ -229,6 +253,7 @@ func (r *run) torture(ctx context.Context) error {
 		r.do("all heals, and the nodes are compared")
 		r.checkpoint(ctx, e)
 		r.rearm(ctx)
+		r.endEpisode()
 	}
 	if ctx.Err() != nil {
 		return fmt.Errorf("interrupted: %w", context.Cause(ctx))
@@ -241,6 +266,12 @@ func (r *run) torture(ctx context.Context) error {
 		r.checkStable(ctx)
 	}
 	return nil
+}
+
+func (r *run) endEpisode() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.over++
 }
 
 // goesOn says whether there is another episode to play.
@@ -270,10 +301,11 @@ func (r *run) employ(ctx context.Context, work *sync.WaitGroup) {
 func (r *run) tell(ctx context.Context) {
 	poll(ctx, func() bool {
 		r.mu.Lock()
-		doing := r.doing
+		doing, over := r.doing, r.over
 		r.mu.Unlock()
 		r.o.Progress(Progress{
-			Elapsed: time.Since(r.began), Of: r.o.Duration, Doing: doing, Counts: r.ledger.Counts(), Violations: len(r.ledger.Violations()),
+			Elapsed: time.Since(r.began), Of: r.o.Duration, Doing: doing, Episodes: over,
+			Counts: r.ledger.Counts(), Violations: len(r.ledger.Violations()),
 		})
 		return false
 	})

@@ -1,0 +1,148 @@
+package torture
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/kvnode/kvnode/cli/torture/workload"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+// errSeats says that the voters are not as they are to be.
+var errSeats = errors.New("the voters have not settled")
+
+// tortureConsistent founds consistent tables, and plays episodes on them: at least one.
+func (r *run) tortureConsistent(ctx context.Context) error {
+	w := workload.New(workload.Config{
+		Nodes: r.o.Nodes, Clients: r.o.Nodes * r.o.Clients, Seed: r.o.Seed,
+		Node:  func(i int) *rest.Client { return r.cluster.nodes[i].api() },
+		Wrote: func(began time.Time) { r.stopwatch.wrote(began, time.Now()) },
+	})
+	if err := r.found(ctx, w); err != nil {
+		return errors.Join(fmt.Errorf("%w: %w", ErrCluster, err), ctx.Err())
+	}
+	telling, stop := context.WithCancel(ctx)
+	var teller sync.WaitGroup
+	defer teller.Wait()
+	defer stop()
+	teller.Go(func() { r.tell(telling) })
+	plan := newDealer(planner{rand: rand.New(rand.NewPCG(r.o.Seed, 0)), nodes: r.o.Nodes, faults: r.o.Faults})
+	for ctx.Err() == nil && (r.report.Episodes == 0 || r.goesOn()) && len(r.ledger.Violations()) == 0 {
+		r.report.Episodes++
+		if err := r.playRound(ctx, w, plan.next()); err != nil && ctx.Err() == nil {
+			r.ledger.Fail("%v", err)
+		}
+		r.endEpisode()
+	}
+	r.report.Operations, r.report.Takeovers, r.report.LoneTakeovers = w.Counts(), r.stopwatch.all, r.stopwatch.alone
+	if ctx.Err() != nil {
+		return fmt.Errorf("interrupted: %w", context.Cause(ctx))
+	}
+	return nil
+}
+
+// found makes the tables when all nodes know each other: only those that are known become voters.
+func (r *run) found(ctx context.Context, w *workload.Workload) error {
+	ctx, cancel := context.WithTimeout(ctx, calmPatience)
+	defer cancel()
+	err := r.awaitAll(ctx, func(api *rest.Client) error {
+		status, err := api.Status(ctx)
+		if err != nil {
+			return err
+		}
+		return r.whole(status)
+	})
+	if err != nil {
+		return err
+	}
+	if err := w.Open(ctx); err != nil {
+		return err
+	}
+	return r.awaitSeats(ctx)
+}
+
+// playRound plays an episode while the clients work. The error is a broken promise.
+func (r *run) playRound(ctx context.Context, w *workload.Workload, e episode) error {
+	r.do("%s", e)
+	stop := w.Begin(ctx, e.has(LostDisc))
+	r.play(ctx, e)
+	r.do("all heals, and what the clients saw is checked")
+	ctx, cancel := context.WithTimeout(ctx, calmPatience)
+	defer cancel()
+	err := r.recuperate(ctx, w, e)
+	stop()
+	if err == nil {
+		err = w.Conclude(ctx)
+	}
+	if err != nil {
+		return errors.Join(w.Broken(), fmt.Errorf("nothing has troubled the nodes for %s: %w", calmPatience, err))
+	}
+	return w.Judge()
+}
+
+// recuperate waits until every node has its seat, and the clients have done enough to prove something.
+func (r *run) recuperate(ctx context.Context, w *workload.Workload, e episode) error {
+	if err := r.awaitSeats(ctx); err != nil {
+		return err
+	}
+	// Nodes show the voters of the data. This changes nothing, and returns when the other group has the same.
+	if e.has(LostDisc) {
+		if err := r.awaitAll(ctx, func(api *rest.Client) error { return api.SetVoters(ctx, nil) }); err != nil {
+			return err
+		}
+	}
+	if !poll(ctx, func() bool { return len(w.Lacks()) == 0 }) {
+		return fmt.Errorf("too few operations succeed to prove anything: %s", strings.Join(w.Lacks(), "; "))
+	}
+	return nil
+}
+
+func (r *run) awaitSeats(ctx context.Context) error {
+	return r.awaitAll(ctx, func(api *rest.Client) error {
+		voters, err := api.Voters(ctx)
+		if err != nil {
+			return err
+		}
+		return seated(voters, r.o.Nodes)
+	})
+}
+
+// seated says what keeps a cluster from losing a disc and going on.
+func seated(v kv.Voters, nodes int) error {
+	present := 0
+	for _, s := range v.Seats {
+		if s.Connected && !s.Lost {
+			present++
+		}
+	}
+	if v.Changing || len(v.Seats) != nodes || present != nodes || len(v.Names()) < minVoters {
+		return fmt.Errorf("%w: %+v", errSeats, v)
+	}
+	return nil
+}
+
+// awaitAll asks one node after the other until it has nothing to complain of, or ctx ends.
+func (r *run) awaitAll(ctx context.Context, ask func(*rest.Client) error) error {
+	for _, n := range r.cluster.nodes {
+		var complaint error
+		if !poll(ctx, func() bool {
+			api, err := n.ask(ctx)
+			if err == nil {
+				err = ask(api)
+			}
+			if complaint == nil || ctx.Err() == nil {
+				complaint = err
+			}
+			return err == nil
+		}) {
+			return fmt.Errorf("node %s: %w", n.name, complaint)
+		}
+	}
+	return nil
+}

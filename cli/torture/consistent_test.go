@@ -1,0 +1,102 @@
+package torture
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/cli/torture/ledger"
+	"github.com/kvnode/kvnode/kv"
+)
+
+func TestHalfAnHourHasFiftyFaultsOfEachKindAndNoTwoLostDiscsInAnEpisode(t *testing.T) {
+	t.Parallel()
+	const checking = 4 * time.Second // after each episode, on a slow machine
+	for seed := range uint64(20) {
+		d, all, atLeader := newDealer(planOf(seed, 5, FaultsOfConsistent())), map[Fault]int{}, map[Fault]int{}
+		for spent := time.Duration(0); spent < 30*time.Minute; {
+			e, lost := d.next(), all[LostDisc]
+			for _, a := range slices.Concat(e.lanes...) {
+				if all[a.fault]++; a.isAimed {
+					atLeader[a.fault]++
+				}
+			}
+			require.LessOrEqual(t, all[LostDisc], lost+1)
+			spent += e.lasts + checking
+		}
+		for _, f := range FaultsOfConsistent() {
+			require.GreaterOrEqual(t, all[f], 50, f)
+			require.True(t, f == Power || atLeader[f] > all[f]/3, f)
+		}
+	}
+}
+
+func TestDealerDealsOnlyWhatWasAskedFor(t *testing.T) {
+	t.Parallel()
+	for _, f := range FaultsOfConsistent() {
+		d, dealt := newDealer(planOf(1, 3, []Fault{f})), map[Fault]bool{}
+		for range 30 {
+			for _, a := range slices.Concat(d.next().lanes...) {
+				dealt[a.fault] = true
+			}
+		}
+		require.Equal(t, map[Fault]bool{f: true}, dealt)
+	}
+}
+
+func TestLeaderChangesPlacesWithTheNodeThatWasPlanned(t *testing.T) {
+	t.Parallel()
+	split := action{nodes: []int{0, 1}, others: []int{2, 3, 4}}
+	require.Equal(t, action{nodes: []int{3, 1}, others: []int{2, 0, 4}}, split.swapped(0, 3))
+	require.Equal(t, split, split.swapped(0, 0))
+}
+
+func TestNoFurtherDiscIsLostUntilTheNewOneVotes(t *testing.T) {
+	t.Parallel()
+	voter, learner, lost := kv.Seat{Votes: true, Connected: true}, kv.Seat{Connected: true}, kv.Seat{Votes: true, Lost: true}
+	require.NoError(t, seated(kv.Voters{Seats: []kv.Seat{voter, voter, voter}}, 3))
+	require.NoError(t, seated(kv.Voters{Seats: []kv.Seat{voter, voter, voter, learner}}, 4))
+	for _, v := range []kv.Voters{
+		{},
+		{Seats: []kv.Seat{voter, voter, lost}},
+		{Seats: []kv.Seat{voter, voter, lost, learner}},
+		{Seats: []kv.Seat{voter, learner, learner}},
+		{Seats: []kv.Seat{voter, voter, voter}, Changing: true},
+	} {
+		require.ErrorIs(t, seated(v, 3), errSeats, "%+v", v)
+	}
+}
+
+func TestTakeoverEndsWithTheFirstWriteThatBeganAfterTheKill(t *testing.T) {
+	t.Parallel()
+	var s stopwatch
+	at := func(second int64) time.Time { return time.Unix(second, 0) }
+	end := s.trouble()
+	s.start(at(10))
+	s.wrote(at(9), at(11))
+	s.wrote(at(11), at(12))
+	s.wrote(at(11), at(19))
+	end()
+	s.trouble()
+	s.start(at(20))
+	s.trouble()
+	s.wrote(at(24), at(25))
+	require.Equal(t, Takeovers{Count: 2, Longest: 5 * time.Second}, s.all)
+	require.Equal(t, Takeovers{Count: 1, Longest: 2 * time.Second}, s.alone)
+}
+
+func TestSlowDiscBreaksNoPromiseAndOtherAlarmsOfConsistentTablesDo(t *testing.T) {
+	t.Parallel()
+	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	require.NoError(t, err)
+	n, l := &node{log: log}, ledger.New()
+	n.hear(`level=ERROR msg=alarm error="consistent tables: disc does not answer"`, l)
+	require.Empty(t, l.Violations())
+	n.hear(`level=ERROR msg=alarm error="consistent tables: diverged"`, l)
+	require.Len(t, l.Violations(), 1)
+	require.NoError(t, log.Close())
+}

@@ -1,0 +1,71 @@
+package torture
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+)
+
+// aimPatience is how long a trouble waits for somebody to lead, before it strikes as it was planned.
+const aimPatience = time.Second
+
+// aim lets an action that is meant for the leader of the consistent tables strike that node. It is
+// no longer aimed if nobody leads.
+func (r *run) aim(ctx context.Context, a action) action {
+	if !a.isAimed {
+		return a
+	}
+	leader, ok := r.cluster.leader(ctx)
+	if a.isAimed = ok; !ok {
+		return a
+	}
+	return a.swapped(a.nodes[0], leader)
+}
+
+// swapped is the action with two nodes in each other's roles.
+func (a action) swapped(x, y int) action {
+	a.nodes, a.others = slices.Clone(a.nodes), slices.Clone(a.others)
+	for _, side := range [][]int{a.nodes, a.others} {
+		for i, n := range side {
+			switch n {
+			case x:
+				side[i] = y
+			case y:
+				side[i] = x
+			}
+		}
+	}
+	return a
+}
+
+// leader returns the first node that says that it leads. All are asked at once: some may be stopped.
+func (c *cluster) leader(ctx context.Context) (int, bool) {
+	var asks sync.WaitGroup
+	defer asks.Wait()
+	ctx, cancel := context.WithTimeout(ctx, aimPatience)
+	defer cancel()
+	found := make(chan int, len(c.nodes))
+	for i, n := range c.nodes {
+		asks.Go(func() {
+			if poll(ctx, func() bool { return n.leads(ctx) }) {
+				found <- i
+			}
+		})
+	}
+	select {
+	case i := <-found:
+		return i, true
+	case <-ctx.Done():
+		return 0, false
+	}
+}
+
+func (n *node) leads(ctx context.Context) bool {
+	api, err := n.ask(ctx)
+	if err != nil {
+		return false
+	}
+	status, err := api.Status(ctx)
+	return err == nil && status.Consistent != nil && status.Consistent.Leader == n.name
+}

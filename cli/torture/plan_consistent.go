@@ -1,0 +1,105 @@
+package torture
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+const (
+	// slot is the time for one trouble of the network, one stop, and one end of a process.
+	slot = 3500 * time.Millisecond
+	// replacementSlots fill the ten seconds that a new disc waits for its vote.
+	replacementSlots = 3
+	// aimed is the chance that a trouble goes to whoever leads when it begins.
+	aimed = 0.6
+	// pause is the shortest stop or cut: others take over from a leader within it.
+	pause = time.Second
+)
+
+// dealer draws the episodes of consistent tables. It deals the kinds of trouble like cards, so that each
+// comes about as often as the others.
+type dealer struct {
+	planner
+	// losses has hands of what ends processes in one episode, cuts what troubles the network.
+	losses deck[[]Fault]
+	cuts   deck[Fault]
+}
+
+func newDealer(p planner) *dealer {
+	d := &dealer{planner: p, cuts: deck[Fault]{all: p.allowed(Cut, Split, OneWay)}}
+	for _, hand := range [][]Fault{{Kill, Leave}, {Power}, {LostDisc, Kill}} {
+		if hand = p.allowed(hand...); len(hand) > 0 {
+			d.losses.all = append(d.losses.all, hand)
+		}
+	}
+	return d
+}
+
+// next has at most one lost disc, and its checkpoint waits until the new one votes.
+func (d *dealer) next() episode {
+	hand, _ := d.losses.deal(d.rand)
+	slots := max(1, len(hand))
+	if slices.Contains(hand, LostDisc) {
+		slots = replacementSlots
+	}
+	lanes := make([][]action, 3)
+	for i := range slots {
+		for lane, actions := range [][]action{d.loss(hand[min(i, len(hand)):]), d.trouble(), d.stall()} {
+			for _, a := range actions {
+				a.at += time.Duration(i) * slot
+				a.isAimed = a.fault != Power && d.rand.Float64() < aimed
+				lanes[lane] = append(lanes[lane], a)
+			}
+		}
+	}
+	return episode{lasts: time.Duration(slots) * slot, lanes: slices.DeleteFunc(lanes, func(lane []action) bool { return lane == nil })}
+}
+
+// loss plays the first card of a hand.
+func (d *dealer) loss(hand []Fault) []action {
+	switch {
+	case len(hand) == 0:
+		return nil
+	case hand[0] == Power:
+		return d.power(slot / 2)
+	default:
+		return []action{{fault: hand[0], at: d.upTo(slot / 2), lasts: d.upTo(2 * pause), nodes: []int{d.rand.IntN(d.nodes)}}}
+	}
+}
+
+func (d *dealer) trouble() []action {
+	if d.rand.Float64() >= 0.8 {
+		return nil
+	}
+	fault, ok := d.cuts.deal(d.rand)
+	if !ok {
+		return nil
+	}
+	a := d.sever(fault, slot)
+	a.lasts = min(max(a.lasts, pause), slot-a.at)
+	return []action{a}
+}
+
+// stall stops a process less often than the rest happens: beside it there is seldom a majority.
+func (d *dealer) stall() []action {
+	if d.rand.Float64() >= 0.4 || !slices.Contains(d.faults, Stop) {
+		return nil
+	}
+	return []action{{fault: Stop, at: d.upTo(slot - 2*pause), lasts: pause + d.upTo(pause), nodes: []int{d.rand.IntN(d.nodes)}}}
+}
+
+// deck deals all its cards in a random order, again and again.
+type deck[T any] struct{ all, left []T }
+
+func (d *deck[T]) deal(r *rand.Rand) (card T, ok bool) {
+	if len(d.left) == 0 {
+		d.left = slices.Clone(d.all)
+		r.Shuffle(len(d.left), func(i, j int) { d.left[i], d.left[j] = d.left[j], d.left[i] })
+	}
+	if len(d.left) == 0 {
+		return card, false
+	}
+	card, d.left = d.left[0], d.left[1:]
+	return card, true
+}

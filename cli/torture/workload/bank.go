@@ -1,0 +1,156 @@
+package workload
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+const numAccounts = 12
+
+// bank moves money by transactions. Accounts begin absent, which is a balance of 0, so their sum is
+// always 0. Each value names the transaction that wrote it.
+type bank struct {
+	*desk
+	books
+}
+
+// account is a key of the bank as it was read, or as it is to be written.
+type account struct {
+	key     string
+	version uint64
+	author  int
+	balance int64
+}
+
+func accountNames() (names []string) {
+	for i := range numAccounts {
+		names = append(names, string(rune('a'+i)))
+	}
+	return names
+}
+
+// transfer moves an amount that depends on a third account, if none of the three has changed.
+func (b *bank) transfer(ctx context.Context, c caller) error {
+	names := accountNames()
+	c.rand.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+	read, err := b.read(ctx, c, names[:3])
+	if err != nil {
+		return err
+	}
+	amount := 1 + read[2].balance&7
+	read[0].balance -= amount
+	read[1].balance += amount
+	if err = b.commit(ctx, c, read, read[:2]); err == nil {
+		b.count(countTransfers)
+	}
+	return err
+}
+
+// audit reads all accounts in a transaction.
+func (b *bank) audit(ctx context.Context, c caller) error {
+	all, err := b.read(ctx, c, accountNames())
+	if err == nil {
+		b.checkSum(all)
+	}
+	return err
+}
+
+// glance scans the bank, or a node's copy of it. That may be old, but it is of one moment.
+func (b *bank) glance(ctx context.Context, c caller) error {
+	began := b.moment()
+	if c.rand.IntN(2) == 0 {
+		began, ctx = 0, kv.WithTerms(ctx, kv.Terms{Local: true, AtLeast: b.opened})
+	}
+	page, err := c.api.ScanPage(ctx, bankTable, kv.Query{})
+	if err == nil {
+		b.checkSum(b.note(began, accountNames(), page.Entries))
+	}
+	return err
+}
+
+// close writes all accounts once more. No transfer of unknown outcome can be applied after that, so the
+// next round needs to know nothing of this one but that last transaction.
+func (b *bank) close(ctx context.Context, c caller) error {
+	all, err := b.read(ctx, c, accountNames())
+	if err != nil {
+		return err
+	}
+	b.checkSum(all)
+	return b.commit(ctx, c, all, all)
+}
+
+func (b *bank) read(ctx context.Context, c caller, names []string) ([]account, error) {
+	var txn kv.Txn
+	for _, name := range names {
+		txn.Then = append(txn.Then, kv.Step{Op: kv.OpGet, Table: bankTable, Key: name})
+	}
+	began := b.moment()
+	result, err := c.api.Txn(ctx, txn)
+	if err != nil {
+		return nil, err
+	}
+	return b.note(began, names, result.Entries), nil
+}
+
+// note books a read of some accounts. Those without an entry are absent.
+func (b *bank) note(began int64, names []string, entries []kv.Entry) []account {
+	found := map[string]account{}
+	for _, e := range entries {
+		found[e.Key] = b.accountOf(e)
+	}
+	read := make([]account, len(names))
+	for i, name := range names {
+		read[i] = found[name]
+		read[i].key = name
+	}
+	b.end(b.begin(began, read, nil), b.moment(), 0)
+	return read
+}
+
+// commit writes accounts if those that were read are unchanged.
+func (b *bank) commit(ctx context.Context, c caller, read, written []account) error {
+	var txn kv.Txn
+	id, began := b.begin(b.moment(), read, written), time.Now()
+	for _, a := range read {
+		txn.If = append(txn.If, kv.Condition{Table: bankTable, Key: a.key, Version: &a.version})
+	}
+	for _, a := range written {
+		txn.Then = append(txn.Then, kv.Step{Op: kv.OpPut, Table: bankTable, Key: a.key, Value: fmt.Appendf(nil, "%d %d", id, a.balance)})
+	}
+	switch result, err := c.api.Txn(ctx, txn); {
+	case err != nil:
+		b.abandon(id, isUnknown(err))
+		return err
+	case !result.Succeeded:
+		return kv.ErrConflict
+	default:
+		b.end(id, b.moment(), result.Version)
+		b.wrote(began)
+		return nil
+	}
+}
+
+func (b *bank) checkSum(all []account) {
+	var sum int64
+	for _, a := range all {
+		sum += a.balance
+	}
+	if b.count(countSums); sum != 0 {
+		b.fail("the accounts add up to %d instead of 0\n  %+v", sum, all)
+	}
+}
+
+func (d *desk) accountOf(e kv.Entry) account {
+	a := account{key: e.Key}
+	if e.Deleted {
+		return a
+	}
+	if _, err := fmt.Sscanf(string(e.Value), "%d %d", &a.author, &a.balance); err != nil {
+		d.fail("account %s holds %.40q, which nobody wrote", e.Key, e.Value)
+	}
+	a.version = d.versionOf(e)
+	return a
+}

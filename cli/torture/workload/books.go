@@ -1,0 +1,100 @@
+package workload
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/kvnode/kvnode/strong/check"
+)
+
+type (
+	run   = check.Run[string]
+	sight = check.Sight[string]
+)
+
+// books are the transactions of one round, beginning with the one that closed the round before. Begin,
+// end and abandon are safe for concurrent use; the rest is for the time when no client works.
+type books struct {
+	// first is the ID of runs[0], and opened its version. Both are 0 in the first round.
+	first  int
+	opened uint64
+
+	mu   sync.Mutex // guards runs
+	runs []*run
+}
+
+// begin books a transaction, as one that has not committed, and returns its ID.
+func (b *books) begin(began int64, read, written []account) int {
+	r := &run{Began: began, Reads: b.sightsOf(read)}
+	for _, a := range written {
+		r.Writes = append(r.Writes, a.key)
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.runs = append(b.runs, r)
+	return b.first + len(b.runs) - 1
+}
+
+func (b *books) end(id int, ended int64, version uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.runs[id-b.first].Ended, b.runs[id-b.first].Version = ended, version
+}
+
+func (b *books) abandon(id int, isUnknown bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.runs[id-b.first].IsUnknown = isUnknown
+}
+
+func (b *books) sightsOf(read []account) (all []sight) {
+	for _, a := range read {
+		all = append(all, sight{Key: a.key, Version: a.version, Author: a.author - b.first})
+	}
+	return all
+}
+
+// closing is the transaction that has closed the round.
+func (b *books) closing() *run { return b.runs[len(b.runs)-1] }
+
+// check finds out whether the transactions are serializable, and whether the watcher was told of just
+// their writes. It has followed since a version.
+func (b *books) check(watched []account, since uint64) error {
+	// As a run that did not commit the watcher has no place in the order, but what it saw was committed.
+	watcher := &run{Reads: b.sightsOf(watched)}
+	runs := append(slices.Clone(b.runs), watcher)
+	for _, r := range runs {
+		for _, s := range r.Reads {
+			if s.Author < 0 || s.Author >= len(b.runs) || s.Version != 0 && !slices.Contains(b.runs[s.Author].Writes, s.Key) {
+				return fmt.Errorf("version %d of account %s was seen, which was overwritten in an earlier round or never written", s.Version, s.Key)
+			}
+		}
+	}
+	if err := check.Serializable(runs); err != nil {
+		return err
+	}
+	return b.checkWatched(watcher.Reads, since)
+}
+
+func (b *books) checkWatched(watched []sight, since uint64) error {
+	seen := map[sight]bool{}
+	for _, s := range watched {
+		seen[s] = true
+	}
+	for i, r := range b.runs {
+		for _, key := range r.Writes {
+			if r.Version > since && !seen[sight{Key: key, Version: r.Version, Author: i}] {
+				return fmt.Errorf("the watcher was not told of version %d of account %s", r.Version, key)
+			}
+		}
+	}
+	return nil
+}
+
+// forget keeps only the closing transaction.
+func (b *books) forget() {
+	last := b.closing()
+	last.Reads = nil
+	b.first, b.opened, b.runs = b.first+len(b.runs)-1, last.Version, []*run{last}
+}

@@ -1,0 +1,116 @@
+package workload
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+// What is counted when it succeeds.
+const (
+	countReads       = "reads of keys"
+	countWrites      = "writes of keys"
+	countConditional = "writes of keys, conditional"
+	countTransfers   = "transfers"
+	countSums        = "sums of the bank"
+	countTickets     = "writes with an idempotency key"
+	countRepeated    = "writes with an idempotency key, answered again"
+	countChanges     = "changes watched"
+	countMoves       = "watches resumed"
+
+	// enough is how often each has to succeed in a round.
+	enough = 3
+)
+
+// desk is what all clients share: the clock, the counts, and the first promise that was broken. It is
+// safe for concurrent use.
+type desk struct {
+	clock atomic.Int64
+	wrote func(began time.Time)
+	// mayLackTables is set between rounds.
+	mayLackTables bool
+
+	mu     sync.Mutex // guards what follows
+	counts map[string]int
+	broken error
+}
+
+// Counts says how often each kind of call has succeeded, and how the others have ended.
+func (d *desk) Counts() map[string]int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return maps.Clone(d.counts)
+}
+
+// Broken returns the first broken promise that showed in a single answer.
+func (d *desk) Broken() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.broken
+}
+
+// moment is later than all before it.
+func (d *desk) moment() int64 { return d.clock.Add(1) }
+
+func (d *desk) count(what string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.counts == nil {
+		d.counts = map[string]int{}
+	}
+	d.counts[what]++
+}
+
+func (d *desk) fail(format string, args ...any) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.broken = cmp.Or(d.broken, fmt.Errorf(format, args...))
+}
+
+// expect counts how a call has failed. Some answers no fault explains.
+func (d *desk) expect(err error) {
+	switch {
+	case err == nil:
+	case errors.Is(err, kv.ErrNoTable) && !d.mayLackTables, errors.Is(err, kv.ErrBadToken):
+		d.fail("a node has forgotten what a majority had agreed on: %w", err)
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+		d.count("calls given up")
+	default:
+		d.count("calls ended as " + rest.ProblemOf(err).Code)
+	}
+}
+
+// versionOf reads the version of an entry.
+func (d *desk) versionOf(e kv.Entry) uint64 {
+	version, err := strconv.ParseUint(e.Context, 10, 64)
+	if err != nil {
+		d.fail("the version of %s is %q", e.Key, e.Context)
+	}
+	return version
+}
+
+// isUnknown reports whether a write that ended so may have been applied, or may still be.
+func isUnknown(err error) bool {
+	refusals := []error{
+		kv.ErrConflict, kv.ErrLocked, kv.ErrNoQuorum, kv.ErrNotReady, kv.ErrClosed, kv.ErrOverloaded, kv.ErrNoTable, syscall.ECONNREFUSED,
+	}
+	return err != nil && !slices.ContainsFunc(refusals, func(r error) bool { return errors.Is(err, r) })
+}
+
+// lacks names what has not succeeded often enough between two counts.
+func lacks(before, now map[string]int) []string {
+	return slices.DeleteFunc([]string{
+		countReads, countWrites, countConditional, countTransfers, countSums, countTickets, countRepeated, countChanges, countMoves,
+	}, func(what string) bool { return now[what]-before[what] >= enough })
+}

@@ -1,0 +1,136 @@
+package workload
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+	"github.com/kvnode/kvnode/strong/check"
+)
+
+const (
+	numRegisters = 4
+	// maxDoubts bounds the deletes of a key that are under way or of unknown outcome: each doubles the
+	// search for an order.
+	maxDoubts = 3
+)
+
+// registers are single keys that clients get, put, delete, and put under a condition. Each round has its
+// own, since a write of unknown outcome may still be applied in the next.
+type registers struct {
+	*desk
+	all []*register
+}
+
+type register struct {
+	key string
+
+	mu sync.Mutex // guards what follows
+	// seen is what somebody has read last.
+	seen     kv.Entry
+	doubts   int
+	accesses []check.Access
+}
+
+func newRegisters(d *desk, round int) *registers {
+	rs := &registers{desk: d}
+	for i := range numRegisters {
+		rs.all = append(rs.all, &register{key: fmt.Sprintf("r%d.%d", round, i), seen: kv.Entry{Context: "0"}})
+	}
+	return rs
+}
+
+func (rs *registers) get(ctx context.Context, c caller) error {
+	return rs.read(ctx, c, pick(c.rand, rs.all...))
+}
+
+func (rs *registers) getAll(ctx context.Context, c caller) (err error) {
+	for i := 0; err == nil && i < len(rs.all); i++ {
+		err = rs.read(ctx, c, rs.all[i])
+	}
+	return err
+}
+
+func (rs *registers) read(ctx context.Context, c caller, r *register) error {
+	began := rs.moment()
+	e, err := c.api.Get(ctx, registerTable, r.key)
+	if err != nil && !errors.Is(err, kv.ErrNotFound) {
+		return err
+	}
+	rs.count(countReads)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.seen, r.accesses = e, append(r.accesses, check.Access{Began: began, Ended: rs.moment(), Value: string(e.Value)})
+	return nil
+}
+
+func (rs *registers) write(ctx context.Context, c caller) (err error) {
+	r, began := pick(c.rand, rs.all...), time.Now()
+	a, options := r.plan(rs.moment(), c.rand.Float64())
+	if a.Value == "" {
+		_, err = c.api.Delete(ctx, registerTable, []string{r.key})
+	} else {
+		_, err = c.api.Put(ctx, registerTable, []kv.KV{{Key: r.key, Value: []byte(a.Value)}}, options...)
+	}
+	r.note(a, rs.moment(), err)
+	if err != nil {
+		return err
+	}
+	rs.wrote(began)
+	if rs.count(countWrites); a.IsConditional {
+		rs.count(countConditional)
+	}
+	return nil
+}
+
+// plan chooses a write by a chance from 0 to 1.
+func (r *register) plan(began int64, chance float64) (check.Access, []rest.WriteOption) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	a := check.Access{Began: began, Writes: true, Value: strconv.FormatInt(began, 10)}
+	switch {
+	case chance < 0.5:
+		a.IsConditional, a.Expects = true, string(r.seen.Value)
+		return a, []rest.WriteOption{rest.IfUnchanged(r.seen.Context)}
+	case chance < 0.6 && r.doubts < maxDoubts:
+		a.Value = ""
+		r.doubts++
+	}
+	return a, nil
+}
+
+// note writes down how a write has ended. One that was surely not applied is left out: nobody may see its value.
+func (r *register) note(a check.Access, ended int64, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	a.Ended, a.IsRefused, a.IsUnknown = ended, errors.Is(err, kv.ErrConflict), isUnknown(err)
+	if a.Value == "" && !a.IsUnknown {
+		r.doubts--
+	}
+	if err == nil || a.IsUnknown || a.IsRefused && a.IsConditional {
+		r.accesses = append(r.accesses, a)
+	}
+}
+
+func (rs *registers) check() error {
+	for _, r := range rs.all {
+		if !check.IsLinearizable(r.accesses) {
+			return fmt.Errorf("the %d operations on key %s are not linearizable%s", len(r.accesses), r.key, r.story())
+		}
+	}
+	return nil
+}
+
+func (r *register) story() string {
+	var text strings.Builder
+	for _, a := range r.accesses {
+		_, _ = fmt.Fprintf(&text, "\n  %+v", a)
+	}
+	return text.String()
+}

@@ -1,0 +1,114 @@
+package workload
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong/check"
+)
+
+const (
+	// stay is how long the watcher stays at a node once it has an answer. It leaves sooner after up to
+	// maxTaken changes, also in the middle of a transaction.
+	stay     = 300 * time.Millisecond
+	maxTaken = 60
+)
+
+var errBehind = errors.New("the watcher is not told of the last transaction")
+
+// watcher follows the bank, at one node after the other. It belongs to one goroutine at a time.
+type watcher struct {
+	*desk
+	// token is empty until it has been told all entries: at first, and after the change log has left it behind.
+	token string
+	// It has to see each change after version from, and changes are those that it has.
+	from    uint64
+	changes []account
+	feed    check.Feed[string]
+}
+
+// visit watches at one node for a while.
+func (w *watcher) visit(ctx context.Context, c caller) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	leave := time.AfterFunc(pick(c.rand, stay, stay, stay, callPatience), cancel)
+	defer leave.Stop()
+	changes, err := c.api.WatchSince(ctx, bankTable, kv.Pattern{}, cmp.Or(w.token, kv.SinceStart))
+	if err != nil {
+		return w.end(err)
+	}
+	leave.Reset(stay)
+	w.count(countMoves)
+	most := len(w.changes) + 1 + c.rand.IntN(maxTaken)
+	for change, err := range changes {
+		if err != nil && ctx.Err() == nil {
+			return w.end(err)
+		}
+		if err != nil {
+			break
+		}
+		if w.take(change); len(w.changes) == most {
+			break
+		}
+	}
+	return nil
+}
+
+// end takes the error that has ended a watch.
+func (w *watcher) end(err error) error {
+	if errors.Is(err, kv.ErrCompacted) {
+		w.token = ""
+	}
+	return err
+}
+
+func (w *watcher) take(c kv.Change) {
+	switch {
+	case w.token == "" && c.Mark == "":
+		w.from = max(w.from, w.versionOf(c.Entry))
+		return
+	case w.token == "" && c.Mark != kv.Synced:
+		return
+	case c.Mark == kv.Restarted:
+		w.fail("a watch that was resumed begins anew, without saying that the change log was compacted")
+	case c.Mark == "":
+		a := w.accountOf(c.Entry)
+		if err := w.feed.Take(check.Change[string]{Key: a.key, Version: a.version, Value: string(c.Entry.Value)}, w.from); err != nil {
+			w.fail("%w", err)
+		}
+		w.changes = append(w.changes, a)
+		w.count(countChanges)
+	}
+	w.token = c.Token
+}
+
+// catchUp succeeds when the watcher has all of a transaction that wrote every account.
+func (w *watcher) catchUp(ctx context.Context, c caller, version uint64) error {
+	if w.has(version) {
+		return nil
+	}
+	if err := w.visit(ctx, c); err != nil || w.has(version) {
+		return err
+	}
+	return fmt.Errorf("%w, version %d", errBehind, version)
+}
+
+func (w *watcher) has(version uint64) bool {
+	if w.from >= version || len(w.changes) == 0 {
+		return w.from >= version
+	}
+	last := w.changes[len(w.changes)-1]
+	return last.version >= version && last.key == accountNames()[numAccounts-1]
+}
+
+// forget drops the changes of a round. Whatever comes from before their end is still out of order.
+func (w *watcher) forget() {
+	for _, a := range w.changes {
+		w.from = max(w.from, a.version)
+	}
+	w.changes, w.feed = nil, check.Feed[string]{}
+}
