@@ -17,7 +17,7 @@ ROUNDS    ?= 300
 .PHONY: help
 help: ## Show this list.
 	@awk 'BEGIN {FS = ":.*## "; print "make TARGET, where TARGET is one of\n"} \
-	/^[a-z-]+:.*## / {printf "  %-11s %s\n", $$1, $$2}' $(firstword $(MAKEFILE_LIST))
+	/^[a-z-]+:.*## / {printf "  %-15s %s\n", $$1, $$2}' $(firstword $(MAKEFILE_LIST))
 
 .PHONY: check
 check: fmt-check lint vet race ## Everything that must be green before a push.
@@ -115,6 +115,15 @@ mutate: ## Break the engine's rules one at a time; its tests must notice (MUTANT
 .PHONY: torture
 torture: ## Trouble a cluster of five real processes for MINUTES (10).
 	$(GO) run ./cmd/kvnode torture --real --nodes 5 --minutes $(MINUTES)
+
+.PHONY: torture-strong
+torture-strong: MINUTES = 30
+torture-strong: ## Trouble consistent tables on five real processes for MINUTES (30): each kind of fault comes 50 times or more.
+	$(GO) run ./cmd/kvnode torture --real --consistency strong --nodes 5 --minutes $(MINUTES)
+
+.PHONY: torture-defects
+torture-defects: ## Build kvnode with known defects of consistent tables; that torture must find each (MUTANT='reads go by a lease' for one).
+	scripts/defects.sh $(if $(MUTANT),'$(MUTANT)')
 
 .PHONY: power
 power: ## Kill all three nodes at once, ROUNDS (300) times, while clients write to tables on disc.
