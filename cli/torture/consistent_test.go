@@ -35,6 +35,23 @@ func TestHalfAnHourHasFiftyFaultsOfEachKindAndNoTwoLostDiscsInAnEpisode(t *testi
 	}
 }
 
+func TestSomeCutsOutlastAWriteAndNoneMeetsTheNext(t *testing.T) {
+	t.Parallel()
+	d, outages := newDealer(planOf(1, 3, []Fault{Split, LostDisc})), 0
+	for range 50 {
+		var healed time.Duration
+		e := d.next()
+		for _, a := range slices.Concat(e.lanes[1:]...) {
+			require.GreaterOrEqual(t, a.at, healed)
+			if healed = a.at + a.lasts; a.lasts == outage {
+				outages++
+			}
+		}
+		require.LessOrEqual(t, healed, e.lasts)
+	}
+	require.Positive(t, outages)
+}
+
 func TestDealerDealsOnlyWhatWasAskedFor(t *testing.T) {
 	t.Parallel()
 	for _, f := range FaultsOfConsistent() {

@@ -15,6 +15,8 @@ const (
 	aimed = 0.6
 	// pause is the shortest stop or cut: others take over from a leader within it.
 	pause = time.Second
+	// outage is longer than a node tries to get a write through, so that it has to say what became of it.
+	outage = 6 * time.Second
 )
 
 // dealer draws the episodes of consistent tables. It deals the kinds of trouble like cards, so that each
@@ -53,6 +55,9 @@ func (d *dealer) next() episode {
 			}
 		}
 	}
+	if slots == replacementSlots && len(lanes[1]) > 0 && d.rand.IntN(2) == 0 {
+		lanes[1] = prolonged(lanes[1])
+	}
 	return episode{lasts: time.Duration(slots) * slot, lanes: slices.DeleteFunc(lanes, func(lane []action) bool { return lane == nil })}
 }
 
@@ -79,6 +84,13 @@ func (d *dealer) trouble() []action {
 	a := d.sever(fault, slot)
 	a.lasts = min(max(a.lasts, pause), slot-a.at)
 	return []action{a}
+}
+
+// prolonged makes an outage of the first action of a lane, in place of those that would begin meanwhile.
+func prolonged(lane []action) []action {
+	first := lane[0]
+	first.at, first.lasts = min(first.at, slot), outage
+	return append([]action{first}, slices.DeleteFunc(lane[1:], func(a action) bool { return a.at < first.at+outage })...)
 }
 
 // stall stops a process less often than the rest happens: beside it there is seldom a majority.
