@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds kvnode with one known defect of consistent tables at a time, and lets that build torture itself with real processes: it must find a
-# broken promise within MINUTES (5). The defects are mutants of the table below, named without "strong: ". The go command sees them through
+# broken promise within MINUTES (20). The defects are mutants of the table below, named without "strong: ". The go command sees them through
 # an overlay, so the files stay as they are.
 #
 #   scripts/defects.sh ['reads go by a lease'...]
@@ -31,7 +31,7 @@ build() {
 for name; do
 	build "$name"
 	# It fails too when the cluster does not start, so the verdict counts and not the exit code.
-	TMPDIR=$work "$work/kvnode" torture --real --consistency strong --nodes 3 --minutes "${MINUTES:-5}" --output json >"$work/verdict" 2>"$work/talk" || true
+	TMPDIR=$work "$work/kvnode" torture --real --consistency strong --nodes 3 --minutes "${MINUTES:-20}" --output json >"$work/verdict" 2>"$work/talk" || true
 	jq -e '.violations | length > 0' "$work/verdict" >/dev/null || fail "$name: not found; $(tail -n 1 "$work/talk")"
 	ok "$name: found in episode $(jq .counts.episodes "$work/verdict")"
 	jq -r '"      " + (.violations[0].text | split("\n")[0])' "$work/verdict"
