@@ -70,7 +70,7 @@ func stepAfter(code string) string {
 	case "not_open":
 		return "see what the key has now with 'kvnode get TABLE KEY --siblings'"
 	case "conflict":
-		return "read the key again with 'kvnode get TABLE KEY --output json' and write with its context"
+		return "read the key again with 'kvnode get TABLE KEY --output json' and write with its context, or with --if-absent if it is gone"
 	case "not_number":
 		return "see the value with 'kvnode get TABLE KEY', and its number with --number; 'kvnode put TABLE KEY N' sets one"
 	case "too_many_siblings":
@@ -79,7 +79,7 @@ func stepAfter(code string) string {
 		return "try again, or ask another node with --addr; 'kvnode cluster members' lists them"
 	case "no_quorum":
 		return "see who is connected with 'kvnode cluster members'; forget who is gone for good with 'kvnode cluster forget NODE...', or choose a lower level where the command has --ack; " +
-			"a consistent table needs most of 'kvnode cluster voters', or --read local"
+			"a consistent table needs most of 'kvnode cluster voters', or --read local, or after their loss 'kvnode cluster recover'"
 	case "not_acknowledged":
 		return "it may have been applied: read it back before you repeat it; see who is connected with 'kvnode cluster members', or choose a lower level where the command has --ack"
 	case "peer_failed", "outcome_unknown":
