@@ -75,7 +75,7 @@ func (r *run) playRound(ctx context.Context, w *workload.Workload, e episode) er
 	r.do("all heals, and what the clients saw is checked")
 	ctx, cancel := context.WithTimeout(ctx, calmPatience)
 	defer cancel()
-	err := r.recuperate(ctx, w, e)
+	err := r.recuperate(ctx, w)
 	stop()
 	if err == nil {
 		err = w.Conclude(ctx)
@@ -87,15 +87,9 @@ func (r *run) playRound(ctx context.Context, w *workload.Workload, e episode) er
 }
 
 // recuperate waits until every node has its seat, and the clients have done enough to prove something.
-func (r *run) recuperate(ctx context.Context, w *workload.Workload, e episode) error {
+func (r *run) recuperate(ctx context.Context, w *workload.Workload) error {
 	if err := r.awaitSeats(ctx); err != nil {
 		return err
-	}
-	// Nodes show the voters of the data. This changes nothing, and returns when the other group has the same.
-	if e.has(LostDisc) {
-		if err := r.awaitAll(ctx, func(api *rest.Client) error { return api.SetVoters(ctx, nil) }); err != nil {
-			return err
-		}
 	}
 	if !poll(ctx, func() bool { return len(w.Lacks()) == 0 }) {
 		return fmt.Errorf("too few operations succeed to prove anything: %s", strings.Join(w.Lacks(), "; "))

@@ -22,7 +22,10 @@ func TestSeatsShowWhoVotesLeadsLagsAndHasLostItsDisc(t *testing.T) {
 		id := uint64(i + 1)
 		s.Roster.Members = append(s.Roster.Members, shard.Member{ID: id, Seat: shard.Seat{Address: shard.Address{Node: name, Disc: id}, Votes: id < 4}})
 	}
-	v := votersOf(s, []hello{{Address: s.Roster.Members[3].Address, version: 2}, {Address: s.Roster.Members[1].Address, version: 9}})
+	status := strong.Status{Shards: map[shard.ID]shard.Status{strong.Data: s}}
+	require.True(t, votersOf(status, nil).Changing, "the meta group has not followed")
+	status.Shards[strong.Meta] = s
+	v := votersOf(status, []hello{{Address: s.Roster.Members[3].Address, version: 2}, {Address: s.Roster.Members[1].Address, version: 9}})
 	require.Equal(t, kv.Voters{Seats: []kv.Seat{
 		{Node: "a", Votes: true, Lost: true},
 		{Node: "a", Connected: true, Lag: 7},

@@ -16,11 +16,14 @@ import (
 // Voters says who votes, as far as the copy here knows. It waits for no other node.
 func (m *Member) Voters(ctx context.Context) (kv.Voters, error) {
 	status, err := m.status(ctx)
-	return votersOf(status.Shards[strong.Data], m.network.present()), err
+	return votersOf(status, m.network.present()), err
 }
 
-func votersOf(s shard.Status, present []hello) kv.Voters {
-	v, r := kv.Voters{Fixed: s.Roster.IsFixed, Changing: !s.Roster.IsSettled(), Seats: []kv.Seat{}}, s.Roster
+// votersOf shows the seats of the data. A change is not over until the meta group has followed.
+func votersOf(status strong.Status, present []hello) kv.Voters {
+	s := status.Shards[strong.Data]
+	r := s.Roster
+	v := kv.Voters{Fixed: r.IsFixed, Changing: !r.IsSettled() || !hasVoters(status.Shards[strong.Meta].Roster, r.Seating()), Seats: []kv.Seat{}}
 	var latest shard.Version
 	for _, h := range present {
 		latest = max(latest, h.version)
