@@ -258,6 +258,7 @@ linters:
             - $gostd
             - github.com/kvnode/kvnode/disk$
             - github.com/kvnode/kvnode/kv$
+            - github.com/kvnode/kvnode/kv/archive$
             - github.com/kvnode/kvnode/strong$
             - github.com/kvnode/kvnode/strong/internal/codec$
             - github.com/kvnode/kvnode/strong/seats$

@@ -2,13 +2,13 @@ package kvnode_test
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
@@ -27,16 +27,22 @@ func clientOf(t *testing.T, n *kvnode.Node) *rest.Client {
 // awaitEnd repeats a call until it ends with this error, or with none for nil.
 func awaitEnd(t *testing.T, want error, call func() error) {
 	t.Helper()
-	require.EventuallyWithT(t, func(t *assert.CollectT) { require.ErrorIs(t, call(), want) }, patience, 20*time.Millisecond)
+	err := call()
+	for ctx := patient(t); !errors.Is(err, want) && ctx.Err() == nil; err = call() {
+		<-time.After(20 * time.Millisecond)
+	}
+	require.ErrorIs(t, err, want)
 }
 
 func awaitValue(t *testing.T, n *kvnode.Node, table, want string) {
 	t.Helper()
-	require.EventuallyWithT(t, func(c *assert.CollectT) {
+	awaitEnd(t, nil, func() error {
 		e, err := n.Get(t.Context(), table, "k")
-		require.NoError(c, err)
-		require.Equal(c, want, string(e.Value))
-	}, patience, 20*time.Millisecond)
+		if err == nil && string(e.Value) != want {
+			return fmt.Errorf("%s has %q, not %q", table, e.Value, want)
+		}
+		return err
+	})
 }
 
 func setEventually(t *testing.T, n *kvnode.Node, table, value string) {

@@ -164,11 +164,11 @@ func (a reader) lastSeen(v Version) (last []elder, isSure bool) {
 		before.add(s.over)
 		isVague = isVague || len(s.over) == 0
 	}
-	if !way.first && len(last) == 0 && !isHidden {
-		return a.readEarly(v)
-	}
-	if !way.first || isHidden {
+	switch {
+	case isHidden, !way.first && len(last) > 0:
 		return nil, false
+	case !way.first:
+		return a.readEarly(v)
 	}
 	return a.sure(v, last, !isBlurred)
 }

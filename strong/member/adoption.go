@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"os"
@@ -11,8 +13,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/zeebo/xxh3"
 
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
@@ -165,5 +165,6 @@ func labelOf(status strong.Status) string {
 	if status.Standing != strong.Stranded {
 		data.Version, data.Hash = 0, 0
 	}
-	return fmt.Sprintf("%08x", uint32(xxh3.HashString(fmt.Sprint(data.Group.Origin, data.Group.Generation, data.Version, data.Hash))))
+	sum := sha256.Sum256(fmt.Append(nil, data.Group.Origin, data.Group.Generation, data.Version, data.Hash))
+	return hex.EncodeToString(sum[:4])
 }

@@ -33,12 +33,13 @@ func (s *stage) awaitStanding(n *node, want strong.Standing) {
 	require.Equal(s.t, want, n.afterCrash().Standing)
 }
 
-func (s *stage) local(n *node, name string) shard.Entry {
+// local returns the key k as a node's copy has it.
+func (s *stage) local(n *node) shard.Entry {
 	s.t.Helper()
 	view, _, err := n.client().View(s.t.Context(), strong.Read{Local: true})
 	require.NoError(s.t, err)
 	defer view.Close()
-	e, err := view.Get(key(name))
+	e, err := view.Get(key("k"))
 	require.NoError(s.t, err)
 	return e
 }
@@ -90,7 +91,7 @@ func TestNodeThatIsLeftBehindShowsAWriteThatItHasConfirmedAndNotApplied(t *testi
 		lost.start()
 		s.awaitStanding(lost, strong.Stranded)
 		lost.swapDisc(lost.disc.synced(), false)
-		require.Equal(t, "answered", string(s.local(lost, "k").Value))
+		require.Equal(t, "answered", string(s.local(lost).Value))
 	})
 }
 
@@ -115,7 +116,7 @@ func TestRecoveryKeepsAWriteThatTheSurvivorHasConfirmedAndNotApplied(t *testing.
 	trio(t, func(s *stage) {
 		heir := s.follower(0)
 		s.confirmOnly(heir, strong.Data, shard.Write{Key: key("k"), Value: []byte("answered")})
-		require.Empty(t, s.local(heir, "k").Value)
+		require.Empty(t, s.local(heir).Value)
 		s.recover(heir)
 		require.Equal(t, "answered", s.get(heir, "k"))
 		heir.swapDisc(heir.disc.synced(), false)
@@ -134,8 +135,8 @@ func TestLostVotersThatLiveStopWhenTheyHearOfARecovery(t *testing.T) {
 			s.put(lost[i%2], "k", "lost "+strconv.Itoa(i))
 		}
 		s.put(heir, "k", "recovered")
-		theirs := s.local(lost[1], "k")
-		require.Greater(t, s.local(heir, "k").Version, theirs.Version)
+		theirs := s.local(lost[1])
+		require.Greater(t, s.local(heir).Version, theirs.Version)
 		_, err := heir.client().Changes(t.Context(), theirs.Version, func(shard.Entry) {})
 		require.ErrorIs(t, err, shard.ErrCompacted)
 
@@ -153,7 +154,7 @@ func TestLostVotersThatLiveStopWhenTheyHearOfARecovery(t *testing.T) {
 			require.False(t, n.status(strong.Data).Leads())
 			require.ErrorIs(t, s.tryPut(n, "k", "late"), strong.ErrSuperseded)
 		}
-		require.Equal(t, theirs, s.local(lost[1], "k"))
+		require.Equal(t, theirs, s.local(lost[1]))
 	})
 }
 

@@ -3,10 +3,9 @@ package tables
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
-
-	"github.com/zeebo/xxh3"
 
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
@@ -82,7 +81,7 @@ func (s *Store) NoteAdoption(ctx context.Context, label string) error {
 func (b *Backup) Label(label string) {
 	for i, t := range b.tables {
 		if room := maxNameBytes - len(label) - 1; len(t.name) > room {
-			t.name = fmt.Sprintf("%s%016x", t.name[:room-16], xxh3.HashString(t.name))
+			t.name = fmt.Sprintf("%s%.8x", t.name[:room-16], sha256.Sum256([]byte(t.name)))
 		}
 		b.tables[i].name = t.name + "." + label
 	}
