@@ -47,9 +47,20 @@ func (n *node) isMirroredBy(other estate) bool {
 	for id, known := range n.known {
 		epoch := other.epochs[id.table]
 		isCurrent := !isLocal(id.table) && epoch <= id.epoch && id.epoch == n.epochs[id.table]
-		if isCurrent && !other.known[id].And(n.w.stories.Story(id).Settled()).Covers(known) {
+		if isCurrent && !other.known[id].And(bygones(n.w.stories.Story(id))).Covers(known) {
 			return false
 		}
 	}
 	return true
+}
+
+// bygones are the writes that a node need not know: those that are settled, and what those that are over had replaced.
+func bygones(s *story) ghost.Set {
+	all := s.Settled()
+	for _, e := range s.Events {
+		if e.Over {
+			all = all.And(e.Past)
+		}
+	}
+	return all
 }

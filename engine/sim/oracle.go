@@ -101,9 +101,20 @@ func (n *node) learn(s *story, held engine.Held) {
 		n.w.noteNameless(s)
 		known = s.WithNameless(known, held.Versions)
 	}
-	known = n.purge(s, known, held)
+	known = n.withoutRumours(s, n.purge(s, known, held), held)
 	n.known[s.ID] = known
 	n.checkPasts(s, known)
+}
+
+// withoutRumours takes away the lost writes that the node would have to show, and never had. A context that is read where their incarnation is closed covers
+// the gaps that they have left.
+func (n *node) withoutRumours(s *story, known ghost.Set, held engine.Held) ghost.Set {
+	for _, e := range s.Shown(known) {
+		if e.Lost && !n.known[s.ID].Has(e.Index) && !stands(e, held) && held.Made(e.Dot.Actor) < e.Dot.Counter {
+			known = known.Without(ghost.Set{}.With(e.Index))
+		}
+	}
+	return known
 }
 
 // noteNameless finds the lost deletes that a node has without knowing their key. Its objects show their effect and name no mutation for it, also

@@ -210,6 +210,15 @@ func TestOracleAsksNothingThatNodesCannotKnow(t *testing.T) {
 	}
 }
 
+// A context covers a lost delete that its node never had; and of two nodes in the same state one has heard of what a delete that is over had replaced.
+func TestOracleGoesByWhatNodesHoldOfWritesThatAreLost(t *testing.T) {
+	t.Parallel()
+	for _, seed := range []uint64{674513414, 674515755} {
+		_, err := sim.Run(t.Context(), sim.Options{Seed: seed})
+		require.NoError(t, err)
+	}
+}
+
 // A member comes back, and is asked for its data before it has heard that an incarnation is over of which it has more than counts.
 func TestWhatWasLostWithAnIncarnationThatIsOverComesBackWithAMember(t *testing.T) {
 	t.Parallel()
