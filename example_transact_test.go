@@ -93,3 +93,23 @@ func ExampleNode_SetVoters() {
 	fmt.Println(voters.Names(), voters.Fixed)
 	// Output: [a] true
 }
+
+func ExampleNode_Recover() {
+	ctx, node, done := withBank()
+	defer done()
+
+	// Without names it says who is lost. With those of the lost voters it goes on without them.
+	_, err := node.Recover(ctx, nil)
+	fmt.Println(err)
+	// Output: not supported: a majority of the voters is there, so nothing is to be recovered
+}
+
+func ExampleNode_Adopt() {
+	ctx, node, done := withBank()
+	defer done()
+
+	// A node that answers ErrTwoGroups gets the new names of its tables.
+	_, err := node.Adopt(ctx)
+	fmt.Println(err)
+	// Output: not supported: this node hears no other group of voters, so nothing is to be adopted
+}

@@ -76,7 +76,11 @@ func (s *Slot) maybeGiveWay(ctx context.Context) error {
 
 // save writes the member's own copy, which nothing changes any more.
 func (s *Slot) save(ctx context.Context, m *Member) (err error) {
-	status, err := m.status(ctx)
+	var status strong.Status
+	until(ctx, func() bool {
+		status, err = m.status(ctx)
+		return err != nil || !status.Shards[strong.Data].IsConcluding
+	})
 	if err != nil {
 		return err
 	}
