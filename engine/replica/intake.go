@@ -277,7 +277,8 @@ func (r *Replica) takeLate(in *Intake) (changed []string) {
 // finish removes the versions that are gone, and joins C0 into the clock. Later versions stay.
 func (r *Replica) finish(in *Intake) []string {
 	r.intake = nil
-	r.telling.next.IsSkipped = !r.clock.Covers(in.clock)
+	isExplained := !r.clock.Covers(in.clock)
+	r.telling.next.IsSkipped = isExplained
 	changed := r.takeLate(in)
 	for _, key := range slices.Sorted(maps.Keys(in.compared)) {
 		e, _ := r.objects.get(key)
@@ -289,6 +290,9 @@ func (r *Replica) finish(in *Intake) []string {
 			changed = append(changed, key)
 		}
 	}
+	if !isExplained {
+		r.answerFor(in, changed)
+	}
 	before := r.Clock()
 	r.clock.Join(in.clock)
 	r.vague = r.vague && !in.everything
@@ -298,4 +302,12 @@ func (r *Replica) finish(in *Intake) []string {
 	r.outbox.touchAll()
 	r.closeSealed()
 	return changed
+}
+
+// answerFor makes a mutation for each key that has lost versions though the sender had no mutation more. The cause may be lost, with its key: then no
+// log would tell a watcher who has seen these versions here, and goes on elsewhere.
+func (r *Replica) answerFor(in *Intake, keys []string) {
+	for _, key := range sorted(slices.Clone(keys)) {
+		in.again = append(in.again, Again{Key: key, Dots: r.mutateAgain(key, func(clock.Dot) bool { return false })})
+	}
 }

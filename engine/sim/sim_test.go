@@ -219,6 +219,19 @@ func TestOracleGoesByWhatNodesHoldOfWritesThatAreLost(t *testing.T) {
 	}
 }
 
+func TestNodeThatFindsAPausingMemberInVainMayRaiseItsAlarm(t *testing.T) {
+	t.Parallel()
+	_, err := sim.Run(t.Context(), sim.Options{Seed: 674517018})
+	require.NoError(t, err)
+}
+
+// A member comes back with the effect of a lost delete, and without its key. The watcher moves there from a node that has just taken the effect over.
+func TestWatcherThatMovesHearsOfARemovalThatNoMutationHadExplained(t *testing.T) {
+	t.Parallel()
+	_, err := sim.Run(t.Context(), sim.Options{Seed: 674519361})
+	require.NoError(t, err)
+}
+
 // A member comes back, and is asked for its data before it has heard that an incarnation is over of which it has more than counts.
 func TestWhatWasLostWithAnIncarnationThatIsOverComesBackWithAMember(t *testing.T) {
 	t.Parallel()
