@@ -71,7 +71,7 @@ func (e *Engine) BackupWith(ctx context.Context, w io.Writer, annex Annex, opts 
 
 // chosen returns the open tables with these names, or all when there are none, by name. It leaves out the annexed ones.
 func (s *space) chosen(names, annexed []string) ([]*table, error) {
-	all := slices.DeleteFunc(slices.Clone(s.sortedTables()), func(t *table) bool { return slices.Contains(annexed, t.name) })
+	all := slices.DeleteFunc(s.servedTables(), func(t *table) bool { return slices.Contains(annexed, t.name) })
 	if len(names) == 0 {
 		return all, nil
 	}

@@ -35,6 +35,8 @@ type Engine struct {
 	routes   atomic.Pointer[[]string]
 	routesMu sync.Mutex
 
+	moving sync.Mutex // held while the keys of a displaced table are moved
+
 	writers atomic.Int64  // that wait for acknowledgements
 	unsaved atomic.Uint64 // the last batch that has failed
 

@@ -22,8 +22,10 @@ const (
 	releaseFour Release = 4
 	// releaseFive brought questions on behalf of readers.
 	releaseFive Release = 5
+	// releaseSix brought consistent tables.
+	releaseSix Release = 6
 	// LatestRelease is what this program understands.
-	LatestRelease = releaseFive
+	LatestRelease = releaseSix
 )
 
 // releaseDigest is the name under which a hello tells the release, as the epoch of a table that nobody can create. The sum is when the incarnation

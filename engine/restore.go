@@ -102,7 +102,7 @@ func (o *restoration) survey(ctx context.Context, r archive.Record) error {
 			o.modules[r.Plugin.SHA256] = err
 		}
 	case r.Consistent != nil && o.asked.Wants(r.Consistent.Name) && !slices.Contains(o.annexed, r.Consistent.Name):
-		return fmt.Errorf("%w: %.128q is a consistent table: restore at a node with --consistent-tables, or name the other tables", kv.ErrUnsupported, r.Consistent.Name)
+		return fmt.Errorf("%w: %.128q is a consistent table: restore at a whole node, or name the other tables", kv.ErrUnsupported, r.Consistent.Name)
 	case r.Table != nil && o.asked.Wants(r.Table.Name):
 		if !validName(r.Table.Name) {
 			return fmt.Errorf("%w: table %.128q: %w", ErrBadBackup, r.Table.Name, ErrBadTableName)

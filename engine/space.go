@@ -64,6 +64,8 @@ type space struct {
 	mu     sync.RWMutex
 	tables map[string]*table
 	facts  *catalogue.Facts
+	// invited is closed with the first census.
+	invited chan struct{}
 	// opened counts the tables that were opened or closed.
 	opened atomic.Uint64
 	// rejudged counts how often some table may have got another judge.
@@ -105,6 +107,7 @@ func newSpace(self clock.Actor) *space {
 		catalogue: &partition{rep: newCatalogue(self)},
 		tables:    map[string]*table{},
 		facts:     catalogue.NewFacts(),
+		invited:   make(chan struct{}),
 		clocks:    clocks{heard: map[string]heardClock{}},
 		backlog:   newBacklog(),
 		runs:      newRuns(),
@@ -323,6 +326,9 @@ func (s *space) refresh(keys []string) []Event {
 	var events []Event
 	for _, key := range keys {
 		name, differ := s.facts.Learn(key, replica.Canonical(s.catalogue.versions(key)))
+		if table, is := strings.CutPrefix(key, catalogue.KeyDisplaced); is {
+			events = append(events, s.hideLocked(table)...)
+		}
 		if name == "" {
 			continue
 		}
@@ -331,6 +337,7 @@ func (s *space) refresh(keys []string) []Event {
 		}
 		events = append(events, s.alignLocked(name)...)
 	}
+	s.inviteLocked()
 	return events
 }
 

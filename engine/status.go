@@ -59,7 +59,7 @@ func (e *Engine) Status(ctx context.Context) (Status, error) {
 		Name: cfg.Name, Cluster: cfg.Cluster, Actor: cfg.Actor, Ready: e.Ready(), Uptime: e.uptime(), Restarts: cfg.Restarts, Members: members,
 		Findings: e.core.audit.findings.Load(), Release: Release(e.core.space.release.Load()),
 	}
-	for _, t := range e.core.space.sortedTables() {
+	for _, t := range e.core.space.servedTables() {
 		info := e.core.info(t)
 		out.Tables++
 		out.Keys += info.Keys

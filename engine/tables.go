@@ -123,7 +123,7 @@ func (e *Engine) Tables(ctx context.Context) ([]TableInfo, error) {
 		return nil, err
 	}
 	out := []TableInfo{}
-	for _, t := range e.core.space.sortedTables() {
+	for _, t := range e.core.space.servedTables() {
 		out = append(out, e.core.info(t))
 	}
 	return out, nil

@@ -28,6 +28,10 @@ type Facts struct {
 	Discs       map[string]Disc    // by the member's name
 	Seals       map[clock.Actor]Seal
 	Dropped     uint64 // see [Dropped]
+	// Censuses are by catalogue key, and Taken has the names that are in any of them.
+	Censuses  map[string]Census
+	Taken     map[string]bool
+	displaced map[string]Displaced // by table
 	// Told are seals that a member has told of and the catalogue here does not know yet.
 	Told map[clock.Actor]ToldSeal
 	// Secrets authenticate tokens; the first makes them.
@@ -56,6 +60,9 @@ func NewFacts() *Facts {
 		Releases:    map[string]Release{},
 		Discs:       map[string]Disc{},
 		Seals:       map[clock.Actor]Seal{},
+		Censuses:    map[string]Census{},
+		Taken:       map[string]bool{},
+		displaced:   map[string]Displaced{},
 		Told:        map[clock.Actor]ToldSeal{},
 		Complete:    map[string]bool{},
 	}
@@ -105,6 +112,10 @@ func (f *Facts) Learn(key string, versions []replica.Version) (table string, dif
 		put(f.Releases, rest, versions, f.codec, latest)
 	case KeyDisc:
 		put(f.Discs, rest, versions, f.codec, latest)
+	case KeyCensus:
+		f.learnCensus(key, versions)
+	case KeyDisplaced:
+		f.learnDisplaced(rest, versions)
 	}
 	return "", false
 }

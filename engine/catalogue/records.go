@@ -24,6 +24,8 @@ const (
 	KeyDisc       = "d/" // name; nodes before the third release pass over these
 	KeyDropped    = "o/" // and over this one
 	KeyAltered    = "a/" // option/table; nodes before the fourth release pass over these
+	KeyCensus     = "c/" // group of voters; nodes before the sixth release pass over these
+	KeyDisplaced  = "g/" // table; and over these
 )
 
 // Table says that a table exists (Live) or was dropped. Epoch counts the drops.

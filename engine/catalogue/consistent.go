@@ -1,0 +1,49 @@
+package catalogue
+
+import (
+	"fmt"
+
+	"github.com/kvnode/kvnode/engine/replica"
+)
+
+// Census is a copy of which consistent tables a group of voters has. The group alone decides that, so
+// no rule here weighs one name against another: the copy of the highest version holds as a whole. That
+// of origin 0 has no names, and asks all members to get ready for a group.
+type Census struct {
+	_                  struct{} `cbor:",toarray"`
+	Origin, Generation uint64
+	Version            uint64
+	Voters             int
+	Names              []string
+}
+
+// Key is where the census of this group is.
+func (c Census) Key() string { return fmt.Sprintf("%s%x.%x", KeyCensus, c.Origin, c.Generation) }
+
+// Displaced says that a consistent table has the name of the table of this epoch, whose keys go on in another.
+type Displaced struct {
+	_     struct{} `cbor:",toarray"`
+	Epoch uint64
+	To    string
+}
+
+func (f *Facts) learnCensus(key string, versions []replica.Version) {
+	put(f.Censuses, key, versions, f.codec, func(held, than Census) bool { return held.Version > than.Version })
+	clear(f.Taken)
+	for _, c := range f.Censuses {
+		for _, name := range c.Names {
+			f.Taken[name] = true
+		}
+	}
+}
+
+// learnDisplaced keeps the earliest record of the highest epoch.
+func (f *Facts) learnDisplaced(table string, versions []replica.Version) {
+	put(f.displaced, table, versions, f.codec, func(held, than Displaced) bool { return held.Epoch >= than.Epoch })
+}
+
+// Successor returns the name under which a table goes on, if it is displaced.
+func (f *Facts) Successor(table string, epoch uint64) (name string, isDisplaced bool) {
+	d, ok := f.displaced[table]
+	return d.To, ok && d.Epoch == epoch
+}

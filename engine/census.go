@@ -1,0 +1,104 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/record"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
+)
+
+// The engine keeps no consistent tables. It carries copies of their names to all members, also to those
+// that no voter reaches, and whoever puts the two kinds together goes by these.
+
+// Invite asks all members to get ready for consistent tables, and waits until the connected ones have
+// heard it. It fails with kv.ErrOldMembers while one of them knows no such tables.
+func (e *Engine) Invite(ctx context.Context) error {
+	if err := e.AwaitReady(ctx); err != nil {
+		return err
+	}
+	if !e.core.space.understands(releaseSix) {
+		return fmt.Errorf("consistent tables: %w (%s)", kv.ErrOldMembers, e.core.published.Load().before(releaseSix))
+	}
+	return e.NoteCensus(ctx, backend.Census{})
+}
+
+// Invited is closed once this node knows of an invitation, or of any census.
+func (e *Engine) Invited() <-chan struct{} { return e.core.space.invited }
+
+// Censuses returns the latest that is known of each group.
+func (e *Engine) Censuses() (all []backend.Census) {
+	s := e.core.space
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, key := range slices.Sorted(maps.Keys(s.facts.Censuses)) {
+		if c := s.facts.Censuses[key]; c.Origin != 0 {
+			group := backend.Group{Origin: c.Origin, Generation: c.Generation}
+			all = append(all, backend.Census{Group: group, Version: c.Version, Voters: c.Voters, Names: slices.Clone(c.Names)})
+		}
+	}
+	return all
+}
+
+// NoteCensus writes a census down, unless it is outdated or says nothing new, and waits until the
+// connected members have it.
+func (e *Engine) NoteCensus(ctx context.Context, c backend.Census) error {
+	next := catalogue.Census{Origin: c.Origin, Generation: c.Generation, Version: c.Version, Voters: c.Voters, Names: c.Names}
+	return e.decideWhenReady(ctx, next.Key(), func(held []replica.Version) ([]byte, error) {
+		isNews := len(held) != 1 // siblings are joined
+		for _, v := range held {
+			old, err := record.Decode[catalogue.Census](e.core.codec.Codec, v.Value)
+			if err != nil || old.Version > next.Version {
+				return nil, errAsItIs
+			}
+			isNews = isNews || old.Voters != next.Voters || !slices.Equal(old.Names, next.Names)
+		}
+		if !isNews {
+			return nil, errAsItIs
+		}
+		return e.core.codec.Encode(next), nil
+	})
+}
+
+// DropCensus removes the census of a group of which no member has a copy any more.
+func (e *Engine) DropCensus(ctx context.Context, g backend.Group) error {
+	key := catalogue.Census{Origin: g.Origin, Generation: g.Generation}.Key()
+	return e.decideWhenReady(ctx, key, func([]replica.Version) ([]byte, error) { return nil, nil })
+}
+
+func (e *Engine) decideWhenReady(ctx context.Context, key string, decide decision) error {
+	if err := e.AwaitReady(ctx); err != nil {
+		return err
+	}
+	if err := e.decide(ctx, key, decide); !errors.Is(err, errAsItIs) {
+		return err
+	}
+	return nil
+}
+
+// Whose says whether the engine serves a table of this name, and whether a census has the name. It never
+// waits, so a node that is not ready may know neither.
+func (e *Engine) Whose(name string) (isOwn, isTaken bool) {
+	s := e.core.space
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	t, isOpen := s.tables[name]
+	return isOpen && !s.isDisplacedLocked(t), s.facts.Taken[name]
+}
+
+// inviteLocked tells who waits for the first census.
+func (s *space) inviteLocked() {
+	select {
+	case <-s.invited:
+	default:
+		if len(s.facts.Censuses) > 0 {
+			close(s.invited)
+		}
+	}
+}

@@ -1,0 +1,197 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv/backend"
+)
+
+// A table that a split has made under the name of a consistent one is displaced: its keys are moved to
+// a successor, NAME.NODE. The table itself stays, hidden, for a drop would win over what members that
+// are away have been given. What they bring later is moved too.
+
+// Contested returns the tables whose names a census has too. There are none while a member of an
+// earlier release would go on serving them.
+func (e *Engine) Contested() (names []string) {
+	s := e.core.space
+	if !s.understands(releaseSix) {
+		return nil
+	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for name := range s.facts.Taken {
+		if t, isOpen := s.tables[name]; isOpen && !s.isDisplacedLocked(t) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Displace lets a contested table go on under another name, if isTaken confirms that the consistent one
+// is there. A census alone may be late.
+func (e *Engine) Displace(ctx context.Context, name string, isTaken func() bool) error {
+	t, err := e.readable(ctx, name)
+	if err != nil || !isTaken() {
+		return err
+	}
+	if err := e.catchUp(ctx, e.core.cfg.AckTimeout); err != nil { // its drop may be on the way
+		return err
+	}
+	if isOwn, _ := e.Whose(name); !isOwn {
+		return nil
+	}
+	d := catalogue.Displaced{Epoch: t.epoch, To: e.core.successorOf(t)}
+	return e.decide(ctx, catalogue.KeyDisplaced+name, func([]replica.Version) ([]byte, error) { return e.core.codec.Encode(d), nil })
+}
+
+// successorOf finds a free name, after the member that has created a table or else this one.
+func (c *Core) successorOf(t *table) string {
+	node, creations := c.cfg.Name, c.space.catalogueDots(catalogue.KeyTable+t.name)
+	for _, m := range slices.Backward(c.published.Load().known) {
+		if slices.ContainsFunc(creations, func(d clock.Dot) bool { return d.Actor == m.Actor }) {
+			node = m.Name
+		}
+	}
+	c.space.mu.RLock()
+	defer c.space.mu.RUnlock()
+	node = "." + node[:min(len(node), maxNameBytes/2)]
+	for i, suffix := 2, node; ; i, suffix = i+1, node+"."+strconv.Itoa(i) {
+		name := t.name[:min(len(t.name), maxNameBytes-len(suffix))] + suffix
+		if _, isKnown := c.space.facts.Tables[name]; !isKnown && !c.space.facts.Taken[name] {
+			return name
+		}
+	}
+}
+
+// MoveDisplaced moves what displaced tables have to their successors. Every node has to call it now and
+// then. Replicated keys are moved by the first of the ready members.
+func (e *Engine) MoveDisplaced(ctx context.Context) (err error) {
+	v := e.core.published.Load()
+	isFirst := !slices.ContainsFunc(v.peers, func(p peerView) bool { return p.ready && p.name < v.self })
+	for _, t := range e.core.space.displacedTables() {
+		if v.ready && e.core.space.understands(releaseSix) && (isFirst || t.options.Local) {
+			err = errors.Join(err, e.move(ctx, t))
+		}
+	}
+	return err
+}
+
+// Vacate drops a displaced table after a last move, so that its name can be given to another.
+func (e *Engine) Vacate(ctx context.Context, name string) error {
+	t, err := e.core.space.table(name)
+	if isOwn, _ := e.Whose(name); err != nil || isOwn {
+		return nil //nolint:nilerr // no table is in the way
+	}
+	if err := e.move(ctx, t); err != nil {
+		return err
+	}
+	return e.DropTable(ctx, name)
+}
+
+func (e *Engine) move(ctx context.Context, t *table) error {
+	e.moving.Lock()
+	defer e.moving.Unlock()
+	to := &restored{Table: e.core.archived(t)}
+	e.core.space.mu.RLock()
+	name, _ := e.core.space.facts.Successor(t.name, t.epoch)
+	_, wasMade := e.core.space.facts.Tables[name]
+	e.core.space.mu.RUnlock()
+	if wasMade && !slices.ContainsFunc(t.parts[:], (*partition).hasKeys) {
+		return nil
+	}
+	if to.Options.Handler == t.name {
+		to.Options.Handler = name
+	}
+	to.Name, to.count.Name = name, name
+	o := &restoration{Engine: e, now: to}
+	err := o.makeSuccessor(ctx)
+	for keys := range slices.Chunk(slices.Collect(t.allKeys()), backend.RestoreKeys) {
+		if err == nil {
+			err = o.moveKeys(ctx, t, keys)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("move table %s to %s: %w", t.name, name, err)
+	}
+	return nil
+}
+
+// makeSuccessor creates the table, and gives it the handler unless it has one.
+func (o *restoration) makeSuccessor(ctx context.Context) error {
+	if err := o.makeTable(ctx, o.now); err != nil {
+		return err
+	}
+	t, err := o.core.space.table(o.now.Name)
+	if err != nil {
+		return err
+	}
+	if _, hasHandler := o.core.space.handler(t); hasHandler || o.now.Handler == nil {
+		return nil
+	}
+	return o.writeHandler(ctx, o.now)
+}
+
+// moveKeys deletes exactly the versions that it has copied, once the connected members have the copies.
+func (o *restoration) moveKeys(ctx context.Context, from *table, keys []string) error {
+	deletes := make([]replica.Write, len(keys))
+	for i, key := range keys {
+		versions, seen := from.partition(key).readDots(key, nil)
+		deletes[i] = replica.Write{Key: key, Delete: true, Context: clock.Context{}}
+		for _, d := range seen {
+			deletes[i].Context[d.Actor] = d.Counter
+		}
+		if shown := from.shown(replica.Canonical(versions)); len(shown) > 0 {
+			if err := o.add(ctx, restoredWrite(*o.core.archivedEntry(key, shown))); err != nil {
+				return err
+			}
+		}
+	}
+	if err := o.flush(ctx); err != nil {
+		return err
+	}
+	_, err := o.applyBounded(ctx, from, deletes)
+	o.poke()
+	return err
+}
+
+func (s *space) isDisplacedLocked(t *table) bool {
+	_, is := s.facts.Successor(t.name, t.epoch)
+	return is
+}
+
+// servedTables returns the open tables that are not displaced, by name.
+func (s *space) servedTables() []*table {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return slices.DeleteFunc(s.sortedTablesLocked(), s.isDisplacedLocked)
+}
+
+func (s *space) displacedTables() (all []*table) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, t := range s.tables {
+		if s.isDisplacedLocked(t) {
+			all = append(all, t)
+		}
+	}
+	return all
+}
+
+// hideLocked ends the watches of a table that is displaced: to them a move would look like deletes.
+func (s *space) hideLocked(name string) []Event {
+	t, isOpen := s.tables[name]
+	if !isOpen || !s.isDisplacedLocked(t) {
+		return nil
+	}
+	t.log.Close()
+	to, _ := s.facts.Successor(t.name, t.epoch)
+	return []Event{{Kind: EventAlarm, Table: name, Err: fmt.Errorf("a consistent table has this name too: the one that is always writable goes on as %s", to)}}
+}
