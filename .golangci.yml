@@ -259,6 +259,7 @@ linters:
             - github.com/kvnode/kvnode/disk$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/kv/archive$
+            - github.com/kvnode/kvnode/kv/backend$
             - github.com/kvnode/kvnode/strong$
             - github.com/kvnode/kvnode/strong/internal/codec$
             - github.com/kvnode/kvnode/strong/seats$

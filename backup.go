@@ -2,6 +2,7 @@ package kvnode
 
 import (
 	"context"
+	"errors"
 	"io"
 	"time"
 
@@ -67,12 +68,14 @@ func (n *Node) Backup(ctx context.Context, w io.Writer, opts ...BackupOption) er
 // Restore writes what a backup has, once all of it has been read and found whole; see [engine.Engine.Restore]. ErrClosed when the node restarts meanwhile: then restore
 // again, with RestoreMerge unless it was to replace.
 func (n *Node) Restore(ctx context.Context, r io.ReadSeeker, opts ...RestoreOption) (Restored, error) {
-	e, err := n.engine(ctx)
-	switch {
-	case err != nil:
+	e, err := n.readyEngine(ctx)
+	if err != nil {
 		return Restored{}, err
-	case n.consistent == nil:
-		return e.Restore(ctx, r, opts...)
+	}
+	if !n.hasConsistent(e) { // most backups have no such table, and are read once less
+		if out, err := e.Restore(ctx, r, opts...); !errors.Is(err, ErrUnsupported) {
+			return out, err
+		}
 	}
 	return n.restoreBothKinds(kv.WithTerms(ctx, Terms{}), e, r, opts)
 }

@@ -1,26 +1,23 @@
 package kvnode
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
+	"github.com/kvnode/kvnode/strong/tables"
 )
 
 // consistentAnnex returns those of the named tables, or of all, that are consistent, at one version.
 // That is held until done is called.
 func (n *Node) consistentAnnex(ctx context.Context, named []string) (annex engine.Annex, done func(), err error) {
 	done = func() {}
-	if n.consistent == nil {
-		return annex, done, n.checkNothingLeftOut(named)
-	}
 	mayBeConsistent := func(table string) bool {
 		c, _, _ := n.keeper(ctx, table) // the backup itself meets any error
 		return c != nil
@@ -28,7 +25,11 @@ func (n *Node) consistentAnnex(ctx context.Context, named []string) (annex engin
 	if len(named) > 0 && !slices.ContainsFunc(named, mayBeConsistent) {
 		return annex, done, nil // so these need no majority
 	}
-	b, err := n.consistent.Member().Backup(ctx, named)
+	m, err := n.member(ctx)
+	if m == nil {
+		return annex, done, err
+	}
+	b, err := m.Backup(ctx, named)
 	switch {
 	case errors.Is(err, ErrNoTable): // nobody has founded any
 		return annex, done, nil
@@ -38,23 +39,18 @@ func (n *Node) consistentAnnex(ctx context.Context, named []string) (annex engin
 	return engine.Annex{Tables: b.Names(), Write: func(to *archive.Writer) error { return b.Write(ctx, to) }}, b.Close, nil
 }
 
-// checkNothingLeftOut refuses a backup of all tables at a node that has consistent ones, and runs without them.
-func (n *Node) checkNothingLeftOut(named []string) error {
-	if _, err := os.Stat(filepath.Join(n.cfg.DataDir, consistentFolder)); err == nil && n.cfg.DataDir != "" && len(named) == 0 {
-		return fmt.Errorf("%w: the backup would leave out what is in the folder %q of the data directory: "+
-			"name the tables, or remove that folder if you need no consistent tables", ErrUnsupported, consistentFolder)
-	}
-	return nil
-}
-
 // restoreBothKinds writes nothing before the engine and the consistent tables have made their checks.
 func (n *Node) restoreBothKinds(ctx context.Context, e *engine.Engine, r io.ReadSeeker, opts []RestoreOption) (Restored, error) {
 	o := kv.GatherRestoreOptions(opts...)
-	annexed, err := n.surveyBackup(ctx, r, o)
+	annexed, err := n.surveyBackup(ctx, e, r, o)
 	if err != nil {
 		return Restored{}, err
 	}
-	out, err := e.RestoreWithout(ctx, r, engine.Annexed{Tables: annexed, Prepare: n.maybeFound}, opts...)
+	found := func(ctx context.Context) error {
+		_, err := n.found(ctx)
+		return err
+	}
+	out, err := e.RestoreWithout(ctx, r, engine.Annexed{Tables: annexed, Prepare: found}, opts...)
 	if err != nil || len(annexed) == 0 {
 		return out, err
 	}
@@ -66,7 +62,7 @@ func (n *Node) restoreBothKinds(ctx context.Context, e *engine.Engine, r io.Read
 }
 
 // surveyBackup returns the consistent tables that are to be restored, or what stands against the restore.
-func (n *Node) surveyBackup(ctx context.Context, r io.ReadSeeker, o kv.RestoreOptions) (annexed []string, err error) {
+func (n *Node) surveyBackup(ctx context.Context, e *engine.Engine, r io.ReadSeeker, o kv.RestoreOptions) (annexed []string, err error) {
 	if err := rewind(r); err != nil {
 		return nil, err
 	}
@@ -82,6 +78,8 @@ func (n *Node) surveyBackup(ctx context.Context, r io.ReadSeeker, o kv.RestoreOp
 			annexed, err = append(annexed, t.Name), n.checkRestorable(ctx, t, o.Mode)
 		case slices.Contains(consistent, t.Name):
 			err = otherKindError(Strong)
+		default:
+			err = e.Vacate(ctx, t.Name)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("table %.128s: %w", t.Name, err)
@@ -91,13 +89,14 @@ func (n *Node) surveyBackup(ctx context.Context, r io.ReadSeeker, o kv.RestoreOp
 }
 
 func (n *Node) checkRestorable(ctx context.Context, t archive.TableContents, mode RestoreMode) error {
-	switch c, _, err := n.keeper(ctx, t.Name); {
-	case err != nil:
-		return err
-	case c == nil:
-		return otherKindError(Eventual)
+	if isEventual, err := n.isEventual(ctx, t.Name); isEventual || err != nil {
+		return cmp.Or(err, otherKindError(Eventual))
 	}
-	return n.consistent.Member().CheckRestore(ctx, t.Name, t.Options, mode)
+	m, err := n.member(ctx)
+	if m == nil {
+		return cmp.Or(err, tables.Check(t.Name, t.Options))
+	}
+	return m.CheckRestore(ctx, t.Name, t.Options, mode)
 }
 
 func otherKindError(is Consistency) error {
@@ -108,7 +107,9 @@ func (n *Node) restoreConsistent(ctx context.Context, r io.ReadSeeker, o kv.Rest
 	if err := rewind(r); err != nil {
 		return nil, err
 	}
-	return n.consistent.Member().Restore(ctx, r, o)
+	m := n.consistent.Member()
+	defer n.tellCensus(ctx, m)
+	return m.Restore(ctx, r, o)
 }
 
 func rewind(backup io.Seeker) error {

@@ -22,7 +22,7 @@ func TestConsistentTablesHeedTermsOverHTTPAlsoThroughAPeer(t *testing.T) {
 	t.Parallel()
 	ctx, n := patient(t), open(t, consistentAt("a", ""))
 	require.NoError(t, createBank(ctx, n))
-	front := httptest.NewServer(must(rest.NewServer(rest.Config{Store: passingOn{n}, ConsistentTables: true})))
+	front := httptest.NewServer(must(rest.NewServer(rest.Config{Store: passingOn{n}})))
 	t.Cleanup(front.Close)
 	for _, addr := range []string{n.HTTPAddr(), front.URL} {
 		client := must(rest.NewClient(addr))

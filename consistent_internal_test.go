@@ -9,7 +9,7 @@ import (
 
 func TestConsistentTableKeepsItsNameWhenItsStoreHasStopped(t *testing.T) {
 	t.Parallel()
-	n, err := Open(t.Context(), Config{Name: "a", HTTP: "-", Route: "127.0.0.1:0", ConsistentTables: true})
+	n, err := Open(t.Context(), Config{Name: "a", HTTP: "-", Route: "127.0.0.1:0"})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, n.Close(context.WithoutCancel(t.Context()))) })
 	_, err = n.CreateTable(t.Context(), "bank", TableOptions{Consistency: Strong})
@@ -17,4 +17,14 @@ func TestConsistentTableKeepsItsNameWhenItsStoreHasStopped(t *testing.T) {
 	require.NoError(t, n.consistent.Close())
 	_, err = n.CreateTable(t.Context(), "bank", TableOptions{})
 	require.ErrorIs(t, err, ErrTableExists)
+}
+
+// RecalledVoters returns the voters of the largest group that the catalogue of a ready node has.
+func RecalledVoters(n *Node) (most int) {
+	if i := n.peek(); i != nil && i.engine.Ready() {
+		for _, c := range i.engine.Censuses() {
+			most = max(most, c.Voters)
+		}
+	}
+	return most
 }

@@ -1,25 +1,29 @@
 package kvnode
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 
 	"github.com/kvnode/kvnode/kv"
 )
 
 var _ kv.Rescuer = (*Node)(nil)
 
-// Recover lets the consistent tables go on without a majority that is gone for good; see [kv.Rescuer]. Unfinished.
+var errNoVoters = fmt.Errorf("%w: nobody votes before the first 'kvnode table create --consistency strong'", ErrUnsupported)
+
+// Recover lets the consistent tables go on without a majority that is gone for good; see [kv.Rescuer].
 func (n *Node) Recover(ctx context.Context, lost []string) (kv.Recovery, error) {
-	if n.consistent == nil {
-		return kv.Recovery{}, errConsistentOff
+	if m, err := n.member(ctx); m == nil {
+		return kv.Recovery{}, cmp.Or(err, errNoVoters)
 	}
 	return n.consistent.Recover(ctx, lost)
 }
 
-// Adopt brings this node's consistent tables to another group of voters; see [kv.Rescuer]. Unfinished.
+// Adopt brings this node's consistent tables to another group of voters; see [kv.Rescuer].
 func (n *Node) Adopt(ctx context.Context) ([]RestoredTable, error) {
-	if n.consistent == nil {
-		return nil, errConsistentOff
+	if m, err := n.member(ctx); m == nil {
+		return nil, cmp.Or(err, errNoVoters)
 	}
 	return n.consistent.Adopt(ctx)
 }

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
-	"path/filepath"
 	"strconv"
 	"testing"
 	"time"
@@ -13,45 +11,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/kv"
 )
 
 func consistentAt(name, dir string, join ...string) kvnode.Config {
 	cfg := local(name)
-	cfg.ConsistentTables, cfg.DataDir, cfg.Join = true, dir, join
+	cfg.DataDir, cfg.Join = dir, join
 	return cfg
 }
 
 func createBank(ctx context.Context, n *kvnode.Node) error {
 	return errOf(n.CreateTable(ctx, "bank", kvnode.TableOptions{Consistency: kvnode.Strong}))
-}
-
-func TestConsistentTablesAreOffByDefaultAndThenNobodyFoundsThem(t *testing.T) {
-	t.Parallel()
-	ctx, dir := patient(t), t.TempDir()
-	l := lab(t, func(c *kvnode.Config) { c.ConsistentTables, c.DataDir = c.Name == "on", filepath.Join(dir, c.Name) }, "on", "off")
-	require.ErrorIs(t, createBank(ctx, l.Node("off")), kvnode.ErrUnsupported)
-	require.ErrorIs(t, l.Node("off").Transact(ctx, nil), kvnode.ErrUnsupported)
-	require.NoDirExists(t, filepath.Join(dir, "off", "consistent"))
-
-	short, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
-	defer cancel()
-	require.Error(t, createBank(short, l.Node("on")))
-	require.ErrorIs(t, l.Node("on").Set(ctx, "bank", "k", nil), kvnode.ErrNoTable)
-	require.NoError(t, l.Node("on").Backup(ctx, io.Discard))
-}
-
-func TestConsistentTablesAreNotFoundedWithoutTheJoinedNode(t *testing.T) {
-	t.Parallel()
-	links := bus.NewLinks()
-	t.Cleanup(links.Close)
-	cfg := consistentAt("a", "", links.Addr("absent"))
-	cfg.ReadyWait = time.Millisecond
-	cfg.WrapBus = func(c bus.Config) bus.Config { return links.Wrap("a", c) }
-	err := createBank(patient(t), open(t, cfg))
-	require.ErrorIs(t, err, kvnode.ErrNoQuorum)
-	require.ErrorContains(t, err, cfg.Join[0])
 }
 
 func TestConsistentTablesReachALaterNodeAndOutliveATrap(t *testing.T) {
@@ -79,10 +49,6 @@ func TestConsistentTablesReachALaterNodeAndOutliveATrap(t *testing.T) {
 	require.NoError(t, createBank(ctx, b))
 	require.EqualValues(t, 2, must(b.Incr(ctx, "bank", "k", 1)).Number)
 	require.Equal(t, []string{"a"}, must(b.Table(ctx, "bank")).Voters)
-
-	require.NoError(t, a.Close(ctx))
-	cfg.ConsistentTables = false
-	require.ErrorIs(t, open(t, cfg).Backup(ctx, io.Discard), kvnode.ErrUnsupported)
 }
 
 func TestConsistentTablesHaveTheVerbsOfTheLibrary(t *testing.T) {

@@ -1,6 +1,7 @@
 package kvnode
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,25 +11,27 @@ import (
 
 var _ kv.Electorate = (*Node)(nil)
 
-// Voters says who votes for the consistent tables; see [kv.Electorate]. Unfinished.
+// Voters says who votes for the consistent tables; see [kv.Electorate].
 func (n *Node) Voters(ctx context.Context) (kv.Voters, error) {
-	if n.consistent == nil {
-		return kv.Voters{}, errConsistentOff
+	m := n.consistent.Member()
+	if m == nil {
+		return kv.Voters{Seats: []kv.Seat{}}, nil
 	}
-	return n.consistent.Member().Voters(ctx)
+	return m.Voters(ctx)
 }
 
-// SetVoters chooses who votes for the consistent tables; see [kv.Electorate]. Unfinished.
+// SetVoters chooses who votes for the consistent tables; see [kv.Electorate].
 func (n *Node) SetVoters(ctx context.Context, names []string) error {
-	if n.consistent == nil {
-		return errConsistentOff
+	m, err := n.member(ctx)
+	if m == nil {
+		return cmp.Or(err, errNoVoters)
 	}
-	return n.consistent.Member().SetVoters(ctx, names)
+	return m.SetVoters(ctx, names)
 }
 
 // seatMembers tells of each member what it is to the consistent tables.
 func (n *Node) seatMembers(ctx context.Context, members []Member) {
-	voters, _ := n.Voters(ctx) // members are listed also where those tables are off, or have failed
+	voters, _ := n.Voters(ctx) // members are listed also where those tables have failed
 	for _, seat := range voters.Seats {
 		if i := slices.IndexFunc(members, func(m Member) bool { return m.Name == seat.Node }); i >= 0 && !seat.Lost {
 			members[i].Seat = &seat
@@ -38,10 +41,7 @@ func (n *Node) seatMembers(ctx context.Context, members []Member) {
 
 // unseat takes a node's copy of the consistent tables off the list, and reports whether it had one.
 func (n *Node) unseat(ctx context.Context, name string) (bool, error) {
-	if n.consistent == nil {
-		return false, nil
-	}
-	voters, err := n.consistent.Member().Voters(ctx)
+	voters, err := n.Voters(ctx)
 	if !slices.ContainsFunc(voters.Seats, func(s kv.Seat) bool { return s.Node == name }) {
 		return false, err
 	}

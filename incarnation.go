@@ -37,6 +37,7 @@ type incarnation struct {
 	chores sync.WaitGroup
 
 	fingerprints *fingerprints // nil if the node compares no users
+	ports        consistentPorts
 }
 
 // secretBytes is the length of what a new cluster authenticates its tokens with.
@@ -158,6 +159,8 @@ func (i *incarnation) openEngine(ctx context.Context, n *Node, legacy *engine.Le
 	if err != nil {
 		return fmt.Errorf("engine: %w", err)
 	}
+	n.consistent.Recall(i.engine.Censuses())
+	i.chores.Go(func() { n.mindConsistent(i) })
 	i.chores.Go(func() { i.passOn(news) })
 	i.chores.Go(func() { i.keepSaving(network) })
 	i.chores.Go(func() { i.watchDisc(n.storage) })
@@ -220,7 +223,7 @@ func (i *incarnation) openBus(ctx context.Context, n *Node, actor clock.Actor, k
 	if err := i.openFingerprints(n); err != nil {
 		return err
 	}
-	if err := i.attachConsistent(n.consistent); err != nil {
+	if err := i.ports.attach(i, n.consistent); err != nil {
 		return err
 	}
 	return i.join(ctx, n, len(known) > 0)
@@ -339,7 +342,6 @@ func (i *incarnation) serve(n *Node, l net.Listener) error {
 	server, err := rest.NewServer(rest.Config{
 		Store: n, Metrics: n.metrics.handler(), Logger: n.cfg.Logger, Users: n.credentials.users, OpenMetrics: n.cfg.OpenMetrics, Builtins: Builtins(),
 		TLS: n.credentials.http, RequireClientCert: n.cfg.RequireClientCert, AllowOrigins: n.cfg.AllowOrigins, MaxConnections: n.cfg.MaxConnections,
-		ConsistentTables: n.cfg.ConsistentTables,
 	})
 	if err != nil {
 		return errors.Join(fmt.Errorf("HTTP: %w", err), l.Close())
@@ -410,9 +412,7 @@ func (n *Node) event(e engine.Event) {
 	n.storage.noteReady(e)
 	if e.Kind == engine.EventMemberUp {
 		n.compareUsers()
-		if n.consistent != nil {
-			n.consistent.Greet()
-		}
+		n.consistent.Greet()
 	}
 	n.cfg.Events(e)
 	level := slog.LevelInfo

@@ -22,8 +22,10 @@ type Node struct {
 	metrics *metrics
 	log     *engine.Log // of the handlers, over all incarnations
 	storage *storage
-	// consistent is nil without Config.ConsistentTables. It runs on while incarnations change.
+	// consistent runs on while incarnations change.
 	consistent *member.Slot
+	// waived has the addresses of Config.Join without which consistent tables may be founded.
+	waived sync.Map
 
 	opened      Config // cfg before the node took free ports
 	credentials *credentials
@@ -79,7 +81,7 @@ func (n *Node) bootFirst(ctx context.Context) (*incarnation, error) {
 	}
 	first, _, err := boot(ctx, n, legacy)
 	if err != nil {
-		return nil, errors.Join(err, n.closeConsistent(), n.storage.close())
+		return nil, errors.Join(err, n.consistent.Close(), n.storage.close())
 	}
 	return first, nil
 }
@@ -147,7 +149,7 @@ func (n *Node) AwaitReady(ctx context.Context) error {
 func (n *Node) supervise(i *incarnation) {
 	defer close(n.done)
 	defer n.metrics.unregister()
-	defer func() { n.err = errors.Join(n.err, n.closeConsistent(), n.storage.close()) }()
+	defer func() { n.err = errors.Join(n.err, n.consistent.Close(), n.storage.close()) }()
 	for {
 		select {
 		case <-n.closing:
@@ -219,7 +221,7 @@ func (n *Node) stop(i *incarnation, isLast, resign bool) (*engine.Legacy, error)
 	n.mu.Unlock()
 	err := i.endRequests()
 	if isLast {
-		_ = n.closeConsistent() // it hands over while there is a network; supervise gets its error
+		_ = n.consistent.Close() // it hands over while there is a network; supervise gets its error
 	}
 	if resign {
 		n.resign(i.engine)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 
 	"github.com/kvnode/kvnode/kv"
@@ -22,10 +23,13 @@ func (n *Node) CreateTable(ctx context.Context, name string, o TableOptions) (Ta
 	if o.Consistency == Strong {
 		return n.createConsistent(ctx, name, o)
 	}
-	if err := n.checkCreation(ctx, name, o.Consistency); err != nil {
-		return TableInfo{}, err
+	if o.Consistency != "" && o.Consistency != Eventual {
+		return TableInfo{}, fmt.Errorf("%w: consistency %.40q: use %s or %s", ErrBadOption, o.Consistency, Eventual, Strong)
 	}
-	e, err := n.engine(ctx)
+	e, err := n.readyEngine(ctx)
+	if err == nil {
+		err = n.freeName(ctx, e, name)
+	}
 	if err != nil {
 		return TableInfo{}, err
 	}
@@ -46,13 +50,14 @@ func (n *Node) AlterTable(ctx context.Context, name string, o TableOptions) (Tab
 	if err := c.AlterTable(ctx, name, o); err != nil {
 		return TableInfo{}, err
 	}
-	return n.consistentTable(locally(ctx), name)
+	return describeConsistent(locally(ctx), c, name)
 }
 
 // DropTable removes a table with its entries; see [engine.Engine.DropTable].
 func (n *Node) DropTable(ctx context.Context, name string) error {
 	c, e, err := n.keeper(ctx, name)
 	if c != nil {
+		defer n.tellCensus(ctx, c)
 		return c.DropTable(ctx, name)
 	}
 	if err != nil {
@@ -81,17 +86,17 @@ func (n *Node) Tables(ctx context.Context) ([]TableInfo, error) {
 		return nil, err
 	}
 	all, err := e.Tables(ctx)
-	if err != nil || n.consistent == nil {
-		return all, err
+	if err != nil {
+		return nil, err
 	}
-	return n.withConsistent(ctx, all)
+	return n.withConsistent(ctx, all), nil
 }
 
 // Table describes one table; [ErrNoTable].
 func (n *Node) Table(ctx context.Context, name string) (TableInfo, error) {
 	c, e, err := n.keeper(ctx, name)
 	if c != nil {
-		return n.consistentTable(ctx, name)
+		return describeConsistent(ctx, c, name)
 	}
 	if err != nil {
 		return TableInfo{}, err
@@ -285,8 +290,12 @@ func (n *Node) Members(ctx context.Context) ([]Member, error) {
 	return members, err
 }
 
-// Forget removes a member that is gone for good; see [engine.Engine.Forget].
+// Forget removes a member that is gone for good; see [engine.Engine.Forget]. Given an address of
+// Config.Join, it lets this process create the first consistent table without a promise from there.
 func (n *Node) Forget(ctx context.Context, member string) error {
+	if n.waive(member) {
+		return nil
+	}
 	hadSeat, err := n.unseat(ctx, member)
 	if err != nil {
 		return err
@@ -295,8 +304,12 @@ func (n *Node) Forget(ctx context.Context, member string) error {
 	if err != nil {
 		return err
 	}
+	members, _ := e.Members(ctx) // what fails here fails below
 	if err = e.Forget(ctx, member); hadSeat && errors.Is(err, ErrNoMember) {
 		return nil // a seat outlasts ForgetAfter
+	}
+	if i := slices.IndexFunc(members, func(m Member) bool { return m.Name == member }); i >= 0 && err == nil {
+		n.waive(members[i].Route)
 	}
 	return err
 }
@@ -314,7 +327,7 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 			status.Network = trouble.Error()
 		}
 	}
-	status.Disc, status.Consistent = n.storage.trouble(), n.consistentHealth(ctx)
+	status.Disc, status.Consistent = n.storage.trouble(), n.consistent.Health(ctx)
 	return status, err
 }
 

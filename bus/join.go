@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -52,6 +53,21 @@ func (n *NATS) Joined(ctx context.Context) error {
 		case <-ctx.Done():
 			return n.joinError(addrs, answers)
 		}
+	}
+}
+
+// Identify returns the ID of the node that takes routes at an address, which may be this one.
+func (n *NATS) Identify(ctx context.Context, addr string) (id string, err error) {
+	if n.server == nil {
+		return "", fmt.Errorf("%w: a node at an external NATS has no routes", ErrConfig)
+	}
+	switch name, err := n.probe(ctx, n.cfg.RewriteRoute(addr)); {
+	case errors.Is(err, errSelf):
+		return n.cfg.ID, nil
+	case err != nil:
+		return "", err
+	default:
+		return url.PathUnescape(strings.ReplaceAll(name, "=", "%")) // see escape
 	}
 }
 

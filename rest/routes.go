@@ -206,7 +206,7 @@ func (s *Server) run(t *tracked, r *http.Request, rt route) (err error) {
 
 // dispatch hands a request to its route, or to a ready peer.
 func (s *Server) dispatch(t *tracked, r *http.Request, rt route) (err error) {
-	if s.config.ConsistentTables && !rt.here {
+	if !rt.here && s.hasTerms(r) {
 		if r, err = withTerms(t, r); err != nil {
 			return err
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/certs"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Config is what a server needs. Zero fields mean the defaults.
@@ -53,8 +54,6 @@ type Config struct {
 	RequireClientCert bool
 	// AllowOrigins are the web pages that may read and write, such as https://app.example.com. Default: none.
 	AllowOrigins []string
-	// ConsistentTables hands the kv.Terms of each request to the store. Unfinished. Default: reads that name any are refused.
-	ConsistentTables bool
 }
 
 // DefaultConfig returns the defaults; it lacks a Store.
@@ -120,6 +119,7 @@ func (c Config) withDefaults() Config {
 type Server struct {
 	config      Config
 	store       Store
+	discerner   kv.Discerner // nil if the store heeds no terms
 	log         *slog.Logger
 	mux         *http.ServeMux
 	paths       map[string]methods
@@ -152,6 +152,7 @@ func NewServer(config Config) (*Server, error) {
 		config: config, store: config.Store, log: config.Logger, troubles: newSparing(config.Logger),
 		mux: http.NewServeMux(), paths: map[string]methods{}, origins: newOrigins(config), peers: newPeerTransport(config), closing: make(chan struct{}),
 	}
+	s.discerner, _ = config.Store.(kv.Discerner)
 	s.room = newRoom(config.MaxStreamBytes)
 	s.register()
 	s.loans.open = map[*borrower]chan struct{}{}

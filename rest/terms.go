@@ -28,10 +28,15 @@ const (
 
 // reading adds the parameters of the terms to those of a read.
 func (s *Server) reading(params ...string) []string {
-	if !s.config.ConsistentTables {
+	if s.discerner == nil {
 		return params
 	}
 	return append(params, paramRead, paramAtLeast)
+}
+
+// hasTerms reports whether a request names any terms, or its answer may have something to report.
+func (s *Server) hasTerms(r *http.Request) bool {
+	return s.discerner != nil && (s.discerner.HasConsistentTables() || r.Header[headerOnce] != nil || hasParam(r, paramRead) || hasParam(r, paramAtLeast))
 }
 
 // withTerms puts the terms of a request into its context.
@@ -80,7 +85,7 @@ func (r request) under(t kv.Terms) request {
 func (c *Client) sendOnTerms(ctx context.Context, r request, terms kv.Terms) (*http.Response, error) {
 	resp, err := c.send(kv.WithTerms(ctx, kv.Terms{}), r.under(terms))
 	if complainsOf(err, `unknown query parameter "`+paramAtLeast+`"`) {
-		err = fmt.Errorf("%w: read and at-least are for reads of keys, at a node with --consistent-tables", kv.ErrUnsupported)
+		err = fmt.Errorf("%w: read and at-least are for reads of keys, at a node that knows consistent tables", kv.ErrUnsupported)
 	}
 	if resp == nil || terms.Report == nil {
 		return resp, err

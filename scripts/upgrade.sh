@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # A rolling upgrade: three nodes of the released commit are replaced by today's, one by one, while clients write. Values, siblings, verdicts, conditions and exit
 # codes stay what they were at every node and with either command line, no acknowledged write is lost, and an older node that comes afterwards is refused. Tables
-# on disc are refused until all are upgraded, and then outlive all processes. A kept program that uses every exported name of the release still compiles.
+# on disc and consistent ones are refused until all are upgraded, and then outlive all processes. A kept program that uses every exported name of the release still compiles.
 #
 # Usage: scripts/upgrade.sh [COMMIT]     the released one by default
 # KEEP=1 leaves the nodes' logs behind.
@@ -231,7 +231,21 @@ disc_is_refused() {
 	ok "a table on disc is refused, and c is named"
 }
 
-has_durable() { [[ $(kv today a get durable k 2>/dev/null) == v ]]; }
+consistent_is_refused() {
+	local said
+	said=$(kv today a table create bank --consistency strong 2>&1) && fail "a consistent table is created before c is upgraded"
+	[[ $said == *'not all members understand this yet'*'(c)'* ]] || fail "a consistent table is refused for another reason: $said"
+	ok "a consistent table is refused, and c is named"
+}
+
+has() { [[ $(kv today a get "$1" k 2>/dev/null) == v ]]; }
+
+found() {
+	[[ $(kv today c table create bank --consistency strong --output json | jq -r '.voters | join(" ")') == "a b c" ]] || fail "the upgraded nodes do not all vote"
+	kv today b txn put bank k v >/dev/null
+	[[ $(kv released a get bank k) == v ]] || fail "the earlier command line does not read a consistent table"
+	ok "a consistent table is created, and the earlier command line reads it"
+}
 
 # outlive: all processes end at once.
 outlive() {
@@ -242,11 +256,12 @@ outlive() {
 	wait "${PIDS[@]}" 2>/dev/null || true
 	PIDS=() HTTP=() ROUTE=()
 	for node in a b c; do start "$node" today; done
-	await 30 "a table on disc is there after all processes have ended at once" has_durable
+	await 30 "a table on disc is there after all processes have ended at once" has durable
+	await 30 "and so is the consistent one" has bank
 }
 
 main() {
-	local writer
+	local writer earlier
 	local -a writers=()
 	need go git jq curl tar
 	WORK=$(mktemp -d "${TMPDIR:-/tmp}/kvnode-upgrade.XXXXXX")
@@ -255,6 +270,7 @@ main() {
 	build
 	for node in a b c; do start "$node" released; done
 	await 30 "three released nodes see each other" all_see_three
+	earlier=$(kv released a cluster members --output json | jq '.[0].release // 1')
 	prepare
 	await 30 "they are equal" equal
 	judge
@@ -268,14 +284,16 @@ main() {
 	await 30 "all nodes show the same" same_everywhere
 	upgrade a b a
 	upgrade b c b
-	[[ $(kv today a cluster members --output json | jq -r '[.[] | select(.release == 1) | .name] | join(" ")') == c ]] || fail "the members do not name c, which is not upgraded"
-	disc_is_refused
+	[[ $(kv today a cluster members --output json | jq -r "[.[] | select(.release == $earlier) | .name] | join(\" \")") == c ]] || fail "the members do not name c, which is not upgraded"
+	((earlier > 2)) || disc_is_refused
+	consistent_is_refused
 	upgrade c a c
 	touch "$WORK/stop"
 	wait "${writers[@]}"
 	await 30 "all $(wc -l <"$WORK/acked") writes that were acknowledged meanwhile are at all nodes" nothing_lost
-	[[ $(kv today a cluster status --output json | jq .release) -gt 1 ]] || fail "what the release has brought is not in use"
+	[[ $(kv today a cluster status --output json | jq .release) -gt $earlier ]] || fail "what the release has brought is not in use"
 	refused
+	found
 	outlive
 	printf '\nupgraded in %d s\n' "$SECONDS"
 }

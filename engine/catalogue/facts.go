@@ -71,15 +71,7 @@ func NewFacts() *Facts {
 // Learn derives what the siblings of one catalogue key say. Of a table it returns the name, and
 // whether it turns out now that two sides of a split wanted different options.
 func (f *Facts) Learn(key string, versions []replica.Version) (table string, differ bool) {
-	f.Version++
-	if key != "" && strings.Contains("thwpqa", key[:1]) {
-		f.Judging++
-	}
-	if chunk, ok := strings.CutPrefix(key, KeyModule); ok {
-		sha, _, _ := strings.Cut(chunk, "/")
-		delete(f.Complete, sha)
-		f.Modules++
-	}
+	f.count(key)
 	rest := key[min(2, len(key)):]
 	switch key[:min(2, len(key))] {
 	case KeyTable:
@@ -118,6 +110,19 @@ func (f *Facts) Learn(key string, versions []replica.Version) (table string, dif
 		f.learnDisplaced(rest, versions)
 	}
 	return "", false
+}
+
+// count notes that a record has changed.
+func (f *Facts) count(key string) {
+	f.Version++
+	if key != "" && strings.Contains("thwpqa", key[:1]) {
+		f.Judging++
+	}
+	if chunk, ok := strings.CutPrefix(key, KeyModule); ok {
+		sha, _, _ := strings.Cut(chunk, "/")
+		delete(f.Complete, sha)
+		f.Modules++
+	}
 }
 
 // latest prefers no record to a later one, see put.

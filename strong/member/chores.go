@@ -43,21 +43,27 @@ func (m *Member) announce(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	data, lineage := status.Shards[strong.Data], m.lineage.Load()
+	data := status.Shards[strong.Data]
 	if data.Group.Origin != 0 {
 		m.isFounded.Store(true)
 	}
 	own := hello{
 		Address: status.Address, origin: data.Group.Origin, reach: data.Reach, version: data.Version, isVolatile: m.cfg.Dir == "",
-		isStranded: status.Standing == strong.Stranded, adopted: lineage.Adopted,
-	}
-	if !lineage.IsCeded && status.Standing == strong.Current && !data.IsConcluding {
-		own.weight = len(data.Roster.Voters)
+		isStranded: status.Standing == strong.Stranded, adopted: m.lineage.Load().Adopted, weight: m.weight(status),
 	}
 	if slices.ContainsFunc(m.network.all(), func(h hello) bool { return h.isRivalOf(&own) }) {
 		own.tables = *m.names.Load()
 	}
 	m.network.announce(own)
+}
+
+// weight is that of the member's hellos.
+func (m *Member) weight(status strong.Status) int {
+	data := status.Shards[strong.Data]
+	if m.lineage.Load().IsCeded || status.Standing != strong.Current || data.IsConcluding {
+		return 0
+	}
+	return len(data.Roster.Voters)
 }
 
 // tend keeps the seats of the groups that the member leads.

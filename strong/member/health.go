@@ -11,7 +11,14 @@ import (
 // Health says how the copy here is; nil while nobody has founded any and nothing is wrong. It waits
 // for no other node.
 func (s *Slot) Health(ctx context.Context) *kv.CopyStatus {
-	h := s.Member().health(ctx)
+	if failure := s.failure.Load(); failure != nil {
+		return &kv.CopyStatus{Problem: "they have stopped, and are tried again every few seconds: " + (*failure).Error()}
+	}
+	m := s.Member()
+	if m == nil {
+		return nil
+	}
+	h := m.health(ctx)
 	if labels, _ := s.savedLabels(); len(labels) > 0 { // a folder that cannot be read shows otherwise
 		h = cmp.Or(h, &kv.CopyStatus{})
 		h.Problem = "an adoption is not over: unless it is under way, repeat 'kvnode cluster adopt' at this node"
@@ -26,7 +33,7 @@ func (m *Member) health(ctx context.Context) *kv.CopyStatus {
 	if err != nil {
 		return &kv.CopyStatus{Problem: "they do not answer: " + err.Error()}
 	}
-	if status.Err == nil && !m.IsFounded() {
+	if status.Err == nil && !m.IsFounded() && !m.network.recallsGroups() {
 		return nil
 	}
 	h := healthOf(status)

@@ -1,6 +1,6 @@
 // Package member is one process's part in the consistent tables of a cluster: its store, its way to
 // the other nodes, and the chores that somebody has to do. It outlives the networks that it is
-// attached to. It is unfinished, and its names and formats may still change.
+// attached to.
 package member
 
 import (
@@ -34,6 +34,8 @@ type Config struct {
 	// Logger is told what happens, and Alarm what needs an operator. Both are required.
 	Logger *slog.Logger
 	Alarm  func(error)
+
+	openDisc func(Config) (strong.Disc, func() error, error) // nil but in tests
 }
 
 // Member serves consistent tables from one disc. Its Slot ends its goroutines. It is safe for concurrent use.
@@ -56,7 +58,10 @@ type Member struct {
 }
 
 func open(cfg Config, network *network) (*Member, error) {
-	disc, closeDisc, err := openDisc(cfg)
+	if cfg.openDisc == nil {
+		cfg.openDisc = openDisc
+	}
+	disc, closeDisc, err := cfg.openDisc(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("open the store of consistent tables: %w", err)
 	}
@@ -97,7 +102,7 @@ func (m *Member) Knows(table string) bool {
 // Known returns the tables that the copy here had when it last answered.
 func (m *Member) Known() []string { return slices.Clone(*m.names.Load()) }
 
-// IsFounded reports whether this node, or one that it has heard, has a replica.
+// IsFounded reports whether this node, or one that it hears, has a replica.
 func (m *Member) IsFounded() bool { return m.isFounded.Load() || m.network.hasHeardOfGroups() }
 
 // Found founds the groups with the promises of all these nodes.
@@ -163,7 +168,7 @@ type gate struct{ m *Member }
 func (g gate) Now() time.Duration { return g.m.node.Now() }
 
 func (g gate) Call(ctx context.Context, call strong.Call) strong.Reply {
-	if !g.m.IsFounded() {
+	if !g.m.IsFounded() && !g.m.network.recallsGroups() {
 		if status, err := g.m.status(ctx); status.Origin == 0 {
 			return strong.Reply{Err: cmp.Or(err, kv.ErrNoTable)}
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/internal/codec"
 	"github.com/kvnode/kvnode/strong/shard"
@@ -53,13 +54,20 @@ func TestNodeOfOtherGroupsRaisesOneAlarm(t *testing.T) {
 	require.NotContains(t, n.present(), n.peers["c"].hello)
 }
 
-func TestGroupsInMemoryEndWithTheirNode(t *testing.T) {
+func TestGroupIsExtinctWhenAllNodesSayThatTheyHaveNoCopy(t *testing.T) {
 	t.Parallel()
-	for _, isVolatile := range []bool{false, true} {
-		n := newNetwork(nil)
-		n.peers["a"] = peer{hello: hello{origin: 7, isVolatile: isVolatile}, heard: time.Now().Add(-presence)}
-		require.Equal(t, !isVolatile, n.hasHeardOfGroups())
+	s, g := &Slot{network: newNetwork(nil)}, backend.Group{Origin: 7}
+	s.network.announce(hello{Address: shard.Address{Node: "a", Disc: 1}})
+	hear := func(origin uint64, ago time.Duration) {
+		s.network.peers["b"] = peer{hello: hello{Address: shard.Address{Node: "b"}, origin: origin}, heard: time.Now().Add(-ago)}
 	}
+	hear(7, -time.Hour)
+	require.False(t, s.IsExtinct(g, []string{"a"}))
+	hear(8, presence)
+	require.False(t, s.IsExtinct(g, []string{"a", "b"}))
+	require.True(t, s.IsExtinct(g, []string{"a"}))
+	hear(8, -time.Hour)
+	require.True(t, s.IsExtinct(g, []string{"a", "b"}))
 }
 
 func TestWriterWaitsForTheCopiesThatAreConnectedAndForNoOthers(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/kvnode/kvnode/kv/backend"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/internal/codec"
 )
@@ -42,7 +43,8 @@ type network struct {
 	own            hello
 	peers          map[string]peer   // by name
 	names          map[string]string // by ID
-	news           chan struct{}     // closed with each hello, this node's own too
+	censuses       []backend.Census
+	news           chan struct{} // closed with each hello, this node's own too
 }
 
 func newNetwork(alarm func(error)) *network {
@@ -162,7 +164,7 @@ func (n *network) hasHeardOfGroups() bool {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	for _, p := range n.peers {
-		if p.origin != 0 && (!p.isVolatile || p.isThere()) {
+		if p.origin != 0 && p.isThere() {
 			return true
 		}
 	}

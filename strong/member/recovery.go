@@ -15,7 +15,7 @@ import (
 // recoveryTime is how long a recovery is waited for, unless the context ends sooner.
 const recoveryTime = 30 * time.Second
 
-// Recover is that of [kv.Rescuer].
+// Recover is that of [kv.Rescuer], for a slot that is awake.
 func (s *Slot) Recover(ctx context.Context, lost []string) (kv.Recovery, error) {
 	ctx, cancel := context.WithTimeout(ctx, recoveryTime)
 	defer cancel()
@@ -52,6 +52,8 @@ func (m *Member) planRecovery(ctx context.Context) (kv.Recovery, shard.Generatio
 	switch {
 	case err != nil:
 		return kv.Recovery{}, 0, err
+	case status.Standing == strong.Spent:
+		return kv.Recovery{}, 0, fmt.Errorf("%w: they were recovered from another copy, which this node joins once it hears it", kv.ErrNotReady)
 	case status.Standing != strong.Current:
 		return kv.Recovery{}, 0, strong.ErrSuperseded
 	case data.Applied == 0 || len(copies) == 0:

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/tables"
 )
 
@@ -12,7 +13,7 @@ var _ tables.Rivals = gate{}
 
 func (g gate) CheckName(table string) error {
 	if rival := g.m.rival.Load(); rival != nil && slices.Contains(rival.tables, table) {
-		return fmt.Errorf("%w: the larger group of node %s has a table of this name: run it at this node", kv.ErrTwoGroups, rival.Node)
+		return fmt.Errorf("%w: a larger group of voters has a table of this name: run it at this node, while it hears them", kv.ErrTwoGroups)
 	}
 	return nil
 }
@@ -32,23 +33,30 @@ func (n *network) hearsRecovered(origin uint64) bool {
 	return slices.ContainsFunc(n.all(), func(h hello) bool { return h.succeeds(&hello{origin: origin}) })
 }
 
-// rival returns what a node of a larger group has said last, also one that has fallen silent: its
-// names stay taken. It is nil if there is none.
+// rival returns what a node of a larger group says, or else the census of such a group: its names stay
+// taken while it is silent. It is nil if there is none.
 func (n *network) rival() (latest *hello) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	var found peer
+	heard := map[uint64]bool{}
 	for _, p := range n.peers {
+		heard[p.origin] = heard[p.origin] || p.isThere() && len(p.tables) > 0
 		if p.outweighs(&n.own) && len(p.tables) > 0 && p.heard.After(found.heard) {
 			found, latest = p, &p.hello
+		}
+	}
+	for _, c := range n.censuses {
+		if h := (hello{origin: c.Origin, weight: c.Voters, tables: c.Names}); latest == nil && !heard[c.Origin] && h.outweighs(&n.own) {
+			latest = &h
 		}
 	}
 	return latest
 }
 
-func (n *network) hasHeardOfAdoption(label string) bool {
+func (n *network) hasHeardOfAdoption(of strong.Status) bool {
 	all := n.all()
-	return slices.ContainsFunc(all, func(h hello) bool { return h.isStrangerTo(&all[0]) && slices.Contains(h.adopted, label) })
+	return slices.ContainsFunc(all, func(h hello) bool { return h.isStrangerTo(&all[0]) && slices.Contains(h.adopted, labelOf(of)) })
 }
 
 // whoIsToAdopt explains why this node has nothing to bring.

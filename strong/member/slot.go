@@ -14,13 +14,18 @@ import (
 	"github.com/kvnode/kvnode/strong"
 )
 
-// Slot keeps a member running. When the member's disc does not count any more, the slot puts that
-// aside and goes on with an empty one. What was begun with the earlier member ends with
-// kv.ErrClosed: its versions and tables are not those of the next. It is safe for concurrent use.
+// reopenPause is how long a store that has failed is left alone before it is opened again.
+const reopenPause = 5 * time.Second
+
+// Slot keeps a member running. It is empty, and costs nothing, until it is woken or finds a store. When
+// the member's store fails, the slot opens it again. When its disc does not count any more, the slot
+// puts that aside and goes on with an empty one. What was begun with the earlier member ends with
+// kv.ErrClosed. It is safe for concurrent use.
 type Slot struct {
 	cfg     Config
 	network *network
 	member  atomic.Pointer[Member]
+	awake   chan struct{} // closed with the first member
 
 	// adopting lets one adoption run at a time; taken before mu.
 	adopting sync.Mutex
@@ -29,35 +34,62 @@ type Slot struct {
 	// mu guards isClosed, and is held while the member is replaced.
 	mu       sync.Mutex
 	isClosed bool
+	// failed is since when the member's store has been seen to fail, and failure why. The watch owns the first.
+	failed  time.Time
+	failure atomic.Pointer[error]
 
 	stop     context.CancelFunc
 	watching sync.WaitGroup
 }
 
-// Open starts a member. It hears nobody before Attach.
+// Open returns a slot, with a member if an earlier one has left a store. It hears nobody before Attach.
 func Open(cfg Config) (*Slot, error) {
-	s := &Slot{cfg: cfg, network: newNetwork(cfg.Alarm)}
-	if cfg.Dir != "" {
-		s.saved.Store(new(filepath.Dir(cfg.Dir)))
+	s := &Slot{cfg: cfg, network: newNetwork(cfg.Alarm), awake: make(chan struct{}), stop: func() {}}
+	if cfg.Dir == "" {
+		return s, nil
 	}
-	m, err := open(cfg, s.network)
-	if errors.Is(err, strong.ErrCopiedDisc) {
-		m, err = s.openEmpty(err.Error())
+	s.saved.Store(new(filepath.Dir(cfg.Dir)))
+	if found, err := os.Stat(cfg.Dir); err != nil || !found.IsDir() {
+		return s, nil //nolint:nilerr // what is wrong with the directory shows when it is needed
 	}
+	_, err := s.Wake()
+	return s, err
+}
+
+// Wake returns the member, after starting one if the slot is empty.
+func (s *Slot) Wake() (*Member, error) {
+	if m := s.Member(); m != nil {
+		return m, nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.isClosed:
+		return nil, kv.ErrClosed
+	case s.Member() != nil:
+		return s.Member(), nil
+	}
+	m, err := s.openAsItIs()
 	if err != nil {
+		s.failure.Store(&err)
 		return nil, err
 	}
+	s.failure.Store(nil)
 	s.member.Store(m)
+	close(s.awake)
 	ctx, stop := context.WithCancel(context.Background())
 	s.stop = stop
 	s.watching.Go(func() { repeat(ctx, s.watch) })
-	return s, nil
+	return m, nil
 }
 
-// Member returns the member that runs now.
+// Awake is closed once the slot has a member.
+func (s *Slot) Awake() <-chan struct{} { return s.awake }
+
+// Member returns the member that runs now, or nil if the slot is empty.
 func (s *Slot) Member() *Member { return s.member.Load() }
 
-// Attach puts the slot on two ports of a network, in place of earlier ones.
+// Attach puts a slot that is awake on two ports of a network, in place of earlier ones.
 func (s *Slot) Attach(frames, hellos Port) { s.network.attach(frames, hellos) }
 
 // Greet tells the others of the member now, and not with the next chores.
@@ -65,25 +97,55 @@ func (s *Slot) Greet() { s.network.greet() }
 
 // Close hands the member's leaderships over, and ends it. It may be called more than once.
 func (s *Slot) Close() error {
-	s.stop()
-	s.watching.Wait()
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	s.isClosed = true
-	return s.Member().close()
+	s.stop()
+	s.mu.Unlock()
+	s.watching.Wait()
+	if m := s.Member(); m != nil {
+		return m.close()
+	}
+	return nil
 }
 
 func (s *Slot) watch(ctx context.Context) {
 	m := s.Member()
-	if why := m.whySpent(ctx); why != "" {
-		if err := s.renew(m, why); err != nil {
-			s.cfg.Alarm(fmt.Errorf("stopped until the node is started again: %w", err))
+	status, err := m.status(ctx) // without one nothing is known
+	if why := m.whySpent(status); why != "" {
+		if err := s.renew(m, why); err != nil && ctx.Err() == nil {
+			s.cfg.Alarm(fmt.Errorf("stopped for now: %w", err))
 		}
+	} else if status.Err != nil || errors.Is(err, kv.ErrClosed) {
+		s.maybeReopen(m, status.Err)
 	}
+}
+
+// maybeReopen starts the member anew from its store, as a restart of the process would: it has confirmed
+// nothing that is not there.
+func (s *Slot) maybeReopen(m *Member, cause error) {
+	if cause != nil {
+		s.failure.Store(&cause)
+	}
+	if s.failed.IsZero() {
+		s.failed = time.Now()
+	}
+	if time.Since(s.failed) < reopenPause || s.cfg.Dir == "" {
+		return
+	}
+	s.failed = time.Time{}
+	if err := s.replace(m, s.openAsItIs); err != nil {
+		s.failure.Store(&err)
+		return
+	}
+	s.cfg.Logger.Warn("the store of consistent tables is open again")
 }
 
 // renew replaces a member by one with an empty disc, unless that has happened.
 func (s *Slot) renew(old *Member, why string) error {
+	return s.replace(old, func() (*Member, error) { return s.openEmpty(why) })
+}
+
+func (s *Slot) replace(old *Member, next func() (*Member, error)) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -92,16 +154,25 @@ func (s *Slot) renew(old *Member, why string) error {
 	case s.Member() != old:
 		return nil
 	}
-	if err := old.close(); err != nil {
-		return fmt.Errorf("close the store: %w", err)
-	}
-	m, err := s.openEmpty(why)
+	closeErr := old.close() // a store that has failed says so again
+	m, err := next()
 	if err != nil {
-		return err
+		return errors.Join(err, closeErr)
 	}
-	m.names.Store(old.names.Load())
+	if len(m.Known()) == 0 {
+		m.names.Store(old.names.Load())
+	}
+	s.failure.Store(nil)
 	s.member.Store(m)
 	return nil
+}
+
+func (s *Slot) openAsItIs() (*Member, error) {
+	m, err := open(s.cfg, s.network)
+	if errors.Is(err, strong.ErrCopiedDisc) {
+		return s.openEmpty(err.Error())
+	}
+	return m, err
 }
 
 func (s *Slot) openEmpty(why string) (*Member, error) {
@@ -121,14 +192,13 @@ func (s *Slot) openEmpty(why string) (*Member, error) {
 }
 
 // whySpent says why the member's disc does not count, if it has nothing that anybody could want.
-func (m *Member) whySpent(ctx context.Context) string {
-	status, _ := m.status(ctx) // without one nothing is known
+func (m *Member) whySpent(status strong.Status) string {
 	switch {
 	case errors.Is(status.Err, strong.ErrCopiedDisc):
 		return status.Err.Error()
 	case status.Standing == strong.Spent && m.network.hearsRecovered(status.Origin): // else its copy may be the last
 		return "they were recovered from another copy"
-	case status.Origin != 0 && m.network.hasHeardOfAdoption(labelOf(status)):
+	case status.Origin != 0 && m.network.hasHeardOfAdoption(status):
 		return "the others have adopted this node's tables"
 	}
 	return ""

@@ -36,7 +36,7 @@ func Choose(r shard.Roster, present []Node, names []string) (shard.Seating, erro
 	for _, name := range names {
 		switch i := slices.IndexFunc(present, func(n Node) bool { return n.Node == name }); {
 		case i < 0:
-			return p.Seating, fmt.Errorf("%w: %.64q cannot vote: no node of that name answers that runs with --consistent-tables", kv.ErrBadOption, name)
+			return p.Seating, fmt.Errorf("%w: %.64q cannot vote: no node of that name answers", kv.ErrBadOption, name)
 		case present[i].IsVolatile:
 			return p.Seating, fmt.Errorf("%w: %s cannot vote: it has no --data", kv.ErrBadOption, name)
 		default:

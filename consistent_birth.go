@@ -1,0 +1,85 @@
+package kvnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/member"
+)
+
+// found returns the member, after founding the groups with all known members unless somebody has.
+func (n *Node) found(ctx context.Context) (*member.Member, error) {
+	if m := n.consistent.Member(); m != nil && m.IsFounded() {
+		return m, nil
+	}
+	e, err := n.readyEngine(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := n.dropExtinct(ctx, e); err != nil || len(e.Censuses()) > 0 {
+		return n.wake(e) // and its verbs wait for a copy
+	}
+	if err := e.Invite(ctx); err != nil && !errors.Is(err, ErrNotAcknowledged) { // who has not heard it gives no promise
+		return nil, err
+	}
+	m, err := n.wake(e)
+	if err != nil || m.IsFounded() {
+		return m, err
+	}
+	members, err := n.promisers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err = m.Found(ctx, namesOfMembers(members)); errors.Is(err, strong.ErrNotFounded) {
+		return nil, fmt.Errorf("%w (%w; every member must run, and one of several with --data; "+
+			"'kvnode cluster forget NODE' goes on without one that is gone)", ErrNoQuorum, err)
+	}
+	return m, err
+}
+
+// promisers returns the known members, if each address of Config.Join is that of one. Whoever is behind
+// another may have a group, or found one.
+func (n *Node) promisers(ctx context.Context) ([]Member, error) {
+	i, err := n.incarnation(ctx)
+	if err != nil {
+		return nil, err
+	}
+	members, err := i.engine.Members(ctx)
+	if err != nil {
+		return nil, err
+	}
+	errs := make([]error, len(n.cfg.Join))
+	var asking sync.WaitGroup
+	for k, addr := range n.cfg.Join {
+		if _, isWaived := n.waived.Load(addr); !isWaived && !slices.ContainsFunc(members, func(m Member) bool { return m.Route == addr }) {
+			asking.Go(func() { errs[k] = i.findMember(ctx, addr, members) })
+		}
+	}
+	asking.Wait()
+	if k := slices.IndexFunc(errs, func(err error) bool { return err != nil }); k >= 0 {
+		return nil, fmt.Errorf("%w (%w: no promise from --join %s: %s; start that node, or go on without it: 'kvnode cluster forget %[3]s')",
+			ErrNoQuorum, strong.ErrNotFounded, n.cfg.Join[k], errs[k].Error())
+	}
+	return members, nil
+}
+
+func (i *incarnation) findMember(ctx context.Context, addr string, members []Member) error {
+	id, err := i.bus.Identify(ctx, addr)
+	if err == nil && !slices.ContainsFunc(members, func(m Member) bool { return m.Incarnation.String() == id }) {
+		return errors.New("the node there is no member yet")
+	}
+	return err
+}
+
+// waive lets a birth go on without an address of Config.Join, and reports whether it is one.
+func (n *Node) waive(addr string) bool {
+	isJoined := slices.Contains(n.cfg.Join, addr)
+	if isJoined {
+		n.waived.Store(addr, true)
+	}
+	return isJoined
+}

@@ -1,0 +1,97 @@
+package kvnode
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong/member"
+)
+
+// namesPatience is how long a verb that works without a majority waits for one.
+const namesPatience = time.Second
+
+// compareCensus makes the catalogue say what the voters have decided, and moves tables out of the way
+// that have the name of a consistent one. What fails is tried again with the next call.
+func (n *Node) compareCensus(ctx context.Context, e *engine.Engine, m *member.Member) {
+	if !e.Ready() {
+		return
+	}
+	var errs []error
+	if census, leads := m.Census(ctx); leads {
+		errs = append(errs, e.NoteCensus(ctx, census))
+	}
+	errs = append(errs, n.dropExtinct(ctx, e))
+	for _, name := range e.Contested() {
+		errs = append(errs, e.Displace(ctx, name, func() bool {
+			names, _ := agreedNames(ctx, m) // without a majority nothing is confirmed
+			return slices.Contains(names, name)
+		}))
+	}
+	if err := errors.Join(append(errs, e.MoveDisplaced(ctx))...); err != nil {
+		n.cfg.Logger.Debug("chore of consistent tables put off", "chore", "census", "error", err)
+	}
+}
+
+// dropExtinct frees the names of groups that were adopted, recovered from, or lost with all their discs.
+func (n *Node) dropExtinct(ctx context.Context, e *engine.Engine) error {
+	members, err := e.Members(ctx)
+	if err != nil {
+		return err
+	}
+	for _, c := range e.Censuses() {
+		if n.consistent.IsExtinct(c.Group, namesOfMembers(members)) {
+			err = errors.Join(err, e.DropCensus(ctx, c.Group))
+		}
+	}
+	return err
+}
+
+func namesOfMembers(members []Member) (names []string) {
+	for _, m := range members {
+		names = append(names, m.Name)
+	}
+	return names
+}
+
+// tellCensus lets the connected members know of a table that was just created or dropped. If it cannot,
+// the leader does it a moment later.
+func (n *Node) tellCensus(ctx context.Context, m *member.Member) {
+	if i := n.peek(); i != nil && i.engine.Ready() {
+		ctx, cancel := context.WithTimeout(ctx, namesPatience)
+		defer cancel()
+		if census, _ := m.Census(ctx); census.Origin != 0 {
+			_ = i.engine.NoteCensus(ctx, census)
+		}
+	}
+}
+
+func agreedNames(ctx context.Context, m *member.Member) ([]string, error) {
+	ctx, cancel := context.WithTimeout(kv.WithTerms(ctx, Terms{}), namesPatience)
+	defer cancel()
+	return m.Names(ctx)
+}
+
+// consistentNames returns what a majority says, or else what the copy here and the catalogue have said last.
+func (n *Node) consistentNames(ctx context.Context) (names []string) {
+	m, err := n.member(ctx)
+	if m == nil && err == nil {
+		return nil
+	}
+	if m != nil {
+		if names, err = agreedNames(ctx, m); err == nil {
+			return names
+		}
+		names = m.Known()
+	}
+	if i := n.peek(); i != nil {
+		for _, c := range i.engine.Censuses() {
+			names = append(names, c.Names...)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}

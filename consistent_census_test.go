@@ -1,0 +1,105 @@
+package kvnode_test
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/kv"
+)
+
+func tableNamesAt(t *testing.T, n *kvnode.Node) (names []string) {
+	t.Helper()
+	for _, table := range must(n.Tables(t.Context())) {
+		names = append(names, table.Name)
+	}
+	return names
+}
+
+func TestTableThatASplitHasMadeUnderTheNameOfAConsistentOneGoesOnUnderAnother(t *testing.T) {
+	t.Parallel()
+	ctx := patient(t)
+	l, _ := labOnDiscs(t, "a", "b")
+	a, b := l.Node("a"), l.Node("b")
+	awaitEnd(t, nil, func() error {
+		return errOf(a.CreateTable(ctx, "first", kvnode.TableOptions{Consistency: kvnode.Strong}))
+	})
+	l.Cut([]string{"a"}, []string{"b"})
+	require.NoError(t, l.AwaitPeers(ctx, "b", 0))
+	require.NoError(t, createBank(ctx, a))
+	setEventually(t, a, "bank", "agreed")
+	must(b.CreateTable(ctx, "bank", kvnode.TableOptions{}))
+	setEventually(t, b, "bank", "apart")
+
+	l.Heal()
+	for _, n := range []*kvnode.Node{a, b} {
+		awaitValue(t, n, "bank", "agreed")
+		awaitValue(t, n, "bank.b", "apart")
+		require.Equal(t, []string{"bank", "bank.b", "first"}, tableNamesAt(t, n))
+	}
+	require.NoError(t, b.DropTable(ctx, "bank"))
+	require.ErrorIs(t, errOf(a.Get(ctx, "bank", "k")), kvnode.ErrNoTable)
+	must(a.CreateTable(ctx, "bank", kvnode.TableOptions{}))
+	setEventually(t, b, "bank", "anew")
+	awaitValue(t, a, "bank", "anew")
+	awaitValue(t, a, "bank.b", "apart")
+}
+
+func TestNodeThatNoVoterReachesKnowsTheNamesUntilTheGroupIsExtinct(t *testing.T) {
+	t.Parallel()
+	ctx, a := patient(t), open(t, consistentAt("a", t.TempDir()))
+	require.NoError(t, createBank(ctx, a))
+	cfg := consistentAt("b", t.TempDir(), a.RouteAddr())
+	b := open(t, cfg)
+	setEventually(t, b, "bank", "1")
+	must(b.CreateTable(ctx, "carts", kvnode.TableOptions{Storage: kvnode.OnDisc}))
+	closed(t, a)
+	closed(t, b)
+	require.NoError(t, os.RemoveAll(filepath.Join(cfg.DataDir, "consistent")))
+
+	cfg.Join, cfg.ReadyWait = nil, time.Millisecond
+	b = open(t, cfg)
+	require.Equal(t, []string{"bank", "carts"}, tableNamesAt(t, b))
+	require.ErrorIs(t, errOf(b.CreateTable(ctx, "bank", kvnode.TableOptions{})), kvnode.ErrTableExists)
+	set := func() error {
+		soon, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
+		defer cancel()
+		return b.Set(soon, "bank", "k", nil)
+	}
+	err := set()
+	require.Error(t, err)
+	require.NotErrorIs(t, err, kvnode.ErrNoTable)
+	require.Contains(t, must(b.Status(ctx)).Consistent.Problem, "no copy")
+
+	awaitEnd(t, nil, func() error { return b.Forget(ctx, "a") })
+	awaitEnd(t, kvnode.ErrNoTable, set)
+	awaitEnd(t, nil, func() error { return createBank(ctx, b) })
+}
+
+func TestSmallerGroupRefusesASharedNameAlsoAfterARestartAlone(t *testing.T) {
+	t.Parallel()
+	ctx, a := patient(t), open(t, consistentAt("a", t.TempDir()))
+	require.NoError(t, createBank(ctx, a))
+	b := open(t, consistentAt("b", t.TempDir(), a.RouteAddr()))
+	awaitEnd(t, nil, func() error { return a.SetVoters(ctx, []string{"a", "b"}) })
+	cfg := consistentAt("x", t.TempDir())
+	x := open(t, cfg)
+	require.NoError(t, createBank(ctx, x))
+	closed(t, x)
+
+	cfg.Join = []string{a.RouteAddr()}
+	x = open(t, cfg)
+	awaitEnd(t, kv.ErrTwoGroups, func() error { return errOf(x.Get(ctx, "bank", "k")) })
+	require.Eventually(t, func() bool { return kvnode.RecalledVoters(x) == 2 }, patience, 20*time.Millisecond)
+	for _, n := range []*kvnode.Node{x, a, b} {
+		closed(t, n)
+	}
+	cfg.Join, cfg.ReadyWait = nil, time.Millisecond
+	x = open(t, cfg)
+	require.ErrorIs(t, errOf(x.Get(ctx, "bank", "k")), kv.ErrTwoGroups)
+}

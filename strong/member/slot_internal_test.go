@@ -1,0 +1,65 @@
+package member
+
+import (
+	"log/slog"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+// filling is a disc that outlives its members, and takes no write while it is full.
+type filling struct {
+	*volatile
+
+	isFull atomic.Bool
+}
+
+func (f *filling) Write(b store.Batch) error {
+	if f.isFull.Load() {
+		return syscall.ENOSPC
+	}
+	return f.volatile.Write(b)
+}
+
+func TestStoreThatHasFailedIsUsedAgainOnceItWorks(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		ctx, disc := t.Context(), &filling{volatile: &volatile{rows: store.NewMemory()}}
+		s, err := Open(Config{
+			Name: "a", Dir: dir, Logger: slog.New(slog.DiscardHandler), Alarm: func(error) {},
+			openDisc: func(Config) (strong.Disc, func() error, error) { return disc, func() error { return nil }, nil },
+		})
+		require.NoError(t, err)
+		defer func() { require.NoError(t, s.Close()) }()
+		put := func(value string) error {
+			_, err := s.Member().Put(ctx, "bank", []kv.KV{{Key: "k", Value: []byte(value)}}, kv.WriteOptions{})
+			return err
+		}
+		require.NoError(t, s.Member().Found(ctx, nil))
+		require.NoError(t, s.Member().CreateTable(ctx, "bank", kv.TableOptions{}))
+		require.NoError(t, put("answered"))
+
+		disc.isFull.Store(true)
+		require.Error(t, put("refused"))
+		<-time.After(3*reopenPause + reopenPause/2)
+		require.Contains(t, s.Health(ctx).Problem, syscall.ENOSPC.Error())
+		require.True(t, s.Member().Knows("bank"))
+
+		disc.isFull.Store(false)
+		<-time.After(2 * reopenPause)
+		e, err := s.Member().Get(ctx, "bank", "k")
+		require.NoError(t, err)
+		require.Equal(t, "answered", string(e.Value))
+		require.NoError(t, put("again"))
+		require.Empty(t, s.Health(ctx).Problem)
+	})
+}
