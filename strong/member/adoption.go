@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/kvnode/kvnode/disk"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
 	"github.com/kvnode/kvnode/strong"
@@ -29,7 +30,7 @@ const (
 	joinTime = 10 * time.Minute
 )
 
-// Adopt is that of [kv.Rescuer].
+// Adopt is that of [kv.Rescuer], for a slot that is awake.
 func (s *Slot) Adopt(ctx context.Context) ([]kv.RestoredTable, error) {
 	if !s.adopting.TryLock() {
 		return nil, fmt.Errorf("%w (an adoption is under way at this node)", kv.ErrLocked)
@@ -102,7 +103,10 @@ func (s *Slot) save(ctx context.Context, m *Member) (err error) {
 	if err := writeBackup(ctx, part, b, archive.Head{Made: time.Now().UnixMilli(), Node: s.cfg.Name}); err != nil {
 		return errors.Join(err, os.Remove(part))
 	}
-	return os.Rename(part, s.fileOf(label))
+	if err := os.Rename(part, s.fileOf(label)); err != nil {
+		return err
+	}
+	return disk.SyncFolder(*s.saved.Load()) // before the store is put aside
 }
 
 // writeBackup returns when the file is on disc, and can be read.
