@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"runtime"
@@ -31,6 +32,7 @@ func (sh *shell) clusterCommand() *cli.Command {
 			sh.adoptCommand(),
 			withExamples(&cli.Command{
 				Name: "forget", Usage: "forget members that are gone for good: nothing waits for them any more", ArgsUsage: "NODE...", Action: sh.forget,
+				Description: "An address of the asked node's --join may stand for NODE: then that node creates the first consistent table without it.",
 			}, "kvnode cluster forget b", "kvnode cluster forget b c --addr 127.0.0.1:7070"),
 		},
 	}, "kvnode cluster members", "kvnode cluster status")
@@ -77,13 +79,21 @@ func (sh *shell) forget(c *cli.Context) error {
 		return err
 	}
 	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+		var unknown []string
 		for _, name := range names {
-			if err := client.Forget(ctx, name); err != nil {
+			switch err := client.Forget(ctx, name); {
+			case errors.Is(err, kv.ErrNoMember):
+				unknown = append(unknown, quoted(name))
+			case err != nil:
 				return fmt.Errorf("forget %s: %w", quoted(name), err)
+			default:
+				if err := sh.showDone(c, "member", name, "forgotten"); err != nil {
+					return err
+				}
 			}
-			if err := sh.showDone(c, "member", name, "forgotten"); err != nil {
-				return err
-			}
+		}
+		if len(unknown) > 0 {
+			return fmt.Errorf("forget %s: %w", strings.Join(unknown, ", "), kv.ErrNoMember)
 		}
 		return nil
 	})
