@@ -18,12 +18,14 @@ const (
 	maxSessionBytes = 64 << 20
 	sessionBytes    = 64 << 10
 	stepBytes       = 128
+	// maxUserBytes bounds those of one user, where there are users.
+	maxUserBytes = maxSessionBytes / 2
 )
 
 var (
 	errSessionOver  = fmt.Errorf("%w: the session has ended, or is another node's: begin again", kv.ErrConflict)
 	errCommitLate   = fmt.Errorf("%w: the session has ended, or is another node's; only an earlier commit can have applied it", kv.ErrOutcomeUnknown)
-	errSessionsFull = fmt.Errorf("%w (open sessions hold 64 MiB)", kv.ErrOverloaded)
+	errSessionsFull = fmt.Errorf("%w (open sessions hold 64 MiB, and 32 for one user)", kv.ErrOverloaded)
 	errAborted      = errors.New("the session was given up")
 )
 
@@ -33,6 +35,7 @@ type sessions struct {
 	mu       sync.Mutex // guards what follows, and bytes and rights of each session
 	open     map[string]*session
 	bytes    int
+	byUser   map[string]int
 	isClosed bool
 	running  sync.WaitGroup
 }
@@ -75,11 +78,11 @@ func (ss *sessions) start(s *session, run func()) error {
 	if ss.isClosed {
 		return kv.ErrClosed
 	}
+	if ss.open == nil {
+		ss.open, ss.byUser = map[string]*session{}, map[string]int{}
+	}
 	if err := ss.chargeLocked(s, sessionBytes); err != nil {
 		return err
-	}
-	if ss.open == nil {
-		ss.open = map[string]*session{}
 	}
 	ss.open[s.id] = s
 	ss.running.Go(func() {
@@ -95,13 +98,17 @@ func (ss *sessions) remove(s *session) {
 	defer ss.mu.Unlock()
 	s.cancel()
 	ss.bytes -= s.bytes
+	if ss.byUser[s.user] -= s.bytes; ss.byUser[s.user] == 0 {
+		delete(ss.byUser, s.user)
+	}
 	delete(ss.open, s.id)
 }
 
 func (ss *sessions) chargeLocked(s *session, bytes int) error {
-	if ss.bytes+bytes > maxSessionBytes {
+	if ss.bytes+bytes > maxSessionBytes || s.user != "" && ss.byUser[s.user]+bytes > maxUserBytes {
 		return errSessionsFull
 	}
+	ss.byUser[s.user] += bytes
 	ss.bytes, s.bytes = ss.bytes+bytes, s.bytes+bytes
 	return nil
 }
