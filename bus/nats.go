@@ -38,7 +38,7 @@ type NATS struct {
 	guard   atomic.Pointer[guard] // replaced with mu held
 	guarded chan struct{}         // has an element once it was replaced
 
-	opening sync.Mutex      // guards what follows; held while a port opens, so that none outlives the node
+	opening sync.Mutex      // guards what follows; held while a port opens, so that none outlives the node; taken before mu
 	names   map[string]bool // of the ports
 	closed  bool
 
@@ -132,6 +132,10 @@ func (n *NATS) Port(name string) (*Port, error) {
 		return nil, ErrClosed
 	case n.names[name]:
 		return nil, errTaken(name)
+	}
+	if n.server != nil {
+		n.mu.Lock() // a reload and a client that is logging in would each wait for the other to read
+		defer n.mu.Unlock()
 	}
 	p := newPort(name)
 	if err := n.openPort(p); err != nil {

@@ -2,6 +2,8 @@ package bus_test
 
 import (
 	"encoding/hex"
+	"errors"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -243,4 +245,28 @@ func TestMemoryPortTellsWhatItGaveUp(t *testing.T) {
 		require.Len(t, to.port.Lost(), 1)
 		require.Empty(t, other.port.Lost())
 	})
+}
+
+// A reload of the embedded server turns away a client that has not logged in yet, over a pipe on which that is still writing.
+func TestPortOpensWhileRoutesChange(t *testing.T) {
+	t.Parallel()
+	links := bus.NewLinks()
+	t.Cleanup(links.Close)
+	n, routes := newNATS(t, bus.Config{ID: "a"}), []string{links.Addr("b"), links.Addr("c")}
+	t.Cleanup(func() { require.NoError(t, n.Close()) })
+	var isOver atomic.Bool
+	ended := make(chan error)
+	go func() {
+		var err error
+		for i := 0; err == nil && !isOver.Load(); i++ {
+			err = n.SetRoutes(routes[:1+i%2])
+		}
+		ended <- err
+	}()
+	var err error
+	for i := 0; err == nil && i < 40; i++ {
+		_, err = n.Port("p" + strconv.Itoa(i))
+	}
+	isOver.Store(true)
+	require.NoError(t, errors.Join(err, <-ended))
 }
