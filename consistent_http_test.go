@@ -62,3 +62,13 @@ func TestSessionOverHTTPIsOneTransaction(t *testing.T) {
 	require.ErrorIs(t, countTwice(func() error { return n.Set(ctx, "bank", "n", []byte("7")) }), kv.ErrConflict)
 	require.Equal(t, "n=7", pairsOf(n.Scan(ctx, "bank", kv.Query{})))
 }
+
+func TestKindOfATableIsNotAlteredOverHTTP(t *testing.T) {
+	t.Parallel()
+	ctx, n := patient(t), open(t, consistentAt("a", ""))
+	require.NoError(t, createBank(ctx, n))
+	client, eventual := clientOf(t, n), kvnode.TableOptions{Consistency: kvnode.Eventual}
+	require.ErrorIs(t, errOf(client.AlterTable(ctx, "bank", eventual)), kvnode.ErrBadOption)
+	must(client.CreateTable(ctx, "carts", eventual))
+	must(client.AlterTable(ctx, "carts", eventual))
+}

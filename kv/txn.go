@@ -17,7 +17,7 @@ type Converser interface {
 }
 
 // TxnPart takes a Txn as a part of a larger transaction. It sees the parts before it; one that fails
-// writes nothing. Its result has no version, and what the transaction has written has no context.
+// writes nothing, and its error is for talk to return: over HTTP no commit follows it. Its result has no version, and what the transaction has written has no context.
 type TxnPart func(Txn) (TxnResult, error)
 
 // Txn is a transaction as one request: Then if all conditions hold, otherwise Else.

@@ -26,13 +26,14 @@ var (
 	errSessionOver  = fmt.Errorf("%w: the session has ended, or is another node's: begin again", kv.ErrConflict)
 	errCommitLate   = fmt.Errorf("%w: the session has ended, or is another node's; only an earlier commit can have applied it", kv.ErrOutcomeUnknown)
 	errSessionsFull = fmt.Errorf("%w (open sessions hold 64 MiB, and 32 for one user)", kv.ErrOverloaded)
+	errPartFailed   = fmt.Errorf("%w: a part of the session has failed, so none is applied: begin again", kv.ErrConflict)
 	errAborted      = errors.New("the session was given up")
 )
 
 // sessions are the open transactions of several requests. Each is a goroutine that ends with its
 // deadline at the latest. Safe for concurrent use.
 type sessions struct {
-	mu       sync.Mutex // guards what follows, and bytes and rights of each session
+	mu       sync.Mutex // guards what follows, and bytes, rights and hasFailed of each session
 	open     map[string]*session
 	bytes    int
 	byUser   map[string]int
@@ -46,6 +47,8 @@ type session struct {
 	cancel   context.CancelFunc
 	bytes    int
 	rights   []access.Right
+	// hasFailed says that a part was refused, without which the others may be half of something.
+	hasFailed bool
 
 	// turns are taken one at a time. One that reports true commits.
 	turns chan func(kv.TxnPart) (commits bool)
@@ -182,12 +185,25 @@ func (ss *sessions) committable(id string, user access.Session) (*session, error
 	if s == nil {
 		return nil, errCommitLate
 	}
+	if s.hasFailed {
+		s.cancel()
+		return nil, errPartFailed
+	}
 	for _, right := range s.rights {
 		if err := user.Check(right); err != nil {
 			return nil, err
 		}
 	}
 	return s, nil
+}
+
+// spoil keeps a session from being committed.
+func (ss *sessions) spoil(id string, user access.Session) {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	if s := ss.findLocked(id, user); s != nil {
+		s.hasFailed = true
+	}
 }
 
 // abort ends a session, if it is there.

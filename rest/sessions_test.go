@@ -62,6 +62,11 @@ func TestSessionsAreBoundedInTimeAndBytesAndCommitOnce(t *testing.T) {
 		require.Equal(t, "1", post(long+"/commit", "").Version)
 		require.Equal(t, "outcome_unknown", post(long+"/commit", "").Code)
 
+		half := "/" + post("", "").Session
+		require.Empty(t, post(half, put).Code)
+		require.NotEmpty(t, post(half, `{"then":7}`).Code)
+		require.Equal(t, "conflict", post(half+"/commit", "").Code)
+
 		require.NotEmpty(t, post("", "").Session)
 		require.NoError(t, server.Close(t.Context()))
 		require.Equal(t, []int32{0, 1}, []int32{store.open.Load(), store.committed.Load()})

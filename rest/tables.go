@@ -94,10 +94,11 @@ func (s *Server) readOptions(w *tracked, r *http.Request, optional bool) (o kv.T
 	if !s.hasUpdater() && (cmp.Or(o.Order, kv.AnyOrder) != kv.AnyOrder || cmp.Or(o.TTL, kv.NoTTL) != kv.NoTTL) {
 		return o, errLacksHomes
 	}
-	if o.Consistency == kv.Eventual {
+	switch _, hasBoth := s.store.(kv.Transactor); {
+	case hasBoth:
+	case o.Consistency == kv.Eventual:
 		o.Consistency = ""
-	}
-	if _, ok := s.store.(kv.Transactor); !ok && o.Consistency != "" {
+	case o.Consistency != "":
 		return o, fmt.Errorf("%w: consistency: what stands behind this server has no consistent tables", kv.ErrBadOption)
 	}
 	return o, s.visibleTo(w).checkHandler(r.Context(), r.PathValue("table"), o.Handler)

@@ -3,6 +3,7 @@ package rest
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -48,7 +49,12 @@ func (s *Server) beginSession(w *tracked, r *http.Request) error {
 	return writeJSON(w, sessionJSON{id})
 }
 
-func (s *Server) playInSession(w *tracked, r *http.Request) error {
+func (s *Server) playInSession(w *tracked, r *http.Request) (err error) {
+	defer func() {
+		if err != nil && !errors.Is(err, kv.ErrOverloaded) { // that one is to be sent again
+			s.sessions.spoil(r.PathValue("session"), w.user)
+		}
+	}()
 	t, err := readTxn(w, r)
 	if err := cmp.Or(err, refuseOnce(r)); err != nil {
 		return err
