@@ -34,11 +34,17 @@ func (n *Node) found(ctx context.Context) (*member.Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err = m.Found(ctx, namesOfMembers(members)); errors.Is(err, strong.ErrNotFounded) {
-		return nil, fmt.Errorf("%w (%w; every member must run, and one of several with --data; "+
-			"'kvnode cluster forget NODE' goes on without one that is gone)", ErrNoQuorum, err)
+	switch err = m.Found(ctx, namesOfMembers(members)); {
+	case errors.Is(err, strong.ErrNoDisc):
+		return nil, &member.Explained{Text: err.Error(), As: []error{ErrUnsupported, err}}
+	case errors.Is(err, strong.ErrNotFounded):
+		return nil, unborn(err, "every member must run; go on without one that is gone after 'kvnode cluster forget NODE'")
 	}
 	return m, err
+}
+
+func unborn(err error, advice string) error {
+	return &member.Explained{Text: err.Error() + "; " + advice, As: []error{ErrNoQuorum, err}}
 }
 
 // promisers returns the known members, if each address of Config.Join is that of one. Whoever is behind
@@ -61,8 +67,8 @@ func (n *Node) promisers(ctx context.Context) ([]Member, error) {
 	}
 	asking.Wait()
 	if k := slices.IndexFunc(errs, func(err error) bool { return err != nil }); k >= 0 {
-		return nil, fmt.Errorf("%w (%w: no promise from --join %s: %s; start that node, or go on without it: 'kvnode cluster forget %[3]s')",
-			ErrNoQuorum, strong.ErrNotFounded, n.cfg.Join[k], errs[k].Error())
+		err := fmt.Errorf("%w: no promise from --join %s (%s)", strong.ErrNotFounded, n.cfg.Join[k], errs[k].Error())
+		return nil, unborn(err, "start that node, or go on without it after 'kvnode cluster forget "+n.cfg.Join[k]+"'")
 	}
 	return members, nil
 }

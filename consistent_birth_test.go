@@ -41,6 +41,16 @@ func TestClusterOpensNothingForConsistentTablesBeforeTheFirst(t *testing.T) {
 	require.Len(t, must(filepath.Glob(filepath.Join(dir, "*", "consistent"))), 2)
 }
 
+func TestBirthAmongNodesWithoutDiscsAsksForThese(t *testing.T) {
+	t.Parallel()
+	ctx, l := patient(t), lab(t, nil, "a", "b", "c")
+	awaitEnd(t, strong.ErrNoDisc, func() error { return createBank(ctx, l.Node("a")) })
+	require.ErrorIs(t, createBank(ctx, l.Node("a")), kvnode.ErrUnsupported)
+	for _, name := range []string{"a", "b"} {
+		require.ErrorIs(t, l.Node(name).Set(t.Context(), "bank", "k", nil), kvnode.ErrNoTable)
+	}
+}
+
 func TestBirthNeedsEachJoinedAddressUnlessItIsForgotten(t *testing.T) {
 	t.Parallel()
 	links := bus.NewLinks()

@@ -44,6 +44,7 @@ func (n *Node) dropExtinct(ctx context.Context, e *engine.Engine) error {
 	}
 	for _, c := range e.Censuses() {
 		if n.consistent.IsExtinct(c.Group, namesOfMembers(members)) {
+			n.cfg.Logger.Warn("no member has a copy of a group of consistent tables any more", "node", n.cfg.Name, "tables", c.Names)
 			err = errors.Join(err, e.DropCensus(ctx, c.Group))
 		}
 	}
@@ -82,8 +83,10 @@ func (n *Node) consistentNames(ctx context.Context) (names []string) {
 		return nil
 	}
 	if m != nil {
-		if names, err = agreedNames(ctx, m); err == nil {
-			return names
+		if m.HasLeader() {
+			if names, err = agreedNames(ctx, m); err == nil {
+				return names
+			}
 		}
 		names = m.Known()
 	}

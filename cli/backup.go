@@ -39,7 +39,7 @@ func (sh *shell) restoreCommand() *cli.Command {
 		Name: "restore", Usage: "bring the tables and handlers of a backup back", ArgsUsage: "FILE [TABLE...]",
 		Description: "The FILE '-' is stdin. Nothing is written before the node has all of it, and has found it whole.",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "merge", Usage: "where a table has data, add what is missing; what differs stands beside it, as a conflict"},
+			&cli.BoolFlag{Name: "merge", Usage: "where a table has data, add what is missing; what differs stands beside it, as a conflict, or is left out of a consistent table"},
 			&cli.BoolFlag{Name: "replace", Usage: "where a table is there, drop it and make it anew"},
 			&cli.StringFlag{Name: "storage", Usage: "`WHERE` tables are kept that are made: memory, or disc", DefaultText: "as in the backup"},
 		},
@@ -88,8 +88,8 @@ func notATable(ctx context.Context, c *cli.Context, client *rest.Client, file st
 	}
 	ctx, cancel := within(ctx, c)
 	defer cancel()
-	if _, err := client.Table(ctx, file); err != nil {
-		return nil // there is no such table, or the backup itself will meet the error
+	if all, _ := client.Tables(ctx); !slices.ContainsFunc(all, func(t kv.TableInfo) bool { return t.Name == file }) {
+		return nil // there is no such table, or the backup itself will meet the error; the list needs no majority
 	}
 	args := strings.Join(append([]string{file}, tables...), " ")
 	return usagef("%s is a table, and the file comes first: 'kvnode backup %s.kvnode %s'; for a file of that name use ./%s", quoted(file), file, args, file)

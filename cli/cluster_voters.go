@@ -58,7 +58,7 @@ func (sh *shell) voters(c *cli.Context) error {
 func (sh *shell) sayOfVoters(v kv.Voters) {
 	switch {
 	case len(v.Seats) == 0:
-		sh.say("this node has no copy of consistent tables: the first 'kvnode table create --consistency strong' finds the voters")
+		sh.say("this node has no copy of consistent tables: the first 'kvnode table create --consistency strong' chooses the voters")
 	case v.Changing:
 		sh.say("a change is under way")
 	case v.Fixed:
@@ -67,13 +67,13 @@ func (sh *shell) sayOfVoters(v kv.Voters) {
 	sh.warnOfFew(v.Names())
 }
 
-// warnOfFew says what consistent tables hang on if they cannot spare a voter.
+// warnOfFew says what consistent tables depend on if they cannot spare a voter.
 func (sh *shell) warnOfFew(voters []string) {
 	switch len(voters) {
 	case 1:
-		sh.say("kvnode: warning: only %s votes: consistent tables stop with that node, and hang on its disc", quoted(voters[0]))
+		sh.say("kvnode: warning: only %s votes: consistent tables stop with that node, and depend on its disc; 'kvnode cluster voters NODE...' names three", quoted(voters[0]))
 	case 2:
-		sh.say("kvnode: warning: only %s and %s vote: consistent tables stop with either node, and hang on each disc", quoted(voters[0]), quoted(voters[1]))
+		sh.say("kvnode: warning: only %s and %s vote: consistent tables stop with either node, and depend on each disc", quoted(voters[0]), quoted(voters[1]))
 	}
 }
 

@@ -21,8 +21,8 @@ func (sh *shell) tableCommand() *cli.Command {
 			withExamples(&cli.Command{
 				Name: "create", Usage: "create a table; the same again is no error", ArgsUsage: "TABLE",
 				Flags: []cli.Flag{
-					&cli.StringFlag{Name: "type", Usage: "`TYPE`: set, or ordered_set for scans by prefix", DefaultText: "set"},
-					&cli.StringFlag{Name: "ack", Usage: "`LEVEL` of its writes: " + ackLevels, DefaultText: "all"},
+					&cli.StringFlag{Name: "type", Usage: "`TYPE`: set, or ordered_set for scans by prefix", DefaultText: "set; strong: ordered_set"},
+					&cli.StringFlag{Name: "ack", Usage: "`LEVEL` of its writes: " + ackLevels, DefaultText: "all; strong: quorum"},
 					&cli.StringFlag{Name: "unresolved", Usage: "`POLICY` for conflicts without a handler: keep, lww, restart", DefaultText: "keep"},
 					&cli.StringFlag{Name: "deletes", Usage: "`WHAT` becomes of deletes: hidden, or visible: one that meets a value which it has not seen stays beside it, and the handler decides", DefaultText: "hidden"},
 					&cli.StringFlag{Name: "handler", Usage: "`PLUGIN` that judges its conflicts: an installed one, or " + joined(kvnode.Builtins()), DefaultText: "the one named like the table"},
@@ -114,6 +114,10 @@ func (sh *shell) tableList(c *cli.Context) error {
 		return sh.show(c, values, func(w *grid) {
 			w.row("TABLE", "TYPE", "ACK", "UNRESOLVED", "HANDLER", "KEYS", "BYTES", "CONFLICTS", "UNSTABLE", "STORAGE")
 			for _, t := range tables {
+				if t.Options.Consistency == kv.Strong && t.Options.Type == "" { // the node has no copy
+					w.row(t.Name, "?", "?", "(strong)", "-", "?", "?", 0, 0, "?")
+					continue
+				}
 				w.row(t.Name, t.Options.Type, t.Options.Ack, cmp.Or(string(t.Options.Unresolved), "(strong)"), handlerName(t), t.Keys, t.Bytes, t.Conflicts, t.Unstable, storageOf(t.Options))
 			}
 		})

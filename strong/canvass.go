@@ -11,6 +11,9 @@ import (
 // MaxVoters bounds the voters of a group.
 const MaxVoters = 5
 
+// ErrNoDisc refuses a birth among several nodes of which none could vote.
+var ErrNoDisc = errors.New("no member has --data, which one of several needs to vote: start them with --data, each with a directory of its own")
+
 // VotersOf returns how many of so many nodes vote: one, three or five.
 func VotersOf(nodes int) int { return min(MaxVoters, (nodes-1)/2*2+1) }
 
@@ -44,7 +47,7 @@ func (c *canvass) count(from shard.Address, isVolatile bool) {
 // charters seats all who have promised. One, three or five of them vote.
 func (c *canvass) charters(now shard.Time) ([]shard.Charter, error) {
 	if len(c.durable) == 0 && len(c.volatile) > 1 {
-		return nil, errors.New("no node has a data directory")
+		return nil, ErrNoDisc
 	}
 	voters := VotersOf(len(c.durable))
 	var seats []shard.Seat

@@ -8,6 +8,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/seats"
+	"github.com/kvnode/kvnode/strong/shard"
 )
 
 // choreInterval is the pause between two rounds of chores. What fails in one is tried in the next.
@@ -44,6 +45,7 @@ func (m *Member) announce(ctx context.Context) {
 		return
 	}
 	data := status.Shards[strong.Data]
+	m.hasLeader.Store(data.Reign.Leader != 0)
 	if data.Group.Origin != 0 {
 		m.isFounded.Store(true)
 	}
@@ -75,9 +77,19 @@ func (m *Member) tend(ctx context.Context, steward *seats.Steward) {
 		return // new discs are for the group that stays
 	}
 	status, _ := m.status(ctx) // without one it leads nothing
+	m.findRenamed(ctx, status.Shards[strong.Data].Roster)
 	for id, s := range status.Shards {
 		if next, ok := steward.Next(status, id); ok && !m.isLoneInMemory(s.Roster) {
 			m.note("change seats", strong.Client{Node: m.node, Shard: id}.Reseat(ctx, next))
+		}
+	}
+}
+
+// findRenamed greets the members that have come back under another name. They may not know this one's either.
+func (m *Member) findRenamed(ctx context.Context, r shard.Roster) {
+	for _, h := range m.network.present() {
+		if h.Node != m.cfg.Name && slices.ContainsFunc(r.Members, func(m shard.Member) bool { return m.Disc == h.Disc && m.Node != h.Node }) {
+			m.node.Sight(ctx, h.Address)
 		}
 	}
 }

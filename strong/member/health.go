@@ -33,7 +33,7 @@ func (m *Member) health(ctx context.Context) *kv.CopyStatus {
 	if err != nil {
 		return &kv.CopyStatus{Problem: "they do not answer: " + err.Error()}
 	}
-	if status.Err == nil && !m.IsFounded() && !m.network.recallsGroups() {
+	if status.Err == nil && !m.hasGroups() {
 		return nil
 	}
 	h := healthOf(status)

@@ -49,6 +49,7 @@ type Member struct {
 	// names are the tables of the copy here, a moment ago.
 	names     atomic.Pointer[[]string]
 	isFounded atomic.Bool
+	hasLeader atomic.Bool
 	// lineage is that of the copy here, and rival the hello of a larger group or nil, a moment ago.
 	lineage atomic.Pointer[tables.Lineage]
 	rival   atomic.Pointer[hello]
@@ -104,6 +105,9 @@ func (m *Member) Known() []string { return slices.Clone(*m.names.Load()) }
 
 // IsFounded reports whether this node, or one that it hears, has a replica.
 func (m *Member) IsFounded() bool { return m.isFounded.Load() || m.network.hasHeardOfGroups() }
+
+// HasLeader reports whether this node knew of a leader a moment ago.
+func (m *Member) HasLeader() bool { return m.hasLeader.Load() }
 
 // Found founds the groups with the promises of all these nodes.
 func (m *Member) Found(ctx context.Context, nodes []string) error {
@@ -162,20 +166,47 @@ func (m *Member) report(e shard.Event) {
 	}
 }
 
+func (m *Member) hasGroups() bool { return m.IsFounded() || m.network.recallsGroups() }
+
+// awaitBirth returns kv.ErrNoTable unless there are groups. A promise may end in some, or be taken back.
+func (m *Member) awaitBirth(ctx context.Context, mayWait bool) error {
+	ctx, cancel := limited(ctx)
+	defer cancel()
+	err := fmt.Errorf("%w (this node has promised to wait for a group of voters that is being founded)", kv.ErrNotReady)
+	until(ctx, func() bool {
+		switch status, failure := m.status(ctx); {
+		case failure != nil:
+			err = failure
+		case len(status.Shards) > 0 || m.hasGroups():
+			err = nil
+		case status.Origin == 0:
+			err = kv.ErrNoTable
+		default:
+			return !mayWait
+		}
+		return true
+	})
+	return err
+}
+
 // gate lets no call wait for groups that nobody has founded.
 type gate struct{ m *Member }
 
 func (g gate) Now() time.Duration { return g.m.node.Now() }
 
 func (g gate) Call(ctx context.Context, call strong.Call) strong.Reply {
-	if !g.m.IsFounded() && !g.m.network.recallsGroups() {
-		if status, err := g.m.status(ctx); status.Origin == 0 {
-			return strong.Reply{Err: cmp.Or(err, kv.ErrNoTable)}
+	if !g.m.hasGroups() {
+		if err := g.m.awaitBirth(ctx, !call.Read.Local); err != nil {
+			return strong.Reply{Err: err}
 		}
 	}
 	reply := g.m.node.Call(ctx, call)
-	if errors.Is(reply.Err, strong.ErrNoReplica) {
+	switch {
+	case !errors.Is(reply.Err, strong.ErrNoReplica):
+	case g.m.network.hasHeardOfGroups():
 		reply.Err = fmt.Errorf("%w (%w)", kv.ErrNotReady, reply.Err)
+	default:
+		reply.Err = errNoCopies(reply.Err)
 	}
 	return reply
 }

@@ -43,7 +43,8 @@ func (m *Member) planRecovery(ctx context.Context) (kv.Recovery, shard.Generatio
 	m.look(ctx)
 	status, err := m.status(ctx)
 	meta, data := status.Shards[strong.Meta], status.Shards[strong.Data]
-	var copies []seats.Copy
+	hasMajority := meta.Reign.Leader != 0 && data.Reign.Leader != 0 && m.reachesMajority(ctx)
+	var copies []seats.Copy // after that wait: those who have just gone are not among them
 	for _, h := range m.network.present() {
 		if h.reach.Index > 0 {
 			copies = append(copies, seats.Copy{Node: h.node(), Reach: h.reach, Version: h.version})
@@ -56,9 +57,11 @@ func (m *Member) planRecovery(ctx context.Context) (kv.Recovery, shard.Generatio
 		return kv.Recovery{}, 0, fmt.Errorf("%w: they were recovered from another copy, which this node joins once it hears it", kv.ErrNotReady)
 	case status.Standing != strong.Current:
 		return kv.Recovery{}, 0, strong.ErrSuperseded
+	case len(copies) == 0 && m.network.recallsGroups():
+		return kv.Recovery{}, 0, errNoCopies(strong.ErrNoReplica)
 	case data.Applied == 0 || len(copies) == 0:
 		return kv.Recovery{}, 0, fmt.Errorf("%w: this node has no copy of consistent tables: ask one that has", kv.ErrUnsupported)
-	case meta.Reign.Leader != 0 && data.Reign.Leader != 0 && m.reachesMajority(ctx):
+	case hasMajority:
 		return kv.Recovery{}, 0, strong.ErrHasMajority
 	}
 	plan, err := seats.PlanRecovery([]shard.Roster{meta.Roster, data.Roster}, copies)

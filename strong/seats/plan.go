@@ -80,10 +80,14 @@ func (p *plan) voters() (all []shard.Address) {
 }
 
 // admit seats new discs as learners, and takes away the earlier discs of their nodes unless these vote.
+// A disc that is there under another name keeps its seat.
 func (p *plan) admit(present []Node) {
 	for _, n := range present {
-		if p.seat(n.Address) == nil {
+		switch s := p.seat(n.Address); {
+		case s == nil:
 			p.Seats = append(p.Seats, shard.Seat{Address: n.Address})
+		case !slices.ContainsFunc(present, func(n Node) bool { return n.Address == s.Address }):
+			s.Node = n.Node
 		}
 	}
 	p.Seats = slices.DeleteFunc(p.Seats, func(s shard.Seat) bool {
