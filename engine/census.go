@@ -17,14 +17,18 @@ import (
 // The engine keeps no consistent tables. It carries copies of their names to all members, also to those
 // that no voter reaches, and whoever puts the two kinds together goes by these.
 
-// Invite asks all members to get ready for consistent tables, and waits until the connected ones have
-// heard it. It fails with kv.ErrOldMembers while one of them knows no such tables.
-func (e *Engine) Invite(ctx context.Context) error {
+// Invite asks all members to get ready for consistent tables, for good, and waits until the connected ones
+// have heard it. It fails with kv.ErrOldMembers while one of them knows no such tables, and else with what
+// isInVain says.
+func (e *Engine) Invite(ctx context.Context, isInVain func() error) error {
 	if err := e.AwaitReady(ctx); err != nil {
 		return err
 	}
 	if !e.core.space.understands(releaseSix) {
 		return fmt.Errorf("consistent tables: %w (%s)", kv.ErrOldMembers, e.core.published.Load().before(releaseSix))
+	}
+	if err := isInVain(); err != nil {
+		return err
 	}
 	return e.NoteCensus(ctx, backend.Census{})
 }
@@ -32,13 +36,13 @@ func (e *Engine) Invite(ctx context.Context) error {
 // Invited is closed once this node knows of an invitation, or of any census.
 func (e *Engine) Invited() <-chan struct{} { return e.core.space.invited }
 
-// Censuses returns the latest that is known of each group.
+// Censuses returns the latest that is known of each group. One that was recovered since has no names.
 func (e *Engine) Censuses() (all []backend.Census) {
 	s := e.core.space
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for _, key := range slices.Sorted(maps.Keys(s.facts.Censuses)) {
-		if c := s.facts.Censuses[key]; c.Origin != 0 {
+		if c := s.facts.InForce(s.facts.Censuses[key]); c.Origin != 0 {
 			group := backend.Group{Origin: c.Origin, Generation: c.Generation}
 			all = append(all, backend.Census{Group: group, Version: c.Version, Voters: c.Voters, Names: slices.Clone(c.Names)})
 		}

@@ -1,6 +1,8 @@
 package engine_test
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strconv"
@@ -37,7 +39,7 @@ func tableNames(t *testing.T, n *enginetest.Node) (names []string) {
 func TestInvitationWaitsUntilAllMembersKnowConsistentTables(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := upgraded(t)
-		err := c.Node("a").Invite(t.Context())
+		err := c.Node("a").Invite(t.Context(), func() error { return nil })
 		require.ErrorIs(t, err, kv.ErrOldMembers)
 		require.ErrorContains(t, err, "c")
 		select {
@@ -49,7 +51,7 @@ func TestInvitationWaitsUntilAllMembersKnowConsistentTables(t *testing.T) {
 		c.Crash("c")
 		require.NoError(t, c.Start("c").AwaitReady(t.Context()))
 		c.Pass(5 * time.Second)
-		require.NoError(t, c.Node("a").Invite(t.Context()))
+		require.NoError(t, c.Node("a").Invite(t.Context(), func() error { return nil }))
 		<-c.Node("b").Invited()
 		require.Empty(t, c.Node("b").Censuses())
 	})
@@ -82,10 +84,10 @@ func TestDisplacedTableGoesOnWithItsSiblingsAndHandlerUnderTheNameOfItsCreator(t
 		c := open(t, "", "a", "b")
 		a, b, ctx := c.Node("a"), c.Node("b"), t.Context()
 		create(t, b, "bank", "union")
-		before := token(t, b, "bank", "k")
+		before, changes := token(t, b, "bank", "k"), b.Watch(ctx, "bank", engine.Pattern{})
 		put(t, b, "bank", "k", "x", engine.WithContext(before))
 		put(t, b, "bank", "k", "y", engine.WithContext(before))
-		want, changes := b.Value(ctx, "bank", "k"), b.Watch(ctx, "bank", engine.Pattern{})
+		want := b.Value(ctx, "bank", "k")
 		require.NoError(t, a.NoteCensus(ctx, census(1, "bank")))
 		require.Equal(t, []string{"bank"}, a.Contested())
 
@@ -101,6 +103,7 @@ func TestDisplacedTableGoesOnWithItsSiblingsAndHandlerUnderTheNameOfItsCreator(t
 		require.Len(t, moved.Siblings, 2)
 		require.Equal(t, want, string(moved.Value))
 		require.ErrorContains(t, eventsOf(c, "b", engine.EventAlarm)[0].Err, "bank.b")
+		c.Converge()
 		for _, err := range changes {
 			require.ErrorIs(t, err, engine.ErrNoTable, "a move is no delete")
 		}
@@ -208,5 +211,55 @@ func TestWriteDuringAMoveIsLeftForTheNext(t *testing.T) {
 		e, err := a.Get(ctx, "carts.a", "k")
 		require.NoError(t, err)
 		require.Len(t, e.Siblings, 2)
+	})
+}
+
+func TestCensusOfARecoveredGroupTakesNoName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, next := open(t, "", "a").Node("a"), census(2, "seats")
+		next.Generation++
+		require.NoError(t, a.NoteCensus(t.Context(), next))
+		require.NoError(t, a.NoteCensus(t.Context(), census(1, "carts")))
+		require.Empty(t, a.Contested())
+		require.Equal(t, []backend.Census{{Group: census(1).Group, Version: 1}, next}, a.Censuses())
+	})
+}
+
+func TestNameOfADisplacedTableIsKeptWhileAMemberMayBringKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := open(t, "", "a", "b"), t.Context()
+		a := c.Node("a")
+		var backup bytes.Buffer
+		require.NoError(t, a.Backup(ctx, &backup))
+		isolate(c)
+		put(t, c.Node("b"), "carts", "k", "acknowledged")
+		require.NoError(t, a.Displace(ctx, "carts", confirmed))
+		require.ErrorIs(t, a.Vacate(ctx, "carts"), engine.ErrNoQuorum)
+		c.Net().Heal()
+		c.Converge()
+		_, err := a.Restore(ctx, bytes.NewReader(backup.Bytes()))
+		require.NoError(t, err)
+		require.Equal(t, []string{"carts", "carts.a"}, tableNames(t, a))
+		require.Equal(t, "acknowledged", a.Value(ctx, "carts.a", "k"))
+	})
+}
+
+func TestNodeThatVacatesANameLateDropsNoNewTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := open(t, "", "a", "b"), t.Context()
+		a, b := c.Node("a"), c.Node("b")
+		require.NoError(t, a.Displace(ctx, "carts", confirmed))
+		require.NoError(t, a.MoveDisplaced(ctx))
+		c.Net().SetFaults(bus.Faults{Delay: 50 * time.Millisecond})
+		late := make(chan error)
+		go func() { late <- b.Vacate(ctx, "carts") }()
+		synctest.Wait()
+		go func() { late <- a.DropTable(ctx, "carts") }()
+		synctest.Wait()
+		create(t, a, "carts", "")
+		put(t, a, "carts", "k", "new")
+		require.NoError(t, errors.Join(<-late, <-late))
+		c.Converge()
+		everywhere(t, c, "k", "new")
 	})
 }

@@ -84,16 +84,43 @@ func (e *Engine) MoveDisplaced(ctx context.Context) (err error) {
 	return err
 }
 
-// Vacate drops a displaced table after a last move, so that its name can be given to another.
+// Vacate drops a displaced table after a last move, so that its name can be given to another. It fails
+// with ErrNoQuorum while a member is away that may still bring keys.
 func (e *Engine) Vacate(ctx context.Context, name string) error {
-	t, err := e.core.space.table(name)
-	if isOwn, _ := e.Whose(name); err != nil || isOwn {
-		return nil //nolint:nilerr // no table is in the way
+	displaced := e.core.space.displacedTables()
+	i := slices.IndexFunc(displaced, func(t *table) bool { return t.name == name })
+	if i < 0 {
+		return nil
 	}
-	if err := e.move(ctx, t); err != nil {
+	t := displaced[i]
+	if err := e.gatherDisplaced(ctx, t); err != nil {
 		return err
 	}
-	return e.DropTable(ctx, name)
+	return e.decideWhenReady(ctx, catalogue.KeyTable+name, func(held []replica.Version) ([]byte, error) {
+		if fact, _ := catalogue.TableOf(e.core.codec.Codec, held); !fact.Live || fact.Epoch != t.epoch {
+			return nil, errAsItIs // somebody else was quicker, and may have made the next
+		}
+		return e.core.codec.Encode(catalogue.Table{Epoch: t.epoch + 1, Options: t.options}), nil
+	})
+}
+
+// gatherDisplaced moves all that any member has of a table, once all know that they are to write no more.
+func (e *Engine) gatherDisplaced(ctx context.Context, t *table) error {
+	v := e.core.published.Load()
+	if away := v.away(v.known); away != "" {
+		return fmt.Errorf("%w (an earlier table of this name was moved, and %s may still bring keys for it)", ErrNoQuorum, away)
+	}
+	var record []waitDot
+	for _, dot := range e.core.space.catalogueDots(catalogue.KeyDisplaced + t.name) {
+		record = append(record, waitDot{p: e.core.space.catalogue, dot: dot})
+	}
+	if err := e.awaitRecord(ctx, record...); err != nil {
+		return err
+	}
+	if err := e.catchUp(ctx, e.core.cfg.AckTimeout); err != nil {
+		return err
+	}
+	return e.move(ctx, t)
 }
 
 func (e *Engine) move(ctx context.Context, t *table) error {
@@ -160,6 +187,12 @@ func (o *restoration) moveKeys(ctx context.Context, from *table, keys []string) 
 	_, err := o.applyBounded(ctx, from, deletes)
 	o.poke()
 	return err
+}
+
+func (s *space) isDisplaced(t *table) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.isDisplacedLocked(t)
 }
 
 func (s *space) isDisplacedLocked(t *table) bool {

@@ -58,6 +58,11 @@ func (e *Engine) RestoreWithout(ctx context.Context, r io.ReadSeeker, annexed An
 	if err := errors.Join(o.missing(), o.unsuitable()); err != nil {
 		return o.out, err
 	}
+	for _, name := range o.names() {
+		if err := e.Vacate(ctx, name); err != nil {
+			return o.out, err
+		}
+	}
 	if len(annexed.Tables) > 0 {
 		if err := annexed.Prepare(ctx); err != nil {
 			return o.out, err
@@ -171,7 +176,7 @@ func (o *restoration) unsuitable() error {
 	var full []string
 	for _, name := range o.names() {
 		t, err := o.core.space.table(name)
-		if err != nil || o.asked.Mode == kv.RestoreReplace {
+		if isOwn, _ := o.Whose(name); err != nil || !isOwn || o.asked.Mode == kv.RestoreReplace {
 			continue
 		}
 		_, o.tables[name].hasHandler = o.core.space.handler(t)

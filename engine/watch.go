@@ -102,6 +102,11 @@ func (w *watch) tell(ctx context.Context, key string, mark kv.WatchMark) bool {
 		return false
 	}
 	c, isShown := w.change(ctx, key, mark)
+	if c.Deleted && w.engine.core.space.isDisplaced(w.table) { // the key may only have moved
+		w.yield(Change{}, ErrNoTable)
+		w.yield = nil
+		return false
+	}
 	if !isShown || mark == kv.Progressed && c.Token == w.told {
 		return true
 	}

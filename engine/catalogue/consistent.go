@@ -31,10 +31,20 @@ func (f *Facts) learnCensus(key string, versions []replica.Version) {
 	put(f.Censuses, key, versions, f.codec, func(held, than Census) bool { return held.Version > than.Version })
 	clear(f.Taken)
 	for _, c := range f.Censuses {
-		for _, name := range c.Names {
+		for _, name := range f.InForce(c).Names {
 			f.Taken[name] = true
 		}
 	}
+}
+
+// InForce returns a census without voters and names if its group has been recovered since.
+func (f *Facts) InForce(c Census) Census {
+	for _, other := range f.Censuses {
+		if other.Origin == c.Origin && other.Generation > c.Generation {
+			c.Voters, c.Names = 0, nil
+		}
+	}
+	return c
 }
 
 // learnDisplaced keeps the earliest record of the highest epoch.
