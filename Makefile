@@ -17,7 +17,7 @@ ROUNDS    ?= 300
 .PHONY: help
 help: ## Show this list.
 	@awk 'BEGIN {FS = ":.*## "; print "make TARGET, where TARGET is one of\n"} \
-	/^[a-z-]+:.*## / {printf "  %-15s %s\n", $$1, $$2}' $(firstword $(MAKEFILE_LIST))
+	/^[a-z-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(firstword $(MAKEFILE_LIST))
 
 .PHONY: check
 check: fmt-check lint vet race ## Everything that must be green before a push.
@@ -134,6 +134,11 @@ histories: ## Play HISTORIES (10000) simulated histories that nobody has seen ye
 	$(GO) test ./engine/enginetest/model -run 'TestHistories' -timeout 1h -first $$(shuf -i 10000000-4000000000 -n 1) -histories $$((4 * $(HISTORIES)))
 	$(GO) run ./cmd/kvnode torture --seeds $(HISTORIES)
 	$(GO) run ./cmd/kvnode torture --storage disc --seeds $$((($(HISTORIES) + 3) / 4))
+
+.PHONY: histories-strong
+histories-strong: HISTORIES = 20000
+histories-strong: ## Play HISTORIES (20000) new ones of consistent tables; it fails too if some kind of fault was rare.
+	$(GO) run ./cmd/kvnode torture --consistency strong --seeds $(HISTORIES)
 
 .PHONY: split
 split: ## Split a real cluster of three in network namespaces (root, Linux).

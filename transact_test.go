@@ -7,6 +7,10 @@ import (
 	"iter"
 	"maps"
 	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +22,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
 )
 
 var errAbort = errors.New("the function has a reason")
@@ -88,8 +93,10 @@ func TestTransactionsOverRealNodes(t *testing.T) {
 	t.Run("locks exclude each other", v.locks)
 	t.Run("locks in opposite orders both finish", v.crossesLocks)
 	t.Run("a commit that is sent again is applied once", v.repeats)
+	t.Run("and so is one whose answer was lost", v.losesAnswer)
 	t.Run("tables are cleared and dropped at any node", v.drops)
 	t.Run("random transactions equal a model", v.followsModel)
+	t.Run("a change of the leader lets no conflict pass", v.changesLeader)
 	t.Run("a minority loses its locks and commits nothing", v.splits)
 	t.Run("restarts lose and repeat nothing", v.restarts) // it closes the nodes
 }
@@ -218,10 +225,50 @@ func (v *voters) repeats(t *testing.T) {
 	v.everywhere(t, table, "n=1")
 }
 
+func (v *voters) losesAnswer(t *testing.T) {
+	ctx, table := kv.WithTerms(patient(t), kv.Terms{IdempotencyKey: "lost"}), v.table(t, "")
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: v.at(0).HTTPAddr()})
+	proxy.ModifyResponse = func(*http.Response) error { return errAbort }
+	proxy.ErrorHandler = func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) }
+	lossy := httptest.NewServer(proxy)
+	defer lossy.Close()
+	client := must(rest.NewClient(lossy.Listener.Addr().String()))
+	defer client.Close()
+	count := kv.Txn{Then: []kv.Step{{Op: kv.OpIncr, Table: table, Key: "n", By: 1}}}
+	require.Error(t, errOf(client.Txn(ctx, count)))
+	v.everywhere(t, table, "n=1")
+	require.Equal(t, "1", string(must(clientOf(t, v.at(1)).Txn(ctx, count)).Entries[0].Value))
+	v.everywhere(t, table, "n=1")
+}
+
+// changesLeader takes the leader's vote between the read of a transaction and its commit, and lets another count meanwhile.
+func (v *voters) changesLeader(t *testing.T) {
+	ctx, table, all, runs := patient(t), v.table(t, ""), []string{"a", "b", "c"}, 0
+	leader := func() string { return must(v.at(0).Status(ctx)).Consistent.Leader }
+	require.NoError(t, v.at(0).Transact(ctx, func(tx *kvnode.Tx) error {
+		_, err := tx.Incr(table, "n", 1)
+		if runs++; runs == 1 {
+			before := leader()
+			others := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return name == before })
+			awaitEnd(t, nil, func() error { return v.at(1).SetVoters(ctx, others) })
+			require.Eventually(t, func() bool { return slices.Contains(others, leader()) }, patience, 10*time.Millisecond)
+			must(v.at(2).Incr(ctx, table, "n", 1))
+		}
+		return err
+	}))
+	require.Greater(t, runs, 1)
+	v.everywhere(t, table, "n=2")
+	for _, n := range v.nodes { // each sees it before the next test asks
+		awaitEnd(t, nil, func() error { return n.SetVoters(ctx, all) })
+	}
+}
+
 func (v *voters) drops(t *testing.T) {
 	ctx := patient(t)
 	for i, n := range v.nodes {
 		table := v.table(t, strings.Repeat("x", i))
+		require.NoError(t, errOf(n.CreateTable(ctx, table, kvnode.TableOptions{Consistency: kvnode.Strong})))
+		require.ErrorIs(t, errOf(n.CreateTable(ctx, table, kvnode.TableOptions{Consistency: kvnode.Strong, TTL: "1h"})), kvnode.ErrTableExists)
 		require.NoError(t, errors.Join(v.at(i+1).Set(ctx, table, "k", nil), n.ClearTable(ctx, table)))
 		v.everywhere(t, table, "")
 		require.NoError(t, n.DropTable(ctx, table))
@@ -307,7 +354,10 @@ func (v *voters) splits(t *testing.T) {
 
 func (v *voters) restarts(t *testing.T) {
 	ctx, table := patient(t), v.table(t, "")
-	require.NoError(t, v.at(2).Close(ctx))
+	require.Error(t, v.at(2).Transact(ctx, func(tx *kvnode.Tx) error { // the others have to free its lock
+		require.NoError(t, errors.Join(tx.LockTable(table), tx.Put(table, "of a client that has died", nil)))
+		return v.at(2).Close(ctx)
+	}))
 	awaitGone(t, v.at(0), "c")
 	require.ErrorIs(t, v.at(0).Forget(ctx, "c"), kvnode.ErrUnsupported)
 	want := make([]string, 100)
@@ -323,5 +373,11 @@ func (v *voters) restarts(t *testing.T) {
 		cfg.ReadyWait = 100 * time.Millisecond
 		v.nodes[i] = open(t, cfg)
 	}
+	v.everywhere(t, table, strings.Join(want, " "))
+
+	require.NoError(t, v.at(2).Close(ctx))
+	v.configs[2].DataDir = t.TempDir() // so it needs a snapshot
+	v.nodes[2] = open(t, v.configs[2])
+	awaitEnd(t, nil, func() error { return errOf(v.at(2).Get(ctx, table, "00")) })
 	v.everywhere(t, table, strings.Join(want, " "))
 }
