@@ -18,7 +18,7 @@ const lacksConflicts = "has no conflicts and no handler"
 //
 // Neither kind of table waits for the other, unless a name is known as both. Then the consistent one counts.
 func (n *Node) keeper(ctx context.Context, table string) (*member.Member, *engine.Engine, error) {
-	if m := n.consistent.Member(); m != nil && m.Knows(table) && !n.Ready() {
+	if m := n.consistent.Member(); m != nil && m.Knows(table) && !n.Ready() && isAgreed(ctx, m, table) {
 		return m, nil, nil
 	}
 	e, err := n.readyEngine(ctx)
@@ -42,7 +42,9 @@ func (n *Node) consistentKeeper(ctx context.Context, e *engine.Engine, table str
 	isOwn, isTaken := e.Whose(table)
 	isKnown := m != nil && m.Knows(table)
 	switch {
-	case isOwn && (!isTaken && !isKnown || !n.isConsistent(ctx, strings.Clone(table))):
+	case isOwn && isTaken && !n.isConsistent(ctx, strings.Clone(table)):
+		return nil, nil
+	case isOwn && !isTaken && (!isKnown || !m.HasLeader() || !isAgreed(ctx, m, table)): // the copy here may be old
 		return nil, nil
 	case isKnown:
 		return m, nil

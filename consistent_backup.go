@@ -42,7 +42,7 @@ func (n *Node) consistentAnnex(ctx context.Context, named []string) (annex engin
 // restoreBothKinds writes nothing before the engine and the consistent tables have made their checks.
 func (n *Node) restoreBothKinds(ctx context.Context, e *engine.Engine, r io.ReadSeeker, opts []RestoreOption) (Restored, error) {
 	o := kv.GatherRestoreOptions(opts...)
-	annexed, err := n.surveyBackup(ctx, e, r, o)
+	annexed, err := n.surveyBackup(ctx, r, o)
 	if err != nil {
 		return Restored{}, err
 	}
@@ -62,7 +62,7 @@ func (n *Node) restoreBothKinds(ctx context.Context, e *engine.Engine, r io.Read
 }
 
 // surveyBackup returns the consistent tables that are to be restored, or what stands against the restore.
-func (n *Node) surveyBackup(ctx context.Context, e *engine.Engine, r io.ReadSeeker, o kv.RestoreOptions) (annexed []string, err error) {
+func (n *Node) surveyBackup(ctx context.Context, r io.ReadSeeker, o kv.RestoreOptions) (annexed []string, err error) {
 	if err := rewind(r); err != nil {
 		return nil, err
 	}
@@ -78,8 +78,6 @@ func (n *Node) surveyBackup(ctx context.Context, e *engine.Engine, r io.ReadSeek
 			annexed, err = append(annexed, t.Name), n.checkRestorable(ctx, t, o.Mode)
 		case slices.Contains(consistent, t.Name):
 			err = otherKindError(Strong)
-		default:
-			err = e.Vacate(ctx, t.Name)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("table %.128s: %w", t.Name, err)

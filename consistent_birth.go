@@ -20,31 +20,44 @@ func (n *Node) found(ctx context.Context) (*member.Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := n.dropExtinct(ctx, e); err != nil || len(e.Censuses()) > 0 {
+	_ = n.dropExtinct(ctx, e) // it counts here also if others have not confirmed it
+	if len(e.Censuses()) > 0 {
 		return n.wake(e) // and its verbs wait for a copy
 	}
-	if err := e.Invite(ctx); err != nil && !errors.Is(err, ErrNotAcknowledged) { // who has not heard it gives no promise
+	var members []Member
+	err = e.Invite(ctx, func() (err error) {
+		if members, err = n.promisers(ctx); err == nil {
+			err = n.checkFounders(members)
+		}
+		return err
+	})
+	if err != nil && !errors.Is(err, ErrNotAcknowledged) { // who has not heard it gives no promise
 		return nil, err
 	}
 	m, err := n.wake(e)
 	if err != nil || m.IsFounded() {
 		return m, err
 	}
-	members, err := n.promisers(ctx)
-	if err != nil {
-		return nil, err
-	}
-	switch err = m.Found(ctx, namesOfMembers(members)); {
-	case errors.Is(err, strong.ErrNoDisc):
-		return nil, &member.Explained{Text: err.Error(), As: []error{ErrUnsupported, err}}
-	case errors.Is(err, strong.ErrNotFounded):
-		return nil, unborn(err, "every member must run; go on without one that is gone after 'kvnode cluster forget NODE'")
+	if err = m.Found(ctx, namesOfMembers(members)); errors.Is(err, strong.ErrNotFounded) {
+		return nil, unborn(err, "try again, and see 'kvnode cluster health' at each member")
 	}
 	return m, err
 }
 
+// checkFounders refuses a birth that is sure to fail, before any member opens a store for it.
+func (n *Node) checkFounders(members []Member) error {
+	if i := slices.IndexFunc(members, func(m Member) bool { return !m.Connected }); i >= 0 {
+		err := fmt.Errorf("%w: no promise from %s, which is away", strong.ErrNotFounded, members[i].Name)
+		return unborn(err, "start it, or go on without it after 'kvnode cluster forget "+members[i].Name+"'")
+	}
+	if len(members) > 1 && n.cfg.DataDir == "" && !slices.ContainsFunc(members, func(m Member) bool { return m.Disc }) {
+		return &member.ExplainedError{Text: strong.ErrNoDisc.Error(), As: []error{ErrUnsupported, strong.ErrNoDisc}}
+	}
+	return nil
+}
+
 func unborn(err error, advice string) error {
-	return &member.Explained{Text: err.Error() + "; " + advice, As: []error{ErrNoQuorum, err}}
+	return &member.ExplainedError{Text: err.Error() + "; " + advice, As: []error{ErrNoQuorum, err}}
 }
 
 // promisers returns the known members, if each address of Config.Join is that of one. Whoever is behind

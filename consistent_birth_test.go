@@ -1,8 +1,6 @@
 package kvnode_test
 
 import (
-	"context"
-	"errors"
 	"io"
 	"net"
 	"path/filepath"
@@ -48,6 +46,7 @@ func TestBirthAmongNodesWithoutDiscsAsksForThese(t *testing.T) {
 	require.ErrorIs(t, createBank(ctx, l.Node("a")), kvnode.ErrUnsupported)
 	for _, name := range []string{"a", "b"} {
 		require.ErrorIs(t, l.Node(name).Set(t.Context(), "bank", "k", nil), kvnode.ErrNoTable)
+		require.False(t, l.Node(name).HasConsistentTables())
 	}
 }
 
@@ -80,16 +79,10 @@ func TestBirthNamesTheMemberThatGivesNoPromise(t *testing.T) {
 	require.NoError(t, b.AwaitReady(ctx))
 	must(b.CreateTable(ctx, "carts", kvnode.TableOptions{}))
 	closed(t, a)
-	awaitEnd(t, strong.ErrNotFounded, func() error {
-		soon, cancel := context.WithTimeout(ctx, time.Second)
-		defer cancel()
-		err := createBank(soon, b)
-		require.Error(t, err)
-		if errors.Is(err, strong.ErrNotFounded) {
-			require.ErrorContains(t, err, `no promise from ["a"]`)
-		}
-		return err
-	})
+	awaitGone(t, b, "a")
+	err := createBank(ctx, b)
+	require.ErrorIs(t, err, kvnode.ErrNoQuorum)
+	require.ErrorContains(t, err, "kvnode cluster forget ")
 	awaitEnd(t, nil, func() error { return b.Forget(ctx, "a") })
 	awaitEnd(t, nil, func() error { return createBank(ctx, b) })
 }

@@ -26,10 +26,7 @@ func (n *Node) compareCensus(ctx context.Context, e *engine.Engine, m *member.Me
 	}
 	errs = append(errs, n.dropExtinct(ctx, e))
 	for _, name := range e.Contested() {
-		errs = append(errs, e.Displace(ctx, name, func() bool {
-			names, _ := agreedNames(ctx, m) // without a majority nothing is confirmed
-			return slices.Contains(names, name)
-		}))
+		errs = append(errs, e.Displace(ctx, name, func() bool { return isAgreed(ctx, m, name) }))
 	}
 	if err := errors.Join(append(errs, e.MoveDisplaced(ctx))...); err != nil {
 		n.cfg.Logger.Debug("chore of consistent tables put off", "chore", "census", "error", err)
@@ -43,10 +40,13 @@ func (n *Node) dropExtinct(ctx context.Context, e *engine.Engine) error {
 		return err
 	}
 	for _, c := range e.Censuses() {
-		if n.consistent.IsExtinct(c.Group, namesOfMembers(members)) {
-			n.cfg.Logger.Warn("no member has a copy of a group of consistent tables any more", "node", n.cfg.Name, "tables", c.Names)
-			err = errors.Join(err, e.DropCensus(ctx, c.Group))
+		if !n.consistent.IsExtinct(c.Group, namesOfMembers(members)) {
+			continue
 		}
+		if c.Voters > 0 && len(c.Names) > 0 {
+			n.cfg.Logger.Warn("no member has a copy of these consistent tables any more", "node", n.cfg.Name, "tables", c.Names)
+		}
+		err = errors.Join(err, e.DropCensus(ctx, c.Group))
 	}
 	return err
 }
@@ -74,6 +74,12 @@ func agreedNames(ctx context.Context, m *member.Member) ([]string, error) {
 	ctx, cancel := context.WithTimeout(kv.WithTerms(ctx, Terms{}), namesPatience)
 	defer cancel()
 	return m.Names(ctx)
+}
+
+// isAgreed reports whether a majority confirms that a table is there.
+func isAgreed(ctx context.Context, m *member.Member, table string) bool {
+	names, _ := agreedNames(ctx, m) // without one there are none
+	return slices.Contains(names, table)
 }
 
 // consistentNames returns what a majority says, or else what the copy here and the catalogue have said last.

@@ -103,3 +103,18 @@ func TestSmallerGroupRefusesASharedNameAlsoAfterARestartAlone(t *testing.T) {
 	x = open(t, cfg)
 	require.ErrorIs(t, errOf(x.Get(ctx, "bank", "k")), kv.ErrTwoGroups)
 }
+
+func TestNodeThatStartsWithAnOldCopyWaitsForTheTableThatHasTheNameNow(t *testing.T) {
+	t.Parallel()
+	ctx, a := patient(t), open(t, consistentAt("a", t.TempDir()))
+	require.NoError(t, createBank(ctx, a))
+	cfg := consistentAt("b", t.TempDir(), a.RouteAddr())
+	b := open(t, cfg)
+	setEventually(t, b, "bank", "1")
+	closed(t, b)
+	awaitGone(t, a, "b")
+	require.NoError(t, a.DropTable(ctx, "bank"))
+	must(a.CreateTable(ctx, "bank", kvnode.TableOptions{}))
+	setEventually(t, a, "bank", "2")
+	require.NotErrorIs(t, errOf(open(t, cfg).Get(ctx, "bank", "k")), kvnode.ErrNoTable)
+}

@@ -29,15 +29,12 @@ const (
 	wakePause = time.Second
 )
 
-func (n *Node) openConsistent() (err error) {
+func (n *Node) newSlot() *member.Slot {
 	cfg := member.Config{Name: n.cfg.Name, Logger: n.cfg.Logger.With("node", n.cfg.Name), Alarm: n.alarmOfConsistent}
 	if n.cfg.DataDir != "" {
 		cfg.Dir = filepath.Join(n.cfg.DataDir, consistentFolder)
 	}
-	if n.consistent, err = member.Open(cfg); err != nil {
-		return fmt.Errorf("%w: %w", ErrStore, err)
-	}
-	return nil
+	return member.NewSlot(cfg)
 }
 
 func (n *Node) alarmOfConsistent(err error) {
@@ -51,11 +48,15 @@ func (n *Node) HasConsistentTables() bool {
 }
 
 func (n *Node) hasConsistent(e *engine.Engine) bool {
+	return isClosed(e.Invited()) || isClosed(n.consistent.Wanted())
+}
+
+func isClosed(c <-chan struct{}) bool {
 	select {
-	case <-e.Invited():
+	case <-c:
 		return true
 	default:
-		return n.consistent.Member() != nil
+		return false
 	}
 }
 
@@ -76,7 +77,7 @@ func (n *Node) wake(e *engine.Engine) (*member.Member, error) {
 	n.consistent.Recall(e.Censuses())
 	m, err := n.consistent.Wake()
 	if err != nil && !errors.Is(err, kv.ErrClosed) {
-		return nil, fmt.Errorf("%w (%w)", ErrNotReady, err)
+		return nil, &member.ExplainedError{Text: err.Error(), As: []error{ErrNotReady}}
 	}
 	return m, err
 }
@@ -113,15 +114,20 @@ func (p *consistentPorts) attach(i *incarnation, slot *member.Slot) error {
 func (n *Node) mindConsistent(i *incarnation) {
 	select {
 	case <-i.engine.Invited():
-	case <-n.consistent.Awake():
+	case <-n.consistent.Wanted():
 	case <-i.engine.Done():
 		return
 	}
+	ctx, cancel := context.WithCancel(context.Background())
+	i.chores.Go(func() {
+		defer cancel()
+		<-i.engine.Done()
+	})
 	var last string
 	for pause := time.Duration(0); ; {
 		select {
 		case <-time.After(pause):
-		case <-i.engine.Done():
+		case <-ctx.Done():
 			return
 		}
 		m, err := n.wake(i.engine)
@@ -131,7 +137,7 @@ func (n *Node) mindConsistent(i *incarnation) {
 		switch pause = wakePause; {
 		case err == nil:
 			pause = censusInterval
-			n.compareCensus(context.Background(), i.engine, m)
+			n.compareCensus(ctx, i.engine, m)
 		case err.Error() != last && !errors.Is(err, kv.ErrClosed):
 			last = err.Error()
 			n.alarmOfConsistent(err)

@@ -158,3 +158,23 @@ func TestNodeWithAnOldCopyOfItsDiscJoinsAsANewOne(t *testing.T) {
 	awaitValue(t, open(t, cfg), "bank", "second")
 	require.Len(t, must(filepath.Glob(store+".until-*")), 1)
 }
+
+func TestNodeWithADamagedCopyServesItsOtherTablesAndJoinsOnceThatIsRemoved(t *testing.T) {
+	t.Parallel()
+	ctx, a := patient(t), open(t, consistentAt("a", t.TempDir()))
+	require.NoError(t, createBank(ctx, a))
+	must(a.CreateTable(ctx, "carts", kvnode.TableOptions{}))
+	cfg := consistentAt("b", t.TempDir(), a.RouteAddr())
+	b, store := open(t, cfg), filepath.Join(cfg.DataDir, "consistent")
+	setEventually(t, b, "bank", "1")
+	closed(t, b)
+	for _, file := range must(filepath.Glob(filepath.Join(store, "*", "MANIFEST*"))) {
+		require.NoError(t, os.WriteFile(file, []byte(strings.Repeat("x", 200)), 0o600))
+	}
+	b = open(t, cfg)
+	setEventually(t, b, "carts", "1")
+	require.ErrorIs(t, errOf(b.Get(ctx, "bank", "k")), kvnode.ErrNotReady)
+	require.Contains(t, must(b.Status(ctx)).Consistent.Problem, "remove the folder")
+	require.NoError(t, os.RemoveAll(store))
+	awaitValue(t, b, "bank", "1")
+}

@@ -52,6 +52,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{cfg: cfg, opened: cfg, log: engine.NewLog(), changed: make(chan struct{}), closing: make(chan struct{}), done: make(chan struct{})}
+	n.consistent = n.newSlot()
 	var err error
 	if n.credentials, err = readCredentials(cfg); err != nil {
 		return nil, err
@@ -76,9 +77,7 @@ func (n *Node) bootFirst(ctx context.Context) (*incarnation, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := n.openConsistent(); err != nil {
-		return nil, errors.Join(err, n.storage.close())
-	}
+	n.consistent.Resume()
 	first, _, err := boot(ctx, n, legacy)
 	if err != nil {
 		return nil, errors.Join(err, n.consistent.Close(), n.storage.close())

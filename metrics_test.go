@@ -2,6 +2,7 @@ package kvnode_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -153,4 +154,18 @@ func TestMetricsGoWithTheirNode(t *testing.T) {
 	open(t, second)
 	require.NoError(t, n.Close(patient(t)))
 	require.Len(t, gather(t, registry)["kvnode_ready"].GetMetric(), 1)
+}
+
+// eagerRegistry is scraped as soon as something is registered.
+type eagerRegistry struct{ *prometheus.Registry }
+
+func (r eagerRegistry) Register(c prometheus.Collector) error {
+	return errors.Join(r.Registry.Register(c), errOf(r.Gather()))
+}
+
+func TestNodeCanBeScrapedWhileItOpens(t *testing.T) {
+	t.Parallel()
+	cfg := local("a")
+	cfg.Metrics = eagerRegistry{prometheus.NewRegistry()}
+	require.NotNil(t, open(t, cfg))
 }

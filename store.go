@@ -291,11 +291,8 @@ func (n *Node) Members(ctx context.Context) ([]Member, error) {
 }
 
 // Forget removes a member that is gone for good; see [engine.Engine.Forget]. Given an address of
-// Config.Join, it lets this process create the first consistent table without a promise from there.
+// Config.Join at which no member is known, it lets this process create the first consistent table without a promise from there.
 func (n *Node) Forget(ctx context.Context, member string) error {
-	if n.waive(member) {
-		return nil
-	}
 	hadSeat, err := n.unseat(ctx, member)
 	if err != nil {
 		return err
@@ -308,8 +305,11 @@ func (n *Node) Forget(ctx context.Context, member string) error {
 	if err = e.Forget(ctx, member); hadSeat && errors.Is(err, ErrNoMember) {
 		return nil // a seat outlasts ForgetAfter
 	}
-	if i := slices.IndexFunc(members, func(m Member) bool { return m.Name == member }); i >= 0 && err == nil {
+	switch i := slices.IndexFunc(members, func(m Member) bool { return m.Name == member || m.Route == member }); {
+	case i >= 0 && err == nil:
 		n.waive(members[i].Route)
+	case i < 0 && errors.Is(err, ErrNoMember) && n.waive(member):
+		return nil
 	}
 	return err
 }

@@ -50,6 +50,7 @@ type Member struct {
 	names     atomic.Pointer[[]string]
 	isFounded atomic.Bool
 	hasLeader atomic.Bool
+	failure   atomic.Pointer[error] // of its store, once the slot has seen it
 	// lineage is that of the copy here, and rival the hello of a larger group or nil, a moment ago.
 	lineage atomic.Pointer[tables.Lineage]
 	rival   atomic.Pointer[hello]
@@ -195,6 +196,9 @@ type gate struct{ m *Member }
 func (g gate) Now() time.Duration { return g.m.node.Now() }
 
 func (g gate) Call(ctx context.Context, call strong.Call) strong.Reply {
+	if failure := g.m.failure.Load(); failure != nil {
+		return strong.Reply{Err: &ExplainedError{Text: "the consistent tables of this node have stopped: " + (*failure).Error(), As: []error{kv.ErrNotReady}}}
+	}
 	if !g.m.hasGroups() {
 		if err := g.m.awaitBirth(ctx, !call.Read.Local); err != nil {
 			return strong.Reply{Err: err}

@@ -25,15 +25,17 @@ type Slot struct {
 	cfg     Config
 	network *network
 	member  atomic.Pointer[Member]
-	awake   chan struct{} // closed with the first member
+	wanted  chan struct{} // closed once a member is first tried
+	want    sync.Once
 
 	// adopting lets one adoption run at a time; taken before mu.
 	adopting sync.Mutex
 	// saved is the folder in which tables wait for their adoption. Without a data directory it is nil until some do.
 	saved atomic.Pointer[string]
-	// mu guards isClosed, and is held while the member is replaced.
+	// mu guards isClosed and tried, and is held while the member is replaced.
 	mu       sync.Mutex
 	isClosed bool
+	tried    time.Time // when Wake last failed
 	// failed is since when the member's store has been seen to fail, and failure why. The watch owns the first.
 	failed  time.Time
 	failure atomic.Pointer[error]
@@ -42,18 +44,20 @@ type Slot struct {
 	watching sync.WaitGroup
 }
 
-// Open returns a slot, with a member if an earlier one has left a store. It hears nobody before Attach.
-func Open(cfg Config) (*Slot, error) {
-	s := &Slot{cfg: cfg, network: newNetwork(cfg.Alarm), awake: make(chan struct{}), stop: func() {}}
-	if cfg.Dir == "" {
-		return s, nil
+// NewSlot returns an empty slot. It hears nobody before Attach.
+func NewSlot(cfg Config) *Slot {
+	s := &Slot{cfg: cfg, network: newNetwork(cfg.Alarm), wanted: make(chan struct{}), stop: func() {}}
+	if cfg.Dir != "" {
+		s.saved.Store(new(filepath.Dir(cfg.Dir)))
 	}
-	s.saved.Store(new(filepath.Dir(cfg.Dir)))
-	if found, err := os.Stat(cfg.Dir); err != nil || !found.IsDir() {
-		return s, nil //nolint:nilerr // what is wrong with the directory shows when it is needed
+	return s
+}
+
+// Resume wakes the slot if an earlier one has left a store. A later Wake says why that has failed.
+func (s *Slot) Resume() {
+	if found, err := os.Stat(s.cfg.Dir); err == nil && found.IsDir() {
+		_, _ = s.Wake()
 	}
-	_, err := s.Wake()
-	return s, err
 }
 
 // Wake returns the member, after starting one if the slot is empty.
@@ -68,23 +72,27 @@ func (s *Slot) Wake() (*Member, error) {
 		return nil, kv.ErrClosed
 	case s.Member() != nil:
 		return s.Member(), nil
+	case time.Since(s.tried) < reopenPause:
+		return nil, *s.failure.Load()
 	}
+	defer s.want.Do(func() { close(s.wanted) })
 	m, err := s.openAsItIs()
 	if err != nil {
+		err = fmt.Errorf("%w; if that lasts and others have a copy, remove the folder %s", err, s.cfg.Dir)
+		s.tried = time.Now()
 		s.failure.Store(&err)
 		return nil, err
 	}
 	s.failure.Store(nil)
 	s.member.Store(m)
-	close(s.awake)
 	ctx, stop := context.WithCancel(context.Background())
 	s.stop = stop
 	s.watching.Go(func() { repeat(ctx, s.watch) })
 	return m, nil
 }
 
-// Awake is closed once the slot has a member.
-func (s *Slot) Awake() <-chan struct{} { return s.awake }
+// Wanted is closed once the slot has a member, or has failed to start one.
+func (s *Slot) Wanted() <-chan struct{} { return s.wanted }
 
 // Member returns the member that runs now, or nil if the slot is empty.
 func (s *Slot) Member() *Member { return s.member.Load() }
@@ -125,6 +133,7 @@ func (s *Slot) watch(ctx context.Context) {
 func (s *Slot) maybeReopen(m *Member, cause error) {
 	if cause != nil {
 		s.failure.Store(&cause)
+		m.failure.Store(&cause)
 	}
 	if s.failed.IsZero() {
 		s.failed = time.Now()

@@ -34,11 +34,11 @@ func TestStoreThatHasFailedIsUsedAgainOnceItWorks(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		ctx, disc := t.Context(), &filling{volatile: &volatile{rows: store.NewMemory()}}
-		s, err := Open(Config{
+		s := NewSlot(Config{
 			Name: "a", Dir: dir, Logger: slog.New(slog.DiscardHandler), Alarm: func(error) {},
 			openDisc: func(Config) (strong.Disc, func() error, error) { return disc, func() error { return nil }, nil },
 		})
-		require.NoError(t, err)
+		s.Resume()
 		defer func() { require.NoError(t, s.Close()) }()
 		put := func(value string) error {
 			_, err := s.Member().Put(ctx, "bank", []kv.KV{{Key: "k", Value: []byte(value)}}, kv.WriteOptions{})
@@ -53,6 +53,7 @@ func TestStoreThatHasFailedIsUsedAgainOnceItWorks(t *testing.T) {
 		<-time.After(3*reopenPause + reopenPause/2)
 		require.Contains(t, s.Health(ctx).Problem, syscall.ENOSPC.Error())
 		require.True(t, s.Member().Knows("bank"))
+		require.ErrorIs(t, put("refused"), kv.ErrNotReady)
 
 		disc.isFull.Store(false)
 		<-time.After(2 * reopenPause)
