@@ -29,6 +29,8 @@ type Config struct {
 	// MaxPendingBytes bounds the calls that wait; 0 means 64 MiB. Beyond it they get kv.ErrOverloaded.
 	MaxPendingBytes int
 	Tuning          shard.Tuning
+	// Release is the highest that the node says it understands; 0 means shard.LatestRelease. Others are for tests.
+	Release uint64
 	// Rand must give other numbers at each start; nil means a source with a random seed.
 	Rand *rand.Rand
 }
@@ -56,7 +58,7 @@ func NewCore(cfg Config, s store.Store) (*Core, error) {
 		return nil, errors.New("start consistent tables: give a Name, and no negative MaxPendingBytes or Tuning")
 	}
 	c := &Core{mustGreet: true, host: shard.Host{
-		Address: shard.Address{Node: cfg.Name}, Disc: store.NewBuffer(s), Tuning: cfg.Tuning,
+		Address: shard.Address{Node: cfg.Name}, Disc: store.NewBuffer(s), Tuning: cfg.Tuning, Release: cfg.Release,
 		Rand: cmp.Or(cfg.Rand, rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))),
 	}}
 	c.discs.host, c.desk.room = &c.host, cmp.Or(cfg.MaxPendingBytes, 64<<20)

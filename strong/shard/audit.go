@@ -22,6 +22,9 @@ type Report struct {
 	applied, hash uint64
 	changed       position // as in its roster
 	heritage      Reach
+	// understood is the highest release that the node understands.
+	understood uint64
+	hasStopped bool
 }
 
 // Code writes or reads the report.
@@ -29,6 +32,8 @@ func (r *Report) Code(c *codec.Coder) {
 	r.Group.code(c)
 	c.Numbers(&r.id, &r.applied, &r.hash, &r.changed.index, &r.changed.term)
 	r.heritage.Code(c)
+	c.Numbers(&r.understood)
+	c.Bool(&r.hasStopped)
 }
 
 // Greeting is a sign of life from a node.
@@ -67,14 +72,14 @@ func (h *hashes) contradict(r Report) bool {
 
 // Report returns what the node's greetings say of this replica.
 func (r *Replica) Report() Report {
-	switch {
-	case r.IsServing():
-		return Report{r.log.group, r.log.id, r.state.applied, r.state.hash, r.state.roster.changed, r.state.heritage}
-	case r.log.hasDiverged:
-		return Report{Group: r.log.group}
-	default:
-		return Report{Group: r.log.group, id: r.log.id}
+	p := Report{Group: r.log.group, understood: r.host.release(), hasStopped: r.err != nil}
+	if !r.log.hasDiverged {
+		p.id = r.log.id
 	}
+	if s := r.state; r.IsServing() {
+		p.applied, p.hash, p.changed, p.heritage = s.applied, s.hash, s.roster.changed, s.heritage
+	}
+	return p
 }
 
 // Hear takes a greeting.

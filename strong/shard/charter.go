@@ -73,15 +73,16 @@ func (r *Rules) code(c *codec.Coder) {
 
 // constitution is the part of the state that seldom changes.
 type constitution struct {
-	keys   Span
-	rules  Rules
-	roster Roster
+	release uint64
+	keys    Span
+	rules   Rules
+	roster  Roster
 	// heritage is how far the log went from which this generation was recovered.
 	heritage Reach
 }
 
 func constitutionOf(ch *Charter) constitution {
-	return constitution{keys: ch.Keys, roster: firstRoster(ch.Seats), rules: Rules{
+	return constitution{release: firstRelease, keys: ch.Keys, roster: firstRoster(ch.Seats), rules: Rules{
 		ChangeLogBytes: cmp.Or(ch.Rules.ChangeLogBytes, 64<<20),
 		SessionLife:    cmp.Or(ch.Rules.SessionLife, 10*time.Minute),
 	}}
@@ -89,6 +90,7 @@ func constitutionOf(ch *Charter) constitution {
 
 func (k *constitution) code(c *codec.Coder) {
 	c.Format(format)
+	c.Numbers(&k.release) // first, so that it is known where the rest cannot be read
 	k.keys.code(c)
 	k.rules.code(c)
 	k.roster.code(c)

@@ -17,7 +17,7 @@ var (
 
 // Errors that stop a replica.
 var (
-	ErrUnknownEntry = errors.New("the log has an entry that this release cannot read: upgrade this node")
+	ErrUnknownEntry = errors.New("the others have written what this release cannot read: upgrade this node")
 	ErrBrokenLog    = errors.New("the log cannot be used: start this node with an empty data directory")
 	// ErrForgetful is about a disc that is an old copy, or does not really sync.
 	ErrForgetful = errors.New("the log lacks entries that this replica has confirmed")

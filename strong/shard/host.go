@@ -16,6 +16,8 @@ type Host struct {
 	Disc   *store.Buffer
 	Rand   *rand.Rand
 	Tuning Tuning
+	// Release is the highest that the node understands; 0 means LatestRelease.
+	Release uint64
 
 	Now Now
 	// IsLeaving makes replicas hand their leaderships over, and stand for none.

@@ -83,6 +83,7 @@ func (o *office) tick() {
 		o.enqueue(nil) // any entry ends what is due
 	}
 	o.evictSilent()
+	o.maybeRaise()
 	if !o.handOver() {
 		o.changeMembers()
 	}

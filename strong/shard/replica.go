@@ -169,7 +169,7 @@ func (r *Replica) start() {
 	r.dropView()
 	now := r.host.Now.Mono
 	s, err := loadState(r.host.Disc, r.log.group.Shard)
-	if err = errors.Join(err, r.log.load(now)); err != nil {
+	if err = cmp.Or(checkRelease(s.release, r.host.release()), errors.Join(err, r.log.load(now))); err != nil {
 		r.stop(err)
 		return
 	}

@@ -94,7 +94,7 @@ func TestUnknownEntryStopsTheReplicaBeforeAnyOfItIsApplied(t *testing.T) {
 	for name, propose := range map[string]func(*rig) error{
 		"format": func(r *rig) error { return r.raft.Propose(slices.Concat([]byte{format + 1}, known[1:])) },
 		"field":  func(r *rig) error { return r.raft.Propose(slices.Concat(known, []byte{1})) },
-		"verb":   func(r *rig) error { return r.raft.Propose(slices.Concat(known, []byte{1, 2, 1, byte(evict + 1)})) },
+		"verb":   func(r *rig) error { return r.raft.Propose(slices.Concat(known, []byte{1, 2, 1, byte(raise + 1)})) },
 		"type":   func(r *rig) error { return r.raft.ProposeConfChange(&pb.ConfChange{NodeId: new(uint64(2))}) },
 		"members": func(r *rig) error {
 			return r.raft.ProposeConfChange(&pb.ConfChangeV2{Changes: changeOf(0, 2), Context: known})
@@ -113,6 +113,17 @@ func TestUnknownEntryStopsTheReplicaBeforeAnyOfItIsApplied(t *testing.T) {
 			r.Replica = again[0]
 		}
 	}
+}
+
+func TestRaisingDoesNotCountForAMemberThatCameMeanwhile(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1, Rules{})
+	r.host.Release = 2
+	r.Propose(&Proposal{1, 1, 1, Request{Verb: Reseat, Seating: Seating{1, []Seat{{Address{"a", 1}, true}, {Address{"b", 2}, false}}, true}}})
+	r.Advance()
+	r.pass(TickInterval)
+	require.Len(t, r.Status().Roster.Members, 2)
+	require.EqualValues(t, firstRelease, r.Status().Release)
 }
 
 func TestNumberIsAppliedOnceAndItsAnswerKeptDownToTheFloor(t *testing.T) {
@@ -261,7 +272,7 @@ func everyMessage() []Message {
 			Context: []byte("c"), Entries: []*pb.Entry{{Term: n(8), Index: n(9), Data: []byte("e")}},
 		}},
 		{kind: proposalMessage, proposal: []byte("p")},
-		{kind: chunkMessage, chunk: &chunk{transferID{3, 4}, position{5, 6}, table.Span(), 7, true, []row{{"k", []byte("v")}}}},
+		{kind: chunkMessage, chunk: &chunk{transferID{3, 4}, position{5, 6}, table.Span(), 7, true, []row{{"k", []byte("v")}}, 8}},
 		{kind: receiptMessage, receipt: &receipt{transferID{3, 4}, 5}},
 	}
 	for i := range all {
@@ -285,6 +296,7 @@ func TestBytesStayAsTheyAre(t *testing.T) {
 		for _, q := range everyRequest() {
 			r.ask(q)
 		}
+		r.host.Release = 2
 		r.pass(0)
 		require.NoError(t, errors.Join(r.Err(), r.disc.Scan("", beyond, store.Ascending, func(key string, value []byte) bool {
 			fmt.Fprintf(&out, "%c %x = %x\n", key[0], key[1:], value)
@@ -295,7 +307,7 @@ func TestBytesStayAsTheyAre(t *testing.T) {
 }
 
 func FuzzProposalFromAFollowerNeverStopsTheLeader(f *testing.F) {
-	for _, q := range append(everyRequest(), Request{Verb: evict + 1}) {
+	for _, q := range append(everyRequest(), Request{Verb: raise}, Request{Verb: raise + 1}) {
 		f.Add(codec.Encode((&Proposal{1, 1, 1, q}).code))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {

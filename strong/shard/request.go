@@ -46,6 +46,7 @@ const (
 
 	open  // begins the session of a start, or keeps it alive
 	evict // ends all marks of a session
+	raise // raises the group's release
 )
 
 // Request is what a client asks of a shard.
@@ -70,6 +71,7 @@ type Request struct {
 
 	// Seating is for Reseat.
 	Seating
+	raising raising
 }
 
 // Read is a condition: the key has this version.
@@ -188,6 +190,8 @@ func (r *Request) code(c *codec.Coder) {
 		c.Numbers(&r.Epoch)
 		c.Bool(&r.IsFixed)
 		codec.List(c, &r.Seats, (*Seat).code)
+	case raise:
+		c.Numbers(&r.raising.release, &r.raising.epoch)
 	case open, evict:
 	default:
 		c.Require(false)

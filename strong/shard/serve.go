@@ -20,6 +20,8 @@ type Status struct {
 	Keys    Span
 	Rules   Rules
 	Roster  Roster
+	// Release is the group's: all members understood it when it was raised.
+	Release uint64
 	// IsConcluding says that what Refound or Conclude has done is not on disc yet.
 	IsConcluding bool
 	// Err is why the replica has stopped.
@@ -38,7 +40,7 @@ func (r *Replica) Status() Status {
 	s := r.state
 	return Status{
 		Group: r.log.group, ID: r.log.id, Reign: Reign{r.election.leader, r.log.term}, Reach: r.log.reach(), IsConcluding: r.concluded != 0, Err: r.err,
-		Applied: s.applied, Version: s.version, Time: s.time, Hash: s.hash, Keys: s.keys, Rules: s.rules, Roster: s.roster,
+		Applied: s.applied, Version: s.version, Time: s.time, Hash: s.hash, Keys: s.keys, Rules: s.rules, Roster: s.roster, Release: s.release,
 	}
 }
 

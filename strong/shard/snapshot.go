@@ -21,6 +21,7 @@ type chunk struct {
 	number   uint64
 	isLast   bool
 	rows     []row
+	release  uint64 // the group's
 }
 
 type row struct {
@@ -30,7 +31,7 @@ type row struct {
 
 func (k *chunk) code(c *codec.Coder) {
 	c.Format(format)
-	c.Numbers(&k.transfer.term, &k.transfer.number, &k.at.index, &k.at.term, &k.number)
+	c.Numbers(&k.transfer.term, &k.transfer.number, &k.at.index, &k.at.term, &k.number, &k.release)
 	k.keys.code(c)
 	c.Bool(&k.isLast)
 	codec.List(c, &k.rows, func(r *row, c *codec.Coder) {

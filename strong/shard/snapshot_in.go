@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -29,6 +30,9 @@ type receiver struct {
 func (v *receiver) staging() string { return v.r.log.group.Shard.rows(stagedRows) }
 
 func (v *receiver) take(m *Message) {
+	if err := checkRelease(m.chunk.release, v.r.host.release()); err != nil {
+		panic(halt{fmt.Errorf("snapshot: %w", err)})
+	}
 	order := 1
 	if v.last.chunk != nil {
 		order = m.chunk.transfer.compare(v.last.chunk.transfer)

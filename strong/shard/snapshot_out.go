@@ -67,11 +67,17 @@ func (s *sender) tick() {
 	if s.current != nil {
 		s.remind(s.current, now)
 	}
-	if s.current == nil && len(s.waiting) > 0 {
-		s.begin(s.waiting[0], now)
-		s.waiting = s.waiting[1:]
+	if i := slices.IndexFunc(s.waiting, s.mayListen); s.current == nil && i >= 0 {
+		s.begin(s.waiting[i], now)
+		s.waiting = slices.Delete(s.waiting, i, i+1)
 	}
 	s.fill()
+}
+
+// mayListen is false for a replica that says that it has stopped. It would only hold up the others.
+func (s *sender) mayListen(id uint64) bool {
+	n, ok := s.r.recent(id)
+	return !ok || !n.report.hasStopped
 }
 
 func (s *sender) begin(to uint64, now time.Duration) {
@@ -80,7 +86,7 @@ func (s *sender) begin(to uint64, now time.Duration) {
 	s.count++
 	s.current = &transfer{
 		to: to, view: s.r.View(), left: extentsOf(state.prefix, state.keys, state.compacted), began: now, heard: now,
-		head: chunk{transfer: transferID{s.r.log.term, s.count}, at: position{state.applied, term}, keys: state.keys},
+		head: chunk{transfer: transferID{s.r.log.term, s.count}, at: position{state.applied, term}, keys: state.keys, release: state.release},
 	}
 	s.recent = append(slices.DeleteFunc(s.recent, func(t *transfer) bool { return t.to == to }), s.current)
 }

@@ -80,10 +80,17 @@ func loadState(disc *store.Buffer, id ID) (*state, error) {
 }
 
 // apply does all that an entry says, or nothing if any of it is unknown.
-func (s *state) apply(data []byte) error {
+func (s *state) apply(data []byte, understood uint64) error {
 	var a agenda
 	if codec.Decode(data, a.code) != nil {
 		return ErrUnknownEntry
+	}
+	if release := s.releaseAfter(&a); release > s.release {
+		if err := checkRelease(release, understood); err != nil {
+			return err
+		}
+		s.release = release
+		s.saveConstitution()
 	}
 	s.peeked = map[Key]Entry{}
 	s.time = max(s.time, a.time)
@@ -103,6 +110,7 @@ func (s *state) take(p *Proposal) {
 	switch p.Verb {
 	case open:
 		s.sessions.open(p.Session, &s.lastSession).touch(s.time.add(s.rules.SessionLife))
+	case raise: // it counts before all else in its entry
 	case evict:
 		s.marks.dropSession(p.Session)
 	case Commit, Lock, Release, Reseat:

@@ -110,7 +110,7 @@ func (n *node) failed(err error) {
 
 // afterCrash returns where the node would stand if it had only what is synced.
 func (n *node) afterCrash() strong.Status {
-	core, err := strong.NewCore(strong.Config{Name: n.name, Rand: rand.New(rand.NewPCG(0, 0))}, n.disc.synced())
+	core, err := strong.NewCore(strong.Config{Name: n.name, Release: n.config.Release, Rand: rand.New(rand.NewPCG(0, 0))}, n.disc.synced())
 	if err != nil {
 		return strong.Status{Err: err}
 	}
@@ -209,7 +209,8 @@ func (p *process) notice(e shard.Event) {
 	w := p.n.w
 	w.say("%s shard %d: %s", p.n.name, e.Shard, e.Kind)
 	w.counts[string(e.Kind)]++
-	if e.Err != nil && !errors.Is(e.Err, shard.ErrForgetful) { // the whole node is about to stop for that
+	isTooOld := p.n.config.Release != 0 && errors.Is(e.Err, shard.ErrUnknownEntry)
+	if e.Err != nil && !isTooOld && !errors.Is(e.Err, shard.ErrForgetful) { // the whole node is about to stop for that
 		p.n.failed(e.Err)
 	}
 	if s := p.status(e.Shard); e.Kind == shard.Elected && s.Leads() {

@@ -1,0 +1,59 @@
+package shard
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+
+	"github.com/kvnode/kvnode/strong/internal/codec"
+)
+
+// A group's release says which kinds of entry, and which fields, its log and its state may have. Whatever
+// a later release adds is used only once the group's has been raised to it.
+const (
+	// firstRelease is that of a new group.
+	firstRelease = 1
+	// LatestRelease is the highest that this code understands.
+	LatestRelease = 1
+)
+
+// raising is a leader's finding that all members of the roster with an epoch understand a release.
+type raising struct{ release, epoch uint64 }
+
+func (h *Host) release() uint64 { return cmp.Or(h.Release, LatestRelease) }
+
+// checkRelease refuses a group's release that is above the one that is understood.
+func checkRelease(release, understood uint64) error {
+	if release > understood {
+		return fmt.Errorf("%w (the consistent tables are at release %d, and it understands %d)", ErrUnknownEntry, release, understood)
+	}
+	return nil
+}
+
+// maybeRaise proposes the highest release that all members understand, if each has just said so.
+func (o *office) maybeRaise() {
+	s, common := o.r.state, uint64(math.MaxUint64)
+	for _, m := range s.roster.Members {
+		n, ok := o.r.recent(m.ID)
+		if !ok {
+			return
+		}
+		common = min(common, n.report.understood)
+	}
+	if common > s.release {
+		p := Proposal{Request: Request{Verb: raise, raising: raising{common, s.roster.Epoch}}}
+		o.enqueue(codec.Encode(p.code))
+	}
+}
+
+// releaseAfter returns the group's release after an entry. A raising does not count if the seats were
+// set since it was proposed: a new member was not asked.
+func (s *state) releaseAfter(a *agenda) uint64 {
+	release := s.release
+	for i := range a.proposals {
+		if p := &a.proposals[i]; p.Verb == raise && p.raising.epoch == s.roster.Epoch {
+			release = max(release, p.raising.release)
+		}
+	}
+	return release
+}
