@@ -17,6 +17,8 @@ const (
 	stallTicks = 2 * shard.ElectionTicks
 	// greetTicks is how often nodes greet each other.
 	greetTicks = 2
+	// flushTicks is how often the state is written. A crash loses nothing by that: the log has it all.
+	flushTicks = 5
 )
 
 // Config says what a node is.
@@ -80,14 +82,13 @@ func NewCore(cfg Config, s store.Store) (*Core, error) {
 // Step takes what has happened. The more inputs come at once, the more they share entries, frames and syncs.
 func (c *Core) Step(now shard.Now, inputs ...Input) Effects {
 	c.host.Now = now
-	ticks := c.ticks
 	for _, in := range inputs {
 		in.enter(c)
 	}
 	if c.err == nil {
 		c.advance()
 	}
-	e := Effects{Frames: c.post.take(), Replies: c.desk.replies, Events: c.host.Events, Write: c.host.Disc.Take(c.ticks > ticks)}
+	e := Effects{Frames: c.post.take(), Replies: c.desk.replies, Events: c.host.Events, Write: c.host.Disc.Take()}
 	c.desk.replies, c.host.Events = e.Replies[:0], nil
 	if !c.takesPart() {
 		e.Frames = nil
@@ -137,6 +138,9 @@ func (c *Core) IsNeeded() bool {
 func (Tick) enter(c *Core) {
 	c.ticks++
 	c.mustGreet = c.mustGreet || c.ticks%greetTicks == 0
+	if c.ticks%flushTicks == 0 {
+		c.host.Disc.Flush()
+	}
 	if c.host.Disc.IsBusy() && c.err == nil {
 		c.busyTicks++
 	}

@@ -82,9 +82,10 @@ func (l *log) has(p position) bool {
 }
 
 func (l *log) save() {
-	l.disc.Queue(store.Op{Key: l.group.Shard.rows(replicaRows), Value: codec.Encode(l.code)})
+	l.disc.QueueAhead(store.Op{Key: l.group.Shard.rows(replicaRows), Value: codec.Encode(l.code)})
 }
 
+// sync writes the ballot, and the state with it.
 func (l *log) sync() {
 	l.save()
 	l.synced = l.disc.Sync()
@@ -102,10 +103,11 @@ func (l *log) write(m *pb.Message, now time.Duration) {
 		l.slots = append(l.slots, slot{e.GetTerm(), now, e})
 		l.cached += len(e.Data)
 		row := codec.Append(make([]byte, 0, len(e.Data)+16), func(c *codec.Coder) { codeEntry(&e, c) })
-		l.disc.Queue(store.Op{Key: l.row(e.GetIndex()), Value: row})
+		l.disc.QueueAhead(store.Op{Key: l.row(e.GetIndex()), Value: row})
 	}
 	if mustSync {
-		l.sync()
+		l.save()
+		l.synced = l.disc.SyncAhead()
 	}
 }
 
@@ -114,7 +116,7 @@ func (l *log) cutFrom(index uint64) {
 	if index > l.last() {
 		return
 	}
-	l.disc.Queue(store.Op{Kind: store.Clear, Key: l.row(index), To: l.row(l.last() + 1)})
+	l.disc.QueueAhead(store.Op{Kind: store.Clear, Key: l.row(index), To: l.row(l.last() + 1)})
 	for l.last() >= index {
 		l.cached -= len(l.at(l.last()).entry.GetData())
 		l.slots = l.slots[:len(l.slots)-1]
@@ -123,17 +125,19 @@ func (l *log) cutFrom(index uint64) {
 }
 
 // beginAfter makes a committed entry the base. What follows it stays, if the log has that entry: it
-// may have been promised to a leader.
-func (l *log) beginAfter(p position) {
+// may have been promised to a leader. It returns when that is written, together with the state that
+// takes the place of the entries.
+func (l *log) beginAfter(p position) store.Ticket {
 	if !l.has(p) {
 		l.cutFrom(l.base.index + 1)
 	}
 	end := min(p.index, l.last())
 	l.evict(end, -1)
-	l.disc.Queue(store.Op{Kind: store.Clear, Key: l.row(l.base.index + 1), To: l.row(end + 1)})
+	l.disc.QueueAhead(store.Op{Kind: store.Clear, Key: l.row(l.base.index + 1), To: l.row(end + 1)})
 	l.slots = slices.Delete(l.slots, 0, int(end-l.base.index))
 	l.base, l.uncached, l.commit = p, max(l.uncached, p.index), max(l.commit, p.index)
 	l.save()
+	return l.disc.Sync()
 }
 
 // evict takes entries up to an index out of memory, while that holds more than some bytes.

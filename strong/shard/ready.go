@@ -140,6 +140,7 @@ func (r *Replica) reconfigure(e *pb.Entry) error {
 	roster.follow(r.raft.ApplyConfChange(change))
 	roster.changed = position{e.GetIndex(), e.GetTerm()}
 	r.state.saveConstitution()
+	r.host.Disc.Flush() // the log must not get two changes ahead of the members on disc
 	maps.DeleteFunc(r.news, func(id uint64, _ news) bool { return roster.member(id).ID == 0 })
 	if r.office != nil {
 		r.office.isChanging = false

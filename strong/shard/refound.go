@@ -54,8 +54,7 @@ func (r *Replica) Conclude() {
 	r.applyRest()
 	r.state.save()
 	end := r.log.reach()
-	r.log.beginAfter(position{end.Index, end.Term})
-	r.concluded = r.host.Disc.Sync()
+	r.concluded = r.log.beginAfter(position{end.Index, end.Term})
 }
 
 // DropRest leaves out of a Refound that follows at once what is not applied yet.

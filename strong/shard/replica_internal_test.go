@@ -51,7 +51,8 @@ func newRig(tb testing.TB, voters int, rules Rules) *rig {
 func (r *rig) settle() {
 	for {
 		r.Advance()
-		batch := r.host.Disc.Take(true)
+		r.host.Disc.Flush()
+		batch := r.host.Disc.Take()
 		if batch == nil {
 			return
 		}
@@ -214,7 +215,7 @@ func TestSnapshotKeepsTheEntriesBehindItOnlyIfTheLogAgrees(t *testing.T) {
 	for at, last := range map[position]uint64{{2, 2}: 3, {2, 5}: 2, {9, 2}: 9} {
 		r := newRig(t, 1, Rules{})
 		r.log.beginAfter(at)
-		r.disc.Write(*r.host.Disc.Take(true))
+		r.disc.Write(*r.host.Disc.Take())
 		require.NoError(t, r.log.load(0))
 		require.Equal(t, last, r.log.last())
 	}

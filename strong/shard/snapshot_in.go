@@ -118,8 +118,7 @@ func (v *receiver) install(k *chunk) {
 		r.log.term, r.log.vote = k.transfer.term, 0
 	}
 	r.log.id, r.log.hasDiverged = v.last.to, false
-	r.log.beginAfter(k.at)
-	v.written, v.isInstalling = disc.Sync(), true
+	v.written, v.isInstalling = r.log.beginAfter(k.at), true
 }
 
 func (v *receiver) tick() {

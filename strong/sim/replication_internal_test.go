@@ -159,7 +159,7 @@ func TestReplicaThatDiffersStopsAndTakesASnapshot(t *testing.T) {
 		for i, victim := range []*node{s.follower(0), s.leader()} {
 			other := s.follower(1)
 			s.put(other, "k", "old")
-			s.sleep(300 * ms)
+			s.sleep(time.Second)
 			victim.disc.Write(store.Batch{Ops: []store.Op{{Key: "d" + string(key("k"))}}})
 			require.NoError(t, s.transact(other, 1, func(tx *strong.Tx) error {
 				_, err := tx.Get(key("k"))

@@ -1,21 +1,30 @@
 package store
 
-// lazyBytes is how much may gather although nobody waits for it.
-const lazyBytes = 1 << 20
+const (
+	// lazyBytes is how much may gather although nobody waits for it.
+	lazyBytes = 8 << 20
+	// opBytes is what a change counts for beside its key and value.
+	opBytes = 128
+)
 
 // Ticket names a batch. The zero value names one that is written.
 type Ticket uint64
 
 // Buffer gathers what all groups of a node write. One batch is under way at a time, and what
-// gathers meanwhile shares the next sync. It is not safe for concurrent use.
+// gathers meanwhile shares the next sync. A batch has all that has gathered, or only what may go ahead:
+// a log must be synced at once, while what follows from it can wait, and is often replaced meanwhile.
+// It is not safe for concurrent use.
 type Buffer struct {
 	store Store
 	// gathering lies on top of writing, and that on top of the store.
 	gathering, writing overlay
-	next               Batch
-	bytes              int
-	taken, written     Ticket
-	err                error
+	// A batch has ahead, queued and gathering, in this order. The last two take bytes.
+	ahead, queued []Op
+	bytes         int
+	// The next batch is synced if mustSync, and has all that has gathered if mustFlush.
+	mustSync, mustFlush bool
+	taken, written      Ticket
+	err                 error
 }
 
 var _ Store = (*Buffer)(nil)
@@ -50,21 +59,40 @@ func (f frozen) Close() { f.base.Close() }
 
 // Set gives a key a value, or removes it if that is nil. Readers see it at once.
 func (b *Buffer) Set(key string, value []byte) {
-	b.gathering.changes.Set(key, value)
-	b.Queue(Op{Key: key, Value: value})
+	old, isReplaced := b.gathering.changes.Set(key, value)
+	if b.bytes += len(value) - len(old); !isReplaced {
+		b.bytes += len(key) + opBytes
+	}
 }
 
 // Queue adds a change that readers see only when it is written. Until then they keep off its keys.
+// Only a Clear may be about keys that were given to Set.
 func (b *Buffer) Queue(op Op) {
-	b.next.Ops = append(b.next.Ops, op)
-	b.bytes += len(op.Key) + len(op.Value)
+	b.queued = append(b.queued, op)
+	b.bytes += len(op.Key) + len(op.Value) + opBytes
+	if op.Kind == Clear {
+		b.gathering.forget(op.Key, op.To)
+	}
 }
+
+// QueueAhead is Queue for keys that are never given to Set or Queue. The change may be written before
+// earlier ones of those. Whoever needs them written together calls Sync before the next Take.
+func (b *Buffer) QueueAhead(op Op) { b.ahead = append(b.ahead, op) }
 
 // Sync asks that all changes so far outlast a crash. They do once the ticket IsWritten.
 func (b *Buffer) Sync() Ticket {
-	b.next.Sync = true
+	b.mustFlush = true
+	return b.SyncAhead()
+}
+
+// SyncAhead is Sync for the changes that were given to QueueAhead.
+func (b *Buffer) SyncAhead() Ticket {
+	b.mustSync = true
 	return b.taken + 1
 }
+
+// Flush asks that all changes so far are written, but not for a sync.
+func (b *Buffer) Flush() { b.mustFlush = b.mustFlush || b.bytes > 0 || len(b.ahead) > 0 }
 
 // IsWritten reports whether the store has answered for a batch.
 func (b *Buffer) IsWritten(t Ticket) bool { return t <= b.written }
@@ -72,18 +100,21 @@ func (b *Buffer) IsWritten(t Ticket) bool { return t <= b.written }
 // IsBusy reports whether a batch is under way.
 func (b *Buffer) IsBusy() bool { return b.written < b.taken }
 
-// Take returns the batch to write now, or nil. A small one that nobody waits for is held back unless
-// the caller is eager.
-func (b *Buffer) Take(eager bool) *Batch {
-	isDue := b.next.Sync || b.bytes >= lazyBytes || eager && len(b.next.Ops) > 0
-	if !isDue || b.IsBusy() || b.err != nil {
+// Take returns the batch to write now, or nil.
+func (b *Buffer) Take() *Batch {
+	isWhole := b.mustFlush || b.bytes >= lazyBytes
+	if !isWhole && !b.mustSync || b.IsBusy() || b.err != nil {
 		return nil
 	}
-	batch := b.next
-	b.next, b.bytes = Batch{Ops: make([]Op, 0, 8)}, 0
-	b.writing.changes, b.gathering.changes = b.gathering.changes, b.writing.changes
+	batch := &Batch{Ops: b.ahead, Sync: b.mustSync}
+	if isWhole {
+		batch.Ops = b.gathering.appendTo(append(batch.Ops, b.queued...))
+		b.queued, b.bytes = nil, 0
+		b.writing.changes, b.gathering.changes = b.gathering.changes, b.writing.changes
+	}
+	b.ahead, b.mustSync, b.mustFlush = make([]Op, 0, 2), false, false
 	b.taken++
-	return &batch
+	return batch
 }
 
 // Written says that the store has the batch that was taken last.

@@ -1,6 +1,10 @@
 package store
 
-import "github.com/tidwall/btree"
+import (
+	"slices"
+
+	"github.com/tidwall/btree"
+)
 
 // overlay is a Reader with changes on top of another one.
 type overlay struct {
@@ -16,6 +20,27 @@ func (o overlay) over(base Reader) Reader {
 		return base
 	}
 	return overlay{base, o.changes.Copy()}
+}
+
+// forget drops the changes of the keys from one, included, to another, excluded.
+func (o overlay) forget(from, to string) {
+	var keys []string
+	walk(o.changes, from, to, Ascending, func(key string, _ []byte) bool {
+		keys = append(keys, key)
+		return true
+	})
+	for _, key := range keys {
+		o.changes.Delete(key)
+	}
+}
+
+// appendTo adds the changes to a batch's, in the order of their keys.
+func (o overlay) appendTo(ops []Op) []Op {
+	ops = slices.Grow(ops, o.changes.Len())
+	for key, value := range o.changes.Scan {
+		ops = append(ops, Op{Key: key, Value: value})
+	}
+	return ops
 }
 
 // Get implements Reader.

@@ -69,9 +69,11 @@ func TestBufferAndItsFrozenCopiesShowWhatAMapWould(t *testing.T) {
 			b.Set(key, model[key])
 			switch i % 12 {
 			case 0:
-				batch = b.Take(true)
+				b.Flush()
+				batch = b.Take()
 			case 3:
-				require.Nil(t, b.Take(true))
+				b.Flush()
+				require.Nil(t, b.Take())
 				write(*batch)
 			case 6:
 				b.Written()
@@ -83,6 +85,26 @@ func TestBufferAndItsFrozenCopiesShowWhatAMapWould(t *testing.T) {
 			check(b, model)
 			check(frozen, then)
 		}
+	})
+}
+
+func TestLogGoesAheadAndTheRestFollowsAsItWasLastSet(t *testing.T) {
+	t.Parallel()
+	both(t, func(s store.Store, write func(store.Batch)) {
+		b := store.NewBuffer(s)
+		b.Set("a", []byte("cleared"))
+		b.Queue(store.Op{Kind: store.Clear, Key: "a", To: "c"})
+		b.Set("b", []byte("replaced"))
+		b.QueueAhead(store.Op{Key: "l", Value: []byte("1")})
+		require.Nil(t, b.Take())
+		b.SyncAhead()
+		write(*b.Take())
+		b.Written()
+		require.Equal(t, []string{"l=1"}, list(t, s, "", "z", store.Ascending, 9))
+		b.Set("b", []byte("2"))
+		b.Sync()
+		write(*b.Take())
+		require.Equal(t, []string{"b=2", "l=1"}, list(t, s, "", "z", store.Ascending, 9))
 	})
 }
 
