@@ -56,7 +56,7 @@ type Core struct {
 
 // NewCore starts a node from what its store has. The monotonic time of its steps counts from here.
 func NewCore(cfg Config, s store.Store) (*Core, error) {
-	if cfg.Name == "" || min(cfg.MaxPendingBytes, cfg.Tuning.ChunkBytes, cfg.Tuning.SnapshotBytesPerSecond) < 0 || cfg.Tuning.KeepLog < 0 {
+	if cfg.Name == "" || min(cfg.MaxPendingBytes, cfg.Tuning.ChunkBytes, cfg.Tuning.CacheBytes, cfg.Tuning.SnapshotBytesPerSecond) < 0 || cfg.Tuning.KeepLog < 0 {
 		return nil, errors.New("start consistent tables: give a Name, and no negative MaxPendingBytes or Tuning")
 	}
 	c := &Core{mustGreet: true, host: shard.Host{

@@ -46,15 +46,10 @@ func newTx(open func() (*shard.View, error), request func(shard.Request) error, 
 }
 
 // Get returns the entry of a key, or kv.ErrNotFound.
-func (tx *Tx) Get(k shard.Key) (shard.Entry, error) { return tx.get(k, (*shard.View).Get) }
-
-// Recall is Get for the few keys that most transactions read; see [shard.View.Recall].
-func (tx *Tx) Recall(k shard.Key) (shard.Entry, error) { return tx.get(k, (*shard.View).Recall) }
-
-func (tx *Tx) get(k shard.Key, read func(*shard.View, shard.Key) (shard.Entry, error)) (shard.Entry, error) {
+func (tx *Tx) Get(k shard.Key) (shard.Entry, error) {
 	d, isOwn := tx.writes.Get(string(k))
 	if !isOwn && tx.prepare() {
-		d.Entry, tx.err = read(tx.view(), k)
+		d.Entry, tx.err = tx.view().Get(k)
 		tx.reads.Set(k, d.Version)
 	}
 	if tx.err != nil || d.Fate == shard.Deleted || !isOwn && d.Version == 0 {

@@ -33,7 +33,7 @@ func (s *state) certify(p *Proposal) Answer {
 	if p.Verb == Lock {
 		return s.mark(p, Done, needs)
 	}
-	holds, err := s.contents(s.disc).confirms(&p.Request, s.peek)
+	holds, err := s.contents(s.disc).Confirms(&p.Request)
 	s.disc.Fail(err)
 	switch {
 	case holds:

@@ -3,7 +3,6 @@ package shard
 import (
 	"github.com/zeebo/xxh3"
 
-	"github.com/kvnode/kvnode/strong/internal/codec"
 	"github.com/kvnode/kvnode/strong/store"
 )
 
@@ -21,7 +20,7 @@ func (s *state) write(writes []Write) {
 		case w.Delete:
 			e.Value, e.Fate = nil, Deleted
 		case w.TTL == SameEnd:
-			old, err := s.peek(w.Key)
+			old, err := s.contents(s.disc).Get(w.Key)
 			s.disc.Fail(err)
 			e.Ends = old.Ends
 		case w.TTL > 0:
@@ -33,8 +32,7 @@ func (s *state) write(writes []Write) {
 
 // change is the one door to the data: it keeps the change log, the hash and the ends of keys in step.
 func (s *state) change(e Entry) {
-	old, err := s.peek(e.Key)
-	delete(s.peeked, e.Key)
+	old, err := s.contents(s.disc).Get(e.Key)
 	s.disc.Fail(err)
 	if old.Version == 0 && e.Fate != Stored {
 		return
@@ -47,7 +45,9 @@ func (s *state) change(e Entry) {
 		s.nextEnd = min(s.nextEnd, e.Ends)
 	}
 	e.Version = s.version
-	key, row := changeRow(s.prefix, e.Version, e.Key), codec.Encode(e.code)
+	key, row := changeRow(s.prefix, e.Version, e.Key), e.encode()
+	e.Value = row[len(row)-len(e.Value):] // else the cache would hold on to the whole entry of the log
+	s.cache.change(e)
 	s.disc.Set(key, row)
 	s.changeBytes += len(key) + len(row)
 	s.hash = xxh3.HashSeed(row, xxh3.HashStringSeed(key, s.hash))
@@ -55,19 +55,6 @@ func (s *state) change(e Entry) {
 		row = nil
 	}
 	s.disc.Set(dataRows+string(e.Key), row)
-}
-
-// peek returns an entry without its value. The proposals of one entry of the log read the same table's
-// record, and most read the keys that they write, so the store is asked only once for each.
-func (s *state) peek(k Key) (e Entry, err error) {
-	if e, ok := s.peeked[k]; ok {
-		return e, nil
-	}
-	if e, err = s.contents(s.disc).Get(k); err == nil {
-		e.Value = nil
-		s.peeked[k] = e
-	}
-	return e, err
 }
 
 func changeRow(prefix string, v Version, k Key) string {

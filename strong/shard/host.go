@@ -36,6 +36,8 @@ type Tuning struct {
 	ChunkBytes int
 	// SnapshotBytesPerSecond limits what a leader sends; 0 means 16 MB. More slows its writes down.
 	SnapshotBytesPerSecond int
+	// CacheBytes is a replica's memory for keys that were lately read or written; 0 means 32 MiB.
+	CacheBytes int
 }
 
 // Envelope is a message on its way out.

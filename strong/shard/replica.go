@@ -43,7 +43,7 @@ type Replica struct {
 // Empty returns a replica without a state, which waits for a snapshot.
 func Empty(h *Host, g Group) *Replica {
 	r := &Replica{
-		host: h, log: log{ballot: ballot{group: g}, disc: h.Disc}, state: newState(h.Disc, g.Shard),
+		host: h, log: log{ballot: ballot{group: g}, disc: h.Disc}, state: newState(h, g.Shard),
 		news: map[uint64]news{}, routes: map[uint64]Address{},
 	}
 	r.receiver.r = r
@@ -168,7 +168,7 @@ func (r *Replica) start() {
 	defer r.guard()
 	r.dropView()
 	now := r.host.Now.Mono
-	s, err := loadState(r.host.Disc, r.log.group.Shard)
+	s, err := loadState(r.host, r.log.group.Shard)
 	if err = cmp.Or(checkRelease(s.release, r.host.release()), errors.Join(err, r.log.load(now))); err != nil {
 		r.stop(err)
 		return

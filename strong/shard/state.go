@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/zeebo/xxh3"
@@ -21,8 +22,7 @@ type state struct {
 	marks    marks
 	// nextEnd is a time before which no key ends.
 	nextEnd Time
-	// peeked are the keys that the entry which is being applied has read, and not changed since.
-	peeked map[Key]Entry
+	cache   *cache
 }
 
 // head is what changes with every entry.
@@ -61,17 +61,17 @@ func (a *agenda) code(c *codec.Coder) {
 	codec.Rest(c, &a.proposals, (*Proposal).code)
 }
 
-func newState(disc *store.Buffer, id ID) *state {
-	prefix := id.rows(stateRows)
+func newState(h *Host, id ID) *state {
+	disc, prefix := h.Disc, id.rows(stateRows)
 	return &state{
-		disc: disc, prefix: prefix, nextEnd: never,
+		disc: disc, prefix: prefix, nextEnd: never, cache: newCache(cmp.Or(h.Tuning.CacheBytes, 32<<20)),
 		sessions: sessions{disc: disc, prefix: prefix + sessionRows},
 		marks:    marks{disc: disc, prefix: prefix + markRows},
 	}
 }
 
-func loadState(disc *store.Buffer, id ID) (*state, error) {
-	s := newState(disc, id)
+func loadState(h *Host, id ID) (*state, error) {
+	s, disc := newState(h, id), h.Disc
 	_, s.nextEnd = s.ending(0, 0)
 	return s, errors.Join(
 		readRow(disc, s.prefix+headRow, s.head.code), readRow(disc, s.prefix+groupRow, s.constitution.code),
@@ -92,7 +92,6 @@ func (s *state) apply(data []byte, understood uint64) error {
 		s.release = release
 		s.saveConstitution()
 	}
-	s.peeked = map[Key]Entry{}
 	s.time = max(s.time, a.time)
 	s.endKeys()
 	s.marks.dropIf(func(c *claim) bool { return c.until <= s.time })
@@ -140,5 +139,5 @@ func (s *state) due() Time { return min(s.nextEnd, s.marks.due(), s.sessions.due
 
 // contents reads the shard in rows, which are as far as the state is now.
 func (s *state) contents(rows store.Reader) contents {
-	return contents{rows: rows, prefix: s.prefix, keys: s.keys, version: s.version, compacted: s.compacted}
+	return contents{rows: rows, cache: s.cache, prefix: s.prefix, keys: s.keys, version: s.version, compacted: s.compacted}
 }

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"github.com/kvnode/kvnode/strong/internal/codec"
@@ -36,31 +37,21 @@ func (e *Entry) code(c *codec.Coder) {
 	codec.Bytes(c, &e.Value)
 }
 
+// encode returns the entry's row, which ends with its value.
+func (e *Entry) encode() []byte {
+	c := codec.Writer(make([]byte, 0, len(e.Value)+24))
+	e.code(&c)
+	return slices.Clip(c.Written())
+}
+
+func (e *Entry) size() int { return len(e.Key) + len(e.Value) }
+
 // View is a shard at one version, whatever happens to its replica later. It is safe for concurrent
 // use. Whoever is given one closes it, once.
 type View struct {
 	contents
 	frozen store.Frozen
 	users  atomic.Int64
-	// recalled are the first entries that Recall was asked for.
-	recalled [8]atomic.Pointer[Entry]
-}
-
-// Recall is Get for the few keys that most users of a view read. It keeps them in memory.
-func (v *View) Recall(k Key) (Entry, error) {
-	for i := range v.recalled {
-		switch known := v.recalled[i].Load(); {
-		case known == nil:
-			e, err := v.Get(k)
-			if err == nil {
-				v.recalled[i].Store(&e) // in place of another one at worst
-			}
-			return e, err
-		case known.Key == k:
-			return *known, nil
-		}
-	}
-	return v.Get(k)
 }
 
 func (v *View) share() *View {
@@ -78,6 +69,7 @@ func (v *View) Close() {
 // contents reads the data and the change log of a shard.
 type contents struct {
 	rows               store.Reader
+	cache              *cache
 	prefix             string
 	keys               Span
 	version, compacted Version
@@ -88,11 +80,21 @@ func (c contents) Version() Version { return c.version }
 
 // Get returns the entry of a key. That of an absent key has version 0.
 func (c contents) Get(k Key) (Entry, error) {
-	e := Entry{Key: k}
 	if !c.keys.Has(k) {
-		return e, misplaced(k.Span())
+		return Entry{Key: k}, misplaced(k.Span())
 	}
-	key := dataRows + string(k)
+	if e, ok := c.cache.get(k, c.version); ok {
+		return e, nil
+	}
+	e, err := c.read(k)
+	if err == nil {
+		c.cache.offer(e, c.version)
+	}
+	return e, err
+}
+
+func (c contents) read(k Key) (Entry, error) {
+	e, key := Entry{Key: k}, dataRows+string(k)
 	row, err := c.rows.Get(key)
 	if err == nil && row != nil {
 		err = decodeRow(key, row, e.code)
@@ -122,11 +124,9 @@ func (c contents) Changes(after Version, visit func(Entry) bool) error {
 }
 
 // Confirms reports whether the Reads and Ranges of a request are known to be unchanged.
-func (c contents) Confirms(r *Request) (bool, error) { return c.confirms(r, c.Get) }
-
-func (c contents) confirms(r *Request, get func(Key) (Entry, error)) (bool, error) {
+func (c contents) Confirms(r *Request) (bool, error) {
 	for _, read := range r.Reads {
-		if e, err := get(read.Key); err != nil || e.Version != read.Version {
+		if e, err := c.Get(read.Key); err != nil || e.Version != read.Version {
 			return false, err
 		}
 	}

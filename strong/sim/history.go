@@ -52,7 +52,7 @@ func newHistory(w *world, o Options) *history {
 		h.troubles.allowed = AllFaults()
 	}
 	w.net.latency = pick(w, ms, 4*ms, 8*ms)
-	tuning := shard.Tuning{KeepLog: pick(w, 300*ms, time.Second, 0), ChunkBytes: pick(w, 512, 4096, 0)}
+	tuning := shard.Tuning{KeepLog: pick(w, 300*ms, time.Second, 0), ChunkBytes: pick(w, 512, 4096, 0), CacheBytes: pick(w, 1, 1024, 4096, 0)}
 	for range cmp.Or(o.Nodes, pick(w, 1, 2, 3, 3, 3, 3, 3, 4, 4, 5)) {
 		n := w.addNode(strong.Config{Tuning: tuning})
 		n.disc.latency = pick(w, ms, 5*ms, 20*ms)

@@ -155,10 +155,11 @@ func TestLogIsKeptForTwoMinutesAndForASnapshotUnderWay(t *testing.T) {
 
 func TestReplicaThatDiffersStopsAndTakesASnapshot(t *testing.T) {
 	t.Parallel()
-	trio(t, func(s *stage) {
+	cluster(t, 3, strong.Config{Tuning: shard.Tuning{CacheBytes: 1}}, func(s *stage) {
 		for i, victim := range []*node{s.follower(0), s.leader()} {
 			other := s.follower(1)
 			s.put(other, "k", "old")
+			s.put(other, "other", "takes its place in memory")
 			s.sleep(time.Second)
 			victim.disc.Write(store.Batch{Ops: []store.Op{{Key: "d" + string(key("k"))}}})
 			require.NoError(t, s.transact(other, 1, func(tx *strong.Tx) error {

@@ -52,13 +52,7 @@ func (r *record) key(name string) (shard.Key, error) {
 // getter is a view or a transaction.
 type getter interface {
 	Get(k shard.Key) (shard.Entry, error)
-	Recall(k shard.Key) (shard.Entry, error)
 }
-
-// recalling reads rows that every request needs.
-type recalling struct{ getter }
-
-func (r recalling) Get(k shard.Key) (shard.Entry, error) { return r.Recall(k) }
 
 // load reads one of this package's own rows. It leaves the fields as they are if that is absent.
 func load(from getter, k shard.Key, fields func(*codec.Coder)) (shard.Version, error) {
@@ -80,7 +74,7 @@ func decode(e shard.Entry, fields func(*codec.Coder)) error {
 }
 
 func liveRecord(from getter, name string) (r record, err error) {
-	if _, err = load(recalling{from}, published.Key(name), r.code); err == nil && !r.isLive {
+	if _, err = load(from, published.Key(name), r.code); err == nil && !r.isLive {
 		err = kv.ErrNoTable
 	}
 	return r, err

@@ -27,6 +27,12 @@ func Append(buf []byte, fields func(*Coder)) []byte {
 	return c.buf
 }
 
+// Writer is Append for code that runs so often that it should not allocate a coder.
+func Writer(buf []byte) Coder { return Coder{buf: buf} }
+
+// Written returns the bytes of a Writer.
+func (c *Coder) Written() []byte { return c.buf }
+
 // Decode fills the fields from all of data. Slices of bytes among them point into data.
 func Decode(data []byte, fields func(*Coder)) error {
 	c := Coder{buf: data, reads: true}
