@@ -1,6 +1,8 @@
 package shard
 
 import (
+	"slices"
+
 	"github.com/zeebo/xxh3"
 
 	"github.com/kvnode/kvnode/strong/store"
@@ -14,7 +16,7 @@ func (s *state) write(writes []Write) {
 	if len(writes) > 0 {
 		s.version++
 	}
-	for _, w := range writes {
+	for i, w := range writes {
 		e := Entry{Key: w.Key, Value: w.Value}
 		switch {
 		case w.Delete:
@@ -26,12 +28,12 @@ func (s *state) write(writes []Write) {
 		case w.TTL > 0:
 			e.Ends = s.time.add(w.TTL)
 		}
-		s.change(e)
+		s.change(e, source{s.taking, uint64(i)})
 	}
 }
 
 // change is the one door to the data: it keeps the change log, the hash and the ends of keys in step.
-func (s *state) change(e Entry) {
+func (s *state) change(e Entry, from source) {
 	old, err := s.contents(s.disc).Get(e.Key)
 	s.disc.Fail(err)
 	if old.Version == 0 && e.Fate != Stored {
@@ -45,40 +47,15 @@ func (s *state) change(e Entry) {
 		s.nextEnd = min(s.nextEnd, e.Ends)
 	}
 	e.Version = s.version
-	key, row := changeRow(s.prefix, e.Version, e.Key), e.encode()
+	key, row := dataRows+string(e.Key), e.encode()
 	e.Value = row[len(row)-len(e.Value):] // else the cache would hold on to the whole entry of the log
 	s.cache.change(e)
-	s.disc.Set(key, row)
-	s.changeBytes += len(key) + len(row)
+	s.page.add(change{e, from})
 	s.hash = xxh3.HashSeed(row, xxh3.HashStringSeed(key, s.hash))
 	if e.Fate != Stored {
 		row = nil
 	}
-	s.disc.Set(dataRows+string(e.Key), row)
-}
-
-func changeRow(prefix string, v Version, k Key) string {
-	return prefix + changeRows + ordered(v) + string(k)
-}
-
-// compact drops the oldest versions from a change log that is too long, each as a whole, and some
-// more than it must, so that it seldom has to.
-func (s *state) compact() {
-	if s.changeBytes <= s.rules.ChangeLogBytes {
-		return
-	}
-	goal := s.rules.ChangeLogBytes - s.rules.ChangeLogBytes/64
-	log, from := s.prefix+changeRows, changeRow(s.prefix, s.compacted+1, "")
-	s.disc.Fail(s.disc.Scan(from, log+beyond, store.Ascending, func(key string, row []byte) bool {
-		version := Version(numberAt(key[len(log):]))
-		if version > s.compacted && s.changeBytes <= goal {
-			return false
-		}
-		s.compacted = version
-		s.changeBytes -= len(key) + len(row)
-		return true
-	}))
-	s.disc.Queue(store.Op{Kind: store.Clear, Key: from, To: changeRow(s.prefix, s.compacted+1, "")})
+	s.disc.Set(key, row)
 }
 
 func (s *state) endRow(t Time, k Key) string { return s.prefix + expiryRows + ordered(t) + string(k) }
@@ -92,8 +69,9 @@ func (s *state) endKeys() {
 	if keys, s.nextEnd = s.ending(s.nextEnd, maxEnding); len(keys) > 0 {
 		s.version++
 	}
+	slices.Sort(keys) // the order of the change log
 	for _, k := range keys {
-		s.change(Entry{Key: k, Fate: Expired})
+		s.change(Entry{Key: k, Fate: Expired}, source{})
 	}
 }
 

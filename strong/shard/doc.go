@@ -3,7 +3,7 @@
 // Time, randomness and the store are handed in, so one seed gives one history.
 //
 // The state machine (state.go) certifies each transaction when it is applied (certify.go), honours
-// marks (marks.go), applies no request twice (sessions.go), and keeps a log of changes (changes.go).
+// marks (marks.go), applies no request twice (sessions.go), and keeps a log of changes (changelog.go).
 // Readers get a [View]. A [Replica] feeds it from Raft's log (log.go), elects (election.go), proposes
 // (leading.go), changes members (members.go), compares hashes (audit.go), raises the group's release
 // (release.go), and sends and takes snapshots. Where all this lies on disc is in layout.go.

@@ -21,7 +21,7 @@ const (
 	replicaRows = "r" // shard: ballot
 	stateRows   = "s" // shard, and one of the following
 
-	changeRows  = "c" // version, table, name: Entry
+	changeRows  = "c" // last version: page
 	groupRow    = "g" // constitution
 	headRow     = "h" // head
 	markRows    = "m" // age: claim

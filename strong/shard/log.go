@@ -150,16 +150,17 @@ func (l *log) evict(upTo uint64, bytes int) {
 	}
 }
 
-// truncate drops the entries up to an index that are older than keep, many at a time.
-func (l *log) truncate(upTo uint64, now, keep time.Duration) {
+// expired returns the last of the entries up to an index that are older than keep. That is the base
+// until they are many.
+func (l *log) expired(upTo uint64, now, keep time.Duration) uint64 {
 	if upTo <= l.base.index || now-l.slots[0].since < keep+keep/4 {
-		return
+		return l.base.index
 	}
 	end := l.base.index + 1
 	for end < upTo && now-l.at(end+1).since >= keep {
 		end++
 	}
-	l.beginAfter(position{end, l.at(end).term})
+	return end
 }
 
 // FirstIndex implements raft.Storage.
@@ -189,9 +190,9 @@ func (l *log) Entries(from, to, maxBytes uint64) ([]*pb.Entry, error) {
 	}
 	var entries []*pb.Entry
 	for bytes := uint64(0); from < to; from++ {
-		e := l.at(from).entry
-		if e == nil {
-			e = l.read(from)
+		e, err := l.entry(from)
+		if err != nil {
+			panic(halt{err})
 		}
 		if bytes += uint64(len(e.Data)) + 16; bytes > maxBytes && len(entries) > 0 {
 			break
@@ -201,9 +202,23 @@ func (l *log) Entries(from, to, maxBytes uint64) ([]*pb.Entry, error) {
 	return entries, nil
 }
 
-func (l *log) read(index uint64) (e *pb.Entry) {
-	if err := readRow(l.disc, l.row(index), func(c *codec.Coder) { codeEntry(&e, c) }); err != nil {
-		panic(halt{err})
+func (l *log) entry(index uint64) (*pb.Entry, error) {
+	if e := l.at(index).entry; e != nil {
+		return e, nil
 	}
-	return e
+	return readEntry(l.disc, l.group.Shard, index)
+}
+
+// dataAt returns what an entry holds that a page names.
+func (l *log) dataAt(index uint64) ([]byte, error) {
+	if index <= l.base.index || index > l.last() {
+		return nil, fmt.Errorf("entry %d is missing: %w", index, ErrBrokenLog)
+	}
+	e, err := l.entry(index)
+	return e.GetData(), err
+}
+
+func readEntry(rows store.Reader, id ID, index uint64) (e *pb.Entry, err error) {
+	err = readRow(rows, id.rows(logRows)+ordered(index), func(c *codec.Coder) { codeEntry(&e, c) })
+	return e, err
 }

@@ -127,7 +127,7 @@ func (r *Replica) applyEntry(e *pb.Entry) error {
 	case len(e.Data) == 0: // a leader's first
 		return nil
 	default:
-		return r.state.apply(e.Data, r.host.release())
+		return r.state.apply(e.GetIndex(), e.Data, r.host.release())
 	}
 }
 

@@ -3,6 +3,7 @@ package shard
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"math/rand/v2"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -54,6 +55,7 @@ func (r *Replica) Conclude() {
 	r.applyRest()
 	r.state.save()
 	end := r.log.reach()
+	r.state.detach(&r.log, end.Index, math.MaxInt)
 	r.concluded = r.log.beginAfter(position{end.Index, end.Term})
 }
 

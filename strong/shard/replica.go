@@ -104,7 +104,7 @@ func (r *Replica) Tick() {
 		r.learnChanges()
 		r.election.tick(r.raft, r.host.Rand, r.mayStand())
 	}
-	r.log.truncate(needed, r.host.Now.Mono, r.keepLog())
+	r.truncate(needed)
 	if r.IsServing() {
 		r.audit()
 	}
@@ -207,6 +207,17 @@ func (r *Replica) mayConfirm() bool {
 func isProposal(data []byte) bool {
 	var p Proposal
 	return codec.Decode(data, p.code) == nil && (p.Verb == open || p.Validate() == nil)
+}
+
+// truncate drops the old ones of the entries up to an index.
+func (r *Replica) truncate(upTo uint64) {
+	l := &r.log
+	if upTo = l.expired(upTo, r.host.Now.Mono, r.keepLog()); upTo > l.base.index {
+		upTo = r.state.detach(l, upTo, maxFillBytes)
+	}
+	if upTo > l.base.index {
+		l.beginAfter(position{upTo, l.at(upTo).term})
+	}
 }
 
 func (r *Replica) keepLog() time.Duration { return cmp.Or(r.host.Tuning.KeepLog, 2*time.Minute) }

@@ -1,9 +1,11 @@
 package shard
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -145,11 +147,11 @@ func TestNumberIsAppliedOnceAndItsAnswerKeptDownToTheFloor(t *testing.T) {
 
 func TestChangeLogIsBoundedAndRangesFromBeforeItConflict(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, Rules{ChangeLogBytes: 200})
+	r := newRig(t, 1, Rules{ChangeLogBytes: 220})
 	for range 20 {
 		r.ask(put("k"))
 	}
-	rows, err := readRows(r.disc, r.state.prefix+changeRows, (*Entry).code)
+	rows, err := readRows(r.disc, r.state.prefix+changeRows, (*page).code)
 	require.NoError(t, err)
 	require.Len(t, rows, 6)
 	require.Equal(t, &CompactedError{20}, r.View().Changes(13, nil))
@@ -157,6 +159,44 @@ func TestChangeLogIsBoundedAndRangesFromBeforeItConflict(t *testing.T) {
 	require.Equal(t, Stale, r.ask(Request{At: 13, Ranges: elsewhere}).Verdict)
 	require.Equal(t, Done, r.ask(Request{At: 14, Ranges: elsewhere}).Verdict)
 	require.Equal(t, Misplaced, r.ask(Request{At: 14, Ranges: []Span{(table + 1).Span()}}).Verdict)
+}
+
+func TestChangeLogTakesItsValuesOutOfRaftsLogBeforeThatDropsThem(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1, Rules{})
+	var want []Entry
+	for i := range uint64(24) {
+		w := Write{Key: table.Key(strconv.Itoa(int(i % 5))), Value: bytes.Repeat([]byte{byte(i)}, maxFillBytes/10)}
+		r.Propose(&Proposal{1, i + 1, 1, Request{Writes: []Write{w}}})
+		want = append(want, Entry{Key: w.Key, Value: w.Value, Version: Version(i + 1)})
+	}
+	r.settle()
+	holds := func(prefix string) (n int) {
+		require.NoError(t, r.disc.Scan(prefix, prefix+beyond, store.Ascending, func(_ string, row []byte) bool {
+			n += len(row) / (maxFillBytes / 10)
+			return true
+		}))
+		return n
+	}
+	for _, inLog := range []int{24, 14, 4, 0} {
+		require.Equal(t, inLog, holds(logRows))
+		require.Equal(t, 24-inLog, holds(r.state.prefix+changeRows))
+		var got []Entry
+		require.NoError(t, r.View().Changes(1, func(e Entry) bool {
+			got = append(got, e)
+			return true
+		}))
+		require.True(t, reflect.DeepEqual(want[1:], got))
+		r.pass(3 * time.Minute)
+	}
+}
+
+func TestRangeConflictsWithAChangeOfTheSameEntry(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1, Rules{})
+	r.Propose(&Proposal{1, 1, 1, put("k")})
+	r.number++
+	require.Equal(t, Stale, r.ask(Request{Ranges: []Span{table.Span()}}).Verdict)
 }
 
 func TestKeysAndMarksEndInBoundedEntries(t *testing.T) {

@@ -62,6 +62,6 @@ type extent struct{ from, to string }
 func extentsOf(prefix string, keys Span, after Version) []extent {
 	return []extent{
 		{dataRows + string(keys.From), dataRows + string(keys.To)},
-		{changeRow(prefix, after+1, ""), prefix + beyond}, // changes sort before the other rows
+		{pageRow(prefix, after+1), prefix + beyond}, // changes sort before the other rows
 	}
 }

@@ -166,12 +166,14 @@ func (t *transfer) next(room int) (*chunk, error) {
 	t.head.number++
 	k := t.head
 	for room > 0 && len(t.left) > 0 {
+		var unreadable error
 		err := t.view.rows.Scan(t.left[0].from, t.left[0].to, store.Ascending, func(key string, value []byte) bool {
+			value, unreadable = t.view.portable(key, value)
 			k.rows = append(k.rows, row{key, value})
 			room -= len(key) + len(value)
-			return room > 0
+			return room > 0 && unreadable == nil
 		})
-		switch {
+		switch err = cmp.Or(err, unreadable); {
 		case err != nil:
 			return nil, err
 		case room > 0:

@@ -17,12 +17,18 @@ type state struct {
 	head
 	constitution
 	disc     *store.Buffer
+	id       ID
 	prefix   string
 	sessions sessions
 	marks    marks
 	// nextEnd is a time before which no key ends.
 	nextEnd Time
 	cache   *cache
+	// page has the changes of the entry that is being applied, and taking counts its proposals.
+	page   page
+	taking uint64
+	// detached is a version up to which no page needs Raft's log.
+	detached Version
 }
 
 // head is what changes with every entry.
@@ -64,7 +70,7 @@ func (a *agenda) code(c *codec.Coder) {
 func newState(h *Host, id ID) *state {
 	disc, prefix := h.Disc, id.rows(stateRows)
 	return &state{
-		disc: disc, prefix: prefix, nextEnd: never, cache: newCache(cmp.Or(h.Tuning.CacheBytes, 32<<20)),
+		disc: disc, id: id, prefix: prefix, nextEnd: never, cache: newCache(cmp.Or(h.Tuning.CacheBytes, 32<<20)),
 		sessions: sessions{disc: disc, prefix: prefix + sessionRows},
 		marks:    marks{disc: disc, prefix: prefix + markRows},
 	}
@@ -80,7 +86,7 @@ func loadState(h *Host, id ID) (*state, error) {
 }
 
 // apply does all that an entry says, or nothing if any of it is unknown.
-func (s *state) apply(data []byte, understood uint64) error {
+func (s *state) apply(index uint64, data []byte, understood uint64) error {
 	var a agenda
 	if codec.Decode(data, a.code) != nil {
 		return ErrUnknownEntry
@@ -96,11 +102,13 @@ func (s *state) apply(data []byte, understood uint64) error {
 	s.endKeys()
 	s.marks.dropIf(func(c *claim) bool { return c.until <= s.time })
 	for i := range a.proposals {
+		s.taking = uint64(i)
 		s.take(&a.proposals[i])
 	}
 	for _, id := range s.sessions.end(s.time) {
 		s.marks.dropSession(id)
 	}
+	s.seal(index)
 	s.compact()
 	return nil
 }
@@ -139,5 +147,7 @@ func (s *state) due() Time { return min(s.nextEnd, s.marks.due(), s.sessions.due
 
 // contents reads the shard in rows, which are as far as the state is now.
 func (s *state) contents(rows store.Reader) contents {
-	return contents{rows: rows, cache: s.cache, prefix: s.prefix, keys: s.keys, version: s.version, compacted: s.compacted}
+	return contents{
+		rows: rows, cache: s.cache, id: s.id, prefix: s.prefix, keys: s.keys, version: s.version, compacted: s.compacted, open: s.page.changes,
+	}
 }

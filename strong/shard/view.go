@@ -1,8 +1,10 @@
 package shard
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/kvnode/kvnode/strong/internal/codec"
@@ -70,9 +72,12 @@ func (v *View) Close() {
 type contents struct {
 	rows               store.Reader
 	cache              *cache
+	id                 ID
 	prefix             string
 	keys               Span
 	version, compacted Version
+	// open are the changes of the entry that is being applied; a view has none.
+	open []byte
 }
 
 // Version returns the version of the shard.
@@ -107,20 +112,57 @@ func (c contents) Scan(s Span, order store.Order, visit func(Entry) bool) error 
 	if !c.keys.covers(s) {
 		return misplaced(s)
 	}
-	return c.scan(dataRows+string(s.From), dataRows+string(s.To), len(dataRows), order, visit)
+	return scanRows(c.rows, dataRows+string(s.From), dataRows+string(s.To), order, (*Entry).code, func(key string, e Entry) bool {
+		e.Key = Key(key[len(dataRows):])
+		return visit(e)
+	})
 }
 
 // Changes visits what has changed after a version, by version and then by key, until visit returns
 // false. The error is a *CompactedError when the change log begins later.
 func (c contents) Changes(after Version, visit func(Entry) bool) error {
+	return c.changes(after, func(p *page) error { return p.fill(c.entryAt) }, visit)
+}
+
+// changes prepares each page before its changes are visited.
+func (c contents) changes(after Version, prepare func(*page) error, visit func(Entry) bool) error {
 	switch {
 	case after < c.compacted:
 		return &CompactedError{Version: c.version}
 	case after >= c.version:
 		return nil
 	}
-	from := changeRow(c.prefix, after+1, "")
-	return c.scan(from, changeRow(c.prefix, c.version+1, ""), len(from), store.Ascending, visit)
+	var unreadable error
+	wantsMore := true
+	err := scanPages(c.rows, c.prefix, after, func(_ Version, p *page) bool {
+		if unreadable = prepare(p); unreadable == nil {
+			wantsMore, unreadable = p.visit(after, visit)
+		}
+		return unreadable == nil && wantsMore
+	})
+	if err = cmp.Or(err, unreadable); err == nil && wantsMore {
+		_, err = (&page{changes: c.open}).visit(after, visit)
+	}
+	return err
+}
+
+// entryAt returns what an applied entry of Raft's log holds.
+func (c contents) entryAt(index uint64) ([]byte, error) {
+	e, err := readEntry(c.rows, c.id, index)
+	return e.GetData(), err
+}
+
+// portable returns a row as a snapshot carries it.
+func (c contents) portable(key string, value []byte) ([]byte, error) {
+	if !strings.HasPrefix(key, c.prefix+changeRows) {
+		return value, nil
+	}
+	var p page
+	if err := decodeRow(key, value, p.code); err != nil || p.values != nil {
+		return value, err
+	}
+	err := p.fill(c.entryAt)
+	return p.encode(), err
 }
 
 // Confirms reports whether the Reads and Ranges of a request are known to be unchanged.
@@ -137,18 +179,11 @@ func (c contents) Confirms(r *Request) (bool, error) {
 		return false, nil
 	}
 	ranges, holds := spans(Unite(r.Ranges)), true
-	err := c.Changes(r.At, func(e Entry) bool {
+	err := c.changes(r.At, func(*page) error { return nil }, func(e Entry) bool {
 		holds = !ranges.touches(e.Key.Span())
 		return holds
 	})
 	return holds && err == nil, err
-}
-
-func (c contents) scan(from, to string, keyAt int, order store.Order, visit func(Entry) bool) error {
-	return scanRows(c.rows, from, to, order, (*Entry).code, func(key string, e Entry) bool {
-		e.Key = Key(key[keyAt:])
-		return visit(e)
-	})
 }
 
 func misplaced(s Span) error {
