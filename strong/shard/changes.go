@@ -32,7 +32,7 @@ func (s *state) write(writes []Write) {
 	}
 }
 
-// change is the one door to the data: it keeps the change log, the hash and the ends of keys in step.
+// change is the one door to the data: it keeps the change log, the hash, the sizes and the ends of keys in step.
 func (s *state) change(e Entry, from source) {
 	old, err := s.contents(s.disc).Get(e.Key)
 	s.disc.Fail(err)
@@ -50,6 +50,7 @@ func (s *state) change(e Entry, from source) {
 	key, row := dataRows+string(e.Key), e.encode()
 	e.Value = row[len(row)-len(e.Value):] // else the cache would hold on to the whole entry of the log
 	s.cache.change(e)
+	s.count(&old, &e)
 	s.page.add(change{e, from})
 	s.hash = xxh3.HashSeed(row, xxh3.HashStringSeed(key, s.hash))
 	if e.Fate != Stored {

@@ -26,6 +26,7 @@ const (
 	headRow     = "h" // head
 	markRows    = "m" // age: claim
 	sessionRows = "s" // ID: session
+	sizeRows    = "t" // table: Size
 	expiryRows  = "x" // time, table, name: nothing
 )
 

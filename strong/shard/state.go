@@ -27,6 +27,8 @@ type state struct {
 	// page has the changes of the entry that is being applied, and taking counts its proposals.
 	page   page
 	taking uint64
+	// growth is what the tables have gained since the last save.
+	growth map[Table]Size
 	// detached is a version up to which no page needs Raft's log.
 	detached Version
 }
@@ -70,7 +72,8 @@ func (a *agenda) code(c *codec.Coder) {
 func newState(h *Host, id ID) *state {
 	disc, prefix := h.Disc, id.rows(stateRows)
 	return &state{
-		disc: disc, id: id, prefix: prefix, nextEnd: never, cache: newCache(cmp.Or(h.Tuning.CacheBytes, 32<<20)),
+		disc: disc, id: id, prefix: prefix, nextEnd: never, growth: map[Table]Size{},
+		cache:    newCache(cmp.Or(h.Tuning.CacheBytes, 32<<20)),
 		sessions: sessions{disc: disc, prefix: prefix + sessionRows},
 		marks:    marks{disc: disc, prefix: prefix + markRows},
 	}
@@ -137,6 +140,7 @@ func (s *state) take(p *Proposal) {
 // index is in one batch with its effects.
 func (s *state) save() {
 	s.sessions.save()
+	s.saveSizes()
 	s.disc.Set(s.prefix+headRow, codec.Encode(s.head.code))
 }
 

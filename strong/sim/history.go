@@ -138,7 +138,7 @@ func (h *history) conclude(ctx context.Context) {
 		var err error
 		if !w.within(restTime, func() bool {
 			c := w.named(seat.Node).client()
-			err = errors.Join(h.bank.audit(ctx, c), h.registers.get(ctx, c), h.watcher.finish(ctx, c))
+			err = errors.Join(h.bank.audit(ctx, c), h.registers.get(ctx, c), h.watcher.finish(ctx, c), checkSizes(ctx, c))
 			return err == nil
 		}) {
 			w.fail("%s after all faults: %w", seat.Node, err)

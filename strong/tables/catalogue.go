@@ -68,25 +68,15 @@ func (s *Store) Names(ctx context.Context) ([]string, error) {
 	return namesOf(all), err
 }
 
-// Table describes a table, also one that another group contests. It reads all its keys to count them.
-func (s *Store) Table(ctx context.Context, name string) (kv.TableInfo, error) {
-	view, err := s.view(ctx)
-	if err != nil {
-		return kv.TableInfo{}, err
-	}
-	defer view.Close()
-	t, err := liveRecord(view, name)
-	if err != nil {
-		return kv.TableInfo{}, err
-	}
-	info := kv.TableInfo{Name: name, Epoch: uint64(t.number), Options: t.options}
-	info.Options.Consistency = kv.Strong
-	err = view.Scan(t.number.Span(), store.Ascending, func(e shard.Entry) bool {
-		info.Keys++
-		info.Bytes += int64(len(e.Key.Name()) + len(e.Value))
-		return ctx.Err() == nil
+// Table describes a table, also one that another group contests.
+func (s *Store) Table(ctx context.Context, name string) (info kv.TableInfo, err error) {
+	err = s.readFound(ctx, name, liveRecord, func(view *shard.View, t record) error {
+		size, err := view.Size(t.number)
+		info = kv.TableInfo{Name: name, Epoch: uint64(t.number), Options: t.options, Keys: int(size.Keys), Bytes: size.Bytes}
+		info.Options.Consistency = kv.Strong
+		return err
 	})
-	return info, cmp.Or(err, ctx.Err())
+	return info, err
 }
 
 // decision changes the record of a name, or leaves it.

@@ -83,12 +83,17 @@ func (s *Store) view(ctx context.Context) (*shard.View, error) {
 
 // read calls a function with a table at one version.
 func (s *Store) read(ctx context.Context, table string, do func(*shard.View, record) error) error {
+	return s.readFound(ctx, table, s.usable, do)
+}
+
+// readFound is read with another way to find the table.
+func (s *Store) readFound(ctx context.Context, table string, find func(getter, string) (record, error), do func(*shard.View, record) error) error {
 	view, err := s.view(ctx)
 	if err != nil {
 		return err
 	}
 	defer view.Close()
-	t, err := s.usable(view, table)
+	t, err := find(view, table)
 	if err != nil {
 		return err
 	}

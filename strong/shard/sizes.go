@@ -1,0 +1,61 @@
+package shard
+
+import (
+	"github.com/kvnode/kvnode/strong/internal/codec"
+)
+
+// Size is how much a shard has of a table.
+type Size struct {
+	Keys int64
+	// Bytes are those of the keys' names and of the values.
+	Bytes int64
+}
+
+func (z *Size) code(c *codec.Coder) {
+	codec.Number(c, &z.Keys)
+	codec.Number(c, &z.Bytes)
+}
+
+func (z Size) plus(other Size) Size { return Size{z.Keys + other.Keys, z.Bytes + other.Bytes} }
+
+func (e *Entry) share(sign int64) Size {
+	if e.Version == 0 || e.Fate != Stored {
+		return Size{}
+	}
+	return Size{sign, sign * int64(len(e.Key.Name())+len(e.Value))}
+}
+
+// Size returns how much there is of a table, and reads none of its keys.
+func (c contents) Size(t Table) (z Size, err error) {
+	key := sizeRow(c.prefix, t)
+	row, err := c.rows.Get(key)
+	if err == nil && row != nil {
+		err = decodeRow(key, row, z.code)
+	}
+	return z, err
+}
+
+func sizeRow(prefix string, t Table) string { return prefix + sizeRows + ordered(t) }
+
+// count notes that one entry of a key takes the place of another.
+func (s *state) count(before, after *Entry) {
+	t := after.Key.Table()
+	s.growth[t] = s.growth[t].plus(before.share(-1)).plus(after.share(1))
+}
+
+// saveSizes leaves no row for a table without keys.
+func (s *state) saveSizes() {
+	for t, growth := range s.growth {
+		if growth == (Size{}) {
+			continue
+		}
+		z, err := s.contents(s.disc).Size(t)
+		s.disc.Fail(err)
+		var row []byte
+		if z = z.plus(growth); z.Keys != 0 {
+			row = codec.Encode(z.code)
+		}
+		s.disc.Set(sizeRow(s.prefix, t), row)
+	}
+	clear(s.growth)
+}
