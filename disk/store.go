@@ -7,11 +7,13 @@
 package disk
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"math"
 	"path/filepath"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -24,7 +26,7 @@ import (
 const DefaultReserve = 256 << 20
 
 const (
-	// memtableBytes is how much is written before it is sorted into a file. Pebble takes two of these from its cache.
+	// memtableBytes is the default of BufferBytes. Pebble takes two memtables from its cache.
 	memtableBytes = 4 << 20
 	// closePatience is how long Close waits for the disk, and for reads that are under way.
 	closePatience = 10 * time.Second
@@ -42,6 +44,12 @@ type Options struct {
 	ReserveBytes uint64
 	// CacheBytes is the memory for blocks that were read. Default none, which suits data that is read once, at the start.
 	CacheBytes int64
+	// BufferBytes is how much is written before it is sorted into a file; twice that is held in memory. Default 4 MiB.
+	// With more, files are merged less often, and a start after a crash reads more.
+	BufferBytes int64
+	// Borders are keys, in ascending order, at which files end. Keys that are written in order, as those of a log, are
+	// then not copied again each time that others are merged. Default none.
+	Borders []string
 
 	// files and patience are for tests: another file system, and closePatience.
 	files    vfs.FS
@@ -65,8 +73,6 @@ type Store struct {
 	room *room
 	// patience is how long Close waits for the disk.
 	patience time.Duration
-	// cacheBytes is that of the Options.
-	cacheBytes int64
 
 	commits chan *commit
 	syncs   chan *commit
@@ -102,11 +108,11 @@ func Open(dir string, o Options) (*Store, error) {
 		return nil, explain(dir, err)
 	}
 	s := &Store{
-		dir: dir, gate: newGate(o.files), lock: lock, patience: o.patience, cacheBytes: o.CacheBytes,
+		dir: dir, gate: newGate(o.files), lock: lock, patience: o.patience,
 		room:    &room{files: o.files, dir: dir, reserve: o.ReserveBytes},
 		commits: make(chan *commit), syncs: make(chan *commit, maxSyncs), closing: make(chan struct{}),
 	}
-	if s.db, err = s.open(o.Report); err != nil {
+	if s.db, err = s.open(o); err != nil {
 		return nil, errors.Join(err, s.release())
 	}
 	s.working.Go(s.apply)
@@ -115,13 +121,13 @@ func Open(dir string, o Options) (*Store, error) {
 }
 
 // open opens the database, in a goroutine that is lost when the disk fails meanwhile.
-func (s *Store) open(report func(Notice)) (*pebble.DB, error) {
+func (s *Store) open(o Options) (*pebble.DB, error) {
 	cut, err := checkLog(s.gate.FS, s.dir)
 	if err = errors.Join(err, checkManifest(s.gate.FS, s.dir)); err != nil {
 		return nil, explain(s.dir, err)
 	}
 	if cut != nil {
-		report(Notice{Text: "a crash has cut off the last commits", Err: cut})
+		o.Report(Notice{Text: "a crash has cut off the last commits", Err: cut})
 	}
 	type result struct {
 		db  *pebble.DB
@@ -136,7 +142,7 @@ func (s *Store) open(report func(Notice)) (*pebble.DB, error) {
 			}
 			opened <- r
 		}()
-		r.db, r.err = openData(filepath.Join(s.dir, dataFolder), s.options(report))
+		r.db, r.err = openData(filepath.Join(s.dir, dataFolder), s.options(o))
 	}()
 	select {
 	case r := <-opened:
@@ -166,15 +172,16 @@ func openData(dir string, o *pebble.Options) (*pebble.DB, error) {
 }
 
 // options are Pebble's.
-func (s *Store) options(report func(Notice)) *pebble.Options {
+func (s *Store) options(given Options) *pebble.Options {
 	var told sync.Map
+	report, buffer := given.Report, cmp.Or(given.BufferBytes, memtableBytes)
 	o := &pebble.Options{
 		FS: s.gate,
 		// Pebble moves files to a later format by itself and never back. A release that pins another one here writes
 		// another number into the store's marker, so that earlier releases say what is wrong.
 		FormatMajorVersion: pebble.FormatWALSyncChunks,
-		CacheSize:          2*memtableBytes + s.cacheBytes,
-		MemTableSize:       memtableBytes,
+		CacheSize:          2*buffer + given.CacheBytes,
+		MemTableSize:       uint64(buffer),
 		// Commits never wait for tables to be merged: where one is damaged that would be for ever.
 		L0StopWritesThreshold: math.MaxInt32,
 		Logger:                logger{report: report, fail: s.gate.close},
@@ -196,7 +203,20 @@ func (s *Store) options(report func(Notice)) *pebble.Options {
 	}
 	// No compactions because of reads: reads must not wait for the disk to write.
 	o.Experimental.ReadSamplingMultiplier = -1
+	if len(given.Borders) > 0 {
+		o.Experimental.SpanPolicyFunc = endAt(given.Borders)
+	}
 	return o
+}
+
+// endAt tells Pebble the next border behind the first key of a file.
+func endAt(borders []string) pebble.SpanPolicyFunc {
+	return func(first []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
+		if i := slices.IndexFunc(borders, func(border string) bool { return border > string(first) }); i >= 0 {
+			end = []byte(borders[i])
+		}
+		return pebble.SpanPolicy{}, end, nil
+	}
 }
 
 // explain says what an error of opening means for whoever started the node.

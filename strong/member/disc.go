@@ -6,6 +6,7 @@ import (
 
 	"github.com/kvnode/kvnode/disk"
 	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/shard"
 	"github.com/kvnode/kvnode/strong/store"
 	"github.com/kvnode/kvnode/strong/store/ondisk"
 )
@@ -13,8 +14,10 @@ import (
 const (
 	// prefix begins all keys on disc, so that others can share the store.
 	prefix = "S"
-	// cacheBytes is the memory for rows that were read: every read of a key, and every write, asks the store.
-	cacheBytes = 64 << 20
+	// cacheBytes is the memory for blocks that were read, by scans and for keys that no replica has in memory.
+	cacheBytes = 32 << 20
+	// bufferBytes holds several of the batches in which the state is written.
+	bufferBytes = 32 << 20
 )
 
 // openDisc also returns what closes it, however often that is called.
@@ -24,7 +27,7 @@ func openDisc(cfg Config) (strong.Disc, func() error, error) {
 	}
 	d, err := disk.Open(cfg.Dir, disk.Options{
 		Report:     func(n disk.Notice) { cfg.Alarm(fmt.Errorf("%s: %w", n.Text, n.Err)) },
-		CacheBytes: cacheBytes,
+		CacheBytes: cacheBytes, BufferBytes: bufferBytes, Borders: shard.Borders(prefix),
 	})
 	if err != nil {
 		return nil, nil, err

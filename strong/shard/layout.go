@@ -50,6 +50,10 @@ func numberAt(key string) uint64 {
 
 func (id ID) rows(kind string) string { return kind + ordered(id) }
 
+// Borders returns the keys, behind a prefix, between which a store had best keep rows apart: Raft's logs
+// are much, only grow at their ends, and are soon dropped.
+func Borders(prefix string) []string { return []string{prefix + logRows, prefix + logRows + beyond} }
+
 func clearing(prefix string) store.Op {
 	return store.Op{Kind: store.Clear, Key: prefix, To: prefix + beyond}
 }
