@@ -13,16 +13,22 @@ import (
 // maxSyncs is how many commits can wait for the sync after the one that is under way.
 const maxSyncs = 1024
 
+// keptBatch is up to which size the memory of a batch that was built serves a later one.
+const keptBatch = 16 << 20
+
 // Batch is changes that are there as a whole or not at all; later ones win over earlier ones. The zero value is empty
 // and ready. Keys and values are copied. It holds almost 4 GiB: a commit of more is refused, with ErrTooLarge.
 type Batch struct {
 	changes pebble.Batch
-	isOver  bool // more than it holds was put into it
-	holds   int  // maxBatch, unless a test sets less
+	lent    *pebble.Batch // in place of changes, during Build
+	isOver  bool          // more than it holds was put into it
+	holds   int           // maxBatch, unless a test sets less
 }
 
 // maxBatch is what Pebble takes, but for the heads of a last change.
 const maxBatch = math.MaxInt & (4<<30 - 1<<10)
+
+func (b *Batch) all() *pebble.Batch { return cmp.Or(b.lent, &b.changes) }
 
 // hasRoom says whether some bytes more fit in.
 func (b *Batch) hasRoom(parts ...[]byte) bool {
@@ -37,33 +43,33 @@ func (b *Batch) hasRoom(parts ...[]byte) bool {
 // Set gives a key a value.
 func (b *Batch) Set(key, value []byte) {
 	if b.hasRoom(key, value) {
-		_ = b.changes.Set(key, value, nil)
+		_ = b.all().Set(key, value, nil)
 	}
 }
 
 // Delete removes a key, if it is there.
 func (b *Batch) Delete(key []byte) {
 	if b.hasRoom(key) {
-		_ = b.changes.Delete(key, nil)
+		_ = b.all().Delete(key, nil)
 	}
 }
 
 // DeleteRange removes the keys from one, included, to another, excluded.
 func (b *Batch) DeleteRange(from, to []byte) {
 	if bytes.Compare(from, to) < 0 && b.hasRoom(from, to) {
-		_ = b.changes.DeleteRange(from, to, nil)
+		_ = b.all().DeleteRange(from, to, nil)
 	}
 }
 
 // Len returns the number of changes.
-func (b *Batch) Len() int { return int(b.changes.Count()) }
+func (b *Batch) Len() int { return int(b.all().Count()) }
 
 // Size returns the number of bytes that a commit of the batch writes.
-func (b *Batch) Size() int { return b.changes.Len() }
+func (b *Batch) Size() int { return b.all().Len() }
 
 // Reset empties the batch, and keeps its memory for the next changes.
 func (b *Batch) Reset() {
-	b.changes.Reset()
+	b.all().Reset()
 	b.isOver = false
 }
 
@@ -79,17 +85,39 @@ type commit struct {
 // them. Whoever syncs seldom learns late that the log is damaged: what no later sync vouches for looks cut off by a crash.
 // The batch stays the caller's, to be changed or committed again.
 func (s *Store) Commit(b *Batch, sync bool) error {
-	if b.isOver {
-		return ErrTooLarge
-	}
-	if err := s.admit(b.Size()); err != nil {
+	if err := s.check(b); err != nil {
 		return err
 	}
 	// A copy, since a commit that fails may keep its batch for ever.
-	c := &commit{changes: s.db.NewBatch(), sync: sync, done: make(chan error, 1)}
-	if err := c.changes.Apply(&b.changes, nil); err != nil {
+	changes := s.db.NewBatch()
+	if err := changes.Apply(b.all(), nil); err != nil {
 		return fmt.Errorf("copy batch: %w", err)
 	}
+	return s.submit(changes, sync)
+}
+
+// Build is Commit without a copy, for a batch of about size bytes that fill makes and does not keep. With an error from
+// fill nothing is written.
+func (s *Store) Build(size int, sync bool, fill func(*Batch) error) error {
+	b := Batch{lent: s.db.NewBatchWithSize(min(size, maxBatch), pebble.WithMaxRetainedSizeBytes(keptBatch))}
+	if err := fill(&b); err != nil {
+		return err
+	}
+	if err := s.check(&b); err != nil {
+		return err
+	}
+	return s.submit(b.lent, sync)
+}
+
+func (s *Store) check(b *Batch) error {
+	if b.isOver {
+		return ErrTooLarge
+	}
+	return s.admit(b.Size())
+}
+
+func (s *Store) submit(changes *pebble.Batch, sync bool) error {
+	c := &commit{changes: changes, sync: sync, done: make(chan error, 1)}
 	select {
 	case s.commits <- c:
 	case <-s.gate.shut:

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -63,6 +64,24 @@ func TestLaterChangesOfABatchWin(t *testing.T) {
 	require.NoError(t, s.Commit(&b, true), "a batch can be committed again")
 	require.Equal(t, []string{"c=new", "d=old", "e="}, content(t, s, nil, nil))
 	require.Equal(t, []string{"d=old"}, content(t, s, []byte("d"), []byte("e")))
+}
+
+func TestBatchThatIsBuiltIsThereAsAWholeOrNotAtAll(t *testing.T) {
+	dir := t.TempDir()
+	s, err := disk.Open(dir, disk.Options{ReserveBytes: 1, BufferBytes: 1 << 20, Borders: []string{"b", "c"}})
+	require.NoError(t, err)
+	large := strings.Repeat("v", 1<<20) // more than the buffer holds
+	for _, failure := range []error{nil, errors.ErrUnsupported} {
+		require.Equal(t, failure, s.Build(0, true, func(b *disk.Batch) error {
+			for _, key := range []string{"a", "b", "c"} {
+				b.Set([]byte(key), fmt.Append(nil, failure, large))
+			}
+			return failure
+		}))
+	}
+	require.NoError(t, s.Close())
+	all := strings.ReplaceAll(strings.Join(content(t, open(t, dir), nil, nil), " "), large, "")
+	require.Equal(t, "a=<nil> b=<nil> c=<nil>", all)
 }
 
 func TestGetTellsMissingFromEmpty(t *testing.T) {

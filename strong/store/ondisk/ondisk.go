@@ -9,6 +9,9 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
+// opBytes is about what a change takes in a batch beside its key and value.
+const opBytes = 32
+
 // Store is those keys of a disk.Store that begin with a prefix. It is safe for concurrent use.
 type Store struct {
 	Disk   *disk.Store
@@ -38,22 +41,30 @@ func (s Store) Freeze() store.Frozen { return frozen{s, s.Disk.View()} }
 
 // Write commits a batch. The rows of a Lift pass through memory, and must fit into one disk.Batch.
 func (s Store) Write(batch store.Batch) error {
-	var b disk.Batch
+	size := 0
 	for _, op := range batch.Ops {
-		switch {
+		size += opBytes + len(s.Prefix) + len(op.Key) + len(op.Value)
+	}
+	return s.Disk.Build(size, batch.Sync, func(b *disk.Batch) error { return s.fill(b, batch.Ops) })
+}
+
+func (s Store) fill(b *disk.Batch, ops []store.Op) error {
+	key := []byte(s.Prefix)
+	for _, op := range ops {
+		switch key = append(key[:len(s.Prefix)], op.Key...); {
 		case op.Kind == store.Lift:
-			if err := s.lift(&b, op); err != nil {
+			if err := s.lift(b, op); err != nil {
 				return err
 			}
 		case op.Kind == store.Clear:
-			b.DeleteRange(s.key(op.Key), s.key(op.To))
+			b.DeleteRange(key, s.key(op.To))
 		case op.Value == nil:
-			b.Delete(s.key(op.Key))
+			b.Delete(key)
 		default:
-			b.Set(s.key(op.Key), op.Value)
+			b.Set(key, op.Value)
 		}
 	}
-	return s.Disk.Commit(&b, batch.Sync)
+	return nil
 }
 
 func (s Store) lift(b *disk.Batch, op store.Op) error {
