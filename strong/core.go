@@ -88,8 +88,8 @@ func (c *Core) Step(now shard.Now, inputs ...Input) Effects {
 	if c.err == nil {
 		c.advance()
 	}
-	e := Effects{Frames: c.post.take(), Replies: c.desk.replies, Events: c.host.Events, Write: c.host.Disc.Take()}
-	c.desk.replies, c.host.Events = e.Replies[:0], nil
+	e := Effects{Frames: c.post.take(), Replies: c.desk.replies, Events: c.host.Events, Write: c.host.Disc.Take(), Wake: c.host.Wake}
+	c.desk.replies, c.host.Events, c.host.Wake = e.Replies[:0], nil, 0
 	if !c.takesPart() {
 		e.Frames = nil
 	}
@@ -153,6 +153,8 @@ func (Tick) enter(c *Core) {
 	c.birth.tick()
 	c.abandon(func(w waiter) bool { return w.deadline <= c.host.Now.Mono }, nil)
 }
+
+func (Woken) enter(*Core) {}
 
 func (w Written) enter(c *Core) {
 	if w.Err != nil {

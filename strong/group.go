@@ -2,6 +2,7 @@ package strong
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong/shard"
@@ -14,6 +15,8 @@ type group struct {
 	replica *shard.Replica // nil until it is founded, or a snapshot arrives
 	writes  writes
 	reads   reads
+	// hasPaused says that the last step has left its calls to this one.
+	hasPaused bool
 }
 
 func (g *group) status() shard.Status {
@@ -24,6 +27,22 @@ func (g *group) status() shard.Status {
 }
 
 func (g *group) isServing() bool { return g.replica != nil && g.replica.IsServing() }
+
+// version is 0 without a state to trust.
+func (g *group) version() shard.Version {
+	if !g.isServing() {
+		return 0
+	}
+	return g.replica.Status().Version
+}
+
+// localReply returns what a local read would get. It has no view if that would be an error.
+func (g *group) localReply() Reply {
+	if !g.isServing() || g.host.Disc.Err() != nil {
+		return Reply{}
+	}
+	return g.reads.viewOf(g.replica, g.host.Now.Mono)
+}
 
 func (g *group) tick(takesPart bool) {
 	switch {
@@ -43,13 +62,25 @@ func (g *group) advance(takesPart bool) {
 		return
 	}
 	r.Advance()
+	replies := len(g.reads.desk.replies)
 	s, ok := g.collect()
-	if ok && takesPart && r.IsServing() && s.Reign.Leader != 0 {
-		if proposed, asked := g.writes.send(r, &s, now), g.reads.ask(r, s.Reign, now); proposed || asked {
-			r.Advance()
-			g.collect()
-		}
+	// Those who are answered often ask again at once. Then they share a round with those who wait.
+	if g.hasPaused = !g.hasPaused && len(g.reads.desk.replies) > replies && g.needsRound(); g.hasPaused {
+		g.host.WakeAt(now)
+		return
 	}
+	hasAsked := false
+	if ok && takesPart && r.IsServing() && s.Reign.Leader != 0 {
+		g.writes.send(r, &s, now)
+		hasAsked = g.reads.ask(r, s.Reign, now)
+	}
+	if r.Dispatch(); hasAsked { // a lone voter answers at once
+		g.collect()
+	}
+}
+
+func (g *group) needsRound() bool {
+	return len(g.writes.pending) > 0 || slices.ContainsFunc(g.reads.pending, (*read).lacksIndex)
 }
 
 // collect replies to the calls that the replica has got far enough for, unless it has failed.

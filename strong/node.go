@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/kvnode/kvnode/kv"
@@ -18,6 +18,8 @@ const (
 	maxInputs = 1024
 	// handOverTime is how long Close waits for others to take over.
 	handOverTime = time.Second
+	// resumePatience is how long the step gives way to callers that it has answered.
+	resumePatience = 2 * time.Millisecond
 	// stepPatience is how long a caller whose time is up waits for the step, which may hang in a read.
 	stepPatience = 500 * time.Millisecond
 )
@@ -41,12 +43,12 @@ type Node struct {
 	began  time.Time
 	report func(shard.Event)
 
-	inputs chan Input
-	writes chan store.Batch
-	lanes  [2]chan Frame
-	lastID atomic.Uint64
-	// waiting has a chan Reply for each call's ID. Whoever removes one decides how the call ends.
-	waiting sync.Map
+	inputs   chan Input
+	writes   chan store.Batch
+	lanes    [2]chan Frame
+	alarm    alarm
+	callers  callers
+	showcase showcase
 
 	leave   sync.Once
 	ended   chan struct{}
@@ -62,8 +64,9 @@ func Start(cfg Config, disc Disc, port Port, report func(shard.Event)) (*Node, e
 		return nil, err
 	}
 	n := &Node{
-		core: core, began: time.Now(), report: report,
+		core: core, began: time.Now(), report: report, alarm: newAlarm(),
 		inputs: make(chan Input, maxInputs), writes: make(chan store.Batch, 1), ended: make(chan struct{}),
+		callers: callers{waiting: map[uint64]*caller{}, resumed: make(chan struct{}, 1)},
 	}
 	for lane := range n.lanes {
 		n.lanes[lane] = make(chan Frame, maxInputs)
@@ -91,24 +94,29 @@ func (n *Node) Call(ctx context.Context, call Call) Reply {
 	if call.Timeout == 0 {
 		call.Timeout = timeoutOf(ctx)
 	}
-	ctx, cancel := context.WithTimeout(ctx, call.Timeout)
-	defer cancel()
-	call.ID = n.lastID.Add(1)
-	replied := make(chan Reply, 1)
-	n.waiting.Store(call.ID, replied)
-	if ctx.Err() != nil || !n.tell(call, ctx.Done()) {
-		n.waiting.Delete(call.ID)
-		return Reply{Err: cmp.Or(ctx.Err(), kv.ErrClosed)}
+	if err := ctx.Err(); err != nil || call.Timeout < 0 {
+		return Reply{Err: cmp.Or(err, context.DeadlineExceeded)}
+	}
+	if call.IsGuess && call.Shard == Data {
+		if r, ok := n.showcase.take(n.Now()); ok {
+			return r
+		}
+	}
+	var c *caller
+	call.ID, c = n.callers.enter(call.Timeout)
+	defer n.callers.leave(c)
+	if err := n.submit(ctx, call, c); err != nil {
+		return n.end(c, Reply{ID: call.ID, Err: err})
 	}
 	select {
-	case r := <-replied:
+	case r := <-c.replied:
 		return r
 	case <-n.ended: // the step has answered all calls that it has seen
-		n.reply(Reply{ID: call.ID, Err: kv.ErrClosed})
-		return <-replied
+		return n.end(c, Reply{ID: call.ID, Err: kv.ErrClosed})
 	case <-ctx.Done():
-		return n.cancel(ctx, call, replied)
+	case <-c.timer.C:
 	}
+	return n.cancel(ctx, call, c)
 }
 
 // Status returns where the node stands.
@@ -136,20 +144,43 @@ func (n *Node) Close() {
 	n.working.Wait()
 }
 
-// cancel asks the step whether a call whose context has ended was proposed.
-func (n *Node) cancel(ctx context.Context, call Call, replied chan Reply) (r Reply) {
+func (n *Node) submit(ctx context.Context, call Input, c *caller) error {
+	select {
+	case n.inputs <- call: // much cheaper than the choice below
+		return nil
+	default:
+	}
+	select {
+	case n.inputs <- call:
+		return nil
+	case <-n.ended:
+		return kv.ErrClosed
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-c.timer.C:
+		return context.DeadlineExceeded
+	}
+}
+
+// end ends a call with a reply, unless the step was quicker.
+func (n *Node) end(c *caller, r Reply) Reply {
+	n.callers.reply(r)
+	return <-c.replied
+}
+
+// cancel asks the step whether a call whose time is up was proposed.
+func (n *Node) cancel(ctx context.Context, call Call, c *caller) (r Reply) {
 	patience, stop := context.WithTimeout(context.WithoutCancel(ctx), stepPatience)
 	defer stop()
 	n.tell(Cancel{call.ID}, patience.Done())
 	select {
-	case r = <-replied:
+	case r = <-c.replied:
 	case <-patience.Done():
 		r = Reply{ID: call.ID, Err: kv.ErrNotReady}
 		if call.Request != nil {
 			r.Err = &OutcomeUnknownError{}
 		}
-		n.reply(r)
-		r = <-replied
+		r = n.end(c, r)
 	}
 	if r.Err != nil && errors.Is(ctx.Err(), context.Canceled) {
 		r.Err = errors.Join(r.Err, ctx.Err())
@@ -157,22 +188,23 @@ func (n *Node) cancel(ctx context.Context, call Call, replied chan Reply) (r Rep
 	return r
 }
 
-func (n *Node) tell(in Input, giveUp <-chan struct{}) bool {
+func (n *Node) tell(in Input, giveUp <-chan struct{}) {
 	select {
 	case n.inputs <- in:
-		return true
 	case <-n.ended:
 	case <-giveUp:
 	}
-	return false
 }
 
 func (n *Node) run() {
 	ticker := time.NewTicker(shard.TickInterval)
 	defer ticker.Stop()
+	defer n.alarm.timer.Stop()
 	var inputs []Input
-	for stayed := n.Now(); ; inputs = n.gather(inputs[:0], ticker.C) {
-		n.do(n.core.Step(shard.Now{Wall: shard.Time(time.Now().UnixNano()), Mono: n.Now()}, inputs...))
+	var e Effects
+	for stayed := n.Now(); ; inputs = n.gather(inputs[:0], &e, ticker.C) {
+		e = n.core.Step(shard.Now{Wall: shard.Time(time.Now().UnixNano()), Mono: n.Now()}, inputs...)
+		n.do(e)
 		clear(inputs)
 		if !n.core.host.IsLeaving {
 			stayed = n.Now()
@@ -181,6 +213,7 @@ func (n *Node) run() {
 		}
 	}
 	n.do(Effects{Replies: n.core.Close()})
+	n.showcase.show(Reply{}, 0)
 	close(n.ended)
 	close(n.writes)
 	for _, lane := range n.lanes {
@@ -188,14 +221,49 @@ func (n *Node) run() {
 	}
 }
 
-// gather waits for an input, and takes all others that are there.
-func (n *Node) gather(inputs []Input, ticks <-chan time.Time) []Input {
+// gather waits for an input, unless the last step wants the next at once, and takes all that are there.
+func (n *Node) gather(inputs []Input, last *Effects, ticks <-chan time.Time) []Input {
+	now := n.Now()
+	isDue := last.Wake != 0 && last.Wake <= now
+	if isDue || len(last.Replies) > 1 {
+		inputs = n.giveWay(inputs)
+	}
+	if isDue || len(inputs) > 0 {
+		select {
+		case <-ticks:
+			inputs = append(inputs, Tick{})
+		default:
+		}
+		return n.takeRest(inputs)
+	}
+	if last.Wake != 0 {
+		n.alarm.set(last.Wake, n.Now())
+	}
 	select {
 	case <-ticks:
 		inputs = append(inputs, Tick{})
+	case <-n.alarm.timer.C:
+		inputs = n.alarm.rung(inputs)
 	case in := <-n.inputs:
 		inputs = append(inputs, in)
 	}
+	return n.takeRest(inputs)
+}
+
+// giveWay lets those who were answered run, so that the next step has their next calls too.
+func (n *Node) giveWay(inputs []Input) []Input {
+	for now := n.Now(); n.callers.resuming.Load() > 0; {
+		n.alarm.set(now+resumePatience, now)
+		select {
+		case <-n.callers.resumed:
+		case <-n.alarm.timer.C:
+			return n.alarm.rung(inputs)
+		}
+	}
+	return inputs
+}
+
+func (n *Node) takeRest(inputs []Input) []Input {
 	for range len(n.inputs) {
 		inputs = append(inputs, <-n.inputs)
 	}
@@ -212,18 +280,21 @@ func (n *Node) do(e Effects) {
 		default: // lost, as in a network that is full
 		}
 	}
+	n.exhibit(e.Replies)
 	for _, r := range e.Replies {
-		n.reply(r)
+		n.callers.reply(r)
 	}
 	for _, event := range e.Events {
 		n.report(event)
 	}
 }
 
-func (n *Node) reply(r Reply) {
-	if replied, ok := n.waiting.LoadAndDelete(r.ID); ok {
-		replied.(chan Reply) <- r
-	} else if r.View != nil {
-		r.View.Close()
+// exhibit comes before the replies of a step: who is answered must find its own write in the showcase.
+func (n *Node) exhibit(replies []Reply) {
+	data, now := n.core.group(Data), n.core.host.Now.Mono
+	if slices.ContainsFunc(replies, func(r Reply) bool { return r.Answer.Verdict != 0 }) {
+		n.showcase.show(data.localReply(), now)
+	} else if n.showcase.isOutdated(data.version(), now) {
+		n.showcase.show(Reply{}, now)
 	}
 }

@@ -206,6 +206,28 @@ func TestTransactionThatIsCancelledWhileItLocksLeavesNoLock(t *testing.T) {
 	})
 }
 
+func TestGuessSeesWhatWasAnsweredAtItsNodeAndWhatHasExpired(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := lone(t)
+		k := accounts.Key("k")
+		guess := func(finds string, w shard.Write) {
+			_, err := c.Transact(t.Context(), strong.TxOptions{Guess: true}, func(tx *strong.Tx) error {
+				e, _ := tx.Get(k)
+				require.Equal(t, finds, string(e.Value))
+				return tx.Write(w)
+			})
+			require.NoError(t, err)
+		}
+		guess("", shard.Write{Key: k, Value: []byte("0")})
+		for i := range 100 {
+			guess(strconv.Itoa(i), shard.Write{Key: k, Value: []byte(strconv.Itoa(i + 1)), TTL: time.Millisecond})
+		}
+		<-time.After(2 * shard.TickInterval)
+		guess("", shard.Write{Key: k, Delete: true})
+	})
+}
+
 // BenchmarkWrite has 64 clients write 64 bytes, synced, at three nodes in this process.
 func BenchmarkWrite(b *testing.B) {
 	ctx, a := patient(b), boot(b, "a", b.TempDir())

@@ -73,16 +73,19 @@ func (rs *reads) serve(r *shard.Replica, s *shard.Status, now time.Duration) {
 }
 
 func (rs *reads) show(q *read, r *shard.Replica, now time.Duration) bool {
-	view := r.View()
-	if view == nil {
-		return false
+	reply := rs.viewOf(r, now)
+	if reply.View != nil {
+		rs.desk.reply(q.waiter, reply)
 	}
-	reply := Reply{View: view, Staleness: NeverConfirmed, Time: r.Time()}
+	return reply.View != nil
+}
+
+func (rs *reads) viewOf(r *shard.Replica, now time.Duration) Reply {
+	reply := Reply{View: r.View(), Staleness: NeverConfirmed, Time: r.Time()}
 	if rs.isConfirmed {
 		reply.Staleness = now - rs.fresh
 	}
-	rs.desk.reply(q.waiter, reply)
-	return true
+	return reply
 }
 
 // refuseLocal ends the reads that must not wait.

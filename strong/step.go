@@ -19,12 +19,14 @@ const (
 // DefaultTimeout is that of calls without one.
 const DefaultTimeout = 5 * time.Second
 
-// Input is something that has happened: a Tick, Arrived, Written, Call, Cancel, Sighted or Leave.
+// Input is something that has happened: a Tick, Woken, Arrived, Written, Call, Cancel, Sighted or Leave.
 type Input interface{ enter(c *Core) }
 
 type (
 	// Tick comes every [shard.TickInterval].
 	Tick struct{}
+	// Woken comes at the time that an earlier step has named as its Wake.
+	Woken struct{}
 	// Arrived is a frame from another node. The core keeps the payload.
 	Arrived struct {
 		From    string
@@ -52,6 +54,8 @@ type Call struct {
 	// Recovery is answered when it has begun. It is over when the node leads.
 	Recovery *Recovery
 	Read     Read
+	// IsGuess says that a local Read may get a view that the copy here has just left behind.
+	IsGuess bool
 }
 
 // Read asks for a view. The zero value is linearizable: it shows all that was answered before, anywhere.
@@ -86,6 +90,8 @@ type Effects struct {
 	Frames  []Frame
 	Replies []Reply
 	Events  []shard.Event
+	// Wake is the monotonic time at which the core wants its next step at the latest; 0 means the next Tick.
+	Wake time.Duration
 }
 
 // Frame is bytes for another node.

@@ -42,7 +42,7 @@ type TxOptions struct {
 // returns an error or panics nothing is written, and the caller gets that error or panic.
 func (c Client) Transact(ctx context.Context, o TxOptions, do func(*Tx) error) (shard.Version, error) {
 	t := &transaction{errand: c.errand(ctx), isGuessing: o.Guess}
-	defer t.release(context.WithoutCancel(ctx))
+	defer t.release(ctx)
 	for run := 1; ; run++ {
 		version, again, err := t.run(ctx, do, run >= markingRun && run != o.Attempts)
 		if t.isGuessing = false; errors.Is(err, errOnlyGuessed) {
@@ -113,7 +113,7 @@ func (t *transaction) view(ctx context.Context) (*shard.View, error) {
 
 // recentView returns the copy here as it is, if that is fit for a guess.
 func (t *transaction) recentView(ctx context.Context) (*shard.View, error) {
-	reply := t.call(ctx, Call{Read: Read{Local: true}})
+	reply := t.call(ctx, Call{Read: Read{Local: true}, IsGuess: true})
 	if reply.View != nil && reply.Staleness > maxGuessAge {
 		reply.View.Close()
 		return nil, errOnlyGuessed
@@ -152,6 +152,6 @@ func (t *transaction) ask(ctx context.Context, r shard.Request, marks bool) erro
 func (t *transaction) release(ctx context.Context) {
 	if t.mayHaveMarks && t.owner != 0 {
 		t.deadline = min(t.deadline, t.Node.Now()+releaseTimeout)
-		_ = t.request(ctx, shard.Request{Verb: shard.Release}) // see releaseTimeout
+		_ = t.request(context.WithoutCancel(ctx), shard.Request{Verb: shard.Release}) // see releaseTimeout
 	}
 }

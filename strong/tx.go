@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/tidwall/btree"
@@ -222,6 +223,7 @@ func (tx *Tx) version() shard.Version {
 
 func (tx *Tx) conditions() shard.Request {
 	r := shard.Request{At: tx.version(), Ranges: shard.Unite(tx.ranges), HasLocks: tx.hasLocks}
+	r.Reads = slices.Grow(r.Reads, tx.reads.Len())
 	for k, version := range tx.reads.Scan {
 		r.Reads = append(r.Reads, shard.Read{Key: k, Version: version})
 	}

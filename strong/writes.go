@@ -43,9 +43,9 @@ func (ws *writes) add(w waiter, r *shard.Request) {
 	ws.pending = append(ws.pending, &write{waiter: w, proposal: shard.Proposal{Request: *r}})
 }
 
-// send proposes what is new or lost, and reports whether there was any.
-func (ws *writes) send(r *shard.Replica, s *shard.Status, now time.Duration) bool {
-	hasSent := ws.keepSession(r, s, now)
+// send proposes what is new or lost.
+func (ws *writes) send(r *shard.Replica, s *shard.Status, now time.Duration) {
+	ws.keepSession(r, s, now)
 	bytes := 0
 	for _, w := range ws.pending {
 		p := &w.proposal
@@ -57,10 +57,9 @@ func (ws *writes) send(r *shard.Replica, s *shard.Status, now time.Duration) boo
 			p.Floor = ws.pending[0].proposal.Number
 			r.Propose(p)
 			// It travels to the leader, and from there to every member.
-			w.sent, hasSent = attempt{s.Reign, now + shard.Patience(bytes*len(s.Roster.Members))}, true
+			w.sent = attempt{s.Reign, now + shard.Patience(bytes*len(s.Roster.Members))}
 		}
 	}
-	return hasSent
 }
 
 func (ws *writes) number(p *shard.Proposal) bool {
@@ -74,7 +73,7 @@ func (ws *writes) number(p *shard.Proposal) bool {
 }
 
 // keepSession opens a session for the first write, and keeps it from ending under later ones.
-func (ws *writes) keepSession(r *shard.Replica, s *shard.Status, now time.Duration) bool {
+func (ws *writes) keepSession(r *shard.Replica, s *shard.Status, now time.Duration) {
 	isDue := now >= ws.opened.due+s.Rules.SessionLife/4
 	if ws.session == 0 {
 		isDue = len(ws.pending) > 0 && ws.opened.isLost(s.Reign, now)
@@ -83,7 +82,6 @@ func (ws *writes) keepSession(r *shard.Replica, s *shard.Status, now time.Durati
 		ws.opened = attempt{s.Reign, now + shard.Patience(0)}
 		r.OpenSession()
 	}
-	return isDue
 }
 
 // collect looks for answers in the state, where a snapshot may have put them as well as an entry.

@@ -48,8 +48,6 @@ func (s *state) change(e Entry, from source) {
 	}
 	e.Version = s.version
 	key, row := dataRows+string(e.Key), e.encode()
-	e.Value = row[len(row)-len(e.Value):] // else the cache would hold on to the whole entry of the log
-	s.cache.change(e)
 	s.count(&old, &e)
 	s.page.add(change{e, from})
 	s.hash = xxh3.HashSeed(row, xxh3.HashStringSeed(key, s.hash))
@@ -57,6 +55,7 @@ func (s *state) change(e Entry, from source) {
 		row = nil
 	}
 	s.disc.Set(key, row)
+	s.cache.Change(key[len(dataRows):], store.Cached{Row: row, Since: uint64(e.Version)})
 }
 
 func (s *state) endRow(t Time, k Key) string { return s.prefix + expiryRows + ordered(t) + string(k) }

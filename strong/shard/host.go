@@ -8,7 +8,7 @@ import (
 )
 
 // Host is what the replicas of a node share. Its owner sets Now before it calls them, and empties
-// Outbox and Events afterwards.
+// Outbox, Events and Wake afterwards.
 type Host struct {
 	Address Address
 	// Start is a random number that names this start of the node.
@@ -25,6 +25,15 @@ type Host struct {
 
 	Outbox []Envelope
 	Events []Event
+	// Wake is the monotonic time at which a replica wants an Advance although nothing has happened, or 0.
+	Wake time.Duration
+}
+
+// WakeAt asks for the next Advance by some time.
+func (h *Host) WakeAt(t time.Duration) {
+	if h.Wake == 0 || t < h.Wake {
+		h.Wake = max(t, 1)
+	}
 }
 
 // Tuning is the settings in which nodes may differ.

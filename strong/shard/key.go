@@ -2,6 +2,7 @@ package shard
 
 import (
 	"cmp"
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"sort"
@@ -16,7 +17,11 @@ type Table uint64
 type Key string
 
 // Key returns the key of a name.
-func (t Table) Key(name string) Key { return Key(ordered(t) + name) }
+func (t Table) Key(name string) Key {
+	var b [numberBytes]byte
+	binary.BigEndian.PutUint64(b[:], uint64(t))
+	return Key(string(b[:]) + name) // one allocation
+}
 
 // Span returns all keys of the table.
 func (t Table) Span() Span { return Span{t.Key(""), (t + 1).Key("")} }

@@ -14,6 +14,10 @@ import (
 // restart of all its nodes forgets what has passed since.
 const timeInterval = 10 * time.Second
 
+// gatherTime is how long after an entry the next one waits for its commit, unless it is full. So members
+// that are far apart have several under way.
+const gatherTime = 5 * time.Millisecond
+
 // office is one term of a replica as the leader.
 type office struct {
 	r     *Replica
@@ -28,6 +32,7 @@ type office struct {
 	queue       [][]byte
 	queuedBytes int
 	sender      sender
+	thrift      thrift
 }
 
 // enqueue takes an encoded proposal, if there is room. Its client sends it again otherwise.
@@ -38,9 +43,14 @@ func (o *office) enqueue(proposal []byte) {
 	}
 }
 
-// propose makes entries of all that waits. What comes while they are synced shares the next one.
+// propose makes entries of all that waits. What comes until they are committed shares the next one: an
+// entry costs as much as dozens of proposals in it.
 func (o *office) propose() {
 	if len(o.queue) == 0 || !o.isEstablished || !o.r.host.Disc.IsWritten(o.r.log.synced) {
+		return
+	}
+	if due := o.r.pace.at + gatherTime; o.r.state.applied < o.r.log.last() && o.queuedBytes < maxEntryBytes && o.r.host.Now.Mono < due {
+		o.r.host.WakeAt(due)
 		return
 	}
 	a := agenda{time: o.time()}
@@ -74,6 +84,7 @@ func (o *office) time() Time {
 }
 
 func (o *office) tick() {
+	o.thrift.tick()
 	o.sender.tick() // the majority for the first entry may need a snapshot
 	if !o.isEstablished {
 		return

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -33,6 +34,9 @@ func (r *Replica) serve(ready raft.Ready) {
 	}
 	for _, answer := range ready.ReadStates {
 		r.confirm(answer)
+		if r.office != nil {
+			r.office.thrift.confirmed()
+		}
 	}
 	if m := first(ready.Messages, func(m *pb.Message) bool { return m.GetType() == pb.MsgStorageAppend }); m != nil {
 		r.persist(m)
@@ -53,6 +57,7 @@ func (r *Replica) follow(s *raft.SoftState) {
 	r.leaveOffice()
 	if s.RaftState == raft.StateLeader {
 		r.office = &office{r: r, since: r.host.Now.Mono, lately: r.state.applied, sender: sender{r: r}}
+		r.office.thrift = thrift{r: r, proposed: map[uint64]time.Duration{}}
 		r.election.quiet = 0
 		r.tell(Elected, nil)
 	}
@@ -82,7 +87,9 @@ func (r *Replica) transmit(m *pb.Message) {
 	case kind == pb.MsgApp && r.isLargeProbe(m):
 		m.Entries = nil // Raft repeats a probe with every heartbeat, which would choke a slow link
 	}
-	r.send(Message{to: m.GetTo(), raft: m})
+	if r.office == nil || !r.office.thrift.keeps(m) {
+		r.send(Message{to: m.GetTo(), raft: m})
+	}
 }
 
 func (r *Replica) isLargeProbe(m *pb.Message) bool {

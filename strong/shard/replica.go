@@ -14,8 +14,8 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// Replica is one member of a group. Its owner tells it what has happened, and then calls Advance
-// before it takes a batch from the host's disc. It is not safe for concurrent use.
+// Replica is one member of a group. Its owner tells it what has happened, and then calls Advance and
+// Dispatch before it takes a batch from the host's disc. It is not safe for concurrent use.
 type Replica struct {
 	host  *Host
 	log   log
@@ -117,6 +117,9 @@ func (r *Replica) Receive(from Address, m *Message) {
 		return
 	}
 	r.routes[m.from] = from
+	if r.office != nil {
+		r.office.thrift.hear(m)
+	}
 	switch {
 	case m.kind == chunkMessage:
 		r.receiver.take(m)
@@ -144,16 +147,23 @@ func (r *Replica) Resign() {
 	r.drain()
 }
 
-// Advance does all that can be done now: it sends, writes and applies.
+// Advance does all that follows from what has happened: it answers, writes and applies.
 func (r *Replica) Advance() {
 	defer r.guard()
 	r.maybeResume()
-	if r.drain(); r.office != nil {
-		r.office.propose()
-		r.drain()
-	}
-	if r.err == nil {
+	if r.drain(); r.err == nil {
 		r.receiver.advance()
+	}
+}
+
+// Dispatch sets going what was asked since the last one. It comes after an Advance, or after the next.
+func (r *Replica) Dispatch() {
+	defer r.guard()
+	if r.office != nil {
+		r.office.propose()
+	}
+	if r.drain(); r.office != nil {
+		r.office.thrift.advance()
 	}
 }
 

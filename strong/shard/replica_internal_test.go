@@ -53,6 +53,7 @@ func newRig(tb testing.TB, voters int, rules Rules) *rig {
 func (r *rig) settle() {
 	for {
 		r.Advance()
+		r.Dispatch()
 		r.host.Disc.Flush()
 		batch := r.host.Disc.Take()
 		if batch == nil {
@@ -123,7 +124,7 @@ func TestRaisingDoesNotCountForAMemberThatCameMeanwhile(t *testing.T) {
 	r := newRig(t, 1, Rules{})
 	r.host.Release = 2
 	r.Propose(&Proposal{1, 1, 1, Request{Verb: Reseat, Seating: Seating{1, []Seat{{Address{"a", 1}, true}, {Address{"b", 2}, false}}, true}}})
-	r.Advance()
+	r.Dispatch()
 	r.pass(TickInterval)
 	require.Len(t, r.Status().Roster.Members, 2)
 	require.EqualValues(t, firstRelease, r.Status().Release)

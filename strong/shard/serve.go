@@ -119,12 +119,12 @@ func (r *Replica) confirm(answer raft.ReadState) {
 func (r *Replica) View() *View {
 	if r.view == nil && r.IsServing() {
 		frozen := r.host.Disc.Freeze()
-		r.view = (&View{contents: r.state.contents(frozen), frozen: frozen}).share()
+		r.view = (&View{contents: r.state.contents(frozen), frozen: frozen}).Share()
 	}
 	if r.view == nil {
 		return nil
 	}
-	return r.view.share()
+	return r.view.Share()
 }
 
 func (r *Replica) dropView() {

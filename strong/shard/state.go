@@ -3,6 +3,7 @@ package shard
 import (
 	"cmp"
 	"errors"
+	"slices"
 
 	"github.com/zeebo/xxh3"
 
@@ -23,7 +24,7 @@ type state struct {
 	marks    marks
 	// nextEnd is a time before which no key ends.
 	nextEnd Time
-	cache   *cache
+	cache   *store.Cache
 	// page has the changes of the entry that is being applied, and taking counts its proposals.
 	page   page
 	taking uint64
@@ -31,6 +32,9 @@ type state struct {
 	growth map[Table]Size
 	// detached is a version up to which no page needs Raft's log.
 	detached Version
+	// proposals and scratch are empty, and lend their memory to each entry.
+	proposals []Proposal
+	scratch   [48]byte
 }
 
 // head is what changes with every entry.
@@ -73,7 +77,7 @@ func newState(h *Host, id ID) *state {
 	disc, prefix := h.Disc, id.rows(stateRows)
 	return &state{
 		disc: disc, id: id, prefix: prefix, nextEnd: never, growth: map[Table]Size{},
-		cache:    newCache(cmp.Or(h.Tuning.CacheBytes, 32<<20)),
+		cache:    store.NewCache(cmp.Or(h.Tuning.CacheBytes, 32<<20)),
 		sessions: sessions{disc: disc, prefix: prefix + sessionRows},
 		marks:    marks{disc: disc, prefix: prefix + markRows},
 	}
@@ -90,7 +94,8 @@ func loadState(h *Host, id ID) (*state, error) {
 
 // apply does all that an entry says, or nothing if any of it is unknown.
 func (s *state) apply(index uint64, data []byte, understood uint64) error {
-	var a agenda
+	a := agenda{proposals: s.proposals}
+	defer func() { s.proposals = slices.Delete(a.proposals, 0, len(a.proposals)) }()
 	if codec.Decode(data, a.code) != nil {
 		return ErrUnknownEntry
 	}
@@ -130,7 +135,9 @@ func (s *state) take(p *Proposal) {
 		}
 		answer := s.decide(p)
 		answer.Version = s.version
-		s.hash = xxh3.HashSeed(codec.Encode(answer.code), s.hash)
+		c := codec.Writer(s.scratch[:0])
+		answer.code(&c)
+		s.hash = xxh3.HashSeed(c.Written(), s.hash)
 		session.remember(p, answer)
 		session.touch(s.time.add(s.rules.SessionLife))
 	}

@@ -3,7 +3,6 @@ package shard
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -39,11 +38,23 @@ func (e *Entry) code(c *codec.Coder) {
 	codec.Bytes(c, &e.Value)
 }
 
-// encode returns the entry's row, which ends with its value.
 func (e *Entry) encode() []byte {
 	c := codec.Writer(make([]byte, 0, len(e.Value)+24))
 	e.code(&c)
-	return slices.Clip(c.Written())
+	return c.Written()
+}
+
+// decodeEntry takes nil for the row of an absent key.
+func decodeEntry(k Key, row []byte) (Entry, error) {
+	e := Entry{Key: k}
+	if row == nil {
+		return e, nil
+	}
+	c := codec.Reader(row)
+	if e.code(&c); c.End() != nil {
+		return e, fmt.Errorf("row of %v: %w", k, c.End())
+	}
+	return e, nil
 }
 
 func (e *Entry) size() int { return len(e.Key) + len(e.Value) }
@@ -56,7 +67,8 @@ type View struct {
 	users  atomic.Int64
 }
 
-func (v *View) share() *View {
+// Share returns the view for one more user, who closes it too.
+func (v *View) Share() *View {
 	v.users.Add(1)
 	return v
 }
@@ -71,7 +83,7 @@ func (v *View) Close() {
 // contents reads the data and the change log of a shard.
 type contents struct {
 	rows               store.Reader
-	cache              *cache
+	cache              *store.Cache
 	id                 ID
 	prefix             string
 	keys               Span
@@ -88,21 +100,16 @@ func (c contents) Get(k Key) (Entry, error) {
 	if !c.keys.Has(k) {
 		return Entry{Key: k}, misplaced(k.Span())
 	}
-	if e, ok := c.cache.get(k, c.version); ok {
-		return e, nil
+	if row, ok := c.cache.Get(string(k), uint64(c.version)); ok {
+		return decodeEntry(k, row)
 	}
-	e, err := c.read(k)
+	row, err := c.rows.Get(dataRows + string(k))
+	if err != nil {
+		return Entry{Key: k}, err
+	}
+	e, err := decodeEntry(k, row)
 	if err == nil {
-		c.cache.offer(e, c.version)
-	}
-	return e, err
-}
-
-func (c contents) read(k Key) (Entry, error) {
-	e, key := Entry{Key: k}, dataRows+string(k)
-	row, err := c.rows.Get(key)
-	if err == nil && row != nil {
-		err = decodeRow(key, row, e.code)
+		c.cache.Offer(string(k), store.Cached{Row: row, Since: uint64(cmp.Or(e.Version, c.version))}, uint64(c.version))
 	}
 	return e, err
 }

@@ -25,8 +25,9 @@ type link struct {
 	// The link loses all until cut, and keeps all back until held.
 	cut, held time.Duration
 	// busy is when the last frame of each lane arrives.
-	busy  [2]time.Duration
-	bytes int
+	busy   [2]time.Duration
+	bytes  int
+	frames [2]int
 }
 
 func (n *network) send(from *node, f strong.Frame) {
@@ -34,6 +35,7 @@ func (n *network) send(from *node, f strong.Frame) {
 	w.hash = xxh3.HashSeed(f.Payload, w.hash+uint64(w.now))
 	l := &n.links[from.index][to.index]
 	l.bytes += len(f.Payload)
+	l.frames[f.Lane]++
 	if w.now < l.cut || n.meets(Loss, n.weather.loss) {
 		return
 	}

@@ -41,6 +41,7 @@ type process struct {
 	paused     time.Duration
 	writing    *store.Batch
 	hasWritten bool
+	willWake   bool
 	calls      map[uint64]func(strong.Reply)
 	// shown is the greatest version of each shard that it has answered with.
 	shown [2]shard.Version
@@ -184,10 +185,19 @@ func (p *process) step() {
 		p.writing = e.Write
 		w.after(max(w.upTo(n.disc.latency), n.disc.hung-w.now), p.written)
 	}
+	if e.Wake != 0 && !p.willWake {
+		p.willWake = true
+		w.after(time.Duration(float64(e.Wake-p.Now())/p.rate)+1, p.wake)
+	}
 	p.reply(e.Replies)
 	for _, event := range e.Events {
 		p.notice(event)
 	}
+}
+
+func (p *process) wake() {
+	p.willWake = false
+	p.tell(strong.Woken{})
 }
 
 func (p *process) written() {

@@ -106,7 +106,7 @@ func (s *Store) checkName(table string) error {
 
 // usable returns the record of a table whose keys may be read and written.
 func (s *Store) usable(from getter, table string) (record, error) {
-	r, err := liveRecord(from, table)
+	r, err := s.liveRecord(from, table)
 	if err == nil && r.isCeded {
 		err = errCeded
 	}

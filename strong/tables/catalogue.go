@@ -70,7 +70,7 @@ func (s *Store) Names(ctx context.Context) ([]string, error) {
 
 // Table describes a table, also one that another group contests.
 func (s *Store) Table(ctx context.Context, name string) (info kv.TableInfo, err error) {
-	err = s.readFound(ctx, name, liveRecord, func(view *shard.View, t record) error {
+	err = s.readFound(ctx, name, s.liveRecord, func(view *shard.View, t record) error {
 		size, err := view.Size(t.number)
 		info = kv.TableInfo{Name: name, Epoch: uint64(t.number), Options: t.options, Keys: int(size.Keys), Bytes: size.Bytes}
 		info.Options.Consistency = kv.Strong

@@ -1,6 +1,7 @@
 package tables
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -73,11 +74,33 @@ func decode(e shard.Entry, fields func(*codec.Coder)) error {
 	return nil
 }
 
-func liveRecord(from getter, name string) (r record, err error) {
-	if _, err = load(from, published.Key(name), r.code); err == nil && !r.isLive {
-		err = kv.ErrNoTable
+// decoded is a record beside its row.
+type decoded struct {
+	row []byte
+	record
+}
+
+func (s *Store) liveRecord(from getter, name string) (record, error) {
+	e, err := from.Get(published.Key(name))
+	switch {
+	case err != nil && !errors.Is(err, kv.ErrNotFound):
+		return record{}, err
+	case len(e.Value) == 0:
+		return record{}, kv.ErrNoTable
 	}
-	return r, err
+	place := &s.records[int(e.Version%shard.Version(len(s.records)))]
+	d := place.Load()
+	if d == nil || !bytes.Equal(d.row, e.Value) {
+		d = &decoded{row: e.Value}
+		if err := decode(e, d.code); err != nil {
+			return record{}, err
+		}
+		place.Store(d)
+	}
+	if !d.isLive {
+		return d.record, kv.ErrNoTable
+	}
+	return d.record, nil
 }
 
 func liveRecords(view *shard.View) ([]record, error) {

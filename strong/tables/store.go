@@ -39,6 +39,8 @@ type Store struct {
 	clock      clock
 	copies     Copies // nil where the node knows of no others
 	rivals     Rivals // likewise
+	// records were lately decoded: every verb needs one.
+	records [16]atomic.Pointer[decoded]
 }
 
 // Copies is a node that finds out how far the other copies are.

@@ -76,7 +76,7 @@ func (s *Store) transact(ctx context.Context, o strong.TxOptions, asked request,
 		aborted error
 	)
 	version, err := s.data.Transact(ctx, o, func(raw *strong.Tx) error {
-		tx, r = &Tx{store: s, raw: raw, tables: map[string]record{}}, receipt{}
+		tx, r = &Tx{store: s, raw: raw}, receipt{}
 		aborted = r.once(tx, kv.TermsOf(ctx).IdempotencyKey, asked, do)
 		return aborted
 	})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"strconv"
 	"time"
 
@@ -19,7 +20,7 @@ import (
 type Tx struct {
 	store  *Store
 	raw    *strong.Tx
-	tables map[string]record
+	tables []record // by name
 	// missing is the last table that was not there.
 	missing string
 }
@@ -119,12 +120,13 @@ func (tx *Tx) lockTable(lock func(...shard.Span) error, table string) error {
 }
 
 func (tx *Tx) table(name string) (record, error) {
-	if t, ok := tx.tables[name]; ok {
-		return t, nil
+	i, ok := slices.BinarySearchFunc(tx.tables, name, func(t record, name string) int { return cmp.Compare(t.name, name) })
+	if ok {
+		return tx.tables[i], nil
 	}
 	t, err := tx.store.usable(tx.raw, name)
 	if err == nil {
-		tx.tables[name] = t
+		tx.tables = slices.Insert(tx.tables, i, t)
 	} else if errors.Is(err, kv.ErrNoTable) {
 		tx.missing = name
 	}

@@ -144,7 +144,7 @@ func (w *watcher) advance(ctx context.Context) error {
 
 // restart tells all entries. Their tokens begin anew: no other view has just these.
 func (w *watcher) restart(view *shard.View) error {
-	if t, err := liveRecord(view, w.table.name); err != nil || t.number != w.table.number {
+	if t, err := w.store.liveRecord(view, w.table.name); err != nil || t.number != w.table.number {
 		return cmp.Or(err, kv.ErrNoTable)
 	}
 	w.tell(kv.Change{Mark: kv.Restarted})

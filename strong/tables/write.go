@@ -126,9 +126,11 @@ func guessing() strong.TxOptions { return strong.TxOptions{Guess: true} }
 
 // write does some work whose outcome begins with the rows of the keys, if the options' condition holds.
 func (s *Store) write(ctx context.Context, how strong.TxOptions, table string, keys []string, o kv.WriteOptions, asked request, do work) (kv.Written, error) {
-	asked = append(asked, table, o)
-	for _, key := range keys {
-		asked = append(asked, []byte(key))
+	if kv.TermsOf(ctx).IdempotencyKey != "" { // else nobody reads it
+		asked = append(asked, table, o)
+		for _, key := range keys {
+			asked = append(asked, []byte(key))
+		}
 	}
 	out, err := s.transact(ctx, how, asked, func(tx *Tx, out *outcome) error {
 		t, err := tx.table(table)

@@ -27,16 +27,24 @@ func Append(buf []byte, fields func(*Coder)) []byte {
 	return c.buf
 }
 
+// Decode fills the fields from all of data. Slices of bytes among them point into data.
+func Decode(data []byte, fields func(*Coder)) error {
+	c := Reader(data)
+	fields(&c)
+	return c.End()
+}
+
 // Writer is Append for code that runs so often that it should not allocate a coder.
 func Writer(buf []byte) Coder { return Coder{buf: buf} }
 
 // Written returns the bytes of a Writer.
 func (c *Coder) Written() []byte { return c.buf }
 
-// Decode fills the fields from all of data. Slices of bytes among them point into data.
-func Decode(data []byte, fields func(*Coder)) error {
-	c := Coder{buf: data, reads: true}
-	fields(&c)
+// Reader is to Decode what Writer is to Append.
+func Reader(data []byte) Coder { return Coder{buf: data, reads: true} }
+
+// End says whether a Reader has read all its bytes, and no more.
+func (c *Coder) End() error {
 	if c.failed || len(c.buf) > 0 {
 		return ErrUnreadable
 	}

@@ -1,0 +1,67 @@
+package strong
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// caller is what a goroutine needs to wait for a reply. It serves one call after the other.
+type caller struct {
+	replied chan Reply
+	timer   *time.Timer
+}
+
+// callers are those who wait for a node's replies. It is safe for concurrent use.
+type callers struct {
+	idle sync.Pool
+	// resuming counts those who have a reply and have not run since; resumed is told when none is left.
+	resuming atomic.Int64
+	resumed  chan struct{}
+
+	mu     sync.Mutex // guards what follows
+	lastID uint64
+	// waiting is by the ID of the call. Whoever removes one decides how the call ends.
+	waiting map[uint64]*caller
+}
+
+// enter returns the ID for a call, and a caller that is sent exactly one reply.
+func (cs *callers) enter(timeout time.Duration) (uint64, *caller) {
+	c, ok := cs.idle.Get().(*caller)
+	if ok {
+		c.timer.Reset(timeout)
+	} else {
+		c = &caller{make(chan Reply, 1), time.NewTimer(timeout)}
+	}
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	cs.lastID++
+	cs.waiting[cs.lastID] = c
+	return cs.lastID, c
+}
+
+// leave takes a caller back whose reply was received.
+func (cs *callers) leave(c *caller) {
+	c.timer.Stop()
+	cs.idle.Put(c)
+	if cs.resuming.Add(-1) == 0 {
+		select {
+		case cs.resumed <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// reply ends a call, unless another reply has.
+func (cs *callers) reply(r Reply) {
+	cs.mu.Lock()
+	c := cs.waiting[r.ID]
+	delete(cs.waiting, r.ID)
+	cs.mu.Unlock()
+	if c != nil {
+		cs.resuming.Add(1)
+		c.replied <- r
+	} else if r.View != nil {
+		r.View.Close()
+	}
+}

@@ -1,0 +1,95 @@
+package sim
+
+import (
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+// neighbours plays a scene with three nodes that are close to each other, and have quick discs.
+func neighbours(t *testing.T, scene func(*stage)) {
+	t.Helper()
+	trio(t, func(s *stage) {
+		s.net.latency = ms / 20
+		for _, n := range s.nodes {
+			n.disc.latency = ms / 20
+		}
+		scene(s)
+	})
+}
+
+// framesOf counts what the leader sends in a lane while something is done a hundred times.
+func (s *stage) framesOf(lane int, do func(leader *node)) (frames int) {
+	leader := s.leader()
+	before := s.net.links[leader.index]
+	for range 100 {
+		do(leader)
+	}
+	for i, l := range s.net.links[leader.index] {
+		frames += l.frames[lane] - before[i].frames[lane]
+	}
+	return frames
+}
+
+func TestNextEntryTellsOfACommitAndTheLastCommitIsToldSoon(t *testing.T) {
+	t.Parallel()
+	neighbours(t, func(s *stage) {
+		require.Less(t, s.framesOf(strong.LaneBulk, func(leader *node) { s.put(leader, "k", "v") }), 220)
+		s.sleep(3 * ms)
+		for _, n := range s.nodes {
+			require.Equal(t, s.leader().status(strong.Data).Version, n.status(strong.Data).Version)
+		}
+	})
+}
+
+func TestFollowerThatWritesOrReadsIsToldOfACommitAtOnce(t *testing.T) {
+	t.Parallel()
+	neighbours(t, func(s *stage) {
+		require.Less(t, s.takes(func() { s.put(s.follower(0), "k", "1") }), ms)
+		s.sleep(time.Second)
+		s.put(s.leader(), "k", "2")
+		require.Less(t, s.takes(func() { require.Equal(t, "2", s.get(s.follower(1), "k")) }), ms)
+	})
+}
+
+func TestReadAsksOneFollowerAndSoonTheOtherIfThatIsSilent(t *testing.T) {
+	t.Parallel()
+	neighbours(t, func(s *stage) {
+		require.Less(t, s.framesOf(strong.LaneQuick, func(leader *node) { s.get(leader, "hello") }), 120)
+		for i := range 4 {
+			s.net.cut(s.follower(i%2), s.leader(), 10*ms)
+			require.Less(t, s.takes(func() { s.get(s.leader(), "hello") }), 3*ms)
+			require.Less(t, s.takes(func() { s.get(s.leader(), "hello") }), ms)
+			s.sleep(10 * ms)
+		}
+	})
+}
+
+func TestWritersShareEntriesAndWaitLittleForOneThatIsUnderWay(t *testing.T) {
+	t.Parallel()
+	neighbours(t, func(s *stage) {
+		leader := s.leader()
+		before := leader.status(strong.Data).Applied
+		s.together(64, func(i int) {
+			for range 20 {
+				s.put(leader, strconv.Itoa(i), "v")
+			}
+		})
+		require.Less(t, leader.status(strong.Data).Applied-before, uint64(50))
+
+		s.hold(s.follower(0), leader, shard.TickInterval)
+		s.hold(s.follower(1), leader, shard.TickInterval)
+		last := leader.status(strong.Data).Reach.Index
+		for i, want := range []uint64{1, 1, 2} {
+			s.spawn(func() { s.put(leader, strconv.Itoa(i), "v") })
+			s.sleep(2 * ms)
+			require.Equal(t, last+want, leader.status(strong.Data).Reach.Index)
+		}
+		s.sleep(time.Second)
+	})
+}
