@@ -8,6 +8,9 @@ import (
 	"github.com/kvnode/kvnode/strong"
 )
 
+// maxDelay is how late a fault makes a frame at most.
+const maxDelay = 4 * time.Second
+
 // network carries frames, in order within each lane of a link unless a fault says otherwise.
 type network struct {
 	w       *world
@@ -47,9 +50,9 @@ func (n *network) send(from *node, f strong.Frame) {
 	arrive := func() { to.tell(strong.Arrived{From: from.name, Payload: f.Payload}) }
 	switch {
 	case n.meets(Doubling, n.weather.doubling):
-		w.after(takes+w.upTo(pick(w, 10*ms, 4*time.Second)), arrive)
+		w.after(takes+w.upTo(pick(w, 10*ms, maxDelay)), arrive)
 	case n.meets(Delay, n.weather.delay):
-		takes += w.upTo(4 * time.Second)
+		takes += w.upTo(maxDelay)
 	case n.meets(Reordering, n.weather.reordering):
 		takes += w.upTo(10 * n.latency)
 	}

@@ -219,6 +219,9 @@ func (p *process) notice(e shard.Event) {
 	w := p.n.w
 	w.say("%s shard %d: %s", p.n.name, e.Shard, e.Kind)
 	w.counts[string(e.Kind)]++
+	if e.Kind == strong.GaveWay {
+		w.echoes = w.now + maxDelay + time.Second
+	}
 	isTooOld := p.n.config.Release != 0 && errors.Is(e.Err, shard.ErrUnknownEntry)
 	if e.Err != nil && !isTooOld && !errors.Is(e.Err, shard.ErrForgetful) { // the whole node is about to stop for that
 		p.n.failed(e.Err)

@@ -54,7 +54,9 @@ func (o *operator) work(ctx context.Context, t *troubles) {
 		switch {
 		case f == Members:
 			o.reseat(ctx, o.drawSeats())
-		case !o.canSpare(n):
+		// A promise binds until its asker takes it back. A new disc that hears a late question of a disc that
+		// is lost would wait for ever.
+		case !o.canSpare(n), w.now < w.echoes:
 			continue
 		case f == LostDisc:
 			n.swapDisc(store.NewMemory(), false)

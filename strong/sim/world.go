@@ -33,6 +33,8 @@ type world struct {
 	nodes []*node
 	// reigns are the terms in which somebody has led.
 	reigns map[reign]bool
+	// echoes is until when frames of a birth that was given up may arrive.
+	echoes time.Duration
 
 	trace  io.Writer
 	hash   uint64
