@@ -340,7 +340,12 @@ func TestBytesStayAsTheyAre(t *testing.T) {
 		}
 		r.host.Release = 2
 		r.pass(0)
-		require.NoError(t, errors.Join(r.Err(), r.disc.Scan("", beyond, store.Ascending, func(key string, value []byte) bool {
+		from, to := "", beyond
+		if d.Cmd == "pages" {
+			r.pass(3 * time.Minute)
+			from, to = r.state.prefix+changeRows, r.state.prefix+changeRows+beyond
+		}
+		require.NoError(t, errors.Join(r.Err(), r.disc.Scan(from, to, store.Ascending, func(key string, value []byte) bool {
 			fmt.Fprintf(&out, "%c %x = %x\n", key[0], key[1:], value)
 			return true
 		})))

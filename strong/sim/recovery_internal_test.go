@@ -92,6 +92,10 @@ func TestNodeThatIsLeftBehindShowsAWriteThatItHasConfirmedAndNotApplied(t *testi
 		s.awaitStanding(lost, strong.Stranded)
 		lost.swapDisc(lost.disc.synced(), false)
 		require.Equal(t, "answered", string(s.local(lost).Value))
+		var last shard.Entry
+		_, err := lost.client().Changes(t.Context(), 0, func(e shard.Entry) { last = e })
+		require.NoError(t, err)
+		require.Equal(t, s.local(lost), last)
 	})
 }
 
