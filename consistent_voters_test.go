@@ -44,3 +44,19 @@ func TestVotersAreChosenAndAForgottenOneIsReplaced(t *testing.T) {
 	require.NoError(t, c.Close(ctx))
 	require.EqualValues(t, 5, must(d.Incr(ctx, "bank", "k", 1)).Number)
 }
+
+func TestVotersThatComeBackUnderOtherNamesKeepTheirSeats(t *testing.T) {
+	t.Parallel()
+	ctx, dirs := patient(t), []string{t.TempDir(), t.TempDir()}
+	a := open(t, consistentAt("a", dirs[0]))
+	require.NoError(t, createBank(ctx, a))
+	b := open(t, consistentAt("b", dirs[1], a.RouteAddr()))
+	awaitEnd(t, nil, func() error { return a.SetVoters(ctx, []string{"a", "b"}) })
+	setEventually(t, b, "bank", "before")
+	closed(t, a)
+	closed(t, b)
+
+	x := open(t, consistentAt("x", dirs[0]))
+	awaitValue(t, open(t, consistentAt("y", dirs[1], x.RouteAddr())), "bank", "before")
+	require.Eventually(t, func() bool { return slices.Equal(must(x.Voters(ctx)).Names(), []string{"x", "y"}) }, patience, 20*time.Millisecond)
+}

@@ -87,6 +87,7 @@ func (r *Replica) Hear(g Greeting) {
 	if m := r.state.roster.memberAt(g.From.Disc); m.ID != 0 {
 		report := first(g.Reports, func(p Report) bool { return p.Group == r.log.group })
 		r.news[m.ID] = news{report, g.Start, g.Wall, r.host.Now.Mono}
+		r.routes[m.ID] = g.From // its node may have another name by now
 	}
 }
 
