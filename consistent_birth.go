@@ -20,11 +20,14 @@ func (n *Node) found(ctx context.Context) (*member.Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = n.dropExtinct(ctx, e) // it counts here also if others have not confirmed it
+	members, err := e.Members(ctx)
+	if err != nil {
+		return nil, err
+	}
+	_ = n.dropExtinct(ctx, e, members) // it counts here also if others have not confirmed it
 	if len(e.Censuses()) > 0 {
 		return n.wake(e) // and its verbs wait for a copy
 	}
-	var members []Member
 	err = e.Invite(ctx, func() (err error) {
 		if members, err = n.promisers(ctx); err == nil {
 			err = n.checkFounders(members)

@@ -24,7 +24,9 @@ func (n *Node) compareCensus(ctx context.Context, e *engine.Engine, m *member.Me
 	if census, leads := m.Census(ctx); leads {
 		errs = append(errs, e.NoteCensus(ctx, census))
 	}
-	errs = append(errs, n.dropExtinct(ctx, e))
+	if members, err := e.Members(ctx); err == nil {
+		errs = append(errs, n.dropExtinct(ctx, e, members), n.consistent.MindPromise(ctx, namesOfMembers(members)))
+	}
 	for _, name := range e.Contested() {
 		errs = append(errs, e.Displace(ctx, name, func() bool { return isAgreed(ctx, m, name) }))
 	}
@@ -34,11 +36,7 @@ func (n *Node) compareCensus(ctx context.Context, e *engine.Engine, m *member.Me
 }
 
 // dropExtinct frees the names of groups that were adopted, recovered from, or lost with all their discs.
-func (n *Node) dropExtinct(ctx context.Context, e *engine.Engine) error {
-	members, err := e.Members(ctx)
-	if err != nil {
-		return err
-	}
+func (n *Node) dropExtinct(ctx context.Context, e *engine.Engine, members []Member) (err error) {
 	for _, c := range e.Censuses() {
 		if !n.consistent.IsExtinct(c.Group, namesOfMembers(members)) {
 			continue

@@ -38,8 +38,7 @@ func (s *Slot) Recall(all []backend.Census) {
 // IsExtinct reports whether all these nodes are there, and none has a copy of a group.
 func (s *Slot) IsExtinct(g backend.Group, nodes []string) bool {
 	all := s.network.all()
-	isAway := func(node string) bool { return !slices.ContainsFunc(all, func(h hello) bool { return h.Node == node }) }
-	return !slices.ContainsFunc(nodes, isAway) && !slices.ContainsFunc(all, func(h hello) bool { return h.group() == g })
+	return areAmong(nodes, all) && !slices.ContainsFunc(all, func(h hello) bool { return h.group() == g })
 }
 
 func (h *hello) group() backend.Group {

@@ -39,6 +39,11 @@ type Slot struct {
 	// failed is since when the member's store has been seen to fail, and failure why. The watch owns the first.
 	failed  time.Time
 	failure atomic.Pointer[error]
+	// promised is a group for which the member waits in vain; MindPromise owns it.
+	promised struct {
+		origin uint64
+		since  time.Time
+	}
 
 	stop     context.CancelFunc
 	watching sync.WaitGroup
@@ -171,6 +176,9 @@ func (s *Slot) replace(old *Member, next func() (*Member, error)) error {
 	if len(m.Known()) == 0 {
 		m.names.Store(old.names.Load())
 	}
+	if old.isFounded.Load() {
+		m.isFounded.Store(true)
+	}
 	s.failure.Store(nil)
 	s.member.Store(m)
 	return nil
@@ -193,11 +201,7 @@ func (s *Slot) openEmpty(why string) (*Member, error) {
 		}
 	}
 	s.cfg.Logger.Warn("consistent tables join the others with an empty store", "cause", why, "put_aside", aside)
-	m, err := open(s.cfg, s.network)
-	if err == nil {
-		m.isFounded.Store(true)
-	}
-	return m, err
+	return open(s.cfg, s.network)
 }
 
 // whySpent says why the member's disc does not count, if it has nothing that anybody could want.

@@ -55,7 +55,7 @@ func (o *operator) work(ctx context.Context, t *troubles) {
 		case f == Members:
 			o.reseat(ctx, o.drawSeats())
 		// A promise binds until its asker takes it back. A new disc that hears a late question of a disc that
-		// is lost would wait for ever.
+		// is lost waits until package member replaces it, which is not simulated.
 		case !o.canSpare(n), w.now < w.echoes:
 			continue
 		case f == LostDisc:
