@@ -302,7 +302,7 @@ var (
 	ErrOldRelease      = kv.ErrOldRelease
 )
 
-// The words of consistent tables.
+// The words of consistent tables. Unfinished: they may change.
 type (
 	// Consistency is the kind of a table.
 	Consistency = kv.Consistency
@@ -310,13 +310,13 @@ type (
 	Terms = kv.Terms
 )
 
-// The kinds of table.
+// The kinds of table. Unfinished.
 const (
 	Eventual = kv.Eventual
 	Strong   = kv.Strong
 )
 
-// Errors of consistent tables; see package kv.
+// Errors of consistent tables; see package kv. Unfinished.
 var (
 	ErrOutcomeUnknown = kv.ErrOutcomeUnknown
 	ErrLocked         = kv.ErrLocked

@@ -11,7 +11,7 @@ import (
 
 var _ kv.Electorate = (*Node)(nil)
 
-// Voters says who votes for the consistent tables; see [kv.Electorate].
+// Voters says who votes for the consistent tables; see [kv.Electorate]. Unfinished.
 func (n *Node) Voters(ctx context.Context) (kv.Voters, error) {
 	m := n.consistent.Member()
 	if m == nil {
@@ -20,7 +20,7 @@ func (n *Node) Voters(ctx context.Context) (kv.Voters, error) {
 	return m.Voters(ctx)
 }
 
-// SetVoters chooses who votes for the consistent tables; see [kv.Electorate].
+// SetVoters chooses who votes for the consistent tables; see [kv.Electorate]. Unfinished.
 func (n *Node) SetVoters(ctx context.Context, names []string) error {
 	m, err := n.member(ctx)
 	if m == nil {
