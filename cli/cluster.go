@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,11 +80,11 @@ func (sh *shell) forget(c *cli.Context) error {
 		return err
 	}
 	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
-		var unknown []string
+		var unknown error // the first
 		for _, name := range names {
 			switch err := client.Forget(ctx, name); {
 			case errors.Is(err, kv.ErrNoMember):
-				unknown = append(unknown, quoted(name))
+				unknown = cmp.Or(unknown, fmt.Errorf("forget %s: %w", quoted(name), err))
 			case err != nil:
 				return fmt.Errorf("forget %s: %w", quoted(name), err)
 			default:
@@ -92,10 +93,7 @@ func (sh *shell) forget(c *cli.Context) error {
 				}
 			}
 		}
-		if len(unknown) > 0 {
-			return fmt.Errorf("forget %s: %w", strings.Join(unknown, ", "), kv.ErrNoMember)
-		}
-		return nil
+		return unknown
 	})
 }
 
