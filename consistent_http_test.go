@@ -47,8 +47,6 @@ func TestSessionOverHTTPIsOneTransaction(t *testing.T) {
 	countTwice := func(meanwhile func() error) error {
 		return errOf(client.Converse(ctx, func(part kv.TxnPart) error {
 			must(part(kv.Txn{Then: []kv.Step{count}}))
-			require.ErrorIs(t, errOf(part(kv.Txn{Then: []kv.Step{count, {Op: kv.OpPut, Table: "bank", Key: "text", Value: []byte("x")}, {Op: kv.OpIncr, Table: "bank", Key: "text"}}})), kv.ErrNotNumber)
-			require.ErrorContains(t, errOf(part(kv.Txn{Then: []kv.Step{{Op: kv.OpGet, Table: "lost", Key: "k"}}})), `"lost"`)
 			must(part(kv.Txn{Then: []kv.Step{count}}))
 			return meanwhile()
 		}))
@@ -60,6 +58,12 @@ func TestSessionOverHTTPIsOneTransaction(t *testing.T) {
 	require.ErrorIs(t, countTwice(func() error { return errAbort }), errAbort)
 	require.Equal(t, "n=2", pairsOf(n.Scan(ctx, "bank", kv.Query{})))
 	require.ErrorIs(t, countTwice(func() error { return n.Set(ctx, "bank", "n", []byte("7")) }), kv.ErrConflict)
+	require.ErrorIs(t, errOf(client.Converse(ctx, func(part kv.TxnPart) error {
+		must(part(kv.Txn{Then: []kv.Step{count}}))
+		require.ErrorIs(t, errOf(part(kv.Txn{Then: []kv.Step{count, {Op: kv.OpPut, Table: "bank", Key: "text", Value: []byte("x")}, {Op: kv.OpIncr, Table: "bank", Key: "text"}}})), kv.ErrNotNumber)
+		require.ErrorContains(t, errOf(part(kv.Txn{Then: []kv.Step{{Op: kv.OpGet, Table: "lost", Key: "k"}}})), `"lost"`)
+		return nil
+	})), kv.ErrConflict, "parts have failed")
 	require.Equal(t, "n=7", pairsOf(n.Scan(ctx, "bank", kv.Query{})))
 }
 

@@ -28,7 +28,7 @@ func TestOneThreeOrFiveFoundersWithDiscsVote(t *testing.T) {
 		})
 	}
 	unborn(t, []strong.Config{{IsVolatile: true}, {IsVolatile: true}}, func(s *stage) {
-		require.ErrorContains(t, s.bear("a", "b"), "no node has a data directory")
+		require.ErrorIs(t, s.bear("a", "b"), strong.ErrNoDisc)
 	})
 }
 
