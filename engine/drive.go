@@ -229,17 +229,19 @@ type Mark struct{ Epoch, Clock, Sum uint64 }
 // Mark returns the mark of the partition that a key is in, the zero Mark when there is no such table. The catalogue is the table without a name.
 func (d *Driver) Mark(table, key string) Mark {
 	if table == "" {
-		m := Mark{}
-		m.Clock, m.Sum = d.engine.core.space.catalogue.digest()
-		return m
+		return markOf(d.engine.core.space.catalogue)
 	}
-	t, err := d.engine.core.space.table(table)
-	if err != nil {
+	t, ok := d.engine.core.space.tables[table]
+	if !ok {
 		return Mark{}
 	}
-	m := Mark{Epoch: t.epoch}
-	m.Clock, m.Sum = t.partition(key).digest()
-	return m
+	return markOf(t.partition(key))
+}
+
+// markOf takes no lock: nothing runs beside a driver, and simulations ask for every key after every step.
+func markOf(p *partition) Mark {
+	clocks, sum := p.digestLocked()
+	return Mark{Epoch: p.id.Epoch, Clock: clocks, Sum: sum}
 }
 
 // Held is what a node holds and knows of one key.
@@ -268,7 +270,7 @@ func (d *Driver) Held(table, key string) (Held, error) {
 	p := t.partition(key)
 	lost := func(dot clock.Dot) bool {
 		rec, sealed := d.engine.core.space.seal(dot.Actor)
-		return sealed && !t.options.Local && !rec.ByPartition()[p.id].Has(dot.Counter)
+		return sealed && !t.options.Local && !rec.Of(p.id).Has(dot.Counter)
 	}
 	held := Held{Epoch: t.epoch, retired: d.engine.core.space.isRetired, lost: lost}
 	p.look(func(r *replica.Replica) {

@@ -203,6 +203,10 @@ func (p *partition) clock() clock.Clock {
 func (p *partition) digest() (clocks, sum uint64) {
 	p.mu.Lock() // it remembers the hash
 	defer p.mu.Unlock()
+	return p.digestLocked()
+}
+
+func (p *partition) digestLocked() (clocks, sum uint64) {
 	s := p.rep.Sum()
 	return p.rep.ClockHash(), s[0] ^ s[1]
 }

@@ -37,7 +37,7 @@ func (s *space) isOutdatedLocked(t catalogue.ToldSeal) bool {
 // isLostLocked says whether a mutation of the catalogue does not count any more. That of an incarnation which is over may be one that nobody here had.
 func (s *space) isLostLocked(d clock.Dot) bool {
 	rec, sealed := s.facts.Seal(d.Actor)
-	return sealed && !rec.ByPartition()[s.catalogue.id].Has(d.Counter)
+	return sealed && !rec.Of(s.catalogue.id).Has(d.Counter)
 }
 
 // lostTold returns the records that were told, and whose mutations are lost: nothing else will bring them into the catalogue.

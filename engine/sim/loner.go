@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
@@ -112,7 +111,7 @@ func (n *node) packs() {
 			n.forgetHeld(s)
 		}
 	}
-	n.known, n.epochs, n.marks, n.purged = map[storyID]ghost.Set{}, map[string]uint64{}, map[place]engine.Mark{}, nil
+	n.known, n.epochs, n.marks, n.purged = map[storyID]ghost.Set{}, map[string]uint64{}, marks{}, nil
 }
 
 // forgetHeld notes that nobody has to have what the node was given alone in a table that it has dropped: after a start from its disc it knows nothing of that.

@@ -34,7 +34,7 @@ func newNetwork(w *world) network {
 // transmit sends what an effect says.
 func (t *network) transmit(from *node, f engine.Transmit) {
 	for _, to := range t.w.running() {
-		if to == from || f.To != "" && f.To != to.actor.String() {
+		if to == from || f.To != "" && f.To != to.address {
 			continue
 		}
 		t.send(from, to, f)
@@ -58,7 +58,7 @@ func (t *network) send(from, to *node, f engine.Transmit) {
 		at = t.next[lane]
 	}
 	t.next[lane] = at
-	sender, life := from.actor.String(), to.life
+	sender, life := from.address, to.life
 	t.w.after(at.Sub(t.w.now), func() {
 		if to.life == life && !t.cut[d] {
 			t.w.counts[CountFrame]++

@@ -21,6 +21,8 @@ type node struct {
 
 	driver *engine.Driver // nil while it is down
 	actor  clock.Actor
+	// address is the actor as frames name it.
+	address string
 	// release is that of the incarnation.
 	release engine.Release
 	// life counts boots and ends: what was on the agenda for an earlier life does not happen. memory counts the losses of memory.
@@ -61,7 +63,7 @@ type node struct {
 	// What the oracle knows of this memory: the writes of each story that it has seen, and the epochs of its tables.
 	known  map[storyID]ghost.Set
 	epochs map[string]uint64
-	marks  map[place]engine.Mark
+	marks  marks
 	shown  map[place]bool
 	// present is what the others knew when this incarnation booted.
 	present map[holder]map[storyID]ghost.Set
@@ -87,6 +89,7 @@ func (n *node) clock() time.Time { return n.w.now.Add(n.skew) }
 func (n *node) boot(legacy *engine.Legacy) {
 	if !n.w.wrong.reuseActor || legacy != nil || n.actor.IsZero() {
 		n.actor = n.w.actor()
+		n.address = n.actor.String()
 	}
 	n.life++
 	isFromDisc := false
@@ -105,7 +108,7 @@ func (n *node) boot(legacy *engine.Legacy) {
 	}
 	n.outcomes, n.present = map[place]struct{}{}, n.w.presence()
 	n.w.booted, n.bootedAt = n.w.now, n.w.now
-	n.marks, n.shown, n.inbox, n.watches = map[place]engine.Mark{}, map[place]bool{}, nil, nil
+	n.marks, n.shown, n.inbox, n.watches = marks{}, map[place]bool{}, nil, nil
 	n.unanswered = nil
 	n.awake, n.paused, n.isSlow, n.isReady, n.ending = false, false, false, false, false
 	var err error

@@ -16,18 +16,20 @@ func tables() []string { return []string{"carts", "lists", local} }
 
 func keys() []string { return []string{"poison", "k3", "k5", "other"} }
 
+// marks are what a node's partitions were like when it was observed last, by table and key.
+type marks [3][4]engine.Mark
+
 // observe holds every key that may have changed against the oracle.
 func (n *node) observe() {
-	for _, table := range tables() {
-		for _, key := range keys() {
-			at := place{table, key}
+	for i, table := range tables() {
+		for j, key := range keys() {
 			m := n.driver.Mark(table, key)
-			if m == n.marks[at] {
+			if m == n.marks[i][j] {
 				continue
 			}
-			n.marks[at] = m
+			n.marks[i][j] = m
 			if m.Epoch > 0 {
-				n.check(at)
+				n.check(place{table, key})
 			}
 		}
 	}
@@ -140,8 +142,9 @@ func stands(e *ghost.Event, held engine.Held) bool {
 
 // checkPasts finds writes of which the node knows, and not of all that they replaced.
 func (n *node) checkPasts(s *story, known ghost.Set) {
+	enough := known.And(s.Settled())
 	for i, e := range s.Events {
-		if known.Has(i) && !e.Over && !n.knows(s.ID, e.Past) {
+		if known.Has(i) && !e.Over && !enough.Covers(e.Past) {
 			n.w.fail("%s knows of %v write %v, and not all that it replaced", n.name, s.ID, e.Dot)
 		}
 	}
@@ -156,13 +159,14 @@ func (n *node) purge(s *story, known ghost.Set, held engine.Held) ghost.Set {
 		past = n.pastOfPurged(s)
 	}
 	for {
-		at := slices.IndexFunc(s.Shown(known), func(e *ghost.Event) bool {
+		shown := s.Shown(known)
+		at := slices.IndexFunc(shown, func(e *ghost.Event) bool {
 			return !stands(e, held) && (e.Over || past.Has(e.Index))
 		})
 		if at < 0 {
 			return known
 		}
-		e := s.Shown(known)[at]
+		e := shown[at]
 		known, past = known.Without(ghost.Set{}.With(e.Index)), past.And(e.Past)
 		if n.mayLag() {
 			n.purged = append(n.purged, purged{s, e})

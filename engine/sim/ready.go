@@ -34,7 +34,7 @@ func (n *node) becomesReady(e engine.Event) {
 		return
 	}
 	n.isStranger = false
-	clear(n.marks)
+	n.marks = marks{}
 	n.observe() // what is over now, is so for keys too that have not changed
 	donor := n.presentAt(n.w.node(name).among(n.members()))
 	n.checkPurged(donor)

@@ -31,6 +31,15 @@ func (t *trace) line(at time.Duration, format string, args ...any) {
 	}
 }
 
+// words records a text that is nothing for people.
+func (t *trace) words(words ...string) {
+	t.text = t.text[:0]
+	for _, w := range words {
+		t.text = append(t.text, w...)
+	}
+	t.add(t.text)
+}
+
 // add records bytes that are nothing for people.
 func (t *trace) add(b []byte) {
 	var size [8]byte
@@ -46,10 +55,10 @@ func (t *trace) sum() uint64 { return t.hash.Sum64() }
 func (t *trace) input(n *node, in engine.Input) {
 	switch e := in.(type) {
 	case engine.Arrived:
-		t.add([]byte(n.name + " from " + e.From))
+		t.words(n.name, " from ", e.From)
 		t.add(e.Payload)
 	default:
-		t.add([]byte(n.name + " " + reflect.TypeOf(in).String()))
+		t.words(n.name, " ", reflect.TypeOf(in).String())
 	}
 }
 
@@ -57,19 +66,19 @@ func (t *trace) input(n *node, in engine.Input) {
 func (t *trace) effect(n *node, out engine.Effect) {
 	switch e := out.(type) {
 	case engine.Transmit:
-		t.add([]byte(n.name + " lane " + strconv.Itoa(e.Lane) + " to " + e.To))
+		t.words(n.name, " lane ", strconv.Itoa(e.Lane), " to ", e.To)
 		t.add(e.Payload)
 	case engine.Save:
-		t.add([]byte(n.name + " writes"))
+		t.words(n.name, " writes")
 		for _, c := range e.Changes {
 			t.add(c.Key)
 			t.add(c.Until)
 			t.add(c.Value)
 		}
 	case engine.JudgeConflict:
-		t.add([]byte(n.name + " judges " + e.Job.Table() + "/" + e.Job.Key()))
+		t.words(n.name, " judges ", e.Job.Table(), "/", e.Job.Key())
 	case engine.ShadowConflict:
-		t.add([]byte(n.name + " lets the shadow judge " + e.Job.Table() + "/" + e.Job.Key()))
+		t.words(n.name, " lets the shadow judge ", e.Job.Table(), "/", e.Job.Key())
 	default:
 		t.add(fmt.Appendf(nil, "%s %T%+v", n.name, out, out))
 	}

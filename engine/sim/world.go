@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"container/heap"
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
@@ -92,44 +91,22 @@ func (w *world) note(format string, args ...any) {
 // after puts something on the agenda.
 func (w *world) after(d time.Duration, do func()) {
 	w.entries++
-	heap.Push(&w.agenda, entry{at: w.now.Add(d), order: w.entries, do: do})
+	w.agenda.push(entry{at: w.now.Sub(w.begin) + d, order: w.entries, do: do})
 }
 
 // run lets time pass, and stops at the first violation.
 func (w *world) run(d time.Duration) {
-	end := w.now.Add(d)
-	for len(w.agenda) > 0 && !w.agenda[0].at.After(end) && w.err == nil {
+	end := w.now.Sub(w.begin) + d
+	for len(w.agenda) > 0 && w.agenda[0].at <= end && w.err == nil {
 		if why := w.interrupted(); why != nil {
 			w.err = fmt.Errorf("simulate seed %d: %w", w.options.Seed, why)
 			return
 		}
-		e := heap.Pop(&w.agenda).(entry)
-		w.now = e.at
+		e := w.agenda.pop()
+		w.now = w.begin.Add(e.at)
 		e.do()
 	}
-	w.now = end
-}
-
-// entry is something that will happen; order makes the agenda total.
-type entry struct {
-	at    time.Time
-	order uint64
-	do    func()
-}
-
-// agenda is a heap of entries.
-type agenda []entry
-
-func (a agenda) Len() int { return len(a) }
-func (a agenda) Less(i, j int) bool {
-	return a[i].at.Before(a[j].at) || a[i].at.Equal(a[j].at) && a[i].order < a[j].order
-}
-func (a agenda) Swap(i, j int) { a[i], a[j] = a[j], a[i] }
-func (a *agenda) Push(x any)   { *a = append(*a, x.(entry)) }
-func (a *agenda) Pop() any {
-	last := (*a)[len(*a)-1]
-	*a = (*a)[:len(*a)-1]
-	return last
+	w.now = w.begin.Add(end)
 }
 
 func (w *world) chance(p float64) bool { return p > 0 && w.rand.Float64() < p }

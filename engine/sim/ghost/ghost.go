@@ -95,14 +95,13 @@ func IsAbsent(events []*Event) bool {
 
 // Shown returns the puts and visible deletes of known that no event of known succeeds, in order: what a node that knows just these must show.
 func (s *Story[K]) Shown(known Set) []*Event {
-	var succeeded Set
-	all := known.Events()
-	for _, i := range all {
-		succeeded = succeeded.And(s.Events[i].Past)
+	left := append(make(Set, 0, fewWords), known...)
+	for i := range known.all {
+		left.remove(s.Events[i].Past)
 	}
 	var out []*Event
-	for _, i := range all {
-		if e := s.Events[i]; !succeeded.Has(i) && e.stands() {
+	for i := range left.all {
+		if e := s.Events[i]; e.stands() {
 			out = append(out, e)
 		}
 	}
@@ -184,10 +183,10 @@ func (s *Story[K]) pasts(siblings []replica.Version, base *Event) (common, all S
 
 // Settled returns the writes that are lost or over: a node that knows what came after them need not know these.
 func (s *Story[K]) Settled() Set {
-	var out Set
+	out := make(Set, len(s.Events)/64+1)
 	for i, e := range s.Events {
 		if e.Lost || e.Over {
-			out = out.With(i)
+			out[i/64] |= 1 << (i % 64)
 		}
 	}
 	return out

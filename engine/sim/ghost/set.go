@@ -8,6 +8,9 @@ import (
 // Set is a set of events of one story, by their indices. It is never changed once made, so that it can be shared. The zero value is empty.
 type Set []uint64
 
+// fewWords is the length of a set that holds the events of nearly any story.
+const fewWords = 4
+
 // Has reports whether the event is in the set.
 func (s Set) Has(event int) bool {
 	return event/64 < len(s) && s[event/64]&(1<<(event%64)) != 0
@@ -40,10 +43,15 @@ func (s Set) With(event int) Set {
 // Without returns the events that are not in other.
 func (s Set) Without(other Set) Set {
 	out := slices.Clone(s)
-	for i := range min(len(s), len(other)) {
-		out[i] &^= other[i]
-	}
+	out.remove(other)
 	return out
+}
+
+// remove takes events out of a set that is not shared yet.
+func (s Set) remove(other Set) {
+	for i := range min(len(s), len(other)) {
+		s[i] &^= other[i]
+	}
 }
 
 // Covers reports whether all events of other are in the set.
@@ -60,12 +68,14 @@ func (s Set) Covers(other Set) bool {
 }
 
 // Events returns the members in order.
-func (s Set) Events() []int {
-	var out []int
+func (s Set) Events() []int { return slices.Collect(s.all) }
+
+func (s Set) all(yield func(int) bool) {
 	for i, word := range s {
 		for ; word != 0; word &= word - 1 {
-			out = append(out, i*64+bits.TrailingZeros64(word))
+			if !yield(i*64 + bits.TrailingZeros64(word)) {
+				return
+			}
 		}
 	}
-	return out
 }

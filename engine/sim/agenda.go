@@ -1,0 +1,44 @@
+package sim
+
+import "time"
+
+// entry is something that will happen, so long after the history began; order makes the agenda total.
+type entry struct {
+	at    time.Duration
+	order uint64
+	do    func()
+}
+
+func (e entry) isBefore(other entry) bool {
+	return e.at < other.at || e.at == other.at && e.order < other.order
+}
+
+// agenda is a binary heap of entries, the next one first. Package heap would allocate for each that comes and goes.
+type agenda []entry
+
+func (a *agenda) push(e entry) {
+	*a = append(*a, e)
+	h, i := *a, len(*a)-1
+	for ; i > 0 && e.isBefore(h[(i-1)/2]); i = (i - 1) / 2 {
+		h[i] = h[(i-1)/2]
+	}
+	h[i] = e
+}
+
+func (a *agenda) pop() entry {
+	h := *a
+	first, last := h[0], h[len(h)-1]
+	*a = h[:len(h)-1]
+	i := 0
+	for child := 1; child < len(*a); i, child = child, 2*child+1 {
+		if child+1 < len(*a) && h[child+1].isBefore(h[child]) {
+			child++
+		}
+		if !h[child].isBefore(last) {
+			break
+		}
+		h[i] = h[child]
+	}
+	h[i] = last
+	return first
+}
