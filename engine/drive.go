@@ -286,6 +286,9 @@ func (h Held) Has(dot clock.Dot) bool {
 	return !h.lost(dot) && (h.clock.Has(dot) || h.Known.Covers(dot) || h.retired(dot.Actor))
 }
 
+// Got says whether the mutation itself is in the node's clock, so that repairs hand it on.
+func (h Held) Got(dot clock.Dot) bool { return h.clock.Has(dot) }
+
 // Lost says whether all members have agreed, as far as the node knows, that a mutation of a dead incarnation does not count: nobody had it, or whoever
 // had it has made it again.
 func (h Held) Lost(dot clock.Dot) bool { return h.lost(dot) }

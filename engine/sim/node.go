@@ -67,6 +67,8 @@ type node struct {
 	shown  map[place]bool
 	// present is what the others knew when this incarnation booted.
 	present map[holder]map[storyID]ghost.Set
+	// hearsay is what of this they knew from contexts alone, by their names.
+	hearsay map[string]map[storyID]ghost.Set
 	// catalogue is its mark before the step under way.
 	catalogue engine.Mark
 }
@@ -106,7 +108,7 @@ func (n *node) boot(legacy *engine.Legacy) {
 		n.memory++
 		n.known, n.epochs = map[storyID]ghost.Set{}, map[string]uint64{}
 	}
-	n.outcomes, n.present = map[place]struct{}{}, n.w.presence()
+	n.outcomes, n.present, n.hearsay = map[place]struct{}{}, n.w.presence(), n.w.hearsay()
 	n.w.booted, n.bootedAt = n.w.now, n.w.now
 	n.marks, n.shown, n.inbox, n.watches = marks{}, map[place]bool{}, nil, nil
 	n.unanswered = nil

@@ -23,6 +23,24 @@ func (w *world) presence() map[holder]map[storyID]ghost.Set {
 	return out
 }
 
+// hearsay is what the nodes that run know of writes that they have not got: the object of a key that travels to or from its home tells of those that its
+// sender has forgotten, and does not bring them.
+func (w *world) hearsay() map[string]map[storyID]ghost.Set {
+	out := map[string]map[storyID]ghost.Set{}
+	for _, n := range w.running() {
+		out[n.name] = map[storyID]ghost.Set{}
+		for id, known := range n.known {
+			held, err := n.driver.Held(id.table, id.key)
+			for _, i := range known.Events() {
+				if err == nil && held.Epoch == id.epoch && !held.Got(w.stories.Story(id).Events[i].Dot) {
+					out[n.name][id] = out[n.name][id].With(i)
+				}
+			}
+		}
+	}
+	return out
+}
+
 // becomesReady checks that a node which says that it is repaired from another has what that one had when it booted.
 func (n *node) becomesReady(e engine.Event) {
 	n.isRestarting, n.isReady = false, true
@@ -36,16 +54,24 @@ func (n *node) becomesReady(e engine.Event) {
 	n.isStranger = false
 	n.marks = marks{}
 	n.observe() // what is over now, is so for keys too that have not changed
-	donor := n.presentAt(n.w.node(name).among(n.members()))
+	member := n.w.node(name).among(n.members())
+	donor := n.presentAt(member)
 	n.checkPurged(donor)
 	for id, known := range donor {
 		if epoch, _ := n.driver.TableEpoch(id.table); epoch > id.epoch || isLocal(id.table) {
 			continue
 		}
-		if !n.knows(id, n.audible(n.w.stories.Story(id), known)) {
-			n.w.fail("%s is ready, and lacks writes of %v that %s had when it booted", n.name, id, name)
+		if s := n.w.stories.Story(id); !n.hasCaughtUp(s, n.audible(s, known), n.hearsay[member.name][id]) {
+			n.noteStory(s)
+			n.w.fail("%s is ready, and lacks writes of %v that %s had when it booted: %v", n.name, id, name, known.Without(n.known[id]).Events())
 		}
 	}
+}
+
+// hasCaughtUp reports whether the node knows the writes that a member knew. Of that one's hearsay it may lack what would change nothing for its readers.
+func (n *node) hasCaughtUp(s *story, theirs, hearsay ghost.Set) bool {
+	ours := n.known[s.ID]
+	return n.knows(s.ID, theirs) || n.knows(s.ID, theirs.Without(hearsay)) && s.ShowsSame(ours, ours.And(theirs))
 }
 
 // among returns which node of this name these members mean: the second one is repaired from as well, until it is refused.

@@ -30,3 +30,16 @@ func TestSecondNodeOfANameIsNotTakenForTheFirst(t *testing.T) {
 	require.Same(t, first, first.among([]engine.Member{{Incarnation: first.actor, Connected: true}, {Incarnation: first.twin.actor}}))
 	require.Same(t, first.twin, first.among([]engine.Member{{Incarnation: first.twin.actor, Connected: true}}))
 }
+
+func TestRepairedNodeMayLackHearsayThatChangesNothingForItsReaders(t *testing.T) {
+	w := newWorld(Options{Seed: 1})
+	n, s := &node{w: w, known: map[storyID]ghost.Set{}}, w.stories.Story(storyID{table: "carts"})
+	put := ghost.Set{}.With(0)
+	both := put.With(1)
+	s.Add(ghost.Event{Value: "x"})
+	s.Add(ghost.Event{Deleted: true, Past: put})
+	require.True(t, n.hasCaughtUp(s, both, both))
+	require.False(t, n.hasCaughtUp(s, both, put), "the member had got the delete")
+	n.known[s.ID] = put
+	require.False(t, n.hasCaughtUp(s, both, both), "it shows what the member knew to be deleted")
+}

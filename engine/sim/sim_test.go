@@ -240,3 +240,10 @@ func TestWhatWasLostWithAnIncarnationThatIsOverComesBackWithAMember(t *testing.T
 		require.NoError(t, err)
 	}
 }
+
+// The home of a key has heard from a member that it is deleted, and has got neither the value nor the delete when another node is repaired from it.
+func TestNodeIsRepairedFromOneThatKnowsOfADeleteByHearsay(t *testing.T) {
+	t.Parallel()
+	_, err := sim.Run(t.Context(), sim.Options{Seed: 3383854568})
+	require.NoError(t, err)
+}
