@@ -291,7 +291,11 @@ func (r *Replica) finish(in *Intake) []string {
 		}
 	}
 	if !isExplained {
-		r.answerFor(in, changed)
+		// Versions are gone though the sender had no mutation more. The cause may be lost, with its key: then no
+		// log would tell a watcher who has seen them here, and goes on elsewhere.
+		for _, key := range sorted(slices.Clone(changed)) {
+			r.answerFor(in, key)
+		}
 	}
 	before := r.Clock()
 	r.clock.Join(in.clock)
@@ -304,10 +308,8 @@ func (r *Replica) finish(in *Intake) []string {
 	return changed
 }
 
-// answerFor makes a mutation for each key that has lost versions though the sender had no mutation more. The cause may be lost, with its key: then no
-// log would tell a watcher who has seen these versions here, and goes on elsewhere.
-func (r *Replica) answerFor(in *Intake, keys []string) {
-	for _, key := range sorted(slices.Clone(keys)) {
-		in.again = append(in.again, Again{Key: key, Dots: r.mutateAgain(key, func(clock.Dot) bool { return false })})
-	}
+// answerFor makes a mutation that stands for lost ones which have removed versions of a key.
+func (r *Replica) answerFor(in *Intake, key string) {
+	none := func(clock.Dot) bool { return false }
+	in.again = append(in.again, Again{Key: key, Dots: r.mutateAgain(key, none)})
 }

@@ -127,15 +127,14 @@ func (r *Replica) IsVague() bool {
 	return r.vague
 }
 
-// removeAgain makes a mutation that stands for lost ones which removed some of these versions of a peer.
+// removeAgain answers for a key if lost mutations have removed some of these versions of a peer.
 func (r *Replica) removeAgain(key string, theirs []Version) {
 	if r.intake == nil || !r.intake.everything {
 		return
 	}
 	e, _ := r.objects.get(key)
 	if slices.ContainsFunc(theirs, func(v Version) bool { return !hasDot(e.Versions, v.Dot) }) {
-		none := func(clock.Dot) bool { return false }
-		r.intake.again = append(r.intake.again, Again{Key: key, Dots: r.mutateAgain(key, none)})
+		r.answerFor(r.intake, key)
 	}
 }
 

@@ -56,11 +56,5 @@ func (n *node) isMirroredBy(other estate) bool {
 
 // bygones are the writes that a node need not know: those that are settled, and what those that are over had replaced.
 func bygones(s *story) ghost.Set {
-	all := s.Settled()
-	for _, e := range s.Events {
-		if e.Over {
-			all = all.And(e.Past)
-		}
-	}
-	return all
+	return s.Settled().And(s.ReplacedBy(func(e *ghost.Event) bool { return e.Over }))
 }

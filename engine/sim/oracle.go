@@ -176,18 +176,7 @@ func (n *node) purge(s *story, known ghost.Set, held engine.Held) ghost.Set {
 
 // pastOfPurged is what writes have replaced that the node has dropped, that are over, or that are lost.
 func (n *node) pastOfPurged(s *story) ghost.Set {
-	var past ghost.Set
-	for _, p := range n.purged {
-		if p.story == s {
-			past = past.And(p.event.Past)
-		}
-	}
-	for _, e := range s.Events {
-		if e.Over || e.Lost {
-			past = past.And(e.Past)
-		}
-	}
-	return past
+	return s.ReplacedBy(func(e *ghost.Event) bool { return e.Over || e.Lost || slices.Contains(n.purged, purged{s, e}) })
 }
 
 // purged is a write that a node has dropped before it has learned what replaced it.

@@ -192,6 +192,16 @@ func (s *Story[K]) Settled() Set {
 	return out
 }
 
+// ReplacedBy returns the writes that some of these have replaced.
+func (s *Story[K]) ReplacedBy(these func(*Event) bool) (out Set) {
+	for _, e := range s.Events {
+		if these(e) {
+			out = out.And(e.Past)
+		}
+	}
+	return out
+}
+
 // WithNameless adds to the writes that a node knows the nameless deletes that have taken effect there, as its versions show. What they removed goes wherever
 // everything is compared with a node that had them, though no mutation stands for them.
 func (s *Story[K]) WithNameless(known Set, versions []replica.Version) Set {
