@@ -158,6 +158,7 @@ func (c *closing) noteSeals() {
 			c.seal(s)
 		}
 	}
+	c.withdrawLogs()
 	switch {
 	case len(c.postponed) == 0:
 	case !c.boot.ready:

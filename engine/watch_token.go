@@ -93,6 +93,19 @@ func (c *closing) turnLogs() {
 	}
 }
 
+// withdrawLogs keeps watchers from going on between other nodes and this one while it lags. What replaced its values of
+// incarnations that are over no longer names them: it shows both, which no mutation tells a watcher.
+func (c *closing) withdrawLogs() {
+	if len(c.postponed) == 0 {
+		return
+	}
+	for _, t := range c.space.sortedTables() {
+		if !t.options.Local {
+			t.log.Withdraw(c.cfg.Actor)
+		}
+	}
+}
+
 func (t *table) hasAllOfTheDead() bool {
 	has := true
 	for _, p := range t.parts {

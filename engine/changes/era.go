@@ -1,6 +1,8 @@
 package changes
 
 import (
+	"encoding/binary"
+	"hash/fnv"
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
@@ -12,6 +14,7 @@ type era struct {
 	name   uint64 // the same at all nodes; never 0
 	number int    // counts the eras of this log from 1
 	place  uint64 // at which it began
+	isOwn  bool   // no other log has its name
 }
 
 // Turn begins an era, unless it is the current one. Its name stands for the dead actors and what
@@ -22,14 +25,33 @@ func (l *Log) Turn(name uint64, isDead func(clock.Actor) bool) {
 	if n := len(l.eras); n > 0 && l.eras[n-1].name == name {
 		return
 	}
-	l.numEras++
-	l.next++ // an era ages as a change does
-	l.eras = append(l.eras, era{name: name, number: l.numEras, place: l.next})
+	l.beginLocked(era{name: name})
 	for _, by := range l.lines {
 		if by.ended == 0 && isDead(by.actor) {
 			by.ended = l.numEras
 		}
 	}
+}
+
+// Withdraw forgets all eras and begins one that no other log has, unless the current one is such. It is for a node that
+// may show other versions than others do with the same mutations. Self is its actor.
+func (l *Log) Withdraw(self clock.Actor) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if n := len(l.eras); n > 0 && l.eras[n-1].isOwn {
+		return
+	}
+	id, name := self.Bytes(), fnv.New64a()
+	_, _ = name.Write(binary.BigEndian.AppendUint64(id[:], l.next)) // it never fails
+	l.eras = nil
+	l.beginLocked(era{name: name.Sum64() | 1, isOwn: true})
+}
+
+func (l *Log) beginLocked(e era) {
+	l.numEras++
+	l.next++ // an era ages as a change does
+	e.number, e.place = l.numEras, l.next
+	l.eras = append(l.eras, e)
 	l.wakeLocked()
 }
 

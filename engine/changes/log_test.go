@@ -129,3 +129,25 @@ func TestAReaderHasNotCaughtUpWhileAKeyIsOwedThatHasChangedAgain(t *testing.T) {
 	}
 	require.Contains(t, keys, "hot")
 }
+
+func TestALogThatHasWithdrawnGoesOnFromItsOwnLaterPositionsAlone(t *testing.T) {
+	self := clock.ActorFrom([clock.ActorSize]byte{2})
+	w, other := newWritten(), newWritten()
+	before := w.position()
+	w.Withdraw(self)
+	own := w.position()
+	w.Withdraw(self)
+	w.write("k")
+	_, err := w.Resume(before)
+	require.ErrorIs(t, err, changes.ErrForgotten)
+	_, err = other.Resume(own)
+	require.ErrorIs(t, err, changes.ErrForgotten)
+	r, err := w.Resume(own)
+	require.NoError(t, err)
+	require.Equal(t, []string{"k"}, keysOf(t, r))
+
+	w.Turn(3, func(clock.Actor) bool { return true })
+	w.Withdraw(self)
+	_, err = w.Resume(own)
+	require.ErrorIs(t, err, changes.ErrForgotten, "it has withdrawn a second time")
+}

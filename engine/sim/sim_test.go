@@ -247,3 +247,10 @@ func TestNodeIsRepairedFromOneThatKnowsOfADeleteByHearsay(t *testing.T) {
 	_, err := sim.Run(t.Context(), sim.Options{Seed: 3383854568})
 	require.NoError(t, err)
 }
+
+// A member that was forgotten shows a value of an incarnation that is over, beside what has replaced it. The watcher moves from there to a node that does not.
+func TestWatcherThatMovesFromANodeThatLagsForgetsWhatOnlyThatOneShowed(t *testing.T) {
+	t.Parallel()
+	_, err := sim.Run(t.Context(), sim.Options{Seed: 3263153107})
+	require.NoError(t, err)
+}
