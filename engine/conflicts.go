@@ -72,10 +72,12 @@ func (c *Core) reopen(entry *Conflict) (*table, []replica.Version) {
 // renewState brings an open entry in line with the handler that is in force now, without running it.
 func (c *Core) renewState(t *table, entry *Conflict, versions []replica.Version) {
 	job, have := c.job(t, entry.Key, versions)
-	_, quarantined := c.space.quarantined(job)
+	q, quarantined := c.space.quarantined(job)
+	v, isCached := c.loader.cached(job)
+	isOfAnother := entry.State == Quarantined && !quarantined || entry.SHA256 != "" && entry.SHA256 != job.handler.SHA256
 	switch {
 	case !have:
-		v := policyView(job.versions, t.options.Unresolved)
+		v = policyView(job.versions, t.options.Unresolved)
 		remember(entry)
 		entry.State, entry.Verdict, entry.Value = v.state, kv.VerdictPolicy, v.value
 	case job.handler.Disabled:
@@ -84,9 +86,15 @@ func (c *Core) renewState(t *table, entry *Conflict, versions []replica.Version)
 		if entry.Verdict != kv.VerdictTrap {
 			entry.Verdict = ""
 		}
-	case entry.State == Quarantined && !quarantined, entry.SHA256 != "" && entry.SHA256 != job.handler.SHA256:
+	case isCached && isOfAnother: // the verdict of an earlier handler has come later
 		remember(entry)
-		entry.State, entry.Verdict, entry.Reason, entry.Value = Pending, "", "", nil // another handler is in force
+		entry.State, entry.Verdict, entry.Reason, entry.Value = v.state, v.verdict, v.reason, v.value
+	case quarantined && !isCached && (isOfAnother || entry.State != Quarantined):
+		remember(entry)
+		entry.State, entry.Verdict, entry.Reason, entry.Value = Quarantined, kv.VerdictTrap, q.Reason, nil
+	case isOfAnother:
+		remember(entry)
+		entry.State, entry.Verdict, entry.Reason, entry.Value = Pending, "", "", nil
 	}
 }
 

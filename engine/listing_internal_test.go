@@ -10,8 +10,9 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-func TestConflictsThatAreOnDiscAreListedAfterAStart(t *testing.T) {
-	f := alone(t)
+// inConflict gives a node that is alone a handler, and two versions of each key.
+func inConflict(t *testing.T, f *few, keys ...string) *table {
+	t.Helper()
 	f.call("a", func(ctx context.Context, e *Engine) error {
 		_, err := e.InstallPlugin(ctx, "m", []byte("m"), Limits{})
 		return err
@@ -22,7 +23,7 @@ func TestConflictsThatAreOnDiscAreListedAfterAStart(t *testing.T) {
 	})
 	on, err := f.core("a").space.table("t")
 	require.NoError(t, err)
-	for _, key := range []string{"trapped", "quiet"} {
+	for _, key := range keys {
 		for _, value := range []string{"x", "y"} {
 			f.call("a", func(ctx context.Context, e *Engine) error {
 				_, err := e.Put(ctx, "t", []KV{{Key: key, Value: []byte(value)}}, WithContext(e.core.token(on, key, clock.Context{}, nil)))
@@ -30,8 +31,14 @@ func TestConflictsThatAreOnDiscAreListedAfterAStart(t *testing.T) {
 			})
 		}
 	}
+	return on
+}
+
+func TestConflictsThatAreOnDiscAreListedAfterAStart(t *testing.T) {
+	f := alone(t)
+	on := inConflict(t, f, "trapped", "quiet")
 	job, _ := f.core("a").job(on, "trapped", on.siblings("trapped"))
-	_, err = f.core("a").cases.quarantine(job, "unreachable", false)
+	_, err := f.core("a").cases.quarantine(job, "unreachable", false)
 	require.NoError(t, err)
 	f.run(4 * time.Second)
 
@@ -44,4 +51,25 @@ func TestConflictsThatAreOnDiscAreListedAfterAStart(t *testing.T) {
 		states[entry.Key] = entry.State
 	}
 	require.Equal(t, map[string]State{"trapped": Quarantined, "quiet": Pending}, states)
+}
+
+func TestVerdictOfAnotherHandlerThatComesLateHidesNothingOfTheOneInForce(t *testing.T) {
+	f := alone(t)
+	on, c := inConflict(t, f, "trapped", "judged"), f.core("a")
+	trapped, _ := c.job(on, "trapped", on.siblings("trapped"))
+	_, err := c.cases.quarantine(trapped, "unreachable", false)
+	require.NoError(t, err)
+	f.run(time.Second)
+	judged, _ := c.job(on, "judged", on.siblings("judged"))
+	judged.cache(view{state: Resolved, verdict: string(VerdictValue), value: []byte("xy")})
+	for _, job := range []Job{trapped, judged} {
+		late := verdictFrame{ID: job.conflict(), Table: "t", Key: []byte(job.key), State: Kept, Verdict: string(VerdictKeep), SHA256: "earlier"}
+		require.NoError(t, c.cases.onVerdict(clock.Actor{}, late))
+	}
+	states := map[string]State{}
+	for _, entry := range c.listed(JournalOptions{Open: true}) {
+		require.Equal(t, Kept, entry.Outcome().State, "it stays on record")
+		states[entry.Key] = entry.State
+	}
+	require.Equal(t, map[string]State{"trapped": Quarantined, "judged": Resolved}, states)
 }

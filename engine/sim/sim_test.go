@@ -254,3 +254,10 @@ func TestWatcherThatMovesFromANodeThatLagsForgetsWhatOnlyThatOneShowed(t *testin
 	_, err := sim.Run(t.Context(), sim.Options{Seed: 3263153107})
 	require.NoError(t, err)
 }
+
+// A reader's node quarantines a handler that is not in force at the merger yet, which then tells all the verdict of the earlier one.
+func TestConflictThatIsQuarantinedIsNotListedAsPending(t *testing.T) {
+	t.Parallel()
+	_, err := sim.Run(t.Context(), sim.Options{Seed: 2544050388})
+	require.NoError(t, err)
+}
