@@ -145,7 +145,8 @@ func (n *node) checkPasts(s *story, known ghost.Set) {
 	enough := known.And(s.Settled())
 	for i, e := range s.Events {
 		if known.Has(i) && !e.Over && !enough.Covers(e.Past) {
-			n.w.fail("%s knows of %v write %v, and not all that it replaced", n.name, s.ID, e.Dot)
+			n.noteStory(s)
+			n.w.fail("%s knows of %v write %v, and not of %v that it replaced", n.name, s.ID, e.Dot, e.Past.Without(enough).Events())
 		}
 	}
 }

@@ -49,3 +49,13 @@ func TestLostDeleteThatCouldNotBeMadeAgainMayTakeEffect(t *testing.T) {
 	lost.Deleted = false
 	require.Error(t, shows(), "a value is always made again")
 }
+
+// A node that has heard that a write is over lacks it for that reason, and knows nothing of what else the delete has removed.
+func TestLostDeleteIsNotTakenToHaveReachedANodeThatLacksItsPast(t *testing.T) {
+	w := newWorld(Options{Seed: 1})
+	s, known := w.stories.Story(storyID{table: "carts"}), ghost.Set{}.With(0)
+	s.Add(ghost.Event{Value: "x", Over: true})
+	s.Add(ghost.Event{Value: "y", Past: known})
+	s.Add(ghost.Event{Deleted: true, Past: known.With(1), Lost: true, Nameless: true})
+	require.Equal(t, known, s.WithNameless(known, nil))
+}

@@ -203,13 +203,14 @@ func (s *Story[K]) ReplacedBy(these func(*Event) bool) (out Set) {
 }
 
 // WithNameless adds to the writes that a node knows the nameless deletes that have taken effect there, as its versions show. What they removed goes wherever
-// everything is compared with a node that had them, though no mutation stands for them.
+// everything is compared with a node that had them, though no mutation stands for them. One that has reached a node has brought its past: if that is not known,
+// something else has to explain what is gone.
 func (s *Story[K]) WithNameless(known Set, versions []replica.Version) Set {
 	for i, e := range s.Events {
 		isRemoved := func(old *Event) bool {
 			return e.Past.Has(old.Index) && !slices.ContainsFunc(versions, func(v replica.Version) bool { return v.Dot == old.Dot })
 		}
-		if e.Nameless && !e.stands() && slices.ContainsFunc(s.Shown(known), isRemoved) {
+		if e.Nameless && !e.stands() && slices.ContainsFunc(s.Shown(known), isRemoved) && known.And(s.Settled()).Covers(e.Past) {
 			known = known.With(i)
 		}
 	}
