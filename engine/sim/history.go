@@ -2,6 +2,7 @@ package sim
 
 import (
 	"errors"
+	"runtime/debug"
 	"strconv"
 	"time"
 )
@@ -42,7 +43,14 @@ func newHistory(o Options) *history {
 }
 
 // play lets things happen for a while, then lets the cluster come to rest, and returns the first violation.
-func (h *history) play() error {
+func (h *history) play() (err error) {
+	defer func() {
+		if why := recover(); why != nil { // else nobody would learn its seed
+			h.err = nil
+			h.fail("panic: %v\n%s", why, debug.Stack())
+			err = h.err
+		}
+	}()
 	h.note("weather %+v", h.weather)
 	h.clients.start()
 	h.troubles()

@@ -59,3 +59,9 @@ func TestLostDeleteIsNotTakenToHaveReachedANodeThatLacksItsPast(t *testing.T) {
 	s.Add(ghost.Event{Deleted: true, Past: known.With(1), Lost: true, Nameless: true})
 	require.Equal(t, known, s.WithNameless(known, nil))
 }
+
+func TestPanicIsAViolationThatNamesItsSeed(t *testing.T) {
+	h := newHistory(Options{Seed: 7})
+	h.after(0, func() { panic("broken") })
+	require.ErrorContains(t, h.play(), "seed 7 after 0s: panic: broken")
+}

@@ -43,3 +43,11 @@ func TestRepairedNodeMayLackHearsayThatChangesNothingForItsReaders(t *testing.T)
 	n.known[s.ID] = put
 	require.False(t, n.hasCaughtUp(s, both, both), "it shows what the member knew to be deleted")
 }
+
+func TestSecondNodeOfANameThatHadAWriteIsNoNodeOfTheCluster(t *testing.T) {
+	w := newWorld(Options{Seed: 1})
+	first := w.node("n0")
+	require.False(t, w.remembers([]holder{{name: first.name + twinMark}}))
+	require.True(t, w.remembers([]holder{{name: first.name + twinMark}, {name: first.name}}))
+	require.Len(t, w.staying(), 1)
+}

@@ -230,9 +230,9 @@ func (n *node) kept(s *story, e *ghost.Event) bool {
 
 func (w *world) survives(e *ghost.Event) bool { return w.remembers(w.holders[e]) }
 
-// remembers says whether one of these has kept its memory.
+// remembers says whether one of these has kept its memory. The second node of a name keeps none: it may be a home for a moment, and is refused then.
 func (w *world) remembers(holders []holder) bool {
-	return slices.ContainsFunc(holders, func(h holder) bool { return w.node(h.name).memory == h.memory })
+	return slices.ContainsFunc(holders, func(h holder) bool { return !isTwin(h.name) && w.node(h.name).memory == h.memory })
 }
 
 func (w *world) storyIDs() []storyID {

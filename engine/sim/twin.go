@@ -26,7 +26,9 @@ func (h *history) twin() {
 // called is the name that the node is configured with.
 func (n *node) called() string { return strings.TrimSuffix(n.name, twinMark) }
 
-func (n *node) isTwin() bool { return strings.HasSuffix(n.name, twinMark) }
+func isTwin(name string) bool { return strings.HasSuffix(name, twinMark) }
+
+func (n *node) isTwin() bool { return isTwin(n.name) }
 
 // isTwinned reports whether a second node of this name runs.
 func (n *node) isTwinned() bool { return n.twin != nil && n.twin.isUp() }
