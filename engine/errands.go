@@ -159,10 +159,10 @@ func (s *errands) passOn(was *trip, named clock.Actor) (home clock.Actor, isFina
 }
 
 // mayAsk says whether a request can be passed on to somebody, who may not have said yet that it is
-// ready.
+// ready, or that it is no loner any more.
 func (s *errands) mayAsk(a clock.Actor) bool {
 	if p := s.members.peers[a]; p != nil {
-		return p.takesRequests()
+		return p.listens() && s.members.boot.awaits(p)
 	}
 	return a == s.cfg.Actor && s.members.mayBeHome()
 }

@@ -37,9 +37,9 @@ func (m *membership) homeOf(t *table, key string) clock.Actor {
 
 func (m *membership) mayBeHome() bool { return m.boot.ready && m.leaving == nil }
 
-func (p *peer) mayBeHome() bool { return p.hello.Ready && p.takesRequests() }
+func (p *peer) mayBeHome() bool { return p.hello.Ready && p.listens() && p.knowsHomes() }
 
-func (p *peer) takesRequests() bool { return !p.hello.Leaving && !p.hearing.isDeaf && p.knowsHomes() }
+func (p *peer) listens() bool { return !p.hello.Leaving && !p.hearing.isDeaf }
 
 // knowsHomes says whether frames about homes mean something to a member.
 func (p *peer) knowsHomes() bool { return !p.isLoner() && p.hello.release() >= releaseFour }

@@ -45,6 +45,22 @@ func TestMemberThatTakesPartIsAwaitedBeforeItSaysSo(t *testing.T) {
 	require.Equal(t, []clock.Actor{peer}, s.d.Awaited())
 }
 
+// Else the member that has named it would decide in its place, and both might grant the same.
+func TestRequestIsPassedOnToAHomeThatHasNotSaidYetThatItIsNoLoner(t *testing.T) {
+	s, asked, named := newSolo(t), peerActor(2), peerActor(3)
+	s.create("carts")
+	alone := s.hello("c", named, func(h *helloFrame) { h.Tables = []tableDigest{{Table: lonerMark}} })
+	s.step(alone)
+	home, isFinal := s.core().errands.passOn(&trip{home: asked}, named)
+	require.Equal(t, named, home)
+	require.False(t, isFinal)
+
+	s.hearing(lonerPatience+time.Second, alone)
+	home, isFinal = s.core().errands.passOn(&trip{home: asked}, named)
+	require.Equal(t, asked, home, "it has stayed one")
+	require.True(t, isFinal)
+}
+
 // A member that is found and lost again must not make this node restart without end: it serves on, and says so.
 func TestWriteOfANodeThatServesAloneDoesNotWaitForThoseItHasFound(t *testing.T) {
 	s := newSolo(t)
