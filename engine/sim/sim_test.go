@@ -261,3 +261,9 @@ func TestConflictThatIsQuarantinedIsNotListedAsPending(t *testing.T) {
 	_, err := sim.Run(t.Context(), sim.Options{Seed: 2544050388})
 	require.NoError(t, err)
 }
+
+func TestDeleteAtANodeThatLagsRemovesWhatIsOverElsewhere(t *testing.T) {
+	t.Parallel()
+	_, err := sim.Run(t.Context(), sim.Options{Seed: 1397231431})
+	require.NoError(t, err)
+}

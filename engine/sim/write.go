@@ -201,6 +201,8 @@ func (n *node) wrote(a *asked) {
 		switch {
 		case a.token != nil:
 			changes = held.Made(n.actor) > last[at]
+		case n.wasRevived(p): // it has that to replace
+			changes = true
 		case a.isDelete && !changes && n.disc != nil: // it does not know whether the others have heard that the key is gone
 			changes = held.Newest == clock.Dot{Actor: n.actor, Counter: last[at] + 1}
 		}
@@ -217,6 +219,12 @@ func (n *node) wrote(a *asked) {
 				p.before.Made(n.actor), err)
 		}
 	}
+}
+
+// wasRevived reports whether the node showed a value before a write that has been replaced elsewhere: see withoutRevived.
+func (n *node) wasRevived(p *part) bool {
+	held := p.before.Versions
+	return !replica.IsAbsent(held) && len(n.withoutRevived(p.story, held)) < len(held)
 }
 
 // tell tells the oracle of one mutation.
