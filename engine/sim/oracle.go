@@ -50,7 +50,7 @@ func (n *node) check(at place) {
 	n.learn(s, held)
 	n.countRemoved(at, held)
 	if err := s.Check(n.known[s.ID], n.withoutRevived(s, held.Versions)); err != nil {
-		if n.w.err == nil && n.bringsBack(s, held) {
+		if n.w.err == nil && (n.bringsBack(s, held) || n.inherits(s, held)) {
 			n.w.err = errBeyond
 		}
 		n.noteStory(s)
@@ -79,6 +79,24 @@ func (n *node) bringsBack(s *story, held engine.Held) bool {
 		return !held.Over(v.Dot) && slices.ContainsFunc(s.Events, func(e *ghost.Event) bool { return e.Dot == v.Dot && e.Over })
 	})
 	return n.driver.HasOutlasted() && s.Check(n.known[s.ID], others) == nil
+}
+
+// inherits says whether the node shows what one that lags shows of an incarnation that is over, nobody is left who knows better, and nothing else is wrong.
+func (n *node) inherits(s *story, held engine.Held) bool {
+	others := held.Versions
+	for _, other := range n.w.running() {
+		if other == n {
+			continue
+		}
+		theirs, err := other.driver.Held(s.ID.table, s.ID.key)
+		if err != nil || !other.mayLag() {
+			return false
+		}
+		others = slices.DeleteFunc(slices.Clone(others), func(v replica.Version) bool {
+			return slices.ContainsFunc(s.Events, func(e *ghost.Event) bool { return e.Dot == v.Dot && e.Over && stands(e, theirs) })
+		})
+	}
+	return s.Check(n.known[s.ID], others) == nil
 }
 
 // learn adds the writes that the node knows of now. It never forgets one, and never knows one without its past.

@@ -267,3 +267,10 @@ func TestDeleteAtANodeThatLagsRemovesWhatIsOverElsewhere(t *testing.T) {
 	_, err := sim.Run(t.Context(), sim.Options{Seed: 1397231431})
 	require.NoError(t, err)
 }
+
+func TestValueComesBackWithAForgottenMemberWhenAllWhoKnewBetterHaveLostTheirMemory(t *testing.T) {
+	t.Parallel()
+	report, err := sim.Run(t.Context(), sim.Options{Seed: 1969181600})
+	require.NoError(t, err)
+	require.Equal(t, 1, report.Counts[sim.CountBeyond])
+}
