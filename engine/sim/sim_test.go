@@ -274,3 +274,9 @@ func TestValueComesBackWithAForgottenMemberWhenAllWhoKnewBetterHaveLostTheirMemo
 	require.NoError(t, err)
 	require.Equal(t, 1, report.Counts[sim.CountBeyond])
 }
+
+func TestConditionHoldsAtANodeThatLagsAndStillShowsWhatWasRead(t *testing.T) {
+	t.Parallel()
+	_, err := sim.Run(t.Context(), sim.Options{Seed: 2906922920})
+	require.NoError(t, err)
+}

@@ -248,9 +248,15 @@ func (n *node) checkTaken(a *asked, p *part) {
 	case a.token == nil:
 	case a.token.story != p.story:
 		n.w.fail("%s took write %v, whose context is of %v", n.name, a, a.token.story.ID)
-	case a.ifUnchanged && p.isRefused(a):
+	case a.ifUnchanged && p.isRefused(a) && (!n.wasRevived(p) || !p.heldWhatWasRead(a)):
 		n.w.fail("%s took conditional write %v of a client that has not seen %s", n.name, a, ghost.Dots(p.story.Shown(p.known)))
 	}
+}
+
+// heldWhatWasRead reports whether the node held exactly the versions that a token's reader was shown.
+func (p *part) heldWhatWasRead(a *asked) bool {
+	read := p.story.Shown(a.token.seen)
+	return len(read) == len(p.before.Versions) && !slices.ContainsFunc(read, func(e *ghost.Event) bool { return !stands(e, p.before) })
 }
 
 // isRefused reports whether the condition of a write does not hold: the versions are not those that were read. A token that does not name them tells only
