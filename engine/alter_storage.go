@@ -64,12 +64,7 @@ func (e *Engine) awaitOnDisc(ctx context.Context, t *table) error {
 }
 
 // shiftDots are the mutations that say where a table is kept.
-func (s *space) shiftDots(t *table) (out []waitDot) {
-	for _, dot := range s.catalogueDots(catalogue.KeyOfShift(t.name)) {
-		out = append(out, waitDot{p: s.catalogue, dot: dot})
-	}
-	return out
-}
+func (s *space) shiftDots(t *table) []waitDot { return s.recordDots(catalogue.KeyOfShift(t.name)) }
 
 // awaitSpread waits until the members with a disc have all that anybody has of a table: a write may
 // be in the memory of one without a disc alone.

@@ -87,12 +87,10 @@ func (e *Engine) MoveDisplaced(ctx context.Context) (err error) {
 // Vacate drops a displaced table after a last move, so that its name can be given to another. It fails
 // with ErrNoQuorum while a member is away that may still bring keys.
 func (e *Engine) Vacate(ctx context.Context, name string) error {
-	displaced := e.core.space.displacedTables()
-	i := slices.IndexFunc(displaced, func(t *table) bool { return t.name == name })
-	if i < 0 {
+	t, _ := e.core.space.table(name) // where there is none, none is in the way
+	if t == nil || !e.core.space.isDisplaced(t) {
 		return nil
 	}
-	t := displaced[i]
 	if err := e.gatherDisplaced(ctx, t); err != nil {
 		return err
 	}
@@ -110,11 +108,7 @@ func (e *Engine) gatherDisplaced(ctx context.Context, t *table) error {
 	if away := v.away(v.known); away != "" {
 		return fmt.Errorf("%w (an earlier table of this name was moved, and %s may still bring keys for it)", ErrNoQuorum, away)
 	}
-	var record []waitDot
-	for _, dot := range e.core.space.catalogueDots(catalogue.KeyDisplaced + t.name) {
-		record = append(record, waitDot{p: e.core.space.catalogue, dot: dot})
-	}
-	if err := e.awaitRecord(ctx, record...); err != nil {
+	if err := e.awaitRecord(ctx, e.core.space.recordDots(catalogue.KeyDisplaced+t.name)...); err != nil {
 		return err
 	}
 	if err := e.catchUp(ctx, e.core.cfg.AckTimeout); err != nil {
@@ -170,11 +164,8 @@ func (o *restoration) makeSuccessor(ctx context.Context) error {
 func (o *restoration) moveKeys(ctx context.Context, from *table, keys []string) error {
 	deletes := make([]replica.Write, len(keys))
 	for i, key := range keys {
-		versions, seen := from.partition(key).readDots(key, nil)
-		deletes[i] = replica.Write{Key: key, Delete: true, Context: clock.Context{}}
-		for _, d := range seen {
-			deletes[i].Context[d.Actor] = d.Counter
-		}
+		versions, seen := from.partition(key).read(key)
+		deletes[i] = replica.Write{Key: key, Delete: true, Context: seen}
 		if shown := from.shown(replica.Canonical(versions)); len(shown) > 0 {
 			if err := o.add(ctx, restoredWrite(*o.core.archivedEntry(key, shown))); err != nil {
 				return err

@@ -227,6 +227,14 @@ func (s *space) catalogueDots(key string) (dots []clock.Dot) {
 	return dots
 }
 
+// recordDots are these mutations, to be waited for.
+func (s *space) recordDots(key string) (out []waitDot) {
+	for _, dot := range s.catalogueDots(key) {
+		out = append(out, waitDot{p: s.catalogue, dot: dot})
+	}
+	return out
+}
+
 // setRetired says which incarnations no clock names any more.
 func (s *space) setRetired(actors map[clock.Actor]struct{}) {
 	set := maps.Clone(actors)
