@@ -21,6 +21,17 @@ func tableNamesAt(t *testing.T, n *kvnode.Node) (names []string) {
 	return names
 }
 
+// voterAndLearner returns two nodes with a copy of the table bank, and what the learner was opened with.
+func voterAndLearner(t *testing.T) (a, b *kvnode.Node, cfg kvnode.Config) {
+	t.Helper()
+	a = open(t, consistentAt("a", t.TempDir()))
+	require.NoError(t, createBank(patient(t), a))
+	cfg = consistentAt("b", t.TempDir(), a.RouteAddr())
+	b = open(t, cfg)
+	setEventually(t, b, "bank", "1")
+	return a, b, cfg
+}
+
 func TestTableThatASplitHasMadeUnderTheNameOfAConsistentOneGoesOnUnderAnother(t *testing.T) {
 	t.Parallel()
 	ctx := patient(t)
@@ -52,11 +63,8 @@ func TestTableThatASplitHasMadeUnderTheNameOfAConsistentOneGoesOnUnderAnother(t 
 
 func TestNodeThatNoVoterReachesKnowsTheNamesUntilTheGroupIsExtinct(t *testing.T) {
 	t.Parallel()
-	ctx, a := patient(t), open(t, consistentAt("a", t.TempDir()))
-	require.NoError(t, createBank(ctx, a))
-	cfg := consistentAt("b", t.TempDir(), a.RouteAddr())
-	b := open(t, cfg)
-	setEventually(t, b, "bank", "1")
+	ctx := patient(t)
+	a, b, cfg := voterAndLearner(t)
 	must(b.CreateTable(ctx, "carts", kvnode.TableOptions{Storage: kvnode.OnDisc}))
 	closed(t, a)
 	closed(t, b)
@@ -106,11 +114,8 @@ func TestSmallerGroupRefusesASharedNameAlsoAfterARestartAlone(t *testing.T) {
 
 func TestNodeThatStartsWithAnOldCopyWaitsForTheTableThatHasTheNameNow(t *testing.T) {
 	t.Parallel()
-	ctx, a := patient(t), open(t, consistentAt("a", t.TempDir()))
-	require.NoError(t, createBank(ctx, a))
-	cfg := consistentAt("b", t.TempDir(), a.RouteAddr())
-	b := open(t, cfg)
-	setEventually(t, b, "bank", "1")
+	ctx := patient(t)
+	a, b, cfg := voterAndLearner(t)
 	closed(t, b)
 	awaitGone(t, a, "b")
 	require.NoError(t, a.DropTable(ctx, "bank"))

@@ -3,19 +3,17 @@ package kvnode
 import (
 	"cmp"
 	"context"
-	"fmt"
 
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong/member"
 )
 
 var _ kv.Rescuer = (*Node)(nil)
 
-var errNoVoters = fmt.Errorf("%w: nobody votes before the first 'kvnode table create --consistency strong'", ErrUnsupported)
-
 // Recover lets the consistent tables go on without a majority that is gone for good; see [kv.Rescuer]. Unfinished.
 func (n *Node) Recover(ctx context.Context, lost []string) (kv.Recovery, error) {
 	if m, err := n.member(ctx); m == nil {
-		return kv.Recovery{}, cmp.Or(err, errNoVoters)
+		return kv.Recovery{}, cmp.Or(err, member.ErrNoVoters)
 	}
 	return n.consistent.Recover(ctx, lost)
 }
@@ -23,7 +21,7 @@ func (n *Node) Recover(ctx context.Context, lost []string) (kv.Recovery, error) 
 // Adopt brings this node's consistent tables to another group of voters; see [kv.Rescuer]. Unfinished.
 func (n *Node) Adopt(ctx context.Context) ([]RestoredTable, error) {
 	if m, err := n.member(ctx); m == nil {
-		return nil, cmp.Or(err, errNoVoters)
+		return nil, cmp.Or(err, member.ErrNoVoters)
 	}
 	return n.consistent.Adopt(ctx)
 }

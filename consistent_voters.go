@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong/member"
 )
 
 var _ kv.Electorate = (*Node)(nil)
@@ -24,7 +25,7 @@ func (n *Node) Voters(ctx context.Context) (kv.Voters, error) {
 func (n *Node) SetVoters(ctx context.Context, names []string) error {
 	m, err := n.member(ctx)
 	if m == nil {
-		return cmp.Or(err, errNoVoters)
+		return cmp.Or(err, member.ErrNoVoters)
 	}
 	return m.SetVoters(ctx, names)
 }

@@ -1,6 +1,13 @@
 package member
 
-import "github.com/kvnode/kvnode/kv"
+import (
+	"fmt"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// ErrNoVoters refuses what needs a group before one is founded.
+var ErrNoVoters = fmt.Errorf("%w: nobody votes before the first 'kvnode table create --consistency strong'", kv.ErrUnsupported)
 
 // ExplainedError is an error of package kv whose usual words would mislead.
 type ExplainedError struct {

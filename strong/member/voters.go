@@ -46,7 +46,7 @@ func votersOf(status strong.Status, present []hello) kv.Voters {
 // SetVoters is that of [kv.Electorate].
 func (m *Member) SetVoters(ctx context.Context, names []string) error {
 	if !m.IsFounded() {
-		return fmt.Errorf("%w: nobody votes before the first 'kvnode table create --consistency strong'", kv.ErrUnsupported)
+		return ErrNoVoters
 	}
 	return m.reseat(ctx, func(r shard.Roster) (shard.Seating, error) {
 		if m.isLoneInMemory(r) {
