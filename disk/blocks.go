@@ -17,14 +17,14 @@ const (
 	smallBlock = 1 << 10
 	// blockSum is the length of the sum at the end of a block.
 	blockSum = 4
-	// tableSuffix is how the names of the files end that have blocks.
+	// tableSuffix is how the names of the files end that have blocks, beside those of a queue.
 	tableSuffix = ".sst"
 )
 
 // Open opens a file for reading.
 func (g *gate) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
 	f, err := g.FS.Open(name, o...)
-	if err != nil || !strings.HasSuffix(name, tableSuffix) {
+	if err != nil || !strings.HasSuffix(name, tableSuffix) && !strings.HasSuffix(name, queueSuffix) {
 		return f, err
 	}
 	return tableFile{f, name}, nil

@@ -42,8 +42,16 @@ func (b *Batch) hasRoom(parts ...[]byte) bool {
 
 // Set gives a key a value.
 func (b *Batch) Set(key, value []byte) {
-	if b.hasRoom(key, value) {
-		_ = b.all().Set(key, value, nil)
+	b.SetJoined(key, value, nil)
+}
+
+// SetJoined is Set for a value in two parts.
+func (b *Batch) SetJoined(key, head, tail []byte) {
+	if b.hasRoom(key, head, tail) {
+		room := b.all().SetDeferred(len(key), len(head)+len(tail))
+		copy(room.Key, key)
+		copy(room.Value[copy(room.Value, head):], tail)
+		_ = room.Finish()
 	}
 }
 

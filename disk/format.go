@@ -12,9 +12,15 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
+// The versions of everything in the directory: of Pebble's files, and of how they are laid out. A store has the earliest that will do.
 const (
-	// format is the version of everything in the directory: of Pebble's files, and of how they are laid out.
-	format     = 1
+	firstFormat = 1
+	// queueFormat may have values in files of their own.
+	queueFormat  = 2
+	latestFormat = queueFormat
+)
+
+const (
 	markerText = "kvnode store, format %d\n"
 
 	markerFile = "FORMAT"
@@ -24,7 +30,7 @@ const (
 
 // claim makes a directory this process's own: it creates what is missing, refuses what is not a store of a known
 // format, and locks it. It returns the directory's one true name.
-func claim(files vfs.FS, dir string) (string, io.Closer, error) {
+func claim(files vfs.FS, dir string, format int) (string, io.Closer, error) {
 	if err := files.MkdirAll(dir, 0o750); err != nil {
 		return dir, nil, fmt.Errorf("create the directory of the store: %w", err)
 	}
@@ -36,7 +42,7 @@ func claim(files vfs.FS, dir string) (string, io.Closer, error) {
 	if err != nil {
 		return dir, nil, err
 	}
-	if err := checkFormat(files, dir); err != nil {
+	if err := checkFormat(files, dir, format); err != nil {
 		return dir, nil, errors.Join(err, lock.Close())
 	}
 	return dir, lock, nil
@@ -84,12 +90,12 @@ func lockDir(files vfs.FS, dir string) (io.Closer, error) {
 	}
 }
 
-// checkFormat reads the marker, and writes it where there is none.
-func checkFormat(files vfs.FS, dir string) error {
+// checkFormat reads the marker, and writes it where there is none, or one of an earlier format than is needed.
+func checkFormat(files vfs.FS, dir string, format int) error {
 	name := filepath.Join(dir, markerFile)
 	text, err := readFile(files, name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return writeMarker(files, dir)
+		return writeMarker(files, dir, format)
 	}
 	if err != nil {
 		return fmt.Errorf("read the format of the store: %w", err)
@@ -98,12 +104,13 @@ func checkFormat(files vfs.FS, dir string) error {
 	if _, err := fmt.Sscanf(string(text), markerText, &found); err != nil || found < 1 {
 		return &Damage{Dir: dir, Err: fmt.Errorf("%s says %q, which is no format", name, text)}
 	}
-	if found > format {
+	if found > latestFormat {
 		return fmt.Errorf("%w: %s has format %d, and this release knows formats up to %d; start the release that wrote it, "+
-			"or give this one an empty directory", ErrLater, dir, found, format)
+			"or give this one an empty directory", ErrLater, dir, found, latestFormat)
 	}
-	// The directory is locked and nothing in it is open: here an earlier format is brought to this one, before the
-	// marker says so.
+	if found < format { // before Pebble brings its files forward, so that no earlier release meets them unwarned
+		return writeMarker(files, dir, format)
+	}
 	return nil
 }
 
@@ -117,7 +124,7 @@ func readFile(files vfs.FS, name string) ([]byte, error) {
 }
 
 // writeMarker writes the marker so that it is whole or absent after a crash, and there before any data.
-func writeMarker(files vfs.FS, dir string) error {
+func writeMarker(files vfs.FS, dir string, format int) error {
 	temporary := filepath.Join(dir, newMarker)
 	f, err := files.Create(temporary, vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -129,6 +136,10 @@ func writeMarker(files vfs.FS, dir string) error {
 	}
 	if err := files.Rename(temporary, filepath.Join(dir, markerFile)); err != nil {
 		return fmt.Errorf("write the format of the store: %w", err)
+	}
+	// Those further up may be new too. One that cannot be synced is somebody else's, and was there before.
+	for up := filepath.Dir(dir); up != filepath.Dir(up); up = filepath.Dir(up) {
+		_ = syncDir(files, filepath.Dir(up))
 	}
 	return errors.Join(syncDir(files, dir), syncDir(files, filepath.Dir(dir)))
 }

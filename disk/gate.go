@@ -3,6 +3,7 @@ package disk
 import (
 	"io"
 	"io/fs"
+	"path/filepath"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -71,7 +72,16 @@ func (g *gate) write(change func() error) {
 
 // Create, OpenReadWrite and ReuseForWrite open a file for writing.
 func (g *gate) Create(name string, use vfs.DiskWriteCategory) (vfs.File, error) {
-	return g.open(func() (vfs.File, error) { return g.FS.Create(name, use) })
+	return g.open(func() (vfs.File, error) {
+		f, err := g.FS.Create(name, use)
+		switch filepath.Ext(name) {
+		case logSuffix:
+			f = &runway{File: f}
+		case queueSuffix:
+			f = queueFile{f}
+		}
+		return f, err
+	})
 }
 
 func (g *gate) OpenReadWrite(name string, use vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {

@@ -13,6 +13,9 @@ import (
 
 // Get returns a copy of a key's value, ErrNotFound, or a *Damage when it cannot be read.
 func (s *Store) Get(key []byte) ([]byte, error) {
+	if s.isQueued(key) {
+		return s.getQueued(key)
+	}
 	if !s.reading.TryRLock() {
 		return nil, ErrClosed
 	}
@@ -55,16 +58,16 @@ func (s *Store) Scan(from, to []byte, do func(key, value []byte) error) error {
 	var damage *Damage
 	for {
 		err := s.run(view, &next, to, do)
-		var unreadable *unreadableError
+		var met *unreadableError
 		switch {
-		case errors.As(err, &unreadable):
+		case errors.As(err, &met):
 		case err == nil && damage != nil:
 			return damage
 		default:
 			return err
 		}
 		if damage == nil {
-			damage = &Damage{Dir: s.dir, Err: unreadable.err}
+			damage = &Damage{Dir: s.dir, Err: met.err}
 		}
 		lost := Span{From: slices.Clone(next), To: findReadable(view, next, to)}
 		damage.Lost = append(damage.Lost, lost)
@@ -94,16 +97,21 @@ func (s *Store) run(view *pebble.Iterator, next *[]byte, to []byte, do func(key,
 			return ErrClosed
 		default:
 		}
-		value, err := keys.ValueAndErr()
+		value, err := valueAt(keys)
 		if err != nil {
-			return fmt.Errorf("read value: %w", err)
+			return unreadable(err)
 		}
 		if err := do(keys.Key(), value); err != nil {
 			return err
 		}
 		at = append(append(at[:0], keys.Key()...), 0)
 	}
-	switch err := keys.Error(); {
+	return unreadable(keys.Error())
+}
+
+// unreadable returns what an error of an iterator means for a run.
+func unreadable(err error) error {
+	switch {
 	case err == nil:
 		return nil
 	case isPassing(err):
@@ -153,8 +161,9 @@ func firstFrom(view *pebble.Iterator, from, to []byte) (key []byte, err error) {
 	}
 	if keys.First() {
 		key = slices.Clone(keys.Key())
+		_, err = valueAt(keys)
 	}
-	return key, keys.Close()
+	return key, errors.Join(err, keys.Close())
 }
 
 func clone(view *pebble.Iterator, from, to []byte) (*pebble.Iterator, error) {

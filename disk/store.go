@@ -13,7 +13,6 @@ import (
 	"io"
 	"math"
 	"path/filepath"
-	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -47,13 +46,21 @@ type Options struct {
 	// BufferBytes is how much is written before it is sorted into a file; twice that is held in memory. Default 4 MiB.
 	// With more, files are merged less often, and a start after a crash reads more.
 	BufferBytes int64
-	// Borders are keys, in ascending order, at which files end. Keys that are written in order, as those of a log, are
-	// then not copied again each time that others are merged. Default none.
-	Borders []string
+	// Queue are keys that are written in order, seldom read, and removed in the same order, as those of a log. Their
+	// values are not copied again when others are merged. It takes both ends, and format 2. Default none.
+	Queue Span
 
 	// files and patience are for tests: another file system, and closePatience.
 	files    vfs.FS
 	patience time.Duration
+}
+
+// format is the earliest in which a store can have these options.
+func (o Options) format() int {
+	if o.Queue.To == nil {
+		return firstFormat
+	}
+	return queueFormat
 }
 
 // Notice is something that happened on the disk and that no call returned.
@@ -66,11 +73,12 @@ type Notice struct {
 
 // Store is an open store. It is safe for concurrent use.
 type Store struct {
-	dir  string
-	gate *gate
-	lock io.Closer
-	db   *pebble.DB
-	room *room
+	dir   string
+	gate  *gate
+	lock  io.Closer
+	db    *pebble.DB
+	room  *room
+	queue Span
 	// patience is how long Close waits for the disk.
 	patience time.Duration
 
@@ -103,12 +111,12 @@ func Open(dir string, o Options) (*Store, error) {
 	if o.patience == 0 {
 		o.patience = closePatience
 	}
-	dir, lock, err := claim(o.files, dir)
+	dir, lock, err := claim(o.files, dir, o.format())
 	if err != nil {
 		return nil, explain(dir, err)
 	}
 	s := &Store{
-		dir: dir, gate: newGate(o.files), lock: lock, patience: o.patience,
+		dir: dir, gate: newGate(o.files), lock: lock, patience: o.patience, queue: o.Queue,
 		room:    &room{files: o.files, dir: dir, reserve: o.ReserveBytes},
 		commits: make(chan *commit), syncs: make(chan *commit, maxSyncs), closing: make(chan struct{}),
 	}
@@ -203,20 +211,10 @@ func (s *Store) options(given Options) *pebble.Options {
 	}
 	// No compactions because of reads: reads must not wait for the disk to write.
 	o.Experimental.ReadSamplingMultiplier = -1
-	if len(given.Borders) > 0 {
-		o.Experimental.SpanPolicyFunc = endAt(given.Borders)
+	if given.format() == queueFormat {
+		keepApart(given.Queue, o)
 	}
 	return o
-}
-
-// endAt tells Pebble the next border behind the first key of a file.
-func endAt(borders []string) pebble.SpanPolicyFunc {
-	return func(first []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
-		if i := slices.IndexFunc(borders, func(border string) bool { return border > string(first) }); i >= 0 {
-			end = []byte(borders[i])
-		}
-		return pebble.SpanPolicy{}, end, nil
-	}
 }
 
 // explain says what an error of opening means for whoever started the node.

@@ -68,7 +68,7 @@ func TestLaterChangesOfABatchWin(t *testing.T) {
 
 func TestBatchThatIsBuiltIsThereAsAWholeOrNotAtAll(t *testing.T) {
 	dir := t.TempDir()
-	s, err := disk.Open(dir, disk.Options{ReserveBytes: 1, BufferBytes: 1 << 20, Borders: []string{"b", "c"}})
+	s, err := disk.Open(dir, disk.Options{ReserveBytes: 1, BufferBytes: 1 << 20, Queue: disk.Span{From: []byte("b"), To: []byte("c")}})
 	require.NoError(t, err)
 	large := strings.Repeat("v", 1<<20) // more than the buffer holds
 	for _, failure := range []error{nil, errors.ErrUnsupported} {
@@ -187,7 +187,7 @@ func TestStoreOfALaterFormatIsRefusedAndLeftAlone(t *testing.T) {
 	_, err = disk.Open(dir, disk.Options{})
 	require.ErrorIs(t, err, disk.ErrLater)
 	require.ErrorContains(t, err, "format 12")
-	require.ErrorContains(t, err, "up to 1")
+	require.ErrorContains(t, err, "up to 2")
 	require.NoError(t, os.WriteFile(marker, text, 0o600))
 	require.Equal(t, []string{"a=1"}, content(t, open(t, dir), nil, nil))
 }
@@ -204,4 +204,17 @@ func TestBatchThatIsTooLargeIsRefused(t *testing.T) {
 	b.Set([]byte("a"), []byte("1"))
 	require.NoError(t, s.Commit(b, true))
 	require.Equal(t, []string{"a=1"}, content(t, s, nil, nil))
+}
+
+func TestLogSeldomGrowsUnderSmallSyncs(t *testing.T) {
+	dir := t.TempDir()
+	s := open(t, dir)
+	sizes := map[int]bool{}
+	for i := range 100 {
+		set(t, s, keyOf(i), valueOf(i, 1))
+		_, size := filesOf(t, dir, ".log")
+		sizes[size] = true
+	}
+	require.Len(t, sizes, 1)
+	require.Len(t, content(t, open(t, copyOf(t, dir)), nil, nil), 100)
 }

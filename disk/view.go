@@ -2,6 +2,7 @@ package disk
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"sync"
 
@@ -49,11 +50,12 @@ func (v *View) Walk(from, to []byte, backwards bool, visit func(key, value []byt
 		first, next = keys.Last, keys.Prev
 	}
 	for ok := first(); ok; ok = next() {
-		if value, err := keys.ValueAndErr(); err != nil || !visit(keys.Key(), value) {
+		var value []byte
+		if value, err = valueAt(keys); err != nil || !visit(keys.Key(), value) {
 			break
 		}
 	}
-	switch err := keys.Error(); {
+	switch err = cmp.Or(err, keys.Error()); {
 	case err == nil:
 		return nil
 	case isPassing(err):

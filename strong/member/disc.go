@@ -27,7 +27,8 @@ func openDisc(cfg Config) (strong.Disc, func() error, error) {
 	}
 	d, err := disk.Open(cfg.Dir, disk.Options{
 		Report:     func(n disk.Notice) { cfg.Alarm(fmt.Errorf("%s: %w", n.Text, n.Err)) },
-		CacheBytes: cacheBytes, BufferBytes: bufferBytes, Borders: shard.Borders(prefix),
+		CacheBytes: cacheBytes, BufferBytes: bufferBytes,
+		Queue: disk.Span{From: []byte(prefix + shard.LogsFrom), To: []byte(prefix + shard.LogsTo)},
 	})
 	if err != nil {
 		return nil, nil, err

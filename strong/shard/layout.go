@@ -50,9 +50,12 @@ func numberAt(key string) uint64 {
 
 func (id ID) rows(kind string) string { return kind + ordered(id) }
 
-// Borders returns the keys, behind a prefix, between which a store had best keep rows apart: Raft's logs
-// are much, only grow at their ends, and are soon dropped.
-func Borders(prefix string) []string { return []string{prefix + logRows, prefix + logRows + beyond} }
+// The keys between which a store had best keep rows apart: Raft's logs are much, only grow at their ends,
+// and are soon dropped.
+const (
+	LogsFrom = logRows
+	LogsTo   = logRows + beyond
+)
 
 func clearing(prefix string) store.Op {
 	return store.Op{Kind: store.Clear, Key: prefix, To: prefix + beyond}
