@@ -51,7 +51,7 @@ func withTerms(w *tracked, r *http.Request) (*http.Request, error) {
 		terms.IdempotencyKey = w.user.Name() + "\n" + key // no user takes another one's keys
 	}
 	terms.Report = func(b kv.Basis) {
-		w.Header().Set(headerVersion, strconv.FormatUint(b.Version, 10))
+		w.set(headerVersion, strconv.FormatUint(b.Version, 10))
 		switch {
 		case b.Staleness == kv.Forever:
 			w.Header().Set(headerStaleness, unknownStaleness)

@@ -6,8 +6,10 @@
 package plain
 
 import (
+	"bytes"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -91,19 +93,19 @@ func appendAll(b []byte, parts ...string) []byte {
 }
 
 // wholeBody is a body that has arrived. It shares nothing with the buffer of its connection.
-type wholeBody struct{ strings.Reader }
+type wholeBody struct{ bytes.Buffer }
 
-func newWholeBody(content string) *wholeBody { return &wholeBody{*strings.NewReader(content)} }
+func newWholeBody(content []byte) *wholeBody {
+	return &wholeBody{*bytes.NewBuffer(bytes.Clone(content))}
+}
 
 func (*wholeBody) Close() error { return nil }
 
-// ReadAll is io.ReadAll, and takes no more memory than it needs for the body of a plain message.
+// ReadAll is io.ReadAll, and does not copy the body of a plain message.
 func ReadAll(body io.Reader) ([]byte, error) {
 	whole, ok := body.(*wholeBody)
 	if !ok {
 		return io.ReadAll(body)
 	}
-	all := make([]byte, whole.Len())
-	_, err := io.ReadFull(whole, all)
-	return all, err
+	return slices.Clip(whole.Next(whole.Len())), nil
 }

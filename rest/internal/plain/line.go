@@ -2,6 +2,7 @@ package plain
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
@@ -12,7 +13,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"strings"
 	"syscall"
 	"time"
 )
@@ -92,11 +92,11 @@ func (l *line) sendIfQuiet() error {
 // readAnswer releases the connection, or leaves that to the body.
 func (l *line) readAnswer() (*http.Response, error) {
 	arrived, _ := l.in.Peek(l.in.Buffered())
-	if contentType, body, isPlain := parseAnswer(string(arrived)); isPlain {
+	if contentType, body, isPlain := parseAnswer(arrived); isPlain {
+		resp := &http.Response{StatusCode: http.StatusOK, Header: l.headerOf(contentType), ContentLength: int64(len(body)), Body: newWholeBody(body)}
 		_, _ = l.in.Discard(len(arrived))
-		header := l.headerOf(contentType)
 		l.release(true)
-		return &http.Response{StatusCode: http.StatusOK, Header: header, ContentLength: int64(len(body)), Body: newWholeBody(body)}, nil
+		return resp, nil
 	}
 	for {
 		resp, err := http.ReadResponse(l.in, nil)
@@ -113,13 +113,13 @@ func (l *line) readAnswer() (*http.Response, error) {
 }
 
 // parseAnswer returns the body if in is exactly one plain answer with status 200.
-func parseAnswer(in string) (contentType, body string, isPlain bool) {
-	in, isGood := strings.CutPrefix(in, "HTTP/1.1 200 OK\r\n")
-	lines, body, isWhole := strings.Cut(in, headEnd)
+func parseAnswer(in []byte) (contentType string, body []byte, isPlain bool) {
+	in, isGood := bytes.CutPrefix(in, []byte("HTTP/1.1 200 OK\r\n"))
+	lines, body, isWhole := bytes.Cut(in, []byte(headEnd))
 	if !isGood || !isWhole {
-		return "", "", false
+		return "", nil, false
 	}
-	length, isPlain := scanFields(lines, func(name, value string) {
+	length, isPlain := scanFields(string(lines), func(name, value string) {
 		if name == "Content-Type" {
 			contentType = cmp.Or(contentType, value)
 		}

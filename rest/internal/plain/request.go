@@ -39,7 +39,7 @@ func (p *requestParser) parse(in []byte) (size int, isPlain bool) {
 	}
 	p.request.Body = http.NoBody
 	if length > 0 {
-		p.request.Body = newWholeBody(string(rest[:length]))
+		p.request.Body = newWholeBody(rest[:length])
 	}
 	return len(head) + len(headEnd) + length, true
 }
