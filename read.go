@@ -3,7 +3,6 @@ package kvnode
 import (
 	"context"
 	"iter"
-	"strconv"
 	"strings"
 
 	"github.com/kvnode/kvnode/clock"
@@ -23,9 +22,8 @@ var (
 func (n *Node) Value(ctx context.Context, table, key string) (value []byte, version clock.Dot, err error) {
 	c, e, err := n.keeper(ctx, table)
 	if c != nil {
-		entry, err := c.Get(ctx, strings.Clone(table), key)
-		version.Counter, _ = strconv.ParseUint(entry.Context, 10, 64) // 0 with an error
-		return entry.Value, version, err
+		value, v, err := c.Value(ctx, strings.Clone(table), key)
+		return value, clock.Dot{Counter: uint64(v)}, err
 	}
 	if err != nil {
 		return nil, version, err

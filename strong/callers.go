@@ -10,6 +10,8 @@ import (
 type caller struct {
 	replied chan Reply
 	timer   *time.Timer
+	// party is the one whose host the caller is, or nil.
+	party *party
 }
 
 // callers are those who wait for a node's replies. It is safe for concurrent use.
@@ -26,13 +28,14 @@ type callers struct {
 }
 
 // enter returns the ID for a call, and a caller that is sent exactly one reply.
-func (cs *callers) enter(timeout time.Duration) (uint64, *caller) {
+func (cs *callers) enter(timeout time.Duration, p *party) (uint64, *caller) {
 	c, ok := cs.idle.Get().(*caller)
 	if ok {
 		c.timer.Reset(timeout)
 	} else {
-		c = &caller{make(chan Reply, 1), time.NewTimer(timeout)}
+		c = &caller{replied: make(chan Reply, 1), timer: time.NewTimer(timeout)}
 	}
+	c.party = p
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	cs.lastID++
@@ -43,7 +46,13 @@ func (cs *callers) enter(timeout time.Duration) (uint64, *caller) {
 // leave takes a caller back whose reply was received.
 func (cs *callers) leave(c *caller) {
 	c.timer.Stop()
+	c.party = nil
 	cs.idle.Put(c)
+	cs.resume()
+}
+
+// resume is told that somebody runs who has a reply.
+func (cs *callers) resume() {
 	if cs.resuming.Add(-1) == 0 {
 		select {
 		case cs.resumed <- struct{}{}:
@@ -60,6 +69,9 @@ func (cs *callers) reply(r Reply) {
 	cs.mu.Unlock()
 	if c != nil {
 		cs.resuming.Add(1)
+		if c.party != nil {
+			c.party.end(r, cs)
+		}
 		c.replied <- r
 	} else if r.View != nil {
 		r.View.Close()

@@ -18,7 +18,7 @@ const (
 	// greetTicks is how often nodes greet each other.
 	greetTicks = 2
 	// flushTicks is how often the state is written. A crash loses nothing by that: the log has it all.
-	flushTicks = 5
+	flushTicks = 20
 )
 
 // Config says what a node is.

@@ -30,7 +30,7 @@ type Disc interface {
 	Write(b store.Batch) error
 }
 
-// Port carries frames between the nodes, by their names. It may lose them.
+// Port carries frames between the nodes, by their names. It may lose them. Send does not keep the payload.
 type Port interface {
 	Send(to string, lane int, payload []byte) error
 	Listen(receive func(from string, lane int, payload []byte))
@@ -48,6 +48,7 @@ type Node struct {
 	lanes    [2]chan Frame
 	alarm    alarm
 	callers  callers
+	door     door
 	showcase showcase
 
 	leave   sync.Once
@@ -73,6 +74,7 @@ func Start(cfg Config, disc Disc, port Port, report func(shard.Event)) (*Node, e
 		n.working.Go(func() {
 			for f := range n.lanes[lane] {
 				_ = port.Send(f.To, f.Lane, f.Payload) // what is lost is sent again
+				core.post.spare.give(f)
 			}
 		})
 	}
@@ -102,10 +104,37 @@ func (n *Node) Call(ctx context.Context, call Call) Reply {
 			return r
 		}
 	}
+	if call.mayJoin() {
+		began := n.Now()
+		if r := n.readTogether(ctx); r.View != nil {
+			return r
+		}
+		call.Timeout = max(call.Timeout-(n.Now()-began), 1)
+	}
+	return n.call(ctx, call, nil)
+}
+
+// readTogether returns a view for a linearizable read of the data, unless anything goes wrong.
+func (n *Node) readTogether(ctx context.Context) Reply {
+	p, isHost := n.door.join()
+	if isHost {
+		return n.call(ctx, Call{Shard: Data, Timeout: partyPatience}, p)
+	}
+	return p.await(ctx, &n.callers)
+}
+
+// call takes a call to the step, for a party if one is given.
+func (n *Node) call(ctx context.Context, call Call, p *party) Reply {
 	var c *caller
-	call.ID, c = n.callers.enter(call.Timeout)
+	call.ID, c = n.callers.enter(call.Timeout, p)
 	defer n.callers.leave(c)
-	if err := n.submit(ctx, call, c); err != nil {
+	var in Input
+	if p != nil {
+		in = partyCall{call, p}
+	} else {
+		in = call
+	}
+	if err := n.submit(ctx, in, c); err != nil {
 		return n.end(c, Reply{ID: call.ID, Err: err})
 	}
 	select {
@@ -225,7 +254,7 @@ func (n *Node) run() {
 func (n *Node) gather(inputs []Input, last *Effects, ticks <-chan time.Time) []Input {
 	now := n.Now()
 	isDue := last.Wake != 0 && last.Wake <= now
-	if isDue || len(last.Replies) > 1 {
+	if isDue || len(last.Replies) > 1 || n.callers.resuming.Load() > 1 {
 		inputs = n.giveWay(inputs)
 	}
 	if isDue || len(inputs) > 0 {

@@ -1,6 +1,8 @@
 package strong
 
 import (
+	"sync"
+
 	"github.com/kvnode/kvnode/strong/internal/codec"
 	"github.com/kvnode/kvnode/strong/shard"
 )
@@ -8,8 +10,8 @@ import (
 const (
 	// format is the version of frames, and of the node's own rows.
 	format = 1
-	// frameBytes is from which size on a frame takes no further part.
-	frameBytes = 256 << 10
+	// frameBytes is from which size on a frame takes no further part. With an entry more it still travels in one piece.
+	frameBytes = 48 << 10
 )
 
 // frame is what one step has for one disc in one lane.
@@ -92,6 +94,25 @@ type post struct {
 	from   stamp
 	frames []Frame
 	discs  []uint64 // for which each frame is
+	spare  spare
+}
+
+// spare has the payloads of bulk frames that were sent, whose memory serves later ones. It is safe for concurrent use.
+type spare struct{ pool sync.Pool }
+
+func (s *spare) take(lane int) []byte {
+	if lane == LaneBulk {
+		if payload, ok := s.pool.Get().(*[]byte); ok {
+			return (*payload)[:0]
+		}
+	}
+	return make([]byte, 0, 128)
+}
+
+func (s *spare) give(f Frame) {
+	if f.Lane == LaneBulk {
+		s.pool.Put(new(f.Payload))
+	}
 }
 
 func (p *post) message(e *shard.Envelope) {
@@ -114,7 +135,7 @@ func (p *post) open(to shard.Address, lane int) *Frame {
 		}
 	}
 	head := frame{from: p.from, toDisc: to.Disc}
-	p.frames = append(p.frames, Frame{to.Node, lane, codec.Append(make([]byte, 0, 128), head.codeHead)})
+	p.frames = append(p.frames, Frame{to.Node, lane, codec.Append(p.spare.take(lane), head.codeHead)})
 	p.discs = append(p.discs, to.Disc)
 	return &p.frames[len(p.frames)-1]
 }

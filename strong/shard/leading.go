@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"bytes"
 	"slices"
 	"time"
 
@@ -14,9 +15,12 @@ import (
 // restart of all its nodes forgets what has passed since.
 const timeInterval = 10 * time.Second
 
-// gatherTime is how long after an entry the next one waits for its commit, unless it is full. So members
+// gatherTime is how long after an entry the next one waits for its commit, unless gatherBytes wait. So members
 // that are far apart have several under way.
-const gatherTime = 5 * time.Millisecond
+const (
+	gatherTime  = 5 * time.Millisecond
+	gatherBytes = 1 << 20
+)
 
 // office is one term of a replica as the leader.
 type office struct {
@@ -28,47 +32,58 @@ type office struct {
 	// isChanging says that a change of members is proposed and not applied.
 	isChanging bool
 	// lately is what was applied a tick ago. Whoever has that much keeps up.
-	lately      uint64
-	queue       [][]byte
-	queuedBytes int
-	sender      sender
-	thrift      thrift
+	lately uint64
+	// queue has the encoded proposals that wait, one after the other, and sizes how long each is.
+	queue  []byte
+	sizes  []int
+	sender sender
+	thrift thrift
 }
 
 // enqueue takes an encoded proposal, if there is room. Its client sends it again otherwise.
 func (o *office) enqueue(proposal []byte) {
-	if o.queuedBytes < maxUncommittedBytes {
-		o.queue = append(o.queue, proposal)
-		o.queuedBytes += len(proposal)
+	o.enqueueCoded(func(c *codec.Coder) { *c = codec.Writer(append(c.Written(), proposal...)) })
+}
+
+func (o *office) enqueueCoded(proposal func(*codec.Coder)) {
+	if before := len(o.queue); before < maxUncommittedBytes {
+		o.queue = codec.Append(o.queue, proposal)
+		o.sizes = append(o.sizes, len(o.queue)-before)
+	}
+}
+
+// dequeue removes the first proposals, and keeps the memory for later ones unless that is much.
+func (o *office) dequeue(n, size int) {
+	o.queue, o.sizes = o.queue[:copy(o.queue, o.queue[size:])], slices.Delete(o.sizes, 0, n)
+	if len(o.queue) == 0 && cap(o.queue) > 4*gatherBytes {
+		o.queue = nil
 	}
 }
 
 // propose makes entries of all that waits. What comes until they are committed shares the next one: an
 // entry costs as much as dozens of proposals in it.
 func (o *office) propose() {
-	if len(o.queue) == 0 || !o.isEstablished || !o.r.host.Disc.IsWritten(o.r.log.synced) {
+	if len(o.sizes) == 0 || !o.isEstablished || !o.r.host.Disc.IsWritten(o.r.log.synced) {
 		return
 	}
-	if due := o.r.pace.at + gatherTime; o.r.state.applied < o.r.log.last() && o.queuedBytes < maxEntryBytes && o.r.host.Now.Mono < due {
+	if due := o.r.pace.at + gatherTime; o.r.state.applied < o.r.log.last() && len(o.queue) < gatherBytes && o.r.host.Now.Mono < due {
 		o.r.host.WakeAt(due)
 		return
 	}
 	a := agenda{time: o.time()}
-	for len(o.queue) > 0 {
-		n, bytes := 1, len(o.queue[0])
-		for ; n < len(o.queue) && bytes+len(o.queue[n]) <= maxEntryBytes; n++ {
-			bytes += len(o.queue[n])
+	taken, from := 0, 0
+	for taken < len(o.sizes) {
+		next, to := taken+1, from+o.sizes[taken]
+		for ; next < len(o.sizes) && to-from+o.sizes[next] <= maxEntryBytes; next++ {
+			to += o.sizes[next]
 		}
-		data := codec.Append(make([]byte, 0, bytes+16), a.code)
-		for _, p := range o.queue[:n] {
-			data = append(data, p...)
+		data := bytes.Join([][]byte{codec.Encode(a.code), o.queue[from:to]}, nil) // unlike make, it clears no memory
+		if o.r.raft.Propose(data) != nil {                                        // too much is uncommitted, or the office is being handed over
+			break
 		}
-		if o.r.raft.Propose(data) != nil { // too much is uncommitted, or the office is being handed over
-			return
-		}
-		o.r.pace = pace{a.time, o.r.host.Now.Mono}
-		o.queue, o.queuedBytes = slices.Delete(o.queue, 0, n), o.queuedBytes-bytes
+		o.r.pace, taken, from = pace{a.time, o.r.host.Now.Mono}, next, to
 	}
+	o.dequeue(taken, from)
 }
 
 // time returns the time of an entry that is made now.
@@ -115,7 +130,7 @@ func (o *office) evictSilent() {
 		}
 		if slices.ContainsFunc(s.marks.claims, owns) && !slices.ContainsFunc(s.roster.Members, hosts) {
 			p := Proposal{Session: session.id, Request: Request{Verb: evict}}
-			o.enqueue(codec.Encode(p.code))
+			o.enqueueCoded(p.code)
 		}
 	}
 }

@@ -102,8 +102,7 @@ func (l *log) write(m *pb.Message, now time.Duration) {
 		l.cutFrom(e.GetIndex())
 		l.slots = append(l.slots, slot{e.GetTerm(), now, e})
 		l.cached += len(e.Data)
-		row := codec.Append(make([]byte, 0, len(e.Data)+16), func(c *codec.Coder) { codeEntry(&e, c) })
-		l.disc.QueueAhead(store.Op{Key: l.row(e.GetIndex()), Value: row})
+		l.disc.QueueAhead(store.Op{Key: l.row(e.GetIndex()), Value: headOf(e), Tail: e.Data})
 	}
 	if mustSync {
 		l.save()

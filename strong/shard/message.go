@@ -99,3 +99,9 @@ func codeEntry(entry **pb.Entry, c *codec.Coder) {
 		e.Type, e.Term, e.Index = &p.kind, &p.term, &p.index
 	}
 }
+
+// headOf returns what codeEntry writes before an entry's data.
+func headOf(e *pb.Entry) []byte {
+	kind, term, index, length := uint64(e.GetType()), e.GetTerm(), e.GetIndex(), uint64(len(e.Data))
+	return codec.Encode(func(c *codec.Coder) { c.Numbers(&kind, &term, &index, &length) })
+}

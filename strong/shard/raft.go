@@ -8,8 +8,9 @@ import (
 )
 
 const (
-	// maxEntryBytes ends an entry, unless it has one proposal.
-	maxEntryBytes = 1 << 20
+	// maxEntryBytes ends an entry, unless it has one proposal. Network and store have buffers for 256 KiB, and make
+	// new ones for each that is larger.
+	maxEntryBytes = 200 << 10
 	// maxInFlightBytes bounds the entries that a follower has not confirmed.
 	maxInFlightBytes = 16 << 20
 	// maxUncommittedBytes bounds what a leader has appended and not applied, and what waits for that.

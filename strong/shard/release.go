@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-
-	"github.com/kvnode/kvnode/strong/internal/codec"
 )
 
 // A group's release says which kinds of entry, and which fields, its log and its state may have. Whatever
@@ -42,7 +40,7 @@ func (o *office) maybeRaise() {
 	}
 	if common > s.release {
 		p := Proposal{Request: Request{Verb: raise, raising: raising{common, s.roster.Epoch}}}
-		o.enqueue(codec.Encode(p.code))
+		o.enqueueCoded(p.code)
 	}
 }
 

@@ -224,7 +224,7 @@ func TestEntryEndsAtItsSize(t *testing.T) {
 	r := newRig(t, 1, Rules{})
 	before := r.Status().Applied
 	for i := range uint64(3) {
-		r.Propose(&Proposal{1, i + 1, 1, Request{Writes: []Write{{Key: table.Key("k"), Value: make([]byte, 400<<10)}}}})
+		r.Propose(&Proposal{1, i + 1, 1, Request{Writes: []Write{{Key: table.Key("k"), Value: make([]byte, maxEntryBytes*2/5)}}}})
 	}
 	r.settle()
 	require.Equal(t, before+2, r.Status().Applied)

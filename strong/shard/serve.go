@@ -70,11 +70,11 @@ func (r *Replica) Session() uint64 {
 
 // Propose sends a valid proposal to the leader. It may be lost.
 func (r *Replica) Propose(p *Proposal) {
-	data := codec.Append(make([]byte, 0, p.Size()+48), p.code)
 	if r.office != nil {
-		r.office.enqueue(data)
+		r.office.enqueueCoded(p.code)
 		return
 	}
+	data := codec.Append(make([]byte, 0, p.Size()+48), p.code)
 	r.send(Message{to: r.election.leader, kind: proposalMessage, proposal: data})
 }
 

@@ -160,7 +160,7 @@ func TestReplicaThatDiffersStopsAndTakesASnapshot(t *testing.T) {
 			other := s.follower(1)
 			s.put(other, "k", "old")
 			s.put(other, "other", "takes its place in memory")
-			s.sleep(time.Second)
+			s.sleep(3 * time.Second) // until the state is written
 			victim.disc.Write(store.Batch{Ops: []store.Op{{Key: "d" + string(key("k"))}}})
 			require.NoError(t, s.transact(other, 1, func(tx *strong.Tx) error {
 				_, err := tx.Get(key("k"))

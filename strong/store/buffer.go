@@ -69,7 +69,7 @@ func (b *Buffer) Set(key string, value []byte) {
 // Only a Clear may be about keys that were given to Set.
 func (b *Buffer) Queue(op Op) {
 	b.queued = append(b.queued, op)
-	b.bytes += len(op.Key) + len(op.Value) + opBytes
+	b.bytes += len(op.Key) + len(op.Value) + len(op.Tail) + opBytes
 	if op.Kind == Clear {
 		b.gathering.forget(op.Key, op.To)
 	}

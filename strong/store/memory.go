@@ -1,6 +1,10 @@
 package store
 
-import "github.com/tidwall/btree"
+import (
+	"slices"
+
+	"github.com/tidwall/btree"
+)
 
 // degree keeps the nodes of trees small: each write after a Freeze copies a path of them.
 const degree = 8
@@ -38,7 +42,7 @@ func (*Memory) Close() {}
 func (m *Memory) Write(b Batch) {
 	for _, op := range b.Ops {
 		if op.Kind == Set {
-			m.set(op.Key, op.Value)
+			m.set(op.Key, append(slices.Clip(op.Value), op.Tail...))
 			continue
 		}
 		walk(m.rows.Copy(), op.Key, op.To, Ascending, func(key string, value []byte) bool {

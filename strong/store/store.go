@@ -44,6 +44,8 @@ type Op struct {
 	Kind    Kind
 	Key, To string
 	Value   []byte
+	// Tail is the rest of the Value, if that would be much to copy. It is for Queue and QueueAhead.
+	Tail []byte
 }
 
 // Kind says what an Op does.

@@ -18,11 +18,43 @@ var errLargeAnswer = fmt.Errorf("%w (its answer, with the values that it reads o
 
 // Get reads one key. Its context is its version.
 func (s *Store) Get(ctx context.Context, table, key string) (kv.Entry, error) {
-	entries, err := s.GetMany(ctx, table, []string{key})
+	r, err := s.get(ctx, table, key)
 	if err != nil {
 		return kv.Entry{}, err
 	}
-	return found(entries[0])
+	return found(s.entry(r))
+}
+
+// Value is Get without an entry. The bytes must not be changed.
+func (s *Store) Value(ctx context.Context, table, key string) (value []byte, version shard.Version, err error) {
+	r, err := s.get(ctx, table, key)
+	switch {
+	case err != nil:
+		return nil, 0, err
+	case !r.exists:
+		return nil, 0, kv.ErrNotFound
+	case r.Value == nil:
+		r.Value = []byte{}
+	}
+	return r.Value, r.Version, nil
+}
+
+func (s *Store) get(ctx context.Context, table, key string) (r row, err error) {
+	err = s.read(ctx, table, func(view *shard.View, t record) (err error) {
+		r, err = t.read(view, key)
+		return err
+	})
+	return r, err
+}
+
+// read returns a key of the table.
+func (r *record) read(view *shard.View, name string) (row, error) {
+	k, err := r.key(name)
+	if err != nil {
+		return row{}, err
+	}
+	e, err := view.Get(k)
+	return r.row(e, e.Version != 0), err
 }
 
 func found(e kv.Entry) (kv.Entry, error) {
@@ -37,12 +69,8 @@ func (s *Store) GetMany(ctx context.Context, table string, keys []string) ([]kv.
 	var out outcome
 	err := s.read(ctx, table, func(view *shard.View, t record) error {
 		for _, name := range keys {
-			k, err := t.key(name)
-			if err != nil {
-				return err
-			}
-			e, err := view.Get(k)
-			if err := cmp.Or(err, out.add(t.row(e, e.Version != 0))); err != nil {
+			r, err := t.read(view, name)
+			if err := cmp.Or(err, out.add(r)); err != nil {
 				return err
 			}
 		}

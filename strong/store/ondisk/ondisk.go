@@ -43,7 +43,7 @@ func (s Store) Freeze() store.Frozen { return frozen{s, s.Disk.View()} }
 func (s Store) Write(batch store.Batch) error {
 	size := 0
 	for _, op := range batch.Ops {
-		size += opBytes + len(s.Prefix) + len(op.Key) + len(op.Value)
+		size += opBytes + len(s.Prefix) + len(op.Key) + len(op.Value) + len(op.Tail)
 	}
 	return s.Disk.Build(size, batch.Sync, func(b *disk.Batch) error { return s.fill(b, batch.Ops) })
 }
@@ -61,7 +61,7 @@ func (s Store) fill(b *disk.Batch, ops []store.Op) error {
 		case op.Value == nil:
 			b.Delete(key)
 		default:
-			b.Set(key, op.Value)
+			b.SetJoined(key, op.Value, op.Tail)
 		}
 	}
 	return nil
