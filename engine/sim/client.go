@@ -17,7 +17,9 @@ type token struct {
 	seen  ghost.Set
 	// lapsed are those of seen that the reader's node took for lost, and no longer named.
 	lapsed ghost.Set
-	// members are those that the reader's node listed, while there are nodes of two releases.
+	// over are those of seen whose incarnation was over for that node, so that it named them no longer.
+	over ghost.Set
+	// members are those that the reader's node listed, while there are nodes of two releases or something is over.
 	members []string
 	// isRevived says that the reader's node showed what is over elsewhere: it lagged.
 	isRevived bool
@@ -25,6 +27,19 @@ type token struct {
 
 // isNamed reports whether the token names the versions that stood: those of the first release do not.
 func (t *token) isNamed() bool { return engine.Tag(t.text) != t.text }
+
+// lapsedAt returns the writes that the reader has seen and the token does not replace at a node which holds some. Beside the lost ones, that is what is over only
+// for a reader's node that had forgotten this one, and stands here.
+func (t *token) lapsedAt(n *node, held engine.Held) ghost.Set {
+	lapsed := t.lapsed
+	for _, i := range t.over.Events() {
+		if e := t.story.Events[i]; stands(e, held) && !held.Over(e.Dot) && !slices.Contains(t.members, n.name) {
+			lapsed = lapsed.With(i)
+			n.w.counts[CountUnnamed]++
+		}
+	}
+	return lapsed
+}
 
 // clients make random calls at random nodes until the history ends.
 type clients struct {
@@ -221,8 +236,8 @@ func (c *clients) read(n *node, table, key string) {
 	if len(c.tokens) == maxTokens {
 		c.tokens = c.tokens[1:]
 	}
-	t := token{story: story, text: entry.Context, seen: n.known[story.ID], lapsed: n.lapsed(story), isRevived: n.showsRevived(table, story)}
-	if n.w.weather.upgrade > 0 {
+	t := token{story: story, text: entry.Context, seen: n.known[story.ID], isRevived: n.showsRevived(table, story)}
+	if t.lapsed, t.over = n.unnamed(story); n.w.weather.upgrade > 0 || len(t.over.Events()) > 0 {
 		for _, m := range n.members() {
 			t.members = append(t.members, m.Name)
 		}

@@ -36,6 +36,7 @@ const (
 	CountPowerCut     = "all nodes crash at once"
 	CountReopened     = "start from a disc"
 	CountEmptied      = "disc set aside"
+	CountUnnamed      = "write whose token does not name what stands"
 	CountBeyond       = "history ended by a member that outlasted what others remember"
 	CountDiscFull     = "disc full"
 	CountDiscReplaced = "disc written anew"

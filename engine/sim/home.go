@@ -123,19 +123,29 @@ func (n *node) checkJoined(decided []*part) {
 		return // it may take nothing any more
 	}
 	for _, p := range decided {
-		if n.w.isDropped(p.story.ID) || slices.ContainsFunc(p.story.Events, func(e *ghost.Event) bool { return e.Lost }) {
-			continue // the home has nothing to send any more, or what is not taken here
-		}
-		stood := p.story.Shown(p.known)
-		if p.made != nil {
-			stood = []*ghost.Event{p.made}
-		}
-		for _, e := range stood {
-			if !e.Over && !n.has(p.story.ID, e) {
-				n.w.fail("%s answers its client, and lacks %v of %v, which the home had", n.name, e.Dot, p.story.ID)
-			}
+		// The refusal of a home that has gone may never have come. Then the next one has decided.
+		isAnswer := func(other *part) bool { return other.key == p.key && n.lacksOf(other) == nil }
+		if e := n.lacksOf(p); e != nil && (p.made != nil || !slices.ContainsFunc(decided, isAnswer)) {
+			n.w.fail("%s answers its client, and lacks %v of %v, which the home had", n.name, e.Dot, p.story.ID)
 		}
 	}
+}
+
+// lacksOf returns a write that a home's decision has made or rests on and that the node lacks, or nil.
+func (n *node) lacksOf(p *part) *ghost.Event {
+	if n.w.isDropped(p.story.ID) || slices.ContainsFunc(p.story.Events, func(e *ghost.Event) bool { return e.Lost }) {
+		return nil // the home has nothing to send any more, or what is not taken here
+	}
+	stood := p.story.Shown(p.known)
+	if p.made != nil {
+		stood = []*ghost.Event{p.made}
+	}
+	for _, e := range stood {
+		if !e.Over && !n.has(p.story.ID, e) {
+			return e
+		}
+	}
+	return nil
 }
 
 // isDropped says whether some node knows, or knew, that the table of a story is gone.

@@ -25,6 +25,8 @@ type node struct {
 	address string
 	// release is that of the incarnation.
 	release engine.Release
+	// wasLatecomer says that an earlier incarnation was one: its frames may still be under way.
+	wasLatecomer bool
 	// life counts boots and ends: what was on the agenda for an earlier life does not happen. memory counts the losses of memory.
 	life, memory int
 	restarts     int
@@ -368,7 +370,7 @@ func (n *node) mayReport(e engine.Event) bool {
 		return false
 	case e.Kind == engine.EventNameTaken:
 		return n.isTwin() || n.isLatecomer()
-	case e.Kind == engine.EventError && (n.isGarbled || n.w.hasLatecomer() && strings.Contains(e.Err.Error(), "upgrade it")):
+	case e.Kind == engine.EventError && (n.isGarbled || n.w.refusesLatecomer(e.Err)):
 		return true
 	}
 	return e.Err == nil || strings.Contains(e.Err.Error(), "module's bytes are not all here")

@@ -50,7 +50,7 @@ func (n *node) check(at place) {
 	n.learn(s, held)
 	n.countRemoved(at, held)
 	if err := s.Check(n.known[s.ID], n.withoutRevived(s, held.Versions)); err != nil {
-		if n.w.err == nil && (n.bringsBack(s, held) || n.inherits(s, held)) {
+		if n.w.err == nil && (n.bringsBack(s, held) || n.inherits(s, held) || n.w.showsUnfollowed(s, held)) {
 			n.w.err = errBeyond
 		}
 		n.noteStory(s)
@@ -97,6 +97,11 @@ func (n *node) inherits(s *story, held engine.Held) bool {
 		})
 	}
 	return s.Check(n.known[s.ID], others) == nil
+}
+
+// showsUnfollowed says whether a node holds what another has made again in the very step in which it lost that table. What that was, nobody could ask it.
+func (w *world) showsUnfollowed(s *story, held engine.Held) bool {
+	return slices.ContainsFunc(held.Versions, func(v replica.Version) bool { return slices.Contains(w.unfollowed[s.ID], v.Dot) })
 }
 
 // learn adds the writes that the node knows of now. It never forgets one, and never knows one without its past.
@@ -270,6 +275,8 @@ func (n *node) again(made []engine.MadeAgain) {
 	for _, m := range made {
 		held, err := n.driver.Held(m.Table, m.Key)
 		if m.Table == "" || err != nil || held.Epoch != m.Epoch {
+			id := storyID{table: m.Table, epoch: m.Epoch, key: m.Key}
+			n.w.unfollowed[id] = append(n.w.unfollowed[id], m.Dots...)
 			continue
 		}
 		n.w.counts[CountMadeAgain] += len(m.Dots)

@@ -272,11 +272,24 @@ func TestValueComesBackWithAForgottenMemberWhenAllWhoKnewBetterHaveLostTheirMemo
 	t.Parallel()
 	report, err := sim.Run(t.Context(), sim.Options{Seed: 1969181600})
 	require.NoError(t, err)
-	require.Equal(t, 1, report.Counts[sim.CountBeyond])
+	require.Positive(t, report.Counts[sim.CountUnnamed])
 }
 
 func TestConditionHoldsAtANodeThatLagsAndStillShowsWhatWasRead(t *testing.T) {
 	t.Parallel()
 	_, err := sim.Run(t.Context(), sim.Options{Seed: 2906922920})
 	require.NoError(t, err)
+}
+
+func TestOracleFollowsWhatComesLateOrFromNodesThatAreGone(t *testing.T) {
+	t.Parallel()
+	for seed, what := range map[uint64]string{
+		296670516:  "frames of a node of the first release that was never ready are refused after its end",
+		456346522:  "a loner writes its keys into a table, and hears of its drop in the same step",
+		2455388432: "a token is read at a node that has forgotten all others, and used where what it no longer names stands",
+		2967244750: "a home refuses and goes, and the next one refuses too",
+	} {
+		_, err := sim.Run(t.Context(), sim.Options{Seed: seed})
+		require.NoError(t, err, what)
+	}
 }

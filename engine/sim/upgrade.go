@@ -3,6 +3,7 @@ package sim
 import (
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/kvnode/kvnode/engine"
@@ -55,4 +56,9 @@ func (n *node) isLatecomer() bool {
 	return n.isUp() && n.release == engine.FirstRelease && (!n.isReady || n.isAlone) && n.restarts == 0 && n.w.now.Sub(n.w.begin) >= n.w.weather.upgrade
 }
 
-func (w *world) hasLatecomer() bool { return slices.ContainsFunc(w.nodes, (*node).isLatecomer) }
+// refusesLatecomer reports whether an error says that such a node is to be upgraded.
+func (w *world) refusesLatecomer(err error) bool {
+	return strings.Contains(err.Error(), "upgrade it") && slices.ContainsFunc(w.nodes, func(n *node) bool {
+		return n.isLatecomer() || n.wasLatecomer && strings.Contains(err.Error(), n.name+" understands")
+	})
+}

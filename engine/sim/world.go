@@ -34,6 +34,8 @@ type world struct {
 	holders map[*ghost.Event][]holder
 	// brought are the writes that stand for those which a node was given alone.
 	brought map[*ghost.Event]written
+	// unfollowed are the mutations that were made again in a table that was gone by the end of the step.
+	unfollowed map[storyID][]clock.Dot
 	// estates are what those knew who are down.
 	estates map[clock.Actor]estate
 	// errands are the calls for which homes were asked.
@@ -65,7 +67,8 @@ func newWorld(o Options) *world {
 	begin := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	w := &world{
 		options: o, rand: rand.New(rand.NewPCG(o.Seed, 0x73696d)), now: begin, begin: begin, stories: ghost.Histories[storyID]{},
-		holders: map[*ghost.Event][]holder{}, brought: map[*ghost.Event]written{}, estates: map[clock.Actor]estate{}, trace: newTrace(o.Trace),
+		holders: map[*ghost.Event][]holder{}, brought: map[*ghost.Event]written{}, unfollowed: map[storyID][]clock.Dot{},
+		estates: map[clock.Actor]estate{}, trace: newTrace(o.Trace),
 		ledger: newLedger(), counts: Counts{}, bases: map[string]clock.Dot{}, origins: map[string]origin{},
 		errands: map[engine.Ticket]*errand{}, interrupted: func() error { return nil },
 	}

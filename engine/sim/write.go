@@ -127,15 +127,20 @@ func (p *part) counting(seen ghost.Set) ghost.Set {
 	return seen
 }
 
-// lapsed returns the lost writes that a context which is read here does not cover. A node that has not heard of the loss still shows them after a write with it.
-func (n *node) lapsed(s *story) (out ghost.Set) {
+// unnamed returns the writes that a context which is read here does not cover, since they are lost or over. A node that has not heard so still shows them after a
+// write with it.
+func (n *node) unnamed(s *story) (lost, over ghost.Set) {
 	held, err := n.driver.Held(s.ID.table, s.ID.key)
 	for _, i := range n.known[s.ID].Events() {
-		if dot := s.Events[i].Dot; err == nil && held.Lost(dot) && !held.Known.Covers(dot) {
-			out = out.With(i)
+		switch dot := s.Events[i].Dot; {
+		case err != nil || held.Known.Covers(dot):
+		case held.Lost(dot):
+			lost = lost.With(i)
+		case held.Over(dot):
+			over = over.With(i)
 		}
 	}
-	return out
+	return lost, over
 }
 
 func (w *asked) hasMade() bool {
@@ -232,8 +237,9 @@ func (n *node) tell(w write, p *part, counter uint64) {
 	n.w.counts[CountWrite]++
 	e := ghost.Event{Dot: clock.Dot{Actor: n.actor, Counter: counter}, Past: p.known, Had: p.known, Deleted: w.isDelete, Value: w.value}
 	if w.token != nil && !w.byTag {
-		p.story.Lapse(w.token.lapsed, p.known)
-		e.Past = p.counting(w.token.seen.Without(w.token.lapsed))
+		lapsed := w.token.lapsedAt(n, p.before)
+		p.story.Lapse(lapsed, p.known)
+		e.Past = p.counting(w.token.seen.Without(lapsed))
 		e.Lapsed = w.token.seen.Without(e.Past)
 	}
 	if w.isDelete {
