@@ -92,7 +92,7 @@ func (n *Node) checkRestorable(ctx context.Context, t archive.TableContents, mod
 	}
 	m, err := n.member(ctx)
 	if m == nil {
-		return cmp.Or(err, tables.Check(t.Name, t.Options))
+		return cmp.Or(err, tables.CheckArchived(t.Name, t.Options))
 	}
 	return m.CheckRestore(ctx, t.Name, t.Options, mode)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/archive"
 )
 
 // interrupted does something before each write.
@@ -75,4 +76,16 @@ func TestRestoreThatIsRefusedFoundsNoGroup(t *testing.T) {
 	require.NoError(t, a.Backup(ctx, &file))
 	require.ErrorIs(t, errOf(b.Restore(ctx, bytes.NewReader(file.Bytes()))), kv.ErrNotEmpty)
 	require.Empty(t, must(b.Voters(ctx)).Seats)
+}
+
+func TestBackupWithBadOptionsIsRefusedAlikeBeforeAndAfterTheFirstConsistentTable(t *testing.T) {
+	t.Parallel()
+	ctx, n := patient(t), open(t, consistentAt("a", ""))
+	var file bytes.Buffer
+	w := must(archive.NewWriter(&file, archive.Head{}))
+	require.NoError(t, w.Write(archive.Record{Consistent: &archive.Table{Name: "seats", Options: kv.TableOptions{Handler: "counter"}}}))
+	require.NoError(t, w.Close())
+	require.ErrorIs(t, errOf(n.Restore(ctx, bytes.NewReader(file.Bytes()))), kv.ErrBadBackup)
+	require.NoError(t, createBank(ctx, n))
+	require.ErrorIs(t, errOf(n.Restore(ctx, bytes.NewReader(file.Bytes()))), kv.ErrBadBackup)
 }

@@ -17,10 +17,18 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// CheckRestore returns what stands against restoring a table of a backup.
-func (s *Store) CheckRestore(ctx context.Context, name string, o kv.TableOptions, mode kv.RestoreMode) error {
+// CheckArchived is Check for a table of a backup.
+func CheckArchived(name string, o kv.TableOptions) error {
 	if err := Check(name, o); err != nil {
 		return fmt.Errorf("%w: %w", kv.ErrBadBackup, err)
+	}
+	return nil
+}
+
+// CheckRestore returns what stands against restoring a table of a backup.
+func (s *Store) CheckRestore(ctx context.Context, name string, o kv.TableOptions, mode kv.RestoreMode) error {
+	if err := CheckArchived(name, o); err != nil {
+		return err
 	}
 	err := s.read(ctx, name, func(view *shard.View, t record) error {
 		if mode != kv.RestoreEmpty {
