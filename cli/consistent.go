@@ -20,15 +20,21 @@ func withTermFlags(flags ...cli.Flag) []cli.Flag {
 	)
 }
 
+const onceName = "idempotency-key"
+
+func onceFlag() cli.Flag {
+	return &cli.StringFlag{Name: onceName, Usage: "`NAME` under which a write to consistent tables is applied once, however often it is sent within an hour"}
+}
+
 // withTerms returns the command's context, with the terms that its flags name.
 func (sh *shell) withTerms(c *cli.Context) (context.Context, error) {
 	read := c.String("read")
 	if c.IsSet("read") && read != "majority" && read != "local" {
 		return nil, usagef("--read is majority or local, not %s", quoted(read))
 	}
-	terms := kv.Terms{Local: read == "local", AtLeast: c.Uint64("at-least"), IdempotencyKey: c.String("idempotency-key")}
-	if c.IsSet("idempotency-key") && (strings.TrimSpace(terms.IdempotencyKey) == "" || !isPlain(terms.IdempotencyKey)) {
-		return nil, usagef("--idempotency-key is empty or has control characters: give a name that no other transaction has")
+	terms := kv.Terms{Local: read == "local", AtLeast: c.Uint64("at-least"), IdempotencyKey: c.String(onceName)}
+	if c.IsSet(onceName) && (strings.TrimSpace(terms.IdempotencyKey) == "" || !isPlain(terms.IdempotencyKey)) {
+		return nil, usagef("--idempotency-key is empty or has control characters: give a name that no other write has")
 	}
 	if terms.Local {
 		terms.Report = sh.sayBasis

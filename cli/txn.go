@@ -27,7 +27,7 @@ func (sh *shell) txnCommand() *cli.Command {
 			"Otherwise those after 'else' are, and the exit code is 4. Each get and incr prints its entry.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "from", Usage: "`FILE` with the JSON that POST /v1/txn takes, '-' for stdin"},
-			&cli.StringFlag{Name: "idempotency-key", Usage: "`NAME` under which it is applied once, however often it is sent within an hour"},
+			onceFlag(),
 		},
 		Action: sh.txn,
 	}, "kvnode txn if bank anna min 30 incr bank anna -30 incr bank bob 30", "kvnode txn if seats 7a exists false put seats 7a anna else get seats 7a")

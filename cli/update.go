@@ -21,7 +21,7 @@ func (sh *shell) incrCommand() *cli.Command {
 		Description: "N is 1 unless it is given; a negative one counts down, and 0 only reads. An absent key has 0. The count is exact over the cluster while its\n" +
 			"members see each other; in a table with --handler counter what both sides of a split have counted adds up, too.",
 		Flags: []cli.Flag{
-			ackFlag(),
+			ackFlag(), onceFlag(),
 			&cli.StringFlag{Name: "ttl", Usage: "`TIME` after which the key ends, unless it has an end already: " + times, DefaultText: "the table's, for a new key"},
 		},
 		Action: sh.incr,

@@ -22,7 +22,7 @@ func ackFlag() cli.Flag {
 
 func writeFlags(more ...cli.Flag) []cli.Flag {
 	return append([]cli.Flag{
-		ackFlag(),
+		ackFlag(), onceFlag(),
 		&cli.StringFlag{Name: "context", Usage: "replace only what the read with this `TOKEN` has seen"},
 		&cli.StringFlag{Name: "if-unchanged", Usage: "write only when nothing was written since the read with this `TOKEN`"},
 	}, more...)
@@ -61,6 +61,9 @@ func (sh *shell) put(c *cli.Context) error {
 	opts, err := sh.writeOptions(c)
 	if err != nil {
 		return err
+	}
+	if c.IsSet("from") && c.IsSet(onceName) {
+		return usagef("--from sends many writes, and --%s names one: leave it out, or use 'kvnode txn --from'", onceName)
 	}
 	if c.IsSet("from") {
 		return sh.putFrom(c, opts)
