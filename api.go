@@ -302,7 +302,7 @@ var (
 	ErrOldRelease      = kv.ErrOldRelease
 )
 
-// The words of consistent tables. Unfinished: they may change.
+// The words of consistent tables.
 type (
 	// Consistency is the kind of a table.
 	Consistency = kv.Consistency
@@ -310,13 +310,13 @@ type (
 	Terms = kv.Terms
 )
 
-// The kinds of table. Unfinished.
+// The kinds of table.
 const (
 	Eventual = kv.Eventual
 	Strong   = kv.Strong
 )
 
-// Errors of consistent tables; see package kv. Unfinished.
+// Errors of consistent tables; see package kv.
 var (
 	ErrOutcomeUnknown = kv.ErrOutcomeUnknown
 	ErrLocked         = kv.ErrLocked

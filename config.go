@@ -55,9 +55,6 @@ type Config struct {
 	DataDir string
 	// Storage is where tables are kept that are created at this node and do not say: InMemory or OnDisc, which needs a DataDir. Default InMemory.
 	Storage Storage
-	// ConsistentTables lets the node create the cluster's first table with Consistency Strong; from then
-	// on all members serve such tables. Unfinished: their names and formats may change. Default false.
-	ConsistentTables bool
 	// CacheDir keeps compiled handlers; nodes of one user may share it. It holds executable code. Default: cache in DataDir, if there is one.
 	CacheDir string
 	// NATSURL names an external NATS cluster to use instead of an embedded server. Default: none.

@@ -11,9 +11,6 @@ import (
 	"github.com/kvnode/kvnode/strong/member"
 )
 
-var errConsistentOff = fmt.Errorf("%w: consistent tables are unfinished, and off by default: "+
-	"create the first at a node with --consistent-tables (Config.ConsistentTables)", ErrUnsupported)
-
 // found returns the member, after founding the groups with all known members unless somebody has.
 func (n *Node) found(ctx context.Context) (*member.Member, error) {
 	if m := n.consistent.Member(); m != nil && m.IsFounded() {
@@ -30,9 +27,6 @@ func (n *Node) found(ctx context.Context) (*member.Member, error) {
 	_ = n.dropExtinct(ctx, e, members) // it counts here also if others have not confirmed it
 	if len(e.Censuses()) > 0 {
 		return n.wake(e) // and its verbs wait for a copy
-	}
-	if !n.cfg.ConsistentTables {
-		return nil, errConsistentOff
 	}
 	err = e.Invite(ctx, func() (err error) {
 		if members, err = n.promisers(ctx); err == nil {

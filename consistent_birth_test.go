@@ -18,7 +18,7 @@ import (
 func labOnDiscs(t *testing.T, names ...string) (l *kvnode.Lab, dir string) {
 	t.Helper()
 	dir = t.TempDir()
-	return lab(t, func(c *kvnode.Config) { c.ConsistentTables, c.DataDir = c.Name == "a", filepath.Join(dir, c.Name) }, names...), dir
+	return lab(t, func(c *kvnode.Config) { c.DataDir = filepath.Join(dir, c.Name) }, names...), dir
 }
 
 func TestClusterOpensNothingForConsistentTablesBeforeTheFirst(t *testing.T) {
@@ -26,7 +26,6 @@ func TestClusterOpensNothingForConsistentTablesBeforeTheFirst(t *testing.T) {
 	ctx := patient(t)
 	l, dir := labOnDiscs(t, "a", "b")
 	a := l.Node("a")
-	require.ErrorContains(t, createBank(ctx, l.Node("b")), "--consistent-tables")
 	require.ErrorIs(t, a.Set(ctx, "bank", "k", nil), kvnode.ErrNoTable)
 	require.ErrorIs(t, a.Transact(ctx, nil), kvnode.ErrUnsupported)
 	require.NoError(t, a.Backup(ctx, io.Discard))
@@ -42,7 +41,7 @@ func TestClusterOpensNothingForConsistentTablesBeforeTheFirst(t *testing.T) {
 
 func TestBirthAmongNodesWithoutDiscsAsksForThese(t *testing.T) {
 	t.Parallel()
-	ctx, l := patient(t), lab(t, func(c *kvnode.Config) { c.ConsistentTables = true }, "a", "b", "c")
+	ctx, l := patient(t), lab(t, func(*kvnode.Config) {}, "a", "b", "c")
 	awaitEnd(t, strong.ErrNoDisc, func() error { return createBank(ctx, l.Node("a")) })
 	require.ErrorIs(t, createBank(ctx, l.Node("a")), kvnode.ErrUnsupported)
 	for _, name := range []string{"a", "b"} {

@@ -31,10 +31,11 @@ func fillConsistent(t *testing.T, dir string) {
 		require.NoError(t, n.Set(ctx, name, "bytes \x00\xff", []byte{0, 255}))
 	}
 	require.NoError(t, n.DropTable(ctx, "dropped"))
-	must(n.Put(ctx, "bank", []kv.KV{{Key: "anna", Value: []byte("100")}, {Key: "gone"}}))
+	must(n.Put(ctx, "bank", []kv.KV{{Key: "anna", Value: []byte("100")}, {Key: "gone", Value: make([]byte, 2<<10)}}))
 	must(n.Delete(ctx, "bank", []string{"gone"}))
 	must(payOnce(ctx, n))
 	closed(t, n)
+	closed(t, open(t, consistentAt("a", dir))) // a start sorts what was written into files
 	for _, name := range []string{"cache", "members.json"} {
 		require.NoError(t, os.RemoveAll(filepath.Join(dir, name)))
 	}

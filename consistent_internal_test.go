@@ -9,7 +9,7 @@ import (
 
 func TestConsistentTableKeepsItsNameWhenItsStoreHasStopped(t *testing.T) {
 	t.Parallel()
-	n, err := Open(t.Context(), Config{Name: "a", HTTP: "-", Route: "127.0.0.1:0", ConsistentTables: true})
+	n, err := Open(t.Context(), Config{Name: "a", HTTP: "-", Route: "127.0.0.1:0"})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, n.Close(context.WithoutCancel(t.Context()))) })
 	_, err = n.CreateTable(t.Context(), "bank", TableOptions{Consistency: Strong})

@@ -41,7 +41,7 @@ func (n *Node) alarmOfConsistent(err error) {
 	n.event(engine.Event{Kind: engine.EventAlarm, Err: fmt.Errorf("consistent tables: %w", err)})
 }
 
-// HasConsistentTables reports whether the cluster may have consistent tables; see [kv.Discerner]. Unfinished.
+// HasConsistentTables reports whether the cluster may have consistent tables; see [kv.Discerner].
 func (n *Node) HasConsistentTables() bool {
 	i := n.peek()
 	return i == nil || !i.engine.Ready() || n.hasConsistent(i.engine)

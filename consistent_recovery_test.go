@@ -53,7 +53,7 @@ func setEventually(t *testing.T, n *kvnode.Node, table, value string) {
 func TestRecoveryWhileTheLostLiveLosesNothingThatTheyHave(t *testing.T) {
 	t.Parallel()
 	ctx, dir := patient(t), t.TempDir()
-	l := lab(t, func(c *kvnode.Config) { c.ConsistentTables, c.DataDir = true, filepath.Join(dir, c.Name) }, "a", "b", "c", "learner")
+	l := lab(t, func(c *kvnode.Config) { c.DataDir = filepath.Join(dir, c.Name) }, "a", "b", "c", "learner")
 	a, b, c, learner := l.Node("a"), l.Node("b"), l.Node("c"), l.Node("learner")
 	awaitEnd(t, nil, func() error { return createBank(ctx, a) })
 	awaitEnd(t, nil, func() error { return a.SetVoters(ctx, []string{"a", "b", "c"}) })

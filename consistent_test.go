@@ -16,7 +16,7 @@ import (
 
 func consistentAt(name, dir string, join ...string) kvnode.Config {
 	cfg := local(name)
-	cfg.ConsistentTables, cfg.DataDir, cfg.Join = true, dir, join
+	cfg.DataDir, cfg.Join = dir, join
 	return cfg
 }
 

@@ -12,7 +12,7 @@ import (
 
 var _ kv.Electorate = (*Node)(nil)
 
-// Voters says who votes for the consistent tables; see [kv.Electorate]. Unfinished.
+// Voters says who votes for the consistent tables; see [kv.Electorate].
 func (n *Node) Voters(ctx context.Context) (kv.Voters, error) {
 	m := n.consistent.Member()
 	if m == nil {
@@ -21,7 +21,7 @@ func (n *Node) Voters(ctx context.Context) (kv.Voters, error) {
 	return m.Voters(ctx)
 }
 
-// SetVoters chooses who votes for the consistent tables; see [kv.Electorate]. Unfinished.
+// SetVoters chooses who votes for the consistent tables; see [kv.Electorate].
 func (n *Node) SetVoters(ctx context.Context, names []string) error {
 	m, err := n.member(ctx)
 	if m == nil {

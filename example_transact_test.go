@@ -13,7 +13,7 @@ import (
 // withBank returns a node with the consistent table bank, in which anna has 50.
 func withBank() (ctx context.Context, node *kvnode.Node, done func()) {
 	ctx = context.Background()
-	node = must(kvnode.Open(ctx, kvnode.Config{HTTP: "-", Route: "127.0.0.1:0", ConsistentTables: true}))
+	node = must(kvnode.Open(ctx, kvnode.Config{HTTP: "-", Route: "127.0.0.1:0"}))
 	must(node.CreateTable(ctx, "bank", kvnode.TableOptions{Consistency: kvnode.Strong}))
 	orEnd(node.Set(ctx, "bank", "anna", []byte("50")))
 	return ctx, node, func() { orEnd(node.Close(ctx)) }
@@ -84,7 +84,7 @@ func ExampleNode_Voters() {
 func ExampleNode_SetVoters() {
 	ctx, dir := context.Background(), must(os.MkdirTemp("", "kvnode"))
 	defer func() { orEnd(os.RemoveAll(dir)) }()
-	node := must(kvnode.Open(ctx, kvnode.Config{Name: "a", HTTP: "-", Route: "127.0.0.1:0", DataDir: dir, ConsistentTables: true}))
+	node := must(kvnode.Open(ctx, kvnode.Config{Name: "a", HTTP: "-", Route: "127.0.0.1:0", DataDir: dir}))
 	defer func() { orEnd(node.Close(ctx)) }()
 	must(node.CreateTable(ctx, "bank", kvnode.TableOptions{Consistency: kvnode.Strong}))
 

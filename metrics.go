@@ -77,8 +77,8 @@ func families() map[string]family {
 	define(gauge, "kvnode_disc_free_bytes", "Bytes that are free on that disc.")
 	define(gauge, "kvnode_watchers", "Open watches.")
 	define(counter, "kvnode_overloaded_total", "What ended with ErrOverloaded: writes, HTTP requests, watches.", "what")
-	define(gauge, "kvnode_consistent_up", "Whether the node has a copy of the consistent tables, and a leader; absent without such tables. Unfinished.")
-	define(gauge, "kvnode_consistent_version", "Version of the node's copy of the consistent tables. Unfinished.")
+	define(gauge, "kvnode_consistent_up", "Whether the node has a copy of the consistent tables, and a leader; absent without such tables.")
+	define(gauge, "kvnode_consistent_version", "Version of the node's copy of the consistent tables.")
 	defineAccess(define)
 	return all
 }

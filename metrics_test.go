@@ -57,7 +57,6 @@ func row(f *dto.MetricFamily) string {
 func TestTheMetricsOfANodeAreThoseOfTheirPage(t *testing.T) {
 	cfg, registry := local("a"), prometheus.NewRegistry()
 	cfg.Metrics, cfg.DataDir, cfg.TLS = registry, t.TempDir(), nodeCertificate(t)
-	cfg.ConsistentTables = true
 	n := open(t, cfg)
 	_, err := n.CreateTable(patient(t), "t", kvnode.TableOptions{})
 	require.NoError(t, err)

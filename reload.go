@@ -57,7 +57,6 @@ func (c Config) fixedChanges(next Config) []string {
 		"Cluster":             c.Cluster == next.Cluster,
 		"DataDir":             c.DataDir == next.DataDir,
 		"Storage":             c.Storage == next.Storage,
-		"ConsistentTables":    c.ConsistentTables == next.ConsistentTables,
 		"CacheDir":            c.CacheDir == next.CacheDir,
 		"NATSURL":             c.NATSURL == next.NATSURL,
 		"OnTrap":              c.OnTrap == next.OnTrap,

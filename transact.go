@@ -18,14 +18,14 @@ var (
 
 var errNoConsistent = fmt.Errorf("%w: a transaction needs tables that were created with --consistency strong, and there are none", ErrUnsupported)
 
-// Tx is one run of a transaction's function; see [tables.Tx]. Unfinished.
+// Tx is one run of a transaction's function; see [tables.Tx].
 type Tx = tables.Tx
 
-// TxOption changes one transaction. Unfinished.
+// TxOption changes one transaction.
 type TxOption func(*strong.TxOptions)
 
 // Attempts lets a transaction's function run so often at most; after the last run the error is
-// ErrConflict or ErrLocked. Less than 1 is no limit. Unfinished.
+// ErrConflict or ErrLocked. Less than 1 is no limit.
 func Attempts(n int) TxOption { return func(o *strong.TxOptions) { o.Attempts = max(n, 0) } }
 
 // Transact runs a function on consistent tables, and applies its writes as if nothing else had
@@ -35,8 +35,6 @@ func Attempts(n int) TxOption { return func(o *strong.TxOptions) { o.Attempts = 
 //
 // Functions cannot be compared: once one is applied under an idempotency key, any other under that key
 // succeeds without running.
-//
-// Unfinished: it may change; see Config.ConsistentTables.
 func (n *Node) Transact(ctx context.Context, do func(*Tx) error, opts ...TxOption) error {
 	m, err := n.member(ctx)
 	if m == nil {
@@ -49,7 +47,7 @@ func (n *Node) Transact(ctx context.Context, do func(*Tx) error, opts ...TxOptio
 	return n.nameMissing(ctx, m.Transact(ctx, o, do))
 }
 
-// Txn is a transaction as one request of conditions and steps; see [kv.Txn]. Unfinished.
+// Txn is a transaction as one request of conditions and steps; see [kv.Txn].
 func (n *Node) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
 	m, err := n.member(ctx)
 	if m == nil {
@@ -60,7 +58,7 @@ func (n *Node) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
 }
 
 // Converse is a transaction of several such requests, as a session over HTTP is; see [kv.Converser].
-// Programs with a node of their own have Transact. Unfinished.
+// Programs with a node of their own have Transact.
 func (n *Node) Converse(ctx context.Context, talk func(kv.TxnPart) error) (version uint64, err error) {
 	m, err := n.member(ctx)
 	if m == nil {

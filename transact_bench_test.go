@@ -28,7 +28,7 @@ func openBank(b *testing.B, accounts int) (context.Context, *voters) {
 	b.Helper()
 	ctx, cancel := context.WithTimeout(b.Context(), time.Hour)
 	b.Cleanup(cancel)
-	l, err := kvnode.OpenLab(ctx, []string{"a", "b", "c"}, func(c *kvnode.Config) { c.ConsistentTables, c.DataDir = true, b.TempDir() })
+	l, err := kvnode.OpenLab(ctx, []string{"a", "b", "c"}, func(c *kvnode.Config) { c.DataDir = b.TempDir() })
 	require.NoError(b, err)
 	b.Cleanup(func() { require.NoError(b, l.Close(context.WithoutCancel(ctx))) })
 	v := &voters{nodes: []*kvnode.Node{l.Node("a"), l.Node("b"), l.Node("c")}}

@@ -81,7 +81,7 @@ func TestTransactionsOverRealNodes(t *testing.T) {
 	t.Parallel()
 	v := &voters{}
 	v.lab = lab(t, func(c *kvnode.Config) {
-		c.ConsistentTables, c.DataDir = true, t.TempDir()
+		c.DataDir = t.TempDir()
 		v.configs = append(v.configs, *c)
 	}, "a", "b", "c")
 	v.nodes = []*kvnode.Node{v.lab.Node("a"), v.lab.Node("b"), v.lab.Node("c")}

@@ -45,7 +45,7 @@ func (c *kvnodeCluster) add(ctx context.Context, isConsistent bool) error {
 	}
 	cfg := kvnode.Config{Name: fmt.Sprint("n", len(c.routes)), HTTP: addr, Route: route, Join: c.routes}
 	if isConsistent {
-		cfg.ConsistentTables, cfg.DataDir = true, filepath.Join(c.site.dir, cfg.Name)
+		cfg.DataDir = filepath.Join(c.site.dir, cfg.Name)
 	}
 	if err := c.start(ctx, cfg); err != nil {
 		return err
@@ -66,8 +66,8 @@ func (c *kvnodeCluster) start(ctx context.Context, cfg kvnode.Config) (err error
 	if len(cfg.Join) == 0 { // a first node would otherwise wait for members of an earlier cluster
 		args = append(args, "--ready-wait", "1ms")
 	}
-	if cfg.ConsistentTables {
-		args = append(args, "--consistent-tables", "--data", cfg.DataDir)
+	if cfg.DataDir != "" {
+		args = append(args, "--data", cfg.DataDir)
 	}
 	switch system := c.site.System; {
 	case inProcess(system) && c.embedded == nil:

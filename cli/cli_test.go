@@ -38,7 +38,7 @@ func TestMain(m *testing.M) {
 //	fakenode                     serve a node that is alone, and ask it from now on
 //	node NAME [JOIN-NAME]        run a real node, joined to a former one, and ask it from now on
 //	node --disc NAME             run one that keeps its tables on disc
-//	node --strong [--disc] NAME  run one that serves consistent tables
+//	node [--disc] NAME  run one that serves consistent tables
 //	ask NAME                     ask that node from now on; $ROUTE is its route address
 //	exits CODE kvnode ARG...     run a command that must end with the exit code
 //	fake ready|unready           say whether the fake node is ready
@@ -120,9 +120,6 @@ func fakeNode(ts *testscript.TestScript, _ bool, _ []string) {
 func realNode(ts *testscript.TestScript, _ bool, args []string) {
 	h := houseOf(ts)
 	config := kvnode.Config{HTTP: "127.0.0.1:0", Route: "127.0.0.1:0", Cluster: ts.Name()}
-	if args[0] == "--strong" {
-		args, config.ConsistentTables = args[1:], true
-	}
 	if args[0] == "--disc" {
 		args = args[1:]
 		config.DataDir, config.Storage = ts.MkAbs("data of "+args[0]), kvnode.OnDisc

@@ -14,7 +14,7 @@ import (
 
 func (sh *shell) recoverCommand() *cli.Command {
 	return withExamples(&cli.Command{
-		Name: "recover", Usage: "go on with consistent tables whose majority is gone for good (unfinished)", ArgsUsage: "[LOST-NODE...]",
+		Name: "recover", Usage: "go on with consistent tables whose majority is gone for good", ArgsUsage: "[LOST-NODE...]",
 		Description: "The most advanced copy that can be reached becomes the only voter, and the other nodes get a new copy from it. " +
 			"Writes that only the lost voters had are gone. Without names it changes nothing, and says what it would do.",
 		Action: sh.recover,
@@ -49,7 +49,7 @@ func (sh *shell) sayOfRecovery(r kv.Recovery) {
 
 func (sh *shell) adoptCommand() *cli.Command {
 	return withExamples(&cli.Command{
-		Name: "adopt", Usage: "bring the asked node's consistent tables to the others (unfinished)",
+		Name: "adopt", Usage: "bring the asked node's consistent tables to the others",
 		Description: "For the smaller of two groups of voters that have met, and for a node that a recovery has left behind. " +
 			"Its tables are put beside the others as NAME.GROUP, and its nodes join these with a new copy. If it breaks off, repeat it at the same node.",
 		Action: sh.adopt,

@@ -14,7 +14,7 @@ import (
 
 func (sh *shell) votersCommand() *cli.Command {
 	return withExamples(&cli.Command{
-		Name: "voters", Usage: "show or choose who votes for consistent tables (unfinished)", ArgsUsage: "[NODE...]",
+		Name: "voters", Usage: "show or choose who votes for consistent tables", ArgsUsage: "[NODE...]",
 		Description: "The named nodes become the voters, and the others keep a copy without a vote. That fixes the number of voters. " +
 			"Otherwise it grows to three or five, as nodes with --data have been there for ten minutes.",
 		Flags:  []cli.Flag{&cli.BoolFlag{Name: "grow", Usage: "let the number of voters grow by itself again"}},

@@ -55,7 +55,6 @@ func (o *nodeOptions) settings() []setting {
 		{"forget-after", "ForgetAfter", &o.ForgetAfter, "`TIME` after which a member that is away is forgotten"},
 		{"forget-on-leave", "ForgetOnLeave", &o.ForgetOnLeave, "take this node out of the members when it is interrupted, but not when it restarts for a trap; for nodes that others with new names replace"},
 		{"stale-after", "StaleAfter", &o.StaleAfter, "`TIME` after which connections on which nothing comes are dialled anew; links slower than 2 Mbit/s need more"},
-		{"consistent-tables", "ConsistentTables", &o.ConsistentTables, "unfinished: let this node create the cluster's first table with --consistency strong"},
 		{"log-level", "", &o.logLevel, "least `LEVEL` to log: debug, info, warn, error"},
 		{"users", "UsersFile", &o.UsersFile, "`FILE` that says who may do what, made by 'kvnode user add'; without it everybody may do everything"},
 		{"open-metrics", "OpenMetrics", &o.OpenMetrics, "serve /metrics without a login"},

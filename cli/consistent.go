@@ -15,8 +15,8 @@ import (
 // withTermFlags adds the flags that say how a consistent table is read.
 func withTermFlags(flags ...cli.Flag) []cli.Flag {
 	return append(flags,
-		&cli.StringFlag{Name: "read", Usage: "`HOW` a consistent table is read (unfinished): majority, or local for the node's copy as it is", DefaultText: "majority"},
-		&cli.Uint64Flag{Name: "at-least", Usage: "wait for this `VERSION` of the consistent tables (unfinished)", DefaultText: "any"},
+		&cli.StringFlag{Name: "read", Usage: "`HOW` a consistent table is read: majority, or local for the node's copy as it is", DefaultText: "majority"},
+		&cli.Uint64Flag{Name: "at-least", Usage: "wait for this `VERSION` of the consistent tables", DefaultText: "any"},
 	)
 }
 

@@ -31,7 +31,7 @@ func (sh *shell) tableCommand() *cli.Command {
 					syncFlag(string(kv.SyncAlways)),
 					orderFlag(string(kv.AnyOrder)),
 					tableTTLFlag(string(kv.NoTTL)),
-					&cli.StringFlag{Name: "consistency", Usage: "`KIND` of table: eventual, always writable; or strong (unfinished), with a majority and transactions", DefaultText: "eventual"},
+					&cli.StringFlag{Name: "consistency", Usage: "`KIND` of table: eventual, always writable; or strong, with a majority and transactions", DefaultText: "eventual"},
 				},
 				Action: sh.tableCreate,
 			}, "kvnode table create carts", "kvnode table create sessions --type ordered_set --ack one --unresolved lww"),

@@ -40,7 +40,7 @@ func (sh *shell) tortureCommand() *cli.Command {
 			"Faults: " + realFaults(torture.Faults()) + ".\n\n" +
 			"With --storage disc tables outlive the processes. All nodes may end at the same moment then (with --real the fault is power), and every\n" +
 			"write that was acknowledged has to be there afterwards.\n\n" +
-			"--consistency strong troubles consistent tables instead, which are unfinished. Keys must be linearizable and\n" +
+			"--consistency strong troubles consistent tables instead. Keys must be linearizable and\n" +
 			"transactions serializable. A run of 200 histories or more also fails if some kind of fault was met too seldom.\n" +
 			"Faults: " + strongsim.FormatFaults(strongsim.AllFaults()) + ".\n\n" +
 			"With --real too, 3 or more processes hold them, and many faults are aimed at the leader. Clients use single keys, move money in a\n" +
@@ -56,7 +56,7 @@ func (sh *shell) tortureCommand() *cli.Command {
 			&cli.Uint64Flag{Name: "seed", Usage: "first `SEED`, the others count up from it", DefaultText: "a random one"},
 			&cli.StringFlag{Name: "faults", Usage: "`KINDS` of faults, separated by commas", DefaultText: "all"},
 			&cli.StringFlag{Name: "storage", Usage: "`WHERE` nodes keep their tables: memory, or disc, so that all may lose power at once", DefaultText: "memory"},
-			&cli.StringFlag{Name: "consistency", Usage: "`KIND` of tables: strong (unfinished)", DefaultText: "always writable ones"},
+			&cli.StringFlag{Name: "consistency", Usage: "`KIND` of tables: strong", DefaultText: "always writable ones"},
 			&cli.IntFlag{Name: "episodes", Hidden: true, Usage: "`NUMBER` of episodes of --real, instead of --minutes"},
 			&cli.BoolFlag{Name: "trace", Usage: "print all that happens in one simulated history"},
 		},

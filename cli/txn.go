@@ -21,7 +21,7 @@ const txnWords = "WORD..."
 
 func (sh *shell) txnCommand() *cli.Command {
 	return withExamples(&cli.Command{
-		Name: "txn", Usage: "run a transaction on consistent tables (unfinished)", ArgsUsage: txnWords + " | --from FILE",
+		Name: "txn", Usage: "run a transaction on consistent tables", ArgsUsage: txnWords + " | --from FILE",
 		Description: "Conditions come first, each 'if TABLE KEY' and one of: version N, exists true, exists false, value TEXT, min N, max N. " +
 			"If all hold, the steps are taken: 'get TABLE KEY', 'put TABLE KEY VALUE', 'del TABLE KEY', 'incr TABLE KEY N'. " +
 			"Otherwise those after 'else' are, and the exit code is 4. Each get and incr prints its entry.",

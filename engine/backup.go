@@ -26,7 +26,7 @@ func (e *Engine) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOptio
 	return e.BackupWith(ctx, w, Annex{}, opts...)
 }
 
-// Annex is the tables of a backup that somebody else keeps. Unfinished.
+// Annex is the tables of a backup that somebody else keeps.
 type Annex struct {
 	// Tables hide those of the engine that have their names.
 	Tables []string
@@ -34,7 +34,7 @@ type Annex struct {
 	Write func(*archive.Writer) error
 }
 
-// BackupWith is Backup with an annex. Unfinished.
+// BackupWith is Backup with an annex.
 func (e *Engine) BackupWith(ctx context.Context, w io.Writer, annex Annex, opts ...kv.BackupOption) error {
 	o := kv.GatherBackupOptions(opts...)
 	if err := e.AwaitReady(ctx); err != nil {

@@ -15,8 +15,7 @@ import (
 )
 
 // The engine keeps no consistent tables. It carries copies of their names to all members, also to those
-// that no voter reaches, and whoever puts the two kinds together goes by these. Unfinished, as
-// are displaced tables: the methods may change.
+// that no voter reaches, and whoever puts the two kinds together goes by these.
 
 // Invite asks all members to get ready for consistent tables, for good, and waits until the connected ones
 // have heard it. It fails with kv.ErrOldMembers while one of them knows no such tables, and else with what

@@ -29,7 +29,7 @@ func (e *Engine) Restore(ctx context.Context, r io.ReadSeeker, opts ...kv.Restor
 	return e.RestoreWithout(ctx, r, Annexed{}, opts...)
 }
 
-// Annexed are the tables of a backup, consistent ones, that somebody else restores. Unfinished.
+// Annexed are the tables of a backup, consistent ones, that somebody else restores.
 type Annexed struct {
 	Tables []string
 	// Prepare is called if there are any, after all checks and before the first write.
@@ -37,7 +37,7 @@ type Annexed struct {
 }
 
 // RestoreWithout is Restore for a backup with annexed tables. It refuses any other consistent table
-// that is wanted. Unfinished.
+// that is wanted.
 func (e *Engine) RestoreWithout(ctx context.Context, r io.ReadSeeker, annexed Annexed, opts ...kv.RestoreOption) (kv.Restored, error) {
 	o := &restoration{
 		Engine: e, asked: kv.GatherRestoreOptions(opts...), annexed: annexed.Tables, from: r, tables: map[string]*restored{}, modules: map[string]error{},

@@ -117,6 +117,5 @@ type RestoredTable struct {
 	// Expired counts the keys that were left out because they have ended.
 	Expired int `json:"expired,omitempty"`
 	// Kept counts the keys of a consistent table that were left out because they have another value.
-	// Unfinished.
 	Kept int `json:"kept,omitempty"`
 }

@@ -29,7 +29,7 @@ type Member struct {
 	Release Release `json:"release"`
 	// Disc says that the node keeps tables on disc, and counts for the levels of their writes.
 	Disc bool `json:"disc,omitempty"`
-	// Seat is its copy of the consistent tables, or nil. Status leaves it out. Unfinished.
+	// Seat is its copy of the consistent tables, or nil. Status leaves it out.
 	Seat *Seat `json:"seat,omitempty"`
 }
 
@@ -57,7 +57,7 @@ type Status struct {
 	// Disc says what is wrong with the disc of a node that has one, and what may be lost with it; empty
 	// when nothing is. A loss is told until somebody removes the damaged store that was set aside.
 	Disc string `json:"disc,omitempty"`
-	// Consistent is nil where there are no consistent tables. Unfinished.
+	// Consistent is nil where there are no consistent tables.
 	Consistent *CopyStatus `json:"consistent,omitempty"`
 	// Findings counts what the self-audit has found at this incarnation: keys whose data broke, and
 	// partitions that differ from a peer's.

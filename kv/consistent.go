@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// Consistency is the kind of a table. Unfinished: it may change, like all about consistent tables.
+// Consistency is the kind of a table.
 type Consistency string
 
-// The kinds of table. Unfinished.
+// The kinds of table.
 const (
 	// Eventual tables are always writable. TableInfo leaves it out.
 	Eventual Consistency = "eventual"
@@ -16,7 +16,7 @@ const (
 	Strong Consistency = "strong"
 )
 
-// Terms say how a consistent table is asked. Unfinished.
+// Terms say how a consistent table is asked.
 type Terms struct {
 	// Local lets a read take the asked node's copy as it is, also without a majority.
 	Local bool
@@ -29,7 +29,7 @@ type Terms struct {
 	Report func(Basis)
 }
 
-// Basis is the state of all consistent tables that was read, or that a write has made. Unfinished.
+// Basis is the state of all consistent tables that was read, or that a write has made.
 type Basis struct {
 	Version uint64
 	// Staleness is how long ago the copy of a local read was last known to be up to date. It is
@@ -39,18 +39,18 @@ type Basis struct {
 
 type termsKey struct{}
 
-// WithTerms returns a context whose calls have these terms. Unfinished.
+// WithTerms returns a context whose calls have these terms.
 func WithTerms(ctx context.Context, t Terms) context.Context {
 	return context.WithValue(ctx, termsKey{}, t)
 }
 
-// TermsOf returns what WithTerms has put into a context, or the zero Terms. Unfinished.
+// TermsOf returns what WithTerms has put into a context, or the zero Terms.
 func TermsOf(ctx context.Context) Terms {
 	t, _ := ctx.Value(termsKey{}).(Terms)
 	return t
 }
 
-// Discerner is a Store that heeds Terms. Unfinished.
+// Discerner is a Store that heeds Terms.
 type Discerner interface {
 	// HasConsistentTables is false while no answer would be reported, so that callers can save the effort. It never waits.
 	HasConsistentTables() bool

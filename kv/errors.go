@@ -94,7 +94,7 @@ var (
 	ErrOldRelease = errors.New("this node is of an older release than the cluster")
 )
 
-// Errors of consistent tables, which are unfinished. After any error but ErrOutcomeUnknown a write
+// Errors of consistent tables. After any error but ErrOutcomeUnknown a write
 // to them is not applied, and never will be.
 var (
 	ErrOutcomeUnknown = errors.New("outcome unknown: the write may have been applied, or may still be")

@@ -2,7 +2,7 @@ package kv
 
 import "context"
 
-// Rescuer is a Store that can mend the group of voters of its consistent tables. Unfinished.
+// Rescuer is a Store that can mend the group of voters of its consistent tables.
 type Rescuer interface {
 	// Recover goes on from the most advanced copy that can be reached, when a majority of the voters is
 	// gone for good. What only the lost had is gone. They must all be named; without names nothing is
@@ -14,7 +14,7 @@ type Rescuer interface {
 	Adopt(ctx context.Context) ([]RestoredTable, error)
 }
 
-// Recovery says how consistent tables go on after the loss of a majority. Unfinished.
+// Recovery says how consistent tables go on after the loss of a majority.
 type Recovery struct {
 	// Lost are the voters that are away, or back with another disc.
 	Lost []string `json:"lost"`

@@ -143,7 +143,7 @@ type TableOptions struct {
 	// TTL is the time to live of what is written without one; TableInfo leaves NoTTL out. A table
 	// that is there agrees with the empty one.
 	TTL TTL `json:"ttl,omitempty"`
-	// Consistency is the kind of table. Unfinished: only a whole node takes Strong, and no record of the
+	// Consistency is the kind of table. Only a whole node takes Strong, and no record of the
 	// catalogue or of a backup has it.
 	Consistency Consistency `cbor:"-" json:"consistency,omitempty"`
 }
@@ -174,6 +174,6 @@ type TableInfo struct {
 	Shadow *Handler `json:"shadow,omitempty"`
 	// RejectedOptions are what another node asked for when both sides of a split created the table.
 	RejectedOptions []TableOptions `json:"rejected_options,omitempty"`
-	// Voters are the nodes of which a consistent table needs a majority. Unfinished.
+	// Voters are the nodes of which a consistent table needs a majority.
 	Voters []string `json:"voters,omitempty"`
 }

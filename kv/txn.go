@@ -2,13 +2,13 @@ package kv
 
 import "context"
 
-// Transactor is a Store with transactions on consistent tables. Unfinished.
+// Transactor is a Store with transactions on consistent tables.
 type Transactor interface {
 	// Txn checks the conditions and takes the steps of one branch, all at one moment or none.
 	Txn(ctx context.Context, t Txn) (TxnResult, error)
 }
 
-// Converser is a Store with transactions in several parts. Unfinished.
+// Converser is a Store with transactions in several parts.
 type Converser interface {
 	// Converse calls talk once, and commits what its parts have done unless it returns an error. It
 	// returns the version of the writes, or that at which it has read if there were none. After
@@ -18,16 +18,15 @@ type Converser interface {
 
 // TxnPart takes a Txn as a part of a larger transaction. It sees the parts before it; one that fails
 // writes nothing, and its error is for talk to return: over HTTP no commit follows it. Its result has no version, and what the transaction has written has no context.
-// Unfinished.
 type TxnPart func(Txn) (TxnResult, error)
 
-// Txn is a transaction as one request: Then if all conditions hold, otherwise Else. Unfinished.
+// Txn is a transaction as one request: Then if all conditions hold, otherwise Else.
 type Txn struct {
 	If         []Condition
 	Then, Else []Step
 }
 
-// Condition holds if all hold of its fields that are not nil. It needs one of them. Unfinished.
+// Condition holds if all hold of its fields that are not nil. It needs one of them.
 type Condition struct {
 	Table, Key string
 	// Version is that of the key's last write, and 0 for an absent key.
@@ -38,10 +37,10 @@ type Condition struct {
 	Min, Max *int64
 }
 
-// Op says what a Step does. Unfinished.
+// Op says what a Step does.
 type Op string
 
-// What steps do. Unfinished.
+// What steps do.
 const (
 	OpGet    Op = "get"
 	OpPut    Op = "put"
@@ -49,7 +48,7 @@ const (
 	OpIncr   Op = "incr"
 )
 
-// Step is one verb on one key. It sees the steps before it. Unfinished.
+// Step is one verb on one key. It sees the steps before it.
 type Step struct {
 	Op         Op
 	Table, Key string
@@ -59,7 +58,7 @@ type Step struct {
 	TTL   TTL
 }
 
-// TxnResult is the outcome of a Txn. Unfinished.
+// TxnResult is the outcome of a Txn.
 type TxnResult struct {
 	// Succeeded says that the conditions held.
 	Succeeded bool

@@ -2,7 +2,7 @@ package kv
 
 import "context"
 
-// Electorate is a Store with voters for consistent tables. Unfinished.
+// Electorate is a Store with voters for consistent tables.
 type Electorate interface {
 	// Voters says who votes, as far as the asked node knows.
 	Voters(ctx context.Context) (Voters, error)
@@ -12,7 +12,7 @@ type Electorate interface {
 	SetVoters(ctx context.Context, names []string) error
 }
 
-// Voters lists the copies of the consistent tables. Unfinished.
+// Voters lists the copies of the consistent tables.
 type Voters struct {
 	// Seats are in the order of the nodes' names. A node that has no copy knows none.
 	Seats []Seat `json:"seats"`
@@ -22,7 +22,7 @@ type Voters struct {
 	Changing bool `json:"changing"`
 }
 
-// Seat is one copy of the consistent tables. Unfinished.
+// Seat is one copy of the consistent tables.
 type Seat struct {
 	Node      string `json:"node"`
 	Votes     bool   `json:"votes"`
@@ -35,7 +35,7 @@ type Seat struct {
 	Lag uint64 `json:"lag"`
 }
 
-// CopyStatus is how a node's copy of the consistent tables is. Unfinished.
+// CopyStatus is how a node's copy of the consistent tables is.
 type CopyStatus struct {
 	Version uint64 `json:"version"`
 	// Leader is the node that this one follows, or itself; empty while it knows none.

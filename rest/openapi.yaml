@@ -496,7 +496,7 @@ paths:
   /v1/txn:
     post:
       operationId: txn
-      summary: Run a transaction on consistent tables (unfinished)
+      summary: Run a transaction on consistent tables
       description: The steps of `then` are taken if all conditions hold, otherwise those of `else`. The user needs the rights for both.
       parameters: [{$ref: "#/components/parameters/idempotencyKey"}]
       requestBody: &txnBody
@@ -526,7 +526,7 @@ paths:
   /v1/txn/sessions:
     post:
       operationId: beginSession
-      summary: Begin a transaction of several requests at this node (unfinished)
+      summary: Begin a transaction of several requests at this node
       parameters:
         - {name: timeout_ms, in: query, description: 'How long the session lasts; 0 or absent means 5000', schema: {type: integer, minimum: 0, maximum: 60000}}
       responses:
@@ -541,13 +541,13 @@ paths:
       - {name: session, in: path, required: true, schema: {type: string}}
     post:
       operationId: playInSession
-      summary: Take conditions and steps as a part of a session (unfinished)
+      summary: Take conditions and steps as a part of a session
       description: Others see nothing of it before the commit. The answer's version is "0".
       requestBody: *txnBody
       responses: *txnResponses
     delete:
       operationId: abortSession
-      summary: Give a session up (unfinished)
+      summary: Give a session up
       responses:
         "204": {description: It has ended}
         default: {$ref: "#/components/responses/Problem"}
@@ -555,7 +555,7 @@ paths:
     parameters: *sessionParameters
     post:
       operationId: commitSession
-      summary: Apply what a session has written, unless what it has read has changed (unfinished)
+      summary: Apply what a session has written, unless what it has read has changed
       responses:
         "200":
           description: It is applied
@@ -878,7 +878,7 @@ paths:
   /v1/cluster/voters:
     get:
       operationId: listVoters
-      summary: List the copies of the consistent tables, and which of them vote (unfinished)
+      summary: List the copies of the consistent tables, and which of them vote
       responses:
         "200":
           description: What this node knows of them
@@ -894,7 +894,7 @@ paths:
         default: {$ref: "#/components/responses/Problem"}
     put:
       operationId: setVoters
-      summary: Choose the voters, and fix their number (unfinished)
+      summary: Choose the voters, and fix their number
       requestBody:
         required: true
         content:
@@ -911,7 +911,7 @@ paths:
   /v1/cluster/recover:
     post:
       operationId: recoverConsistentTables
-      summary: Go on with consistent tables whose majority is gone for good (unfinished)
+      summary: Go on with consistent tables whose majority is gone for good
       requestBody:
         content:
           application/json:
@@ -937,7 +937,7 @@ paths:
   /v1/cluster/adopt:
     post:
       operationId: adoptConsistentTables
-      summary: Put this node's consistent tables beside those of another group of voters, and join that (unfinished)
+      summary: Put this node's consistent tables beside those of another group of voters, and join that
       responses:
         "200":
           description: The tables, by their new names
@@ -1003,9 +1003,9 @@ components:
     password: {type: http, scheme: basic, description: "A user's name, with the password or one of the user's tokens"}
     token: {type: http, scheme: bearer, description: "What `kvnode user token` has printed"}
   parameters:
-    read: {name: read, in: query, schema: {type: string, enum: [majority, local]}, description: "Unfinished, for consistent tables: local takes the node's copy as it is, and Kvnode-Staleness-Ms says how old that is"}
-    atLeast: {name: at_least, in: query, schema: {type: integer, minimum: 0}, description: "Unfinished, for consistent tables: wait for this version, as Kvnode-Version of an answer has named it"}
-    idempotencyKey: {name: Idempotency-Key, in: header, schema: {type: string}, description: "Unfinished, for consistent tables: the same write with this key is applied once within an hour; other tables ignore it"}
+    read: {name: read, in: query, schema: {type: string, enum: [majority, local]}, description: "For consistent tables: local takes the node's copy as it is, and Kvnode-Staleness-Ms says how old that is"}
+    atLeast: {name: at_least, in: query, schema: {type: integer, minimum: 0}, description: "For consistent tables: wait for this version, as Kvnode-Version of an answer has named it"}
+    idempotencyKey: {name: Idempotency-Key, in: header, schema: {type: string}, description: "For consistent tables: the same write with this key is applied once within an hour; other tables ignore it"}
     table:
       name: table
       in: path
@@ -1182,7 +1182,7 @@ components:
         beside: {type: integer, description: 'Those of them that had another value, which stays'}
         equal: {type: integer, description: Keys that were left as they are}
         expired: {type: integer, description: Keys that were left out because they have ended; absent for none}
-        kept: {type: integer, description: 'Keys of a consistent table that were left out because they have another value; absent for none. Unfinished'}
+        kept: {type: integer, description: 'Keys of a consistent table that were left out because they have another value; absent for none'}
     TTL: {type: string, description: 'A time to live: seconds, a time from 1ms to 100 years such as 30m, 12h or 7d, or none'}
     Error:
       type: object
@@ -1378,7 +1378,7 @@ components:
               previous: {$ref: "#/components/schemas/Entry"}
     Condition:
       type: object
-      description: Unfinished. It holds if all hold that it has of value, version, exists, min and max.
+      description: It holds if all hold that it has of value, version, exists, min and max.
       additionalProperties: false
       required: [table]
       properties:
@@ -1393,7 +1393,7 @@ components:
         max: {type: integer, format: int64}
     Step:
       type: object
-      description: Unfinished. One verb on one key.
+      description: One verb on one key.
       additionalProperties: false
       required: [op, table]
       properties:
@@ -1423,7 +1423,7 @@ components:
         sync: {type: string, description: "When a table on disc is written there: always, never, or a time such as 100ms, 10s at most; an answer without one means always"}
         order: {type: string, enum: ["", any, home], description: "Where writes are decided: at any node, or at the home of their key; an answer without one means any"}
         ttl: {type: string, description: "The time to live of what is written without one, such as 90, 30m or 7d, or none; an answer without one means none"}
-        consistency: {type: string, enum: ["", eventual, strong], description: "Unfinished: with strong a majority agrees on each write; an answer without one means eventual"}
+        consistency: {type: string, enum: ["", eventual, strong], description: "With strong a majority agrees on each write; an answer without one means eventual"}
     TableInfo:
       type: object
       required: [name, epoch, options, keys, bytes, conflicts, unstable]
@@ -1438,7 +1438,7 @@ components:
         active: {$ref: "#/components/schemas/Handler"}
         shadow: {$ref: "#/components/schemas/Handler"}
         earlier: {type: array, description: 'The handlers before the active one that are installed still, the latest last', items: {$ref: "#/components/schemas/Handler"}}
-        voters: {type: array, items: {type: string}, description: "Unfinished: the nodes of which a consistent table needs a majority"}
+        voters: {type: array, items: {type: string}, description: "The nodes of which a consistent table needs a majority"}
         rejected_options: {type: array, items: {$ref: "#/components/schemas/TableOptions"}}
         warning: {type: string, description: 'What is amiss: the handler that the table names is not installed'}
     Limits:
@@ -1628,7 +1628,7 @@ components:
         seat: {$ref: "#/components/schemas/Seat"}
     Seat:
       type: object
-      description: One copy of the consistent tables (unfinished)
+      description: One copy of the consistent tables
       required: [node, votes, leads, connected, lost, lag]
       properties:
         node: {type: string}
@@ -1658,7 +1658,7 @@ components:
         disc: {type: string, description: 'What is wrong with the disc of the node, and what may be lost with it; absent when nothing is'}
         consistent:
           type: object
-          description: Unfinished. How the node's copy of the consistent tables is; absent where there are none
+          description: How the node's copy of the consistent tables is; absent where there are none
           required: [version]
           properties:
             version: {type: integer}

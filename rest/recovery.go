@@ -50,7 +50,7 @@ func (s *Server) adoptTables(w *tracked, r *http.Request) error {
 	return writeJSON(w, adoptionJSON{orEmpty(tables)})
 }
 
-// Recover lets the consistent tables go on without a majority that is gone for good; see [kv.Rescuer]. Unfinished.
+// Recover lets the consistent tables go on without a majority that is gone for good; see [kv.Rescuer].
 func (c *Client) Recover(ctx context.Context, lost []string) (recovery kv.Recovery, err error) {
 	r, err := request{method: http.MethodPost, path: recoverPath, isRead: len(lost) == 0}.withJSON(lossJSON{orEmpty(lost)})
 	if err == nil {
@@ -59,7 +59,7 @@ func (c *Client) Recover(ctx context.Context, lost []string) (recovery kv.Recove
 	return recovery, ofLaterNodes(err, "it has no consistent tables")
 }
 
-// Adopt brings the asked node's consistent tables to another group of voters; see [kv.Rescuer]. Unfinished.
+// Adopt brings the asked node's consistent tables to another group of voters; see [kv.Rescuer].
 func (c *Client) Adopt(ctx context.Context) ([]kv.RestoredTable, error) {
 	var adoption adoptionJSON
 	_, err := c.call(ctx, request{method: http.MethodPost, path: adoptPath}, &adoption)

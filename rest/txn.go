@@ -57,7 +57,7 @@ func rightsOf(t kv.Txn) (rights []access.Right) {
 	return rights
 }
 
-// Txn runs a transaction on consistent tables; see [kv.Transactor]. Unfinished.
+// Txn runs a transaction on consistent tables; see [kv.Transactor].
 func (c *Client) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
 	return c.txnAt(ctx, "/v1/txn", t)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// TxnJSON is a kv.Txn in JSON. Unfinished.
+// TxnJSON is a kv.Txn in JSON.
 type TxnJSON struct {
 	If   []conditionJSON `json:"if,omitempty"`
 	Then []stepJSON      `json:"then,omitempty"`
@@ -38,14 +38,14 @@ type stepJSON struct {
 	TTL kv.TTL `json:"ttl,omitempty"`
 }
 
-// TxnResultJSON is a kv.TxnResult in JSON. Unfinished.
+// TxnResultJSON is a kv.TxnResult in JSON.
 type TxnResultJSON struct {
 	Succeeded bool        `json:"succeeded"`
 	Version   uint64      `json:"version,string"`
 	Entries   []EntryJSON `json:"entries"`
 }
 
-// NewTxnResultJSON encodes the outcome of a transaction. Unfinished.
+// NewTxnResultJSON encodes the outcome of a transaction.
 func NewTxnResultJSON(r kv.TxnResult) TxnResultJSON {
 	j := TxnResultJSON{Succeeded: r.Succeeded, Version: r.Version, Entries: make([]EntryJSON, len(r.Entries))}
 	for i, e := range r.Entries {

@@ -91,7 +91,7 @@ func refuseOnce(r *http.Request) error {
 }
 
 // Converse runs a transaction as a session at one node; see [kv.Converser]. That lasts until ctx ends, a
-// minute at most, or 5 s if it has no deadline. Unfinished.
+// minute at most, or 5 s if it has no deadline.
 func (c *Client) Converse(ctx context.Context, talk func(kv.TxnPart) error) (uint64, error) {
 	path, err := c.beginSession(ctx)
 	if err != nil {

@@ -50,13 +50,13 @@ func (s *Server) setVoters(w *tracked, r *http.Request) error {
 	return nil
 }
 
-// Voters says who votes for the consistent tables; see [kv.Electorate]. Unfinished.
+// Voters says who votes for the consistent tables; see [kv.Electorate].
 func (c *Client) Voters(ctx context.Context) (voters kv.Voters, err error) {
 	_, err = c.call(ctx, request{method: http.MethodGet, path: votersPath}, &voters)
 	return voters, ofLaterNodes(err, "it has no consistent tables")
 }
 
-// SetVoters chooses who votes for the consistent tables; see [kv.Electorate]. Unfinished.
+// SetVoters chooses who votes for the consistent tables; see [kv.Electorate].
 func (c *Client) SetVoters(ctx context.Context, names []string) error {
 	r, err := request{method: http.MethodPut, path: votersPath}.withJSON(choiceJSON{orEmpty(names)})
 	if err == nil {

@@ -33,7 +33,7 @@ start_bare() {
 	local node=$1 joined=$2 i
 	shift 2
 	for ((i = 0; i < ${#joined}; i++)); do set -- "$@" --join "$(route "${joined:i:1}")"; done
-	"$WORK/kvnode" start --name "$node" --http "127.0.0.1:$(port "$node")" --route "$(route "$node")" --consistent-tables "$@" >>"$here/$node.log" 2>&1 &
+	"$WORK/kvnode" start --name "$node" --http "127.0.0.1:$(port "$node")" --route "$(route "$node")" "$@" >>"$here/$node.log" 2>&1 &
 	pids[$node]=$!
 }
 

@@ -42,7 +42,6 @@ start() {
 	local node=$1 program=$2 route line=""
 	local -a join=()
 	for route in "${ROUTE[@]}"; do join+=(--join "$route"); done
-	[[ $program != today ]] || join+=(--consistent-tables)
 	: >"$WORK/$node.log"
 	"$WORK/$program" start --name "$node" --cluster upgrade --data "$WORK/data-$node" --http 127.0.0.1:0 --route 127.0.0.1:0 \
 		"${join[@]}" >>"$WORK/$node.log" 2>&1 </dev/null &

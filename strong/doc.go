@@ -1,5 +1,4 @@
 // Package strong keeps consistent tables: keys and transactions on which a majority has agreed.
-// It is unfinished, and its names and formats may still change.
 //
 // [Core] takes all decisions of a node, for all its groups, in one step from inputs to effects. A
 // [Node] is the goroutines round it, and package sim drives it under a seed instead. A [Client] runs

@@ -42,8 +42,6 @@ type cluster struct {
 	nodes   []*node
 	ledger  *ledger.Ledger
 	watches sync.WaitGroup // of the processes
-	// isConsistent says that the nodes have consistent tables.
-	isConsistent bool
 }
 
 // nodeNames names the nodes of a cluster.
@@ -56,7 +54,7 @@ func nodeNames(size int) []string {
 }
 
 func newCluster(ctx context.Context, name string, o Options, l *ledger.Ledger) (*cluster, error) {
-	c := &cluster{program: o.Program, name: name, links: bus.NewLinks(), ledger: l, isConsistent: o.Consistent}
+	c := &cluster{program: o.Program, name: name, links: bus.NewLinks(), ledger: l}
 	for _, name := range nodeNames(o.Nodes) {
 		log, err := os.Create(filepath.Join(o.Logs, name+".log"))
 		if err != nil {
@@ -116,9 +114,6 @@ func (c *cluster) arguments(n *node) ([]string, error) {
 	}
 	if n.data != "" {
 		args = append(args, "--data", n.data, "--storage", string(kv.OnDisc))
-	}
-	if c.isConsistent {
-		args = append(args, "--consistent-tables")
 	}
 	for _, other := range c.nodes {
 		if other == n {

@@ -40,7 +40,7 @@ type Record struct {
 	Entry *Entry `cbor:"4,keyasint,omitempty"`
 
 	// Consistent and Row are Table and Entry for a consistent table. They are records of their own, so
-	// that no reader takes it for one that is always writable. Since version 1.2; unfinished.
+	// that no reader takes it for one that is always writable. Since version 1.2.
 	Consistent *Table `cbor:"6,keyasint,omitempty"`
 	Row        *Entry `cbor:"7,keyasint,omitempty"`
 

@@ -1,3 +1,3 @@
 // Package check judges what the clients of consistent tables have seen, in a simulation or at real
-// nodes. Moments are positive numbers that grow with time. It is unfinished, and its names may change.
+// nodes. Moments are positive numbers that grow with time.
 package check

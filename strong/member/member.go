@@ -1,6 +1,6 @@
 // Package member is one process's part in the consistent tables of a cluster: its store, its way to
 // the other nodes, and the chores that somebody has to do. It outlives the networks that it is
-// attached to. It is unfinished, and its names and formats may still change.
+// attached to.
 package member
 
 import (

@@ -1,6 +1,6 @@
 // Package seats decides who votes for the consistent tables. It is pure: its caller tells it the time
 // and who is there, and proposes what it returns. Raft keeps every seating safe; these rules keep a
-// majority within reach. It is unfinished, and its names may still change.
+// majority within reach.
 package seats
 
 import (

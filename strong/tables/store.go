@@ -1,6 +1,5 @@
 // Package tables gives the shards of package strong the verbs of package kv: tables with names and
-// options, entries, conditions, watches and transactions. It is unfinished, and its names and formats
-// may still change.
+// options, entries, conditions, watches and transactions.
 //
 // The meta group decides which tables there are. A decision takes effect when its record is copied
 // to the shard of the data, where every transaction reads it like a key. So no verb asks two groups,

@@ -16,7 +16,6 @@ import (
 
 // Tx is one run of a transaction's function. It shows all consistent tables at one version, with its
 // own writes on top; those show neither a context nor an end. It is not safe for concurrent use.
-// Unfinished.
 type Tx struct {
 	store  *Store
 	raw    *strong.Tx
