@@ -321,6 +321,7 @@ linters:
           allow:
             - $gostd
             - github.com/cockroachdb/pebble/v2
+            - golang.org/x/sys/unix
         pebble:
           files: ["$all", "!**/disk/*.go"]
           list-mode: lax

@@ -11,8 +11,6 @@ const (
 	smallSync = runwayBytes / 8
 )
 
-var zeros [runwayBytes]byte
-
 // runway is a new log with zeros behind its end. The sync of a file that has grown also writes its length, which takes half as long
 // again; so it grows seldom. To its readers it is like a log that has taken over the file of an older one.
 type runway struct {
@@ -32,7 +30,7 @@ func (r *runway) Write(p []byte) (int, error) {
 // SyncData implements vfs.File.
 func (r *runway) SyncData() error {
 	if r.end > r.length && r.end-r.synced <= smallSync {
-		if _, err := r.WriteAt(zeros[:], r.end); err != nil {
+		if _, err := r.WriteAt(make([]byte, runwayBytes), r.end); err != nil {
 			return err
 		}
 		r.length = r.end + runwayBytes

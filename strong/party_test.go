@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/bus"
@@ -83,13 +82,30 @@ func leaderAndLearner(t *testing.T) (leader, learner strong.Client, port *distan
 	return leader, learner, port
 }
 
-func versionAt(ctx context.Context, c strong.Client) (shard.Version, error) {
-	view, _, err := c.View(ctx, strong.Read{})
-	if err != nil {
-		return 0, err
+// outcome is how a read has ended, and when.
+type outcome struct {
+	version shard.Version
+	err     error
+	took    time.Duration
+}
+
+// crowd begins many reads at once, and returns what waits for their outcomes.
+func crowd(ctx context.Context, c strong.Client) func() []outcome {
+	var readers sync.WaitGroup
+	all, began := make([]outcome, 20), time.Now()
+	for i := range all {
+		readers.Go(func() {
+			view, _, err := c.View(ctx, strong.Read{})
+			if all[i] = (outcome{err: err, took: time.Since(began)}); err == nil {
+				all[i].version = view.Version()
+				view.Close()
+			}
+		})
 	}
-	defer view.Close()
-	return view.Version(), nil
+	return func() []outcome {
+		readers.Wait()
+		return all
+	}
 }
 
 func TestReadsThatWaitTogetherSeeAllThatWasAnsweredBeforeEach(t *testing.T) {
@@ -97,20 +113,19 @@ func TestReadsThatWaitTogetherSeeAllThatWasAnsweredBeforeEach(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leader, learner, port := leaderAndLearner(t)
 		port.delay.Store(int64(50 * time.Millisecond))
-		var readers sync.WaitGroup
+		crowds := map[shard.Version]func() []outcome{}
 		for range 20 {
 			written, err := leader.Write(t.Context(), nil, shard.Write{Key: accounts.Key("k")})
 			require.NoError(t, err)
-			for range 20 {
-				readers.Go(func() {
-					read, err := versionAt(t.Context(), learner)
-					assert.NoError(t, err)
-					assert.GreaterOrEqual(t, read, written)
-				})
-			}
+			crowds[written] = crowd(t.Context(), learner)
 			<-time.After(7 * time.Millisecond)
 		}
-		readers.Wait()
+		for written, outcomes := range crowds {
+			for _, read := range outcomes() {
+				require.NoError(t, read.err)
+				require.GreaterOrEqual(t, read.version, written)
+			}
+		}
 	})
 }
 
@@ -118,34 +133,28 @@ func TestEachOfTheReadsThatWaitTogetherEndsByItsOwnContext(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		_, learner, port := leaderAndLearner(t)
-		// Readers give up at once, after their usual time, and never. The outage is shorter or longer than they wait together.
+		// The outage is shorter or longer than reads wait together.
 		for _, outage := range []time.Duration{300 * time.Millisecond, 7 * time.Second} {
 			port.delay.Store(-1)
 			time.AfterFunc(outage, func() { port.delay.Store(0) })
 			cancelled, cancel := context.WithCancel(t.Context())
 			time.AfterFunc(time.Millisecond, cancel)
-			began := time.Now()
-			var readers sync.WaitGroup
-			for range 20 {
-				readers.Go(func() {
-					_, err := versionAt(cancelled, learner)
-					assert.ErrorIs(t, err, context.Canceled)
-					assert.Equal(t, time.Millisecond, time.Since(began))
-				})
-				readers.Go(func() {
-					if _, err := versionAt(t.Context(), learner); outage < strong.DefaultTimeout {
-						assert.NoError(t, err)
-					} else {
-						assert.ErrorIs(t, err, kv.ErrNoQuorum)
-						assert.Equal(t, strong.DefaultTimeout, time.Since(began))
-					}
-				})
-				readers.Go(func() {
-					_, err := versionAt(patient(t), learner)
-					assert.NoError(t, err)
-				})
+			hasty, usual, lasting := crowd(cancelled, learner), crowd(t.Context(), learner), crowd(patient(t), learner)
+			for _, read := range hasty() {
+				require.ErrorIs(t, read.err, context.Canceled)
+				require.Equal(t, time.Millisecond, read.took)
 			}
-			readers.Wait()
+			for _, read := range usual() {
+				if outage < strong.DefaultTimeout {
+					require.NoError(t, read.err)
+					continue
+				}
+				require.ErrorIs(t, read.err, kv.ErrNoQuorum)
+				require.Equal(t, strong.DefaultTimeout, read.took)
+			}
+			for _, read := range lasting() {
+				require.NoError(t, read.err)
+			}
 		}
 	})
 }
