@@ -93,11 +93,14 @@ func (r *Replica) transmit(m *pb.Message) {
 }
 
 func (r *Replica) isLargeProbe(m *pb.Message) bool {
-	bytes := 0
-	for _, e := range m.Entries {
+	return sizeOf(m.Entries) > maxProbeBytes && r.office != nil && r.office.progress(m.GetTo()).State == tracker.StateProbe
+}
+
+func sizeOf(entries []*pb.Entry) (bytes int) {
+	for _, e := range entries {
 		bytes += len(e.Data)
 	}
-	return bytes > maxProbeBytes && r.office != nil && r.office.progress(m.GetTo()).State == tracker.StateProbe
+	return bytes
 }
 
 // apply does what a MsgStorageApply asks for. It needs no sync: the log has the entries.

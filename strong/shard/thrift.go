@@ -10,13 +10,19 @@ import (
 // linger is how long a leader keeps back a message that is likely to become needless.
 const linger = 2 * time.Millisecond
 
+// maxLingerBytes is up to which size entries cost less than the message and the sync that they need.
+const maxLingerBytes = 16 << 10
+
 // thrift spares a leader's messages, which cost far more than what they say. To Raft a message that it
-// keeps back is only late, or lost. There are two kinds:
+// keeps back is only late, or lost. There are three kinds:
 //
 // That more is committed is said by the next entry as well. Only a follower that waits is told at once.
 //
 // A read needs the answers of a majority. So it asks those first who answered the last one, and the
 // others only if that takes long.
+//
+// An entry, too, needs only a majority. Small ones go at once to those who were the first to confirm the
+// last one. The others get several together, and sync once for them.
 type thrift struct {
 	r    *Replica
 	kept []kept
@@ -27,6 +33,10 @@ type thrift struct {
 	// heard are the voters that have answered a heartbeat, the latest first. The first of them were
 	// witnesses when a read was last confirmed.
 	heard, witnesses []uint64
+	// arrived are the first voters that have confirmed the entry at latest. Couriers are such voters that were
+	// a majority with the leader.
+	latest            uint64
+	arrived, couriers []uint64
 }
 
 type kept struct {
@@ -40,7 +50,8 @@ func (t *thrift) tick() { t.beaten = t.beaten[:0] }
 func (t *thrift) keeps(m *pb.Message) bool {
 	switch to, kind := m.GetTo(), m.GetType(); {
 	case kind == pb.MsgApp:
-		return t.replace(m, len(m.Entries) == 0 && t.r.host.Now.Mono >= t.proposed[to]+TickInterval)
+		isSpare := len(t.couriers) > 0 && !slices.Contains(t.couriers, to) && sizeOf(m.Entries) <= maxLingerBytes
+		return t.queue(m, (len(m.Entries) == 0 || isSpare) && t.r.host.Now.Mono >= t.proposed[to]+TickInterval)
 	case kind == pb.MsgHeartbeat && !slices.Contains(t.beaten, to):
 		t.beaten = append(t.beaten, to)
 		return t.replace(m, false)
@@ -51,6 +62,22 @@ func (t *thrift) keeps(m *pb.Message) bool {
 		t.release(func(k kept) bool { return k.message.GetTo() == to })
 	}
 	return false
+}
+
+// queue is replace for entries. Those for one member stay in their order, and leave together.
+func (t *thrift) queue(m *pb.Message, mayWait bool) bool {
+	isEarlier := func(k kept) bool { return k.message.GetTo() == m.GetTo() && k.message.GetType() == pb.MsgApp }
+	due := t.r.host.Now.Mono + linger
+	if i := slices.IndexFunc(t.kept, isEarlier); i >= 0 {
+		due = t.kept[i].due
+	}
+	t.kept = slices.DeleteFunc(t.kept, func(k kept) bool { return isEarlier(k) && len(k.message.Entries) == 0 })
+	if mayWait {
+		t.kept = append(t.kept, kept{m, due})
+	} else {
+		t.release(isEarlier)
+	}
+	return mayWait
 }
 
 // replace drops the kept message of the same type for the same member, and keeps this one if it may wait.
@@ -74,6 +101,21 @@ func (t *thrift) hear(m *Message) {
 		t.proposed[m.from] = t.r.host.Now.Mono
 	case m.raft.GetType() == pb.MsgHeartbeatResp && t.r.state.roster.Votes(m.from):
 		t.heard = slices.Insert(slices.DeleteFunc(t.heard, func(id uint64) bool { return id == m.from }), 0, m.from)
+	case m.raft.GetType() == pb.MsgAppResp && !m.raft.GetReject() && t.r.state.roster.Votes(m.from):
+		t.arrive(m.from, m.raft.GetIndex())
+	}
+}
+
+// arrive is told that a voter has confirmed an entry.
+func (t *thrift) arrive(voter, index uint64) {
+	if index > t.latest {
+		t.latest, t.arrived = index, t.arrived[:0]
+	}
+	if index < t.latest || slices.Contains(t.arrived, voter) {
+		return
+	}
+	if t.arrived = append(t.arrived, voter); len(t.arrived) == len(t.r.state.roster.Voters)/2 {
+		t.couriers = append(t.couriers[:0], t.arrived...)
 	}
 }
 
@@ -85,8 +127,8 @@ func (t *thrift) confirmed() {
 
 func (t *thrift) advance() {
 	t.release(func(k kept) bool { return k.due <= t.r.host.Now.Mono })
-	if len(t.kept) > 0 {
-		t.r.host.WakeAt(t.kept[0].due)
+	for _, k := range t.kept {
+		t.r.host.WakeAt(k.due)
 	}
 }
 

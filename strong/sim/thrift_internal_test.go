@@ -2,6 +2,7 @@ package sim
 
 import (
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -43,6 +44,21 @@ func TestNextEntryTellsOfACommitAndTheLastCommitIsToldSoon(t *testing.T) {
 		s.sleep(3 * ms)
 		for _, n := range s.nodes {
 			require.Equal(t, s.leader().status(strong.Data).Version, n.status(strong.Data).Version)
+		}
+	})
+}
+
+func TestSmallEntryGoesToOneFollowerAtOnceAndSoonToTheOtherIfThatIsSilent(t *testing.T) {
+	t.Parallel()
+	neighbours(t, func(s *stage) {
+		put := func(value string) func(*node) { return func(leader *node) { s.put(leader, "k", value) } }
+		require.Less(t, s.framesOf(strong.LaneBulk, put("v")), 140)
+		require.GreaterOrEqual(t, s.framesOf(strong.LaneBulk, put(strings.Repeat("v", 20<<10))), 200)
+		for i := range 4 {
+			s.hold(s.follower(i%2), s.leader(), 10*ms)
+			require.Less(t, s.takes(func() { s.put(s.leader(), "k", "v") }), 3*ms)
+			require.Less(t, s.takes(func() { s.put(s.leader(), "k", "v") }), ms)
+			s.sleep(20 * ms)
 		}
 	})
 }
