@@ -27,8 +27,7 @@ func (n *Node) Put(ctx context.Context, table string, kvs []KV, opts ...WriteOpt
 func (n *Node) Set(ctx context.Context, table, key string, value []byte, opts ...WriteOption) error {
 	c, e, err := n.keeper(ctx, table)
 	if c != nil {
-		_, err := c.Put(ctx, strings.Clone(table), []KV{{Key: key, Value: value}}, kv.GatherOptions(opts...))
-		return err
+		return c.Set(ctx, strings.Clone(table), key, value, kv.GatherOptions(opts...))
 	}
 	if err != nil {
 		return err

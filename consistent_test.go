@@ -12,6 +12,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
 )
 
 func consistentAt(name, dir string, join ...string) kvnode.Config {
@@ -88,4 +89,17 @@ func TestConsistentTablesHaveTheVerbsOfTheLibrary(t *testing.T) {
 	require.Equal(t, 5001, must(n.DeleteMatching(ctx, "bank", kv.Pattern{Key: "[1-9]*"})))
 	require.NoError(t, n.Set(ctx, "bank", "large", make([]byte, kv.MaxValueBytes)))
 	require.Equal(t, 2, must(n.Count(ctx, "bank", kv.Query{})))
+}
+
+func TestPutOverHTTPTellsWhatItHasReplacedOnlyIfAsked(t *testing.T) {
+	t.Parallel()
+	ctx, n := patient(t), open(t, consistentAt("a", ""))
+	require.NoError(t, createBank(ctx, n))
+	client := must(rest.NewClient(n.HTTPAddr()))
+	defer client.Close()
+	blind := must(client.Put(ctx, "bank", []kv.KV{{Key: "k", Value: []byte("1")}}, rest.WithTTL(time.Hour)))
+	require.Equal(t, 1, blind.Acked)
+	was := must(client.Put(ctx, "bank", []kv.KV{{Key: "k"}}, rest.WithPrevious())).Previous[0]
+	require.Equal(t, []string{"1", blind.Contexts[0]}, []string{string(was.Value), was.Context})
+	require.False(t, was.Expires.IsZero())
 }

@@ -46,7 +46,8 @@ func withTerms(w *tracked, r *http.Request) (*http.Request, error) {
 		return nil, fmt.Errorf("%w: read is majority or local, not %.40q", ErrBadRequest, read)
 	}
 	atLeast, err := uintParam(r, paramAtLeast)
-	terms := kv.Terms{Local: read == "local", AtLeast: atLeast}
+	_, mayWantPrevious := param(r, "previous")
+	terms := kv.Terms{Local: read == "local", AtLeast: atLeast, OmitPrevious: !mayWantPrevious}
 	if key := r.Header.Get(headerOnce); key != "" {
 		terms.IdempotencyKey = w.user.Name() + "\n" + key // no user takes another one's keys
 	}

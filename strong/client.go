@@ -34,7 +34,26 @@ func (c Client) View(ctx context.Context, r Read) (*shard.View, time.Duration, e
 // Write applies writes, which are in the order of their keys, and returns their version. The error is
 // kv.ErrConflict unless all conditions hold. It waits for marks that are in its way.
 func (c Client) Write(ctx context.Context, conditions []shard.Read, writes ...shard.Write) (shard.Version, error) {
+	return c.errand(ctx).write(ctx, conditions, writes)
+}
+
+// WriteByGuess is Write for one write and one condition, which a function makes of this node's copy as it is; see
+// [TxOptions]. It is not done, and has written nothing, if that copy is old, the function declines, or the condition fails.
+func (c Client) WriteByGuess(ctx context.Context, guess func(*shard.View) (shard.Read, shard.Write, bool)) (_ shard.Version, isDone bool, _ error) {
 	e := c.errand(ctx)
+	view, err := e.recentView(ctx)
+	if err != nil {
+		return 0, e.left() <= 0, err
+	}
+	condition, w, ok := guess(view)
+	if view.Close(); !ok || w.Validate() != nil {
+		return 0, false, nil
+	}
+	version, err := e.write(ctx, []shard.Read{condition}, []shard.Write{w})
+	return version, e.last.Verdict != shard.Stale, err
+}
+
+func (e *errand) write(ctx context.Context, conditions []shard.Read, writes []shard.Write) (shard.Version, error) {
 	for {
 		err := e.request(ctx, shard.Request{Reads: conditions, Writes: writes})
 		if err == nil {

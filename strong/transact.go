@@ -112,8 +112,8 @@ func (t *transaction) view(ctx context.Context) (*shard.View, error) {
 }
 
 // recentView returns the copy here as it is, if that is fit for a guess.
-func (t *transaction) recentView(ctx context.Context) (*shard.View, error) {
-	reply := t.call(ctx, Call{Read: Read{Local: true}, IsGuess: true})
+func (e *errand) recentView(ctx context.Context) (*shard.View, error) {
+	reply := e.call(ctx, Call{Read: Read{Local: true}, IsGuess: true})
 	if reply.View != nil && reply.Staleness > maxGuessAge {
 		reply.View.Close()
 		return nil, errOnlyGuessed

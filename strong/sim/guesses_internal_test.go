@@ -98,8 +98,8 @@ func TestCopyThatIsBehindAnswersAsTheLeaderWould(t *testing.T) {
 			}
 		})
 	}
-	// A guess holds, or is refused and its second run commits or does not, or proposes nothing.
-	for _, asked := range []string{"c", "sc", "s", "rc", "r"} {
+	// A guess holds, or is refused and its second run commits, does not or only reads, or proposes nothing.
+	for _, asked := range []string{"c", "sc", "s", "sr", "rc", "r"} {
 		require.Positive(t, seen[asked], asked)
 		delete(seen, asked)
 	}
@@ -133,13 +133,19 @@ func (m *model) write(ctx context.Context, at *tables.Store) {
 	if m.serial++; m.s.chance(0.2) {
 		ctx = kv.WithTerms(ctx, kv.Terms{IdempotencyKey: strconv.Itoa(m.serial)})
 	}
-	pick(m.s.world, m.put, m.putIf, m.remove, m.expire, m.incr, m.swap)(ctx, at)
+	pick(m.s.world, m.put, m.set, m.putIf, m.remove, m.expire, m.incr, m.swap)(ctx, at)
 }
 
 func (m *model) put(ctx context.Context, at *tables.Store) {
 	value := pick(m.s.world, "text", strconv.Itoa(m.serial))
 	w, err := putOne(ctx, at, value)
 	m.check(w.Previous, err, nil, value)
+}
+
+func (m *model) set(ctx context.Context, at *tables.Store) {
+	value := strconv.Itoa(m.serial)
+	err := at.Set(ctx, "t", "k", []byte(value), kv.WriteOptions{})
+	m.check([]kv.Entry{{Value: []byte(m.value)}}, err, nil, value) // the next write tells whether it is there
 }
 
 func (m *model) putIf(ctx context.Context, at *tables.Store) {
@@ -244,5 +250,43 @@ func TestNodeThatHasLongReachedNoMajorityProposesNothing(t *testing.T) {
 		s.net.cut(n, s.leader(), time.Minute) // it still hears the leader
 		require.ErrorIs(t, errOf(putOne(ctx, s.at(n.index), "2")), kv.ErrOutcomeUnknown)
 		require.ErrorIs(t, errOf(putOne(ctx, s.at(n.index), "3")), kv.ErrNoQuorum)
+		require.ErrorIs(t, s.at(n.index).Set(ctx, "t", "k", nil, kv.WriteOptions{}), kv.ErrNoQuorum)
+	})
+}
+
+func TestPutThatReadsNothingConflictsOnlyWithAChangeOfItsTable(t *testing.T) {
+	t.Parallel()
+	withGuesses(t, 1, func(ctx context.Context, s *stage) {
+		blind := kv.WithTerms(ctx, kv.Terms{OmitPrevious: true})
+		var written kv.Written
+		put := func(at *tables.Store) {
+			var err error
+			written, err = putOne(blind, at, "last")
+			require.NoError(t, err)
+		}
+		n := s.behind(func(leader *tables.Store) { require.NoError(t, errOf(putOne(ctx, leader, "first"))) })
+		require.Equal(t, "c", roundsOf(n, put))
+		e, err := s.at(0).Get(ctx, "t", "k")
+		require.NoError(t, err)
+		require.Equal(t, []string{"last", e.Context}, []string{string(e.Value), written.Contexts[0]})
+		require.ErrorIs(t, errOf(putOne(blind, s.at(0), "again", kv.IfAbsent())), kv.ErrConflict)
+
+		n = s.behind(func(leader *tables.Store) {
+			require.NoError(t, errors.Join(leader.DropTable(ctx, "t"), leader.CreateTable(ctx, "t", kv.TableOptions{TTL: "1h"})))
+		})
+		require.Equal(t, "sc", roundsOf(n, put))
+		e, err = s.at(0).Get(ctx, "t", "k")
+		require.NoError(t, err)
+		require.Positive(t, e.TTL)
+	})
+}
+
+func TestPutThatReadsNothingIsNotSentAgainAfterAnUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	withGuesses(t, 1, func(ctx context.Context, s *stage) {
+		n := s.follower(0)
+		require.NoError(t, s.at(n.index).Set(ctx, "t", "k", nil, kv.WriteOptions{}))
+		s.net.cut(n, s.leader(), time.Minute)
+		require.ErrorIs(t, s.at(n.index).Set(ctx, "t", "k", nil, kv.WriteOptions{}), kv.ErrOutcomeUnknown)
 	})
 }

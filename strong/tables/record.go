@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong/internal/codec"
@@ -48,6 +49,17 @@ func (r *record) key(name string) (shard.Key, error) {
 		return "", fmt.Errorf("%w, this one has %d", kv.ErrBadKey, len(name))
 	}
 	return r.number.Key(name), nil
+}
+
+// write returns the write of a value. It takes the table's time to live for nil.
+func (r *record) write(name string, value []byte, ttl *time.Duration) (shard.Write, error) {
+	k, err := r.key(name)
+	usual, _ := r.options.TTL.Duration() // it was checked at the creation
+	w := shard.Write{Key: k, Value: value, TTL: *cmp.Or(ttl, &usual)}
+	if w.TTL == kv.Forever {
+		w.TTL = 0
+	}
+	return w, cmp.Or(err, checkTTL(ttl))
 }
 
 // getter is a view or a transaction.

@@ -153,14 +153,13 @@ func (tx *Tx) get(table, key string) (row, error) {
 
 // put takes the table's time to live for nil.
 func (tx *Tx) put(table, key string, value []byte, ttl *time.Duration) error {
-	t, k, err := tx.locate(table, key)
-	if err := cmp.Or(err, checkTTL(ttl)); err != nil {
+	t, err := tx.table(table)
+	if err != nil {
 		return err
 	}
-	usual, _ := t.options.TTL.Duration() // it was checked at the creation
-	w := shard.Write{Key: k, Value: value, TTL: *cmp.Or(ttl, &usual)}
-	if w.TTL == kv.Forever {
-		w.TTL = 0
+	w, err := t.write(key, value, ttl)
+	if err != nil {
+		return err
 	}
 	return tx.raw.Write(w)
 }

@@ -19,6 +19,15 @@ var errTakesNoCondition = fmt.Errorf("%w (contexts and conditions are for a put 
 
 // Put writes values in one transaction. A context is a condition.
 func (s *Store) Put(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
+	if len(kvs) == 1 && kv.TermsOf(ctx).OmitPrevious {
+		if written, isDone, err := s.putBlindly(ctx, table, kvs[0], o); isDone {
+			return written, err
+		}
+	}
+	return s.putAll(ctx, table, kvs, o)
+}
+
+func (s *Store) putAll(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
 	keys := make([]string, len(kvs))
 	for i, item := range kvs {
 		if keys[i] = item.Key; len(item.Siblings) > 0 {
