@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong/member"
@@ -95,7 +96,7 @@ func (p *consistentPorts) attach(i *incarnation, slot *member.Slot) error {
 		if err != nil {
 			return fmt.Errorf("network of consistent tables: %w", err)
 		}
-		*port = opened
+		*port = directPort{opened}
 		return nil
 	}
 	if p.frames == nil {
@@ -108,6 +109,13 @@ func (p *consistentPorts) attach(i *incarnation, slot *member.Slot) error {
 	}
 	slot.Attach(p.frames, p.hellos)
 	return nil
+}
+
+// directPort has its frames passed on by the goroutine that has read them: the member only queues them.
+type directPort struct{ *bus.Port }
+
+func (p directPort) Listen(receive bus.Receiver) {
+	p.ListenDirect(func(from string, lane int, payload []byte, _ bool) { receive(from, lane, payload) })
 }
 
 // mindConsistent wakes the member when it is needed, and then keeps the catalogue in step with it, until the engine ends.

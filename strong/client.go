@@ -27,7 +27,11 @@ type Client struct {
 
 // View returns the shard at one version, to be closed, and how stale that is at most.
 func (c Client) View(ctx context.Context, r Read) (*shard.View, time.Duration, error) {
-	reply := c.errand(ctx).call(ctx, Call{Read: r})
+	timeout := timeoutOf(ctx)
+	if timeout <= 0 {
+		return nil, 0, context.DeadlineExceeded
+	}
+	reply := c.Node.Call(ctx, Call{Shard: c.Shard, Timeout: timeout, Read: r})
 	return reply.View, reply.Staleness, reply.Err
 }
 

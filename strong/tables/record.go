@@ -92,7 +92,30 @@ type decoded struct {
 	record
 }
 
+// sighting is the record of a live table at a version of the data.
+type sighting struct {
+	at shard.Version
+	record
+}
+
+// liveRecord spares a view the lookup if the last one was for the same, and nothing was written since. A
+// transaction is not spared: it depends on the record.
 func (s *Store) liveRecord(from getter, name string) (record, error) {
+	view, isView := from.(*shard.View)
+	if !isView {
+		return s.lookUp(from, name)
+	}
+	if last := s.sighted.Load(); last != nil && last.at == view.Version() && last.name == name {
+		return last.record, nil
+	}
+	r, err := s.lookUp(from, name)
+	if err == nil {
+		s.sighted.Store(&sighting{view.Version(), r})
+	}
+	return r, err
+}
+
+func (s *Store) lookUp(from getter, name string) (record, error) {
 	e, err := from.Get(published.Key(name))
 	switch {
 	case err != nil && !errors.Is(err, kv.ErrNotFound):

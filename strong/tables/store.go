@@ -40,6 +40,7 @@ type Store struct {
 	rivals     Rivals // likewise
 	// records were lately decoded: every verb needs one.
 	records [16]atomic.Pointer[decoded]
+	sighted atomic.Pointer[sighting]
 }
 
 // Copies is a node that finds out how far the other copies are.
