@@ -360,7 +360,7 @@ func (n *node) hear() {
 // mayReport says whether an event is nothing to worry about.
 func (n *node) mayReport(e engine.Event) bool {
 	switch {
-	case e.Kind == engine.EventAlarm && n.w.weather.cuts+n.w.weather.pauses > 0 && strings.Contains(e.Err.Error(), "found and lost again"):
+	case e.Kind == engine.EventAlarm && n.w.weather.hidesMembers() && strings.Contains(e.Err.Error(), "found and lost again"):
 		return true
 	case e.Kind == engine.EventAlarm && n.disc != nil && strings.Contains(e.Err.Error(), "so old that nobody knows"):
 		return true

@@ -124,3 +124,6 @@ func (v weather) isStill() bool {
 	troubles := v.cuts + v.crashes + v.pauses + v.restarts + v.slows + v.absences + v.twins + v.upgrade + v.loners + v.full
 	return v.loss == 0 && troubles == 0
 }
+
+// hidesMembers reports whether members that a node has found may be out of its reach a moment later, again and again.
+func (w weather) hidesMembers() bool { return w.cuts+w.pauses+w.absences+w.loners > 0 }
