@@ -103,3 +103,18 @@ func TestPutOverHTTPTellsWhatItHasReplacedOnlyIfAsked(t *testing.T) {
 	require.Equal(t, []string{"1", blind.Contexts[0]}, []string{string(was.Value), was.Context})
 	require.False(t, was.Expires.IsZero())
 }
+
+func TestLargeValueIsReplacedAndDeletedUnderIdempotencyKeys(t *testing.T) {
+	t.Parallel()
+	ctx, n := patient(t), open(t, consistentAt("a", ""))
+	require.NoError(t, createBank(ctx, n))
+	client := must(rest.NewClient(n.HTTPAddr()))
+	defer client.Close()
+	once := func(key string) context.Context { return kv.WithTerms(ctx, kv.Terms{IdempotencyKey: key}) }
+	large := []kv.KV{{Key: "k", Value: make([]byte, kv.MaxValueBytes)}}
+	must(client.Put(once("1"), "bank", large))
+	require.NoError(t, n.Set(once("2"), "bank", "k", large[0].Value))
+	require.Equal(t, must(client.Put(once("3"), "bank", large)), must(client.Put(once("3"), "bank", large)))
+	must(client.Delete(once("4"), "bank", []string{"k"}))
+	require.ErrorIs(t, errOf(client.Delete(once("4"), "bank", []string{"k"}, rest.WithPrevious())), kv.ErrBadTxn, "its answer was not kept")
+}

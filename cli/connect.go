@@ -116,7 +116,7 @@ func (sh *shell) stream(c *cli.Context, do func(ctx context.Context, client *res
 		return err
 	}
 	defer client.Close()
-	return withNearest(c, client, orWantsTLS(c, client, do(ctx, client)))
+	return withNearest(c, client, orWantsTLS(c, client, sh.warningOfIgnoredKey(ctx, func(ctx context.Context) error { return do(ctx, client) })))
 }
 
 // orWantsTLS finds out whether the one node that was asked has hung up because it speaks TLS: net/http

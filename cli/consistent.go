@@ -42,6 +42,21 @@ func (sh *shell) withTerms(c *cli.Context) (context.Context, error) {
 	return kv.WithTerms(c.Context, terms), nil
 }
 
+// warningOfIgnoredKey does a write, and warns if it had an idempotency key and no consistent table has answered.
+func (sh *shell) warningOfIgnoredKey(ctx context.Context, write func(context.Context) error) error {
+	terms := kv.TermsOf(ctx)
+	if terms.IdempotencyKey == "" {
+		return write(ctx)
+	}
+	isHeeded := false
+	terms.Report = func(kv.Basis) { isHeeded = true }
+	err := write(kv.WithTerms(ctx, terms))
+	if err == nil && !isHeeded {
+		sh.say("kvnode: warning: only consistent tables heed --%s: this write is applied each time that it is sent", onceName)
+	}
+	return err
+}
+
 func (sh *shell) sayBasis(b kv.Basis) {
 	if b.Staleness == kv.Forever {
 		sh.say("version %d, of unknown age: the node has reached no leader since it started", b.Version)

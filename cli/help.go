@@ -79,7 +79,7 @@ func stepAfter(code string) string {
 		return "try again, or ask another node with --addr; 'kvnode cluster members' lists them"
 	case "no_quorum":
 		return "see who is connected with 'kvnode cluster members'; forget who is gone for good with 'kvnode cluster forget NODE...', or choose a lower level where the command has --ack; " +
-			"a consistent table needs most of 'kvnode cluster voters', or --read local, or after their loss 'kvnode cluster recover'"
+			"for a consistent table start most of 'kvnode cluster voters', or read with --read local; only when they are lost for good 'kvnode cluster recover'"
 	case "not_acknowledged":
 		return "it may have been applied: read it back before you repeat it; see who is connected with 'kvnode cluster members', or choose a lower level where the command has --ack"
 	case "peer_failed", "outcome_unknown":

@@ -96,6 +96,9 @@ func (sh *shell) del(c *cli.Context) error {
 		return err
 	}
 	if slices.ContainsFunc(selectingFlags(), c.IsSet) {
+		if c.IsSet(onceName) {
+			return usagef("a delete by a pattern is many writes, and --%s names one: leave it out, or name the keys", onceName)
+		}
 		return sh.delMatching(c, opts)
 	}
 	args, err := operands(c, "TABLE KEY...")

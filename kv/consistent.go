@@ -25,7 +25,7 @@ type Terms struct {
 	// IdempotencyKey names one write. For an hour the same write with the same key is not applied
 	// again, at any node, and gets the first answer. Tables that are always writable ignore it.
 	IdempotencyKey string
-	// OmitPrevious says that nobody looks at Written.Previous, so that a put need not read its key.
+	// OmitPrevious says that nobody looks at Written.Previous, so that a put need not read its key, nor an idempotency key keep that value.
 	OmitPrevious bool
 	// Report, unless it is nil, is told what an answer rests on, in the caller's goroutine.
 	Report func(Basis)

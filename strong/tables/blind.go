@@ -14,7 +14,9 @@ func (s *Store) Set(ctx context.Context, table, key string, value []byte, o kv.W
 	item := kv.KV{Key: key, Value: value}
 	_, isDone, err := s.putBlindly(ctx, table, item, o)
 	if !isDone {
-		_, err = s.putAll(ctx, table, []kv.KV{item}, o)
+		terms := kv.TermsOf(ctx)
+		terms.OmitPrevious = true
+		_, err = s.putAll(kv.WithTerms(ctx, terms), table, []kv.KV{item}, o)
 	}
 	return err
 }

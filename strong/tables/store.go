@@ -8,6 +8,7 @@ package tables
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -72,8 +73,8 @@ func (s *Store) view(ctx context.Context) (*shard.View, error) {
 	terms := kv.TermsOf(ctx)
 	view, staleness, err := s.data.View(ctx, strong.Read{Local: terms.Local, AtLeast: shard.Version(terms.AtLeast)})
 	switch {
-	case err != nil && terms.AtLeast > 0:
-		return nil, fmt.Errorf("version %d has not reached this node: %w", terms.AtLeast, err)
+	case errors.Is(err, kv.ErrNoQuorum) && terms.AtLeast > 0:
+		return nil, &lateError{terms.AtLeast, err}
 	case err != nil:
 		return nil, err
 	case !terms.Local:
@@ -82,6 +83,18 @@ func (s *Store) view(ctx context.Context) (*shard.View, error) {
 	report(ctx, view.Version(), staleness)
 	return view, nil
 }
+
+// lateError is about a version that a read has waited for in vain. Whether a majority is there, nobody has found out.
+type lateError struct {
+	version uint64
+	err     error
+}
+
+func (e *lateError) Error() string {
+	return fmt.Sprintf("version %d has not reached this node: no answer has named so high a version yet, or the node reaches no majority", e.version)
+}
+
+func (e *lateError) Unwrap() error { return e.err }
 
 // read calls a function with a table at one version.
 func (s *Store) read(ctx context.Context, table string, do func(*shard.View, record) error) error {

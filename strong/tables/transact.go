@@ -68,6 +68,13 @@ func (o *outcome) add(r row) error {
 	return nil
 }
 
+// omitValues keeps what nobody looks at out of a receipt, where it would count against the transaction's size.
+func (o *outcome) omitValues(omit bool) {
+	for i := 0; omit && i < len(o.rows); i++ {
+		o.rows[i].Value = nil
+	}
+}
+
 // transact is the one door of all writes to tables with names.
 func (s *Store) transact(ctx context.Context, o strong.TxOptions, asked request, do work) (outcome, error) {
 	var (

@@ -34,7 +34,9 @@ func (s *Store) putAll(ctx context.Context, table string, kvs []kv.KV, o kv.Writ
 			return kv.Written{}, fmt.Errorf("%w: key %.64q: a consistent table has one value for each key", kv.ErrBadSiblings, item.Key)
 		}
 	}
-	return s.write(ctx, guessing(), table, keys, o, request{"put", kvs}, func(tx *Tx, _ *outcome) (err error) {
+	omit := kv.TermsOf(ctx).OmitPrevious
+	return s.write(ctx, guessing(), table, keys, o, request{"put", kvs, omit}, func(tx *Tx, out *outcome) (err error) {
+		out.omitValues(omit)
 		for i := 0; err == nil && i < len(kvs); i++ {
 			err = tx.putKV(table, kvs[i], o.TTL)
 		}
@@ -56,7 +58,9 @@ func (tx *Tx) putKV(table string, item kv.KV, ttl *time.Duration) error {
 
 // Delete removes keys in one transaction.
 func (s *Store) Delete(ctx context.Context, table string, keys []string, o kv.WriteOptions) (kv.Written, error) {
-	return s.write(ctx, guessing(), table, keys, o, request{"delete"}, func(tx *Tx, out *outcome) (err error) {
+	omit := kv.TermsOf(ctx).OmitPrevious
+	return s.write(ctx, guessing(), table, keys, o, request{"delete", omit}, func(tx *Tx, out *outcome) (err error) {
+		out.omitValues(omit)
 		out.effect = deleted
 		for i := 0; err == nil && i < len(keys); i++ {
 			err = tx.Delete(table, keys[i])
