@@ -122,10 +122,10 @@ func (n *node) checkJoined(decided []*part) {
 	if n.ending || n.isRestarting || n.w.weather.exit || n.mayLag() {
 		return // it may take nothing any more
 	}
-	for _, p := range decided {
+	for i, p := range decided {
 		// The refusal of a home that has gone may never have come. Then the next one has decided.
 		isAnswer := func(other *part) bool { return other.key == p.key && n.lacksOf(other) == nil }
-		if e := n.lacksOf(p); e != nil && (p.made != nil || !slices.ContainsFunc(decided, isAnswer)) {
+		if e := n.lacksOf(p); e != nil && (p.made != nil || !slices.ContainsFunc(decided[i+1:], isAnswer)) {
 			n.w.fail("%s answers its client, and lacks %v of %v, which the home had", n.name, e.Dot, p.story.ID)
 		}
 	}

@@ -74,7 +74,9 @@ func (n *node) comeBack(in time.Duration, legacy *engine.Legacy) {
 func (n *node) takeDown() {
 	n.w.note("%s goes down", n.name)
 	n.w.estates[n.actor] = n.estate()
-	n.wasLatecomer = n.wasLatecomer || n.isLatecomer()
+	if n.isLatecomer() {
+		n.latecomerLeft = n.w.now
+	}
 	n.driver.Cancel()
 	n.driver = nil
 	n.life++

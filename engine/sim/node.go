@@ -25,8 +25,8 @@ type node struct {
 	address string
 	// release is that of the incarnation.
 	release engine.Release
-	// wasLatecomer says that an earlier incarnation was one: its frames may still be under way.
-	wasLatecomer bool
+	// latecomerLeft is when an incarnation that was one has ended: its frames may still be under way.
+	latecomerLeft time.Time
 	// life counts boots and ends: what was on the agenda for an earlier life does not happen. memory counts the losses of memory.
 	life, memory int
 	restarts     int

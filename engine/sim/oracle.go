@@ -50,7 +50,7 @@ func (n *node) check(at place) {
 	n.learn(s, held)
 	n.countRemoved(at, held)
 	if err := s.Check(n.known[s.ID], n.withoutRevived(s, held.Versions)); err != nil {
-		if n.w.err == nil && (n.bringsBack(s, held) || n.inherits(s, held) || n.w.showsUnfollowed(s, held)) {
+		if n.w.err == nil && (n.bringsBack(s, held) || n.inherits(s, held) || n.showsUnfollowed(s, held)) {
 			n.w.err = errBeyond
 		}
 		n.noteStory(s)
@@ -99,9 +99,11 @@ func (n *node) inherits(s *story, held engine.Held) bool {
 	return s.Check(n.known[s.ID], others) == nil
 }
 
-// showsUnfollowed says whether a node holds what another has made again in the very step in which it lost that table. What that was, nobody could ask it.
-func (w *world) showsUnfollowed(s *story, held engine.Held) bool {
-	return slices.ContainsFunc(held.Versions, func(v replica.Version) bool { return slices.Contains(w.unfollowed[s.ID], v.Dot) })
+// showsUnfollowed says whether a node holds what another has made again in the very step in which it lost that table, and nothing else is wrong. What that was,
+// nobody could ask it.
+func (n *node) showsUnfollowed(s *story, held engine.Held) bool {
+	others := slices.DeleteFunc(slices.Clone(held.Versions), func(v replica.Version) bool { return slices.Contains(n.w.unfollowed[s.ID], v.Dot) })
+	return len(others) < len(held.Versions) && s.Check(n.known[s.ID], others) == nil
 }
 
 // learn adds the writes that the node knows of now. It never forgets one, and never knows one without its past.

@@ -290,7 +290,8 @@ func TestOracleFollowsWhatComesLateOrFromNodesThatAreGone(t *testing.T) {
 		2904557701: "a node finds others in vain, who crash or are cut off, and raises its alarm",
 		2967244750: "a home refuses and goes, and the next one refuses too",
 	} {
-		_, err := sim.Run(t.Context(), sim.Options{Seed: seed})
+		report, err := sim.Run(t.Context(), sim.Options{Seed: seed})
 		require.NoError(t, err, what)
+		require.Equal(t, seed == 456346522, report.Counts[sim.CountBeyond] == 1, what)
 	}
 }

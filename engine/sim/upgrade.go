@@ -59,6 +59,6 @@ func (n *node) isLatecomer() bool {
 // refusesLatecomer reports whether an error says that such a node is to be upgraded.
 func (w *world) refusesLatecomer(err error) bool {
 	return strings.Contains(err.Error(), "upgrade it") && slices.ContainsFunc(w.nodes, func(n *node) bool {
-		return n.isLatecomer() || n.wasLatecomer && strings.Contains(err.Error(), n.name+" understands")
+		return n.isLatecomer() || w.now.Sub(n.latecomerLeft) < 30*time.Second && strings.Contains(err.Error(), n.name+" understands")
 	})
 }
