@@ -111,7 +111,8 @@ func (p *consistentPorts) attach(i *incarnation, slot *member.Slot) error {
 	return nil
 }
 
-// directPort has its frames passed on by the goroutine that has read them: the member only queues them.
+// directPort has its frames passed on by the goroutine that has read them, which saves waking another. While the member is
+// busy they wait in the server.
 type directPort struct{ *bus.Port }
 
 func (p directPort) Listen(receive bus.Receiver) {

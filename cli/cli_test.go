@@ -38,7 +38,6 @@ func TestMain(m *testing.M) {
 //	fakenode                     serve a node that is alone, and ask it from now on
 //	node NAME [JOIN-NAME]        run a real node, joined to a former one, and ask it from now on
 //	node --disc NAME             run one that keeps its tables on disc
-//	node [--disc] NAME  run one that serves consistent tables
 //	ask NAME                     ask that node from now on; $ROUTE is its route address
 //	exits CODE kvnode ARG...     run a command that must end with the exit code
 //	fake ready|unready           say whether the fake node is ready

@@ -82,7 +82,9 @@ func stepAfter(code string) string {
 			"for a consistent table start most of 'kvnode cluster voters', or read with --read local; only when they are lost for good 'kvnode cluster recover'"
 	case "not_acknowledged":
 		return "it may have been applied: read it back before you repeat it; see who is connected with 'kvnode cluster members', or choose a lower level where the command has --ack"
-	case "peer_failed", "outcome_unknown":
+	case "outcome_unknown":
+		return "repeat it with its --idempotency-key, at any node; if it had none, read back what you wrote first"
+	case "peer_failed":
 		return "read back what you wrote, or ask another node with --addr"
 	case "unreachable":
 		return "start a node with 'kvnode start', or name a running one with --addr or KVNODE_ADDR"

@@ -13,8 +13,9 @@ const partyPatience = time.Second
 // the call, and the others are its guests: they cost the step nothing.
 type party struct {
 	door *door
-	// guests changes only while the party is the open one.
-	guests int
+	// The door guards guests, which does not change any more once hasEnded.
+	guests   int
+	hasEnded bool
 	// over is closed once reply is set. If that has a view, each guest has a share in it.
 	over  chan struct{}
 	reply Reply
@@ -22,7 +23,7 @@ type party struct {
 
 // door leads to the party that still takes guests. It is safe for concurrent use.
 type door struct {
-	mu   sync.Mutex // guards open, and its guests
+	mu   sync.Mutex // guards open
 	open *party
 }
 
@@ -67,6 +68,9 @@ func (x partyCall) enter(c *Core) {
 // end gives the host's reply to the guests, who count as resuming from then on.
 func (p *party) end(r Reply, cs *callers) {
 	p.shut()
+	p.door.mu.Lock()
+	p.hasEnded = true
+	p.door.mu.Unlock()
 	for i := 0; i < p.guests && r.View != nil; i++ {
 		r.View.Share()
 	}
@@ -79,14 +83,22 @@ func (p *party) end(r Reply, cs *callers) {
 func (p *party) await(ctx context.Context, cs *callers) Reply {
 	select {
 	case <-p.over:
-		cs.resume()
-		return p.reply
 	case <-ctx.Done():
-	}
-	go func() {
-		if r := p.await(context.WithoutCancel(ctx), cs); r.View != nil {
-			r.View.Close()
+		if p.leave() {
+			return Reply{}
 		}
-	}()
-	return Reply{}
+		<-p.over
+	}
+	cs.resume()
+	return p.reply
+}
+
+// leave takes a guest off the list, unless it has its share already.
+func (p *party) leave() bool {
+	p.door.mu.Lock()
+	defer p.door.mu.Unlock()
+	if !p.hasEnded {
+		p.guests--
+	}
+	return !p.hasEnded
 }

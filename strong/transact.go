@@ -33,6 +33,8 @@ type TxOptions struct {
 	// count, and is repeated at a version that a majority confirms. So the outcome is as without Guess,
 	// but the function may be shown the past: it must keep what it sees to itself.
 	Guess bool
+	// Spent is what an earlier try has taken of the DefaultTimeout, where the context has no deadline.
+	Spent time.Duration
 }
 
 // Transact runs a function, and applies its writes as if nothing else had happened meanwhile. It
@@ -42,6 +44,9 @@ type TxOptions struct {
 // returns an error or panics nothing is written, and the caller gets that error or panic.
 func (c Client) Transact(ctx context.Context, o TxOptions, do func(*Tx) error) (shard.Version, error) {
 	t := &transaction{errand: c.errand(ctx), isGuessing: o.Guess}
+	if _, hasDeadline := ctx.Deadline(); !hasDeadline {
+		t.deadline -= o.Spent
+	}
 	defer t.release(ctx)
 	for run := 1; ; run++ {
 		version, again, err := t.run(ctx, do, run >= markingRun && run != o.Attempts)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/kvnode/kvnode/disk"
 	"github.com/kvnode/kvnode/strong"
-	"github.com/kvnode/kvnode/strong/shard"
 	"github.com/kvnode/kvnode/strong/store"
 	"github.com/kvnode/kvnode/strong/store/ondisk"
 )
@@ -25,10 +24,11 @@ func openDisc(cfg Config) (strong.Disc, func() error, error) {
 	if cfg.Dir == "" {
 		return &volatile{rows: store.NewMemory()}, func() error { return nil }, nil
 	}
+	from, to := strong.Data.Log() // alone: an entry of a quiet log would keep a whole file of this one
 	d, err := disk.Open(cfg.Dir, disk.Options{
 		Report:     func(n disk.Notice) { cfg.Alarm(fmt.Errorf("%s: %w", n.Text, n.Err)) },
 		CacheBytes: cacheBytes, BufferBytes: bufferBytes,
-		Queue: disk.Span{From: []byte(prefix + shard.LogsFrom), To: []byte(prefix + shard.LogsTo)},
+		Queue: disk.Span{From: []byte(prefix + from), To: []byte(prefix + to)},
 	})
 	if err != nil {
 		return nil, nil, err

@@ -50,12 +50,9 @@ func numberAt(key string) uint64 {
 
 func (id ID) rows(kind string) string { return kind + ordered(id) }
 
-// The keys between which a store had best keep rows apart: Raft's logs are much, only grow at their ends,
-// and are soon dropped.
-const (
-	LogsFrom = logRows
-	LogsTo   = logRows + beyond
-)
+// Log returns the keys between which the shard has Raft's log. That may be much, only grows at its end, and is
+// soon dropped.
+func (id ID) Log() (from, to string) { return id.rows(logRows), id.rows(logRows) + beyond }
 
 func clearing(prefix string) store.Op {
 	return store.Op{Kind: store.Clear, Key: prefix, To: prefix + beyond}

@@ -290,3 +290,32 @@ func TestPutThatReadsNothingIsNotSentAgainAfterAnUnknownOutcome(t *testing.T) {
 		require.ErrorIs(t, s.at(n.index).Set(ctx, "t", "k", nil, kv.WriteOptions{}), kv.ErrOutcomeUnknown)
 	})
 }
+
+// sluggish says after four seconds that the first commit is stale, and has no majority afterwards.
+type sluggish struct {
+	strong.Caller
+	s         *stage
+	isRefused bool
+}
+
+func (c *sluggish) Call(ctx context.Context, call strong.Call) strong.Reply {
+	switch {
+	case call.Request == nil:
+		return c.Caller.Call(ctx, call)
+	case c.isRefused:
+		c.s.sleep(call.Timeout)
+		return strong.Reply{Err: kv.ErrNoQuorum}
+	}
+	c.s.sleep(4 * time.Second)
+	c.isRefused = true
+	return strong.Reply{Answer: shard.Answer{Verdict: shard.Stale}}
+}
+
+func TestPutThatBeginsAgainAsATransactionKeepsItsDeadline(t *testing.T) {
+	t.Parallel()
+	withGuesses(t, 1, func(ctx context.Context, s *stage) {
+		at := tables.New(&sluggish{Caller: s.leader().process, s: s})
+		took := s.takes(func() { require.ErrorIs(t, at.Set(ctx, "t", "k", nil, kv.WriteOptions{}), kv.ErrNoQuorum) })
+		require.InDelta(t, strong.DefaultTimeout, took, float64(shard.TickInterval))
+	})
+}

@@ -5,20 +5,26 @@ import (
 	"context"
 
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
 // Set is Put for one key, without a result. Unless its options or terms ask for that, it does not read the key: so it
 // is quicker, and never has to begin again because another write was quicker still.
 func (s *Store) Set(ctx context.Context, table, key string, value []byte, o kv.WriteOptions) error {
-	item := kv.KV{Key: key, Value: value}
-	_, isDone, err := s.putBlindly(ctx, table, item, o)
-	if !isDone {
-		terms := kv.TermsOf(ctx)
-		terms.OmitPrevious = true
-		_, err = s.putAll(kv.WithTerms(ctx, terms), table, []kv.KV{item}, o)
-	}
+	_, err := s.putOne(ctx, table, kv.KV{Key: key, Value: value}, o)
 	return err
+}
+
+// putOne is Put for a caller who does not look at what was there.
+func (s *Store) putOne(ctx context.Context, table string, item kv.KV, o kv.WriteOptions) (kv.Written, error) {
+	began := s.clock.Now()
+	if written, isDone, err := s.putBlindly(ctx, table, item, o); isDone {
+		return written, err
+	}
+	terms := kv.TermsOf(ctx)
+	terms.OmitPrevious = true
+	return s.putAll(kv.WithTerms(ctx, terms), strong.TxOptions{Guess: true, Spent: s.clock.Now() - began}, table, []kv.KV{item}, o)
 }
 
 // putBlindly leaves all that is not plain to a transaction, also each refusal that rests on the copy here.

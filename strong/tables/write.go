@@ -20,14 +20,12 @@ var errTakesNoCondition = fmt.Errorf("%w (contexts and conditions are for a put 
 // Put writes values in one transaction. A context is a condition.
 func (s *Store) Put(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
 	if len(kvs) == 1 && kv.TermsOf(ctx).OmitPrevious {
-		if written, isDone, err := s.putBlindly(ctx, table, kvs[0], o); isDone {
-			return written, err
-		}
+		return s.putOne(ctx, table, kvs[0], o)
 	}
-	return s.putAll(ctx, table, kvs, o)
+	return s.putAll(ctx, guessing(), table, kvs, o)
 }
 
-func (s *Store) putAll(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
+func (s *Store) putAll(ctx context.Context, how strong.TxOptions, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
 	keys := make([]string, len(kvs))
 	for i, item := range kvs {
 		if keys[i] = item.Key; len(item.Siblings) > 0 {
@@ -35,7 +33,7 @@ func (s *Store) putAll(ctx context.Context, table string, kvs []kv.KV, o kv.Writ
 		}
 	}
 	omit := kv.TermsOf(ctx).OmitPrevious
-	return s.write(ctx, guessing(), table, keys, o, request{"put", kvs, omit}, func(tx *Tx, out *outcome) (err error) {
+	return s.write(ctx, how, table, keys, o, request{"put", kvs, omit}, func(tx *Tx, out *outcome) (err error) {
 		out.omitValues(omit)
 		for i := 0; err == nil && i < len(kvs); i++ {
 			err = tx.putKV(table, kvs[i], o.TTL)
