@@ -114,7 +114,8 @@ func TestLargeValueIsReplacedAndDeletedUnderIdempotencyKeys(t *testing.T) {
 	large := []kv.KV{{Key: "k", Value: make([]byte, kv.MaxValueBytes)}}
 	must(client.Put(once("1"), "bank", large))
 	require.NoError(t, n.Set(once("2"), "bank", "k", large[0].Value))
-	require.Equal(t, must(client.Put(once("3"), "bank", large)), must(client.Put(once("3"), "bank", large)))
+	first := must(client.Put(once("3"), "bank", large))
+	require.Equal(t, first, must(client.Put(once("3"), "bank", large)))
 	must(client.Delete(once("4"), "bank", []string{"k"}))
 	require.ErrorIs(t, errOf(client.Delete(once("4"), "bank", []string{"k"}, rest.WithPrevious())), kv.ErrBadTxn, "its answer was not kept")
 }

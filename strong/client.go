@@ -45,9 +45,9 @@ func (c Client) Write(ctx context.Context, conditions []shard.Read, writes ...sh
 // [TxOptions]. It is not done, and has written nothing, if that copy is old, the function declines, or the condition fails.
 func (c Client) WriteByGuess(ctx context.Context, guess func(*shard.View) (shard.Read, shard.Write, bool)) (_ shard.Version, isDone bool, _ error) {
 	e := c.errand(ctx)
-	view, err := e.recentView(ctx)
-	if err != nil {
-		return 0, false, nil //nolint:nilerr // the transaction that follows meets it too, if it matters
+	view, _ := e.recentView(ctx) // the transaction that follows meets the error too, if it matters
+	if view == nil {
+		return 0, false, nil
 	}
 	condition, w, ok := guess(view)
 	if view.Close(); !ok || w.Validate() != nil {

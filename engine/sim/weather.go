@@ -126,4 +126,4 @@ func (v weather) isStill() bool {
 }
 
 // hidesMembers reports whether members that a node has found may be out of its reach a moment later, again and again.
-func (w weather) hidesMembers() bool { return w.cuts+w.pauses+w.absences+w.loners > 0 }
+func (v weather) hidesMembers() bool { return v.cuts+v.pauses+v.absences+v.loners > 0 }
