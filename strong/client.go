@@ -50,7 +50,8 @@ func (c Client) WriteByGuess(ctx context.Context, guess func(*shard.View) (shard
 		return 0, false, nil
 	}
 	condition, w, ok := guess(view)
-	if view.Close(); !ok || w.Validate() != nil {
+	view.Close()
+	if isFit := ok && w.Validate() == nil; !isFit {
 		return 0, false, nil
 	}
 	version, err := e.write(ctx, []shard.Read{condition}, []shard.Write{w})
