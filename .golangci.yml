@@ -200,6 +200,7 @@ linters:
             - github.com/kvnode/kvnode/certs$
             - github.com/kvnode/kvnode/clock$
             - github.com/kvnode/kvnode/input$
+            - github.com/kvnode/kvnode/internal/strictjson$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/kv/backend$
             - github.com/kvnode/kvnode/rest/internal/plain$
@@ -366,6 +367,7 @@ linters:
           list-mode: lax
           allow:
             - github.com/kvnode/kvnode/input$
+            - github.com/kvnode/kvnode/internal/strictjson$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/plugins$
             - github.com/kvnode/kvnode/plugins/examples$
@@ -426,6 +428,7 @@ linters:
             - github.com/kvnode/kvnode/cli/torture$
             - github.com/kvnode/kvnode/engine/sim$
             - github.com/kvnode/kvnode/input$
+            - github.com/kvnode/kvnode/internal/strictjson$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/kv/archive$
             - github.com/kvnode/kvnode/plugins$

@@ -19,13 +19,14 @@ type TxnJSON struct {
 type conditionJSON struct {
 	Table string `json:"table"`
 	KeyJSON
-	ValueJSON
+	// A test that is null would be dropped, and the condition would be weaker than it reads.
+	ValueJSON `strict:"nonnull"`
 
 	// Version may be in quotes, as a context is.
-	Version json.Number `json:"version,omitempty"`
-	Exists  *bool       `json:"exists,omitempty"`
-	Min     *int64      `json:"min,omitempty"`
-	Max     *int64      `json:"max,omitempty"`
+	Version json.Number `json:"version,omitempty" strict:"nonempty"`
+	Exists  *bool       `json:"exists,omitempty" strict:"nonempty"`
+	Min     *int64      `json:"min,omitempty" strict:"nonempty"`
+	Max     *int64      `json:"max,omitempty" strict:"nonempty"`
 }
 
 type stepJSON struct {
@@ -34,8 +35,8 @@ type stepJSON struct {
 	KeyJSON
 	ValueJSON
 
-	By  *int64 `json:"by,omitempty"`
-	TTL kv.TTL `json:"ttl,omitempty"`
+	By  *int64 `json:"by,omitempty" strict:"nonempty"`
+	TTL kv.TTL `json:"ttl,omitempty" strict:"nonempty"`
 }
 
 // TxnResultJSON is a kv.TxnResult in JSON.
