@@ -9,10 +9,12 @@ import (
 // A group's release says which kinds of entry, and which fields, its log and its state may have. Whatever
 // a later release adds is used only once the group's has been raised to it.
 const (
-	// firstRelease is that of a new group.
+	// firstRelease is that of a new group, whose leader raises it as soon as it has heard every member.
 	firstRelease = 1
+	// secondRelease hides a key from its expiry time on, and has series of transactions.
+	secondRelease = 2
 	// LatestRelease is the highest that this code understands.
-	LatestRelease = 1
+	LatestRelease = secondRelease
 )
 
 // raising is a leader's finding that all members of the roster with an epoch understand a release.
