@@ -19,7 +19,7 @@ func (s *state) decide(p *Proposal) Answer {
 	}
 }
 
-// certify decides a Commit or a Lock. Serializability rests on the check of the reads alone (H. T.
+// certify decides a Commit, Series or Lock. Serializability rests on the check of the reads alone (H. T.
 // Kung, J. T. Robinson, "On Optimistic Methods for Concurrency Control", 1981); marks say whose turn
 // it is.
 func (s *state) certify(p *Proposal) Answer {
@@ -38,7 +38,7 @@ func (s *state) certify(p *Proposal) Answer {
 	switch {
 	case holds:
 		s.marks.displace(p.Owner, needs)
-		s.write(p.Writes)
+		s.commit(&p.Request)
 		return Answer{Verdict: Done, Owner: p.Owner}
 	case p.Hold > 0:
 		return s.mark(p, Stale, needs)

@@ -11,11 +11,8 @@ import (
 // maxEnding is how many keys end by one entry. All replicas must agree on it.
 const maxEnding = 1000
 
-// write applies the writes of one transaction.
-func (s *state) write(writes []Write) {
-	if len(writes) > 0 {
-		s.version++
-	}
+// write applies the writes of one transaction, which begin at an index of their request's.
+func (s *state) write(writes []Write, first int) {
 	for i, w := range writes {
 		e := Entry{Key: w.Key, Value: w.Value}
 		switch {
@@ -28,7 +25,7 @@ func (s *state) write(writes []Write) {
 		case w.TTL > 0:
 			e.Ends = s.time.add(w.TTL)
 		}
-		s.change(e, source{s.taking, uint64(i)})
+		s.change(e, source{s.taking, uint64(first + i)})
 	}
 }
 

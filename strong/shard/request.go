@@ -47,6 +47,10 @@ const (
 	open  // begins the session of a start, or keeps it alive
 	evict // ends all marks of a session
 	raise // raises the group's release
+
+	// Series is Commit for several transactions, of which each has built on the one before. Their reads
+	// are certified once, and they get consecutive versions. See [View.AllowsSeries].
+	Series
 )
 
 // Request is what a client asks of a shard.
@@ -64,8 +68,10 @@ type Request struct {
 	At     Version
 	Ranges []Span
 	Reads  []Read
-	// Writes are in the order of their keys, one for each.
+	// Writes are in the order of their keys, one for each; in a Series, one transaction after the other.
 	Writes []Write
+	// Lengths says how many of the Writes belong to each transaction of a Series.
+	Lengths []int
 
 	Shared, Exclusive []Span
 
@@ -116,23 +122,35 @@ type Answer struct {
 // Validate refuses a request that no shard takes.
 func (r *Request) Validate() error {
 	switch {
-	case r.Verb > Reseat:
+	case r.Verb > Reseat && r.Verb != Series:
 		return fmt.Errorf("%w: unknown verb %d", ErrBadRequest, r.Verb)
 	case r.Verb == Reseat:
 		return checkSeats(r.Seats)
 	case r.Hold < 0 || r.Hold > maxLife || r.Verb == Lock && r.Hold == 0:
 		return fmt.Errorf("%w: marks cannot last %v", ErrBadRequest, r.Hold)
 	}
-	for i, w := range r.Writes {
-		if err := w.Validate(); err != nil {
+	if err := r.checkLengths(); err != nil {
+		return err
+	}
+	for _, writes := range r.transactions() {
+		if err := checkWrites(writes); err != nil {
 			return err
-		}
-		if i > 0 && r.Writes[i-1].Key >= w.Key {
-			return fmt.Errorf("%w: the write of %v is out of order", ErrBadRequest, w.Key)
 		}
 	}
 	if max(len(r.Reads), len(r.Writes), len(r.Ranges)+len(r.Shared)+len(r.Exclusive)) > MaxKeys || r.Size() > MaxBytes {
 		return ErrTooLarge
+	}
+	return nil
+}
+
+func checkWrites(writes []Write) error {
+	for i, w := range writes {
+		if err := w.Validate(); err != nil {
+			return err
+		}
+		if i > 0 && writes[i-1].Key >= w.Key {
+			return fmt.Errorf("%w: the write of %v is out of order", ErrBadRequest, w.Key)
+		}
 	}
 	return nil
 }
@@ -174,12 +192,16 @@ func (r *Request) liesIn(keys Span) bool {
 func (r *Request) code(c *codec.Coder) {
 	codec.Number(c, &r.Verb)
 	switch r.Verb {
-	case Commit:
+	case Commit, Series:
 		r.codeOwner(c)
 		codec.Number(c, &r.At)
 		codec.List(c, &r.Ranges, (*Span).code)
 		codec.List(c, &r.Reads, (*Read).code)
 		codec.List(c, &r.Writes, (*Write).code)
+		if r.Verb == Series {
+			codec.List(c, &r.Lengths, func(n *int, c *codec.Coder) { codec.Number(c, n) })
+			c.Require(r.checkLengths() == nil)
+		}
 	case Lock:
 		r.codeOwner(c)
 		codec.List(c, &r.Shared, (*Span).code)

@@ -128,7 +128,7 @@ func (s *state) take(p *Proposal) {
 	case raise: // it counts before all else in its entry
 	case evict:
 		s.marks.dropSession(p.Session)
-	case Commit, Lock, Release, Reseat:
+	case Commit, Series, Lock, Release, Reseat:
 		session := s.sessions.find(p.Session)
 		if session == nil || !session.isNew(p.Number) {
 			return

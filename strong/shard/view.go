@@ -65,6 +65,8 @@ type View struct {
 	contents
 	frozen store.Frozen
 	users  atomic.Int64
+	// release is the group's at this version.
+	release uint64
 }
 
 // Share returns the view for one more user, who closes it too.
