@@ -23,6 +23,8 @@ type Batch struct {
 	lent    *pebble.Batch // in place of changes, during Build
 	isOver  bool          // more than it holds was put into it
 	holds   int           // maxBatch, unless a test sets less
+
+	numDeletions int
 }
 
 // maxBatch is what Pebble takes, but for the heads of a last change.
@@ -59,6 +61,7 @@ func (b *Batch) SetJoined(key, head, tail []byte) {
 func (b *Batch) Delete(key []byte) {
 	if b.hasRoom(key) {
 		_ = b.all().Delete(key, nil)
+		b.numDeletions++
 	}
 }
 
@@ -66,6 +69,7 @@ func (b *Batch) Delete(key []byte) {
 func (b *Batch) DeleteRange(from, to []byte) {
 	if bytes.Compare(from, to) < 0 && b.hasRoom(from, to) {
 		_ = b.all().DeleteRange(from, to, nil)
+		b.numDeletions++
 	}
 }
 
@@ -78,7 +82,7 @@ func (b *Batch) Size() int { return b.all().Len() }
 // Reset empties the batch, and keeps its memory for the next changes.
 func (b *Batch) Reset() {
 	b.all().Reset()
-	b.isOver = false
+	b.isOver, b.numDeletions = false, 0
 }
 
 // commit is a batch on its way to the disk.
@@ -86,6 +90,8 @@ type commit struct {
 	changes *pebble.Batch
 	sync    bool
 	done    chan error
+
+	numDeletions int
 }
 
 // Commit applies a batch. With sync it returns when the batch and all that was committed before are on the disk.
@@ -101,7 +107,7 @@ func (s *Store) Commit(b *Batch, sync bool) error {
 	if err := changes.Apply(b.all(), nil); err != nil {
 		return fmt.Errorf("copy batch: %w", err)
 	}
-	return s.submit(changes, sync)
+	return s.submit(changes, b.numDeletions, sync)
 }
 
 // Build is Commit without a copy, for a batch of about size bytes that fill makes and does not keep. With an error from
@@ -114,7 +120,7 @@ func (s *Store) Build(size int, sync bool, fill func(*Batch) error) error {
 	if err := s.check(&b); err != nil {
 		return err
 	}
-	return s.submit(b.lent, sync)
+	return s.submit(b.lent, b.numDeletions, sync)
 }
 
 func (s *Store) check(b *Batch) error {
@@ -124,8 +130,8 @@ func (s *Store) check(b *Batch) error {
 	return s.admit(b.Size())
 }
 
-func (s *Store) submit(changes *pebble.Batch, sync bool) error {
-	c := &commit{changes: changes, sync: sync, done: make(chan error, 1)}
+func (s *Store) submit(changes *pebble.Batch, numDeletions int, sync bool) error {
+	c := &commit{changes: changes, sync: sync, done: make(chan error, 1), numDeletions: numDeletions}
 	select {
 	case s.commits <- c:
 	case <-s.gate.shut:
@@ -167,7 +173,9 @@ func (s *Store) apply() {
 		case <-s.closing:
 			return
 		case c := <-s.commits:
+			done := s.reclaimer.note(c.changes, c.numDeletions)
 			err := errors.Join(s.write(c.changes, pebble.NoSync), c.changes.Close())
+			s.reclaimer.add(done)
 			if err == nil && c.sync {
 				s.syncs <- c
 				continue

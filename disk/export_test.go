@@ -14,3 +14,12 @@ func OpenOn(files vfs.FS, dir string, o Options, patience time.Duration) (*Store
 
 // BatchOf is an empty batch that holds some bytes.
 func BatchOf(size int) *Batch { return &Batch{holds: size} }
+
+// OpenReclaiming is Open with another interval between looks for space to reclaim.
+func OpenReclaiming(dir string, o Options, interval time.Duration) (*Store, error) {
+	o.reclaimInterval = interval
+	return Open(dir, o)
+}
+
+// Throttled is what background errors are reported through.
+func Throttled(report func(Notice)) func(Notice) { return throttled(report) }

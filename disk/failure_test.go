@@ -7,6 +7,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -177,4 +178,17 @@ func TestOpenOnADiskWithoutRoomSaysSo(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"a=1"}, content(t, s, nil, nil))
 	require.NoError(t, s.Close())
+}
+
+func TestBackgroundErrorIsReportedOnceASecond(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var said notices
+		report := disk.Throttled(said.report)
+		for range 2500 {
+			report(disk.Notice{Text: "one"})
+			report(disk.Notice{Text: "another"})
+			time.Sleep(time.Millisecond)
+		}
+		require.Len(t, said.all, 2*3)
+	})
 }

@@ -1,9 +1,11 @@
 package disk
 
 import (
+	"errors"
 	"io"
 	"io/fs"
 	"path/filepath"
+	"strings"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -80,8 +82,19 @@ func (g *gate) Create(name string, use vfs.DiskWriteCategory) (vfs.File, error) 
 		case queueSuffix:
 			f = queueFile{f}
 		}
+		if err == nil && mustBeNamedFirst(name) {
+			err = syncDir(g.FS, filepath.Dir(name))
+		}
 		return f, err
 	})
+}
+
+// mustBeNamedFirst reports whether a new file's name has to be durable before Pebble continues. It
+// creates a manifest, creates a marker file that points to it and removes the old marker, and only
+// then syncs the directory. A power cut may keep any of these changes without the earlier ones.
+func mustBeNamedFirst(name string) bool {
+	name = filepath.Base(name)
+	return strings.HasPrefix(name, "MANIFEST-") || strings.HasPrefix(name, "marker.")
 }
 
 func (g *gate) OpenReadWrite(name string, use vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
@@ -89,7 +102,14 @@ func (g *gate) OpenReadWrite(name string, use vfs.DiskWriteCategory, o ...vfs.Op
 }
 
 func (g *gate) ReuseForWrite(old, name string, use vfs.DiskWriteCategory) (vfs.File, error) {
-	return g.open(func() (vfs.File, error) { return g.FS.ReuseForWrite(old, name, use) })
+	return g.open(func() (vfs.File, error) {
+		f, err := g.FS.ReuseForWrite(old, name, use)
+		if errors.Is(err, fs.ErrNotExist) { // the reclaimer has removed the old log
+			f, err = g.FS.Create(name, use)
+			f = &runway{File: f}
+		}
+		return f, err
+	})
 }
 
 // OpenDir opens a directory, so that it can be synced.

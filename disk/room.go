@@ -2,6 +2,7 @@ package disk
 
 import (
 	"fmt"
+	"math"
 	"sync"
 	"time"
 
@@ -9,7 +10,8 @@ import (
 )
 
 const (
-	// roomInterval and roomBytes are how long, and for how many bytes of batches, a look at the free space counts.
+	// roomInterval and roomBytes are how long, and for how many bytes of batches, a look at the free space counts;
+	// for fewer bytes with a small reserve.
 	roomInterval = 250 * time.Millisecond
 	roomBytes    = 16 << 20
 )
@@ -23,26 +25,31 @@ type room struct {
 	// mu guards what follows.
 	mu      sync.Mutex
 	looked  time.Time
-	written int
-	refusal error
+	written uint64
+	avail   uint64
 }
 
 // take asks for room for some bytes.
 func (r *room) take(size int) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.written += size
-	if r.written > roomBytes || time.Since(r.looked) > roomInterval {
-		r.look()
+	if free := r.after(size); free < r.reserve {
+		return fmt.Errorf("%w: %d MiB are free where %s is, and %d MiB are kept in reserve", ErrFull, free>>20, r.dir, r.reserve>>20)
 	}
-	return r.refusal
+	return nil
 }
 
-func (r *room) look() {
-	r.looked, r.written, r.refusal = time.Now(), 0, nil
-	usage, err := r.files.GetDiskUsage(r.dir)
-	if err == nil && usage.AvailBytes < r.reserve {
-		r.refusal = fmt.Errorf("%w: %d MiB are free where %s is, and %d MiB are kept in reserve",
-			ErrFull, usage.AvailBytes>>20, r.dir, r.reserve>>20)
+// free returns the free bytes, a moment ago.
+func (r *room) free() uint64 { return r.after(0) }
+
+// after is free, and counts some bytes as written.
+func (r *room) after(size int) uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.written += uint64(size)
+	if r.written > min(roomBytes, max(r.reserve/4, roomBytes/16)) || time.Since(r.looked) > roomInterval {
+		r.looked, r.written, r.avail = time.Now(), 0, math.MaxUint64
+		if usage, err := r.files.GetDiskUsage(r.dir); err == nil {
+			r.avail = usage.AvailBytes
+		}
 	}
+	return r.avail
 }

@@ -4,10 +4,12 @@
 //
 // After a crash there is a prefix of all commits, with at least everything up to the last one that was synced. Whatever
 // the disk does, no call ends the process, returns a wrong value, or says that something is written which is not.
+// The space of deleted keys is returned to the file system in the background, also while nothing is written.
 package disk
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -31,6 +33,8 @@ const (
 	closePatience = 10 * time.Second
 	// dataFolder is where Pebble's files are, below the store's directory.
 	dataFolder = "pebble"
+	// backgroundFailed is the text of notices about flushes and compactions.
+	backgroundFailed = "disk work in the background failed"
 )
 
 // Options say how a store behaves. The zero value is what a node uses.
@@ -50,9 +54,10 @@ type Options struct {
 	// values are not copied again when others are merged. It takes both ends, and format 2. Default none.
 	Queue Span
 
-	// files and patience are for tests: another file system, and closePatience.
-	files    vfs.FS
-	patience time.Duration
+	// These are for tests: another file system, closePatience and reclaimInterval.
+	files           vfs.FS
+	patience        time.Duration
+	reclaimInterval time.Duration
 }
 
 // format is the earliest in which a store can have these options.
@@ -79,6 +84,9 @@ type Store struct {
 	db    *pebble.DB
 	room  *room
 	queue Span
+
+	reclaimer      *reclaimer
+	stopReclaiming context.CancelFunc
 	// patience is how long Close waits for the disk.
 	patience time.Duration
 
@@ -123,9 +131,20 @@ func Open(dir string, o Options) (*Store, error) {
 	if s.db, err = s.open(o); err != nil {
 		return nil, errors.Join(err, s.release())
 	}
+	s.startReclaiming(o)
 	s.working.Go(s.apply)
 	s.working.Go(s.sync)
 	return s, nil
+}
+
+func (s *Store) startReclaiming(o Options) {
+	s.reclaimer = &reclaimer{
+		db: s.db, files: s.gate, dir: filepath.Join(s.dir, dataFolder), room: s.room,
+		bufferBytes: uint64(cmp.Or(o.BufferBytes, memtableBytes)), report: throttled(o.Report),
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	s.stopReclaiming = stop
+	s.working.Go(func() { s.reclaimer.run(ctx, cmp.Or(o.reclaimInterval, reclaimInterval)) })
 }
 
 // open opens the database, in a goroutine that is lost when the disk fails meanwhile.
@@ -182,7 +201,7 @@ func openData(dir string, o *pebble.Options) (*pebble.DB, error) {
 // options are Pebble's.
 func (s *Store) options(given Options) *pebble.Options {
 	var told sync.Map
-	report, buffer := given.Report, cmp.Or(given.BufferBytes, memtableBytes)
+	report, buffer := throttled(given.Report), cmp.Or(given.BufferBytes, memtableBytes)
 	o := &pebble.Options{
 		FS: s.gate,
 		// Pebble moves files to a later format by itself and never back. A release that pins another one here writes
@@ -197,7 +216,7 @@ func (s *Store) options(given Options) *pebble.Options {
 			BackgroundError: func(err error) {
 				// Damage is told once, below; Pebble meets it each time that it tries to merge the table.
 				if !pebble.IsCorruptionError(err) {
-					report(Notice{Text: "disk work in the background failed", Err: err})
+					report(Notice{Text: backgroundFailed, Err: err})
 				}
 			},
 			DataCorruption: func(i pebble.DataCorruptionInfo) {
@@ -205,7 +224,7 @@ func (s *Store) options(given Options) *pebble.Options {
 					return
 				}
 				lost := []Span{{From: i.Bounds.Start, To: i.Bounds.End.Key}}
-				report(Notice{Text: "damage found on disk", Err: &Damage{Dir: s.dir, Lost: lost, Err: i.Details}})
+				given.Report(Notice{Text: "damage found on disk", Err: &Damage{Dir: s.dir, Lost: lost, Err: i.Details}})
 			},
 		},
 	}
@@ -238,6 +257,7 @@ func explain(dir string, err error) error {
 func (s *Store) Close() error {
 	s.closeOnce.Do(func() {
 		close(s.closing)
+		s.stopReclaiming()
 		s.closeErr = errors.Join(s.close(), s.release())
 	})
 	return s.closeErr
@@ -291,6 +311,10 @@ func (s *Store) Stats() Stats {
 	}
 	return stats
 }
+
+// FreeBytes returns how much space the disk had left a moment ago, or math.MaxUint64 if the system
+// does not say. Unlike Stats it is cheap enough to call for every write.
+func (s *Store) FreeBytes() uint64 { return s.room.free() }
 
 // release lets others open the directory, once nothing of this store can be written any more.
 func (s *Store) release() error {
