@@ -195,6 +195,9 @@ func (b *birth) found(origin uint64, charters []shard.Charter) {
 	b.charters = charters
 	b.bind(origin, shard.Address{})
 	for _, ch := range charters {
+		if !isKnown(ch.Group.Shard) {
+			continue
+		}
 		if g := b.core.group(ch.Group.Shard); g.status().ID == 0 { // else a snapshot was quicker
 			// A disc that has taken the place of the one that promised has no seat, and waits for one.
 			g.replica, _ = shard.Found(&b.core.host, ch)

@@ -56,7 +56,7 @@ type Core struct {
 
 // NewCore starts a node from what its store has. The monotonic time of its steps counts from here.
 func NewCore(cfg Config, s store.Store) (*Core, error) {
-	if cfg.Name == "" || min(cfg.MaxPendingBytes, cfg.Tuning.ChunkBytes, cfg.Tuning.CacheBytes, cfg.Tuning.SnapshotBytesPerSecond) < 0 || cfg.Tuning.KeepLog < 0 {
+	if cfg.Name == "" || min(cfg.MaxPendingBytes, cfg.Tuning.ChunkBytes, cfg.Tuning.CacheBytes, cfg.Tuning.LogBytes, cfg.Tuning.SnapshotBytesPerSecond) < 0 || cfg.Tuning.KeepLog < 0 {
 		return nil, errors.New("start consistent tables: give a Name, and no negative MaxPendingBytes or Tuning")
 	}
 	c := &Core{mustGreet: true, host: shard.Host{
@@ -179,6 +179,8 @@ func (call Call) enter(c *Core) {
 		c.desk.reply(w, Reply{Err: c.recover(*call.Recovery)})
 	case call.Birth != nil:
 		c.birth.add(w, *call.Birth)
+	case !isKnown(call.Shard):
+		c.desk.reply(w, Reply{Err: ErrNoReplica})
 	case call.Request != nil:
 		c.group(call.Shard).writes.add(w, call.Request)
 	default:
@@ -216,7 +218,10 @@ func (c *Core) advance() {
 	}
 }
 
-// group returns the group of a shard, of which the node need not have a replica.
+// isKnown reports whether a cluster has such a shard. The node keeps nothing for any other.
+func isKnown(id shard.ID) bool { return id == Meta || id == Data }
+
+// group returns the group of a known shard, of which the node need not have a replica.
 func (c *Core) group(id shard.ID) *group {
 	i, ok := slices.BinarySearchFunc(c.groups, id, func(g *group, id shard.ID) int { return cmp.Compare(g.id, id) })
 	if !ok {

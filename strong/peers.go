@@ -63,6 +63,9 @@ func (c *Core) take(from shard.Address, start uint64, p *part) {
 }
 
 func (c *Core) deliver(from shard.Address, m *shard.Message) {
+	if !isKnown(m.Group.Shard) {
+		return
+	}
 	g := c.group(m.Group.Shard)
 	if g.replica == nil && m.IsSnapshot() && c.birth.join(m.Group.Origin) {
 		g.replica = shard.Empty(&c.host, m.Group)

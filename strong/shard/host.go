@@ -38,8 +38,8 @@ func (h *Host) WakeAt(t time.Duration) {
 
 // Tuning is the settings in which nodes may differ.
 type Tuning struct {
-	// KeepLog is how long applied entries stay at least; 0 means two minutes. Whoever is away for
-	// longer needs a snapshot.
+	// KeepLog is how long applied entries stay, unless they exceed LogBytes; 0 means two minutes.
+	// A member that is down for longer needs a snapshot.
 	KeepLog time.Duration
 	// ChunkBytes is the size of a snapshot's pieces, of which eight are under way; 0 means 512 KiB.
 	ChunkBytes int
@@ -47,6 +47,9 @@ type Tuning struct {
 	SnapshotBytesPerSecond int
 	// CacheBytes is a replica's memory for keys that were lately read or written; 0 means 32 MiB.
 	CacheBytes int
+	// LogBytes bounds a replica's log; 0 means 96 MiB. A member that misses more needs a snapshot. While
+	// a member catches up from a snapshot, the leader's log may exceed it by the size of that snapshot.
+	LogBytes int
 }
 
 // Envelope is a message on its way out.

@@ -3,6 +3,7 @@ package shard
 import (
 	"fmt"
 	"slices"
+	"sort"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -12,8 +13,15 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// cacheBytes is how much of the log stays in memory although it is applied.
-const cacheBytes = 16 << 20
+const (
+	// cacheBytes is how much of the log stays in memory although it is applied.
+	cacheBytes = 16 << 20
+	// defaultLogBytes exceeds the default size of the change log, whose pages must copy their values
+	// out of every entry that is dropped before them.
+	defaultLogBytes = 96 << 20
+	// entryOverhead is what an entry counts for beside its data: its key, its header and its slot.
+	entryOverhead = 64
+)
 
 // position names an entry of the log.
 type position struct{ index, term uint64 }
@@ -45,6 +53,8 @@ type log struct {
 	// The entries behind uncached are in memory, and take cached bytes.
 	uncached uint64
 	cached   int
+	// end is the offset of the next entry.
+	end int64
 	// synced is written when all entries and votes so far outlast a crash.
 	synced store.Ticket
 }
@@ -52,7 +62,9 @@ type log struct {
 type slot struct {
 	term  uint64
 	since time.Duration
-	entry *pb.Entry
+	// offset is the size of all entries before this one, counted from an arbitrary start.
+	offset int64
+	entry  *pb.Entry
 }
 
 func (l *log) load(now time.Duration) error {
@@ -62,7 +74,7 @@ func (l *log) load(now time.Duration) error {
 		if e.GetIndex() != l.last()+1 {
 			gap = fmt.Errorf("entry %d is missing: %w", l.last()+1, ErrBrokenLog)
 		}
-		l.slots = append(l.slots, slot{term: e.GetTerm(), since: now})
+		l.add(e, now).entry = nil
 		return gap == nil
 	})
 	l.uncached = l.last()
@@ -75,6 +87,20 @@ func (l *log) load(now time.Duration) error {
 func (l *log) row(index uint64) string { return l.group.Shard.rows(logRows) + ordered(index) }
 func (l *log) last() uint64            { return l.base.index + uint64(len(l.slots)) }
 func (l *log) at(index uint64) *slot   { return &l.slots[index-l.base.index-1] }
+
+func (l *log) add(e *pb.Entry, now time.Duration) *slot {
+	l.slots = append(l.slots, slot{e.GetTerm(), now, l.end, e})
+	l.end += int64(len(e.Data)) + entryOverhead
+	return l.at(l.last())
+}
+
+// bytesAfter returns the size of the entries after an index, which is the base or a later one.
+func (l *log) bytesAfter(index uint64) int64 {
+	if index >= l.last() {
+		return 0
+	}
+	return l.end - l.at(index+1).offset
+}
 
 func (l *log) has(p position) bool {
 	term, err := l.Term(p.index)
@@ -100,7 +126,7 @@ func (l *log) write(m *pb.Message, now time.Duration) {
 	}
 	for _, e := range m.Entries {
 		l.cutFrom(e.GetIndex())
-		l.slots = append(l.slots, slot{e.GetTerm(), now, e})
+		l.add(e, now)
 		l.cached += len(e.Data)
 		l.disc.QueueAhead(store.Op{Key: l.row(e.GetIndex()), Value: headOf(e), Tail: e.Data})
 	}
@@ -116,6 +142,7 @@ func (l *log) cutFrom(index uint64) {
 		return
 	}
 	l.disc.QueueAhead(store.Op{Kind: store.Clear, Key: l.row(index), To: l.row(l.last() + 1)})
+	l.end = l.at(index).offset
 	for l.last() >= index {
 		l.cached -= len(l.at(l.last()).entry.GetData())
 		l.slots = l.slots[:len(l.slots)-1]
@@ -160,6 +187,16 @@ func (l *log) expired(upTo uint64, now, keep time.Duration) uint64 {
 		end++
 	}
 	return end
+}
+
+// excess returns the last entry to drop from a log that is larger than limit, and otherwise the base.
+// It frees an eighth more than it must, so that the log is seldom truncated.
+func (l *log) excess(limit int64) uint64 {
+	if l.bytesAfter(l.base.index) <= limit {
+		return l.base.index
+	}
+	n := sort.Search(len(l.slots), func(i int) bool { return l.end-l.slots[i].offset <= limit-limit/8 })
+	return l.base.index + uint64(n)
 }
 
 // FirstIndex implements raft.Storage.

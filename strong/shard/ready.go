@@ -56,7 +56,7 @@ func (r *Replica) follow(s *raft.SoftState) {
 	r.election.leader = s.Lead
 	r.leaveOffice()
 	if s.RaftState == raft.StateLeader {
-		r.office = &office{r: r, since: r.host.Now.Mono, lately: r.state.applied, sender: sender{r: r}}
+		r.office = &office{r: r, since: r.host.Now.Mono, lately: r.state.applied, sender: sender{r: r, logEnd: r.log.end}}
 		r.office.thrift = thrift{r: r, proposed: map[uint64]time.Duration{}}
 		r.election.quiet = 0
 		r.tell(Elected, nil)

@@ -76,14 +76,16 @@ func Load(h *Host) ([]*Replica, error) {
 	if err != nil {
 		return nil, fmt.Errorf("load replicas: %w", err)
 	}
-	h.Disc.Queue(clearing(stagedRows))
 	var all []*Replica
 	for _, b := range ballots {
 		r := Empty(h, b.group)
 		r.log.ballot = *b
-		r.start()
+		if !r.log.isRemoved() && !r.receiver.resume() {
+			r.start()
+		}
 		all = append(all, r)
 	}
+	dropStaged(h.Disc, all)
 	return all, nil
 }
 
@@ -92,6 +94,9 @@ func (r *Replica) Tick() {
 	defer r.guard()
 	r.receiver.tick()
 	if r.drain(); r.raft == nil { // whether it leads must be up to date
+		return
+	}
+	if r.maybeDiscard() {
 		return
 	}
 	r.dropView() // a view holds back the store's garbage
@@ -219,10 +224,11 @@ func isProposal(data []byte) bool {
 	return codec.Decode(data, p.code) == nil && (p.Verb == open || p.Validate() == nil)
 }
 
-// truncate drops the old ones of the entries up to an index.
+// truncate drops those of the entries up to an index that are too old, or make the log too large.
 func (r *Replica) truncate(upTo uint64) {
 	l := &r.log
-	if upTo = l.expired(upTo, r.host.Now.Mono, r.keepLog()); upTo > l.base.index {
+	upTo = max(l.expired(upTo, r.host.Now.Mono, r.keepLog()), min(upTo, l.excess(r.logBytes())))
+	if upTo > l.base.index {
 		upTo = r.state.detach(l, upTo, maxFillBytes)
 	}
 	if upTo > l.base.index {
@@ -231,6 +237,8 @@ func (r *Replica) truncate(upTo uint64) {
 }
 
 func (r *Replica) keepLog() time.Duration { return cmp.Or(r.host.Tuning.KeepLog, 2*time.Minute) }
+
+func (r *Replica) logBytes() int64 { return int64(cmp.Or(r.host.Tuning.LogBytes, defaultLogBytes)) }
 
 func (r *Replica) pause() {
 	r.leaveOffice()

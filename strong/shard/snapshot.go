@@ -2,6 +2,7 @@ package shard
 
 import (
 	"cmp"
+	"math"
 
 	"github.com/kvnode/kvnode/strong/internal/codec"
 )
@@ -47,7 +48,12 @@ func (k *chunk) size() (bytes int) {
 	return bytes
 }
 
-// receipt says that a chunk is on disc, or with number 0 that the replica is as far as the snapshot.
+func (r *Replica) chunkBytes() int { return cmp.Or(r.host.Tuning.ChunkBytes, 512<<10) }
+
+// stillInstalling is the number of a receipt that confirms no chunk, and only keeps the sender waiting.
+const stillInstalling = math.MaxUint64
+
+// receipt says that a chunk is on disk, or with number 0 that the replica is as far as the snapshot.
 type receipt struct {
 	transfer transferID
 	number   uint64

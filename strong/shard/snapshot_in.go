@@ -11,9 +11,9 @@ import (
 // abandoned is after how long the rows of a snapshot are dropped of which nothing more arrives.
 const abandoned = time.Minute
 
-// receiver takes snapshots. Their rows gather beside the state; one batch then puts them in its place,
-// and the replica starts from its disc as after a crash. Raft is not asked, since it would refuse a
-// snapshot of entries that it has, which is just what a replica with a wrong state needs.
+// receiver takes snapshots. Their rows are staged beside the state and then moved into its place, see
+// install, and the replica starts from its disk as after a crash. Raft is not asked, since it would refuse
+// a snapshot of entries that it has, which is just what a replica with a wrong state needs.
 type receiver struct {
 	r *Replica
 	// last is the latest chunk of the latest transfer, without its rows.
@@ -22,9 +22,11 @@ type receiver struct {
 	// has are the chunks that are staged, of total; nil when no transfer is under way.
 	has   map[uint64]bool
 	total int
-	// written is when they are on disc, or with isInstalling when they are the state.
+	// written is when they are on disk, or with isInstalling when the last batch of the install is.
 	written      store.Ticket
 	isInstalling bool
+	// unmoved are the staged rows that the install has yet to move, in the order in which it does.
+	unmoved []extent
 }
 
 func (v *receiver) staging() string { return v.r.log.group.Shard.rows(stagedRows) }
@@ -38,7 +40,9 @@ func (v *receiver) take(m *Message) {
 		order = m.chunk.transfer.compare(v.last.chunk.transfer)
 	}
 	switch {
-	case v.isInstalling || order < 0 || m.to < v.r.log.id || !v.fits(m.chunk):
+	case order < 0 || !v.r.log.mayBecome(m.to) || !v.fits(m.chunk):
+	case v.isInstalling:
+		v.answer(m, stillInstalling, 0)
 	case !v.isNeeded(m):
 		v.answer(m, 0, v.r.log.synced)
 	default:
@@ -89,36 +93,16 @@ func (v *receiver) answer(m *Message, number uint64, after store.Ticket) {
 func (v *receiver) advance() {
 	switch {
 	case !v.r.host.Disc.IsWritten(v.written):
+	case len(v.unmoved) > 0:
+		v.move()
 	case v.isInstalling:
-		v.isInstalling = false
-		if v.r.start(); v.r.err == nil {
-			v.r.tell(Installed, nil)
-			v.answer(&v.last, 0, 0)
-		}
+		v.finish()
 	case v.total == 0 || len(v.has) < v.total:
 	case v.isNeeded(&v.last):
 		v.install(v.last.chunk)
 	default:
 		v.drop()
 	}
-}
-
-func (v *receiver) install(k *chunk) {
-	r, disc := v.r, v.r.host.Disc
-	if view := r.View(); view != nil { // the replica keeps it, and serves local reads from it meanwhile
-		view.Close()
-	}
-	r.pause()
-	for _, e := range extentsOf(r.state.prefix, k.keys, 0) {
-		disc.Queue(store.Op{Kind: store.Clear, Key: e.from, To: e.to})
-	}
-	disc.Queue(store.Op{Kind: store.Lift, Key: v.staging(), To: v.staging() + beyond})
-	v.drop()
-	if k.transfer.term > r.log.term {
-		r.log.term, r.log.vote = k.transfer.term, 0
-	}
-	r.log.id, r.log.hasDiverged = v.last.to, false
-	v.written, v.isInstalling = r.log.beginAfter(k.at), true
 }
 
 func (v *receiver) tick() {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/kvnode/kvnode/strong/store"
 )
@@ -13,10 +14,10 @@ import (
 const (
 	// window is how many chunks are under way.
 	window = 8
-	// maxResends is how often they are sent again without any answer.
-	maxResends = 3
-	// maxTransferTime ends a transfer that would hold back the log for ever.
-	maxTransferTime = time.Hour
+	// They are sent again minResends times without any answer, and once more for each resendBytes that
+	// would be sent in vain if the transfer were given up, up to maxResends times.
+	minResends, maxResends = 3, 20
+	resendBytes            = 64 << 20
 )
 
 // sender sends a leader's snapshots, one at a time, to each member in its turn.
@@ -27,18 +28,22 @@ type sender struct {
 	count   uint64
 	// budget is how many bytes may still be sent in this tick.
 	budget int
+	// logEnd is where the log ended a tick ago.
+	logEnd int64
 	// recent are the transfers whose receivers may still be catching up with the log.
 	recent []*transfer
 }
 
 type transfer struct {
-	to           uint64
-	head         chunk // what all chunks say, and the number of the last one made
-	view         *View
-	left         []extent
-	unconfirmed  []*chunk
-	began, heard time.Duration
-	resends      int
+	to          uint64
+	head        chunk // what all chunks say, and the number of the last one made
+	view        *View
+	left        []extent
+	unconfirmed []*chunk
+	heard       time.Duration
+	resends     int
+	// bytes is the size of the chunks made so far.
+	bytes int64
 }
 
 func (s *sender) want(id uint64) {
@@ -47,18 +52,42 @@ func (s *sender) want(id uint64) {
 	}
 }
 
-// needs returns the index up to which the log may be truncated.
+// needs returns the index up to which the log may be truncated. The receiver of a snapshot needs the
+// entries after it. They may exceed the log's bound by the size of the snapshot: with a fixed bound, a
+// large shard under steady writes could never gain a member.
 func (s *sender) needs(index uint64) uint64 {
 	for _, t := range s.recent {
-		index = min(index, t.head.at.index)
+		if has, missing, ok := s.backlog(t); ok && missing <= s.r.logBytes()+t.bytes {
+			index = min(index, has)
+		}
 	}
 	return index
 }
 
+// backlog returns the index after which a transfer's receiver needs entries, and their size. It is not
+// ok if these are gone, or the receiver is no longer a member.
+func (s *sender) backlog(t *transfer) (has uint64, bytes int64, ok bool) {
+	r := s.r
+	if has = max(t.head.at.index, r.office.progress(t.to).Match); has < r.log.base.index || !r.state.roster.has(t.to) {
+		return 0, 0, false
+	}
+	return has, r.log.bytesAfter(has), true
+}
+
+// isOver reports whether the log is no longer kept for a transfer's receiver.
+func (s *sender) isOver(t *transfer) bool {
+	_, missing, _ := s.backlog(t)
+	_, isUp := s.r.recent(t.to)
+	isCatchingUp := isUp && missing > s.r.logBytes()
+	return t != s.current && s.r.host.Now.Mono-t.heard > s.r.keepLog() && !isCatchingUp
+}
+
 func (s *sender) tick() {
 	r, now := s.r, s.r.host.Now.Mono
-	s.recent = slices.DeleteFunc(s.recent, func(t *transfer) bool { return t != s.current && now-t.heard > r.keepLog() })
+	s.recent = slices.DeleteFunc(s.recent, s.isOver)
 	s.budget = min(s.budget, 0) + cmp.Or(r.host.Tuning.SnapshotBytesPerSecond, 16e6)/int(time.Second/TickInterval)
+	s.budget += 2 * int(r.log.end-s.logEnd) // a transfer must outrun the log, see needs
+	s.logEnd = r.log.end
 	for _, m := range r.state.roster.Members {
 		if n, ok := r.recent(m.ID); ok && n.report.id != m.ID && r.state.roster.has(m.ID) {
 			s.want(m.ID)
@@ -85,7 +114,7 @@ func (s *sender) begin(to uint64, now time.Duration) {
 	term, _ := s.r.log.Term(state.applied) // the log never begins behind what is applied
 	s.count++
 	s.current = &transfer{
-		to: to, view: s.r.View(), left: extentsOf(state.prefix, state.keys, state.compacted), began: now, heard: now,
+		to: to, view: s.r.View(), left: extentsOf(state.prefix, state.keys, state.compacted), heard: now,
 		head: chunk{transfer: transferID{s.r.log.term, s.count}, at: position{state.applied, term}, keys: state.keys, release: state.release},
 	}
 	s.recent = append(slices.DeleteFunc(s.recent, func(t *transfer) bool { return t.to == to }), s.current)
@@ -98,12 +127,10 @@ func (s *sender) remind(t *transfer, now time.Duration) {
 		bytes += k.size()
 	}
 	switch {
-	case now-t.began > maxTransferTime:
-		s.end(raft.SnapshotFailure)
 	case len(t.unconfirmed) == 0 && len(t.left) > 0: // it waits for the budget
 		t.heard = now
 	case now-t.heard < Patience(bytes):
-	case t.resends == maxResends:
+	case t.resends >= min(minResends+int(t.bytes/resendBytes), maxResends):
 		s.end(raft.SnapshotFailure)
 	default:
 		t.heard = now
@@ -116,12 +143,13 @@ func (s *sender) remind(t *transfer, now time.Duration) {
 
 func (s *sender) fill() {
 	for t := s.current; t != nil && len(t.left) > 0 && len(t.unconfirmed) < window && s.budget > 0; {
-		k, err := t.next(cmp.Or(s.r.host.Tuning.ChunkBytes, 512<<10))
+		k, err := t.next(s.r.chunkBytes())
 		if err != nil {
 			s.r.host.Disc.Fail(err)
 			return
 		}
 		t.unconfirmed = append(t.unconfirmed, k)
+		t.bytes += int64(k.size())
 		s.send(k)
 	}
 }
@@ -142,6 +170,11 @@ func (s *sender) confirm(r *receipt) {
 			n.report = Report{id: t.to}
 			s.r.news[t.to] = n
 		}
+		// Raft would resume at the index at which it asked for the snapshot. That may be earlier than the one
+		// that was sent, and truncated by now: it would ask for one snapshot after another.
+		_ = s.r.raft.Step(&pb.Message{ // see Replica.step
+			Type: pb.MsgAppResp.Enum(), From: new(t.to), To: new(s.r.log.id), Term: new(t.head.transfer.term), Index: new(t.head.at.index),
+		})
 		s.end(raft.SnapshotFinish)
 		return
 	}

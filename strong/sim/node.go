@@ -203,6 +203,9 @@ func (p *process) wake() {
 func (p *process) written() {
 	if p.isUp {
 		p.n.disc.write(*p.writing)
+		if after := p.n.w.afterWrite; after != nil {
+			after(p.n)
+		}
 		p.writing, p.hasWritten = nil, true
 		p.tell(strong.Written{})
 	}

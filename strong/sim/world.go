@@ -35,6 +35,8 @@ type world struct {
 	reigns map[reign]bool
 	// echoes is until when frames of a birth that was given up may arrive.
 	echoes time.Duration
+	// afterWrite, unless it is nil, is called when a node's disk has written a batch.
+	afterWrite func(*node)
 
 	trace  io.Writer
 	hash   uint64

@@ -1,0 +1,45 @@
+package shard
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+// stored returns how many bytes the rows with a prefix take.
+func (r *rig) stored(tb testing.TB, prefix string) (bytes int) {
+	tb.Helper()
+	require.NoError(tb, r.disc.Scan(prefix, prefix+beyond, store.Ascending, func(key string, row []byte) bool {
+		bytes += len(key) + len(row)
+		return true
+	}))
+	return bytes
+}
+
+// reopen starts the replica again from its disk.
+func (r *rig) reopen(tb testing.TB) {
+	tb.Helper()
+	h := hostOn(r.disc)
+	h.Address, h.Tuning = r.host.Address, r.host.Tuning
+	all, err := Load(h)
+	require.NoError(tb, err)
+	require.Len(tb, all, 1)
+	r.Replica = all[0]
+}
+
+func TestLogIsBoundedInBytesHoweverYoungItsEntriesAre(t *testing.T) {
+	t.Parallel()
+	r, value := newRig(t, 1, Rules{}), make([]byte, 4e6)
+	for i := range 30 {
+		require.Equal(t, Done, r.ask(Request{Writes: []Write{{Key: table.Key("k"), Value: value}}}).Verdict)
+		if i%10 == 9 {
+			r.reopen(t)
+			r.settle()
+		}
+		r.pass(TickInterval)
+		require.LessOrEqual(t, r.stored(t, logRows), 96<<20)
+	}
+	require.Greater(t, r.stored(t, logRows), 64<<20, "a member that lags a little needs no snapshot")
+}
