@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -24,7 +25,7 @@ func (s *Server) backup(w *tracked, r *http.Request) error {
 		return errLacksVerb
 	}
 	wait, err := uintParam(r, "wait_seconds")
-	if err != nil {
+	if err := cmp.Or(err, checkNames(r)); err != nil {
 		return err
 	}
 	w.Header().Set("X-Content-Type-Options", "nosniff")
@@ -54,11 +55,22 @@ func namesOf(r *http.Request) []string {
 	return strings.FieldsFunc(r.URL.Query().Get("tables"), func(c rune) bool { return c == ',' })
 }
 
+// checkNames keeps an empty list of tables from standing for all of them.
+func checkNames(r *http.Request) error {
+	if hasParam(r, "tables") && len(namesOf(r)) == 0 {
+		return fmt.Errorf("%w: tables is empty: name some, or leave it out for all", ErrBadRequest)
+	}
+	return nil
+}
+
 // restore takes a backup. It is kept in a temporary file until all of it is here, so it may have any size.
 func (s *Server) restore(w *tracked, r *http.Request) (err error) {
 	store, ok := s.store.(kv.Archivist)
 	if !ok {
 		return errLacksVerb
+	}
+	if err := checkNames(r); err != nil {
+		return err
 	}
 	spool, err := os.CreateTemp("", "kvnode-restore-*")
 	if err != nil {

@@ -23,8 +23,13 @@ type writeOptions struct {
 }
 
 // WithContext makes the write replace only what the read that returned the token has seen. Only for writes of one key.
+// An empty token is the same as no option.
 func WithContext(token string) WriteOption {
-	return func(o *writeOptions) { o.header.Set(headerContext, token) }
+	return func(o *writeOptions) {
+		if o.header.Del(headerContext); token != "" {
+			o.header.Set(headerContext, token)
+		}
+	}
 }
 
 // IfUnchanged makes the write conditional: kv.ErrConflict unless the key is as the read saw it that returned the token. Only for writes of one key.
@@ -47,9 +52,13 @@ func WithTTL(ttl time.Duration) WriteOption {
 	return func(o *writeOptions) { o.query.Set("ttl", string(kv.TTLOf(ttl))) }
 }
 
-// WithAck overrides the table's acknowledgement level.
+// WithAck overrides the table's acknowledgement level, unless level is empty.
 func WithAck(level kv.AckLevel) WriteOption {
-	return func(o *writeOptions) { o.query.Set("ack", string(level)) }
+	return func(o *writeOptions) {
+		if o.query.Del("ack"); level != "" {
+			o.query.Set("ack", string(level))
+		}
+	}
 }
 
 // WithPrevious asks for the entries that the write replaced; without it, Written.Previous holds only keys.

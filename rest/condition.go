@@ -23,13 +23,15 @@ type condition struct {
 }
 
 func conditionOf(r *http.Request) (c condition, err error) {
-	contexts, match, noneMatch := linesOf(r, headerContext), linesOf(r, "If-Match"), linesOf(r, "If-None-Match")
-	if len(contexts) > 1 || moreThanOne(contexts, match, noneMatch) {
+	contexts, match, noneMatch := r.Header[headerContext], linesOf(r, "If-Match"), linesOf(r, "If-None-Match")
+	if moreThanOne(contexts, match, noneMatch) {
 		return c, fmt.Errorf("%w: give one of %s, If-Match and If-None-Match", ErrBadRequest, headerContext)
 	}
 	switch {
 	case len(contexts) > 0:
-		c.context = strings.Trim(strings.TrimSpace(contexts[0]), `"`)
+		if c.context = strings.Trim(strings.TrimSpace(contexts[0]), `"`); c.context == "" {
+			c.exists = new(false) // a client that has seen nothing may replace nothing
+		}
 	case isStar(match), isStar(noneMatch):
 		c.exists = new(isStar(match))
 	case len(noneMatch) > 0:
@@ -39,16 +41,6 @@ func conditionOf(r *http.Request) (c condition, err error) {
 		c.tags, err = strongTags(match)
 	}
 	return c, err
-}
-
-// conditionHeader names a header by which a request gives a context or a condition, if there is any.
-func conditionHeader(r *http.Request) string {
-	for _, header := range []string{headerContext, "If-Match", "If-None-Match"} {
-		if len(linesOf(r, header)) > 0 {
-			return header
-		}
-	}
-	return ""
 }
 
 // linesOf returns what a header says, in however many lines. The name is in canonical form.
@@ -143,6 +135,14 @@ func strongTags(lines []string) ([]string, error) {
 		}
 	}
 	return out, nil
+}
+
+// checkReadMatches honours the If-Match of a read.
+func checkReadMatches(r *http.Request, tag string) error {
+	if lines := linesOf(r, "If-Match"); len(lines) > 0 && !isTagged(lines, tag) {
+		return fmt.Errorf("%w: the key's ETag is not one of those in If-Match", kv.ErrConflict)
+	}
+	return nil
 }
 
 // isTagged compares weakly (RFC 9110, section 13.1.2): a proxy that compresses turns tags into weak ones. What is no tag matches nothing.

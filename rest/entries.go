@@ -3,8 +3,6 @@ package rest
 import (
 	"fmt"
 	"net/http"
-	"slices"
-	"strings"
 
 	"github.com/kvnode/kvnode/kv"
 )
@@ -53,6 +51,9 @@ func (s *Server) putEntries(w *tracked, r *http.Request) error {
 		if err != nil {
 			return fmt.Errorf("entry %d: %w", i, err)
 		}
+		if (j.Deleted || j.Absent) && item.Value != nil {
+			return fmt.Errorf("entry %d: %w: it has a value and is marked as deleted or absent; POST .../entries/delete deletes keys", i, ErrBadRequest)
+		}
 		if hasMoment(item) && !s.hasUpdater() {
 			return fmt.Errorf("entry %d: %w", i, errLacksExpiry)
 		}
@@ -77,16 +78,6 @@ func (s *Server) deleteEntries(w *tracked, r *http.Request) error {
 var errClearsAll = fmt.Errorf("%w: this deletes every key of the table, and takes no body and no query; "+
 	"delete some keys with POST .../entries/delete or POST .../entries/delete-matching", ErrBadRequest)
 
-// checkNamesNoKeys refuses a body, but for what some clients send with every request.
-func checkNamesNoKeys(w *tracked, r *http.Request) error {
-	const maxBlankBytes = 1 << 10
-	body, err := readBody(w, r, maxBlankBytes, errClearsAll)
-	if err == nil && !slices.Contains([]string{"", "{}", "null"}, strings.Join(strings.Fields(string(body)), "")) {
-		return errClearsAll
-	}
-	return err
-}
-
 func readKeys(w *tracked, r *http.Request) ([]string, error) {
 	var body KeysJSON
 	if err := readJSON(w, r, maxBatchBytes, false, &body); err != nil {
@@ -102,9 +93,6 @@ func readKeys(w *tracked, r *http.Request) ([]string, error) {
 func (s *Server) writeMany(w *tracked, r *http.Request, keys []string, write func([]kv.WriteOption) (kv.Written, error)) error {
 	if len(keys) > kv.MaxBatch {
 		return fmt.Errorf("%w: %d entries, at most %d", ErrRequestTooLarge, len(keys), kv.MaxBatch)
-	}
-	if header := conditionHeader(r); header != "" {
-		return fmt.Errorf("%w: %s is for writes of one key", ErrBadRequest, header)
 	}
 	opts, err := s.optionsOf(r)
 	if err != nil {

@@ -259,7 +259,7 @@ func TestAMatchThatFailsIsNeverTakenForAWholeOne(t *testing.T) {
 func TestJSONOfAnotherKindIsNamedInWordsOfJSON(t *testing.T) {
 	t.Parallel()
 	_, addr := table(t)
-	for body, want := range map[string]string{`{"entries":["a"]}`: `"entries" cannot be a JSON string`, `[]`: `"all of it" cannot be a JSON array`, ``: "the body is empty"} {
+	for body, want := range map[string]string{`{"entries":["a"]}`: `entries[0]: want an object, not "a"`, `[]`: "want an object, not []", ``: "the body is empty"} {
 		got := do(t, addr, http.MethodPost, "/v1/tables/t/entries", body, "Content-Type", "application/json")
 		require.Equal(t, http.StatusBadRequest, got.status)
 		var answer struct{ Message string }

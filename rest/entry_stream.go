@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 
 	"github.com/kvnode/kvnode/kv"
 )
@@ -26,7 +25,7 @@ type entryStream struct {
 }
 
 func newEntryStream(w *tracked, r *http.Request) *entryStream {
-	return &entryStream{w: w, r: r, buf: bufio.NewWriterSize(w, 32<<10), lines: strings.Contains(r.Header.Get("Accept"), typeNDJSON)}
+	return &entryStream{w: w, r: r, buf: bufio.NewWriterSize(w, 32<<10), lines: accepts(r, typeNDJSON)}
 }
 
 // add writes an entry as j. It takes room until the client has taken it.

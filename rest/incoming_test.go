@@ -66,7 +66,7 @@ func TestRefusalReachesAClientThatIsStillSending(t *testing.T) {
 		"not ready":          {far, http.MethodPut, key, "Kvnode-Proxied: 1\r\n", "not_ready"},
 		"refused by a peer":  {far, http.MethodPut, key, "", "value_too_large"},
 		"overloaded peer":    {far, http.MethodPost, "/v1/tables/t/entries", "", "overloaded"},
-		"body of no use":     {addr, http.MethodDelete, "/v1/tables/u", "", "no_table"},
+		"body of no use":     {addr, http.MethodDelete, "/v1/tables/u", "", "bad_request"},
 		"expecting the word": {addr, http.MethodPut, key, "Expect: 100-continue\r\n", "value_too_large"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -130,7 +130,7 @@ func TestRequestLastsAsLongAsItsWork(t *testing.T) {
 	t.Parallel()
 	store, _ := table(t)
 	addr := start(t, slow{Store: store, takes: 300 * time.Millisecond}, func(c *rest.Config) { c.RequestTimeout = 100 * time.Millisecond })
-	for _, body := range []string{"", "of no use"} {
+	for _, body := range []string{"", "{}"} {
 		require.Equal(t, http.StatusOK, do(t, addr, http.MethodDelete, "/v1/tables/t/keys/k", body).status)
 	}
 }

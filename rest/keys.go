@@ -49,9 +49,11 @@ func (s *Server) getKey(w *tracked, r *http.Request) error {
 	}
 	tag := etag(e)
 	setEntryHeaders(w, e, tag)
-	switch {
+	switch mismatch := checkReadMatches(r, tag); {
 	case err != nil && (!siblings || len(e.Siblings) == 0):
 		return err
+	case mismatch != nil:
+		return mismatch
 	case isTagged(linesOf(r, "If-None-Match"), tag):
 		w.WriteHeader(http.StatusNotModified)
 		return nil
@@ -162,10 +164,10 @@ func (s *Server) optionsOf(r *http.Request) ([]kv.WriteOption, error) {
 }
 
 func ackOption(r *http.Request) ([]kv.WriteOption, error) {
-	name, _ := param(r, "ack")
+	name, isGiven := param(r, "ack")
 	level := kv.AckLevel(name)
 	switch {
-	case level == "":
+	case !isGiven:
 		return nil, nil
 	case !slices.Contains(kv.AckLevels(), level):
 		return nil, fmt.Errorf("%w: ack is local, one, quorum or all, not %q", ErrBadRequest, level)

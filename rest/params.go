@@ -30,8 +30,8 @@ func hasParam(r *http.Request, name string) bool {
 
 // checkQuery refuses parameters that nothing would read: a misspelt ack level must not be a weaker one.
 func checkQuery(raw string, known []string) error {
-	if name, _, _ := strings.Cut(raw, "="); raw == "" || slices.Contains(known, name) && !strings.ContainsAny(raw, "&;%") {
-		return nil // none, or one that needs no decoding
+	if raw == "" || isPlainQuery(raw, known) {
+		return nil
 	}
 	query, err := url.ParseQuery(raw)
 	if err != nil {
@@ -49,12 +49,38 @@ func checkQuery(raw string, known []string) error {
 	return errors.Join(problems...)
 }
 
+// isPlainQuery recognises the usual good query without making a map of it.
+func isPlainQuery(raw string, known []string) bool {
+	var seen uint64
+	for pair := range strings.SplitSeq(raw, "&") {
+		name, value, _ := strings.Cut(pair, "=")
+		i := slices.Index(known, name)
+		if _, err := url.QueryUnescape(value); err != nil || i < 0 || seen&(1<<i) != 0 || strings.Contains(value, ";") {
+			return false
+		}
+		seen |= 1 << i
+	}
+	return true
+}
+
+// refuseEmptyParams refuses those of the parameters that are given without a value.
+func refuseEmptyParams(r *http.Request, names ...string) error {
+	for _, name := range names {
+		if value, isGiven := param(r, name); isGiven && value == "" {
+			return fmt.Errorf("%w: %s is empty: give it a value, or leave it out", ErrBadRequest, name)
+		}
+	}
+	return nil
+}
+
 // boolParam reads a parameter that is true or false; absent is false.
 func boolParam(r *http.Request, name string) (bool, error) {
-	switch value, _ := param(r, name); value {
-	case "":
+	switch value, isGiven := param(r, name); {
+	case !isGiven:
 		return false, nil
-	case "true", "false":
+	case value == "":
+		return false, fmt.Errorf("%w: %s has no value: write %s=true", ErrBadRequest, name, name)
+	case value == "true", value == "false":
 		return value == "true", nil
 	default:
 		return false, fmt.Errorf("%w: %s is true or false, not %q", ErrBadRequest, name, value)
@@ -63,8 +89,8 @@ func boolParam(r *http.Request, name string) (bool, error) {
 
 // uintParam reads a parameter that is a whole number from 0; absent is 0.
 func uintParam(r *http.Request, name string) (uint64, error) {
-	value, _ := param(r, name)
-	if value == "" {
+	value, isGiven := param(r, name)
+	if !isGiven {
 		return 0, nil
 	}
 	n, err := strconv.ParseUint(value, 10, 64)

@@ -97,10 +97,12 @@ func splitForm(form *multipart.Reader) (module, check []byte, err error) {
 		if err != nil {
 			return nil, nil, fmt.Errorf("%w: form: %w", ErrBadRequest, err)
 		}
-		switch name := part.FormName(); name {
-		case partModule:
+		switch name := part.FormName(); {
+		case name == partModule && module != nil, name == partCheck && check != nil:
+			return nil, nil, fmt.Errorf("%w: form: part %q is given more than once", ErrBadRequest, name)
+		case name == partModule:
 			module = content
-		case partCheck:
+		case name == partCheck:
 			if check, err = input.Document(content); err != nil {
 				return nil, nil, fmt.Errorf("%w: %w", kv.ErrBadCheck, err)
 			}
@@ -111,6 +113,9 @@ func splitForm(form *multipart.Reader) (module, check []byte, err error) {
 }
 
 func limitsOf(r *http.Request) (kv.Limits, error) {
+	if err := refuseEmptyParams(r, "reset"); err != nil {
+		return kv.Limits{}, err
+	}
 	memory, err := uintParam(r, "memory_bytes")
 	if err != nil {
 		return kv.Limits{}, err

@@ -31,22 +31,14 @@ func queryOf(r *http.Request) (kv.Query, error) {
 	q := kv.Query{Pattern: patternOf(r), Prefix: v.Get("prefix"), From: v.Get("from"), To: v.Get("to"), After: v.Get("after")}
 	var errs [4]error
 	q.Deleted, errs[0] = boolParam(r, "deleted")
-	q.Reverse, errs[1] = explicitBoolParam(r, "reverse")
-	q.KeysOnly, errs[2] = explicitBoolParam(r, "keys_only")
+	q.Reverse, errs[1] = boolParam(r, "reverse")
+	q.KeysOnly, errs[2] = boolParam(r, "keys_only")
 	if v.Has("limit") {
 		if q.Limit, errs[3] = strconv.Atoi(v.Get("limit")); errs[3] != nil {
 			errs[3] = fmt.Errorf("%w: limit is a whole number, not %.40q", ErrBadRequest, v.Get("limit"))
 		}
 	}
 	return q, errors.Join(errs[:]...)
-}
-
-// explicitBoolParam is boolParam, but refuses a name without a value: whoever writes that means true.
-func explicitBoolParam(r *http.Request, name string) (bool, error) {
-	if v := r.URL.Query(); v.Has(name) && v.Get(name) == "" {
-		return false, fmt.Errorf("%w: %s has no value: write %s=true", ErrBadRequest, name, name)
-	}
-	return boolParam(r, name)
 }
 
 // valuesOf names only what is set: nodes refuse parameters that they do not know.

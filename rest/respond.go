@@ -2,21 +2,22 @@ package rest
 
 import (
 	"bytes"
-	"cmp"
 	_ "embed"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"mime"
 	"net/http"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/kvnode/kvnode/input"
+	"github.com/kvnode/kvnode/internal/strictjson"
 	"github.com/kvnode/kvnode/kv"
 )
 
-var errTakesNoBody = fmt.Errorf("%w: this takes query parameters and no body", ErrBadRequest)
+var errTakesNoBody = fmt.Errorf("%w: this takes no body: see /v1/openapi.yaml for its query parameters", ErrBadRequest)
 
 //go:embed openapi.yaml
 var openAPIDocument string
@@ -105,10 +106,22 @@ func readBody(w *tracked, r *http.Request, limit int, tooLarge error) ([]byte, e
 	return body, nil
 }
 
-// refuseBody is for requests that say everything in their query.
-func refuseBody(w *tracked, r *http.Request) error {
-	_, err := readBody(w, r, 0, errTakesNoBody)
-	return err
+// withoutBody makes a handler refuse a body, except for the blank ones that some clients send with every request.
+func withoutBody(handle handler, refusal error) handler {
+	const maxBlankBytes = 1 << 10
+	return func(w *tracked, r *http.Request) error {
+		if r.ContentLength == 0 {
+			return handle(w, r)
+		}
+		body, err := readBody(w, r, maxBlankBytes, refusal)
+		if err != nil {
+			return err
+		}
+		if !slices.Contains([]string{"", "{}", "null"}, strings.Join(strings.Fields(string(body)), "")) {
+			return refusal
+		}
+		return handle(w, r)
+	}
 }
 
 // isJSON reports whether a body may be JSON. So may one that says it is a form, or nothing: that is what 'curl -d' and others say of all they send.
@@ -117,7 +130,7 @@ func isJSON(contentType string) bool {
 	return contentType == "" || err == nil && (mediaType == "application/json" || mediaType == "application/x-www-form-urlencoded")
 }
 
-// readJSON decodes the body, strictly: unknown fields and trailing data are refused. An empty body leaves v as it is where that is optional.
+// readJSON decodes the body, strictly: see package strictjson. An empty body leaves v as it is where that is optional.
 func readJSON(w *tracked, r *http.Request, limit int, optional bool, v any) error {
 	body, err := readBody(w, r, limit, ErrRequestTooLarge)
 	if err != nil {
@@ -136,27 +149,16 @@ func readJSON(w *tracked, r *http.Request, limit int, optional bool, v any) erro
 	if err := w.hold(max(len(body), len(text))); err != nil { // what is decoded from it
 		return err
 	}
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(v); err != nil {
-		return asBadRequest(err)
+	if len(bytes.TrimSpace(text)) == 0 {
+		return fmt.Errorf("%w: the body is empty", ErrBadRequest)
 	}
-	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
-		return fmt.Errorf("%w: data after the JSON value", ErrBadRequest)
+	if err := strictjson.Decode(text, v); err != nil {
+		return asBadRequest(err)
 	}
 	return nil
 }
 
 func asBadRequest(err error) error {
-	if errors.Is(err, ErrBadRequest) {
-		return err
-	}
 	const what = "the body is not the JSON that is wanted here"
-	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		return fmt.Errorf("%w: %s: %q cannot be a JSON %s", ErrBadRequest, what, cmp.Or(wrong.Field, "all of it"), wrong.Value)
-	}
-	if errors.Is(err, io.EOF) {
-		return fmt.Errorf("%w: the body is empty", ErrBadRequest)
-	}
-	return fmt.Errorf("%w: %s: %w", ErrBadRequest, what, err)
+	return fmt.Errorf("%w: %s: %s", ErrBadRequest, what, strings.Replace(err.Error(), ErrBadRequest.Error()+": ", "", 1))
 }

@@ -22,8 +22,14 @@ type route struct {
 	need   need
 	// query names the parameters that may be given, each at most once.
 	query []string
-	// badQuery, if set, is the answer to other parameters.
+	// badQuery, if set, is the answer to other parameters, and to a body that the route does not take.
 	badQuery error
+	// conditional routes honour If-Match, If-None-Match and Kvnode-Context; other writes refuse them.
+	conditional bool
+	// noBody routes refuse a body, as all routes of GET and DELETE do.
+	noBody bool
+	// onRefusal, if set, is called when a request is refused for its query or its headers.
+	onRefusal func(w *tracked, r *http.Request)
 	// here routes are about this node and are never passed on to a ready one.
 	here bool
 	// stream routes answer until the client leaves or the server closes.
@@ -51,6 +57,9 @@ func (s *Server) on(pattern string, need need, rt route) {
 		}
 	}
 	rt.need = need
+	if rt.noBody || method == http.MethodGet || method == http.MethodDelete {
+		rt.handle = withoutBody(rt.handle, cmp.Or(rt.badQuery, errTakesNoBody))
+	}
 	s.paths[path].routes[method] = rt
 }
 
@@ -69,8 +78,8 @@ func (s *Server) register() {
 func (s *Server) registerKey(path string, query ...string) {
 	write := append([]string{"ack", "previous"}, query...)
 	s.on("GET "+path, readTable, route{handle: s.getKey, query: append(s.reading("siblings"), query...)})
-	s.on("PUT "+path, writeTable, route{handle: s.putKey, query: append([]string{"ttl", "expires"}, write...)})
-	s.on("DELETE "+path, writeTable, route{handle: s.deleteKey, query: write})
+	s.on("PUT "+path, writeTable, route{handle: s.putKey, query: append([]string{"ttl", "expires"}, write...), conditional: true})
+	s.on("DELETE "+path, writeTable, route{handle: s.deleteKey, query: write, conditional: true})
 }
 
 // registerEntries adds the other verbs on data. Those of one key take it in the query, since all that follows "/keys/" in a path is a key.
@@ -83,20 +92,20 @@ func (s *Server) registerEntries() {
 	s.on("GET /v1/tables/{table}/watch", readTable, route{handle: s.watch, query: s.reading("key", "json_key", "value", "since"), stream: true})
 	s.on("POST /v1/tables/{table}/entries", writeTable, route{handle: s.putEntries, query: []string{"ack", "previous", "ttl"}})
 	s.on("POST /v1/tables/{table}/entries/delete", writeTable, route{handle: s.deleteEntries, query: []string{"ack", "previous"}})
-	s.on("POST /v1/tables/{table}/entries/delete-matching", writeTable, route{handle: s.deleteMatching, query: []string{"key", "prefix", "json_key", "value", "ack"}})
+	s.on("POST /v1/tables/{table}/entries/delete-matching", writeTable, route{handle: s.deleteMatching, query: []string{"key", "prefix", "json_key", "value", "ack"}, noBody: true})
 	s.on("DELETE /v1/tables/{table}/entries", writeTable, route{handle: s.clearTable, badQuery: errClearsAll})
-	s.on("POST /v1/tables/{table}/incr", writeTable, route{handle: s.incr, query: []string{"key", "by", "ttl", "ack", "previous"}})
-	s.on("POST /v1/tables/{table}/expire", writeTable, route{handle: s.expire, query: []string{"key", "ttl", "ack", "previous"}})
-	s.on("POST /v1/tables/{table}/persist", writeTable, route{handle: s.persist, query: []string{"key", "ack", "previous"}})
+	s.on("POST /v1/tables/{table}/incr", writeTable, route{handle: s.incr, query: []string{"key", "by", "ttl", "ack", "previous"}, noBody: true})
+	s.on("POST /v1/tables/{table}/expire", writeTable, route{handle: s.expire, query: []string{"key", "ttl", "ack", "previous"}, noBody: true})
+	s.on("POST /v1/tables/{table}/persist", writeTable, route{handle: s.persist, query: []string{"key", "ack", "previous"}, noBody: true})
 }
 
 // registerTransactions adds routes whose bodies name the tables.
 func (s *Server) registerTransactions() {
 	s.on("POST /v1/txn", anyUser, route{handle: s.txn})
-	s.on("POST "+sessionsPath, anyUser, route{handle: s.beginSession, query: []string{"timeout_ms"}, here: true})
-	s.on("POST "+sessionsPath+"/{session}", anyUser, route{handle: s.playInSession, here: true})
+	s.on("POST "+sessionsPath, anyUser, route{handle: s.beginSession, query: []string{"timeout_ms"}, here: true, noBody: true})
+	s.on("POST "+sessionsPath+"/{session}", anyUser, route{handle: s.playInSession, here: true, onRefusal: s.spoilSession})
 	s.on("DELETE "+sessionsPath+"/{session}", anyUser, route{handle: s.abortSession, here: true})
-	s.on("POST "+sessionsPath+"/{session}/commit", anyUser, route{handle: s.commitSession, here: true})
+	s.on("POST "+sessionsPath+"/{session}/commit", anyUser, route{handle: s.commitSession, here: true, noBody: true})
 }
 
 func (s *Server) registerTables() {
@@ -113,7 +122,7 @@ func (s *Server) registerTables() {
 func (s *Server) registerHandlers() {
 	s.on("PUT /v1/tables/{table}/handler", adminTable, route{handle: s.putHandler})
 	s.on("DELETE /v1/tables/{table}/handler", adminTable, route{handle: s.disableHandler})
-	s.on("POST /v1/tables/{table}/handler/rollback", adminTable, route{handle: s.rollBack})
+	s.on("POST /v1/tables/{table}/handler/rollback", adminTable, route{handle: s.rollBack, noBody: true})
 	s.on("GET /v1/tables/{table}/shadow", readTable, route{handle: s.getShadow})
 	s.on("PUT /v1/tables/{table}/shadow", adminTable, route{handle: s.putShadow})
 	s.on("DELETE /v1/tables/{table}/shadow", adminTable, route{handle: s.endShadow})
@@ -141,7 +150,7 @@ func (s *Server) registerNode() {
 	s.on("GET "+votersPath, anyUser, route{handle: s.voters, here: true})
 	s.on("PUT "+votersPath, adminAll, route{handle: s.setVoters})
 	s.on("POST "+recoverPath, adminAll, route{handle: s.recoverTables, here: true})
-	s.on("POST "+adoptPath, adminAll, route{handle: s.adoptTables, here: true})
+	s.on("POST "+adoptPath, adminAll, route{handle: s.adoptTables, here: true, noBody: true})
 	s.on("GET /v1/openapi.yaml", anyUser, route{handle: openAPI, here: true})
 	s.on("GET /healthz", noLogin, route{handle: s.healthz, here: true})
 	s.on("GET /readyz", noLogin, route{handle: s.readyz, here: true})
@@ -177,8 +186,11 @@ func (m methods) serve(t *tracked, r *http.Request) error {
 
 // run answers a request that is allowed.
 func (s *Server) run(t *tracked, r *http.Request, rt route) (err error) {
-	if err := checkQuery(r.URL.RawQuery, rt.query); err != nil {
-		return cmp.Or(rt.badQuery, err)
+	if err := rt.check(r); err != nil {
+		if rt.onRefusal != nil {
+			rt.onRefusal(t, r)
+		}
+		return err
 	}
 	counted, err := s.admit(t.conn, rt)
 	if err != nil {
@@ -202,6 +214,14 @@ func (s *Server) run(t *tracked, r *http.Request, rt route) (err error) {
 		t.takeLong()
 	}
 	return s.dispatch(t, r, rt)
+}
+
+// check refuses parameters and headers that the route would ignore.
+func (rt route) check(r *http.Request) error {
+	if err := checkQuery(r.URL.RawQuery, rt.query); err != nil {
+		return cmp.Or(rt.badQuery, err)
+	}
+	return checkHeaders(r, rt)
 }
 
 // dispatch hands a request to its route, or to a ready peer.

@@ -84,7 +84,7 @@ func (s *Server) getEntries(w *tracked, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	siblings, err := explicitBoolParam(r, "siblings")
+	siblings, err := boolParam(r, "siblings")
 	if err != nil {
 		return err
 	}
@@ -109,10 +109,7 @@ func (s *Server) deleteMatching(w *tracked, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if header := conditionHeader(r); header != "" {
-		return fmt.Errorf("%w: %s is for writes of one key", ErrBadRequest, header)
-	}
-	if err := refuseBody(w, r); err != nil {
+	if err := refuseEmptyParams(r, "json_key", "value"); err != nil { // it would delete more than was meant
 		return err
 	}
 	opts, err := s.optionsOf(r)

@@ -109,9 +109,6 @@ func (s *Server) dropTable(w *tracked, r *http.Request) error {
 }
 
 func (s *Server) clearTable(w *tracked, r *http.Request) error {
-	if err := checkNamesNoKeys(w, r); err != nil {
-		return err
-	}
 	return noContent(w, s.store.ClearTable(r.Context(), r.PathValue("table")))
 }
 

@@ -3,7 +3,6 @@ package rest
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net/http"
 	"slices"
 
@@ -29,9 +28,6 @@ func (s *Server) txn(w *tracked, r *http.Request) error {
 
 // readTxn refuses a transaction unless the user may do all that either branch does.
 func readTxn(w *tracked, r *http.Request) (kv.Txn, error) {
-	if header := conditionHeader(r); header != "" {
-		return kv.Txn{}, fmt.Errorf("%w: %s is for writes of one key; the conditions of a transaction are in its body", ErrBadRequest, header)
-	}
 	var body TxnJSON
 	if err := readJSON(w, r, maxBatchBytes, false, &body); err != nil {
 		return kv.Txn{}, err

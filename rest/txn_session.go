@@ -52,7 +52,7 @@ func (s *Server) beginSession(w *tracked, r *http.Request) error {
 func (s *Server) playInSession(w *tracked, r *http.Request) (err error) {
 	defer func() {
 		if err != nil && !errors.Is(err, kv.ErrOverloaded) { // that one is to be sent again
-			s.sessions.spoil(r.PathValue("session"), w.user)
+			s.spoilSession(w, r)
 		}
 	}()
 	t, err := readTxn(w, r)
@@ -64,6 +64,11 @@ func (s *Server) playInSession(w *tracked, r *http.Request) (err error) {
 		return err
 	}
 	return writeJSON(w, NewTxnResultJSON(result))
+}
+
+// spoilSession keeps a session from being committed without a part that was refused.
+func (s *Server) spoilSession(w *tracked, r *http.Request) {
+	s.sessions.spoil(r.PathValue("session"), w.user)
 }
 
 func (s *Server) commitSession(w *tracked, r *http.Request) error {

@@ -29,19 +29,14 @@ type update struct {
 	previous   bool
 }
 
-// updateOf reads a request that says everything in its query. A body or a condition is refused, since nothing would heed it.
-func (s *Server) updateOf(w *tracked, r *http.Request) (u update, err error) {
+// updateOf reads a request that says everything in its query.
+func (s *Server) updateOf(r *http.Request) (u update, err error) {
 	store, ok := s.store.(kv.Updater)
-	switch header := conditionHeader(r); {
+	switch {
 	case !ok:
 		return u, errLacksVerb
-	case header != "":
-		return u, fmt.Errorf("%w: %s is for puts and deletes", ErrBadRequest, header)
 	case !hasParam(r, "key"):
 		return u, fmt.Errorf("%w: name the key in the query, as in ?key=visits", ErrBadRequest)
-	}
-	if err := refuseBody(w, r); err != nil {
-		return u, err
 	}
 	u = update{store: store, table: r.PathValue("table"), key: keyOf(r)}
 	if u.opts, err = s.optionsOf(r); err != nil {
@@ -53,7 +48,7 @@ func (s *Server) updateOf(w *tracked, r *http.Request) (u update, err error) {
 
 // incr adds to the number at a key.
 func (s *Server) incr(w *tracked, r *http.Request) error {
-	u, err := s.updateOf(w, r)
+	u, err := s.updateOf(r)
 	if err != nil {
 		return err
 	}
@@ -73,7 +68,7 @@ func (s *Server) incr(w *tracked, r *http.Request) error {
 
 // expire lets a key end after a time.
 func (s *Server) expire(w *tracked, r *http.Request) error {
-	u, err := s.updateOf(w, r)
+	u, err := s.updateOf(r)
 	if err != nil {
 		return err
 	}
@@ -90,7 +85,7 @@ func (s *Server) expire(w *tracked, r *http.Request) error {
 
 // persist lets a key stay for good.
 func (s *Server) persist(w *tracked, r *http.Request) error {
-	u, err := s.updateOf(w, r)
+	u, err := s.updateOf(r)
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"iter"
 	"net/http"
-	"strings"
 	"sync"
 	"time"
 
@@ -52,7 +51,7 @@ func (s *Server) watch(w *tracked, r *http.Request) error {
 // subscribe begins the watch. A browser that connects again repeats its URL, so the header counts first.
 func (s *Server) subscribe(ctx context.Context, r *http.Request) (iter.Seq2[kv.Change, error], error) {
 	table, pattern := r.PathValue("table"), patternOf(r)
-	since := cmp.Or(r.Header.Get("Last-Event-ID"), r.URL.Query().Get("since"))
+	since := cmp.Or(r.Header.Get(headerLastEvent), r.URL.Query().Get("since"))
 	switch store, resumes := s.store.(kv.Resumer); {
 	case !resumes && (since != "" || pattern.JSONKey != ""):
 		return nil, errLacksVerb
@@ -138,7 +137,7 @@ type changeWriter struct {
 }
 
 func newChangeWriter(w *tracked, r *http.Request) changeWriter {
-	c := changeWriter{w: w, events: strings.Contains(r.Header.Get("Accept"), typeSSE)}
+	c := changeWriter{w: w, events: accepts(r, typeSSE)}
 	contentType := typeNDJSON
 	if c.events {
 		contentType = typeSSE
