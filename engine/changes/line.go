@@ -69,6 +69,7 @@ type listener struct {
 
 // Changed implements replica.Listener.
 func (l listener) Changed(key string, n replica.News) {
+	defer l.budget.trim()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	k, hasGaps := kindOf(n), false

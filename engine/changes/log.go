@@ -11,6 +11,7 @@ import (
 	"cmp"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/kvnode/kvnode/engine/keyed"
@@ -36,6 +37,10 @@ const (
 // more than a place in it, so one that never reads costs nothing. The zero Log is empty and ready.
 // Safe for concurrent use; it never waits for a reader.
 type Log struct {
+	// budget is nil unless the log shares one, and charged is what that knows of bytes.
+	budget  *Budget
+	charged atomic.Int64
+
 	mu      sync.Mutex           // guards what follows; taken after the lock of a partition
 	slots   []slot               // by place, outdated ones included
 	keys    keyed.Index[*record] // the first record of each key
@@ -45,6 +50,11 @@ type Log struct {
 	next    uint64 // the place of the next change
 	dropped uint64 // no record before this place is left
 	ages    []age
+	bytes   int64 // of the records and their keys
+
+	checkpoints   []checkpoint // by place
+	checkpointDue uint64       // the place of the next
+	unexplained   []uint64     // the places of the records of that kind, in order
 
 	lines   []*line
 	eras    []era
@@ -104,6 +114,7 @@ type age struct {
 
 // Rejudge tells the readers that keys may show something else, though their versions are the same.
 func (l *Log) Rejudge(keys ...string) {
+	defer l.budget.trim()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.readers) == 0 || len(keys) == 0 {
@@ -125,6 +136,7 @@ func (l *Log) Wake() {
 
 // Close ends all readers once they have seen what is in the log.
 func (l *Log) Close() {
+	defer l.budget.follow(l)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closed = true
@@ -133,6 +145,7 @@ func (l *Log) Close() {
 
 // Reopen lets new readers in again.
 func (l *Log) Reopen() {
+	defer l.budget.follow(l)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closed = false
@@ -172,6 +185,7 @@ func (l *Log) Age(now time.Duration) {
 		l.dropFirstLocked()
 	}
 	l.tightenLocked()
+	l.chargeLocked()
 }
 
 // appendLocked moves the key's record to the end of the log, or makes one there. Changes without a
@@ -189,7 +203,13 @@ func (l *Log) appendLocked(key string, k kind, by *line) *record {
 		}
 		if head != nil {
 			key = head.key // one copy of its bytes
+		} else {
+			l.bytes += int64(len(key))
 		}
+		if k == unexplained {
+			l.unexplained = append(l.unexplained, l.next)
+		}
+		l.bytes += recordBytes
 		*r = record{key: key, hash: hash, other: head, first: l.next, line: by, kind: k}
 		*first = r
 		l.records++
@@ -210,13 +230,20 @@ func (l *Log) boundLocked() {
 	}
 	if len(l.slots) >= max(minSlots, 2*l.records) {
 		l.slots = slices.DeleteFunc(l.slots, slot.isOutdated)
+		l.thinCheckpointsLocked()
 	}
+	l.checkpointLocked()
+	l.chargeLocked()
 }
 
 func (l *Log) dropFirstLocked() {
 	s := l.slots[0]
 	l.slots[0] = slot{}
 	l.slots = l.slots[1:]
+	for len(l.checkpoints) > 0 && l.checkpoints[0].place <= s.place {
+		l.checkpoints[0] = checkpoint{}
+		l.checkpoints = l.checkpoints[1:]
+	}
 	if s.isOutdated() {
 		return
 	}
@@ -224,18 +251,24 @@ func (l *Log) dropFirstLocked() {
 	if s.line != nil {
 		s.line.floor.raise(s.partition, s.counter)
 	}
+	if s.kind == unexplained {
+		l.unexplained = l.unexplained[1:]
+	}
 	l.unlinkLocked(s.record)
 }
 
 // unlinkLocked takes out a record that no slot has any more.
 func (l *Log) unlinkLocked(r *record) {
 	l.records--
+	l.bytes -= recordBytes
 	if !l.keys.Replace(r.hash, r, r.other) {
 		before := l.firstLocked(r.key)
 		for before.other != r {
 			before = before.other
 		}
 		before.other = r.other
+	} else if r.other == nil {
+		l.bytes -= int64(len(r.key))
 	}
 	*r, l.spare = record{}, r
 }
@@ -251,6 +284,7 @@ func (l *Log) tightenLocked() {
 		return
 	}
 	l.slots, l.ages = append([]slot(nil), l.slots...), slices.Clone(l.ages)
+	l.unexplained = append([]uint64(nil), l.unexplained...)
 	l.peak = l.records
 }
 

@@ -78,10 +78,7 @@ func (l *Log) Resume(from Position) (*Reader, error) {
 	r := l.addLocked()
 	r.from, r.fromEra, r.at = from, l.eras[i].number, at
 	r.isReplaying = true
-	if first := slices.IndexFunc(l.slots, func(s slot) bool { return !s.isOutdated() && r.lacks(s.record) }); first >= 0 {
-		r.place = l.slots[first].place
-	}
-	r.passed = r.place
+	r.seekLocked()
 	return r, nil
 }
 
@@ -189,12 +186,15 @@ func (r *Reader) turnPage() (news <-chan struct{}, err error) {
 
 // fillLocked makes a page of the next records before a place.
 func (r *Reader) fillLocked(end uint64) {
-	for _, s := range r.log.fromLocked(r.place) {
+	for i, s := range r.log.fromLocked(r.place) {
 		if s.place >= end || len(r.page) == pageSteps {
 			return
 		}
 		if r.place = s.place + 1; !s.isOutdated() {
 			r.page = append(r.page, step{key: s.key, line: s.line, place: s.place, base: s.base, partition: s.partition, isDue: r.isDueLocked(s.record)})
+		} else if i >= checkpointSlots { // an empty page would mean the end
+			r.page = append(r.page, step{place: s.place})
+			return
 		}
 	}
 }
