@@ -161,8 +161,9 @@ slow: ## Send large values over slow links, in network namespaces (root, Linux).
 	scripts/slow.sh
 
 .PHONY: full
-full: ## Let the disc of one of three nodes fill while clients write at all of them (root, Linux).
+full: ## Let disks fill: one of three while clients write, then all, and get out of that by a drop (root, Linux).
 	scripts/full.sh
+	scripts/space.sh
 
 .PHONY: modules
 modules: ## Rebuild the committed WebAssembly modules of the tests (needs wabt, clang, lld).

@@ -296,6 +296,7 @@ var (
 	ErrNotReady        = kv.ErrNotReady
 	ErrClosed          = kv.ErrClosed
 	ErrNoQuorum        = kv.ErrNoQuorum
+	ErrDiskFull        = kv.ErrDiskFull
 	ErrNotAcknowledged = kv.ErrNotAcknowledged
 	ErrOverloaded      = kv.ErrOverloaded
 	ErrNameTaken       = kv.ErrNameTaken

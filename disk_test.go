@@ -86,7 +86,7 @@ func beFullAtRunTime() error {
 	if err != nil {
 		return err
 	}
-	if err := setFileLimit(0); err != nil {
+	if err := errors.Join(createWithTrap(ctx, a, "t"), createWithTrap(ctx, a, "u"), setFileLimit(0)); err != nil {
 		return err
 	}
 	other := local("b")
@@ -151,15 +151,17 @@ func until(ctx context.Context, what string, so func() bool) error {
 	return nil
 }
 
-// conflictOnTrap makes a conflict in a new table whose handler traps.
-func conflictOnTrap(ctx context.Context, n *kvnode.Node, table string) error {
+// createWithTrap creates a table whose handler traps.
+func createWithTrap(ctx context.Context, n *kvnode.Node, table string) error {
 	_, err := n.CreateTable(ctx, table, kvnode.TableOptions{})
-	if err != nil {
-		return err
+	if err == nil {
+		_, err = n.InstallPlugin(ctx, table, examples.Trap(), kvnode.Limits{})
 	}
-	if _, err = n.InstallPlugin(ctx, table, examples.Trap(), kvnode.Limits{}); err != nil {
-		return err
-	}
+	return err
+}
+
+// conflictOnTrap makes a conflict in such a table.
+func conflictOnTrap(ctx context.Context, n *kvnode.Node, table string) error {
 	before, err := n.Get(ctx, table, "poison")
 	if !errors.Is(err, engine.ErrNotFound) {
 		return fmt.Errorf("read an absent key: got %w", err)

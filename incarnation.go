@@ -163,7 +163,7 @@ func (i *incarnation) openEngine(ctx context.Context, n *Node, legacy *engine.Le
 	i.chores.Go(func() { n.mindConsistent(i) })
 	i.chores.Go(func() { i.passOn(news) })
 	i.chores.Go(func() { i.keepSaving(network) })
-	i.chores.Go(func() { i.watchDisc(n.storage) })
+	i.chores.Go(func() { i.watchDisc(n.storage, n.consistent.NoteFullDisks) })
 	i.chores.Go(func() { n.credentials.warnOfEnding(i.engine.Done(), n.cfg.Logger.With("node", n.cfg.Name)) })
 	if i.fingerprints != nil {
 		i.chores.Go(func() { i.fingerprints.run(i.engine) })

@@ -70,8 +70,11 @@ func (s *storage) trouble() string {
 	var all []string
 	switch {
 	case s.works:
-	case s.refusal != "":
-		all = append(all, "the node serves without its disc: "+s.refusal)
+		if err := s.spaceProblem(); err != nil {
+			all = append(all, err.Error())
+		}
+	case s.refusal != nil:
+		all = append(all, "the node serves without its disc: "+s.refusal.Error())
 	default:
 		all = append(all, "the node serves without its disc until everything is written there anew")
 	}

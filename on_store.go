@@ -20,9 +20,10 @@ type onStore struct {
 var _ engine.Spare = (*onStore)(nil)
 
 func (d *onStore) open(dir string) error {
-	store, err := disk.Open(dir, disk.Options{Report: d.note})
+	store, err := disk.Open(dir, disk.Options{Report: d.note, ReserveBytes: minFreeBytes, GraceBytes: graceBytes})
 	if err == nil {
 		d.Store = store
+		d.measure()
 	}
 	return err
 }
@@ -57,7 +58,7 @@ func (d *onStore) Write(changes []engine.DiskChange) error {
 		}
 	}
 	err := d.Commit(&b, true)
-	if err != nil {
+	if d.measure(); err != nil {
 		d.storage.failed(d)
 	}
 	return err

@@ -50,6 +50,10 @@ func (s *storage) mend() *onStore {
 	if s.next != nil || s.works && s.now.damaged == nil || time.Since(s.failedAt) < s.rest {
 		return nil
 	}
+	if err := s.lacksRoom(); err != nil { // nothing was tried, so the next look need not wait
+		s.sayRefusal(err)
+		return nil
+	}
 	if err := s.beginNext(); err != nil {
 		s.sayRefusal(err)
 		s.noteFailure()
@@ -64,9 +68,6 @@ func (s *storage) beginNext() error {
 	if err := s.endReplacement(); err != nil {
 		return err
 	}
-	if err := s.lacksRoom(); err != nil {
-		return err
-	}
 	if err := s.removeNext(); err != nil {
 		return err
 	}
@@ -79,18 +80,6 @@ func (s *storage) beginNext() error {
 	if refusal := next.Stats().Refusal; refusal != nil {
 		s.dropNext()
 		return refusal
-	}
-	return nil
-}
-
-// lacksRoom says that there is no room for a second store beside the one that there is. The caller holds the lock.
-func (s *storage) lacksRoom() error {
-	if s.now == nil {
-		return nil
-	}
-	stats := s.now.Stats()
-	if need := stats.Bytes + disk.DefaultReserve; stats.FreeBytes < need {
-		return fmt.Errorf("%w: everything has to be written anew beside what is there, which takes some %d MiB, and %d MiB are free: make room, or start the node again", disk.ErrFull, need>>20, stats.FreeBytes>>20)
 	}
 	return nil
 }
@@ -140,7 +129,7 @@ func (s *storage) install(next *onStore) (err error) {
 	if err := next.open(s.dir); err != nil {
 		return err
 	}
-	s.now, s.refusal = next, ""
+	s.now, s.refusal, s.liveBytes = next, nil, 0
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/kvnode/kvnode/disk"
@@ -31,6 +32,8 @@ const (
 type storage struct {
 	dir  string // empty where everything is in memory
 	tell func(err error)
+	// free is how many bytes the disk had left a moment ago, or nil. Tests set fakeFree to override it.
+	free, fakeFree atomic.Pointer[uint64]
 
 	mu sync.Mutex
 	// now is the store that a later process finds; nil when there is none. next is to take its place once it has everything.
@@ -46,7 +49,11 @@ type storage struct {
 	lost loss
 	// unsaid is what is told once nobody waits for the lock, and refusal what was said last of why the disc takes nothing.
 	unsaid  []error
-	refusal string
+	refusal error
+	// wasLow says that the alarm about the disk's reserve has been raised.
+	wasLow bool
+	// liveBytes is about how large a new store would be; 0 while that is not known.
+	liveBytes uint64
 }
 
 func (s *storage) say(err error) { s.unsaid = append(s.unsaid, err) }
@@ -235,8 +242,10 @@ func (s *storage) takes(store *onStore) bool {
 
 // sayRefusal tells why the node serves without its disc, once. The caller holds the lock.
 func (s *storage) sayRefusal(err error) {
-	if text := err.Error(); text != s.refusal {
-		s.refusal = text
+	before := s.refusal
+	s.refusal = err
+	isStillFull := errors.Is(before, disk.ErrFull) && errors.Is(err, disk.ErrFull) // only the figures differ
+	if before == nil || !isStillFull && before.Error() != err.Error() {
 		s.say(fmt.Errorf("the node serves without its disc, and looks for it again and again: %w", err))
 	}
 }
@@ -247,7 +256,7 @@ func (s *storage) begin() (disc engine.Disk, fails bool) {
 	defer s.unlock()
 	s.dropNext() // it was the last incarnation's
 	if s.now == nil {
-		return new(onStore), true
+		return &onStore{storage: s}, true
 	}
 	return s.now, !s.works
 }
@@ -313,21 +322,27 @@ func (s *storage) closeNow() error {
 	return store.Close()
 }
 
-// watchDisc looks after a disc that has failed, until the engine ends.
-func (i *incarnation) watchDisc(s *storage) {
-	if s.dir == "" {
-		return
-	}
+// watchDisc watches the free space of all members, and looks after a disk that has failed, until the engine ends.
+func (i *incarnation) watchDisc(s *storage, noteFull func(members []string)) {
+	ctx := context.Background() // the engine ends the calls that wait for it
 	tick := time.NewTicker(storeInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-			if next := s.mend(); next != nil {
-				i.engine.MoveTo(next)
-			}
 		case <-i.engine.Done():
 			return
+		}
+		if members, err := i.engine.Members(ctx); err == nil {
+			noteFull(fullDisks(members))
+		}
+		if s.dir == "" {
+			continue
+		}
+		s.watchSpace()
+		s.makeRoom(ctx, i.engine)
+		if next := s.mend(); next != nil {
+			i.engine.MoveTo(next)
 		}
 	}
 }

@@ -192,3 +192,16 @@ func TestBackgroundErrorIsReportedOnceASecond(t *testing.T) {
 		require.Len(t, said.all, 2*3)
 	})
 }
+
+func TestFullDiskTakesSmallCommitsUntilItsGraceIsUsedUp(t *testing.T) {
+	t.Parallel()
+	files := newFaultyFS()
+	files.free.Store(0)
+	s, err := disk.OpenOn(files, t.TempDir(), disk.Options{GraceBytes: 100 << 10}, patience)
+	require.NoError(t, err)
+	defer func() { require.NoError(t, s.Close()) }()
+	require.Zero(t, s.FreeBytes())
+	require.ErrorIs(t, s.Stats().Refusal, disk.ErrFull)
+	require.NoError(t, s.Commit(large(0), true))
+	require.ErrorIs(t, s.Commit(large(1), true), disk.ErrFull)
+}

@@ -119,6 +119,10 @@ func (r *reclaimer) look(ctx context.Context) error {
 			return err
 		}
 		r.numRechecks = maxPostponed
+		// The first write allocates the space of the new log, on which Options.GraceBytes relies.
+		if err := r.db.LogData(nil, pebble.Sync); err != nil {
+			return err
+		}
 	}
 	if r.numRechecks == 0 || !isQuiet && a.numDeletions == 0 {
 		return nil

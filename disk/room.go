@@ -21,30 +21,41 @@ type room struct {
 	files   vfs.FS
 	dir     string
 	reserve uint64
+	grace   uint64
 
 	// mu guards what follows.
 	mu      sync.Mutex
 	looked  time.Time
 	written uint64
 	avail   uint64
+	// overdrawn is how much of the grace is used.
+	overdrawn uint64
 }
 
-// take asks for room for some bytes.
+// take asks for room for some bytes. With none it asks whether the reserve is free.
 func (r *room) take(size int) error {
-	if free := r.after(size); free < r.reserve {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.written += uint64(size)
+	switch free := r.freeLocked(); {
+	case free >= r.reserve:
+		r.overdrawn = 0
+	case size > 0 && r.overdrawn+uint64(size) <= r.grace:
+		r.overdrawn += uint64(size)
+	default:
 		return fmt.Errorf("%w: %d MiB are free where %s is, and %d MiB are kept in reserve", ErrFull, free>>20, r.dir, r.reserve>>20)
 	}
 	return nil
 }
 
 // free returns the free bytes, a moment ago.
-func (r *room) free() uint64 { return r.after(0) }
-
-// after is free, and counts some bytes as written.
-func (r *room) after(size int) uint64 {
+func (r *room) free() uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.written += uint64(size)
+	return r.freeLocked()
+}
+
+func (r *room) freeLocked() uint64 {
 	if r.written > min(roomBytes, max(r.reserve/4, roomBytes/16)) || time.Since(r.looked) > roomInterval {
 		r.looked, r.written, r.avail = time.Now(), 0, math.MaxUint64
 		if usage, err := r.files.GetDiskUsage(r.dir); err == nil {

@@ -45,6 +45,9 @@ type Options struct {
 	// ReserveBytes is how much of the disk stays free: below it commits are refused. Default 256 MiB. With less than
 	// what the store needs to tidy up, some 50 MiB, it may fail instead of refusing.
 	ReserveBytes uint64
+	// GraceBytes is how much is still committed after the disk has reached the reserve. That goes into
+	// the log, whose space is allocated in advance, so it should be far less than BufferBytes. Default none.
+	GraceBytes uint64
 	// CacheBytes is the memory for blocks that were read. Default none, which suits data that is read once, at the start.
 	CacheBytes int64
 	// BufferBytes is how much is written before it is sorted into a file; twice that is held in memory. Default 4 MiB.
@@ -125,7 +128,7 @@ func Open(dir string, o Options) (*Store, error) {
 	}
 	s := &Store{
 		dir: dir, gate: newGate(o.files), lock: lock, patience: o.patience, queue: o.Queue,
-		room:    &room{files: o.files, dir: dir, reserve: o.ReserveBytes},
+		room:    &room{files: o.files, dir: dir, reserve: o.ReserveBytes, grace: o.GraceBytes},
 		commits: make(chan *commit), syncs: make(chan *commit, maxSyncs), closing: make(chan struct{}),
 	}
 	if s.db, err = s.open(o); err != nil {

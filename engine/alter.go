@@ -29,6 +29,9 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 	if err != nil {
 		return TableInfo{}, err
 	}
+	if err := e.core.checkDisksForAlter(t, o.Storage); err != nil {
+		return TableInfo{}, err
+	}
 	changes := catalogue.Differences(t.options, wanted)
 	awaitsDisc := o.Storage == OnDisc && (t.needsShift(OnDisc) || t.shift.Stamp != 0)
 	if len(changes) == 0 && !t.needsShift(o.Storage) && !awaitsDisc && !e.core.space.hasOtherHandler(t, o.Handler) {

@@ -79,6 +79,7 @@ func (b *beats) hello() helloFrame {
 	if b.keeps() {
 		tables = withDisc(tables)
 	}
+	tables = withDiskState(tables, b.published.Load().diskState)
 	return helloFrame{
 		Cluster: b.cfg.Cluster, Name: b.cfg.Name, Actor: b.cfg.Actor, Partitions: Partitions,
 		Uptime: uint64(uptime.Milliseconds()), Ready: b.boot.ready, Leaving: b.leaving != nil,

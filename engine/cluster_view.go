@@ -22,6 +22,8 @@ type clusterView struct {
 	// keeps says that this node keeps tables on disc, discs which known incarnations do.
 	keeps bool
 	discs map[clock.Actor]bool
+	// diskState is that of this node.
+	diskState diskState
 	// renews says that this node brings in the built-in handlers of its release, which all members understand by now.
 	renews bool
 }
@@ -38,6 +40,8 @@ type peerView struct {
 	release  Release
 	awaited  bool
 	disc     bool
+
+	diskState diskState
 }
 
 // publish renews the picture for readers and writers.
@@ -45,10 +49,12 @@ func (m *membership) publish() {
 	m.stir()
 	m.noteReleases()
 	v := &clusterView{self: m.cfg.Name, ready: m.boot.ready, releases: map[string]Release{}, keeps: m.keeps(), discs: map[clock.Actor]bool{}}
+	v.diskState = m.closing.keeper.diskState()
 	for _, p := range m.sorted {
 		v.peers = append(v.peers, peerView{
 			name: p.hello.Name, actor: p.actor, ready: p.hello.Ready, leaving: p.hello.Leaving, http: p.hello.HTTP, route: p.hello.Route,
 			restarts: p.hello.Restarts, since: p.since, release: p.hello.release(), awaited: m.boot.awaits(p), disc: p.hello.hasDisc(),
+			diskState: p.hello.diskState(),
 		})
 	}
 	m.space.mu.RLock()

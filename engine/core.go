@@ -213,6 +213,7 @@ func (c *Core) tick() {
 	c.pursueHomes()
 	c.catchUps.pursue()
 	c.keeper.pursueShifts()
+	c.keeper.announceDiskState()
 	c.repair.maybeHurry()
 	c.repair.syncPeers()
 	c.audit.scrub()

@@ -265,11 +265,11 @@ func TestFullDiscIsNoReasonToRestartWithoutTablesThere(t *testing.T) {
 		}
 		b.SetFull(true)
 		_, err := c.Node("b").CreateTable(t.Context(), "memory", engine.TableOptions{})
-		require.NoError(t, err)
+		require.ErrorIs(t, err, engine.ErrNotAcknowledged, "no disk has it")
 		c.Pass(time.Second)
 		require.Zero(t, c.Count(engine.EventRestart))
 		_, err = c.Node("b").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisc})
-		require.ErrorIs(t, err, engine.ErrBadOption)
+		require.ErrorIs(t, err, engine.ErrNoQuorum)
 
 		a.SetFull(false)
 		c.Node("a").MoveTo(a.Spare())

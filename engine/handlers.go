@@ -92,6 +92,9 @@ func (e *Engine) Disable(ctx context.Context, table string) (Handler, error) {
 // decideHandler replaces a table's handlers by what decide, which runs under the catalogue's lock, makes of those held; found says whether there is one in
 // force. It returns the record that is in force now, once all connected members have it. The table's shadow ends if it is that module.
 func (e *Engine) decideHandler(ctx context.Context, t *table, decide func(before catalogue.Handlers, found bool) (catalogue.Handlers, error)) (catalogue.Handler, error) {
+	if err := e.core.checkCatalogueDisks(); err != nil {
+		return catalogue.Handler{}, err
+	}
 	first, installed := e.core.space.handler(t)
 	var after catalogue.Handlers
 	dot, events, err := e.core.decideCatalogue(catalogue.KeyHandler+t.name, e.core.stamp(), func(held []replica.Version) ([]byte, error) {

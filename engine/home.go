@@ -186,7 +186,7 @@ func (h *home) decide(t *table, r *request) {
 // write applies a request. The step sends what waits in the backlog, so it must not wait for room.
 func (h *home) write(t *table, r *request, a *answer) (err error) {
 	if r.writes() {
-		if err := h.reachable(t, r.Level); err != nil {
+		if err := h.admitWrites(t, r.ws, r.Level); err != nil {
 			return err
 		}
 	}

@@ -138,7 +138,7 @@ type canvassedFrame struct {
 func toldErrors() []error {
 	return []error{
 		errMoved, errBusy, errUnjudged, ErrConflict, replica.ErrBehind, ErrBadContext, ErrTooManySiblings, ErrNoQuorum,
-		ErrOverloaded, ErrNotAcknowledged, ErrClosed, kv.ErrNotNumber, ErrValueTooLarge,
+		ErrOverloaded, ErrNotAcknowledged, ErrClosed, kv.ErrNotNumber, ErrValueTooLarge, ErrDiskFull,
 	}
 }
 

@@ -173,6 +173,7 @@ func (k *keeper) onSaved(e Saved) {
 	}
 	if e.Err == nil {
 		k.free = append(k.free, k.leave(&k.waits, nil)...)
+		k.announceDiskState()
 		return
 	}
 	k.space.shelf.Load().failed.Store(true)
@@ -182,7 +183,9 @@ func (k *keeper) onSaved(e Saved) {
 		k.leave(&k.later, e.Err)
 		return
 	}
-	k.free = append(append(k.free, k.leave(&k.waits, nil)...), k.leave(&k.later, nil)...)
+	// The frames that have waited are dropped: their receivers would take them to mean that this disk has the data.
+	k.leave(&k.waits, nil)
+	k.leave(&k.later, nil)
 	k.members.publish()
 	k.nextHello = k.now
 }

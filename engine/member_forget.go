@@ -17,6 +17,9 @@ func (e *Engine) Forget(ctx context.Context, name string) error {
 	if err := e.AwaitReady(ctx); err != nil {
 		return err
 	}
+	if err := e.core.checkCatalogueDisks(); err != nil {
+		return err
+	}
 	v := e.core.published.Load()
 	connected := name == e.core.cfg.Name || slices.ContainsFunc(v.peers, func(p peerView) bool { return p.name == name })
 	switch {

@@ -121,7 +121,7 @@ func (m *membership) onHello(from clock.Actor, h helloFrame) error {
 		p = m.addPeer(h)
 	}
 	changed := p.hello.Ready != h.Ready || p.hello.Leaving != h.Leaving
-	otherDisc := p.hello.hasDisc() != h.hasDisc()
+	otherDisc := p.hello.hasDisc() != h.hasDisc() || p.hello.diskState() != h.diskState()
 	p.hello = h
 	p.noteAlone(m.now)
 	p.since = m.now.Add(-time.Duration(h.Uptime) * time.Millisecond)

@@ -18,6 +18,9 @@ func (e *Engine) RemovePlugin(ctx context.Context, plugin string) error {
 	if err := e.AwaitReady(ctx); err != nil {
 		return err
 	}
+	if err := e.core.checkCatalogueDisks(); err != nil {
+		return err
+	}
 	s := e.core.space
 	rec, err := s.onePlugin(plugin)
 	if err != nil {

@@ -59,6 +59,9 @@ func (e *Engine) installAfter(
 
 // install writes what there is not yet of a module that was checked.
 func (e *Engine) install(ctx context.Context, rec catalogue.Plugin, module []byte) (PluginInfo, error) {
+	if err := e.core.checkCatalogueDisks(); err != nil {
+		return PluginInfo{}, err
+	}
 	s := e.core.space
 	held, known := s.plugin(rec.Key())
 	if known {

@@ -17,6 +17,7 @@ import (
 )
 
 // Disk is what outlives the process: keys and values, in the order of the keys' bytes. After a crash it has a beginning of all batches, with every one that was synced.
+// If it has a method Space() (isLow, isExhausted bool), which must not block, new values are refused while it is low, and everything while it is exhausted.
 type Disk interface {
 	// Write makes all changes of a batch, or none, and returns when they are synced.
 	Write(changes []DiskChange) error

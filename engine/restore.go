@@ -352,6 +352,9 @@ func hideDeletes(ws []replica.Write) {
 
 // apply writes a batch once there is room for it in the queue to the other nodes, however long that takes.
 func (o *restoration) apply(ctx context.Context, t *table, ws []replica.Write) ([]replica.Written, error) {
+	if err := o.core.checkSpace(t, ws, t.options.Ack); err != nil {
+		return nil, err
+	}
 	size := sizeOf(ws)
 	for !t.options.Local {
 		err := o.awaitRoom(ctx, size)

@@ -31,7 +31,7 @@ func (e *Engine) Set(ctx context.Context, table, key string, value []byte, opts 
 // set is writeTo for one write that replaces all that is known of its key.
 func (e *Engine) set(ctx context.Context, t *table, ws []replica.Write, level AckLevel) error {
 	var done replica.Done
-	err := e.core.reachable(t, level)
+	err := e.core.admitWrites(t, ws, level)
 	if err == nil {
 		err = e.withRoom(ctx, t, ws, func(parts []*partition) (err error) {
 			done, err = e.core.setLocked(t, ws, parts)

@@ -182,6 +182,9 @@ func (t *table) numConflicts(r *replica.Replica) int {
 
 // decide replaces one record of the catalogue by what becomes of it, and waits until the connected members have that.
 func (e *Engine) decide(ctx context.Context, key string, decide decision) error {
+	if err := e.core.checkCatalogueDisks(); err != nil {
+		return err
+	}
 	dot, events, err := e.core.decideCatalogue(key, e.core.stamp(), decide)
 	if err != nil {
 		return err

@@ -118,11 +118,11 @@ func (q *waiting) checkWaiter(w *waiter) bool {
 // end tells the writer, once what it has written here is on disc if it is to be.
 func (q *waiting) end(w *waiter, acked int, err error) {
 	if w.lax || !slices.ContainsFunc(w.dots, func(d waitDot) bool { return d.p.isKept() }) {
-		w.end(acked, err)
+		w.end(acked, cmp.Or(err, q.checkCatalogueSaved(w)))
 		return
 	}
 	w.over = true
-	q.keeper.afterwards(func(failed error) { w.done(acked, cmp.Or(err, unsaved(failed))) })
+	q.keeper.afterwards(func(failed error) { w.done(acked, cmp.Or(err, unsaved(failed), q.checkCatalogueSaved(w))) })
 }
 
 // unsaved is the error of a write whose batch has failed, if it has.

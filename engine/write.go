@@ -84,7 +84,7 @@ func (e *Engine) writable(ctx context.Context, name string, ws []replica.Write, 
 // writeTo applies writes and waits for their acknowledgements.
 func (e *Engine) writeTo(ctx context.Context, t *table, ws []replica.Write, what task) (Written, error) {
 	level := what.Level
-	if err := e.core.reachable(t, level); err != nil {
+	if err := e.core.admitWrites(t, ws, level); err != nil {
 		return Written{}, err
 	}
 	if e.core.space.goesHome(t, ws, what) {

@@ -29,6 +29,8 @@ type Member struct {
 	Release Release `json:"release"`
 	// Disc says that the node keeps tables on disc, and counts for the levels of their writes.
 	Disc bool `json:"disc,omitempty"`
+	// DiskFull says that only the reserve is left on the disk of this connected node.
+	DiskFull bool `json:"disk_full,omitempty"`
 	// Seat is its copy of the consistent tables, or nil. Status leaves it out.
 	Seat *Seat `json:"seat,omitempty"`
 }

@@ -80,6 +80,8 @@ var (
 	// ErrClosed means that the node has ended, or goes down for a restart.
 	ErrClosed   = errors.New("node closed: try again when it has restarted, or at another node")
 	ErrNoQuorum = errors.New("no quorum: too few members are reachable for this level; nothing was written")
+	// ErrDiskFull refuses a write for which too few disks have room. It is an ErrNoQuorum.
+	ErrDiskFull error = diskFullError{}
 	// ErrNotAcknowledged means that the write is applied here and may spread, but the asked number
 	// of nodes has not confirmed it in time. With ErrClosed or a context's error in its chain, that
 	// is why nobody waited longer. Of a write that the home of its key has not answered it means that
@@ -123,3 +125,8 @@ func (e *RefusedKeysError) Error() string {
 
 // Unwrap makes it both errors.
 func (e *RefusedKeysError) Unwrap() []error { return []error{ErrNotAcknowledged, e.Err} }
+
+type diskFullError struct{}
+
+func (diskFullError) Error() string { return "disk full: nothing was written" }
+func (diskFullError) Unwrap() error { return ErrNoQuorum }

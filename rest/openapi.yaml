@@ -1238,6 +1238,7 @@ components:
             - not_acknowledged
             - not_ready
             - closed
+            - disk_full
             - no_quorum
             - overloaded
             - name_taken
@@ -1625,6 +1626,7 @@ components:
           type: integer
           description: What the node understands of what others write and send; 1 also where that is not known. Nodes of the first release leave it out
         disc: {type: boolean, description: "The node keeps tables on disc, and counts for the levels of their writes"}
+        disk_full: {type: boolean, description: Only the reserve is left on the disk of this connected node}
         seat: {$ref: "#/components/schemas/Seat"}
     Seat:
       type: object

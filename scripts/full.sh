@@ -8,7 +8,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-readonly SMALL=270m # nodes write nothing while less than 256 MiB are free
+readonly SMALL=40m # nodes write what others send until 16 MiB are left
 readonly ROOMY=1g
 readonly VALUE_BYTES=200000
 readonly GOES_ON=3 # seconds for which clients write while the disc is full
@@ -59,7 +59,7 @@ fill() {
 	local node
 	for node in a b c; do write_at "$node" & done
 	await 60000 "c says that its disc is full" says c 'disk is full'
-	await 10000 "c takes writes, which a and b keep" is_kept_by 2
+	await 60000 "c takes writes, which a and b keep" is_kept_by 2
 	sleep "$GOES_ON"
 	kv c get t a-1 | cmp -s - <(echo a-1 && cat "$WORK/ballast") || fail "c does not serve what a has written"
 	ok "c serves reads"

@@ -128,7 +128,7 @@ func (n *node) alter(what string, call func(ctx context.Context, e *engine.Engin
 		return err
 	}
 	isFull := func(m *node) bool { return !m.relies() }
-	if errors.Is(err, engine.ErrBadOption) && slices.ContainsFunc(n.w.nodes, isFull) { // nobody may be there who could keep the table
+	if (errors.Is(err, engine.ErrBadOption) || errors.Is(err, engine.ErrNoQuorum)) && slices.ContainsFunc(n.w.nodes, isFull) { // nobody may be there who could keep the table
 		return err
 	}
 	for _, e := range expected {

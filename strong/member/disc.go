@@ -27,14 +27,19 @@ func openDisc(cfg Config) (strong.Disc, func() error, error) {
 	from, to := strong.Data.Log() // alone: an entry of a quiet log would keep a whole file of this one
 	d, err := disk.Open(cfg.Dir, disk.Options{
 		Report:     func(n disk.Notice) { cfg.Alarm(fmt.Errorf("%s: %w", n.Text, n.Err)) },
-		CacheBytes: cacheBytes, BufferBytes: bufferBytes,
+		CacheBytes: cacheBytes, BufferBytes: bufferBytes, ReserveBytes: minFreeBytes, GraceBytes: graceBytes,
 		Queue: disk.Span{From: []byte(prefix + from), To: []byte(prefix + to)},
 	})
 	if err != nil {
 		return nil, nil, err
 	}
-	return ondisk.Store{Disk: d, Prefix: prefix}, d.Close, nil
+	return measuredDisc{ondisk.Store{Disk: d, Prefix: prefix}}, d.Close, nil
 }
+
+// measuredDisc is a store that knows how much room its disk has.
+type measuredDisc struct{ ondisk.Store }
+
+func (d measuredDisc) FreeBytes() uint64 { return d.Disk.FreeBytes() }
 
 // volatile is a disc in memory.
 type volatile struct {

@@ -14,6 +14,9 @@ func (s *Slot) Health(ctx context.Context) *kv.CopyStatus {
 	if failure := s.failure.Load(); failure != nil {
 		return &kv.CopyStatus{Problem: "they have stopped, and are tried again every few seconds: " + (*failure).Error()}
 	}
+	if s.network.space.isWaiting.Load() {
+		return &kv.CopyStatus{Problem: waitsForRoom}
+	}
 	m := s.Member()
 	if m == nil {
 		return nil

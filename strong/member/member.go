@@ -67,6 +67,7 @@ func open(cfg Config, network *network) (*Member, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the store of consistent tables: %w", err)
 	}
+	disc = watchSpace(disc, &network.space, cfg.Alarm)
 	m := &Member{cfg: cfg, closeDisc: closeDisc, network: network}
 	if m.node, err = strong.Start(strong.Config{Name: cfg.Name, IsVolatile: cfg.Dir == ""}, disc, m.network, m.report); err != nil {
 		return nil, errors.Join(err, closeDisc())
@@ -203,6 +204,9 @@ func (g gate) Call(ctx context.Context, call strong.Call) strong.Reply {
 		if err := g.m.awaitBirth(ctx, !call.Read.Local); err != nil {
 			return strong.Reply{Err: err}
 		}
+	}
+	if err := g.m.checkSpace(ctx, call.Request); err != nil {
+		return strong.Reply{Err: err}
 	}
 	reply := g.m.node.Call(ctx, call)
 	switch {

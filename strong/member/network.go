@@ -36,6 +36,7 @@ type network struct {
 	alarm func(error)
 	// asked says that somebody waits for a version which this node has not told.
 	asked chan struct{}
+	space diskSpace
 
 	mu             sync.RWMutex // guards what follows
 	receive        func(from string, lane int, payload []byte)

@@ -1,0 +1,238 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// A disk keeps some space in reserve. Each node tells the others in its hellos how much room it
+// has, and refuses a write before applying it if too few disks have room for it:
+//
+//   - New values need disks that have not reached their reserve.
+//   - Deletes and changes of the catalogue may use the reserve, so that users can free space.
+//   - What arrives from other members uses the reserve too. A disk that runs out of it fails, and
+//     the node continues without it (see discs.go).
+
+// diskState is a set of flags in the digest that tells the release. Earlier releases ignore them.
+type diskState uint64
+
+const (
+	diskLow       diskState = 4 << iota // only the reserve is left
+	diskExhausted                       // the reserve is used up too
+	diskFailed                          // the node has a disk, and does not write to it
+
+	diskStates = diskLow | diskExhausted | diskFailed
+)
+
+// spaceReporter is a Disk that knows how much room it has. The answer must not wait for the disk.
+type spaceReporter interface {
+	Space() (isLow, isExhausted bool)
+}
+
+// diskState is the state of this node's disk.
+func (k *keeper) diskState() (s diskState) {
+	if k.disc == nil {
+		return 0
+	}
+	if !k.space.hasDisc() {
+		s |= diskFailed
+	}
+	if d, ok := k.disc.(spaceReporter); ok {
+		switch isLow, isExhausted := d.Space(); {
+		case isExhausted:
+			s |= diskLow | diskExhausted
+		case isLow:
+			s |= diskLow
+		}
+	}
+	return s
+}
+
+// announceDiskState tells writers and other members when the state has changed.
+func (k *keeper) announceDiskState() {
+	if k.diskState() != k.published.Load().diskState {
+		k.members.publish()
+		k.nextHello = k.now
+	}
+}
+
+// withDiskState adds the state to the digests of a hello, which it changes.
+func withDiskState(digests []tableDigest, s diskState) []tableDigest {
+	if n := len(digests); n > 0 && digests[n-1].Table == releaseDigest {
+		digests[n-1].Clocks |= uint64(s)
+	}
+	return digests
+}
+
+// diskState is the state of the sender's disk.
+func (h helloFrame) diskState() diskState {
+	if h.release() < releaseThree {
+		return 0
+	}
+	return diskState(h.Tables[len(h.Tables)-1].Clocks) & diskStates
+}
+
+// countDisks counts the working disks of connected members that are in none of the given states,
+// and names the members whose disks are in one.
+func (v *clusterView) countDisks(bad diskState, isLocal bool) (usable int, others []string) {
+	count := func(name string, works bool, s diskState) {
+		if s&bad != 0 {
+			others = append(others, name)
+		} else if works {
+			usable++
+		}
+	}
+	count(v.self, v.keeps, v.diskState)
+	for _, p := range v.peers {
+		if !isLocal {
+			count(p.name, p.disc && p.awaited, p.diskState)
+		}
+	}
+	return usable, others
+}
+
+// admitWrites refuses writes that cannot be acknowledged at their level, before anything is applied.
+func (g *ground) admitWrites(t *table, ws []replica.Write, level AckLevel) error {
+	if err := g.checkSpace(t, ws, level); err != nil {
+		return err
+	}
+	return g.reachable(t, level)
+}
+
+// checkSpace refuses writes for which fewer disks have room than their level needs.
+func (g *ground) checkSpace(t *table, ws []replica.Write, level AckLevel) error {
+	if !t.isKept {
+		return nil
+	}
+	v, bad := g.published.Load(), diskExhausted
+	if slices.ContainsFunc(ws, func(w replica.Write) bool { return !w.Delete }) {
+		bad = diskLow
+	}
+	usable, full := v.countDisks(bad, t.options.Local)
+	if len(full) == 0 || usable >= v.disksNeeded(t, level) {
+		return nil
+	}
+	if bad == diskExhausted {
+		return errNoReserve(full)
+	}
+	return errNoRoom(full)
+}
+
+func (v *clusterView) disksNeeded(t *table, level AckLevel) int {
+	switch {
+	case t.options.Local:
+	case level == AckOne:
+		return 2
+	case level == AckQuorum:
+		return quorum(len(v.withDiscs()))
+	}
+	return 1
+}
+
+// checkDisksForAlter also refuses to move a table to disk while no disk has room for new values.
+func (g *ground) checkDisksForAlter(t *table, to Storage) error {
+	usable, full := g.published.Load().countDisks(diskLow, t.options.Local)
+	if to == OnDisc && !t.isKept && usable == 0 && len(full) > 0 {
+		return errNoRoom(full)
+	}
+	return g.checkCatalogueDisks()
+}
+
+// checkCatalogueDisks refuses a change of the catalogue that a restart would undo: there are
+// members with disks, and none of these takes anything.
+func (g *ground) checkCatalogueDisks() error {
+	v := g.published.Load()
+	usable, broken := v.countDisks(diskExhausted|diskFailed, false)
+	if usable > 0 || len(broken) == 0 {
+		return nil
+	}
+	if _, full := v.countDisks(diskExhausted, false); len(full) > 0 {
+		return errNoReserve(full)
+	}
+	return fmt.Errorf("%w (a restart would undo this change, since the disk does not work at %s: see 'kvnode cluster health')",
+		ErrNoQuorum, enumerated(broken))
+}
+
+func errNoRoom(members []string) error {
+	return fmt.Errorf("%w (at %s): delete keys, drop a table, or free space there", kv.ErrDiskFull, enumerated(members))
+}
+
+func errNoReserve(members []string) error {
+	return fmt.Errorf("%w (at %s, including the reserve): remove other files there, or enlarge the disk", kv.ErrDiskFull, enumerated(members))
+}
+
+// checkCatalogueSaved is checkCatalogueDisks for a change that was admitted before the disks failed.
+func (q *waiting) checkCatalogueSaved(w *waiter) error {
+	if len(w.dots) == 0 || w.dots[0].p != q.space.catalogue || q.space.hasDisc() {
+		return nil
+	}
+	hasFailed := q.keeper.disc != nil
+	for _, p := range q.members.sorted {
+		if p.hello.hasDisc() && q.knows(p.actor, w) {
+			return nil
+		}
+		hasFailed = hasFailed || p.hello.diskState()&diskFailed != 0
+	}
+	if !hasFailed {
+		return nil
+	}
+	return fmt.Errorf("%w: no disk has it, so a restart may undo it: see 'kvnode cluster health'", ErrNotAcknowledged)
+}
+
+// IsOnOtherDisks reports whether a majority of the members with working disks is connected, and has
+// written all that this node would keep on its own. A node whose disk has failed may then remove
+// what is left there. It waits for the answer until ctx ends.
+func (e *Engine) IsOnOtherDisks(ctx context.Context) bool {
+	check := &coverCheck{clocks: map[*table][]clock.Clock{}, answer: make(chan bool, 1)}
+	for {
+		e.post(check)
+		select {
+		case isCovered := <-check.answer:
+			return isCovered
+		case <-time.After(shiftPoll):
+		case <-ctx.Done():
+			return false
+		case <-e.ctx.Done():
+			return false
+		}
+	}
+}
+
+// coverCheck asks the step whether the other disks have what this node had when it first asked.
+type coverCheck struct {
+	clocks map[*table][]clock.Clock
+	answer chan bool
+}
+
+func (q *coverCheck) apply(c *Core) {
+	if len(q.answer) > 0 {
+		return
+	}
+	k, peers := &c.keeper, c.keeper.peersWithDiscs()
+	isOnlyHere := func(t *table) bool {
+		return t.isKept && t.options.Local && slices.ContainsFunc(t.parts[:], (*partition).hasKeys)
+	}
+	if !c.boot.ready || len(c.boot.luggage) > 0 || len(c.space.tablesWhere(isOnlyHere)) > 0 ||
+		len(peers) < quorum(len(c.published.Load().withDiscs())) {
+		q.answer <- false
+		return
+	}
+	isCovered := !slices.ContainsFunc(peers, func(p *peer) bool { return !c.space.catalogue.isCoveredBy(p.actor) })
+	for _, t := range c.space.tablesWhere(func(t *table) bool { return t.isKept && !t.options.Local }) {
+		if q.clocks[t] == nil {
+			for _, p := range t.parts {
+				q.clocks[t] = append(q.clocks[t], p.clock())
+			}
+		}
+		isCovered = k.discsCover(t, q.clocks[t]) && k.isOnAllDiscs(t) && isCovered
+	}
+	if isCovered {
+		q.answer <- true
+	}
+}

@@ -1,0 +1,77 @@
+package member
+
+import (
+	"log/slog"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/disk"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+// smallDisc has as much room as a test says, and refuses writes as a store does.
+type smallDisc struct {
+	*volatile
+
+	free atomic.Uint64
+}
+
+func (d *smallDisc) FreeBytes() uint64 { return d.free.Load() }
+
+func (d *smallDisc) Write(b store.Batch) error {
+	if d.FreeBytes() < minFreeBytes {
+		return disk.ErrFull
+	}
+	return d.volatile.Write(b)
+}
+
+func TestFullDiskRefusesValuesAndServesTheRest(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		ctx, disc := t.Context(), &smallDisc{volatile: &volatile{rows: store.NewMemory()}}
+		disc.free.Store(disk.DefaultReserve)
+		s := NewSlot(Config{
+			Name: "a", Dir: dir, Logger: slog.New(slog.DiscardHandler), Alarm: func(error) {},
+			openDisc: func(Config) (strong.Disc, func() error, error) { return disc, func() error { return nil }, nil },
+		})
+		m, err := s.Wake()
+		require.NoError(t, err)
+		defer func() { require.NoError(t, s.Close()) }()
+		put := func(table, key string) error { return m.Set(ctx, table, key, []byte("v"), kv.WriteOptions{}) }
+		require.NoError(t, m.Found(ctx, nil))
+		for _, table := range []string{"kept", "dropped"} {
+			require.NoError(t, m.CreateTable(ctx, table, kv.TableOptions{}))
+			require.NoError(t, put(table, "k"))
+			require.NoError(t, put(table, "deleted"))
+		}
+
+		disc.free.Store(disk.DefaultReserve - 1)
+		require.ErrorIs(t, put("kept", "refused"), kv.ErrDiskFull)
+		_, err = m.Incr(ctx, "kept", "refused", 1, kv.WriteOptions{})
+		require.ErrorIs(t, err, kv.ErrDiskFull)
+		_, err = m.Delete(ctx, "kept", []string{"deleted"}, kv.WriteOptions{})
+		require.NoError(t, err)
+		_, err = m.DeleteMatching(ctx, "dropped", kv.Pattern{Key: "*"})
+		require.NoError(t, err)
+		require.NoError(t, m.DropTable(ctx, "dropped"))
+		_, err = m.Get(ctx, "kept", "k")
+		require.NoError(t, err)
+
+		disc.free.Store(0)
+		require.ErrorIs(t, m.DropTable(ctx, "kept"), kv.ErrDiskFull)
+		<-time.After(time.Minute)
+		require.Equal(t, waitsForRoom, s.Health(ctx).Problem)
+		_, err = m.Get(kv.WithTerms(ctx, kv.Terms{Local: true}), "kept", "k")
+		require.NoError(t, err)
+
+		disc.free.Store(disk.DefaultReserve)
+		require.NoError(t, put("kept", "later"))
+		require.Empty(t, s.Health(ctx).Problem)
+	})
+}
