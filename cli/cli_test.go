@@ -72,7 +72,7 @@ func TestScripts(t *testing.T) {
 			return nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"fakenode": fakeNode, "node": realNode, "ask": ask, "exits": exits, "fake": fake,
+			"fakenode": fakeNode, "node": realNode, "ask": ask, "exits": exits, "fake": fake, "capture": capture,
 		},
 	})
 }

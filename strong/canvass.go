@@ -54,8 +54,16 @@ func (c *canvass) charters(now shard.Time) ([]shard.Charter, error) {
 	for i, a := range slices.Concat(c.durable, c.volatile) {
 		seats = append(seats, shard.Seat{Address: a, Votes: i < voters})
 	}
-	meta := shard.Charter{Group: shard.Group{Origin: c.origin, Shard: Meta}, Keys: shard.Table(0).Span(), Seats: seats, Rules: c.rules, Time: now}
+	meta := shard.Charter{
+		Group: shard.Group{Origin: c.origin, Shard: Meta}, Keys: shard.Table(0).Span(), Seats: seats, Rules: c.rules,
+		Version: firstVersion(now), Time: now,
+	}
 	data := meta
 	data.Group.Shard, data.Keys = Data, shard.Span{From: meta.Keys.To, To: shard.Table(math.MaxInt64).Key("")}
 	return []shard.Charter{meta, data}, meta.Validate()
 }
+
+// firstVersion is the Unix time in microseconds. No group commits a million transactions a second, so a new
+// group starts above the versions of its predecessors, and their ETags match none of its keys. The bound
+// keeps versions below 2^53, which JSON carries exactly, even if the clock is centuries ahead.
+func firstVersion(now shard.Time) shard.Version { return min(shard.Version(now/1000), 7<<50) }

@@ -74,7 +74,7 @@ func (r *Replica) Refound(g Generation) {
 		return
 	}
 	s := r.state
-	s.leap()
+	s.leap(g)
 	s.roster, s.heritage = firstRoster([]Seat{{r.host.Address, true}}), r.log.reach()
 	s.saveConstitution()
 	s.save()
@@ -102,8 +102,11 @@ func (r *Replica) applyRest() {
 
 // leap goes on above all versions that the lost may have given out. The change log begins there: who
 // has watched the lost must not take this for the sequel.
-func (s *state) leap() {
-	s.version += versionGap
+//
+// The random half of the generation adds up to another versionGap. Otherwise two recoveries from equal
+// copies would give the same versions to different writes.
+func (s *state) leap(g Generation) {
+	s.version += versionGap + Version(g&math.MaxUint32)*(versionGap>>32)
 	s.compacted, s.changeBytes = s.version, 0
 	s.disc.Queue(clearing(s.prefix + changeRows))
 }

@@ -93,7 +93,7 @@ func TestNodeThatIsLeftBehindShowsAWriteThatItHasConfirmedAndNotApplied(t *testi
 		lost.swapDisc(lost.disc.synced(), false)
 		require.Equal(t, "answered", string(s.local(lost).Value))
 		var last shard.Entry
-		_, err := lost.client().Changes(t.Context(), 0, func(e shard.Entry) { last = e })
+		_, err := lost.client().Changes(t.Context(), s.local(lost).Version-1, func(e shard.Entry) { last = e })
 		require.NoError(t, err)
 		require.Equal(t, s.local(lost), last)
 	})

@@ -123,13 +123,14 @@ func TestNewLeaderSendsTheSnapshotThatItsMajorityNeeds(t *testing.T) {
 	tuning := shard.Tuning{KeepLog: time.Second, ChunkBytes: 1000, SnapshotBytesPerSecond: 20_000}
 	cluster(t, 3, strong.Config{Tuning: tuning}, func(s *stage) {
 		leader, late := s.leader(), s.follower(0)
+		before := late.status(strong.Data).Version
 		late.crash()
 		s.together(300, func(i int) { s.put(leader, strconv.Itoa(i), strings.Repeat("v", 100)) })
 		s.sleep(2 * time.Second)
 		leader.crash()
 		late.start()
 		require.Greater(t, s.takes(func() {
-			s.within(10*time.Second, func() bool { return late.status(strong.Data).Version > 300 })
+			s.within(10*time.Second, func() bool { return late.status(strong.Data).Version >= before+300 })
 		}), 3*time.Second, "70 kB at the rate")
 		require.Len(t, s.get(late, "299"), 100)
 	})

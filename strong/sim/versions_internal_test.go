@@ -1,0 +1,76 @@
+package sim
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/shard"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+// contextsOf writes the key k of table t a few times at a node, and returns the contexts.
+func (s *stage) contextsOf(i int) (all []string) {
+	s.t.Helper()
+	for range 5 {
+		written, err := s.at(i).Put(s.t.Context(), "t", []kv.KV{{Key: "k"}}, kv.WriteOptions{})
+		require.NoError(s.t, err)
+		all = append(all, written.Contexts...)
+	}
+	return all
+}
+
+// startOver empties all disks, and bootstraps a new group with the table t.
+func (s *stage) startOver(ctx context.Context) {
+	s.t.Helper()
+	for _, n := range s.nodes {
+		n.crash()
+	}
+	for _, n := range s.nodes {
+		n.swapDisc(store.NewMemory(), false)
+	}
+	s.found(ctx, shard.Rules{}, s.nodes[0])
+	require.NoError(s.t, s.at(0).CreateTable(ctx, "t", kv.TableOptions{}))
+}
+
+func TestNewGroupRepeatsNoVersionOfItsPredecessor(t *testing.T) {
+	t.Parallel()
+	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+		before := s.contextsOf(0)
+		s.startOver(ctx)
+		for _, now := range s.contextsOf(0) {
+			require.NotContains(t, before, now)
+		}
+	})
+}
+
+func TestVersionsStayExactInJSONWhateverTheClockSays(t *testing.T) {
+	t.Parallel()
+	unborn(t, []strong.Config{{}}, func(s *stage) {
+		s.nodes[0].skew = 233 * 365 * 24 * time.Hour
+		s.begin(shard.Rules{})
+		require.Less(t, s.nodes[0].status(strong.Data).Version, shard.Version(1<<53-1<<49))
+	})
+}
+
+func TestTwoRecoveriesFromEqualCopiesShareNoVersion(t *testing.T) {
+	t.Parallel()
+	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+		for _, n := range s.nodes {
+			s.net.isolate(n, time.Minute)
+		}
+		s.sleep(3 * time.Second)
+		for _, n := range s.nodes[:2] {
+			require.NoError(t, n.Call(ctx, strong.Call{Recovery: &strong.Recovery{}}).Err)
+		}
+		s.sleep(time.Second)
+		one := s.contextsOf(0)
+		for _, other := range s.contextsOf(1) {
+			require.NotContains(t, one, other)
+		}
+	})
+}
