@@ -23,10 +23,14 @@ type Tx struct {
 	late func() error
 
 	// views are empty before the first read. The last is the current one, and scans may use the others.
-	views    []*shard.View
-	scans    int
-	reads    btree.Map[shard.Key, shard.Version]
-	ranges   []shard.Span
+	views  []*shard.View
+	scans  int
+	reads  btree.Map[shard.Key, shard.Version]
+	ranges []shard.Span
+	// expiring is the key that expires first of those that scans have found, and expires is its expiry time, or 0.
+	// The commit depends on it like on a read: while it is there, so are the others.
+	expiring shard.Read
+	expires  shard.Time
 	writes   *btree.Map[string, draft]
 	bytes    int // of the writes
 	hasLocks bool
@@ -183,6 +187,9 @@ func (tx *Tx) scan(s shard.Span, order store.Order, visit func(shard.Entry) bool
 	tx.scans++
 	defer func() { tx.scans-- }()
 	merge := store.NewMerge(tx.writes.Copy(), string(s.From), string(s.To), order, func(_ string, d draft) bool {
+		if d.Ends != 0 && (tx.expires == 0 || d.Ends < tx.expires) {
+			tx.expiring, tx.expires = shard.Read{Key: d.Key, Version: d.Version}, d.Ends
+		}
 		switch {
 		case d.Fate == shard.Deleted || visit(d.Entry):
 			return tx.prepare()
@@ -227,6 +234,10 @@ func (tx *Tx) conditions() shard.Request {
 	for k, version := range tx.reads.Scan {
 		r.Reads = append(r.Reads, shard.Read{Key: k, Version: version})
 	}
+	if _, isRead := tx.reads.Get(tx.expiring.Key); tx.expires != 0 && !isRead {
+		r.Reads = append(r.Reads, tx.expiring)
+	}
+	r.ReadsCoverExpiry = len(r.Ranges) > 0 && tx.view().HidesExpired()
 	return r
 }
 

@@ -27,7 +27,7 @@ func settle(c *Core, disc *store.Memory, inputs ...Input) (events []shard.Event)
 func greeted(t *testing.T) (*Core, *store.Memory, *frame) {
 	t.Helper()
 	disc := store.NewMemory()
-	c, err := NewCore(Config{Name: "a", Rand: rand.New(rand.NewPCG(1, 1))}, disc)
+	c, err := NewCore(Config{Name: "a", Release: 1, Rand: rand.New(rand.NewPCG(1, 1))}, disc)
 	require.NoError(t, err)
 	settle(c, disc, Call{ID: 1, Birth: &Birth{}})
 	return c, disc, &frame{from: stamp{2, 3, 4}, parts: []part{

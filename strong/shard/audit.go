@@ -51,6 +51,8 @@ type news struct {
 	start  uint64
 	wall   Time
 	at     time.Duration
+	// made is from its last ageMessage.
+	made madeBy
 }
 
 // hashes are the running hash after each of the last entries.
@@ -86,8 +88,9 @@ func (r *Replica) Report() Report {
 func (r *Replica) Hear(g Greeting) {
 	if m := r.state.roster.memberAt(g.From.Disc); m.ID != 0 {
 		report := first(g.Reports, func(p Report) bool { return p.Group == r.log.group })
-		r.news[m.ID] = news{report, g.Start, g.Wall, r.host.Now.Mono}
+		r.news[m.ID] = news{report, g.Start, g.Wall, r.host.Now.Mono, r.news[m.ID].made}
 		r.routes[m.ID] = g.From // its node may have another name by now
+		r.tellAge(m.ID, &report)
 	}
 }
 
@@ -95,7 +98,7 @@ func (r *Replica) Hear(g Greeting) {
 func (r *Replica) recent(id uint64) (news, bool) {
 	now := r.host.Now
 	if id == r.log.id {
-		return news{r.Report(), r.host.Start, now.Wall, now.Mono}, true
+		return news{report: r.Report(), start: r.host.Start, wall: now.Wall, at: now.Mono}, true
 	}
 	n, ok := r.news[id]
 	return n, ok && now.Mono-n.at < silence

@@ -1,15 +1,10 @@
 package shard
 
 import (
-	"slices"
-
 	"github.com/zeebo/xxh3"
 
 	"github.com/kvnode/kvnode/strong/store"
 )
-
-// maxEnding is how many keys end by one entry. All replicas must agree on it.
-const maxEnding = 1000
 
 // write applies the writes of one transaction, which begin at an index of their request's.
 func (s *state) write(writes []Write, first int) {
@@ -31,7 +26,7 @@ func (s *state) write(writes []Write, first int) {
 
 // change is the one door to the data: it keeps the change log, the hash, the sizes and the ends of keys in step.
 func (s *state) change(e Entry, from source) {
-	old, err := s.contents(s.disc).Get(e.Key)
+	old, err := s.contents(s.disc).stored(e.Key)
 	s.disc.Fail(err)
 	if old.Version == 0 && e.Fate != Stored {
 		return
@@ -53,36 +48,4 @@ func (s *state) change(e Entry, from source) {
 	}
 	s.disc.Set(key, row)
 	s.cache.Change(key[len(dataRows):], store.Cached{Row: row, Since: uint64(e.Version)})
-}
-
-func (s *state) endRow(t Time, k Key) string { return s.prefix + expiryRows + ordered(t) + string(k) }
-
-// endKeys removes keys whose time has come, as one transaction.
-func (s *state) endKeys() {
-	if s.nextEnd > s.time {
-		return
-	}
-	var keys []Key
-	if keys, s.nextEnd = s.ending(s.nextEnd, maxEnding); len(keys) > 0 {
-		s.version++
-	}
-	slices.Sort(keys) // the order of the change log
-	for _, k := range keys {
-		s.change(Entry{Key: k, Fate: Expired}, source{})
-	}
-}
-
-// ending returns the first keys that have ended since some time, and when the next one ends.
-func (s *state) ending(since Time, limit int) (keys []Key, next Time) {
-	index := s.prefix + expiryRows
-	next = never
-	s.disc.Fail(s.disc.Scan(s.endRow(since, ""), index+beyond, store.Ascending, func(key string, _ []byte) bool {
-		if t := Time(numberAt(key[len(index):])); t > s.time || len(keys) == limit {
-			next = t
-			return false
-		}
-		keys = append(keys, Key(key[len(index)+numberBytes:]))
-		return true
-	}))
-	return keys, next
 }

@@ -15,6 +15,9 @@ import (
 // restart of all its nodes forgets what has passed since.
 const timeInterval = 10 * time.Second
 
+// expiryInterval is the least time between entries that are made only to expire keys.
+const expiryInterval = 10 * time.Millisecond
+
 // gatherTime is how long after an entry the next one waits for its commit, unless gatherBytes wait. So members
 // that are far apart have several under way.
 const (
@@ -33,6 +36,9 @@ type office struct {
 	isChanging bool
 	// lately is what was applied a tick ago. Whoever has that much keeps up.
 	lately uint64
+	// proposed is the pace of the last entry of this term, if hasProposed.
+	proposed    pace
+	hasProposed bool
 	// queue has the encoded proposals that wait, one after the other, and sizes how long each is.
 	queue  []byte
 	sizes  []int
@@ -63,13 +69,15 @@ func (o *office) dequeue(n, size int) {
 // propose makes entries of all that waits. What comes until they are committed shares the next one: an
 // entry costs as much as dozens of proposals in it.
 func (o *office) propose() {
+	o.maybeExpire()
 	if len(o.sizes) == 0 || !o.isEstablished || !o.r.host.Disc.IsWritten(o.r.log.synced) {
 		return
 	}
-	if due := o.r.pace.at + gatherTime; o.r.state.applied < o.r.log.last() && len(o.queue) < gatherBytes && o.r.host.Now.Mono < due {
+	if due := o.proposed.at + gatherTime; o.r.state.applied < o.r.log.last() && len(o.queue) < gatherBytes && o.r.host.Now.Mono < due {
 		o.r.host.WakeAt(due)
 		return
 	}
+	o.maybeRaise() // so that the first write to a new group need not wait for a tick
 	a := agenda{time: o.time()}
 	taken, from := 0, 0
 	for taken < len(o.sizes) {
@@ -81,7 +89,7 @@ func (o *office) propose() {
 		if o.r.raft.Propose(data) != nil {                                        // too much is uncommitted, or the office is being handed over
 			break
 		}
-		o.r.pace, taken, from = pace{a.time, o.r.host.Now.Mono}, next, to
+		o.proposed, o.hasProposed, taken, from = pace{a.time, o.r.host.Now.Mono}, true, next, to
 	}
 	o.dequeue(taken, from)
 }
@@ -95,7 +103,28 @@ func (o *office) time() Time {
 			clocks = append(clocks, n.wall.add(now-n.at))
 		}
 	}
-	return o.r.pace.next(clocks, now)
+	return o.pace().next(clocks, now)
+}
+
+func (o *office) pace() pace {
+	if o.hasProposed {
+		return o.proposed
+	}
+	return o.r.pace()
+}
+
+// maybeExpire queues an entry as soon as a key's expiry time has come: linearizable reads show the key until then.
+func (o *office) maybeExpire() {
+	s, now := o.r.state, o.r.host.Now.Mono
+	if len(o.sizes) > 0 || !o.isEstablished || s.applied < o.r.log.last() || s.nextEnd > o.pace().timeAt(now+TickInterval) {
+		return
+	}
+	wait := max(time.Duration(s.nextEnd-o.time()), o.proposed.at+expiryInterval-now)
+	if wait <= 0 {
+		o.enqueue(nil)
+	} else if wait < TickInterval {
+		o.r.host.WakeAt(now + max(wait, time.Millisecond)) // the shard's time may be standing still
+	}
 }
 
 func (o *office) tick() {

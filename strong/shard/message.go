@@ -16,6 +16,7 @@ type Message struct {
 	proposal []byte
 	chunk    *chunk
 	receipt  *receipt
+	age      *logAge
 }
 
 type messageKind uint8
@@ -26,6 +27,7 @@ const (
 	proposalMessage
 	chunkMessage
 	receiptMessage
+	ageMessage // only for replicas that understand the second release
 )
 
 // IsBulk reports whether the message may be large, or must not overtake such ones. Heartbeats, votes
@@ -52,6 +54,8 @@ func (m *Message) Code(c *codec.Coder) {
 		codec.Made(&m.chunk).code(c)
 	case receiptMessage:
 		codec.Made(&m.receipt).code(c)
+	case ageMessage:
+		codec.Made(&m.age).code(c)
 	default:
 		c.Require(false)
 	}

@@ -67,6 +67,9 @@ func (r *Replica) persist(m *pb.Message) {
 	if m.GetVote() != 0 && (m.GetVote() != r.log.vote || m.GetTerm() != r.log.term) {
 		r.election.quiet = 0
 	}
+	if slices.ContainsFunc(m.Entries, hasTime) {
+		r.arrived = r.host.Now.Mono
+	}
 	r.log.write(m, r.host.Now.Mono)
 	for _, answer := range m.Responses {
 		r.sendAfter(r.log.synced, Message{to: answer.GetTo(), raft: answer})
@@ -118,8 +121,9 @@ func (r *Replica) apply(m *pb.Message) {
 		r.hashes.add(r.state.hash)
 		if r.office != nil && e.GetTerm() == r.log.term {
 			r.office.isEstablished = true
-		} else if e.GetType() == pb.EntryNormal && len(e.Data) > 0 {
-			r.pace = pace{r.state.time, r.host.Now.Mono}
+		}
+		if hasTime(e) {
+			r.made = madeBy{e.GetIndex(), r.arrived}
 		}
 	}
 	r.log.evict(r.state.applied, cacheBytes)

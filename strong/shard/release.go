@@ -33,6 +33,9 @@ func checkRelease(release, understood uint64) error {
 // maybeRaise proposes the highest release that all members understand, if each has just said so.
 func (o *office) maybeRaise() {
 	s, common := o.r.state, uint64(math.MaxUint64)
+	if s.release >= o.r.host.release() {
+		return
+	}
 	for _, m := range s.roster.Members {
 		n, ok := o.r.recent(m.ID)
 		if !ok {

@@ -27,9 +27,11 @@ type Replica struct {
 	election election
 	office   *office // nil unless it leads
 	receiver receiver
-	pace     pace
-	hashes   hashes
-	news     map[uint64]news
+	// made is about the last applied entry with a time, and arrived is when the log last got such an entry.
+	made    madeBy
+	arrived time.Duration
+	hashes  hashes
+	news    map[uint64]news
 	// routes say where messages came from: the roster here may not know the sender yet.
 	routes   map[uint64]Address
 	promises []promise
@@ -131,6 +133,8 @@ func (r *Replica) Receive(from Address, m *Message) {
 	case r.raft == nil || m.to != r.log.id:
 	case m.kind == raftMessage:
 		r.step(m.raft)
+	case m.kind == ageMessage:
+		r.hearAge(m.from, m.age)
 	case r.office == nil:
 	case m.kind == receiptMessage:
 		r.office.sender.confirm(m.receipt)
@@ -189,7 +193,8 @@ func (r *Replica) start() {
 		return
 	}
 	r.raft = newRaft(&r.log, s)
-	r.state, r.hashes, r.pace = s, hashes{s.applied, []uint64{s.hash}}, pace{s.time, now}
+	r.state, r.hashes = s, hashes{s.applied, []uint64{s.hash}}
+	r.made, r.arrived = madeBy{s.applied, now}, now
 	if slices.Equal(s.roster.Voters, []uint64{r.log.id}) && r.mayStand() {
 		_ = r.raft.Campaign() // there is nobody to wait for
 	}

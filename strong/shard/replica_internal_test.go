@@ -36,12 +36,20 @@ func hostOn(s store.Store) *Host {
 
 func newRig(tb testing.TB, voters int, rules Rules) *rig {
 	tb.Helper()
+	return newRigOf(tb, LatestRelease, voters, rules)
+}
+
+// newRigOf is newRig at a node that understands a release.
+func newRigOf(tb testing.TB, release uint64, voters int, rules Rules) *rig {
+	tb.Helper()
 	ch := Charter{Group: Group{Origin: 9, Shard: 1}, Keys: table.Span(), Rules: rules, Time: 1000}
 	for i := range voters {
 		ch.Seats = append(ch.Seats, Seat{Address{string(rune('a' + i)), uint64(i + 1)}, true})
 	}
 	disc := store.NewMemory()
-	replica, err := Found(hostOn(disc), ch)
+	host := hostOn(disc)
+	host.Release = release
+	replica, err := Found(host, ch)
 	require.NoError(tb, err)
 	r := &rig{Replica: replica, disc: disc}
 	r.settle()
@@ -121,10 +129,10 @@ func TestUnknownEntryStopsTheReplicaBeforeAnyOfItIsApplied(t *testing.T) {
 
 func TestRaisingDoesNotCountForAMemberThatCameMeanwhile(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, Rules{})
-	r.host.Release = 2
+	r := newRigOf(t, firstRelease, 1, Rules{})
 	r.Propose(&Proposal{1, 1, 1, Request{Verb: Reseat, Seating: Seating{1, []Seat{{Address{"a", 1}, true}, {Address{"b", 2}, false}}, true}}})
 	r.Dispatch()
+	r.host.Release = secondRelease
 	r.pass(TickInterval)
 	require.Len(t, r.Status().Roster.Members, 2)
 	require.EqualValues(t, firstRelease, r.Status().Release)
@@ -334,7 +342,7 @@ func TestBytesStayAsTheyAre(t *testing.T) {
 			}
 			return out.String()
 		}
-		r := newRig(t, 1, Rules{})
+		r := newRigOf(t, firstRelease, 1, Rules{})
 		for _, q := range everyRequest() {
 			r.ask(q)
 		}

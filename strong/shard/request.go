@@ -68,6 +68,9 @@ type Request struct {
 	At     Version
 	Ranges []Span
 	Reads  []Read
+	// ReadsCoverExpiry says that Reads has the key that expires first of those that were found in Ranges. Then
+	// removing an expired key does not change a range. It needs a group whose views report HidesExpired.
+	ReadsCoverExpiry bool
 	// Writes are in the order of their keys, one for each; in a Series, one transaction after the other.
 	Writes []Write
 	// Lengths says how many of the Writes belong to each transaction of a Series.
@@ -222,7 +225,7 @@ func (r *Request) code(c *codec.Coder) {
 
 func (r *Request) codeOwner(c *codec.Coder) {
 	codec.Number(c, &r.Owner)
-	c.Bool(&r.HasLocks)
+	c.Flags(&r.HasLocks, &r.ReadsCoverExpiry)
 	codec.Number(c, &r.Hold)
 }
 

@@ -44,10 +44,6 @@ func (r *Replica) Status() Status {
 	}
 }
 
-// Time estimates the time of an entry that would be made now. It is behind the clocks by as long as
-// the whole group has been down.
-func (r *Replica) Time() Time { return r.pace.next([]Time{r.host.Now.Wall}, r.host.Now.Mono) }
-
 // Err returns why the replica has stopped, or nil.
 func (r *Replica) Err() error { return r.err }
 
@@ -119,7 +115,7 @@ func (r *Replica) confirm(answer raft.ReadState) {
 func (r *Replica) View() *View {
 	if r.view == nil && r.IsServing() {
 		frozen := r.host.Disc.Freeze()
-		r.view = (&View{contents: r.state.contents(frozen), frozen: frozen, release: r.state.release}).Share()
+		r.view = (&View{contents: r.state.contents(frozen), frozen: frozen}).Share()
 	}
 	if r.view == nil {
 		return nil

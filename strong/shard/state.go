@@ -107,7 +107,7 @@ func (s *state) apply(index uint64, data []byte, understood uint64) error {
 		s.saveConstitution()
 	}
 	s.time = max(s.time, a.time)
-	s.endKeys()
+	s.endKeys(a.proposals)
 	s.marks.dropIf(func(c *claim) bool { return c.until <= s.time })
 	for i := range a.proposals {
 		s.taking = uint64(i)
@@ -160,5 +160,6 @@ func (s *state) due() Time { return min(s.nextEnd, s.marks.due(), s.sessions.due
 func (s *state) contents(rows store.Reader) contents {
 	return contents{
 		rows: rows, cache: s.cache, id: s.id, prefix: s.prefix, keys: s.keys, version: s.version, compacted: s.compacted, open: s.page.changes,
+		release: s.release, time: s.time, nextEnd: s.nextEnd,
 	}
 }

@@ -1,9 +1,21 @@
 package shard
 
+// A shard has a time of its own, which the leader writes into each entry. It follows the median of the voters'
+// wall clocks, but never goes back, and never advances by more than the monotonic time that has passed since
+// the previous entry was made. So no jump of a clock expires a key early.
+//
+// Time that a leader does not know to have passed is lost, and lengthens every time to live. Therefore a
+// replica counts from the arrival of an entry rather than from applying it, and replicas tell each other how
+// old their last entry is: one that has restarted or caught up learns that before it can win an election.
+
 import (
 	"math"
 	"slices"
 	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/kvnode/kvnode/strong/internal/codec"
 )
 
 // Time is a moment, in nanoseconds since 1970.
@@ -21,18 +33,74 @@ type Now struct {
 	Mono time.Duration
 }
 
-// pace is the time of the last entry, and when this node made or applied that.
+// pace is the time of an entry, and a monotonic time of this node at which that entry had been made.
 type pace struct {
 	time Time
 	at   time.Duration
 }
 
+func (p pace) timeAt(now time.Duration) Time { return p.time.add(now - p.at) }
+
 // next returns the time of an entry that is made now: the median of the clocks, but never less than
 // the last entry's, and no further from that than the monotonic clock has gone.
-func (p *pace) next(clocks []Time, now time.Duration) Time {
+func (p pace) next(clocks []Time, now time.Duration) Time {
 	if len(clocks) == 0 {
 		return p.time
 	}
 	slices.Sort(clocks)
-	return max(p.time, min(clocks[(len(clocks)-1)/2], p.time.add(now-p.at)))
+	return max(p.time, min(clocks[(len(clocks)-1)/2], p.timeAt(now)))
+}
+
+// madeBy says that all committed entries with a time, up to an index, had been made at a monotonic time of
+// this node. That is negative if they were made before the node started.
+type madeBy struct {
+	index uint64
+	at    time.Duration
+}
+
+// logAge is madeBy as it travels: the entries up to index are at least so old.
+type logAge struct {
+	index uint64
+	age   time.Duration
+}
+
+func (a *logAge) code(c *codec.Coder) {
+	c.Numbers(&a.index)
+	codec.Number(c, &a.age)
+	c.Require(a.age >= 0)
+}
+
+// hasTime is false for a change of members, and for a leader's first entry.
+func hasTime(e *pb.Entry) bool { return e.GetType() == pb.EntryNormal && len(e.Data) > 0 }
+
+// Time estimates the shard's time now, by the monotonic clock alone.
+func (r *Replica) Time() Time { return r.pace().timeAt(r.host.Now.Mono) }
+
+// pace returns that of the applied state, with the earliest time that any member vouches for.
+func (r *Replica) pace() pace {
+	p := pace{r.state.time, r.made.at}
+	for _, m := range r.state.roster.Members {
+		if told := r.news[m.ID].made; told.index >= max(r.made.index, 1) {
+			p.at = min(p.at, told.at)
+		}
+	}
+	return p
+}
+
+// tellAge answers a member's greeting while keys wait for their expiry. A replica of the first release could
+// not read the message, and learners have nothing to tell each other that a voter does not.
+func (r *Replica) tellAge(to uint64, its *Report) {
+	s := r.state
+	understands := its.id == to && min(its.understood, r.host.release()) >= secondRelease
+	if understands && r.IsServing() && s.nextEnd != never && to != r.log.id && (s.roster.Votes(to) || s.roster.Votes(r.log.id)) {
+		r.send(Message{to: to, kind: ageMessage, age: &logAge{s.applied, r.host.Now.Mono - r.pace().at}})
+	}
+}
+
+func (r *Replica) hearAge(from uint64, a *logAge) {
+	if n, ok := r.news[from]; ok {
+		r.made.at = r.pace().at // the sender may have restarted, and know less than it told before
+		n.made = madeBy{a.index, r.host.Now.Mono - a.age}
+		r.news[from] = n
+	}
 }

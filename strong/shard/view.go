@@ -65,8 +65,6 @@ type View struct {
 	contents
 	frozen store.Frozen
 	users  atomic.Int64
-	// release is the group's at this version.
-	release uint64
 }
 
 // Share returns the view for one more user, who closes it too.
@@ -90,6 +88,10 @@ type contents struct {
 	prefix             string
 	keys               Span
 	version, compacted Version
+	// release is the group's at this version.
+	release uint64
+	// Keys that expire at or before time are absent. None expires before nextEnd.
+	time, nextEnd Time
 	// open are the changes of the entry that is being applied; a view has none.
 	open []byte
 }
@@ -97,8 +99,17 @@ type contents struct {
 // Version returns the version of the shard.
 func (c contents) Version() Version { return c.version }
 
-// Get returns the entry of a key. That of an absent key has version 0.
+// Get returns the entry of a key. That of an absent or expired key has version 0.
 func (c contents) Get(k Key) (Entry, error) {
+	e, err := c.stored(k)
+	if c.isExpired(&e) {
+		return Entry{Key: k}, err
+	}
+	return e, err
+}
+
+// stored is Get, but also returns an expired key that is not removed yet.
+func (c contents) stored(k Key) (Entry, error) {
 	if !c.keys.Has(k) {
 		return Entry{Key: k}, misplaced(k.Span())
 	}
@@ -116,14 +127,14 @@ func (c contents) Get(k Key) (Entry, error) {
 	return e, err
 }
 
-// Scan visits the entries of a span, until visit returns false.
+// Scan visits the entries of a span that have not expired, until visit returns false.
 func (c contents) Scan(s Span, order store.Order, visit func(Entry) bool) error {
 	if !c.keys.covers(s) {
 		return misplaced(s)
 	}
 	return scanRows(c.rows, dataRows+string(s.From), dataRows+string(s.To), order, (*Entry).code, func(key string, e Entry) bool {
 		e.Key = Key(key[len(dataRows):])
-		return visit(e)
+		return c.isExpired(&e) || visit(e)
 	})
 }
 
@@ -184,12 +195,13 @@ func (c contents) Confirms(r *Request) (bool, error) {
 	if len(r.Ranges) == 0 {
 		return true, nil
 	}
-	if r.At < c.compacted || r.At > c.version {
+	// The change log does not show an expiry until the key is removed.
+	if r.At < c.compacted || r.At > c.version || !r.ReadsCoverExpiry && c.mayHaveExpired() {
 		return false, nil
 	}
 	ranges, holds := spans(Unite(r.Ranges)), true
 	err := c.changes(r.At, func(*page) error { return nil }, func(e Entry) bool {
-		holds = !ranges.touches(e.Key.Span())
+		holds = r.ReadsCoverExpiry && e.Fate == Expired || !ranges.touches(e.Key.Span())
 		return holds
 	})
 	return holds && err == nil, err

@@ -41,8 +41,9 @@ type process struct {
 	paused     time.Duration
 	writing    *store.Batch
 	hasWritten bool
-	willWake   bool
-	calls      map[uint64]func(strong.Reply)
+	// wakeAt is the earliest wake-up that is scheduled, or 0.
+	wakeAt time.Duration
+	calls  map[uint64]func(strong.Reply)
 	// shown is the greatest version of each shard that it has answered with.
 	shown [2]shard.Version
 }
@@ -185,8 +186,8 @@ func (p *process) step() {
 		p.writing = e.Write
 		w.after(max(w.upTo(n.disc.latency), n.disc.hung-w.now), p.written)
 	}
-	if e.Wake != 0 && !p.willWake {
-		p.willWake = true
+	if e.Wake != 0 && (p.wakeAt == 0 || e.Wake < p.wakeAt) {
+		p.wakeAt = e.Wake
 		w.after(time.Duration(float64(e.Wake-p.Now())/p.rate)+1, p.wake)
 	}
 	p.reply(e.Replies)
@@ -196,7 +197,7 @@ func (p *process) step() {
 }
 
 func (p *process) wake() {
-	p.willWake = false
+	p.wakeAt = 0
 	p.tell(strong.Woken{})
 }
 

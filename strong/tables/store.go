@@ -77,7 +77,9 @@ func (s *Store) view(ctx context.Context) (*shard.View, error) {
 		return nil, &lateError{terms.AtLeast, err}
 	case err != nil:
 		return nil, err
-	case !terms.Local:
+	case terms.Local:
+		view = view.AsOf(s.clock.shardTime())
+	default:
 		staleness = 0
 	}
 	report(ctx, view.Version(), staleness)
@@ -136,6 +138,7 @@ func (c *clock) Call(ctx context.Context, call strong.Call) strong.Reply {
 	return reply
 }
 
-func (c *clock) until(t shard.Time) time.Duration {
-	return time.Duration(int64(t)-c.began.Load()) - c.Now()
-}
+// shardTime estimates the shard's time now.
+func (c *clock) shardTime() shard.Time { return shard.Time(c.began.Load() + int64(c.Now())) }
+
+func (c *clock) until(t shard.Time) time.Duration { return time.Duration(t - c.shardTime()) }

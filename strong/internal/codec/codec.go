@@ -99,6 +99,21 @@ func (c *Coder) Bool(v *bool) {
 	}
 }
 
+// Flags codes several truths as the bits of a number. While only the first is true, the bytes are those of Bool.
+func (c *Coder) Flags(all ...*bool) {
+	var bits uint64
+	for i, v := range all {
+		if *v {
+			bits |= 1 << i
+		}
+	}
+	Number(c, &bits)
+	c.Require(bits>>len(all) == 0)
+	for i := 0; c.reads && i < len(all); i++ {
+		*all[i] = bits>>i&1 == 1
+	}
+}
+
 // Bytes codes bytes or a string. No bytes are read as nil.
 func Bytes[T ~string | ~[]byte](c *Coder, v *T) {
 	switch n := c.length(len(*v)); {
