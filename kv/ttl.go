@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/kvnode/kvnode/internal/units"
 )
 
 // Bounds of a time to live.
@@ -16,7 +18,7 @@ const (
 	Forever time.Duration = math.MaxInt64
 )
 
-const day = 24 * time.Hour
+const day = units.Day
 
 // TTL is a time to live as people write it: seconds, "90"; a time with units, "1h30m" or "7d"; or
 // NoTTL.
@@ -49,17 +51,11 @@ func (t TTL) Duration() (time.Duration, error) {
 	return d, nil
 }
 
-// parseTime reads what package time does, with days before it, and seconds without a unit.
+// parseTime reads a duration, or seconds without a unit.
 func parseTime(text string) (d time.Duration, ok bool) {
 	if strings.Trim(text, "0123456789.") == "" {
 		text += "s"
 	}
-	if days, rest, found := strings.Cut(text, "d"); found {
-		n, err := strconv.ParseUint(days, 10, 16)
-		if d, text = time.Duration(n)*day, rest; err != nil || rest == "" {
-			return d, err == nil
-		}
-	}
-	rest, err := time.ParseDuration(text)
-	return d + rest, err == nil && rest >= 0 && rest <= MaxTTL
+	d, err := units.ParseDuration(text)
+	return d, err == nil
 }

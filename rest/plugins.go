@@ -116,7 +116,7 @@ func limitsOf(r *http.Request) (kv.Limits, error) {
 	if err := refuseEmptyParams(r, "reset"); err != nil {
 		return kv.Limits{}, err
 	}
-	memory, err := uintParam(r, "memory_bytes")
+	memory, err := sizeParam(r, "memory_bytes")
 	if err != nil {
 		return kv.Limits{}, err
 	}
@@ -124,7 +124,7 @@ func limitsOf(r *http.Request) (kv.Limits, error) {
 	if err != nil {
 		return kv.Limits{}, err
 	}
-	output, err := uintParam(r, "output_bytes")
+	output, err := sizeParam(r, "output_bytes")
 	reset := kv.Reset(r.URL.Query().Get("reset"))
 	return kv.Limits{MemoryBytes: memory, Fuel: fuel, OutputBytes: output, Reset: reset}, err
 }

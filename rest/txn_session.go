@@ -35,7 +35,7 @@ func (s *Server) beginSession(w *tracked, r *http.Request) error {
 	if !ok {
 		return errLacksVerb
 	}
-	millis, err := uintParam(r, "timeout_ms")
+	millis, err := durationParam(r, "timeout_ms", time.Millisecond)
 	if err := cmp.Or(err, refuseOnce(r)); err != nil {
 		return err
 	}
