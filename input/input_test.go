@@ -192,3 +192,25 @@ func FuzzValues(f *testing.F) {
 		}
 	})
 }
+
+func TestMembersOfAnObjectComeOneAtATime(t *testing.T) {
+	for text, want := range map[string]string{
+		"": "", "{}": "",
+		"{\"a\":1,\n\"\\u00e9\":\n{\"c\":[]}}\n{\"d\":null}": `1 a 1;2 é {"c":[]};4 d null;`,
+		"[1]":                  "line 1: a JSON object must begin here",
+		"{\"a\":1\n\"b\":2}":   "1 a 1;line 2: a comma is missing",
+		"{\"a\":1,\n}":         "1 a 1;line 2: invalid character '}' looking for beginning of value: leave out the comma",
+		"{\"a\":1,\n\"b\":\"2": "1 a 1;line 2: the text ends within",
+		`{"\ud800":1}`:         "line 1: this name is not valid Unicode",
+	} {
+		var out strings.Builder
+		for m, err := range input.Members(iotest.HalfReader(strings.NewReader(text)), 1<<10) {
+			if err != nil {
+				out.WriteString(err.Error())
+				break
+			}
+			fmt.Fprintf(&out, "%d %s %s;", m.Line, m.Name, m.Raw)
+		}
+		require.True(t, strings.HasPrefix(out.String(), want) && (want != "" || out.Len() == 0), "%q: %s", text, &out)
+	}
+}

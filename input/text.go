@@ -18,7 +18,7 @@ var (
 	errUTF16    = errors.New("half a character of UTF-16: the file is damaged, or no text; save it as UTF-8")
 	errUTF32    = errors.New("the text is UTF-32: save it as UTF-8")
 	errGzip     = errors.New("this is no text, but packed with gzip: unpack it first")
-	errZip      = errors.New("this is no text, but a zip archive: unpack it first")
+	errZip      = errors.New("this is no text, but a zip archive: unpack it first, or save the spreadsheet as CSV")
 )
 
 // chunkBytes is how much is read at once.

@@ -1,0 +1,75 @@
+package input
+
+import (
+	"errors"
+	"io"
+	"iter"
+	"strings"
+	"unicode/utf8"
+)
+
+var (
+	errNoObject      = errors.New("a JSON object must begin here, with {")
+	errNoMemberComma = errors.New("a comma is missing before this member of the object")
+	errName          = errors.New("this name is not valid Unicode, or has the replacement character U+FFFD")
+)
+
+// Member is a member of a JSON object.
+type Member struct {
+	Name string
+	Value
+}
+
+// Members yields the members of the JSON objects in a text one at a time, so an object may be of any size.
+// Limit and errors are those of Values.
+func Members(r io.Reader, limit int) iter.Seq2[Member, error] {
+	return func(yield func(Member, error) bool) {
+		s := newScanner(r, "", limit)
+		for {
+			m, err := s.nextMember()
+			if errors.Is(err, io.EOF) || !yield(m, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+// nextMember returns io.EOF, unwrapped, after the last member. It uses inArray for being within an object.
+func (s *scanner) nextMember() (Member, error) {
+	for {
+		s.lines.from = s.json.InputOffset()
+		switch c, err := s.peek(); {
+		case errors.Is(err, io.EOF) && !s.inArray:
+			return Member{}, io.EOF
+		case err != nil:
+			return Member{}, s.broken(err)
+		case !s.inArray && c == '{', s.inArray && c == '}':
+			if err := s.bracket(); err != nil {
+				return Member{}, s.broken(err)
+			}
+		case !s.inArray:
+			return Member{}, s.wrong(s.json.InputOffset(), errNoObject)
+		case s.some && c == '"':
+			return Member{}, s.wrong(s.json.InputOffset(), errNoMemberComma)
+		default:
+			return s.member()
+		}
+	}
+}
+
+func (s *scanner) member() (Member, error) {
+	token, err := s.json.Token()
+	if err != nil {
+		return Member{}, s.broken(err)
+	}
+	name, _ := token.(string)
+	line := s.lines.at(s.json.InputOffset() - 1)
+	if strings.ContainsRune(name, utf8.RuneError) { // package json puts it in the place of half a character
+		return Member{}, &Error{Line: line, Err: errName}
+	}
+	if err := s.json.Decode(&s.value); err != nil {
+		return Member{}, s.broken(err)
+	}
+	s.some = true
+	return Member{Name: name, Value: Value{Raw: s.value, Line: line}}, nil
+}

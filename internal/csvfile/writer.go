@@ -1,0 +1,61 @@
+package csvfile
+
+import (
+	"regexp"
+	"strings"
+	"unicode"
+)
+
+// Line returns a row, separated by commas and ended by LF. It also quotes a cell that contains another
+// common separator, because a spreadsheet chooses its separator by the user's locale.
+func Line(cells ...string) string {
+	var line strings.Builder
+	for i, cell := range cells {
+		if i > 0 {
+			line.WriteByte(',')
+		}
+		if strings.ContainsAny(cell, ",;\t\"\r\n") || strings.TrimSpace(cell) != cell || cell == "" && len(cells) == 1 {
+			cell = `"` + strings.ReplaceAll(cell, `"`, `""`) + `"`
+		}
+		line.WriteString(cell)
+	}
+	return line.String() + "\n"
+}
+
+var (
+	// plainNumber is a number that a spreadsheet shows and saves with the same digits.
+	plainNumber = regexp.MustCompile(`^(0|[1-9]\d{0,10})$`)
+	// converted matches what a spreadsheet in some locale turns into a number, a date or a time, if it has a digit.
+	converted = regexp.MustCompile(`(?i)^([\d\s\p{Z}\p{Sc}.,:/%()'+-]|\d(e|t|z|st|nd|rd|th)|\d ?[ap]m?|utc|` +
+		`(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]{0,6})+$`)
+	constant = regexp.MustCompile(`(?i)^(true|false|#(n/a|name\?|[a-z/0]+!))$`)
+)
+
+// Guard puts an apostrophe before a text that a spreadsheet would run as a formula or would change, such
+// as =1+1, 007 or 1-2, and before a text that begins with an apostrophe. Unguard reverses it.
+func Guard(text string) string {
+	if needsGuard(text) {
+		return "'" + text
+	}
+	return text
+}
+
+// Unguard removes the apostrophe that Guard has added. One that Guard would not have added stays.
+func Unguard(cell string) string {
+	if text, ok := strings.CutPrefix(cell, "'"); ok && needsGuard(text) {
+		return text
+	}
+	return cell
+}
+
+func needsGuard(text string) bool {
+	const longestConverted = 400
+	switch bare := strings.TrimFunc(text, unicode.IsSpace); {
+	case text == "", plainNumber.MatchString(text):
+		return false
+	case text[0] == '\t', text[0] == '\r', text[0] == '\n', strings.IndexAny(bare, "=+-@'＝＋－＠") == 0:
+		return true
+	default:
+		return len(bare) <= longestConverted && (constant.MatchString(bare) || strings.ContainsAny(bare, "0123456789") && converted.MatchString(bare))
+	}
+}
