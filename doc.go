@@ -35,8 +35,9 @@
 //	}
 //
 // A second node joins by [Config].Join, with the first one's [Node.RouteAddr]. Every node holds all
-// tables and accepts writes, also during a network split. Versions of a key that have not seen each
-// other all stay, and the table's handler, a WebAssembly module, decides what readers see of them.
+// tables. An eventual table, the default, accepts writes also during a network split: versions of a key
+// that have not seen each other all stay, and the table's handler, a WebAssembly module, decides what
+// readers see of them. A strong table needs a majority, and has transactions: see [Node.Transact].
 //
 // # Verbs
 //

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/urfave/cli/v2"
 )
@@ -15,7 +14,7 @@ import (
 // then the operands. Left alone, it takes a flag behind an operand for an operand. Flags may stand anywhere, those of kvnode itself too; all that
 // follows "--" is an operand. "help X" is "X --help". Behind a mistake, which is the error, it reads on: what is to be printed how may be said there.
 func arrange(app *cli.App, args []string) (line *arranger, mistake error) {
-	a := &arranger{levels: []level{{name: app.Name, flags: app.Flags, commands: app.Commands}}}
+	a := &arranger{levels: []level{{name: app.Name, flags: acceptUnits(app.Flags), commands: app.Commands}}}
 	rest := args[min(1, len(args)):]
 	for len(rest) > 0 {
 		used, err := a.take(rest)
@@ -25,7 +24,7 @@ func arrange(app *cli.App, args []string) (line *arranger, mistake error) {
 		rest = rest[max(1, used):]
 	}
 	if mistake == nil {
-		mistake = a.checkEnvironment()
+		mistake = cmp.Or(a.checkEnvironment(), checkCSV(a))
 	}
 	return a, mistake
 }
@@ -75,20 +74,15 @@ func (l *level) takesFile() bool {
 	return false
 }
 
-// give notes a flag, with its value if it has one. Of a repeated flag the last counts, but one that
-// selects keys is refused: whoever repeats that means both.
-func (l *level) give(name, value string, hasValue bool) error {
-	if slices.Contains(selectingFlags(), name) {
-		if _, again := l.values()[name]; again {
-			return usagef("--%s is given twice: run the command once for each", name)
-		}
-	}
+// give notes a flag, with its value if it has one, and returns what is wrong with it.
+func (l *level) give(flag cli.Flag, name, value string, hasValue bool) error {
+	err := cmp.Or(l.checkRepeated(flag, name, value), checkValue(flag, name, value), l.checkEmpty(flag, name, value))
 	given := "--" + name
 	if hasValue {
 		given += "=" + value
 	}
 	l.given = append(l.given, given)
-	return nil
+	return err
 }
 
 // values are the flags that were given, each with its last value.
@@ -133,7 +127,7 @@ func (a *arranger) isNegative(arg string) bool {
 func (a *arranger) descend(name string) error {
 	for _, c := range a.last().commands {
 		if c.HasName(name) {
-			a.levels = append(a.levels, level{name: name, command: c, usage: c.ArgsUsage, flags: c.Flags, commands: c.Subcommands, isBoth: len(c.Subcommands) > 0 && c.ArgsUsage != verb})
+			a.levels = append(a.levels, level{name: name, command: c, usage: c.ArgsUsage, flags: acceptUnits(c.Flags), commands: c.Subcommands, isBoth: len(c.Subcommands) > 0 && c.ArgsUsage != verb})
 			return nil
 		}
 	}
@@ -165,7 +159,7 @@ func (a *arranger) takeFlag(args []string) (int, error) {
 			}
 			value, hasValue, used = args[1], true, 2
 		}
-		return used, cmp.Or(a.levels[i].give(name, value, hasValue), checkValue(flag, name, value))
+		return used, a.levels[i].give(flag, name, value, hasValue)
 	}
 	if !hasValue && len(args) > 1 {
 		value = args[1]
@@ -206,8 +200,10 @@ func (a *arranger) flagMeant(name, value string) string {
 }
 
 // asksForJSON says whether the command line, or else the environment, asks for JSON.
-func (a *arranger) asksForJSON() bool {
-	return cmp.Or(a.levels[0].values()["output"], os.Getenv("KVNODE_OUTPUT")) == "json"
+func (a *arranger) asksForJSON() bool { return a.output() == "json" }
+
+func (a *arranger) output() string {
+	return cmp.Or(a.levels[0].values()["output"], os.Getenv("KVNODE_OUTPUT"))
 }
 
 // path is the command so far.
@@ -254,24 +250,14 @@ func checkValue(flag cli.Flag, name, value string) error {
 		if _, err := strconv.ParseFloat(value, 64); err != nil {
 			return usagef("--%s %s is no number", name, quoted(value))
 		}
-	case *cli.DurationFlag:
-		return checkDuration(name, value)
+	case *cli.GenericFlag:
+		return checkQuantity(flag, name, value)
 	case *cli.IntFlag, *cli.Uint64Flag:
 		if _, err := strconv.ParseUint(value, 10, 63); err != nil {
 			return usagef("--%s %s is no whole number from 0", name, quoted(value))
 		}
 	}
 	return nil
-}
-
-func checkDuration(name, value string) error {
-	if _, err := time.ParseDuration(value); err == nil {
-		return nil
-	}
-	if _, err := time.ParseDuration(value + "s"); err == nil {
-		return usagef("--%s %s lacks a unit: write \"%ss\" for seconds", name, quoted(value), value)
-	}
-	return usagef("--%s %s is no time: write it like 500ms, 30s or 1m30s", name, quoted(value))
 }
 
 // operands checks the operands against a usage like "TABLE KEY..." or "TABLE [PATTERN]", and returns them with "" for those left out. Those that

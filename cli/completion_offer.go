@@ -108,6 +108,8 @@ func (o *offer) addKind(placeholder string) {
 func choicesOf(flag string) []string {
 	return strings.Fields(map[string]string{
 		"output":     "table json",
+		"format":     "json csv tsv object",
+		"date-order": "dmy mdy",
 		"ack":        "local one quorum all",
 		"type":       "set ordered_set",
 		"unresolved": "keep lww restart",

@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/units"
 )
 
 // nodeOptions are what the settings of a node set.
@@ -160,7 +161,7 @@ func (s setting) set(text string) error {
 	if on, ok := s.into.(*bool); ok {
 		return s.setSwitch(on, text)
 	}
-	err := cmp.Or(checkValue(s.flag(), s.name, text), s.checkFileName(text))
+	err := cmp.Or(checkValue(withUnits(s.flag()), s.name, text), s.checkFileName(text))
 	if err != nil {
 		return err
 	}
@@ -176,12 +177,12 @@ func (s setting) set(text string) error {
 			return usagef("--%s 0: use a positive number", s.name)
 		}
 	case *int64:
-		if *into, err = strconv.ParseInt(text, 10, 64); *into == 0 {
+		if *into, err = units.ParseBytes(text); *into == 0 {
 			return usagef("--%s 0: use a positive number of bytes", s.name)
 		}
 	case *time.Duration:
 		usual := strings.TrimSuffix(into.String(), "0m0s")
-		if *into, err = time.ParseDuration(text); *into == 0 {
+		if *into, err = units.ParseDuration(text); *into == 0 {
 			return usagef("--%s 0s: use a positive time such as %s", s.name, usual)
 		}
 	case *slog.Level:

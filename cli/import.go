@@ -1,14 +1,16 @@
 package cli
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"iter"
 	"os"
-	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -22,15 +24,17 @@ const (
 	// batchEntries and batchBytes bound one request of an import. A larger entry goes alone: so it is no batch, whose size a table may bound.
 	batchEntries = 1000
 	batchBytes   = 4 << 20
-	// maxEntryBytes bounds the JSON of one entry: no node takes more in one request.
-	maxEntryBytes = 64 << 20
-	// entriesField is where the document that GET /v1/tables/TABLE/entries answers has its entries.
-	entriesField = "entries"
+	// concurrentTTLs is how many requests are under way for a batch whose rows have different times to live.
+	concurrentTTLs = 16
 )
 
-// putFrom stores the entries of a file of JSON, in batches.
+// putFrom stores the entries of a file, in batches.
 func (sh *shell) putFrom(c *cli.Context, opts []rest.WriteOption) error {
 	args, err := operandsBeside(c, "TABLE", "--from FILE")
+	if err != nil {
+		return err
+	}
+	layout, err := sh.layoutOf(c)
 	if err != nil {
 		return err
 	}
@@ -39,30 +43,19 @@ func (sh *shell) putFrom(c *cli.Context, opts []rest.WriteOption) error {
 		return err
 	}
 	return sh.stream(c, func(ctx context.Context, client *rest.Client) error {
-		replaced := 0
-		b := &batches{at: map[string]int{}, store: func(batch []kv.KV) error {
-			ctx, cancel := within(ctx, c)
-			defer cancel()
-			written, err := client.Put(ctx, args[0], batch, opts...)
-			for _, n := range written.Replaced {
-				replaced += n
-			}
-			return err
-		}}
+		sender := &batchSender{command: c, client: client, table: args[0], opts: opts}
+		b := &batches{at: map[string]int{}, store: func(batch []kv.KV, ttl time.Duration) error { return sender.send(ctx, batch, ttl) }}
 		bar := sh.newImportCount(c, source)
-		err := errors.Join(b.read(&metered{Reader: source, bar: bar}), source.Close())
+		err := errors.Join(b.read(layout.entries(&metered{Reader: source, bar: bar})), source.Close())
 		bar.end()
 		sh.say("put %d entries into %s", b.done, args[0])
-		if b.ended > 0 {
-			sh.say("left out %d whose time to live is over by the clock of this machine", b.ended)
+		if b.expired > 0 {
+			sh.say("left out %d whose time to live is over by the clock of this machine", b.expired)
 		}
 		if b.isPage {
 			sh.say("the file ends before the next page of a scan: without --limit an export has all entries")
 		}
-		if b.misspelt > 0 {
-			sh.say(`line %d has a field that is passed over: a key ends by --ttl, or by "expires":"2030-01-31T12:00:00Z"`, b.misspelt)
-		}
-		if replaced > 0 {
+		if replaced := sender.replaced.Load(); replaced > 0 {
 			sh.say("replaced %d siblings: 'kvnode conflict ls --table %s' lists the conflicts that they were", replaced, args[0])
 		}
 		return err
@@ -96,76 +89,69 @@ func (sh *shell) open(c *cli.Context) (io.ReadCloser, error) {
 
 // batches gathers entries and stores many at once.
 type batches struct {
-	store func([]kv.KV) error
+	// store gets a ttl of zero for entries without their own. It is called concurrently.
+	store func(batch []kv.KV, ttl time.Duration) error
 	// batch are the entries to store, and at their places by key: of those with one key the last counts. They are gathered from so many entries, of size
 	// bytes, that begin in the lines first to last.
-	batch                       []kv.KV
+	batch                       []imported
 	at                          map[string]int
 	gathered, size, first, last int
-	// done counts the entries that are stored, ended those that would only remove what is there. misspelt is the first line that seems to name an end.
-	done, ended, misspelt int
+	// done counts the entries that are stored, expired those that would only remove what is there.
+	done, expired int
 	// isPage says that the last line has named a next page.
 	isPage bool
 }
 
-// read stores the entries of a text. One that is wrong ends it; those before it are stored.
-func (b *batches) read(source io.Reader) error {
-	for v, err := range input.Values(source, entriesField, maxEntryBytes) {
-		var item imported
-		if err == nil {
-			item, err = parseEntry(v)
-		}
+// read stores entries. A mistake in the file ends it; the entries before it are stored.
+func (b *batches) read(entries iter.Seq2[imported, error]) error {
+	for item, err := range entries {
 		switch {
 		case errors.Is(err, context.Canceled):
 			return err
 		case err != nil:
-			return errors.Join(b.bad(err), b.flush())
+			return errors.Join(badImport(err), b.flush())
 		}
-		if err := b.add(item, v); err != nil {
+		if err := item.checkSizes(); err != nil {
+			return errors.Join(&input.Error{Line: item.line, Err: err}, b.flush())
+		}
+		if err := b.add(item); err != nil {
 			return err
 		}
 	}
 	return b.flush()
 }
 
-// bad is the mistake in a file, or why it cannot be read.
-func (b *batches) bad(err error) error {
+// badImport is the mistake in a file, or why it cannot be read.
+func badImport(err error) error {
 	if unread, ok := errors.AsType[*fs.PathError](err); ok {
 		return fmt.Errorf("--from: %w", unread)
 	}
-	message := err.Error()
-	if b.done+b.gathered == 0 {
-		message += `; --from reads entries like {"key":"k","value":"v"}, one after the other or in an array`
-	}
-	return &fileError{message}
+	return &fileError{err.Error()}
 }
 
-func (b *batches) add(item imported, v input.Value) error {
+func (b *batches) add(item imported) error {
 	if b.isPage = item.endsPage; item.endsPage || item.isAbsent {
 		return nil
 	}
-	if item.isMisspelt && b.misspelt == 0 {
-		b.misspelt = v.Line
-	}
-	if item.hasEnded(time.Now()) {
-		b.ended++
+	if item.hasExpired(time.Now()) {
+		b.expired++
 		return nil
 	}
-	if b.size+len(v.Raw) > batchBytes {
+	if b.size+item.size > batchBytes {
 		if err := b.flush(); err != nil {
 			return err
 		}
 	}
 	if b.gathered == 0 {
-		b.first = v.Line
+		b.first = item.line
 	}
 	if at, again := b.at[item.Key]; again {
-		b.batch[at] = item.KV
+		b.batch[at] = item
 	} else {
 		b.at[item.Key] = len(b.batch)
-		b.batch = append(b.batch, item.KV)
+		b.batch = append(b.batch, item)
 	}
-	b.gathered, b.size, b.last = b.gathered+1, b.size+len(v.Raw), v.Line
+	b.gathered, b.size, b.last = b.gathered+1, b.size+item.size, item.line
 	if b.gathered == batchEntries || b.size >= batchBytes {
 		return b.flush()
 	}
@@ -176,13 +162,41 @@ func (b *batches) flush() error {
 	if b.gathered == 0 {
 		return nil
 	}
-	if err := b.store(b.batch); err != nil {
+	if err := b.storeByTTL(); err != nil {
 		return fmt.Errorf("put %s: %w", b.lines(), err)
 	}
 	b.done += b.gathered
+	clear(b.batch)
 	b.gathered, b.size, b.batch = 0, 0, b.batch[:0]
 	clear(b.at)
 	return nil
+}
+
+// storeByTTL sends a request for each time to live in the batch, since a request has only one. Turning them into
+// expiry times instead would make them depend on the clock of this machine.
+func (b *batches) storeByTTL() error {
+	groups := map[time.Duration][]kv.KV{}
+	for _, item := range b.batch {
+		groups[item.ttl] = append(groups[item.ttl], item.KV)
+	}
+	var (
+		requests sync.WaitGroup
+		failure  atomic.Pointer[error]
+	)
+	slots := make(chan struct{}, concurrentTTLs)
+	for ttl, group := range groups {
+		if slots <- struct{}{}; failure.Load() != nil {
+			break
+		}
+		requests.Go(func() {
+			if err := b.store(group, ttl); err != nil {
+				failure.CompareAndSwap(nil, &err)
+			}
+			<-slots
+		})
+	}
+	requests.Wait()
+	return *cmp.Or(failure.Load(), new(error))
 }
 
 // lines says where the entries of the batch begin.
@@ -191,31 +205,4 @@ func (b *batches) lines() string {
 		return fmt.Sprintf("line %d", b.first)
 	}
 	return fmt.Sprintf("lines %d to %d", b.first, b.last)
-}
-
-// parseEntry decodes an entry. Its error is an *input.Error.
-func parseEntry(v input.Value) (imported, error) {
-	if v.Raw[0] != '{' {
-		return imported{}, &input.Error{Line: v.Line, Err: fmt.Errorf("%s is no entry", cut(string(v.Raw)))}
-	}
-	var entry importedJSON
-	err := json.Unmarshal(v.Raw, &entry)
-	if wrong, ok := errors.AsType[*time.ParseError](err); ok {
-		err = fmt.Errorf("%s is no moment such as 2030-01-31T12:00:00Z", quoted(wrong.Value))
-	} else if err != nil && strings.HasPrefix(err.Error(), "Time.UnmarshalJSON") { // it has no type
-		err = errors.New(`a moment is a string, as in "expires":"2030-01-31T12:00:00Z"; --ttl gives a time from now`)
-	}
-	if err != nil {
-		return imported{}, &input.Error{Line: v.Line, Err: errors.New(withoutCode(err))}
-	}
-	item, err := entry.imported()
-	if err != nil {
-		err = &input.Error{Line: v.Line, Err: errors.New(withoutCode(err))}
-	}
-	return item, err
-}
-
-// withoutCode is the text of an error without what a node would call it.
-func withoutCode(err error) string {
-	return strings.TrimPrefix(err.Error(), rest.ErrBadRequest.Error()+": ")
 }

@@ -1,12 +1,21 @@
 package cli_test
 
 import (
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
 )
 
 func TestAPageAndTheAnswerForSeveralKeysCanBeImported(t *testing.T) {
@@ -24,4 +33,64 @@ func TestAPageAndTheAnswerForSeveralKeysCanBeImported(t *testing.T) {
 		require.Zero(t, code, talk)
 		require.Regexp(t, want, talk)
 	}
+}
+
+// electing fails the first writes of an import as a node does while strong tables change their leader.
+func electing(t *testing.T, consistency string, codes ...string) (addr string, keys func() []string) {
+	t.Helper()
+	var (
+		mu   sync.Mutex
+		sent []string
+	)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		mu.Lock()
+		defer mu.Unlock()
+		w.Header().Set("Content-Type", "application/json")
+		if r.Method == http.MethodGet {
+			_ = json.NewEncoder(w).Encode(rest.NewTableJSON(kv.TableInfo{Name: "t", Options: kv.TableOptions{Consistency: kv.Consistency(consistency)}}))
+			return
+		}
+		if sent = append(sent, r.Header.Get("Idempotency-Key")); len(sent) > len(codes) {
+			_, _ = io.WriteString(w, `{"acked":2,"entries":[]}`)
+			return
+		}
+		w.WriteHeader(http.StatusServiceUnavailable)
+		_ = json.NewEncoder(w).Encode(rest.ErrorJSON{Code: codes[len(sent)-1], Message: codes[len(sent)-1]})
+	}))
+	t.Cleanup(server.Close)
+	return server.URL, func() []string {
+		mu.Lock()
+		defer mu.Unlock()
+		return slices.Clone(sent)
+	}
+}
+
+func TestAnImportRidesOutALeaderChange(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "entries")
+	require.NoError(t, os.WriteFile(file, []byte(`{"key":"a","value":"1"} {"key":"b","value":"2"}`), 0o600))
+	for _, c := range []struct {
+		consistency    string
+		codes          []string
+		exit, attempts int
+	}{
+		{"strong", []string{"no_quorum", "outcome_unknown", "peer_failed"}, 0, 4},
+		{"strong", []string{"no_quorum", "forbidden"}, rest.ExitDenied, 2},
+		{"", []string{"peer_failed"}, rest.ExitUnavailable, 1},
+	} {
+		addr, keys := electing(t, c.consistency, c.codes...)
+		_, talk, code := run(t, []string{"put", "t", "--from", file, "--addr", addr})
+		require.Equal(t, c.exit, code, talk)
+		require.NotEmpty(t, keys()[0])
+		require.Equal(t, slices.Repeat(keys()[:1], c.attempts), keys(), "all attempts have one idempotency key")
+	}
+}
+
+func TestAnOversizedValueIsRefusedWithItsLine(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "entries.csv")
+	require.NoError(t, os.WriteFile(file, []byte("key,value\na,1\nb,"+strings.Repeat("x", kv.MaxValueBytes+1)), 0o600))
+	_, talk, code := run(t, []string{"put", "carts", "--from", file, "--addr", filled(t)})
+	require.Equal(t, rest.ExitUsage, code)
+	require.Regexp(t, `^put 1 entries into carts\nkvnode: line 3: value too large`, talk)
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
 
@@ -46,10 +48,37 @@ func withNearest(c *cli.Context, client *rest.Client, err error) error {
 	ctx, cancel := within(c.Context, c)
 	defer cancel()
 	given, _, _ = strings.Cut(given, "@")
-	if guess := nearest(names(ctx, client), given); guess != "" && guess != given {
-		return &misnamed{err: err, guess: guess, list: list}
+	candidates, known := []string{given}, names(ctx, client)
+	if several, ok := errors.AsType[*inTables](err); ok {
+		candidates = several.tables
+	}
+	for _, name := range candidates {
+		if guess := nearest(known, name); guess != "" && !slices.Contains(known, name) {
+			return &misnamed{err: err, guess: guess, list: list}
+		}
 	}
 	return err
+}
+
+// inTables is the error of a command whose tables are not among its operands.
+type inTables struct {
+	tables []string
+	err    error
+}
+
+func (e *inTables) Error() string { return e.err.Error() }
+func (e *inTables) Unwrap() error { return e.err }
+
+// tablesOf lists each table of a transaction once.
+func tablesOf(t kv.Txn) (tables []string) {
+	for _, c := range t.If {
+		tables = append(tables, c.Table)
+	}
+	for _, s := range slices.Concat(t.Then, t.Else) {
+		tables = append(tables, s.Table)
+	}
+	slices.Sort(tables)
+	return slices.Compact(tables)
 }
 
 // named is what the command line gives as this operand, or as the flag that is called so.

@@ -25,7 +25,7 @@ const (
 const maxCell = 100
 
 // isFormat says whether --output may have this value.
-func isFormat(s string) bool { return s == "table" || s == "json" }
+func isFormat(s string) bool { return s == "table" || s == "json" || s == "csv" }
 
 // show prints a value: in JSON, or as the table that fill writes, cells separated by tabs.
 func (sh *shell) show(c *cli.Context, value any, fill func(w *grid)) error {

@@ -21,6 +21,7 @@ func (sh *shell) matchCommand() *cli.Command {
 		Description: "A pattern is a glob: '*', '?', '[a-z]', and '\\' quotes; an empty one, or none, matches everything, as '*' does. " +
 			"A value pattern that begins with '{' or '[' is a part of a JSON value, in which \"_\" matches anything. " +
 			"With --output json each line is an entry, as 'kvnode put --from' takes it, conflicts with their siblings. " +
+			"--output csv is for spreadsheets, and 'kvnode put --from' reads that too. " +
 			"Only an ordered_set comes in the order of its keys; 'kvnode scan' sorts any table.",
 		Flags:  withTermFlags(queryFlags()...),
 		Action: sh.scan,
@@ -48,6 +49,7 @@ func queryFlags() []cli.Flag {
 		&cli.IntFlag{Name: "limit", Usage: "at most this `NUMBER` of entries", DefaultText: "all"},
 		&cli.StringFlag{Name: "after", Usage: "go on behind the page that has told this `TOKEN`"},
 		&cli.BoolFlag{Name: "keys-only", Usage: "print the keys alone, one a line"},
+		&cli.BoolFlag{Name: "bom", Usage: "begin --output csv with a byte order mark, by which Excel recognises UTF-8"},
 		&cli.BoolFlag{Name: "count", Usage: "print only how many there are"},
 		&cli.BoolFlag{Name: "deleted", Usage: "also the conflicts of which the handler, or the policy, decided that the key goes: for an export of all there is"},
 	}
@@ -114,6 +116,7 @@ type entryPrinter struct {
 	sh             *shell
 	json, keysOnly bool
 	table          *grid
+	csv            *csvPrinter // nil unless CSV is asked for
 	rows           int
 	// deleted says to print also conflicts that were decided to be deletes; left counts those that are not printed.
 	deleted bool
@@ -121,7 +124,11 @@ type entryPrinter struct {
 }
 
 func (sh *shell) newEntryPrinter(c *cli.Context) *entryPrinter {
-	return &entryPrinter{sh: sh, json: c.String("output") == "json", keysOnly: c.Bool("keys-only"), deleted: c.Bool("deleted"), table: newGrid(sh.stdout)}
+	p := &entryPrinter{sh: sh, json: c.String("output") == "json", keysOnly: c.Bool("keys-only"), deleted: c.Bool("deleted"), table: newGrid(sh.stdout)}
+	if c.String("output") == "csv" {
+		p.csv = newCSVPrinter(c, sh.stdout)
+	}
+	return p
 }
 
 func (p *entryPrinter) printPage(ctx context.Context, client *rest.Client, table string, q kv.Query) error {
@@ -135,7 +142,7 @@ func (p *entryPrinter) printPage(ctx context.Context, client *rest.Client, table
 	if err == nil {
 		p.header()
 	}
-	switch err = errors.Join(err, p.table.flush()); {
+	switch err = errors.Join(err, p.flush()); {
 	case err != nil:
 	case p.left > 0:
 		p.sh.say("left out: %s of which it was decided that the key goes; --deleted prints them too", counted(p.left, "conflict"))
@@ -168,6 +175,8 @@ func (p *entryPrinter) add(e kv.Entry) error {
 	switch p.rows++; {
 	case p.json:
 		return p.sh.showLine(newEntryJSON(e))
+	case p.csv != nil:
+		return p.csv.add(e)
 	case p.keysOnly:
 		p.table.row(cell(e.Key))
 	case e.Deleted && len(e.Siblings) == 0:
@@ -183,7 +192,22 @@ func (p *entryPrinter) add(e kv.Entry) error {
 
 // header comes before the first row, and alone where there is none.
 func (p *entryPrinter) header() {
-	if p.rows == 0 && !p.json && !p.keysOnly {
+	switch {
+	case p.rows > 0 || p.json:
+	case p.csv != nil:
+		p.csv.header()
+	case !p.keysOnly:
 		p.table.row("KEY", "VALUE", "STATE")
 	}
+}
+
+// flush ends the output.
+func (p *entryPrinter) flush() error {
+	if p.csv == nil {
+		return p.table.flush()
+	}
+	if p.csv.conflicts > 0 {
+		p.sh.say("CSV has only the value that readers see of %s: --output json has the siblings", counted(p.csv.conflicts, "conflict"))
+	}
+	return asOutput(p.csv.out.Flush())
 }

@@ -86,7 +86,9 @@ func TestTokensAreTakenAsTheyAreFound(t *testing.T) {
 	require.Zero(t, code, talk)
 
 	_, talk, code = run(t, []string{"put", "carts", "two", "three", "--context", "", "--addr", addr})
+	require.Equal(t, rest.ExitUsage, code, talk)
+	require.Contains(t, talk, "--context is empty")
+	_, talk, code = run(t, []string{"put", "carts", "two", "three", "--addr", addr})
 	require.Zero(t, code, talk)
-	require.Contains(t, talk, "--context is empty, so that this write replaces all versions")
 	require.Contains(t, talk, `replaced 2 siblings of "two"`)
 }

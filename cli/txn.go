@@ -1,17 +1,13 @@
 package cli
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"strconv"
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/kvnode/kvnode/input"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -21,7 +17,7 @@ const txnWords = "WORD..."
 
 func (sh *shell) txnCommand() *cli.Command {
 	return withExamples(&cli.Command{
-		Name: "txn", Usage: "run a transaction on consistent tables", ArgsUsage: txnWords + " | --from FILE",
+		Name: "txn", Usage: "run a transaction on strong tables", ArgsUsage: txnWords + " | --from FILE",
 		Description: "Conditions come first, each 'if TABLE KEY' and one of: version N, exists true, exists false, value TEXT, min N, max N. " +
 			"If all hold, the steps are taken: 'get TABLE KEY', 'put TABLE KEY VALUE', 'del TABLE KEY', 'incr TABLE KEY N'. " +
 			"Otherwise those after 'else' are, and the exit code is 4. Each get and incr prints its entry.",
@@ -41,7 +37,7 @@ func (sh *shell) txn(c *cli.Context) error {
 	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
 		result, err := client.Txn(ctx, t)
 		if err != nil {
-			return fmt.Errorf("transaction: %w", err)
+			return &inTables{tables: tablesOf(t), err: fmt.Errorf("transaction: %w", err)}
 		}
 		if err := sh.showTxn(c, result); err != nil || result.Succeeded {
 			return err
@@ -78,23 +74,6 @@ func (sh *shell) txnOf(c *cli.Context) (kv.Txn, error) {
 		return t, &fileError{fmt.Sprintf("read %s: %s", quoted(c.String("from")), complaint(err))}
 	}
 	return t, nil
-}
-
-func readTxn(source io.Reader) (kv.Txn, error) {
-	raw, err := io.ReadAll(io.LimitReader(source, maxEntryBytes))
-	if err == nil {
-		raw, err = input.Document(raw)
-	}
-	if err != nil {
-		return kv.Txn{}, err
-	}
-	var j rest.TxnJSON
-	decoder := json.NewDecoder(bytes.NewReader(raw))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(&j); err != nil {
-		return kv.Txn{}, err
-	}
-	return j.Txn()
 }
 
 func parseTxn(words []string) (t kv.Txn, err error) {

@@ -153,8 +153,11 @@ func absent(word string) string {
 		return "'kvnode incr TABLE KEY N' adds N, and 'kvnode incr TABLE KEY -1' counts down. "
 	case "append":
 		return "Read the key, and put it with --if-unchanged and the context that you have read. "
-	case "multi", "txn", "lock", "elect":
-		return "There are no transactions: 'kvnode put --if-unchanged' writes a key only as you have read it. "
+	case "multi", "exec", "begin", "commit", "transaction", "txn":
+		return "'kvnode txn' runs a transaction on strong tables, which 'kvnode table create TABLE --consistency strong' creates. "
+	case "lock", "unlock", "elect":
+		return "In a strong table, 'kvnode put TABLE KEY OWNER --if-absent --ttl 30s' takes a lock, and " +
+			"'kvnode txn if TABLE KEY value OWNER del TABLE KEY' releases it. "
 	case "prefix", "from-key", "keys-only", "count-only":
 		return "'kvnode scan TABLE' reads ranges, with --prefix, --from, --to, --limit, --keys-only and --count. "
 	case "pattern", "scan":

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -31,14 +32,13 @@ func writeFlags(more ...cli.Flag) []cli.Flag {
 func (sh *shell) putCommand() *cli.Command {
 	return withExamples(&cli.Command{
 		Name: "put", Usage: "store a value, or many from a file", ArgsUsage: "TABLE KEY VALUE | TABLE --from FILE",
-		Description: "The value '-' is read from stdin. --from reads JSON like {\"key\":\"k\",\"value\":\"v\"}, one after the other or in an array, as 'kvnode match --output\n" +
-			"json' prints it; bytes that are not text are in \"key_base64\" and \"value_base64\". Of a key that comes twice the last entry counts.\n" +
-			"An entry ends as its \"expires\" or \"persistent\" says; --ttl is for the others.",
-		Flags: writeFlags(
+		Description: "The value '-' is read from stdin. --from reads CSV or TSV with a header, or JSON like {\"key\":\"k\",\"value\":\"v\"}, one after the other or in an\n" +
+			"array, as 'kvnode match' prints them; bytes that are not text are in \"key_base64\" and \"value_base64\". Of a key that comes twice the last entry counts.\n" +
+			"An entry expires as its \"ttl\", \"expires\" or \"persistent\" says; --ttl is for the others. Other columns are skipped.",
+		Flags: append(writeFlags(
 			&cli.BoolFlag{Name: "if-absent", Usage: "write only when the key is absent"},
 			&cli.StringFlag{Name: "ttl", Usage: "`TIME` after which the key ends: " + times, DefaultText: "the table's"},
-			&cli.StringFlag{Name: "from", Usage: "`FILE` with entries in JSON, '-' for stdin"},
-		),
+		), importFlags()...),
 		Action: sh.put,
 	}, "kvnode put carts alice 2 --ack one", "kvnode put carts --from carts.jsonl")
 }
@@ -69,7 +69,7 @@ func (sh *shell) put(c *cli.Context) error {
 		return sh.putFrom(c, opts)
 	}
 	args, err := operands(c, "TABLE KEY VALUE")
-	if err != nil {
+	if err := cmp.Or(refuseImportFlags(c), err); err != nil {
 		return err
 	}
 	table, key, value := args[0], args[1], []byte(args[2])
@@ -135,14 +135,15 @@ func (sh *shell) showWritten(c *cli.Context, done string, keys []string, written
 	return sh.show(c, rest.NewWrittenJSON(keys, written, false), func(*grid) {})
 }
 
-func (sh *shell) writeOptions(c *cli.Context) ([]rest.WriteOption, error) {
+func (*shell) writeOptions(c *cli.Context) ([]rest.WriteOption, error) {
 	var opts []rest.WriteOption
-	if c.IsSet("context") {
-		token := tokenOf(c, "context")
-		if token == "" {
-			sh.say("--context is empty, so that this write replaces all versions: was there a read that filled it?")
+	for _, flag := range []string{"context", "if-unchanged"} {
+		if c.IsSet(flag) && strings.TrimSpace(tokenOf(c, flag)) == "" {
+			return nil, emptyFlag(flag)
 		}
-		opts = append(opts, rest.WithContext(token))
+	}
+	if c.IsSet("context") {
+		opts = append(opts, rest.WithContext(tokenOf(c, "context")))
 	}
 	if c.IsSet("if-unchanged") {
 		opts = append(opts, rest.IfUnchanged(tokenOf(c, "if-unchanged")))

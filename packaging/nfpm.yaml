@@ -8,8 +8,8 @@ maintainer: The kvnode authors
 license: MIT
 description: |-
   Distributed key-value store
-  Every node holds every table and accepts writes at any time. Conflicts are
-  judged by handlers in WebAssembly.
+  Eventual tables accept writes at any time, and handlers in WebAssembly resolve
+  their conflicts. Strong tables use Raft and have transactions.
 umask: 0o022
 contents:
   - {src: "${BINARY}", dst: /usr/bin/kvnode, expand: true, file_info: {mode: 0o755}}

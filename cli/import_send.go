@@ -1,0 +1,86 @@
+package cli
+
+import (
+	"context"
+	"crypto/rand"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+// The pause before a batch is sent again doubles from the first to the longest.
+const (
+	firstRetryPause   = 50 * time.Millisecond
+	longestRetryPause = time.Second
+)
+
+// batchSender writes the batches of an import. It repeats a batch for a strong table through a leader change, or
+// at another node: an idempotency key makes sure that only one of the attempts is applied, also if an earlier one
+// arrives late. An eventual table has no such keys, so its batches are sent once. Safe for concurrent use.
+type batchSender struct {
+	command *cli.Context
+	client  *rest.Client
+	table   string
+	opts    []rest.WriteOption
+
+	isStrong atomic.Bool
+	// replaced counts the siblings that the batches have replaced.
+	replaced atomic.Int64
+}
+
+// send stores a batch, with the time to live of the command if ttl is zero. After the first attempt has
+// failed, all further ones together get --timeout.
+func (s *batchSender) send(ctx context.Context, batch []kv.KV, ttl time.Duration) error {
+	opts := s.opts
+	if ttl != 0 {
+		opts = append(slices.Clip(opts), rest.WithTTL(ttl))
+	}
+	terms := kv.Terms{IdempotencyKey: rand.Text(), Report: func(kv.Basis) { s.isStrong.Store(true) }}
+	attempt := func(ctx context.Context) error {
+		ctx, cancel := within(kv.WithTerms(ctx, terms), s.command)
+		defer cancel()
+		written, err := s.client.Put(ctx, s.table, batch, opts...)
+		for _, n := range written.Replaced {
+			s.replaced.Add(int64(n))
+		}
+		return err
+	}
+	err := attempt(ctx)
+	retries, cancel := within(ctx, s.command)
+	defer cancel()
+	for pause := firstRetryPause; err != nil && s.mayRepeat(retries, err); pause = min(2*pause, longestRetryPause) {
+		select {
+		case <-retries.Done():
+			return err
+		case <-time.After(pause):
+		}
+		if again := attempt(retries); again == nil || retries.Err() == nil { // else the earlier error names the cause
+			err = again
+		}
+	}
+	return err
+}
+
+// mayRepeat reports whether the error may pass, and the table is strong.
+func (s *batchSender) mayRepeat(ctx context.Context, err error) bool {
+	switch rest.ProblemOf(err).Code {
+	case "outcome_unknown", "locked": // only strong tables answer these
+		return true
+	case "no_quorum", "not_ready", "closed", "overloaded", "not_acknowledged", "peer_failed", "unreachable", "deadline_exceeded":
+	default:
+		return false
+	}
+	if !s.isStrong.Load() && rest.ProblemOf(err).Code != "deadline_exceeded" {
+		info, err := s.client.Table(ctx, s.table)
+		if err != nil {
+			return rest.ProblemOf(err).Code == "no_quorum" // a node answers this for a table that is not one of its eventual ones
+		}
+		s.isStrong.Store(info.Options.Consistency == kv.Strong)
+	}
+	return s.isStrong.Load()
+}
