@@ -183,6 +183,8 @@ func (call Call) enter(c *Core) {
 		c.desk.reply(w, Reply{Err: ErrNoReplica})
 	case call.Request != nil:
 		c.group(call.Shard).writes.add(w, call.Request)
+	case call.Watch != nil:
+		c.group(call.Shard).watches.add(w, call.Watch, c.host.Now.Mono)
 	default:
 		c.group(call.Shard).reads.add(w, call.Read, c.host.Now.Mono)
 	}
@@ -225,7 +227,7 @@ func isKnown(id shard.ID) bool { return id == Meta || id == Data }
 func (c *Core) group(id shard.ID) *group {
 	i, ok := slices.BinarySearchFunc(c.groups, id, func(g *group, id shard.ID) int { return cmp.Compare(g.id, id) })
 	if !ok {
-		c.groups = slices.Insert(c.groups, i, &group{id: id, host: &c.host, writes: writes{desk: &c.desk}, reads: reads{desk: &c.desk}})
+		c.groups = slices.Insert(c.groups, i, &group{id: id, host: &c.host, writes: writes{desk: &c.desk}, reads: reads{desk: &c.desk}, watches: watches{desk: &c.desk}})
 	}
 	return c.groups[i]
 }

@@ -15,6 +15,7 @@ type group struct {
 	replica *shard.Replica // nil until it is founded, or a snapshot arrives
 	writes  writes
 	reads   reads
+	watches watches
 	// hasPaused says that the last step has left its calls to this one.
 	hasPaused bool
 }
@@ -45,6 +46,7 @@ func (g *group) localReply() Reply {
 }
 
 func (g *group) tick(takesPart bool) {
+	g.watches.tick(g.host.Now.Mono)
 	switch {
 	case g.replica == nil:
 	case takesPart:
@@ -95,6 +97,7 @@ func (g *group) collect() (shard.Status, bool) {
 	}
 	g.reads.serve(r, &s, g.host.Now.Mono)
 	g.reads.refuseLocal(kv.ErrNotReady)
+	g.watches.serve(g)
 	return s, true
 }
 
@@ -110,4 +113,5 @@ func (g *group) abandon(which func(waiter) bool, cause error) {
 	}
 	g.writes.abandon(which, cause)
 	g.reads.abandon(which, cause)
+	g.watches.abandon(which, cause)
 }

@@ -54,6 +54,8 @@ type Call struct {
 	// Recovery is answered when it has begun. It is over when the node leads.
 	Recovery *Recovery
 	Read     Read
+	// Watch lets a local Read wait for some keys.
+	Watch *Watch
 	// IsGuess says that a local Read may get a view that the copy here has just left behind.
 	IsGuess bool
 }
@@ -79,6 +81,8 @@ type Reply struct {
 	// View is the caller's to close. It has all that was answered up to Staleness ago.
 	View      *shard.View
 	Staleness time.Duration
+	// Unchanged answers a Watch: from its last reply up to this version, none of its keys has changed.
+	Unchanged shard.Version
 	// Time comes with a view: about what the shard's is now.
 	Time shard.Time
 }

@@ -42,6 +42,7 @@ func (s *state) change(e Entry, from source) {
 	key, row := dataRows+string(e.Key), e.encode()
 	s.count(&old, &e)
 	s.page.add(change{e, from})
+	s.changed.note(e.Key, e.Version)
 	s.hash = xxh3.HashSeed(row, xxh3.HashStringSeed(key, s.hash))
 	if e.Fate != Stored {
 		row = nil

@@ -28,6 +28,8 @@ type state struct {
 	// page has the changes of the entry that is being applied, and taking counts its proposals.
 	page   page
 	taking uint64
+	// changed is for those who wait for keys.
+	changed changedKeys
 	// growth is what the tables have gained since the last save.
 	growth map[Table]Size
 	// detached is a version up to which no page needs Raft's log.

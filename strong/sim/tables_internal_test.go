@@ -263,15 +263,14 @@ func TestWatchGoesOnAtAnyNodeAlsoWithinATransaction(t *testing.T) {
 		for range 50 {
 			s.fill("t", "a")
 		}
-		_, err := next(1)
-		require.ErrorIs(t, err, kv.ErrCompacted)
+		expect(5, "reset a b c synced ")
 
 		token = kv.SinceNow
 		s.spawn(func() {
 			s.sleep(2 * strong.DefaultTimeout)
 			require.NoError(t, s.at(0).DropTable(ctx, "t"))
 		})
-		_, err = next(2)
+		_, err := next(2)
 		require.ErrorIs(t, err, kv.ErrNoTable)
 		require.NoError(t, s.at(0).CreateTable(ctx, "t", kv.TableOptions{}))
 		expect(2, "reset synced ")

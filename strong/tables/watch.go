@@ -20,6 +20,9 @@ const (
 	watchToken backend.TokenKind = 'c'
 	// progressInterval is how often a watcher gets a newer token while only other keys change.
 	progressInterval = 5 * time.Second
+	// A watcher whose copy is staler than suspectStaleness asks the majority itself, and fails at maxStaleness.
+	// A copy that reaches the leader is confirmed every second, and an election takes two or three.
+	suspectStaleness, maxStaleness = 2 * time.Second, strong.DefaultTimeout
 )
 
 // errLeft ends a watch whose reader has left the loop.
@@ -53,16 +56,19 @@ func (s *Store) Watch(ctx context.Context, table string, p kv.Pattern) iter.Seq2
 }
 
 // WatchSince yields every change after a token once, by version and then by key; see [kv.Resumer].
-// It ends with kv.ErrCompacted when the change log no longer has the next one.
+// If the change log no longer reaches back to the token, it yields [kv.Restarted] and all entries. It ends
+// with kv.ErrCompacted when its reader later falls out of that log. Unless it is local, it ends with
+// kv.ErrNoQuorum when the node has not reached a majority for five seconds.
 func (s *Store) WatchSince(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error) {
 	selection, err := backend.Select(table, kv.Query{Pattern: p})
 	if err != nil {
 		return nil, err
 	}
-	w := &watcher{store: s, Selection: selection}
+	w := &watcher{store: s, Selection: selection, isLocal: kv.TermsOf(ctx).Local}
 	err = s.read(ctx, table, func(view *shard.View, t record) error {
 		w.table = t
-		return w.place(since, view.Version(), kv.TermsOf(ctx).Local)
+		w.keys = strong.NewWatch(spanOf(t.number, w.Range), published.Key(t.name).Span())
+		return w.place(since, view.Version())
 	})
 	if err != nil {
 		return nil, err
@@ -82,17 +88,19 @@ func (s *Store) WatchSince(ctx context.Context, table string, p kv.Pattern, sinc
 
 type watcher struct {
 	backend.Selection
-	store    *Store
-	table    record
-	at       position
-	isSynced bool
-	// told is when it was last given a token.
-	told  time.Duration
-	yield func(kv.Change, error) bool
-	err   error
+	store                        *Store
+	table                        record
+	keys                         *strong.Watch
+	at                           position
+	isLocal, isResumed, isSynced bool
+	// told is when it was last given a token, and toldVersion the version in that.
+	told        time.Duration
+	toldVersion shard.Version
+	yield       func(kv.Change, error) bool
+	err         error
 }
 
-func (w *watcher) place(since string, now shard.Version, mayLag bool) error {
+func (w *watcher) place(since string, now shard.Version) error {
 	switch since {
 	case kv.SinceStart:
 		return nil
@@ -104,41 +112,73 @@ func (w *watcher) place(since string, now shard.Version, mayLag bool) error {
 	switch {
 	case err != nil:
 		return err
-	case codec.Decode(body, w.at.code) != nil || w.at.version > now && !mayLag:
+	case codec.Decode(body, w.at.code) != nil || w.at.version > now && !w.isLocal:
 		return fmt.Errorf("%w: it is not of this cluster; watch since %q", kv.ErrBadToken, kv.SinceStart)
 	case w.at.table > w.table.number:
 		return kv.ErrNotReady
 	case w.at.table < w.table.number:
 		w.at = position{}
 	}
+	w.isResumed = true
 	return nil
 }
 
 // advance waits for news, and tells all that this node has.
 func (w *watcher) advance(ctx context.Context) error {
-	wanted := w.at.version
-	if w.isSynced || w.at.key != "" {
-		wanted++
+	reply := w.store.clock.Call(ctx, w.nextCall())
+	if reply.Err != nil {
+		return cmp.Or(ctx.Err(), reply.Err)
 	}
-	view, _, err := w.store.data.View(ctx, strong.Read{Local: true, AtLeast: wanted})
-	if errors.Is(err, kv.ErrNoQuorum) { // nothing has changed in time
-		return ctx.Err()
+	w.catchUp(reply.View, reply.Unchanged)
+	reply.View.Close()
+	if w.err != nil || w.isLocal || reply.Staleness <= suspectStaleness {
+		return nil
 	}
-	if err != nil {
-		return err
+	return w.confirm(ctx, max(maxStaleness-reply.Staleness, suspectStaleness))
+}
+
+// nextCall returns the local read that waits for what the watcher needs next.
+func (w *watcher) nextCall() strong.Call {
+	call := strong.Call{Shard: strong.Data, Timeout: strong.DefaultTimeout, Read: strong.Read{Local: true}}
+	switch {
+	case w.isSynced:
+		call.Watch = w.keys
+	case w.at.key != "":
+		call.Read.AtLeast = w.at.version + 1
+	default:
+		call.Read.AtLeast = w.at.version
 	}
-	defer view.Close()
-	if w.at.table == 0 {
-		w.fail(w.restart(view))
-	} else {
-		w.fail(view.Changes(w.at.version, w.change))
+	return call
+}
+
+// catchUp tells what a view has for the watcher. Up to the version unchanged that is nothing.
+func (w *watcher) catchUp(view *shard.View, unchanged shard.Version) {
+	var err error
+	if w.at.table != 0 {
+		w.at.version = max(w.at.version, unchanged)
+		err = view.Changes(w.at.version, w.change)
 	}
+	if w.at.table == 0 || w.isResumed && !w.isSynced && errors.Is(err, kv.ErrCompacted) {
+		w.at = position{}
+		err = w.restart(view)
+	}
+	w.fail(err)
 	switch w.at = (position{table: w.table.number, version: view.Version()}); {
 	case !w.isSynced:
 		w.isSynced = w.tell(kv.Change{Mark: kv.Synced})
-	case w.store.clock.Now()-w.told >= progressInterval:
+	case w.at.version > w.toldVersion && w.store.clock.Now()-w.told >= progressInterval:
 		w.tell(kv.Change{Mark: kv.Progressed})
 	}
+}
+
+// confirm fails unless a majority answers in time. Otherwise a watch at a node that is cut off would look
+// like one of keys that nobody writes.
+func (w *watcher) confirm(ctx context.Context, timeout time.Duration) error {
+	reply := w.store.clock.Call(ctx, strong.Call{Shard: strong.Data, Timeout: timeout})
+	if reply.Err != nil {
+		return cmp.Or(ctx.Err(), fmt.Errorf("this node may be missing changes, so watch at another one since the last token: %w", reply.Err))
+	}
+	reply.View.Close()
 	return nil
 }
 
@@ -187,7 +227,7 @@ func (w *watcher) show(e shard.Entry) bool {
 // tell yields unless the watch has ended, and reports whether it goes on.
 func (w *watcher) tell(c kv.Change) bool {
 	c.Table, c.Token = w.table.name, watchToken.Wrap(w.table.name, codec.Encode(w.at.code))
-	if w.told = w.store.clock.Now(); w.err == nil && !w.yield(c, nil) {
+	if w.told, w.toldVersion = w.store.clock.Now(), w.at.version; w.err == nil && !w.yield(c, nil) {
 		w.err = errLeft
 	}
 	return w.err == nil

@@ -186,6 +186,17 @@ func TestWatchBeginsAnewOnlyAfterItWasCompacted(t *testing.T) {
 	}
 }
 
+func TestResumedWatchMayBeginAnewOnlyWithItsFirstLine(t *testing.T) {
+	t.Parallel()
+	for first, words := range map[kv.WatchMark]string{kv.Restarted: "", kv.Synced: "begins anew"} {
+		w := watching(t)
+		w.isResuming = true
+		w.take(kv.Change{Mark: first, Token: "next"})
+		w.take(kv.Change{Mark: kv.Restarted})
+		says(t, words, w.Broken())
+	}
+}
+
 func TestWatcherHasATransactionWithItsLastKey(t *testing.T) {
 	t.Parallel()
 	w := watching(t)

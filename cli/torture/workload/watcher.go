@@ -25,6 +25,8 @@ type watcher struct {
 	*desk
 	// token is empty until it has been told all entries: at first, and after the change log has left it behind.
 	token string
+	// isResuming says that the current watch has said nothing yet.
+	isResuming bool
 	// It has to see each change after version from, and changes are those that it has.
 	from    uint64
 	changes []account
@@ -43,6 +45,7 @@ func (w *watcher) visit(ctx context.Context, c caller) error {
 	}
 	leave.Reset(stay)
 	w.count(countMoves)
+	w.isResuming = true
 	most := len(w.changes) + 1 + c.rand.IntN(maxTaken)
 	for change, err := range changes {
 		if err != nil && ctx.Err() == nil {
@@ -67,14 +70,17 @@ func (w *watcher) end(err error) error {
 }
 
 func (w *watcher) take(c kv.Change) {
-	switch {
+	if w.isResuming && c.Mark == kv.Restarted { // the change log does not reach back to the token
+		w.token = ""
+	}
+	switch w.isResuming = false; {
 	case w.token == "" && c.Mark == "":
 		w.from = max(w.from, w.versionOf(c.Entry))
 		return
 	case w.token == "" && c.Mark != kv.Synced:
 		return
 	case c.Mark == kv.Restarted:
-		w.fail("a watch that was resumed begins anew, without saying that the change log was compacted")
+		w.fail("a watch begins anew in its middle, without saying that the change log was compacted")
 	case c.Mark == "":
 		a := w.accountOf(c.Entry)
 		if err := w.feed.Take(check.Change[string]{Key: a.key, Version: a.version, Value: string(c.Entry.Value)}, w.from); err != nil {
