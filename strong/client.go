@@ -108,6 +108,8 @@ type errand struct {
 	owner    shard.Age
 	// last is the answer to the last request; the zero value if it got none.
 	last shard.Answer
+	// time is about the shard's when the last view was taken.
+	time shard.Time
 }
 
 // maxTimeout bounds an errand, and with that its marks.
@@ -130,7 +132,11 @@ func (e *errand) call(ctx context.Context, call Call) Reply {
 	if call.Shard, call.Timeout = e.Shard, e.left(); call.Timeout <= 0 {
 		return Reply{Err: context.DeadlineExceeded}
 	}
-	return e.Node.Call(ctx, call)
+	reply := e.Node.Call(ctx, call)
+	if reply.View != nil {
+		e.time = reply.Time
+	}
+	return reply
 }
 
 // request returns nil if the verdict is Done.

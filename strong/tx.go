@@ -21,6 +21,8 @@ type Tx struct {
 	request func(shard.Request) error
 	// late returns an error once the transaction's time is up.
 	late func() error
+	// series is nil unless the function is one of several, and sees the writes of those before it.
+	series *series
 
 	// views are empty before the first read. The last is the current one, and scans may use the others.
 	views  []*shard.View
@@ -53,6 +55,9 @@ func newTx(open func() (*shard.View, error), request func(shard.Request) error, 
 // Get returns the entry of a key, or kv.ErrNotFound.
 func (tx *Tx) Get(k shard.Key) (shard.Entry, error) {
 	d, isOwn := tx.writes.Get(string(k))
+	if !isOwn {
+		d.Entry, isOwn = tx.series.get(k)
+	}
 	if !isOwn && tx.prepare() {
 		d.Entry, tx.err = tx.view().Get(k)
 		tx.reads.Set(k, d.Version)

@@ -24,12 +24,12 @@ func (s *Store) putOne(ctx context.Context, table string, item kv.KV, o kv.Write
 	}
 	terms := kv.TermsOf(ctx)
 	terms.OmitPrevious = true
-	return s.putAll(kv.WithTerms(ctx, terms), strong.TxOptions{Guess: true, Spent: s.clock.Now() - began}, table, []kv.KV{item}, o)
+	return s.putAll(kv.WithTerms(ctx, terms), s.alone(strong.TxOptions{Guess: true, Spent: s.clock.Now() - began}), table, []kv.KV{item}, o)
 }
 
 // putBlindly leaves all that is not plain to a transaction, also each refusal that rests on the copy here.
 func (s *Store) putBlindly(ctx context.Context, table string, item kv.KV, o kv.WriteOptions) (written kv.Written, isDone bool, err error) {
-	isPlain := o.Context == "" && !o.Unchanged && o.Exists == nil && item.Expires.IsZero() && !item.Persistent && len(item.Siblings) == 0
+	isPlain := !hasCondition(o) && item.Expires.IsZero() && !item.Persistent && len(item.Siblings) == 0
 	if !isPlain || kv.TermsOf(ctx).IdempotencyKey != "" {
 		return written, false, nil
 	}

@@ -37,6 +37,7 @@ const (
 type Store struct {
 	meta, data strong.Client
 	clock      clock
+	queues     *strong.Queues
 	copies     Copies // nil where the node knows of no others
 	rivals     Rivals // likewise
 	// records were lately decoded: every verb needs one.
@@ -55,6 +56,8 @@ type Copies interface {
 func New(node strong.Caller) *Store {
 	s := &Store{meta: strong.Client{Node: node, Shard: strong.Meta}, clock: clock{Caller: node}}
 	s.data = strong.Client{Node: &s.clock, Shard: strong.Data}
+	scheduler, _ := node.(strong.Scheduler)
+	s.queues = strong.NewQueues(s.data, scheduler)
 	s.copies, _ = node.(Copies)
 	s.rivals, _ = node.(Rivals)
 	return s

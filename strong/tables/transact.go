@@ -75,27 +75,60 @@ func (o *outcome) omitValues(omit bool) {
 	}
 }
 
-// transact is the one door of all writes to tables with names.
+// runner runs a function as a transaction of the data, and returns its version.
+type runner func(ctx context.Context, do func(*strong.Tx) error) (shard.Version, error)
+
+// alone returns the runner of a transaction that has a commit of its own.
+func (s *Store) alone(o strong.TxOptions) runner {
+	return func(ctx context.Context, do func(*strong.Tx) error) (shard.Version, error) {
+		var aborted error
+		version, err := s.data.Transact(ctx, o, func(raw *strong.Tx) error {
+			aborted = do(raw)
+			return aborted
+		})
+		if errors.Is(err, kv.ErrConflict) && aborted == nil && o.Attempts == 0 {
+			err = kv.ErrLocked // no condition has failed: others were quicker until the time was up
+		}
+		return version, err
+	}
+}
+
+// guessing is alone for the verbs that call no function of their caller, which must not be shown the past.
+func (s *Store) guessing() runner { return s.alone(strong.TxOptions{Guess: true}) }
+
+// queued returns the runner of a transaction that shares its commit with others on the same key.
+func (s *Store) queued(table, key string) runner {
+	return func(ctx context.Context, do func(*strong.Tx) error) (shard.Version, error) {
+		// No table has a slash in its name.
+		return s.queues.Transact(ctx, strong.QueuedCall{Queue: table + "/" + key, Token: kv.TermsOf(ctx).IdempotencyKey, Do: do})
+	}
+}
+
+// transact does some work in a transaction that has a commit of its own.
 func (s *Store) transact(ctx context.Context, o strong.TxOptions, asked request, do work) (outcome, error) {
+	return s.transactBy(ctx, s.alone(o), asked, do)
+}
+
+// transactBy is the one door of all writes to tables with names.
+func (s *Store) transactBy(ctx context.Context, run runner, asked request, do work) (outcome, error) {
 	var (
-		tx      *Tx
-		r       receipt
-		aborted error
+		tx *Tx
+		r  receipt
 	)
-	version, err := s.data.Transact(ctx, o, func(raw *strong.Tx) error {
+	version, err := run(ctx, func(raw *strong.Tx) error {
 		tx, r = &Tx{store: s, raw: raw}, receipt{}
-		aborted = r.once(tx, kv.TermsOf(ctx).IdempotencyKey, asked, do)
-		return aborted
+		return r.once(tx, kv.TermsOf(ctx).IdempotencyKey, asked, do)
 	})
 	switch {
 	case errors.Is(err, kv.ErrNoTable) && tx.missing != "":
 		return outcome{}, &NoTableError{tx.missing, err}
-	case errors.Is(err, kv.ErrConflict) && aborted == nil && o.Attempts == 0:
-		return outcome{}, kv.ErrLocked // no condition has failed: others were quicker until the time was up
 	case err != nil:
 		return outcome{}, err
 	}
 	r.version = cmp.Or(r.version, version)
+	for i := range r.rows { // a receipt keeps them as its call has read them
+		r.rows[i].Version = strong.AbsoluteVersion(r.rows[i].Version, r.version)
+	}
 	report(ctx, r.version, 0)
 	return r.outcome, r.refusal
 }

@@ -22,10 +22,10 @@ func (s *Store) Put(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOp
 	if len(kvs) == 1 && kv.TermsOf(ctx).OmitPrevious {
 		return s.putOne(ctx, table, kvs[0], o)
 	}
-	return s.putAll(ctx, guessing(), table, kvs, o)
+	return s.putAll(ctx, s.guessing(), table, kvs, o)
 }
 
-func (s *Store) putAll(ctx context.Context, how strong.TxOptions, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
+func (s *Store) putAll(ctx context.Context, run runner, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
 	keys := make([]string, len(kvs))
 	for i, item := range kvs {
 		if keys[i] = item.Key; len(item.Siblings) > 0 {
@@ -33,7 +33,7 @@ func (s *Store) putAll(ctx context.Context, how strong.TxOptions, table string, 
 		}
 	}
 	omit := kv.TermsOf(ctx).OmitPrevious
-	return s.write(ctx, how, table, keys, o, request{"put", kvs, omit}, func(tx *Tx, out *outcome) (err error) {
+	return s.write(ctx, run, table, keys, o, request{"put", kvs, omit}, func(tx *Tx, out *outcome) (err error) {
 		out.omitValues(omit)
 		for i := 0; err == nil && i < len(kvs); i++ {
 			err = tx.putKV(table, kvs[i], o.TTL)
@@ -57,7 +57,7 @@ func (tx *Tx) putKV(table string, item kv.KV, ttl *time.Duration) error {
 // Delete removes keys in one transaction.
 func (s *Store) Delete(ctx context.Context, table string, keys []string, o kv.WriteOptions) (kv.Written, error) {
 	omit := kv.TermsOf(ctx).OmitPrevious
-	return s.write(ctx, guessing(), table, keys, o, request{"delete", omit}, func(tx *Tx, out *outcome) (err error) {
+	return s.write(ctx, s.guessing(), table, keys, o, request{"delete", omit}, func(tx *Tx, out *outcome) (err error) {
 		out.omitValues(omit)
 		out.effect = deleted
 		for i := 0; err == nil && i < len(keys); i++ {
@@ -67,9 +67,14 @@ func (s *Store) Delete(ctx context.Context, table string, keys []string, o kv.Wr
 	})
 }
 
-// Incr adds to the number at a key; see [kv.Updater].
+// Incr adds to the number at a key; see [kv.Updater]. Calls without a condition that wait for the same
+// key at this node share a commit.
 func (s *Store) Incr(ctx context.Context, table, key string, by int64, o kv.WriteOptions) (kv.Counted, error) {
-	w, err := s.write(ctx, guessing(), table, []string{key}, o, request{"incr", by}, func(tx *Tx, out *outcome) error {
+	run := s.queued(table, key)
+	if hasCondition(o) { // the versions inside a series are not known before its commit
+		run = s.guessing()
+	}
+	w, err := s.write(ctx, run, table, []string{key}, o, request{"incr", by}, func(tx *Tx, out *outcome) error {
 		if by == 0 {
 			out.effect = untouched
 		}
@@ -86,7 +91,7 @@ func (s *Store) Incr(ctx context.Context, table, key string, by int64, o kv.Writ
 // Expire lets a key end after a time from now; see [kv.Updater].
 func (s *Store) Expire(ctx context.Context, table, key string, ttl time.Duration, o kv.WriteOptions) (kv.Written, error) {
 	o.TTL = &ttl
-	return s.write(ctx, guessing(), table, []string{key}, o, request{"expire"}, func(tx *Tx, out *outcome) error {
+	return s.write(ctx, s.guessing(), table, []string{key}, o, request{"expire"}, func(tx *Tx, out *outcome) error {
 		if !out.rows[0].exists {
 			return kv.ErrNotFound
 		}
@@ -96,7 +101,7 @@ func (s *Store) Expire(ctx context.Context, table, key string, ttl time.Duration
 
 // Update replaces the value of a key by what fn makes of it.
 func (s *Store) Update(ctx context.Context, table, key string, fn kv.UpdateFunc, o kv.WriteOptions) (kv.Written, error) {
-	return s.write(ctx, strong.TxOptions{}, table, []string{key}, o, request{"update"}, func(tx *Tx, out *outcome) error {
+	return s.write(ctx, s.alone(strong.TxOptions{}), table, []string{key}, o, request{"update"}, func(tx *Tx, out *outcome) error {
 		switch value, err := fn(s.entry(out.rows[0])); {
 		case errors.Is(err, kv.ErrLeaveKey):
 			out.effect = untouched
@@ -132,18 +137,15 @@ func (s *Store) UpdateAll(ctx context.Context, table string, fn kv.UpdateFunc, o
 	return updated, cmp.Or(err, unread)
 }
 
-// guessing is for the verbs that call no function of their caller, which must not be shown the past.
-func guessing() strong.TxOptions { return strong.TxOptions{Guess: true} }
-
 // write does some work whose outcome begins with the rows of the keys, if the options' condition holds.
-func (s *Store) write(ctx context.Context, how strong.TxOptions, table string, keys []string, o kv.WriteOptions, asked request, do work) (kv.Written, error) {
+func (s *Store) write(ctx context.Context, run runner, table string, keys []string, o kv.WriteOptions, asked request, do work) (kv.Written, error) {
 	if kv.TermsOf(ctx).IdempotencyKey != "" { // else nobody reads it
 		asked = append(asked, table, o)
 		for _, key := range keys {
 			asked = append(asked, []byte(key))
 		}
 	}
-	out, err := s.transact(ctx, how, asked, func(tx *Tx, out *outcome) error {
+	out, err := s.transactBy(ctx, run, asked, func(tx *Tx, out *outcome) error {
 		t, err := tx.table(table)
 		for i := 0; err == nil && i < len(keys); i++ {
 			err = tx.note(out, table, keys[i])
@@ -174,10 +176,12 @@ func (tx *Tx) note(out *outcome, table, key string) error {
 	return cmp.Or(err, out.add(r))
 }
 
+func hasCondition(o kv.WriteOptions) bool { return o.Context != "" || o.Unchanged || o.Exists != nil }
+
 func checkCondition(o kv.WriteOptions, rows []row) error {
 	hasVersions := o.Context != "" || o.Unchanged
 	switch {
-	case !hasVersions && o.Exists == nil:
+	case !hasCondition(o):
 		return nil
 	case len(rows) != 1:
 		return errTakesNoCondition

@@ -1,0 +1,158 @@
+package strong
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+// committer makes the attempts of one queue; see queue.go. One goroutine uses it at a time.
+type committer struct {
+	queues *Queues
+	queue  *queue
+	// transaction keeps the age and the marks from one attempt to the next, until a series has its answer.
+	transaction
+	conflicts int
+}
+
+func newCommitter(qs *Queues, q *queue) *committer {
+	m := &committer{queues: qs, queue: q}
+	m.reset()
+	return m
+}
+
+func (m *committer) reset() {
+	m.transaction, m.conflicts = transaction{errand: &errand{Client: m.queues.client}, isGuessing: true}, 0
+}
+
+// begin works on the goroutine of the first call while that is alone, and then leaves the rest to a new one.
+func (m *committer) begin(ctx context.Context, first *queuedCall) {
+	calls := m.queues.front(m.queue)
+	for ; len(calls) == 1 && calls[0] == first; calls = m.queues.front(m.queue) {
+		m.step(ctx, calls)
+	}
+	if len(calls) == 0 {
+		return
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	m.queues.mu.Lock()
+	m.queue.cancel = cancel
+	m.queues.mu.Unlock()
+	m.queues.scheduler.Go(func() {
+		defer cancel()
+		for calls := m.queues.front(m.queue); len(calls) > 0; calls = m.queues.front(m.queue) {
+			m.step(ctx, calls)
+		}
+		m.release(ctx)
+	})
+}
+
+// step waits for the marks that have blocked the last attempt, or else makes the next. It takes as long
+// as the most patient of the calls allows.
+func (m *committer) step(ctx context.Context, calls []*queuedCall) {
+	m.deadline = 0
+	for _, c := range calls {
+		m.deadline = max(m.deadline, c.deadline)
+	}
+	var err error
+	switch {
+	case m.left() <= 0:
+		m.queues.mu.Lock()
+		err = m.queue.timeoutLocked()
+		m.queues.mu.Unlock()
+	case m.last.Blocker != 0:
+		err = m.awaitTurn(ctx)
+		m.last.Blocker = 0
+	default:
+		err = m.attempt(ctx, calls)
+	}
+	if err != nil {
+		m.fail(ctx, calls, err)
+	}
+}
+
+// attempt runs calls and commits them. Its error is for all of them, and says that none was run.
+func (m *committer) attempt(ctx context.Context, calls []*queuedCall) error {
+	isLinearizable := !m.isGuessing && m.last.Verdict == 0
+	view, err := m.view(ctx)
+	if err != nil && !m.isGuessing {
+		return err
+	}
+	if m.isGuessing = false; err != nil {
+		return nil // the linearizable read that follows meets the error too, if it matters
+	}
+	s := series{view: view, now: m.time}
+	calls = m.run(&s, calls)
+	commit := s.request()
+	view.Close()
+	switch {
+	case len(commit.Writes) > 0:
+		m.commit(ctx, calls, commit)
+	case isLinearizable:
+		for _, c := range calls {
+			c.version = commit.At
+		}
+		m.finish(ctx, calls, false)
+	default: // nothing would confirm what they have read
+		m.last = shard.Answer{}
+		withdraw(calls)
+	}
+	return nil
+}
+
+// run adds as many calls to a series as it takes, and returns those.
+func (m *committer) run(s *series, calls []*queuedCall) (added []*queuedCall) {
+	began := m.Node.Now()
+	for _, c := range calls {
+		isRepeated := c.Token != "" && slices.ContainsFunc(added, func(a *queuedCall) bool { return a.Token == c.Token })
+		if isRepeated {
+			continue
+		}
+		isAdded, isFull := c.runIn(s)
+		if isAdded {
+			added = append(added, c)
+		}
+		if isFull || isAdded && (!s.view.AllowsSeries() || m.Node.Now()-began >= maxSeriesTime) {
+			break
+		}
+	}
+	return added
+}
+
+func (m *committer) commit(ctx context.Context, calls []*queuedCall, commit shard.Request) {
+	switch err := m.ask(ctx, commit, m.conflicts+1 >= markingRun); {
+	case isConflict(err):
+		m.conflicts++
+		m.queues.setContended(m.queue)
+		withdraw(calls)
+	case err != nil:
+		m.fail(ctx, calls, err)
+	default:
+		for i, c := range calls {
+			c.version = m.last.Version - shard.Version(len(calls)-1-i)
+		}
+		m.finish(ctx, calls, false)
+	}
+}
+
+func (m *committer) fail(ctx context.Context, calls []*queuedCall, err error) {
+	for _, c := range calls {
+		c.err = err
+	}
+	m.finish(ctx, calls, errors.Is(err, ErrLocked))
+}
+
+// finish answers calls, and lets the next ones begin as a new transaction.
+func (m *committer) finish(ctx context.Context, calls []*queuedCall, isContended bool) {
+	m.queues.answer(m.queue, calls, isContended)
+	m.release(ctx)
+	m.reset()
+}
+
+func withdraw(calls []*queuedCall) {
+	for _, c := range calls {
+		c.withdraw()
+	}
+}

@@ -1,0 +1,72 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/check"
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+// swaps replace the value of a register through the queues of a node, in bursts, so that they share commits.
+// To the check of the register each is a put under the condition of the value that it has read, or a read if it
+// refuses.
+type swaps struct {
+	w         *world
+	registers *registers
+	queues    map[*process]*strong.Queues
+}
+
+// burst lets a few calls swap one register at one node.
+func (s *swaps) burst(ctx context.Context, p *process, expect func(error)) {
+	if s.queues[p] == nil {
+		s.queues[p] = strong.NewQueues(strong.Client{Node: hurry{p, pick(s.w, 100*ms, 500*ms)}, Shard: strong.Data}, impatient{p})
+	}
+	r := pick(s.w, s.registers.all[1:3]...)
+	var actors []*actor
+	for range 2 + s.w.rand.IntN(3) {
+		actors = append(actors, s.w.spawn(func() { expect(s.swap(ctx, s.queues[p], r)) }))
+	}
+	s.w.join(actors...)
+}
+
+func (s *swaps) swap(ctx context.Context, queues *strong.Queues, r *register) error {
+	var read shard.Entry
+	began, key, refuses := s.w.moment(), r.seen.Key, s.w.chance(0.25)
+	value := strconv.FormatInt(began, 10)
+	version, err := queues.Transact(ctx, strong.QueuedCall{Queue: string(key), Do: func(tx *strong.Tx) (err error) {
+		if read, err = tx.Get(key); err != nil && !errors.Is(err, kv.ErrNotFound) {
+			return err
+		}
+		if err := tx.Put(key, []byte(value)); err != nil || !refuses {
+			return err
+		}
+		return errAborted
+	}})
+	a := check.Access{Began: began, Ended: s.w.moment(), Writes: true, Value: value, IsConditional: true, Expects: string(read.Value)}
+	switch {
+	case errors.Is(err, errAborted):
+		r.ops = append(r.ops, check.Access{Began: began, Ended: a.Ended, Value: a.Expects})
+	case errors.Is(err, strong.ErrOutcomeUnknown) && !refuses:
+		r.ops = append(r.ops, check.Access{Began: began, Writes: true, Value: value, IsUnknown: true})
+	case err == nil:
+		// The read shows the check which writes of unknown outcome were seen.
+		r.ops = append(r.ops, check.Access{Began: began, Ended: a.Ended, Value: a.Expects}, a)
+		r.seen = shard.Entry{Key: key, Value: []byte(value), Version: version} // for later conditions
+		if strong.AbsoluteVersion(read.Version, version) != read.Version {
+			s.w.counts["calls that built on another of their series"]++
+		}
+	}
+	return err
+}
+
+// impatient is a scheduler under which some calls give up early.
+type impatient struct{ *process }
+
+func (i impatient) Await(ctx context.Context, done <-chan struct{}, timeout time.Duration) {
+	i.process.Await(ctx, done, min(timeout, pick(i.n.w, 10*ms, 50*ms, timeout, timeout, timeout)))
+}
