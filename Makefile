@@ -165,6 +165,15 @@ full: ## Let disks fill: one of three while clients write, then all, and get out
 	scripts/full.sh
 	scripts/space.sh
 
+.PHONY: snapshot
+snapshot: MIB = 512
+snapshot: ## Give a new node a strong table of MIB (512) mebibytes, and print its peak memory (Linux; takes four times that on disk).
+	scripts/sizes.sh snapshot $(MIB)
+
+.PHONY: raft-log
+raft-log: ## Overwrite one large key of a strong table until the log would have filled a small disk (root, Linux).
+	scripts/sizes.sh log
+
 .PHONY: modules
 modules: ## Rebuild the committed WebAssembly modules of the tests (needs wabt, clang, lld).
 	testdata/modules/build.sh
