@@ -14,9 +14,11 @@ import (
 type View struct {
 	store *Store
 
-	mu sync.Mutex // guards keys
+	mu sync.Mutex // guards what follows
 	// keys is never moved, as in Scan; nil when the view is closed.
 	keys *pebble.Iterator
+	// spare is the iterator of the last Get, or nil. It has the blocks that a Get of a nearby key needs.
+	spare *pebble.Iterator
 }
 
 // View returns the store as it is now. Of a closed store it returns a closed view.
@@ -28,6 +30,31 @@ func (s *Store) View() *View {
 		s.views.Store(v, nil)
 	}
 	return v
+}
+
+// Get returns a copy of a key's value, or ErrNotFound. It is quickest for keys in ascending order.
+func (v *View) Get(key []byte) (value []byte, err error) {
+	if !v.store.reading.TryRLock() {
+		return nil, ErrClosed
+	}
+	defer v.store.reading.RUnlock()
+	keys, err := v.borrow()
+	if err != nil {
+		return nil, err
+	}
+	isFound := keys.SeekPrefixGE(key) // the whole key is its prefix, so no other is looked at
+	if isFound {
+		value, err = valueAt(keys)
+		value = bytes.Clone(value)
+	}
+	if err = cmp.Or(err, keys.Error()); err != nil {
+		_ = keys.Close()
+		return nil, v.explain(err, key, after(key))
+	}
+	if v.giveBack(keys); !isFound {
+		return nil, ErrNotFound
+	}
+	return value, nil
 }
 
 // Walk visits the keys from one, included, to another, excluded, until visit returns false. Key and value
@@ -55,7 +82,12 @@ func (v *View) Walk(from, to []byte, backwards bool, visit func(key, value []byt
 			break
 		}
 	}
-	switch err = cmp.Or(err, keys.Error()); {
+	return v.explain(cmp.Or(err, keys.Error()), from, to)
+}
+
+// explain says what an iterator's error between two keys means.
+func (v *View) explain(err error, from, to []byte) error {
+	switch {
 	case err == nil:
 		return nil
 	case isPassing(err):
@@ -82,9 +114,34 @@ func (v *View) clone(from, to []byte) (*pebble.Iterator, error) {
 	return clone(v.keys, from, to)
 }
 
+func (v *View) borrow() (*pebble.Iterator, error) {
+	v.mu.Lock()
+	keys := v.spare
+	v.spare = nil
+	v.mu.Unlock()
+	if keys != nil {
+		return keys, nil
+	}
+	return v.clone(nil, nil)
+}
+
+func (v *View) giveBack(keys *pebble.Iterator) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.keys == nil || v.spare != nil {
+		_ = keys.Close()
+		return
+	}
+	v.spare = keys
+}
+
 func (v *View) release() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	if v.spare != nil {
+		_ = v.spare.Close()
+		v.spare = nil
+	}
 	if v.keys != nil {
 		_ = v.keys.Close()
 		v.keys = nil

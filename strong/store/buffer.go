@@ -15,7 +15,7 @@ type Ticket uint64
 // a log must be synced at once, while what follows from it can wait, and is often replaced meanwhile.
 // It is not safe for concurrent use.
 type Buffer struct {
-	store Store
+	store *lookups
 	// gathering lies on top of writing, and that on top of the store.
 	gathering, writing overlay
 	// A batch has ahead, queued and gathering, in this order. The last two take bytes.
@@ -31,7 +31,8 @@ var _ Store = (*Buffer)(nil)
 
 // NewBuffer returns a buffer in front of a store.
 func NewBuffer(s Store) *Buffer {
-	b := &Buffer{store: s, writing: newOverlay(s)}
+	b := &Buffer{store: &lookups{Store: s}}
+	b.writing = newOverlay(b.store)
 	b.gathering = newOverlay(&b.writing)
 	return b
 }
@@ -102,6 +103,7 @@ func (b *Buffer) IsBusy() bool { return b.written < b.taken }
 
 // Take returns the batch to write now, or nil.
 func (b *Buffer) Take() *Batch {
+	b.store.reset()
 	isWhole := b.mustFlush || b.bytes >= lazyBytes
 	if !isWhole && !b.mustSync || b.IsBusy() || b.err != nil {
 		return nil
@@ -119,6 +121,7 @@ func (b *Buffer) Take() *Batch {
 
 // Written says that the store has the batch that was taken last.
 func (b *Buffer) Written() {
+	b.store.reset()
 	b.written = b.taken
 	b.writing.changes.Clear()
 }

@@ -58,6 +58,6 @@ const (
 	// Clear removes the keys from Key, included, to To, excluded.
 	Clear
 	// Lift copies the keys from Key to To, which all begin with Key and were written by earlier
-	// batches, to their names without that beginning.
+	// batches, to their names without that beginning. They pass through memory, so it suits few keys only.
 	Lift
 )

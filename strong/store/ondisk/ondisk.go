@@ -21,8 +21,9 @@ type Store struct {
 var _ store.Store = Store{}
 
 // Get implements store.Reader.
-func (s Store) Get(key string) ([]byte, error) {
-	value, err := s.Disk.Get(s.key(key))
+func (s Store) Get(key string) ([]byte, error) { return orAbsent(s.Disk.Get(s.key(key))) }
+
+func orAbsent(value []byte, err error) ([]byte, error) {
 	if errors.Is(err, disk.ErrNotFound) {
 		return nil, nil
 	}
@@ -81,13 +82,7 @@ type frozen struct {
 	*disk.View
 }
 
-func (f frozen) Get(key string) (found []byte, err error) {
-	err = f.Scan(key, key+"\x00", store.Ascending, func(_ string, value []byte) bool {
-		found = value
-		return false
-	})
-	return found, err
-}
+func (f frozen) Get(key string) ([]byte, error) { return orAbsent(f.View.Get(f.store.key(key))) }
 
 func (f frozen) Scan(from, to string, order store.Order, visit func(string, []byte) bool) error {
 	return f.Walk(f.store.key(from), f.store.key(to), order == store.Descending, func(key, value []byte) bool {
