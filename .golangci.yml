@@ -200,6 +200,7 @@ linters:
             - github.com/kvnode/kvnode/certs$
             - github.com/kvnode/kvnode/clock$
             - github.com/kvnode/kvnode/input$
+            - github.com/kvnode/kvnode/internal/health$
             - github.com/kvnode/kvnode/internal/strictjson$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/kv/backend$
@@ -263,6 +264,7 @@ linters:
             - github.com/kvnode/kvnode/kv/backend$
             - github.com/kvnode/kvnode/strong$
             - github.com/kvnode/kvnode/strong/internal/codec$
+            - github.com/kvnode/kvnode/strong/internal/voters$
             - github.com/kvnode/kvnode/strong/seats$
             - github.com/kvnode/kvnode/strong/shard$
             - github.com/kvnode/kvnode/strong/store$
@@ -428,6 +430,7 @@ linters:
             - github.com/kvnode/kvnode/cli/torture$
             - github.com/kvnode/kvnode/engine/sim$
             - github.com/kvnode/kvnode/input$
+            - github.com/kvnode/kvnode/internal/health$
             - github.com/kvnode/kvnode/internal/strictjson$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/kv/archive$

@@ -3,12 +3,17 @@ package kvnode
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong/member"
 )
+
+// handOverTimeout leaves time for the rest of a graceful stop.
+const handOverTimeout = 7 * time.Second
 
 var _ kv.Electorate = (*Node)(nil)
 
@@ -27,7 +32,35 @@ func (n *Node) SetVoters(ctx context.Context, names []string) error {
 	if m == nil {
 		return cmp.Or(err, member.ErrNoVoters)
 	}
-	return m.SetVoters(ctx, names)
+	if err = m.SetVoters(ctx, names); errors.Is(err, ErrBadOption) {
+		return cmp.Or(n.errNotJoined(ctx, names), err)
+	}
+	return err
+}
+
+// errNotJoined is about the first of the names that is not connected to the strong tables, if that is a member
+// that could vote: it is down or still starting, so the same choice may succeed later.
+func (n *Node) errNotJoined(ctx context.Context, names []string) error {
+	members, _ := n.Members(ctx) // without them the first error stands
+	var absent error
+	for _, name := range names {
+		switch i := slices.IndexFunc(members, func(m Member) bool { return m.Name == name }); {
+		case i < 0, members[i].Connected && !members[i].Disc:
+			return nil
+		case !members[i].Connected || members[i].Seat == nil || !members[i].Seat.Connected:
+			absent = cmp.Or(absent, error(&member.ExplainedError{Text: name + " cannot vote while it is down or starting: try again when it runs", As: []error{ErrNotReady}}))
+		}
+	}
+	return absent
+}
+
+// handOverVote is the first step of a node that leaves permanently.
+func (n *Node) handOverVote() {
+	ctx, cancel := context.WithTimeout(context.Background(), handOverTimeout)
+	defer cancel()
+	if err := n.consistent.Leave(ctx); err != nil {
+		n.cfg.Logger.Warn("leaving without having handed over the seat in the strong tables: see 'kvnode cluster health' at another node", "node", n.cfg.Name, "error", err)
+	}
 }
 
 // seatMembers tells of each member what it is to the consistent tables.

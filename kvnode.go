@@ -152,6 +152,9 @@ func (n *Node) supervise(i *incarnation) {
 	for {
 		select {
 		case <-n.closing:
+			if n.cfg.ForgetOnLeave {
+				n.handOverVote()
+			}
 			_, n.err = n.stop(i, true, n.cfg.ForgetOnLeave)
 			return
 		case why := <-i.engine.Ended():

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/kvnode/kvnode/internal/health"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -154,37 +154,16 @@ func fillStatus(w *grid, s kv.Status) {
 	w.fact("consistent", describeCopy(s.Consistent))
 	w.fact("users", s.Users)
 	if s.Exposed {
-		w.row("warning", exposedWarning)
+		w.row("warning", health.ExposedWarning)
 	}
-	for _, mismatch := range usersMismatches(s) {
-		w.row("warning", mismatch)
+	for _, mismatch := range health.UsersMismatches(s) {
+		w.row("warning", printable(mismatch))
 	}
 	w.row("tables", s.Tables)
 	w.row("keys", s.Keys)
 	w.row("conflicts", s.Conflicts)
 	w.row("findings", s.Findings)
 	w.row("digest", s.Digest)
-}
-
-// exposedWarning is what kv.Status.Exposed means.
-const exposedWarning = "open beyond loopback: whoever reaches it may do everything; see --users and --cluster-secret-file"
-
-// usersMismatches names the members whose users are not those of the node.
-func usersMismatches(s kv.Status) []string {
-	var all []string
-	for _, name := range slices.Sorted(maps.Keys(s.OtherUsers)) {
-		how := "has other users"
-		switch mismatch := s.OtherUsers[name]; {
-		case mismatch == kv.UsersNone:
-			how = "has no users, and opens all data"
-		case mismatch == kv.UsersUnknown:
-			how = "does not say which users it has, and may open all data"
-		case s.Users == "":
-			how = "has users, and this node has none"
-		}
-		all = append(all, "member "+word(name)+" "+how)
-	}
-	return all
 }
 
 // version is what this program is.

@@ -2,33 +2,27 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/kvnode/kvnode/internal/health"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
 
-const (
-	// healthPatience is how long a member may take to answer, unless --timeout says.
-	healthPatience = 5 * time.Second
-	// healthPause is the time between two rounds of --wait.
-	healthPause = 200 * time.Millisecond
-)
+// healthPause is the time between two rounds of --wait.
+const healthPause = 200 * time.Millisecond
 
 func (sh *shell) healthCommand() *cli.Command {
 	return withExamples(&cli.Command{
 		Name:  "health",
-		Usage: "ask every member whether it is well",
-		Description: "It ends with 0 if all are well, with 5 if one does not answer, is not ready or is cut off, " +
-			"and with 1 if all serve but something needs mending: a disc, or users that differ. " + jsonArray,
+		Usage: "ask every member whether any one node may be taken down",
+		Description: "It exits with 0 if all are healthy; with 5 if one does not answer, is not ready or is cut off, or if strong tables wait for a voter; " +
+			"and with 1 if all serve but something needs repair: a disk, or users that differ. " + jsonArray,
 		Flags: []cli.Flag{
 			&cli.DurationFlag{Name: "wait", DefaultText: "ask once", Usage: "`TIME` to go on asking until all are well"},
 		},
@@ -69,146 +63,41 @@ func (sh *shell) awaitHealth(c *cli.Context) (clusterHealth, error) {
 
 // askHealth asks the node of --addr, and then all members that it knows, side by side.
 func (sh *shell) askHealth(c *cli.Context) (clusterHealth, error) {
-	first, err := sh.statusAt(c, addrsOf(c)...)
+	first, err := sh.reportAt(c, addrsOf(c)...)
 	if err != nil {
 		return nil, err
 	}
 	secure := slices.ContainsFunc(addrsOf(c), isHTTPS) || c.String("cacert") != "" || c.String("cert") != ""
-	members := make(clusterHealth, len(first.Members))
-	var asking sync.WaitGroup
-	for i, m := range first.Members {
-		h := &memberHealth{Name: m.Name, HTTP: m.HTTP, Health: healthy}
-		switch members[i] = h; {
-		case m.Self:
-			h.judge(first, nil)
-		case m.HTTP == "":
-			h.judgeUnasked(m, "it serves no HTTP")
-		case secure && !isHTTPS(m.HTTP):
-			h.judgeUnasked(m, "it has no TLS, and credentials would travel in the clear")
+	return clusterHealth(health.Check(first, func(m kv.Member) (health.Report, error) {
+		switch {
 		case isHTTPS(m.HTTP):
-			asking.Go(func() { h.judge(sh.statusAt(c, m.HTTP)) })
-		default:
-			asking.Go(func() { h.judge(sh.statusAt(c, "http://"+m.HTTP)) })
+			return sh.reportAt(c, m.HTTP)
+		case secure:
+			return health.Report{}, health.NotAskedError("it has no TLS, and credentials would travel in the clear")
 		}
-	}
-	asking.Wait()
-	return members, nil
+		return sh.reportAt(c, "http://"+m.HTTP)
+	})), nil
 }
 
 func isHTTPS(addr string) bool { return strings.HasPrefix(strings.ToLower(addr), "https://") }
 
-func (sh *shell) statusAt(c *cli.Context, addrs ...string) (kv.Status, error) {
+func (sh *shell) reportAt(c *cli.Context, addrs ...string) (health.Report, error) {
 	client, err := sh.clientOf(c, addrs...)
 	if err != nil {
-		return kv.Status{}, err
+		return health.Report{}, err
 	}
 	defer client.Close()
 	ctx, cancel := within(c.Context, c)
 	defer cancel()
 	if !c.IsSet("timeout") {
-		ctx, cancel = context.WithTimeout(ctx, healthPatience)
+		ctx, cancel = context.WithTimeout(ctx, health.Timeout)
 		defer cancel()
 	}
-	return client.Status(ctx)
+	return health.Ask(ctx, client)
 }
 
-// How well a member is.
-const (
-	healthy     = "healthy"
-	degraded    = "degraded"    // it serves, and somebody has to mend something
-	unavailable = "unavailable" // it does not answer, or not from the data of the cluster
-)
-
-// memberHealth is what was found out about one member.
-type memberHealth struct {
-	Name     string   `json:"name"`
-	HTTP     string   `json:"http"`
-	Health   string   `json:"health"`
-	Problems []string `json:"problems,omitempty"`
-	// Notes are worth knowing, and change nothing in Health.
-	Notes []string `json:"notes,omitempty"`
-
-	cut bool // from some member
-}
-
-func (h *memberHealth) found(health, problem string) {
-	if h.Health != unavailable {
-		h.Health = health
-	}
-	h.Problems = append(h.Problems, problem)
-}
-
-// judge takes the member's answer.
-func (h *memberHealth) judge(s kv.Status, err error) {
-	switch {
-	case errors.Is(err, context.DeadlineExceeded):
-		h.found(unavailable, "does not answer in time")
-	case err != nil:
-		h.found(unavailable, err.Error())
-	case s.Name != h.Name:
-		h.found(unavailable, "node "+word(s.Name)+" answers at its address")
-	default:
-		h.judgeService(s)
-		h.judgeUpkeep(s)
-	}
-}
-
-func (h *memberHealth) judgeService(s kv.Status) {
-	if !s.Ready {
-		h.found(unavailable, "is not ready")
-	}
-	if s.Network != "" {
-		h.found(unavailable, s.Network)
-	}
-	if s.Consistent != nil && s.Consistent.Problem != "" {
-		h.found(unavailable, "consistent tables: "+s.Consistent.Problem)
-	}
-	for _, m := range s.Members {
-		if !m.Connected {
-			h.found(degraded, "is not connected to "+word(m.Name))
-			h.cut = true
-		}
-	}
-}
-
-func (h *memberHealth) judgeUpkeep(s kv.Status) {
-	if s.Disc != "" {
-		h.found(degraded, s.Disc)
-	}
-	for _, mismatch := range usersMismatches(s) {
-		h.found(degraded, mismatch)
-	}
-	if s.Exposed {
-		h.Notes = append(h.Notes, exposedWarning)
-	}
-	if s.Routes == "switching" {
-		h.Notes = append(h.Notes, "routes are still switching: its log says whom it waits for")
-	}
-	for _, use := range slices.Sorted(maps.Keys(s.CertificatesEnding)) {
-		end, verb := s.CertificatesEnding[use], "expires"
-		if end.Before(time.Now()) {
-			verb = "expired"
-		}
-		h.Notes = append(h.Notes, fmt.Sprintf("%s certificate %s at %s", use, verb, end.UTC().Format(time.RFC3339)))
-	}
-	if s.Findings > 0 {
-		h.Notes = append(h.Notes, fmt.Sprintf("findings of the self-audit: %d", s.Findings))
-	}
-}
-
-// judgeUnasked takes what the first node knows of a member that cannot be asked.
-func (h *memberHealth) judgeUnasked(m kv.Member, why string) {
-	h.Notes = append(h.Notes, "not asked: "+why)
-	switch {
-	case !m.Connected:
-		h.found(unavailable, "is not connected")
-	case !m.Ready:
-		h.found(unavailable, "is not ready")
-	}
-}
-
-// clusterHealth is what was found out about all members.
-type clusterHealth []*memberHealth
+// clusterHealth prints what was found out about all members.
+type clusterHealth health.Cluster
 
 func (c clusterHealth) fill(w *grid) {
 	w.row("NODE", "HTTP", "HEALTH", "DETAILS")
@@ -218,20 +107,14 @@ func (c clusterHealth) fill(w *grid) {
 	}
 }
 
-// verdict returns the error that the command ends with, nil if all are well.
+// verdict returns the error that the command exits with, nil if all are healthy.
 func (c clusterHealth) verdict() error {
-	var unwell []string
-	code := rest.ExitError
-	for _, h := range c {
-		if h.Health != healthy {
-			unwell = append(unwell, word(h.Name))
-		}
-		if h.Health == unavailable || h.cut {
-			code = rest.ExitUnavailable
-		}
-	}
-	if len(unwell) == 0 {
+	switch err := health.Cluster(c).Err(); {
+	case err == nil:
 		return nil
+	case health.Cluster(c).MayPass():
+		return cli.Exit(printable(err.Error()), rest.ExitUnavailable)
+	default:
+		return cli.Exit(printable(err.Error()), rest.ExitError)
 	}
-	return cli.Exit("members that are not healthy: "+joined(unwell), code)
 }

@@ -100,3 +100,20 @@ func TestStatusWarnsOfWhoCanGetAtTheData(t *testing.T) {
 	require.Zero(t, code, said)
 	require.Regexp(t, `users +0123\nwarning +open beyond loopback.*\nwarning +member b has other users\nwarning +member c does not say`, out)
 }
+
+func TestHealthSeesALostVoteAtNodesThatOnlyListTheirVoters(t *testing.T) {
+	t.Parallel()
+	answers := map[string]any{
+		"/v1/cluster/status": kv.Status{Name: "a", Ready: true, Consistent: &kv.CopyStatus{Leader: "a"}, Members: []kv.Member{
+			{Name: "a", Self: true, Connected: true, Ready: true, Disc: true}, {Name: "b", Connected: true, Ready: true, Disc: true},
+		}},
+		"/v1/cluster/voters": kv.Voters{Seats: []kv.Seat{{Node: "a", Votes: true, Connected: true}, {Node: "b", Votes: true, Lost: true}}},
+	}
+	a := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_ = json.NewEncoder(w).Encode(answers[r.URL.Path]) // else the command fails
+	}))
+	defer a.Close()
+	out, said, code := run(t, []string{"cluster", "health", "--addr", a.URL, "--timeout", "1m"})
+	require.Equal(t, rest.ExitUnavailable, code, said)
+	require.Regexp(t, `\nb +- +degraded +has a new data directory.*'kvnode cluster voters a b'`, out)
+}

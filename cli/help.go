@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"errors"
+	"strings"
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/plugins"
@@ -49,6 +50,9 @@ func nextStep(err error) string {
 	if _, ok := errors.AsType[*noTableError](err); ok {
 		return "list the tables with 'kvnode table ls'"
 	}
+	if strings.Contains(err.Error(), "too few members are reachable") { // a node of an earlier release, which names no next step
+		return "see who is down with 'kvnode cluster health'"
+	}
 	step := cmp.Or(stepToConnect(err), stepAfter(rest.ProblemOf(err).Code))
 	if at, ok := errors.AsType[*placed](err); ok {
 		return at.fill(cmp.Or(at.next, step))
@@ -77,9 +81,6 @@ func stepAfter(code string) string {
 		return "read the key and write it without --context: that replaces all of them"
 	case "not_ready", "closed", "overloaded":
 		return "try again, or ask another node with --addr; 'kvnode cluster members' lists them"
-	case "no_quorum":
-		return "see who is connected with 'kvnode cluster members'; forget who is gone for good with 'kvnode cluster forget NODE...', or choose a lower level where the command has --ack; " +
-			"for a consistent table start most of 'kvnode cluster voters', or read with --read local; only when they are lost for good 'kvnode cluster recover'"
 	case "not_acknowledged":
 		return "it may have been applied: read it back before you repeat it; see who is connected with 'kvnode cluster members', or choose a lower level where the command has --ack"
 	case "outcome_unknown":

@@ -113,6 +113,16 @@ func (v *clusterView) away(known []catalogue.Member) string {
 	return enumerated(names)
 }
 
+// errTooFew refuses a write at level quorum, for which only so many of these members are connected.
+func (v *clusterView) errTooFew(kind string, known []catalogue.Member, have int) error {
+	verb, them := "are", "them"
+	if len(known)-have == 1 {
+		verb, them = "is", "it"
+	}
+	return fmt.Errorf("%w: ack level quorum needs %d of the %d %s; %s %s down: start %s, or 'kvnode cluster forget' %[7]s if gone permanently",
+		ErrNoQuorum, quorum(len(known)), len(known), kind, v.away(known), verb, them)
+}
+
 // enumerated names members in an error.
 func enumerated(names []string) string {
 	if more := len(names) - maxAway; more > 0 {

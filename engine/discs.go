@@ -78,15 +78,14 @@ func (v *clusterView) reachableOnDisc(t *table, level AckLevel) error {
 	here := slices.DeleteFunc(slices.Clone(known), func(m catalogue.Member) bool { return m.Name != v.self && !v.isConnected(m) })
 	switch {
 	case have == 0 && t.options.Local:
-		return fmt.Errorf("%w (table %q is this node's own and on disc, and the node has no disc that works)", ErrNoQuorum, t.name)
+		return fmt.Errorf("%w: table %q is local and on disk, and this node has no working disk: see 'kvnode cluster status'", ErrNoQuorum, t.name)
 	case have == 0:
-		return fmt.Errorf("%w (table %q is on disc, and no connected member has a disc that works)", ErrNoQuorum, t.name)
+		return fmt.Errorf("%w: table %q is on disk, and no connected member has a working disk: see 'kvnode cluster health'", ErrNoQuorum, t.name)
 	case t.options.Local:
 	case level == AckOne && have == 1:
-		return fmt.Errorf("%w (table %q is on disc, and one connected member alone has a disc that works)", ErrNoQuorum, t.name)
+		return fmt.Errorf("%w: table %q is on disk, so ack level one needs two connected members with a working disk: start a second one with --data", ErrNoQuorum, t.name)
 	case level == AckQuorum && len(here) < quorum(len(known)):
-		return fmt.Errorf("%w (table %q is on disc: %d of %d known members with a disc are connected, %d are needed; away: %s; 'kvnode cluster forget' those that are gone for good)",
-			ErrNoQuorum, t.name, len(here), len(known), quorum(len(known)), v.away(known))
+		return v.errTooFew("members with a disk", known, len(here))
 	}
 	return nil
 }

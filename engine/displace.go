@@ -106,7 +106,7 @@ func (e *Engine) Vacate(ctx context.Context, name string) error {
 func (e *Engine) gatherDisplaced(ctx context.Context, t *table) error {
 	v := e.core.published.Load()
 	if away := v.away(v.known); away != "" {
-		return fmt.Errorf("%w (an earlier table of this name was moved, and %s may still bring keys for it)", ErrNoQuorum, away)
+		return fmt.Errorf("%w: an earlier table of this name was renamed, and members that are down may still bring keys for it: start %s", ErrNoQuorum, away)
 	}
 	if err := e.awaitRecord(ctx, e.core.space.recordDots(catalogue.KeyDisplaced+t.name)...); err != nil {
 		return err

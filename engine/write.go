@@ -159,12 +159,11 @@ func (g *ground) reachable(t *table, level AckLevel) error {
 	switch level {
 	case AckOne:
 		if !slices.ContainsFunc(v.peers, func(p peerView) bool { return p.awaited }) {
-			return fmt.Errorf("%w (no other node is connected)", ErrNoQuorum)
+			return fmt.Errorf("%w: ack level one needs another node, and none is connected: start one, or use --ack local", ErrNoQuorum)
 		}
 	case AckQuorum:
-		if have, need := v.knownConnected(), quorum(len(v.known)); have < need {
-			return fmt.Errorf("%w (%d of %d known members are connected, %d are needed; away: %s; 'kvnode cluster forget' those that are gone for good)",
-				ErrNoQuorum, have, len(v.known), need, v.away(v.known))
+		if have := v.knownConnected(); have < quorum(len(v.known)) {
+			return v.errTooFew("members", v.known, have)
 		}
 	case AckLocal, AckAll:
 	}

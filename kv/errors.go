@@ -78,10 +78,11 @@ var (
 var (
 	ErrNotReady = errors.New("node not ready: it is still catching up with its peers, try again")
 	// ErrClosed means that the node has ended, or goes down for a restart.
-	ErrClosed   = errors.New("node closed: try again when it has restarted, or at another node")
-	ErrNoQuorum = errors.New("no quorum: too few members are reachable for this level; nothing was written")
+	ErrClosed = errors.New("node closed: try again when it has restarted, or at another node")
 	// ErrDiskFull refuses a write for which too few disks have room. It is an ErrNoQuorum.
 	ErrDiskFull error = diskFullError{}
+	// ErrNoQuorum comes with a text that names the cause and a next step.
+	ErrNoQuorum = errors.New("no quorum, nothing was written")
 	// ErrNotAcknowledged means that the write is applied here and may spread, but the asked number
 	// of nodes has not confirmed it in time. With ErrClosed or a context's error in its chain, that
 	// is why nobody waited longer. Of a write that the home of its key has not answered it means that

@@ -33,6 +33,8 @@ type Seat struct {
 	// Lag is by how many transactions a connected copy is behind the foremost. Nodes tell that four
 	// times a second.
 	Lag uint64 `json:"lag"`
+	// Behind says that a connected copy lacks entries that the local node applied seconds ago.
+	Behind bool `json:"behind,omitempty"`
 }
 
 // CopyStatus is how a node's copy of the consistent tables is.

@@ -875,6 +875,23 @@ paths:
       responses:
         "204": {description: Nothing waits for the member any more}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/cluster/health:
+    get:
+      operationId: clusterHealth
+      summary: Ask every member whether any one node may be taken down
+      description: The check of `kvnode cluster health`. This node asks the others over HTTP with the request's Authorization header, and gives them 5 seconds.
+      responses:
+        "200":
+          description: All members are healthy
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/ClusterHealth"}
+        "503":
+          description: Some member is not healthy. The code is not_ready; members is absent if this node cannot even describe itself
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/ClusterHealth"}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/cluster/voters:
     get:
       operationId: listVoters
@@ -1639,6 +1656,24 @@ components:
         connected: {type: boolean}
         lost: {type: boolean, description: The node has come back with another disc than this one}
         lag: {type: integer, description: By how many transactions a connected copy is behind the foremost}
+        behind: {type: boolean, description: The copy lacks entries that this node applied seconds ago}
+    ClusterHealth:
+      type: object
+      properties:
+        healthy: {type: boolean}
+        code: {type: string}
+        message: {type: string}
+        members:
+          type: array
+          items:
+            type: object
+            required: [name, http, health]
+            properties:
+              name: {type: string}
+              http: {type: string}
+              health: {type: string, enum: [healthy, degraded, unavailable]}
+              problems: {type: array, items: {type: string}, description: What is wrong or waited for}
+              notes: {type: array, items: {type: string}, description: "What is worth knowing, such as what depends on this one node"}
     Status:
       type: object
       required:

@@ -145,6 +145,7 @@ func (s *Server) registerConflicts() {
 
 func (s *Server) registerNode() {
 	s.on("GET /v1/cluster/status", anyUser, route{handle: s.status, here: true})
+	s.on("GET /v1/cluster/health", anyUser, route{handle: s.clusterHealth, here: true})
 	s.on("GET /v1/cluster/members", anyUser, route{handle: s.members, here: true})
 	s.on("DELETE /v1/cluster/members/{name}", adminAll, route{handle: s.forgetMember})
 	s.on("GET "+votersPath, anyUser, route{handle: s.voters, here: true})

@@ -3,13 +3,20 @@ package member
 import (
 	"cmp"
 	"context"
+	"errors"
+	"time"
 
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/internal/voters"
+	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// Health says how the copy here is; nil while nobody has founded any and nothing is wrong. It waits
-// for no other node.
+// probeTimeout bounds a health check. It allows for one election.
+const probeTimeout = 2 * time.Second
+
+// Health says how the copy here is; nil while nobody has founded any and nothing is wrong. It tries a
+// linearizable read as a client would, unless it knows of a problem already.
 func (s *Slot) Health(ctx context.Context) *kv.CopyStatus {
 	if failure := s.failure.Load(); failure != nil {
 		return &kv.CopyStatus{Problem: "they have stopped, and are tried again every few seconds: " + (*failure).Error()}
@@ -30,7 +37,7 @@ func (s *Slot) Health(ctx context.Context) *kv.CopyStatus {
 }
 
 func (m *Member) health(ctx context.Context) *kv.CopyStatus {
-	ctx, cancel := context.WithTimeout(ctx, presence)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	status, err := m.status(ctx)
 	if err != nil {
@@ -39,21 +46,35 @@ func (m *Member) health(ctx context.Context) *kv.CopyStatus {
 	if status.Err == nil && !m.hasGroups() {
 		return nil
 	}
-	h := healthOf(status)
+	h := healthOf(m.viewOf(status))
 	if h.Problem == "" && (m.rival.Load() != nil || m.lineage.Load().IsCeded) {
 		h.Problem = "another group of voters has others: run 'kvnode cluster adopt' at this node"
+	}
+	if h.Problem == "" {
+		h.Problem = m.probe(ctx, status)
 	}
 	return h
 }
 
-func healthOf(status strong.Status) *kv.CopyStatus {
-	meta, data := status.Shards[strong.Meta], status.Shards[strong.Data]
-	h := &kv.CopyStatus{Version: uint64(data.Version)}
-	for _, member := range data.Roster.Members {
-		if member.ID == data.Reign.Leader {
-			h.Leader = member.Node
+// probe says why a linearizable read fails here, in either group.
+func (m *Member) probe(ctx context.Context, status strong.Status) string {
+	for _, id := range []shard.ID{strong.Data, strong.Meta} {
+		view, _, err := strong.Client{Node: m.node, Shard: id}.View(ctx, strong.Read{})
+		switch {
+		case errors.Is(err, kv.ErrNoQuorum):
+			return m.viewOf(status).WhyNoQuorum(id)
+		case err != nil:
+			return "a linearizable read fails: " + err.Error()
 		}
+		view.Close()
 	}
+	return ""
+}
+
+func healthOf(v voters.View) *kv.CopyStatus {
+	status := v.Status
+	meta, data := status.Shards[strong.Meta], status.Shards[strong.Data]
+	h := &kv.CopyStatus{Version: uint64(data.Version), Leader: v.Leader(strong.Data)}
 	switch err := cmp.Or(status.Err, data.Err, meta.Err); {
 	case err != nil:
 		h.Leader, h.Problem = "", "they have stopped: "+err.Error()
@@ -62,7 +83,7 @@ func healthOf(status strong.Status) *kv.CopyStatus {
 	case data.Applied == 0:
 		h.Problem = "this node has no copy"
 	case h.Leader == "":
-		h.Problem = "this node reaches no majority of the voters: start them, or see 'kvnode cluster recover' if they are gone for good"
+		h.Problem = v.WhyNoQuorum(strong.Data)
 	}
 	return h
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/internal/voters"
 	"github.com/kvnode/kvnode/strong/seats"
 	"github.com/kvnode/kvnode/strong/shard"
 	"github.com/kvnode/kvnode/strong/tables"
@@ -54,6 +55,8 @@ type Member struct {
 	// lineage is that of the copy here, and rival the hello of a larger group or nil, a moment ago.
 	lineage atomic.Pointer[tables.Lineage]
 	rival   atomic.Pointer[hello]
+	// lastView is what the node knew of the voters a moment ago.
+	lastView atomic.Pointer[voters.View]
 
 	stop   context.CancelFunc
 	chores sync.WaitGroup
@@ -75,6 +78,7 @@ func open(cfg Config, network *network) (*Member, error) {
 	m.Store = tables.New(gate{m})
 	m.names.Store(new([]string))
 	m.lineage.Store(new(tables.Lineage))
+	m.lastView.Store(new(voters.View))
 	ctx, stop := context.WithCancel(context.Background())
 	m.stop = stop
 	m.look(ctx)
@@ -82,6 +86,7 @@ func open(cfg Config, network *network) (*Member, error) {
 	m.chores.Go(func() { repeat(ctx, m.sweep) })
 	m.chores.Go(func() { repeat(ctx, m.mind) })
 	m.chores.Go(func() { m.confirm(ctx) })
+	m.chores.Go(func() { m.watchMajority(ctx) })
 	steward := seats.NewSteward(seats.Usual())
 	m.chores.Go(func() { repeat(ctx, func(ctx context.Context) { m.tend(ctx, steward) }) })
 	return m, nil
@@ -210,6 +215,8 @@ func (g gate) Call(ctx context.Context, call strong.Call) strong.Reply {
 	}
 	reply := g.m.node.Call(ctx, call)
 	switch {
+	case errors.Is(reply.Err, kv.ErrNoQuorum) && !call.Read.Local && !errors.Is(reply.Err, context.Canceled):
+		reply.Err = g.m.errNoQuorum(call.Shard, reply.Err)
 	case !errors.Is(reply.Err, strong.ErrNoReplica):
 	case g.m.network.hasHeardOfGroups():
 		reply.Err = fmt.Errorf("%w (%w)", kv.ErrNotReady, reply.Err)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/kvnode/kvnode/kv/backend"
@@ -37,6 +38,8 @@ type network struct {
 	// asked says that somebody waits for a version which this node has not told.
 	asked chan struct{}
 	space diskSpace
+	// isLeaving stops the hellos of a node that gives up its seat.
+	isLeaving atomic.Bool
 
 	mu             sync.RWMutex // guards what follows
 	receive        func(from string, lane int, payload []byte)
@@ -115,7 +118,7 @@ func (n *network) greet() {
 	n.mu.RLock()
 	port, own := n.hellos, n.own
 	n.mu.RUnlock()
-	if port != nil {
+	if port != nil && !n.isLeaving.Load() {
 		_ = port.Broadcast(strong.LaneQuick, codec.Encode(own.code)) // repeated; the network reports its own trouble
 	}
 }

@@ -1,14 +1,13 @@
 package member
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/internal/voters"
 	"github.com/kvnode/kvnode/strong/seats"
 	"github.com/kvnode/kvnode/strong/shard"
 )
@@ -16,31 +15,7 @@ import (
 // Voters says who votes, as far as the copy here knows. It waits for no other node.
 func (m *Member) Voters(ctx context.Context) (kv.Voters, error) {
 	status, err := m.status(ctx)
-	return votersOf(status, m.network.present()), err
-}
-
-// votersOf shows the seats of the data. A change is not over until the meta group has followed.
-func votersOf(status strong.Status, present []hello) kv.Voters {
-	s := status.Shards[strong.Data]
-	r := s.Roster
-	v := kv.Voters{Fixed: r.IsFixed, Changing: !r.IsSettled() || !hasVoters(status.Shards[strong.Meta].Roster, r.Seating()), Seats: []kv.Seat{}}
-	var latest shard.Version
-	for _, h := range present {
-		latest = max(latest, h.version)
-	}
-	for _, m := range r.Members {
-		seat := kv.Seat{Node: m.Node, Votes: r.Votes(m.ID), Leads: m.ID == s.Reign.Leader}
-		switch i := slices.IndexFunc(present, func(h hello) bool { return h.Node == m.Node }); {
-		case i < 0:
-		case present[i].Disc != m.Disc:
-			seat.Lost = true
-		default:
-			seat.Connected, seat.Lag = true, uint64(latest-present[i].version)
-		}
-		v.Seats = append(v.Seats, seat)
-	}
-	slices.SortStableFunc(v.Seats, func(a, b kv.Seat) int { return cmp.Compare(a.Node, b.Node) })
-	return v
+	return m.viewOf(status).Voters(), err
 }
 
 // SetVoters is that of [kv.Electorate].
@@ -96,19 +71,12 @@ func (m *Member) propose(ctx context.Context, change func(shard.Roster) (shard.S
 func (m *Member) awaitVoters(ctx context.Context, wish shard.Seating) error {
 	isSettled := func() bool {
 		status, _ := m.status(ctx) // without one nothing is settled
-		return hasVoters(status.Shards[strong.Meta].Roster, wish) && hasVoters(status.Shards[strong.Data].Roster, wish)
+		return voters.Match(status.Shards[strong.Meta].Roster, wish) && voters.Match(status.Shards[strong.Data].Roster, wish)
 	}
 	if !until(ctx, isSettled) {
 		return fmt.Errorf("%w: the change is agreed, and waits until the new voters have caught up: see 'kvnode cluster voters'", kv.ErrOutcomeUnknown)
 	}
 	return nil
-}
-
-func hasVoters(r shard.Roster, wish shard.Seating) bool {
-	votersOnly := func(s shard.Seating) shard.Seating {
-		return shard.Seating{Seats: slices.DeleteFunc(slices.Clone(s.Seats), func(s shard.Seat) bool { return !s.Votes })}
-	}
-	return r.IsSettled() && votersOnly(r.Seating()).IsLike(votersOnly(wish))
 }
 
 // isLoneInMemory reports whether the member votes without a disc. Then it stays alone: copies on other
@@ -119,7 +87,9 @@ func (m *Member) isLoneInMemory(r shard.Roster) bool {
 
 func (m *Member) nodes() (all []seats.Node) {
 	for _, h := range m.network.present() {
-		all = append(all, h.node())
+		if h.Node != m.cfg.Name || !m.network.isLeaving.Load() {
+			all = append(all, h.node())
+		}
 	}
 	return all
 }

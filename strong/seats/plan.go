@@ -27,7 +27,7 @@ func Choose(r shard.Roster, present []Node, names []string) (shard.Seating, erro
 		return p.Seating, nil
 	}
 	if names = slices.Compact(slices.Sorted(slices.Values(names))); len(names) > strong.MaxVoters {
-		return p.Seating, fmt.Errorf("%w: %d voters: name %d at most", kv.ErrBadOption, len(names), strong.MaxVoters)
+		return p.Seating, badChoice("%d voters: name %d at most", len(names), strong.MaxVoters)
 	}
 	for i := range p.Seats {
 		p.Seats[i].Votes = false
@@ -36,15 +36,23 @@ func Choose(r shard.Roster, present []Node, names []string) (shard.Seating, erro
 	for _, name := range names {
 		switch i := slices.IndexFunc(present, func(n Node) bool { return n.Node == name }); {
 		case i < 0:
-			return p.Seating, fmt.Errorf("%w: %.64q cannot vote: no node of that name answers", kv.ErrBadOption, name)
+			return p.Seating, badChoice("%.64q cannot vote: no node of that name is connected; see 'kvnode cluster members'", name)
 		case present[i].IsVolatile:
-			return p.Seating, fmt.Errorf("%w: %s cannot vote: it has no --data", kv.ErrBadOption, name)
+			return p.Seating, badChoice("%s cannot vote: it has no --data", name)
 		default:
 			p.seat(present[i].Address).Votes = true
 		}
 	}
 	return p.Seating, nil
 }
+
+// choiceError is a kv.ErrBadOption without that error's text, which is about tables.
+type choiceError string
+
+func badChoice(format string, args ...any) error { return choiceError(fmt.Sprintf(format, args...)) }
+
+func (e choiceError) Error() string { return string(e) }
+func (choiceError) Unwrap() error   { return kv.ErrBadOption }
 
 // Without takes the seats of a node away. Its vote goes to a learner that is there.
 func Without(r shard.Roster, present []Node, name string) (shard.Seating, error) {

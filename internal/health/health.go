@@ -1,0 +1,261 @@
+// Package health decides whether a cluster is healthy, for `kvnode cluster health` and for
+// GET /v1/cluster/health. The rule is that any one node of a healthy cluster may be taken down. Redundancy
+// that the operator chose not to have is the exception, and is pointed out in notes.
+//
+// Check starts from the report of one node, and asks every member that this node knows. It uses only what
+// all supported releases report, and sends nothing itself.
+package health
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// Timeout is how long a member may take to answer, by default.
+const Timeout = 5 * time.Second
+
+// ExposedWarning is what kv.Status.Exposed means.
+const ExposedWarning = "open beyond loopback: whoever reaches it may do everything; see --users and --cluster-secret-file"
+
+// How healthy a member is.
+const (
+	Healthy     = "healthy"
+	Degraded    = "degraded"    // it serves, but something must be repaired or waited for
+	Unavailable = "unavailable" // it does not answer, or not from the data of the cluster
+)
+
+// Report is what a node says about itself.
+type Report struct {
+	Status kv.Status
+	// Voters is empty where there are no strong tables.
+	Voters kv.Voters
+}
+
+// Source is a node, or a client of one.
+type Source interface {
+	Status(ctx context.Context) (kv.Status, error)
+	Voters(ctx context.Context) (kv.Voters, error)
+}
+
+// Ask gets a node's report.
+func Ask(ctx context.Context, node Source) (r Report, err error) {
+	if r.Status, err = node.Status(ctx); err == nil && r.Status.Consistent != nil && r.Status.Consistent.Problem == "" {
+		r.Voters, err = node.Voters(ctx)
+	}
+	return r, err
+}
+
+// NotAskedError says why a member cannot be asked. It is then judged by what the others know of it.
+type NotAskedError string
+
+// Error implements error.
+func (e NotAskedError) Error() string { return "not asked: " + string(e) }
+
+// Member is what was found out about one member.
+type Member struct {
+	Name     string   `json:"name"`
+	HTTP     string   `json:"http"`
+	Health   string   `json:"health"`
+	Problems []string `json:"problems,omitempty"`
+	// Notes are worth knowing, and change nothing in Health.
+	Notes []string `json:"notes,omitempty"`
+
+	// report is nil unless the member has answered.
+	report *Report
+	// mayPass says that waiting may end a problem.
+	mayPass bool
+}
+
+// Cluster is what was found out about all members.
+type Cluster []*Member
+
+// Check judges all members that the first report names. It calls ask concurrently, for each other member that serves HTTP.
+func Check(first Report, ask func(kv.Member) (Report, error)) Cluster {
+	var c Cluster
+	var asking sync.WaitGroup
+	for _, m := range first.Status.Members {
+		h := &Member{Name: m.Name, HTTP: m.HTTP, Health: Healthy}
+		switch c = append(c, h); {
+		case m.Self:
+			h.judge(m, first, nil)
+		case m.HTTP == "":
+			h.judge(m, Report{}, NotAskedError("it serves no HTTP"))
+		default:
+			asking.Go(func() {
+				r, err := ask(m)
+				h.judge(m, r, err)
+			})
+		}
+	}
+	asking.Wait()
+	c.noteFewMembers(first.Status.Members)
+	return c.withVoters(first.Status.Members)
+}
+
+// Err names the members that are not healthy, and is nil if all are.
+func (c Cluster) Err() error {
+	var names []string
+	for _, h := range c {
+		if h.Health != Healthy {
+			names = append(names, h.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return errors.New("members that are not healthy: " + strings.Join(names, ", "))
+}
+
+// MayPass reports whether some problem may end by waiting. The others need an operator.
+func (c Cluster) MayPass() bool {
+	return slices.ContainsFunc(c, func(h *Member) bool { return h.mayPass })
+}
+
+func (c Cluster) named(name string) *Member {
+	if i := slices.IndexFunc(c, func(h *Member) bool { return h.Name == name }); i >= 0 {
+		return c[i]
+	}
+	return nil
+}
+
+// noteFewMembers says what eventual tables cannot do without a member.
+func (c Cluster) noteFewMembers(members []kv.Member) {
+	disks := slices.DeleteFunc(slices.Clone(members), func(m kv.Member) bool { return !m.Disc })
+	for i, m := range members {
+		switch h := c[i]; {
+		case len(members) == 1:
+			h.Notes = append(h.Notes, "the only member: all tables depend on it")
+		case m.Disc && len(disks) == 1:
+			h.Notes = append(h.Notes, "the only member with --data: tables on disk depend on it")
+		case len(members) == 2:
+			h.Notes = append(h.Notes, "one of two members: --ack quorum needs both")
+		case m.Disc && len(disks) == 2:
+			h.Notes = append(h.Notes, "one of two members with --data: --ack quorum on disk needs both")
+		}
+	}
+}
+
+func (h *Member) found(health, problem string) {
+	if h.Health != Unavailable {
+		h.Health = health
+	}
+	if h.mayPass = h.mayPass || health == Unavailable; !slices.Contains(h.Problems, problem) {
+		h.Problems = append(h.Problems, problem)
+	}
+}
+
+// waitFor records a problem of a member that serves, which may end by itself.
+func (h *Member) waitFor(problem string) {
+	h.found(Degraded, problem)
+	h.mayPass = true
+}
+
+// judge takes the member's answer, and what the first node knows of it.
+func (h *Member) judge(m kv.Member, r Report, err error) {
+	switch _, isUnasked := errors.AsType[NotAskedError](err); {
+	case isUnasked:
+		h.judgeUnasked(m, err)
+	case errors.Is(err, context.DeadlineExceeded):
+		h.found(Unavailable, "does not answer in time")
+	case err != nil:
+		h.found(Unavailable, err.Error())
+	case r.Status.Name != h.Name:
+		h.found(Unavailable, "node "+r.Status.Name+" answers at its address")
+	default:
+		h.report = &r
+		h.judgeService(r.Status)
+		h.judgeUpkeep(r.Status)
+	}
+	if h.report == nil && !m.Connected {
+		h.found(Unavailable, stepForAbsent(h.Name))
+	}
+}
+
+func stepForAbsent(name string) string {
+	return "start it, or run 'kvnode cluster forget " + name + "' if it is gone permanently"
+}
+
+func (h *Member) judgeService(s kv.Status) {
+	if !s.Ready {
+		h.found(Unavailable, "is not ready")
+	}
+	if s.Network != "" {
+		h.found(Unavailable, s.Network)
+	}
+	if s.Consistent != nil && s.Consistent.Problem != "" {
+		h.found(Unavailable, aboutStrongTables(s.Consistent.Problem))
+	}
+	for _, m := range s.Members {
+		if !m.Connected {
+			h.waitFor("is not connected to " + m.Name)
+		}
+	}
+}
+
+func aboutStrongTables(problem string) string {
+	if strings.Contains(problem, "strong tables") {
+		return problem
+	}
+	return "strong tables: " + problem
+}
+
+func (h *Member) judgeUpkeep(s kv.Status) {
+	if s.Disc != "" {
+		h.found(Degraded, s.Disc)
+	}
+	for _, mismatch := range UsersMismatches(s) {
+		h.found(Degraded, mismatch)
+	}
+	if s.Exposed {
+		h.Notes = append(h.Notes, ExposedWarning)
+	}
+	if s.Routes == "switching" {
+		h.Notes = append(h.Notes, "routes are still switching: its log says whom it waits for")
+	}
+	for _, use := range slices.Sorted(maps.Keys(s.CertificatesEnding)) {
+		end, verb := s.CertificatesEnding[use], "expires"
+		if end.Before(time.Now()) {
+			verb = "expired"
+		}
+		h.Notes = append(h.Notes, fmt.Sprintf("%s certificate %s at %s", use, verb, end.UTC().Format(time.RFC3339)))
+	}
+	if s.Findings > 0 {
+		h.Notes = append(h.Notes, fmt.Sprintf("findings of the self-audit: %d", s.Findings))
+	}
+}
+
+func (h *Member) judgeUnasked(m kv.Member, why error) {
+	h.Notes = append(h.Notes, why.Error())
+	switch {
+	case !m.Connected:
+		h.found(Unavailable, "is not connected")
+	case !m.Ready:
+		h.found(Unavailable, "is not ready")
+	}
+}
+
+// UsersMismatches names the members whose users are not those of the node.
+func UsersMismatches(s kv.Status) []string {
+	var all []string
+	for _, name := range slices.Sorted(maps.Keys(s.OtherUsers)) {
+		how := "has other users"
+		switch mismatch := s.OtherUsers[name]; {
+		case mismatch == kv.UsersNone:
+			how = "has no users, and opens all data"
+		case mismatch == kv.UsersUnknown:
+			how = "does not say which users it has, and may open all data"
+		case s.Users == "":
+			how = "has users, and this node has none"
+		}
+		all = append(all, "member "+name+" "+how)
+	}
+	return all
+}

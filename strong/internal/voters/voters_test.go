@@ -1,0 +1,49 @@
+package voters_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/internal/voters"
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+// view has the voters a, b and c, and sees these disks at them; 0 is a node that is down.
+func view(leader uint64, disks ...uint64) voters.View {
+	s := shard.Status{Reign: shard.Reign{Leader: leader}, Roster: shard.Roster{Voters: []uint64{1, 2, 3}}}
+	var v voters.View
+	for i, name := range []string{"a", "b", "c"} {
+		id := uint64(i + 1)
+		s.Roster.Members = append(s.Roster.Members, shard.Member{Seat: shard.Seat{Address: shard.Address{Node: name, Disc: id}, Votes: true}, ID: id})
+		if disks[i] != 0 {
+			v.Peers = append(v.Peers, voters.Peer{Address: shard.Address{Node: name, Disc: disks[i]}, LastIndex: 10 * id})
+		}
+	}
+	v.Status.Shards = map[shard.ID]shard.Status{strong.Data: s, strong.Meta: s}
+	return v
+}
+
+func TestEachCauseOfNoQuorumHasItsOwnNextStep(t *testing.T) {
+	t.Parallel()
+	const need = "strong tables need 2 of the voters a, b, c; "
+	for want, v := range map[string]voters.View{
+		need + "b and c are down: start 1 of b and c":                                                    view(0, 1, 0, 0),
+		need + "c is down; b has lost its data directory: start c":                                       view(0, 1, 9, 0),
+		need + "b and c have lost their data directories: run 'kvnode cluster recover'":                  view(0, 1, 8, 9),
+		"a majority of the voters is connected, but this node knows no leader of the strong tables yet": view(0, 1, 2, 0),
+		"the leader of the strong tables, b, has not answered this node in time: try again":              view(2, 1, 2, 3),
+	} {
+		require.Contains(t, v.WhyNoQuorum(strong.Data), want)
+	}
+}
+
+func TestCopyWhoseLogEndsTooSoonIsBehind(t *testing.T) {
+	t.Parallel()
+	v := view(2, 1, 2, 3)
+	v.Due = 20
+	for _, seat := range v.Voters().Seats {
+		require.Equal(t, seat.Node == "a", seat.Behind, seat.Node)
+	}
+}

@@ -1,0 +1,63 @@
+package member
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/seats"
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+// Leave gives up the node's vote and then its seat, before the node stops permanently. The vote goes to a
+// connected learner with a data directory; without one the group shrinks. Only Close may follow.
+func (s *Slot) Leave(ctx context.Context) error {
+	m := s.Member()
+	if m == nil {
+		return nil
+	}
+	status, err := m.status(ctx)
+	if err != nil || len(status.Shards[strong.Data].Roster.Members) < 2 {
+		return err
+	}
+	// The leader gives a seat to every node that it hears, so it must miss this one first.
+	s.network.isLeaving.Store(true)
+	select {
+	case <-time.After(presence + choreInterval):
+	case <-ctx.Done():
+	}
+	// A node learns that its vote has gone only while it has a seat.
+	err = m.reseat(ctx, func(r shard.Roster) (shard.Seating, error) { return withoutVote(r, m.nodes(), status.Address) })
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, presence)
+	defer cancel()
+	for err = kv.ErrConflict; errors.Is(err, kv.ErrConflict); {
+		_, err = m.propose(ctx, func(r shard.Roster) (shard.Seating, error) { return seats.Without(r, m.nodes(), m.cfg.Name) })
+	}
+	m.note("give up the seat", err) // the seat of a learner costs no availability
+	return nil
+}
+
+// withoutVote makes a voter a learner. If nobody can take its vote, a fixed number of voters cannot be
+// kept, and is allowed to grow again.
+func withoutVote(r shard.Roster, present []seats.Node, self shard.Address) (shard.Seating, error) {
+	if next, err := seats.Without(r, present, self.Node); err == nil {
+		next.Seats = append(next.Seats, shard.Seat{Address: self})
+		return next, nil
+	}
+	next := r.Seating()
+	next.IsFixed = false
+	for i := range next.Seats {
+		next.Seats[i].Votes = next.Seats[i].Votes && next.Seats[i].Node != self.Node
+	}
+	if !slices.ContainsFunc(next.Seats, func(s shard.Seat) bool { return s.Votes }) {
+		return next, fmt.Errorf("%w: this is the only voter, and no connected node has --data", kv.ErrUnsupported)
+	}
+	return next, nil
+}

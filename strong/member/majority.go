@@ -1,0 +1,76 @@
+package member
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/internal/voters"
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+const (
+	// electionGrace is how long a node may know no leader before it logs that. An ordinary election ends sooner.
+	electionGrace = 3 * time.Second
+	// lagGrace is how long a copy may lack an entry before it counts as behind, and at most twice that.
+	lagGrace = 2 * time.Second
+)
+
+// majorityWatch follows the status of the data group over time. One background task owns it.
+type majorityWatch struct {
+	leader string
+	// seen is when a leader was last known, or the watch began. isLost says that the loss has been logged.
+	seen   time.Duration
+	isLost bool
+	// applied is how far the copy was at sampled, and due how far at the sample before.
+	applied, due uint64
+	sampled      time.Duration
+}
+
+func (m *Member) watchMajority(ctx context.Context) {
+	var w majorityWatch
+	repeat(ctx, func(ctx context.Context) {
+		if status, err := m.status(ctx); err == nil {
+			m.lastView.Store(new(w.observe(m.cfg, m.viewOf(status), m.node.Now())))
+		}
+	})
+}
+
+// observe logs when the majority is lost and regained, and returns the view with its Due.
+func (w *majorityWatch) observe(cfg Config, v voters.View, now time.Duration) voters.View {
+	data := v.Status.Shards[strong.Data]
+	if now-w.sampled >= lagGrace {
+		w.due, w.applied, w.sampled = w.applied, data.Applied, now
+	}
+	v.Due = min(w.due, data.Applied)
+	names := func() string { return strings.Join(v.Voters().Names(), ", ") }
+	switch leader := v.Leader(strong.Data); {
+	case data.Applied == 0 || v.Status.Err != nil || v.Status.Standing != strong.Current: // these have alarms of their own
+		w.seen = now
+	case leader != "":
+		if w.isLost {
+			cfg.Logger.Warn("strong tables have regained their majority", "leader", leader, "voters", names(), "after", (now - w.seen).Round(time.Second))
+		}
+		w.leader, w.seen, w.isLost = leader, now, false
+	case !w.isLost && now-w.seen >= electionGrace:
+		w.isLost = true
+		cfg.Logger.Warn("strong tables have lost their majority", "last_leader", w.leader, "voters", names(), "cause", v.WhyNoQuorum(strong.Data))
+	}
+	return v
+}
+
+// viewOf combines a status with the peers that are connected now.
+func (m *Member) viewOf(status strong.Status) voters.View {
+	v := voters.View{Status: status, Due: m.lastView.Load().Due}
+	for _, h := range m.network.present() {
+		v.Peers = append(v.Peers, voters.Peer{Address: h.Address, Version: h.version, LastIndex: h.reach.Index})
+	}
+	return v
+}
+
+// errNoQuorum explains a timeout from the last view, because a busy or stalled node would be slow to give a new one.
+func (m *Member) errNoQuorum(id shard.ID, cause error) error {
+	return &ExplainedError{Text: kv.ErrNoQuorum.Error() + ": " + m.viewOf(m.lastView.Load().Status).WhyNoQuorum(id), As: []error{cause}}
+}
