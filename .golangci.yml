@@ -307,9 +307,11 @@ linters:
           list-mode: strict
           allow:
             - $gostd
+            - github.com/kvnode/kvnode/internal/health$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/strong$
             - github.com/kvnode/kvnode/strong/check$
+            - github.com/kvnode/kvnode/strong/internal/voters$
             - github.com/kvnode/kvnode/strong/shard$
             - github.com/kvnode/kvnode/strong/store$
             - github.com/zeebo/xxh3$

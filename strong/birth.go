@@ -10,6 +10,9 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
+// askerTimeoutTicks is how long a promise keeps a disk out of other groups once its asker is absent.
+const askerTimeoutTicks = 50
+
 // Birth asks a node to found the groups of a cluster. It succeeds once the node has its replicas,
 // whoever has founded them.
 type Birth struct {
@@ -41,6 +44,8 @@ type birth struct {
 	rest     int
 	// mustSpeak says that it is time to ask, or to repeat the promise.
 	mustSpeak bool
+	// askerSilence counts the ticks for which the asker of its promise has not been present.
+	askerSilence int
 }
 
 // note is a message about a birth.
@@ -97,9 +102,11 @@ func (b *birth) yield(s Standing) {
 
 func (b *birth) isPromised() bool { return b.asker.Disc != 0 }
 
-// join reports whether the disc may take a replica of an origin. One that is free belongs to it from now on.
+// join reports whether the disk may take a replica of an origin. One that is free belongs to it from now on.
+// So does one whose asker has long been silent: that disk may be lost, and nobody else could release the
+// promise. It founds nothing by that. If the asker has founded a group, this disk counts as lost there.
 func (b *birth) join(origin uint64) bool {
-	if b.origin == 0 {
+	if b.origin == 0 || b.origin != origin && b.isPromised() && b.askerSilence >= askerTimeoutTicks {
 		b.bind(origin, shard.Address{})
 	}
 	return b.origin == origin
@@ -107,7 +114,12 @@ func (b *birth) join(origin uint64) bool {
 
 func (b *birth) add(w waiter, wish Birth) { b.waiters, b.wish = append(b.waiters, w), wish }
 
-func (b *birth) tick() { b.mustSpeak, b.rest = true, max(b.rest-1, 0) }
+func (b *birth) tick() {
+	b.mustSpeak, b.rest = true, max(b.rest-1, 0)
+	if b.askerSilence++; !b.isPromised() || slices.Contains(b.core.discs.present(), b.asker) {
+		b.askerSilence = 0
+	}
+}
 
 func (b *birth) advance() {
 	c := b.core

@@ -166,7 +166,7 @@ func (m *Member) report(e shard.Event) {
 		m.cfg.Alarm(strong.ErrSuperseded)
 	case e.Err != nil:
 		m.cfg.Alarm(fmt.Errorf("%s: %w", e.Kind, e.Err))
-	case e.Kind == strong.Stalled || e.Kind == shard.Diverged:
+	case e.Kind == strong.Stalled || e.Kind == shard.Diverged || e.Kind == shard.Forked:
 		m.cfg.Alarm(errors.New(string(e.Kind)))
 	default:
 		m.cfg.Logger.Info("consistent tables", "event", string(e.Kind), "shard", uint64(e.Shard))

@@ -75,6 +75,7 @@ const (
 	Installed    EventKind = "snapshot installed"
 	Refounded    EventKind = "recovered as a new generation"
 	Diverged     EventKind = "replica differs from the others"
+	Forked       EventKind = "replica has writes that the leader lacks, and discards them"
 	Stopped      EventKind = "replica stopped"
 )
 

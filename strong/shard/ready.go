@@ -54,6 +54,10 @@ func (r *Replica) serve(ready raft.Ready) {
 
 func (r *Replica) follow(s *raft.SoftState) {
 	r.election.leader = s.Lead
+	if r.mustSkipTerms && s.RaftState == raft.StateCandidate {
+		r.skipTerms()
+	}
+	r.mustSkipTerms = r.mustSkipTerms && s.Lead == 0 && s.RaftState != raft.StateCandidate
 	r.leaveOffice()
 	if s.RaftState == raft.StateLeader {
 		r.office = &office{r: r, since: r.host.Now.Mono, lately: r.state.applied, sender: sender{r: r, logEnd: r.log.end}}

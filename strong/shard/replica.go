@@ -40,6 +40,8 @@ type Replica struct {
 	view      *View // of the state as it is, if somebody has asked
 	// concluded is written when what Conclude has done is on disc; 0 unless the replica waits for that.
 	concluded store.Ticket
+	// mustSkipTerms holds from a restart until a leader is known, and hasForked from a mismatch of logs until a snapshot; see fork.go.
+	mustSkipTerms, hasForked bool
 }
 
 // Empty returns a replica without a state, which waits for a snapshot.
@@ -81,7 +83,7 @@ func Load(h *Host) ([]*Replica, error) {
 	var all []*Replica
 	for _, b := range ballots {
 		r := Empty(h, b.group)
-		r.log.ballot = *b
+		r.log.ballot, r.mustSkipTerms = *b, true
 		if !r.log.isRemoved() && !r.receiver.resume() {
 			r.start()
 		}
@@ -124,6 +126,7 @@ func (r *Replica) Receive(from Address, m *Message) {
 		return
 	}
 	r.routes[m.from] = from
+	r.checkFork(m)
 	if r.office != nil {
 		r.office.thrift.hear(m)
 	}
@@ -206,6 +209,8 @@ func (r *Replica) step(m *pb.Message) {
 	case kind == pb.MsgTimeoutNow && !r.mayStand():
 		return
 	case kind == pb.MsgReadIndex && !r.mayConfirm():
+		return
+	case kind == pb.MsgApp && r.interceptAppend(m):
 		return
 	case kind == pb.MsgHeartbeat && m.GetCommit() > r.log.last():
 		r.stop(ErrForgetful)

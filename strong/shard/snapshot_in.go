@@ -64,7 +64,7 @@ func (v *receiver) fits(k *chunk) bool {
 
 func (v *receiver) isNeeded(m *Message) bool {
 	r, index := v.r, m.chunk.at.index
-	return index > r.state.applied || index == r.state.applied && (r.log.hasDiverged || m.to > r.log.id)
+	return r.hasForked || index > r.state.applied || index == r.state.applied && (r.log.hasDiverged || m.to > r.log.id)
 }
 
 func (v *receiver) stage(m *Message) {

@@ -28,7 +28,10 @@ func (v *receiver) install(k *chunk) {
 	if k.transfer.term > r.log.term {
 		r.log.term, r.log.vote = k.transfer.term, 0
 	}
-	r.log.id, r.log.hasDiverged = v.last.to, false
+	if r.hasForked {
+		r.log.discard()
+	}
+	r.log.id, r.log.hasDiverged, r.hasForked = v.last.to, false, false
 	r.log.beginAfter(k.at)
 	v.beginMoving()
 	v.move()

@@ -16,6 +16,8 @@ type disc struct {
 	// frozen counts the views that are not closed.
 	frozen int
 	isCopy bool
+	// mayBeAhead says that all nodes were started from snapshots, and this one may have writes that the others lack.
+	mayBeAhead bool
 }
 
 func (d *disc) write(b store.Batch) {

@@ -28,11 +28,13 @@ const (
 	LostDisc   Fault = "lost-disc"   // a node comes back with an empty one
 	CopiedDisc Fault = "copied-disc" // a node comes back with a copy from before its last start
 	Members    Fault = "members"     // voters and learners come and go
+	Rolling    Fault = "rolling"     // one voter after the other loses its disk, each as soon as health is green
+	Snapshots  Fault = "snapshots"   // all nodes come back with copies of their disks, taken a moment apart
 )
 
 // AllFaults returns every kind.
 func AllFaults() []Fault {
-	return []Fault{Loss, Doubling, Delay, Reordering, Cut, Crash, Power, Restart, Pause, Clocks, HungDisc, LostDisc, CopiedDisc, Members}
+	return []Fault{Loss, Doubling, Delay, Reordering, Cut, Crash, Power, Restart, Pause, Clocks, HungDisc, LostDisc, CopiedDisc, Members, Rolling, Snapshots}
 }
 
 // FormatFaults separates names by commas.
@@ -129,7 +131,7 @@ func (t *troubles) strike(f Fault, n *node, lasts time.Duration) {
 		n.skew = w.upTo(2*time.Hour) - time.Hour
 	case HungDisc:
 		n.disc.hung = w.now + lasts + w.upTo(time.Second)
-	case Loss, Doubling, Delay, Reordering, LostDisc, CopiedDisc, Members: // the network's, and the operator's
+	case Loss, Doubling, Delay, Reordering, LostDisc, CopiedDisc, Members, Rolling, Snapshots: // the network's, and the operator's
 	}
 }
 

@@ -70,11 +70,15 @@ func (h *history) play(ctx context.Context) {
 	actors := []*actor{w.spawn(h.troubles.rage)}
 	rules := shard.Rules{ChangeLogBytes: pick(w, 300, 4000, 0), SessionLife: pick(w, 1500*ms, 0)}
 	h.operator.found(ctx, rules, pick(w, w.nodes...), pick(w, w.nodes...), pick(w, w.nodes...))
-	actors = append(actors, w.spawn(func() { h.operator.work(ctx, &h.troubles) }))
-	actors = append(actors, h.repeat(func() { h.expect(h.watcher.follow(ctx, h.client())) }))
+	if slices.Contains(h.troubles.allowed, Snapshots) && w.chance(0.4) {
+		h.operator.restoreSnapshots(ctx)
+	}
 	for range numClients {
 		actors = append(actors, h.repeat(func() { h.operate(ctx) }))
 	}
+	h.operator.awaitLinearizableReads(ctx)
+	actors = append(actors, w.spawn(func() { h.operator.work(ctx, &h.troubles) }))
+	actors = append(actors, h.repeat(func() { h.expect(h.watcher.follow(ctx, h.client())) }))
 	w.within(doomsday, func() bool { return w.counts[CountOperations] >= Operations })
 	h.troubles.end()
 	w.join(actors...)

@@ -19,6 +19,8 @@ type network struct {
 	bytesPerSecond int
 	weather        weather
 	links          [MaxNodes][MaxNodes]link
+	// resets counts the calls of dropInFlight.
+	resets int
 }
 
 // weather is how likely each fault is to meet a frame.
@@ -47,7 +49,12 @@ func (n *network) send(from *node, f strong.Frame) {
 		l.busy[f.Lane] += time.Duration(len(f.Payload)) * time.Second / time.Duration(n.bytesPerSecond)
 	}
 	takes := max(l.busy[f.Lane], l.held) - w.now
-	arrive := func() { to.tell(strong.Arrived{From: from.name, Payload: f.Payload}) }
+	resets := n.resets
+	arrive := func() {
+		if n.resets == resets {
+			to.tell(strong.Arrived{From: from.name, Payload: f.Payload})
+		}
+	}
 	switch {
 	case n.meets(Doubling, n.weather.doubling):
 		w.after(takes+w.upTo(pick(w, 10*ms, maxDelay)), arrive)
@@ -71,6 +78,9 @@ func (n *network) meets(f Fault, p float64) bool {
 func (n *network) cut(from, to *node, d time.Duration) {
 	n.links[from.index][to.index].cut = n.w.now + d
 }
+
+// dropInFlight loses all frames that have been sent and have not arrived.
+func (n *network) dropInFlight() { n.resets++ }
 
 func (n *network) isolate(a *node, d time.Duration) {
 	for _, b := range n.w.nodes {

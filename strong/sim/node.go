@@ -148,7 +148,9 @@ func (p *process) Call(_ context.Context, call strong.Call) (reply strong.Reply)
 			w.fail("%s shows version %d after %d, asked for %d", p.n.name, version, shown, call.Read.AtLeast)
 		}
 	}
-	p.shown[call.Shard] = max(p.shown[call.Shard], version)
+	if !call.Read.Local || !p.n.disc.mayBeAhead {
+		p.shown[call.Shard] = max(p.shown[call.Shard], version)
+	}
 	if w.trace != nil {
 		w.say("%s shard %d: %v %v: version %d %+v, error %v", p.n.name, call.Shard, call.Request, call.Read, version, reply.Answer, reply.Err)
 	}
@@ -223,9 +225,6 @@ func (p *process) notice(e shard.Event) {
 	w := p.n.w
 	w.say("%s shard %d: %s", p.n.name, e.Shard, e.Kind)
 	w.counts[string(e.Kind)]++
-	if e.Kind == strong.GaveWay {
-		w.echoes = w.now + maxDelay + time.Second
-	}
 	isTooOld := p.n.config.Release != 0 && errors.Is(e.Err, shard.ErrUnknownEntry)
 	if e.Err != nil && !isTooOld && !errors.Is(e.Err, shard.ErrForgetful) { // the whole node is about to stop for that
 		p.n.failed(e.Err)

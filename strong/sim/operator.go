@@ -48,15 +48,17 @@ func (o *operator) found(ctx context.Context, rules shard.Rules, askers ...*node
 func (o *operator) member() *node { return o.w.named(pick(o.w, o.seats...).Node) }
 
 func (o *operator) work(ctx context.Context, t *troubles) {
-	w, kinds := o.w, t.among(Members, LostDisc, CopiedDisc)
+	w, kinds := o.w, t.among(Members, LostDisc, CopiedDisc, Rolling)
 	for w.sleep(w.upTo(3 * time.Second)); !t.isOver && len(kinds) > 0; w.sleep(w.upTo(3 * time.Second)) {
 		f, n := pick(w, kinds...), o.member()
 		switch {
 		case f == Members:
 			o.reseat(ctx, o.drawSeats())
-		// A promise binds until its asker takes it back. A new disc that hears a late question of a disc that
-		// is lost waits until package member replaces it, which is not simulated.
-		case !o.canSpare(n), w.now < w.echoes:
+		case f == Rolling:
+			if !o.replaceInTurn(ctx, t) {
+				continue
+			}
+		case !o.canSpare(n):
 			continue
 		case f == LostDisc:
 			n.swapDisc(store.NewMemory(), false)

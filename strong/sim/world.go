@@ -33,8 +33,6 @@ type world struct {
 	nodes []*node
 	// reigns are the terms in which somebody has led.
 	reigns map[reign]bool
-	// echoes is until when frames of a birth that was given up may arrive.
-	echoes time.Duration
 	// afterWrite, unless it is nil, is called when a node's disk has written a batch.
 	afterWrite func(*node)
 

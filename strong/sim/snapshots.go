@@ -1,0 +1,96 @@
+package sim
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/shard"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+// restoreSnapshots copies the disk of one frozen node after the other, while a client writes, and then
+// starts all nodes from those copies. That loses acknowledged writes by design, so it comes before the
+// clients whose operations are checked.
+func (o *operator) restoreSnapshots(ctx context.Context) {
+	w := o.w
+	if !w.within(5*time.Second, o.isAtRest) {
+		return
+	}
+	isOver := false
+	writer := w.spawn(func() {
+		for ; !isOver; w.sleep(w.upTo(100 * ms)) {
+			o.writeUnchecked(ctx)
+		}
+	})
+	copies, ok := o.takeSnapshots()
+	reigns := maps.Clone(w.reigns)
+	w.sleep(w.upTo(300 * ms))
+	isOver = true
+	if w.join(writer); ok {
+		w.counts[string(Snapshots)]++
+		w.reigns = reigns
+		o.startFrom(copies)
+	}
+}
+
+func (o *operator) writeUnchecked(ctx context.Context) {
+	id, table := strong.Data, registerTable
+	if o.w.chance(0.3) {
+		id, table = strong.Meta, 0
+	}
+	write := shard.Write{Key: table.Key("unchecked"), Value: []byte(strconv.FormatInt(o.w.moment(), 10))}
+	_, _ = hurried(o.member(), id, 200*ms).Write(ctx, nil, write) // any outcome will do
+}
+
+// takeSnapshots reports false if a node restarted meanwhile. A copy from before a restart is another fault, CopiedDisc.
+func (o *operator) takeSnapshots() (copies []*store.Memory, ok bool) {
+	w, copies := o.w, make([]*store.Memory, len(o.w.nodes))
+	var processes []*process
+	for _, n := range w.nodes {
+		processes = append(processes, n.process)
+	}
+	for _, i := range w.rand.Perm(len(w.nodes)) {
+		n, frozen := w.nodes[i], w.upTo(pick(w, 50*ms, 1500*ms))
+		w.say("%s is frozen for %v, and its disk is copied", n.name, frozen)
+		n.paused, copies[i] = max(n.paused, w.now+frozen), pick(w, n.disc.synced, n.disc.Clone)()
+		w.sleep(frozen + w.upTo(200*ms))
+	}
+	return copies, !slices.ContainsFunc(processes, func(p *process) bool { return !p.isUp })
+}
+
+// startFrom stops all nodes, and starts them from copies of their disks, one after the other.
+func (o *operator) startFrom(copies []*store.Memory) {
+	w := o.w
+	w.say("all nodes go back to their snapshots")
+	w.net.dropInFlight()
+	for i, n := range w.nodes {
+		n.crash()
+		n.disc.Memory, n.disc.mayBeAhead = copies[i], true
+		w.after(w.upTo(pick(w, 10*ms, 3*time.Second)), n.start)
+	}
+}
+
+// awaitLinearizableReads waits until each node that was started from a snapshot has served a linearizable read.
+// Until then its local reads may show writes that the others do not have.
+func (o *operator) awaitLinearizableReads(ctx context.Context) {
+	for _, n := range o.w.nodes {
+		fails := func(id shard.ID) bool { return !n.reads(ctx, id) }
+		if n.disc.mayBeAhead && !o.w.within(2*time.Minute, func() bool { return !slices.ContainsFunc(shards(), fails) }) {
+			o.w.fail("%s serves no linearizable read after the start from snapshots", n.name)
+		}
+		n.disc.mayBeAhead = false
+	}
+}
+
+// reads reports whether the node answers a linearizable read within a second.
+func (n *node) reads(ctx context.Context, id shard.ID) bool {
+	view, _, err := hurried(n, id, time.Second).View(ctx, strong.Read{})
+	if err == nil {
+		view.Close()
+	}
+	return err == nil
+}
