@@ -5,7 +5,8 @@
 // The checks see what clients see. Single keys must be linearizable (registers.go). Transactions must
 // form no cycle (package check), and no read may find another sum in the bank (bank.go). A watcher that
 // moves from node to node sees each change once and in order (watcher.go). When the faults end, all
-// members must come to the same state (history.go).
+// members must come to the same state (history.go). Keys that expire together are absent together, and a rolling
+// restart loses no time (expiry.go). A new cluster repeats no version of its predecessor (successor.go).
 //
 // A history is replayed, with a trace, by
 //
@@ -68,10 +69,26 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	}
 	w := newWorld(o.Seed, o.Trace)
 	ctx = context.WithoutCancel(ctx) // a deadline in real time would change the history
-	w.run(func() { newHistory(w, o).play(ctx) })
+	w.run(func() {
+		h := newHistory(w, o)
+		h.play(ctx)
+		h.playEpilogue(ctx)
+	})
 	report := Report{Virtual: w.now, Trace: w.hash, Counts: w.counts}
 	if w.err != nil {
 		return report, &Violation{Seed: o.Seed, At: w.now, Err: w.err}
 	}
 	return report, nil
+}
+
+// playEpilogue follows some histories with procedures whose checks need a cluster without other faults.
+func (h *history) playEpilogue(ctx context.Context) {
+	w := h.w
+	hasTime := func() bool { return w.now < doomsday/2 }
+	if len(h.troubles.among(Restart, Crash)) == 2 && w.chance(0.25) && hasTime() {
+		h.restartInTurn(ctx)
+	}
+	if len(h.troubles.among(LostDisc)) == 1 && w.chance(0.1) && hasTime() {
+		h.startOver(ctx)
+	}
 }

@@ -23,6 +23,8 @@ type watcher struct {
 	feed   check.Feed[shard.Key]
 	// leases say, by their values, before when keys must not end.
 	leases map[string]time.Duration
+	// hasBurst says that many keys were to expire at once. Leases may then be absent before they are removed.
+	hasBurst bool
 }
 
 type mirrored struct {
@@ -36,6 +38,10 @@ func newWatcher(w *world) watcher {
 
 func (wt *watcher) lease(ctx context.Context, c strong.Client) error {
 	w := wt.w
+	if !wt.hasBurst && w.chance(0.01) {
+		wt.hasBurst = true
+		return w.burst(ctx, c)
+	}
 	value, ttl := strconv.FormatInt(w.moment(), 10), ms+w.upTo(time.Second)
 	wt.leases[value] = w.now + time.Duration(float64(ttl)/maxSpeed)
 	_, err := c.Write(ctx, nil, shard.Write{Key: nth(leaseTable, w.rand.IntN(2)), Value: []byte(value), TTL: ttl})
@@ -56,6 +62,9 @@ func (wt *watcher) follow(ctx context.Context, c strong.Client) (err error) {
 
 func (wt *watcher) take(e shard.Entry) {
 	w := wt.w
+	if e.Key.Table() == expiryTable {
+		return
+	}
 	old, isThere := wt.mirror[e.Key]
 	change := check.Change[shard.Key]{Key: e.Key, Version: uint64(e.Version), Value: string(e.Value), IsGone: e.Fate != shard.Stored}
 	switch err := wt.feed.Take(change, uint64(wt.at)); {
@@ -63,6 +72,7 @@ func (wt *watcher) take(e shard.Entry) {
 		w.fail("%w", err)
 	case e.Fate == shard.Stored:
 		wt.mirror[e.Key] = mirrored{e.Version, string(e.Value)}
+	case !isThere && wt.hasBurst && e.Fate == shard.Expired && e.Key.Table() == leaseTable: // a scan had skipped it
 	case !isThere:
 		w.fail("a watcher sees %v go, and has not seen it come", e.Key)
 	case e.Fate == shard.Expired && (e.Key.Table() != leaseTable || w.now < wt.leases[old.value]):
@@ -88,6 +98,9 @@ func (wt *watcher) compare(ctx context.Context, c strong.Client, read strong.Rea
 		scanned[e.Key] = mirrored{e.Version, string(e.Value)}
 		return true
 	}))
+	if err == nil {
+		wt.addUnremoved(scanned)
+	}
 	switch {
 	case errors.Is(err, shard.ErrCompacted):
 		wt.w.counts["watcher fell out of the log"]++
@@ -98,6 +111,15 @@ func (wt *watcher) compare(ctx context.Context, c strong.Client, read strong.Rea
 	}
 	wt.at, wt.mirror = view.Version(), scanned
 	return nil
+}
+
+// addUnremoved adds to a scan the leases that may have expired and wait for their removal.
+func (wt *watcher) addUnremoved(scanned map[shard.Key]mirrored) {
+	for k, m := range wt.mirror {
+		if _, isThere := scanned[k]; !isThere && wt.hasBurst && k.Table() == leaseTable && wt.w.now >= wt.leases[m.value] {
+			scanned[k] = m
+		}
+	}
 }
 
 // finish compares once more. It fails while a key is there that has to expire.
