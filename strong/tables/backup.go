@@ -23,7 +23,7 @@ func (s *Store) Backup(ctx context.Context, named []string) (*Backup, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := liveRecords(view)
+	all, err := s.directory.records(view)
 	if err != nil {
 		view.Close()
 		return nil, err

@@ -12,7 +12,6 @@ import (
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/internal/codec"
 	"github.com/kvnode/kvnode/strong/shard"
-	"github.com/kvnode/kvnode/strong/store"
 )
 
 // CreateTable creates a table, or finds it with the options that are given; else kv.ErrTableExists.
@@ -20,7 +19,7 @@ func (s *Store) CreateTable(ctx context.Context, name string, o kv.TableOptions)
 	if err := Check(name, o); err != nil {
 		return err
 	}
-	r, _, err := s.decide(ctx, name, becomes(record{name: name, isLive: true, options: recorded(o, kv.TableOptions{})}))
+	r, _, err := s.decide(ctx, name, s.becomes(record{name: name, isLive: true, options: recorded(o, kv.TableOptions{})}))
 	return cmp.Or(err, agree(r.options, o))
 }
 
@@ -50,7 +49,7 @@ func (s *Store) DropTable(ctx context.Context, name string) error {
 	if err := refuseKey(ctx, "a drop"); err != nil {
 		return err
 	}
-	_, isNew, err := s.decide(ctx, name, becomes(record{name: name}))
+	_, isNew, err := s.decide(ctx, name, s.becomes(record{name: name}))
 	if err == nil && !isNew {
 		return kv.ErrNoTable
 	}
@@ -64,7 +63,7 @@ func (s *Store) Names(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	defer view.Close()
-	all, err := liveRecords(view)
+	all, err := s.directory.records(view)
 	return namesOf(all), err
 }
 
@@ -83,11 +82,11 @@ func (s *Store) Table(ctx context.Context, name string) (info kv.TableInfo, err 
 type decision func(*strong.Tx, *record) error
 
 // becomes makes a name live or dropped, unless it is.
-func becomes(wanted record) decision {
+func (s *Store) becomes(wanted record) decision {
 	return func(tx *strong.Tx, r *record) (err error) {
 		if r.isLive != wanted.isLive {
 			*r = wanted
-			r.number, err = nextNumber(tx)
+			r.number, err = s.nextNumber(tx)
 		}
 		return err
 	}
@@ -126,16 +125,44 @@ func (s *Store) decide(ctx context.Context, name string, change decision) (r rec
 // recallDecisions gives the meta group back what is in effect and not decided. After a recovery its
 // log may end sooner than that of the data, and it would give out a table's number again.
 func (s *Store) recallDecisions(ctx context.Context) error {
-	view, _, err := s.data.View(ctx, strong.Read{})
+	meta, _, err := s.meta.View(ctx, strong.Read{}) // first: if it follows a recovery, so must the data
 	if err != nil {
 		return err
 	}
-	defer view.Close()
-	inEffect, err := recordsIn(view, published)
-	if err != nil || slices.ContainsFunc(inEffect, func(r record) bool { return r.isCeded }) {
+	defer meta.Close()
+	data, _, err := s.data.View(ctx, strong.Read{})
+	if err != nil {
+		return err
+	}
+	defer data.Close()
+	if version, err := load(data, cededKey(), func(c *codec.Coder) { c.Format(format) }); version != 0 || err != nil {
 		return cmp.Or(err, errCeded)
 	}
-	_, err = s.meta.Transact(ctx, strong.TxOptions{}, func(tx *strong.Tx) (err error) {
+	isNeeded, done, err := s.decisions.needsRecall(meta)
+	if err != nil || !isNeeded {
+		return err
+	}
+	if err = s.recall(ctx, data); err == nil {
+		done()
+	}
+	return err
+}
+
+func (s *Store) recall(ctx context.Context, data *shard.View) error {
+	inEffect, err := recordsIn(data, published)
+	if err != nil {
+		return err
+	}
+	for batch := range slices.Chunk(inEffect, batchKeys/2) { // a transaction reads and writes a limited number of keys
+		if err := s.recallBatch(ctx, batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Store) recallBatch(ctx context.Context, inEffect []record) error {
+	_, err := s.meta.Transact(ctx, strong.TxOptions{}, func(tx *strong.Tx) (err error) {
 		for i := 0; err == nil && i < len(inEffect); i++ {
 			r, old := inEffect[i], record{}
 			if _, err = load(tx, decided.Key(r.name), old.code); err == nil && r.isAfter(old) {
@@ -147,17 +174,13 @@ func (s *Store) recallDecisions(ctx context.Context) error {
 	return err
 }
 
-// nextNumber relies on records never being removed.
-func nextNumber(tx *strong.Tx) (shard.Table, error) {
-	last := lastReserved
-	for e, err := range tx.Scan(decided.Span(), store.Ascending) {
-		var r record
-		if err := cmp.Or(err, decode(e, r.code)); err != nil {
-			return 0, err
-		}
-		last = max(last, r.number)
+// nextNumber relies on records never being removed. The transaction conflicts with every other decision.
+func (s *Store) nextNumber(tx *strong.Tx) (shard.Table, error) {
+	view, err := tx.DependOn(decided.Span())
+	if err != nil {
+		return 0, err
 	}
-	return last + 1, nil
+	return s.decisions.nextNumber(view)
 }
 
 // publish puts a decision into effect, unless it or a later one is.

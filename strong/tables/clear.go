@@ -9,7 +9,7 @@ import (
 	"github.com/kvnode/kvnode/strong"
 )
 
-// DeleteMatching deletes the keys that a pattern selects, 5,000 in a transaction; see [kv.Scanner].
+// DeleteMatching deletes the keys that a pattern selects, up to 5,000 in a transaction; see [kv.Scanner].
 func (s *Store) DeleteMatching(ctx context.Context, table string, p kv.Pattern, opts ...kv.WriteOption) (n int, err error) {
 	if p.Key == "" && p.JSONKey == "" || p.Value != "" {
 		return 0, fmt.Errorf("%w: select by keys alone; '*' deletes all", kv.ErrBadPattern)
@@ -18,25 +18,25 @@ func (s *Store) DeleteMatching(ctx context.Context, table string, p kv.Pattern, 
 	if err := cmp.Or(checkCondition(o, nil), refuseKey(ctx, "a delete of many batches")); err != nil {
 		return 0, err
 	}
-	for q := (kv.Query{Pattern: p, KeysOnly: true, Limit: batchKeys}); ; {
-		keys, out, err := s.deleteBatch(ctx, table, q, o.Ack)
+	for q := (kv.Query{Pattern: p}); ; {
+		size, last, out, err := s.deleteBatch(ctx, table, q, o.Ack)
 		switch {
 		case err != nil && n > 0: // its cause would say that nothing was written
 			return n, fmt.Errorf("%w: %d keys are deleted, ask again for the rest (%s)", kv.ErrOutcomeUnknown, n, err.Error())
 		case err != nil:
 			return 0, err
 		}
-		if n += len(keys); len(keys) < batchKeys {
+		if n += size.keys; !size.isFull() {
 			_, err = s.spread(ctx, out)
 			return n, err
 		}
-		q.From = keys[len(keys)-1] + "\x00"
+		q.From = last + "\x00"
 	}
 }
 
-func (s *Store) deleteBatch(ctx context.Context, table string, q kv.Query, level kv.AckLevel) (keys []string, out outcome, err error) {
+func (s *Store) deleteBatch(ctx context.Context, table string, q kv.Query, level kv.AckLevel) (size batchSize, last string, out outcome, err error) {
 	out, err = s.transact(ctx, strong.TxOptions{}, nil, func(tx *Tx, out *outcome) error {
-		keys = nil
+		size = batchSize{}
 		t, err := tx.table(table)
 		if err := cmp.Or(err, out.expect(level, t)); err != nil {
 			return err
@@ -45,9 +45,12 @@ func (s *Store) deleteBatch(ctx context.Context, table string, q kv.Query, level
 			if err := cmp.Or(err, tx.Delete(table, e.Key)); err != nil {
 				return err
 			}
-			keys = append(keys, e.Key)
+			last = e.Key
+			if size.add(e.Value); size.isFull() {
+				break
+			}
 		}
 		return nil
 	})
-	return keys, out, err
+	return size, last, out, err
 }

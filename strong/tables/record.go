@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/kvnode/kvnode/kv"
@@ -136,11 +135,6 @@ func (s *Store) lookUp(from getter, name string) (record, error) {
 		return d.record, kv.ErrNoTable
 	}
 	return d.record, nil
-}
-
-func liveRecords(view *shard.View) ([]record, error) {
-	all, err := recordsIn(view, published)
-	return slices.DeleteFunc(all, func(r record) bool { return !r.isLive }), err
 }
 
 func namesOf(records []record) (names []string) {

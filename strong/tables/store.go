@@ -43,6 +43,11 @@ type Store struct {
 	// records were lately decoded: every verb needs one.
 	records [16]atomic.Pointer[decoded]
 	sighted atomic.Pointer[sighting]
+
+	decisions decisions
+	directory directory
+	// swept says for each dropped table where its remaining keys begin.
+	swept atomic.Pointer[map[shard.Table]shard.Key]
 }
 
 // Copies is a node that finds out how far the other copies are.

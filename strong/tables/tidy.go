@@ -9,8 +9,19 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// batchKeys is how many keys one transaction deletes of many. The longest ones fit.
-const batchKeys = 5000
+const (
+	// batchKeys is how many keys one transaction deletes of many. The longest ones fit.
+	batchKeys = 5000
+	// batchBytes ends such a transaction sooner: each replica reads the values that it deletes, and does
+	// nothing else meanwhile.
+	batchBytes = 32 << 20
+)
+
+// batchSize is what a transaction that deletes many keys has so far.
+type batchSize struct{ keys, bytes int }
+
+func (b *batchSize) add(value []byte) { b.keys, b.bytes = b.keys+1, b.bytes+len(value) }
+func (b *batchSize) isFull() bool     { return b.keys >= batchKeys || b.bytes >= batchBytes }
 
 // Tidy puts the decisions into effect whose node did not get so far, and deletes a batch of the keys
 // of each dropped table. Some node has to call it now and then; several may. While there is nothing
@@ -30,12 +41,9 @@ func (s *Store) Tidy(ctx context.Context) error {
 }
 
 func (s *Store) publishLate(ctx context.Context, meta, data *shard.View) error {
-	all, err := recordsIn(meta, decided)
-	for i := 0; err == nil && i < len(all); i++ {
-		var copied record
-		if _, err = load(data, published.Key(all[i].name), copied.code); err == nil && all[i].isAfter(copied) {
-			err = s.publish(ctx, all[i])
-		}
+	late, err := s.decisions.late(meta, data)
+	for i := 0; err == nil && i < len(late); i++ {
+		err = s.publish(ctx, late[i])
 	}
 	return err
 }
@@ -43,18 +51,38 @@ func (s *Store) publishLate(ctx context.Context, meta, data *shard.View) error {
 // sweep needs no conditions: a view that has a table's drop has all that was ever written to it.
 func (s *Store) sweep(ctx context.Context, data *shard.View) error {
 	all, err := recordsIn(data, litter)
-	for i := 0; err == nil && i < len(all); i++ {
-		writes := []shard.Write{{Key: litterKey(all[i].number), Delete: true}}
-		err = data.Scan(all[i].number.Span(), store.Ascending, func(e shard.Entry) bool {
-			writes = append(writes, shard.Write{Key: e.Key, Delete: true})
-			return len(writes) <= batchKeys
-		})
-		if len(writes) > batchKeys {
-			writes = writes[1:] // more may be left
-		}
+	// Each table continues where it stopped: a scan from its start would step over the tombstones of all
+	// keys that are deleted so far.
+	last, next := *cmp.Or(s.swept.Load(), new(map[shard.Table]shard.Key)), map[shard.Table]shard.Key{}
+	for _, r := range all {
+		span := r.number.Span()
+		span.From = max(span.From, last[r.number])
+		next[r.number] = span.From
 		if err == nil {
-			_, err = s.data.Write(ctx, nil, writes...)
+			next[r.number], err = s.sweepBatch(ctx, data, span)
 		}
 	}
+	s.swept.Store(&next)
 	return err
+}
+
+// sweepBatch deletes the first keys of what is left of a table, and returns where the rest begins.
+func (s *Store) sweepBatch(ctx context.Context, data *shard.View, left shard.Span) (rest shard.Key, err error) {
+	var size batchSize
+	writes := []shard.Write{{Key: litterKey(left.From.Table()), Delete: true}}
+	err = data.Scan(left, store.Ascending, func(e shard.Entry) bool {
+		writes = append(writes, shard.Write{Key: e.Key, Delete: true})
+		size.add(e.Value)
+		return !size.isFull()
+	})
+	if rest = left.From; size.isFull() {
+		writes, rest = writes[1:], writes[len(writes)-1].Key.Next() // more may be left
+	}
+	if err == nil {
+		_, err = s.data.Write(ctx, nil, writes...)
+	}
+	if err != nil {
+		return left.From, err
+	}
+	return rest, nil
 }
