@@ -50,7 +50,7 @@ func nextStep(err error) string {
 	if _, ok := errors.AsType[*noTableError](err); ok {
 		return "list the tables with 'kvnode table ls'"
 	}
-	if strings.Contains(err.Error(), "too few members are reachable") { // a node of an earlier release, which names no next step
+	if lacksCauseOfNoQuorum(err) {
 		return "see who is down with 'kvnode cluster health'"
 	}
 	step := cmp.Or(stepToConnect(err), stepAfter(rest.ProblemOf(err).Code))
@@ -58,6 +58,12 @@ func nextStep(err error) string {
 		return at.fill(cmp.Or(at.next, step))
 	}
 	return step
+}
+
+// lacksCauseOfNoQuorum recognises a no_quorum that names no next step itself, as those of release 6 do not.
+func lacksCauseOfNoQuorum(err error) bool {
+	return rest.ProblemOf(err).Code == "no_quorum" &&
+		(strings.HasSuffix(err.Error(), "nothing was written") || strings.Contains(err.Error(), "too few members are reachable"))
 }
 
 // stepAfter says what to do about an error of the table of package rest.
