@@ -44,6 +44,38 @@ type canvass struct {
 	frame           canvassFrame
 	left            []clock.Actor
 	again, deadline time.Time
+	// received has the keys that each member has sent so far.
+	received map[clock.Actor]map[string]bool
+}
+
+// frameFor is the question without the keys that a member has sent already.
+func (q *canvass) frameFor(member clock.Actor) canvassFrame {
+	f, received := q.frame, q.received[member]
+	if len(received) == 0 {
+		return f
+	}
+	f.Keys, f.Has = nil, nil
+	for i, key := range q.frame.Keys {
+		if !received[string(key)] {
+			f.Keys, f.Has = append(f.Keys, key), append(f.Has, q.frame.Has[i])
+		}
+	}
+	return f
+}
+
+// noteReceived records the keys of an answer, and reports whether any of them is new.
+func (q *canvass) noteReceived(from clock.Actor, objects []mutationGroup) (isNew bool) {
+	if q.received[from] == nil {
+		q.received[from] = map[string]bool{}
+	}
+	for _, g := range objects {
+		delta, _ := replica.ParseDelta(g.Delta) // it has been parsed and joined already
+		for _, o := range delta.Objects {
+			isNew = isNew || !q.received[from][o.Key]
+			q.received[from][o.Key] = true
+		}
+	}
+	return isNew
 }
 
 // knows says whether this node has what the members had of the keys of a request.
@@ -95,6 +127,7 @@ func (c *canvassing) begin(t *table, r *request) {
 	c.last++
 	r.canvassed = c.round
 	q := &canvass{request: r, frame: canvassFrame{Number: c.last, Table: t.name, Epoch: t.epoch}, deadline: c.now.Add(canvassPatience)}
+	q.received = map[clock.Actor]map[string]bool{}
 	for _, w := range r.ws {
 		has := replica.StandingOf(t.partition(w.Key).versions(w.Key))
 		q.frame.Keys, q.frame.Has = append(q.frame.Keys, []byte(w.Key)), append(q.frame.Has, []byte(has))
@@ -124,7 +157,7 @@ func (c *canvassing) advance(q *canvass) {
 		c.home.due = append(c.home.due, q.request)
 	case !c.now.Before(q.again):
 		for _, a := range q.left {
-			q.again = c.now.Add(resendAfter + c.carry(a, frameCanvass, q.frame))
+			q.again = c.now.Add(resendAfter + c.carry(a, frameCanvass, q.frameFor(a)))
 		}
 	}
 }
@@ -165,6 +198,8 @@ func (c *canvassing) onCanvass(from clock.Actor, f canvassFrame) error {
 	return nil
 }
 
+// onCanvassed joins an answer. An answer is cut at maxHomeBytes and does not say so. Therefore the
+// member is asked again for the other keys, until it has sent them all or answers with none.
 func (c *canvassing) onCanvassed(from clock.Actor, f canvassedFrame) error {
 	q := c.open[f.Number]
 	if q == nil {
@@ -173,7 +208,12 @@ func (c *canvassing) onCanvassed(from clock.Actor, f canvassedFrame) error {
 	if joined, err := c.join(from, f.Seals, f.Objects); !joined {
 		return err
 	}
-	q.left = slices.DeleteFunc(q.left, func(a clock.Actor) bool { return a == from })
+	switch isNew := q.noteReceived(from, f.Objects); {
+	case len(f.Objects) == 0 || len(q.frameFor(from).Keys) == 0:
+		q.left = slices.DeleteFunc(q.left, func(a clock.Actor) bool { return a == from })
+	case isNew:
+		q.again, q.deadline = c.now, c.now.Add(canvassPatience)
+	}
 	c.advance(q)
 	return nil
 }

@@ -96,6 +96,27 @@ func TestHomeAsksTheMembersBeforeItDecidesForTheFirstTime(t *testing.T) {
 	})
 }
 
+func TestHomeAsksForTheRestOfAnAnswerThatWasCut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openWith(t, engine.TableOptions{Order: kv.HomeOrder, Ack: engine.AckLocal})
+		home := engine.HomeOf(c.Node("a").Engine, "carts", homedAt(t, c, "a"))
+		var batch []engine.KV
+		for i := 0; len(batch) < 6; i++ {
+			if key := strconv.Itoa(i); engine.HomeOf(c.Node("a").Engine, "carts", key) == home {
+				batch = append(batch, engine.KV{Key: key, Value: []byte("small")})
+			}
+		}
+		for _, e := range batch {
+			require.NoError(t, engine.WriteUnsent(c.Node("b").Engine, "carts", e.Key, make([]byte, engine.MaxValueBytes)))
+		}
+		done, err := c.Node("a").Put(t.Context(), "carts", batch)
+		require.NoError(t, err)
+		for i, previous := range done.Previous {
+			require.NotEmpty(t, previous.Value, "the home has not seen key %d", i)
+		}
+	})
+}
+
 func TestHomeAsksAgainForWhatAWriterHasRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openWith(t, engine.TableOptions{})
