@@ -166,6 +166,20 @@ func TestBackupNamesTheMemberThatItCannotCatchUpWith(t *testing.T) {
 	})
 }
 
+func TestBackupContinuesWithoutAMemberThatHasJustDied(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := open(t, "", "a", "b", "c")
+		c.Net().CutLink("b", "a")
+		put(t, c.Node("b"), "carts", "k", "v", engine.WithAck(engine.AckLocal))
+		synctest.Wait()
+		c.Crash("b")
+		require.Equal(t, []string{"carts/k"}, keysIn(t, backUp(t, c.Node("a"), kv.BackupWait(6*time.Second))))
+		alarms := eventsOf(c, "a", engine.EventAlarm)
+		require.Len(t, alarms, 1)
+		require.Equal(t, "b", alarms[0].Peer)
+	})
+}
+
 func TestBackupWaitsForAMemberThatRestartsInPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,9 +21,13 @@ const (
 	catchUpPatience = 30 * time.Second
 	// catchUpRetry is how long nothing may come before a member is asked again.
 	catchUpRetry = 500 * time.Millisecond
+	// catchUpGrace is how long a member that went down is waited for, in case it restarts in place.
+	catchUpGrace = 3 * time.Second
 	// catchUpAsks bounds the tables that a member is asked for in one step.
 	catchUpAsks = 256
 )
+
+var errDownDuringBackup = errors.New("a member went down as a backup began: writes that only it had are not in that backup")
 
 // catchUps are the waits until this node has what others had.
 type catchUps struct {
@@ -50,6 +55,8 @@ type ahead struct {
 	name     string
 	actor    clock.Actor
 	restarts int
+	// downSince is when the member was found to be down; zero while it is connected.
+	downSince time.Time
 	// fence is the first frame that it may confirm, 0 before one is sent, and isRecent says that it has.
 	fence    uint64
 	isRecent bool
@@ -104,7 +111,7 @@ func (u *catchUps) pursue() {
 func (u *catchUps) hasCaughtUp(a *ahead) bool {
 	switch {
 	case !u.find(a):
-		return false
+		return u.staysDown(a)
 	case !a.isRecent:
 		if !u.now.Before(a.due) {
 			a.due = u.now.Add(catchUpRetry)
@@ -130,6 +137,7 @@ func (u *catchUps) hasCaughtUp(a *ahead) bool {
 // find says whether a member is connected. One that has restarted in place has its data still, and is asked anew.
 func (u *catchUps) find(a *ahead) bool {
 	if _, connected := u.members.peers[a.actor]; connected {
+		a.downSince = time.Time{}
 		return true
 	}
 	i := slices.IndexFunc(u.members.sorted, func(p *peer) bool { return p.hello.Name == a.name && p.hello.Ready && p.hello.Restarts > a.restarts })
@@ -137,6 +145,20 @@ func (u *catchUps) find(a *ahead) bool {
 		*a = *newAhead(u.members.sorted[i])
 	}
 	return i >= 0
+}
+
+// staysDown reports whether a member that is not connected is given up. The backup then has what one
+// would have that began a little later: all that the remaining members had confirmed.
+func (u *catchUps) staysDown(a *ahead) bool {
+	isRestarting := slices.ContainsFunc(u.members.sorted, func(p *peer) bool { return p.hello.Name == a.name && p.hello.Restarts > a.restarts })
+	if a.downSince.IsZero() || isRestarting {
+		a.downSince = u.now
+	}
+	if u.now.Sub(a.downSince) < catchUpGrace {
+		return false
+	}
+	u.report(Event{Kind: EventAlarm, Peer: a.name, Err: errDownDuringBackup})
+	return true
 }
 
 // isReached says whether this node has what a member had of a table, or the table is gone.
