@@ -433,6 +433,7 @@ linters:
             - github.com/kvnode/kvnode/engine/sim$
             - github.com/kvnode/kvnode/input$
             - github.com/kvnode/kvnode/internal/health$
+            - github.com/kvnode/kvnode/internal/logqueue$
             - github.com/kvnode/kvnode/internal/strictjson$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/kv/archive$

@@ -107,7 +107,9 @@ type Config struct {
 	// MaxConnections bounds the open connections of the HTTP API; each costs a file descriptor.
 	// Default 32768.
 	MaxConnections int
-	// Logger gets what an operator should know. Default: nothing is logged.
+	// Logger gets what an operator should know, in order and from a goroutine of its own, so it may
+	// block. Open and Close wait a second at most for it. Lines beyond a backlog of 4 MiB are dropped
+	// and counted. Default: nothing is logged.
 	Logger *slog.Logger
 	// Events receives what happens in the engine, on its own goroutines; it must not block nor call the node. Default: nowhere.
 	Events func(Event)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/logqueue"
 	"github.com/kvnode/kvnode/strong/member"
 )
 
@@ -21,7 +22,9 @@ type Node struct {
 	cfg     Config
 	metrics *metrics
 	log     *engine.Log // of the handlers, over all incarnations
-	storage *storage
+	// logQueue has the lines that Config.Logger has yet to take.
+	logQueue *logqueue.Queue
+	storage  *storage
 	// consistent runs on while incarnations change.
 	consistent *member.Slot
 	// waived has the addresses of Config.Join without which consistent tables may be founded.
@@ -51,7 +54,10 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	n := &Node{cfg: cfg, opened: cfg, log: engine.NewLog(), changed: make(chan struct{}), closing: make(chan struct{}), done: make(chan struct{})}
+	var lines *logqueue.Queue
+	cfg.Logger, lines = logqueue.Wrap(cfg.Logger)
+	defer lines.Flush()
+	n := &Node{cfg: cfg, opened: cfg, logQueue: lines, log: engine.NewLog(), changed: make(chan struct{}), closing: make(chan struct{}), done: make(chan struct{})}
 	n.consistent = n.newSlot()
 	var err error
 	if n.credentials, err = readCredentials(cfg); err != nil {
@@ -81,6 +87,9 @@ func (n *Node) bootFirst(ctx context.Context) (*incarnation, error) {
 	first, _, err := boot(ctx, n, legacy)
 	if err != nil {
 		return nil, errors.Join(err, n.consistent.Close(), n.storage.close())
+	}
+	if legacy != nil {
+		first.chores.Go(func() { n.warnOfEmptyTables(first.engine) })
 	}
 	return first, nil
 }
@@ -147,6 +156,7 @@ func (n *Node) AwaitReady(ctx context.Context) error {
 // supervise boots the next incarnation after each restart, until the node ends.
 func (n *Node) supervise(i *incarnation) {
 	defer close(n.done)
+	defer n.logQueue.Flush()
 	defer n.metrics.unregister()
 	defer func() { n.err = errors.Join(n.err, n.consistent.Close(), n.storage.close()) }()
 	for {

@@ -49,6 +49,7 @@ func families() map[string]family {
 	define(gauge, "kvnode_members", "Members of the cluster, this one included: all that are known, and those that are connected.", "state")
 	define(gauge, "kvnode_network_up", "Whether the network carries what the node sends: 0 while its external NATS is away or refuses it.")
 	define(counter, "kvnode_restarts_total", "Restarts of the node within its process.")
+	define(counter, "kvnode_log_dropped_lines_total", "Log lines that were dropped because the log was blocked or failed.")
 	define(counter, "kvnode_traps_total", "Traps of handlers at this node.")
 	define(counter, "kvnode_alarms_total", "Alarms: of the self-audit, and handlers that depend on earlier calls.")
 	define(counter, "kvnode_handler_runs_total", "Runs of handlers at this node, by what came of them.", "outcome")
@@ -171,6 +172,7 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	restarts, past, now := m.node.tally()
 	show("restarts_total", float64(restarts))
+	show("log_dropped_lines_total", float64(m.node.logQueue.Dropped()))
 	show("traps_total", float64(m.traps.Load()))
 	show("alarms_total", float64(m.alarms.Load()))
 	m.node.credentials.show(show)

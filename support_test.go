@@ -9,12 +9,18 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/internal/logqueue"
 )
 
 // captureLog returns a logger and what it has said.
 func captureLog() (*slog.Logger, func() string) {
 	var b lockedBuffer
-	return slog.New(slog.NewTextHandler(&b, nil)), b.String
+	logger, queue := logqueue.Wrap(slog.New(slog.NewTextHandler(&b, nil)))
+	return logger, func() string {
+		queue.Flush()
+		return b.String()
+	}
 }
 
 type lockedBuffer struct {

@@ -12,6 +12,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
+
+	"github.com/kvnode/kvnode/internal/logqueue"
 )
 
 // ExitTrap is the exit code of `kvnode start --on-trap exit` after a trap: a supervisor should start the node again.
@@ -44,6 +46,8 @@ type shell struct {
 	// json says that programs read the output, and the talk too.
 	json  bool
 	login login
+	// logQueue has what a node has yet to write to stderr; nil in all other commands.
+	logQueue *logqueue.Queue
 }
 
 // Run runs the command line args, whose first element is the program's name, and returns the exit code. When ctx ends, it ends what it does in
@@ -59,6 +63,12 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	}
 	line, err := arrange(app, args)
 	sh.login.typed = line.levels[0].values()
+	if len(line.levels) > 1 && line.levels[1].command.Name == "start" {
+		var flush func()
+		stderr, flush = sh.queueStderr(stderr)
+		defer flush()
+		sh.talk, app.ErrWriter = stderr, stderr
+	}
 	if line.asksForJSON() {
 		objects := &objectWriter{w: stderr}
 		defer objects.end()

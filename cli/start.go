@@ -64,7 +64,7 @@ func (sh *shell) start(c *cli.Context) error {
 func (sh *shell) openService(ctx context.Context, config configuration) (*service, error) {
 	level := new(slog.LevelVar)
 	level.Set(config.logLevel)
-	config.Logger = sh.logger(&slog.HandlerOptions{Level: level})
+	config.Logger = sh.nodeLogger(level)
 	if source, _ := config.sourceOf(setting{name: natsURL}); source == fromFlag && len(logins(config.NATSURL)) > 0 {
 		config.Logger.Warn("other users of this machine may see a password on the command line: use --nats-url-file or KVNODE_NATS_URL")
 	}

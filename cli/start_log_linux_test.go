@@ -1,0 +1,68 @@
+package cli_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// startLoggingTo starts a node whose standard error is a pipe, and waits until it is ready.
+func startLoggingTo(t *testing.T, pipe *os.File) (node *exec.Cmd, addr string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), scriptTimeout)
+	t.Cleanup(cancel)
+	addr = fmt.Sprint("127.0.0.1:", reservePort(t))
+	node = exec.CommandContext(ctx, "kvnode", "start", "--name", "a", "--http", addr, "--route", "127.0.0.1:0", "--ready-wait", "1ms")
+	node.Stderr = pipe
+	require.NoError(t, node.Start())
+	require.Eventually(t, func() bool {
+		_, _, code := run(t, []string{"table", "create", "t", "--addr", addr, "--timeout", "1s"})
+		return code == 0
+	}, scriptTimeout, 50*time.Millisecond)
+	return node, addr
+}
+
+func TestNodeOutlivesTheReaderOfItsLogAndCountsTheLines(t *testing.T) {
+	t.Parallel()
+	reader, pipe, err := os.Pipe()
+	require.NoError(t, err)
+	defer func() { require.NoError(t, pipe.Close()) }()
+	require.NoError(t, reader.Close())
+	node, addr := startLoggingTo(t, pipe)
+
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+addr+"/metrics", nil)
+	require.NoError(t, err)
+	response, err := http.DefaultClient.Do(request)
+	require.NoError(t, err)
+	defer func() { require.NoError(t, response.Body.Close()) }()
+	metrics, err := io.ReadAll(response.Body)
+	require.NoError(t, err)
+	require.Regexp(t, `\nkvnode_log_dropped_lines_total [1-9]`, string(metrics))
+
+	require.NoError(t, node.Process.Signal(syscall.SIGTERM))
+	require.NoError(t, node.Wait())
+}
+
+func TestNodeStartsServesAndStopsWhileNobodyReadsItsLog(t *testing.T) {
+	t.Parallel()
+	reader, pipe, err := os.Pipe()
+	require.NoError(t, err)
+	defer func() { require.NoError(t, reader.Close(), pipe.Close()) }()
+	require.NoError(t, pipe.SetWriteDeadline(time.Now().Add(100*time.Millisecond)))
+	_, err = pipe.Write(make([]byte, 2<<20))
+	require.ErrorIs(t, err, os.ErrDeadlineExceeded, "the pipe is full")
+	node, addr := startLoggingTo(t, pipe)
+
+	_, said, code := run(t, []string{"table", "drop", "t", "--addr", addr})
+	require.Zero(t, code, said)
+	require.NoError(t, node.Process.Signal(syscall.SIGTERM))
+	require.NoError(t, node.Wait())
+}
