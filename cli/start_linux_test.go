@@ -18,6 +18,18 @@ func TestTheCommandsOfThePageOnOperationWork(t *testing.T) {
 	require.Contains(t, log, "configuration reloaded; these changes need a restart: forget-after\n")
 }
 
+func TestCreateSaysThatADataDirectoryAloneKeepsNoKeys(t *testing.T) {
+	t.Parallel()
+	runBlocks(t, "```console"+`
+$ kvnode start --name a --data data --http 127.0.0.1:7070 --route 127.0.0.1:0 --ready-wait 1ms &
+$ kvnode table create carts
+kvnode: note: the table is kept in memory only…
+next: to keep them: kvnode table alter carts --storage disc
+$ kvnode table alter carts --storage disc
+storage disc
+`+"```")
+}
+
 func TestAHangupKeepsWhatHoldsUntilTheFileIsMended(t *testing.T) {
 	t.Parallel()
 	log := runBlocks(t, "```sh"+`

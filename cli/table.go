@@ -80,11 +80,26 @@ func (sh *shell) tableCreate(c *cli.Context) error {
 			return err
 		}
 		sh.warnOfVoters(info)
+		if options.Storage == "" {
+			sh.warnOfMemory(ctx, client, info)
+		}
 		if rest.LacksHandler(info) {
 			sh.warnOfHandler(ctx, client, info)
 		}
 		return nil
 	})
+}
+
+// warnOfMemory tells somebody who has started the node with --data that this does not keep the keys.
+func (sh *shell) warnOfMemory(ctx context.Context, client *rest.Client, t kv.TableInfo) {
+	if t.Options.Consistency == kv.Strong || storageOf(t.Options) != kv.InMemory {
+		return
+	}
+	members, _ := client.Members(ctx) // the table exists whether or not this can be found out
+	if slices.ContainsFunc(members, func(m kv.Member) bool { return m.Self && m.Disc }) {
+		sh.say("kvnode: note: the table is kept in memory only, and loses its keys when all nodes that have it stop")
+		sh.say("  next: to keep them: kvnode table alter %s --storage disc", t.Name)
+	}
 }
 
 // warnOfHandler says that a table's handler is not installed, and what was meant if that can be guessed.

@@ -3,6 +3,8 @@
 # Everybody on this machine can read this file: keep secrets in files of their own.
 
 data: /var/lib/kvnode
+# New tables are kept on disk, unless they are created with --storage memory.
+storage: disc
 
 # Only this machine reaches these addresses. Before you open them to a network, read
 # SECURITY.md and ROUTES.md in /usr/share/doc/kvnode/docs.
