@@ -33,7 +33,7 @@ func (v *View) AsOf(t Time) *View {
 	if t <= v.time || t < v.nextEnd {
 		return v
 	}
-	later := &View{contents: v.contents, frozen: borrowed{v.frozen, v}}
+	later := &View{contents: v.contents, frozen: borrowed{v.frozen, v}, origin: v.origin}
 	later.time = t
 	return later.Share()
 }

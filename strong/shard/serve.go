@@ -115,7 +115,7 @@ func (r *Replica) confirm(answer raft.ReadState) {
 func (r *Replica) View() *View {
 	if r.view == nil && r.IsServing() {
 		frozen := r.host.Disc.Freeze()
-		r.view = (&View{contents: r.state.contents(frozen), frozen: frozen}).Share()
+		r.view = (&View{contents: r.state.contents(frozen), frozen: frozen, origin: r.log.group.Origin}).Share()
 	}
 	if r.view == nil {
 		return nil

@@ -65,7 +65,11 @@ type View struct {
 	contents
 	frozen store.Frozen
 	users  atomic.Int64
+	origin uint64
 }
+
+// Origin returns that of the group; see [Group].
+func (v *View) Origin() uint64 { return v.origin }
 
 // Share returns the view for one more user, who closes it too.
 func (v *View) Share() *View {

@@ -176,6 +176,8 @@ func TestLocalReadWithoutAMajorityAddsTheTimeThatHasPassed(t *testing.T) {
 			require.NoError(t, err)
 			require.Zero(t, info.Keys)
 			require.Zero(t, backedUpRows(local, t, s.at(0)))
+			seen, _ := s.catchUp(local, kv.SinceStart)
+			require.Equal(t, []string{string(kv.Restarted)}, seen)
 			s.nodes[0].crash()
 			require.Zero(t, s.nodes[0].disc.frozen)
 		})

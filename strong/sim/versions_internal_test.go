@@ -74,3 +74,40 @@ func TestTwoRecoveriesFromEqualCopiesShareNoVersion(t *testing.T) {
 		}
 	})
 }
+
+// catchUp returns the marks and keys of a watch of t up to its first mark of being synced, and the token there.
+func (s *stage) catchUp(ctx context.Context, since string) (seen []string, token string) {
+	s.t.Helper()
+	changes, err := s.at(0).WatchSince(ctx, "t", kv.Pattern{}, since)
+	require.NoError(s.t, err)
+	for c, err := range changes {
+		if require.NoError(s.t, err); c.Mark == kv.Synced {
+			return seen, c.Token
+		}
+		seen = append(seen, string(c.Mark)+c.Entry.Key)
+	}
+	return seen, ""
+}
+
+func TestResumeTokenOfAnotherGroupBeginsWithAReset(t *testing.T) {
+	t.Parallel()
+	for _, skew := range []time.Duration{-time.Hour, 0, time.Hour} {
+		var token string
+		withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+			s.nodes[0].skew = skew
+			s.startOver(ctx)
+			s.contextsOf(0)
+			s.sleep(time.Second)
+			_, token = s.catchUp(ctx, kv.SinceNow)
+			seen, _ := s.catchUp(ctx, token)
+			require.Empty(t, seen)
+		})
+		withTable(t, 2, shard.Rules{}, func(ctx context.Context, s *stage) {
+			s.fill("t", "other")
+			for _, terms := range []kv.Terms{{}, {Local: true}} {
+				seen, _ := s.catchUp(kv.WithTerms(ctx, terms), token)
+				require.Equal(t, []string{string(kv.Restarted), "other"}, seen)
+			}
+		})
+	}
+}

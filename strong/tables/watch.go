@@ -43,6 +43,18 @@ func (p *position) code(c *codec.Coder) {
 	codec.Bytes(c, &p.key)
 }
 
+// resumeToken is a position in the history of one group.
+type resumeToken struct {
+	position
+	// origins has the group's origin, or nothing while a member of the first release may have to read the token.
+	origins []uint64
+}
+
+func (t *resumeToken) code(c *codec.Coder) {
+	t.position.code(c)
+	codec.Rest(c, &t.origins, func(origin *uint64, c *codec.Coder) { c.Numbers(origin) })
+}
+
 // Watch is WatchSince from now on, without marks.
 func (s *Store) Watch(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Change, error] {
 	all, err := s.WatchSince(ctx, table, p, kv.SinceNow)
@@ -56,9 +68,9 @@ func (s *Store) Watch(ctx context.Context, table string, p kv.Pattern) iter.Seq2
 }
 
 // WatchSince yields every change after a token once, by version and then by key; see [kv.Resumer].
-// If the change log no longer reaches back to the token, it yields [kv.Restarted] and all entries. It ends
-// with kv.ErrCompacted when its reader later falls out of that log. Unless it is local, it ends with
-// kv.ErrNoQuorum when the node has not reached a majority for five seconds.
+// If the change log no longer reaches back to the token, or the token is another cluster's, it yields
+// [kv.Restarted] and all entries. It ends with kv.ErrCompacted when its reader later falls out of that log.
+// Unless it is local, it ends with kv.ErrNoQuorum when the node has not reached a majority for five seconds.
 func (s *Store) WatchSince(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error) {
 	selection, err := backend.Select(table, kv.Query{Pattern: p})
 	if err != nil {
@@ -68,7 +80,7 @@ func (s *Store) WatchSince(ctx context.Context, table string, p kv.Pattern, sinc
 	err = s.read(ctx, table, func(view *shard.View, t record) error {
 		w.table = t
 		w.keys = strong.NewWatch(spanOf(t.number, w.Range), published.Key(t.name).Span())
-		return w.place(since, view.Version())
+		return w.place(since, view)
 	})
 	if err != nil {
 		return nil, err
@@ -92,6 +104,7 @@ type watcher struct {
 	table                        record
 	keys                         *strong.Watch
 	at                           position
+	origins                      []uint64 // as in its tokens
 	isLocal, isResumed, isSynced bool
 	// told is when it was last given a token, and toldVersion the version in that.
 	told        time.Duration
@@ -100,7 +113,11 @@ type watcher struct {
 	err         error
 }
 
-func (w *watcher) place(since string, now shard.Version) error {
+func (w *watcher) place(since string, view *shard.View) error {
+	now := view.Version()
+	if view.HidesExpired() { // the same release has brought both
+		w.origins = []uint64{view.Origin()}
+	}
 	switch since {
 	case kv.SinceStart:
 		return nil
@@ -109,15 +126,18 @@ func (w *watcher) place(since string, now shard.Version) error {
 		return nil
 	}
 	body, err := watchToken.Unwrap(w.table.name, since)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case codec.Decode(body, w.at.code) != nil || w.at.version > now && !w.isLocal:
+	}
+	var t resumeToken
+	switch err := codec.Decode(body, t.code); {
+	case err == nil && len(t.origins) > 0 && t.origins[0] != view.Origin():
+	case err != nil || t.version > now && !w.isLocal:
 		return fmt.Errorf("%w: it is not of this cluster; watch since %q", kv.ErrBadToken, kv.SinceStart)
-	case w.at.table > w.table.number:
+	case t.table > w.table.number && t.version > now: // the copy here lags
 		return kv.ErrNotReady
-	case w.at.table < w.table.number:
-		w.at = position{}
+	case t.table == w.table.number:
+		w.at = t.position
 	}
 	w.isResumed = true
 	return nil
@@ -188,6 +208,10 @@ func (w *watcher) restart(view *shard.View) error {
 		return cmp.Or(err, kv.ErrNoTable)
 	}
 	w.tell(kv.Change{Mark: kv.Restarted})
+	if w.isLocal {
+		view = view.Share().AsOf(w.store.clock.shardTime())
+		defer view.Close()
+	}
 	return view.Scan(spanOf(w.table.number, w.Range), store.Ascending, w.show)
 }
 
@@ -226,7 +250,7 @@ func (w *watcher) show(e shard.Entry) bool {
 
 // tell yields unless the watch has ended, and reports whether it goes on.
 func (w *watcher) tell(c kv.Change) bool {
-	c.Table, c.Token = w.table.name, watchToken.Wrap(w.table.name, codec.Encode(w.at.code))
+	c.Table, c.Token = w.table.name, watchToken.Wrap(w.table.name, codec.Encode((&resumeToken{w.at, w.origins}).code))
 	if w.told, w.toldVersion = w.store.clock.Now(), w.at.version; w.err == nil && !w.yield(c, nil) {
 		w.err = errLeft
 	}
