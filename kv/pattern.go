@@ -2,7 +2,7 @@ package kv
 
 // Pattern selects entries. Key is a glob, all keys when empty ('*', '?', '[a-z]', '\' quotes).
 // Value, when not empty, is a glob too, or a partial JSON value when it begins with '{' or '[': the
-// string "_" in it matches anything.
+// string "_" in it matches anything. In a glob that is not UTF-8 each byte is a character.
 type Pattern struct {
 	Key   string
 	Value string

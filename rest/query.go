@@ -60,7 +60,7 @@ func valuesOf(q kv.Query) url.Values {
 	return v
 }
 
-// PrefixGlob returns the glob of the keys that begin with a text.
+// PrefixGlob returns the glob of the keys that begin with these bytes.
 func PrefixGlob(prefix string) string {
 	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(prefix) + "*"
 }

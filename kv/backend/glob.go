@@ -8,8 +8,13 @@ import (
 )
 
 // glob is a compiled pattern: '*' any text, '?' one character, '[a-z]' and '[^a-z]' classes, '\'
-// quotes the next character. Text that is no UTF-8 is matched byte by byte.
-type glob []globToken
+// quotes the next character.
+type glob struct {
+	tokens []globToken
+	// isBinary says that the pattern is not UTF-8. Then each byte of pattern and text is a character, so
+	// that a prefix may end in the middle of what would be one.
+	isBinary bool
+}
 
 type globToken struct {
 	kind globKind
@@ -30,46 +35,46 @@ const (
 
 // parseGlob compiles a pattern; kv.ErrBadPattern says where it is wrong.
 func parseGlob(s string) (glob, error) {
-	var g glob
+	g := glob{isBinary: !utf8.ValidString(s)}
 	for rest := s; rest != ""; {
-		t, n, err := nextToken(rest)
+		t, n, err := g.nextToken(rest)
 		if err != nil {
-			return nil, fmt.Errorf("%w %q: %w", kv.ErrBadPattern, s, err)
+			return glob{}, fmt.Errorf("%w %q: %w", kv.ErrBadPattern, s, err)
 		}
-		g = append(g, t)
+		g.tokens = append(g.tokens, t)
 		rest = rest[n:]
 	}
 	return g, nil
 }
 
-func nextToken(s string) (globToken, int, error) {
+func (g glob) nextToken(s string) (globToken, int, error) {
 	switch s[0] {
 	case '*':
 		return globToken{kind: globStar}, 1, nil
 	case '?':
 		return globToken{kind: globOne}, 1, nil
 	case '[':
-		return classToken(s)
+		return g.classToken(s)
 	case '\\':
 		if len(s) == 1 {
 			return globToken{}, 0, errGlobBackslash
 		}
-		r, n := decodeChar(s[1:])
+		r, n := g.decodeChar(s[1:])
 		return globToken{char: r}, n + 1, nil
 	}
-	r, n := decodeChar(s)
+	r, n := g.decodeChar(s)
 	return globToken{char: r}, n, nil
 }
 
 // classToken compiles the bracket expression at the start of s.
-func classToken(s string) (globToken, int, error) {
+func (g glob) classToken(s string) (globToken, int, error) {
 	t, i := globToken{kind: globClass}, 1
 	if i < len(s) && (s[i] == '^' || s[i] == '!') {
 		t.kind = globNotClass
 		i++
 	}
 	for i < len(s) && (s[i] != ']' || len(t.ranges) == 0) {
-		low, high, n, err := classRange(s[i:])
+		low, high, n, err := g.classRange(s[i:])
 		if err != nil {
 			return t, 0, err
 		}
@@ -83,66 +88,66 @@ func classToken(s string) (globToken, int, error) {
 }
 
 // classRange reads one character or one range of a class.
-func classRange(s string) (low, high rune, n int, err error) {
-	low, n, err = classChar(s)
+func (g glob) classRange(s string) (low, high rune, n int, err error) {
+	low, n, err = g.classChar(s)
 	if err != nil || n+1 >= len(s) || s[n] != '-' || s[n+1] == ']' {
 		return low, low, n, err
 	}
-	high, m, err := classChar(s[n+1:])
+	high, m, err := g.classChar(s[n+1:])
 	if err == nil && high < low {
 		err = errGlobRange
 	}
 	return low, high, n + 1 + m, err
 }
 
-func classChar(s string) (rune, int, error) {
+func (g glob) classChar(s string) (rune, int, error) {
 	if s[0] != '\\' {
-		r, n := decodeChar(s)
+		r, n := g.decodeChar(s)
 		return r, n, nil
 	}
 	if len(s) == 1 {
 		return 0, 0, errGlobBackslash
 	}
-	r, n := decodeChar(s[1:])
+	r, n := g.decodeChar(s[1:])
 	return r, n + 1, nil
 }
 
 // invalidByte keeps bytes that are no UTF-8 apart from all characters.
 const invalidByte = utf8.MaxRune + 1
 
-func decodeChar(s string) (rune, int) {
+func (g glob) decodeChar(s string) (rune, int) {
 	r, n := utf8.DecodeRuneInString(s)
-	if r == utf8.RuneError && n == 1 {
+	if r == utf8.RuneError && n == 1 || g.isBinary && n > 1 {
 		return invalidByte + rune(s[0]), 1
 	}
 	return r, n
 }
 
-// match says whether the whole text matches. Time is bounded by len(g) times len(text).
+// match says whether the whole text matches. Time is bounded by len(g.tokens) times len(text).
 func (g glob) match(text string) bool {
 	at, pos := 0, 0
 	star, starPos := -1, 0
 	for pos < len(text) {
-		r, n := decodeChar(text[pos:])
+		r, n := g.decodeChar(text[pos:])
 		switch {
-		case at < len(g) && g[at].kind == globStar:
+		case at < len(g.tokens) && g.tokens[at].kind == globStar:
 			star, starPos = at, pos
 			at++
-		case at < len(g) && g[at].matches(r):
+		case at < len(g.tokens) && g.tokens[at].matches(r):
 			at++
 			pos += n
 		case star >= 0:
-			_, n = decodeChar(text[starPos:])
+			_, n = g.decodeChar(text[starPos:])
 			starPos += n
 			at, pos = star+1, starPos
 		default:
 			return false
 		}
 	}
-	for at < len(g) && g[at].kind == globStar {
+	for at < len(g.tokens) && g.tokens[at].kind == globStar {
 		at++
 	}
-	return at == len(g)
+	return at == len(g.tokens)
 }
 
 func (t globToken) matches(r rune) bool {
@@ -173,7 +178,7 @@ func (t globToken) inClass(r rune) bool {
 // prefix is the literal beginning: every match starts with it.
 func (g glob) prefix() string {
 	var b []byte
-	for _, t := range g {
+	for _, t := range g.tokens {
 		if t.kind != globChar {
 			break
 		}

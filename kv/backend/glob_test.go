@@ -90,3 +90,43 @@ func FuzzValuePatternIsRefusedOrMatchesItself(f *testing.F) {
 		}
 	})
 }
+
+func TestQuotedPrefixMatchesExactlyTheKeysThatBeginWithIt(t *testing.T) {
+	pieces := rapid.SliceOfN(rapid.SampledFrom([]string{"a", "*", "é", "€", "\xc3", "\xa9", "\xe2\x82", "\xff"}), 0, 4)
+	rapid.Check(t, func(t *rapid.T) {
+		key := strings.Join(pieces.Draw(t, "key"), "")
+		other := strings.Join(pieces.Draw(t, "other"), "")
+		cut := rapid.IntRange(0, len(key)).Draw(t, "cut")
+		begins, err := parseGlob(quote(key[:cut]) + "*")
+		require.NoError(t, err)
+		require.True(t, begins.match(key))
+		require.Equal(t, strings.HasPrefix(other, key[:cut]), begins.match(other))
+		ends, err := parseGlob("*" + quote(key[cut:]))
+		require.NoError(t, err)
+		require.True(t, ends.match(key))
+		require.Equal(t, strings.HasSuffix(other, key[cut:]), ends.match(other))
+	})
+}
+
+func TestPatternThatIsNotTextMatchesBytes(t *testing.T) {
+	for _, c := range []struct {
+		pattern, key string
+		want         bool
+	}{
+		{"?", "é", true},
+		{"??", "é", false},
+		{"\xff??", "\xffé", true},
+		{"id[\xc0-\xcf]*", "idé", true},
+		{"id[^\xc3]*", "idé", false},
+	} {
+		m, err := Compile(kv.Pattern{Key: c.pattern, Value: c.pattern})
+		require.NoError(t, err)
+		require.Equal(t, c.want, m.MatchKey(c.key), "%q", c.pattern)
+		require.Equal(t, c.want, m.MatchValue([]byte(c.key)), "%q", c.pattern)
+	}
+}
+
+func TestJSONPatternThatIsNotTextIsRefused(t *testing.T) {
+	_, err := Compile(kv.Pattern{JSONKey: "[\"a\xff\"]"}) // it would also select ["a\xfe"]
+	require.ErrorIs(t, err, kv.ErrBadPattern)
+}

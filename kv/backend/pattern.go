@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math/big"
+	"unicode/utf8"
 
 	"github.com/kvnode/kvnode/kv"
 )
@@ -70,6 +71,9 @@ func compileValue(pattern string) (func([]byte) bool, error) {
 }
 
 func compileJSON(pattern string) (func([]byte) bool, error) {
+	if !utf8.ValidString(pattern) { // encoding/json would make all invalid bytes equal
+		return nil, fmt.Errorf("%w %q: JSON is UTF-8; match other bytes with a glob", kv.ErrBadPattern, pattern)
+	}
 	want, err := parseJSON([]byte(pattern))
 	if err != nil {
 		return nil, fmt.Errorf("%w %q: no JSON: %w", kv.ErrBadPattern, pattern, err)
