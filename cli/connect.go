@@ -51,6 +51,10 @@ func addrsOf(c *cli.Context) (addrs []string) {
 // clientOf returns a client of these addresses with the login and the certificates that the command
 // line names. The caller closes it. Safe for concurrent use.
 func (sh *shell) clientOf(c *cli.Context, addrs ...string) (*rest.Client, error) {
+	return sh.clientWithPatience(c, 0, addrs)
+}
+
+func (sh *shell) clientWithPatience(c *cli.Context, patience time.Duration, addrs []string) (*rest.Client, error) {
 	if err := (rest.ClientConfig{Addrs: addrs}).Validate(); err != nil {
 		return nil, usagef("--addr: %s", complaint(err))
 	}
@@ -58,7 +62,7 @@ func (sh *shell) clientOf(c *cli.Context, addrs ...string) (*rest.Client, error)
 	if err != nil {
 		return nil, err
 	}
-	config.Addrs = addrs
+	config.Addrs, config.Patience = addrs, patience
 	client, err := rest.NewClientWith(config)
 	if err != nil {
 		return nil, usagef("%s", complaint(err))
@@ -89,6 +93,12 @@ func stepToConnect(err error) string {
 		return "name a valid certificate of an authority that the node trusts with --cert FILE --key FILE"
 	case errors.Is(err, rest.ErrRedirected):
 		return "if you trust that address, name it with --addr"
+	case errors.Is(err, rest.ErrFromProxy) && errors.Is(err, rest.ErrRequestTooLarge):
+		return "raise the proxy's limit (client_max_body_size in nginx), or send less at once"
+	case errors.Is(err, rest.ErrFromProxy):
+		return "check that the node behind the proxy is running, and the proxy's timeouts; read back a write before you repeat it"
+	case errors.Is(err, rest.ErrNotResponding):
+		return "the node is frozen or cut off: ask another one with --addr; read back a write before you repeat it"
 	case errors.Is(err, rest.ErrNotRepeated):
 		return "read back what you wrote before you repeat it"
 	default:
@@ -98,20 +108,33 @@ func stepToConnect(err error) string {
 
 // ask calls do with a client of the node and a context that ends with --timeout.
 func (sh *shell) ask(c *cli.Context, do func(ctx context.Context, client *rest.Client) error) error {
-	return sh.stream(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.connect(c, requestPatience(c), func(ctx context.Context, client *rest.Client) error {
 		ctx, cancel := within(ctx, c)
 		defer cancel()
 		return do(ctx, client)
 	})
 }
 
-// stream is ask without a time limit.
+// requestPatience lets a request wait for its only node, even a frozen one, for as long as an explicit --timeout says.
+func requestPatience(c *cli.Context) time.Duration {
+	const forever = 100 * 24 * time.Hour
+	if !globals(c).IsSet("timeout") || len(addrsOf(c)) > 1 {
+		return 0
+	}
+	return forever
+}
+
+// stream is ask without a time limit. It fails when the node is frozen.
 func (sh *shell) stream(c *cli.Context, do func(ctx context.Context, client *rest.Client) error) error {
+	return sh.connect(c, 0, do)
+}
+
+func (sh *shell) connect(c *cli.Context, patience time.Duration, do func(ctx context.Context, client *rest.Client) error) error {
 	ctx, err := sh.withTerms(c)
 	if err != nil {
 		return err
 	}
-	client, err := sh.clientOf(c, addrsOf(c)...)
+	client, err := sh.clientWithPatience(c, patience, addrsOf(c))
 	if err != nil {
 		return err
 	}

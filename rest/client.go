@@ -25,12 +25,17 @@ var (
 	ErrCertificateRefused = errors.New("the node wants a client certificate that it trusts")
 	ErrRedirected         = errors.New("redirects")
 	ErrNotRepeated        = errors.New("the write may have been applied, so no other node was asked")
+	ErrNotResponding      = errors.New("it has stopped sending and does not answer a health check")
+	// ErrFromProxy comes with ErrUnreachable or ErrRequestTooLarge.
+	ErrFromProxy = errors.New("a proxy has answered instead of the node")
 )
 
 // Client asks a node. It is safe for concurrent use. Its errors match those of package kv and of this package (errors.Is), and their text is the
-// node's; ErrUnreachable means that no answer came. How long to wait is for the caller's context to say.
+// node's; ErrUnreachable means that no answer came. How long to wait for a node that is alive is for the caller's context to
+// say; one that answers neither the request nor a health check is given up (see ClientConfig.Patience).
 //
-// With several addresses it goes on to the next when a node does not answer, is not ready or closes.
+// With several addresses it goes on to the next when a node does not answer, is not ready or closes, and for
+// reads also when it reaches no majority.
 // A write that may have arrived is never sent again, and a stream that breaks off ends with its error.
 type Client struct {
 	nodes *endpoints
@@ -52,6 +57,7 @@ func NewClientWith(config ClientConfig) (*Client, error) {
 	transport := newClientTransport(config)
 	for _, node := range all {
 		node.plain = newPlainClient(node.url, transport)
+		node.health.turn = make(chan struct{}, 1)
 	}
 	c := &Client{http: &http.Client{Transport: transport, CheckRedirect: config.checkRedirect}}
 	c.nodes = &endpoints{all: all, patience: config.Patience, probe: c.probe}
@@ -113,7 +119,7 @@ func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 	return c.sendTo(ctx, c.nodes.all[0], r)
 }
 
-func (c *Client) sendTo(ctx context.Context, node *endpoint, r request) (*http.Response, error) {
+func (c *Client) sendUnwatched(ctx context.Context, node *endpoint, r request) (*http.Response, error) {
 	resp, err := c.exchange(ctx, node, r)
 	switch {
 	case err != nil:
@@ -146,6 +152,8 @@ func (e *endpoint) failure(ctx context.Context, err error) error {
 		err = inner.Err
 	}
 	switch {
+	case errors.Is(context.Cause(ctx), ErrNotResponding):
+		return fmt.Errorf("%w at %s: %w", ErrUnreachable, e.base, ErrNotResponding)
 	case ctx.Err() != nil:
 		return fmt.Errorf("wait for %s: %w", e.base, context.Cause(ctx))
 	case errors.Is(err, errNotHTTP):
@@ -180,9 +188,26 @@ func (e *endpoint) refusal(resp *http.Response) error {
 	}
 	var body ErrorJSON
 	if err := json.Unmarshal(raw, &body); err != nil || body.Code == "" {
-		return fmt.Errorf("%w: what listens at %s says %s, and nothing that a node would say", ErrBadAnswer, e.base, resp.Status)
+		return e.foreignRefusal(resp)
 	}
 	return body.err()
+}
+
+// foreignRefusal explains an error page that is not a node's. Some statuses are those of a proxy in front of one.
+func (e *endpoint) foreignRefusal(resp *http.Response) error {
+	says := func(err error, meaning string) error {
+		return &refusal{message: fmt.Sprintf("the proxy at %s says %s: %s", e.base, resp.Status, meaning), err: errors.Join(err, ErrFromProxy)}
+	}
+	switch resp.StatusCode {
+	case http.StatusBadGateway, http.StatusServiceUnavailable:
+		return says(ErrUnreachable, "it does not reach the node; a write may have been applied")
+	case http.StatusGatewayTimeout:
+		return says(ErrUnreachable, "the node did not answer in time; a write may have been applied")
+	case http.StatusRequestEntityTooLarge, http.StatusRequestURITooLong:
+		return says(ErrRequestTooLarge, "the request exceeds its size limit; nothing was written")
+	default:
+		return fmt.Errorf("%w: what listens at %s says %s, and nothing that a node would say", ErrBadAnswer, e.base, resp.Status)
+	}
 }
 
 func (e *endpoint) decode(ctx context.Context, resp *http.Response, out any) error {

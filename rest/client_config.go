@@ -25,7 +25,8 @@ type ClientConfig struct {
 	// https. Default: the system's authorities, and no certificate.
 	TLS *tls.Config
 	// Patience is how long one of several nodes may give no sign of life before the next is tried.
-	// Default 1 s; less leaves nodes that are only busy.
+	// A request that has waited this long has its node's health checked, and fails when that check is not
+	// answered within five times as long. Default 1 s; less leaves nodes that are only busy.
 	Patience time.Duration
 }
 

@@ -60,7 +60,7 @@ func (c *Client) Conflict(ctx context.Context, id string) (kv.Conflict, error) {
 	return body.Conflict()
 }
 
-func conflictPath(id string) string { return "/v1/conflicts/" + url.PathEscape(id) }
+func conflictPath(id string) string { return "/v1/conflicts/" + pathSegment(id) }
 
 // Resolve ends a conflict by hand; kv.ErrNotOpen when the key has other versions by now.
 func (c *Client) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Written, error) {

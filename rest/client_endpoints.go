@@ -23,6 +23,7 @@ type endpoint struct {
 	base, prefix  string
 	authorization string
 	plain         *plain.Client
+	health        healthCheck
 }
 
 // endpoints chooses the node to ask. The system accepts connections for a process that is stopped, and
@@ -69,6 +70,15 @@ func (e *endpoints) note(node *endpoint, hasAnswered bool) {
 		e.heard = time.Now()
 	default:
 		e.heard = time.Time{}
+	}
+}
+
+// leave makes the next request begin with the node after this one, unless another is in use already.
+func (e *endpoints) leave(node *endpoint) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.all[e.at] == node {
+		e.at, e.heard = (e.at+1)%len(e.all), time.Time{}
 	}
 }
 

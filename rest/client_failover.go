@@ -24,19 +24,24 @@ func (c *Client) sendToAny(ctx context.Context, r request) (*http.Response, erro
 		left = slices.DeleteFunc(left, func(other *endpoint) bool { return other == node })
 		var resp *http.Response
 		var mayRepeat bool
-		if r.method == http.MethodGet || r.isRead {
+		if r.reads() {
 			resp, mayRepeat, err = c.tryRead(ctx, node, left, r)
 		} else {
 			resp, mayRepeat, err = c.tryWrite(ctx, node, r)
 		}
 		c.nodes.note(node, isOfNode(err) && !isUnavailable(err))
-		if !mayRepeat || ctx.Err() != nil {
+		switch {
+		case !mayRepeat, ctx.Err() != nil && !r.reads():
 			return resp, err // alone: the earlier failures would say that nothing was written
+		case ctx.Err() != nil:
+			return resp, append(failed, err)
 		}
 		failed = append(failed, err)
 	}
 	return nil, failed
 }
+
+func (r request) reads() bool { return r.method == http.MethodGet || r.isRead }
 
 // isUnavailable says whether a node has answered that it has done nothing, as it is not in service.
 func isUnavailable(err error) bool {
@@ -73,7 +78,7 @@ func (c *Client) tryRead(ctx context.Context, node *endpoint, others []*endpoint
 	}
 	if err != nil {
 		end(nil)
-		return resp, !isOfNode(err) || isUnavailable(err) || errors.Is(err, ErrPeerFailed), err
+		return resp, !isOfNode(err) || isUnavailable(err) || errors.Is(err, ErrPeerFailed) || errors.Is(err, kv.ErrNoQuorum), err
 	}
 	resp.Body = endingBody{resp.Body, end}
 	return resp, false, nil
@@ -93,7 +98,7 @@ func (b endingBody) Close() error {
 
 // probe asks whether a node is ready.
 func (c *Client) probe(ctx context.Context, node *endpoint) error {
-	resp, err := c.sendTo(ctx, node, request{method: http.MethodGet, path: "/readyz", answer: new(HealthJSON)})
+	resp, err := c.sendUnwatched(ctx, node, request{method: http.MethodGet, path: "/readyz", answer: new(HealthJSON)})
 	if err == nil {
 		hangUp(resp)
 	}

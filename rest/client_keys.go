@@ -102,7 +102,7 @@ func putRequest(table string, kvs []kv.KV, o writeOptions) (request, error) {
 		o.query.Set("ttl", string(kv.NoTTL))
 	}
 	o.header.Set("Content-Type", valueType)
-	return request{method: http.MethodPut, path: KeyPath(table, item.Key), query: o.query, header: o.header, body: item.Value}, nil
+	return request{method: http.MethodPut, path: tablePath(table, keySuffix(item.Key)), query: o.query, header: o.header, body: item.Value}, nil
 }
 
 // complainsOf says whether a node has refused a request with one of these phrases, by which an older one is recognised.
@@ -114,7 +114,7 @@ func complainsOf(err error, phrases ...string) bool {
 func (c *Client) Delete(ctx context.Context, table string, keys []string, opts ...WriteOption) (kv.Written, error) {
 	o := gather(opts)
 	if len(keys) == 1 {
-		return c.write(ctx, request{method: http.MethodDelete, path: KeyPath(table, keys[0]), query: o.query, header: o.header})
+		return c.write(ctx, request{method: http.MethodDelete, path: tablePath(table, keySuffix(keys[0])), query: o.query, header: o.header})
 	}
 	body := KeysJSON{Keys: newKeysJSON(keys)}
 	r, err := request{method: http.MethodPost, path: tablePath(table, "/entries/delete"), query: o.query, header: o.header}.withJSON(body)
@@ -143,7 +143,7 @@ func (c *Client) write(ctx context.Context, r request) (kv.Written, error) {
 // Get reads one key with its siblings. kv.ErrNotFound comes with an entry whose Context says what the node has seen of the key.
 func (c *Client) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 	var body EntryJSON
-	header, err := c.call(ctx, request{method: http.MethodGet, path: KeyPath(table, key), query: url.Values{"siblings": {"true"}}, header: http.Header{headerBase: {"true"}}}, &body)
+	header, err := c.call(ctx, request{method: http.MethodGet, path: tablePath(table, keySuffix(key)), query: url.Values{"siblings": {"true"}}, header: http.Header{headerBase: {"true"}}}, &body)
 	if errors.Is(err, kv.ErrNotFound) {
 		return kv.Entry{Key: key, Context: header.Get(headerContext)}, err
 	}
@@ -160,7 +160,7 @@ func (c *Client) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 // Value reads the value of one key and nothing else, which costs both ends less than Get.
 func (c *Client) Value(ctx context.Context, table, key string) ([]byte, error) {
 	var value rawValue
-	_, err := c.call(ctx, request{method: http.MethodGet, path: KeyPath(table, key)}, &value)
+	_, err := c.call(ctx, request{method: http.MethodGet, path: tablePath(table, keySuffix(key))}, &value)
 	return value, err
 }
 

@@ -64,7 +64,7 @@ func octets() http.Header {
 	return http.Header{"Content-Type": {"application/octet-stream"}}
 }
 
-func pluginPath(name string) string { return "/v1/plugins/" + url.PathEscape(name) }
+func pluginPath(name string) string { return "/v1/plugins/" + pathSegment(name) }
 
 // Plugins lists the installed plugins.
 func (c *Client) Plugins(ctx context.Context) ([]kv.PluginInfo, error) {

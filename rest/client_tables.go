@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 
 	"github.com/kvnode/kvnode/kv"
 )
@@ -76,7 +75,7 @@ func (c *Client) Members(ctx context.Context) ([]kv.Member, error) {
 
 // Forget removes a member that is gone for good; kv.ErrNoMember, kv.ErrMemberConnected.
 func (c *Client) Forget(ctx context.Context, member string) error {
-	_, err := c.call(ctx, request{method: http.MethodDelete, path: "/v1/cluster/members/" + url.PathEscape(member)}, nil)
+	_, err := c.call(ctx, request{method: http.MethodDelete, path: "/v1/cluster/members/" + pathSegment(member)}, nil)
 	return err
 }
 
@@ -88,5 +87,5 @@ func (c *Client) Status(ctx context.Context) (kv.Status, error) {
 }
 
 func tablePath(table, rest string) string {
-	return tablesPath + url.PathEscape(table) + rest
+	return tablesPath + pathSegment(table) + rest
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"iter"
 	"net/http"
@@ -13,7 +14,7 @@ import (
 )
 
 const (
-	// maxSilence is how long a watch may say nothing: four heartbeats.
+	// maxSilence is how long a watch may say nothing although its node answers health checks: four heartbeats.
 	maxSilence = time.Minute
 	// followPause is the time between two tries of Follow.
 	followPause = 200 * time.Millisecond
@@ -91,9 +92,14 @@ func (c *Client) watch(ctx context.Context, table string, p kv.Pattern, since st
 		return nil, ofLaterReaders(err)
 	}
 	lines := json.NewDecoder(resp.Body)
+	node, _ := c.nodes.current()
 	next := func() (kv.Change, bool, error) {
 		defer giveUp(maxSilence).Stop()
-		return c.nextChange(ctx, table, lines)
+		change, alive, err := c.nextChange(ctx, table, lines)
+		if errors.Is(err, kv.ErrNoQuorum) {
+			c.nodes.leave(node) // it is cut off, although it is ready
+		}
+		return change, alive, err
 	}
 	if _, _, err := next(); err != nil {
 		hangUp(resp)
@@ -116,7 +122,7 @@ func (c *Client) nextChange(ctx context.Context, table string, lines *json.Decod
 	var line ChangeJSON
 	if err := lines.Decode(&line); err != nil {
 		err = c.unreachable(ctx, err)
-		if ctx.Err() == nil {
+		if ctx.Err() == nil && !errors.Is(err, ErrNotResponding) {
 			err = fmt.Errorf("the watch broke off, because the node ended or this reader did not keep up; watch again since the last token: %w", err)
 		}
 		return change, false, err

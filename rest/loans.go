@@ -30,8 +30,9 @@ func (s *Server) serveAccepted(w http.ResponseWriter, r *http.Request) {
 
 // isForOwnKey reports whether a request is about one key, and need not be passed on.
 func (s *Server) isForOwnKey(r *http.Request) bool {
-	_, _, ok := keyPathOf(r.URL)
-	return ok && s.store.Ready()
+	_, _, isInPath := keyPathOf(r.URL)
+	_, isInQuery := keyQueryPathOf(r.URL)
+	return (isInPath || isInQuery) && s.store.Ready()
 }
 
 // borrow starts the goroutine that serves a borrowed connection. Close waits for it.

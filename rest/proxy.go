@@ -3,11 +3,14 @@ package rest
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"net/http/httputil"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/kvnode/kvnode/kv"
@@ -18,6 +21,8 @@ const (
 	readyPatience = 5 * time.Second
 	// dialPatience is how long a ready peer may take to be reached. From then on the request ends when its work is done or its client is gone.
 	dialPatience = 2 * time.Second
+	// peerCheckInterval is how often a request that was passed on checks that the peer is still connected.
+	peerCheckInterval = time.Second
 )
 
 func newPeerTransport(config Config) *http.Transport {
@@ -65,6 +70,7 @@ func (s *Server) passOn(w *tracked, r *http.Request, handle handler) error {
 		return handle(w, r)
 	}
 	w.Header().Del("Cache-Control") // the peer says it
+	w.Header().Del("X-Accel-Buffering")
 	proxy := &httputil.ReverseProxy{
 		Rewrite: func(p *httputil.ProxyRequest) {
 			// The path stays as it is, percent-encoding included: keys may hold anything.
@@ -85,6 +91,36 @@ func (s *Server) passOn(w *tracked, r *http.Request, handle handler) error {
 		Transport: s.peers,
 		ErrorLog:  s.http.ErrorLog,
 	}
-	proxy.ServeHTTP(w, r)
+	ctx, cancel := s.whileConnected(r.Context(), addr)
+	defer cancel()
+	proxy.ServeHTTP(w, r.WithContext(ctx))
 	return nil
+}
+
+// whileConnected returns a context that ends when the cluster loses the member with this HTTP address. The
+// client cannot notice that the member is frozen, since this node answers its health checks.
+func (s *Server) whileConnected(ctx context.Context, addr string) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var polling sync.WaitGroup
+	polling.Go(func() {
+		for ctx.Err() == nil {
+			select {
+			case <-ctx.Done():
+			case <-time.After(peerCheckInterval):
+				if s.isDisconnected(ctx, addr) {
+					cancel(errors.New("it is not connected to the cluster"))
+				}
+			}
+		}
+	})
+	return ctx, func() {
+		cancel(nil)
+		polling.Wait()
+	}
+}
+
+func (s *Server) isDisconnected(ctx context.Context, addr string) bool {
+	members, _ := s.store.Members(ctx) // without them the request goes on
+	members = slices.DeleteFunc(slices.Clone(members), func(m kv.Member) bool { return strings.TrimPrefix(m.HTTP, "https://") != addr })
+	return len(members) > 0 && !slices.ContainsFunc(members, func(m kv.Member) bool { return m.Connected })
 }

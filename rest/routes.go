@@ -47,6 +47,8 @@ type methods struct {
 // keyPattern is not for the mux, which would clean the key: see keyPathOf.
 const keyPattern = "/v1/tables/{table}/keys/{key}"
 
+const keyQueryPattern = "/v1/tables/{table}/keys"
+
 // on adds a route, "METHOD /path", with the right that it takes. The mux is told no methods, so that a wrong one is answered in JSON as any other error.
 func (s *Server) on(pattern string, need need, rt route) {
 	method, path, _ := strings.Cut(pattern, " ")
@@ -66,7 +68,7 @@ func (s *Server) on(pattern string, need need, rt route) {
 func (s *Server) register() {
 	s.mux.Handle("/", methods{server: s})
 	s.registerKey(keyPattern)
-	s.registerKey("/v1/tables/{table}/keys", "key")
+	s.registerKey(keyQueryPattern, "key")
 	s.registerEntries()
 	s.registerTransactions()
 	s.registerTables()
@@ -202,6 +204,7 @@ func (s *Server) run(t *tracked, r *http.Request, rt route) (err error) {
 	}
 	if rt.stream {
 		t.stream()
+		t.set("X-Accel-Buffering", "no") // nginx would hold lines back until its buffer is full
 		ctx, cancel := s.untilClosing(r.Context(), t.hurry)
 		defer cancel()
 		r = r.WithContext(ctx)

@@ -224,6 +224,12 @@ func (s *Server) answer(t *tracked, r *http.Request) {
 		s.paths[keyPattern].ServeHTTP(t, r)
 		return
 	}
+	if table, ok := keyQueryPathOf(r.URL); ok { // a borrowed connection reuses its request, which the mux would change
+		r.SetPathValue("table", table)
+		r.SetPathValue("key", "")
+		s.paths[keyQueryPattern].ServeHTTP(t, r)
+		return
+	}
 	s.mux.ServeHTTP(t, r)
 }
 

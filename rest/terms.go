@@ -66,7 +66,7 @@ func withTerms(w *tracked, r *http.Request) (*http.Request, error) {
 // under returns the request with those terms that it has a use for.
 func (r request) under(t kv.Terms) request {
 	r.needsHeaders = t.Report != nil
-	isRead := r.method == http.MethodGet || r.isRead
+	isRead := r.reads()
 	if !isRead && t.IdempotencyKey != "" {
 		header := http.Header{sentOnce: {t.IdempotencyKey}}
 		maps.Copy(header, r.header)
