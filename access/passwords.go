@@ -6,7 +6,9 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -20,13 +22,17 @@ const (
 	// A host may try maxGuesses different passwords for a name, and then one more each guessEvery.
 	maxGuesses = 10
 	guessEvery = 5 * time.Second
+	// A host may have maxHostGuesses wrong passwords hashed, under whatever names, and then one more each hostGuessEvery.
+	maxHostGuesses = 20
+	hostGuessEvery = 2 * time.Second
 	// maxRemembered bounds each kind of thing that is remembered.
 	maxRemembered = 1 << 14
 )
 
 var (
-	errGuessing = fmt.Errorf("%w: too many wrong passwords for this name have come from this host; try again in %s", ErrTooManyRequests, guessEvery)
-	errLogins   = fmt.Errorf("%w: %d passwords wait to be checked; try again in a moment, or use a token", ErrTooManyRequests, maxPending)
+	errGuessing     = fmt.Errorf("%w: too many wrong passwords for this name have come from this host; try again in %s", ErrTooManyRequests, guessEvery)
+	errHostGuessing = fmt.Errorf("%w: too many wrong passwords have come from this host; try again in %s, or use a token", ErrTooManyRequests, hostGuessEvery)
+	errLogins       = fmt.Errorf("%w: %d passwords wait to be checked; try again in a moment, or use a token", ErrTooManyRequests, maxPending)
 )
 
 // passwords checks each password slowly once, and remembers the outcome under a fast hash whose key
@@ -39,7 +45,10 @@ type passwords struct {
 	mu sync.Mutex // guards what follows
 	// right and wrong are apart, so that guesses cannot push the right ones out.
 	right, wrong, pending map[digest]*outcome
-	guesses               map[digest]*rate.Limiter
+	// guesses are by host and name. Those under names without a password are apart, so that invented names
+	// cannot push the limit of a real one out.
+	guesses, decoyGuesses map[digest]*rate.Limiter
+	hostGuesses           map[digest]*rate.Limiter
 }
 
 type digest [sha256.Size]byte
@@ -61,24 +70,23 @@ type outcome struct {
 func newPasswords() *passwords {
 	return &passwords{
 		key: []byte(rand.Text()), compare: isPassword, hashing: make(chan struct{}, maxHashing),
-		right: map[digest]*outcome{}, wrong: map[digest]*outcome{}, pending: map[digest]*outcome{}, guesses: map[digest]*rate.Limiter{},
+		right: map[digest]*outcome{}, wrong: map[digest]*outcome{}, pending: map[digest]*outcome{},
+		guesses: map[digest]*rate.Limiter{}, decoyGuesses: map[digest]*rate.Limiter{}, hostGuesses: map[digest]*rate.Limiter{},
 	}
 }
 
 func (p *passwords) check(ctx context.Context, a attempt, now time.Time) error {
-	id := p.digest(a.User, a.Password, a.hash)
+	id, limits := p.digest(a.User, a.Password, a.hash), p.guesses
 	if a.isDecoy {
-		id = p.digest(a.User, a.Password)
+		id, limits = p.digest(a.User, a.Password), p.decoyGuesses
 	}
-	o, isNew, err := p.find(id, p.digest(a.From, a.User), now)
+	host := networkOf(a.From)
+	o, isNew, err := p.find(id, limits, p.digest(host, a.User), now)
 	if err != nil {
 		return err
 	}
 	if isNew { // to its end, whatever ctx says: others may wait for it
-		p.hashing <- struct{}{}
-		isRight := p.compare(a.hash, a.Password) && !a.isDecoy
-		<-p.hashing
-		p.settle(id, o, isRight)
+		p.settle(id, o, p.verify(a, p.digest(host), now))
 	}
 	select {
 	case <-o.done:
@@ -91,10 +99,10 @@ func (p *passwords) check(ctx context.Context, a attempt, now time.Time) error {
 // find returns the outcome of an attempt; a new one is the caller's to settle. Who has guessed too often
 // is refused the right password too, or the fast hash would answer guesses at full speed. A program that
 // repeats an outdated password guesses only once, and so locks nobody out.
-func (p *passwords) find(id, guesser digest, now time.Time) (o *outcome, isNew bool, err error) {
+func (p *passwords) find(id digest, limits map[digest]*rate.Limiter, guesser digest, now time.Time) (o *outcome, isNew bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	guesses := p.guesses[guesser]
+	guesses := limits[guesser]
 	if guesses != nil && guesses.TokensAt(now) < 1 {
 		return nil, false, errGuessing
 	}
@@ -105,7 +113,7 @@ func (p *passwords) find(id, guesser digest, now time.Time) (o *outcome, isNew b
 	}
 	if guesses == nil {
 		guesses = rate.NewLimiter(rate.Every(guessEvery), maxGuesses)
-		remember(p.guesses, guesser, guesses)
+		remember(limits, guesser, guesses)
 	}
 	guesses.AllowN(now, 1)
 	if len(p.pending) == maxPending {
@@ -115,14 +123,50 @@ func (p *passwords) find(id, guesser digest, now time.Time) (o *outcome, isNew b
 	return p.pending[id], true, nil
 }
 
-func (p *passwords) settle(id digest, o *outcome, isRight bool) {
+// verify hashes a password, unless its host has sent too many wrong ones. Right ones are not counted, and
+// those that are remembered never get here: many users may share the address of a proxy.
+func (p *passwords) verify(a attempt, host digest, now time.Time) error {
+	guesses := p.guessesOf(host)
+	if guesses.TokensAt(now) < 1 {
+		return errHostGuessing
+	}
+	p.hashing <- struct{}{}
+	defer func() { <-p.hashing }()
+	if guesses.TokensAt(now) < 1 { // others have used them up meanwhile
+		return errHostGuessing
+	}
+	if p.compare(a.hash, a.Password) && !a.isDecoy {
+		return nil
+	}
+	guesses.ReserveN(now, 1)
+	return errWrong
+}
+
+func (p *passwords) guessesOf(host digest) *rate.Limiter {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.hostGuesses[host] == nil {
+		remember(p.hostGuesses, host, rate.NewLimiter(rate.Every(hostGuessEvery), maxHostGuesses))
+	}
+	return p.hostGuesses[host]
+}
+
+// networkOf treats an IPv6 /64 as one host, since a host can choose any address in it.
+func networkOf(host string) string {
+	if addr, err := netip.ParseAddr(host); err == nil && addr.Unmap().Is6() {
+		return netip.PrefixFrom(addr, 64).Masked().String()
+	}
+	return host
+}
+
+func (p *passwords) settle(id digest, o *outcome, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.pending, id)
-	if isRight {
+	switch o.err = err; {
+	case err == nil:
 		remember(p.right, id, o)
-	} else {
-		o.err = errWrong
+	case errors.Is(err, errWrong):
 		remember(p.wrong, id, o)
 	}
 	close(o.done)

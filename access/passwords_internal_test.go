@@ -68,8 +68,47 @@ func TestWhatIsRememberedOfWrongPasswordsIsBounded(t *testing.T) {
 	p, _, gate := counting()
 	close(gate)
 	for i := range maxRemembered + 10 {
-		require.Error(t, p.check(t.Context(), try(strconv.Itoa(i), "wrong", ""), time.Time{}))
+		require.Error(t, p.check(t.Context(), try(strconv.Itoa(i), "wrong", strconv.Itoa(i)), time.Time{}))
 	}
 	require.Len(t, p.wrong, maxRemembered)
 	require.Len(t, p.guesses, maxRemembered)
+	require.Len(t, p.hostGuesses, maxRemembered)
+}
+
+func TestHostThatGuessesUnderNewNamesIsLimited(t *testing.T) {
+	t.Parallel()
+	for name, hostOf := range map[string]func(int) string{
+		"one address":      func(int) string { return "192.0.2.1" },
+		"one IPv6 network": func(i int) string { return "2001:db8::" + strconv.Itoa(i+1) },
+	} {
+		p, begun, gate := counting()
+		close(gate)
+		now := time.Now()
+		require.NoError(t, p.check(t.Context(), try("anna", "right", hostOf(0)), now))
+		for i := range 200 {
+			require.Error(t, p.check(t.Context(), try(strconv.Itoa(i), "wrong", hostOf(i)), now))
+		}
+		require.EqualValues(t, 1+20, begun.Load(), name)
+		require.ErrorIs(t, p.check(t.Context(), try("ben", "right", hostOf(0)), now), ErrTooManyRequests)
+		require.NoError(t, p.check(t.Context(), try("anna", "right", hostOf(0)), now), "who has logged in before is not locked out")
+		require.NoError(t, p.check(t.Context(), try("cyd", "right", "192.0.2.2"), now))
+		require.NoError(t, p.check(t.Context(), try("ben", "right", hostOf(0)), now.Add(guessEvery)))
+	}
+}
+
+func TestInventedNamesDoNotResetTheLimitOfARealOne(t *testing.T) {
+	t.Parallel()
+	p, _, gate := counting()
+	close(gate)
+	now := time.Now()
+	for i := range maxGuesses {
+		require.ErrorIs(t, p.check(t.Context(), try("anna", strconv.Itoa(i), "here"), now), errWrong)
+	}
+	for i := range 100 {
+		invented := try(strconv.Itoa(i), "wrong", "here")
+		invented.isDecoy = true
+		require.Error(t, p.check(t.Context(), invented, now))
+	}
+	require.Len(t, p.guesses, 1, "invented names take no room from real ones")
+	require.ErrorIs(t, p.check(t.Context(), try("anna", "right", "here"), now), errGuessing)
 }
