@@ -49,6 +49,7 @@ const (
 	someTables
 	allTables
 	metrics
+	anyTable
 )
 
 // AnyUser is the right of everybody who is logged in.
@@ -61,6 +62,9 @@ func On(role Role, tables ...string) Right {
 	}
 	return Right{scope: someTables, role: role, tables: tables}
 }
+
+// OnAny is the right of those who have the role on at least one pattern of tables.
+func OnAny(role Role) Right { return Right{scope: anyTable, role: role} }
 
 // Everywhere is the right of those who have the role on AllTables.
 func Everywhere(role Role) Right { return Right{scope: allTables, role: role} }
@@ -85,6 +89,11 @@ func (u *User) lacks(r Right) string {
 			return ""
 		}
 		return fmt.Sprintf("the role %s on all tables ('*')", r.role)
+	case anyTable:
+		if u.has(r.role, func(string) bool { return true }) {
+			return ""
+		}
+		return fmt.Sprintf("the role %s on any table", r.role)
 	case metrics:
 		if u.Metrics || u.has(Read, isAll) {
 			return ""

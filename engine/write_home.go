@@ -8,6 +8,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
 )
 
 // goesHome says whether writes are decided by the homes of their keys.
@@ -18,7 +19,7 @@ func (s *space) goesHome(t *table, ws []replica.Write, what task) bool {
 // writeAtHome lets the homes of the keys write, and waits for their answers.
 func (e *Engine) writeAtHome(ctx context.Context, t *table, ws []replica.Write, what task) (Written, error) {
 	if size := sizeOf(ws); len(ws) > 1 && size > maxHomeBytes {
-		return Written{}, fmt.Errorf("%w: %d bytes at once, at most %d in a table with order %s", ErrOverloaded, size, maxHomeBytes, kv.HomeOrder)
+		return Written{}, &backend.BatchTooLargeError{Size: size, Limit: maxHomeBytes, Unit: "bytes in a table with order home"}
 	}
 	r := newErrand(t, what, slices.Clone(ws)...)
 	for i := range r.ws {

@@ -12,17 +12,29 @@ import (
 	"github.com/kvnode/kvnode/rest/internal/plain"
 )
 
-// maxSurplus connections beyond Config.MaxConnections get one answer each; more are closed unheard.
-const maxSurplus = 128
+const (
+	// maxSurplus connections beyond the limit get one answer each; more are closed unheard.
+	maxSurplus = 128
+	// reservedFiles are kept from clients, for the stores, the other nodes and the log: so many file
+	// descriptors, or half of all if that is less.
+	reservedFiles = 4096
+)
 
 // connections are those that a server has accepted. It is safe for concurrent use.
 type connections struct {
-	limit int64
-	count atomic.Int64
-	open  sync.Map // net.Conn to *connection
+	limit, surplus int64
+	count          atomic.Int64
+	open           sync.Map // net.Conn to *connection
 }
 
 type connectionKey struct{}
+
+// setLimit allows as many of the wanted connections as a process with so many file descriptors can afford.
+func (all *connections) setLimit(wanted, files int) {
+	room := files - min(reservedFiles, files/2)
+	all.surplus = int64(min(maxSurplus, room/8))
+	all.limit = min(int64(wanted), int64(room)-all.surplus)
+}
 
 // accept is the server's ConnContext.
 func (all *connections) accept(ctx context.Context, conn net.Conn) context.Context {
@@ -36,7 +48,7 @@ func (all *connections) accept(ctx context.Context, conn net.Conn) context.Conte
 		c.socket = secured.NetConn() // to close TLS is to write, which may wait
 	}
 	all.open.Store(conn, c)
-	if n-maxSurplus > all.limit {
+	if n-all.surplus > all.limit {
 		_ = c.socket.Close()
 	}
 	return context.WithValue(ctx, connectionKey{}, c)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
 )
 
 // Errors of a request that never reached the store.
@@ -160,6 +161,9 @@ func ownProblems() []Problem {
 func ProblemOf(err error) Problem {
 	if _, ok := errors.AsType[*kv.RefusedKeysError](err); ok {
 		err = kv.ErrNotAcknowledged // the row of its reason would say that nothing was written
+	}
+	if _, ok := errors.AsType[*backend.BatchTooLargeError](err); ok {
+		err = ErrRequestTooLarge // the row of kv.ErrOverloaded would ask for another try
 	}
 	problems := Problems()
 	for _, p := range problems {

@@ -58,14 +58,14 @@ func TestRefusalReachesAClientThatIsStillSending(t *testing.T) {
 	unready.SetReady(false, addr)
 	for name, c := range map[string]struct{ addr, method, target, header, code string }{
 		"too large":          {addr, http.MethodPut, key, "", "value_too_large"},
-		"overloaded":         {addr, http.MethodPost, "/v1/tables/t/entries", "", "overloaded"},
+		"no room":            {addr, http.MethodPost, "/v1/tables/t/entries", "", "request_too_large"},
 		"wrong method":       {addr, http.MethodPatch, key, "", "bad_method"},
 		"no resource":        {addr, http.MethodPost, "/v2", "", "no_resource"},
 		"unknown parameter":  {addr, http.MethodPut, key + "?aks=all", "", "bad_request"},
 		"another origin":     {addr, http.MethodPut, key, "Sec-Fetch-Site: cross-site\r\n", "cross_origin"},
 		"not ready":          {far, http.MethodPut, key, "Kvnode-Proxied: 1\r\n", "not_ready"},
 		"refused by a peer":  {far, http.MethodPut, key, "", "value_too_large"},
-		"overloaded peer":    {far, http.MethodPost, "/v1/tables/t/entries", "", "overloaded"},
+		"no room at a peer":  {far, http.MethodPost, "/v1/tables/t/entries", "", "request_too_large"},
 		"body of no use":     {addr, http.MethodDelete, "/v1/tables/u", "", "bad_request"},
 		"expecting the word": {addr, http.MethodPut, key, "Expect: 100-continue\r\n", "value_too_large"},
 	} {

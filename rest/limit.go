@@ -51,7 +51,7 @@ func (s *Server) admit(conn *connection, rt route) (*atomic.Int64, error) {
 	case rt.here && !rt.stream:
 		return nil, nil
 	case conn.isTooMany():
-		return nil, s.overloaded(fmt.Sprintf("%d connections are open", s.config.MaxConnections))
+		return nil, s.overloaded(fmt.Sprintf("%d connections are open", s.connections.limit))
 	case rt.stream:
 		counted, limit, what = &s.load.streams, s.config.MaxStreams, "watches and matches"
 	}
@@ -82,6 +82,9 @@ func lineBytes(e kv.Entry) int64 {
 // hold counts bytes that the request holds until it is over, if there is room for them.
 func (t *tracked) hold(size int) error {
 	s := t.server
+	if t.held+int64(size) > s.config.MaxBodyBytes {
+		return fmt.Errorf("%w: this one alone needs more than the %d bytes that are kept for request bodies", ErrRequestTooLarge, s.config.MaxBodyBytes)
+	}
 	if s.load.bytes.Add(int64(size)) > s.config.MaxBodyBytes {
 		s.load.bytes.Add(-int64(size))
 		return s.overloaded(fmt.Sprintf("request bodies of %d bytes are under way", s.config.MaxBodyBytes))

@@ -126,7 +126,7 @@ func TestBatchesCountTwiceForTheyAreDecoded(t *testing.T) {
 	_, _, addr := limited(t, rest.Config{MaxBodyBytes: 1500})
 	body := fmt.Sprintf(`{"keys":[{"key":"%s"}]}`, strings.Repeat("k", 900))
 	got := do(t, addr, http.MethodPost, "/v1/tables/t/entries/delete", body, "Content-Type", "application/json")
-	require.Equal(t, "overloaded", got.code(t))
+	require.Equal(t, "request_too_large", got.code(t))
 }
 
 func TestClientThatAnnouncesABodyHoldsRoomForWhatItHasSentOnly(t *testing.T) {
@@ -231,4 +231,17 @@ func TestWatchWhoseClientNeverReadsIsCut(t *testing.T) {
 		put(t, store, "k", fmt.Sprintf("%0*d", kv.MaxValueBytes, i))
 	}
 	require.NoError(t, store.AwaitWatchers(t.Context(), 0))
+}
+
+func TestBatchThatCanNeverFitIsTooLargeAndNotToBeRetried(t *testing.T) {
+	t.Parallel()
+	store := resttest.New(t)
+	_, err := store.CreateTable(t.Context(), "home", kv.TableOptions{Order: kv.HomeOrder})
+	require.NoError(t, err)
+	value := []byte(strings.Repeat("v", 7<<20))
+	batch := []kv.KV{{Key: "a", Value: value}, {Key: "b", Value: value}, {Key: "c", Value: value}, {Key: "d", Value: value}}
+	_, err = store.Put(t.Context(), "home", batch)
+	require.Equal(t, http.StatusRequestEntityTooLarge, rest.ProblemOf(err).Status)
+	require.NotContains(t, err.Error(), "try again")
+	require.ErrorIs(t, err, kv.ErrOverloaded, "programs that embed a node test for this")
 }

@@ -97,7 +97,7 @@ func readBody(w *tracked, r *http.Request, limit int, tooLarge error) ([]byte, e
 	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return nil, fmt.Errorf("%w: got more than %d bytes", tooLarge, limit)
 	}
-	if errors.Is(err, kv.ErrOverloaded) {
+	if errors.Is(err, kv.ErrOverloaded) || errors.Is(err, ErrRequestTooLarge) {
 		return nil, err
 	}
 	if err != nil {

@@ -14,6 +14,8 @@ func noLogin(*http.Request) (access.Right, bool) { return access.Right{}, false 
 // anyUser is also the need of routes that learn from the store what tables they are about: visible.go.
 func anyUser(*http.Request) (access.Right, bool) { return access.AnyUser(), true }
 
+func readAnyTable(*http.Request) (access.Right, bool) { return access.OnAny(access.Read), true }
+
 func readTable(r *http.Request) (access.Right, bool) {
 	return access.On(access.Read, r.PathValue("table")), true
 }

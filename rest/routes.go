@@ -104,7 +104,7 @@ func (s *Server) registerEntries() {
 // registerTransactions adds routes whose bodies name the tables.
 func (s *Server) registerTransactions() {
 	s.on("POST /v1/txn", anyUser, route{handle: s.txn})
-	s.on("POST "+sessionsPath, anyUser, route{handle: s.beginSession, query: []string{"timeout_ms"}, here: true, noBody: true})
+	s.on("POST "+sessionsPath, readAnyTable, route{handle: s.beginSession, query: []string{"timeout_ms"}, here: true, noBody: true})
 	s.on("POST "+sessionsPath+"/{session}", anyUser, route{handle: s.playInSession, here: true, onRefusal: s.spoilSession})
 	s.on("DELETE "+sessionsPath+"/{session}", anyUser, route{handle: s.abortSession, here: true})
 	s.on("POST "+sessionsPath+"/{session}/commit", anyUser, route{handle: s.commitSession, here: true, noBody: true})

@@ -33,13 +33,14 @@ type Config struct {
 	// MaxRequests bounds the requests under way, MaxStreams the watches and matches; what exceeds that is answered with kv.ErrOverloaded. Default
 	// 4096 and 16384; each takes some 50 KiB.
 	MaxRequests, MaxStreams int
-	// MaxBodyBytes bounds the request bodies in memory, in bytes; a request that needs more is answered with kv.ErrOverloaded. Default 256 MiB. It
-	// must have room for the greatest request, a batch of 128 MiB.
+	// MaxBodyBytes bounds the request bodies in memory, in bytes; a request that needs more is answered with kv.ErrOverloaded. Default 256 MiB. One
+	// that needs more than all of it is ErrRequestTooLarge; the greatest batch needs 128 MiB.
 	MaxBodyBytes int64
 	// MaxStreamBytes bounds what watches and matches hold of entries that are being written, in bytes; beyond it they wait for each other. Default
 	// 256 MiB. A client that takes nothing for 15 s is cut, and gives its part back.
 	MaxStreamBytes int64
-	// MaxConnections bounds the connections of Serve; one more is answered with kv.ErrOverloaded, and closed. Default 32768; each takes a file descriptor.
+	// MaxConnections bounds the connections of Serve; one more is answered with kv.ErrOverloaded, and closed. Default 32768; each takes a file descriptor,
+	// so it is lowered to what RLIMIT_NOFILE leaves after a reserve for the store.
 	MaxConnections int
 
 	// Users says who may do what. Default: everybody may do everything.
@@ -156,7 +157,10 @@ func NewServer(config Config) (*Server, error) {
 	s.room = newRoom(config.MaxStreamBytes)
 	s.register()
 	s.loans.open = map[*borrower]chan struct{}{}
-	s.connections.limit = int64(config.MaxConnections)
+	files := maxOpenFiles()
+	if s.connections.setLimit(config.MaxConnections, files); s.connections.limit < int64(config.MaxConnections) {
+		s.log.Info("connections are limited by the limit on open files", "max_connections", s.connections.limit, "open_files", files)
+	}
 	s.http = &http.Server{
 		Handler:           http.HandlerFunc(s.serveAccepted),
 		ReadHeaderTimeout: headerPatience,

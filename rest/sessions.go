@@ -18,14 +18,16 @@ const (
 	maxSessionBytes = 64 << 20
 	sessionBytes    = 64 << 10
 	stepBytes       = 128
-	// maxUserBytes bounds those of one user, where there are users.
+	// maxUserBytes bounds those of one user, where there are users. While others have sessions too, a user
+	// gets half of what they leave, so that a few users cannot take everything.
 	maxUserBytes = maxSessionBytes / 2
 )
 
 var (
 	errSessionOver  = fmt.Errorf("%w: the session has ended, or is another node's: begin again", kv.ErrConflict)
 	errCommitLate   = fmt.Errorf("%w: the session has ended, or is another node's; only an earlier commit can have applied it", kv.ErrOutcomeUnknown)
-	errSessionsFull = fmt.Errorf("%w (open sessions hold 64 MiB, and 32 for one user)", kv.ErrOverloaded)
+	errSessionsFull = fmt.Errorf("%w (open sessions hold 64 MiB, and one user's half of what the others leave)", kv.ErrOverloaded)
+	errSessionLarge = fmt.Errorf("%w (the parts of this session exceed the memory that a node keeps for it)", kv.ErrTxnTooLarge)
 	errPartFailed   = fmt.Errorf("%w: a part of the session has failed, so none is applied: begin again", kv.ErrConflict)
 	errAborted      = errors.New("the session was given up")
 )
@@ -69,7 +71,8 @@ func (ss *sessions) begin(store kv.Converser, user string, life time.Duration) (
 		cancel()
 		return "", err
 	}
-	if !s.take(func(kv.TxnPart) bool { return false }) {
+	// One that expires before its first turn is like any expired one: the next request learns of it.
+	if !s.take(func(kv.TxnPart) bool { return false }) && !errors.Is(s.err, errAborted) {
 		return "", s.err
 	}
 	return s.id, nil
@@ -108,7 +111,14 @@ func (ss *sessions) remove(s *session) {
 }
 
 func (ss *sessions) chargeLocked(s *session, bytes int) error {
-	if ss.bytes+bytes > maxSessionBytes || s.user != "" && ss.byUser[s.user]+bytes > maxUserBytes {
+	own, most, room := ss.byUser[s.user], maxSessionBytes, maxSessionBytes
+	if s.user != "" {
+		most, room = maxUserBytes, (maxSessionBytes-(ss.bytes-own))/2
+	}
+	switch {
+	case s.bytes+bytes > most:
+		return errSessionLarge
+	case own+bytes > room || ss.bytes+bytes > maxSessionBytes:
 		return errSessionsFull
 	}
 	ss.byUser[s.user] += bytes

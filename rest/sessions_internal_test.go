@@ -24,3 +24,24 @@ func TestOneUserLeavesRoomForTheSessionsOfOthers(t *testing.T) {
 	ss.running.Wait()
 	require.Empty(t, ss.byUser)
 }
+
+func TestSeveralUsersLeaveRoomForOneMore(t *testing.T) {
+	t.Parallel()
+	var ss sessions
+	over := make(chan struct{})
+	defer ss.running.Wait()
+	defer close(over)
+	for _, user := range []string{"a", "b", "c", "d", "e"} {
+		begun := 0
+		for ss.start(&session{user: user, cancel: func() {}, over: make(chan struct{})}, func() { <-over }) == nil {
+			begun++
+		}
+		require.Positive(t, begun, user)
+	}
+}
+
+func TestSessionThatCanNeverFitIsTooLarge(t *testing.T) {
+	t.Parallel()
+	var ss sessions
+	require.ErrorIs(t, ss.chargeLocked(&session{user: "anna", bytes: sessionBytes}, maxUserBytes), kv.ErrTxnTooLarge)
+}

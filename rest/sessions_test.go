@@ -72,3 +72,27 @@ func TestSessionsAreBoundedInTimeAndBytesAndCommitOnce(t *testing.T) {
 		require.Equal(t, []int32{0, 1}, []int32{store.open.Load(), store.committed.Load()})
 	})
 }
+
+// late is a store that begins a session only when its time is over.
+type late struct{ kv.Store }
+
+func (late) Converse(ctx context.Context, talk func(kv.TxnPart) error) (uint64, error) {
+	<-ctx.Done()
+	return 0, talk(nil)
+}
+
+func TestSessionThatExpiresAtOnceIsNotAnInternalError(t *testing.T) {
+	t.Parallel()
+	addr := start(t, late{})
+	for range 20 { // the first turn and the deadline race
+		got := do(t, addr, http.MethodPost, "/v1/txn/sessions?timeout_ms=1", "")
+		require.Equal(t, http.StatusOK, got.status, got.body)
+	}
+}
+
+func TestUserWithoutATableCannotBeginASession(t *testing.T) {
+	t.Parallel()
+	g := newGuarded(t, "metrics: true")
+	addr := start(t, talker{open: new(atomic.Int32), committed: new(atomic.Int32)}, g.users)
+	require.Equal(t, http.StatusForbidden, do(t, addr, http.MethodPost, "/v1/txn/sessions", "", "Authorization", "Bearer "+g.token).status)
+}
