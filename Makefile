@@ -156,6 +156,10 @@ switchover: ## Switch three nodes to TLS and then to a new secret, under load (r
 births: ## Play births and losses of consistent tables with real processes (SCENES=guests for the one of five minutes).
 	scripts/births.sh $(SCENES)
 
+.PHONY: proxy
+proxy: ## Use a node through nginx, with its defaults and with the recipe of docs/HTTP.md (needs nginx).
+	scripts/proxy.sh
+
 .PHONY: slow
 slow: ## Send large values over slow links, in network namespaces (root, Linux).
 	scripts/slow.sh

@@ -11,8 +11,8 @@ info:
     may use either.
 
     **Keys in paths.** All that follows `/keys/` is the key: `%2F`, `//` and `..` included. Many clients and proxies
-    rewrite `//`, `.` and `..` before the node sees them, so encode the key as a whole; the keys `.` and `..` cannot be
-    hidden from them at all: use the query form, `/v1/tables/{table}/keys?key=..`.
+    rewrite `//`, `.` and `..` before the node sees them, even when they are encoded. The query form,
+    `/v1/tables/{table}/keys?key=..`, is safe for every key.
 
     **Versions.** The ETag names the versions that stand at the key. It is the same at all nodes, and changes with nothing
     else. A write with `If-Match` fails with 412 when the key has changed since the read. `Kvnode-Context` is an opaque
@@ -35,7 +35,9 @@ info:
     `Retry-After` beyond the user's rate. Lists leave out the tables that the user may not read. A watch whose user loses
     the right ends with a line of type `end` and one of the first two codes. A node without users asks for nothing.
 
-    **Query parameters** that a path does not know are refused with 400, not ignored.
+    **Refused with 400**, not ignored: query parameters and JSON fields that are unknown or repeated; switches and numbers
+    without a value; a body where none is taken; and in a write, empty conditions, conditions that the path does not take,
+    `Content-Range`, `Range`, `If-Unmodified-Since` and unknown `Kvnode-` headers.
 
     **JSON bodies** are taken as `application/json`, and also when they say that they are a form, as `curl -d` does, or
     say nothing.
@@ -1089,7 +1091,7 @@ components:
     context:
       name: Kvnode-Context
       in: header
-      description: Replace only what the read that returned this token has seen
+      description: Replace only what the read that returned this token has seen; if it is empty, write only when the key is absent
       schema: {type: string}
     ifMatch:
       name: If-Match
