@@ -155,3 +155,24 @@ func TestFollowMovesOnFromANodeThatIsFrozenOrCutOff(t *testing.T) {
 		})
 	}
 }
+
+// abandoned is a node that is not ready, and has lost the peer to which it passes requests on.
+type abandoned struct {
+	kv.Store
+
+	peer string
+}
+
+func (abandoned) Ready() bool                 { return false }
+func (a abandoned) ReadyPeer() (string, bool) { return a.peer, true }
+
+func (a abandoned) Members(context.Context) ([]kv.Member, error) {
+	return []kv.Member{{Name: "b", HTTP: a.peer}}, nil
+}
+
+func TestRequestThatIsPassedOnToAFrozenPeerFails(t *testing.T) {
+	t.Parallel()
+	peer := strings.TrimPrefix(scripted(t, true, saying("")), "http://")
+	ctx, client := impatient(t, time.Minute, start(t, abandoned{peer: peer}))
+	require.ErrorIs(t, client.Backup(ctx, io.Discard), rest.ErrPeerFailed)
+}
