@@ -4,6 +4,7 @@
 //
 // The state machine (state.go) certifies each transaction when it is applied (certify.go), honours
 // marks (marks.go), applies no request twice (sessions.go), and keeps a log of changes (changelog.go).
+// Keys expire (expiry.go) by a time that is part of the log (time.go).
 // Readers get a [View]. A [Replica] feeds it from Raft's log (log.go), elects (election.go), proposes
 // (leading.go), changes members (members.go), compares hashes (audit.go), raises the group's release
 // (release.go), and sends and takes snapshots. Where all this lies on disc is in layout.go.
