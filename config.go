@@ -72,7 +72,8 @@ type Config struct {
 	// Default 64 MiB.
 	LateBytes int64
 	// ForgetOnLeave takes the node out of the members when it is closed, for nodes that others with new names replace: quorums are right at once, and
-	// nothing waits for it. First a ready member gets everything that it has. A restart, or an exit, after a trap takes nothing out. Default: it stays a member until
+	// nothing waits for it. First it hands over its vote for strong tables, and a ready member gets everything that it has.
+	// A restart, or an exit, after a trap takes nothing out. Default: it stays a member until
 	// it is forgotten.
 	ForgetOnLeave bool
 	// StaleAfter is how long nothing may come from another node before the connections to it are closed and dialled anew. Parts of what is large count, each

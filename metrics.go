@@ -78,7 +78,7 @@ func families() map[string]family {
 	define(gauge, "kvnode_disc_free_bytes", "Bytes that are free on that disc.")
 	define(gauge, "kvnode_watchers", "Open watches.")
 	define(counter, "kvnode_overloaded_total", "What ended with ErrOverloaded: writes, HTTP requests, watches.", "what")
-	define(gauge, "kvnode_consistent_up", "Whether the node has a copy of the consistent tables, and a leader; absent without such tables.")
+	define(gauge, "kvnode_consistent_up", "Whether the node serves linearizable reads of strong tables; absent without such tables.")
 	define(gauge, "kvnode_consistent_version", "Version of the node's copy of the consistent tables.")
 	defineAccess(define)
 	return all
