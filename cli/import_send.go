@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"crypto/rand"
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -50,7 +51,14 @@ func (s *batchSender) send(ctx context.Context, batch []kv.KV, ttl time.Duration
 		}
 		return err
 	}
-	err := attempt(ctx)
+	if err := attempt(ctx); err != nil {
+		return s.repeat(ctx, attempt, err)
+	}
+	return nil
+}
+
+// repeat makes further attempts after one has failed with err.
+func (s *batchSender) repeat(ctx context.Context, attempt func(context.Context) error, err error) error {
 	retries, cancel := within(ctx, s.command)
 	defer cancel()
 	for pause := firstRetryPause; err != nil && s.mayRepeat(retries, err); pause = min(2*pause, longestRetryPause) {
@@ -59,8 +67,11 @@ func (s *batchSender) send(ctx context.Context, batch []kv.KV, ttl time.Duration
 			return err
 		case <-time.After(pause):
 		}
-		if again := attempt(retries); again == nil || retries.Err() == nil { // else the earlier error names the cause
-			err = again
+		switch again := attempt(retries); {
+		case again == nil:
+			return nil
+		case retries.Err() == nil: // else the earlier error names the cause
+			err = fmt.Errorf("%w; an earlier attempt may have been applied", again)
 		}
 	}
 	return err

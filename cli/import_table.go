@@ -147,7 +147,7 @@ func (l *layout) noHeader(widest header) error {
 	}
 	next := "name two columns with --key-column and --value-column, or add a header"
 	if len(names) < 2 {
-		next = "name the --separator, or the --format if this is not a table"
+		next = "add the missing column, or name the --separator, or the --format if this is not a table"
 	}
 	return fmt.Errorf("no header has the columns %s and %s; line %d has %s: %s",
 		quoted(l.columnOf(roleKey)), quoted(l.columnOf(roleValue)), widest.linesAbove+1, orDash(joined(names)), next)
@@ -164,6 +164,9 @@ func (t *csvTable) checkHeader() error {
 		if t.chosen[r] != "" && !t.has(r) {
 			return fmt.Errorf("the header has no column %s, which --%s-column names", quoted(t.chosen[r]), r)
 		}
+	}
+	if t.has(roleKey) && t.has(roleKeyBase64) && !t.has(roleValue) { // its values would all be empty
+		return fmt.Errorf("the header is that of an export, but lacks the column %q", roleValue)
 	}
 	t.needed = 1 + max(t.firstOf(roleKey, roleKeyBase64), t.firstOf(roleValue, roleValueBase64))
 	t.isExport = t.has(roleKeyBase64) && t.has(roleValueBase64)

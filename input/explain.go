@@ -52,6 +52,8 @@ func adviceOn(char rune, before, what string) string {
 		return "leave out the comma before it"
 	case char == ',':
 		return "values follow each other without commas, or stand between [ and ]"
+	case (char == 'N' || char == 'I') && strings.Contains(what, "beginning of value") && before != "":
+		return "JSON has neither NaN nor Infinity, and text stands in quotes"
 	case char == '\ufeff':
 		return "a byte order mark within the text, as where files are joined: leave it out"
 	case unicode.IsSpace(char) || char == 0:

@@ -112,6 +112,7 @@ func TestMistakesAreNamedWithTheirLineAndWhatToDo(t *testing.T) {
 		{"```json\n{}", "line 1: invalid character '`' looking for beginning of value: this is no JSON"},
 		{"{}\n{\"a\":1,}", "1{} line 2: invalid character '}' looking for beginning of object key string: leave out the comma before it"},
 		{"[{},\r{},\r]", "1{} 2{} line 3: invalid character ']' looking for beginning of value: leave out the comma before it"},
+		{`{"a":NaN}`, "line 1: invalid character 'N' looking for beginning of value: JSON has neither NaN nor Infinity, and text stands in quotes"},
 		{"[{}\n{}]", "1{} line 2: a comma is missing before this element of the array"},
 		{"{},\n{}", "1{} line 1: invalid character ',' looking for beginning of value: values follow each other without commas, or stand between [ and ]"},
 		{"{}\n{\"a\":“1”}", "1{} line 2: invalid character '“': strings stand between straight double quotes"},
@@ -197,6 +198,7 @@ func TestMembersOfAnObjectComeOneAtATime(t *testing.T) {
 	for text, want := range map[string]string{
 		"": "", "{}": "",
 		"{\"a\":1,\n\"\\u00e9\":\n{\"c\":[]}}\n{\"d\":null}": `1 a 1;2 é {"c":[]};4 d null;`,
+		"// all\n{}":           "line 1: invalid character '/' looking for beginning of value: JSON has no comments",
 		"[1]":                  "line 1: a JSON object must begin here",
 		"{\"a\":1\n\"b\":2}":   "1 a 1;line 2: a comma is missing",
 		"{\"a\":1,\n}":         "1 a 1;line 2: invalid character '}' looking for beginning of value: leave out the comma",
@@ -213,4 +215,12 @@ func TestMembersOfAnObjectComeOneAtATime(t *testing.T) {
 		}
 		require.True(t, strings.HasPrefix(out.String(), want) && (want != "" || out.Len() == 0), "%q: %s", text, &out)
 	}
+}
+
+func TestAFloodOfWhiteSpaceIsRefusedEarly(t *testing.T) {
+	var last error
+	for _, err := range input.Values(strings.NewReader("{}"+strings.Repeat("\n", 2<<20)), "", 64<<20) {
+		last = err
+	}
+	require.EqualError(t, last, "line 1: more than 1 MiB of white space follows: remove it")
 }

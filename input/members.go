@@ -37,7 +37,6 @@ func Members(r io.Reader, limit int) iter.Seq2[Member, error] {
 // nextMember returns io.EOF, unwrapped, after the last member. It uses inArray for being within an object.
 func (s *scanner) nextMember() (Member, error) {
 	for {
-		s.lines.from = s.json.InputOffset()
 		switch c, err := s.peek(); {
 		case errors.Is(err, io.EOF) && !s.inArray:
 			return Member{}, io.EOF
@@ -47,6 +46,8 @@ func (s *scanner) nextMember() (Member, error) {
 			if err := s.bracket(); err != nil {
 				return Member{}, s.broken(err)
 			}
+		case !s.inArray && (c == '/' || c == '#' || c == '`'):
+			return s.member() // it explains the character
 		case !s.inArray:
 			return Member{}, s.wrong(s.json.InputOffset(), errNoObject)
 		case s.some && c == '"':

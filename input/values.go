@@ -13,7 +13,13 @@ import (
 // headBytes is how far into a text the beginning of a list is looked for.
 const headBytes = 512
 
-var errTooLong = errors.New("the JSON value that begins here is too long, or has no end")
+// maxSpaceBytes bounds the white space before a value: json.Decoder scans all of it again after each read.
+const maxSpaceBytes = 1 << 20
+
+var (
+	errTooLong = errors.New("the JSON value that begins here is too long, or has no end")
+	errSpace   = errors.New("more than 1 MiB of white space follows: remove it")
+)
 
 // Value is one JSON value of a text.
 type Value struct {
@@ -110,6 +116,8 @@ func (s *scanner) next() (Value, error) {
 
 // peek returns what comes next, but for space.
 func (s *scanner) peek() (byte, error) {
+	s.lines.from, s.lines.inSpace = s.json.InputOffset(), true
+	defer func() { s.lines.inSpace = false }()
 	s.json.More()
 	var next [1]byte
 	if _, err := s.json.Buffered().Read(next[:]); err == nil && !isSpace(next[0]) {
@@ -150,7 +158,7 @@ func (s *scanner) broken(err error) error {
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return s.wrong(s.json.InputOffset(), errEnds)
-	case errors.Is(err, errTooLong):
+	case errors.Is(err, errTooLong), errors.Is(err, errSpace):
 		return s.wrong(s.lines.from, err)
 	}
 	return s.wrong(s.lines.passed, err)
@@ -167,10 +175,15 @@ type lines struct {
 	ends   []int64 // where lines begin that line does not count yet
 	line   int
 	isCR   bool // the last byte was a CR
+	// inSpace says that what is read is the white space before a value.
+	inSpace bool
 }
 
 func (l *lines) Read(p []byte) (int, error) {
-	if l.passed-l.from > l.limit {
+	switch length := l.passed - l.from; {
+	case l.inSpace && length > maxSpaceBytes:
+		return 0, errSpace
+	case length > l.limit:
 		return 0, errTooLong
 	}
 	n, err := l.r.Read(p)

@@ -3,14 +3,13 @@
 package project
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/kvnode/kvnode/input"
+	"github.com/kvnode/kvnode/internal/strictjson"
 )
 
 // manifestFile is the file that makes a folder a project.
@@ -42,9 +41,7 @@ func Open(dir string) (Project, error) {
 	if err != nil {
 		return p, fmt.Errorf("%w: %s: %w", ErrManifest, manifestFile, err)
 	}
-	d := json.NewDecoder(bytes.NewReader(manifest))
-	d.DisallowUnknownFields()
-	if err := d.Decode(&p); err != nil {
+	if err := strictjson.Decode(manifest, &p); err != nil {
 		return p, fmt.Errorf("%w: %s: %w", ErrManifest, manifestFile, err)
 	}
 	if err := checkName(p.Name); err != nil {
