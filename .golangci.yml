@@ -66,6 +66,7 @@ linters:
           allow:
             - $gostd
             - github.com/kvnode/kvnode/clock$
+            - github.com/kvnode/kvnode/internal/units$
             - github.com/kvnode/kvnode/kv/counter$
             - github.com/kvnode/kvnode/kv/internal/pair$
         counter:
@@ -202,6 +203,7 @@ linters:
             - github.com/kvnode/kvnode/input$
             - github.com/kvnode/kvnode/internal/health$
             - github.com/kvnode/kvnode/internal/strictjson$
+            - github.com/kvnode/kvnode/internal/units$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/kv/backend$
             - github.com/kvnode/kvnode/rest/internal/plain$
@@ -386,6 +388,7 @@ linters:
           allow:
             - $gostd
             - github.com/kvnode/kvnode/input$
+            - github.com/kvnode/kvnode/internal/strictjson$
             - github.com/kvnode/kvnode/plugins/abi$
             - github.com/kvnode/kvnode/plugins/sdk$
         abitest:
@@ -432,9 +435,12 @@ linters:
             - github.com/kvnode/kvnode/cli/torture$
             - github.com/kvnode/kvnode/engine/sim$
             - github.com/kvnode/kvnode/input$
+            - github.com/kvnode/kvnode/internal/csvfile$
+            - github.com/kvnode/kvnode/internal/dates$
             - github.com/kvnode/kvnode/internal/health$
             - github.com/kvnode/kvnode/internal/logqueue$
             - github.com/kvnode/kvnode/internal/strictjson$
+            - github.com/kvnode/kvnode/internal/units$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/kv/archive$
             - github.com/kvnode/kvnode/plugins$

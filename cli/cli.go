@@ -94,7 +94,7 @@ func (sh *shell) app() *cli.App {
 		HideVersion:     true,
 		Flags: []cli.Flag{
 			addrFlag(),
-			&cli.StringFlag{Name: "output", Value: "table", EnvVars: []string{"KVNODE_OUTPUT"}, Usage: "`FORMAT` of the data: table for people, json for programs, with errors as lines of JSON too"},
+			&cli.StringFlag{Name: "output", Value: "table", EnvVars: []string{"KVNODE_OUTPUT"}, Usage: "`FORMAT` of the data: table for people; json for programs, with errors as lines of JSON too; csv for match and scan"},
 			&cli.DurationFlag{Name: "timeout", Value: 30 * time.Second, EnvVars: []string{"KVNODE_TIMEOUT"}, Usage: "`TIME` to wait for an answer, 0 for ever; does not end match, scan and watch"},
 		},
 		Commands:       sh.commands(),
@@ -165,7 +165,7 @@ func onUsageError(_ *cli.Context, err error, _ bool) error {
 
 func checkGlobals(c *cli.Context) error {
 	if format := c.String("output"); !isFormat(format) {
-		return usagef("--output is table or json, not %q: it says how to print, not where", format)
+		return usagef("--output is table, json or csv, not %q: it says how to print, not where", format)
 	}
 	if c.Duration("timeout") < 0 {
 		return usagef("--timeout is negative: %s", c.Duration("timeout"))

@@ -107,7 +107,7 @@ func (o *offer) addKind(placeholder string) {
 // choicesOf lists the values of a flag that has only a few.
 func choicesOf(flag string) []string {
 	return strings.Fields(map[string]string{
-		"output":     "table json",
+		"output":     "table json csv",
 		"format":     "json csv tsv object",
 		"date-order": "dmy mdy",
 		"ack":        "local one quorum all",

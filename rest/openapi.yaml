@@ -530,7 +530,7 @@ paths:
       operationId: beginSession
       summary: Begin a transaction of several requests at this node
       parameters:
-        - {name: timeout_ms, in: query, description: 'How long the session lasts; 0 or absent means 5000', schema: {type: integer, minimum: 0, maximum: 60000}}
+        - {name: timeout_ms, in: query, description: 'How long the session lasts, in milliseconds or with a unit, at most 60s; 0 or absent means 5000', schema: {$ref: "#/components/schemas/Quantity"}}
       responses:
         "200":
           description: The session, which only this user can use, and only at this node
@@ -598,9 +598,9 @@ paths:
       operationId: installPlugin
       summary: Install a WebAssembly module on all nodes
       parameters:
-        - {name: memory_bytes, in: query, description: Memory of one instance; absent means the default, schema: {$ref: "#/components/schemas/Uint64"}}
+        - {name: memory_bytes, in: query, description: Memory of one instance; absent means the default, schema: {$ref: "#/components/schemas/Quantity"}}
         - {name: fuel, in: query, description: Instructions of one call; absent means the default, schema: {$ref: "#/components/schemas/Uint64"}}
-        - {name: output_bytes, in: query, description: Size of a verdict; absent means the default, schema: {$ref: "#/components/schemas/Uint64"}}
+        - {name: output_bytes, in: query, description: Size of a verdict; absent means the default, schema: {$ref: "#/components/schemas/Quantity"}}
         - {name: reset, in: query, description: 'What a call may find of the calls before it: nothing ("strict", when absent) or what they left ("none")', schema: {$ref: "#/components/schemas/Reset"}}
       requestBody:
         required: true
@@ -652,7 +652,7 @@ paths:
         answers 503 `not_ready` and names them. A backup that breaks off is cut: a client sees that the answer is not whole.
       parameters:
         - {name: tables, in: query, description: 'Names of tables, separated by commas; all when absent', schema: {type: string}}
-        - {name: wait_seconds, in: query, description: 'How long the node may take until it has what the others have; 0 or absent means 30', schema: {$ref: "#/components/schemas/Uint64"}}
+        - {name: wait_seconds, in: query, description: 'How long the node may take until it has what the others have; 0 or absent means 30', schema: {$ref: "#/components/schemas/Quantity"}}
         - $ref: "#/components/parameters/read"
         - $ref: "#/components/parameters/atLeast"
       responses:
@@ -1190,6 +1190,9 @@ components:
             properties:
               status: {type: string, enum: [ok, ready]}
   schemas:
+    Quantity:
+      description: A whole number in the unit that the parameter's name has, or a duration (30s, 7d) or size (64MB, 64MiB) with its own unit
+      anyOf: [{$ref: "#/components/schemas/Uint64"}, {type: string}]
     Uint64: {type: integer, minimum: 0}
     RestoredTable:
       type: object
@@ -1311,7 +1314,7 @@ components:
         key_base64: {type: string, format: byte}
     Version:
       type: object
-      description: One sibling; without value and value_base64 it is a delete
+      description: One sibling; without value and value_base64 it is a delete. A strong table keeps no time and no actor, so stamp, time and actor are zero there, and dot is the version.
       required: [stamp, time, actor, dot]
       additionalProperties: false
       properties:
