@@ -39,6 +39,7 @@ type history struct {
 	troubles  troubles
 	operator  operator
 	registers registers
+	swaps     swaps
 	bank      bank
 	watcher   watcher
 }
@@ -48,6 +49,7 @@ func newHistory(w *world, o Options) *history {
 		w: w, troubles: troubles{w: w, allowed: o.Faults}, operator: operator{w: w},
 		registers: newRegisters(w), bank: bank{w: w}, watcher: newWatcher(w),
 	}
+	h.swaps = swaps{w: w, registers: &h.registers, queues: map[*process]*strong.Queues{}}
 	if o.Faults == nil {
 		h.troubles.allowed = AllFaults()
 	}
@@ -73,6 +75,7 @@ func (h *history) play(ctx context.Context) {
 	if slices.Contains(h.troubles.allowed, Snapshots) && w.chance(0.4) {
 		h.operator.restoreSnapshots(ctx)
 	}
+	actors = append(actors, h.repeat(func() { h.swaps.burst(ctx, h.operator.member().process, h.expect) }))
 	for range numClients {
 		actors = append(actors, h.repeat(func() { h.operate(ctx) }))
 	}

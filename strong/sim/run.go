@@ -2,8 +2,8 @@
 // checks what they promise. The nodes are real cores and the clients run real transactions; network,
 // discs and clocks are simulated. One seed gives one history.
 //
-// The checks see what clients see. Single keys must be linearizable (registers.go). Transactions must
-// form no cycle (package check), and no read may find another sum in the bank (bank.go). A watcher that
+// The checks see what clients see. Single keys must be linearizable (registers.go), also under calls that
+// share a commit (swaps.go). Transactions must form no cycle (package check), and no read may find another sum in the bank (bank.go). A watcher that
 // moves from node to node sees each change once and in order (watcher.go). When the faults end, all
 // members must come to the same state (history.go). Keys that expire together are absent together, and a rolling
 // restart loses no time (expiry.go). A new cluster repeats no version of its predecessor (successor.go).
