@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
@@ -94,7 +95,7 @@ func (m *committer) attempt(ctx context.Context, calls []*queuedCall) error {
 		for _, c := range calls {
 			c.version = commit.At
 		}
-		m.finish(ctx, calls, false)
+		m.finish(ctx, calls, nil)
 	default: // nothing would confirm what they have read
 		m.last = shard.Answer{}
 		withdraw(calls)
@@ -133,7 +134,7 @@ func (m *committer) commit(ctx context.Context, calls []*queuedCall, commit shar
 		for i, c := range calls {
 			c.version = m.last.Version - shard.Version(len(calls)-1-i)
 		}
-		m.finish(ctx, calls, false)
+		m.finish(ctx, calls, nil)
 	}
 }
 
@@ -141,12 +142,18 @@ func (m *committer) fail(ctx context.Context, calls []*queuedCall, err error) {
 	for _, c := range calls {
 		c.err = err
 	}
-	m.finish(ctx, calls, errors.Is(err, ErrLocked))
+	var obstacle error
+	if errors.Is(err, ErrLocked) {
+		obstacle = ErrLocked
+	} else if errors.Is(err, kv.ErrNoQuorum) && !errors.Is(err, context.Canceled) {
+		obstacle = err
+	}
+	m.finish(ctx, calls, obstacle)
 }
 
 // finish answers calls, and lets the next ones begin as a new transaction.
-func (m *committer) finish(ctx context.Context, calls []*queuedCall, isContended bool) {
-	m.queues.answer(m.queue, calls, isContended)
+func (m *committer) finish(ctx context.Context, calls []*queuedCall, obstacle error) {
+	m.queues.answer(m.queue, calls, obstacle)
 	m.release(ctx)
 	m.reset()
 }

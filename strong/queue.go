@@ -88,8 +88,8 @@ func NewQueues(c Client, s Scheduler) *Queues {
 type queue struct {
 	name  string
 	calls []*queuedCall
-	// isContended says that the calls wait because of other transactions, and not for a majority.
-	isContended bool
+	// obstacle is why the last attempt got nowhere, or nil: ErrLocked, or a kv.ErrNoQuorum that says who is missing.
+	obstacle error
 	// cancel interrupts the queue's goroutine, if it has one.
 	cancel context.CancelFunc
 }
@@ -168,18 +168,13 @@ func (qs *Queues) leave(ctx context.Context, q *queue, c *queuedCall) error {
 }
 
 // timeoutLocked returns the error of a call that is not applied in time.
-func (q *queue) timeoutLocked() error {
-	if q.isContended {
-		return ErrLocked
-	}
-	return kv.ErrNoQuorum
-}
+func (q *queue) timeoutLocked() error { return cmp.Or(q.obstacle, kv.ErrNoQuorum) }
 
 // answer ends calls that have their version and error.
-func (qs *Queues) answer(q *queue, calls []*queuedCall, isContended bool) {
+func (qs *Queues) answer(q *queue, calls []*queuedCall, obstacle error) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
-	q.isContended = isContended
+	q.obstacle = obstacle
 	for _, c := range calls {
 		close(c.done)
 	}
@@ -208,7 +203,7 @@ func (qs *Queues) front(q *queue) []*queuedCall {
 func (qs *Queues) setContended(q *queue) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
-	q.isContended = true
+	q.obstacle = ErrLocked
 }
 
 func (c *queuedCall) isDone() bool {
