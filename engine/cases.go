@@ -268,7 +268,7 @@ func (c *cases) consider(id caseID) {
 	switch {
 	case banned, job.handler.Disabled:
 	case !have && t.options.Unresolved == RestartNode:
-		c.trapped(job, "the table's policy restarts the merging node", true)
+		c.trapped(job, "the table's policy restarts the merging node")
 	case !have:
 	default:
 		c.judgeAsMerger(job)
@@ -299,16 +299,11 @@ func (j Job) conflict() string { return conflictID(j.t.name, j.t.epoch, j.key, j
 
 // onJudged takes the outcome of a handler's run.
 func (c *cases) onJudged(e judged) {
-	if !e.reader {
-		delete(c.running, e.job.id())
-	}
-	trap, isTrap := asTrap(e.err)
-	if !e.reader && isTrap {
-		c.enqueue(e.job.id()) // the siblings or the handler may have changed meanwhile
-	}
-	switch {
+	delete(c.running, e.job.id())
+	switch trap, isTrap := asTrap(e.err); {
 	case isTrap:
-		c.trapped(e.job, trap.Reason, !e.reader)
+		c.enqueue(e.job.id()) // the siblings or the handler may have changed meanwhile
+		c.trapped(e.job, trap.Reason)
 	case e.err != nil:
 		c.later = append(c.later, e.job.id())
 		c.retryAt = c.now.Add(judgeRetry)

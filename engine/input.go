@@ -46,12 +46,11 @@ type noticed struct {
 	key string
 }
 
-// judged is the outcome of a Judge effect, or of a reader's run that trapped.
+// judged is the outcome of a Judge effect.
 type judged struct {
 	job    Job
 	view   view
 	err    error
-	reader bool
 }
 
 // shadowed is the outcome of a ShadowConflict effect; live is what readers saw when it began.

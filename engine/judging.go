@@ -7,26 +7,29 @@ import (
 )
 
 // look is what a reader sees of a key's siblings, given as the table shows them. It may run the handler, in the caller's goroutine and with no lock held.
-func (g *ground) look(ctx context.Context, t *table, key string, versions []replica.Version) (view, *judged) {
+func (g *ground) look(ctx context.Context, t *table, key string, versions []replica.Version) view {
 	distinct := collapse(versions)
 	switch len(distinct) {
 	case 0:
-		return view{state: Single, absent: true}, nil
+		return view{state: Single, absent: true}
 	case 1:
-		return view{state: Single, value: distinct[0].Value}, nil
+		return view{state: Single, value: distinct[0].Value}
 	}
 	job, have := g.job(t, key, versions)
 	if !have {
-		return policyView(distinct, t.options.Unresolved), nil
+		return policyView(distinct, t.options.Unresolved)
 	}
 	if v, ok := g.loader.cached(job); ok {
-		return v, nil
+		return v
 	}
 	if job.handler.Disabled {
-		return latest(distinct, Disabled, job.handler.WhyDisabled()), nil
+		return latest(distinct, Disabled, job.handler.WhyDisabled())
 	}
 	if q, ok := g.space.quarantined(job); ok {
-		return latest(distinct, Quarantined, q.Reason), nil
+		return latest(distinct, Quarantined, q.Reason)
+	}
+	if v, ok := job.cached(); ok && v.state == Quarantined {
+		return v
 	}
 	return g.run(ctx, job)
 }
@@ -40,18 +43,21 @@ func (g *ground) job(t *table, key string, versions []replica.Version) (job Job,
 	}, have
 }
 
-// run judges in the caller's goroutine. What has to reach the step comes back too: a trap at a reader quarantines without a restart.
-func (g *ground) run(ctx context.Context, job Job) (view, *judged) {
+// run judges in the caller's goroutine. A trap is only remembered for this node's other readers: a
+// quarantine would keep the merger from running the handler, and so from restarting.
+func (g *ground) run(ctx context.Context, job Job) view {
 	g.space.runs.byReaders.Add(1)
 	v, err := g.runCounted(ctx, job)
 	if trap, ok := asTrap(err); ok {
-		return latest(job.versions, Quarantined, trap.Reason), &judged{job: job, err: err, reader: true}
+		v = latest(job.versions, Quarantined, trap.Reason)
+		job.cache(v)
+		return v
 	}
 	if err != nil {
-		return latest(job.versions, Unavailable, err.Error()), nil
+		return latest(job.versions, Unavailable, err.Error())
 	}
 	g.noteVerdict(job, v)
-	return v, nil
+	return v
 }
 
 // runCounted runs a handler, in the caller's goroutine, and counts what came of it.

@@ -141,7 +141,8 @@ func (l *loader) cached(job Job) (view, bool) {
 	if !l.space.hasModule(job.handler.SHA256) {
 		return view{}, false
 	}
-	return job.cached()
+	v, ok := job.cached()
+	return v, ok && v.state != Quarantined // a reader's trap is no verdict
 }
 
 // load returns the module of a handler record, compiled, as long as its bytes are here. Of concurrent callers one compiles and the others wait.

@@ -97,16 +97,12 @@ func (e *Engine) entry(ctx context.Context, t *table, key string, versions []rep
 	return out
 }
 
-// look is what a reader sees of versions that the table shows. The step hears of a trap.
+// look is what a reader sees of versions that the table shows.
 func (e *Engine) look(ctx context.Context, t *table, key string, versions []replica.Version) view {
 	if len(versions) == 1 {
 		return view{state: Single, value: versions[0].Value}
 	}
-	v, tell := e.core.look(ctx, t, key, versions)
-	if tell != nil {
-		e.post(*tell)
-	}
-	return v
+	return e.core.look(ctx, t, key, versions)
 }
 
 // canonical is replica.Canonical without the copy of a single version, which entry never changes.

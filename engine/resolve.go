@@ -221,10 +221,7 @@ func (e *Engine) settlement(ctx context.Context, t *table, key string, out *Sett
 		out.Single++
 		return w, "", false
 	}
-	v, tell := e.core.look(ctx, t, key, versions)
-	if tell != nil {
-		e.post(*tell)
-	}
+	v := e.core.look(ctx, t, key, versions)
 	switch v.state {
 	case Kept:
 		out.Kept++

@@ -58,9 +58,9 @@ func (s *space) quarantined(j Job) (catalogue.Quarantine, bool) {
 	return q, ok
 }
 
-// trapped quarantines the handler on these siblings. The merging node restarts for it, unless some member is restarting already or the module
+// trapped quarantines the handler on these siblings. This node, the merger, restarts for it, unless some member is restarting already or the module
 // has used up its restarts; then it is disabled for the table.
-func (c *cases) trapped(job Job, reason string, merging bool) {
+func (c *cases) trapped(job Job, reason string) {
 	c.journal.note(withOrigin(Conflict{
 		ID: job.conflict(), Table: job.t.name, Key: job.key, Versions: publicVersions(job.versions),
 		State: Quarantined, Verdict: kv.VerdictTrap, Reason: reason, Plugin: job.handler.Plugin, SHA256: job.handler.SHA256, Time: c.now.UTC(),
@@ -70,7 +70,7 @@ func (c *cases) trapped(job Job, reason string, merging bool) {
 	}
 	calm := c.leaving == nil && !c.anyRestarting() // then every restart that is counted took place: who trapped as well, and stayed, has said so
 	spent := c.restartsOf(job) >= maxRestarts
-	restart := merging && calm && !spent
+	restart := calm && !spent
 	dot, err := c.quarantine(job, reason, restart)
 	if err != nil {
 		c.report(Event{Kind: EventError, Table: job.t.name, Key: job.key, Err: err})
@@ -80,7 +80,7 @@ func (c *cases) trapped(job Job, reason string, merging bool) {
 		Kind: EventTrap, Table: job.t.name, Key: job.key,
 		Attrs: []slog.Attr{slog.String("reason", reason), slog.Bool("restart", restart), slog.String("plugin", job.handler.Plugin), slog.String("module", job.handler.SHA256)},
 	})
-	if merging && calm && spent && job.handler.SHA256 != "" {
+	if calm && spent && job.handler.SHA256 != "" {
 		c.disable(job)
 	}
 	if restart {

@@ -149,17 +149,43 @@ func TestNodeAloneRestartsAndKeepsItsData(t *testing.T) {
 	})
 }
 
-func TestTrapAtAReaderQuarantinesWithoutARestart(t *testing.T) {
+func TestTrapRestartsTheMergerOnceWhoeverMeetsItFirst(t *testing.T) {
+	for _, readers := range [][]string{{"a"}, {"b"}, {"c"}, {"a", "b", "c"}} {
+		synctest.Test(t, func(t *testing.T) {
+			c := open(t, "trap", "a", "b", "c")
+			fork(t, c.Node("a"), "k", "1", "2")
+			for _, name := range readers {
+				e := get(t, c.Node(name), "k")
+				require.Equal(t, engine.Quarantined, e.State)
+				require.Equal(t, "2", string(e.Value))
+				require.Len(t, e.Siblings, 2)
+			}
+			who := restart(t, c, 1)
+			c.Pass(10 * time.Second)
+			quarantined(t, c, "k")
+			require.Equal(t, journal(t, who)[0].Merger, who.Name)
+			require.Equal(t, 1, c.Count(engine.EventRestart))
+			require.Equal(t, 1, c.Count(engine.EventTrap))
+		})
+	}
+}
+
+func TestOpenWatchDoesNotKeepTheMergerFromRestarting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "trap", "a", "b", "c")
+		changes, states := c.Node("b").Watch(t.Context(), "carts", engine.Pattern{}), make(chan engine.State, 1)
+		go func() {
+			for change := range changes {
+				if len(change.Entry.Siblings) > 1 {
+					states <- change.Entry.State
+					return
+				}
+			}
+		}()
 		fork(t, c.Node("a"), "k", "1", "2")
-		e := get(t, c.Node("b"), "k")
-		require.Equal(t, engine.Quarantined, e.State)
-		require.Equal(t, "2", string(e.Value))
-		c.Pass(10 * time.Second)
+		require.Equal(t, engine.Quarantined, <-states)
+		restart(t, c, 1)
 		quarantined(t, c, "k")
-		require.Zero(t, c.Count(engine.EventRestart))
-		require.Equal(t, 1, c.Count(engine.EventTrap))
 	})
 }
 
@@ -169,10 +195,10 @@ func TestNewSiblingsLiftTheQuarantine(t *testing.T) {
 		before := token(t, c.Node("a"), "carts", "k")
 		fork(t, c.Node("a"), "k", "1", "2")
 		require.Equal(t, engine.Quarantined, get(t, c.Node("b"), "k").State)
-		c.Pass(5 * time.Second)
-		require.Zero(t, c.Count(engine.EventRestart))
-		put(t, c.Node("b"), "carts", "k", "3", engine.WithContext(before))
 		restart(t, c, 1)
+		c.Pass(5 * time.Second)
+		put(t, c.Node("b"), "carts", "k", "3", engine.WithContext(before))
+		restart(t, c, 2)
 		require.Equal(t, 2, c.Count(engine.EventTrap))
 		quarantined(t, c, "k")
 	})
@@ -332,19 +358,27 @@ func TestRestartsMoreThanAMinuteApartDoNotDisableTheHandler(t *testing.T) {
 	})
 }
 
+// survivor names the one of a and b that has not gone down.
+func survivor(c *enginetest.Cluster) string {
+	if len(eventsOf(c, "a", engine.EventRestart)) > 0 {
+		return "b"
+	}
+	return "a"
+}
+
 func TestQuarantinesThatForbidNothingGoAndThoseThatForbidStay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "trap", "a", "b")
 		fork(t, c.Node("a"), "gone", "1", "2")
-		fork(t, c.Node("a"), "stays", "1", "2")
-		require.Equal(t, engine.Quarantined, get(t, c.Node("b"), "gone").State)
-		require.Equal(t, engine.Quarantined, get(t, c.Node("b"), "stays").State)
-		c.Pass(time.Second)
+		whoRestarts(t, c, 1)
+		fork(t, c.Node(survivor(c)), "stays", "1", "2")
+		c.Await("both traps", func() bool { return c.Count(engine.EventTrap) == 2 })
+		restart(t, c, 1)
 		put(t, c.Node("a"), "carts", "gone", "settled")
 		c.Pass(3 * time.Minute)
 		quarantined(t, c, "stays")
 		require.Equal(t, 2, c.Count(engine.EventTrap))
-		require.Zero(t, c.Count(engine.EventRestart))
+		require.Equal(t, 1, c.Count(engine.EventRestart))
 		require.Equal(t, 1, engine.NumQuarantines(c.Node("a").Engine))
 		require.Equal(t, 1, engine.NumQuarantines(c.Node("b").Engine))
 	})
