@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // A table on disc outlives the processes, so its levels count members that have a write on disc, and no others: one that keeps the table in memory alone has it too,
@@ -101,12 +102,22 @@ func (g *ground) stored(o TableOptions, instead string) (TableOptions, error) {
 	}
 	v := g.published.Load()
 	if !g.space.understands(releaseThree) {
-		return o, fmt.Errorf("%w: storage %q: not all members understand it yet (%s): upgrade them, or %s", ErrBadOption, o.Storage, v.before(releaseThree), instead)
+		return o, fmt.Errorf("storage %q: %w (%s); or %s", o.Storage, kv.ErrOldMembers, v.before(releaseThree), instead)
 	}
 	if !v.keeps && (o.Local || !slices.ContainsFunc(v.peers, func(p peerView) bool { return p.disc })) {
+		if g.cfg.Disk != nil || !o.Local && g.space.knowsOfDisc() {
+			return o, fmt.Errorf("%w (storage %q: no connected member has a disc that works; try again when one is back and has room, or %s)", ErrNoQuorum, o.Storage, instead)
+		}
 		return o, fmt.Errorf("%w: storage %q: no connected member has a disc that works: start members with a data directory (--data), or %s", ErrBadOption, o.Storage, instead)
 	}
 	return o, nil
+}
+
+// knowsOfDisc says whether some known member has had a disk: it may be unreachable, or its disk may be full.
+func (s *space) knowsOfDisc() bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return len(s.facts.Discs) > 0
 }
 
 // asFound are the options with which somebody asks for a table that is there: without a storage, an order or a time to live any is right, and so is any sync without one, or one that waits as long.

@@ -122,7 +122,7 @@ func TestTableOnDiscIsRefusedWhereNobodyCouldKeepIt(t *testing.T) {
 		require.NoError(t, c.Start("a", a.Use).AwaitReady(t.Context()))
 		c.Pass(time.Second)
 		_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisc})
-		require.ErrorIs(t, err, engine.ErrBadOption)
+		require.ErrorIs(t, err, kv.ErrOldMembers)
 		require.ErrorContains(t, err, "(old)")
 	})
 }

@@ -35,6 +35,8 @@ func Choose(r shard.Roster, present []Node, names []string) (shard.Seating, erro
 	p.admit(present)
 	for _, name := range names {
 		switch i := slices.IndexFunc(present, func(n Node) bool { return n.Node == name }); {
+		case i < 0 && slices.ContainsFunc(p.Seats, func(s shard.Seat) bool { return s.Node == name }):
+			return p.Seating, fmt.Errorf("%w (%s cannot vote while it does not answer: start it, and try again)", kv.ErrNoQuorum, name)
 		case i < 0:
 			return p.Seating, badChoice("%.64q cannot vote: no node of that name is connected; see 'kvnode cluster members'", name)
 		case present[i].IsVolatile:

@@ -1,0 +1,19 @@
+package seats_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong/seats"
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+func TestChoosingAMemberThatIsDownIsNoBadOption(t *testing.T) {
+	r := shard.Roster{Members: []shard.Member{{Seat: shard.Seat{Address: shard.Address{Node: "down"}}}}}
+	_, err := seats.Choose(r, nil, []string{"down"})
+	require.ErrorIs(t, err, kv.ErrNoQuorum)
+	_, err = seats.Choose(r, nil, []string{"unknown"})
+	require.ErrorIs(t, err, kv.ErrBadOption)
+}
