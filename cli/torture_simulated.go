@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"runtime"
 	"runtime/debug"
+	"strconv"
 	"sync"
 	"time"
 
@@ -84,6 +85,9 @@ func (sh *shell) playAll(c *cli.Context, s *simulation) error {
 	v.addAll(s.counts)
 	for _, b := range s.broken {
 		v.Violations = append(v.Violations, tortureViolation{Text: b.Error(), Replay: sameAgain(c, b.Options.Seed)})
+	}
+	if err := s.counts.CheckUnfinished(s.done); err != nil {
+		v.Violations = append(v.Violations, tortureViolation{Text: err.Error(), Replay: sameAgain(c, s.o.Seed, "--seeds", strconv.Itoa(s.done))})
 	}
 	return errors.Join(sh.conclude(c, v), s.err, interrupted(c.Context))
 }

@@ -38,23 +38,27 @@ type decision func(held []replica.Version) ([]byte, error)
 // seen.
 func (g *ground) decideCatalogue(key string, now clock.Timestamp, decide decision) (clock.Dot, []Event, error) {
 	var done replica.Written
-	var err error
-	g.space.catalogue.change(func(r *replica.Replica) { done, err = g.decideLocked(r, key, now, decide) })
-	if err != nil {
-		return clock.Dot{}, nil, err
-	}
-	g.space.touch(g.space.catalogue)
-	return done.Dot, g.space.refresh([]string{key}), nil
+	events, err := g.changeCatalogue([]string{key}, func(r *replica.Replica) error {
+		record, err := decide(replica.Canonical(r.Get(key)))
+		if err == nil {
+			done, err = r.Write(replica.Write{Key: key, Value: record, Delete: record == nil, Now: now})
+		}
+		return err
+	})
+	return done.Dot, events, err
 }
 
-// decideLocked decides and writes under the partition's lock. ErrClosed when a later incarnation has taken the replica over.
-func (g *ground) decideLocked(r *replica.Replica, key string, now clock.Timestamp, decide decision) (replica.Written, error) {
-	if r.Self() != g.cfg.Actor {
-		return replica.Written{}, ErrClosed
-	}
-	record, err := decide(replica.Canonical(r.Get(key)))
+// changeCatalogue lets change write these records in one step. ErrClosed when a later incarnation has taken the replica over.
+func (g *ground) changeCatalogue(keys []string, change func(r *replica.Replica) error) ([]Event, error) {
+	err := ErrClosed
+	g.space.catalogue.change(func(r *replica.Replica) {
+		if r.Self() == g.cfg.Actor {
+			err = change(r)
+		}
+	})
 	if err != nil {
-		return replica.Written{}, err
+		return nil, err
 	}
-	return r.Write(replica.Write{Key: key, Value: record, Delete: record == nil, Now: now})
+	g.space.touch(g.space.catalogue)
+	return g.space.refresh(keys), nil
 }

@@ -79,6 +79,8 @@ type ground struct {
 	again  []MadeAgain
 	reaped []Reaped
 	packed bool
+	// moved are the tables that the last step found moved to another epoch.
+	moved []Moved
 }
 
 // NewCore builds the state machine of one incarnation. The resolver runs handlers for readers too.
@@ -160,6 +162,7 @@ func (c *Core) introduceHome(by courier) {
 // Step takes events in order, at one moment of time, and returns what is to be done, in order.
 func (c *Core) Step(now time.Time, events ...Input) []Effect {
 	c.now, c.wall, c.again, c.reaped, c.packed = now, c.cfg.Now(), nil, nil, false
+	c.moved = nil
 	if c.started.IsZero() {
 		c.start()
 	}
@@ -285,6 +288,7 @@ func (c *Core) settleFacts() {
 		return
 	}
 	c.factsVersion = version
+	c.noteMoved()
 	c.cases.noteQuarantines()
 	c.members.noteForgotten()
 	c.closing.noteSeals()

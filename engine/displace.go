@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/kv/backend"
@@ -54,9 +53,9 @@ func (e *Engine) Displace(ctx context.Context, name string, isTaken func() bool)
 
 // successorOf finds a free name, after the member that has created a table or else this one.
 func (c *Core) successorOf(t *table) string {
-	node, creations := c.cfg.Name, c.space.catalogueDots(catalogue.KeyTable+t.name)
+	node, creations := c.cfg.Name, creationsIn(c.codec.Codec, c.space.catalogue.versions(catalogue.KeyTable+t.name))
 	for _, m := range slices.Backward(c.published.Load().known) {
-		if slices.ContainsFunc(creations, func(d clock.Dot) bool { return d.Actor == m.Actor }) {
+		if slices.ContainsFunc(creations, func(by creation) bool { return by.actor == m.Actor }) {
 			node = m.Name
 		}
 	}
@@ -94,12 +93,16 @@ func (e *Engine) Vacate(ctx context.Context, name string) error {
 	if err := e.gatherDisplaced(ctx, t); err != nil {
 		return err
 	}
-	return e.decideWhenReady(ctx, catalogue.KeyTable+name, func(held []replica.Version) ([]byte, error) {
+	err := e.drop(ctx, name, func(held []replica.Version) ([]byte, error) {
 		if fact, _ := catalogue.TableOf(e.core.codec.Codec, held); !fact.Live || fact.Epoch != t.epoch {
 			return nil, errAsItIs // somebody else was quicker, and may have made the next
 		}
 		return e.core.codec.Encode(catalogue.Table{Epoch: t.epoch + 1, Options: t.options}), nil
 	})
+	if errors.Is(err, errAsItIs) {
+		return nil
+	}
+	return err
 }
 
 // gatherDisplaced moves all that any member has of a table, once all know that they are to write no more.

@@ -20,6 +20,7 @@ type Driver struct {
 	again   []MadeAgain // by the last Step, as what follows
 	reaped  []Reaped
 	packed  bool
+	moved   []Moved
 	// coroutines are the calls of Go that wait.
 	coroutines []*coroutine
 }
@@ -37,7 +38,7 @@ func NewDriver(cfg Config, resolver Resolver) (*Driver, error) {
 // ShadowConflict to Shadow, PrepareHandlers to Prepare; the other effects are the caller's.
 func (d *Driver) Step(now time.Time, events ...Input) []Effect {
 	d.collect(nil)
-	d.again, d.reaped, d.packed = nil, nil, false
+	d.again, d.reaped, d.packed, d.moved = nil, nil, false, nil
 	events, d.pending = append(d.pending, events...), nil
 	effects := d.step(now, events...)
 	for d.engine.core.unfinished {
@@ -53,6 +54,7 @@ func (d *Driver) step(now time.Time, events ...Input) []Effect {
 	effects := d.engine.core.Step(now, events...)
 	c := d.engine.core
 	d.again, d.reaped, d.packed = append(d.again, c.again...), append(d.reaped, c.reaped...), d.packed || c.packed
+	d.moved = append(d.moved, c.moved...)
 	return effects
 }
 
@@ -152,6 +154,9 @@ func (d *Driver) MadeAgain() []MadeAgain { return d.again }
 
 // Reaped returns the deletes that the last Step ended.
 func (d *Driver) Reaped() []Reaped { return d.reaped }
+
+// Moved returns the tables that the last Step moved to another epoch, in order.
+func (d *Driver) Moved() []Moved { return d.moved }
 
 // Lags says whether others have ended incarnations while this node was away, and nobody is ready from whom it could take what came after these.
 func (d *Driver) Lags() bool { return len(d.engine.core.closing.postponed) > 0 }

@@ -198,7 +198,10 @@ func (b *boot) unpackCatalogue(l *luggage) {
 		if (o.Order != "" || o.TTL != "") && b.members.leastRelease() < releaseFour {
 			o.Order, o.TTL, l.isStripped = "", "", true
 		}
-		b.unpackRecord(catalogue.KeyTable+t.name, func(held []replica.Version) ([]byte, error) { return b.creation(held, o) })
+		_, events, err := b.createRecord(t.name, func(held []replica.Version) ([]byte, error) { return b.creation(held, o) })
+		if !errors.Is(err, errAsItIs) {
+			b.reportWritten(events, err)
+		}
 		if !there[t.name] {
 			b.unpackHandlers(l, t)
 		}

@@ -2,6 +2,8 @@ package engine
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"log/slog"
 	"slices"
@@ -76,24 +78,66 @@ func (c *closing) noteDropped(at uint64) {
 	c.reportWritten(events, err)
 }
 
-// withDropped adds the date to the digests of a hello.
+// withDropped adds the date to the digests of a hello: once for each secret that the cluster had at that date, with its hash.
 func (b *boot) withDropped(digests []tableDigest) []tableDigest {
 	b.space.mu.RLock()
 	defer b.space.mu.RUnlock()
 	if at := b.space.facts.Dropped; at > 0 && b.cfg.Release >= longMemory {
-		return append(digests, tableDigest{Table: droppedDigest, Epoch: at})
+		for _, origin := range originsOf(b.space.secretsAt(at)) {
+			digests = append(digests, tableDigest{Table: droppedDigest, Epoch: at, Sum: origin})
+		}
 	}
 	return digests
 }
 
-// dropped is the date that a hello tells, 0 for none.
-func (h helloFrame) dropped() uint64 {
-	for _, d := range h.Tables {
-		if d.Table == droppedDigest {
-			return d.Epoch
+// secretsAt returns the secrets that were drawn before a date in unix milliseconds: later ones came with clusters that have joined since.
+func (s *space) secretsAt(date uint64) (secrets [][]byte) {
+	for _, v := range s.catalogue.versions(catalogue.KeySecret) {
+		if uint64(v.Stamp.Time().UnixMilli()) <= date {
+			secrets = append(secrets, v.Value)
 		}
 	}
-	return 0
+	return secrets
+}
+
+// originsOf hashes the secrets of a cluster. Its first node draws one, so two clusters without a common hash have
+// never exchanged data. The hash 0 says that the origin is not known, as in hellos before the seventh release.
+func originsOf(secrets [][]byte) (origins []uint64) {
+	if len(secrets) == 0 {
+		return []uint64{0}
+	}
+	for _, secret := range secrets {
+		sum := sha256.Sum256(secret)
+		origins = append(origins, binary.BigEndian.Uint64(sum[:])|1)
+	}
+	return origins
+}
+
+// dropped returns the digests in which a hello tells the date.
+func (h helloFrame) dropped() (told []tableDigest) {
+	for _, d := range h.Tables {
+		if d.Table == droppedDigest {
+			told = append(told, d)
+		}
+	}
+	return told
+}
+
+// isOutlived says whether this node may have missed what a member has forgotten. It has missed nothing of a cluster
+// with which it has no common history, such as the one from whose backup its own was restored.
+func (b *boot) isOutlived(told []tableDigest) bool {
+	if len(told) == 0 {
+		return false
+	}
+	date := told[0].Epoch
+	if date > b.age {
+		ours := originsOf(b.space.secrets())
+		isRelated := func(d tableDigest) bool { return d.Sum == 0 || slices.Contains(ours, d.Sum) }
+		if ours[0] != 0 && !slices.ContainsFunc(told, isRelated) {
+			b.age = date
+		}
+	}
+	return b.isOlderThan(date)
 }
 
 // youngest is the date of the last end of an incarnation that this node knows of from its catalogue.
@@ -126,9 +170,9 @@ func (s *space) wake(now time.Time, closeAfter time.Duration) {
 	s.looked = now
 }
 
-// isOutlived says whether this node may have missed what a member has forgotten, by the date that it has told. What others tell it while it is not ready makes it
+// isOlderThan says whether this node may have missed what a member has forgotten, by the date that it has told. What others tell it while it is not ready makes it
 // no younger. One that has been up for so long that it has forgotten the others is a cluster of its own.
-func (b *boot) isOutlived(told uint64) bool {
+func (b *boot) isOlderThan(told uint64) bool {
 	if told == 0 || b.cfg.Disk == nil || b.loner || len(b.luggage) > 0 || b.space.passed-b.space.awake >= b.cfg.ForgetAfter {
 		return false
 	}
@@ -144,7 +188,7 @@ func (b *boot) isOvertaken() bool {
 	b.space.mu.RLock()
 	dropped := b.space.facts.Dropped
 	b.space.mu.RUnlock()
-	return !b.ready && b.isOutlived(dropped)
+	return !b.ready && b.isOlderThan(dropped)
 }
 
 // giveUp ends this incarnation with all that it has.

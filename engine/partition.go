@@ -26,6 +26,8 @@ type partition struct {
 	// shelf takes what changes, where the partition is to outlive the process.
 	shelf atomic.Pointer[shelf]
 	isNew bool // nothing on disc is of it; guarded by mu
+	// isMoved says that its keys continue in another epoch, so that it takes no writes; guarded by mu.
+	isMoved bool
 	// isPartial says that the disc has yet to get some of its keys.
 	isPartial atomic.Bool
 	// shifted is the stamp of the shift that has brought it to disc, lingers that of a shift to memory of which the disc does not know yet; 0 for none.

@@ -15,23 +15,6 @@ import (
 
 // Each of these is a rule that other tests pass without.
 
-func TestDropWinsOverACreationThatItHasNotSeen(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := enginetest.NewCluster(t, 1)
-		c.StartAll("a", "b", "c")
-		isolate(c)
-		create(t, c.Node("a"), "carts", "")
-		put(t, c.Node("a"), "carts", "k", "v")
-		create(t, c.Node("b"), "carts", "")
-		require.NoError(t, c.Node("b").DropTable(t.Context(), "carts"))
-		c.Converge()
-		for _, name := range c.Names() {
-			_, err := c.Node(name).Get(t.Context(), "carts", "k")
-			require.ErrorIs(t, err, engine.ErrNoTable, name)
-		}
-	})
-}
-
 func TestSecondActivationOfASideWinsOverALaterFirstOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "keep", "a", "b", "c")

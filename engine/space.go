@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/changes"
+	"github.com/kvnode/kvnode/engine/record"
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
@@ -64,6 +65,10 @@ type space struct {
 	mu     sync.RWMutex
 	tables map[string]*table
 	facts  *catalogue.Facts
+	// creations are, by table, those that the facts were derived from; moved are the moves that the step has yet to see.
+	creations map[string][]creation
+	moved     []Moved
+	codec     record.Codec
 	// invited is closed with the first census.
 	invited chan struct{}
 	// opened counts the tables that were opened or closed.
@@ -107,6 +112,8 @@ func newSpace(self clock.Actor) *space {
 		catalogue: &partition{rep: newCatalogue(self)},
 		tables:    map[string]*table{},
 		facts:     catalogue.NewFacts(),
+		creations: map[string][]creation{},
+		codec:     record.NewCodec(),
 		invited:   make(chan struct{}),
 		clocks:    clocks{heard: map[string]heardClock{}},
 		backlog:   newBacklog(),
@@ -332,18 +339,22 @@ func (s *space) refresh(keys []string) []Event {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var events []Event
+	for _, key := range keys { // tables first, while the facts still say what an open table was until now
+		if name, isTable := strings.CutPrefix(key, catalogue.KeyTable); isTable {
+			events = append(events, s.learnTableLocked(name)...)
+		}
+	}
 	for _, key := range keys {
-		name, differ := s.facts.Learn(key, replica.Canonical(s.catalogue.versions(key)))
+		if strings.HasPrefix(key, catalogue.KeyTable) {
+			continue
+		}
+		name, _ := s.facts.Learn(key, replica.Canonical(s.catalogue.versions(key)))
 		if table, is := strings.CutPrefix(key, catalogue.KeyDisplaced); is {
 			events = append(events, s.hideLocked(table)...)
 		}
-		if name == "" {
-			continue
+		if name != "" {
+			events = append(events, s.alignLocked(name)...)
 		}
-		if differ {
-			events = append(events, optionsDiffer(name, s.facts.Tables[name]))
-		}
-		events = append(events, s.alignLocked(name)...)
 	}
 	s.inviteLocked()
 	return events

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/kv/backend"
@@ -31,8 +32,8 @@ func (e *Engine) CreateTable(ctx context.Context, name string, o TableOptions) (
 		return TableInfo{}, err
 	}
 	there, _ := e.core.space.tableFact(name)
-	err = e.decide(ctx, catalogue.KeyTable+name, func(held []replica.Version) ([]byte, error) {
-		return e.core.creationAsked(held, there, o)
+	err = e.writeRecord(ctx, func() (clock.Dot, []Event, error) {
+		return e.core.createRecord(name, func(held []replica.Version) ([]byte, error) { return e.core.creationAsked(held, there, o) })
 	})
 	if err != nil && !errors.Is(err, errAsItIs) {
 		return TableInfo{}, err
@@ -85,12 +86,13 @@ func (g *ground) creation(held []replica.Version, o TableOptions) ([]byte, error
 // errAsItIs ends a decision that changes nothing.
 var errAsItIs = errors.New("the record is as it should be")
 
-// DropTable removes a table with all its entries, at all nodes. A drop wins over writes that it has not seen.
+// DropTable removes a table with all its entries, at all nodes. A drop wins over writes that it has not seen, but
+// it leaves a table of the same name that was created elsewhere and is not known at this node yet.
 func (e *Engine) DropTable(ctx context.Context, name string) error {
 	if err := e.AwaitReady(ctx); err != nil {
 		return err
 	}
-	err := e.decide(ctx, catalogue.KeyTable+name, func(held []replica.Version) ([]byte, error) {
+	err := e.drop(ctx, name, func(held []replica.Version) ([]byte, error) {
 		fact, known := catalogue.TableOf(e.core.codec.Codec, held)
 		if !known || !fact.Live {
 			return nil, ErrNoTable
@@ -99,8 +101,42 @@ func (e *Engine) DropTable(ctx context.Context, name string) error {
 	})
 	if err == nil {
 		e.core.dropAltered(name)
+		e.core.dropHandlers(name)
 	}
 	return err
+}
+
+// dropHandlers deletes the handler and the shadow of a table that is gone, which would else apply to a table of the
+// same name and epoch that was created elsewhere. Records of a later table stay.
+func (g *ground) dropHandlers(table string) {
+	var keys []string
+	g.space.mu.RLock()
+	facts := g.space.facts
+	if h, has := facts.Handlers[table]; has && h.Active.TableEpoch < facts.Tables[table].Epoch {
+		keys = append(keys, catalogue.KeyHandler+table)
+	}
+	if w, has := facts.Shadows[table]; has && w.TableEpoch < facts.Tables[table].Epoch {
+		keys = append(keys, catalogue.KeyShadow+table)
+	}
+	epoch := facts.Tables[table].Epoch
+	g.space.mu.RUnlock()
+	for _, key := range keys {
+		_, events, err := g.decideCatalogue(key, g.stamp(), func(held []replica.Version) ([]byte, error) {
+			_, hasHandler := catalogue.HandlersOf(g.codec.Codec, held, epoch)
+			if _, hasShadow := catalogue.ShadowOf(g.codec.Codec, held, epoch); hasHandler || hasShadow {
+				return nil, errAsItIs
+			}
+			return nil, nil
+		})
+		if !errors.Is(err, errAsItIs) {
+			g.reportWritten(events, err)
+		}
+	}
+}
+
+// drop writes the tombstone that decide returns, and waits until the connected members have it.
+func (e *Engine) drop(ctx context.Context, name string, decide decision) error {
+	return e.writeRecord(ctx, func() (clock.Dot, []Event, error) { return e.core.dropRecord(name, decide) })
 }
 
 // ClearTable deletes all entries that this node knows of; what it has not seen stays.
@@ -182,10 +218,15 @@ func (t *table) numConflicts(r *replica.Replica) int {
 
 // decide replaces one record of the catalogue by what becomes of it, and waits until the connected members have that.
 func (e *Engine) decide(ctx context.Context, key string, decide decision) error {
+	return e.writeRecord(ctx, func() (clock.Dot, []Event, error) { return e.core.decideCatalogue(key, e.core.stamp(), decide) })
+}
+
+// writeRecord changes the catalogue, unless no disk would take that, and waits until the connected members have the change.
+func (e *Engine) writeRecord(ctx context.Context, write func() (clock.Dot, []Event, error)) error {
 	if err := e.core.checkCatalogueDisks(); err != nil {
 		return err
 	}
-	dot, events, err := e.core.decideCatalogue(key, e.core.stamp(), decide)
+	dot, events, err := write()
 	if err != nil {
 		return err
 	}

@@ -275,6 +275,9 @@ func (g *ground) takesLocked(parts []*partition) error {
 	if parts[0].rep.Self() != g.cfg.Actor {
 		return ErrClosed // a later incarnation has taken the replicas over
 	}
+	if slices.ContainsFunc(parts, func(p *partition) bool { return p.isMoved }) {
+		return fmt.Errorf("%w: the table is being merged with another one of its name", ErrNotReady)
+	}
 	if g.frozen.Load() {
 		return ErrClosed // it goes down; a peer may have been asked whether it has all that is here
 	}

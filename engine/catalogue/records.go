@@ -26,6 +26,7 @@ const (
 	KeyAltered    = "a/" // option/table; nodes before the fourth release pass over these
 	KeyCensus     = "c/" // group of voters; nodes before the sixth release pass over these
 	KeyDisplaced  = "g/" // table; and over these
+	KeyRemoved    = "e/" // table; the timestamps of its creations that were dropped. Nodes before the seventh release ignore these
 )
 
 // Table says that a table exists (Live) or was dropped. Epoch counts the drops.

@@ -12,14 +12,19 @@ import (
 // create, drop, install and activate change the catalogue at a node. The errors they may meet are few.
 
 func (n *node) create(table string, o engine.TableOptions) error {
+	_, existed := n.driver.TableEpoch(table)
 	return n.alter("create "+table+" "+o.String(), func(ctx context.Context, e *engine.Engine) error {
 		_, err := e.CreateTable(ctx, table, o)
+		if _, exists := n.driver.TableEpoch(table); exists && !existed {
+			n.noteCreated(table)
+		}
 		return err
 	}, engine.ErrTableExists)
 }
 
 func (n *node) drop(table string) error {
 	n.w.countDrop()
+	n.w.noteDrop(table)
 	return n.alter("drop "+table, func(ctx context.Context, e *engine.Engine) error { return e.DropTable(ctx, table) }, engine.ErrNoTable)
 }
 
@@ -128,7 +133,7 @@ func (n *node) alter(what string, call func(ctx context.Context, e *engine.Engin
 		return err
 	}
 	isFull := func(m *node) bool { return !m.relies() }
-	if (errors.Is(err, engine.ErrBadOption) || errors.Is(err, engine.ErrNoQuorum)) && slices.ContainsFunc(n.w.nodes, isFull) { // nobody may be there who could keep the table
+	if errors.Is(err, engine.ErrNoQuorum) && slices.ContainsFunc(n.w.nodes, isFull) { // nobody may be there who could keep the table
 		return err
 	}
 	for _, e := range expected {

@@ -24,6 +24,7 @@ func newHistory(o Options) *history {
 		h.weather.keepRetired = pick(h.world, []int{1, 4, 4096})
 	}
 	h.weather.upgrade, h.weather.full = drawUpgrade(o), drawFull(o)
+	h.weather.rebuilds = drawRebuilds(o, h.weather)
 	if o.Length > 0 {
 		h.length = o.Length
 	}
@@ -65,7 +66,6 @@ func (h *history) play() (err error) {
 		n.driver.Cancel()
 	}
 	if errors.Is(h.err, errBeyond) {
-		h.counts[CountBeyond]++
 		return nil
 	}
 	return h.err

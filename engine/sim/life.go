@@ -43,6 +43,7 @@ func (n *node) sayGoodbye() *engine.Legacy {
 	if err != nil && !errors.Is(err, errFull) {
 		n.w.fail("close %s: %w", n.name, err)
 	}
+	n.moved(n.driver.Moved())
 	n.again(n.driver.MadeAgain())
 	n.reaped(n.driver.Reaped())
 	n.observe()

@@ -111,6 +111,7 @@ func (n *node) packs() {
 			n.forgetHeld(s)
 		}
 	}
+	n.created = nil
 	n.known, n.epochs, n.marks, n.purged = map[storyID]ghost.Set{}, map[string]uint64{}, marks{}, nil
 }
 

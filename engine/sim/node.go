@@ -43,6 +43,7 @@ type node struct {
 	isStranger bool
 	luggage    []written
 	before     map[string]uint64 // the epochs of its tables before the step under way
+	created    map[string]uint64 // the epochs of the tables that it has created since the last drop of their names
 	watches    []*watch
 	purged     []purged
 	disc       *disc // what outlives its crashes, or nil
@@ -124,6 +125,7 @@ func (n *node) boot(legacy *engine.Legacy) {
 		return
 	}
 	n.driver.WatchDecisions(n.decides)
+	n.forgetUnsavedCreations()
 	if n.disc != nil && n.disc.lacks {
 		n.mendDisc()
 	}
@@ -259,6 +261,7 @@ func (n *node) step(in ...engine.Input) {
 	if n.driver.Packed() {
 		n.packs()
 	}
+	n.moved(n.driver.Moved())
 	n.again(n.driver.MadeAgain())
 	n.reaped(n.driver.Reaped())
 	n.countRepairs(repairs, in)
@@ -364,7 +367,7 @@ func (n *node) mayReport(e engine.Event) bool {
 		return true
 	case e.Kind == engine.EventAlarm && n.disc != nil && strings.Contains(e.Err.Error(), "so old that nobody knows"):
 		return true
-	case e.Kind == engine.EventAlarm && errors.Is(e.Err, errFull):
+	case e.Kind == engine.EventAlarm && (errors.Is(e.Err, errFull) || strings.Contains(e.Err.Error(), "did not know this table")):
 		return true
 	case e.Kind == engine.EventAlarm, strings.HasPrefix(string(e.Kind), "audit"):
 		return false

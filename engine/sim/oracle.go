@@ -2,9 +2,9 @@ package sim
 
 import (
 	"context"
-	"errors"
 	"slices"
 
+	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
@@ -50,9 +50,7 @@ func (n *node) check(at place) {
 	n.learn(s, held)
 	n.countRemoved(at, held)
 	if err := s.Check(n.known[s.ID], n.withoutRevived(s, held.Versions)); err != nil {
-		if n.w.err == nil && (n.bringsBack(s, held) || n.inherits(s, held) || n.showsUnfollowed(s, held)) {
-			n.w.err = errBeyond
-		}
+		n.excuse(s, held)
 		n.noteStory(s)
 		n.w.fail("%s shows %w", n.name, err)
 	}
@@ -68,9 +66,6 @@ func (n *node) noteStory(s *story) {
 			i, e.Dot, e.Deleted, e.Past.Events(), e.Lost, e.Nameless, e.Over, n.name, n.known[s.ID].Has(i))
 	}
 }
-
-// errBeyond ends a history in which something has happened that the guarantees allow, and the oracle cannot follow.
-var errBeyond = errors.New("beyond what is promised")
 
 // bringsBack says whether the node shows a write of an incarnation whose record was dropped while it served on by itself, and nothing else is wrong. That counts as
 // new; it takes more ends of incarnations than are remembered, which are few in some histories.
@@ -291,14 +286,19 @@ func (n *node) again(made []engine.MadeAgain) {
 			past = past.And(s.Settled().Without(s.Settled().Without(s.Events[i].Past)))
 		}
 		for _, dot := range m.Dots {
-			e := ghost.Event{Dot: dot, Past: past, Had: n.known[s.ID], Deleted: true}
-			if at := slices.IndexFunc(held.Versions, func(v replica.Version) bool { return v.Dot == dot }); at >= 0 {
-				e.Deleted, e.Value = held.Versions[at].Deleted, string(held.Versions[at].Value)
-				e.Visible = e.Deleted
-			}
-			s.Add(e)
+			s.Add(madeAgain(dot, past, n.known[s.ID], held))
 		}
 	}
+}
+
+// madeAgain is the write that a dot stands for: the version that is held under it, or else a delete.
+func madeAgain(dot clock.Dot, past, had ghost.Set, held engine.Held) ghost.Event {
+	e := ghost.Event{Dot: dot, Past: past, Had: had, Deleted: true}
+	if at := slices.IndexFunc(held.Versions, func(v replica.Version) bool { return v.Dot == dot }); at >= 0 {
+		e.Deleted, e.Value = held.Versions[at].Deleted, string(held.Versions[at].Value)
+		e.Visible = e.Deleted
+	}
+	return e
 }
 
 // replaced returns the writes that the node knows and that do not stand there, or do not count any more.

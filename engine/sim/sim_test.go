@@ -46,6 +46,7 @@ func TestHistories(t *testing.T) {
 		t.Logf("%8d %s", counts[what], what)
 	}
 	require.NoError(t, err, "replay with: go test ./engine/sim -run TestHistories -v -sim.seed N")
+	require.NoError(t, counts.CheckUnfinished(int(*historiesFlag)))
 	if *historiesFlag < enoughHistories {
 		return // too few to say what they reach
 	}
@@ -103,7 +104,7 @@ func reached() map[string]int {
 		string(engine.EventHandlerDisabled): 10, sim.CountRollBack: 100, string(engine.EventOptionsDiffer): 50,
 		sim.CountAcked + " at one": 2_500, sim.CountAcked + " at quorum": 2_500, sim.CountAcked + " at all": 2_500, sim.CountNotAcked: 500,
 		sim.CountReaped: 900, sim.CountBoth: 1_000, sim.CountBehind: 50, sim.CountUpgrade: 50,
-		sim.CountLoner: 100, sim.CountLonerFound: 100, sim.CountLonerWrite: 250,
+		sim.CountRebuild: 10, sim.CountMoved: 20, sim.CountLoner: 100, sim.CountLonerFound: 100, sim.CountLonerWrite: 250,
 		sim.CountBase: 3_000, sim.CountLateBase: 500, sim.CountNew: 1_000,
 		sim.CountAtHome: 2_500, sim.CountUnanswered: 50, sim.CountUpdate: 2_500,
 		sim.CountMatch: 1_000, sim.CountWatch: 500, sim.CountChange: 2_500, sim.CountMove: 4_000, sim.CountReset: 1_000,
@@ -292,6 +293,6 @@ func TestOracleFollowsWhatComesLateOrFromNodesThatAreGone(t *testing.T) {
 	} {
 		report, err := sim.Run(t.Context(), sim.Options{Seed: seed})
 		require.NoError(t, err, what)
-		require.Equal(t, seed == 456346522, report.Counts[sim.CountBeyond] == 1, what)
+		require.Zero(t, report.Counts[sim.CountBeyond], what)
 	}
 }

@@ -22,6 +22,7 @@ func (h *history) troubles() {
 	h.trouble(v.twins, h.twin)
 	h.trouble(v.loners, h.loner)
 	h.trouble(v.full, h.fillDisc)
+	h.trouble(v.rebuilds, h.rebuild)
 }
 
 func (h *history) anyNode() *node { return pick(h.world, h.nodes) }

@@ -19,7 +19,7 @@ type weather struct {
 	// oneSecret gives all nodes the same secret from the start, so that each takes the others' tokens at once.
 	oneSecret bool
 	// Mean times between troubles, zero for never.
-	cuts, crashes, pauses, joins, restarts, slows, absences, garbage, twins, loners time.Duration
+	cuts, crashes, pauses, joins, restarts, slows, absences, garbage, twins, loners, rebuilds time.Duration
 	// keepRetired is how many records of incarnations that are over are kept, where nodes have discs.
 	keepRetired int
 	// full is the mean time between discs that take nothing for a while.
@@ -121,9 +121,9 @@ func (v weather) only(f Faults) weather {
 
 // isStill reports whether no trouble ever comes but what the handlers make.
 func (v weather) isStill() bool {
-	troubles := v.cuts + v.crashes + v.pauses + v.restarts + v.slows + v.absences + v.twins + v.upgrade + v.loners + v.full
+	troubles := v.cuts + v.crashes + v.pauses + v.restarts + v.slows + v.absences + v.twins + v.upgrade + v.loners + v.full + v.rebuilds
 	return v.loss == 0 && troubles == 0
 }
 
 // hidesMembers reports whether members that a node has found may be out of its reach a moment later, again and again.
-func (v weather) hidesMembers() bool { return v.cuts+v.pauses+v.absences+v.loners > 0 }
+func (v weather) hidesMembers() bool { return v.cuts+v.pauses+v.absences+v.loners+v.rebuilds > 0 }

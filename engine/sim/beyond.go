@@ -1,0 +1,58 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+
+	"github.com/kvnode/kvnode/engine"
+)
+
+// errBeyond ends a history in which something has happened that the guarantees allow, and the oracle cannot follow.
+var errBeyond = errors.New("beyond what is promised")
+
+// The causes of errBeyond. Each is counted under its name, and all of them under CountBeyond.
+const (
+	beyondOutlasted  = CountBeyond + ": a member outlasted what the others remember"
+	beyondInherited  = CountBeyond + ": only lagging members are left"
+	beyondUnfollowed = CountBeyond + ": a write was made again in the step that removed its table"
+)
+
+// unfinishedShare is the share of all histories that may end with errBeyond.
+const unfinishedShare = 0.001
+
+// excuse ends the history with errBeyond if one of its causes explains why the node shows what it does.
+func (n *node) excuse(s *story, held engine.Held) {
+	var cause string
+	switch {
+	case n.w.err != nil:
+		return
+	case n.bringsBack(s, held):
+		cause = beyondOutlasted
+	case n.inherits(s, held):
+		cause = beyondInherited
+	case n.showsUnfollowed(s, held):
+		cause = beyondUnfollowed
+	default:
+		return
+	}
+	n.w.err = errBeyond
+	n.w.counts[CountBeyond]++
+	n.w.counts[cause]++
+}
+
+// CheckUnfinished returns an error, which names the causes, if the oracle gave up on more than one in a thousand of
+// the histories that were counted. The limit is rounded up, so that one such history does not fail a short run.
+func (c Counts) CheckUnfinished(histories int) error {
+	if c[CountBeyond] <= int(math.Ceil(float64(histories)*unfinishedShare)) {
+		return nil
+	}
+	var causes []string
+	for _, cause := range []string{beyondOutlasted, beyondInherited, beyondUnfollowed} {
+		if c[cause] > 0 {
+			causes = append(causes, fmt.Sprintf("%s (%d)", strings.TrimPrefix(cause, CountBeyond+": "), c[cause]))
+		}
+	}
+	return fmt.Errorf("%d of %d histories were not checked to their end, more than one in a thousand: %s", c[CountBeyond], histories, strings.Join(causes, "; "))
+}

@@ -1,0 +1,133 @@
+package sim
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/engine/sim/ghost"
+)
+
+// noteCreated remembers that the node has created a table that no drop so far can have known.
+func (n *node) noteCreated(table string) {
+	if n.created == nil {
+		n.created = map[string]uint64{}
+	}
+	n.created[table], _ = n.driver.TableEpoch(table)
+}
+
+// noteDrop notes a drop, which may know every table that was created before.
+func (w *world) noteDrop(table string) {
+	for _, n := range w.running() {
+		delete(n.created, table)
+	}
+	for _, n := range w.nodes {
+		delete(n.created, table)
+	}
+}
+
+// forgetUnsavedCreations forgets the creations that a node which has just started does not have any more.
+func (n *node) forgetUnsavedCreations() {
+	maps.DeleteFunc(n.created, func(table string, epoch uint64) bool { return !n.hasTable(table, epoch) })
+}
+
+// checkCreations checks that the node still has the tables that it has created since the last drop of their names.
+func (n *node) checkCreations() {
+	for _, table := range tables() {
+		if epoch, isOwn := n.created[table]; isOwn && !n.hasTable(table, epoch) {
+			n.w.fail("%s loses table %s to a drop that did not know it", n.name, table)
+		}
+	}
+}
+
+func (n *node) hasTable(table string, epoch uint64) bool {
+	now, isLive := n.driver.TableEpoch(table)
+	return isLive && now == epoch
+}
+
+// moved continues the stories of tables that the node has moved to another epoch. It must know there what it knew before.
+func (n *node) moved(moves []engine.Moved) {
+	for _, m := range moves {
+		n.w.counts[CountMoved]++
+		n.w.note("%s moves %s from epoch %d to %d", n.name, m.Table, m.From, m.To)
+		if _, isOwn := n.created[m.Table]; isOwn {
+			n.created[m.Table] = m.To
+		}
+		for _, key := range keys() {
+			n.moveStory(m, n.story(m.Table, m.From, key), n.story(m.Table, m.To, key))
+		}
+		for _, made := range n.driver.MadeAgain() {
+			if made.Table == m.Table && made.Epoch == m.From {
+				n.moveMadeAgain(m, made)
+			}
+		}
+	}
+	n.checkCreations()
+}
+
+// moveStory gives the writes of a key their counterparts in the new epoch.
+func (n *node) moveStory(m engine.Moved, from, to *story) {
+	rename := func(d clock.Dot) clock.Dot { return clock.Dot{Actor: m.Actor(d.Actor), Counter: d.Counter} }
+	held, _ := n.driver.Held(m.Table, from.ID.key) // the same step may have dropped it
+	copies := make([]*ghost.Event, len(from.Events))
+	for i, e := range from.Events {
+		c := ghost.Event{Dot: rename(e.Dot), Deleted: e.Deleted, Visible: e.Visible, Value: e.Value}
+		c.Past, c.Had = copiesOf(copies, e.Past), copiesOf(copies, e.Had)
+		isSettled := (e.Lost || e.Over) && !stands(&c, held)
+		switch at := slices.IndexFunc(to.Events, func(f *ghost.Event) bool { return f.Dot == c.Dot }); {
+		case at >= 0:
+			copies[i] = to.Events[at]
+		case isSettled && !n.known[from.ID].Has(i):
+			continue
+		default:
+			c.Lost, c.Over = isSettled && e.Lost, isSettled && e.Over
+			copies[i] = to.Add(c)
+		}
+		if !isSettled && n.known[from.ID].Has(i) {
+			n.mustKeep(e, to, copies[i])
+		}
+	}
+	for _, d := range n.w.unfollowed[from.ID] {
+		n.w.unfollowed[to.ID] = append(n.w.unfollowed[to.ID], rename(d))
+	}
+}
+
+// moveMadeAgain adds to the new epoch what the node has made again in the very step in which it moved the table.
+func (n *node) moveMadeAgain(m engine.Moved, made engine.MadeAgain) {
+	s := n.story(m.Table, m.To, made.Key)
+	held, _ := n.driver.Held(m.Table, made.Key)
+	past := n.known[s.ID]
+	for _, e := range s.Shown(past) {
+		if stands(e, held) {
+			past = past.Without(ghost.Set{}.With(e.Index))
+		}
+	}
+	if len(n.luggage) > 0 {
+		past = nil // who wrote alone had seen nothing
+	}
+	for _, dot := range made.Dots {
+		dot.Actor = m.Actor(dot.Actor)
+		s.Add(madeAgain(dot, past, n.known[s.ID], held))
+	}
+}
+
+// mustKeep notes that the node has a write in the new epoch, and answers for it there if it did before.
+func (n *node) mustKeep(was *ghost.Event, s *story, is *ghost.Event) {
+	n.known[s.ID] = n.known[s.ID].With(is.Index)
+	for _, h := range n.w.holders[was] {
+		if h.name == n.name && h.memory == n.memory {
+			n.w.holders[is] = append(n.w.holders[is], holder{name: h.name, memory: h.memory})
+		}
+	}
+}
+
+// copiesOf translates a set of writes.
+func copiesOf(copies []*ghost.Event, writes ghost.Set) (out ghost.Set) {
+	for _, i := range writes.Events() {
+		if copies[i] != nil {
+			out = out.With(copies[i].Index)
+		}
+	}
+	return out
+}

@@ -1,0 +1,253 @@
+package engine
+
+import (
+	"encoding/binary"
+	"errors"
+	"log/slog"
+	"slices"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/record"
+	"github.com/kvnode/kvnode/engine/replica"
+)
+
+// A drop removes only the tables that its author knew.
+//
+// Epochs count the drops of a name, from 1 in every cluster, and the highest epoch wins. So a drop can meet a table
+// that was created independently under the same name: on the other side of a network split, or in a cluster that was
+// rebuilt from a backup. That table has the lower epoch, and must survive.
+//
+// Detection. A drop overwrites the creation records that its node has, so an unknown creation remains as a sibling.
+// A record can also remain because it was written again under another actor (see takeOverRecords). Therefore a
+// creation is identified by its timestamp, which copies keep, and each drop lists the timestamps that it removed.
+//
+// Migration. A node whose open table has a surviving creation moves the table to the winning epoch, where it merges
+// with whatever else is there, as independently created tables do. Epochs never decrease, and nodes of earlier
+// releases see an ordinary creation. An actor may have used the same counters in both epochs, so the move renames
+// all actors. Every node computes the same names: replicas that move at different times still merge exactly, and a
+// node that moves late brings back nothing that was overwritten or deleted.
+
+// maxRemoved bounds the creations that are remembered as dropped, for each table name.
+const maxRemoved = 64
+
+var errUnseenDrop = errors.New("a node that did not know this table has dropped or replaced one of the same name: " +
+	"this table is kept, and merged with any replacement; check its keys and options, or drop it again")
+
+// Moved says that a table continues in a later epoch, because the drop that ended its epoch did not know it.
+type Moved struct {
+	Table    string
+	From, To uint64
+}
+
+// Actor returns the name that an actor's mutations have after the move. Two moves in a row give the same name as
+// one move from the first epoch to the last.
+func (m Moved) Actor(a clock.Actor) clock.Actor {
+	id := a.Bytes()
+	for _, epoch := range []uint64{m.From, m.To} {
+		for i, b := range hash128(binary.BigEndian.AppendUint64([]byte(m.Table), epoch)) {
+			id[i] ^= b
+		}
+	}
+	return clock.ActorFrom(id)
+}
+
+// creation is one record that says that a table exists.
+type creation struct {
+	stamp clock.Timestamp
+	actor clock.Actor
+}
+
+func creationsIn(c record.Codec, versions []replica.Version) (out []creation) {
+	for _, v := range versions {
+		if t, err := record.Decode[catalogue.Table](c, v.Value); err == nil && t.Live {
+			out = append(out, creation{v.Stamp, v.Dot.Actor})
+		}
+	}
+	return out
+}
+
+// createRecord adds the record that decide returns beside the table's other records: overwriting them would hide
+// a creation whose table has not been moved yet.
+func (g *ground) createRecord(name string, decide decision) (dot clock.Dot, events []Event, err error) {
+	key, id := catalogue.KeyTable+name, g.cfg.Actor.Bytes()
+	stamp := g.stamp() | clock.Timestamp(uint16(xxh3.Hash(id[:]))) // tells creations of the same millisecond apart
+	events, err = g.changeCatalogue([]string{key}, func(r *replica.Replica) error {
+		value, err := decide(replica.Canonical(r.Get(key)))
+		if err == nil {
+			dot = r.Bring(key, []replica.Version{{Stamp: stamp, Value: value}})[0]
+		}
+		return err
+	})
+	return dot, events, err
+}
+
+// dropRecord overwrites all records of a table with the tombstone that decide returns, and lists the creations
+// that this removes.
+func (g *ground) dropRecord(name string, decide decision) (dot clock.Dot, events []Event, err error) {
+	key, listKey, now := catalogue.KeyTable+name, catalogue.KeyRemoved+name, g.stamp()
+	events, err = g.changeCatalogue([]string{listKey, key}, func(r *replica.Replica) error {
+		held := replica.Canonical(r.Get(key))
+		tombstone, err := decide(held)
+		if err != nil {
+			return err
+		}
+		removed := removedIn(g.codec.Codec, r.Get(listKey))
+		for _, c := range creationsIn(g.codec.Codec, held) {
+			removed = append(removed, c.stamp)
+		}
+		list := g.codec.Encode(removed[max(0, len(removed)-maxRemoved):])
+		if _, err := r.Write(replica.Write{Key: listKey, Value: list, Now: now}); err != nil {
+			return err
+		}
+		done, err := r.Write(replica.Write{Key: key, Value: tombstone, Now: now})
+		dot = done.Dot
+		return err
+	})
+	return dot, events, err
+}
+
+// removedIn joins the lists of dropped creations that the versions of a catalogue.KeyRemoved record have.
+func removedIn(c record.Codec, versions []replica.Version) (all []clock.Timestamp) {
+	for _, v := range versions {
+		stamps, _ := record.Decode[[]clock.Timestamp](c, v.Value) // what cannot be read lists nothing
+		for _, stamp := range stamps {
+			if !slices.Contains(all, stamp) {
+				all = append(all, stamp)
+			}
+		}
+	}
+	return all
+}
+
+// survivor is an open table whose epoch was ended by a drop that did not know it.
+type survivor struct {
+	*table
+
+	to       uint64
+	created  clock.Timestamp
+	handlers *catalogue.Handlers
+	shadow   *catalogue.Handler
+}
+
+// learnTableLocked does what a change of a table's record means for the open table.
+func (s *space) learnTableLocked(name string) (events []Event) {
+	key := catalogue.KeyTable + name
+	versions := replica.Canonical(s.catalogue.versions(key)) // read once: the record may change meanwhile
+	old, survives := s.survivorLocked(name, versions)
+	if survives {
+		if v := s.recreateLocked(old); !slices.ContainsFunc(versions, v.Equals) {
+			versions = replica.Canonical(append(versions, v))
+		}
+	}
+	s.creations[name] = creationsIn(s.codec, versions)
+	if _, differ := s.facts.Learn(key, versions); differ {
+		events = append(events, optionsDiffer(name, s.facts.Tables[name]))
+	}
+	if !survives {
+		return append(events, s.alignLocked(name)...)
+	}
+	s.closeLocked(old.table)
+	s.alignLocked(name)
+	m := s.moveLocked(old.table, s.tables[name])
+	attrs := []slog.Attr{slog.Uint64("from epoch", m.From), slog.Uint64("to epoch", m.To)}
+	return append(events, Event{Kind: EventAlarm, Table: name, Err: errUnseenDrop, Attrs: attrs})
+}
+
+// survivorLocked returns the open table if a later epoch has won, and one of the creations that the table had until
+// now was not dropped.
+func (s *space) survivorLocked(name string, versions []replica.Version) (_ survivor, survives bool) {
+	t, isOpen := s.tables[name]
+	next, _ := catalogue.TableOf(s.codec, versions)
+	if !isOpen || next.Epoch <= t.epoch {
+		return survivor{}, false
+	}
+	removed := removedIn(s.codec, s.catalogue.versions(catalogue.KeyRemoved+name))
+	for _, c := range creationsIn(s.codec, versions) {
+		isOurs := slices.ContainsFunc(s.creations[name], func(own creation) bool { return own.stamp == c.stamp })
+		seal, _ := s.facts.Seal(c.actor) // all that a retired actor wrote has been overwritten
+		if isOurs && !seal.Retired && !slices.Contains(removed, c.stamp) {
+			return s.withHandlersLocked(survivor{table: t, to: next.Epoch, created: c.stamp}), true
+		}
+	}
+	return survivor{}, false
+}
+
+// withHandlersLocked adds the table's handlers and shadow. It prefers the facts, which do not have yet what has
+// arrived together with the drop: the dropped table's handlers may have the same epoch.
+func (s *space) withHandlersLocked(t survivor) survivor {
+	h, has := s.facts.Handlers[t.name]
+	if h.Active.TableEpoch > t.epoch {
+		h, has = catalogue.HandlersOf(s.codec, s.catalogue.versions(catalogue.KeyHandler+t.name), t.epoch)
+	}
+	if has && h.Active.TableEpoch == t.epoch {
+		t.handlers = new(h.At(t.to))
+	}
+	if w, has := s.facts.Shadows[t.name]; has && w.TableEpoch == t.epoch {
+		w.TableEpoch = t.to
+		t.shadow = &w
+	}
+	return t
+}
+
+// recreateLocked adds the records of a table for its new epoch, and returns the new version of its own record.
+func (s *space) recreateLocked(t survivor) replica.Version {
+	if t.handlers != nil {
+		s.addRecordLocked(catalogue.KeyHandler+t.name, t.created, *t.handlers)
+	}
+	if t.shadow != nil {
+		s.addRecordLocked(catalogue.KeyShadow+t.name, t.created, *t.shadow)
+	}
+	rec := catalogue.Table{Epoch: t.to, Live: true, Options: t.options}
+	v := replica.Version{Dot: clock.Dot{Actor: s.self}, Stamp: t.created, Value: s.codec.Encode(rec)}
+	s.catalogue.change(func(r *replica.Replica) { r.Bring(catalogue.KeyTable+t.name, []replica.Version{v}) })
+	s.touch(s.catalogue)
+	return v
+}
+
+// addRecordLocked adds a record beside those of its key.
+func (s *space) addRecordLocked(key string, stamp clock.Timestamp, rec any) {
+	s.catalogue.change(func(r *replica.Replica) {
+		r.Bring(key, []replica.Version{{Stamp: stamp, Value: s.codec.Encode(rec)}})
+	})
+	s.facts.Learn(key, replica.Canonical(s.catalogue.versions(key)))
+}
+
+// moveLocked fills a table that was just opened with the replicas of its earlier epoch. The next batch writes them
+// to disk whole, together with the catalogue.
+func (s *space) moveLocked(from, to *table) Moved {
+	m := Moved{Table: from.name, From: from.epoch, To: to.epoch}
+	for i, p := range from.parts {
+		var renamed *replica.Replica
+		p.change(func(r *replica.Replica) {
+			p.isMoved = true
+			renamed = r.Renamed(replicaOptions(to.options), m.Actor)
+		})
+		if from.isKept {
+			p.lingers.Store(1) // writes that are under way wait for that batch
+		}
+		renamed.Listen(to.parts[i].listener)
+		to.parts[i].replace(renamed)
+	}
+	s.moved = append(s.moved, m)
+	return m
+}
+
+// noteMoved looks at the tables that have moved since the last step. The others may have retired a renamed actor
+// long ago; then this node follows their agreement again, as one that was away does.
+func (c *Core) noteMoved() {
+	c.space.mu.Lock()
+	c.moved, c.space.moved = c.space.moved, nil
+	c.space.mu.Unlock()
+	if len(c.moved) == 0 {
+		return
+	}
+	c.space.setRetired(c.space.withoutNamed(c.closing.retired))
+	for _, m := range c.moved {
+		if t, err := c.space.tableAt(m.Table, m.To); err == nil {
+			c.outgoing.changed(t.parts[0], t.conflicts())
+		}
+	}
+}

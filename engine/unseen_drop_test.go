@@ -1,0 +1,218 @@
+package engine_test
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/engine/enginetest"
+)
+
+// startOn starts a node on a disk, with tables on disk by default, and waits until it is ready.
+func startOn(t *testing.T, c *enginetest.Cluster, name string, d *enginetest.Disc, change ...func(*engine.Config)) *enginetest.Node {
+	t.Helper()
+	onDisk := func(cfg *engine.Config) { cfg.Storage = engine.OnDisc }
+	n := c.Start(name, append(change, d.Use, onDisk)...)
+	require.NoError(t, n.AwaitReady(t.Context()))
+	return n
+}
+
+// rebuilt runs a cluster of a, b and c in which old changes the table carts, and stops it. Then it starts a and b
+// on empty disks and creates the table again, with the key k. It returns the disks; that of c is the old one.
+func rebuilt(t *testing.T, old func(c *enginetest.Cluster), change ...func(*engine.Config)) (*enginetest.Cluster, map[string]*enginetest.Disc) {
+	t.Helper()
+	c, disks := enginetest.NewCluster(t, 1), map[string]*enginetest.Disc{"a": {}, "b": {}, "c": {}}
+	for _, name := range []string{"a", "b", "c"} {
+		startOn(t, c, name, disks[name], change...)
+	}
+	create(t, c.Node("a"), "carts", "")
+	put(t, c.Node("a"), "carts", "old", "1")
+	old(c)
+	c.Pass(time.Second)
+	for _, name := range c.Names() {
+		c.Crash(name)
+	}
+	for _, name := range []string{"a", "b"} {
+		disks[name] = &enginetest.Disc{}
+		startOn(t, c, name, disks[name], change...)
+	}
+	create(t, c.Node("a"), "carts", "")
+	put(t, c.Node("a"), "carts", "k", "restored")
+	return c, disks
+}
+
+func drop(t *testing.T, n *enginetest.Node) {
+	t.Helper()
+	require.NoError(t, n.DropTable(t.Context(), "carts"))
+}
+
+// hasKeys expects exactly these keys in carts at all nodes, and no conflict.
+func hasKeys(t *testing.T, c *enginetest.Cluster, keys ...string) {
+	t.Helper()
+	for _, name := range c.Names() {
+		require.Equal(t, keys, slices.Sorted(slices.Values(matched(t, c.Node(name), "carts", engine.Pattern{}))), name)
+		require.Zero(t, info(t, c.Node(name), "carts").Conflicts, name)
+	}
+}
+
+func isDropped(t *testing.T, c *enginetest.Cluster) {
+	t.Helper()
+	for _, name := range c.Names() {
+		_, err := c.Node(name).Table(t.Context(), "carts")
+		require.ErrorIs(t, err, engine.ErrNoTable, name)
+	}
+}
+
+func TestOldNodeDoesNotDropTheTableOfARestoredCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, disks := rebuilt(t, func(c *enginetest.Cluster) { drop(t, c.Node("a")) })
+		startOn(t, c, "c", disks["c"])
+		c.Converge()
+		hasKeys(t, c, "k")
+		require.ErrorContains(t, eventsOf(c, "a", engine.EventAlarm)[0].Err, "did not know this table")
+
+		for _, name := range c.Names() {
+			c.Crash(name)
+		}
+		for _, name := range []string{"b", "c", "a"} {
+			startOn(t, c, name, disks[name])
+			everywhere(t, c, "k", "restored")
+		}
+		drop(t, c.Node("c"))
+		c.Converge()
+		isDropped(t, c)
+	})
+}
+
+func TestTableThatAnOldNodeHasReplacedMergesWithTheRestoredOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, disks := rebuilt(t, func(c *enginetest.Cluster) {
+			drop(t, c.Node("a"))
+			create(t, c.Node("a"), "carts", "")
+			put(t, c.Node("a"), "carts", "replaced", "1")
+		})
+		startOn(t, c, "c", disks["c"])
+		c.Converge()
+		hasKeys(t, c, "k", "replaced")
+	})
+}
+
+func TestDropInARestoredClusterLeavesTheTableOfAnOldNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, disks := rebuilt(t, func(*enginetest.Cluster) {})
+		drop(t, c.Node("a"))
+		startOn(t, c, "c", disks["c"])
+		c.Converge()
+		hasKeys(t, c, "old")
+	})
+}
+
+func TestTableThatOutlivesADropKeepsItsOptionsAndHandler(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		activate := func(n *enginetest.Node, module string) {
+			_, err := n.InstallPlugin(t.Context(), module, []byte(module), engine.Limits{})
+			require.NoError(t, err)
+			_, err = n.Activate(t.Context(), "carts", module)
+			require.NoError(t, err)
+		}
+		c, disks := rebuilt(t, func(c *enginetest.Cluster) {
+			activate(c.Node("a"), "keep")
+			activate(c.Node("a"), "latest")
+			drop(t, c.Node("a"))
+			require.NoError(t, c.Node("a").RemovePlugin(t.Context(), "keep"))
+		})
+		activate(c.Node("a"), "keep")
+		want, err := c.Node("a").AlterTable(t.Context(), "carts", engine.TableOptions{Ack: engine.AckOne})
+		require.NoError(t, err)
+		startOn(t, c, "c", disks["c"])
+		c.Converge()
+		for _, name := range c.Names() {
+			got := info(t, c.Node(name), "carts")
+			require.Equal(t, want.Options, got.Options, name)
+			require.Equal(t, want.Active, got.Active, name)
+		}
+	})
+}
+
+func TestNodeThatHearsLateOfAnUnseenDropBringsNoOldValuesBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, disks := rebuilt(t, func(c *enginetest.Cluster) { drop(t, c.Node("a")) })
+		put(t, c.Node("a"), "carts", "deleted", "1")
+		isolate(c)
+		put(t, c.Node("b"), "carts", "only at b", "1")
+		c.Crash("b")
+		c.Net().Heal()
+		startOn(t, c, "c", disks["c"])
+		c.Converge()
+		put(t, c.Node("c"), "carts", "k", "newer")
+		_, err := c.Node("c").Delete(t.Context(), "carts", []string{"deleted"})
+		require.NoError(t, err)
+		startOn(t, c, "b", disks["b"])
+		c.Converge()
+		hasKeys(t, c, "k", "only at b")
+		everywhere(t, c, "k", "newer")
+	})
+}
+
+func TestDropOnOneSideOfASplitLeavesTheTableThatTheOtherSideCreated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := enginetest.NewCluster(t, 1)
+		c.StartAll("a", "b", "c")
+		isolate(c)
+		for _, name := range []string{"a", "b"} {
+			create(t, c.Node(name), "carts", "")
+			put(t, c.Node(name), "carts", name, "1")
+		}
+		drop(t, c.Node("a"))
+		c.Converge()
+		hasKeys(t, c, "b")
+	})
+}
+
+// The side that has forgotten the table's creator writes the table's record again, under a live actor.
+func TestDropWinsOverACopyOfTheRecordThatItHasSeen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := open(t, "", "a", "b", "c")
+		isolate(c)
+		drop(t, c.Node("a"))
+		put(t, c.Node("b"), "carts", "k", "1")
+		require.NoError(t, c.Node("b").Forget(t.Context(), "a"))
+		c.Pass(3 * time.Minute)
+		require.NotZero(t, c.Count(engine.EventRetired))
+		c.Net().Heal()
+		restart(t, c, 1)
+		c.Converge()
+		isDropped(t, c)
+	})
+}
+
+func TestRestoredNodesKeepTheirDataWhenAnOldNodeHasForgottenMoreThanTheyKnow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shortMemory := func(cfg *engine.Config) { cfg.KeepRetired, cfg.CloseAfter = 1, time.Second }
+		c, disks := rebuilt(t, func(c *enginetest.Cluster) {
+			for range 3 {
+				require.NoError(t, c.Restart("b").AwaitReady(t.Context()))
+				c.Pass(5 * time.Second)
+			}
+		}, shortMemory)
+		for _, name := range c.Names() {
+			require.NoError(t, c.Restart(name).AwaitReady(t.Context()))
+		}
+		c.Start("c", disks["c"].Use)
+		for range 10 { // nodes restart when they learn of incarnations that were retired without them
+			c.Pass(time.Second)
+			for _, name := range c.Names() {
+				if len(c.Node(name).Ended()) > 0 {
+					c.Restart(name)
+				}
+			}
+		}
+		require.Zero(t, c.Count(engine.EventAlarm))
+		c.Converge()
+		hasKeys(t, c, "k", "old")
+	})
+}
