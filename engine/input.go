@@ -48,9 +48,9 @@ type noticed struct {
 
 // judged is the outcome of a Judge effect.
 type judged struct {
-	job    Job
-	view   view
-	err    error
+	job  Job
+	view view
+	err  error
 }
 
 // shadowed is the outcome of a ShadowConflict effect; live is what readers saw when it began.
