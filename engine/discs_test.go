@@ -59,7 +59,7 @@ func TestLevelsOfATableOnDiscCountMembersWithADisc(t *testing.T) {
 		c.Pass(2 * time.Second)
 		_, err := putTo(t, c.Node("a"), "k", "v", engine.AckQuorum)
 		require.ErrorIs(t, err, engine.ErrNoQuorum)
-		require.ErrorContains(t, err, "1 of 2 known members with a disc")
+		require.ErrorContains(t, err, "needs 2 of the 2 members with a disk")
 		_, err = putTo(t, c.Node("a"), "k", "v", engine.AckOne)
 		require.ErrorIs(t, err, engine.ErrNoQuorum)
 		_, err = putTo(t, c.Node("c"), "k", "v", engine.AckAll)

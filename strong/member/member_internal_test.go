@@ -13,28 +13,9 @@ import (
 	"github.com/kvnode/kvnode/kv/backend"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/internal/codec"
+	"github.com/kvnode/kvnode/strong/internal/voters"
 	"github.com/kvnode/kvnode/strong/shard"
 )
-
-func TestSeatsShowWhoVotesLeadsLagsAndHasLostItsDisc(t *testing.T) {
-	t.Parallel()
-	s := shard.Status{Reign: shard.Reign{Leader: 2}, Roster: shard.Roster{Voters: []uint64{1, 2, 3}, Learners: []uint64{4}}}
-	for i, name := range []string{"a", "b", "c", "a"} {
-		id := uint64(i + 1)
-		s.Roster.Members = append(s.Roster.Members, shard.Member{ID: id, Seat: shard.Seat{Address: shard.Address{Node: name, Disc: id}, Votes: id < 4}})
-	}
-	status := strong.Status{Shards: map[shard.ID]shard.Status{strong.Data: s}}
-	require.True(t, votersOf(status, nil).Changing, "the meta group has not followed")
-	status.Shards[strong.Meta] = s
-	v := votersOf(status, []hello{{Address: s.Roster.Members[3].Address, version: 2}, {Address: s.Roster.Members[1].Address, version: 9}})
-	require.Equal(t, kv.Voters{Seats: []kv.Seat{
-		{Node: "a", Votes: true, Lost: true},
-		{Node: "a", Connected: true, Lag: 7},
-		{Node: "b", Votes: true, Leads: true, Connected: true},
-		{Node: "c", Votes: true},
-	}}, v)
-	require.Equal(t, []string{"a (an earlier disc)", "b", "c"}, v.Names())
-}
 
 func TestNodeOfOtherGroupsRaisesOneAlarm(t *testing.T) {
 	t.Parallel()
@@ -107,10 +88,10 @@ func TestHealthNamesTheLeaderOrWhatIsWrong(t *testing.T) {
 	of := func(applied, leader uint64, err error) kv.CopyStatus {
 		data := shard.Status{Applied: applied, Reign: shard.Reign{Leader: leader}, Err: err}
 		data.Roster.Members = []shard.Member{{ID: 1, Seat: shard.Seat{Address: shard.Address{Node: "a"}}}}
-		return *healthOf(strong.Status{Shards: map[shard.ID]shard.Status{strong.Data: data}})
+		return *healthOf(voters.View{Status: strong.Status{Shards: map[shard.ID]shard.Status{strong.Data: data}}})
 	}
 	require.Equal(t, kv.CopyStatus{Leader: "a"}, of(1, 1, nil))
-	require.Contains(t, of(1, 0, nil).Problem, "no majority")
+	require.Contains(t, of(1, 0, nil).Problem, "knows no leader")
 	require.Contains(t, of(0, 0, nil).Problem, "no copy")
 	require.Equal(t, kv.CopyStatus{Problem: "they have stopped: full"}, of(1, 1, errors.New("full")))
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/internal/voters"
 	"github.com/kvnode/kvnode/strong/shard"
@@ -37,6 +38,26 @@ func TestEachCauseOfNoQuorumHasItsOwnNextStep(t *testing.T) {
 	} {
 		require.Contains(t, v.WhyNoQuorum(strong.Data), want)
 	}
+}
+
+func TestSeatsShowWhoVotesLeadsLagsAndHasLostItsDisc(t *testing.T) {
+	t.Parallel()
+	s := shard.Status{Reign: shard.Reign{Leader: 2}, Roster: shard.Roster{Voters: []uint64{1, 2, 3}, Learners: []uint64{4}}}
+	for i, name := range []string{"a", "b", "c", "a"} {
+		id := uint64(i + 1)
+		s.Roster.Members = append(s.Roster.Members, shard.Member{ID: id, Seat: shard.Seat{Address: shard.Address{Node: name, Disc: id}, Votes: id < 4}})
+	}
+	status := strong.Status{Shards: map[shard.ID]shard.Status{strong.Data: s}}
+	require.True(t, voters.View{Status: status}.Voters().Changing, "the meta group has not followed")
+	status.Shards[strong.Meta] = s
+	v := voters.View{Status: status, Peers: []voters.Peer{{Address: s.Roster.Members[3].Address, Version: 2}, {Address: s.Roster.Members[1].Address, Version: 9}}}.Voters()
+	require.Equal(t, kv.Voters{Seats: []kv.Seat{
+		{Node: "a", Votes: true, Lost: true},
+		{Node: "a", Connected: true, Lag: 7},
+		{Node: "b", Votes: true, Leads: true, Connected: true},
+		{Node: "c", Votes: true},
+	}}, v)
+	require.Equal(t, []string{"a (an earlier disc)", "b", "c"}, v.Names())
 }
 
 func TestCopyWhoseLogEndsTooSoonIsBehind(t *testing.T) {
