@@ -162,7 +162,7 @@ func (g *ground) reachable(t *table, level AckLevel) error {
 			return fmt.Errorf("%w: ack level one needs another node, and none is connected: start one, or use --ack local", ErrNoQuorum)
 		}
 	case AckQuorum:
-		if have := v.knownConnected(); have < quorum(len(v.known)) {
+		if have, need := v.knownConnected(), quorum(len(v.known)); have < need {
 			return v.errTooFew("members", v.known, have)
 		}
 	case AckLocal, AckAll:
