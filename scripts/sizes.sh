@@ -4,7 +4,7 @@
 # Usage: scripts/sizes.sh snapshot [MIB]   a new node takes MIB (512) mebibytes as a snapshot, in less than 512 MiB of memory
 #        scripts/sizes.sh log [WRITES]     one key of 4 MB is overwritten WRITES (300) times on a disk of 600 MiB (root)
 #
-# SENDER and RECEIVER name binaries for the two nodes of a snapshot, such as those of an earlier release.
+# KVNODE names a binary to use instead of building one, and SENDER another for the first node, such as an earlier release.
 # KEEP=1 leaves the nodes' logs and data behind.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -61,7 +61,7 @@ snapshot() {
 	head -c $((1 << 20)) /dev/urandom >"$WORK/value"
 	put "k[1-$mib]" --parallel --parallel-max 4 --retry 5
 	ok "a has $mib MiB; its memory peaked at $(peak_mib a) MiB"
-	start "${RECEIVER:-$KVNODE}" b --join "$(route a)"
+	start "$KVNODE" b --join "$(route a)"
 	await $((60 + mib / 4)) "b installs the snapshot" installed
 	for key in 1 $(((mib + 1) / 2)) "$mib"; do await 30 "b has k$key" has b "k$key"; done
 	put later

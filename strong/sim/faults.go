@@ -34,7 +34,7 @@ const (
 
 // AllFaults returns every kind.
 func AllFaults() []Fault {
-	return []Fault{Loss, Doubling, Delay, Reordering, Cut, Crash, Power, Restart, Pause, Clocks, HungDisc, LostDisc, CopiedDisc, Members, Rolling, Snapshots}
+	return []Fault{Loss, Doubling, Delay, Reordering, Cut, Crash, Power, Restart, Pause, Clocks, HungDisc, LostDisc, CopiedDisc, Members, Rolling, Snapshots, LargeWrites, InstallCrash}
 }
 
 // FormatFaults separates names by commas.
@@ -132,6 +132,7 @@ func (t *troubles) strike(f Fault, n *node, lasts time.Duration) {
 	case HungDisc:
 		n.disc.hung = w.now + lasts + w.upTo(time.Second)
 	case Loss, Doubling, Delay, Reordering, LostDisc, CopiedDisc, Members, Rolling, Snapshots: // the network's, and the operator's
+	case LargeWrites, InstallCrash: // see startSpaceFaults
 	}
 }
 

@@ -55,6 +55,7 @@ func newHistory(w *world, o Options) *history {
 	}
 	w.net.latency = pick(w, ms, 4*ms, 8*ms)
 	tuning := shard.Tuning{KeepLog: pick(w, 300*ms, time.Second, 0), ChunkBytes: pick(w, 512, 4096, 0), CacheBytes: pick(w, 1, 1024, 4096, 0)}
+	tuning.LogBytes = pick(w, 1, smallLogBytes, smallLogBytes, 0)
 	for range cmp.Or(o.Nodes, pick(w, 1, 2, 3, 3, 3, 3, 3, 4, 4, 5)) {
 		n := w.addNode(strong.Config{Tuning: tuning})
 		n.disc.latency = pick(w, ms, 5*ms, 20*ms)
@@ -76,6 +77,7 @@ func (h *history) play(ctx context.Context) {
 		h.operator.restoreSnapshots(ctx)
 	}
 	actors = append(actors, h.repeat(func() { h.swaps.burst(ctx, h.operator.member().process, h.expect) }))
+	actors = append(actors, h.startSpaceFaults(ctx)...)
 	for range numClients {
 		actors = append(actors, h.repeat(func() { h.operate(ctx) }))
 	}
@@ -145,7 +147,7 @@ func (h *history) conclude(ctx context.Context) {
 		var err error
 		if !w.within(restTime, func() bool {
 			c := w.named(seat.Node).client()
-			err = errors.Join(h.bank.audit(ctx, c), h.registers.get(ctx, c), h.watcher.finish(ctx, c), checkSizes(ctx, c))
+			err = errors.Join(h.bank.audit(ctx, c), h.registers.get(ctx, c), h.watcher.finish(ctx, c), checkSizes(ctx, c), w.named(seat.Node).checkLogSize())
 			return err == nil
 		}) {
 			w.fail("%s after all faults: %w", seat.Node, err)
