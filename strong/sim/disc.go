@@ -13,6 +13,8 @@ type disc struct {
 	past []*store.Memory
 	// Writes take up to latency, and none ends before hung.
 	latency, hung time.Duration
+	// fullUntil is the time before which writes fail.
+	fullUntil time.Duration
 	// frozen counts the views that are not closed.
 	frozen int
 	isCopy bool

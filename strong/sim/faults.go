@@ -25,6 +25,7 @@ const (
 	Pause      Fault = "pause"       // a process stands still
 	Clocks     Fault = "clocks"      // they run apart, and jump
 	HungDisc   Fault = "hung-disc"   // it does not answer for a while
+	FullDisk   Fault = "full-disk"   // writes to it fail for a while, and the node opens it again
 	LostDisc   Fault = "lost-disc"   // a node comes back with an empty one
 	CopiedDisc Fault = "copied-disc" // a node comes back with a copy from before its last start
 	Members    Fault = "members"     // voters and learners come and go
@@ -34,7 +35,7 @@ const (
 
 // AllFaults returns every kind.
 func AllFaults() []Fault {
-	return []Fault{Loss, Doubling, Delay, Reordering, Cut, Crash, Power, Restart, Pause, Clocks, HungDisc, LostDisc, CopiedDisc, Members, Rolling, Snapshots, LargeWrites, InstallCrash}
+	return []Fault{Loss, Doubling, Delay, Reordering, Cut, Crash, Power, Restart, Pause, Clocks, HungDisc, FullDisk, LostDisc, CopiedDisc, Members, Rolling, Snapshots, LargeWrites, InstallCrash}
 }
 
 // FormatFaults separates names by commas.
@@ -95,7 +96,7 @@ func (t *troubles) setWeather() {
 
 func (t *troubles) rage() {
 	w := t.w
-	kinds := t.among(Cut, Cut, Crash, Crash, Power, Restart, Pause, Clocks, HungDisc)
+	kinds := t.among(Cut, Cut, Crash, Crash, Power, Restart, Pause, Clocks, HungDisc, FullDisk)
 	gap := pick(w, 1500*ms, 3*time.Second)
 	for w.sleep(w.upTo(gap)); !t.isOver && len(kinds) > 0; w.sleep(w.upTo(gap)) {
 		f, victim := pick(w, kinds...), w.leader()
@@ -129,6 +130,8 @@ func (t *troubles) strike(f Fault, n *node, lasts time.Duration) {
 		n.paused = w.now + lasts
 	case Clocks:
 		n.skew = w.upTo(2*time.Hour) - time.Hour
+	case FullDisk:
+		t.fillDisk(n, lasts)
 	case HungDisc:
 		n.disc.hung = w.now + lasts + w.upTo(time.Second)
 	case Loss, Doubling, Delay, Reordering, LostDisc, CopiedDisc, Members, Rolling, Snapshots: // the network's, and the operator's

@@ -101,8 +101,11 @@ func (n *node) swapDisc(contents *store.Memory, isCopy bool) {
 	n.start()
 }
 
-// failed does what an operator would for a copied disc. No other failure is expected.
+// failed does what an operator would for a copied disc. No other failure is expected, except of a full disk.
 func (n *node) failed(err error) {
+	if errors.Is(err, errDiskFull) {
+		return // failWrite restarts it
+	}
 	if !n.disc.isCopy || !errors.Is(err, strong.ErrCopiedDisc) {
 		n.w.fail("%s has stopped: %w", n.name, err)
 		return
@@ -204,7 +207,7 @@ func (p *process) wake() {
 }
 
 func (p *process) written() {
-	if p.isUp {
+	if p.isUp && !p.failWrite() {
 		p.n.disc.write(*p.writing)
 		if after := p.n.w.afterWrite; after != nil {
 			after(p.n)
