@@ -124,6 +124,9 @@ func WatchLog(e *Engine, table string) int {
 	return t.log.Len()
 }
 
+// WatchBytes is what the change logs of all tables count against the node's bound.
+func WatchBytes(e *Engine) int64 { return e.core.space.changeLogs.Used() }
+
 // Remembers says whether a node remembers what an incarnation of another has seen of its records.
 func Remembers(e *Engine, member clock.Actor) bool {
 	p := e.core.space.catalogue

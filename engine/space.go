@@ -94,6 +94,8 @@ type space struct {
 	runs    *runs
 	shadows *shadowBook
 	backlog *backlog
+	// changeLogs bounds what all tables remember for watchers.
+	changeLogs *changes.Budget
 
 	// shelf is what is to be written on disc; nil where there is none.
 	shelf atomic.Pointer[shelf]
@@ -108,17 +110,18 @@ func catalogueOptions() replica.Options { return replica.Options{Ordered: true, 
 
 func newSpace(self clock.Actor) *space {
 	s := &space{
-		self:      self,
-		catalogue: &partition{rep: newCatalogue(self)},
-		tables:    map[string]*table{},
-		facts:     catalogue.NewFacts(),
-		creations: map[string][]creation{},
-		codec:     record.NewCodec(),
-		invited:   make(chan struct{}),
-		clocks:    clocks{heard: map[string]heardClock{}},
-		backlog:   newBacklog(),
-		runs:      newRuns(),
-		shadows:   newShadowBook(),
+		self:       self,
+		catalogue:  &partition{rep: newCatalogue(self)},
+		tables:     map[string]*table{},
+		facts:      catalogue.NewFacts(),
+		creations:  map[string][]creation{},
+		codec:      record.NewCodec(),
+		invited:    make(chan struct{}),
+		clocks:     clocks{heard: map[string]heardClock{}},
+		backlog:    newBacklog(),
+		changeLogs: changes.NewBudget(changes.MaxBytes),
+		runs:       newRuns(),
+		shadows:    newShadowBook(),
 	}
 	s.setRetired(nil)
 	return s
@@ -395,6 +398,7 @@ func (s *space) alignLocked(name string) []Event {
 	case live && !open:
 		s.opened.Add(1)
 		t := newTable(name, want.Epoch, want.Options, s.self)
+		s.changeLogs.Add(t.log)
 		t.shift, t.isKept = want.Shift, want.IsKept()
 		s.tables[name] = t
 		s.placeTable(t)

@@ -125,3 +125,18 @@ func TestWatchOfAKeyThatChangesAllTheTimeKeepsOneEntryForIt(t *testing.T) {
 		require.Zero(t, n.Stats().WatchersOverloaded)
 	})
 }
+
+func TestChangeLogsOfAllTablesCountAgainstOneBoundUntilTheyAreDropped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := open(t, "", "a").Node("a")
+		create(t, n, "other", "")
+		put(t, n, "carts", "k", "")
+		one := engine.WatchBytes(n.Engine)
+		require.Positive(t, one)
+		put(t, n, "other", "k", "")
+		require.Equal(t, 2*one, engine.WatchBytes(n.Engine))
+		require.NoError(t, n.DropTable(t.Context(), "other"))
+		synctest.Wait()
+		require.Equal(t, one, engine.WatchBytes(n.Engine))
+	})
+}
