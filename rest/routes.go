@@ -105,9 +105,9 @@ func (s *Server) registerEntries() {
 func (s *Server) registerTransactions() {
 	s.on("POST /v1/txn", anyUser, route{handle: s.txn})
 	s.on("POST "+sessionsPath, readAnyTable, route{handle: s.beginSession, query: []string{"timeout_ms"}, here: true, noBody: true})
-	s.on("POST "+sessionsPath+"/{session}", anyUser, route{handle: s.playInSession, here: true, onRefusal: s.spoilSession})
-	s.on("DELETE "+sessionsPath+"/{session}", anyUser, route{handle: s.abortSession, here: true})
-	s.on("POST "+sessionsPath+"/{session}/commit", anyUser, route{handle: s.commitSession, here: true, noBody: true})
+	s.on("POST "+sessionsPath+"/{session}", readAnyTable, route{handle: s.playInSession, here: true, onRefusal: s.spoilSession})
+	s.on("DELETE "+sessionsPath+"/{session}", readAnyTable, route{handle: s.abortSession, here: true})
+	s.on("POST "+sessionsPath+"/{session}/commit", readAnyTable, route{handle: s.commitSession, here: true, noBody: true})
 }
 
 func (s *Server) registerTables() {
