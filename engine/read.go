@@ -2,10 +2,10 @@ package engine
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv/backend"
 )
 
 // Get reads one key. ErrNotFound comes with an entry whose Context is of use: it stands for "known to be absent".
@@ -52,7 +52,7 @@ func (e *Engine) Value(ctx context.Context, table, key string) (value []byte, ve
 // GetMany reads several keys, there or not; see kv.Scanner.
 func (e *Engine) GetMany(ctx context.Context, table string, keys []string) ([]Entry, error) {
 	if len(keys) > MaxBatch {
-		return nil, fmt.Errorf("%w: %d keys at once, at most %d", ErrOverloaded, len(keys), MaxBatch)
+		return nil, &backend.BatchTooLargeError{Size: len(keys), Limit: MaxBatch, Unit: "keys"}
 	}
 	t, err := e.readable(ctx, table)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
 )
 
 // Put writes values and returns what they replaced. Several keys are written together: all are refused or all are applied here; at other nodes they
@@ -108,9 +109,9 @@ func validWrites(ws []replica.Write, o WriteOptions) error {
 	case len(ws) == 0:
 		return fmt.Errorf("%w: nothing to write", ErrBadKey)
 	case len(ws) > MaxBatch:
-		return fmt.Errorf("%w: %d keys at once, at most %d", ErrOverloaded, len(ws), MaxBatch)
+		return &backend.BatchTooLargeError{Size: len(ws), Limit: MaxBatch, Unit: "keys"}
 	case len(ws) > 1 && sizeOf(ws) > MaxBatchBytes:
-		return fmt.Errorf("%w: %d bytes at once, at most %d", ErrOverloaded, sizeOf(ws), MaxBatchBytes)
+		return &backend.BatchTooLargeError{Size: sizeOf(ws), Limit: MaxBatchBytes, Unit: "bytes"}
 	}
 	if err := validOptions(o, len(ws)); err != nil {
 		return err
