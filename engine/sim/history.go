@@ -24,7 +24,9 @@ func newHistory(o Options) *history {
 		h.weather.keepRetired = pick(h.world, []int{1, 4, 4096})
 	}
 	h.weather.upgrade, h.weather.full = drawUpgrade(o), drawFull(o)
-	h.weather.rebuilds = drawRebuilds(o, h.weather)
+	if h.weather.rebuilds = drawRebuilds(o, h.weather); h.weather.rebuilds > 0 {
+		h.weather.oneSecret = false // a new cluster draws its own
+	}
 	if o.Length > 0 {
 		h.length = o.Length
 	}

@@ -51,6 +51,10 @@ func (n *node) moved(moves []engine.Moved) {
 	for _, m := range moves {
 		n.w.counts[CountMoved]++
 		n.w.note("%s moves %s from epoch %d to %d", n.name, m.Table, m.From, m.To)
+		if n.movedTo == nil {
+			n.movedTo = map[string]uint64{}
+		}
+		n.movedTo[m.Table] = m.To
 		if _, isOwn := n.created[m.Table]; isOwn {
 			n.created[m.Table] = m.To
 		}

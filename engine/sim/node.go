@@ -44,6 +44,7 @@ type node struct {
 	luggage    []written
 	before     map[string]uint64 // the epochs of its tables before the step under way
 	created    map[string]uint64 // the epochs of the tables that it has created since the last drop of their names
+	movedTo    map[string]uint64 // the epochs to which it has moved tables, which have no log of what came before
 	watches    []*watch
 	purged     []purged
 	disc       *disc // what outlives its crashes, or nil

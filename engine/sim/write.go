@@ -208,7 +208,7 @@ func (n *node) wrote(a *asked) {
 			changes = held.Made(n.actor) > last[at]
 		case n.wasRevived(p): // it has that to replace
 			changes = true
-		case a.isDelete && !changes && n.disc != nil: // it does not know whether the others have heard that the key is gone
+		case a.isDelete && !changes && (n.disc != nil || n.movedTo[a.table] == held.Epoch): // it does not know whether the others have heard that the key is gone
 			changes = held.Newest == clock.Dot{Actor: n.actor, Counter: last[at] + 1}
 		}
 		if !changes {
