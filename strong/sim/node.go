@@ -227,6 +227,9 @@ func (p *process) reply(replies []strong.Reply) {
 func (p *process) notice(e shard.Event) {
 	w := p.n.w
 	w.say("%s shard %d: %s", p.n.name, e.Shard, e.Kind)
+	if e.Kind == shard.Diverged && p.n.disc.mayBeAhead { // the hashes have shown the fork before a leader's message did
+		e.Kind = shard.Forked
+	}
 	w.counts[string(e.Kind)]++
 	isTooOld := p.n.config.Release != 0 && errors.Is(e.Err, shard.ErrUnknownEntry)
 	if e.Err != nil && !isTooOld && !errors.Is(e.Err, shard.ErrForgetful) { // the whole node is about to stop for that
