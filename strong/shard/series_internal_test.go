@@ -2,6 +2,7 @@ package shard
 
 import (
 	"fmt"
+	"os"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -40,4 +41,13 @@ func TestSeriesWhoseLengthsDoNotDivideItsWritesIsRefused(t *testing.T) {
 		require.ErrorIs(t, p.Validate(), ErrBadRequest, lengths)
 		require.False(t, isProposal(codec.Encode(p.code)), lengths)
 	}
+}
+
+func TestBytesOfASeriesStayAsTheyAre(t *testing.T) {
+	t.Parallel()
+	sample, err := os.ReadFile("testdata/series")
+	require.NoError(t, err)
+	w := Write{Key: table.Key("k"), Value: []byte("v")}
+	want := Proposal{1, 2, 2, Request{Verb: Series, At: 5, Reads: []Read{{w.Key, 4}}, Writes: []Write{w, w}, Lengths: []int{1, 0, 1}}}
+	require.Equal(t, string(sample), fmt.Sprintf("%x\n", codec.Encode(want.code)))
 }
