@@ -19,8 +19,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// processorTime returns what the process spends on something, its background work included.
-func processorTime(b *testing.B, do func()) time.Duration {
+// processorTimeOf returns what the process spends on something, its background work included.
+func processorTimeOf(b *testing.B, do func()) time.Duration {
 	b.Helper()
 	used := func() time.Duration {
 		var u syscall.Rusage
@@ -80,7 +80,7 @@ func BenchmarkStrongScale(b *testing.B) {
 			ctx, n := openStrong(b)
 			must(n.CreateTable(ctx, "other", kvnode.TableOptions{Consistency: kvnode.Strong}))
 			job := func(name string, do func()) {
-				took := processorTime(b, do)
+				took := processorTimeOf(b, do)
 				b.ReportMetric(took.Seconds(), name+"-cpu-s")
 				if before[name] > 0 {
 					b.ReportMetric(float64(took)/float64(before[name]), name+"-times")
@@ -109,7 +109,7 @@ func BenchmarkStrongCreateAfterDrops(b *testing.B) {
 	ctx, n := openStrong(b)
 	var took [10]time.Duration
 	for round := range took {
-		took[round] = processorTime(b, func() {
+		took[round] = processorTimeOf(b, func() {
 			for i := range 100 {
 				name := fmt.Sprintf("t%d-%d", round, i)
 				must(n.CreateTable(ctx, name, kvnode.TableOptions{Consistency: kvnode.Strong}))
