@@ -72,12 +72,13 @@ func creationsIn(c record.Codec, versions []replica.Version) (out []creation) {
 // createRecord adds the record that decide returns beside the table's other records: overwriting them would hide
 // a creation whose table has not been moved yet.
 func (g *ground) createRecord(name string, decide decision) (dot clock.Dot, events []Event, err error) {
-	key, id := catalogue.KeyTable+name, g.cfg.Actor.Bytes()
-	stamp := g.stamp() | clock.Timestamp(uint16(xxh3.Hash(id[:]))) // tells creations of the same millisecond apart
+	key, id, now := catalogue.KeyTable+name, g.cfg.Actor.Bytes(), g.stamp()
 	events, err = g.changeCatalogue([]string{key}, func(r *replica.Replica) error {
 		value, err := decide(replica.Canonical(r.Get(key)))
 		if err == nil {
-			dot = r.Bring(key, []replica.Version{{Stamp: stamp, Value: value}})[0]
+			// The logical part tells creations of the same millisecond apart, of this node and of others.
+			logical := uint16(xxh3.Hash(id[:]) + r.Entry(g.cfg.Actor).Max())
+			dot = r.Bring(key, []replica.Version{{Stamp: now | clock.Timestamp(logical), Value: value}})[0]
 		}
 		return err
 	})

@@ -173,6 +173,22 @@ func TestDropOnOneSideOfASplitLeavesTheTableThatTheOtherSideCreated(t *testing.T
 	})
 }
 
+func TestTableThatIsReplacedWithinAMillisecondOutlivesAnUnseenDrop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := enginetest.NewCluster(t, 1)
+		c.StartAll("a", "b")
+		isolate(c)
+		for _, name := range []string{"a", "b", "b"} {
+			create(t, c.Node(name), "carts", "")
+			drop(t, c.Node(name))
+		}
+		create(t, c.Node("a"), "carts", "")
+		put(t, c.Node("a"), "carts", "k", "1")
+		c.Converge()
+		hasKeys(t, c, "k")
+	})
+}
+
 // The side that has forgotten the table's creator writes the table's record again, under a live actor.
 func TestDropWinsOverACopyOfTheRecordThatItHasSeen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
