@@ -111,8 +111,11 @@ func (n *node) moveMadeAgain(m engine.Moved, made engine.MadeAgain) {
 		past = nil // who wrote alone had seen nothing
 	}
 	for _, dot := range made.Dots {
-		dot.Actor = m.Actor(dot.Actor)
-		s.Add(madeAgain(dot, past, n.known[s.ID], held))
+		e := madeAgain(clock.Dot{Actor: m.Actor(dot.Actor), Counter: dot.Counter}, past, n.known[s.ID], held)
+		if s.Add(e); len(n.luggage) > 0 { // members that have not moved yet may be sent the original
+			e.Dot, e.Had = dot, nil
+			n.story(m.Table, m.From, made.Key).Add(e)
+		}
 	}
 }
 
