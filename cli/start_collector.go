@@ -20,6 +20,9 @@ const (
 	// A node is idle when it allocates less than idleBytes in an idleInterval.
 	idleBytes    = 1 << 20
 	idleInterval = time.Second
+	// releaseLooks is after how many looks a large heap is collected and returned to the system in any
+	// case: a drop turns it into garbage without allocating anything.
+	releaseLooks = 45
 )
 
 // heapFigures are what the runtime says of the heap, in bytes.
@@ -27,12 +30,14 @@ type heapFigures struct {
 	live      uint64 // after the last collection
 	scanned   uint64 // the part that has pointers, which is what a collection costs
 	allocated uint64 // since the process began
+	held      uint64 // objects, garbage, and free memory that the system has not got back
 }
 
 func readHeap() heapFigures {
 	return heapFigures{
 		live: runtimeFigure("/gc/heap/live:bytes"), scanned: runtimeFigure("/gc/scan/heap:bytes"),
 		allocated: runtimeFigure("/gc/heap/allocs:bytes"),
+		held:      runtimeFigure("/memory/classes/heap/objects:bytes") + runtimeFigure("/memory/classes/heap/free:bytes"),
 	}
 }
 
@@ -55,6 +60,8 @@ type collectorPace struct {
 	percent int
 	// What had been allocated at the last look, and when memory was last given back.
 	looked, released uint64
+	// numLooks counts the looks since then.
+	numLooks int
 }
 
 // paceCollector sets the pace until stop is called, unless somebody else has chosen one.
@@ -91,7 +98,7 @@ func (p *collectorPace) run(ctx context.Context) {
 			collected = nextCollection()
 			p.follow(readHeap())
 		case <-look:
-			if p.hasComeToRest(readHeap()) {
+			if h := readHeap(); p.hasComeToRest(h) || p.isOverdue(h) {
 				debug.FreeOSMemory()
 			}
 			look = nextLook()
@@ -128,6 +135,15 @@ func (p *collectorPace) hasComeToRest(h heapFigures) bool {
 	if !isIdle || h.allocated-p.released < h.room()/2 {
 		return false
 	}
-	p.released = h.allocated
+	p.released, p.numLooks = h.allocated, 0
+	return true
+}
+
+// isOverdue says whether a heap that is worth it has not been returned for releaseLooks.
+func (p *collectorPace) isOverdue(h heapFigures) bool {
+	if p.numLooks++; p.numLooks < releaseLooks || h.held < 2*leastRoom {
+		return false
+	}
+	p.numLooks = 0
 	return true
 }

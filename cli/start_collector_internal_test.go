@@ -35,6 +35,20 @@ func TestCollectorGivesMemoryBackOnceAfterWork(t *testing.T) {
 	require.Equal(t, []int{3, 8}, released)
 }
 
+func TestCollectorReturnsALargeHeapThoughNothingIsAllocated(t *testing.T) {
+	t.Parallel()
+	for held, want := range map[uint64]int{10 << 20: 0, 350 << 20: 2} {
+		var p collectorPace
+		releases := 0
+		for range 2 * time.Minute / idleInterval {
+			if p.isOverdue(heapFigures{held: held}) {
+				releases++
+			}
+		}
+		require.Equal(t, want, releases)
+	}
+}
+
 func TestCollectorFollowsTheHeapUnlessItsPaceIsChosen(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(defaultPercent))
 	percent := func() int { return int(runtimeFigure("/gc/gogc:percent")) }
