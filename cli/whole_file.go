@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -36,20 +37,23 @@ func (sh *shell) writeFile(name string, force bool, do func(to io.Writer) error)
 	if _, err := os.Lstat(name); err == nil && !force {
 		return &thereError{name}
 	}
-	file, err := os.CreateTemp(filepath.Dir(name), "."+filepath.Base(name)+".*")
+	hidden := filepath.Join(filepath.Dir(name), "."+filepath.Base(name)+"."+rand.Text()[:10])
+	file, link, err := createUnnamed(filepath.Dir(name))
+	if err != nil { // then a kill leaves the hidden file behind
+		link = func(string) error { return nil }
+		file, err = os.OpenFile(hidden, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600) //nolint:gosec // the user has named the file
+	}
 	if err != nil {
 		return fmt.Errorf("write %s: %w", quoted(name), err)
 	}
-	err = do(file)
-	if err == nil {
-		err = file.Sync()
+	if err = do(file); err == nil {
+		err = errors.Join(file.Sync(), link(hidden))
 	}
-	err = errors.Join(err, file.Close())
-	if err == nil {
-		err = giveName(file.Name(), name, force)
+	if err = errors.Join(err, file.Close()); err == nil {
+		err = giveName(hidden, name, force)
 	}
 	if err != nil {
-		return errors.Join(err, unlessGone(os.Remove(file.Name())))
+		return errors.Join(err, unlessGone(os.Remove(hidden)))
 	}
 	return nil
 }

@@ -76,7 +76,13 @@ func (s *Server) restore(w *tracked, r *http.Request) (err error) {
 	if err != nil {
 		return fmt.Errorf("keep the backup: %w", err)
 	}
-	defer func() { err = errors.Join(err, spool.Close(), os.Remove(spool.Name())) }()
+	// Without a name the file ends with the process, however that ends. Windows removes no open file.
+	isNamed := os.Remove(spool.Name()) != nil
+	defer func() {
+		if err = errors.Join(err, spool.Close()); isNamed {
+			err = errors.Join(err, os.Remove(spool.Name()))
+		}
+	}()
 	if _, err := io.Copy(spool, r.Body); err != nil {
 		return fmt.Errorf("keep the backup: %w", err)
 	}

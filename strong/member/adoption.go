@@ -99,7 +99,7 @@ func (s *Slot) save(ctx context.Context, m *Member) (err error) {
 	}
 	label := labelOf(status)
 	b.Label(label)
-	part := s.fileOf(label) + ".part"
+	part := s.fileOf(label) + partSuffix
 	if err := writeBackup(ctx, part, b, archive.Head{Made: time.Now().UnixMilli(), Node: s.cfg.Name}); err != nil {
 		return errors.Join(err, os.Remove(part))
 	}
@@ -152,6 +152,22 @@ func (s *Slot) restore(ctx context.Context, label string) ([]kv.RestoredTable, e
 }
 
 func (s *Slot) fileOf(label string) string { return filepath.Join(*s.saved.Load(), label+savedSuffix) }
+
+// partSuffix follows the name of a file with saved tables until that is complete.
+const partSuffix = ".part"
+
+// removeParts removes the incomplete files of a process that was killed during an adoption.
+func (s *Slot) removeParts() {
+	if s.saved.Load() == nil {
+		return
+	}
+	files, _ := os.ReadDir(*s.saved.Load()) // a folder that cannot be read shows otherwise
+	for _, f := range files {
+		if strings.HasSuffix(f.Name(), savedSuffix+partSuffix) {
+			_ = os.Remove(filepath.Join(*s.saved.Load(), f.Name()))
+		}
+	}
+}
 
 func (s *Slot) savedLabels() (labels []string, err error) {
 	if s.saved.Load() == nil {

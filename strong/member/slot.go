@@ -61,7 +61,9 @@ func NewSlot(cfg Config) *Slot {
 // Resume wakes the slot if an earlier one has left a store. A later Wake says why that has failed.
 func (s *Slot) Resume() {
 	if found, err := os.Stat(s.cfg.Dir); err == nil && found.IsDir() {
-		_, _ = s.Wake()
+		if _, err := s.Wake(); err == nil { // then no other process uses the directory
+			s.removeParts()
+		}
 	}
 }
 

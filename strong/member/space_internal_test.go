@@ -1,7 +1,10 @@
 package member
 
 import (
+	"errors"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -29,6 +32,16 @@ func (d *smallDisc) Write(b store.Batch) error {
 		return disk.ErrFull
 	}
 	return d.volatile.Write(b)
+}
+
+func TestStartRemovesWhatAKilledAdoptionHasLeft(t *testing.T) {
+	dir := t.TempDir()
+	s := NewSlot(Config{Name: "a", Dir: filepath.Join(dir, "consistent"), Logger: slog.New(slog.DiscardHandler), Alarm: func(error) {}})
+	part := s.fileOf("label") + partSuffix
+	require.NoError(t, errors.Join(os.Mkdir(s.cfg.Dir, 0o700), os.WriteFile(part, nil, 0o600)))
+	s.Resume()
+	require.NoError(t, s.Close())
+	require.NoFileExists(t, part)
 }
 
 func TestFullDiskRefusesValuesAndServesTheRest(t *testing.T) {
