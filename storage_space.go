@@ -77,9 +77,9 @@ func (s *storage) lacksRoom() error {
 		disk.ErrFull, (size+reserveBytes)>>20, free>>20)
 }
 
-// fitsAlone says whether a new store leaves the reserve free once the old one is gone. The caller holds the lock.
+// fitsAlone says whether a new store has room to grow a little once the old one is gone. The caller holds the lock.
 func (s *storage) fitsAlone() bool {
-	return s.now.freeBytes()+s.now.Stats().Bytes >= s.liveBytes+reserveBytes
+	return s.now.freeBytes()+s.now.Stats().Bytes >= s.liveBytes+s.liveBytes/8+4*minFreeBytes
 }
 
 // makeRoom lets a node return to a disk that filled up, after data have been deleted. The outdated

@@ -136,7 +136,7 @@ fills_c() { put_large a "k$RANDOM" && put_large a "k$RANDOM" && put_large a "k$R
 
 # The disk of c is smaller than the others, so c uses up its reserve and continues without it. After a drop it must find its way back.
 uneven() {
-	begin 1g 1g 300m
+	begin 1g 1g 80m
 	kv a table create big >/dev/null
 	await 180 "c has run out of room" fills_c
 	await 20 "a drop works" kv a table drop big
