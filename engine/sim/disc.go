@@ -21,6 +21,8 @@ type disc struct {
 	mended time.Time
 	// lacks says that it has refused something, and has nothing of what the node knows since.
 	lacks bool
+	// isLow says that only its reserve is left.
+	isLow bool
 }
 
 var errFull = errors.New("no space left")
@@ -149,9 +151,17 @@ func drawFull(o Options) time.Duration {
 	return every
 }
 
-// fillDisc lets a node's disc take nothing for a while. The node goes on without it, and the others' writes too.
+// fillDisc fills the disk of one node, or leaves many short of room.
 func (h *history) fillDisc() {
-	n := h.anyNode()
+	if h.chance(0.4) {
+		h.runLow()
+		return
+	}
+	h.fillDiscOf(h.anyNode())
+}
+
+// fillDiscOf lets a node's disc take nothing for a while. The node goes on without it, and the others' writes too.
+func (h *history) fillDiscOf(n *node) {
 	if n.disc == nil || n.disc.isFull {
 		return
 	}

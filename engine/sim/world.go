@@ -27,9 +27,11 @@ type world struct {
 	weather weather
 	calmed  bool
 	wrong   wrong
-	net     network
-	nodes   []*node // by name; also those that are down
-	stories ghost.Histories[storyID]
+	// hasRunLow says that some disk has been down to its reserve.
+	hasRunLow bool
+	net       network
+	nodes     []*node // by name; also those that are down
+	stories   ghost.Histories[storyID]
 	// holders are who had a write when it was acknowledged.
 	holders map[*ghost.Event][]holder
 	// brought are the writes that stand for those which a node was given alone.

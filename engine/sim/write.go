@@ -292,6 +292,7 @@ func (n *node) checkRefusal(a *asked, err error) {
 		{engine.ErrNotReady, true},
 		{engine.ErrClosed, n.ending || n.w.weather.exit}, // a node that is to exit looks for a mirror first
 		{engine.ErrNoTable, !a.there},
+		{engine.ErrDiskFull, a.there && !a.isDelete && n.w.hasRunLow},
 		{engine.ErrNoQuorum, a.there && (!isLocal(a.table) || !n.relies())},
 		{engine.ErrBadContext, isForeign || !n.w.weather.oneSecret && a.token != nil || n.isLeftBehind(a)},
 		{engine.ErrConflict, a.ifUnchanged && a.token != nil && !isForeign && p.mayRefuse(a)},

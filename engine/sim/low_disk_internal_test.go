@@ -1,0 +1,24 @@
+package sim
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/engine"
+)
+
+func TestHistoriesDropTablesWhileDisksAreFull(t *testing.T) {
+	drops, refusals := 0, 0
+	for seed := uint64(1); drops == 0 || refusals == 0; seed++ {
+		require.Less(t, seed, uint64(200), "no history reaches it")
+		o := Options{Seed: seed, Discs: true, Faults: Crash | Drop}
+		if drawFull(o) == 0 {
+			continue
+		}
+		report, err := Run(t.Context(), o)
+		require.NoError(t, err, "seed %d", seed)
+		drops += report.Counts[countDropOnFullDisk]
+		refusals += report.Counts["refused: "+engine.ErrDiskFull.Error()]
+	}
+}
