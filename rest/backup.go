@@ -24,7 +24,7 @@ func (s *Server) backup(w *tracked, r *http.Request) error {
 	if !ok {
 		return errLacksVerb
 	}
-	wait, err := uintParam(r, "wait_seconds")
+	wait, err := durationParam(r, "wait_seconds", time.Second)
 	if err := cmp.Or(err, checkNames(r)); err != nil {
 		return err
 	}
