@@ -183,7 +183,7 @@ func TestThereIsRoomForWhatAModuleUnpacksTo(t *testing.T) {
 	addr := start(t, store, func(c *rest.Config) { c.MaxBodyBytes = rest.MaxModuleBytes })
 	client, large := newPlainClient(t, addr), append([]byte("\x00asm"), make([]byte, rest.MaxModuleBytes-4)...)
 	_, err := client.InstallPlugin(t.Context(), "h", packed(t, large), kv.Limits{})
-	require.ErrorIs(t, err, kv.ErrOverloaded)
+	require.ErrorIs(t, err, rest.ErrRequestTooLarge)
 	_, err = client.InstallPlugin(t.Context(), "h", packed(t, large[:len(large)/2]), kv.Limits{})
 	require.NoError(t, err)
 }
