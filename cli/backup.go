@@ -60,9 +60,13 @@ func (sh *shell) backup(c *cli.Context) error {
 		if err := notATable(ctx, c, client, file, tables); err != nil {
 			return err
 		}
+		total, err := totalKeys(ctx, c, client, tables)
+		if errors.Is(err, rest.ErrNotResponding) { // the backup itself will meet other errors, without waiting again
+			return fmt.Errorf("back up: %w", err)
+		}
 		var contents archive.Contents
-		err := sh.writeFile(file, c.Bool("force"), func(to io.Writer) error {
-			bar := sh.newCount("backing up", totalKeys(ctx, c, client, tables))
+		err = sh.writeFile(file, c.Bool("force"), func(to io.Writer) error {
+			bar := sh.newCount("backing up", total)
 			defer bar.end()
 			var err error
 			contents, err = fetch(to, bar, func(into io.Writer) error {
@@ -88,7 +92,11 @@ func notATable(ctx context.Context, c *cli.Context, client *rest.Client, file st
 	}
 	ctx, cancel := within(ctx, c)
 	defer cancel()
-	if all, _ := client.Tables(ctx); !slices.ContainsFunc(all, func(t kv.TableInfo) bool { return t.Name == file }) {
+	all, err := client.Tables(ctx)
+	if errors.Is(err, rest.ErrNotResponding) {
+		return fmt.Errorf("back up: %w", err)
+	}
+	if !slices.ContainsFunc(all, func(t kv.TableInfo) bool { return t.Name == file }) {
 		return nil // there is no such table, or the backup itself will meet the error; the list needs no majority
 	}
 	args := strings.Join(append([]string{file}, tables...), " ")
@@ -166,16 +174,16 @@ func patienceOf(c *cli.Context) time.Duration {
 }
 
 // totalKeys is about how many keys there are to come, 0 when the node does not tell.
-func totalKeys(ctx context.Context, c *cli.Context, client *rest.Client, names []string) (total int) {
+func totalKeys(ctx context.Context, c *cli.Context, client *rest.Client, names []string) (total int, _ error) {
 	ctx, cancel := within(ctx, c)
 	defer cancel()
-	tables, _ := client.Tables(ctx)
+	tables, err := client.Tables(ctx)
 	for _, t := range tables {
 		if len(names) == 0 || slices.Contains(names, t.Name) {
 			total += t.Keys
 		}
 	}
-	return total
+	return total, err
 }
 
 func (sh *shell) verify(c *cli.Context) error {
