@@ -66,8 +66,10 @@ func TestRequestIsRefusedWhenIgnoringAPartWouldChangeItsMeaning(t *testing.T) {
 		{"GET " + tbl + "/scan", `{"prefix":"a"}`, "", "no body"},
 		{"POST " + tbl + "/handler/rollback", `{"plugin":"p"}`, "", "no body"},
 		{"POST /v1/txn/sessions/s/commit", `{"if":[]}`, "", "no body"},
-		{"PUT /v1/plugins/p", strings.Repeat("--b\r\nContent-Disposition: form-data; name=\"module\"\r\n\r\nm\r\n", 2) + "--b--\r\n",
-			"Content-Type:multipart/form-data; boundary=b", "more than once"},
+		{
+			"PUT /v1/plugins/p", strings.Repeat("--b\r\nContent-Disposition: form-data; name=\"module\"\r\n\r\nm\r\n", 2) + "--b--\r\n",
+			"Content-Type:multipart/form-data; boundary=b", "more than once",
+		},
 	} {
 		t.Run(c.request+" "+c.header, func(t *testing.T) {
 			method, target, _ := strings.Cut(c.request, " ")
