@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# A rolling upgrade: three nodes of the released commit are replaced by today's, one by one, while clients write. Values, siblings, verdicts, conditions and exit
-# codes stay what they were at every node and with either command line, no acknowledged write is lost, and an older node that comes afterwards is refused. Tables
-# on disc and consistent ones are refused until all are upgraded, and then outlive all processes. A kept program that uses every exported name of the release still compiles.
+# A rolling upgrade: three nodes of the release are replaced by today's, one by one, while clients write to tables in memory,
+# tables on disk and strong tables. Values, siblings, verdicts, conditions and exit codes stay the same at every node and with
+# either command line, no acknowledged write is lost, and a counter stays exact. Then today's program opens the data directories
+# and a backup that the release wrote. A program that uses every exported name of the release still compiles.
 #
 # Usage: scripts/upgrade.sh [COMMIT]     the released one by default
 # KEEP=1 leaves the nodes' logs behind.
@@ -9,7 +10,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/lib.sh
 
-readonly RELEASED=${1:-7804e0a}
+readonly RELEASED=${1:-2381922}
 declare -A PIDS=() HTTP=() ROUTE=()
 
 cleanup() {
@@ -17,7 +18,7 @@ cleanup() {
 	trap - EXIT INT TERM
 	set +e
 	touch "$WORK/stop"
-	kill -KILL "${PIDS[@]}" 2>/dev/null
+	kill -KILL $(jobs -p) 2>/dev/null
 	wait 2>/dev/null
 	if ((code != 0)); then
 		for log in "$WORK"/*.log; do { echo "--- $(basename "$log")"; tail -n 15 "$log"; } >&2; done
@@ -93,12 +94,18 @@ fork_cart() { fork carts "$1" '{"apples":1,"pears":1}' '{"apples":2,"pears":1}' 
 
 prepare() {
 	local i
-	kv released a table create plain --type ordered_set >/dev/null
+	kv released a table create plain --type ordered_set --storage disc >/dev/null
 	kv released a table create load >/dev/null
-	kv released a table create both >/dev/null
-	kv released a table create tags --handler set-union >/dev/null
-	kv released a table create counts --handler max >/dev/null
-	kv released b table create carts --handler json-merge --deletes visible >/dev/null
+	kv released a table create durable --storage disc >/dev/null
+	kv released a table create ledger --consistency strong >/dev/null
+	kv released a table create bank --consistency strong >/dev/null
+	kv released b txn put bank anna 100 put bank bob 0 >/dev/null
+	kv released c txn if bank anna min 30 incr bank anna -30 incr bank bob 30 >/dev/null
+	kv released a put bank lease held --ttl 24h >/dev/null
+	kv released a table create both --storage disc >/dev/null
+	kv released a table create tags --handler set-union --storage disc >/dev/null
+	kv released a table create counts --handler max --storage disc >/dev/null
+	kv released b table create carts --handler json-merge --deletes visible --storage disc >/dev/null
 	for ((i = 0; i < 300; i++)); do printf '{"key":"k%03d","value":"value %d"}\n' "$i" "$i"; done | kv released c put plain --from - >/dev/null 2>&1
 	kv released b del plain k007 k100 >/dev/null
 	for i in 1 2 3; do
@@ -107,28 +114,10 @@ prepare() {
 		fork counts "k$i" 1 "1$i" "2$i"
 		fork_cart "k$i"
 	done
+	STALE_STRONG=$(kv released a get bank anna --output json | jq -r .context)
+	kv released a incr bank anna 1 >/dev/null
 	STALE=$(kv released a get plain k001 --output json | jq -r .context)
 	kv released a put plain k001 changed >/dev/null
-}
-
-# leave_known deletes documents whose base the release does not know: it merges them all the same, and drops what one side has changed.
-leave_known() {
-	local key
-	for key in $(kv released a conflict ls --open --output json | jq -r '.[] | select(.table == "carts" and .base == null) | .key'); do
-		kv released a del carts "$key" >/dev/null
-	done
-}
-
-# judge waits until the merger has judged the conflicts. The release forgets the base of one that is slow to come up, as on a busy machine: then there is another one.
-judge() {
-	local try
-	for try in 1 2 3 4 5; do
-		sleep 3
-		leave_known
-		[[ $(code kv released a get carts k1) != 0 ]] || return 0
-		fork_cart k1
-	done
-	fail "the release knows no base of a conflict in $try tries"
 }
 
 # code COMMAND...: with which code it ends.
@@ -138,20 +127,28 @@ code() {
 	echo "$ended"
 }
 
-# observe PROGRAM NODE: all that clients see there and that an upgrade must not change.
-observe() {
+# contents PROGRAM NODE: the keys, values, expiry times and siblings that clients see there.
+contents() {
 	local program=$1 node=$2 table
-	for table in plain both tags counts carts; do
-		kv "$program" "$node" match "$table" '*' --output json | jq -c --arg t "$table" '[$t, .key, .value, .state]' | sort
+	for table in plain both tags counts carts bank; do
+		kv "$program" "$node" match "$table" '*' --output json | jq -c --arg t "$table" '[$t, .key, .value, .state, .expires]' | sort
 	done
 	for table in both tags counts carts; do
 		kv "$program" "$node" get "$table" k1 --siblings --output json | jq -c '[.state, .value, [.siblings[] | .value]]'
 	done
+}
+
+# observe PROGRAM NODE: all that clients see there and that an upgrade must not change.
+observe() {
+	local program=$1 node=$2
+	contents "$program" "$node"
 	kv "$program" "$node" conflict ls --open --output json | jq -c '.[] | [.table, .key, .state, .verdict, .plugin, (.base // {}).value, [.versions[].value]]' | sort
 	echo "absent key $(code kv "$program" "$node" get plain k007)" \
 		"absent table $(code kv "$program" "$node" get nowhere k)" \
 		"present $(code kv "$program" "$node" put plain k001 x --if-absent)" \
 		"stale $(code kv "$program" "$node" put plain k001 x --if-unchanged "$STALE")" \
+		"stale strong $(code kv "$program" "$node" put bank anna x --if-unchanged "$STALE_STRONG")" \
+		"overdrawn $(code kv "$program" "$node" txn if bank anna min 1000 incr bank anna -1000)" \
 		"no token $(code kv "$program" "$node" put plain k001 x --if-unchanged nonsense)" \
 		"other options $(code kv "$program" "$node" table create plain --type set)" \
 		"bad name $(code kv "$program" "$node" table create '?')"
@@ -167,26 +164,40 @@ same_everywhere() {
 	done
 }
 
-# conditions FROM TO: what was read at one node is a condition at another one, which holds once.
+# conditions FROM TO: what was read at one node is a condition at another one, which is met once.
 conditions() {
-	local token
-	token=$(kv released "$1" get plain k002 --output json | jq -r .context)
-	[[ $(code kv today "$2" put plain k002 "$1$2" --if-unchanged "$token") == 0 ]] || fail "a token of $1 does not hold at $2"
-	[[ $(code kv released "$1" put plain k002 again --if-unchanged "$token") == 4 ]] || fail "a token of $1 that $2 has used holds again"
-	kv today "$2" put plain k002 "value 2" >/dev/null
+	local table context
+	for table in load ledger; do
+		kv released "$1" put "$table" guarded first >/dev/null
+		context=$(kv released "$1" get "$table" guarded --output json | jq -r .context)
+		[[ $(code kv today "$2" put "$table" guarded second --if-unchanged "$context") == 0 ]] || fail "$table: a context of $1 is refused at $2"
+		[[ $(code kv released "$1" put "$table" guarded third --if-unchanged "$context") == 4 ]] || fail "$table: a context of $1 is accepted twice"
+	done
 }
 
-# write_on NAME: write until told to stop, at whatever node answers; the keys that were acknowledged go into a file.
+# write_on TABLE: write until told to stop, at whatever node answers; the keys that were acknowledged go into a file.
 write_on() {
 	local n=0 address
 	while [[ ! -e $WORK/stop ]]; do
 		n=$((n + 1))
 		for address in $(cat "$WORK/addresses"); do
-			if curl -sf -o /dev/null --max-time 10 -X PUT --data-binary "$n" "http://$address/v1/tables/load/keys/$1$n"; then
-				echo "$1$n" >>"$WORK/acked"
+			if curl -sf -o /dev/null --max-time 10 -X PUT --data-binary "$n" "http://$address/v1/tables/$1/keys/k$n"; then
+				echo "k$n" >>"$WORK/acked-$1"
 				break
 			fi
 		done
+	done
+}
+
+# count_on NAME: add to one key of a strong table until told to stop, each time until some node has acknowledged it.
+count_on() {
+	local n=0
+	while [[ ! -e $WORK/stop ]]; do
+		n=$((n + 1))
+		until "$WORK/released" --addr "$(shuf -n 1 "$WORK/addresses")" incr ledger sum --idempotency-key "$1$n" >/dev/null 2>&1; do
+			sleep 0.1
+		done
+		echo "$1$n" >>"$WORK/counted"
 	done
 }
 
@@ -198,6 +209,7 @@ upgrade() {
 	stop "$node"
 	start "$node" today
 	await 30 "$node is upgraded, ready, and all see three" all_see_three
+	kv today "$node" cluster health --wait 1m >"$WORK/health.log" 2>&1 || fail "the cluster does not become healthy after the upgrade of $node"
 	note_addresses
 	await 30 "values, siblings, verdicts and exit codes are the same at all nodes" same_everywhere
 	conditions "$from" "$to"
@@ -205,11 +217,15 @@ upgrade() {
 	ok "what is read at $from is a condition at $to, and the reverse"
 }
 
+# nothing_lost TABLE...
 nothing_lost() {
-	local node
+	local node table
 	for node in a b c; do
-		kv today "$node" match load '*' --output json | jq -r .key | sort >"$WORK/held"
-		[[ -z $(comm -23 <(sort "$WORK/acked") "$WORK/held") ]] || return 1
+		for table; do
+			kv today "$node" match "$table" '*' --output json | jq -r .key | sort >"$WORK/held"
+			[[ -s $WORK/acked-$table && -z $(comm -23 <(sort "$WORK/acked-$table") "$WORK/held") ]] || return 1
+		done
+		[[ $(kv today "$node" get ledger sum) == $(wc -l <"$WORK/counted") ]] || return 1
 	done
 }
 
@@ -224,77 +240,87 @@ refused() {
 	ok "an older node that joins afterwards is refused, and told why"
 }
 
-disc_is_refused() {
-	local said
-	said=$(kv today a table create durable --storage disc 2>&1) && fail "a table on disc is created before c is upgraded"
-	[[ $said == *'not all members understand it yet (c)'* ]] || fail "a table on disc is refused for another reason: $said"
-	ok "a table on disc is refused, and c is named"
-}
-
-consistent_is_refused() {
-	local said
-	said=$(kv today a table create bank --consistency strong 2>&1) && fail "a consistent table is created before c is upgraded"
-	[[ $said == *'not all members understand this yet'*'(c)'* ]] || fail "a consistent table is refused for another reason: $said"
-	ok "a consistent table is refused, and c is named"
-}
-
-has() { [[ $(kv today a get "$1" k 2>/dev/null) == v ]]; }
-
-found() {
-	[[ $(kv today c table create bank --consistency strong --output json | jq -r '.voters | join(" ")') == "a b c" ]] || fail "the upgraded nodes do not all vote"
-	kv today b txn put bank k v >/dev/null
-	[[ $(kv released a get bank k) == v ]] || fail "the earlier command line does not read a consistent table"
-	ok "a consistent table is created, and the earlier command line reads it"
-}
-
-# outlive: all processes end at once.
-outlive() {
-	local node
-	kv today a table create durable --storage disc >/dev/null
-	[[ $(kv today b put durable k v --output json | jq .acked) == 3 ]] || fail "a write is not on three discs"
+# restart_all PROGRAM [COMMAND...]: kill all nodes at once, run the command, and start the program in their directories.
+restart_all() {
+	local program=$1 node
+	shift
 	kill -KILL "${PIDS[@]}"
 	wait "${PIDS[@]}" 2>/dev/null || true
 	PIDS=() HTTP=() ROUTE=()
-	for node in a b c; do start "$node" today; done
-	await 30 "a table on disc is there after all processes have ended at once" has durable
-	await 30 "and so is the consistent one" has bank
+	"$@"
+	for node in a b c; do start "$node" "$program"; done
+	await 30 "all nodes were killed at once, and see each other again" all_see_three
 }
 
+save_directories() { mkdir "$WORK/saved" && cp -a "$WORK"/data-? "$WORK/saved"; }
+
+remove_directories() { rm -rf "$WORK"/data-?; }
+
+use_saved_directories() { remove_directories && mv "$WORK"/saved/data-? "$WORK"; }
+
+same_contents() {
+	local node
+	for node in a b c; do
+		contents today "$node" >"$WORK/have" 2>&1 && cmp -s "$WORK/contents" "$WORK/have" || return 1
+	done
+}
+
+# use_release fills a cluster of the release, and keeps a backup and a copy of its data directories.
+use_release() {
+	local node
+	for node in a b c; do start "$node" released; done
+	await 30 "three released nodes see each other" all_see_three
+	prepare
+	await 30 "they are equal" equal
+	kv released a backup "$WORK/released.kvnode" >/dev/null 2>&1 || fail "the release makes no backup"
+	contents released a >"$WORK/contents"
+	restart_all released save_directories
+	await 30 "the release has the same contents after that" same_contents
+	sleep 3 # until the mergers have resolved the conflicts
+	observe released a >"$WORK/want"
+	await 30 "all nodes show the same" same_everywhere
+}
+
+upgrade_under_load() {
+	local name
+	local -a clients=()
+	note_addresses
+	for name in load durable ledger; do
+		write_on "$name" &
+		clients+=($!)
+	done
+	for name in x y z; do
+		count_on "$name" &
+		clients+=($!)
+	done
+	upgrade a b a
+	upgrade b c b
+	upgrade c a c
+	touch "$WORK/stop"
+	wait "${clients[@]}"
+	await 30 "all $(cat "$WORK"/acked-* "$WORK/counted" | wc -l) acknowledged writes are at all nodes, and the counter is exact" nothing_lost load durable ledger
+}
+
+release() { kv today a cluster status --output json | jq .release; }
+
 main() {
-	local writer earlier
-	local -a writers=()
-	need go git jq curl tar
+	local earlier
+	need go git jq curl tar shuf
 	WORK=$(mktemp -d "${TMPDIR:-/tmp}/kvnode-upgrade.XXXXXX")
 	trap cleanup EXIT
 	trap 'exit 130' INT TERM
 	build
-	for node in a b c; do start "$node" released; done
-	await 30 "three released nodes see each other" all_see_three
-	earlier=$(kv released a cluster members --output json | jq '.[0].release // 1')
-	prepare
-	await 30 "they are equal" equal
-	judge
-	await 30 "they are equal again" equal
-	observe released a >"$WORK/want"
-	note_addresses
-	for writer in x y; do
-		write_on "$writer" &
-		writers+=($!)
-	done
-	await 30 "all nodes show the same" same_everywhere
-	upgrade a b a
-	upgrade b c b
-	[[ $(kv today a cluster members --output json | jq -r "[.[] | select(.release == $earlier) | .name] | join(\" \")") == c ]] || fail "the members do not name c, which is not upgraded"
-	((earlier > 2)) || disc_is_refused
-	consistent_is_refused
-	upgrade c a c
-	touch "$WORK/stop"
-	wait "${writers[@]}"
-	await 30 "all $(wc -l <"$WORK/acked") writes that were acknowledged meanwhile are at all nodes" nothing_lost
-	[[ $(kv today a cluster status --output json | jq .release) -gt $earlier ]] || fail "what the release has brought is not in use"
-	refused
-	found
-	outlive
+	use_release
+	earlier=$(release)
+	upgrade_under_load
+	if (($(release) > earlier)); then refused; fi
+	restart_all today
+	await 30 "tables on disk and strong tables have all acknowledged writes" nothing_lost durable ledger
+	restart_all today use_saved_directories
+	await 30 "data directories that only the release has written open whole" same_contents
+	restart_all today remove_directories
+	kv today a restore "$WORK/released.kvnode" >"$WORK/restore.log" 2>&1 || fail "the backup of the release is not restored"
+	await 30 "a backup of the release is restored whole into a new cluster" same_contents
 	printf '\nupgraded in %d s\n' "$SECONDS"
 }
 

@@ -1,7 +1,11 @@
-// Command released writes a program that uses every exported name of the packages that others build upon: go run ./scripts/released >testdata/released/names.go
+// Command released writes a program that uses every exported name of every importable package:
 //
-// It is run when a release is made, and its output kept: whatever comes later has to compile it. Constants and variables are read, functions and methods
-// assigned to variables of their types, fields set by name and type, and interfaces implemented, so that a method more breaks it too.
+//	go run ./scripts/released [CHECKOUT] >testdata/released/names.go
+//
+// It is run on a checkout of each release, the current directory by default, and every later commit
+// has to compile its output. Constants and variables are read, functions and methods are assigned to
+// variables of their types, and fields are set by name and type. Interfaces are implemented, so that
+// an added method breaks the program too, and comparable structs are compared.
 package main
 
 import (
@@ -9,6 +13,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"go/format"
 	"go/importer"
@@ -24,11 +29,9 @@ import (
 	"strings"
 )
 
-// promised are the packages that programs may be written against, as the go command takes them.
-const promised = ". ./kv ./rest ./engine ./clock ./bus ./plugins ./plugins/abi ./plugins/sdk"
-
 func main() {
-	if err := write(context.Background(), os.Stdout); err != nil {
+	flag.Parse()
+	if err := write(context.Background(), flag.Arg(0), os.Stdout); err != nil {
 		fmt.Fprintln(os.Stderr, "released:", err)
 		os.Exit(1)
 	}
@@ -36,12 +39,16 @@ func main() {
 
 // listed is what the go command says of a package.
 type listed struct {
-	ImportPath, Export string
-	DepOnly            bool
+	ImportPath, Name, Export string
+	DepOnly                  bool
 }
 
-func write(ctx context.Context, to io.Writer) error {
-	exports, roots, err := list(ctx)
+func (p listed) isImportable() bool { return !p.DepOnly && p.Name != "main" && !isInternal(p.ImportPath) }
+
+func isInternal(path string) bool { return slices.Contains(strings.Split(path, "/"), "internal") }
+
+func write(ctx context.Context, checkout string, to io.Writer) error {
+	exports, roots, err := list(ctx, checkout)
 	if err != nil {
 		return err
 	}
@@ -64,9 +71,10 @@ func write(ctx context.Context, to io.Writer) error {
 }
 
 // list compiles the packages and says where the export data of all that they need are.
-func list(ctx context.Context) (exports map[string]string, roots []string, err error) {
-	args := append([]string{"list", "-export", "-deps", "-json=ImportPath,Export,DepOnly"}, strings.Fields(promised)...)
-	out, err := exec.CommandContext(ctx, "go", args...).Output()
+func list(ctx context.Context, checkout string) (exports map[string]string, roots []string, err error) {
+	cmd := exec.CommandContext(ctx, "go", "list", "-export", "-deps", "-json=ImportPath,Name,Export,DepOnly", "./...")
+	cmd.Dir, cmd.Stderr = checkout, os.Stderr
+	out, err := cmd.Output()
 	if err != nil {
 		return nil, nil, fmt.Errorf("go list: %w", err)
 	}
@@ -80,7 +88,7 @@ func list(ctx context.Context) (exports map[string]string, roots []string, err e
 			return nil, nil, fmt.Errorf("read what go list says: %w", err)
 		}
 		exports[p.ImportPath] = p.Export
-		if !p.DepOnly {
+		if p.isImportable() {
 			roots = append(roots, p.ImportPath)
 		}
 	}
@@ -151,12 +159,20 @@ func (w *writer) use(p *types.Package) {
 		case *types.TypeName:
 			w.useType(full, o)
 		case *types.Const:
-			w.line(true, "const _ = %s", full)
+			w.line(true, "const _ %s = %s", w.constantType(o), full)
 		default:
 			w.line(sayable(o.Type()), "var _ %s = %s", w.textOf(o.Type()), full)
 			w.line(!sayable(o.Type()), "var _ = %s", full)
 		}
 	}
+}
+
+// constantType is the type of a constant as a declaration names it: nothing for an untyped one.
+func (w *writer) constantType(c *types.Const) string {
+	if basic, ok := c.Type().(*types.Basic); ok && basic.Info()&types.IsUntyped != 0 {
+		return ""
+	}
+	return w.textOf(c.Type())
 }
 
 // textOf is the text of a type that can be said, and else nothing: it would import packages for nothing.
@@ -174,28 +190,57 @@ func (w *writer) useType(full string, o *types.TypeName) {
 		return
 	}
 	if named.TypeParams().Len() > 0 {
-		return // its functions use it
+		named = instantiate(named)
+		full = w.text(named)
 	}
 	switch under := named.Underlying().(type) {
 	case *types.Struct:
 		w.useFields(full, under)
+		w.usePromotedFields(full, named, under)
+		w.line(types.Comparable(named), "var _ map[%s]bool", full)
 	case *types.Interface:
 		w.implement(full, under)
 		return
 	default:
 		w.line(sayable(under), "var _ = %s(*new(%s))", full, w.textOf(under))
 	}
+	w.useMethods(full, named)
+}
+
+// instantiate gives a generic type arguments: int, or the constraint itself where that has methods.
+func instantiate(generic *types.Named) *types.Named {
+	var arguments []types.Type
+	for p := range generic.TypeParams().TypeParams() {
+		argument := types.Type(types.Typ[types.Int])
+		if constraint, ok := p.Constraint().Underlying().(*types.Interface); ok && constraint.NumMethods() > 0 {
+			argument = p.Constraint()
+		}
+		arguments = append(arguments, argument)
+	}
+	instance, _ := types.Instantiate(nil, generic, arguments, false) // only validation returns an error
+	named, _ := instance.(*types.Named)
+	return named
+}
+
+// useMethods uses the methods of a type, promoted ones included, through a value where a value has them.
+func (w *writer) useMethods(full string, named *types.Named) {
+	ofValues := types.NewMethodSet(named)
 	for m := range types.NewMethodSet(types.NewPointer(named)).Methods() {
 		signature, ok := m.Obj().Type().(*types.Signature)
-		if ok && m.Obj().Exported() && len(m.Index()) == 1 && sayable(signature) {
-			w.line(true, "var _ %s = (*%s).%s", w.text(methodOf(named, signature)), full, m.Obj().Name())
+		if !ok || !m.Obj().Exported() {
+			continue
 		}
+		receiver, text := types.Type(types.NewPointer(named)), "(*"+full+")"
+		if ofValues.Lookup(nil, m.Obj().Name()) != nil {
+			receiver, text = named, full
+		}
+		w.line(true, "var _ %s = %s.%s", w.textOf(methodOf(receiver, signature)), text, m.Obj().Name())
 	}
 }
 
 // methodOf is the type of a method that takes its receiver as the first argument.
 func methodOf(receiver types.Type, method *types.Signature) *types.Signature {
-	params := []*types.Var{types.NewParam(token.NoPos, nil, "", types.NewPointer(receiver))}
+	params := []*types.Var{types.NewParam(token.NoPos, nil, "", receiver)}
 	for v := range method.Params().Variables() {
 		params = append(params, types.NewParam(token.NoPos, nil, "", v.Type()))
 	}
@@ -210,6 +255,26 @@ func (w *writer) useFields(full string, s *types.Struct) {
 		}
 	}
 	w.line(true, "var _ = %s{%s}", full, strings.Join(fields, ", "))
+}
+
+// usePromotedFields reads the exported fields that a type gets from the structs that s embeds.
+func (w *writer) usePromotedFields(full string, outer types.Type, s *types.Struct) {
+	for f := range s.Fields() {
+		found, index, _ := types.LookupFieldOrMethod(outer, true, f.Pkg(), f.Name())
+		if found != f {
+			continue // hidden by a field or method that is less deeply embedded
+		}
+		if f.Exported() && (len(index) > 1 || !sayable(f.Type())) {
+			w.line(true, "var _ %s = new(%s).%s", w.textOf(f.Type()), full, f.Name())
+		}
+		inner := f.Type()
+		if pointer, ok := inner.(*types.Pointer); ok {
+			inner = pointer.Elem()
+		}
+		if embedded, ok := inner.Underlying().(*types.Struct); ok && f.Embedded() {
+			w.usePromotedFields(full, outer, embedded)
+		}
+	}
 }
 
 // implement declares a type with just the methods of an interface.
@@ -260,4 +325,4 @@ func areSayable[T any](parts iter.Seq[T], typeOf func(T) types.Type) bool {
 	return true
 }
 
-func isOpen(o *types.TypeName) bool { return o.Pkg() == nil || o.Exported() }
+func isOpen(o *types.TypeName) bool { return o.Pkg() == nil || o.Exported() && !isInternal(o.Pkg().Path()) }

@@ -5,84 +5,254 @@ package released
 
 import (
 	context "context"
+	tls "crypto/tls"
+	x509 "crypto/x509"
 	embed "embed"
 	json "encoding/json"
 	kvnode "github.com/kvnode/kvnode"
+	access "github.com/kvnode/kvnode/access"
 	bus "github.com/kvnode/kvnode/bus"
+	links "github.com/kvnode/kvnode/bus/links"
+	memory "github.com/kvnode/kvnode/bus/memory"
+	certs "github.com/kvnode/kvnode/certs"
+	cli "github.com/kvnode/kvnode/cli"
+	torture "github.com/kvnode/kvnode/cli/torture"
+	ledger "github.com/kvnode/kvnode/cli/torture/ledger"
+	workload "github.com/kvnode/kvnode/cli/torture/workload"
 	clock "github.com/kvnode/kvnode/clock"
+	disk "github.com/kvnode/kvnode/disk"
 	engine "github.com/kvnode/kvnode/engine"
+	catalogue "github.com/kvnode/kvnode/engine/catalogue"
+	changes "github.com/kvnode/kvnode/engine/changes"
+	enginetest "github.com/kvnode/kvnode/engine/enginetest"
+	fire "github.com/kvnode/kvnode/engine/enginetest/fire"
+	keyed "github.com/kvnode/kvnode/engine/keyed"
+	record "github.com/kvnode/kvnode/engine/record"
 	replica "github.com/kvnode/kvnode/engine/replica"
+	sim "github.com/kvnode/kvnode/engine/sim"
+	ghost "github.com/kvnode/kvnode/engine/sim/ghost"
+	handlers "github.com/kvnode/kvnode/engine/sim/handlers"
+	input "github.com/kvnode/kvnode/input"
+	kv "github.com/kvnode/kvnode/kv"
+	archive "github.com/kvnode/kvnode/kv/archive"
+	backend "github.com/kvnode/kvnode/kv/backend"
+	counter "github.com/kvnode/kvnode/kv/counter"
 	plugins "github.com/kvnode/kvnode/plugins"
 	abi "github.com/kvnode/kvnode/plugins/abi"
+	abitest "github.com/kvnode/kvnode/plugins/abitest"
+	builtin "github.com/kvnode/kvnode/plugins/builtin"
+	check_ "github.com/kvnode/kvnode/plugins/check"
+	examples "github.com/kvnode/kvnode/plugins/examples"
+	fixture "github.com/kvnode/kvnode/plugins/fixture"
+	gauge "github.com/kvnode/kvnode/plugins/gauge"
+	meter "github.com/kvnode/kvnode/plugins/meter"
+	plugintest "github.com/kvnode/kvnode/plugins/plugintest"
+	generated "github.com/kvnode/kvnode/plugins/plugintest/generated"
+	hostile "github.com/kvnode/kvnode/plugins/plugintest/hostile"
+	outcomes "github.com/kvnode/kvnode/plugins/plugintest/outcomes"
+	wasm "github.com/kvnode/kvnode/plugins/plugintest/wasm"
+	project "github.com/kvnode/kvnode/plugins/project"
 	sdk "github.com/kvnode/kvnode/plugins/sdk"
 	rest "github.com/kvnode/kvnode/rest"
+	resttest "github.com/kvnode/kvnode/rest/resttest"
+	strong "github.com/kvnode/kvnode/strong"
+	check "github.com/kvnode/kvnode/strong/check"
+	member "github.com/kvnode/kvnode/strong/member"
+	seats "github.com/kvnode/kvnode/strong/seats"
+	shard "github.com/kvnode/kvnode/strong/shard"
+	sim_ "github.com/kvnode/kvnode/strong/sim"
+	store "github.com/kvnode/kvnode/strong/store"
+	ondisk "github.com/kvnode/kvnode/strong/store/ondisk"
+	tables "github.com/kvnode/kvnode/strong/tables"
 	prometheus "github.com/prometheus/client_golang/prometheus"
 	io "io"
+	fs "io/fs"
 	iter "iter"
 	slog "log/slog"
 	rand "math/rand/v2"
 	net "net"
 	http "net/http"
+	testing "testing"
 	time "time"
 )
 
+// Package github.com/kvnode/kvnode/input.
+
+var _ func(raw []byte) (json.RawMessage, error) = input.Document
+var _ = input.Error{Line: *new(int), Err: *new(error)}
+var _ map[input.Error]bool
+var _ func(*input.Error) string = (*input.Error).Error
+var _ func(*input.Error) error = (*input.Error).Unwrap
+var _ func(r io.Reader) io.Reader = input.NewReader
+var _ func(raw []byte) ([]byte, error) = input.Text
+var _ = input.Value{Raw: *new(json.RawMessage), Line: *new(int)}
+var _ func(r io.Reader, list string, limit int) iter.Seq2[input.Value, error] = input.Values
+
+// Package github.com/kvnode/kvnode/access.
+
+const _ access.Role = access.Admin
+const _ = access.AllTables
+
+var _ func() access.Right = access.AnyUser
+var _ func(name string) error = access.CheckName
+var _ func(pattern string) error = access.CheckPattern
+var _ = access.Credentials{Token: *new(string), User: *new(string), Password: *new(string), Certified: *new(string), From: *new(string)}
+var _ map[access.Credentials]bool
+var _ error = access.ErrForbidden
+var _ error = access.ErrTooManyRequests
+var _ error = access.ErrUnauthenticated
+var _ func(role access.Role) access.Right = access.Everywhere
+var _ = access.File{RequestsPerSecond: *new(uint32), Users: *new([]*access.User)}
+var _ func(*access.File) ([]byte, error) = (*access.File).Encode
+var _ func(*access.File) string = (*access.File).Fingerprint
+var _ func(*access.File, *access.User) uint32 = (*access.File).RateOf
+var _ func(*access.File, string) *access.User = (*access.File).User
+var _ = access.Guard{}
+var _ func(*access.Guard) string = (*access.Guard).Fingerprint
+var _ func(*access.Guard, context.Context, access.Credentials) (access.Session, error) = (*access.Guard).Login
+var _ func(*access.Guard) error = (*access.Guard).Reload
+var _ func(password string) (string, error) = access.HashPassword
+
+const _ = access.MaxFileBytes
+const _ = access.MaxPasswordBytes
+
+var _ func() access.Right = access.Metrics
+var _ func() (token string, hash string) = access.NewToken
+var _ func(role access.Role, tables ...string) access.Right = access.On
+var _ func(path string) (*access.Guard, error) = access.Open
+var _ func(raw []byte) (*access.File, error) = access.Parse
+
+const _ access.Role = access.Read
+
+var _ func(path string) (*access.File, error) = access.ReadFile
+var _ = access.Right{}
+var _ = access.Role(*new(int))
+var _ func(access.Role) string = access.Role.String
+var _ func() []access.Role = access.Roles
+var _ = access.Session{}
+var _ map[access.Session]bool
+var _ func(access.Session, access.Right) error = access.Session.Check
+var _ func(access.Session) error = access.Session.Count
+var _ func(access.Session) string = access.Session.Name
+var _ func(access.Session, access.Right, func(error)) (stop func()) = access.Session.OnLoss
+var _ func(hash string) string = access.TokenID
+var _ = access.User{Name: *new(string), Password: *new(string), Tokens: *new([]string), Certificate: *new(bool), Read: *new([]string), Write: *new([]string), Admin: *new([]string), Metrics: *new(bool), RequestsPerSecond: *new(uint32)}
+var _ func(*access.User, access.Role) *[]string = (*access.User).Patterns
+
+const _ access.Role = access.Write
+
+// Package github.com/kvnode/kvnode/bus/links.
+
+var _ func(groups [][]string) []links.Pair = links.Between
+var _ error = links.ErrClosed
+var _ = links.Links{}
+var _ func(*links.Links, string) string = (*links.Links).Addr
+var _ func(*links.Links, string, string) = (*links.Links).Attach
+var _ func(*links.Links) = (*links.Links).Close
+var _ func(*links.Links, ...[]string) = (*links.Links).Cut
+var _ func(*links.Links, string, string) = (*links.Links).CutOneWay
+var _ func(*links.Links) = (*links.Links).Heal
+var _ func(*links.Links, int) = (*links.Links).Limit
+var _ func(*links.Links, ...[]string) = (*links.Links).Reset
+var _ func(*links.Links, string, string) string = (*links.Links).Rewrite
+var _ func(*links.Links, string, string) (string, error) = (*links.Links).Via
+var _ func() *links.Links = links.New
+var _ = links.Pair{From: *new(string), To: *new(string)}
+var _ map[links.Pair]bool
+var _ func(links.Pair) links.Pair = links.Pair.Reversed
+
+// Package github.com/kvnode/kvnode/bus/memory.
+
+var _ = memory.Box{}
+var _ func(*memory.Box) ([]byte, bool) = (*memory.Box).Next
+var _ func(*memory.Box, string, []byte) bool = (*memory.Box).Send
+var _ func(*memory.Box, []byte) bool = (*memory.Box).SendAll
+var _ = memory.Config{Rand: *new(*rand.Rand), Faults: *new(memory.Faults)}
+var _ map[memory.Config]bool
+var _ = memory.Faults{Delay: *new(time.Duration), Jitter: *new(time.Duration), Drop: *new(float64), Duplicate: *new(float64), Reorder: *new(float64), ReorderBy: *new(time.Duration)}
+var _ map[memory.Faults]bool
+var _ = memory.Network{}
+var _ func(*memory.Network, ...[]string) = (*memory.Network).Cut
+var _ func(*memory.Network, string, string) = (*memory.Network).CutLink
+var _ func(*memory.Network) = (*memory.Network).Heal
+var _ func(*memory.Network, string, string) *memory.Node = (*memory.Network).Join
+var _ func(*memory.Network, memory.Faults) = (*memory.Network).SetFaults
+var _ func(cfg memory.Config) *memory.Network = memory.New
+var _ = memory.Node{}
+var _ func(*memory.Node) = (*memory.Node).Close
+var _ func(*memory.Node, string, int, func()) *memory.Box = (*memory.Node).Open
+
 // Package github.com/kvnode/kvnode/bus.
 
-var _ = bus.Config{ID: *new(string), Name: *new(string), Cluster: *new(string), Route: *new(string), Advertise: *new(string), Join: *new([]string), ClientAddr: *new(string), Password: *new(string), URL: *new(string), StaleAfter: *new(time.Duration), RewriteRoute: *new(func(addr string) string), OnListen: *new(func(addr string)), OnLoss: *new(func()), OnError: *new(func(err error)), Logger: *new(*slog.Logger)}
-var _ func(*bus.Config) error = (*bus.Config).Validate
+var _ = bus.Config{ID: *new(string), Name: *new(string), Cluster: *new(string), Route: *new(string), Advertise: *new(string), Join: *new([]string), ClientAddr: *new(string), Password: *new(string), TLS: *new(bus.RouteTLS), URL: *new(string), External: *new(bus.External), Persist: *new(bool), StaleAfter: *new(time.Duration), RewriteRoute: *new(func(addr string) string), OnListen: *new(func(addr string)), OnLoss: *new(func()), OnPart: *new(func(from string, lane int)), OnError: *new(func(err error)), Logger: *new(*slog.Logger)}
+var _ func(bus.Config) error = bus.Config.Validate
 
 const _ = bus.DefaultCluster
 
 var _ func() bus.Config = bus.DefaultConfig
 
 const _ = bus.DefaultRoute
-const _ = bus.DefaultStaleAfter
+const _ time.Duration = bus.DefaultStaleAfter
 
+var _ bus.DirectReceiver
 var _ error = bus.ErrAddrInUse
 var _ error = bus.ErrClosed
 var _ error = bus.ErrClusterName
 var _ error = bus.ErrConfig
+var _ error = bus.ErrHTTP
 var _ error = bus.ErrLane
 var _ error = bus.ErrListen
 var _ error = bus.ErrNotJoined
 var _ error = bus.ErrNotNode
 var _ error = bus.ErrPassword
+var _ error = bus.ErrPort
+var _ error = bus.ErrRefused
+var _ error = bus.ErrTLS
 var _ error = bus.ErrTooLarge
 var _ error = bus.ErrUnreachable
+var _ = bus.External{CA: *new(*x509.CertPool), Certificate: *new(func() (*tls.Certificate, error)), CredentialsFile: *new(string)}
 var _ = bus.Faults{Delay: *new(time.Duration), Jitter: *new(time.Duration), Drop: *new(float64), Duplicate: *new(float64), Reorder: *new(float64), ReorderBy: *new(time.Duration)}
+var _ map[bus.Faults]bool
 
 const _ = bus.LaneBulk
 const _ = bus.LaneControl
 
 var _ = bus.LaneStats{Sent: *new(uint64), SentBytes: *new(uint64), Received: *new(uint64), ReceivedBytes: *new(uint64), Dropped: *new(uint64)}
-var _ func(*bus.LaneStats, bus.LaneStats) bus.LaneStats = (*bus.LaneStats).Plus
-var _ = bus.Links{}
-var _ func(*bus.Links, string) string = (*bus.Links).Addr
-var _ func(*bus.Links, string, string) = (*bus.Links).Attach
-var _ func(*bus.Links) = (*bus.Links).Close
-var _ func(*bus.Links, ...[]string) = (*bus.Links).Cut
-var _ func(*bus.Links, string, string) = (*bus.Links).CutOneWay
-var _ func(*bus.Links) = (*bus.Links).Heal
-var _ func(*bus.Links, ...[]string) = (*bus.Links).Reset
+var _ map[bus.LaneStats]bool
+var _ func(bus.LaneStats, bus.LaneStats) bus.LaneStats = bus.LaneStats.Plus
+var _ = bus.Links{Links: *new(*links.Links)}
+var _ map[bus.Links]bool
+var _ func(bus.Links, string) string = bus.Links.Addr
+var _ func(bus.Links, string, string) = bus.Links.Attach
+var _ func(bus.Links) = bus.Links.Close
+var _ func(bus.Links, ...[]string) = bus.Links.Cut
+var _ func(bus.Links, string, string) = bus.Links.CutOneWay
+var _ func(bus.Links) = bus.Links.Heal
+var _ func(bus.Links, int) = bus.Links.Limit
+var _ func(bus.Links, ...[]string) = bus.Links.Reset
+var _ func(bus.Links, string, string) string = bus.Links.Rewrite
 var _ func(*bus.Links, string, string) (string, error) = (*bus.Links).Via
 var _ func(*bus.Links, string, bus.Config) bus.Config = (*bus.Links).Wrap
 
 const _ = bus.MaxPayload
 
-var _ = bus.Memory{}
+var _ = bus.Memory{Network: *new(*memory.Network)}
 var _ func(*bus.Memory) = (*bus.Memory).Close
-var _ func(*bus.Memory, ...[]string) = (*bus.Memory).Cut
-var _ func(*bus.Memory, string, string) = (*bus.Memory).CutLink
-var _ func(*bus.Memory) = (*bus.Memory).Heal
+var _ func(bus.Memory, ...[]string) = bus.Memory.Cut
+var _ func(bus.Memory, string, string) = bus.Memory.CutLink
+var _ func(bus.Memory) = bus.Memory.Heal
+var _ func(bus.Memory, string, string) *memory.Node = bus.Memory.Join
 var _ func(*bus.Memory, string, string) *bus.MemoryNode = (*bus.Memory).NamedNode
 var _ func(*bus.Memory, string) *bus.MemoryNode = (*bus.Memory).Node
-var _ func(*bus.Memory, bus.Faults) = (*bus.Memory).SetFaults
-var _ = bus.MemoryConfig{Rand: *new(*rand.Rand), Faults: *new(bus.Faults)}
+var _ func(bus.Memory, memory.Faults) = bus.Memory.SetFaults
+var _ = bus.MemoryConfig{Rand: *new(*rand.Rand), Faults: *new(memory.Faults)}
+var _ map[bus.MemoryConfig]bool
 var _ = bus.MemoryNode{}
 var _ func(*bus.MemoryNode, int, []byte) error = (*bus.MemoryNode).Broadcast
 var _ func(*bus.MemoryNode) error = (*bus.MemoryNode).Close
 var _ func(*bus.MemoryNode, context.Context) error = (*bus.MemoryNode).Joined
 var _ func(*bus.MemoryNode, func(from string, lane int, payload []byte)) = (*bus.MemoryNode).Listen
+var _ func(*bus.MemoryNode, string) (*bus.Port, error) = (*bus.MemoryNode).Port
 var _ func(*bus.MemoryNode) string = (*bus.MemoryNode).RouteAddr
 var _ func(*bus.MemoryNode, string, int, []byte) error = (*bus.MemoryNode).Send
 var _ func(*bus.MemoryNode, []string) error = (*bus.MemoryNode).SetRoutes
@@ -90,13 +260,19 @@ var _ func(*bus.MemoryNode) bus.Stats = (*bus.MemoryNode).Stats
 var _ = bus.NATS{}
 var _ func(*bus.NATS, int, []byte) error = (*bus.NATS).Broadcast
 var _ func(*bus.NATS) error = (*bus.NATS).Close
+var _ func(*bus.NATS) error = (*bus.NATS).Health
 var _ func(*bus.NATS) int = (*bus.NATS).Held
+var _ func(*bus.NATS, context.Context, string) (id string, err error) = (*bus.NATS).Identify
 var _ func(*bus.NATS, context.Context) error = (*bus.NATS).Joined
 var _ func(*bus.NATS, func(from string, lane int, payload []byte)) = (*bus.NATS).Listen
 var _ func(*bus.NATS) string = (*bus.NATS).ListenAddr
+var _ func(*bus.NATS, bus.DirectReceiver) = (*bus.NATS).ListenDirect
+var _ func(*bus.NATS, string) (*bus.Port, error) = (*bus.NATS).Port
 var _ func(*bus.NATS) string = (*bus.NATS).RouteAddr
+var _ func(*bus.NATS) bus.Security = (*bus.NATS).Security
 var _ func(*bus.NATS, string, int, []byte) error = (*bus.NATS).Send
 var _ func(*bus.NATS, []string) error = (*bus.NATS).SetRoutes
+var _ func(*bus.NATS, bus.RouteTLS) error = (*bus.NATS).SetTLS
 var _ func(*bus.NATS) bus.Stats = (*bus.NATS).Stats
 var _ func() *bus.Links = bus.NewLinks
 var _ func(cfg bus.MemoryConfig) *bus.Memory = bus.NewMemory
@@ -104,21 +280,63 @@ var _ func(cfg bus.MemoryConfig) *bus.Memory = bus.NewMemory
 const _ = bus.NumLanes
 
 var _ func(ctx context.Context, cfg bus.Config) (*bus.NATS, error) = bus.Open
+var _ func(text string) ([]string, error) = bus.ParseSecrets
+var _ = bus.Port{}
+var _ map[bus.Port]bool
+var _ func(*bus.Port, int, []byte) error = (*bus.Port).Broadcast
+var _ func(*bus.Port, func(from string, lane int, payload []byte)) = (*bus.Port).Listen
+var _ func(*bus.Port, bus.DirectReceiver) = (*bus.Port).ListenDirect
+var _ func(*bus.Port) <-chan struct{} = (*bus.Port).Lost
+var _ func(*bus.Port, string, int, []byte) error = (*bus.Port).Send
 var _ bus.Receiver
+var _ func(urls string) string = bus.Redact
+var _ = bus.RouteTLS{Secrets: *new([]string), Certificate: *new(func() (*tls.Certificate, error)), CA: *new(*x509.CertPool)}
+var _ func(bus.RouteTLS) bool = bus.RouteTLS.Enabled
+var _ func(bus.RouteTLS) error = bus.RouteTLS.Validate
+var _ = bus.Security(*new(string))
+
+const _ bus.Security = bus.SecurityPlain
+const _ bus.Security = bus.SecuritySwitching
+const _ bus.Security = bus.SecurityTLS
+
 var _ = bus.Stats(*new([2]bus.LaneStats))
-var _ func(*bus.Stats) bus.LaneStats = (*bus.Stats).Total
+var _ func(bus.Stats) bus.LaneStats = bus.Stats.Total
+
+// Package github.com/kvnode/kvnode/certs.
+
+var _ = certs.Authority{Pair: *new(certs.Pair)}
+var _ []byte = new(certs.Authority).Cert
+var _ []byte = new(certs.Authority).Key
+var _ func(*certs.Authority, string, time.Time) (certs.Pair, error) = (*certs.Authority).Client
+var _ func(*certs.Authority) time.Time = (*certs.Authority).Expires
+var _ func(*certs.Authority, string, []string, time.Time) (certs.Pair, error) = (*certs.Authority).Node
+var _ = certs.Files{Cert: *new(string), Key: *new(string), CA: *new(string)}
+var _ map[certs.Files]bool
+var _ func(name string, notAfter time.Time) (*certs.Authority, error) = certs.NewAuthority
+var _ func(files certs.Files, log *slog.Logger) (*certs.Source, error) = certs.Open
+var _ func(files certs.Files, log *slog.Logger) (*certs.Source, error) = certs.OpenServer
+var _ = certs.Pair{Cert: *new([]byte), Key: *new([]byte)}
+var _ func(certFile string, keyFile string) (*certs.Authority, error) = certs.ReadAuthority
+var _ = certs.Source{}
+var _ func(*certs.Source) *x509.CertPool = (*certs.Source).Authorities
+var _ func(*certs.Source) *tls.Certificate = (*certs.Source).Certificate
+var _ func(*certs.Source) *tls.Config = (*certs.Source).Client
+var _ func(*certs.Source) time.Time = (*certs.Source).Expires
+var _ func(*certs.Source) error = (*certs.Source).Reload
+var _ func(*certs.Source) *tls.Config = (*certs.Source).Server
 
 // Package github.com/kvnode/kvnode/clock.
 
 var _ = clock.Actor{}
-var _ func(*clock.Actor) [16]byte = (*clock.Actor).Bytes
-var _ func(*clock.Actor, clock.Actor) int = (*clock.Actor).Compare
-var _ func(*clock.Actor) bool = (*clock.Actor).IsZero
-var _ func(*clock.Actor) ([]byte, error) = (*clock.Actor).MarshalBinary
-var _ func(*clock.Actor) ([]byte, error) = (*clock.Actor).MarshalText
-var _ func(*clock.Actor) uint64 = (*clock.Actor).Origin
-var _ func(*clock.Actor) string = (*clock.Actor).Short
-var _ func(*clock.Actor) string = (*clock.Actor).String
+var _ map[clock.Actor]bool
+var _ func(clock.Actor) [16]byte = clock.Actor.Bytes
+var _ func(clock.Actor, clock.Actor) int = clock.Actor.Compare
+var _ func(clock.Actor) bool = clock.Actor.IsZero
+var _ func(clock.Actor) ([]byte, error) = clock.Actor.MarshalBinary
+var _ func(clock.Actor) ([]byte, error) = clock.Actor.MarshalText
+var _ func(clock.Actor) uint64 = clock.Actor.Origin
+var _ func(clock.Actor) string = clock.Actor.Short
+var _ func(clock.Actor) string = clock.Actor.String
 var _ func(*clock.Actor, []byte) error = (*clock.Actor).UnmarshalBinary
 var _ func(*clock.Actor, []byte) error = (*clock.Actor).UnmarshalText
 var _ func(b [16]byte) clock.Actor = clock.ActorFrom
@@ -126,144 +344,1239 @@ var _ func(b [16]byte) clock.Actor = clock.ActorFrom
 const _ = clock.ActorSize
 
 var _ = clock.Clock{}
-var _ func(*clock.Clock) []clock.Actor = (*clock.Clock).Actors
+var _ func(clock.Clock) []clock.Actor = clock.Clock.Actors
 var _ func(*clock.Clock, clock.Dot) = (*clock.Clock).Add
 var _ func(*clock.Clock, clock.Actor, uint64, uint64) = (*clock.Clock).AddRange
-var _ func(*clock.Clock) iter.Seq2[clock.Actor, clock.Entry] = (*clock.Clock).All
-var _ func(*clock.Clock, []byte) []byte = (*clock.Clock).AppendBinary
-var _ func(*clock.Clock, clock.Actor) uint64 = (*clock.Clock).Base
-var _ func(*clock.Clock) clock.Context = (*clock.Clock).Bases
-var _ func(*clock.Clock) clock.Clock = (*clock.Clock).Clone
-var _ func(*clock.Clock, clock.Actor) bool = (*clock.Clock).Contiguous
-var _ func(*clock.Clock, clock.Clock) bool = (*clock.Clock).Covers
+var _ func(clock.Clock) iter.Seq2[clock.Actor, clock.Entry] = clock.Clock.All
+var _ func(clock.Clock, []byte) []byte = clock.Clock.AppendBinary
+var _ func(clock.Clock, clock.Actor) uint64 = clock.Clock.Base
+var _ func(clock.Clock) clock.Context = clock.Clock.Bases
+var _ func(clock.Clock) clock.Clock = clock.Clock.Clone
+var _ func(clock.Clock, clock.Actor) bool = clock.Clock.Contiguous
+var _ func(clock.Clock, clock.Context) = clock.Clock.CopyBases
+var _ func(clock.Clock, clock.Clock) bool = clock.Clock.Covers
 var _ func(*clock.Clock, clock.Actor, uint64) = (*clock.Clock).Cut
 var _ func(*clock.Clock, clock.Actor) = (*clock.Clock).Drop
-var _ func(*clock.Clock, clock.Actor) clock.Entry = (*clock.Clock).Entry
-var _ func(*clock.Clock, clock.Clock) bool = (*clock.Clock).Equal
-var _ func(*clock.Clock, clock.Dot) bool = (*clock.Clock).Has
-var _ func(*clock.Clock) uint64 = (*clock.Clock).Hash
+var _ func(clock.Clock, clock.Actor) clock.Entry = clock.Clock.Entry
+var _ func(clock.Clock, clock.Clock) bool = clock.Clock.Equal
+var _ func(clock.Clock, clock.Dot) bool = clock.Clock.Has
+var _ func(clock.Clock) uint64 = clock.Clock.Hash
 var _ func(*clock.Clock, clock.Clock) = (*clock.Clock).Join
-var _ func(*clock.Clock) int = (*clock.Clock).Len
-var _ func(*clock.Clock, clock.Clock) iter.Seq2[clock.Actor, clock.Interval] = (*clock.Clock).Missing
+var _ func(clock.Clock) int = clock.Clock.Len
+var _ func(clock.Clock, clock.Clock) iter.Seq2[clock.Actor, clock.Interval] = clock.Clock.Missing
 var _ func(*clock.Clock, clock.Actor, uint64) = (*clock.Clock).Seal
-var _ func(*clock.Clock) string = (*clock.Clock).String
+var _ func(clock.Clock) string = clock.Clock.String
 var _ = clock.Context(*new(map[clock.Actor]uint64))
-var _ func(*clock.Context) clock.Context = (*clock.Context).Clone
-var _ func(*clock.Context, clock.Dot) bool = (*clock.Context).Covers
-var _ func(*clock.Context, clock.Context) bool = (*clock.Context).CoversAll
-var _ func(*clock.Context, clock.Context) bool = (*clock.Context).Equal
-var _ func(*clock.Context, clock.Context) = (*clock.Context).Join
+var _ func(clock.Context) clock.Context = clock.Context.Clone
+var _ func(clock.Context, clock.Dot) bool = clock.Context.Covers
+var _ func(clock.Context, clock.Context) bool = clock.Context.CoversAll
+var _ func(clock.Context, clock.Context) bool = clock.Context.Equal
+var _ func(clock.Context, clock.Context) = clock.Context.Join
 var _ = clock.Dot{Actor: *new(clock.Actor), Counter: *new(uint64)}
-var _ func(*clock.Dot, clock.Dot) int = (*clock.Dot).Compare
-var _ func(*clock.Dot) bool = (*clock.Dot).IsZero
-var _ func(*clock.Dot) string = (*clock.Dot).String
+var _ map[clock.Dot]bool
+var _ func(clock.Dot, clock.Dot) int = clock.Dot.Compare
+var _ func(clock.Dot) bool = clock.Dot.IsZero
+var _ func(clock.Dot) string = clock.Dot.String
 var _ = clock.Entry{Base: *new(uint64), Ext: *new([]clock.Interval)}
-var _ func(*clock.Entry) clock.Entry = (*clock.Entry).Clone
-var _ func(*clock.Entry, clock.Entry) bool = (*clock.Entry).Covers
-var _ func(*clock.Entry, clock.Entry) bool = (*clock.Entry).Equal
-var _ func(*clock.Entry, uint64) bool = (*clock.Entry).Has
-var _ func(*clock.Entry, clock.Entry) clock.Entry = (*clock.Entry).Intersect
-var _ func(*clock.Entry) []clock.Interval = (*clock.Entry).Intervals
-var _ func(*clock.Entry) bool = (*clock.Entry).IsEmpty
-var _ func(*clock.Entry) uint64 = (*clock.Entry).Max
-var _ func(*clock.Entry, clock.Entry) []clock.Interval = (*clock.Entry).Minus
-var _ func(*clock.Entry, clock.Interval) []clock.Interval = (*clock.Entry).Within
+var _ func(clock.Entry) clock.Entry = clock.Entry.Clone
+var _ func(clock.Entry, clock.Entry) bool = clock.Entry.Covers
+var _ func(clock.Entry, clock.Entry) bool = clock.Entry.Equal
+var _ func(clock.Entry, uint64) bool = clock.Entry.Has
+var _ func(clock.Entry, clock.Entry) clock.Entry = clock.Entry.Intersect
+var _ func(clock.Entry) []clock.Interval = clock.Entry.Intervals
+var _ func(clock.Entry) bool = clock.Entry.IsEmpty
+var _ func(clock.Entry) uint64 = clock.Entry.Max
+var _ func(clock.Entry, clock.Entry) []clock.Interval = clock.Entry.Minus
+var _ func(clock.Entry, clock.Interval) []clock.Interval = clock.Entry.Within
 var _ error = clock.ErrBadActor
 var _ error = clock.ErrBadClock
 var _ = clock.Hybrid{}
 var _ func(*clock.Hybrid, clock.Timestamp, clock.Timestamp) clock.Timestamp = (*clock.Hybrid).Next
 var _ = clock.Interval{Lo: *new(uint64), Hi: *new(uint64)}
-var _ func(*clock.Interval) string = (*clock.Interval).String
+var _ map[clock.Interval]bool
+var _ func(clock.Interval) string = clock.Interval.String
 
-const _ = clock.MaxDrift
-const _ = clock.MaxTimestamp
+const _ time.Duration = clock.MaxDrift
+const _ clock.Timestamp = clock.MaxTimestamp
 
 var _ func(rand io.Reader) (clock.Actor, error) = clock.NewActor
 var _ func(s string) (clock.Actor, error) = clock.ParseActor
 var _ func(b []byte) (clock.Clock, []byte, error) = clock.ParseClock
+var _ = clock.SortedActors
 var _ = clock.Timestamp(*new(uint64))
-var _ func(*clock.Timestamp) string = (*clock.Timestamp).String
-var _ func(*clock.Timestamp) time.Time = (*clock.Timestamp).Time
+var _ func(clock.Timestamp) string = clock.Timestamp.String
+var _ func(clock.Timestamp) time.Time = clock.Timestamp.Time
 var _ func(t time.Time) clock.Timestamp = clock.TimestampOf
+
+// Package github.com/kvnode/kvnode/disk.
+
+var _ = disk.Batch{}
+var _ func(*disk.Batch, []byte) = (*disk.Batch).Delete
+var _ func(*disk.Batch, []byte, []byte) = (*disk.Batch).DeleteRange
+var _ func(*disk.Batch) int = (*disk.Batch).Len
+var _ func(*disk.Batch) = (*disk.Batch).Reset
+var _ func(*disk.Batch, []byte, []byte) = (*disk.Batch).Set
+var _ func(*disk.Batch, []byte, []byte, []byte) = (*disk.Batch).SetJoined
+var _ func(*disk.Batch) int = (*disk.Batch).Size
+var _ = disk.Damage{Dir: *new(string), Lost: *new([]disk.Span), Err: *new(error)}
+var _ func(*disk.Damage) string = (*disk.Damage).Error
+var _ func(*disk.Damage) error = (*disk.Damage).Unwrap
+
+const _ = disk.DefaultReserve
+
+var _ error = disk.ErrClosed
+var _ error = disk.ErrFailed
+var _ error = disk.ErrForeign
+var _ error = disk.ErrFull
+var _ error = disk.ErrInUse
+var _ error = disk.ErrLater
+var _ error = disk.ErrNotFound
+var _ error = disk.ErrTooLarge
+var _ = disk.Notice{Text: *new(string), Err: *new(error)}
+var _ map[disk.Notice]bool
+var _ func(dir string, o disk.Options) (*disk.Store, error) = disk.Open
+var _ = disk.Options{Report: *new(func(disk.Notice)), ReserveBytes: *new(uint64), CacheBytes: *new(int64), BufferBytes: *new(int64), Queue: *new(disk.Span)}
+var _ func(dir string, to string) error = disk.Rename
+var _ func(dir string) (moved string, err error) = disk.SetAside
+var _ = disk.Span{From: *new([]byte), To: *new([]byte)}
+var _ func(disk.Span) string = disk.Span.String
+var _ = disk.Stats{Bytes: *new(uint64), FreeBytes: *new(uint64), Refusal: *new(error)}
+var _ map[disk.Stats]bool
+var _ = disk.Store{}
+var _ func(*disk.Store, int, bool, func(*disk.Batch) error) error = (*disk.Store).Build
+var _ func(*disk.Store) error = (*disk.Store).Close
+var _ func(*disk.Store, *disk.Batch, bool) error = (*disk.Store).Commit
+var _ func(*disk.Store, []byte) ([]byte, error) = (*disk.Store).Get
+var _ func(*disk.Store, []byte, []byte, func(key []byte, value []byte) error) error = (*disk.Store).Scan
+var _ func(*disk.Store) disk.Stats = (*disk.Store).Stats
+var _ func(*disk.Store) *disk.View = (*disk.Store).View
+var _ func(dir string) error = disk.SyncFolder
+var _ = disk.View{}
+var _ map[disk.View]bool
+var _ func(*disk.View) = (*disk.View).Close
+var _ func(*disk.View, []byte, []byte, bool, func(key []byte, value []byte) bool) error = (*disk.View).Walk
+
+// Package github.com/kvnode/kvnode/engine/record.
+
+var _ = record.AppendLength
+
+const _ record.Kind = record.Array
+const _ record.Kind = record.Bytes
+
+var _ = record.Codec{}
+var _ map[record.Codec]bool
+var _ func(record.Codec, any) []byte = record.Codec.Encode
+var _ = record.Decode
+var _ = record.Items{}
+var _ func(*record.Items, record.Kind) []byte = (*record.Items).Content
+var _ func(*record.Items) bool = (*record.Items).Done
+var _ func(*record.Items, bool) bool = (*record.Items).Expect
+var _ func(*record.Items, uint64) = (*record.Items).Fields
+var _ func(*record.Items, record.Kind, uint64) uint64 = (*record.Items).Head
+var _ func(*record.Items) = (*record.Items).Null
+var _ func(*record.Items) uint64 = (*record.Items).Number
+var _ func(b []byte) record.Items = record.ItemsOf
+var _ = record.Kind(*new(byte))
+var _ func(record.Kind, []byte, uint64) []byte = record.Kind.AppendHead
+
+const _ = record.MaxHead
+
+var _ func() record.Codec = record.NewCodec
+
+const _ = record.Null
+const _ record.Kind = record.Number
+const _ record.Kind = record.Text
+
+// Package github.com/kvnode/kvnode/engine/keyed.
+
+var _ = keyed.Hash(*new(uint32))
+var _ = keyed.Index[int]{}
+var _ func(*keyed.Index[int]) = (*keyed.Index[int]).Clear
+var _ func(*keyed.Index[int], string, func(int) bool) (*int, keyed.Hash) = (*keyed.Index[int]).Enter
+var _ func(*keyed.Index[int], string, func(int) bool) (v int) = (*keyed.Index[int]).Find
+var _ func(*keyed.Index[int]) int = (*keyed.Index[int]).Len
+var _ func(*keyed.Index[int], keyed.Hash, int, int) bool = (*keyed.Index[int]).Replace
+
+// Package github.com/kvnode/kvnode/kv/counter.
+
+var _ = counter.Counter(*new(map[string]counter.Line))
+var _ func(counter.Counter, uint64, uint64, int64) error = counter.Counter.Add
+var _ func(counter.Counter) []byte = counter.Counter.Bytes
+var _ func(counter.Counter, func(origin uint64) bool) = counter.Counter.Fold
+var _ func(counter.Counter) (int64, error) = counter.Counter.Number
+var _ error = counter.ErrRange
+var _ error = counter.ErrSyntax
+var _ = counter.Line{Plus: *new(uint64), Minus: *new(uint64)}
+var _ map[counter.Line]bool
+var _ func(versions []counter.Counter) counter.Counter = counter.Merge
+var _ func(value []byte, stamp uint64) (counter.Counter, error) = counter.Parse
+var _ func(value []byte) (n int64, ok bool) = counter.Plain
+
+// Package github.com/kvnode/kvnode/kv.
+
+const _ kv.AckLevel = kv.AckAll
+
+var _ = kv.AckLevel(*new(string))
+var _ func() []kv.AckLevel = kv.AckLevels
+
+const _ kv.AckLevel = kv.AckLocal
+const _ kv.AckLevel = kv.AckOne
+const _ kv.AckLevel = kv.AckQuorum
+const _ kv.Order = kv.AnyOrder
+
+type impl1 struct{}
+
+func (impl1) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption) error { panic(0) }
+func (impl1) Restore(ctx context.Context, r io.ReadSeeker, opts ...kv.RestoreOption) (kv.Restored, error) {
+	panic(0)
+}
+
+var _ kv.Archivist = impl1{}
+var _ func(n int) kv.JournalOption = kv.AtMost
+var _ = kv.BackupOption(*new(func(*kv.BackupOptions)))
+var _ = kv.BackupOptions{Tables: *new([]string), Wait: *new(time.Duration)}
+var _ func(names ...string) kv.BackupOption = kv.BackupTables
+var _ func(d time.Duration) kv.BackupOption = kv.BackupWait
+var _ = kv.Basis{Version: *new(uint64), Staleness: *new(time.Duration)}
+var _ map[kv.Basis]bool
+
+const _ kv.State = kv.ByHand
+
+var _ = kv.Change{Table: *new(string), Entry: *new(kv.Entry), Deleted: *new(bool), Token: *new(string), Mark: *new(kv.WatchMark)}
+var _ = kv.CheckReport{SHA256: *new(string), Limits: *new(*kv.Limits), Laws: *new([]kv.CheckedLaw)}
+var _ = kv.CheckSummary{Needed: *new(int), NeededHeld: *new(int), Good: *new(int), GoodHeld: *new(int), OtherLimits: *new(bool)}
+var _ map[kv.CheckSummary]bool
+var _ func(kv.CheckSummary) string = kv.CheckSummary.String
+var _ = kv.CheckedLaw{Name: *new(string), Needed: *new(bool), State: *new(kv.LawState), Problem: *new(string)}
+var _ map[kv.CheckedLaw]bool
+var _ = kv.Condition{Table: *new(string), Key: *new(string), Version: *new(*uint64), Exists: *new(*bool), Value: *new([]byte), Min: *new(*int64), Max: *new(*int64)}
+var _ = kv.Conflict{ID: *new(string), Table: *new(string), Key: *new(string), Versions: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string), Recorded: *new(*kv.Outcome), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool)}
+var _ func(kv.Conflict) []kv.Version = kv.Conflict.Inputs
+var _ func(kv.Conflict) kv.Outcome = kv.Conflict.Outcome
+var _ = kv.Consistency(*new(string))
+
+type impl2 struct{}
+
+func (impl2) Converse(ctx context.Context, talk func(kv.TxnPart) error) (version uint64, err error) {
+	panic(0)
+}
+
+var _ kv.Converser = impl2{}
+var _ = kv.CopyStatus{Version: *new(uint64), Leader: *new(string), Problem: *new(string)}
+var _ map[kv.CopyStatus]bool
+var _ = kv.Counted{Written: *new(kv.Written), Number: *new(int64)}
+var _ []kv.Entry = new(kv.Counted).Previous
+var _ []string = new(kv.Counted).Contexts
+var _ int = new(kv.Counted).Acked
+var _ []int = new(kv.Counted).Replaced
+var _ = kv.Deletes(*new(string))
+var _ = kv.Difference{ID: *new(string), Key: *new(string), Live: *new(kv.Outcome), Shadow: *new(kv.Outcome), Time: *new(time.Time)}
+
+const _ kv.State = kv.Disabled
+
+type impl3 struct{}
+
+func (impl3) HasConsistentTables() bool { panic(0) }
+
+var _ kv.Discerner = impl3{}
+
+type impl4 struct{}
+
+func (impl4) SetVoters(ctx context.Context, names []string) error { panic(0) }
+func (impl4) Voters(ctx context.Context) (kv.Voters, error)       { panic(0) }
+
+var _ kv.Electorate = impl4{}
+var _ = kv.Entry{Key: *new(string), Value: *new([]byte), Deleted: *new(bool), State: *new(kv.State), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Context: *new(string), Reason: *new(string), Conflict: *new(string), Expires: *new(time.Time), TTL: *new(time.Duration), Persistent: *new(bool)}
+var _ func(kv.Entry) bool = kv.Entry.Exists
+var _ func(kv.Entry) kv.KV = kv.Entry.KV
+var _ func(kv.Entry) (n int64, err error) = kv.Entry.Number
+var _ error = kv.ErrAmbiguous
+var _ error = kv.ErrBadBackup
+var _ error = kv.ErrBadCheck
+var _ error = kv.ErrBadContext
+var _ error = kv.ErrBadKey
+var _ error = kv.ErrBadLimits
+var _ error = kv.ErrBadModule
+var _ error = kv.ErrBadOption
+var _ error = kv.ErrBadPattern
+var _ error = kv.ErrBadPluginName
+var _ error = kv.ErrBadResolution
+var _ error = kv.ErrBadSiblings
+var _ error = kv.ErrBadTTL
+var _ error = kv.ErrBadTableName
+var _ error = kv.ErrBadToken
+var _ error = kv.ErrBadTxn
+var _ error = kv.ErrBuiltinName
+var _ error = kv.ErrClosed
+var _ error = kv.ErrCompacted
+var _ error = kv.ErrConflict
+var _ error = kv.ErrDeleteKey
+var _ error = kv.ErrLeaveKey
+var _ error = kv.ErrLocked
+var _ error = kv.ErrMemberConnected
+var _ error = kv.ErrModuleTooLarge
+var _ error = kv.ErrNameTaken
+var _ error = kv.ErrNoConflict
+var _ error = kv.ErrNoEarlier
+var _ error = kv.ErrNoHandler
+var _ error = kv.ErrNoMember
+var _ error = kv.ErrNoPlugin
+var _ error = kv.ErrNoQuorum
+var _ error = kv.ErrNoShadow
+var _ error = kv.ErrNoTable
+var _ error = kv.ErrNotAcknowledged
+var _ error = kv.ErrNotEmpty
+var _ error = kv.ErrNotFound
+var _ error = kv.ErrNotNumber
+var _ error = kv.ErrNotOpen
+var _ error = kv.ErrNotReady
+var _ error = kv.ErrOldMembers
+var _ error = kv.ErrOldRelease
+var _ error = kv.ErrOutcomeUnknown
+var _ error = kv.ErrOverloaded
+var _ error = kv.ErrPluginInUse
+var _ error = kv.ErrTableExists
+var _ error = kv.ErrTooManySiblings
+var _ error = kv.ErrTwoGroups
+var _ error = kv.ErrTxnTooLarge
+var _ error = kv.ErrUnsupported
+var _ error = kv.ErrValueTooLarge
+
+const _ kv.Consistency = kv.Eventual
+
+type impl5 struct{}
+
+func (impl5) Explain(ctx context.Context, table string, key string) (kv.Explanation, error) { panic(0) }
+
+var _ kv.Explainer = impl5{}
+var _ = kv.Explanation{Entry: *new(kv.Entry), Options: *new(kv.TableOptions), Handler: *new(*kv.Handler), Members: *new([]kv.Holding)}
+
+const _ kv.State = kv.Failed
+const _ time.Duration = kv.Forever
+
+var _ func(opts ...kv.BackupOption) kv.BackupOptions = kv.GatherBackupOptions
+var _ func(opts ...kv.InstallOption) kv.InstallOptions = kv.GatherInstallOptions
+var _ func(opts ...kv.JournalOption) kv.JournalOptions = kv.GatherJournalOptions
+var _ func(opts ...kv.WriteOption) kv.WriteOptions = kv.GatherOptions
+var _ func(opts ...kv.RestoreOption) kv.RestoreOptions = kv.GatherRestoreOptions
+var _ = kv.Handler{Plugin: *new(string), SHA256: *new(string), Number: *new(int), Epoch: *new(uint64), Time: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Disabled: *new(bool), Reason: *new(string)}
+var _ map[kv.Handler]bool
+
+const _ kv.Deletes = kv.HiddenDeletes
+
+var _ = kv.Holding{Name: *new(string), Incarnation: *new(string), Self: *new(bool), Connected: *new(bool), Answered: *new(bool), Has: *new([]string), Lacks: *new([]string), Outdated: *new([]string)}
+
+const _ kv.Order = kv.HomeOrder
+
+var _ func() kv.WriteOption = kv.IfAbsent
+var _ func() kv.WriteOption = kv.IfPresent
+var _ func(token string) kv.WriteOption = kv.IfUnchanged
+
+const _ kv.Storage = kv.InMemory
+
+var _ = kv.InstallOption(*new(func(*kv.InstallOptions)))
+var _ = kv.InstallOptions{Check: *new(json.RawMessage)}
+var _ = kv.JournalOption(*new(func(*kv.JournalOptions)))
+var _ = kv.JournalOptions{Table: *new(string), Key: *new(string), Open: *new(bool), Limit: *new(int)}
+var _ map[kv.JournalOptions]bool
+var _ = kv.KV{Key: *new(string), Value: *new([]byte), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Expires: *new(time.Time), Persistent: *new(bool)}
+
+const _ kv.Policy = kv.Keep
+const _ kv.State = kv.Kept
+const _ kv.Policy = kv.LWW
+const _ kv.LawState = kv.LawBroken
+const _ kv.LawState = kv.LawHeld
+const _ kv.LawState = kv.LawNotApplicable
+
+var _ = kv.LawState(*new(string))
+
+const _ = kv.LevelTrap
+
+var _ = kv.Limits{MemoryBytes: *new(uint64), Fuel: *new(uint64), OutputBytes: *new(uint64), Reset: *new(kv.Reset)}
+var _ map[kv.Limits]bool
+var _ = kv.LogLine{Time: *new(time.Time), Node: *new(string), SHA256: *new(string), Level: *new(string), Text: *new(string), Table: *new(string), Key: *new(string)}
+var _ map[kv.LogLine]bool
+
+const _ = kv.MaxBatch
+const _ = kv.MaxBatchBytes
+const _ = kv.MaxCheckBytes
+const _ = kv.MaxKeyBytes
+const _ = kv.MaxModuleBytes
+const _ time.Duration = kv.MaxSync
+const _ time.Duration = kv.MaxTTL
+const _ = kv.MaxValueBytes
+
+var _ = kv.Member{Name: *new(string), Incarnation: *new(clock.Actor), HTTP: *new(string), Route: *new(string), Self: *new(bool), Connected: *new(bool), Ready: *new(bool), Restarts: *new(int), Uptime: *new(string), Release: *new(kv.Release), Disc: *new(bool), Seat: *new(*kv.Seat)}
+var _ map[kv.Member]bool
+
+const _ time.Duration = kv.MinTTL
+const _ kv.TTL = kv.NoTTL
+
+var _ func(key string) kv.JournalOption = kv.OfKey
+var _ func(name string) kv.JournalOption = kv.OfTable
+
+const _ kv.Storage = kv.OnDisc
+
+var _ func() kv.JournalOption = kv.OnlyOpen
+var _ = kv.Op(*new(string))
+
+const _ kv.Op = kv.OpDelete
+const _ kv.Op = kv.OpGet
+const _ kv.Op = kv.OpIncr
+const _ kv.Op = kv.OpPut
+
+var _ = kv.Order(*new(string))
+
+const _ kv.TableType = kv.OrderedSet
+
+var _ = kv.Outcome{State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string)}
+
+const _ kv.State = kv.Overwritten
+
+var _ = kv.Page{Entries: *new([]kv.Entry), Next: *new(string)}
+var _ = kv.Pattern{Key: *new(string), Value: *new(string), Deleted: *new(bool), JSONKey: *new(string)}
+var _ map[kv.Pattern]bool
+
+const _ kv.State = kv.Pending
+
+type impl6 struct{}
+
+func (impl6) ExportPlugin(ctx context.Context, plugin string) ([]byte, error) { panic(0) }
+
+var _ kv.PluginExporter = impl6{}
+var _ = kv.PluginInfo{Name: *new(string), SHA256: *new(string), Number: *new(int), Size: *new(int), Installed: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Builtin: *new(bool), Here: *new(bool), Tables: *new([]string), CandidateFor: *new([]string), Shadows: *new([]string), Checked: *new(*kv.CheckSummary), Check: *new(json.RawMessage), Imports: *new([]string), Runs: *new(*kv.RunStats)}
+var _ = kv.Policy(*new(string))
+
+const _ kv.WatchMark = kv.Progressed
+const _ kv.State = kv.Quarantined
+
+var _ = kv.Query{Pattern: *new(kv.Pattern), Prefix: *new(string), From: *new(string), To: *new(string), Reverse: *new(bool), AnyOrder: *new(bool), Limit: *new(int), KeysOnly: *new(bool), After: *new(string)}
+var _ string = new(kv.Query).Key
+var _ string = new(kv.Query).Value
+var _ bool = new(kv.Query).Deleted
+var _ string = new(kv.Query).JSONKey
+var _ map[kv.Query]bool
+var _ func(report []byte, sha256 string) (kv.CheckSummary, error) = kv.ReadCheck
+var _ = kv.Recovery{Lost: *new([]string), Node: *new(string), Version: *new(uint64), Done: *new(bool)}
+var _ = kv.RefusedKeysError{Keys: *new([]string), Err: *new(error)}
+var _ func(*kv.RefusedKeysError) string = (*kv.RefusedKeysError).Error
+var _ func(*kv.RefusedKeysError) []error = (*kv.RefusedKeysError).Unwrap
+var _ = kv.Release(*new(int))
+var _ = kv.ReplayQuery{ID: *new(string), Table: *new(string), Limit: *new(int), Plugin: *new(string)}
+var _ map[kv.ReplayQuery]bool
+var _ = kv.Replayed{ID: *new(string), Table: *new(string), Key: *new(string), Before: *new(kv.Outcome), After: *new(kv.Outcome), Changed: *new(bool), Fuel: *new(uint64), Took: *new(time.Duration)}
+
+type impl7 struct{}
+
+func (impl7) Adopt(ctx context.Context) ([]kv.RestoredTable, error)           { panic(0) }
+func (impl7) Recover(ctx context.Context, lost []string) (kv.Recovery, error) { panic(0) }
+
+var _ kv.Rescuer = impl7{}
+var _ = kv.Reset(*new(string))
+
+const _ kv.Reset = kv.ResetNone
+const _ kv.Reset = kv.ResetStrict
+
+var _ = kv.Resolution{Value: *new([]byte), Pick: *new(int), Delete: *new(bool)}
+
+const _ kv.State = kv.Resolved
+const _ kv.Policy = kv.RestartNode
+const _ kv.WatchMark = kv.Restarted
+
+var _ func(mode kv.RestoreMode) kv.RestoreOption = kv.RestoreAs
+
+const _ kv.RestoreMode = kv.RestoreEmpty
+const _ kv.RestoreMode = kv.RestoreMerge
+
+var _ = kv.RestoreMode(*new(string))
+var _ = kv.RestoreOption(*new(func(*kv.RestoreOptions)))
+var _ = kv.RestoreOptions{Tables: *new([]string), Mode: *new(kv.RestoreMode), Storage: *new(kv.Storage)}
+var _ func(kv.RestoreOptions, string) bool = kv.RestoreOptions.Wants
+
+const _ kv.RestoreMode = kv.RestoreReplace
+
+var _ func(where kv.Storage) kv.RestoreOption = kv.RestoreStorage
+var _ func(names ...string) kv.RestoreOption = kv.RestoreTables
+var _ = kv.Restored{Tables: *new([]kv.RestoredTable), Plugins: *new([]string)}
+var _ = kv.RestoredTable{Name: *new(string), Written: *new(int), Beside: *new(int), Equal: *new(int), Expired: *new(int), Kept: *new(int)}
+var _ map[kv.RestoredTable]bool
+
+type impl8 struct{}
+
+func (impl8) WatchSince(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error) {
+	panic(0)
+}
+
+var _ kv.Resumer = impl8{}
+var _ = kv.RunStats{Runs: *new(uint64), Values: *new(uint64), Deletes: *new(uint64), Keeps: *new(uint64), Errors: *new(uint64), Traps: *new(uint64), Failures: *new(uint64), Fuel: *new(uint64), Took: *new(time.Duration)}
+var _ map[kv.RunStats]bool
+
+type impl9 struct{}
+
+func (impl9) Count(ctx context.Context, table string, q kv.Query) (int, error) { panic(0) }
+func (impl9) DeleteMatching(ctx context.Context, table string, p kv.Pattern, opts ...kv.WriteOption) (int, error) {
+	panic(0)
+}
+func (impl9) GetMany(ctx context.Context, table string, keys []string) ([]kv.Entry, error)  { panic(0) }
+func (impl9) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[kv.Entry, error] { panic(0) }
+
+var _ kv.Scanner = impl9{}
+var _ = kv.Seat{Node: *new(string), Votes: *new(bool), Leads: *new(bool), Connected: *new(bool), Lost: *new(bool), Lag: *new(uint64)}
+var _ map[kv.Seat]bool
+
+const _ kv.TableType = kv.Set
+const _ kv.State = kv.Settled
+
+var _ = kv.Settlement{Settled: *new(int), Kept: *new(int), Failed: *new(int), Quarantined: *new(int), Disabled: *new(int), Unavailable: *new(int), Single: *new(int), Changed: *new(int)}
+var _ map[kv.Settlement]bool
+var _ = kv.ShadowReport{Table: *new(string), Handler: *new(kv.Handler), Compared: *new(int), Equal: *new(int), Different: *new(int), Errors: *new(int), Traps: *new(int), Differences: *new([]kv.Difference)}
+
+const _ = kv.SinceNow
+const _ = kv.SinceStart
+const _ kv.State = kv.Single
+
+var _ = kv.State(*new(string))
+var _ = kv.Status{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), Ready: *new(bool), Uptime: *new(time.Duration), Restarts: *new(int), Members: *new([]kv.Member), Release: *new(kv.Release), Tables: *new(int), Keys: *new(int), Conflicts: *new(int), Incarnations: *new(int), ClockBytes: *new(int), Network: *new(string), Disc: *new(string), Consistent: *new(*kv.CopyStatus), Findings: *new(int64), Digest: *new(string), Routes: *new(string), CertificatesEnding: *new(map[string]time.Time), Exposed: *new(bool), Users: *new(string), OtherUsers: *new(map[string]kv.UsersMismatch)}
+var _ = kv.Step{Op: *new(kv.Op), Table: *new(string), Key: *new(string), Value: *new([]byte), By: *new(int64), TTL: *new(kv.TTL)}
+var _ = kv.Storage(*new(string))
+
+type impl10 struct{}
+
+func (impl10) Activate(ctx context.Context, table string, plugin string) (kv.Handler, error) {
+	panic(0)
+}
+func (impl10) ActivateShadow(ctx context.Context, table string, plugin string) (kv.Handler, error) {
+	panic(0)
+}
+func (impl10) AwaitReady(ctx context.Context) error                         { panic(0) }
+func (impl10) ClearTable(ctx context.Context, name string) error            { panic(0) }
+func (impl10) Conflict(ctx context.Context, id string) (kv.Conflict, error) { panic(0) }
+func (impl10) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.Conflict, error) {
+	panic(0)
+}
+func (impl10) CreateTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
+	panic(0)
+}
+func (impl10) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
+	panic(0)
+}
+func (impl10) Disable(ctx context.Context, table string) (kv.Handler, error)        { panic(0) }
+func (impl10) DropTable(ctx context.Context, name string) error                     { panic(0) }
+func (impl10) EndShadow(ctx context.Context, table string) (kv.ShadowReport, error) { panic(0) }
+func (impl10) Forget(ctx context.Context, member string) error                      { panic(0) }
+func (impl10) Get(ctx context.Context, table string, key string) (kv.Entry, error)  { panic(0) }
+func (impl10) HandlerLog(ctx context.Context, plugin string, follow bool) iter.Seq2[kv.LogLine, error] {
+	panic(0)
+}
+func (impl10) InstallPlugin(ctx context.Context, name string, module []byte, l kv.Limits, opts ...kv.InstallOption) (kv.PluginInfo, error) {
+	panic(0)
+}
+func (impl10) Match(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Entry, error] {
+	panic(0)
+}
+func (impl10) Members(ctx context.Context) ([]kv.Member, error)                   { panic(0) }
+func (impl10) Plugin(ctx context.Context, plugin string) ([]kv.PluginInfo, error) { panic(0) }
+func (impl10) Plugins(ctx context.Context) ([]kv.PluginInfo, error)               { panic(0) }
+func (impl10) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
+	panic(0)
+}
+func (impl10) Ready() bool                                                                 { panic(0) }
+func (impl10) ReadyPeer() (httpAddr string, ok bool)                                       { panic(0) }
+func (impl10) RemovePlugin(ctx context.Context, plugin string) error                       { panic(0) }
+func (impl10) Replay(ctx context.Context, q kv.ReplayQuery) ([]kv.Replayed, error)         { panic(0) }
+func (impl10) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Written, error) { panic(0) }
+func (impl10) Rollback(ctx context.Context, table string) (kv.Handler, error)              { panic(0) }
+func (impl10) Settle(ctx context.Context, table string, keys ...string) (kv.Settlement, error) {
+	panic(0)
+}
+func (impl10) Shadow(ctx context.Context, table string) (kv.ShadowReport, error) { panic(0) }
+func (impl10) Status(ctx context.Context) (kv.Status, error)                     { panic(0) }
+func (impl10) Table(ctx context.Context, name string) (kv.TableInfo, error)      { panic(0) }
+func (impl10) Tables(ctx context.Context) ([]kv.TableInfo, error)                { panic(0) }
+func (impl10) Watch(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Change, error] {
+	panic(0)
+}
+
+var _ kv.Store = impl10{}
+
+const _ kv.Consistency = kv.Strong
+
+var _ = kv.Sync(*new(string))
+var _ func(kv.Sync) time.Duration = kv.Sync.Patience
+
+const _ kv.Sync = kv.SyncAlways
+const _ kv.Sync = kv.SyncNever
+const _ kv.WatchMark = kv.Synced
+
+var _ = kv.TTL(*new(string))
+var _ func(kv.TTL) (time.Duration, error) = kv.TTL.Duration
+var _ func(d time.Duration) kv.TTL = kv.TTLOf
+
+type impl11 struct{}
+
+func (impl11) AlterTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
+	panic(0)
+}
+
+var _ kv.TableAlterer = impl11{}
+var _ = kv.TableInfo{Name: *new(string), Epoch: *new(uint64), Options: *new(kv.TableOptions), Keys: *new(int), Bytes: *new(int64), Conflicts: *new(int), Unstable: *new(int), Active: *new(*kv.Handler), Earlier: *new([]kv.Handler), Shadow: *new(*kv.Handler), RejectedOptions: *new([]kv.TableOptions), Voters: *new([]string)}
+var _ = kv.TableOptions{Type: *new(kv.TableType), Ack: *new(kv.AckLevel), Unresolved: *new(kv.Policy), Deletes: *new(kv.Deletes), Handler: *new(string), Local: *new(bool), Storage: *new(kv.Storage), Sync: *new(kv.Sync), Order: *new(kv.Order), TTL: *new(kv.TTL), Consistency: *new(kv.Consistency)}
+var _ map[kv.TableOptions]bool
+var _ func(kv.TableOptions) string = kv.TableOptions.String
+var _ = kv.TableType(*new(string))
+var _ func(context string) string = kv.Tag
+var _ = kv.Terms{Local: *new(bool), AtLeast: *new(uint64), IdempotencyKey: *new(string), OmitPrevious: *new(bool), Report: *new(func(kv.Basis))}
+var _ func(ctx context.Context) kv.Terms = kv.TermsOf
+
+type impl12 struct{}
+
+func (impl12) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) { panic(0) }
+
+var _ kv.Transactor = impl12{}
+var _ = kv.Txn{If: *new([]kv.Condition), Then: *new([]kv.Step), Else: *new([]kv.Step)}
+var _ = kv.TxnPart(*new(func(kv.Txn) (kv.TxnResult, error)))
+var _ = kv.TxnResult{Succeeded: *new(bool), Version: *new(uint64), Entries: *new([]kv.Entry)}
+
+const _ kv.State = kv.Unavailable
+
+var _ = kv.UpdateFunc(*new(func(kv.Entry) ([]byte, error)))
+
+type impl13 struct{}
+
+func (impl13) Expire(ctx context.Context, table string, key string, ttl time.Duration, opts ...kv.WriteOption) (kv.Written, error) {
+	panic(0)
+}
+func (impl13) Incr(ctx context.Context, table string, key string, by int64, opts ...kv.WriteOption) (kv.Counted, error) {
+	panic(0)
+}
+func (impl13) Persist(ctx context.Context, table string, key string, opts ...kv.WriteOption) (kv.Written, error) {
+	panic(0)
+}
+
+var _ kv.Updater = impl13{}
+
+const _ kv.UsersMismatch = kv.UsersDifferent
+
+var _ = kv.UsersMismatch(*new(string))
+
+const _ kv.UsersMismatch = kv.UsersNone
+const _ kv.UsersMismatch = kv.UsersUnknown
+const _ kv.VerdictKind = kv.VerdictDelete
+const _ kv.VerdictKind = kv.VerdictError
+const _ kv.VerdictKind = kv.VerdictKeep
+
+var _ = kv.VerdictKind(*new(string))
+
+const _ = kv.VerdictPolicy
+const _ = kv.VerdictTrap
+const _ kv.VerdictKind = kv.VerdictValue
+
+var _ = kv.Version{Value: *new([]byte), Stamp: *new(clock.Timestamp), Time: *new(time.Time), Actor: *new(clock.Actor), Dot: *new(string), Deleted: *new(bool), Expires: *new(time.Time)}
+
+const _ kv.Deletes = kv.VisibleDeletes
+
+var _ = kv.Voters{Seats: *new([]kv.Seat), Fixed: *new(bool), Changing: *new(bool)}
+var _ func(kv.Voters) (names []string) = kv.Voters.Names
+var _ = kv.WatchMark(*new(string))
+var _ func(level kv.AckLevel) kv.WriteOption = kv.WithAck
+var _ func(report []byte) kv.InstallOption = kv.WithCheck
+var _ func(token string) kv.WriteOption = kv.WithContext
+var _ func(ttl time.Duration) kv.WriteOption = kv.WithTTL
+var _ func(ctx context.Context, t kv.Terms) context.Context = kv.WithTerms
+var _ = kv.WriteOption(*new(func(*kv.WriteOptions)))
+var _ = kv.WriteOptions{Context: *new(string), Unchanged: *new(bool), Ack: *new(kv.AckLevel), Exists: *new(*bool), TTL: *new(*time.Duration)}
+var _ map[kv.WriteOptions]bool
+var _ = kv.Written{Previous: *new([]kv.Entry), Contexts: *new([]string), Acked: *new(int), Replaced: *new([]int)}
+
+// Package github.com/kvnode/kvnode/engine/replica.
+
+var _ = replica.Again{Key: *new(string), Dots: *new([]clock.Dot)}
+var _ = replica.Ancestor{Version: *new(replica.Version), Lacks: *new(bool)}
+var _ clock.Dot = new(replica.Ancestor).Dot
+var _ clock.Timestamp = new(replica.Ancestor).Stamp
+var _ []byte = new(replica.Ancestor).Value
+var _ bool = new(replica.Ancestor).Deleted
+var _ replica.Moment = new(replica.Ancestor).Ends
+var _ *replica.Past = new(replica.Ancestor).Past
+var _ func(replica.Ancestor, replica.Version) bool = replica.Ancestor.Equals
+var _ = replica.Answer{Delta: *new(replica.Delta), Stage: *new(replica.Stage), Dot: *new(clock.Dot), Place: *new(uint64), Clock: *new(*clock.Clock), Sums: *new([]uint64), Gone: *new([]bool), Owes: *new(bool)}
+var _ func(*replica.Answer, []byte) []byte = (*replica.Answer).AppendBinary
+var _ func(siblings []replica.Version) *replica.Ancestor = replica.Base
+var _ = replica.Buffer{}
+var _ func(vs []replica.Version) []replica.Version = replica.Canonical
+
+const _ = replica.DefaultListKeys
+const _ = replica.DefaultMaxDotKeys
+const _ = replica.DefaultMaxSiblingBytes
+const _ = replica.DefaultMaxSiblings
+
+var _ = replica.Delta{Base: *new(clock.Context), Objects: *new([]replica.Packed)}
+var _ func(replica.Delta, []byte) []byte = replica.Delta.AppendBinary
+var _ func(replica.Delta, func(clock.Actor) bool) replica.Delta = replica.Delta.Without
+var _ = replica.Done{Dot: *new(clock.Dot), New: *new(bool), NumPrevious: *new(int)}
+var _ map[replica.Done]bool
+var _ func(vs []replica.Version) (end replica.Moment) = replica.EndOf
+var _ error = replica.ErrBehind
+var _ error = replica.ErrConflict
+var _ error = replica.ErrContextAhead
+var _ error = replica.ErrMalformed
+var _ error = replica.ErrOwnActor
+var _ error = replica.ErrStale
+var _ error = replica.ErrTooManySiblings
+var _ func(o replica.Object, bases clock.Context) replica.Object = replica.Fill
+var _ = replica.Fingerprint(*new([2]uint64))
+var _ = replica.Fork{Siblings: *new([]replica.Version), Base: *new(*replica.Version), New: *new(bool)}
+var _ func(vs []replica.Version, now replica.Moment) bool = replica.HasEnded
+var _ = replica.Intake{}
+var _ func(*replica.Intake) clock.Clock = (*replica.Intake).Clock
+var _ func(*replica.Intake) bool = (*replica.Intake).IsFull
+var _ func(*replica.Intake) []replica.Again = (*replica.Intake).MadeAgain
+var _ func(vs []replica.Version) bool = replica.IsAbsent
+var _ = replica.Kept{State: *new([]byte), Objects: *new([]replica.KeptObject)}
+var _ = replica.KeptObject{Key: *new(string), Object: *new([]byte)}
+var _ = replica.Learnt{Dot: *new(clock.Dot), Base: *new(uint64)}
+var _ map[replica.Learnt]bool
+
+type impl14 struct{}
+
+func (impl14) Changed(key string, n replica.News)                    { panic(0) }
+func (impl14) Missed()                                               { panic(0) }
+func (impl14) Skipped(a clock.Actor, last uint64, known clock.Entry) { panic(0) }
+
+var _ replica.Listener = impl14{}
+var _ func(vs []replica.Version, now replica.Moment) []replica.Version = replica.Living
+var _ = replica.Moment(*new([6]byte))
+var _ func(replica.Moment) bool = replica.Moment.IsNever
+var _ func(replica.Moment) int64 = replica.Moment.UnixMilli
+var _ func(unixMilli int64) replica.Moment = replica.MomentOf
+var _ func(self clock.Actor, o replica.Options) *replica.Replica = replica.New
+var _ func(q replica.Question) *replica.Answer = replica.NewAnswer
+var _ = replica.News{Learnt: *new([]replica.Learnt), Known: *new(clock.Clock), IsShown: *new(bool), IsSkipped: *new(bool)}
+var _ = replica.Object{Versions: *new([]replica.Version), Context: *new(clock.Context)}
+var _ = replica.Options{Ordered: *new(bool), MaxDotKeys: *new(int), MaxSiblings: *new(int), MaxSiblingBytes: *new(int), ListKeys: *new(int)}
+var _ map[replica.Options]bool
+var _ func(siblings []replica.Version) (base *replica.Ancestor, isSure bool) = replica.Origin
+var _ = replica.Packed{Key: *new(string), Object: *new(replica.Object), Dots: *new([]clock.Dot)}
+var _ func(replica.Packed, func(clock.Dot) bool) bool = replica.Packed.Brings
+var _ func(b []byte) (*replica.Answer, error) = replica.ParseAnswer
+var _ func(b []byte) (replica.Delta, error) = replica.ParseDelta
+var _ func(room *replica.Buffer, b []byte) (replica.Delta, error) = replica.ParseDeltaTo
+var _ func(b []byte) (replica.Question, error) = replica.ParseQuestion
+var _ func(b []byte) (replica.Standing, error) = replica.ParseStanding
+var _ = replica.Past{}
+var _ = replica.Plan{Full: *new(bool), Clock: *new(clock.Clock)}
+var _ = replica.Question{Stage: *new(replica.Stage), Dot: *new(clock.Dot), Place: *new(uint64), Beyond: *new(clock.Clock)}
+var _ func(replica.Question, []byte) []byte = replica.Question.AppendBinary
+var _ = replica.Reaped{Key: *new(string), Dot: *new(clock.Dot), Context: *new(clock.Context)}
+var _ = replica.Replica{}
+var _ func(*replica.Replica, *replica.Intake) = (*replica.Replica).Abandon
+var _ func(*replica.Replica) []clock.Actor = (*replica.Replica).Actors
+var _ func(*replica.Replica, clock.Actor) = (*replica.Replica).Adopt
+var _ func(*replica.Replica) iter.Seq2[string, []replica.Version] = (*replica.Replica).All
+var _ func(*replica.Replica, *replica.Plan, replica.Question, *replica.Answer, int) (more bool, err error) = (*replica.Replica).Answer
+var _ func(*replica.Replica, []clock.Dot, string) []clock.Dot = (*replica.Replica).AppendContext
+var _ func(*replica.Replica, string) iter.Seq2[string, []replica.Version] = (*replica.Replica).Ascend
+var _ func(*replica.Replica, *replica.Intake, int) replica.Question = (*replica.Replica).Ask
+var _ func(*replica.Replica) *replica.Intake = (*replica.Replica).Begin
+var _ func(*replica.Replica) = (*replica.Replica).BeginKeeping
+var _ func(*replica.Replica, string) iter.Seq[string] = (*replica.Replica).Behind
+var _ func(*replica.Replica, string, string, bool) iter.Seq[string] = (*replica.Replica).Between
+var _ func(*replica.Replica, string, []replica.Version) []clock.Dot = (*replica.Replica).Bring
+var _ func(*replica.Replica) int64 = (*replica.Replica).Bytes
+var _ func(*replica.Replica, replica.Write) error = (*replica.Replica).Check
+var _ func(*replica.Replica) clock.Clock = (*replica.Replica).Clock
+var _ func(*replica.Replica) uint64 = (*replica.Replica).ClockHash
+var _ func(*replica.Replica, []clock.Actor) int = (*replica.Replica).Collect
+var _ func(*replica.Replica, []clock.Actor) int = (*replica.Replica).CollectAged
+var _ func(*replica.Replica, []clock.Actor) int = (*replica.Replica).CollectPasts
+var _ func(*replica.Replica) iter.Seq[string] = (*replica.Replica).Conflicts
+var _ func(*replica.Replica, string) clock.Context = (*replica.Replica).Context
+var _ func(*replica.Replica, string, []replica.Version) bool = (*replica.Replica).Correct
+var _ func(*replica.Replica, clock.Actor, clock.Clock) bool = (*replica.Replica).Covers
+var _ func(*replica.Replica, replica.Span, replica.Survey) (parts []replica.Span, keys []string) = (*replica.Replica).Differences
+var _ func(*replica.Replica) = (*replica.Replica).Discard
+var _ func(*replica.Replica, int) (replica.Delta, []clock.Dot) = (*replica.Replica).Drain
+var _ func(*replica.Replica, *replica.Buffer, int) (replica.Delta, []clock.Dot) = (*replica.Replica).DrainTo
+var _ func(*replica.Replica, clock.Actor) clock.Entry = (*replica.Replica).Entry
+var _ func(*replica.Replica, replica.Moment, int) (keys []string) = (*replica.Replica).Expire
+var _ func(*replica.Replica, string) (stored replica.Fingerprint, actual replica.Fingerprint) = (*replica.Replica).Fingerprint
+var _ func(*replica.Replica, clock.Actor) = (*replica.Replica).ForgetMember
+var _ func(*replica.Replica) = (*replica.Replica).ForgetMembers
+var _ func(*replica.Replica, clock.Timestamp, clock.Timestamp, int64) = (*replica.Replica).ForgetTrails
+var _ func(*replica.Replica, string) []replica.Version = (*replica.Replica).Get
+var _ func(*replica.Replica) bool = (*replica.Replica).HasAllOfTheDead
+var _ func(*replica.Replica) bool = (*replica.Replica).HasEndings
+var _ func(*replica.Replica, clock.Actor) bool = (*replica.Replica).IsClosed
+var _ func(*replica.Replica, clock.Dot) bool = (*replica.Replica).IsLost
+var _ func(*replica.Replica) bool = (*replica.Replica).IsOrdered
+var _ func(*replica.Replica, clock.Actor) bool = (*replica.Replica).IsOver
+var _ func(*replica.Replica) bool = (*replica.Replica).IsUnkept
+var _ func(*replica.Replica) bool = (*replica.Replica).IsVague
+var _ func(*replica.Replica) (out replica.Kept, changed bool) = (*replica.Replica).Keep
+var _ func(*replica.Replica, string) replica.KeptObject = (*replica.Replica).KeepKey
+var _ func(*replica.Replica, string, int) []string = (*replica.Replica).Keys
+var _ func(*replica.Replica, clock.Actor, clock.Dot) bool = (*replica.Replica).Knows
+var _ func(*replica.Replica, clock.Actor, string) bool = (*replica.Replica).KnowsKey
+var _ func(*replica.Replica) int = (*replica.Replica).Len
+var _ func(*replica.Replica, replica.Listener) = (*replica.Replica).Listen
+var _ func(*replica.Replica, clock.Dot) bool = (*replica.Replica).Logs
+var _ func(*replica.Replica, string, []replica.Version) bool = (*replica.Replica).Mend
+var _ func(*replica.Replica, clock.Actor) []clock.Actor = (*replica.Replica).Named
+var _ func(*replica.Replica, clock.Actor, clock.Entry) []replica.Again = (*replica.Replica).Narrow
+var _ func(*replica.Replica, string) clock.Dot = (*replica.Replica).Newest
+var _ func(*replica.Replica) = (*replica.Replica).NoteChanges
+var _ func(*replica.Replica) = (*replica.Replica).NoteState
+var _ func(*replica.Replica) int = (*replica.Replica).NumConflicts
+var _ func(*replica.Replica) int = (*replica.Replica).NumContested
+var _ func(*replica.Replica, replica.Moment) int = (*replica.Replica).NumEnded
+var _ func(*replica.Replica) (n int) = (*replica.Replica).NumLone
+var _ func(*replica.Replica) int = (*replica.Replica).NumPasts
+var _ func(*replica.Replica) int = (*replica.Replica).NumUnstable
+var _ func(*replica.Replica, clock.Actor) int = (*replica.Replica).NumVersions
+var _ func(*replica.Replica, []string, int) replica.Delta = (*replica.Replica).Pack
+var _ func(*replica.Replica) int = (*replica.Replica).Pending
+var _ func(*replica.Replica, clock.Actor, clock.Clock, bool) *replica.Plan = (*replica.Replica).Plan
+var _ func(*replica.Replica, string) iter.Seq2[string, []replica.Version] = (*replica.Replica).Prefix
+var _ func(*replica.Replica, []clock.Actor, []clock.Actor) []replica.Reaped = (*replica.Replica).Reap
+var _ func(*replica.Replica, clock.Actor, func(key string) bool) []replica.Again = (*replica.Replica).Reassign
+var _ func(*replica.Replica, replica.Delta) ([]string, error) = (*replica.Replica).Receive
+var _ func(*replica.Replica, string, []replica.Version, clock.Timestamp) []clock.Dot = (*replica.Replica).Reissue
+var _ func(*replica.Replica, replica.Write) (replica.Written, error) = (*replica.Replica).Restore
+var _ func(*replica.Replica, clock.Actor) (changed []string) = (*replica.Replica).Retire
+var _ func(*replica.Replica, *replica.Scrub, int, int64) replica.Scrubbed = (*replica.Replica).Scrub
+var _ func(*replica.Replica, clock.Actor, clock.Entry) (again []replica.Again, err error) = (*replica.Replica).Seal
+var _ func(*replica.Replica) clock.Actor = (*replica.Replica).Self
+var _ func(*replica.Replica, replica.Write) (replica.Done, error) = (*replica.Replica).Set
+var _ func(*replica.Replica, string) (v replica.Version, ok bool) = (*replica.Replica).Sole
+var _ func(*replica.Replica) = (*replica.Replica).StopKeeping
+var _ func(*replica.Replica) [2]uint64 = (*replica.Replica).Sum
+var _ func(*replica.Replica, replica.Span) replica.Survey = (*replica.Replica).Survey
+var _ func(*replica.Replica, *replica.Intake, *replica.Answer) (changed []string, done bool, err error) = (*replica.Replica).Take
+var _ func(*replica.Replica) (n int) = (*replica.Replica).TakeFreshEndings
+var _ func(*replica.Replica) (more bool) = (*replica.Replica).Tidy
+var _ func(*replica.Replica) []string = (*replica.Replica).ToKeep
+var _ func(*replica.Replica) int64 = (*replica.Replica).TrailBytes
+var _ func(*replica.Replica, clock.Actor, clock.Clock) = (*replica.Replica).Witness
+var _ func(*replica.Replica, clock.Actor, []clock.Dot) = (*replica.Replica).WitnessDots
+var _ func(*replica.Replica, clock.Actor) = (*replica.Replica).WitnessEqual
+var _ func(*replica.Replica, replica.Write) (replica.Written, error) = (*replica.Replica).Write
+var _ func(self clock.Actor, o replica.Options, state []byte, objects iter.Seq2[string, []byte]) (r *replica.Replica, damage error) = replica.Restore
+var _ = replica.Scrub{}
+var _ map[replica.Scrub]bool
+var _ = replica.Scrubbed{Broken: *new([]string), Keys: *new(int), Bytes: *new(int64), Done: *new(bool)}
+var _ = replica.Seen{Context: *new(clock.Context), Over: *new(clock.Context), Standing: *new(*replica.Standing), Whole: *new(bool)}
+var _ = replica.Span{First: *new(uint64), Bits: *new(int)}
+var _ map[replica.Span]bool
+var _ func(replica.Span) bool = replica.Span.IsValid
+var _ = replica.Stage(*new(byte))
+
+const _ replica.Stage = replica.StageCompare
+const _ replica.Stage = replica.StageDone
+const _ replica.Stage = replica.StageLog
+const _ replica.Stage = replica.StageWalk
+
+var _ = replica.Standing(*new(string))
+var _ func(vs []replica.Version) replica.Standing = replica.StandingOf
+var _ func(o replica.Object, c clock.Clock) replica.Object = replica.Strip
+var _ = replica.Survey{Sums: *new([]uint64), Keys: *new([]replica.SurveyedKey)}
+
+const _ = replica.SurveyFan
+
+var _ = replica.SurveyedKey{Key: *new(string), Sum: *new(uint64)}
+var _ map[replica.SurveyedKey]bool
+var _ func(a replica.Object, b replica.Object) replica.Object = replica.Sync
+var _ = replica.Version{Dot: *new(clock.Dot), Stamp: *new(clock.Timestamp), Value: *new([]byte), Deleted: *new(bool), Ends: *new(replica.Moment), Past: *new(*replica.Past)}
+var _ func(replica.Version, replica.Version) bool = replica.Version.Equals
+var _ = replica.Write{Key: *new(string), Value: *new([]byte), Ends: *new(replica.Moment), Anew: *new(bool), Delete: *new(bool), Visible: *new(bool), Fork: *new(*replica.Fork), Context: *new(clock.Context), Over: *new(clock.Context), Read: *new(*replica.Standing), IfCovered: *new(bool), If: *new([]replica.Seen), Origin: *new(bool), Alone: *new(bool), Now: *new(clock.Timestamp), Time: *new(replica.Moment)}
+var _ = replica.Written{Dot: *new(clock.Dot), Others: *new([]clock.Dot), New: *new(bool), Previous: *new([]replica.Version), Versions: *new([]replica.Version), Context: *new(clock.Context)}
+
+// Package github.com/kvnode/kvnode/engine/catalogue.
+
+var _ = catalogue.Altered{Epoch: *new(uint64), Value: *new(string)}
+var _ map[catalogue.Altered]bool
+var _ func(c record.Codec, versions []replica.Version) uint64 = catalogue.AlteredEpoch
+var _ = catalogue.Census{Origin: *new(uint64), Generation: *new(uint64), Version: *new(uint64), Voters: *new(int), Names: *new([]string)}
+var _ func(catalogue.Census) string = catalogue.Census.Key
+var _ func(a catalogue.PartitionID, b catalogue.PartitionID) int = catalogue.ComparePartitions
+var _ func(is kv.TableOptions, wanted kv.TableOptions) map[string]string = catalogue.Differences
+var _ = catalogue.Disc{Actor: *new(clock.Actor)}
+var _ map[catalogue.Disc]bool
+var _ = catalogue.Displaced{Epoch: *new(uint64), To: *new(string)}
+var _ map[catalogue.Displaced]bool
+var _ = catalogue.Dropped{Time: *new(uint64)}
+var _ map[catalogue.Dropped]bool
+var _ func(c record.Codec, versions []replica.Version) (at uint64) = catalogue.DroppedOf
+var _ = catalogue.Facts{Tables: *new(map[string]catalogue.TableFact), Handlers: *new(map[string]catalogue.Handlers), Shadows: *new(map[string]catalogue.Handler), Plugins: *new(map[string]catalogue.Plugin), Quarantines: *new(map[string]catalogue.Quarantine), Members: *new(map[string]catalogue.Member), Releases: *new(map[string]catalogue.Release), Discs: *new(map[string]catalogue.Disc), Seals: *new(map[clock.Actor]catalogue.Seal), Dropped: *new(uint64), Censuses: *new(map[string]catalogue.Census), Taken: *new(map[string]bool), Told: *new(map[clock.Actor]catalogue.ToldSeal), Secrets: *new([][]byte), Complete: *new(map[string]bool), Version: *new(uint64), Judging: *new(uint64), Modules: *new(uint64)}
+var _ func(*catalogue.Facts, string) (keys []string) = (*catalogue.Facts).AlteredKeys
+var _ func(*catalogue.Facts, catalogue.Handler) catalogue.Handler = (*catalogue.Facts).AsInstalled
+var _ func(*catalogue.Facts, string, uint64) (out []catalogue.Handler) = (*catalogue.Facts).Earlier
+var _ func(*catalogue.Facts, string, uint64, string) (catalogue.Handler, bool) = (*catalogue.Facts).Handler
+var _ func(*catalogue.Facts, catalogue.Member) bool = (*catalogue.Facts).HasDisc
+var _ func(*catalogue.Facts, catalogue.Seal) bool = (*catalogue.Facts).HasSeal
+var _ func(*catalogue.Facts, catalogue.Census) catalogue.Census = (*catalogue.Facts).InForce
+var _ func(*catalogue.Facts, string, []replica.Version) (table string, differ bool) = (*catalogue.Facts).Learn
+var _ func(*catalogue.Facts, catalogue.Handler) kv.Handler = (*catalogue.Facts).Public
+var _ func(*catalogue.Facts, catalogue.Member) kv.Release = (*catalogue.Facts).ReleaseOf
+var _ func(*catalogue.Facts, clock.Actor) (catalogue.Seal, bool) = (*catalogue.Facts).Seal
+var _ func(*catalogue.Facts, string, uint64) (catalogue.Handler, bool) = (*catalogue.Facts).Shadow
+var _ func(*catalogue.Facts) []catalogue.Plugin = (*catalogue.Facts).SortedPlugins
+var _ func(*catalogue.Facts, string, uint64) (name string, isDisplaced bool) = (*catalogue.Facts).Successor
+var _ func(*catalogue.Facts, clock.Actor) (catalogue.ToldSeal, bool) = (*catalogue.Facts).ToldMore
+var _ func(*catalogue.Facts) uint64 = (*catalogue.Facts).Youngest
+
+const _ kv.Release = catalogue.FirstRelease
+
+var _ = catalogue.Handler{TableEpoch: *new(uint64), Plugin: *new(string), SHA256: *new(string), Epoch: *new(uint64), Time: *new(uint64), Limits: *new(kv.Limits), Rewriter: *new(int), Disabled: *new(bool), ByHand: *new(bool)}
+var _ map[catalogue.Handler]bool
+var _ func(catalogue.Handler, uint64) catalogue.Handler = catalogue.Handler.Disable
+var _ func(catalogue.Handler, record.Codec) string = catalogue.Handler.ID
+var _ func(catalogue.Handler, catalogue.Plugin) bool = catalogue.Handler.Runs
+var _ func(catalogue.Handler, catalogue.Handler) bool = catalogue.Handler.SameActivation
+var _ func(catalogue.Handler, catalogue.Handler) bool = catalogue.Handler.SameModule
+var _ func(catalogue.Handler) string = catalogue.Handler.WhyDisabled
+var _ = catalogue.Handlers{Active: *new(catalogue.Handler), Earlier: *new([]catalogue.Handler)}
+var _ func(catalogue.Handlers, uint64) catalogue.Handlers = catalogue.Handlers.At
+var _ func(catalogue.Handlers, uint64, []catalogue.Plugin) (catalogue.Handlers, error) = catalogue.Handlers.Back
+var _ func(catalogue.Handlers, catalogue.Handler) catalogue.Handlers = catalogue.Handlers.Then
+var _ func(c record.Codec, versions []replica.Version, tableEpoch uint64) (held catalogue.Handlers, found bool) = catalogue.HandlersOf
+
+const _ catalogue.Stage = catalogue.InMemory
+const _ = catalogue.KeyAltered
+const _ = catalogue.KeyCensus
+const _ = catalogue.KeyDisc
+const _ = catalogue.KeyDisplaced
+const _ = catalogue.KeyDropped
+const _ = catalogue.KeyHandler
+const _ = catalogue.KeyMember
+const _ = catalogue.KeyModule
+
+var _ func(table string, option string) string = catalogue.KeyOfAltered
+var _ func(table string) string = catalogue.KeyOfShift
+
+const _ = catalogue.KeyPlugin
+const _ = catalogue.KeyQuarantine
+const _ = catalogue.KeyRelease
+const _ = catalogue.KeySeal
+const _ = catalogue.KeySecret
+const _ = catalogue.KeyShadow
+const _ = catalogue.KeyTable
+
+var _ = catalogue.Member{Name: *new(string), Actor: *new(clock.Actor), HTTP: *new(string), Route: *new(string)}
+var _ map[catalogue.Member]bool
+var _ func() *catalogue.Facts = catalogue.NewFacts
+var _ func(id catalogue.PartitionID, e clock.Entry) catalogue.SealEntry = catalogue.NewSealEntry
+
+const _ catalogue.Stage = catalogue.OnDisc
+
+var _ = catalogue.PartitionID{Table: *new(string), Epoch: *new(uint64), Index: *new(int)}
+var _ map[catalogue.PartitionID]bool
+var _ = catalogue.Plugin{Name: *new(string), SHA256: *new(string), Number: *new(int), Size: *new(int), Chunks: *new(int), Time: *new(uint64), Limits: *new(kv.Limits), Given: *new(uint64), Rewriter: *new(int), Imports: *new([]string), Check: *new([]byte)}
+var _ func(catalogue.Plugin, uint64, uint64) catalogue.Handler = catalogue.Plugin.Handler
+var _ func(catalogue.Plugin, string, bool) bool = catalogue.Plugin.Is
+var _ func(catalogue.Plugin) string = catalogue.Plugin.Key
+var _ func(catalogue.Plugin, catalogue.Plugin) (_ catalogue.Plugin, changed bool) = catalogue.Plugin.Renewed
+var _ func(name string, sha256 string) string = catalogue.PluginKey
+var _ func(c record.Codec, versions []replica.Version) (held catalogue.Plugin, found bool) = catalogue.PluginOf
+var _ = catalogue.Quarantine{Table: *new(string), Epoch: *new(uint64), Key: *new([]byte), Siblings: *new(string), Handler: *new(catalogue.Handler), Reason: *new(string), Restart: *new(bool), Who: *new(string), Actor: *new(clock.Actor), Time: *new(uint64)}
+var _ = catalogue.Release{Actor: *new(clock.Actor), Release: *new(kv.Release)}
+var _ map[catalogue.Release]bool
+var _ = catalogue.Seal{Actor: *new(clock.Actor), Time: *new(uint64), Retired: *new(bool), Entries: *new([]catalogue.SealEntry)}
+var _ func(catalogue.Seal, catalogue.Seal) catalogue.Seal = catalogue.Seal.And
+var _ func(catalogue.Seal) map[catalogue.PartitionID]clock.Entry = catalogue.Seal.ByPartition
+var _ func(catalogue.Seal, catalogue.PartitionID) clock.Entry = catalogue.Seal.Of
+var _ func(catalogue.Seal, catalogue.Seal) bool = catalogue.Seal.Says
+var _ = catalogue.SealEntry{ID: *new(catalogue.PartitionID), Known: *new([]uint64)}
+var _ func(c record.Codec, versions []replica.Version) (held catalogue.Seal, found bool) = catalogue.SealOf
+var _ func(c record.Codec, versions []replica.Version, tableEpoch uint64) (held catalogue.Handler, found bool) = catalogue.ShadowOf
+var _ = catalogue.Shift{Epoch: *new(uint64), Stamp: *new(uint64), Stage: *new(catalogue.Stage)}
+var _ map[catalogue.Shift]bool
+var _ func(c record.Codec, versions []replica.Version) (held catalogue.Shift) = catalogue.ShiftOf
+var _ = catalogue.Stage(*new(int))
+var _ = catalogue.Table{Epoch: *new(uint64), Live: *new(bool), Options: *new(kv.TableOptions)}
+var _ map[catalogue.Table]bool
+var _ = catalogue.TableFact{Table: *new(catalogue.Table), Rejected: *new([]kv.TableOptions), Shift: *new(catalogue.Shift)}
+var _ uint64 = new(catalogue.TableFact).Epoch
+var _ bool = new(catalogue.TableFact).Live
+var _ kv.TableOptions = new(catalogue.TableFact).Options
+var _ func(catalogue.TableFact) bool = catalogue.TableFact.IsKept
+var _ func(c record.Codec, versions []replica.Version) (held catalogue.TableFact, found bool) = catalogue.TableOf
+
+const _ catalogue.Stage = catalogue.ToDisc
+
+var _ = catalogue.ToldSeal{Seal: *new(catalogue.Seal), Dots: *new([]clock.Dot)}
+
+// Package github.com/kvnode/kvnode/engine/changes.
+
+var _ error = changes.ErrAhead
+var _ error = changes.ErrBadPosition
+var _ error = changes.ErrClosed
+var _ error = changes.ErrForgotten
+var _ error = changes.ErrOverrun
+
+const _ time.Duration = changes.Lasts
+
+var _ = changes.Log{}
+var _ func(*changes.Log, time.Duration) = (*changes.Log).Age
+var _ func(*changes.Log) = (*changes.Log).Close
+var _ func(*changes.Log) *changes.Reader = (*changes.Log).Follow
+var _ func(*changes.Log) int = (*changes.Log).Len
+var _ func(*changes.Log, int) replica.Listener = (*changes.Log).Listener
+var _ func(*changes.Log, ...string) = (*changes.Log).Rejudge
+var _ func(*changes.Log) = (*changes.Log).Reopen
+var _ func(*changes.Log, changes.Position) (*changes.Reader, error) = (*changes.Log).Resume
+var _ func(*changes.Log, uint64, func(clock.Actor) bool) = (*changes.Log).Turn
+var _ func(*changes.Log) = (*changes.Log).Wake
+var _ func(*changes.Log, clock.Actor) = (*changes.Log).Withdraw
+
+const _ = changes.MaxKeys
+
+var _ func(b []byte) (changes.Position, error) = changes.ParsePosition
+
+const _ = changes.Partitions
+
+var _ = changes.Position{}
+var _ func(changes.Position, []byte) []byte = changes.Position.AppendBinary
+var _ func(changes.Position) bool = changes.Position.IsZero
+var _ func(changes.Position, changes.Position) changes.Position = changes.Position.Seeing
+var _ = changes.Reader{}
+var _ func(*changes.Reader) = (*changes.Reader).Close
+var _ func(*changes.Reader) bool = (*changes.Reader).IsCaughtUp
+var _ func(*changes.Reader) (key string, news <-chan struct{}, err error) = (*changes.Reader).Next
+var _ func(*changes.Reader) changes.Position = (*changes.Reader).Position
+
+// Package github.com/kvnode/kvnode/kv/archive.
+
+var _ func(from io.Reader) (archive.Contents, error) = archive.Check
+var _ = archive.Contents{Made: *new(time.Time), Release: *new(kv.Release), Cluster: *new(string), Node: *new(string), Tables: *new([]archive.TableContents), Plugins: *new([]archive.PluginContents)}
+var _ func(*archive.Contents, archive.Record) = (*archive.Contents).Add
+var _ func(*archive.Contents) int = (*archive.Contents).Keys
+var _ = archive.Entry{Key: *new([]byte), Versions: *new([]archive.Version), Base: *new(*archive.Version), New: *new(bool)}
+var _ = archive.Handler{Plugin: *new(string), SHA256: *new(string), Disabled: *new(bool), ByHand: *new(bool)}
+var _ map[archive.Handler]bool
+var _ = archive.Head{Made: *new(int64), Release: *new(kv.Release), Cluster: *new(string), Node: *new(string)}
+var _ map[archive.Head]bool
+var _ func(archive.Head) time.Time = archive.Head.Time
+
+const _ = archive.Major
+const _ = archive.Minor
+
+var _ func() archive.Contents = archive.NewContents
+var _ func(to io.Writer, head archive.Head) (*archive.Writer, error) = archive.NewWriter
+var _ = archive.Plugin{Name: *new(string), SHA256: *new(string), Number: *new(int), Limits: *new(kv.Limits), Check: *new([]byte), Module: *new([]byte)}
+var _ = archive.PluginContents{Name: *new(string), Number: *new(int), SHA256: *new(string), Size: *new(int)}
+var _ map[archive.PluginContents]bool
+var _ func(from io.Reader) iter.Seq2[archive.Record, error] = archive.Read
+var _ = archive.Record{Head: *new(*archive.Head), Plugin: *new(*archive.Plugin), Table: *new(*archive.Table), Entry: *new(*archive.Entry), Consistent: *new(*archive.Table), Row: *new(*archive.Entry)}
+var _ = new(archive.Record).End
+var _ map[archive.Record]bool
+var _ = archive.Table{Name: *new(string), Options: *new(kv.TableOptions), Handler: *new(*archive.Handler), Earlier: *new([]archive.Handler)}
+var _ = archive.TableContents{Name: *new(string), Options: *new(kv.TableOptions), Handler: *new(string), Disabled: *new(bool), Keys: *new(int), Siblings: *new(int), Bytes: *new(int64)}
+var _ map[archive.TableContents]bool
+var _ = archive.Version{Value: *new([]byte), Stamp: *new(clock.Timestamp), Deleted: *new(bool), Expires: *new(int64)}
+var _ func(archive.Version) time.Time = archive.Version.End
+var _ func(archive.Version, archive.Version) bool = archive.Version.Equals
+var _ = archive.Writer{}
+var _ func(*archive.Writer) error = (*archive.Writer).Close
+var _ func(*archive.Writer, archive.Record) error = (*archive.Writer).Write
+
+// Package github.com/kvnode/kvnode/kv/backend.
+
+const _ backend.Order = backend.AnyOrder
+const _ backend.Order = backend.Ascending
+
+var _ = backend.Census{Group: *new(backend.Group), Version: *new(uint64), Voters: *new(int), Names: *new([]string)}
+var _ uint64 = new(backend.Census).Origin
+var _ uint64 = new(backend.Census).Generation
+var _ func(p kv.Pattern) (backend.Matcher, error) = backend.Compile
+
+const _ backend.Order = backend.Descending
+
+var _ func(ctx context.Context, s kv.Scanner, table string, q kv.Query, take func(kv.Entry) error) (next string, err error) = backend.EachOfPage
+var _ error = backend.ErrCountOfPage
+var _ = backend.Group{Origin: *new(uint64), Generation: *new(uint64)}
+var _ map[backend.Group]bool
+var _ func(tag []byte, token []byte) string = backend.JoinContext
+var _ = backend.Matcher{}
+var _ func(backend.Matcher) bool = backend.Matcher.Deleted
+var _ func(backend.Matcher, string) bool = backend.Matcher.MatchKey
+var _ func(backend.Matcher, []byte) bool = backend.Matcher.MatchValue
+var _ func(backend.Matcher) string = backend.Matcher.Prefix
+var _ = backend.Order(*new(byte))
+var _ func(backend.Order, string, string) int = backend.Order.Compare
+
+const _ backend.TokenKind = backend.PageToken
+
+var _ = backend.Range{From: *new(string), To: *new(string)}
+var _ map[backend.Range]bool
+var _ func(backend.Range, string, backend.Order) backend.Range = backend.Range.After
+var _ func(backend.Range, string) bool = backend.Range.Has
+var _ func(report []byte, sha256 string, installed kv.Limits, defaults kv.Limits) (kv.CheckSummary, error) = backend.ReadCheck
+
+const _ = backend.RestoreBytes
+const _ = backend.RestoreKeys
+
+var _ func(table string, q kv.Query) (backend.Selection, error) = backend.Select
+var _ = backend.Selection{Matcher: *new(backend.Matcher), Range: *new(backend.Range), Order: *new(backend.Order), Last: *new(string), Limit: *new(int)}
+var _ func(backend.Selection) bool = backend.Selection.Deleted
+var _ func(backend.Selection, string) bool = backend.Selection.MatchKey
+var _ func(backend.Selection, []byte) bool = backend.Selection.MatchValue
+var _ func(backend.Selection) string = backend.Selection.Prefix
+var _ func(context string) (tag []byte, token []byte, err error) = backend.SplitContext
+
+const _ = backend.TagVersion
+
+var _ = backend.TokenKind(*new(byte))
+var _ func(backend.TokenKind, string, string) ([]byte, error) = backend.TokenKind.Unwrap
+var _ func(backend.TokenKind, string, []byte) string = backend.TokenKind.Wrap
+var _ func(keys iter.Seq[string], fn kv.UpdateFunc, update func(string, kv.UpdateFunc) (kv.Written, error)) (updated int, err error) = backend.UpdateAll
+
+const _ backend.TokenKind = backend.WatchToken
 
 // Package github.com/kvnode/kvnode/engine.
 
-const _ = engine.AckAll
+const _ kv.AckLevel = engine.AckAll
 
 var _ = engine.AckLevel(*new(string))
 
-const _ = engine.AckLocal
-const _ = engine.AckOne
-const _ = engine.AckQuorum
+const _ kv.AckLevel = engine.AckLocal
+const _ kv.AckLevel = engine.AckOne
+const _ kv.AckLevel = engine.AckQuorum
 
+var _ = engine.Annex{Tables: *new([]string), Write: *new(func(*archive.Writer) error)}
+var _ = engine.Annexed{Tables: *new([]string), Prepare: *new(func(context.Context) error)}
 var _ = engine.Arrived{From: *new(string), Payload: *new([]byte)}
 var _ func(n int) engine.JournalOption = engine.AtMost
 var _ = engine.Builtin{Module: *new([]byte), Limits: *new(engine.Limits), Check: *new([]byte)}
 
-const _ = engine.ByHand
+const _ kv.State = engine.ByHand
 
-var _ = engine.Change{Table: *new(string), Entry: *new(engine.Entry), Deleted: *new(bool)}
+var _ = engine.Change{Table: *new(string), Entry: *new(kv.Entry), Deleted: *new(bool), Token: *new(string), Mark: *new(kv.WatchMark)}
 var _ = engine.CheckSummary{Needed: *new(int), NeededHeld: *new(int), Good: *new(int), GoodHeld: *new(int), OtherLimits: *new(bool)}
-var _ func(*engine.CheckSummary) string = (*engine.CheckSummary).String
-var _ = engine.Config{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), HTTP: *new(string), Route: *new(string), ExpectPeers: *new(bool), ReadyWait: *new(time.Duration), HelloInterval: *new(time.Duration), SuspectAfter: *new(time.Duration), SyncInterval: *new(time.Duration), StableView: *new(time.Duration), AckTimeout: *new(time.Duration), ForgetAfter: *new(time.Duration), CloseAfter: *new(time.Duration), Restarts: *new(int), OnTrap: *new(engine.TrapAction), Secret: *new([]byte), Random: *new(*rand.Rand), Now: *new(func() time.Time), Events: *new(func(engine.Event)), Builtin: *new(func(name string) (h engine.Builtin, ok bool)), Legacy: *new(*engine.Legacy)}
-var _ func(*engine.Config) error = (*engine.Config).Validate
-var _ = engine.Conflict{ID: *new(string), Table: *new(string), Key: *new(string), Versions: *new([]engine.Version), Base: *new(*engine.Version), State: *new(engine.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string), Recorded: *new(*engine.Outcome), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool)}
-var _ func(*engine.Conflict) []engine.Version = (*engine.Conflict).Inputs
-var _ func(*engine.Conflict) engine.Outcome = (*engine.Conflict).Outcome
+var _ map[engine.CheckSummary]bool
+var _ func(kv.CheckSummary) string = engine.CheckSummary.String
+var _ = engine.Config{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), HTTP: *new(string), Route: *new(string), ExpectPeers: *new(bool), Attached: *new(func() bool), ReadyWait: *new(time.Duration), HelloInterval: *new(time.Duration), SuspectAfter: *new(time.Duration), SyncInterval: *new(time.Duration), StableView: *new(time.Duration), AckTimeout: *new(time.Duration), ForgetAfter: *new(time.Duration), LateBytes: *new(int64), CloseAfter: *new(time.Duration), KeepRetired: *new(int), Restarts: *new(int), OnTrap: *new(engine.TrapAction), Secret: *new([]byte), Random: *new(*rand.Rand), Now: *new(func() time.Time), Events: *new(func(engine.Event)), Builtin: *new(func(name string) (h engine.Builtin, ok bool)), Release: *new(engine.Release), Legacy: *new(*engine.Legacy), Disk: *new(engine.Disk), DiskFails: *new(bool), Storage: *new(engine.Storage)}
+var _ func(engine.Config) error = engine.Config.Validate
+var _ = engine.Conflict{ID: *new(string), Table: *new(string), Key: *new(string), Versions: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string), Recorded: *new(*kv.Outcome), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool)}
+var _ func(kv.Conflict) []kv.Version = engine.Conflict.Inputs
+var _ func(kv.Conflict) kv.Outcome = engine.Conflict.Outcome
 var _ = engine.Core{}
 var _ func(*engine.Core, time.Time, ...engine.Input) []engine.Effect = (*engine.Core).Step
+var _ = engine.Decision{Ticket: *new(engine.Ticket), Table: *new(string), Keys: *new([]string), Level: *new(engine.AckLevel)}
+var _ clock.Actor = new(engine.Decision).Asker
+var _ uint64 = new(engine.Decision).Number
 var _ func() engine.Config = engine.DefaultConfig
 var _ = engine.Deletes(*new(string))
-var _ = engine.Difference{ID: *new(string), Key: *new(string), Live: *new(engine.Outcome), Shadow: *new(engine.Outcome), Time: *new(time.Time)}
+var _ = engine.Difference{ID: *new(string), Key: *new(string), Live: *new(kv.Outcome), Shadow: *new(kv.Outcome), Time: *new(time.Time)}
 
-const _ = engine.Disabled
+type impl15 struct{}
 
-type impl1 struct{}
+func (impl15) ListenDirect(receive func(from string, lane int, payload []byte, more bool)) { panic(0) }
 
-func (impl1) Doubt() error { panic(0) }
+var _ engine.DirectPeers = impl15{}
 
-var _ engine.Doubter = impl1{}
+const _ kv.State = engine.Disabled
+
+type impl16 struct{}
+
+func (impl16) JudgeNew(ctx context.Context, key string, versions []replica.Version) (engine.Verdict, error) {
+	panic(0)
+}
+
+var _ engine.Discerner = impl16{}
+
+type impl17 struct{}
+
+func (impl17) Scan(from []byte, until []byte, yield func(key []byte, value []byte) bool) error {
+	panic(0)
+}
+func (impl17) Write(changes []engine.DiskChange) error { panic(0) }
+
+var _ engine.Disk = impl17{}
+var _ = engine.DiskChange{Key: *new([]byte), Until: *new([]byte), Value: *new([]byte)}
+
+type impl18 struct{}
+
+func (impl18) Doubt() error { panic(0) }
+
+var _ engine.Doubter = impl18{}
 var _ = engine.Driver{}
+var _ func(*engine.Driver) (out []clock.Actor) = (*engine.Driver).Awaited
 var _ func(*engine.Driver, func(ctx context.Context, e *engine.Engine) error, func(nodes int, err error)) (waits bool, err error) = (*engine.Driver).Call
+var _ func(*engine.Driver) = (*engine.Driver).Cancel
 var _ func(*engine.Driver, time.Time) ([]engine.Effect, *engine.Legacy, error) = (*engine.Driver).Close
 var _ func(*engine.Driver) []string = (*engine.Driver).Digests
+var _ func(*engine.Driver, func(ctx context.Context, e *engine.Engine), func(engine.Ticket)) = (*engine.Driver).Go
+var _ func(*engine.Driver) bool = (*engine.Driver).HasLuggage
+var _ func(*engine.Driver) bool = (*engine.Driver).HasOutlasted
 var _ func(*engine.Driver, string, string) (engine.Held, error) = (*engine.Driver).Held
+var _ func(*engine.Driver, string, string) clock.Actor = (*engine.Driver).Home
 var _ func(*engine.Driver, engine.Job) engine.Input = (*engine.Driver).Judge
+var _ func(*engine.Driver) bool = (*engine.Driver).Lags
+var _ func(*engine.Driver, string, string, clock.Dot) (is bool) = (*engine.Driver).Logs
 var _ func(*engine.Driver) int = (*engine.Driver).Lone
 var _ func(*engine.Driver) []engine.MadeAgain = (*engine.Driver).MadeAgain
 var _ func(*engine.Driver, string, string) engine.Mark = (*engine.Driver).Mark
+var _ func(*engine.Driver, engine.Spare) = (*engine.Driver).MoveTo
+var _ func(*engine.Driver) bool = (*engine.Driver).Packed
 var _ func(*engine.Driver) = (*engine.Driver).Prepare
 var _ func(*engine.Driver, string, string) bool = (*engine.Driver).Quarantined
+var _ func(*engine.Driver) bool = (*engine.Driver).Ready
 var _ func(*engine.Driver) []engine.Reaped = (*engine.Driver).Reaped
+var _ func(*engine.Driver) engine.Release = (*engine.Driver).Release
+var _ func(*engine.Driver) (some bool) = (*engine.Driver).Resume
 var _ func(*engine.Driver, engine.ShadowConflict) engine.Input = (*engine.Driver).Shadow
 var _ func(*engine.Driver, time.Time, ...engine.Input) []engine.Effect = (*engine.Driver).Step
 var _ func(*engine.Driver, string) (epoch uint64, live bool) = (*engine.Driver).TableEpoch
 var _ func(*engine.Driver) []uint64 = (*engine.Driver).Transfers
 var _ func(*engine.Driver) int = (*engine.Driver).Unstable
 var _ func(*engine.Driver, string, engine.Pattern) (*engine.Subscription, error) = (*engine.Driver).Watch
+var _ func(*engine.Driver, func(engine.Decision) engine.Observer) = (*engine.Driver).WatchDecisions
+var _ func(*engine.Driver, string, engine.Pattern, string, []*engine.Driver) (*engine.Subscription, error) = (*engine.Driver).WatchSince
 var _ engine.Effect
-var _ = engine.Ending{Restart: *new(bool), Exit: *new(bool), Reason: *new(string), Err: *new(error)}
+var _ = engine.Ending{Restart: *new(bool), Exit: *new(bool), Empty: *new(bool), Reason: *new(string), Err: *new(error)}
+var _ map[engine.Ending]bool
 var _ = engine.Engine{}
 var _ func(*engine.Engine, context.Context, string, string) (engine.Handler, error) = (*engine.Engine).Activate
 var _ func(*engine.Engine, context.Context, string, string) (engine.Handler, error) = (*engine.Engine).ActivateShadow
+var _ func(*engine.Engine, context.Context, string, engine.TableOptions) (engine.TableInfo, error) = (*engine.Engine).AlterTable
 var _ func(*engine.Engine, context.Context) error = (*engine.Engine).AwaitReady
+var _ func(*engine.Engine, context.Context, io.Writer, ...kv.BackupOption) error = (*engine.Engine).Backup
+var _ func(*engine.Engine, context.Context, io.Writer, engine.Annex, ...kv.BackupOption) error = (*engine.Engine).BackupWith
+var _ func(*engine.Engine) (all []backend.Census) = (*engine.Engine).Censuses
 var _ func(*engine.Engine, context.Context, string) error = (*engine.Engine).ClearTable
 var _ func(*engine.Engine) (*engine.Legacy, error) = (*engine.Engine).Close
 var _ func(*engine.Engine, context.Context, string) (engine.Conflict, error) = (*engine.Engine).Conflict
 var _ func(*engine.Engine, context.Context, ...engine.JournalOption) ([]engine.Conflict, error) = (*engine.Engine).Conflicts
+var _ func(*engine.Engine) (names []string) = (*engine.Engine).Contested
+var _ func(*engine.Engine, context.Context, string, kv.Query) (n int, err error) = (*engine.Engine).Count
 var _ func(*engine.Engine, context.Context, string, engine.TableOptions) (engine.TableInfo, error) = (*engine.Engine).CreateTable
 var _ func(*engine.Engine, context.Context, string, []string, ...engine.WriteOption) (engine.Written, error) = (*engine.Engine).Delete
+var _ func(*engine.Engine, context.Context, string, engine.Pattern, ...engine.WriteOption) (n int, err error) = (*engine.Engine).DeleteMatching
 var _ func(*engine.Engine, context.Context, string) (engine.Handler, error) = (*engine.Engine).Disable
+var _ func(*engine.Engine, context.Context, string, func() bool) error = (*engine.Engine).Displace
 var _ func(*engine.Engine) <-chan struct{} = (*engine.Engine).Done
+var _ func(*engine.Engine, context.Context, backend.Group) error = (*engine.Engine).DropCensus
 var _ func(*engine.Engine, context.Context, string) error = (*engine.Engine).DropTable
 var _ func(*engine.Engine, context.Context, string) (engine.ShadowReport, error) = (*engine.Engine).EndShadow
 var _ func(*engine.Engine) <-chan engine.Ending = (*engine.Engine).Ended
+var _ func(*engine.Engine, context.Context, string, string, time.Duration, ...engine.WriteOption) (engine.Written, error) = (*engine.Engine).Expire
+var _ func(*engine.Engine, context.Context, string, string) (kv.Explanation, error) = (*engine.Engine).Explain
+var _ func(*engine.Engine, context.Context, string) ([]byte, error) = (*engine.Engine).ExportPlugin
 var _ func(*engine.Engine, context.Context, string) error = (*engine.Engine).Forget
 var _ func(*engine.Engine, context.Context, string, string) (engine.Entry, error) = (*engine.Engine).Get
+var _ func(*engine.Engine, context.Context, string, []string) ([]engine.Entry, error) = (*engine.Engine).GetMany
+var _ func(*engine.Engine, string, int) = (*engine.Engine).Heard
+var _ func(*engine.Engine, context.Context, string, string, int64, ...engine.WriteOption) (kv.Counted, error) = (*engine.Engine).Incr
 var _ func(*engine.Engine, context.Context, string, []byte, engine.Limits, ...engine.InstallOption) (engine.PluginInfo, error) = (*engine.Engine).InstallPlugin
+var _ func(*engine.Engine, context.Context, func() error) error = (*engine.Engine).Invite
+var _ func(*engine.Engine) <-chan struct{} = (*engine.Engine).Invited
 var _ func(*engine.Engine, context.Context, string, engine.Pattern) iter.Seq2[engine.Entry, error] = (*engine.Engine).Match
 var _ func(*engine.Engine, context.Context) ([]engine.Member, error) = (*engine.Engine).Members
+var _ func(*engine.Engine, context.Context) (err error) = (*engine.Engine).MoveDisplaced
+var _ func(*engine.Engine, engine.Spare) = (*engine.Engine).MoveTo
 var _ func(*engine.Engine) = (*engine.Engine).NetworkLost
+var _ func(*engine.Engine, context.Context, backend.Census) error = (*engine.Engine).NoteCensus
+var _ func(*engine.Engine, context.Context, string, string, ...engine.WriteOption) (engine.Written, error) = (*engine.Engine).Persist
 var _ func(*engine.Engine, context.Context, string) ([]engine.PluginInfo, error) = (*engine.Engine).Plugin
 var _ func(*engine.Engine, context.Context) ([]engine.PluginInfo, error) = (*engine.Engine).Plugins
 var _ func(*engine.Engine, context.Context, string, []engine.KV, ...engine.WriteOption) (engine.Written, error) = (*engine.Engine).Put
@@ -271,17 +1584,32 @@ var _ func(*engine.Engine) bool = (*engine.Engine).Ready
 var _ func(*engine.Engine) (string, bool) = (*engine.Engine).ReadyPeer
 var _ func(*engine.Engine, context.Context, string) error = (*engine.Engine).RemovePlugin
 var _ func(*engine.Engine, context.Context, engine.ReplayQuery) ([]engine.Replayed, error) = (*engine.Engine).Replay
+var _ func(*engine.Engine, context.Context) error = (*engine.Engine).Resign
 var _ func(*engine.Engine, context.Context, string, engine.Resolution) (engine.Written, error) = (*engine.Engine).Resolve
+var _ func(*engine.Engine, context.Context, io.ReadSeeker, ...kv.RestoreOption) (kv.Restored, error) = (*engine.Engine).Restore
+var _ func(*engine.Engine, context.Context, io.ReadSeeker, engine.Annexed, ...kv.RestoreOption) (kv.Restored, error) = (*engine.Engine).RestoreWithout
 var _ func(*engine.Engine, context.Context, string) (engine.Handler, error) = (*engine.Engine).Rollback
+var _ func(*engine.Engine, context.Context, string, kv.Query) iter.Seq2[engine.Entry, error] = (*engine.Engine).Scan
+var _ func(*engine.Engine, context.Context, string, string, []byte, ...engine.WriteOption) error = (*engine.Engine).Set
 var _ func(*engine.Engine, context.Context, string, ...string) (engine.Settlement, error) = (*engine.Engine).Settle
 var _ func(*engine.Engine, context.Context, string) (engine.ShadowReport, error) = (*engine.Engine).Shadow
 var _ func(*engine.Engine) engine.Stats = (*engine.Engine).Stats
 var _ func(*engine.Engine, context.Context) (engine.Status, error) = (*engine.Engine).Status
 var _ func(*engine.Engine, context.Context, string) (engine.TableInfo, error) = (*engine.Engine).Table
 var _ func(*engine.Engine, context.Context) ([]engine.TableInfo, error) = (*engine.Engine).Tables
+var _ func(*engine.Engine, context.Context, string, string, kv.UpdateFunc, ...engine.WriteOption) (engine.Written, error) = (*engine.Engine).Update
+var _ func(*engine.Engine, context.Context, string, kv.UpdateFunc, ...engine.WriteOption) (updated int, err error) = (*engine.Engine).UpdateAll
+var _ func(*engine.Engine, context.Context, string) error = (*engine.Engine).Vacate
+var _ func(*engine.Engine, context.Context, string, string) (value []byte, version clock.Dot, err error) = (*engine.Engine).Value
 var _ func(*engine.Engine, context.Context, string, engine.Pattern) iter.Seq2[engine.Change, error] = (*engine.Engine).Watch
-var _ = engine.Entry{Key: *new(string), Value: *new([]byte), Deleted: *new(bool), State: *new(engine.State), Siblings: *new([]engine.Version), Context: *new(string), Reason: *new(string)}
+var _ func(*engine.Engine, context.Context, string, engine.Pattern, string) (iter.Seq2[engine.Change, error], error) = (*engine.Engine).WatchSince
+var _ func(*engine.Engine, string) (isOwn bool, isTaken bool) = (*engine.Engine).Whose
+var _ = engine.Entry{Key: *new(string), Value: *new([]byte), Deleted: *new(bool), State: *new(kv.State), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Context: *new(string), Reason: *new(string), Conflict: *new(string), Expires: *new(time.Time), TTL: *new(time.Duration), Persistent: *new(bool)}
+var _ func(kv.Entry) bool = engine.Entry.Exists
+var _ func(kv.Entry) kv.KV = engine.Entry.KV
+var _ func(kv.Entry) (n int64, err error) = engine.Entry.Number
 var _ error = engine.ErrAmbiguous
+var _ error = engine.ErrBadBackup
 var _ error = engine.ErrBadCheck
 var _ error = engine.ErrBadContext
 var _ error = engine.ErrBadKey
@@ -291,10 +1619,12 @@ var _ error = engine.ErrBadOption
 var _ error = engine.ErrBadPattern
 var _ error = engine.ErrBadPluginName
 var _ error = engine.ErrBadResolution
+var _ error = engine.ErrBadSiblings
 var _ error = engine.ErrBadTableName
 var _ error = engine.ErrBuiltinName
 var _ error = engine.ErrClosed
 var _ error = engine.ErrConflict
+var _ error = engine.ErrLaterFormat
 var _ error = engine.ErrMemberConnected
 var _ error = engine.ErrModuleTooLarge
 var _ error = engine.ErrNameTaken
@@ -307,9 +1637,11 @@ var _ error = engine.ErrNoQuorum
 var _ error = engine.ErrNoShadow
 var _ error = engine.ErrNoTable
 var _ error = engine.ErrNotAcknowledged
+var _ error = engine.ErrNotEmpty
 var _ error = engine.ErrNotFound
 var _ error = engine.ErrNotOpen
 var _ error = engine.ErrNotReady
+var _ error = engine.ErrOldRelease
 var _ error = engine.ErrOverloaded
 var _ error = engine.ErrPluginInUse
 var _ error = engine.ErrTableExists
@@ -317,96 +1649,117 @@ var _ error = engine.ErrTooManySiblings
 var _ error = engine.ErrValueTooLarge
 var _ = engine.Event{Kind: *new(engine.EventKind), Table: *new(string), Key: *new(string), Peer: *new(string), Err: *new(error), Attrs: *new([]slog.Attr)}
 
-const _ = engine.EventAlarm
-const _ = engine.EventBehind
-const _ = engine.EventClosed
-const _ = engine.EventConflict
-const _ = engine.EventCorrupt
-const _ = engine.EventDisputed
-const _ = engine.EventDiverged
-const _ = engine.EventError
-const _ = engine.EventForgotten
-const _ = engine.EventHandlerActive
-const _ = engine.EventHandlerDisabled
-const _ = engine.EventHandlerStopped
-const _ = engine.EventImpure
-const _ = engine.EventJudged
+const _ engine.EventKind = engine.EventAlarm
+const _ engine.EventKind = engine.EventBehind
+const _ engine.EventKind = engine.EventBrought
+const _ engine.EventKind = engine.EventClosed
+const _ engine.EventKind = engine.EventConflict
+const _ engine.EventKind = engine.EventCorrupt
+const _ engine.EventKind = engine.EventDisputed
+const _ engine.EventKind = engine.EventDiverged
+const _ engine.EventKind = engine.EventError
+const _ engine.EventKind = engine.EventForgotten
+const _ engine.EventKind = engine.EventHandlerActive
+const _ engine.EventKind = engine.EventHandlerDisabled
+const _ engine.EventKind = engine.EventHandlerStopped
+const _ engine.EventKind = engine.EventImpure
+const _ engine.EventKind = engine.EventJudged
 
 var _ = engine.EventKind(*new(string))
 
-const _ = engine.EventMemberDown
-const _ = engine.EventMemberUp
-const _ = engine.EventMended
-const _ = engine.EventNameTaken
-const _ = engine.EventOptionsDiffer
-const _ = engine.EventReady
-const _ = engine.EventRepaired
-const _ = engine.EventRestart
-const _ = engine.EventRestored
-const _ = engine.EventRetired
-const _ = engine.EventShadowed
-const _ = engine.EventTableDropped
-const _ = engine.EventTrap
-const _ = engine.EventUnmended
-const _ = engine.ExitProcess
-const _ = engine.Failed
+const _ engine.EventKind = engine.EventMemberDown
+const _ engine.EventKind = engine.EventMemberUp
+const _ engine.EventKind = engine.EventMended
+const _ engine.EventKind = engine.EventNameTaken
+const _ engine.EventKind = engine.EventOptionsDiffer
+const _ engine.EventKind = engine.EventReady
+const _ engine.EventKind = engine.EventRelease
+const _ engine.EventKind = engine.EventRepaired
+const _ engine.EventKind = engine.EventRestart
+const _ engine.EventKind = engine.EventRestored
+const _ engine.EventKind = engine.EventRetired
+const _ engine.EventKind = engine.EventShadowed
+const _ engine.EventKind = engine.EventTableDropped
+const _ engine.EventKind = engine.EventTrap
+const _ engine.EventKind = engine.EventUnmended
+const _ engine.TrapAction = engine.ExitProcess
+const _ kv.State = engine.Failed
+const _ kv.Release = engine.FirstRelease
 
 var _ = engine.Flush{}
+var _ map[engine.Flush]bool
 var _ func(payload []byte) string = engine.FrameName
 var _ func(opts ...engine.InstallOption) engine.InstallOptions = engine.GatherInstallOptions
 var _ func(opts ...engine.JournalOption) engine.JournalOptions = engine.GatherJournalOptions
 var _ func(opts ...engine.WriteOption) engine.WriteOptions = engine.GatherOptions
-var _ = engine.Handler{Plugin: *new(string), SHA256: *new(string), Number: *new(int), Epoch: *new(uint64), Time: *new(time.Time), Limits: *new(engine.Limits), Rewriter: *new(int), Disabled: *new(bool), Reason: *new(string)}
-var _ = engine.Held{Epoch: *new(uint64), Versions: *new([]replica.Version), Known: *new(clock.Context)}
-var _ func(*engine.Held, clock.Dot) bool = (*engine.Held).Has
-var _ func(*engine.Held, clock.Dot) bool = (*engine.Held).Lost
-var _ func(*engine.Held, clock.Actor) uint64 = (*engine.Held).Made
-var _ func(*engine.Held, clock.Dot) bool = (*engine.Held).Over
+var _ = engine.Handler{Plugin: *new(string), SHA256: *new(string), Number: *new(int), Epoch: *new(uint64), Time: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Disabled: *new(bool), Reason: *new(string)}
+var _ map[engine.Handler]bool
+var _ = engine.Heard{From: *new(string), Lane: *new(int)}
+var _ map[engine.Heard]bool
+var _ = engine.Held{Epoch: *new(uint64), Versions: *new([]replica.Version), Known: *new(clock.Context), Newest: *new(clock.Dot), Vague: *new(bool)}
+var _ func(engine.Held, clock.Dot) bool = engine.Held.Got
+var _ func(engine.Held, clock.Dot) bool = engine.Held.Has
+var _ func(engine.Held, clock.Dot) bool = engine.Held.Lost
+var _ func(engine.Held, clock.Actor) uint64 = engine.Held.Made
+var _ func(engine.Held, clock.Dot) bool = engine.Held.Over
 
-const _ = engine.HiddenDeletes
+const _ kv.Deletes = engine.HiddenDeletes
 
 var _ func(token string) engine.WriteOption = engine.IfUnchanged
+
+const _ kv.Storage = engine.InMemory
+
 var _ engine.Input
-var _ = engine.InstallOption(*new(func(*engine.InstallOptions)))
+var _ = engine.InstallOption(*new(func(*kv.InstallOptions)))
 var _ = engine.InstallOptions{Check: *new(json.RawMessage)}
 var _ = engine.Job{}
-var _ func(*engine.Job) string = (*engine.Job).Key
-var _ func(*engine.Job) string = (*engine.Job).String
-var _ func(*engine.Job) string = (*engine.Job).Table
-var _ = engine.JournalOption(*new(func(*engine.JournalOptions)))
-var _ = engine.JournalOptions{Table: *new(string), Open: *new(bool), Limit: *new(int)}
+var _ func(engine.Job) string = engine.Job.Key
+var _ func(engine.Job) string = engine.Job.String
+var _ func(engine.Job) string = engine.Job.Table
+var _ = engine.JournalOption(*new(func(*kv.JournalOptions)))
+var _ = engine.JournalOptions{Table: *new(string), Key: *new(string), Open: *new(bool), Limit: *new(int)}
+var _ map[engine.JournalOptions]bool
 
-type impl2 struct{}
+type impl19 struct{}
 
-func (impl2) Close() error { panic(0) }
-func (impl2) Judge(ctx context.Context, key string, versions []replica.Version, base *replica.Version) (engine.Verdict, error) {
+func (impl19) Close() error { panic(0) }
+func (impl19) Judge(ctx context.Context, key string, versions []replica.Version, base *replica.Version) (engine.Verdict, error) {
 	panic(0)
 }
 
-var _ engine.Judge = impl2{}
+var _ engine.Judge = impl19{}
 var _ = engine.JudgeConflict{Job: *new(engine.Job)}
-var _ = engine.KV{Key: *new(string), Value: *new([]byte)}
+var _ = engine.KV{Key: *new(string), Value: *new([]byte), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Expires: *new(time.Time), Persistent: *new(bool)}
 
-const _ = engine.Keep
-const _ = engine.Kept
-const _ = engine.LWW
+const _ kv.Policy = engine.Keep
+const _ kv.State = engine.Kept
+const _ kv.Policy = engine.LWW
 const _ = engine.LaneBulk
 const _ = engine.LaneFast
+const _ engine.Release = engine.LatestRelease
 
 var _ = engine.Leave{}
+var _ map[engine.Leave]bool
 var _ = engine.Legacy{}
+var _ func(*engine.Legacy) string = (*engine.Legacy).Cluster
 var _ func(*engine.Legacy) []string = (*engine.Legacy).Routes
 
 const _ = engine.LevelTrap
 
-var _ = engine.Limits{MemoryBytes: *new(uint64), Fuel: *new(uint64), OutputBytes: *new(uint64), Reset: *new(engine.Reset)}
+var _ = engine.Limits{MemoryBytes: *new(uint64), Fuel: *new(uint64), OutputBytes: *new(uint64), Reset: *new(kv.Reset)}
+var _ map[engine.Limits]bool
 var _ = engine.Log{}
 var _ func(*engine.Log, engine.LogLine) = (*engine.Log).Add
 var _ func(*engine.Log, context.Context, bool, func(engine.LogLine) bool) iter.Seq2[engine.LogLine, error] = (*engine.Log).Lines
-var _ = engine.LogLine{Time: *new(time.Time), SHA256: *new(string), Level: *new(string), Text: *new(string), Table: *new(string), Key: *new(string)}
+var _ = engine.LogLine{Time: *new(time.Time), Node: *new(string), SHA256: *new(string), Level: *new(string), Text: *new(string), Table: *new(string), Key: *new(string)}
+var _ map[engine.LogLine]bool
 var _ = engine.Lost{}
+var _ map[engine.Lost]bool
 var _ = engine.MadeAgain{Table: *new(string), Epoch: *new(uint64), Again: *new(replica.Again)}
+var _ string = new(engine.MadeAgain).Key
+var _ []clock.Dot = new(engine.MadeAgain).Dots
 var _ = engine.Mark{Epoch: *new(uint64), Clock: *new(uint64), Sum: *new(uint64)}
+var _ map[engine.Mark]bool
 
 const _ = engine.MaxBatch
 const _ = engine.MaxBatchBytes
@@ -415,127 +1768,187 @@ const _ = engine.MaxKeyBytes
 const _ = engine.MaxModuleBytes
 const _ = engine.MaxValueBytes
 
-var _ = engine.Member{Name: *new(string), Incarnation: *new(clock.Actor), HTTP: *new(string), Route: *new(string), Self: *new(bool), Connected: *new(bool), Ready: *new(bool), Restarts: *new(int), Uptime: *new(string)}
+var _ = engine.Member{Name: *new(string), Incarnation: *new(clock.Actor), HTTP: *new(string), Route: *new(string), Self: *new(bool), Connected: *new(bool), Ready: *new(bool), Restarts: *new(int), Uptime: *new(string), Release: *new(kv.Release), Disc: *new(bool), Seat: *new(*kv.Seat)}
+var _ map[engine.Member]bool
 var _ = engine.ModuleInfo{Imports: *new([]string)}
 var _ func(cfg engine.Config, resolver engine.Resolver) *engine.Core = engine.NewCore
 var _ func(cfg engine.Config, resolver engine.Resolver) (*engine.Driver, error) = engine.NewDriver
 var _ func() *engine.Log = engine.NewLog
+
+type impl20 struct{}
+
+func (impl20) Confirmed(nodes int, err error) { panic(0) }
+func (impl20) Decided(err error)              { panic(0) }
+
+var _ engine.Observer = impl20{}
+var _ func(key string) engine.JournalOption = engine.OfKey
 var _ func(name string) engine.JournalOption = engine.OfTable
+
+const _ kv.Storage = engine.OnDisc
+
 var _ func() engine.JournalOption = engine.OnlyOpen
 var _ func(cfg engine.Config, peers engine.Peers, resolver engine.Resolver) (*engine.Engine, error) = engine.Open
 
-const _ = engine.OrderedSet
+const _ kv.TableType = engine.OrderedSet
 
-var _ = engine.Outcome{State: *new(engine.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string)}
+var _ = engine.Outcome{State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string)}
 
-const _ = engine.Overwritten
+const _ kv.State = engine.Overwritten
 const _ = engine.Partitions
 
-var _ = engine.Pattern{Key: *new(string), Value: *new(string)}
+var _ = engine.Pattern{Key: *new(string), Value: *new(string), Deleted: *new(bool), JSONKey: *new(string)}
+var _ map[engine.Pattern]bool
 
-type impl3 struct{}
+type impl21 struct{}
 
-func (impl3) Broadcast(lane int, payload []byte) error                   { panic(0) }
-func (impl3) Listen(receive func(from string, lane int, payload []byte)) { panic(0) }
-func (impl3) Send(to string, lane int, payload []byte) error             { panic(0) }
-func (impl3) SetRoutes(addrs []string) error                             { panic(0) }
+func (impl21) Broadcast(lane int, payload []byte) error                   { panic(0) }
+func (impl21) Listen(receive func(from string, lane int, payload []byte)) { panic(0) }
+func (impl21) Send(to string, lane int, payload []byte) error             { panic(0) }
+func (impl21) SetRoutes(addrs []string) error                             { panic(0) }
 
-var _ engine.Peers = impl3{}
+var _ engine.Peers = impl21{}
 
-const _ = engine.Pending
+const _ kv.State = engine.Pending
 
-var _ = engine.PluginInfo{Name: *new(string), SHA256: *new(string), Number: *new(int), Size: *new(int), Installed: *new(time.Time), Limits: *new(engine.Limits), Rewriter: *new(int), Builtin: *new(bool), Here: *new(bool), Tables: *new([]string), Shadows: *new([]string), Checked: *new(*engine.CheckSummary), Check: *new(json.RawMessage), Imports: *new([]string), Runs: *new(*engine.RunStats)}
+var _ = engine.PluginInfo{Name: *new(string), SHA256: *new(string), Number: *new(int), Size: *new(int), Installed: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Builtin: *new(bool), Here: *new(bool), Tables: *new([]string), CandidateFor: *new([]string), Shadows: *new([]string), Checked: *new(*kv.CheckSummary), Check: *new(json.RawMessage), Imports: *new([]string), Runs: *new(*kv.RunStats)}
 var _ = engine.Policy(*new(string))
 var _ = engine.PrepareHandlers{}
+var _ map[engine.PrepareHandlers]bool
 
-const _ = engine.Quarantined
+const _ kv.State = engine.Quarantined
 
 var _ func(report []byte, sha256 string) (engine.CheckSummary, error) = engine.ReadCheck
 var _ = engine.Reaped{Table: *new(string), Epoch: *new(uint64), Reaped: *new(replica.Reaped)}
+var _ string = new(engine.Reaped).Key
+var _ clock.Dot = new(engine.Reaped).Dot
+var _ clock.Context = new(engine.Reaped).Context
+var _ = engine.Records(*new(map[string][]byte))
+var _ func(engine.Records, []byte, []byte, func(key []byte, value []byte) bool) error = engine.Records.Scan
+var _ func(engine.Records, []engine.DiskChange) error = engine.Records.Write
+var _ = engine.Release(*new(int))
+var _ func(d engine.Disk) (l *engine.Legacy, damage error, err error) = engine.Reopen
 var _ func(ctx context.Context, judge engine.Judge, conflicts []engine.Conflict, now func() time.Time) ([]engine.Replayed, error) = engine.ReplayOn
 var _ = engine.ReplayQuery{ID: *new(string), Table: *new(string), Limit: *new(int), Plugin: *new(string)}
-var _ = engine.Replayed{ID: *new(string), Table: *new(string), Key: *new(string), Before: *new(engine.Outcome), After: *new(engine.Outcome), Changed: *new(bool), Fuel: *new(uint64), Took: *new(time.Duration)}
+var _ map[engine.ReplayQuery]bool
+var _ = engine.Replayed{ID: *new(string), Table: *new(string), Key: *new(string), Before: *new(kv.Outcome), After: *new(kv.Outcome), Changed: *new(bool), Fuel: *new(uint64), Took: *new(time.Duration)}
 var _ = engine.Reset(*new(string))
 
-const _ = engine.ResetNone
-const _ = engine.ResetStrict
+const _ kv.Reset = engine.ResetNone
+const _ kv.Reset = engine.ResetStrict
 
 var _ = engine.Resolution{Value: *new([]byte), Pick: *new(int), Delete: *new(bool)}
 
-const _ = engine.Resolved
+const _ kv.State = engine.Resolved
 
-type impl4 struct{}
+type impl22 struct{}
 
-func (impl4) Check(ctx context.Context, module []byte, l engine.Limits) (engine.ModuleInfo, error) {
+func (impl22) Check(ctx context.Context, module []byte, l engine.Limits) (engine.ModuleInfo, error) {
 	panic(0)
 }
-func (impl4) Defaults() engine.Limits { panic(0) }
-func (impl4) Load(ctx context.Context, module []byte, l engine.Limits) (engine.Judge, error) {
+func (impl22) Defaults() engine.Limits { panic(0) }
+func (impl22) Load(ctx context.Context, module []byte, l engine.Limits) (engine.Judge, error) {
 	panic(0)
 }
-func (impl4) Rewriter() int { panic(0) }
+func (impl22) Rewriter() int { panic(0) }
 
-var _ engine.Resolver = impl4{}
+var _ engine.Resolver = impl22{}
 var _ = engine.Restart{Reason: *new(string), Exit: *new(bool)}
+var _ map[engine.Restart]bool
 
-const _ = engine.RestartInPlace
-const _ = engine.RestartNode
+const _ engine.TrapAction = engine.RestartInPlace
+const _ kv.Policy = engine.RestartNode
 
 var _ = engine.RunStats{Runs: *new(uint64), Values: *new(uint64), Deletes: *new(uint64), Keeps: *new(uint64), Errors: *new(uint64), Traps: *new(uint64), Failures: *new(uint64), Fuel: *new(uint64), Took: *new(time.Duration)}
+var _ map[engine.RunStats]bool
+var _ = engine.Save{Number: *new(uint64), Changes: *new([]engine.DiskChange)}
+var _ func(engine.Save) error = engine.Save.Write
+var _ = engine.Saved{Number: *new(uint64), Err: *new(error)}
+var _ map[engine.Saved]bool
 
-const _ = engine.Set
+const _ kv.TableType = engine.Set
 
 var _ = engine.SetRoutes{Addrs: *new([]string)}
 
-const _ = engine.Settled
+const _ kv.State = engine.Settled
 
 var _ = engine.Settlement{Settled: *new(int), Kept: *new(int), Failed: *new(int), Quarantined: *new(int), Disabled: *new(int), Unavailable: *new(int), Single: *new(int), Changed: *new(int)}
+var _ map[engine.Settlement]bool
 var _ = engine.ShadowConflict{Job: *new(engine.Job)}
-var _ = engine.ShadowReport{Table: *new(string), Handler: *new(engine.Handler), Compared: *new(int), Equal: *new(int), Different: *new(int), Errors: *new(int), Traps: *new(int), Differences: *new([]engine.Difference)}
+var _ = engine.ShadowReport{Table: *new(string), Handler: *new(kv.Handler), Compared: *new(int), Equal: *new(int), Different: *new(int), Errors: *new(int), Traps: *new(int), Differences: *new([]kv.Difference)}
 
-const _ = engine.Single
+const _ kv.State = engine.Single
 
+type impl23 struct{}
+
+func (impl23) Install() error { panic(0) }
+func (impl23) Scan(from []byte, until []byte, yield func(key []byte, value []byte) bool) error {
+	panic(0)
+}
+func (impl23) Write(changes []engine.DiskChange) error { panic(0) }
+
+var _ engine.Spare = impl23{}
+var _ = engine.StartEmpty{Reason: *new(string)}
+var _ map[engine.StartEmpty]bool
 var _ = engine.State(*new(string))
-var _ = engine.Stats{Tables: *new([]engine.TableInfo), Quarantines: *new(int), Runs: *new(engine.RunStats), ShadowEqual: *new(uint64), ShadowDifferent: *new(uint64), Watchers: *new(int), WatchersOverloaded: *new(uint64), Unconfirmed: *new(int), Behind: *new(int), Waiting: *new(int), Refused: *new(uint64), RepairsByLog: *new(uint64), RepairsByFull: *new(uint64), RepairBytes: *new(uint64)}
-var _ = engine.Status{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), Ready: *new(bool), Uptime: *new(time.Duration), Restarts: *new(int), Members: *new([]engine.Member), Tables: *new(int), Keys: *new(int), Conflicts: *new(int), Incarnations: *new(int), ClockBytes: *new(int), Findings: *new(int64), Digest: *new(string)}
+var _ = engine.Stats{Tables: *new([]engine.TableInfo), Quarantines: *new(int), Runs: *new(engine.RunStats), ShadowEqual: *new(uint64), ShadowDifferent: *new(uint64), Watchers: *new(int), WatchersOverloaded: *new(uint64), Unconfirmed: *new(int), Behind: *new(int), Waiting: *new(int), Refused: *new(uint64), LateBytes: *new(int64), RepairsByLog: *new(uint64), RepairsByFull: *new(uint64), RepairBytes: *new(uint64)}
+var _ = engine.Status{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), Ready: *new(bool), Uptime: *new(time.Duration), Restarts: *new(int), Members: *new([]kv.Member), Release: *new(kv.Release), Tables: *new(int), Keys: *new(int), Conflicts: *new(int), Incarnations: *new(int), ClockBytes: *new(int), Network: *new(string), Disc: *new(string), Consistent: *new(*kv.CopyStatus), Findings: *new(int64), Digest: *new(string), Routes: *new(string), CertificatesEnding: *new(map[string]time.Time), Exposed: *new(bool), Users: *new(string), OtherUsers: *new(map[string]kv.UsersMismatch)}
 var _ = engine.Stop{Err: *new(error)}
+var _ map[engine.Stop]bool
+var _ = engine.Storage(*new(string))
 var _ = engine.Subscription{}
-var _ func(*engine.Subscription) ([]engine.Change, error) = (*engine.Subscription).Changes
-var _ = engine.TableInfo{Name: *new(string), Epoch: *new(uint64), Options: *new(engine.TableOptions), Keys: *new(int), Bytes: *new(int64), Conflicts: *new(int), Unstable: *new(int), Active: *new(*engine.Handler), Earlier: *new([]engine.Handler), Shadow: *new(*engine.Handler), RejectedOptions: *new([]engine.TableOptions)}
-var _ = engine.TableOptions{Type: *new(engine.TableType), Ack: *new(engine.AckLevel), Unresolved: *new(engine.Policy), Deletes: *new(engine.Deletes), Handler: *new(string), Local: *new(bool)}
-var _ func(*engine.TableOptions) string = (*engine.TableOptions).String
+var _ map[engine.Subscription]bool
+var _ func(*engine.Subscription) (out []engine.Change, err error) = (*engine.Subscription).Changes
+var _ func(*engine.Subscription) = (*engine.Subscription).Close
+var _ func(*engine.Subscription, func(key string, mark kv.WatchMark, token string) bool) error = (*engine.Subscription).Keys
+var _ func(*engine.Subscription, string) []replica.Version = (*engine.Subscription).Versions
+var _ = engine.Sync(*new(string))
+var _ func(kv.Sync) time.Duration = engine.Sync.Patience
+
+const _ kv.Sync = engine.SyncAlways
+const _ kv.Sync = engine.SyncNever
+
+var _ = engine.TableInfo{Name: *new(string), Epoch: *new(uint64), Options: *new(kv.TableOptions), Keys: *new(int), Bytes: *new(int64), Conflicts: *new(int), Unstable: *new(int), Active: *new(*kv.Handler), Earlier: *new([]kv.Handler), Shadow: *new(*kv.Handler), RejectedOptions: *new([]kv.TableOptions), Voters: *new([]string)}
+var _ = engine.TableOptions{Type: *new(kv.TableType), Ack: *new(kv.AckLevel), Unresolved: *new(kv.Policy), Deletes: *new(kv.Deletes), Handler: *new(string), Local: *new(bool), Storage: *new(kv.Storage), Sync: *new(kv.Sync), Order: *new(kv.Order), TTL: *new(kv.TTL), Consistency: *new(kv.Consistency)}
+var _ map[engine.TableOptions]bool
+var _ func(kv.TableOptions) string = engine.TableOptions.String
 var _ = engine.TableType(*new(string))
+var _ func(context string) string = engine.Tag
 var _ = engine.Tick{}
+var _ map[engine.Tick]bool
 
-const _ = engine.TickInterval
+const _ time.Duration = engine.TickInterval
 
+var _ = engine.Ticket{Asker: *new(clock.Actor), Number: *new(uint64)}
+var _ map[engine.Ticket]bool
 var _ = engine.Transmit{To: *new(string), Lane: *new(int), Payload: *new([]byte)}
 var _ = engine.Trap{Reason: *new(string), Fuel: *new(uint64)}
+var _ map[engine.Trap]bool
 var _ func(*engine.Trap) string = (*engine.Trap).Error
 var _ = engine.TrapAction(*new(string))
 
-const _ = engine.Unavailable
+const _ kv.State = engine.Unavailable
 
 var _ = engine.Verdict{Kind: *new(engine.VerdictKind), Value: *new([]byte), Reason: *new(string), Fuel: *new(uint64)}
 
-const _ = engine.VerdictDelete
-const _ = engine.VerdictError
-const _ = engine.VerdictKeep
+const _ kv.VerdictKind = engine.VerdictDelete
+const _ kv.VerdictKind = engine.VerdictError
+const _ kv.VerdictKind = engine.VerdictKeep
 
 var _ = engine.VerdictKind(*new(string))
 
-const _ = engine.VerdictValue
+const _ kv.VerdictKind = engine.VerdictValue
 
-var _ = engine.Version{Value: *new([]byte), Stamp: *new(clock.Timestamp), Time: *new(time.Time), Actor: *new(clock.Actor), Dot: *new(string), Deleted: *new(bool)}
+var _ = engine.Version{Value: *new([]byte), Stamp: *new(clock.Timestamp), Time: *new(time.Time), Actor: *new(clock.Actor), Dot: *new(string), Deleted: *new(bool), Expires: *new(time.Time)}
 
-const _ = engine.VisibleDeletes
+const _ kv.Deletes = engine.VisibleDeletes
 
 var _ func(level engine.AckLevel) engine.WriteOption = engine.WithAck
 var _ func(report []byte) engine.InstallOption = engine.WithCheck
 var _ func(token string) engine.WriteOption = engine.WithContext
-var _ = engine.WriteOption(*new(func(*engine.WriteOptions)))
-var _ = engine.WriteOptions{Context: *new(string), Unchanged: *new(bool), Ack: *new(engine.AckLevel)}
-var _ = engine.Written{Previous: *new([]engine.Entry), Contexts: *new([]string), Acked: *new(int)}
+var _ = engine.WriteOption(*new(func(*kv.WriteOptions)))
+var _ = engine.WriteOptions{Context: *new(string), Unchanged: *new(bool), Ack: *new(kv.AckLevel), Exists: *new(*bool), TTL: *new(*time.Duration)}
+var _ map[engine.WriteOptions]bool
+var _ = engine.Written{Previous: *new([]kv.Entry), Contexts: *new([]string), Acked: *new(int), Replaced: *new([]int)}
 
 // Package github.com/kvnode/kvnode/plugins/abi.
 
@@ -548,6 +1961,7 @@ var _ error = abi.ErrIndex
 var _ error = abi.ErrPointer
 var _ error = abi.ErrStatus
 
+const _ = abi.ExpiresBytes
 const _ = abi.ExportAlloc
 const _ = abi.ExportConflict
 const _ = abi.ExportInitialize
@@ -556,8 +1970,9 @@ const _ = abi.ExportStart
 const _ = abi.ExportVersion
 const _ = abi.FlagBase
 const _ = abi.FlagDelete
+const _ = abi.FlagNew
 
-var _ = abi.Frame{Key: *new([]byte), Versions: *new([]abi.Sibling), Base: *new(*abi.Sibling), Now: *new(uint64), Seed: *new(uint64)}
+var _ = abi.Frame{Key: *new([]byte), Versions: *new([]abi.Sibling), Base: *new(*abi.Sibling), New: *new(bool), Now: *new(uint64), Seed: *new(uint64)}
 var _ func(*abi.Frame, []byte, uint32) = (*abi.Frame).Encode
 var _ func(*abi.Frame) uint64 = (*abi.Frame).Size
 
@@ -570,6 +1985,7 @@ const _ = abi.LogDebug
 const _ = abi.LogError
 const _ = abi.LogInfo
 const _ = abi.LogWarn
+const _ uint64 = abi.MaxExpires
 const _ = abi.OffAux
 const _ = abi.OffFlags
 const _ = abi.OffKey
@@ -581,6 +1997,7 @@ const _ = abi.OffReply
 const _ = abi.OffReplyLen
 const _ = abi.OffSeed
 const _ = abi.OffSize
+const _ = abi.OffVersionExpires
 const _ = abi.OffVersionFlags
 const _ = abi.OffVersionOrigin
 const _ = abi.OffVersionTime
@@ -590,24 +2007,88 @@ const _ = abi.OffVersions
 
 var _ = abi.Output{Status: *new(abi.Status), Value: *new([]byte), Index: *new(int)}
 var _ func(*abi.Output, []byte, uint32, int32, int) (err error) = (*abi.Output).Decode
-var _ = abi.Sibling{Value: *new([]byte), Time: *new(uint64), Origin: *new(uint64), Deleted: *new(bool)}
+var _ = abi.Sibling{Value: *new([]byte), Time: *new(uint64), Origin: *new(uint64), Deleted: *new(bool), Expires: *new(uint64)}
 var _ embed.FS = abi.Sources
 var _ = abi.Status(*new(int32))
 
-const _ = abi.StatusDelete
-const _ = abi.StatusError
-const _ = abi.StatusKeep
-const _ = abi.StatusPick
-const _ = abi.StatusSet
+const _ abi.Status = abi.StatusDelete
+const _ abi.Status = abi.StatusError
+const _ abi.Status = abi.StatusKeep
+const _ abi.Status = abi.StatusPick
+const _ abi.Status = abi.StatusSet
 const _ = abi.Version
 const _ = abi.VersionBytes
+
+// Package github.com/kvnode/kvnode/plugins/meter.
+
+var _ = meter.Config{MaxTableEntries: *new(uint32), StackBudget: *new(uint32), InitFuel: *new(int64)}
+var _ map[meter.Config]bool
+var _ func(meter.Config) error = meter.Config.Validate
+var _ func() meter.Config = meter.DefaultConfig
+var _ error = meter.ErrComponent
+var _ error = meter.ErrConfig
+var _ error = meter.ErrFeature
+var _ error = meter.ErrLimit
+var _ error = meter.ErrMalformed
+var _ error = meter.ErrNotWasm
+var _ error = meter.ErrReserved
+var _ = meter.Export{Name: *new(string), Kind: *new(meter.Kind), Func: *new(meter.FuncType), Global: *new(meter.GlobalType), Table: *new(meter.ValType)}
+
+const _ meter.ValType = meter.ExternRef
+const _ meter.ValType = meter.F32
+const _ meter.ValType = meter.F64
+const _ = meter.FuelGlobal
+const _ meter.ValType = meter.FuncRef
+
+var _ = meter.FuncType{Params: *new([]meter.ValType), Results: *new([]meter.ValType)}
+var _ func(meter.FuncType) string = meter.FuncType.String
+var _ = meter.GlobalType{Type: *new(meter.ValType), Mutable: *new(bool)}
+var _ map[meter.GlobalType]bool
+
+const _ meter.ValType = meter.I32
+const _ meter.ValType = meter.I64
+
+var _ = meter.Import{Module: *new(string), Name: *new(string), Kind: *new(meter.Kind), Func: *new(meter.FuncType), Global: *new(meter.GlobalType), Table: *new(meter.ValType)}
+var _ = meter.Info{Imports: *new([]meter.Import), Exports: *new([]meter.Export), HasMemory: *new(bool), MemoryMin: *new(uint32), MemoryMax: *new(uint32), HasMemoryMax: *new(bool), HasStart: *new(bool), Functions: *new(int), Unrestorable: *new(bool)}
+var _ func(*meter.Info, string) (meter.Export, bool) = (*meter.Info).Export
+var _ func(data []byte) (*meter.Info, error) = meter.Inspect
+var _ = meter.Kind(*new(byte))
+var _ func(meter.Kind) string = meter.Kind.String
+
+const _ meter.Kind = meter.KindFunc
+const _ meter.Kind = meter.KindGlobal
+const _ meter.Kind = meter.KindMemory
+const _ meter.Kind = meter.KindTable
+const _ = meter.RestGlobal
+
+var _ = meter.Result{Info: *new(meter.Info), Module: *new([]byte), Globals: *new([]string)}
+var _ []meter.Import = new(meter.Result).Imports
+var _ []meter.Export = new(meter.Result).Exports
+var _ bool = new(meter.Result).HasMemory
+var _ uint32 = new(meter.Result).MemoryMin
+var _ uint32 = new(meter.Result).MemoryMax
+var _ bool = new(meter.Result).HasMemoryMax
+var _ bool = new(meter.Result).HasStart
+var _ int = new(meter.Result).Functions
+var _ bool = new(meter.Result).Unrestorable
+var _ func(*meter.Result, string) (meter.Export, bool) = (*meter.Result).Export
+var _ func(data []byte, c meter.Config) (*meter.Result, error) = meter.Rewrite
+
+const _ = meter.Slice
+const _ = meter.StackGlobal
+const _ = meter.StartExport
+
+var _ = meter.ValType(*new(byte))
+var _ func(meter.ValType) string = meter.ValType.String
+
+const _ = meter.Version
 
 // Package github.com/kvnode/kvnode/plugins.
 
 var _ = plugins.Config{CacheDir: *new(string), Logger: *new(*slog.Logger), Listen: *new(func(plugins.Line)), LinesPerSecond: *new(int), Workers: *new(int), Now: *new(func() time.Time), Random: *new(func(n uint64) uint64), Interpret: *new(bool)}
 var _ func() plugins.Limits = plugins.DefaultLimits
 
-const _ = plugins.Delete
+const _ plugins.Kind = plugins.Delete
 
 var _ error = plugins.ErrABIVersion
 var _ error = plugins.ErrCacheDir
@@ -630,7 +2111,7 @@ var _ error = plugins.ErrNotReactor
 var _ error = plugins.ErrSignature
 var _ error = plugins.ErrTightLimits
 
-const _ = plugins.Failed
+const _ plugins.Kind = plugins.Failed
 
 var _ = plugins.Host{}
 var _ func(*plugins.Host, context.Context, []byte, plugins.Limits) (plugins.Info, error) = (*plugins.Host).Check
@@ -640,15 +2121,20 @@ var _ = plugins.ImpureError{Key: *new([]byte), Reused: *new(string), Pristine: *
 var _ func(*plugins.ImpureError) string = (*plugins.ImpureError).Error
 var _ func(*plugins.ImpureError) error = (*plugins.ImpureError).Unwrap
 var _ = plugins.Info{SHA256: *new(string), Size: *new(int), Imports: *new([]string), MemoryBytes: *new(uint64), InitFuel: *new(uint64), SingleUse: *new(bool)}
-var _ = plugins.Input{Key: *new([]byte), Versions: *new([]plugins.Version), Base: *new(*plugins.Version)}
+var _ = plugins.Input{Key: *new([]byte), Versions: *new([]plugins.Version), Base: *new(*plugins.Version), New: *new(bool)}
 
-const _ = plugins.Keep
+const _ plugins.Kind = plugins.Keep
 
 var _ = plugins.Kind(*new(int))
-var _ func(*plugins.Kind) string = (*plugins.Kind).String
+var _ func(plugins.Kind) string = plugins.Kind.String
 var _ = plugins.Limits{MemoryBytes: *new(uint64), Fuel: *new(uint64), InitFuel: *new(uint64), OutputBytes: *new(uint64), ModuleBytes: *new(uint64), FrameBytes: *new(uint64), Versions: *new(int), TableEntries: *new(uint32), StackBytes: *new(uint32), Reset: *new(plugins.Reset)}
-var _ func(*plugins.Limits) error = (*plugins.Limits).Validate
+var _ map[plugins.Limits]bool
+var _ func(plugins.Limits) error = plugins.Limits.Validate
 var _ = plugins.Line{SHA256: *new(string), Level: *new(slog.Level), Text: *new(string)}
+var _ map[plugins.Line]bool
+
+const _ uint64 = plugins.MaxExpires
+
 var _ = plugins.Module{}
 var _ func(*plugins.Module, context.Context) error = (*plugins.Module).Close
 var _ func(*plugins.Module) error = (*plugins.Module).Doubt
@@ -657,246 +2143,1038 @@ var _ func(*plugins.Module) plugins.Limits = (*plugins.Module).Limits
 var _ func(*plugins.Module, context.Context, plugins.Input) (plugins.Verdict, error) = (*plugins.Module).Resolve
 var _ func(c plugins.Config) (*plugins.Host, error) = plugins.NewHost
 
-const _ = plugins.Pick
+const _ plugins.Kind = plugins.Pick
 
 var _ = plugins.Reset(*new(string))
 
-const _ = plugins.ResetNone
-const _ = plugins.ResetStrict
+const _ plugins.Reset = plugins.ResetNone
+const _ plugins.Reset = plugins.ResetStrict
 const _ = plugins.Rewriter
-const _ = plugins.Set
+const _ plugins.Kind = plugins.Set
 
 var _ = plugins.Trap{Reason: *new(string), Fuel: *new(uint64)}
+var _ map[plugins.Trap]bool
 var _ func(*plugins.Trap) string = (*plugins.Trap).Error
 var _ = plugins.Verdict{Kind: *new(plugins.Kind), Value: *new([]byte), Index: *new(int), Message: *new(string), Fuel: *new(uint64)}
-var _ func(*plugins.Verdict) string = (*plugins.Verdict).String
-var _ = plugins.Version{Value: *new([]byte), Time: *new(uint64), Origin: *new(uint64), Deleted: *new(bool)}
+var _ func(plugins.Verdict) string = plugins.Verdict.String
+var _ = plugins.Version{Value: *new([]byte), Time: *new(uint64), Origin: *new(uint64), Deleted: *new(bool), Expires: *new(uint64)}
+
+// Package github.com/kvnode/kvnode/plugins/examples.
+
+var _ func() []byte = examples.Cart
+var _ func() []byte = examples.Document
+var _ func() []byte = examples.Loop
+var _ func() []byte = examples.Max
+var _ func() []byte = examples.Newest
+var _ func() []byte = examples.PNCounter
+var _ func(folder fs.FS, name string) ([]byte, error) = examples.Read
+var _ func() []byte = examples.Trap
+var _ func() []byte = examples.Union
+
+// Package github.com/kvnode/kvnode/plugins/builtin.
+
+var _ func() []builtin.Handler = builtin.All
+var _ func(name string) (builtin.Handler, bool) = builtin.Find
+var _ = builtin.Handler{Name: *new(string), About: *new(string), Example: *new(string), Fuel: *new(uint64)}
+var _ func(builtin.Handler) []byte = builtin.Handler.Module
+var _ func(builtin.Handler) []byte = builtin.Handler.Report
 
 // Package github.com/kvnode/kvnode/rest.
 
 var _ = rest.AckLevel(*new(string))
 var _ = rest.ActivateJSON{Plugin: *new(string)}
-var _ = rest.Change{Table: *new(string), Entry: *new(engine.Entry), Deleted: *new(bool)}
-var _ = rest.ChangeJSON{Type: *new(string), Entry: *new(*rest.EntryJSON), Error: *new(*rest.ErrorJSON)}
+var _ map[rest.ActivateJSON]bool
+var _ = rest.Change{Table: *new(string), Entry: *new(kv.Entry), Deleted: *new(bool), Token: *new(string), Mark: *new(kv.WatchMark)}
+var _ = rest.ChangeJSON{Type: *new(string), Entry: *new(*rest.EntryJSON), Error: *new(*rest.ErrorJSON), Token: *new(string)}
+var _ map[rest.ChangeJSON]bool
+var _ func(origin string) error = rest.CheckOrigin
 var _ = rest.Client{}
-var _ func(*rest.Client, context.Context, string, string) (engine.Handler, error) = (*rest.Client).Activate
-var _ func(*rest.Client, context.Context, string, string) (engine.Handler, error) = (*rest.Client).ActivateShadow
+var _ map[rest.Client]bool
+var _ func(*rest.Client, context.Context, string, string) (kv.Handler, error) = (*rest.Client).Activate
+var _ func(*rest.Client, context.Context, string, string) (kv.Handler, error) = (*rest.Client).ActivateShadow
+var _ func(*rest.Client) string = (*rest.Client).Addr
+var _ func(*rest.Client, context.Context) ([]kv.RestoredTable, error) = (*rest.Client).Adopt
+var _ func(*rest.Client, context.Context, string, kv.TableOptions) (kv.TableInfo, error) = (*rest.Client).AlterTable
+var _ func(*rest.Client, context.Context, io.Writer, ...kv.BackupOption) error = (*rest.Client).Backup
 var _ func(*rest.Client, context.Context, string) error = (*rest.Client).ClearTable
 var _ func(*rest.Client) = (*rest.Client).Close
-var _ func(*rest.Client, context.Context, string) (engine.Conflict, error) = (*rest.Client).Conflict
-var _ func(*rest.Client, context.Context, ...engine.JournalOption) ([]engine.Conflict, error) = (*rest.Client).Conflicts
-var _ func(*rest.Client, context.Context, string, engine.TableOptions) (engine.TableInfo, error) = (*rest.Client).CreateTable
-var _ func(*rest.Client, context.Context, string, []string, ...rest.WriteOption) (engine.Written, error) = (*rest.Client).Delete
-var _ func(*rest.Client, context.Context, string) (engine.Handler, error) = (*rest.Client).Disable
+var _ func(*rest.Client, context.Context, string) (kv.Conflict, error) = (*rest.Client).Conflict
+var _ func(*rest.Client, context.Context, ...kv.JournalOption) ([]kv.Conflict, error) = (*rest.Client).Conflicts
+var _ func(*rest.Client, context.Context, func(kv.TxnPart) error) (uint64, error) = (*rest.Client).Converse
+var _ func(*rest.Client, context.Context, string, kv.Query) (int, error) = (*rest.Client).Count
+var _ func(*rest.Client, context.Context, string, kv.TableOptions) (kv.TableInfo, error) = (*rest.Client).CreateTable
+var _ func(*rest.Client, context.Context, string, []string, ...rest.WriteOption) (kv.Written, error) = (*rest.Client).Delete
+var _ func(*rest.Client, context.Context, string, kv.Pattern, ...rest.WriteOption) (int, error) = (*rest.Client).DeleteMatching
+var _ func(*rest.Client, context.Context, string) (kv.Handler, error) = (*rest.Client).Disable
 var _ func(*rest.Client, context.Context, string) error = (*rest.Client).DropTable
-var _ func(*rest.Client, context.Context, string) (engine.ShadowReport, error) = (*rest.Client).EndShadow
+var _ func(*rest.Client, context.Context, string) (kv.ShadowReport, error) = (*rest.Client).EndShadow
+var _ func(*rest.Client, context.Context, string, string, time.Duration, ...rest.WriteOption) (kv.Written, error) = (*rest.Client).Expire
+var _ func(*rest.Client, context.Context, string, string) (kv.Explanation, error) = (*rest.Client).Explain
+var _ func(*rest.Client, context.Context, string) ([]byte, error) = (*rest.Client).ExportPlugin
+var _ func(*rest.Client, context.Context, string, kv.Pattern, string, time.Duration) (iter.Seq2[kv.Change, error], error) = (*rest.Client).Follow
 var _ func(*rest.Client, context.Context, string) error = (*rest.Client).Forget
-var _ func(*rest.Client, context.Context, string, string) (engine.Entry, error) = (*rest.Client).Get
-var _ func(*rest.Client, context.Context, string, bool) (iter.Seq2[engine.LogLine, error], error) = (*rest.Client).HandlerLog
-var _ func(*rest.Client, context.Context, string, []byte, engine.Limits, ...engine.InstallOption) (engine.PluginInfo, error) = (*rest.Client).InstallPlugin
-var _ func(*rest.Client, context.Context, string, engine.Pattern) iter.Seq2[engine.Entry, error] = (*rest.Client).Match
-var _ func(*rest.Client, context.Context) ([]engine.Member, error) = (*rest.Client).Members
-var _ func(*rest.Client, context.Context, string) ([]engine.PluginInfo, error) = (*rest.Client).Plugin
-var _ func(*rest.Client, context.Context) ([]engine.PluginInfo, error) = (*rest.Client).Plugins
-var _ func(*rest.Client, context.Context, string, []engine.KV, ...rest.WriteOption) (engine.Written, error) = (*rest.Client).Put
+var _ func(*rest.Client, context.Context, string, string) (kv.Entry, error) = (*rest.Client).Get
+var _ func(*rest.Client, context.Context, string, []string) (entries []kv.Entry, err error) = (*rest.Client).GetMany
+var _ func(*rest.Client, context.Context, string, bool) (iter.Seq2[kv.LogLine, error], error) = (*rest.Client).HandlerLog
+var _ func(*rest.Client, context.Context, string, string, int64, ...rest.WriteOption) (kv.Counted, error) = (*rest.Client).Incr
+var _ func(*rest.Client, context.Context, string, []byte, kv.Limits, ...kv.InstallOption) (kv.PluginInfo, error) = (*rest.Client).InstallPlugin
+var _ func(*rest.Client, context.Context, string, kv.Pattern) iter.Seq2[kv.Entry, error] = (*rest.Client).Match
+var _ func(*rest.Client, context.Context) ([]kv.Member, error) = (*rest.Client).Members
+var _ func(*rest.Client, context.Context, string, string, ...rest.WriteOption) (kv.Written, error) = (*rest.Client).Persist
+var _ func(*rest.Client, context.Context, string) ([]kv.PluginInfo, error) = (*rest.Client).Plugin
+var _ func(*rest.Client, context.Context) ([]kv.PluginInfo, error) = (*rest.Client).Plugins
+var _ func(*rest.Client, context.Context, string, []kv.KV, ...rest.WriteOption) (kv.Written, error) = (*rest.Client).Put
+var _ func(*rest.Client, context.Context, []string) (recovery kv.Recovery, err error) = (*rest.Client).Recover
 var _ func(*rest.Client, context.Context, string) error = (*rest.Client).RemovePlugin
-var _ func(*rest.Client, context.Context, engine.ReplayQuery) ([]engine.Replayed, error) = (*rest.Client).Replay
-var _ func(*rest.Client, context.Context, string, engine.Resolution) (engine.Written, error) = (*rest.Client).Resolve
-var _ func(*rest.Client, context.Context, string) (engine.Handler, error) = (*rest.Client).Rollback
-var _ func(*rest.Client, context.Context, string, ...string) (engine.Settlement, error) = (*rest.Client).Settle
-var _ func(*rest.Client, context.Context, string) (engine.ShadowReport, error) = (*rest.Client).Shadow
-var _ func(*rest.Client, context.Context) (engine.Status, error) = (*rest.Client).Status
-var _ func(*rest.Client, context.Context, string) (engine.TableInfo, error) = (*rest.Client).Table
-var _ func(*rest.Client, context.Context) ([]engine.TableInfo, error) = (*rest.Client).Tables
-var _ func(*rest.Client, context.Context, string, engine.Pattern) (iter.Seq2[engine.Change, error], error) = (*rest.Client).Watch
-var _ = rest.Config{Store: *new(rest.Store), Metrics: *new(http.Handler), Logger: *new(*slog.Logger), Heartbeat: *new(time.Duration), RequestTimeout: *new(time.Duration), MaxRequests: *new(int), MaxStreams: *new(int), MaxBodyBytes: *new(int64), MaxStreamBytes: *new(int64)}
-var _ func(*rest.Config) error = (*rest.Config).Validate
-var _ = rest.Conflict{ID: *new(string), Table: *new(string), Key: *new(string), Versions: *new([]engine.Version), Base: *new(*engine.Version), State: *new(engine.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string), Recorded: *new(*engine.Outcome), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool)}
-var _ func(*engine.Conflict) []engine.Version = (*rest.Conflict).Inputs
-var _ func(*engine.Conflict) engine.Outcome = (*rest.Conflict).Outcome
-var _ = rest.ConflictJSON{ID: *new(string), Table: *new(string), KeyJSON: *new(rest.KeyJSON), ValueJSON: *new(rest.ValueJSON), Versions: *new([]rest.VersionJSON), Base: *new(*rest.VersionJSON), State: *new(engine.State), Verdict: *new(string), Reason: *new(string), Recorded: *new(*rest.OutcomeJSON), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool)}
-var _ func(*rest.ConflictJSON) (engine.Conflict, error) = (*rest.ConflictJSON).Conflict
+var _ func(*rest.Client, context.Context, kv.ReplayQuery) ([]kv.Replayed, error) = (*rest.Client).Replay
+var _ func(*rest.Client, context.Context, string, kv.Resolution) (kv.Written, error) = (*rest.Client).Resolve
+var _ func(*rest.Client, context.Context, io.Reader, ...kv.RestoreOption) (kv.Restored, error) = (*rest.Client).Restore
+var _ func(*rest.Client, context.Context, string) (kv.Handler, error) = (*rest.Client).Rollback
+var _ func(*rest.Client, context.Context, string, kv.Query) iter.Seq2[kv.Entry, error] = (*rest.Client).Scan
+var _ func(*rest.Client, context.Context, string, kv.Query, func(kv.Entry) bool) (next string, err error) = (*rest.Client).ScanEach
+var _ func(*rest.Client, context.Context, string, kv.Query) (page kv.Page, err error) = (*rest.Client).ScanPage
+var _ func(*rest.Client, context.Context, []string) error = (*rest.Client).SetVoters
+var _ func(*rest.Client, context.Context, string, ...string) (kv.Settlement, error) = (*rest.Client).Settle
+var _ func(*rest.Client, context.Context, string) (kv.ShadowReport, error) = (*rest.Client).Shadow
+var _ func(*rest.Client, context.Context) (kv.Status, error) = (*rest.Client).Status
+var _ func(*rest.Client, context.Context, string) (kv.TableInfo, error) = (*rest.Client).Table
+var _ func(*rest.Client, context.Context) ([]kv.TableInfo, error) = (*rest.Client).Tables
+var _ func(*rest.Client, context.Context, kv.Txn) (kv.TxnResult, error) = (*rest.Client).Txn
+var _ func(*rest.Client, context.Context, string, string) ([]byte, error) = (*rest.Client).Value
+var _ func(*rest.Client, context.Context) (voters kv.Voters, err error) = (*rest.Client).Voters
+var _ func(*rest.Client, context.Context, string, kv.Pattern) (iter.Seq2[kv.Change, error], error) = (*rest.Client).Watch
+var _ func(*rest.Client, context.Context, string, kv.Pattern, string) (iter.Seq2[kv.Change, error], error) = (*rest.Client).WatchSince
+var _ = rest.ClientConfig{Addrs: *new([]string), User: *new(string), Password: *new(string), Token: *new(string), TLS: *new(*tls.Config), Patience: *new(time.Duration)}
+var _ func(rest.ClientConfig) error = rest.ClientConfig.Validate
+var _ = rest.Config{Store: *new(rest.Store), Metrics: *new(http.Handler), Logger: *new(*slog.Logger), Heartbeat: *new(time.Duration), RequestTimeout: *new(time.Duration), MaxRequests: *new(int), MaxStreams: *new(int), MaxBodyBytes: *new(int64), MaxStreamBytes: *new(int64), MaxConnections: *new(int), Users: *new(*access.Guard), Builtins: *new([]string), OpenMetrics: *new(bool), TLS: *new(*certs.Source), RequireClientCert: *new(bool), AllowOrigins: *new([]string)}
+var _ func(rest.Config) error = rest.Config.Validate
+var _ = rest.Conflict{ID: *new(string), Table: *new(string), Key: *new(string), Versions: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string), Recorded: *new(*kv.Outcome), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool)}
+var _ func(kv.Conflict) []kv.Version = rest.Conflict.Inputs
+var _ func(kv.Conflict) kv.Outcome = rest.Conflict.Outcome
+var _ = rest.ConflictJSON{ID: *new(string), Table: *new(string), KeyJSON: *new(rest.KeyJSON), ValueJSON: *new(rest.ValueJSON), Versions: *new([]rest.VersionJSON), Base: *new(*rest.VersionJSON), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Reason: *new(string), Recorded: *new(*rest.OutcomeJSON), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool)}
+var _ = new(rest.ConflictJSON).Key
+var _ []byte = new(rest.ConflictJSON).KeyBase64
+var _ = new(rest.ConflictJSON).Value
+var _ []byte = new(rest.ConflictJSON).ValueBase64
+var _ func(rest.ConflictJSON) (kv.Conflict, error) = rest.ConflictJSON.Conflict
 var _ = rest.ConflictsJSON{Conflicts: *new([]rest.ConflictJSON)}
+var _ = rest.CountJSON{Count: *new(int)}
+var _ map[rest.CountJSON]bool
+var _ = rest.CountedJSON{WrittenJSON: *new(rest.WrittenJSON), Number: *new(int64)}
+var _ int = new(rest.CountedJSON).Acked
+var _ []rest.WrittenEntryJSON = new(rest.CountedJSON).Entries
+var _ func(rest.CountedJSON) (kv.Written, error) = rest.CountedJSON.Written
+var _ func() rest.Config = rest.DefaultConfig
 var _ = rest.Deletes(*new(string))
 var _ = rest.DifferenceJSON{ID: *new(string), KeyJSON: *new(rest.KeyJSON), Live: *new(rest.OutcomeJSON), Shadow: *new(rest.OutcomeJSON), Time: *new(time.Time)}
+var _ = new(rest.DifferenceJSON).Key
+var _ []byte = new(rest.DifferenceJSON).KeyBase64
 var _ = rest.EntriesJSON{Entries: *new([]rest.EntryJSON)}
-var _ = rest.Entry{Key: *new(string), Value: *new([]byte), Deleted: *new(bool), State: *new(engine.State), Siblings: *new([]engine.Version), Context: *new(string), Reason: *new(string)}
-var _ = rest.EntryJSON{KeyJSON: *new(rest.KeyJSON), ValueJSON: *new(rest.ValueJSON), Deleted: *new(bool), State: *new(engine.State), Siblings: *new([]rest.VersionJSON), Context: *new(string), Reason: *new(string)}
-var _ func(*rest.EntryJSON) (engine.Entry, error) = (*rest.EntryJSON).Entry
-var _ func(*rest.EntryJSON) (engine.KV, error) = (*rest.EntryJSON).KV
+var _ = rest.Entry{Key: *new(string), Value: *new([]byte), Deleted: *new(bool), State: *new(kv.State), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Context: *new(string), Reason: *new(string), Conflict: *new(string), Expires: *new(time.Time), TTL: *new(time.Duration), Persistent: *new(bool)}
+var _ func(kv.Entry) bool = rest.Entry.Exists
+var _ func(kv.Entry) kv.KV = rest.Entry.KV
+var _ func(kv.Entry) (n int64, err error) = rest.Entry.Number
+var _ = rest.EntryJSON{KeyJSON: *new(rest.KeyJSON), ValueJSON: *new(rest.ValueJSON), Deleted: *new(bool), State: *new(kv.State), Siblings: *new([]rest.VersionJSON), Base: *new(*rest.VersionJSON), New: *new(bool), Context: *new(string), Reason: *new(string), Conflict: *new(string), Expires: *new(time.Time), TTLMillis: *new(int64), Persistent: *new(bool), Absent: *new(bool)}
+var _ = new(rest.EntryJSON).Key
+var _ []byte = new(rest.EntryJSON).KeyBase64
+var _ = new(rest.EntryJSON).Value
+var _ []byte = new(rest.EntryJSON).ValueBase64
+var _ func(rest.EntryJSON) (kv.Entry, error) = rest.EntryJSON.Entry
+var _ func(rest.EntryJSON) (kv.KV, error) = rest.EntryJSON.KV
+var _ func(rest.EntryJSON) rest.EntryJSON = rest.EntryJSON.OrAbsent
 var _ error = rest.ErrBadAnswer
 var _ error = rest.ErrBadMediaType
 var _ error = rest.ErrBadMethod
 var _ error = rest.ErrBadRequest
+var _ error = rest.ErrCertificateRefused
 var _ error = rest.ErrCrossOrigin
 var _ error = rest.ErrInternal
 var _ error = rest.ErrNoResource
+var _ error = rest.ErrNotRepeated
+var _ error = rest.ErrOlderNode
 var _ error = rest.ErrPeerFailed
+var _ error = rest.ErrRedirected
 var _ error = rest.ErrRequestTooLarge
 var _ error = rest.ErrUnreachable
-var _ = rest.ErrorJSON{Code: *new(string), Message: *new(string)}
+var _ error = rest.ErrWantsTLS
+var _ = rest.ErrorJSON{Code: *new(string), Message: *new(string), Refused: *new(*rest.RefusedJSON)}
+var _ map[rest.ErrorJSON]bool
 
 const _ = rest.ExitConflict
+const _ = rest.ExitDenied
 const _ = rest.ExitDone
 const _ = rest.ExitError
 const _ = rest.ExitNotFound
 const _ = rest.ExitUnavailable
 const _ = rest.ExitUsage
 
-var _ = rest.Handler{Plugin: *new(string), SHA256: *new(string), Number: *new(int), Epoch: *new(uint64), Time: *new(time.Time), Limits: *new(engine.Limits), Rewriter: *new(int), Disabled: *new(bool), Reason: *new(string)}
+var _ = rest.ExplanationJSON{Entry: *new(rest.EntryJSON), Options: *new(kv.TableOptions), Handler: *new(*kv.Handler), Members: *new([]kv.Holding)}
+var _ = rest.Handler{Plugin: *new(string), SHA256: *new(string), Number: *new(int), Epoch: *new(uint64), Time: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Disabled: *new(bool), Reason: *new(string)}
+var _ map[rest.Handler]bool
 var _ = rest.HealthJSON{Status: *new(string)}
+var _ map[rest.HealthJSON]bool
 var _ func() rest.WriteOption = rest.IfAbsent
+var _ func() rest.WriteOption = rest.IfPresent
 var _ func(token string) rest.WriteOption = rest.IfUnchanged
-var _ = rest.InstalledJSON{PluginInfo: *new(engine.PluginInfo), Warning: *new(string)}
-var _ = rest.JournalOption(*new(func(*engine.JournalOptions)))
-var _ = rest.KV{Key: *new(string), Value: *new([]byte)}
+var _ = rest.InstalledJSON{PluginInfo: *new(kv.PluginInfo), Warning: *new(string)}
+var _ string = new(rest.InstalledJSON).Name
+var _ string = new(rest.InstalledJSON).SHA256
+var _ int = new(rest.InstalledJSON).Number
+var _ int = new(rest.InstalledJSON).Size
+var _ time.Time = new(rest.InstalledJSON).Installed
+var _ kv.Limits = new(rest.InstalledJSON).Limits
+var _ int = new(rest.InstalledJSON).Rewriter
+var _ bool = new(rest.InstalledJSON).Builtin
+var _ bool = new(rest.InstalledJSON).Here
+var _ []string = new(rest.InstalledJSON).Tables
+var _ []string = new(rest.InstalledJSON).CandidateFor
+var _ []string = new(rest.InstalledJSON).Shadows
+var _ *kv.CheckSummary = new(rest.InstalledJSON).Checked
+var _ json.RawMessage = new(rest.InstalledJSON).Check
+var _ []string = new(rest.InstalledJSON).Imports
+var _ *kv.RunStats = new(rest.InstalledJSON).Runs
+var _ = rest.JournalOption(*new(func(*kv.JournalOptions)))
+var _ = rest.KV{Key: *new(string), Value: *new([]byte), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Expires: *new(time.Time), Persistent: *new(bool)}
 var _ = rest.KeyJSON{KeyBase64: *new([]byte)}
+var _ = new(rest.KeyJSON).Key
 var _ func(table string, key string) string = rest.KeyPath
 var _ = rest.KeysJSON{Keys: *new([]rest.KeyJSON)}
-var _ func(t engine.TableInfo) bool = rest.LacksHandler
-var _ = rest.Limits{MemoryBytes: *new(uint64), Fuel: *new(uint64), OutputBytes: *new(uint64), Reset: *new(engine.Reset)}
-var _ = rest.Load{Requests: *new(int), BodyBytes: *new(int64), StreamBytes: *new(int64), Refused: *new(uint64)}
-var _ = rest.LogLine{Time: *new(time.Time), SHA256: *new(string), Level: *new(string), Text: *new(string), Table: *new(string), Key: *new(string)}
-var _ = rest.LogLineJSON{Time: *new(time.Time), SHA256: *new(string), Level: *new(string), Text: *new(string), Table: *new(string), KeyJSON: *new(rest.KeyJSON), Error: *new(*rest.ErrorJSON)}
+var _ func(t kv.TableInfo) bool = rest.LacksHandler
+var _ = rest.Limits{MemoryBytes: *new(uint64), Fuel: *new(uint64), OutputBytes: *new(uint64), Reset: *new(kv.Reset)}
+var _ map[rest.Limits]bool
+var _ = rest.Load{Requests: *new(int), BodyBytes: *new(int64), StreamBytes: *new(int64), Refused: *new(uint64), Connections: *new(int), Unauthenticated: *new(uint64), Forbidden: *new(uint64), Throttled: *new(uint64)}
+var _ map[rest.Load]bool
+var _ = rest.LogLine{Time: *new(time.Time), Node: *new(string), SHA256: *new(string), Level: *new(string), Text: *new(string), Table: *new(string), Key: *new(string)}
+var _ map[rest.LogLine]bool
+var _ = rest.LogLineJSON{Time: *new(time.Time), Node: *new(string), SHA256: *new(string), Level: *new(string), Text: *new(string), Table: *new(string), KeyJSON: *new(rest.KeyJSON), Error: *new(*rest.ErrorJSON)}
+var _ = new(rest.LogLineJSON).Key
+var _ []byte = new(rest.LogLineJSON).KeyBase64
 
 const _ = rest.MaxCheckBytes
 const _ = rest.MaxModuleBytes
 
-var _ = rest.Member{Name: *new(string), Incarnation: *new(clock.Actor), HTTP: *new(string), Route: *new(string), Self: *new(bool), Connected: *new(bool), Ready: *new(bool), Restarts: *new(int), Uptime: *new(string)}
-var _ = rest.MembersJSON{Members: *new([]engine.Member)}
-var _ func(c engine.Change) rest.ChangeJSON = rest.NewChangeJSON
+var _ = rest.Member{Name: *new(string), Incarnation: *new(clock.Actor), HTTP: *new(string), Route: *new(string), Self: *new(bool), Connected: *new(bool), Ready: *new(bool), Restarts: *new(int), Uptime: *new(string), Release: *new(kv.Release), Disc: *new(bool), Seat: *new(*kv.Seat)}
+var _ map[rest.Member]bool
+var _ = rest.MembersJSON{Members: *new([]kv.Member)}
+var _ func(c kv.Change) rest.ChangeJSON = rest.NewChangeJSON
 var _ func(addr string) (*rest.Client, error) = rest.NewClient
-var _ func(c engine.Conflict) rest.ConflictJSON = rest.NewConflictJSON
-var _ func(e engine.Entry) rest.EntryJSON = rest.NewEntryJSON
-var _ func(info engine.PluginInfo, report []byte) rest.InstalledJSON = rest.NewInstalledJSON
-var _ func(line engine.LogLine) rest.LogLineJSON = rest.NewLogLineJSON
-var _ func(all []engine.Replayed) rest.ReplaysJSON = rest.NewReplaysJSON
+var _ func(config rest.ClientConfig) (*rest.Client, error) = rest.NewClientWith
+var _ func(c kv.Conflict) rest.ConflictJSON = rest.NewConflictJSON
+var _ func(key string, c kv.Counted) rest.CountedJSON = rest.NewCountedJSON
+var _ func(e kv.Entry) rest.EntryJSON = rest.NewEntryJSON
+var _ func(x kv.Explanation) rest.ExplanationJSON = rest.NewExplanationJSON
+var _ func(info kv.PluginInfo, report []byte) rest.InstalledJSON = rest.NewInstalledJSON
+var _ func(line kv.LogLine) rest.LogLineJSON = rest.NewLogLineJSON
+var _ func(err error) *rest.RefusedJSON = rest.NewRefusedJSON
+var _ func(all []kv.Replayed) rest.ReplaysJSON = rest.NewReplaysJSON
 var _ func(config rest.Config) (*rest.Server, error) = rest.NewServer
-var _ func(r engine.ShadowReport) rest.ShadowJSON = rest.NewShadowJSON
-var _ func(t engine.TableInfo) rest.TableJSON = rest.NewTableJSON
-var _ func(keys []string, w engine.Written, previous bool) rest.WrittenJSON = rest.NewWrittenJSON
+var _ func(r kv.ShadowReport) rest.ShadowJSON = rest.NewShadowJSON
+var _ func(t kv.TableInfo) rest.TableJSON = rest.NewTableJSON
+var _ func(r kv.TxnResult) rest.TxnResultJSON = rest.NewTxnResultJSON
+var _ func(keys []string, w kv.Written, previous bool) rest.WrittenJSON = rest.NewWrittenJSON
+var _ = rest.NextJSON{Type: *new(string), Next: *new(string)}
+var _ map[rest.NextJSON]bool
 var _ func() string = rest.OpenAPI
-var _ = rest.Outcome{State: *new(engine.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string)}
-var _ = rest.OutcomeJSON{ValueJSON: *new(rest.ValueJSON), State: *new(engine.State), Verdict: *new(string), Reason: *new(string)}
-var _ = rest.Pattern{Key: *new(string), Value: *new(string)}
-var _ = rest.PluginInfo{Name: *new(string), SHA256: *new(string), Number: *new(int), Size: *new(int), Installed: *new(time.Time), Limits: *new(engine.Limits), Rewriter: *new(int), Builtin: *new(bool), Here: *new(bool), Tables: *new([]string), Shadows: *new([]string), Checked: *new(*engine.CheckSummary), Check: *new(json.RawMessage), Imports: *new([]string), Runs: *new(*engine.RunStats)}
-var _ = rest.PluginsJSON{Plugins: *new([]engine.PluginInfo)}
+var _ = rest.Outcome{State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string)}
+var _ = rest.OutcomeJSON{ValueJSON: *new(rest.ValueJSON), State: *new(kv.State), Verdict: *new(string), Reason: *new(string)}
+var _ = new(rest.OutcomeJSON).Value
+var _ []byte = new(rest.OutcomeJSON).ValueBase64
+var _ = rest.Pattern{Key: *new(string), Value: *new(string), Deleted: *new(bool), JSONKey: *new(string)}
+var _ map[rest.Pattern]bool
+var _ = rest.PluginInfo{Name: *new(string), SHA256: *new(string), Number: *new(int), Size: *new(int), Installed: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Builtin: *new(bool), Here: *new(bool), Tables: *new([]string), CandidateFor: *new([]string), Shadows: *new([]string), Checked: *new(*kv.CheckSummary), Check: *new(json.RawMessage), Imports: *new([]string), Runs: *new(*kv.RunStats)}
+var _ = rest.PluginsJSON{Plugins: *new([]kv.PluginInfo)}
 var _ = rest.Policy(*new(string))
+var _ func(prefix string) string = rest.PrefixGlob
 var _ = rest.Problem{Err: *new(error), Code: *new(string), Status: *new(int), Exit: *new(int)}
+var _ map[rest.Problem]bool
 var _ func(err error) rest.Problem = rest.ProblemOf
 var _ func() []rest.Problem = rest.Problems
+var _ = rest.RefusedJSON{Keys: *new([]rest.KeyJSON), Code: *new(string), Message: *new(string)}
+var _ = rest.Release(*new(int))
 var _ = rest.ReplayJSON{ID: *new(string), Table: *new(string), Limit: *new(int), Plugin: *new(string)}
+var _ map[rest.ReplayJSON]bool
 var _ = rest.ReplayQuery{ID: *new(string), Table: *new(string), Limit: *new(int), Plugin: *new(string)}
-var _ = rest.Replayed{ID: *new(string), Table: *new(string), Key: *new(string), Before: *new(engine.Outcome), After: *new(engine.Outcome), Changed: *new(bool), Fuel: *new(uint64), Took: *new(time.Duration)}
+var _ map[rest.ReplayQuery]bool
+var _ = rest.Replayed{ID: *new(string), Table: *new(string), Key: *new(string), Before: *new(kv.Outcome), After: *new(kv.Outcome), Changed: *new(bool), Fuel: *new(uint64), Took: *new(time.Duration)}
 var _ = rest.ReplayedJSON{ID: *new(string), Table: *new(string), KeyJSON: *new(rest.KeyJSON), Before: *new(rest.OutcomeJSON), After: *new(rest.OutcomeJSON), Changed: *new(bool), Fuel: *new(uint64), Took: *new(time.Duration)}
+var _ = new(rest.ReplayedJSON).Key
+var _ []byte = new(rest.ReplayedJSON).KeyBase64
 var _ = rest.ReplaysJSON{Replayed: *new([]rest.ReplayedJSON)}
 var _ = rest.Reset(*new(string))
 var _ = rest.Resolution{Value: *new([]byte), Pick: *new(int), Delete: *new(bool)}
 var _ = rest.ResolutionJSON{ValueJSON: *new(rest.ValueJSON), Pick: *new(int), Delete: *new(bool)}
+var _ = new(rest.ResolutionJSON).Value
+var _ []byte = new(rest.ResolutionJSON).ValueBase64
 var _ = rest.Server{}
 var _ func(*rest.Server, context.Context) error = (*rest.Server).Close
 var _ func(*rest.Server) rest.Load = (*rest.Server).Load
 var _ func(*rest.Server, net.Listener) error = (*rest.Server).Serve
 var _ func(*rest.Server, http.ResponseWriter, *http.Request) = (*rest.Server).ServeHTTP
 var _ = rest.SettleJSON{Keys: *new([]rest.KeyJSON), All: *new(bool)}
-var _ = rest.ShadowJSON{Table: *new(string), Handler: *new(engine.Handler), Compared: *new(int), Equal: *new(int), Different: *new(int), Errors: *new(int), Traps: *new(int), Differences: *new([]rest.DifferenceJSON)}
-var _ func(*rest.ShadowJSON) (engine.ShadowReport, error) = (*rest.ShadowJSON).Report
-var _ = rest.ShadowReport{Table: *new(string), Handler: *new(engine.Handler), Compared: *new(int), Equal: *new(int), Different: *new(int), Errors: *new(int), Traps: *new(int), Differences: *new([]engine.Difference)}
-var _ = rest.Status{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), Ready: *new(bool), Uptime: *new(time.Duration), Restarts: *new(int), Members: *new([]engine.Member), Tables: *new(int), Keys: *new(int), Conflicts: *new(int), Incarnations: *new(int), ClockBytes: *new(int), Findings: *new(int64), Digest: *new(string)}
+var _ = rest.ShadowJSON{Table: *new(string), Handler: *new(kv.Handler), Compared: *new(int), Equal: *new(int), Different: *new(int), Errors: *new(int), Traps: *new(int), Differences: *new([]rest.DifferenceJSON)}
+var _ func(rest.ShadowJSON) (kv.ShadowReport, error) = rest.ShadowJSON.Report
+var _ = rest.ShadowReport{Table: *new(string), Handler: *new(kv.Handler), Compared: *new(int), Equal: *new(int), Different: *new(int), Errors: *new(int), Traps: *new(int), Differences: *new([]kv.Difference)}
+var _ = rest.Status{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), Ready: *new(bool), Uptime: *new(time.Duration), Restarts: *new(int), Members: *new([]kv.Member), Release: *new(kv.Release), Tables: *new(int), Keys: *new(int), Conflicts: *new(int), Incarnations: *new(int), ClockBytes: *new(int), Network: *new(string), Disc: *new(string), Consistent: *new(*kv.CopyStatus), Findings: *new(int64), Digest: *new(string), Routes: *new(string), CertificatesEnding: *new(map[string]time.Time), Exposed: *new(bool), Users: *new(string), OtherUsers: *new(map[string]kv.UsersMismatch)}
 
-type impl5 struct{}
+type impl24 struct{}
 
-func (impl5) Activate(ctx context.Context, table string, plugin string) (engine.Handler, error) {
+func (impl24) Activate(ctx context.Context, table string, plugin string) (kv.Handler, error) {
 	panic(0)
 }
-func (impl5) ActivateShadow(ctx context.Context, table string, plugin string) (engine.Handler, error) {
+func (impl24) ActivateShadow(ctx context.Context, table string, plugin string) (kv.Handler, error) {
 	panic(0)
 }
-func (impl5) AwaitReady(ctx context.Context) error                             { panic(0) }
-func (impl5) ClearTable(ctx context.Context, name string) error                { panic(0) }
-func (impl5) Conflict(ctx context.Context, id string) (engine.Conflict, error) { panic(0) }
-func (impl5) Conflicts(ctx context.Context, opts ...engine.JournalOption) ([]engine.Conflict, error) {
+func (impl24) AwaitReady(ctx context.Context) error                         { panic(0) }
+func (impl24) ClearTable(ctx context.Context, name string) error            { panic(0) }
+func (impl24) Conflict(ctx context.Context, id string) (kv.Conflict, error) { panic(0) }
+func (impl24) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.Conflict, error) {
 	panic(0)
 }
-func (impl5) CreateTable(ctx context.Context, name string, o engine.TableOptions) (engine.TableInfo, error) {
+func (impl24) CreateTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
 	panic(0)
 }
-func (impl5) Delete(ctx context.Context, table string, keys []string, opts ...engine.WriteOption) (engine.Written, error) {
+func (impl24) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
 	panic(0)
 }
-func (impl5) Disable(ctx context.Context, table string) (engine.Handler, error)        { panic(0) }
-func (impl5) DropTable(ctx context.Context, name string) error                         { panic(0) }
-func (impl5) EndShadow(ctx context.Context, table string) (engine.ShadowReport, error) { panic(0) }
-func (impl5) Forget(ctx context.Context, member string) error                          { panic(0) }
-func (impl5) Get(ctx context.Context, table string, key string) (engine.Entry, error)  { panic(0) }
-func (impl5) HandlerLog(ctx context.Context, plugin string, follow bool) iter.Seq2[engine.LogLine, error] {
+func (impl24) Disable(ctx context.Context, table string) (kv.Handler, error)        { panic(0) }
+func (impl24) DropTable(ctx context.Context, name string) error                     { panic(0) }
+func (impl24) EndShadow(ctx context.Context, table string) (kv.ShadowReport, error) { panic(0) }
+func (impl24) Forget(ctx context.Context, member string) error                      { panic(0) }
+func (impl24) Get(ctx context.Context, table string, key string) (kv.Entry, error)  { panic(0) }
+func (impl24) HandlerLog(ctx context.Context, plugin string, follow bool) iter.Seq2[kv.LogLine, error] {
 	panic(0)
 }
-func (impl5) InstallPlugin(ctx context.Context, name string, module []byte, l engine.Limits, opts ...engine.InstallOption) (engine.PluginInfo, error) {
+func (impl24) InstallPlugin(ctx context.Context, name string, module []byte, l kv.Limits, opts ...kv.InstallOption) (kv.PluginInfo, error) {
 	panic(0)
 }
-func (impl5) Match(ctx context.Context, table string, p engine.Pattern) iter.Seq2[engine.Entry, error] {
+func (impl24) Match(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Entry, error] {
 	panic(0)
 }
-func (impl5) Members(ctx context.Context) ([]engine.Member, error)                   { panic(0) }
-func (impl5) Plugin(ctx context.Context, plugin string) ([]engine.PluginInfo, error) { panic(0) }
-func (impl5) Plugins(ctx context.Context) ([]engine.PluginInfo, error)               { panic(0) }
-func (impl5) Put(ctx context.Context, table string, kvs []engine.KV, opts ...engine.WriteOption) (engine.Written, error) {
+func (impl24) Members(ctx context.Context) ([]kv.Member, error)                   { panic(0) }
+func (impl24) Plugin(ctx context.Context, plugin string) ([]kv.PluginInfo, error) { panic(0) }
+func (impl24) Plugins(ctx context.Context) ([]kv.PluginInfo, error)               { panic(0) }
+func (impl24) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
 	panic(0)
 }
-func (impl5) Ready() bool                                                                 { panic(0) }
-func (impl5) ReadyPeer() (httpAddr string, ok bool)                                       { panic(0) }
-func (impl5) RemovePlugin(ctx context.Context, plugin string) error                       { panic(0) }
-func (impl5) Replay(ctx context.Context, q engine.ReplayQuery) ([]engine.Replayed, error) { panic(0) }
-func (impl5) Resolve(ctx context.Context, id string, r engine.Resolution) (engine.Written, error) {
+func (impl24) Ready() bool                                                                 { panic(0) }
+func (impl24) ReadyPeer() (httpAddr string, ok bool)                                       { panic(0) }
+func (impl24) RemovePlugin(ctx context.Context, plugin string) error                       { panic(0) }
+func (impl24) Replay(ctx context.Context, q kv.ReplayQuery) ([]kv.Replayed, error)         { panic(0) }
+func (impl24) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Written, error) { panic(0) }
+func (impl24) Rollback(ctx context.Context, table string) (kv.Handler, error)              { panic(0) }
+func (impl24) Settle(ctx context.Context, table string, keys ...string) (kv.Settlement, error) {
 	panic(0)
 }
-func (impl5) Rollback(ctx context.Context, table string) (engine.Handler, error) { panic(0) }
-func (impl5) Settle(ctx context.Context, table string, keys ...string) (engine.Settlement, error) {
-	panic(0)
-}
-func (impl5) Shadow(ctx context.Context, table string) (engine.ShadowReport, error) { panic(0) }
-func (impl5) Status(ctx context.Context) (engine.Status, error)                     { panic(0) }
-func (impl5) Table(ctx context.Context, name string) (engine.TableInfo, error)      { panic(0) }
-func (impl5) Tables(ctx context.Context) ([]engine.TableInfo, error)                { panic(0) }
-func (impl5) Watch(ctx context.Context, table string, p engine.Pattern) iter.Seq2[engine.Change, error] {
+func (impl24) Shadow(ctx context.Context, table string) (kv.ShadowReport, error) { panic(0) }
+func (impl24) Status(ctx context.Context) (kv.Status, error)                     { panic(0) }
+func (impl24) Table(ctx context.Context, name string) (kv.TableInfo, error)      { panic(0) }
+func (impl24) Tables(ctx context.Context) ([]kv.TableInfo, error)                { panic(0) }
+func (impl24) Watch(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Change, error] {
 	panic(0)
 }
 
-var _ rest.Store = impl5{}
-var _ = rest.TableInfo{Name: *new(string), Epoch: *new(uint64), Options: *new(engine.TableOptions), Keys: *new(int), Bytes: *new(int64), Conflicts: *new(int), Unstable: *new(int), Active: *new(*engine.Handler), Earlier: *new([]engine.Handler), Shadow: *new(*engine.Handler), RejectedOptions: *new([]engine.TableOptions)}
-var _ = rest.TableJSON{TableInfo: *new(engine.TableInfo), Warning: *new(string)}
-var _ = rest.TableOptions{Type: *new(engine.TableType), Ack: *new(engine.AckLevel), Unresolved: *new(engine.Policy), Deletes: *new(engine.Deletes), Handler: *new(string), Local: *new(bool)}
-var _ func(*engine.TableOptions) string = (*rest.TableOptions).String
+var _ rest.Store = impl24{}
+var _ = rest.TableInfo{Name: *new(string), Epoch: *new(uint64), Options: *new(kv.TableOptions), Keys: *new(int), Bytes: *new(int64), Conflicts: *new(int), Unstable: *new(int), Active: *new(*kv.Handler), Earlier: *new([]kv.Handler), Shadow: *new(*kv.Handler), RejectedOptions: *new([]kv.TableOptions), Voters: *new([]string)}
+var _ = rest.TableJSON{TableInfo: *new(kv.TableInfo), Warning: *new(string)}
+var _ string = new(rest.TableJSON).Name
+var _ uint64 = new(rest.TableJSON).Epoch
+var _ kv.TableOptions = new(rest.TableJSON).Options
+var _ int = new(rest.TableJSON).Keys
+var _ int64 = new(rest.TableJSON).Bytes
+var _ int = new(rest.TableJSON).Conflicts
+var _ int = new(rest.TableJSON).Unstable
+var _ *kv.Handler = new(rest.TableJSON).Active
+var _ []kv.Handler = new(rest.TableJSON).Earlier
+var _ *kv.Handler = new(rest.TableJSON).Shadow
+var _ []kv.TableOptions = new(rest.TableJSON).RejectedOptions
+var _ []string = new(rest.TableJSON).Voters
+var _ = rest.TableOptions{Type: *new(kv.TableType), Ack: *new(kv.AckLevel), Unresolved: *new(kv.Policy), Deletes: *new(kv.Deletes), Handler: *new(string), Local: *new(bool), Storage: *new(kv.Storage), Sync: *new(kv.Sync), Order: *new(kv.Order), TTL: *new(kv.TTL), Consistency: *new(kv.Consistency)}
+var _ map[rest.TableOptions]bool
+var _ func(kv.TableOptions) string = rest.TableOptions.String
 var _ = rest.TableType(*new(string))
 var _ = rest.TablesJSON{Tables: *new([]rest.TableJSON)}
+var _ = rest.TxnJSON{}
+var _ = new(rest.TxnJSON).If
+var _ = new(rest.TxnJSON).Then
+var _ = new(rest.TxnJSON).Else
+var _ func(rest.TxnJSON) (kv.Txn, error) = rest.TxnJSON.Txn
+var _ = rest.TxnResultJSON{Succeeded: *new(bool), Version: *new(uint64), Entries: *new([]rest.EntryJSON)}
 var _ func(raw []byte) ([]byte, error) = rest.UnpackModule
 var _ = rest.ValueJSON{ValueBase64: *new([]byte)}
-var _ = rest.Version{Value: *new([]byte), Stamp: *new(clock.Timestamp), Time: *new(time.Time), Actor: *new(clock.Actor), Dot: *new(string), Deleted: *new(bool)}
-var _ = rest.VersionJSON{ValueJSON: *new(rest.ValueJSON), Stamp: *new(clock.Timestamp), Time: *new(time.Time), Actor: *new(clock.Actor), Dot: *new(string), Deleted: *new(bool)}
-var _ func(level engine.AckLevel) rest.WriteOption = rest.WithAck
+var _ = new(rest.ValueJSON).Value
+var _ = rest.Version{Value: *new([]byte), Stamp: *new(clock.Timestamp), Time: *new(time.Time), Actor: *new(clock.Actor), Dot: *new(string), Deleted: *new(bool), Expires: *new(time.Time)}
+var _ = rest.VersionJSON{ValueJSON: *new(rest.ValueJSON), Stamp: *new(clock.Timestamp), Time: *new(time.Time), Actor: *new(clock.Actor), Dot: *new(string), Deleted: *new(bool), Expires: *new(time.Time), TTLMillis: *new(int64)}
+var _ = new(rest.VersionJSON).Value
+var _ []byte = new(rest.VersionJSON).ValueBase64
+var _ func(level kv.AckLevel) rest.WriteOption = rest.WithAck
 var _ func(token string) rest.WriteOption = rest.WithContext
 var _ func() rest.WriteOption = rest.WithPrevious
-var _ = rest.Written{Previous: *new([]engine.Entry), Contexts: *new([]string), Acked: *new(int)}
-var _ = rest.WrittenEntryJSON{KeyJSON: *new(rest.KeyJSON), Context: *new(string), Previous: *new(*rest.EntryJSON)}
+var _ func(ttl time.Duration) rest.WriteOption = rest.WithTTL
+var _ = rest.Written{Previous: *new([]kv.Entry), Contexts: *new([]string), Acked: *new(int), Replaced: *new([]int)}
+var _ = rest.WrittenEntryJSON{KeyJSON: *new(rest.KeyJSON), Context: *new(string), Replaced: *new(int), Previous: *new(*rest.EntryJSON)}
+var _ = new(rest.WrittenEntryJSON).Key
+var _ []byte = new(rest.WrittenEntryJSON).KeyBase64
 var _ = rest.WrittenJSON{Acked: *new(int), Entries: *new([]rest.WrittenEntryJSON)}
-var _ func(*rest.WrittenJSON) (engine.Written, error) = (*rest.WrittenJSON).Written
+var _ func(rest.WrittenJSON) (kv.Written, error) = rest.WrittenJSON.Written
+
+// Package github.com/kvnode/kvnode/strong/store.
+
+const _ store.Order = store.Ascending
+
+var _ = store.Batch{Ops: *new([]store.Op), Sync: *new(bool)}
+var _ = store.Buffer{}
+var _ func(*store.Buffer) error = (*store.Buffer).Err
+var _ func(*store.Buffer, error) = (*store.Buffer).Fail
+var _ func(*store.Buffer) = (*store.Buffer).Flush
+var _ func(*store.Buffer) store.Frozen = (*store.Buffer).Freeze
+var _ func(*store.Buffer, string) ([]byte, error) = (*store.Buffer).Get
+var _ func(*store.Buffer) bool = (*store.Buffer).IsBusy
+var _ func(*store.Buffer, store.Ticket) bool = (*store.Buffer).IsWritten
+var _ func(*store.Buffer, store.Op) = (*store.Buffer).Queue
+var _ func(*store.Buffer, store.Op) = (*store.Buffer).QueueAhead
+var _ func(*store.Buffer, string, string, store.Order, func(string, []byte) bool) error = (*store.Buffer).Scan
+var _ func(*store.Buffer, string, []byte) = (*store.Buffer).Set
+var _ func(*store.Buffer) store.Ticket = (*store.Buffer).Sync
+var _ func(*store.Buffer) store.Ticket = (*store.Buffer).SyncAhead
+var _ func(*store.Buffer) *store.Batch = (*store.Buffer).Take
+var _ func(*store.Buffer) = (*store.Buffer).Written
+var _ = store.Cache{}
+var _ func(*store.Cache, string, store.Cached) = (*store.Cache).Change
+var _ func(*store.Cache, string, uint64) ([]byte, bool) = (*store.Cache).Get
+var _ func(*store.Cache, string, store.Cached, uint64) = (*store.Cache).Offer
+var _ = store.Cached{Row: *new([]byte), Since: *new(uint64)}
+
+const _ store.Kind = store.Clear
+const _ store.Order = store.Descending
+
+type impl25 struct{}
+
+func (impl25) Close()                         { panic(0) }
+func (impl25) Get(key string) ([]byte, error) { panic(0) }
+func (impl25) Scan(from string, to string, order store.Order, visit func(key string, value []byte) bool) error {
+	panic(0)
+}
+
+var _ store.Frozen = impl25{}
+var _ = store.Kind(*new(uint8))
+
+const _ store.Kind = store.Lift
+
+var _ = store.Memory{}
+var _ map[store.Memory]bool
+var _ func(*store.Memory) *store.Memory = (*store.Memory).Clone
+var _ func(*store.Memory) = (*store.Memory).Close
+var _ func(*store.Memory) store.Frozen = (*store.Memory).Freeze
+var _ func(*store.Memory, string) ([]byte, error) = (*store.Memory).Get
+var _ func(*store.Memory, string, string, store.Order, func(string, []byte) bool) error = (*store.Memory).Scan
+var _ func(*store.Memory, store.Batch) = (*store.Memory).Write
+var _ = store.Merge[int]{}
+var _ func(*store.Merge[int], string, int) bool = (*store.Merge[int]).Below
+var _ func(*store.Merge[int]) = (*store.Merge[int]).Finish
+var _ func(s store.Store) *store.Buffer = store.NewBuffer
+var _ func(room int) *store.Cache = store.NewCache
+var _ func() *store.Memory = store.NewMemory
+var _ = store.NewMerge
+var _ = store.Op{Kind: *new(store.Kind), Key: *new(string), To: *new(string), Value: *new([]byte), Tail: *new([]byte)}
+var _ = store.Order(*new(bool))
+
+type impl26 struct{}
+
+func (impl26) Get(key string) ([]byte, error) { panic(0) }
+func (impl26) Scan(from string, to string, order store.Order, visit func(key string, value []byte) bool) error {
+	panic(0)
+}
+
+var _ store.Reader = impl26{}
+
+const _ store.Kind = store.Set
+
+type impl27 struct{}
+
+func (impl27) Freeze() store.Frozen           { panic(0) }
+func (impl27) Get(key string) ([]byte, error) { panic(0) }
+func (impl27) Scan(from string, to string, order store.Order, visit func(key string, value []byte) bool) error {
+	panic(0)
+}
+
+var _ store.Store = impl27{}
+var _ = store.Ticket(*new(uint64))
+
+// Package github.com/kvnode/kvnode/strong/shard.
+
+var _ = shard.Address{Node: *new(string), Disc: *new(uint64)}
+var _ map[shard.Address]bool
+var _ = shard.Age(*new(uint64))
+var _ = shard.Answer{Verdict: *new(shard.Verdict), Version: *new(shard.Version), Owner: *new(shard.Age), Blocker: *new(shard.Age)}
+var _ map[shard.Answer]bool
+
+const _ shard.Verdict = shard.Blocked
+
+var _ = shard.Charter{Group: *new(shard.Group), Keys: *new(shard.Span), Seats: *new([]shard.Seat), Rules: *new(shard.Rules), Version: *new(shard.Version), Time: *new(shard.Time)}
+var _ = (*shard.Charter).Code
+var _ func(*shard.Charter) error = (*shard.Charter).Validate
+
+const _ shard.Verb = shard.Commit
+
+var _ = shard.CompactedError{Version: *new(shard.Version)}
+var _ map[shard.CompactedError]bool
+var _ func(*shard.CompactedError) string = (*shard.CompactedError).Error
+var _ func(*shard.CompactedError) error = (*shard.CompactedError).Unwrap
+
+const _ shard.Fate = shard.Deleted
+const _ shard.EventKind = shard.Diverged
+const _ shard.Verdict = shard.Done
+const _ shard.EventKind = shard.Elected
+const _ = shard.ElectionTicks
+
+var _ func(h *shard.Host, g shard.Group) *shard.Replica = shard.Empty
+var _ = shard.Entry{Key: *new(shard.Key), Value: *new([]byte), Version: *new(shard.Version), Ends: *new(shard.Time), Fate: *new(shard.Fate)}
+var _ = shard.Envelope{To: *new(shard.Address), Message: *new(shard.Message)}
+var _ error = shard.ErrBadRequest
+var _ error = shard.ErrBrokenLog
+var _ error = shard.ErrCompacted
+var _ error = shard.ErrForgetful
+var _ error = shard.ErrTooLarge
+var _ error = shard.ErrUnknownEntry
+var _ = shard.Event{Kind: *new(shard.EventKind), Shard: *new(shard.ID), Err: *new(error)}
+var _ map[shard.Event]bool
+var _ = shard.EventKind(*new(string))
+
+const _ shard.Fate = shard.Expired
+
+var _ = shard.Fate(*new(uint8))
+var _ func(h *shard.Host, ch shard.Charter) (*shard.Replica, error) = shard.Found
+var _ = shard.Generation(*new(uint64))
+var _ func(shard.Generation, *rand.Rand) shard.Generation = shard.Generation.Next
+var _ = shard.Greeting{From: *new(shard.Address), Start: *new(uint64), Wall: *new(shard.Time), Reports: *new([]shard.Report)}
+var _ = shard.Group{Origin: *new(uint64), Generation: *new(shard.Generation), Shard: *new(shard.ID)}
+var _ map[shard.Group]bool
+var _ = shard.Host{Address: *new(shard.Address), Start: *new(uint64), Disc: *new(*store.Buffer), Rand: *new(*rand.Rand), Tuning: *new(shard.Tuning), Release: *new(uint64), Now: *new(shard.Now), IsLeaving: *new(bool), Outbox: *new([]shard.Envelope), Events: *new([]shard.Event), Wake: *new(time.Duration)}
+var _ func(*shard.Host, time.Duration) = (*shard.Host).WakeAt
+var _ = shard.ID(*new(uint64))
+var _ func(shard.ID) (from string, to string) = shard.ID.Log
+
+const _ shard.EventKind = shard.Installed
+
+var _ = shard.Key(*new(string))
+var _ func(shard.Key) string = shard.Key.Name
+var _ func(shard.Key) shard.Key = shard.Key.Next
+var _ func(shard.Key) shard.Span = shard.Key.Span
+var _ func(shard.Key) string = shard.Key.String
+var _ func(shard.Key) shard.Table = shard.Key.Table
+
+const _ = shard.LatestRelease
+
+var _ func(h *shard.Host) ([]*shard.Replica, error) = shard.Load
+
+const _ shard.Verb = shard.Lock
+const _ shard.Verdict = shard.LocksLost
+const _ = shard.MaxBytes
+const _ = shard.MaxKeys
+
+var _ = shard.Member{Seat: *new(shard.Seat), ID: *new(uint64), IsLeaving: *new(bool)}
+var _ shard.Address = new(shard.Member).Address
+var _ string = new(shard.Member).Node
+var _ uint64 = new(shard.Member).Disc
+var _ bool = new(shard.Member).Votes
+var _ map[shard.Member]bool
+var _ = shard.Message{Group: *new(shard.Group)}
+var _ = (*shard.Message).Code
+var _ func(*shard.Message) bool = (*shard.Message).IsBulk
+var _ func(*shard.Message) bool = (*shard.Message).IsSnapshot
+
+const _ shard.Verdict = shard.Misplaced
+
+var _ = shard.Now{Wall: *new(shard.Time), Mono: *new(time.Duration)}
+var _ map[shard.Now]bool
+var _ func(bytes int) time.Duration = shard.Patience
+var _ = shard.Proposal{Session: *new(uint64), Number: *new(uint64), Floor: *new(uint64), Request: *new(shard.Request)}
+var _ shard.Verb = new(shard.Proposal).Verb
+var _ shard.Age = new(shard.Proposal).Owner
+var _ bool = new(shard.Proposal).HasLocks
+var _ time.Duration = new(shard.Proposal).Hold
+var _ shard.Version = new(shard.Proposal).At
+var _ []shard.Span = new(shard.Proposal).Ranges
+var _ []shard.Read = new(shard.Proposal).Reads
+var _ []shard.Write = new(shard.Proposal).Writes
+var _ []shard.Span = new(shard.Proposal).Shared
+var _ []shard.Span = new(shard.Proposal).Exclusive
+var _ shard.Seating = new(shard.Proposal).Seating
+var _ uint64 = new(shard.Proposal).Epoch
+var _ []shard.Seat = new(shard.Proposal).Seats
+var _ bool = new(shard.Proposal).IsFixed
+var _ func(shard.Proposal, shard.Seating) bool = shard.Proposal.IsLike
+var _ func(*shard.Proposal) int = (*shard.Proposal).Size
+var _ func(*shard.Proposal) error = (*shard.Proposal).Validate
+var _ = shard.Reach{Generation: *new(shard.Generation), Term: *new(uint64), Index: *new(uint64)}
+var _ map[shard.Reach]bool
+var _ = (*shard.Reach).Code
+var _ func(shard.Reach, shard.Reach) int = shard.Reach.Compare
+var _ = shard.Read{Key: *new(shard.Key), Version: *new(shard.Version)}
+var _ map[shard.Read]bool
+
+const _ shard.EventKind = shard.Reconfigured
+const _ shard.EventKind = shard.Refounded
+
+var _ = shard.Reign{Leader: *new(uint64), Term: *new(uint64)}
+var _ map[shard.Reign]bool
+
+const _ shard.Verb = shard.Release
+
+var _ = shard.Replica{}
+var _ func(*shard.Replica) = (*shard.Replica).Advance
+var _ func(*shard.Replica, uint64, uint64) (shard.Answer, bool) = (*shard.Replica).Answer
+var _ func(*shard.Replica, uint64) bool = (*shard.Replica).AskIndex
+var _ func(*shard.Replica) = (*shard.Replica).Close
+var _ func(*shard.Replica) = (*shard.Replica).Conclude
+var _ func(*shard.Replica) (round uint64, index uint64) = (*shard.Replica).Confirmed
+var _ func(*shard.Replica) = (*shard.Replica).Dispatch
+var _ func(*shard.Replica) = (*shard.Replica).DropRest
+var _ func(*shard.Replica) error = (*shard.Replica).Err
+var _ func(*shard.Replica, shard.Greeting) = (*shard.Replica).Hear
+var _ func(*shard.Replica, shard.Age) bool = (*shard.Replica).IsMarked
+var _ func(*shard.Replica) bool = (*shard.Replica).IsServing
+var _ func(*shard.Replica) = (*shard.Replica).OpenSession
+var _ func(*shard.Replica, *shard.Proposal) = (*shard.Replica).Propose
+var _ func(*shard.Replica, shard.Address, *shard.Message) = (*shard.Replica).Receive
+var _ func(*shard.Replica, shard.Generation) = (*shard.Replica).Refound
+var _ func(*shard.Replica) shard.Report = (*shard.Replica).Report
+var _ func(*shard.Replica) = (*shard.Replica).Resign
+var _ func(*shard.Replica) uint64 = (*shard.Replica).Session
+var _ func(*shard.Replica) shard.Status = (*shard.Replica).Status
+var _ func(*shard.Replica) = (*shard.Replica).Tick
+var _ func(*shard.Replica) shard.Time = (*shard.Replica).Time
+var _ func(*shard.Replica) *shard.View = (*shard.Replica).View
+var _ = shard.Report{Group: *new(shard.Group)}
+var _ map[shard.Report]bool
+var _ = (*shard.Report).Code
+var _ func(*shard.Report, shard.Group) (heritage shard.Reach, ok bool) = (*shard.Report).Succeeds
+var _ = shard.Request{Verb: *new(shard.Verb), Owner: *new(shard.Age), HasLocks: *new(bool), Hold: *new(time.Duration), At: *new(shard.Version), Ranges: *new([]shard.Span), Reads: *new([]shard.Read), Writes: *new([]shard.Write), Shared: *new([]shard.Span), Exclusive: *new([]shard.Span), Seating: *new(shard.Seating)}
+var _ uint64 = new(shard.Request).Epoch
+var _ []shard.Seat = new(shard.Request).Seats
+var _ bool = new(shard.Request).IsFixed
+var _ func(shard.Request, shard.Seating) bool = shard.Request.IsLike
+var _ func(*shard.Request) int = (*shard.Request).Size
+var _ func(*shard.Request) error = (*shard.Request).Validate
+
+const _ shard.Verb = shard.Reseat
+
+var _ = shard.Roster{Epoch: *new(uint64), Members: *new([]shard.Member), IsFixed: *new(bool), Voters: *new([]uint64), Outgoing: *new([]uint64), Learners: *new([]uint64)}
+var _ func(*shard.Roster) bool = (*shard.Roster).IsSettled
+var _ func(*shard.Roster) shard.Seating = (*shard.Roster).Seating
+var _ func(*shard.Roster, uint64) bool = (*shard.Roster).Votes
+var _ = shard.Rules{ChangeLogBytes: *new(int), SessionLife: *new(time.Duration)}
+var _ map[shard.Rules]bool
+
+const _ time.Duration = shard.SameEnd
+
+var _ = shard.Seat{Address: *new(shard.Address), Votes: *new(bool)}
+var _ string = new(shard.Seat).Node
+var _ uint64 = new(shard.Seat).Disc
+var _ map[shard.Seat]bool
+var _ = shard.Seating{Epoch: *new(uint64), Seats: *new([]shard.Seat), IsFixed: *new(bool)}
+var _ func(shard.Seating, shard.Seating) bool = shard.Seating.IsLike
+var _ = shard.Size{Keys: *new(int64), Bytes: *new(int64)}
+var _ map[shard.Size]bool
+var _ = shard.Span{From: *new(shard.Key), To: *new(shard.Key)}
+var _ map[shard.Span]bool
+var _ func(shard.Span, shard.Key) bool = shard.Span.Has
+
+const _ shard.Verdict = shard.Stale
+
+var _ = shard.Status{Group: *new(shard.Group), ID: *new(uint64), Reign: *new(shard.Reign), Reach: *new(shard.Reach), Applied: *new(uint64), Version: *new(shard.Version), Time: *new(shard.Time), Hash: *new(uint64), Keys: *new(shard.Span), Rules: *new(shard.Rules), Roster: *new(shard.Roster), Release: *new(uint64), IsConcluding: *new(bool), Err: *new(error)}
+var _ func(shard.Status) bool = shard.Status.Leads
+
+const _ shard.EventKind = shard.Stopped
+const _ shard.Fate = shard.Stored
+
+var _ = shard.Table(*new(uint64))
+var _ func(shard.Table, string) shard.Key = shard.Table.Key
+var _ func(shard.Table) shard.Span = shard.Table.Span
+
+const _ time.Duration = shard.TickInterval
+
+var _ = shard.Time(*new(int64))
+var _ = shard.Tuning{KeepLog: *new(time.Duration), ChunkBytes: *new(int), SnapshotBytesPerSecond: *new(int), CacheBytes: *new(int)}
+var _ map[shard.Tuning]bool
+var _ func(lists ...[]shard.Span) []shard.Span = shard.Unite
+var _ = shard.Verb(*new(uint8))
+var _ = shard.Verdict(*new(uint8))
+var _ = shard.Version(*new(uint64))
+var _ = shard.View{}
+var _ func(shard.View, shard.Version, func(shard.Entry) bool) error = shard.View.Changes
+var _ func(*shard.View) = (*shard.View).Close
+var _ func(shard.View, *shard.Request) (bool, error) = shard.View.Confirms
+var _ func(shard.View, shard.Key) (shard.Entry, error) = shard.View.Get
+var _ func(shard.View, shard.Span, store.Order, func(shard.Entry) bool) error = shard.View.Scan
+var _ func(*shard.View) *shard.View = (*shard.View).Share
+var _ func(shard.View, shard.Table) (z shard.Size, err error) = shard.View.Size
+var _ func(shard.View) shard.Version = shard.View.Version
+var _ = shard.Write{Key: *new(shard.Key), Value: *new([]byte), Delete: *new(bool), TTL: *new(time.Duration)}
+var _ func(*shard.Write) error = (*shard.Write).Validate
+
+// Package github.com/kvnode/kvnode/strong.
+
+var _ = strong.Arrived{From: *new(string), Payload: *new([]byte)}
+var _ = strong.Birth{Nodes: *new([]string), Rules: *new(shard.Rules)}
+var _ = strong.Call{ID: *new(uint64), Shard: *new(shard.ID), Timeout: *new(time.Duration), Request: *new(*shard.Request), Birth: *new(*strong.Birth), Recovery: *new(*strong.Recovery), Read: *new(strong.Read), IsGuess: *new(bool)}
+var _ map[strong.Call]bool
+
+type impl28 struct{}
+
+func (impl28) Call(ctx context.Context, call strong.Call) strong.Reply { panic(0) }
+func (impl28) Now() time.Duration                                      { panic(0) }
+
+var _ strong.Caller = impl28{}
+var _ = strong.Cancel{ID: *new(uint64)}
+var _ map[strong.Cancel]bool
+var _ = strong.Client{Node: *new(strong.Caller), Shard: *new(shard.ID)}
+var _ map[strong.Client]bool
+var _ func(strong.Client, context.Context, shard.Version, func(shard.Entry)) (shard.Version, error) = strong.Client.Changes
+var _ func(strong.Client, context.Context, shard.Seating) error = strong.Client.Reseat
+var _ func(strong.Client, context.Context, strong.TxOptions, func(*strong.Tx) error) (shard.Version, error) = strong.Client.Transact
+var _ func(strong.Client, context.Context, strong.Read) (*shard.View, time.Duration, error) = strong.Client.View
+var _ func(strong.Client, context.Context, []shard.Read, ...shard.Write) (shard.Version, error) = strong.Client.Write
+var _ func(strong.Client, context.Context, func(*shard.View) (shard.Read, shard.Write, bool)) (_ shard.Version, isDone bool, _ error) = strong.Client.WriteByGuess
+var _ = strong.Config{Name: *new(string), IsVolatile: *new(bool), MaxPendingBytes: *new(int), Tuning: *new(shard.Tuning), Release: *new(uint64), Rand: *new(*rand.Rand)}
+var _ map[strong.Config]bool
+var _ = strong.Core{}
+var _ func(*strong.Core) []strong.Reply = (*strong.Core).Close
+var _ func(*strong.Core) bool = (*strong.Core).IsNeeded
+var _ func(*strong.Core) strong.Status = (*strong.Core).Status
+var _ func(*strong.Core, shard.Now, ...strong.Input) strong.Effects = (*strong.Core).Step
+
+const _ strong.Standing = strong.Current
+const _ shard.ID = strong.Data
+const _ time.Duration = strong.DefaultTimeout
+
+type impl29 struct{}
+
+func (impl29) Freeze() store.Frozen           { panic(0) }
+func (impl29) Get(key string) ([]byte, error) { panic(0) }
+func (impl29) Scan(from string, to string, order store.Order, visit func(key string, value []byte) bool) error {
+	panic(0)
+}
+func (impl29) Write(b store.Batch) error { panic(0) }
+
+var _ strong.Disc = impl29{}
+var _ = strong.Effects{Write: *new(*store.Batch), Frames: *new([]strong.Frame), Replies: *new([]strong.Reply), Events: *new([]shard.Event), Wake: *new(time.Duration)}
+var _ error = strong.ErrCopiedDisc
+var _ error = strong.ErrHasMajority
+var _ error = strong.ErrLocked
+var _ error = strong.ErrNoDisc
+var _ error = strong.ErrNoReplica
+var _ error = strong.ErrNotFounded
+var _ error = strong.ErrOutcomeUnknown
+var _ error = strong.ErrSuperseded
+var _ error = strong.ErrTxOver
+
+const _ shard.EventKind = strong.Failed
+const _ shard.EventKind = strong.Founded
+
+var _ = strong.Frame{To: *new(string), Lane: *new(int), Payload: *new([]byte)}
+
+const _ shard.EventKind = strong.GaveWay
+
+var _ strong.Input
+
+const _ = strong.LaneBulk
+const _ = strong.LaneQuick
+
+var _ = strong.Leave{}
+var _ map[strong.Leave]bool
+
+const _ shard.EventKind = strong.LeftBehind
+const _ = strong.MaxVoters
+const _ shard.ID = strong.Meta
+const _ time.Duration = strong.NeverConfirmed
+
+var _ func(cfg strong.Config, s store.Store) (*strong.Core, error) = strong.NewCore
+var _ = strong.Node{}
+var _ func(*strong.Node, context.Context, strong.Call) strong.Reply = (*strong.Node).Call
+var _ func(*strong.Node) = (*strong.Node).Close
+var _ func(*strong.Node) time.Duration = (*strong.Node).Now
+var _ func(*strong.Node, context.Context, shard.Address) = (*strong.Node).Sight
+var _ func(*strong.Node, context.Context) (strong.Status, error) = (*strong.Node).Status
+var _ = strong.OutcomeUnknownError{Session: *new(uint64), Number: *new(uint64)}
+var _ map[strong.OutcomeUnknownError]bool
+var _ func(*strong.OutcomeUnknownError) string = (*strong.OutcomeUnknownError).Error
+var _ func(*strong.OutcomeUnknownError) error = (*strong.OutcomeUnknownError).Unwrap
+
+type impl30 struct{}
+
+func (impl30) Listen(receive func(from string, lane int, payload []byte)) { panic(0) }
+func (impl30) Send(to string, lane int, payload []byte) error             { panic(0) }
+
+var _ strong.Port = impl30{}
+var _ = strong.Read{Local: *new(bool), AtLeast: *new(shard.Version), Unmarked: *new(shard.Age)}
+var _ map[strong.Read]bool
+var _ = strong.Recovery{From: *new(shard.Generation)}
+var _ map[strong.Recovery]bool
+var _ = strong.Reply{ID: *new(uint64), Err: *new(error), Answer: *new(shard.Answer), View: *new(*shard.View), Staleness: *new(time.Duration), Time: *new(shard.Time)}
+var _ map[strong.Reply]bool
+
+const _ shard.EventKind = strong.Resumed
+
+var _ = strong.Sighted{Address: *new(shard.Address)}
+var _ string = new(strong.Sighted).Node
+var _ uint64 = new(strong.Sighted).Disc
+var _ map[strong.Sighted]bool
+
+const _ strong.Standing = strong.Spent
+const _ shard.EventKind = strong.Stalled
+
+var _ = strong.Standing(*new(uint8))
+var _ func(cfg strong.Config, disc strong.Disc, port strong.Port, report func(shard.Event)) (*strong.Node, error) = strong.Start
+var _ = strong.Status{Address: *new(shard.Address), Origin: *new(uint64), Standing: *new(strong.Standing), Starts: *new(map[uint64]uint64), Shards: *new(map[shard.ID]shard.Status), Err: *new(error)}
+
+const _ strong.Standing = strong.Stranded
+const _ shard.EventKind = strong.Superseded
+
+var _ = strong.Tick{}
+var _ map[strong.Tick]bool
+var _ = strong.Tx{}
+var _ func(*strong.Tx, shard.Key) error = (*strong.Tx).Delete
+var _ func(*strong.Tx, shard.Table) (shard.Entry, error) = (*strong.Tx).First
+var _ func(*strong.Tx, shard.Key) (shard.Entry, error) = (*strong.Tx).Get
+var _ func(*strong.Tx, shard.Table) (shard.Entry, error) = (*strong.Tx).Last
+var _ func(*strong.Tx, ...shard.Span) error = (*strong.Tx).Lock
+var _ func(*strong.Tx, func(*strong.Tx) error) error = (*strong.Tx).Nest
+var _ func(*strong.Tx, shard.Key) (shard.Entry, error) = (*strong.Tx).Next
+var _ func(*strong.Tx, shard.Key) (shard.Entry, error) = (*strong.Tx).Prev
+var _ func(*strong.Tx, shard.Key, []byte) error = (*strong.Tx).Put
+var _ func(*strong.Tx, ...shard.Span) error = (*strong.Tx).RLock
+var _ func(*strong.Tx, shard.Span, store.Order) iter.Seq2[shard.Entry, error] = (*strong.Tx).Scan
+var _ func(*strong.Tx, shard.Write) error = (*strong.Tx).Write
+var _ = strong.TxOptions{Attempts: *new(int), Guess: *new(bool), Spent: *new(time.Duration)}
+var _ map[strong.TxOptions]bool
+
+const _ shard.EventKind = strong.Unreadable
+
+var _ func(nodes int) int = strong.VotersOf
+var _ = strong.Woken{}
+var _ map[strong.Woken]bool
+var _ = strong.Written{Err: *new(error)}
+var _ map[strong.Written]bool
+
+// Package github.com/kvnode/kvnode/strong/seats.
+
+var _ func(plan kv.Recovery, named []string) error = seats.CheckLost
+var _ func(r shard.Roster, present []seats.Node, names []string) (shard.Seating, error) = seats.Choose
+var _ = seats.Copy{Node: *new(seats.Node), Reach: *new(shard.Reach), Version: *new(shard.Version)}
+var _ shard.Address = new(seats.Copy).Address
+var _ uint64 = new(seats.Copy).Disc
+var _ bool = new(seats.Copy).IsVolatile
+var _ map[seats.Copy]bool
+var _ func(p seats.Patience) *seats.Steward = seats.NewSteward
+var _ = seats.Node{Address: *new(shard.Address), IsVolatile: *new(bool)}
+var _ string = new(seats.Node).Node
+var _ uint64 = new(seats.Node).Disc
+var _ map[seats.Node]bool
+var _ = seats.Patience{Long: *new(time.Duration), Short: *new(time.Duration)}
+var _ map[seats.Patience]bool
+var _ func(rosters []shard.Roster, copies []seats.Copy) (plan kv.Recovery, err error) = seats.PlanRecovery
+var _ = seats.Steward{}
+var _ func(*seats.Steward, strong.Status, shard.ID) (shard.Seating, bool) = (*seats.Steward).Next
+var _ func(*seats.Steward, time.Duration, []seats.Node) = (*seats.Steward).See
+var _ func() seats.Patience = seats.Usual
+var _ func(r shard.Roster, present []seats.Node, name string) (shard.Seating, error) = seats.Without
+
+// Package github.com/kvnode/kvnode/strong/store/ondisk.
+
+var _ = ondisk.Store{Disk: *new(*disk.Store), Prefix: *new(string)}
+var _ map[ondisk.Store]bool
+var _ func(ondisk.Store) store.Frozen = ondisk.Store.Freeze
+var _ func(ondisk.Store, string) ([]byte, error) = ondisk.Store.Get
+var _ func(ondisk.Store, string, string, store.Order, func(string, []byte) bool) error = ondisk.Store.Scan
+var _ func(ondisk.Store, store.Batch) error = ondisk.Store.Write
+
+// Package github.com/kvnode/kvnode/strong/tables.
+
+var _ = tables.Backup{}
+var _ func(*tables.Backup) = (*tables.Backup).Close
+var _ func(*tables.Backup, string) = (*tables.Backup).Label
+var _ func(*tables.Backup) []string = (*tables.Backup).Names
+var _ func(*tables.Backup, context.Context, *archive.Writer) error = (*tables.Backup).Write
+var _ func(name string, o kv.TableOptions) error = tables.Check
+var _ func(name string, o kv.TableOptions) error = tables.CheckArchived
+
+type impl31 struct{}
+
+func (impl31) AwaitCopies(ctx context.Context, v shard.Version) (int, error) { panic(0) }
+
+var _ tables.Copies = impl31{}
+var _ = tables.Lineage{IsCeded: *new(bool), Adopted: *new([]string)}
+var _ func(node strong.Caller) *tables.Store = tables.New
+var _ = tables.NoTableError{Table: *new(string), Err: *new(error)}
+var _ map[tables.NoTableError]bool
+var _ func(*tables.NoTableError) string = (*tables.NoTableError).Error
+var _ func(*tables.NoTableError) error = (*tables.NoTableError).Unwrap
+
+type impl32 struct{}
+
+func (impl32) CheckName(table string) error { panic(0) }
+
+var _ tables.Rivals = impl32{}
+var _ = tables.Store{}
+var _ map[tables.Store]bool
+var _ func(*tables.Store, context.Context, string, kv.TableOptions) error = (*tables.Store).AlterTable
+var _ func(*tables.Store, context.Context, []string) (*tables.Backup, error) = (*tables.Store).Backup
+var _ func(*tables.Store, context.Context) error = (*tables.Store).Cede
+var _ func(*tables.Store, context.Context, string, kv.TableOptions, kv.RestoreMode) error = (*tables.Store).CheckRestore
+var _ func(*tables.Store, context.Context, func(kv.TxnPart) error) (uint64, error) = (*tables.Store).Converse
+var _ func(*tables.Store, context.Context, string, kv.Query) (n int, err error) = (*tables.Store).Count
+var _ func(*tables.Store, context.Context, string, kv.TableOptions) error = (*tables.Store).CreateTable
+var _ func(*tables.Store, context.Context, string, []string, kv.WriteOptions) (kv.Written, error) = (*tables.Store).Delete
+var _ func(*tables.Store, context.Context, string, kv.Pattern, ...kv.WriteOption) (n int, err error) = (*tables.Store).DeleteMatching
+var _ func(*tables.Store, context.Context, string) error = (*tables.Store).DropTable
+var _ func(*tables.Store, context.Context, string, string, time.Duration, kv.WriteOptions) (kv.Written, error) = (*tables.Store).Expire
+var _ func(*tables.Store, context.Context, string, string) (kv.Entry, error) = (*tables.Store).Get
+var _ func(*tables.Store, context.Context, string, []string) ([]kv.Entry, error) = (*tables.Store).GetMany
+var _ func(*tables.Store, context.Context, string, string, int64, kv.WriteOptions) (kv.Counted, error) = (*tables.Store).Incr
+var _ func(*tables.Store, context.Context) (l tables.Lineage, err error) = (*tables.Store).Lineage
+var _ func(*tables.Store, context.Context) ([]string, error) = (*tables.Store).Names
+var _ func(*tables.Store, context.Context, string) error = (*tables.Store).NoteAdoption
+var _ func(*tables.Store, context.Context, string, []kv.KV, kv.WriteOptions) (kv.Written, error) = (*tables.Store).Put
+var _ func(*tables.Store, context.Context, io.Reader, kv.RestoreOptions) ([]kv.RestoredTable, error) = (*tables.Store).Restore
+var _ func(*tables.Store, context.Context, string, kv.Query) iter.Seq2[kv.Entry, error] = (*tables.Store).Scan
+var _ func(*tables.Store, context.Context, string, string, []byte, kv.WriteOptions) error = (*tables.Store).Set
+var _ func(*tables.Store, context.Context, string) (info kv.TableInfo, err error) = (*tables.Store).Table
+var _ func(*tables.Store, context.Context) error = (*tables.Store).Tidy
+var _ func(*tables.Store, context.Context, strong.TxOptions, func(*tables.Tx) error) error = (*tables.Store).Transact
+var _ func(*tables.Store, context.Context, kv.Txn) (kv.TxnResult, error) = (*tables.Store).Txn
+var _ func(*tables.Store, context.Context, string, string, kv.UpdateFunc, kv.WriteOptions) (kv.Written, error) = (*tables.Store).Update
+var _ func(*tables.Store, context.Context, string, kv.UpdateFunc, kv.WriteOptions) (updated int, err error) = (*tables.Store).UpdateAll
+var _ func(*tables.Store, context.Context, string, string) (value []byte, version shard.Version, err error) = (*tables.Store).Value
+var _ func(*tables.Store, context.Context, string, kv.Pattern) iter.Seq2[kv.Change, error] = (*tables.Store).Watch
+var _ func(*tables.Store, context.Context, string, kv.Pattern, string) (iter.Seq2[kv.Change, error], error) = (*tables.Store).WatchSince
+var _ = tables.Tx{}
+var _ func(*tables.Tx, string, string) error = (*tables.Tx).Delete
+var _ func(*tables.Tx, string) (kv.Entry, error) = (*tables.Tx).First
+var _ func(*tables.Tx, string, string) (kv.Entry, error) = (*tables.Tx).Get
+var _ func(*tables.Tx, string, string, int64) (int64, error) = (*tables.Tx).Incr
+var _ func(*tables.Tx, string) (kv.Entry, error) = (*tables.Tx).Last
+var _ func(*tables.Tx, string, string) error = (*tables.Tx).Lock
+var _ func(*tables.Tx, string) error = (*tables.Tx).LockTable
+var _ func(*tables.Tx, string, kv.Pattern) iter.Seq2[kv.Entry, error] = (*tables.Tx).Match
+var _ func(*tables.Tx, func(*tables.Tx) error) error = (*tables.Tx).Nest
+var _ func(*tables.Tx, string, string) (kv.Entry, error) = (*tables.Tx).Next
+var _ func(*tables.Tx, string, string) (kv.Entry, error) = (*tables.Tx).Prev
+var _ func(*tables.Tx, string, string, []byte) error = (*tables.Tx).Put
+var _ func(*tables.Tx, string, string, []byte, time.Duration) error = (*tables.Tx).PutFor
+var _ func(*tables.Tx, string, string) error = (*tables.Tx).RLock
+var _ func(*tables.Tx, string) error = (*tables.Tx).RLockTable
+var _ func(*tables.Tx, string, kv.Query) iter.Seq2[kv.Entry, error] = (*tables.Tx).Scan
+
+// Package github.com/kvnode/kvnode/strong/member.
+
+var _ = member.Config{Name: *new(string), Dir: *new(string), Logger: *new(*slog.Logger), Alarm: *new(func(error))}
+var _ error = member.ErrNoVoters
+var _ = member.ExplainedError{Text: *new(string), As: *new([]error)}
+var _ func(*member.ExplainedError) string = (*member.ExplainedError).Error
+var _ func(*member.ExplainedError) []error = (*member.ExplainedError).Unwrap
+var _ = member.Member{Store: *new(*tables.Store)}
+var _ func(member.Member, context.Context, string, kv.TableOptions) error = member.Member.AlterTable
+var _ func(member.Member, context.Context, []string) (*tables.Backup, error) = member.Member.Backup
+var _ func(member.Member, context.Context) error = member.Member.Cede
+var _ func(*member.Member, context.Context) (c backend.Census, leads bool) = (*member.Member).Census
+var _ func(member.Member, context.Context, string, kv.TableOptions, kv.RestoreMode) error = member.Member.CheckRestore
+var _ func(member.Member, context.Context, func(kv.TxnPart) error) (uint64, error) = member.Member.Converse
+var _ func(member.Member, context.Context, string, kv.Query) (n int, err error) = member.Member.Count
+var _ func(*member.Member, context.Context, string, kv.TableOptions) error = (*member.Member).CreateTable
+var _ func(member.Member, context.Context, string, []string, kv.WriteOptions) (kv.Written, error) = member.Member.Delete
+var _ func(member.Member, context.Context, string, kv.Pattern, ...kv.WriteOption) (n int, err error) = member.Member.DeleteMatching
+var _ func(member.Member, context.Context, string) error = member.Member.DropTable
+var _ func(member.Member, context.Context, string, string, time.Duration, kv.WriteOptions) (kv.Written, error) = member.Member.Expire
+var _ func(*member.Member, context.Context, []string) error = (*member.Member).Found
+var _ func(member.Member, context.Context, string, string) (kv.Entry, error) = member.Member.Get
+var _ func(member.Member, context.Context, string, []string) ([]kv.Entry, error) = member.Member.GetMany
+var _ func(*member.Member) bool = (*member.Member).HasLeader
+var _ func(member.Member, context.Context, string, string, int64, kv.WriteOptions) (kv.Counted, error) = member.Member.Incr
+var _ func(*member.Member) bool = (*member.Member).IsFounded
+var _ func(*member.Member) []string = (*member.Member).Known
+var _ func(*member.Member, string) bool = (*member.Member).Knows
+var _ func(member.Member, context.Context) (l tables.Lineage, err error) = member.Member.Lineage
+var _ func(member.Member, context.Context) ([]string, error) = member.Member.Names
+var _ func(member.Member, context.Context, string) error = member.Member.NoteAdoption
+var _ func(member.Member, context.Context, string, []kv.KV, kv.WriteOptions) (kv.Written, error) = member.Member.Put
+var _ func(*member.Member, context.Context, io.Reader, kv.RestoreOptions) (counts []kv.RestoredTable, err error) = (*member.Member).Restore
+var _ func(member.Member, context.Context, string, kv.Query) iter.Seq2[kv.Entry, error] = member.Member.Scan
+var _ func(member.Member, context.Context, string, string, []byte, kv.WriteOptions) error = member.Member.Set
+var _ func(*member.Member, context.Context, []string) error = (*member.Member).SetVoters
+var _ func(member.Member, context.Context, string) (info kv.TableInfo, err error) = member.Member.Table
+var _ func(member.Member, context.Context) error = member.Member.Tidy
+var _ func(member.Member, context.Context, strong.TxOptions, func(*tables.Tx) error) error = member.Member.Transact
+var _ func(member.Member, context.Context, kv.Txn) (kv.TxnResult, error) = member.Member.Txn
+var _ func(*member.Member, context.Context, string) error = (*member.Member).Unseat
+var _ func(member.Member, context.Context, string, string, kv.UpdateFunc, kv.WriteOptions) (kv.Written, error) = member.Member.Update
+var _ func(member.Member, context.Context, string, kv.UpdateFunc, kv.WriteOptions) (updated int, err error) = member.Member.UpdateAll
+var _ func(member.Member, context.Context, string, string) (value []byte, version shard.Version, err error) = member.Member.Value
+var _ func(*member.Member, context.Context) (kv.Voters, error) = (*member.Member).Voters
+var _ func(member.Member, context.Context, string, kv.Pattern) iter.Seq2[kv.Change, error] = member.Member.Watch
+var _ func(member.Member, context.Context, string, kv.Pattern, string) (iter.Seq2[kv.Change, error], error) = member.Member.WatchSince
+var _ func(cfg member.Config) *member.Slot = member.NewSlot
+
+type impl33 struct{}
+
+func (impl33) Broadcast(lane int, payload []byte) error                   { panic(0) }
+func (impl33) Listen(receive func(from string, lane int, payload []byte)) { panic(0) }
+func (impl33) Send(to string, lane int, payload []byte) error             { panic(0) }
+
+var _ member.Port = impl33{}
+var _ = member.Slot{}
+var _ func(*member.Slot, context.Context) ([]kv.RestoredTable, error) = (*member.Slot).Adopt
+var _ func(*member.Slot, member.Port, member.Port) = (*member.Slot).Attach
+var _ func(*member.Slot) error = (*member.Slot).Close
+var _ func(*member.Slot) = (*member.Slot).Greet
+var _ func(*member.Slot, context.Context) *kv.CopyStatus = (*member.Slot).Health
+var _ func(*member.Slot, backend.Group, []string) bool = (*member.Slot).IsExtinct
+var _ func(*member.Slot) *member.Member = (*member.Slot).Member
+var _ func(*member.Slot, context.Context, []string) error = (*member.Slot).MindPromise
+var _ func(*member.Slot, []backend.Census) = (*member.Slot).Recall
+var _ func(*member.Slot, context.Context, []string) (kv.Recovery, error) = (*member.Slot).Recover
+var _ func(*member.Slot) = (*member.Slot).Resume
+var _ func(*member.Slot) (*member.Member, error) = (*member.Slot).Wake
+var _ func(*member.Slot) <-chan struct{} = (*member.Slot).Wanted
 
 // Package github.com/kvnode/kvnode.
 
-var _ func(n int) engine.JournalOption = kvnode.AtMost
+const _ kv.AckLevel = kvnode.AckAll
+
+var _ = kvnode.AckLevel(*new(string))
+
+const _ kv.AckLevel = kvnode.AckLocal
+const _ kv.AckLevel = kvnode.AckOne
+const _ kv.AckLevel = kvnode.AckQuorum
+const _ kv.Order = kvnode.AnyOrder
+
+var _ func(n int) kvnode.JournalOption = kvnode.AtMost
+var _ func(n int) kvnode.TxOption = kvnode.Attempts
+var _ = kvnode.BackupOption(*new(func(*kv.BackupOptions)))
+var _ func(names ...string) kvnode.BackupOption = kvnode.BackupTables
+var _ func(d time.Duration) kvnode.BackupOption = kvnode.BackupWait
 var _ func() []string = kvnode.Builtins
 
-const _ = kvnode.ByHand
+const _ kv.State = kvnode.ByHand
 
-var _ = kvnode.Change{Table: *new(string), Entry: *new(engine.Entry), Deleted: *new(bool)}
-var _ = kvnode.Config{Name: *new(string), HTTP: *new(string), Route: *new(string), Advertise: *new(string), Join: *new([]string), Dial: *new(map[string]string), Cluster: *new(string), DataDir: *new(string), CacheDir: *new(string), NATSURL: *new(string), OnTrap: *new(string), ReadyWait: *new(time.Duration), ForgetAfter: *new(time.Duration), Logger: *new(*slog.Logger), Events: *new(func(engine.Event)), Metrics: *new(prometheus.Registerer), WrapBus: *new(func(bus.Config) bus.Config)}
-var _ func(*kvnode.Config) error = (*kvnode.Config).Validate
+var _ = kvnode.Change{Table: *new(string), Entry: *new(kv.Entry), Deleted: *new(bool), Token: *new(string), Mark: *new(kv.WatchMark)}
+var _ = kvnode.CheckSummary{Needed: *new(int), NeededHeld: *new(int), Good: *new(int), GoodHeld: *new(int), OtherLimits: *new(bool)}
+var _ map[kvnode.CheckSummary]bool
+var _ func(kv.CheckSummary) string = kvnode.CheckSummary.String
+var _ = kvnode.Config{Name: *new(string), HTTP: *new(string), Route: *new(string), Advertise: *new(string), Join: *new([]string), Dial: *new(map[string]string), Cluster: *new(string), DataDir: *new(string), Storage: *new(kvnode.Storage), CacheDir: *new(string), NATSURL: *new(string), OnTrap: *new(string), ReadyWait: *new(time.Duration), AwaitOthers: *new(bool), ForgetAfter: *new(time.Duration), LateBytes: *new(int64), ForgetOnLeave: *new(bool), StaleAfter: *new(time.Duration), ClusterSecretFile: *new(string), RouteTLS: *new(kvnode.TLSFiles), NATSTLS: *new(kvnode.TLSFiles), NATSCredentialsFile: *new(string), TLS: *new(kvnode.TLSFiles), RequireClientCert: *new(bool), UsersFile: *new(string), OpenMetrics: *new(bool), AllowOrigins: *new([]string), MaxConnections: *new(int), Logger: *new(*slog.Logger), Events: *new(func(kvnode.Event)), Metrics: *new(prometheus.Registerer), WrapBus: *new(func(bus.Config) bus.Config)}
+var _ func(kvnode.Config) error = kvnode.Config.Validate
 var _ = kvnode.ConfigError{Field: *new(string), Given: *new(string), Want: *new(string)}
+var _ map[kvnode.ConfigError]bool
 var _ func(*kvnode.ConfigError) string = (*kvnode.ConfigError).Error
-var _ = kvnode.Conflict{ID: *new(string), Table: *new(string), Key: *new(string), Versions: *new([]engine.Version), Base: *new(*engine.Version), State: *new(engine.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string), Recorded: *new(*engine.Outcome), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool)}
-var _ func(*engine.Conflict) []engine.Version = (*kvnode.Conflict).Inputs
-var _ func(*engine.Conflict) engine.Outcome = (*kvnode.Conflict).Outcome
+var _ = kvnode.Conflict{ID: *new(string), Table: *new(string), Key: *new(string), Versions: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string), Recorded: *new(*kv.Outcome), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool)}
+var _ func(kv.Conflict) []kv.Version = kvnode.Conflict.Inputs
+var _ func(kv.Conflict) kv.Outcome = kvnode.Conflict.Outcome
+var _ = kvnode.Consistency(*new(string))
+var _ = kvnode.Counted{Written: *new(kv.Written), Number: *new(int64)}
+var _ []kv.Entry = new(kvnode.Counted).Previous
+var _ []string = new(kvnode.Counted).Contexts
+var _ int = new(kvnode.Counted).Acked
+var _ []int = new(kvnode.Counted).Replaced
 
 const _ = kvnode.DefaultCluster
 
@@ -906,33 +3184,133 @@ const _ = kvnode.DefaultHTTP
 const _ = kvnode.DefaultRoute
 
 var _ = kvnode.Deletes(*new(string))
+var _ = kvnode.Difference{ID: *new(string), Key: *new(string), Live: *new(kv.Outcome), Shadow: *new(kv.Outcome), Time: *new(time.Time)}
 
-const _ = kvnode.Disabled
+const _ kv.State = kvnode.Disabled
 
-var _ = kvnode.Entry{Key: *new(string), Value: *new([]byte), Deleted: *new(bool), State: *new(engine.State), Siblings: *new([]engine.Version), Context: *new(string), Reason: *new(string)}
+var _ = kvnode.Entry{Key: *new(string), Value: *new([]byte), Deleted: *new(bool), State: *new(kv.State), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Context: *new(string), Reason: *new(string), Conflict: *new(string), Expires: *new(time.Time), TTL: *new(time.Duration), Persistent: *new(bool)}
+var _ func(kv.Entry) bool = kvnode.Entry.Exists
+var _ func(kv.Entry) kv.KV = kvnode.Entry.KV
+var _ func(kv.Entry) (n int64, err error) = kvnode.Entry.Number
+var _ error = kvnode.ErrAmbiguous
+var _ error = kvnode.ErrBadBackup
+var _ error = kvnode.ErrBadCheck
+var _ error = kvnode.ErrBadContext
+var _ error = kvnode.ErrBadKey
+var _ error = kvnode.ErrBadLimits
+var _ error = kvnode.ErrBadModule
+var _ error = kvnode.ErrBadOption
+var _ error = kvnode.ErrBadPattern
+var _ error = kvnode.ErrBadPluginName
+var _ error = kvnode.ErrBadResolution
+var _ error = kvnode.ErrBadSiblings
+var _ error = kvnode.ErrBadTTL
+var _ error = kvnode.ErrBadTableName
+var _ error = kvnode.ErrBadToken
+var _ error = kvnode.ErrBadTxn
+var _ error = kvnode.ErrBuiltinName
 var _ error = kvnode.ErrClosed
+var _ error = kvnode.ErrCompacted
+var _ error = kvnode.ErrConflict
 var _ error = kvnode.ErrDataDir
+var _ error = kvnode.ErrDeleteKey
 var _ error = kvnode.ErrExitOnTrap
+var _ error = kvnode.ErrLeaveKey
+var _ error = kvnode.ErrLocked
+var _ error = kvnode.ErrMemberConnected
 var _ error = kvnode.ErrMetrics
+var _ error = kvnode.ErrModuleTooLarge
+var _ error = kvnode.ErrNameTaken
+var _ error = kvnode.ErrNoConflict
+var _ error = kvnode.ErrNoEarlier
+var _ error = kvnode.ErrNoHandler
+var _ error = kvnode.ErrNoMember
+var _ error = kvnode.ErrNoPlugin
+var _ error = kvnode.ErrNoQuorum
+var _ error = kvnode.ErrNoShadow
+var _ error = kvnode.ErrNoTable
+var _ error = kvnode.ErrNotAcknowledged
+var _ error = kvnode.ErrNotEmpty
+var _ error = kvnode.ErrNotFound
+var _ error = kvnode.ErrNotNumber
+var _ error = kvnode.ErrNotOpen
+var _ error = kvnode.ErrNotReady
+var _ error = kvnode.ErrOldMembers
+var _ error = kvnode.ErrOldRelease
+var _ error = kvnode.ErrOutcomeUnknown
+var _ error = kvnode.ErrOverloaded
+var _ error = kvnode.ErrPluginInUse
+var _ error = kvnode.ErrStore
+var _ error = kvnode.ErrTableExists
+var _ error = kvnode.ErrTooManySiblings
+var _ error = kvnode.ErrTwoGroups
+var _ error = kvnode.ErrTxnTooLarge
+var _ error = kvnode.ErrUnsupported
+var _ error = kvnode.ErrValueTooLarge
 var _ = kvnode.Event{Kind: *new(engine.EventKind), Table: *new(string), Key: *new(string), Peer: *new(string), Err: *new(error), Attrs: *new([]slog.Attr)}
 
-const _ = kvnode.EventConflict
-const _ = kvnode.EventJudged
+const _ engine.EventKind = kvnode.EventAlarm
+const _ engine.EventKind = kvnode.EventBehind
+const _ engine.EventKind = kvnode.EventBrought
+const _ engine.EventKind = kvnode.EventClosed
+const _ engine.EventKind = kvnode.EventConflict
+const _ engine.EventKind = kvnode.EventCorrupt
+const _ engine.EventKind = kvnode.EventDisputed
+const _ engine.EventKind = kvnode.EventDiverged
+const _ engine.EventKind = kvnode.EventError
+const _ engine.EventKind = kvnode.EventForgotten
+const _ engine.EventKind = kvnode.EventHandlerActive
+const _ engine.EventKind = kvnode.EventHandlerDisabled
+const _ engine.EventKind = kvnode.EventHandlerStopped
+const _ engine.EventKind = kvnode.EventImpure
+const _ engine.EventKind = kvnode.EventJudged
 
 var _ = kvnode.EventKind(*new(string))
 
-const _ = kvnode.EventRestart
-const _ = kvnode.EventTrap
-const _ = kvnode.Failed
+const _ engine.EventKind = kvnode.EventMemberDown
+const _ engine.EventKind = kvnode.EventMemberUp
+const _ engine.EventKind = kvnode.EventMended
+const _ engine.EventKind = kvnode.EventNameTaken
+const _ engine.EventKind = kvnode.EventOptionsDiffer
+const _ engine.EventKind = kvnode.EventReady
+const _ engine.EventKind = kvnode.EventRelease
+const _ engine.EventKind = kvnode.EventRepaired
+const _ engine.EventKind = kvnode.EventRestart
+const _ engine.EventKind = kvnode.EventRestored
+const _ engine.EventKind = kvnode.EventRetired
+const _ engine.EventKind = kvnode.EventShadowed
+const _ engine.EventKind = kvnode.EventTableDropped
+const _ engine.EventKind = kvnode.EventTrap
+const _ engine.EventKind = kvnode.EventUnmended
+const _ kv.Consistency = kvnode.Eventual
 
-var _ = kvnode.Handler{Plugin: *new(string), SHA256: *new(string), Number: *new(int), Epoch: *new(uint64), Time: *new(time.Time), Limits: *new(engine.Limits), Rewriter: *new(int), Disabled: *new(bool), Reason: *new(string)}
+var _ = kvnode.Explanation{Entry: *new(kv.Entry), Options: *new(kv.TableOptions), Handler: *new(*kv.Handler), Members: *new([]kv.Holding)}
 
-const _ = kvnode.HiddenDeletes
+const _ kv.State = kvnode.Failed
+const _ time.Duration = kvnode.Forever
 
+var _ = kvnode.Handler{Plugin: *new(string), SHA256: *new(string), Number: *new(int), Epoch: *new(uint64), Time: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Disabled: *new(bool), Reason: *new(string)}
+var _ map[kvnode.Handler]bool
+
+const _ kv.Deletes = kvnode.HiddenDeletes
+
+var _ = kvnode.Holding{Name: *new(string), Incarnation: *new(string), Self: *new(bool), Connected: *new(bool), Answered: *new(bool), Has: *new([]string), Lacks: *new([]string), Outdated: *new([]string)}
+
+const _ kv.Order = kvnode.HomeOrder
+
+var _ func() kvnode.WriteOption = kvnode.IfAbsent
+var _ func() kvnode.WriteOption = kvnode.IfPresent
 var _ func(token string) kvnode.WriteOption = kvnode.IfUnchanged
-var _ = kvnode.KV{Key: *new(string), Value: *new([]byte)}
 
-const _ = kvnode.Kept
+const _ kv.Storage = kvnode.InMemory
+
+var _ = kvnode.InstallOption(*new(func(*kv.InstallOptions)))
+var _ = kvnode.JournalOption(*new(func(*kv.JournalOptions)))
+var _ = kvnode.KV{Key: *new(string), Value: *new([]byte), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Expires: *new(time.Time), Persistent: *new(bool)}
+
+const _ kv.Policy = kvnode.Keep
+const _ kv.State = kvnode.Kept
+const _ kv.Policy = kvnode.LWW
 
 var _ = kvnode.Lab{}
 var _ func(*kvnode.Lab, context.Context, string, int) error = (*kvnode.Lab).AwaitPeers
@@ -941,107 +3319,603 @@ var _ func(*kvnode.Lab, context.Context) error = (*kvnode.Lab).Close
 var _ func(*kvnode.Lab, ...[]string) = (*kvnode.Lab).Cut
 var _ func(*kvnode.Lab) = (*kvnode.Lab).Heal
 var _ func(*kvnode.Lab, string) *kvnode.Node = (*kvnode.Lab).Node
-var _ = kvnode.Limits{MemoryBytes: *new(uint64), Fuel: *new(uint64), OutputBytes: *new(uint64), Reset: *new(engine.Reset)}
-var _ = kvnode.LogLine{Time: *new(time.Time), SHA256: *new(string), Level: *new(string), Text: *new(string), Table: *new(string), Key: *new(string)}
-var _ = kvnode.Member{Name: *new(string), Incarnation: *new(clock.Actor), HTTP: *new(string), Route: *new(string), Self: *new(bool), Connected: *new(bool), Ready: *new(bool), Restarts: *new(int), Uptime: *new(string)}
+
+const _ = kvnode.LevelTrap
+
+var _ = kvnode.Limits{MemoryBytes: *new(uint64), Fuel: *new(uint64), OutputBytes: *new(uint64), Reset: *new(kv.Reset)}
+var _ map[kvnode.Limits]bool
+var _ = kvnode.LogLine{Time: *new(time.Time), Node: *new(string), SHA256: *new(string), Level: *new(string), Text: *new(string), Table: *new(string), Key: *new(string)}
+var _ map[kvnode.LogLine]bool
+
+const _ = kvnode.MaxBatch
+const _ = kvnode.MaxBatchBytes
+const _ = kvnode.MaxCheckBytes
+const _ = kvnode.MaxKeyBytes
+const _ = kvnode.MaxModuleBytes
+const _ time.Duration = kvnode.MaxTTL
+const _ = kvnode.MaxValueBytes
+
+var _ = kvnode.Member{Name: *new(string), Incarnation: *new(clock.Actor), HTTP: *new(string), Route: *new(string), Self: *new(bool), Connected: *new(bool), Ready: *new(bool), Restarts: *new(int), Uptime: *new(string), Release: *new(kv.Release), Disc: *new(bool), Seat: *new(*kv.Seat)}
+var _ map[kvnode.Member]bool
+
+const _ time.Duration = kvnode.MinTTL
+const _ kv.TTL = kvnode.NoTTL
+
 var _ = kvnode.Node{}
-var _ func(*kvnode.Node, context.Context, string, string) (engine.Handler, error) = (*kvnode.Node).Activate
-var _ func(*kvnode.Node, context.Context, string, string) (engine.Handler, error) = (*kvnode.Node).ActivateShadow
+var _ func(*kvnode.Node, context.Context, string, string) (kvnode.Handler, error) = (*kvnode.Node).Activate
+var _ func(*kvnode.Node, context.Context, string, string) (kvnode.Handler, error) = (*kvnode.Node).ActivateShadow
+var _ func(*kvnode.Node, context.Context) ([]kvnode.RestoredTable, error) = (*kvnode.Node).Adopt
+var _ func(*kvnode.Node, context.Context, string, kvnode.TableOptions) (kvnode.TableInfo, error) = (*kvnode.Node).AlterTable
 var _ func(*kvnode.Node, context.Context) error = (*kvnode.Node).AwaitReady
+var _ func(*kvnode.Node, context.Context, io.Writer, ...kvnode.BackupOption) error = (*kvnode.Node).Backup
 var _ func(*kvnode.Node, context.Context, string) error = (*kvnode.Node).ClearTable
 var _ func(*kvnode.Node, context.Context) error = (*kvnode.Node).Close
-var _ func(*kvnode.Node, context.Context, string) (engine.Conflict, error) = (*kvnode.Node).Conflict
-var _ func(*kvnode.Node, context.Context, ...engine.JournalOption) ([]engine.Conflict, error) = (*kvnode.Node).Conflicts
+var _ func(*kvnode.Node, context.Context, string) (kvnode.Conflict, error) = (*kvnode.Node).Conflict
+var _ func(*kvnode.Node, context.Context, ...kvnode.JournalOption) ([]kvnode.Conflict, error) = (*kvnode.Node).Conflicts
+var _ func(*kvnode.Node, context.Context, func(kv.TxnPart) error) (version uint64, err error) = (*kvnode.Node).Converse
+var _ func(*kvnode.Node, context.Context, string, kvnode.Query) (int, error) = (*kvnode.Node).Count
 var _ func(*kvnode.Node, context.Context, string, kvnode.TableOptions) (kvnode.TableInfo, error) = (*kvnode.Node).CreateTable
 var _ func(*kvnode.Node, context.Context, string, []string, ...kvnode.WriteOption) (kvnode.Written, error) = (*kvnode.Node).Delete
-var _ func(*kvnode.Node, context.Context, string) (engine.Handler, error) = (*kvnode.Node).Disable
+var _ func(*kvnode.Node, context.Context, string, kvnode.Pattern, ...kvnode.WriteOption) (int, error) = (*kvnode.Node).DeleteMatching
+var _ func(*kvnode.Node, context.Context, string) (kvnode.Handler, error) = (*kvnode.Node).Disable
 var _ func(*kvnode.Node, context.Context, string) error = (*kvnode.Node).DropTable
-var _ func(*kvnode.Node, context.Context, string) (engine.ShadowReport, error) = (*kvnode.Node).EndShadow
+var _ func(*kvnode.Node, context.Context, string) (kvnode.ShadowReport, error) = (*kvnode.Node).EndShadow
+var _ func(*kvnode.Node, context.Context, string, string, time.Duration, ...kvnode.WriteOption) (kvnode.Written, error) = (*kvnode.Node).Expire
+var _ func(*kvnode.Node, context.Context, string, string) (kvnode.Explanation, error) = (*kvnode.Node).Explain
+var _ func(*kvnode.Node, context.Context, string) ([]byte, error) = (*kvnode.Node).ExportPlugin
 var _ func(*kvnode.Node, context.Context, string) error = (*kvnode.Node).Forget
 var _ func(*kvnode.Node, context.Context, string, string) (kvnode.Entry, error) = (*kvnode.Node).Get
+var _ func(*kvnode.Node, context.Context, string, []string) ([]kvnode.Entry, error) = (*kvnode.Node).GetMany
 var _ func(*kvnode.Node) string = (*kvnode.Node).HTTPAddr
 var _ func(*kvnode.Node, context.Context, string, bool) iter.Seq2[kvnode.LogLine, error] = (*kvnode.Node).HandlerLog
-var _ func(*kvnode.Node, context.Context, string, []byte, kvnode.Limits, ...engine.InstallOption) (engine.PluginInfo, error) = (*kvnode.Node).InstallPlugin
+var _ func(*kvnode.Node) bool = (*kvnode.Node).HasConsistentTables
+var _ func(*kvnode.Node, context.Context, string, string, int64, ...kvnode.WriteOption) (kvnode.Counted, error) = (*kvnode.Node).Incr
+var _ func(*kvnode.Node, context.Context, string, []byte, kvnode.Limits, ...kvnode.InstallOption) (kvnode.PluginInfo, error) = (*kvnode.Node).InstallPlugin
 var _ func(*kvnode.Node) string = (*kvnode.Node).ListenAddr
 var _ func(*kvnode.Node, context.Context, string, kvnode.Pattern) iter.Seq2[kvnode.Entry, error] = (*kvnode.Node).Match
-var _ func(*kvnode.Node, context.Context) ([]engine.Member, error) = (*kvnode.Node).Members
-var _ func(*kvnode.Node, context.Context, string) ([]engine.PluginInfo, error) = (*kvnode.Node).Plugin
-var _ func(*kvnode.Node, context.Context) ([]engine.PluginInfo, error) = (*kvnode.Node).Plugins
+var _ func(*kvnode.Node, context.Context) ([]kvnode.Member, error) = (*kvnode.Node).Members
+var _ func(*kvnode.Node, context.Context, string, string, ...kvnode.WriteOption) (kvnode.Written, error) = (*kvnode.Node).Persist
+var _ func(*kvnode.Node, context.Context, string) ([]kvnode.PluginInfo, error) = (*kvnode.Node).Plugin
+var _ func(*kvnode.Node, context.Context) ([]kvnode.PluginInfo, error) = (*kvnode.Node).Plugins
 var _ func(*kvnode.Node, context.Context, string, []kvnode.KV, ...kvnode.WriteOption) (kvnode.Written, error) = (*kvnode.Node).Put
 var _ func(*kvnode.Node) bool = (*kvnode.Node).Ready
 var _ func(*kvnode.Node) (string, bool) = (*kvnode.Node).ReadyPeer
+var _ func(*kvnode.Node, context.Context, []string) (kv.Recovery, error) = (*kvnode.Node).Recover
+var _ func(*kvnode.Node, context.Context, kvnode.Config) (needRestart []string, err error) = (*kvnode.Node).Reload
 var _ func(*kvnode.Node, context.Context, string) error = (*kvnode.Node).RemovePlugin
 var _ func(*kvnode.Node, context.Context, kvnode.ReplayQuery) ([]kvnode.Replayed, error) = (*kvnode.Node).Replay
 var _ func(*kvnode.Node, context.Context, string, kvnode.Resolution) (kvnode.Written, error) = (*kvnode.Node).Resolve
-var _ func(*kvnode.Node, context.Context, string) (engine.Handler, error) = (*kvnode.Node).Rollback
+var _ func(*kvnode.Node, context.Context, io.ReadSeeker, ...kvnode.RestoreOption) (kvnode.Restored, error) = (*kvnode.Node).Restore
+var _ func(*kvnode.Node, context.Context, string) (kvnode.Handler, error) = (*kvnode.Node).Rollback
 var _ func(*kvnode.Node) string = (*kvnode.Node).RouteAddr
+var _ func(*kvnode.Node, context.Context, string, kvnode.Query) iter.Seq2[kvnode.Entry, error] = (*kvnode.Node).Scan
+var _ func(*kvnode.Node, context.Context, string, kvnode.Query) (page kvnode.Page, err error) = (*kvnode.Node).ScanPage
+var _ func(*kvnode.Node, context.Context, string, string, []byte, ...kvnode.WriteOption) error = (*kvnode.Node).Set
+var _ func(*kvnode.Node, context.Context, []string) error = (*kvnode.Node).SetVoters
 var _ func(*kvnode.Node, context.Context, string, ...string) (kvnode.Settlement, error) = (*kvnode.Node).Settle
-var _ func(*kvnode.Node, context.Context, string) (engine.ShadowReport, error) = (*kvnode.Node).Shadow
-var _ func(*kvnode.Node, context.Context) (engine.Status, error) = (*kvnode.Node).Status
+var _ func(*kvnode.Node, context.Context, string) (kvnode.ShadowReport, error) = (*kvnode.Node).Shadow
+var _ func(*kvnode.Node, context.Context) (kvnode.Status, error) = (*kvnode.Node).Status
 var _ func(*kvnode.Node, context.Context, string) (kvnode.TableInfo, error) = (*kvnode.Node).Table
 var _ func(*kvnode.Node, context.Context) ([]kvnode.TableInfo, error) = (*kvnode.Node).Tables
+var _ func(*kvnode.Node, context.Context, func(*kvnode.Tx) error, ...kvnode.TxOption) error = (*kvnode.Node).Transact
+var _ func(*kvnode.Node, context.Context, kv.Txn) (kv.TxnResult, error) = (*kvnode.Node).Txn
+var _ func(*kvnode.Node, context.Context, string, string, kvnode.UpdateFunc, ...kvnode.WriteOption) (kvnode.Written, error) = (*kvnode.Node).Update
+var _ func(*kvnode.Node, context.Context, string, kvnode.UpdateFunc, ...kvnode.WriteOption) (updated int, err error) = (*kvnode.Node).UpdateAll
+var _ func(*kvnode.Node, context.Context, string, string) (value []byte, version clock.Dot, err error) = (*kvnode.Node).Value
+var _ func(*kvnode.Node, context.Context) (kv.Voters, error) = (*kvnode.Node).Voters
 var _ func(*kvnode.Node) error = (*kvnode.Node).Wait
 var _ func(*kvnode.Node, context.Context, string, kvnode.Pattern) iter.Seq2[kvnode.Change, error] = (*kvnode.Node).Watch
-var _ func(name string) engine.JournalOption = kvnode.OfTable
+var _ func(*kvnode.Node, context.Context, string, kvnode.Pattern, string) (iter.Seq2[kvnode.Change, error], error) = (*kvnode.Node).WatchSince
+var _ func(key string) kvnode.JournalOption = kvnode.OfKey
+var _ func(name string) kvnode.JournalOption = kvnode.OfTable
 
-const _ = kvnode.OnTrapExit
-const _ = kvnode.OnTrapRestart
+const _ kv.Storage = kvnode.OnDisc
+const _ string = kvnode.OnTrapExit
+const _ string = kvnode.OnTrapRestart
 
-var _ func() engine.JournalOption = kvnode.OnlyOpen
+var _ func() kvnode.JournalOption = kvnode.OnlyOpen
 var _ func(ctx context.Context, cfg kvnode.Config) (*kvnode.Node, error) = kvnode.Open
 var _ func(ctx context.Context, names []string, configure func(*kvnode.Config)) (*kvnode.Lab, error) = kvnode.OpenLab
+var _ = kvnode.Order(*new(string))
 
-const _ = kvnode.Overwritten
+const _ kv.TableType = kvnode.OrderedSet
 
-var _ = kvnode.Pattern{Key: *new(string), Value: *new(string)}
+var _ = kvnode.Outcome{State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string)}
 
-const _ = kvnode.Pending
+const _ kv.State = kvnode.Overwritten
 
-var _ = kvnode.PluginInfo{Name: *new(string), SHA256: *new(string), Number: *new(int), Size: *new(int), Installed: *new(time.Time), Limits: *new(engine.Limits), Rewriter: *new(int), Builtin: *new(bool), Here: *new(bool), Tables: *new([]string), Shadows: *new([]string), Checked: *new(*engine.CheckSummary), Check: *new(json.RawMessage), Imports: *new([]string), Runs: *new(*engine.RunStats)}
+var _ = kvnode.Page{Entries: *new([]kv.Entry), Next: *new(string)}
+var _ = kvnode.Pattern{Key: *new(string), Value: *new(string), Deleted: *new(bool), JSONKey: *new(string)}
+var _ map[kvnode.Pattern]bool
 
-const _ = kvnode.Quarantined
+const _ kv.State = kvnode.Pending
 
-var _ func(report []byte, sha256 string) (engine.CheckSummary, error) = kvnode.ReadCheck
+var _ = kvnode.PluginInfo{Name: *new(string), SHA256: *new(string), Number: *new(int), Size: *new(int), Installed: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Builtin: *new(bool), Here: *new(bool), Tables: *new([]string), CandidateFor: *new([]string), Shadows: *new([]string), Checked: *new(*kv.CheckSummary), Check: *new(json.RawMessage), Imports: *new([]string), Runs: *new(*kv.RunStats)}
+var _ = kvnode.Policy(*new(string))
+
+const _ kv.WatchMark = kvnode.Progressed
+const _ kv.State = kvnode.Quarantined
+
+var _ = kvnode.Query{Pattern: *new(kv.Pattern), Prefix: *new(string), From: *new(string), To: *new(string), Reverse: *new(bool), AnyOrder: *new(bool), Limit: *new(int), KeysOnly: *new(bool), After: *new(string)}
+var _ string = new(kvnode.Query).Key
+var _ string = new(kvnode.Query).Value
+var _ bool = new(kvnode.Query).Deleted
+var _ string = new(kvnode.Query).JSONKey
+var _ map[kvnode.Query]bool
+var _ func(report []byte, sha256 string) (kvnode.CheckSummary, error) = kvnode.ReadCheck
+var _ = kvnode.RefusedKeysError{Keys: *new([]string), Err: *new(error)}
+var _ func(*kv.RefusedKeysError) string = (*kvnode.RefusedKeysError).Error
+var _ func(*kv.RefusedKeysError) []error = (*kvnode.RefusedKeysError).Unwrap
+var _ = kvnode.Release(*new(int))
 var _ func(ctx context.Context, module []byte, l kvnode.Limits, conflicts []kvnode.Conflict) (replayed []kvnode.Replayed, err error) = kvnode.ReplayOffline
 var _ = kvnode.ReplayQuery{ID: *new(string), Table: *new(string), Limit: *new(int), Plugin: *new(string)}
-var _ = kvnode.Replayed{ID: *new(string), Table: *new(string), Key: *new(string), Before: *new(engine.Outcome), After: *new(engine.Outcome), Changed: *new(bool), Fuel: *new(uint64), Took: *new(time.Duration)}
+var _ map[kvnode.ReplayQuery]bool
+var _ = kvnode.Replayed{ID: *new(string), Table: *new(string), Key: *new(string), Before: *new(kv.Outcome), After: *new(kv.Outcome), Changed: *new(bool), Fuel: *new(uint64), Took: *new(time.Duration)}
 var _ = kvnode.Reset(*new(string))
 
-const _ = kvnode.ResetNone
-const _ = kvnode.ResetStrict
+const _ kv.Reset = kvnode.ResetNone
+const _ kv.Reset = kvnode.ResetStrict
 
 var _ = kvnode.Resolution{Value: *new([]byte), Pick: *new(int), Delete: *new(bool)}
 
-const _ = kvnode.Resolved
-const _ = kvnode.Settled
+const _ kv.State = kvnode.Resolved
+const _ kv.Policy = kvnode.RestartNode
+const _ kv.WatchMark = kvnode.Restarted
+
+var _ func(mode kvnode.RestoreMode) kvnode.RestoreOption = kvnode.RestoreAs
+
+const _ kv.RestoreMode = kvnode.RestoreEmpty
+const _ kv.RestoreMode = kvnode.RestoreMerge
+
+var _ = kvnode.RestoreMode(*new(string))
+var _ = kvnode.RestoreOption(*new(func(*kv.RestoreOptions)))
+
+const _ kv.RestoreMode = kvnode.RestoreReplace
+
+var _ func(where kvnode.Storage) kvnode.RestoreOption = kvnode.RestoreStorage
+var _ func(names ...string) kvnode.RestoreOption = kvnode.RestoreTables
+var _ = kvnode.Restored{Tables: *new([]kv.RestoredTable), Plugins: *new([]string)}
+var _ = kvnode.RestoredTable{Name: *new(string), Written: *new(int), Beside: *new(int), Equal: *new(int), Expired: *new(int), Kept: *new(int)}
+var _ map[kvnode.RestoredTable]bool
+var _ = kvnode.RunStats{Runs: *new(uint64), Values: *new(uint64), Deletes: *new(uint64), Keeps: *new(uint64), Errors: *new(uint64), Traps: *new(uint64), Failures: *new(uint64), Fuel: *new(uint64), Took: *new(time.Duration)}
+var _ map[kvnode.RunStats]bool
+
+const _ kv.TableType = kvnode.Set
+const _ kv.State = kvnode.Settled
 
 var _ = kvnode.Settlement{Settled: *new(int), Kept: *new(int), Failed: *new(int), Quarantined: *new(int), Disabled: *new(int), Unavailable: *new(int), Single: *new(int), Changed: *new(int)}
+var _ map[kvnode.Settlement]bool
+var _ = kvnode.ShadowReport{Table: *new(string), Handler: *new(kv.Handler), Compared: *new(int), Equal: *new(int), Different: *new(int), Errors: *new(int), Traps: *new(int), Differences: *new([]kv.Difference)}
 
-const _ = kvnode.Single
+const _ = kvnode.SinceNow
+const _ = kvnode.SinceStart
+const _ kv.State = kvnode.Single
 
 var _ = kvnode.State(*new(string))
-var _ = kvnode.Status{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), Ready: *new(bool), Uptime: *new(time.Duration), Restarts: *new(int), Members: *new([]engine.Member), Tables: *new(int), Keys: *new(int), Conflicts: *new(int), Incarnations: *new(int), ClockBytes: *new(int), Findings: *new(int64), Digest: *new(string)}
-var _ = kvnode.TableInfo{Name: *new(string), Epoch: *new(uint64), Options: *new(engine.TableOptions), Keys: *new(int), Bytes: *new(int64), Conflicts: *new(int), Unstable: *new(int), Active: *new(*engine.Handler), Earlier: *new([]engine.Handler), Shadow: *new(*engine.Handler), RejectedOptions: *new([]engine.TableOptions)}
-var _ = kvnode.TableOptions{Type: *new(engine.TableType), Ack: *new(engine.AckLevel), Unresolved: *new(engine.Policy), Deletes: *new(engine.Deletes), Handler: *new(string), Local: *new(bool)}
-var _ func(*engine.TableOptions) string = (*kvnode.TableOptions).String
+var _ = kvnode.Status{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), Ready: *new(bool), Uptime: *new(time.Duration), Restarts: *new(int), Members: *new([]kv.Member), Release: *new(kv.Release), Tables: *new(int), Keys: *new(int), Conflicts: *new(int), Incarnations: *new(int), ClockBytes: *new(int), Network: *new(string), Disc: *new(string), Consistent: *new(*kv.CopyStatus), Findings: *new(int64), Digest: *new(string), Routes: *new(string), CertificatesEnding: *new(map[string]time.Time), Exposed: *new(bool), Users: *new(string), OtherUsers: *new(map[string]kv.UsersMismatch)}
+var _ = kvnode.Storage(*new(string))
 
-const _ = kvnode.Unavailable
+const _ kv.Consistency = kvnode.Strong
 
-var _ = kvnode.Version{Value: *new([]byte), Stamp: *new(clock.Timestamp), Time: *new(time.Time), Actor: *new(clock.Actor), Dot: *new(string), Deleted: *new(bool)}
+var _ = kvnode.Sync(*new(string))
+var _ func(kv.Sync) time.Duration = kvnode.Sync.Patience
 
-const _ = kvnode.VisibleDeletes
+const _ kv.Sync = kvnode.SyncAlways
+const _ kv.Sync = kvnode.SyncNever
+const _ kv.WatchMark = kvnode.Synced
 
-var _ func(level engine.AckLevel) kvnode.WriteOption = kvnode.WithAck
-var _ func(report []byte) engine.InstallOption = kvnode.WithCheck
+var _ = kvnode.TLSFiles{Cert: *new(string), Key: *new(string), CA: *new(string)}
+var _ map[kvnode.TLSFiles]bool
+var _ = kvnode.TTL(*new(string))
+var _ func(kv.TTL) (time.Duration, error) = kvnode.TTL.Duration
+var _ = kvnode.TableInfo{Name: *new(string), Epoch: *new(uint64), Options: *new(kv.TableOptions), Keys: *new(int), Bytes: *new(int64), Conflicts: *new(int), Unstable: *new(int), Active: *new(*kv.Handler), Earlier: *new([]kv.Handler), Shadow: *new(*kv.Handler), RejectedOptions: *new([]kv.TableOptions), Voters: *new([]string)}
+var _ = kvnode.TableOptions{Type: *new(kv.TableType), Ack: *new(kv.AckLevel), Unresolved: *new(kv.Policy), Deletes: *new(kv.Deletes), Handler: *new(string), Local: *new(bool), Storage: *new(kv.Storage), Sync: *new(kv.Sync), Order: *new(kv.Order), TTL: *new(kv.TTL), Consistency: *new(kv.Consistency)}
+var _ map[kvnode.TableOptions]bool
+var _ func(kv.TableOptions) string = kvnode.TableOptions.String
+var _ = kvnode.TableType(*new(string))
+var _ func(context string) string = kvnode.Tag
+var _ = kvnode.Terms{Local: *new(bool), AtLeast: *new(uint64), IdempotencyKey: *new(string), OmitPrevious: *new(bool), Report: *new(func(kv.Basis))}
+var _ = kvnode.Tx{}
+var _ func(*tables.Tx, string, string) error = (*kvnode.Tx).Delete
+var _ func(*tables.Tx, string) (kv.Entry, error) = (*kvnode.Tx).First
+var _ func(*tables.Tx, string, string) (kv.Entry, error) = (*kvnode.Tx).Get
+var _ func(*tables.Tx, string, string, int64) (int64, error) = (*kvnode.Tx).Incr
+var _ func(*tables.Tx, string) (kv.Entry, error) = (*kvnode.Tx).Last
+var _ func(*tables.Tx, string, string) error = (*kvnode.Tx).Lock
+var _ func(*tables.Tx, string) error = (*kvnode.Tx).LockTable
+var _ func(*tables.Tx, string, kv.Pattern) iter.Seq2[kv.Entry, error] = (*kvnode.Tx).Match
+var _ func(*tables.Tx, func(*tables.Tx) error) error = (*kvnode.Tx).Nest
+var _ func(*tables.Tx, string, string) (kv.Entry, error) = (*kvnode.Tx).Next
+var _ func(*tables.Tx, string, string) (kv.Entry, error) = (*kvnode.Tx).Prev
+var _ func(*tables.Tx, string, string, []byte) error = (*kvnode.Tx).Put
+var _ func(*tables.Tx, string, string, []byte, time.Duration) error = (*kvnode.Tx).PutFor
+var _ func(*tables.Tx, string, string) error = (*kvnode.Tx).RLock
+var _ func(*tables.Tx, string) error = (*kvnode.Tx).RLockTable
+var _ func(*tables.Tx, string, kv.Query) iter.Seq2[kv.Entry, error] = (*kvnode.Tx).Scan
+var _ = kvnode.TxOption(*new(func(*strong.TxOptions)))
+
+const _ kv.State = kvnode.Unavailable
+
+var _ = kvnode.UpdateFunc(*new(func(kv.Entry) ([]byte, error)))
+var _ = kvnode.Version{Value: *new([]byte), Stamp: *new(clock.Timestamp), Time: *new(time.Time), Actor: *new(clock.Actor), Dot: *new(string), Deleted: *new(bool), Expires: *new(time.Time)}
+
+const _ kv.Deletes = kvnode.VisibleDeletes
+
+var _ = kvnode.WatchMark(*new(string))
+var _ func(level kvnode.AckLevel) kvnode.WriteOption = kvnode.WithAck
+var _ func(report []byte) kvnode.InstallOption = kvnode.WithCheck
 var _ func(token string) kvnode.WriteOption = kvnode.WithContext
-var _ = kvnode.WriteOption(*new(func(*engine.WriteOptions)))
-var _ = kvnode.Written{Previous: *new([]engine.Entry), Contexts: *new([]string), Acked: *new(int)}
+var _ func(ttl time.Duration) kvnode.WriteOption = kvnode.WithTTL
+var _ = kvnode.WriteOption(*new(func(*kv.WriteOptions)))
+var _ = kvnode.Written{Previous: *new([]kv.Entry), Contexts: *new([]string), Acked: *new(int), Replaced: *new([]int)}
+
+// Package github.com/kvnode/kvnode/cli/torture/ledger.
+
+var _ = ledger.Answer{Outcome: *new(ledger.Outcome), Acked: *new(int), Previous: *new([]string), Told: *new(bool), Why: *new(error)}
+var _ = ledger.Counts{Writes: *new(int), Refused: *new(int), Unknown: *new(int), Acknowledged: *new(int), Reads: *new(int), Conflicts: *new(int), Checkpoints: *new(int), Keys: *new(int)}
+var _ map[ledger.Counts]bool
+var _ = ledger.Ledger{}
+var _ func(*ledger.Ledger, *ledger.Write) = (*ledger.Ledger).Begin
+var _ func(*ledger.Ledger) *ledger.Loss = (*ledger.Ledger).BeginLoss
+var _ func(*ledger.Ledger, map[ledger.Place][]string) = (*ledger.Ledger).Checkpoint
+var _ func(*ledger.Ledger) ledger.Counts = (*ledger.Ledger).Counts
+var _ func(*ledger.Ledger, *ledger.Write, ledger.Answer) = (*ledger.Ledger).End
+var _ func(*ledger.Ledger, *ledger.Loss) = (*ledger.Ledger).EndLoss
+var _ func(*ledger.Ledger, string, ...any) = (*ledger.Ledger).Fail
+var _ func(*ledger.Ledger, ledger.Place) *ledger.Sight = (*ledger.Ledger).Look
+var _ func(*ledger.Ledger, string, ledger.Place) *ledger.Sight = (*ledger.Ledger).LookAt
+var _ func(*ledger.Ledger) map[string]int = (*ledger.Ledger).Refusals
+var _ func(*ledger.Ledger, *ledger.Sight, string, []string) = (*ledger.Ledger).Show
+var _ func(*ledger.Ledger) []string = (*ledger.Ledger).Violations
+var _ = ledger.Loss{}
+var _ map[ledger.Loss]bool
+var _ func(nodes ...string) *ledger.Ledger = ledger.New
+var _ func(nodes ...string) *ledger.Ledger = ledger.NewOnDisc
+var _ = ledger.Outcome(*new(int))
+var _ func(ledger.Outcome) string = ledger.Outcome.String
+
+const _ ledger.Outcome = ledger.Pending
+
+var _ = ledger.Place{Table: *new(string), Key: *new(string)}
+var _ map[ledger.Place]bool
+var _ func(ledger.Place) string = ledger.Place.String
+
+const _ ledger.Outcome = ledger.Refused
+
+var _ = ledger.Sight{}
+
+const _ ledger.Outcome = ledger.Unknown
+
+var _ = ledger.Write{ID: *new(string), Place: *new(ledger.Place), Deleted: *new(bool), Node: *new(string), What: *new(string), Read: *new(*ledger.Sight), Unchanged: *new(bool)}
+var _ func(*ledger.Write) string = (*ledger.Write).String
+
+const _ ledger.Outcome = ledger.Written
+
+// Package github.com/kvnode/kvnode/strong/check.
+
+var _ = check.Access{Began: *new(int64), Ended: *new(int64), Writes: *new(bool), IsConditional: *new(bool), Value: *new(string), Expects: *new(string), IsRefused: *new(bool), IsUnknown: *new(bool)}
+var _ map[check.Access]bool
+var _ = check.Change[int]{Key: *new(int), Version: *new(uint64), Value: *new(string), IsGone: *new(bool)}
+var _ map[check.Change[int]]bool
+var _ = check.Feed[int]{}
+var _ func(*check.Feed[int], check.Change[int], uint64) error = (*check.Feed[int]).Take
+var _ func(all []check.Access) bool = check.IsLinearizable
+var _ = check.Run[int]{Began: *new(int64), Ended: *new(int64), IsUnknown: *new(bool), Version: *new(uint64), Reads: *new([]check.Sight[int]), Writes: *new([]int)}
+var _ = check.Serializable
+var _ = check.Sight[int]{Key: *new(int), Version: *new(uint64), Author: *new(int)}
+var _ map[check.Sight[int]]bool
+
+// Package github.com/kvnode/kvnode/cli/torture/workload.
+
+var _ = workload.Config{Nodes: *new(int), Clients: *new(int), Seed: *new(uint64), Node: *new(func(i int) *rest.Client), Wrote: *new(func(began time.Time))}
+var _ func(cfg workload.Config) *workload.Workload = workload.New
+var _ = workload.Workload{}
+var _ func(*workload.Workload, context.Context, bool) (stop func()) = (*workload.Workload).Begin
+var _ func(*workload.Workload) error = (*workload.Workload).Broken
+var _ func(*workload.Workload, context.Context) error = (*workload.Workload).Conclude
+var _ func(*workload.Workload) map[string]int = (*workload.Workload).Counts
+var _ func(*workload.Workload) error = (*workload.Workload).Judge
+var _ func(*workload.Workload) []string = (*workload.Workload).Lacks
+var _ func(*workload.Workload, context.Context) error = (*workload.Workload).Open
+
+// Package github.com/kvnode/kvnode/cli/torture.
+
+const _ torture.Fault = torture.Cut
+
+var _ error = torture.ErrCluster
+var _ error = torture.ErrFault
+var _ error = torture.ErrOptions
+var _ = torture.Fault(*new(string))
+var _ func() []torture.Fault = torture.Faults
+var _ func() []torture.Fault = torture.FaultsOfConsistent
+var _ func() []torture.Fault = torture.FaultsOnDisc
+
+const _ torture.Fault = torture.Kill
+const _ torture.Fault = torture.Leave
+const _ torture.Fault = torture.LostDisc
+const _ torture.Fault = torture.OneWay
+
+var _ = torture.Options{Program: *new(string), Logs: *new(string), Nodes: *new(int), Duration: *new(time.Duration), Episodes: *new(int), OnDisc: *new(bool), Consistent: *new(bool), Seed: *new(uint64), Faults: *new([]torture.Fault), Clients: *new(int), Progress: *new(func(torture.Progress))}
+var _ func(text string) ([]torture.Fault, error) = torture.ParseFaults
+var _ func(text string) ([]torture.Fault, error) = torture.ParseFaultsOfConsistent
+
+const _ torture.Fault = torture.Power
+
+var _ = torture.Progress{Elapsed: *new(time.Duration), Of: *new(time.Duration), Doing: *new(string), Episodes: *new(int), Counts: *new(ledger.Counts), Violations: *new(int)}
+var _ map[torture.Progress]bool
+var _ = torture.Report{Counts: *new(ledger.Counts), Seed: *new(uint64), Elapsed: *new(time.Duration), Episodes: *new(int), Faults: *new(map[torture.Fault]int), Restarts: *new(int), Watches: *new(int), Refusals: *new(map[string]int), AtLeader: *new(map[torture.Fault]int), Operations: *new(map[string]int), Takeovers: *new(torture.Takeovers), LoneTakeovers: *new(torture.Takeovers), Violations: *new([]string)}
+var _ int = new(torture.Report).Writes
+var _ int = new(torture.Report).Refused
+var _ int = new(torture.Report).Unknown
+var _ int = new(torture.Report).Acknowledged
+var _ int = new(torture.Report).Reads
+var _ int = new(torture.Report).Conflicts
+var _ int = new(torture.Report).Checkpoints
+var _ int = new(torture.Report).Keys
+var _ func(ctx context.Context, o torture.Options) (torture.Report, error) = torture.Run
+
+const _ torture.Fault = torture.Split
+const _ torture.Fault = torture.Stop
+
+var _ = torture.Takeovers{Count: *new(int), Longest: *new(time.Duration)}
+var _ map[torture.Takeovers]bool
+
+const _ torture.Fault = torture.Trap
+
+// Package github.com/kvnode/kvnode/engine/sim/ghost.
+
+var _ func(events []*ghost.Event) string = ghost.Dots
+var _ = ghost.Event{Index: *new(int), Dot: *new(clock.Dot), Past: *new(ghost.Set), Lapsed: *new(ghost.Set), Had: *new(ghost.Set), Deleted: *new(bool), Visible: *new(bool), Value: *new(string), Lost: *new(bool), Nameless: *new(bool), Over: *new(bool)}
+var _ func(*ghost.Event, bool, bool) = (*ghost.Event).End
+var _ = ghost.Histories[int](*new(map[int]*ghost.Story[int]))
+var _ func(ghost.Histories[int], int) *ghost.Story[int] = ghost.Histories[int].Story
+var _ func(events []*ghost.Event) bool = ghost.IsAbsent
+var _ func(siblings []replica.Version) string = ghost.Name
+var _ = ghost.Set(*new([]uint64))
+var _ func(ghost.Set, ghost.Set) ghost.Set = ghost.Set.And
+var _ func(ghost.Set, ghost.Set) bool = ghost.Set.Covers
+var _ func(ghost.Set) []int = ghost.Set.Events
+var _ func(ghost.Set, int) bool = ghost.Set.Has
+var _ func(ghost.Set, int) ghost.Set = ghost.Set.With
+var _ func(ghost.Set, ghost.Set) ghost.Set = ghost.Set.Without
+var _ = ghost.Story[int]{ID: *new(int), Events: *new([]*ghost.Event)}
+var _ func(*ghost.Story[int], ghost.Event) *ghost.Event = (*ghost.Story[int]).Add
+var _ func(*ghost.Story[int], []replica.Version) []*ghost.Event = (*ghost.Story[int]).Bases
+var _ func(*ghost.Story[int], ghost.Set, []replica.Version) error = (*ghost.Story[int]).Check
+var _ func(*ghost.Story[int], []replica.Version, *replica.Ancestor) error = (*ghost.Story[int]).CheckBase
+var _ func(*ghost.Story[int], ghost.Set, []replica.Version, func(*ghost.Event) bool) error = (*ghost.Story[int]).CheckExcusing
+var _ func(*ghost.Story[int], []replica.Version, *replica.Ancestor, bool) error = (*ghost.Story[int]).CheckOrigin
+var _ func(*ghost.Story[int], ghost.Set, ghost.Set) = (*ghost.Story[int]).Lapse
+var _ func(*ghost.Story[int], func(*ghost.Event) bool) (out ghost.Set) = (*ghost.Story[int]).ReplacedBy
+var _ func(*ghost.Story[int]) ghost.Set = (*ghost.Story[int]).Settled
+var _ func(*ghost.Story[int], ghost.Set) []*ghost.Event = (*ghost.Story[int]).Shown
+var _ func(*ghost.Story[int], ghost.Set, ghost.Set) bool = (*ghost.Story[int]).ShowsSame
+var _ func(*ghost.Story[int], ghost.Set, ghost.Set) bool = (*ghost.Story[int]).ShowsUnseen
+var _ func(*ghost.Story[int], ghost.Set, []replica.Version) ghost.Set = (*ghost.Story[int]).WithNameless
+
+// Package github.com/kvnode/kvnode/engine/sim/handlers.
+
+var _ = handlers.Resolver{}
+var _ map[handlers.Resolver]bool
+var _ func(handlers.Resolver, context.Context, []byte, engine.Limits) (engine.ModuleInfo, error) = handlers.Resolver.Check
+var _ func(handlers.Resolver) engine.Limits = handlers.Resolver.Defaults
+var _ func(handlers.Resolver, context.Context, []byte, engine.Limits) (engine.Judge, error) = handlers.Resolver.Load
+var _ func(handlers.Resolver) int = handlers.Resolver.Rewriter
+
+// Package github.com/kvnode/kvnode/engine/sim.
+
+var _ func() sim.Faults = sim.AllFaults
+
+const _ sim.Faults = sim.Asymmetric
+const _ sim.Faults = sim.Bulk
+const _ = sim.CountAborted
+const _ = sim.CountAbsence
+const _ = sim.CountAcked
+const _ = sim.CountAckedEqual
+const _ = sim.CountAckedFull
+const _ = sim.CountAtHome
+const _ = sim.CountBase
+const _ = sim.CountBaseForgotten
+const _ = sim.CountBaseLacking
+const _ = sim.CountBaseUnknown
+const _ = sim.CountBehind
+const _ = sim.CountBeyond
+const _ = sim.CountBoth
+const _ = sim.CountChange
+const _ = sim.CountCollected
+const _ = sim.CountCrash
+const _ = sim.CountCut
+const _ = sim.CountDelta
+const _ = sim.CountDisable
+const _ = sim.CountDiscFull
+const _ = sim.CountDiscReplaced
+const _ = sim.CountDropInRepair
+const _ = sim.CountEmptied
+const _ = sim.CountExit
+const _ = sim.CountExpired
+const _ = sim.CountForget
+const _ = sim.CountFrame
+const _ = sim.CountFrameLost
+const _ = sim.CountFrameTwice
+const _ = sim.CountFull
+const _ = sim.CountFullRemoved
+const _ = sim.CountGarbage
+const _ = sim.CountJoin
+const _ = sim.CountLateBase
+const _ = sim.CountLoner
+const _ = sim.CountLonerFound
+const _ = sim.CountLonerWrite
+const _ = sim.CountLost
+const _ = sim.CountMadeAgain
+const _ = sim.CountMatch
+const _ = sim.CountMergerChange
+const _ = sim.CountMergerRun
+const _ = sim.CountModuleLost
+const _ = sim.CountMove
+const _ = sim.CountMute
+const _ = sim.CountNew
+const _ = sim.CountNoWrite
+const _ = sim.CountNotAcked
+const _ = sim.CountOrderly
+const _ = sim.CountOriginUnknown
+const _ = sim.CountOverflow
+const _ = sim.CountPause
+const _ = sim.CountPowerCut
+const _ = sim.CountPurged
+const _ = sim.CountReaped
+const _ = sim.CountRemove
+const _ = sim.CountReopened
+const _ = sim.CountReset
+const _ = sim.CountRetire
+const _ = sim.CountReturn
+const _ = sim.CountRollBack
+const _ = sim.CountSaved
+const _ = sim.CountSetClock
+const _ = sim.CountShadowRun
+const _ = sim.CountSlow
+const _ = sim.CountStepBack
+const _ = sim.CountTrapRestart
+const _ = sim.CountTwin
+const _ = sim.CountTwinRefused
+const _ = sim.CountTwoHomes
+const _ = sim.CountUnanswered
+const _ = sim.CountUnnamed
+const _ = sim.CountUpdate
+const _ = sim.CountUpgrade
+const _ = sim.CountWatch
+const _ = sim.CountWrite
+
+var _ = sim.Counts(*new(map[string]int))
+var _ func(sim.Counts, sim.Counts) = sim.Counts.Add
+
+const _ sim.Faults = sim.Crash
+const _ sim.Faults = sim.Cut
+const _ sim.Faults = sim.Delay
+const _ sim.Faults = sim.Drop
+const _ sim.Faults = sim.Duplicate
+
+var _ = sim.Faults(*new(uint64))
+var _ func(sim.Faults, sim.Faults) bool = sim.Faults.Has
+var _ func(sim.Faults) string = sim.Faults.String
+
+const _ sim.Faults = sim.Forget
+const _ sim.Faults = sim.Garbage
+const _ sim.Faults = sim.Handler
+const _ sim.Faults = sim.Join
+const _ sim.Faults = sim.Loss
+const _ = sim.MaxNodes
+const _ sim.Faults = sim.None
+
+var _ = sim.Options{Seed: *new(uint64), Nodes: *new(int), Faults: *new(sim.Faults), Length: *new(time.Duration), Discs: *new(bool), Updates: *new(bool), Trace: *new(io.Writer)}
+var _ map[sim.Options]bool
+var _ func(text string) (sim.Faults, error) = sim.ParseFaults
+
+const _ sim.Faults = sim.Pause
+
+var _ = sim.Report{Nodes: *new(int), Virtual: *new(time.Duration), Trace: *new(uint64), Counts: *new(sim.Counts)}
+
+const _ sim.Faults = sim.Restart
+
+var _ func(ctx context.Context, o sim.Options) (sim.Report, error) = sim.Run
+
+const _ sim.Faults = sim.Skew
+const _ sim.Faults = sim.Slow
+const _ sim.Faults = sim.Trap
+const _ sim.Faults = sim.Twin
+
+var _ = sim.Violation{Options: *new(sim.Options), At: *new(time.Duration), Err: *new(error)}
+var _ map[sim.Violation]bool
+var _ func(*sim.Violation) string = (*sim.Violation).Error
+var _ func(*sim.Violation) error = (*sim.Violation).Unwrap
+
+// Package github.com/kvnode/kvnode/plugins/fixture.
+
+var _ = fixture.Case{Name: *new(string), Key: *new([]byte), Versions: *new([]plugins.Version), Base: *new(*plugins.Version), New: *new(bool), Want: *new(*fixture.Want)}
+var _ func(fixture.Case, plugins.Verdict) error = fixture.Case.Compare
+var _ func(fixture.Case) plugins.Input = fixture.Case.Input
+var _ func(fixture.Case, int) string = fixture.Case.Label
+var _ func(fixture.Case) ([]byte, error) = fixture.Case.MarshalJSON
+var _ func(*fixture.Case, []byte) error = (*fixture.Case).UnmarshalJSON
+var _ func(v plugins.Verdict) string = fixture.Describe
+var _ func(want []byte, got []byte) string = fixture.Diff
+var _ func(a []byte, b []byte) bool = fixture.Equal
+var _ error = fixture.ErrFormat
+var _ error = fixture.ErrMismatch
+var _ func(v plugins.Verdict) *fixture.Want = fixture.Expect
+var _ func(name string, in plugins.Input) fixture.Case = fixture.New
+var _ func(r io.Reader) ([]fixture.Case, error) = fixture.Read
+var _ func(path string) ([]fixture.Case, error) = fixture.ReadFile
+
+type impl34 struct{}
+
+func (impl34) Resolve(ctx context.Context, in plugins.Input) (plugins.Verdict, error) { panic(0) }
+
+var _ fixture.Resolver = impl34{}
+var _ = fixture.Result{Case: *new(string), Passed: *new(bool), Want: *new(*fixture.Want), Got: *new(*fixture.Want), Trap: *new(string), Difference: *new(string), Fuel: *new(uint64)}
+var _ map[fixture.Result]bool
+var _ func(ctx context.Context, r fixture.Resolver, cases []fixture.Case) ([]fixture.Result, error) = fixture.Run
+var _ = fixture.Want{Kind: *new(plugins.Kind), Value: *new([]byte), JSON: *new(bool), Index: *new(int), Message: *new(string)}
+var _ func(*fixture.Want) ([]byte, error) = (*fixture.Want).MarshalJSON
+var _ func(*fixture.Want) string = (*fixture.Want).String
+var _ func(w io.Writer, cases []fixture.Case) error = fixture.Write
+
+// Package github.com/kvnode/kvnode/plugins/check.
+
+const _ kv.LawState = check_.Broken
+
+var _ = check_.Config{Limits: *new(plugins.Limits), Fixtures: *new([]fixture.Case), Recorded: *new([]fixture.Case), Runs: *new(int), Seed: *new(uint64), Now: *new(func() time.Time)}
+
+const _ = check_.DefaultRuns
+
+var _ error = check_.ErrConfig
+var _ func(ctx context.Context, s check_.Subject, c check_.Config) (check_.Report, error) = check_.Examine
+var _ = check_.Fuel{P99: *new(uint64), Max: *new(uint64)}
+var _ map[check_.Fuel]bool
+
+const _ kv.LawState = check_.Held
+
+var _ = check_.Law{Name: *new(string), Needed: *new(bool), Rule: *new(string), State: *new(check_.State), Count: *new(int), Problem: *new(string), Note: *new(string), Counterexample: *new(*fixture.Case)}
+var _ map[check_.Law]bool
+var _ = check_.Limits{MemoryBytes: *new(uint64), Fuel: *new(uint64), OutputBytes: *new(uint64), Reset: *new(plugins.Reset)}
+var _ map[check_.Limits]bool
+
+const _ kv.LawState = check_.NotApplicable
+
+var _ = check_.Report{SHA256: *new(string), Rewriter: *new(int), Limits: *new(check_.Limits), Time: *new(time.Time), Seed: *new(uint64), Runs: *new(int), Calls: *new(int), Fixtures: *new(int), Recorded: *new(int), Fuel: *new(check_.Fuel), Laws: *new([]check_.Law)}
+var _ func(*check_.Report) []string = (*check_.Report).Broken
+var _ func(check_.Report, int) check_.Report = check_.Report.Fit
+var _ func(*check_.Report) bool = (*check_.Report).OK
+var _ func(*check_.Report) string = (*check_.Report).Summary
+var _ func(ctx context.Context, module []byte, c check_.Config) (check_.Report, error) = check_.Run
+var _ = check_.State(*new(string))
+var _ = check_.Subject{Info: *new(plugins.Info), Limits: *new(plugins.Limits), Reused: *new(fixture.Resolver), Fresh: *new(func(context.Context) (fixture.Resolver, error)), Interpreted: *new(fixture.Resolver), Unreset: *new(fixture.Resolver), Doubt: *new(func() error)}
+
+// Package github.com/kvnode/kvnode/plugins/gauge.
+
+var _ = gauge.Config{Limits: *new(plugins.Limits), Cases: *new([]fixture.Case), Time: *new(time.Duration), Workers: *new(int), Now: *new(func() time.Time)}
+
+const _ time.Duration = gauge.DefaultTime
+
+var _ error = gauge.ErrConfig
+var _ = gauge.Figures{SHA256: *new(string), Size: *new(int), Cold: *new(time.Duration), Cached: *new(time.Duration), MemoryBytes: *new(uint64), InitFuel: *new(uint64), SingleUse: *new(bool), Cases: *new(int), Workers: *new(int), Calls: *new(uint64), Traps: *new(uint64), Elapsed: *new(time.Duration), PerSecond: *new(float64), Latency: *new(gauge.Latency), Fuel: *new(gauge.Fuel)}
+var _ map[gauge.Figures]bool
+var _ = gauge.Fuel{P50: *new(uint64), P99: *new(uint64), Max: *new(uint64), Limit: *new(uint64)}
+var _ map[gauge.Fuel]bool
+var _ = gauge.Histogram{}
+var _ map[gauge.Histogram]bool
+var _ func(*gauge.Histogram, uint64) = (*gauge.Histogram).Add
+var _ func(*gauge.Histogram, uint64, uint64) = (*gauge.Histogram).AddMany
+var _ func(*gauge.Histogram, float64) uint64 = (*gauge.Histogram).Quantile
+var _ = gauge.Latency{P50: *new(time.Duration), P90: *new(time.Duration), P99: *new(time.Duration), Max: *new(time.Duration)}
+var _ map[gauge.Latency]bool
+var _ func(ctx context.Context, module []byte, c gauge.Config) (gauge.Figures, error) = gauge.Measure
 
 // Package github.com/kvnode/kvnode/plugins/sdk.
 
-var _ = sdk.Conflict{Key: *new([]byte), Versions: *new([]sdk.Version), Base: *new(*sdk.Version), Now: *new(uint64), Seed: *new(uint64)}
-var _ func(*sdk.Conflict) int = (*sdk.Conflict).Size
-var _ func(*sdk.Conflict, string) sdk.Conflict = (*sdk.Conflict).WithBase
+var _ = sdk.Conflict{Key: *new([]byte), Versions: *new([]sdk.Version), Base: *new(*sdk.Version), New: *new(bool), Now: *new(uint64), Seed: *new(uint64)}
+var _ func(sdk.Conflict) sdk.Conflict = sdk.Conflict.AsNew
+var _ func(sdk.Conflict) int = sdk.Conflict.Size
+var _ func(sdk.Conflict, string) sdk.Conflict = sdk.Conflict.WithBase
 var _ func() sdk.Verdict = sdk.Delete
 var _ func(reason string) sdk.Verdict = sdk.Fail
 var _ func(sdk.Handler) = sdk.Handle
@@ -1053,5 +3927,371 @@ var _ func(h sdk.Handler, c sdk.Conflict) (sdk.Verdict, error) = sdk.Run
 var _ func(value []byte) sdk.Verdict = sdk.Set
 var _ embed.FS = sdk.Sources
 var _ = sdk.Verdict{}
-var _ func(*sdk.Verdict) string = (*sdk.Verdict).String
-var _ = sdk.Version{Value: *new([]byte), Time: *new(uint64), Origin: *new(uint64), Deleted: *new(bool)}
+var _ func(sdk.Verdict) string = sdk.Verdict.String
+var _ = sdk.Version{Value: *new([]byte), Time: *new(uint64), Origin: *new(uint64), Deleted: *new(bool), Expires: *new(uint64)}
+
+// Package github.com/kvnode/kvnode/plugins/project.
+
+var _ func(dir string, name string, lang string) (project.Project, []string, error) = project.Create
+var _ error = project.ErrBuild
+var _ error = project.ErrLanguage
+var _ error = project.ErrManifest
+var _ error = project.ErrName
+var _ error = project.ErrNotEmpty
+var _ error = project.ErrTool
+var _ func() []string = project.Languages
+var _ func(dir string) (project.Project, error) = project.Open
+var _ = project.Project{Dir: *new(string), Name: *new(string), Lang: *new(string), Source: *new(string)}
+var _ map[project.Project]bool
+var _ func(project.Project, context.Context, io.Writer) error = project.Project.Build
+var _ func(project.Project) string = project.Project.Module
+
+// Package github.com/kvnode/kvnode/strong/sim.
+
+var _ func() []sim_.Fault = sim_.AllFaults
+
+const _ sim_.Fault = sim_.Clocks
+const _ sim_.Fault = sim_.CopiedDisc
+const _ = sim_.CountOperations
+const _ sim_.Fault = sim_.Crash
+const _ sim_.Fault = sim_.Cut
+const _ sim_.Fault = sim_.Delay
+const _ sim_.Fault = sim_.Doubling
+
+var _ = sim_.Fault(*new(string))
+var _ func(faults []sim_.Fault) string = sim_.FormatFaults
+
+const _ sim_.Fault = sim_.HungDisc
+const _ sim_.Fault = sim_.Loss
+const _ sim_.Fault = sim_.LostDisc
+const _ = sim_.MaxNodes
+const _ sim_.Fault = sim_.Members
+const _ = sim_.Operations
+
+var _ = sim_.Options{Seed: *new(uint64), Nodes: *new(int), Faults: *new([]sim_.Fault), Trace: *new(io.Writer)}
+var _ func(text string) ([]sim_.Fault, error) = sim_.ParseFaults
+
+const _ sim_.Fault = sim_.Pause
+const _ sim_.Fault = sim_.Power
+
+var _ func(faults []sim_.Fault, counts map[string]int, histories int) []sim_.Fault = sim_.Rare
+
+const _ sim_.Fault = sim_.Reordering
+
+var _ = sim_.Report{Virtual: *new(time.Duration), Trace: *new(uint64), Counts: *new(map[string]int)}
+
+const _ sim_.Fault = sim_.Restart
+
+var _ func(ctx context.Context, o sim_.Options) (sim_.Report, error) = sim_.Run
+var _ = sim_.Violation{Seed: *new(uint64), At: *new(time.Duration), Err: *new(error)}
+var _ map[sim_.Violation]bool
+var _ func(*sim_.Violation) string = (*sim_.Violation).Error
+var _ func(*sim_.Violation) error = (*sim_.Violation).Unwrap
+
+// Package github.com/kvnode/kvnode/cli.
+
+const _ = cli.ExitTrap
+
+var _ func() = cli.Main
+var _ func(ctx context.Context, args []string, stdin io.Reader, stdout io.Writer, stderr io.Writer) int = cli.Run
+
+// Package github.com/kvnode/kvnode/engine/enginetest.
+
+var _ = enginetest.Cluster{}
+var _ func(*enginetest.Cluster, string, func() bool) time.Duration = (*enginetest.Cluster).Await
+var _ func(*enginetest.Cluster) = (*enginetest.Cluster).Converge
+var _ func(*enginetest.Cluster, engine.EventKind) int = (*enginetest.Cluster).Count
+var _ func(*enginetest.Cluster, string) = (*enginetest.Cluster).Crash
+var _ func(*enginetest.Cluster) []enginetest.NodeEvent = (*enginetest.Cluster).Events
+var _ func(*enginetest.Cluster) []string = (*enginetest.Cluster).Names
+var _ func(*enginetest.Cluster) *bus.Memory = (*enginetest.Cluster).Net
+var _ func(*enginetest.Cluster, string) *enginetest.Node = (*enginetest.Cluster).Node
+var _ func(*enginetest.Cluster, time.Duration) = (*enginetest.Cluster).Pass
+var _ func(*enginetest.Cluster, string) *enginetest.Node = (*enginetest.Cluster).Restart
+var _ func(*enginetest.Cluster, string) *enginetest.Node = (*enginetest.Cluster).Restarted
+var _ func(*enginetest.Cluster, enginetest.Stopped, ...func(*engine.Config)) *enginetest.Node = (*enginetest.Cluster).Resume
+var _ func(*enginetest.Cluster, string) = (*enginetest.Cluster).Retire
+var _ func(*enginetest.Cluster, string, ...func(*engine.Config)) *enginetest.Node = (*enginetest.Cluster).Start
+var _ func(*enginetest.Cluster, ...string) = (*enginetest.Cluster).StartAll
+var _ func(*enginetest.Cluster, string) enginetest.Stopped = (*enginetest.Cluster).Stop
+var _ = enginetest.Disc{}
+var _ func(*enginetest.Disc) int = (*enginetest.Disc).Len
+var _ func(*enginetest.Disc, []byte, []byte, func(key []byte, value []byte) bool) error = (*enginetest.Disc).Scan
+var _ func(*enginetest.Disc, bool) = (*enginetest.Disc).SetFull
+var _ func(*enginetest.Disc, time.Duration) = (*enginetest.Disc).SetSlow
+var _ func(*enginetest.Disc) engine.Spare = (*enginetest.Disc).Spare
+var _ func(*enginetest.Disc, *engine.Config) = (*enginetest.Disc).Use
+var _ func(*enginetest.Disc, []engine.DiskChange) error = (*enginetest.Disc).Write
+var _ error = enginetest.ErrDiscFull
+var _ = enginetest.Handlers{}
+var _ map[enginetest.Handlers]bool
+var _ func(handlers.Resolver, context.Context, []byte, engine.Limits) (engine.ModuleInfo, error) = enginetest.Handlers.Check
+var _ func(handlers.Resolver) engine.Limits = enginetest.Handlers.Defaults
+var _ func(handlers.Resolver, context.Context, []byte, engine.Limits) (engine.Judge, error) = enginetest.Handlers.Load
+var _ func(handlers.Resolver) int = enginetest.Handlers.Rewriter
+var _ func(tb testing.TB, seed uint64) *enginetest.Cluster = enginetest.NewCluster
+var _ = enginetest.Node{Engine: *new(*engine.Engine), Name: *new(string), Restarts: *new(int)}
+var _ func(enginetest.Node, context.Context, string, string) (engine.Handler, error) = enginetest.Node.Activate
+var _ func(enginetest.Node, context.Context, string, string) (engine.Handler, error) = enginetest.Node.ActivateShadow
+var _ func(enginetest.Node, context.Context, string, engine.TableOptions) (engine.TableInfo, error) = enginetest.Node.AlterTable
+var _ func(*enginetest.Node, context.Context) error = (*enginetest.Node).AwaitReady
+var _ func(enginetest.Node, context.Context, io.Writer, ...kv.BackupOption) error = enginetest.Node.Backup
+var _ func(enginetest.Node, context.Context, io.Writer, engine.Annex, ...kv.BackupOption) error = enginetest.Node.BackupWith
+var _ func(enginetest.Node) (all []backend.Census) = enginetest.Node.Censuses
+var _ func(enginetest.Node, context.Context, string) error = enginetest.Node.ClearTable
+var _ func(enginetest.Node) (*engine.Legacy, error) = enginetest.Node.Close
+var _ func(enginetest.Node, context.Context, string) (engine.Conflict, error) = enginetest.Node.Conflict
+var _ func(enginetest.Node, context.Context, ...engine.JournalOption) ([]engine.Conflict, error) = enginetest.Node.Conflicts
+var _ func(enginetest.Node) (names []string) = enginetest.Node.Contested
+var _ func(enginetest.Node, context.Context, string, kv.Query) (n int, err error) = enginetest.Node.Count
+var _ func(enginetest.Node, context.Context, string, engine.TableOptions) (engine.TableInfo, error) = enginetest.Node.CreateTable
+var _ func(enginetest.Node, context.Context, string, []string, ...engine.WriteOption) (engine.Written, error) = enginetest.Node.Delete
+var _ func(enginetest.Node, context.Context, string, engine.Pattern, ...engine.WriteOption) (n int, err error) = enginetest.Node.DeleteMatching
+var _ func(enginetest.Node, context.Context, string) (engine.Handler, error) = enginetest.Node.Disable
+var _ func(enginetest.Node, context.Context, string, func() bool) error = enginetest.Node.Displace
+var _ func(enginetest.Node) <-chan struct{} = enginetest.Node.Done
+var _ func(enginetest.Node, context.Context, backend.Group) error = enginetest.Node.DropCensus
+var _ func(enginetest.Node, context.Context, string) error = enginetest.Node.DropTable
+var _ func(enginetest.Node, context.Context, string) (engine.ShadowReport, error) = enginetest.Node.EndShadow
+var _ func(*enginetest.Node) <-chan engine.Ending = (*enginetest.Node).Ended
+var _ func(enginetest.Node, context.Context, string, string, time.Duration, ...engine.WriteOption) (engine.Written, error) = enginetest.Node.Expire
+var _ func(enginetest.Node, context.Context, string, string) (kv.Explanation, error) = enginetest.Node.Explain
+var _ func(enginetest.Node, context.Context, string) ([]byte, error) = enginetest.Node.ExportPlugin
+var _ func(enginetest.Node, context.Context, string) error = enginetest.Node.Forget
+var _ func(enginetest.Node, context.Context, string, string) (engine.Entry, error) = enginetest.Node.Get
+var _ func(enginetest.Node, context.Context, string, []string) ([]engine.Entry, error) = enginetest.Node.GetMany
+var _ func(enginetest.Node, string, int) = enginetest.Node.Heard
+var _ func(enginetest.Node, context.Context, string, string, int64, ...engine.WriteOption) (kv.Counted, error) = enginetest.Node.Incr
+var _ func(enginetest.Node, context.Context, string, []byte, engine.Limits, ...engine.InstallOption) (engine.PluginInfo, error) = enginetest.Node.InstallPlugin
+var _ func(enginetest.Node, context.Context, func() error) error = enginetest.Node.Invite
+var _ func(enginetest.Node) <-chan struct{} = enginetest.Node.Invited
+var _ func(enginetest.Node, context.Context, string, engine.Pattern) iter.Seq2[engine.Entry, error] = enginetest.Node.Match
+var _ func(enginetest.Node, context.Context) ([]engine.Member, error) = enginetest.Node.Members
+var _ func(enginetest.Node, context.Context) (err error) = enginetest.Node.MoveDisplaced
+var _ func(enginetest.Node, engine.Spare) = enginetest.Node.MoveTo
+var _ func(enginetest.Node) = enginetest.Node.NetworkLost
+var _ func(enginetest.Node, context.Context, backend.Census) error = enginetest.Node.NoteCensus
+var _ func(enginetest.Node, context.Context, string, string, ...engine.WriteOption) (engine.Written, error) = enginetest.Node.Persist
+var _ func(enginetest.Node, context.Context, string) ([]engine.PluginInfo, error) = enginetest.Node.Plugin
+var _ func(enginetest.Node, context.Context) ([]engine.PluginInfo, error) = enginetest.Node.Plugins
+var _ func(enginetest.Node, context.Context, string, []engine.KV, ...engine.WriteOption) (engine.Written, error) = enginetest.Node.Put
+var _ func(enginetest.Node) bool = enginetest.Node.Ready
+var _ func(enginetest.Node) (string, bool) = enginetest.Node.ReadyPeer
+var _ func(enginetest.Node, context.Context, string) error = enginetest.Node.RemovePlugin
+var _ func(enginetest.Node, context.Context, engine.ReplayQuery) ([]engine.Replayed, error) = enginetest.Node.Replay
+var _ func(enginetest.Node, context.Context) error = enginetest.Node.Resign
+var _ func(enginetest.Node, context.Context, string, engine.Resolution) (engine.Written, error) = enginetest.Node.Resolve
+var _ func(enginetest.Node, context.Context, io.ReadSeeker, ...kv.RestoreOption) (kv.Restored, error) = enginetest.Node.Restore
+var _ func(enginetest.Node, context.Context, io.ReadSeeker, engine.Annexed, ...kv.RestoreOption) (kv.Restored, error) = enginetest.Node.RestoreWithout
+var _ func(enginetest.Node, context.Context, string) (engine.Handler, error) = enginetest.Node.Rollback
+var _ func(enginetest.Node, context.Context, string, kv.Query) iter.Seq2[engine.Entry, error] = enginetest.Node.Scan
+var _ func(enginetest.Node, context.Context, string, string, []byte, ...engine.WriteOption) error = enginetest.Node.Set
+var _ func(enginetest.Node, context.Context, string, ...string) (engine.Settlement, error) = enginetest.Node.Settle
+var _ func(enginetest.Node, context.Context, string) (engine.ShadowReport, error) = enginetest.Node.Shadow
+var _ func(enginetest.Node) engine.Stats = enginetest.Node.Stats
+var _ func(enginetest.Node, context.Context) (engine.Status, error) = enginetest.Node.Status
+var _ func(enginetest.Node, context.Context, string) (engine.TableInfo, error) = enginetest.Node.Table
+var _ func(enginetest.Node, context.Context) ([]engine.TableInfo, error) = enginetest.Node.Tables
+var _ func(enginetest.Node, context.Context, string, string, kv.UpdateFunc, ...engine.WriteOption) (engine.Written, error) = enginetest.Node.Update
+var _ func(enginetest.Node, context.Context, string, kv.UpdateFunc, ...engine.WriteOption) (updated int, err error) = enginetest.Node.UpdateAll
+var _ func(enginetest.Node, context.Context, string) error = enginetest.Node.Vacate
+var _ func(*enginetest.Node, context.Context, string, string) string = (*enginetest.Node).Value
+var _ func(enginetest.Node, context.Context, string, engine.Pattern) iter.Seq2[engine.Change, error] = enginetest.Node.Watch
+var _ func(enginetest.Node, context.Context, string, engine.Pattern, string) (iter.Seq2[engine.Change, error], error) = enginetest.Node.WatchSince
+var _ func(enginetest.Node, string) (isOwn bool, isTaken bool) = enginetest.Node.Whose
+var _ = enginetest.NodeEvent{Node: *new(string), Event: *new(engine.Event)}
+var _ engine.EventKind = new(enginetest.NodeEvent).Kind
+var _ string = new(enginetest.NodeEvent).Table
+var _ string = new(enginetest.NodeEvent).Key
+var _ string = new(enginetest.NodeEvent).Peer
+var _ error = new(enginetest.NodeEvent).Err
+var _ []slog.Attr = new(enginetest.NodeEvent).Attrs
+var _ = enginetest.Stopped{Name: *new(string), Exit: *new(bool)}
+
+// Package github.com/kvnode/kvnode/engine/enginetest/fire.
+
+var _ = fire.Config{Seed: *new(uint64), Table: *new(string), Nodes: *new([]string), Levels: *new([]engine.AckLevel), Rate: *new(int), Batch: *new(int), Plain: *new(int), Forked: *new(int), ForkEvery: *new(int), ReadEvery: *new(int), Exits: *new(bool), Node: *new(func(name string) fire.Store)}
+var _ = fire.Crew{}
+var _ func(*fire.Crew, engine.AckLevel) int = (*fire.Crew).Acked
+var _ func(*fire.Crew) *ledger.Ledger = (*fire.Crew).Ledger
+var _ func(*fire.Crew) = (*fire.Crew).Stop
+var _ func(*fire.Crew, map[string][]string) []string = (*fire.Crew).Verify
+var _ func(ctx context.Context, cfg fire.Config) *fire.Crew = fire.Start
+
+type impl35 struct{}
+
+func (impl35) Delete(ctx context.Context, table string, keys []string, opts ...engine.WriteOption) (engine.Written, error) {
+	panic(0)
+}
+func (impl35) Get(ctx context.Context, table string, key string) (engine.Entry, error) { panic(0) }
+func (impl35) Put(ctx context.Context, table string, kvs []engine.KV, opts ...engine.WriteOption) (engine.Written, error) {
+	panic(0)
+}
+
+var _ fire.Store = impl35{}
+
+// Package github.com/kvnode/kvnode/engine/enginetest/heap.
+
+// Package github.com/kvnode/kvnode/engine/enginetest/model.
+
+// Package github.com/kvnode/kvnode/plugins/abitest.
+
+var _ = abitest.Check{Name: *new(string), Failure: *new(string), Unsupported: *new(bool)}
+var _ map[abitest.Check]bool
+var _ = abitest.Report{SHA256: *new(string), Checks: *new([]abitest.Check)}
+var _ func(abitest.Report) []abitest.Check = abitest.Report.Failed
+var _ func(abitest.Report) string = abitest.Report.String
+var _ func(ctx context.Context, module []byte) (abitest.Report, error) = abitest.Run
+
+// Package github.com/kvnode/kvnode/plugins/plugintest.
+
+var _ func(tb testing.TB, dir string) []byte = plugintest.BuildGo
+var _ func(tb testing.TB, name string) []byte = plugintest.Module
+var _ func(m *testing.M, dir *string) (code int) = plugintest.RunWithCache
+
+// Package github.com/kvnode/kvnode/plugins/plugintest/wasm.
+
+var _ func(code ...byte) []byte = wasm.Body
+var _ func(n int, of byte, code ...byte) []byte = wasm.BodyWithLocals
+var _ func(parts ...[]byte) []byte = wasm.Cat
+
+const _ = wasm.Code
+
+var _ func(v int32) []byte = wasm.Const
+var _ func(v int64) []byte = wasm.Const64
+
+const _ = wasm.Data
+const _ = wasm.Elements
+const _ = wasm.Exports
+const _ = wasm.FuncRef
+
+var _ func(params []byte, results []byte) []byte = wasm.FuncType
+
+const _ = wasm.Functions
+const _ = wasm.Globals
+const _ = wasm.I32
+const _ = wasm.I64
+const _ = wasm.Imports
+const _ = wasm.Memories
+
+var _ func(sections ...[]byte) []byte = wasm.Module
+var _ func(n int) []byte = wasm.Number
+var _ func(id byte, content ...[]byte) []byte = wasm.Section
+
+const _ = wasm.Start
+const _ = wasm.Tables
+
+var _ func(s string) []byte = wasm.Text
+
+const _ = wasm.Types
+
+var _ func(entries ...[]byte) []byte = wasm.Vec
+
+// Package github.com/kvnode/kvnode/plugins/plugintest/generated.
+
+var _ func(seed uint64) []byte = generated.Crowded
+var _ func() []byte = generated.Deep
+var _ func(calls uint32) []byte = generated.DeepInput
+var _ func(seed uint64) []byte = generated.Input
+var _ func() [][]byte = generated.Pairs
+
+// Package github.com/kvnode/kvnode/plugins/plugintest/hostile.
+
+var _ = hostile.Fate(*new(string))
+var _ func(signatures map[string]string) map[string][]byte = hostile.Importers
+
+const _ hostile.Fate = hostile.Judged
+
+var _ = hostile.Module{Name: *new(string), Want: *new(hostile.Fate), Code: *new([]byte)}
+var _ func() []hostile.Module = hostile.Modules
+var _ func(module []byte, seed uint64, n int) iter.Seq[[]byte] = hostile.Mutants
+
+const _ hostile.Fate = hostile.Refused
+const _ hostile.Fate = hostile.Trapped
+
+// Package github.com/kvnode/kvnode/plugins/plugintest/outcomes.
+
+var _ = outcomes.Printer{Host: *new(*plugins.Host), Out: *new(io.Writer)}
+var _ map[outcomes.Printer]bool
+var _ func(outcomes.Printer, context.Context, string) error = outcomes.Printer.Examples
+var _ func(outcomes.Printer, context.Context) error = outcomes.Printer.Generated
+
+// Package github.com/kvnode/kvnode/rest/resttest.
+
+var _ func(t interface{ Cleanup(end func()) }) *resttest.Store = resttest.New
+var _ = resttest.Store{Engine: *new(*engine.Engine)}
+var _ func(resttest.Store, context.Context, string, string) (engine.Handler, error) = resttest.Store.Activate
+var _ func(resttest.Store, context.Context, string, string) (engine.Handler, error) = resttest.Store.ActivateShadow
+var _ func(*resttest.Store, kv.Conflict) = (*resttest.Store).AddConflict
+var _ func(*resttest.Store, kv.Member) = (*resttest.Store).AddMember
+var _ func(resttest.Store, context.Context, string, engine.TableOptions) (engine.TableInfo, error) = resttest.Store.AlterTable
+var _ func(*resttest.Store, context.Context) error = (*resttest.Store).AwaitReady
+var _ func(*resttest.Store, context.Context, int) error = (*resttest.Store).AwaitWatchers
+var _ func(resttest.Store, context.Context, io.Writer, ...kv.BackupOption) error = resttest.Store.Backup
+var _ func(resttest.Store, context.Context, io.Writer, engine.Annex, ...kv.BackupOption) error = resttest.Store.BackupWith
+var _ func(resttest.Store) (all []backend.Census) = resttest.Store.Censuses
+var _ func(resttest.Store, context.Context, string) error = resttest.Store.ClearTable
+var _ func(resttest.Store) (*engine.Legacy, error) = resttest.Store.Close
+var _ func(*resttest.Store, context.Context, string) (kv.Conflict, error) = (*resttest.Store).Conflict
+var _ func(*resttest.Store, context.Context, ...kv.JournalOption) ([]kv.Conflict, error) = (*resttest.Store).Conflicts
+var _ func(resttest.Store) (names []string) = resttest.Store.Contested
+var _ func(resttest.Store, context.Context, string, kv.Query) (n int, err error) = resttest.Store.Count
+var _ func(resttest.Store, context.Context, string, engine.TableOptions) (engine.TableInfo, error) = resttest.Store.CreateTable
+var _ func(resttest.Store, context.Context, string, []string, ...engine.WriteOption) (engine.Written, error) = resttest.Store.Delete
+var _ func(resttest.Store, context.Context, string, engine.Pattern, ...engine.WriteOption) (n int, err error) = resttest.Store.DeleteMatching
+var _ func(resttest.Store, context.Context, string) (engine.Handler, error) = resttest.Store.Disable
+var _ func(resttest.Store, context.Context, string, func() bool) error = resttest.Store.Displace
+var _ func(resttest.Store) <-chan struct{} = resttest.Store.Done
+var _ func(resttest.Store, context.Context, backend.Group) error = resttest.Store.DropCensus
+var _ func(resttest.Store, context.Context, string) error = resttest.Store.DropTable
+var _ func(*resttest.Store, context.Context, string) (kv.ShadowReport, error) = (*resttest.Store).EndShadow
+var _ func(resttest.Store) <-chan engine.Ending = resttest.Store.Ended
+var _ func(resttest.Store, context.Context, string, string, time.Duration, ...engine.WriteOption) (engine.Written, error) = resttest.Store.Expire
+var _ func(resttest.Store, context.Context, string, string) (kv.Explanation, error) = resttest.Store.Explain
+var _ func(resttest.Store, context.Context, string) ([]byte, error) = resttest.Store.ExportPlugin
+var _ func(*resttest.Store, error) = (*resttest.Store).Fail
+var _ func(*resttest.Store, context.Context, string) error = (*resttest.Store).Forget
+var _ func(resttest.Store, context.Context, string, string) (engine.Entry, error) = resttest.Store.Get
+var _ func(resttest.Store, context.Context, string, []string) ([]engine.Entry, error) = resttest.Store.GetMany
+var _ func(*resttest.Store, context.Context, string, bool) iter.Seq2[kv.LogLine, error] = (*resttest.Store).HandlerLog
+var _ func(resttest.Store, string, int) = resttest.Store.Heard
+var _ func(resttest.Store, context.Context, string, string, int64, ...engine.WriteOption) (kv.Counted, error) = resttest.Store.Incr
+var _ func(resttest.Store, context.Context, string, []byte, engine.Limits, ...engine.InstallOption) (engine.PluginInfo, error) = resttest.Store.InstallPlugin
+var _ func(resttest.Store, context.Context, func() error) error = resttest.Store.Invite
+var _ func(resttest.Store) <-chan struct{} = resttest.Store.Invited
+var _ func(resttest.Store, context.Context, string, engine.Pattern) iter.Seq2[engine.Entry, error] = resttest.Store.Match
+var _ func(*resttest.Store, context.Context) ([]kv.Member, error) = (*resttest.Store).Members
+var _ func(resttest.Store, context.Context) (err error) = resttest.Store.MoveDisplaced
+var _ func(resttest.Store, engine.Spare) = resttest.Store.MoveTo
+var _ func(resttest.Store) = resttest.Store.NetworkLost
+var _ func(resttest.Store, context.Context, backend.Census) error = resttest.Store.NoteCensus
+var _ func(resttest.Store, context.Context, string, string, ...engine.WriteOption) (engine.Written, error) = resttest.Store.Persist
+var _ func(resttest.Store, context.Context, string) ([]engine.PluginInfo, error) = resttest.Store.Plugin
+var _ func(resttest.Store, context.Context) ([]engine.PluginInfo, error) = resttest.Store.Plugins
+var _ func(*resttest.Store, context.Context, string, []kv.KV, ...kv.WriteOption) (kv.Written, error) = (*resttest.Store).Put
+var _ func(*resttest.Store) bool = (*resttest.Store).Ready
+var _ func(*resttest.Store) (string, bool) = (*resttest.Store).ReadyPeer
+var _ func(resttest.Store, context.Context, string) error = resttest.Store.RemovePlugin
+var _ func(*resttest.Store, context.Context, kv.ReplayQuery) ([]kv.Replayed, error) = (*resttest.Store).Replay
+var _ func(resttest.Store, context.Context) error = resttest.Store.Resign
+var _ func(*resttest.Store, context.Context, string, kv.Resolution) (kv.Written, error) = (*resttest.Store).Resolve
+var _ func(resttest.Store, context.Context, io.ReadSeeker, ...kv.RestoreOption) (kv.Restored, error) = resttest.Store.Restore
+var _ func(resttest.Store, context.Context, io.ReadSeeker, engine.Annexed, ...kv.RestoreOption) (kv.Restored, error) = resttest.Store.RestoreWithout
+var _ func(resttest.Store, context.Context, string) (engine.Handler, error) = resttest.Store.Rollback
+var _ func(*resttest.Store, kv.LogLine) = (*resttest.Store).Say
+var _ func(resttest.Store, context.Context, string, kv.Query) iter.Seq2[engine.Entry, error] = resttest.Store.Scan
+var _ func(resttest.Store, context.Context, string, string, []byte, ...engine.WriteOption) error = resttest.Store.Set
+var _ func(*resttest.Store, bool, string) = (*resttest.Store).SetReady
+var _ func(resttest.Store, context.Context, string, ...string) (engine.Settlement, error) = resttest.Store.Settle
+var _ func(*resttest.Store, context.Context, string) (kv.ShadowReport, error) = (*resttest.Store).Shadow
+var _ func(resttest.Store) engine.Stats = resttest.Store.Stats
+var _ func(*resttest.Store, context.Context) (kv.Status, error) = (*resttest.Store).Status
+var _ func(resttest.Store, context.Context, string) (engine.TableInfo, error) = resttest.Store.Table
+var _ func(*resttest.Store, context.Context) ([]kv.TableInfo, error) = (*resttest.Store).Tables
+var _ func(resttest.Store, context.Context, string, string, kv.UpdateFunc, ...engine.WriteOption) (engine.Written, error) = resttest.Store.Update
+var _ func(resttest.Store, context.Context, string, kv.UpdateFunc, ...engine.WriteOption) (updated int, err error) = resttest.Store.UpdateAll
+var _ func(resttest.Store, context.Context, string) error = resttest.Store.Vacate
+var _ func(resttest.Store, context.Context, string, string) (value []byte, version clock.Dot, err error) = resttest.Store.Value
+var _ func(*resttest.Store, context.Context, string, kv.Pattern) iter.Seq2[kv.Change, error] = (*resttest.Store).Watch
+var _ func(resttest.Store, context.Context, string, engine.Pattern, string) (iter.Seq2[engine.Change, error], error) = resttest.Store.WatchSince
+var _ func(resttest.Store, string) (isOwn bool, isTaken bool) = resttest.Store.Whose
