@@ -24,8 +24,11 @@ const (
 	releaseFive Release = 5
 	// releaseSix brought consistent tables.
 	releaseSix Release = 6
+	// releaseSeven brought the second release of Raft groups. Once all members have it, a node without it
+	// is refused when it joins, instead of stopping its replica later.
+	releaseSeven Release = 7
 	// LatestRelease is what this program understands.
-	LatestRelease = releaseSix
+	LatestRelease = releaseSeven
 )
 
 // releaseDigest is the name under which a hello tells the release, as the epoch of a table that nobody can create. The sum is when the incarnation
