@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"crypto/rand"
 	"fmt"
 	"slices"
@@ -79,6 +80,9 @@ func (s *batchSender) repeat(ctx context.Context, attempt func(context.Context) 
 
 // mayRepeat reports whether the error may pass, and the table is strong.
 func (s *batchSender) mayRepeat(ctx context.Context, err error) bool {
+	if errors.Is(err, kv.ErrDiskFull) {
+		return false
+	}
 	switch rest.ProblemOf(err).Code {
 	case "outcome_unknown", "locked": // only strong tables answer these
 		return true

@@ -126,7 +126,6 @@ func storeProblems() []Problem {
 		{kv.ErrNotAcknowledged, "not_acknowledged", http.StatusGatewayTimeout, ExitUnavailable},
 		{kv.ErrNotReady, "not_ready", http.StatusServiceUnavailable, ExitUnavailable},
 		{kv.ErrClosed, "closed", http.StatusServiceUnavailable, ExitUnavailable},
-		{kv.ErrDiskFull, "disk_full", http.StatusInsufficientStorage, ExitUnavailable},
 		{kv.ErrNoQuorum, "no_quorum", http.StatusServiceUnavailable, ExitUnavailable},
 		{kv.ErrOverloaded, "overloaded", http.StatusServiceUnavailable, ExitUnavailable},
 		{kv.ErrNameTaken, "name_taken", http.StatusConflict, ExitConflict},

@@ -79,6 +79,8 @@ type ChangeJSON struct {
 type ErrorJSON struct {
 	Code    string `json:"code"`
 	Message string `json:"message"`
+	// Cause is "disk_full" for a no_quorum that is a kv.ErrDiskFull, and otherwise empty.
+	Cause string `json:"cause,omitempty"`
 	// Refused is there when a batch was written in part.
 	Refused *RefusedJSON `json:"refused,omitempty"`
 }

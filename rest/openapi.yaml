@@ -1260,7 +1260,6 @@ components:
             - not_acknowledged
             - not_ready
             - closed
-            - disk_full
             - no_quorum
             - overloaded
             - name_taken
@@ -1282,6 +1281,7 @@ components:
             - canceled
             - internal
         message: {type: string, description: What happened and what to do about it}
+        cause: {type: string, description: 'With no_quorum: disk_full if too few disks have room'}
         refused:
           type: object
           description: With not_acknowledged, for a batch that only some homes have written; all keys that were not written, and why

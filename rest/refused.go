@@ -25,6 +25,9 @@ func NewRefusedJSON(err error) *RefusedJSON {
 // err is the error that a node has answered.
 func (j ErrorJSON) err() error {
 	out := &refusal{message: j.Message, err: problemByCode(j.Code).Err}
+	if j.Cause == causeDiskFull {
+		out.err = kv.ErrDiskFull
+	}
 	if j.Refused == nil {
 		return out
 	}

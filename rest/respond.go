@@ -55,8 +55,15 @@ func (s *Server) fail(t *tracked, err error) {
 	}
 }
 
+// causeDiskFull is not a code of its own, because clients of release 6 take an unknown code for an internal error.
+const causeDiskFull = "disk_full"
+
 func newErrorJSON(err error) *ErrorJSON {
-	return &ErrorJSON{Code: ProblemOf(err).Code, Message: err.Error(), Refused: NewRefusedJSON(err)}
+	j := &ErrorJSON{Code: ProblemOf(err).Code, Message: err.Error(), Refused: NewRefusedJSON(err)}
+	if j.Refused == nil && errors.Is(err, kv.ErrDiskFull) {
+		j.Cause = causeDiskFull
+	}
+	return j
 }
 
 // encodeJSON encodes on one line and leaves '<', '>' and '&' as they are.

@@ -88,7 +88,7 @@ put_large() { curl -s -o "$WORK/answer" -w '%{http_code}' -X PUT --data-binary "
 fill() {
 	local i
 	for ((i = 0; i < 300; i++)); do
-		if [[ $(put_large "${NODES[i % ${#NODES[@]}]}" "k$i") == 507 ]]; then
+		if [[ $(put_large "${NODES[i % ${#NODES[@]}]}" "k$i") == 503 && $(jq -r .cause "$WORK/answer") == disk_full ]]; then
 			ok "value $i is refused: $(jq -r .message "$WORK/answer")"
 			return
 		fi
