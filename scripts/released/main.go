@@ -43,7 +43,9 @@ type listed struct {
 	DepOnly                  bool
 }
 
-func (p listed) isImportable() bool { return !p.DepOnly && p.Name != "main" && !isInternal(p.ImportPath) }
+func (p listed) isImportable() bool {
+	return !p.DepOnly && p.Name != "main" && !isInternal(p.ImportPath)
+}
 
 func isInternal(path string) bool { return slices.Contains(strings.Split(path, "/"), "internal") }
 
@@ -325,4 +327,6 @@ func areSayable[T any](parts iter.Seq[T], typeOf func(T) types.Type) bool {
 	return true
 }
 
-func isOpen(o *types.TypeName) bool { return o.Pkg() == nil || o.Exported() && !isInternal(o.Pkg().Path()) }
+func isOpen(o *types.TypeName) bool {
+	return o.Pkg() == nil || o.Exported() && !isInternal(o.Pkg().Path())
+}
