@@ -229,6 +229,9 @@ func (s *space) moveLocked(from, to *table) Moved {
 		if from.isKept {
 			p.lingers.Store(1) // writes that are under way wait for that batch
 		}
+		if to.options.Local {
+			leaveNothing(renamed) // no member lacks anything of it
+		}
 		renamed.Listen(to.parts[i].listener)
 		to.parts[i].replace(renamed)
 	}

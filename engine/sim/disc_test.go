@@ -33,6 +33,12 @@ func TestHistoriesOfNodesWithDiscs(t *testing.T) {
 	require.Greater(t, counts[sim.CountAckedFull], 50)
 }
 
+func TestDeleteOfNothingInALocalTableThatHasMovedIsNoMutation(t *testing.T) {
+	t.Parallel()
+	_, err := sim.Run(t.Context(), sim.Options{Seed: 959, Discs: true})
+	require.NoError(t, err)
+}
+
 func TestDiscOfANodeThatWasAwayTooLongIsSetAside(t *testing.T) {
 	for seed := range uint64(300) {
 		report, err := sim.Run(t.Context(), sim.Options{Seed: seed, Discs: true, Faults: sim.Crash | sim.Restart | sim.Forget})
