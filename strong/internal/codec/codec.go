@@ -145,6 +145,9 @@ func (c *Coder) NumberList(list *[]uint64) {
 
 // Rest codes a slice that ends with the bytes, so that encoded elements can be appended to them.
 func Rest[T any](c *Coder, list *[]T, fields func(*T, *Coder)) {
+	if c.reads {
+		*list = (*list)[:0]
+	}
 	for i := 0; i < len(*list) || c.reads && len(c.buf) > 0; i++ {
 		if c.reads {
 			*list = append(*list, *new(T))
