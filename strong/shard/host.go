@@ -27,6 +27,9 @@ type Host struct {
 	Events []Event
 	// Wake is the monotonic time at which a replica wants an Advance although nothing has happened, or 0.
 	Wake time.Duration
+
+	// numStates counts the states that its replicas have had.
+	numStates uint64
 }
 
 // WakeAt asks for the next Advance by some time.

@@ -20,6 +20,7 @@ type state struct {
 	disc     *store.Buffer
 	id       ID
 	prefix   string
+	stateID  uint64 // see View.StateID
 	sessions sessions
 	marks    marks
 	// nextEnd is a time before which no key ends.
@@ -77,8 +78,9 @@ func (a *agenda) code(c *codec.Coder) {
 
 func newState(h *Host, id ID) *state {
 	disc, prefix := h.Disc, id.rows(stateRows)
+	h.numStates++
 	return &state{
-		disc: disc, id: id, prefix: prefix, nextEnd: never, growth: map[Table]Size{},
+		disc: disc, id: id, prefix: prefix, stateID: h.numStates, nextEnd: never, growth: map[Table]Size{},
 		cache:    store.NewCache(cmp.Or(h.Tuning.CacheBytes, 32<<20)),
 		sessions: sessions{disc: disc, prefix: prefix + sessionRows},
 		marks:    marks{disc: disc, prefix: prefix + markRows},
@@ -162,6 +164,6 @@ func (s *state) due() Time { return min(s.nextEnd, s.marks.due(), s.sessions.due
 func (s *state) contents(rows store.Reader) contents {
 	return contents{
 		rows: rows, cache: s.cache, id: s.id, prefix: s.prefix, keys: s.keys, version: s.version, compacted: s.compacted, open: s.page.changes,
-		release: s.release, time: s.time, nextEnd: s.nextEnd,
+		release: s.release, time: s.time, nextEnd: s.nextEnd, stateID: s.stateID,
 	}
 }

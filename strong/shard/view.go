@@ -71,6 +71,10 @@ type View struct {
 // Origin returns that of the group; see [Group].
 func (v *View) Origin() uint64 { return v.origin }
 
+// StateID grows whenever a snapshot or a recovery replaces the state at this node. What was derived from a
+// view with another ID must be derived again: after a fork (see fork.go) the same version has other contents.
+func (v *View) StateID() uint64 { return v.stateID }
+
 // Share returns the view for one more user, who closes it too.
 func (v *View) Share() *View {
 	v.users.Add(1)
@@ -92,6 +96,7 @@ type contents struct {
 	prefix             string
 	keys               Span
 	version, compacted Version
+	stateID            uint64
 	// release is the group's at this version.
 	release uint64
 	// Keys that expire at or before time are absent. None expires before nextEnd.

@@ -1,14 +1,18 @@
 package sim
 
 import (
+	"context"
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/shard"
 	"github.com/kvnode/kvnode/strong/store"
+	"github.com/kvnode/kvnode/strong/tables"
 )
 
 func TestNodeWhoseSnapshotIsAheadOfTheNewLeaderRecovers(t *testing.T) {
@@ -44,6 +48,45 @@ func TestNodeWhoseSnapshotIsAheadOfTheNewLeaderRecovers(t *testing.T) {
 			require.Equal(t, "kept", s.get(survivor, "after"))
 		})
 	}
+}
+
+func TestNodeWhoseSnapshotIsAheadForgetsTheTablesThatTheOthersLack(t *testing.T) {
+	t.Parallel()
+	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+		a, b, c := s.nodes[0], s.nodes[1], s.nodes[2]
+		for i := range 40 { // so many that a node follows the change log instead of reading all records
+			require.NoError(t, s.at(0).CreateTable(ctx, fmt.Sprint("t", i), kv.TableOptions{}))
+		}
+		s.sleep(3 * time.Second) // the state is written
+		copies := []*store.Memory{a.disc.Clone(), b.disc.Clone(), nil}
+		require.NoError(t, s.at(2).CreateTable(ctx, "lost", kv.TableOptions{}))
+		require.Error(t, tables.New(metaOnly{c.process}).CreateTable(ctx, "unpublished", kv.TableOptions{}))
+		s.sleep(3 * time.Second)
+		copies[2] = c.disc.Clone()
+		s.net.isolate(c, 20*time.Second)
+		clear(s.reigns)
+		s.startFrom(copies)
+		s.sleep(5 * time.Second)
+
+		atC := s.at(2)
+		names, err := atC.Names(kv.WithTerms(ctx, kv.Terms{Local: true}))
+		require.NoError(t, err)
+		require.Contains(t, names, "lost")
+		require.Error(t, atC.Tidy(ctx))
+		for _, name := range []string{"new", "newer"} {
+			require.NoError(t, s.at(0).CreateTable(ctx, name, kv.TableOptions{}))
+		}
+		want, err := s.at(0).Names(ctx)
+		require.NoError(t, err)
+		s.sleep(20 * time.Second)
+
+		require.NoError(t, atC.Tidy(ctx))
+		for _, at := range []*tables.Store{s.at(0), atC} {
+			names, err = at.Names(ctx)
+			require.NoError(t, err)
+			require.Equal(t, want, names)
+		}
+	})
 }
 
 func TestPromiseToALostDiskGivesWayToAGroupThatExists(t *testing.T) {

@@ -2,7 +2,7 @@ package tables
 
 // The record of a dropped name stays for ever, so no regular job may read all records. Each node keeps
 // what it needs of them in memory, and updates that from the change log. It reads all records only at its
-// start, and when the change log cannot tell what has changed, or would take longer to.
+// start, after a snapshot, and when the change log cannot tell what has changed, or would take longer to.
 
 import (
 	"cmp"
@@ -21,7 +21,9 @@ const fewRecords = 32
 // decisions summarizes the records of the meta group. It is safe for concurrent use.
 type decisions struct {
 	mu sync.Mutex // guards what follows
-	at shard.Version
+	// stateID and at are those of the last view.
+	stateID uint64
+	at      shard.Version
 	// last is the greatest number that a record has.
 	last shard.Table
 	// unpublished are the records that have not been seen in effect, by name; nil before the first update.
@@ -34,10 +36,10 @@ type decisions struct {
 // updateLocked brings the summary up to a view, unless it is further.
 func (d *decisions) updateLocked(view *shard.View) error {
 	take := func(r record) { d.last, d.unpublished[r.name] = max(d.last, r.number), r }
-	if d.unpublished != nil {
-		if view.Version() <= d.at {
-			return nil
-		}
+	if cmp.Or(cmp.Compare(view.StateID(), d.stateID), cmp.Compare(view.Version(), d.at)) <= 0 {
+		return nil
+	}
+	if view.StateID() == d.stateID {
 		if isDone, err := changedRecords(view, decided, d.at, math.MaxInt, take); isDone && err == nil {
 			d.at = view.Version()
 			return nil
@@ -47,7 +49,7 @@ func (d *decisions) updateLocked(view *shard.View) error {
 	if err != nil {
 		return err
 	}
-	d.at, d.last, d.unpublished = view.Version(), lastReserved, map[string]record{}
+	d.stateID, d.at, d.last, d.unpublished = view.StateID(), view.Version(), lastReserved, map[string]record{}
 	d.scans++
 	for _, r := range all {
 		take(r)
@@ -94,9 +96,10 @@ func (d *decisions) needsRecall(meta *shard.View) (isNeeded bool, done func(), e
 
 // directory has the records of the live tables at a version of the data. It is safe for concurrent use.
 type directory struct {
-	mu   sync.Mutex // guards what follows
-	at   shard.Version
-	live map[string]record
+	mu      sync.Mutex // guards what follows
+	stateID uint64
+	at      shard.Version
+	live    map[string]record
 	// rows is how many rows a scan of the records would read.
 	rows int
 }
@@ -105,13 +108,13 @@ type directory struct {
 func (d *directory) records(view *shard.View) ([]record, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.rows > fewRecords && view.Version() >= d.at {
+	if d.rows > fewRecords && view.StateID() == d.stateID && view.Version() >= d.at {
 		if isDone, err := changedRecords(view, published, d.at, d.rows, d.takeLocked); isDone && err == nil {
 			d.at = view.Version()
 			return byName(d.live), nil
 		}
 	}
-	d.at, d.live, d.rows = view.Version(), map[string]record{}, 0
+	d.stateID, d.at, d.live, d.rows = view.StateID(), view.Version(), map[string]record{}, 0
 	all, err := recordsIn(view, published)
 	if err != nil {
 		return nil, err

@@ -42,6 +42,17 @@ func (s *Store) Tidy(ctx context.Context) error {
 
 func (s *Store) publishLate(ctx context.Context, meta, data *shard.View) error {
 	late, err := s.decisions.late(meta, data)
+	if err != nil || len(late) == 0 {
+		return err
+	}
+	// After a start from volume snapshots the local copy may have a decision that the group has lost, and
+	// whose number it gives to another table.
+	confirmed, _, err := s.meta.View(ctx, strong.Read{})
+	if err != nil {
+		return err
+	}
+	defer confirmed.Close()
+	late, err = s.decisions.late(confirmed, data)
 	for i := 0; err == nil && i < len(late); i++ {
 		err = s.publish(ctx, late[i])
 	}
