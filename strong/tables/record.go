@@ -93,7 +93,8 @@ type decoded struct {
 
 // sighting is the record of a live table at a version of the data.
 type sighting struct {
-	at shard.Version
+	stateID uint64
+	at      shard.Version
 	record
 }
 
@@ -104,12 +105,12 @@ func (s *Store) liveRecord(from getter, name string) (record, error) {
 	if !isView {
 		return s.lookUp(from, name)
 	}
-	if last := s.sighted.Load(); last != nil && last.at == view.Version() && last.name == name {
+	if last := s.sighted.Load(); last != nil && last.stateID == view.StateID() && last.at == view.Version() && last.name == name {
 		return last.record, nil
 	}
 	r, err := s.lookUp(from, name)
 	if err == nil {
-		s.sighted.Store(&sighting{view.Version(), r})
+		s.sighted.Store(&sighting{view.StateID(), view.Version(), r})
 	}
 	return r, err
 }
