@@ -40,7 +40,7 @@ func (e *Engine) BackupWith(ctx context.Context, w io.Writer, annex Annex, opts 
 	if err := e.AwaitReady(ctx); err != nil {
 		return err
 	}
-	if err := e.catchUp(ctx, o.Wait); err != nil {
+	if err := e.catchUpForBackup(ctx, o.Wait); err != nil {
 		return err
 	}
 	tables, err := e.core.space.chosen(o.Tables, annex.Tables)

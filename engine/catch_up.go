@@ -21,7 +21,7 @@ const (
 	catchUpPatience = 30 * time.Second
 	// catchUpRetry is how long nothing may come before a member is asked again.
 	catchUpRetry = 500 * time.Millisecond
-	// catchUpGrace is how long a member that went down is waited for, in case it restarts in place.
+	// catchUpGrace is how long a backup waits for a member that went down, in case it restarts in place.
 	catchUpGrace = 3 * time.Second
 	// catchUpAsks bounds the tables that a member is asked for in one step.
 	catchUpAsks = 256
@@ -42,6 +42,9 @@ type catchUps struct {
 
 // catchUp is one of them.
 type catchUp struct {
+	// isForBackup lets it end without a member that stays down. Other callers need every member's keys.
+	isForBackup bool
+
 	ahead []*ahead
 	// left names the members that may have something which is not here.
 	left atomic.Pointer[string]
@@ -94,7 +97,12 @@ func (u *catchUps) pursue() {
 		if w.givenUp.Load() {
 			return true
 		}
-		w.ahead = slices.DeleteFunc(w.ahead, u.hasCaughtUp)
+		w.ahead = slices.DeleteFunc(w.ahead, func(a *ahead) bool {
+			if !u.find(a) {
+				return w.isForBackup && u.staysDown(a)
+			}
+			return u.hasCaughtUp(a)
+		})
 		names := make([]string, len(w.ahead))
 		for i, a := range w.ahead {
 			names[i] = a.name
@@ -107,12 +115,9 @@ func (u *catchUps) pursue() {
 	})
 }
 
-// hasCaughtUp says whether this node has all that a member had, and asks for what is not known of that.
+// hasCaughtUp says whether this node has all that a connected member had, and asks for what is not known of that.
 func (u *catchUps) hasCaughtUp(a *ahead) bool {
-	switch {
-	case !u.find(a):
-		return u.staysDown(a)
-	case !a.isRecent:
+	if !a.isRecent {
 		if !u.now.Before(a.due) {
 			a.due = u.now.Add(catchUpRetry)
 			if fence := u.outgoing.sendFence(); a.fence == 0 {
@@ -237,7 +242,15 @@ func (u *catchUps) eachOf(member clock.Actor, do func(*ahead)) {
 
 // catchUp waits until this node has all that each ready, connected member has now.
 func (e *Engine) catchUp(ctx context.Context, patience time.Duration) error {
-	w := &catchUp{done: make(chan struct{})}
+	return e.awaitCatchUp(ctx, &catchUp{done: make(chan struct{})}, patience)
+}
+
+// catchUpForBackup is catchUp, but continues without a member that goes down meanwhile.
+func (e *Engine) catchUpForBackup(ctx context.Context, patience time.Duration) error {
+	return e.awaitCatchUp(ctx, &catchUp{isForBackup: true, done: make(chan struct{})}, patience)
+}
+
+func (e *Engine) awaitCatchUp(ctx context.Context, w *catchUp, patience time.Duration) error {
 	e.post(w)
 	timer := time.NewTimer(orDefault(patience, catchUpPatience))
 	defer timer.Stop()

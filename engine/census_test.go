@@ -263,3 +263,19 @@ func TestNodeThatVacatesANameLateDropsNoNewTable(t *testing.T) {
 		everywhere(t, c, "k", "new")
 	})
 }
+
+func TestDisplacedTableIsNotDroppedWhenAMemberWithKeysOfItGoesDownMeanwhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := open(t, "", "a", "b"), t.Context()
+		a := c.Node("a")
+		create(t, a, "bank", "")
+		require.NoError(t, a.Displace(ctx, "bank", confirmed))
+		c.Converge()
+		c.Net().CutLink("b", "a")
+		put(t, c.Node("b"), "bank", "k", "late", engine.WithAck(engine.AckLocal))
+		synctest.Wait()
+		c.Crash("b")
+		require.ErrorIs(t, a.Vacate(ctx, "bank"), engine.ErrNotReady)
+		require.Len(t, eventsOf(c, "a", engine.EventAlarm), 1, "only that of the displacement")
+	})
+}
