@@ -198,7 +198,8 @@ func (b *boot) unpackCatalogue(l *luggage) {
 		if (o.Order != "" || o.TTL != "") && b.members.leastRelease() < releaseFour {
 			o.Order, o.TTL, l.isStripped = "", "", true
 		}
-		_, events, err := b.createRecord(t.name, func(held []replica.Version) ([]byte, error) { return b.creation(held, o) })
+		hasKeys := slices.ContainsFunc(t.parts[:], (*partition).hasKeys)
+		_, events, err := b.createRecord(t.name, func(held []replica.Version) ([]byte, error) { return b.carriedCreation(held, o, hasKeys) })
 		if !errors.Is(err, errAsItIs) {
 			b.reportWritten(events, err)
 		}

@@ -124,7 +124,8 @@ func (h helloFrame) dropped() (told []tableDigest) {
 }
 
 // isOutlived says whether this node may have missed what a member has forgotten. It has missed nothing of a cluster
-// with which it has no common history, such as the one from whose backup its own was restored.
+// with which it has no common history, such as the one from whose backup its own was restored. It then takes that
+// cluster's date as its own age, because the date is about to reach its catalogue (see isOvertaken).
 func (b *boot) isOutlived(told []tableDigest) bool {
 	if len(told) == 0 {
 		return false

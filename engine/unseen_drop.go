@@ -78,11 +78,21 @@ func (g *ground) createRecord(name string, decide decision) (dot clock.Dot, even
 		if err == nil {
 			// The logical part tells creations of the same millisecond apart, of this node and of others.
 			logical := uint16(xxh3.Hash(id[:]) + r.Entry(g.cfg.Actor).Max())
-			dot = r.Bring(key, []replica.Version{{Stamp: now | clock.Timestamp(logical), Value: value}})[0]
+			dot = r.AddSibling(key, replica.Version{Stamp: now | clock.Timestamp(logical), Value: value})
 		}
 		return err
 	})
 	return dot, events, err
+}
+
+// carriedCreation is the record of a table that this node created while it was standalone. If the cluster has that
+// name, its options apply, but keys that are carried over get a creation of their own: a drop may be on its way that
+// knows only the cluster's table.
+func (g *ground) carriedCreation(held []replica.Version, o TableOptions, hasKeys bool) ([]byte, error) {
+	if fact, _ := catalogue.TableOf(g.codec.Codec, held); fact.Live && hasKeys {
+		return g.codec.Encode(fact.Table), nil
+	}
+	return g.creation(held, o)
 }
 
 // dropRecord overwrites all records of a table with the tombstone that decide returns, and lists the creations

@@ -173,6 +173,24 @@ func TestDropOnOneSideOfASplitLeavesTheTableThatTheOtherSideCreated(t *testing.T
 	})
 }
 
+func TestTableThatWasCreatedAloneOutlivesADropOfTheOneThatItHasJoined(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := open(t, "", "a", "b", "c")
+		a := startAlone(t, c)
+		c.Net().Cut([]string{"b"}, []string{"c"})
+		c.Pass(2 * time.Second)
+		drop(t, c.Node("c"))
+		create(t, a, "carts", "")
+		put(t, a, "carts", "k", "restored")
+		c.Net().Heal()
+		c.Net().Cut([]string{"a", "b"}, []string{"c"})
+		c.Pass(10 * time.Second)
+		require.Equal(t, "restored", c.Node("b").Value(t.Context(), "carts", "k"))
+		c.Converge()
+		hasKeys(t, c, "k")
+	})
+}
+
 func TestTableThatIsReplacedWithinAMillisecondOutlivesAnUnseenDrop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
