@@ -101,6 +101,12 @@ func (c Client) Reseat(ctx context.Context, s shard.Seating) error {
 	return c.errand(ctx).request(ctx, shard.Request{Verb: shard.Reseat, Seating: s})
 }
 
+// Discard lets the replicas remove a table's values from the change log, no sooner than 15 seconds from
+// now. The table must never be written again. It needs a group whose views report AllowsDiscard.
+func (c Client) Discard(ctx context.Context, t shard.Table) error {
+	return c.errand(ctx).request(ctx, shard.Request{Verb: shard.Discard, Table: t})
+}
+
 // errand is the calls that one method of a client makes. They share a deadline and an age.
 type errand struct {
 	Client

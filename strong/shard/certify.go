@@ -10,6 +10,9 @@ func (s *state) decide(p *Proposal) Answer {
 	case p.Verb == Release:
 		s.marks.drop(p.Owner)
 		return Answer{Verdict: Done, Owner: p.Owner}
+	case p.Verb == Discard:
+		s.discard(p.Table)
+		return Answer{Verdict: Done}
 	case !p.liesIn(s.keys):
 		return s.refuse(p, Misplaced, 0)
 	case p.HasLocks && s.marks.find(p.Owner) == nil:

@@ -42,7 +42,7 @@ func (h *Host) WakeAt(t time.Duration) {
 // Tuning is the settings in which nodes may differ.
 type Tuning struct {
 	// KeepLog is how long applied entries stay, unless they exceed LogBytes; 0 means two minutes.
-	// A member that is down for longer needs a snapshot.
+	// A member that is down for longer needs a snapshot. Entries that all members have may go sooner.
 	KeepLog time.Duration
 	// ChunkBytes is the size of a snapshot's pieces, of which eight are under way; 0 means 512 KiB.
 	ChunkBytes int

@@ -22,6 +22,7 @@ const (
 	stateRows   = "s" // shard, and one of the following
 
 	changeRows  = "c" // last version: page
+	discardRows = "d" // table: nothing
 	groupRow    = "g" // constitution
 	headRow     = "h" // head
 	markRows    = "m" // age: claim

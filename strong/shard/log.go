@@ -19,6 +19,8 @@ const (
 	// defaultLogBytes exceeds the default size of the change log, whose pages must copy their values
 	// out of every entry that is dropped before them.
 	defaultLogBytes = 96 << 20
+	// smallLogBytes is the size below which entries stay for the whole of Tuning.KeepLog.
+	smallLogBytes = 1 << 20
 	// entryOverhead is what an entry counts for beside its data: its key, its header and its slot.
 	entryOverhead = 64
 )

@@ -41,7 +41,7 @@ type source struct{ proposal, write uint64 }
 func (h *change) code(c *codec.Coder) {
 	codec.Bytes(c, &h.Key)
 	codec.Number(c, &h.Fate)
-	c.Require(h.Fate <= Expired)
+	c.Require(h.Fate <= Discarded)
 	codec.Number(c, &h.Version)
 	codec.Number(c, &h.Ends)
 	c.Numbers(&h.proposal, &h.write)

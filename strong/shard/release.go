@@ -11,7 +11,7 @@ import (
 const (
 	// firstRelease is that of a new group, whose leader raises it as soon as it has heard every member.
 	firstRelease = 1
-	// secondRelease hides a key from its expiry time on, and has series of transactions.
+	// secondRelease hides a key from its expiry time on, has series of transactions, and discards values.
 	secondRelease = 2
 	// LatestRelease is the highest that this code understands.
 	LatestRelease = secondRelease

@@ -113,6 +113,7 @@ func (r *Replica) Tick() {
 		r.learnChanges()
 		r.election.tick(r.raft, r.host.Rand, r.mayStand())
 	}
+	r.state.tickDiscards(r.host.Now.Mono)
 	r.truncate(needed)
 	if r.IsServing() {
 		r.audit()
@@ -234,16 +235,34 @@ func isProposal(data []byte) bool {
 	return codec.Decode(data, p.code) == nil && (p.Verb == open || p.Validate() == nil)
 }
 
-// truncate drops those of the entries up to an index that are too old, or make the log too large.
+// truncate drops those of the entries up to an index that are too old or unneeded, or make the log too large.
 func (r *Replica) truncate(upTo uint64) {
 	l := &r.log
-	upTo = max(l.expired(upTo, r.host.Now.Mono, r.keepLog()), min(upTo, l.excess(r.logBytes())))
+	upTo = max(l.expired(upTo, r.host.Now.Mono, r.keepLog()), r.unneeded(upTo), min(upTo, l.excess(r.logBytes())))
 	if upTo > l.base.index {
 		upTo = r.state.detach(l, upTo, maxFillBytes)
 	}
 	if upTo > l.base.index {
 		l.beginAfter(position{upTo, l.at(upTo).term})
 	}
+}
+
+// unneeded returns the last of the entries up to an index that may go after a quarter of the usual time,
+// because every member has applied them. A small log is not worth it, and values that are about to be
+// discarded are not worth copying into the change log.
+func (r *Replica) unneeded(upTo uint64) uint64 {
+	l := &r.log
+	if l.bytesAfter(l.base.index) < smallLogBytes || !r.state.discards.isEmpty() {
+		return l.base.index
+	}
+	for _, m := range r.state.roster.Members {
+		n, isUp := r.recent(m.ID)
+		if !isUp {
+			return l.base.index
+		}
+		upTo = min(upTo, n.report.applied)
+	}
+	return l.expired(upTo, r.host.Now.Mono, r.keepLog()/4)
 }
 
 func (r *Replica) keepLog() time.Duration { return cmp.Or(r.host.Tuning.KeepLog, 2*time.Minute) }

@@ -106,7 +106,7 @@ func TestUnknownEntryStopsTheReplicaBeforeAnyOfItIsApplied(t *testing.T) {
 	for name, propose := range map[string]func(*rig) error{
 		"format": func(r *rig) error { return r.raft.Propose(slices.Concat([]byte{format + 1}, known[1:])) },
 		"field":  func(r *rig) error { return r.raft.Propose(slices.Concat(known, []byte{1})) },
-		"verb":   func(r *rig) error { return r.raft.Propose(slices.Concat(known, []byte{1, 2, 1, byte(Series + 1)})) },
+		"verb":   func(r *rig) error { return r.raft.Propose(slices.Concat(known, []byte{1, 2, 1, byte(Discard + 1)})) },
 		"type":   func(r *rig) error { return r.raft.ProposeConfChange(&pb.ConfChange{NodeId: new(uint64(2))}) },
 		"members": func(r *rig) error {
 			return r.raft.ProposeConfChange(&pb.ConfChangeV2{Changes: changeOf(0, 2), Context: known})

@@ -51,6 +51,9 @@ const (
 	// Series is Commit for several transactions, of which each has built on the one before. Their reads
 	// are certified once, and they get consecutive versions. See [View.AllowsSeries].
 	Series
+	// Discard says that Table is never written again, and that the change log need not keep its values.
+	// See [View.AllowsDiscard].
+	Discard
 )
 
 // Request is what a client asks of a shard.
@@ -78,6 +81,8 @@ type Request struct {
 
 	Shared, Exclusive []Span
 
+	// Table is for Discard.
+	Table Table
 	// Seating is for Reseat.
 	Seating
 	raising raising
@@ -125,7 +130,7 @@ type Answer struct {
 // Validate refuses a request that no shard takes.
 func (r *Request) Validate() error {
 	switch {
-	case r.Verb > Reseat && r.Verb != Series:
+	case r.Verb > Reseat && r.Verb != Series && r.Verb != Discard:
 		return fmt.Errorf("%w: unknown verb %d", ErrBadRequest, r.Verb)
 	case r.Verb == Reseat:
 		return checkSeats(r.Seats)
@@ -215,6 +220,8 @@ func (r *Request) code(c *codec.Coder) {
 		c.Numbers(&r.Epoch)
 		c.Bool(&r.IsFixed)
 		codec.List(c, &r.Seats, (*Seat).code)
+	case Discard:
+		codec.Number(c, &r.Table)
 	case raise:
 		c.Numbers(&r.raising.release, &r.raising.epoch)
 	case open, evict:

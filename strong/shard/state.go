@@ -25,7 +25,10 @@ type state struct {
 	marks    marks
 	// nextEnd is a time before which no key ends.
 	nextEnd Time
-	cache   *store.Cache
+	// cache takes up to cacheBytes.
+	cache      *store.Cache
+	cacheBytes int
+	discards   discards
 	// page has the changes of the entry that is being applied, and taking counts its proposals.
 	page   page
 	taking uint64
@@ -77,11 +80,11 @@ func (a *agenda) code(c *codec.Coder) {
 }
 
 func newState(h *Host, id ID) *state {
-	disc, prefix := h.Disc, id.rows(stateRows)
+	disc, prefix, room := h.Disc, id.rows(stateRows), cmp.Or(h.Tuning.CacheBytes, 32<<20)
 	h.numStates++
 	return &state{
 		disc: disc, id: id, prefix: prefix, stateID: h.numStates, nextEnd: never, growth: map[Table]Size{},
-		cache:    store.NewCache(cmp.Or(h.Tuning.CacheBytes, 32<<20)),
+		cache: store.NewCache(room), cacheBytes: room,
 		sessions: sessions{disc: disc, prefix: prefix + sessionRows},
 		marks:    marks{disc: disc, prefix: prefix + markRows},
 	}
@@ -92,7 +95,7 @@ func loadState(h *Host, id ID) (*state, error) {
 	_, s.nextEnd = s.ending(0, 0)
 	return s, errors.Join(
 		readRow(disc, s.prefix+headRow, s.head.code), readRow(disc, s.prefix+groupRow, s.constitution.code),
-		s.sessions.load(), s.marks.load(), disc.Err(),
+		s.sessions.load(), s.marks.load(), s.loadDiscards(), disc.Err(),
 	)
 }
 
@@ -132,7 +135,7 @@ func (s *state) take(p *Proposal) {
 	case raise: // it counts before all else in its entry
 	case evict:
 		s.marks.dropSession(p.Session)
-	case Commit, Series, Lock, Release, Reseat:
+	case Commit, Series, Lock, Release, Reseat, Discard:
 		session := s.sessions.find(p.Session)
 		if session == nil || !session.isNew(p.Number) {
 			return

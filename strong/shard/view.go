@@ -28,6 +28,8 @@ const (
 	Stored Fate = iota
 	Deleted
 	Expired
+	// Discarded is Stored in the change log once the value is gone; see [Discard].
+	Discarded
 )
 
 func (e *Entry) code(c *codec.Coder) {

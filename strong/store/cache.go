@@ -61,6 +61,7 @@ func (c *Cache) Change(key string, next Cached) {
 	if before, ok := c.young[key]; ok {
 		c.bytes -= len(key) + len(before.Row) + opBytes
 	}
+	delete(c.old, key) // frees the value of a deleted key
 	c.latest = next.Since
 	c.addLocked(key, next)
 }

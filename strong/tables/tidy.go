@@ -89,6 +89,9 @@ func (s *Store) sweepBatch(ctx context.Context, data *shard.View, left shard.Spa
 	if rest = left.From; size.isFull() {
 		writes, rest = writes[1:], writes[len(writes)-1].Key.Next() // more may be left
 	}
+	if err == nil && !size.isFull() && data.AllowsDiscard() {
+		err = s.data.Discard(ctx, left.From.Table())
+	}
 	if err == nil {
 		_, err = s.data.Write(ctx, nil, writes...)
 	}

@@ -222,6 +222,9 @@ func (w *watcher) change(e shard.Entry) bool {
 		return w.err == nil
 	case e.Key.Table() != w.table.number || e.Version == w.at.version+1 && e.Key.Name() <= w.at.key:
 		return true
+	case e.Fate == shard.Discarded: // the table was dropped a while ago
+		w.fail(kv.ErrNoTable)
+		return false
 	}
 	w.at.version, w.at.key = e.Version-1, e.Key.Name()
 	return w.show(e)

@@ -1,0 +1,121 @@
+package shard
+
+// The change log would keep the values of a dropped table until newer changes replace them, which on a
+// quiet shard is never. A request with the verb Discard lets each replica remove them in the background.
+// Keys, versions and the sizes that pages count for stay, and certification reads nothing else. So replicas
+// decide alike however far each has got, and the changes of other tables stay as long as they would have.
+
+import (
+	"slices"
+	"time"
+
+	"github.com/kvnode/kvnode/strong/internal/codec"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+const (
+	// discardInterval is the time between passes over the change log. A table waits for at least one whole
+	// interval, in which its watchers can read its last changes.
+	discardInterval = 15 * time.Second
+	// manyChanges is from how many changes of discarded tables a pass also empties the cache, which has
+	// an item for each deleted key.
+	manyChanges = 10_000
+)
+
+// AllowsDiscard reports whether every member of the group understands a request with the verb Discard.
+func (v *View) AllowsDiscard() bool { return v.release >= secondRelease }
+
+// discards are the tables whose values the change log may still have. Each has a row until then.
+type discards struct {
+	// A table moves from fresh to waiting to active, one step in each interval.
+	fresh, waiting, active []Table
+	due                    time.Duration
+	// The pass for the active tables has got to version at, and has met numChanges of theirs.
+	at         Version
+	numChanges int
+}
+
+func (d *discards) isEmpty() bool { return len(d.fresh)+len(d.waiting)+len(d.active) == 0 }
+
+func (s *state) discardRow(t Table) string { return s.prefix + discardRows + ordered(t) }
+
+func (s *state) discard(t Table) {
+	s.disc.Set(s.discardRow(t), []byte{format})
+	s.discards.fresh = append(s.discards.fresh, t)
+}
+
+func (s *state) loadDiscards() error {
+	prefix := s.prefix + discardRows
+	return s.disc.Scan(prefix, prefix+beyond, store.Ascending, func(key string, _ []byte) bool {
+		s.discards.fresh = append(s.discards.fresh, Table(numberAt(key[len(prefix):])))
+		return true
+	})
+}
+
+// tickDiscards does a bounded part of the work.
+func (s *state) tickDiscards(now time.Duration) {
+	d := &s.discards
+	if len(d.active) == 0 && !d.isEmpty() && now >= d.due {
+		*d = discards{waiting: d.fresh, active: d.waiting, due: now + discardInterval}
+		slices.Sort(d.active)
+	}
+	if len(d.active) == 0 || s.stripPages() {
+		return
+	}
+	for _, t := range d.active {
+		s.disc.Set(s.discardRow(t), nil)
+	}
+	if d.numChanges >= manyChanges {
+		s.cache = store.NewCache(s.cacheBytes) // older views keep theirs
+	}
+	d.active = nil
+}
+
+// stripPages removes the active tables' values from the next pages, and reports whether more may follow.
+func (s *state) stripPages() (hasMore bool) {
+	var rows []row // from the first page that changes
+	d, room, numNeeded := &s.discards, maxFillBytes, 0
+	s.disc.Fail(scanPages(s.disc, s.prefix, max(d.at, s.compacted), func(last Version, p *page) bool {
+		isChanged, err := d.strip(p)
+		s.disc.Fail(err)
+		if isChanged || len(rows) > 0 {
+			rows = append(rows, row{pageRow(s.prefix, last), p.encode()})
+		}
+		if isChanged {
+			numNeeded = len(rows)
+		}
+		d.at, room = last, room-p.bytes
+		return room > 0
+	}))
+	if rows = rows[:numNeeded]; len(rows) > 0 {
+		// The store frees the space of what is deleted at once, and that of what is overwritten only under load.
+		s.disc.Queue(store.Op{Kind: store.Clear, Key: rows[0].key, To: rows[len(rows)-1].key + "\x00"})
+	}
+	for _, r := range rows {
+		s.disc.Set(r.key, r.value)
+	}
+	return room <= 0
+}
+
+// strip removes the active tables' values from a page, and reports whether it had any.
+func (d *discards) strip(p *page) (isChanged bool, _ error) {
+	all, err := p.decodeChanges()
+	if err != nil {
+		return false, err
+	}
+	for i := range all {
+		if _, isActive := slices.BinarySearch(d.active, all[i].Key.Table()); !isActive {
+			continue
+		}
+		if d.numChanges++; all[i].Fate != Stored {
+			continue
+		}
+		if all[i].Fate, isChanged = Discarded, true; p.values != nil {
+			p.values[i] = nil
+		}
+	}
+	if isChanged {
+		p.changes = codec.Encode(func(c *codec.Coder) { codec.Rest(c, &all, (*change).code) })
+	}
+	return isChanged, nil
+}

@@ -1,0 +1,104 @@
+package shard
+
+import (
+	"bytes"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+const largeValueBytes = maxFillBytes / 4
+
+// largeValues returns how many large values the rows with a prefix have room for.
+func (r *rig) largeValues(t *testing.T, prefix string) (n int) {
+	t.Helper()
+	require.NoError(t, r.disc.Scan(prefix, prefix+beyond, store.Ascending, func(_ string, row []byte) bool {
+		n += len(row) / largeValueBytes
+		return true
+	}))
+	return n
+}
+
+func (r *rig) passSeconds(n int) {
+	for range n {
+		r.pass(time.Second)
+	}
+}
+
+func (r *rig) changesAfter(t *testing.T, after Version) (all []Entry) {
+	t.Helper()
+	view := r.View()
+	defer view.Close()
+	require.NoError(t, view.Changes(after, func(e Entry) bool {
+		if len(e.Value) == 0 {
+			e.Value = nil
+		}
+		all = append(all, e)
+		return true
+	}))
+	return all
+}
+
+func TestDiscardRemovesTheValuesOfOneTableFromBothLogs(t *testing.T) {
+	t.Parallel()
+	const dropped = table + 1
+	for name, c := range map[string]struct {
+		ageSeconds int
+		restarts   bool
+	}{"values in Raft's log": {}, "values in the change log": {ageSeconds: 200}, "with a restart": {ageSeconds: 200, restarts: true}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t, 1, Rules{})
+			r.state.keys.To = dropped.Span().To
+			r.state.saveConstitution()
+			r.pass(TickInterval)
+			var want []Entry
+			for i := range 10 {
+				small := Write{Key: table.Key(strconv.Itoa(i)), Value: []byte("v")}
+				large := Write{Key: dropped.Key("k"), Value: bytes.Repeat([]byte{1}, largeValueBytes)}
+				both, one := r.ask(Request{Writes: []Write{small, large}}).Version, r.ask(Request{Writes: []Write{small}}).Version
+				want = append(want, Entry{Key: small.Key, Value: small.Value, Version: both},
+					Entry{Key: large.Key, Version: both, Fate: Discarded}, Entry{Key: small.Key, Value: small.Value, Version: one})
+			}
+			r.passSeconds(c.ageSeconds)
+			require.Equal(t, Done, r.ask(Request{Verb: Discard, Table: dropped}).Verdict)
+			before := r.state.head
+			if c.restarts {
+				again, err := Load(r.host)
+				require.NoError(t, err)
+				r.Replica = again[0]
+				r.settle()
+			}
+
+			r.passSeconds(14)
+			require.Len(t, r.changesAfter(t, 0)[1].Value, largeValueBytes, "watchers have time for the last changes")
+			r.passSeconds(46)
+			require.Zero(t, r.largeValues(t, logRows)+r.largeValues(t, r.state.prefix))
+			require.Equal(t, want, r.changesAfter(t, 0))
+			require.Equal(t, before.changeBytes, r.state.changeBytes)
+			require.Equal(t, before.hash, r.state.hash)
+			require.Equal(t, Stale, r.ask(Request{Ranges: []Span{dropped.Span()}}).Verdict)
+			require.NoError(t, r.state.loadDiscards())
+			require.True(t, r.state.discards.isEmpty())
+		})
+	}
+}
+
+func TestLargeLogIsKeptForTwoMinutesOnlyIfAMemberNeedsIt(t *testing.T) {
+	t.Parallel()
+	for hasAbsentMember, want := range map[bool]int{false: 0, true: 3} {
+		r := newRig(t, 1, Rules{})
+		if hasAbsentMember {
+			r.ask(Request{Verb: Reseat, Seating: Seating{1, []Seat{{Address{"a", 1}, true}, {Address{"b", 2}, false}}, true}})
+		}
+		for range 3 {
+			r.ask(Request{Writes: []Write{{Key: table.Key("k"), Value: make([]byte, largeValueBytes)}}})
+		}
+		r.passSeconds(60)
+		require.Equal(t, want, r.largeValues(t, logRows))
+	}
+}
