@@ -3,6 +3,7 @@
 #
 # Usage: scripts/sizes.sh snapshot [MIB]   a new node takes MIB (512) mebibytes as a snapshot, in less than 512 MiB of memory
 #        scripts/sizes.sh log [WRITES]     one key of 4 MB is overwritten WRITES (300) times on a disk of 600 MiB (root)
+#        scripts/sizes.sh drop             96 MiB are written and dropped; disk and memory of the idle node two minutes later
 #
 # KVNODE names a binary to use instead of building one, and SENDER another for the first node, such as an earlier release.
 # KEEP=1 leaves the nodes' logs and data behind.
@@ -35,6 +36,7 @@ route() { echo "127.0.0.1:$((FIRST_PORT + 2 * ($(printf %d "'$1") - 97) + 1))"; 
 kv() { "$KVNODE" "${@:2}" --addr "$(http "$1")"; }
 quietly() { "$@" >/dev/null 2>&1; }
 peak_mib() { awk '$1 == "VmHWM:" { print int($2 / 1024) }' "/proc/${pids[$1]}/status"; }
+memory_mib() { awk '$1 == "VmRSS:" { print int($2 / 1024) }' "/proc/${pids[$1]}/status"; }
 disk_mib() { du -sm "$WORK/$1" 2>/dev/null | cut -f 1 || true; } # a file may go meanwhile
 
 # start BINARY NODE FLAG...
@@ -92,7 +94,26 @@ log() {
 	ok "$writes writes of 4 MB succeeded; the store took $most MiB at most"
 }
 
+figures() { ok "$1: $(disk_mib a) MiB on disk, $(memory_mib a) MiB of memory"; }
+
+drop() {
+	local empty seconds
+	start "$KVNODE" a
+	create
+	figures empty
+	empty=$(disk_mib a)
+	head -c $((1 << 20)) /dev/urandom >"$WORK/value"
+	put "k[1-96]"
+	figures full
+	quietly kv a table drop t
+	for seconds in 30 60 90 120; do
+		sleep 30
+		figures "$seconds s after the drop"
+	done
+	(($(disk_mib a) < empty + 10)) || fail "the space has not come back"
+}
+
 case ${1:-} in
-snapshot | log) "$@" ;;
-*) fail "usage: scripts/sizes.sh snapshot [MIB] | log [WRITES]" ;;
+snapshot | log | drop) "$@" ;;
+*) fail "usage: scripts/sizes.sh snapshot [MIB] | log [WRITES] | drop" ;;
 esac
