@@ -119,8 +119,8 @@ func (r *reclaimer) look(ctx context.Context) error {
 			return err
 		}
 		r.numRechecks = maxPostponed
-		// The first write allocates the space of the new log, on which Options.GraceBytes relies.
-		if err := r.db.LogData(nil, pebble.Sync); err != nil {
+		// Pebble allocates the space of a new log at its second write. Options.GraceBytes relies on that space.
+		if err := errors.Join(r.db.LogData(nil, pebble.Sync), r.db.LogData(nil, pebble.Sync)); err != nil {
 			return err
 		}
 	}
