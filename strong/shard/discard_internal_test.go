@@ -2,12 +2,15 @@ package shard
 
 import (
 	"bytes"
+	"fmt"
+	"os"
 	"strconv"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/strong/internal/codec"
 	"github.com/kvnode/kvnode/strong/store"
 )
 
@@ -86,6 +89,14 @@ func TestDiscardRemovesTheValuesOfOneTableFromBothLogs(t *testing.T) {
 			require.True(t, r.state.discards.isEmpty())
 		})
 	}
+}
+
+func TestBytesOfADiscardStayAsTheyAre(t *testing.T) {
+	t.Parallel()
+	sample, err := os.ReadFile("testdata/discard")
+	require.NoError(t, err)
+	want := Proposal{1, 2, 2, Request{Verb: Discard, Table: 21}}
+	require.Equal(t, string(sample), fmt.Sprintf("%x\n", codec.Encode(want.code)))
 }
 
 func TestLargeLogIsKeptForTwoMinutesOnlyIfAMemberNeedsIt(t *testing.T) {
