@@ -21,12 +21,12 @@ func (sh *shell) watchCommand() *cli.Command {
 			"With --since, or several --addr, a watch that breaks off goes on by itself, if a node answers within --timeout. " +
 			"The line 'synced' then says that it has caught up. Where the changes cannot be told any more, 'reset' and all entries come before that. " +
 			"If you poll with --since and --count, only a token from 'synced' on is sure to get you further.",
-		Flags: []cli.Flag{
+		Flags: withTermFlags(
 			&cli.StringFlag{Name: "since", Usage: "begin with what has changed since this `TOKEN` of any node, since now, or since start: with all entries"},
 			prefixFlag(),
 			jsonKeyFlag(),
 			&cli.IntFlag{Name: "count", Usage: "end after this many `CHANGES`", DefaultText: "never"},
-		},
+		),
 		Action: sh.watch,
 	}, "kvnode watch carts 'a*'", "kvnode watch carts --count 1 --output json")
 }
