@@ -73,15 +73,21 @@ func families() map[string]family {
 	define(gauge, "kvnode_members_behind", "Members that do not keep up with the mutations, and take by repair what they miss.")
 	define(gauge, "kvnode_queue_bytes", "Bytes written at this node that wait to be sent to other nodes.")
 	define(gauge, "kvnode_late_bytes", "Bytes of overwritten values that are remembered for writes which build on an old read.")
-	define(gauge, "kvnode_disc_works", "Whether the node's disc takes what is written; absent without a data directory.")
-	define(gauge, "kvnode_disc_bytes", "Bytes that tables and the catalogue take on disc.")
-	define(gauge, "kvnode_disc_free_bytes", "Bytes that are free on that disc.")
 	define(gauge, "kvnode_watchers", "Open watches.")
 	define(counter, "kvnode_overloaded_total", "What ended with ErrOverloaded: writes, HTTP requests, watches.", "what")
 	define(gauge, "kvnode_consistent_up", "Whether the node serves linearizable reads of strong tables; absent without such tables.")
 	define(gauge, "kvnode_consistent_version", "Version of the node's copy of the consistent tables.")
+	defineDisk(define)
 	defineAccess(define)
 	return all
+}
+
+// defineDisk defines the metrics of the data directory.
+func defineDisk(define func(kind prometheus.ValueType, name, help string, labels ...string)) {
+	const gauge = prometheus.GaugeValue
+	define(gauge, "kvnode_disc_works", "Whether the node's disc takes what is written; absent without a data directory.")
+	define(gauge, "kvnode_disc_bytes", "Bytes that tables and the catalogue take on disc.")
+	define(gauge, "kvnode_disc_free_bytes", "Bytes that are free on that disc.")
 }
 
 // defineAccess defines the metrics of who asks the node, and who can.

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"runtime"
+	"strconv"
 	"syscall"
 	"testing"
 	"time"
@@ -63,7 +64,7 @@ func awaitSweep(ctx context.Context, n *kvnode.Node) {
 	var version, last uint64
 	ctx = kv.WithTerms(ctx, kv.Terms{Report: func(at kv.Basis) { version = at.Version }})
 	for quiet := 0; quiet < 4; quiet++ {
-		time.Sleep(250 * time.Millisecond)
+		<-time.After(250 * time.Millisecond)
 		_, _ = n.Get(ctx, "other", "absent")
 		if version != last {
 			quiet, last = 0, version
@@ -76,7 +77,7 @@ func awaitSweep(ctx context.Context, n *kvnode.Node) {
 func BenchmarkStrongScale(b *testing.B) {
 	before := map[string]time.Duration{}
 	for _, keys := range []int{100_000, 1_000_000} {
-		b.Run(fmt.Sprint(keys), func(b *testing.B) {
+		b.Run(strconv.Itoa(keys), func(b *testing.B) {
 			ctx, n := openStrong(b)
 			must(n.CreateTable(ctx, "other", kvnode.TableOptions{Consistency: kvnode.Strong}))
 			job := func(name string, do func()) {

@@ -33,20 +33,35 @@ func (l *layout) jsonEntries(file io.Reader) iter.Seq2[imported, error] {
 			if err == nil {
 				item, err = l.parseEntry(v, seen)
 			}
-			if err != nil && isFirst && !seen[roleKey] && !seen[roleKeyBase64] {
-				err = fmt.Errorf("%w; %s", err, jsonFormats)
+			if isFirst {
+				err = withFormatHint(err, seen)
 			}
 			if isFirst = false; !yield(item, err) || err != nil {
 				return
 			}
 		}
-		for _, r := range []role{roleTTL, roleExpires} {
-			if l.chosen[r] != "" && !seen[r] && !isFirst {
-				yield(imported{}, fmt.Errorf("no entry has the field %s that --%s-column names, so all are stored without it", quoted(l.chosen[r]), r))
-				return
-			}
+		if err := l.checkChosenFields(seen); err != nil && !isFirst {
+			yield(imported{}, err)
 		}
 	}
+}
+
+// withFormatHint names the formats in the error of a first entry that has no key.
+func withFormatHint(err error, seen map[role]bool) error {
+	if err == nil || seen[roleKey] || seen[roleKeyBase64] {
+		return err
+	}
+	return fmt.Errorf("%w; %s", err, jsonFormats)
+}
+
+// checkChosenFields reports a field for expiry that a flag names and no entry had.
+func (l *layout) checkChosenFields(seen map[role]bool) error {
+	for _, r := range []role{roleTTL, roleExpires} {
+		if l.chosen[r] != "" && !seen[r] {
+			return fmt.Errorf("no entry has the field %s that --%s-column names, so all are stored without it", quoted(l.chosen[r]), r)
+		}
+	}
+	return nil
 }
 
 // parseEntry decodes an entry, and adds the roles of its fields to seen. Its error is an *input.Error.

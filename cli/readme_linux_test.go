@@ -30,6 +30,7 @@ func TestTheCommandsOfTheReadmeWorkInOneSequence(t *testing.T) {
 		{`kvnode plugin check \S+`, "$0 --runs 1"}, // TestReadmeHandlerBreaksNoLaw does more
 		{`/path/to/this/repository`, root},
 		{"```go\n", "```yaml\n# main.go\n"},
+		{`(?m)^go mod tidy`, "sed -i 1d main.go && $0"}, // the line that names the file
 		{`jq -r \.context`, `sed -n 's/.*"context": *"\([^"]*\)".*/\1/p'`},
 	} {
 		pattern := regexp.MustCompile(change[0])

@@ -2,6 +2,7 @@ package cli_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -55,7 +56,7 @@ func TestNodeStartsServesAndStopsWhileNobodyReadsItsLog(t *testing.T) {
 	t.Parallel()
 	reader, pipe, err := os.Pipe()
 	require.NoError(t, err)
-	defer func() { require.NoError(t, reader.Close(), pipe.Close()) }()
+	defer func() { require.NoError(t, errors.Join(reader.Close(), pipe.Close())) }()
 	require.NoError(t, pipe.SetWriteDeadline(time.Now().Add(100*time.Millisecond)))
 	_, err = pipe.Write(make([]byte, 2<<20))
 	require.ErrorIs(t, err, os.ErrDeadlineExceeded, "the pipe is full")

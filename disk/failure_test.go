@@ -187,7 +187,7 @@ func TestBackgroundErrorIsReportedOnceASecond(t *testing.T) {
 		for range 2500 {
 			report(disk.Notice{Text: "one"})
 			report(disk.Notice{Text: "another"})
-			time.Sleep(time.Millisecond)
+			<-time.After(time.Millisecond)
 		}
 		require.Len(t, said.all, 2*3)
 	})

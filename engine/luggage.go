@@ -183,16 +183,7 @@ func (b *boot) unpackCatalogue(l *luggage) {
 	for _, t := range b.space.sortedTables() {
 		there[t.name] = true
 	}
-	for _, prefix := range []string{catalogue.KeyModule, catalogue.KeyPlugin} {
-		for key, versions := range l.catalogue.Prefix(prefix) {
-			b.unpackRecord(key, func(held []replica.Version) ([]byte, error) {
-				if len(held) > 0 {
-					return nil, errAsItIs
-				}
-				return versions[len(versions)-1].Value, nil
-			})
-		}
-	}
+	b.unpackPlugins(l)
 	for _, t := range l.tables {
 		o := t.options
 		if (o.Order != "" || o.TTL != "") && b.members.leastRelease() < releaseFour {
@@ -205,6 +196,20 @@ func (b *boot) unpackCatalogue(l *luggage) {
 		}
 		if !there[t.name] {
 			b.unpackHandlers(l, t)
+		}
+	}
+}
+
+// unpackPlugins writes the modules and plugins that the others do not have.
+func (b *boot) unpackPlugins(l *luggage) {
+	for _, prefix := range []string{catalogue.KeyModule, catalogue.KeyPlugin} {
+		for key, versions := range l.catalogue.Prefix(prefix) {
+			b.unpackRecord(key, func(held []replica.Version) ([]byte, error) {
+				if len(held) > 0 {
+					return nil, errAsItIs
+				}
+				return versions[len(versions)-1].Value, nil
+			})
 		}
 	}
 }

@@ -175,8 +175,8 @@ func TestOpenWatchDoesNotKeepTheMergerFromRestarting(t *testing.T) {
 		c := open(t, "trap", "a", "b", "c")
 		changes, states := c.Node("b").Watch(t.Context(), "carts", engine.Pattern{}), make(chan engine.State, 1)
 		go func() {
-			for change := range changes {
-				if len(change.Entry.Siblings) > 1 {
+			for change, err := range changes {
+				if err != nil || len(change.Entry.Siblings) > 1 {
 					states <- change.Entry.State
 					return
 				}

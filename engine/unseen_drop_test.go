@@ -13,12 +13,10 @@ import (
 )
 
 // startOn starts a node on a disk, with tables on disk by default, and waits until it is ready.
-func startOn(t *testing.T, c *enginetest.Cluster, name string, d *enginetest.Disc, change ...func(*engine.Config)) *enginetest.Node {
+func startOn(t *testing.T, c *enginetest.Cluster, name string, d *enginetest.Disc, change ...func(*engine.Config)) {
 	t.Helper()
 	onDisk := func(cfg *engine.Config) { cfg.Storage = engine.OnDisc }
-	n := c.Start(name, append(change, d.Use, onDisk)...)
-	require.NoError(t, n.AwaitReady(t.Context()))
-	return n
+	require.NoError(t, c.Start(name, append(change, d.Use, onDisk)...).AwaitReady(t.Context()))
 }
 
 // rebuilt runs a cluster of a, b and c in which old changes the table carts, and stops it. Then it starts a and b

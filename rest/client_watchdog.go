@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -124,15 +125,13 @@ func (c *Client) isSilent(ctx context.Context, node *endpoint) bool {
 func (c *Client) checkHealth(ctx context.Context, node *endpoint) (isSilent bool) {
 	checking, cancel := context.WithCancel(context.Background()) // the caller's trace is not for this request
 	outcome := make(chan error, 1)
-	go func() { //nolint:contextcheck // see above
-		defer close(outcome)
+	var check sync.WaitGroup
+	defer check.Wait()
+	defer cancel()
+	check.Go(func() {
 		_, err := c.sendUnwatched(checking, node, request{method: http.MethodGet, path: "/healthz", answer: new(HealthJSON)}) //nolint:bodyclose // it was decoded
 		outcome <- err
-	}()
-	defer func() {
-		cancel()
-		<-outcome
-	}()
+	})
 	// Several short waits, and not one deadline: that would pass while this process itself is suspended.
 	for range giveUpAfter {
 		select {

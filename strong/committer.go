@@ -82,7 +82,7 @@ func (m *committer) attempt(ctx context.Context, calls []*queuedCall) error {
 		return err
 	}
 	if m.isGuessing = false; err != nil {
-		return nil // the linearizable read that follows meets the error too, if it matters
+		return nil //nolint:nilerr // the linearizable read that follows meets the error too, if it matters
 	}
 	s := series{view: view, now: m.time}
 	calls = m.run(&s, calls)

@@ -208,7 +208,7 @@ func (n *node) wrote(a *asked) {
 			changes = held.Made(n.actor) > last[at]
 		case n.wasRevived(p): // it has that to replace
 			changes = true
-		case a.isDelete && !changes && (n.disc != nil || n.movedTo[a.table] == held.Epoch): // it does not know whether the others have heard that the key is gone
+		case a.isDelete && !changes && n.lacksLog(a.table, held.Epoch): // it does not know whether the others have heard that the key is gone
 			changes = held.Newest == clock.Dot{Actor: n.actor, Counter: last[at] + 1}
 		}
 		if !changes {
@@ -224,6 +224,11 @@ func (n *node) wrote(a *asked) {
 				p.before.Made(n.actor), err)
 		}
 	}
+}
+
+// lacksLog reports whether the node's replicas of a table may have begun without a log: read from disk, or moved to this epoch.
+func (n *node) lacksLog(table string, epoch uint64) bool {
+	return n.disc != nil || n.movedTo[table] == epoch
 }
 
 // wasRevived reports whether the node showed a value before a write that has been replaced elsewhere: see withoutRevived.
@@ -292,7 +297,7 @@ func (n *node) checkRefusal(a *asked, err error) {
 		{engine.ErrNotReady, true},
 		{engine.ErrClosed, n.ending || n.w.weather.exit}, // a node that is to exit looks for a mirror first
 		{engine.ErrNoTable, !a.there},
-		{engine.ErrDiskFull, a.there && !a.isDelete && n.w.hasRunLow},
+		{engine.ErrDiskFull, n.mayLackRoom(a)},
 		{engine.ErrNoQuorum, a.there && (!isLocal(a.table) || !n.relies())},
 		{engine.ErrBadContext, isForeign || !n.w.weather.oneSecret && a.token != nil || n.isLeftBehind(a)},
 		{engine.ErrConflict, a.ifUnchanged && a.token != nil && !isForeign && p.mayRefuse(a)},
@@ -312,6 +317,9 @@ func (n *node) checkRefusal(a *asked, err error) {
 	}
 	n.w.fail("%s refuses write %v: %w", n.name, a, err)
 }
+
+// mayLackRoom reports whether a write needs room that some disk may not have.
+func (n *node) mayLackRoom(a *asked) bool { return a.there && !a.isDelete && n.w.hasRunLow }
 
 // isLeftBehind reports whether a token comes from a node that did not count this one among the members, and went on to a release that it does not understand.
 func (n *node) isLeftBehind(a *asked) bool {

@@ -60,7 +60,7 @@ func (r *Reader) Read() (row []string, line int, err error) {
 			return nil, line, errManyCells
 		}
 		if r.row = append(r.row, cell); err != nil || end != r.separator {
-			return r.row, line, nil
+			return r.row, line, nil //nolint:nilerr // io.EOF ends the last row
 		}
 	}
 }

@@ -6,10 +6,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/kv"
@@ -20,16 +20,16 @@ import (
 )
 
 // putExpiring writes keys that expire together, and returns their version. They are removed in the order of their names.
-func (s *stage) putExpiring(table string, ttl time.Duration, filler int, names ...string) shard.Version {
+func (s *stage) putExpiring(ttl time.Duration, filler int, names ...string) shard.Version {
 	s.t.Helper()
 	var kvs []kv.KV
 	for i := range filler {
-		kvs = append(kvs, kv.KV{Key: fmt.Sprint(i)})
+		kvs = append(kvs, kv.KV{Key: strconv.Itoa(i)})
 	}
 	for _, name := range names {
 		kvs = append(kvs, kv.KV{Key: name, Value: []byte("7")})
 	}
-	_, err := s.at(0).Put(s.t.Context(), table, kvs, kv.WriteOptions{TTL: &ttl})
+	_, err := s.at(0).Put(s.t.Context(), "t", kvs, kv.WriteOptions{TTL: &ttl})
 	require.NoError(s.t, err)
 	return s.nodes[0].status(strong.Data).Version
 }
@@ -51,41 +51,42 @@ func absenceChecks(ctx context.Context, t *testing.T, at *tables.Store, old shar
 		return errOf(at.Put(ctx, "u", []kv.KV{{Key: key}}, o))
 	}
 	return []func(){
-		func() { assert.ErrorIs(t, errOf(at.Get(ctx, "t", "last")), kv.ErrNotFound) },
+		func() { require.ErrorIs(t, errOf(at.Get(ctx, "t", "last")), kv.ErrNotFound) },
 		func() {
-			assert.ErrorIs(t, errOf(at.Expire(ctx, "t", "last", time.Hour, kv.WriteOptions{})), kv.ErrNotFound)
+			require.ErrorIs(t, errOf(at.Expire(ctx, "t", "last", time.Hour, kv.WriteOptions{})), kv.ErrNotFound)
 		},
-		func() { assert.ErrorIs(t, put("version", kv.WriteOptions{Context: fmt.Sprint(old)}), kv.ErrConflict) },
-		func() { assert.NoError(t, put("absent", kv.WriteOptions{Exists: new(false)})) },
+		func() { require.ErrorIs(t, put("version", kv.WriteOptions{Context: fmt.Sprint(old)}), kv.ErrConflict) },
+		func() { require.NoError(t, put("absent", kv.WriteOptions{Exists: new(false)})) },
 		func() {
 			counted, err := at.Incr(ctx, "u", "counter", 1, kv.WriteOptions{})
-			assert.NoError(t, err)
-			assert.EqualValues(t, 1, counted.Number)
+			require.NoError(t, err)
+			require.EqualValues(t, 1, counted.Number)
 		},
 		func() {
 			n, err := at.Count(ctx, "t", kv.Query{})
-			assert.NoError(t, err)
-			assert.Zero(t, n)
+			require.NoError(t, err)
+			require.Zero(t, n)
 		},
 		func() {
 			info, err := at.Table(ctx, "t")
-			assert.NoError(t, err)
-			assert.Zero(t, info.Keys)
-			assert.Zero(t, info.Bytes)
+			require.NoError(t, err)
+			require.Zero(t, info.Keys)
+			require.Zero(t, info.Bytes)
 		},
-		func() { assert.Zero(t, backedUpRows(ctx, t, at)) },
+		func() { require.Zero(t, backedUpRows(ctx, t, at)) },
 		func() {
 			changes, err := at.WatchSince(ctx, "t", kv.Pattern{}, kv.SinceStart)
 			require.NoError(t, err)
 			for c, err := range changes {
-				if !assert.NoError(t, err) || !assert.NotEmpty(t, c.Mark) || c.Mark == kv.Synced {
+				require.NoError(t, err)
+				if require.NotEmpty(t, c.Mark); c.Mark == kv.Synced {
 					break
 				}
 			}
 		},
 		func() { // the removals that go on meanwhile are no conflict
-			assert.NoError(t, at.Transact(ctx, firstAttempt(), func(tx *tables.Tx) error {
-				assert.ErrorIs(t, errOf(tx.First("t")), kv.ErrNotFound)
+			require.NoError(t, at.Transact(ctx, firstAttempt(), func(tx *tables.Tx) error {
+				require.ErrorIs(t, errOf(tx.First("t")), kv.ErrNotFound)
 				return tx.Put("u", "scanned", nil)
 			}))
 		},
@@ -115,7 +116,7 @@ func TestExpiredKeyIsAbsentBeforeItIsRemoved(t *testing.T) {
 		require.NoError(t, s.at(0).CreateTable(ctx, "u", kv.TableOptions{}))
 		require.NoError(t, s.at(0).Transact(ctx, firstAttempt(), func(tx *tables.Tx) (err error) {
 			for i := range 8000 {
-				err = errors.Join(err, tx.PutFor("t", fmt.Sprint(i), nil, time.Second))
+				err = errors.Join(err, tx.PutFor("t", strconv.Itoa(i), nil, time.Second))
 			}
 			for _, key := range []string{"version", "absent", "counter"} {
 				err = errors.Join(err, tx.PutFor("u", key, []byte("7"), time.Second))
@@ -145,13 +146,13 @@ func (s *stage) historyOf(name string, after shard.Version) (values []string) {
 func TestTransactionConflictsWhenAKeyThatItFoundExpiresBeforeTheCommit(t *testing.T) {
 	t.Parallel()
 	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
-		written := s.putExpiring("t", time.Second, 5000, "last")
+		written := s.putExpiring(time.Second, 5000, "last")
 		reads := []func(*tables.Tx) (kv.Entry, error){
 			func(tx *tables.Tx) (kv.Entry, error) { return tx.Get("t", "last") },
 			func(tx *tables.Tx) (kv.Entry, error) { return tx.Last("t") },
 		}
 		s.together(len(reads), func(i int) {
-			assert.ErrorIs(t, s.at(0).Transact(ctx, firstAttempt(), func(tx *tables.Tx) error {
+			require.ErrorIs(t, s.at(0).Transact(ctx, firstAttempt(), func(tx *tables.Tx) error {
 				e, err := reads[i](tx)
 				s.awaitVersion(written + 1)
 				return errors.Join(err, tx.Put("t", fmt.Sprint("copy", i), e.Value))
@@ -164,7 +165,7 @@ func TestLocalReadWithoutAMajorityAddsTheTimeThatHasPassed(t *testing.T) {
 	t.Parallel()
 	for _, skew := range []time.Duration{0, -time.Hour, time.Hour} {
 		withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
-			s.putExpiring("t", 3*time.Second, 0, "k")
+			s.putExpiring(3*time.Second, 0, "k")
 			s.net.isolate(s.nodes[0], time.Minute)
 			s.nodes[0].skew = skew
 			local := kv.WithTerms(ctx, kv.Terms{Local: true})
@@ -189,7 +190,7 @@ func TestKeyExpiresWithoutWaitingForATick(t *testing.T) {
 	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
 		for i := range 10 {
 			ttl := time.Second + time.Duration(i)*10*ms
-			s.putExpiring("t", ttl, 0, "k")
+			s.putExpiring(ttl, 0, "k")
 			s.sleep(ttl + 10*ms)
 			require.ErrorIs(t, errOf(s.at(i).Get(ctx, "t", "k")), kv.ErrNotFound)
 		}
@@ -202,7 +203,7 @@ func TestRollingRestartsDoNotLengthenATimeToLive(t *testing.T) {
 	for seed := range uint64(8) {
 		withTable(t, seed, shard.Rules{}, func(ctx context.Context, s *stage) {
 			how, isBusy := []Fault{Restart, Crash}[seed%2], seed%4 >= 2
-			s.putExpiring("t", ttl, 0, "k")
+			s.putExpiring(ttl, 0, "k")
 			end := s.now + ttl
 			s.spawn(func() {
 				for isBusy && s.now < end {
@@ -230,7 +231,7 @@ func TestGroupOfTheFirstReleaseShowsAKeyUntilItIsRemoved(t *testing.T) {
 	unborn(t, []strong.Config{{}, {}, {Release: 1}}, func(s *stage) {
 		s.found(t.Context(), shard.Rules{}, s.nodes[0])
 		require.NoError(t, s.at(0).CreateTable(t.Context(), "t", kv.TableOptions{}))
-		s.awaitVersion(s.putExpiring("t", time.Second, 5000, "last") + 1)
+		s.awaitVersion(s.putExpiring(time.Second, 5000, "last") + 1)
 		counted, err := s.at(0).Incr(t.Context(), "t", "last", 1, kv.WriteOptions{})
 		require.NoError(t, err)
 		require.EqualValues(t, 8, counted.Number)

@@ -92,6 +92,7 @@ func alone(t *testing.T, test func(context.Context, *testing.T, *strong.Node, *s
 func TestRecordsOfDroppedNamesAreNotReadAgain(t *testing.T) {
 	t.Parallel()
 	alone(t, func(ctx context.Context, t *testing.T, node *strong.Node, disk *spyDisk) {
+		t.Helper()
 		stores, last := []*Store{New(node), New(node)}, uint64(0)
 		round := func(i int) {
 			s, other, name := stores[i%2], stores[1-i%2], fmt.Sprint("t", i)
@@ -116,6 +117,7 @@ func TestRecordsOfDroppedNamesAreNotReadAgain(t *testing.T) {
 func TestSweepContinuesWhereItStopped(t *testing.T) {
 	t.Parallel()
 	alone(t, func(ctx context.Context, t *testing.T, node *strong.Node, disk *spyDisk) {
+		t.Helper()
 		s, items := New(node), make([]kv.KV, batchKeys+1)
 		for i := range items {
 			items[i].Key = fmt.Sprintf("%04d", i)
@@ -135,6 +137,7 @@ func TestSweepContinuesWhereItStopped(t *testing.T) {
 func TestLargeValuesAreDeletedInSeveralTransactions(t *testing.T) {
 	t.Parallel()
 	alone(t, func(ctx context.Context, t *testing.T, node *strong.Node, disk *spyDisk) {
+		t.Helper()
 		s, value := New(node), make([]byte, batchBytes/4)
 		require.NoError(t, s.CreateTable(ctx, "t", kv.TableOptions{}))
 		for _, key := range []string{"a", "b", "c", "d", "e"} {

@@ -152,7 +152,7 @@ func (w *watcher) advance(ctx context.Context) error {
 	w.catchUp(reply.View, reply.Unchanged)
 	reply.View.Close()
 	if w.err != nil || w.isLocal || reply.Staleness <= suspectStaleness {
-		return nil
+		return nil //nolint:nilerr // the caller reports w.err after the changes before it
 	}
 	return w.confirm(ctx, max(maxStaleness-reply.Staleness, suspectStaleness))
 }
