@@ -53,11 +53,12 @@ func TestHealthWaitsForEveryVoteThatIsMissing(t *testing.T) {
 	awaitEnd(t, nil, func() error {
 		soon, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
 		defer cancel()
-		if err := a.Forget(soon, "b"); !errors.Is(err, kvnode.ErrNoQuorum) || !strings.HasSuffix(err.Error(), "need 2 of the voters a, b, c; b and c are down: start 1 of b and c") {
+		if err := a.Forget(soon, "b"); !errors.Is(err, kvnode.ErrNoQuorum) || !strings.Contains(err.Error(), "need 2 of the voters a, b, c; b and c are down: start 1 of b and c, or run 'kvnode cluster recover'") {
 			return fmt.Errorf("forget: %w", err)
 		}
 		return nil
 	})
+	awaitHealth(t, a, http.StatusServiceUnavailable, "start it; if it is gone permanently, the strong tables need a majority")
 }
 
 func TestVoterThatLeavesPermanentlyHandsItsVoteOver(t *testing.T) {

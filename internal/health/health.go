@@ -96,6 +96,7 @@ func Check(first Report, ask func(kv.Member) (Report, error)) Cluster {
 		}
 	}
 	asking.Wait()
+	c.adviseOnAbsent(first.Status.Members)
 	c.noteFewMembers(first.Status.Members)
 	return c.withVoters(first.Status.Members)
 }
@@ -174,9 +175,36 @@ func (h *Member) judge(m kv.Member, r Report, err error) {
 		h.judgeService(r.Status)
 		h.judgeUpkeep(r.Status)
 	}
-	if h.report == nil && !m.Connected {
-		h.found(Unavailable, stepForAbsent(h.Name))
+}
+
+// adviseOnAbsent says what to do about each member that is away. One with a disk has a seat in the strong tables, and
+// cannot be forgotten without their majority.
+func (c Cluster) adviseOnAbsent(members []kv.Member) {
+	lacksMajority := c.lacksMajority()
+	for i, m := range members {
+		switch h := c[i]; {
+		case h.report != nil || m.Connected:
+		case lacksMajority && (m.Disc || m.Seat != nil):
+			h.found(Unavailable, "start it; if it is gone permanently, the strong tables need a majority first: start other voters, or run 'kvnode cluster recover'")
+		default:
+			h.found(Unavailable, stepForAbsent(h.Name))
+		}
 	}
+}
+
+// lacksMajority reports whether the strong tables work at no member, and one names recovery as a way out.
+func (c Cluster) lacksMajority() (lacks bool) {
+	for _, h := range c {
+		if h.report == nil || h.report.Status.Consistent == nil {
+			continue
+		}
+		problem := h.report.Status.Consistent.Problem
+		if problem == "" {
+			return false
+		}
+		lacks = lacks || strings.Contains(problem, "kvnode cluster recover")
+	}
+	return lacks
 }
 
 func stepForAbsent(name string) string {

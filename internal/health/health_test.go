@@ -77,3 +77,17 @@ func TestRedundancyThatWasNotChosenIsOnlyNoted(t *testing.T) {
 		require.Equal(t, want == "", c[0].Notes == nil, want)
 	}
 }
+
+func TestAbsentVoterIsNotToBeForgottenWithoutAMajority(t *testing.T) {
+	t.Parallel()
+	members := []kv.Member{{Name: "a", Self: true, Connected: true, Disc: true}, {Name: "b", Disc: true}, {Name: "diskless"}}
+	advice := func(problem string, member int) string {
+		first := health.Report{Status: kv.Status{Name: "a", Ready: true, Members: members, Consistent: &kv.CopyStatus{Problem: problem}}}
+		return strings.Join(health.Check(first, nil)[member].Problems, "; ")
+	}
+	const noMajority = "strong tables need 2 of the voters a, b; b is down: start b, or run 'kvnode cluster recover' if the majority is gone permanently"
+	require.Contains(t, advice(noMajority, 1), "kvnode cluster recover")
+	require.NotContains(t, advice(noMajority, 1), "forget")
+	require.Contains(t, advice(noMajority, 2), "kvnode cluster forget diskless")
+	require.Contains(t, advice("", 1), "kvnode cluster forget b")
+}

@@ -43,6 +43,8 @@ func (v View) count(r shard.Roster, ids []uint64) (t tally) {
 	return t
 }
 
+const orRecover = ", or run 'kvnode cluster recover' if the majority is gone permanently"
+
 // shortage is empty while a majority is connected.
 func (t tally) shortage() string {
 	need := len(t.all)/2 + 1
@@ -59,9 +61,9 @@ func (t tally) shortage() string {
 	case missing > len(t.down):
 		return why + ": run 'kvnode cluster recover'"
 	case missing == len(t.down):
-		return why + ": start " + list(t.down)
+		return why + ": start " + list(t.down) + orRecover
 	}
-	return fmt.Sprintf("%s: start %d of %s", why, missing, list(t.down))
+	return fmt.Sprintf("%s: start %d of %s%s", why, missing, list(t.down), orRecover)
 }
 
 func clause(names []string, singular, plural string) string {
