@@ -39,6 +39,9 @@ func (e *fileError) Error() string { return e.message }
 
 // shell is where one run of the program reads and writes.
 type shell struct {
+	// onlyReads says that the command writes nothing to the cluster.
+	onlyReads bool
+
 	stdin        io.Reader
 	stdout, talk io.Writer
 	// screen is where progress is drawn: stderr if that is a terminal, else nil.
@@ -62,6 +65,7 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 		return sh.report(sh.complete(ctx, app, args[2:]))
 	}
 	line, err := arrange(app, args)
+	sh.onlyReads = len(line.levels) > 1 && onlyReads(line.levels[len(line.levels)-1].command.Name)
 	sh.login.typed = line.levels[0].values()
 	if len(line.levels) > 1 && line.levels[1].command.Name == "start" {
 		var flush func()

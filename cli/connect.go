@@ -96,11 +96,13 @@ func stepToConnect(err error) string {
 	case errors.Is(err, rest.ErrFromProxy) && errors.Is(err, rest.ErrRequestTooLarge):
 		return "raise the proxy's limit (client_max_body_size in nginx), or send less at once"
 	case errors.Is(err, rest.ErrFromProxy):
-		return "check that the node behind the proxy is running, and the proxy's timeouts; read back a write before you repeat it"
+		return "check that the node behind the proxy is running, and the proxy's timeouts" + writeCaveat
 	case errors.Is(err, rest.ErrNotResponding):
-		return "the node is frozen or cut off: ask another one with --addr; read back a write before you repeat it"
+		return "the node is frozen or cut off: ask another one with --addr" + writeCaveat
 	case errors.Is(err, rest.ErrNotRepeated):
 		return "read back what you wrote before you repeat it"
+	case errors.Is(err, rest.ErrBadAnswer) && strings.Contains(err.Error(), "does not speak HTTP"):
+		return "give the node's HTTP address with --addr, not its route address"
 	default:
 		return ""
 	}

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/kvnode/kvnode"
@@ -32,6 +33,22 @@ func exitCodes() []struct {
 
 // badModule is what to do about a module that no node takes.
 const badModule = "a handler is a WebAssembly module that exports what docs/HANDLERS.md describes, and imports nothing else; the SDK sees to the exports"
+
+// writeCaveat ends the next step after a failure that leaves the outcome of a write open.
+const writeCaveat = "; a write may have been applied: read it back before you repeat it"
+
+// onlyReads reports whether the commands of this name, at any level, never write.
+func onlyReads(command string) bool {
+	return slices.Contains([]string{"get", "match", "scan", "count", "watch", "explain", "ls", "info", "show", "logs", "status", "members", "health", "backup"}, command)
+}
+
+// nextStep is the function of this name, fitted to the command that runs.
+func (sh *shell) nextStep(err error) string {
+	if sh.onlyReads {
+		return strings.TrimSuffix(nextStep(err), writeCaveat)
+	}
+	return nextStep(err)
+}
 
 // nextStep says what to do about an error whose own text does not say it already.
 func nextStep(err error) string {
@@ -92,7 +109,7 @@ func stepAfter(code string) string {
 	case "outcome_unknown":
 		return "repeat it with its --idempotency-key, at any node; if it had none, read back what you wrote first"
 	case "peer_failed":
-		return "read back what you wrote, or ask another node with --addr"
+		return "ask another node with --addr" + writeCaveat
 	case "unreachable":
 		return "start a node with 'kvnode start', or name a running one with --addr or KVNODE_ADDR"
 	case "unauthenticated":
@@ -100,9 +117,9 @@ func stepAfter(code string) string {
 	case "forbidden":
 		return "ask an admin for the right, or log in as another user with --user or --token-file"
 	case "bad_answer":
-		return "give the node's HTTP address with --addr, not its route address"
+		return "check the port in --addr and, behind a proxy, the path, as in http://HOST:PORT/PATH"
 	case "deadline_exceeded":
-		return "wait longer with --timeout, or ask another node with --addr; a write may have been applied"
+		return "wait longer with --timeout, or ask another node with --addr" + writeCaveat
 	default:
 		return ""
 	}

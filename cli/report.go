@@ -25,7 +25,7 @@ func (sh *shell) report(err error) int {
 	}
 	if sh.json {
 		body := rest.ErrorJSON{Code: codeOf(err), Message: err.Error(), Refused: rest.NewRefusedJSON(err)}
-		_ = writeLine(sh.talk, errorJSON{ErrorJSON: body, Next: nextStep(err), Exit: exitCode(err)}) // when that fails there is nobody left to tell
+		_ = writeLine(sh.talk, errorJSON{ErrorJSON: body, Next: sh.nextStep(err), Exit: exitCode(err)}) // when that fails there is nobody left to tell
 		return exitCode(err)
 	}
 	prefix := "kvnode:"
@@ -33,7 +33,7 @@ func (sh *shell) report(err error) int {
 		prefix = "\x1b[31mkvnode:\x1b[0m"
 	}
 	_, _ = fmt.Fprintln(sh.talk, prefix, indented(err.Error()))
-	if next := nextStep(err); next != "" {
+	if next := sh.nextStep(err); next != "" {
 		sh.say("  next: %s", next)
 	}
 	return exitCode(err)

@@ -126,7 +126,7 @@ func (c *Client) sendUnwatched(ctx context.Context, node *endpoint, r request) (
 		return nil, err
 	case resp.StatusCode >= http.StatusBadRequest:
 		defer hangUp(resp)
-		return resp, node.refusal(resp)
+		return resp, node.refusal(r, resp)
 	case r.answer != nil:
 		defer hangUp(resp)
 		return resp, node.decode(ctx, resp, r.answer)
@@ -178,7 +178,7 @@ type refusal struct {
 func (r *refusal) Error() string { return r.message }
 func (r *refusal) Unwrap() error { return r.err }
 
-func (e *endpoint) refusal(resp *http.Response) error {
+func (e *endpoint) refusal(r request, resp *http.Response) error {
 	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxBatchBytes)) // it may name all keys of a batch
 	if bytes.HasPrefix(raw, []byte("Client sent an HTTP request to an HTTPS server")) {
 		return &refusal{message: fmt.Sprintf("the node at %s %s", e.base, ErrWantsTLS), err: errors.Join(ErrBadAnswer, ErrWantsTLS)}
@@ -188,21 +188,25 @@ func (e *endpoint) refusal(resp *http.Response) error {
 	}
 	var body ErrorJSON
 	if err := json.Unmarshal(raw, &body); err != nil || body.Code == "" {
-		return e.foreignRefusal(resp)
+		return e.foreignRefusal(r, resp)
 	}
 	return body.err()
 }
 
 // foreignRefusal explains an error page that is not a node's. Some statuses are those of a proxy in front of one.
-func (e *endpoint) foreignRefusal(resp *http.Response) error {
+func (e *endpoint) foreignRefusal(r request, resp *http.Response) error {
 	says := func(err error, meaning string) error {
 		return &refusal{message: fmt.Sprintf("the proxy at %s says %s: %s", e.base, resp.Status, meaning), err: errors.Join(err, ErrFromProxy)}
 	}
+	outcome := "; a write may have been applied"
+	if r.reads() {
+		outcome = ""
+	}
 	switch resp.StatusCode {
 	case http.StatusBadGateway, http.StatusServiceUnavailable:
-		return says(ErrUnreachable, "it does not reach the node; a write may have been applied")
+		return says(ErrUnreachable, "it does not reach the node"+outcome)
 	case http.StatusGatewayTimeout:
-		return says(ErrUnreachable, "the node did not answer in time; a write may have been applied")
+		return says(ErrUnreachable, "the node did not answer in time"+outcome)
 	case http.StatusRequestEntityTooLarge, http.StatusRequestURITooLong:
 		return says(ErrRequestTooLarge, "the request exceeds its size limit; nothing was written")
 	default:
