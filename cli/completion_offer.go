@@ -108,7 +108,7 @@ func (o *offer) addKind(placeholder string) {
 func choicesOf(flag string) []string {
 	return strings.Fields(map[string]string{
 		"output":     "table json csv",
-		"format":     "json csv tsv object",
+		"format":     "json jsonl ndjson csv tsv object",
 		"date-order": "dmy mdy",
 		"ack":        "local one quorum all",
 		"type":       "set ordered_set",

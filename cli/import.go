@@ -44,14 +44,16 @@ func (sh *shell) putFrom(c *cli.Context, opts []rest.WriteOption) error {
 	}
 	return sh.stream(c, func(ctx context.Context, client *rest.Client) error {
 		sender := &batchSender{command: c, client: client, table: args[0], opts: opts}
-		b := &batches{at: map[string]int{}, store: func(batch []kv.KV, ttl time.Duration) error { return sender.send(ctx, batch, ttl) }}
+		b := &batches{
+			at: map[string]int{}, stored: newStoredKeys(maxRememberedKeys),
+			store:  func(batch []kv.KV, ttl time.Duration) error { return sender.put(ctx, batch, ttl) },
+			remove: func(keys []string) error { return sender.remove(ctx, keys) },
+		}
 		bar := sh.newImportCount(c, source)
 		err := errors.Join(b.read(layout.entries(&metered{Reader: source, bar: bar})), source.Close())
 		bar.end()
 		sh.say("put %d entries into %s", b.done, args[0])
-		if b.expired > 0 {
-			sh.say("left out %d whose time to live is over by the clock of this machine", b.expired)
-		}
+		sh.sayOfExpired(b)
 		if b.isPage {
 			sh.say("the file ends before the next page of a scan: without --limit an export has all entries")
 		}
@@ -60,6 +62,18 @@ func (sh *shell) putFrom(c *cli.Context, opts []rest.WriteOption) error {
 		}
 		return err
 	})
+}
+
+func (sh *shell) sayOfExpired(b *batches) {
+	if b.expired > 0 {
+		sh.say("left out %d whose time to live is over by the clock of this machine", b.expired)
+	}
+	if b.cancelling > 0 {
+		sh.say("%d of those repeated the key of an earlier row, which is not kept either", b.cancelling)
+	}
+	if b.unchecked > 0 {
+		sh.say("%d of those came after more than %d keys: if one repeats a key beyond these, the earlier row stays", b.unchecked, b.stored.limit)
+	}
 }
 
 // newImportCount counts the bytes of an import, unless somebody types them.
@@ -91,13 +105,18 @@ func (sh *shell) open(c *cli.Context) (io.ReadCloser, error) {
 type batches struct {
 	// store gets a ttl of zero for entries without their own. It is called concurrently.
 	store func(batch []kv.KV, ttl time.Duration) error
+	// remove deletes keys among stored whose last row has expired.
+	remove func(keys []string) error
+	stored storedKeys
 	// batch are the entries to store, and at their places by key: of those with one key the last counts. They are gathered from so many entries, of size
 	// bytes, that begin in the lines first to last.
 	batch                       []imported
 	at                          map[string]int
 	gathered, size, first, last int
-	// done counts the entries that are stored, expired those that would only remove what is there.
-	done, expired int
+	// live counts the gathered entries that have not expired, and done those that are stored.
+	live, done int
+	// expired counts the entries that are left out. Of these, cancelling ones repeat a key of the file, and unchecked ones may.
+	expired, cancelling, unchecked int
 	// isPage says that the last line has named a next page.
 	isPage bool
 }
@@ -133,14 +152,19 @@ func (b *batches) add(item imported) error {
 	if b.isPage = item.endsPage; item.endsPage || item.isAbsent {
 		return nil
 	}
-	if item.hasExpired(time.Now()) {
-		b.expired++
-		return nil
+	if item.isExpired = item.hasExpired(time.Now()); item.isExpired {
+		if !b.noteExpired(item.Key) {
+			return nil
+		}
+		item.KV, item.size = kv.KV{Key: item.Key}, len(item.Key)
 	}
-	if b.size+item.size > batchBytes {
+	if _, isGathered := b.at[item.Key]; b.size+item.size > batchBytes && (!item.isExpired || !isGathered) {
 		if err := b.flush(); err != nil {
 			return err
 		}
+	}
+	if !item.isExpired {
+		b.live++
 	}
 	if b.gathered == 0 {
 		b.first = item.line
@@ -158,6 +182,20 @@ func (b *batches) add(item imported) error {
 	return nil
 }
 
+// noteExpired counts an expired row, and reports whether it cancels an earlier one. It never touches a key that only others have written.
+func (b *batches) noteExpired(key string) bool {
+	_, isGathered := b.at[key]
+	isStored := b.stored.has(key)
+	b.expired++
+	if !isStored && b.stored.isIncomplete {
+		b.unchecked++
+	}
+	if isGathered || isStored {
+		b.cancelling++
+	}
+	return isGathered || isStored
+}
+
 func (b *batches) flush() error {
 	if b.gathered == 0 {
 		return nil
@@ -165,11 +203,30 @@ func (b *batches) flush() error {
 	if err := b.storeByTTL(); err != nil {
 		return fmt.Errorf("put %s: %w", b.lines(), err)
 	}
-	b.done += b.gathered
+	b.done += b.live
+	if err := b.removeCancelled(); err != nil {
+		return fmt.Errorf("delete the keys that have expired in %s: %w", b.lines(), err)
+	}
 	clear(b.batch)
-	b.gathered, b.size, b.batch = 0, 0, b.batch[:0]
+	b.gathered, b.live, b.size, b.batch = 0, 0, 0, b.batch[:0]
 	clear(b.at)
 	return nil
+}
+
+// removeCancelled deletes what earlier batches have stored for the expired keys of this one, and remembers its other keys.
+func (b *batches) removeCancelled() error {
+	var cancelled []string
+	for _, item := range b.batch {
+		if !item.isExpired {
+			b.stored.add(item.Key)
+		} else if b.stored.has(item.Key) {
+			cancelled = append(cancelled, item.Key)
+		}
+	}
+	if len(cancelled) == 0 {
+		return nil
+	}
+	return b.remove(cancelled)
 }
 
 // storeByTTL sends a request for each time to live in the batch, since a request has only one. Turning them into
@@ -177,7 +234,9 @@ func (b *batches) flush() error {
 func (b *batches) storeByTTL() error {
 	groups := map[time.Duration][]kv.KV{}
 	for _, item := range b.batch {
-		groups[item.ttl] = append(groups[item.ttl], item.KV)
+		if !item.isExpired {
+			groups[item.ttl] = append(groups[item.ttl], item.KV)
+		}
 	}
 	var (
 		requests sync.WaitGroup

@@ -67,7 +67,7 @@ func importFlags() []cli.Flag {
 	}
 	return []cli.Flag{
 		&cli.StringFlag{Name: "from", Usage: "`FILE` with entries in JSON, CSV or TSV, '-' for stdin"},
-		&cli.StringFlag{Name: "format", Usage: "`FORMAT` of the file: json, csv, tsv, or object for {\"KEY\":VALUE,...}", DefaultText: "json or csv, by its content"},
+		&cli.StringFlag{Name: "format", Usage: "`FORMAT` of the file: json (also jsonl, ndjson), csv, tsv, or object for {\"KEY\":VALUE,...}", DefaultText: "json or csv, by its content"},
 		&cli.StringFlag{Name: "separator", Usage: "`CHARACTER` between the cells of a row, or tab", DefaultText: "the header's , ; | or tab"},
 		column(roleKey, "the keys"), column(roleValue, "the values"), column(roleTTL, "each key's time to live"), column(roleExpires, "each key's expiry time"),
 		&cli.StringSliceFlag{Name: "skip-column", Usage: "`NAME` of a column or field of your own that has a name like ttl or expiry"},
@@ -110,13 +110,15 @@ func (sh *shell) layoutOf(c *cli.Context) (*layout, error) {
 }
 
 func (l *layout) setFormat(c *cli.Context) error {
-	l.format = c.String("format")
+	if l.format = c.String("format"); l.format == "jsonl" || l.format == "ndjson" {
+		l.format = "json"
+	}
 	isJSON := l.format == "json" || l.format == "object"
 	switch separator := c.String("separator"); {
 	case !isJSON && !slices.Contains([]string{"", "csv", "tsv"}, l.format):
-		return usagef("--format is json, csv, tsv or object, not %s", quoted(l.format))
+		return usagef("--format is json, jsonl, ndjson, csv, tsv or object, not %s", quoted(l.format))
 	case isJSON && separator != "":
-		return usagef("--separator is for csv, not for --format %s", l.format)
+		return usagef("--separator is for csv, not for --format %s", c.String("format"))
 	case separator == "tab", separator == `\t`, separator == "" && l.format == "tsv":
 		l.format, l.separators = "csv", "\t"
 	case len(separator) == 1 && separator[0] < utf8.RuneSelf && !strings.Contains("\"\r\n", separator):

@@ -23,6 +23,8 @@ type imported struct {
 	line, size int
 	// isAbsent and endsPage mark the lines of 'get' and 'scan' that store nothing.
 	isAbsent, endsPage bool
+	// isExpired marks a row that only cancels the earlier ones of its key.
+	isExpired bool
 }
 
 // hasExpired reports whether all values of the entry have.
@@ -92,9 +94,9 @@ func setBytes(into *[]byte, what role, text []byte, isBase64 bool) (err error) {
 func (r *importRow) setOption(name string, as role, text string) (err error) {
 	switch as { //nolint:exhaustive // the others mean nothing in a cell
 	case roleTTL:
-		r.ttl, err = parseRowTTL(name, text)
+		r.ttl, err = r.parseTTL(name, text)
 	case roleExpires:
-		r.entry.Expires, err = r.parseDate(text)
+		r.entry.Expires, err = r.parseDate(name, text)
 	case rolePersistent:
 		r.entry.Persistent, err = parseYesNo(text)
 	case roleTTLMillis: // it matters only that there is one: the entry is refused without expires
@@ -111,29 +113,61 @@ func (r *importRow) setOption(name string, as role, text string) (err error) {
 	return err
 }
 
-// parseRowTTL reads -1, which Redis reports for a key without a time to live, as none given.
-func parseRowTTL(name, text string) (time.Duration, error) {
+// parseTTL reads -1, which Redis reports for a key without a time to live, as none given.
+func (l *layout) parseTTL(name, text string) (time.Duration, error) {
 	const earliestUnixTime = 1e9
 	switch seconds, err := strconv.ParseFloat(text, 64); {
 	case err == nil && seconds == -1:
 		return 0, nil
 	case err == nil && seconds >= earliestUnixTime:
-		return 0, fmt.Errorf("%s looks like a Unix time, not like seconds to live: if so, add --expires-column %s", cut(text), forShell(name))
+		return 0, fmt.Errorf("%s looks like a Unix time, not like seconds to live: if so, %s", cut(text), l.stepToReread(name, roleTTL, "expires"))
 	}
 	ttl, err := kv.TTL(text).Duration()
-	if err != nil {
-		return 0, fmt.Errorf("%s; if the column is your own, add --skip-column %s", err.Error(), forShell(name))
+	switch {
+	case err == nil:
+		return ttl, nil
+	case isDate(text, dates.DayFirst), isDate(text, dates.MonthFirst):
+		return 0, fmt.Errorf("%s is a date, not a time to live: %s", quoted(text), l.stepToReread(name, roleTTL, "expires"))
+	default:
+		return 0, fmt.Errorf("%s; if the column is your own, %s", err.Error(), l.stepToReread(name, roleTTL, "skip"))
 	}
-	return ttl, nil
 }
 
-func (l *layout) parseDate(text string) (time.Time, error) {
+// stepToReread says how to give a column another meaning. Two flags cannot name one column.
+func (l *layout) stepToReread(name string, now role, meaning string) string {
+	flag := fmt.Sprintf("--%s-column %s", meaning, forShell(name))
+	if l.chosen[now] != "" {
+		return fmt.Sprintf("use %s instead of --%s-column", flag, now)
+	}
+	return "add " + flag
+}
+
+func isDate(text string, order dates.Order) bool {
+	_, _, err := dates.Parser{Order: order}.Parse(text)
+	return err == nil
+}
+
+// explainDate adds the flag that would let a refused date be read, if there is one.
+func (l *layout) explainDate(name, text string, err error) error {
+	if errors.Is(err, dates.ErrOrder) {
+		return fmt.Errorf("%s %w; add --date-order dmy or --date-order mdy", quoted(text), err)
+	}
+	for _, order := range []dates.Order{dates.DayFirst, dates.MonthFirst} {
+		if l.dates.Order != "" && isDate(text, order) {
+			return fmt.Errorf("%s does not fit --date-order %s: correct the date, or use --date-order %s", quoted(text), l.dates.Order, order)
+		}
+	}
+	if _, notTTL := kv.TTL(text).Duration(); notTTL == nil {
+		return fmt.Errorf("%s %w; if it is a time to live, %s", quoted(text), err, l.stepToReread(name, roleExpires, "ttl"))
+	}
+	return fmt.Errorf("%s %w", quoted(text), err)
+}
+
+func (l *layout) parseDate(name, text string) (time.Time, error) {
 	t, lacksZone, err := l.dates.Parse(text)
 	switch {
-	case errors.Is(err, dates.ErrOrder):
-		return t, fmt.Errorf("%s %w; add --date-order dmy or --date-order mdy", quoted(text), err)
 	case err != nil:
-		return t, fmt.Errorf("%s %w", quoted(text), err)
+		return t, l.explainDate(name, text, err)
 	case lacksZone && l.notesZone:
 		l.notesZone = false
 		l.say("dates without a time zone, such as %s, are read as UTC: --time-zone names another", quoted(text))

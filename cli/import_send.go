@@ -35,18 +35,31 @@ type batchSender struct {
 	replaced atomic.Int64
 }
 
-// send stores a batch, with the time to live of the command if ttl is zero. After the first attempt has
-// failed, all further ones together get --timeout.
-func (s *batchSender) send(ctx context.Context, batch []kv.KV, ttl time.Duration) error {
+// put stores a batch, with the time to live of the command if ttl is zero.
+func (s *batchSender) put(ctx context.Context, batch []kv.KV, ttl time.Duration) error {
 	opts := s.opts
 	if ttl != 0 {
 		opts = append(slices.Clip(opts), rest.WithTTL(ttl))
 	}
+	return s.send(ctx, func(ctx context.Context) (kv.Written, error) { return s.client.Put(ctx, s.table, batch, opts...) })
+}
+
+// remove deletes keys. Of the options of the command, only --ack applies.
+func (s *batchSender) remove(ctx context.Context, keys []string) error {
+	var opts []rest.WriteOption
+	if s.command.IsSet("ack") {
+		opts = append(opts, rest.WithAck(kv.AckLevel(s.command.String("ack"))))
+	}
+	return s.send(ctx, func(ctx context.Context) (kv.Written, error) { return s.client.Delete(ctx, s.table, keys, opts...) })
+}
+
+// send makes a write. After the first attempt has failed, all further ones together get --timeout.
+func (s *batchSender) send(ctx context.Context, write func(context.Context) (kv.Written, error)) error {
 	terms := kv.Terms{IdempotencyKey: rand.Text(), Report: func(kv.Basis) { s.isStrong.Store(true) }}
 	attempt := func(ctx context.Context) error {
 		ctx, cancel := within(kv.WithTerms(ctx, terms), s.command)
 		defer cancel()
-		written, err := s.client.Put(ctx, s.table, batch, opts...)
+		written, err := write(ctx)
 		for _, n := range written.Replaced {
 			s.replaced.Add(int64(n))
 		}

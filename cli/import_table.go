@@ -89,8 +89,9 @@ func (l *layout) openTable(text *bufio.Reader) (*csvTable, error) {
 }
 
 // findHeader returns the first row that has a column of keys and one of values, with any of the separators.
-// If there is none, it returns the first of the widest rows.
-func (l *layout) findHeader(head []byte) (widest header, isFound bool) {
+// If there is none, it returns the first of the rows that look most like a header.
+func (l *layout) findHeader(head []byte) (likeliest header, isFound bool) {
+	var best []int
 	for offset, line := 0, 0; offset < len(head) && line < headerLines; line++ {
 		for _, separator := range []byte(l.separators) {
 			h := l.headerAt(head[offset:], separator)
@@ -98,8 +99,8 @@ func (l *layout) findHeader(head []byte) (widest header, isFound bool) {
 			if h.has(roleKey, roleKeyBase64) && h.has(roleValue, roleValueBase64) {
 				return h, true
 			}
-			if len(h.names) > len(widest.names) {
-				widest = h
+			if rank := l.rank(h); slices.Compare(rank, best) > 0 {
+				likeliest, best = h, rank
 			}
 		}
 		offset += len(firstLine(head[offset:])) + 1
@@ -107,7 +108,27 @@ func (l *layout) findHeader(head []byte) (widest header, isFound bool) {
 			offset++
 		}
 	}
-	return widest, false
+	return likeliest, false
+}
+
+// rank orders rows by how much they look like the header: by the wanted columns that they have, perhaps misspelt; then by
+// whether most cells have text, unlike those of a title; then by their width.
+func (l *layout) rank(h header) []int {
+	var wanted, filled, mostlyFilled int
+	for _, r := range []role{roleKey, roleValue} {
+		if len(h.names) > 1 && (h.has(r) || l.chosen[r] != "" && nearest(h.names, l.chosen[r]) != "") {
+			wanted++
+		}
+	}
+	for _, name := range h.names {
+		if hasText(name) {
+			filled++
+		}
+	}
+	if filled > max(1, len(h.names)/2) {
+		mostlyFilled = 1
+	}
+	return []int{wanted, mostlyFilled, len(h.names)}
 }
 
 func (l *layout) headerAt(text []byte, separator byte) header {
@@ -139,10 +160,10 @@ func isPadded(text []byte, separator byte) bool {
 	return strings.Count(line, s+" ") == n || strings.Count(line, " "+s) == n
 }
 
-func (l *layout) noHeader(widest header) error {
+func (l *layout) noHeader(likeliest header) error {
 	const few = 8
 	var names []string
-	for _, name := range widest.names[:min(few, len(widest.names))] {
+	for _, name := range likeliest.names[:min(few, len(likeliest.names))] {
 		names = append(names, quoted(name))
 	}
 	next := "name two columns with --key-column and --value-column, or add a header"
@@ -150,7 +171,7 @@ func (l *layout) noHeader(widest header) error {
 		next = "add the missing column, or name the --separator, or the --format if this is not a table"
 	}
 	return fmt.Errorf("no header has the columns %s and %s; line %d has %s: %s",
-		quoted(l.columnOf(roleKey)), quoted(l.columnOf(roleValue)), widest.linesAbove+1, orDash(joined(names)), next)
+		quoted(l.columnOf(roleKey)), quoted(l.columnOf(roleValue)), likeliest.linesAbove+1, orDash(joined(names)), next)
 }
 
 func (t *csvTable) checkHeader() error {

@@ -94,3 +94,13 @@ func TestAnOversizedValueIsRefusedWithItsLine(t *testing.T) {
 	require.Equal(t, rest.ExitUsage, code)
 	require.Regexp(t, `^put 1 entries into carts\nkvnode: line 3: value too large`, talk)
 }
+
+func TestAnExpiredRowDeletesWhatAnEarlierBatchStored(t *testing.T) {
+	t.Parallel()
+	addr, file := filled(t), filepath.Join(t.TempDir(), "entries.csv")
+	rows := "key,value,expires\na,old,\nb,old,\n" + strings.Repeat("other,v,\n", 1000) + "a,new,2020-01-01\nb,new,2020-01-01\n"
+	require.NoError(t, os.WriteFile(file, []byte(rows), 0o600))
+	attempt{"put carts --ttl 1h --ack local --from " + file + " --addr " + addr, 0, "2 of those repeated the key"}.check(t)
+	attempt{"get carts a --addr " + addr, rest.ExitNotFound, ""}.check(t)
+	attempt{"get carts other --addr " + addr, 0, "v"}.check(t)
+}

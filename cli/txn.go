@@ -61,6 +61,8 @@ func (sh *shell) txnOf(c *cli.Context) (kv.Txn, error) {
 	switch {
 	case c.IsSet("from") == c.Args().Present():
 		return kv.Txn{}, usagef("give either the words of a transaction or --from FILE: see 'kvnode txn --help'")
+	case c.NArg() == 1 && looksLikeFile(c.Args().First()):
+		return kv.Txn{}, usagef("to read the transaction from the file, run 'kvnode txn --from %s'", forShell(c.Args().First()))
 	case c.Args().Present():
 		return parseTxn(c.Args().Slice())
 	}

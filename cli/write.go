@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -68,6 +70,9 @@ func (sh *shell) put(c *cli.Context) error {
 	if c.IsSet("from") {
 		return sh.putFrom(c, opts)
 	}
+	if c.NArg() == 2 && looksLikeFile(c.Args().Get(1)) {
+		return usagef("VALUE is missing: to import the file, run 'kvnode put %s --from %s'", forShell(c.Args().First()), forShell(c.Args().Get(1)))
+	}
 	args, err := operands(c, "TABLE KEY VALUE")
 	if err := cmp.Or(refuseImportFlags(c), err); err != nil {
 		return err
@@ -88,6 +93,15 @@ func (sh *shell) put(c *cli.Context) error {
 		}
 		return sh.showWritten(c, "replaced", []string{key}, written)
 	})
+}
+
+// looksLikeFile reports whether an argument may have been meant for --from.
+func looksLikeFile(arg string) bool {
+	if slices.Contains([]string{".csv", ".tsv", ".json", ".jsonl", ".ndjson"}, strings.ToLower(filepath.Ext(arg))) {
+		return true
+	}
+	info, err := os.Stat(arg)
+	return err == nil && !info.IsDir()
 }
 
 func (sh *shell) del(c *cli.Context) error {
