@@ -68,7 +68,7 @@ func TestLevelsOfATableOnDiscCountMembersWithADisc(t *testing.T) {
 		c.Pass(2 * time.Second)
 		_, err = putTo(t, c.Node("c"), "k", "v", engine.AckLocal)
 		require.ErrorIs(t, err, engine.ErrNoQuorum)
-		require.ErrorContains(t, err, "no connected member has a disc")
+		require.ErrorContains(t, err, "no connected member has a working disk")
 	})
 }
 
