@@ -8,6 +8,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
 	"github.com/kvnode/kvnode/strong/member"
 )
 
@@ -25,6 +26,7 @@ func (n *Node) compareCensus(ctx context.Context, e *engine.Engine, m *member.Me
 		errs = append(errs, e.NoteCensus(ctx, census))
 	}
 	if members, err := e.Members(ctx); err == nil {
+		n.consistent.NoteMembers(namesOfMembers(members))
 		errs = append(errs, n.dropExtinct(ctx, e, members), n.consistent.MindPromise(ctx, namesOfMembers(members)))
 	}
 	for _, name := range e.Contested() {
@@ -37,12 +39,21 @@ func (n *Node) compareCensus(ctx context.Context, e *engine.Engine, m *member.Me
 
 // dropExtinct frees the names of groups that were adopted, recovered from, or lost with all their discs.
 func (n *Node) dropExtinct(ctx context.Context, e *engine.Engine, members []Member) (err error) {
+	var extinct []backend.Census
+	var kept []string
+	if m := n.consistent.Member(); m != nil {
+		kept = m.Known()
+	}
 	for _, c := range e.Censuses() {
-		if !n.consistent.IsExtinct(c.Group, namesOfMembers(members)) {
-			continue
+		if n.consistent.IsExtinct(c.Group, namesOfMembers(members)) {
+			extinct = append(extinct, c)
+		} else {
+			kept = append(kept, c.Names...)
 		}
-		if c.Voters > 0 && len(c.Names) > 0 {
-			n.cfg.Logger.Warn("no member has a copy of these consistent tables any more", "node", n.cfg.Name, "tables", c.Names)
+	}
+	for _, c := range extinct {
+		if lost := slices.DeleteFunc(c.Names, func(name string) bool { return slices.Contains(kept, name) }); c.Voters > 0 && len(lost) > 0 {
+			n.cfg.Logger.Warn("no member has a copy of these consistent tables any more", "node", n.cfg.Name, "tables", lost)
 		}
 		err = errors.Join(err, e.DropCensus(ctx, c.Group))
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -110,6 +111,31 @@ func TestSmallerGroupRefusesASharedNameAlsoAfterARestartAlone(t *testing.T) {
 	cfg.Join, cfg.ReadyWait = nil, time.Millisecond
 	x = open(t, cfg)
 	require.ErrorIs(t, errOf(x.Get(ctx, "bank", "k")), kv.ErrTwoGroups)
+}
+
+func TestSmallerGroupServesAgainOnceTheNodesOfTheLargerAreForgotten(t *testing.T) {
+	t.Parallel()
+	ctx := patient(t)
+	a, b, _ := voterAndLearner(t)
+	awaitEnd(t, nil, func() error { return a.SetVoters(ctx, []string{"a", "b"}) })
+	cfg := consistentAt("x", t.TempDir())
+	x := open(t, cfg)
+	require.NoError(t, createBank(ctx, x))
+	setEventually(t, x, "bank", "restored")
+	closed(t, x)
+	closed(t, b)
+
+	cfg.Join, cfg.ReadyWait = []string{a.RouteAddr()}, time.Millisecond
+	x = open(t, cfg)
+	awaitEnd(t, kv.ErrTwoGroups, func() error { return errOf(x.Get(ctx, "bank", "k")) })
+	require.Eventually(t, func() bool { return strings.Contains(must(x.Status(ctx)).Consistent.Problem, "(a) has no majority") }, patience, 20*time.Millisecond)
+	require.Eventually(t, func() bool { return kvnode.RecalledVoters(x) == 2 }, patience, 20*time.Millisecond)
+	closed(t, a)
+	awaitEnd(t, nil, func() error { return x.Forget(ctx, "a") })
+	if err := x.Forget(ctx, "b"); err != nil {
+		require.ErrorIs(t, err, kvnode.ErrNoMember)
+	}
+	awaitValue(t, x, "bank", "restored")
 }
 
 func TestNodeThatStartsWithAnOldCopyWaitsForTheTableThatHasTheNameNow(t *testing.T) {

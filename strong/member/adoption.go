@@ -64,6 +64,9 @@ func (s *Slot) maybeGiveWay(ctx context.Context) error {
 	if !slices.ContainsFunc(all, func(h hello) bool { return own.givesWayTo(&h) }) {
 		return nil
 	}
+	if err := s.awaitMajorityOfOthers(ctx); err != nil {
+		return err
+	}
 	if !own.isStranded {
 		if err := m.Cede(ctx); err != nil {
 			return fmt.Errorf("close the tables of this node's group, which takes a majority of its voters (or 'kvnode cluster recover'): %w", err)
@@ -73,6 +76,28 @@ func (s *Slot) maybeGiveWay(ctx context.Context) error {
 		return fmt.Errorf("save this node's tables: %w", err)
 	}
 	return s.renew(m, "this node's tables are being adopted")
+}
+
+// awaitMajorityOfOthers fails unless this node hears a group that it gives way to, and each such group has a
+// majority: without one it could neither admit this node nor take its tables. It allows for an election.
+func (s *Slot) awaitMajorityOfOthers(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, electionGrace)
+	defer cancel()
+	until(ctx, func() bool {
+		all := s.network.all()
+		err = fmt.Errorf("%w: the other group of voters has fallen silent: try again when it is connected", kv.ErrNoQuorum)
+		for _, h := range all {
+			if !all[0].givesWayTo(&h) {
+				continue
+			}
+			if err = nil; !s.network.hasMajority(&h) {
+				err = fmt.Errorf("%w: %s", kv.ErrNoQuorum, s.network.adviceWithoutMajority(&h))
+				break
+			}
+		}
+		return err == nil
+	})
+	return err
 }
 
 // save writes the member's own copy, which nothing changes any more.

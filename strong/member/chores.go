@@ -53,6 +53,9 @@ func (m *Member) announce(ctx context.Context) {
 		Address: status.Address, origin: data.Group.Origin, reach: data.Reach, version: data.Version, isVolatile: m.cfg.Dir == "",
 		isStranded: status.Standing == strong.Stranded, adopted: m.lineage.Load().Adopted, weight: m.weight(status),
 	}
+	if data.Reign.Leader == 0 {
+		own.adopted = append(slices.Clip(own.adopted), noLeader)
+	}
 	if slices.ContainsFunc(m.network.all(), func(h hello) bool { return h.isRivalOf(&own) }) {
 		own.tables = *m.names.Load()
 	}

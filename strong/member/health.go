@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/kvnode/kvnode/kv"
@@ -16,7 +17,7 @@ import (
 const probeTimeout = 2 * time.Second
 
 // Health says how the copy here is; nil while nobody has founded any and nothing is wrong. It tries a
-// linearizable read as a client would, unless it knows of a problem already.
+// linearizable read as a client would, unless it knows of a problem already or the context's terms are local.
 func (s *Slot) Health(ctx context.Context) *kv.CopyStatus {
 	if failure := s.failure.Load(); failure != nil {
 		return &kv.CopyStatus{Problem: "they have stopped, and are tried again every few seconds: " + (*failure).Error()}
@@ -47,11 +48,19 @@ func (m *Member) health(ctx context.Context) *kv.CopyStatus {
 		return nil
 	}
 	h := healthOf(m.viewOf(status))
-	if h.Problem == "" && (m.rival.Load() != nil || m.lineage.Load().IsCeded) {
+	switch rival := m.rival.Load(); {
+	case h.Problem != "":
+		if nodes := m.network.rivalNodes(); len(nodes) > 0 && status.Err == nil && status.Standing == strong.Current {
+			h.Problem += "; another group of voters runs at " + strings.Join(nodes, ", ") + ": if it replaces this one, stop this node and move the folder 'consistent' out of its data directory instead"
+		}
+	case rival != nil:
+		h.Problem = "another group of voters has others: " + m.network.adviceAbout(rival)
+	case m.lineage.Load().IsCeded:
 		h.Problem = "another group of voters has others: run 'kvnode cluster adopt' at this node"
-	}
-	if h.Problem == "" {
+	case !kv.TermsOf(ctx).Local:
 		h.Problem = m.probe(ctx, status)
+	case status.Shards[strong.Meta].Reign.Leader == 0:
+		h.Problem = m.viewOf(status).WhyNoQuorum(strong.Meta)
 	}
 	return h
 }

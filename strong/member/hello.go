@@ -10,6 +10,10 @@ import (
 
 const helloFormat = 1
 
+// noLeader is among the adopted labels in the hello of a node that knows no leader. It is no group's label,
+// so nodes of release 6 pass over it, whereas they would drop a hello with another field. They never send it.
+const noLeader = "no leader"
+
 // hello says who has an ID, and of which groups it has a replica: origin is 0 for none.
 type hello struct {
 	shard.Address

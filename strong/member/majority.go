@@ -72,5 +72,9 @@ func (m *Member) viewOf(status strong.Status) voters.View {
 
 // errNoQuorum explains a timeout from the last view, because a busy or stalled node would be slow to give a new one.
 func (m *Member) errNoQuorum(id shard.ID, cause error) error {
-	return &ExplainedError{Text: kv.ErrNoQuorum.Error() + ": " + m.viewOf(m.lastView.Load().Status).WhyNoQuorum(id), As: []error{cause}}
+	why := waitsForRoom
+	if !m.network.space.isWaiting.Load() {
+		why = m.viewOf(m.lastView.Load().Status).WhyNoQuorum(id)
+	}
+	return &ExplainedError{Text: kv.ErrNoQuorum.Error() + ": " + why, As: []error{cause}}
 }

@@ -27,6 +27,8 @@ type peer struct {
 	id      string
 	heard   time.Time
 	isRival bool
+	// wasMember says that the cluster has listed it, so that its absence from the list means that it was forgotten.
+	wasMember bool
 }
 
 func (p *peer) isThere() bool { return time.Since(p.heard) < presence }
@@ -130,7 +132,7 @@ func (n *network) hear(id string, _ int, payload []byte) {
 	}
 	n.mu.Lock()
 	before := n.peers[p.Node]
-	p.isRival = p.isRivalOf(&n.own)
+	p.isRival, p.wasMember = p.isRivalOf(&n.own), before.wasMember
 	delete(n.names, before.id)
 	n.peers[p.Node], n.names[id] = p, p.Node
 	if n.wakeLocked(); p.wanted > n.own.version && len(n.asked) == 0 {
@@ -138,7 +140,7 @@ func (n *network) hear(id string, _ int, payload []byte) {
 	}
 	n.mu.Unlock()
 	if p.isRival && !before.isRival {
-		n.alarm(fmt.Errorf("node %s has founded others than this node: run 'kvnode cluster adopt' at a node of the smaller group", p.Node))
+		n.alarm(fmt.Errorf("node %s has founded others than this node: see 'kvnode cluster health' for how to join the two groups", p.Node))
 	}
 }
 

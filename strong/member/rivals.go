@@ -3,9 +3,11 @@ package member
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/shard"
 	"github.com/kvnode/kvnode/strong/tables"
 )
 
@@ -13,9 +15,81 @@ var _ tables.Rivals = gate{}
 
 func (g gate) CheckName(table string) error {
 	if rival := g.m.rival.Load(); rival != nil && slices.Contains(rival.tables, table) {
-		return fmt.Errorf("%w: a larger group of voters has a table of this name: run it at this node, while it hears them", kv.ErrTwoGroups)
+		return &ExplainedError{Text: "a larger group of voters has a table of this name: " + g.m.network.adviceAbout(rival), As: []error{kv.ErrTwoGroups}}
 	}
 	return nil
+}
+
+// NoteMembers tells the slot the members of the cluster. A silent node of another group that is no longer
+// among them has been forgotten, and what it has said stops counting.
+func (s *Slot) NoteMembers(names []string) {
+	n := s.network
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for name, p := range n.peers {
+		switch {
+		case slices.Contains(names, name):
+			p.wasMember = true
+			n.peers[name] = p
+		case p.wasMember && !p.isThere() && p.isRivalOf(&n.own):
+			delete(n.peers, name)
+			delete(n.names, p.id)
+		}
+	}
+}
+
+// hasMajority reports whether another group can take writes, as far as hellos show: enough of its nodes are
+// connected, and one of them knows a leader. The count alone would take learners for voters.
+func (n *network) hasMajority(other *hello) bool {
+	nodes := slices.DeleteFunc(n.all(), func(h hello) bool { return h.group() != other.group() })
+	return slices.ContainsFunc(nodes, func(h hello) bool {
+		return h.weight > 0 && len(nodes) > h.weight/2 && !slices.Contains(h.adopted, noLeader)
+	})
+}
+
+// adviceAbout says how to end the clash with a group to which this node gives way.
+func (n *network) adviceAbout(other *hello) string {
+	if n.hasMajority(other) {
+		return "run 'kvnode cluster adopt' at this node"
+	}
+	return n.adviceWithoutMajority(other)
+}
+
+func (n *network) adviceWithoutMajority(other *hello) string {
+	group := "the other group"
+	if nodes := n.nodesOf(other); len(nodes) > 0 {
+		group += " (" + strings.Join(nodes, ", ") + ")"
+	}
+	const join = "start its voters or run 'kvnode cluster recover' at one of its nodes, and then adopt"
+	if n.all()[0].weight == 0 { // this node's group cannot continue
+		return group + " has no majority: " + join
+	}
+	return group + " has no majority: if it is obsolete, stop its nodes, 'kvnode cluster forget' them, and move the folder 'consistent' out of their data directories; otherwise " + join
+}
+
+// nodesOf names the nodes that were last heard with a copy of a group, silent ones too.
+func (n *network) nodesOf(other *hello) (names []string) {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	for name, p := range n.peers {
+		if p.group() == other.group() {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// rivalNodes names the connected nodes of groups that were founded apart from this node's.
+func (n *network) rivalNodes() (names []string) {
+	all := n.all()
+	for _, h := range all {
+		if h.isRivalOf(&all[0]) {
+			names = append(names, h.Node)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // givesWayTo reports whether a node's tables are to be adopted by the group of another.
@@ -47,7 +121,8 @@ func (n *network) rival() (latest *hello) {
 		}
 	}
 	for _, c := range n.censuses {
-		if h := (hello{origin: c.Origin, weight: c.Voters, tables: c.Names}); latest == nil && !heard[c.Origin] && h.outweighs(&n.own) {
+		h := hello{origin: c.Origin, reach: shard.Reach{Generation: shard.Generation(c.Generation)}, weight: c.Voters, tables: c.Names}
+		if latest == nil && !heard[c.Origin] && h.outweighs(&n.own) {
 			latest = &h
 		}
 	}
