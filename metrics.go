@@ -14,6 +14,7 @@ import (
 
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // ErrMetrics says that the metrics cannot be registered at Config.Metrics.
@@ -75,7 +76,7 @@ func families() map[string]family {
 	define(gauge, "kvnode_late_bytes", "Bytes of overwritten values that are remembered for writes which build on an old read.")
 	define(gauge, "kvnode_watchers", "Open watches.")
 	define(counter, "kvnode_overloaded_total", "What ended with ErrOverloaded: writes, HTTP requests, watches.", "what")
-	define(gauge, "kvnode_consistent_up", "Whether the node serves linearizable reads of strong tables; absent without such tables.")
+	define(gauge, "kvnode_consistent_up", "Whether the node has a working copy of the strong tables and knows their leader; absent without such tables.")
 	define(gauge, "kvnode_consistent_version", "Version of the node's copy of the consistent tables.")
 	defineDisk(define)
 	defineAccess(define)
@@ -182,7 +183,7 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	show("traps_total", float64(m.traps.Load()))
 	show("alarms_total", float64(m.alarms.Load()))
 	m.node.credentials.show(show)
-	if h := m.node.consistent.Health(context.Background()); h != nil {
+	if h := m.node.consistent.Health(kv.WithTerms(context.Background(), kv.Terms{Local: true})); h != nil { // a scrape waits for no quorum
 		show("consistent_up", oneIf(h.Problem == ""))
 		show("consistent_version", float64(h.Version))
 	}
