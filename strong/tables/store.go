@@ -46,8 +46,7 @@ type Store struct {
 
 	decisions decisions
 	directory directory
-	// swept says for each dropped table where its remaining keys begin.
-	swept atomic.Pointer[map[shard.Table]shard.Key]
+	swept     atomic.Pointer[sweepProgress]
 }
 
 // Copies is a node that finds out how far the other copies are.

@@ -134,6 +134,19 @@ func TestSweepContinuesWhereItStopped(t *testing.T) {
 	})
 }
 
+func TestSweepIgnoresItsProgressInAnotherState(t *testing.T) {
+	t.Parallel()
+	alone(t, func(ctx context.Context, t *testing.T, node *strong.Node, disk *spyDisk) {
+		t.Helper()
+		s, table := New(node), shard.Table(lastReserved+1)
+		require.NoError(t, s.CreateTable(ctx, "t", kv.TableOptions{}))
+		require.NoError(t, s.Set(ctx, "t", "a", nil, kv.WriteOptions{}))
+		require.NoError(t, s.DropTable(ctx, "t"))
+		s.swept.Store(&sweepProgress{rest: map[shard.Table]shard.Key{table: table.Key("b")}}) // no state has the ID 0
+		require.Equal(t, []string{""}, disk.scansOf(func() { require.NoError(t, s.Tidy(ctx)) }, table))
+	})
+}
+
 func TestLargeValuesAreDeletedInSeveralTransactions(t *testing.T) {
 	t.Parallel()
 	alone(t, func(ctx context.Context, t *testing.T, node *strong.Node, disk *spyDisk) {

@@ -59,12 +59,23 @@ func (s *Store) publishLate(ctx context.Context, meta, data *shard.View) error {
 	return err
 }
 
+// sweepProgress says for each dropped table where its remaining keys begin. It holds for one state only:
+// a snapshot or a recovery may bring deleted keys back.
+type sweepProgress struct {
+	stateID uint64
+	rest    map[shard.Table]shard.Key
+}
+
 // sweep needs no conditions: a view that has a table's drop has all that was ever written to it.
 func (s *Store) sweep(ctx context.Context, data *shard.View) error {
 	all, err := recordsIn(data, litter)
 	// Each table continues where it stopped: a scan from its start would step over the tombstones of all
 	// keys that are deleted so far.
-	last, next := *cmp.Or(s.swept.Load(), new(map[shard.Table]shard.Key)), map[shard.Table]shard.Key{}
+	var last map[shard.Table]shard.Key
+	if p := s.swept.Load(); p != nil && p.stateID == data.StateID() {
+		last = p.rest
+	}
+	next := map[shard.Table]shard.Key{}
 	for _, r := range all {
 		span := r.number.Span()
 		span.From = max(span.From, last[r.number])
@@ -73,7 +84,7 @@ func (s *Store) sweep(ctx context.Context, data *shard.View) error {
 			next[r.number], err = s.sweepBatch(ctx, data, span)
 		}
 	}
-	s.swept.Store(&next)
+	s.swept.Store(&sweepProgress{stateID: data.StateID(), rest: next})
 	return err
 }
 
