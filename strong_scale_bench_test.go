@@ -59,16 +59,21 @@ func putKeys(ctx context.Context, n *kvnode.Node, keys int) {
 	}
 }
 
-// awaitSweep returns when the keys of a dropped table are deleted: that takes a version for each batch.
-func awaitSweep(ctx context.Context, n *kvnode.Node) {
-	var version, last uint64
-	ctx = kv.WithTerms(ctx, kv.Terms{Report: func(at kv.Basis) { version = at.Version }})
-	for quiet := 0; quiet < 4; quiet++ {
+// dropAndSweep returns when the keys of the dropped table are deleted. The drop takes a version, and so do
+// each full batch and the last one.
+func dropAndSweep(ctx context.Context, b *testing.B, n *kvnode.Node, keys int) {
+	b.Helper()
+	const batchKeys = 5000
+	var version uint64
+	reporting := kv.WithTerms(ctx, kv.Terms{Report: func(at kv.Basis) { version = at.Version }})
+	_, _ = n.Get(reporting, "other", "absent")
+	require.NotZero(b, version)
+	end := version + uint64(keys/batchKeys) + 2
+	require.NoError(b, n.DropTable(ctx, "bank"))
+	for version < end {
+		require.NoError(b, ctx.Err())
 		<-time.After(250 * time.Millisecond)
-		_, _ = n.Get(ctx, "other", "absent")
-		if version != last {
-			quiet, last = 0, version
-		}
+		_, _ = n.Get(reporting, "other", "absent")
 	}
 }
 
@@ -95,10 +100,7 @@ func BenchmarkStrongScale(b *testing.B) {
 			job("clear", func() { require.NoError(b, n.ClearTable(ctx, "bank")) })
 			job("restore", func() { must(n.Restore(ctx, bytes.NewReader(backup.Bytes()))) })
 			require.Equal(b, keys, must(n.Table(ctx, "bank")).Keys)
-			job("drop", func() {
-				require.NoError(b, n.DropTable(ctx, "bank"))
-				awaitSweep(ctx, n)
-			})
+			job("drop", func() { dropAndSweep(ctx, b, n, keys) })
 			b.ReportMetric(0, "ns/op")
 		})
 	}
