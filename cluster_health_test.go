@@ -19,7 +19,7 @@ import (
 func awaitHealth(t *testing.T, at *kvnode.Node, status int, text string) {
 	t.Helper()
 	awaitEnd(t, nil, func() error {
-		response := must(http.DefaultClient.Do(must(http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+at.HTTPAddr()+"/v1/cluster/health", nil))))
+		response := must(http.DefaultClient.Do(must(http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+at.HTTPAddr()+"/v1/cluster/health", nil)))) //nolint:bodyclose // closed below; the linter does not see through must
 		defer func() { _ = response.Body.Close() }()
 		if body := string(must(io.ReadAll(response.Body))); response.StatusCode != status || !strings.Contains(body, text) {
 			return errors.New(response.Status + " " + body)

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"io"
 	"iter"
+	"maps"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -151,9 +152,7 @@ func (l *layout) setColumns(c *cli.Context) error {
 	if len(named) > 0 && l.format == "object" {
 		return usagef("--format object has no columns: each name is a key, and what follows it is its value")
 	}
-	for name, r := range named {
-		l.roles[name] = r
-	}
+	maps.Copy(l.roles, named)
 	return nil
 }
 

@@ -49,7 +49,7 @@ func withNearest(c *cli.Context, client *rest.Client, err error) error {
 	defer cancel()
 	given, _, _ = strings.Cut(given, "@")
 	candidates, known := []string{given}, names(ctx, client)
-	if several, ok := errors.AsType[*inTables](err); ok {
+	if several, ok := errors.AsType[*inTablesError](err); ok {
 		candidates = several.tables
 	}
 	for _, name := range candidates {
@@ -60,14 +60,14 @@ func withNearest(c *cli.Context, client *rest.Client, err error) error {
 	return err
 }
 
-// inTables is the error of a command whose tables are not among its operands.
-type inTables struct {
+// inTablesError is the error of a command whose tables are not among its operands.
+type inTablesError struct {
 	tables []string
 	err    error
 }
 
-func (e *inTables) Error() string { return e.err.Error() }
-func (e *inTables) Unwrap() error { return e.err }
+func (e *inTablesError) Error() string { return e.err.Error() }
+func (e *inTablesError) Unwrap() error { return e.err }
 
 // tablesOf lists each table of a transaction once.
 func tablesOf(t kv.Txn) (tables []string) {

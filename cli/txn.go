@@ -37,7 +37,7 @@ func (sh *shell) txn(c *cli.Context) error {
 	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
 		result, err := client.Txn(ctx, t)
 		if err != nil {
-			return &inTables{tables: tablesOf(t), err: fmt.Errorf("transaction: %w", err)}
+			return &inTablesError{tables: tablesOf(t), err: fmt.Errorf("transaction: %w", err)}
 		}
 		if err := sh.showTxn(c, result); err != nil || result.Succeeded {
 			return err
