@@ -48,19 +48,19 @@ func (b borrowed) Close() { b.owner.Close() }
 
 // Size returns how much there is of a table. It reads only those of its keys that have expired and are not
 // removed yet.
-func (v *View) Size(t Table) (Size, error) {
-	size, err := v.contents.Size(t)
-	if err != nil || !v.mayHaveExpired() {
+func (c contents) Size(t Table) (Size, error) {
+	size, err := c.storedSize(t)
+	if err != nil || !c.mayHaveExpired() {
 		return size, err
 	}
 	var unreadable error
-	err = v.scanExpiries(v.nextEnd, func(ends Time, k Key) bool {
-		if ends <= v.time && k.Table() == t {
+	err = c.scanExpiries(c.nextEnd, func(ends Time, k Key) bool {
+		if ends <= c.time && k.Table() == t {
 			var e Entry
-			e, unreadable = v.stored(k)
+			e, unreadable = c.stored(k)
 			size = size.plus(e.share(-1))
 		}
-		return ends <= v.time && unreadable == nil
+		return ends <= c.time && unreadable == nil
 	})
 	return size, cmp.Or(err, unreadable)
 }

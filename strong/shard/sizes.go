@@ -25,8 +25,8 @@ func (e *Entry) share(sign int64) Size {
 	return Size{sign, sign * int64(len(e.Key.Name())+len(e.Value))}
 }
 
-// Size returns how much there is of a table, and reads none of its keys.
-func (c contents) Size(t Table) (z Size, err error) {
+// storedSize counts the rows of a table, expired ones included, and reads none of them.
+func (c contents) storedSize(t Table) (z Size, err error) {
 	key := sizeRow(c.prefix, t)
 	row, err := c.rows.Get(key)
 	if err == nil && row != nil {
@@ -49,7 +49,7 @@ func (s *state) saveSizes() {
 		if growth == (Size{}) {
 			continue
 		}
-		z, err := s.contents(s.disc).Size(t)
+		z, err := s.contents(s.disc).storedSize(t)
 		s.disc.Fail(err)
 		var row []byte
 		if z = z.plus(growth); z.Keys != 0 {

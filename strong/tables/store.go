@@ -44,8 +44,8 @@ type Store struct {
 	records [16]atomic.Pointer[decoded]
 	sighted atomic.Pointer[sighting]
 
-	decisions decisions
-	directory directory
+	decisions *decisions
+	directory *directory
 	swept     atomic.Pointer[sweepProgress]
 }
 
@@ -59,6 +59,7 @@ type Copies interface {
 // New returns the tables of a node.
 func New(node strong.Caller) *Store {
 	s := &Store{meta: strong.Client{Node: node, Shard: strong.Meta}, clock: clock{Caller: node}}
+	s.decisions, s.directory = new(decisions), new(directory)
 	s.data = strong.Client{Node: &s.clock, Shard: strong.Data}
 	scheduler, _ := node.(strong.Scheduler)
 	s.queues = strong.NewQueues(s.data, scheduler)
