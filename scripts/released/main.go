@@ -163,10 +163,28 @@ func (w *writer) use(p *types.Package) {
 		case *types.Const:
 			w.line(true, "const _ %s = %s", w.constantType(o), full)
 		default:
+			if f, ok := o.Type().(*types.Signature); ok && f.TypeParams().Len() > 0 {
+				w.useGenericFunction(full, f)
+				continue
+			}
 			w.line(sayable(o.Type()), "var _ %s = %s", w.textOf(o.Type()), full)
 			w.line(!sayable(o.Type()), "var _ = %s", full)
 		}
 	}
+}
+
+// useGenericFunction instantiates a function within another that has the same type parameters.
+func (w *writer) useGenericFunction(full string, f *types.Signature) {
+	var declared, names []string
+	for p := range f.TypeParams().TypeParams() {
+		constraint := p.Constraint()
+		if !sayable(constraint) {
+			constraint = constraint.Underlying()
+		}
+		declared, names = append(declared, p.Obj().Name()+" "+w.text(constraint)), append(names, p.Obj().Name())
+	}
+	plain := types.NewSignatureType(nil, nil, nil, f.Params(), f.Results(), f.Variadic())
+	w.line(true, "func _[%s]() { var _ %s = %s[%s] }", strings.Join(declared, ", "), w.textOf(plain), full, strings.Join(names, ", "))
 }
 
 // constantType is the type of a constant as a declaration names it: nothing for an untyped one.
@@ -302,8 +320,6 @@ func sayable(t types.Type) bool {
 		return isOpen(t.Obj())
 	case *types.Named:
 		return isOpen(t.Obj()) && areSayable(t.TypeArgs().Types(), func(a types.Type) types.Type { return a })
-	case *types.TypeParam:
-		return false
 	case *types.Signature:
 		return t.TypeParams().Len() == 0 && sayable(t.Params()) && sayable(t.Results())
 	case *types.Tuple:

@@ -65,6 +65,7 @@ import (
 	ondisk "github.com/kvnode/kvnode/strong/store/ondisk"
 	tables "github.com/kvnode/kvnode/strong/tables"
 	prometheus "github.com/prometheus/client_golang/prometheus"
+	btree "github.com/tidwall/btree"
 	io "io"
 	fs "io/fs"
 	iter "iter"
@@ -402,7 +403,9 @@ const _ clock.Timestamp = clock.MaxTimestamp
 var _ func(rand io.Reader) (clock.Actor, error) = clock.NewActor
 var _ func(s string) (clock.Actor, error) = clock.ParseActor
 var _ func(b []byte) (clock.Clock, []byte, error) = clock.ParseClock
-var _ = clock.SortedActors
+
+func _[T any]() { var _ func(m map[clock.Actor]T) []clock.Actor = clock.SortedActors[T] }
+
 var _ = clock.Timestamp(*new(uint64))
 var _ func(clock.Timestamp) string = clock.Timestamp.String
 var _ func(clock.Timestamp) time.Time = clock.Timestamp.Time
@@ -458,7 +461,7 @@ var _ func(*disk.View, []byte, []byte, bool, func(key []byte, value []byte) bool
 
 // Package github.com/kvnode/kvnode/engine/record.
 
-var _ = record.AppendLength
+func _[T any]() { var _ func(b []byte, k record.Kind, s []T) []byte = record.AppendLength[T] }
 
 const _ record.Kind = record.Array
 const _ record.Kind = record.Bytes
@@ -466,7 +469,9 @@ const _ record.Kind = record.Bytes
 var _ = record.Codec{}
 var _ map[record.Codec]bool
 var _ func(record.Codec, any) []byte = record.Codec.Encode
-var _ = record.Decode
+
+func _[T any]() { var _ func(c record.Codec, b []byte) (v T, err error) = record.Decode[T] }
+
 var _ = record.Items{}
 var _ func(*record.Items, record.Kind) []byte = (*record.Items).Content
 var _ func(*record.Items) bool = (*record.Items).Done
@@ -2574,7 +2579,11 @@ var _ func(*store.Merge[int]) = (*store.Merge[int]).Finish
 var _ func(s store.Store) *store.Buffer = store.NewBuffer
 var _ func(room int) *store.Cache = store.NewCache
 var _ func() *store.Memory = store.NewMemory
-var _ = store.NewMerge
+
+func _[V any]() {
+	var _ func(tree *btree.Map[string, V], from string, to string, order store.Order, visit func(string, V) bool) *store.Merge[V] = store.NewMerge[V]
+}
+
 var _ = store.Op{Kind: *new(store.Kind), Key: *new(string), To: *new(string), Value: *new([]byte), Tail: *new([]byte)}
 var _ = store.Order(*new(bool))
 
@@ -3601,7 +3610,9 @@ var _ = check.Feed[int]{}
 var _ func(*check.Feed[int], check.Change[int], uint64) error = (*check.Feed[int]).Take
 var _ func(all []check.Access) bool = check.IsLinearizable
 var _ = check.Run[int]{Began: *new(int64), Ended: *new(int64), IsUnknown: *new(bool), Version: *new(uint64), Reads: *new([]check.Sight[int]), Writes: *new([]int)}
-var _ = check.Serializable
+
+func _[K comparable]() { var _ func(runs []*check.Run[K]) error = check.Serializable[K] }
+
 var _ = check.Sight[int]{Key: *new(int), Version: *new(uint64), Author: *new(int)}
 var _ map[check.Sight[int]]bool
 
