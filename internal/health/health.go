@@ -53,7 +53,7 @@ func Ask(ctx context.Context, node Source) (r Report, err error) {
 	return r, err
 }
 
-// NotAskedError says why a member cannot be asked. It is then judged by what the others know of it.
+// NotAskedError says why a member cannot be asked. It is then assessed by what the others know of it.
 type NotAskedError string
 
 // Error implements error.
@@ -77,7 +77,7 @@ type Member struct {
 // Cluster is what was found out about all members.
 type Cluster []*Member
 
-// Check judges all members that the first report names. It calls ask concurrently, for each other member that serves HTTP.
+// Check assesses all members that the first report names. It calls ask concurrently, for each other member that serves HTTP.
 func Check(first Report, ask func(kv.Member) (Report, error)) Cluster {
 	var c Cluster
 	var asking sync.WaitGroup
@@ -85,13 +85,13 @@ func Check(first Report, ask func(kv.Member) (Report, error)) Cluster {
 		h := &Member{Name: m.Name, HTTP: m.HTTP, Health: Healthy}
 		switch c = append(c, h); {
 		case m.Self:
-			h.judge(m, first, nil)
+			h.assess(m, first, nil)
 		case m.HTTP == "":
-			h.judge(m, Report{}, NotAskedError("it serves no HTTP"))
+			h.assess(m, Report{}, NotAskedError("it serves no HTTP"))
 		default:
 			asking.Go(func() {
 				r, err := ask(m)
-				h.judge(m, r, err)
+				h.assess(m, r, err)
 			})
 		}
 	}
@@ -159,11 +159,11 @@ func (h *Member) waitFor(problem string) {
 	h.mayPass = true
 }
 
-// judge takes the member's answer, and what the first node knows of it.
-func (h *Member) judge(m kv.Member, r Report, err error) {
+// assess takes the member's answer, and what the first node knows of it.
+func (h *Member) assess(m kv.Member, r Report, err error) {
 	switch _, isUnasked := errors.AsType[NotAskedError](err); {
 	case isUnasked:
-		h.judgeUnasked(m, err)
+		h.assessUnasked(m, err)
 	case errors.Is(err, context.DeadlineExceeded):
 		h.found(Unavailable, "does not answer in time")
 	case err != nil:
@@ -172,8 +172,8 @@ func (h *Member) judge(m kv.Member, r Report, err error) {
 		h.found(Unavailable, "node "+r.Status.Name+" answers at its address")
 	default:
 		h.report = &r
-		h.judgeService(r.Status)
-		h.judgeUpkeep(r.Status)
+		h.assessService(r.Status)
+		h.assessUpkeep(r.Status)
 	}
 }
 
@@ -211,7 +211,7 @@ func stepForAbsent(name string) string {
 	return "start it, or run 'kvnode cluster forget " + name + "' if it is gone permanently"
 }
 
-func (h *Member) judgeService(s kv.Status) {
+func (h *Member) assessService(s kv.Status) {
 	if !s.Ready {
 		h.found(Unavailable, "is not ready")
 	}
@@ -235,7 +235,7 @@ func aboutStrongTables(problem string) string {
 	return "strong tables: " + problem
 }
 
-func (h *Member) judgeUpkeep(s kv.Status) {
+func (h *Member) assessUpkeep(s kv.Status) {
 	if s.Disc != "" {
 		h.found(Degraded, s.Disc)
 	}
@@ -260,7 +260,7 @@ func (h *Member) judgeUpkeep(s kv.Status) {
 	}
 }
 
-func (h *Member) judgeUnasked(m kv.Member, why error) {
+func (h *Member) assessUnasked(m kv.Member, why error) {
 	h.Notes = append(h.Notes, why.Error())
 	switch {
 	case !m.Connected:

@@ -10,7 +10,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// check judges connected members that all report these voters. Those named in upper case have no disk.
+// check assesses connected members that all report these voters. Those named in upper case have no disk.
 func check(names string, v kv.Voters, change func(*health.Report)) health.Cluster {
 	var members []kv.Member
 	for i, name := range strings.Fields(names) {

@@ -33,13 +33,13 @@ func openDisc(cfg Config) (strong.Disc, func() error, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	return measuredDisc{ondisk.Store{Disk: d, Prefix: prefix}}, d.Close, nil
+	return measuredDisk{ondisk.Store{Disk: d, Prefix: prefix}}, d.Close, nil
 }
 
-// measuredDisc is a store that knows how much room its disk has.
-type measuredDisc struct{ ondisk.Store }
+// measuredDisk is a store that knows how much room its disk has.
+type measuredDisk struct{ ondisk.Store }
 
-func (d measuredDisc) FreeBytes() uint64 { return d.Disk.FreeBytes() }
+func (d measuredDisk) FreeBytes() uint64 { return d.Disk.FreeBytes() }
 
 // volatile is a disc in memory.
 type volatile struct {

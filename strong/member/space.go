@@ -90,8 +90,8 @@ func errNoRoom(nodes ...string) error {
 // waitsForRoom is what operators are told while a write waits.
 const waitsForRoom = "the disk is full, including the reserve, so this node's replica waits: remove other files there, or enlarge the disk"
 
-// waitingDisc repeats a write that was refused for lack of room, until there is some or the store is closed.
-type waitingDisc struct {
+// waitingDisk repeats a write that was refused for lack of room, until there is some or the store is closed.
+type waitingDisk struct {
 	strong.Disc
 
 	space *diskSpace
@@ -99,7 +99,7 @@ type waitingDisc struct {
 }
 
 // Write implements strong.Disc.
-func (d waitingDisc) Write(b store.Batch) error {
+func (d waitingDisk) Write(b store.Batch) error {
 	err := d.Disc.Write(b)
 	if !errors.Is(err, disk.ErrFull) {
 		return err
@@ -121,5 +121,5 @@ func watchSpace(d strong.Disc, space *diskSpace, alarm func(error)) strong.Disc 
 	if measured, ok := d.(interface{ FreeBytes() uint64 }); ok {
 		space.free.Store(new(measured.FreeBytes))
 	}
-	return waitingDisc{Disc: d, space: space, alarm: alarm}
+	return waitingDisk{Disc: d, space: space, alarm: alarm}
 }

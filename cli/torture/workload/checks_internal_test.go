@@ -178,7 +178,7 @@ func TestWatcherRefusesAChangeTwiceAlsoInTheNextRound(t *testing.T) {
 
 func TestWatchBeginsAnewOnlyAfterItWasCompacted(t *testing.T) {
 	t.Parallel()
-	for ended, words := range map[error]string{kv.ErrCompacted: "", rest.ErrUnreachable: "begins anew"} {
+	for ended, words := range map[error]string{kv.ErrCompacted: "", rest.ErrUnreachable: "begins again"} {
 		w := watching(t)
 		require.ErrorIs(t, w.end(ended), ended)
 		w.take(kv.Change{Mark: kv.Restarted})
@@ -188,7 +188,7 @@ func TestWatchBeginsAnewOnlyAfterItWasCompacted(t *testing.T) {
 
 func TestResumedWatchMayBeginAnewOnlyWithItsFirstLine(t *testing.T) {
 	t.Parallel()
-	for first, words := range map[kv.WatchMark]string{kv.Restarted: "", kv.Synced: "begins anew"} {
+	for first, words := range map[kv.WatchMark]string{kv.Restarted: "", kv.Synced: "begins again"} {
 		w := watching(t)
 		w.isResuming = true
 		w.take(kv.Change{Mark: first, Token: "next"})
