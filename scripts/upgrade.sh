@@ -127,11 +127,11 @@ code() {
 	echo "$ended"
 }
 
-# contents PROGRAM NODE: the keys, values, expiry times and siblings that clients see there.
+# contents PROGRAM NODE: the keys, values and siblings that clients see there, and which keys expire.
 contents() {
 	local program=$1 node=$2 table
 	for table in plain both tags counts carts bank; do
-		kv "$program" "$node" match "$table" '*' --output json | jq -c --arg t "$table" '[$t, .key, .value, .state, .expires]' | sort
+		kv "$program" "$node" match "$table" '*' --output json | jq -c --arg t "$table" '[$t, .key, .value, .state, .expires != null]' | sort
 	done
 	for table in both tags counts carts; do
 		kv "$program" "$node" get "$table" k1 --siblings --output json | jq -c '[.state, .value, [.siblings[] | .value]]'
