@@ -112,7 +112,9 @@ func (h *hunt) checkTests(ctx context.Context, mutants []mutant) error {
 }
 
 func checkTest(ctx context.Context, v *variant, t test) error {
-	f, err := v.try(ctx, t)
+	patient := *v
+	patient.limit = checkLimit
+	f, err := patient.try(ctx, t)
 	if err == nil && f.noticed {
 		err = fmt.Errorf("%s %s %w:\n%s", t.pkg, t, errRed, f.said)
 	}

@@ -25,6 +25,8 @@ const (
 	plainCode = "-gcflags=./...=-l -e"
 	// runLimit bounds one run of a test: a mutant may make it run for ever, which is a way to notice it.
 	runLimit = "60s"
+	// checkLimit bounds a run on the source as it is, where a slow machine must not pass for a failure.
+	checkLimit = "10m"
 	// simBatch is how many histories package sim plays before the first look whether one has failed; each further batch is twice as long. Package
 	// model ends with the first history that fails.
 	simBatch = 2
@@ -60,6 +62,8 @@ type variant struct {
 	programs map[string]program
 	// awake is the number of the mutant that wakes in the programs, 0 for none.
 	awake int
+	// limit bounds one run of a test.
+	limit string
 }
 
 // program is a test program. With drawsValues it has tests of package rapid, and knows a flag of that.
@@ -72,7 +76,7 @@ type program struct {
 func (l *lab) variant(files map[string]string) (*variant, error) {
 	v := &variant{
 		lab: l, folder: filepath.Join(l.folder, strconv.FormatInt(l.made.Add(1), 10)),
-		replace: map[string]string{}, programs: map[string]program{},
+		replace: map[string]string{}, programs: map[string]program{}, limit: runLimit,
 	}
 	if err := os.Mkdir(v.folder, 0o700); err != nil {
 		return nil, fmt.Errorf("make folder: %w", err)
@@ -174,7 +178,7 @@ func (v *variant) try(ctx context.Context, t test) (finding, error) {
 
 // runOnce runs a test program once. On one processor, the histories follow one another.
 func (v *variant) runOnce(ctx context.Context, t test, p program, flags []string) (finding, error) {
-	args := append([]string{"-test.run=^" + t.name + "$", "-test.failfast", "-test.timeout=" + runLimit}, flags...)
+	args := append([]string{"-test.run=^" + t.name + "$", "-test.failfast", "-test.timeout=" + v.limit}, flags...)
 	if p.drawsValues {
 		args = append(args, "-rapid.nofailfile") // what a mutant fails with is of no use later
 	}
