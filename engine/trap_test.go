@@ -208,6 +208,8 @@ func TestNewRecordLiftsTheQuarantine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "trap", "a", "b")
 		fork(t, c.Node("a"), "k", "1", "2")
+		restart(t, c, 1)
+		c.Converge()
 		require.Equal(t, engine.Quarantined, get(t, c.Node("b"), "k").State)
 		_, err := c.Node("a").InstallPlugin(t.Context(), "fixed", []byte("union"), engine.Limits{})
 		require.NoError(t, err)
@@ -215,7 +217,7 @@ func TestNewRecordLiftsTheQuarantine(t *testing.T) {
 		require.NoError(t, err)
 		c.Await("the merger to judge", func() bool { return c.Count(engine.EventJudged) > 0 })
 		everywhere(t, c, "k", "1,2")
-		require.Zero(t, c.Count(engine.EventRestart))
+		require.Equal(t, 1, c.Count(engine.EventRestart))
 	})
 }
 

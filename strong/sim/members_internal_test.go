@@ -116,6 +116,7 @@ func TestCopiedDiscIsFoundOut(t *testing.T) {
 			for n.status(strong.Meta).Leads() {
 				n = s.follower(1)
 			}
+			s.sleep(time.Second) // the group raises its release; a copy without that entry would be found by its log
 			backup := n.disc.synced()
 			if restart(is.before); is.before == 0 {
 				s.put(n, "k", "confirmed")
