@@ -163,6 +163,11 @@ func (b *batches) add(item imported) error {
 			return err
 		}
 	}
+	return b.gather(item)
+}
+
+// gather puts a row into the batch, in place of an earlier one of its key, and sends a batch that is full.
+func (b *batches) gather(item imported) error {
 	if !item.isExpired {
 		b.live++
 	}

@@ -138,7 +138,7 @@ func TestSweepIgnoresItsProgressInAnotherState(t *testing.T) {
 	t.Parallel()
 	alone(t, func(ctx context.Context, t *testing.T, node *strong.Node, disk *spyDisk) {
 		t.Helper()
-		s, table := New(node), shard.Table(lastReserved+1)
+		s, table := New(node), lastReserved+1
 		require.NoError(t, s.CreateTable(ctx, "t", kv.TableOptions{}))
 		require.NoError(t, s.Set(ctx, "t", "a", nil, kv.WriteOptions{}))
 		require.NoError(t, s.DropTable(ctx, "t"))
