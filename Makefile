@@ -12,6 +12,9 @@ MINUTES   ?= 10
 HISTORIES ?= 10000
 ROUNDS    ?= 300
 
+# Pebble links a C library for a compression that kvnode does not use. This tag leaves it out.
+export GOFLAGS := $(filter-out -tags=pebblegozstd,$(shell $(GO) env GOFLAGS)) -tags=pebblegozstd
+
 .DEFAULT_GOAL := help
 
 .PHONY: help
@@ -48,6 +51,10 @@ vet: ## Run go vet, on the host's packages, the guests and bench/.
 .PHONY: test
 test: ## Run all tests (PKG=./clock for some).
 	$(GO) test $(PKG)
+
+.PHONY: test-full
+test-full: ## Run all tests, the long ones at their full size (what CI runs).
+	KVNODE_FULL_TESTS=1 $(GO) test -timeout 30m $(PKG)
 
 .PHONY: race
 race: ## Run all tests under the race detector.
