@@ -1,24 +1,34 @@
 package kvnode_test
 
 import (
+	"context"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
 
 	"github.com/kvnode/kvnode"
 )
 
-// It is not parallel: allocations are counted for the whole process.
-func TestValueAndSetStayWithinTheirAllocations(t *testing.T) {
-	const runs = 20_000 // among which those of the node's timers do not count
-	ctx, n, value := patient(t), open(t, local("a")), make([]byte, 100)
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// This test must not be parallel, because allocations are counted for the whole process.
+func TestHotPathsStayWithinTheirAllocations(t *testing.T) {
+	const runs = 20_000 // enough to round away the allocations of the node's timers
+	ctx, value := t.Context(), make([]byte, 100)
+	n := must(kvnode.Open(ctx, kvnode.Config{Name: "a", HTTP: "-", Route: "127.0.0.1:0"}))
+	t.Cleanup(func() { require.NoError(t, n.Close(context.WithoutCancel(ctx))) })
 	must(n.CreateTable(ctx, "t", kvnode.TableOptions{}))
 	var err error
-	require.LessOrEqual(t, testing.AllocsPerRun(runs, func() {
-		value[0]++ // or there would be nothing to write
-		err = n.Set(ctx, "t", "k", value, kvnode.WithAck(kvnode.AckLocal))
-	}), 6.0)
-	require.NoError(t, err)
-	require.LessOrEqual(t, testing.AllocsPerRun(runs, func() { _, _, err = n.Value(ctx, "t", "k") }), 1.0)
-	require.NoError(t, err)
+	requireAtMost := func(limit float64, verb string, call func()) {
+		t.Helper()
+		allocations := testing.AllocsPerRun(runs, func() {
+			value[0]++ // an unchanged value would not be written
+			call()
+		})
+		require.NoError(t, err, verb)
+		require.LessOrEqual(t, allocations, limit, verb)
+	}
+	requireAtMost(6, "Set", func() { err = n.Set(ctx, "t", "k", value, kvnode.WithAck(kvnode.AckLocal)) })
+	requireAtMost(1, "Value", func() { _, _, err = n.Value(ctx, "t", "k") })
 }

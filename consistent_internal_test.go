@@ -18,13 +18,3 @@ func TestConsistentTableKeepsItsNameWhenItsStoreHasStopped(t *testing.T) {
 	_, err = n.CreateTable(t.Context(), "bank", TableOptions{})
 	require.ErrorIs(t, err, ErrTableExists)
 }
-
-// RecalledVoters returns the voters of the largest group that the catalogue of a ready node has.
-func RecalledVoters(n *Node) (most int) {
-	if i := n.peek(); i != nil && i.engine.Ready() {
-		for _, c := range i.engine.Censuses() {
-			most = max(most, c.Voters)
-		}
-	}
-	return most
-}

@@ -1,0 +1,151 @@
+package systemtest_test
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/kv"
+)
+
+func tableNamesAt(t *testing.T, n *kvnode.Node) (names []string) {
+	t.Helper()
+	for _, table := range must(n.Tables(t.Context())) {
+		names = append(names, table.Name)
+	}
+	return names
+}
+
+// voterAndLearner returns two nodes with a copy of the table bank, and what the learner was opened with.
+func voterAndLearner(t *testing.T) (a, b *kvnode.Node, cfg kvnode.Config) {
+	t.Helper()
+	a = open(t, consistentAt("a", t.TempDir()))
+	require.NoError(t, createBank(patient(t), a))
+	cfg = consistentAt("b", t.TempDir(), a.RouteAddr())
+	b = open(t, cfg)
+	setEventually(t, b, "bank", "1")
+	return a, b, cfg
+}
+
+func TestTableThatASplitHasMadeUnderTheNameOfAConsistentOneGoesOnUnderAnother(t *testing.T) {
+	t.Parallel()
+	ctx := patient(t)
+	l, _ := labOnDiscs(t, "a", "b")
+	a, b := l.Node("a"), l.Node("b")
+	awaitEnd(t, nil, func() error {
+		return errOf(a.CreateTable(ctx, "first", kvnode.TableOptions{Consistency: kvnode.Strong}))
+	})
+	l.Cut([]string{"a"}, []string{"b"})
+	require.NoError(t, l.AwaitPeers(ctx, "b", 0))
+	require.NoError(t, createBank(ctx, a))
+	setEventually(t, a, "bank", "agreed")
+	must(b.CreateTable(ctx, "bank", kvnode.TableOptions{}))
+	setEventually(t, b, "bank", "apart")
+
+	l.Heal()
+	for _, n := range []*kvnode.Node{a, b} {
+		awaitValue(t, n, "bank", "agreed")
+		awaitValue(t, n, "bank.b", "apart")
+		require.Equal(t, []string{"bank", "bank.b", "first"}, tableNamesAt(t, n))
+	}
+	require.NoError(t, b.DropTable(ctx, "bank"))
+	require.ErrorIs(t, errOf(a.Get(ctx, "bank", "k")), kvnode.ErrNoTable)
+	must(a.CreateTable(ctx, "bank", kvnode.TableOptions{}))
+	setEventually(t, b, "bank", "anew")
+	awaitValue(t, a, "bank", "anew")
+	awaitValue(t, a, "bank.b", "apart")
+}
+
+func TestNodeThatNoVoterReachesKnowsTheNamesUntilTheGroupIsExtinct(t *testing.T) {
+	t.Parallel()
+	ctx := patient(t)
+	a, b, cfg := voterAndLearner(t)
+	must(b.CreateTable(ctx, "carts", kvnode.TableOptions{Storage: kvnode.OnDisc}))
+	closed(t, a)
+	closed(t, b)
+	require.NoError(t, os.RemoveAll(filepath.Join(cfg.DataDir, "consistent")))
+
+	cfg.Join, cfg.ReadyWait = nil, time.Millisecond
+	b = open(t, cfg)
+	require.Equal(t, []string{"bank", "carts"}, tableNamesAt(t, b))
+	require.ErrorIs(t, errOf(b.CreateTable(ctx, "bank", kvnode.TableOptions{})), kvnode.ErrTableExists)
+	set := func() error {
+		soon, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
+		defer cancel()
+		return b.Set(soon, "bank", "k", nil)
+	}
+	err := set()
+	require.Error(t, err)
+	require.NotErrorIs(t, err, kvnode.ErrNoTable)
+	require.Contains(t, must(b.Status(ctx)).Consistent.Problem, "no copy")
+
+	awaitEnd(t, nil, func() error { return b.Forget(ctx, "a") })
+	awaitEnd(t, kvnode.ErrNoTable, set)
+	awaitEnd(t, nil, func() error { return createBank(ctx, b) })
+}
+
+func TestSmallerGroupRefusesASharedNameAlsoAfterARestartAlone(t *testing.T) {
+	t.Parallel()
+	ctx, a := patient(t), open(t, consistentAt("a", t.TempDir()))
+	require.NoError(t, createBank(ctx, a))
+	b := open(t, consistentAt("b", t.TempDir(), a.RouteAddr()))
+	awaitEnd(t, nil, func() error { return a.SetVoters(ctx, []string{"a", "b"}) })
+	cfg := consistentAt("x", t.TempDir())
+	x := open(t, cfg)
+	require.NoError(t, createBank(ctx, x))
+	closed(t, x)
+
+	cfg.Join = []string{a.RouteAddr()}
+	x = open(t, cfg)
+	awaitEnd(t, kv.ErrTwoGroups, func() error { return errOf(x.Get(ctx, "bank", "k")) })
+	require.Eventually(t, func() bool { return recalledVoters(x) == 2 }, patience, 20*time.Millisecond)
+	for _, n := range []*kvnode.Node{x, a, b} {
+		closed(t, n)
+	}
+	cfg.Join, cfg.ReadyWait = nil, time.Millisecond
+	x = open(t, cfg)
+	require.ErrorIs(t, errOf(x.Get(ctx, "bank", "k")), kv.ErrTwoGroups)
+}
+
+func TestSmallerGroupServesAgainOnceTheNodesOfTheLargerAreForgotten(t *testing.T) {
+	t.Parallel()
+	ctx := patient(t)
+	a, b, _ := voterAndLearner(t)
+	awaitEnd(t, nil, func() error { return a.SetVoters(ctx, []string{"a", "b"}) })
+	cfg := consistentAt("x", t.TempDir())
+	x := open(t, cfg)
+	require.NoError(t, createBank(ctx, x))
+	setEventually(t, x, "bank", "restored")
+	closed(t, x)
+	closed(t, b)
+
+	cfg.Join, cfg.ReadyWait = []string{a.RouteAddr()}, time.Millisecond
+	x = open(t, cfg)
+	awaitEnd(t, kv.ErrTwoGroups, func() error { return errOf(x.Get(ctx, "bank", "k")) })
+	require.Eventually(t, func() bool { return strings.Contains(must(x.Status(ctx)).Consistent.Problem, "(a) has no majority") }, patience, 20*time.Millisecond)
+	require.Eventually(t, func() bool { return recalledVoters(x) == 2 }, patience, 20*time.Millisecond)
+	closed(t, a)
+	awaitEnd(t, nil, func() error { return x.Forget(ctx, "a") })
+	if err := x.Forget(ctx, "b"); err != nil {
+		require.ErrorIs(t, err, kvnode.ErrNoMember)
+	}
+	awaitValue(t, x, "bank", "restored")
+}
+
+func TestNodeThatStartsWithAnOldCopyWaitsForTheTableThatHasTheNameNow(t *testing.T) {
+	t.Parallel()
+	ctx := patient(t)
+	a, b, cfg := voterAndLearner(t)
+	closed(t, b)
+	awaitGone(t, a, "b")
+	require.NoError(t, a.DropTable(ctx, "bank"))
+	must(a.CreateTable(ctx, "bank", kvnode.TableOptions{}))
+	setEventually(t, a, "bank", "2")
+	require.NotErrorIs(t, errOf(open(t, cfg).Get(ctx, "bank", "k")), kvnode.ErrNoTable)
+}

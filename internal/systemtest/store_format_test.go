@@ -1,0 +1,91 @@
+package systemtest_test
+
+import (
+	"flag"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/plugins/examples"
+)
+
+//nolint:gochecknoglobals // a flag of the test binary.
+var writeStore = flag.String("write-store", "", "write a data directory of the current format there, for testdata/store")
+
+// stored says what is in the data directories under testdata/store: all releases find it there.
+const stored = "lists"
+
+func fillStore(t *testing.T, dir string) {
+	t.Helper()
+	n := open(t, onDisc("a", dir))
+	_, err := n.InstallPlugin(t.Context(), "max-file", examples.Max(), kvnode.Limits{})
+	require.NoError(t, err)
+	_, err = n.CreateTable(t.Context(), stored, kvnode.TableOptions{Type: kvnode.OrderedSet, Deletes: kvnode.VisibleDeletes})
+	require.NoError(t, err)
+	_, err = n.CreateTable(t.Context(), "judged", kvnode.TableOptions{Handler: "max-file", Sync: "100ms"})
+	require.NoError(t, err)
+	seen, err := n.Get(t.Context(), stored, "siblings")
+	require.ErrorIs(t, err, kvnode.ErrNotFound)
+	for _, value := range []string{"left", "right"} {
+		_, err = n.Put(t.Context(), stored, []kvnode.KV{{Key: "siblings", Value: []byte(value)}}, kvnode.WithContext(seen.Context))
+		require.NoError(t, err)
+	}
+	_, err = n.Put(t.Context(), stored, []kvnode.KV{{Key: "plain", Value: []byte("value")}, {Key: "bytes \x00\xff", Value: []byte{0, 255}}, {Key: "gone", Value: []byte("x")}})
+	require.NoError(t, err)
+	_, err = n.Delete(t.Context(), stored, []string{"gone"})
+	require.NoError(t, err)
+	_, err = n.CreateTable(t.Context(), "sessions", kvnode.TableOptions{Order: kvnode.HomeOrder, TTL: "36500d", Handler: "counter"})
+	require.NoError(t, err)
+	_, err = n.Incr(t.Context(), "sessions", "visits", 3)
+	require.NoError(t, err)
+	closed(t, n)
+	closed(t, open(t, onDisc("a", dir))) // moves what is in the log into a table
+}
+
+// TestStoresOfAllFormatsOpen opens what each release that changed the format has written.
+func TestStoresOfAllFormatsOpen(t *testing.T) {
+	t.Parallel()
+	if *writeStore != "" {
+		fillStore(t, *writeStore)
+		require.NoError(t, os.RemoveAll(filepath.Join(*writeStore, "cache")))
+		require.NoError(t, os.RemoveAll(filepath.Join(*writeStore, "members.json")))
+		return
+	}
+	formats, err := filepath.Glob(inRepo("testdata/store/*"))
+	require.NoError(t, err)
+	require.NotEmpty(t, formats)
+	for _, format := range formats {
+		t.Run(filepath.Base(format), func(t *testing.T) {
+			dir := t.TempDir()
+			require.NoError(t, os.CopyFS(dir, os.DirFS(format)))
+			n := open(t, onDisc("b", dir))
+			require.NoError(t, n.AwaitReady(patient(t)))
+			for key, want := range map[string]string{"plain": "value", "bytes \x00\xff": "\x00\xff"} {
+				e, err := n.Get(t.Context(), stored, key)
+				require.NoError(t, err)
+				require.Equal(t, want, string(e.Value))
+			}
+			e, err := n.Get(t.Context(), stored, "siblings")
+			require.NoError(t, err)
+			require.Len(t, e.Siblings, 2)
+			_, err = n.Get(t.Context(), stored, "gone")
+			require.ErrorIs(t, err, kvnode.ErrNotFound)
+			info, err := n.Table(t.Context(), "judged")
+			require.NoError(t, err)
+			require.NotNil(t, info.Active)
+			module, err := n.ExportPlugin(t.Context(), "max-file")
+			require.NoError(t, err)
+			require.Equal(t, examples.Max(), module)
+			if filepath.Base(format) == "1" {
+				return // nothing in it ends
+			}
+			counted, err := n.Incr(t.Context(), "sessions", "visits", 1)
+			require.NoError(t, err)
+			require.EqualValues(t, 4, counted.Number)
+			require.Positive(t, counted.Previous[0].TTL)
+		})
+	}
+}
