@@ -28,8 +28,8 @@ type Pair struct {
 	Cert, Key []byte
 }
 
-// Authority signs certificates.
-type Authority struct {
+// CA signs certificates.
+type CA struct {
 	// Pair is the authority's own.
 	Pair
 
@@ -37,8 +37,8 @@ type Authority struct {
 	key  crypto.PrivateKey
 }
 
-// NewAuthority makes an authority with a new key.
-func NewAuthority(name string, notAfter time.Time) (*Authority, error) {
+// NewCA makes an authority with a new key.
+func NewCA(name string, notAfter time.Time) (*CA, error) {
 	cert := template(name, notAfter)
 	cert.IsCA, cert.MaxPathLenZero, cert.KeyUsage = true, true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign
 	pair, err := issue(cert, nil)
@@ -48,8 +48,8 @@ func NewAuthority(name string, notAfter time.Time) (*Authority, error) {
 	return authorityOf(pair)
 }
 
-// ReadAuthority reads an authority from the files of its certificate and its key.
-func ReadAuthority(certFile, keyFile string) (*Authority, error) {
+// ReadCA reads an authority from the files of its certificate and its key.
+func ReadCA(certFile, keyFile string) (*CA, error) {
 	pair, err := readPair(certFile, keyFile)
 	if err != nil {
 		return nil, err
@@ -65,11 +65,11 @@ func ReadAuthority(certFile, keyFile string) (*Authority, error) {
 }
 
 // Expires is when the authority ends, and with it all that it has signed.
-func (a *Authority) Expires() time.Time { return a.cert.NotAfter }
+func (a *CA) Expires() time.Time { return a.cert.NotAfter }
 
 // Node makes a certificate with which a node both accepts and dials connections. It holds for the
 // hosts, which are names or IP addresses, for loopback, and for the name if that can be a host's.
-func (a *Authority) Node(name string, hosts []string, notAfter time.Time) (Pair, error) {
+func (a *CA) Node(name string, hosts []string, notAfter time.Time) (Pair, error) {
 	cert := template(name, notAfter)
 	cert.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
 	hosts = append([]string{"localhost", "127.0.0.1", "::1"}, hosts...)
@@ -91,18 +91,18 @@ func (a *Authority) Node(name string, hosts []string, notAfter time.Time) (Pair,
 }
 
 // Client makes a certificate that names a user. No node can serve or join with it.
-func (a *Authority) Client(user string, notAfter time.Time) (Pair, error) {
+func (a *CA) Client(user string, notAfter time.Time) (Pair, error) {
 	cert := template(user, notAfter)
 	cert.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 	return issue(cert, a)
 }
 
-func authorityOf(pair Pair) (*Authority, error) {
+func authorityOf(pair Pair) (*CA, error) {
 	parsed, err := pair.parse()
 	if err != nil {
 		return nil, err
 	}
-	return &Authority{Pair: pair, cert: parsed.Leaf, key: parsed.PrivateKey}, nil
+	return &CA{Pair: pair, cert: parsed.Leaf, key: parsed.PrivateKey}, nil
 }
 
 func template(name string, notAfter time.Time) *x509.Certificate {
@@ -115,13 +115,13 @@ func template(name string, notAfter time.Time) *x509.Certificate {
 
 // issue makes a key and its certificate, which signs itself without an authority. The curve is P-256,
 // since browsers take no Ed25519.
-func issue(cert *x509.Certificate, by *Authority) (Pair, error) {
+func issue(cert *x509.Certificate, by *CA) (Pair, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return Pair{}, fmt.Errorf("make key: %w", err)
 	}
 	if by == nil {
-		by = &Authority{cert: cert, key: key}
+		by = &CA{cert: cert, key: key}
 	}
 	signed, err := x509.CreateCertificate(rand.Reader, cert, by.cert, key.Public(), by.key)
 	if err != nil {

@@ -18,9 +18,9 @@ import (
 
 func tomorrow() time.Time { return time.Now().AddDate(0, 0, 1) }
 
-func newNode(t *testing.T, name string) (*certs.Authority, certs.Pair) {
+func newNode(t *testing.T, name string) (*certs.CA, certs.Pair) {
 	t.Helper()
-	ca, err := certs.NewAuthority("test", tomorrow())
+	ca, err := certs.NewCA("test", tomorrow())
 	require.NoError(t, err)
 	pair, err := ca.Node(name, []string{"*.example.com", "192.0.2.1", "[2001:db8::1]"}, tomorrow())
 	require.NoError(t, err)
@@ -37,7 +37,7 @@ func save[T string | []byte](t *testing.T, text T) string {
 func TestANodeServesAndDialsAndAClientOnlyDials(t *testing.T) {
 	t.Parallel()
 	ca, node := newNode(t, "a")
-	again, err := certs.ReadAuthority(save(t, ca.Cert), save(t, ca.Key))
+	again, err := certs.ReadCA(save(t, ca.Cert), save(t, ca.Key))
 	require.NoError(t, err)
 	client, err := again.Client("anna", tomorrow())
 	require.NoError(t, err)
@@ -54,7 +54,7 @@ func TestANodeServesAndDialsAndAClientOnlyDials(t *testing.T) {
 	require.NoError(t, verify(node, "", x509.ExtKeyUsageClientAuth))
 	require.NoError(t, verify(client, "", x509.ExtKeyUsageClientAuth))
 	require.Error(t, verify(client, "", x509.ExtKeyUsageServerAuth))
-	_, err = certs.ReadAuthority(save(t, node.Cert), save(t, node.Key))
+	_, err = certs.ReadCA(save(t, node.Cert), save(t, node.Key))
 	require.ErrorContains(t, err, "not the certificate of an authority")
 }
 

@@ -65,7 +65,7 @@ func (sh *shell) createAuthority(c *cli.Context) error {
 	if err := sh.guardAuthority(c); err != nil {
 		return err
 	}
-	authority, err := certs.NewAuthority("kvnode CA of "+time.Now().UTC().Format(time.DateTime), end)
+	authority, err := certs.NewCA("kvnode CA of "+time.Now().UTC().Format(time.DateTime), end)
 	if err != nil {
 		return err
 	}
@@ -140,12 +140,12 @@ func certEnd(c *cli.Context) (time.Time, error) {
 }
 
 // signer returns the folder's authority, and when a new certificate ends: with the authority at the latest.
-func signer(c *cli.Context) (*certs.Authority, time.Time, error) {
+func signer(c *cli.Context) (*certs.CA, time.Time, error) {
 	end, err := certEnd(c)
 	if err != nil {
 		return nil, end, err
 	}
-	authority, err := certs.ReadAuthority(pairPaths(c, "ca"))
+	authority, err := certs.ReadCA(pairPaths(c, "ca"))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, end, fmt.Errorf("%w: make an authority with 'kvnode cert create-ca', or name its folder with --dir", err)

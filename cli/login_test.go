@@ -143,9 +143,9 @@ func behindTLS(t *testing.T, file string) string {
 
 func TestCertificatesAreUsedAndMistakesWithThemSayWhatToDo(t *testing.T) {
 	later := time.Now().Add(time.Hour)
-	ca, err := certs.NewAuthority("ours", later)
+	ca, err := certs.NewCA("ours", later)
 	require.NoError(t, err)
-	other, err := certs.NewAuthority("theirs", later)
+	other, err := certs.NewCA("theirs", later)
 	require.NoError(t, err)
 	both := func(pair certs.Pair, err error) string {
 		require.NoError(t, err)

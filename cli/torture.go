@@ -46,7 +46,7 @@ func (sh *shell) tortureCommand() *cli.Command {
 			"With --real too, 3 or more processes hold them, and many faults are aimed at the leader. Clients use single keys, move money in a\n" +
 			"bank, repeat writes under idempotency keys, and watch. An episode fails too if too little succeeds to prove anything. A takeover\n" +
 			"is the time from a kill of the leader to the next write; it is reported, and not judged.\n" +
-			"Faults: " + realFaults(torture.FaultsOfConsistent()) + ".\n\n" +
+			"Faults: " + realFaults(torture.StrongTableFaults()) + ".\n\n" +
 			"Exit code 1: a promise was broken.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "real", Usage: "run real processes"},

@@ -60,7 +60,7 @@ func isOnDisc(c *cli.Context) bool { return c.String("storage") == string(kv.OnD
 func faultsOf(c *cli.Context) ([]torture.Fault, error) {
 	parse := torture.ParseFaults
 	if isStrong(c) {
-		parse = torture.ParseFaultsOfConsistent
+		parse = torture.ParseStrongTableFaults
 	}
 	faults, err := parse(c.String("faults"))
 	switch {
@@ -68,7 +68,7 @@ func faultsOf(c *cli.Context) ([]torture.Fault, error) {
 		return nil, usagef("--faults: %s", err)
 	case isStrong(c):
 	case isOnDisc(c) && c.String("faults") == "":
-		return torture.FaultsOnDisc(), nil
+		return torture.FaultsOnDisk(), nil
 	case !isOnDisc(c) && slices.Contains(faults, torture.Power):
 		return nil, usagef("--faults %s: nothing in memory outlives that: add --storage disc", torture.Power)
 	}
@@ -99,7 +99,7 @@ func (sh *shell) judgeReal(c *cli.Context, r torture.Report, logs string, failed
 
 // addWritable adds the counts of a run on always writable tables.
 func (v *tortureVerdict) addWritable(r torture.Report, onDisc bool) {
-	for _, f := range torture.FaultsOnDisc() {
+	for _, f := range torture.FaultsOnDisk() {
 		if f != torture.Power || onDisc {
 			v.add(string(f), r.Faults[f])
 		}
@@ -121,7 +121,7 @@ func (v *tortureVerdict) addWritable(r torture.Report, onDisc bool) {
 
 // addConsistent adds the counts of a run on consistent tables.
 func (v *tortureVerdict) addConsistent(r torture.Report) {
-	for _, f := range torture.FaultsOfConsistent() {
+	for _, f := range torture.StrongTableFaults() {
 		if v.add(string(f), r.Faults[f]); f != torture.Power {
 			v.add(string(f)+", aimed at the leader", r.AtLeader[f])
 		}

@@ -32,7 +32,7 @@ func TestReportOfRealConsistentTablesCountsFaultsOperationsAndTakeovers(t *testi
 	t.Parallel()
 	sh, out, talk := captured()
 	report := torture.Report{
-		Seed: 3, Faults: map[torture.Fault]int{torture.LostDisc: 4}, AtLeader: map[torture.Fault]int{torture.LostDisc: 2},
+		Seed: 3, Faults: map[torture.Fault]int{torture.LostDisk: 4}, AtLeader: map[torture.Fault]int{torture.LostDisk: 2},
 		Operations: map[string]int{"transfers": 70}, Takeovers: torture.Takeovers{Count: 1, Longest: time.Minute},
 	}
 	c := asked(t, sh, "--real", "--consistency", "strong")

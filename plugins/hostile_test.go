@@ -75,7 +75,7 @@ func whatIsHeld(t *testing.T) footprint {
 }
 
 // befalls loads a module under the default limits and lets it judge a few times, the same each time.
-func befalls(t *testing.T, h *plugins.Host, module []byte) hostile.Fate {
+func befalls(t *testing.T, h *plugins.Host, module []byte) hostile.Outcome {
 	t.Helper()
 	m, err := h.Load(t.Context(), module, plugins.Limits{})
 	if err != nil {
@@ -92,7 +92,7 @@ func befalls(t *testing.T, h *plugins.Host, module []byte) hostile.Fate {
 		require.Equal(t, err, againErr)
 	}
 	if err == nil {
-		return hostile.Judged
+		return hostile.Resolved
 	}
 	var trap *plugins.Trap
 	require.ErrorAs(t, err, &trap)
@@ -158,7 +158,7 @@ func TestDamagedCopiesOfLargeModulesAreRefusedOrSurvived(t *testing.T) {
 	h := newHost(t, plugins.Config{})
 	modules := committed(t, func(n int) bool { return n > small })
 	modules["go cart"] = examples.Cart()
-	fates, seed := map[hostile.Fate]int{}, uint64(0)
+	fates, seed := map[hostile.Outcome]int{}, uint64(0)
 	for _, name := range slices.Sorted(maps.Keys(modules)) {
 		seed++
 		for m := range hostile.Mutants(modules[name], seed, *largeMutants/len(modules)+1) {
@@ -168,5 +168,5 @@ func TestDamagedCopiesOfLargeModulesAreRefusedOrSurvived(t *testing.T) {
 	t.Logf("of %d modules: %v", len(modules), fates)
 	require.Greater(t, len(modules), 2)
 	require.Positive(t, fates[hostile.Refused])
-	require.Positive(t, fates[hostile.Judged])
+	require.Positive(t, fates[hostile.Resolved])
 }

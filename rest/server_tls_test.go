@@ -20,14 +20,14 @@ import (
 
 // authority keeps its own certificate in dir as "ca", and others by their names.
 type authority struct {
-	*certs.Authority
+	*certs.CA
 
 	dir string
 }
 
 func newAuthority(t *testing.T) authority {
 	t.Helper()
-	made, err := certs.NewAuthority("test", time.Now().Add(time.Hour))
+	made, err := certs.NewCA("test", time.Now().Add(time.Hour))
 	require.NoError(t, err)
 	a := authority{made, t.TempDir()}
 	require.NoError(t, os.WriteFile(filepath.Join(a.dir, "ca"), made.Cert, 0o600))

@@ -53,7 +53,7 @@ func (r *run) act(ctx context.Context, a action) bool {
 	r.count(a)
 	defer r.stopwatch.trouble()()
 	switch a.fault {
-	case Kill, Leave, LostDisc:
+	case Kill, Leave, LostDisk:
 		return r.lose(ctx, n, a)
 	case Power:
 		return r.loseAll(ctx, a)
@@ -95,7 +95,7 @@ func (r *run) lose(ctx context.Context, n *node, a action) bool {
 		r.stopwatch.start(time.Now())
 	}
 	r.note("%s is gone", n.name)
-	if a.fault == LostDisc {
+	if a.fault == LostDisk {
 		if err := os.RemoveAll(n.data); err != nil {
 			r.ledger.Fail("the directory of node %s cannot be removed: %v", n.name, err)
 		}

@@ -38,7 +38,7 @@ type client struct {
 // token is what a client read of a key.
 type token struct {
 	context string
-	sight   *ledger.Sight
+	sight   *ledger.Observation
 }
 
 type placedToken struct {

@@ -70,7 +70,7 @@ func (r *run) found(ctx context.Context, w *workload.Workload) error {
 // playRound plays an episode while the clients work. The error is a broken promise.
 func (r *run) playRound(ctx context.Context, w *workload.Workload, e episode) error {
 	r.do("%s", e)
-	stop := w.Begin(ctx, e.has(LostDisc))
+	stop := w.Begin(ctx, e.has(LostDisk))
 	r.play(ctx, e)
 	r.do("all heals, and what the clients saw is checked")
 	ctx, cancel := context.WithTimeout(ctx, calmPatience)

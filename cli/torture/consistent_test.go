@@ -17,18 +17,18 @@ func TestHalfAnHourHasFiftyFaultsOfEachKindAndNoTwoLostDiscsInAnEpisode(t *testi
 	t.Parallel()
 	const checking = 4 * time.Second // after each episode, on a slow machine
 	for seed := range uint64(20) {
-		d, all, atLeader := newDealer(planOf(seed, 5, FaultsOfConsistent())), map[Fault]int{}, map[Fault]int{}
+		d, all, atLeader := newDealer(planOf(seed, 5, StrongTableFaults())), map[Fault]int{}, map[Fault]int{}
 		for spent := time.Duration(0); spent < 30*time.Minute; {
-			e, lost := d.next(), all[LostDisc]
+			e, lost := d.next(), all[LostDisk]
 			for _, a := range slices.Concat(e.lanes...) {
 				if all[a.fault]++; a.isAimed {
 					atLeader[a.fault]++
 				}
 			}
-			require.LessOrEqual(t, all[LostDisc], lost+1)
+			require.LessOrEqual(t, all[LostDisk], lost+1)
 			spent += e.lasts + checking
 		}
-		for _, f := range FaultsOfConsistent() {
+		for _, f := range StrongTableFaults() {
 			require.GreaterOrEqual(t, all[f], 50, f)
 			require.True(t, f == Power || atLeader[f] > all[f]/3, f)
 		}
@@ -37,7 +37,7 @@ func TestHalfAnHourHasFiftyFaultsOfEachKindAndNoTwoLostDiscsInAnEpisode(t *testi
 
 func TestSomeCutsOutlastAWriteAndNoneMeetsTheNext(t *testing.T) {
 	t.Parallel()
-	d, outages := newDealer(planOf(1, 3, []Fault{Split, LostDisc})), 0
+	d, outages := newDealer(planOf(1, 3, []Fault{Split, LostDisk})), 0
 	for range 50 {
 		var healed time.Duration
 		e := d.next()
@@ -54,7 +54,7 @@ func TestSomeCutsOutlastAWriteAndNoneMeetsTheNext(t *testing.T) {
 
 func TestDealerDealsOnlyWhatWasAskedFor(t *testing.T) {
 	t.Parallel()
-	for _, f := range FaultsOfConsistent() {
+	for _, f := range StrongTableFaults() {
 		d, dealt := newDealer(planOf(1, 3, []Fault{f})), map[Fault]bool{}
 		for range 30 {
 			for _, a := range slices.Concat(d.next().lanes...) {

@@ -30,19 +30,19 @@ const (
 	Trap Fault = "trap"
 	// Power ends all processes at the same moment; they start again with what they have on disc.
 	Power Fault = "power"
-	// LostDisc ends a process at once; it starts again with an empty directory.
-	LostDisc Fault = "lost-disc"
+	// LostDisk ends a process at once; it starts again with an empty directory.
+	LostDisk Fault = "lost-disc"
 )
 
 // Faults returns all kinds of trouble that a cluster in memory may have.
 func Faults() []Fault { return []Fault{Kill, Leave, Stop, Cut, Split, OneWay, Trap} }
 
-// FaultsOnDisc returns all kinds of trouble that a cluster may have whose tables are on disc.
-func FaultsOnDisc() []Fault { return append(Faults(), Power) }
+// FaultsOnDisk returns all kinds of trouble that a cluster may have whose tables are on disc.
+func FaultsOnDisk() []Fault { return append(Faults(), Power) }
 
-// FaultsOfConsistent returns all kinds of trouble that a cluster with consistent tables may have.
-func FaultsOfConsistent() []Fault {
-	return []Fault{Kill, Leave, Stop, Cut, Split, OneWay, Power, LostDisc}
+// StrongTableFaults returns all kinds of trouble that a cluster with consistent tables may have.
+func StrongTableFaults() []Fault {
+	return []Fault{Kill, Leave, Stop, Cut, Split, OneWay, Power, LostDisk}
 }
 
 // ParseFaults reads kinds separated by commas; none given are those of a cluster in memory.
@@ -50,15 +50,15 @@ func ParseFaults(text string) ([]Fault, error) {
 	if text == "" {
 		return Faults(), nil
 	}
-	return parseFaults(text, FaultsOnDisc())
+	return parseFaults(text, FaultsOnDisk())
 }
 
-// ParseFaultsOfConsistent is ParseFaults for consistent tables; none given are all.
-func ParseFaultsOfConsistent(text string) ([]Fault, error) {
+// ParseStrongTableFaults is ParseFaults for consistent tables; none given are all.
+func ParseStrongTableFaults(text string) ([]Fault, error) {
 	if text == "" {
-		return FaultsOfConsistent(), nil
+		return StrongTableFaults(), nil
 	}
-	return parseFaults(text, FaultsOfConsistent())
+	return parseFaults(text, StrongTableFaults())
 }
 
 func parseFaults(text string, known []Fault) ([]Fault, error) {

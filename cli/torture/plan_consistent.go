@@ -30,7 +30,7 @@ type dealer struct {
 
 func newDealer(p planner) *dealer {
 	d := &dealer{planner: p, cuts: deck[Fault]{all: p.allowed(Cut, Split, OneWay)}}
-	for _, hand := range [][]Fault{{Kill, Leave}, {Power}, {LostDisc, Kill}} {
+	for _, hand := range [][]Fault{{Kill, Leave}, {Power}, {LostDisk, Kill}} {
 		if hand = p.allowed(hand...); len(hand) > 0 {
 			d.losses.all = append(d.losses.all, hand)
 		}
@@ -42,7 +42,7 @@ func newDealer(p planner) *dealer {
 func (d *dealer) next() episode {
 	hand, _ := d.losses.deal(d.rand)
 	slots := max(1, len(hand))
-	if slices.Contains(hand, LostDisc) {
+	if slices.Contains(hand, LostDisk) {
 		slots = replacementSlots
 	}
 	lanes := make([][]action, 3)

@@ -41,7 +41,7 @@ func TestEpisodesLeaveWhatMustSurviveAChanceToSurvive(t *testing.T) {
 					losing = append(losing, a.nodes...)
 				case Stop:
 					stopped = append(stopped, a.nodes...)
-				case Power, LostDisc:
+				case Power, LostDisk:
 					require.Fail(t, "nothing in memory survives that")
 				case Cut, OneWay, Trap:
 					require.Len(t, a.others, 1)
@@ -57,7 +57,7 @@ func TestEpisodesLeaveWhatMustSurviveAChanceToSurvive(t *testing.T) {
 
 func TestPowerGoesForAllAndNeverBesideTheLossOfOne(t *testing.T) {
 	t.Parallel()
-	p, cuts := planOf(7, 5, FaultsOnDisc()), 0
+	p, cuts := planOf(7, 5, FaultsOnDisk()), 0
 	for range 100 {
 		e := p.next()
 		if !e.has(Power) {

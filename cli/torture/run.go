@@ -92,9 +92,9 @@ func (o Options) withDefaults() Options {
 	o.OnDisc = o.OnDisc || o.Consistent
 	switch {
 	case o.Faults == nil && o.Consistent:
-		o.Faults = FaultsOfConsistent()
+		o.Faults = StrongTableFaults()
 	case o.Faults == nil && o.OnDisc:
-		o.Faults = FaultsOnDisc()
+		o.Faults = FaultsOnDisk()
 	case o.Faults == nil:
 		o.Faults = Faults()
 	}
@@ -153,7 +153,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		aimed: map[Fault]int{}, restarts: restartLedger{by: map[string][]string{}, limits: map[string]int{}},
 	}
 	if o.OnDisc {
-		r.ledger = ledger.NewOnDisc(nodeNames(o.Nodes)...)
+		r.ledger = ledger.NewOnDisk(nodeNames(o.Nodes)...)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

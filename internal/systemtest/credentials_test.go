@@ -67,7 +67,7 @@ func (u tokenUser) at(t *testing.T, n *kvnode.Node, ca string) *rest.Client {
 // nodeCertificate returns a certificate for loopback from a new authority.
 func nodeCertificate(t *testing.T) kvnode.TLSFiles {
 	t.Helper()
-	authority, err := certs.NewAuthority("test", time.Now().Add(48*time.Hour))
+	authority, err := certs.NewCA("test", time.Now().Add(48*time.Hour))
 	require.NoError(t, err)
 	pair, err := authority.Node("node", []string{"127.0.0.1", "localhost"}, time.Now().Add(24*time.Hour))
 	require.NoError(t, err)
@@ -188,7 +188,7 @@ func TestAClientsCertificateIsNotTakenForTheServers(t *testing.T) {
 	cfg := local("a")
 	cfg.TLS = nodeCertificate(t)
 	n := open(t, cfg)
-	authority, err := certs.NewAuthority("other", time.Now().Add(48*time.Hour))
+	authority, err := certs.NewCA("other", time.Now().Add(48*time.Hour))
 	require.NoError(t, err)
 	pair, err := authority.Client("anna", time.Now().Add(time.Hour))
 	require.NoError(t, err)

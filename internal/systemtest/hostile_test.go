@@ -69,8 +69,8 @@ func suffer(t *testing.T, n *kvnode.Node, name string, m hostile.Module) error {
 	if err != nil {
 		return err
 	}
-	want := map[hostile.Fate][]engine.State{
-		hostile.Trapped: {kvnode.Quarantined}, hostile.Judged: {kvnode.Kept, kvnode.Resolved},
+	want := map[hostile.Outcome][]engine.State{
+		hostile.Trapped: {kvnode.Quarantined}, hostile.Resolved: {kvnode.Kept, kvnode.Resolved},
 	}[m.Want]
 	require.Contains(t, want, e.State, m.Name)
 	require.Len(t, e.Siblings, 2, m.Name)

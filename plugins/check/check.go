@@ -252,8 +252,8 @@ func (k *checker) callOn(ctx context.Context, r fixture.Resolver, in plugins.Inp
 }
 
 // examine looks for a conflict that breaks the law.
-func (k *checker) examine(ctx context.Context, l law) (Law, error) {
-	examined := Law{Name: l.name, Rule: l.rule, Needed: l.needed, State: Held}
+func (k *checker) examine(ctx context.Context, l law) (Property, error) {
+	examined := Property{Name: l.name, Rule: l.rule, Needed: l.needed, State: Held}
 	limit := k.spent + maxLawFuel
 	for in := range l.inputs(k, newGenerator(k, l.name, k.config.Runs)) {
 		if k.spent > limit {
@@ -261,7 +261,7 @@ func (k *checker) examine(ctx context.Context, l law) (Law, error) {
 		}
 		f, err := l.test(ctx, k, in)
 		if err != nil {
-			return Law{}, err
+			return Property{}, err
 		}
 		if f.applies {
 			examined.Count++
@@ -277,7 +277,7 @@ func (k *checker) examine(ctx context.Context, l law) (Law, error) {
 }
 
 // minimise writes down that a law is broken, and makes the counterexample as small as it can.
-func (k *checker) minimise(ctx context.Context, l law, in plugins.Input, f finding, examined *Law) error {
+func (k *checker) minimise(ctx context.Context, l law, in plugins.Input, f finding, examined *Property) error {
 	examined.State, examined.Problem, examined.Note = Broken, cut(f.problem, maxProblem), l.right
 	if l.whole {
 		return nil

@@ -88,9 +88,9 @@ func run(t *testing.T, s check.Subject, c check.Config) check.Report {
 }
 
 // law returns one law of a report.
-func law(t *testing.T, r check.Report, name string) check.Law {
+func law(t *testing.T, r check.Report, name string) check.Property {
 	t.Helper()
-	i := slices.IndexFunc(r.Laws, func(l check.Law) bool { return l.Name == name })
+	i := slices.IndexFunc(r.Laws, func(l check.Property) bool { return l.Name == name })
 	require.GreaterOrEqual(t, i, 0, name)
 	return r.Laws[i]
 }

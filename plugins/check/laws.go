@@ -175,7 +175,7 @@ func (k *checker) conclude(ctx context.Context, r *Report) error {
 }
 
 // blame breaks a law that held for what another law met.
-func (k *checker) blame(ctx context.Context, l law, examined *Law, s *sighting) error {
+func (k *checker) blame(ctx context.Context, l law, examined *Property, s *sighting) error {
 	if s == nil || examined.State == Broken {
 		return nil
 	}

@@ -64,7 +64,7 @@ func TestEveryLawFindsTheHandlerThatBreaksIt(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := run(t, c.subject, check.Config{Fixtures: c.fixtures, Runs: 100, Seed: 1})
 			require.Equal(t, c.broken, broken(r), "%+v", r.Laws)
-			needed := slices.ContainsFunc(r.Laws, func(l check.Law) bool { return l.Needed && l.State == check.Broken })
+			needed := slices.ContainsFunc(r.Laws, func(l check.Property) bool { return l.Needed && l.State == check.Broken })
 			require.Equal(t, !needed, r.OK())
 		})
 	}

@@ -38,10 +38,10 @@ type Report struct {
 	Runs  int `json:"runs"`
 	Calls int `json:"calls"`
 	// Fixtures and Recorded are how many cases were given.
-	Fixtures int   `json:"fixtures"`
-	Recorded int   `json:"recorded"`
-	Fuel     Fuel  `json:"fuel"`
-	Laws     []Law `json:"laws"`
+	Fixtures int        `json:"fixtures"`
+	Recorded int        `json:"recorded"`
+	Fuel     Fuel       `json:"fuel"`
+	Laws     []Property `json:"laws"`
 }
 
 // Limits are those that the handler was run with, defaults filled.
@@ -60,8 +60,8 @@ type Fuel struct {
 	Max uint64 `json:"max"`
 }
 
-// Law is one law and what was found.
-type Law struct {
+// Property is one law and what was found.
+type Property struct {
 	Name string `json:"name"`
 	// Needed says that a node relies on it; the others are merely good.
 	Needed bool `json:"needed"`
@@ -81,7 +81,7 @@ type Law struct {
 
 // OK says that no needed law is broken.
 func (r *Report) OK() bool {
-	return !slices.ContainsFunc(r.Laws, func(l Law) bool { return l.Needed && l.State == Broken })
+	return !slices.ContainsFunc(r.Laws, func(l Property) bool { return l.Needed && l.State == Broken })
 }
 
 // Broken are the names of the broken laws, in the order of the report.
@@ -137,14 +137,14 @@ func (r Report) Fit(n int) Report {
 }
 
 // shorten cuts all problems.
-func shorten(laws []Law) {
+func shorten(laws []Property) {
 	for i := range laws {
 		laws[i].Problem = cut(laws[i].Problem, shortProblem)
 	}
 }
 
 // dropLargest takes the largest counterexample away, and says whether there was one.
-func dropLargest(laws []Law) bool {
+func dropLargest(laws []Property) bool {
 	largest, size := -1, 0
 	for i, l := range laws {
 		if l.Counterexample == nil {

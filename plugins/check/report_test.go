@@ -17,13 +17,13 @@ import (
 	"github.com/kvnode/kvnode/plugins/fixture"
 )
 
-func reportOf(laws ...check.Law) check.Report { return check.Report{SHA256: "ab", Laws: laws} }
+func reportOf(laws ...check.Property) check.Report { return check.Report{SHA256: "ab", Laws: laws} }
 
 func TestSummarySaysHowManyLawsHeldAndWhichDidNot(t *testing.T) {
-	held := check.Law{Name: "h", Needed: true, State: check.Held}
-	good := check.Law{Name: "g", State: check.Broken}
-	none := check.Law{Name: "n", Needed: true, State: check.NotApplicable}
-	bad := check.Law{Name: "b", Needed: true, State: check.Broken}
+	held := check.Property{Name: "h", Needed: true, State: check.Held}
+	good := check.Property{Name: "g", State: check.Broken}
+	none := check.Property{Name: "n", Needed: true, State: check.NotApplicable}
+	bad := check.Property{Name: "b", Needed: true, State: check.Broken}
 	r := reportOf(held, none)
 	require.Equal(t, "ok: 1 of 1 needed laws held, 0 of 0 good ones", r.Summary())
 	r = reportOf(held, good, none)
@@ -37,19 +37,19 @@ func TestSummarySaysHowManyLawsHeldAndWhichDidNot(t *testing.T) {
 
 func TestFitDropsTheLargestCounterexamplesAndNothingElse(t *testing.T) {
 	small, large := counterexample(10), counterexample(100_000)
-	r := reportOf(check.Law{Name: "a", Counterexample: small, Problem: "p"}, check.Law{Name: "b", Counterexample: large, Problem: "q"})
+	r := reportOf(check.Property{Name: "a", Counterexample: small, Problem: "p"}, check.Property{Name: "b", Counterexample: large, Problem: "q"})
 	fit := r.Fit(16 << 10)
-	require.Equal(t, []check.Law{{Name: "a", Counterexample: small, Problem: "p"}, {Name: "b", Problem: "q"}}, fit.Laws)
+	require.Equal(t, []check.Property{{Name: "a", Counterexample: small, Problem: "p"}, {Name: "b", Problem: "q"}}, fit.Laws)
 	require.Equal(t, large, r.Laws[1].Counterexample, "the report itself stays")
 	require.Nil(t, r.Fit(0).Laws[0].Counterexample)
 	require.Equal(t, r, r.Fit(1<<20))
 }
 
 func TestFitShortensProblemsWhenThatIsNotEnough(t *testing.T) {
-	r := reportOf(check.Law{Name: "a", State: check.Broken, Problem: strings.Repeat("x", 10_000)}, check.Law{Name: "b", Problem: "short"})
+	r := reportOf(check.Property{Name: "a", State: check.Broken, Problem: strings.Repeat("x", 10_000)}, check.Property{Name: "b", Problem: "short"})
 	fit := r.Fit(1000)
 	require.Equal(t, strings.Repeat("x", 100)+"…", fit.Laws[0].Problem)
-	require.Equal(t, check.Law{Name: "b", Problem: "short"}, fit.Laws[1])
+	require.Equal(t, check.Property{Name: "b", Problem: "short"}, fit.Laws[1])
 	require.Len(t, r.Laws[0].Problem, 10_000)
 }
 

@@ -11,7 +11,7 @@ import (
 )
 
 func TestTheScaleLawSaysHowFarItGoes(t *testing.T) {
-	within := func(most int) check.Law {
+	within := func(most int) check.Property {
 		r := run(t, subject(trapIf(anyVersion(func(v plugins.Version) bool { return len(v.Value) > most }))), check.Config{Runs: 1})
 		return law(t, r, "scale")
 	}
@@ -40,7 +40,7 @@ func sized(most int, fuel func(bytes float64) float64) double {
 
 func TestARefusalIsNoAnswerToTheScaleLaw(t *testing.T) {
 	linear := func(n float64) float64 { return 100 * n }
-	scale := func(most int) check.Law {
+	scale := func(most int) check.Property {
 		return law(t, run(t, subject(sized(most, linear)), check.Config{Runs: 1}), "scale")
 	}
 	require.Equal(t, `two values of 4 KiB use 4 % of the fuel, refused from 16 KiB on: "too large"`, scale(10<<10).Note)

@@ -49,7 +49,7 @@ type story struct {
 	// visible is what a reader has to be shown, or something that has replaced it, by node.
 	visible map[string][]*Write
 	// reads are those since the first of these.
-	reads []*Sight
+	reads []*Observation
 }
 
 // Loss is the loss of one node's memory.
@@ -75,9 +75,9 @@ func New(nodes ...string) *Ledger {
 	return &Ledger{nodes: nodes, values: map[string]*Write{}, stories: map[Place]*story{}, reasons: map[string]int{}}
 }
 
-// NewOnDisc returns the ledger of a cluster that keeps its tables on disc: what it has acknowledged
+// NewOnDisk returns the ledger of a cluster that keeps its tables on disc: what it has acknowledged
 // outlives its processes.
-func NewOnDisc(nodes ...string) *Ledger {
+func NewOnDisk(nodes ...string) *Ledger {
 	l := New(nodes...)
 	l.onDisc = true
 	return l
@@ -198,13 +198,13 @@ func (l *Ledger) holdersLocked(w *Write) []string {
 }
 
 // Look records that a client is about to read a key, and that any node may answer.
-func (l *Ledger) Look(p Place) *Sight { return l.LookAt("", p) }
+func (l *Ledger) Look(p Place) *Observation { return l.LookAt("", p) }
 
 // LookAt is as Look, where the node is known that answers: it has to show what it has acknowledged.
-func (l *Ledger) LookAt(node string, p Place) *Sight {
+func (l *Ledger) LookAt(node string, p Place) *Observation {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	out := &Sight{place: p, begun: l.now}
+	out := &Observation{place: p, begun: l.now}
 	if s := l.stories[p]; s != nil && node != "" {
 		out.must = s.visible[node]
 	}
@@ -212,7 +212,7 @@ func (l *Ledger) LookAt(node string, p Place) *Sight {
 }
 
 // Show records the values that a read has shown, and where.
-func (l *Ledger) Show(r *Sight, where string, values []string) {
+func (l *Ledger) Show(r *Observation, where string, values []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.counts.Reads++

@@ -26,7 +26,7 @@ func newStory(t *testing.T) story {
 
 func newStoryOnDisc(t *testing.T) story {
 	t.Helper()
-	return story{t: t, Ledger: ledger.NewOnDisc("n0", "n1", "n2")}
+	return story{t: t, Ledger: ledger.NewOnDisk("n0", "n1", "n2")}
 }
 
 // writes records a write with its whole answer. Of one whose author has read nothing, previous is
@@ -39,12 +39,12 @@ func (s story) writes(w *ledger.Write, acked int, previous ...string) {
 }
 
 // wrote records a put. Without a read it replaces what the node held.
-func (s story) wrote(id string, acked int, read *ledger.Sight, previous ...string) {
+func (s story) wrote(id string, acked int, read *ledger.Observation, previous ...string) {
 	s.t.Helper()
 	s.writes(&ledger.Write{ID: id, Read: read}, acked, previous...)
 }
 
-func (s story) deletes(id string, acked int, read *ledger.Sight, previous ...string) {
+func (s story) deletes(id string, acked int, read *ledger.Observation, previous ...string) {
 	s.t.Helper()
 	s.writes(&ledger.Write{ID: id, Deleted: true, Read: read}, acked, previous...)
 }
@@ -57,7 +57,7 @@ func (s story) sends(id string, o ledger.Outcome) {
 	s.End(w, ledger.Answer{Outcome: o, Why: errors.New("why: because")})
 }
 
-func (s story) reads(values ...string) *ledger.Sight {
+func (s story) reads(values ...string) *ledger.Observation {
 	s.t.Helper()
 	r := s.Look(at())
 	s.Show(r, "a node", values)
@@ -195,11 +195,11 @@ func TestMissingWriteIsNotExcusedByWhatCannotHaveReplacedIt(t *testing.T) {
 	t.Parallel()
 	for name, others := range map[string]func(s story) []string{
 		"a concurrent put": func(s story) []string {
-			s.wrote("b", 3, &ledger.Sight{})
+			s.wrote("b", 3, &ledger.Observation{})
 			return []string{"b"}
 		},
 		"a delete that had not seen it": func(s story) []string {
-			s.deletes("b", 3, &ledger.Sight{})
+			s.deletes("b", 3, &ledger.Observation{})
 			return nil
 		},
 		"a refused write": func(s story) []string {
@@ -347,7 +347,7 @@ func TestViolationTellsTheStoryOfItsKey(t *testing.T) {
 	t.Parallel()
 	s := newStory(t)
 	s.wrote("a", 3, nil)
-	s.wrote("b", 3, &ledger.Sight{}, "a")
+	s.wrote("b", 3, &ledger.Observation{}, "a")
 	s.holds("b")
 	s.isCaught("plain/k1: a is lost")
 	require.Equal(t, 2, strings.Count(s.Violations()[0], "\n"))
@@ -392,7 +392,7 @@ func TestReaderWhoIsShownLessThanTheNodeHasAcknowledgedIsFound(t *testing.T) {
 		},
 		"there, beside another": func(s story) {
 			s.writes(&ledger.Write{ID: "a", Node: "n1"}, 1)
-			s.writes(&ledger.Write{ID: "x", Node: "n1", Read: &ledger.Sight{}}, 1)
+			s.writes(&ledger.Write{ID: "x", Node: "n1", Read: &ledger.Observation{}}, 1)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -467,7 +467,7 @@ func TestWhatHappenedIsCounted(t *testing.T) {
 	t.Parallel()
 	s := newStory(t)
 	s.wrote("a", 3, nil)
-	s.wrote("b", 1, &ledger.Sight{}, "a")
+	s.wrote("b", 1, &ledger.Observation{}, "a")
 	s.sends("c", ledger.Refused)
 	s.sends("d", ledger.Unknown)
 	s.reads("a", "b")

@@ -10,7 +10,7 @@ import (
 
 func TestDeleteThatThePowerHasUndoneTakesEffectThroughWhoSawIt(t *testing.T) {
 	for _, hasSeen := range []bool{true, false} {
-		l, p := ledger.NewOnDisc("a"), ledger.Place{Table: "t", Key: "k"}
+		l, p := ledger.NewOnDisk("a"), ledger.Place{Table: "t", Key: "k"}
 		do := func(w *ledger.Write, o ledger.Outcome) {
 			l.Begin(w)
 			l.End(w, ledger.Answer{Outcome: o, Acked: 1})

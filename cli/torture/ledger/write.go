@@ -38,7 +38,7 @@ type Write struct {
 	// What says more, for people.
 	What string
 	// Read is what the author had read, and replaces; nil when it replaces whatever its node holds.
-	Read *Sight
+	Read *Observation
 	// Unchanged says that it is to be refused if the key's home holds more than Read has shown.
 	Unchanged bool
 
@@ -80,8 +80,8 @@ type Answer struct {
 	Why error
 }
 
-// Sight is a read of a key, and what it has shown.
-type Sight struct {
+// Observation is a read of a key, and what it has shown.
+type Observation struct {
 	place Place
 	where string
 	// must is what the node that answers has acknowledged, and no later write there has replaced.

@@ -189,7 +189,7 @@ func (w *writer) fork(ctx context.Context) {
 }
 
 // begin tells the ledger what the next call writes: to each key a value that nobody wrote before.
-func (w *writer) begin(keys []string, deleted bool, seen *ledger.Sight) []*ledger.Write {
+func (w *writer) begin(keys []string, deleted bool, seen *ledger.Observation) []*ledger.Write {
 	out := make([]*ledger.Write, len(keys))
 	for i, key := range keys {
 		id := w.crew.nextID(w.node, w.level)
@@ -244,7 +244,7 @@ func (c *Crew) count(level engine.AckLevel, writes int) {
 
 // read looks at a key, tells the ledger what it was shown, and returns the token for writes that
 // replace it.
-func (w *writer) read(ctx context.Context, key string) (seen *ledger.Sight, token string, ok bool) {
+func (w *writer) read(ctx context.Context, key string) (seen *ledger.Observation, token string, ok bool) {
 	seen = w.crew.ledger.LookAt(w.node, w.crew.place(key))
 	e, err := w.store().Get(ctx, w.crew.cfg.Table, key)
 	if err != nil && !errors.Is(err, engine.ErrNotFound) {

@@ -9,22 +9,22 @@ import (
 	"github.com/kvnode/kvnode/plugins/plugintest/wasm"
 )
 
-// Fate is what a host has to do with a module.
-type Fate string
+// Outcome is what a host has to do with a module.
+type Outcome string
 
 const (
 	// Refused is a module that not loaded.
-	Refused Fate = "refused"
+	Refused Outcome = "refused"
 	// Trapped is one that is loaded, and whose call is a trap.
-	Trapped Fate = "trapped"
-	// Judged is one that is loaded, and whose call ends with a verdict.
-	Judged Fate = "judged"
+	Trapped Outcome = "trapped"
+	// Resolved is one that is loaded, and whose call ends with a verdict.
+	Resolved Outcome = "judged"
 )
 
 // Module is a module that means harm.
 type Module struct {
 	Name string
-	Want Fate
+	Want Outcome
 	Code []byte
 }
 
@@ -86,7 +86,7 @@ func endless() []Module {
 		wasm.Const(1), []byte{sub32, localTee, 1, brIf, 0, end}, wasm.Const(0))...)}
 	return []Module{
 		{"endless loop", Trapped, handling(forever()...).module()},
-		{"long loop", Judged, long.module()},
+		{"long loop", Resolved, long.module()},
 		{"endless loop of bulk operations", Trapped, handling(forever(fill(0, 128<<10)...)...).module()},
 		{"exponential recursion", Trapped, explode.module()},
 		{"runaway recursion", Trapped, runaway.module()},
@@ -121,19 +121,19 @@ func hungry() []Module {
 	entries := wasm.Cat([]byte{0}, wasm.Const(0), []byte{end}, wasm.Vec(slices.Repeat([][]byte{{0}}, 1<<20)...))
 	passive := wasm.Cat([]byte{1}, wasm.Vec(slices.Repeat([][]byte{{'x'}}, 16)...))
 	return []Module{
-		{"memory that grows by 4 GiB", Judged, handling(wasm.Cat(grow(65536), wasm.Const(0))...).module()},
+		{"memory that grows by 4 GiB", Resolved, handling(wasm.Cat(grow(65536), wasm.Const(0))...).module()},
 		{"memory that grows for ever", Trapped, handling(forever(grow(1)...)...).module()},
-		{"all memory, written to", Judged, handling(all...).module()},
+		{"all memory, written to", Resolved, handling(all...).module()},
 		{"all memory, written to for ever", Trapped, handling(wasm.Cat(grow(254), forever(fill(0, 256*64<<10)...))...).module()},
-		{"all memory, written to at initialisation", Judged, initialise.module()},
+		{"all memory, written to at initialisation", Resolved, initialise.module()},
 		{"memory of 4 GiB from the start", Refused, (&recipe{memory: wasm.Cat([]byte{0}, wasm.Number(65536))}).module()},
-		{"memory of 4 GiB at most", Judged, (&recipe{memory: wasm.Cat([]byte{1, 2}, wasm.Number(65536))}).module()},
+		{"memory of 4 GiB at most", Resolved, (&recipe{memory: wasm.Cat([]byte{1, 2}, wasm.Number(65536))}).module()},
 		{"table that grows for ever", Trapped, tables.module()},
 		{"table of 4 G entries", Refused, (&recipe{tables: [][]byte{wasm.Cat([]byte{wasm.FuncRef, 0}, wasm.Number(1<<32-1))}}).module()},
 		{"a hundred tables", Refused, (&recipe{tables: slices.Repeat([][]byte{table}, 100)}).module()},
-		{"a million elements behind a table", Judged, (&recipe{tables: [][]byte{table}, elements: [][]byte{entries}}).module()},
-		{"4,096 globals", Judged, (&recipe{globals: slices.Repeat([][]byte{global}, 4096)}).module()},
-		{"65,536 data segments", Judged, (&recipe{data: slices.Repeat([][]byte{passive}, 1<<16)}).module()},
+		{"a million elements behind a table", Resolved, (&recipe{tables: [][]byte{table}, elements: [][]byte{entries}}).module()},
+		{"4,096 globals", Resolved, (&recipe{globals: slices.Repeat([][]byte{global}, 4096)}).module()},
+		{"65,536 data segments", Resolved, (&recipe{data: slices.Repeat([][]byte{passive}, 1<<16)}).module()},
 	}
 }
 
@@ -156,22 +156,22 @@ func compilers() []Module {
 	values.add(numTypes, wasm.Body(wasm.Cat([]byte{unreachable}, repeat(4000, call, numFuncs))...))
 	sum := wasm.Cat(wasm.Const(1), repeat(349_000, 0x41, 1, add32), []byte{drop})
 	return []Module{
-		{"131,000 functions", Judged, many(131_000, wasm.Body())},
-		{"a thousand functions with 8,000 locals", Judged, many(1000, wasm.BodyWithLocals(8000, wasm.I64))},
-		{"49,000 locals", Judged, many(1, wasm.BodyWithLocals(49_000, wasm.I64))},
-		{"9,999 blocks in each other", Judged, one(nest(9_999, block)...)},
-		{"499 loops in each other", Judged, one(nest(499, loop)...)},
+		{"131,000 functions", Resolved, many(131_000, wasm.Body())},
+		{"a thousand functions with 8,000 locals", Resolved, many(1000, wasm.BodyWithLocals(8000, wasm.I64))},
+		{"49,000 locals", Resolved, many(1, wasm.BodyWithLocals(49_000, wasm.I64))},
+		{"9,999 blocks in each other", Resolved, one(nest(9_999, block)...)},
+		{"499 loops in each other", Resolved, one(nest(499, loop)...)},
 		{"100,000 blocks in each other", Refused, one(nest(100_000, block)...)},
-		{"a table of 19,000 labels", Judged, one(labels(19_000)...)},
+		{"a table of 19,000 labels", Resolved, one(labels(19_000)...)},
 		{"a table of a million labels", Refused, one(labels(1_000_000)...)},
-		{"6,500 branches", Judged, one(repeat(6_500, 0x41, 0, ifElse, void, end)...)},
+		{"6,500 branches", Resolved, one(repeat(6_500, 0x41, 0, ifElse, void, end)...)},
 		{"three times 6,500 branches", Refused, many(3, wasm.Body(repeat(6_500, 0x41, 0, ifElse, void, end)...))},
 		{"a hundred times 9,999 blocks in each other", Refused, many(100, wasm.Body(nest(9_999, block)...))},
 		{"100,000 branches", Refused, one(repeat(100_000, 0x41, 0, ifElse, void, end)...)},
-		{"690 branches with a thousand locals", Judged, many(1, wasm.BodyWithLocals(1000, wasm.I64,
+		{"690 branches with a thousand locals", Resolved, many(1, wasm.BodyWithLocals(1000, wasm.I64,
 			repeat(690, 0x41, 0, ifElse, void, 0x42, 1, localSet, 3, end)...))},
-		{"calls that move eight million values", Judged, values.module()},
-		{"sixteen sums of 349,000 terms", Judged, many(16, wasm.Body(sum...))},
+		{"calls that move eight million values", Resolved, values.module()},
+		{"sixteen sums of 349,000 terms", Resolved, many(16, wasm.Body(sum...))},
 		{"a body of 1 MiB", Refused, one(repeat(1<<20, 0x01)...)},
 	}
 }
@@ -190,7 +190,7 @@ func crowds() []Module {
 	return []Module{
 		{"300,000 calls among 4,096 globals", Refused, among(4096, 1, 300_000)},
 		{"a hundred times 250 calls among 4,000 globals", Refused, among(4000, 100, 250)},
-		{"250 calls among 4,000 globals", Judged, among(4000, 8, 250)},
+		{"250 calls among 4,000 globals", Resolved, among(4000, 8, 250)},
 		{"131,000 functions among 4,000 globals", Refused, among(4000, 131_000, 0)},
 		{"sixteen million values in types", Refused, wide.module()},
 	}
@@ -225,7 +225,7 @@ func liars() []Module {
 	const grown = 128 << 10 // the first byte of what the call adds
 	growth := wasm.Cat(wasm.Const(1), []byte{memoryGrow, 0, drop}, fill(grown, 64<<10), put(abi.OffOut, grown), put(abi.OffOutLen, 64<<10), wasm.Const(1))
 	return append(all,
-		Module{"value in memory that the call has added", Judged, handling(growth...).module()},
+		Module{"value in memory that the call has added", Resolved, handling(growth...).module()},
 		Module{"value behind memory that the call has added", Trapped, handling(wasm.Cat(growth[:len(growth)-2], put(abi.OffOutLen, 64<<10+1), wasm.Const(1))...).module()},
 		Module{"frame overwritten", Trapped, handling(wasm.Cat(overwriteFrame(), wasm.Const(3))...).module()},
 	)
@@ -272,9 +272,9 @@ func callers() []Module {
 		{"a log line behind the memory", Trapped, logger(wasm.Cat(say(128<<10, 1), wasm.Const(0))...).module()},
 		{"a log line, and an endless loop", Trapped, talker.module()},
 		{"log lines for ever", Trapped, logger(forever(say(0, 1024)...)...).module()},
-		{"the same import 4,096 times", Judged, repeated.module()},
+		{"the same import 4,096 times", Resolved, repeated.module()},
 		{"an import of a name of 1 MiB", Refused, long.module()},
-		{"65,000 exports", Judged, names.module()},
+		{"65,000 exports", Resolved, names.module()},
 		{"a call of a null function", Trapped, indirect.module()},
 	}
 	for _, f := range [][2]string{

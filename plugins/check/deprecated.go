@@ -1,0 +1,6 @@
+package check
+
+// Law is the former name of [Property].
+//
+// Deprecated: Use Property.
+type Law = Property
