@@ -41,7 +41,7 @@ func (n *Node) found(ctx context.Context) (*member.Member, error) {
 	if err != nil || m.IsFounded() {
 		return m, err
 	}
-	if err = m.Found(ctx, namesOfMembers(members)); errors.Is(err, strong.ErrNotFounded) {
+	if err = m.Found(ctx, namesOfMembers(members)); errors.Is(err, strong.ErrNotBootstrapped) {
 		return nil, unborn(err, "try again, and see 'kvnode cluster health' at each member")
 	}
 	return m, err
@@ -50,11 +50,11 @@ func (n *Node) found(ctx context.Context) (*member.Member, error) {
 // checkFounders refuses a birth that is sure to fail, before any member opens a store for it.
 func (n *Node) checkFounders(members []Member) error {
 	if i := slices.IndexFunc(members, func(m Member) bool { return !m.Connected }); i >= 0 {
-		err := fmt.Errorf("%w: no promise from %s, which is away", strong.ErrNotFounded, members[i].Name)
+		err := fmt.Errorf("%w: no promise from %s, which is away", strong.ErrNotBootstrapped, members[i].Name)
 		return unborn(err, "start it, or go on without it after 'kvnode cluster forget "+members[i].Name+"'")
 	}
 	if len(members) > 1 && n.cfg.DataDir == "" && !slices.ContainsFunc(members, func(m Member) bool { return m.Disc }) {
-		return &member.ExplainedError{Text: strong.ErrNoDisc.Error(), As: []error{ErrUnsupported, strong.ErrNoDisc}}
+		return &member.ExplainedError{Text: strong.ErrNoDisk.Error(), As: []error{ErrUnsupported, strong.ErrNoDisk}}
 	}
 	return nil
 }
@@ -83,7 +83,7 @@ func (n *Node) promisers(ctx context.Context) ([]Member, error) {
 	}
 	asking.Wait()
 	if k := slices.IndexFunc(errs, func(err error) bool { return err != nil }); k >= 0 {
-		err := fmt.Errorf("%w: no promise from --join %s (%s)", strong.ErrNotFounded, n.cfg.Join[k], errs[k].Error())
+		err := fmt.Errorf("%w: no promise from --join %s (%s)", strong.ErrNotBootstrapped, n.cfg.Join[k], errs[k].Error())
 		return nil, unborn(err, "start that node, or go on without it after 'kvnode cluster forget "+n.cfg.Join[k]+"'")
 	}
 	return members, nil

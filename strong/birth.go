@@ -13,9 +13,9 @@ import (
 // askerTimeoutTicks is how long a promise keeps a disk out of other groups once its asker is absent.
 const askerTimeoutTicks = 50
 
-// Birth asks a node to found the groups of a cluster. It succeeds once the node has its replicas,
+// Bootstrap asks a node to found the groups of a cluster. It succeeds once the node has its replicas,
 // whoever has founded them.
-type Birth struct {
+type Bootstrap struct {
 	// Nodes must all promise to belong to these groups and to no others. The asked one may be among them.
 	Nodes []string
 	Rules shard.Rules
@@ -31,13 +31,13 @@ type birth struct {
 	// origin is that of the groups to which the disc belongs, or with an asker is promised; else 0.
 	origin   uint64
 	asker    shard.Address
-	charters []shard.Charter // if it is a founder
-	standing Standing
+	charters []shard.InitialConfig // if it is a founder
+	standing GenerationStatus
 	// saved is written when these are on disc. Until then nothing is said.
 	saved store.Ticket
 
 	waiters []waiter
-	wish    Birth
+	wish    Bootstrap
 	canvass *canvass // nil unless it asks
 	// obstacle is why it last gave way, and rest for how many ticks it does not ask again.
 	obstacle string
@@ -56,7 +56,7 @@ type note struct {
 	// if that is founded.
 	other      uint64
 	isVolatile bool
-	charters   []shard.Charter
+	charters   []shard.InitialConfig
 }
 
 type noteKind uint8
@@ -75,16 +75,16 @@ func (n *note) code(c *codec.Coder) {
 	c.Numbers(&n.origin, &n.other)
 	c.Require(n.kind <= foundNote && n.origin != 0)
 	c.Bool(&n.isVolatile)
-	codec.List(c, &n.charters, (*shard.Charter).Code)
+	codec.List(c, &n.charters, (*shard.InitialConfig).Code)
 }
 
 func (b *birth) code(c *codec.Coder) {
 	c.Format(format)
 	c.Numbers(&b.origin, &b.asker.Disc)
 	codec.Bytes(c, &b.asker.Node)
-	codec.List(c, &b.charters, (*shard.Charter).Code)
+	codec.List(c, &b.charters, (*shard.InitialConfig).Code)
 	codec.Number(c, &b.standing)
-	c.Require(b.standing <= Stranded)
+	c.Require(b.standing <= Orphaned)
 }
 
 func (b *birth) load() error { return loadRow(b.core.host.Disc, birthRow, b.code) }
@@ -95,7 +95,7 @@ func (b *birth) bind(origin uint64, asker shard.Address) {
 }
 
 // yield writes down that the disc's groups are over.
-func (b *birth) yield(s Standing) {
+func (b *birth) yield(s GenerationStatus) {
 	b.standing = s
 	b.bind(b.origin, shard.Address{})
 }
@@ -112,7 +112,7 @@ func (b *birth) join(origin uint64) bool {
 	return b.origin == origin
 }
 
-func (b *birth) add(w waiter, wish Birth) { b.waiters, b.wish = append(b.waiters, w), wish }
+func (b *birth) add(w waiter, wish Bootstrap) { b.waiters, b.wish = append(b.waiters, w), wish }
 
 func (b *birth) tick() {
 	b.mustSpeak, b.rest = true, max(b.rest-1, 0)
@@ -170,7 +170,7 @@ func (b *birth) take(from shard.Address, n *note) {
 		b.send(from, note{kind: releaseNote, origin: n.origin})
 	case n.kind == refuseNote && isAsking && n.other < n.origin:
 		b.canvass, b.rest, b.obstacle = nil, shard.ElectionTicks, from.Node+" belongs to other groups, or has promised to"
-		b.core.tell(GaveWay, nil)
+		b.core.tell(BootstrapAbandoned, nil)
 	case n.kind == releaseNote && isPromised:
 		b.bind(0, shard.Address{})
 	case n.kind == foundNote && isPromised:
@@ -196,14 +196,14 @@ func (b *birth) consider(from shard.Address, origin uint64) {
 func (b *birth) conclude() {
 	charters, err := b.canvass.charters(b.core.host.Now.Wall)
 	if err != nil {
-		b.reply(everybody, fmt.Errorf("%w: %w", ErrNotFounded, err))
+		b.reply(everybody, fmt.Errorf("%w: %w", ErrNotBootstrapped, err))
 		return
 	}
 	b.found(b.canvass.origin, charters)
-	b.core.tell(Founded, nil)
+	b.core.tell(Bootstrapped, nil)
 }
 
-func (b *birth) found(origin uint64, charters []shard.Charter) {
+func (b *birth) found(origin uint64, charters []shard.InitialConfig) {
 	b.charters = charters
 	b.bind(origin, shard.Address{})
 	for _, ch := range charters {
@@ -212,7 +212,7 @@ func (b *birth) found(origin uint64, charters []shard.Charter) {
 		}
 		if g := b.core.group(ch.Group.Shard); g.status().ID == 0 { // else a snapshot was quicker
 			// A disc that has taken the place of the one that promised has no seat, and waits for one.
-			g.replica, _ = shard.Found(&b.core.host, ch)
+			g.replica, _ = shard.Bootstrap(&b.core.host, ch)
 		}
 	}
 }
@@ -228,7 +228,7 @@ func (b *birth) abandon(which func(waiter) bool, cause error) {
 	case b.isPromised():
 		why = "this node has promised to wait for " + b.asker.Node
 	}
-	b.reply(which, cmp.Or(cause, fmt.Errorf("%w: %s", ErrNotFounded, why)))
+	b.reply(which, cmp.Or(cause, fmt.Errorf("%w: %s", ErrNotBootstrapped, why)))
 }
 
 func (b *birth) reply(which func(waiter) bool, err error) {

@@ -11,8 +11,8 @@ import (
 // MaxVoters bounds the voters of a group.
 const MaxVoters = 5
 
-// ErrNoDisc refuses a birth among several nodes of which none could vote.
-var ErrNoDisc = errors.New("no member has --data, which one of several needs to vote: start them with --data, each with a directory of its own")
+// ErrNoDisk refuses a birth among several nodes of which none could vote.
+var ErrNoDisk = errors.New("no member has --data, which one of several needs to vote: start them with --data, each with a directory of its own")
 
 // VotersOf returns how many of so many nodes vote: one, three or five.
 func VotersOf(nodes int) int { return min(MaxVoters, (nodes-1)/2*2+1) }
@@ -26,7 +26,7 @@ type canvass struct {
 	durable, volatile []shard.Address
 }
 
-func newCanvass(h *shard.Host, wish Birth, isVolatile bool) *canvass {
+func newCanvass(h *shard.Host, wish Bootstrap, isVolatile bool) *canvass {
 	c := &canvass{origin: drawID(h.Rand), rules: wish.Rules, missing: append(slices.Clone(wish.Nodes), h.Address.Node)}
 	c.count(h.Address, isVolatile)
 	return c
@@ -45,22 +45,22 @@ func (c *canvass) count(from shard.Address, isVolatile bool) {
 }
 
 // charters seats all who have promised. One, three or five of them vote.
-func (c *canvass) charters(now shard.Time) ([]shard.Charter, error) {
+func (c *canvass) charters(now shard.Time) ([]shard.InitialConfig, error) {
 	if len(c.durable) == 0 && len(c.volatile) > 1 {
-		return nil, ErrNoDisc
+		return nil, ErrNoDisk
 	}
 	voters := VotersOf(len(c.durable))
 	var seats []shard.Seat
 	for i, a := range slices.Concat(c.durable, c.volatile) {
 		seats = append(seats, shard.Seat{Address: a, Votes: i < voters})
 	}
-	meta := shard.Charter{
+	meta := shard.InitialConfig{
 		Group: shard.Group{Origin: c.origin, Shard: Meta}, Keys: shard.Table(0).Span(), Seats: seats, Rules: c.rules,
 		Version: firstVersion(now), Time: now,
 	}
 	data := meta
 	data.Group.Shard, data.Keys = Data, shard.Span{From: meta.Keys.To, To: shard.Table(math.MaxInt64).Key("")}
-	return []shard.Charter{meta, data}, meta.Validate()
+	return []shard.InitialConfig{meta, data}, meta.Validate()
 }
 
 // firstVersion is the Unix time in microseconds. No group commits a million transactions a second, so a new

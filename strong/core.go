@@ -107,7 +107,7 @@ type Status struct {
 	Address shard.Address
 	// Origin is that of the groups to which the node belongs, or has promised to; else 0.
 	Origin   uint64
-	Standing Standing
+	Standing GenerationStatus
 	// Starts says for each disc that the node knows, its own too, how often it was started.
 	Starts map[uint64]uint64
 	Shards map[shard.ID]shard.Status
@@ -216,7 +216,7 @@ func (c *Core) advance() {
 	if err := c.host.Disc.Err(); err != nil {
 		c.fail(fmt.Errorf("read: %w", err))
 	} else if c.discs.own.isCopy && c.host.Disc.IsWritten(c.discs.condemned) {
-		c.fail(ErrCopiedDisc)
+		c.fail(ErrCopiedDisk)
 	}
 }
 

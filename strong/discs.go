@@ -74,7 +74,7 @@ func (d *discs) start() error {
 		return err
 	}
 	if d.own.isCopy {
-		return ErrCopiedDisc
+		return ErrCopiedDisk
 	}
 	h.Address.Disc, h.Start = d.own.disc, drawID(h.Rand)
 	d.own.count++

@@ -11,11 +11,11 @@ import (
 // is not applied, and never will be.
 var (
 	// ErrOutcomeUnknown comes as an *OutcomeUnknownError.
-	ErrOutcomeUnknown = kv.ErrOutcomeUnknown
-	ErrLocked         = kv.ErrLocked
-	ErrNoReplica      = errors.New("this node has no copy of the consistent tables: ask another one")
-	ErrNotFounded     = errors.New("consistent tables could not be founded")
-	ErrTxOver         = errors.New("the transaction is over: use it only inside its function")
+	ErrOutcomeUnknown  = kv.ErrOutcomeUnknown
+	ErrLocked          = kv.ErrLocked
+	ErrNoReplica       = errors.New("this node has no copy of the consistent tables: ask another one")
+	ErrNotBootstrapped = errors.New("consistent tables could not be founded")
+	ErrTxOver          = errors.New("the transaction is over: use it only inside its function")
 )
 
 // Errors about recoveries.
@@ -24,8 +24,8 @@ var (
 	ErrSuperseded  = fmt.Errorf("%w: the others have recovered the consistent tables without this node's copy", kv.ErrTwoGroups)
 )
 
-// ErrCopiedDisc stops a node. Such a disc has forgotten votes and entries that others rely on.
-var ErrCopiedDisc = errors.New("the data directory is an old copy of one that was used since")
+// ErrCopiedDisk stops a node. Such a disc has forgotten votes and entries that others rely on.
+var ErrCopiedDisk = errors.New("the data directory is an old copy of one that was used since")
 
 // OutcomeUnknownError is about a write that was proposed, and whose end is not known.
 type OutcomeUnknownError struct {

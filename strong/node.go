@@ -24,8 +24,8 @@ const (
 	stepPatience = 500 * time.Millisecond
 )
 
-// Disc is a store that is safe for concurrent use, and can be written.
-type Disc interface {
+// Disk is a store that is safe for concurrent use, and can be written.
+type Disk interface {
 	store.Store
 	Write(b store.Batch) error
 }
@@ -59,7 +59,7 @@ type Node struct {
 var _ Caller = (*Node)(nil)
 
 // Start starts a node. Report is told its events; it must return soon, and not call the node.
-func Start(cfg Config, disc Disc, port Port, report func(shard.Event)) (*Node, error) {
+func Start(cfg Config, disc Disk, port Port, report func(shard.Event)) (*Node, error) {
 	core, err := NewCore(cfg, disc)
 	if err != nil {
 		return nil, err

@@ -74,7 +74,7 @@ func TestLoneNodeRestartsGrowsToThreeAndLeaves(t *testing.T) {
 	t.Parallel()
 	ctx, dir := patient(t), t.TempDir()
 	a := boot(t, "a", dir)
-	require.NoError(t, a.node.Call(ctx, strong.Call{Birth: &strong.Birth{}}).Err)
+	require.NoError(t, a.node.Call(ctx, strong.Call{Birth: &strong.Bootstrap{}}).Err)
 	_, err := count(ctx, a.Client)
 	require.NoError(t, err)
 	a.stop()
@@ -153,7 +153,7 @@ func lone(t *testing.T) (strong.Client, *moody) {
 	n, err := strong.Start(strong.Config{Name: "a"}, disc, network.Node("a"), func(shard.Event) {})
 	require.NoError(t, err)
 	t.Cleanup(n.Close)
-	require.NoError(t, n.Call(t.Context(), strong.Call{Birth: &strong.Birth{}}).Err)
+	require.NoError(t, n.Call(t.Context(), strong.Call{Birth: &strong.Bootstrap{}}).Err)
 	c := strong.Client{Node: n, Shard: strong.Data}
 	_, err = count(t.Context(), c)
 	require.NoError(t, err)
@@ -232,7 +232,7 @@ func TestGuessSeesWhatWasAnsweredAtItsNodeAndWhatHasExpired(t *testing.T) {
 func BenchmarkWrite(b *testing.B) {
 	ctx, a := patient(b), boot(b, "a", b.TempDir())
 	all := []machine{a, boot(b, "b", b.TempDir(), a.route), boot(b, "c", b.TempDir(), a.route)}
-	require.NoError(b, a.node.Call(ctx, strong.Call{Birth: &strong.Birth{Nodes: []string{"b", "c"}}}).Err)
+	require.NoError(b, a.node.Call(ctx, strong.Call{Birth: &strong.Bootstrap{Nodes: []string{"b", "c"}}}).Err)
 	_, err := count(ctx, a.Client)
 	require.NoError(b, err)
 	b.ReportAllocs()

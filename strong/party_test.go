@@ -75,7 +75,7 @@ func leaderAndLearner(t *testing.T) (leader, learner strong.Client, port *distan
 	port = &distant{Port: network.Node("b")}
 	leader, a := start("a", network.Node("a"))
 	learner, b := start("b", port)
-	require.NoError(t, leader.Node.Call(t.Context(), strong.Call{Birth: &strong.Birth{}}).Err)
+	require.NoError(t, leader.Node.Call(t.Context(), strong.Call{Birth: &strong.Bootstrap{}}).Err)
 	require.NoError(t, leader.Reseat(t.Context(), shard.Seating{Epoch: 1, Seats: []shard.Seat{{Address: a, Votes: true}, {Address: b}}}))
 	_, err := count(patient(t), learner)
 	require.NoError(t, err)

@@ -73,7 +73,7 @@ func (c *Core) deliver(from shard.Address, m *shard.Message) {
 	if g.replica == nil {
 		return
 	}
-	if g.replica.Receive(from, m); errors.Is(g.replica.Err(), shard.ErrForgetful) {
+	if g.replica.Receive(from, m); errors.Is(g.replica.Err(), shard.ErrLostEntries) {
 		c.discs.condemn()
 	}
 }

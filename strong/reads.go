@@ -42,7 +42,7 @@ func (rs *reads) refresh(now time.Duration) {
 }
 
 // ask begins a round if one is needed, and reports whether it has.
-func (rs *reads) ask(r *shard.Replica, reign shard.Reign, now time.Duration) bool {
+func (rs *reads) ask(r *shard.Replica, reign shard.Leadership, now time.Duration) bool {
 	if answered, _ := r.Confirmed(); answered < rs.round && !rs.asked.isLost(reign, now) {
 		return false
 	}
@@ -50,7 +50,7 @@ func (rs *reads) ask(r *shard.Replica, reign shard.Reign, now time.Duration) boo
 		return false
 	}
 	rs.round++
-	rs.asked = attempt{reign, now + shard.Patience(0)}
+	rs.asked = attempt{reign, now + shard.RetryTimeout(0)}
 	return true
 }
 

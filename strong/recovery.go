@@ -16,25 +16,25 @@ type Recovery struct {
 	From shard.Generation
 }
 
-// Sighted is a disc that seems to have missed a recovery. It is greeted, and so hears of it.
-type Sighted struct{ shard.Address }
+// StalePeer is a disc that seems to have missed a recovery. It is greeted, and so hears of it.
+type StalePeer struct{ shard.Address }
 
-func (s Sighted) enter(c *Core) { c.post.add(s.Address, LaneQuick, c.greeting()) }
+func (s StalePeer) enter(c *Core) { c.post.add(s.Address, LaneQuick, c.greeting()) }
 
 // Sight tells the core of such a disc.
-func (n *Node) Sight(ctx context.Context, a shard.Address) { n.tell(Sighted{a}, ctx.Done()) }
+func (n *Node) Sight(ctx context.Context, a shard.Address) { n.tell(StalePeer{a}, ctx.Done()) }
 
-// Standing is whether a node's replicas still count.
-type Standing uint8
+// GenerationStatus is whether a node's replicas still count.
+type GenerationStatus uint8
 
 // The standings. Their numbers are on disc.
 const (
 	// Current replicas are of the latest generation that the node has heard of.
-	Current Standing = iota
-	// Spent ones are of an earlier generation, and have nothing that the later one has not taken over.
-	Spent
-	// Stranded ones may have more. They serve local reads, so that it can be saved.
-	Stranded
+	Current GenerationStatus = iota
+	// Obsolete ones are of an earlier generation, and have nothing that the later one has not taken over.
+	Obsolete
+	// Orphaned ones may have more. They serve local reads, so that it can be saved.
+	Orphaned
 )
 
 // recover founds the next generation of all groups in one batch.
@@ -69,10 +69,10 @@ func (c *Core) maybeYield(reports []shard.Report) {
 	}
 }
 
-func (c *Core) yield(s Standing) {
+func (c *Core) yield(s GenerationStatus) {
 	c.birth.yield(s)
 	c.abandon(everybody, s.refusal())
-	if s == Spent {
+	if s == Obsolete {
 		c.tell(Superseded, nil)
 		return
 	}
@@ -83,20 +83,20 @@ func (c *Core) yield(s Standing) {
 }
 
 // refusal is what calls get that need the others.
-func (s Standing) refusal() error {
-	if s == Stranded {
+func (s GenerationStatus) refusal() error {
+	if s == Orphaned {
 		return ErrSuperseded
 	}
 	return fmt.Errorf("%w (it joins the consistent tables anew after their recovery)", kv.ErrNotReady)
 }
 
 // standingBeside says what a replica is worth beside a later generation that has taken over a log up to somewhere.
-func (g *group) standingBeside(later shard.Generation, heritage shard.Reach) Standing {
+func (g *group) standingBeside(later shard.Generation, heritage shard.LogPosition) GenerationStatus {
 	switch own := g.status().Reach; {
 	case own.Index == 0, own.Generation == later:
-		return Spent
+		return Obsolete
 	case own.Generation != heritage.Generation, own.Compare(heritage) > 0:
-		return Stranded
+		return Orphaned
 	}
-	return Spent
+	return Obsolete
 }

@@ -100,7 +100,7 @@ func (s *series) entryAfter(w shard.Write) shard.Entry {
 	switch {
 	case w.Delete:
 		e.Fate = shard.Deleted
-	case w.TTL == shard.SameEnd:
+	case w.TTL == shard.KeepTTL:
 		old, ok := s.written.Get(w.Key)
 		if !ok {
 			old, _ = s.view.Get(w.Key) // who keeps an expiry time has read the key, and has met any error

@@ -50,7 +50,7 @@ type Call struct {
 
 	// Request is answered when this node has applied it. It must not change until then.
 	Request *shard.Request
-	Birth   *Birth
+	Birth   *Bootstrap
 	// Recovery is answered when it has begun. It is over when the node leads.
 	Recovery *Recovery
 	Read     Read
@@ -113,12 +113,12 @@ const (
 
 // What happens to nodes.
 const (
-	Founded    shard.EventKind = "groups founded"
-	GaveWay    shard.EventKind = "birth given up for another"
-	Superseded shard.EventKind = "a later generation has taken over"
-	LeftBehind shard.EventKind = "a later generation has taken over, and lacks some of what is here"
-	Stalled    shard.EventKind = "disc does not answer"
-	Resumed    shard.EventKind = "disc answers again"
-	Unreadable shard.EventKind = "frame not understood"
-	Failed     shard.EventKind = "consistent tables stopped"
+	Bootstrapped       shard.EventKind = "groups founded"
+	BootstrapAbandoned shard.EventKind = "birth given up for another"
+	Superseded         shard.EventKind = "a later generation has taken over"
+	LeftBehind         shard.EventKind = "a later generation has taken over, and lacks some of what is here"
+	Stalled            shard.EventKind = "disc does not answer"
+	Resumed            shard.EventKind = "disc answers again"
+	Unreadable         shard.EventKind = "frame not understood"
+	Failed             shard.EventKind = "consistent tables stopped"
 )

@@ -81,7 +81,7 @@ func (tx *Tx) Write(w shard.Write) error {
 	if err := cmp.Or(tx.err, w.Validate()); err != nil {
 		return err
 	}
-	if own, ok := tx.writes.Get(string(w.Key)); ok && w.TTL == shard.SameEnd {
+	if own, ok := tx.writes.Get(string(w.Key)); ok && w.TTL == shard.KeepTTL {
 		w.TTL = own.ttl
 	}
 	d := draft{shard.Entry{Key: w.Key, Value: bytes.Clone(w.Value)}, w.TTL}
@@ -234,7 +234,7 @@ func (tx *Tx) version() shard.Version {
 }
 
 func (tx *Tx) conditions() shard.Request {
-	r := shard.Request{At: tx.version(), Ranges: shard.Unite(tx.ranges), HasLocks: tx.hasLocks}
+	r := shard.Request{At: tx.version(), Ranges: shard.MergeSpans(tx.ranges), HasLocks: tx.hasLocks}
 	r.Reads = slices.Grow(r.Reads, tx.reads.Len())
 	for k, version := range tx.reads.Scan {
 		r.Reads = append(r.Reads, shard.Read{Key: k, Version: version})

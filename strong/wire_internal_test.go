@@ -29,7 +29,7 @@ func greeted(t *testing.T) (*Core, *store.Memory, *frame) {
 	disc := store.NewMemory()
 	c, err := NewCore(Config{Name: "a", Release: 1, Rand: rand.New(rand.NewPCG(1, 1))}, disc)
 	require.NoError(t, err)
-	settle(c, disc, Call{ID: 1, Birth: &Birth{}})
+	settle(c, disc, Call{ID: 1, Birth: &Bootstrap{}})
 	return c, disc, &frame{from: stamp{2, 3, 4}, parts: []part{
 		*c.greeting(), {kind: refusalPart, refused: 5}, {kind: notePart, note: &note{foundNote, 6, 7, true, c.birth.charters[:1]}},
 	}}
@@ -57,7 +57,7 @@ func TestDiscThatWasFoundToBeACopyNeverStartsAgain(t *testing.T) {
 	t.Parallel()
 	c, disc, f := greeted(t)
 	f.parts[1].refused = c.host.Start
-	require.Equal(t, []shard.Event{{Kind: Failed, Err: ErrCopiedDisc}}, settle(c, disc, Arrived{"b", codec.Encode(f.code)}))
+	require.Equal(t, []shard.Event{{Kind: Failed, Err: ErrCopiedDisk}}, settle(c, disc, Arrived{"b", codec.Encode(f.code)}))
 	_, err := NewCore(Config{Name: "a"}, disc)
-	require.ErrorIs(t, err, ErrCopiedDisc)
+	require.ErrorIs(t, err, ErrCopiedDisk)
 }

@@ -31,11 +31,11 @@ type write struct {
 
 // attempt is a message to a leader, and when to take it for lost.
 type attempt struct {
-	reign shard.Reign
+	reign shard.Leadership
 	due   time.Duration
 }
 
-func (a attempt) isLost(reign shard.Reign, now time.Duration) bool {
+func (a attempt) isLost(reign shard.Leadership, now time.Duration) bool {
 	return a.reign != reign || now >= a.due
 }
 
@@ -57,7 +57,7 @@ func (ws *writes) send(r *shard.Replica, s *shard.Status, now time.Duration) {
 			p.Floor = ws.pending[0].proposal.Number
 			r.Propose(p)
 			// It travels to the leader, and from there to every member.
-			w.sent = attempt{s.Reign, now + shard.Patience(bytes*len(s.Roster.Members))}
+			w.sent = attempt{s.Reign, now + shard.RetryTimeout(bytes*len(s.Roster.Members))}
 		}
 	}
 }
@@ -79,7 +79,7 @@ func (ws *writes) keepSession(r *shard.Replica, s *shard.Status, now time.Durati
 		isDue = len(ws.pending) > 0 && ws.opened.isLost(s.Reign, now)
 	}
 	if isDue {
-		ws.opened = attempt{s.Reign, now + shard.Patience(0)}
+		ws.opened = attempt{s.Reign, now + shard.RetryTimeout(0)}
 		r.OpenSession()
 	}
 }

@@ -42,7 +42,7 @@ func TestClusterOpensNothingForConsistentTablesBeforeTheFirst(t *testing.T) {
 func TestBirthAmongNodesWithoutDiscsAsksForThese(t *testing.T) {
 	t.Parallel()
 	ctx, l := patient(t), lab(t, func(*kvnode.Config) {}, "a", "b", "c")
-	awaitEnd(t, strong.ErrNoDisc, func() error { return createBank(ctx, l.Node("a")) })
+	awaitEnd(t, strong.ErrNoDisk, func() error { return createBank(ctx, l.Node("a")) })
 	require.ErrorIs(t, createBank(ctx, l.Node("a")), kvnode.ErrUnsupported)
 	for _, name := range []string{"a", "b"} {
 		require.ErrorIs(t, l.Node(name).Set(t.Context(), "bank", "k", nil), kvnode.ErrNoTable)

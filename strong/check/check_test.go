@@ -10,7 +10,7 @@ import (
 
 type (
 	run    = check.Run[string]
-	sight  = check.Sight[string]
+	sight  = check.Observation[string]
 	access = check.Access
 	change = check.Change[string]
 )

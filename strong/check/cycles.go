@@ -14,12 +14,12 @@ type Run[K comparable] struct {
 	Began, Ended int64
 	IsUnknown    bool
 	Version      uint64
-	Reads        []Sight[K]
+	Reads        []Observation[K]
 	Writes       []K
 }
 
-// Sight is a read: of an absent key with version 0, else of what the run at index Author wrote.
-type Sight[K comparable] struct {
+// Observation is a read: of an absent key with version 0, else of what the run at index Author wrote.
+type Observation[K comparable] struct {
 	Key     K
 	Version uint64
 	Author  int

@@ -211,7 +211,7 @@ func (s *Slot) savedLabels() (labels []string, err error) {
 // tables bring the same; those that were left behind may each have got to another version.
 func labelOf(status strong.Status) string {
 	data := status.Shards[strong.Data]
-	if status.Standing != strong.Stranded {
+	if status.Standing != strong.Orphaned {
 		data.Version, data.Hash = 0, 0
 	}
 	sum := sha256.Sum256(fmt.Append(nil, data.Group.Origin, data.Group.Generation, data.Version, data.Hash))

@@ -51,7 +51,7 @@ func (m *Member) announce(ctx context.Context) {
 	}
 	own := hello{
 		Address: status.Address, origin: data.Group.Origin, reach: data.Reach, version: data.Version, isVolatile: m.cfg.Dir == "",
-		isStranded: status.Standing == strong.Stranded, adopted: m.lineage.Load().Adopted, weight: m.weight(status),
+		isStranded: status.Standing == strong.Orphaned, adopted: m.lineage.Load().Adopted, weight: m.weight(status),
 	}
 	if data.Reign.Leader == 0 {
 		own.adopted = append(slices.Clip(own.adopted), noLeader)
@@ -72,7 +72,7 @@ func (m *Member) weight(status strong.Status) int {
 }
 
 // tend keeps the seats of the groups that the member leads.
-func (m *Member) tend(ctx context.Context, steward *seats.Steward) {
+func (m *Member) tend(ctx context.Context, steward *seats.Autopilot) {
 	ctx, cancel := context.WithTimeout(ctx, presence) // the steward must not look away for long
 	defer cancel()
 	steward.See(m.node.Now(), m.nodes())
@@ -89,7 +89,7 @@ func (m *Member) tend(ctx context.Context, steward *seats.Steward) {
 }
 
 // findRenamed greets the members that have come back under another name. They may not know this one's either.
-func (m *Member) findRenamed(ctx context.Context, r shard.Roster) {
+func (m *Member) findRenamed(ctx context.Context, r shard.Configuration) {
 	for _, h := range m.network.present() {
 		if h.Node != m.cfg.Name && slices.ContainsFunc(r.Members, func(m shard.Member) bool { return m.Disc == h.Disc && m.Node != h.Node }) {
 			m.node.Sight(ctx, h.Address)

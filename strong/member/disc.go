@@ -20,7 +20,7 @@ const (
 )
 
 // openDisc also returns what closes it, however often that is called.
-func openDisc(cfg Config) (strong.Disc, func() error, error) {
+func openDisc(cfg Config) (strong.Disk, func() error, error) {
 	if cfg.Dir == "" {
 		return &volatile{rows: store.NewMemory()}, func() error { return nil }, nil
 	}

@@ -87,7 +87,7 @@ func healthOf(v voters.View) *kv.CopyStatus {
 	switch err := cmp.Or(status.Err, data.Err, meta.Err); {
 	case err != nil:
 		h.Leader, h.Problem = "", "they have stopped: "+err.Error()
-	case status.Standing == strong.Stranded:
+	case status.Standing == strong.Orphaned:
 		h.Leader, h.Problem = "", "they were recovered without this node's copy: run 'kvnode cluster adopt' at this node"
 	case data.Applied == 0:
 		h.Problem = "this node has no copy"

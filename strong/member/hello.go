@@ -19,7 +19,7 @@ type hello struct {
 	shard.Address
 	origin uint64
 	// reach is how far the log of its copy of the data goes, and in which generation.
-	reach shard.Reach
+	reach shard.LogPosition
 	// version is that of this copy, and wanted the last that it has waited for all copies to have.
 	version, wanted shard.Version
 	isVolatile      bool

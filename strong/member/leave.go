@@ -31,14 +31,14 @@ func (s *Slot) Leave(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 	// A node learns that its vote has gone only while it has a seat.
-	err = m.reseat(ctx, func(r shard.Roster) (shard.Seating, error) { return withoutVote(r, m.nodes(), status.Address) })
+	err = m.reseat(ctx, func(r shard.Configuration) (shard.Seating, error) { return withoutVote(r, m.nodes(), status.Address) })
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, presence)
 	defer cancel()
 	for err = kv.ErrConflict; errors.Is(err, kv.ErrConflict); {
-		_, err = m.propose(ctx, func(r shard.Roster) (shard.Seating, error) { return seats.Without(r, m.nodes(), m.cfg.Name) })
+		_, err = m.propose(ctx, func(r shard.Configuration) (shard.Seating, error) { return seats.Without(r, m.nodes(), m.cfg.Name) })
 	}
 	m.note("give up the seat", err) // the seat of a learner costs no availability
 	return nil
@@ -46,7 +46,7 @@ func (s *Slot) Leave(ctx context.Context) error {
 
 // withoutVote makes a voter a learner. If nobody can take its vote, a fixed number of voters cannot be
 // kept, and is allowed to grow again.
-func withoutVote(r shard.Roster, present []seats.Node, self shard.Address) (shard.Seating, error) {
+func withoutVote(r shard.Configuration, present []seats.Node, self shard.Address) (shard.Seating, error) {
 	if next, err := seats.Without(r, present, self.Node); err == nil {
 		next.Seats = append(next.Seats, shard.Seat{Address: self})
 		return next, nil

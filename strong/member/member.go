@@ -36,7 +36,7 @@ type Config struct {
 	Logger *slog.Logger
 	Alarm  func(error)
 
-	openDisc func(Config) (strong.Disc, func() error, error) // nil but in tests
+	openDisc func(Config) (strong.Disk, func() error, error) // nil but in tests
 }
 
 // Member serves consistent tables from one disc. Its Slot ends its goroutines. It is safe for concurrent use.
@@ -87,7 +87,7 @@ func open(cfg Config, network *network) (*Member, error) {
 	m.chores.Go(func() { repeat(ctx, m.mind) })
 	m.chores.Go(func() { m.confirm(ctx) })
 	m.chores.Go(func() { m.watchMajority(ctx) })
-	steward := seats.NewSteward(seats.Usual())
+	steward := seats.NewAutopilot(seats.DefaultTimeouts())
 	m.chores.Go(func() { repeat(ctx, func(ctx context.Context) { m.tend(ctx, steward) }) })
 	return m, nil
 }
@@ -118,7 +118,7 @@ func (m *Member) HasLeader() bool { return m.hasLeader.Load() }
 
 // Found founds the groups with the promises of all these nodes.
 func (m *Member) Found(ctx context.Context, nodes []string) error {
-	err := m.node.Call(ctx, strong.Call{Birth: &strong.Birth{Nodes: nodes}}).Err
+	err := m.node.Call(ctx, strong.Call{Birth: &strong.Bootstrap{Nodes: nodes}}).Err
 	m.look(ctx)
 	return err
 }

@@ -86,7 +86,7 @@ func TestWriterWaitsForTheCopiesThatAreConnectedAndForNoOthers(t *testing.T) {
 func TestHealthNamesTheLeaderOrWhatIsWrong(t *testing.T) {
 	t.Parallel()
 	of := func(applied, leader uint64, err error) kv.CopyStatus {
-		data := shard.Status{Applied: applied, Reign: shard.Reign{Leader: leader}, Err: err}
+		data := shard.Status{Applied: applied, Reign: shard.Leadership{Leader: leader}, Err: err}
 		data.Roster.Members = []shard.Member{{ID: 1, Seat: shard.Seat{Address: shard.Address{Node: "a"}}}}
 		return *healthOf(voters.View{Status: strong.Status{Shards: map[shard.ID]shard.Status{strong.Data: data}}})
 	}

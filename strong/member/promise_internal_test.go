@@ -34,7 +34,7 @@ func TestPromiseToADiscThatIsLostEndsOnceAllNodesAreThereWithoutItsGroup(t *test
 		t.Cleanup(net.Close)
 		a, b := slotOn(t, net, "a", "a1"), slotOn(t, net, "b", "b1")
 		time.AfterFunc(2*time.Second, func() { net.Cut([]string{"a"}, []string{"b"}) })
-		require.ErrorIs(t, a.Member().Found(t.Context(), []string{"b", "absent"}), strong.ErrNotFounded)
+		require.ErrorIs(t, a.Member().Found(t.Context(), []string{"b", "absent"}), strong.ErrNotBootstrapped)
 		require.NoError(t, a.Close())
 		isBoundAfterAWhile := func(ctx context.Context) bool {
 			for range 2 * promisePatience / time.Second {

@@ -53,7 +53,7 @@ func (m *Member) planRecovery(ctx context.Context) (kv.Recovery, shard.Generatio
 	switch {
 	case err != nil:
 		return kv.Recovery{}, 0, err
-	case status.Standing == strong.Spent:
+	case status.Standing == strong.Obsolete:
 		return kv.Recovery{}, 0, fmt.Errorf("%w: they were recovered from another copy, which this node joins once it hears it", kv.ErrNotReady)
 	case status.Standing != strong.Current:
 		return kv.Recovery{}, 0, strong.ErrSuperseded
@@ -64,7 +64,7 @@ func (m *Member) planRecovery(ctx context.Context) (kv.Recovery, shard.Generatio
 	case hasMajority:
 		return kv.Recovery{}, 0, strong.ErrHasMajority
 	}
-	plan, err := seats.PlanRecovery([]shard.Roster{meta.Roster, data.Roster}, copies)
+	plan, err := seats.PlanRecovery([]shard.Configuration{meta.Roster, data.Roster}, copies)
 	return plan, data.Group.Generation, err
 }
 

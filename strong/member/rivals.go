@@ -121,7 +121,7 @@ func (n *network) rival() (latest *hello) {
 		}
 	}
 	for _, c := range n.censuses {
-		h := hello{origin: c.Origin, reach: shard.Reach{Generation: shard.Generation(c.Generation)}, weight: c.Voters, tables: c.Names}
+		h := hello{origin: c.Origin, reach: shard.LogPosition{Generation: shard.Generation(c.Generation)}, weight: c.Voters, tables: c.Names}
 		if latest == nil && !heard[c.Origin] && h.outweighs(&n.own) {
 			latest = &h
 		}

@@ -59,7 +59,7 @@ func (h *hub) start(t *testing.T, name string) *Slot {
 	h.disks.Store(name, d)
 	s := NewSlot(Config{
 		Name: name, Dir: filepath.Join(t.TempDir(), "consistent"), Logger: slog.New(slog.DiscardHandler), Alarm: func(error) {},
-		openDisc: func(cfg Config) (strong.Disc, func() error, error) {
+		openDisc: func(cfg Config) (strong.Disk, func() error, error) {
 			return d, func() error { return nil }, os.MkdirAll(cfg.Dir, 0o700)
 		},
 	})

@@ -188,7 +188,7 @@ func (s *Slot) replace(old *Member, next func() (*Member, error)) error {
 
 func (s *Slot) openAsItIs() (*Member, error) {
 	m, err := open(s.cfg, s.network)
-	if errors.Is(err, strong.ErrCopiedDisc) {
+	if errors.Is(err, strong.ErrCopiedDisk) {
 		return s.openEmpty(err.Error())
 	}
 	return m, err
@@ -209,9 +209,9 @@ func (s *Slot) openEmpty(why string) (*Member, error) {
 // whySpent says why the member's disc does not count, if it has nothing that anybody could want.
 func (m *Member) whySpent(status strong.Status) string {
 	switch {
-	case errors.Is(status.Err, strong.ErrCopiedDisc):
+	case errors.Is(status.Err, strong.ErrCopiedDisk):
 		return status.Err.Error()
-	case status.Standing == strong.Spent && m.network.hearsRecovered(status.Origin): // else its copy may be the last
+	case status.Standing == strong.Obsolete && m.network.hearsRecovered(status.Origin): // else its copy may be the last
 		return "they were recovered from another copy"
 	case status.Origin != 0 && m.network.hasHeardOfAdoption(status):
 		return "the others have adopted this node's tables"

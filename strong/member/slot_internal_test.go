@@ -36,7 +36,7 @@ func TestStoreThatHasFailedIsUsedAgainOnceItWorks(t *testing.T) {
 		ctx, disc := t.Context(), &filling{volatile: &volatile{rows: store.NewMemory()}}
 		s := NewSlot(Config{
 			Name: "a", Dir: dir, Logger: slog.New(slog.DiscardHandler), Alarm: func(error) {},
-			openDisc: func(Config) (strong.Disc, func() error, error) { return disc, func() error { return nil }, nil },
+			openDisc: func(Config) (strong.Disk, func() error, error) { return disc, func() error { return nil }, nil },
 		})
 		s.Resume()
 		defer func() { require.NoError(t, s.Close()) }()

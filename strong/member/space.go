@@ -92,7 +92,7 @@ const waitsForRoom = "the disk is full, including the reserve, so this node's re
 
 // waitingDisk repeats a write that was refused for lack of room, until there is some or the store is closed.
 type waitingDisk struct {
-	strong.Disc
+	strong.Disk
 
 	space *diskSpace
 	alarm func(error)
@@ -100,7 +100,7 @@ type waitingDisk struct {
 
 // Write implements strong.Disc.
 func (d waitingDisk) Write(b store.Batch) error {
-	err := d.Disc.Write(b)
+	err := d.Disk.Write(b)
 	if !errors.Is(err, disk.ErrFull) {
 		return err
 	}
@@ -111,15 +111,15 @@ func (d waitingDisk) Write(b store.Batch) error {
 	defer tick.Stop()
 	for errors.Is(err, disk.ErrFull) {
 		<-tick.C
-		err = d.Disc.Write(b)
+		err = d.Disk.Write(b)
 	}
 	return err
 }
 
 // watchSpace lets the node measure the free space through its store, and makes writes wait for it.
-func watchSpace(d strong.Disc, space *diskSpace, alarm func(error)) strong.Disc {
+func watchSpace(d strong.Disk, space *diskSpace, alarm func(error)) strong.Disk {
 	if measured, ok := d.(interface{ FreeBytes() uint64 }); ok {
 		space.free.Store(new(measured.FreeBytes))
 	}
-	return waitingDisk{Disc: d, space: space, alarm: alarm}
+	return waitingDisk{Disk: d, space: space, alarm: alarm}
 }

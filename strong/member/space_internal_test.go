@@ -51,7 +51,7 @@ func TestFullDiskRefusesValuesAndServesTheRest(t *testing.T) {
 		disc.free.Store(disk.DefaultReserve)
 		s := NewSlot(Config{
 			Name: "a", Dir: dir, Logger: slog.New(slog.DiscardHandler), Alarm: func(error) {},
-			openDisc: func(Config) (strong.Disc, func() error, error) { return disc, func() error { return nil }, nil },
+			openDisc: func(Config) (strong.Disk, func() error, error) { return disc, func() error { return nil }, nil },
 		})
 		m, err := s.Wake()
 		require.NoError(t, err)

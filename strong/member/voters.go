@@ -23,7 +23,7 @@ func (m *Member) SetVoters(ctx context.Context, names []string) error {
 	if !m.IsFounded() {
 		return ErrNoVoters
 	}
-	return m.reseat(ctx, func(r shard.Roster) (shard.Seating, error) {
+	return m.reseat(ctx, func(r shard.Configuration) (shard.Seating, error) {
 		if m.isLoneInMemory(r) {
 			return shard.Seating{}, fmt.Errorf("%w: consistent tables of a node without --data stay with it: export them", kv.ErrUnsupported)
 		}
@@ -33,11 +33,11 @@ func (m *Member) SetVoters(ctx context.Context, names []string) error {
 
 // Unseat takes a node out of the groups, after another has taken its vote.
 func (m *Member) Unseat(ctx context.Context, name string) error {
-	return m.reseat(ctx, func(r shard.Roster) (shard.Seating, error) { return seats.Without(r, m.nodes(), name) })
+	return m.reseat(ctx, func(r shard.Configuration) (shard.Seating, error) { return seats.Without(r, m.nodes(), name) })
 }
 
 // reseat returns when all groups have made a change.
-func (m *Member) reseat(ctx context.Context, change func(shard.Roster) (shard.Seating, error)) error {
+func (m *Member) reseat(ctx context.Context, change func(shard.Configuration) (shard.Seating, error)) error {
 	ctx, cancel := limited(ctx)
 	defer cancel()
 	for {
@@ -50,7 +50,7 @@ func (m *Member) reseat(ctx context.Context, change func(shard.Roster) (shard.Se
 	}
 }
 
-func (m *Member) propose(ctx context.Context, change func(shard.Roster) (shard.Seating, error)) (shard.Seating, error) {
+func (m *Member) propose(ctx context.Context, change func(shard.Configuration) (shard.Seating, error)) (shard.Seating, error) {
 	data := strong.Client{Node: gate{m}, Shard: strong.Data}
 	view, _, err := data.View(ctx, strong.Read{}) // brings the roster here up to date
 	if err != nil {
@@ -81,7 +81,7 @@ func (m *Member) awaitVoters(ctx context.Context, wish shard.Seating) error {
 
 // isLoneInMemory reports whether the member votes without a disc. Then it stays alone: copies on other
 // discs would wait for it for ever.
-func (m *Member) isLoneInMemory(r shard.Roster) bool {
+func (m *Member) isLoneInMemory(r shard.Configuration) bool {
 	return m.cfg.Dir == "" && len(r.Members) == 1 && r.Members[0].Node == m.cfg.Name
 }
 

@@ -21,7 +21,7 @@ type Node struct {
 
 // Choose gives the votes to these nodes, and fixes their number. Without names it leaves the voters as
 // they are, and lets them grow again.
-func Choose(r shard.Roster, present []Node, names []string) (shard.Seating, error) {
+func Choose(r shard.Configuration, present []Node, names []string) (shard.Seating, error) {
 	p := plan{r.Seating()}
 	if p.IsFixed = len(names) > 0; !p.IsFixed {
 		return p.Seating, nil
@@ -57,7 +57,7 @@ func (e choiceError) Error() string { return string(e) }
 func (choiceError) Unwrap() error   { return kv.ErrBadOption }
 
 // Without takes the seats of a node away. Its vote goes to a learner that is there.
-func Without(r shard.Roster, present []Node, name string) (shard.Seating, error) {
+func Without(r shard.Configuration, present []Node, name string) (shard.Seating, error) {
 	p := plan{r.Seating()}
 	for _, voter := range p.voters() {
 		if voter.Node == name && !p.pass(voter, p.spares(present, func(n Node) bool { return n.Node != name })) {

@@ -14,13 +14,13 @@ import (
 // Copy is a node that is there with a replica of the data.
 type Copy struct {
 	Node
-	Reach   shard.Reach
+	Reach   shard.LogPosition
 	Version shard.Version
 }
 
 // PlanRecovery finds the voters that are lost, and the copy to go on from. It refuses while a majority
 // of each roster is there. There is at least one copy.
-func PlanRecovery(rosters []shard.Roster, copies []Copy) (plan kv.Recovery, err error) {
+func PlanRecovery(rosters []shard.Configuration, copies []Copy) (plan kv.Recovery, err error) {
 	hasMajority := true
 	for _, r := range rosters {
 		for _, voters := range [][]uint64{r.Voters, r.Outgoing} {
@@ -49,7 +49,7 @@ func CheckLost(plan kv.Recovery, named []string) error {
 	return nil
 }
 
-func absent(r shard.Roster, voters []uint64, copies []Copy) (names []string) {
+func absent(r shard.Configuration, voters []uint64, copies []Copy) (names []string) {
 	for _, m := range r.Members {
 		if slices.Contains(voters, m.ID) && !slices.ContainsFunc(copies, func(c Copy) bool { return c.Disc == m.Disc }) {
 			names = append(names, m.Node)

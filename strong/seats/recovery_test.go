@@ -13,17 +13,17 @@ import (
 
 func TestRecoveryGoesOnFromTheLatestLogAndOnlyWithoutAMajority(t *testing.T) {
 	t.Parallel()
-	roster := shard.Roster{Voters: []uint64{1, 2, 3}}
+	roster := shard.Configuration{Voters: []uint64{1, 2, 3}}
 	for i, name := range []string{"a", "b", "c", "learner"} {
 		id := uint64(i + 1)
 		roster.Members = append(roster.Members, shard.Member{ID: id, Seat: shard.Seat{Address: shard.Address{Node: name, Disc: id}}})
 	}
 	at := func(name string, disc, term, index uint64) seats.Copy {
 		node := seats.Node{Address: shard.Address{Node: name, Disc: disc}}
-		return seats.Copy{Node: node, Reach: shard.Reach{Term: term, Index: index}, Version: shard.Version(index)}
+		return seats.Copy{Node: node, Reach: shard.LogPosition{Term: term, Index: index}, Version: shard.Version(index)}
 	}
 	plan := func(copies ...seats.Copy) (kv.Recovery, error) {
-		return seats.PlanRecovery([]shard.Roster{roster}, copies)
+		return seats.PlanRecovery([]shard.Configuration{roster}, copies)
 	}
 
 	_, err := plan(at("a", 1, 2, 9), at("b", 2, 2, 9))

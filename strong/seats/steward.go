@@ -9,8 +9,8 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// Patience is how long the steward waits.
-type Patience struct {
+// Timeouts is how long the steward waits.
+type Timeouts struct {
 	// Long is how long a learner is there before it votes, and a voter away before it is replaced.
 	// Guests must not take the majority with them.
 	Long time.Duration
@@ -19,13 +19,13 @@ type Patience struct {
 	Short time.Duration
 }
 
-// Usual is the patience of nodes.
-func Usual() Patience { return Patience{Long: 10 * time.Minute, Short: 10 * time.Second} }
+// DefaultTimeouts is the patience of nodes.
+func DefaultTimeouts() Timeouts { return Timeouts{Long: 10 * time.Minute, Short: 10 * time.Second} }
 
-// Steward changes the seats as nodes come and go. Each node has one that watches, and the leader's acts.
+// Autopilot changes the seats as nodes come and go. Each node has one that watches, and the leader's acts.
 // It is not safe for concurrent use.
-type Steward struct {
-	patience Patience
+type Autopilot struct {
+	patience Timeouts
 	// began is since when it has watched without a break, and now when it last did.
 	began, now time.Duration
 	present    []Node
@@ -35,11 +35,11 @@ type Steward struct {
 // stay is from when to when a disc was last there.
 type stay struct{ from, to time.Duration }
 
-// NewSteward returns a steward for a monotonic clock that begins at 0.
-func NewSteward(p Patience) *Steward { return &Steward{patience: p, stays: map[uint64]stay{}} }
+// NewAutopilot returns a steward for a monotonic clock that begins at 0.
+func NewAutopilot(p Timeouts) *Autopilot { return &Autopilot{patience: p, stays: map[uint64]stay{}} }
 
 // See notes who is there, the own node included. It is to be called several times within Short.
-func (s *Steward) See(now time.Duration, present []Node) {
+func (s *Autopilot) See(now time.Duration, present []Node) {
 	if now-s.now > s.patience.Short {
 		s.began = now
 	}
@@ -55,7 +55,7 @@ func (s *Steward) See(now time.Duration, present []Node) {
 }
 
 // Next returns the seating that the node should propose for a shard, if any. The others follow that of the data.
-func (s *Steward) Next(status strong.Status, id shard.ID) (shard.Seating, bool) {
+func (s *Autopilot) Next(status strong.Status, id shard.ID) (shard.Seating, bool) {
 	own, data := status.Shards[id], status.Shards[strong.Data]
 	if !own.Leads() || data.ID == 0 {
 		return shard.Seating{}, false
@@ -68,7 +68,7 @@ func (s *Steward) Next(status strong.Status, id shard.ID) (shard.Seating, bool) 
 	return next, !next.IsLike(own.Roster.Seating())
 }
 
-func (s *Steward) improve(r shard.Roster) shard.Seating {
+func (s *Autopilot) improve(r shard.Configuration) shard.Seating {
 	p := plan{r.Seating()}
 	switch {
 	case s.isStuck(r):
@@ -88,14 +88,14 @@ func (s *Steward) improve(r shard.Roster) shard.Seating {
 }
 
 // isStuck reports whether a change waits for a future voter that has gone. It would hold up all others.
-func (s *Steward) isStuck(r shard.Roster) bool {
+func (s *Autopilot) isStuck(r shard.Configuration) bool {
 	return len(r.Outgoing) == 0 && slices.ContainsFunc(r.Members, func(m shard.Member) bool {
 		return m.Votes && !slices.Contains(r.Voters, m.ID) && s.away(m.Address) > s.patience.Short
 	})
 }
 
 // replace passes on one vote whose disc is gone, and reports whether it has.
-func (s *Steward) replace(p *plan) bool {
+func (s *Autopilot) replace(p *plan) bool {
 	for _, voter := range p.voters() {
 		if p.pass(voter, s.heirs(p, voter)) {
 			return true
@@ -105,7 +105,7 @@ func (s *Steward) replace(p *plan) bool {
 }
 
 // heirs returns who may take a vote by now, the new disc of the voter's own node first.
-func (s *Steward) heirs(p *plan, voter shard.Address) (all []Node) {
+func (s *Autopilot) heirs(p *plan, voter shard.Address) (all []Node) {
 	if s.away(voter) >= s.patience.Short {
 		all = p.spares(s.present, func(n Node) bool { return n.Node == voter.Node && s.there(n) >= s.patience.Short })
 	}
@@ -116,17 +116,17 @@ func (s *Steward) heirs(p *plan, voter shard.Address) (all []Node) {
 }
 
 // grow makes three or five: an even number needs one more for a majority, and can lose no more.
-func (s *Steward) grow(p *plan) {
+func (s *Autopilot) grow(p *plan) {
 	voters, spares := len(p.voters()), p.spares(s.present, s.isSeasoned)
 	for _, n := range spares[:max(strong.VotersOf(voters+len(spares))-voters, 0)] {
 		p.seat(n.Address).Votes = true
 	}
 }
 
-func (s *Steward) isSeasoned(n Node) bool { return s.there(n) >= s.patience.Long }
+func (s *Autopilot) isSeasoned(n Node) bool { return s.there(n) >= s.patience.Long }
 
-func (s *Steward) there(n Node) time.Duration { return s.now - s.stays[n.Disc].from }
+func (s *Autopilot) there(n Node) time.Duration { return s.now - s.stays[n.Disc].from }
 
-func (s *Steward) away(a shard.Address) time.Duration {
+func (s *Autopilot) away(a shard.Address) time.Duration {
 	return s.now - max(s.began, s.stays[a.Disc].to)
 }

@@ -21,7 +21,7 @@ type Report struct {
 	id            uint64
 	applied, hash uint64
 	changed       position // as in its roster
-	heritage      Reach
+	heritage      LogPosition
 	// understood is the highest release that the node understands.
 	understood uint64
 	hasStopped bool

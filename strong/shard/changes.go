@@ -13,7 +13,7 @@ func (s *state) write(writes []Write, first int) {
 		switch {
 		case w.Delete:
 			e.Value, e.Fate = nil, Deleted
-		case w.TTL == SameEnd:
+		case w.TTL == KeepTTL:
 			old, err := s.contents(s.disc).Get(w.Key)
 			s.disc.Fail(err)
 			e.Ends = old.Ends

@@ -27,8 +27,8 @@ func (g *Group) code(c *codec.Coder) {
 	codec.Number(c, &g.Shard)
 }
 
-// Charter is what a group begins with. All founders must be given the same.
-type Charter struct {
+// InitialConfig is what a group begins with. All founders must be given the same.
+type InitialConfig struct {
 	Group Group
 	Keys  Span
 	Seats []Seat
@@ -49,7 +49,7 @@ type Rules struct {
 }
 
 // Validate refuses a charter by which no group can work.
-func (ch *Charter) Validate() error {
+func (ch *InitialConfig) Validate() error {
 	if ch.Keys.From >= ch.Keys.To || ch.Time < 0 || ch.Rules.ChangeLogBytes < 0 || ch.Rules.SessionLife < 0 {
 		return fmt.Errorf("%w: a charter needs keys, and no negative time or rule", ErrBadRequest)
 	}
@@ -57,7 +57,7 @@ func (ch *Charter) Validate() error {
 }
 
 // Code writes or reads the charter.
-func (ch *Charter) Code(c *codec.Coder) {
+func (ch *InitialConfig) Code(c *codec.Coder) {
 	ch.Group.code(c)
 	ch.Keys.code(c)
 	codec.List(c, &ch.Seats, (*Seat).code)
@@ -76,12 +76,12 @@ type constitution struct {
 	release uint64
 	keys    Span
 	rules   Rules
-	roster  Roster
+	roster  Configuration
 	// heritage is how far the log went from which this generation was recovered.
-	heritage Reach
+	heritage LogPosition
 }
 
-func constitutionOf(ch *Charter) constitution {
+func constitutionOf(ch *InitialConfig) constitution {
 	return constitution{release: firstRelease, keys: ch.Keys, roster: firstRoster(ch.Seats), rules: Rules{
 		ChangeLogBytes: cmp.Or(ch.Rules.ChangeLogBytes, 64<<20),
 		SessionLife:    cmp.Or(ch.Rules.SessionLife, 10*time.Minute),

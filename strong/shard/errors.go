@@ -19,8 +19,8 @@ var (
 var (
 	ErrUnknownEntry = errors.New("the others have written what this release cannot read: upgrade this node")
 	ErrBrokenLog    = errors.New("the log cannot be used: start this node with an empty data directory")
-	// ErrForgetful is about a disc that is an old copy, or does not really sync.
-	ErrForgetful = errors.New("the log lacks entries that this replica has confirmed")
+	// ErrLostEntries is about a disc that is an old copy, or does not really sync.
+	ErrLostEntries = errors.New("the log lacks entries that this replica has confirmed")
 )
 
 // CompactedError says that changes were asked for which the change log no longer has.

@@ -76,14 +76,14 @@ const (
 	Elected      EventKind = "leader elected"
 	Reconfigured EventKind = "members changed"
 	Installed    EventKind = "snapshot installed"
-	Refounded    EventKind = "recovered as a new generation"
+	Recovered    EventKind = "recovered as a new generation"
 	Diverged     EventKind = "replica differs from the others"
 	Forked       EventKind = "replica has writes that the leader lacks, and discards them"
 	Stopped      EventKind = "replica stopped"
 )
 
-// Patience returns how long to wait for an answer before sending again, while so many bytes are under
+// RetryTimeout returns how long to wait for an answer before sending again, while so many bytes are under
 // way. It allows for links of 16 Mbit/s.
-func Patience(bytes int) time.Duration {
+func RetryTimeout(bytes int) time.Duration {
 	return 3*TickInterval + time.Duration(bytes)*time.Second/2e6
 }

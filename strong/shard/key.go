@@ -57,8 +57,8 @@ func (s *Span) code(c *codec.Coder) {
 // spans is a set of keys. Invariant: s[i].From < s[i].To < s[i+1].From.
 type spans []Span
 
-// Unite returns the keys of all lists in as few spans as possible, in order.
-func Unite(lists ...[]Span) []Span {
+// MergeSpans returns the keys of all lists in as few spans as possible, in order.
+func MergeSpans(lists ...[]Span) []Span {
 	all := slices.Concat(lists...)
 	slices.SortFunc(all, func(a, b Span) int { return cmp.Compare(a.From, b.From) })
 	set := all[:0]

@@ -19,7 +19,7 @@ func footprintOf(r *Request) footprint {
 	for _, w := range r.Writes {
 		written = append(written, w.Key.Span())
 	}
-	return footprint{Unite(read, r.Ranges, r.Shared), Unite(written, r.Exclusive)}
+	return footprint{MergeSpans(read, r.Ranges, r.Shared), MergeSpans(written, r.Exclusive)}
 }
 
 func (f footprint) excludes(g footprint) bool {
@@ -78,7 +78,7 @@ func (m *marks) older(owner Age, needs footprint) Age {
 // grant adds to an owner's marks. No older owner is in the way.
 func (m *marks) grant(c *claim) {
 	if had := m.find(c.owner); had != nil {
-		c.footprint = footprint{Unite(c.read, had.read), Unite(c.written, had.written)}
+		c.footprint = footprint{MergeSpans(c.read, had.read), MergeSpans(c.written, had.written)}
 	}
 	m.displace(c.owner, c.footprint)
 	i, _ := m.place(c.owner)

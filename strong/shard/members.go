@@ -9,7 +9,7 @@ import (
 
 // nextChange returns the change of Raft's configuration that brings it closer to the seats, or nil.
 // Everybody comes and goes as a learner, and voters are exchanged in one joint change.
-func (r *Roster) nextChange(keepsUp func(id uint64) bool) *pb.ConfChangeV2 {
+func (r *Configuration) nextChange(keepsUp func(id uint64) bool) *pb.ConfChangeV2 {
 	if len(r.Outgoing) > 0 {
 		return &pb.ConfChangeV2{}
 	}
@@ -25,7 +25,7 @@ func (r *Roster) nextChange(keepsUp func(id uint64) bool) *pb.ConfChangeV2 {
 }
 
 // jointChange is nil until every new voter keeps up, and a majority of all future voters does.
-func (r *Roster) jointChange(keepsUp func(id uint64) bool) *pb.ConfChangeV2 {
+func (r *Configuration) jointChange(keepsUp func(id uint64) bool) *pb.ConfChangeV2 {
 	var changes []*pb.ConfChangeSingle
 	lead := 0 // of the future voters that keep up over those that do not
 	for _, m := range r.Members {

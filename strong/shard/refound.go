@@ -22,26 +22,26 @@ type Generation uint64
 // Next returns a generation for a recovery from this one.
 func (g Generation) Next(r *rand.Rand) Generation { return (g>>32+1)<<32 | Generation(r.Uint32()) }
 
-// Reach is how far a log goes.
-type Reach struct {
+// LogPosition is how far a log goes.
+type LogPosition struct {
 	Generation  Generation
 	Term, Index uint64
 }
 
 // Compare orders logs as Raft's elections do: the greater has all that is known to be committed.
-func (a Reach) Compare(b Reach) int {
+func (a LogPosition) Compare(b LogPosition) int {
 	return cmp.Or(cmp.Compare(a.Generation, b.Generation), cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index))
 }
 
 // Code writes or reads the reach.
-func (a *Reach) Code(c *codec.Coder) {
+func (a *LogPosition) Code(c *codec.Coder) {
 	codec.Number(c, &a.Generation)
 	c.Numbers(&a.Term, &a.Index)
 }
 
-func (l *log) reach() Reach {
+func (l *log) reach() LogPosition {
 	term, _ := l.Term(l.last()) // it has its last entry
-	return Reach{l.group.Generation, term, l.last()}
+	return LogPosition{l.group.Generation, term, l.last()}
 }
 
 // Conclude takes the whole log of a replica that is serving for committed: a leader may have answered
@@ -82,7 +82,7 @@ func (r *Replica) Refound(g Generation) {
 	clear(r.routes)
 	r.log.group.Generation, r.log.id, r.log.vote = g, s.roster.Voters[0], 0
 	r.log.save()
-	r.tell(Refounded, nil)
+	r.tell(Recovered, nil)
 }
 
 // applyRest applies what is not known to be committed, but for changes of the members.
@@ -120,6 +120,6 @@ func (r *Replica) maybeResume() {
 
 // Succeeds reports whether the report is of a replica that serves a later generation of a group. If so,
 // it says up to where that has taken over the log of the one before.
-func (r *Report) Succeeds(g Group) (heritage Reach, ok bool) {
+func (r *Report) Succeeds(g Group) (heritage LogPosition, ok bool) {
 	return r.heritage, r.applied > 0 && r.Group.Origin == g.Origin && r.Group.Generation > g.Generation
 }

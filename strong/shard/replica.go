@@ -54,9 +54,9 @@ func Empty(h *Host, g Group) *Replica {
 	return r
 }
 
-// Found returns a replica of a new group. The host's disc must never have had one of that shard.
+// Bootstrap returns a replica of a new group. The host's disc must never have had one of that shard.
 // When a majority of the voters has founded theirs, the other members get a snapshot.
-func Found(h *Host, ch Charter) (*Replica, error) {
+func Bootstrap(h *Host, ch InitialConfig) (*Replica, error) {
 	if err := ch.Validate(); err != nil {
 		return nil, err
 	}
@@ -214,7 +214,7 @@ func (r *Replica) step(m *pb.Message) {
 	case kind == pb.MsgApp && r.interceptAppend(m):
 		return
 	case kind == pb.MsgHeartbeat && m.GetCommit() > r.log.last():
-		r.stop(ErrForgetful)
+		r.stop(ErrLostEntries)
 		return
 	case (kind == pb.MsgHeartbeat || kind == pb.MsgApp) && m.GetTerm() >= r.log.term:
 		r.election.quiet = 0

@@ -42,14 +42,14 @@ func newRig(tb testing.TB, voters int, rules Rules) *rig {
 // newRigOf is newRig at a node that understands a release.
 func newRigOf(tb testing.TB, release uint64, voters int, rules Rules) *rig {
 	tb.Helper()
-	ch := Charter{Group: Group{Origin: 9, Shard: 1}, Keys: table.Span(), Rules: rules, Time: 1000}
+	ch := InitialConfig{Group: Group{Origin: 9, Shard: 1}, Keys: table.Span(), Rules: rules, Time: 1000}
 	for i := range voters {
 		ch.Seats = append(ch.Seats, Seat{Address{string(rune('a' + i)), uint64(i + 1)}, true})
 	}
 	disc := store.NewMemory()
 	host := hostOn(disc)
 	host.Release = release
-	replica, err := Found(host, ch)
+	replica, err := Bootstrap(host, ch)
 	require.NoError(tb, err)
 	r := &rig{Replica: replica, disc: disc}
 	r.settle()

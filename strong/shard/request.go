@@ -103,8 +103,8 @@ type Write struct {
 	TTL time.Duration
 }
 
-// SameEnd as the TTL of a write lets the key end when it would have. Its number is in logs.
-const SameEnd = maxLife + 1
+// KeepTTL as the TTL of a write lets the key end when it would have. Its number is in logs.
+const KeepTTL = maxLife + 1
 
 // Verdict says what came of a request. Only with Done is anything written.
 type Verdict uint8
@@ -170,7 +170,7 @@ func (w *Write) Validate() error {
 		return kv.ErrBadKey
 	case len(w.Value) > maxValueBytes:
 		return kv.ErrValueTooLarge
-	case w.TTL < 0 || w.TTL > SameEnd:
+	case w.TTL < 0 || w.TTL > KeepTTL:
 		return kv.ErrBadTTL
 	}
 	return nil

@@ -44,9 +44,9 @@ type Member struct {
 	IsLeaving bool
 }
 
-// Roster says who is to be in a group, and how far Raft has followed. The leader closes the gap.
+// Configuration says who is to be in a group, and how far Raft has followed. The leader closes the gap.
 // Its slices are replaced, never changed.
-type Roster struct {
+type Configuration struct {
 	// Epoch counts how often the seats were set.
 	Epoch   uint64
 	Members []Member
@@ -72,8 +72,8 @@ func checkSeats(seats []Seat) error {
 	return nil
 }
 
-func firstRoster(seats []Seat) Roster {
-	var r Roster
+func firstRoster(seats []Seat) Configuration {
+	var r Configuration
 	r.reseat(Seating{Seats: seats})
 	for _, m := range r.Members {
 		if m.Votes {
@@ -86,7 +86,7 @@ func firstRoster(seats []Seat) Roster {
 }
 
 // Seating returns the seats that were last asked for.
-func (r *Roster) Seating() Seating {
+func (r *Configuration) Seating() Seating {
 	s := Seating{Epoch: r.Epoch, IsFixed: r.IsFixed}
 	for _, m := range r.Members {
 		if !m.IsLeaving {
@@ -97,28 +97,28 @@ func (r *Roster) Seating() Seating {
 }
 
 // IsSettled reports whether everybody has the seat that was asked for, and nobody else has one.
-func (r *Roster) IsSettled() bool {
+func (r *Configuration) IsSettled() bool {
 	return len(r.Outgoing) == 0 && !slices.ContainsFunc(r.Members, func(m Member) bool {
 		return m.IsLeaving || !r.has(m.ID) || m.Votes != r.Votes(m.ID)
 	})
 }
 
 // Votes reports whether Raft counts the vote of a member by now.
-func (r *Roster) Votes(id uint64) bool {
+func (r *Configuration) Votes(id uint64) bool {
 	return slices.Contains(r.Voters, id) || slices.Contains(r.Outgoing, id)
 }
 
-func (r *Roster) has(id uint64) bool { return r.Votes(id) || slices.Contains(r.Learners, id) }
+func (r *Configuration) has(id uint64) bool { return r.Votes(id) || slices.Contains(r.Learners, id) }
 
-func (r *Roster) member(id uint64) Member {
+func (r *Configuration) member(id uint64) Member {
 	return first(r.Members, func(m Member) bool { return m.ID == id })
 }
 
-func (r *Roster) memberAt(disc uint64) Member {
+func (r *Configuration) memberAt(disc uint64) Member {
 	return first(r.Members, func(m Member) bool { return m.Disc == disc })
 }
 
-func (r *Roster) reseat(next Seating) Verdict {
+func (r *Configuration) reseat(next Seating) Verdict {
 	if next.Epoch != r.Epoch {
 		return Stale
 	}
@@ -137,13 +137,13 @@ func (r *Roster) reseat(next Seating) Verdict {
 	return Done
 }
 
-func (r *Roster) admit(s Seat) {
+func (r *Configuration) admit(s Seat) {
 	r.lastID++
 	r.Members = append(r.Members, Member{Seat: s, ID: r.lastID})
 }
 
 // follow takes over Raft's configuration.
-func (r *Roster) follow(conf *pb.ConfState) {
+func (r *Configuration) follow(conf *pb.ConfState) {
 	before := *r
 	r.Voters, r.Outgoing, r.Learners, r.demoted = conf.Voters, conf.VotersOutgoing, conf.Learners, conf.LearnersNext
 	r.Members = nil
@@ -157,11 +157,11 @@ func (r *Roster) follow(conf *pb.ConfState) {
 	}
 }
 
-func (r *Roster) conf() *pb.ConfState {
+func (r *Configuration) conf() *pb.ConfState {
 	return pb.EnsureConfState(&pb.ConfState{Voters: r.Voters, VotersOutgoing: r.Outgoing, Learners: r.Learners, LearnersNext: r.demoted})
 }
 
-func (r *Roster) code(c *codec.Coder) {
+func (r *Configuration) code(c *codec.Coder) {
 	c.Numbers(&r.Epoch, &r.lastID, &r.changed.index, &r.changed.term)
 	c.Bool(&r.IsFixed)
 	codec.List(c, &r.Members, func(m *Member, c *codec.Coder) {

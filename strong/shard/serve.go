@@ -11,15 +11,15 @@ type Status struct {
 	Group Group
 	// ID is the replica's in the roster, 0 before its first snapshot.
 	ID      uint64
-	Reign   Reign
-	Reach   Reach
+	Reign   Leadership
+	Reach   LogPosition
 	Applied uint64
 	Version Version
 	Time    Time
 	Hash    uint64
 	Keys    Span
 	Rules   Rules
-	Roster  Roster
+	Roster  Configuration
 	// Release is the group's: all members understood it when it was raised.
 	Release uint64
 	// IsConcluding says that what Refound or Conclude has done is not on disc yet.
@@ -31,15 +31,15 @@ type Status struct {
 // Leads reports whether the replica takes itself for the leader.
 func (s Status) Leads() bool { return s.ID != 0 && s.ID == s.Reign.Leader }
 
-// Reign is a leader and its term. The leader is 0 while none is known. What was sent in one reign and
+// Leadership is a leader and its term. The leader is 0 while none is known. What was sent in one reign and
 // not answered is best sent again in the next.
-type Reign struct{ Leader, Term uint64 }
+type Leadership struct{ Leader, Term uint64 }
 
 // Status returns where the replica stands.
 func (r *Replica) Status() Status {
 	s := r.state
 	return Status{
-		Group: r.log.group, ID: r.log.id, Reign: Reign{r.election.leader, r.log.term}, Reach: r.log.reach(), IsConcluding: r.concluded != 0, Err: r.err,
+		Group: r.log.group, ID: r.log.id, Reign: Leadership{r.election.leader, r.log.term}, Reach: r.log.reach(), IsConcluding: r.concluded != 0, Err: r.err,
 		Applied: s.applied, Version: s.version, Time: s.time, Hash: s.hash, Keys: s.keys, Rules: s.rules, Roster: s.roster, Release: s.release,
 	}
 }

@@ -129,7 +129,7 @@ func (s *sender) remind(t *transfer, now time.Duration) {
 	switch {
 	case len(t.unconfirmed) == 0 && len(t.left) > 0: // it waits for the budget
 		t.heard = now
-	case now-t.heard < Patience(bytes):
+	case now-t.heard < RetryTimeout(bytes):
 	case t.resends >= min(minResends+int(t.bytes/resendBytes), maxResends):
 		s.end(raft.SnapshotFailure)
 	default:

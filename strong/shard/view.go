@@ -17,15 +17,15 @@ type Entry struct {
 	Version Version
 	// Ends is when the key expires, by the shard's time; 0 is never.
 	Ends Time
-	Fate Fate
+	Fate ChangeKind
 }
 
-// Fate says what a change did to its key.
-type Fate uint8
+// ChangeKind says what a change did to its key.
+type ChangeKind uint8
 
 // The fates. Their numbers are on disc.
 const (
-	Stored Fate = iota
+	Stored ChangeKind = iota
 	Deleted
 	Expired
 	// Discarded is Stored in the change log once the value is gone; see [Discard].
@@ -210,7 +210,7 @@ func (c contents) Confirms(r *Request) (bool, error) {
 	if r.At < c.compacted || r.At > c.version || !r.ReadsCoverExpiry && c.mayHaveExpired() {
 		return false, nil
 	}
-	ranges, holds := spans(Unite(r.Ranges)), true
+	ranges, holds := spans(MergeSpans(r.Ranges)), true
 	err := c.changes(r.At, func(*page) error { return nil }, func(e Entry) bool {
 		holds = r.ReadsCoverExpiry && e.Fate == Expired || !ranges.touches(e.Key.Span())
 		return holds

@@ -162,7 +162,7 @@ func (t *teller) note(e shard.Entry) int64 {
 	author, size := binary.Varint(e.Value)
 	balance, _ := binary.Varint(e.Value[size:])
 	if e.Version != 0 || e.Value == nil {
-		t.Reads = append(t.Reads, check.Sight[shard.Key]{Key: e.Key, Version: uint64(e.Version), Author: int(author)})
+		t.Reads = append(t.Reads, check.Observation[shard.Key]{Key: e.Key, Version: uint64(e.Version), Author: int(author)})
 	}
 	return balance
 }

@@ -24,10 +24,10 @@ const (
 	Restart    Fault = "restart"     // a node hands over before it ends
 	Pause      Fault = "pause"       // a process stands still
 	Clocks     Fault = "clocks"      // they run apart, and jump
-	HungDisc   Fault = "hung-disc"   // it does not answer for a while
+	HungDisk   Fault = "hung-disc"   // it does not answer for a while
 	FullDisk   Fault = "full-disk"   // writes to it fail for a while, and the node opens it again
-	LostDisc   Fault = "lost-disc"   // a node comes back with an empty one
-	CopiedDisc Fault = "copied-disc" // a node comes back with a copy from before its last start
+	LostDisk   Fault = "lost-disc"   // a node comes back with an empty one
+	CopiedDisk Fault = "copied-disc" // a node comes back with a copy from before its last start
 	Members    Fault = "members"     // voters and learners come and go
 	Rolling    Fault = "rolling"     // one voter after the other loses its disk, each as soon as health is green
 	Snapshots  Fault = "snapshots"   // all nodes come back with copies of their disks, taken a moment apart
@@ -35,7 +35,7 @@ const (
 
 // AllFaults returns every kind.
 func AllFaults() []Fault {
-	return []Fault{Loss, Doubling, Delay, Reordering, Cut, Crash, Power, Restart, Pause, Clocks, HungDisc, FullDisk, LostDisc, CopiedDisc, Members, Rolling, Snapshots, LargeWrites, InstallCrash}
+	return []Fault{Loss, Doubling, Delay, Reordering, Cut, Crash, Power, Restart, Pause, Clocks, HungDisk, FullDisk, LostDisk, CopiedDisk, Members, Rolling, Snapshots, LargeWrites, InstallCrash}
 }
 
 // FormatFaults separates names by commas.
@@ -96,7 +96,7 @@ func (t *troubles) setWeather() {
 
 func (t *troubles) rage() {
 	w := t.w
-	kinds := t.among(Cut, Cut, Crash, Crash, Power, Restart, Pause, Clocks, HungDisc, FullDisk)
+	kinds := t.among(Cut, Cut, Crash, Crash, Power, Restart, Pause, Clocks, HungDisk, FullDisk)
 	gap := pick(w, 1500*ms, 3*time.Second)
 	for w.sleep(w.upTo(gap)); !t.isOver && len(kinds) > 0; w.sleep(w.upTo(gap)) {
 		f, victim := pick(w, kinds...), w.leader()
@@ -132,9 +132,9 @@ func (t *troubles) strike(f Fault, n *node, lasts time.Duration) {
 		n.skew = w.upTo(2*time.Hour) - time.Hour
 	case FullDisk:
 		t.fillDisk(n, lasts)
-	case HungDisc:
+	case HungDisk:
 		n.disc.hung = w.now + lasts + w.upTo(time.Second)
-	case Loss, Doubling, Delay, Reordering, LostDisc, CopiedDisc, Members, Rolling, Snapshots: // the network's, and the operator's
+	case Loss, Doubling, Delay, Reordering, LostDisk, CopiedDisk, Members, Rolling, Snapshots: // the network's, and the operator's
 	case LargeWrites, InstallCrash: // see startSpaceFaults
 	}
 }

@@ -13,7 +13,7 @@ import (
 var errDiskFull = fmt.Errorf("no space left: %w", kv.ErrClosed)
 
 // fillDisk makes the writes of one node fail for a while, or those of all. Clients keep writing and
-// deleting meanwhile. A node that sees the lack of room in time waits for it, which is HungDisc.
+// deleting meanwhile. A node that sees the lack of room in time waits for it, which is HungDisk.
 func (t *troubles) fillDisk(victim *node, lasts time.Duration) {
 	isEverywhere := t.w.chance(0.3)
 	for _, n := range t.w.nodes {

@@ -130,7 +130,7 @@ func (h *history) expect(err error) {
 	case is(kv.ErrConflict), is(strong.ErrLocked):
 		h.w.counts["conflict"]++
 	case is(kv.ErrNoQuorum), is(kv.ErrClosed), is(kv.ErrNotReady), is(strong.ErrNoReplica),
-		is(strong.ErrCopiedDisc), is(shard.ErrForgetful), is(context.DeadlineExceeded):
+		is(strong.ErrCopiedDisk), is(shard.ErrLostEntries), is(context.DeadlineExceeded):
 		h.w.counts["unavailable"]++
 	default:
 		h.w.fail("a client got: %w", err)

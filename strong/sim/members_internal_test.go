@@ -13,7 +13,7 @@ import (
 )
 
 func (s *stage) bear(asker string, with ...string) error {
-	return s.named(asker).Call(s.t.Context(), strong.Call{Birth: &strong.Birth{Nodes: with}}).Err
+	return s.named(asker).Call(s.t.Context(), strong.Call{Birth: &strong.Bootstrap{Nodes: with}}).Err
 }
 
 func TestOneThreeOrFiveFoundersWithDiscsVote(t *testing.T) {
@@ -28,7 +28,7 @@ func TestOneThreeOrFiveFoundersWithDiscsVote(t *testing.T) {
 		})
 	}
 	unborn(t, []strong.Config{{IsVolatile: true}, {IsVolatile: true}}, func(s *stage) {
-		require.ErrorIs(t, s.bear("a", "b"), strong.ErrNoDisc)
+		require.ErrorIs(t, s.bear("a", "b"), strong.ErrNoDisk)
 	})
 }
 
@@ -37,7 +37,7 @@ func TestBirthNamesWhoIsMissingAndTakesThePromisesBack(t *testing.T) {
 	unborn(t, make([]strong.Config, 3), func(s *stage) {
 		s.named("c").crash()
 		err := s.bear("a", "b", "c")
-		require.ErrorIs(t, err, strong.ErrNotFounded)
+		require.ErrorIs(t, err, strong.ErrNotBootstrapped)
 		require.ErrorContains(t, err, `no promise from ["c"]`)
 		require.NoError(t, s.bear("b", "a"))
 		s.put(s.named("a"), "k", "v")
@@ -57,7 +57,7 @@ func TestPromiseBindsThroughACrashUntilItsAskerIsBack(t *testing.T) {
 		b.swapDisc(b.disc.synced(), false)
 		require.ErrorContains(t, s.bear("b"), "promised to wait for a")
 		c.start()
-		require.ErrorIs(t, s.bear("c", "b"), strong.ErrNotFounded)
+		require.ErrorIs(t, s.bear("c", "b"), strong.ErrNotBootstrapped)
 		a.start()
 		require.NoError(t, s.bear("c", "b"))
 	})

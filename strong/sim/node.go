@@ -106,7 +106,7 @@ func (n *node) failed(err error) {
 	if errors.Is(err, errDiskFull) {
 		return // failWrite restarts it
 	}
-	if !n.disc.isCopy || !errors.Is(err, strong.ErrCopiedDisc) {
+	if !n.disc.isCopy || !errors.Is(err, strong.ErrCopiedDisk) {
 		n.w.fail("%s has stopped: %w", n.name, err)
 		return
 	}
@@ -232,7 +232,7 @@ func (p *process) notice(e shard.Event) {
 	}
 	w.counts[string(e.Kind)]++
 	isTooOld := p.n.config.Release != 0 && errors.Is(e.Err, shard.ErrUnknownEntry)
-	if e.Err != nil && !isTooOld && !errors.Is(e.Err, shard.ErrForgetful) { // the whole node is about to stop for that
+	if e.Err != nil && !isTooOld && !errors.Is(e.Err, shard.ErrLostEntries) { // the whole node is about to stop for that
 		p.n.failed(e.Err)
 	}
 	if s := p.status(e.Shard); e.Kind == shard.Elected && s.Leads() {

@@ -22,7 +22,7 @@ func shards() []shard.ID { return []shard.ID{strong.Meta, strong.Data} }
 
 // found asks some nodes at once to found the groups with all nodes.
 func (o *operator) found(ctx context.Context, rules shard.Rules, askers ...*node) {
-	w, wish := o.w, &strong.Birth{Rules: rules}
+	w, wish := o.w, &strong.Bootstrap{Rules: rules}
 	for _, n := range w.nodes {
 		wish.Nodes = append(wish.Nodes, n.name)
 	}
@@ -48,7 +48,7 @@ func (o *operator) found(ctx context.Context, rules shard.Rules, askers ...*node
 func (o *operator) member() *node { return o.w.named(pick(o.w, o.seats...).Node) }
 
 func (o *operator) work(ctx context.Context, t *troubles) {
-	w, kinds := o.w, t.among(Members, LostDisc, CopiedDisc, Rolling)
+	w, kinds := o.w, t.among(Members, LostDisk, CopiedDisk, Rolling)
 	for w.sleep(w.upTo(3 * time.Second)); !t.isOver && len(kinds) > 0; w.sleep(w.upTo(3 * time.Second)) {
 		f, n := pick(w, kinds...), o.member()
 		switch {
@@ -60,7 +60,7 @@ func (o *operator) work(ctx context.Context, t *troubles) {
 			}
 		case !o.canSpare(n):
 			continue
-		case f == LostDisc:
+		case f == LostDisk:
 			n.swapDisc(store.NewMemory(), false)
 			o.replace(ctx, n)
 		case o.restoreCopy(n):

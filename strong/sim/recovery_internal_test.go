@@ -27,7 +27,7 @@ func (s *stage) recover(n *node) {
 	require.True(s.t, s.within(time.Second, func() bool { return n.status(strong.Data).Leads() }))
 }
 
-func (s *stage) awaitStanding(n *node, want strong.Standing) {
+func (s *stage) awaitStanding(n *node, want strong.GenerationStatus) {
 	s.t.Helper()
 	s.within(5*time.Second, func() bool { return n.afterCrash().Standing != strong.Current })
 	require.Equal(s.t, want, n.afterCrash().Standing)
@@ -89,7 +89,7 @@ func TestNodeThatIsLeftBehindShowsAWriteThatItHasConfirmedAndNotApplied(t *testi
 		heir.start()
 		s.recover(heir)
 		lost.start()
-		s.awaitStanding(lost, strong.Stranded)
+		s.awaitStanding(lost, strong.Orphaned)
 		lost.swapDisc(lost.disc.synced(), false)
 		require.Equal(t, "answered", string(s.local(lost).Value))
 		var last shard.Entry
@@ -146,7 +146,7 @@ func TestLostVotersThatLiveStopWhenTheyHearOfARecovery(t *testing.T) {
 
 		s.sleep(20 * time.Second)
 		for _, n := range lost {
-			s.awaitStanding(n, strong.Stranded)
+			s.awaitStanding(n, strong.Orphaned)
 		}
 		heir.crash()
 		for _, n := range lost {
@@ -170,7 +170,7 @@ func TestSurvivorWithNothingMoreJoinsAsANewDiscAndTellsTheLost(t *testing.T) {
 			n.crash()
 		}
 		s.recover(heir)
-		s.awaitStanding(survivor, strong.Spent)
+		s.awaitStanding(survivor, strong.Obsolete)
 		survivor.swapDisc(store.NewMemory(), false)
 		s.seats, s.epoch = []shard.Seat{{Address: s.address(heir), Votes: true}}, 1
 		s.reseat(t.Context(), append(s.seats, shard.Seat{Address: s.address(survivor)}))
@@ -180,8 +180,8 @@ func TestSurvivorWithNothingMoreJoinsAsANewDiscAndTellsTheLost(t *testing.T) {
 		heir.crash()
 		lost[1].start()
 		s.sleep(time.Second)
-		survivor.tell(strong.Sighted{Address: s.address(lost[1])})
-		s.awaitStanding(lost[1], strong.Spent)
+		survivor.tell(strong.StalePeer{Address: s.address(lost[1])})
+		s.awaitStanding(lost[1], strong.Obsolete)
 	})
 }
 
@@ -197,9 +197,9 @@ func TestOfTwoRecoveriesOneGoesOn(t *testing.T) {
 			one, other = other, one
 		}
 		s.sleep(15 * time.Second)
-		other.tell(strong.Sighted{Address: s.address(one)})
-		one.tell(strong.Sighted{Address: s.address(other)})
-		s.awaitStanding(other, strong.Stranded)
+		other.tell(strong.StalePeer{Address: s.address(one)})
+		one.tell(strong.StalePeer{Address: s.address(other)})
+		s.awaitStanding(other, strong.Orphaned)
 		s.put(one, "k", "v")
 	})
 }

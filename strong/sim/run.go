@@ -88,7 +88,7 @@ func (h *history) playEpilogue(ctx context.Context) {
 	if len(h.troubles.among(Restart, Crash)) == 2 && w.chance(0.25) && hasTime() {
 		h.restartInTurn(ctx)
 	}
-	if len(h.troubles.among(LostDisc)) == 1 && w.chance(0.1) && hasTime() {
+	if len(h.troubles.among(LostDisk)) == 1 && w.chance(0.1) && hasTime() {
 		h.startOver(ctx)
 	}
 }

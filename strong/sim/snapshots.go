@@ -46,7 +46,7 @@ func (o *operator) writeUnchecked(ctx context.Context) {
 	_, _ = hurried(o.member(), id, 200*ms).Write(ctx, nil, write) // any outcome will do
 }
 
-// takeSnapshots reports false if a node restarted meanwhile. A copy from before a restart is another fault, CopiedDisc.
+// takeSnapshots reports false if a node restarted meanwhile. A copy from before a restart is another fault, CopiedDisk.
 func (o *operator) takeSnapshots() (copies []*store.Memory, ok bool) {
 	w, copies := o.w, make([]*store.Memory, len(o.w.nodes))
 	var processes []*process

@@ -48,7 +48,7 @@ func tended(t *testing.T, seed uint64, founders, nodes int, scene func(*stage)) 
 // tend gives each process of a node a new steward.
 func (s *stage) tend(n *node) {
 	for ; ; s.sleep(250 * ms) {
-		steward := seats.NewSteward(seats.Patience{Long: long, Short: short})
+		steward := seats.NewAutopilot(seats.Timeouts{Long: long, Short: short})
 		for p := n.process; p.isUp; s.sleep(250 * ms) {
 			steward.See(p.Now(), s.presentAt(n))
 			for _, id := range shards() {

@@ -84,7 +84,7 @@ func alone(t *testing.T, test func(context.Context, *testing.T, *strong.Node, *s
 		node, err := strong.Start(strong.Config{Name: "a"}, disk, noPeers{}, func(shard.Event) {})
 		require.NoError(t, err)
 		defer node.Close()
-		require.NoError(t, node.Call(t.Context(), strong.Call{Birth: &strong.Birth{}}).Err)
+		require.NoError(t, node.Call(t.Context(), strong.Call{Birth: &strong.Bootstrap{}}).Err)
 		test(t.Context(), t, node, disk)
 	})
 }

@@ -174,7 +174,7 @@ func checkTTL(ttl *time.Duration) error {
 // replace is put, but for nil a key that is there ends when it would have.
 func (tx *Tx) replace(table string, old row, value []byte, ttl *time.Duration) error {
 	if old.exists && ttl == nil {
-		return tx.raw.Write(shard.Write{Key: old.Key, Value: value, TTL: shard.SameEnd})
+		return tx.raw.Write(shard.Write{Key: old.Key, Value: value, TTL: shard.KeepTTL})
 	}
 	return tx.put(table, old.Key.Name(), value, ttl)
 }

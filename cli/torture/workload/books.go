@@ -10,7 +10,7 @@ import (
 
 type (
 	run   = check.Run[string]
-	sight = check.Sight[string]
+	sight = check.Observation[string]
 )
 
 // books are the transactions of one round, beginning with the one that closed the round before. Begin,

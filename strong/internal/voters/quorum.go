@@ -25,7 +25,7 @@ func (v View) WhyNoQuorum(id shard.ID) string {
 // tally names some voters, those of them that are down, and those that came back with another disk.
 type tally struct{ all, down, lost []string }
 
-func (v View) count(r shard.Roster, ids []uint64) (t tally) {
+func (v View) count(r shard.Configuration, ids []uint64) (t tally) {
 	for _, m := range r.Members {
 		if !slices.Contains(ids, m.ID) {
 			continue

@@ -13,7 +13,7 @@ import (
 
 // view has the voters a, b and c, and sees these disks at them; 0 is a node that is down.
 func view(leader uint64, disks ...uint64) voters.View {
-	s := shard.Status{Reign: shard.Reign{Leader: leader}, Roster: shard.Roster{Voters: []uint64{1, 2, 3}}}
+	s := shard.Status{Reign: shard.Leadership{Leader: leader}, Roster: shard.Configuration{Voters: []uint64{1, 2, 3}}}
 	var v voters.View
 	for i, name := range []string{"a", "b", "c"} {
 		id := uint64(i + 1)
@@ -43,7 +43,7 @@ func TestEachCauseOfNoQuorumHasItsOwnNextStep(t *testing.T) {
 
 func TestSeatsShowWhoVotesLeadsLagsAndHasLostItsDisc(t *testing.T) {
 	t.Parallel()
-	s := shard.Status{Reign: shard.Reign{Leader: 2}, Roster: shard.Roster{Voters: []uint64{1, 2, 3}, Learners: []uint64{4}}}
+	s := shard.Status{Reign: shard.Leadership{Leader: 2}, Roster: shard.Configuration{Voters: []uint64{1, 2, 3}, Learners: []uint64{4}}}
 	for i, name := range []string{"a", "b", "c", "a"} {
 		id := uint64(i + 1)
 		s.Roster.Members = append(s.Roster.Members, shard.Member{ID: id, Seat: shard.Seat{Address: shard.Address{Node: name, Disc: id}, Votes: id < 4}})
