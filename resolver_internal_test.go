@@ -9,7 +9,7 @@ import (
 )
 
 func TestHandlersAreGivenTheMomentOfEachVersion(t *testing.T) {
-	in := inputOf("k", []replica.Version{{}, {Ends: replica.MomentOf(1790000000123)}})
+	in := inputOf("k", []replica.Version{{}, {Ends: replica.InstantOf(1790000000123)}})
 	require.Zero(t, in.Versions[0].Expires)
 	require.Equal(t, uint64(1790000000123), in.Versions[1].Expires)
 }

@@ -28,12 +28,12 @@ func (t *table) needsShift(to Storage) bool {
 
 // beginShift writes the record that moves a table.
 func (g *ground) beginShift(t *table, to Storage) (clock.Dot, []Event, error) {
-	now, next := g.stamp(), catalogue.Shift{Epoch: t.epoch, Stage: catalogue.InMemory}
+	now, next := g.stamp(), catalogue.StorageChange{Epoch: t.epoch, Stage: catalogue.InMemory}
 	if to == OnDisc {
-		next.Stage = catalogue.ToDisc
+		next.Stage = catalogue.ToDisk
 	}
-	return g.decideCatalogue(catalogue.KeyOfShift(t.name), now, func(held []replica.Version) ([]byte, error) {
-		before := catalogue.ShiftOf(g.codec.Codec, held)
+	return g.decideCatalogue(catalogue.KeyOfStorageChange(t.name), now, func(held []replica.Version) ([]byte, error) {
+		before := catalogue.StorageChangeOf(g.codec.Codec, held)
 		if before.Epoch > t.epoch {
 			return nil, ErrNoTable
 		}
@@ -64,7 +64,9 @@ func (e *Engine) awaitOnDisc(ctx context.Context, t *table) error {
 }
 
 // shiftDots are the mutations that say where a table is kept.
-func (s *space) shiftDots(t *table) []waitDot { return s.recordDots(catalogue.KeyOfShift(t.name)) }
+func (s *space) shiftDots(t *table) []waitDot {
+	return s.recordDots(catalogue.KeyOfStorageChange(t.name))
+}
 
 // awaitSpread waits until the members with a disc have all that anybody has of a table: a write may
 // be in the memory of one without a disc alone.

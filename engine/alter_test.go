@@ -82,7 +82,7 @@ func TestBothSidesOfASplitAlterATable(t *testing.T) {
 func TestWhatATableWasAlteredToOutlivesItsProcesses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
-		var disc enginetest.Disc
+		var disc enginetest.Disk
 		require.NoError(t, c.Start("a", disc.Use).AwaitReady(t.Context()))
 		createOnDisc(t, c.Node("a"))
 		alter(t, c.Node("a"), engine.TableOptions{Sync: engine.SyncNever, Unresolved: engine.LWW})
@@ -153,7 +153,7 @@ func TestTableThatWasAlteredToDiscIsOnEachOfThem(t *testing.T) {
 			require.Equal(t, engine.OnDisc, info(t, c.Node(name), "t").Options.Storage)
 			c.Crash(name)
 		}
-		for name, disc := range map[string]*enginetest.Disc{"a": a, "b": b} {
+		for name, disc := range map[string]*enginetest.Disk{"a": a, "b": b} {
 			c.Await("ready", c.Start(name, disc.Use).Ready)
 			require.Equal(t, keys, info(t, c.Node(name), "t").Keys)
 			c.Crash(name)

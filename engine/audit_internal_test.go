@@ -68,8 +68,8 @@ func TestNodeThatHasYetToCatchUpTakesNoDifferenceForDamage(t *testing.T) {
 		c, gone := s.core(), peerActor(3)
 		p := c.space.tables["carts"].parts[0]
 		if lags {
-			missed := catalogue.Seal{Actor: gone, Retired: true, Entries: []catalogue.SealEntry{{ID: p.id, Known: []uint64{1, 1}}}}
-			_, _, err := c.putCatalogue(catalogue.KeySeal+gone.String(), c.codec.Encode(missed), c.stamp())
+			missed := catalogue.Retirement{Actor: gone, Retired: true, Entries: []catalogue.RetirementEntry{{ID: p.id, Known: []uint64{1, 1}}}}
+			_, _, err := c.putCatalogue(catalogue.KeyRetirement+gone.String(), c.codec.Encode(missed), c.stamp())
 			require.NoError(t, err)
 			s.step()
 		}

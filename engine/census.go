@@ -53,11 +53,11 @@ func (e *Engine) Censuses() (all []backend.Census) {
 // NoteCensus writes a census down, unless it is outdated or says nothing new, and waits until the
 // connected members have it.
 func (e *Engine) NoteCensus(ctx context.Context, c backend.Census) error {
-	next := catalogue.Census{Origin: c.Origin, Generation: c.Generation, Version: c.Version, Voters: c.Voters, Names: c.Names}
+	next := catalogue.TableDirectory{Origin: c.Origin, Generation: c.Generation, Version: c.Version, Voters: c.Voters, Names: c.Names}
 	return e.decideWhenReady(ctx, next.Key(), func(held []replica.Version) ([]byte, error) {
 		isNews := len(held) != 1 // siblings are joined
 		for _, v := range held {
-			old, err := record.Decode[catalogue.Census](e.core.codec.Codec, v.Value)
+			old, err := record.Decode[catalogue.TableDirectory](e.core.codec.Codec, v.Value)
 			if err != nil || old.Version > next.Version {
 				return nil, errAsItIs
 			}
@@ -72,7 +72,7 @@ func (e *Engine) NoteCensus(ctx context.Context, c backend.Census) error {
 
 // DropCensus removes the census of a group of which no member has a copy any more.
 func (e *Engine) DropCensus(ctx context.Context, g backend.Group) error {
-	key := catalogue.Census{Origin: g.Origin, Generation: g.Generation}.Key()
+	key := catalogue.TableDirectory{Origin: g.Origin, Generation: g.Generation}.Key()
 	return e.decideWhenReady(ctx, key, func([]replica.Version) ([]byte, error) { return nil, nil })
 }
 

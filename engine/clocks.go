@@ -93,9 +93,9 @@ func (c *clocks) read(v *clusterView, now, wall time.Time) {
 
 // agreed is a time that has come by the clocks of the connected members too. There is none unless
 // these are most of the known ones.
-func (c *clocks) agreed(v *clusterView, now, wall time.Time) (at replica.Moment, ok bool) {
+func (c *clocks) agreed(v *clusterView, now, wall time.Time) (at replica.Instant, ok bool) {
 	connected, n := c.median(v, now, wall, v.isConnected)
-	return replica.MomentOf(min(connected, c.last.Load().time)), n >= quorum(len(v.known))
+	return replica.InstantOf(min(connected, c.last.Load().time)), n >= quorum(len(v.known))
 }
 
 // median is the lower median of this node's clock and those of some known members, and their number.
@@ -111,7 +111,7 @@ func (c *clocks) median(v *clusterView, now, wall time.Time, counts func(catalog
 }
 
 // time is the cluster's time now. Safe for concurrent use.
-func (g *ground) time() replica.Moment {
+func (g *ground) time() replica.Instant {
 	last := g.space.clocks.last.Load()
-	return replica.MomentOf(last.time + g.cfg.Now().Sub(last.at).Milliseconds())
+	return replica.InstantOf(last.time + g.cfg.Now().Sub(last.at).Milliseconds())
 }

@@ -90,11 +90,11 @@ type closing struct {
 // sealedAt names a record, and the tables that there were when its entries were closed.
 type sealedAt struct {
 	opened  uint64
-	entries *catalogue.SealEntry // the first: who reads a record anew has others
+	entries *catalogue.RetirementEntry // the first: who reads a record anew has others
 	isNone  bool
 }
 
-func (c *closing) sealedAt(s catalogue.Seal) sealedAt {
+func (c *closing) sealedAt(s catalogue.Retirement) sealedAt {
 	at := sealedAt{opened: c.space.opened.Load(), isNone: len(s.Entries) == 0}
 	if !at.isNone {
 		at.entries = &s.Entries[0]
@@ -140,7 +140,7 @@ func (c *closing) keepLostTold() {
 		return
 	}
 	for _, rec := range c.space.lostTold() {
-		_, events, err := c.putCatalogue(catalogue.KeySeal+rec.Actor.String(), c.codec.Encode(rec), c.stamp())
+		_, events, err := c.putCatalogue(catalogue.KeyRetirement+rec.Actor.String(), c.codec.Encode(rec), c.stamp())
 		c.reportWritten(events, err)
 	}
 }
@@ -148,7 +148,7 @@ func (c *closing) keepLostTold() {
 // takeOverRecords makes the records of the catalogue that a dead incarnation wrote this one's, but for the bytes of modules, which are large and few.
 func (c *closing) takeOverRecords(a clock.Actor) {
 	p := c.space.catalogue
-	var again []replica.Again
+	var again []replica.Reissued
 	p.change(func(r *replica.Replica) {
 		again = r.Reassign(a, func(key string) bool { return !strings.HasPrefix(key, catalogue.KeyModule) })
 	})
@@ -209,17 +209,17 @@ func (c *closing) closingQuestions() []closingActor {
 }
 
 // entriesOf collects what this node has of an incarnation.
-func (c *closing) entriesOf(a clock.Actor) []catalogue.SealEntry {
-	var out []catalogue.SealEntry
+func (c *closing) entriesOf(a clock.Actor) []catalogue.RetirementEntry {
+	var out []catalogue.RetirementEntry
 	for _, p := range c.everyPartition() {
 		if e := p.entry(a); !e.IsEmpty() {
-			out = append(out, catalogue.NewSealEntry(p.id, e))
+			out = append(out, catalogue.NewRetirementEntry(p.id, e))
 		}
 	}
 	return out
 }
 
-func (c *closing) entriesDigest(entries []catalogue.SealEntry) uint64 {
+func (c *closing) entriesDigest(entries []catalogue.RetirementEntry) uint64 {
 	return xxh3.Hash(c.codec.Encode(entries))
 }
 
@@ -297,11 +297,11 @@ func (c *closing) concludeClosing() {
 }
 
 // sealFor is the record of what all have agreed to.
-func (c *closing) sealFor(q closingActor) catalogue.Seal {
+func (c *closing) sealFor(q closingActor) catalogue.Retirement {
 	rec, known := c.space.seal(q.Actor)
 	switch {
 	case !known:
-		rec = catalogue.Seal{Actor: q.Actor, Entries: c.entriesOf(q.Actor)}
+		rec = catalogue.Retirement{Actor: q.Actor, Entries: c.entriesOf(q.Actor)}
 	case !q.Retire:
 		rec = c.narrowed(rec)
 	}
@@ -309,7 +309,7 @@ func (c *closing) sealFor(q closingActor) catalogue.Seal {
 	return rec
 }
 
-func (c *closing) writeSeal(rec catalogue.Seal) {
-	_, events, err := c.putCatalogue(catalogue.KeySeal+rec.Actor.String(), c.codec.Encode(rec), c.stamp())
+func (c *closing) writeSeal(rec catalogue.Retirement) {
+	_, events, err := c.putCatalogue(catalogue.KeyRetirement+rec.Actor.String(), c.codec.Encode(rec), c.stamp())
 	c.reportWritten(events, err)
 }

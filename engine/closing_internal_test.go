@@ -52,11 +52,11 @@ func TestNoDataAreTakenFromAMemberBeforeItsSealsAreKnown(t *testing.T) {
 	gone, peer := peerActor(3), peerActor(2)
 	s.dead(gone, "k")
 	s.step(s.hello("b", peer))
-	seals := []catalogue.Seal{{Actor: gone}}
+	seals := []catalogue.Retirement{{Actor: gone}}
 	s.seals = s.core().closing.digestSeals(seals)
 	require.Contains(t, sentKinds(s.step(s.mutation(peer, 1, "k", clock.Context{gone: 1}))), frameAskSeals)
 	require.Equal(t, 1, s.shown("k"), "b replaces what, to its knowledge, was never written")
-	s.step(s.arrived(peer, frameSeals, sealsFrame{Seals: []catalogue.ToldSeal{{Seal: seals[0], Dots: []clock.Dot{{Actor: peer, Counter: 1}}}}}))
+	s.step(s.arrived(peer, frameSeals, sealsFrame{Seals: []catalogue.ReportedRetirement{{Seal: seals[0], Dots: []clock.Dot{{Actor: peer, Counter: 1}}}}}))
 	require.Equal(t, 1, s.shown("k"), "it was made again")
 	s.step(s.mutation(peer, 2, "k", clock.Context{gone: 1}))
 	require.Equal(t, 2, s.shown("k"))
@@ -68,16 +68,16 @@ func TestNoDataAreTakenFromAMemberThatIsNewBeforeItHasToldItsSeals(t *testing.T)
 	s.create("carts")
 	gone, peer, c := peerActor(3), peerActor(2), s.core()
 	s.dead(gone, "k")
-	ours := catalogue.Seal{Actor: gone, Entries: c.closing.entriesOf(gone)}
-	_, _, err := c.putCatalogue(catalogue.KeySeal+gone.String(), c.codec.Encode(ours), c.stamp())
+	ours := catalogue.Retirement{Actor: gone, Entries: c.closing.entriesOf(gone)}
+	_, _, err := c.putCatalogue(catalogue.KeyRetirement+gone.String(), c.codec.Encode(ours), c.stamp())
 	require.NoError(t, err)
 	s.step(s.hello("b", peer))
-	theirs := []catalogue.Seal{{Actor: gone}}
+	theirs := []catalogue.Retirement{{Actor: gone}}
 	s.seals = c.closing.digest
 	require.Equal(t, s.seals, c.closing.digestSeals(theirs))
 	require.Contains(t, sentKinds(s.step(s.mutation(peer, 1, "k", clock.Context{gone: 1}))), frameAskSeals)
 	require.Equal(t, 1, s.shown("k"), "b replaces what did not count there")
-	s.step(s.arrived(peer, frameSeals, sealsFrame{Seals: []catalogue.ToldSeal{{Seal: theirs[0], Dots: []clock.Dot{{Actor: peer, Counter: 1}}}}}))
+	s.step(s.arrived(peer, frameSeals, sealsFrame{Seals: []catalogue.ReportedRetirement{{Seal: theirs[0], Dots: []clock.Dot{{Actor: peer, Counter: 1}}}}}))
 	s.step(s.mutation(peer, 2, "k", clock.Context{gone: 1}))
 	require.Equal(t, 2, s.shown("k"), "it was made again")
 }
@@ -85,7 +85,7 @@ func TestNoDataAreTakenFromAMemberThatIsNewBeforeItHasToldItsSeals(t *testing.T)
 func TestMemberThatAsksIsToldTheSeals(t *testing.T) {
 	s := newSolo(t)
 	c := s.core()
-	_, _, err := c.putCatalogue(catalogue.KeySeal+peerActor(3).String(), c.codec.Encode(catalogue.Seal{Actor: peerActor(3)}), c.stamp())
+	_, _, err := c.putCatalogue(catalogue.KeyRetirement+peerActor(3).String(), c.codec.Encode(catalogue.Retirement{Actor: peerActor(3)}), c.stamp())
 	require.NoError(t, err)
 	peer := peerActor(2)
 	s.step(s.hello("b", peer))
@@ -151,7 +151,7 @@ func TestFrameThatNamesARetiredIncarnationIsTakenWithoutIt(t *testing.T) {
 	s.create("carts")
 	gone, peer := peerActor(3), peerActor(2)
 	c := s.core()
-	_, _, err := c.putCatalogue(catalogue.KeySeal+gone.String(), c.codec.Encode(catalogue.Seal{Actor: gone, Retired: true}), c.stamp())
+	_, _, err := c.putCatalogue(catalogue.KeyRetirement+gone.String(), c.codec.Encode(catalogue.Retirement{Actor: gone, Retired: true}), c.stamp())
 	require.NoError(t, err)
 	s.step(s.hello("b", peer))
 	s.step(s.hello("b", peer))
@@ -179,7 +179,7 @@ func TestLostMutationOfARetiredIncarnationRemovesNothing(t *testing.T) {
 			s := newSolo(t)
 			s.create("carts")
 			c := s.core()
-			_, _, err := c.putCatalogue(catalogue.KeySeal+gone.String(), c.codec.Encode(catalogue.Seal{Actor: gone, Retired: true}), c.stamp())
+			_, _, err := c.putCatalogue(catalogue.KeyRetirement+gone.String(), c.codec.Encode(catalogue.Retirement{Actor: gone, Retired: true}), c.stamp())
 			require.NoError(t, err)
 			s.step(s.hello("b", peer))
 			s.step(s.mutation(peer, 1, "k", nil))
@@ -209,17 +209,17 @@ func TestWhatIsToldOfTheClosedIsWhatTheDigestSays(t *testing.T) {
 	s := newSolo(t)
 	c, gone, peer := s.core(), peerActor(3), peerActor(2)
 	s.step(s.hello("b", peer))
-	told := catalogue.ToldSeal{Seal: catalogue.Seal{Actor: gone}, Dots: []clock.Dot{{Actor: peer, Counter: 1}}}
-	s.step(s.arrived(peer, frameSeals, sealsFrame{Seals: []catalogue.ToldSeal{told}}))
+	told := catalogue.ReportedRetirement{Seal: catalogue.Retirement{Actor: gone}, Dots: []clock.Dot{{Actor: peer, Counter: 1}}}
+	s.step(s.arrived(peer, frameSeals, sealsFrame{Seals: []catalogue.ReportedRetirement{told}}))
 	require.Len(t, c.space.seals(), 1)
-	_, _, err := c.putCatalogue(catalogue.KeySeal+gone.String(), c.codec.Encode(catalogue.Seal{Actor: gone, Retired: true}), c.stamp())
+	_, _, err := c.putCatalogue(catalogue.KeyRetirement+gone.String(), c.codec.Encode(catalogue.Retirement{Actor: gone, Retired: true}), c.stamp())
 	require.NoError(t, err)
 	tellable := c.space.tellable()
 	require.Len(t, tellable, 1)
 	require.True(t, tellable[0].Seal.Retired)
 	s.step()
 	require.Empty(t, c.space.facts.Told)
-	require.Equal(t, c.closing.digestSeals([]catalogue.Seal{tellable[0].Seal}), c.closing.digest)
+	require.Equal(t, c.closing.digestSeals([]catalogue.Retirement{tellable[0].Seal}), c.closing.digest)
 }
 
 // A member told of a retirement, and was forgotten and closed before the record of it had come: the record would be gone, and what was retired would stay in
@@ -228,10 +228,10 @@ func TestWhatWasToldOfTheClosedOutlivesTheMutationThatSaidIt(t *testing.T) {
 	s := newSolo(t, func(cfg *Config) { cfg.CloseAfter = time.Second })
 	c, gone, peer := s.core(), peerActor(3), peerActor(2)
 	s.step(s.hello("b", peer))
-	told := catalogue.ToldSeal{Seal: catalogue.Seal{Actor: gone, Retired: true, Time: uint64(s.now.UnixMilli())}, Dots: []clock.Dot{{Actor: peer, Counter: 1}}}
-	s.step(s.arrived(peer, frameSeals, sealsFrame{Seals: []catalogue.ToldSeal{told}}))
+	told := catalogue.ReportedRetirement{Seal: catalogue.Retirement{Actor: gone, Retired: true, Time: uint64(s.now.UnixMilli())}, Dots: []clock.Dot{{Actor: peer, Counter: 1}}}
+	s.step(s.arrived(peer, frameSeals, sealsFrame{Seals: []catalogue.ReportedRetirement{told}}))
 	r := replica.New(peer, replica.Options{})
-	for i, key := range []string{catalogue.KeySeal + gone.String(), "unknown"} {
+	for i, key := range []string{catalogue.KeyRetirement + gone.String(), "unknown"} {
 		_, err := r.Write(replica.Write{Key: key, Value: []byte("v")})
 		require.NoError(t, err)
 		delta, _ := r.Drain(1 << 20)
@@ -240,8 +240,8 @@ func TestWhatWasToldOfTheClosedOutlivesTheMutationThatSaidIt(t *testing.T) {
 			s.step(s.arrived(peer, frameMutations, mutationsFrame{Sequence: 1, Seals: c.closing.digest, Groups: []mutationGroup{group}}))
 		}
 	}
-	_, _, err := c.putCatalogue(catalogue.KeySeal+peer.String(), c.codec.Encode(catalogue.Seal{
-		Actor: peer, Entries: []catalogue.SealEntry{{ID: c.space.catalogue.id, Known: []uint64{2, 2}}},
+	_, _, err := c.putCatalogue(catalogue.KeyRetirement+peer.String(), c.codec.Encode(catalogue.Retirement{
+		Actor: peer, Entries: []catalogue.RetirementEntry{{ID: c.space.catalogue.id, Known: []uint64{2, 2}}},
 	}), c.stamp())
 	require.NoError(t, err)
 	s.step()

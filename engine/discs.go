@@ -34,7 +34,7 @@ func (m *membership) enlistDisc() {
 	if !m.hasUnlistedDisc() {
 		return
 	}
-	_, events, err := m.putCatalogue(catalogue.KeyDisc+m.cfg.Name, m.codec.Encode(catalogue.Disc{Actor: m.cfg.Actor}), m.stamp())
+	_, events, err := m.putCatalogue(catalogue.KeyDisk+m.cfg.Name, m.codec.Encode(catalogue.Disk{Actor: m.cfg.Actor}), m.stamp())
 	m.reportWritten(events, err)
 }
 

@@ -24,9 +24,9 @@ func putTo(t *testing.T, n *enginetest.Node, key, value string, level engine.Ack
 }
 
 // onTwoDiscs starts a and b, each with a disc.
-func onTwoDiscs(t *testing.T) (c *enginetest.Cluster, a, b *enginetest.Disc) {
+func onTwoDiscs(t *testing.T) (c *enginetest.Cluster, a, b *enginetest.Disk) {
 	t.Helper()
-	c, a, b = enginetest.NewCluster(t, 1), &enginetest.Disc{}, &enginetest.Disc{}
+	c, a, b = enginetest.NewCluster(t, 1), &enginetest.Disk{}, &enginetest.Disk{}
 	require.NoError(t, c.Start("a", a.Use).AwaitReady(t.Context()))
 	require.NoError(t, c.Start("b", b.Use).AwaitReady(t.Context()))
 	return c, a, b
@@ -75,7 +75,7 @@ func TestLevelsOfATableOnDiscCountMembersWithADisc(t *testing.T) {
 func TestTableOnDiscIsThereAfterAllProcessesHaveEnded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
-		discs := map[string]*enginetest.Disc{"a": {}, "b": {}, "c": {}}
+		discs := map[string]*enginetest.Disk{"a": {}, "b": {}, "c": {}}
 		for name, d := range discs {
 			require.NoError(t, c.Start(name, d.Use).AwaitReady(t.Context()))
 		}
@@ -109,7 +109,7 @@ func TestTableOnDiscIsRefusedWhereNobodyCouldKeepIt(t *testing.T) {
 		require.ErrorIs(t, err, engine.ErrBadOption)
 		require.ErrorContains(t, err, "no connected member has a disc")
 
-		var b enginetest.Disc
+		var b enginetest.Disk
 		require.NoError(t, c.Start("b", b.Use).AwaitReady(t.Context()))
 		old := c.Start("old", ofRelease(2))
 		c.Pass(5 * time.Second)
@@ -118,7 +118,7 @@ func TestTableOnDiscIsRefusedWhereNobodyCouldKeepIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		require.NoError(t, c.Start("old", ofRelease(2)).AwaitReady(t.Context()))
-		var a enginetest.Disc
+		var a enginetest.Disk
 		require.NoError(t, c.Start("a", a.Use).AwaitReady(t.Context()))
 		c.Pass(time.Second)
 		_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisc})
@@ -130,7 +130,7 @@ func TestTableOnDiscIsRefusedWhereNobodyCouldKeepIt(t *testing.T) {
 func TestStorageThatNobodyNamesIsThatOfTheNodeOrOfTheTable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
-		var a, b enginetest.Disc
+		var a, b enginetest.Disk
 		onDisc := func(cfg *engine.Config) { cfg.Storage = engine.OnDisc }
 		require.NoError(t, c.Start("a", a.Use, onDisc).AwaitReady(t.Context()))
 		require.NoError(t, c.Start("b", b.Use).AwaitReady(t.Context()))
@@ -216,7 +216,7 @@ func TestWriterIsAnsweredAtOnceWhenTheDiscFailsBeneathIt(t *testing.T) {
 func TestDroppedTableLeavesNothingOnDisc(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
-		var a enginetest.Disc
+		var a enginetest.Disk
 		require.NoError(t, c.Start("a", a.Use).AwaitReady(t.Context()))
 		createOnDisc(t, c.Node("a"))
 		for _, key := range []string{"a", "b", "c", "d", "e"} {
@@ -258,9 +258,9 @@ func TestWritersDoNotWaitForADiscThatIsWrittenLazily(t *testing.T) {
 func TestFullDiscIsNoReasonToRestartWithoutTablesThere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
-		var a, b enginetest.Disc
+		var a, b enginetest.Disk
 		a.SetFull(true)
-		for name, d := range map[string]*enginetest.Disc{"a": &a, "b": &b} {
+		for name, d := range map[string]*enginetest.Disk{"a": &a, "b": &b} {
 			require.NoError(t, c.Start(name, d.Use).AwaitReady(t.Context()))
 		}
 		b.SetFull(true)
@@ -345,7 +345,7 @@ func TestDiscIsOfOneMomentThoughClientsWriteWhileItIsFilled(t *testing.T) {
 func TestTableOnDiscIsRestoredIntoMemoryWhereNobodyHasADisc(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
-		var a enginetest.Disc
+		var a enginetest.Disk
 		require.NoError(t, c.Start("a", a.Use).AwaitReady(t.Context()))
 		_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisc, Sync: "1s"})
 		require.NoError(t, err)
@@ -376,7 +376,7 @@ func TestTableOnDiscIsRestoredIntoMemoryWhereNobodyHasADisc(t *testing.T) {
 func TestSyncIsBoundedAndTakenAsFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
-		var a enginetest.Disc
+		var a enginetest.Disk
 		require.NoError(t, c.Start("a", a.Use).AwaitReady(t.Context()))
 		create := func(table string, sync engine.Sync) error {
 			_, err := c.Node("a").CreateTable(t.Context(), table, engine.TableOptions{Storage: engine.OnDisc, Sync: sync})

@@ -47,8 +47,8 @@ func (e *Engine) Displace(ctx context.Context, name string, isTaken func() bool)
 	if isOwn, _ := e.Whose(name); !isOwn {
 		return nil
 	}
-	d := catalogue.Displaced{Epoch: t.epoch, To: e.core.successorOf(t)}
-	return e.decide(ctx, catalogue.KeyDisplaced+name, func([]replica.Version) ([]byte, error) { return e.core.codec.Encode(d), nil })
+	d := catalogue.Renamed{Epoch: t.epoch, To: e.core.successorOf(t)}
+	return e.decide(ctx, catalogue.KeyRenamed+name, func([]replica.Version) ([]byte, error) { return e.core.codec.Encode(d), nil })
 }
 
 // successorOf finds a free name, after the member that has created a table or else this one.
@@ -111,7 +111,7 @@ func (e *Engine) gatherDisplaced(ctx context.Context, t *table) error {
 	if away := v.away(v.known); away != "" {
 		return fmt.Errorf("%w: an earlier table of this name was renamed, and members that are down may still bring keys for it: start %s", ErrNoQuorum, away)
 	}
-	if err := e.awaitRecord(ctx, e.core.space.recordDots(catalogue.KeyDisplaced+t.name)...); err != nil {
+	if err := e.awaitRecord(ctx, e.core.space.recordDots(catalogue.KeyRenamed+t.name)...); err != nil {
 		return err
 	}
 	if err := e.catchUp(ctx, e.core.cfg.AckTimeout); err != nil {

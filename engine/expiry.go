@@ -23,7 +23,7 @@ func (e *Engine) Expire(ctx context.Context, table, key string, ttl time.Duratio
 		}
 		w, err := writeOf(e.core.space.again(t, there))
 		end := e.core.endAfter(ttl)
-		eachEnd(&w, func(m *replica.Moment) { *m = end })
+		eachEnd(&w, func(m *replica.Instant) { *m = end })
 		return w, err
 	})
 }
@@ -52,7 +52,7 @@ func (s *space) again(t *table, there Entry) KV {
 func (g *ground) limit(t *table, ws []replica.Write, kvs []KV, o WriteOptions) error {
 	end, expires := g.endAfter(ttlOf(t, o)), false
 	for i := range kvs {
-		eachEnd(&ws[i], func(m *replica.Moment) {
+		eachEnd(&ws[i], func(m *replica.Instant) {
 			if m.IsNever() && !kvs[i].Persistent {
 				*m = end
 			}
@@ -80,7 +80,7 @@ func isPlain(kvs []KV) bool {
 }
 
 // eachEnd visits the moments of the values of a write.
-func eachEnd(w *replica.Write, visit func(*replica.Moment)) {
+func eachEnd(w *replica.Write, visit func(*replica.Instant)) {
 	if w.Fork == nil {
 		visit(&w.Ends)
 		return
@@ -108,24 +108,24 @@ func validTTL(ttl time.Duration) bool {
 }
 
 // endAfter is the moment at which a time from now is over.
-func (g *ground) endAfter(ttl time.Duration) replica.Moment {
+func (g *ground) endAfter(ttl time.Duration) replica.Instant {
 	if ttl == kv.Forever {
-		return replica.Moment{}
+		return replica.Instant{}
 	}
-	return replica.MomentOf(g.time().UnixMilli() + ttl.Milliseconds())
+	return replica.InstantOf(g.time().UnixMilli() + ttl.Milliseconds())
 }
 
 // living returns the versions of a key, or none when it has ended. Most keys need no clock for that.
 func (g *ground) living(versions []replica.Version) []replica.Version {
-	if replica.EndOf(versions).IsNever() {
+	if replica.ExpiryOf(versions).IsNever() {
 		return versions
 	}
-	return replica.Living(versions, g.time())
+	return replica.Unexpired(versions, g.time())
 }
 
 // showEnd tells in an entry when its versions end.
 func (g *ground) showEnd(e *Entry, t *table, versions []replica.Version) {
-	end := replica.EndOf(versions)
+	end := replica.ExpiryOf(versions)
 	if end.IsNever() {
 		e.Persistent = len(versions) > 0 && t.options.TTL != ""
 		return
@@ -138,15 +138,15 @@ func (g *ground) showEnd(e *Entry, t *table, versions []replica.Version) {
 const lastMoment = 253402300799999
 
 // momentAt is the moment of a time; the zero time never comes.
-func momentAt(t time.Time) replica.Moment {
+func momentAt(t time.Time) replica.Instant {
 	if t.IsZero() {
-		return replica.Moment{}
+		return replica.Instant{}
 	}
-	return replica.MomentOf(min(t.UnixMilli(), lastMoment))
+	return replica.InstantOf(min(t.UnixMilli(), lastMoment))
 }
 
 // timeOf is the reverse of momentAt.
-func timeOf(m replica.Moment) time.Time {
+func timeOf(m replica.Instant) time.Time {
 	if m.IsNever() {
 		return time.Time{}
 	}

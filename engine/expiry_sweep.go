@@ -66,7 +66,7 @@ func (s *sweeper) expiring() (parts []tablePart) {
 }
 
 // expire deletes up to limit keys of a partition, and returns how many.
-func (s *sweeper) expire(t *table, p *partition, now replica.Moment, limit int) int {
+func (s *sweeper) expire(t *table, p *partition, now replica.Instant, limit int) int {
 	var keys []string
 	p.change(func(r *replica.Replica) {
 		if keys = r.Expire(now, limit); t.options.Local {

@@ -81,7 +81,7 @@ type answer struct {
 	acked int
 	count int64
 	// time is the cluster's at the home.
-	time replica.Moment
+	time replica.Instant
 }
 
 func newHome() home {

@@ -78,13 +78,13 @@ func (s *askers) read(from clock.Actor, f requestFrame) (*asked, error) {
 		return nil, fmt.Errorf("number %d, verb %d, %d keys", f.Number, what, n)
 	}
 	r := &request{task: f.Task, Ticket: Ticket{from, f.Number}, isFinal: f.Final}
-	has := make([]replica.Standing, n)
+	has := make([]replica.VersionTag, n)
 	for i, sent := range f.Writes {
 		w, err := sent.write(s.space)
 		if err != nil {
 			return nil, err
 		}
-		r.ws, has[i] = append(r.ws, w), replica.Standing(sent.Has)
+		r.ws, has[i] = append(r.ws, w), replica.VersionTag(sent.Has)
 	}
 	one := &asked{request: r, keys: keysOf(r.ws), until: s.now.Add(answerMemory)}
 	r.tell = func(a answer) {

@@ -129,7 +129,7 @@ func (c *canvassing) begin(t *table, r *request) {
 	q := &canvass{request: r, frame: canvassFrame{Number: c.last, Table: t.name, Epoch: t.epoch}, deadline: c.now.Add(canvassPatience)}
 	q.received = map[clock.Actor]map[string]bool{}
 	for _, w := range r.ws {
-		has := replica.StandingOf(t.partition(w.Key).versions(w.Key))
+		has := replica.VersionTagOf(t.partition(w.Key).versions(w.Key))
 		q.frame.Keys, q.frame.Has = append(q.frame.Keys, []byte(w.Key)), append(q.frame.Has, []byte(has))
 	}
 	if !t.options.Local && !c.members.boot.loner {
@@ -189,7 +189,7 @@ func (c *canvassing) onCanvass(from clock.Actor, f canvassFrame) error {
 		for i, b := range f.Keys {
 			key := string(b)
 			delete(c.known, canvassKey(t, key)) // somebody else decides
-			if replica.StandingOf(t.partition(key).versions(key)) != replica.Standing(f.Has[i]) {
+			if replica.VersionTagOf(t.partition(key).versions(key)) != replica.VersionTag(f.Has[i]) {
 				keys = append(keys, key)
 			}
 		}

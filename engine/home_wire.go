@@ -76,7 +76,7 @@ type sentVersion struct {
 	_       struct{} `cbor:",toarray"`
 	Value   []byte
 	Deleted bool
-	Ends    replica.Moment
+	Ends    replica.Instant
 }
 
 // sentSeen is a replica.Seen; what is nil there is nil here.
@@ -97,7 +97,7 @@ type answerFrame struct {
 	Homes   []clock.Actor
 	Acked   int
 	Count   int64
-	Time    replica.Moment
+	Time    replica.Instant
 	Results []sentResult
 	Objects []mutationGroup
 }
@@ -153,7 +153,7 @@ func (e *wordedError) Unwrap() []error { return e.is }
 
 // sendWrite is a write on its way from a node that has these versions of the key.
 func sendWrite(w replica.Write, has []replica.Version) sentWrite {
-	out := sentWrite{Key: []byte(w.Key), Has: []byte(replica.StandingOf(has))}
+	out := sentWrite{Key: []byte(w.Key), Has: []byte(replica.VersionTagOf(has))}
 	for _, seen := range w.If {
 		s := sentSeen{Context: append(dotsOf(seen.Context), dotsOf(seen.Over)...), Whole: seen.Whole}
 		if seen.Standing != nil {
@@ -178,9 +178,9 @@ func sendWrite(w replica.Write, has []replica.Version) sentWrite {
 func (s sentWrite) write(at *space) (replica.Write, error) {
 	w := replica.Write{Key: string(s.Key)}
 	for _, sent := range s.If {
-		seen := replica.Seen{Context: contextOf(sent.Context), Whole: sent.Whole}
+		seen := replica.Precondition{Context: contextOf(sent.Context), Whole: sent.Whole}
 		if seen.Over = at.takeRetired(seen.Context); sent.Standing != nil {
-			seen.Standing = new(replica.Standing(sent.Standing))
+			seen.Standing = new(replica.VersionTag(sent.Standing))
 		}
 		w.If = append(w.If, seen)
 	}
@@ -209,7 +209,7 @@ func (v sentVersion) version() replica.Version {
 }
 
 // sendAnswer is an answer on its way to a node that had these versions of the keys.
-func sendAnswer(a answer, has []replica.Standing) *answerFrame {
+func sendAnswer(a answer, has []replica.VersionTag) *answerFrame {
 	f := &answerFrame{Homes: a.homes, Acked: a.acked, Count: a.count, Time: a.time}
 	if a.err != nil {
 		f.Reason = strings.ToValidUTF8(a.err.Error(), "?")
@@ -225,9 +225,9 @@ func sendAnswer(a answer, has []replica.Standing) *answerFrame {
 	return f
 }
 
-func sendResult(d replica.Written, has replica.Standing) sentResult {
+func sendResult(d replica.Written, has replica.VersionTag) sentResult {
 	r := sentResult{New: d.New, Context: dotsOf(d.Context)}
-	if replica.StandingOf(d.Previous) != has {
+	if replica.VersionTagOf(d.Previous) != has {
 		r.Previous = replica.Delta{Base: d.Context, Objects: []replica.Packed{{Object: replica.Object{Versions: d.Previous}}}}.AppendBinary(nil)
 	}
 	if !replica.IsAbsent(d.Versions) {

@@ -79,11 +79,11 @@ func (s *space) isCounter(t *table) bool {
 }
 
 // countLocked makes the write of a request that of the sum, and returns that.
-func (g *ground) countLocked(t *table, r *request, isCounter bool, now replica.Moment) (sum int64, err error) {
+func (g *ground) countLocked(t *table, r *request, isCounter bool, now replica.Instant) (sum int64, err error) {
 	w := &r.ws[0]
 	rep := t.partition(w.Key).rep
-	versions := collapse(t.shown(replica.Canonical(replica.Living(rep.Get(w.Key), now))))
-	w.Ends = r.endOfCount(w.Ends, replica.EndOf(versions), len(versions) > 0)
+	versions := collapse(t.shown(replica.Canonical(replica.Unexpired(rep.Get(w.Key), now))))
+	w.Ends = r.endOfCount(w.Ends, replica.ExpiryOf(versions), len(versions) > 0)
 	switch {
 	case isCounter:
 		w.Value, sum, err = g.addLine(rep, versions, r.By)
@@ -98,7 +98,7 @@ func (g *ground) countLocked(t *table, r *request, isCounter bool, now replica.M
 }
 
 // endOfCount is when a key ends on which somebody counts: counting prolongs nothing.
-func (t task) endOfCount(given, there replica.Moment, exists bool) replica.Moment {
+func (t task) endOfCount(given, there replica.Instant, exists bool) replica.Instant {
 	if !exists || t.Limits && there.IsNever() {
 		return given
 	}

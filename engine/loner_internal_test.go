@@ -92,8 +92,8 @@ func TestNodeThatRestartsInVainWaitsAndRaisesAnAlarm(t *testing.T) {
 	s.create("carts")
 	c, gone := s.core(), peerActor(3)
 	c.boot.vain = maxVain
-	missed := catalogue.Seal{Actor: gone, Retired: true, Entries: []catalogue.SealEntry{{ID: c.space.tables["carts"].parts[0].id, Known: []uint64{1, 1}}}}
-	_, _, err := c.putCatalogue(catalogue.KeySeal+gone.String(), c.codec.Encode(missed), c.stamp())
+	missed := catalogue.Retirement{Actor: gone, Retired: true, Entries: []catalogue.RetirementEntry{{ID: c.space.tables["carts"].parts[0].id, Known: []uint64{1, 1}}}}
+	_, _, err := c.putCatalogue(catalogue.KeyRetirement+gone.String(), c.codec.Encode(missed), c.stamp())
 	require.NoError(t, err)
 	peer := s.hello("b", peerActor(2))
 	require.False(t, restarts(s.hearing(vainPause-time.Second, peer)))

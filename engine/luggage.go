@@ -148,7 +148,7 @@ func (b *boot) unpackKey(l *luggage, from *partition, key string) (size int) {
 	}
 	versions := b.understood(l, from.versions(key))
 	p := t.partition(key)
-	again := replica.Again{Key: key}
+	again := replica.Reissued{Key: key}
 	p.change(func(r *replica.Replica) {
 		if again.Dots = r.Bring(key, versions); t.options.Local {
 			leaveNothing(r)
@@ -156,7 +156,7 @@ func (b *boot) unpackKey(l *luggage, from *partition, key string) (size int) {
 	})
 	l.written++
 	if len(again.Dots) > 0 {
-		b.closing.madeAgain(p, []replica.Again{again})
+		b.closing.madeAgain(p, []replica.Reissued{again})
 	}
 	for _, v := range versions {
 		size += len(v.Value)
@@ -171,7 +171,7 @@ func (b *boot) understood(l *luggage, versions []replica.Version) []replica.Vers
 	}
 	if versions = slices.Clone(b.living(versions)); b.members.leastRelease() < releaseFour {
 		for i := range versions {
-			versions[i].Ends, l.isStripped = replica.Moment{}, true
+			versions[i].Ends, l.isStripped = replica.Instant{}, true
 		}
 	}
 	return versions

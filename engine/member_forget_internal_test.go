@@ -30,7 +30,7 @@ func TestMemberThatIsForgottenElsewhereIsNotTakenForOneOfTheFirstRelease(t *test
 func TestMemberSaysAgainThatItHasADisc(t *testing.T) {
 	f := newFew(t, "a", "b")
 	f.run(6 * time.Second)
-	f.core("a").members.deleteRecords([]string{catalogue.KeyDisc + "b"})
+	f.core("a").members.deleteRecords([]string{catalogue.KeyDisk + "b"})
 	f.run(3 * time.Second)
 	require.Len(t, f.core("a").published.Load().withDiscs(), 2)
 }

@@ -39,13 +39,13 @@ var errOutlived = errors.New("the data on disc are so old that nobody knows any 
 
 // dropOldSeals deletes the oldest records of incarnations that are over, beyond the bounds. The youngest stays in any case: who has it has missed nothing.
 func (c *closing) dropOldSeals() {
-	var over []catalogue.Seal
+	var over []catalogue.Retirement
 	for _, s := range c.space.seals() {
 		if s.Retired {
 			over = append(over, s)
 		}
 	}
-	slices.SortStableFunc(over, func(a, b catalogue.Seal) int { return cmp.Compare(a.Time, b.Time) })
+	slices.SortStableFunc(over, func(a, b catalogue.Retirement) int { return cmp.Compare(a.Time, b.Time) })
 	n := c.numOld(over)
 	if n == 0 {
 		return
@@ -54,18 +54,18 @@ func (c *closing) dropOldSeals() {
 		c.noteDropped(over[n-1].Time)
 	}
 	for _, s := range over[:n] {
-		_, events, err := c.deleteCatalogue(catalogue.KeySeal+s.Actor.String(), c.stamp())
+		_, events, err := c.deleteCatalogue(catalogue.KeyRetirement+s.Actor.String(), c.stamp())
 		c.reportWritten(events, err)
 	}
 }
 
 // numOld says how many of the records, the oldest first, are beyond the bounds.
-func (c *closing) numOld(over []catalogue.Seal) int {
+func (c *closing) numOld(over []catalogue.Retirement) int {
 	if !c.space.understands(longMemory) {
 		return max(0, len(over)-firstKeepRetired)
 	}
 	end := uint64(max(0, c.now.Add(-retiredFor).UnixMilli()))
-	old, _ := slices.BinarySearchFunc(over, end, func(s catalogue.Seal, at uint64) int { return cmp.Compare(s.Time, at) })
+	old, _ := slices.BinarySearchFunc(over, end, func(s catalogue.Retirement, at uint64) int { return cmp.Compare(s.Time, at) })
 	return max(0, min(max(old, len(over)-c.cfg.KeepRetired), len(over)-1))
 }
 
@@ -74,7 +74,7 @@ func (c *closing) noteDropped(at uint64) {
 	c.space.mu.RLock()
 	at = max(at, c.space.facts.Dropped)
 	c.space.mu.RUnlock()
-	_, events, err := c.putCatalogue(catalogue.KeyDropped, c.codec.Encode(catalogue.Dropped{Time: at}), c.stamp())
+	_, events, err := c.putCatalogue(catalogue.KeyRetirementHorizon, c.codec.Encode(catalogue.RetirementHorizon{Time: at}), c.stamp())
 	c.reportWritten(events, err)
 }
 

@@ -19,14 +19,14 @@ func BenchmarkManyIncarnationsThatAreOver(b *testing.B) {
 		s.create("t" + strconv.Itoa(i))
 	}
 	c := s.core()
-	var entries []catalogue.SealEntry
+	var entries []catalogue.RetirementEntry
 	for _, p := range c.everyPartition() {
-		entries = append(entries, catalogue.SealEntry{ID: p.id, Known: []uint64{1, 9}})
+		entries = append(entries, catalogue.RetirementEntry{ID: p.id, Known: []uint64{1, 9}})
 	}
 	for i := range many {
 		actor := clock.ActorFrom([16]byte{200, byte(i >> 8), byte(i)})
-		rec := catalogue.Seal{Actor: actor, Retired: true, Time: uint64(s.now.UnixMilli()), Entries: entries}
-		_, _, _ = c.putCatalogue(catalogue.KeySeal+actor.String(), c.codec.Encode(rec), c.stamp())
+		rec := catalogue.Retirement{Actor: actor, Retired: true, Time: uint64(s.now.UnixMilli()), Entries: entries}
+		_, _, _ = c.putCatalogue(catalogue.KeyRetirement+actor.String(), c.codec.Encode(rec), c.stamp())
 	}
 	began := time.Now()
 	s.step()

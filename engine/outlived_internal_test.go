@@ -16,8 +16,8 @@ func over(t *testing.T, c *Core, dates ...time.Time) {
 	t.Helper()
 	for i, at := range dates {
 		actor := clock.ActorFrom([16]byte{200, byte(i >> 8), byte(i)})
-		rec := catalogue.Seal{Actor: actor, Retired: true, Time: uint64(at.UnixMilli())}
-		_, _, err := c.putCatalogue(catalogue.KeySeal+actor.String(), c.codec.Encode(rec), c.stamp())
+		rec := catalogue.Retirement{Actor: actor, Retired: true, Time: uint64(at.UnixMilli())}
+		_, _, err := c.putCatalogue(catalogue.KeyRetirement+actor.String(), c.codec.Encode(rec), c.stamp())
 		require.NoError(t, err)
 	}
 }

@@ -76,7 +76,7 @@ func (m *remainder) begin() bool {
 }
 
 // take returns the next keys that are still there, of some bytes and one more at most.
-func (m *remainder) take(bytes int) (out []replica.KeptObject) {
+func (m *remainder) take(bytes int) (out []replica.PersistedObject) {
 	m.p.look(func(r *replica.Replica) {
 		for n := 0; n < pieceKeys && bytes > 0 && len(m.keys) > 0; n++ {
 			if o := r.KeepKey(m.keys[0]); o.Object != nil {

@@ -145,7 +145,7 @@ func (m *membership) dropReleases() {
 	}
 	for name := range m.space.facts.Discs {
 		if _, known := m.space.facts.Members[name]; !known {
-			gone = append(gone, catalogue.KeyDisc+name)
+			gone = append(gone, catalogue.KeyDisk+name)
 		}
 	}
 	m.space.mu.RUnlock()

@@ -100,7 +100,7 @@ func TestOlderNodeThatJoinsAfterwardsIsRefusedAndToldWhy(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := enginetest.NewCluster(t, 1)
 				for _, name := range []string{"a", "b"} {
-					var disc enginetest.Disc // what tells something waits for it
+					var disc enginetest.Disk // what tells something waits for it
 					disc.SetSlow(10 * time.Millisecond)
 					require.NoError(t, c.Start(name, ofRelease(tc.cluster), disc.Use).AwaitReady(t.Context()))
 				}

@@ -42,15 +42,15 @@ var ErrLaterFormat = errors.New("the data are of a later release")
 // nodeRecord is what a node knows besides its partitions. Later releases add fields with numbers of their own, which earlier ones pass over; what these would
 // misunderstand has a later format.
 type nodeRecord struct {
-	Format  int                  `cbor:"1,keyasint"`
-	Cluster string               `cbor:"2,keyasint"`
-	Actor   clock.Actor          `cbor:"3,keyasint"`
-	Former  []clock.Actor        `cbor:"4,keyasint,omitempty"`
-	Retired []clock.Actor        `cbor:"5,keyasint,omitempty"`
-	Fenced  []clock.Actor        `cbor:"6,keyasint,omitempty"`
-	Seen    []seenQuarantine     `cbor:"7,keyasint,omitempty"`
-	Told    []catalogue.ToldSeal `cbor:"8,keyasint,omitempty"`
-	Loner   bool                 `cbor:"9,keyasint,omitempty"`
+	Format  int                            `cbor:"1,keyasint"`
+	Cluster string                         `cbor:"2,keyasint"`
+	Actor   clock.Actor                    `cbor:"3,keyasint"`
+	Former  []clock.Actor                  `cbor:"4,keyasint,omitempty"`
+	Retired []clock.Actor                  `cbor:"5,keyasint,omitempty"`
+	Fenced  []clock.Actor                  `cbor:"6,keyasint,omitempty"`
+	Seen    []seenQuarantine               `cbor:"7,keyasint,omitempty"`
+	Told    []catalogue.ReportedRetirement `cbor:"8,keyasint,omitempty"`
+	Loner   bool                           `cbor:"9,keyasint,omitempty"`
 }
 
 // seenQuarantine is when this node has learnt of a quarantine, by its key in the catalogue.

@@ -36,7 +36,7 @@ func (e *Engine) Resolve(ctx context.Context, id string, r Resolution) (Written,
 	if err != nil {
 		return Written{}, err
 	}
-	w.If, w.Ends = seen, replica.EndOf(versions)
+	w.If, w.Ends = seen, replica.ExpiryOf(versions)
 	defer e.settling.begin(t.name, w)()
 	out, err := e.writeTo(ctx, t, []replica.Write{w}, task{Level: t.options.Ack})
 	switch {
@@ -93,11 +93,11 @@ func given(r Resolution) int {
 }
 
 // state reads what the table shows of a key's versions, in canonical order, and what a write has to expect to replace exactly these.
-func (t *table) state(key string, now replica.Moment) ([]replica.Version, []replica.Seen) {
+func (t *table) state(key string, now replica.Instant) ([]replica.Version, []replica.Precondition) {
 	versions, seen := t.partition(key).read(key)
-	versions = replica.Living(versions, now)
-	standing := replica.StandingOf(versions)
-	return t.shown(replica.Canonical(versions)), []replica.Seen{{Context: seen, Standing: &standing}}
+	versions = replica.Unexpired(versions, now)
+	standing := replica.VersionTagOf(versions)
+	return t.shown(replica.Canonical(versions)), []replica.Precondition{{Context: seen, Standing: &standing}}
 }
 
 // settleBatch is how many keys are written before their acknowledgements are awaited.
@@ -235,7 +235,7 @@ func (e *Engine) settlement(ctx context.Context, t *table, key string, out *Sett
 		out.Unavailable++
 	case Single, Resolved, Pending, ByHand, Settled, Overwritten:
 		id = conflictID(t.name, t.epoch, key, siblingsHash(versions))
-		return replica.Write{Key: key, Value: v.value, Ends: replica.EndOf(versions), Delete: v.absent, If: seen}, id, true
+		return replica.Write{Key: key, Value: v.value, Ends: replica.ExpiryOf(versions), Delete: v.absent, If: seen}, id, true
 	}
 	return w, "", false
 }

@@ -17,7 +17,7 @@ import (
 // sealsFrame tells which incarnations its sender knows to be closed.
 type sealsFrame struct {
 	_     struct{} `cbor:",toarray"`
-	Seals []catalogue.ToldSeal
+	Seals []catalogue.ReportedRetirement
 }
 
 // sealsPatience is the pause before a member is asked again which incarnations it knows to be closed.
@@ -74,7 +74,7 @@ type askSealsFrame struct{}
 // onAskSeals answers a member that asks. It may know of some that are not known here, and not say so before this node knows them: what it lacks until
 // this node has made that again it cannot take. What a loner has closed concerns nobody else: it answers, and that is all.
 func (c *closing) onAskSeals(from clock.Actor, _ askSealsFrame) error {
-	var seals []catalogue.ToldSeal
+	var seals []catalogue.ReportedRetirement
 	if !c.boot.loner {
 		seals = c.space.tellable()
 	}
@@ -87,7 +87,7 @@ func (c *closing) onAskSeals(from clock.Actor, _ askSealsFrame) error {
 }
 
 // noteCompared remembers when records were told last, if there were any.
-func (c *closing) noteCompared(told []catalogue.ToldSeal) {
+func (c *closing) noteCompared(told []catalogue.ReportedRetirement) {
 	if len(told) > 0 {
 		c.compared = c.now
 	}
@@ -101,7 +101,7 @@ func (c *closing) onSeals(from clock.Actor, f sealsFrame) error {
 	}
 	c.noteCompared(f.Seals)
 	news := false
-	seals := make([]catalogue.Seal, len(f.Seals))
+	seals := make([]catalogue.Retirement, len(f.Seals))
 	for i, s := range f.Seals {
 		news = c.space.tell(s) || news
 		seals[i] = s.Seal
@@ -118,13 +118,13 @@ func (c *closing) onSeals(from clock.Actor, f sealsFrame) error {
 
 // MadeAgain is mutations of a key of a table that a node has made again, because they were of a closed incarnation.
 type MadeAgain struct {
-	Table string
-	Epoch uint64
-	replica.Again
+	Table         string
+	Epoch         uint64
+	replica.Again //nolint:staticcheck // The embedded field keeps its released name.
 }
 
 // madeAgain sends what a replica has made again.
-func (c *closing) madeAgain(p *partition, again []replica.Again) {
+func (c *closing) madeAgain(p *partition, again []replica.Reissued) {
 	if len(again) == 0 {
 		return
 	}
@@ -141,7 +141,7 @@ func (c *closing) madeAgain(p *partition, again []replica.Again) {
 func (c *closing) noteSeals() {
 	c.space.forgetTold()
 	seals := c.space.seals()
-	if slices.ContainsFunc(seals, func(s catalogue.Seal) bool { return s.Actor == c.cfg.Actor }) {
+	if slices.ContainsFunc(seals, func(s catalogue.Retirement) bool { return s.Actor == c.cfg.Actor }) {
 		c.reincarnate(reasonAway)
 		return
 	}
@@ -184,11 +184,11 @@ func (c *closing) reincarnate(reason string) {
 }
 
 // seal closes the entries of a dead incarnation, also in tables that have come since.
-func (c *closing) seal(s catalogue.Seal) {
+func (c *closing) seal(s catalogue.Retirement) {
 	keys := 0
 	entries := s.ByPartition()
 	for _, p := range c.everyPartition() {
-		var again []replica.Again
+		var again []replica.Reissued
 		var err error
 		p.change(func(r *replica.Replica) {
 			again, err = r.Seal(s.Actor, entries[p.id])
@@ -207,7 +207,7 @@ func (c *closing) seal(s catalogue.Seal) {
 
 // retire removes what is left of a dead incarnation. A node that was away from the agreement lacks what the others know, of that incarnation and of what
 // replaced its values: it takes everything anew from a ready member that knows it first. While there is none it shows what it has.
-func (c *closing) retire(s catalogue.Seal) {
+func (c *closing) retire(s catalogue.Retirement) {
 	if _, done := c.retired[s.Actor]; done {
 		return
 	}
@@ -219,7 +219,7 @@ func (c *closing) retire(s catalogue.Seal) {
 	if missed {
 		c.postponed = append(c.postponed, s.Actor)
 	} else {
-		c.removeRetired([]catalogue.Seal{s})
+		c.removeRetired([]catalogue.Retirement{s})
 	}
 }
 
@@ -228,7 +228,7 @@ func (c *closing) retire(s catalogue.Seal) {
 func (c *closing) retirePostponed(donor clock.Actor) {
 	c.postponed = nil
 	named := c.namedBy(donor)
-	c.removeRetired(slices.DeleteFunc(c.space.seals(), func(s catalogue.Seal) bool {
+	c.removeRetired(slices.DeleteFunc(c.space.seals(), func(s catalogue.Retirement) bool {
 		if _, done := c.retired[s.Actor]; done || !s.Retired {
 			return true
 		}
@@ -240,7 +240,7 @@ func (c *closing) retirePostponed(donor clock.Actor) {
 	}))
 }
 
-func (c *closing) removeRetired(seals []catalogue.Seal) {
+func (c *closing) removeRetired(seals []catalogue.Retirement) {
 	if len(seals) == 0 {
 		return
 	}
@@ -263,7 +263,7 @@ func (c *closing) removeRetired(seals []catalogue.Seal) {
 }
 
 // missesAnyOf says whether this node lacks mutations of the incarnation, or what replaced its values.
-func (c *closing) missesAnyOf(s catalogue.Seal) bool {
+func (c *closing) missesAnyOf(s catalogue.Retirement) bool {
 	misses := func(p *partition, counts clock.Entry) (misses bool) {
 		p.look(func(r *replica.Replica) { misses = r.NumVersions(s.Actor) > 0 || !r.Entry(s.Actor).Covers(counts) })
 		return misses
@@ -276,7 +276,7 @@ func (c *closing) missesAnyOf(s catalogue.Seal) bool {
 }
 
 // learnSealed notes which incarnations have a record, and drops what is remembered of those whose record is gone.
-func (c *closing) learnSealed(seals []catalogue.Seal) {
+func (c *closing) learnSealed(seals []catalogue.Retirement) {
 	kept := map[clock.Actor]struct{}{}
 	for _, s := range seals {
 		kept[s.Actor] = struct{}{}
@@ -298,7 +298,7 @@ func (c *closing) learnSealed(seals []catalogue.Seal) {
 	}
 }
 
-func (c *closing) digestSeals(seals []catalogue.Seal) uint64 {
+func (c *closing) digestSeals(seals []catalogue.Retirement) uint64 {
 	if len(seals) == 0 {
 		return 0
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // tell adds a record that the catalogue here does not know yet, and returns whether it is news.
-func (s *space) tell(t catalogue.ToldSeal) bool {
+func (s *space) tell(t catalogue.ReportedRetirement) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	held, known := s.facts.Seal(t.Seal.Actor)
@@ -17,7 +17,7 @@ func (s *space) tell(t catalogue.ToldSeal) bool {
 		return false
 	}
 	if before, saysMore := s.facts.ToldMore(t.Seal.Actor); saysMore {
-		t = catalogue.ToldSeal{Seal: before.Seal.And(t.Seal), Dots: slices.Concat(before.Dots, t.Dots)}
+		t = catalogue.ReportedRetirement{Seal: before.Seal.And(t.Seal), Dots: slices.Concat(before.Dots, t.Dots)}
 	}
 	s.facts.Told[t.Seal.Actor] = t
 	s.facts.Version++
@@ -25,7 +25,7 @@ func (s *space) tell(t catalogue.ToldSeal) bool {
 }
 
 // isOutdatedLocked says whether the catalogue here has a record that says as much as the one that was told, or knows what has become of that.
-func (s *space) isOutdatedLocked(t catalogue.ToldSeal) bool {
+func (s *space) isOutdatedLocked(t catalogue.ReportedRetirement) bool {
 	if s.facts.HasSeal(t.Seal) {
 		return true
 	}
@@ -41,7 +41,7 @@ func (s *space) isLostLocked(d clock.Dot) bool {
 }
 
 // lostTold returns the records that were told, and whose mutations are lost: nothing else will bring them into the catalogue.
-func (s *space) lostTold() (lost []catalogue.Seal) {
+func (s *space) lostTold() (lost []catalogue.Retirement) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for a := range s.facts.Told {
@@ -50,7 +50,7 @@ func (s *space) lostTold() (lost []catalogue.Seal) {
 			lost = append(lost, rec)
 		}
 	}
-	slices.SortFunc(lost, func(a, b catalogue.Seal) int { return a.Actor.Compare(b.Actor) })
+	slices.SortFunc(lost, func(a, b catalogue.Retirement) int { return a.Actor.Compare(b.Actor) })
 	return lost
 }
 
@@ -59,18 +59,18 @@ func (s *space) forgetTold() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := len(s.facts.Told)
-	maps.DeleteFunc(s.facts.Told, func(_ clock.Actor, t catalogue.ToldSeal) bool { return s.isOutdatedLocked(t) })
+	maps.DeleteFunc(s.facts.Told, func(_ clock.Actor, t catalogue.ReportedRetirement) bool { return s.isOutdatedLocked(t) })
 	return len(s.facts.Told) < before
 }
 
 // tellable returns the records of dead incarnations as other members are told of them, in the order of their actors.
-func (s *space) tellable() []catalogue.ToldSeal {
-	var out []catalogue.ToldSeal
+func (s *space) tellable() []catalogue.ReportedRetirement {
+	var out []catalogue.ReportedRetirement
 	for _, rec := range s.seals() {
 		s.mu.RLock()
 		told, _ := s.facts.ToldMore(rec.Actor)
 		s.mu.RUnlock()
-		out = append(out, catalogue.ToldSeal{Seal: rec, Dots: append(s.catalogueDots(catalogue.KeySeal+rec.Actor.String()), told.Dots...)})
+		out = append(out, catalogue.ReportedRetirement{Seal: rec, Dots: append(s.catalogueDots(catalogue.KeyRetirement+rec.Actor.String()), told.Dots...)})
 	}
 	return out
 }

@@ -79,7 +79,7 @@ func (q *waiting) weight(member clock.Actor, w *waiter) int {
 
 // pursueShifts ends the shifts that have come far enough.
 func (k *keeper) pursueShifts() {
-	for _, t := range k.space.tablesWhere(func(t *table) bool { return t.shift.Stage == catalogue.ToDisc || t.parts[0].lingers.Load() != 0 }) {
+	for _, t := range k.space.tablesWhere(func(t *table) bool { return t.shift.Stage == catalogue.ToDisk || t.parts[0].lingers.Load() != 0 }) {
 		switch {
 		case !t.isKept:
 			k.afterwards(func(error) {
@@ -113,12 +113,12 @@ func (k *keeper) isOnAllDiscs(t *table) bool {
 
 // concludeShift writes that a table is on disc, unless its record has changed meanwhile.
 func (k *keeper) concludeShift(t *table) {
-	_, events, err := k.decideCatalogue(catalogue.KeyOfShift(t.name), k.stamp(), func(held []replica.Version) ([]byte, error) {
-		shift := catalogue.ShiftOf(k.codec.Codec, held)
+	_, events, err := k.decideCatalogue(catalogue.KeyOfStorageChange(t.name), k.stamp(), func(held []replica.Version) ([]byte, error) {
+		shift := catalogue.StorageChangeOf(k.codec.Codec, held)
 		if shift != t.shift {
 			return nil, errAsItIs
 		}
-		shift.Stage = catalogue.OnDisc
+		shift.Stage = catalogue.OnDisk
 		return k.codec.Encode(shift), nil
 	})
 	if !errors.Is(err, errAsItIs) {

@@ -32,7 +32,7 @@ func writeOf(kv KV) (replica.Write, error) {
 		return w, nil
 	}
 	base := givenVersion(*kv.Base)
-	base.Ends, w.Fork.Base = replica.Moment{}, &base
+	base.Ends, w.Fork.Base = replica.Instant{}, &base
 	return w, checkValue(kv.Key, base.Value)
 }
 

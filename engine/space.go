@@ -30,7 +30,7 @@ type table struct {
 	views   *viewCache
 	log     *changes.Log
 	// shift is the last change of its storage, and isKept says that it is on disc or on its way there.
-	shift  catalogue.Shift
+	shift  catalogue.StorageChange
 	isKept bool
 }
 
@@ -212,18 +212,18 @@ func (s *space) modulesVersion() uint64 {
 }
 
 // seals returns the records of dead incarnations, in the order of their actors.
-func (s *space) seals() []catalogue.Seal {
+func (s *space) seals() []catalogue.Retirement {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	all := maps.Clone(s.facts.Seals)
 	for a := range s.facts.Told {
 		all[a], _ = s.facts.Seal(a)
 	}
-	return slices.SortedFunc(maps.Values(all), func(a, b catalogue.Seal) int { return a.Actor.Compare(b.Actor) })
+	return slices.SortedFunc(maps.Values(all), func(a, b catalogue.Retirement) int { return a.Actor.Compare(b.Actor) })
 }
 
 // seal returns the record of a dead incarnation.
-func (s *space) seal(a clock.Actor) (catalogue.Seal, bool) {
+func (s *space) seal(a clock.Actor) (catalogue.Retirement, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.facts.Seal(a)
@@ -352,7 +352,7 @@ func (s *space) refresh(keys []string) []Event {
 			continue
 		}
 		name, _ := s.facts.Learn(key, replica.Canonical(s.catalogue.versions(key)))
-		if table, is := strings.CutPrefix(key, catalogue.KeyDisplaced); is {
+		if table, is := strings.CutPrefix(key, catalogue.KeyRenamed); is {
 			events = append(events, s.hideLocked(table)...)
 		}
 		if name != "" {

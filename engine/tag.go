@@ -15,7 +15,7 @@ import (
 const tagCheck = 8
 
 // appendTag writes a tag into b, which is empty.
-func appendTag(b []byte, t *table, key string, standing replica.Standing) []byte {
+func appendTag(b []byte, t *table, key string, standing replica.VersionTag) []byte {
 	b = append(append(b, backend.TagVersion), standing...)
 	return binary.BigEndian.AppendUint64(b, checkTag(t, key, b))
 }
@@ -24,7 +24,7 @@ func checkTag(t *table, key string, body []byte) uint64 {
 	return xxh3.HashSeed(body, tokenBinding(t, key))
 }
 
-func readTag(t *table, key string, tag []byte) (replica.Standing, error) {
+func readTag(t *table, key string, tag []byte) (replica.VersionTag, error) {
 	if len(tag) < 1+tagCheck || tag[0] != backend.TagVersion {
 		return "", fmt.Errorf("%w (not a tag)", ErrBadContext)
 	}
@@ -32,7 +32,7 @@ func readTag(t *table, key string, tag []byte) (replica.Standing, error) {
 	if binary.BigEndian.Uint64(check) != checkTag(t, key, body) {
 		return "", fmt.Errorf("%w (it was read from another key or table)", ErrBadContext)
 	}
-	standing, err := replica.ParseStanding(body[1:])
+	standing, err := replica.ParseVersionTag(body[1:])
 	if err != nil {
 		return "", fmt.Errorf("%w (%w)", ErrBadContext, err)
 	}

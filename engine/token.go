@@ -48,7 +48,7 @@ func (c *Core) tokenOf(t *table, key string, seen []clock.Dot, standing []replic
 	}
 	var tag []byte
 	if c.space.understands(releaseTwo) {
-		tag = appendTag(make([]byte, 0, 64), t, key, replica.StandingOf(standing))
+		tag = appendTag(make([]byte, 0, 64), t, key, replica.VersionTagOf(standing))
 	}
 	return backend.JoinContext(tag, c.space.signer.appendToken(make([]byte, 0, 192), secrets[0], t, key, seen))
 }
@@ -65,7 +65,7 @@ func (s *signer) appendToken(b, secret []byte, t *table, key string, seen []cloc
 }
 
 // readContext reads a token for this table and key as what its reader has seen. ErrBadContext when it is anything else.
-func (c *Core) readContext(t *table, key, text string) (replica.Seen, error) {
+func (c *Core) readContext(t *table, key, text string) (replica.Precondition, error) {
 	seen, err := c.readSeen(t, key, text)
 	if err == nil && seen.Context == nil {
 		err = fmt.Errorf("%w (an ETag does not say what was seen, as Kvnode-Context does)", ErrBadContext)
@@ -74,7 +74,7 @@ func (c *Core) readContext(t *table, key, text string) (replica.Seen, error) {
 }
 
 // readSeen reads a token, or a tag alone, as what somebody has read. A token of the first release does not name the versions.
-func (c *Core) readSeen(t *table, key, text string) (seen replica.Seen, err error) {
+func (c *Core) readSeen(t *table, key, text string) (seen replica.Precondition, err error) {
 	tag, token, err := backend.SplitContext(text)
 	switch {
 	case err != nil:
@@ -109,7 +109,7 @@ func (s *space) takeRetired(seen clock.Context) clock.Context {
 }
 
 // readCondition reads what IfUnchanged was given, of which one has to hold. The error is that of the first when none of them is of this table and key.
-func (c *Core) readCondition(t *table, key, tokens string) (seen []replica.Seen, err error) {
+func (c *Core) readCondition(t *table, key, tokens string) (seen []replica.Precondition, err error) {
 	for token := range strings.FieldsSeq(tokens) {
 		one, bad := c.readSeen(t, key, token)
 		if bad == nil {

@@ -59,7 +59,7 @@ type transfer struct {
 	id     uint64
 	step   uint64      // of the question that was asked last
 	chunk  *chunkFrame // its answer, when it has arrived and was not taken yet
-	intake *replica.Intake
+	intake *replica.IncomingTransfer
 	keys   int
 	asked  time.Time
 	alive  time.Time // when it began, or its answer last seemed to be on its way

@@ -13,7 +13,7 @@ import (
 )
 
 // startOn starts a node on a disk, with tables on disk by default, and waits until it is ready.
-func startOn(t *testing.T, c *enginetest.Cluster, name string, d *enginetest.Disc, change ...func(*engine.Config)) {
+func startOn(t *testing.T, c *enginetest.Cluster, name string, d *enginetest.Disk, change ...func(*engine.Config)) {
 	t.Helper()
 	onDisk := func(cfg *engine.Config) { cfg.Storage = engine.OnDisc }
 	require.NoError(t, c.Start(name, append(change, d.Use, onDisk)...).AwaitReady(t.Context()))
@@ -21,9 +21,9 @@ func startOn(t *testing.T, c *enginetest.Cluster, name string, d *enginetest.Dis
 
 // rebuilt runs a cluster of a, b and c in which old changes the table carts, and stops it. Then it starts a and b
 // on empty disks and creates the table again, with the key k. It returns the disks; that of c is the old one.
-func rebuilt(t *testing.T, old func(c *enginetest.Cluster), change ...func(*engine.Config)) (*enginetest.Cluster, map[string]*enginetest.Disc) {
+func rebuilt(t *testing.T, old func(c *enginetest.Cluster), change ...func(*engine.Config)) (*enginetest.Cluster, map[string]*enginetest.Disk) {
 	t.Helper()
-	c, disks := enginetest.NewCluster(t, 1), map[string]*enginetest.Disc{"a": {}, "b": {}, "c": {}}
+	c, disks := enginetest.NewCluster(t, 1), map[string]*enginetest.Disk{"a": {}, "b": {}, "c": {}}
 	for _, name := range []string{"a", "b", "c"} {
 		startOn(t, c, name, disks[name], change...)
 	}
@@ -35,7 +35,7 @@ func rebuilt(t *testing.T, old func(c *enginetest.Cluster), change ...func(*engi
 		c.Crash(name)
 	}
 	for _, name := range []string{"a", "b"} {
-		disks[name] = &enginetest.Disc{}
+		disks[name] = &enginetest.Disk{}
 		startOn(t, c, name, disks[name], change...)
 	}
 	create(t, c.Node("a"), "carts", "")

@@ -56,7 +56,7 @@ func (s *space) rejudge(t *table) {
 }
 
 // eraOf names the dead incarnations with what counts of them, in whatever order these are listed.
-func eraOf(seals []catalogue.Seal) (name uint64) {
+func eraOf(seals []catalogue.Retirement) (name uint64) {
 	var b []byte
 	for _, s := range seals {
 		id := s.Actor.Bytes()

@@ -58,8 +58,8 @@ func goldenFrames() []struct {
 		{"closing", frameClosing, closingFrame{Round: 3, Actors: []closingActor{{Actor: one, Digest: 4}, {Actor: two, Retire: true}}}},
 		{"closing reply", frameClosingReply, closingReplyFrame{Round: 3, Agreed: []bool{true, false}}},
 		{"ask seals", frameAskSeals, askSealsFrame{}},
-		{"seals", frameSeals, sealsFrame{Seals: []catalogue.ToldSeal{{
-			Seal: catalogue.Seal{Actor: one, Time: 5, Retired: true, Entries: []catalogue.SealEntry{{ID: id, Known: []uint64{1, 7, 9, 9}}}},
+		{"seals", frameSeals, sealsFrame{Seals: []catalogue.ReportedRetirement{{
+			Seal: catalogue.Retirement{Actor: one, Time: 5, Retired: true, Entries: []catalogue.RetirementEntry{{ID: id, Known: []uint64{1, 7, 9, 9}}}},
 			Dots: []clock.Dot{{Actor: one, Counter: 3}},
 		}}}},
 		{"beat", frameBeat, beatFrame{Sequence: 300, Digest: 5, Ask: true}},
@@ -79,13 +79,13 @@ func goldenFrames() []struct {
 			Number: 7, Floor: 5, Seals: 8, View: 9, Final: true, Objects: objects,
 			Task: task{Table: "carts", Epoch: 2, Verb: verbCount, Level: AckAll, Turn: 6, By: -3, Limits: true, Lasts: 11},
 			Writes: []sentWrite{{
-				Key: []byte{'k', 0xff}, Has: []byte("has"), Versions: []sentVersion{{Value: []byte("v"), Ends: replica.MomentOf(10)}},
+				Key: []byte{'k', 0xff}, Has: []byte("has"), Versions: []sentVersion{{Value: []byte("v"), Ends: replica.InstantOf(10)}},
 				Base: &sentVersion{Deleted: true}, New: true,
 				If: []sentSeen{{Context: dots, Standing: []byte("read"), Whole: true}, {Context: []clock.Dot{}, Standing: []byte{}}, {}},
 			}},
 		}},
 		{"answer", frameAnswer, answerFrame{
-			Number: 7, Seals: 8, Errors: 9, Reason: "why", Homes: []clock.Actor{two}, Acked: 3, Count: -4, Time: replica.MomentOf(10),
+			Number: 7, Seals: 8, Errors: 9, Reason: "why", Homes: []clock.Actor{two}, Acked: 3, Count: -4, Time: replica.InstantOf(10),
 			Results: []sentResult{{New: true, Previous: []byte("delta"), Stands: dots, Context: dots}}, Objects: objects,
 		}},
 		{"farewell", frameFarewell, farewellFrame{Floor: 5, Decided: []uint64{7}}},

@@ -64,7 +64,7 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs
 	case o.Unchanged, t.options.Order == kv.HomeOrder && strings.TrimSpace(o.Context) != "":
 		ws[0].If, err = e.core.readCondition(t, ws[0].Key, o.Context)
 	case o.Context != "":
-		var seen replica.Seen
+		var seen replica.Precondition
 		seen, err = e.core.readContext(t, ws[0].Key, o.Context)
 		ws[0].Context, ws[0].Over, ws[0].Read = seen.Context, seen.Over, seen.Standing
 	}

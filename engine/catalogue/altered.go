@@ -60,14 +60,14 @@ func (f *Facts) AlteredKeys(table string) (keys []string) {
 		}
 	}
 	if _, shifted := f.shifts[table]; shifted {
-		keys = append(keys, KeyOfShift(table))
+		keys = append(keys, KeyOfStorageChange(table))
 	}
 	return keys
 }
 
 // AlteredEpoch is the latest epoch of a table that the versions of one of these records name.
 func AlteredEpoch(c record.Codec, versions []replica.Version) uint64 {
-	epoch := ShiftOf(c, versions).Epoch
+	epoch := StorageChangeOf(c, versions).Epoch
 	for _, v := range versions {
 		if a, err := record.Decode[Altered](c, v.Value); err == nil {
 			epoch = max(epoch, a.Epoch)
@@ -85,7 +85,7 @@ func (f *Facts) learnAltered(key string, versions []replica.Version) (table stri
 	case len(versions) == 0:
 		delete(f.shifts, table)
 	default:
-		f.shifts[table] = ShiftOf(f.codec, versions)
+		f.shifts[table] = StorageChangeOf(f.codec, versions)
 	}
 	f.alter(table)
 	return table

@@ -6,10 +6,10 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// Census is a copy of which consistent tables a group of voters has. The group alone decides that, so
+// TableDirectory is a copy of which consistent tables a group of voters has. The group alone decides that, so
 // no rule here weighs one name against another: the copy of the highest version holds as a whole. That
 // of origin 0 has no names, and asks all members to get ready for a group.
-type Census struct {
+type TableDirectory struct {
 	_                  struct{} `cbor:",toarray"`
 	Origin, Generation uint64
 	Version            uint64
@@ -18,17 +18,19 @@ type Census struct {
 }
 
 // Key is where the census of this group is.
-func (c Census) Key() string { return fmt.Sprintf("%s%x.%x", KeyCensus, c.Origin, c.Generation) }
+func (c TableDirectory) Key() string {
+	return fmt.Sprintf("%s%x.%x", KeyTableDirectory, c.Origin, c.Generation)
+}
 
-// Displaced says that a consistent table has the name of the table of this epoch, whose keys go on in another.
-type Displaced struct {
+// Renamed says that a consistent table has the name of the table of this epoch, whose keys go on in another.
+type Renamed struct {
 	_     struct{} `cbor:",toarray"`
 	Epoch uint64
 	To    string
 }
 
 func (f *Facts) learnCensus(key string, versions []replica.Version) {
-	put(f.Censuses, key, versions, f.codec, func(held, than Census) bool { return held.Version > than.Version })
+	put(f.Censuses, key, versions, f.codec, func(held, than TableDirectory) bool { return held.Version > than.Version })
 	clear(f.Taken)
 	for _, c := range f.Censuses {
 		for _, name := range f.InForce(c).Names {
@@ -38,7 +40,7 @@ func (f *Facts) learnCensus(key string, versions []replica.Version) {
 }
 
 // InForce returns a census without voters and names if its group has been recovered since.
-func (f *Facts) InForce(c Census) Census {
+func (f *Facts) InForce(c TableDirectory) TableDirectory {
 	for _, other := range f.Censuses {
 		if other.Origin == c.Origin && other.Generation > c.Generation {
 			c.Voters, c.Names = 0, nil
@@ -49,7 +51,7 @@ func (f *Facts) InForce(c Census) Census {
 
 // learnDisplaced keeps the earliest record of the highest epoch.
 func (f *Facts) learnDisplaced(table string, versions []replica.Version) {
-	put(f.displaced, table, versions, f.codec, func(held, than Displaced) bool { return held.Epoch >= than.Epoch })
+	put(f.displaced, table, versions, f.codec, func(held, than Renamed) bool { return held.Epoch >= than.Epoch })
 }
 
 // Successor returns the name under which a table goes on, if it is displaced.

@@ -5,17 +5,17 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// Dropped says that records of incarnations which are over have been dropped: a node whose catalogue knows of none that is as young may have missed an end of which
+// RetirementHorizon says that records of incarnations which are over have been dropped: a node whose catalogue knows of none that is as young may have missed an end of which
 // nothing will tell it.
-type Dropped struct {
+type RetirementHorizon struct {
 	_    struct{} `cbor:",toarray"`
 	Time uint64   // of the youngest of these, in unix milliseconds
 }
 
-// DroppedOf reads the date that holds out of the versions of the record: the latest. It is 0 when there is none.
-func DroppedOf(c record.Codec, versions []replica.Version) (at uint64) {
+// RetirementHorizonOf reads the date that holds out of the versions of the record: the latest. It is 0 when there is none.
+func RetirementHorizonOf(c record.Codec, versions []replica.Version) (at uint64) {
 	for _, v := range versions {
-		if d, err := record.Decode[Dropped](c, v.Value); err == nil {
+		if d, err := record.Decode[RetirementHorizon](c, v.Value); err == nil {
 			at = max(at, d.Time)
 		}
 	}

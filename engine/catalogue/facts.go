@@ -16,24 +16,24 @@ import (
 type Facts struct {
 	codec       record.Codec
 	Tables      map[string]TableFact
-	created     map[string]TableFact // what Tables would say if nothing was altered
-	altered     map[string]Altered   // by option and table
-	shifts      map[string]Shift     // by table
+	created     map[string]TableFact     // what Tables would say if nothing was altered
+	altered     map[string]Altered       // by option and table
+	shifts      map[string]StorageChange // by table
 	Handlers    map[string]Handlers
 	Shadows     map[string]Handler
 	Plugins     map[string]Plugin // by catalogue key
 	Quarantines map[string]Quarantine
 	Members     map[string]Member
 	Releases    map[string]Release // by the member's name
-	Discs       map[string]Disc    // by the member's name
-	Seals       map[clock.Actor]Seal
+	Discs       map[string]Disk    // by the member's name
+	Seals       map[clock.Actor]Retirement
 	Dropped     uint64 // see [Dropped]
 	// Censuses are by catalogue key, and Taken has the names that are in any of them.
-	Censuses  map[string]Census
+	Censuses  map[string]TableDirectory
 	Taken     map[string]bool
-	displaced map[string]Displaced // by table
+	displaced map[string]Renamed // by table
 	// Told are seals that a member has told of and the catalogue here does not know yet.
-	Told map[clock.Actor]ToldSeal
+	Told map[clock.Actor]ReportedRetirement
 	// Secrets authenticate tokens; the first makes them.
 	Secrets [][]byte
 	// Complete says whether all bytes of a module are here, by SHA-256, of those that were asked
@@ -51,19 +51,19 @@ func NewFacts() *Facts {
 		Tables:      map[string]TableFact{},
 		created:     map[string]TableFact{},
 		altered:     map[string]Altered{},
-		shifts:      map[string]Shift{},
+		shifts:      map[string]StorageChange{},
 		Handlers:    map[string]Handlers{},
 		Shadows:     map[string]Handler{},
 		Plugins:     map[string]Plugin{},
 		Quarantines: map[string]Quarantine{},
 		Members:     map[string]Member{},
 		Releases:    map[string]Release{},
-		Discs:       map[string]Disc{},
-		Seals:       map[clock.Actor]Seal{},
-		Censuses:    map[string]Census{},
+		Discs:       map[string]Disk{},
+		Seals:       map[clock.Actor]Retirement{},
+		Censuses:    map[string]TableDirectory{},
 		Taken:       map[string]bool{},
-		displaced:   map[string]Displaced{},
-		Told:        map[clock.Actor]ToldSeal{},
+		displaced:   map[string]Renamed{},
+		Told:        map[clock.Actor]ReportedRetirement{},
 		Complete:    map[string]bool{},
 	}
 }
@@ -94,19 +94,19 @@ func (f *Facts) Learn(key string, versions []replica.Version) (table string, dif
 		for _, v := range versions {
 			f.Secrets = append(f.Secrets, v.Value)
 		}
-	case KeySeal:
+	case KeyRetirement:
 		f.learnSeal(rest, versions)
 	case KeyMember:
 		put(f.Members, rest, versions, f.codec, latest)
-	case KeyDropped:
-		f.Dropped = DroppedOf(f.codec, versions)
+	case KeyRetirementHorizon:
+		f.Dropped = RetirementHorizonOf(f.codec, versions)
 	case KeyRelease:
 		put(f.Releases, rest, versions, f.codec, latest)
-	case KeyDisc:
+	case KeyDisk:
 		put(f.Discs, rest, versions, f.codec, latest)
-	case KeyCensus:
+	case KeyTableDirectory:
 		f.learnCensus(key, versions)
-	case KeyDisplaced:
+	case KeyRenamed:
 		f.learnDisplaced(rest, versions)
 	}
 	return "", false
@@ -136,7 +136,7 @@ func (f *Facts) learnSeal(actor string, versions []replica.Version) {
 		return
 	}
 	delete(f.Seals, a)
-	if rec, found := SealOf(f.codec, versions); found {
+	if rec, found := RetirementOf(f.codec, versions); found {
 		f.Seals[a] = rec
 	}
 }

@@ -11,22 +11,22 @@ import (
 
 // The first letters of a key say what its record is.
 const (
-	KeyTable      = "t/" // name
-	KeyHandler    = "h/" // table
-	KeyShadow     = "w/" // table
-	KeyPlugin     = "p/" // name/sha256
-	KeyModule     = "m/" // sha256/chunk
-	KeyQuarantine = "q/" // hash of table, epoch, key, siblings and handler
-	KeyMember     = "n/" // name
-	KeySecret     = "k/" // what tokens are authenticated with
-	KeySeal       = "s/" // incarnation
-	KeyRelease    = "r/" // name; nodes of the first release pass over these
-	KeyDisc       = "d/" // name; nodes before the third release pass over these
-	KeyDropped    = "o/" // and over this one
-	KeyAltered    = "a/" // option/table; nodes before the fourth release pass over these
-	KeyCensus     = "c/" // group of voters; nodes before the sixth release pass over these
-	KeyDisplaced  = "g/" // table; and over these
-	KeyRemoved    = "e/" // table; the timestamps of its creations that were dropped. Nodes before the seventh release ignore these
+	KeyTable             = "t/" // name
+	KeyHandler           = "h/" // table
+	KeyShadow            = "w/" // table
+	KeyPlugin            = "p/" // name/sha256
+	KeyModule            = "m/" // sha256/chunk
+	KeyQuarantine        = "q/" // hash of table, epoch, key, siblings and handler
+	KeyMember            = "n/" // name
+	KeySecret            = "k/" // what tokens are authenticated with
+	KeyRetirement        = "s/" // incarnation
+	KeyRelease           = "r/" // name; nodes of the first release pass over these
+	KeyDisk              = "d/" // name; nodes before the third release pass over these
+	KeyRetirementHorizon = "o/" // and over this one
+	KeyAltered           = "a/" // option/table; nodes before the fourth release pass over these
+	KeyTableDirectory    = "c/" // group of voters; nodes before the sixth release pass over these
+	KeyRenamed           = "g/" // table; and over these
+	KeyRemoved           = "e/" // table; the timestamps of its creations that were dropped. Nodes before the seventh release ignore these
 )
 
 // Table says that a table exists (Live) or was dropped. Epoch counts the drops.
@@ -42,7 +42,7 @@ type Table struct {
 type TableFact struct {
 	Table
 	Rejected []kv.TableOptions
-	Shift    Shift // zero for a table whose storage was never altered
+	Shift    StorageChange // zero for a table whose storage was never altered
 }
 
 // Handler says what runs for a table of this epoch. Its limits and metering are those that the
@@ -114,8 +114,8 @@ type Release struct {
 	Release kv.Release
 }
 
-// Disc says that an incarnation of a member keeps its tables on a disc.
-type Disc struct {
+// Disk says that an incarnation of a member keeps its tables on a disc.
+type Disk struct {
 	_     struct{} `cbor:",toarray"`
 	Actor clock.Actor
 }

@@ -75,8 +75,8 @@ func TestHandlerInForceIsTheSameInWhateverOrderTwoSidesAreSeen(t *testing.T) {
 
 func TestOfAClosedIncarnationCountsWhatBothSidesHaveAgreedTo(t *testing.T) {
 	gone := clock.Actor{}
-	seal := func(lo, hi uint64, table string) catalogue.Seal {
-		return catalogue.Seal{Actor: gone, Entries: []catalogue.SealEntry{{ID: catalogue.PartitionID{Table: table}, Known: []uint64{lo, hi}}}}
+	seal := func(lo, hi uint64, table string) catalogue.Retirement {
+		return catalogue.Retirement{Actor: gone, Entries: []catalogue.RetirementEntry{{ID: catalogue.PartitionID{Table: table}, Known: []uint64{lo, hi}}}}
 	}
 	both := seal(1, 5, "t").And(seal(3, 9, "t"))
 	require.Equal(t, []uint64{3, 5}, both.Entries[0].Known)

@@ -11,33 +11,33 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// Seal says which mutations of a dead incarnation count. Retired says that nothing of it is left.
-type Seal struct {
+// Retirement says which mutations of a dead incarnation count. Retired says that nothing of it is left.
+type Retirement struct {
 	_       struct{} `cbor:",toarray"`
 	Actor   clock.Actor
 	Time    uint64 // unix milliseconds
 	Retired bool
-	Entries []SealEntry // those that are not empty, in the order of the partitions
+	Entries []RetirementEntry // those that are not empty, in the order of the partitions
 }
 
-// SealEntry is what counts in one partition: intervals of counters, as pairs of their ends.
-type SealEntry struct {
+// RetirementEntry is what counts in one partition: intervals of counters, as pairs of their ends.
+type RetirementEntry struct {
 	_     struct{} `cbor:",toarray"`
 	ID    PartitionID
 	Known []uint64
 }
 
-// ToldSeal is a record with the mutations of the catalogue that made it. Whoever knows these knows
+// ReportedRetirement is a record with the mutations of the catalogue that made it. Whoever knows these knows
 // from the catalogue what has become of the record, and that the record may be no more.
-type ToldSeal struct {
+type ReportedRetirement struct {
 	_    struct{} `cbor:",toarray"`
-	Seal Seal
+	Seal Retirement
 	Dots []clock.Dot
 }
 
 // ByPartition returns what counts of the incarnation in each partition; in those that are not named
 // nothing does.
-func (s Seal) ByPartition() map[PartitionID]clock.Entry {
+func (s Retirement) ByPartition() map[PartitionID]clock.Entry {
 	out := make(map[PartitionID]clock.Entry, len(s.Entries))
 	for _, e := range s.Entries {
 		out[e.ID] = e.of(s.Actor)
@@ -46,15 +46,15 @@ func (s Seal) ByPartition() map[PartitionID]clock.Entry {
 }
 
 // Of returns what counts of the incarnation in one partition.
-func (s Seal) Of(id PartitionID) clock.Entry {
-	at := slices.IndexFunc(s.Entries, func(e SealEntry) bool { return e.ID == id })
+func (s Retirement) Of(id PartitionID) clock.Entry {
+	at := slices.IndexFunc(s.Entries, func(e RetirementEntry) bool { return e.ID == id })
 	if at < 0 {
 		return clock.Entry{}
 	}
 	return s.Entries[at].of(s.Actor)
 }
 
-func (e SealEntry) of(a clock.Actor) clock.Entry {
+func (e RetirementEntry) of(a clock.Actor) clock.Entry {
 	var known clock.Clock
 	for i := 0; i+1 < len(e.Known); i += 2 {
 		known.AddRange(a, e.Known[i], e.Known[i+1])
@@ -63,7 +63,7 @@ func (e SealEntry) of(a clock.Actor) clock.Entry {
 }
 
 // Seal returns the record of a dead incarnation: the catalogue's, and what was told besides.
-func (f *Facts) Seal(a clock.Actor) (Seal, bool) {
+func (f *Facts) Seal(a clock.Actor) (Retirement, bool) {
 	held, known := f.Seals[a]
 	switch told, saysMore := f.ToldMore(a); {
 	case saysMore && known:
@@ -75,24 +75,24 @@ func (f *Facts) Seal(a clock.Actor) (Seal, bool) {
 }
 
 // ToldMore returns what was told of a dead incarnation, if it says more than the catalogue.
-func (f *Facts) ToldMore(a clock.Actor) (ToldSeal, bool) {
+func (f *Facts) ToldMore(a clock.Actor) (ReportedRetirement, bool) {
 	told, ok := f.Told[a]
 	if !ok || f.HasSeal(told.Seal) {
-		return ToldSeal{}, false
+		return ReportedRetirement{}, false
 	}
 	return told, true
 }
 
 // HasSeal says whether the catalogue has a record that says as much.
-func (f *Facts) HasSeal(rec Seal) bool {
+func (f *Facts) HasSeal(rec Retirement) bool {
 	held, known := f.Seals[rec.Actor]
 	return known && held.Says(rec)
 }
 
-// SealOf reads the record that holds out of the versions of one.
-func SealOf(c record.Codec, versions []replica.Version) (held Seal, found bool) {
+// RetirementOf reads the record that holds out of the versions of one.
+func RetirementOf(c record.Codec, versions []replica.Version) (held Retirement, found bool) {
 	for _, v := range versions {
-		rec, err := record.Decode[Seal](c, v.Value)
+		rec, err := record.Decode[Retirement](c, v.Value)
 		switch {
 		case err != nil: // written by a newer node
 		case found:
@@ -109,19 +109,19 @@ func SealOf(c record.Codec, versions []replica.Version) (held Seal, found bool) 
 // that again, as if it had come back to members who closed the incarnation without it.
 
 // And returns the record that says what both say.
-func (s Seal) And(other Seal) Seal {
-	out := Seal{Actor: s.Actor, Time: max(s.Time, other.Time), Retired: s.Retired || other.Retired}
+func (s Retirement) And(other Retirement) Retirement {
+	out := Retirement{Actor: s.Actor, Time: max(s.Time, other.Time), Retired: s.Retired || other.Retired}
 	ours, theirs := s.ByPartition(), other.ByPartition()
 	for _, id := range slices.SortedFunc(maps.Keys(ours), ComparePartitions) {
 		if both := ours[id].Intersect(theirs[id]); !both.IsEmpty() {
-			out.Entries = append(out.Entries, NewSealEntry(id, both))
+			out.Entries = append(out.Entries, NewRetirementEntry(id, both))
 		}
 	}
 	return out
 }
 
 // Says reports whether the record says all that another one says.
-func (s Seal) Says(other Seal) bool {
+func (s Retirement) Says(other Retirement) bool {
 	theirs := other.ByPartition()
 	for id, e := range s.ByPartition() {
 		if !theirs[id].Covers(e) {
@@ -131,9 +131,9 @@ func (s Seal) Says(other Seal) bool {
 	return s.Retired || !other.Retired
 }
 
-// NewSealEntry says what counts in a partition.
-func NewSealEntry(id PartitionID, e clock.Entry) SealEntry {
-	out := SealEntry{ID: id}
+// NewRetirementEntry says what counts in a partition.
+func NewRetirementEntry(id PartitionID, e clock.Entry) RetirementEntry {
+	out := RetirementEntry{ID: id}
 	for _, iv := range e.Intervals() {
 		out.Known = append(out.Known, iv.Lo, iv.Hi)
 	}

@@ -11,8 +11,8 @@ import (
 // storageOption is the option whose record is a Shift.
 const storageOption = "storage"
 
-// Shift is the last change of where a table is kept.
-type Shift struct {
+// StorageChange is the last change of where a table is kept.
+type StorageChange struct {
 	_     struct{} `cbor:",toarray"`
 	Epoch uint64   // of the table
 	// Stamp is the date of the change, and later than that of the shift before. It is never 0.
@@ -26,20 +26,20 @@ type Stage int
 const (
 	// InMemory is a table that nobody keeps on disc.
 	InMemory Stage = iota
-	// ToDisc is one that members write to their discs, while its options still say memory.
-	ToDisc
-	// OnDisc is one that the connected members have written.
-	OnDisc
+	// ToDisk is one that members write to their discs, while its options still say memory.
+	ToDisk
+	// OnDisk is one that the connected members have written.
+	OnDisk
 )
 
-// KeyOfShift is the key of that record.
-func KeyOfShift(table string) string { return KeyOfAltered(table, storageOption) }
+// KeyOfStorageChange is the key of that record.
+func KeyOfStorageChange(table string) string { return KeyOfAltered(table, storageOption) }
 
-// ShiftOf picks the record that holds: the latest shift, as far as it has come. It is the zero Shift
+// StorageChangeOf picks the record that holds: the latest shift, as far as it has come. It is the zero Shift
 // when there is none.
-func ShiftOf(c record.Codec, versions []replica.Version) (held Shift) {
+func StorageChangeOf(c record.Codec, versions []replica.Version) (held StorageChange) {
 	for _, v := range versions {
-		r, err := record.Decode[Shift](c, v.Value)
+		r, err := record.Decode[StorageChange](c, v.Value)
 		if err == nil && cmp.Or(cmp.Compare(r.Epoch, held.Epoch), cmp.Compare(r.Stamp, held.Stamp), cmp.Compare(r.Stage, held.Stage)) > 0 {
 			held = r
 		}
@@ -48,12 +48,12 @@ func ShiftOf(c record.Codec, versions []replica.Version) (held Shift) {
 }
 
 // IsKept says whether members with a disc write the table there.
-func (f TableFact) IsKept() bool { return f.Options.Storage == kv.OnDisc || f.Shift.Stage == ToDisc }
+func (f TableFact) IsKept() bool { return f.Options.Storage == kv.OnDisc || f.Shift.Stage == ToDisk }
 
 // shifted is the table after a shift. In memory it has no sync, whatever the other side of a split set.
-func (f TableFact) shifted(t Shift) TableFact {
+func (f TableFact) shifted(t StorageChange) TableFact {
 	if t.Stamp != 0 && t.Epoch == f.Epoch {
-		if f.Shift, f.Options.Storage = t, ""; t.Stage == OnDisc {
+		if f.Shift, f.Options.Storage = t, ""; t.Stage == OnDisk {
 			f.Options.Storage = kv.OnDisc
 		}
 	}

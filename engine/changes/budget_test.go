@@ -63,6 +63,6 @@ func TestBudgetGetsBackWhatAgesOrCloses(t *testing.T) {
 	w.Reopen()
 	require.Equal(t, used, budget.Used())
 	w.Age(0)
-	w.Age(changes.Lasts)
+	w.Age(changes.Retention)
 	require.Zero(t, budget.Used())
 }

@@ -30,7 +30,7 @@ func (s *scribe) write(key int) {
 	actor, partition := key%len(s.counters), key%Partitions
 	s.counters[actor][partition]++
 	dot := clock.Dot{Actor: clock.ActorFrom([clock.ActorSize]byte{byte(actor + 1)}), Counter: s.counters[actor][partition]}
-	s.Listener(partition).Changed(strconv.Itoa(key), replica.News{Learnt: []replica.Learnt{{Dot: dot, Base: dot.Counter}}, IsShown: true})
+	s.Listener(partition).Changed(strconv.Itoa(key), replica.KeyChange{Learnt: []replica.Learnt{{Dot: dot, Base: dot.Counter}}, IsShown: true})
 }
 
 func (s *scribe) position() Position {
@@ -68,7 +68,7 @@ func TestResumingFromACheckpointMissesNoKey(t *testing.T) {
 			s.write(key)
 			written = append(written, strconv.Itoa(key))
 			if i == 4000 && seed%2 == 1 { // no position names it, so every reader gets it
-				s.Listener(0).Changed("unexplained", replica.News{IsShown: true})
+				s.Listener(0).Changed("unexplained", replica.KeyChange{IsShown: true})
 			}
 		}
 		for i, from := range positions {

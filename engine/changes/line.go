@@ -68,7 +68,7 @@ type listener struct {
 }
 
 // Changed implements replica.Listener.
-func (l listener) Changed(key string, n replica.News) {
+func (l listener) Changed(key string, n replica.KeyChange) {
 	defer l.budget.trim()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -94,7 +94,7 @@ func (l listener) Changed(key string, n replica.News) {
 	l.wakeLocked()
 }
 
-func kindOf(n replica.News) kind {
+func kindOf(n replica.KeyChange) kind {
 	switch {
 	case !n.IsShown:
 		return unseen

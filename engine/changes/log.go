@@ -22,8 +22,8 @@ const (
 	Partitions = 16
 	// MaxKeys bounds the keys of a log. Those that changed longest ago go first.
 	MaxKeys = 110_000
-	// Lasts is how long a change is remembered that no reader waits for.
-	Lasts = 10 * time.Minute
+	// Retention is how long a change is remembered that no reader waits for.
+	Retention = 10 * time.Minute
 
 	// maxRecords bounds a log in which many actors change the same keys.
 	maxRecords = 8 * MaxKeys
@@ -168,10 +168,10 @@ func (l *Log) Age(now time.Duration) {
 	if n := len(l.ages); n == 0 || l.ages[n-1].place < l.next {
 		l.ages = append(l.ages, age{at: now, place: l.next})
 	}
-	for len(l.ages) > 1 && now-l.ages[1].at >= Lasts {
+	for len(l.ages) > 1 && now-l.ages[1].at >= Retention {
 		l.ages = l.ages[1:]
 	}
-	if now-l.ages[0].at < Lasts {
+	if now-l.ages[0].at < Retention {
 		return
 	}
 	before := l.ages[0].place

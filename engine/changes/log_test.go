@@ -27,7 +27,7 @@ func newWritten() *written {
 func (w *written) write(key string) {
 	w.counter++
 	dot := clock.Dot{Actor: clock.ActorFrom([clock.ActorSize]byte{1}), Counter: w.counter}
-	w.Listener(3).Changed(key, replica.News{Learnt: []replica.Learnt{{Dot: dot, Base: w.counter}}, IsShown: true})
+	w.Listener(3).Changed(key, replica.KeyChange{Learnt: []replica.Learnt{{Dot: dot, Base: w.counter}}, IsShown: true})
 }
 
 func (w *written) position() changes.Position {
@@ -88,9 +88,9 @@ func TestOldChangesStayUntilEveryReaderHasThem(t *testing.T) {
 	slow := w.Follow()
 	w.write("k")
 	w.Age(0)
-	w.Age(changes.Lasts)
+	w.Age(changes.Retention)
 	require.Equal(t, []string{"k"}, keysOf(t, slow))
-	w.Age(changes.Lasts)
+	w.Age(changes.Retention)
 	require.Zero(t, w.Len())
 }
 

@@ -10,44 +10,44 @@ import (
 	"github.com/kvnode/kvnode/engine"
 )
 
-// Disc is what outlives a node in memory, in place of a disc. It implements engine.Disk. The zero value is empty and works. Safe for concurrent use.
-type Disc struct {
+// Disk is what outlives a node in memory, in place of a disc. It implements engine.Disk. The zero value is empty and works. Safe for concurrent use.
+type Disk struct {
 	mu      sync.Mutex
 	records engine.Records
 	full    bool
 	slow    time.Duration
 }
 
-var _ engine.Disk = (*Disc)(nil)
+var _ engine.Disk = (*Disk)(nil)
 
 var errNotWhole = errors.New("what was written on the disc is not whole")
 
-// ErrDiscFull is what a Disc answers while it is full.
-var ErrDiscFull = errors.New("disc is full")
+// ErrDiskFull is what a Disc answers while it is full.
+var ErrDiskFull = errors.New("disc is full")
 
 // SetFull lets the disc refuse everything, or take it again.
-func (d *Disc) SetFull(full bool) {
+func (d *Disk) SetFull(full bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.full = full
 }
 
 // SetSlow makes each batch take so long.
-func (d *Disc) SetSlow(slow time.Duration) {
+func (d *Disk) SetSlow(slow time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.slow = slow
 }
 
 // Len is the number of its records.
-func (d *Disc) Len() int {
+func (d *Disk) Len() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return len(d.records)
 }
 
 // Use gives a node this disc, and what is on it unless the node has its data.
-func (d *Disc) Use(cfg *engine.Config) {
+func (d *Disk) Use(cfg *engine.Config) {
 	d.mu.Lock()
 	cfg.Disk, cfg.DiskFails = d, d.full
 	d.mu.Unlock()
@@ -60,7 +60,7 @@ func (d *Disc) Use(cfg *engine.Config) {
 }
 
 // Write implements engine.Disk.
-func (d *Disc) Write(changes []engine.DiskChange) error {
+func (d *Disk) Write(changes []engine.DiskChange) error {
 	d.mu.Lock()
 	if d.records == nil {
 		d.records = engine.Records{}
@@ -70,7 +70,7 @@ func (d *Disc) Write(changes []engine.DiskChange) error {
 	return d.write(on, changes)
 }
 
-func (d *Disc) write(on engine.Records, changes []engine.DiskChange) error {
+func (d *Disk) write(on engine.Records, changes []engine.DiskChange) error {
 	d.mu.Lock()
 	slow := d.slow
 	d.mu.Unlock()
@@ -80,13 +80,13 @@ func (d *Disc) write(on engine.Records, changes []engine.DiskChange) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.full {
-		return ErrDiscFull
+		return ErrDiskFull
 	}
 	return on.Write(changes)
 }
 
 // Scan implements engine.Disk.
-func (d *Disc) Scan(from, until []byte, yield func(key, value []byte) bool) error {
+func (d *Disk) Scan(from, until []byte, yield func(key, value []byte) bool) error {
 	d.mu.Lock()
 	records := maps.Clone(d.records)
 	d.mu.Unlock()
@@ -95,13 +95,13 @@ func (d *Disc) Scan(from, until []byte, yield func(key, value []byte) bool) erro
 
 // spare is what takes the place of what is on a Disc.
 type spare struct {
-	*Disc
+	*Disk
 
 	records engine.Records
 }
 
 // Spare returns an empty disc that takes the place of this one. It is full, or slow, when this one is.
-func (d *Disc) Spare() engine.Spare { return &spare{Disc: d, records: engine.Records{}} }
+func (d *Disk) Spare() engine.Spare { return &spare{Disk: d, records: engine.Records{}} }
 
 // Write implements engine.Disk.
 func (s *spare) Write(changes []engine.DiskChange) error { return s.write(s.records, changes) }
@@ -113,6 +113,6 @@ func (s *spare) Install() error {
 	if legacy, damage, err := engine.Reopen(s.records); legacy == nil || damage != nil || err != nil {
 		return fmt.Errorf("%w: it has %v of the node: %w", errNotWhole, legacy, errors.Join(damage, err))
 	}
-	s.Disc.records = s.records
+	s.Disk.records = s.records
 	return nil
 }

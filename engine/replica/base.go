@@ -63,7 +63,7 @@ func isNearest(siblings []Version, a *Ancestor) bool {
 }
 
 // excludes reports whether a version was certainly not overwritten. It must be later than some elder.
-func (p *Past) excludes(v Version) bool {
+func (p *Ancestry) excludes(v Version) bool {
 	i, found := p.search(v)
 	return !found && (p.gap == 0 || i != p.gap)
 }

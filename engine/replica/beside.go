@@ -11,12 +11,12 @@ import (
 // nothing but these and what they come from. To the first release this is a past of which the end is not known.
 
 // isBeside reports whether the first elder names a version beside which the write stood.
-func (p *Past) isBeside() bool {
+func (p *Ancestry) isBeside() bool {
 	return len(p.list()) > 0 && p.elders[0].Stamp == 0
 }
 
 // overwritten returns the elders without that name.
-func (p *Past) overwritten() []elder {
+func (p *Ancestry) overwritten() []elder {
 	if p.isBeside() {
 		return p.elders[1:]
 	}
@@ -95,7 +95,7 @@ func (w Write) seen() clock.Context {
 }
 
 // past returns the past of the author's write over some of the old versions, which leaves the others. isAhead says that the author has seen what is not known here.
-func (a reader) past(old, kept []Version, isAhead bool) *Past {
+func (a reader) past(old, kept []Version, isAhead bool) *Ancestry {
 	if p := a.pastOfOne(old, kept); p != nil && !isAhead {
 		return p
 	}
@@ -105,13 +105,13 @@ func (a reader) past(old, kept []Version, isAhead bool) *Past {
 	isAll := isSure && !isAhead && len(kept) == len(old) && !slices.ContainsFunc(kept, a.hasSeenBeside(stands))
 	switch {
 	case len(last) == 0:
-		return &Past{elders: []elder{name}, gap: 1, first: isSure}
+		return &Ancestry{elders: []elder{name}, gap: 1, first: isSure}
 	case len(last) == 1:
 		last[0].sole = last[0].sole && isAll
 	case !isAll:
-		return &Past{elders: []elder{name}, gap: 1}
+		return &Ancestry{elders: []elder{name}, gap: 1}
 	}
-	return &Past{elders: append([]elder{name}, last...), gap: 1 + len(last), first: isAll}
+	return &Ancestry{elders: append([]elder{name}, last...), gap: 1 + len(last), first: isAll}
 }
 
 // hasSeenBeside returns whether the author may have seen something on the way to a version that is not on the way to the given one.
@@ -124,7 +124,7 @@ func (a reader) hasSeenBeside(stands Version) func(Version) bool {
 }
 
 // pastOfOne returns the past of a write whose author has seen just one of the versions, and what that comes from; nil for others.
-func (a reader) pastOfOne(old, kept []Version) *Past {
+func (a reader) pastOfOne(old, kept []Version) *Ancestry {
 	if len(kept)+1 != len(old) {
 		return nil
 	}

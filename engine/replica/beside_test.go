@@ -12,15 +12,15 @@ import (
 )
 
 // save writes with the context of an earlier read.
-func save(t *testing.T, r *replica.Replica, value string, read replica.Seen) replica.Written {
+func save(t *testing.T, r *replica.Replica, value string, read replica.Precondition) replica.Written {
 	t.Helper()
 	return write(t, r, replica.Write{Key: "k", Value: []byte(value), Context: read.Context, Over: read.Over, Read: read.Standing, Origin: true})
 }
 
 // readAt is what a client has read of k.
-func readAt(r *replica.Replica) replica.Seen {
-	standing := replica.StandingOf(r.Get("k"))
-	return replica.Seen{Context: r.Context("k"), Standing: &standing}
+func readAt(r *replica.Replica) replica.Precondition {
+	standing := replica.VersionTagOf(r.Get("k"))
+	return replica.Precondition{Context: r.Context("k"), Standing: &standing}
 }
 
 // origin is what siblings of k come from: the value of their base, "none" or "unknown".
@@ -75,7 +75,7 @@ func agreeButRemember(replicas ...*replica.Replica) {
 
 func TestLateWritesOfSeveralAuthorsHaveTheOldestThatOneOfThemRead(t *testing.T) {
 	a, b := open(1), open(2)
-	var reads []replica.Seen
+	var reads []replica.Precondition
 	for i := range 5 {
 		puts(t, a, strconv.Itoa(i)+"-", 1, b)
 		agreeButRemember(a, b)
@@ -143,15 +143,15 @@ func TestWriteOverOneSiblingKeepsTheBaseWithTheOther(t *testing.T) {
 }
 
 // withDot returns what an author has seen who goes on from a write.
-func withDot(read replica.Seen, d clock.Dot) replica.Seen {
+func withDot(read replica.Precondition, d clock.Dot) replica.Precondition {
 	ctx := read.Context.Clone()
 	ctx[d.Actor] = d.Counter
-	standing := replica.StandingOf([]replica.Version{{Dot: d}})
-	return replica.Seen{Context: ctx, Standing: &standing}
+	standing := replica.VersionTagOf([]replica.Version{{Dot: d}})
+	return replica.Precondition{Context: ctx, Standing: &standing}
 }
 
 // without returns what was read as a node takes it once the incarnation is over.
-func without(read replica.Seen, a clock.Actor) replica.Seen {
+func without(read replica.Precondition, a clock.Actor) replica.Precondition {
 	read.Over = clock.Context{a: read.Context[a]}
 	delete(read.Context, a)
 	return read
@@ -163,8 +163,8 @@ func TestWriteOverOneSiblingHasItForBaseWithOneOverBoth(t *testing.T) {
 	put(t, a, "k", "left")
 	put(t, b, "k", "right")
 	send(t, a, b)
-	save(t, a, "left again", replica.Seen{})
-	save(t, b, "both", replica.Seen{})
+	save(t, a, "left again", replica.Precondition{})
+	save(t, b, "both", replica.Precondition{})
 	gather(t, a, b)
 	require.Nil(t, replica.Base(a.Get("k")))
 	requireOrigin(t, "left", a, b)
@@ -225,9 +225,9 @@ func TestKeyThatWasMadeAnewOnBothSidesHasNoBaseForSure(t *testing.T) {
 	for _, more := range [][2]int{{0, 0}, {1, 0}, {3, 2}, {20, 20}} {
 		a, b := open(1), open(2)
 		for i, r := range []*replica.Replica{a, b} {
-			save(t, r, "new", replica.Seen{})
+			save(t, r, "new", replica.Precondition{})
 			for n := range more[i] {
-				save(t, r, strconv.Itoa(n), replica.Seen{})
+				save(t, r, strconv.Itoa(n), replica.Precondition{})
 			}
 		}
 		gather(t, a, b)
@@ -240,8 +240,8 @@ func TestAuthorWhoFoundNothingHasNoBaseForSure(t *testing.T) {
 	put(t, a, "other", "1")
 	send(t, a, b)
 	absent := readAt(a)
-	save(t, a, "first", replica.Seen{})
-	save(t, a, "second", replica.Seen{})
+	save(t, a, "first", replica.Precondition{})
+	save(t, a, "second", replica.Precondition{})
 	send(t, a, b)
 	save(t, a, "also first", absent)
 	send(t, a, b)

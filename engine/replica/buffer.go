@@ -12,7 +12,7 @@ type Buffer struct {
 
 	versions  slab[Version]
 	dots      slab[clock.Dot]
-	pasts     slab[Past]
+	pasts     slab[Ancestry]
 	elders    slab[elder]
 	ancestors slab[Ancestor]
 }

@@ -81,7 +81,7 @@ func (c *cell) tail(from, n int) []byte {
 }
 
 func (c *cell) value() []byte { return c.tail(int(c.keyLen), int(c.valueLen)) }
-func (c *cell) ends() []byte  { return c.tail(int(c.keyLen)+int(c.valueLen), len(Moment{})) }
+func (c *cell) ends() []byte  { return c.tail(int(c.keyLen)+int(c.valueLen), len(Instant{})) }
 
 // key returns the key. Whoever keeps that of a flat cell keeps the value in memory too.
 func (c *cell) key() string {
@@ -105,7 +105,7 @@ type cells struct {
 	authors  numbered[clock.Actor]
 	contexts numbered[clock.Context]
 	// forgotten and newborn are those of the replica.
-	forgotten, newborn *Past
+	forgotten, newborn *Ancestry
 }
 
 // sole reads the version of a cell into v, if there is exactly one.
@@ -120,7 +120,7 @@ func (cs *cells) sole(c *cell, v *Version) bool {
 		v.Value = c.value()
 	}
 	if c.flags&cellEnds != 0 {
-		v.Ends = Moment(c.ends())
+		v.Ends = Instant(c.ends())
 	}
 	switch {
 	case c.flags&cellNewborn != 0:
@@ -234,7 +234,7 @@ func (cs *cells) flatten(c *cell, e *entry) *cell {
 func newFlat(key string, value []byte, flags uint8) *cell {
 	size := flatSize + len(key) + len(value)
 	if flags&cellEnds != 0 {
-		size += len(Moment{})
+		size += len(Instant{})
 	}
 	c := (*cell)(unsafe.Pointer(unsafe.SliceData(make([]uint64, (size+7)/8))))
 	c.flags, c.keyLen, c.valueLen = flags, uint8(len(key)), uint16(len(value))

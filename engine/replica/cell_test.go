@@ -23,7 +23,7 @@ func TestValuesOfEveryShapeAreCopiedAndStayAsTheyWereRead(t *testing.T) {
 			a, b, key := open(1), open(2), strings.Repeat("k", keyLen)
 			var read, want []replica.Version
 			// A new key, an overwrite, a sibling, and the end of the conflict.
-			for i, w := range []replica.Write{{}, {Ends: replica.MomentOf(7)}, {Context: clock.Context{}}, {}} {
+			for i, w := range []replica.Write{{}, {Ends: replica.InstantOf(7)}, {Context: clock.Context{}}, {}} {
 				value := bytes.Repeat([]byte{byte(i + 1)}, valueLen)
 				w.Key, w.Value = key, bytes.Clone(value)
 				done, err := a.Set(w)

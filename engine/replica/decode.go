@@ -207,7 +207,7 @@ func (d *decoder) oneVersion() Version {
 	if isDelete {
 		counter = d.uvarint()
 	}
-	var ends Moment
+	var ends Instant
 	if counter == 0 {
 		if copy(ends[:], d.bytes(len(ends))); ends.IsNever() {
 			d.fail("version that expires without a moment")

@@ -8,35 +8,35 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// Moment is a time in milliseconds since 1970, high byte first; the zero Moment never comes. With
+// Instant is a time in milliseconds since 1970, high byte first; the zero Moment never comes. With
 // six bytes it takes no room of its own in a Version.
-type Moment [6]byte
+type Instant [6]byte
 
-// MomentOf returns the moment of a millisecond, or the nearest that there is.
-func MomentOf(unixMilli int64) Moment {
+// InstantOf returns the moment of a millisecond, or the nearest that there is.
+func InstantOf(unixMilli int64) Instant {
 	var b [8]byte
 	binary.BigEndian.PutUint64(b[:], uint64(min(max(unixMilli, 1), 1<<48-1)))
-	return Moment(b[2:])
+	return Instant(b[2:])
 }
 
 // UnixMilli returns the milliseconds since 1970, 0 for never.
-func (m Moment) UnixMilli() int64 {
+func (m Instant) UnixMilli() int64 {
 	return int64(binary.BigEndian.Uint16(m[:]))<<32 | int64(binary.BigEndian.Uint32(m[2:]))
 }
 
 // IsNever reports whether this is the zero Moment.
-func (m Moment) IsNever() bool { return m == Moment{} }
+func (m Instant) IsNever() bool { return m == Instant{} }
 
-func (m Moment) isAfter(other Moment) bool { return bytes.Compare(m[:], other[:]) > 0 }
+func (m Instant) isAfter(other Instant) bool { return bytes.Compare(m[:], other[:]) > 0 }
 
-// EndOf returns when a key with these versions ends: with the last of its values, and never if one
+// ExpiryOf returns when a key with these versions ends: with the last of its values, and never if one
 // of them stays.
-func EndOf(vs []Version) (end Moment) {
+func ExpiryOf(vs []Version) (end Instant) {
 	for _, v := range vs {
 		switch {
 		case v.Deleted:
 		case v.Ends.IsNever():
-			return Moment{}
+			return Instant{}
 		case v.Ends.isAfter(end):
 			end = v.Ends
 		}
@@ -44,15 +44,15 @@ func EndOf(vs []Version) (end Moment) {
 	return end
 }
 
-// HasEnded reports whether a key with these versions has expired by now.
-func HasEnded(vs []Version, now Moment) bool {
-	end := EndOf(vs)
+// HasExpired reports whether a key with these versions has expired by now.
+func HasExpired(vs []Version, now Instant) bool {
+	end := ExpiryOf(vs)
 	return !end.IsNever() && !end.isAfter(now)
 }
 
-// Living returns the versions, or none when they have ended.
-func Living(vs []Version, now Moment) []Version {
-	if HasEnded(vs, now) {
+// Unexpired returns the versions, or none when they have ended.
+func Unexpired(vs []Version, now Instant) []Version {
+	if HasExpired(vs, now) {
 		return nil
 	}
 	return vs
@@ -74,7 +74,7 @@ func (e ending) isBefore(other ending) bool {
 }
 
 // move notes that a key ends at another moment.
-func (s *endings) move(key string, from, to Moment) {
+func (s *endings) move(key string, from, to Instant) {
 	if from == to {
 		return
 	}
@@ -104,7 +104,7 @@ func (r *Replica) TakeFreshEndings() (n int) {
 }
 
 // NumEnded returns the number of keys that have expired by now and are still here.
-func (r *Replica) NumEnded(now Moment) int {
+func (r *Replica) NumEnded(now Instant) int {
 	if !r.HasEndings() {
 		return 0
 	}
@@ -116,7 +116,7 @@ func (r *Replica) NumEnded(now Moment) int {
 
 // Expire deletes up to limit keys that have ended by now, and returns them. Each mutation
 // removes exactly what is known here, and is no version, so that no handler ever sees it.
-func (r *Replica) Expire(now Moment, limit int) (keys []string) {
+func (r *Replica) Expire(now Instant, limit int) (keys []string) {
 	n := min(limit, r.NumEnded(now))
 	if n <= 0 {
 		return nil
@@ -124,8 +124,8 @@ func (r *Replica) Expire(now Moment, limit int) (keys []string) {
 	bases := r.clock.Bases()
 	for ; n > 0 && r.HasEndings(); n-- {
 		next, _ := r.endings.queue.Min()
-		if e, _ := r.objects.get(next.key); EndOf(e.Versions).UnixMilli() != next.at {
-			r.endings.move(next.key, MomentOf(next.at), Moment{}) // memory has broken: see Mend
+		if e, _ := r.objects.get(next.key); ExpiryOf(e.Versions).UnixMilli() != next.at {
+			r.endings.move(next.key, InstantOf(next.at), Instant{}) // memory has broken: see Mend
 			continue
 		}
 		keys = append(keys, r.reap(next.key, bases).Key)

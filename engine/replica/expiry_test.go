@@ -14,7 +14,7 @@ import (
 
 func ending(t *testing.T, r *replica.Replica, key string, at int64) {
 	t.Helper()
-	_, err := r.Write(replica.Write{Key: key, Value: []byte("v"), Ends: replica.MomentOf(at)})
+	_, err := r.Write(replica.Write{Key: key, Value: []byte("v"), Ends: replica.InstantOf(at)})
 	require.NoError(t, err)
 }
 
@@ -33,7 +33,7 @@ func TestMomentTravelsAndBelongsToTheFingerprint(t *testing.T) {
 	_, err = reader.Receive(arrived)
 	require.NoError(t, err)
 	require.Equal(t, one.Sum(), reader.Sum())
-	require.EqualValues(t, 0x0a0b0c0d0e0f, replica.EndOf(reader.Get("k")).UnixMilli())
+	require.EqualValues(t, 0x0a0b0c0d0e0f, replica.ExpiryOf(reader.Get("k")).UnixMilli())
 }
 
 func TestKeysExpireInTheOrderOfTheirLastMoments(t *testing.T) {
@@ -42,10 +42,10 @@ func TestKeysExpireInTheOrderOfTheirLastMoments(t *testing.T) {
 	ending(t, r, "second", 3)
 	ending(t, r, "first", 2)
 	ending(t, r, "prolonged", 4)
-	require.Equal(t, 2, r.NumEnded(replica.MomentOf(3)))
-	require.Equal(t, []string{"first"}, r.Expire(replica.MomentOf(3), 1))
-	require.Equal(t, []string{"second"}, r.Expire(replica.MomentOf(3), 9))
-	require.Equal(t, []string{"prolonged"}, r.Expire(replica.MomentOf(4), 9))
+	require.Equal(t, 2, r.NumEnded(replica.InstantOf(3)))
+	require.Equal(t, []string{"first"}, r.Expire(replica.InstantOf(3), 1))
+	require.Equal(t, []string{"second"}, r.Expire(replica.InstantOf(3), 9))
+	require.Equal(t, []string{"prolonged"}, r.Expire(replica.InstantOf(4), 9))
 	require.False(t, r.HasEndings())
 	require.Zero(t, r.Len())
 }

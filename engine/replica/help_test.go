@@ -102,7 +102,7 @@ func seal(t *testing.T, r *replica.Replica, a clock.Actor, e clock.Entry) []stri
 type transfer struct {
 	from, to *replica.Replica
 	plan     *replica.Plan
-	intake   *replica.Intake
+	intake   *replica.IncomingTransfer
 	done     bool
 	asked    replica.Question
 	keys     []string // that travelled

@@ -8,9 +8,9 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// Intake is the receiver's side of one transfer. A replica takes one at a time. What it remembers beside one question is the spans and keys that it
+// IncomingTransfer is the receiver's side of one transfer. A replica takes one at a time. What it remembers beside one question is the spans and keys that it
 // will ask about, the keys of which versions must go at the end, and those that changed here after the comparison began.
-type Intake struct {
+type IncomingTransfer struct {
 	next  Question
 	full  bool
 	clock clock.Clock // C0, known from StageCompare on
@@ -22,7 +22,7 @@ type Intake struct {
 	gone     clock.Clock
 	// everything says that the sender was asked for all its keys, and again what was made again because of them.
 	everything bool
-	again      []Again
+	again      []Reissued
 	// isTaking says that an answer is being taken; late are objects of which only the end may be taken, see postpones.
 	isTaking bool
 	late     []lateObject
@@ -42,37 +42,37 @@ const (
 )
 
 // Begin begins a transfer to this replica. An earlier one that is still under way is forgotten.
-func (r *Replica) Begin() *Intake {
-	r.intake = &Intake{everything: r.vague}
+func (r *Replica) Begin() *IncomingTransfer {
+	r.intake = &IncomingTransfer{everything: r.vague}
 	return r.intake
 }
 
 // MadeAgain returns what the transfer has made this replica make again, see Replica.IsVague, since the last call.
-func (in *Intake) MadeAgain() []Again {
+func (in *IncomingTransfer) MadeAgain() []Reissued {
 	again := in.again
 	in.again = nil
 	return again
 }
 
 // Abandon forgets a transfer that broke off. What it brought stays.
-func (r *Replica) Abandon(in *Intake) {
+func (r *Replica) Abandon(in *IncomingTransfer) {
 	if r.intake == in {
 		r.intake = nil
 	}
 }
 
 // IsFull reports whether the transfer went beyond the sender's log.
-func (in *Intake) IsFull() bool {
+func (in *IncomingTransfer) IsFull() bool {
 	return in.full
 }
 
 // Clock returns C0 once a full transfer compares, and an empty clock before. It must not be changed.
-func (in *Intake) Clock() clock.Clock {
+func (in *IncomingTransfer) Clock() clock.Clock {
 	return in.clock
 }
 
 // Ask returns the next question of about maxBytes at most. It is asked once: either its answer is taken, or the transfer is abandoned.
-func (r *Replica) Ask(in *Intake, maxBytes int) Question {
+func (r *Replica) Ask(in *IncomingTransfer, maxBytes int) Question {
 	q := in.next
 	if q.Stage == StageCompare {
 		for a, iv := range r.clock.Missing(in.clock) {
@@ -109,7 +109,7 @@ func dotsOf(vs []Version) []clock.Dot {
 
 // touch remembers the versions of a key before they change for the first time since the comparison began. What C0 has beyond these is late: if the
 // sender had it, the receiver would have had it by then.
-func (in *Intake) touch(key string, old []Version) {
+func (in *IncomingTransfer) touch(key string, old []Version) {
 	if in.compared == nil {
 		return
 	}
@@ -121,7 +121,7 @@ func (in *Intake) touch(key string, old []Version) {
 // Take takes the answer to the last question. It returns the keys whose versions changed, sorted, and whether the transfer is complete: then the caller
 // should call Tidy until that is done. Errors are those of Receive, and ErrStale when the transfer is no longer the replica's or comes to nothing; keys may have
 // changed nevertheless.
-func (r *Replica) Take(in *Intake, a *Answer) (changed []string, done bool, err error) {
+func (r *Replica) Take(in *IncomingTransfer, a *Answer) (changed []string, done bool, err error) {
 	if r.intake != in {
 		return nil, false, fmt.Errorf("take: %w", ErrStale)
 	}
@@ -160,7 +160,7 @@ func sorted(keys []string) []string {
 }
 
 // admitStep checks that the answer takes the transfer a step further.
-func (r *Replica) admitStep(in *Intake, a *Answer) error {
+func (r *Replica) admitStep(in *IncomingTransfer, a *Answer) error {
 	from := in.next.Stage
 	switch {
 	case a.Stage < from || a.Stage > StageDone || (a.Stage == StageDone && from != StageLog):
@@ -178,7 +178,7 @@ func (r *Replica) admitStep(in *Intake, a *Answer) error {
 }
 
 // hearsNothing reports whether a question for nothing but what is owed has left the receiver as it was: to ask again would be of no use.
-func (r *Replica) hearsNothing(in *Intake) bool {
+func (r *Replica) hearsNothing(in *IncomingTransfer) bool {
 	if in.next.Stage != StageCompare || len(in.asked.spans)+len(in.asked.held) > 0 {
 		return false
 	}
@@ -188,7 +188,7 @@ func (r *Replica) hearsNothing(in *Intake) bool {
 }
 
 // fits reports whether the answer has the sums and verdicts that it should have.
-func (in *Intake) fits(a *Answer) bool {
+func (in *IncomingTransfer) fits(a *Answer) bool {
 	if a.Clock != nil {
 		return len(a.Sums) <= 1 && len(a.Gone) == 0
 	}
@@ -200,7 +200,7 @@ func (in *Intake) fits(a *Answer) bool {
 }
 
 // beginComparing takes note of C0, and of whether anything differs.
-func (r *Replica) beginComparing(in *Intake, a *Answer) {
+func (r *Replica) beginComparing(in *IncomingTransfer, a *Answer) {
 	in.clock, in.compared = a.Clock.Clone(), map[string][]clock.Dot{}
 	if len(a.Sums) == 0 {
 		in.spans = []span{{}}
@@ -210,7 +210,7 @@ func (r *Replica) beginComparing(in *Intake, a *Answer) {
 }
 
 // hear takes what the sender says of the last question: parts that differ are asked about next, versions that are gone there must go.
-func (r *Replica) hear(in *Intake, a *Answer) {
+func (r *Replica) hear(in *IncomingTransfer, a *Answer) {
 	later := in.spans
 	in.spans = nil
 	for i, sum := range a.Sums {
@@ -226,7 +226,7 @@ func (r *Replica) hear(in *Intake, a *Answer) {
 
 // compare asks about the span if its sum differs from the sender's: about the one key that makes just this difference, about all if they are few, or
 // about its parts.
-func (r *Replica) compare(in *Intake, s span, theirs uint64) {
+func (r *Replica) compare(in *IncomingTransfer, s span, theirs uint64) {
 	count, ours := r.objects.places.total(s)
 	if count == 0 || ours == theirs {
 		return
@@ -247,7 +247,7 @@ func (r *Replica) compare(in *Intake, s span, theirs uint64) {
 }
 
 // keep notes which of the listed versions stay, if the key loses any.
-func (in *Intake) keep(h heldDots, gone []bool) {
+func (in *IncomingTransfer) keep(h heldDots, gone []bool) {
 	if !slices.Contains(gone, true) {
 		return
 	}
@@ -264,7 +264,7 @@ func (in *Intake) keep(h heldDots, gone []bool) {
 }
 
 // takeLate takes the objects that had to wait for the end, and returns the keys that changed.
-func (r *Replica) takeLate(in *Intake) (changed []string) {
+func (r *Replica) takeLate(in *IncomingTransfer) (changed []string) {
 	for _, o := range in.late {
 		if r.take(o.Packed, o.base, r.stripped(o.base)) {
 			changed = append(changed, o.Key)
@@ -275,7 +275,7 @@ func (r *Replica) takeLate(in *Intake) (changed []string) {
 }
 
 // finish removes the versions that are gone, and joins C0 into the clock. Later versions stay.
-func (r *Replica) finish(in *Intake) []string {
+func (r *Replica) finish(in *IncomingTransfer) []string {
 	r.intake = nil
 	isExplained := !r.clock.Covers(in.clock)
 	r.telling.next.IsSkipped = isExplained
@@ -309,7 +309,7 @@ func (r *Replica) finish(in *Intake) []string {
 }
 
 // answerFor makes a mutation that stands for lost ones which have removed versions of a key.
-func (r *Replica) answerFor(in *Intake, key string) {
+func (r *Replica) answerFor(in *IncomingTransfer, key string) {
 	none := func(clock.Dot) bool { return false }
-	in.again = append(in.again, Again{Key: key, Dots: r.mutateAgain(key, none)})
+	in.again = append(in.again, Reissued{Key: key, Dots: r.mutateAgain(key, none)})
 }

@@ -20,16 +20,16 @@ const keptVersion = 1
 // isVague is a flag of a kept state.
 const isVague = 1
 
-// Kept is what has changed of a replica since it was kept last.
-type Kept struct {
+// PersistBatch is what has changed of a replica since it was kept last.
+type PersistBatch struct {
 	// State is the clock, and what belongs to it. It replaces the state before.
 	State []byte
 	// Objects are the keys that have changed, sorted.
-	Objects []KeptObject
+	Objects []PersistedObject
 }
 
-// KeptObject is one key. Nothing is left of it when Object is nil.
-type KeptObject struct {
+// PersistedObject is one key. Nothing is left of it when Object is nil.
+type PersistedObject struct {
 	Key    string
 	Object []byte
 }
@@ -58,8 +58,8 @@ func (r *Replica) ToKeep() []string {
 }
 
 // KeepKey returns a key as it is now.
-func (r *Replica) KeepKey(key string) KeptObject {
-	o := KeptObject{Key: key}
+func (r *Replica) KeepKey(key string) PersistedObject {
+	o := PersistedObject{Key: key}
 	if e, ok := r.objects.get(key); ok {
 		o.Object = r.appendObject(nil, e)
 	}
@@ -73,11 +73,11 @@ func (r *Replica) StopKeeping() { r.unkept, r.isUnkept = nil, false }
 func (r *Replica) IsUnkept() bool { return r.isUnkept || len(r.unkept) > 0 }
 
 // Keep returns what has changed since the last call, and whether there is anything.
-func (r *Replica) Keep() (out Kept, changed bool) {
+func (r *Replica) Keep() (out PersistBatch, changed bool) {
 	if !r.IsUnkept() {
-		return Kept{}, false
+		return PersistBatch{}, false
 	}
-	out = Kept{State: r.appendState(nil), Objects: make([]KeptObject, 0, len(r.unkept))}
+	out = PersistBatch{State: r.appendState(nil), Objects: make([]PersistedObject, 0, len(r.unkept))}
 	for _, key := range slices.Sorted(maps.Keys(r.unkept)) {
 		out.Objects = append(out.Objects, r.KeepKey(key))
 	}
@@ -171,11 +171,11 @@ func (r *Replica) humbled() *Replica {
 }
 
 // untrailed returns a copy of the past for another replica.
-func (p *Past) untrailed() *Past {
+func (p *Ancestry) untrailed() *Ancestry {
 	if p == nil {
 		return nil
 	}
-	return &Past{elders: p.elders, gap: p.gap, first: p.first}
+	return &Ancestry{elders: p.elders, gap: p.gap, first: p.first}
 }
 
 // readState takes what appendState has written, and returns the sum of what was kept with it.

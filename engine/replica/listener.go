@@ -6,7 +6,7 @@ import "github.com/kvnode/kvnode/clock"
 // must not call the replica.
 type Listener interface {
 	// Changed tells of one key. Nothing in the news is the listener's to keep.
-	Changed(key string, n News)
+	Changed(key string, n KeyChange)
 	// Skipped tells of mutations of an actor that are known from now on, though their keys are not.
 	// The last one has the counter last; known is the actor's entry with them.
 	Skipped(a clock.Actor, last uint64, known clock.Entry)
@@ -14,8 +14,8 @@ type Listener interface {
 	Missed()
 }
 
-// News is what has happened to a key.
-type News struct {
+// KeyChange is what has happened to a key.
+type KeyChange struct {
 	// Learnt are the mutations of the key that the replica did not have before.
 	Learnt []Learnt
 	// Known is the replica's clock with these, if there are any.
@@ -35,7 +35,7 @@ type Learnt struct {
 // telling is what a replica has yet to tell its listener.
 type telling struct {
 	to   Listener // nil for nobody
-	next News
+	next KeyChange
 }
 
 // Listen makes l the listener. What the replica knows already is told as skipped.

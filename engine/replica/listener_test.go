@@ -12,7 +12,7 @@ import (
 // unseen counts for each key the mutations that have changed nothing for readers.
 type unseen map[string]int
 
-func (u unseen) Changed(key string, n replica.News) {
+func (u unseen) Changed(key string, n replica.KeyChange) {
 	if !n.IsShown {
 		u[key] += len(n.Learnt)
 	}

@@ -17,9 +17,9 @@ type Version struct {
 	// Deleted says that this version is a delete; Value is nil then.
 	Deleted bool
 	// Ends is when a value expires. What has been overwritten has no such moment any more.
-	Ends Moment
+	Ends Instant
 	// Past is what the version has overwritten; nil when nothing, or when its author did not know. One that is of no use any more is forgotten. See Base.
-	Past *Past
+	Past *Ancestry
 }
 
 // IsAbsent reports whether readers see nothing in these versions: there are none, or deletes alone.

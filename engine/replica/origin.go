@@ -67,7 +67,7 @@ func (v Version) shares(siblings []Version) *Ancestor {
 
 // lacksSurely reports whether a version of another past was not overwritten here: this past names all since one that stood alone in both. The stamp of what else
 // stood alone says nothing, since authors may have seen what the node lacked at which they wrote.
-func (p *Past) lacksSurely(v Version, other *Past) bool {
+func (p *Ancestry) lacksSurely(v Version, other *Ancestry) bool {
 	i, found := p.search(v)
 	return !found && i > p.gap && slices.ContainsFunc(p.elders[p.gap:i], func(e elder) bool { return e.sole && other.isSole(e.Version) })
 }
@@ -101,7 +101,7 @@ func (v Version) isFrom(other clock.Dot) bool {
 }
 
 // hasRoot reports whether all that was overwritten comes from one version, which had overwritten nothing.
-func (p *Past) hasRoot() bool {
+func (p *Ancestry) hasRoot() bool {
 	return len(p.list()) > 0 && p.first && p.elders[0].sole
 }
 
@@ -148,7 +148,7 @@ func baseOn(vs []Version, trunk int) *Ancestor {
 
 // compareOrder orders versions that were all overwritten on the way to this one. What the past does not name is taken to have come before what it names, as long as it has no
 // gap (but see namesAllSince); else the stamps tell, which are in another order where authors had read what their nodes lacked.
-func (p *Past) compareOrder(a, b elder) int {
+func (p *Ancestry) compareOrder(a, b elder) int {
 	_, hasA := p.search(a.Version)
 	_, hasB := p.search(b.Version)
 	switch {
@@ -162,7 +162,7 @@ func (p *Past) compareOrder(a, b elder) int {
 
 // namesAllSince reports whether a past without a gap surely names all that came after one of its versions. Before the first that stood alone it may not: it
 // joins the pasts of siblings, of which one may reach further back than the other.
-func (p *Past) namesAllSince(v Version) bool {
+func (p *Ancestry) namesAllSince(v Version) bool {
 	i, found := p.search(v)
 	return found && slices.ContainsFunc(p.elders[:i+1], func(e elder) bool { return e.sole })
 }

@@ -40,9 +40,9 @@ type Ancestor struct {
 	Lacks bool
 }
 
-// Past is what a version has overwritten, as far as that is remembered: in the order of stamps, then dots. It is never changed. One without elders was
+// Ancestry is what a version has overwritten, as far as that is remembered: in the order of stamps, then dots. It is never changed. One without elders was
 // forgotten here, unless it is first.
-type Past struct {
+type Ancestry struct {
 	elders []elder
 	// gap is 0, or the number of elders before which nothing is left out; what is left out after them has succeeded all of these.
 	gap int
@@ -65,22 +65,22 @@ func (v Version) compareAge(w Version) int {
 }
 
 // isForgotten reports whether there was a past, which is not remembered here.
-func (p *Past) isForgotten() bool {
+func (p *Ancestry) isForgotten() bool {
 	return p != nil && len(p.elders) == 0 && !p.first
 }
 
 // isNewborn reports whether there was nothing to overwrite.
-func (p *Past) isNewborn() bool {
+func (p *Ancestry) isNewborn() bool {
 	return p != nil && len(p.elders) == 0 && p.first
 }
 
 func (v Version) withoutPast() Version {
-	v.Past, v.Ends = nil, Moment{}
+	v.Past, v.Ends = nil, Instant{}
 	return v
 }
 
 // list returns the elders, also of no past.
-func (p *Past) list() []elder {
+func (p *Ancestry) list() []elder {
 	if p == nil {
 		return nil
 	}
@@ -88,7 +88,7 @@ func (p *Past) list() []elder {
 }
 
 // search returns the place of the version in the past, or where it would be.
-func (p *Past) search(v Version) (int, bool) {
+func (p *Ancestry) search(v Version) (int, bool) {
 	elders := p.list()
 	i := sort.Search(len(elders), func(i int) bool {
 		e := elders[i]
@@ -97,13 +97,13 @@ func (p *Past) search(v Version) (int, bool) {
 	return i, i < len(elders) && elders[i].Stamp == v.Stamp && elders[i].Dot == v.Dot
 }
 
-func (p *Past) isSole(v Version) bool {
+func (p *Ancestry) isSole(v Version) bool {
 	i, found := p.search(v)
 	return found && p.elders[i].sole
 }
 
 // pastOf returns the past of a local write over old that leaves some versions.
-func (r *Replica) pastOf(w *Write, old *entry, kept []Version) *Past {
+func (r *Replica) pastOf(w *Write, old *entry, kept []Version) *Ancestry {
 	isAhead := r.bringsNews(w, old) // the writer may have seen, and overwritten, what is not known here
 	switch {
 	case len(kept) > 0 && len(w.Context)+len(w.Over) == 0:
@@ -128,7 +128,7 @@ func (r *Replica) pastOf(w *Write, old *entry, kept []Version) *Past {
 }
 
 // pastOver returns the past of what overwrites all these versions, without what is of no use.
-func (r *Replica) pastOver(vs []Version) *Past {
+func (r *Replica) pastOver(vs []Version) *Ancestry {
 	if len(vs) > 1 {
 		out := union(linesOf(vs))
 		out.cut(r.needless(out.elders))
@@ -145,8 +145,8 @@ func (r *Replica) pastOver(vs []Version) *Past {
 }
 
 // linesOf returns the pasts of what overwrites one of the versions each.
-func linesOf(vs []Version) []Past {
-	lines := make([]Past, len(vs))
+func linesOf(vs []Version) []Ancestry {
+	lines := make([]Ancestry, len(vs))
 	for i, v := range vs {
 		lines[i] = lineOf(v, nil)
 	}
@@ -154,7 +154,7 @@ func linesOf(vs []Version) []Past {
 }
 
 // lineOf returns the past of what overwrites v, with the elders appended to room.
-func lineOf(v Version, room []elder) (p Past) {
+func lineOf(v Version, room []elder) (p Ancestry) {
 	elders := v.Past.list()
 	if n := len(elders); v.Past.isGlimpse() || n > 0 && elders[n-1].compareAge(v) >= 0 {
 		elders = nil // of a stamp that the audit has corrected nothing is known
@@ -169,7 +169,7 @@ func lineOf(v Version, room []elder) (p Past) {
 }
 
 // from returns a copy of the past without the oldest n.
-func (p *Past) from(n int) *Past {
+func (p *Ancestry) from(n int) *Ancestry {
 	out := newPast(len(p.elders) - n)
 	out.gap, out.first = max(p.gap-n, 0), p.first && n == 0
 	copy(out.elders, p.elders[n:])
@@ -177,7 +177,7 @@ func (p *Past) from(n int) *Past {
 }
 
 // newPast returns a past with room for n elders, in one allocation.
-func newPast(n int) *Past {
+func newPast(n int) *Ancestry {
 	switch {
 	case n <= 1:
 		p := &pastWith[[1]elder]{}
@@ -192,24 +192,24 @@ func newPast(n int) *Past {
 }
 
 type pastWith[Room any] struct {
-	Past
+	Ancestry
 
 	room Room
 }
 
-func (p *Past) in(room []elder) *Past {
+func (p *Ancestry) in(room []elder) *Ancestry {
 	p.elders = room
 	return p
 }
 
 // isGlimpse reports whether nothing is known of what came after the elders.
-func (p *Past) isGlimpse() bool {
+func (p *Ancestry) isGlimpse() bool {
 	return p != nil && p.gap > 0 && p.gap == len(p.elders)
 }
 
 // union joins the lines of siblings.
-func union(lines []Past) Past {
-	out := Past{first: !slices.ContainsFunc(lines, func(line Past) bool { return !line.first })}
+func union(lines []Ancestry) Ancestry {
+	out := Ancestry{first: !slices.ContainsFunc(lines, func(line Ancestry) bool { return !line.first })}
 	end, gaps := commonEnd(lines)
 	for _, line := range lines {
 		elders := line.elders
@@ -229,7 +229,7 @@ func union(lines []Past) Past {
 
 // commonEnd returns the last elder before the first gap, if it is sole in all lines: then what is left out of any has succeeded it. gaps says whether
 // there are any.
-func commonEnd(lines []Past) (end *Ancestor, gaps bool) {
+func commonEnd(lines []Ancestry) (end *Ancestor, gaps bool) {
 	for _, line := range lines {
 		if line.gap > 0 && (end == nil || line.elders[line.gap-1].compareAge(end.Version) < 0) {
 			end = line.elders[line.gap-1].Ancestor
@@ -238,19 +238,19 @@ func commonEnd(lines []Past) (end *Ancestor, gaps bool) {
 	if end == nil {
 		return nil, false
 	}
-	if slices.ContainsFunc(lines, func(line Past) bool { return !line.isSole(end.Version) }) {
+	if slices.ContainsFunc(lines, func(line Ancestry) bool { return !line.isSole(end.Version) }) {
 		return nil, true
 	}
 	return end, true
 }
 
 // insert adds an elder of one of the lines.
-func (p *Past) insert(e elder, lines []Past) {
+func (p *Ancestry) insert(e elder, lines []Ancestry) {
 	i, found := p.search(e.Version)
 	if found {
 		return
 	}
-	e.sole = !slices.ContainsFunc(lines, func(line Past) bool { return !line.isSole(e.Version) })
+	e.sole = !slices.ContainsFunc(lines, func(line Ancestry) bool { return !line.isSole(e.Version) })
 	p.elders = slices.Insert(p.elders, i, e)
 }
 
@@ -265,14 +265,14 @@ func (r *Replica) needless(elders []elder) int {
 }
 
 // cut leaves out the oldest n.
-func (p *Past) cut(n int) {
+func (p *Ancestry) cut(n int) {
 	p.first = p.first && n == 0
 	p.elders = p.elders[n:]
 	p.gap = max(p.gap-n, 0)
 }
 
 // limit leaves out what a past has beyond maxPast and maxPastBytes: what follows the oldest, as far as it succeeds these, or the oldest.
-func (p *Past) limit() {
+func (p *Ancestry) limit() {
 	for len(p.elders) > maxPast || p.size() > maxPastBytes {
 		for k := min(oldPast, len(p.elders)-1); k > 0 && p.gap == 0; k-- {
 			if p.elders[k-1].sole {
@@ -291,7 +291,7 @@ func (p *Past) limit() {
 }
 
 // end leaves out the last elder before a gap that ends the past, and those before it that did not stand alone.
-func (p *Past) end() {
+func (p *Ancestry) end() {
 	p.elders = p.elders[:len(p.elders)-1]
 	for len(p.elders) > 0 && !p.elders[len(p.elders)-1].sole {
 		p.elders = p.elders[:len(p.elders)-1]
@@ -300,7 +300,7 @@ func (p *Past) end() {
 }
 
 // size is how many bytes the values have.
-func (p *Past) size() (bytes int) {
+func (p *Ancestry) size() (bytes int) {
 	for _, e := range p.elders {
 		bytes += len(e.Value)
 	}
@@ -338,19 +338,19 @@ func recall(merged, old, arrived []Version) {
 	}
 }
 
-func pastOfDot(vs []Version, d clock.Dot) *Past {
+func pastOfDot(vs []Version, d clock.Dot) *Ancestry {
 	if i := slices.IndexFunc(vs, func(v Version) bool { return v.Dot == d }); i >= 0 {
 		return vs[i].Past
 	}
 	return nil
 }
 
-func (p *Past) lacks() bool {
+func (p *Ancestry) lacks() bool {
 	return slices.ContainsFunc(p.overwritten(), func(e elder) bool { return e.Lacks })
 }
 
 // filled returns a copy of the past, with the values that old has, and copies of those that have arrived.
-func (p *Past) filled(old, arrived []Version) *Past {
+func (p *Ancestry) filled(old, arrived []Version) *Ancestry {
 	out := p.from(0)
 	for i, e := range out.elders {
 		if held := ancestorIn(old, e.Version); held != nil {

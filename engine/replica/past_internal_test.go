@@ -9,8 +9,8 @@ import (
 )
 
 // pastOfTen has one version each of ten stamps, of which those at the given places stood beside others.
-func pastOfTen(size int, beside ...int) Past {
-	var p Past
+func pastOfTen(size int, beside ...int) Ancestry {
+	var p Ancestry
 	for i := range 10 {
 		v := Version{Dot: clock.Dot{Actor: clock.ActorFrom([clock.ActorSize]byte{1}), Counter: uint64(i + 1)}, Stamp: clock.Timestamp(i + 1), Value: make([]byte, size)}
 		p.elders = append(p.elders, elder{&Ancestor{Version: v}, true})

@@ -203,7 +203,7 @@ func TestPastGoesOnceNothingConcurrentCanBeUnderWay(t *testing.T) {
 	send(t, b, a)
 	require.Equal(t, 1, a.CollectPasts(known))
 	require.Zero(t, a.NumPasts())
-	require.Equal(t, &replica.Past{}, a.Get("k")[0].Past)
+	require.Equal(t, &replica.Ancestry{}, a.Get("k")[0].Past)
 }
 
 func TestPastsOfAConflictStayUntilItIsOver(t *testing.T) {

@@ -19,7 +19,7 @@ func ancestorsOf(vs []Version) []elder {
 	if len(vs) == 1 {
 		return vs[0].Past.list()
 	}
-	var all Past
+	var all Ancestry
 	for _, v := range vs {
 		for _, e := range v.Past.list() {
 			if i, found := all.search(e.Version); !found {
@@ -42,7 +42,7 @@ func markFirst(ancestors []elder, vs []Version) []elder {
 			continue
 		}
 		mark := elder{Ancestor: &Ancestor{Version: Version{Dot: v.Dot, Deleted: true}}}
-		all := Past{elders: ancestors}
+		all := Ancestry{elders: ancestors}
 		if i, found := all.search(mark.Version); found {
 			ancestors[i] = mark
 		} else {
@@ -91,7 +91,7 @@ func (e *encoder) pasts(p Packed) {
 const pastForgotten = maxPast + 1
 
 // past appends which of the ancestors a version has in its past.
-func (e *encoder) past(p *Past, ancestors []elder) {
+func (e *encoder) past(p *Ancestry, ancestors []elder) {
 	switch {
 	case p == nil, p.isNewborn():
 		e.uvarint(0)
@@ -102,7 +102,7 @@ func (e *encoder) past(p *Past, ancestors []elder) {
 	}
 	e.uvarint(uint64(len(p.elders)))
 	e.uvarint(uint64(p.gap))
-	last, all := -1, Past{elders: ancestors}
+	last, all := -1, Ancestry{elders: ancestors}
 	for _, elder := range p.elders {
 		i, _ := all.search(elder.Version)
 		n := uint64(i-last-1) << 1
@@ -140,7 +140,7 @@ func (d *decoder) pasts(vs []Version) {
 }
 
 // asFirst returns the past as one before which nothing came.
-func (d *decoder) asFirst(p *Past) *Past {
+func (d *decoder) asFirst(p *Ancestry) *Ancestry {
 	if p == nil {
 		p = d.room.pasts.one()
 		p.first = true
@@ -187,7 +187,7 @@ func (d *decoder) ancestor() (a Ancestor) {
 	return a
 }
 
-func (d *decoder) past(ancestors []Ancestor) *Past {
+func (d *decoder) past(ancestors []Ancestor) *Ancestry {
 	n := d.uvarint()
 	switch {
 	case d.err != nil || n == 0:

@@ -200,7 +200,7 @@ func own(versions, old []Version) (isLent bool) {
 }
 
 // owned lets all pasts that have no elders be one of two.
-func (r *Replica) owned(p *Past) *Past {
+func (r *Replica) owned(p *Ancestry) *Ancestry {
 	switch {
 	case p.isForgotten():
 		return r.forgotten

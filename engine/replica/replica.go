@@ -52,9 +52,9 @@ type Replica struct {
 	hash   *uint64 // the clock's hash; nil when the clock changed since
 
 	objects   store
-	intake    *Intake // the transfer that is under way here, or nil
-	live      int     // keys with a value
-	bytes     int64   // size of those keys and their values
+	intake    *IncomingTransfer // the transfer that is under way here, or nil
+	live      int               // keys with a value
+	bytes     int64             // size of those keys and their values
 	sum       sum128
 	conflicts btree.Set[string]
 	contested int // keys with two or more values
@@ -62,9 +62,9 @@ type Replica struct {
 	scratch   scratch
 	aged      *btree.BTreeG[placed] // the keys with pasts to which no trail leads any more; nil for none
 	sweep     sweep
-	forgotten *Past // stands for all pasts that are not remembered
-	newborn   *Past // stands for those of versions that have overwritten nothing
-	pasts     int   // keys with versions that have pasts
+	forgotten *Ancestry // stands for all pasts that are not remembered
+	newborn   *Ancestry // stands for those of versions that have overwritten nothing
+	pasts     int       // keys with versions that have pasts
 	trails    trails
 	known     []clock.Actor // the known members, as of the last collection; nil before the first
 
@@ -101,8 +101,8 @@ func New(self clock.Actor, o Options) *Replica {
 	r := &Replica{
 		self:      self,
 		options:   o,
-		forgotten: &Past{},
-		newborn:   &Past{first: true},
+		forgotten: &Ancestry{},
+		newborn:   &Ancestry{first: true},
 		writers:   map[clock.Actor]int{},
 		sealed:    map[clock.Actor]clock.Entry{},
 		sealing:   map[clock.Actor]struct{}{},

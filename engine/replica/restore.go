@@ -12,8 +12,8 @@ func (r *Replica) Restore(w Write) (Written, error) {
 	old, _ := r.objects.get(w.Key)
 	isThere := func(v Version) bool { return slices.ContainsFunc(old.Versions, v.Equals) }
 	kept, missing := old.Versions, slices.DeleteFunc(slices.Clone(w.Fork.Siblings), isThere)
-	var past *Past
-	switch isEmpty := IsAbsent(Living(old.Versions, w.Time)); {
+	var past *Ancestry
+	switch isEmpty := IsAbsent(Unexpired(old.Versions, w.Time)); {
 	case !isEmpty && len(missing) == 0:
 		return Written{Dot: r.dots.newest(w.Key), Previous: old.Versions, Versions: old.Versions}, nil
 	case r.isTooWide(&Fork{Siblings: missing}, w.Key, old.Versions):
@@ -35,7 +35,7 @@ func (r *Replica) Restore(w Write) (Written, error) {
 }
 
 // pastOfRestored returns what the siblings have overwritten. An ancestor that is not older than its successors is none: other replicas would refuse it.
-func (r *Replica) pastOfRestored(w Write) *Past {
+func (r *Replica) pastOfRestored(w Write) *Ancestry {
 	base := w.Fork.Base
 	switch {
 	case len(w.Fork.Siblings) < 2:

@@ -23,7 +23,7 @@ import (
 // would make the replica claim to have seen, and removed, versions that are still on their way to it.
 //
 // ErrOwnActor when the actor is the one that writes here: it must be replaced first, see Adopt.
-func (r *Replica) Seal(a clock.Actor, e clock.Entry) (again []Again, err error) {
+func (r *Replica) Seal(a clock.Actor, e clock.Entry) (again []Reissued, err error) {
 	if a == r.self {
 		return nil, fmt.Errorf("seal: %w", ErrOwnActor)
 	}
@@ -35,7 +35,7 @@ func (r *Replica) Seal(a clock.Actor, e clock.Entry) (again []Again, err error) 
 
 // Narrow takes mutations of a dead actor for lost although its entry is closed: those that e lacks. It is for what members have closed who did not know of each
 // other, and differently. Otherwise it is as Seal; a replica that has not closed the entry, or with no more than e, changes nothing.
-func (r *Replica) Narrow(a clock.Actor, e clock.Entry) []Again {
+func (r *Replica) Narrow(a clock.Actor, e clock.Entry) []Reissued {
 	agreed, known := r.sealed[a]
 	if !known || e.Covers(agreed) {
 		return nil
@@ -48,7 +48,7 @@ func (r *Replica) Narrow(a clock.Actor, e clock.Entry) []Again {
 }
 
 // close closes the entry of a dead actor, of which the replica had some mutations, and makes those again that do not count.
-func (r *Replica) close(a clock.Actor, had, counts clock.Entry) []Again {
+func (r *Replica) close(a clock.Actor, had, counts clock.Entry) []Reissued {
 	r.sealed[a] = counts.Clone()
 	r.sealing[a] = struct{}{}
 	again := r.putAgain(a, had.Minus(counts))
@@ -60,14 +60,14 @@ func (r *Replica) close(a clock.Actor, had, counts clock.Entry) []Again {
 	return again
 }
 
-// Again is the mutations of one key that a replica has made again: they stand for those of a dead actor.
-type Again struct {
+// Reissued is the mutations of one key that a replica has made again: they stand for those of a dead actor.
+type Reissued struct {
 	Key  string
 	Dots []clock.Dot
 }
 
 // putAgain makes the lost mutations of a dead actor again.
-func (r *Replica) putAgain(a clock.Actor, lost []clock.Interval) []Again {
+func (r *Replica) putAgain(a clock.Actor, lost []clock.Interval) []Reissued {
 	if len(lost) == 0 {
 		return nil
 	}
@@ -89,10 +89,10 @@ func (r *Replica) putAgain(a clock.Actor, lost []clock.Interval) []Again {
 	return r.allAgain(slices.Sorted(maps.Keys(keys)), r.IsLost)
 }
 
-func (r *Replica) allAgain(keys []string, givenUp func(clock.Dot) bool) []Again {
-	out := make([]Again, 0, len(keys))
+func (r *Replica) allAgain(keys []string, givenUp func(clock.Dot) bool) []Reissued {
+	out := make([]Reissued, 0, len(keys))
 	for _, key := range keys {
-		out = append(out, Again{Key: key, Dots: r.mutateAgain(key, givenUp)})
+		out = append(out, Reissued{Key: key, Dots: r.mutateAgain(key, givenUp)})
 	}
 	return out
 }
@@ -202,7 +202,7 @@ func (r *Replica) IsLost(d clock.Dot) bool {
 
 // Reassign makes the versions that a dead actor wrote again under the actor that writes here, for the keys that match, so that the dead one can be
 // retired though they stand. What another replica writes over them at the same time stands beside them. It returns them sorted by key.
-func (r *Replica) Reassign(a clock.Actor, match func(key string) bool) []Again {
+func (r *Replica) Reassign(a clock.Actor, match func(key string) bool) []Reissued {
 	if r.writers[a] == 0 {
 		return nil
 	}

@@ -297,7 +297,7 @@ func TestLostDeletesWhoseKeysAreForgottenAreMadeAgainFromWhatAPeerHas(t *testing
 	x.end(t, 1<<10)
 	require.False(t, back.IsVague())
 	again := in.MadeAgain()
-	require.True(t, slices.ContainsFunc(again, func(m replica.Again) bool { return m.Key == "old" && len(m.Dots) == 1 }), "%v", again)
+	require.True(t, slices.ContainsFunc(again, func(m replica.Reissued) bool { return m.Key == "old" && len(m.Dots) == 1 }), "%v", again)
 	require.Empty(t, in.MadeAgain())
 	pull(t, back, a, false)
 	pull(t, back, b, false)

@@ -43,7 +43,7 @@ func (r *Replica) fork(w Write, old entry, kept []Version) Written {
 }
 
 // pastOfFork returns what the siblings of a fork have overwritten: its base, which gets this stamp.
-func (r *Replica) pastOfFork(w Write, stamp clock.Timestamp) *Past {
+func (r *Replica) pastOfFork(w Write, stamp clock.Timestamp) *Ancestry {
 	switch {
 	case w.Fork.New && w.Origin:
 		return r.newborn

@@ -11,9 +11,9 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// Standing names the versions that stand at a key: two are equal if and only if the versions are the same. It is empty where readers see nothing, and at most
+// VersionTag names the versions that stand at a key: two are equal if and only if the versions are the same. It is empty where readers see nothing, and at most
 // some 200 bytes long. It may travel and be kept: equal versions have equal names at all replicas and for ever.
-type Standing string
+type VersionTag string
 
 // maxNamed is how many versions a Standing lists by their dots. Of more it has a hash.
 const maxNamed = 8
@@ -24,8 +24,8 @@ const (
 	standingHash
 )
 
-// StandingOf names versions, which are sorted by dot.
-func StandingOf(vs []Version) Standing {
+// VersionTagOf names versions, which are sorted by dot.
+func VersionTagOf(vs []Version) VersionTag {
 	if IsAbsent(vs) {
 		return ""
 	}
@@ -38,12 +38,12 @@ func StandingOf(vs []Version) Standing {
 		sum := xxh3.Hash128(b).Bytes()
 		b = append([]byte{standingHash}, sum[:]...)
 	}
-	return Standing(b)
+	return VersionTag(b)
 }
 
-// ParseStanding reads a Standing that comes from outside. The error is ErrMalformed.
-func ParseStanding(b []byte) (Standing, error) {
-	s := Standing(b)
+// ParseVersionTag reads a Standing that comes from outside. The error is ErrMalformed.
+func ParseVersionTag(b []byte) (VersionTag, error) {
+	s := VersionTag(b)
 	named := len(s.dots())
 	if s == "" || s[0] == standingHash && len(s) == 1+16 || named > 0 && named <= maxNamed {
 		return s, nil
@@ -52,7 +52,7 @@ func ParseStanding(b []byte) (Standing, error) {
 }
 
 // dots returns the versions that are listed; nil when there are none, or s is no list.
-func (s Standing) dots() (dots []clock.Dot) {
+func (s VersionTag) dots() (dots []clock.Dot) {
 	if s == "" || s[0] != standingDots {
 		return nil
 	}
@@ -70,14 +70,14 @@ func (s Standing) dots() (dots []clock.Dot) {
 	return dots
 }
 
-// Seen is what somebody has read of a key, and expects to be there still.
-type Seen struct {
+// Precondition is what somebody has read of a key, and expects to be there still.
+type Precondition struct {
 	// Context covers what was known where the key was read. Nil stands for everything known here.
 	Context clock.Context
 	// Over is what was known there of incarnations that no clock names any more.
 	Over clock.Context
 	// Standing names the versions that were read; nil when that is not known. Then no version may be here that Context does not cover.
-	Standing *Standing
+	Standing *VersionTag
 	// Whole is for those of which Standing is not known: where nothing stands, Context must cover all mutations that are known here, and no others. One that it
 	// does not cover may have removed what was read, and one that is not known here may be what was read.
 	Whole bool
@@ -88,11 +88,11 @@ func (r *Replica) expect(w *Write, old entry) error {
 	if w.If == nil {
 		return nil
 	}
-	hasEnded := HasEnded(old.Versions, w.Time)
+	hasEnded := HasExpired(old.Versions, w.Time)
 	if hasEnded {
 		old.Versions = nil
 	}
-	standing, refusal := StandingOf(old.Versions), ErrConflict
+	standing, refusal := VersionTagOf(old.Versions), ErrConflict
 	for _, seen := range w.If {
 		switch {
 		case seen.Standing == nil && r.isCovered(seen, old), seen.Standing != nil && *seen.Standing == standing:
@@ -109,7 +109,7 @@ func (r *Replica) expect(w *Write, old entry) error {
 }
 
 // isCovered reports whether nothing shows that the key has changed, as far as a context can tell.
-func (r *Replica) isCovered(seen Seen, old entry) bool {
+func (r *Replica) isCovered(seen Precondition, old entry) bool {
 	if seen.Whole && IsAbsent(old.Versions) {
 		differs := func(a clock.Actor) bool { return r.clock.Entry(a).Max() != seen.Context[a] }
 		return len(seen.Over) == 0 && !slices.ContainsFunc(r.clock.Actors(), differs) && !slices.ContainsFunc(slices.Collect(maps.Keys(seen.Context)), differs)
@@ -118,7 +118,7 @@ func (r *Replica) isCovered(seen Seen, old entry) bool {
 }
 
 // isBehind reports whether something that was read, or what removed a version that stands here, may not have arrived yet.
-func (r *Replica) isBehind(seen Seen, old entry) bool {
+func (r *Replica) isBehind(seen Precondition, old entry) bool {
 	dots := seen.Standing.dots()
 	isUnheard := func(d clock.Dot) bool { return !r.clock.Has(d) && !old.Context.Covers(d) && !r.IsLost(d) }
 	isRemoved := func(v Version) bool { return v.isPut() && seen.Context.Covers(v.Dot) && !slices.Contains(dots, v.Dot) }

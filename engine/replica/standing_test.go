@@ -11,13 +11,13 @@ import (
 )
 
 // read returns what a reader of k sees at r.
-func read(r *replica.Replica) replica.Seen {
-	standing := replica.StandingOf(r.Get("k"))
-	return replica.Seen{Context: r.Context("k"), Standing: &standing}
+func read(r *replica.Replica) replica.Precondition {
+	standing := replica.VersionTagOf(r.Get("k"))
+	return replica.Precondition{Context: r.Context("k"), Standing: &standing}
 }
 
 // try writes a value of k if that is as it was read, or deletes it when the value is empty.
-func try(r *replica.Replica, value string, seen ...replica.Seen) error {
+func try(r *replica.Replica, value string, seen ...replica.Precondition) error {
 	_, err := r.Write(replica.Write{Key: "k", Value: []byte(value), Delete: value == "", If: seen})
 	return err
 }
@@ -56,7 +56,7 @@ func TestConditionWithoutAContextReplacesAllThatIsKnown(t *testing.T) {
 	a := open(1)
 	put(t, a, "k", "1")
 	standing := *read(a).Standing
-	require.NoError(t, try(a, "2", replica.Seen{Standing: &standing}))
+	require.NoError(t, try(a, "2", replica.Precondition{Standing: &standing}))
 	require.Equal(t, []string{"2"}, values(a, "k"))
 }
 
@@ -80,9 +80,9 @@ func TestWriteOfWhoHasReadMoreThanIsHereIsToldSo(t *testing.T) {
 
 func TestContextAloneHoldsOnAnAbsentKeyIfItCoversEverything(t *testing.T) {
 	a := open(1)
-	absent := replica.Seen{Context: a.Context("k"), Whole: true}
+	absent := replica.Precondition{Context: a.Context("k"), Whole: true}
 	require.NoError(t, try(a, "1", absent))
-	seen := replica.Seen{Context: a.Context("k"), Whole: true}
+	seen := replica.Precondition{Context: a.Context("k"), Whole: true}
 	put(t, a, "other", "v")
 	require.NoError(t, try(a, "2", seen), "a key that is there tells by its version")
 	seen.Context = a.Context("k")
@@ -95,24 +95,24 @@ func TestContextAloneHoldsOnAnAbsentKeyIfItCoversEverything(t *testing.T) {
 func TestContextAloneDoesNotHoldOnAnAbsentKeyIfItCoversMoreThanIsKnown(t *testing.T) {
 	a, b := open(1), open(2)
 	put(t, a, "k", "gone with the node that had it")
-	require.ErrorIs(t, try(b, "new", replica.Seen{Context: a.Context("k"), Whole: true}), replica.ErrConflict)
-	over := replica.Seen{Context: clock.Context{}, Over: a.Context("k"), Whole: true}
+	require.ErrorIs(t, try(b, "new", replica.Precondition{Context: a.Context("k"), Whole: true}), replica.ErrConflict)
+	over := replica.Precondition{Context: clock.Context{}, Over: a.Context("k"), Whole: true}
 	require.ErrorIs(t, try(b, "new", over), replica.ErrConflict, "also when that node is over")
 }
 
 func TestStandingIsEqualWhereTheVersionsAre(t *testing.T) {
 	a, b := open(1), open(2)
-	require.Empty(t, replica.StandingOf(nil))
+	require.Empty(t, replica.VersionTagOf(nil))
 	for i := range 12 {
 		write(t, a, replica.Write{Key: "k", Value: []byte(strconv.Itoa(i)), Context: clock.Context{}})
 		send(t, a, b)
-		here, there := replica.StandingOf(a.Get("k")), replica.StandingOf(b.Get("k"))
+		here, there := replica.VersionTagOf(a.Get("k")), replica.VersionTagOf(b.Get("k"))
 		require.Equal(t, here, there)
 		put(t, b, "other", strconv.Itoa(i))
-		require.Equal(t, here, replica.StandingOf(b.Get("k")), "what happens elsewhere is nothing to it")
-		require.NotEqual(t, here, replica.StandingOf(a.Get("k")[:i]))
+		require.Equal(t, here, replica.VersionTagOf(b.Get("k")), "what happens elsewhere is nothing to it")
+		require.NotEqual(t, here, replica.VersionTagOf(a.Get("k")[:i]))
 		require.LessOrEqual(t, len(here), 200)
-		back, err := replica.ParseStanding([]byte(here))
+		back, err := replica.ParseVersionTag([]byte(here))
 		require.NoError(t, err)
 		require.Equal(t, here, back)
 	}
@@ -135,17 +135,17 @@ func FuzzStandingIsReadOrRefused(f *testing.F) {
 	for range 10 {
 		_, err := a.Write(replica.Write{Key: "k", Context: clock.Context{}})
 		require.NoError(f, err)
-		f.Add([]byte(replica.StandingOf(a.Get("k"))))
+		f.Add([]byte(replica.VersionTagOf(a.Get("k"))))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		s, err := replica.ParseStanding(b)
+		s, err := replica.ParseVersionTag(b)
 		if err != nil {
 			require.ErrorIs(t, err, replica.ErrMalformed)
 			return
 		}
 		require.Equal(t, string(b), string(s))
-		err = a.Check(replica.Write{Key: "k", If: []replica.Seen{{Standing: &s}}})
-		require.Equal(t, s == replica.StandingOf(a.Get("k")), err == nil, "%v", err)
+		err = a.Check(replica.Write{Key: "k", If: []replica.Precondition{{Standing: &s}}})
+		require.Equal(t, s == replica.VersionTagOf(a.Get("k")), err == nil, "%v", err)
 	})
 }
 

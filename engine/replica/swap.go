@@ -76,7 +76,7 @@ func (r *Replica) count(key string, old, next []Version) {
 		return
 	}
 	r.countLone(key, old, next)
-	r.endings.move(key, EndOf(old), EndOf(next))
+	r.endings.move(key, ExpiryOf(old), ExpiryOf(next))
 	switch was, is := IsAbsent(old), IsAbsent(next); {
 	case was && !is:
 		r.live++

@@ -67,7 +67,7 @@ func (ts *trails) begin(key placed, t *trail) {
 }
 
 // end takes the trail of a past out of the queue.
-func (ts *trails) end(p *Past) {
+func (ts *trails) end(p *Ancestry) {
 	if p == nil || p.trail == nil {
 		return
 	}
@@ -135,7 +135,7 @@ func (r *Replica) follow(key placed, old, next []Version) {
 }
 
 // lead lays the trail to a version with the past p.
-func (r *Replica) lead(key placed, p *Past, old, next []Version) {
+func (r *Replica) lead(key placed, p *Ancestry, old, next []Version) {
 	gone := old
 	if len(next) > 1 {
 		gone = slices.DeleteFunc(slices.Clone(old), func(v Version) bool { return hasDot(next, v.Dot) })
@@ -151,7 +151,7 @@ func (r *Replica) lead(key placed, p *Past, old, next []Version) {
 }
 
 // lay gives the past p a trail: the early steps, a hole, and the way.
-func (ts *trails) lay(key placed, p *Past, early []step, w way) {
+func (ts *trails) lay(key placed, p *Ancestry, early []step, w way) {
 	if len(early) > 0 {
 		w.steps, w.first = append(early, w.steps...), false
 	}
@@ -167,7 +167,7 @@ func (ts *trails) lay(key placed, p *Past, early []step, w way) {
 }
 
 // since returns v, which has gone, with what the past names after it. There is none when that may not be all.
-func (p *Past) since(v Version) []elder {
+func (p *Ancestry) since(v Version) []elder {
 	i, found := p.search(v)
 	switch {
 	case found && i >= p.gap && p.elders[i].sole:
@@ -179,7 +179,7 @@ func (p *Past) since(v Version) []elder {
 }
 
 // prolong lets the trail to a version that has gone, whose past is given, lead on to its successor with the past p.
-func (r *Replica) prolong(key placed, p, gone *Past, rest []elder) {
+func (r *Replica) prolong(key placed, p, gone *Ancestry, rest []elder) {
 	t := gone.handOver()
 	t.isLoose = t.isLoose || p.isGlimpse()
 	r.trails.add(t, rest...)
@@ -189,7 +189,7 @@ func (r *Replica) prolong(key placed, p, gone *Past, rest []elder) {
 }
 
 // handOver returns the trail that led to a version with this past, for its successor.
-func (p *Past) handOver() *trail {
+func (p *Ancestry) handOver() *trail {
 	if p == nil || p.trail == nil {
 		t := &trail{}
 		t.first, t.steps = p.isNewborn(), t.room[:0]
@@ -201,7 +201,7 @@ func (p *Past) handOver() *trail {
 }
 
 // branch returns the way to a version with the past p that does not just replace another one.
-func (p *Past) branch(old, gone []Version, now clock.Timestamp) way {
+func (p *Ancestry) branch(old, gone []Version, now clock.Timestamp) way {
 	if p.isBeside() {
 		return p.leave(old)
 	}
@@ -217,7 +217,7 @@ func (p *Past) branch(old, gone []Version, now clock.Timestamp) way {
 }
 
 // leave returns the way to a version that was written beside one of these.
-func (p *Past) leave(vs []Version) way {
+func (p *Ancestry) leave(vs []Version) way {
 	if !p.first || len(p.overwritten()) == 0 {
 		return way{}
 	}

@@ -31,7 +31,7 @@ func (a reader) readEarly(v Version) (last []elder, isSure bool) {
 
 // early returns the versions older than the way w that stood alone on the way to the past p: those that it names, and those that they come from, as the trails to
 // the versions vs say.
-func (p *Past) early(w way, vs []Version, now clock.Timestamp) (out []step) {
+func (p *Ancestry) early(w way, vs []Version, now clock.Timestamp) (out []step) {
 	if p.isBeside() || p.isGlimpse() {
 		return nil
 	}
@@ -53,7 +53,7 @@ func (p *Past) early(w way, vs []Version, now clock.Timestamp) (out []step) {
 }
 
 // meet finds the last elder that stood alone and is one of the versions, or on the trail to one. It returns the steps that lead to it, and the elders from it on.
-func (p *Past) meet(vs []Version) ([]step, []elder) {
+func (p *Ancestry) meet(vs []Version) ([]step, []elder) {
 	for i, e := range slices.Backward(p.elders) {
 		for _, v := range vs {
 			if !e.sole || v.Past == nil || v.Past.trail == nil || v.Past.trail.isLoose {

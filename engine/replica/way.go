@@ -51,7 +51,7 @@ func (v Version) way() way {
 }
 
 // named returns the way as far as the past names all of it: from a version on that had nothing beside it.
-func (p *Past) named(now clock.Timestamp) way {
+func (p *Ancestry) named(now clock.Timestamp) way {
 	from := slices.IndexFunc(p.elders[p.gap:], func(e elder) bool { return e.sole })
 	if from < 0 {
 		return way{}
@@ -96,7 +96,7 @@ func (w way) hasAlone(v Version) bool {
 }
 
 // hasAll reports whether all that came after the first step and that the past of its end names is there: the author may have overwritten what has not come here yet.
-func (w way) hasAll(p *Past) bool {
+func (w way) hasAll(p *Ancestry) bool {
 	later := p.elders[p.gap:]
 	isAlone := func(e elder) bool { return e.sole }
 	isMissing := func(e elder) bool { return e.compareAge(w.steps[0].Version) > 0 && !w.has(e.Version) }

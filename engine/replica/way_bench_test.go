@@ -39,8 +39,8 @@ func besideABusyKey(b *testing.B, writes int) (*replica.Replica, clock.Timestamp
 	b.Helper()
 	const late = 250
 	r, now := open(1), clock.Timestamp(1<<40)
-	var read []replica.Seen
-	put := func(seen replica.Seen) replica.Written {
+	var read []replica.Precondition
+	put := func(seen replica.Precondition) replica.Written {
 		now += 1 << 16
 		w, err := r.Write(replica.Write{Key: "k", Value: fmt.Append(nil, now), Now: now, Origin: true, Context: seen.Context, Read: seen.Standing})
 		if err != nil {
@@ -51,7 +51,7 @@ func besideABusyKey(b *testing.B, writes int) (*replica.Replica, clock.Timestamp
 		return w
 	}
 	for i := range writes {
-		if put(replica.Seen{}); i >= writes-2*late && i%2 == 0 {
+		if put(replica.Precondition{}); i >= writes-2*late && i%2 == 0 {
 			read = append(read, readAt(r))
 		}
 	}

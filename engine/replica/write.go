@@ -14,7 +14,7 @@ type Write struct {
 	// Value is copied.
 	Value []byte
 	// Ends is when the value expires.
-	Ends Moment
+	Ends Instant
 	// Anew makes a put a mutation also where its value stands already.
 	Anew bool
 	// Delete makes the key lose what the context covers; Value is ignored.
@@ -30,11 +30,11 @@ type Write struct {
 	// Over is what the writer has seen of incarnations that no clock names any more: nothing of it stands, but versions may come from it.
 	Over clock.Context
 	// Read names the versions that the writer has read; nil when that is not known. The base of a conflict is surer with it.
-	Read *Standing
+	Read *VersionTag
 	// IfCovered makes the write conditional: ErrConflict unless Context covers every version of the key. That a version is gone does not count; see If.
 	IfCovered bool
 	// If makes the write conditional too: ErrConflict unless one of these still is what stands at the key. Its Context then is the write's.
-	If []Seen
+	If []Precondition
 	// Origin lets the version say that it has overwritten nothing, where that is so, for Origin. It is for when all members are of the second release: the
 	// first does not hand it on.
 	Origin bool
@@ -44,7 +44,7 @@ type Write struct {
 	// Now is the time, for the stamp.
 	Now clock.Timestamp
 	// Time is the cluster's: for If a key that has ended by then is absent. With the zero Moment nothing has ended.
-	Time Moment
+	Time Instant
 }
 
 // Written is the outcome of a Write.
@@ -224,7 +224,7 @@ func countPuts(vs []Version) (n int) {
 }
 
 // stamp returns the stamp of the write: beyond those of all versions that are here, and of the last one that its author had seen, which may have gone.
-func (r *Replica) stamp(w *Write, old *entry, past *Past) clock.Timestamp {
+func (r *Replica) stamp(w *Write, old *entry, past *Ancestry) clock.Timestamp {
 	var floor clock.Timestamp
 	if elders := past.list(); len(elders) > 0 {
 		floor = elders[len(elders)-1].Stamp

@@ -202,7 +202,7 @@ func (s scene) outwait() {
 	s.Pass(patience / 2)
 	rate := runtime.MemProfileRate
 	runtime.MemProfileRate = 0
-	s.Pass(changes.Lasts - patience/2)
+	s.Pass(changes.Retention - patience/2)
 	runtime.MemProfileRate = rate
 	s.Pass(patience)
 }

@@ -37,7 +37,7 @@ func (s *sim) writeAt(n *node, t token) {
 		w.Read = t.standing
 	}
 	if t.standing != nil && s.chance(0.2) {
-		w.Context, w.If = nil, []replica.Seen{{Context: t.ctx, Standing: t.standing}}
+		w.Context, w.If = nil, []replica.Precondition{{Context: t.ctx, Standing: t.standing}}
 	}
 	s.apply(n, t, w)
 }

@@ -32,7 +32,7 @@ type pull struct {
 	full   bool
 	plan   *replica.Plan
 	known  map[string]ghost.Set // what the sender knew when it planned, of keys that have not travelled
-	intake *replica.Intake
+	intake *replica.IncomingTransfer
 	asked  *replica.Question // as it arrived at the sender; nil when the receiver must ask
 	answer *replica.Answer   // what the sender has of its answer; nil before it begins
 	more   bool              // the sender may add to the answer
@@ -53,7 +53,7 @@ type token struct {
 	ctx   clock.Context
 	known ghost.Set
 	// standing names the versions that were read; nil when none were.
-	standing *replica.Standing
+	standing *replica.VersionTag
 }
 
 // message is a frame on the network.
@@ -72,7 +72,7 @@ func newNode(name string, id clock.Actor, o replica.Options) *node {
 
 // read returns a token for the key.
 func (n *node) read(key string) token {
-	standing := replica.StandingOf(n.rep.Get(key))
+	standing := replica.VersionTagOf(n.rep.Get(key))
 	return token{key: key, ctx: n.rep.Context(key), known: n.known[key], standing: &standing}
 }
 
