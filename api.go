@@ -35,7 +35,7 @@ type (
 	// Explanation is how a key stands in the cluster.
 	Explanation = kv.Explanation
 	// Holding is what one member has of a key.
-	Holding = kv.Holding
+	Holding = kv.MemberVersions
 	// Counted is the outcome of Incr.
 	Counted = kv.Counted
 	// UpdateFunc returns the next value of a key, given what is there.
@@ -156,7 +156,7 @@ const (
 // Where tables are kept; see package kv.
 const (
 	InMemory = kv.InMemory
-	OnDisc   = kv.OnDisc
+	OnDisc   = kv.OnDisk
 )
 
 // When a table on disc is written there; see package kv. Times are such as "100ms".
@@ -308,7 +308,7 @@ type (
 	// Consistency is the kind of a table.
 	Consistency = kv.Consistency
 	// Terms say how a consistent table is asked; see [kv.WithTerms].
-	Terms = kv.Terms
+	Terms = kv.CallOptions
 )
 
 // The kinds of table.

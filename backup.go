@@ -10,7 +10,7 @@ import (
 )
 
 var (
-	_ kv.Archivist      = (*Node)(nil)
+	_ kv.BackupRestorer = (*Node)(nil)
 	_ kv.PluginExporter = (*Node)(nil)
 )
 
@@ -77,7 +77,7 @@ func (n *Node) Restore(ctx context.Context, r io.ReadSeeker, opts ...RestoreOpti
 			return out, err
 		}
 	}
-	return n.restoreBothKinds(kv.WithTerms(ctx, Terms{}), e, r, opts)
+	return n.restoreBothKinds(kv.WithCallOptions(ctx, Terms{}), e, r, opts)
 }
 
 // ExportPlugin returns the bytes of an installed module, as they were installed; see [engine.Engine.ExportPlugin].

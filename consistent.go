@@ -30,7 +30,7 @@ func (n *Node) keeper(ctx context.Context, table string) (*member.Member, *engin
 			return m, nil, err
 		}
 	}
-	if kv.TermsOf(ctx).AtLeast > 0 {
+	if kv.CallOptionsOf(ctx).AtLeast > 0 {
 		return nil, nil, fmt.Errorf("%w: at-least: only a consistent table has a version: leave it out", ErrUnsupported)
 	}
 	return nil, e, nil

@@ -39,7 +39,7 @@ func (n *Node) compareCensus(ctx context.Context, e *engine.Engine, m *member.Me
 
 // dropExtinct frees the names of groups that were adopted, recovered from, or lost with all their discs.
 func (n *Node) dropExtinct(ctx context.Context, e *engine.Engine, members []Member) (err error) {
-	var extinct []backend.Census
+	var extinct []backend.TableDirectory
 	var kept []string
 	if m := n.consistent.Member(); m != nil {
 		kept = m.Known()
@@ -80,7 +80,7 @@ func (n *Node) tellCensus(ctx context.Context, m *member.Member) {
 }
 
 func agreedNames(ctx context.Context, m *member.Member) ([]string, error) {
-	ctx, cancel := context.WithTimeout(kv.WithTerms(ctx, Terms{}), namesPatience)
+	ctx, cancel := context.WithTimeout(kv.WithCallOptions(ctx, Terms{}), namesPatience)
 	defer cancel()
 	return m.Names(ctx)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/kvnode/kvnode/strong/member"
 )
 
-var _ kv.Rescuer = (*Node)(nil)
+var _ kv.Recoverer = (*Node)(nil)
 
 // Recover lets the consistent tables go on without a majority that is gone for good; see [kv.Rescuer].
 func (n *Node) Recover(ctx context.Context, lost []string) (kv.Recovery, error) {

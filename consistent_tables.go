@@ -68,4 +68,4 @@ func (n *Node) withConsistent(ctx context.Context, all []TableInfo) []TableInfo 
 	return all
 }
 
-func locally(ctx context.Context) context.Context { return kv.WithTerms(ctx, Terms{Local: true}) }
+func locally(ctx context.Context) context.Context { return kv.WithCallOptions(ctx, Terms{Local: true}) }

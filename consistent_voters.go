@@ -15,7 +15,7 @@ import (
 // handOverTimeout leaves time for the rest of a graceful stop.
 const handOverTimeout = 7 * time.Second
 
-var _ kv.Electorate = (*Node)(nil)
+var _ kv.VoterManager = (*Node)(nil)
 
 // Voters says who votes for the consistent tables; see [kv.Electorate].
 func (n *Node) Voters(ctx context.Context) (kv.Voters, error) {

@@ -183,7 +183,7 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	show("traps_total", float64(m.traps.Load()))
 	show("alarms_total", float64(m.alarms.Load()))
 	m.node.credentials.show(show)
-	if h := m.node.consistent.Health(kv.WithTerms(context.Background(), kv.Terms{Local: true})); h != nil { // a scrape waits for no quorum
+	if h := m.node.consistent.Health(kv.WithCallOptions(context.Background(), kv.CallOptions{Local: true})); h != nil { // a scrape waits for no quorum
 		show("consistent_up", oneIf(h.Problem == ""))
 		show("consistent_version", float64(h.Version))
 	}

@@ -12,8 +12,8 @@ import (
 )
 
 var (
-	_ kv.Transactor = (*Node)(nil)
-	_ kv.Converser  = (*Node)(nil)
+	_ kv.Transactor            = (*Node)(nil)
+	_ kv.InteractiveTransactor = (*Node)(nil)
 )
 
 var errNoConsistent = fmt.Errorf("%w: a transaction needs tables that were created with --consistency strong, and there are none", ErrUnsupported)

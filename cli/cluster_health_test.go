@@ -104,7 +104,7 @@ func TestStatusWarnsOfWhoCanGetAtTheData(t *testing.T) {
 func TestHealthSeesALostVoteAtNodesThatOnlyListTheirVoters(t *testing.T) {
 	t.Parallel()
 	answers := map[string]any{
-		"/v1/cluster/status": kv.Status{Name: "a", Ready: true, Consistent: &kv.CopyStatus{Leader: "a"}, Members: []kv.Member{
+		"/v1/cluster/status": kv.Status{Name: "a", Ready: true, Consistent: &kv.ReplicaStatus{Leader: "a"}, Members: []kv.Member{
 			{Name: "a", Self: true, Connected: true, Ready: true, Disc: true}, {Name: "b", Connected: true, Ready: true, Disc: true},
 		}},
 		"/v1/cluster/voters": kv.Voters{Seats: []kv.Seat{{Node: "a", Votes: true, Connected: true}, {Node: "b", Votes: true, Lost: true}}},

@@ -32,32 +32,32 @@ func (sh *shell) withTerms(c *cli.Context) (context.Context, error) {
 	if c.IsSet("read") && read != "majority" && read != "local" {
 		return nil, usagef("--read is majority or local, not %s", quoted(read))
 	}
-	terms := kv.Terms{Local: read == "local", AtLeast: c.Uint64("at-least"), IdempotencyKey: c.String(onceName)}
+	terms := kv.CallOptions{Local: read == "local", AtLeast: c.Uint64("at-least"), IdempotencyKey: c.String(onceName)}
 	if c.IsSet(onceName) && (strings.TrimSpace(terms.IdempotencyKey) == "" || !isPlain(terms.IdempotencyKey)) {
 		return nil, usagef("--idempotency-key is empty or has control characters: give a name that no other write has")
 	}
 	if terms.Local {
 		terms.Report = sh.sayBasis
 	}
-	return kv.WithTerms(c.Context, terms), nil
+	return kv.WithCallOptions(c.Context, terms), nil
 }
 
 // warningOfIgnoredKey does a write, and warns if it had an idempotency key and no consistent table has answered.
 func (sh *shell) warningOfIgnoredKey(ctx context.Context, write func(context.Context) error) error {
-	terms := kv.TermsOf(ctx)
+	terms := kv.CallOptionsOf(ctx)
 	if terms.IdempotencyKey == "" {
 		return write(ctx)
 	}
 	isHeeded := false
-	terms.Report = func(kv.Basis) { isHeeded = true }
-	err := write(kv.WithTerms(ctx, terms))
+	terms.Report = func(kv.VersionInfo) { isHeeded = true }
+	err := write(kv.WithCallOptions(ctx, terms))
 	if err == nil && !isHeeded {
 		sh.say("kvnode: warning: only consistent tables heed --%s: this write is applied each time that it is sent", onceName)
 	}
 	return err
 }
 
-func (sh *shell) sayBasis(b kv.Basis) {
+func (sh *shell) sayBasis(b kv.VersionInfo) {
 	if b.Staleness == kv.Forever {
 		sh.say("version %d, of unknown age: the node has reached no leader since it started", b.Version)
 		return
@@ -76,7 +76,7 @@ func fillConsistentTable(w *grid, t kv.TableInfo) {
 }
 
 // describeCopy is empty for a node without consistent tables.
-func describeCopy(c *kv.CopyStatus) string {
+func describeCopy(c *kv.ReplicaStatus) string {
 	switch {
 	case c == nil:
 		return ""

@@ -105,7 +105,7 @@ func (x explanation) judge() string {
 	}
 }
 
-func (x explanation) holding(m kv.Holding) string {
+func (x explanation) holding(m kv.MemberVersions) string {
 	has, lacks := "has ", "lacks "
 	var parts []string
 	switch {

@@ -10,7 +10,7 @@ import (
 
 func TestAMemberThatIsAwayDoesNotAgreeThatAKeyIsAbsent(t *testing.T) {
 	t.Parallel()
-	var m kv.Holding
+	var m kv.MemberVersions
 	require.Equal(t, "is away; may still hold a version", explanation{}.holding(m))
 	m.Connected, m.Answered = true, true
 	require.Equal(t, "has no version", explanation{}.holding(m))

@@ -55,9 +55,9 @@ func (s *batchSender) remove(ctx context.Context, keys []string) error {
 
 // send makes a write. After the first attempt has failed, all further ones together get --timeout.
 func (s *batchSender) send(ctx context.Context, write func(context.Context) (kv.Written, error)) error {
-	terms := kv.Terms{IdempotencyKey: rand.Text(), Report: func(kv.Basis) { s.isStrong.Store(true) }}
+	terms := kv.CallOptions{IdempotencyKey: rand.Text(), Report: func(kv.VersionInfo) { s.isStrong.Store(true) }}
 	attempt := func(ctx context.Context) error {
-		ctx, cancel := within(kv.WithTerms(ctx, terms), s.command)
+		ctx, cancel := within(kv.WithCallOptions(ctx, terms), s.command)
 		defer cancel()
 		written, err := write(ctx)
 		for _, n := range written.Replaced {

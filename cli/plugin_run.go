@@ -146,7 +146,7 @@ func brokenLaws(report json.RawMessage) [][2]string {
 	var needed, good [][2]string
 	for _, l := range r.Laws {
 		switch {
-		case l.State != kv.LawBroken:
+		case l.State != kv.PropertyBroken:
 		case l.Needed:
 			needed = append(needed, [2]string{"BROKEN", lawLine(l, "needed")})
 		default:
@@ -156,7 +156,7 @@ func brokenLaws(report json.RawMessage) [][2]string {
 	return append(needed, good...)
 }
 
-func lawLine(l kv.CheckedLaw, kind string) string {
+func lawLine(l kv.CheckedProperty, kind string) string {
 	line := fmt.Sprintf("%s (%s)", cell(l.Name), kind)
 	if l.Problem != "" {
 		line += ": " + cell(l.Problem)

@@ -187,7 +187,7 @@ func fillTable(w *grid, t kv.TableInfo) {
 	w.row("deletes", t.Options.Deletes)
 	w.row("local", yesNo(t.Options.Local))
 	w.row("storage", storageOf(t.Options))
-	if t.Options.Storage == kv.OnDisc {
+	if t.Options.Storage == kv.OnDisk {
 		w.row("sync", cmp.Or(t.Options.Sync, kv.SyncAlways))
 	}
 	w.row("order", cmp.Or(t.Options.Order, kv.AnyOrder))

@@ -43,7 +43,7 @@ func (sh *shell) tableAlter(c *cli.Context) error {
 		return usagef("say what is to change, such as --ack quorum")
 	}
 	ask := sh.ask
-	if options.Storage == kv.OnDisc && !c.IsSet("timeout") {
+	if options.Storage == kv.OnDisk && !c.IsSet("timeout") {
 		ask = sh.stream
 	}
 	return ask(c, func(ctx context.Context, client *rest.Client) error {

@@ -54,7 +54,7 @@ func (sh *shell) tortureReally(c *cli.Context) error {
 }
 
 // isOnDisc says whether the nodes are to keep their tables on disc.
-func isOnDisc(c *cli.Context) bool { return c.String("storage") == string(kv.OnDisc) }
+func isOnDisc(c *cli.Context) bool { return c.String("storage") == string(kv.OnDisk) }
 
 // faultsOf are the faults asked for, or all.
 func faultsOf(c *cli.Context) ([]torture.Fault, error) {

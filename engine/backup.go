@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	_ kv.Archivist      = (*Engine)(nil)
+	_ kv.BackupRestorer = (*Engine)(nil)
 	_ kv.PluginExporter = (*Engine)(nil)
 )
 

@@ -30,21 +30,21 @@ func (e *Engine) Invite(ctx context.Context, isInVain func() error) error {
 	if err := isInVain(); err != nil {
 		return err
 	}
-	return e.NoteCensus(ctx, backend.Census{})
+	return e.NoteCensus(ctx, backend.TableDirectory{})
 }
 
 // Invited is closed once this node knows of an invitation, or of any census.
 func (e *Engine) Invited() <-chan struct{} { return e.core.space.invited }
 
 // Censuses returns the latest that is known of each group. One that was recovered since has no names.
-func (e *Engine) Censuses() (all []backend.Census) {
+func (e *Engine) Censuses() (all []backend.TableDirectory) {
 	s := e.core.space
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for _, key := range slices.Sorted(maps.Keys(s.facts.Censuses)) {
 		if c := s.facts.InForce(s.facts.Censuses[key]); c.Origin != 0 {
 			group := backend.Group{Origin: c.Origin, Generation: c.Generation}
-			all = append(all, backend.Census{Group: group, Version: c.Version, Voters: c.Voters, Names: slices.Clone(c.Names)})
+			all = append(all, backend.TableDirectory{Group: group, Version: c.Version, Voters: c.Voters, Names: slices.Clone(c.Names)})
 		}
 	}
 	return all
@@ -52,7 +52,7 @@ func (e *Engine) Censuses() (all []backend.Census) {
 
 // NoteCensus writes a census down, unless it is outdated or says nothing new, and waits until the
 // connected members have it.
-func (e *Engine) NoteCensus(ctx context.Context, c backend.Census) error {
+func (e *Engine) NoteCensus(ctx context.Context, c backend.TableDirectory) error {
 	next := catalogue.TableDirectory{Origin: c.Origin, Generation: c.Generation, Version: c.Version, Voters: c.Voters, Names: c.Names}
 	return e.decideWhenReady(ctx, next.Key(), func(held []replica.Version) ([]byte, error) {
 		isNews := len(held) != 1 // siblings are joined

@@ -20,8 +20,8 @@ import (
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
-func census(version uint64, names ...string) backend.Census {
-	return backend.Census{Group: backend.Group{Origin: 7}, Version: version, Voters: 3, Names: names}
+func census(version uint64, names ...string) backend.TableDirectory {
+	return backend.TableDirectory{Group: backend.Group{Origin: 7}, Version: version, Voters: 3, Names: names}
 }
 
 func confirmed() bool { return true }
@@ -70,7 +70,7 @@ func TestCensusOfTheHighestVersionHoldsWhicheverIsWrittenLast(t *testing.T) {
 		c.Converge()
 		require.NoError(t, b.NoteCensus(t.Context(), census(8, "bank")))
 		for _, n := range []*enginetest.Node{a, b} {
-			require.Equal(t, []backend.Census{census(9)}, n.Censuses())
+			require.Equal(t, []backend.TableDirectory{census(9)}, n.Censuses())
 			_, isTaken := n.Whose("bank")
 			require.False(t, isTaken)
 		}
@@ -221,7 +221,7 @@ func TestCensusOfARecoveredGroupTakesNoName(t *testing.T) {
 		require.NoError(t, a.NoteCensus(t.Context(), next))
 		require.NoError(t, a.NoteCensus(t.Context(), census(1, "carts")))
 		require.Empty(t, a.Contested())
-		require.Equal(t, []backend.Census{{Group: census(1).Group, Version: 1}, next}, a.Censuses())
+		require.Equal(t, []backend.TableDirectory{{Group: census(1).Group, Version: 1}, next}, a.Censuses())
 	})
 }
 

@@ -33,7 +33,7 @@ func (e *Engine) Explain(ctx context.Context, table, key string) (kv.Explanation
 		if !replies[i].Knows {
 			has = slices.DeleteFunc(slices.Clone(newest), func(d clock.Dot) bool { return !t.partition(key).knows(m.Incarnation, d) })
 		}
-		out.Members = append(out.Members, kv.Holding{
+		out.Members = append(out.Members, kv.MemberVersions{
 			Name: m.Name, Incarnation: m.Incarnation.Short(), Self: m.Self, Connected: m.Connected, Answered: replies[i].Knows,
 			Has: dotsBut(has, nil), Lacks: dotsBut(newest, has), Outdated: dotsBut(has, newest),
 		})

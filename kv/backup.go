@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Archivist is a Store that gives out what it has as one file, and takes it back.
-type Archivist interface {
+// BackupRestorer is a Store that gives out what it has as one file, and takes it back.
+type BackupRestorer interface {
 	// Backup writes tables and handlers, with all that ready, connected members had confirmed when it
 	// began. Nothing is written before that is here. What was written is a backup only if the error is
 	// nil.

@@ -50,30 +50,30 @@ type CheckReport struct {
 	// those that it is installed with.
 	Limits *Limits `json:"limits,omitempty"`
 	// Laws are one or more.
-	Laws []CheckedLaw `json:"laws"`
+	Laws []CheckedProperty `json:"laws"`
 }
 
-// CheckedLaw is one law of handlers, and what was found of it.
-type CheckedLaw struct {
+// CheckedProperty is one law of handlers, and what was found of it.
+type CheckedProperty struct {
 	Name string `json:"name,omitempty"`
 	// Needed says that a node relies on it; the others are merely good.
-	Needed bool     `json:"needed"`
-	State  LawState `json:"state"`
+	Needed bool          `json:"needed"`
+	State  PropertyState `json:"state"`
 	// Problem says how the law is broken.
 	Problem string `json:"problem,omitempty"`
 }
 
-// LawState is what was found of a law.
-type LawState string
+// PropertyState is what was found of a law.
+type PropertyState string
 
 // The states of a law.
 const (
-	// LawHeld: nothing was found that breaks it. That is no proof.
-	LawHeld LawState = "held"
-	// LawBroken: there is a counterexample.
-	LawBroken LawState = "broken"
-	// LawNotApplicable: no conflict was found that the law says anything about. It is not counted.
-	LawNotApplicable LawState = "not applicable"
+	// PropertyHeld: nothing was found that breaks it. That is no proof.
+	PropertyHeld PropertyState = "held"
+	// PropertyBroken: there is a counterexample.
+	PropertyBroken PropertyState = "broken"
+	// PropertyNotApplicable: no conflict was found that the law says anything about. It is not counted.
+	PropertyNotApplicable PropertyState = "not applicable"
 )
 
 // ReadCheck reads the summary of a check report for the module with this SHA-256. The error is
@@ -82,7 +82,7 @@ func ReadCheck(report []byte, sha256 string) (CheckSummary, error) {
 	var r struct {
 		CheckReport
 
-		Laws []countedLaw `json:"laws"`
+		Laws []countedProperty `json:"laws"`
 	}
 	if len(report) > MaxCheckBytes {
 		return CheckSummary{}, fmt.Errorf("%w (it has %d bytes)", ErrBadCheck, len(report))
@@ -96,31 +96,31 @@ func ReadCheck(report []byte, sha256 string) (CheckSummary, error) {
 	case len(r.Laws) == 0:
 		return CheckSummary{}, fmt.Errorf("%w (it lists no laws)", ErrBadCheck)
 	}
-	return countLaws(r.Laws)
+	return countProperties(r.Laws)
 }
 
-// countedLaw is what counts of a CheckedLaw. The rest of it is for people, and keeps no report out.
-type countedLaw struct {
-	Needed bool     `json:"needed"`
-	State  LawState `json:"state"`
+// countedProperty is what counts of a CheckedProperty. The rest of it is for people, and keeps no report out.
+type countedProperty struct {
+	Needed bool          `json:"needed"`
+	State  PropertyState `json:"state"`
 }
 
-func countLaws(laws []countedLaw) (CheckSummary, error) {
+func countProperties(properties []countedProperty) (CheckSummary, error) {
 	var s CheckSummary
-	for _, law := range laws {
+	for _, property := range properties {
 		all, held := &s.Good, &s.GoodHeld
-		if law.Needed {
+		if property.Needed {
 			all, held = &s.Needed, &s.NeededHeld
 		}
-		switch law.State {
-		case LawHeld:
+		switch property.State {
+		case PropertyHeld:
 			*all++
 			*held++
-		case LawBroken:
+		case PropertyBroken:
 			*all++
-		case LawNotApplicable:
+		case PropertyNotApplicable:
 		default:
-			return CheckSummary{}, fmt.Errorf("%w (the state %.40q of a law is unknown)", ErrBadCheck, law.State)
+			return CheckSummary{}, fmt.Errorf("%w (the state %.40q of a law is unknown)", ErrBadCheck, property.State)
 		}
 	}
 	return s, nil

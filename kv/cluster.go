@@ -60,7 +60,7 @@ type Status struct {
 	// when nothing is. A loss is told until somebody removes the damaged store that was set aside.
 	Disc string `json:"disc,omitempty"`
 	// Consistent is nil where there are no consistent tables.
-	Consistent *CopyStatus `json:"consistent,omitempty"`
+	Consistent *ReplicaStatus `json:"consistent,omitempty"`
 	// Findings counts what the self-audit has found at this incarnation: keys whose data broke, and
 	// partitions that differ from a peer's.
 	Findings int64 `json:"findings"`

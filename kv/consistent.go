@@ -16,8 +16,8 @@ const (
 	Strong Consistency = "strong"
 )
 
-// Terms say how a consistent table is asked.
-type Terms struct {
+// CallOptions say how a consistent table is asked.
+type CallOptions struct {
 	// Local lets a read take the asked node's copy as it is, also without a majority.
 	Local bool
 	// AtLeast lets a read wait until the copy has this version.
@@ -28,32 +28,32 @@ type Terms struct {
 	// OmitPrevious says that nobody looks at Written.Previous, so that a put need not read its key, nor an idempotency key keep that value.
 	OmitPrevious bool
 	// Report, unless it is nil, is told what an answer rests on, in the caller's goroutine.
-	Report func(Basis)
+	Report func(VersionInfo)
 }
 
-// Basis is the state of all consistent tables that was read, or that a write has made.
-type Basis struct {
+// VersionInfo is the state of all consistent tables that was read, or that a write has made.
+type VersionInfo struct {
 	Version uint64
 	// Staleness is how long ago the copy of a local read was last known to be up to date. It is
 	// Forever if it has reached no leader since its node started.
 	Staleness time.Duration
 }
 
-type termsKey struct{}
+type callOptionsKey struct{}
 
-// WithTerms returns a context whose calls have these terms.
-func WithTerms(ctx context.Context, t Terms) context.Context {
-	return context.WithValue(ctx, termsKey{}, t)
+// WithCallOptions returns a context whose calls have these terms.
+func WithCallOptions(ctx context.Context, t CallOptions) context.Context {
+	return context.WithValue(ctx, callOptionsKey{}, t)
 }
 
-// TermsOf returns what WithTerms has put into a context, or the zero Terms.
-func TermsOf(ctx context.Context) Terms {
-	t, _ := ctx.Value(termsKey{}).(Terms)
+// CallOptionsOf returns what WithCallOptions has put into a context, or the zero Terms.
+func CallOptionsOf(ctx context.Context) CallOptions {
+	t, _ := ctx.Value(callOptionsKey{}).(CallOptions)
 	return t
 }
 
-// Discerner is a Store that heeds Terms.
-type Discerner interface {
+// StrongTableReporter is a Store that heeds Terms.
+type StrongTableReporter interface {
 	// HasConsistentTables is false while no answer would be reported, so that callers can save the effort. It never waits.
 	HasConsistentTables() bool
 }

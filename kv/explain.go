@@ -17,11 +17,11 @@ type Explanation struct {
 	Options TableOptions
 	Handler *Handler
 	// Members are the known nodes by name; of a local table, the one that was asked.
-	Members []Holding
+	Members []MemberVersions
 }
 
-// Holding is what one member has of a key. Versions are named by their Dot.
-type Holding struct {
+// MemberVersions is what one member has of a key. Versions are named by their Dot.
+type MemberVersions struct {
 	Name string `json:"name"`
 	// Incarnation is what the dots begin with that the member writes now.
 	Incarnation string `json:"incarnation"`

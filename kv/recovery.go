@@ -2,8 +2,8 @@ package kv
 
 import "context"
 
-// Rescuer is a Store that can mend the group of voters of its consistent tables.
-type Rescuer interface {
+// Recoverer is a Store that can mend the group of voters of its consistent tables.
+type Recoverer interface {
 	// Recover goes on from the most advanced copy that can be reached, when a majority of the voters is
 	// gone for good. What only the lost had is gone. They must all be named; without names nothing is
 	// done, and the result says what would be.

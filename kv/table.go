@@ -68,8 +68,8 @@ type Storage string
 const (
 	// InMemory keeps a table in the memory of its nodes alone. TableInfo leaves it out.
 	InMemory Storage = "memory"
-	// OnDisc keeps a table on disc too, so that it outlives the processes.
-	OnDisc Storage = "disc"
+	// OnDisk keeps a table on disc too, so that it outlives the processes.
+	OnDisk Storage = "disc"
 )
 
 // Sync says whether writes to a table on disc wait until they are there.
@@ -114,7 +114,7 @@ const (
 // TableAlterer is a Store whose tables can change.
 type TableAlterer interface {
 	// AlterTable gives a table other options in the whole cluster; zero fields of o stay as they are.
-	// The type and whether it is replicated cannot change: ErrBadOption. With storage OnDisc it returns
+	// The type and whether it is replicated cannot change: ErrBadOption. With storage OnDisk it returns
 	// once every connected member with a disc has the table there; InMemory drops the sync.
 	AlterTable(ctx context.Context, name string, o TableOptions) (TableInfo, error)
 }

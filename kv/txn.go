@@ -8,8 +8,8 @@ type Transactor interface {
 	Txn(ctx context.Context, t Txn) (TxnResult, error)
 }
 
-// Converser is a Store with transactions in several parts.
-type Converser interface {
+// InteractiveTransactor is a Store with transactions in several parts.
+type InteractiveTransactor interface {
 	// Converse calls talk once, and commits what its parts have done unless it returns an error. It
 	// returns the version of the writes, or that at which it has read if there were none. After
 	// ErrConflict or ErrLocked nothing is written, and the caller may begin again.

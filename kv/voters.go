@@ -2,8 +2,8 @@ package kv
 
 import "context"
 
-// Electorate is a Store with voters for consistent tables.
-type Electorate interface {
+// VoterManager is a Store with voters for consistent tables.
+type VoterManager interface {
 	// Voters says who votes, as far as the asked node knows.
 	Voters(ctx context.Context) (Voters, error)
 	// SetVoters gives the votes to these nodes, which must be there and have data directories, and
@@ -37,8 +37,8 @@ type Seat struct {
 	Behind bool `json:"behind,omitempty"`
 }
 
-// CopyStatus is how a node's copy of the consistent tables is.
-type CopyStatus struct {
+// ReplicaStatus is how a node's copy of the consistent tables is.
+type ReplicaStatus struct {
 	Version uint64 `json:"version"`
 	// Leader is the node that this one follows, or itself; empty while it knows none.
 	Leader string `json:"leader,omitempty"`

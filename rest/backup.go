@@ -20,7 +20,7 @@ var errLacksVerb = fmt.Errorf("%w: what stands behind this server cannot do it",
 
 // backup answers with a file. One that breaks off is cut, so that the client does not take it for a whole one.
 func (s *Server) backup(w *tracked, r *http.Request) error {
-	store, ok := s.store.(kv.Archivist)
+	store, ok := s.store.(kv.BackupRestorer)
 	if !ok {
 		return errLacksVerb
 	}
@@ -65,7 +65,7 @@ func checkNames(r *http.Request) error {
 
 // restore takes a backup. It is kept in a temporary file until all of it is here, so it may have any size.
 func (s *Server) restore(w *tracked, r *http.Request) (err error) {
-	store, ok := s.store.(kv.Archivist)
+	store, ok := s.store.(kv.BackupRestorer)
 	if !ok {
 		return errLacksVerb
 	}

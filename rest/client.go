@@ -110,7 +110,7 @@ func (r request) target() string {
 
 // send returns the answer when it is a good one; the caller closes its body.
 func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
-	if t := kv.TermsOf(ctx); t.Local || t.AtLeast > 0 || t.IdempotencyKey != "" || t.Report != nil {
+	if t := kv.CallOptionsOf(ctx); t.Local || t.AtLeast > 0 || t.IdempotencyKey != "" || t.Report != nil {
 		return c.sendOnTerms(ctx, r, t)
 	}
 	if len(c.nodes.all) > 1 {

@@ -54,7 +54,7 @@ type localSource struct{ visible }
 func (l localSource) Status(ctx context.Context) (kv.Status, error) { return l.status(ctx) }
 
 func (l localSource) Voters(ctx context.Context) (kv.Voters, error) {
-	if store, ok := l.store.(kv.Electorate); ok {
+	if store, ok := l.store.(kv.VoterManager); ok {
 		return store.Voters(ctx)
 	}
 	return kv.Voters{}, nil

@@ -11,10 +11,10 @@ import (
 
 // ExplanationJSON is a kv.Explanation in JSON.
 type ExplanationJSON struct {
-	Entry   EntryJSON       `json:"entry"`
-	Options kv.TableOptions `json:"options"`
-	Handler *kv.Handler     `json:"handler,omitempty"`
-	Members []kv.Holding    `json:"members"`
+	Entry   EntryJSON           `json:"entry"`
+	Options kv.TableOptions     `json:"options"`
+	Handler *kv.Handler         `json:"handler,omitempty"`
+	Members []kv.MemberVersions `json:"members"`
 }
 
 // NewExplanationJSON encodes an explanation. It shares the entry's bytes.

@@ -23,7 +23,7 @@ type adoptionJSON struct {
 }
 
 func (s *Server) recoverTables(w *tracked, r *http.Request) error {
-	store, ok := s.store.(kv.Rescuer)
+	store, ok := s.store.(kv.Recoverer)
 	if !ok {
 		return errLacksVerb
 	}
@@ -39,7 +39,7 @@ func (s *Server) recoverTables(w *tracked, r *http.Request) error {
 }
 
 func (s *Server) adoptTables(w *tracked, r *http.Request) error {
-	store, ok := s.store.(kv.Rescuer)
+	store, ok := s.store.(kv.Recoverer)
 	if !ok {
 		return errLacksVerb
 	}

@@ -120,7 +120,7 @@ func (c Config) withDefaults() Config {
 type Server struct {
 	config      Config
 	store       Store
-	discerner   kv.Discerner // nil if the store heeds no terms
+	discerner   kv.StrongTableReporter // nil if the store heeds no terms
 	log         *slog.Logger
 	mux         *http.ServeMux
 	paths       map[string]methods
@@ -153,7 +153,7 @@ func NewServer(config Config) (*Server, error) {
 		config: config, store: config.Store, log: config.Logger, troubles: newSparing(config.Logger),
 		mux: http.NewServeMux(), paths: map[string]methods{}, origins: newOrigins(config), peers: newPeerTransport(config), closing: make(chan struct{}),
 	}
-	s.discerner, _ = config.Store.(kv.Discerner)
+	s.discerner, _ = config.Store.(kv.StrongTableReporter)
 	s.room = newRoom(config.MaxStreamBytes)
 	s.register()
 	s.loans.open = map[*borrower]chan struct{}{}

@@ -61,7 +61,7 @@ type session struct {
 }
 
 // begin returns the ID of a new session once the store runs it.
-func (ss *sessions) begin(store kv.Converser, user string, life time.Duration) (string, error) {
+func (ss *sessions) begin(store kv.InteractiveTransactor, user string, life time.Duration) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), life)
 	s := &session{
 		id: rand.Text(), user: user, cancel: cancel,
@@ -238,7 +238,7 @@ func (ss *sessions) close() {
 	ss.running.Wait()
 }
 
-func (s *session) run(ctx context.Context, store kv.Converser) {
+func (s *session) run(ctx context.Context, store kv.InteractiveTransactor) {
 	s.version, s.err = store.Converse(ctx, func(part kv.TxnPart) error {
 		for {
 			select {

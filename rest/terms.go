@@ -47,11 +47,11 @@ func withTerms(w *tracked, r *http.Request) (*http.Request, error) {
 	}
 	atLeast, err := uintParam(r, paramAtLeast)
 	_, mayWantPrevious := param(r, "previous")
-	terms := kv.Terms{Local: read == "local", AtLeast: atLeast, OmitPrevious: !mayWantPrevious}
+	terms := kv.CallOptions{Local: read == "local", AtLeast: atLeast, OmitPrevious: !mayWantPrevious}
 	if key := r.Header.Get(headerOnce); key != "" {
 		terms.IdempotencyKey = w.user.Name() + "\n" + key // no user takes another one's keys
 	}
-	terms.Report = func(b kv.Basis) {
+	terms.Report = func(b kv.VersionInfo) {
 		w.set(headerVersion, strconv.FormatUint(b.Version, 10))
 		switch {
 		case b.Staleness == kv.Forever:
@@ -60,11 +60,11 @@ func withTerms(w *tracked, r *http.Request) (*http.Request, error) {
 			w.Header().Set(headerStaleness, strconv.FormatInt(b.Staleness.Milliseconds(), 10))
 		}
 	}
-	return r.WithContext(kv.WithTerms(r.Context(), terms)), err
+	return r.WithContext(kv.WithCallOptions(r.Context(), terms)), err
 }
 
 // under returns the request with those terms that it has a use for.
-func (r request) under(t kv.Terms) request {
+func (r request) under(t kv.CallOptions) request {
 	r.needsHeaders = t.Report != nil
 	isRead := r.reads()
 	if !isRead && t.IdempotencyKey != "" {
@@ -83,8 +83,8 @@ func (r request) under(t kv.Terms) request {
 }
 
 // sendOnTerms is send for a context that has terms.
-func (c *Client) sendOnTerms(ctx context.Context, r request, terms kv.Terms) (*http.Response, error) {
-	resp, err := c.send(kv.WithTerms(ctx, kv.Terms{}), r.under(terms))
+func (c *Client) sendOnTerms(ctx context.Context, r request, terms kv.CallOptions) (*http.Response, error) {
+	resp, err := c.send(kv.WithCallOptions(ctx, kv.CallOptions{}), r.under(terms))
 	if complainsOf(err, `unknown query parameter "`+paramAtLeast+`"`) {
 		err = fmt.Errorf("%w: read and at-least are for reads of keys, at a node that knows consistent tables", kv.ErrUnsupported)
 	}
@@ -92,7 +92,7 @@ func (c *Client) sendOnTerms(ctx context.Context, r request, terms kv.Terms) (*h
 		return resp, err
 	}
 	if version, err := strconv.ParseUint(resp.Header.Get(headerVersion), 10, 64); err == nil {
-		terms.Report(kv.Basis{Version: version, Staleness: stalenessOf(resp.Header.Get(headerStaleness))})
+		terms.Report(kv.VersionInfo{Version: version, Staleness: stalenessOf(resp.Header.Get(headerStaleness))})
 	}
 	return resp, err
 }

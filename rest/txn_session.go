@@ -31,7 +31,7 @@ type committedJSON struct {
 }
 
 func (s *Server) beginSession(w *tracked, r *http.Request) error {
-	store, ok := s.store.(kv.Converser)
+	store, ok := s.store.(kv.InteractiveTransactor)
 	if !ok {
 		return errLacksVerb
 	}

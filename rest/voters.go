@@ -20,7 +20,7 @@ type choiceJSON struct {
 }
 
 func (s *Server) voters(w *tracked, r *http.Request) error {
-	store, ok := s.store.(kv.Electorate)
+	store, ok := s.store.(kv.VoterManager)
 	if !ok {
 		return errLacksVerb
 	}
@@ -32,7 +32,7 @@ func (s *Server) voters(w *tracked, r *http.Request) error {
 }
 
 func (s *Server) setVoters(w *tracked, r *http.Request) error {
-	store, ok := s.store.(kv.Electorate)
+	store, ok := s.store.(kv.VoterManager)
 	if !ok {
 		return errLacksVerb
 	}

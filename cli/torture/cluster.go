@@ -113,7 +113,7 @@ func (c *cluster) arguments(n *node) ([]string, error) {
 		"--name", n.name, "--cluster", c.name, "--http", "127.0.0.1:0", "--route", n.route, "--advertise", c.links.Addr(n.name),
 	}
 	if n.data != "" {
-		args = append(args, "--data", n.data, "--storage", string(kv.OnDisc))
+		args = append(args, "--data", n.data, "--storage", string(kv.OnDisk))
 	}
 	for _, other := range c.nodes {
 		if other == n {

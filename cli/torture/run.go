@@ -219,7 +219,7 @@ func (r *run) furnish(ctx context.Context) error {
 	for _, table := range tableNames() {
 		options := optionsOf(table)
 		if r.o.OnDisc {
-			options.Storage = kv.OnDisc
+			options.Storage = kv.OnDisk
 		}
 		if _, err := api.CreateTable(ctx, table, options); err != nil {
 			return fmt.Errorf("create table %s: %w", table, err)

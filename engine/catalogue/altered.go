@@ -45,7 +45,7 @@ func options() []option {
 func Differences(is, wanted kv.TableOptions) map[string]string {
 	out := map[string]string{}
 	for _, o := range options() {
-		if o.get(is) != o.get(wanted) || o.name == "sync" && is.Storage != kv.OnDisc && wanted.Storage == kv.OnDisc {
+		if o.get(is) != o.get(wanted) || o.name == "sync" && is.Storage != kv.OnDisk && wanted.Storage == kv.OnDisk {
 			out[o.name] = o.get(wanted)
 		}
 	}

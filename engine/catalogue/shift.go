@@ -48,16 +48,16 @@ func StorageChangeOf(c record.Codec, versions []replica.Version) (held StorageCh
 }
 
 // IsKept says whether members with a disc write the table there.
-func (f TableFact) IsKept() bool { return f.Options.Storage == kv.OnDisc || f.Shift.Stage == ToDisk }
+func (f TableFact) IsKept() bool { return f.Options.Storage == kv.OnDisk || f.Shift.Stage == ToDisk }
 
 // shifted is the table after a shift. In memory it has no sync, whatever the other side of a split set.
 func (f TableFact) shifted(t StorageChange) TableFact {
 	if t.Stamp != 0 && t.Epoch == f.Epoch {
 		if f.Shift, f.Options.Storage = t, ""; t.Stage == OnDisk {
-			f.Options.Storage = kv.OnDisc
+			f.Options.Storage = kv.OnDisk
 		}
 	}
-	if f.Options.Storage != kv.OnDisc {
+	if f.Options.Storage != kv.OnDisk {
 		f.Options.Sync = ""
 	}
 	return f

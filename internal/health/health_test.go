@@ -17,7 +17,7 @@ func check(names string, v kv.Voters, change func(*health.Report)) health.Cluste
 		members = append(members, kv.Member{Name: name, HTTP: name, Self: i == 0, Connected: true, Ready: true, Disc: name == strings.ToLower(name)})
 	}
 	report := func(m kv.Member) (health.Report, error) {
-		r := health.Report{Status: kv.Status{Name: m.Name, Ready: true, Members: members, Consistent: &kv.CopyStatus{}}, Voters: v}
+		r := health.Report{Status: kv.Status{Name: m.Name, Ready: true, Members: members, Consistent: &kv.ReplicaStatus{}}, Voters: v}
 		if change != nil && !m.Self {
 			change(&r)
 		}
@@ -82,7 +82,7 @@ func TestAbsentVoterIsNotToBeForgottenWithoutAMajority(t *testing.T) {
 	t.Parallel()
 	members := []kv.Member{{Name: "a", Self: true, Connected: true, Disc: true}, {Name: "b", Disc: true}, {Name: "diskless"}}
 	advice := func(problem string, member int) string {
-		first := health.Report{Status: kv.Status{Name: "a", Ready: true, Members: members, Consistent: &kv.CopyStatus{Problem: problem}}}
+		first := health.Report{Status: kv.Status{Name: "a", Ready: true, Members: members, Consistent: &kv.ReplicaStatus{Problem: problem}}}
 		return strings.Join(health.Check(first, nil)[member].Problems, "; ")
 	}
 	const noMajority = "strong tables need 2 of the voters a, b; b is down: start b, or run 'kvnode cluster recover' if the majority is gone permanently"

@@ -17,7 +17,7 @@ import (
 var writeConsistent = flag.String("write-consistent", "", "write a data directory with consistent tables there, for testdata/consistent")
 
 func payOnce(ctx context.Context, n *kvnode.Node) (kv.TxnResult, error) {
-	return n.Txn(kv.WithTerms(ctx, kv.Terms{IdempotencyKey: "pay"}), kv.Txn{Then: []kv.Step{
+	return n.Txn(kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: "pay"}), kv.Txn{Then: []kv.Step{
 		{Op: kv.OpIncr, Table: "bank", Key: "anna", By: -30}, {Op: kv.OpIncr, Table: "bank", Key: "bob", By: 30},
 	}})
 }

@@ -28,11 +28,11 @@ func TestConsistentTablesHeedTermsOverHTTPAlsoThroughAPeer(t *testing.T) {
 		client := must(rest.NewClient(addr))
 		t.Cleanup(client.Close)
 		for range 3 {
-			var basis kv.Basis
-			counted := must(client.Incr(kv.WithTerms(ctx, kv.Terms{IdempotencyKey: "x", Report: func(b kv.Basis) { basis = b }}), "bank", "n", 1))
+			var basis kv.VersionInfo
+			counted := must(client.Incr(kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: "x", Report: func(b kv.VersionInfo) { basis = b }}), "bank", "n", 1))
 			require.EqualValues(t, 1, counted.Number)
 			require.Equal(t, strconv.FormatUint(basis.Version, 10), kv.Tag(counted.Contexts[0]))
-			require.Equal(t, "1", string(must(client.Value(kv.WithTerms(ctx, kv.Terms{Local: true, AtLeast: basis.Version}), "bank", "n"))))
+			require.Equal(t, "1", string(must(client.Value(kv.WithCallOptions(ctx, kv.CallOptions{Local: true, AtLeast: basis.Version}), "bank", "n"))))
 		}
 	}
 }

@@ -78,7 +78,7 @@ func TestRecoveryWhileTheLostLiveLosesNothingThatTheyHave(t *testing.T) {
 	for _, lost := range []*kvnode.Node{b, c} {
 		awaitEnd(t, kv.ErrTwoGroups, func() error { return errOf(lost.Get(ctx, "bank", "k")) })
 	}
-	awaitEnd(t, nil, func() error { return errOf(b.Get(kv.WithTerms(ctx, kv.Terms{Local: true}), "bank", "k")) })
+	awaitEnd(t, nil, func() error { return errOf(b.Get(kv.WithCallOptions(ctx, kv.CallOptions{Local: true}), "bank", "k")) })
 	require.Eventually(t, func() bool { return strings.Contains(must(b.Status(ctx)).Consistent.Problem, "cluster adopt") }, patience, 20*time.Millisecond)
 	adopted := adopt(t, b)
 	require.Regexp(t, `^bank\.[0-9a-f]{8}$`, adopted[0].Name)

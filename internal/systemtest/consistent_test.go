@@ -110,7 +110,7 @@ func TestLargeValueIsReplacedAndDeletedUnderIdempotencyKeys(t *testing.T) {
 	require.NoError(t, createBank(ctx, n))
 	client := must(rest.NewClient(n.HTTPAddr()))
 	defer client.Close()
-	once := func(key string) context.Context { return kv.WithTerms(ctx, kv.Terms{IdempotencyKey: key}) }
+	once := func(key string) context.Context { return kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: key}) }
 	large := []kv.KV{{Key: "k", Value: make([]byte, kv.MaxValueBytes)}}
 	must(client.Put(once("1"), "bank", large))
 	require.NoError(t, n.Set(once("2"), "bank", "k", large[0].Value))

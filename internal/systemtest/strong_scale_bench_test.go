@@ -65,7 +65,7 @@ func dropAndSweep(ctx context.Context, b *testing.B, n *kvnode.Node, keys int) {
 	b.Helper()
 	const batchKeys = 5000
 	var version uint64
-	reporting := kv.WithTerms(ctx, kv.Terms{Report: func(at kv.Basis) { version = at.Version }})
+	reporting := kv.WithCallOptions(ctx, kv.CallOptions{Report: func(at kv.VersionInfo) { version = at.Version }})
 	_, _ = n.Get(reporting, "other", "absent")
 	require.NotZero(b, version)
 	end := version + uint64(keys/batchKeys) + 2

@@ -108,7 +108,7 @@ func (v *voters) commits(t *testing.T) {
 		require.NoError(t, n.Transact(ctx, func(tx *kvnode.Tx) error {
 			return errors.Join(tx.Put(one, "k", []byte(value)), tx.Put(two, "l", []byte(value)))
 		}))
-		require.Equal(t, "k="+value, pairsOf(n.Match(kv.WithTerms(ctx, kv.Terms{Local: true}), one, kvnode.Pattern{})))
+		require.Equal(t, "k="+value, pairsOf(n.Match(kv.WithCallOptions(ctx, kv.CallOptions{Local: true}), one, kvnode.Pattern{})))
 		require.NoError(t, v.at(i+1).Transact(ctx, func(tx *kvnode.Tx) error {
 			require.Equal(t, "k="+value+"l="+value, pairsOf(tx.Scan(one, kvnode.Query{}))+pairsOf(tx.Scan(two, kvnode.Query{})))
 			return nil
@@ -124,7 +124,7 @@ func (v *voters) spreads(t *testing.T) {
 			counted, err := n.Incr(ctx, table, strconv.Itoa(i), 1)
 			return err == nil && counted.Acked == len(v.nodes)
 		}, patience, time.Millisecond)
-		local := kv.WithTerms(ctx, kv.Terms{Local: true})
+		local := kv.WithCallOptions(ctx, kv.CallOptions{Local: true})
 		for _, other := range v.nodes {
 			require.Equal(t, pairsOf(n.Scan(local, table, kvnode.Query{})), pairsOf(other.Scan(local, table, kvnode.Query{})))
 		}
@@ -218,7 +218,7 @@ func (v *voters) crossesLocks(t *testing.T) {
 }
 
 func (v *voters) repeats(t *testing.T) {
-	ctx, table := kv.WithTerms(patient(t), kv.Terms{IdempotencyKey: "once"}), v.table(t, "")
+	ctx, table := kv.WithCallOptions(patient(t), kv.CallOptions{IdempotencyKey: "once"}), v.table(t, "")
 	require.NoError(t, atOnce(6, func(i int) error {
 		return v.at(i).Transact(ctx, func(tx *kvnode.Tx) error { return errOf(tx.Incr(table, "n", 1)) })
 	}))
@@ -226,7 +226,7 @@ func (v *voters) repeats(t *testing.T) {
 }
 
 func (v *voters) losesAnswer(t *testing.T) {
-	ctx, table := kv.WithTerms(patient(t), kv.Terms{IdempotencyKey: "lost"}), v.table(t, "")
+	ctx, table := kv.WithCallOptions(patient(t), kv.CallOptions{IdempotencyKey: "lost"}), v.table(t, "")
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: v.at(0).HTTPAddr()})
 	proxy.ModifyResponse = func(*http.Response) error { return errAbort }
 	proxy.ErrorHandler = func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) }
@@ -345,7 +345,7 @@ func (v *voters) splits(t *testing.T) {
 		require.Error(t, err)
 		require.NotErrorIs(t, err, kvnode.ErrOutcomeUnknown)
 		require.NoError(t, v.at(1).Set(ctx, table, "k", []byte("majority")))
-		require.Empty(t, pairsOf(a.Scan(kv.WithTerms(ctx, kv.Terms{Local: true}), table, kvnode.Query{})))
+		require.Empty(t, pairsOf(a.Scan(kv.WithCallOptions(ctx, kv.CallOptions{Local: true}), table, kvnode.Query{})))
 		require.NoError(t, a.Set(ctx, "always", "k", nil))
 		return tx.Put(table, "k", []byte("taken for dead"))
 	}, kvnode.Attempts(1)), kvnode.ErrLocked)

@@ -32,7 +32,7 @@ func sample() []archive.Record {
 		{Plugin: &archive.Plugin{Name: "carts", SHA256: sha, Number: 3, Limits: kv.Limits{Fuel: 5_000_000, Reset: kv.ResetNone}, Check: []byte("{}"), Module: module}},
 		{Table: &archive.Table{
 			Name:    "carts",
-			Options: kv.TableOptions{Type: kv.OrderedSet, Ack: kv.AckOne, Unresolved: kv.LWW, Deletes: kv.VisibleDeletes, Handler: "carts", Local: true, Storage: kv.OnDisc},
+			Options: kv.TableOptions{Type: kv.OrderedSet, Ack: kv.AckOne, Unresolved: kv.LWW, Deletes: kv.VisibleDeletes, Handler: "carts", Local: true, Storage: kv.OnDisk},
 			Handler: &handler, Earlier: []archive.Handler{{Plugin: "carts", SHA256: sha, Disabled: true, ByHand: true}},
 		}},
 		{Entry: &archive.Entry{Key: []byte{0, 0xff}, Versions: []archive.Version{{Value: []byte("one"), Stamp: 1 << 40}}}},

@@ -3,8 +3,8 @@ package backend
 // Group names a group of voters: a random number from its birth, and how often it was recovered.
 type Group struct{ Origin, Generation uint64 }
 
-// Census says which consistent tables a group had at one version of its data.
-type Census struct {
+// TableDirectory says which consistent tables a group had at one version of its data.
+type TableDirectory struct {
 	Group
 
 	Version uint64

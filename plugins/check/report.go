@@ -14,13 +14,13 @@ import (
 )
 
 // State is what was found of a law.
-type State = kv.LawState
+type State = kv.PropertyState
 
 // The states of a law.
 const (
-	Held          = kv.LawHeld
-	Broken        = kv.LawBroken
-	NotApplicable = kv.LawNotApplicable
+	Held          = kv.PropertyHeld
+	Broken        = kv.PropertyBroken
+	NotApplicable = kv.PropertyNotApplicable
 )
 
 // Report is what a check found. In JSON it is what is kept beside a module and with it, and a kv.CheckReport for the programs that read it.

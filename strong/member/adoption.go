@@ -36,7 +36,7 @@ func (s *Slot) Adopt(ctx context.Context) ([]kv.RestoredTable, error) {
 		return nil, fmt.Errorf("%w (an adoption is under way at this node)", kv.ErrLocked)
 	}
 	defer s.adopting.Unlock()
-	ctx = kv.WithTerms(ctx, kv.Terms{})
+	ctx = kv.WithCallOptions(ctx, kv.CallOptions{})
 	if err := s.maybeGiveWay(ctx); err != nil {
 		return nil, err
 	}
@@ -110,7 +110,7 @@ func (s *Slot) save(ctx context.Context, m *Member) (err error) {
 	if err != nil {
 		return err
 	}
-	b, err := m.Backup(kv.WithTerms(ctx, kv.Terms{Local: true}), nil)
+	b, err := m.Backup(kv.WithCallOptions(ctx, kv.CallOptions{Local: true}), nil)
 	if err != nil {
 		return err
 	}

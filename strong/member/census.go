@@ -13,10 +13,10 @@ import (
 // carried by somebody who remembers them.
 
 // Census returns that of the copy here, and whether this node leads. Its origin is 0 if there is no copy.
-func (m *Member) Census(ctx context.Context) (c backend.Census, leads bool) {
-	names, err := m.Names(kv.WithTerms(ctx, kv.Terms{Local: true, Report: func(b kv.Basis) { c.Version = b.Version }}))
+func (m *Member) Census(ctx context.Context) (c backend.TableDirectory, leads bool) {
+	names, err := m.Names(kv.WithCallOptions(ctx, kv.CallOptions{Local: true, Report: func(b kv.VersionInfo) { c.Version = b.Version }}))
 	if err != nil {
-		return backend.Census{}, false
+		return backend.TableDirectory{}, false
 	}
 	status, _ := m.status(ctx) // without one there is no origin
 	data := status.Shards[strong.Data]
@@ -26,7 +26,7 @@ func (m *Member) Census(ctx context.Context) (c backend.Census, leads bool) {
 }
 
 // Recall tells the slot all censuses that are known, in place of earlier ones.
-func (s *Slot) Recall(all []backend.Census) {
+func (s *Slot) Recall(all []backend.TableDirectory) {
 	s.network.mu.Lock()
 	s.network.censuses = all
 	s.network.mu.Unlock()

@@ -29,7 +29,7 @@ func repeat(ctx context.Context, chore func(context.Context)) {
 
 // look finds out where the member stands, and tells the others. It waits for no other node.
 func (m *Member) look(ctx context.Context) {
-	if names, err := m.Names(kv.WithTerms(ctx, kv.Terms{Local: true})); err == nil {
+	if names, err := m.Names(kv.WithCallOptions(ctx, kv.CallOptions{Local: true})); err == nil {
 		m.names.Store(&names)
 	}
 	if lineage, err := m.Lineage(ctx); err == nil {

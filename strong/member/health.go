@@ -18,12 +18,12 @@ const probeTimeout = 2 * time.Second
 
 // Health says how the copy here is; nil while nobody has founded any and nothing is wrong. It tries a
 // linearizable read as a client would, unless it knows of a problem already or the context's terms are local.
-func (s *Slot) Health(ctx context.Context) *kv.CopyStatus {
+func (s *Slot) Health(ctx context.Context) *kv.ReplicaStatus {
 	if failure := s.failure.Load(); failure != nil {
-		return &kv.CopyStatus{Problem: "they have stopped, and are tried again every few seconds: " + (*failure).Error()}
+		return &kv.ReplicaStatus{Problem: "they have stopped, and are tried again every few seconds: " + (*failure).Error()}
 	}
 	if s.network.space.isWaiting.Load() {
-		return &kv.CopyStatus{Problem: waitsForRoom}
+		return &kv.ReplicaStatus{Problem: waitsForRoom}
 	}
 	m := s.Member()
 	if m == nil {
@@ -31,18 +31,18 @@ func (s *Slot) Health(ctx context.Context) *kv.CopyStatus {
 	}
 	h := m.health(ctx)
 	if labels, _ := s.savedLabels(); len(labels) > 0 { // a folder that cannot be read shows otherwise
-		h = cmp.Or(h, &kv.CopyStatus{})
+		h = cmp.Or(h, &kv.ReplicaStatus{})
 		h.Problem = "an adoption is not over: unless it is under way, repeat 'kvnode cluster adopt' at this node"
 	}
 	return h
 }
 
-func (m *Member) health(ctx context.Context) *kv.CopyStatus {
+func (m *Member) health(ctx context.Context) *kv.ReplicaStatus {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	status, err := m.status(ctx)
 	if err != nil {
-		return &kv.CopyStatus{Problem: "they do not answer: " + err.Error()}
+		return &kv.ReplicaStatus{Problem: "they do not answer: " + err.Error()}
 	}
 	if status.Err == nil && !m.hasGroups() {
 		return nil
@@ -57,7 +57,7 @@ func (m *Member) health(ctx context.Context) *kv.CopyStatus {
 		h.Problem = "another group of voters has others: " + m.network.adviceAbout(rival)
 	case m.lineage.Load().IsCeded:
 		h.Problem = "another group of voters has others: run 'kvnode cluster adopt' at this node"
-	case !kv.TermsOf(ctx).Local:
+	case !kv.CallOptionsOf(ctx).Local:
 		h.Problem = m.probe(ctx, status)
 	case status.Shards[strong.Meta].Reign.Leader == 0:
 		h.Problem = m.viewOf(status).WhyNoQuorum(strong.Meta)
@@ -80,10 +80,10 @@ func (m *Member) probe(ctx context.Context, status strong.Status) string {
 	return ""
 }
 
-func healthOf(v voters.View) *kv.CopyStatus {
+func healthOf(v voters.View) *kv.ReplicaStatus {
 	status := v.Status
 	meta, data := status.Shards[strong.Meta], status.Shards[strong.Data]
-	h := &kv.CopyStatus{Version: uint64(data.Version), Leader: v.Leader(strong.Data)}
+	h := &kv.ReplicaStatus{Version: uint64(data.Version), Leader: v.Leader(strong.Data)}
 	switch err := cmp.Or(status.Err, data.Err, meta.Err); {
 	case err != nil:
 		h.Leader, h.Problem = "", "they have stopped: "+err.Error()

@@ -150,7 +150,7 @@ func (m *Member) storage(ctx context.Context) (kv.Storage, error) {
 	if m.isLoneInMemory(status.Shards[strong.Data].Roster) {
 		return kv.InMemory, err
 	}
-	return kv.OnDisc, err
+	return kv.OnDisk, err
 }
 
 // status does not wait for ever for a step that hangs in a read.

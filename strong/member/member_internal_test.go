@@ -85,15 +85,15 @@ func TestWriterWaitsForTheCopiesThatAreConnectedAndForNoOthers(t *testing.T) {
 
 func TestHealthNamesTheLeaderOrWhatIsWrong(t *testing.T) {
 	t.Parallel()
-	of := func(applied, leader uint64, err error) kv.CopyStatus {
+	of := func(applied, leader uint64, err error) kv.ReplicaStatus {
 		data := shard.Status{Applied: applied, Reign: shard.Leadership{Leader: leader}, Err: err}
 		data.Roster.Members = []shard.Member{{ID: 1, Seat: shard.Seat{Address: shard.Address{Node: "a"}}}}
 		return *healthOf(voters.View{Status: strong.Status{Shards: map[shard.ID]shard.Status{strong.Data: data}}})
 	}
-	require.Equal(t, kv.CopyStatus{Leader: "a"}, of(1, 1, nil))
+	require.Equal(t, kv.ReplicaStatus{Leader: "a"}, of(1, 1, nil))
 	require.Contains(t, of(1, 0, nil).Problem, "knows no leader")
 	require.Contains(t, of(0, 0, nil).Problem, "no copy")
-	require.Equal(t, kv.CopyStatus{Problem: "they have stopped: full"}, of(1, 1, errors.New("full")))
+	require.Equal(t, kv.ReplicaStatus{Problem: "they have stopped: full"}, of(1, 1, errors.New("full")))
 }
 
 func TestHeirIsNamedForOneGenerationOnly(t *testing.T) {

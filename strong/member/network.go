@@ -49,7 +49,7 @@ type network struct {
 	own            hello
 	peers          map[string]peer   // by name
 	names          map[string]string // by ID
-	censuses       []backend.Census
+	censuses       []backend.TableDirectory
 	news           chan struct{} // closed with each hello, this node's own too
 }
 

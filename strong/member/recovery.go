@@ -70,7 +70,7 @@ func (m *Member) planRecovery(ctx context.Context) (kv.Recovery, shard.Generatio
 
 // reachesMajority tries it: a node may believe in a leader that is gone.
 func (m *Member) reachesMajority(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(kv.WithTerms(ctx, kv.Terms{}), 2*presence)
+	ctx, cancel := context.WithTimeout(kv.WithCallOptions(ctx, kv.CallOptions{}), 2*presence)
 	defer cancel()
 	_, err := m.Names(ctx)
 	return err == nil
@@ -94,7 +94,7 @@ func (m *Member) mind(ctx context.Context) {
 // awaitCopy returns when the node serves the tables.
 func (s *Slot) awaitCopy(ctx context.Context) (err error) {
 	until(ctx, func() bool {
-		_, err = s.Member().Names(kv.WithTerms(ctx, kv.Terms{}))
+		_, err = s.Member().Names(kv.WithCallOptions(ctx, kv.CallOptions{}))
 		return err == nil
 	})
 	return err

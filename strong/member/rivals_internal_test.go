@@ -185,7 +185,7 @@ func TestLocalHealthWaitsForNoQuorum(t *testing.T) {
 		h.start(t, "b")
 		h.start(t, "c")
 		foundBank(t, a, "a", "b", "c")
-		local := kv.WithTerms(t.Context(), kv.Terms{Local: true})
+		local := kv.WithCallOptions(t.Context(), kv.CallOptions{Local: true})
 		<-time.After(5 * time.Second)
 		require.Empty(t, a.Health(local).Problem)
 		h.frames.Clear()

@@ -80,7 +80,7 @@ func TestFullDiskRefusesValuesAndServesTheRest(t *testing.T) {
 		require.ErrorIs(t, m.DropTable(ctx, "kept"), kv.ErrDiskFull)
 		<-time.After(time.Minute)
 		require.Equal(t, waitsForRoom, s.Health(ctx).Problem)
-		_, err = m.Get(kv.WithTerms(ctx, kv.Terms{Local: true}), "kept", "k")
+		_, err = m.Get(kv.WithCallOptions(ctx, kv.CallOptions{Local: true}), "kept", "k")
 		require.NoError(t, err)
 
 		disc.free.Store(disk.DefaultReserve)

@@ -168,7 +168,7 @@ func TestLocalReadWithoutAMajorityAddsTheTimeThatHasPassed(t *testing.T) {
 			s.putExpiring(3*time.Second, 0, "k")
 			s.net.isolate(s.nodes[0], time.Minute)
 			s.nodes[0].skew = skew
-			local := kv.WithTerms(ctx, kv.Terms{Local: true})
+			local := kv.WithCallOptions(ctx, kv.CallOptions{Local: true})
 			s.sleep(2900 * ms)
 			require.NoError(t, errOf(s.at(0).Get(local, "t", "k")))
 			s.sleep(110 * ms)

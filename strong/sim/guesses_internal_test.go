@@ -71,7 +71,7 @@ func TestWriteOfOneRequestAsksTheMajorityOnce(t *testing.T) {
 	withGuesses(t, 1, func(ctx context.Context, s *stage) {
 		for _, n := range s.nodes {
 			s.get(n, "k")
-			once := kv.WithTerms(ctx, kv.Terms{IdempotencyKey: n.name})
+			once := kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: n.name})
 			require.Equal(t, "cccccc", roundsOf(n, func(at *tables.Store) {
 				require.NoError(t, errors.Join(
 					errOf(putOne(ctx, at, "1", kv.IfAbsent())),
@@ -131,7 +131,7 @@ func (m *model) upset(ctx context.Context, at *tables.Store) {
 // write checks the answer to any write, with an idempotency key or without.
 func (m *model) write(ctx context.Context, at *tables.Store) {
 	if m.serial++; m.s.chance(0.2) {
-		ctx = kv.WithTerms(ctx, kv.Terms{IdempotencyKey: strconv.Itoa(m.serial)})
+		ctx = kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: strconv.Itoa(m.serial)})
 	}
 	pick(m.s.world, m.put, m.set, m.putIf, m.remove, m.expire, m.incr, m.swap)(ctx, at)
 }
@@ -257,7 +257,7 @@ func TestNodeThatHasLongReachedNoMajorityProposesNothing(t *testing.T) {
 func TestPutThatReadsNothingConflictsOnlyWithAChangeOfItsTable(t *testing.T) {
 	t.Parallel()
 	withGuesses(t, 1, func(ctx context.Context, s *stage) {
-		blind := kv.WithTerms(ctx, kv.Terms{OmitPrevious: true})
+		blind := kv.WithCallOptions(ctx, kv.CallOptions{OmitPrevious: true})
 		var written kv.Written
 		put := func(at *tables.Store) {
 			var err error

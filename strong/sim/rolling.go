@@ -50,7 +50,7 @@ func (o *operator) isHealthy(ctx context.Context) bool {
 	if !n.reads(ctx, strong.Data) || !n.reads(ctx, strong.Meta) {
 		return false
 	}
-	status, view := kv.Status{Name: n.name, Ready: true, Consistent: &kv.CopyStatus{}}, voters.View{Status: n.core.Status()}
+	status, view := kv.Status{Name: n.name, Ready: true, Consistent: &kv.ReplicaStatus{}}, voters.View{Status: n.core.Status()}
 	for _, seat := range o.seats {
 		m := o.w.named(seat.Node)
 		status.Members = append(status.Members, kv.Member{Name: m.name, Self: m == n, Connected: m.isUp, Ready: true, Disc: true})

@@ -102,7 +102,7 @@ func TestIdempotencyKeyInASeriesCountsOnceAndRepeatsItsAnswer(t *testing.T) {
 	t.Parallel()
 	withSeries(t, 1, func(ctx context.Context, s *stage) {
 		incr := func(at *tables.Store, i int) kv.Counted {
-			counted, err := at.Incr(kv.WithTerms(ctx, kv.Terms{IdempotencyKey: strconv.Itoa(i / 2)}), "t", "k", 1, kv.WriteOptions{})
+			counted, err := at.Incr(kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: strconv.Itoa(i / 2)}), "t", "k", 1, kv.WriteOptions{})
 			require.NoError(t, err)
 			return counted
 		}
@@ -217,7 +217,7 @@ func TestCountsWithIdempotencyKeysAreExactUnderFaults(t *testing.T) {
 					if stores[p] == nil {
 						stores[p] = tables.New(impatient{p})
 					}
-					once := kv.WithTerms(ctx, kv.Terms{IdempotencyKey: strconv.Itoa(client*rounds + i)})
+					once := kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: strconv.Itoa(client*rounds + i)})
 					if counted, err := stores[p].Incr(once, "t", "k", 1, kv.WriteOptions{}); err == nil {
 						numbers[counted.Number] = true
 						i++

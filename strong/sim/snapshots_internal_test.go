@@ -69,7 +69,7 @@ func TestNodeWhoseSnapshotIsAheadForgetsTheTablesThatTheOthersLack(t *testing.T)
 		s.sleep(5 * time.Second)
 
 		atC := s.at(2)
-		names, err := atC.Names(kv.WithTerms(ctx, kv.Terms{Local: true}))
+		names, err := atC.Names(kv.WithCallOptions(ctx, kv.CallOptions{Local: true}))
 		require.NoError(t, err)
 		require.Contains(t, names, "lost")
 		require.Error(t, atC.Tidy(ctx))

@@ -168,7 +168,7 @@ func TestWriteWithAnIdempotencyKeyCountsOnceDuringFaults(t *testing.T) {
 			var got, want []int64
 			s.troubled(4, func(client int, some func() *tables.Store) {
 				for i := 0; i < 20; {
-					once := kv.WithTerms(ctx, kv.Terms{IdempotencyKey: fmt.Sprint(client, i)})
+					once := kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: fmt.Sprint(client, i)})
 					if counted, err := some().Incr(once, "t", "n", 1, kv.WriteOptions{}); err == nil {
 						got, want, i = append(got, counted.Number), append(want, int64(len(want)+1)), i+1
 					} else if errors.Is(err, kv.ErrOutcomeUnknown) {
@@ -188,7 +188,7 @@ func TestRefusalIsKeptUnderItsIdempotencyKey(t *testing.T) {
 	t.Parallel()
 	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
 		remove := func(key string) error {
-			_, err := s.at(1).Delete(kv.WithTerms(ctx, kv.Terms{IdempotencyKey: "x"}), "t", []string{key}, kv.GatherOptions(kv.IfPresent()))
+			_, err := s.at(1).Delete(kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: "x"}), "t", []string{key}, kv.GatherOptions(kv.IfPresent()))
 			return err
 		}
 		require.ErrorIs(t, remove("\xfe"), kv.ErrConflict)
@@ -204,7 +204,7 @@ func TestTransactionThatOnlyReadsLeavesNoReceipt(t *testing.T) {
 		read := kv.Txn{Then: []kv.Step{{Op: kv.OpGet, Table: "t", Key: "k"}}}
 		before, err := s.at(0).Txn(ctx, read)
 		require.NoError(t, err)
-		after, err := s.at(0).Txn(kv.WithTerms(ctx, kv.Terms{IdempotencyKey: "x"}), read)
+		after, err := s.at(0).Txn(kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: "x"}), read)
 		require.NoError(t, err)
 		require.Equal(t, before.Version, after.Version)
 	})

@@ -104,8 +104,8 @@ func TestResumeTokenOfAnotherGroupBeginsWithAReset(t *testing.T) {
 		})
 		withTable(t, 2, shard.Rules{}, func(ctx context.Context, s *stage) {
 			s.fill("t", "other")
-			for _, terms := range []kv.Terms{{}, {Local: true}} {
-				seen, _ := s.catchUp(kv.WithTerms(ctx, terms), token)
+			for _, terms := range []kv.CallOptions{{}, {Local: true}} {
+				seen, _ := s.catchUp(kv.WithCallOptions(ctx, terms), token)
 				require.Equal(t, []string{string(kv.Restarted), "other"}, seen)
 			}
 		})

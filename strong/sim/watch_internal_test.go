@@ -128,7 +128,7 @@ func TestWatchSeesTheChangesThatASnapshotBrings(t *testing.T) {
 		require.NoError(t, s.at(0).CreateTable(t.Context(), "t", kv.TableOptions{}))
 		s.rest()
 		leader, n := s.leader(), s.follower(0)
-		f := s.follow(kv.WithTerms(t.Context(), kv.Terms{Local: true}), n, "", kv.SinceNow, 0)
+		f := s.follow(kv.WithCallOptions(t.Context(), kv.CallOptions{Local: true}), n, "", kv.SinceNow, 0)
 		installed := s.counts[string(shard.Installed)]
 		s.net.isolate(n, 8*time.Second)
 		require.NoError(t, errOf(putOne(t.Context(), s.at(leader.index), "v")))

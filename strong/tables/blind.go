@@ -22,15 +22,15 @@ func (s *Store) putOne(ctx context.Context, table string, item kv.KV, o kv.Write
 	if written, isDone, err := s.putBlindly(ctx, table, item, o); isDone {
 		return written, err
 	}
-	terms := kv.TermsOf(ctx)
+	terms := kv.CallOptionsOf(ctx)
 	terms.OmitPrevious = true
-	return s.putAll(kv.WithTerms(ctx, terms), s.alone(strong.TxOptions{Guess: true, Spent: s.clock.Now() - began}), table, []kv.KV{item}, o)
+	return s.putAll(kv.WithCallOptions(ctx, terms), s.alone(strong.TxOptions{Guess: true, Spent: s.clock.Now() - began}), table, []kv.KV{item}, o)
 }
 
 // putBlindly leaves all that is not plain to a transaction, also each refusal that rests on the copy here.
 func (s *Store) putBlindly(ctx context.Context, table string, item kv.KV, o kv.WriteOptions) (written kv.Written, isDone bool, err error) {
 	isPlain := !hasCondition(o) && item.Expires.IsZero() && !item.Persistent && len(item.Siblings) == 0
-	if !isPlain || kv.TermsOf(ctx).IdempotencyKey != "" {
+	if !isPlain || kv.CallOptionsOf(ctx).IdempotencyKey != "" {
 		return written, false, nil
 	}
 	var out outcome

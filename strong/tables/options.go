@@ -22,7 +22,7 @@ func Check(name string, o kv.TableOptions) error {
 		option, why string
 	}{
 		{!slices.Contains([]kv.TableType{"", kv.Set, kv.OrderedSet}, o.Type), "type", "use set or ordered_set"},
-		{!slices.Contains([]kv.Storage{"", kv.InMemory, kv.OnDisc}, o.Storage), "storage", "use memory or disc"},
+		{!slices.Contains([]kv.Storage{"", kv.InMemory, kv.OnDisk}, o.Storage), "storage", "use memory or disc"},
 		{o.Unresolved != "", "unresolved", noConflicts},
 		{o.Deletes != "", "deletes", noConflicts},
 		{o.Handler != "", "handler", noConflicts},
@@ -49,7 +49,7 @@ func checkAck(level kv.AckLevel) error {
 
 // recorded returns checked options as a record has them. Those that are not given come from others.
 func recorded(o, others kv.TableOptions) kv.TableOptions {
-	out := kv.TableOptions{Ack: kv.AckQuorum, Type: cmp.Or(o.Type, others.Type, kv.OrderedSet), Storage: cmp.Or(o.Storage, others.Storage, kv.OnDisc)}
+	out := kv.TableOptions{Ack: kv.AckQuorum, Type: cmp.Or(o.Type, others.Type, kv.OrderedSet), Storage: cmp.Or(o.Storage, others.Storage, kv.OnDisk)}
 	if cmp.Or(o.Ack, others.Ack) == kv.AckAll { // a majority meets all other levels
 		out.Ack = kv.AckAll
 	}

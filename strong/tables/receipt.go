@@ -89,7 +89,7 @@ func (r *receipt) once(tx *Tx, key string, asked request, do work) error {
 
 // refuseKey is for verbs that are several transactions.
 func refuseKey(ctx context.Context, verb string) error {
-	if kv.TermsOf(ctx).IdempotencyKey != "" {
+	if kv.CallOptionsOf(ctx).IdempotencyKey != "" {
 		return fmt.Errorf("%w: %s takes no idempotency key: leave it out", kv.ErrUnsupported, verb)
 	}
 	return nil

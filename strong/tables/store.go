@@ -78,7 +78,7 @@ func (s *Store) spread(ctx context.Context, out outcome) (acked int, err error) 
 
 // view returns the data as the terms ask for them, to be closed.
 func (s *Store) view(ctx context.Context) (*shard.View, error) {
-	terms := kv.TermsOf(ctx)
+	terms := kv.CallOptionsOf(ctx)
 	view, staleness, err := s.data.View(ctx, strong.Read{Local: terms.Local, AtLeast: shard.Version(terms.AtLeast)})
 	switch {
 	case errors.Is(err, kv.ErrNoQuorum) && terms.AtLeast > 0:
@@ -126,8 +126,8 @@ func (s *Store) readFound(ctx context.Context, table string, find func(getter, s
 }
 
 func report(ctx context.Context, v shard.Version, staleness time.Duration) {
-	if tell := kv.TermsOf(ctx).Report; tell != nil {
-		tell(kv.Basis{Version: uint64(v), Staleness: staleness})
+	if tell := kv.CallOptionsOf(ctx).Report; tell != nil {
+		tell(kv.VersionInfo{Version: uint64(v), Staleness: staleness})
 	}
 }
 

@@ -100,7 +100,7 @@ func (s *Store) guessing() runner { return s.alone(strong.TxOptions{Guess: true}
 func (s *Store) queued(table, key string) runner {
 	return func(ctx context.Context, do func(*strong.Tx) error) (shard.Version, error) {
 		// No table has a slash in its name.
-		return s.queues.Transact(ctx, strong.QueuedCall{Queue: table + "/" + key, Token: kv.TermsOf(ctx).IdempotencyKey, Do: do})
+		return s.queues.Transact(ctx, strong.QueuedCall{Queue: table + "/" + key, Token: kv.CallOptionsOf(ctx).IdempotencyKey, Do: do})
 	}
 }
 
@@ -117,7 +117,7 @@ func (s *Store) transactBy(ctx context.Context, run runner, asked request, do wo
 	)
 	version, err := run(ctx, func(raw *strong.Tx) error {
 		tx, r = &Tx{store: s, raw: raw}, receipt{}
-		return r.once(tx, kv.TermsOf(ctx).IdempotencyKey, asked, do)
+		return r.once(tx, kv.CallOptionsOf(ctx).IdempotencyKey, asked, do)
 	})
 	switch {
 	case errors.Is(err, kv.ErrNoTable) && tx.missing != "":

@@ -14,8 +14,8 @@ import (
 )
 
 var (
-	_ kv.Transactor = (*Store)(nil)
-	_ kv.Converser  = (*Store)(nil)
+	_ kv.Transactor            = (*Store)(nil)
+	_ kv.InteractiveTransactor = (*Store)(nil)
 )
 
 // Txn implements kv.Transactor.
@@ -24,9 +24,9 @@ func (s *Store) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
 	if err != nil {
 		return kv.TxnResult{}, err
 	}
-	if terms := kv.TermsOf(ctx); terms.IdempotencyKey != "" && !writes(t) {
+	if terms := kv.CallOptionsOf(ctx); terms.IdempotencyKey != "" && !writes(t) {
 		terms.IdempotencyKey = "" // a receipt is a write, and the caller may lack the right to one
-		ctx = kv.WithTerms(ctx, terms)
+		ctx = kv.WithCallOptions(ctx, terms)
 	}
 	out, err := s.transact(ctx, strong.TxOptions{Guess: writes(t)}, asked, func(tx *Tx, out *outcome) error { return tx.play(t, out) })
 	if err != nil {

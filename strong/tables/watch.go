@@ -76,7 +76,7 @@ func (s *Store) WatchSince(ctx context.Context, table string, p kv.Pattern, sinc
 	if err != nil {
 		return nil, err
 	}
-	w := &watcher{store: s, Selection: selection, isLocal: kv.TermsOf(ctx).Local}
+	w := &watcher{store: s, Selection: selection, isLocal: kv.CallOptionsOf(ctx).Local}
 	err = s.read(ctx, table, func(view *shard.View, t record) error {
 		w.table = t
 		w.keys = strong.NewWatch(spanOf(t.number, w.Range), published.Key(t.name).Span())

@@ -19,7 +19,7 @@ var errTakesNoCondition = fmt.Errorf("%w (contexts and conditions are for a put 
 
 // Put writes values in one transaction. A context is a condition.
 func (s *Store) Put(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
-	if len(kvs) == 1 && kv.TermsOf(ctx).OmitPrevious {
+	if len(kvs) == 1 && kv.CallOptionsOf(ctx).OmitPrevious {
 		return s.putOne(ctx, table, kvs[0], o)
 	}
 	return s.putAll(ctx, s.guessing(), table, kvs, o)
@@ -32,7 +32,7 @@ func (s *Store) putAll(ctx context.Context, run runner, table string, kvs []kv.K
 			return kv.Written{}, fmt.Errorf("%w: key %.64q: a consistent table has one value for each key", kv.ErrBadSiblings, item.Key)
 		}
 	}
-	omit := kv.TermsOf(ctx).OmitPrevious
+	omit := kv.CallOptionsOf(ctx).OmitPrevious
 	return s.write(ctx, run, table, keys, o, request{"put", kvs, omit}, func(tx *Tx, out *outcome) (err error) {
 		out.omitValues(omit)
 		for i := 0; err == nil && i < len(kvs); i++ {
@@ -56,7 +56,7 @@ func (tx *Tx) putKV(table string, item kv.KV, ttl *time.Duration) error {
 
 // Delete removes keys in one transaction.
 func (s *Store) Delete(ctx context.Context, table string, keys []string, o kv.WriteOptions) (kv.Written, error) {
-	omit := kv.TermsOf(ctx).OmitPrevious
+	omit := kv.CallOptionsOf(ctx).OmitPrevious
 	return s.write(ctx, s.guessing(), table, keys, o, request{"delete", omit}, func(tx *Tx, out *outcome) (err error) {
 		out.omitValues(omit)
 		out.effect = deleted
@@ -139,7 +139,7 @@ func (s *Store) UpdateAll(ctx context.Context, table string, fn kv.UpdateFunc, o
 
 // write does some work whose outcome begins with the rows of the keys, if the options' condition holds.
 func (s *Store) write(ctx context.Context, run runner, table string, keys []string, o kv.WriteOptions, asked request, do work) (kv.Written, error) {
-	if kv.TermsOf(ctx).IdempotencyKey != "" { // else nobody reads it
+	if kv.CallOptionsOf(ctx).IdempotencyKey != "" { // else nobody reads it
 		asked = append(asked, table, o)
 		for _, key := range keys {
 			asked = append(asked, []byte(key))

@@ -62,7 +62,7 @@ func (b *bank) audit(ctx context.Context, c caller) error {
 func (b *bank) glance(ctx context.Context, c caller) error {
 	began := b.moment()
 	if c.rand.IntN(2) == 0 {
-		began, ctx = 0, kv.WithTerms(ctx, kv.Terms{Local: true, AtLeast: b.opened})
+		began, ctx = 0, kv.WithCallOptions(ctx, kv.CallOptions{Local: true, AtLeast: b.opened})
 	}
 	page, err := c.api.ScanPage(ctx, bankTable, kv.Query{})
 	if err == nil {

@@ -42,7 +42,7 @@ func (ts *tickets) draw(ctx context.Context, c caller) error {
 }
 
 func (ts *tickets) send(ctx context.Context, c caller, i int) error {
-	counted, err := c.api.Incr(kv.WithTerms(ctx, kv.Terms{IdempotencyKey: strconv.Itoa(ts.before + i)}), ticketTable, counterKey, 1)
+	counted, err := c.api.Incr(kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: strconv.Itoa(ts.before + i)}), ticketTable, counterKey, 1)
 	if err == nil {
 		ts.note(i, counted.Number)
 	}

@@ -1,0 +1,6 @@
+package backend
+
+// Census is the former name of [TableDirectory].
+//
+// Deprecated: Use TableDirectory.
+type Census = TableDirectory
