@@ -93,7 +93,7 @@ func RestoreAs(mode RestoreMode) RestoreOption {
 // RestoreStorage says where tables are kept that the restore makes: one that was on disc in memory, or
 // the other way round.
 func RestoreStorage(where Storage) RestoreOption {
-	return func(o *RestoreOptions) { o.Storage = where }
+	return func(o *RestoreOptions) { o.Storage = where.Canonical() }
 }
 
 // GatherRestoreOptions applies options in order.

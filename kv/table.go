@@ -72,6 +72,15 @@ const (
 	OnDisk Storage = "disc"
 )
 
+// Canonical maps the spelling "disk" to [OnDisk], whose value in JSON, in stored data and between
+// nodes is "disc". It returns any other value unchanged.
+func (s Storage) Canonical() Storage {
+	if s == "disk" {
+		return OnDisk
+	}
+	return s
+}
+
 // Sync says whether writes to a table on disc wait until they are there.
 type Sync string
 

@@ -17,6 +17,7 @@ func (c *Client) CreateTable(ctx context.Context, name string, o kv.TableOptions
 
 func (c *Client) sendTable(ctx context.Context, method, name string, o kv.TableOptions) (kv.TableInfo, error) {
 	var info kv.TableInfo
+	o.Storage = o.Storage.Canonical() // older servers know only "disc"
 	r, err := request{method: method, path: tablePath(name, "")}.withJSON(o)
 	if err != nil {
 		return info, err

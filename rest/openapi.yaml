@@ -675,7 +675,7 @@ paths:
             What becomes of tables that have data: absent, they are refused with `not_empty`; merge adds what is missing, as siblings
             where a key has something else; replace drops them and makes them anew
           schema: {type: string, enum: ["", merge, replace]}
-        - {name: storage, in: query, description: 'Where tables are kept that are made; absent, as the backup says', schema: {type: string, enum: ["", memory, disc]}}
+        - {name: storage, in: query, description: 'Where tables are kept that are made; absent, as the backup says', schema: {type: string, enum: ["", memory, disk, disc]}}
       requestBody:
         required: true
         content:
@@ -1442,7 +1442,7 @@ components:
           description: "What becomes of a delete that meets a value which it has not seen, nor the value it: hidden lets the value win, visible keeps the delete as a sibling for the handler"
         handler: {type: string, description: The plugin that judges the table's conflicts; default its namesake}
         local: {type: boolean, description: Not replicated}
-        storage: {type: string, enum: ["", memory, disc], description: "Where it is kept; a new table without one is kept where the node was told to, and an answer without one means memory"}
+        storage: {type: string, enum: ["", memory, disk, disc], description: "Where it is kept; a new table without one is kept where the node was told to, and an answer without one means memory"}
         sync: {type: string, description: "When a table on disc is written there: always, never, or a time such as 100ms, 10s at most; an answer without one means always"}
         order: {type: string, enum: ["", any, home], description: "Where writes are decided: at any node, or at the home of their key; an answer without one means any"}
         ttl: {type: string, description: "The time to live of what is written without one, such as 90, 30m or 7d, or none; an answer without one means none"}

@@ -91,6 +91,7 @@ func (s *Server) readOptions(w *tracked, r *http.Request, optional bool) (o kv.T
 	if err := readJSON(w, r, maxSmallBytes, optional, &o); err != nil {
 		return o, err
 	}
+	o.Storage = o.Storage.Canonical()
 	if !s.hasUpdater() && (cmp.Or(o.Order, kv.AnyOrder) != kv.AnyOrder || cmp.Or(o.TTL, kv.NoTTL) != kv.NoTTL) {
 		return o, errLacksHomes
 	}
