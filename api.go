@@ -213,7 +213,7 @@ const (
 	EventOptionsDiffer   = engine.EventOptionsDiffer
 	EventTableDropped    = engine.EventTableDropped
 	EventConflict        = engine.EventConflict
-	EventJudged          = engine.EventJudged
+	EventJudged          = engine.EventResolved
 	EventTrap            = engine.EventTrap
 	EventRestart         = engine.EventRestart
 	EventHandlerActive   = engine.EventHandlerActive
@@ -228,13 +228,13 @@ const (
 	EventClosed          = engine.EventClosed
 	EventRetired         = engine.EventRetired
 	EventRestored        = engine.EventRestored
-	EventBrought         = engine.EventBrought
+	EventBrought         = engine.EventWritesReplayed
 	EventError           = engine.EventError
 	EventCorrupt         = engine.EventCorrupt
 	EventDiverged        = engine.EventDiverged
-	EventMended          = engine.EventMended
+	EventMended          = engine.EventCorruptionRepaired
 	EventDisputed        = engine.EventDisputed
-	EventUnmended        = engine.EventUnmended
+	EventUnmended        = engine.EventCorruptionUnrepaired
 )
 
 // Errors about what was asked. The caller must change the request.

@@ -16,7 +16,7 @@ import (
 
 // consistentAnnex returns those of the named tables, or of all, that are consistent, at one version.
 // That is held until done is called.
-func (n *Node) consistentAnnex(ctx context.Context, named []string) (annex engine.Annex, done func(), err error) {
+func (n *Node) consistentAnnex(ctx context.Context, named []string) (annex engine.BackupSection, done func(), err error) {
 	done = func() {}
 	mayBeConsistent := func(table string) bool {
 		c, _, _ := n.keeper(ctx, table) // the backup itself meets any error
@@ -36,7 +36,7 @@ func (n *Node) consistentAnnex(ctx context.Context, named []string) (annex engin
 	case err != nil:
 		return annex, done, fmt.Errorf("consistent tables (name the others, or take this node's copy with --read local): %w", err)
 	}
-	return engine.Annex{Tables: b.Names(), Write: func(to *archive.Writer) error { return b.Write(ctx, to) }}, b.Close, nil
+	return engine.BackupSection{Tables: b.Names(), Write: func(to *archive.Writer) error { return b.Write(ctx, to) }}, b.Close, nil
 }
 
 // restoreBothKinds writes nothing before the engine and the consistent tables have made their checks.
@@ -50,7 +50,7 @@ func (n *Node) restoreBothKinds(ctx context.Context, e *engine.Engine, r io.Read
 		_, err := n.found(ctx)
 		return err
 	}
-	out, err := e.RestoreWithout(ctx, r, engine.Annexed{Tables: annexed, Prepare: found}, opts...)
+	out, err := e.RestoreWithout(ctx, r, engine.RestoreSection{Tables: annexed, Prepare: found}, opts...)
 	if err != nil || len(annexed) == 0 {
 		return out, err
 	}

@@ -51,7 +51,7 @@ const againPatience = time.Second
 
 // boot brings a node up in order: handlers, network, engine, HTTP. What was brought up is closed again when a later step fails.
 // The legacy that comes back is what a next try has to begin with.
-func boot(ctx context.Context, n *Node, legacy *engine.Legacy) (*incarnation, *engine.Legacy, error) {
+func boot(ctx context.Context, n *Node, legacy *engine.CarriedState) (*incarnation, *engine.CarriedState, error) {
 	i := &incarnation{}
 	if err := i.open(ctx, n, legacy); err != nil {
 		left, closeErr := i.close()
@@ -63,7 +63,7 @@ func boot(ctx context.Context, n *Node, legacy *engine.Legacy) (*incarnation, *e
 	return i, nil, nil
 }
 
-func (i *incarnation) open(ctx context.Context, n *Node, legacy *engine.Legacy) error {
+func (i *incarnation) open(ctx context.Context, n *Node, legacy *engine.CarriedState) error {
 	actor, err := clock.NewActor(rand.Reader)
 	if err != nil {
 		return fmt.Errorf("mint an actor: %w", err)
@@ -130,7 +130,7 @@ func (n *Node) listenHTTP() (net.Listener, error) {
 	return l, nil
 }
 
-func (i *incarnation) openEngine(ctx context.Context, n *Node, legacy *engine.Legacy, actor clock.Actor) error {
+func (i *incarnation) openEngine(ctx context.Context, n *Node, legacy *engine.CarriedState, actor clock.Actor) error {
 	restarts, _, _ := n.tally()
 	again := restarts > 0
 	known, err := n.knownRoutes(legacy, again)
@@ -180,7 +180,7 @@ func (i *incarnation) attached(again bool) func() bool {
 }
 
 // knownRoutes are the addresses of members from earlier runs, and of those that the incarnation before knew. A node that has run goes on without the disk.
-func (n *Node) knownRoutes(legacy *engine.Legacy, again bool) ([]string, error) {
+func (n *Node) knownRoutes(legacy *engine.CarriedState, again bool) ([]string, error) {
 	known, err := n.cfg.loadRoutes()
 	if err != nil && !again {
 		return nil, err
@@ -380,9 +380,9 @@ func (i *incarnation) endRequests() error {
 }
 
 // close ends an incarnation in order: requests, engine, handlers, network. Parts that were never opened, or are closed already, are skipped.
-func (i *incarnation) close() (*engine.Legacy, error) {
+func (i *incarnation) close() (*engine.CarriedState, error) {
 	errs := []error{i.endRequests()}
-	var legacy *engine.Legacy
+	var legacy *engine.CarriedState
 	if i.engine != nil {
 		var err error
 		legacy, err = i.engine.Close()
@@ -417,16 +417,16 @@ func (n *Node) event(e engine.Event) {
 	n.cfg.Events(e)
 	level := slog.LevelInfo
 	switch e.Kind {
-	case engine.EventConflict, engine.EventJudged, engine.EventRepaired, engine.EventShadowed:
+	case engine.EventConflict, engine.EventResolved, engine.EventRepaired, engine.EventShadowed:
 		level = slog.LevelDebug
-	case engine.EventTrap, engine.EventRestart, engine.EventOptionsDiffer, engine.EventHandlerDisabled, engine.EventMended, engine.EventDisputed,
+	case engine.EventTrap, engine.EventRestart, engine.EventOptionsDiffer, engine.EventHandlerDisabled, engine.EventCorruptionRepaired, engine.EventDisputed,
 		engine.EventBehind:
 		level = slog.LevelWarn
-	case engine.EventAlarm, engine.EventNameTaken, engine.EventError, engine.EventCorrupt, engine.EventDiverged, engine.EventUnmended,
+	case engine.EventAlarm, engine.EventNameTaken, engine.EventError, engine.EventCorrupt, engine.EventDiverged, engine.EventCorruptionUnrepaired,
 		engine.EventImpure:
 		level = slog.LevelError
 	case engine.EventMemberUp, engine.EventMemberDown, engine.EventReady, engine.EventTableDropped, engine.EventHandlerActive, engine.EventHandlerStopped,
-		engine.EventForgotten, engine.EventClosed, engine.EventRetired, engine.EventRestored, engine.EventBrought, engine.EventRelease:
+		engine.EventForgotten, engine.EventClosed, engine.EventRetired, engine.EventRestored, engine.EventWritesReplayed, engine.EventRelease:
 	}
 	if !n.cfg.Logger.Enabled(context.Background(), level) {
 		return

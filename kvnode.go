@@ -208,7 +208,7 @@ const (
 	bootPause = 250 * time.Millisecond
 )
 
-func (n *Node) bootAgain(legacy *engine.Legacy) (*incarnation, error) {
+func (n *Node) bootAgain(legacy *engine.CarriedState) (*incarnation, error) {
 	var err error
 	for range bootTries {
 		var i *incarnation
@@ -226,7 +226,7 @@ func (n *Node) bootAgain(legacy *engine.Legacy) (*incarnation, error) {
 }
 
 // stop takes an incarnation out of service, for good if it shall resign, and closes it.
-func (n *Node) stop(i *incarnation, isLast, resign bool) (*engine.Legacy, error) {
+func (n *Node) stop(i *incarnation, isLast, resign bool) (*engine.CarriedState, error) {
 	n.mu.Lock()
 	n.past = n.past.plus(i.totals())
 	n.installLocked(nil)

@@ -139,7 +139,7 @@ func (m *metrics) count(e engine.Event) {
 	switch e.Kind { //nolint:exhaustive // the others have no metric of their own
 	case engine.EventTrap:
 		m.traps.Add(1)
-	case engine.EventAlarm, engine.EventCorrupt, engine.EventDiverged, engine.EventDisputed, engine.EventUnmended, engine.EventImpure:
+	case engine.EventAlarm, engine.EventCorrupt, engine.EventDiverged, engine.EventDisputed, engine.EventCorruptionUnrepaired, engine.EventImpure:
 		m.alarms.Add(1)
 	}
 }
@@ -151,11 +151,11 @@ func kindLabel(k engine.EventKind) string {
 		return "audit_corrupt"
 	case engine.EventDiverged:
 		return "audit_diverged"
-	case engine.EventMended:
+	case engine.EventCorruptionRepaired:
 		return "audit_mended"
 	case engine.EventDisputed:
 		return "audit_disputed"
-	case engine.EventUnmended:
+	case engine.EventCorruptionUnrepaired:
 		return "audit_unmended"
 	}
 	label, _, _ := strings.Cut(string(k), ":")

@@ -36,7 +36,7 @@ type hostError struct {
 func (h hostError) Unwrap() []error { return []error{h.kind, h.error} }
 
 // Load implements engine.Resolver.
-func (r resolver) Load(ctx context.Context, module []byte, l engine.Limits) (engine.Judge, error) {
+func (r resolver) Load(ctx context.Context, module []byte, l engine.Limits) (engine.LoadedHandler, error) {
 	m, err := r.host.Load(ctx, module, hostLimits(l))
 	if err != nil {
 		return nil, err
@@ -60,7 +60,7 @@ func hostLimits(l engine.Limits) plugins.Limits {
 // judge shows one loaded module to the engine.
 type judge struct{ m *plugins.Module }
 
-var _ engine.Discerner = judge{}
+var _ engine.NewKeyHandler = judge{}
 
 // Judge implements engine.Judge.
 func (j judge) Judge(ctx context.Context, key string, versions []replica.Version, base *replica.Version) (engine.Verdict, error) {

@@ -69,7 +69,7 @@ func (s *storage) unlock() {
 }
 
 // openStorage opens the node's disc, and reads what an earlier process has left there.
-func (n *Node) openStorage(ctx context.Context) (*engine.Legacy, error) {
+func (n *Node) openStorage(ctx context.Context) (*engine.CarriedState, error) {
 	n.storage = &storage{rest: minStoreRest, tell: func(err error) { n.event(engine.Event{Kind: engine.EventAlarm, Err: err}) }}
 	if n.cfg.DataDir == "" {
 		return nil, nil
@@ -121,7 +121,7 @@ func (s *storage) isNew() bool {
 }
 
 // read opens the store, and waits a while for who has it open. A store that is damaged as a whole is set aside if there may be others that have the data.
-func (s *storage) read(ctx context.Context, others bool) (*engine.Legacy, error) {
+func (s *storage) read(ctx context.Context, others bool) (*engine.CarriedState, error) {
 	s.mu.Lock()
 	defer s.unlock()
 	if err := s.endReplacement(); err != nil {

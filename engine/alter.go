@@ -17,7 +17,7 @@ import (
 // alter a table all changes hold, and of one option the later one. A table in memory has no sync.
 // A handler that replaces another one has to be installed or built in: ErrNoPlugin.
 //
-// With storage OnDisc it returns once every connected member with a disc has the table there, which
+// With storage OnDisk it returns once every connected member with a disc has the table there, which
 // takes as long as writing it does. Meanwhile the table serves as one in memory, and its options say
 // so. After ErrNotAcknowledged the change goes on, and the same call waits for it again.
 func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (TableInfo, error) {
@@ -33,7 +33,7 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 		return TableInfo{}, err
 	}
 	changes := catalogue.Differences(t.options, wanted)
-	awaitsDisc := o.Storage == OnDisc && (t.needsShift(OnDisc) || t.shift.Stamp != 0)
+	awaitsDisc := o.Storage == OnDisk && (t.needsShift(OnDisk) || t.shift.Stamp != 0)
 	if len(changes) == 0 && !t.needsShift(o.Storage) && !awaitsDisc && !e.core.space.hasOtherHandler(t, o.Handler) {
 		return e.Table(ctx, name)
 	}
@@ -57,7 +57,7 @@ func (e *Engine) prepareAltered(ctx context.Context, t *table, o TableOptions) e
 	if err := e.core.needsFour("options that change"); err != nil {
 		return err
 	}
-	if o.Local = t.options.Local; o.Storage == OnDisc {
+	if o.Local = t.options.Local; o.Storage == OnDisk {
 		if _, err := e.core.stored(o, "leave the table as it is"); err != nil {
 			return err
 		}

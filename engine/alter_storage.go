@@ -23,13 +23,13 @@ var (
 // needsShift says whether the table is not where somebody wants it. One on its way to disc is in
 // neither place.
 func (t *table) needsShift(to Storage) bool {
-	return to == OnDisc && t.options.Storage != OnDisc || to == InMemory && t.isKept
+	return to == OnDisk && t.options.Storage != OnDisk || to == InMemory && t.isKept
 }
 
 // beginShift writes the record that moves a table.
 func (g *ground) beginShift(t *table, to Storage) (clock.Dot, []Event, error) {
 	now, next := g.stamp(), catalogue.StorageChange{Epoch: t.epoch, Stage: catalogue.InMemory}
-	if to == OnDisc {
+	if to == OnDisk {
 		next.Stage = catalogue.ToDisk
 	}
 	return g.decideCatalogue(catalogue.KeyOfStorageChange(t.name), now, func(held []replica.Version) ([]byte, error) {
@@ -37,7 +37,7 @@ func (g *ground) beginShift(t *table, to Storage) (clock.Dot, []Event, error) {
 		if before.Epoch > t.epoch {
 			return nil, ErrNoTable
 		}
-		if to == OnDisc && before.Epoch == t.epoch && before.Stage != catalogue.InMemory {
+		if to == OnDisk && before.Epoch == t.epoch && before.Stage != catalogue.InMemory {
 			return g.codec.Encode(before), nil // somebody was faster
 		}
 		next.Stamp = max(uint64(now), before.Stamp+1)
@@ -48,7 +48,7 @@ func (g *ground) beginShift(t *table, to Storage) (clock.Dot, []Event, error) {
 // awaitOnDisc waits until all connected members take a table for one on disc, and those with a
 // disc have there what anybody was given before.
 func (e *Engine) awaitOnDisc(ctx context.Context, t *table) error {
-	err := e.awaitShift(ctx, t, func(k *keeper, now *table) bool { return now.options.Storage == OnDisc && k.isOnAllDiscs(now) })
+	err := e.awaitShift(ctx, t, func(k *keeper, now *table) bool { return now.options.Storage == OnDisk && k.isOnAllDiscs(now) })
 	if err != nil {
 		return err
 	}

@@ -34,7 +34,7 @@ func TestOptionsOfATableChangeAtAllNodes(t *testing.T) {
 		created(t, c.Node("a"))
 		_, err := putTo(t, c.Node("a"), "k", "v", engine.AckAll)
 		require.NoError(t, err)
-		_, err = c.Node("a").AlterTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisc})
+		_, err = c.Node("a").AlterTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk})
 		require.ErrorContains(t, err, "no connected member has a disc")
 		change := engine.TableOptions{Ack: engine.AckLocal, Unresolved: engine.LWW, Deletes: engine.VisibleDeletes, Handler: "other"}
 		alter(t, c.Node("b"), change)
@@ -138,7 +138,7 @@ func TestTableThatWasAlteredToDiscIsOnEachOfThem(t *testing.T) {
 		b.SetSlow(batch)
 		done, keys := make(chan error, 1), 100
 		go func() {
-			_, err := n.AlterTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisc})
+			_, err := n.AlterTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk})
 			done <- err
 		}()
 		for ; len(done) == 0; keys++ {
@@ -150,7 +150,7 @@ func TestTableThatWasAlteredToDiscIsOnEachOfThem(t *testing.T) {
 		}
 		require.NoError(t, <-done)
 		for _, name := range c.Names() {
-			require.Equal(t, engine.OnDisc, info(t, c.Node(name), "t").Options.Storage)
+			require.Equal(t, engine.OnDisk, info(t, c.Node(name), "t").Options.Storage)
 			c.Crash(name)
 		}
 		for name, disc := range map[string]*enginetest.Disk{"a": a, "b": b} {
@@ -170,9 +170,9 @@ func TestLocalTableIsAlteredToDiscWhereThereIsOne(t *testing.T) {
 		require.NoError(t, err)
 		_, err = putTo(t, c.Node("b"), "k", "v", engine.AckLocal)
 		require.NoError(t, err)
-		_, err = c.Node("c").AlterTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisc})
+		_, err = c.Node("c").AlterTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk})
 		require.ErrorIs(t, err, engine.ErrBadOption)
-		alter(t, c.Node("a"), engine.TableOptions{Storage: engine.OnDisc})
+		alter(t, c.Node("a"), engine.TableOptions{Storage: engine.OnDisk})
 		c.Crash("b")
 		c.Await("ready", c.Start("b", b.Use).Ready)
 		require.Equal(t, "v", c.Node("b").Value(t.Context(), "t", "k"))
@@ -191,8 +191,8 @@ func TestTableInMemoryHasNoSyncAfterASplit(t *testing.T) {
 				require.Equal(t, sync, o.Sync, name)
 			}
 		}
-		alter(t, c.Node("a"), engine.TableOptions{Storage: engine.OnDisc, Sync: "1s"})
-		has(engine.OnDisc, "1s")
+		alter(t, c.Node("a"), engine.TableOptions{Storage: engine.OnDisk, Sync: "1s"})
+		has(engine.OnDisk, "1s")
 		isolate(c)
 		c.Pass(2 * time.Second)
 		alter(t, c.Node("a"), engine.TableOptions{Storage: engine.InMemory})
@@ -200,8 +200,8 @@ func TestTableInMemoryHasNoSyncAfterASplit(t *testing.T) {
 		alter(t, c.Node("b"), engine.TableOptions{Sync: engine.SyncNever})
 		c.Converge()
 		has("", "")
-		alter(t, c.Node("b"), engine.TableOptions{Storage: engine.OnDisc})
-		has(engine.OnDisc, "")
+		alter(t, c.Node("b"), engine.TableOptions{Storage: engine.OnDisk})
+		has(engine.OnDisk, "")
 	})
 }
 

@@ -144,7 +144,7 @@ func (a *audit) mend(p *partition, from clock.Actor, key string, theirs []replic
 // mended tells everyone concerned.
 func (a *audit) mended(p *partition, from clock.Actor, key, how string) {
 	delete(a.broken, brokenID{p, key})
-	e := a.auditEvent(EventMended, p, key, nil)
+	e := a.auditEvent(EventCorruptionRepaired, p, key, nil)
 	e.Peer, e.Attrs = from.Short(), append(e.Attrs, slog.String("how", how))
 	a.report(e)
 	a.renewed(p, key)
@@ -191,7 +191,7 @@ func (a *audit) giveUp(q *inquiry, key string) {
 	b := a.broken[brokenID{q.p, key}]
 	if b != nil && !b.given {
 		b.given = true
-		a.report(a.auditEvent(EventUnmended, q.p, key, errUnmended))
+		a.report(a.auditEvent(EventCorruptionUnrepaired, q.p, key, errUnmended))
 	}
 }
 

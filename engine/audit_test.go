@@ -21,7 +21,7 @@ const auditLimit = 5 * time.Second
 func audits(c *enginetest.Cluster, name string) map[engine.EventKind]int {
 	out := map[engine.EventKind]int{}
 	for _, kind := range []engine.EventKind{
-		engine.EventCorrupt, engine.EventDiverged, engine.EventMended, engine.EventDisputed, engine.EventUnmended,
+		engine.EventCorrupt, engine.EventDiverged, engine.EventCorruptionRepaired, engine.EventDisputed, engine.EventCorruptionUnrepaired,
 	} {
 		if n := len(eventsOf(c, name, kind)); n > 0 {
 			out[kind] = n
@@ -48,12 +48,12 @@ func TestFlippedBitIsMendedFromAPeer(t *testing.T) {
 				require.Equal(t, "`pple", c.Node("a").Value(t.Context(), "carts", "k"))
 				c.Pass(auditLimit)
 				everywhere(t, c, "k", "apple")
-				require.Equal(t, map[engine.EventKind]int{engine.EventCorrupt: 1, engine.EventMended: 1}, audits(c, "a"))
+				require.Equal(t, map[engine.EventKind]int{engine.EventCorrupt: 1, engine.EventCorruptionRepaired: 1}, audits(c, "a"))
 				require.Equal(t, audits(c, "a"), audits(c, ""))
 				s, err := c.Node("a").Status(t.Context())
 				require.NoError(t, err)
 				require.EqualValues(t, 1, s.Findings)
-				e := eventsOf(c, "a", engine.EventMended)[0]
+				e := eventsOf(c, "a", engine.EventCorruptionRepaired)[0]
 				require.Equal(t, "k", e.Key)
 				require.Equal(t, "carts", e.Table)
 				require.NotEmpty(t, e.Peer)
@@ -68,14 +68,14 @@ func TestFlippedBitThatNoPeerHasIsReportedOnceAndMendedByTheNextWrite(t *testing
 		put(t, c.Node("a"), "carts", "k", "apple")
 		engine.Break(c.Node("a").Engine, "carts", "k", 0)
 		c.Pass(4 * auditLimit)
-		require.Equal(t, map[engine.EventKind]int{engine.EventCorrupt: 1, engine.EventUnmended: 1}, audits(c, "a"))
+		require.Equal(t, map[engine.EventKind]int{engine.EventCorrupt: 1, engine.EventCorruptionUnrepaired: 1}, audits(c, "a"))
 		require.Equal(t, "`pple", c.Node("a").Value(t.Context(), "carts", "k"))
 		put(t, c.Node("a"), "carts", "k", "pear")
 		c.Pass(2 * auditLimit)
 		require.Equal(t, "pear", c.Node("a").Value(t.Context(), "carts", "k"))
 		engine.Break(c.Node("a").Engine, "carts", "k", 0)
 		c.Pass(auditLimit)
-		require.Equal(t, map[engine.EventKind]int{engine.EventCorrupt: 2, engine.EventUnmended: 2}, audits(c, "a"), "what broke anew is news")
+		require.Equal(t, map[engine.EventKind]int{engine.EventCorrupt: 2, engine.EventCorruptionUnrepaired: 2}, audits(c, "a"), "what broke anew is news")
 	})
 }
 
@@ -86,11 +86,11 @@ func TestFlippedBitIsMendedOnceAMemberThatHasTheValueComesBack(t *testing.T) {
 		isolate(c)
 		engine.Break(c.Node("a").Engine, "carts", "k", 0)
 		c.Pass(auditLimit)
-		require.Equal(t, map[engine.EventKind]int{engine.EventCorrupt: 1, engine.EventUnmended: 1}, audits(c, "a"))
+		require.Equal(t, map[engine.EventKind]int{engine.EventCorrupt: 1, engine.EventCorruptionUnrepaired: 1}, audits(c, "a"))
 		c.Net().Heal()
 		c.Pass(auditLimit + time.Second)
 		everywhere(t, c, "k", "apple")
-		require.Len(t, eventsOf(c, "a", engine.EventMended), 1)
+		require.Len(t, eventsOf(c, "a", engine.EventCorruptionRepaired), 1)
 	})
 }
 
@@ -102,7 +102,7 @@ func TestFlippedBitOfALocalTableIsReported(t *testing.T) {
 		put(t, c.Node("a"), "scratch", "k", "apple")
 		engine.Break(c.Node("a").Engine, "scratch", "k", 0)
 		c.Pass(auditLimit)
-		require.Equal(t, map[engine.EventKind]int{engine.EventCorrupt: 1, engine.EventUnmended: 1}, audits(c, "a"))
+		require.Equal(t, map[engine.EventKind]int{engine.EventCorrupt: 1, engine.EventCorruptionUnrepaired: 1}, audits(c, "a"))
 	})
 }
 
@@ -125,7 +125,7 @@ func TestFlippedBitInASiblingIsMendedAndTheViewWithIt(t *testing.T) {
 		for i := range others {
 			everywhere(t, c, strconv.Itoa(i), "p,t")
 		}
-		require.Equal(t, map[engine.EventKind]int{engine.EventCorrupt: 1 + others, engine.EventMended: 1 + others}, audits(c, ""))
+		require.Equal(t, map[engine.EventKind]int{engine.EventCorrupt: 1 + others, engine.EventCorruptionRepaired: 1 + others}, audits(c, ""))
 		for _, v := range get(t, c.Node("a"), "k").Siblings {
 			require.Contains(t, []string{"p", "t"}, string(v.Value))
 		}
@@ -141,7 +141,7 @@ func TestFlippedBitInTheCatalogueIsMended(t *testing.T) {
 			engine.Break(c.Node("b").Engine, "", key, 0)
 		}
 		c.Pass(auditLimit)
-		require.Equal(t, map[engine.EventKind]int{engine.EventCorrupt: 3, engine.EventMended: 3}, audits(c, ""))
+		require.Equal(t, map[engine.EventKind]int{engine.EventCorrupt: 3, engine.EventCorruptionRepaired: 3}, audits(c, ""))
 		put(t, c.Node("b"), "carts", "k", "1")
 		everywhere(t, c, "k", "1")
 	})
@@ -163,7 +163,7 @@ func TestManyFlippedBitsAreMended(t *testing.T) {
 		for i := range keys {
 			everywhere(t, c, strconv.Itoa(i), "apple")
 		}
-		require.Equal(t, map[engine.EventKind]int{engine.EventCorrupt: keys, engine.EventMended: keys}, audits(c, ""))
+		require.Equal(t, map[engine.EventKind]int{engine.EventCorrupt: keys, engine.EventCorruptionRepaired: keys}, audits(c, ""))
 	})
 }
 
@@ -176,7 +176,7 @@ func TestLargeValuesAreMendedThoughOneAnswerHoldsFew(t *testing.T) {
 			engine.Break(c.Node("a").Engine, "carts", strconv.Itoa(i), 0)
 		}
 		c.Pass(auditLimit)
-		require.Equal(t, map[engine.EventKind]int{engine.EventCorrupt: 20, engine.EventMended: 20}, audits(c, ""))
+		require.Equal(t, map[engine.EventKind]int{engine.EventCorrupt: 20, engine.EventCorruptionRepaired: 20}, audits(c, ""))
 	})
 }
 
@@ -192,7 +192,7 @@ func TestNothingBrokenIsTransferredWhileTheMembersAreAsked(t *testing.T) {
 		c.Net().Heal()
 		c.Net().Cut([]string{"b"}, []string{"a", "c"})
 		c.Await("a has asked everybody", func() bool {
-			value, over := c.Node("c").Value(t.Context(), "carts", "k"), c.Count(engine.EventUnmended) > 0
+			value, over := c.Node("c").Value(t.Context(), "carts", "k"), c.Count(engine.EventCorruptionUnrepaired) > 0
 			require.True(t, over || value == "apple", "c has %s too early", value)
 			return over
 		})
@@ -208,13 +208,13 @@ func TestJoinerTakesWhatNobodyCanMend(t *testing.T) {
 		c := open(t, "", "a")
 		put(t, c.Node("a"), "carts", "k", "apple")
 		engine.Break(c.Node("a").Engine, "carts", "k", 0)
-		c.Await("a says so", func() bool { return c.Count(engine.EventUnmended) > 0 })
+		c.Await("a says so", func() bool { return c.Count(engine.EventCorruptionUnrepaired) > 0 })
 		c.Start("b")
 		c.Pass(2 * auditLimit)
 		everywhere(t, c, "k", "`pple")
 		requireEqualSums(t, c, "k")
-		require.Len(t, eventsOf(c, "a", engine.EventMended), 1)
-		require.Equal(t, 1, c.Count(engine.EventUnmended))
+		require.Len(t, eventsOf(c, "a", engine.EventCorruptionRepaired), 1)
+		require.Equal(t, 1, c.Count(engine.EventCorruptionUnrepaired))
 	})
 }
 
@@ -248,8 +248,8 @@ func TestMajorityCorrectsAnotherValueUnderTheSameDot(t *testing.T) {
 				everywhere(t, c, "k", "apple")
 				requireEqualSums(t, c, "k")
 				require.Equal(t, before, digest(t, c.Node("a")), "mending is no mutation")
-				require.Len(t, eventsOf(c, forger, engine.EventMended), 1)
-				require.Len(t, eventsOf(c, "", engine.EventMended), 1)
+				require.Len(t, eventsOf(c, forger, engine.EventCorruptionRepaired), 1)
+				require.Len(t, eventsOf(c, "", engine.EventCorruptionRepaired), 1)
 				require.Empty(t, eventsOf(c, "", engine.EventDisputed))
 				require.NotZero(t, c.Count(engine.EventDiverged))
 			})
@@ -324,7 +324,7 @@ func TestDisputeIsMendedWhileWritesGoOn(t *testing.T) {
 		}
 		everywhere(t, c, "k", "apple")
 		everywhere(t, c, "l", "apple")
-		require.Len(t, eventsOf(c, "", engine.EventMended), 2)
+		require.Len(t, eventsOf(c, "", engine.EventCorruptionRepaired), 2)
 	})
 }
 
@@ -371,7 +371,7 @@ func flipAtRandom(t *testing.T, seed uint64) {
 			}
 		}
 	})
-	require.Subset(t, []engine.EventKind{engine.EventCorrupt, engine.EventDiverged, engine.EventMended}, kinds)
+	require.Subset(t, []engine.EventKind{engine.EventCorrupt, engine.EventDiverged, engine.EventCorruptionRepaired}, kinds)
 }
 
 func TestFlippedBitsAmongManyKeysAreFoundWithinTwoMinutes(t *testing.T) {

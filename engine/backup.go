@@ -23,11 +23,11 @@ var (
 // confirmed when Backup was called is in it; of what is written meanwhile each key is there as it was at some moment. Nobody waits for a backup. Of a table that is not
 // replicated it has the keys of this node. Errors: ErrNoTable, and ErrNotReady when this node cannot get what others have; then nothing was written.
 func (e *Engine) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption) error {
-	return e.BackupWith(ctx, w, Annex{}, opts...)
+	return e.BackupWith(ctx, w, BackupSection{}, opts...)
 }
 
-// Annex is the tables of a backup that somebody else keeps.
-type Annex struct {
+// BackupSection is the tables of a backup that somebody else keeps.
+type BackupSection struct {
 	// Tables hide those of the engine that have their names.
 	Tables []string
 	// Write adds their records. It is called only if there are any.
@@ -35,7 +35,7 @@ type Annex struct {
 }
 
 // BackupWith is Backup with an annex.
-func (e *Engine) BackupWith(ctx context.Context, w io.Writer, annex Annex, opts ...kv.BackupOption) error {
+func (e *Engine) BackupWith(ctx context.Context, w io.Writer, annex BackupSection, opts ...kv.BackupOption) error {
 	o := kv.GatherBackupOptions(opts...)
 	if err := e.AwaitReady(ctx); err != nil {
 		return err

@@ -307,7 +307,7 @@ type slowLoader struct {
 	loaded *atomic.Int32
 }
 
-func (l slowLoader) Load(ctx context.Context, module []byte, limits engine.Limits) (engine.Judge, error) {
+func (l slowLoader) Load(ctx context.Context, module []byte, limits engine.Limits) (engine.LoadedHandler, error) {
 	<-time.After(time.Second)
 	l.loaded.Add(1)
 	return l.Handlers.Load(ctx, module, limits)

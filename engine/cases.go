@@ -289,7 +289,7 @@ func (c *cases) judgeAsMerger(job Job) {
 		return // looked at again when that run ends
 	}
 	c.running[job.id()] = struct{}{}
-	c.do(JudgeConflict{Job: job})
+	c.do(RunHandler{Job: job})
 }
 
 func (j Job) id() caseID { return caseID{j.t.name, j.t.epoch, j.key} }
@@ -313,7 +313,7 @@ func (c *cases) onJudged(e judged) {
 	default:
 		c.tellVerdict(e.job, e.view)
 		c.report(Event{
-			Kind: EventJudged, Table: e.job.t.name, Key: e.job.key,
+			Kind: EventResolved, Table: e.job.t.name, Key: e.job.key,
 			Attrs: []slog.Attr{slog.String("verdict", e.view.verdict), slog.Uint64("fuel", e.view.fuel)},
 		})
 		c.reconsider(e.job.id())

@@ -11,7 +11,7 @@ import (
 // judging lists the jobs among effects.
 func judging(effects []Effect) (jobs []Job) {
 	for _, e := range effects {
-		if j, ok := e.(JudgeConflict); ok {
+		if j, ok := e.(RunHandler); ok {
 			jobs = append(jobs, j.Job)
 		}
 	}

@@ -63,7 +63,7 @@ func (f *few) start(name string) {
 	f.boot(name, legacy)
 }
 
-func (f *few) boot(name string, legacy *Legacy) {
+func (f *few) boot(name string, legacy *CarriedState) {
 	f.t.Helper()
 	f.next++
 	cfg := DefaultConfig()

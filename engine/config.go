@@ -69,7 +69,7 @@ type Config struct {
 	// Release is what this node understands of what others write and send. Default LatestRelease; simulations of an upgrade set an earlier one.
 	Release Release
 	// Legacy is what an earlier incarnation in this process handed over, or what Reopen has read; or nil.
-	Legacy *Legacy
+	Legacy *CarriedState
 	// Disk is where the catalogue and the tables on disc are written, so that they outlive the process; nil: everything is in memory. It has what Legacy says, or nothing.
 	Disk Disk
 	// DiskFails says that Disk takes nothing now, or lacks something of the Legacy; see Engine.MoveTo.

@@ -76,7 +76,7 @@ type ground struct {
 	stopped bool
 	out     []Effect
 	// again is what the last step made again, reaped the deletes that it ended, and packed whether it has set aside what there was.
-	again  []MadeAgain
+	again  []Reissued
 	reaped []Reaped
 	packed bool
 	// moved are the tables that the last step found moved to another epoch.

@@ -94,9 +94,9 @@ func (v *clusterView) reachableOnDisc(t *table, level AckLevel) error {
 // stored says where a new table is kept, and refuses one on disc that nobody could keep there, or that somebody does not understand. The error says what to do about that,
 // or else instead.
 func (g *ground) stored(o TableOptions, instead string) (TableOptions, error) {
-	if o.Storage = cmp.Or(o.Storage, g.cfg.Storage); o.Storage != OnDisc {
+	if o.Storage = cmp.Or(o.Storage, g.cfg.Storage); o.Storage != OnDisk {
 		if o.Storage = ""; o.Sync != "" {
-			return o, fmt.Errorf("%w: sync %q: give the table storage %q too", ErrBadOption, o.Sync, OnDisc)
+			return o, fmt.Errorf("%w: sync %q: give the table storage %q too", ErrBadOption, o.Sync, OnDisk)
 		}
 		return o, nil
 	}
@@ -127,7 +127,7 @@ func asFound(asked, there TableOptions) TableOptions {
 		asked.Storage = there.Storage
 	case InMemory:
 		asked.Storage = ""
-	case OnDisc:
+	case OnDisk:
 	}
 	if asked.Sync == "" || asked.Sync.Patience() == there.Sync.Patience() {
 		asked.Sync = there.Sync

@@ -34,7 +34,7 @@ func onTwoDiscs(t *testing.T) (c *enginetest.Cluster, a, b *enginetest.Disk) {
 
 func createOnDisc(t *testing.T, n *enginetest.Node) {
 	t.Helper()
-	_, err := n.CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisc})
+	_, err := n.CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk})
 	require.NoError(t, err)
 }
 
@@ -105,7 +105,7 @@ func TestTableOnDiscIsRefusedWhereNobodyCouldKeepIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a")
-		_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisc})
+		_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk})
 		require.ErrorIs(t, err, engine.ErrBadOption)
 		require.ErrorContains(t, err, "no connected member has a disc")
 
@@ -121,7 +121,7 @@ func TestTableOnDiscIsRefusedWhereNobodyCouldKeepIt(t *testing.T) {
 		var a enginetest.Disk
 		require.NoError(t, c.Start("a", a.Use).AwaitReady(t.Context()))
 		c.Pass(time.Second)
-		_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisc})
+		_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk})
 		require.ErrorIs(t, err, kv.ErrOldMembers)
 		require.ErrorContains(t, err, "(old)")
 	})
@@ -131,7 +131,7 @@ func TestStorageThatNobodyNamesIsThatOfTheNodeOrOfTheTable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		var a, b enginetest.Disk
-		onDisc := func(cfg *engine.Config) { cfg.Storage = engine.OnDisc }
+		onDisc := func(cfg *engine.Config) { cfg.Storage = engine.OnDisk }
 		require.NoError(t, c.Start("a", a.Use, onDisc).AwaitReady(t.Context()))
 		require.NoError(t, c.Start("b", b.Use).AwaitReady(t.Context()))
 		create := func(at, table string, s engine.Storage) (engine.Storage, error) {
@@ -142,9 +142,9 @@ func TestStorageThatNobodyNamesIsThatOfTheNodeOrOfTheTable(t *testing.T) {
 			at, table   string
 			asked, kept engine.Storage
 		}{
-			{"a", "default", "", engine.OnDisc},
-			{"b", "default", "", engine.OnDisc},
-			{"b", "default", engine.OnDisc, engine.OnDisc},
+			{"a", "default", "", engine.OnDisk},
+			{"b", "default", "", engine.OnDisk},
+			{"b", "default", engine.OnDisk, engine.OnDisk},
 			{"b", "other", "", ""},
 			{"a", "other", "", ""},
 			{"a", "other", engine.InMemory, ""},
@@ -157,7 +157,7 @@ func TestStorageThatNobodyNamesIsThatOfTheNodeOrOfTheTable(t *testing.T) {
 		_, err := create("b", "default", engine.InMemory)
 		require.ErrorIs(t, err, engine.ErrTableExists)
 		require.ErrorContains(t, err, "storage=disc, not memory")
-		_, err = create("b", "other", engine.OnDisc)
+		_, err = create("b", "other", engine.OnDisk)
 		require.ErrorIs(t, err, engine.ErrTableExists)
 		_, err = create("b", "x", "floppy")
 		require.ErrorIs(t, err, engine.ErrBadOption)
@@ -238,7 +238,7 @@ func TestWritersDoNotWaitForADiscThatIsWrittenLazily(t *testing.T) {
 	}{{"", true}, {engine.SyncAlways, true}, {"200ms", false}, {engine.SyncNever, false}} {
 		synctest.Test(t, func(t *testing.T) {
 			c, _, b := onTwoDiscs(t)
-			_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisc, Sync: tc.sync})
+			_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk, Sync: tc.sync})
 			require.NoError(t, err)
 			c.Pass(time.Second)
 			b.SetSlow(300 * time.Millisecond)
@@ -268,7 +268,7 @@ func TestFullDiscIsNoReasonToRestartWithoutTablesThere(t *testing.T) {
 		require.ErrorIs(t, err, engine.ErrNotAcknowledged, "no disk has it")
 		c.Pass(time.Second)
 		require.Zero(t, c.Count(engine.EventRestart))
-		_, err = c.Node("b").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisc})
+		_, err = c.Node("b").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk})
 		require.ErrorIs(t, err, engine.ErrNoQuorum)
 
 		a.SetFull(false)
@@ -293,10 +293,10 @@ func TestSyncOfTheEarlierCreatorHoldsAfterASplit(t *testing.T) {
 			c, _, b := onTwoDiscs(t)
 			isolate(c)
 			c.Pass(2 * time.Second)
-			_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisc, Sync: tc.earlier})
+			_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk, Sync: tc.earlier})
 			require.NoError(t, err)
 			c.Pass(time.Second)
-			_, err = c.Node("b").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisc, Sync: tc.later})
+			_, err = c.Node("b").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk, Sync: tc.later})
 			require.NoError(t, err)
 			c.Converge()
 			b.SetSlow(300 * time.Millisecond)
@@ -347,7 +347,7 @@ func TestTableOnDiscIsRestoredIntoMemoryWhereNobodyHasADisc(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		var a enginetest.Disk
 		require.NoError(t, c.Start("a", a.Use).AwaitReady(t.Context()))
-		_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisc, Sync: "1s"})
+		_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk, Sync: "1s"})
 		require.NoError(t, err)
 		_, err = putTo(t, c.Node("a"), "k", "v", engine.AckLocal)
 		require.NoError(t, err)
@@ -366,10 +366,10 @@ func TestTableOnDiscIsRestoredIntoMemoryWhereNobodyHasADisc(t *testing.T) {
 			require.Empty(t, info.Options.Storage)
 			require.Equal(t, 1, info.Keys)
 		}
-		restore(t, c.Node("a"), backUp(t, b), kv.RestoreAs(kv.RestoreReplace), kv.RestoreStorage(engine.OnDisc))
+		restore(t, c.Node("a"), backUp(t, b), kv.RestoreAs(kv.RestoreReplace), kv.RestoreStorage(engine.OnDisk))
 		info, err := c.Node("a").Table(t.Context(), "t")
 		require.NoError(t, err)
-		require.Equal(t, engine.OnDisc, info.Options.Storage)
+		require.Equal(t, engine.OnDisk, info.Options.Storage)
 	})
 }
 
@@ -379,7 +379,7 @@ func TestSyncIsBoundedAndTakenAsFound(t *testing.T) {
 		var a enginetest.Disk
 		require.NoError(t, c.Start("a", a.Use).AwaitReady(t.Context()))
 		create := func(table string, sync engine.Sync) error {
-			_, err := c.Node("a").CreateTable(t.Context(), table, engine.TableOptions{Storage: engine.OnDisc, Sync: sync})
+			_, err := c.Node("a").CreateTable(t.Context(), table, engine.TableOptions{Storage: engine.OnDisk, Sync: sync})
 			return err
 		}
 		err := create("t", "1h")
@@ -409,7 +409,7 @@ func TestSyncIsBoundedAndTakenAsFound(t *testing.T) {
 		var old bytes.Buffer
 		to, err := archive.NewWriter(&old, archive.Head{Made: 1, Release: 3, Cluster: "test", Node: "a"})
 		require.NoError(t, err)
-		require.NoError(t, to.Write(archive.Record{Table: &archive.Table{Name: "old", Options: engine.TableOptions{Storage: engine.OnDisc, Sync: "1h"}}}))
+		require.NoError(t, to.Write(archive.Record{Table: &archive.Table{Name: "old", Options: engine.TableOptions{Storage: engine.OnDisk, Sync: "1h"}}}))
 		require.NoError(t, to.Close())
 		restore(t, c.Node("a"), bytes.NewReader(old.Bytes()))
 		info, err := c.Node("a").Table(t.Context(), "old")

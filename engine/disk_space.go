@@ -138,7 +138,7 @@ func (v *clusterView) disksNeeded(t *table, level AckLevel) int {
 // checkDisksForAlter also refuses to move a table to disk while no disk has room for new values.
 func (g *ground) checkDisksForAlter(t *table, to Storage) error {
 	usable, full := g.published.Load().countDisks(diskLow, t.options.Local)
-	if to == OnDisc && !t.isKept && usable == 0 && len(full) > 0 {
+	if to == OnDisk && !t.isKept && usable == 0 && len(full) > 0 {
 		return errNoRoom(full)
 	}
 	return g.checkCatalogueDisks()

@@ -17,9 +17,9 @@ type turncoat struct {
 	doubt *error
 }
 
-var _ Doubter = turncoat{}
+var _ PurityReporter = turncoat{}
 
-func (c turncoat) Load(context.Context, []byte, Limits) (Judge, error) { return c, nil }
+func (c turncoat) Load(context.Context, []byte, Limits) (LoadedHandler, error) { return c, nil }
 
 func (c turncoat) Doubt() error { return *c.doubt }
 
@@ -108,9 +108,9 @@ type fickle struct {
 	doubt error
 }
 
-var _ Doubter = (*fickle)(nil)
+var _ PurityReporter = (*fickle)(nil)
 
-func (*fickle) Load(context.Context, []byte, Limits) (Judge, error) { return &fickle{}, nil }
+func (*fickle) Load(context.Context, []byte, Limits) (LoadedHandler, error) { return &fickle{}, nil }
 
 func (f *fickle) Doubt() error { return f.doubt }
 

@@ -17,7 +17,7 @@ import (
 type Driver struct {
 	engine  *Engine
 	pending []Input
-	again   []MadeAgain // by the last Step, as what follows
+	again   []Reissued // by the last Step, as what follows
 	reaped  []Reaped
 	packed  bool
 	moved   []Moved
@@ -34,7 +34,7 @@ func NewDriver(cfg Config, resolver Resolver) (*Driver, error) {
 	return &Driver{engine: e}, nil
 }
 
-// Step takes what calls have left and then the events, at one moment of time, and returns what is to be done. Jobs of JudgeConflict go to Judge,
+// Step takes what calls have left and then the events, at one moment of time, and returns what is to be done. Jobs of RunHandler go to Judge,
 // ShadowConflict to Shadow, PrepareHandlers to Prepare; the other effects are the caller's.
 func (d *Driver) Step(now time.Time, events ...Input) []Effect {
 	d.collect(nil)
@@ -150,7 +150,7 @@ func (d *Driver) Release() Release {
 }
 
 // MadeAgain returns what the last Step made again of closed incarnations' mutations.
-func (d *Driver) MadeAgain() []MadeAgain { return d.again }
+func (d *Driver) MadeAgain() []Reissued { return d.again }
 
 // Reaped returns the deletes that the last Step ended.
 func (d *Driver) Reaped() []Reaped { return d.reaped }
@@ -205,7 +205,7 @@ func (d *Driver) Prepare() { d.engine.prepare() }
 func (d *Driver) MoveTo(disc Spare) { d.pending = append(d.pending, moveTo{disc}) }
 
 // Close says goodbye: it returns the last effects, and the state for a next incarnation. The driver must not be used any more.
-func (d *Driver) Close(now time.Time) ([]Effect, *Legacy, error) {
+func (d *Driver) Close(now time.Time) ([]Effect, *CarriedState, error) {
 	effects := d.Step(now, Leave{})
 	d.engine.abandon()
 	legacy, err := d.engine.Close()

@@ -30,7 +30,7 @@ func (nobody) Decided(error)        {}
 func (nobody) Confirmed(int, error) {}
 
 // WatchDecisions has watch called before each decision of this node as a home, in the midst of a
-// Step. MadeAgain and Reaped tell then what the step has done so far, and do not tell that again.
+// Step. Reissued and Reaped tell then what the step has done so far, and do not tell that again.
 func (d *Driver) WatchDecisions(watch func(Decision) Observer) {
 	c := d.engine.core
 	c.home.watch = func(r *request) Observer {

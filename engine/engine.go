@@ -107,7 +107,7 @@ func (e *Engine) NetworkLost() { e.post(Lost{}) }
 func (e *Engine) Heard(from string, lane int) { e.post(Heard{From: from, Lane: lane}) }
 
 // Close says goodbye, ends all goroutines and closes the loaded modules. It returns the state for a next incarnation in this process.
-func (e *Engine) Close() (*Legacy, error) {
+func (e *Engine) Close() (*CarriedState, error) {
 	e.post(Leave{})
 	e.cancel()
 	e.loop.Wait()
@@ -123,7 +123,7 @@ func (e *Engine) perform(effect Effect) {
 	switch f := effect.(type) {
 	case Transmit:
 		e.transmit(f)
-	case JudgeConflict:
+	case RunHandler:
 		e.jobs <- f.Job
 	case ShadowConflict:
 		e.work.Go(func() { e.shadow(f) })

@@ -15,7 +15,7 @@ const (
 	EventOptionsDiffer   EventKind = "table created with different options on two sides"
 	EventTableDropped    EventKind = "table dropped"
 	EventConflict        EventKind = "conflict"
-	EventJudged          EventKind = "conflict judged"
+	EventResolved        EventKind = "conflict judged"
 	EventTrap            EventKind = "handler trapped"
 	EventRestart         EventKind = "node restarts"
 	EventHandlerActive   EventKind = "handler active"
@@ -30,7 +30,7 @@ const (
 	EventClosed          EventKind = "incarnation closed"
 	EventRetired         EventKind = "incarnation retired"
 	EventRestored        EventKind = "mutations of a closed incarnation made again"
-	EventBrought         EventKind = "writes made alone added"
+	EventWritesReplayed  EventKind = "writes made alone added"
 	EventError           EventKind = "error"
 )
 
@@ -40,12 +40,12 @@ const (
 	EventCorrupt EventKind = "audit: stored data broke"
 	// EventDiverged says that a member with an equal clock holds other data.
 	EventDiverged EventKind = "audit: members hold different data under equal clocks"
-	// EventMended says that a key has the right data again; Peer has them too, and the attribute "how" says why they are right.
-	EventMended EventKind = "audit: data mended"
+	// EventCorruptionRepaired says that a key has the right data again; Peer has them too, and the attribute "how" says why they are right.
+	EventCorruptionRepaired EventKind = "audit: data mended"
 	// EventDisputed says that no majority held the same, and that all values of the key are siblings now.
 	EventDisputed EventKind = "audit: no majority, the values are kept as siblings"
-	// EventUnmended says, once, that no connected member has what was stored. It is tried again with every pass.
-	EventUnmended EventKind = "audit: broken data that no member can mend"
+	// EventCorruptionUnrepaired says, once, that no connected member has what was stored. It is tried again with every pass.
+	EventCorruptionUnrepaired EventKind = "audit: broken data that no member can mend"
 )
 
 // Event is something that an operator or a test may want to know.

@@ -215,7 +215,7 @@ func TestMomentsComeBackFromBackupsAndExports(t *testing.T) {
 func TestKeysOnDiscEndAfterAStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, disc := enginetest.NewCluster(t, 1), &enginetest.Disk{}
-		_, err := c.Start("a", disc.Use).CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisc, TTL: "5s"})
+		_, err := c.Start("a", disc.Use).CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk, TTL: "5s"})
 		require.NoError(t, err)
 		incr(t, c.Node("a"), "k", 1)
 		end := get(t, c.Node("a"), "k").Expires

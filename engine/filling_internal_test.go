@@ -23,7 +23,7 @@ func withoutDisc(t *testing.T, keys int) *few {
 	t.Helper()
 	f := newFew(t, "a", "b")
 	f.run(6 * time.Second)
-	f.create("a", "t", TableOptions{Storage: OnDisc})
+	f.create("a", "t", TableOptions{Storage: OnDisk})
 	f.run(time.Second)
 	value := strings.Repeat("v", 10_000)
 	for i := range keys {
@@ -75,7 +75,7 @@ func TestDiscGetsEverythingInPiecesAndCountsAtTheEnd(t *testing.T) {
 
 func TestTableThatIsDroppedMeanwhileIsNotOnTheNewDisc(t *testing.T) {
 	f := withoutDisc(t, 500)
-	f.create("a", "other", TableOptions{Storage: OnDisc})
+	f.create("a", "other", TableOptions{Storage: OnDisk})
 	f.put("a", "other", "k", "v")
 	f.replaceDisc()
 	f.run(TickInterval)
@@ -156,7 +156,7 @@ func TestWhatALonerBringsStaysOnTheDiscBeforeUntilItIsWrittenAnew(t *testing.T) 
 func TestQuorumCountsNobodyWhoseDiscLacksTheWrite(t *testing.T) {
 	f := newFew(t, "a", "b", "c")
 	f.run(6 * time.Second)
-	f.create("b", "t", TableOptions{Storage: OnDisc})
+	f.create("b", "t", TableOptions{Storage: OnDisk})
 	f.run(time.Second)
 	f.core("a").space.shelf.Load().failed.Store(true)
 	f.change = func(c *Config) { c.DiskFails = c.Name == "a" }

@@ -13,7 +13,7 @@ func outdated(t *testing.T) *few {
 	t.Helper()
 	f := newFew(t, "a", "b", "c")
 	f.run(6 * time.Second)
-	f.create("a", "t", TableOptions{Storage: OnDisc})
+	f.create("a", "t", TableOptions{Storage: OnDisk})
 	f.run(time.Second)
 	f.put("a", "t", "k", "v1")
 	f.run(2 * time.Second)

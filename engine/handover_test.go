@@ -19,7 +19,7 @@ type noHandlers struct{ Resolver }
 func (noHandlers) Rewriter() int { return 1 }
 
 // bootAlone boots an incarnation of a node that has no peers.
-func bootAlone(t *testing.T, actor byte, legacy *Legacy) *Driver {
+func bootAlone(t *testing.T, actor byte, legacy *CarriedState) *Driver {
 	t.Helper()
 	d, err := NewDriver(Config{Name: "a", Actor: clock.ActorFrom([clock.ActorSize]byte{actor}), Legacy: legacy}, noHandlers{})
 	require.NoError(t, err)

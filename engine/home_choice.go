@@ -17,7 +17,7 @@ func (m *membership) homeOf(t *table, key string) clock.Actor {
 	place, weight := xxh3.HashStringSeed(key, xxh3.HashString(t.name)), uint64(0)
 	vote := func(name string, actor clock.Actor, hasDisc bool) {
 		w := xxh3.HashStringSeed(name, place) >> 1
-		if hasDisc && t.options.Storage == OnDisc {
+		if hasDisc && t.options.Storage == OnDisk {
 			w |= 1 << 63
 		}
 		if w >= weight {

@@ -92,8 +92,8 @@ type Transmit struct {
 	early, patient bool
 }
 
-// JudgeConflict runs a handler; the outcome comes back as an input.
-type JudgeConflict struct{ Job Job }
+// RunHandler runs a handler; the outcome comes back as an input.
+type RunHandler struct{ Job Job }
 
 // ShadowConflict runs a shadow on a conflict; the outcome comes back as an input.
 type ShadowConflict struct {
@@ -117,7 +117,7 @@ type Restart struct {
 type Stop struct{ Err error }
 
 func (Transmit) effect()        {}
-func (JudgeConflict) effect()   {}
+func (RunHandler) effect()      {}
 func (ShadowConflict) effect()  {}
 func (PrepareHandlers) effect() {}
 func (SetRoutes) effect()       {}

@@ -18,7 +18,7 @@ func alone(t *testing.T) *few {
 	t.Helper()
 	f := newFew(t, "a")
 	f.run(6 * time.Second)
-	f.create("a", "t", TableOptions{Storage: OnDisc})
+	f.create("a", "t", TableOptions{Storage: OnDisk})
 	f.run(time.Second)
 	return f
 }
@@ -81,7 +81,7 @@ func toldAround(t *testing.T, frame func(a *Core) []byte) (before, afterwards []
 	t.Helper()
 	f := newFew(t, "a", "b")
 	f.run(6 * time.Second)
-	f.create("a", "t", TableOptions{Storage: OnDisc, Sync: SyncNever})
+	f.create("a", "t", TableOptions{Storage: OnDisk, Sync: SyncNever})
 	f.run(time.Second)
 	var saved []Input
 	step := func(in ...Input) (kinds []frameKind) {
@@ -139,7 +139,7 @@ func TestConclusionOfAnAgreementWaitsForTheDisc(t *testing.T) {
 
 func TestOneBatchHasAllPartitionsThatHaveChanged(t *testing.T) {
 	f := alone(t)
-	f.create("a", "u", TableOptions{Storage: OnDisc})
+	f.create("a", "u", TableOptions{Storage: OnDisk})
 	f.put("a", "t", "k", "v")
 	f.put("a", "u", "k", "v")
 	f.saved = nil

@@ -52,8 +52,8 @@ func withOrigin(entry Conflict, o origin) Conflict {
 }
 
 // judgeFrom runs a judge on versions that come from a base, or are new on every side.
-func judgeFrom(ctx context.Context, judge Judge, key string, versions []replica.Version, base *replica.Version, isNew bool) (Verdict, error) {
-	if d, ok := judge.(Discerner); ok && isNew {
+func judgeFrom(ctx context.Context, judge LoadedHandler, key string, versions []replica.Version, base *replica.Version, isNew bool) (Verdict, error) {
+	if d, ok := judge.(NewKeyHandler); ok && isNew {
 		return d.JudgeNew(ctx, key, versions) //nolint:wrapcheck // the caller does
 	}
 	return judge.Judge(ctx, key, versions, base) //nolint:wrapcheck // the caller does

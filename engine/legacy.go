@@ -7,8 +7,8 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// Legacy is what one incarnation hands to the next in the same process: its replicas, the journal, and what it knows of restarts.
-type Legacy struct {
+// CarriedState is what one incarnation hands to the next in the same process: its replicas, the journal, and what it knows of restarts.
+type CarriedState struct {
 	space   *space
 	journal *journal
 	cluster string
@@ -25,7 +25,7 @@ type Legacy struct {
 }
 
 // Cluster is the name of the cluster whose data these are. A nil Legacy is of none.
-func (l *Legacy) Cluster() string {
+func (l *CarriedState) Cluster() string {
 	if l == nil {
 		return ""
 	}
@@ -33,7 +33,7 @@ func (l *Legacy) Cluster() string {
 }
 
 // Routes lists where the other members take routes, sorted. A nil Legacy knows of none.
-func (l *Legacy) Routes() []string {
+func (l *CarriedState) Routes() []string {
 	if l == nil {
 		return nil
 	}
@@ -50,21 +50,21 @@ func (l *Legacy) Routes() []string {
 }
 
 // boot is how far the next incarnation begins.
-func (l *Legacy) boot() boot {
+func (l *CarriedState) boot() boot {
 	b := l.before
 	b.kept, b.pulled, b.age = true, newBoot().pulled, l.space.followed()
 	return b
 }
 
 // handOver returns the state for the next incarnation. The core must not be stepped any more.
-func (c *Core) handOver() *Legacy {
+func (c *Core) handOver() *CarriedState {
 	var routes []string
 	for _, p := range c.members.sorted {
 		if p.hello.Route != "" {
 			routes = append(routes, p.hello.Route)
 		}
 	}
-	return &Legacy{
+	return &CarriedState{
 		before: boot{met: len(c.members.sorted) > 0, loner: c.boot.loner, keys: c.boot.keys, luggage: c.boot.luggage, volumes: c.boot.volumes, vain: c.boot.vain, unlisted: c.boot.unlisted}, routes: routes,
 		cluster: c.cfg.Cluster, space: c.space, journal: c.journal, actor: c.cfg.Actor, former: c.members.former, seen: c.cases.seen,
 		gone: c.closing.gone, fenced: c.closing.fenced, retired: c.closing.retired,

@@ -49,7 +49,7 @@ func moduleOf(r catalogue.Handler) moduleID { return moduleID{sha256: r.SHA256, 
 type loadedModule struct {
 	done  chan struct{}
 	told  bool // watchers were told that it is loaded; guarded by loader.mu
-	judge Judge
+	judge LoadedHandler
 	err   error
 }
 
@@ -83,7 +83,7 @@ func (l *loader) run(ctx context.Context, job Job) (view, error) {
 }
 
 // call runs the job once, and says with an error too how long that took.
-func (l *loader) call(ctx context.Context, judge Judge, job Job) (view, error) {
+func (l *loader) call(ctx context.Context, judge LoadedHandler, job Job) (view, error) {
 	begin := l.now()
 	v, err := judgeFrom(ctx, judge, job.key, job.versions, job.given(), job.isNew)
 	took := l.now().Sub(begin)
@@ -103,8 +103,8 @@ func (l *loader) call(ctx context.Context, judge Judge, job Job) (view, error) {
 }
 
 // doubtOf says why a judge cannot be trusted, nil when it can.
-func doubtOf(judge Judge) error {
-	if d, ok := judge.(Doubter); ok {
+func doubtOf(judge LoadedHandler) error {
+	if d, ok := judge.(PurityReporter); ok {
 		return d.Doubt()
 	}
 	return nil
@@ -146,7 +146,7 @@ func (l *loader) cached(job Job) (view, bool) {
 }
 
 // load returns the module of a handler record, compiled, as long as its bytes are here. Of concurrent callers one compiles and the others wait.
-func (l *loader) load(ctx context.Context, r catalogue.Handler) (Judge, error) {
+func (l *loader) load(ctx context.Context, r catalogue.Handler) (LoadedHandler, error) {
 	for {
 		version := l.space.modulesVersion()
 		if !l.space.hasModule(r.SHA256) {
@@ -186,7 +186,7 @@ func (l *loader) enter(id moduleID) (m *loadedModule, first bool, err error) {
 	return m, true, nil
 }
 
-func (l *loader) compile(ctx context.Context, r catalogue.Handler) (Judge, error) {
+func (l *loader) compile(ctx context.Context, r catalogue.Handler) (LoadedHandler, error) {
 	module, err := l.space.module(r.SHA256)
 	if err != nil {
 		return nil, err
@@ -252,7 +252,7 @@ func (l *loader) gone() []moduleID {
 // closeOthers closes modules that are gone, and those that no record in force uses, beyond a few.
 func (l *loader) closeOthers(inForce []catalogue.Handler, gone []moduleID) error {
 	l.mu.Lock()
-	var idle []Judge
+	var idle []LoadedHandler
 	kept := 0
 	for id, m := range l.loaded {
 		isGone := slices.Contains(gone, id)
@@ -294,7 +294,7 @@ func (l *loader) close() error {
 	loaded := slices.Collect(maps.Values(l.loaded))
 	l.loaded = map[moduleID]*loadedModule{}
 	l.mu.Unlock()
-	var idle []Judge
+	var idle []LoadedHandler
 	for _, m := range loaded {
 		<-m.done
 		if m.err == nil {
@@ -304,7 +304,7 @@ func (l *loader) close() error {
 	return closeAll(idle)
 }
 
-func closeAll(idle []Judge) error {
+func closeAll(idle []LoadedHandler) error {
 	var errs []error
 	for _, judge := range idle {
 		errs = append(errs, judge.Close())

@@ -19,7 +19,7 @@ type slow struct {
 	now *time.Time
 }
 
-func (s slow) Load(context.Context, []byte, Limits) (Judge, error) {
+func (s slow) Load(context.Context, []byte, Limits) (LoadedHandler, error) {
 	*s.now = s.now.Add(time.Second)
 	return s, nil
 }
@@ -66,7 +66,7 @@ func late(t *testing.T) *solo {
 // mumbler gives reasons that are no texts.
 type mumbler struct{ anyModule }
 
-func (mumbler) Load(context.Context, []byte, Limits) (Judge, error) { return mumbler{}, nil }
+func (mumbler) Load(context.Context, []byte, Limits) (LoadedHandler, error) { return mumbler{}, nil }
 
 func (mumbler) Judge(_ context.Context, key string, _ []replica.Version, _ *replica.Version) (Verdict, error) {
 	if key == "trap" {

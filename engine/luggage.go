@@ -86,7 +86,7 @@ func (b *boot) unpack() (done bool) {
 		if l.isStripped {
 			b.report(Event{Kind: EventAlarm, Err: errStripped})
 		}
-		b.report(Event{Kind: EventBrought, Attrs: []slog.Attr{slog.Int("keys", l.written)}})
+		b.report(Event{Kind: EventWritesReplayed, Attrs: []slog.Attr{slog.Int("keys", l.written)}})
 	}
 	return len(b.luggage) == 0
 }

@@ -39,7 +39,7 @@ type Resolver interface {
 	// Check says what a module is, or refuses one that cannot be a handler; the error wraps ErrBadModule.
 	Check(ctx context.Context, module []byte, l Limits) (ModuleInfo, error)
 	// Load compiles a module.
-	Load(ctx context.Context, module []byte, l Limits) (Judge, error)
+	Load(ctx context.Context, module []byte, l Limits) (LoadedHandler, error)
 	// Defaults are the limits that hold where a field is zero.
 	Defaults() Limits
 	// Rewriter is the version of the metering rewriter, part of a handler's identity.
@@ -52,8 +52,8 @@ type ModuleInfo struct {
 	Imports []string
 }
 
-// Judge is one loaded module. It must be safe for concurrent use, and a pure function of its input.
-type Judge interface {
+// LoadedHandler is one loaded module. It must be safe for concurrent use, and a pure function of its input.
+type LoadedHandler interface {
 	// Judge decides a conflict of two or more versions in canonical order. Base is the version that all of them have overwritten, nil when there is none
 	// or it is not known: equal versions come with equal bases. A trap is a *Trap; any other error means that this host could not run the handler now,
 	// which is neither verdict nor trap.
@@ -62,14 +62,14 @@ type Judge interface {
 	Close() error
 }
 
-// Discerner is a Judge that tells a key which is new on every side from one of which the base is not known.
-type Discerner interface {
+// NewKeyHandler is a Judge that tells a key which is new on every side from one of which the base is not known.
+type NewKeyHandler interface {
 	// JudgeNew is Judge for versions that have no base because there never was one.
 	JudgeNew(ctx context.Context, key string, versions []replica.Version) (Verdict, error)
 }
 
-// Doubter is a Judge that may find out that its module is no pure function of the input.
-type Doubter interface {
+// PurityReporter is a Judge that may find out that its module is no pure function of the input.
+type PurityReporter interface {
 	// Doubt returns why, and nil while there is no reason. Verdicts of calls that began while it was nil may be wrong; later ones are right.
 	Doubt() error
 }

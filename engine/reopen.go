@@ -119,7 +119,7 @@ func readRecord[T any](d Disk, key []byte) (rec T, found bool, err error) {
 }
 
 // reopen reads what is in a volume, as Reopen does.
-func reopen(d Disk) (l *Legacy, damage, err error) {
+func reopen(d Disk) (l *CarriedState, damage, err error) {
 	node, found, err := readRecord[nodeRecord](d, nodeKey())
 	switch {
 	case err != nil:
@@ -132,7 +132,7 @@ func reopen(d Disk) (l *Legacy, damage, err error) {
 	s := newSpace(node.Actor)
 	s.shelf.Store(newShelf())
 	damage = s.reopen(d, node.Actor)
-	l = &Legacy{
+	l = &CarriedState{
 		cluster: node.Cluster, space: s, journal: newJournal(), actor: node.Actor, former: node.Former, seen: map[string]time.Time{},
 		gone: map[clock.Actor]time.Time{}, fenced: setOf(node.Fenced), retired: s.withoutNamed(setOf(node.Retired)),
 		before: boot{loner: node.Loner, unlisted: true},

@@ -98,7 +98,7 @@ func (s *space) replayer(table, plugin string) (catalogue.Handler, error) {
 }
 
 // ReplayOn runs a judge on recorded conflicts and says what would change. Conflicts with fewer than two versions are left out. The error is the context's.
-func ReplayOn(ctx context.Context, judge Judge, conflicts []Conflict, now func() time.Time) ([]Replayed, error) {
+func ReplayOn(ctx context.Context, judge LoadedHandler, conflicts []Conflict, now func() time.Time) ([]Replayed, error) {
 	out := []Replayed{}
 	for _, entry := range conflicts {
 		if err := ctx.Err(); err != nil {

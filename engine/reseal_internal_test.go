@@ -11,7 +11,7 @@ import (
 func TestTableInMemoryDoesNotKeepTheDead(t *testing.T) {
 	f := newFew(t, "a", "b")
 	f.run(6 * time.Second)
-	f.create("a", "disc", TableOptions{Storage: OnDisc})
+	f.create("a", "disc", TableOptions{Storage: OnDisk})
 	f.create("a", "memory", TableOptions{})
 	f.run(time.Second)
 	f.put("a", "disc", "k", "v1")

@@ -16,7 +16,7 @@ type interrupted struct {
 	by func(key string)
 }
 
-func (i interrupted) Load(context.Context, []byte, Limits) (Judge, error) { return i, nil }
+func (i interrupted) Load(context.Context, []byte, Limits) (LoadedHandler, error) { return i, nil }
 
 func (i interrupted) Judge(_ context.Context, key string, _ []replica.Version, _ *replica.Version) (Verdict, error) {
 	i.by(key)

@@ -26,11 +26,11 @@ const restorePatience = time.Minute
 // repeated with kv.RestoreMerge. Errors: ErrBadBackup, ErrNotEmpty, ErrTableExists for an empty table with other options, ErrNoTable for one that is not in the backup;
 // with these nothing was written; and those of CreateTable, InstallPlugin and Put.
 func (e *Engine) Restore(ctx context.Context, r io.ReadSeeker, opts ...kv.RestoreOption) (kv.Restored, error) {
-	return e.RestoreWithout(ctx, r, Annexed{}, opts...)
+	return e.RestoreWithout(ctx, r, RestoreSection{}, opts...)
 }
 
-// Annexed are the tables of a backup, consistent ones, that somebody else restores.
-type Annexed struct {
+// RestoreSection are the tables of a backup, consistent ones, that somebody else restores.
+type RestoreSection struct {
 	Tables []string
 	// Prepare is called if there are any, after all checks and before the first write.
 	Prepare func(context.Context) error
@@ -38,7 +38,7 @@ type Annexed struct {
 
 // RestoreWithout is Restore for a backup with annexed tables. It refuses any other consistent table
 // that is wanted.
-func (e *Engine) RestoreWithout(ctx context.Context, r io.ReadSeeker, annexed Annexed, opts ...kv.RestoreOption) (kv.Restored, error) {
+func (e *Engine) RestoreWithout(ctx context.Context, r io.ReadSeeker, annexed RestoreSection, opts ...kv.RestoreOption) (kv.Restored, error) {
 	o := &restoration{
 		Engine: e, asked: kv.GatherRestoreOptions(opts...), annexed: annexed.Tables, from: r, tables: map[string]*restored{}, modules: map[string]error{},
 		out: kv.Restored{Tables: []kv.RestoredTable{}, Plugins: []string{}},
@@ -134,7 +134,7 @@ func (o *restoration) asIs(t TableOptions) TableOptions {
 		t.Sync = ""
 	case isTooLong(t.Sync): // of a table that is as old
 		t.Sync = Sync(kv.MaxSync.String())
-	case t.Storage == OnDisc:
+	case t.Storage == OnDisk:
 		t.Sync = cmp.Or(t.Sync, SyncAlways) // without one any would do that is there
 	}
 	return t

@@ -42,7 +42,7 @@ func TestOneMemberJudgesAConflictThatNobodyReads(t *testing.T) {
 		fork(t, c.Node("a"), "k", "1", "2")
 		merger := journal(t, c.Node("a"))[0].Merger
 		c.Pass(10 * time.Second)
-		judged := eventsOf(c, "", engine.EventJudged)
+		judged := eventsOf(c, "", engine.EventResolved)
 		require.Len(t, judged, 1)
 		require.Equal(t, merger, judged[0].Node)
 	})

@@ -116,8 +116,8 @@ func (c *closing) onSeals(from clock.Actor, f sealsFrame) error {
 	return nil
 }
 
-// MadeAgain is mutations of a key of a table that a node has made again, because they were of a closed incarnation.
-type MadeAgain struct {
+// Reissued is mutations of a key of a table that a node has made again, because they were of a closed incarnation.
+type Reissued struct {
 	Table         string
 	Epoch         uint64
 	replica.Again //nolint:staticcheck // The embedded field keeps its released name.
@@ -131,7 +131,7 @@ func (c *closing) madeAgain(p *partition, again []replica.Reissued) {
 	keys := make([]string, len(again))
 	for i, m := range again {
 		keys[i] = m.Key
-		c.again = append(c.again, MadeAgain{Table: p.id.Table, Epoch: p.id.Epoch, Again: m})
+		c.again = append(c.again, Reissued{Table: p.id.Table, Epoch: p.id.Epoch, Again: m})
 	}
 	c.space.touch(p)
 	c.outgoing.changed(p, keys)

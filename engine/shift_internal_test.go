@@ -40,7 +40,7 @@ func (f *few) shift(to Storage) {
 
 func (f *few) isOnDisc() bool {
 	fact, _ := f.core("a").space.tableFact("t")
-	return fact.Options.Storage == OnDisc
+	return fact.Options.Storage == OnDisk
 }
 
 // removeThen deletes a key at a, and calls acked when that is acknowledged.
@@ -86,7 +86,7 @@ func TestCrashAtAnyBatchOfAChangeOfStorage(t *testing.T) {
 func crashAfter(t *testing.T, steps int, dead []string) (isOver bool) {
 	t.Helper()
 	random := rand.New(rand.NewPCG(uint64(dead[0][0]), uint64(len(dead))))
-	f, back, order := withPieces(t, OnDisc), random.IntN(4), random.Perm(shiftKeys)
+	f, back, order := withPieces(t, OnDisk), random.IntN(4), random.Perm(shiftKeys)
 	var deleted []string
 	f.saved = nil
 	f.shift(InMemory)
@@ -94,7 +94,7 @@ func crashAfter(t *testing.T, steps int, dead []string) (isOver bool) {
 		key := strconv.Itoa(order[step])
 		f.removeThen(key, AckAll, func() { deleted = append(deleted, key) })
 		if step == back {
-			f.shift(OnDisc)
+			f.shift(OnDisk)
 		}
 		f.run(TickInterval / 2)
 	}
@@ -124,7 +124,7 @@ func TestMemberThatWasAwayCountsOnceItHasWrittenTheTable(t *testing.T) {
 	f := withPieces(t, InMemory)
 	f.keep = func(string, string, Transmit) bool { return false }
 	f.run(3 * time.Second)
-	f.shift(OnDisc)
+	f.shift(OnDisk)
 	f.run(time.Second)
 	require.True(t, f.isOnDisc())
 	f.keep = func(_, _ string, e Transmit) bool { return frameKind(e.Payload[1]) != frameClocks } // b does not learn of it
@@ -138,9 +138,9 @@ func TestMemberThatWasAwayCountsOnceItHasWrittenTheTable(t *testing.T) {
 }
 
 func TestNothingStaysOnDiscOfATableInMemory(t *testing.T) {
-	for _, storage := range []Storage{OnDisc, InMemory} {
+	for _, storage := range []Storage{OnDisk, InMemory} {
 		f := withPieces(t, storage)
-		f.shift(OnDisc)
+		f.shift(OnDisk)
 		f.run(TickInterval)
 		f.shift(InMemory)
 		f.removeThen("0", AckLocal, func() { require.Empty(t, f.found("a"), "a crash would bring the key back") })
@@ -156,7 +156,7 @@ func TestNothingStaysOnDiscOfATableInMemory(t *testing.T) {
 
 func TestShiftGoesOnAfterARestartInPlace(t *testing.T) {
 	f := withPieces(t, InMemory)
-	f.shift(OnDisc)
+	f.shift(OnDisk)
 	f.run(TickInterval)
 	f.restart("a")
 	f.run(3 * time.Second)
@@ -169,7 +169,7 @@ func TestTableThatShiftsWhileADiscIsFilledGetsThere(t *testing.T) {
 	f.shift(InMemory)
 	f.replaceDisc()
 	f.run(TickInterval / 2)
-	f.shift(OnDisc)
+	f.shift(OnDisk)
 	f.run(2 * time.Second)
 	require.True(t, f.core("a").space.hasDisc())
 	require.Len(t, f.found("a"), 300)
@@ -179,9 +179,9 @@ func TestSecondShiftToDiscLeavesTheTableThere(t *testing.T) {
 	f := withPieces(t, InMemory)
 	stale, err := f.core("a").space.table("t")
 	require.NoError(t, err)
-	f.shift(OnDisc)
+	f.shift(OnDisk)
 	f.run(2 * time.Second)
-	_, _, err = f.core("a").beginShift(stale, OnDisc)
+	_, _, err = f.core("a").beginShift(stale, OnDisk)
 	require.NoError(t, err)
 	require.True(t, f.isOnDisc())
 }
@@ -191,7 +191,7 @@ func TestDropThatEndsLateLeavesTheNextTableOnDisc(t *testing.T) {
 	f.call("b", func(ctx context.Context, e *Engine) error { return e.DropTable(ctx, "t") })
 	f.run(200 * time.Millisecond)
 	f.create("a", "t", TableOptions{})
-	f.shift(OnDisc)
+	f.shift(OnDisk)
 	f.run(time.Second)
 	f.core("b").dropAltered("t")
 	f.run(time.Second)
@@ -202,7 +202,7 @@ func TestNodeAgreesToNoSealWhileItsDiscLacksPieces(t *testing.T) {
 	f := withPieces(t, InMemory)
 	c := &f.core("a").closing
 	seal := closingActor{Actor: clock.ActorFrom([16]byte{99}), Digest: c.entriesDigest(nil)}
-	f.shift(OnDisc)
+	f.shift(OnDisk)
 	require.False(t, c.agrees(seal))
 	f.run(3 * time.Second)
 	require.True(t, c.agrees(seal))

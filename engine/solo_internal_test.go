@@ -31,7 +31,9 @@ func (anyModule) Check(context.Context, []byte, Limits) (ModuleInfo, error) {
 	return ModuleInfo{}, nil
 }
 
-func (anyModule) Load(context.Context, []byte, Limits) (Judge, error) { return anyModule{}, nil }
+func (anyModule) Load(context.Context, []byte, Limits) (LoadedHandler, error) {
+	return anyModule{}, nil
+}
 
 func (anyModule) Defaults() Limits { return Limits{} }
 

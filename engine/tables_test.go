@@ -163,7 +163,7 @@ func TestBadTableNamesAndOptionsAreRefused(t *testing.T) {
 			_, err := c.Node("a").CreateTable(t.Context(), name, engine.TableOptions{})
 			require.ErrorIs(t, err, engine.ErrBadTableName, name)
 		}
-		for _, o := range []engine.TableOptions{{Consistency: "strong"}, {Type: "bag"}, {Ack: "most"}, {Unresolved: "first"}, {Handler: "a b"}, {Storage: "tape"}, {Storage: engine.OnDisc}} {
+		for _, o := range []engine.TableOptions{{Consistency: "strong"}, {Type: "bag"}, {Ack: "most"}, {Unresolved: "first"}, {Handler: "a b"}, {Storage: "tape"}, {Storage: engine.OnDisk}} {
 			_, err := c.Node("a").CreateTable(t.Context(), "t", o)
 			require.ErrorIs(t, err, engine.ErrBadOption, "%v", o)
 		}

@@ -15,7 +15,7 @@ import (
 // startOn starts a node on a disk, with tables on disk by default, and waits until it is ready.
 func startOn(t *testing.T, c *enginetest.Cluster, name string, d *enginetest.Disk, change ...func(*engine.Config)) {
 	t.Helper()
-	onDisk := func(cfg *engine.Config) { cfg.Storage = engine.OnDisc }
+	onDisk := func(cfg *engine.Config) { cfg.Storage = engine.OnDisk }
 	require.NoError(t, c.Start(name, append(change, d.Use, onDisk)...).AwaitReady(t.Context()))
 }
 

@@ -107,9 +107,9 @@ func isTooLong(s Sync) bool {
 }
 
 func validStorage(s Storage) bool {
-	return slices.Contains([]Storage{"", InMemory, OnDisc}, s)
+	return slices.Contains([]Storage{"", InMemory, OnDisk}, s)
 }
 
 func errBadStorage(s Storage) error {
-	return fmt.Errorf("%w: storage %.40q: use %s or %s", ErrBadOption, s, InMemory, OnDisc)
+	return fmt.Errorf("%w: storage %.40q: use %s or %s", ErrBadOption, s, InMemory, OnDisk)
 }

@@ -60,7 +60,7 @@ func (v volume) removal() []DiskChange {
 
 // Reopen reads what an earlier process has left on disc: the Legacy of its last incarnation, or nil when there is none. What could not be read of it is reported as
 // damage, and repaired from others.
-func Reopen(d Disk) (l *Legacy, damage, err error) {
+func Reopen(d Disk) (l *CarriedState, damage, err error) {
 	all, _, err := readRecord[volumes](d, []byte{volumesMark})
 	if err != nil {
 		return nil, nil, fmt.Errorf("read which volumes there are: %w", err)

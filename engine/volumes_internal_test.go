@@ -13,7 +13,7 @@ func packed(t *testing.T) (f *few, slow *bool) {
 	t.Helper()
 	f, slow = newFew(t, "b", "c"), new(bool)
 	f.run(6 * time.Second)
-	f.create("b", "theirs", TableOptions{Storage: OnDisc})
+	f.create("b", "theirs", TableOptions{Storage: OnDisk})
 	f.put("b", "theirs", "other", "x")
 	isCut := true
 	f.keep = func(from, to string, e Transmit) bool {
@@ -21,7 +21,7 @@ func packed(t *testing.T) (f *few, slow *bool) {
 	}
 	f.start("a")
 	f.run(6 * time.Second)
-	f.create("a", "ours", TableOptions{Storage: OnDisc})
+	f.create("a", "ours", TableOptions{Storage: OnDisk})
 	f.put("a", "ours", "k", "v")
 	f.run(time.Second)
 	isCut, *slow = false, true

@@ -70,7 +70,7 @@ func newWaiter(t *table, ws []replica.Write, done []replica.Written, level AckLe
 	if t.options.Local {
 		level = AckLocal
 	}
-	w := &waiter{level: level, onDisc: t.options.Storage == OnDisc, lax: t.parts[0].isLax(), timeout: timeout}
+	w := &waiter{level: level, onDisc: t.options.Storage == OnDisk, lax: t.parts[0].isLax(), timeout: timeout}
 	w.dots = w.first[:0]
 	if level == AckOne || level == AckQuorum {
 		w.table = t

@@ -45,7 +45,7 @@ func TestWriteThatIsAcknowledgedLocallyWaitsForNoOtherPartition(t *testing.T) {
 func TestWriterThatAsksLateIsToldWhoHasItsWriteInMemory(t *testing.T) {
 	f := newFew(t, "a", "b")
 	f.run(6 * time.Second)
-	f.create("a", "t", TableOptions{Storage: OnDisc, Sync: SyncNever})
+	f.create("a", "t", TableOptions{Storage: OnDisk, Sync: SyncNever})
 	c := f.core("a")
 	table, err := c.space.table("t")
 	require.NoError(t, err)

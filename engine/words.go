@@ -118,7 +118,7 @@ const (
 	HiddenDeletes  = kv.HiddenDeletes
 	VisibleDeletes = kv.VisibleDeletes
 
-	OnDisc     = kv.OnDisk
+	OnDisk     = kv.OnDisk
 	SyncAlways = kv.SyncAlways
 	SyncNever  = kv.SyncNever
 	InMemory   = kv.InMemory

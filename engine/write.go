@@ -152,7 +152,7 @@ func validOptions(o WriteOptions, keys int) error {
 func (g *ground) reachable(t *table, level AckLevel) error {
 	v := g.published.Load()
 	switch {
-	case t.options.Storage == OnDisc:
+	case t.options.Storage == OnDisk:
 		return v.reachableOnDisc(t, level)
 	case t.options.Local:
 		return nil
@@ -378,7 +378,7 @@ func (e *Engine) awaitAcks(ctx context.Context, t *table, ws []replica.Write, do
 	isAlone := t.options.Local || len(e.core.published.Load().peers) == 0
 	// Who waits for the step finds a conflict in the journal afterwards.
 	isEnough := level == AckLocal || t.options.Local || level == AckAll && isAlone && !slices.ContainsFunc(done, metSiblings)
-	if !isEnough || t.options.Storage == OnDisc || t.parts[0].isKept() {
+	if !isEnough || t.options.Storage == OnDisk || t.parts[0].isKept() {
 		return e.awaitWaiter(ctx, newWaiter(t, ws, done, level, e.core.cfg.AckTimeout))
 	}
 	if !isAlone { // else the next tick is early enough to clear up

@@ -224,7 +224,7 @@ func (c *Cluster) Count(kind engine.EventKind) int {
 	return n
 }
 
-func (c *Cluster) boot(name string, restarts int, legacy *engine.Legacy, change []func(*engine.Config)) *Node {
+func (c *Cluster) boot(name string, restarts int, legacy *engine.CarriedState, change []func(*engine.Config)) *Node {
 	c.tb.Helper()
 	cfg := engine.DefaultConfig()
 	cfg.Name, cfg.Actor, cfg.Restarts, cfg.Legacy = name, c.actor(), restarts, legacy
@@ -263,7 +263,7 @@ type Stopped struct {
 	Exit bool
 
 	restarts int
-	legacy   *engine.Legacy
+	legacy   *engine.CarriedState
 	change   []func(*engine.Config)
 }
 

@@ -90,7 +90,7 @@ func (n *node) finishSave() (number uint64, err error) {
 }
 
 // reopen reads what the node's disc has; nil when that is nothing. A batch that was under way when the node went down is there or not.
-func (n *node) reopen() *engine.Legacy {
+func (n *node) reopen() *engine.CarriedState {
 	if n.disc == nil {
 		return nil
 	}
@@ -136,7 +136,7 @@ func (w *world) disc() *disc {
 // storage is where tables are kept.
 func (w *world) storage() engine.Storage {
 	if w.options.Discs {
-		return engine.OnDisc
+		return engine.OnDisk
 	}
 	return ""
 }

@@ -35,7 +35,7 @@ func (n *node) restart(e engine.Restart) {
 func (n *node) closeInOrder() { n.end(n.sayGoodbye()) }
 
 // sayGoodbye closes the incarnation and returns its memory.
-func (n *node) sayGoodbye() *engine.Legacy {
+func (n *node) sayGoodbye() *engine.CarriedState {
 	if number, err := n.finishSave(); err != nil {
 		n.driver.Step(n.w.now, engine.Saved{Number: number, Err: err}) // it goes down: nothing else comes of that
 	}
@@ -57,13 +57,13 @@ func (n *node) sayGoodbye() *engine.Legacy {
 }
 
 // end takes the node down; it comes back after a while.
-func (n *node) end(legacy *engine.Legacy) {
+func (n *node) end(legacy *engine.CarriedState) {
 	n.takeDown()
 	n.restarts++
 	n.comeBack(50*time.Millisecond+n.w.upTo(1500*time.Millisecond), legacy)
 }
 
-func (n *node) comeBack(in time.Duration, legacy *engine.Legacy) {
+func (n *node) comeBack(in time.Duration, legacy *engine.CarriedState) {
 	life := n.life
 	n.w.after(in, func() {
 		if n.life == life && !n.isUp() {

@@ -98,7 +98,7 @@ func (n *node) moveStory(m engine.Moved, from, to *story) {
 }
 
 // moveMadeAgain adds to the new epoch what the node has made again in the very step in which it moved the table.
-func (n *node) moveMadeAgain(m engine.Moved, made engine.MadeAgain) {
+func (n *node) moveMadeAgain(m engine.Moved, made engine.Reissued) {
 	s := n.story(m.Table, m.To, made.Key)
 	held, _ := n.driver.Held(m.Table, made.Key)
 	past := n.known[s.ID]

@@ -92,7 +92,7 @@ func (n *node) isUp() bool { return n.driver != nil }
 func (n *node) clock() time.Time { return n.w.now.Add(n.skew) }
 
 // boot starts an incarnation: with empty memory, or with what an earlier one handed over.
-func (n *node) boot(legacy *engine.Legacy) {
+func (n *node) boot(legacy *engine.CarriedState) {
 	if !n.w.wrong.reuseActor || legacy != nil || n.actor.IsZero() {
 		n.actor = n.w.actor()
 		n.address = n.actor.String()
@@ -141,7 +141,7 @@ func (n *node) boot(legacy *engine.Legacy) {
 }
 
 // config is that of the incarnation that boots.
-func (n *node) config(legacy *engine.Legacy) engine.Config {
+func (n *node) config(legacy *engine.CarriedState) engine.Config {
 	cfg := engine.DefaultConfig()
 	cfg.Name, cfg.Actor, cfg.Restarts, cfg.Legacy = n.called(), n.actor, n.restarts, legacy
 	cfg.CloseAfter = n.w.weather.closeAfter
@@ -285,7 +285,7 @@ func (n *node) perform(effect engine.Effect) {
 	switch e := effect.(type) {
 	case engine.Transmit:
 		n.w.net.transmit(n, e)
-	case engine.JudgeConflict:
+	case engine.RunHandler:
 		n.judge(e.Job)
 	case engine.ShadowConflict:
 		n.shadow(e)
@@ -353,7 +353,7 @@ func (n *node) hear() {
 			n.w.ledger.restarts(n)
 		case e.Kind == engine.EventClosed, e.Kind == engine.EventRetired:
 			n.w.note("%s: %s %s", n.name, e.Kind, e.Peer)
-		case e.Kind == engine.EventBrought:
+		case e.Kind == engine.EventWritesReplayed:
 			n.unpacks()
 		case e.Kind == engine.EventReady:
 			n.becomesReady(e)

@@ -268,7 +268,7 @@ func (n *node) knows(id storyID, events ghost.Set) bool {
 }
 
 // again tells the oracle what the node has made again: new writes of what it shows, and of what it had seen replaced.
-func (n *node) again(made []engine.MadeAgain) {
+func (n *node) again(made []engine.Reissued) {
 	for _, m := range made {
 		held, err := n.driver.Held(m.Table, m.Key)
 		if m.Table == "" || err != nil || held.Epoch != m.Epoch {
@@ -403,13 +403,13 @@ type recorder struct {
 var _ engine.Resolver = recorder{}
 
 // Load implements engine.Resolver.
-func (r recorder) Load(ctx context.Context, module []byte, l engine.Limits) (engine.Judge, error) {
+func (r recorder) Load(ctx context.Context, module []byte, l engine.Limits) (engine.LoadedHandler, error) {
 	judge, err := r.Resolver.Load(ctx, module, l)
 	return recordedJudge{judge: judge, n: r.n}, err
 }
 
 type recordedJudge struct {
-	judge engine.Judge
+	judge engine.LoadedHandler
 	n     *node
 }
 
@@ -421,7 +421,7 @@ func (j recordedJudge) Judge(ctx context.Context, key string, versions []replica
 
 // JudgeNew implements engine.Discerner.
 func (j recordedJudge) JudgeNew(ctx context.Context, key string, versions []replica.Version) (engine.Verdict, error) {
-	discerner, ok := j.judge.(engine.Discerner)
+	discerner, ok := j.judge.(engine.NewKeyHandler)
 	if !ok {
 		return j.Judge(ctx, key, versions, nil)
 	}

@@ -75,7 +75,7 @@ func (t *trace) effect(n *node, out engine.Effect) {
 			t.add(c.Until)
 			t.add(c.Value)
 		}
-	case engine.JudgeConflict:
+	case engine.RunHandler:
 		t.words(n.name, " judges ", e.Job.Table(), "/", e.Job.Key())
 	case engine.ShadowConflict:
 		t.words(n.name, " lets the shadow judge ", e.Job.Table(), "/", e.Job.Key())

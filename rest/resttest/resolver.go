@@ -14,8 +14,8 @@ import (
 type resolver struct{}
 
 var (
-	_ engine.Resolver = resolver{}
-	_ engine.Judge    = resolver{}
+	_ engine.Resolver      = resolver{}
+	_ engine.LoadedHandler = resolver{}
 )
 
 func (resolver) Check(_ context.Context, module []byte, _ engine.Limits) (engine.ModuleInfo, error) {
@@ -25,7 +25,9 @@ func (resolver) Check(_ context.Context, module []byte, _ engine.Limits) (engine
 	return engine.ModuleInfo{Imports: []string{"kvnode.log"}}, nil
 }
 
-func (r resolver) Load(context.Context, []byte, engine.Limits) (engine.Judge, error) { return r, nil }
+func (r resolver) Load(context.Context, []byte, engine.Limits) (engine.LoadedHandler, error) {
+	return r, nil
+}
 
 func (resolver) Defaults() engine.Limits { return engine.Limits{} }
 

@@ -21,10 +21,10 @@ import (
 type Resolver struct{}
 
 var (
-	_ engine.Resolver  = Resolver{}
-	_ engine.Judge     = handler("")
-	_ engine.Discerner = handler("")
-	_ engine.Judge     = some(0)
+	_ engine.Resolver      = Resolver{}
+	_ engine.LoadedHandler = handler("")
+	_ engine.NewKeyHandler = handler("")
+	_ engine.LoadedHandler = some(0)
 )
 
 // Check implements engine.Resolver.
@@ -38,7 +38,7 @@ func (Resolver) Check(_ context.Context, module []byte, _ engine.Limits) (engine
 }
 
 // Load implements engine.Resolver.
-func (Resolver) Load(_ context.Context, module []byte, _ engine.Limits) (engine.Judge, error) {
+func (Resolver) Load(_ context.Context, module []byte, _ engine.Limits) (engine.LoadedHandler, error) {
 	name, rest, _ := strings.Cut(string(module), " ")
 	if name != "some" {
 		return handler(name), nil
