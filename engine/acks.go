@@ -6,50 +6,50 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// acks are what this step confirms to the senders of mutations. Once a member has confirmed a mutation others may drop their last copy of what it has replaced: so it is on disc
+// pendingAcks are what this step confirms to the senders of mutations. Once a member has confirmed a mutation others may drop their last copy of what it has replaced: so it is on disc
 // first where it is to be. Of a table whose writers do not wait for that they are told at once that it is in memory, which nobody else relies on.
-type acks struct {
-	// sure have nothing that is to be on disc, kept have, and lax are of these what nobody waits for.
-	sure, kept, lax map[clock.Actor][]frameAcked
+type pendingAcks struct {
+	// volatile have nothing that is to be on disc, kept have, and lax are of these what nobody waits for.
+	volatile, durable, lazy map[clock.Actor][]frameAcked
 	// applied is what is to be told of the lax ones.
 	applied map[clock.Actor][]frameAcked
 }
 
-func newAcks() acks {
-	return acks{
-		sure: map[clock.Actor][]frameAcked{}, kept: map[clock.Actor][]frameAcked{}, lax: map[clock.Actor][]frameAcked{},
+func newPendingAcks() pendingAcks {
+	return pendingAcks{
+		volatile: map[clock.Actor][]frameAcked{}, durable: map[clock.Actor][]frameAcked{}, lazy: map[clock.Actor][]frameAcked{},
 		applied: map[clock.Actor][]frameAcked{},
 	}
 }
 
 // add notes what a frame of mutations is answered, and where its groups were applied: nil stands for one that was skipped.
-func (a *acks) add(to clock.Actor, ack frameAcked, applied []*partition) {
-	kept, lax := 0, 0
+func (a *pendingAcks) add(to clock.Actor, ack frameAcked, applied []*partition) {
+	durable, lazy := 0, 0
 	for _, p := range applied {
-		if p != nil && p.isKept() {
-			if kept++; p.isLax() {
-				lax++
+		if p != nil && p.isPersistent() {
+			if durable++; p.isLazySync() {
+				lazy++
 			}
 		}
 	}
-	if lax > 0 {
-		a.applied[to] = append(a.applied[to], ofLax(ack.Sequence, applied))
+	if lazy > 0 {
+		a.applied[to] = append(a.applied[to], lazyGroupsOnly(ack.Sequence, applied))
 	}
-	switch kept {
+	switch durable {
 	case 0:
-		a.sure[to] = append(a.sure[to], ack)
-	case lax:
-		a.lax[to] = append(a.lax[to], ack)
+		a.volatile[to] = append(a.volatile[to], ack)
+	case lazy:
+		a.lazy[to] = append(a.lazy[to], ack)
 	default:
-		a.kept[to] = append(a.kept[to], ack)
+		a.durable[to] = append(a.durable[to], ack)
 	}
 }
 
-// ofLax confirms those groups alone whose writers do not wait for the disc.
-func ofLax(sequence uint64, applied []*partition) frameAcked {
+// lazyGroupsOnly confirms those groups alone whose writers do not wait for the disc.
+func lazyGroupsOnly(sequence uint64, applied []*partition) frameAcked {
 	ack := frameAcked{Sequence: sequence}
 	for i, p := range applied {
-		if p == nil || !p.isKept() || !p.isLax() {
+		if p == nil || !p.isPersistent() || !p.isLazySync() {
 			ack.Skipped = append(ack.Skipped, i)
 		}
 	}
@@ -57,19 +57,19 @@ func ofLax(sequence uint64, applied []*partition) frameAcked {
 }
 
 func (o *outgoing) sendAcks() {
-	send := func(acks map[clock.Actor][]frameAcked, kind frameKind, early, patient bool) {
+	send := func(acks map[clock.Actor][]frameAcked, kind frameKind, early, lazy bool) {
 		if len(acks) == 0 {
 			return
 		}
 		for _, to := range clock.SortedActors(acks) {
-			o.do(Transmit{To: to.String(), Lane: LaneFast, Payload: o.codec.frame(kind, ackFrame{Acks: acks[to]}), early: early, patient: patient})
+			o.do(Transmit{To: to.String(), Lane: LaneFast, Payload: o.codec.frame(kind, ackFrame{Acks: acks[to]}), early: early, lazy: lazy})
 		}
 		clear(acks)
 	}
 	send(o.acks.applied, frameApplied, true, false)
-	send(o.acks.sure, frameAck, true, false)
-	send(o.acks.kept, frameAck, false, false)
-	send(o.acks.lax, frameAck, false, true)
+	send(o.acks.volatile, frameAck, true, false)
+	send(o.acks.durable, frameAck, false, false)
+	send(o.acks.lazy, frameAck, false, true)
 }
 
 func (o *outgoing) onAck(from clock.Actor, f ackFrame) error {
@@ -85,7 +85,7 @@ func (o *outgoing) onAck(from clock.Actor, f ackFrame) error {
 
 // onApplied learns that a member has mutations in memory which are to be on disc.
 func (o *outgoing) onApplied(from clock.Actor, f ackFrame) error {
-	o.confirmed(from, f, func(g sentGroup) { o.waiting.noteApplied(from, g.p, g.dots) })
+	o.confirmed(from, f, func(g sentGroup) { o.ackTracker.noteApplied(from, g.p, g.dots) })
 	return nil
 }
 
@@ -107,5 +107,5 @@ func (o *outgoing) confirmed(from clock.Actor, f ackFrame, note func(sentGroup))
 	if p, ok := o.members.peers[from]; ok && len(f.Acks) > 0 {
 		p.window.confirm(f.Acks[len(f.Acks)-1].Sequence)
 	}
-	o.waiting.checkWaiters(touched)
+	o.ackTracker.checkWaiters(touched)
 }

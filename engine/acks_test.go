@@ -32,7 +32,7 @@ func TestAckLevelSaysHowManyNodesAreWaitedFor(t *testing.T) {
 	} {
 		t.Run(string(level), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := openPatient(t, "a", "b", "c", "d", "e")
+				c := openWithoutSuspicion(t, "a", "b", "c", "d", "e")
 				key := homedAt(t, c, "a")                      // another home would be waited for anyway
 				for _, from := range []string{"a", "b", "c"} { // others would pass the write on
 					c.Net().CutLink(from, "d")
@@ -49,9 +49,9 @@ func TestAckLevelSaysHowManyNodesAreWaitedFor(t *testing.T) {
 	}
 }
 
-func TestTablesLevelHoldsWhereTheCallNamesNone(t *testing.T) {
+func TestTablesLevelAppliesWhereTheCallNamesNone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openPatient(t, "a", "b")
+		c := openWithoutSuspicion(t, "a", "b")
 		_, err := c.Node("a").CreateTable(t.Context(), "quick", engine.TableOptions{Ack: engine.AckLocal})
 		require.NoError(t, err)
 		c.Net().Cut([]string{"a"}, []string{"b"})
@@ -115,7 +115,7 @@ func TestMemberThatLeavesIsNotWaitedFor(t *testing.T) {
 
 func TestWriteThatIsNotAcknowledgedIsAppliedAndSpreads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openPatient(t, "a", "b")
+		c := openWithoutSuspicion(t, "a", "b")
 		c.Net().Cut([]string{"a"}, []string{"b"})
 		begin := time.Now()
 		w, err := putAt(t, c.Node("a"), engine.AckAll)
@@ -129,7 +129,7 @@ func TestWriteThatIsNotAcknowledgedIsAppliedAndSpreads(t *testing.T) {
 
 func TestLostAckIsMadeUpForByAHeartbeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openPatient(t, "a", "b")
+		c := openWithoutSuspicion(t, "a", "b")
 		c.Net().CutLink("b", "a")
 		time.AfterFunc(time.Second, c.Net().Heal)
 		begin := time.Now()
@@ -142,7 +142,7 @@ func TestLostAckIsMadeUpForByAHeartbeat(t *testing.T) {
 
 func TestWriterThatGivesUpIsToldThatTheWriteMaySpread(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openPatient(t, "a", "b")
+		c := openWithoutSuspicion(t, "a", "b")
 		c.Net().Cut([]string{"a"}, []string{"b"})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -154,7 +154,7 @@ func TestWriterThatGivesUpIsToldThatTheWriteMaySpread(t *testing.T) {
 
 func TestWriteThatWaitsIsToldThatItsNodeCloses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openPatient(t, "a", "b")
+		c := openWithoutSuspicion(t, "a", "b")
 		c.Net().Cut([]string{"a"}, []string{"b"})
 		a := c.Node("a")
 		time.AfterFunc(time.Second, func() { c.Crash("a") })
@@ -219,7 +219,7 @@ func TestEqualValueReturnsPromptlyAfterAMemberCameBackEmpty(t *testing.T) {
 
 func TestQuorumCountsMembersThatConfirmedAndThenLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openPatient(t, "a", "b", "c", "d", "e")
+		c := openWithoutSuspicion(t, "a", "b", "c", "d", "e")
 		c.Pass(time.Second)
 		for _, name := range []string{"d", "e"} {
 			_, err := c.Node(name).Close()

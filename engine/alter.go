@@ -33,18 +33,18 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 		return TableInfo{}, err
 	}
 	changes := catalogue.Differences(t.options, wanted)
-	awaitsDisc := o.Storage == OnDisk && (t.needsShift(OnDisk) || t.shift.Stamp != 0)
-	if len(changes) == 0 && !t.needsShift(o.Storage) && !awaitsDisc && !e.core.space.hasOtherHandler(t, o.Handler) {
+	awaitsDisk := o.Storage == OnDisk && (t.needsStorageChange(OnDisk) || t.storageChange.Stamp != 0)
+	if len(changes) == 0 && !t.needsStorageChange(o.Storage) && !awaitsDisk && !e.core.store.hasOtherHandler(t, o.Handler) {
 		return e.Table(ctx, name)
 	}
 	if err := e.prepareAltered(ctx, t, o); err != nil {
 		return TableInfo{}, err
 	}
-	if err = e.writeAltered(ctx, t, changes, o.Storage); err == nil && awaitsDisc {
-		err = e.awaitOnDisc(ctx, t)
+	if err = e.writeAltered(ctx, t, changes, o.Storage); err == nil && awaitsDisk {
+		err = e.awaitOnDisk(ctx, t)
 	}
 	if err == nil && o.Handler != "" {
-		err = e.renewBuiltin(ctx, e.core.space.current(t))
+		err = e.upgradeBuiltin(ctx, e.core.store.current(t))
 	}
 	if err != nil {
 		return TableInfo{}, err
@@ -54,16 +54,16 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 
 // prepareAltered refuses options that the cluster cannot have, and brings in the handler that they name, or puts it in force.
 func (e *Engine) prepareAltered(ctx context.Context, t *table, o TableOptions) error {
-	if err := e.core.needsFour("options that change"); err != nil {
+	if err := e.core.requireReleaseFour("options that change"); err != nil {
 		return err
 	}
 	if o.Local = t.options.Local; o.Storage == OnDisk {
-		if _, err := e.core.stored(o, "leave the table as it is"); err != nil {
+		if _, err := e.core.resolveStorage(o, "leave the table as it is"); err != nil {
 			return err
 		}
 	}
-	if !e.core.space.hasOtherHandler(t, o.Handler) {
-		return e.bringIn(ctx, o.Handler)
+	if !e.core.store.hasOtherHandler(t, o.Handler) {
+		return e.installBuiltin(ctx, o.Handler)
 	}
 	if _, err := e.Activate(ctx, t.name, o.Handler); err != nil {
 		return fmt.Errorf("replace the handler by %s ('kvnode plugin disable' lets none judge): %w", o.Handler, err)
@@ -73,7 +73,7 @@ func (e *Engine) prepareAltered(ctx context.Context, t *table, o TableOptions) e
 
 // hasOtherHandler says whether a handler is wanted, and another one is in force or this one disabled.
 // The option alone would not replace one that was activated.
-func (s *space) hasOtherHandler(t *table, wanted string) bool {
+func (s *store) hasOtherHandler(t *table, wanted string) bool {
 	rec, ok := s.handler(t)
 	return wanted != "" && ok && (rec.Plugin != wanted || rec.Disabled)
 }
@@ -93,7 +93,7 @@ func altered(is, o TableOptions, name string) (TableOptions, error) {
 	is.Handler, is.Sync = cmp.Or(o.Handler, is.Handler), cmp.Or(o.Sync, is.Sync)
 	is.Order, is.TTL = cmp.Or(o.Order, is.Order), cmp.Or(o.TTL, is.TTL)
 	wanted, err := normalise(is, name)
-	return recorded(wanted), err
+	return withoutDefaults(wanted), err
 }
 
 // writeAltered writes a record for each option that changes, and waits until the connected members have them.
@@ -106,34 +106,34 @@ func (e *Engine) writeAltered(ctx context.Context, t *table, changes map[string]
 			return fmt.Errorf("alter %s: %w", option, err)
 		}
 		e.core.report(events...)
-		dots = append(dots, waitDot{p: e.core.space.catalogue, dot: dot})
+		dots = append(dots, waitDot{p: e.core.store.catalogue, dot: dot})
 	}
-	if t.needsShift(to) {
-		dot, events, err := e.core.beginShift(t, to)
+	if t.needsStorageChange(to) {
+		dot, events, err := e.core.beginStorageChange(t, to)
 		if err != nil {
 			return fmt.Errorf("alter storage: %w", err)
 		}
 		e.core.report(events...)
-		dots = append(dots, waitDot{p: e.core.space.catalogue, dot: dot})
+		dots = append(dots, waitDot{p: e.core.store.catalogue, dot: dot})
 	}
 	return e.awaitRecord(ctx, dots...)
 }
 
 // dropAltered deletes what is known of the options of a table that is gone. Records of a later table of that name stay.
-func (g *ground) dropAltered(table string) {
-	g.space.mu.RLock()
-	keys := g.space.facts.AlteredKeys(table)
-	epoch := g.space.facts.Tables[table].Epoch
-	g.space.mu.RUnlock()
+func (en *env) dropAltered(table string) {
+	en.store.mu.RLock()
+	keys := en.store.facts.AlteredKeys(table)
+	epoch := en.store.facts.Tables[table].Epoch
+	en.store.mu.RUnlock()
 	for _, key := range keys {
-		_, events, err := g.decideCatalogue(key, g.stamp(), func(held []replica.Version) ([]byte, error) {
-			if catalogue.AlteredEpoch(g.codec.Codec, held) >= epoch {
-				return nil, errAsItIs
+		_, events, err := en.decideCatalogue(key, en.stamp(), func(held []replica.Version) ([]byte, error) {
+			if catalogue.AlteredEpoch(en.codec.Codec, held) >= epoch {
+				return nil, errUnchanged
 			}
 			return nil, nil
 		})
-		if !errors.Is(err, errAsItIs) {
-			g.reportWritten(events, err)
+		if !errors.Is(err, errUnchanged) {
+			en.reportWritten(events, err)
 		}
 	}
 }

@@ -79,16 +79,16 @@ func TestBothSidesOfASplitAlterATable(t *testing.T) {
 	})
 }
 
-func TestWhatATableWasAlteredToOutlivesItsProcesses(t *testing.T) {
+func TestWhatATableWasAlteredToSurvivesItsProcesses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
-		var disc enginetest.Disk
-		require.NoError(t, c.Start("a", disc.Use).AwaitReady(t.Context()))
-		createOnDisc(t, c.Node("a"))
+		var disk enginetest.Disk
+		require.NoError(t, c.Start("a", disk.Use).AwaitReady(t.Context()))
+		createOnDisk(t, c.Node("a"))
 		alter(t, c.Node("a"), engine.TableOptions{Sync: engine.SyncNever, Unresolved: engine.LWW})
 		c.Pass(time.Second)
 		c.Crash("a")
-		require.NoError(t, c.Start("a", disc.Use).AwaitReady(t.Context()))
+		require.NoError(t, c.Start("a", disk.Use).AwaitReady(t.Context()))
 		o := info(t, c.Node("a"), "t").Options
 		require.Equal(t, engine.SyncNever, o.Sync)
 		require.Equal(t, engine.LWW, o.Unresolved)
@@ -123,9 +123,9 @@ func TestOptionsThatCannotChangeAreRefused(t *testing.T) {
 	})
 }
 
-func TestTableThatWasAlteredToDiscIsOnEachOfThem(t *testing.T) {
+func TestTableThatWasAlteredToDiskIsOnEachOfThem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, a, b := onTwoDiscs(t)
+		c, a, b := onTwoDisks(t)
 		c.StartAll("c")
 		c.Converge()
 		n := c.Node("c")
@@ -153,17 +153,17 @@ func TestTableThatWasAlteredToDiscIsOnEachOfThem(t *testing.T) {
 			require.Equal(t, engine.OnDisk, info(t, c.Node(name), "t").Options.Storage)
 			c.Crash(name)
 		}
-		for name, disc := range map[string]*enginetest.Disk{"a": a, "b": b} {
-			c.Await("ready", c.Start(name, disc.Use).Ready)
+		for name, disk := range map[string]*enginetest.Disk{"a": a, "b": b} {
+			c.Await("ready", c.Start(name, disk.Use).Ready)
 			require.Equal(t, keys, info(t, c.Node(name), "t").Keys)
 			c.Crash(name)
 		}
 	})
 }
 
-func TestLocalTableIsAlteredToDiscWhereThereIsOne(t *testing.T) {
+func TestLocalTableIsAlteredToDiskWhereThereIsOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _, b := onTwoDiscs(t)
+		c, _, b := onTwoDisks(t)
 		c.StartAll("c")
 		c.Converge()
 		_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Local: true})
@@ -181,7 +181,7 @@ func TestLocalTableIsAlteredToDiscWhereThereIsOne(t *testing.T) {
 
 func TestTableInMemoryHasNoSyncAfterASplit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _, _ := onTwoDiscs(t)
+		c, _, _ := onTwoDisks(t)
 		c.Converge()
 		created(t, c.Node("a"))
 		has := func(storage engine.Storage, sync engine.Sync) {

@@ -13,74 +13,74 @@ import (
 )
 
 const (
-	// scrubTurnKeys and scrubTurnBytes bound what is looked at while a partition's lock is held.
-	scrubTurnKeys  = 256
-	scrubTurnBytes = 256 << 10
-	// maxBroken bounds the broken keys that are seen to at a time; the next pass finds the others.
-	maxBroken = 1024
-	// fullPause is how long after a FULL transfer a difference under equal clocks is taken for one of values.
-	fullPause = 5 * time.Second
+	// scrubSliceKeys and scrubSliceBytes bound what is looked at while a partition's lock is held.
+	scrubSliceKeys  = 256
+	scrubSliceBytes = 256 << 10
+	// maxCorruptKeys bounds the broken keys that are seen to at a time; the next pass finds the others.
+	maxCorruptKeys = 1024
+	// fullRepairGrace is how long after a FULL transfer a difference under equal clocks is taken for one of values.
+	fullRepairGrace = 5 * time.Second
 	// surveyPause is the least pause between two searches for such differences in a partition.
 	surveyPause = time.Second
 )
 
 var (
-	errCorrupt  = errors.New("the data are not those that were stored: check this machine's memory")
-	errUnmended = errors.New("no connected member has what was stored: write the key again, or connect a member that has it")
-	errAudit    = errors.New("equal clocks with different data")
+	errCorrupt    = errors.New("the data are not those that were stored: check this machine's memory")
+	errUnrepaired = errors.New("no connected member has what was stored: write the key again, or connect a member that has it")
+	errAudit      = errors.New("equal clocks with different data")
 )
 
 // audit is the state of the self-audit. It has two halves. Each node holds its own data against the fingerprints that were stored with them (scrub); and
 // members whose clocks are equal hold their sums against each other (diverged). What is found becomes an inquiry among the connected members.
 type audit struct {
-	*ground
+	*env
 
-	members  *membership
-	closing  *closing
-	repair   *repairs
-	outgoing *outgoing
+	members    *membership
+	retirement *retirement
+	repair     *repairs
+	outgoing   *outgoing
 
 	pass      uint64
 	scrubbing []*partition // what this pass has not looked at; the first is under way
 	at        replica.Scrub
 	nextPass  time.Time
-	pace      pace
+	pace      scrubPace
 
-	broken    map[brokenID]*brokenKey
-	diverging map[*partition]divergence
-	inquiries map[*partition]*inquiry
-	next      uint64 // number of the next inquiry
+	corrupt        map[corruptID]*corruptKey
+	diverging      map[*partition]divergence
+	investigations map[*partition]*investigation
+	next           uint64 // number of the next inquiry
 	// findings counts broken keys and differing partitions, for Status.
 	findings atomic.Int64
 }
 
-type brokenID struct {
+type corruptID struct {
 	p   *partition
 	key string
 }
 
-// brokenKey is a key whose data are not what was stored.
-type brokenKey struct {
+// corruptKey is a key whose data are not what was stored.
+type corruptKey struct {
 	seen, asked uint64 // passes in which it was last found, and members were last asked
-	given       bool   // nobody could help; that is reported
+	isReported  bool   // nobody could help; that is reported
 }
 
 // divergence is a partition of which members hold different data under equal clocks.
 type divergence struct {
-	full  time.Time // when a FULL transfer was begun for it
-	again time.Time // when values are compared at the earliest
+	full     time.Time // when a FULL transfer was begun for it
+	reissued time.Time // when values are compared at the earliest
 }
 
 func newAudit() audit {
-	return audit{broken: map[brokenID]*brokenKey{}, diverging: map[*partition]divergence{}, inquiries: map[*partition]*inquiry{}}
+	return audit{corrupt: map[corruptID]*corruptKey{}, diverging: map[*partition]divergence{}, investigations: map[*partition]*investigation{}}
 }
 
-// forgetAudit begins the self-audit anew: there are other replicas.
-func (a *audit) forgetAudit() {
+// reset begins the self-audit anew: there are other replicas.
+func (a *audit) reset() {
 	a.scrubbing, a.at = nil, replica.Scrub{}
-	clear(a.broken)
+	clear(a.corrupt)
 	clear(a.diverging)
-	clear(a.inquiries)
+	clear(a.investigations)
 }
 
 // scrub holds some of the data against their fingerprints, those of local tables too.
@@ -92,13 +92,13 @@ func (a *audit) scrub() {
 		a.pass++
 		a.nextPass = a.now.Add(scrubInterval)
 		a.scrubbing = a.allPartitions()
-		a.pace = pace{}
+		a.pace = scrubPace{}
 	}
 	if !a.now.Before(a.pace.until) {
-		a.pace.keepUp(a.now, a.allPartitions())
+		a.pace.adjust(a.now, a.allPartitions())
 	}
-	for keys, bytes := a.pace.after(a.now.Sub(a.lastTick)); keys > 0 && bytes > 0 && len(a.scrubbing) > 0; {
-		done := a.scrubTurn(a.scrubbing[0], min(keys, scrubTurnKeys), min(bytes, scrubTurnBytes))
+	for keys, bytes := a.pace.budget(a.now.Sub(a.lastTick)); keys > 0 && bytes > 0 && len(a.scrubbing) > 0; {
+		done := a.scrubSlice(a.scrubbing[0], min(keys, scrubSliceKeys), min(bytes, scrubSliceBytes))
 		keys -= done.Keys + 1
 		bytes -= done.Bytes
 	}
@@ -109,18 +109,18 @@ func (a *audit) scrub() {
 
 // allPartitions lists every partition of this node, those of local tables included.
 func (a *audit) allPartitions() []*partition {
-	out := []*partition{a.space.catalogue}
-	for _, t := range a.space.sortedTables() {
+	out := []*partition{a.store.catalogue}
+	for _, t := range a.store.sortedTables() {
 		out = append(out, t.parts[:]...)
 	}
 	return out
 }
 
-// scrubTurn goes on with a partition, and with the next one when that is done.
-func (a *audit) scrubTurn(p *partition, keys int, bytes int64) replica.Scrubbed {
+// scrubSlice goes on with a partition, and with the next one when that is done.
+func (a *audit) scrubSlice(p *partition, keys int, bytes int64) replica.Scrubbed {
 	var done replica.Scrubbed
-	p.look(func(r *replica.Replica) { done = r.Scrub(&a.at, keys, bytes) })
-	a.foundBroken(p, done.Broken)
+	p.view(func(r *replica.Replica) { done = r.Scrub(&a.at, keys, bytes) })
+	a.noteCorrupt(p, done.Broken)
 	if done.Done {
 		a.scrubbing, a.at = a.scrubbing[1:], replica.Scrub{}
 	}
@@ -129,41 +129,41 @@ func (a *audit) scrubTurn(p *partition, keys int, bytes int64) replica.Scrubbed 
 
 // endPass forgets what was not found again: writes have replaced it, or its table is gone.
 func (a *audit) endPass() {
-	maps.DeleteFunc(a.broken, func(_ brokenID, b *brokenKey) bool { return b.seen < a.pass })
-	maps.DeleteFunc(a.diverging, func(_ *partition, d divergence) bool { return a.now.Sub(d.full) > fullPause })
+	maps.DeleteFunc(a.corrupt, func(_ corruptID, b *corruptKey) bool { return b.seen < a.pass })
+	maps.DeleteFunc(a.diverging, func(_ *partition, d divergence) bool { return a.now.Sub(d.full) > fullRepairGrace })
 }
 
-// foundBroken notes broken keys, says so when they are new, and asks the other members for them.
-func (a *audit) foundBroken(p *partition, keys []string) {
+// noteCorrupt notes broken keys, says so when they are new, and asks the other members for them.
+func (a *audit) noteCorrupt(p *partition, keys []string) {
 	for _, key := range keys {
-		id := brokenID{p, key}
-		b, known := a.broken[id]
+		id := corruptID{p, key}
+		b, known := a.corrupt[id]
 		switch {
 		case known:
-		case len(a.broken) >= maxBroken:
+		case len(a.corrupt) >= maxCorruptKeys:
 			continue
 		default:
-			b = &brokenKey{}
-			a.broken[id] = b
+			b = &corruptKey{}
+			a.corrupt[id] = b
 			a.findings.Add(1)
 			a.report(a.auditEvent(EventCorrupt, p, key, errCorrupt))
 		}
 		b.seen = a.pass
 	}
-	a.inquireBroken(p)
+	a.investigateCorrupt(p)
 }
 
 func (a *audit) auditEvent(kind EventKind, p *partition, key string, err error) Event {
 	return Event{Kind: kind, Table: p.id.Table, Key: key, Err: err, Attrs: []slog.Attr{slog.Int("partition", p.id.Index)}}
 }
 
-// inquireBroken asks for the partition's broken keys that were not asked for in this pass.
-func (a *audit) inquireBroken(p *partition) {
-	if a.inquiries[p] != nil {
+// investigateCorrupt asks for the partition's broken keys that were not asked for in this pass.
+func (a *audit) investigateCorrupt(p *partition) {
+	if a.investigations[p] != nil {
 		return
 	}
 	var keys []string
-	for id, b := range a.broken {
+	for id, b := range a.corrupt {
 		if id.p == p && b.asked < a.pass {
 			keys = append(keys, id.key)
 		}
@@ -174,16 +174,16 @@ func (a *audit) inquireBroken(p *partition) {
 	slices.Sort(keys)
 	keys = keys[:min(len(keys), maxInspected)]
 	for _, key := range keys {
-		a.broken[brokenID{p, key}].asked = a.pass
+		a.corrupt[corruptID{p, key}].asked = a.pass
 	}
-	a.inspect(a.newInquiry(p), keys)
+	a.inspect(a.newInvestigation(p), keys)
 }
 
 // withholds reports whether the partition has a broken key for which the members are being asked. Until they have answered, nothing is transferred from
 // here: what is broken would go along.
 func (a *audit) withholds(p *partition) bool {
-	for id, b := range a.broken {
-		if id.p == p && !b.given {
+	for id, b := range a.corrupt {
+		if id.p == p && !b.isReported {
 			return true
 		}
 	}
@@ -193,23 +193,23 @@ func (a *audit) withholds(p *partition) bool {
 // diverged deals with a member that holds other data under an equal clock. A FULL transfer is the cure for versions that one has and the other lacks.
 // It does not touch versions that both have: what differs afterwards is searched for value by value.
 func (a *audit) diverged(from clock.Actor, p *partition) {
-	_, busy := a.repair.taking[p.id]
-	if busy || a.inquiries[p] != nil || !a.closing.hasHeardSeals(from) {
+	_, busy := a.repair.incoming[p.id]
+	if busy || a.investigations[p] != nil || !a.retirement.hasReportFrom(from) {
 		return
 	}
 	d, known := a.diverging[p]
 	switch {
-	case !known || a.now.Sub(d.full) > fullPause:
+	case !known || a.now.Sub(d.full) > fullRepairGrace:
 		a.diverging[p] = divergence{full: a.now}
-		if len(a.closing.postponed) == 0 && a.now.Sub(a.closing.compared) >= sealsSettled { // else one of the two may have yet to remove what others have removed
+		if len(a.retirement.deferred) == 0 && a.now.Sub(a.retirement.compared) >= retirementsSettleTime { // else one of the two may have yet to remove what others have removed
 			a.findings.Add(1)
 			e := a.auditEvent(EventDiverged, p, "", errAudit)
 			e.Peer = from.Short()
 			a.report(e)
 		}
-		a.repair.take(from, p, true)
-	case !a.now.Before(d.again):
-		d.again = a.now.Add(surveyPause)
+		a.repair.startTransfer(from, p, true)
+	case !a.now.Before(d.reissued):
+		d.reissued = a.now.Add(surveyPause)
 		a.diverging[p] = d
 		a.survey(from, p)
 	}

@@ -11,46 +11,46 @@ import (
 )
 
 const (
-	// inspectPatience is how long members are waited for that do not say what they hold.
-	inspectPatience = 2 * time.Second
-	// inspectPause is the pause before they are asked again.
-	inspectPause = 250 * time.Millisecond
+	// inspectTimeout is how long members are waited for that do not say what they hold.
+	inspectTimeout = 2 * time.Second
+	// inspectRetry is the pause before they are asked again.
+	inspectRetry = 250 * time.Millisecond
 )
 
 // inspect asks all connected members what they hold of the keys.
-func (a *audit) inspect(q *inquiry, keys []string) {
-	q.keys, q.surveyed, q.deadline = keys, nil, a.now.Add(inspectPatience)
-	q.p.look(func(r *replica.Replica) {
+func (a *audit) inspect(q *investigation, keys []string) {
+	q.keys, q.surveyed, q.deadline = keys, nil, a.now.Add(inspectTimeout)
+	q.p.view(func(r *replica.Replica) {
 		for _, key := range keys {
 			_, q.have[key] = r.Fingerprint(key)
 		}
 	})
-	a.askOpinions(q)
+	a.requestReports(q)
 	if a.isComplete(q) {
 		a.conclude(q)
 	}
 }
 
-// witnesses are the members that hold the partition too: none for a local table, or one that is gone.
-func (a *audit) witnesses(q *inquiry) []*peer {
-	if a.space.find(q.p.id) != q.p {
+// holders are the members that hold the partition too: none for a local table, or one that is gone.
+func (a *audit) holders(q *investigation) []*peer {
+	if a.store.find(q.p.id) != q.p {
 		return nil
 	}
 	return a.members.sorted
 }
 
-func (a *audit) askOpinions(q *inquiry) {
+func (a *audit) requestReports(q *investigation) {
 	q.asked = a.now
-	for _, m := range a.witnesses(q) {
-		a.askOpinion(q, m.actor)
+	for _, m := range a.holders(q) {
+		a.requestReport(q, m.actor)
 	}
 }
 
-// askOpinion asks a member for what it has not said yet.
-func (a *audit) askOpinion(q *inquiry, member clock.Actor) {
-	f := inspectFrame{ID: q.p.id, Inquiry: q.id}
+// requestReport asks a member for what it has not said yet.
+func (a *audit) requestReport(q *investigation, member clock.Actor) {
+	f := inspectFrame{ID: q.p.id, Investigation: q.id}
 	for _, key := range q.keys {
-		if _, known := q.opinions[member][key]; !known {
+		if _, known := q.reports[member][key]; !known {
 			f.Keys, f.Have = append(f.Keys, []byte(key)), append(f.Have, q.have[key])
 		}
 	}
@@ -59,26 +59,26 @@ func (a *audit) askOpinion(q *inquiry, member clock.Actor) {
 	}
 }
 
-func (a *audit) isComplete(q *inquiry) bool {
-	return !slices.ContainsFunc(a.witnesses(q), func(m *peer) bool { return len(q.opinions[m.actor]) < len(q.keys) })
+func (a *audit) isComplete(q *investigation) bool {
+	return !slices.ContainsFunc(a.holders(q), func(m *peer) bool { return len(q.reports[m.actor]) < len(q.keys) })
 }
 
 // onInspect says what this node holds of some keys. It is silent about what is broken here.
 func (a *audit) onInspect(from clock.Actor, f inspectFrame) error {
-	p := a.space.find(f.ID)
+	p := a.store.find(f.ID)
 	if p == nil {
 		return nil
 	}
 	if len(f.Keys) > maxInspected || len(f.Keys) != len(f.Have) {
 		return fmt.Errorf("%w: inspection of %d keys with %d fingerprints", errFrame, len(f.Keys), len(f.Have))
 	}
-	answer := inspectedFrame{ID: f.ID, Inquiry: f.Inquiry}
-	var others, broken []string
-	p.look(func(r *replica.Replica) {
+	answer := inspectedFrame{ID: f.ID, Investigation: f.Investigation}
+	var others, corrupt []string
+	p.view(func(r *replica.Replica) {
 		for i, key := range f.Keys {
 			switch stored, actual := r.Fingerprint(string(key)); {
 			case stored != actual:
-				broken = append(broken, string(key))
+				corrupt = append(corrupt, string(key))
 			case actual == f.Have[i]:
 				answer.Same = append(answer.Same, key)
 			default:
@@ -88,119 +88,119 @@ func (a *audit) onInspect(from clock.Actor, f inspectFrame) error {
 		answer.Delta = r.Pack(others, chunkBytes).AppendBinary(nil)
 	})
 	a.send(from, LaneBulk, a.codec.frame(frameInspected, answer))
-	a.foundBroken(p, broken)
+	a.noteCorrupt(p, corrupt)
 	return nil
 }
 
 // onInspected takes what a member says. What is broken here is mended by the first that has what was stored.
 func (a *audit) onInspected(from clock.Actor, f inspectedFrame) error {
-	q := a.inquiries[a.space.find(f.ID)]
-	if q == nil || q.id != f.Inquiry || q.surveyed != nil {
+	q := a.investigations[a.store.find(f.ID)]
+	if q == nil || q.id != f.Investigation || q.surveyed != nil {
 		return nil
 	}
 	delta, err := replica.ParseDelta(f.Delta)
 	if err != nil {
 		return err
 	}
-	before := len(q.opinions[from])
+	before := len(q.reports[from])
 	for _, key := range f.Same {
-		a.takeOpinion(q, from, string(key), opinion{same: true})
+		a.takeReport(q, from, string(key), keyReport{same: true})
 	}
 	for _, o := range delta.Objects {
-		a.takeOpinion(q, from, o.Key, opinion{versions: o.Object.Versions})
+		a.takeReport(q, from, o.Key, keyReport{versions: o.Object.Versions})
 	}
-	switch n := len(q.opinions[from]); {
+	switch n := len(q.reports[from]); {
 	case a.isComplete(q):
 		a.conclude(q)
 	case before < n && n < len(q.keys):
-		q.deadline = a.now.Add(inspectPatience)
-		a.askOpinion(q, from) // one answer was not enough
+		q.deadline = a.now.Add(inspectTimeout)
+		a.requestReport(q, from) // one answer was not enough
 	}
 	return nil
 }
 
-func (a *audit) takeOpinion(q *inquiry, from clock.Actor, key string, o opinion) {
+func (a *audit) takeReport(q *investigation, from clock.Actor, key string, o keyReport) {
 	if _, asked := q.have[key]; !asked {
 		return
 	}
-	if q.opinions[from] == nil {
-		q.opinions[from] = map[string]opinion{}
+	if q.reports[from] == nil {
+		q.reports[from] = map[string]keyReport{}
 	}
-	q.opinions[from][key] = o
-	if !o.same && a.broken[brokenID{q.p, key}] != nil {
-		a.mend(q.p, from, key, o.versions, "as it was stored")
+	q.reports[from][key] = o
+	if !o.same && a.corrupt[corruptID{q.p, key}] != nil {
+		a.repairKey(q.p, from, key, o.versions, "as it was stored")
 	}
 }
 
-// mend gives a broken key back what was stored, if that is what a member holds.
-func (a *audit) mend(p *partition, from clock.Actor, key string, theirs []replica.Version, how string) bool {
-	var mended bool
-	if p.change(func(r *replica.Replica) { mended = r.Mend(key, theirs) }); mended {
-		a.mended(p, from, key, how)
+// repairKey gives a broken key back what was stored, if that is what a member holds.
+func (a *audit) repairKey(p *partition, from clock.Actor, key string, theirs []replica.Version, how string) bool {
+	var repaired bool
+	if p.update(func(r *replica.Replica) { repaired = r.Mend(key, theirs) }); repaired {
+		a.reportRepaired(p, from, key, how)
 	}
-	return mended
+	return repaired
 }
 
-// mended tells everyone concerned.
-func (a *audit) mended(p *partition, from clock.Actor, key, how string) {
-	delete(a.broken, brokenID{p, key})
+// reportRepaired tells everyone concerned.
+func (a *audit) reportRepaired(p *partition, from clock.Actor, key, how string) {
+	delete(a.corrupt, corruptID{p, key})
 	e := a.auditEvent(EventCorruptionRepaired, p, key, nil)
 	e.Peer, e.Attrs = from.Short(), append(e.Attrs, slog.String("how", how))
 	a.report(e)
-	a.renewed(p, key)
+	a.invalidateKey(p, key)
 }
 
-// renewed makes readers see the data that a key has now, and what is derived from them.
-func (a *audit) renewed(p *partition, key string) {
-	if t, err := a.space.table(p.id.Table); err == nil && t.epoch == p.id.Epoch {
+// invalidateKey makes readers see the data that a key has now, and what is derived from them.
+func (a *audit) invalidateKey(p *partition, key string) {
+	if t, err := a.store.table(p.id.Table); err == nil && t.epoch == p.id.Epoch {
 		t.views.drop(key)
 	}
 	a.outgoing.changed(p, []string{key})
 }
 
 // conclude decides about the keys of an inquiry with what the members have said.
-func (a *audit) conclude(q *inquiry) {
-	delete(a.inquiries, q.p)
+func (a *audit) conclude(q *investigation) {
+	delete(a.investigations, q.p)
 	for _, key := range q.keys {
 		var stored, actual replica.Fingerprint
 		var mine []replica.Version
-		q.p.look(func(r *replica.Replica) {
+		q.p.view(func(r *replica.Replica) {
 			stored, actual = r.Fingerprint(key)
 			mine = slices.Clone(r.Get(key))
 		})
 		switch {
 		case stored != actual:
-			a.giveUp(q, key)
+			a.concludeUnrepaired(q, key)
 			continue
 		case actual == q.have[key]:
 			a.vote(q, key, mine)
 		}
-		delete(a.broken, brokenID{q.p, key})
+		delete(a.corrupt, corruptID{q.p, key})
 	}
-	a.inquireBroken(q.p)
+	a.investigateCorrupt(q.p)
 }
 
-// giveUp ends the inquiry about a key that is broken still. If a member holds just what is here, there is nothing better, and it stands. Otherwise
+// concludeUnrepaired ends the inquiry about a key that is broken still. If a member holds just what is here, there is nothing better, and it stands. Otherwise
 // nobody can help: that is said once, and the next pass asks again.
-func (a *audit) giveUp(q *inquiry, key string) {
-	for _, m := range a.witnesses(q) {
-		if q.opinions[m.actor][key].same && a.acceptAsIs(q.p, m.actor, key) {
+func (a *audit) concludeUnrepaired(q *investigation, key string) {
+	for _, m := range a.holders(q) {
+		if q.reports[m.actor][key].same && a.acceptAsIs(q.p, m.actor, key) {
 			return
 		}
 	}
-	b := a.broken[brokenID{q.p, key}]
-	if b != nil && !b.given {
-		b.given = true
-		a.report(a.auditEvent(EventCorruptionUnrepaired, q.p, key, errUnmended))
+	b := a.corrupt[corruptID{q.p, key}]
+	if b != nil && !b.isReported {
+		b.isReported = true
+		a.report(a.auditEvent(EventCorruptionUnrepaired, q.p, key, errUnrepaired))
 	}
 }
 
 func (a *audit) acceptAsIs(p *partition, from clock.Actor, key string) bool {
-	return a.mend(p, from, key, p.versions(key), "as a member holds it too")
+	return a.repairKey(p, from, key, p.versions(key), "as a member holds it too")
 }
 
-// stand is one of the things that members hold under one dot, and who holds it.
-type stand struct {
+// candidate is one of the things that members hold under one dot, and who holds it.
+type candidate struct {
 	version replica.Version
 	holders []clock.Actor
 }
@@ -208,18 +208,18 @@ type stand struct {
 // vote decides what the dots of the key's versions stand for. A dot names one value, whatever else members know: where they differ, the strict majority of
 // the members that have the dot is right, and the others correct themselves. Without one, the smallest of them writes all values anew as siblings,
 // so that nothing is lost and everyone comes to the same.
-func (a *audit) vote(q *inquiry, key string, mine []replica.Version) {
+func (a *audit) vote(q *investigation, key string, mine []replica.Version) {
 	var right, rivals []replica.Version
 	var from clock.Actor
 	decider := true
 	for _, v := range mine {
-		stands := a.stands(q, key, v)
-		best := slices.MaxFunc(stands, func(v, w stand) int { return len(v.holders) - len(w.holders) })
-		holders := slices.Concat(holdersOf(stands)...)
+		candidates := a.candidates(q, key, v)
+		best := slices.MaxFunc(candidates, func(v, w candidate) int { return len(v.holders) - len(w.holders) })
+		holders := slices.Concat(holdersOf(candidates)...)
 		switch {
 		case 2*len(best.holders) <= len(holders):
 			decider = decider && slices.MinFunc(holders, clock.Actor.Compare) == a.cfg.Actor
-			for _, s := range stands {
+			for _, s := range candidates {
 				rivals = append(rivals, s.version)
 			}
 		case best.holders[0] != a.cfg.Actor:
@@ -230,15 +230,15 @@ func (a *audit) vote(q *inquiry, key string, mine []replica.Version) {
 		a.correct(q.p, from, key, right)
 	}
 	if len(rivals) > 0 && decider {
-		a.keepAll(q.p, key, rivals)
+		a.keepAsSiblings(q.p, key, rivals)
 	}
 }
 
-// stands lists what the members hold under the dot of a version of this node, which comes first.
-func (a *audit) stands(q *inquiry, key string, mine replica.Version) []stand {
-	out := []stand{{version: mine, holders: []clock.Actor{a.cfg.Actor}}}
-	for _, m := range a.witnesses(q) {
-		o, said := q.opinions[m.actor][key]
+// candidates lists what the members hold under the dot of a version of this node, which comes first.
+func (a *audit) candidates(q *investigation, key string, mine replica.Version) []candidate {
+	out := []candidate{{version: mine, holders: []clock.Actor{a.cfg.Actor}}}
+	for _, m := range a.holders(q) {
+		o, said := q.reports[m.actor][key]
 		at := slices.IndexFunc(o.versions, func(v replica.Version) bool { return v.Dot == mine.Dot })
 		switch {
 		case !said || at < 0 && !o.same:
@@ -246,25 +246,25 @@ func (a *audit) stands(q *inquiry, key string, mine replica.Version) []stand {
 		case o.same:
 			out[0].holders = append(out[0].holders, m.actor)
 		default:
-			out = support(out, o.versions[at], m.actor)
+			out = addVote(out, o.versions[at], m.actor)
 		}
 	}
 	return out
 }
 
-// support adds a holder of a version.
-func support(stands []stand, v replica.Version, by clock.Actor) []stand {
-	i := slices.IndexFunc(stands, func(s stand) bool { return s.version.Stamp == v.Stamp && s.version.Equals(v) })
+// addVote adds a holder of a version.
+func addVote(candidates []candidate, v replica.Version, by clock.Actor) []candidate {
+	i := slices.IndexFunc(candidates, func(s candidate) bool { return s.version.Stamp == v.Stamp && s.version.Equals(v) })
 	if i < 0 {
-		return append(stands, stand{version: v, holders: []clock.Actor{by}})
+		return append(candidates, candidate{version: v, holders: []clock.Actor{by}})
 	}
-	stands[i].holders = append(stands[i].holders, by)
-	return stands
+	candidates[i].holders = append(candidates[i].holders, by)
+	return candidates
 }
 
-func holdersOf(stands []stand) [][]clock.Actor {
+func holdersOf(candidates []candidate) [][]clock.Actor {
 	var out [][]clock.Actor
-	for _, s := range stands {
+	for _, s := range candidates {
 		out = append(out, s.holders)
 	}
 	return out
@@ -273,16 +273,16 @@ func holdersOf(stands []stand) [][]clock.Actor {
 // correct takes over what the majority holds.
 func (a *audit) correct(p *partition, from clock.Actor, key string, right []replica.Version) {
 	var corrected bool
-	if p.change(func(r *replica.Replica) { corrected = r.Correct(key, right) }); corrected {
+	if p.update(func(r *replica.Replica) { corrected = r.Correct(key, right) }); corrected {
 		delete(a.diverging, p)
-		a.mended(p, from, key, "as the majority has it")
+		a.reportRepaired(p, from, key, "as the majority has it")
 	}
 }
 
-// keepAll writes all values that the members hold of a key anew, as siblings, and tells the members.
-func (a *audit) keepAll(p *partition, key string, rivals []replica.Version) {
+// keepAsSiblings writes all values that the members hold of a key anew, as siblings, and tells the members.
+func (a *audit) keepAsSiblings(p *partition, key string, rivals []replica.Version) {
 	var values []replica.Version
-	p.change(func(r *replica.Replica) {
+	p.update(func(r *replica.Replica) {
 		if r.Self() == a.cfg.Actor {
 			values = distinct(append(rivals, r.Get(key)...))
 			r.Reissue(key, values, a.stamp())
@@ -292,10 +292,10 @@ func (a *audit) keepAll(p *partition, key string, rivals []replica.Version) {
 		return // a later incarnation has taken the replica over
 	}
 	delete(a.diverging, p)
-	a.space.touch(p)
+	a.store.markToSend(p)
 	a.members.broadcast(a.codec.frame(frameDisputed, disputedFrame{ID: p.id, Key: []byte(key), Values: len(values)}))
 	a.disputed(p, "", key, len(values))
-	a.renewed(p, key)
+	a.invalidateKey(p, key)
 }
 
 // distinct returns versions with different values, in canonical order.
@@ -316,7 +316,7 @@ func (a *audit) disputed(p *partition, peer, key string, values int) {
 
 // onDisputed reports a dispute that another member has ended.
 func (a *audit) onDisputed(from clock.Actor, f disputedFrame) error {
-	p := a.space.find(f.ID)
+	p := a.store.find(f.ID)
 	if p == nil {
 		return nil
 	}

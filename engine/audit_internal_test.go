@@ -16,7 +16,7 @@ func TestAuditFramesThatCannotBeAreRefused(t *testing.T) {
 	s.create("carts")
 	s.step()
 	c, stranger := s.core(), clock.ActorFrom([16]byte{9})
-	tab, err := c.space.table("carts")
+	tab, err := c.store.table("carts")
 	require.NoError(t, err)
 	id := tab.parts[0].id
 	long := make([]byte, MaxKeyBytes+1)
@@ -37,15 +37,15 @@ func TestAuditFramesThatCannotBeAreRefused(t *testing.T) {
 		{Keys: make([][]byte, maxInspected+1), Sums: make([]uint64, maxInspected+1)},
 	} {
 		c.audit.survey(stranger, tab.parts[0])
-		q := c.audit.inquiries[tab.parts[0]]
-		answer := surveyedFrame{ID: id, Inquiry: q.id, Step: q.step, Surveys: []surveyed{bad}}
+		q := c.audit.investigations[tab.parts[0]]
+		answer := surveyedFrame{ID: id, Investigation: q.id, Step: q.step, Surveys: []surveyed{bad}}
 		require.ErrorIs(t, c.audit.onSurveyed(stranger, answer), errFrame)
 		answer.Surveys = nil
 		require.ErrorIs(t, c.audit.onSurveyed(stranger, answer), errFrame)
 	}
-	q := c.audit.inquiries[tab.parts[0]]
+	q := c.audit.investigations[tab.parts[0]]
 	q.surveyed = nil
-	require.ErrorIs(t, c.audit.onInspected(stranger, inspectedFrame{ID: id, Inquiry: q.id, Delta: []byte("?")}), replica.ErrMalformed)
+	require.ErrorIs(t, c.audit.onInspected(stranger, inspectedFrame{ID: id, Investigation: q.id, Delta: []byte("?")}), replica.ErrMalformed)
 }
 
 func TestAuditFramesOfUnknownTablesAndInquiriesAreIgnored(t *testing.T) {
@@ -64,9 +64,9 @@ func TestNodeThatHasYetToCatchUpTakesNoDifferenceForDamage(t *testing.T) {
 	for _, lags := range []bool{false, true} {
 		s := newSolo(t)
 		s.create("carts")
-		s.run(sealsSettled)
+		s.run(retirementsSettleTime)
 		c, gone := s.core(), peerActor(3)
-		p := c.space.tables["carts"].parts[0]
+		p := c.store.tables["carts"].parts[0]
 		if lags {
 			missed := catalogue.Retirement{Actor: gone, Retired: true, Entries: []catalogue.RetirementEntry{{ID: p.id, Known: []uint64{1, 1}}}}
 			_, _, err := c.putCatalogue(catalogue.KeyRetirement+gone.String(), c.codec.Encode(missed), c.stamp())
@@ -79,20 +79,20 @@ func TestNodeThatHasYetToCatchUpTakesNoDifferenceForDamage(t *testing.T) {
 	}
 }
 
-func TestMembersThatDoNotAnswerHoldAnInquiryOnlySoLong(t *testing.T) {
+func TestMembersThatDoNotAnswerDelayAnInvestigationOnlyUntilItsTimeout(t *testing.T) {
 	s := newSolo(t)
 	s.create("carts")
 	s.step()
 	c := s.core()
-	tab, err := c.space.table("carts")
+	tab, err := c.store.table("carts")
 	require.NoError(t, err)
 	c.members.addPeer(helloFrame{Name: "mute", Actor: clock.ActorFrom([16]byte{9})})
 	c.audit.survey(clock.ActorFrom([16]byte{9}), tab.parts[0])
-	c.audit.inspect(c.audit.newInquiry(tab.parts[1]), []string{"k"})
-	require.Len(t, c.audit.inquiries, 2)
-	c.members.sorted[0].heard = s.now.Add(inspectPatience * 2)
-	s.run(inspectPatience + 2*TickInterval)
-	require.Empty(t, c.audit.inquiries)
+	c.audit.inspect(c.audit.newInvestigation(tab.parts[1]), []string{"k"})
+	require.Len(t, c.audit.investigations, 2)
+	c.members.sorted[0].heard = s.now.Add(inspectTimeout * 2)
+	s.run(inspectTimeout + 2*TickInterval)
+	require.Empty(t, c.audit.investigations)
 }
 
 // held writes a key at a lone node and returns its partition.
@@ -102,7 +102,7 @@ func (s *solo) held(key string) *partition {
 		_, err := e.Put(ctx, "carts", []KV{{Key: key, Value: []byte("apple")}}, WithAck(AckLocal))
 		return err
 	})
-	t, err := s.core().space.table("carts")
+	t, err := s.core().store.table("carts")
 	require.NoError(s.t, err)
 	return t.partition(key)
 }
@@ -116,9 +116,9 @@ func TestOnlyTheSmallestActorThatHoldsAVersionSettlesADispute(t *testing.T) {
 		c.members.addPeer(helloFrame{Name: "other", Actor: other})
 		rival := p.rep.Get("k")[0]
 		rival.Value = []byte("poison")
-		q := c.audit.newInquiry(p)
+		q := c.audit.newInvestigation(p)
 		c.audit.inspect(q, []string{"k"})
-		c.audit.takeOpinion(q, other, "k", opinion{versions: []replica.Version{rival}})
+		c.audit.takeReport(q, other, "k", keyReport{versions: []replica.Version{rival}})
 		c.audit.conclude(q)
 		require.Equal(t, settles, len(p.rep.Get("k")) == 2)
 	}
@@ -129,9 +129,9 @@ func TestBrokenKeysOfADroppedTableAreForgotten(t *testing.T) {
 	s.create("carts")
 	s.step()
 	s.held("k").rep.Get("k")[0].Value[0] ^= 1
-	s.run(scrubInterval + restTicks*TickInterval)
-	require.Len(t, s.core().audit.broken, 1)
+	s.run(scrubInterval + maxIdleTicks*TickInterval)
+	require.Len(t, s.core().audit.corrupt, 1)
 	s.call(func(ctx context.Context, e *Engine) error { return e.DropTable(ctx, "carts") })
 	s.run(2*scrubInterval + TickInterval)
-	require.Empty(t, s.core().audit.broken)
+	require.Empty(t, s.core().audit.corrupt)
 }

@@ -13,13 +13,13 @@ const (
 	maxSurveyed    = 16
 	maxInspected   = 64
 	maxSurveySteps = 64
-	// surveyPatience is how long a survey may take to be answered.
-	surveyPatience = time.Second
+	// surveyTimeout is how long a survey may take to be answered.
+	surveyTimeout = time.Second
 )
 
-// inquiry is a question to the members about keys of one partition. When the keys are not known it begins with a survey: this node and one peer compare
+// investigation is a question to the members about keys of one partition. When the keys are not known it begins with a survey: this node and one peer compare
 // the sums of ever smaller spans. Then all connected members say what they hold of the keys.
-type inquiry struct {
+type investigation struct {
 	p  *partition
 	id uint64
 
@@ -30,33 +30,33 @@ type inquiry struct {
 
 	keys     []string
 	have     map[string]replica.Fingerprint // what was here when the question was asked
-	opinions map[clock.Actor]map[string]opinion
+	reports  map[clock.Actor]map[string]keyReport
 	asked    time.Time
 	deadline time.Time
 }
 
-// opinion is what a member holds of a key: the same as this node, or these versions.
-type opinion struct {
+// keyReport is what a member holds of a key: the same as this node, or these versions.
+type keyReport struct {
 	same     bool
 	versions []replica.Version
 }
 
-func (a *audit) newInquiry(p *partition) *inquiry {
+func (a *audit) newInvestigation(p *partition) *investigation {
 	a.next++
-	q := &inquiry{p: p, id: a.next, have: map[string]replica.Fingerprint{}, opinions: map[clock.Actor]map[string]opinion{}}
-	a.inquiries[p] = q
+	q := &investigation{p: p, id: a.next, have: map[string]replica.Fingerprint{}, reports: map[clock.Actor]map[string]keyReport{}}
+	a.investigations[p] = q
 	return q
 }
 
 // survey searches for the keys of which a peer holds something else.
 func (a *audit) survey(from clock.Actor, p *partition) {
-	q := a.newInquiry(p)
+	q := a.newInvestigation(p)
 	q.peer, q.queue = from, []replica.Span{{}}
-	a.surveyOn(q)
+	a.continueSurvey(q)
 }
 
-// surveyOn asks about the next spans; when there is none, or enough keys are found, all members are asked about the keys.
-func (a *audit) surveyOn(q *inquiry) {
+// continueSurvey asks about the next spans; when there is none, or enough keys are found, all members are asked about the keys.
+func (a *audit) continueSurvey(q *investigation) {
 	n := min(len(q.queue), maxSurveyed)
 	if n == 0 || len(q.keys) >= maxInspected || q.step >= maxSurveySteps {
 		a.inspect(q, q.keys)
@@ -64,8 +64,8 @@ func (a *audit) surveyOn(q *inquiry) {
 	}
 	q.surveyed, q.queue = q.queue[:n:n], q.queue[n:]
 	q.step++
-	q.deadline = a.now.Add(surveyPatience)
-	f := surveyFrame{ID: q.p.id, Inquiry: q.id, Step: q.step}
+	q.deadline = a.now.Add(surveyTimeout)
+	f := surveyFrame{ID: q.p.id, Investigation: q.id, Step: q.step}
 	for _, s := range q.surveyed {
 		f.Spans = append(f.Spans, surveySpan{First: s.First, Bits: s.Bits})
 	}
@@ -74,14 +74,14 @@ func (a *audit) surveyOn(q *inquiry) {
 
 // onSurvey says what this node has in some spans.
 func (a *audit) onSurvey(from clock.Actor, f surveyFrame) error {
-	p := a.space.find(f.ID)
+	p := a.store.find(f.ID)
 	if p == nil {
 		return nil
 	}
 	if len(f.Spans) > maxSurveyed {
 		return fmt.Errorf("%w: survey of %d spans", errFrame, len(f.Spans))
 	}
-	answer := surveyedFrame{ID: f.ID, Inquiry: f.Inquiry, Step: f.Step}
+	answer := surveyedFrame{ID: f.ID, Investigation: f.Investigation, Step: f.Step}
 	for _, s := range f.Spans {
 		span := replica.Span{First: s.First, Bits: s.Bits}
 		if !span.IsValid() {
@@ -95,8 +95,8 @@ func (a *audit) onSurvey(from clock.Actor, f surveyFrame) error {
 
 // onSurveyed goes on with the parts that differ.
 func (a *audit) onSurveyed(from clock.Actor, f surveyedFrame) error {
-	q := a.inquiries[a.space.find(f.ID)]
-	if q == nil || q.id != f.Inquiry || q.peer != from || q.step != f.Step || q.surveyed == nil {
+	q := a.investigations[a.store.find(f.ID)]
+	if q == nil || q.id != f.Investigation || q.peer != from || q.step != f.Step || q.surveyed == nil {
 		return nil
 	}
 	if len(f.Surveys) != len(q.surveyed) {
@@ -113,7 +113,7 @@ func (a *audit) onSurveyed(from clock.Actor, f surveyedFrame) error {
 		q.keys = append(q.keys, keys[:min(len(keys), maxInspected-len(q.keys))]...)
 	}
 	q.surveyed, q.queue = nil, append(deeper, q.queue...)
-	a.surveyOn(q)
+	a.continueSurvey(q)
 	return nil
 }
 
@@ -134,19 +134,19 @@ func (s surveyed) parse() (replica.Survey, error) {
 	return out, nil
 }
 
-// pursueInquiries ends inquiries that nobody answers, and asks members again that have not.
-func (a *audit) pursueInquiries() {
-	for _, p := range sortedPartitions(a.inquiries) {
-		q := a.inquiries[p]
+// tickInvestigations ends inquiries that nobody answers, and asks members again that have not.
+func (a *audit) tickInvestigations() {
+	for _, p := range sortedPartitions(a.investigations) {
+		q := a.investigations[p]
 		switch over := a.now.After(q.deadline); {
 		case q.surveyed != nil:
 			if over {
-				delete(a.inquiries, p)
+				delete(a.investigations, p)
 			}
 		case over || a.isComplete(q):
 			a.conclude(q)
-		case a.now.Sub(q.asked) >= inspectPause:
-			a.askOpinions(q)
+		case a.now.Sub(q.asked) >= inspectRetry:
+			a.requestReports(q)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func requireEqualSums(t *testing.T, c *enginetest.Cluster, key string) {
 	}
 }
 
-func TestFlippedBitIsMendedFromAPeer(t *testing.T) {
+func TestFlippedBitIsRepairedFromAPeer(t *testing.T) {
 	for _, names := range [][]string{{"a", "b"}, {"a", "b", "c"}} {
 		t.Run(strconv.Itoa(len(names)), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -62,7 +62,7 @@ func TestFlippedBitIsMendedFromAPeer(t *testing.T) {
 	}
 }
 
-func TestFlippedBitThatNoPeerHasIsReportedOnceAndMendedByTheNextWrite(t *testing.T) {
+func TestFlippedBitThatNoPeerHasIsReportedOnceAndRepairedByTheNextWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
 		put(t, c.Node("a"), "carts", "k", "apple")
@@ -79,7 +79,7 @@ func TestFlippedBitThatNoPeerHasIsReportedOnceAndMendedByTheNextWrite(t *testing
 	})
 }
 
-func TestFlippedBitIsMendedOnceAMemberThatHasTheValueComesBack(t *testing.T) {
+func TestFlippedBitIsRepairedOnceAMemberThatHasTheValueComesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
 		put(t, c.Node("a"), "carts", "k", "apple")
@@ -106,7 +106,7 @@ func TestFlippedBitOfALocalTableIsReported(t *testing.T) {
 	})
 }
 
-func TestFlippedBitInASiblingIsMendedAndTheViewWithIt(t *testing.T) {
+func TestFlippedBitInASiblingIsRepairedAndTheViewWithIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "union", "a", "b", "c")
 		fork(t, c.Node("b"), "k", "p", "t")
@@ -132,7 +132,7 @@ func TestFlippedBitInASiblingIsMendedAndTheViewWithIt(t *testing.T) {
 	})
 }
 
-func TestFlippedBitInTheCatalogueIsMended(t *testing.T) {
+func TestFlippedBitInTheCatalogueIsRepaired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "union", "a", "b", "c")
 		for _, prefix := range []string{"t/", "n/", "m/"} {
@@ -147,7 +147,7 @@ func TestFlippedBitInTheCatalogueIsMended(t *testing.T) {
 	})
 }
 
-func TestManyFlippedBitsAreMended(t *testing.T) {
+func TestManyFlippedBitsAreRepaired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b", "c")
 		const keys = 3000 // more than are asked for at a time
@@ -167,7 +167,7 @@ func TestManyFlippedBitsAreMended(t *testing.T) {
 	})
 }
 
-func TestLargeValuesAreMendedThoughOneAnswerHoldsFew(t *testing.T) {
+func TestLargeValuesAreRepairedThoughOneAnswerHoldsFew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
 		large := string(make([]byte, 200<<10))
@@ -182,7 +182,7 @@ func TestLargeValuesAreMendedThoughOneAnswerHoldsFew(t *testing.T) {
 
 func TestNothingBrokenIsTransferredWhileTheMembersAreAsked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openPatient(t, "a", "b", "c")
+		c := openWithoutSuspicion(t, "a", "b", "c")
 		put(t, c.Node("a"), "carts", "k", "apple")
 		c.Net().Cut([]string{"c"}, []string{"a", "b"})
 		put(t, c.Node("a"), "carts", "k", "pear", engine.WithAck(engine.AckOne))
@@ -203,7 +203,7 @@ func TestNothingBrokenIsTransferredWhileTheMembersAreAsked(t *testing.T) {
 	})
 }
 
-func TestJoinerTakesWhatNobodyCanMend(t *testing.T) {
+func TestJoinerTakesWhatNobodyCanRepair(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
 		put(t, c.Node("a"), "carts", "k", "apple")
@@ -218,7 +218,7 @@ func TestJoinerTakesWhatNobodyCanMend(t *testing.T) {
 	})
 }
 
-func TestValueThatIsBeingReadIsNotTouchedByTheMending(t *testing.T) {
+func TestValueThatIsBeingReadIsNotTouchedByTheRepair(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b", "c")
 		put(t, c.Node("a"), "carts", "k", "apple")
@@ -284,7 +284,7 @@ func TestWithoutAMajorityAllValuesAreKeptAsSiblings(t *testing.T) {
 	}
 }
 
-func TestBrokenCopyHasNoVoteUntilItIsMended(t *testing.T) {
+func TestCorruptCopyHasNoVoteUntilItIsRepaired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b", "c")
 		put(t, c.Node("a"), "carts", "k", "apple")
@@ -310,7 +310,7 @@ func TestVersionThatOneMemberHasRemovedUnderAnEqualClockGoesEverywhere(t *testin
 	})
 }
 
-func TestDisputeIsMendedWhileWritesGoOn(t *testing.T) {
+func TestDisputeIsRepairedWhileWritesContinue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b", "c")
 		put(t, c.Node("a"), "carts", "k", "apple")
@@ -328,8 +328,8 @@ func TestDisputeIsMendedWhileWritesGoOn(t *testing.T) {
 	})
 }
 
-// TestRandomFlipsAreMendedInRandomHistories breaks and forges values at one node of three while all write and links fail.
-func TestRandomFlipsAreMendedInRandomHistories(t *testing.T) {
+// TestRandomFlipsAreRepairedInRandomHistories breaks and forges values at one node of three while all write and links fail.
+func TestRandomFlipsAreRepairedInRandomHistories(t *testing.T) {
 	for seed := range uint64(40) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { flipAtRandom(t, seed) })

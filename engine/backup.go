@@ -35,7 +35,7 @@ type BackupSection struct {
 }
 
 // BackupWith is Backup with an annex.
-func (e *Engine) BackupWith(ctx context.Context, w io.Writer, annex BackupSection, opts ...kv.BackupOption) error {
+func (e *Engine) BackupWith(ctx context.Context, w io.Writer, section BackupSection, opts ...kv.BackupOption) error {
 	o := kv.GatherBackupOptions(opts...)
 	if err := e.AwaitReady(ctx); err != nil {
 		return err
@@ -43,7 +43,7 @@ func (e *Engine) BackupWith(ctx context.Context, w io.Writer, annex BackupSectio
 	if err := e.catchUpForBackup(ctx, o.Wait); err != nil {
 		return err
 	}
-	tables, err := e.core.space.chosen(o.Tables, annex.Tables)
+	tables, err := e.core.store.chosen(o.Tables, section.Tables)
 	if err != nil {
 		return err
 	}
@@ -61,8 +61,8 @@ func (e *Engine) BackupWith(ctx context.Context, w io.Writer, annex BackupSectio
 			return err
 		}
 	}
-	if len(annex.Tables) > 0 {
-		if err := annex.Write(to); err != nil {
+	if len(section.Tables) > 0 {
+		if err := section.Write(to); err != nil {
 			return err
 		}
 	}
@@ -70,16 +70,16 @@ func (e *Engine) BackupWith(ctx context.Context, w io.Writer, annex BackupSectio
 }
 
 // chosen returns the open tables with these names, or all when there are none, by name. It leaves out the annexed ones.
-func (s *space) chosen(names, annexed []string) ([]*table, error) {
-	all := slices.DeleteFunc(s.servedTables(), func(t *table) bool { return slices.Contains(annexed, t.name) })
+func (s *store) chosen(names, external []string) ([]*table, error) {
+	all := slices.DeleteFunc(s.servedTables(), func(t *table) bool { return slices.Contains(external, t.name) })
 	if len(names) == 0 {
 		return all, nil
 	}
 	isThere := func(name string) bool {
-		return slices.Contains(annexed, name) || slices.ContainsFunc(all, func(t *table) bool { return t.name == name })
+		return slices.Contains(external, name) || slices.ContainsFunc(all, func(t *table) bool { return t.name == name })
 	}
 	if absent := slices.DeleteFunc(slices.Clone(names), isThere); len(absent) > 0 {
-		return nil, &lacksTablesError{"the cluster", absent, "kvnode table ls"}
+		return nil, &missingTablesError{"the cluster", absent, "kvnode table ls"}
 	}
 	return slices.DeleteFunc(all, func(t *table) bool { return !slices.Contains(names, t.name) }), nil
 }
@@ -107,13 +107,13 @@ func handlersIn(t archive.Table) []archive.Handler {
 func (c *Core) archived(t *table) archive.Table {
 	out := archive.Table{Name: t.name, Options: t.options}
 	out.Options.Storage = orDefault(out.Options.Storage, InMemory) // else the node that restores it would decide
-	c.space.mu.RLock()
-	defer c.space.mu.RUnlock()
-	if h, ok := c.space.facts.Handler(t.name, t.epoch, t.options.Handler); ok {
+	c.store.mu.RLock()
+	defer c.store.mu.RUnlock()
+	if h, ok := c.store.facts.Handler(t.name, t.epoch, t.options.Handler); ok {
 		active := archivedHandler(h)
 		out.Handler = &active
 	}
-	for _, h := range c.space.facts.Earlier(t.name, t.epoch) {
+	for _, h := range c.store.facts.Earlier(t.name, t.epoch) {
 		out.Earlier = append(out.Earlier, archivedHandler(h))
 	}
 	return out
@@ -125,11 +125,11 @@ func archivedHandler(h catalogue.Handler) archive.Handler {
 
 // backUpPlugins writes the wanted modules in the order of their installation. One whose bytes no member has is left out.
 func (c *Core) backUpPlugins(to *archive.Writer, wanted func(catalogue.Plugin) bool) error {
-	for _, p := range c.space.plugins() {
+	for _, p := range c.store.plugins() {
 		if !wanted(p) {
 			continue
 		}
-		module, err := c.space.module(p.SHA256)
+		module, err := c.store.module(p.SHA256)
 		if err != nil {
 			continue
 		}
@@ -151,7 +151,7 @@ func (c *Core) backUpTable(ctx context.Context, to *archive.Writer, t *table) er
 		if err := ctx.Err(); err != nil {
 			return fmt.Errorf("back up table %s: %w", t.name, err)
 		}
-		versions := t.shown(replica.Canonical(t.partition(key).versions(key)))
+		versions := t.visible(replica.Canonical(t.partition(key).versions(key)))
 		if len(versions) == 0 {
 			continue
 		}
@@ -168,7 +168,7 @@ func (c *Core) archivedEntry(key string, versions []replica.Version) *archive.En
 		out.Versions[i] = archivedVersion(v)
 	}
 	if len(versions) > 1 {
-		from := c.space.originOf(versions)
+		from := c.store.originOf(versions)
 		if out.New = from.isNew; from.given() != nil {
 			base := archivedVersion(*from.given())
 			out.Base = &base
@@ -187,32 +187,32 @@ func (e *Engine) ExportPlugin(ctx context.Context, plugin string) ([]byte, error
 	if err := e.AwaitReady(ctx); err != nil {
 		return nil, err
 	}
-	rec, err := e.core.space.findPlugin(plugin)
+	rec, err := e.core.store.findPlugin(plugin)
 	if err != nil {
-		return nil, e.core.explain(plugin, err)
+		return nil, e.core.explainNoPlugin(plugin, err)
 	}
-	module, err := e.core.space.module(rec.SHA256)
+	module, err := e.core.store.module(rec.SHA256)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNotReady, err)
 	}
 	return module, nil
 }
 
-// lacksTablesError is ErrNoTable for somebody who has chosen among the tables that there are.
-type lacksTablesError struct {
+// missingTablesError is ErrNoTable for somebody who has chosen among the tables that there are.
+type missingTablesError struct {
 	who   string
 	names []string
 	list  string // the command that lists what there is
 }
 
-func (e *lacksTablesError) Error() string {
+func (e *missingTablesError) Error() string {
 	return fmt.Sprintf("%s has no table %.200s: '%s' lists what it has", e.who, strings.Join(e.names, ", "), e.list)
 }
 
-func (e *lacksTablesError) Unwrap() error { return ErrNoTable }
+func (e *missingTablesError) Unwrap() error { return ErrNoTable }
 
-// read calls do with the records of a backup, from its beginning, until one is the last that it wants.
-func read(ctx context.Context, r io.ReadSeeker, do func(archive.Record) error) error {
+// readBackup calls do with the records of a backup, from its beginning, until one is the last that it wants.
+func readBackup(ctx context.Context, r io.ReadSeeker, do func(archive.Record) error) error {
 	if _, err := r.Seek(0, io.SeekStart); err != nil {
 		return fmt.Errorf("read the backup from its beginning: %w", err)
 	}
@@ -223,7 +223,7 @@ func read(ctx context.Context, r io.ReadSeeker, do func(archive.Record) error) e
 		if err == nil {
 			err = do(rec)
 		}
-		if errors.Is(err, errEnough) {
+		if errors.Is(err, errStopReading) {
 			return nil
 		}
 		if err != nil {
@@ -233,4 +233,4 @@ func read(ctx context.Context, r io.ReadSeeker, do func(archive.Record) error) e
 	return nil
 }
 
-var errEnough = errors.New("the rest is not wanted")
+var errStopReading = errors.New("the rest is not wanted")

@@ -19,8 +19,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// furnishKeys gives a node keys with values of 256 bytes, of which half is news, and returns their size.
-func furnishKeys(b *testing.B, n *enginetest.Node, keys int) (size int64) {
+// populateKeys gives a node keys with values of 256 bytes, of which half is news, and returns their size.
+func populateKeys(b *testing.B, n *enginetest.Node, keys int) (size int64) {
 	b.Helper()
 	random := rand.NewChaCha8([32]byte{1})
 	news := make([]byte, 128)
@@ -76,7 +76,7 @@ func BenchmarkBackup(b *testing.B) {
 	for _, keys := range []int{100_000, 1_000_000} {
 		b.Run(fmt.Sprintf("keys=%d", keys), func(b *testing.B) {
 			n := benchCluster(b, "a").Node("a")
-			b.SetBytes(furnishKeys(b, n, keys))
+			b.SetBytes(populateKeys(b, n, keys))
 			for b.Loop() {
 				require.NoError(b, n.Backup(b.Context(), io.Discard))
 			}
@@ -96,7 +96,7 @@ func BenchmarkRestore(b *testing.B) {
 		for _, nodes := range [][]string{{"a"}, {"a", "b"}}[:min(2, 200_000/keys+1)] {
 			b.Run(fmt.Sprintf("keys=%d/nodes=%d", keys, len(nodes)), func(b *testing.B) {
 				n := benchCluster(b, nodes...).Node("a")
-				b.SetBytes(furnishKeys(b, n, keys))
+				b.SetBytes(populateKeys(b, n, keys))
 				file, err := os.Create(filepath.Join(b.TempDir(), "backup"))
 				require.NoError(b, err)
 				defer func() { _ = file.Close() }()

@@ -92,7 +92,7 @@ func TestBackupHasWhatAnyReadyMemberHasConfirmed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := openPatient(t, "a", "b", "c")
+				c := openWithoutSuspicion(t, "a", "b", "c")
 				c.Net().SetFaults(faults)
 				var want []string
 				for i := range 20 {
@@ -112,7 +112,7 @@ func TestBackupHasWhatAnyReadyMemberHasConfirmed(t *testing.T) {
 // TestBackupDoesNotTakeEarlierAnswersForItsOwn begins backups while answers to those before are under way, which know nothing of the last write.
 func TestBackupDoesNotTakeEarlierAnswersForItsOwn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openPatient(t, "a", "b")
+		c := openWithoutSuspicion(t, "a", "b")
 		c.Net().SetFaults(bus.Faults{Delay: 300 * time.Millisecond})
 		var all sync.WaitGroup
 		var backups [40]bytes.Buffer
@@ -132,7 +132,7 @@ func TestBackupDoesNotTakeEarlierAnswersForItsOwn(t *testing.T) {
 
 func TestBackupHasTablesThatAnotherMemberHasJustMade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openPatient(t, "a", "b")
+		c := openWithoutSuspicion(t, "a", "b")
 		c.Net().Cut([]string{"a"}, []string{"b"})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -196,8 +196,8 @@ func TestBackupWaitsForAMemberThatRestartsInPlace(t *testing.T) {
 	})
 }
 
-// furnish gives a cluster tables of all kinds, with siblings, deletes, binary keys, and handlers.
-func furnish(t *testing.T, c *enginetest.Cluster) {
+// populate gives a cluster tables of all kinds, with siblings, deletes, binary keys, and handlers.
+func populate(t *testing.T, c *enginetest.Cluster) {
 	t.Helper()
 	a := c.Node("a")
 	for name, o := range map[string]engine.TableOptions{
@@ -241,7 +241,7 @@ func TestRestoreIntoAnEmptyClusterGivesTheSame(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a", "b")
-		furnish(t, c)
+		populate(t, c)
 		backup := backUp(t, c.Node("b"))
 		other := enginetest.NewCluster(t, 2)
 		other.StartAll("x", "y")
@@ -287,7 +287,7 @@ func TestSecondMergeChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a", "b")
-		furnish(t, c)
+		populate(t, c)
 		a, backup := c.Node("a"), backUp(t, c.Node("a"))
 		before := digest(t, a)
 		require.Equal(t, 0, restore(t, a, backup, kv.RestoreAs(kv.RestoreMerge)).Tables[1].Written)
@@ -340,11 +340,11 @@ func TestRestoreRefusesTablesThatHaveData(t *testing.T) {
 	})
 }
 
-func TestReplaceEndsTablesAsInTheBackup(t *testing.T) {
+func TestReplaceLeavesTablesAsInTheBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a", "b")
-		furnish(t, c)
+		populate(t, c)
 		a, backup := c.Node("a"), backUp(t, c.Node("a"))
 		want, was := held(t, a, "carts"), info(t, a, "carts")
 		put(t, a, "carts", "more", "x")
@@ -380,8 +380,8 @@ func TestDamagedBackupWritesNothing(t *testing.T) {
 	})
 }
 
-// TestBackupGoesOnWhileClientsWrite expects each key at a value that it had after the backup began, and that nobody waits.
-func TestBackupGoesOnWhileClientsWrite(t *testing.T) {
+// TestBackupContinuesWhileClientsWrite expects each key at a value that it had after the backup began, and that nobody waits.
+func TestBackupContinuesWhileClientsWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
 		var keys []engine.KV
@@ -429,7 +429,7 @@ func TestBackupGoesOnWhileClientsWrite(t *testing.T) {
 	})
 }
 
-func TestRestoreInPiecesOfATableThatIsLargerThanOne(t *testing.T) {
+func TestRestoreInBatchesOfATableThatIsLargerThanOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
 		a := c.Node("a")
@@ -453,7 +453,7 @@ func TestBackupOfSomeTables(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a", "b")
-		furnish(t, c)
+		populate(t, c)
 		var to bytes.Buffer
 		require.ErrorIs(t, c.Node("a").Backup(t.Context(), &to, kv.BackupTables("carts", "wagons")), engine.ErrNoTable)
 		require.Zero(t, to.Len())
@@ -479,8 +479,8 @@ func (p *pausing) Seek(offset int64, whence int) (int64, error) {
 	return p.Reader.Seek(offset, whence)
 }
 
-// TestConflictsAreNotJudgedBeforeAllIsRestored restores siblings on which the handler traps, or for which nodes would restart if there were none.
-func TestConflictsAreNotJudgedBeforeAllIsRestored(t *testing.T) {
+// TestConflictsAreNotResolvedBeforeAllIsRestored restores siblings on which the handler traps, or for which nodes would restart if there were none.
+func TestConflictsAreNotResolvedBeforeAllIsRestored(t *testing.T) {
 	for _, tt := range []struct {
 		handler  string
 		policy   engine.Policy

@@ -17,20 +17,20 @@ type Builtin struct {
 	Check []byte
 }
 
-// bringIn installs the built-in handler of that name, when there is one. Another module of that name is that of an earlier release: it is left alone until
+// installBuiltin installs the built-in handler of that name, when there is one. Another module of that name is that of an earlier release: it is left alone until
 // all members have the later one.
-func (e *Engine) bringIn(ctx context.Context, name string) error {
+func (e *Engine) installBuiltin(ctx context.Context, name string) error {
 	own, ok := e.core.cfg.Builtin(name)
 	if !ok {
 		return nil
 	}
-	s, sha := e.core.space, hashOf(own.Module)
+	s, sha := e.core.store, hashOf(own.Module)
 	for _, p := range s.plugins() {
 		if p.Name == name && (p.SHA256 == sha || !s.understands(e.core.cfg.Release)) {
 			return nil
 		}
 	}
-	after := catalogue.Plugin{Time: s.lastActivation()} // renewBuiltin compares with that
+	after := catalogue.Plugin{Time: s.lastActivation()} // upgradeBuiltin compares with that
 	if _, err := e.installAfter(ctx, after, name, own.Module, own.Limits, WithCheck(own.Check)); err != nil {
 		return fmt.Errorf("install the built-in handler %s: %w", name, err)
 	}
@@ -38,7 +38,7 @@ func (e *Engine) bringIn(ctx context.Context, name string) error {
 }
 
 // lastActivation is the latest date of a handler record in force.
-func (s *space) lastActivation() (last uint64) {
+func (s *store) lastActivation() (last uint64) {
 	for _, t := range s.sortedTables() {
 		if rec, ok := s.handler(t); ok {
 			last = max(last, rec.Time)
@@ -47,21 +47,21 @@ func (s *space) lastActivation() (last uint64) {
 	return last
 }
 
-// renewBuiltins lets the built-in handlers of this release judge the tables for which those of an earlier one do. One member does it, once all have them.
-func (e *Engine) renewBuiltins(ctx context.Context) error {
-	if !e.core.published.Load().renews {
+// upgradeBuiltins lets the built-in handlers of this release judge the tables for which those of an earlier one do. One member does it, once all have them.
+func (e *Engine) upgradeBuiltins(ctx context.Context) error {
+	if !e.core.published.Load().upgradesBuiltins {
 		return nil
 	}
 	var errs []error
-	for _, t := range e.core.space.sortedTables() {
-		errs = append(errs, e.renewBuiltin(ctx, t))
+	for _, t := range e.core.store.sortedTables() {
+		errs = append(errs, e.upgradeBuiltin(ctx, t))
 	}
 	return errors.Join(errs...)
 }
 
-// renewBuiltin does so for one table, unless somebody has gone back to the earlier handler, or has disabled it.
-func (e *Engine) renewBuiltin(ctx context.Context, t *table) error {
-	s := e.core.space
+// upgradeBuiltin does so for one table, unless somebody has gone back to the earlier handler, or has disabled it.
+func (e *Engine) upgradeBuiltin(ctx context.Context, t *table) error {
+	s := e.core.store
 	before, ok := s.handler(t)
 	if !ok || before.Disabled && before.ByHand || !s.understands(e.core.cfg.Release) {
 		return nil
@@ -75,7 +75,7 @@ func (e *Engine) renewBuiltin(ctx context.Context, t *table) error {
 	if sha == before.SHA256 || installed && before.Time > held.Time {
 		return nil
 	}
-	if err := e.bringIn(ctx, before.Plugin); err != nil {
+	if err := e.installBuiltin(ctx, before.Plugin); err != nil {
 		return err
 	}
 	if _, err := e.Activate(ctx, t.name, before.Plugin+"@"+sha); err != nil {
@@ -84,28 +84,28 @@ func (e *Engine) renewBuiltin(ctx context.Context, t *table) error {
 	return nil
 }
 
-// idleBuiltinError is ErrNoPlugin for a built-in handler that is not installed yet, and cannot be installed by hand.
-type idleBuiltinError struct{ name string }
+// uninstalledBuiltinError is ErrNoPlugin for a built-in handler that is not installed yet, and cannot be installed by hand.
+type uninstalledBuiltinError struct{ name string }
 
-func (e *idleBuiltinError) Error() string {
+func (e *uninstalledBuiltinError) Error() string {
 	return fmt.Sprintf("plugin %s is not installed yet: it is built-in, 'kvnode plugin activate TABLE %s' brings it in", e.name, e.name)
 }
 
-func (e *idleBuiltinError) Unwrap() error { return ErrNoPlugin }
+func (e *uninstalledBuiltinError) Unwrap() error { return ErrNoPlugin }
 
-// explain replaces ErrNoPlugin where the reference is the name of a built-in handler.
-func (c *Core) explain(ref string, err error) error {
+// explainNoPlugin replaces ErrNoPlugin where the reference is the name of a built-in handler.
+func (c *Core) explainNoPlugin(ref string, err error) error {
 	if !errors.Is(err, ErrNoPlugin) {
 		return err
 	}
 	if _, ok := c.cfg.Builtin(ref); ok {
-		return &idleBuiltinError{name: ref}
+		return &uninstalledBuiltinError{name: ref}
 	}
 	return err
 }
 
-// isTaken says whether a name belongs to a built-in handler, and the module is another one.
-func (c *Core) isTaken(name string, module []byte) bool {
+// isBuiltinName says whether a name belongs to a built-in handler, and the module is another one.
+func (c *Core) isBuiltinName(name string, module []byte) bool {
 	own, ok := c.cfg.Builtin(name)
 	return ok && !bytes.Equal(own.Module, module)
 }

@@ -17,14 +17,14 @@ func (c *Core) writePlugin(rec catalogue.Plugin, anyway bool) (catalogue.Plugin,
 		if before, known := catalogue.PluginOf(c.codec.Codec, held); known {
 			var changed bool
 			if rec, changed = before.Renewed(rec); !changed && !anyway {
-				return nil, errAsItIs
+				return nil, errUnchanged
 			}
 			isRenewed = rec.Limits != before.Limits || rec.Rewriter != before.Rewriter
 		}
 		return c.codec.Encode(rec), nil
 	})
 	switch {
-	case errors.Is(err, errAsItIs):
+	case errors.Is(err, errUnchanged):
 		return rec, nil, nil
 	case err != nil:
 		return rec, nil, fmt.Errorf("write the record of the module: %w", err)
@@ -33,13 +33,13 @@ func (c *Core) writePlugin(rec catalogue.Plugin, anyway bool) (catalogue.Plugin,
 	if isRenewed {
 		c.reportRenewed(rec)
 	}
-	return rec, []waitDot{{p: c.space.catalogue, dot: dot}}, nil
+	return rec, []waitDot{{p: c.store.catalogue, dot: dot}}, nil
 }
 
 // reportRenewed reports in which tables the handler is another from now on: limits belong to a module, and the one that judges them has new ones.
 func (c *Core) reportRenewed(p catalogue.Plugin) {
-	for _, t := range c.space.sortedTables() {
-		if h, ok := c.space.handler(t); ok && h.Runs(p) && !h.Disabled {
+	for _, t := range c.store.sortedTables() {
+		if h, ok := c.store.handler(t); ok && h.Runs(p) && !h.Disabled {
 			c.report(Event{Kind: EventHandlerActive, Table: t.name})
 		}
 	}

@@ -115,9 +115,9 @@ func TestTheWayBackIsToModulesAsTheyAreInstalledNow(t *testing.T) {
 }
 
 // change does to carts at a node what a word says: activate it, shadow lists by it, install it with a report, or with so much fuel.
-func change(t *testing.T, n *enginetest.Node, what string) {
+func change(t *testing.T, n *enginetest.Node, op string) {
 	t.Helper()
-	switch what {
+	switch op {
 	case "activate":
 		activate(t, n, "carts")
 	case "shadow":
@@ -126,7 +126,7 @@ func change(t *testing.T, n *enginetest.Node, what string) {
 	case "report":
 		install(t, n, "carts", "union", engine.WithCheck(checkReport(info(t, n, "carts").Active.SHA256, 10)))
 	default:
-		fuel, err := strconv.ParseUint(what, 10, 64)
+		fuel, err := strconv.ParseUint(op, 10, 64)
 		require.NoError(t, err)
 		reinstall(t, n, engine.Limits{Fuel: fuel})
 	}
@@ -155,8 +155,8 @@ func TestLimitsInForceAreThoseOfTheModuleAfterASplit(t *testing.T) {
 				isolate(c)
 				for _, step := range test.split {
 					c.Pass(time.Second)
-					node, what, _ := strings.Cut(step, " ")
-					change(t, c.Node(node), what)
+					node, op, _ := strings.Cut(step, " ")
+					change(t, c.Node(node), op)
 				}
 				c.Converge()
 				for _, name := range c.Names() {
@@ -206,7 +206,7 @@ func TestLimitsThatReplaceThoseOfANodeWhoseClockIsAheadStayReplaced(t *testing.T
 	})
 }
 
-func TestNewLimitsOfADisabledHandlerAreNoActivation(t *testing.T) {
+func TestNewLimitsOfADisabledHandlerAreNotAnActivation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "union", "a", "b")
 		activate(t, c.Node("a"), "carts")

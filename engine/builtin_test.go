@@ -31,7 +31,7 @@ func withBuiltin(t *testing.T, names ...string) *enginetest.Cluster {
 	return c
 }
 
-func TestATableThatNamesABuiltinHandlerIsJudgedByIt(t *testing.T) {
+func TestATableThatNamesABuiltinHandlerIsResolvedByIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := withBuiltin(t, "a", "b")
 		_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Handler: "set-union"})
@@ -91,7 +91,7 @@ func TestTheNameOfABuiltinHandlerIsNotForOtherModules(t *testing.T) {
 	})
 }
 
-func TestATableThatOnlyHasTheNameOfABuiltinIsJudgedByNobody(t *testing.T) {
+func TestATableThatOnlyHasTheNameOfABuiltinIsNotResolvedByIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := withBuiltin(t, "a")
 		create(t, c.Node("a"), "set-union", "")

@@ -15,63 +15,63 @@ import (
 )
 
 const (
-	// maxJudging bounds the handler runs that the merger has under way.
-	maxJudging = 4
+	// maxHandlerRuns bounds the handler runs that the merger has under way.
+	maxHandlerRuns = 4
 	// maxConsidered bounds the conflicts that are looked at from one tick to the next. Nobody waits
 	// for the merger, so heartbeats, repair and readers come first.
 	maxConsidered = 500
-	// leastConsidered is that bound while repair or readers are at work.
-	leastConsidered = 50
-	// judgeRetry is the pause after this host could not run a handler.
-	judgeRetry = time.Second
-	// shortNames is the room on the stack for names that are hashed together, in bytes.
-	shortNames = 128
+	// maxConsideredWhenBusy is that bound while repair or readers are at work.
+	maxConsideredWhenBusy = 50
+	// handlerRetry is the pause after this host could not run a handler.
+	handlerRetry = time.Second
+	// stackBufferBytes is the room on the stack for names that are hashed together, in bytes.
+	stackBufferBytes = 128
 )
 
-// cases are the conflicts that this node has to look at.
-type cases struct {
-	*ground
+// conflictManager are the conflicts that this node has to look at.
+type conflictManager struct {
+	*env
 
-	members  *membership
-	boot     *boot
-	closing  *closing
-	repair   *repairs
-	outgoing *outgoing
-	waiting  *waiting
-	audit    *audit
+	members    *membership
+	boot       *boot
+	retirement *retirement
+	repair     *repairs
+	outgoing   *outgoing
+	ackTracker *ackTracker
+	audit      *audit
 
-	pending []caseID
-	queued  map[caseID]struct{}
-	running map[caseID]struct{}
+	pending []tableKey
+	queued  map[tableKey]struct{}
+	running map[tableKey]struct{}
 	// allowance is how many more may be taken from pending before the next tick.
 	allowance int
-	// later holds the conflicts that this host could not judge, until retryAt.
-	later   []caseID
-	retryAt time.Time
+	// deferred holds the conflicts that this host could not judge, until retryAt.
+	deferred []tableKey
+	retryAt  time.Time
 	// bases are the conflicts whose base is asked for.
-	bases map[caseID]*baseQuest
+	bases map[tableKey]*baseFetch
 	// rescan says that all conflicts must be looked at again: the members, the handlers or the quarantines have changed.
 	rescan     bool
 	generation uint64
-	// seen is when this node learned of each quarantine: the restart intensity counts by its own clock.
-	seen map[string]time.Time
+	// quarantineSeen is when this node learned of each quarantine: the restart intensity counts by its own clock.
+	quarantineSeen map[string]time.Time
 	// undated are those that it has learned of while it caught up, and when, as long as it has not heard from their authors.
 	undated map[string]time.Time
-	// lookups are the keys for which the members are asked because a write expects what is not here.
-	lookups []*lookup
+	// keyFetches are the keys for which the members are asked because a write expects what is not here.
+	keyFetches []*keyFetch
 }
 
-type caseID struct {
+type tableKey struct {
 	table string
 	epoch uint64
 	key   string
 }
 
-func newCases() cases {
-	return cases{queued: map[caseID]struct{}{}, running: map[caseID]struct{}{}, bases: map[caseID]*baseQuest{}, seen: map[string]time.Time{}, undated: map[string]time.Time{}}
+func newConflictManager() conflictManager {
+	return conflictManager{queued: map[tableKey]struct{}{}, running: map[tableKey]struct{}{}, bases: map[tableKey]*baseFetch{}, quarantineSeen: map[string]time.Time{}, undated: map[string]time.Time{}}
 }
 
-func (c *cases) enqueue(id caseID) {
+func (c *conflictManager) enqueue(id tableKey) {
 	if _, ok := c.queued[id]; ok {
 		return
 	}
@@ -81,7 +81,7 @@ func (c *cases) enqueue(id caseID) {
 
 // conflictID names table, key and siblings; the same on every node.
 func conflictID(table string, epoch uint64, key, siblings string) string {
-	b := append(append(make([]byte, 0, shortNames), table...), 0)
+	b := append(append(make([]byte, 0, stackBufferBytes), table...), 0)
 	b = binary.BigEndian.AppendUint64(b, epoch)
 	sum := hash128(append(append(append(b, key...), 0), siblings...))
 	return hex.EncodeToString(sum[:6])
@@ -91,13 +91,13 @@ func conflictID(table string, epoch uint64, key, siblings string) string {
 func (t *table) siblings(key string) []replica.Version {
 	versions := t.partition(key).versions(key)
 	if len(versions) < 2 {
-		return t.shown(versions)
+		return t.visible(versions)
 	}
-	return t.shown(replica.Canonical(versions))
+	return t.visible(replica.Canonical(versions))
 }
 
 // noticeConflict looks at a key that just changed.
-func (c *cases) noticeConflict(t *table, key string) {
+func (c *conflictManager) noticeConflict(t *table, key string) {
 	var versions []replica.Version
 	if _, isSole := t.partition(key).sole(key); !isSole {
 		versions = t.siblings(key)
@@ -112,41 +112,41 @@ func (c *cases) noticeConflict(t *table, key string) {
 	first := c.journal.noteOf(versions, withOrigin(Conflict{
 		ID: conflictID(t.name, t.epoch, key, siblingsHash(versions)), Table: t.name, Key: key,
 		Merger: c.merger(t, key), Time: c.now.UTC(),
-	}, c.space.originOf(versions)))
+	}, c.store.originOf(versions)))
 	if first {
 		c.report(Event{Kind: EventConflict, Table: t.name, Key: key, Attrs: []slog.Attr{slog.Int("siblings", len(versions))}})
 	}
 	if !c.isRescanDue() {
-		c.enqueue(caseID{t.name, t.epoch, key})
+		c.enqueue(tableKey{t.name, t.epoch, key})
 	}
 }
 
 // isRescanDue says whether all conflicts will be queued anyway, as they are after a split.
-func (c *cases) isRescanDue() bool { return c.rescan || c.members.generation != c.generation }
+func (c *conflictManager) isRescanDue() bool { return c.rescan || c.members.generation != c.generation }
 
-// list puts all conflicts into the journal, with what is known of their quarantines.
-func (c *cases) list() {
-	for _, t := range c.space.sortedTables() {
+// rebuildJournal puts all conflicts into the journal, with what is known of their quarantines.
+func (c *conflictManager) rebuildJournal() {
+	for _, t := range c.store.sortedTables() {
 		for _, key := range t.conflicts() {
 			c.noticeConflict(t, key)
 		}
 	}
-	c.space.mu.RLock()
-	defer c.space.mu.RUnlock()
-	for _, key := range slices.Sorted(maps.Keys(c.space.facts.Quarantines)) {
-		c.listQuarantineLocked(c.space.facts.Quarantines[key])
+	c.store.mu.RLock()
+	defer c.store.mu.RUnlock()
+	for _, key := range slices.Sorted(maps.Keys(c.store.facts.Quarantines)) {
+		c.listQuarantineLocked(c.store.facts.Quarantines[key])
 	}
 }
 
 // merger names the one ready, connected member that runs the handler for a key (rendezvous hashing: Thaler, Ravishankar 1996).
-func (c *cases) merger(t *table, key string) string {
+func (c *conflictManager) merger(t *table, key string) string {
 	if t.options.Local {
 		return c.cfg.Name
 	}
 	rewriter := c.rewriterOf(t)
 	best, weight := "", uint64(0)
 	vote := func(name string) {
-		b := append(append(make([]byte, 0, shortNames), name...), 0)
+		b := append(append(make([]byte, 0, stackBufferBytes), name...), 0)
 		b = append(append(append(b, t.name...), 0), key...)
 		if w := xxh3.Hash(b); best == "" || w > weight {
 			best, weight = name, w
@@ -164,44 +164,44 @@ func (c *cases) merger(t *table, key string) string {
 }
 
 // rewriterOf is the version of the metering that the table's handler record asks for: who has another cannot run it and is no merger.
-func (c *cases) rewriterOf(t *table) int {
-	if rec, ok := c.space.handler(t); ok {
+func (c *conflictManager) rewriterOf(t *table) int {
+	if rec, ok := c.store.handler(t); ok {
 		return rec.Rewriter
 	}
 	return c.loader.rewriter()
 }
 
-// settleConflicts judges the conflicts of which this node is the merger, once its view of the members is stable.
-func (c *cases) settleConflicts() {
+// tick judges the conflicts of which this node is the merger, once its view of the members is stable.
+func (c *conflictManager) tick() {
 	if c.mustWait() {
 		return
 	}
 	if c.generation != c.members.generation {
 		c.generation, c.rescan = c.members.generation, true
-		c.insistOnBases()
+		c.retryWaivedBases()
 	}
 	if c.rescan {
 		c.rescan = false
 		c.enqueueAll()
 	}
-	c.retryJudging()
+	c.retryDeferred()
 	c.allowance = maxConsidered
 	if c.isBusy() {
-		c.allowance = leastConsidered
+		c.allowance = maxConsideredWhenBusy
 	}
 	c.considerPending()
 }
 
 // isBusy says whether the node takes a transfer, or readers have had more conflicts judged since it
 // was last asked than a merger that holds back would have.
-func (c *cases) isBusy() bool {
-	return c.space.runs.byReaders.Swap(0) > leastConsidered || len(c.repair.taking) > 0
+func (c *conflictManager) isBusy() bool {
+	return c.store.runs.byReaders.Swap(0) > maxConsideredWhenBusy || len(c.repair.incoming) > 0
 }
 
 // considerPending goes on with the queue, as far as this tick allows.
-func (c *cases) considerPending() {
+func (c *conflictManager) considerPending() {
 	for ; c.allowance > 0; c.allowance-- {
-		if len(c.pending) == 0 || len(c.running) >= maxJudging || c.mustWait() {
+		if len(c.pending) == 0 || len(c.running) >= maxHandlerRuns || c.mustWait() {
 			return
 		}
 		id := c.pending[0]
@@ -212,15 +212,15 @@ func (c *cases) considerPending() {
 }
 
 // mustWait says whether this node may not act as a merger now.
-func (c *cases) mustWait() bool {
+func (c *conflictManager) mustWait() bool {
 	return !c.boot.ready || c.leaving != nil || c.now.Sub(c.members.changed) < c.cfg.StableView
 }
 
 // enqueueAll queues every key with siblings.
-func (c *cases) enqueueAll() {
-	for _, t := range c.space.sortedTables() {
+func (c *conflictManager) enqueueAll() {
+	for _, t := range c.store.sortedTables() {
 		for _, key := range t.conflicts() {
-			c.enqueue(caseID{t.name, t.epoch, key})
+			c.enqueue(tableKey{t.name, t.epoch, key})
 		}
 	}
 }
@@ -229,26 +229,26 @@ func (c *cases) enqueueAll() {
 func (t *table) conflicts() []string {
 	var out []string
 	for _, p := range t.parts {
-		p.look(func(r *replica.Replica) { out = append(out, slices.Sorted(r.Conflicts())...) })
+		p.view(func(r *replica.Replica) { out = append(out, slices.Sorted(r.Conflicts())...) })
 	}
 	return out
 }
 
-func (c *cases) retryJudging() {
-	if len(c.later) == 0 || c.now.Before(c.retryAt) {
+func (c *conflictManager) retryDeferred() {
+	if len(c.deferred) == 0 || c.now.Before(c.retryAt) {
 		return
 	}
-	for _, id := range c.later {
+	for _, id := range c.deferred {
 		c.enqueue(id)
 	}
-	c.later = nil
+	c.deferred = nil
 	c.forgetBases()
 	c.do(PrepareHandlers{})
 }
 
 // consider decides what to do about one conflict: nothing, the policy, or a run of the handler.
-func (c *cases) consider(id caseID) {
-	t, err := c.space.table(id.table)
+func (c *conflictManager) consider(id tableKey) {
+	t, err := c.store.table(id.table)
 	if err != nil || t.epoch != id.epoch {
 		return
 	}
@@ -264,24 +264,24 @@ func (c *cases) consider(id caseID) {
 	if len(job.versions) < 2 || c.merger(t, id.key) != c.cfg.Name {
 		return
 	}
-	_, banned := c.space.quarantined(job)
+	_, isQuarantined := c.store.quarantined(job)
 	switch {
-	case banned, job.handler.Disabled:
+	case isQuarantined, job.handler.Disabled:
 	case !have && t.options.Unresolved == RestartNode:
 		c.trapped(job, "the table's policy restarts the merging node")
 	case !have:
 	default:
-		c.judgeAsMerger(job)
+		c.resolveAsMerger(job)
 	}
-	c.compareShadow(job, have, banned)
+	c.compareShadow(job, have, isQuarantined)
 }
 
-// judgeAsMerger lets this node, the merger, judge a conflict, unless that is done or under way.
-func (c *cases) judgeAsMerger(job Job) {
+// resolveAsMerger lets this node, the merger, judge a conflict, unless that is done or under way.
+func (c *conflictManager) resolveAsMerger(job Job) {
 	if v, done := c.loader.cached(job); done {
-		if by, isJudged := c.journal.judgedBy(job.conflict()); !isJudged || by != job.handler.SHA256 { // in a split another handler has judged it since
+		if by, isResolved := c.journal.resolvedBy(job.conflict()); !isResolved || by != job.handler.SHA256 { // in a split another handler has judged it since
 			c.noteVerdict(job, v)
-			c.tellVerdict(job, v)
+			c.broadcastVerdict(job, v)
 		}
 		return
 	}
@@ -292,26 +292,26 @@ func (c *cases) judgeAsMerger(job Job) {
 	c.do(RunHandler{Job: job})
 }
 
-func (j Job) id() caseID { return caseID{j.t.name, j.t.epoch, j.key} }
+func (j Job) id() tableKey { return tableKey{j.t.name, j.t.epoch, j.key} }
 
 // conflict is the job's name in the journal.
 func (j Job) conflict() string { return conflictID(j.t.name, j.t.epoch, j.key, j.siblings) }
 
-// onJudged takes the outcome of a handler's run.
-func (c *cases) onJudged(e judged) {
+// onHandlerFinished takes the outcome of a handler's run.
+func (c *conflictManager) onHandlerFinished(e handlerFinished) {
 	delete(c.running, e.job.id())
 	switch trap, isTrap := asTrap(e.err); {
 	case isTrap:
 		c.enqueue(e.job.id()) // the siblings or the handler may have changed meanwhile
 		c.trapped(e.job, trap.Reason)
 	case e.err != nil:
-		c.later = append(c.later, e.job.id())
-		c.retryAt = c.now.Add(judgeRetry)
+		c.deferred = append(c.deferred, e.job.id())
+		c.retryAt = c.now.Add(handlerRetry)
 		if !errors.Is(e.err, errBaseMissing) { // that is sought again, because somebody has come since who may have it
 			c.report(Event{Kind: EventError, Table: e.job.t.name, Key: e.job.key, Err: e.err})
 		}
 	default:
-		c.tellVerdict(e.job, e.view)
+		c.broadcastVerdict(e.job, e.view)
 		c.report(Event{
 			Kind: EventResolved, Table: e.job.t.name, Key: e.job.key,
 			Attrs: []slog.Attr{slog.String("verdict", e.view.verdict), slog.Uint64("fuel", e.view.fuel)},
@@ -324,7 +324,7 @@ func (c *cases) onJudged(e judged) {
 // reconsider looks at a conflict that was just judged: a shadow may wait for that, and the siblings
 // or the handler may have changed. Behind a long queue the journal would have dropped the verdict,
 // and it would be told again.
-func (c *cases) reconsider(id caseID) {
+func (c *conflictManager) reconsider(id tableKey) {
 	if _, queued := c.queued[id]; queued || c.mustWait() || c.isRescanDue() {
 		c.enqueue(id)
 		return

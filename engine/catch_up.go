@@ -17,8 +17,8 @@ import (
 // says after that is recent enough, because the frames of one sender come in order. Nodes of every release know these frames.
 
 const (
-	// catchUpPatience is how long a node may take to catch up, unless the caller says something else.
-	catchUpPatience = 30 * time.Second
+	// catchUpTimeout is how long a node may take to catch up, unless the caller says something else.
+	catchUpTimeout = 30 * time.Second
 	// catchUpRetry is how long nothing may come before a member is asked again.
 	catchUpRetry = 500 * time.Millisecond
 	// catchUpGrace is how long a backup waits for a member that went down, in case it restarts in place.
@@ -31,11 +31,11 @@ var errDownDuringBackup = errors.New("a member went down as a backup began: writ
 
 // catchUps are the waits until this node has what others had.
 type catchUps struct {
-	*ground
+	*env
 
-	members  *membership
-	outgoing *outgoing
-	closing  *closing
+	members    *membership
+	outgoing   *outgoing
+	retirement *retirement
 
 	waits []*catchUp
 }
@@ -45,16 +45,16 @@ type catchUp struct {
 	// isForBackup lets it end without a member that stays down. Other callers need every member's keys.
 	isForBackup bool
 
-	ahead []*ahead
+	sources []*catchUpSource
 	// left names the members that may have something which is not here.
 	left atomic.Pointer[string]
 	// done is closed when there are none any more, and given is up when nobody waits.
-	done    chan struct{}
-	givenUp atomic.Bool
+	done     chan struct{}
+	canceled atomic.Bool
 }
 
-// ahead is a member that may have something which is not here.
-type ahead struct {
+// catchUpSource is a member that may have something which is not here.
+type catchUpSource struct {
 	name     string
 	actor    clock.Actor
 	restarts int
@@ -64,13 +64,13 @@ type ahead struct {
 	fence    uint64
 	isRecent bool
 	due      time.Time // for the next fence
-	// goals are what it may have more of: the catalogue, and then all tables that this names.
-	goals   []*goal
+	// targets are what it may have more of: the catalogue, and then all tables that this names.
+	targets []*targetClocks
 	isAsked bool // for the tables
 }
 
-// goal is the clocks that a member had for the partitions of a table.
-type goal struct {
+// targetClocks is the clocks that a member had for the partitions of a table.
+type targetClocks struct {
 	table  string
 	epoch  uint64
 	known  bool
@@ -81,30 +81,30 @@ type goal struct {
 // apply implements Input: it begins to wait.
 func (w *catchUp) apply(c *Core) {
 	for _, p := range c.members.sorted {
-		w.ahead = append(w.ahead, newAhead(p)) // one that is ready may not have come to say so
+		w.sources = append(w.sources, newCatchUpSource(p)) // one that is ready may not have come to say so
 	}
 	c.catchUps.waits = append(c.catchUps.waits, w)
-	c.catchUps.pursue()
+	c.catchUps.tick()
 }
 
-func newAhead(p *peer) *ahead {
-	return &ahead{name: p.hello.Name, actor: p.actor, restarts: p.hello.Restarts, goals: []*goal{{}}}
+func newCatchUpSource(p *peer) *catchUpSource {
+	return &catchUpSource{name: p.hello.Name, actor: p.actor, restarts: p.hello.Restarts, targets: []*targetClocks{{}}}
 }
 
-// pursue asks whoever is to be asked, and ends the waits that are over.
-func (u *catchUps) pursue() {
-	u.waits = slices.DeleteFunc(u.waits, func(w *catchUp) bool {
-		if w.givenUp.Load() {
+// tick asks whoever is to be asked, and ends the waits that are over.
+func (cu *catchUps) tick() {
+	cu.waits = slices.DeleteFunc(cu.waits, func(w *catchUp) bool {
+		if w.canceled.Load() {
 			return true
 		}
-		w.ahead = slices.DeleteFunc(w.ahead, func(a *ahead) bool {
-			if !u.find(a) {
-				return w.isForBackup && u.staysDown(a)
+		w.sources = slices.DeleteFunc(w.sources, func(a *catchUpSource) bool {
+			if !cu.find(a) {
+				return w.isForBackup && cu.staysDown(a)
 			}
-			return u.hasCaughtUp(a)
+			return cu.hasCaughtUp(a)
 		})
-		names := make([]string, len(w.ahead))
-		for i, a := range w.ahead {
+		names := make([]string, len(w.sources))
+		for i, a := range w.sources {
 			names[i] = a.name
 		}
 		left := strings.Join(names, ", ")
@@ -116,64 +116,64 @@ func (u *catchUps) pursue() {
 }
 
 // hasCaughtUp says whether this node has all that a connected member had, and asks for what is not known of that.
-func (u *catchUps) hasCaughtUp(a *ahead) bool {
+func (cu *catchUps) hasCaughtUp(a *catchUpSource) bool {
 	if !a.isRecent {
-		if !u.now.Before(a.due) {
-			a.due = u.now.Add(catchUpRetry)
-			if fence := u.outgoing.sendFence(); a.fence == 0 {
+		if !cu.now.Before(a.due) {
+			a.due = cu.now.Add(catchUpRetry)
+			if fence := cu.outgoing.sendFence(); a.fence == 0 {
 				a.fence = fence
 			}
 		}
 		return false
 	}
-	a.goals = slices.DeleteFunc(a.goals, u.isReached)
-	if len(a.goals) == 0 && !a.isAsked {
+	a.targets = slices.DeleteFunc(a.targets, cu.isReached)
+	if len(a.targets) == 0 && !a.isAsked {
 		a.isAsked = true
-		for _, t := range u.space.sortedTables() {
+		for _, t := range cu.store.sortedTables() {
 			if !t.options.Local {
-				a.goals = append(a.goals, &goal{table: t.name, epoch: t.epoch})
+				a.targets = append(a.targets, &targetClocks{table: t.name, epoch: t.epoch})
 			}
 		}
 	}
-	u.ask(a)
-	return len(a.goals) == 0
+	cu.ask(a)
+	return len(a.targets) == 0
 }
 
 // find says whether a member is connected. One that has restarted in place has its data still, and is asked anew.
-func (u *catchUps) find(a *ahead) bool {
-	if _, connected := u.members.peers[a.actor]; connected {
+func (cu *catchUps) find(a *catchUpSource) bool {
+	if _, connected := cu.members.peers[a.actor]; connected {
 		a.downSince = time.Time{}
 		return true
 	}
-	i := slices.IndexFunc(u.members.sorted, func(p *peer) bool { return p.hello.Name == a.name && p.hello.Ready && p.hello.Restarts > a.restarts })
+	i := slices.IndexFunc(cu.members.sorted, func(p *peer) bool { return p.hello.Name == a.name && p.hello.Ready && p.hello.Restarts > a.restarts })
 	if i >= 0 {
-		*a = *newAhead(u.members.sorted[i])
+		*a = *newCatchUpSource(cu.members.sorted[i])
 	}
 	return i >= 0
 }
 
 // staysDown reports whether a member that is not connected is given up. The backup then has what one
 // would have that began a little later: all that the remaining members had confirmed.
-func (u *catchUps) staysDown(a *ahead) bool {
-	isRestarting := slices.ContainsFunc(u.members.sorted, func(p *peer) bool { return p.hello.Name == a.name && p.hello.Restarts > a.restarts })
+func (cu *catchUps) staysDown(a *catchUpSource) bool {
+	isRestarting := slices.ContainsFunc(cu.members.sorted, func(p *peer) bool { return p.hello.Name == a.name && p.hello.Restarts > a.restarts })
 	if a.downSince.IsZero() || isRestarting {
-		a.downSince = u.now
+		a.downSince = cu.now
 	}
-	if u.now.Sub(a.downSince) < catchUpGrace {
+	if cu.now.Sub(a.downSince) < catchUpGrace {
 		return false
 	}
-	u.report(Event{Kind: EventAlarm, Peer: a.name, Err: errDownDuringBackup})
+	cu.report(Event{Kind: EventAlarm, Peer: a.name, Err: errDownDuringBackup})
 	return true
 }
 
 // isReached says whether this node has what a member had of a table, or the table is gone.
-func (u *catchUps) isReached(g *goal) bool {
-	parts := u.space.replicated(g.table, g.epoch)
+func (cu *catchUps) isReached(g *targetClocks) bool {
+	parts := cu.store.replicated(g.table, g.epoch)
 	if parts == nil {
 		return true
 	}
 	for i, theirs := range g.clocks {
-		u.closing.dropRetired(&theirs)
+		cu.retirement.dropRetired(&theirs)
 		if parts[i].clock().Covers(theirs) {
 			delete(g.clocks, i)
 		}
@@ -182,44 +182,44 @@ func (u *catchUps) isReached(g *goal) bool {
 }
 
 // ask sends the questions that are due. The answers make this node take what it lacks, also later ones.
-func (u *catchUps) ask(a *ahead) {
+func (cu *catchUps) ask(a *catchUpSource) {
 	asked := 0
-	for _, g := range a.goals {
-		if u.now.Before(g.due) || asked == catchUpAsks {
+	for _, g := range a.targets {
+		if cu.now.Before(g.due) || asked == catchUpAsks {
 			continue
 		}
 		asked++
-		g.due = u.now.Add(catchUpRetry)
-		u.send(a.actor, LaneFast, u.codec.frame(frameProbe, probeOf(g.table, g.epoch, u.space.replicated(g.table, g.epoch))))
+		g.due = cu.now.Add(catchUpRetry)
+		cu.send(a.actor, LaneFast, cu.codec.frame(frameProbe, probeOf(g.table, g.epoch, cu.store.replicated(g.table, g.epoch))))
 	}
 }
 
 // sendFence sends a frame of no mutations to all, and returns its number.
 func (o *outgoing) sendFence() uint64 {
 	o.sequence++
-	o.members.broadcast(o.codec.frame(frameMutations, mutationsFrame{Sequence: o.sequence, Seals: o.closing.digest, Groups: []mutationGroup{}}))
+	o.members.broadcast(o.codec.frame(frameMutations, mutationsFrame{Sequence: o.sequence, Retirements: o.retirement.digest, Groups: []mutationGroup{}}))
 	return o.sequence
 }
 
 // confirmed notes that a member has confirmed frames: what it says from now on is recent.
-func (u *catchUps) confirmed(by clock.Actor, f ackFrame) {
-	u.eachOf(by, func(a *ahead) {
+func (cu *catchUps) confirmed(by clock.Actor, f ackFrame) {
+	cu.eachOf(by, func(a *catchUpSource) {
 		a.isRecent = a.isRecent || a.fence > 0 && slices.ContainsFunc(f.Acks, func(k frameAcked) bool { return k.Sequence >= a.fence })
 	})
 }
 
-// told notes what a member has of a table.
-func (u *catchUps) told(by clock.Actor, f clocksFrame) error {
+// onClocks notes what a member has of a table.
+func (cu *catchUps) onClocks(by clock.Actor, f clocksFrame) error {
 	var failed error
-	u.eachOf(by, func(a *ahead) {
-		i := slices.IndexFunc(a.goals, func(g *goal) bool { return g.table == f.Table && g.epoch == f.Epoch })
-		if i < 0 || !a.isRecent || a.goals[i].known {
+	cu.eachOf(by, func(a *catchUpSource) {
+		i := slices.IndexFunc(a.targets, func(g *targetClocks) bool { return g.table == f.Table && g.epoch == f.Epoch })
+		if i < 0 || !a.isRecent || a.targets[i].known {
 			return
 		}
-		g, parts := a.goals[i], u.space.replicated(f.Table, f.Epoch)
+		g, parts := a.targets[i], cu.store.replicated(f.Table, f.Epoch)
 		g.known, g.clocks = true, map[int]clock.Clock{}
 		for _, pc := range f.Clocks {
-			theirs, err := u.closing.parseClock(pc.Clock)
+			theirs, err := cu.retirement.parseClock(pc.Clock)
 			if err != nil || pc.Index < 0 || pc.Index >= len(parts) {
 				g.known, failed = false, err
 				return
@@ -230,9 +230,9 @@ func (u *catchUps) told(by clock.Actor, f clocksFrame) error {
 	return failed
 }
 
-func (u *catchUps) eachOf(member clock.Actor, do func(*ahead)) {
-	for _, w := range u.waits {
-		for _, a := range w.ahead {
+func (cu *catchUps) eachOf(member clock.Actor, do func(*catchUpSource)) {
+	for _, w := range cu.waits {
+		for _, a := range w.sources {
 			if a.actor == member {
 				do(a)
 			}
@@ -241,34 +241,34 @@ func (u *catchUps) eachOf(member clock.Actor, do func(*ahead)) {
 }
 
 // catchUp waits until this node has all that each ready, connected member has now.
-func (e *Engine) catchUp(ctx context.Context, patience time.Duration) error {
-	return e.awaitCatchUp(ctx, &catchUp{done: make(chan struct{})}, patience)
+func (e *Engine) catchUp(ctx context.Context, timeout time.Duration) error {
+	return e.awaitCatchUp(ctx, &catchUp{done: make(chan struct{})}, timeout)
 }
 
 // catchUpForBackup is catchUp, but continues without a member that goes down meanwhile.
-func (e *Engine) catchUpForBackup(ctx context.Context, patience time.Duration) error {
-	return e.awaitCatchUp(ctx, &catchUp{isForBackup: true, done: make(chan struct{})}, patience)
+func (e *Engine) catchUpForBackup(ctx context.Context, timeout time.Duration) error {
+	return e.awaitCatchUp(ctx, &catchUp{isForBackup: true, done: make(chan struct{})}, timeout)
 }
 
-func (e *Engine) awaitCatchUp(ctx context.Context, w *catchUp, patience time.Duration) error {
+func (e *Engine) awaitCatchUp(ctx context.Context, w *catchUp, timeout time.Duration) error {
 	e.post(w)
-	timer := time.NewTimer(orDefault(patience, catchUpPatience))
+	timer := time.NewTimer(orDefault(timeout, catchUpTimeout))
 	defer timer.Stop()
-	defer w.givenUp.Store(true)
+	defer w.canceled.Store(true)
 	select {
 	case <-w.done:
 		return nil
 	case <-timer.C:
-		return w.late()
+		return w.timeoutError()
 	case <-ctx.Done():
-		return fmt.Errorf("%w: %w", w.late(), ctx.Err())
+		return fmt.Errorf("%w: %w", w.timeoutError(), ctx.Err())
 	case <-e.ctx.Done():
 		return ErrClosed
 	}
 }
 
-// late names the members that were waited for in vain.
-func (w *catchUp) late() error {
+// timeoutError names the members that were waited for in vain.
+func (w *catchUp) timeoutError() error {
 	left := "all others"
 	if names := w.left.Load(); names != nil {
 		left = *names

@@ -19,26 +19,26 @@ import (
 
 // Invite asks all members to get ready for consistent tables, for good, and waits until the connected ones
 // have heard it. It fails with kv.ErrOldMembers while one of them knows no such tables, and else with what
-// isInVain says.
-func (e *Engine) Invite(ctx context.Context, isInVain func() error) error {
+// precheck says.
+func (e *Engine) Invite(ctx context.Context, precheck func() error) error {
 	if err := e.AwaitReady(ctx); err != nil {
 		return err
 	}
-	if !e.core.space.understands(releaseSix) {
-		return fmt.Errorf("consistent tables: %w (%s)", kv.ErrOldMembers, e.core.published.Load().before(releaseSix))
+	if !e.core.store.understands(releaseSix) {
+		return fmt.Errorf("consistent tables: %w (%s)", kv.ErrOldMembers, e.core.published.Load().membersBelow(releaseSix))
 	}
-	if err := isInVain(); err != nil {
+	if err := precheck(); err != nil {
 		return err
 	}
 	return e.NoteCensus(ctx, backend.TableDirectory{})
 }
 
 // Invited is closed once this node knows of an invitation, or of any census.
-func (e *Engine) Invited() <-chan struct{} { return e.core.space.invited }
+func (e *Engine) Invited() <-chan struct{} { return e.core.store.invited }
 
 // Censuses returns the latest that is known of each group. One that was recovered since has no names.
 func (e *Engine) Censuses() (all []backend.TableDirectory) {
-	s := e.core.space
+	s := e.core.store
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for _, key := range slices.Sorted(maps.Keys(s.facts.Censuses)) {
@@ -59,12 +59,12 @@ func (e *Engine) NoteCensus(ctx context.Context, c backend.TableDirectory) error
 		for _, v := range held {
 			old, err := record.Decode[catalogue.TableDirectory](e.core.codec.Codec, v.Value)
 			if err != nil || old.Version > next.Version {
-				return nil, errAsItIs
+				return nil, errUnchanged
 			}
 			isNews = isNews || old.Voters != next.Voters || !slices.Equal(old.Names, next.Names)
 		}
 		if !isNews {
-			return nil, errAsItIs
+			return nil, errUnchanged
 		}
 		return e.core.codec.Encode(next), nil
 	})
@@ -80,7 +80,7 @@ func (e *Engine) decideWhenReady(ctx context.Context, key string, decide decisio
 	if err := e.AwaitReady(ctx); err != nil {
 		return err
 	}
-	if err := e.decide(ctx, key, decide); !errors.Is(err, errAsItIs) {
+	if err := e.decide(ctx, key, decide); !errors.Is(err, errUnchanged) {
 		return err
 	}
 	return nil
@@ -89,15 +89,15 @@ func (e *Engine) decideWhenReady(ctx context.Context, key string, decide decisio
 // Whose says whether the engine serves a table of this name, and whether a census has the name. It never
 // waits, so a node that is not ready may know neither.
 func (e *Engine) Whose(name string) (isOwn, isTaken bool) {
-	s := e.core.space
+	s := e.core.store
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	t, isOpen := s.tables[name]
-	return isOpen && !s.isDisplacedLocked(t), s.facts.Taken[name]
+	return isOpen && !s.isRenamedLocked(t), s.facts.Taken[name]
 }
 
 // inviteLocked tells who waits for the first census.
-func (s *space) inviteLocked() {
+func (s *store) inviteLocked() {
 	select {
 	case <-s.invited:
 	default:

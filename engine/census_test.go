@@ -20,7 +20,7 @@ import (
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
-func census(version uint64, names ...string) backend.TableDirectory {
+func tableDirectory(version uint64, names ...string) backend.TableDirectory {
 	return backend.TableDirectory{Group: backend.Group{Origin: 7}, Version: version, Voters: 3, Names: names}
 }
 
@@ -36,7 +36,7 @@ func tableNames(t *testing.T, n *enginetest.Node) (names []string) {
 	return names
 }
 
-func TestInvitationWaitsUntilAllMembersKnowConsistentTables(t *testing.T) {
+func TestInvitationWaitsUntilAllMembersKnowStrongTables(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := upgraded(t)
 		err := c.Node("a").Invite(t.Context(), func() error { return nil })
@@ -57,29 +57,29 @@ func TestInvitationWaitsUntilAllMembersKnowConsistentTables(t *testing.T) {
 	})
 }
 
-func TestCensusOfTheHighestVersionHoldsWhicheverIsWrittenLast(t *testing.T) {
+func TestTableDirectoryOfTheHighestVersionWinsWhicheverIsWrittenLast(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
 		a, b := c.Node("a"), c.Node("b")
-		require.NoError(t, a.NoteCensus(t.Context(), census(1, "bank")))
+		require.NoError(t, a.NoteCensus(t.Context(), tableDirectory(1, "bank")))
 		isolate(c)
-		require.NoError(t, a.NoteCensus(t.Context(), census(9)))
+		require.NoError(t, a.NoteCensus(t.Context(), tableDirectory(9)))
 		c.Pass(time.Second)
-		require.NoError(t, b.NoteCensus(t.Context(), census(5, "bank", "seats")))
+		require.NoError(t, b.NoteCensus(t.Context(), tableDirectory(5, "bank", "seats")))
 		c.Net().Heal()
 		c.Converge()
-		require.NoError(t, b.NoteCensus(t.Context(), census(8, "bank")))
+		require.NoError(t, b.NoteCensus(t.Context(), tableDirectory(8, "bank")))
 		for _, n := range []*enginetest.Node{a, b} {
-			require.Equal(t, []backend.TableDirectory{census(9)}, n.Censuses())
+			require.Equal(t, []backend.TableDirectory{tableDirectory(9)}, n.Censuses())
 			_, isTaken := n.Whose("bank")
 			require.False(t, isTaken)
 		}
-		require.NoError(t, a.DropCensus(t.Context(), census(9).Group))
+		require.NoError(t, a.DropCensus(t.Context(), tableDirectory(9).Group))
 		require.Empty(t, b.Censuses())
 	})
 }
 
-func TestDisplacedTableGoesOnWithItsSiblingsAndHandlerUnderTheNameOfItsCreator(t *testing.T) {
+func TestRenamedTableContinuesWithItsSiblingsAndHandlerUnderTheNameOfItsCreator(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
 		a, b, ctx := c.Node("a"), c.Node("b"), t.Context()
@@ -88,7 +88,7 @@ func TestDisplacedTableGoesOnWithItsSiblingsAndHandlerUnderTheNameOfItsCreator(t
 		put(t, b, "bank", "k", "x", engine.WithContext(before))
 		put(t, b, "bank", "k", "y", engine.WithContext(before))
 		want := b.Value(ctx, "bank", "k")
-		require.NoError(t, a.NoteCensus(ctx, census(1, "bank")))
+		require.NoError(t, a.NoteCensus(ctx, tableDirectory(1, "bank")))
 		require.Equal(t, []string{"bank"}, a.Contested())
 
 		require.NoError(t, a.Displace(ctx, "bank", func() bool { return false }))
@@ -133,7 +133,7 @@ func TestEachNodeMovesItsOwnKeysOfALocalTable(t *testing.T) {
 }
 
 // Each node writes for as long as it takes the table for its own, while splits come and go and frames are lost.
-func TestNoWriteToADisplacedTableIsLost(t *testing.T) {
+func TestNoWriteToARenamedTableIsLost(t *testing.T) {
 	for seed := range uint64(12) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -142,7 +142,7 @@ func TestNoWriteToADisplacedTableIsLost(t *testing.T) {
 				create(t, c.Node("c"), "bank", "")
 				c.Net().Cut([]string{"a"}, []string{"b", "c"})
 				c.Pass(2 * time.Second)
-				require.NoError(t, c.Node("a").NoteCensus(t.Context(), census(1, "bank")))
+				require.NoError(t, c.Node("a").NoteCensus(t.Context(), tableDirectory(1, "bank")))
 				c.Net().SetFaults(bus.Faults{Delay: time.Millisecond, Drop: 0.02})
 				var written []string
 				for step := range 60 {
@@ -214,18 +214,18 @@ func TestWriteDuringAMoveIsLeftForTheNext(t *testing.T) {
 	})
 }
 
-func TestCensusOfARecoveredGroupTakesNoName(t *testing.T) {
+func TestTableDirectoryOfARecoveredGroupTakesNoName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, next := open(t, "", "a").Node("a"), census(2, "seats")
+		a, next := open(t, "", "a").Node("a"), tableDirectory(2, "seats")
 		next.Generation++
 		require.NoError(t, a.NoteCensus(t.Context(), next))
-		require.NoError(t, a.NoteCensus(t.Context(), census(1, "carts")))
+		require.NoError(t, a.NoteCensus(t.Context(), tableDirectory(1, "carts")))
 		require.Empty(t, a.Contested())
-		require.Equal(t, []backend.TableDirectory{{Group: census(1).Group, Version: 1}, next}, a.Censuses())
+		require.Equal(t, []backend.TableDirectory{{Group: tableDirectory(1).Group, Version: 1}, next}, a.Censuses())
 	})
 }
 
-func TestNameOfADisplacedTableIsKeptWhileAMemberMayBringKeys(t *testing.T) {
+func TestNameOfARenamedTableIsKeptWhileAMemberMayBringKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, ctx := open(t, "", "a", "b"), t.Context()
 		a := c.Node("a")
@@ -264,7 +264,7 @@ func TestNodeThatVacatesANameLateDropsNoNewTable(t *testing.T) {
 	})
 }
 
-func TestDisplacedTableIsNotDroppedWhenAMemberWithKeysOfItGoesDownMeanwhile(t *testing.T) {
+func TestRenamedTableIsNotDroppedWhenAMemberWithKeysOfItGoesDownMeanwhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, ctx := open(t, "", "a", "b"), t.Context()
 		a := c.Node("a")

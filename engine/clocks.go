@@ -15,58 +15,58 @@ const (
 	clockSlack = 20 * time.Millisecond
 	// clockDrift is the part of the time by which the clocks of two machines run apart at most.
 	clockDrift = 1000
-	// sureClocks is of how many clocks the median is right though one is wrong.
-	sureClocks = 3
-	// isSure is a flag in the digest that tells the release: its sender has heard that many. The bits
+	// minReliableClocks is of how many clocks the median is right though one is wrong.
+	minReliableClocks = 3
+	// flagReliableTime is a flag in the digest that tells the release: its sender has heard that many. The bits
 	// from aheadShift on say how far the cluster's time is ahead of the sender's clock, in aheadUnit.
-	isSure     = 2
-	aheadShift = 8
-	aheadUnit  = 250 // milliseconds; a finer one would make each hello news
+	flagReliableTime = 2
+	aheadShift       = 8
+	aheadUnit        = 250 // milliseconds; a finer one would make each hello news
 )
 
-// clocks make the cluster's time, by which keys end: the lower median of the wall clocks of the
+// clusterClock make the cluster's time, by which keys end: the lower median of the wall clocks of the
 // known members. Those of members that are away run on as they were heard last, so that a wrong
 // clock decides nothing when its node is cut off, or when a right one is. Who has heard too few clocks
 // for that since its start takes the time of a member that has heard enough.
-type clocks struct {
+type clusterClock struct {
 	// heard are the others' clocks, by name; the step owns them.
-	heard map[string]heardClock
-	last  atomic.Pointer[reading]
+	heard map[string]peerClock
+	last  atomic.Pointer[clockReading]
 }
 
-// heardClock is a wall clock that showed began, in milliseconds, at since.
-type heardClock struct {
+// peerClock is a wall clock that showed began, in milliseconds, at since.
+type peerClock struct {
 	began     int64
 	since, at time.Time
-	// ahead is what its node adds to it, if that isSure.
-	ahead  int64
-	isSure bool
+	// ahead is what its node adds to it, if that flagReliableTime.
+	ahead      int64
+	isReliable bool
 }
 
-// reading is the cluster's time, in milliseconds, at a time of this node. What has passed since then
+// clockReading is the cluster's time, in milliseconds, at a time of this node. What has passed since then
 // is measured by the monotonic clock, which nobody sets.
-type reading struct {
-	time   int64
-	at     time.Time
-	isSure bool
+type clockReading struct {
+	time       int64
+	at         time.Time
+	isReliable bool
 }
 
-// tell adds to the digests of a hello what this node knows of the cluster's time.
-func (c *clocks) tell(digests []tableDigest) {
-	if last := c.last.Load(); last.isSure {
-		digests[len(digests)-1].Clocks |= isSure | uint64((last.time-last.at.UnixMilli())/aheadUnit)<<aheadShift
+// addToHello adds to the digests of a hello what this node knows of the cluster's time.
+func (c *clusterClock) addToHello(digests []tableDigest) {
+	if last := c.last.Load(); last.isReliable {
+		digests[len(digests)-1].Clocks |= flagReliableTime | uint64((last.time-last.at.UnixMilli())/aheadUnit)<<aheadShift
 	}
 }
 
-func (h heardClock) shows(now time.Time) int64 { return h.began + now.Sub(h.since).Milliseconds() }
+func (h peerClock) timeAt(now time.Time) int64 { return h.began + now.Sub(h.since).Milliseconds() }
 
-// hear notes what a hello says. Of several hellos the one counts that was fastest.
-func (c *clocks) hear(p *peer, now time.Time) {
+// observe notes what a hello says. Of several hellos the one counts that was fastest.
+func (c *clusterClock) observe(p *peer, now time.Time) {
 	if p.hello.release() < releaseFour {
 		return // it tells the minute
 	}
 	flags := p.hello.Tables[len(p.hello.Tables)-1].Clocks
-	next := heardClock{began: p.hello.began(), since: p.since, at: now, ahead: int64(flags) >> aheadShift * aheadUnit, isSure: flags&isSure != 0}
+	next := peerClock{began: p.hello.began(), since: p.since, at: now, ahead: int64(flags) >> aheadShift * aheadUnit, isReliable: flags&flagReliableTime != 0}
 	if last, known := c.heard[p.hello.Name]; known && last.began == next.began {
 		if latest := last.since.Add(now.Sub(last.at) / clockDrift); latest.Before(next.since) {
 			next.since = latest
@@ -75,35 +75,35 @@ func (c *clocks) hear(p *peer, now time.Time) {
 	c.heard[p.hello.Name] = next
 }
 
-// read finds out the cluster's time anew, and forgets the clocks of those who are no members.
-func (c *clocks) read(v *clusterView, now, wall time.Time) {
+// update finds out the cluster's time anew, and forgets the clocks of those who are no members.
+func (c *clusterClock) update(v *clusterView, now, wall time.Time) {
 	if len(c.heard) > len(v.peers) {
-		maps.DeleteFunc(c.heard, func(name string, _ heardClock) bool { return !v.hasName(name) })
+		maps.DeleteFunc(c.heard, func(name string, _ peerClock) bool { return !v.hasName(name) })
 	}
 	all, n := c.median(v, now, wall, func(catalogue.Member) bool { return true })
-	if n < sureClocks {
+	if n < minReliableClocks {
 		for _, m := range v.known {
-			if h := c.heard[m.Name]; h.isSure {
-				all = h.shows(now) + h.ahead
+			if h := c.heard[m.Name]; h.isReliable {
+				all = h.timeAt(now) + h.ahead
 			}
 		}
 	}
-	c.last.Store(&reading{time: all, at: wall, isSure: n >= sureClocks})
+	c.last.Store(&clockReading{time: all, at: wall, isReliable: n >= minReliableClocks})
 }
 
 // agreed is a time that has come by the clocks of the connected members too. There is none unless
 // these are most of the known ones.
-func (c *clocks) agreed(v *clusterView, now, wall time.Time) (at replica.Instant, ok bool) {
+func (c *clusterClock) agreed(v *clusterView, now, wall time.Time) (at replica.Instant, ok bool) {
 	connected, n := c.median(v, now, wall, v.isConnected)
 	return replica.InstantOf(min(connected, c.last.Load().time)), n >= quorum(len(v.known))
 }
 
 // median is the lower median of this node's clock and those of some known members, and their number.
-func (c *clocks) median(v *clusterView, now, wall time.Time, counts func(catalogue.Member) bool) (unixMilli int64, n int) {
+func (c *clusterClock) median(v *clusterView, now, wall time.Time, counts func(catalogue.Member) bool) (unixMilli int64, n int) {
 	times := append(make([]int64, 0, 8), wall.UnixMilli())
 	for _, m := range v.known {
 		if h, heard := c.heard[m.Name]; heard && counts(m) {
-			times = append(times, h.shows(now))
+			times = append(times, h.timeAt(now))
 		}
 	}
 	slices.Sort(times)
@@ -111,7 +111,7 @@ func (c *clocks) median(v *clusterView, now, wall time.Time, counts func(catalog
 }
 
 // time is the cluster's time now. Safe for concurrent use.
-func (g *ground) time() replica.Instant {
-	last := g.space.clocks.last.Load()
-	return replica.InstantOf(last.time + g.cfg.Now().Sub(last.at).Milliseconds())
+func (en *env) time() replica.Instant {
+	last := en.store.clusterClock.last.Load()
+	return replica.InstantOf(last.time + en.cfg.Now().Sub(last.at).Milliseconds())
 }

@@ -24,184 +24,184 @@ import (
 //     stays for members that were away (outlived.go).
 
 const (
-	// closingRounds is how many rounds there are in the time for which an incarnation must have been gone.
-	closingRounds = 6
-	// maxClosing bounds the incarnations of one round.
-	maxClosing = 256
+	// retirementRounds is how many rounds there are in the time for which an incarnation must have been gone.
+	retirementRounds = 6
+	// maxRetirementsPerRound bounds the incarnations of one round.
+	maxRetirementsPerRound = 256
 )
 
-// closingFrame asks about dead incarnations.
-type closingFrame struct {
+// retireFrame asks about dead incarnations.
+type retireFrame struct {
 	_      struct{} `cbor:",toarray"`
 	Round  uint64
-	Actors []closingActor
+	Actors []retireProposal
 }
 
-// closingActor is one question: do you have just these entries (Digest), or, when Retire is set: is nothing left of it at your place?
-type closingActor struct {
+// retireProposal is one question: do you have just these entries (Digest), or, when Retire is set: is nothing left of it at your place?
+type retireProposal struct {
 	_      struct{} `cbor:",toarray"`
 	Actor  clock.Actor
 	Digest uint64
 	Retire bool
 }
 
-// closingReplyFrame answers a closingFrame, question by question.
-type closingReplyFrame struct {
+// retireReplyFrame answers a retireFrame, question by question.
+type retireReplyFrame struct {
 	_      struct{} `cbor:",toarray"`
 	Round  uint64
 	Agreed []bool
 }
 
-// closing is what this node knows of dead incarnations besides the catalogue.
-type closing struct {
-	*ground
+// retirement is what this node knows of dead incarnations besides the catalogue.
+type retirement struct {
+	*env
 
-	members  *membership
-	boot     *boot
-	repair   *repairs
-	outgoing *outgoing
-	keeper   *keeper
+	members   *membership
+	boot      *boot
+	repair    *repairs
+	outgoing  *outgoing
+	persister *persister
 
-	// gone is since when an incarnation is named in the clocks here and is nobody's.
-	gone map[clock.Actor]time.Time
+	// deadSince is since when an incarnation is named in the clocks here and is nobody's.
+	deadSince map[clock.Actor]time.Time
 	// fenced are those to whose end this node has agreed.
 	fenced map[clock.Actor]struct{}
-	// sealed are those of which the catalogue has a record.
-	sealed map[clock.Actor]struct{}
+	// recorded are those of which the catalogue has a record.
+	recorded map[clock.Actor]struct{}
 	// retired are those that were removed here.
 	retired map[clock.Actor]struct{}
-	// closed says of those that are over, and not removed here yet, by which record their entries were closed last.
-	closed map[clock.Actor]sealedAt
+	// finalizedBy says of those that are over, and not removed here yet, by which record their entries were closed last.
+	finalizedBy map[clock.Actor]finalizeState
 	// digest is of the records.
 	digest uint64
-	// era names the seals for watches, and isTurned says that it has begun in all tables.
-	era      uint64
-	isTurned bool
+	// era names the seals for watches, and isEraStarted says that it has begun in all tables.
+	era          uint64
+	isEraStarted bool
 	// compared is when this node and a member last told each other of records, or found that they know others.
 	compared time.Time
-	// postponed are those that are over and that this node could not remove yet, in the order of their actors.
-	postponed []clock.Actor
+	// deferred are those that are over and that this node could not remove yet, in the order of their actors.
+	deferred []clock.Actor
 	// round is the last one that this node began, with the answers so far.
-	round   uint64
-	asked   []closingActor
-	answers map[clock.Actor][]bool
+	round    uint64
+	proposed []retireProposal
+	answers  map[clock.Actor][]bool
 }
 
-// sealedAt names a record, and the tables that there were when its entries were closed.
-type sealedAt struct {
+// finalizeState names a record, and the tables that there were when its entries were closed.
+type finalizeState struct {
 	opened  uint64
 	entries *catalogue.RetirementEntry // the first: who reads a record anew has others
 	isNone  bool
 }
 
-func (c *closing) sealedAt(s catalogue.Retirement) sealedAt {
-	at := sealedAt{opened: c.space.opened.Load(), isNone: len(s.Entries) == 0}
+func (rt *retirement) finalizeStateOf(s catalogue.Retirement) finalizeState {
+	at := finalizeState{opened: rt.store.opened.Load(), isNone: len(s.Entries) == 0}
 	if !at.isNone {
 		at.entries = &s.Entries[0]
 	}
 	return at
 }
 
-func newClosing() closing {
-	return closing{gone: map[clock.Actor]time.Time{}, fenced: map[clock.Actor]struct{}{}, sealed: map[clock.Actor]struct{}{}, retired: map[clock.Actor]struct{}{}, closed: map[clock.Actor]sealedAt{}}
+func newRetirement() retirement {
+	return retirement{deadSince: map[clock.Actor]time.Time{}, fenced: map[clock.Actor]struct{}{}, recorded: map[clock.Actor]struct{}{}, retired: map[clock.Actor]struct{}{}, finalizedBy: map[clock.Actor]finalizeState{}}
 }
 
-// closeDead begins a round.
-func (c *closing) closeDead() {
-	c.keepLostTold()
-	if c.space.forgetTold() {
-		c.noteSeals()
+// startRound begins a round.
+func (rt *retirement) startRound() {
+	rt.rewriteLostReports()
+	if rt.store.dropOutdatedReports() {
+		rt.applyRetirements()
 	}
-	c.noteGone()
-	c.asked = nil
-	if !c.boot.ready || !c.members.smallestActor() || !c.allHere() {
+	rt.noteDeadActors()
+	rt.proposed = nil
+	if !rt.boot.ready || !rt.members.hasSmallestActor() || !rt.allConnected() {
 		return
 	}
-	c.dropOldSeals()
-	c.round++
-	c.answers = map[clock.Actor][]bool{}
-	for _, q := range c.closingQuestions() {
-		if c.agrees(q) {
-			c.asked = append(c.asked, q)
-		} else if q.Retire && !c.isOver(q.Actor) {
-			c.takeOverRecords(q.Actor)
+	rt.dropOldRecords()
+	rt.round++
+	rt.answers = map[clock.Actor][]bool{}
+	for _, q := range rt.proposals() {
+		if rt.agrees(q) {
+			rt.proposed = append(rt.proposed, q)
+		} else if q.Retire && !rt.isRetirable(q.Actor) {
+			rt.takeOverRecords(q.Actor)
 		}
 	}
-	if len(c.asked) == 0 {
+	if len(rt.proposed) == 0 {
 		return
 	}
-	c.members.broadcast(c.codec.frame(frameClosing, closingFrame{Round: c.round, Actors: c.asked}))
-	c.concludeClosing()
+	rt.members.broadcast(rt.codec.frame(frameRetire, retireFrame{Round: rt.round, Actors: rt.proposed}))
+	rt.concludeRound()
 }
 
-// keepLostTold writes the records that were told and whose mutations are lost: else what this node has done because of them would be done nowhere else.
-func (c *closing) keepLostTold() {
-	if !c.boot.ready {
+// rewriteLostReports writes the records that were told and whose mutations are lost: else what this node has done because of them would be done nowhere else.
+func (rt *retirement) rewriteLostReports() {
+	if !rt.boot.ready {
 		return
 	}
-	for _, rec := range c.space.lostTold() {
-		_, events, err := c.putCatalogue(catalogue.KeyRetirement+rec.Actor.String(), c.codec.Encode(rec), c.stamp())
-		c.reportWritten(events, err)
+	for _, rec := range rt.store.lostReports() {
+		_, events, err := rt.putCatalogue(catalogue.KeyRetirement+rec.Actor.String(), rt.codec.Encode(rec), rt.stamp())
+		rt.reportWritten(events, err)
 	}
 }
 
 // takeOverRecords makes the records of the catalogue that a dead incarnation wrote this one's, but for the bytes of modules, which are large and few.
-func (c *closing) takeOverRecords(a clock.Actor) {
-	p := c.space.catalogue
+func (rt *retirement) takeOverRecords(a clock.Actor) {
+	p := rt.store.catalogue
 	var again []replica.Reissued
-	p.change(func(r *replica.Replica) {
+	p.update(func(r *replica.Replica) {
 		again = r.Reassign(a, func(key string) bool { return !strings.HasPrefix(key, catalogue.KeyModule) })
 	})
-	c.madeAgain(p, again)
+	rt.sendReissued(p, again)
 }
 
-// noteGone keeps since when each incarnation that is named here is nobody's.
-func (c *closing) noteGone() {
+// noteDeadActors keeps since when each incarnation that is named here is nobody's.
+func (rt *retirement) noteDeadActors() {
 	named := map[clock.Actor]struct{}{}
-	for _, p := range c.everyPartition() {
+	for _, p := range rt.everyPartition() {
 		for _, a := range p.actors() {
 			named[a] = struct{}{}
 		}
 	}
-	for _, s := range c.space.seals() {
+	for _, s := range rt.store.retirements() {
 		named[s.Actor] = struct{}{}
 	}
-	live := c.members.liveActors()
+	live := rt.members.liveActors()
 	for a := range named {
 		_, alive := live[a]
-		_, over := c.retired[a]
-		switch since, noted := c.gone[a]; {
+		_, over := rt.retired[a]
+		switch since, noted := rt.deadSince[a]; {
 		case alive || over:
-			delete(c.gone, a)
-		case !noted || since.After(c.now):
-			c.gone[a] = c.now
+			delete(rt.deadSince, a)
+		case !noted || since.After(rt.now):
+			rt.deadSince[a] = rt.now
 		}
 	}
-	maps.DeleteFunc(c.gone, func(a clock.Actor, _ time.Time) bool {
+	maps.DeleteFunc(rt.deadSince, func(a clock.Actor, _ time.Time) bool {
 		_, still := named[a]
 		return !still
 	})
 }
 
-// allHere says whether every known member is connected, as the incarnation that is known.
-func (c *closing) allHere() bool {
-	return !slices.ContainsFunc(c.members.knownActors(), func(a clock.Actor) bool { return c.members.peers[a] == nil })
+// allConnected says whether every known member is connected, as the incarnation that is known.
+func (rt *retirement) allConnected() bool {
+	return !slices.ContainsFunc(rt.members.knownActors(), func(a clock.Actor) bool { return rt.members.peers[a] == nil })
 }
 
-// closingQuestions are the next steps of the incarnations that have been gone for long enough.
-func (c *closing) closingQuestions() []closingActor {
-	var out []closingActor
-	for _, a := range clock.SortedActors(c.gone) {
-		if len(out) == maxClosing {
+// proposals are the next steps of the incarnations that have been gone for long enough.
+func (rt *retirement) proposals() []retireProposal {
+	var out []retireProposal
+	for _, a := range clock.SortedActors(rt.deadSince) {
+		if len(out) == maxRetirementsPerRound {
 			break
 		}
-		if c.now.Sub(c.gone[a]) < c.cfg.CloseAfter {
+		if rt.now.Sub(rt.deadSince[a]) < rt.cfg.CloseAfter {
 			continue
 		}
-		rec, sealed := c.space.seal(a)
-		q := closingActor{Actor: a, Retire: sealed && !c.lacks(rec)}
+		rec, isRecorded := rt.store.retirement(a)
+		q := retireProposal{Actor: a, Retire: isRecorded && !rt.lacksAccepted(rec)}
 		if !q.Retire {
-			q.Digest = c.entriesDigest(c.entriesOf(a))
+			q.Digest = rt.entriesDigest(rt.entriesOf(a))
 		}
 		out = append(out, q)
 	}
@@ -209,9 +209,9 @@ func (c *closing) closingQuestions() []closingActor {
 }
 
 // entriesOf collects what this node has of an incarnation.
-func (c *closing) entriesOf(a clock.Actor) []catalogue.RetirementEntry {
+func (rt *retirement) entriesOf(a clock.Actor) []catalogue.RetirementEntry {
 	var out []catalogue.RetirementEntry
-	for _, p := range c.everyPartition() {
+	for _, p := range rt.everyPartition() {
 		if e := p.entry(a); !e.IsEmpty() {
 			out = append(out, catalogue.NewRetirementEntry(p.id, e))
 		}
@@ -219,97 +219,97 @@ func (c *closing) entriesOf(a clock.Actor) []catalogue.RetirementEntry {
 	return out
 }
 
-func (c *closing) entriesDigest(entries []catalogue.RetirementEntry) uint64 {
-	return xxh3.Hash(c.codec.Encode(entries))
+func (rt *retirement) entriesDigest(entries []catalogue.RetirementEntry) uint64 {
+	return xxh3.Hash(rt.codec.Encode(entries))
 }
 
 // agrees answers a question. Whoever agrees to a seal takes nothing from the incarnation any more.
-func (c *closing) agrees(q closingActor) bool {
-	_, alive := c.members.liveActors()[q.Actor]
-	if alive || !c.boot.ready || c.leaving != nil || len(c.repair.taking)+len(c.repair.serving) > 0 {
+func (rt *retirement) agrees(q retireProposal) bool {
+	_, alive := rt.members.liveActors()[q.Actor]
+	if alive || !rt.boot.ready || rt.leaving != nil || len(rt.repair.incoming)+len(rt.repair.serving) > 0 {
 		return false
 	}
-	if c.space.hasDisc() && c.space.shelf.Load().next() != nil {
+	if rt.store.hasDisk() && rt.store.dirtySet.Load().nextBackfill() != nil {
 		return false // a start would not find what it agrees to have
 	}
 	if q.Retire {
-		return c.isOver(q.Actor)
+		return rt.isRetirable(q.Actor)
 	}
-	if c.entriesDigest(c.entriesOf(q.Actor)) != q.Digest {
+	if rt.entriesDigest(rt.entriesOf(q.Actor)) != q.Digest {
 		return false
 	}
-	c.fenced[q.Actor] = struct{}{}
+	rt.fenced[q.Actor] = struct{}{}
 	return true
 }
 
-// isOver says whether nothing is left here of an incarnation whose entries are closed.
-func (c *closing) isOver(a clock.Actor) bool {
-	return !slices.ContainsFunc(c.everyPartition(), func(p *partition) bool { return p.hasLeft(a) })
+// isRetirable says whether nothing is left here of an incarnation whose entries are closed.
+func (rt *retirement) isRetirable(a clock.Actor) bool {
+	return !slices.ContainsFunc(rt.everyPartition(), func(p *partition) bool { return p.hasRemainsOf(a) })
 }
 
 // isFenced says whether nothing is taken from an incarnation any more.
-func (c *closing) isFenced(a clock.Actor) bool {
-	_, fenced := c.fenced[a]
-	_, sealed := c.sealed[a]
-	return fenced || sealed
+func (rt *retirement) isFenced(a clock.Actor) bool {
+	_, fenced := rt.fenced[a]
+	_, isRecorded := rt.recorded[a]
+	return fenced || isRecorded
 }
 
-func (c *closing) onClosing(from clock.Actor, f closingFrame) error {
-	reply := closingReplyFrame{Round: f.Round}
-	for _, q := range f.Actors[:min(len(f.Actors), maxClosing)] {
-		reply.Agreed = append(reply.Agreed, c.agrees(q))
+func (rt *retirement) onRetire(from clock.Actor, f retireFrame) error {
+	reply := retireReplyFrame{Round: f.Round}
+	for _, q := range f.Actors[:min(len(f.Actors), maxRetirementsPerRound)] {
+		reply.Agreed = append(reply.Agreed, rt.agrees(q))
 	}
-	c.send(from, LaneFast, c.codec.frame(frameClosingReply, reply))
+	rt.send(from, LaneFast, rt.codec.frame(frameRetireReply, reply))
 	return nil
 }
 
-func (c *closing) onClosingReply(from clock.Actor, f closingReplyFrame) error {
-	if f.Round != c.round || len(f.Agreed) != len(c.asked) || len(f.Agreed) == 0 {
+func (rt *retirement) onRetireReply(from clock.Actor, f retireReplyFrame) error {
+	if f.Round != rt.round || len(f.Agreed) != len(rt.proposed) || len(f.Agreed) == 0 {
 		return nil
 	}
-	c.answers[from] = f.Agreed
-	c.concludeClosing()
+	rt.answers[from] = f.Agreed
+	rt.concludeRound()
 	return nil
 }
 
-// concludeClosing writes the records of a round to which all members have answered.
-func (c *closing) concludeClosing() {
-	missing := slices.ContainsFunc(c.members.sorted, func(p *peer) bool { return c.answers[p.actor] == nil })
-	if missing || !c.allHere() {
+// concludeRound writes the records of a round to which all members have answered.
+func (rt *retirement) concludeRound() {
+	missing := slices.ContainsFunc(rt.members.sorted, func(p *peer) bool { return rt.answers[p.actor] == nil })
+	if missing || !rt.allConnected() {
 		return
 	}
-	asked := c.asked
-	c.asked = nil
+	asked := rt.proposed
+	rt.proposed = nil
 	for i, q := range asked {
-		unanimous := c.agrees(q)
-		for _, p := range c.members.sorted {
-			unanimous = unanimous && c.answers[p.actor][i]
+		unanimous := rt.agrees(q)
+		for _, p := range rt.members.sorted {
+			unanimous = unanimous && rt.answers[p.actor][i]
 		}
 		if unanimous {
-			rec := c.sealFor(q)
-			c.keeper.afterwards(func(failed error) {
+			rec := rt.recordFor(q)
+			rt.persister.whenDurable(func(failed error) {
 				if failed == nil {
-					c.writeSeal(rec)
+					rt.writeRetirement(rec)
 				}
 			})
 		}
 	}
 }
 
-// sealFor is the record of what all have agreed to.
-func (c *closing) sealFor(q closingActor) catalogue.Retirement {
-	rec, known := c.space.seal(q.Actor)
+// recordFor is the record of what all have agreed to.
+func (rt *retirement) recordFor(q retireProposal) catalogue.Retirement {
+	rec, known := rt.store.retirement(q.Actor)
 	switch {
 	case !known:
-		rec = catalogue.Retirement{Actor: q.Actor, Entries: c.entriesOf(q.Actor)}
+		rec = catalogue.Retirement{Actor: q.Actor, Entries: rt.entriesOf(q.Actor)}
 	case !q.Retire:
-		rec = c.narrowed(rec)
+		rec = rt.narrowed(rec)
 	}
-	rec.Retired, rec.Time = rec.Retired || q.Retire, max(uint64(c.now.UnixMilli()), c.space.youngest()) // dates are in the order of the ends
+	rec.Retired, rec.Time = rec.Retired || q.Retire, max(uint64(rt.now.UnixMilli()), rt.store.latestRetirement()) // dates are in the order of the ends
 	return rec
 }
 
-func (c *closing) writeSeal(rec catalogue.Retirement) {
-	_, events, err := c.putCatalogue(catalogue.KeyRetirement+rec.Actor.String(), c.codec.Encode(rec), c.stamp())
-	c.reportWritten(events, err)
+func (rt *retirement) writeRetirement(rec catalogue.Retirement) {
+	_, events, err := rt.putCatalogue(catalogue.KeyRetirement+rec.Actor.String(), rt.codec.Encode(rec), rt.stamp())
+	rt.reportWritten(events, err)
 }

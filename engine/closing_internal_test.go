@@ -14,14 +14,14 @@ import (
 // mutation is a frame with a put of a key of carts by another incarnation, on top of what others wrote.
 func (s *solo) mutation(from clock.Actor, sequence uint64, key string, seen clock.Context) Input {
 	s.t.Helper()
-	carts, err := s.core().space.table("carts")
+	carts, err := s.core().store.table("carts")
 	require.NoError(s.t, err)
 	r := replica.New(from, replica.Options{})
 	_, err = r.Write(replica.Write{Key: key, Value: []byte("v"), Context: seen})
 	require.NoError(s.t, err)
 	delta, _ := r.Drain(1 << 20)
 	group := mutationGroup{ID: carts.partition(key).id, Delta: delta.AppendBinary(nil)}
-	return s.arrived(from, frameMutations, mutationsFrame{Sequence: sequence, Seals: s.seals, Groups: []mutationGroup{group}})
+	return s.arrived(from, frameMutations, mutationsFrame{Sequence: sequence, Retirements: s.retirements, Groups: []mutationGroup{group}})
 }
 
 // shown counts the versions of a key of carts.
@@ -33,64 +33,64 @@ func (s *solo) shown(key string) int {
 }
 
 // replies returns the last answer to a question about dead incarnations among effects.
-func (s *solo) replies(effects []Effect) (out closingReplyFrame) {
+func (s *solo) replies(effects []Effect) (out retireReplyFrame) {
 	s.t.Helper()
 	for _, e := range effects {
-		if f, ok := e.(Transmit); ok && frameKind(f.Payload[1]) == frameClosingReply {
+		if f, ok := e.(Transmit); ok && frameKind(f.Payload[1]) == frameRetireReply {
 			_, body, err := s.core().codec.open(f.Payload)
 			require.NoError(s.t, err)
-			out, err = decode[closingReplyFrame](s.core().codec, body)
+			out, err = decode[retireReplyFrame](s.core().codec, body)
 			require.NoError(s.t, err)
 		}
 	}
 	return out
 }
 
-func TestNoDataAreTakenFromAMemberBeforeItsSealsAreKnown(t *testing.T) {
+func TestNoDataAreTakenFromAMemberBeforeItsRetirementsAreKnown(t *testing.T) {
 	s := newSolo(t)
 	s.create("carts")
 	gone, peer := peerActor(3), peerActor(2)
 	s.dead(gone, "k")
 	s.step(s.hello("b", peer))
-	seals := []catalogue.Retirement{{Actor: gone}}
-	s.seals = s.core().closing.digestSeals(seals)
-	require.Contains(t, sentKinds(s.step(s.mutation(peer, 1, "k", clock.Context{gone: 1}))), frameAskSeals)
+	records := []catalogue.Retirement{{Actor: gone}}
+	s.retirements = s.core().retirement.digestOfRecords(records)
+	require.Contains(t, sentKinds(s.step(s.mutation(peer, 1, "k", clock.Context{gone: 1}))), frameAskRetirements)
 	require.Equal(t, 1, s.shown("k"), "b replaces what, to its knowledge, was never written")
-	s.step(s.arrived(peer, frameSeals, sealsFrame{Seals: []catalogue.ReportedRetirement{{Seal: seals[0], Dots: []clock.Dot{{Actor: peer, Counter: 1}}}}}))
+	s.step(s.arrived(peer, frameRetirements, retirementsFrame{Retirements: []catalogue.ReportedRetirement{{Seal: records[0], Dots: []clock.Dot{{Actor: peer, Counter: 1}}}}}))
 	require.Equal(t, 1, s.shown("k"), "it was made again")
 	s.step(s.mutation(peer, 2, "k", clock.Context{gone: 1}))
 	require.Equal(t, 2, s.shown("k"))
 }
 
 // Both sides of a split may have closed the same incarnations, and differently.
-func TestNoDataAreTakenFromAMemberThatIsNewBeforeItHasToldItsSeals(t *testing.T) {
+func TestNoDataAreTakenFromAMemberThatIsNewBeforeItHasReportedItsRetirements(t *testing.T) {
 	s := newSolo(t)
 	s.create("carts")
 	gone, peer, c := peerActor(3), peerActor(2), s.core()
 	s.dead(gone, "k")
-	ours := catalogue.Retirement{Actor: gone, Entries: c.closing.entriesOf(gone)}
+	ours := catalogue.Retirement{Actor: gone, Entries: c.retirement.entriesOf(gone)}
 	_, _, err := c.putCatalogue(catalogue.KeyRetirement+gone.String(), c.codec.Encode(ours), c.stamp())
 	require.NoError(t, err)
 	s.step(s.hello("b", peer))
 	theirs := []catalogue.Retirement{{Actor: gone}}
-	s.seals = c.closing.digest
-	require.Equal(t, s.seals, c.closing.digestSeals(theirs))
-	require.Contains(t, sentKinds(s.step(s.mutation(peer, 1, "k", clock.Context{gone: 1}))), frameAskSeals)
+	s.retirements = c.retirement.digest
+	require.Equal(t, s.retirements, c.retirement.digestOfRecords(theirs))
+	require.Contains(t, sentKinds(s.step(s.mutation(peer, 1, "k", clock.Context{gone: 1}))), frameAskRetirements)
 	require.Equal(t, 1, s.shown("k"), "b replaces what did not count there")
-	s.step(s.arrived(peer, frameSeals, sealsFrame{Seals: []catalogue.ReportedRetirement{{Seal: theirs[0], Dots: []clock.Dot{{Actor: peer, Counter: 1}}}}}))
+	s.step(s.arrived(peer, frameRetirements, retirementsFrame{Retirements: []catalogue.ReportedRetirement{{Seal: theirs[0], Dots: []clock.Dot{{Actor: peer, Counter: 1}}}}}))
 	s.step(s.mutation(peer, 2, "k", clock.Context{gone: 1}))
 	require.Equal(t, 2, s.shown("k"), "it was made again")
 }
 
-func TestMemberThatAsksIsToldTheSeals(t *testing.T) {
+func TestMemberThatAsksIsSentTheRetirements(t *testing.T) {
 	s := newSolo(t)
 	c := s.core()
 	_, _, err := c.putCatalogue(catalogue.KeyRetirement+peerActor(3).String(), c.codec.Encode(catalogue.Retirement{Actor: peerActor(3)}), c.stamp())
 	require.NoError(t, err)
 	peer := peerActor(2)
 	s.step(s.hello("b", peer))
-	require.Contains(t, sentKinds(s.step(s.arrived(peer, frameAskSeals, askSealsFrame{}))), frameSeals)
-	require.NotZero(t, c.closing.digest)
+	require.Contains(t, sentKinds(s.step(s.arrived(peer, frameAskRetirements, askRetirementsFrame{}))), frameRetirements)
+	require.NotZero(t, c.retirement.digest)
 }
 
 // dead makes the node hear from an incarnation that ends in order, and is nobody's any more.
@@ -104,17 +104,17 @@ func (s *solo) dead(actor clock.Actor, keys ...string) {
 	s.step(s.arrived(actor, frameBye, byeFrame{}))
 }
 
-func TestIncarnationOfWhichOneMemberHasMoreIsNotClosed(t *testing.T) {
+func TestIncarnationOfWhichOneMemberHasMoreIsNotFinalized(t *testing.T) {
 	s := newSolo(t)
 	s.create("carts")
 	gone, peer := peerActor(3), peerActor(2)
 	s.dead(gone, "k")
 	s.step(s.hello("b", peer))
 	c := s.core()
-	same := c.closing.entriesDigest(c.closing.entriesOf(gone))
+	same := c.retirement.entriesDigest(c.retirement.entriesOf(gone))
 	for digest, agreed := range map[uint64]bool{same: true, same + 1: false} {
-		ask := closingFrame{Round: 1, Actors: []closingActor{{Actor: gone, Digest: digest}}}
-		require.Equal(t, []bool{agreed}, s.replies(s.step(s.arrived(peer, frameClosing, ask))).Agreed)
+		ask := retireFrame{Round: 1, Actors: []retireProposal{{Actor: gone, Digest: digest}}}
+		require.Equal(t, []bool{agreed}, s.replies(s.step(s.arrived(peer, frameRetire, ask))).Agreed)
 	}
 }
 
@@ -125,10 +125,10 @@ func TestNobodyAgreesThatALiveIncarnationIsDead(t *testing.T) {
 	s.step(s.hello("b", peer))
 	c := s.core()
 	for _, live := range []clock.Actor{peer, c.cfg.Actor} {
-		ask := closingFrame{Round: 1, Actors: []closingActor{{Actor: live, Digest: c.closing.entriesDigest(c.closing.entriesOf(live))}}}
-		require.Equal(t, []bool{false}, s.replies(s.step(s.arrived(peer, frameClosing, ask))).Agreed)
+		ask := retireFrame{Round: 1, Actors: []retireProposal{{Actor: live, Digest: c.retirement.entriesDigest(c.retirement.entriesOf(live))}}}
+		require.Equal(t, []bool{false}, s.replies(s.step(s.arrived(peer, frameRetire, ask))).Agreed)
 	}
-	require.False(t, c.closing.isFenced(peer))
+	require.False(t, c.retirement.isFenced(peer))
 }
 
 func TestWhoAgreesThatAnIncarnationIsDeadHearsItNoMore(t *testing.T) {
@@ -138,8 +138,8 @@ func TestWhoAgreesThatAnIncarnationIsDeadHearsItNoMore(t *testing.T) {
 	s.dead(gone, "k")
 	s.step(s.hello("b", peer))
 	c := s.core()
-	ask := closingFrame{Round: 1, Actors: []closingActor{{Actor: gone, Digest: c.closing.entriesDigest(c.closing.entriesOf(gone))}}}
-	s.step(s.arrived(peer, frameClosing, ask))
+	ask := retireFrame{Round: 1, Actors: []retireProposal{{Actor: gone, Digest: c.retirement.entriesDigest(c.retirement.entriesOf(gone))}}}
+	s.step(s.arrived(peer, frameRetire, ask))
 	s.step(s.hello("dead", gone))
 	s.step(s.mutation(gone, 2, "late", clock.Context{}))
 	require.Zero(t, s.shown("late"))
@@ -170,7 +170,7 @@ func TestLostMutationOfARetiredIncarnationRemovesNothing(t *testing.T) {
 			return s.arrived(peer, frameMutations, mutationsFrame{Sequence: 2, Groups: []mutationGroup{{ID: p.id, Delta: d.AppendBinary(nil)}}})
 		},
 		"by repair": func(s *solo, p *partition, d replica.Delta) Input {
-			s.core().repair.take(peer, p, false)
+			s.core().repair.startTransfer(peer, p, false)
 			answer := replica.Answer{Delta: d, Stage: replica.StageDone}
 			return s.arrived(peer, frameChunk, chunkFrame{ID: p.id, Xfer: s.core().repair.next, Step: 1, Answer: answer.AppendBinary(nil)})
 		},
@@ -183,7 +183,7 @@ func TestLostMutationOfARetiredIncarnationRemovesNothing(t *testing.T) {
 			require.NoError(t, err)
 			s.step(s.hello("b", peer))
 			s.step(s.mutation(peer, 1, "k", nil))
-			carts, err := c.space.table("carts")
+			carts, err := c.store.table("carts")
 			require.NoError(t, err)
 
 			author := replica.New(gone, replica.Options{})
@@ -196,7 +196,7 @@ func TestLostMutationOfARetiredIncarnationRemovesNothing(t *testing.T) {
 	}
 }
 
-func TestIncarnationThatTheOthersHaveClosedGoesOnAsAnother(t *testing.T) {
+func TestIncarnationThatTheOthersHaveFinalizedContinuesAsAnother(t *testing.T) {
 	s := newSolo(t)
 	peer := peerActor(2)
 	s.step(s.hello("b", peer))
@@ -205,52 +205,52 @@ func TestIncarnationThatTheOthersHaveClosedGoesOnAsAnother(t *testing.T) {
 }
 
 // What is told of the closed is what the digest in every frame stands for; else whoever is told asks for ever, and takes nothing.
-func TestWhatIsToldOfTheClosedIsWhatTheDigestSays(t *testing.T) {
+func TestReportedRetirementsMatchTheDigest(t *testing.T) {
 	s := newSolo(t)
 	c, gone, peer := s.core(), peerActor(3), peerActor(2)
 	s.step(s.hello("b", peer))
 	told := catalogue.ReportedRetirement{Seal: catalogue.Retirement{Actor: gone}, Dots: []clock.Dot{{Actor: peer, Counter: 1}}}
-	s.step(s.arrived(peer, frameSeals, sealsFrame{Seals: []catalogue.ReportedRetirement{told}}))
-	require.Len(t, c.space.seals(), 1)
+	s.step(s.arrived(peer, frameRetirements, retirementsFrame{Retirements: []catalogue.ReportedRetirement{told}}))
+	require.Len(t, c.store.retirements(), 1)
 	_, _, err := c.putCatalogue(catalogue.KeyRetirement+gone.String(), c.codec.Encode(catalogue.Retirement{Actor: gone, Retired: true}), c.stamp())
 	require.NoError(t, err)
-	tellable := c.space.tellable()
-	require.Len(t, tellable, 1)
-	require.True(t, tellable[0].Seal.Retired)
+	reports := c.store.reports()
+	require.Len(t, reports, 1)
+	require.True(t, reports[0].Seal.Retired)
 	s.step()
-	require.Empty(t, c.space.facts.Told)
-	require.Equal(t, c.closing.digestSeals([]catalogue.Retirement{tellable[0].Seal}), c.closing.digest)
+	require.Empty(t, c.store.facts.Told)
+	require.Equal(t, c.retirement.digestOfRecords([]catalogue.Retirement{reports[0].Seal}), c.retirement.digest)
 }
 
 // A member told of a retirement, and was forgotten and closed before the record of it had come: the record would be gone, and what was retired would stay in
 // the clocks of others.
-func TestWhatWasToldOfTheClosedOutlivesTheMutationThatSaidIt(t *testing.T) {
+func TestReportedRetirementSurvivesTheLossOfItsMutation(t *testing.T) {
 	s := newSolo(t, func(cfg *Config) { cfg.CloseAfter = time.Second })
 	c, gone, peer := s.core(), peerActor(3), peerActor(2)
 	s.step(s.hello("b", peer))
 	told := catalogue.ReportedRetirement{Seal: catalogue.Retirement{Actor: gone, Retired: true, Time: uint64(s.now.UnixMilli())}, Dots: []clock.Dot{{Actor: peer, Counter: 1}}}
-	s.step(s.arrived(peer, frameSeals, sealsFrame{Seals: []catalogue.ReportedRetirement{told}}))
+	s.step(s.arrived(peer, frameRetirements, retirementsFrame{Retirements: []catalogue.ReportedRetirement{told}}))
 	r := replica.New(peer, replica.Options{})
 	for i, key := range []string{catalogue.KeyRetirement + gone.String(), "unknown"} {
 		_, err := r.Write(replica.Write{Key: key, Value: []byte("v")})
 		require.NoError(t, err)
 		delta, _ := r.Drain(1 << 20)
-		group := mutationGroup{ID: c.space.catalogue.id, Delta: delta.AppendBinary(nil)}
+		group := mutationGroup{ID: c.store.catalogue.id, Delta: delta.AppendBinary(nil)}
 		if i > 0 { // the first one is lost
-			s.step(s.arrived(peer, frameMutations, mutationsFrame{Sequence: 1, Seals: c.closing.digest, Groups: []mutationGroup{group}}))
+			s.step(s.arrived(peer, frameMutations, mutationsFrame{Sequence: 1, Retirements: c.retirement.digest, Groups: []mutationGroup{group}}))
 		}
 	}
 	_, _, err := c.putCatalogue(catalogue.KeyRetirement+peer.String(), c.codec.Encode(catalogue.Retirement{
-		Actor: peer, Entries: []catalogue.RetirementEntry{{ID: c.space.catalogue.id, Known: []uint64{2, 2}}},
+		Actor: peer, Entries: []catalogue.RetirementEntry{{ID: c.store.catalogue.id, Known: []uint64{2, 2}}},
 	}), c.stamp())
 	require.NoError(t, err)
 	s.step()
 	lost := clock.Dot{Actor: peer, Counter: 1}
-	require.True(t, c.space.catalogue.rep.IsLost(lost) && c.space.catalogue.rep.Knows(c.cfg.Actor, lost), "nobody has it, and the clock says it is known")
-	c.closing.noteSeals()
-	rec, known := c.space.seal(gone)
+	require.True(t, c.store.catalogue.rep.IsLost(lost) && c.store.catalogue.rep.Knows(c.cfg.Actor, lost), "nobody has it, and the clock says it is known")
+	c.retirement.applyRetirements()
+	rec, known := c.store.retirement(gone)
 	require.True(t, known && rec.Retired)
 	s.run(3 * time.Second)
-	require.True(t, c.space.facts.Seals[gone].Retired, "it is in the catalogue")
-	require.Empty(t, c.space.facts.Told)
+	require.True(t, c.store.facts.Seals[gone].Retired, "it is in the catalogue")
+	require.Empty(t, c.store.facts.Told)
 }

@@ -12,18 +12,18 @@ import (
 	"github.com/kvnode/kvnode/engine/enginetest"
 )
 
-// openClosing returns nodes that agree on dead incarnations after 20 s.
-func openClosing(t *testing.T, handler string, names ...string) *enginetest.Cluster {
+// openRetiring returns nodes that agree on dead incarnations after 20 s.
+func openRetiring(t *testing.T, handler string, names ...string) *enginetest.Cluster {
 	t.Helper()
 	c := enginetest.NewCluster(t, 1)
 	for _, name := range names {
-		startClosing(t, c, name)
+		startRetiring(t, c, name)
 	}
 	create(t, c.Node(names[0]), "carts", handler)
 	return c
 }
 
-func startClosing(t *testing.T, c *enginetest.Cluster, name string) {
+func startRetiring(t *testing.T, c *enginetest.Cluster, name string) {
 	t.Helper()
 	c.Start(name, func(cfg *engine.Config) { cfg.CloseAfter, cfg.ForgetAfter = 20*time.Second, time.Hour })
 	require.NoError(t, c.Node(name).AwaitReady(t.Context()))
@@ -49,13 +49,13 @@ func incarnations(t *testing.T, n *enginetest.Node) int {
 
 func TestClocksForgetIncarnationsThatAreGoneAndReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openClosing(t, "", "a", "b", "c")
+		c := openRetiring(t, "", "a", "b", "c")
 		for range 5 {
 			for i := range 50 {
 				put(t, c.Node("c"), "carts", strconv.Itoa(i), "v")
 			}
 			c.Crash("c")
-			startClosing(t, c, "c")
+			startRetiring(t, c, "c")
 		}
 		require.Greater(t, incarnations(t, c.Node("a")), 5)
 		for i := range 50 {
@@ -70,12 +70,12 @@ func TestClocksForgetIncarnationsThatAreGoneAndReplaced(t *testing.T) {
 	})
 }
 
-func TestIncarnationWhoseValuesStandStaysInTheClocks(t *testing.T) {
+func TestIncarnationWithCurrentValuesStaysInTheClocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openClosing(t, "", "a", "b", "c")
+		c := openRetiring(t, "", "a", "b", "c")
 		put(t, c.Node("c"), "carts", "k", "v")
 		c.Crash("c")
-		startClosing(t, c, "c")
+		startRetiring(t, c, "c")
 		c.Pass(2 * time.Minute)
 		for _, name := range c.Names() {
 			require.GreaterOrEqual(t, incarnations(t, c.Node(name)), 3, name)
@@ -86,8 +86,8 @@ func TestIncarnationWhoseValuesStandStaysInTheClocks(t *testing.T) {
 
 func TestGapThatADeadIncarnationLeftIsClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openClosing(t, "", "a", "b")
-		startClosing(t, c, "c")
+		c := openRetiring(t, "", "a", "b")
+		startRetiring(t, c, "c")
 		c.Pass(time.Second)
 		local := engine.WithAck(engine.AckLocal)
 		c.Net().CutLink("c", "a")
@@ -115,7 +115,7 @@ func TestGapThatADeadIncarnationLeftIsClosed(t *testing.T) {
 // A member is forgotten while it lives on behind a split. It comes back as another incarnation, with all that only it had.
 func TestForgottenMemberComesBackWithWhatOnlyItHad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openClosing(t, "union", "a", "b", "c")
+		c := openRetiring(t, "union", "a", "b", "c")
 		put(t, c.Node("c"), "carts", "k", "x")
 		put(t, c.Node("c"), "carts", "gone", "x")
 		put(t, c.Node("c"), "carts", "dropped", "x")
@@ -143,7 +143,7 @@ func TestForgottenMemberComesBackWithWhatOnlyItHad(t *testing.T) {
 // What the others have replaced does not come back with a member that was away so long that nobody names its values' writer any more.
 func TestForgottenMemberDoesNotBringBackWhatWasReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openClosing(t, "union", "a", "b", "c", "d")
+		c := openRetiring(t, "union", "a", "b", "c", "d")
 		put(t, c.Node("d"), "carts", "k", "old")
 		put(t, c.Node("d"), "carts", "gone", "old")
 		away(c, "c")
@@ -169,7 +169,7 @@ func TestForgottenMemberDoesNotBringBackWhatWasReplaced(t *testing.T) {
 
 func TestNodeAloneForgetsItsOwnEarlierIncarnations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openClosing(t, "", "a")
+		c := openRetiring(t, "", "a")
 		put(t, c.Node("a"), "carts", "k", "v")
 		c.Restart("a")
 		put(t, c.Node("a"), "carts", "k", "w")
@@ -181,10 +181,10 @@ func TestNodeAloneForgetsItsOwnEarlierIncarnations(t *testing.T) {
 
 func TestTokenThatNamesARetiredIncarnationStillCovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openClosing(t, "", "a", "b", "c")
+		c := openRetiring(t, "", "a", "b", "c")
 		put(t, c.Node("c"), "carts", "k", "v")
 		c.Crash("c")
-		startClosing(t, c, "c")
+		startRetiring(t, c, "c")
 		read := token(t, c.Node("a"), "carts", "k")
 		put(t, c.Node("b"), "carts", "k", "w", engine.WithContext(read))
 		c.Pass(2 * time.Minute)
@@ -197,12 +197,12 @@ func TestTokenThatNamesARetiredIncarnationStillCovers(t *testing.T) {
 	})
 }
 
-func TestIncarnationIsNotClosedWhileAKnownMemberIsAway(t *testing.T) {
+func TestIncarnationIsNotFinalizedWhileAKnownMemberIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openClosing(t, "", "a", "b", "c")
+		c := openRetiring(t, "", "a", "b", "c")
 		put(t, c.Node("c"), "carts", "k", "v")
 		c.Crash("c")
-		startClosing(t, c, "c")
+		startRetiring(t, c, "c")
 		away(c, "b")
 		c.Pass(2 * time.Minute)
 		require.Zero(t, c.Count(engine.EventClosed))

@@ -13,15 +13,15 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// few is some nodes with a disc each, on a network without faults, whose time the test owns.
-type few struct {
-	t     *testing.T
-	now   time.Time
-	nodes map[string]*oneOfFew
-	discs map[string]Records
-	next  byte
-	// keep says which frames arrive; nil: all.
-	keep func(from, to string, e Transmit) bool
+// testCluster is some nodes with a disc each, on a network without faults, whose time the test owns.
+type testCluster struct {
+	t              *testing.T
+	now            time.Time
+	nodes          map[string]*testNode
+	hasDiskByActor map[string]Records
+	next           byte
+	// deliver says which frames arrive; nil: all.
+	deliver func(from, to string, e Transmit) bool
 	// change alters the configuration of what boots.
 	change func(*Config)
 	events []namedEvent
@@ -36,15 +36,15 @@ type namedEvent struct {
 	Event
 }
 
-type oneOfFew struct {
+type testNode struct {
 	name string
 	d    *Driver
 	in   []Input
 }
 
-func newFew(t *testing.T, names ...string) *few {
+func newTestCluster(t *testing.T, names ...string) *testCluster {
 	t.Helper()
-	f := &few{t: t, now: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC), nodes: map[string]*oneOfFew{}, discs: map[string]Records{}}
+	f := &testCluster{t: t, now: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC), nodes: map[string]*testNode{}, hasDiskByActor: map[string]Records{}}
 	for _, name := range names {
 		f.start(name)
 	}
@@ -52,41 +52,41 @@ func newFew(t *testing.T, names ...string) *few {
 }
 
 // start boots a node from its disc, or with an empty one when it has none.
-func (f *few) start(name string) {
+func (f *testCluster) start(name string) {
 	f.t.Helper()
-	if f.discs[name] == nil {
-		f.discs[name] = Records{}
+	if f.hasDiskByActor[name] == nil {
+		f.hasDiskByActor[name] = Records{}
 	}
-	legacy, damage, err := Reopen(f.discs[name])
+	carried, damage, err := Reopen(f.hasDiskByActor[name])
 	require.NoError(f.t, err)
 	require.NoError(f.t, damage)
-	f.boot(name, legacy)
+	f.boot(name, carried)
 }
 
-func (f *few) boot(name string, legacy *CarriedState) {
+func (f *testCluster) boot(name string, carried *CarriedState) {
 	f.t.Helper()
 	f.next++
 	cfg := DefaultConfig()
-	cfg.Name, cfg.Actor, cfg.Legacy, cfg.ExpectPeers = name, clock.ActorFrom([16]byte{f.next}), legacy, true
+	cfg.Name, cfg.Actor, cfg.Legacy, cfg.ExpectPeers = name, clock.ActorFrom([16]byte{f.next}), carried, true
 	cfg.Now = func() time.Time { return f.now }
 	cfg.Events = func(e Event) { f.events = append(f.events, namedEvent{name, e}) }
-	cfg.Disk = f.discs[name]
+	cfg.Disk = f.hasDiskByActor[name]
 	if f.change != nil {
 		f.change(&cfg)
 	}
 	d, err := NewDriver(cfg, anyModule{})
 	require.NoError(f.t, err)
-	f.nodes[name] = &oneOfFew{name: name, d: d}
+	f.nodes[name] = &testNode{name: name, d: d}
 }
 
 // kill ends nodes without a word. What they had written last is on their discs.
-func (f *few) kill(names ...string) {
+func (f *testCluster) kill(names ...string) {
 	for _, name := range names {
 		delete(f.nodes, name)
 	}
 }
 
-func (f *few) run(d time.Duration) {
+func (f *testCluster) run(d time.Duration) {
 	f.t.Helper()
 	for end := f.now.Add(d); f.now.Before(end); f.now = f.now.Add(TickInterval / 2) {
 		for _, name := range slices.Sorted(maps.Keys(f.nodes)) {
@@ -100,7 +100,7 @@ func (f *few) run(d time.Duration) {
 	}
 }
 
-func (f *few) perform(n *oneOfFew, effect Effect) {
+func (f *testCluster) perform(n *testNode, effect Effect) {
 	f.t.Helper()
 	switch e := effect.(type) {
 	case Transmit:
@@ -109,58 +109,58 @@ func (f *few) perform(n *oneOfFew, effect Effect) {
 		f.saved = append(f.saved, e)
 		n.in = append(n.in, Saved{Number: e.Number, Err: e.Write()})
 	case Restart:
-		_, legacy, err := n.d.Close(f.now)
+		_, carried, err := n.d.Close(f.now)
 		require.NoError(f.t, err)
-		f.boot(n.name, legacy)
+		f.boot(n.name, carried)
 	case StartEmpty:
 		f.emptied = append(f.emptied, n.name)
-		f.discs[n.name] = Records{}
+		f.hasDiskByActor[n.name] = Records{}
 		f.start(n.name)
 	case PrepareHandlers:
 		n.d.Prepare()
 	}
 }
 
-// spareOfFew takes the place of a node's disc.
-type spareOfFew struct {
+// testSpare takes the place of a node's disc.
+type testSpare struct {
 	Records
 
-	f    *few
+	f    *testCluster
 	name string
 }
 
-func (s spareOfFew) Install() error {
-	legacy, damage, err := Reopen(s.Records)
+func (s testSpare) Install() error {
+	carried, damage, err := Reopen(s.Records)
 	require.NoError(s.f.t, err)
 	require.NoError(s.f.t, damage, "it is of two moments")
-	require.NotNil(s.f.t, legacy, "it has nothing of the node")
-	s.f.discs[s.name] = s.Records
+	require.NotNil(s.f.t, carried, "it has nothing of the node")
+	s.f.hasDiskByActor[s.name] = s.Records
 	return nil
 }
 
-// replaceDisc has node a write everything on an empty disc.
-func (f *few) replaceDisc() { f.nodes["a"].d.MoveTo(spareOfFew{Records{}, f, "a"}) }
+// replaceDisk has node a write everything on an empty disc.
+func (f *testCluster) replaceDisk() { f.nodes["a"].d.MoveTo(testSpare{Records{}, f, "a"}) }
 
-func (f *few) transmit(from *oneOfFew, e Transmit) {
+func (f *testCluster) transmit(from *testNode, e Transmit) {
 	self := from.d.engine.core.cfg.Actor.String()
 	for _, name := range slices.Sorted(maps.Keys(f.nodes)) {
 		to := f.nodes[name]
 		isTo := e.To == "" || e.To == to.d.engine.core.cfg.Actor.String()
-		if to != from && isTo && (f.keep == nil || f.keep(from.name, name, e)) {
+		if to != from && isTo && (f.deliver == nil || f.deliver(from.name, name, e)) {
 			to.in = append(to.in, Arrived{From: self, Payload: slices.Clone(e.Payload)})
 		}
 	}
 }
 
-func (f *few) core(name string) *Core { return f.nodes[name].d.engine.core }
+func (f *testCluster) core(name string) *Core { return f.nodes[name].d.engine.core }
 
-func (f *few) call(name string, do func(ctx context.Context, e *Engine) error) {
+func (f *testCluster) call(name string, do func(ctx context.Context, e *Engine) error) {
 	f.t.Helper()
 	_, err := f.nodes[name].d.Call(do, func(int, error) {})
 	require.NoError(f.t, err, "%s", name)
 }
 
-func (f *few) create(at, table string, o TableOptions) {
+func (f *testCluster) create(at, table string, o TableOptions) {
 	f.t.Helper()
 	f.call(at, func(ctx context.Context, e *Engine) error {
 		_, err := e.CreateTable(ctx, table, o)
@@ -168,7 +168,7 @@ func (f *few) create(at, table string, o TableOptions) {
 	})
 }
 
-func (f *few) put(at, table, key, value string) {
+func (f *testCluster) put(at, table, key, value string) {
 	f.t.Helper()
 	f.call(at, func(ctx context.Context, e *Engine) error {
 		_, err := e.Put(ctx, table, []KV{{Key: key, Value: []byte(value)}})
@@ -176,7 +176,7 @@ func (f *few) put(at, table, key, value string) {
 	})
 }
 
-func (f *few) remove(at, table, key string) {
+func (f *testCluster) remove(at, table, key string) {
 	f.t.Helper()
 	f.call(at, func(ctx context.Context, e *Engine) error {
 		_, err := e.Delete(ctx, table, []string{key})
@@ -185,7 +185,7 @@ func (f *few) remove(at, table, key string) {
 }
 
 // values are what a node holds of a key, ready or not.
-func (f *few) values(at, table, key string) string {
+func (f *testCluster) values(at, table, key string) string {
 	f.t.Helper()
 	held, err := f.nodes[at].d.Held(table, key)
 	require.NoError(f.t, err)
@@ -197,9 +197,9 @@ func (f *few) values(at, table, key string) string {
 }
 
 // restart lets a node restart in order, in its process.
-func (f *few) restart(name string) {
+func (f *testCluster) restart(name string) {
 	f.t.Helper()
-	_, legacy, err := f.nodes[name].d.Close(f.now)
+	_, carried, err := f.nodes[name].d.Close(f.now)
 	require.NoError(f.t, err)
-	f.boot(name, legacy)
+	f.boot(name, carried)
 }

@@ -19,13 +19,13 @@ type clusterView struct {
 	known []catalogue.Member
 	// releases are what the known members understand, by name.
 	releases map[string]Release
-	// keeps says that this node keeps tables on disc, discs which known incarnations do.
-	keeps bool
-	discs map[clock.Actor]bool
+	// hasDisk says that this node keeps tables on disc, discs which known incarnations do.
+	hasDisk        bool
+	hasDiskByActor map[clock.Actor]bool
 	// diskState is that of this node.
 	diskState diskState
-	// renews says that this node brings in the built-in handlers of its release, which all members understand by now.
-	renews bool
+	// upgradesBuiltins says that this node brings in the built-in handlers of its release, which all members understand by now.
+	upgradesBuiltins bool
 }
 
 type peerView struct {
@@ -39,36 +39,36 @@ type peerView struct {
 	since    time.Time
 	release  Release
 	awaited  bool
-	disc     bool
+	disk     bool
 
 	diskState diskState
 }
 
 // publish renews the picture for readers and writers.
 func (m *membership) publish() {
-	m.stir()
+	m.noteActivity()
 	m.noteReleases()
-	v := &clusterView{self: m.cfg.Name, ready: m.boot.ready, releases: map[string]Release{}, keeps: m.keeps(), discs: map[clock.Actor]bool{}}
-	v.diskState = m.closing.keeper.diskState()
+	v := &clusterView{self: m.cfg.Name, ready: m.boot.ready, releases: map[string]Release{}, hasDisk: m.persists(), hasDiskByActor: map[clock.Actor]bool{}}
+	v.diskState = m.retirement.persister.diskState()
 	for _, p := range m.sorted {
 		v.peers = append(v.peers, peerView{
 			name: p.hello.Name, actor: p.actor, ready: p.hello.Ready, leaving: p.hello.Leaving, http: p.hello.HTTP, route: p.hello.Route,
-			restarts: p.hello.Restarts, since: p.since, release: p.hello.release(), awaited: m.boot.awaits(p), disc: p.hello.hasDisc(),
+			restarts: p.hello.Restarts, since: p.since, release: p.hello.release(), awaited: m.boot.awaits(p), disk: p.hello.hasDisk(),
 			diskState: p.hello.diskState(),
 		})
 	}
-	m.space.mu.RLock()
-	v.known = slices.SortedFunc(maps.Values(m.space.facts.Members), func(a, b catalogue.Member) int { return strings.Compare(a.Name, b.Name) })
+	m.store.mu.RLock()
+	v.known = slices.SortedFunc(maps.Values(m.store.facts.Members), func(a, b catalogue.Member) int { return strings.Compare(a.Name, b.Name) })
 	for _, r := range v.known {
-		v.releases[r.Name] = m.space.facts.ReleaseOf(r)
-		v.discs[r.Actor] = m.space.facts.HasDisc(r)
+		v.releases[r.Name] = m.store.facts.ReleaseOf(r)
+		v.hasDiskByActor[r.Actor] = m.store.facts.HasDisc(r)
 	}
-	m.space.mu.RUnlock()
-	v.renews = m.boot.ready && m.space.understands(m.cfg.Release) && m.smallestActor()
+	m.store.mu.RUnlock()
+	v.upgradesBuiltins = m.boot.ready && m.store.understands(m.cfg.Release) && m.hasSmallestActor()
 	if v.ready {
-		m.space.clocks.read(v, m.now, m.wall)
+		m.store.clusterClock.update(v, m.now, m.wall)
 	}
-	if before := m.published.Swap(v); v.renews && (before == nil || !before.renews) {
+	if before := m.published.Swap(v); v.upgradesBuiltins && (before == nil || !before.upgradesBuiltins) {
 		m.do(PrepareHandlers{})
 	}
 }
@@ -88,8 +88,8 @@ func (v *clusterView) isConnected(m catalogue.Member) bool {
 	return slices.ContainsFunc(v.peers, func(p peerView) bool { return p.actor == m.Actor })
 }
 
-// isSolitary says that no other member is known or connected.
-func (v *clusterView) isSolitary() bool {
+// isOnlyMember says that no other member is known or connected.
+func (v *clusterView) isOnlyMember() bool {
 	return len(v.peers) == 0 && len(v.known) == 1 && v.known[0].Name == v.self
 }
 
@@ -99,18 +99,18 @@ func (v *clusterView) hasName(name string) bool {
 		slices.ContainsFunc(v.peers, func(p peerView) bool { return p.name == name })
 }
 
-// maxAway bounds the members that an error names.
-const maxAway = 8
+// maxNamedMembers bounds the members that an error names.
+const maxNamedMembers = 8
 
-// away names those of some known members that are not connected.
-func (v *clusterView) away(known []catalogue.Member) string {
+// disconnected names those of some known members that are not connected.
+func (v *clusterView) disconnected(known []catalogue.Member) string {
 	var names []string
 	for _, m := range known {
 		if m.Name != v.self && !v.isConnected(m) {
 			names = append(names, m.Name)
 		}
 	}
-	return enumerated(names)
+	return joinNames(names)
 }
 
 // errTooFew refuses a write at level quorum, for which only so many of these members are connected.
@@ -120,13 +120,13 @@ func (v *clusterView) errTooFew(kind string, known []catalogue.Member, have int)
 		verb, them = "is", "it"
 	}
 	return fmt.Errorf("%w: ack level quorum needs %d of the %d %s; %s %s down: start %s, or 'kvnode cluster forget' %[7]s if gone permanently",
-		ErrNoQuorum, quorum(len(known)), len(known), kind, v.away(known), verb, them)
+		ErrNoQuorum, quorum(len(known)), len(known), kind, v.disconnected(known), verb, them)
 }
 
-// enumerated names members in an error.
-func enumerated(names []string) string {
-	if more := len(names) - maxAway; more > 0 {
-		names = append(names[:maxAway], fmt.Sprintf("and %d more", more))
+// joinNames names members in an error.
+func joinNames(names []string) string {
+	if more := len(names) - maxNamedMembers; more > 0 {
+		names = append(names[:maxNamedMembers], fmt.Sprintf("and %d more", more))
 	}
 	return strings.Join(names, ", ")
 }

@@ -62,7 +62,7 @@ func TestReadersSeeTheVerdict(t *testing.T) {
 	}
 }
 
-func TestEqualBytesAreNoConflictForReaders(t *testing.T) {
+func TestEqualBytesAreNotAConflictForReaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "trap", "a", "b")
 		isolate(c)
@@ -142,7 +142,7 @@ func TestFailureOfTheHostShowsSiblingsAndIsTriedAgain(t *testing.T) {
 	})
 }
 
-func TestHostThatRecoversJudges(t *testing.T) {
+func TestHostThatRecoversResolves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "broken", "a", "b")
 		fork(t, c.Node("a"), "k", "1", "2")
@@ -248,7 +248,7 @@ func TestJournalNamesAConflictAlikeOnAllNodes(t *testing.T) {
 	})
 }
 
-func TestMergerJudgesOnceItsViewOfTheMembersIsStable(t *testing.T) {
+func TestMergerResolvesOnceItsViewOfTheMembersIsStable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "union", "a", "b", "c")
 		c.Pass(3 * time.Second)

@@ -32,27 +32,27 @@ func (c *Core) listed(o JournalOptions) []Conflict {
 		if o.Table != "" && entry.Table != o.Table || o.Key != "" && entry.Key != o.Key {
 			continue
 		}
-		if c.renew(&entry); entry.Open || !o.Open {
+		if c.refreshEntry(&entry); entry.Open || !o.Open {
 			out = append(out, entry)
 		}
 	}
 	return out
 }
 
-// renew fills in what is so now: whether the siblings are still there, and what readers see of them.
-func (c *Core) renew(entry *Conflict) {
-	t, versions := c.reopen(entry)
+// refreshEntry fills in what is so now: whether the siblings are still there, and what readers see of them.
+func (c *Core) refreshEntry(entry *Conflict) {
+	t, versions := c.refreshOpen(entry)
 	if !entry.Open {
 		entry.State = orDefault(c.journal.ending(entry.ID), Overwritten)
 		return
 	}
 	entry.State = orDefault(entry.State, Pending)
-	c.renewState(t, entry, versions)
+	c.refreshState(t, entry, versions)
 }
 
-// reopen says whether the siblings of an entry are still there, and adds what is known of them.
-func (c *Core) reopen(entry *Conflict) (*table, []replica.Version) {
-	t, err := c.space.table(entry.Table)
+// refreshOpen says whether the siblings of an entry are still there, and adds what is known of them.
+func (c *Core) refreshOpen(entry *Conflict) (*table, []replica.Version) {
+	t, err := c.store.table(entry.Table)
 	if err != nil {
 		return nil, nil
 	}
@@ -64,42 +64,42 @@ func (c *Core) reopen(entry *Conflict) (*table, []replica.Version) {
 	if len(entry.Versions) == 0 {
 		entry.Versions = publicVersions(versions)
 	}
-	base, isNew := c.space.originOf(versions).public()
+	base, isNew := c.store.originOf(versions).public()
 	addOrigin(entry, base, isNew)
 	return t, versions
 }
 
-// renewState brings an open entry in line with the handler that is in force now, without running it.
-func (c *Core) renewState(t *table, entry *Conflict, versions []replica.Version) {
+// refreshState brings an open entry in line with the handler that is in force now, without running it.
+func (c *Core) refreshState(t *table, entry *Conflict, versions []replica.Version) {
 	job, have := c.job(t, entry.Key, versions)
-	q, quarantined := c.space.quarantined(job)
+	q, quarantined := c.store.quarantined(job)
 	v, isCached := c.loader.cached(job)
 	isOfAnother := entry.State == Quarantined && !quarantined || entry.SHA256 != "" && entry.SHA256 != job.handler.SHA256
 	switch {
 	case !have:
 		v = policyView(job.versions, t.options.Unresolved)
-		remember(entry)
+		keepRecordedVerdict(entry)
 		entry.State, entry.Verdict, entry.Value = v.state, kv.VerdictPolicy, v.value
 	case job.handler.Disabled:
-		remember(entry)
+		keepRecordedVerdict(entry)
 		entry.State, entry.Reason, entry.Value = Disabled, job.handler.WhyDisabled(), nil
 		if entry.Verdict != kv.VerdictTrap {
 			entry.Verdict = ""
 		}
 	case isCached && isOfAnother: // the verdict of an earlier handler has come later
-		remember(entry)
+		keepRecordedVerdict(entry)
 		entry.State, entry.Verdict, entry.Reason, entry.Value = v.state, v.verdict, v.reason, v.value
 	case quarantined && !isCached && (isOfAnother || entry.State != Quarantined):
-		remember(entry)
+		keepRecordedVerdict(entry)
 		entry.State, entry.Verdict, entry.Reason, entry.Value = Quarantined, kv.VerdictTrap, q.Reason, nil
 	case isOfAnother:
-		remember(entry)
+		keepRecordedVerdict(entry)
 		entry.State, entry.Verdict, entry.Reason, entry.Value = Pending, "", "", nil
 	}
 }
 
-// remember keeps the verdict that the journal has, before the entry says what is so now.
-func remember(entry *Conflict) {
+// keepRecordedVerdict keeps the verdict that the journal has, before the entry says what is so now.
+func keepRecordedVerdict(entry *Conflict) {
 	if entry.Recorded == nil && entry.Verdict != "" {
 		o := entry.Outcome()
 		entry.Recorded = &o
@@ -112,9 +112,9 @@ func (e *Engine) Conflict(ctx context.Context, id string) (Conflict, error) {
 	if err != nil {
 		return Conflict{}, err
 	}
-	e.core.renew(&entry)
+	e.core.refreshEntry(&entry)
 	if entry.Open {
-		e.judgeNow(ctx, &entry)
+		e.resolveNow(ctx, &entry)
 	}
 	return entry, nil
 }
@@ -132,9 +132,9 @@ func (c *Core) findConflict(id string) (Conflict, error) {
 	return Conflict{}, fmt.Errorf("%w (%d begin with %.40q, give more of it)", ErrNoConflict, len(found), id)
 }
 
-// judgeNow adds what a reader sees of an open conflict to its entry.
-func (e *Engine) judgeNow(ctx context.Context, entry *Conflict) {
-	t, err := e.core.space.table(entry.Table)
+// resolveNow adds what a reader sees of an open conflict to its entry.
+func (e *Engine) resolveNow(ctx context.Context, entry *Conflict) {
+	t, err := e.core.store.table(entry.Table)
 	if err != nil {
 		return
 	}
@@ -143,7 +143,7 @@ func (e *Engine) judgeNow(ctx context.Context, entry *Conflict) {
 		addVerdict(entry, now) // by whom, and at what cost
 	}
 	if seen.State == Unavailable {
-		remember(entry)
+		keepRecordedVerdict(entry)
 	}
 	entry.State, entry.Value, entry.Reason = seen.State, seen.Value, seen.Reason
 	if seen.Deleted && entry.Verdict != kv.VerdictPolicy {

@@ -9,7 +9,7 @@ import (
 
 func TestEveryPartKnowsItsNeighbours(t *testing.T) {
 	c := newSolo(t).core()
-	c.packUp() // begins some of them anew
+	c.setAsideForReplay() // begins some of them anew
 	core := reflect.ValueOf(c).Elem()
 	parts := map[reflect.Type]uintptr{}
 	for field, part := range core.Fields() {

@@ -16,19 +16,19 @@ const (
 	resendAfter = 200 * time.Millisecond
 )
 
-// courier carries objects between homes and those who ask them, beside the mutations.
-type courier struct {
-	*ground
+// piggyback carries objects between homes and those who ask them, beside the mutations.
+type piggyback struct {
+	*env
 
-	members  *membership
-	closing  *closing
-	outgoing *outgoing
-	audit    *audit
+	members    *membership
+	retirement *retirement
+	outgoing   *outgoing
+	audit      *audit
 }
 
 // pack returns the objects of those keys of which a member may lack something.
-func (c courier) pack(table string, epoch uint64, keys []string, to clock.Actor) (out []mutationGroup) {
-	t, err := c.space.tableAt(table, epoch)
+func (pb piggyback) pack(table string, epoch uint64, keys []string, to clock.Actor) (out []mutationGroup) {
+	t, err := pb.store.tableAt(table, epoch)
 	if err != nil || t.options.Local {
 		return nil
 	}
@@ -39,10 +39,10 @@ func (c courier) pack(table string, epoch uint64, keys []string, to clock.Actor)
 	}
 	room := maxHomeBytes
 	for i, p := range t.parts {
-		if len(byPart[i]) == 0 || room <= 0 || c.audit.withholds(p) {
+		if len(byPart[i]) == 0 || room <= 0 || pb.audit.withholds(p) {
 			continue
 		}
-		p.look(func(r *replica.Replica) {
+		p.view(func(r *replica.Replica) {
 			if news := slices.DeleteFunc(byPart[i], func(key string) bool { return r.KnowsKey(to, key) }); len(news) > 0 {
 				out = append(out, mutationGroup{ID: p.id, Delta: r.Pack(news, room).AppendBinary(nil)})
 				room -= len(out[len(out)-1].Delta)
@@ -53,26 +53,26 @@ func (c courier) pack(table string, epoch uint64, keys []string, to clock.Actor)
 }
 
 // join takes objects of a member. Without knowing its seals it cannot: the frame has to come again.
-func (c courier) join(from clock.Actor, seals uint64, objects []mutationGroup) (joined bool, err error) {
-	if !c.closing.knowsSeals(from, seals) {
+func (pb piggyback) join(from clock.Actor, records uint64, objects []mutationGroup) (joined bool, err error) {
+	if !pb.retirement.knowsRetirementsOf(from, records) {
 		return false, nil
 	}
 	for _, g := range objects {
-		if err := c.outgoing.applyGroup(g); err != nil {
+		if err := pb.outgoing.applyGroup(g); err != nil {
 			return false, err
 		}
 	}
 	return true, nil
 }
 
-// carry sends a frame at once, as mutations are: whoever gets it has it. It returns how long it may
+// transmit sends a frame at once, as mutations are: whoever gets it has it. It returns how long it may
 // take. Large ones do not hold heartbeats up.
-func (c courier) carry(to clock.Actor, kind frameKind, msg any) time.Duration {
-	f := Transmit{To: to.String(), Lane: LaneFast, Payload: c.codec.frame(kind, msg), early: true}
+func (pb piggyback) transmit(to clock.Actor, kind frameKind, msg any) time.Duration {
+	f := Transmit{To: to.String(), Lane: LaneFast, Payload: pb.codec.frame(kind, msg), early: true}
 	if len(f.Payload) > frameBytes {
 		f.Lane = LaneBulk
 	}
-	c.do(f)
+	pb.do(f)
 	return time.Duration(len(f.Payload)) * time.Microsecond
 }
 

@@ -16,7 +16,7 @@ import (
 func requireNoLone(t *testing.T, c *enginetest.Cluster) {
 	t.Helper()
 	for _, name := range c.Names() {
-		require.Zero(t, engine.NumLone(c.Node(name).Engine), name)
+		require.Zero(t, engine.NumTombstones(c.Node(name).Engine), name)
 	}
 }
 
@@ -47,7 +47,7 @@ func TestNothingRemainsOfADeleteThatAllMembersHave(t *testing.T) {
 	})
 }
 
-func TestDeleteWaitsForAMemberThatIsAway(t *testing.T) {
+func TestDeleteWaitsForAMemberThatIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openVisible(t, engine.Keep, "remove", "a", "b", "c")
 		part(t, c, "v")
@@ -55,7 +55,7 @@ func TestDeleteWaitsForAMemberThatIsAway(t *testing.T) {
 		remove(t, c.Node("b"), "k")
 		c.Pass(time.Minute)
 		everywhereBut(t, c, "a", "k", "(key not found)")
-		require.Equal(t, 1, engine.NumLone(c.Node("b").Engine))
+		require.Equal(t, 1, engine.NumTombstones(c.Node("b").Engine))
 		c.Converge()
 		c.Pass(5 * time.Second)
 		everywhere(t, c, "k", "(key not found)")
@@ -73,7 +73,7 @@ func everywhereBut(t *testing.T, c *enginetest.Cluster, but, key, want string) {
 	}
 }
 
-func TestDeletesOnBothSidesAreNoConflict(t *testing.T) {
+func TestDeletesOnBothSidesAreNotAConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openVisible(t, engine.Keep, "trap", "a", "b", "c")
 		part(t, c, "v")
@@ -113,14 +113,14 @@ func TestWatcherSeesADeleteOnce(t *testing.T) {
 		}
 		remove(t, c.Node("a"), "k")
 		c.Pass(5 * time.Second)
-		require.Zero(t, engine.NumLone(c.Node("b").Engine))
+		require.Zero(t, engine.NumTombstones(c.Node("b").Engine))
 		synctest.Wait()
 		require.Equal(t, []bool{true, true}, seen, "one at each node")
 	})
 }
 
-// TestDeletesAreHiddenWhenTheOptionsOfTheOtherSideHold: what the losing side has kept of its deletes is shown to nobody, and goes.
-func TestDeletesAreHiddenWhenTheOptionsOfTheOtherSideHold(t *testing.T) {
+// TestDeletesAreHiddenWhenTheOptionsOfTheOtherSideWin: what the losing side has kept of its deletes is shown to nobody, and goes.
+func TestDeletesAreHiddenWhenTheOptionsOfTheOtherSideWin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a", "b", "c")
@@ -173,7 +173,7 @@ func TestDeletesGoThoughWhoDeletedIsGone(t *testing.T) {
 		c.Pass(time.Second)
 		c.Crash("b")
 		c.Pass(time.Second)
-		require.Equal(t, 1, engine.NumLone(c.Node("c").Engine))
+		require.Equal(t, 1, engine.NumTombstones(c.Node("c").Engine))
 		c.Start("b")
 		c.Converge()
 		c.Pass(10 * time.Second)

@@ -133,11 +133,11 @@ func TestHiddenDeletesLoseToAChange(t *testing.T) {
 		require.Empty(t, journal(t, c.Node("b")))
 		require.Len(t, get(t, c.Node("a"), "k").Siblings, 1)
 		remove(t, c.Node("a"), "k")
-		require.Zero(t, engine.NumLone(c.Node("a").Engine), "nothing is left from the first moment")
+		require.Zero(t, engine.NumTombstones(c.Node("a").Engine), "nothing is left from the first moment")
 	})
 }
 
-func TestDeleteOfOneWhoHasNotSeenTheChangeStandsBesideIt(t *testing.T) {
+func TestDeleteOfOneWhoHasNotSeenTheChangeBecomesItsSibling(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openVisible(t, engine.Keep, "remove", "a")
 		put(t, c.Node("a"), "carts", "k", "v")
@@ -151,7 +151,7 @@ func TestDeleteOfOneWhoHasNotSeenTheChangeStandsBesideIt(t *testing.T) {
 		require.Equal(t, []bool{false, true}, deleted(e.Siblings))
 		remove(t, c.Node("a"), "k", engine.WithContext(e.Context))
 		c.Pass(time.Second)
-		require.Zero(t, engine.NumLone(c.Node("a").Engine))
+		require.Zero(t, engine.NumTombstones(c.Node("a").Engine))
 	})
 }
 
@@ -185,7 +185,7 @@ func TestLocalTableShowsDeletesToItsHandler(t *testing.T) {
 		require.Equal(t, []bool{true, false}, deleted(e.Siblings))
 		remove(t, c.Node("a"), "k")
 		c.Pass(time.Second)
-		require.Zero(t, engine.NumLone(c.Node("a").Engine))
+		require.Zero(t, engine.NumTombstones(c.Node("a").Engine))
 		require.Zero(t, info(t, c.Node("a"), "carts").Unstable)
 	})
 }
@@ -239,7 +239,7 @@ func TestConflictIsResolvedWithItsDelete(t *testing.T) {
 		require.NoError(t, err)
 		everywhere(t, c, "k", "(key not found)")
 		c.Pass(5 * time.Second)
-		require.Zero(t, engine.NumLone(c.Node("a").Engine))
+		require.Zero(t, engine.NumTombstones(c.Node("a").Engine))
 	})
 }
 
@@ -253,7 +253,7 @@ func TestLatestDeleteIsSettled(t *testing.T) {
 		everywhere(t, c, "k", "(key not found)")
 		require.Zero(t, info(t, c.Node("b"), "carts").Conflicts)
 		c.Pass(5 * time.Second)
-		require.Zero(t, engine.NumLone(c.Node("a").Engine))
+		require.Zero(t, engine.NumTombstones(c.Node("a").Engine))
 	})
 }
 

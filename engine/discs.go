@@ -13,69 +13,69 @@ import (
 // and counts for none. A node whose disc fails goes on as another incarnation without one: nobody can take what that one confirms for a copy on disc, whatever frames
 // are lost. Once a disc works again everything is written there before anybody is told (see filling).
 
-// hasDisc is a flag in the digest that tells the release.
-const hasDisc = 1
+// flagHasDisk is a flag in the digest that tells the release.
+const flagHasDisk = 1
 
-// withDisc tells in a hello that its sender keeps tables on disc. It changes the digests.
-func withDisc(digests []tableDigest) []tableDigest {
+// withDiskFlag tells in a hello that its sender keeps tables on disc. It changes the digests.
+func withDiskFlag(digests []tableDigest) []tableDigest {
 	if n := len(digests); n > 0 && digests[n-1].Table == releaseDigest {
-		digests[n-1].Clocks |= hasDisc
+		digests[n-1].Clocks |= flagHasDisk
 	}
 	return digests
 }
 
-// hasDisc says whether the sender of a hello keeps tables on disc.
-func (h helloFrame) hasDisc() bool {
-	return h.release() >= releaseThree && h.Tables[len(h.Tables)-1].Clocks&hasDisc != 0
+// hasDisk says whether the sender of a hello keeps tables on disc.
+func (h helloFrame) hasDisk() bool {
+	return h.release() >= releaseThree && h.Tables[len(h.Tables)-1].Clocks&flagHasDisk != 0
 }
 
-// enlistDisc writes into the catalogue that this incarnation has a disc, unless that is there: others count it for a quorum while it is away.
-func (m *membership) enlistDisc() {
-	if !m.hasUnlistedDisc() {
+// registerDisk writes into the catalogue that this incarnation has a disc, unless that is there: others count it for a quorum while it is away.
+func (m *membership) registerDisk() {
+	if !m.hasUnregisteredDisk() {
 		return
 	}
 	_, events, err := m.putCatalogue(catalogue.KeyDisk+m.cfg.Name, m.codec.Encode(catalogue.Disk{Actor: m.cfg.Actor}), m.stamp())
 	m.reportWritten(events, err)
 }
 
-// enlistDiscAgain does so when somebody who had forgotten this member has deleted the record. A disc that was filled just now may lack what was confirmed last.
-func (m *membership) enlistDiscAgain() {
-	if !m.hasUnlistedDisc() {
+// reregisterDisk does so when somebody who had forgotten this member has deleted the record. A disc that was filled just now may lack what was confirmed last.
+func (m *membership) reregisterDisk() {
+	if !m.hasUnregisteredDisk() {
 		return
 	}
-	m.closing.keeper.afterwards(func(failed error) {
+	m.retirement.persister.whenDurable(func(failed error) {
 		if failed == nil {
-			m.enlistDisc()
+			m.registerDisk()
 		}
 	})
 }
 
-func (m *membership) hasUnlistedDisc() bool {
-	m.space.mu.RLock()
-	defer m.space.mu.RUnlock()
-	return m.keeps() && !m.space.facts.HasDisc(catalogue.Member{Name: m.cfg.Name, Actor: m.cfg.Actor})
+func (m *membership) hasUnregisteredDisk() bool {
+	m.store.mu.RLock()
+	defer m.store.mu.RUnlock()
+	return m.persists() && !m.store.facts.HasDisc(catalogue.Member{Name: m.cfg.Name, Actor: m.cfg.Actor})
 }
 
-// keeps says whether this node keeps tables on disc, and tells others so.
-func (g *ground) keeps() bool { return g.space.hasDisc() && g.cfg.Release >= releaseThree }
+// persists says whether this node keeps tables on disc, and tells others so.
+func (en *env) persists() bool { return en.store.hasDisk() && en.cfg.Release >= releaseThree }
 
-// withDiscs are the known members that keep tables on disc.
-func (v *clusterView) withDiscs() []catalogue.Member {
-	return slices.DeleteFunc(slices.Clone(v.known), func(m catalogue.Member) bool { return !v.discs[m.Actor] })
+// membersWithDisks are the known members that keep tables on disc.
+func (v *clusterView) membersWithDisks() []catalogue.Member {
+	return slices.DeleteFunc(slices.Clone(v.known), func(m catalogue.Member) bool { return !v.hasDiskByActor[m.Actor] })
 }
 
-// reachableOnDisc refuses a write to a table on disc that cannot be acknowledged at its level, before anything is applied.
-func (v *clusterView) reachableOnDisc(t *table, level AckLevel) error {
+// reachableOnDisk refuses a write to a table on disc that cannot be acknowledged at its level, before anything is applied.
+func (v *clusterView) reachableOnDisk(t *table, level AckLevel) error {
 	have := 0
-	if v.keeps {
+	if v.hasDisk {
 		have++
 	}
 	for _, p := range v.peers {
-		if p.disc && p.awaited && !t.options.Local {
+		if p.disk && p.awaited && !t.options.Local {
 			have++
 		}
 	}
-	known := v.withDiscs()
+	known := v.membersWithDisks()
 	here := slices.DeleteFunc(slices.Clone(known), func(m catalogue.Member) bool { return m.Name != v.self && !v.isConnected(m) })
 	switch {
 	case have == 0 && t.options.Local:
@@ -91,21 +91,21 @@ func (v *clusterView) reachableOnDisc(t *table, level AckLevel) error {
 	return nil
 }
 
-// stored says where a new table is kept, and refuses one on disc that nobody could keep there, or that somebody does not understand. The error says what to do about that,
+// resolveStorage says where a new table is kept, and refuses one on disc that nobody could keep there, or that somebody does not understand. The error says what to do about that,
 // or else instead.
-func (g *ground) stored(o TableOptions, instead string) (TableOptions, error) {
-	if o.Storage = cmp.Or(o.Storage, g.cfg.Storage); o.Storage != OnDisk {
+func (en *env) resolveStorage(o TableOptions, instead string) (TableOptions, error) {
+	if o.Storage = cmp.Or(o.Storage, en.cfg.Storage); o.Storage != OnDisk {
 		if o.Storage = ""; o.Sync != "" {
 			return o, fmt.Errorf("%w: sync %q: give the table storage %q too", ErrBadOption, o.Sync, OnDisk)
 		}
 		return o, nil
 	}
-	v := g.published.Load()
-	if !g.space.understands(releaseThree) {
-		return o, fmt.Errorf("storage %q: %w (%s); or %s", o.Storage, kv.ErrOldMembers, v.before(releaseThree), instead)
+	v := en.published.Load()
+	if !en.store.understands(releaseThree) {
+		return o, fmt.Errorf("storage %q: %w (%s); or %s", o.Storage, kv.ErrOldMembers, v.membersBelow(releaseThree), instead)
 	}
-	if !v.keeps && (o.Local || !slices.ContainsFunc(v.peers, func(p peerView) bool { return p.disc })) {
-		if g.cfg.Disk != nil || !o.Local && g.space.knowsOfDisc() {
+	if !v.hasDisk && (o.Local || !slices.ContainsFunc(v.peers, func(p peerView) bool { return p.disk })) {
+		if en.cfg.Disk != nil || !o.Local && en.store.knowsOfDisk() {
 			return o, fmt.Errorf("%w (storage %q: no connected member has a disc that works; try again when one is back and has room, or %s)", ErrNoQuorum, o.Storage, instead)
 		}
 		return o, fmt.Errorf("%w: storage %q: no connected member has a disc that works: start members with a data directory (--data), or %s", ErrBadOption, o.Storage, instead)
@@ -113,15 +113,15 @@ func (g *ground) stored(o TableOptions, instead string) (TableOptions, error) {
 	return o, nil
 }
 
-// knowsOfDisc says whether some known member has had a disk: it may be unreachable, or its disk may be full.
-func (s *space) knowsOfDisc() bool {
+// knowsOfDisk says whether some known member has had a disk: it may be unreachable, or its disk may be full.
+func (s *store) knowsOfDisk() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return len(s.facts.Discs) > 0
 }
 
-// asFound are the options with which somebody asks for a table that is there: without a storage, an order or a time to live any is right, and so is any sync without one, or one that waits as long.
-func asFound(asked, there TableOptions) TableOptions {
+// matchedTo are the options with which somebody asks for a table that is there: without a storage, an order or a time to live any is right, and so is any sync without one, or one that waits as long.
+func matchedTo(asked, there TableOptions) TableOptions {
 	switch asked.Storage {
 	case "":
 		asked.Storage = there.Storage
@@ -133,16 +133,16 @@ func asFound(asked, there TableOptions) TableOptions {
 		asked.Sync = there.Sync
 	}
 	asked.Order, asked.TTL = cmp.Or(asked.Order, there.Order), cmp.Or(asked.TTL, there.TTL)
-	return recorded(asked)
+	return withoutDefaults(asked)
 }
 
-// before names the members that do not understand a release.
-func (v *clusterView) before(r Release) string {
+// membersBelow names the members that do not understand a release.
+func (v *clusterView) membersBelow(r Release) string {
 	var names []string
 	for _, m := range v.known {
 		if v.releases[m.Name] < r {
 			names = append(names, m.Name)
 		}
 	}
-	return enumerated(names)
+	return joinNames(names)
 }

@@ -23,8 +23,8 @@ func putTo(t *testing.T, n *enginetest.Node, key, value string, level engine.Ack
 	return w.Acked, err
 }
 
-// onTwoDiscs starts a and b, each with a disc.
-func onTwoDiscs(t *testing.T) (c *enginetest.Cluster, a, b *enginetest.Disk) {
+// onTwoDisks starts a and b, each with a disc.
+func onTwoDisks(t *testing.T) (c *enginetest.Cluster, a, b *enginetest.Disk) {
 	t.Helper()
 	c, a, b = enginetest.NewCluster(t, 1), &enginetest.Disk{}, &enginetest.Disk{}
 	require.NoError(t, c.Start("a", a.Use).AwaitReady(t.Context()))
@@ -32,18 +32,18 @@ func onTwoDiscs(t *testing.T) (c *enginetest.Cluster, a, b *enginetest.Disk) {
 	return c, a, b
 }
 
-func createOnDisc(t *testing.T, n *enginetest.Node) {
+func createOnDisk(t *testing.T, n *enginetest.Node) {
 	t.Helper()
 	_, err := n.CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk})
 	require.NoError(t, err)
 }
 
-func TestLevelsOfATableOnDiscCountMembersWithADisc(t *testing.T) {
+func TestLevelsOfATableOnDiskCountMembersWithADisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _, _ := onTwoDiscs(t)
+		c, _, _ := onTwoDisks(t)
 		c.StartAll("c")
 		c.Converge()
-		createOnDisc(t, c.Node("c"))
+		createOnDisk(t, c.Node("c"))
 		for _, from := range []string{"a", "c"} {
 			for _, tc := range []struct {
 				level engine.AckLevel
@@ -72,36 +72,36 @@ func TestLevelsOfATableOnDiscCountMembersWithADisc(t *testing.T) {
 	})
 }
 
-func TestTableOnDiscIsThereAfterAllProcessesHaveEnded(t *testing.T) {
+func TestTableOnDiskIsThereAfterAllProcessesHaveExited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
-		discs := map[string]*enginetest.Disk{"a": {}, "b": {}, "c": {}}
-		for name, d := range discs {
+		disks := map[string]*enginetest.Disk{"a": {}, "b": {}, "c": {}}
+		for name, d := range disks {
 			require.NoError(t, c.Start(name, d.Use).AwaitReady(t.Context()))
 		}
-		createOnDisc(t, c.Node("a"))
-		for name := range discs {
+		createOnDisk(t, c.Node("a"))
+		for name := range disks {
 			_, err := putTo(t, c.Node(name), name, "of "+name, engine.AckLocal)
 			require.NoError(t, err)
 		}
-		for name := range discs {
+		for name := range disks {
 			c.Crash(name)
 		}
 		c.Pass(time.Minute)
-		for name, d := range discs {
+		for name, d := range disks {
 			c.Start(name, d.Use)
 		}
-		for name := range discs {
+		for name := range disks {
 			require.NoError(t, c.Node(name).AwaitReady(t.Context()))
 		}
 		c.Converge()
-		for name := range discs {
+		for name := range disks {
 			require.Equal(t, "of "+name, c.Node("b").Value(t.Context(), "t", name))
 		}
 	})
 }
 
-func TestTableOnDiscIsRefusedWhereNobodyCouldKeepIt(t *testing.T) {
+func TestTableOnDiskIsRefusedWhereNobodyCouldKeepIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a")
@@ -131,8 +131,8 @@ func TestStorageThatNobodyNamesIsThatOfTheNodeOrOfTheTable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		var a, b enginetest.Disk
-		onDisc := func(cfg *engine.Config) { cfg.Storage = engine.OnDisk }
-		require.NoError(t, c.Start("a", a.Use, onDisc).AwaitReady(t.Context()))
+		onDisk := func(cfg *engine.Config) { cfg.Storage = engine.OnDisk }
+		require.NoError(t, c.Start("a", a.Use, onDisk).AwaitReady(t.Context()))
 		require.NoError(t, c.Start("b", b.Use).AwaitReady(t.Context()))
 		create := func(at, table string, s engine.Storage) (engine.Storage, error) {
 			info, err := c.Node(at).CreateTable(t.Context(), table, engine.TableOptions{Storage: s})
@@ -165,10 +165,10 @@ func TestStorageThatNobodyNamesIsThatOfTheNodeOrOfTheTable(t *testing.T) {
 }
 
 // A node whose disc is full goes on as another incarnation, which counts for no level until there is room again.
-func TestFullDiscStopsNobodyAndIsUsedAgainOnceThereIsRoom(t *testing.T) {
+func TestFullDiskStopsNobodyAndIsUsedAgainOnceThereIsRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, a, _ := onTwoDiscs(t)
-		createOnDisc(t, c.Node("a"))
+		c, a, _ := onTwoDisks(t)
+		createOnDisk(t, c.Node("a"))
 		acked, err := putTo(t, c.Node("a"), "early", "v", engine.AckAll)
 		require.NoError(t, err)
 		require.Equal(t, 2, acked)
@@ -201,10 +201,10 @@ func TestFullDiscStopsNobodyAndIsUsedAgainOnceThereIsRoom(t *testing.T) {
 }
 
 // Whoever closes the incarnation waits for its writers.
-func TestWriterIsAnsweredAtOnceWhenTheDiscFailsBeneathIt(t *testing.T) {
+func TestWriterIsAnsweredAtOnceWhenTheDiskFailsBeneathIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, a, _ := onTwoDiscs(t)
-		createOnDisc(t, c.Node("a"))
+		c, a, _ := onTwoDisks(t)
+		createOnDisk(t, c.Node("a"))
 		a.SetFull(true)
 		began := time.Now()
 		_, err := putTo(t, c.Node("a"), "k", "v", engine.AckAll)
@@ -213,12 +213,12 @@ func TestWriterIsAnsweredAtOnceWhenTheDiscFailsBeneathIt(t *testing.T) {
 	})
 }
 
-func TestDroppedTableLeavesNothingOnDisc(t *testing.T) {
+func TestDroppedTableLeavesNothingOnDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		var a enginetest.Disk
 		require.NoError(t, c.Start("a", a.Use).AwaitReady(t.Context()))
-		createOnDisc(t, c.Node("a"))
+		createOnDisk(t, c.Node("a"))
 		for _, key := range []string{"a", "b", "c", "d", "e"} {
 			_, err := putTo(t, c.Node("a"), key, "v", engine.AckLocal)
 			require.NoError(t, err)
@@ -231,13 +231,13 @@ func TestDroppedTableLeavesNothingOnDisc(t *testing.T) {
 }
 
 // Writers of a table that is written lazily do not wait for any disc, and what is told to others as safe does.
-func TestWritersDoNotWaitForADiscThatIsWrittenLazily(t *testing.T) {
+func TestWritersDoNotWaitForADiskThatIsWrittenLazily(t *testing.T) {
 	for _, tc := range []struct {
 		sync  engine.Sync
 		waits bool
 	}{{"", true}, {engine.SyncAlways, true}, {"200ms", false}, {engine.SyncNever, false}} {
 		synctest.Test(t, func(t *testing.T) {
-			c, _, b := onTwoDiscs(t)
+			c, _, b := onTwoDisks(t)
 			_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk, Sync: tc.sync})
 			require.NoError(t, err)
 			c.Pass(time.Second)
@@ -255,7 +255,7 @@ func TestWritersDoNotWaitForADiscThatIsWrittenLazily(t *testing.T) {
 	}
 }
 
-func TestFullDiscIsNoReasonToRestartWithoutTablesThere(t *testing.T) {
+func TestFullDiskIsNotAReasonToRestartWithoutTablesThere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		var a, b enginetest.Disk
@@ -274,7 +274,7 @@ func TestFullDiscIsNoReasonToRestartWithoutTablesThere(t *testing.T) {
 		a.SetFull(false)
 		c.Node("a").MoveTo(a.Spare())
 		c.Pass(time.Second)
-		createOnDisc(t, c.Node("a"))
+		createOnDisk(t, c.Node("a"))
 		require.NoError(t, c.Restarted("b").AwaitReady(t.Context()), "somebody may have counted on its disc")
 		for _, from := range []string{"a", "b"} {
 			acked, err := putTo(t, c.Node(from), from, "v", engine.AckAll)
@@ -287,10 +287,10 @@ func TestFullDiscIsNoReasonToRestartWithoutTablesThere(t *testing.T) {
 	})
 }
 
-func TestSyncOfTheEarlierCreatorHoldsAfterASplit(t *testing.T) {
+func TestSyncOfTheEarlierCreatorWinsAfterASplit(t *testing.T) {
 	for _, tc := range []struct{ earlier, later engine.Sync }{{engine.SyncNever, ""}, {"", engine.SyncNever}} {
 		synctest.Test(t, func(t *testing.T) {
-			c, _, b := onTwoDiscs(t)
+			c, _, b := onTwoDisks(t)
 			isolate(c)
 			c.Pass(2 * time.Second)
 			_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk, Sync: tc.earlier})
@@ -308,10 +308,10 @@ func TestSyncOfTheEarlierCreatorHoldsAfterASplit(t *testing.T) {
 	}
 }
 
-func TestDiscIsOfOneMomentThoughClientsWriteWhileItIsFilled(t *testing.T) {
+func TestDiskIsAConsistentSnapshotThoughClientsWriteWhileItIsRebuilt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, a, _ := onTwoDiscs(t)
-		createOnDisc(t, c.Node("a"))
+		c, a, _ := onTwoDisks(t)
+		createOnDisk(t, c.Node("a"))
 		put := func(i int) error {
 			_, err := putTo(t, c.Node("a"), strconv.Itoa(i%2000), strings.Repeat("v", i%3000), engine.AckLocal)
 			return err
@@ -342,7 +342,7 @@ func TestDiscIsOfOneMomentThoughClientsWriteWhileItIsFilled(t *testing.T) {
 	})
 }
 
-func TestTableOnDiscIsRestoredIntoMemoryWhereNobodyHasADisc(t *testing.T) {
+func TestTableOnDiskIsRestoredIntoMemoryWhereNobodyHasADisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		var a enginetest.Disk

@@ -36,14 +36,14 @@ type spaceReporter interface {
 }
 
 // diskState is the state of this node's disk.
-func (k *keeper) diskState() (s diskState) {
-	if k.disc == nil {
+func (ps *persister) diskState() (s diskState) {
+	if ps.disk == nil {
 		return 0
 	}
-	if !k.space.hasDisc() {
+	if !ps.store.hasDisk() {
 		s |= diskFailed
 	}
-	if d, ok := k.disc.(spaceReporter); ok {
+	if d, ok := ps.disk.(spaceReporter); ok {
 		switch isLow, isExhausted := d.Space(); {
 		case isExhausted:
 			s |= diskLow | diskExhausted
@@ -55,10 +55,10 @@ func (k *keeper) diskState() (s diskState) {
 }
 
 // announceDiskState tells writers and other members when the state has changed.
-func (k *keeper) announceDiskState() {
-	if k.diskState() != k.published.Load().diskState {
-		k.members.publish()
-		k.nextHello = k.now
+func (ps *persister) announceDiskState() {
+	if ps.diskState() != ps.published.Load().diskState {
+		ps.members.publish()
+		ps.nextHello = ps.now
 	}
 }
 
@@ -88,29 +88,29 @@ func (v *clusterView) countDisks(bad diskState, isLocal bool) (usable int, other
 			usable++
 		}
 	}
-	count(v.self, v.keeps, v.diskState)
+	count(v.self, v.hasDisk, v.diskState)
 	for _, p := range v.peers {
 		if !isLocal {
-			count(p.name, p.disc && p.awaited, p.diskState)
+			count(p.name, p.disk && p.awaited, p.diskState)
 		}
 	}
 	return usable, others
 }
 
 // admitWrites refuses writes that cannot be acknowledged at their level, before anything is applied.
-func (g *ground) admitWrites(t *table, ws []replica.Write, level AckLevel) error {
-	if err := g.checkSpace(t, ws, level); err != nil {
+func (en *env) admitWrites(t *table, ws []replica.Write, level AckLevel) error {
+	if err := en.checkSpace(t, ws, level); err != nil {
 		return err
 	}
-	return g.reachable(t, level)
+	return en.reachable(t, level)
 }
 
 // checkSpace refuses writes for which fewer disks have room than their level needs.
-func (g *ground) checkSpace(t *table, ws []replica.Write, level AckLevel) error {
-	if !t.isKept {
+func (en *env) checkSpace(t *table, ws []replica.Write, level AckLevel) error {
+	if !t.isPersistent {
 		return nil
 	}
-	v, bad := g.published.Load(), diskExhausted
+	v, bad := en.published.Load(), diskExhausted
 	if slices.ContainsFunc(ws, func(w replica.Write) bool { return !w.Delete }) {
 		bad = diskLow
 	}
@@ -130,51 +130,51 @@ func (v *clusterView) disksNeeded(t *table, level AckLevel) int {
 	case level == AckOne:
 		return 2
 	case level == AckQuorum:
-		return quorum(len(v.withDiscs()))
+		return quorum(len(v.membersWithDisks()))
 	}
 	return 1
 }
 
 // checkDisksForAlter also refuses to move a table to disk while no disk has room for new values.
-func (g *ground) checkDisksForAlter(t *table, to Storage) error {
-	usable, full := g.published.Load().countDisks(diskLow, t.options.Local)
-	if to == OnDisk && !t.isKept && usable == 0 && len(full) > 0 {
+func (en *env) checkDisksForAlter(t *table, to Storage) error {
+	usable, full := en.published.Load().countDisks(diskLow, t.options.Local)
+	if to == OnDisk && !t.isPersistent && usable == 0 && len(full) > 0 {
 		return errNoRoom(full)
 	}
-	return g.checkCatalogueDisks()
+	return en.checkCatalogueDisks()
 }
 
 // checkCatalogueDisks refuses a change of the catalogue that a restart would undo: there are
 // members with disks, and none of these takes anything.
-func (g *ground) checkCatalogueDisks() error {
-	v := g.published.Load()
-	usable, broken := v.countDisks(diskExhausted|diskFailed, false)
-	if usable > 0 || len(broken) == 0 {
+func (en *env) checkCatalogueDisks() error {
+	v := en.published.Load()
+	usable, corrupt := v.countDisks(diskExhausted|diskFailed, false)
+	if usable > 0 || len(corrupt) == 0 {
 		return nil
 	}
 	if _, full := v.countDisks(diskExhausted, false); len(full) > 0 {
 		return errNoReserve(full)
 	}
 	return fmt.Errorf("%w (a restart would undo this change, since the disk does not work at %s: see 'kvnode cluster health')",
-		ErrNoQuorum, enumerated(broken))
+		ErrNoQuorum, joinNames(corrupt))
 }
 
 func errNoRoom(members []string) error {
-	return fmt.Errorf("%w (at %s): delete keys, drop a table, or free space there", kv.ErrDiskFull, enumerated(members))
+	return fmt.Errorf("%w (at %s): delete keys, drop a table, or free space there", kv.ErrDiskFull, joinNames(members))
 }
 
 func errNoReserve(members []string) error {
-	return fmt.Errorf("%w (at %s, including the reserve): remove other files there, or enlarge the disk", kv.ErrDiskFull, enumerated(members))
+	return fmt.Errorf("%w (at %s, including the reserve): remove other files there, or enlarge the disk", kv.ErrDiskFull, joinNames(members))
 }
 
 // checkCatalogueSaved is checkCatalogueDisks for a change that was admitted before the disks failed.
-func (q *waiting) checkCatalogueSaved(w *waiter) error {
-	if len(w.dots) == 0 || w.dots[0].p != q.space.catalogue || q.space.hasDisc() {
+func (tr *ackTracker) checkCatalogueSaved(w *waiter) error {
+	if len(w.dots) == 0 || w.dots[0].p != tr.store.catalogue || tr.store.hasDisk() {
 		return nil
 	}
-	hasFailed := q.keeper.disc != nil
-	for _, p := range q.members.sorted {
-		if p.hello.hasDisc() && q.knows(p.actor, w) {
+	hasFailed := tr.persister.disk != nil
+	for _, p := range tr.members.sorted {
+		if p.hello.hasDisk() && tr.knows(p.actor, w) {
 			return nil
 		}
 		hasFailed = hasFailed || p.hello.diskState()&diskFailed != 0
@@ -195,7 +195,7 @@ func (e *Engine) IsOnOtherDisks(ctx context.Context) bool {
 		select {
 		case isCovered := <-check.answer:
 			return isCovered
-		case <-time.After(shiftPoll):
+		case <-time.After(storagePoll):
 		case <-ctx.Done():
 			return false
 		case <-e.ctx.Done():
@@ -214,23 +214,23 @@ func (q *coverCheck) apply(c *Core) {
 	if len(q.answer) > 0 {
 		return
 	}
-	k, peers := &c.keeper, c.keeper.peersWithDiscs()
+	k, peers := &c.persister, c.persister.peersWithDisks()
 	isOnlyHere := func(t *table) bool {
-		return t.isKept && t.options.Local && slices.ContainsFunc(t.parts[:], (*partition).hasKeys)
+		return t.isPersistent && t.options.Local && slices.ContainsFunc(t.parts[:], (*partition).hasKeys)
 	}
-	if !c.boot.ready || len(c.boot.luggage) > 0 || len(c.space.tablesWhere(isOnlyHere)) > 0 ||
-		len(peers) < quorum(len(c.published.Load().withDiscs())) {
+	if !c.boot.ready || len(c.boot.toReplay) > 0 || len(c.store.tablesWhere(isOnlyHere)) > 0 ||
+		len(peers) < quorum(len(c.published.Load().membersWithDisks())) {
 		q.answer <- false
 		return
 	}
-	isCovered := !slices.ContainsFunc(peers, func(p *peer) bool { return !c.space.catalogue.isCoveredBy(p.actor) })
-	for _, t := range c.space.tablesWhere(func(t *table) bool { return t.isKept && !t.options.Local }) {
+	isCovered := !slices.ContainsFunc(peers, func(p *peer) bool { return !c.store.catalogue.isCoveredBy(p.actor) })
+	for _, t := range c.store.tablesWhere(func(t *table) bool { return t.isPersistent && !t.options.Local }) {
 		if q.clocks[t] == nil {
 			for _, p := range t.parts {
 				q.clocks[t] = append(q.clocks[t], p.clock())
 			}
 		}
-		isCovered = k.discsCover(t, q.clocks[t]) && k.isOnAllDiscs(t) && isCovered
+		isCovered = k.disksCover(t, q.clocks[t]) && k.isOnAllDisks(t) && isCovered
 	}
 	if isCovered {
 		q.answer <- true

@@ -19,14 +19,14 @@ import (
 // Contested returns the tables whose names a census has too. There are none while a member of an
 // earlier release would go on serving them.
 func (e *Engine) Contested() (names []string) {
-	s := e.core.space
+	s := e.core.store
 	if !s.understands(releaseSix) {
 		return nil
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for name := range s.facts.Taken {
-		if t, isOpen := s.tables[name]; isOpen && !s.isDisplacedLocked(t) {
+		if t, isOpen := s.tables[name]; isOpen && !s.isRenamedLocked(t) {
 			names = append(names, name)
 		}
 	}
@@ -34,7 +34,7 @@ func (e *Engine) Contested() (names []string) {
 	return names
 }
 
-// Displace lets a contested table go on under another name, if isTaken confirms that the consistent one
+// Displace lets a contested table go on under another name, if isBuiltinName confirms that the consistent one
 // is there. A census alone may be late.
 func (e *Engine) Displace(ctx context.Context, name string, isTaken func() bool) error {
 	t, err := e.readable(ctx, name)
@@ -53,18 +53,18 @@ func (e *Engine) Displace(ctx context.Context, name string, isTaken func() bool)
 
 // successorOf finds a free name, after the member that has created a table or else this one.
 func (c *Core) successorOf(t *table) string {
-	node, creations := c.cfg.Name, creationsIn(c.codec.Codec, c.space.catalogue.versions(catalogue.KeyTable+t.name))
+	node, creations := c.cfg.Name, creationsIn(c.codec.Codec, c.store.catalogue.versions(catalogue.KeyTable+t.name))
 	for _, m := range slices.Backward(c.published.Load().known) {
 		if slices.ContainsFunc(creations, func(by creation) bool { return by.actor == m.Actor }) {
 			node = m.Name
 		}
 	}
-	c.space.mu.RLock()
-	defer c.space.mu.RUnlock()
+	c.store.mu.RLock()
+	defer c.store.mu.RUnlock()
 	node = "." + node[:min(len(node), maxNameBytes/2)]
 	for i, suffix := 2, node; ; i, suffix = i+1, node+"."+strconv.Itoa(i) {
 		name := t.name[:min(len(t.name), maxNameBytes-len(suffix))] + suffix
-		if _, isKnown := c.space.facts.Tables[name]; !isKnown && !c.space.facts.Taken[name] {
+		if _, isKnown := c.store.facts.Tables[name]; !isKnown && !c.store.facts.Taken[name] {
 			return name
 		}
 	}
@@ -75,8 +75,8 @@ func (c *Core) successorOf(t *table) string {
 func (e *Engine) MoveDisplaced(ctx context.Context) (err error) {
 	v := e.core.published.Load()
 	isFirst := !slices.ContainsFunc(v.peers, func(p peerView) bool { return p.ready && p.name < v.self })
-	for _, t := range e.core.space.displacedTables() {
-		if v.ready && e.core.space.understands(releaseSix) && (isFirst || t.options.Local) {
+	for _, t := range e.core.store.renamedTables() {
+		if v.ready && e.core.store.understands(releaseSix) && (isFirst || t.options.Local) {
 			err = errors.Join(err, e.move(ctx, t))
 		}
 	}
@@ -86,32 +86,32 @@ func (e *Engine) MoveDisplaced(ctx context.Context) (err error) {
 // Vacate drops a displaced table after a last move, so that its name can be given to another. It fails
 // with ErrNoQuorum while a member is away that may still bring keys.
 func (e *Engine) Vacate(ctx context.Context, name string) error {
-	t, _ := e.core.space.table(name) // where there is none, none is in the way
-	if t == nil || !e.core.space.isDisplaced(t) {
+	t, _ := e.core.store.table(name) // where there is none, none is in the way
+	if t == nil || !e.core.store.isRenamed(t) {
 		return nil
 	}
-	if err := e.gatherDisplaced(ctx, t); err != nil {
+	if err := e.drainRenamed(ctx, t); err != nil {
 		return err
 	}
 	err := e.drop(ctx, name, func(held []replica.Version) ([]byte, error) {
 		if fact, _ := catalogue.TableOf(e.core.codec.Codec, held); !fact.Live || fact.Epoch != t.epoch {
-			return nil, errAsItIs // somebody else was quicker, and may have made the next
+			return nil, errUnchanged // somebody else was quicker, and may have made the next
 		}
 		return e.core.codec.Encode(catalogue.Table{Epoch: t.epoch + 1, Options: t.options}), nil
 	})
-	if errors.Is(err, errAsItIs) {
+	if errors.Is(err, errUnchanged) {
 		return nil
 	}
 	return err
 }
 
-// gatherDisplaced moves all that any member has of a table, once all know that they are to write no more.
-func (e *Engine) gatherDisplaced(ctx context.Context, t *table) error {
+// drainRenamed moves all that any member has of a table, once all know that they are to write no more.
+func (e *Engine) drainRenamed(ctx context.Context, t *table) error {
 	v := e.core.published.Load()
-	if away := v.away(v.known); away != "" {
+	if away := v.disconnected(v.known); away != "" {
 		return fmt.Errorf("%w: an earlier table of this name was renamed, and members that are down may still bring keys for it: start %s", ErrNoQuorum, away)
 	}
-	if err := e.awaitRecord(ctx, e.core.space.recordDots(catalogue.KeyRenamed+t.name)...); err != nil {
+	if err := e.awaitRecord(ctx, e.core.store.recordDots(catalogue.KeyRenamed+t.name)...); err != nil {
 		return err
 	}
 	if err := e.catchUp(ctx, e.core.cfg.AckTimeout); err != nil {
@@ -124,10 +124,10 @@ func (e *Engine) move(ctx context.Context, t *table) error {
 	e.moving.Lock()
 	defer e.moving.Unlock()
 	to := &restored{Table: e.core.archived(t)}
-	e.core.space.mu.RLock()
-	name, _ := e.core.space.facts.Successor(t.name, t.epoch)
-	_, wasMade := e.core.space.facts.Tables[name]
-	e.core.space.mu.RUnlock()
+	e.core.store.mu.RLock()
+	name, _ := e.core.store.facts.Successor(t.name, t.epoch)
+	_, wasMade := e.core.store.facts.Tables[name]
+	e.core.store.mu.RUnlock()
 	if wasMade && !slices.ContainsFunc(t.parts[:], (*partition).hasKeys) {
 		return nil
 	}
@@ -135,7 +135,7 @@ func (e *Engine) move(ctx context.Context, t *table) error {
 		to.Options.Handler = name
 	}
 	to.Name, to.count.Name = name, name
-	o := &restoration{Engine: e, now: to}
+	o := &restoration{Engine: e, current: to}
 	err := o.makeSuccessor(ctx)
 	for keys := range slices.Chunk(slices.Collect(t.allKeys()), backend.RestoreKeys) {
 		if err == nil {
@@ -150,17 +150,17 @@ func (e *Engine) move(ctx context.Context, t *table) error {
 
 // makeSuccessor creates the table, and gives it the handler unless it has one.
 func (o *restoration) makeSuccessor(ctx context.Context) error {
-	if err := o.makeTable(ctx, o.now); err != nil {
+	if err := o.makeTable(ctx, o.current); err != nil {
 		return err
 	}
-	t, err := o.core.space.table(o.now.Name)
+	t, err := o.core.store.table(o.current.Name)
 	if err != nil {
 		return err
 	}
-	if _, hasHandler := o.core.space.handler(t); hasHandler || o.now.Handler == nil {
+	if _, hasHandler := o.core.store.handler(t); hasHandler || o.current.Handler == nil {
 		return nil
 	}
-	return o.writeHandler(ctx, o.now)
+	return o.writeHandler(ctx, o.current)
 }
 
 // moveKeys deletes exactly the versions that it has copied, once the connected members have the copies.
@@ -169,7 +169,7 @@ func (o *restoration) moveKeys(ctx context.Context, from *table, keys []string) 
 	for i, key := range keys {
 		versions, seen := from.partition(key).read(key)
 		deletes[i] = replica.Write{Key: key, Delete: true, Context: seen}
-		if shown := from.shown(replica.Canonical(versions)); len(shown) > 0 {
+		if shown := from.visible(replica.Canonical(versions)); len(shown) > 0 {
 			if err := o.add(ctx, restoredWrite(*o.core.archivedEntry(key, shown))); err != nil {
 				return err
 			}
@@ -179,33 +179,33 @@ func (o *restoration) moveKeys(ctx context.Context, from *table, keys []string) 
 		return err
 	}
 	_, err := o.applyBounded(ctx, from, deletes)
-	o.poke()
+	o.wakeLoop()
 	return err
 }
 
-func (s *space) isDisplaced(t *table) bool {
+func (s *store) isRenamed(t *table) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.isDisplacedLocked(t)
+	return s.isRenamedLocked(t)
 }
 
-func (s *space) isDisplacedLocked(t *table) bool {
+func (s *store) isRenamedLocked(t *table) bool {
 	_, is := s.facts.Successor(t.name, t.epoch)
 	return is
 }
 
 // servedTables returns the open tables that are not displaced, by name.
-func (s *space) servedTables() []*table {
+func (s *store) servedTables() []*table {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return slices.DeleteFunc(s.sortedTablesLocked(), s.isDisplacedLocked)
+	return slices.DeleteFunc(s.sortedTablesLocked(), s.isRenamedLocked)
 }
 
-func (s *space) displacedTables() (all []*table) {
+func (s *store) renamedTables() (all []*table) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for _, t := range s.tables {
-		if s.isDisplacedLocked(t) {
+		if s.isRenamedLocked(t) {
 			all = append(all, t)
 		}
 	}
@@ -213,9 +213,9 @@ func (s *space) displacedTables() (all []*table) {
 }
 
 // hideLocked ends the watches of a table that is displaced: to them a move would look like deletes.
-func (s *space) hideLocked(name string) []Event {
+func (s *store) hideLocked(name string) []Event {
 	t, isOpen := s.tables[name]
-	if !isOpen || !s.isDisplacedLocked(t) {
+	if !isOpen || !s.isRenamedLocked(t) {
 		return nil
 	}
 	t.log.Close()

@@ -10,34 +10,34 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// turncoat says "early" until it is found out, which is by the key "sample"; what it says after that is right.
-type turncoat struct {
+// impureLater says "early" until it is found out, which is by the key "sample"; what it says after that is right.
+type impureLater struct {
 	anyModule
 
-	doubt *error
+	impurity *error
 }
 
-var _ PurityReporter = turncoat{}
+var _ PurityReporter = impureLater{}
 
-func (c turncoat) Load(context.Context, []byte, Limits) (LoadedHandler, error) { return c, nil }
+func (c impureLater) Load(context.Context, []byte, Limits) (LoadedHandler, error) { return c, nil }
 
-func (c turncoat) Doubt() error { return *c.doubt }
+func (c impureLater) Doubt() error { return *c.impurity }
 
-func (c turncoat) Judge(_ context.Context, key string, _ []replica.Version, _ *replica.Version) (Verdict, error) {
+func (c impureLater) Judge(_ context.Context, key string, _ []replica.Version, _ *replica.Version) (Verdict, error) {
 	value := "right"
-	if *c.doubt == nil && key == "early" {
+	if *c.impurity == nil && key == "early" {
 		value = "early"
 	}
 	if key == "sample" {
-		*c.doubt = errors.New("it is not pure")
+		*c.impurity = errors.New("it is not pure")
 	}
 	return Verdict{Kind: VerdictValue, Value: []byte(value)}, nil
 }
 
-func TestWhatAHandlerSaidBeforeItWasFoundNotToBePureIsComputedAnew(t *testing.T) {
+func TestWhatAHandlerSaidBeforeItWasFoundNotToBePureIsComputedAgain(t *testing.T) {
 	var reported []Event
 	s := newSolo(t, func(c *Config) { c.Events = func(e Event) { reported = append(reported, e) } })
-	s.core().loader = newLoader(s.core().space, turncoat{doubt: new(error)}, s.core().cfg.Now, s.core().report)
+	s.core().loader = newLoader(s.core().store, impureLater{impurity: new(error)}, s.core().cfg.Now, s.core().report)
 	s.create("carts")
 	s.create("bills")
 	s.install("carts", "module")
@@ -88,7 +88,7 @@ func TestOneFindingIsReportedOnceForAllLimitsOfAModule(t *testing.T) {
 			}
 		}
 	})
-	s.core().loader = newLoader(s.core().space, &fickle{}, s.core().cfg.Now, s.core().report)
+	s.core().loader = newLoader(s.core().store, &impureAtOnce{}, s.core().cfg.Now, s.core().report)
 	for table, fuel := range map[string]uint64{"carts": 1, "bills": 2} {
 		s.create(table)
 		s.call(func(ctx context.Context, e *Engine) error {
@@ -101,21 +101,23 @@ func TestOneFindingIsReportedOnceForAllLimitsOfAModule(t *testing.T) {
 	require.Equal(t, 1, alarms)
 }
 
-// fickle is found out by the first call of each of its judges.
-type fickle struct {
+// impureAtOnce is found out by the first call of each of its judges.
+type impureAtOnce struct {
 	anyModule
 
-	doubt error
+	impurity error
 }
 
-var _ PurityReporter = (*fickle)(nil)
+var _ PurityReporter = (*impureAtOnce)(nil)
 
-func (*fickle) Load(context.Context, []byte, Limits) (LoadedHandler, error) { return &fickle{}, nil }
+func (*impureAtOnce) Load(context.Context, []byte, Limits) (LoadedHandler, error) {
+	return &impureAtOnce{}, nil
+}
 
-func (f *fickle) Doubt() error { return f.doubt }
+func (f *impureAtOnce) Doubt() error { return f.impurity }
 
-func (f *fickle) Judge(context.Context, string, []replica.Version, *replica.Version) (Verdict, error) {
-	f.doubt = errors.New("it is not pure")
+func (f *impureAtOnce) Judge(context.Context, string, []replica.Version, *replica.Version) (Verdict, error) {
+	f.impurity = errors.New("it is not pure")
 	return Verdict{Kind: VerdictKeep}, nil
 }
 
@@ -129,11 +131,11 @@ func TestStrictResetIsTheSameRecordAsNone(t *testing.T) {
 		})
 	}
 	s.activate("carts", "carts")
-	t1, err := s.core().space.table("carts")
+	t1, err := s.core().store.table("carts")
 	require.NoError(t, err)
-	rec, _ := s.core().space.handler(t1)
+	rec, _ := s.core().store.handler(t1)
 	require.Equal(t, Limits{}, rec.Limits)
 	s.activate("carts", "quick")
-	rec, _ = s.core().space.handler(t1)
+	rec, _ = s.core().store.handler(t1)
 	require.Equal(t, Limits{Reset: ResetNone}, rec.Limits)
 }

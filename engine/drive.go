@@ -15,12 +15,12 @@ import (
 // arrives and performs the effects. The same calls in the same order have the same outcome. The API's calls are those of the Engine itself (see
 // Call), so that what is simulated is what runs. Not safe for concurrent use.
 type Driver struct {
-	engine  *Engine
-	pending []Input
-	again   []Reissued // by the last Step, as what follows
-	reaped  []Reaped
-	packed  bool
-	moved   []Moved
+	engine      *Engine
+	pending     []Input
+	reissued    []Reissued // by the last Step, as what follows
+	reaped      []Reaped
+	didSetAside bool
+	moved       []Moved
 	// coroutines are the calls of Go that wait.
 	coroutines []*coroutine
 }
@@ -38,7 +38,7 @@ func NewDriver(cfg Config, resolver Resolver) (*Driver, error) {
 // ShadowConflict to Shadow, PrepareHandlers to Prepare; the other effects are the caller's.
 func (d *Driver) Step(now time.Time, events ...Input) []Effect {
 	d.collect(nil)
-	d.again, d.reaped, d.packed, d.moved = nil, nil, false, nil
+	d.reissued, d.reaped, d.didSetAside, d.moved = nil, nil, false, nil
 	events, d.pending = append(d.pending, events...), nil
 	effects := d.step(now, events...)
 	for d.engine.core.unfinished {
@@ -53,7 +53,7 @@ func (d *Driver) Step(now time.Time, events ...Input) []Effect {
 func (d *Driver) step(now time.Time, events ...Input) []Effect {
 	effects := d.engine.core.Step(now, events...)
 	c := d.engine.core
-	d.again, d.reaped, d.packed = append(d.again, c.again...), append(d.reaped, c.reaped...), d.packed || c.packed
+	d.reissued, d.reaped, d.didSetAside = append(d.reissued, c.reissued...), append(d.reaped, c.reaped...), d.didSetAside || c.didSetAside
 	d.moved = append(d.moved, c.moved...)
 	return effects
 }
@@ -90,9 +90,9 @@ func (d *Driver) collect(acked func(int, error)) (waits bool) {
 				}
 			}
 			switch in := in.(type) {
-			case *errand:
+			case *forwardedCall:
 				in.acked, waits = acked, true
-			case *lookup:
+			case *keyFetch:
 				waits = true
 			}
 			d.pending = append(d.pending, in)
@@ -146,11 +146,11 @@ func (d *Driver) Release() Release {
 	if !d.Ready() {
 		return 0
 	}
-	return Release(d.engine.core.space.release.Load())
+	return Release(d.engine.core.store.release.Load())
 }
 
 // MadeAgain returns what the last Step made again of closed incarnations' mutations.
-func (d *Driver) MadeAgain() []Reissued { return d.again }
+func (d *Driver) MadeAgain() []Reissued { return d.reissued }
 
 // Reaped returns the deletes that the last Step ended.
 func (d *Driver) Reaped() []Reaped { return d.reaped }
@@ -159,13 +159,13 @@ func (d *Driver) Reaped() []Reaped { return d.reaped }
 func (d *Driver) Moved() []Moved { return d.moved }
 
 // Lags says whether others have ended incarnations while this node was away, and nobody is ready from whom it could take what came after these.
-func (d *Driver) Lags() bool { return len(d.engine.core.closing.postponed) > 0 }
+func (d *Driver) Lags() bool { return len(d.engine.core.retirement.deferred) > 0 }
 
 // HasOutlasted says whether the others have dropped records that the node has missed, and it keeps its data all the same: it has been up for so long that it is a
 // cluster of its own.
 func (d *Driver) HasOutlasted() bool {
 	c := d.engine.core
-	return c.boot.age < c.space.facts.Dropped && c.space.passed-c.space.awake >= c.cfg.ForgetAfter
+	return c.boot.retirementsKnownUntil < c.store.facts.Dropped && c.store.runTime-c.store.runTimeAtResume >= c.cfg.ForgetAfter
 }
 
 // Awaited returns the members for which a write at level all waits.
@@ -179,10 +179,10 @@ func (d *Driver) Awaited() (out []clock.Actor) {
 }
 
 // Packed says whether the node has set aside in the last Step what it was given while it was alone, to write it anew once it has what others have.
-func (d *Driver) Packed() bool { return d.packed }
+func (d *Driver) Packed() bool { return d.didSetAside }
 
 // HasLuggage says whether the node still has to write what it was given alone.
-func (d *Driver) HasLuggage() bool { return len(d.engine.core.boot.luggage) > 0 }
+func (d *Driver) HasLuggage() bool { return len(d.engine.core.boot.toReplay) > 0 }
 
 // Judge runs a handler and returns its outcome, which the caller steps when the run would have ended.
 func (d *Driver) Judge(job Job) Input {
@@ -202,20 +202,20 @@ func (d *Driver) Shadow(f ShadowConflict) Input {
 func (d *Driver) Prepare() { d.engine.prepare() }
 
 // MoveTo is Engine.MoveTo; the next Step acts on it.
-func (d *Driver) MoveTo(disc Spare) { d.pending = append(d.pending, moveTo{disc}) }
+func (d *Driver) MoveTo(disk Spare) { d.pending = append(d.pending, moveTo{disk}) }
 
 // Close says goodbye: it returns the last effects, and the state for a next incarnation. The driver must not be used any more.
 func (d *Driver) Close(now time.Time) ([]Effect, *CarriedState, error) {
 	effects := d.Step(now, Leave{})
 	d.engine.abandon()
-	legacy, err := d.engine.Close()
-	return effects, legacy, err
+	carried, err := d.engine.Close()
+	return effects, carried, err
 }
 
 // Transfers names the repairs that this node takes from others now, in the order of their beginning.
 func (d *Driver) Transfers() []uint64 {
 	var out []uint64
-	for _, t := range d.engine.core.repair.taking {
+	for _, t := range d.engine.core.repair.incoming {
 		out = append(out, t.id)
 	}
 	slices.Sort(out)
@@ -224,7 +224,7 @@ func (d *Driver) Transfers() []uint64 {
 
 // TableEpoch says what the node's catalogue says of a table: its epoch, 0 for none, and whether it exists.
 func (d *Driver) TableEpoch(name string) (epoch uint64, live bool) {
-	f, _ := d.engine.core.space.tableFact(name)
+	f, _ := d.engine.core.store.tableFact(name)
 	return f.Epoch, f.Live
 }
 
@@ -234,9 +234,9 @@ type Mark struct{ Epoch, Clock, Sum uint64 }
 // Mark returns the mark of the partition that a key is in, the zero Mark when there is no such table. The catalogue is the table without a name.
 func (d *Driver) Mark(table, key string) Mark {
 	if table == "" {
-		return markOf(d.engine.core.space.catalogue)
+		return markOf(d.engine.core.store.catalogue)
 	}
-	t, ok := d.engine.core.space.tables[table]
+	t, ok := d.engine.core.store.tables[table]
 	if !ok {
 		return Mark{}
 	}
@@ -268,17 +268,17 @@ type Held struct {
 
 // Held reads one key, whether the node is ready or not. ErrNoTable when there is no such table.
 func (d *Driver) Held(table, key string) (Held, error) {
-	t, err := d.engine.core.space.table(table)
+	t, err := d.engine.core.store.table(table)
 	if err != nil {
 		return Held{}, err
 	}
 	p := t.partition(key)
 	lost := func(dot clock.Dot) bool {
-		rec, sealed := d.engine.core.space.seal(dot.Actor)
-		return sealed && !t.options.Local && !rec.Of(p.id).Has(dot.Counter)
+		rec, isRecorded := d.engine.core.store.retirement(dot.Actor)
+		return isRecorded && !t.options.Local && !rec.Of(p.id).Has(dot.Counter)
 	}
-	held := Held{Epoch: t.epoch, retired: d.engine.core.space.isRetired, lost: lost}
-	p.look(func(r *replica.Replica) {
+	held := Held{Epoch: t.epoch, retired: d.engine.core.store.isRetired, lost: lost}
+	p.view(func(r *replica.Replica) {
 		held.Versions, held.Known, held.Newest, held.clock = r.Get(key), r.Context(key), r.Newest(key), r.Clock()
 		held.Vague = r.IsVague()
 	})
@@ -306,8 +306,8 @@ func (h Held) Made(by clock.Actor) uint64 { return h.clock.Base(by) }
 
 // Logs says whether the node still knows that a mutation is of this key.
 func (d *Driver) Logs(table, key string, dot clock.Dot) (is bool) {
-	if t, err := d.engine.core.space.table(table); err == nil {
-		t.partition(key).look(func(r *replica.Replica) { is = r.Logs(dot) })
+	if t, err := d.engine.core.store.table(table); err == nil {
+		t.partition(key).view(func(r *replica.Replica) { is = r.Logs(dot) })
 	}
 	return is
 }
@@ -325,23 +325,23 @@ func (d *Driver) Digests() []string {
 func (d *Driver) Unstable() int {
 	n := 0
 	for _, p := range d.engine.core.everyPartition() {
-		p.look(func(r *replica.Replica) { n += r.NumUnstable() })
+		p.view(func(r *replica.Replica) { n += r.NumUnstable() })
 	}
 	return n
 }
 
 // Lone counts the keys of all tables of which nothing but deletes is left.
-func (d *Driver) Lone() int { return d.engine.core.space.numLone() }
+func (d *Driver) Lone() int { return d.engine.core.store.numTombstones() }
 
 // Quarantined says whether the handler in force is known here to have trapped on exactly the siblings that the key has now.
 func (d *Driver) Quarantined(table, key string) bool {
 	c := d.engine.core
-	t, err := c.space.table(table)
+	t, err := c.store.table(table)
 	if err != nil {
 		return false
 	}
 	job, _ := c.job(t, key, t.siblings(key))
-	_, known := c.space.quarantined(job)
+	_, known := c.store.quarantined(job)
 	return known
 }
 

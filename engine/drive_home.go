@@ -24,19 +24,19 @@ type Observer interface {
 	Confirmed(nodes int, err error)
 }
 
-type nobody struct{}
+type noObserver struct{}
 
-func (nobody) Decided(error)        {}
-func (nobody) Confirmed(int, error) {}
+func (noObserver) Decided(error)        {}
+func (noObserver) Confirmed(int, error) {}
 
 // WatchDecisions has watch called before each decision of this node as a home, in the midst of a
 // Step. Reissued and Reaped tell then what the step has done so far, and do not tell that again.
 func (d *Driver) WatchDecisions(watch func(Decision) Observer) {
 	c := d.engine.core
-	c.home.watch = func(r *request) Observer {
-		d.again, d.reaped = append(d.again, c.again...), append(d.reaped, c.reaped...)
+	c.home.observe = func(r *request) Observer {
+		d.reissued, d.reaped = append(d.reissued, c.reissued...), append(d.reaped, c.reaped...)
 		observer := watch(Decision{Ticket: r.Ticket, Table: r.Table, Keys: keysOf(r.ws), Level: r.Level})
-		d.again, d.reaped, c.again, c.reaped = nil, nil, nil, nil
+		d.reissued, d.reaped, c.reissued, c.reaped = nil, nil, nil, nil
 		return observer
 	}
 }
@@ -45,7 +45,7 @@ func (d *Driver) WatchDecisions(watch func(Decision) Observer) {
 // the table have none.
 func (d *Driver) Home(table, key string) clock.Actor {
 	c := d.engine.core
-	if t, err := c.space.table(table); err == nil && c.space.hasHomes(t) {
+	if t, err := c.store.table(table); err == nil && c.store.hasHomes(t) {
 		return c.members.homeOf(t, key)
 	}
 	return clock.Actor{}
@@ -68,7 +68,7 @@ func (d *Driver) Go(call func(ctx context.Context, e *Engine), sent func(Ticket)
 // Resume lets the calls go on that have their answers, and says whether there were any.
 func (d *Driver) Resume() (some bool) {
 	d.coroutines = slices.DeleteFunc(d.coroutines, func(c *coroutine) bool {
-		if c.errand.open > 0 {
+		if c.call.open > 0 {
 			return false
 		}
 		_, waits := c.resume()
@@ -91,7 +91,7 @@ type coroutine struct {
 	parking
 
 	sent   func(Ticket)
-	errand *errand
+	call   *forwardedCall
 	yield  func(struct{}) bool
 	resume func() (struct{}, bool)
 	stop   func()
@@ -102,8 +102,8 @@ func (c *coroutine) Done() <-chan struct{} {
 	before := len(c.d.pending)
 	over := c.parking.Done()
 	for _, in := range c.d.pending[before:] {
-		if e, ok := in.(*errand); ok {
-			c.errand, e.sent = e, c.sent
+		if e, ok := in.(*forwardedCall); ok {
+			c.call, e.sent = e, c.sent
 			c.parked = !c.yield(struct{}{})
 			return c.parking.Done()
 		}

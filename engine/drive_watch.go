@@ -27,13 +27,13 @@ func (d *Driver) WatchSince(table string, p Pattern, since string, members []*Dr
 	if err != nil {
 		return nil, err
 	}
-	t, err := d.engine.core.space.table(table)
+	t, err := d.engine.core.store.table(table)
 	if err != nil {
 		return nil, err
 	}
-	var others []func(questionFrame) replyFrame
+	var others []func(queryFrame) replyFrame
 	for _, m := range members {
-		others = append(others, m.retell)
+		others = append(others, m.listChanges)
 	}
 	f, err := d.engine.openFeed(t, s, since, func(from changes.Position) *resumption { return t.resume(from, t.log.Resume, others) })
 	if err != nil {
@@ -42,8 +42,8 @@ func (d *Driver) WatchSince(table string, p Pattern, since string, members []*Dr
 	return &Subscription{feed: f}, nil
 }
 
-func (d *Driver) retell(f questionFrame) replyFrame {
-	r := d.engine.core.space.retell(f)
+func (d *Driver) listChanges(f queryFrame) replyFrame {
+	r := d.engine.core.store.listChanges(f)
 	if r == nil {
 		return replyFrame{}
 	}

@@ -23,8 +23,8 @@ type Engine struct {
 	ended  chan Ending
 	opened time.Time
 
-	stepper  stepper
-	settling settling
+	stepState stepState
+	settling  settling
 
 	ctx    context.Context //nolint:containedctx // the engine's own lifetime, which its goroutines share
 	cancel context.CancelFunc
@@ -37,8 +37,8 @@ type Engine struct {
 
 	moving sync.Mutex // held while the keys of a displaced table are moved
 
-	writers atomic.Int64  // that wait for acknowledgements
-	unsaved atomic.Uint64 // the last batch that has failed
+	writers     atomic.Int64  // that wait for acknowledgements
+	failedBatch atomic.Uint64 // the last batch that has failed
 
 	readyOnce sync.Once
 	ready     chan struct{}
@@ -68,7 +68,7 @@ func Open(cfg Config, peers Peers, resolver Resolver) (*Engine, error) {
 	} else {
 		peers.Listen(func(from string, _ int, payload []byte) { e.post(Arrived{From: from, Payload: payload}) })
 	}
-	for range maxJudging {
+	for range maxHandlerRuns {
 		e.work.Go(e.merge)
 	}
 	e.loop.Go(e.run)
@@ -84,7 +84,7 @@ func newEngine(cfg Config, resolver Resolver) (*Engine, error) {
 	e := &Engine{
 		core:   NewCore(cfg, resolver),
 		inputs: make(chan Input, inputBacklog),
-		jobs:   make(chan Job, maxJudging),
+		jobs:   make(chan Job, maxHandlerRuns),
 		wake:   make(chan struct{}, 1),
 		ended:  make(chan Ending, 1),
 		opened: cfg.Now(),
@@ -112,11 +112,11 @@ func (e *Engine) Close() (*CarriedState, error) {
 	e.cancel()
 	e.loop.Wait()
 	e.work.Wait()
-	for _, t := range e.core.space.sortedTables() {
+	for _, t := range e.core.store.sortedTables() {
 		t.log.Close()
 	}
-	err := errors.Join(e.core.keeper.settle(e.unsaved.Load()), e.core.loader.close())
-	return e.core.handOver(), err
+	err := errors.Join(e.core.persister.flushOnClose(e.failedBatch.Load()), e.core.loader.close())
+	return e.core.carryOver(), err
 }
 
 func (e *Engine) perform(effect Effect) {
@@ -146,7 +146,7 @@ func (e *Engine) perform(effect Effect) {
 func (e *Engine) save(f Save) {
 	err := f.Write()
 	if err != nil {
-		e.unsaved.Store(f.Number) // the step may be over
+		e.failedBatch.Store(f.Number) // the step may be over
 	}
 	e.post(Saved{Number: f.Number, Err: err})
 }
@@ -160,9 +160,9 @@ func (e *Engine) transmit(f Transmit) {
 }
 
 // check reports an effect that the network refused; repair makes up for what did not leave.
-func (e *Engine) check(what string, err error) {
+func (e *Engine) check(op string, err error) {
 	if err != nil && e.ctx.Err() == nil {
-		e.core.cfg.Events(Event{Kind: EventError, Err: fmt.Errorf("%s: %w", what, err)})
+		e.core.cfg.Events(Event{Kind: EventError, Err: fmt.Errorf("%s: %w", op, err)})
 	}
 }
 
@@ -184,24 +184,24 @@ func (e *Engine) runAsMerger(job Job) {
 	if err == nil {
 		e.core.noteVerdict(job, v)
 	}
-	e.post(judged{job: job, view: v, err: err})
+	e.post(handlerFinished{job: job, view: v, err: err})
 }
 
 func (e *Engine) shadow(f ShadowConflict) {
 	v, err := e.core.runCounted(e.ctx, f.Job)
-	e.post(shadowed{job: f.Job, live: f.live, view: v, err: err})
+	e.post(shadowFinished{job: f.Job, live: f.live, view: v, err: err})
 }
 
 func (e *Engine) prepare() {
 	e.check("prepare handlers", e.prepareHandlers(e.ctx))
-	e.check("renew built-in handlers", e.renewBuiltins(e.ctx))
+	e.check("renew built-in handlers", e.upgradeBuiltins(e.ctx))
 }
 
 // prepareHandlers loads modules, and tells the watchers of conflicts that no handler could judge before, or can any more.
 func (e *Engine) prepareHandlers(ctx context.Context) error {
 	changed, err := e.core.loader.prepare(ctx)
-	for _, t := range e.core.space.sortedTables() {
-		if rec, ok := e.core.space.handler(t); ok && slices.Contains(changed, moduleOf(rec)) {
+	for _, t := range e.core.store.sortedTables() {
+		if rec, ok := e.core.store.handler(t); ok && slices.Contains(changed, moduleOf(rec)) {
 			t.log.Rejudge(t.conflicts()...)
 		}
 	}
@@ -226,8 +226,8 @@ func (e *Engine) end(why Ending) {
 
 // abandon ends the waits of writers that are still there.
 func (e *Engine) abandon() {
-	for _, p := range sortedPartitions(e.core.waiting.waiters) {
-		for _, w := range e.core.waiting.waiters[p] {
+	for _, p := range sortedPartitions(e.core.ackTracker.waiters) {
+		for _, w := range e.core.ackTracker.waiters[p] {
 			if !w.over {
 				w.end(1, fmt.Errorf("%w: %w", ErrNotAcknowledged, ErrClosed))
 			}

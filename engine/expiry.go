@@ -17,13 +17,13 @@ func (e *Engine) Expire(ctx context.Context, table, key string, ttl time.Duratio
 	if err != nil {
 		return Written{}, err
 	}
-	return e.update(ctx, t, key, taskOf(t, o), func(there Entry) (replica.Write, error) {
+	return e.update(ctx, t, key, operationFor(t, o), func(there Entry) (replica.Write, error) {
 		if !there.Exists() {
 			return replica.Write{}, ErrNotFound
 		}
-		w, err := writeOf(e.core.space.again(t, there))
-		end := e.core.endAfter(ttl)
-		eachEnd(&w, func(m *replica.Instant) { *m = end })
+		w, err := writeOf(e.core.store.rewriteOf(t, there))
+		end := e.core.expiryAfter(ttl)
+		eachExpiry(&w, func(m *replica.Instant) { *m = end })
 		return w, err
 	})
 }
@@ -33,10 +33,10 @@ func (e *Engine) Persist(ctx context.Context, table, key string, opts ...WriteOp
 	return e.Expire(ctx, table, key, kv.Forever, opts...)
 }
 
-// again is what has to be written for a key to stay as readers see it. Siblings that nobody has
+// rewriteOf is what has to be written for a key to stay as readers see it. Siblings that nobody has
 // decided stay siblings. The plain number of a counter becomes its line: written anew it would set
 // aside what others count meanwhile.
-func (s *space) again(t *table, there Entry) KV {
+func (s *store) rewriteOf(t *table, there Entry) KV {
 	if !isDecided(there) {
 		return there.KV()
 	}
@@ -48,11 +48,11 @@ func (s *space) again(t *table, there Entry) KV {
 	return KV{Key: there.Key, Value: there.Value}
 }
 
-// limit gives the values that have no end that of the write or the table.
-func (g *ground) limit(t *table, ws []replica.Write, kvs []KV, o WriteOptions) error {
-	end, expires := g.endAfter(ttlOf(t, o)), false
+// applyTTL gives the values that have no end that of the write or the table.
+func (en *env) applyTTL(t *table, ws []replica.Write, kvs []KV, o WriteOptions) error {
+	end, expires := en.expiryAfter(ttlOf(t, o)), false
 	for i := range kvs {
-		eachEnd(&ws[i], func(m *replica.Instant) {
+		eachExpiry(&ws[i], func(m *replica.Instant) {
 			if m.IsNever() && !kvs[i].Persistent {
 				*m = end
 			}
@@ -62,16 +62,16 @@ func (g *ground) limit(t *table, ws []replica.Write, kvs []KV, o WriteOptions) e
 	if !expires {
 		return nil
 	}
-	return g.needsFour("expiry")
+	return en.requireReleaseFour("expiry")
 }
 
-// lasting lets the value of a task end after the time to live of the write, counted from when its home
+// withTTL lets the value of a task end after the time to live of the write, counted from when its home
 // decides: it may have to wait there.
-func (t task) lasting(ttl time.Duration) task {
+func (op operation) withTTL(ttl time.Duration) operation {
 	if ttl != kv.Forever {
-		t.Lasts = ttl
+		op.TTL = ttl
 	}
-	return t
+	return op
 }
 
 // isPlain says whether there is just one value, which says nothing of its end.
@@ -79,8 +79,8 @@ func isPlain(kvs []KV) bool {
 	return len(kvs) == 1 && len(kvs[0].Siblings) == 0 && kvs[0].Expires.IsZero() && !kvs[0].Persistent
 }
 
-// eachEnd visits the moments of the values of a write.
-func eachEnd(w *replica.Write, visit func(*replica.Instant)) {
+// eachExpiry visits the moments of the values of a write.
+func eachExpiry(w *replica.Write, visit func(*replica.Instant)) {
 	if w.Fork == nil {
 		visit(&w.Ends)
 		return
@@ -107,45 +107,45 @@ func validTTL(ttl time.Duration) bool {
 	return ttl == kv.Forever || ttl >= kv.MinTTL && ttl <= kv.MaxTTL
 }
 
-// endAfter is the moment at which a time from now is over.
-func (g *ground) endAfter(ttl time.Duration) replica.Instant {
+// expiryAfter is the moment at which a time from now is over.
+func (en *env) expiryAfter(ttl time.Duration) replica.Instant {
 	if ttl == kv.Forever {
 		return replica.Instant{}
 	}
-	return replica.InstantOf(g.time().UnixMilli() + ttl.Milliseconds())
+	return replica.InstantOf(en.time().UnixMilli() + ttl.Milliseconds())
 }
 
-// living returns the versions of a key, or none when it has ended. Most keys need no clock for that.
-func (g *ground) living(versions []replica.Version) []replica.Version {
+// unexpired returns the versions of a key, or none when it has ended. Most keys need no clock for that.
+func (en *env) unexpired(versions []replica.Version) []replica.Version {
 	if replica.ExpiryOf(versions).IsNever() {
 		return versions
 	}
-	return replica.Unexpired(versions, g.time())
+	return replica.Unexpired(versions, en.time())
 }
 
-// showEnd tells in an entry when its versions end.
-func (g *ground) showEnd(e *Entry, t *table, versions []replica.Version) {
+// showExpiry tells in an entry when its versions end.
+func (en *env) showExpiry(e *Entry, t *table, versions []replica.Version) {
 	end := replica.ExpiryOf(versions)
 	if end.IsNever() {
 		e.Persistent = len(versions) > 0 && t.options.TTL != ""
 		return
 	}
 	e.Expires = timeOf(end)
-	e.TTL = max(e.Expires.Sub(timeOf(g.time())), kv.MinTTL)
+	e.TTL = max(e.Expires.Sub(timeOf(en.time())), kv.MinTTL)
 }
 
-// lastMoment is the last one that JSON can name, at the end of the year 9999.
-const lastMoment = 253402300799999
+// maxInstant is the last one that JSON can name, at the end of the year 9999.
+const maxInstant = 253402300799999
 
-// momentAt is the moment of a time; the zero time never comes.
-func momentAt(t time.Time) replica.Instant {
+// instantAt is the moment of a time; the zero time never comes.
+func instantAt(t time.Time) replica.Instant {
 	if t.IsZero() {
 		return replica.Instant{}
 	}
-	return replica.InstantOf(min(t.UnixMilli(), lastMoment))
+	return replica.InstantOf(min(t.UnixMilli(), maxInstant))
 }
 
-// timeOf is the reverse of momentAt.
+// timeOf is the reverse of instantAt.
 func timeOf(m replica.Instant) time.Time {
 	if m.IsNever() {
 		return time.Time{}

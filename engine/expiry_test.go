@@ -29,7 +29,7 @@ func skewed(t *testing.T, by time.Duration) *enginetest.Cluster {
 	return c
 }
 
-func TestOneWrongClockNeitherEndsNorProlongsASession(t *testing.T) {
+func TestOneWrongClockNeitherExpiresNorProlongsASession(t *testing.T) {
 	for _, by := range []time.Duration{24 * time.Hour, -24 * time.Hour} {
 		for _, sides := range [][2][]string{{}, {{"a"}, {"b", "c"}}, {{"a", "b"}, {"c"}}} {
 			synctest.Test(t, func(t *testing.T) {
@@ -55,7 +55,7 @@ func TestOneWrongClockNeitherEndsNorProlongsASession(t *testing.T) {
 	}
 }
 
-func TestWithoutAMajorityWhatHasEndedIsAbsentAndNotDeleted(t *testing.T) {
+func TestWithoutAMajorityAnExpiredKeyIsAbsentAndNotDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openWith(t, engine.TableOptions{TTL: "3s"})
 		a := c.Node("a")
@@ -80,7 +80,7 @@ func TestWithoutAMajorityWhatHasEndedIsAbsentAndNotDeleted(t *testing.T) {
 	})
 }
 
-func TestSameValueWithAnotherMomentIsAWrite(t *testing.T) {
+func TestSameValueWithAnotherExpiryTimeIsAWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openWith(t, engine.TableOptions{})
 		put(t, c.Node("a"), "carts", "k", "same")
@@ -108,7 +108,7 @@ func TestWriteBesideAnExpirySurvivesAndMeetsNoDelete(t *testing.T) {
 	})
 }
 
-func TestKeyEndsWithTheLastOfItsVersions(t *testing.T) {
+func TestKeyExpiresWithTheLastOfItsVersions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openWith(t, engine.TableOptions{})
 		a := c.Node("a")
@@ -186,7 +186,7 @@ func TestDeletingKeepsUpWithWritersOfKeysThatEnd(t *testing.T) {
 	})
 }
 
-func TestMomentsComeBackFromBackupsAndExports(t *testing.T) {
+func TestExpiryTimesComeBackFromBackupsAndExports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openWith(t, engine.TableOptions{TTL: "60m"})
 		a := c.Node("a")
@@ -212,15 +212,15 @@ func TestMomentsComeBackFromBackupsAndExports(t *testing.T) {
 	})
 }
 
-func TestKeysOnDiscEndAfterAStart(t *testing.T) {
+func TestKeysOnDiskExpireAfterAStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, disc := enginetest.NewCluster(t, 1), &enginetest.Disk{}
-		_, err := c.Start("a", disc.Use).CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk, TTL: "5s"})
+		c, disk := enginetest.NewCluster(t, 1), &enginetest.Disk{}
+		_, err := c.Start("a", disk.Use).CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk, TTL: "5s"})
 		require.NoError(t, err)
 		incr(t, c.Node("a"), "k", 1)
 		end := get(t, c.Node("a"), "k").Expires
 		c.Crash("a")
-		require.Equal(t, end, get(t, c.Start("a", disc.Use), "k").Expires)
+		require.Equal(t, end, get(t, c.Start("a", disk.Use), "k").Expires)
 		c.Pass(6 * time.Second)
 		require.Zero(t, engine.NumHeld(c.Node("a").Engine, "carts"))
 	})
@@ -281,7 +281,7 @@ func TestNodeThatHasHeardTwoClocksTakesTheTimeOfOneThatHasHeardThree(t *testing.
 	})
 }
 
-func TestNodeThatWasAloneBringsNoMomentsToOlderMembers(t *testing.T) {
+func TestNodeThatWasAloneBringsNoExpiryTimesToOlderMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		require.NoError(t, c.Start("elder", ofRelease(3)).AwaitReady(t.Context()))

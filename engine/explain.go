@@ -26,7 +26,7 @@ func (e *Engine) Explain(ctx context.Context, table, key string) (kv.Explanation
 	}
 	members = slices.DeleteFunc(members, func(m Member) bool { return t.options.Local && !m.Self })
 	out := kv.Explanation{Entry: e.read(ctx, t, key), Options: t.options, Handler: e.core.info(t).Active}
-	replies := e.askHoldings(ctx, t, key, members)
+	replies := e.queryMembers(ctx, t, key, members)
 	newest := newestOf(replies)
 	for i, m := range members {
 		has := replies[i].Versions
@@ -41,16 +41,16 @@ func (e *Engine) Explain(ctx context.Context, table, key string) (kv.Explanation
 	return out, nil
 }
 
-// askHoldings returns the reply of each member.
-func (e *Engine) askHoldings(ctx context.Context, t *table, key string, members []Member) []replyFrame {
+// queryMembers returns the reply of each member.
+func (e *Engine) queryMembers(ctx context.Context, t *table, key string, members []Member) []replyFrame {
 	replies := make([]replyFrame, len(members))
 	var asking sync.WaitGroup
 	for i, m := range members {
 		if m.Self {
-			replies[i] = t.holding(key)
+			replies[i] = t.describeKey(key)
 		} else if m.Connected {
 			asking.Go(func() {
-				replies[i] = e.question(ctx, peerView{actor: m.Incarnation, release: m.Release}, questionFrame{Table: t.name, Epoch: t.epoch, Key: []byte(key)})
+				replies[i] = e.queryPeer(ctx, peerView{actor: m.Incarnation, release: m.Release}, queryFrame{Table: t.name, Epoch: t.epoch, Key: []byte(key)})
 			})
 		}
 	}
@@ -58,11 +58,11 @@ func (e *Engine) askHoldings(ctx context.Context, t *table, key string, members 
 	return replies
 }
 
-// holding tells which versions of a key are here, and which mutations of it are known.
-func (t *table) holding(key string) replyFrame {
+// describeKey tells which versions of a key are here, and which mutations of it are known.
+func (t *table) describeKey(key string) replyFrame {
 	versions, seen := t.partition(key).read(key)
 	reply := replyFrame{Knows: true}
-	for _, v := range t.shown(slices.Clone(versions)) {
+	for _, v := range t.visible(slices.Clone(versions)) {
 		reply.Versions = append(reply.Versions, v.Dot)
 	}
 	for _, a := range clock.SortedActors(seen) {

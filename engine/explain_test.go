@@ -11,7 +11,7 @@ import (
 
 func TestExplainSaysWhoHasAndWhoLacksEachVersion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openPatient(t, "a", "b", "c")
+		c := openWithoutSuspicion(t, "a", "b", "c")
 		put(t, c.Node("a"), "carts", "k", "old")
 		old := []string{get(t, c.Node("a"), "k").Siblings[0].Dot}
 		c.Net().Cut([]string{"a"}, []string{"b", "c"})

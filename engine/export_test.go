@@ -7,7 +7,7 @@ import (
 
 // ForgeToken makes a well-formed token of any context, as only a member can.
 func ForgeToken(e *Engine, table, key string, seen clock.Context) (string, error) {
-	t, err := e.core.space.table(table)
+	t, err := e.core.store.table(table)
 	if err != nil {
 		return "", err
 	}
@@ -16,9 +16,9 @@ func ForgeToken(e *Engine, table, key string, seen clock.Context) (string, error
 
 // NumQuarantines counts the quarantine records of the catalogue.
 func NumQuarantines(e *Engine) int {
-	e.core.space.mu.RLock()
-	defer e.core.space.mu.RUnlock()
-	return len(e.core.space.facts.Quarantines)
+	e.core.store.mu.RLock()
+	defer e.core.store.mu.RUnlock()
+	return len(e.core.store.facts.Quarantines)
 }
 
 // Unstable counts the mutations, those of the catalogue included, that are not known to be at every known member.
@@ -69,7 +69,7 @@ func Remove(e *Engine, table, key string) {
 
 // Give lets a node receive objects of a key, as if a member had sent them.
 func Give(e *Engine, table, key string, deltas ...replica.Delta) error {
-	t, err := e.core.space.table(table)
+	t, err := e.core.store.table(table)
 	if err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func Give(e *Engine, table, key string, deltas ...replica.Delta) error {
 			return err
 		}
 	}
-	e.post(noticed{t: t, key: key})
+	e.post(conflictNoticed{t: t, key: key})
 	return nil
 }
 
@@ -95,7 +95,7 @@ func Sums(e *Engine, table, key string) [2]uint64 {
 
 // CatalogueKey returns the first key of the catalogue with a prefix.
 func CatalogueKey(e *Engine, prefix string) string {
-	p := e.core.space.catalogue
+	p := e.core.store.catalogue
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	for key := range p.rep.Prefix(prefix) {
@@ -106,9 +106,9 @@ func CatalogueKey(e *Engine, prefix string) string {
 
 func auditedPartition(e *Engine, table, key string) *partition {
 	if table == "" {
-		return e.core.space.catalogue
+		return e.core.store.catalogue
 	}
-	t, err := e.core.space.table(table)
+	t, err := e.core.store.table(table)
 	if err != nil {
 		panic("no table " + table)
 	}
@@ -117,7 +117,7 @@ func auditedPartition(e *Engine, table, key string) *partition {
 
 // WatchLog is the number of changes that are kept for a table's watchers, outdated ones included.
 func WatchLog(e *Engine, table string) int {
-	t, err := e.core.space.table(table)
+	t, err := e.core.store.table(table)
 	if err != nil {
 		return 0
 	}
@@ -125,29 +125,29 @@ func WatchLog(e *Engine, table string) int {
 }
 
 // WatchBytes is what the change logs of all tables count against the node's bound.
-func WatchBytes(e *Engine) int64 { return e.core.space.changeLogs.Used() }
+func WatchBytes(e *Engine) int64 { return e.core.store.changeLogs.Used() }
 
 // Remembers says whether a node remembers what an incarnation of another has seen of its records.
 func Remembers(e *Engine, member clock.Actor) bool {
-	p := e.core.space.catalogue
+	p := e.core.store.catalogue
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	return p.rep.Knows(member, clock.Dot{Actor: p.rep.Self(), Counter: 1})
 }
 
-// NumSeals counts the records of dead incarnations that a node knows.
-func NumSeals(e *Engine) int { return len(e.core.space.seals()) }
+// NumRetirements counts the records of dead incarnations that a node knows.
+func NumRetirements(e *Engine) int { return len(e.core.store.retirements()) }
 
-// NumShadowPages counts the tables whose shadows a node remembers something of.
-func NumShadowPages(e *Engine) int {
-	b := e.core.space.shadows
+// NumShadowTallies counts the tables whose shadows a node remembers something of.
+func NumShadowTallies(e *Engine) int {
+	b := e.core.store.shadows
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.m)
 }
 
-// NumLone counts the keys of all tables of which nothing but deletes is left.
-func NumLone(e *Engine) int { return e.core.space.numLone() }
+// NumTombstones counts the keys of all tables of which nothing but deletes is left.
+func NumTombstones(e *Engine) int { return e.core.store.numTombstones() }
 
 // inStep is an input that runs in the step.
 type inStep func(*Core)
@@ -157,13 +157,13 @@ func (do inStep) apply(c *Core) { do(c) }
 // HomeOf names the member that a node takes for the home of a key.
 func HomeOf(e *Engine, table, key string) clock.Actor {
 	home := make(chan clock.Actor)
-	e.post(inStep(func(c *Core) { home <- c.members.homeOf(c.space.tables[table], key) }))
+	e.post(inStep(func(c *Core) { home <- c.members.homeOf(c.store.tables[table], key) }))
 	return <-home
 }
 
 // NumHeld counts the keys of a table that a node holds, those that have ended included.
 func NumHeld(e *Engine, table string) (n int) {
-	t, _ := e.core.space.table(table)
+	t, _ := e.core.store.table(table)
 	for _, p := range t.parts {
 		n += p.numKeys()
 	}

@@ -15,87 +15,87 @@ type Spare interface {
 	Install() error
 }
 
-// filling is how far a spare disc is.
-type filling struct {
-	disc Spare
+// rebuild is how far a spare disc is.
+type rebuild struct {
+	disk Spare
 	// isLast says that the piece under way is the last one.
 	isLast bool
 }
 
-// errUnfilled is why a node still has no disc.
-var errUnfilled = errors.New("the disc has failed again before it had everything")
+// errRebuildFailed is why a node still has no disc.
+var errRebuildFailed = errors.New("the disc has failed again before it had everything")
 
 // moveTo asks for everything to be written on another disc.
-type moveTo struct{ disc Spare }
+type moveTo struct{ disk Spare }
 
 func (m moveTo) apply(c *Core) {
-	if !c.stopped && !c.keeper.closes {
-		c.keeper.beginFilling(m.disc)
+	if !c.stopped && !c.persister.isClosing {
+		c.persister.beginRebuild(m.disk)
 	}
 }
 
 // MoveTo writes everything on another disc, and uses that from then on. Until it is installed the node goes on as one without a disc; one that has a disc becomes another
 // incarnation for that, which is to be told that its disc fails, and to be asked again. A Spare that has refused a write is not used any more.
-func (e *Engine) MoveTo(disc Spare) { e.post(moveTo{disc}) }
+func (e *Engine) MoveTo(disk Spare) { e.post(moveTo{disk}) }
 
-func (k *keeper) beginFilling(disc Spare) {
-	if k.space.hasDisc() { // until this incarnation has ended in order its writes go there
-		k.closing.reincarnate("the disc is replaced by another one")
+func (ps *persister) beginRebuild(disk Spare) {
+	if ps.store.hasDisk() { // until this incarnation has ended in order its writes go there
+		ps.retirement.reincarnate("the disc is replaced by another one")
 		return
 	}
-	k.filling = &filling{disc: disc}
-	k.space.fillShelf()
-	k.saving, k.anew, k.rest, k.node = false, true, nil, nil
-	for _, l := range k.boot.luggage {
-		l.isKept = false
+	ps.rebuild = &rebuild{disk: disk}
+	ps.store.startRebuild()
+	ps.saving, ps.volumesUnsaved, ps.leftover, ps.node = false, true, nil, nil
+	for _, l := range ps.boot.toReplay {
+		l.isPersistent = false
 	}
 }
 
-// fill returns the next piece for a disc that lacks something, unless one is under way.
-func (k *keeper) fill() []Effect {
-	f := k.filling
-	if f == nil || k.saving || k.closes {
+// nextRebuildBatch returns the next piece for a disc that lacks something, unless one is under way.
+func (ps *persister) nextRebuildBatch() []Effect {
+	f := ps.rebuild
+	if f == nil || ps.saving || ps.isClosing {
 		return nil
 	}
-	changes := k.nextPiece()
-	changes = append(changes, k.gather()...)
+	changes := ps.nextBackfillChunk()
+	changes = append(changes, ps.collectChanges()...)
 	// What a loner brings may be on the disc before, and nowhere else.
-	f.isLast = k.space.shelf.Load().next() == nil && len(k.boot.luggage) == 0
+	f.isLast = ps.store.dirtySet.Load().nextBackfill() == nil && len(ps.boot.toReplay) == 0
 	if !f.isLast && len(changes) == 0 {
 		return nil
 	}
-	k.number++
-	k.saving = true
-	return []Effect{Save{Number: k.number, Changes: changes, disc: f.disc, install: f.isLast}}
+	ps.number++
+	ps.saving = true
+	return []Effect{Save{Number: ps.number, Changes: changes, disk: f.disk, install: f.isLast}}
 }
 
-// onFilled goes on after a piece.
-func (k *keeper) onFilled(failed error) {
+// onRebuildSaved goes on after a piece.
+func (ps *persister) onRebuildSaved(failed error) {
 	if failed != nil {
-		k.report(Event{Kind: EventAlarm, Err: fmt.Errorf("%w: %w", errUnfilled, failed)})
+		ps.report(Event{Kind: EventAlarm, Err: fmt.Errorf("%w: %w", errRebuildFailed, failed)})
 	}
-	if failed == nil && !k.filling.isLast {
+	if failed == nil && !ps.rebuild.isLast {
 		return
 	}
-	k.endFilling(failed == nil)
-	k.members.publish()
-	k.nextHello = k.now
+	ps.endRebuild(failed == nil)
+	ps.members.publish()
+	ps.nextHello = ps.now
 	if failed == nil {
-		k.afterwards(func(failed error) { // what this node has confirmed since the last piece is there, too
+		ps.whenDurable(func(failed error) { // what this node has confirmed since the last piece is there, too
 			if failed == nil {
-				k.members.enlistDisc()
+				ps.members.registerDisk()
 			}
 		})
 	}
 }
 
-// endFilling ends it: the disc has everything, or is not used any more.
-func (k *keeper) endFilling(hasAll bool) {
+// endRebuild ends it: the disc has everything, or is not used any more.
+func (ps *persister) endRebuild(hasAll bool) {
 	if hasAll {
-		k.disc = k.filling.disc
-		k.space.shelf.Load().fills.Store(false)
+		ps.disk = ps.rebuild.disk
+		ps.store.dirtySet.Load().rebuilding.Store(false)
 	} else {
-		k.space.keepOnDisc(false)
+		ps.store.resetDisk(false)
 	}
-	k.filling = nil
+	ps.rebuild = nil
 }

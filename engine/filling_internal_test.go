@@ -18,10 +18,10 @@ func bytesOf(changes []DiskChange) (n int) {
 	return n
 }
 
-// withoutDisc is a node whose disc has failed since it has so many keys of 10 kB there, beside b, which has one.
-func withoutDisc(t *testing.T, keys int) *few {
+// withoutDisk is a node whose disc has failed since it has so many keys of 10 kB there, beside b, which has one.
+func withoutDisk(t *testing.T, keys int) *testCluster {
 	t.Helper()
-	f := newFew(t, "a", "b")
+	f := newTestCluster(t, "a", "b")
 	f.run(6 * time.Second)
 	f.create("a", "t", TableOptions{Storage: OnDisk})
 	f.run(time.Second)
@@ -30,32 +30,32 @@ func withoutDisc(t *testing.T, keys int) *few {
 		f.put("a", "t", fmt.Sprint("key ", i), value)
 	}
 	f.run(time.Second)
-	f.core("a").space.shelf.Load().failed.Store(true)
+	f.core("a").store.dirtySet.Load().failed.Store(true)
 	f.change = func(c *Config) { c.DiskFails = c.Name == "a" }
 	f.run(6 * time.Second)
 	require.Contains(t, f.ready(), "a")
-	require.False(t, f.core("a").space.hasDisc())
+	require.False(t, f.core("a").store.hasDisk())
 	return f
 }
 
-func TestDiscGetsEverythingInPiecesAndCountsAtTheEnd(t *testing.T) {
+func TestDiskGetsEverythingInChunksAndCountsAtTheEnd(t *testing.T) {
 	const keys = 500
-	f := withoutDisc(t, keys)
-	old, isInstalled := len(f.discs["a"]), false
-	f.replaceDisc()
-	for pieces := 0; !f.core("a").space.hasDisc(); pieces++ {
-		require.Less(t, pieces, 100)
-		f.put("a", "t", fmt.Sprint("key ", pieces), "changed")
-		f.put("a", "t", fmt.Sprint("new ", pieces), "new")
-		f.remove("a", "t", fmt.Sprint("key ", keys-1-pieces))
+	f := withoutDisk(t, keys)
+	old, isInstalled := len(f.hasDiskByActor["a"]), false
+	f.replaceDisk()
+	for chunks := 0; !f.core("a").store.hasDisk(); chunks++ {
+		require.Less(t, chunks, 100)
+		f.put("a", "t", fmt.Sprint("key ", chunks), "changed")
+		f.put("a", "t", fmt.Sprint("new ", chunks), "new")
+		f.remove("a", "t", fmt.Sprint("key ", keys-1-chunks))
 		f.saved = nil
 		f.run(TickInterval / 2)
 		for _, s := range f.saved {
-			require.Less(t, bytesOf(s.Changes), 2*pieceBytes)
+			require.Less(t, bytesOf(s.Changes), 2*backfillBytes)
 			isInstalled = isInstalled || s.install
 		}
 		if !isInstalled {
-			require.Len(t, f.discs["a"], old, "a later process finds what was there before")
+			require.Len(t, f.hasDiskByActor["a"], old, "a later process finds what was there before")
 		}
 	}
 	f.change = nil
@@ -73,17 +73,17 @@ func TestDiscGetsEverythingInPiecesAndCountsAtTheEnd(t *testing.T) {
 	require.Equal(t, before, held())
 }
 
-func TestTableThatIsDroppedMeanwhileIsNotOnTheNewDisc(t *testing.T) {
-	f := withoutDisc(t, 500)
+func TestTableThatIsDroppedMeanwhileIsNotOnTheNewDisk(t *testing.T) {
+	f := withoutDisk(t, 500)
 	f.create("a", "other", TableOptions{Storage: OnDisk})
 	f.put("a", "other", "k", "v")
-	f.replaceDisc()
+	f.replaceDisk()
 	f.run(TickInterval)
-	require.False(t, f.core("a").space.hasDisc())
+	require.False(t, f.core("a").store.hasDisk())
 	f.call("a", func(ctx context.Context, e *Engine) error { return e.DropTable(ctx, "t") })
 	f.run(time.Second)
-	require.True(t, f.core("a").space.hasDisc())
-	for key := range f.discs["a"] {
+	require.True(t, f.core("a").store.hasDisk())
+	for key := range f.hasDiskByActor["a"] {
 		require.False(t, strings.HasPrefix(key, string(partitionMark)+"t\x00"), "%q", key)
 	}
 	f.kill("a")
@@ -92,26 +92,26 @@ func TestTableThatIsDroppedMeanwhileIsNotOnTheNewDisc(t *testing.T) {
 }
 
 // Others may count on what the node has on its disc, so it cannot go on as who it is while it has none.
-func TestNodeWhoseDiscIsReplacedIsAnotherIncarnation(t *testing.T) {
+func TestNodeWhoseDiskIsReplacedIsAnotherIncarnation(t *testing.T) {
 	f := alone(t)
 	f.put("a", "t", "k", "v")
 	before := f.core("a").cfg.Actor
 	f.change = func(c *Config) { c.DiskFails = c.Name == "a" }
-	f.replaceDisc()
+	f.replaceDisk()
 	f.run(time.Second)
 	require.NotEqual(t, before, f.core("a").cfg.Actor)
-	require.False(t, f.core("a").space.hasDisc())
-	f.replaceDisc()
+	require.False(t, f.core("a").store.hasDisk())
+	f.replaceDisk()
 	f.run(time.Second)
-	require.True(t, f.core("a").space.hasDisc())
+	require.True(t, f.core("a").store.hasDisk())
 	f.kill("a")
 	f.start("a")
 	require.Equal(t, "v", f.values("a", "t", "k"))
 }
 
-func TestNodeThatClosesWithTheLastPieceHasItsDisc(t *testing.T) {
-	f := withoutDisc(t, 1)
-	f.replaceDisc()
+func TestNodeThatClosesWithTheLastChunkHasItsDisk(t *testing.T) {
+	f := withoutDisk(t, 1)
+	f.replaceDisk()
 	n := f.nodes["a"]
 	for isLast := false; !isLast; {
 		in := append(n.in, Tick{})
@@ -126,22 +126,22 @@ func TestNodeThatClosesWithTheLastPieceHasItsDisc(t *testing.T) {
 		}
 	}
 	f.put("a", "t", "later", "v")
-	_, legacy, err := n.d.Close(f.now)
+	_, carried, err := n.d.Close(f.now)
 	require.NoError(t, err)
 	f.change = nil
-	f.boot("a", legacy)
-	require.True(t, f.core("a").space.hasDisc())
+	f.boot("a", carried)
+	require.True(t, f.core("a").store.hasDisk())
 	f.kill("a")
 	f.start("a")
 	require.Equal(t, "v", f.values("a", "t", "later"))
 }
 
-func TestWhatALonerBringsStaysOnTheDiscBeforeUntilItIsWrittenAnew(t *testing.T) {
-	f, slow := packed(t)
-	f.core("a").space.shelf.Load().failed.Store(true)
+func TestWritesToReplayStayOnTheOldDiskUntilTheyAreReplayed(t *testing.T) {
+	f, slow := withReplaySet(t)
+	f.core("a").store.dirtySet.Load().failed.Store(true)
 	f.change = func(c *Config) { c.DiskFails = c.Name == "a" }
 	f.run(time.Second)
-	f.replaceDisc()
+	f.replaceDisk()
 	f.run(time.Second)
 	f.change = nil
 	f.kill("a")
@@ -153,16 +153,16 @@ func TestWhatALonerBringsStaysOnTheDiscBeforeUntilItIsWrittenAnew(t *testing.T) 
 }
 
 // That a has a disc is a record of the catalogue, which may leave before what a has confirmed meanwhile is there.
-func TestQuorumCountsNobodyWhoseDiscLacksTheWrite(t *testing.T) {
-	f := newFew(t, "a", "b", "c")
+func TestQuorumCountsNobodyWhoseDiskLacksTheWrite(t *testing.T) {
+	f := newTestCluster(t, "a", "b", "c")
 	f.run(6 * time.Second)
 	f.create("b", "t", TableOptions{Storage: OnDisk})
 	f.run(time.Second)
-	f.core("a").space.shelf.Load().failed.Store(true)
+	f.core("a").store.dirtySet.Load().failed.Store(true)
 	f.change = func(c *Config) { c.DiskFails = c.Name == "a" }
 	f.run(6 * time.Second)
-	require.False(t, f.core("a").space.hasDisc())
-	f.keep = func(from, to string, _ Transmit) bool { return from != "c" || to != "b" } // c is silent towards b for a moment
+	require.False(t, f.core("a").store.hasDisk())
+	f.deliver = func(from, to string, _ Transmit) bool { return from != "c" || to != "b" } // c is silent towards b for a moment
 
 	// a's saves are slow: each is written when the test says so
 	var held []Save
@@ -182,7 +182,7 @@ func TestQuorumCountsNobodyWhoseDiscLacksTheWrite(t *testing.T) {
 		f.nodes["a"].in = append(f.nodes["a"].in, Saved{Number: held[0].Number, Err: held[0].Write()})
 		held = held[1:]
 	}
-	f.replaceDisc()
+	f.replaceDisk()
 	step("a")
 	for !held[0].install {
 		write()
@@ -205,24 +205,24 @@ func TestQuorumCountsNobodyWhoseDiscLacksTheWrite(t *testing.T) {
 		step("b")
 	}
 	require.NotEmpty(t, held, "what came meanwhile is not on a's disc")
-	onDisc := false
-	for key := range f.discs["a"] {
-		onDisc = onDisc || strings.HasSuffix(key, "ok")
+	onDisk := false
+	for key := range f.hasDiskByActor["a"] {
+		onDisk = onDisk || strings.HasSuffix(key, "ok")
 	}
-	require.False(t, acked && failed == nil && !onDisc, "a quorum of three is acknowledged, and one disc has it")
+	require.False(t, acked && failed == nil && !onDisk, "a quorum of three is acknowledged, and one disc has it")
 }
 
-func TestProcessThatEndsAsItsDiscIsReplacedFindsEverythingAgain(t *testing.T) {
+func TestProcessThatExitsAsItsDiskIsReplacedFindsEverythingAgain(t *testing.T) {
 	for _, keys := range []int{0, 20, 500} {
-		f := withoutDisc(t, keys)
-		f.replaceDisc()
+		f := withoutDisk(t, keys)
+		f.replaceDisk()
 		before := len(f.saved)
 		for !slices.ContainsFunc(f.saved[before:], func(s Save) bool { return s.install }) {
 			f.run(TickInterval / 2)
 		}
 		f.kill("a")
 		f.start("a")
-		table, err := f.core("a").space.table("t")
+		table, err := f.core("a").store.table("t")
 		require.NoError(t, err)
 		require.Len(t, slices.Collect(table.allKeys()), keys)
 	}
@@ -232,12 +232,12 @@ func TestKeysWithoutAClockAreDamage(t *testing.T) {
 	f := alone(t)
 	f.put("a", "t", "k", "v")
 	f.run(time.Second)
-	for key := range f.discs["a"] {
+	for key := range f.hasDiskByActor["a"] {
 		if strings.HasPrefix(key, string(partitionMark)+"t\x00") && key[len(key)-1] == stateMark {
-			delete(f.discs["a"], key)
+			delete(f.hasDiskByActor["a"], key)
 		}
 	}
-	_, damage, err := Reopen(f.discs["a"])
+	_, damage, err := Reopen(f.hasDiskByActor["a"])
 	require.NoError(t, err)
 	require.ErrorContains(t, damage, `of table "t"`)
 }

@@ -9,9 +9,9 @@ import (
 )
 
 // outdated is three nodes after a power cut: a was down when the others acknowledged v2, and has the smallest actor.
-func outdated(t *testing.T) *few {
+func outdated(t *testing.T) *testCluster {
 	t.Helper()
-	f := newFew(t, "a", "b", "c")
+	f := newTestCluster(t, "a", "b", "c")
 	f.run(6 * time.Second)
 	f.create("a", "t", TableOptions{Storage: OnDisk})
 	f.run(time.Second)
@@ -29,7 +29,7 @@ func outdated(t *testing.T) *few {
 }
 
 // ready lists the nodes that serve.
-func (f *few) ready() (out []string) {
+func (f *testCluster) ready() (out []string) {
 	for _, name := range []string{"a", "b", "c"} {
 		if n := f.nodes[name]; n != nil && n.d.engine.Ready() {
 			out = append(out, name)
@@ -38,10 +38,10 @@ func (f *few) ready() (out []string) {
 	return out
 }
 
-func TestFirstToBeReadyHasWhatTheOthersHaveOnDisc(t *testing.T) {
+func TestFirstToBeReadyHasWhatTheOthersHaveOnDisk(t *testing.T) {
 	f := outdated(t)
 	slow := true
-	f.keep = func(_, _ string, e Transmit) bool { return !slow || e.Lane != LaneBulk }
+	f.deliver = func(_, _ string, e Transmit) bool { return !slow || e.Lane != LaneBulk }
 	f.start("a")
 	f.start("b")
 	f.start("c")
@@ -60,7 +60,7 @@ func TestFirstToBeReadyHasWhatTheOthersHaveOnDisc(t *testing.T) {
 
 func TestFirstToBeReadyWaitsForThoseWhoMayHaveMore(t *testing.T) {
 	f := outdated(t)
-	f.discs["b"] = Records{} // it was replaced
+	f.hasDiskByActor["b"] = Records{} // it was replaced
 	f.start("a")
 	f.start("b")
 	f.run(DefaultConfig().ReadyWait / 2)
@@ -71,7 +71,7 @@ func TestFirstToBeReadyWaitsForThoseWhoMayHaveMore(t *testing.T) {
 	require.Equal(t, "v2", f.values("a", "t", "k"))
 }
 
-func TestMemberThatIsGoneForGoodHoldsTheFirstUpNoLongerThanReadyWait(t *testing.T) {
+func TestMemberThatIsGonePermanentlyDelaysAColdStartNoLongerThanReadyWait(t *testing.T) {
 	f := outdated(t)
 	f.start("a")
 	f.start("b")
@@ -82,13 +82,13 @@ func TestMemberThatIsGoneForGoodHoldsTheFirstUpNoLongerThanReadyWait(t *testing.
 }
 
 // Members of an earlier release, or with a broken disc, may never answer.
-func TestMemberThatDoesNotAnswerHoldsTheFirstUpNoLongerThanReadyWait(t *testing.T) {
+func TestMemberThatDoesNotAnswerDelaysAColdStartNoLongerThanReadyWait(t *testing.T) {
 	f := outdated(t)
-	legacy, _, err := Reopen(f.discs["a"])
+	carried, _, err := Reopen(f.hasDiskByActor["a"])
 	require.NoError(t, err)
 	s := &solo{t: t, now: f.now}
 	cfg := DefaultConfig()
-	cfg.Name, cfg.Actor, cfg.ExpectPeers, cfg.Legacy, cfg.Disk = "a", peerActor(20), true, legacy, f.discs["a"]
+	cfg.Name, cfg.Actor, cfg.ExpectPeers, cfg.Legacy, cfg.Disk = "a", peerActor(20), true, carried, f.hasDiskByActor["a"]
 	cfg.Now = func() time.Time { return s.now }
 	s.d, err = NewDriver(cfg, anyModule{})
 	require.NoError(t, err)
@@ -105,7 +105,7 @@ func TestMemberThatDoesNotAnswerHoldsTheFirstUpNoLongerThanReadyWait(t *testing.
 }
 
 func TestNodesWithoutMemoryThatStartTogetherWaitForNobody(t *testing.T) {
-	f := newFew(t, "a", "b", "c")
+	f := newTestCluster(t, "a", "b", "c")
 	f.run(2 * time.Second)
 	require.Len(t, f.ready(), 3)
 }

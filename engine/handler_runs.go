@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 )
 
-// plus adds two counts.
-func plus(r, s RunStats) RunStats {
+// addRunStats adds two counts.
+func addRunStats(r, s RunStats) RunStats {
 	return RunStats{
 		Runs: r.Runs + s.Runs, Values: r.Values + s.Values, Deletes: r.Deletes + s.Deletes, Keeps: r.Keeps + s.Keeps, Errors: r.Errors + s.Errors,
 		Traps: r.Traps + s.Traps, Failures: r.Failures + s.Failures, Fuel: r.Fuel + s.Fuel, Took: r.Took + s.Took,
@@ -50,7 +50,7 @@ func newRuns() *runs { return &runs{m: map[string]RunStats{}} }
 func (r *runs) add(sha256 string, s RunStats) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.m[sha256] = plus(r.m[sha256], s)
+	r.m[sha256] = addRunStats(r.m[sha256], s)
 }
 
 func (r *runs) of(sha256 string) RunStats {
@@ -65,7 +65,7 @@ func (r *runs) all() RunStats {
 	defer r.mu.Unlock()
 	var out RunStats
 	for _, s := range r.m {
-		out = plus(out, s)
+		out = addRunStats(out, s)
 	}
 	return out
 }

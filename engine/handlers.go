@@ -31,10 +31,10 @@ func (e *Engine) candidate(ctx context.Context, name, plugin string) (*table, ca
 	if err != nil {
 		return nil, catalogue.Plugin{}, err
 	}
-	if err := e.bringIn(ctx, plugin); err != nil {
+	if err := e.installBuiltin(ctx, plugin); err != nil {
 		return nil, catalogue.Plugin{}, err
 	}
-	p, err := e.core.space.findPlugin(plugin)
+	p, err := e.core.store.findPlugin(plugin)
 	return t, p, err
 }
 
@@ -46,7 +46,7 @@ func (e *Engine) Rollback(ctx context.Context, table string) (Handler, error) {
 	if err != nil {
 		return Handler{}, err
 	}
-	installed := e.core.space.plugins()
+	installed := e.core.store.plugins()
 	rec, err := e.decideHandler(ctx, t, func(before catalogue.Handlers, _ bool) (catalogue.Handlers, error) {
 		return before.Back(e.core.unixMilli(), installed)
 	})
@@ -59,7 +59,7 @@ func (e *Engine) Rollback(ctx context.Context, table string) (Handler, error) {
 // activated announces a record in force and loads its module.
 func (e *Engine) activated(ctx context.Context, t *table, rec catalogue.Handler) (Handler, error) {
 	e.core.report(Event{Kind: EventHandlerActive, Table: t.name})
-	out := e.core.space.publicHandler(rec)
+	out := e.core.store.publicHandler(rec)
 	if err := e.prepareHandlers(ctx); err != nil {
 		return out, errors.Join(errors.New("activated, but this node cannot run it now"), err)
 	}
@@ -86,7 +86,7 @@ func (e *Engine) Disable(ctx context.Context, table string) (Handler, error) {
 		return Handler{}, err
 	}
 	e.core.report(Event{Kind: EventHandlerStopped, Table: t.name})
-	return e.core.space.publicHandler(rec), nil
+	return e.core.store.publicHandler(rec), nil
 }
 
 // decideHandler replaces a table's handlers by what decide, which runs under the catalogue's lock, makes of those held; found says whether there is one in
@@ -95,7 +95,7 @@ func (e *Engine) decideHandler(ctx context.Context, t *table, decide func(before
 	if err := e.core.checkCatalogueDisks(); err != nil {
 		return catalogue.Handler{}, err
 	}
-	first, installed := e.core.space.handler(t)
+	first, installed := e.core.store.handler(t)
 	var after catalogue.Handlers
 	dot, events, err := e.core.decideCatalogue(catalogue.KeyHandler+t.name, e.core.stamp(), func(held []replica.Version) ([]byte, error) {
 		before, found := catalogue.HandlersOf(e.core.codec.Codec, held, t.epoch)
@@ -116,13 +116,13 @@ func (e *Engine) decideHandler(ctx context.Context, t *table, decide func(before
 	if err != nil {
 		return after.Active, err
 	}
-	return after.Active, e.awaitRecord(ctx, append(dots, waitDot{p: e.core.space.catalogue, dot: dot})...)
+	return after.Active, e.awaitRecord(ctx, append(dots, waitDot{p: e.core.store.catalogue, dot: dot})...)
 }
 
-func (g *ground) unixMilli() uint64 { return uint64(g.cfg.Now().UnixMilli()) }
+func (en *env) unixMilli() uint64 { return uint64(en.cfg.Now().UnixMilli()) }
 
 // publicHandler is a record as people see it, with the limits that its module has now.
-func (s *space) publicHandler(r catalogue.Handler) Handler {
+func (s *store) publicHandler(r catalogue.Handler) Handler {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.facts.Public(s.facts.AsInstalled(r))

@@ -110,7 +110,7 @@ func TestHistoryOfADroppedTableIsNotTheNewOnes(t *testing.T) {
 	})
 }
 
-func TestADisabledHandlerJudgesNothingUntilOneIsActivated(t *testing.T) {
+func TestADisabledHandlerResolvesNothingUntilOneIsActivated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "union", "a", "b", "c")
 		fork(t, c.Node("a"), "k", "1", "2")
@@ -131,9 +131,9 @@ func TestADisabledHandlerJudgesNothingUntilOneIsActivated(t *testing.T) {
 		require.Equal(t, 1, c.Count(engine.EventHandlerStopped))
 		require.Zero(t, c.Count(engine.EventHandlerDisabled), "nothing is wrong with it")
 		fork(t, c.Node("a"), "l", "1", "2")
-		judged := c.Count(engine.EventResolved)
+		hasHandler := c.Count(engine.EventResolved)
 		c.Pass(10 * time.Second)
-		require.Equal(t, judged, c.Count(engine.EventResolved))
+		require.Equal(t, hasHandler, c.Count(engine.EventResolved))
 		activate(t, c.Node("c"), "carts")
 		everywhere(t, c, "k", "1,2")
 		everywhere(t, c, "l", "1,2")
@@ -317,7 +317,7 @@ func TestASummarySaysWhatIsBroken(t *testing.T) {
 	}
 }
 
-func TestInstallingTellsWhichTablesTheModuleJudgesFromThenOn(t *testing.T) {
+func TestInstallingTellsWhichTablesTheModuleResolvesFromThenOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
 		first := install(t, c.Node("a"), "carts", "union")

@@ -19,9 +19,9 @@ type noHandlers struct{ Resolver }
 func (noHandlers) Rewriter() int { return 1 }
 
 // bootAlone boots an incarnation of a node that has no peers.
-func bootAlone(t *testing.T, actor byte, legacy *CarriedState) *Driver {
+func bootAlone(t *testing.T, actor byte, carried *CarriedState) *Driver {
 	t.Helper()
-	d, err := NewDriver(Config{Name: "a", Actor: clock.ActorFrom([clock.ActorSize]byte{actor}), Legacy: legacy}, noHandlers{})
+	d, err := NewDriver(Config{Name: "a", Actor: clock.ActorFrom([clock.ActorSize]byte{actor}), Legacy: carried}, noHandlers{})
 	require.NoError(t, err)
 	d.Step(time.Now(), Tick{})
 	return d
@@ -35,11 +35,11 @@ func TestWriteOfAnEarlierIncarnationThatIsUnderWayWritesNothing(t *testing.T) {
 		return err
 	}, func(int, error) {})
 	require.NoError(t, err)
-	carts, err := earlier.engine.core.space.table("carts")
+	carts, err := earlier.engine.core.store.table("carts")
 	require.NoError(t, err)
-	_, legacy, err := earlier.Close(time.Now())
+	_, carried, err := earlier.Close(time.Now())
 	require.NoError(t, err)
-	later := bootAlone(t, 2, legacy)
+	later := bootAlone(t, 2, carried)
 
 	_, err = earlier.engine.applyBounded(t.Context(), carts, []replica.Write{{Key: "k", Value: []byte("v")}})
 	require.ErrorIs(t, err, ErrClosed)
@@ -52,9 +52,9 @@ func TestWriteOfAnEarlierIncarnationThatIsUnderWayWritesNothing(t *testing.T) {
 func TestIncarnationThatIsOverIsNotKeptInMemory(t *testing.T) {
 	earlier := bootAlone(t, 1, nil)
 	over := weak.Make(earlier.engine.core)
-	_, legacy, err := earlier.Close(time.Now())
+	_, carried, err := earlier.Close(time.Now())
 	require.NoError(t, err)
-	later := bootAlone(t, 2, legacy)
+	later := bootAlone(t, 2, carried)
 	runtime.GC()
 	require.Nil(t, over.Value())
 	runtime.KeepAlive(later)

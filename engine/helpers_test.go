@@ -19,8 +19,8 @@ func open(t *testing.T, handler string, names ...string) *enginetest.Cluster {
 	return c
 }
 
-// openPatient is open for nodes that wait an hour before they count a silent peer as gone.
-func openPatient(t *testing.T, names ...string) *enginetest.Cluster {
+// openWithoutSuspicion is open for nodes that wait an hour before they count a silent peer as gone.
+func openWithoutSuspicion(t *testing.T, names ...string) *enginetest.Cluster {
 	t.Helper()
 	c := enginetest.NewCluster(t, 1)
 	for _, name := range names {

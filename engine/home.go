@@ -23,28 +23,28 @@ const (
 )
 
 var (
-	// errMoved says that the receiver has not decided a request, and never will.
-	errMoved = errors.New("the key is not at home here")
-	errFull  = fmt.Errorf("%w: too many requests wait at the home of the key; nothing was written", ErrOverloaded)
-	errBusy  = fmt.Errorf("%w: others keep the key busy; nothing was written", ErrOverloaded)
+	// errNotHome says that the receiver has not decided a request, and never will.
+	errNotHome = errors.New("the key is not at home here")
+	errFull    = fmt.Errorf("%w: too many requests wait at the home of the key; nothing was written", ErrOverloaded)
+	errBusy    = fmt.Errorf("%w: others keep the key busy; nothing was written", ErrOverloaded)
 )
 
 // home decides for the keys that are at home here.
 type home struct {
-	courier
+	piggyback
 
-	waiting *waiting
-	cases   *cases
+	ackTracker *ackTracker
+	conflicts  *conflictManager
 
-	askers     askers
-	canvassing canvassing
-	turns      turns
+	requesters requesters
+	handoff    handoffReads
+	leases     leases
 	// due are the requests to look at when the step ends; bytes is the size of all undecided ones.
 	due      []*request
 	bytes    int
 	isClosed bool
-	// watch is told of each decision before it is taken; see Driver.WatchDecisions.
-	watch func(*request) Observer
+	// observe is told of each decision before it is taken; see Driver.WatchDecisions.
+	observe func(*request) Observer
 }
 
 // Ticket names a request to a home in the whole cluster.
@@ -55,26 +55,26 @@ type Ticket struct {
 
 // request is what a node, this one too, wants decided here.
 type request struct {
-	task
+	operation
 	Ticket
 
 	ws      []replica.Write
 	isFinal bool
-	tell    func(answer)
+	reply   func(answer)
 
-	came time.Time
-	size int
-	// canvassed is the round in which the members were asked for its keys, 0 for none.
-	canvassed uint64
-	isDecided bool
-	// isGivenUp says that nobody waits for it any more.
-	isGivenUp bool
+	arrived time.Time
+	size    int
+	// handoffRound is the round in which the members were asked for its keys, 0 for none.
+	handoffRound uint64
+	isDecided    bool
+	// isCanceled says that nobody waits for it any more.
+	isCanceled bool
 }
 
 // answer is what has come of a request.
 type answer struct {
 	err error
-	// homes are those of the keys, with errMoved; nil when the receiver cannot tell.
+	// homes are those of the keys, with errNotHome; nil when the receiver cannot tell.
 	homes []clock.Actor
 	// done is nil when nothing was applied.
 	done  []replica.Written
@@ -86,30 +86,30 @@ type answer struct {
 
 func newHome() home {
 	return home{
-		askers: askers{by: map[clock.Actor]*asker{}}, canvassing: canvassing{round: 1, open: map[uint64]*canvass{}}, turns: turns{},
-		watch: func(*request) Observer { return nobody{} },
+		requesters: requesters{by: map[clock.Actor]*requester{}}, handoff: handoffReads{round: 1, open: map[uint64]*handoffRead{}}, leases: leases{},
+		observe: func(*request) Observer { return noObserver{} },
 	}
 }
 
 // key names the first key.
-func (r *request) key() caseID { return caseID{r.Table, r.Epoch, r.ws[0].Key} }
+func (r *request) key() tableKey { return tableKey{r.Table, r.Epoch, r.ws[0].Key} }
 
 // admit takes a request, if there is room for it.
 func (h *home) admit(r *request) {
-	if h.bytes >= maxRequestBytes && r.Turn == 0 {
-		r.tell(answer{err: errFull})
+	if h.bytes >= maxRequestBytes && r.Lease == 0 {
+		r.reply(answer{err: errFull})
 		return
 	}
-	r.came, r.size = h.now, requestBytes+sizeOf(r.ws)
+	r.arrived, r.size = h.now, requestBytes+sizeOf(r.ws)
 	h.bytes += r.size
 	h.due = append(h.due, r)
 }
 
 // tick ends the waits that have lasted long enough.
 func (h *home) tick() {
-	h.canvassing.pursue()
-	h.askers.expire()
-	h.due = append(h.due, h.turns.expire(h.now, h.members.isHere, h.isLate)...)
+	h.handoff.tick()
+	h.requesters.expire()
+	h.due = append(h.due, h.leases.expire(h.now, h.members.isConnected, h.isLate)...)
 }
 
 // decideDue decides all that has nothing to wait for.
@@ -118,7 +118,7 @@ func (h *home) decideDue() {
 		due := h.due
 		h.due = nil
 		for _, r := range due {
-			for key := r.key(); r != nil; r = h.turns.next(key) {
+			for key := r.key(); r != nil; r = h.leases.next(key) {
 				h.consider(r)
 			}
 		}
@@ -127,9 +127,9 @@ func (h *home) decideDue() {
 
 // consider decides a request, refuses it, or lets it wait.
 func (h *home) consider(r *request) {
-	t, err := h.space.tableAt(r.Table, r.Epoch)
-	if err != nil || !h.serves(t, r) || r.Verb == verbEndTurn {
-		h.conclude(r, answer{err: errMoved})
+	t, err := h.store.tableAt(r.Table, r.Epoch)
+	if err != nil || !h.serves(t, r) || r.Kind == opReleaseLease {
+		h.answerUnwritten(r, answer{err: errNotHome})
 		return
 	}
 	homes := make([]clock.Actor, len(r.ws))
@@ -139,45 +139,45 @@ func (h *home) consider(r *request) {
 	isHome := !slices.ContainsFunc(homes, func(a clock.Actor) bool { return a != h.cfg.Actor })
 	switch {
 	case !isHome && !r.isFinal:
-		h.conclude(r, answer{err: errMoved, homes: homes})
+		h.answerUnwritten(r, answer{err: errNotHome, homes: homes})
 	case !isHome && h.leaving != nil:
-		h.conclude(r, answer{err: errMoved})
+		h.answerUnwritten(r, answer{err: errNotHome})
 	case h.isLate(r):
-		h.conclude(r, answer{err: errBusy})
-	case h.turns.holdsUp(r):
-	case h.canvassing.knows(t, r, isHome):
+		h.answerUnwritten(r, answer{err: errBusy})
+	case h.leases.maybeQueue(r):
+	case h.handoff.isCurrent(t, r, isHome):
 		h.decide(t, r)
 	default:
-		h.canvassing.begin(t, r)
+		h.handoff.begin(t, r)
 	}
 }
 
 // serves says whether this node can decide a request now.
 func (h *home) serves(t *table, r *request) bool {
 	isUp := h.members.boot.ready && !h.isClosed && !h.stopped && !h.frozen.Load()
-	return isUp && !r.isGivenUp && h.members.isHere(r.Asker) && (!t.options.Local || r.Asker == h.cfg.Actor)
+	return isUp && !r.isCanceled && h.members.isConnected(r.Asker) && (!t.options.Local || r.Asker == h.cfg.Actor)
 }
 
 // isLate says whether a request has waited so long that there is little time to confirm it.
 func (h *home) isLate(r *request) bool {
-	return h.now.Sub(r.came) > max(h.cfg.AckTimeout/2, 2*canvassPatience)
+	return h.now.Sub(r.arrived) > max(h.cfg.AckTimeout/2, 2*handoffTimeout)
 }
 
 func (h *home) decide(t *table, r *request) {
 	a := answer{time: h.time()}
-	if r.Verb == verbTakeTurn {
-		h.turns.give(r, h.now)
-		h.conclude(r, a)
+	if r.Kind == opAcquireLease {
+		h.leases.grant(r, h.now)
+		h.answerUnwritten(r, a)
 		return
 	}
-	observer := h.watch(r)
+	observer := h.observe(r)
 	a.err = h.write(t, r, &a)
 	observer.Decided(a.err)
 	switch {
-	case errors.Is(a.err, replica.ErrBehind) && r.canvassed == 0:
-		h.canvassing.begin(t, r)
+	case errors.Is(a.err, replica.ErrBehind) && r.handoffRound == 0:
+		h.handoff.begin(t, r)
 	case a.err != nil || !r.writes():
-		h.conclude(r, a)
+		h.answerUnwritten(r, a)
 	default:
 		h.confirm(t, r, a, observer)
 	}
@@ -190,13 +190,13 @@ func (h *home) write(t *table, r *request, a *answer) (err error) {
 			return err
 		}
 	}
-	if r.Lasts > 0 {
-		r.ws[0].Ends = h.endAfter(r.Lasts)
+	if r.TTL > 0 {
+		r.ws[0].Ends = h.expiryAfter(r.TTL)
 	}
 	r.ws[0].Anew = r.ws[0].If != nil // or its condition would hold for the next writer too
-	parts, isCounter := t.partitionsOf(r.ws), r.Verb == verbCount && h.space.isCounter(t)
-	changeAll(parts, func() {
-		if r.Verb == verbCount {
+	parts, isCounter := t.partitionsOf(r.ws), r.Kind == opIncr && h.store.isCounter(t)
+	updateAll(parts, func() {
+		if r.Kind == opIncr {
 			a.count, err = h.countLocked(t, r, isCounter, a.time)
 		}
 		if err == nil && r.writes() {
@@ -209,38 +209,38 @@ func (h *home) write(t *table, r *request, a *answer) (err error) {
 // confirm answers once enough members have what was written.
 func (h *home) confirm(t *table, r *request, a answer, observer Observer) {
 	r.isDecided = true
-	h.leave(r)
-	noticeConflicts(r.ws, a.done, func(key string) { h.cases.noticeConflict(t, key) })
-	w := newWaiter(t, r.ws, a.done, r.Level, max(h.cfg.AckTimeout-h.now.Sub(r.came), h.cfg.AckTimeout/2))
+	h.release(r)
+	noticeConflicts(r.ws, a.done, func(key string) { h.conflicts.noticeConflict(t, key) })
+	w := newWaiter(t, r.ws, a.done, r.Level, max(h.cfg.AckTimeout-h.now.Sub(r.arrived), h.cfg.AckTimeout/2))
 	w.done = func(acked int, err error) {
 		observer.Confirmed(acked, err)
 		a.acked, a.err = acked, err
-		r.tell(a)
+		r.reply(a)
 	}
-	h.waiting.await(w)
+	h.ackTracker.await(w)
 }
 
-// conclude answers a request that has written nothing.
-func (h *home) conclude(r *request, a answer) {
-	h.leave(r)
-	r.tell(a)
+// answerUnwritten answers a request that has written nothing.
+func (h *home) answerUnwritten(r *request, a answer) {
+	h.release(r)
+	r.reply(a)
 }
 
-// leave gives back the room of a request, and the turn that it ends.
-func (h *home) leave(r *request) {
+// release gives back the room of a request, and the turn that it ends.
+func (h *home) release(r *request) {
 	h.bytes -= r.size
-	h.turns.end(r)
+	h.leases.release(r)
 }
 
 // close decides nothing any more, and tells the members, so that they can ask elsewhere.
 func (h *home) close() {
-	if h.isClosed || h.members.boot.loner || !h.space.understands(releaseFour) {
+	if h.isClosed || h.members.boot.standalone || !h.store.understands(releaseFour) {
 		return
 	}
 	h.isClosed = true
 	for _, p := range h.members.sorted {
-		if p.knowsHomes() {
-			h.carry(p.actor, frameFarewell, h.askers.farewell(p.actor))
+		if p.supportsHomes() {
+			h.transmit(p.actor, frameHomeShutdown, h.requesters.shutdownNotice(p.actor))
 		}
 	}
 }

@@ -11,107 +11,107 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// answerMemory is how long an answer is kept of which the asking node does not say that it has it.
-const answerMemory = time.Minute
+// answerRetention is how long an answer is kept of which the asking node does not say that it has it.
+const answerRetention = time.Minute
 
-// askers are the other members as a home knows them. It decides each of their requests once,
+// requesters are the other members as a home knows them. It decides each of their requests once,
 // however often that comes.
-type askers struct {
-	courier
+type requesters struct {
+	piggyback
 
 	home *home
 
-	by map[clock.Actor]*asker
+	by map[clock.Actor]*requester
 }
 
-type asker struct {
+type requester struct {
 	// floor is the number below which requests are over; asked are the others, by number.
-	floor uint64
-	asked []*asked
-	view  uint64
+	floor    uint64
+	requests []*receivedRequest
+	view     uint64
 }
 
-// asked is a request that has come here.
-type asked struct {
+// receivedRequest is a request that has come here.
+type receivedRequest struct {
 	*request
 
 	keys   []string
 	answer *answerFrame // nil until there is one
-	// again is when the answer must have arrived, and until when it is kept.
-	again, until time.Time
+	// resendAt is when the answer must have arrived, and until when it is kept.
+	resendAt, until time.Time
 }
 
-func (s *askers) onRequest(from clock.Actor, f requestFrame) error {
-	a := s.by[from]
+func (rs *requesters) onRequest(from clock.Actor, f requestFrame) error {
+	a := rs.by[from]
 	if a == nil {
-		a = &asker{}
-		s.by[from] = a
+		a = &requester{}
+		rs.by[from] = a
 	}
-	a.raise(f.Floor)
+	a.raiseFloor(f.Floor)
 	at, known := a.find(f.Number)
 	if known {
-		s.maybeAnswer(a.asked[at])
+		rs.maybeAnswer(a.requests[at])
 	}
 	if known || f.Number < a.floor {
 		return nil
 	}
-	one, err := s.read(from, f)
+	one, err := rs.read(from, f)
 	if err != nil {
 		return fmt.Errorf("%w: request: %w", errFrame, err)
 	}
-	if joined, err := s.join(from, f.Seals, f.Objects); !joined {
+	if joined, err := rs.join(from, f.Retirements, f.Objects); !joined {
 		return err
 	}
 	if a.view != f.View { // it may have had another home meanwhile
 		a.view = f.View
-		s.home.canvassing.forget()
+		rs.home.handoff.newRound()
 	}
-	a.asked = slices.Insert(a.asked, at, one)
-	s.home.admit(one.request)
+	a.requests = slices.Insert(a.requests, at, one)
+	rs.home.admit(one.request)
 	return nil
 }
 
 // read takes a request out of its frame.
-func (s *askers) read(from clock.Actor, f requestFrame) (*asked, error) {
-	n, what := len(f.Writes), f.Task.Verb
-	if f.Number == math.MaxUint64 || n == 0 || n > MaxBatch || n > 1 && what != verbWrite || what < verbWrite || what > verbEndTurn {
-		return nil, fmt.Errorf("number %d, verb %d, %d keys", f.Number, what, n)
+func (rs *requesters) read(from clock.Actor, f requestFrame) (*receivedRequest, error) {
+	n, op := len(f.Writes), f.Operation.Kind
+	if f.Number == math.MaxUint64 || n == 0 || n > MaxBatch || n > 1 && op != opWrite || op < opWrite || op > opReleaseLease {
+		return nil, fmt.Errorf("number %d, verb %d, %d keys", f.Number, op, n)
 	}
-	r := &request{task: f.Task, Ticket: Ticket{from, f.Number}, isFinal: f.Final}
+	r := &request{operation: f.Operation, Ticket: Ticket{from, f.Number}, isFinal: f.Final}
 	has := make([]replica.VersionTag, n)
 	for i, sent := range f.Writes {
-		w, err := sent.write(s.space)
+		w, err := sent.write(rs.store)
 		if err != nil {
 			return nil, err
 		}
 		r.ws, has[i] = append(r.ws, w), replica.VersionTag(sent.Has)
 	}
-	one := &asked{request: r, keys: keysOf(r.ws), until: s.now.Add(answerMemory)}
-	r.tell = func(a answer) {
+	one := &receivedRequest{request: r, keys: keysOf(r.ws), until: rs.now.Add(answerRetention)}
+	r.reply = func(a answer) {
 		one.answer, r.ws = sendAnswer(a, has), nil
-		s.maybeAnswer(one)
+		rs.maybeAnswer(one)
 	}
 	return one, nil
 }
 
 // maybeAnswer sends the answer, a refusal too, with what is here of the keys.
-func (s *askers) maybeAnswer(one *asked) {
-	if one.answer == nil || s.now.Before(one.again) {
+func (rs *requesters) maybeAnswer(one *receivedRequest) {
+	if one.answer == nil || rs.now.Before(one.resendAt) {
 		return
 	}
 	f := *one.answer
-	f.Number, f.Seals, f.Objects = one.Number, s.closing.digest, s.pack(one.Table, one.Epoch, one.keys, one.Asker)
-	one.again = s.now.Add(s.carry(one.Asker, frameAnswer, f))
+	f.Number, f.Retirements, f.Objects = one.Number, rs.retirement.digest, rs.pack(one.Table, one.Epoch, one.keys, one.Asker)
+	one.resendAt = rs.now.Add(rs.transmit(one.Asker, frameAnswer, f))
 }
 
-// farewell says what of a member's requests was decided here.
-func (s *askers) farewell(to clock.Actor) (f farewellFrame) {
-	a := s.by[to]
+// shutdownNotice says what of a member's requests was decided here.
+func (rs *requesters) shutdownNotice(to clock.Actor) (f homeShutdownFrame) {
+	a := rs.by[to]
 	if a == nil {
 		return f
 	}
 	f.Floor = a.floor
-	for _, one := range a.asked {
+	for _, one := range a.requests {
 		if one.isDecided {
 			f.Decided = append(f.Decided, one.Number)
 		}
@@ -120,30 +120,30 @@ func (s *askers) farewell(to clock.Actor) (f farewellFrame) {
 }
 
 // expire forgets old answers, and incarnations that are never heard again.
-func (s *askers) expire() {
-	for actor, a := range s.by {
-		for len(a.asked) > 0 && s.now.After(a.asked[0].until) {
-			a.raise(a.asked[0].Number + 1)
+func (rs *requesters) expire() {
+	for actor, a := range rs.by {
+		for len(a.requests) > 0 && rs.now.After(a.requests[0].until) {
+			a.raiseFloor(a.requests[0].Number + 1)
 		}
-		if s.closing.isFenced(actor) {
-			delete(s.by, actor)
+		if rs.retirement.isFenced(actor) {
+			delete(rs.by, actor)
 		}
 	}
 }
 
-func (a *asker) find(number uint64) (at int, found bool) {
-	return slices.BinarySearchFunc(a.asked, number, func(one *asked, n uint64) int { return cmp.Compare(one.Number, n) })
+func (a *requester) find(number uint64) (at int, found bool) {
+	return slices.BinarySearchFunc(a.requests, number, func(one *receivedRequest, n uint64) int { return cmp.Compare(one.Number, n) })
 }
 
-// raise forgets the requests below a number, and takes none of them any more.
-func (a *asker) raise(floor uint64) {
+// raiseFloor forgets the requests below a number, and takes none of them any more.
+func (a *requester) raiseFloor(floor uint64) {
 	a.floor = max(a.floor, floor)
 	at, _ := a.find(a.floor)
-	for _, one := range a.asked[:at] {
-		one.isGivenUp = true
+	for _, one := range a.requests[:at] {
+		one.isCanceled = true
 	}
-	clear(a.asked[:at])
-	if a.asked = a.asked[at:]; len(a.asked) == 0 {
-		a.asked = nil
+	clear(a.requests[:at])
+	if a.requests = a.requests[at:]; len(a.requests) == 0 {
+		a.requests = nil
 	}
 }

@@ -11,13 +11,13 @@ import (
 // without. Where there is nobody it is this node.
 func (m *membership) homeOf(t *table, key string) clock.Actor {
 	best := m.cfg.Actor
-	if t.options.Local || m.boot.loner {
+	if t.options.Local || m.boot.standalone {
 		return best
 	}
-	place, weight := xxh3.HashStringSeed(key, xxh3.HashString(t.name)), uint64(0)
-	vote := func(name string, actor clock.Actor, hasDisc bool) {
-		w := xxh3.HashStringSeed(name, place) >> 1
-		if hasDisc && t.options.Storage == OnDisk {
+	index, weight := xxh3.HashStringSeed(key, xxh3.HashString(t.name)), uint64(0)
+	vote := func(name string, actor clock.Actor, hasDisk bool) {
+		w := xxh3.HashStringSeed(name, index) >> 1
+		if hasDisk && t.options.Storage == OnDisk {
 			w |= 1 << 63
 		}
 		if w >= weight {
@@ -25,11 +25,11 @@ func (m *membership) homeOf(t *table, key string) clock.Actor {
 		}
 	}
 	if m.mayBeHome() {
-		vote(m.cfg.Name, m.cfg.Actor, m.keeps())
+		vote(m.cfg.Name, m.cfg.Actor, m.persists())
 	}
 	for _, p := range m.sorted {
 		if p.mayBeHome() {
-			vote(p.hello.Name, p.actor, p.hello.hasDisc())
+			vote(p.hello.Name, p.actor, p.hello.hasDisk())
 		}
 	}
 	return best
@@ -37,12 +37,12 @@ func (m *membership) homeOf(t *table, key string) clock.Actor {
 
 func (m *membership) mayBeHome() bool { return m.boot.ready && m.leaving == nil }
 
-func (p *peer) mayBeHome() bool { return p.hello.Ready && p.listens() && p.knowsHomes() }
+func (p *peer) mayBeHome() bool { return p.hello.Ready && p.isResponsive() && p.supportsHomes() }
 
-func (p *peer) listens() bool { return !p.hello.Leaving && !p.hearing.isDeaf }
+func (p *peer) isResponsive() bool { return !p.hello.Leaving && !p.reachability.isUnresponsive }
 
-// knowsHomes says whether frames about homes mean something to a member.
-func (p *peer) knowsHomes() bool { return !p.isLoner() && p.hello.release() >= releaseFour }
+// supportsHomes says whether frames about homes mean something to a member.
+func (p *peer) supportsHomes() bool { return !p.isStandalone() && p.hello.release() >= releaseFour }
 
 // homesView changes whenever keys may have got other homes, or have had others meanwhile.
 func (m *membership) homesView() uint64 {
@@ -54,15 +54,15 @@ func (m *membership) homesView() uint64 {
 			}
 		}
 	}
-	add(m.mayBeHome(), m.keeps(), m.boot.loner)
+	add(m.mayBeHome(), m.persists(), m.boot.standalone)
 	for _, p := range m.sorted {
-		add(p.mayBeHome(), p.hello.hasDisc())
+		add(p.mayBeHome(), p.hello.hasDisk())
 	}
 	return view
 }
 
-// isHere says whether an incarnation is this one, or connected.
-func (m *membership) isHere(a clock.Actor) bool { return a == m.cfg.Actor || m.peers[a] != nil }
+// isConnected says whether an incarnation is this one, or connected.
+func (m *membership) isConnected(a clock.Actor) bool { return a == m.cfg.Actor || m.peers[a] != nil }
 
 // hasHomes says whether the keys of a table are decided elsewhere than where a client asks.
-func (s *space) hasHomes(t *table) bool { return !t.options.Local && s.understands(releaseFour) }
+func (s *store) hasHomes(t *table) bool { return !t.options.Local && s.understands(releaseFour) }

@@ -60,7 +60,7 @@ func openWith(t *testing.T, o engine.TableOptions) *enginetest.Cluster {
 	return c
 }
 
-func TestOfConditionalWritesAtAllNodesExactlyOneHolds(t *testing.T) {
+func TestOfConditionalWritesAtAllNodesExactlyOneSucceeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openWith(t, engine.TableOptions{})
 		c.Net().SetFaults(bus.Faults{Delay: time.Millisecond, Jitter: 5 * time.Millisecond})
@@ -156,7 +156,7 @@ func TestHomeIsAmongThoseThatConfirmAWrite(t *testing.T) {
 	}
 }
 
-func TestHomeThatHearsNothingHoldsNobodyUpForLong(t *testing.T) {
+func TestHomeThatHearsNothingDelaysNobodyForLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openWith(t, engine.TableOptions{Ack: engine.AckQuorum})
 		key := homedAt(t, c, "a")
@@ -311,7 +311,7 @@ func TestWriteThatIsNotAnsweredHasAPlaceForEachKey(t *testing.T) {
 	})
 }
 
-func TestConditionHoldsOnceAlsoForTheValueThatIsThere(t *testing.T) {
+func TestConditionSucceedsOnceAlsoForTheValueThatIsThere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openWith(t, engine.TableOptions{})
 		put(t, c.Node("a"), "carts", "k", "v")

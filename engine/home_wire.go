@@ -12,53 +12,55 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// verb is what a home is asked to do.
-type verb int
+// opKind is what a home is asked to do.
+type opKind int
 
 const (
-	// verbWrite writes all keys or none.
-	verbWrite verb = iota
-	// verbCount adds to the number at a key.
-	verbCount
-	// verbTakeTurn lets others wait for a key until a request names the turn; verbEndTurn does no
+	// opWrite writes all keys or none.
+	opWrite opKind = iota
+	// opIncr adds to the number at a key.
+	opIncr
+	// opAcquireLease lets others wait for a key until a request names the turn; opReleaseLease does no
 	// more than that.
-	verbTakeTurn
-	verbEndTurn
+	opAcquireLease
+	opReleaseLease
 )
 
-// task is what a client wants of the homes of some keys.
-type task struct {
+// operation is what a client wants of the homes of some keys.
+type operation struct {
 	_     struct{} `cbor:",toarray"`
 	Table string
 	Epoch uint64
-	Verb  verb
+	Kind  opKind
 	Level AckLevel
-	// Turn is the number of the request that has taken the turn which this one ends, or 0.
-	Turn uint64
+	// Lease is the number of the request that has taken the turn which this one ends, or 0.
+	Lease uint64
 	// By is what is counted. Limits says that a key without an end gets that of the write.
-	By     int64
-	Limits bool
-	// Lasts is the time to live of the only value; with 0 the write has its moment, or none.
-	Lasts time.Duration
+	By         int64
+	SetsExpiry bool
+	// TTL is the time to live of the only value; with 0 the write has its moment, or none.
+	TTL time.Duration
 }
 
-// taskOf is the task to write with these options.
-func taskOf(t *table, o WriteOptions) task { return task{Level: orDefault(o.Ack, t.options.Ack)} }
+// operationFor is the task to write with these options.
+func operationFor(t *table, o WriteOptions) operation {
+	return operation{Level: orDefault(o.Ack, t.options.Ack)}
+}
 
 // writes says whether doing it twice could do harm.
-func (t task) writes() bool { return t.Verb == verbWrite || t.Verb == verbCount && t.By != 0 }
+func (op operation) writes() bool { return op.Kind == opWrite || op.Kind == opIncr && op.By != 0 }
 
 // requestFrame asks a home to decide. It is sent again until it is answered.
 type requestFrame struct {
 	_ struct{} `cbor:",toarray"`
 	// Number counts the sender's requests; it waits for none below Floor.
-	Number, Floor uint64
-	Seals, View   uint64
+	Number, Floor     uint64
+	Retirements, View uint64
 	// Final says that the sender cannot reach the home, so that the receiver decides, home or not.
-	Final   bool
-	Task    task
-	Writes  []sentWrite
-	Objects []mutationGroup
+	Final     bool
+	Operation operation
+	Writes    []sentWrite
+	Objects   []mutationGroup
 }
 
 // sentWrite is a replica.Write, with the name of the versions that its sender has of the key.
@@ -76,22 +78,22 @@ type sentVersion struct {
 	_       struct{} `cbor:",toarray"`
 	Value   []byte
 	Deleted bool
-	Ends    replica.Instant
+	Expires replica.Instant
 }
 
 // sentSeen is a replica.Seen; what is nil there is nil here.
 type sentSeen struct {
-	_        struct{} `cbor:",toarray"`
-	Context  []clock.Dot
-	Standing []byte
-	Whole    bool
+	_       struct{} `cbor:",toarray"`
+	Context []clock.Dot
+	Tag     []byte
+	Whole   bool
 }
 
 // answerFrame tells what has come of a request.
 type answerFrame struct {
-	_             struct{} `cbor:",toarray"`
-	Number, Seals uint64
-	// Errors has a bit for each of toldErrors that the error is whose text is Reason.
+	_                   struct{} `cbor:",toarray"`
+	Number, Retirements uint64
+	// Errors has a bit for each of wireErrors that the error is whose text is Reason.
 	Errors  uint64
 	Reason  string
 	Homes   []clock.Actor
@@ -104,22 +106,22 @@ type answerFrame struct {
 
 // sentResult is a replica.Written. Previous is a delta, and nil where the asking node had the same.
 type sentResult struct {
-	_               struct{} `cbor:",toarray"`
-	New             bool
-	Previous        []byte
-	Stands, Context []clock.Dot
+	_                struct{} `cbor:",toarray"`
+	New              bool
+	Previous         []byte
+	Current, Context []clock.Dot
 }
 
-// farewellFrame is the last word of a home: of the receiver's requests from Floor on it has decided
+// homeShutdownFrame is the last word of a home: of the receiver's requests from Floor on it has decided
 // these, and will never decide another.
-type farewellFrame struct {
+type homeShutdownFrame struct {
 	_       struct{} `cbor:",toarray"`
 	Floor   uint64
 	Decided []uint64
 }
 
-// canvassFrame asks for the objects of keys, unless their versions are those that Has names.
-type canvassFrame struct {
+// handoffFrame asks for the objects of keys, unless their versions are those that Has names.
+type handoffFrame struct {
 	_         struct{} `cbor:",toarray"`
 	Number    uint64
 	Table     string
@@ -127,29 +129,29 @@ type canvassFrame struct {
 	Keys, Has [][]byte
 }
 
-// canvassedFrame answers it.
-type canvassedFrame struct {
-	_             struct{} `cbor:",toarray"`
-	Number, Seals uint64
-	Objects       []mutationGroup
+// handoffReplyFrame answers it.
+type handoffReplyFrame struct {
+	_                   struct{} `cbor:",toarray"`
+	Number, Retirements uint64
+	Objects             []mutationGroup
 }
 
-// toldErrors are the errors that keep their identity between nodes. Their places are on the wire.
-func toldErrors() []error {
+// wireErrors are the errors that keep their identity between nodes. Their places are on the wire.
+func wireErrors() []error {
 	return []error{
-		errMoved, errBusy, errUnjudged, ErrConflict, replica.ErrBehind, ErrBadContext, ErrTooManySiblings, ErrNoQuorum,
+		errNotHome, errBusy, errHasSiblings, ErrConflict, replica.ErrBehind, ErrBadContext, ErrTooManySiblings, ErrNoQuorum,
 		ErrOverloaded, ErrNotAcknowledged, ErrClosed, kv.ErrNotNumber, ErrValueTooLarge, ErrDiskFull,
 	}
 }
 
-// wordedError is some errors in other words.
-type wordedError struct {
+// rewordedError is some errors in other words.
+type rewordedError struct {
 	text string
 	is   []error
 }
 
-func (e *wordedError) Error() string   { return e.text }
-func (e *wordedError) Unwrap() []error { return e.is }
+func (e *rewordedError) Error() string   { return e.text }
+func (e *rewordedError) Unwrap() []error { return e.is }
 
 // sendWrite is a write on its way from a node that has these versions of the key.
 func sendWrite(w replica.Write, has []replica.Version) sentWrite {
@@ -157,16 +159,16 @@ func sendWrite(w replica.Write, has []replica.Version) sentWrite {
 	for _, seen := range w.If {
 		s := sentSeen{Context: append(dotsOf(seen.Context), dotsOf(seen.Over)...), Whole: seen.Whole}
 		if seen.Standing != nil {
-			s.Standing = []byte(*seen.Standing)
+			s.Tag = []byte(*seen.Standing)
 		}
 		out.If = append(out.If, s)
 	}
 	if w.Fork == nil {
-		out.Versions = []sentVersion{{Value: w.Value, Deleted: w.Delete, Ends: w.Ends}}
+		out.Versions = []sentVersion{{Value: w.Value, Deleted: w.Delete, Expires: w.Ends}}
 		return out
 	}
 	for _, v := range w.Fork.Siblings {
-		out.Versions = append(out.Versions, sentVersion{Value: v.Value, Deleted: v.Deleted, Ends: v.Ends})
+		out.Versions = append(out.Versions, sentVersion{Value: v.Value, Deleted: v.Deleted, Expires: v.Ends})
 	}
 	if out.New = w.Fork.New; w.Fork.Base != nil {
 		out.Base = &sentVersion{Value: w.Fork.Base.Value, Deleted: w.Fork.Base.Deleted}
@@ -175,17 +177,17 @@ func sendWrite(w replica.Write, has []replica.Version) sentWrite {
 }
 
 // write is the reverse of sendWrite.
-func (s sentWrite) write(at *space) (replica.Write, error) {
+func (s sentWrite) write(at *store) (replica.Write, error) {
 	w := replica.Write{Key: string(s.Key)}
 	for _, sent := range s.If {
 		seen := replica.Precondition{Context: contextOf(sent.Context), Whole: sent.Whole}
-		if seen.Over = at.takeRetired(seen.Context); sent.Standing != nil {
-			seen.Standing = new(replica.VersionTag(sent.Standing))
+		if seen.Over = at.takeRetired(seen.Context); sent.Tag != nil {
+			seen.Standing = new(replica.VersionTag(sent.Tag))
 		}
 		w.If = append(w.If, seen)
 	}
 	if len(s.Versions) == 1 {
-		w.Value, w.Delete, w.Ends = s.Versions[0].Value, s.Versions[0].Deleted, s.Versions[0].Ends
+		w.Value, w.Delete, w.Ends = s.Versions[0].Value, s.Versions[0].Deleted, s.Versions[0].Expires
 		return w, cmp.Or(validKey(w.Key), checkValue(w.Key, w.Value))
 	}
 	w.Fork = &replica.Fork{New: s.New}
@@ -205,7 +207,7 @@ func (v sentVersion) version() replica.Version {
 	if v.Deleted {
 		return replica.Version{Deleted: true}
 	}
-	return replica.Version{Value: v.Value, Ends: v.Ends}
+	return replica.Version{Value: v.Value, Ends: v.Expires}
 }
 
 // sendAnswer is an answer on its way to a node that had these versions of the keys.
@@ -213,8 +215,8 @@ func sendAnswer(a answer, has []replica.VersionTag) *answerFrame {
 	f := &answerFrame{Homes: a.homes, Acked: a.acked, Count: a.count, Time: a.time}
 	if a.err != nil {
 		f.Reason = strings.ToValidUTF8(a.err.Error(), "?")
-		for bit, told := range toldErrors() {
-			if errors.Is(a.err, told) {
+		for bit, known := range wireErrors() {
+			if errors.Is(a.err, known) {
 				f.Errors |= 1 << bit
 			}
 		}
@@ -232,7 +234,7 @@ func sendResult(d replica.Written, has replica.VersionTag) sentResult {
 	}
 	if !replica.IsAbsent(d.Versions) {
 		for _, v := range d.Versions {
-			r.Stands = append(r.Stands, v.Dot)
+			r.Current = append(r.Current, v.Dot)
 		}
 	}
 	return r
@@ -246,7 +248,7 @@ func (f answerFrame) answer(had [][]replica.Version) (answer, error) {
 	}
 	for i, r := range f.Results {
 		d := replica.Written{New: r.New, Previous: had[i], Context: contextOf(r.Context)}
-		for _, dot := range r.Stands {
+		for _, dot := range r.Current {
 			d.Versions = append(d.Versions, replica.Version{Dot: dot})
 		}
 		if r.Previous != nil {
@@ -265,10 +267,10 @@ func (f answerFrame) err() error {
 	if f.Reason == "" {
 		return nil
 	}
-	err := &wordedError{text: f.Reason}
-	for bit, told := range toldErrors() {
+	err := &rewordedError{text: f.Reason}
+	for bit, known := range wireErrors() {
 		if f.Errors&(1<<bit) != 0 {
-			err.is = append(err.is, told)
+			err.is = append(err.is, known)
 		}
 	}
 	return err

@@ -19,8 +19,8 @@ import (
 // counterHandler is the built-in handler whose tables hold the lines of package counter.
 const counterHandler = "counter"
 
-// errUnjudged is a home's answer where it takes a handler to say which number stands at a key.
-var errUnjudged = errors.New("the key has siblings")
+// errHasSiblings is a home's answer where it takes a handler to say which number stands at a key.
+var errHasSiblings = errors.New("the key has siblings")
 
 // Incr adds to the number at a key, at its home, and returns the sum; see [kv.Updater]. In a table
 // whose handler is the built-in counter the value is the lines of package counter, and what both
@@ -31,22 +31,22 @@ func (e *Engine) Incr(ctx context.Context, table, key string, by int64, opts ...
 	if err != nil {
 		return kv.Counted{}, err
 	}
-	what := taskOf(t, o).lasting(ttlOf(t, o))
-	what.Verb, what.By, what.Limits = verbCount, by, o.TTL != nil
-	r := newErrand(t, what, replica.Write{Key: key})
-	if err := e.runErrand(ctx, r); err != nil {
+	op := operationFor(t, o).withTTL(ttlOf(t, o))
+	op.Kind, op.By, op.SetsExpiry = opIncr, by, o.TTL != nil
+	r := newForwardedCall(t, op, replica.Write{Key: key})
+	if err := e.forward(ctx, r); err != nil {
 		return kv.Counted{}, err
 	}
-	if errors.Is(r.last.err, errUnjudged) {
-		return e.incrJudged(ctx, t, key, what)
+	if errors.Is(r.lastAnswer.err, errHasSiblings) {
+		return e.incrResolved(ctx, t, key, op)
 	}
 	written, err := e.outcome(ctx, t, r)
-	return kv.Counted{Written: written, Number: r.last.count}, err
+	return kv.Counted{Written: written, Number: r.lastAnswer.count}, err
 }
 
-// incrJudged counts on from what the handler, or the policy, makes of siblings.
-func (e *Engine) incrJudged(ctx context.Context, t *table, key string, what task) (out kv.Counted, err error) {
-	out.Written, err = e.update(ctx, t, key, task{Level: what.Level}, func(there Entry) (next replica.Write, err error) {
+// incrResolved counts on from what the handler, or the policy, makes of siblings.
+func (e *Engine) incrResolved(ctx context.Context, t *table, key string, op operation) (out kv.Counted, err error) {
+	out.Written, err = e.update(ctx, t, key, operation{Level: op.Level}, func(there Entry) (next replica.Write, err error) {
 		if there.State == Unavailable {
 			return next, errUnavailable
 		}
@@ -54,11 +54,11 @@ func (e *Engine) incrJudged(ctx context.Context, t *table, key string, what task
 			return next, fmt.Errorf("key %.64q: %w: it has %d versions that nobody has merged: put the right number, or give the table a handler such as max",
 				key, ErrConflict, len(there.Siblings))
 		}
-		next = replica.Write{Ends: what.endOfCount(e.core.endAfter(cmp.Or(what.Lasts, kv.Forever)), momentAt(there.Expires), there.Exists())}
+		next = replica.Write{Ends: op.expiryAfterIncr(e.core.expiryAfter(cmp.Or(op.TTL, kv.Forever)), instantAt(there.Expires), there.Exists())}
 		if !there.Exists() {
 			there.Value = []byte("0")
 		}
-		if next.Value, out.Number, err = addDecimal(there.Value, what.By); err == nil && what.By == 0 {
+		if next.Value, out.Number, err = addDecimal(there.Value, op.By); err == nil && op.By == 0 {
 			return next, kv.ErrLeaveKey
 		}
 		return next, notNumber(key, err)
@@ -71,7 +71,7 @@ func isDecided(e Entry) bool { return e.State == Single || e.State == Resolved }
 
 // isCounter says whether a table has that handler, or will as soon as its record has arrived. One that
 // is just called so has not asked for it.
-func (s *space) isCounter(t *table) bool {
+func (s *store) isCounter(t *table) bool {
 	if rec, ok := s.handler(t); ok {
 		return rec.Plugin == counterHandler
 	}
@@ -79,16 +79,16 @@ func (s *space) isCounter(t *table) bool {
 }
 
 // countLocked makes the write of a request that of the sum, and returns that.
-func (g *ground) countLocked(t *table, r *request, isCounter bool, now replica.Instant) (sum int64, err error) {
+func (en *env) countLocked(t *table, r *request, isCounter bool, now replica.Instant) (sum int64, err error) {
 	w := &r.ws[0]
 	rep := t.partition(w.Key).rep
-	versions := collapse(t.shown(replica.Canonical(replica.Unexpired(rep.Get(w.Key), now))))
-	w.Ends = r.endOfCount(w.Ends, replica.ExpiryOf(versions), len(versions) > 0)
+	versions := collapse(t.visible(replica.Canonical(replica.Unexpired(rep.Get(w.Key), now))))
+	w.Ends = r.expiryAfterIncr(w.Ends, replica.ExpiryOf(versions), len(versions) > 0)
 	switch {
 	case isCounter:
-		w.Value, sum, err = g.addLine(rep, versions, r.By)
+		w.Value, sum, err = en.addLine(rep, versions, r.By)
 	case len(versions) > 1:
-		return 0, errUnjudged
+		return 0, errHasSiblings
 	case len(versions) == 0:
 		w.Value, sum, err = addDecimal([]byte("0"), r.By)
 	default:
@@ -97,9 +97,9 @@ func (g *ground) countLocked(t *table, r *request, isCounter bool, now replica.I
 	return sum, notNumber(w.Key, err)
 }
 
-// endOfCount is when a key ends on which somebody counts: counting prolongs nothing.
-func (t task) endOfCount(given, there replica.Instant, exists bool) replica.Instant {
-	if !exists || t.Limits && there.IsNever() {
+// expiryAfterIncr is when a key ends on which somebody counts: counting prolongs nothing.
+func (op operation) expiryAfterIncr(given, there replica.Instant, exists bool) replica.Instant {
+	if !exists || op.SetsExpiry && there.IsNever() {
 		return given
 	}
 	return there
@@ -122,7 +122,7 @@ func addDecimal(value []byte, by int64) (next []byte, sum int64, err error) {
 const maxCounterBytes = 256 << 10
 
 // addLine merges the versions of a counter, and counts on the line of this incarnation.
-func (g *ground) addLine(rep *replica.Replica, versions []replica.Version, by int64) (next []byte, sum int64, err error) {
+func (en *env) addLine(rep *replica.Replica, versions []replica.Version, by int64) (next []byte, sum int64, err error) {
 	var all []counter.Counter
 	room := maxCounterBytes
 	for _, v := range versions {
@@ -136,18 +136,18 @@ func (g *ground) addLine(rep *replica.Replica, versions []replica.Version, by in
 		all = append(all, c)
 	}
 	c := counter.Merge(all)
-	if err := c.Add(g.cfg.Actor.Origin(), uint64(g.stamp()), by); err != nil {
+	if err := c.Add(en.cfg.Actor.Origin(), uint64(en.stamp()), by); err != nil {
 		return nil, 0, err
 	}
-	c.Fold(func(origin uint64) bool { return g.hasCounted(rep, origin) })
+	c.Fold(func(origin uint64) bool { return en.hasCounted(rep, origin) })
 	sum, err = c.Number()
 	return c.Bytes(), sum, err
 }
 
 // hasCounted says whether an incarnation is over, and all that it has counted is in a replica.
-func (g *ground) hasCounted(rep *replica.Replica, origin uint64) bool {
-	v := g.published.Load()
-	return origin != g.cfg.Actor.Origin() &&
+func (en *env) hasCounted(rep *replica.Replica, origin uint64) bool {
+	v := en.published.Load()
+	return origin != en.cfg.Actor.Origin() &&
 		!slices.ContainsFunc(v.known, func(m catalogue.Member) bool { return m.Actor.Origin() == origin }) &&
 		!slices.ContainsFunc(rep.Actors(), func(a clock.Actor) bool { return a.Origin() == origin && !rep.IsClosed(a) })
 }

@@ -40,45 +40,45 @@ type Leave struct{}
 // await registers a writer that waits for acknowledgements.
 type await struct{ w *waiter }
 
-// noticed says that a local write made siblings.
-type noticed struct {
+// conflictNoticed says that a local write made siblings.
+type conflictNoticed struct {
 	t   *table
 	key string
 }
 
-// judged is the outcome of a Judge effect.
-type judged struct {
+// handlerFinished is the outcome of a Judge effect.
+type handlerFinished struct {
 	job  Job
 	view view
 	err  error
 }
 
-// shadowed is the outcome of a ShadowConflict effect; live is what readers saw when it began.
-type shadowed struct {
+// shadowFinished is the outcome of a ShadowConflict effect; live is what readers saw when it began.
+type shadowFinished struct {
 	job  Job
 	live view
 	view view
 	err  error
 }
 
-// ended says how conflicts have ended here.
-type ended struct{ told endedFrame }
+// conflictsEnded says how conflicts have ended here.
+type conflictsEnded struct{ frame endedFrame }
 
 func (Tick) apply(c *Core) { c.tick() }
 func (Flush) apply(*Core)  {}
 func (Lost) apply(c *Core) { c.repair.onLoss() }
 func (Leave) apply(c *Core) {
-	c.members.sayBye()
-	c.keeper.closes = true
+	c.members.sendBye()
+	c.persister.isClosing = true
 }
-func (e Arrived) apply(c *Core) { c.receive(e) }
-func (e Heard) apply(c *Core)   { c.members.hear(e) }
-func (e await) apply(c *Core)   { c.waiting.await(e.w) }
-func (e noticed) apply(c *Core) { c.cases.noticeConflict(e.t, e.key) }
-func (e judged) apply(c *Core)  { c.cases.onJudged(e) }
+func (e Arrived) apply(c *Core)         { c.receive(e) }
+func (e Heard) apply(c *Core)           { c.members.hear(e) }
+func (e await) apply(c *Core)           { c.ackTracker.await(e.w) }
+func (e conflictNoticed) apply(c *Core) { c.conflicts.noticeConflict(e.t, e.key) }
+func (e handlerFinished) apply(c *Core) { c.conflicts.onHandlerFinished(e) }
 
-func (e shadowed) apply(c *Core) { c.cases.onShadowed(e) }
-func (e ended) apply(c *Core)    { c.members.broadcast(c.codec.frame(frameEnded, e.told)) }
+func (e shadowFinished) apply(c *Core) { c.conflicts.onShadowFinished(e) }
+func (e conflictsEnded) apply(c *Core) { c.members.broadcast(c.codec.frame(frameEnded, e.frame)) }
 
 // Effect is something that the shell has to do.
 type Effect interface{ effect() }
@@ -89,7 +89,7 @@ type Transmit struct {
 	Lane    int
 	Payload []byte
 	// early says that it tells nothing that has to be on disc first, patient that nobody waits for it.
-	early, patient bool
+	early, lazy bool
 }
 
 // RunHandler runs a handler; the outcome comes back as an input.

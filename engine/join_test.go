@@ -67,9 +67,9 @@ func TestLateJoinerHasEverythingWhenItIsReady(t *testing.T) {
 	})
 }
 
-// TestJoinerJudgesWhenItIsReadyWhateverPieceOfTheModuleCameLast joins when the catalogue travels in the order of its places: then the record of the
+// TestJoinerResolvesWhenItIsReadyWhateverPieceOfTheModuleCameLast joins when the catalogue travels in the order of its places: then the record of the
 // plugin comes before some of its bytes, and the joiner prepares its handlers in between.
-func TestJoinerJudgesWhenItIsReadyWhateverPieceOfTheModuleCameLast(t *testing.T) {
+func TestJoinerResolvesWhenItIsReadyWhateverPieceOfTheModuleCameLast(t *testing.T) {
 	for _, size := range []int{300, 600, 1000} {
 		t.Run(fmt.Sprint(size, " KiB"), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -126,7 +126,7 @@ func TestCrashWithAmnesiaComesBackFullAndDeletesDoNotReturn(t *testing.T) {
 	})
 }
 
-func TestWriteThatOnlyTheCrashedNodeHadIsGoneAndItsKeyGoesOn(t *testing.T) {
+func TestWriteThatOnlyTheCrashedNodeHadIsGoneAndItsKeyContinues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b", "c")
 		isolate(c)
@@ -232,7 +232,7 @@ func TestUnreadyNodeNamesAReadyPeer(t *testing.T) {
 	})
 }
 
-func TestSecondLiveNodeOfANameIsRefusedAndAllOthersGoOn(t *testing.T) {
+func TestSecondLiveNodeOfANameIsRefusedAndAllOthersContinue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b", "c")
 		put(t, c.Node("a"), "carts", "k", "1")
@@ -339,7 +339,7 @@ func TestClusterOfAnotherNameIsIgnored(t *testing.T) {
 	})
 }
 
-func TestOfTwoNodesOfOneNameThatStartTogetherExactlyOneEnds(t *testing.T) {
+func TestOfTwoNodesOfOneNameThatStartTogetherExactlyOneStops(t *testing.T) {
 	for _, link := range []struct{ delay, apart time.Duration }{
 		{0, 0},
 		{60 * time.Millisecond, 0},

@@ -70,8 +70,8 @@ func (e *journalEntry) amend(c Conflict) {
 	e.Restarted = orDefault(c.Restarted, e.Restarted)
 }
 
-// judgedBy returns which module's verdict on a conflict is on record, if any is.
-func (j *journal) judgedBy(id string) (sha256 string, isJudged bool) {
+// resolvedBy returns which module's verdict on a conflict is on record, if any is.
+func (j *journal) resolvedBy(id string) (sha256 string, isResolved bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if held, ok := j.m[id]; ok {

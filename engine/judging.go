@@ -6,8 +6,8 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// look is what a reader sees of a key's siblings, given as the table shows them. It may run the handler, in the caller's goroutine and with no lock held.
-func (g *ground) look(ctx context.Context, t *table, key string, versions []replica.Version) view {
+// viewOfSiblings is what a reader sees of a key's siblings, given as the table shows them. It may run the handler, in the caller's goroutine and with no lock held.
+func (en *env) viewOfSiblings(ctx context.Context, t *table, key string, versions []replica.Version) view {
 	distinct := collapse(versions)
 	switch len(distinct) {
 	case 0:
@@ -15,39 +15,39 @@ func (g *ground) look(ctx context.Context, t *table, key string, versions []repl
 	case 1:
 		return view{state: Single, value: distinct[0].Value}
 	}
-	job, have := g.job(t, key, versions)
+	job, have := en.job(t, key, versions)
 	if !have {
 		return policyView(distinct, t.options.Unresolved)
 	}
-	if v, ok := g.loader.cached(job); ok {
+	if v, ok := en.loader.cached(job); ok {
 		return v
 	}
 	if job.handler.Disabled {
 		return latest(distinct, Disabled, job.handler.WhyDisabled())
 	}
-	if q, ok := g.space.quarantined(job); ok {
+	if q, ok := en.store.quarantined(job); ok {
 		return latest(distinct, Quarantined, q.Reason)
 	}
 	if v, ok := job.cached(); ok && v.state == Quarantined {
 		return v
 	}
-	return g.run(ctx, job)
+	return en.run(ctx, job)
 }
 
 // job is the run of the handler in force on siblings, given in canonical order. Without a handler, the job has the zero record.
-func (g *ground) job(t *table, key string, versions []replica.Version) (job Job, have bool) {
-	rec, have := g.space.handler(t)
+func (en *env) job(t *table, key string, versions []replica.Version) (job Job, have bool) {
+	rec, have := en.store.handler(t)
 	return Job{
-		t: t, key: key, versions: collapse(versions), siblings: siblingsHash(versions), origin: g.space.originOf(versions), handler: rec,
-		record: t.views.record.of(rec, func() string { return rec.ID(g.codec.Codec) }),
+		t: t, key: key, versions: collapse(versions), siblings: siblingsHash(versions), origin: en.store.originOf(versions), handler: rec,
+		record: t.views.record.of(rec, func() string { return rec.ID(en.codec.Codec) }),
 	}, have
 }
 
 // run judges in the caller's goroutine. A trap is only remembered for this node's other readers: a
 // quarantine would keep the merger from running the handler, and so from restarting.
-func (g *ground) run(ctx context.Context, job Job) view {
-	g.space.runs.byReaders.Add(1)
-	v, err := g.runCounted(ctx, job)
+func (en *env) run(ctx context.Context, job Job) view {
+	en.store.runs.byReaders.Add(1)
+	v, err := en.runCounted(ctx, job)
 	if trap, ok := asTrap(err); ok {
 		v = latest(job.versions, Quarantined, trap.Reason)
 		job.cache(v)
@@ -56,23 +56,23 @@ func (g *ground) run(ctx context.Context, job Job) view {
 	if err != nil {
 		return latest(job.versions, Unavailable, err.Error())
 	}
-	g.noteVerdict(job, v)
+	en.noteVerdict(job, v)
 	return v
 }
 
 // runCounted runs a handler, in the caller's goroutine, and counts what came of it.
-func (g *ground) runCounted(ctx context.Context, job Job) (view, error) {
-	v, err := g.loader.run(ctx, job)
-	g.space.runs.add(job.handler.SHA256, runOf(v, err))
+func (en *env) runCounted(ctx context.Context, job Job) (view, error) {
+	v, err := en.loader.run(ctx, job)
+	en.store.runs.add(job.handler.SHA256, runOf(v, err))
 	return v, err
 }
 
 // noteVerdict puts a verdict into the journal.
-func (g *ground) noteVerdict(job Job, v view) {
-	g.journal.noteOf(job.versions, withOrigin(Conflict{
+func (en *env) noteVerdict(job Job, v view) {
+	en.journal.noteOf(job.versions, withOrigin(Conflict{
 		ID: job.conflict(), Table: job.t.name, Key: job.key,
 		State: v.state, Verdict: v.verdict, Value: v.value, Reason: v.reason, Plugin: job.handler.Plugin, SHA256: job.handler.SHA256, Fuel: v.fuel,
-		Took: v.took, Time: g.cfg.Now().UTC(),
+		Took: v.took, Time: en.cfg.Now().UTC(),
 	}, job.origin))
 }
 

@@ -10,47 +10,47 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-func TestJudgedConflictDoesNotQueueBehindTheOthersAgain(t *testing.T) {
+func TestResolvedConflictDoesNotQueueBehindTheOthersAgain(t *testing.T) {
 	t.Parallel()
 	s := newSolo(t)
 	s.create("carts")
 	s.install("carts", "union")
-	for i := range 3 * maxJudging {
+	for i := range 3 * maxHandlerRuns {
 		s.fork(strconv.Itoa(i))
 	}
-	job := judging(s.run(3 * time.Second))[0]
+	job := handlerJobs(s.run(3 * time.Second))[0]
 	v, err := s.core().runCounted(t.Context(), job)
 	require.NoError(t, err)
-	require.Len(t, judging(s.step(judged{job: job, view: v})), 1)
-	require.NotContains(t, s.core().cases.pending, job.id())
+	require.Len(t, handlerJobs(s.step(handlerFinished{job: job, view: v})), 1)
+	require.NotContains(t, s.core().conflicts.pending, job.id())
 }
 
-func TestMergerJudgesABoundedNumberOfConflictsBetweenTicks(t *testing.T) {
+func TestMergerResolvesABoundedNumberOfConflictsBetweenTicks(t *testing.T) {
 	t.Parallel()
 	s := newSolo(t)
 	s.create("carts")
 	s.install("carts", "union")
-	for i := range maxConsidered + 2*maxJudging {
+	for i := range maxConsidered + 2*maxHandlerRuns {
 		s.fork(strconv.Itoa(i))
 	}
-	for jobs := judging(s.run(3 * time.Second)); len(jobs) > 0; jobs = jobs[1:] {
+	for jobs := handlerJobs(s.run(3 * time.Second)); len(jobs) > 0; jobs = jobs[1:] {
 		v, err := s.core().runCounted(t.Context(), jobs[0])
 		require.NoError(t, err)
-		jobs = append(jobs, judging(s.d.Step(s.now, judged{job: jobs[0], view: v}))...)
+		jobs = append(jobs, handlerJobs(s.d.Step(s.now, handlerFinished{job: jobs[0], view: v}))...)
 	}
-	require.Len(t, s.core().cases.pending, maxJudging)
-	require.Len(t, judging(s.step()), maxJudging)
+	require.Len(t, s.core().conflicts.pending, maxHandlerRuns)
+	require.Len(t, handlerJobs(s.step()), maxHandlerRuns)
 }
 
-func TestMergerSlowsDownWhileReadersJudge(t *testing.T) {
+func TestMergerSlowsDownWhileReadersResolve(t *testing.T) {
 	t.Parallel()
-	s, job := underWay(t, "union")
+	s, job := inFlight(t, "union")
 	for range maxConsidered + 1 {
 		s.core().run(t.Context(), job)
 	}
-	for _, want := range []int{leastConsidered, maxConsidered} {
+	for _, want := range []int{maxConsideredWhenBusy, maxConsidered} {
 		s.step()
-		require.Equal(t, want, s.core().cases.allowance)
+		require.Equal(t, want, s.core().conflicts.allowance)
 	}
 }
 

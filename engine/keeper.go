@@ -20,15 +20,15 @@ type Save struct {
 	Number  uint64
 	Changes []DiskChange
 
-	disc    Disk
+	disk    Disk
 	install bool // it is a Spare, which has everything then
 }
 
 // Write does what the effect asks for.
 func (s Save) Write() error {
-	err := s.disc.Write(s.Changes)
+	err := s.disk.Write(s.Changes)
 	if err == nil && s.install {
-		err = s.disc.(Spare).Install()
+		err = s.disk.(Spare).Install()
 	}
 	return err
 }
@@ -45,99 +45,99 @@ type Saved struct {
 }
 
 func (Save) effect()          {}
-func (e Saved) apply(c *Core) { c.keeper.onSaved(e) }
+func (e Saved) apply(c *Core) { c.persister.onSaved(e) }
 
-// keeper has written what is to outlive the process.
-type keeper struct {
-	*ground
+// persister has written what is to outlive the process.
+type persister struct {
+	*env
 
-	members *membership
-	boot    *boot
-	closing *closing
-	cases   *cases
+	members    *membership
+	boot       *boot
+	retirement *retirement
+	conflicts  *conflictManager
 
-	disc   Disk
-	number uint64 // of the last batch
-	saving bool   // it is under way
-	closes bool   // what is left is written by settle
+	disk      Disk
+	number    uint64 // of the last batch
+	saving    bool   // it is under way
+	isClosing bool   // what is left is written by settle
 	// since is when the first change came that is not in a batch yet; zero when there is none.
 	since time.Time
 	node  []byte // the node's record as it was written last
-	// waits is what leaves after the batch under way, later what leaves after the next one.
-	waits, later departure
-	free         []Effect     // what may leave with this step
-	rest         []DiskChange // of a volume that is left
-	anew         bool         // which volumes there are is not on disc
-	// filling is how far the disc is that gets everything; nil when none does.
-	filling *filling
+	// current is what leaves after the batch under way, later what leaves after the next one.
+	current, next  heldOutput
+	released       []Effect     // what may leave with this step
+	leftover       []DiskChange // of a volume that is left
+	volumesUnsaved bool         // which volumes there are is not on disc
+	// rebuild is how far the disc is that gets everything; nil when none does.
+	rebuild *rebuild
 }
 
-// departure is what leaves a node once it cannot forget any more what it tells.
-type departure struct {
-	effects []Effect
-	answers []func(failed error)
+// heldOutput is what leaves a node once it cannot forget any more what it tells.
+type heldOutput struct {
+	effects   []Effect
+	callbacks []func(failed error)
 }
 
-// afterwards runs do once all that is known now is on disc.
-func (k *keeper) afterwards(do func(failed error)) {
-	if k.space.hasDisc() {
-		k.later.answers = append(k.later.answers, do)
+// whenDurable runs do once all that is known now is on disc.
+func (ps *persister) whenDurable(do func(failed error)) {
+	if ps.store.hasDisk() {
+		ps.next.callbacks = append(ps.next.callbacks, do)
 		return
 	}
 	do(nil)
 }
 
-// hold takes what a step wants done and returns what may be done at once, with the next batch if there is something to write.
-func (k *keeper) hold() (out []Effect) {
-	out, k.free = k.free, nil
-	if k.endWithoutDisc() {
-		wanted := k.out
-		k.out = nil
-		return append(out, k.sift(wanted)...)
+// gate takes what a step wants done and returns what may be done at once, with the next batch if there is something to write.
+func (ps *persister) gate() (out []Effect) {
+	out, ps.released = ps.released, nil
+	if ps.restartIfDiskFailed() {
+		wanted := ps.out
+		ps.out = nil
+		return append(out, ps.holdFrames(wanted)...)
 	}
 	for {
-		wanted := k.out
-		k.out = nil
-		if !k.space.hasDisc() {
-			if wanted = append(wanted, k.fill()...); len(out) == 0 {
+		wanted := ps.out
+		ps.out = nil
+		if !ps.store.hasDisk() {
+			if wanted = append(wanted, ps.nextRebuildBatch()...); len(out) == 0 {
 				return wanted
 			}
 			return append(out, wanted...)
 		}
-		out = append(out, k.sift(wanted)...)
-		if k.saving || k.closes || !k.isDue() {
+		out = append(out, ps.holdFrames(wanted)...)
+		if ps.saving || ps.isClosing || !ps.isDue() {
 			return out
 		}
-		if changes := append(k.nextPiece(), k.gather()...); len(changes) > 0 {
-			k.since = time.Time{}
-			k.number++
-			k.saving, k.waits, k.later = true, k.later, departure{}
-			return append(out, Save{Number: k.number, Changes: changes, disc: k.disc})
+		if changes := append(ps.nextBackfillChunk(), ps.collectChanges()...); len(changes) > 0 {
+			ps.since = time.Time{}
+			ps.number++
+			ps.saving, ps.current, ps.next = true, ps.next, heldOutput{}
+			return append(out, Save{Number: ps.number, Changes: changes, disk: ps.disk})
 		}
-		out = append(out, k.leave(&k.later, nil)...) // whoever is answered may want more
+		out = append(out, ps.release(&ps.next, nil)...) // whoever is answered may want more
 	}
 }
 
 // isDue says whether a batch has to begin: somebody waits for it, a partition is partial, or the changes have waited for as long as their tables allow.
-func (k *keeper) isDue() bool {
-	patience, some := k.space.shelf.Load().waits()
-	if len(k.later.answers) > 0 || slices.ContainsFunc(k.later.effects, func(e Effect) bool { return !e.(Transmit).patient }) {
+func (ps *persister) isDue() bool {
+	timeout, some := ps.store.dirtySet.Load().pending()
+	if len(ps.next.callbacks) > 0 || slices.ContainsFunc(ps.next.effects, func(e Effect) bool { return !e.(Transmit).lazy }) {
 		return true
 	}
-	if k.space.shelf.Load().next() != nil {
+	if ps.store.dirtySet.Load().nextBackfill() != nil {
 		return true
 	}
-	if some && k.since.IsZero() {
-		k.since = k.now
+	if some && ps.since.IsZero() {
+		ps.since = ps.now
 	}
-	return some && k.now.Sub(k.since) >= patience
+	return some && ps.now.Sub(ps.since) >= timeout
 }
 
-// sift keeps the frames that have to wait, and returns the other effects.
-func (k *keeper) sift(wanted []Effect) (out []Effect) {
+// holdFrames keeps the frames that have to wait, and returns the other effects.
+func (ps *persister) holdFrames(wanted []Effect) (out []Effect) {
 	for _, e := range wanted {
 		if f, is := e.(Transmit); is && !f.early && !isEarly(f.Payload) {
-			k.later.effects = append(k.later.effects, e)
+			ps.next.effects = append(ps.next.effects, e)
 		} else {
 			out = append(out, e)
 		}
@@ -151,118 +151,118 @@ func isEarly(frame []byte) bool {
 	return kind == frameMutations || kind == frameBye
 }
 
-// leave answers those who have waited, and returns what else has.
-func (k *keeper) leave(d *departure, failed error) []Effect {
+// release answers those who have waited, and returns what else has.
+func (ps *persister) release(d *heldOutput, failed error) []Effect {
 	was := *d
-	*d = departure{}
-	for _, do := range was.answers {
+	*d = heldOutput{}
+	for _, do := range was.callbacks {
 		do(failed)
 	}
 	return was.effects
 }
 
 // onSaved lets go what has waited for the batch.
-func (k *keeper) onSaved(e Saved) {
-	if !k.saving || e.Number != k.number {
+func (ps *persister) onSaved(e Saved) {
+	if !ps.saving || e.Number != ps.number {
 		return
 	}
-	k.saving = false
-	if k.filling != nil {
-		k.onFilled(e.Err)
+	ps.saving = false
+	if ps.rebuild != nil {
+		ps.onRebuildSaved(e.Err)
 		return
 	}
 	if e.Err == nil {
-		k.free = append(k.free, k.leave(&k.waits, nil)...)
-		k.announceDiskState()
+		ps.released = append(ps.released, ps.release(&ps.current, nil)...)
+		ps.announceDiskState()
 		return
 	}
-	k.space.shelf.Load().failed.Store(true)
-	k.report(Event{Kind: EventAlarm, Err: fmt.Errorf("what changes from now on is in memory alone: %w", e.Err)})
-	if k.endWithoutDisc() { // who has waited is answered, and what else has must not be told
-		k.leave(&k.waits, e.Err)
-		k.leave(&k.later, e.Err)
+	ps.store.dirtySet.Load().failed.Store(true)
+	ps.report(Event{Kind: EventAlarm, Err: fmt.Errorf("what changes from now on is in memory alone: %w", e.Err)})
+	if ps.restartIfDiskFailed() { // who has waited is answered, and what else has must not be told
+		ps.release(&ps.current, e.Err)
+		ps.release(&ps.next, e.Err)
 		return
 	}
 	// The frames that have waited are dropped: their receivers would take them to mean that this disk has the data.
-	k.leave(&k.waits, nil)
-	k.leave(&k.later, nil)
-	k.members.publish()
-	k.nextHello = k.now
+	ps.release(&ps.current, nil)
+	ps.release(&ps.next, nil)
+	ps.members.publish()
+	ps.nextHello = ps.now
 }
 
-// endWithoutDisc ends this incarnation if its disc has failed and others may count on it, for a table that is to be there. Nothing leaves it any more but a farewell.
-func (k *keeper) endWithoutDisc() bool {
-	shelf := k.space.shelf.Load()
-	if shelf == nil || !shelf.failed.Load() || !k.space.hasTablesOnDisc() {
+// restartIfDiskFailed ends this incarnation if its disc has failed and others may count on it, for a table that is to be there. Nothing leaves it any more but a farewell.
+func (ps *persister) restartIfDiskFailed() bool {
+	set := ps.store.dirtySet.Load()
+	if set == nil || !set.failed.Load() || !ps.store.hasTablesOnDisk() {
 		return false
 	}
-	k.closing.reincarnate("the disc has failed")
+	ps.retirement.reincarnate("the disc has failed")
 	return true
 }
 
-// settle writes what is left when the node closes in order. Nothing follows a batch that has failed, by its number: there would be a gap on disc. The next incarnation
+// flushOnClose writes what is left when the node closes in order. Nothing follows a batch that has failed, by its number: there would be a gap on disc. The next incarnation
 // writes everything anew then.
-func (k *keeper) settle(failed uint64) error {
-	switch hasFailed := k.saving && k.number == failed; {
-	case k.filling != nil:
-		k.endFilling(k.saving && !hasFailed && k.filling.isLast)
+func (ps *persister) flushOnClose(failed uint64) error {
+	switch hasFailed := ps.saving && ps.number == failed; {
+	case ps.rebuild != nil:
+		ps.endRebuild(ps.saving && !hasFailed && ps.rebuild.isLast)
 	case hasFailed:
-		k.space.shelf.Load().failed.Store(true)
+		ps.store.dirtySet.Load().failed.Store(true)
 	}
-	if !k.space.hasDisc() {
+	if !ps.store.hasDisk() {
 		return nil
 	}
-	changes := k.gather()
+	changes := ps.collectChanges()
 	if len(changes) == 0 {
 		return nil
 	}
-	err := k.disc.Write(changes)
+	err := ps.disk.Write(changes)
 	if err != nil {
-		k.space.shelf.Load().failed.Store(true)
+		ps.store.dirtySet.Load().failed.Store(true)
 	}
 	return err
 }
 
-// gather takes all that has changed, of one moment.
-func (k *keeper) gather() (out []DiskChange) {
-	k.space.mu.RLock() // where a table is kept changes in one batch with the record that says so
-	parts := k.space.shelf.Load().take()
-	changeAll(parts, func() {
+// collectChanges takes all that has changed, of one moment.
+func (ps *persister) collectChanges() (out []DiskChange) {
+	ps.store.mu.RLock() // where a table is kept changes in one batch with the record that says so
+	parts := ps.store.dirtySet.Load().take()
+	updateAll(parts, func() {
 		for _, p := range parts {
-			out = append(out, p.keepLocked()...)
+			out = append(out, p.takeChangesLocked()...)
 		}
 	})
-	for _, id := range k.space.shelf.Load().clear(k.isOverLocked) {
+	for _, id := range ps.store.dirtySet.Load().takeRemovable(ps.isObsoleteLocked) {
 		prefix := partitionKey(id)
-		out = append(out, DiskChange{Key: prefix, Until: after(prefix)})
+		out = append(out, DiskChange{Key: prefix, Until: prefixEnd(prefix)})
 	}
-	k.space.mu.RUnlock()
-	if node := k.codec.Encode(k.record()); !bytes.Equal(node, k.node) {
-		k.node = node
+	ps.store.mu.RUnlock()
+	if node := ps.codec.Encode(ps.nodeRecord()); !bytes.Equal(node, ps.node) {
+		ps.node = node
 		out = append(out, DiskChange{Key: nodeKey(), Value: node})
 	}
-	return k.placed(out)
+	return ps.inVolume(out)
 }
 
-// isOverLocked says whether a partition on disc can go: its table was dropped since, or is in memory now. A node that is not ready may not know of its table yet.
-func (k *keeper) isOverLocked(id catalogue.PartitionID) bool {
-	fact, known := k.space.facts.Tables[id.Table]
-	return k.boot.ready && known && (fact.Epoch > id.Epoch || fact.Epoch == id.Epoch && fact.Live && !fact.IsKept())
+// isObsoleteLocked says whether a partition on disc can go: its table was dropped since, or is in memory now. A node that is not ready may not know of its table yet.
+func (ps *persister) isObsoleteLocked(id catalogue.PartitionID) bool {
+	fact, known := ps.store.facts.Tables[id.Table]
+	return ps.boot.ready && known && (fact.Epoch > id.Epoch || fact.Epoch == id.Epoch && fact.Live && !fact.IsKept())
 }
 
-// record is what the node knows besides its partitions.
-func (k *keeper) record() nodeRecord {
+// nodeRecord is what the node knows besides its partitions.
+func (ps *persister) nodeRecord() nodeRecord {
 	r := nodeRecord{
-		Format: diskFormat, Cluster: k.cfg.Cluster, Actor: k.cfg.Actor, Former: k.members.former, Loner: k.boot.loner,
-		Retired: clock.SortedActors(k.closing.retired), Fenced: clock.SortedActors(k.closing.fenced),
+		Format: diskFormat, Cluster: ps.cfg.Cluster, Actor: ps.cfg.Actor, Former: ps.members.former, Standalone: ps.boot.standalone,
+		Retired: clock.SortedActors(ps.retirement.retired), Fenced: clock.SortedActors(ps.retirement.fenced),
 	}
-	for _, key := range slices.Sorted(maps.Keys(k.cases.seen)) {
-		r.Seen = append(r.Seen, seenQuarantine{Key: []byte(key), At: k.cases.seen[key].UnixMilli()})
+	for _, key := range slices.Sorted(maps.Keys(ps.conflicts.quarantineSeen)) {
+		r.Seen = append(r.Seen, seenQuarantine{Key: []byte(key), At: ps.conflicts.quarantineSeen[key].UnixMilli()})
 	}
-	k.space.mu.RLock()
-	defer k.space.mu.RUnlock()
-	for _, a := range clock.SortedActors(k.space.facts.Told) {
-		r.Told = append(r.Told, k.space.facts.Told[a])
+	ps.store.mu.RLock()
+	defer ps.store.mu.RUnlock()
+	for _, a := range clock.SortedActors(ps.store.facts.Told) {
+		r.Reported = append(r.Reported, ps.store.facts.Told[a])
 	}
 	return r
 }

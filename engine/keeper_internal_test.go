@@ -14,16 +14,16 @@ import (
 )
 
 // alone is a node with a disc and a table there, which serves alone.
-func alone(t *testing.T) *few {
+func alone(t *testing.T) *testCluster {
 	t.Helper()
-	f := newFew(t, "a")
+	f := newTestCluster(t, "a")
 	f.run(6 * time.Second)
 	f.create("a", "t", TableOptions{Storage: OnDisk})
 	f.run(time.Second)
 	return f
 }
 
-func TestWhatIsWrittenJustBeforeANodeClosesIsOnItsDisc(t *testing.T) {
+func TestWhatIsWrittenJustBeforeANodeClosesIsOnItsDisk(t *testing.T) {
 	f := alone(t)
 	f.put("a", "t", "k", "v")
 	_, _, err := f.nodes["a"].d.Close(f.now)
@@ -51,23 +51,23 @@ func (b *brokenOnce) Write(changes []DiskChange) error {
 
 func TestNothingFollowsABatchThatHasFailedWhileTheNodeCloses(t *testing.T) {
 	f := alone(t)
-	disc := &brokenOnce{Records: f.discs["a"]}
-	f.core("a").keeper.disc = disc
+	disk := &brokenOnce{Records: f.hasDiskByActor["a"]}
+	f.core("a").persister.disk = disk
 	f.put("a", "t", "k", "v")
 	e := f.nodes["a"].d.engine
 	saves := slices.DeleteFunc(f.nodes["a"].d.Step(f.now), func(e Effect) bool { _, is := e.(Save); return !is })
 	require.Len(t, saves, 1)
-	disc.refuses = true
+	disk.refuses = true
 	e.save(saves[0].(Save))
 	<-e.inputs // the last step is over
 	f.put("a", "t", "other", "v")
-	before := maps.Clone(disc.Records)
-	_, legacy, err := f.nodes["a"].d.Close(f.now)
+	before := maps.Clone(disk.Records)
+	_, carried, err := f.nodes["a"].d.Close(f.now)
 	require.NoError(t, err)
-	require.Equal(t, before, disc.Records, "a key of a later moment than the others")
+	require.Equal(t, before, disk.Records, "a key of a later moment than the others")
 
-	f.boot("a", legacy)
-	f.replaceDisc()
+	f.boot("a", carried)
+	f.replaceDisk()
 	f.run(time.Second)
 	f.kill("a")
 	f.start("a")
@@ -75,11 +75,11 @@ func TestNothingFollowsABatchThatHasFailedWhileTheNodeCloses(t *testing.T) {
 	require.Equal(t, "v", f.values("a", "t", "other"))
 }
 
-// toldAround lets b take a write to a table that is never synced, and a frame of a, while its disc takes its time. It returns the kinds of the frames that b sends
+// reportedAround lets b take a write to a table that is never synced, and a frame of a, while its disc takes its time. It returns the kinds of the frames that b sends
 // before the disc has the write, and afterwards.
-func toldAround(t *testing.T, frame func(a *Core) []byte) (before, afterwards []frameKind) {
+func reportedAround(t *testing.T, frame func(a *Core) []byte) (before, afterwards []frameKind) {
 	t.Helper()
-	f := newFew(t, "a", "b")
+	f := newTestCluster(t, "a", "b")
 	f.run(6 * time.Second)
 	f.create("a", "t", TableOptions{Storage: OnDisk, Sync: SyncNever})
 	f.run(time.Second)
@@ -105,36 +105,36 @@ func toldAround(t *testing.T, frame func(a *Core) []byte) (before, afterwards []
 	return before, afterwards
 }
 
-func TestHellosAndClocksWaitForTheDisc(t *testing.T) {
-	before, afterwards := toldAround(t, func(a *Core) []byte {
-		return a.codec.frame(frameProbe, probeOf("t", 1, a.space.replicated("t", 1)))
+func TestHellosAndClocksWaitForTheDisk(t *testing.T) {
+	before, afterwards := reportedAround(t, func(a *Core) []byte {
+		return a.codec.frame(frameProbe, probeOf("t", 1, a.store.replicated("t", 1)))
 	})
 	require.Equal(t, []frameKind{frameMutations}, before)
 	require.Subset(t, afterwards, []frameKind{frameHello, frameClocks})
 }
 
-// aboutTheDead asks about an incarnation that has left nothing.
-func aboutTheDead(c *Core) []closingActor {
-	return []closingActor{{Actor: clock.ActorFrom([16]byte{99}), Digest: c.closing.entriesDigest(nil)}}
+// retirementProposal asks about an incarnation that has left nothing.
+func retirementProposal(c *Core) []retireProposal {
+	return []retireProposal{{Actor: clock.ActorFrom([16]byte{99}), Digest: c.retirement.entriesDigest(nil)}}
 }
 
-func TestAgreementWaitsForTheDisc(t *testing.T) {
-	before, afterwards := toldAround(t, func(a *Core) []byte {
-		return a.codec.frame(frameClosing, closingFrame{Round: 1, Actors: aboutTheDead(a)})
+func TestAgreementWaitsForTheDisk(t *testing.T) {
+	before, afterwards := reportedAround(t, func(a *Core) []byte {
+		return a.codec.frame(frameRetire, retireFrame{Round: 1, Actors: retirementProposal(a)})
 	})
-	require.NotContains(t, before, frameClosingReply)
-	require.Contains(t, afterwards, frameClosingReply)
+	require.NotContains(t, before, frameRetireReply)
+	require.Contains(t, afterwards, frameRetireReply)
 }
 
-func TestConclusionOfAnAgreementWaitsForTheDisc(t *testing.T) {
+func TestConclusionOfAnAgreementWaitsForTheDisk(t *testing.T) {
 	f := alone(t)
 	a := f.core("a")
 	f.put("a", "t", "k", "v")
-	a.closing.asked = aboutTheDead(a)
-	a.closing.concludeClosing()
-	require.Empty(t, a.space.seals(), "the record is a mutation, and would leave at once")
+	a.retirement.proposed = retirementProposal(a)
+	a.retirement.concludeRound()
+	require.Empty(t, a.store.retirements(), "the record is a mutation, and would leave at once")
 	f.run(time.Second)
-	require.Len(t, a.space.seals(), 1)
+	require.Len(t, a.store.retirements(), 1)
 }
 
 func TestOneBatchHasAllPartitionsThatHaveChanged(t *testing.T) {
@@ -150,12 +150,12 @@ func TestOneBatchHasAllPartitionsThatHaveChanged(t *testing.T) {
 	require.Equal(t, "v", f.values("a", "u", "k"))
 }
 
-func TestDataStayOnDiscUntilAReadyNodeKnowsOfALaterEpoch(t *testing.T) {
+func TestDataStayOnDiskUntilAReadyNodeKnowsOfALaterEpoch(t *testing.T) {
 	f := alone(t)
 	earlier := catalogue.PartitionID{Table: "t"}
-	require.True(t, f.core("a").keeper.isOverLocked(earlier))
-	require.False(t, f.core("a").keeper.isOverLocked(catalogue.PartitionID{Table: "t", Epoch: 2}))
-	require.False(t, f.core("a").keeper.isOverLocked(catalogue.PartitionID{Table: "unknown", Epoch: 1}))
+	require.True(t, f.core("a").persister.isObsoleteLocked(earlier))
+	require.False(t, f.core("a").persister.isObsoleteLocked(catalogue.PartitionID{Table: "t", Epoch: 2}))
+	require.False(t, f.core("a").persister.isObsoleteLocked(catalogue.PartitionID{Table: "unknown", Epoch: 1}))
 	f.start("a")
-	require.False(t, f.core("a").keeper.isOverLocked(earlier), "it is not ready")
+	require.False(t, f.core("a").persister.isObsoleteLocked(earlier), "it is not ready")
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// lateFor is how long overwritten versions are remembered, for writes that build on them.
-const lateFor = 10 * time.Minute
+// historyRetention is how long overwritten versions are remembered, for writes that build on them.
+const historyRetention = 10 * time.Minute
 
 // origin is what siblings come from, as far as all members know how to find that.
 type origin struct {
@@ -20,7 +20,7 @@ type origin struct {
 }
 
 // originOf finds it. Members of the first release know less of it: with these all judge as they do.
-func (s *space) originOf(siblings []replica.Version) origin {
+func (s *store) originOf(siblings []replica.Version) origin {
 	if !s.understands(releaseTwo) {
 		return origin{base: replica.Base(siblings)}
 	}
@@ -51,61 +51,61 @@ func withOrigin(entry Conflict, o origin) Conflict {
 	return entry
 }
 
-// judgeFrom runs a judge on versions that come from a base, or are new on every side.
-func judgeFrom(ctx context.Context, judge LoadedHandler, key string, versions []replica.Version, base *replica.Version, isNew bool) (Verdict, error) {
-	if d, ok := judge.(NewKeyHandler); ok && isNew {
+// runHandler runs a judge on versions that come from a base, or are new on every side.
+func runHandler(ctx context.Context, loaded LoadedHandler, key string, versions []replica.Version, base *replica.Version, isNew bool) (Verdict, error) {
+	if d, ok := loaded.(NewKeyHandler); ok && isNew {
 		return d.JudgeNew(ctx, key, versions) //nolint:wrapcheck // the caller does
 	}
-	return judge.Judge(ctx, key, versions, base) //nolint:wrapcheck // the caller does
+	return loaded.Judge(ctx, key, versions, base) //nolint:wrapcheck // the caller does
 }
 
 // reviewOrigins has all conflicts looked at again: with another release of the members other bases are known.
-func (c *cases) reviewOrigins() {
+func (c *conflictManager) reviewOrigins() {
 	c.rescan = true
-	for _, t := range c.space.sortedTables() {
-		c.space.rejudge(t)
+	for _, t := range c.store.sortedTables() {
+		c.store.invalidateViews(t)
 	}
 }
 
-// lateInterval is how often overwritten versions are forgotten.
-const lateInterval = time.Second
+// historyPruneInterval is how often overwritten versions are forgotten.
+const historyPruneInterval = time.Second
 
-// lateRounds bounds how often one tick has each replica forget its thousand keys: more than writers
+// historyPruneRounds bounds how often one tick has each replica forget its thousand keys: more than writers
 // can overwrite meanwhile.
-const lateRounds = 4
+const historyPruneRounds = 4
 
-// forgetLate forgets what was overwritten long ago, and what there is no room for. The oldest versions go of those partitions that have the most, so that a busy
+// pruneHistory forgets what was overwritten long ago, and what there is no room for. The oldest versions go of those partitions that have the most, so that a busy
 // table does not take the room of the others. Its clock is the time that has passed between ticks, which nobody sets.
-func (c *Core) forgetLate() {
-	s := c.space
-	s.passed += max(c.now.Sub(c.lastTick), 0)
-	s.wake(c.now, c.cfg.CloseAfter)
-	if c.now.Before(c.nextLate) {
+func (c *Core) pruneHistory() {
+	s := c.store
+	s.runTime += max(c.now.Sub(c.lastTick), 0)
+	s.noteRunning(c.now, c.cfg.CloseAfter)
+	if c.now.Before(c.nextHistoryPrune) {
 		return
 	}
-	c.nextLate = c.now.Add(lateInterval)
+	c.nextHistoryPrune = c.now.Add(historyPruneInterval)
 	var parts []*partition
 	for _, t := range s.sortedTables() {
 		parts = append(parts, t.parts[:]...)
 	}
-	now, before := stampAfter(s.passed), stampAfter(max(s.passed-lateFor, 0))
+	now, before := stampAfter(s.runTime), stampAfter(max(s.runTime-historyRetention, 0))
 	forget := func(room int64) (sizes []int64, all int64) {
 		for _, p := range parts {
-			sizes = append(sizes, p.forgetLate(now, before, room))
+			sizes = append(sizes, p.pruneHistory(now, before, room))
 			all += sizes[len(sizes)-1]
 		}
 		return sizes, all
 	}
 	sizes, left := forget(math.MaxInt64)
 	if left > c.cfg.LateBytes {
-		c.nextLate = c.now // little and often while writers keep it full
+		c.nextHistoryPrune = c.now // little and often while writers keep it full
 		share := shareOf(c.cfg.LateBytes, sizes)
-		for round := 0; round < lateRounds && left > c.cfg.LateBytes; round++ {
+		for round := 0; round < historyPruneRounds && left > c.cfg.LateBytes; round++ {
 			_, left = forget(share)
 		}
 	}
-	s.tallies.lateBytes.Store(left)
-	s.catalogue.forgetLate(now, clock.MaxTimestamp, 0) // its conflicts are never merged
+	s.counters.lateBytes.Store(left)
+	s.catalogue.pruneHistory(now, clock.MaxTimestamp, 0) // its conflicts are never merged
 }
 
 func stampAfter(d time.Duration) clock.Timestamp { return clock.Timestamp(d.Milliseconds()) }

@@ -189,7 +189,7 @@ func TestManyPeopleWhoEditOneDocumentAreMergedWithWhatTheyRead(t *testing.T) {
 	})
 }
 
-func TestRoomForOverwrittenValuesHoldsHoweverFastTheyCome(t *testing.T) {
+func TestLimitOnOverwrittenValuesAppliesHoweverFastTheyCome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const room = 64 << 10
 		c := enginetest.NewCluster(t, 1)

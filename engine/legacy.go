@@ -9,15 +9,15 @@ import (
 
 // CarriedState is what one incarnation hands to the next in the same process: its replicas, the journal, and what it knows of restarts.
 type CarriedState struct {
-	space   *space
-	journal *journal
-	cluster string
-	actor   clock.Actor
-	former  []clock.Actor
-	seen    map[string]time.Time
-	gone    map[clock.Actor]time.Time
-	fenced  map[clock.Actor]struct{}
-	retired map[clock.Actor]struct{}
+	store     *store
+	journal   *journal
+	cluster   string
+	actor     clock.Actor
+	former    []clock.Actor
+	seen      map[string]time.Time
+	deadSince map[clock.Actor]time.Time
+	fenced    map[clock.Actor]struct{}
+	retired   map[clock.Actor]struct{}
 	// before is how far the incarnation was, without its neighbours, which would keep it in memory.
 	before boot
 	// routes are where those took routes with whom it was connected.
@@ -37,10 +37,10 @@ func (l *CarriedState) Routes() []string {
 	if l == nil {
 		return nil
 	}
-	l.space.mu.RLock()
-	defer l.space.mu.RUnlock()
+	l.store.mu.RLock()
+	defer l.store.mu.RUnlock()
 	out := slices.Clone(l.routes)
-	for _, m := range l.space.facts.Members {
+	for _, m := range l.store.facts.Members {
 		if m.Actor != l.actor && m.Route != "" {
 			out = append(out, m.Route)
 		}
@@ -52,12 +52,12 @@ func (l *CarriedState) Routes() []string {
 // boot is how far the next incarnation begins.
 func (l *CarriedState) boot() boot {
 	b := l.before
-	b.kept, b.pulled, b.age = true, newBoot().pulled, l.space.followed()
+	b.hasReplicas, b.pulled, b.retirementsKnownUntil = true, newBoot().pulled, l.store.retirementsAppliedUntil()
 	return b
 }
 
-// handOver returns the state for the next incarnation. The core must not be stepped any more.
-func (c *Core) handOver() *CarriedState {
+// carryOver returns the state for the next incarnation. The core must not be stepped any more.
+func (c *Core) carryOver() *CarriedState {
 	var routes []string
 	for _, p := range c.members.sorted {
 		if p.hello.Route != "" {
@@ -65,8 +65,8 @@ func (c *Core) handOver() *CarriedState {
 		}
 	}
 	return &CarriedState{
-		before: boot{met: len(c.members.sorted) > 0, loner: c.boot.loner, keys: c.boot.keys, luggage: c.boot.luggage, volumes: c.boot.volumes, vain: c.boot.vain, unlisted: c.boot.unlisted}, routes: routes,
-		cluster: c.cfg.Cluster, space: c.space, journal: c.journal, actor: c.cfg.Actor, former: c.members.former, seen: c.cases.seen,
-		gone: c.closing.gone, fenced: c.closing.fenced, retired: c.closing.retired,
+		before: boot{hadPeers: len(c.members.sorted) > 0, standalone: c.boot.standalone, keys: c.boot.keys, toReplay: c.boot.toReplay, volumes: c.boot.volumes, futileRestarts: c.boot.futileRestarts, journalIncomplete: c.boot.journalIncomplete}, routes: routes,
+		cluster: c.cfg.Cluster, store: c.store, journal: c.journal, actor: c.cfg.Actor, former: c.members.former, seen: c.conflicts.quarantineSeen,
+		deadSince: c.retirement.deadSince, fenced: c.retirement.fenced, retired: c.retirement.retired,
 	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // inConflict gives a node that is alone a handler, and two versions of each key.
-func inConflict(t *testing.T, f *few, keys ...string) *table {
+func inConflict(t *testing.T, f *testCluster, keys ...string) *table {
 	t.Helper()
 	f.call("a", func(ctx context.Context, e *Engine) error {
 		_, err := e.InstallPlugin(ctx, "m", []byte("m"), Limits{})
@@ -21,7 +21,7 @@ func inConflict(t *testing.T, f *few, keys ...string) *table {
 		_, err := e.Activate(ctx, "t", "m")
 		return err
 	})
-	on, err := f.core("a").space.table("t")
+	on, err := f.core("a").store.table("t")
 	require.NoError(t, err)
 	for _, key := range keys {
 		for _, value := range []string{"x", "y"} {
@@ -34,11 +34,11 @@ func inConflict(t *testing.T, f *few, keys ...string) *table {
 	return on
 }
 
-func TestConflictsThatAreOnDiscAreListedAfterAStart(t *testing.T) {
+func TestConflictsThatAreOnDiskAreListedAfterAStart(t *testing.T) {
 	f := alone(t)
 	on := inConflict(t, f, "trapped", "quiet")
 	job, _ := f.core("a").job(on, "trapped", on.siblings("trapped"))
-	_, err := f.core("a").cases.quarantine(job, "unreachable", false)
+	_, err := f.core("a").conflicts.quarantine(job, "unreachable", false)
 	require.NoError(t, err)
 	f.run(4 * time.Second)
 
@@ -57,14 +57,14 @@ func TestVerdictOfAnotherHandlerThatComesLateHidesNothingOfTheOneInForce(t *test
 	f := alone(t)
 	on, c := inConflict(t, f, "trapped", "judged"), f.core("a")
 	trapped, _ := c.job(on, "trapped", on.siblings("trapped"))
-	_, err := c.cases.quarantine(trapped, "unreachable", false)
+	_, err := c.conflicts.quarantine(trapped, "unreachable", false)
 	require.NoError(t, err)
 	f.run(time.Second)
-	judged, _ := c.job(on, "judged", on.siblings("judged"))
-	judged.cache(view{state: Resolved, verdict: string(VerdictValue), value: []byte("xy")})
-	for _, job := range []Job{trapped, judged} {
+	hasHandler, _ := c.job(on, "judged", on.siblings("judged"))
+	hasHandler.cache(view{state: Resolved, verdict: string(VerdictValue), value: []byte("xy")})
+	for _, job := range []Job{trapped, hasHandler} {
 		late := verdictFrame{ID: job.conflict(), Table: "t", Key: []byte(job.key), State: Kept, Verdict: string(VerdictKeep), SHA256: "earlier"}
-		require.NoError(t, c.cases.onVerdict(clock.Actor{}, late))
+		require.NoError(t, c.conflicts.onVerdict(clock.Actor{}, late))
 	}
 	states := map[string]State{}
 	for _, entry := range c.listed(JournalOptions{Open: true}) {

@@ -25,16 +25,16 @@ var (
 
 // loader keeps the loaded modules. Safe for concurrent use; loading happens with no lock held that others need.
 type loader struct {
-	space    *space
+	store    *store
 	resolver Resolver
 	now      func() time.Time
 	report   func(...Event)
 
 	mu     sync.Mutex
 	loaded map[moduleID]*loadedModule
-	// doubted are the modules, by SHA-256, that were reported not to be pure.
-	doubted map[string]struct{}
-	closed  bool
+	// impure are the modules, by SHA-256, that were reported not to be pure.
+	impure map[string]struct{}
+	closed bool
 }
 
 // moduleID is what a compiled module depends on.
@@ -47,14 +47,14 @@ func moduleOf(r catalogue.Handler) moduleID { return moduleID{sha256: r.SHA256, 
 
 // loadedModule is loaded once; done is closed when judge and err are set.
 type loadedModule struct {
-	done  chan struct{}
-	told  bool // watchers were told that it is loaded; guarded by loader.mu
-	judge LoadedHandler
-	err   error
+	done        chan struct{}
+	isAnnounced bool // watchers were told that it is loaded; guarded by loader.mu
+	handler     LoadedHandler
+	err         error
 }
 
-func newLoader(s *space, r Resolver, now func() time.Time, report func(...Event)) *loader {
-	return &loader{space: s, resolver: r, now: now, report: report, loaded: map[moduleID]*loadedModule{}, doubted: map[string]struct{}{}}
+func newLoader(s *store, r Resolver, now func() time.Time, report func(...Event)) *loader {
+	return &loader{store: s, resolver: r, now: now, report: report, loaded: map[moduleID]*loadedModule{}, impure: map[string]struct{}{}}
 }
 
 func (l *loader) rewriter() int { return l.resolver.Rewriter() }
@@ -67,25 +67,25 @@ func (l *loader) run(ctx context.Context, job Job) (view, error) {
 	if job.awaitsBase() {
 		return view{}, errBaseMissing
 	}
-	judge, err := l.load(ctx, job.handler)
+	loaded, err := l.load(ctx, job.handler)
 	if err != nil {
 		return view{}, err
 	}
 	for {
-		trusted := doubtOf(judge) == nil
-		v, err := l.call(ctx, judge, job)
-		doubt := doubtOf(judge)
-		if doubt == nil || !trusted {
+		trusted := impurityOf(loaded) == nil
+		v, err := l.call(ctx, loaded, job)
+		impurity := impurityOf(loaded)
+		if impurity == nil || !trusted {
 			return v, err
 		}
-		l.distrust(job, doubt)
+		l.discardImpureViews(job, impurity)
 	}
 }
 
 // call runs the job once, and says with an error too how long that took.
-func (l *loader) call(ctx context.Context, judge LoadedHandler, job Job) (view, error) {
+func (l *loader) call(ctx context.Context, loaded LoadedHandler, job Job) (view, error) {
 	begin := l.now()
-	v, err := judgeFrom(ctx, judge, job.key, job.versions, job.given(), job.isNew)
+	v, err := runHandler(ctx, loaded, job.key, job.versions, job.given(), job.isNew)
 	took := l.now().Sub(begin)
 	if trap, ok := asTrap(err); ok {
 		return view{took: took}, &Trap{Reason: validText(trap.Reason), Fuel: trap.Fuel}
@@ -102,34 +102,34 @@ func (l *loader) call(ctx context.Context, judge LoadedHandler, job Job) (view, 
 	return w, nil
 }
 
-// doubtOf says why a judge cannot be trusted, nil when it can.
-func doubtOf(judge LoadedHandler) error {
-	if d, ok := judge.(PurityReporter); ok {
+// impurityOf says why a judge cannot be trusted, nil when it can.
+func impurityOf(loaded LoadedHandler) error {
+	if d, ok := loaded.(PurityReporter); ok {
 		return d.Doubt()
 	}
 	return nil
 }
 
-// distrust has the views of a module computed anew that may depend on earlier calls, and reports it once.
-func (l *loader) distrust(job Job, doubt error) {
+// discardImpureViews has the views of a module computed anew that may depend on earlier calls, and reports it once.
+func (l *loader) discardImpureViews(job Job, impurity error) {
 	sha := job.handler.SHA256
-	for _, t := range l.space.sortedTables() {
-		if rec, ok := l.space.handler(t); ok && rec.SHA256 == sha {
+	for _, t := range l.store.sortedTables() {
+		if rec, ok := l.store.handler(t); ok && rec.SHA256 == sha {
 			t.views.clear()
 			t.log.Rejudge(t.conflicts()...)
 		}
 	}
-	if l.doubtsFirst(sha) {
-		l.report(Event{Kind: EventImpure, Table: job.t.name, Key: job.key, Err: doubt, Attrs: []slog.Attr{slog.String("plugin", job.handler.Plugin)}})
+	if l.markImpure(sha) {
+		l.report(Event{Kind: EventImpure, Table: job.t.name, Key: job.key, Err: impurity, Attrs: []slog.Attr{slog.String("plugin", job.handler.Plugin)}})
 	}
 }
 
-// doubtsFirst notes that a module is not pure, whatever its limits, and says whether that is news.
-func (l *loader) doubtsFirst(sha256 string) bool {
+// markImpure notes that a module is not pure, whatever its limits, and says whether that is news.
+func (l *loader) markImpure(sha256 string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_, known := l.doubted[sha256]
-	l.doubted[sha256] = struct{}{}
+	_, known := l.impure[sha256]
+	l.impure[sha256] = struct{}{}
 	return !known
 }
 
@@ -138,7 +138,7 @@ func validText(s string) string { return strings.ToValidUTF8(s, "?") }
 
 // cached returns what was judged before. It goes with the bytes of the module: whether a handler can run is the same everywhere, whoever has loaded it.
 func (l *loader) cached(job Job) (view, bool) {
-	if !l.space.hasModule(job.handler.SHA256) {
+	if !l.store.hasModule(job.handler.SHA256) {
 		return view{}, false
 	}
 	v, ok := job.cached()
@@ -148,8 +148,8 @@ func (l *loader) cached(job Job) (view, bool) {
 // load returns the module of a handler record, compiled, as long as its bytes are here. Of concurrent callers one compiles and the others wait.
 func (l *loader) load(ctx context.Context, r catalogue.Handler) (LoadedHandler, error) {
 	for {
-		version := l.space.modulesVersion()
-		if !l.space.hasModule(r.SHA256) {
+		version := l.store.modulesVersion()
+		if !l.store.hasModule(r.SHA256) {
 			return nil, errModuleMissing
 		}
 		m, first, err := l.enter(moduleOf(r))
@@ -157,7 +157,7 @@ func (l *loader) load(ctx context.Context, r catalogue.Handler) (LoadedHandler, 
 			return nil, err
 		}
 		if first {
-			m.judge, m.err = l.compile(ctx, r)
+			m.handler, m.err = l.compile(ctx, r)
 			close(m.done)
 		}
 		select {
@@ -165,8 +165,8 @@ func (l *loader) load(ctx context.Context, r catalogue.Handler) (LoadedHandler, 
 		case <-ctx.Done():
 			return nil, fmt.Errorf("wait for the module: %w", ctx.Err())
 		}
-		if l.space.modulesVersion() == version {
-			return m.judge, m.err
+		if l.store.modulesVersion() == version {
+			return m.handler, m.err
 		}
 	}
 }
@@ -187,30 +187,30 @@ func (l *loader) enter(id moduleID) (m *loadedModule, first bool, err error) {
 }
 
 func (l *loader) compile(ctx context.Context, r catalogue.Handler) (LoadedHandler, error) {
-	module, err := l.space.module(r.SHA256)
+	module, err := l.store.module(r.SHA256)
 	if err != nil {
 		return nil, err
 	}
-	judge, err := l.resolver.Load(context.WithoutCancel(ctx), module, r.Limits)
+	loaded, err := l.resolver.Load(context.WithoutCancel(ctx), module, r.Limits)
 	if err != nil {
 		return nil, fmt.Errorf("load module %.12s: %w", r.SHA256, err)
 	}
-	return judge, nil
+	return loaded, nil
 }
 
 // prepare loads the modules in force, also those that could not be loaded before, and closes the others. It returns those that have been loaded,
 // by whomever, since it was last called, and those whose bytes have gone.
 func (l *loader) prepare(ctx context.Context) (changed []moduleID, err error) {
 	l.forgetFailures()
-	inForce := l.space.handlersInForce()
+	active := l.store.activeHandlers()
 	changed = l.gone()
-	errs := []error{l.closeOthers(inForce, changed)}
-	for _, r := range inForce {
+	errs := []error{l.closeOthers(active, changed)}
+	for _, r := range active {
 		if r.Disabled || r.Rewriter != l.rewriter() {
 			continue
 		}
 		switch _, err := l.load(ctx, r); {
-		case err == nil && l.isNews(moduleOf(r)):
+		case err == nil && l.markAnnounced(moduleOf(r)):
 			changed = append(changed, moduleOf(r))
 		case err != nil && !errors.Is(err, errModuleMissing) && !errors.Is(err, ErrClosed):
 			errs = append(errs, err)
@@ -219,15 +219,15 @@ func (l *loader) prepare(ctx context.Context) (changed []moduleID, err error) {
 	return changed, errors.Join(errs...)
 }
 
-// isNews reports whether a module is loaded and this has not been asked before.
-func (l *loader) isNews(id moduleID) bool {
+// markAnnounced reports whether a module is loaded and this has not been asked before.
+func (l *loader) markAnnounced(id moduleID) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	m, ok := l.loaded[id]
-	if !ok || m.told {
+	if !ok || m.isAnnounced {
 		return false
 	}
-	m.told = true
+	m.isAnnounced = true
 	return true
 }
 
@@ -246,23 +246,23 @@ func (l *loader) gone() []moduleID {
 	l.mu.Lock()
 	loaded := slices.Collect(maps.Keys(l.loaded))
 	l.mu.Unlock()
-	return slices.DeleteFunc(loaded, func(id moduleID) bool { return l.space.hasModule(id.sha256) })
+	return slices.DeleteFunc(loaded, func(id moduleID) bool { return l.store.hasModule(id.sha256) })
 }
 
 // closeOthers closes modules that are gone, and those that no record in force uses, beyond a few.
-func (l *loader) closeOthers(inForce []catalogue.Handler, gone []moduleID) error {
+func (l *loader) closeOthers(active []catalogue.Handler, gone []moduleID) error {
 	l.mu.Lock()
 	var idle []LoadedHandler
 	kept := 0
 	for id, m := range l.loaded {
 		isGone := slices.Contains(gone, id)
-		used := !isGone && slices.ContainsFunc(inForce, func(r catalogue.Handler) bool { return moduleOf(r) == id })
+		used := !isGone && slices.ContainsFunc(active, func(r catalogue.Handler) bool { return moduleOf(r) == id })
 		if used || !m.finished() {
 			continue
 		}
 		if kept++; kept > maxIdleModules || isGone {
 			delete(l.loaded, id)
-			idle = append(idle, m.judge)
+			idle = append(idle, m.handler)
 		}
 	}
 	l.mu.Unlock()
@@ -298,7 +298,7 @@ func (l *loader) close() error {
 	for _, m := range loaded {
 		<-m.done
 		if m.err == nil {
-			idle = append(idle, m.judge)
+			idle = append(idle, m.handler)
 		}
 	}
 	return closeAll(idle)
@@ -306,14 +306,14 @@ func (l *loader) close() error {
 
 func closeAll(idle []LoadedHandler) error {
 	var errs []error
-	for _, judge := range idle {
-		errs = append(errs, judge.Close())
+	for _, loaded := range idle {
+		errs = append(errs, loaded.Close())
 	}
 	return errors.Join(errs...)
 }
 
-// handlersInForce lists the handler records of all open tables, those of shadows too.
-func (s *space) handlersInForce() []catalogue.Handler {
+// activeHandlers lists the handler records of all open tables, those of shadows too.
+func (s *store) activeHandlers() []catalogue.Handler {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	var out []catalogue.Handler

@@ -32,7 +32,7 @@ func (s slow) Judge(context.Context, string, []replica.Version, *replica.Version
 func TestWhatARunTookIsWithoutTheLoadingOfTheModule(t *testing.T) {
 	s := newSolo(t)
 	now := time.Unix(1, 0)
-	s.core().loader = newLoader(s.core().space, slow{now: &now}, func() time.Time { return now }, s.core().report)
+	s.core().loader = newLoader(s.core().store, slow{now: &now}, func() time.Time { return now }, s.core().report)
 	s.create("carts")
 	s.install("carts", "module")
 	s.forkIn("carts", "k")
@@ -41,7 +41,7 @@ func TestWhatARunTookIsWithoutTheLoadingOfTheModule(t *testing.T) {
 	entry := s.core().journal.list()[0]
 	require.Equal(t, "keep", entry.Verdict)
 	require.Equal(t, 10*time.Millisecond, entry.Took)
-	require.Equal(t, 10*time.Millisecond, s.core().space.runs.all().Took)
+	require.Equal(t, 10*time.Millisecond, s.core().store.runs.all().Took)
 }
 
 // late is a node with the tables carts and bills, each with a conflict, whose module has lost its bytes before it was ever loaded.
@@ -53,7 +53,7 @@ func late(t *testing.T) *solo {
 	s.install("carts", "module")
 	s.activate("bills", "carts")
 	closed := s.core().loader
-	s.core().loader = newLoader(s.core().space, anyModule{}, s.core().cfg.Now, s.core().report)
+	s.core().loader = newLoader(s.core().store, anyModule{}, s.core().cfg.Now, s.core().report)
 	require.NoError(t, closed.close())
 	sum := sha256.Sum256([]byte("module"))
 	require.NoError(t, LoseModule(s.d.engine, hex.EncodeToString(sum[:])))
@@ -63,12 +63,14 @@ func late(t *testing.T) *solo {
 	return s
 }
 
-// mumbler gives reasons that are no texts.
-type mumbler struct{ anyModule }
+// invalidReasonHandler gives reasons that are no texts.
+type invalidReasonHandler struct{ anyModule }
 
-func (mumbler) Load(context.Context, []byte, Limits) (LoadedHandler, error) { return mumbler{}, nil }
+func (invalidReasonHandler) Load(context.Context, []byte, Limits) (LoadedHandler, error) {
+	return invalidReasonHandler{}, nil
+}
 
-func (mumbler) Judge(_ context.Context, key string, _ []replica.Version, _ *replica.Version) (Verdict, error) {
+func (invalidReasonHandler) Judge(_ context.Context, key string, _ []replica.Version, _ *replica.Version) (Verdict, error) {
 	if key == "trap" {
 		return Verdict{}, &Trap{Reason: "no \xff\xfe cart", Fuel: 7}
 	}
@@ -77,12 +79,12 @@ func (mumbler) Judge(_ context.Context, key string, _ []replica.Version, _ *repl
 
 func TestReasonsThatTravelAreTexts(t *testing.T) {
 	s := newSolo(t)
-	s.core().loader = newLoader(s.core().space, mumbler{}, s.core().cfg.Now, s.core().report)
+	s.core().loader = newLoader(s.core().store, invalidReasonHandler{}, s.core().cfg.Now, s.core().report)
 	s.create("carts")
 	s.install("carts", "module")
 	for _, key := range []string{"trap", "fail"} {
 		s.fork(key)
-		carts, err := s.core().space.table("carts")
+		carts, err := s.core().store.table("carts")
 		require.NoError(t, err)
 		job, _ := s.core().job(carts, key, carts.siblings(key))
 		v, err := s.core().loader.run(t.Context(), job)
@@ -119,7 +121,7 @@ func TestReaderSeesNoVerdictOfAModuleWhoseBytesHaveGone(t *testing.T) {
 	s := late(t)
 	s.install("carts", "module")
 	require.Equal(t, Kept, s.state("carts"))
-	require.NoError(t, LoseModule(s.d.engine, s.core().space.handlersInForce()[0].SHA256))
+	require.NoError(t, LoseModule(s.d.engine, s.core().store.activeHandlers()[0].SHA256))
 	require.Equal(t, Unavailable, s.state("carts"), "handlers were not prepared again meanwhile")
 	s.install("carts", "module")
 	require.Equal(t, Kept, s.state("carts"))
@@ -128,9 +130,9 @@ func TestReaderSeesNoVerdictOfAModuleWhoseBytesHaveGone(t *testing.T) {
 func TestModuleWhoseBytesAreMissingIsNotLookedForUntilMoreArrive(t *testing.T) {
 	s := late(t)
 	require.Equal(t, Unavailable, s.state("carts"))
-	sha := s.core().space.handlersInForce()[0].SHA256
+	sha := s.core().store.activeHandlers()[0].SHA256
 	s.create("other")
-	require.Contains(t, s.core().space.facts.Complete, sha, "that they are missing is known")
+	require.Contains(t, s.core().store.facts.Complete, sha, "that they are missing is known")
 	require.Equal(t, Unavailable, s.state("carts"))
 	require.Empty(t, s.core().loader.loaded, "nobody has tried to load it")
 }

@@ -16,11 +16,11 @@ import (
 func TestNodeThatServesAloneTakesEverythingOrNothing(t *testing.T) {
 	s, peer := newSolo(t), peerActor(2)
 	s.create("carts")
-	s.core().boot.loner = true
+	s.core().boot.standalone = true
 	s.step(s.hello("b", peer, func(h *helloFrame) { h.Ready = false }))
 	s.step(s.mutation(peer, 1, "k", clock.Context{}))
 	require.Zero(t, s.shown("k"))
-	s.core().boot.settle()
+	s.core().boot.endStandalone()
 	s.step(s.mutation(peer, 2, "k", clock.Context{}))
 	require.Equal(t, 1, s.shown("k"))
 }
@@ -28,8 +28,8 @@ func TestNodeThatServesAloneTakesEverythingOrNothing(t *testing.T) {
 // Else the two would be a cluster of their own, and both catalogues would be joined when they meet the others.
 func TestNodeThatServedAloneJoinsTheClusterAndNotAnotherOneThatIsAlone(t *testing.T) {
 	s := newSolo(t)
-	s.core().boot.loner = true
-	alone := s.hello("b", peerActor(2), func(h *helloFrame) { h.Tables = []tableDigest{{Table: lonerMark, Epoch: 9}} })
+	s.core().boot.standalone = true
+	alone := s.hello("b", peerActor(2), func(h *helloFrame) { h.Tables = []tableDigest{{Table: standaloneDigest, Epoch: 9}} })
 	s.step(alone)
 	require.Equal(t, peerActor(2), s.core().boot.chooseDonor().actor, "it has more keys, and there is nobody else")
 	s.step(s.hello("c", peerActor(3), func(h *helloFrame) { h.Tables = []tableDigest{{Clocks: 1}} }))
@@ -39,24 +39,24 @@ func TestNodeThatServedAloneJoinsTheClusterAndNotAnotherOneThatIsAlone(t *testin
 func TestMemberThatTakesPartIsAwaitedBeforeItSaysSo(t *testing.T) {
 	s, peer := newSolo(t), peerActor(2)
 	s.create("carts")
-	s.hearing(lonerPatience+time.Second, s.hello("b", peer, func(h *helloFrame) { h.Tables = []tableDigest{{Table: lonerMark, Epoch: 1}} }))
+	s.hearing(standaloneGrace+time.Second, s.hello("b", peer, func(h *helloFrame) { h.Tables = []tableDigest{{Table: standaloneDigest, Epoch: 1}} }))
 	require.Empty(t, s.d.Awaited())
 	s.step(s.mutation(peer, 1, "k", clock.Context{}))
 	require.Equal(t, []clock.Actor{peer}, s.d.Awaited())
 }
 
 // Else the member that has named it would decide in its place, and both might grant the same.
-func TestRequestIsPassedOnToAHomeThatHasNotSaidYetThatItIsNoLoner(t *testing.T) {
+func TestRequestIsPassedOnToAHomeThatHasNotSaidYetThatItIsNoLongerStandalone(t *testing.T) {
 	s, asked, named := newSolo(t), peerActor(2), peerActor(3)
 	s.create("carts")
-	alone := s.hello("c", named, func(h *helloFrame) { h.Tables = []tableDigest{{Table: lonerMark}} })
+	alone := s.hello("c", named, func(h *helloFrame) { h.Tables = []tableDigest{{Table: standaloneDigest}} })
 	s.step(alone)
-	home, isFinal := s.core().errands.passOn(&trip{home: asked}, named)
+	home, isFinal := s.core().forwarder.redirect(&forwardedRequest{home: asked}, named)
 	require.Equal(t, named, home)
 	require.False(t, isFinal)
 
-	s.hearing(lonerPatience+time.Second, alone)
-	home, isFinal = s.core().errands.passOn(&trip{home: asked}, named)
+	s.hearing(standaloneGrace+time.Second, alone)
+	home, isFinal = s.core().forwarder.redirect(&forwardedRequest{home: asked}, named)
 	require.Equal(t, asked, home, "it has stayed one")
 	require.True(t, isFinal)
 }
@@ -65,7 +65,7 @@ func TestRequestIsPassedOnToAHomeThatHasNotSaidYetThatItIsNoLoner(t *testing.T) 
 func TestWriteOfANodeThatServesAloneDoesNotWaitForThoseItHasFound(t *testing.T) {
 	s := newSolo(t)
 	s.create("carts")
-	s.core().boot.loner = true
+	s.core().boot.standalone = true
 	s.step(s.hello("b", peerActor(2), func(h *helloFrame) { h.Ready = false }))
 	acked := 0
 	_, err := s.d.Call(func(ctx context.Context, e *Engine) error {
@@ -80,7 +80,7 @@ func TestWriteOfANodeThatServesAloneDoesNotWaitForThoseItHasFound(t *testing.T) 
 	require.Equal(t, 1, acked)
 }
 
-func TestNodeThatRestartsInVainWaitsAndRaisesAnAlarm(t *testing.T) {
+func TestNodeThatRestartsFutilelyWaitsAndRaisesAnAlarm(t *testing.T) {
 	alarms := 0
 	s := newSolo(t, func(cfg *Config) {
 		cfg.Events = func(e Event) {
@@ -91,17 +91,17 @@ func TestNodeThatRestartsInVainWaitsAndRaisesAnAlarm(t *testing.T) {
 	})
 	s.create("carts")
 	c, gone := s.core(), peerActor(3)
-	c.boot.vain = maxVain
-	missed := catalogue.Retirement{Actor: gone, Retired: true, Entries: []catalogue.RetirementEntry{{ID: c.space.tables["carts"].parts[0].id, Known: []uint64{1, 1}}}}
+	c.boot.futileRestarts = maxFutileRestarts
+	missed := catalogue.Retirement{Actor: gone, Retired: true, Entries: []catalogue.RetirementEntry{{ID: c.store.tables["carts"].parts[0].id, Known: []uint64{1, 1}}}}
 	_, _, err := c.putCatalogue(catalogue.KeyRetirement+gone.String(), c.codec.Encode(missed), c.stamp())
 	require.NoError(t, err)
 	peer := s.hello("b", peerActor(2))
-	require.False(t, restarts(s.hearing(vainPause-time.Second, peer)))
+	require.False(t, restarts(s.hearing(futileRestartPause-time.Second, peer)))
 	require.Equal(t, 1, alarms)
 	require.True(t, restarts(s.hearing(2*time.Second, peer)))
 }
 
-func TestStatusMayBeAskedWhileALonerSetsAsideWhatItHas(t *testing.T) {
+func TestStatusMayBeAskedWhileAStandaloneNodeSetsAsideWhatItHas(t *testing.T) {
 	s := newSolo(t)
 	s.create("carts")
 	done := make(chan error)
@@ -115,17 +115,17 @@ func TestStatusMayBeAskedWhileALonerSetsAsideWhatItHas(t *testing.T) {
 		close(done)
 	}()
 	for range 100 {
-		s.core().packUp()
+		s.core().setAsideForReplay()
 	}
 	require.NoError(t, <-done)
 }
 
 // A table that is created while a loner sets aside what it has would otherwise stay open, though no other node knows it.
-func TestNoTableStaysWhenALonerSetsAsideWhatItHas(t *testing.T) {
+func TestNoTableStaysWhenAStandaloneNodeSetsAsideWhatItHas(t *testing.T) {
 	s := newSolo(t)
-	space := s.core().space
+	space := s.core().store
 	space.mu.RLock()
-	aside := make(chan *luggage)
+	aside := make(chan *replaySet)
 	go func() { aside <- space.setAside() }()
 	for space.mu.TryRLock() { // until it waits for the lock
 		space.mu.RUnlock()
@@ -137,7 +137,7 @@ func TestNoTableStaysWhenALonerSetsAsideWhatItHas(t *testing.T) {
 	require.Empty(t, space.tables)
 }
 
-func TestWhatALonerHasBroughtIsNotInMemoryTwice(t *testing.T) {
+func TestReplayedWritesAreNotInMemoryTwice(t *testing.T) {
 	s := newSolo(t)
 	s.create("carts")
 	s.call(func(ctx context.Context, e *Engine) error {
@@ -145,9 +145,9 @@ func TestWhatALonerHasBroughtIsNotInMemoryTwice(t *testing.T) {
 		return err
 	})
 	c := s.core()
-	brought := weak.Make(c.space.tables["carts"])
+	brought := weak.Make(c.store.tables["carts"])
 	c.boot.ready = false
-	c.packUp()
+	c.setAsideForReplay()
 	s.run(time.Second)
 	require.Equal(t, 1, s.shown("k"))
 	runtime.GC()

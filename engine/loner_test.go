@@ -33,12 +33,12 @@ func restartsOf(c *enginetest.Cluster, name string) int {
 	return len(eventsOf(c, name, engine.EventRestart))
 }
 
-func TestNodeWithoutMemoryThatServedAloneJoinsTheOthersAndBringsWhatItWasGiven(t *testing.T) {
+func TestNodeWithoutMemoryThatServedAloneJoinsTheOthersAndReplaysItsWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openClosing(t, "", "a", "b")
+		c := openRetiring(t, "", "a", "b")
 		put(t, c.Node("b"), "carts", "k", "old")
 		c.Crash("b")
-		startClosing(t, c, "b")
+		startRetiring(t, c, "b")
 		put(t, c.Node("b"), "carts", "k", "new")
 		put(t, c.Node("b"), "carts", "same", "v")
 		c.Pass(2 * time.Minute)
@@ -68,7 +68,7 @@ func TestNodeWithoutMemoryThatServedAloneJoinsTheOthersAndBringsWhatItWasGiven(t
 	})
 }
 
-func TestTableCreatedAloneOutlivesADropOfLongAgo(t *testing.T) {
+func TestTableCreatedAloneSurvivesADropOfLongAgo(t *testing.T) {
 	for _, there := range []bool{false, true} {
 		t.Run(fmt.Sprint("created again ", there), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -106,7 +106,7 @@ func TestDropMadeAloneTakesNothingFromTheOthers(t *testing.T) {
 	})
 }
 
-func TestHandlersOfTheOthersHoldAndThoseOfTablesCreatedAloneComeAlong(t *testing.T) {
+func TestHandlersOfTheOthersWinAndThoseOfTablesCreatedAloneComeAlong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "union", "a", "b")
 		theirs := info(t, c.Node("b"), "carts").Active.SHA256
@@ -156,7 +156,7 @@ func TestLocalTableOfANodeThatWasAloneStaysWithIt(t *testing.T) {
 	})
 }
 
-func TestOfTwoNodesThatServedAloneTheOneWithMoreKeysServesOn(t *testing.T) {
+func TestOfTwoNodesThatServedAloneTheOneWithMoreKeysKeepsServing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.Net().Cut([]string{"a"}, []string{"b"})

@@ -15,11 +15,11 @@ import (
 // A client may read a key at one node and write it at another that lacks what was read. That one asks the connected members for the key before it refuses
 // the condition.
 
-// lookupPatience bounds how long the members' answers are waited for.
-const lookupPatience = time.Second
+// keyFetchTimeout bounds how long the members' answers are waited for.
+const keyFetchTimeout = time.Second
 
-// lookup is a writer who waits for what the connected members have of a key.
-type lookup struct {
+// keyFetch is a writer who waits for what the connected members have of a key.
+type keyFetch struct {
 	id       catalogue.PartitionID
 	key      string
 	left     []clock.Actor // who has not answered yet
@@ -28,13 +28,13 @@ type lookup struct {
 	news chan struct{}
 }
 
-// applyExpected is applyBounded for writes that may be conditional.
-func (e *Engine) applyExpected(ctx context.Context, t *table, ws []replica.Write) ([]replica.Written, error) {
+// applyConditional is applyBounded for writes that may be conditional.
+func (e *Engine) applyConditional(ctx context.Context, t *table, ws []replica.Write) ([]replica.Written, error) {
 	done, err := e.applyBounded(ctx, t, ws)
 	if !errors.Is(err, replica.ErrBehind) || t.options.Local {
 		return done, err
 	}
-	l := &lookup{id: t.partition(ws[0].Key).id, key: ws[0].Key, news: make(chan struct{}, 1)}
+	l := &keyFetch{id: t.partition(ws[0].Key).id, key: ws[0].Key, news: make(chan struct{}, 1)}
 	e.post(l)
 	for more := true; more && errors.Is(err, replica.ErrBehind); {
 		select {
@@ -50,7 +50,7 @@ func (e *Engine) applyExpected(ctx context.Context, t *table, ws []replica.Write
 }
 
 // apply implements Input: it asks the members.
-func (l *lookup) apply(c *Core) {
+func (l *keyFetch) apply(c *Core) {
 	for _, p := range c.members.sorted {
 		l.left = append(l.left, p.actor)
 	}
@@ -58,28 +58,28 @@ func (l *lookup) apply(c *Core) {
 		close(l.news)
 		return
 	}
-	l.deadline = c.now.Add(lookupPatience)
-	c.cases.lookups = append(c.cases.lookups, l)
+	l.deadline = c.now.Add(keyFetchTimeout)
+	c.conflicts.keyFetches = append(c.conflicts.keyFetches, l)
 	c.members.broadcast(c.codec.frame(frameAskObjects, askObjectsFrame{ID: l.id, Keys: [][]byte{[]byte(l.key)}}))
 }
 
 // noteAnswer tells the writers who wait for these objects.
-func (c *cases) noteAnswer(from clock.Actor, f objectsFrame) {
-	if !slices.ContainsFunc(c.lookups, func(l *lookup) bool { return l.id == f.ID }) {
+func (c *conflictManager) noteAnswer(from clock.Actor, f objectsFrame) {
+	if !slices.ContainsFunc(c.keyFetches, func(l *keyFetch) bool { return l.id == f.ID }) {
 		return
 	}
 	delta, err := replica.ParseDelta(f.Delta)
 	if err != nil {
 		return
 	}
-	c.lookups = slices.DeleteFunc(c.lookups, func(l *lookup) bool {
+	c.keyFetches = slices.DeleteFunc(c.keyFetches, func(l *keyFetch) bool {
 		isFor := l.id == f.ID && slices.ContainsFunc(delta.Objects, func(p replica.Packed) bool { return p.Key == l.key })
 		return isFor && l.answered(from)
 	})
 }
 
 // answered takes note of an answer, and reports whether it was the last one.
-func (l *lookup) answered(from clock.Actor) (over bool) {
+func (l *keyFetch) answered(from clock.Actor) (over bool) {
 	if l.left = slices.DeleteFunc(l.left, func(a clock.Actor) bool { return a == from }); len(l.left) == 0 {
 		close(l.news)
 		return true
@@ -91,9 +91,9 @@ func (l *lookup) answered(from clock.Actor) (over bool) {
 	return false
 }
 
-// expireLookups ends the waits for members that say nothing.
-func (c *cases) expireLookups() {
-	c.lookups = slices.DeleteFunc(c.lookups, func(l *lookup) bool {
+// expireKeyFetches ends the waits for members that say nothing.
+func (c *conflictManager) expireKeyFetches() {
+	c.keyFetches = slices.DeleteFunc(c.keyFetches, func(l *keyFetch) bool {
 		if c.now.Before(l.deadline) {
 			return false
 		}

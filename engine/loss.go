@@ -9,12 +9,12 @@ import (
 )
 
 const (
-	// lossHurry is how long after a loss a node with waiting writers compares clocks every hurryInterval.
-	lossHurry     = 2 * time.Second
-	hurryInterval = 2 * TickInterval
-	// lossSpell is the quiet that ends a spell of losses, and how long into one transfers begin anew:
+	// fastSyncPeriod is how long after a loss a node with waiting writers compares clocks every fastSyncInterval.
+	fastSyncPeriod   = 2 * time.Second
+	fastSyncInterval = 2 * TickInterval
+	// lossBurstGap is the quiet that ends a spell of losses, and how long into one transfers begin anew:
 	// a route that keeps breaking must not starve slow transfers over the others.
-	lossSpell = 10 * time.Second
+	lossBurstGap = 10 * time.Second
 )
 
 // losses is when the network has said that payloads may be lost.
@@ -25,16 +25,16 @@ type losses struct {
 
 // note takes a loss, and reports whether its spell is still young.
 func (l *losses) note(now time.Time) bool {
-	if now.Sub(l.last) > lossSpell {
+	if now.Sub(l.last) > lossBurstGap {
 		l.first = now
 	}
 	l.last, l.compared = now, now
-	return now.Sub(l.first) < lossSpell
+	return now.Sub(l.first) < lossBurstGap
 }
 
-// hurry reports whether it is time to compare clocks again, and takes that for done.
-func (l *losses) hurry(now time.Time) bool {
-	if now.Sub(l.last) > lossHurry || now.Sub(l.compared) < hurryInterval {
+// isFastSyncDue reports whether it is time to compare clocks again, and takes that for done.
+func (l *losses) isFastSyncDue(now time.Time) bool {
+	if now.Sub(l.last) > fastSyncPeriod || now.Sub(l.compared) < fastSyncInterval {
 		return false
 	}
 	l.compared = now
@@ -49,18 +49,18 @@ func (r *repairs) onLoss() {
 	if !r.boot.ready || !r.losses.note(r.now) {
 		return
 	}
-	for _, id := range slices.SortedFunc(maps.Keys(r.taking), catalogue.ComparePartitions) {
-		if t := r.taking[id]; t.step == 1 && t.chunk == nil {
-			r.askNoMore(t) // or its chunk would stay in the peer's window
+	for _, id := range slices.SortedFunc(maps.Keys(r.incoming), catalogue.ComparePartitions) {
+		if t := r.incoming[id]; t.step == 1 && t.chunk == nil {
+			r.sendFinalAck(t) // or its chunk would stay in the peer's window
 			r.forgetTransfer(t)
 		}
 	}
 }
 
-// maybeHurry compares clocks again while writers wait after a loss. Nobody acknowledges what a repair
+// maybeFastSync compares clocks again while writers wait after a loss. Nobody acknowledges what a repair
 // has brought: only clocks tell.
-func (r *repairs) maybeHurry() {
-	if len(r.waiting.waiters) > 0 && r.losses.hurry(r.now) {
+func (r *repairs) maybeFastSync() {
+	if len(r.ackTracker.waiters) > 0 && r.losses.isFastSyncDue(r.now) {
 		r.syncSoon()
 	}
 }

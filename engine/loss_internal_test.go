@@ -11,7 +11,7 @@ import (
 // A route that is replaced loses a write, and its lanes come back one after the other.
 func TestWriteIsConfirmedSoonAfterALossThatAlsoTookItsRepair(t *testing.T) {
 	t.Parallel()
-	f := newFew(t)
+	f := newTestCluster(t)
 	f.change = func(cfg *Config) { cfg.SyncInterval = time.Hour }
 	f.start("a")
 	f.start("b")
@@ -19,7 +19,7 @@ func TestWriteIsConfirmedSoonAfterALossThatAlsoTookItsRepair(t *testing.T) {
 	f.create("a", "t", TableOptions{})
 	f.run(time.Second)
 
-	f.keep = func(string, string, Transmit) bool { return false }
+	f.deliver = func(string, string, Transmit) bool { return false }
 	acked := 0
 	_, err := f.nodes["a"].d.Call(func(ctx context.Context, e *Engine) error {
 		_, err := e.Put(ctx, "t", []KV{{Key: "k", Value: []byte("lost")}})
@@ -27,11 +27,11 @@ func TestWriteIsConfirmedSoonAfterALossThatAlsoTookItsRepair(t *testing.T) {
 	}, func(n int, _ error) { acked = n })
 	require.NoError(t, err)
 	f.run(TickInterval)
-	f.keep = func(_, _ string, e Transmit) bool { return e.Lane == LaneFast }
+	f.deliver = func(_, _ string, e Transmit) bool { return e.Lane == LaneFast }
 	f.run(time.Second)
-	require.NotEmpty(t, f.core("b").repair.taking, "b waits for a chunk that is lost")
+	require.NotEmpty(t, f.core("b").repair.incoming, "b waits for a chunk that is lost")
 
-	f.keep = nil
+	f.deliver = nil
 	for _, n := range f.nodes {
 		n.in = append(n.in, Lost{})
 	}
@@ -49,9 +49,9 @@ func TestEndlessLossesStopRestartingTransfers(t *testing.T) {
 	var l losses
 	began := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	for passed := time.Duration(0); passed < time.Minute; passed += time.Second {
-		require.Equal(t, passed < lossSpell, l.note(began.Add(passed)), passed)
+		require.Equal(t, passed < lossBurstGap, l.note(began.Add(passed)), passed)
 	}
-	require.True(t, l.note(began.Add(time.Minute+lossSpell)))
+	require.True(t, l.note(began.Add(time.Minute+lossBurstGap)))
 }
 
 // The member has taken the write by a repair, as one does that has just joined, and has all later ones before it is asked.
@@ -68,7 +68,7 @@ func TestWriteIsConfirmedThoughTheClockMovesOnWhileItIsCompared(t *testing.T) {
 	}
 	put("waits", AckAll, func(n int, _ error) { acked = n })
 	s.run(2 * overdueAfter)
-	carts, err := s.core().space.table("carts")
+	carts, err := s.core().store.table("carts")
 	require.NoError(t, err)
 	p := carts.partition("k")
 	hash, _ := p.digest()

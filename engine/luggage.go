@@ -11,25 +11,25 @@ import (
 )
 
 const (
-	// unpackKeys and unpackBytes bound what one step writes of a luggage.
-	unpackKeys  = 4096
-	unpackBytes = 4 << 20
+	// replayKeys and replayBytes bound what one step writes of a luggage.
+	replayKeys  = 4096
+	replayBytes = 4 << 20
 )
 
 var errStripped = errors.New("members of an earlier release know neither expiry nor order home: what this node was given alone stays without these; " +
 	"upgrade them, and give them again with 'kvnode table alter' and 'kvnode expire'")
 
-// luggage is what a loner was given before it joined others. It is written like what clients write who have seen nothing of what the others have: values stand
+// replaySet is what a loner was given before it joined others. It is written like what clients write who have seen nothing of what the others have: values stand
 // beside theirs, tables and modules that they do not have are added, and everything else that they have decided holds.
-type luggage struct {
+type replaySet struct {
 	catalogue *replica.Replica
 	facts     *catalogue.Facts
 	tables    []*table // by name; those that are written are gone
-	packedVolume
-	isKept bool // it is on disc
-	skip   int  // how many of the keys on disc an earlier process has written
-	// onDisc are the partitions that a later process finds whole.
-	onDisc map[*partition]bool
+	replayVolume
+	isPersistent bool // it is on disc
+	skip         int  // how many of the keys on disc an earlier process has written
+	// onDisk are the partitions that a later process finds whole.
+	onDisk map[*partition]bool
 
 	parts   []*partition // of the first table that are left
 	keys    []string     // of the first of these that are left
@@ -39,83 +39,83 @@ type luggage struct {
 }
 
 // setAside takes everything out of the space.
-func (s *space) setAside() *luggage {
+func (s *store) setAside() *replaySet {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	l := &luggage{facts: s.facts, tables: s.sortedTablesLocked(), onDisc: map[*partition]bool{}}
+	l := &replaySet{facts: s.facts, tables: s.sortedTablesLocked(), onDisk: map[*partition]bool{}}
 	s.facts = catalogue.NewFacts()
 	s.facts.Version, s.facts.Judging, s.facts.Modules = l.facts.Version+1, l.facts.Judging+1, l.facts.Modules+1
 	for _, t := range l.tables {
 		for _, p := range t.parts {
-			l.onDisc[p] = t.isKept && !p.isPartial.Load()
+			l.onDisk[p] = t.isPersistent && !p.isPartial.Load()
 			s.backlog.release(p.abandon())
 		}
 		s.closeLocked(t)
 	}
 	l.catalogue = s.catalogue.replace(newCatalogue(s.self))
 	s.setRetired(nil)
-	s.takeDirty()
-	s.catalogue.dirty.Store(false)
+	s.takeToSend()
+	s.catalogue.hasOutgoing.Store(false)
 	return l
 }
 
-// packUp makes this loner a node that joins others with empty memory, and with what it was given until now as its luggage.
-func (c *Core) packUp() {
+// setAsideForReplay makes this loner a node that joins others with empty memory, and with what it was given until now as its luggage.
+func (c *Core) setAsideForReplay() {
 	c.repair.forgetTransfers(func(*transfer) bool { return true })
-	volume, isKept := c.keeper.nextVolume()
-	aside := c.space.setAside()
-	aside.packedVolume, aside.isKept = volume, isKept
-	c.boot.luggage = append(c.boot.luggage, aside)
-	c.boot.loner, c.boot.kept, c.boot.pulled, c.boot.age = false, false, newBoot().pulled, newBoot().age
-	c.closing, c.handlers, c.untidied = newClosing(), map[string]catalogue.Handler{}, nil
-	c.cases = newCases()
-	c.introduce()
-	c.audit.forgetAudit()
-	c.packed = true
+	volume, isPersistent := c.persister.nextVolume()
+	aside := c.store.setAside()
+	aside.replayVolume, aside.isPersistent = volume, isPersistent
+	c.boot.toReplay = append(c.boot.toReplay, aside)
+	c.boot.standalone, c.boot.hasReplicas, c.boot.pulled, c.boot.retirementsKnownUntil = false, false, newBoot().pulled, newBoot().retirementsKnownUntil
+	c.retirement, c.handlers, c.localsToPrune = newRetirement(), map[string]catalogue.Handler{}, nil
+	c.conflicts = newConflictManager()
+	c.wire()
+	c.audit.reset()
+	c.didSetAside = true
 }
 
-// unpack writes some of the luggage, and says whether there is none left.
-func (b *boot) unpack() (done bool) {
-	for keys, bytes := unpackKeys, unpackBytes; len(b.luggage) > 0 && keys > 0 && bytes > 0; keys-- {
-		l := b.luggage[0]
-		if size, more := b.unpackNext(l); more {
+// replay writes some of the luggage, and says whether there is none left.
+func (b *boot) replay() (done bool) {
+	for keys, bytes := replayKeys, replayBytes; len(b.toReplay) > 0 && keys > 0 && bytes > 0; keys-- {
+		l := b.toReplay[0]
+		if size, more := b.replayNext(l); more {
 			bytes -= size
 			continue
 		}
-		b.luggage = b.luggage[1:]
+		b.toReplay = b.toReplay[1:]
 		if l.isStripped {
 			b.report(Event{Kind: EventAlarm, Err: errStripped})
 		}
 		b.report(Event{Kind: EventWritesReplayed, Attrs: []slog.Attr{slog.Int("keys", l.written)}})
 	}
-	return len(b.luggage) == 0
+	return len(b.toReplay) == 0
 }
 
-// unpackMore goes on with the luggage in the next step, if there is some to write.
-func (b *boot) unpackMore() (more bool) {
-	if !b.unpacking || b.stopped {
+// continueReplay goes on with the luggage in the next step, if there is some to write.
+func (b *boot) continueReplay() (more bool) {
+	if !b.replaying || b.stopped {
 		return false
 	}
-	b.unpacking = false
+	b.replaying = false
 	b.advance()
-	return b.unpacking
+	return b.replaying
 }
 
-// unpackNext writes one thing of a luggage, and returns its size.
-func (b *boot) unpackNext(l *luggage) (size int, more bool) {
+// replayNext writes one thing of a luggage, and returns its size.
+func (b *boot) replayNext(l *replaySet) (size int, more bool) {
 	switch {
 	case !l.Opened:
 		l.Opened = true
-		b.unpackCatalogue(l)
+		b.replayCatalogue(l)
 	case len(l.keys) > 0:
-		if l.isNews() {
-			size = b.unpackKey(l, l.parts[0], l.keys[0])
+		if l.needsReplay() {
+			size = b.replayKey(l, l.parts[0], l.keys[0])
 		}
 		if l.keys = l.keys[1:]; len(l.keys) == 0 {
 			l.parts = l.parts[1:]
 		}
 	case len(l.parts) > 0:
-		l.parts[0].look(func(r *replica.Replica) { l.keys = r.Keys("", math.MaxInt) })
+		l.parts[0].view(func(r *replica.Replica) { l.keys = r.Keys("", math.MaxInt) })
 		if len(l.keys) == 0 {
 			l.parts = l.parts[1:]
 		}
@@ -127,9 +127,9 @@ func (b *boot) unpackNext(l *luggage) (size int, more bool) {
 	return size, true
 }
 
-// isNews says whether the next key is still to be written, and counts it: their order is the same after a start from disc.
-func (l *luggage) isNews() bool {
-	if !l.onDisc[l.parts[0]] {
+// needsReplay says whether the next key is still to be written, and counts it: their order is the same after a start from disc.
+func (l *replaySet) needsReplay() bool {
+	if !l.onDisk[l.parts[0]] {
 		return true
 	}
 	if l.skip > 0 {
@@ -140,23 +140,23 @@ func (l *luggage) isNews() bool {
 	return true
 }
 
-// unpackKey writes the versions of a key beside those that stand.
-func (b *boot) unpackKey(l *luggage, from *partition, key string) (size int) {
-	t, err := b.space.table(from.id.Table)
+// replayKey writes the versions of a key beside those that stand.
+func (b *boot) replayKey(l *replaySet, from *partition, key string) (size int) {
+	t, err := b.store.table(from.id.Table)
 	if err != nil {
 		return 0 // dropped by others in this moment
 	}
-	versions := b.understood(l, from.versions(key))
+	versions := b.downgraded(l, from.versions(key))
 	p := t.partition(key)
 	again := replica.Reissued{Key: key}
-	p.change(func(r *replica.Replica) {
+	p.update(func(r *replica.Replica) {
 		if again.Dots = r.Bring(key, versions); t.options.Local {
-			leaveNothing(r)
+			dropReplicationState(r)
 		}
 	})
 	l.written++
 	if len(again.Dots) > 0 {
-		b.closing.madeAgain(p, []replica.Reissued{again})
+		b.retirement.sendReissued(p, []replica.Reissued{again})
 	}
 	for _, v := range versions {
 		size += len(v.Value)
@@ -164,12 +164,12 @@ func (b *boot) unpackKey(l *luggage, from *partition, key string) (size int) {
 	return size + len(key)
 }
 
-// understood returns the versions of a key that has not ended, without their moments where some member could not read these.
-func (b *boot) understood(l *luggage, versions []replica.Version) []replica.Version {
+// downgraded returns the versions of a key that has not ended, without their moments where some member could not read these.
+func (b *boot) downgraded(l *replaySet, versions []replica.Version) []replica.Version {
 	if !slices.ContainsFunc(versions, func(v replica.Version) bool { return !v.Ends.IsNever() }) {
 		return versions
 	}
-	if versions = slices.Clone(b.living(versions)); b.members.leastRelease() < releaseFour {
+	if versions = slices.Clone(b.unexpired(versions)); b.members.leastRelease() < releaseFour {
 		for i := range versions {
 			versions[i].Ends, l.isStripped = replica.Instant{}, true
 		}
@@ -177,13 +177,13 @@ func (b *boot) understood(l *luggage, versions []replica.Version) []replica.Vers
 	return versions
 }
 
-// unpackCatalogue writes the tables, the modules and the handlers that the others do not have.
-func (b *boot) unpackCatalogue(l *luggage) {
+// replayCatalogue writes the tables, the modules and the handlers that the others do not have.
+func (b *boot) replayCatalogue(l *replaySet) {
 	there := map[string]bool{}
-	for _, t := range b.space.sortedTables() {
+	for _, t := range b.store.sortedTables() {
 		there[t.name] = true
 	}
-	b.unpackPlugins(l)
+	b.replayPlugins(l)
 	for _, t := range l.tables {
 		o := t.options
 		if (o.Order != "" || o.TTL != "") && b.members.leastRelease() < releaseFour {
@@ -191,22 +191,22 @@ func (b *boot) unpackCatalogue(l *luggage) {
 		}
 		hasKeys := slices.ContainsFunc(t.parts[:], (*partition).hasKeys)
 		_, events, err := b.createRecord(t.name, func(held []replica.Version) ([]byte, error) { return b.carriedCreation(held, o, hasKeys) })
-		if !errors.Is(err, errAsItIs) {
+		if !errors.Is(err, errUnchanged) {
 			b.reportWritten(events, err)
 		}
 		if !there[t.name] {
-			b.unpackHandlers(l, t)
+			b.replayHandlers(l, t)
 		}
 	}
 }
 
-// unpackPlugins writes the modules and plugins that the others do not have.
-func (b *boot) unpackPlugins(l *luggage) {
+// replayPlugins writes the modules and plugins that the others do not have.
+func (b *boot) replayPlugins(l *replaySet) {
 	for _, prefix := range []string{catalogue.KeyModule, catalogue.KeyPlugin} {
 		for key, versions := range l.catalogue.Prefix(prefix) {
-			b.unpackRecord(key, func(held []replica.Version) ([]byte, error) {
+			b.replayRecord(key, func(held []replica.Version) ([]byte, error) {
 				if len(held) > 0 {
-					return nil, errAsItIs
+					return nil, errUnchanged
 				}
 				return versions[len(versions)-1].Value, nil
 			})
@@ -214,14 +214,14 @@ func (b *boot) unpackPlugins(l *luggage) {
 	}
 }
 
-// unpackHandlers activates for a table what was activated for it, the shadow too.
-func (b *boot) unpackHandlers(l *luggage, was *table) {
-	t, err := b.space.table(was.name)
+// replayHandlers activates for a table what was activated for it, the shadow too.
+func (b *boot) replayHandlers(l *replaySet, was *table) {
+	t, err := b.store.table(was.name)
 	if err != nil {
 		return
 	}
 	write := func(key string, record any) {
-		b.unpackRecord(key, func([]replica.Version) ([]byte, error) { return b.codec.Encode(record), nil })
+		b.replayRecord(key, func([]replica.Version) ([]byte, error) { return b.codec.Encode(record), nil })
 	}
 	if e, ok := l.facts.Handlers[was.name]; ok && e.Active.TableEpoch == was.epoch {
 		write(catalogue.KeyHandler+t.name, e.At(t.epoch))
@@ -232,10 +232,10 @@ func (b *boot) unpackHandlers(l *luggage, was *table) {
 	}
 }
 
-// unpackRecord writes a record of the catalogue as decide says.
-func (b *boot) unpackRecord(key string, decide decision) {
+// replayRecord writes a record of the catalogue as decide says.
+func (b *boot) replayRecord(key string, decide decision) {
 	_, events, err := b.decideCatalogue(key, b.stamp(), decide)
-	if !errors.Is(err, errAsItIs) {
+	if !errors.Is(err, errUnchanged) {
 		b.reportWritten(events, err)
 	}
 }

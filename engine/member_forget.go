@@ -33,13 +33,13 @@ func (e *Engine) Forget(ctx context.Context, name string) error {
 		return fmt.Errorf("catalogue: %w", err)
 	}
 	e.core.report(append(events, Event{Kind: EventForgotten, Peer: name})...)
-	return e.awaitRecord(ctx, waitDot{p: e.core.space.catalogue, dot: dot})
+	return e.awaitRecord(ctx, waitDot{p: e.core.store.catalogue, dot: dot})
 }
 
 // forgetAbsent forgets the members that have been away for too long. The smallest actor does it.
 func (m *membership) forgetAbsent() {
 	m.noteAbsent()
-	if !m.boot.ready || !m.smallestActor() {
+	if !m.boot.ready || !m.hasSmallestActor() {
 		return
 	}
 	m.dropReleases()
@@ -77,41 +77,41 @@ func (m *membership) noteAbsent() {
 // forgetSeen drops what an incarnation is known to have.
 func (m *membership) forgetSeen(a clock.Actor) {
 	for _, p := range m.everyPartition() {
-		p.change(func(r *replica.Replica) { r.ForgetMember(a) })
+		p.update(func(r *replica.Replica) { r.ForgetMember(a) })
 	}
 }
 
 // isListed says whether the catalogue names this incarnation of a member.
 func (m *membership) isListed(name string, a clock.Actor) bool {
-	m.space.mu.RLock()
-	defer m.space.mu.RUnlock()
-	return m.space.facts.Members[name].Actor == a
+	m.store.mu.RLock()
+	defer m.store.mu.RUnlock()
+	return m.store.facts.Members[name].Actor == a
 }
 
 // noteForgotten drops what is known of members that the catalogue does not name any more. When this node itself was forgotten while it was away, or
 // an earlier incarnation's record has won, it lists itself again. Nothing is lost by that: what others have collected meanwhile has no entry in their logs, so the repair between them is FULL.
 func (m *membership) noteForgotten() {
-	m.space.mu.RLock()
+	m.store.mu.RLock()
 	current := map[clock.Actor]struct{}{}
-	for _, r := range m.space.facts.Members {
+	for _, r := range m.store.facts.Members {
 		current[r.Actor] = struct{}{}
 	}
-	listed := m.space.facts.Members[m.cfg.Name]
-	m.space.mu.RUnlock()
+	listed := m.store.facts.Members[m.cfg.Name]
+	m.store.mu.RUnlock()
 	for _, r := range m.published.Load().known {
 		if _, still := current[r.Actor]; still || r.Actor == m.cfg.Actor || m.peers[r.Actor] != nil {
 			continue
 		}
 		m.forgetSeen(r.Actor)
 	}
-	if m.leaving != nil && m.leaving.struck {
+	if m.leaving != nil && m.leaving.isDeregistered {
 		return
 	}
 	if m.boot.ready && listed.Actor != m.cfg.Actor {
 		m.report(Event{Kind: EventForgotten, Peer: m.cfg.Name})
-		m.boot.enlist()
+		m.boot.register()
 	} else if m.boot.ready {
-		m.enlistRelease()
-		m.enlistDiscAgain()
+		m.registerRelease()
+		m.reregisterDisk()
 	}
 }

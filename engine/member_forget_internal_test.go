@@ -11,26 +11,26 @@ import (
 )
 
 func TestMemberThatIsForgottenElsewhereIsNotTakenForOneOfTheFirstRelease(t *testing.T) {
-	f := newFew(t, "a", "b", "c")
+	f := newTestCluster(t, "a", "b", "c")
 	f.run(6 * time.Second)
 	f.kill("c")
 	f.run(3 * time.Second)
-	f.keep = func(_, _ string, e Transmit) bool { return frameKind(e.Payload[1]) == frameHello }
+	f.deliver = func(_, _ string, e Transmit) bool { return frameKind(e.Payload[1]) == frameHello }
 	f.call("a", func(ctx context.Context, e *Engine) error { return e.Forget(ctx, "c") })
 	f.run(5 * time.Second)
-	require.Contains(t, f.core("b").space.facts.Members, "c")
-	require.Contains(t, f.core("a").space.facts.Releases, "c", "b might hear of this delete first")
+	require.Contains(t, f.core("b").store.facts.Members, "c")
+	require.Contains(t, f.core("a").store.facts.Releases, "c", "b might hear of this delete first")
 
-	f.keep = nil
+	f.deliver = nil
 	f.run(10 * time.Second)
-	require.NotContains(t, f.core("b").space.facts.Releases, "c")
+	require.NotContains(t, f.core("b").store.facts.Releases, "c")
 }
 
 // Who had forgotten it deletes that record while the member lists itself again.
-func TestMemberSaysAgainThatItHasADisc(t *testing.T) {
-	f := newFew(t, "a", "b")
+func TestMemberSaysAgainThatItHasADisk(t *testing.T) {
+	f := newTestCluster(t, "a", "b")
 	f.run(6 * time.Second)
 	f.core("a").members.deleteRecords([]string{catalogue.KeyDisk + "b"})
 	f.run(3 * time.Second)
-	require.Len(t, f.core("a").published.Load().withDiscs(), 2)
+	require.Len(t, f.core("a").published.Load().membersWithDisks(), 2)
 }

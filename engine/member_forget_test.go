@@ -41,7 +41,7 @@ func TestConnectedOrUnknownMembersAreNotForgotten(t *testing.T) {
 	})
 }
 
-func TestMemberThatWasForgottenWhileAwayComesBackWithItsWrites(t *testing.T) {
+func TestMemberThatWasForgottenWhileDownComesBackWithItsWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		for _, name := range []string{"a", "b", "c"} {

@@ -13,8 +13,8 @@ import (
 const handOverTimeout = 10 * time.Second
 
 var (
-	// errUnheard is about a node that stays on the lists of the others.
-	errUnheard = errors.New("no other member was there to take note")
+	// errResignUnnoticed is about a node that stays on the lists of the others.
+	errResignUnnoticed = errors.New("no other member was there to take note")
 	// errNotHandedOver is about a node that has left.
 	errNotHandedOver = errors.New("it has left, but no ready member had everything in time: what only this node had is lost")
 )
@@ -50,18 +50,18 @@ func (r resign) apply(c *Core) {
 		r.done(ErrClosed) // the others do not hear it any more, or it resigns already
 		return
 	}
-	c.leaving = &leaving{told: true, resigned: r.done, deadline: c.now.Add(handOverTimeout)}
+	c.leaving = &leaving{isAnnounced: true, resigned: r.done, deadline: c.now.Add(handOverTimeout)}
 	c.nextHello = c.now
-	c.cases.checkLeaving()
+	c.conflicts.checkLeaving()
 }
 
-// strikeOut deletes this node's record once a ready member has all that is here, or none can have it.
-func (c *cases) strikeOut(l *leaving) {
-	safe := !c.boot.anyGives() || c.mirrored()
-	if l.struck || !safe && c.now.Before(l.deadline) {
+// deregister deletes this node's record once a ready member has all that is here, or none can have it.
+func (c *conflictManager) deregister(l *leaving) {
+	safe := !c.boot.anyMayDonate() || c.freezeAndCheckMirrored()
+	if l.isDeregistered || !safe && c.now.Before(l.deadline) {
 		return
 	}
-	l.struck = true
+	l.isDeregistered = true
 	c.frozen.Store(true)
 	alone := len(c.published.Load().known) < 2
 	dot, events, err := c.deleteCatalogue(catalogue.KeyMember+c.cfg.Name, c.stamp())
@@ -70,12 +70,12 @@ func (c *cases) strikeOut(l *leaving) {
 		l.resigned(fmt.Errorf("catalogue: %w", err))
 		return
 	}
-	c.waiting.await(&waiter{
-		dots: []waitDot{{p: c.space.catalogue, dot: dot}}, level: AckAll, timeout: leaveTimeout,
+	c.ackTracker.await(&waiter{
+		dots: []waitDot{{p: c.store.catalogue, dot: dot}}, level: AckAll, timeout: leaveTimeout,
 		done: func(acked int, _ error) {
 			switch {
 			case acked < 2 && !alone:
-				l.resigned(errUnheard)
+				l.resigned(errResignUnnoticed)
 			case !safe:
 				l.resigned(errNotHandedOver)
 			default:

@@ -13,16 +13,16 @@ import (
 
 // membership is who is connected: heard of within SuspectAfter.
 type membership struct {
-	*ground
+	*env
 
-	boot     *boot
-	beats    *beats
-	closing  *closing
-	repair   *repairs
-	outgoing *outgoing
-	waiting  *waiting
-	cases    *cases
-	home     *home
+	boot       *boot
+	heartbeats *heartbeats
+	retirement *retirement
+	repair     *repairs
+	outgoing   *outgoing
+	ackTracker *ackTracker
+	conflicts  *conflictManager
+	home       *home
 
 	peers  map[clock.Actor]*peer
 	sorted []*peer // by name, then actor
@@ -41,20 +41,20 @@ type membership struct {
 
 // peer is one connected member.
 type peer struct {
-	actor    clock.Actor
-	hello    helloFrame
-	heard    time.Time
-	since    time.Time     // when it started, by this node's clock
-	ahead    time.Duration // of this node's wall clock, if it says
-	alone    time.Time     // since when it says that it is a loner; zero when it does not
-	sequence uint64        // last mutation frame that arrived
-	nextSync time.Time
-	// covered is the digest of seals of the member that this node knows too, asked when it last asked for others, and told whether it was answered.
-	covered uint64
-	asked   time.Time
-	told    bool
-	window  window
-	hearing hearing
+	actor           clock.Actor
+	hello           helloFrame
+	heard           time.Time
+	since           time.Time     // when it started, by this node's clock
+	clockOffset     time.Duration // of this node's wall clock, if it says
+	standaloneSince time.Time     // since when it says that it is a loner; zero when it does not
+	sequence        uint64        // last mutation frame that arrived
+	nextSync        time.Time
+	// knownRetirements is the digest of seals of the member that this node knows too, asked when it last asked for others, and told whether it was answered.
+	knownRetirements       uint64
+	askedRetirements       time.Time
+	hasReportedRetirements bool
+	window                 window
+	reachability           reachability
 	// chunks are those of repairs that it was sent and has not asked on after. Answered is when the question was asked that it answered last, and arriving
 	// when a part of its mutations came that are not complete.
 	chunks             window
@@ -103,14 +103,14 @@ func (m *membership) onHello(from clock.Actor, h helloFrame) error {
 	case h.Partitions != Partitions:
 		return m.refuse(from, fmt.Errorf("%w: it has %d partitions, this cluster has %d", errForeign, h.Partitions, Partitions))
 	case h.Name == m.cfg.Name:
-		m.sameName(h)
+		m.resolveNameClash(h)
 		return nil
 	}
 	if _, gone := m.replaced[from]; gone {
 		return nil
 	}
-	if m.boot.isOutlived(h.dropped()) {
-		m.boot.giveUp()
+	if m.boot.isTooStale(h.horizon()) {
+		m.boot.discardData()
 		return nil
 	}
 	p, known := m.peers[from]
@@ -121,21 +121,21 @@ func (m *membership) onHello(from clock.Actor, h helloFrame) error {
 		p = m.addPeer(h)
 	}
 	changed := p.hello.Ready != h.Ready || p.hello.Leaving != h.Leaving
-	otherDisc := p.hello.hasDisc() != h.hasDisc() || p.hello.diskState() != h.diskState()
+	diskChanged := p.hello.hasDisk() != h.hasDisk() || p.hello.diskState() != h.diskState()
 	p.hello = h
-	p.noteAlone(m.now)
+	p.noteStandalone(m.now)
 	p.since = m.now.Add(-time.Duration(h.Uptime) * time.Millisecond)
-	m.space.clocks.hear(p, m.now)
-	if wall, told := h.wall(); told {
-		p.ahead = wall.Sub(m.cfg.Now())
+	m.store.clusterClock.observe(p, m.now)
+	if wall, ok := h.wall(); ok {
+		p.clockOffset = wall.Sub(m.cfg.Now())
 	}
 	if !known {
-		m.cases.dateAnew(h.Name)
+		m.conflicts.reestimateAges(h.Name)
 	}
-	m.beats.noteSequence(p, h.Sequence)
+	m.heartbeats.noteSequence(p, h.Sequence)
 	if changed {
 		m.viewChanged()
-	} else if otherDisc {
+	} else if diskChanged {
 		m.publish()
 	}
 	m.repair.compareDigests(p)
@@ -157,9 +157,9 @@ func (m *membership) refuse(from clock.Actor, why error) error {
 	return why
 }
 
-// sameName settles that two live nodes have one name: the one that serves stays; of two alike the one that is clearly longer up; of two as old as
+// resolveNameClash settles that two live nodes have one name: the one that serves stays; of two alike the one that is clearly longer up; of two as old as
 // each other the smaller actor. The rule is symmetric, so that they never refuse each other.
-func (m *membership) sameName(h helloFrame) {
+func (m *membership) resolveNameClash(h helloFrame) {
 	ahead := m.now.Sub(m.started) - time.Duration(h.Uptime)*time.Millisecond
 	var stay bool
 	switch {
@@ -174,11 +174,11 @@ func (m *membership) sameName(h helloFrame) {
 		m.send(h.Actor, LaneFast, m.codec.frame(frameBye, byeFrame{Refuse: h.Actor}))
 		return
 	}
-	m.refused()
+	m.stopForNameClash()
 }
 
-// refused ends this node: it falls silent, and never serves again.
-func (m *membership) refused() {
+// stopForNameClash ends this node: it falls silent, and never serves again.
+func (m *membership) stopForNameClash() {
 	m.stopped = true
 	m.report(Event{Kind: EventNameTaken, Peer: m.cfg.Name, Err: ErrNameTaken})
 	m.do(Stop{Err: fmt.Errorf("%w (name %q)", ErrNameTaken, m.cfg.Name)})
@@ -224,15 +224,15 @@ func (m *membership) removePeer(p *peer) {
 	}
 	m.report(Event{Kind: EventMemberDown, Peer: p.hello.Name, Attrs: []slog.Attr{slog.String("incarnation", p.actor.Short())}})
 	m.viewChanged()
-	m.waiting.checkAllWaiters()
+	m.ackTracker.checkAllWaiters()
 }
 
 func (m *membership) onBye(from clock.Actor, f byeFrame) error {
 	switch {
 	case f.Refuse == m.cfg.Actor:
-		m.refused()
+		m.stopForNameClash()
 	case f.Closed == m.cfg.Actor:
-		m.closing.reincarnate(reasonAway)
+		m.retirement.reincarnate(reasonAway)
 	case !f.Refuse.IsZero(), !f.Closed.IsZero():
 	default:
 		if p, ok := m.peers[from]; ok {
@@ -249,8 +249,8 @@ func (m *membership) viewChanged() {
 	m.publish()
 }
 
-// forgive moves the deadlines of peers when this node itself stood still: it did not listen, so silence means nothing.
-func (m *membership) forgive() {
+// excuseOwnPause moves the deadlines of peers when this node itself stood still: it did not listen, so silence means nothing.
+func (m *membership) excuseOwnPause() {
 	gap := m.now.Sub(m.lastTick)
 	if gap < m.cfg.SuspectAfter/2 {
 		return
@@ -271,17 +271,17 @@ func (m *membership) expirePeers() {
 	}
 }
 
-func (m *membership) sayBye() {
+func (m *membership) sendBye() {
 	m.home.close()
 	m.broadcast(m.codec.frame(frameBye, byeFrame{}))
 }
 
 // knownActors are the current incarnations of the known members besides this one: stability waits for all of them.
 func (m *membership) knownActors() []clock.Actor {
-	m.space.mu.RLock()
-	defer m.space.mu.RUnlock()
+	m.store.mu.RLock()
+	defer m.store.mu.RUnlock()
 	var out []clock.Actor
-	for name, r := range m.space.facts.Members {
+	for name, r := range m.store.facts.Members {
 		if name != m.cfg.Name {
 			out = append(out, r.Actor)
 		}
@@ -293,7 +293,7 @@ func (m *membership) knownActors() []clock.Actor {
 func (m *membership) unlistedActorsLocked() []clock.Actor {
 	var out []clock.Actor
 	for _, p := range m.sorted {
-		if m.space.facts.Members[p.hello.Name].Actor != p.actor {
+		if m.store.facts.Members[p.hello.Name].Actor != p.actor {
 			out = append(out, p.actor)
 		}
 	}
@@ -312,15 +312,15 @@ func (m *membership) liveActors() map[clock.Actor]struct{} {
 	return live
 }
 
-// smallestActor says whether this node's actor is the smallest of the connected members.
-func (m *membership) smallestActor() bool {
+// hasSmallestActor says whether this node's actor is the smallest of the connected members.
+func (m *membership) hasSmallestActor() bool {
 	return !slices.ContainsFunc(m.sorted, func(p *peer) bool { return m.cfg.Actor.Compare(p.actor) > 0 })
 }
 
 // broadcast sends a frame to all members; only a hello goes out when there are none. Others do not hear from a loner what it does with its data.
 func (m *membership) broadcast(frame []byte) {
 	kind := frameKind(frame[1])
-	if kind == frameHello || len(m.sorted) > 0 && (!m.boot.loner || isForLoners(kind)) {
+	if kind == frameHello || len(m.sorted) > 0 && (!m.boot.standalone || isAcceptedWhenStandalone(kind)) {
 		m.do(Transmit{Lane: LaneFast, Payload: frame})
 	}
 }

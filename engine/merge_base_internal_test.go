@@ -9,19 +9,19 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// numPasts counts the keys of carts whose versions remember what they have overwritten.
-func (s *solo) numPasts() (n int) {
+// numAncestries counts the keys of carts whose versions remember what they have overwritten.
+func (s *solo) numAncestries() (n int) {
 	s.t.Helper()
-	t, err := s.core().space.table("carts")
+	t, err := s.core().store.table("carts")
 	require.NoError(s.t, err)
 	for _, p := range t.parts {
-		n += p.numPasts()
+		n += p.numAncestries()
 	}
 	return n
 }
 
-// TestPastsOfALocalTableGoInTurns: they go ten minutes after the last write, but no step forgets those of a large table.
-func TestPastsOfALocalTableGoInTurns(t *testing.T) {
+// TestAncestriesOfALocalTableArePrunedInSlices: they go ten minutes after the last write, but no step forgets those of a large table.
+func TestAncestriesOfALocalTableArePrunedInSlices(t *testing.T) {
 	const keys, batch = 20_000, 1000
 	s := newSolo(t)
 	s.call(func(ctx context.Context, e *Engine) error {
@@ -38,18 +38,18 @@ func TestPastsOfALocalTableGoInTurns(t *testing.T) {
 			return err
 		})
 	}
-	s.now = s.now.Add(lateFor - tidyInterval - time.Second)
+	s.now = s.now.Add(historyRetention - cleanupInterval - time.Second)
 	s.run(time.Second)
-	require.Equal(t, keys, s.numPasts())
+	require.Equal(t, keys, s.numAncestries())
 	turns := 0
-	for end := s.now.Add(3 * tidyInterval); s.now.Before(end) && s.numPasts() > 0; {
-		before := s.numPasts()
+	for end := s.now.Add(3 * cleanupInterval); s.now.Before(end) && s.numAncestries() > 0; {
+		before := s.numAncestries()
 		s.step()
-		if s.numPasts() < before {
+		if s.numAncestries() < before {
 			turns++
 		}
 	}
-	require.Zero(t, s.numPasts())
+	require.Zero(t, s.numAncestries())
 	require.Greater(t, turns, 2)
-	require.Less(t, time.Duration(turns)*TickInterval, tidyInterval, "the next look finds nothing left of these")
+	require.Less(t, time.Duration(turns)*TickInterval, cleanupInterval, "the next look finds nothing left of these")
 }

@@ -95,7 +95,7 @@ func countBases(t *testing.T, c *enginetest.Cluster) (all, with int) {
 	return all, with
 }
 
-func TestSlowWriterIsJudgedWithWhatItHasRead(t *testing.T) {
+func TestSlowWriterIsResolvedWithWhatItHasRead(t *testing.T) {
 	for _, local := range []bool{false, true} {
 		t.Run(fmt.Sprintf("local %v", local), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -117,7 +117,7 @@ func TestSlowWriterIsJudgedWithWhatItHasRead(t *testing.T) {
 	}
 }
 
-func TestBaseOutlivesTheRestartOfTheNodesThatHaveIt(t *testing.T) {
+func TestBaseSurvivesTheRestartOfTheNodesThatHaveIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "base", "a", "b")
 		part(t, c, "before")
@@ -191,7 +191,7 @@ func TestBaseThatIsNotHereIsFetchedFromAMember(t *testing.T) {
 	})
 }
 
-func TestMemberThatWasForgottenAndComesBackHasItsConflictsJudgedAlike(t *testing.T) {
+func TestMemberThatWasForgottenAndComesBackHasItsConflictsResolvedAlike(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "base", "a", "b", "c")
 		part(t, c, "before")
@@ -209,7 +209,7 @@ func TestMemberThatWasForgottenAndComesBackHasItsConflictsJudgedAlike(t *testing
 	})
 }
 
-func TestConflictWhoseBaseNobodyHasIsJudgedWithoutIt(t *testing.T) {
+func TestConflictWhoseBaseNobodyHasIsResolvedWithoutIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "base", "a", "b")
 		told, all := forkedDeltas(t)
@@ -242,7 +242,7 @@ func TestBaseThatNobodyHadIsAskedForAgainWhenAMemberComes(t *testing.T) {
 	})
 }
 
-func TestMemberThatWasAwayHasTheBasesOfWhatItMissed(t *testing.T) {
+func TestMemberThatWasDownHasTheBasesOfWhatItMissed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "base", "a", "b", "c")
 		part(t, c, "before")

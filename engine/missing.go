@@ -10,16 +10,16 @@ import (
 )
 
 const (
-	// maxAsked bounds the tables that a node compares with its donor's at a time.
-	maxAsked = 64
-	// comparePatience is how long the donor may take to compare a table; then its partitions are taken without.
-	comparePatience = time.Second
+	// maxComparing bounds the tables that a node compares with its donor's at a time.
+	maxComparing = 64
+	// compareTimeout is how long the donor may take to compare a table; then its partitions are taken without.
+	compareTimeout = time.Second
 )
 
-// missing is what a node that is not ready may lack of what its donor has. Each table is compared first, with one question for all its partitions, and those
+// syncPlan is what a node that is not ready may lack of what its donor has. Each table is compared first, with one question for all its partitions, and those
 // that differ are taken: most tables of a node that was away for a moment are equal, and so are empty ones. What an event changes is seen to at the front of
 // these lists, so that the time to become ready grows with the tables, and not with their square.
-type missing struct {
+type syncPlan struct {
 	donor clock.Actor
 	// opened is the count of the space's tables that these lists are of.
 	opened uint64
@@ -37,22 +37,22 @@ type askedTable struct {
 
 // pulledAll starts what is missing and says whether there is nothing left.
 func (b *boot) pulledAll() bool {
-	if !b.pulledFrom(b.space.catalogue) {
+	if !b.pulledFrom(b.store.catalogue) {
 		return false
 	}
-	b.listMissing()
+	b.planSync()
 	b.askTables()
 	b.pullDiffering()
-	m := &b.missing
+	m := &b.syncPlan
 	return len(m.unasked)+len(m.asked)+len(m.differing) == 0
 }
 
-// listMissing begins the lists anew when there is another donor, or other tables.
-func (b *boot) listMissing() {
-	m := &b.missing
-	if opened := b.space.opened.Load(); m.donor != b.donor || m.opened != opened {
-		*m = missing{donor: b.donor, opened: opened, asked: map[string]askedTable{}}
-		for _, t := range b.space.sortedTables() {
+// planSync begins the lists anew when there is another donor, or other tables.
+func (b *boot) planSync() {
+	m := &b.syncPlan
+	if opened := b.store.opened.Load(); m.donor != b.donor || m.opened != opened {
+		*m = syncPlan{donor: b.donor, opened: opened, asked: map[string]askedTable{}}
+		for _, t := range b.store.sortedTables() {
 			isMissing := func(p *partition) bool { return !b.hasPulled(p) }
 			if !t.options.Local && slices.ContainsFunc(t.parts[:], isMissing) {
 				m.unasked = append(m.unasked, t)
@@ -63,8 +63,8 @@ func (b *boot) listMissing() {
 
 // askTables has some tables compared.
 func (b *boot) askTables() {
-	m := &b.missing
-	for len(m.asked) < maxAsked && len(m.unasked) > 0 {
+	m := &b.syncPlan
+	for len(m.asked) < maxComparing && len(m.unasked) > 0 {
 		t := m.unasked[0]
 		m.unasked = m.unasked[1:]
 		m.asked[t.name] = askedTable{table: t, at: b.now}
@@ -74,7 +74,7 @@ func (b *boot) askTables() {
 
 // compared notes which partitions of a table differ from the donor's.
 func (b *boot) compared(by clock.Actor, f clocksFrame) {
-	m := &b.missing
+	m := &b.syncPlan
 	t, asked := m.asked[f.Table]
 	if b.ready || by != m.donor || !asked || f.Epoch != t.epoch {
 		return
@@ -91,7 +91,7 @@ func (b *boot) compared(by clock.Actor, f clocksFrame) {
 
 // endComparison lists what is not known to be equal.
 func (b *boot) endComparison(t *table) {
-	m := &b.missing
+	m := &b.syncPlan
 	delete(m.asked, t.name)
 	for _, p := range t.parts {
 		if !b.hasPulled(p) {
@@ -102,9 +102,9 @@ func (b *boot) endComparison(t *table) {
 
 // expireComparisons takes the tables whose comparison got lost.
 func (b *boot) expireComparisons() {
-	m := &b.missing
+	m := &b.syncPlan
 	for _, name := range slices.Sorted(maps.Keys(m.asked)) {
-		if t := m.asked[name]; b.now.Sub(t.at) > comparePatience {
+		if t := m.asked[name]; b.now.Sub(t.at) > compareTimeout {
 			b.endComparison(t.table)
 		}
 	}
@@ -112,7 +112,7 @@ func (b *boot) expireComparisons() {
 
 // pullDiffering takes the partitions at the front of the list. Those that are complete leave it.
 func (b *boot) pullDiffering() {
-	m, seen := &b.missing, 0
+	m, seen := &b.syncPlan, 0
 	var left []*partition
 	for ; seen < len(m.differing) && len(left) < maxTransfers; seen++ {
 		if p := m.differing[seen]; !b.pulledFrom(p) {
@@ -130,20 +130,20 @@ func (b *boot) pulledFrom(p *partition) bool {
 	if b.hasPulled(p) {
 		return true
 	}
-	b.repair.take(b.donor, p, !b.kept)
+	b.repair.startTransfer(b.donor, p, !b.hasReplicas)
 	return false
 }
 
-// takeAllAnew makes a node that has kept its memory pull everything in full: what it has is not enough to tell what it lacks. What members told it earlier it forgets:
+// forceFullSync makes a node that has kept its memory pull everything in full: what it has is not enough to tell what it lacks. What members told it earlier it forgets:
 // they may have removed incarnations since that they named then (see namedBy).
-func (b *boot) takeAllAnew() {
-	if !b.kept {
+func (b *boot) forceFullSync() {
+	if !b.hasReplicas {
 		return
 	}
-	b.kept = false
-	b.pulled, b.missing = map[*partition]clock.Actor{}, missing{}
+	b.hasReplicas = false
+	b.pulled, b.syncPlan = map[*partition]clock.Actor{}, syncPlan{}
 	b.repair.forgetTransfers(func(*transfer) bool { return true })
 	for _, p := range b.everyPartition() {
-		p.change((*replica.Replica).ForgetMembers)
+		p.update((*replica.Replica).ForgetMembers)
 	}
 }

@@ -11,28 +11,28 @@ import (
 const (
 	// frameBytes is the size at which a mutations frame is full.
 	frameBytes = 256 << 10
-	// sentMemory is how long a late acknowledgement still counts.
-	sentMemory = 10 * time.Second
+	// sentRetention is how long a late acknowledgement still counts.
+	sentRetention = 10 * time.Second
 )
 
 // outgoing is what this node has sent and who has confirmed it.
 type outgoing struct {
-	*ground
+	*env
 
-	members *membership
-	boot    *boot
-	closing *closing
-	repair  *repairs
-	waiting *waiting
-	cases   *cases
+	members    *membership
+	boot       *boot
+	retirement *retirement
+	repair     *repairs
+	ackTracker *ackTracker
+	conflicts  *conflictManager
 	// catchUps learn what has been confirmed.
 	catchUps *catchUps
 
 	sequence uint64
 	sent     map[uint64]*sentFrame
-	acks     acks
-	// room holds the delta that is being sent or taken, encoded the groups of the next frame.
-	room    replica.Buffer
+	acks     pendingAcks
+	// buffer holds the delta that is being sent or taken, encoded the groups of the next frame.
+	buffer  replica.Buffer
 	encoded []byte
 }
 
@@ -48,36 +48,36 @@ type sentGroup struct {
 }
 
 func newOutgoing() outgoing {
-	return outgoing{sent: map[uint64]*sentFrame{}, acks: newAcks()}
+	return outgoing{sent: map[uint64]*sentFrame{}, acks: newPendingAcks()}
 }
 
 // flush sends what local writes have left in the replicas. It never waits in order to batch: what gathered since the last flush goes together.
 func (o *outgoing) flush() {
-	for !o.held() && !o.stopped {
-		dirty := o.space.takeDirty()
-		if len(dirty) == 0 {
+	for !o.isWindowFull() && !o.stopped {
+		toSend := o.store.takeToSend()
+		if len(toSend) == 0 {
 			return
 		}
-		o.stir()
-		if len(o.members.sorted) == 0 || o.boot.loner {
-			o.space.discard(dirty) // whoever comes repairs
+		o.noteActivity()
+		if len(o.members.sorted) == 0 || o.boot.standalone {
+			o.store.discard(toSend) // whoever comes repairs
 			return
 		}
-		o.flushPartitions(dirty)
+		o.flushPartitions(toSend)
 	}
 }
 
-func (o *outgoing) flushPartitions(dirty []*partition) {
-	f, sent := mutationsFrame{Groups: make([]mutationGroup, 0, len(dirty))}, make([]sentGroup, 0, len(dirty))
+func (o *outgoing) flushPartitions(toSend []*partition) {
+	f, sent := mutationsFrame{Groups: make([]mutationGroup, 0, len(toSend))}, make([]sentGroup, 0, len(toSend))
 	size := 0
-	for i, p := range dirty {
-		if o.held() {
-			o.space.putBack(dirty[i:])
+	for i, p := range toSend {
+		if o.isWindowFull() {
+			o.store.putBack(toSend[i:])
 			break
 		}
 		group, own, more := o.drain(p)
 		if more {
-			o.space.touch(p)
+			o.store.markToSend(p)
 		}
 		if len(own) == 0 {
 			continue
@@ -95,39 +95,39 @@ func (o *outgoing) flushPartitions(dirty []*partition) {
 }
 
 // discard empties the outboxes of partitions.
-func (s *space) discard(dirty []*partition) {
-	for _, p := range dirty {
-		p.dirty.Store(false)
-		p.change(func(r *replica.Replica) {
+func (s *store) discard(toSend []*partition) {
+	for _, p := range toSend {
+		p.hasOutgoing.Store(false)
+		p.update(func(r *replica.Replica) {
 			r.Discard()
-			s.backlog.release(p.waiting)
-			p.waiting = 0
+			s.backlog.release(p.backlogBytes)
+			p.backlogBytes = 0
 		})
 	}
 }
 
 // drain takes a frame's worth of mutations out of a partition's outbox.
 func (o *outgoing) drain(p *partition) (g mutationGroup, own []clock.Dot, more bool) {
-	p.dirty.Store(false)
-	p.change(func(r *replica.Replica) {
+	p.hasOutgoing.Store(false)
+	p.update(func(r *replica.Replica) {
 		var delta replica.Delta
-		delta, own = r.DrainTo(&o.room, frameBytes)
+		delta, own = r.DrainTo(&o.buffer, frameBytes)
 		start := len(o.encoded)
 		o.encoded = delta.AppendBinary(o.encoded)
 		g, more = mutationGroup{ID: p.id, Delta: o.encoded[start:]}, r.Pending() > 0
-		sent := p.waiting
+		sent := p.backlogBytes
 		if more {
-			sent = min(len(g.Delta), p.waiting)
+			sent = min(len(g.Delta), p.backlogBytes)
 		}
-		p.waiting -= sent
-		o.space.backlog.release(sent)
+		p.backlogBytes -= sent
+		o.store.backlog.release(sent)
 	})
 	return g, own, more
 }
 
 func (o *outgoing) sendMutations(f mutationsFrame, sent []sentGroup, size int) {
 	o.sequence++
-	f.Sequence, f.Seals = o.sequence, o.closing.digest
+	f.Sequence, f.Retirements = o.sequence, o.retirement.digest
 	s := &sentFrame{groups: sent, at: o.now}
 	s.missing = o.sendToAll(f.Sequence, o.codec.frame(frameMutations, f), size)
 	o.encoded = o.encoded[:0]
@@ -144,11 +144,11 @@ func (o *outgoing) onMutations(from clock.Actor, f mutationsFrame) error {
 	}
 	if f.Sequence > member.sequence+1 {
 		member.nextSync = o.now // frames are missing: repair at once
-		o.members.home.canvassing.doubt()
+		o.members.home.handoff.invalidate()
 	}
 	member.sequence, member.arriving = max(member.sequence, f.Sequence), time.Time{}
 	ack, applied := frameAcked{Sequence: f.Sequence}, make([]*partition, len(f.Groups))
-	known := o.closing.knowsSeals(from, f.Seals)
+	known := o.retirement.knowsRetirementsOf(from, f.Retirements)
 	for i, g := range f.Groups {
 		if !known {
 			ack.Skipped = append(ack.Skipped, i)
@@ -157,7 +157,7 @@ func (o *outgoing) onMutations(from clock.Actor, f mutationsFrame) error {
 		if err := o.applyGroup(g); err != nil {
 			ack.Skipped = append(ack.Skipped, i)
 			o.report(Event{Kind: EventError, Table: g.ID.Table, Peer: from.Short(), Err: err})
-		} else if p := o.space.find(g.ID); p == nil || o.isFrozen(p) {
+		} else if p := o.store.find(g.ID); p == nil || o.isFrozen(p) {
 			ack.Skipped = append(ack.Skipped, i)
 		} else {
 			applied[i] = p
@@ -169,33 +169,33 @@ func (o *outgoing) onMutations(from clock.Actor, f mutationsFrame) error {
 
 // applyGroup receives one partition's objects. What cannot be taken now is dropped and repaired later.
 func (o *outgoing) applyGroup(g mutationGroup) error {
-	p := o.space.find(g.ID)
+	p := o.store.find(g.ID)
 	if p == nil || o.isFrozen(p) {
 		return nil
 	}
-	delta, err := replica.ParseDeltaTo(&o.room, g.Delta)
+	delta, err := replica.ParseDeltaTo(&o.buffer, g.Delta)
 	if err != nil {
 		return err
 	}
-	delta.Objects = slices.DeleteFunc(delta.Objects, func(object replica.Packed) bool { return o.space.bringsLost(p, object) })
-	delta = delta.Without(o.space.isRetired)
+	delta.Objects = slices.DeleteFunc(delta.Objects, func(object replica.Packed) bool { return o.store.hasLostMutation(p, object) })
+	delta = delta.Without(o.store.isRetired)
 	var changed []string
-	p.change(func(r *replica.Replica) {
+	p.update(func(r *replica.Replica) {
 		before := r.NumConflicts()
 		changed, err = r.Receive(delta)
-		changed = o.concerning(p, changed, before+r.NumConflicts())
+		changed = o.relevantKeys(p, changed, before+r.NumConflicts())
 	})
 	if err != nil {
-		return o.repair.ownActor(err)
+		return o.repair.restartIfOwnActor(err)
 	}
 	o.changed(p, changed)
 	return nil
 }
 
-// concerning returns the keys that have changed, or none if that concerns nobody: they are of a
+// relevantKeys returns the keys that have changed, or none if that concerns nobody: they are of a
 // table's partition that had no conflicts before or afterwards.
-func (o *outgoing) concerning(p *partition, keys []string, conflicts int) []string {
-	if conflicts == 0 && p != o.space.catalogue {
+func (o *outgoing) relevantKeys(p *partition, keys []string, conflicts int) []string {
+	if conflicts == 0 && p != o.store.catalogue {
 		return nil
 	}
 	return keys
@@ -206,16 +206,16 @@ func (o *outgoing) changed(p *partition, keys []string) {
 	if len(keys) == 0 {
 		return
 	}
-	if p == o.space.catalogue {
-		o.report(o.space.refresh(keys)...)
+	if p == o.store.catalogue {
+		o.report(o.store.refresh(keys)...)
 		return
 	}
-	t, err := o.space.tableAt(p.id.Table, p.id.Epoch)
+	t, err := o.store.tableAt(p.id.Table, p.id.Epoch)
 	if err != nil {
 		return
 	}
 	for _, key := range keys {
-		o.cases.noticeConflict(t, key)
+		o.conflicts.noticeConflict(t, key)
 	}
 }
 
@@ -236,10 +236,10 @@ func (o *outgoing) forgetSent(member clock.Actor) {
 // expireSent forgets frames that nobody confirms: repair will see to them.
 func (o *outgoing) expireSent() {
 	for seq, s := range o.sent {
-		if o.now.Sub(s.at) > sentMemory {
+		if o.now.Sub(s.at) > sentRetention {
 			delete(o.sent, seq)
 		}
 	}
 	o.expireWindows()
-	o.room, o.encoded = replica.Buffer{}, nil // they may hold large values
+	o.buffer, o.encoded = replica.Buffer{}, nil // they may hold large values
 }

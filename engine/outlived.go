@@ -18,16 +18,16 @@ import (
 // values that all others have replaced, by mutations that no clock names any more: deleted keys would come back with it. So it takes no part with what it has.
 
 const (
-	// retiredFor is how long records of incarnations that are over are kept; Config.KeepRetired says how many at most.
-	retiredFor = 90 * 24 * time.Hour
+	// retirementRetention is how long records of incarnations that are over are kept; Config.KeepRetired says how many at most.
+	retirementRetention = 90 * 24 * time.Hour
 	// firstKeepRetired is how many a cluster keeps with a member of the first release, which drops the others in any case, and says nothing of it.
 	firstKeepRetired = 256
-	// longMemory is the release that has brought the date.
-	longMemory = releaseThree
+	// horizonRelease is the release that has brought the date.
+	horizonRelease = releaseThree
 )
 
-// droppedDigest is the name under which a hello tells the date, as the epoch of a table that nobody can create (see releaseDigest).
-const droppedDigest = "/dropped"
+// horizonDigest is the name under which a hello tells the date, as the epoch of a table that nobody can create (see releaseDigest).
+const horizonDigest = "/dropped"
 
 // StartEmpty ends this incarnation, and with it all that the node remembers: what is on its disc is to be set aside, and the next incarnation to begin without a
 // Legacy.
@@ -35,63 +35,63 @@ type StartEmpty struct{ Reason string }
 
 func (StartEmpty) effect() {}
 
-var errOutlived = errors.New("the data on disc are so old that nobody knows any more what was deleted since: they are set aside, and the node takes everything from the others")
+var errTooStale = errors.New("the data on disc are so old that nobody knows any more what was deleted since: they are set aside, and the node takes everything from the others")
 
-// dropOldSeals deletes the oldest records of incarnations that are over, beyond the bounds. The youngest stays in any case: who has it has missed nothing.
-func (c *closing) dropOldSeals() {
+// dropOldRecords deletes the oldest records of incarnations that are over, beyond the bounds. The youngest stays in any case: who has it has missed nothing.
+func (rt *retirement) dropOldRecords() {
 	var over []catalogue.Retirement
-	for _, s := range c.space.seals() {
+	for _, s := range rt.store.retirements() {
 		if s.Retired {
 			over = append(over, s)
 		}
 	}
 	slices.SortStableFunc(over, func(a, b catalogue.Retirement) int { return cmp.Compare(a.Time, b.Time) })
-	n := c.numOld(over)
+	n := rt.numOld(over)
 	if n == 0 {
 		return
 	}
-	if c.space.understands(longMemory) {
-		c.noteDropped(over[n-1].Time)
+	if rt.store.understands(horizonRelease) {
+		rt.advanceHorizon(over[n-1].Time)
 	}
 	for _, s := range over[:n] {
-		_, events, err := c.deleteCatalogue(catalogue.KeyRetirement+s.Actor.String(), c.stamp())
-		c.reportWritten(events, err)
+		_, events, err := rt.deleteCatalogue(catalogue.KeyRetirement+s.Actor.String(), rt.stamp())
+		rt.reportWritten(events, err)
 	}
 }
 
 // numOld says how many of the records, the oldest first, are beyond the bounds.
-func (c *closing) numOld(over []catalogue.Retirement) int {
-	if !c.space.understands(longMemory) {
+func (rt *retirement) numOld(over []catalogue.Retirement) int {
+	if !rt.store.understands(horizonRelease) {
 		return max(0, len(over)-firstKeepRetired)
 	}
-	end := uint64(max(0, c.now.Add(-retiredFor).UnixMilli()))
+	end := uint64(max(0, rt.now.Add(-retirementRetention).UnixMilli()))
 	old, _ := slices.BinarySearchFunc(over, end, func(s catalogue.Retirement, at uint64) int { return cmp.Compare(s.Time, at) })
-	return max(0, min(max(old, len(over)-c.cfg.KeepRetired), len(over)-1))
+	return max(0, min(max(old, len(over)-rt.cfg.KeepRetired), len(over)-1))
 }
 
-// noteDropped writes down how young the records are that are about to be dropped. A date never goes back.
-func (c *closing) noteDropped(at uint64) {
-	c.space.mu.RLock()
-	at = max(at, c.space.facts.Dropped)
-	c.space.mu.RUnlock()
-	_, events, err := c.putCatalogue(catalogue.KeyRetirementHorizon, c.codec.Encode(catalogue.RetirementHorizon{Time: at}), c.stamp())
-	c.reportWritten(events, err)
+// advanceHorizon writes down how young the records are that are about to be dropped. A date never goes back.
+func (rt *retirement) advanceHorizon(at uint64) {
+	rt.store.mu.RLock()
+	at = max(at, rt.store.facts.Dropped)
+	rt.store.mu.RUnlock()
+	_, events, err := rt.putCatalogue(catalogue.KeyRetirementHorizon, rt.codec.Encode(catalogue.RetirementHorizon{Time: at}), rt.stamp())
+	rt.reportWritten(events, err)
 }
 
-// withDropped adds the date to the digests of a hello: once for each secret that the cluster had at that date, with its hash.
-func (b *boot) withDropped(digests []tableDigest) []tableDigest {
-	b.space.mu.RLock()
-	defer b.space.mu.RUnlock()
-	if at := b.space.facts.Dropped; at > 0 && b.cfg.Release >= longMemory {
-		for _, origin := range originsOf(b.space.secretsAt(at)) {
-			digests = append(digests, tableDigest{Table: droppedDigest, Epoch: at, Sum: origin})
+// withHorizon adds the date to the digests of a hello: once for each secret that the cluster had at that date, with its hash.
+func (b *boot) withHorizon(digests []tableDigest) []tableDigest {
+	b.store.mu.RLock()
+	defer b.store.mu.RUnlock()
+	if at := b.store.facts.Dropped; at > 0 && b.cfg.Release >= horizonRelease {
+		for _, origin := range originsOf(b.store.secretsAt(at)) {
+			digests = append(digests, tableDigest{Table: horizonDigest, Epoch: at, Sum: origin})
 		}
 	}
 	return digests
 }
 
 // secretsAt returns the secrets that were drawn before a date in unix milliseconds: later ones came with clusters that have joined since.
-func (s *space) secretsAt(date uint64) (secrets [][]byte) {
+func (s *store) secretsAt(date uint64) (secrets [][]byte) {
 	for _, v := range s.catalogue.versions(catalogue.KeySecret) {
 		if uint64(v.Stamp.Time().UnixMilli()) <= date {
 			secrets = append(secrets, v.Value)
@@ -113,44 +113,44 @@ func originsOf(secrets [][]byte) (origins []uint64) {
 	return origins
 }
 
-// dropped returns the digests in which a hello tells the date.
-func (h helloFrame) dropped() (told []tableDigest) {
+// horizon returns the digests in which a hello tells the date.
+func (h helloFrame) horizon() (horizon []tableDigest) {
 	for _, d := range h.Tables {
-		if d.Table == droppedDigest {
-			told = append(told, d)
+		if d.Table == horizonDigest {
+			horizon = append(horizon, d)
 		}
 	}
-	return told
+	return horizon
 }
 
-// isOutlived says whether this node may have missed what a member has forgotten. It has missed nothing of a cluster
+// isTooStale says whether this node may have missed what a member has forgotten. It has missed nothing of a cluster
 // with which it has no common history, such as the one from whose backup its own was restored. It then takes that
-// cluster's date as its own age, because the date is about to reach its catalogue (see isOvertaken).
-func (b *boot) isOutlived(told []tableDigest) bool {
-	if len(told) == 0 {
+// cluster's date as its own age, because the date is about to reach its catalogue (see horizonPassedDuringSync).
+func (b *boot) isTooStale(horizon []tableDigest) bool {
+	if len(horizon) == 0 {
 		return false
 	}
-	date := told[0].Epoch
-	if date > b.age {
-		ours := originsOf(b.space.secrets())
+	date := horizon[0].Epoch
+	if date > b.retirementsKnownUntil {
+		ours := originsOf(b.store.secrets())
 		isRelated := func(d tableDigest) bool { return d.Sum == 0 || slices.Contains(ours, d.Sum) }
-		if ours[0] != 0 && !slices.ContainsFunc(told, isRelated) {
-			b.age = date
+		if ours[0] != 0 && !slices.ContainsFunc(horizon, isRelated) {
+			b.retirementsKnownUntil = date
 		}
 	}
 	return b.isOlderThan(date)
 }
 
-// youngest is the date of the last end of an incarnation that this node knows of from its catalogue.
-func (s *space) youngest() uint64 {
+// latestRetirement is the date of the last end of an incarnation that this node knows of from its catalogue.
+func (s *store) latestRetirement() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.facts.Youngest()
 }
 
-// followed is the date until which this node has followed all ends of incarnations: of one that it only knows of it may still have values. What its own catalogue says
+// retirementsAppliedUntil is the date until which this node has followed all ends of incarnations: of one that it only knows of it may still have values. What its own catalogue says
 // was dropped counts in any case, or all who come back at once might give way to each other.
-func (s *space) followed() uint64 {
+func (s *store) retirementsAppliedUntil() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	at := s.facts.Youngest()
@@ -162,47 +162,47 @@ func (s *space) followed() uint64 {
 	return max(at, s.facts.Dropped)
 }
 
-// wake notes that this node looks at the time. When it last did so long ago that others may have closed its incarnation since, it was away: what it was up before
+// noteRunning notes that this node looks at the time. When it last did so long ago that others may have closed its incarnation since, it was away: what it was up before
 // does not make it a cluster of its own.
-func (s *space) wake(now time.Time, closeAfter time.Duration) {
-	if now.Sub(s.looked) >= closeAfter {
-		s.awake = s.passed
+func (s *store) noteRunning(now time.Time, closeAfter time.Duration) {
+	if now.Sub(s.lastRunning) >= closeAfter {
+		s.runTimeAtResume = s.runTime
 	}
-	s.looked = now
+	s.lastRunning = now
 }
 
 // isOlderThan says whether this node may have missed what a member has forgotten, by the date that it has told. What others tell it while it is not ready makes it
 // no younger. One that has been up for so long that it has forgotten the others is a cluster of its own.
-func (b *boot) isOlderThan(told uint64) bool {
-	if told == 0 || b.cfg.Disk == nil || b.loner || len(b.luggage) > 0 || b.space.passed-b.space.awake >= b.cfg.ForgetAfter {
+func (b *boot) isOlderThan(horizon uint64) bool {
+	if horizon == 0 || b.cfg.Disk == nil || b.standalone || len(b.toReplay) > 0 || b.store.runTime-b.store.runTimeAtResume >= b.cfg.ForgetAfter {
 		return false
 	}
 	if b.ready {
-		b.age = max(b.age, b.space.youngest())
+		b.retirementsKnownUntil = max(b.retirementsKnownUntil, b.store.latestRetirement())
 	}
-	return b.age < told && !b.space.catalogue.isBlank()
+	return b.retirementsKnownUntil < horizon && !b.store.catalogue.isBlank()
 }
 
-// isOvertaken says whether the others have dropped records while this node takes everything from them. Its catalogue is as theirs by then, and does not name any more
+// horizonPassedDuringSync says whether the others have dropped records while this node takes everything from them. Its catalogue is as theirs by then, and does not name any more
 // what it has yet to remove: it would keep that, and give it to others.
-func (b *boot) isOvertaken() bool {
-	b.space.mu.RLock()
-	dropped := b.space.facts.Dropped
-	b.space.mu.RUnlock()
+func (b *boot) horizonPassedDuringSync() bool {
+	b.store.mu.RLock()
+	dropped := b.store.facts.Dropped
+	b.store.mu.RUnlock()
 	return !b.ready && b.isOlderThan(dropped)
 }
 
-// giveUp ends this incarnation with all that it has.
-func (b *boot) giveUp() {
+// discardData ends this incarnation with all that it has.
+func (b *boot) discardData() {
 	b.stopped = true
-	b.report(Event{Kind: EventAlarm, Err: errOutlived, Attrs: []slog.Attr{slog.Time("known until", time.UnixMilli(int64(b.age)))}})
-	b.members.sayBye()
-	b.do(StartEmpty{Reason: errOutlived.Error()})
+	b.report(Event{Kind: EventAlarm, Err: errTooStale, Attrs: []slog.Attr{slog.Time("known until", time.UnixMilli(int64(b.retirementsKnownUntil)))}})
+	b.members.sendBye()
+	b.do(StartEmpty{Reason: errTooStale.Error()})
 }
 
-// keepsBack says whether a member that remembers nothing may not have anything from here yet: this node has come back with an old disc, and does not know whether
+// withholdsFrom says whether a member that remembers nothing may not have anything from here yet: this node has come back with an old disc, and does not know whether
 // that counts.
-func (b *boot) keepsBack(from clock.Actor) bool {
+func (b *boot) withholdsFrom(from clock.Actor) bool {
 	p, known := b.members.peers[from]
-	return !b.ready && b.cfg.Disk != nil && known && p.standing().memory == noMemory
+	return !b.ready && b.cfg.Disk != nil && known && p.joinRank().state == noState
 }

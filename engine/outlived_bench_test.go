@@ -32,11 +32,11 @@ func BenchmarkManyIncarnationsThatAreOver(b *testing.B) {
 	s.step()
 	b.Logf("learnt in %v", time.Since(began))
 	began = time.Now()
-	c.closing.retirePostponed(clock.Actor{})
+	c.retirement.retireDeferred(clock.Actor{})
 	b.Logf("removed in %v", time.Since(began))
 	b.Run("change of the catalogue", func(b *testing.B) {
 		for b.Loop() {
-			c.closing.noteSeals()
+			c.retirement.applyRetirements()
 		}
 	})
 	b.Run("tick", func(b *testing.B) {
@@ -46,12 +46,12 @@ func BenchmarkManyIncarnationsThatAreOver(b *testing.B) {
 	})
 	b.Run("round", func(b *testing.B) {
 		for b.Loop() {
-			c.closing.closeDead()
+			c.retirement.startRound()
 		}
 	})
 	b.Run("question of a member", func(b *testing.B) {
 		for b.Loop() {
-			c.space.tellable()
+			c.store.reports()
 		}
 	})
 }

@@ -36,40 +36,40 @@ func TestRecordsOfIncarnationsThatAreOverAreKeptForNinetyDays(t *testing.T) {
 	dates := every(day, 120, s.now)
 	over(t, s.core(), dates...)
 	s.run(3 * time.Second)
-	require.Len(t, s.core().space.seals(), 90)
-	require.Len(t, s.core().closing.retired, 90)
-	require.Equal(t, uint64(dates[29].UnixMilli()), s.core().space.facts.Dropped)
+	require.Len(t, s.core().store.retirements(), 90)
+	require.Len(t, s.core().retirement.retired, 90)
+	require.Equal(t, uint64(dates[29].UnixMilli()), s.core().store.facts.Dropped)
 	s.now = s.now.Add(365 * day)
 	s.run(3 * time.Second)
-	require.Len(t, s.core().space.seals(), 1, "who has the youngest has missed nothing")
+	require.Len(t, s.core().store.retirements(), 1, "who has the youngest has missed nothing")
 }
 
 func TestRecordsOfIncarnationsThatAreOverAreBounded(t *testing.T) {
-	for release, want := range map[Release]int{FirstRelease: firstKeepRetired, longMemory: 300} {
+	for release, want := range map[Release]int{FirstRelease: firstKeepRetired, horizonRelease: 300} {
 		s := newSolo(t, func(cfg *Config) { cfg.CloseAfter, cfg.KeepRetired, cfg.Release = time.Second, 300, release })
 		over(t, s.core(), every(time.Second, 320, s.now)...)
 		s.run(3 * time.Second)
-		require.Len(t, s.core().space.seals(), want)
-		_, kept := s.core().space.seal(clock.ActorFrom([16]byte{200, 0, 0}))
+		require.Len(t, s.core().store.retirements(), want)
+		_, kept := s.core().store.retirement(clock.ActorFrom([16]byte{200, 0, 0}))
 		require.False(t, kept, "the oldest goes")
-		require.Equal(t, release == longMemory, s.core().space.facts.Dropped > 0, "who does not know the date is told none")
+		require.Equal(t, release == horizonRelease, s.core().store.facts.Dropped > 0, "who does not know the date is told none")
 	}
 }
 
 // longGone is a node with a disc on which k is, which was deleted meanwhile by incarnations of which nobody knows any more. It has just started again.
-func longGone(t *testing.T, keep int) *few {
+func longGone(t *testing.T, keep int) *testCluster {
 	t.Helper()
 	f := withKey(t, func(cfg *Config) { cfg.KeepRetired = keep })
 	f.kill("a")
-	f.outlive()
+	f.passHorizon()
 	f.start("a")
 	return f
 }
 
 // withKey is two nodes with a disc on which k is.
-func withKey(t *testing.T, change func(*Config)) *few {
+func withKey(t *testing.T, change func(*Config)) *testCluster {
 	t.Helper()
-	f := newFew(t)
+	f := newTestCluster(t)
 	f.change = change
 	f.start("b")
 	f.start("a")
@@ -81,8 +81,8 @@ func withKey(t *testing.T, change func(*Config)) *few {
 	return f
 }
 
-// outlive lets b delete k without a, and the incarnations that did so end.
-func (f *few) outlive() {
+// passHorizon lets b delete k without a, and the incarnations that did so end.
+func (f *testCluster) passHorizon() {
 	f.t.Helper()
 	f.run(5 * time.Second)
 	f.restart("b")
@@ -97,9 +97,9 @@ func (f *few) outlive() {
 	require.Empty(f.t, f.values("b", "t", "k"))
 }
 
-func TestNodeWithADiscThatOthersHaveOutlivedStartsEmpty(t *testing.T) {
+func TestNodeWithADiskOlderThanTheHorizonStartsEmpty(t *testing.T) {
 	f := longGone(t, 1)
-	before := f.core("b").space.facts.Dropped
+	before := f.core("b").store.facts.Dropped
 	require.Positive(t, before)
 	f.run(30 * time.Second)
 	require.Equal(t, []string{"a"}, f.emptied)
@@ -109,7 +109,7 @@ func TestNodeWithADiscThatOthersHaveOutlivedStartsEmpty(t *testing.T) {
 	require.Len(t, f.ready(), 2)
 }
 
-func TestNodeThatFindsTheRecordsOfWhatItHasMissedKeepsItsDisc(t *testing.T) {
+func TestNodeThatFindsTheRecordsOfWhatItHasMissedKeepsItsDisk(t *testing.T) {
 	f := longGone(t, 100)
 	f.run(30 * time.Second)
 	require.Empty(t, f.emptied)
@@ -118,7 +118,7 @@ func TestNodeThatFindsTheRecordsOfWhatItHasMissedKeepsItsDisc(t *testing.T) {
 }
 
 // The others may have come up just now, and know nothing yet that would tell this node how old it is.
-func TestNodeWithAnOldDiscGivesNothingToWhoRemembersNothing(t *testing.T) {
+func TestNodeWithAnOldDiskGivesNothingToWhoRemembersNothing(t *testing.T) {
 	f := longGone(t, 1)
 	f.kill("b")
 	f.start("c")
@@ -132,8 +132,8 @@ func TestNodeWithAnOldDiscGivesNothingToWhoRemembersNothing(t *testing.T) {
 }
 
 // withholdTables keeps from a all that b has, but for the catalogue.
-func (f *few) withholdTables() {
-	f.keep = func(from, _ string, e Transmit) bool {
+func (f *testCluster) withholdTables() {
+	f.deliver = func(from, _ string, e Transmit) bool {
 		if from != "b" || frameKind(e.Payload[1]) != frameChunk {
 			return true
 		}
@@ -148,15 +148,15 @@ func TestNodeThatCatchesUpStartsEmptyWhenWhatItHasMissedIsForgotten(t *testing.T
 	f.withholdTables()
 	f.run(2 * time.Second)
 	require.True(t, f.nodes["a"].d.Lags())
-	isLate := f.keep
-	f.keep = func(from, to string, e Transmit) bool { // the catalogue is faster than the hello that tells the date
+	isLate := f.deliver
+	f.deliver = func(from, to string, e Transmit) bool { // the catalogue is faster than the hello that tells the date
 		return isLate(from, to, e) && (from != "b" || frameKind(e.Payload[1]) != frameHello)
 	}
 	f.core("b").cfg.KeepRetired = 1
-	f.core("b").closing.dropOldSeals()
+	f.core("b").retirement.dropOldRecords()
 	f.run(500 * time.Millisecond)
 	require.Equal(t, []string{"a"}, f.emptied)
-	f.keep = nil
+	f.deliver = nil
 	f.run(30 * time.Second)
 	require.Len(t, f.ready(), 2)
 	for _, name := range []string{"a", "b"} {
@@ -171,30 +171,30 @@ func TestNodeThatOnlyKnowsOfAnEndIsAsOldAsWhatItHas(t *testing.T) {
 	require.True(t, f.nodes["a"].d.Lags())
 	f.kill("a")
 	f.core("b").cfg.KeepRetired = 1
-	f.keep = nil
+	f.deliver = nil
 	f.run(time.Minute)
-	require.Positive(t, f.core("b").space.facts.Dropped)
+	require.Positive(t, f.core("b").store.facts.Dropped)
 	f.start("a")
 	f.run(30 * time.Second)
 	require.Equal(t, []string{"a"}, f.emptied)
 	require.Empty(t, f.values("b", "t", "k"))
 }
 
-func TestNodeThatWasDownForLongIsNoClusterOfItsOwn(t *testing.T) {
+func TestNodeThatWasDownForLongIsNotAClusterOfItsOwn(t *testing.T) {
 	f := withKey(t, func(cfg *Config) { cfg.KeepRetired, cfg.ForgetAfter = 1, time.Minute })
 	f.run(2 * time.Minute)
-	_, legacy, err := f.nodes["a"].d.Close(f.now)
+	_, carried, err := f.nodes["a"].d.Close(f.now)
 	require.NoError(t, err)
 	f.kill("a")
-	f.outlive()
-	f.boot("a", legacy)
+	f.passHorizon()
+	f.boot("a", carried)
 	f.run(30 * time.Second)
 	require.Equal(t, []string{"a"}, f.emptied)
 	require.Empty(t, f.values("b", "t", "k"))
 }
 
-func TestNodeThatKnowsTheYoungestRecordThatWasDroppedKeepsItsDisc(t *testing.T) {
-	f := newFew(t)
+func TestNodeThatKnowsTheYoungestRecordThatWasDroppedKeepsItsDisk(t *testing.T) {
+	f := newTestCluster(t)
 	f.change = func(cfg *Config) { cfg.KeepRetired, cfg.CloseAfter = 1, time.Second }
 	f.start("b")
 	f.start("a")
@@ -202,7 +202,7 @@ func TestNodeThatKnowsTheYoungestRecordThatWasDroppedKeepsItsDisc(t *testing.T) 
 	f.create("b", "t", TableOptions{Storage: OnDisk})
 	over(t, f.core("b"), every(time.Second, 5, f.now)...)
 	f.run(5 * time.Second)
-	require.Positive(t, f.core("a").space.facts.Dropped)
+	require.Positive(t, f.core("a").store.facts.Dropped)
 	f.kill("a")
 	f.run(time.Second)
 	f.start("a")

@@ -10,7 +10,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// partition is one replica with its lock. Whoever alters what it knows or holds does so by change, or changeAll; others only look.
+// partition is one replica with its lock. Whoever alters what it knows or holds does so by change, or updateAll; others only look.
 type partition struct {
 	id catalogue.PartitionID
 	// mu guards rep and waiting. Several partitions are locked in the order of their index.
@@ -18,33 +18,33 @@ type partition struct {
 	rep *replica.Replica
 	// listener hears of what the replica learns; nil for the catalogue.
 	listener replica.Listener
-	// waiting is how much of the space's backlog is this partition's.
-	waiting int
-	dirty   atomic.Bool
+	// backlogBytes is how much of the space's backlog is this partition's.
+	backlogBytes int
+	hasOutgoing  atomic.Bool
 	// expires says that some key ends.
 	expires atomic.Bool
-	// shelf takes what changes, where the partition is to outlive the process.
-	shelf atomic.Pointer[shelf]
-	isNew bool // nothing on disc is of it; guarded by mu
+	// dirtySet takes what changes, where the partition is to outlive the process.
+	dirtySet atomic.Pointer[dirtySet]
+	isNew    bool // nothing on disc is of it; guarded by mu
 	// isMoved says that its keys continue in another epoch, so that it takes no writes; guarded by mu.
 	isMoved bool
 	// isPartial says that the disc has yet to get some of its keys.
 	isPartial atomic.Bool
-	// shifted is the stamp of the shift that has brought it to disc, lingers that of a shift to memory of which the disc does not know yet; 0 for none.
-	shifted, lingers atomic.Uint64
-	// patience is how long what changes may wait to be written there, a time.Duration.
-	patience atomic.Int64
+	// storageStamp is the stamp of the shift that has brought it to disc, lingers that of a shift to memory of which the disc does not know yet; 0 for none.
+	storageStamp, leavingDisk atomic.Uint64
+	// syncDelay is how long what changes may wait to be written there, a time.Duration.
+	syncDelay atomic.Int64
 }
 
-// look runs do on the replica, while nobody changes it.
-func (p *partition) look(do func(r *replica.Replica)) {
+// view runs do on the replica, while nobody changes it.
+func (p *partition) view(do func(r *replica.Replica)) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	do(p.rep)
 }
 
-// change runs do on the replica, with nobody else at it.
-func (p *partition) change(do func(r *replica.Replica)) {
+// update runs do on the replica, with nobody else at it.
+func (p *partition) update(do func(r *replica.Replica)) {
 	p.mu.Lock()
 	defer p.unlock()
 	do(p.rep)
@@ -52,8 +52,8 @@ func (p *partition) change(do func(r *replica.Replica)) {
 
 // unlock ends a change. All changes of data pass here: what is to be kept elsewhere too is told in this place.
 func (p *partition) unlock() {
-	if s := p.shelf.Load(); s != nil && p.rep.IsUnkept() {
-		s.note(p)
+	if s := p.dirtySet.Load(); s != nil && p.rep.IsUnkept() {
+		s.add(p)
 	}
 	if expires := p.rep.HasEndings(); expires != p.expires.Load() {
 		p.expires.Store(expires)
@@ -61,8 +61,8 @@ func (p *partition) unlock() {
 	p.mu.Unlock()
 }
 
-// changeAll runs do with nobody else at the replicas of these partitions.
-func changeAll(parts []*partition, do func()) {
+// updateAll runs do with nobody else at the replicas of these partitions.
+func updateAll(parts []*partition, do func()) {
 	slices.SortFunc(parts, func(p, q *partition) int { return p.id.Index - q.id.Index })
 	for _, p := range parts {
 		p.mu.Lock()
@@ -77,8 +77,8 @@ func changeAll(parts []*partition, do func()) {
 
 // replace puts another replica in the place of this one, which it returns.
 func (p *partition) replace(by *replica.Replica) (was *replica.Replica) {
-	p.change(func(r *replica.Replica) {
-		if was, p.rep = r, by; p.isKept() {
+	p.update(func(r *replica.Replica) {
+		if was, p.rep = r, by; p.isPersistent() {
 			by.BeginKeeping()
 			p.isNew = true
 		}
@@ -115,38 +115,38 @@ func (p *partition) sole(key string) (replica.Version, bool) {
 
 // abandon gives up what waits to be sent, and returns its size.
 func (p *partition) abandon() (size int) {
-	p.change(func(*replica.Replica) { size, p.waiting = p.waiting, 0 })
+	p.update(func(*replica.Replica) { size, p.backlogBytes = p.backlogBytes, 0 })
 	return size
 }
 
-// keepOn has the partition kept from now on, whole.
-func (p *partition) keepOn(s *shelf) {
-	p.change(func(r *replica.Replica) {
-		p.shelf.Store(s)
+// persistTo has the partition kept from now on, whole.
+func (p *partition) persistTo(s *dirtySet) {
+	p.update(func(r *replica.Replica) {
+		p.dirtySet.Store(s)
 		p.isPartial.Store(false)
 		p.isNew = true
 		r.BeginKeeping()
 	})
 }
 
-// goOn takes the replica that is on disc, and has it kept from there on.
-func (p *partition) goOn(r *replica.Replica, s *shelf) {
-	p.change(func(*replica.Replica) {
+// resumeFrom takes the replica that is on disc, and has it kept from there on.
+func (p *partition) resumeFrom(r *replica.Replica, s *dirtySet) {
+	p.update(func(*replica.Replica) {
 		p.rep, p.isNew = r, false
 		r.Listen(p.listener)
-		p.shelf.Store(s)
+		p.dirtySet.Store(s)
 	})
 }
 
-// isKept says whether the partition may outlive the process. It takes no lock: every write asks.
-func (p *partition) isKept() bool { return p.shelf.Load() != nil || p.lingers.Load() != 0 }
+// isPersistent says whether the partition may outlive the process. It takes no lock: every write asks.
+func (p *partition) isPersistent() bool { return p.dirtySet.Load() != nil || p.leavingDisk.Load() != 0 }
 
-// keepLocked returns what of a partition has changed since it was kept last.
-func (p *partition) keepLocked() (out []DiskChange) {
+// takeChangesLocked returns what of a partition has changed since it was kept last.
+func (p *partition) takeChangesLocked() (out []DiskChange) {
 	prefix := partitionKey(p.id)
 	if p.isNew {
 		p.isNew = false
-		out = append(out, DiskChange{Key: prefix, Until: after(prefix)})
+		out = append(out, DiskChange{Key: prefix, Until: prefixEnd(prefix)})
 	}
 	kept, changed := p.rep.Keep()
 	if !changed {
@@ -161,8 +161,8 @@ func (p *partition) keepLocked() (out []DiskChange) {
 	return append(out, DiskChange{Key: stateKey(prefix), Value: kept.State})
 }
 
-// isLax says whether writers do not wait for the disc.
-func (p *partition) isLax() bool { return p.patience.Load() > 0 }
+// isLazySync says whether writers do not wait for the disc.
+func (p *partition) isLazySync() bool { return p.syncDelay.Load() > 0 }
 
 // isBlank says whether nothing is known of the partition.
 func (p *partition) isBlank() bool {
@@ -233,8 +233,8 @@ func (p *partition) entry(a clock.Actor) clock.Entry {
 	return p.rep.Entry(a)
 }
 
-// hasLeft says whether something is left of an incarnation.
-func (p *partition) hasLeft(a clock.Actor) bool {
+// hasRemainsOf says whether something is left of an incarnation.
+func (p *partition) hasRemainsOf(a clock.Actor) bool {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	return !p.rep.IsOver(a)
@@ -275,20 +275,20 @@ func (p *partition) differences(s replica.Span, theirs replica.Survey) ([]replic
 	return p.rep.Differences(s, theirs)
 }
 
-func (p *partition) numPasts() int {
+func (p *partition) numAncestries() int {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	return p.rep.NumPasts()
 }
 
-// forgetPasts forgets pasts of some thousand keys, and reports whether there may be more.
-func (p *partition) forgetPasts() (more bool) {
-	p.change(func(r *replica.Replica) { more = r.CollectAged(nil) > 0 })
+// pruneAncestries forgets pasts of some thousand keys, and reports whether there may be more.
+func (p *partition) pruneAncestries() (more bool) {
+	p.update(func(r *replica.Replica) { more = r.CollectAged(nil) > 0 })
 	return more
 }
 
-func (p *partition) forgetLate(now, before clock.Timestamp, room int64) (left int64) {
-	p.change(func(r *replica.Replica) {
+func (p *partition) pruneHistory(now, before clock.Timestamp, room int64) (left int64) {
+	p.update(func(r *replica.Replica) {
 		r.ForgetTrails(now, before, room)
 		left = r.TrailBytes()
 	})
@@ -296,23 +296,23 @@ func (p *partition) forgetLate(now, before clock.Timestamp, room int64) (left in
 }
 
 func (p *partition) witnessDots(member clock.Actor, dots []clock.Dot) {
-	p.change(func(r *replica.Replica) { r.WitnessDots(member, dots) })
+	p.update(func(r *replica.Replica) { r.WitnessDots(member, dots) })
 }
 
-// tidy gives room back that the keys of a transfer took while its clock was not known. Others get the lock in between.
-func (p *partition) tidy() {
+// stripContexts gives room back that the keys of a transfer took while its clock was not known. Others get the lock in between.
+func (p *partition) stripContexts() {
 	for more := true; more; {
-		p.change(func(r *replica.Replica) { more = r.Tidy() })
+		p.update(func(r *replica.Replica) { more = r.Tidy() })
 	}
 }
 
 // witness notes that a member has what its clock says.
 func (p *partition) witness(member clock.Actor, has clock.Clock) {
-	p.change(func(r *replica.Replica) { r.Witness(member, has) })
+	p.update(func(r *replica.Replica) { r.Witness(member, has) })
 }
 
-// leaveNothing drops what a table that is not replicated has for others.
-func leaveNothing(r *replica.Replica) {
+// dropReplicationState drops what a table that is not replicated has for others.
+func dropReplicationState(r *replica.Replica) {
 	r.Discard()
 	r.Collect(nil)
 }

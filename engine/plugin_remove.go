@@ -21,10 +21,10 @@ func (e *Engine) RemovePlugin(ctx context.Context, plugin string) error {
 	if err := e.core.checkCatalogueDisks(); err != nil {
 		return err
 	}
-	s := e.core.space
+	s := e.core.store
 	rec, err := s.onePlugin(plugin)
 	if err != nil {
-		return e.core.explain(plugin, err)
+		return e.core.explainNoPlugin(plugin, err)
 	}
 	if users := s.users(rec); len(users) > 0 {
 		return fmt.Errorf("%w (by %s)", ErrPluginInUse, strings.Join(users, ", "))
@@ -44,7 +44,7 @@ func (e *Engine) RemovePlugin(ctx context.Context, plugin string) error {
 }
 
 // onePlugin finds the one module that a reference names.
-func (s *space) onePlugin(ref string) (catalogue.Plugin, error) {
+func (s *store) onePlugin(ref string) (catalogue.Plugin, error) {
 	if len(s.namedBy(ref)) > 1 {
 		return catalogue.Plugin{}, fmt.Errorf("%w (asked for %.80q)", ErrAmbiguous, ref)
 	}
@@ -52,12 +52,12 @@ func (s *space) onePlugin(ref string) (catalogue.Plugin, error) {
 }
 
 // users are the tables that a module judges, or whose shadow it is. Where it is disabled it judges nothing.
-func (s *space) users(r catalogue.Plugin) []string {
+func (s *store) users(r catalogue.Plugin) []string {
 	var out []string
 	for _, t := range s.sortedTables() {
-		h, judged := s.handler(t)
+		h, hasHandler := s.handler(t)
 		w, shadowed := s.shadow(t)
-		if judged && !h.Disabled && h.Runs(r) || shadowed && w.Runs(r) {
+		if hasHandler && !h.Disabled && h.Runs(r) || shadowed && w.Runs(r) {
 			out = append(out, t.name)
 		}
 	}
@@ -65,13 +65,13 @@ func (s *space) users(r catalogue.Plugin) []string {
 }
 
 // keysOf are the records of the catalogue that are the module's alone.
-func (s *space) keysOf(r catalogue.Plugin) []string {
+func (s *store) keysOf(r catalogue.Plugin) []string {
 	keys := []string{r.Key()}
 	others := func(other catalogue.Plugin) bool { return other.SHA256 == r.SHA256 && other.Name != r.Name }
 	if slices.ContainsFunc(s.plugins(), others) {
 		return keys
 	}
-	s.catalogue.look(func(held *replica.Replica) {
+	s.catalogue.view(func(held *replica.Replica) {
 		for key := range held.Prefix(catalogue.KeyModule + r.SHA256 + "/") {
 			keys = append(keys, key)
 		}

@@ -32,7 +32,7 @@ func (e *Engine) installAfter(
 		return PluginInfo{}, ErrBadPluginName
 	case len(module) > MaxModuleBytes:
 		return PluginInfo{}, fmt.Errorf("%w (this one has %d bytes)", ErrModuleTooLarge, len(module))
-	case e.core.isTaken(name, module):
+	case e.core.isBuiltinName(name, module):
 		return PluginInfo{}, fmt.Errorf("%w (asked for %q)", ErrBuiltinName, name)
 	}
 	isLimited := l != Limits{}
@@ -62,7 +62,7 @@ func (e *Engine) install(ctx context.Context, rec catalogue.Plugin, module []byt
 	if err := e.core.checkCatalogueDisks(); err != nil {
 		return PluginInfo{}, err
 	}
-	s := e.core.space
+	s := e.core.store
 	held, known := s.plugin(rec.Key())
 	if known {
 		rec.Number = held.Number
@@ -114,7 +114,7 @@ func boundedImports(imports []string) []string {
 }
 
 // nextNumber is the number of the next module of a name.
-func (s *space) nextNumber(name string) int {
+func (s *store) nextNumber(name string) int {
 	next := 1
 	for _, p := range s.plugins() {
 		if p.Name == name {
@@ -134,15 +134,15 @@ func (c *Core) storeModule(r catalogue.Plugin, module []byte) ([]waitDot, error)
 		if err != nil {
 			return nil, fmt.Errorf("store module: %w", err)
 		}
-		dots = append(dots, waitDot{p: c.space.catalogue, dot: dot})
+		dots = append(dots, waitDot{p: c.store.catalogue, dot: dot})
 	}
 	return dots, nil
 }
 
 // module puts a module together from its chunks and checks it against its hash.
-func (s *space) module(sha string) ([]byte, error) {
+func (s *store) module(sha string) ([]byte, error) {
 	var out []byte
-	s.catalogue.look(func(r *replica.Replica) {
+	s.catalogue.view(func(r *replica.Replica) {
 		for key, versions := range r.Prefix(catalogue.KeyModule + sha + "/") {
 			if key != chunkKey(sha, len(out)/moduleChunk) || len(versions) == 0 {
 				break
@@ -157,7 +157,7 @@ func (s *space) module(sha string) ([]byte, error) {
 }
 
 // hasModule says whether all bytes of a module are here. They are put together once for each change of them.
-func (s *space) hasModule(sha string) bool {
+func (s *store) hasModule(sha string) bool {
 	s.mu.RLock()
 	complete, known := s.facts.Complete[sha]
 	version := s.facts.Modules
@@ -180,7 +180,7 @@ func (e *Engine) Plugins(ctx context.Context) ([]PluginInfo, error) {
 		return nil, err
 	}
 	out := []PluginInfo{}
-	for _, r := range e.core.space.plugins() {
+	for _, r := range e.core.store.plugins() {
 		out = append(out, e.core.pluginInfo(r))
 	}
 	return out, nil
@@ -192,12 +192,12 @@ func (e *Engine) Plugin(ctx context.Context, plugin string) ([]PluginInfo, error
 	if err := e.AwaitReady(ctx); err != nil {
 		return nil, err
 	}
-	s := e.core.space
+	s := e.core.store
 	records := slices.DeleteFunc(s.plugins(), func(r catalogue.Plugin) bool { return r.Name != plugin })
 	if len(records) == 0 {
 		found, err := s.findPlugin(plugin)
 		if err != nil {
-			return nil, e.core.explain(plugin, err)
+			return nil, e.core.explainNoPlugin(plugin, err)
 		}
 		records = append(records, found)
 	}
@@ -210,21 +210,21 @@ func (e *Engine) Plugin(ctx context.Context, plugin string) ([]PluginInfo, error
 	return out, nil
 }
 
-func (s *space) plugin(key string) (catalogue.Plugin, bool) {
+func (s *store) plugin(key string) (catalogue.Plugin, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	r, ok := s.facts.Plugins[key]
 	return r, ok
 }
 
-func (s *space) plugins() []catalogue.Plugin {
+func (s *store) plugins() []catalogue.Plugin {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.facts.SortedPlugins()
 }
 
 func (c *Core) pluginInfo(r catalogue.Plugin) PluginInfo {
-	s := c.space
+	s := c.store
 	out := PluginInfo{
 		Name: r.Name, SHA256: r.SHA256, Number: r.Number, Size: r.Size, Installed: time.UnixMilli(int64(r.Time)).UTC(), Limits: r.Limits,
 		Rewriter: r.Rewriter, Here: s.hasModule(r.SHA256), Tables: []string{}, Builtin: c.isBuiltin(r),
@@ -249,7 +249,7 @@ func (c *Core) pluginInfo(r catalogue.Plugin) PluginInfo {
 
 // findPlugin finds a module by name (the newest of that name), by NAME@NUMBER, or by SHA-256 or an unambiguous beginning of it, with NAME@ before it or
 // not.
-func (s *space) findPlugin(ref string) (catalogue.Plugin, error) {
+func (s *store) findPlugin(ref string) (catalogue.Plugin, error) {
 	found := s.namedBy(ref)
 	switch {
 	case len(found) == 0:
@@ -261,7 +261,7 @@ func (s *space) findPlugin(ref string) (catalogue.Plugin, error) {
 }
 
 // namedBy lists the modules that a reference stands for, in the order of their installation: those of a name, or those that the rest of it means.
-func (s *space) namedBy(ref string) []catalogue.Plugin {
+func (s *store) namedBy(ref string) []catalogue.Plugin {
 	all := s.plugins()
 	if slices.ContainsFunc(all, func(r catalogue.Plugin) bool { return r.Name == ref }) {
 		return slices.DeleteFunc(all, func(r catalogue.Plugin) bool { return r.Name != ref })

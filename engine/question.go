@@ -8,15 +8,15 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// questionPatience bounds how long a reader waits for one member.
-const questionPatience = time.Second
+// queryTimeout bounds how long a reader waits for one member.
+const queryTimeout = time.Second
 
 // stepKeys is how many changed keys one step gathers for another member: acknowledgements wait for it.
 const stepKeys = 1024
 
-// questionFrame asks on behalf of a reader what a member has of a Key, or else which keys have changed
+// queryFrame asks on behalf of a reader what a member has of a Key, or else which keys have changed
 // Since a position. Neither it nor the reply changes anything.
-type questionFrame struct {
+type queryFrame struct {
 	_      struct{} `cbor:",toarray"`
 	Number uint64
 	Table  string
@@ -36,58 +36,58 @@ type replyFrame struct {
 	Position []byte
 }
 
-// question is a reader who waits for a member.
-type question struct {
+// peerQuery is a reader who waits for a member.
+type peerQuery struct {
 	to       clock.Actor
-	frame    questionFrame
+	frame    queryFrame
 	deadline time.Time
 	reply    chan replyFrame
 }
 
-// questions is the part of the step that asks for readers, and replies to other members.
-type questions struct {
-	*ground
+// peerQueries is the part of the step that asks for readers, and replies to other members.
+type peerQueries struct {
+	*env
 
 	last uint64
-	open map[uint64]*question
+	open map[uint64]*peerQuery
 	// due are other members' questions about changes, in their turn; retelling is of the first.
-	due       []question
-	retelling *retelling
+	due           []peerQuery
+	changeListing *changeListing
 }
 
-// question asks a member. Who does not understand that, or is silent, knows nothing.
-func (e *Engine) question(ctx context.Context, p peerView, f questionFrame) (reply replyFrame) {
+// queryPeer asks a member. Who does not understand that, or is silent, knows nothing.
+func (e *Engine) queryPeer(ctx context.Context, p peerView, f queryFrame) (reply replyFrame) {
 	if p.release < releaseFive {
 		return reply
 	}
-	q := &question{to: p.actor, frame: f, reply: make(chan replyFrame, 1)}
+	q := &peerQuery{to: p.actor, frame: f, reply: make(chan replyFrame, 1)}
 	e.post(q)
 	select {
 	case reply = <-q.reply:
-	case <-time.After(questionPatience):
+	case <-time.After(queryTimeout):
 	case <-ctx.Done():
 	}
 	return reply
 }
 
 // apply implements Input.
-func (q *question) apply(c *Core) { c.questions.ask(q) }
+func (q *peerQuery) apply(c *Core) { c.queries.ask(q) }
 
-func (qs *questions) ask(q *question) {
+func (qs *peerQueries) ask(q *peerQuery) {
 	qs.last++
-	q.frame.Number, q.deadline = qs.last, qs.now.Add(questionPatience)
+	q.frame.Number, q.deadline = qs.last, qs.now.Add(queryTimeout)
 	qs.open[qs.last] = q
-	qs.send(q.to, LaneFast, qs.codec.frame(frameQuestion, q.frame))
+	qs.send(q.to, LaneFast, qs.codec.frame(frameQuery, q.frame))
 }
 
-func (qs *questions) onQuestion(from clock.Actor, f questionFrame) error {
+func (qs *peerQueries) onQuery(from clock.Actor, f queryFrame) error {
 	if len(f.Key) == 0 {
-		qs.due = append(qs.due, question{to: from, frame: f, deadline: qs.now.Add(questionPatience)})
+		qs.due = append(qs.due, peerQuery{to: from, frame: f, deadline: qs.now.Add(queryTimeout)})
 		return nil
 	}
 	var reply replyFrame
-	if t, err := qs.space.tableAt(f.Table, f.Epoch); err == nil {
-		reply = t.holding(string(f.Key))
+	if t, err := qs.store.tableAt(f.Table, f.Epoch); err == nil {
+		reply = t.describeKey(string(f.Key))
 	}
 	reply.Number = f.Number
 	qs.send(from, LaneFast, qs.codec.frame(frameReply, reply))
@@ -96,27 +96,27 @@ func (qs *questions) onQuestion(from clock.Actor, f questionFrame) error {
 
 // serveDue works on the first question about changes, unless its reader has given up, and reports
 // whether there is more to do.
-func (qs *questions) serveDue() (more bool) {
+func (qs *peerQueries) serveDue() (more bool) {
 	if len(qs.due) == 0 {
 		return false
 	}
 	q, reply := qs.due[0], replyFrame{}
-	if qs.retelling == nil && qs.now.Before(q.deadline) {
-		qs.retelling = qs.space.retell(q.frame)
+	if qs.changeListing == nil && qs.now.Before(q.deadline) {
+		qs.changeListing = qs.store.listChanges(q.frame)
 	}
-	if r := qs.retelling; r != nil {
+	if r := qs.changeListing; r != nil {
 		if !r.gather(stepKeys) {
 			return true
 		}
 		r.reader.Close()
 		reply = r.reply
 	}
-	reply.Number, qs.due, qs.retelling = q.frame.Number, qs.due[1:], nil
+	reply.Number, qs.due, qs.changeListing = q.frame.Number, qs.due[1:], nil
 	qs.send(q.to, LaneBulk, qs.codec.frame(frameReply, reply))
 	return len(qs.due) > 0
 }
 
-func (qs *questions) onReply(from clock.Actor, f replyFrame) error {
+func (qs *peerQueries) onReply(from clock.Actor, f replyFrame) error {
 	if q, ok := qs.open[f.Number]; ok && q.to == from {
 		delete(qs.open, f.Number)
 		q.reply <- f
@@ -125,6 +125,6 @@ func (qs *questions) onReply(from clock.Actor, f replyFrame) error {
 }
 
 // expire forgets the readers who have given up.
-func (qs *questions) expire() {
-	maps.DeleteFunc(qs.open, func(_ uint64, q *question) bool { return qs.now.After(q.deadline) })
+func (qs *peerQueries) expire() {
+	maps.DeleteFunc(qs.open, func(_ uint64, q *peerQuery) bool { return qs.now.After(q.deadline) })
 }

@@ -36,14 +36,14 @@ func (e *Engine) Value(ctx context.Context, table, key string) (value []byte, ve
 		return nil, version, err
 	}
 	p := t.partition(key)
-	if v, isSole := p.sole(key); isSole && !v.Deleted && len(e.core.living([]replica.Version{v})) > 0 {
+	if v, isSole := p.sole(key); isSole && !v.Deleted && len(e.core.unexpired([]replica.Version{v})) > 0 {
 		return v.Value, v.Dot, nil
 	}
-	versions := t.shown(replica.Canonical(e.core.living(p.versions(key))))
+	versions := t.visible(replica.Canonical(e.core.unexpired(p.versions(key))))
 	if len(versions) == 1 {
 		version = versions[0].Dot
 	}
-	if v := e.look(ctx, t, key, versions); !v.absent {
+	if v := e.visibleView(ctx, t, key, versions); !v.absent {
 		return v.value, version, nil
 	}
 	return nil, clock.Dot{}, ErrNotFound
@@ -73,12 +73,12 @@ func (e *Engine) readable(ctx context.Context, name string) (*table, error) {
 	if err := e.AwaitReady(ctx); err != nil {
 		return nil, err
 	}
-	return e.core.space.table(name)
+	return e.core.store.table(name)
 }
 
 func (e *Engine) read(ctx context.Context, t *table, key string) Entry {
 	versions, seen := t.partition(key).readDots(key, make([]clock.Dot, 0, usualActors))
-	versions = e.core.living(versions)
+	versions = e.core.unexpired(versions)
 	entry := e.entry(ctx, t, key, canonical(versions))
 	entry.Context = e.core.tokenOf(t, key, seen, versions)
 	return entry
@@ -86,23 +86,23 @@ func (e *Engine) read(ctx context.Context, t *table, key string) Entry {
 
 // entry shows versions, given in canonical order, as a reader sees them. It may change them.
 func (e *Engine) entry(ctx context.Context, t *table, key string, versions []replica.Version) Entry {
-	versions = t.shown(versions)
-	v := e.look(ctx, t, key, versions)
+	versions = t.visible(versions)
+	v := e.visibleView(ctx, t, key, versions)
 	out := Entry{Key: key, Value: v.value, Deleted: v.absent, State: v.state, Siblings: publicVersions(versions), Reason: v.reason}
-	e.core.showEnd(&out, t, versions)
+	e.core.showExpiry(&out, t, versions)
 	if len(versions) > 1 {
 		out.Conflict = conflictID(t.name, t.epoch, key, siblingsHash(versions))
-		out.Base, out.New = e.core.space.originOf(versions).public()
+		out.Base, out.New = e.core.store.originOf(versions).public()
 	}
 	return out
 }
 
-// look is what a reader sees of versions that the table shows.
-func (e *Engine) look(ctx context.Context, t *table, key string, versions []replica.Version) view {
+// visibleView is what a reader sees of versions that the table shows.
+func (e *Engine) visibleView(ctx context.Context, t *table, key string, versions []replica.Version) view {
 	if len(versions) == 1 {
 		return view{state: Single, value: versions[0].Value}
 	}
-	return e.core.look(ctx, t, key, versions)
+	return e.core.viewOfSiblings(ctx, t, key, versions)
 }
 
 // canonical is replica.Canonical without the copy of a single version, which entry never changes.

@@ -12,55 +12,57 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// stalemate is how long all connected members must have been unready before one of them prepares to go first.
-const stalemate = time.Second
+// coldStartDelay is how long all connected members must have been unready before one of them prepares to go first.
+const coldStartDelay = time.Second
 
 // boot is how far this incarnation is on its way to ready: catalogue first, then every partition of every table from one ready peer.
 type boot struct {
-	*ground
+	*env
 
-	members *membership
-	closing *closing
-	repair  *repairs
-	cases   *cases
-	// packUp sets aside all that there is here, which concerns every part.
-	packUp func()
+	members    *membership
+	retirement *retirement
+	repair     *repairs
+	conflicts  *conflictManager
+	// setAsideForReplay sets aside all that there is here, which concerns every part.
+	setAsideForReplay func()
 
 	ready bool
 	// readySince is since when.
 	readySince time.Time
-	// kept says that an earlier incarnation handed its replicas over: a delta is enough.
-	kept  bool
-	donor clock.Actor
-	// age is the date of the last end of an incarnation that this node knew of when it began with what an earlier one had, or when that was last compared.
-	age uint64
+	// hasReplicas says that an earlier incarnation handed its replicas over: a delta is enough.
+	hasReplicas bool
+	donor       clock.Actor
+	// retirementsKnownUntil is the date of the last end of an incarnation that this node knew of when it began with what an earlier one had, or when that was last compared.
+	retirementsKnownUntil uint64
 	// pulled says from whom a partition was completed.
 	pulled       map[*partition]clock.Actor
-	missing      missing
+	syncPlan     syncPlan
 	unreadySince time.Time
-	gathering    gathering
-	// lonelySince is since when this node sees nobody.
-	lonelySince time.Time
-	// met says that an earlier incarnation was connected with others.
-	met bool
+	coldStart    coldStart
+	// noPeersSince is since when this node sees nobody.
+	noPeersSince time.Time
+	// hadPeers says that an earlier incarnation was connected with others.
+	hadPeers bool
 
-	// unlisted says that the journal lacks the conflicts that an earlier process has left on disc.
-	unlisted bool
+	// journalIncomplete says that the journal lacks the conflicts that an earlier process has left on disc.
+	journalIncomplete bool
 
-	// loner says that what this node has was given to it alone; keys is how much of it the last hello told.
-	loner bool
-	keys  uint64
-	// luggage is what this node was given alone before it joined others, and still has to write.
-	luggage []*luggage
-	volumes volumes
-	// unpacking says that there is nothing else to do before this node is ready.
-	unpacking bool
-	// vain is how many incarnations in a row were ended to take everything from others, and did not; warned says that this was reported.
-	vain   int
-	warned bool
+	// standalone says that what this node has was given to it alone; keys is how much of it the last hello told.
+	standalone bool
+	keys       uint64
+	// toReplay is what this node was given alone before it joined others, and still has to write.
+	toReplay []*replaySet
+	volumes  volumes
+	// replaying says that there is nothing else to do before this node is ready.
+	replaying bool
+	// futileRestarts is how many incarnations in a row were ended to take everything from others, and did not; warned says that this was reported.
+	futileRestarts int
+	warned         bool
 }
 
-func newBoot() boot { return boot{pulled: map[*partition]clock.Actor{}, age: math.MaxUint64} }
+func newBoot() boot {
+	return boot{pulled: map[*partition]clock.Actor{}, retirementsKnownUntil: math.MaxUint64}
+}
 
 // advance takes the next step towards ready.
 func (b *boot) advance() {
@@ -68,30 +70,30 @@ func (b *boot) advance() {
 		return
 	}
 	if !b.cfg.Attached() {
-		b.unreadySince, b.lonelySince, b.gathering.served = b.now, b.now, b.now // that nobody is heard means nothing
+		b.unreadySince, b.noPeersSince, b.coldStart.lastReadyPeer = b.now, b.now, b.now // that nobody is heard means nothing
 		return
 	}
 	if len(b.members.sorted) == 0 {
 		b.unreadySince = b.now
-		if !b.expectsPeers() || b.now.Sub(b.lonelySince) >= b.cfg.ReadyWait {
+		if !b.expectsPeers() || b.now.Sub(b.noPeersSince) >= b.cfg.ReadyWait {
 			b.becomeReady("alone")
 		}
 		return
 	}
-	b.lonelySince = b.now
+	b.noPeersSince = b.now
 	donor := b.chooseDonor()
 	if donor == nil {
-		if b.anyGives() {
-			b.unreadySince, b.gathering.served = b.now, b.now // it is going down for a restart, and will be back
+		if b.anyMayDonate() {
+			b.unreadySince, b.coldStart.lastReadyPeer = b.now, b.now // it is going down for a restart, and will be back
 		}
-		if b.goesFirst() && b.now.Sub(b.unreadySince) >= stalemate && b.gatheredAll() {
+		if b.goesFirst() && b.now.Sub(b.unreadySince) >= coldStartDelay && b.mergedAllPeers() {
 			b.becomeReady("first of a cluster that starts")
 		}
 		return
 	}
-	b.unreadySince, b.gathering.served = b.now, b.now
-	if b.loner {
-		b.packUp()
+	b.unreadySince, b.coldStart.lastReadyPeer = b.now, b.now
+	if b.standalone {
+		b.setAsideForReplay()
 	}
 	b.donor = donor.actor
 	if b.pulledAll() {
@@ -101,48 +103,48 @@ func (b *boot) advance() {
 
 // complete makes the node ready that has everything of a member.
 func (b *boot) complete(donor *peer) {
-	if b.closing.retirePostponed(donor.actor); len(b.closing.postponed) == 0 {
-		b.vain = 0 // else the donor was no help, and those of the first release do not say so before
+	if b.retirement.retireDeferred(donor.actor); len(b.retirement.deferred) == 0 {
+		b.futileRestarts = 0 // else the donor was no help, and those of the first release do not say so before
 	}
 	b.becomeReady("repaired from " + donor.hello.Name)
 }
 
-// anyGives says whether a connected member is ready and has what this node may lack, even if it is about to leave.
-func (b *boot) anyGives() bool { return slices.ContainsFunc(b.members.sorted, b.mayGive) }
+// anyMayDonate says whether a connected member is ready and has what this node may lack, even if it is about to leave.
+func (b *boot) anyMayDonate() bool { return slices.ContainsFunc(b.members.sorted, b.mayDonate) }
 
-// mayGive says whether this node, when it is not ready or a loner, has to take everything from a member: one that is ready, and no loner unless this node
+// mayDonate says whether this node, when it is not ready or a loner, has to take everything from a member: one that is ready, and no loner unless this node
 // remembers less, and nobody here remembers a cluster.
-func (b *boot) mayGive(p *peer) bool {
+func (b *boot) mayDonate(p *peer) bool {
 	switch {
 	case !p.hello.Ready:
 		return false
-	case !p.isLoner():
+	case !p.isStandalone():
 		return true
-	case slices.ContainsFunc(b.members.sorted, func(q *peer) bool { return q.standing().memory == sharedMemory }):
+	case slices.ContainsFunc(b.members.sorted, func(q *peer) bool { return q.joinRank().state == clusterState }):
 		return false
 	}
-	ours := b.standing()
-	return ours.memory == noMemory || p.standing().outranks(ours)
+	ours := b.joinRank()
+	return ours.state == noState || p.joinRank().outranks(ours)
 }
 
 // isDonor says whether this node can take everything from a member now.
-func (b *boot) isDonor(p *peer) bool { return b.mayGive(p) && !p.hello.Leaving }
+func (b *boot) isDonor(p *peer) bool { return b.mayDonate(p) && !p.hello.Leaving }
 
 // goesFirst says whether this node begins when nobody is ready: nobody who is not ready remembers more, and of equals it has the smallest actor.
 func (b *boot) goesFirst() bool {
-	ours := b.standing()
-	return !slices.ContainsFunc(b.members.sorted, func(p *peer) bool { return !p.hello.Ready && p.standing().outranks(ours) })
+	ours := b.joinRank()
+	return !slices.ContainsFunc(b.members.sorted, func(p *peer) bool { return !p.hello.Ready && p.joinRank().outranks(ours) })
 }
 
 // expectsPeers says whether there are other members to wait for.
 func (b *boot) expectsPeers() bool {
-	b.space.mu.RLock()
-	defer b.space.mu.RUnlock()
-	others := len(b.space.facts.Members)
-	if _, listed := b.space.facts.Members[b.cfg.Name]; listed {
+	b.store.mu.RLock()
+	defer b.store.mu.RUnlock()
+	others := len(b.store.facts.Members)
+	if _, listed := b.store.facts.Members[b.cfg.Name]; listed {
 		others--
 	}
-	return b.cfg.ExpectPeers || b.met || others > 0
+	return b.cfg.ExpectPeers || b.hadPeers || others > 0
 }
 
 // chooseDonor keeps the ready peer that this node began with, or picks the one that has missed least, of several the first by name.
@@ -161,21 +163,21 @@ func (b *boot) chooseDonor() *peer {
 
 // becomeReady lets the node serve, once it has written what it was given while it was alone. A node that knows nothing then is a loner.
 func (b *boot) becomeReady(how string) {
-	b.loner = b.loner || b.space.catalogue.isBlank()
-	if b.unpacking = !b.unpack(); b.unpacking {
+	b.standalone = b.standalone || b.store.catalogue.isBlank()
+	if b.replaying = !b.replay(); b.replaying {
 		return
 	}
 	b.ready, b.readySince = true, b.now
-	b.pulled, b.missing, b.gathering = map[*partition]clock.Actor{}, missing{}, gathering{}
-	b.luggage = nil // an empty slice would keep what was in it
-	b.enlist()
+	b.pulled, b.syncPlan, b.coldStart = map[*partition]clock.Actor{}, syncPlan{}, coldStart{}
+	b.toReplay = nil // an empty slice would keep what was in it
+	b.register()
 	b.shareSecret()
 	b.report(Event{Kind: EventReady, Attrs: []slog.Attr{slog.String("how", how)}})
 	b.nextHello = b.now
-	b.cases.rescan = true
-	if b.unlisted {
-		b.unlisted = false
-		b.cases.list()
+	b.conflicts.rescan = true
+	if b.journalIncomplete {
+		b.journalIncomplete = false
+		b.conflicts.rebuildJournal()
 	}
 	b.members.viewChanged()
 }
@@ -184,21 +186,21 @@ func (b *boot) becomeReady(how string) {
 func (b *boot) shareSecret() {
 	_, events, err := b.decideCatalogue(catalogue.KeySecret, b.stamp(), func(held []replica.Version) ([]byte, error) {
 		if len(held) > 0 {
-			return nil, errAsItIs
+			return nil, errUnchanged
 		}
 		return b.cfg.Secret, nil
 	})
-	if err != nil && !errors.Is(err, errAsItIs) {
+	if err != nil && !errors.Is(err, errUnchanged) {
 		b.report(Event{Kind: EventError, Err: err})
 	}
 	b.report(events...)
 }
 
-// enlist writes this node's current incarnation into the catalogue.
-func (b *boot) enlist() {
+// register writes this node's current incarnation into the catalogue.
+func (b *boot) register() {
 	m := catalogue.Member{Name: b.cfg.Name, Actor: b.cfg.Actor, HTTP: b.cfg.HTTP, Route: b.cfg.Route}
 	_, events, err := b.putCatalogue(catalogue.KeyMember+m.Name, b.codec.Encode(m), b.stamp())
 	b.reportWritten(events, err)
-	b.members.enlistRelease()
-	b.members.enlistDisc()
+	b.members.registerRelease()
+	b.members.registerDisk()
 }

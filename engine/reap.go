@@ -38,26 +38,26 @@ func (c *Core) reapLocked(p *partition, known, connected []clock.Actor) bool {
 
 // reapLocals ends the deletes of tables that are not replicated: what this node has, all have.
 func (c *Core) reapLocals() {
-	for _, t := range c.space.sortedTables() {
+	for _, t := range c.store.sortedTables() {
 		if !t.options.Local {
 			continue
 		}
 		for _, p := range t.parts {
-			p.change(func(r *replica.Replica) {
+			p.update(func(r *replica.Replica) {
 				if c.reapLocked(p, nil, nil) {
-					leaveNothing(r)
+					dropReplicationState(r)
 				}
 			})
 		}
 	}
 }
 
-// numLone counts the keys of all tables of which nothing but deletes is left.
-func (s *space) numLone() int {
+// numTombstones counts the keys of all tables of which nothing but deletes is left.
+func (s *store) numTombstones() int {
 	n := 0
 	for _, t := range s.sortedTables() {
 		for _, p := range t.parts {
-			p.look(func(r *replica.Replica) { n += r.NumLone() })
+			p.view(func(r *replica.Replica) { n += r.NumLone() })
 		}
 	}
 	return n

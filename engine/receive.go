@@ -22,20 +22,20 @@ func (c *Core) receive(e Arrived) {
 	if err != nil || from == c.cfg.Actor || slices.Contains(c.members.former, from) {
 		return
 	}
-	if c.closing.isFenced(from) {
+	if c.retirement.isFenced(from) {
 		c.members.receiveFenced(kind, from, body)
 		return
 	}
 	if p, known := c.members.peers[from]; known {
 		p.heard = c.now
-		p.hearing.note(kind)
-		if !isForLoners(kind) {
-			p.alone = time.Time{} // it has begun a cluster, or joined one, and has not come to say so
+		p.reachability.note(kind)
+		if !isAcceptedWhenStandalone(kind) {
+			p.standaloneSince = time.Time{} // it has begun a cluster, or joined one, and has not come to say so
 		}
 	} else if kind != frameHello && kind != frameBye && kind != frameBeat {
 		return // who has not said who it is may belong to another cluster; what is missed is repaired
 	}
-	if c.boot.loner && !isForLoners(kind) {
+	if c.boot.standalone && !isAcceptedWhenStandalone(kind) {
 		return
 	}
 	if err := c.dispatch(kind, from, body); err != nil {
@@ -50,8 +50,8 @@ type receiver func(from clock.Actor, body []byte) error
 func (c *Core) newReceivers() []receiver {
 	out := make([]receiver, len(frames))
 	for kind, f := range frames {
-		if f.taker != nil {
-			out[kind] = f.taker(c)
+		if f.newReceiver != nil {
+			out[kind] = f.newReceiver(c)
 		}
 	}
 	return out
@@ -82,7 +82,7 @@ func (m *membership) receiveFenced(kind frameKind, from clock.Actor, body []byte
 		m.send(from, LaneFast, m.codec.frame(frameBye, byeFrame{Closed: from}))
 	case frameBye:
 		if f, err := decode[byeFrame](m.codec, body); err == nil && f.Closed == m.cfg.Actor {
-			m.closing.reincarnate(reasonAway)
+			m.retirement.reincarnate(reasonAway)
 		}
 	}
 }

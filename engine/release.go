@@ -59,7 +59,7 @@ func (h helloFrame) release() Release {
 }
 
 // wall is what the sender's wall clock shows. Nodes of the first release do not say.
-func (h helloFrame) wall() (at time.Time, told bool) {
+func (h helloFrame) wall() (at time.Time, ok bool) {
 	if h.release() == FirstRelease {
 		return time.Time{}, false
 	}
@@ -71,19 +71,19 @@ func (h helloFrame) began() int64 { return int64(h.Tables[len(h.Tables)-1].Sum) 
 
 // digests are those of the sender's tables.
 func (h helloFrame) digests() []tableDigest {
-	marks := []string{releaseDigest, droppedDigest, behindDigest, shiftedDigest}
+	marks := []string{releaseDigest, horizonDigest, lagDigest, onDiskDigest}
 	return slices.DeleteFunc(slices.Clone(h.Tables), func(d tableDigest) bool { return slices.Contains(marks, d.Table) })
 }
 
 // understands says whether every known member understands what a release has brought. It is cheap, and safe for concurrent use.
-func (s *space) understands(r Release) bool { return Release(s.release.Load()) >= r }
+func (s *store) understands(r Release) bool { return Release(s.release.Load()) >= r }
 
-// needsFour refuses something that the fourth release has brought while some member does not understand it.
-func (g *ground) needsFour(what string) error {
-	if g.space.understands(releaseFour) {
+// requireReleaseFour refuses something that the fourth release has brought while some member does not understand it.
+func (en *env) requireReleaseFour(op string) error {
+	if en.store.understands(releaseFour) {
 		return nil
 	}
-	return fmt.Errorf("%s: %w (%s)", what, kv.ErrOldMembers, g.published.Load().before(releaseFour))
+	return fmt.Errorf("%s: %w (%s)", op, kv.ErrOldMembers, en.published.Load().membersBelow(releaseFour))
 }
 
 // noteReleases finds out what all known members understand. A node that does not know yet who the members are takes them to be of the first release.
@@ -92,11 +92,11 @@ func (m *membership) noteReleases() {
 	if m.boot.ready {
 		least = m.leastRelease()
 	}
-	if before := Release(m.space.release.Swap(int64(least))); before != least && before != 0 {
-		m.cases.reviewOrigins()
+	if before := Release(m.store.release.Swap(int64(least))); before != least && before != 0 {
+		m.conflicts.reviewOrigins()
 	}
-	if said := m.space.said; m.boot.ready && said != least {
-		if m.space.said = least; said != 0 {
+	if said := m.store.reportedRelease; m.boot.ready && said != least {
+		if m.store.reportedRelease = least; said != 0 {
 			m.report(Event{Kind: EventRelease, Attrs: []slog.Attr{slog.Int("release", int(least))}})
 		}
 	}
@@ -109,23 +109,23 @@ func (m *membership) leastRelease() Release {
 	for _, p := range m.sorted {
 		least = min(least, p.hello.release())
 	}
-	m.space.mu.RLock()
-	defer m.space.mu.RUnlock()
-	for name, r := range m.space.facts.Members {
+	m.store.mu.RLock()
+	defer m.store.mu.RUnlock()
+	for name, r := range m.store.facts.Members {
 		_, connected := m.peers[r.Actor]
 		if name != m.cfg.Name && !connected {
-			least = min(least, m.space.facts.ReleaseOf(r))
+			least = min(least, m.store.facts.ReleaseOf(r))
 		}
 	}
 	return least
 }
 
-// enlistRelease writes what this incarnation understands into the catalogue, unless that is there. Nodes of the first release say nothing.
-func (m *membership) enlistRelease() {
+// registerRelease writes what this incarnation understands into the catalogue, unless that is there. Nodes of the first release say nothing.
+func (m *membership) registerRelease() {
 	own := catalogue.Release{Actor: m.cfg.Actor, Release: m.cfg.Release}
-	m.space.mu.RLock()
-	listed := m.space.facts.Releases[m.cfg.Name] == own
-	m.space.mu.RUnlock()
+	m.store.mu.RLock()
+	listed := m.store.facts.Releases[m.cfg.Name] == own
+	m.store.mu.RUnlock()
 	if listed || own.Release == FirstRelease {
 		return
 	}
@@ -136,21 +136,21 @@ func (m *membership) enlistRelease() {
 // dropReleases deletes the records of members that were forgotten. The smallest actor does it, once the others know that they were: who still
 // lists a member without these records takes it for one of the first release.
 func (m *membership) dropReleases() {
-	m.space.mu.RLock()
+	m.store.mu.RLock()
 	var gone []string
-	for name := range m.space.facts.Releases {
-		if _, known := m.space.facts.Members[name]; !known {
+	for name := range m.store.facts.Releases {
+		if _, known := m.store.facts.Members[name]; !known {
 			gone = append(gone, catalogue.KeyRelease+name)
 		}
 	}
-	for name := range m.space.facts.Discs {
-		if _, known := m.space.facts.Members[name]; !known {
+	for name := range m.store.facts.Discs {
+		if _, known := m.store.facts.Members[name]; !known {
 			gone = append(gone, catalogue.KeyDisk+name)
 		}
 	}
-	m.space.mu.RUnlock()
-	mayList := func(p *peer) bool { return !m.closing.hasSameCatalogue(p) }
-	if len(gone) == 0 || !m.closing.allHere() || slices.ContainsFunc(m.sorted, mayList) {
+	m.store.mu.RUnlock()
+	mayList := func(p *peer) bool { return !m.retirement.hasSameCatalogue(p) }
+	if len(gone) == 0 || !m.retirement.allConnected() || slices.ContainsFunc(m.sorted, mayList) {
 		return
 	}
 	slices.Sort(gone)
@@ -161,22 +161,22 @@ func (m *membership) dropReleases() {
 // member that this node has just found, and one that has restarted in place was a member before: with these this cluster goes on as the older release does.
 // A loner refuses nobody: it may be the one that has to join.
 func (m *membership) isTooOld(h helloFrame) bool {
-	return m.boot.ready && !m.boot.loner && !h.Ready && h.Restarts == 0 && m.space.understands(h.release()+1)
+	return m.boot.ready && !m.boot.standalone && !h.Ready && h.Restarts == 0 && m.store.understands(h.release()+1)
 }
 
 // refuseOld tells a node that it is too old, and ends it: alone it would take writes that nobody else gets. The first release knows no frame for that: it logs
 // the name of a cluster that is not its own, and ends when it is told that its name is taken.
 func (m *membership) refuseOld(from clock.Actor, h helloFrame) error {
-	reason := fmt.Sprintf("all members of %s understand release %d, and this node release %d: upgrade it", m.cfg.Cluster, m.space.release.Load(), h.release())
+	reason := fmt.Sprintf("all members of %s understand release %d, and this node release %d: upgrade it", m.cfg.Cluster, m.store.release.Load(), h.release())
 	if h.release() > FirstRelease {
 		m.send(from, LaneFast, m.codec.frame(frameRefused, refusedFrame{Actor: from, Reason: reason}))
 	} else {
-		ours := m.beats.hello()
+		ours := m.heartbeats.hello()
 		ours.Cluster = m.cfg.Cluster + " (" + reason + ")"
 		m.do(Transmit{To: from.String(), Lane: LaneFast, Payload: m.codec.frame(frameHello, ours), early: true}) // as the farewell, which must not overtake it
 		m.send(from, LaneFast, m.codec.frame(frameBye, byeFrame{Refuse: from}))
 	}
-	return m.refuse(from, fmt.Errorf("%w: %s understands release %d, this cluster uses release %d: upgrade it", errForeign, h.Name, h.release(), m.space.release.Load()))
+	return m.refuse(from, fmt.Errorf("%w: %s understands release %d, this cluster uses release %d: upgrade it", errForeign, h.Name, h.release(), m.store.release.Load()))
 }
 
 // onRefused ends this node: a cluster of a later release does not take it.

@@ -100,9 +100,9 @@ func TestOlderNodeThatJoinsAfterwardsIsRefusedAndToldWhy(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := enginetest.NewCluster(t, 1)
 				for _, name := range []string{"a", "b"} {
-					var disc enginetest.Disk // what tells something waits for it
-					disc.SetSlow(10 * time.Millisecond)
-					require.NoError(t, c.Start(name, ofRelease(tc.cluster), disc.Use).AwaitReady(t.Context()))
+					var disk enginetest.Disk // what tells something waits for it
+					disk.SetSlow(10 * time.Millisecond)
+					require.NoError(t, c.Start(name, ofRelease(tc.cluster), disk.Use).AwaitReady(t.Context()))
 				}
 				c.Pass(time.Second)
 				old := c.Start("old", ofRelease(tc.joiner))
@@ -157,7 +157,7 @@ func unites(module string, r engine.Release) func(*engine.Config) {
 	}
 }
 
-func TestMendedBuiltinHandlerTakesOverOnceAllMembersHaveIt(t *testing.T) {
+func TestFixedBuiltinHandlerTakesOverOnceAllMembersHaveIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		for _, name := range []string{"a", "b"} {

@@ -42,15 +42,15 @@ var ErrLaterFormat = errors.New("the data are of a later release")
 // nodeRecord is what a node knows besides its partitions. Later releases add fields with numbers of their own, which earlier ones pass over; what these would
 // misunderstand has a later format.
 type nodeRecord struct {
-	Format  int                            `cbor:"1,keyasint"`
-	Cluster string                         `cbor:"2,keyasint"`
-	Actor   clock.Actor                    `cbor:"3,keyasint"`
-	Former  []clock.Actor                  `cbor:"4,keyasint,omitempty"`
-	Retired []clock.Actor                  `cbor:"5,keyasint,omitempty"`
-	Fenced  []clock.Actor                  `cbor:"6,keyasint,omitempty"`
-	Seen    []seenQuarantine               `cbor:"7,keyasint,omitempty"`
-	Told    []catalogue.ReportedRetirement `cbor:"8,keyasint,omitempty"`
-	Loner   bool                           `cbor:"9,keyasint,omitempty"`
+	Format     int                            `cbor:"1,keyasint"`
+	Cluster    string                         `cbor:"2,keyasint"`
+	Actor      clock.Actor                    `cbor:"3,keyasint"`
+	Former     []clock.Actor                  `cbor:"4,keyasint,omitempty"`
+	Retired    []clock.Actor                  `cbor:"5,keyasint,omitempty"`
+	Fenced     []clock.Actor                  `cbor:"6,keyasint,omitempty"`
+	Seen       []seenQuarantine               `cbor:"7,keyasint,omitempty"`
+	Reported   []catalogue.ReportedRetirement `cbor:"8,keyasint,omitempty"`
+	Standalone bool                           `cbor:"9,keyasint,omitempty"`
 }
 
 // seenQuarantine is when this node has learnt of a quarantine, by its key in the catalogue.
@@ -84,14 +84,14 @@ func partitionOf(key []byte) (id catalogue.PartitionID, ok bool) {
 
 // partitionsOn lists the partitions of which a disc has something.
 func partitionsOn(d Disk) (out []catalogue.PartitionID, damage error) {
-	from, until := []byte{partitionMark}, after([]byte{partitionMark})
+	from, until := []byte{partitionMark}, prefixEnd([]byte{partitionMark})
 	for from != nil {
 		next := from
 		from = nil
 		err := d.Scan(next, until, func(key, _ []byte) bool {
 			if id, ok := partitionOf(key); ok {
 				out = append(out, id)
-				from = after(partitionKey(id))
+				from = prefixEnd(partitionKey(id))
 			}
 			return from == nil
 		})
@@ -100,8 +100,8 @@ func partitionsOn(d Disk) (out []catalogue.PartitionID, damage error) {
 	return out, damage
 }
 
-// after is the first key behind all that begin with a prefix, which ends in no byte 255.
-func after(prefix []byte) []byte {
+// prefixEnd is the first key behind all that begin with a prefix, which ends in no byte 255.
+func prefixEnd(prefix []byte) []byte {
 	out := slices.Clone(prefix)
 	out[len(out)-1]++
 	return out
@@ -110,7 +110,7 @@ func after(prefix []byte) []byte {
 // readRecord reads the record under a key; found is false when there is none.
 func readRecord[T any](d Disk, key []byte) (rec T, found bool, err error) {
 	var unread error
-	err = d.Scan(key, after(key), func(_, value []byte) bool {
+	err = d.Scan(key, prefixEnd(key), func(_, value []byte) bool {
 		rec, unread = record.Decode[T](record.NewCodec(), value)
 		found = true
 		return false
@@ -129,29 +129,29 @@ func reopen(d Disk) (l *CarriedState, damage, err error) {
 	case node.Format > diskFormat:
 		return nil, nil, fmt.Errorf("%w: they have format %d, and this release knows formats up to %d: start the release that wrote them", ErrLaterFormat, node.Format, diskFormat)
 	}
-	s := newSpace(node.Actor)
-	s.shelf.Store(newShelf())
+	s := newStore(node.Actor)
+	s.dirtySet.Store(newDirtySet())
 	damage = s.reopen(d, node.Actor)
 	l = &CarriedState{
-		cluster: node.Cluster, space: s, journal: newJournal(), actor: node.Actor, former: node.Former, seen: map[string]time.Time{},
-		gone: map[clock.Actor]time.Time{}, fenced: setOf(node.Fenced), retired: s.withoutNamed(setOf(node.Retired)),
-		before: boot{loner: node.Loner, unlisted: true},
+		cluster: node.Cluster, store: s, journal: newJournal(), actor: node.Actor, former: node.Former, seen: map[string]time.Time{},
+		deadSince: map[clock.Actor]time.Time{}, fenced: setOf(node.Fenced), retired: s.withoutNamed(setOf(node.Retired)),
+		before: boot{standalone: node.Standalone, journalIncomplete: true},
 	}
 	for _, q := range node.Seen {
 		l.seen[string(q.Key)] = time.UnixMilli(q.At)
 	}
-	for _, told := range node.Told {
-		s.facts.Told[told.Seal.Actor] = told
+	for _, reported := range node.Reported {
+		s.facts.Told[reported.Seal.Actor] = reported
 	}
 	s.setRetired(l.retired)
 	return l, damage, nil
 }
 
 // reopen reads the catalogue, and the tables of which that says that they are on disc. What is there besides stays until it is certain that it is over.
-func (s *space) reopen(d Disk, self clock.Actor) (damage error) {
-	shelf := s.shelf.Load()
+func (s *store) reopen(d Disk, self clock.Actor) (damage error) {
+	set := s.dirtySet.Load()
 	read := func(p *partition, o replica.Options) {
-		if err := p.reopen(d, self, o, shelf); err != nil {
+		if err := p.reopen(d, self, o, set); err != nil {
 			damage = errors.Join(damage, fmt.Errorf("partition %d of table %q: %w", p.id.Index, p.id.Table, err))
 		}
 	}
@@ -160,31 +160,31 @@ func (s *space) reopen(d Disk, self clock.Actor) (damage error) {
 	isThere := map[catalogue.PartitionID]bool{s.catalogue.id: true}
 	for _, t := range s.sortedTables() {
 		for _, p := range t.parts {
-			if isThere[p.id] = t.isKept; isThere[p.id] {
+			if isThere[p.id] = t.isPersistent; isThere[p.id] {
 				read(p, replicaOptions(t.options))
 			}
 		}
 	}
 	all, err := partitionsOn(d)
-	shelf.leave(slices.DeleteFunc(all, func(id catalogue.PartitionID) bool { return isThere[id] })...)
+	set.markStale(slices.DeleteFunc(all, func(id catalogue.PartitionID) bool { return isThere[id] })...)
 	return errors.Join(damage, err)
 }
 
 // reopen reads a partition, unless it is partial. What cannot be read makes it write all that could be anew.
-func (p *partition) reopen(d Disk, self clock.Actor, o replica.Options, s *shelf) error {
+func (p *partition) reopen(d Disk, self clock.Actor, o replica.Options, s *dirtySet) error {
 	prefix := partitionKey(p.id)
 	var state []byte
-	unread := d.Scan(stateKey(prefix), after(stateKey(prefix)), func(_, value []byte) bool {
+	unread := d.Scan(stateKey(prefix), prefixEnd(stateKey(prefix)), func(_, value []byte) bool {
 		state = slices.Clone(value)
 		return false
 	})
 	if string(state) == partialState {
-		p.keepOn(s)
+		p.persistTo(s)
 		return unread
 	}
 	objects := func(yield func(string, []byte) bool) {
 		first := objectKey(prefix, "")
-		unread = errors.Join(unread, d.Scan(first, after(first), func(key, value []byte) bool { return yield(string(key[len(first):]), value) }))
+		unread = errors.Join(unread, d.Scan(first, prefixEnd(first), func(key, value []byte) bool { return yield(string(key[len(first):]), value) }))
 	}
 	if state == nil && unread == nil {
 		isEmpty := true
@@ -193,28 +193,28 @@ func (p *partition) reopen(d Disk, self clock.Actor, o replica.Options, s *shelf
 			return false
 		})
 		if isEmpty && unread == nil {
-			p.keepOn(s)
+			p.persistTo(s)
 			return nil
 		}
 	}
 	rep, err := replica.Restore(self, o, state, iter.Seq2[string, []byte](objects))
-	p.goOn(rep, s)
+	p.resumeFrom(rep, s)
 	if err = errors.Join(unread, err); err != nil {
-		p.keepOn(s)
+		p.persistTo(s)
 	}
 	return err
 }
 
 // withoutNamed leaves out incarnations that a partition still names: with these the node has yet to follow the others' agreement.
-func (s *space) withoutNamed(retired map[clock.Actor]struct{}) map[clock.Actor]struct{} {
+func (s *store) withoutNamed(retired map[clock.Actor]struct{}) map[clock.Actor]struct{} {
 	drop := func(r *replica.Replica) {
 		maps.DeleteFunc(retired, func(a clock.Actor, _ struct{}) bool { return !r.Entry(a).IsEmpty() || r.NumVersions(a) > 0 })
 	}
-	s.catalogue.look(drop)
+	s.catalogue.view(drop)
 	for _, t := range s.sortedTables() {
 		for _, p := range t.parts {
 			if !t.options.Local {
-				p.look(drop)
+				p.view(drop)
 			}
 		}
 	}

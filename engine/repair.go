@@ -10,9 +10,9 @@ import (
 )
 
 // digests are the hashes that tell peers what this node knows, catalogue first.
-func (g *ground) digests() []tableDigest {
-	out := []tableDigest{digestOf("", 0, []*partition{g.space.catalogue})}
-	for _, t := range g.space.sortedTables() {
+func (en *env) digests() []tableDigest {
+	out := []tableDigest{digestOf("", 0, []*partition{en.store.catalogue})}
+	for _, t := range en.store.sortedTables() {
 		if !t.options.Local {
 			out = append(out, digestOf(t.name, t.epoch, t.parts[:]))
 		}
@@ -40,7 +40,7 @@ func digestWithClocks(name string, epoch uint64, parts []*partition) (d tableDig
 // compareDigests learns from a hello: a peer whose clocks hash like ours has what we have.
 func (r *repairs) compareDigests(p *peer) {
 	for _, theirs := range p.hello.Tables {
-		parts := r.space.replicated(theirs.Table, theirs.Epoch)
+		parts := r.store.replicated(theirs.Table, theirs.Epoch)
 		if parts == nil {
 			continue
 		}
@@ -59,15 +59,15 @@ func (r *repairs) compareDigests(p *peer) {
 func (r *repairs) witnessEqual(member clock.Actor, parts []*partition, clocks [Partitions]uint64) {
 	touched := make([]*partition, 0, Partitions)
 	for i, p := range parts {
-		p.change(func(rep *replica.Replica) {
-			isAwaited := rep.NumUnstable()+rep.NumPasts()+rep.NumLone() > 0 || len(r.waiting.waiters[p]) > 0
+		p.update(func(rep *replica.Replica) {
+			isAwaited := rep.NumUnstable()+rep.NumPasts()+rep.NumLone() > 0 || len(r.ackTracker.waiters[p]) > 0
 			if isAwaited && rep.ClockHash() == clocks[i] {
 				rep.WitnessEqual(member)
 				touched = append(touched, p)
 			}
 		})
 	}
-	r.waiting.checkWaiters(touched)
+	r.ackTracker.checkWaiters(touched)
 }
 
 // syncSoon makes the next tick compare with every peer.
@@ -79,7 +79,7 @@ func (r *repairs) syncSoon() {
 
 // syncPeers probes the peers whose turn it is for the tables whose digests differ. A loner takes everything or nothing.
 func (r *repairs) syncPeers() {
-	if r.boot.loner {
+	if r.boot.standalone {
 		return
 	}
 	for _, p := range r.members.sorted {
@@ -94,7 +94,7 @@ func (r *repairs) syncPeers() {
 
 func (r *repairs) probe(p *peer) {
 	for _, theirs := range p.hello.Tables {
-		parts := r.space.replicated(theirs.Table, theirs.Epoch)
+		parts := r.store.replicated(theirs.Table, theirs.Epoch)
 		if parts == nil {
 			continue
 		}
@@ -119,7 +119,7 @@ func probeOf(name string, epoch uint64, parts []*partition) probeFrame {
 
 // onProbe answers with the clocks of the partitions that differ.
 func (r *repairs) onProbe(from clock.Actor, f probeFrame) error {
-	parts := r.space.replicated(f.Table, f.Epoch)
+	parts := r.store.replicated(f.Table, f.Epoch)
 	if parts == nil || len(f.Hashes) != len(parts) || len(f.Sums) != len(parts) {
 		return nil
 	}
@@ -138,7 +138,7 @@ func (r *repairs) onProbe(from clock.Actor, f probeFrame) error {
 
 // onClocks learns what a peer has, and takes what is missing here.
 func (r *repairs) onClocks(from clock.Actor, f clocksFrame) error {
-	parts := r.space.replicated(f.Table, f.Epoch)
+	parts := r.store.replicated(f.Table, f.Epoch)
 	touched := make([]*partition, 0, Partitions)
 	for _, e := range f.Equal {
 		if e.Index < 0 || e.Index >= len(parts) {
@@ -147,23 +147,23 @@ func (r *repairs) onClocks(from clock.Actor, f clocksFrame) error {
 		r.onEqual(from, parts[e.Index], e)
 		touched = append(touched, parts[e.Index])
 	}
-	if slices.ContainsFunc(touched, func(p *partition) bool { return r.waiting.isOverdue(from, p) }) {
+	if slices.ContainsFunc(touched, func(p *partition) bool { return r.ackTracker.isOverdue(from, p) }) {
 		r.askClocks(from, probeOf(f.Table, f.Epoch, parts))
 	}
 	for _, pc := range f.Clocks {
 		if pc.Index < 0 || pc.Index >= len(parts) {
 			continue
 		}
-		theirs, err := r.closing.parseClock(pc.Clock)
+		theirs, err := r.retirement.parseClock(pc.Clock)
 		if err != nil {
 			return err
 		}
 		r.onClock(from, parts[pc.Index], theirs)
 		touched = append(touched, parts[pc.Index])
 	}
-	r.waiting.checkWaiters(touched)
+	r.ackTracker.checkWaiters(touched)
 	r.boot.compared(from, f)
-	return r.catchUps.told(from, f)
+	return r.catchUps.onClocks(from, f)
 }
 
 // askClocks asks for whole clocks, by hashes that none is equal to. That a member had the same clock says nothing once the one here has
@@ -177,7 +177,7 @@ func (r *repairs) askClocks(member clock.Actor, f probeFrame) {
 
 func (r *repairs) onEqual(from clock.Actor, p *partition, e partitionEqual) {
 	var same bool
-	p.change(func(rep *replica.Replica) {
+	p.update(func(rep *replica.Replica) {
 		if same = rep.ClockHash() == e.Hash; same && !e.SumDiffers {
 			rep.WitnessEqual(from)
 		}
@@ -190,12 +190,12 @@ func (r *repairs) onEqual(from clock.Actor, p *partition, e partitionEqual) {
 func (r *repairs) onClock(from clock.Actor, p *partition, theirs clock.Clock) {
 	p.witness(from, theirs)
 	if ours := p.clock(); !ours.Covers(theirs) && !r.members.isArriving(from, ours, theirs) {
-		r.take(from, p, false)
+		r.startTransfer(from, p, false)
 	}
 }
 
-// ownActor handles the impossible: somebody knows mutations of this incarnation that it never made. A new incarnation cures it.
-func (r *repairs) ownActor(err error) error {
+// restartIfOwnActor handles the impossible: somebody knows mutations of this incarnation that it never made. A new incarnation cures it.
+func (r *repairs) restartIfOwnActor(err error) error {
 	if !errors.Is(err, replica.ErrOwnActor) {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 func TestHelloConfirmsNoWriteThatComesWhileItIsCompared(t *testing.T) {
 	s := newSolo(t)
 	s.create("carts")
-	carts, err := s.core().space.table("carts")
+	carts, err := s.core().store.table("carts")
 	require.NoError(t, err)
 	first, last := carts.parts[0], carts.parts[Partitions-1]
 	member := &peer{actor: clock.ActorFrom([16]byte{2}), hello: helloFrame{Tables: s.core().digests()}}
@@ -27,7 +27,7 @@ func TestHelloConfirmsNoWriteThatComesWhileItIsCompared(t *testing.T) {
 		runtime.Gosched()
 	}
 	var done replica.Written
-	first.change(func(r *replica.Replica) { done, err = r.Write(replica.Write{Key: "k", Value: []byte("v")}) })
+	first.update(func(r *replica.Replica) { done, err = r.Write(replica.Write{Key: "k", Value: []byte("v")}) })
 	last.mu.RUnlock()
 	step.Wait()
 

@@ -19,29 +19,29 @@ func (e *Engine) Replay(ctx context.Context, q ReplayQuery) ([]Replayed, error) 
 	if err := e.AwaitReady(ctx); err != nil {
 		return nil, err
 	}
-	chosen, err := e.recorded(q)
+	chosen, err := e.selectConflicts(q)
 	if err != nil {
 		return nil, err
 	}
 	if q.Plugin != "" {
-		if _, err := e.core.space.findPlugin(q.Plugin); errors.Is(err, ErrNoPlugin) {
-			return e.replayIdle(ctx, q.Plugin, chosen, err)
+		if _, err := e.core.store.findPlugin(q.Plugin); errors.Is(err, ErrNoPlugin) {
+			return e.replayBuiltin(ctx, q.Plugin, chosen, err)
 		}
 	}
 	out := []Replayed{}
 	for _, entry := range chosen {
-		rec, err := e.core.space.replayer(entry.Table, q.Plugin)
+		rec, err := e.core.store.replayer(entry.Table, q.Plugin)
 		if err != nil {
 			return nil, err
 		}
 		if rec.Rewriter != e.core.loader.rewriter() {
 			return nil, errRewriter
 		}
-		judge, err := e.core.loader.load(ctx, rec)
+		loaded, err := e.core.loader.load(ctx, rec)
 		if err != nil {
 			return nil, err
 		}
-		again, err := ReplayOn(ctx, judge, []Conflict{entry}, e.core.cfg.Now)
+		again, err := ReplayOn(ctx, loaded, []Conflict{entry}, e.core.cfg.Now)
 		if err != nil {
 			return nil, err
 		}
@@ -50,24 +50,24 @@ func (e *Engine) Replay(ctx context.Context, q ReplayQuery) ([]Replayed, error) 
 	return out, nil
 }
 
-// replayIdle runs the built-in handler of a name that is not installed yet, or returns the error that there is none.
-func (e *Engine) replayIdle(ctx context.Context, name string, chosen []Conflict, none error) ([]Replayed, error) {
+// replayBuiltin runs the built-in handler of a name that is not installed yet, or returns the error that there is none.
+func (e *Engine) replayBuiltin(ctx context.Context, name string, chosen []Conflict, none error) ([]Replayed, error) {
 	own, ok := e.core.cfg.Builtin(name)
 	if !ok {
 		return nil, none
 	}
-	judge, err := e.core.loader.resolver.Load(ctx, own.Module, own.Limits)
+	loaded, err := e.core.loader.resolver.Load(ctx, own.Module, own.Limits)
 	if err != nil {
 		return nil, fmt.Errorf("load the built-in handler %s: %w", name, err)
 	}
-	out, err := ReplayOn(ctx, judge, chosen, e.core.cfg.Now)
-	return out, errors.Join(err, judge.Close())
+	out, err := ReplayOn(ctx, loaded, chosen, e.core.cfg.Now)
+	return out, errors.Join(err, loaded.Close())
 }
 
-// recorded finds the entries of the journal that a query means, with what is known of them now.
-func (e *Engine) recorded(q ReplayQuery) ([]Conflict, error) {
+// selectConflicts finds the entries of the journal that a query means, with what is known of them now.
+func (e *Engine) selectConflicts(q ReplayQuery) ([]Conflict, error) {
 	if q.ID == "" {
-		if _, err := e.core.space.table(q.Table); err != nil {
+		if _, err := e.core.store.table(q.Table); err != nil {
 			return nil, err
 		}
 		return e.core.listed(JournalOptions{Table: q.Table, Limit: q.Limit}), nil
@@ -76,12 +76,12 @@ func (e *Engine) recorded(q ReplayQuery) ([]Conflict, error) {
 	if err != nil {
 		return nil, err
 	}
-	e.core.renew(&entry)
+	e.core.refreshEntry(&entry)
 	return []Conflict{entry}, nil
 }
 
 // replayer is the record to replay conflicts of a table with.
-func (s *space) replayer(table, plugin string) (catalogue.Handler, error) {
+func (s *store) replayer(table, plugin string) (catalogue.Handler, error) {
 	t, err := s.table(table)
 	if err != nil && plugin == "" {
 		return catalogue.Handler{}, err
@@ -98,7 +98,7 @@ func (s *space) replayer(table, plugin string) (catalogue.Handler, error) {
 }
 
 // ReplayOn runs a judge on recorded conflicts and says what would change. Conflicts with fewer than two versions are left out. The error is the context's.
-func ReplayOn(ctx context.Context, judge LoadedHandler, conflicts []Conflict, now func() time.Time) ([]Replayed, error) {
+func ReplayOn(ctx context.Context, loaded LoadedHandler, conflicts []Conflict, now func() time.Time) ([]Replayed, error) {
 	out := []Replayed{}
 	for _, entry := range conflicts {
 		if err := ctx.Err(); err != nil {
@@ -109,7 +109,7 @@ func ReplayOn(ctx context.Context, judge LoadedHandler, conflicts []Conflict, no
 			continue
 		}
 		begin := now()
-		verdict, err := judgeFrom(ctx, judge, entry.Key, versions, recordedBase(entry.Base), entry.New)
+		verdict, err := runHandler(ctx, loaded, entry.Key, versions, recordedBase(entry.Base), entry.New)
 		again := replayed(versions, verdict, err)
 		r := Replayed{
 			ID: entry.ID, Table: entry.Table, Key: entry.Key, Fuel: again.fuel, Took: now().Sub(begin),
@@ -148,7 +148,7 @@ func recordedVersions(versions []Version) []replica.Version {
 }
 
 func recordedVersion(v Version) replica.Version {
-	return replica.Version{Dot: clock.Dot{Actor: v.Actor}, Stamp: v.Stamp, Value: v.Value, Deleted: v.Deleted, Ends: momentAt(v.Expires)}
+	return replica.Version{Dot: clock.Dot{Actor: v.Actor}, Stamp: v.Stamp, Value: v.Value, Deleted: v.Deleted, Ends: instantAt(v.Expires)}
 }
 
 func recordedBase(base *Version) *replica.Version {
@@ -167,6 +167,6 @@ func endsAs(o, p Outcome) bool {
 	case string(VerdictKeep), string(VerdictError), kv.VerdictTrap:
 		return o.State == p.State
 	}
-	isTold := o.Value != nil // long values are not told to the other members
-	return o.State == p.State && p.Verdict != string(VerdictDelete) && (!isTold || bytes.Equal(o.Value, p.Value))
+	isReported := o.Value != nil // long values are not told to the other members
+	return o.State == p.State && p.Verdict != string(VerdictDelete) && (!isReported || bytes.Equal(o.Value, p.Value))
 }

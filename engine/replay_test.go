@@ -68,7 +68,7 @@ func TestReplayUsesTheHandlerInForceAndKnowsConflictsThatAreOver(t *testing.T) {
 	})
 }
 
-func TestAConflictThatNobodyHasJudgedIsNoChange(t *testing.T) {
+func TestAConflictThatNobodyHasResolvedIsNotAChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "broken", "a")
 		fork(t, c.Node("a"), "k", "1", "2")
@@ -122,8 +122,8 @@ func TestReplayShowsTheModuleWhatWasDeleted(t *testing.T) {
 	})
 }
 
-// sinceJudged are what may have become of the handler that has judged the one conflict of carts, and of the conflict.
-func sinceJudged() map[string]func(t *testing.T, n *enginetest.Node) {
+// sinceResolved are what may have become of the handler that has judged the one conflict of carts, and of the conflict.
+func sinceResolved() map[string]func(t *testing.T, n *enginetest.Node) {
 	return map[string]func(t *testing.T, n *enginetest.Node){
 		"in force": func(*testing.T, *enginetest.Node) {},
 		"disabled": func(t *testing.T, n *enginetest.Node) {
@@ -150,7 +150,7 @@ func sinceJudged() map[string]func(t *testing.T, n *enginetest.Node) {
 
 func TestAReplayOfAFileSaysWhatTheReplayOfAnInstalledModuleSays(t *testing.T) {
 	for recorded, next := range map[string]string{"union": "latest", "fail": "union", "delete": "latest", "trap": "union"} {
-		for name, since := range sinceJudged() {
+		for name, since := range sinceResolved() {
 			t.Run(recorded+" "+name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					c := open(t, recorded, "a", "b")
@@ -179,9 +179,9 @@ func TestAReplayOfAFileSaysWhatTheReplayOfAnInstalledModuleSays(t *testing.T) {
 // requireReplayed requires that the bytes of a module say of a conflict what the installed module has said.
 func requireReplayed(t *testing.T, module string, want engine.Replayed, conflict engine.Conflict) {
 	t.Helper()
-	judge, err := enginetest.Handlers{}.Load(t.Context(), []byte(module), engine.Limits{})
+	loaded, err := enginetest.Handlers{}.Load(t.Context(), []byte(module), engine.Limits{})
 	require.NoError(t, err)
-	got, err := engine.ReplayOn(t.Context(), judge, []engine.Conflict{conflict}, time.Now)
+	got, err := engine.ReplayOn(t.Context(), loaded, []engine.Conflict{conflict}, time.Now)
 	require.NoError(t, err)
 	require.Len(t, got, 1)
 	require.Equal(t, want.Before.State, got[0].Before.State)

@@ -9,7 +9,7 @@ import (
 
 // After a power cut nobody has what an incarnation wrote into the table in memory, and everybody waits for it.
 func TestTableInMemoryDoesNotKeepTheDead(t *testing.T) {
-	f := newFew(t, "a", "b")
+	f := newTestCluster(t, "a", "b")
 	f.run(6 * time.Second)
 	f.create("a", "disc", TableOptions{Storage: OnDisk})
 	f.create("a", "memory", TableOptions{})
@@ -20,8 +20,8 @@ func TestTableInMemoryDoesNotKeepTheDead(t *testing.T) {
 	gone := f.core("a").cfg.Actor
 	f.restart("a")
 	f.run(90 * time.Second)
-	rec, sealed := f.core("b").space.seal(gone)
-	require.True(t, sealed && !rec.Retired, "what it wrote stands")
+	rec, isRecorded := f.core("b").store.retirement(gone)
+	require.True(t, isRecorded && !rec.Retired, "what it wrote stands")
 
 	f.kill("a", "b")
 	f.start("a")
@@ -30,7 +30,7 @@ func TestTableInMemoryDoesNotKeepTheDead(t *testing.T) {
 	f.put("b", "disc", "k", "v2")
 	f.run(5 * time.Minute)
 	for _, name := range []string{"a", "b"} {
-		rec, _ = f.core(name).space.seal(gone)
+		rec, _ = f.core(name).store.retirement(gone)
 		require.True(t, rec.Retired, "at %s nothing is left of it", name)
 		require.Equal(t, "v2", f.values(name, "disc", "k"))
 	}

@@ -21,7 +21,7 @@ func (e *Engine) Resolve(ctx context.Context, id string, r Resolution) (Written,
 	if err != nil {
 		return Written{}, err
 	}
-	t, err := e.core.space.table(entry.Table)
+	t, err := e.core.store.table(entry.Table)
 	if err != nil {
 		return Written{}, fmt.Errorf("%w: its table was dropped", ErrNotOpen)
 	}
@@ -38,7 +38,7 @@ func (e *Engine) Resolve(ctx context.Context, id string, r Resolution) (Written,
 	}
 	w.If, w.Ends = seen, replica.ExpiryOf(versions)
 	defer e.settling.begin(t.name, w)()
-	out, err := e.writeTo(ctx, t, []replica.Write{w}, task{Level: t.options.Ack})
+	out, err := e.writeTo(ctx, t, []replica.Write{w}, operation{Level: t.options.Ack})
 	switch {
 	case errors.Is(err, ErrConflict):
 		return Written{}, fmt.Errorf("%w (another version has come just now)", ErrNotOpen)
@@ -54,7 +54,7 @@ func (e *Engine) endConflicts(t *table, how State, ids ...string) {
 		e.core.journal.end(id, how)
 	}
 	if len(ids) > 0 && !t.options.Local {
-		e.post(ended{endedFrame{End: how, IDs: ids}})
+		e.post(conflictsEnded{endedFrame{End: how, IDs: ids}})
 	}
 }
 
@@ -62,7 +62,7 @@ func (e *Engine) endConflicts(t *table, how State, ids ...string) {
 func resolving(r Resolution, entry *Conflict) (replica.Write, error) {
 	w := replica.Write{Key: entry.Key}
 	switch {
-	case given(r) != 1:
+	case numChoices(r) != 1:
 		return w, fmt.Errorf("%w: give exactly one of a value, the number of a version, or delete", ErrBadResolution)
 	case r.Delete:
 		w.Delete = true
@@ -81,8 +81,8 @@ func resolving(r Resolution, entry *Conflict) (replica.Write, error) {
 	return w, nil
 }
 
-// given counts the fields that are set.
-func given(r Resolution) int {
+// numChoices counts the fields that are set.
+func numChoices(r Resolution) int {
 	n := 0
 	for _, set := range []bool{r.Value != nil, r.Pick != 0, r.Delete} {
 		if set {
@@ -96,8 +96,8 @@ func given(r Resolution) int {
 func (t *table) state(key string, now replica.Instant) ([]replica.Version, []replica.Precondition) {
 	versions, seen := t.partition(key).read(key)
 	versions = replica.Unexpired(versions, now)
-	standing := replica.VersionTagOf(versions)
-	return t.shown(replica.Canonical(versions)), []replica.Precondition{{Context: seen, Standing: &standing}}
+	current := replica.VersionTagOf(versions)
+	return t.visible(replica.Canonical(versions)), []replica.Precondition{{Context: seen, Standing: &current}}
 }
 
 // settleBatch is how many keys are written before their acknowledgements are awaited.
@@ -133,12 +133,12 @@ func (e *Engine) settleBatch(ctx context.Context, t *table, keys []string, out *
 	if err := e.core.reachable(t, t.options.Ack); err != nil {
 		return err
 	}
-	if e.core.space.hasHomes(t) {
+	if e.core.store.hasHomes(t) {
 		return e.settleAtHome(ctx, t, keys, out)
 	}
 	ws, done, over, refused := e.settleKeys(ctx, t, keys, out)
 	e.endConflicts(t, Settled, over...)
-	e.poke()
+	e.wakeLoop()
 	e.announce(t, ws, done)
 	_, err := e.awaitAcks(ctx, t, ws, done, t.options.Ack)
 	return errors.Join(refused, err)
@@ -167,10 +167,10 @@ func (e *Engine) settleAtHome(ctx context.Context, t *table, keys []string, out 
 
 // writeSettlements sends each write to its home, and ends the conflicts of those that hold.
 func (e *Engine) writeSettlements(ctx context.Context, t *table, ws []replica.Write, ids []string, out *Settlement) (failed error) {
-	r := newErrand(t, task{Level: t.options.Ack}, ws...)
-	r.singly = true
+	r := newForwardedCall(t, operation{Level: t.options.Ack}, ws...)
+	r.independent = true
 	defer e.settling.begin(t.name, ws...)()
-	if err := e.runErrand(ctx, r); err != nil {
+	if err := e.forward(ctx, r); err != nil {
 		return err
 	}
 	var over []string
@@ -221,7 +221,7 @@ func (e *Engine) settlement(ctx context.Context, t *table, key string, out *Sett
 		out.Single++
 		return w, "", false
 	}
-	v := e.core.look(ctx, t, key, versions)
+	v := e.core.viewOfSiblings(ctx, t, key, versions)
 	switch v.state {
 	case Kept:
 		out.Kept++

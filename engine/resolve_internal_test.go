@@ -27,8 +27,8 @@ func TestSettlingDoesNotBringBackWhatIsDeletedMeanwhile(t *testing.T) {
 	for name, deletes := range map[string]Deletes{"hidden": HiddenDeletes, "visible": VisibleDeletes} {
 		t.Run(name, func(t *testing.T) {
 			var s *solo
-			s = newJudgedSolo(t, interrupted{by: func(key string) {
-				table, err := s.core().space.table("carts")
+			s = newSoloWithHandler(t, interrupted{by: func(key string) {
+				table, err := s.core().store.table("carts")
 				require.NoError(t, err)
 				_, err = s.d.engine.applyBounded(t.Context(), table, []replica.Write{{Key: key, Delete: true}})
 				require.NoError(t, err)

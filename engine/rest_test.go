@@ -12,7 +12,7 @@ import (
 )
 
 // ticksOf counts the ticks of node a that have an effect within a time.
-func ticksOf(f *few, d time.Duration) (ticks int) {
+func ticksOf(f *testCluster, d time.Duration) (ticks int) {
 	for end := f.now.Add(d); f.now.Before(end); {
 		last := f.core("a").lastTick
 		if f.run(TickInterval); f.core("a").lastTick.After(last) {
@@ -23,10 +23,10 @@ func ticksOf(f *few, d time.Duration) (ticks int) {
 }
 
 func TestIdleNodeTicksWithItsHeartbeatsAloneUntilSomethingHappens(t *testing.T) {
-	f := newFew(t, "a", "b")
+	f := newTestCluster(t, "a", "b")
 	f.run(6 * time.Second)
 	f.create("a", "t", TableOptions{Storage: InMemory})
-	f.run(2 * restAfter)
+	f.run(2 * idleAfter)
 	require.Equal(t, 8, ticksOf(f, 2*time.Second))
 
 	_, err := f.nodes["b"].d.Call(func(ctx context.Context, e *Engine) error { return e.Set(ctx, "t", "k", nil, WithAck(AckLocal)) }, nil)
@@ -35,14 +35,14 @@ func TestIdleNodeTicksWithItsHeartbeatsAloneUntilSomethingHappens(t *testing.T) 
 	require.Equal(t, 40, ticksOf(f, 2*time.Second))
 }
 
-func TestNodeThatRestsMissesAMemberAsSoonAsAnyOther(t *testing.T) {
+func TestIdleNodeMissesAMemberAsSoonAsAnyOther(t *testing.T) {
 	s := newSolo(t)
 	other := clock.ActorFrom([16]byte{9})
-	for range 2 * restAfter / TickInterval {
+	for range 2 * idleAfter / TickInterval {
 		s.now = s.now.Add(TickInterval)
 		s.d.Step(s.now, s.hello("b", other), Tick{})
 	}
-	require.Greater(t, s.now.Sub(s.core().stirred), restAfter)
+	require.Greater(t, s.now.Sub(s.core().lastActivity), idleAfter)
 	silent := s.now
 	for len(s.core().members.sorted) > 0 {
 		s.now = s.now.Add(time.Millisecond)

@@ -104,7 +104,7 @@ func TestClocksStaySmallThroughHundredsOfRestarts(t *testing.T) {
 		require.LessOrEqual(t, incarnations, len(r.Names()))
 		require.Less(t, r.incarnations, 60, "the dead go also while others restart, more often than one must have been gone")
 		for _, name := range r.Names() {
-			require.LessOrEqual(t, engine.NumSeals(r.Node(name).Engine), 260, "records of the dead pile up at %s", name)
+			require.LessOrEqual(t, engine.NumRetirements(r.Node(name).Engine), 260, "records of the dead pile up at %s", name)
 		}
 	})
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
-// restorePatience is how long the members may take to confirm what is restored under one lock.
-const restorePatience = time.Minute
+// restoreTimeout is how long the members may take to confirm what is restored under one lock.
+const restoreTimeout = time.Minute
 
 // Restore writes the tables and handlers of a backup, or some of the tables, as new mutations with the stamps that they had, and returns when all connected members have
 // them. Nothing is written before all of the backup has been read and found whole. See [kv.RestoreMode] for tables that have data. A restore that broke off can be
@@ -38,9 +38,9 @@ type RestoreSection struct {
 
 // RestoreWithout is Restore for a backup with annexed tables. It refuses any other consistent table
 // that is wanted.
-func (e *Engine) RestoreWithout(ctx context.Context, r io.ReadSeeker, annexed RestoreSection, opts ...kv.RestoreOption) (kv.Restored, error) {
+func (e *Engine) RestoreWithout(ctx context.Context, r io.ReadSeeker, external RestoreSection, opts ...kv.RestoreOption) (kv.Restored, error) {
 	o := &restoration{
-		Engine: e, asked: kv.GatherRestoreOptions(opts...), annexed: annexed.Tables, from: r, tables: map[string]*restored{}, modules: map[string]error{},
+		Engine: e, asked: kv.GatherRestoreOptions(opts...), external: external.Tables, from: r, tables: map[string]*restored{}, modules: map[string]error{},
 		out: kv.Restored{Tables: []kv.RestoredTable{}, Plugins: []string{}},
 	}
 	if !slices.Contains([]kv.RestoreMode{kv.RestoreEmpty, kv.RestoreMerge, kv.RestoreReplace}, o.asked.Mode) {
@@ -52,10 +52,10 @@ func (e *Engine) RestoreWithout(ctx context.Context, r io.ReadSeeker, annexed Re
 	if err := e.AwaitReady(ctx); err != nil {
 		return o.out, err
 	}
-	if err := read(ctx, r, func(rec archive.Record) error { return o.survey(ctx, rec) }); err != nil {
+	if err := readBackup(ctx, r, func(rec archive.Record) error { return o.inspect(ctx, rec) }); err != nil {
 		return o.out, err
 	}
-	if err := errors.Join(o.missing(), o.unsuitable()); err != nil {
+	if err := errors.Join(o.checkComplete(), o.checkExisting()); err != nil {
 		return o.out, err
 	}
 	for _, name := range o.names() {
@@ -63,8 +63,8 @@ func (e *Engine) RestoreWithout(ctx context.Context, r io.ReadSeeker, annexed Re
 			return o.out, err
 		}
 	}
-	if len(annexed.Tables) > 0 {
-		if err := annexed.Prepare(ctx); err != nil {
+	if len(external.Tables) > 0 {
+		if err := external.Prepare(ctx); err != nil {
 			return o.out, err
 		}
 	}
@@ -75,18 +75,18 @@ func (e *Engine) RestoreWithout(ctx context.Context, r io.ReadSeeker, annexed Re
 type restoration struct {
 	*Engine
 
-	asked   kv.RestoreOptions
-	annexed []string
-	from    io.ReadSeeker
+	asked    kv.RestoreOptions
+	external []string
+	from     io.ReadSeeker
 	// tables are those to restore, by name, and modules what is wrong with each module of the backup.
 	tables  map[string]*restored
 	modules map[string]error
 	out     kv.Restored
 
-	// now is the table whose entries are read, nil for one that is left out; batch are those that are not written yet.
-	now   *restored
-	batch []replica.Write
-	size  int
+	// current is the table whose entries are read, nil for one that is left out; batch are those that are not written yet.
+	current *restored
+	batch   []replica.Write
+	size    int
 }
 
 // restored is a table that is restored.
@@ -98,41 +98,41 @@ type restored struct {
 	count      kv.RestoredTable
 }
 
-// survey looks at a record before anything is written.
-func (o *restoration) survey(ctx context.Context, r archive.Record) error {
+// inspect looks at a record before anything is written.
+func (o *restoration) inspect(ctx context.Context, r archive.Record) error {
 	switch {
 	case r.Plugin != nil:
 		if _, own := o.core.cfg.Builtin(r.Plugin.Name); !own {
 			_, err := o.core.loader.resolver.Check(ctx, r.Plugin.Module, r.Plugin.Limits)
 			o.modules[r.Plugin.SHA256] = err
 		}
-	case r.Consistent != nil && o.asked.Wants(r.Consistent.Name) && !slices.Contains(o.annexed, r.Consistent.Name):
+	case r.Consistent != nil && o.asked.Wants(r.Consistent.Name) && !slices.Contains(o.external, r.Consistent.Name):
 		return fmt.Errorf("%w: %.128q is a consistent table: restore at a whole node, or name the other tables", kv.ErrUnsupported, r.Consistent.Name)
 	case r.Table != nil && o.asked.Wants(r.Table.Name):
 		if !validName(r.Table.Name) {
 			return fmt.Errorf("%w: table %.128q: %w", ErrBadBackup, r.Table.Name, ErrBadTableName)
 		}
-		r.Table.Options = o.asIs(r.Table.Options)
+		r.Table.Options = o.optionsFor(r.Table.Options)
 		if err := o.checkOptions(r.Table); err != nil {
 			return fmt.Errorf("table %s: %w", r.Table.Name, err)
 		}
 		o.tables[r.Table.Name] = &restored{Table: *r.Table, count: kv.RestoredTable{Name: r.Table.Name}}
-		o.now = o.tables[r.Table.Name]
+		o.current = o.tables[r.Table.Name]
 	case r.Table != nil:
-		o.now = nil
-	case r.Entry != nil && o.now != nil && slices.ContainsFunc(r.Entry.Versions, func(v archive.Version) bool { return v.Expires != 0 }):
-		return o.core.needsFour("expiry")
+		o.current = nil
+	case r.Entry != nil && o.current != nil && slices.ContainsFunc(r.Entry.Versions, func(v archive.Version) bool { return v.Expires != 0 }):
+		return o.core.requireReleaseFour("expiry")
 	}
 	return nil
 }
 
-// asIs are the options with which a table is made: as they are in the backup, but for where it is to be kept.
-func (o *restoration) asIs(t TableOptions) TableOptions {
+// optionsFor are the options with which a table is made: as they are in the backup, but for where it is to be kept.
+func (o *restoration) optionsFor(t TableOptions) TableOptions {
 	t.Storage, t.Order, t.TTL = cmp.Or(o.asked.Storage, t.Storage), cmp.Or(t.Order, kv.AnyOrder), cmp.Or(t.TTL, kv.NoTTL)
 	switch {
 	case t.Storage == InMemory:
 		t.Sync = ""
-	case isTooLong(t.Sync): // of a table that is as old
+	case exceedsMaxSync(t.Sync): // of a table that is as old
 		t.Sync = Sync(kv.MaxSync.String())
 	case t.Storage == OnDisk:
 		t.Sync = cmp.Or(t.Sync, SyncAlways) // without one any would do that is there
@@ -143,17 +143,17 @@ func (o *restoration) asIs(t TableOptions) TableOptions {
 // checkOptions refuses a table that could not be created.
 func (o *restoration) checkOptions(t *archive.Table) error {
 	options, err := normalise(t.Options, t.Name)
-	if _, absent := o.core.space.table(t.Name); err == nil && (absent != nil || o.asked.Mode == kv.RestoreReplace) {
+	if _, absent := o.core.store.table(t.Name); err == nil && (absent != nil || o.asked.Mode == kv.RestoreReplace) {
 		_, err = o.core.creatable(options, "restore into memory with --storage memory")
 	}
 	return err
 }
 
-// missing says what of the wanted is not in the backup, or cannot be used.
-func (o *restoration) missing() error {
-	absent := slices.DeleteFunc(slices.Clone(o.asked.Tables), func(name string) bool { return o.tables[name] != nil || slices.Contains(o.annexed, name) })
+// checkComplete says what of the wanted is not in the backup, or cannot be used.
+func (o *restoration) checkComplete() error {
+	absent := slices.DeleteFunc(slices.Clone(o.asked.Tables), func(name string) bool { return o.tables[name] != nil || slices.Contains(o.external, name) })
 	if len(absent) > 0 {
-		return &lacksTablesError{"the backup", absent, "kvnode backup verify"}
+		return &missingTablesError{"the backup", absent, "kvnode backup verify"}
 	}
 	for sha, err := range o.modules {
 		if err != nil && o.wants(sha) {
@@ -171,22 +171,22 @@ func (o *restoration) wants(sha string) bool {
 	return len(o.asked.Tables) == 0 || slices.ContainsFunc(slices.Collect(maps.Values(o.tables)), uses)
 }
 
-// unsuitable says which of the tables that are there stand against the restore.
-func (o *restoration) unsuitable() error {
+// checkExisting says which of the tables that are there stand against the restore.
+func (o *restoration) checkExisting() error {
 	var full []string
 	for _, name := range o.names() {
-		t, err := o.core.space.table(name)
+		t, err := o.core.store.table(name)
 		if isOwn, _ := o.Whose(name); err != nil || !isOwn || o.asked.Mode == kv.RestoreReplace {
 			continue
 		}
-		_, o.tables[name].hasHandler = o.core.space.handler(t)
+		_, o.tables[name].hasHandler = o.core.store.handler(t)
 		want, _ := normalise(o.tables[name].Options, name)
-		switch want = asFound(want, t.options); {
+		switch want = matchedTo(want, t.options); {
 		case o.asked.Mode == kv.RestoreMerge:
 		case o.core.info(t).Keys > 0:
 			full = append(full, name)
 		case want != t.options:
-			return fmt.Errorf("%w: %s is empty and has %s: drop it, or restore with --replace", ErrTableExists, name, unlike(t.options, want))
+			return fmt.Errorf("%w: %s is empty and has %s: drop it, or restore with --replace", ErrTableExists, name, describeDifferences(t.options, want))
 		}
 	}
 	if len(full) > 0 {
@@ -222,7 +222,7 @@ func (o *restoration) write(ctx context.Context) error {
 
 // makeTable creates a table, unless it is there and stays.
 func (o *restoration) makeTable(ctx context.Context, t *restored) error {
-	_, err := o.core.space.table(t.Name)
+	_, err := o.core.store.table(t.Name)
 	switch isThere := err == nil; {
 	case isThere && o.asked.Mode != kv.RestoreReplace:
 		return nil
@@ -241,14 +241,14 @@ func (o *restoration) makeTable(ctx context.Context, t *restored) error {
 
 // writeEntries writes the entries of all wanted tables.
 func (o *restoration) writeEntries(ctx context.Context) error {
-	err := read(ctx, o.from, func(r archive.Record) error {
+	err := readBackup(ctx, o.from, func(r archive.Record) error {
 		switch {
 		case r.Table != nil:
 			if err := o.flush(ctx); err != nil {
 				return err
 			}
-			o.now = o.tables[r.Table.Name]
-		case r.Entry != nil && o.now != nil:
+			o.current = o.tables[r.Table.Name]
+		case r.Entry != nil && o.current != nil:
 			return o.add(ctx, restoredWrite(*r.Entry))
 		}
 		return nil
@@ -264,12 +264,12 @@ func (o *restoration) writeEntries(ctx context.Context) error {
 
 // add puts a key into the batch, unless it has ended.
 func (o *restoration) add(ctx context.Context, w replica.Write) error {
-	if o.core.living(w.Fork.Siblings) == nil {
-		o.now.count.Expired++
+	if o.core.unexpired(w.Fork.Siblings) == nil {
+		o.current.count.Expired++
 		return nil
 	}
 	o.batch = append(o.batch, w)
-	if o.size += size(w); o.size >= backend.RestoreBytes || len(o.batch) == backend.RestoreKeys {
+	if o.size += writeSize(w); o.size >= backend.RestoreBytes || len(o.batch) == backend.RestoreKeys {
 		return o.flush(ctx)
 	}
 	return nil
@@ -294,7 +294,7 @@ func restoredVersion(v archive.Version) replica.Version {
 	if v.Value == nil {
 		v.Value = []byte{} // an empty value is one
 	}
-	return replica.Version{Stamp: v.Stamp, Value: v.Value, Ends: momentAt(v.End())}
+	return replica.Version{Stamp: v.Stamp, Value: v.Value, Ends: instantAt(v.End())}
 }
 
 // flush writes the batch, and waits until all connected members have it.
@@ -302,9 +302,9 @@ func (o *restoration) flush(ctx context.Context) error {
 	if len(o.batch) == 0 {
 		return nil
 	}
-	ws, count := o.batch, &o.now.count
+	ws, count := o.batch, &o.current.count
 	o.batch, o.size = nil, 0
-	t, err := o.core.space.table(count.Name)
+	t, err := o.core.store.table(count.Name)
 	if err != nil {
 		return fmt.Errorf("restore table %s: it was dropped meanwhile: %w", count.Name, err)
 	}
@@ -315,7 +315,7 @@ func (o *restoration) flush(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("restore table %s: %w", count.Name, err)
 	}
-	w := &waiter{level: AckAll, timeout: restorePatience}
+	w := &waiter{level: AckAll, timeout: restoreTimeout}
 	for i, d := range done {
 		if ws[i].Fork = nil; len(d.Versions) > 1 {
 			ws[i].Fork = &replica.Fork{} // it made siblings, which somebody has to look at
@@ -324,15 +324,15 @@ func (o *restoration) flush(ctx context.Context) error {
 		case !d.New:
 			count.Equal++
 			continue
-		case !replica.IsAbsent(o.core.living(d.Previous)):
+		case !replica.IsAbsent(o.core.unexpired(d.Previous)):
 			count.Beside++
 		}
 		count.Written++
 		w.dots = append(w.dots, waitDot{p: t.partition(ws[i].Key), dot: d.Dot})
 	}
-	o.poke()
+	o.wakeLoop()
 	o.announce(t, ws, done)
-	if len(w.dots) == 0 || t.options.Local && !t.parts[0].isKept() {
+	if len(w.dots) == 0 || t.options.Local && !t.parts[0].isPersistent() {
 		return nil
 	}
 	if t.options.Local {
@@ -368,21 +368,21 @@ func (o *restoration) apply(ctx context.Context, t *table, ws []replica.Write) (
 	var done []replica.Written
 	var err error
 	parts := t.partitionsOf(ws)
-	changeAll(parts, func() { done, err = o.core.restoreLocked(t, ws, parts) })
+	updateAll(parts, func() { done, err = o.core.restoreLocked(t, ws, parts) })
 	if done == nil && !t.options.Local {
-		o.core.space.backlog.release(size)
+		o.core.store.backlog.release(size)
 	}
 	return done, err
 }
 
 // restoreLocked writes what can be written, and says why something cannot.
 func (c *Core) restoreLocked(t *table, ws []replica.Write, parts []*partition) ([]replica.Written, error) {
-	if err := c.takesLocked(parts); err != nil {
+	if err := c.checkWritableLocked(parts); err != nil {
 		return nil, err
 	}
 	var refused error
 	now := c.time()
-	done, origin := make([]replica.Written, len(ws)), c.space.understands(releaseTwo)
+	done, origin := make([]replica.Written, len(ws)), c.store.understands(releaseTwo)
 	for i, w := range ws {
 		w.Origin, w.Time = origin, now
 		var err error
@@ -396,10 +396,10 @@ func (c *Core) restoreLocked(t *table, ws []replica.Write, parts []*partition) (
 
 // writeHandlers installs the modules that are not there, and lets them judge the tables that had no handler.
 func (o *restoration) writeHandlers(ctx context.Context) error {
-	err := read(ctx, o.from, func(r archive.Record) error {
+	err := readBackup(ctx, o.from, func(r archive.Record) error {
 		switch {
 		case r.Table != nil:
-			return errEnough // all modules come before
+			return errStopReading // all modules come before
 		case r.Plugin != nil && o.wants(r.Plugin.SHA256):
 			return o.writePlugin(ctx, r.Plugin)
 		}
@@ -420,12 +420,12 @@ func (o *restoration) writeHandlers(ctx context.Context) error {
 
 // writePlugin installs a module, unless it is there. In place of a built-in handler of another release comes that of this one.
 func (o *restoration) writePlugin(ctx context.Context, p *archive.Plugin) error {
-	s := o.core.space
+	s := o.core.store
 	if _, known := s.plugin(catalogue.PluginKey(p.Name, p.SHA256)); known && s.hasModule(p.SHA256) {
 		return nil
 	}
 	if _, own := o.core.cfg.Builtin(p.Name); own {
-		return o.bringIn(ctx, p.Name)
+		return o.installBuiltin(ctx, p.Name)
 	}
 	info, err := o.installAfter(ctx, catalogue.Plugin{Number: p.Number}, p.Name, p.Module, p.Limits, WithCheck(p.Check))
 	if err != nil {
@@ -437,7 +437,7 @@ func (o *restoration) writePlugin(ctx context.Context, p *archive.Plugin) error 
 
 // writeHandler puts in force what was in force, with what was before it.
 func (o *restoration) writeHandler(ctx context.Context, was *restored) error {
-	t, err := o.core.space.table(was.Name)
+	t, err := o.core.store.table(was.Name)
 	if err != nil {
 		return err
 	}
@@ -453,13 +453,13 @@ func (o *restoration) writeHandler(ctx context.Context, was *restored) error {
 	}
 	rec, err := o.decideHandler(ctx, t, func(before catalogue.Handlers, _ bool) (catalogue.Handlers, error) {
 		if before.Active.SameModule(active) && before.Active.Disabled == active.Disabled && len(earlier) == 0 {
-			return before, errAsItIs
+			return before, errUnchanged
 		}
 		active.Epoch = before.Active.Epoch + 1
 		return catalogue.Handlers{Active: active, Earlier: earlier}, nil
 	})
 	switch {
-	case errors.Is(err, errAsItIs):
+	case errors.Is(err, errUnchanged):
 		return nil
 	case err != nil || rec.Disabled:
 		return err
@@ -473,7 +473,7 @@ func (c *Core) restoredHandler(t *table, h archive.Handler) (catalogue.Handler, 
 	if own, ok := c.cfg.Builtin(h.Plugin); ok {
 		h.SHA256 = hashOf(own.Module)
 	}
-	p, installed := c.space.plugin(catalogue.PluginKey(h.Plugin, h.SHA256))
+	p, installed := c.store.plugin(catalogue.PluginKey(h.Plugin, h.SHA256))
 	if !installed {
 		return catalogue.Handler{}, false
 	}

@@ -76,9 +76,9 @@ func TestReplacedIncarnationIsNotHeardAgain(t *testing.T) {
 func TestFormerIncarnationOfThisNodeIsNotItsRival(t *testing.T) {
 	s := newSolo(t)
 	former := s.core().cfg.Actor
-	_, legacy, err := s.d.Close(s.now)
+	_, carried, err := s.d.Close(s.now)
 	require.NoError(t, err)
-	next := newSolo(t, func(cfg *Config) { cfg.Actor, cfg.Legacy, cfg.ExpectPeers = peerActor(9), legacy, true })
+	next := newSolo(t, func(cfg *Config) { cfg.Actor, cfg.Legacy, cfg.ExpectPeers = peerActor(9), carried, true })
 	late := next.hello("a", former, func(h *helloFrame) { h.Uptime = uint64(time.Hour.Milliseconds()) })
 	require.False(t, slices.ContainsFunc(next.hearing(time.Second, late), func(e Effect) bool { _, is := e.(Stop); return is }))
 	require.Empty(t, next.connected())
@@ -90,19 +90,19 @@ func TestConflictGetsAnotherMergerWhenItsMergerLeaves(t *testing.T) {
 	s.install("carts", "any")
 	peer := s.hello("b", peerActor(2), func(h *helloFrame) { h.Tables = withRelease(nil, LatestRelease, s.now) })
 	s.step(peer)
-	carts, err := s.core().space.table("carts")
+	carts, err := s.core().store.table("carts")
 	require.NoError(t, err)
 	key := keyOf(s.core(), carts, "b")
 	s.fork(key)
-	require.Empty(t, judging(s.hearing(5*time.Second, peer)), "that is the other one's")
+	require.Empty(t, handlerJobs(s.hearing(5*time.Second, peer)), "that is the other one's")
 	s.step(s.arrived(peerActor(2), frameBye, byeFrame{}))
-	require.Len(t, judging(s.run(3*time.Second)), 1)
+	require.Len(t, handlerJobs(s.run(3*time.Second)), 1)
 }
 
 // keyOf finds a key of which the member is the merger.
 func keyOf(c *Core, of *table, member string) string {
 	i := 0
-	for c.cases.merger(of, strconv.Itoa(i)) != member {
+	for c.conflicts.merger(of, strconv.Itoa(i)) != member {
 		i++
 	}
 	return strconv.Itoa(i)
@@ -118,11 +118,11 @@ func TestMergerIsAReadyMemberThatStaysAndCanRunTheHandler(t *testing.T) {
 		s.create("carts")
 		s.step(s.hello("fit", peerActor(2)))
 		s.step(s.hello("unfit", peerActor(3), change))
-		carts, err := s.core().space.table("carts")
+		carts, err := s.core().store.table("carts")
 		require.NoError(t, err)
 		mergers := map[string]int{}
 		for i := range 100 {
-			mergers[s.core().cases.merger(carts, strconv.Itoa(i))]++
+			mergers[s.core().conflicts.merger(carts, strconv.Itoa(i))]++
 		}
 		require.Zero(t, mergers["unfit"], unfit)
 		require.Positive(t, mergers["a"], unfit)
@@ -151,7 +151,7 @@ func TestMutationOfThisIncarnationThatItNeverMadeRestartsTheNode(t *testing.T) {
 		require.NoError(t, err)
 	}
 	delta, _ := foreign.Drain(1 << 20)
-	carts, err := s.core().space.table("carts")
+	carts, err := s.core().store.table("carts")
 	require.NoError(t, err)
 	group := mutationGroup{ID: carts.parts[0].id, Delta: delta.AppendBinary(nil)}
 	require.True(t, restarts(s.step(s.arrived(peer, frameMutations, mutationsFrame{Sequence: 1, Groups: []mutationGroup{group}}))))
@@ -163,14 +163,14 @@ func TestEqualClocksWithDifferentDataAreAnAlarmAndAFullTransfer(t *testing.T) {
 	s.create("carts")
 	peer := peerActor(2)
 	s.step(s.hello("b", peer))
-	carts, err := s.core().space.table("carts")
+	carts, err := s.core().store.table("carts")
 	require.NoError(t, err)
 	hash, _ := carts.parts[0].digest()
 	differs := s.arrived(peer, frameClocks, clocksFrame{Table: "carts", Epoch: carts.epoch, Equal: []partitionEqual{{Hash: hash, SumDiffers: true}}})
 	isAlarm := func(e Event) bool { return e.Kind == EventDiverged && e.Table == "carts" }
-	require.Contains(t, sentKinds(s.step(differs)), frameAskSeals)
+	require.Contains(t, sentKinds(s.step(differs)), frameAskRetirements)
 	require.False(t, slices.ContainsFunc(raised, isAlarm), "the peer may have closed an incarnation without what is here")
-	s.step(s.arrived(peer, frameSeals, sealsFrame{}))
+	s.step(s.arrived(peer, frameRetirements, retirementsFrame{}))
 	effects := s.step(differs)
 	require.True(t, slices.ContainsFunc(raised, isAlarm))
 	var pulls []pullFrame
@@ -186,23 +186,23 @@ func TestEqualClocksWithDifferentDataAreAnAlarmAndAFullTransfer(t *testing.T) {
 	require.Equal(t, carts.parts[0].id, pulls[0].ID)
 }
 
-func TestMembersThatKnowOfNoClosedIncarnationAskEachOtherOnce(t *testing.T) {
+func TestMembersThatKnowOfNoRetirementAskEachOtherOnce(t *testing.T) {
 	s := newSolo(t)
 	peer := peerActor(2)
-	ask := s.arrived(peer, frameAskSeals, askSealsFrame{})
-	require.Contains(t, sentKinds(s.step(s.hello("b", peer), ask)), frameAskSeals)
-	s.step(s.arrived(peer, frameSeals, sealsFrame{}))
-	s.hearing(2*sealsPatience, s.hello("b", peer))
+	ask := s.arrived(peer, frameAskRetirements, askRetirementsFrame{})
+	require.Contains(t, sentKinds(s.step(s.hello("b", peer), ask)), frameAskRetirements)
+	s.step(s.arrived(peer, frameRetirements, retirementsFrame{}))
+	s.hearing(2*retirementsRetry, s.hello("b", peer))
 	kinds := sentKinds(s.step(ask))
-	require.Contains(t, kinds, frameSeals)
-	require.NotContains(t, kinds, frameAskSeals)
+	require.Contains(t, kinds, frameRetirements)
+	require.NotContains(t, kinds, frameAskRetirements)
 }
 
 func TestProbeOfAPeerWithEqualClocksIsToldThatItsDataDiffers(t *testing.T) {
 	s := newSolo(t)
 	peer := peerActor(2)
 	s.step(s.hello("b", peer))
-	hash, sum := s.core().space.catalogue.digest()
+	hash, sum := s.core().store.catalogue.digest()
 	effects := s.step(s.arrived(peer, frameProbe, probeFrame{Hashes: []uint64{hash}, Sums: []uint64{sum + 1}}))
 	answer := s.core().codec.frame(frameClocks, clocksFrame{Equal: []partitionEqual{{Hash: hash, SumDiffers: true}}})
 	require.Contains(t, effects, Transmit{To: peer.String(), Lane: LaneFast, Payload: answer})
@@ -221,9 +221,9 @@ func TestAnswerOfAnotherTransferIsNotTaken(t *testing.T) {
 	s := newSolo(t)
 	peer, other := peerActor(2), peerActor(3)
 	s.step(s.hello("b", peer), s.hello("c", other))
-	catalogue := s.core().space.catalogue
-	s.core().repair.take(peer, catalogue, true)
-	x := s.core().repair.taking[catalogue.id]
+	catalogue := s.core().store.catalogue
+	s.core().repair.startTransfer(peer, catalogue, true)
+	x := s.core().repair.incoming[catalogue.id]
 	require.NotNil(t, x)
 	for _, late := range []struct {
 		from clock.Actor
@@ -234,19 +234,19 @@ func TestAnswerOfAnotherTransferIsNotTaken(t *testing.T) {
 		{peer, chunkFrame{Xfer: x.id, Step: x.step + 1, Same: true}},
 	} {
 		s.step(s.arrived(late.from, frameChunk, late.f))
-		require.Contains(t, s.core().repair.taking, catalogue.id, "%+v", late)
+		require.Contains(t, s.core().repair.incoming, catalogue.id, "%+v", late)
 	}
 	s.step(s.arrived(peer, frameChunk, chunkFrame{Xfer: x.id, Step: x.step, Same: true}))
-	require.NotContains(t, s.core().repair.taking, catalogue.id)
+	require.NotContains(t, s.core().repair.incoming, catalogue.id)
 }
 
 func TestTablesAreComparedAtOnceWhenTheCatalogueIsComplete(t *testing.T) {
 	s := newSolo(t)
 	peer := peerActor(2)
 	s.step(s.hello("b", peer))
-	catalogue := s.core().space.catalogue
-	s.core().repair.take(peer, catalogue, false)
-	x := s.core().repair.taking[catalogue.id]
+	catalogue := s.core().store.catalogue
+	s.core().repair.startTransfer(peer, catalogue, false)
+	x := s.core().repair.incoming[catalogue.id]
 	p := s.core().members.peers[peer]
 	p.nextSync = s.now.Add(time.Hour)
 	s.d.Step(s.now, s.arrived(peer, frameChunk, chunkFrame{Xfer: x.id, Step: x.step, Same: true}))
@@ -280,10 +280,10 @@ func TestMemberWhoseLargeFrameArrivesInPartsIsConnected(t *testing.T) {
 	s.create("carts")
 	slow, gone := peerActor(2), peerActor(3)
 	s.step(s.hello("b", slow), s.hello("c", gone))
-	s.core().repair.take(slow, s.core().everyPartition()[1], true)
-	s.hearing(2*transferPatience, Heard{From: slow.String(), Lane: LaneBulk})
+	s.core().repair.startTransfer(slow, s.core().everyPartition()[1], true)
+	s.hearing(2*transferTimeout, Heard{From: slow.String(), Lane: LaneBulk})
 	require.Equal(t, []clock.Actor{slow}, s.connected())
-	require.Len(t, s.core().repair.taking, 1, "what was asked of it may wait behind the parts")
+	require.Len(t, s.core().repair.incoming, 1, "what was asked of it may wait behind the parts")
 	s.run(2 * s.core().cfg.SuspectAfter)
 	require.Empty(t, s.connected(), "no part comes any more")
 }
@@ -310,12 +310,12 @@ func TestTrapOfAnotherHandlerLeavesTheVerdictOfTheOneInForceInTheJournal(t *test
 	s.fork("k")
 	require.NotEmpty(t, s.value("carts", "k"))
 	c := s.core()
-	carts, err := c.space.table("carts")
+	carts, err := c.store.table("carts")
 	require.NoError(t, err)
 	job, _ := c.job(carts, "k", carts.siblings("k"))
 	require.Equal(t, Kept, c.listed(JournalOptions{})[0].State)
 	job.handler = catalogue.Handler{}
-	_, _, err = c.putCatalogue(quarantineKey(job), c.codec.Encode(c.cases.quarantineOf(job, "the table's policy restarts the merging node", true)), c.stamp())
+	_, _, err = c.putCatalogue(quarantineKey(job), c.codec.Encode(c.conflicts.quarantineOf(job, "the table's policy restarts the merging node", true)), c.stamp())
 	require.NoError(t, err)
 	s.run(time.Second)
 	require.Equal(t, Kept, c.listed(JournalOptions{})[0].State)
@@ -334,8 +334,8 @@ func TestRestartsAreDatedByTheClockOfWhoWasRestarted(t *testing.T) {
 		_, _, err := c.putCatalogue(catalogue.KeyQuarantine+key, c.codec.Encode(rec), c.stamp())
 		require.NoError(t, err)
 	}
-	c.cases.noteQuarantines()
+	c.conflicts.noteQuarantines()
 	for key, age := range ages {
-		require.InDelta(t, age, s.now.Sub(c.cases.seen[catalogue.KeyQuarantine+key]), float64(2*time.Minute), key)
+		require.InDelta(t, age, s.now.Sub(c.conflicts.quarantineSeen[catalogue.KeyQuarantine+key]), float64(2*time.Minute), key)
 	}
 }

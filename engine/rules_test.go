@@ -35,16 +35,16 @@ func TestSecondActivationOfASideWinsOverALaterFirstOne(t *testing.T) {
 	})
 }
 
-func TestOneMemberJudgesAConflictThatNobodyReads(t *testing.T) {
+func TestOneMemberResolvesAConflictThatNobodyReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "union", "a", "b", "c")
 		c.Pass(time.Second) // all know that all are ready
 		fork(t, c.Node("a"), "k", "1", "2")
 		merger := journal(t, c.Node("a"))[0].Merger
 		c.Pass(10 * time.Second)
-		judged := eventsOf(c, "", engine.EventResolved)
-		require.Len(t, judged, 1)
-		require.Equal(t, merger, judged[0].Node)
+		hasHandler := eventsOf(c, "", engine.EventResolved)
+		require.Len(t, hasHandler, 1)
+		require.Equal(t, merger, hasHandler[0].Node)
 	})
 }
 

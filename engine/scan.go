@@ -99,7 +99,7 @@ func (e *Engine) pick(ctx context.Context, t *table, m *backend.Selection, key s
 	if !m.Range.Has(key) || !m.MatchKey(key) {
 		return Entry{}, false
 	}
-	switch versions := e.core.living(t.partition(key).versions(key)); {
+	switch versions := e.core.unexpired(t.partition(key).versions(key)); {
 	case replica.IsAbsent(versions), len(versions) == 1 && !m.MatchValue(versions[0].Value):
 		return Entry{}, false
 	case len(versions) == 1 && keyOnly:

@@ -121,7 +121,7 @@ func TestKeysAtWhichReadersSeeNothingAreNeitherListedNorCounted(t *testing.T) {
 	})
 }
 
-func TestDeleteMatchingGoesOnBehindKeysThatAreGone(t *testing.T) {
+func TestDeleteMatchingContinuesBehindKeysThatAreGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := open(t, "", "a").Node("a")
 		putMany(t, a, engine.MaxBatch+500, "v")

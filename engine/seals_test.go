@@ -11,8 +11,8 @@ import (
 	"github.com/kvnode/kvnode/engine/enginetest"
 )
 
-// restartClosed lets time pass, and boots the next incarnations of nodes that were closed by others.
-func restartClosed(t *testing.T, c *enginetest.Cluster, d time.Duration) (restarts int) {
+// restartFinalized lets time pass, and boots the next incarnations of nodes that were closed by others.
+func restartFinalized(t *testing.T, c *enginetest.Cluster, d time.Duration) (restarts int) {
 	t.Helper()
 	for end := time.Now().Add(d); time.Now().Before(end); c.Pass(engine.TickInterval) {
 		for _, name := range c.Names() {
@@ -46,7 +46,7 @@ func forgetEachOther(t *testing.T, c *enginetest.Cluster, pause time.Duration) {
 
 func TestTwoSidesOfASplitThatHaveForgottenEachOtherAreOneClusterAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openClosing(t, "union", "a", "b", "dead")
+		c := openRetiring(t, "union", "a", "b", "dead")
 		for _, key := range []string{"changed", "a has deleted", "b has deleted"} {
 			put(t, c.Node("a"), "carts", key, "x")
 		}
@@ -62,7 +62,7 @@ func TestTwoSidesOfASplitThatHaveForgottenEachOtherAreOneClusterAgain(t *testing
 		forgetEachOther(t, c, 0)
 		c.Pass(time.Minute)
 		c.Net().Heal()
-		require.Contains(t, restartsOfBoth(), restartClosed(t, c, 30*time.Second))
+		require.Contains(t, restartsOfBoth(), restartFinalized(t, c, 30*time.Second))
 		c.Converge()
 		everywhere(t, c, "changed", "a,b,x")
 		everywhere(t, c, "of a", "y")
@@ -74,7 +74,7 @@ func TestTwoSidesOfASplitThatHaveForgottenEachOtherAreOneClusterAgain(t *testing
 }
 
 // Each side has something of an incarnation that the other side lacks, and both have closed it.
-func TestWhatEitherSideOfASplitHadOfTheDeadStaysWhenBothHaveClosedThem(t *testing.T) {
+func TestWhatEitherSideOfASplitHadOfTheDeadStaysWhenBothHaveFinalizedThem(t *testing.T) {
 	for name, closed := range map[string]struct {
 		pause, apart time.Duration
 		restarts     []int
@@ -84,7 +84,7 @@ func TestWhatEitherSideOfASplitHadOfTheDeadStaysWhenBothHaveClosedThem(t *testin
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := openClosing(t, "", "a", "b", "dead")
+				c := openRetiring(t, "", "a", "b", "dead")
 				c.Pass(time.Second)
 				writeHalves(t, c)
 				c.Crash("dead")
@@ -92,7 +92,7 @@ func TestWhatEitherSideOfASplitHadOfTheDeadStaysWhenBothHaveClosedThem(t *testin
 				c.Pass(closed.apart)
 				require.NotZero(t, c.Count(engine.EventClosed))
 				c.Net().Heal()
-				require.Contains(t, closed.restarts, restartClosed(t, c, 30*time.Second))
+				require.Contains(t, closed.restarts, restartFinalized(t, c, 30*time.Second))
 				c.Converge()
 				everywhere(t, c, "k3", "v")
 				everywhere(t, c, "k5", "v")
@@ -121,7 +121,7 @@ func writeHalves(t *testing.T, c *enginetest.Cluster) {
 // The others do not know what the token names, and the member makes it again before it learns that it was replaced.
 func TestWhatAForgottenMemberHadComesBackAlsoWhereATokenReplacedIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openClosing(t, "union", "a", "b", "c")
+		c := openRetiring(t, "union", "a", "b", "c")
 		away(c, "c")
 		put(t, c.Node("c"), "carts", "k", "mine")
 		read := token(t, c.Node("c"), "carts", "k")
@@ -129,16 +129,16 @@ func TestWhatAForgottenMemberHadComesBackAlsoWhereATokenReplacedIt(t *testing.T)
 		c.Pass(time.Minute)
 		put(t, c.Node("a"), "carts", "k", "over it", engine.WithContext(read))
 		c.Net().Heal()
-		require.Equal(t, 1, restartClosed(t, c, 30*time.Second))
+		require.Equal(t, 1, restartFinalized(t, c, 30*time.Second))
 		c.Converge()
 		everywhere(t, c, "k", "mine,over it")
 	})
 }
 
 // What others have replaced still stands at a member that was away when its writer was over: what was read elsewhere does not name it.
-func TestConditionFromElsewhereIsRefusedWhereAReplacedVersionStillStands(t *testing.T) {
+func TestConditionFromElsewhereIsRefusedWhereAReplacedVersionIsStillCurrent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openClosing(t, "", "a", "b", "c", "d")
+		c := openRetiring(t, "", "a", "b", "c", "d")
 		put(t, c.Node("d"), "carts", "k", "old")
 		away(c, "c")
 		c.Crash("d")

@@ -8,8 +8,8 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 )
 
-// tell adds a record that the catalogue here does not know yet, and returns whether it is news.
-func (s *space) tell(t catalogue.ReportedRetirement) bool {
+// addReport adds a record that the catalogue here does not know yet, and returns whether it is news.
+func (s *store) addReport(t catalogue.ReportedRetirement) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	held, known := s.facts.Seal(t.Seal.Actor)
@@ -25,7 +25,7 @@ func (s *space) tell(t catalogue.ReportedRetirement) bool {
 }
 
 // isOutdatedLocked says whether the catalogue here has a record that says as much as the one that was told, or knows what has become of that.
-func (s *space) isOutdatedLocked(t catalogue.ReportedRetirement) bool {
+func (s *store) isOutdatedLocked(t catalogue.ReportedRetirement) bool {
 	if s.facts.HasSeal(t.Seal) {
 		return true
 	}
@@ -35,13 +35,13 @@ func (s *space) isOutdatedLocked(t catalogue.ReportedRetirement) bool {
 }
 
 // isLostLocked says whether a mutation of the catalogue does not count any more. That of an incarnation which is over may be one that nobody here had.
-func (s *space) isLostLocked(d clock.Dot) bool {
-	rec, sealed := s.facts.Seal(d.Actor)
-	return sealed && !rec.Of(s.catalogue.id).Has(d.Counter)
+func (s *store) isLostLocked(d clock.Dot) bool {
+	rec, isRecorded := s.facts.Seal(d.Actor)
+	return isRecorded && !rec.Of(s.catalogue.id).Has(d.Counter)
 }
 
-// lostTold returns the records that were told, and whose mutations are lost: nothing else will bring them into the catalogue.
-func (s *space) lostTold() (lost []catalogue.Retirement) {
+// lostReports returns the records that were told, and whose mutations are lost: nothing else will bring them into the catalogue.
+func (s *store) lostReports() (lost []catalogue.Retirement) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for a := range s.facts.Told {
@@ -54,8 +54,8 @@ func (s *space) lostTold() (lost []catalogue.Retirement) {
 	return lost
 }
 
-// forgetTold drops what was told and is in the catalogue by now, or was, and says whether there was any.
-func (s *space) forgetTold() bool {
+// dropOutdatedReports drops what was told and is in the catalogue by now, or was, and says whether there was any.
+func (s *store) dropOutdatedReports() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := len(s.facts.Told)
@@ -63,14 +63,14 @@ func (s *space) forgetTold() bool {
 	return len(s.facts.Told) < before
 }
 
-// tellable returns the records of dead incarnations as other members are told of them, in the order of their actors.
-func (s *space) tellable() []catalogue.ReportedRetirement {
+// reports returns the records of dead incarnations as other members are told of them, in the order of their actors.
+func (s *store) reports() []catalogue.ReportedRetirement {
 	var out []catalogue.ReportedRetirement
-	for _, rec := range s.seals() {
+	for _, rec := range s.retirements() {
 		s.mu.RLock()
-		told, _ := s.facts.ToldMore(rec.Actor)
+		reported, _ := s.facts.ToldMore(rec.Actor)
 		s.mu.RUnlock()
-		out = append(out, catalogue.ReportedRetirement{Seal: rec, Dots: append(s.catalogueDots(catalogue.KeyRetirement+rec.Actor.String()), told.Dots...)})
+		out = append(out, catalogue.ReportedRetirement{Seal: rec, Dots: append(s.catalogueDots(catalogue.KeyRetirement+rec.Actor.String()), reported.Dots...)})
 	}
 	return out
 }

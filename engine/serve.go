@@ -12,10 +12,10 @@ import (
 const (
 	// chunkBytes is the size of a repair chunk.
 	chunkBytes = 256 << 10
-	// answerTurns bounds how often the sender of a chunk takes the partition's lock, each time for some thousand keys.
-	answerTurns = 16
-	// stepTurns is how many of these turns one step takes: the mutations and acknowledgements that arrive meanwhile do not wait for whole chunks.
-	stepTurns = 2
+	// maxAnswerSlices bounds how often the sender of a chunk takes the partition's lock, each time for some thousand keys.
+	maxAnswerSlices = 16
+	// slicesPerStep is how many of these turns one step takes: the mutations and acknowledgements that arrive meanwhile do not wait for whole chunks.
+	slicesPerStep = 2
 )
 
 type servedID struct {
@@ -23,7 +23,7 @@ type servedID struct {
 	id uint64
 }
 
-type served struct {
+type servedTransfer struct {
 	id       servedID
 	p        *partition
 	plan     *replica.Plan
@@ -33,7 +33,7 @@ type served struct {
 
 	question replica.Question
 	answer   *replica.Answer // as far as it goes
-	turns    int             // that the answer has taken
+	leases   int             // that the answer has taken
 }
 
 // onPull serves the first or the next step of a transfer.
@@ -48,9 +48,9 @@ func (r *repairs) onPull(from clock.Actor, f pullFrame) error {
 		return nil
 	}
 	s, known := r.serving[id]
-	p := r.space.find(f.ID)
+	p := r.store.find(f.ID)
 	switch {
-	case p == nil || known && s.p != p || !known && f.Step != 1 || r.audit.withholds(p) || r.boot.loner && !r.boot.ready || r.boot.keepsBack(from):
+	case p == nil || known && s.p != p || !known && f.Step != 1 || r.audit.withholds(p) || r.boot.standalone && !r.boot.ready || r.boot.withholdsFrom(from):
 		r.sendChunk(from, chunkFrame{ID: f.ID, Xfer: f.Xfer, Step: f.Step, Gone: true})
 		return nil
 	case known && (f.Step != s.step+1 || s.answer != nil):
@@ -62,32 +62,32 @@ func (r *repairs) onPull(from clock.Actor, f pullFrame) error {
 	default:
 		r.confirmChunk(s)
 	}
-	s.step, s.deadline = f.Step, r.now.Add(lossPatience)
-	s.question, s.answer, s.turns = q, replica.NewAnswer(q), 0
+	s.step, s.deadline = f.Step, r.now.Add(maxTransferIdle)
+	s.question, s.answer, s.leases = q, replica.NewAnswer(q), 0
 	r.due = append(r.due, s)
 	return nil
 }
 
 // serve begins to serve a transfer, in place of an earlier one of the same partition. It returns nil when the peer lacks nothing.
-func (r *repairs) serve(to clock.Actor, p *partition, f pullFrame) (*served, error) {
-	theirs, err := r.closing.parseClock(f.Clock)
+func (r *repairs) serve(to clock.Actor, p *partition, f pullFrame) (*servedTransfer, error) {
+	theirs, err := r.retirement.parseClock(f.Clock)
 	if err != nil {
 		return nil, err
 	}
-	r.boot.settle()
+	r.boot.endStandalone()
 	plan := p.plan(to, theirs, f.Full)
 	if plan == nil {
 		r.sendChunk(to, chunkFrame{ID: f.ID, Xfer: f.Xfer, Step: f.Step, Same: true})
 		return nil, nil //nolint:nilnil // there is nothing to serve
 	}
-	r.forgetServed(func(old *served) bool {
+	r.forgetServed(func(old *servedTransfer) bool {
 		replaced := old.id.to == to && old.p == p
 		if replaced && old.answer != nil {
 			r.members.peers[to].chunks = window{} // it has asked in vain, and waited until nothing more came
 		}
 		return replaced
 	})
-	s := &served{id: servedID{to: to, id: f.Xfer}, p: p, plan: plan}
+	s := &servedTransfer{id: servedID{to: to, id: f.Xfer}, p: p, plan: plan}
 	r.serving[s.id] = s
 	return s, nil
 }
@@ -95,14 +95,14 @@ func (r *repairs) serve(to clock.Actor, p *partition, f pullFrame) (*served, err
 // serveDue works on the answers that are due, each in its turn, and reports whether there is more to do. Others get the lock between the turns. While a
 // member's window of chunks is full its questions wait, so that a slow link is never given more than it can carry before the member loses patience.
 func (r *repairs) serveDue() (more bool) {
-	for range stepTurns {
+	for range slicesPerStep {
 		i := r.nextDue()
 		if i < 0 || r.stopped {
 			return false
 		}
 		s := r.due[i]
 		r.due = slices.Delete(r.due, i, i+1)
-		if r.serving[s.id] == s && !r.serveTurn(s) {
+		if r.serving[s.id] == s && !r.serveSlice(s) {
 			r.due = append(r.due, s)
 		}
 	}
@@ -111,14 +111,14 @@ func (r *repairs) serveDue() (more bool) {
 
 // nextDue returns the place of the first question that can be answered now, or -1.
 func (r *repairs) nextDue() int {
-	return slices.IndexFunc(r.due, func(s *served) bool {
+	return slices.IndexFunc(r.due, func(s *servedTransfer) bool {
 		to, connected := r.members.peers[s.id.to]
 		return !connected || to.chunks.bytes < windowBytes
 	})
 }
 
 // confirmChunk notes that the latest chunk of a served transfer has arrived. So has what the peer was sent before.
-func (r *repairs) confirmChunk(s *served) {
+func (r *repairs) confirmChunk(s *servedTransfer) {
 	if to, connected := r.members.peers[s.id.to]; connected {
 		to.chunks.confirm(s.chunk)
 	}
@@ -126,7 +126,7 @@ func (r *repairs) confirmChunk(s *served) {
 
 // finishServed ends the service of a transfer of which the peer has everything.
 func (r *repairs) finishServed(id servedID) {
-	for _, all := range []map[servedID]*served{r.serving, r.given} {
+	for _, all := range []map[servedID]*servedTransfer{r.serving, r.finishing} {
 		if s, ok := all[id]; ok {
 			r.confirmChunk(s)
 			delete(all, id)
@@ -135,18 +135,18 @@ func (r *repairs) finishServed(id servedID) {
 }
 
 // forgetServed ends the service of transfers.
-func (r *repairs) forgetServed(which func(*served) bool) {
-	for _, all := range []map[servedID]*served{r.serving, r.given} {
-		maps.DeleteFunc(all, func(_ servedID, s *served) bool { return which(s) })
+func (r *repairs) forgetServed(which func(*servedTransfer) bool) {
+	for _, all := range []map[servedID]*servedTransfer{r.serving, r.finishing} {
+		maps.DeleteFunc(all, func(_ servedID, s *servedTransfer) bool { return which(s) })
 	}
 }
 
-// serveTurn adds to an answer, and sends it when it is complete.
-func (r *repairs) serveTurn(s *served) (sent bool) {
+// serveSlice adds to an answer, and sends it when it is complete.
+func (r *repairs) serveSlice(s *servedTransfer) (sent bool) {
 	var more bool
 	var err error
-	s.p.look(func(rep *replica.Replica) { more, err = rep.Answer(s.plan, s.question, s.answer, chunkBytes) })
-	if s.turns++; more && err == nil && s.turns < answerTurns {
+	s.p.view(func(rep *replica.Replica) { more, err = rep.Answer(s.plan, s.question, s.answer, chunkBytes) })
+	if s.leases++; more && err == nil && s.leases < maxAnswerSlices {
 		return false
 	}
 	chunk := chunkFrame{ID: s.p.id, Xfer: s.id.id, Step: s.step, Gone: err != nil} // who is told Gone asks again, and goes on from what it has by now
@@ -163,14 +163,14 @@ func (r *repairs) serveTurn(s *served) (sent bool) {
 		delete(r.serving, s.id)
 	case s.answer.Stage == replica.StageDone:
 		delete(r.serving, s.id)
-		r.given[s.id] = s
+		r.finishing[s.id] = s
 	}
-	s.answer, s.deadline = nil, r.now.Add(lossPatience)
+	s.answer, s.deadline = nil, r.now.Add(maxTransferIdle)
 	r.sendChunk(s.id.to, chunk)
 	return true
 }
 
 func (r *repairs) sendChunk(to clock.Actor, f chunkFrame) {
-	f.Seals = r.closing.digest
+	f.Retirements = r.retirement.digest
 	r.send(to, LaneBulk, r.codec.frame(frameChunk, f))
 }

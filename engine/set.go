@@ -22,10 +22,10 @@ func (e *Engine) Set(ctx context.Context, table, key string, value []byte, opts 
 		_, err := e.Put(ctx, table, kvs, opts...)
 		return err
 	}
-	if err := e.core.limit(t, ws, kvs, o); err != nil {
+	if err := e.core.applyTTL(t, ws, kvs, o); err != nil {
 		return err
 	}
-	return e.set(ctx, t, ws, taskOf(t, o).Level)
+	return e.set(ctx, t, ws, operationFor(t, o).Level)
 }
 
 // set is writeTo for one write that replaces all that is known of its key.
@@ -42,21 +42,21 @@ func (e *Engine) set(ctx context.Context, t *table, ws []replica.Write, level Ac
 		return err
 	}
 	if done.New && done.NumPrevious > 1 {
-		e.post(noticed{t: t, key: ws[0].Key})
+		e.post(conflictNoticed{t: t, key: ws[0].Key})
 	}
 	_, err = e.awaitAcks(ctx, t, ws, []replica.Written{{Dot: done.Dot}}, level)
 	return err
 }
 
-func (g *ground) setLocked(t *table, ws []replica.Write, parts []*partition) (replica.Done, error) {
-	if err := g.takesLocked(parts); err != nil {
+func (en *env) setLocked(t *table, ws []replica.Write, parts []*partition) (replica.Done, error) {
+	if err := en.checkWritableLocked(parts); err != nil {
 		return replica.Done{}, err
 	}
-	g.date(t, ws)
+	en.prepareWrites(t, ws)
 	done, err := parts[0].rep.Set(ws[0])
 	if err != nil {
 		return done, refusal(ws[0].Key, err)
 	}
-	g.queue(t, ws, parts)
+	en.queue(t, ws, parts)
 	return done, nil
 }

@@ -26,9 +26,9 @@ func (e *Engine) ActivateShadow(ctx context.Context, table, plugin string) (Hand
 		return Handler{}, err
 	}
 	if err := e.prepareHandlers(ctx); err != nil {
-		return e.core.space.publicHandler(rec), errors.Join(errors.New("activated as a shadow, but this node cannot run it now"), err)
+		return e.core.store.publicHandler(rec), errors.Join(errors.New("activated as a shadow, but this node cannot run it now"), err)
 	}
-	return e.core.space.publicHandler(rec), nil
+	return e.core.store.publicHandler(rec), nil
 }
 
 // Shadow reports on the shadow of a table. Errors: ErrNoTable, ErrNoShadow, ErrNotReady.
@@ -37,12 +37,12 @@ func (e *Engine) Shadow(ctx context.Context, table string) (ShadowReport, error)
 	if err != nil {
 		return ShadowReport{}, err
 	}
-	rec, ok := e.core.space.shadow(t)
+	rec, ok := e.core.store.shadow(t)
 	if !ok {
 		return ShadowReport{}, ErrNoShadow
 	}
-	out := e.core.space.shadows.report(table, rec.ID(e.core.codec.Codec))
-	out.Table, out.Handler = table, e.core.space.publicHandler(rec)
+	out := e.core.store.shadows.report(table, rec.ID(e.core.codec.Codec))
+	out.Table, out.Handler = table, e.core.store.publicHandler(rec)
 	return out, nil
 }
 
@@ -56,28 +56,28 @@ func (e *Engine) EndShadow(ctx context.Context, table string) (ShadowReport, err
 }
 
 // endShadowOf ends the shadow of a table if its module is the one in force: there is nothing left to compare it with. It returns what to wait for.
-func (c *Core) endShadowOf(t *table, inForce catalogue.Handler) ([]waitDot, error) {
-	if w, ok := c.space.shadow(t); !ok || !w.SameModule(inForce) || inForce.Disabled {
+func (c *Core) endShadowOf(t *table, active catalogue.Handler) ([]waitDot, error) {
+	if w, ok := c.store.shadow(t); !ok || !w.SameModule(active) || active.Disabled {
 		return nil, nil
 	}
 	dot, events, err := c.decideCatalogue(catalogue.KeyShadow+t.name, c.stamp(), func(held []replica.Version) ([]byte, error) {
-		if w, ok := catalogue.ShadowOf(c.codec.Codec, held, t.epoch); !ok || !w.SameModule(inForce) {
-			return nil, errAsItIs // another one was started meanwhile
+		if w, ok := catalogue.ShadowOf(c.codec.Codec, held, t.epoch); !ok || !w.SameModule(active) {
+			return nil, errUnchanged // another one was started meanwhile
 		}
 		return nil, nil
 	})
 	switch {
-	case errors.Is(err, errAsItIs):
+	case errors.Is(err, errUnchanged):
 		return nil, nil
 	case err != nil:
 		return nil, fmt.Errorf("end the shadow: %w", err)
 	}
 	c.report(events...)
-	return []waitDot{{p: c.space.catalogue, dot: dot}}, nil
+	return []waitDot{{p: c.store.catalogue, dot: dot}}, nil
 }
 
 // shadow returns the shadow of an open table.
-func (s *space) shadow(t *table) (catalogue.Handler, bool) {
+func (s *store) shadow(t *table) (catalogue.Handler, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.facts.Shadow(t.name, t.epoch)

@@ -21,45 +21,45 @@ const (
 	maxCompared    = 100_000
 )
 
-// shadowBook keeps the reports, by table. Safe for concurrent use.
-type shadowBook struct {
+// shadowReports keeps the reports, by table. Safe for concurrent use.
+type shadowReports struct {
 	mu sync.Mutex
-	m  map[string]*shadowPage
+	m  map[string]*shadowTally
 }
 
-// shadowPage is about one shadow of one table.
-type shadowPage struct {
+// shadowTally is about one shadow of one table.
+type shadowTally struct {
 	record   string
 	compared map[string]struct{}
 	report   ShadowReport
 }
 
-func newShadowBook() *shadowBook { return &shadowBook{m: map[string]*shadowPage{}} }
+func newShadowReports() *shadowReports { return &shadowReports{m: map[string]*shadowTally{}} }
 
 // note counts a comparison, once for each conflict. The record says which shadow it is about; what is about another than the one in force is not counted
 // where there is news of that one.
-func (b *shadowBook) note(table, record, inForce string, d Difference, isEqual bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	page, ok := b.m[table]
-	if !ok || page.record != record {
-		if ok && page.record == inForce {
+func (sr *shadowReports) note(table, record, active string, d Difference, isEqual bool) {
+	sr.mu.Lock()
+	defer sr.mu.Unlock()
+	tally, ok := sr.m[table]
+	if !ok || tally.record != record {
+		if ok && tally.record == active {
 			return
 		}
-		page = &shadowPage{record: record, compared: map[string]struct{}{}}
-		b.m[table] = page
+		tally = &shadowTally{record: record, compared: map[string]struct{}{}}
+		sr.m[table] = tally
 	}
-	if _, known := page.compared[d.ID]; !known {
-		page.add(d, isEqual)
+	if _, known := tally.compared[d.ID]; !known {
+		tally.add(d, isEqual)
 	}
 }
 
-func (p *shadowPage) add(d Difference, isEqual bool) {
-	if len(p.compared) >= maxCompared {
-		clear(p.compared) // what is open is compared, and counted, again
+func (t *shadowTally) add(d Difference, isEqual bool) {
+	if len(t.compared) >= maxCompared {
+		clear(t.compared) // what is open is compared, and counted, again
 	}
-	p.compared[d.ID] = struct{}{}
-	r := &p.report
+	t.compared[d.ID] = struct{}{}
+	r := &t.report
 	r.Compared++
 	switch d.Shadow.Verdict {
 	case string(VerdictError):
@@ -77,33 +77,33 @@ func (p *shadowPage) add(d Difference, isEqual bool) {
 }
 
 // keep forgets what is about other shadows than these, by table.
-func (b *shadowBook) keep(inForce map[string]string) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	maps.DeleteFunc(b.m, func(table string, page *shadowPage) bool { return inForce[table] != page.record })
+func (sr *shadowReports) keep(active map[string]string) {
+	sr.mu.Lock()
+	defer sr.mu.Unlock()
+	maps.DeleteFunc(sr.m, func(table string, tally *shadowTally) bool { return active[table] != tally.record })
 }
 
 // knows says whether a conflict was compared under a shadow.
-func (b *shadowBook) knows(table, record, id string) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	page, ok := b.m[table]
-	if !ok || page.record != record {
+func (sr *shadowReports) knows(table, record, id string) bool {
+	sr.mu.Lock()
+	defer sr.mu.Unlock()
+	tally, ok := sr.m[table]
+	if !ok || tally.record != record {
 		return false
 	}
-	_, known := page.compared[id]
+	_, known := tally.compared[id]
 	return known
 }
 
 // report returns what was found of a shadow.
-func (b *shadowBook) report(table, record string) ShadowReport {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	page, ok := b.m[table]
-	if !ok || page.record != record {
+func (sr *shadowReports) report(table, record string) ShadowReport {
+	sr.mu.Lock()
+	defer sr.mu.Unlock()
+	tally, ok := sr.m[table]
+	if !ok || tally.record != record {
 		return ShadowReport{}
 	}
-	out := page.report
+	out := tally.report
 	out.Differences = slices.Clone(out.Differences)
 	return out
 }
@@ -111,7 +111,7 @@ func (b *shadowBook) report(table, record string) ShadowReport {
 // outcome is a view as others are told of it.
 func (v view) outcome() Outcome {
 	o := Outcome{State: v.state, Verdict: v.verdict, Reason: v.reason}
-	if len(v.value) <= maxToldValue && !v.absent {
+	if len(v.value) <= maxBroadcastValue && !v.absent {
 		o.Value = v.value
 	}
 	return o
@@ -123,29 +123,29 @@ func (v view) endsAs(w view) bool {
 }
 
 // compareShadow lets the table's shadow, if it has one, judge a conflict that has come to its end under what is in force.
-func (c *cases) compareShadow(job Job, have, banned bool) {
-	rec, ok := c.space.shadow(job.t)
+func (c *conflictManager) compareShadow(job Job, have, isQuarantined bool) {
+	rec, ok := c.store.shadow(job.t)
 	if !ok || rec.SameModule(job.handler) || rec.Rewriter != c.loader.rewriter() || !have && c.fetchBase(job) {
 		return
 	}
 	shadow := job
 	shadow.handler, shadow.record, shadow.isShadow = rec, rec.ID(c.codec.Codec), true
-	live, ended := c.ended(job, have, banned)
-	if _, running := c.running[job.id()]; running || !ended || c.space.shadows.knows(job.t.name, shadow.record, job.conflict()) {
+	live, ended := c.liveView(job, have, isQuarantined)
+	if _, running := c.running[job.id()]; running || !ended || c.store.shadows.knows(job.t.name, shadow.record, job.conflict()) {
 		return
 	}
 	c.running[job.id()] = struct{}{}
 	c.do(ShadowConflict{Job: shadow, live: live})
 }
 
-// ended is what readers see of a conflict, once that is known without running a handler.
-func (c *cases) ended(job Job, have, banned bool) (live view, ended bool) {
+// liveView is what readers see of a conflict, once that is known without running a handler.
+func (c *conflictManager) liveView(job Job, have, isQuarantined bool) (live view, ended bool) {
 	switch {
 	case !have:
 		return policyView(job.versions, job.t.options.Unresolved), true
 	case job.handler.Disabled:
 		return latest(job.versions, Disabled, job.handler.WhyDisabled()), true
-	case banned:
+	case isQuarantined:
 		live = latest(job.versions, Quarantined, "")
 		live.verdict = kv.VerdictTrap
 		return live, true
@@ -153,8 +153,8 @@ func (c *cases) ended(job Job, have, banned bool) (live view, ended bool) {
 	return c.loader.cached(job)
 }
 
-// onShadowed takes the outcome of a shadow's run: it is counted and told, and has no other effect.
-func (c *cases) onShadowed(e shadowed) {
+// onShadowFinished takes the outcome of a shadow's run: it is counted and told, and has no other effect.
+func (c *conflictManager) onShadowFinished(e shadowFinished) {
 	delete(c.running, e.job.id())
 	trap, isTrap := asTrap(e.err)
 	switch {
@@ -162,23 +162,23 @@ func (c *cases) onShadowed(e shadowed) {
 		e.view = latest(e.job.versions, Quarantined, trap.Reason)
 		e.view.verdict = kv.VerdictTrap
 	case e.err != nil:
-		c.later = append(c.later, e.job.id())
-		c.retryAt = c.now.Add(judgeRetry)
+		c.deferred = append(c.deferred, e.job.id())
+		c.retryAt = c.now.Add(handlerRetry)
 		c.report(Event{Kind: EventError, Table: e.job.t.name, Key: e.job.key, Err: e.err})
 		return
 	}
 	c.enqueue(e.job.id()) // the siblings or the handlers may have changed meanwhile
 	f := shadowFrame{
 		Table: e.job.t.name, Record: e.job.record, ID: e.job.conflict(), Key: []byte(e.job.key), Equal: e.view.endsAs(e.live),
-		Live: toldOutcome(e.live.outcome()), Shadow: toldOutcome(e.view.outcome()),
+		Live: frameOfOutcome(e.live.outcome()), Shadow: frameOfOutcome(e.view.outcome()),
 	}
 	c.noteShadow(f)
 	if !e.job.t.options.Local {
 		c.members.broadcast(c.codec.frame(frameShadow, f))
 	}
-	counted := &c.space.tallies.shadowDifferent
+	counted := &c.store.counters.shadowDifferent
 	if f.Equal {
-		counted = &c.space.tallies.shadowEqual
+		counted = &c.store.counters.shadowEqual
 	}
 	counted.Add(1)
 	c.report(Event{
@@ -192,36 +192,36 @@ func (c *cases) onShadowed(e shadowed) {
 }
 
 // onShadow notes what another member has found.
-func (c *cases) onShadow(_ clock.Actor, f shadowFrame) error {
+func (c *conflictManager) onShadow(_ clock.Actor, f shadowFrame) error {
 	c.noteShadow(f)
 	return nil
 }
 
-func (c *cases) noteShadow(f shadowFrame) {
-	t, err := c.space.table(f.Table)
+func (c *conflictManager) noteShadow(f shadowFrame) {
+	t, err := c.store.table(f.Table)
 	if err != nil {
 		return
 	}
-	inForce := ""
-	if rec, ok := c.space.shadow(t); ok {
-		inForce = rec.ID(c.codec.Codec)
+	active := ""
+	if rec, ok := c.store.shadow(t); ok {
+		active = rec.ID(c.codec.Codec)
 	}
 	d := Difference{ID: f.ID, Key: string(f.Key), Live: f.Live.public(), Shadow: f.Shadow.public(), Time: c.cfg.Now().UTC()}
-	c.space.shadows.note(f.Table, f.Record, inForce, d, f.Equal)
+	c.store.shadows.note(f.Table, f.Record, active, d, f.Equal)
 }
 
-// tidyShadows forgets the reports on shadows that have ended.
-func (c *cases) tidyShadows() {
-	inForce := map[string]string{}
-	for _, t := range c.space.sortedTables() {
-		if rec, ok := c.space.shadow(t); ok {
-			inForce[t.name] = rec.ID(c.codec.Codec)
+// dropEndedShadowReports forgets the reports on shadows that have ended.
+func (c *conflictManager) dropEndedShadowReports() {
+	active := map[string]string{}
+	for _, t := range c.store.sortedTables() {
+		if rec, ok := c.store.shadow(t); ok {
+			active[t.name] = rec.ID(c.codec.Codec)
 		}
 	}
-	c.space.shadows.keep(inForce)
+	c.store.shadows.keep(active)
 }
 
-func toldOutcome(o Outcome) outcomeFrame {
+func frameOfOutcome(o Outcome) outcomeFrame {
 	return outcomeFrame{State: o.State, Verdict: o.Verdict, Value: o.Value, Reason: o.Reason}
 }
 

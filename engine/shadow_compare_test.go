@@ -72,7 +72,7 @@ func TestAShadowIsComparedOnEveryConflictAndHasNoEffect(t *testing.T) {
 	}
 }
 
-func TestAShadowThatMendsATrapIsSeenToEndDifferently(t *testing.T) {
+func TestAShadowThatFixesATrapIsSeenToEndDifferently(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "trap", "a", "b")
 		fork(t, c.Node("a"), "k", "1", "2")
@@ -102,7 +102,7 @@ func TestAShadowRunsWhereNothingElseDoes(t *testing.T) {
 	})
 }
 
-func TestAShadowAndItsReportOutliveRestartsAndReachNodesThatJoin(t *testing.T) {
+func TestAShadowAndItsReportSurviveRestartsAndReachNodesThatJoin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "union", "a", "b")
 		shadow(t, c.Node("a"), "latest")
@@ -162,7 +162,7 @@ func TestANewShadowBeginsANewReport(t *testing.T) {
 	})
 }
 
-func TestAShadowThatComesIntoForceIsNoShadowAnyMore(t *testing.T) {
+func TestAShadowThatIsActivatedIsNoLongerAShadow(t *testing.T) {
 	for _, how := range []string{"activate", "rollback"} {
 		synctest.Test(t, func(t *testing.T) {
 			c := open(t, "latest", "a", "b")
@@ -192,7 +192,7 @@ func TestAShadowThatComesIntoForceIsNoShadowAnyMore(t *testing.T) {
 	}
 }
 
-func TestAShadowOfAnotherModuleThanTheOneActivatedGoesOn(t *testing.T) {
+func TestAShadowOfAnotherModuleThanTheOneActivatedContinues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "union", "a", "b")
 		shadow(t, c.Node("a"), "keep")
@@ -213,7 +213,7 @@ func TestReportsOnShadowsThatHaveEndedAreForgotten(t *testing.T) {
 		pages := func(want int) {
 			c.Pass(10 * time.Second)
 			for _, name := range c.Names() {
-				require.Equal(t, want, engine.NumShadowPages(c.Node(name).Engine), name)
+				require.Equal(t, want, engine.NumShadowTallies(c.Node(name).Engine), name)
 			}
 		}
 		begin()

@@ -20,24 +20,24 @@ import (
 // A table shifts to memory at once. It lingers until the disc knows of that: a start would still
 // find it there, with the keys that were deleted since, so writers go on waiting for the disc.
 
-// shiftedDigest is the name under which a hello tells of a table that has shifted to disc, and is
+// onDiskDigest is the name under which a hello tells of a table that has shifted to disc, and is
 // whole there.
-const shiftedDigest = "/shifted"
+const onDiskDigest = "/shifted"
 
-func digestOfShift(id catalogue.PartitionID, stamp uint64) tableDigest {
-	return tableDigest{Table: shiftedDigest, Epoch: id.Epoch, Clocks: stamp, Sum: xxh3.HashString(id.Table)}
+func digestOfStorageChange(id catalogue.PartitionID, stamp uint64) tableDigest {
+	return tableDigest{Table: onDiskDigest, Epoch: id.Epoch, Clocks: stamp, Sum: xxh3.HashString(id.Table)}
 }
 
-// withShifts adds these tables to the digests of a hello.
-func (g *ground) withShifts(digests []tableDigest) []tableDigest {
-	for _, t := range g.space.tablesWhere(func(t *table) bool { return t.shift.Stamp != 0 && g.hasWhole(t) }) {
-		digests = append(digests, digestOfShift(t.parts[0].id, t.shift.Stamp))
+// withStorageChanges adds these tables to the digests of a hello.
+func (en *env) withStorageChanges(digests []tableDigest) []tableDigest {
+	for _, t := range en.store.tablesWhere(func(t *table) bool { return t.storageChange.Stamp != 0 && en.hasWholeOnDisk(t) }) {
+		digests = append(digests, digestOfStorageChange(t.parts[0].id, t.storageChange.Stamp))
 	}
 	return digests
 }
 
 // tablesWhere returns some of the open tables, by name.
-func (s *space) tablesWhere(is func(*table) bool) (out []*table) {
+func (s *store) tablesWhere(is func(*table) bool) (out []*table) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for _, t := range s.tables {
@@ -49,79 +49,81 @@ func (s *space) tablesWhere(is func(*table) bool) (out []*table) {
 	return out
 }
 
-// hasWhole says whether all of a table is on this node's disc, with the next batch at the latest.
-func (g *ground) hasWhole(t *table) bool {
-	return t.isKept && g.keeps() && !slices.ContainsFunc(t.parts[:], func(p *partition) bool { return p.isPartial.Load() })
+// hasWholeOnDisk says whether all of a table is on this node's disc, with the next batch at the latest.
+func (en *env) hasWholeOnDisk(t *table) bool {
+	return t.isPersistent && en.persists() && !slices.ContainsFunc(t.parts[:], func(p *partition) bool { return p.isPartial.Load() })
 }
 
-// hasShifted says whether a member has followed the shift to disc of a partition's table, if there
+// hasCompletedStorageChange says whether a member has followed the shift to disc of a partition's table, if there
 // was one.
-func (m *membership) hasShifted(member clock.Actor, p *partition) bool {
+func (m *membership) hasCompletedStorageChange(member clock.Actor, p *partition) bool {
 	if member == m.cfg.Actor {
 		return !p.isPartial.Load()
 	}
-	stamp := p.shifted.Load()
+	stamp := p.storageStamp.Load()
 	if stamp == 0 {
 		return true
 	}
 	peer, connected := m.peers[member]
-	return connected && slices.Contains(peer.hello.Tables, digestOfShift(p.id, stamp))
+	return connected && slices.Contains(peer.hello.Tables, digestOfStorageChange(p.id, stamp))
 }
 
 // weight is 1 for a member whose confirmation counts for a writer, and 0 for one that has yet to
 // write the table to its disc.
-func (q *waiting) weight(member clock.Actor, w *waiter) int {
-	if w.onDisc && slices.ContainsFunc(w.dots, func(d waitDot) bool { return !q.members.hasShifted(member, d.p) }) {
+func (tr *ackTracker) weight(member clock.Actor, w *waiter) int {
+	if w.onDisk && slices.ContainsFunc(w.dots, func(d waitDot) bool { return !tr.members.hasCompletedStorageChange(member, d.p) }) {
 		return 0
 	}
 	return 1
 }
 
-// pursueShifts ends the shifts that have come far enough.
-func (k *keeper) pursueShifts() {
-	for _, t := range k.space.tablesWhere(func(t *table) bool { return t.shift.Stage == catalogue.ToDisk || t.parts[0].lingers.Load() != 0 }) {
+// advanceStorageChanges ends the shifts that have come far enough.
+func (ps *persister) advanceStorageChanges() {
+	for _, t := range ps.store.tablesWhere(func(t *table) bool {
+		return t.storageChange.Stage == catalogue.ToDisk || t.parts[0].leavingDisk.Load() != 0
+	}) {
 		switch {
-		case !t.isKept:
-			k.afterwards(func(error) {
+		case !t.isPersistent:
+			ps.whenDurable(func(error) {
 				for _, p := range t.parts {
-					p.lingers.CompareAndSwap(t.shift.Stamp, 0)
+					p.leavingDisk.CompareAndSwap(t.storageChange.Stamp, 0)
 				}
 			})
-		case k.boot.ready && k.leaving == nil && k.isOnAllDiscs(t):
-			k.afterwards(func(failed error) {
+		case ps.boot.ready && ps.leaving == nil && ps.isOnAllDisks(t):
+			ps.whenDurable(func(failed error) {
 				if failed == nil {
-					k.concludeShift(t)
+					ps.concludeStorageChange(t)
 				}
 			})
 		}
 	}
 }
 
-// peersWithDiscs are the members with a disc for which a write at level all waits.
-func (k *keeper) peersWithDiscs() []*peer {
-	return slices.DeleteFunc(slices.Clone(k.members.sorted), func(p *peer) bool { return !p.hello.hasDisc() || !k.boot.awaits(p) })
+// peersWithDisks are the members with a disc for which a write at level all waits.
+func (ps *persister) peersWithDisks() []*peer {
+	return slices.DeleteFunc(slices.Clone(ps.members.sorted), func(p *peer) bool { return !p.hello.hasDisk() || !ps.boot.awaits(p) })
 }
 
-// isOnAllDiscs says whether some connected member has a disc, and each of these the whole table.
-func (k *keeper) isOnAllDiscs(t *table) bool {
-	peers := k.peersWithDiscs()
-	if slices.ContainsFunc(peers, func(p *peer) bool { return !k.members.hasShifted(p.actor, t.parts[0]) }) {
+// isOnAllDisks says whether some connected member has a disc, and each of these the whole table.
+func (ps *persister) isOnAllDisks(t *table) bool {
+	peers := ps.peersWithDisks()
+	if slices.ContainsFunc(peers, func(p *peer) bool { return !ps.members.hasCompletedStorageChange(p.actor, t.parts[0]) }) {
 		return false
 	}
-	return k.hasWhole(t) || !k.keeps() && len(peers) > 0
+	return ps.hasWholeOnDisk(t) || !ps.persists() && len(peers) > 0
 }
 
-// concludeShift writes that a table is on disc, unless its record has changed meanwhile.
-func (k *keeper) concludeShift(t *table) {
-	_, events, err := k.decideCatalogue(catalogue.KeyOfStorageChange(t.name), k.stamp(), func(held []replica.Version) ([]byte, error) {
-		shift := catalogue.StorageChangeOf(k.codec.Codec, held)
-		if shift != t.shift {
-			return nil, errAsItIs
+// concludeStorageChange writes that a table is on disc, unless its record has changed meanwhile.
+func (ps *persister) concludeStorageChange(t *table) {
+	_, events, err := ps.decideCatalogue(catalogue.KeyOfStorageChange(t.name), ps.stamp(), func(held []replica.Version) ([]byte, error) {
+		change := catalogue.StorageChangeOf(ps.codec.Codec, held)
+		if change != t.storageChange {
+			return nil, errUnchanged
 		}
-		shift.Stage = catalogue.OnDisk
-		return k.codec.Encode(shift), nil
+		change.Stage = catalogue.OnDisk
+		return ps.codec.Encode(change), nil
 	})
-	if !errors.Is(err, errAsItIs) {
-		k.reportWritten(events, err)
+	if !errors.Is(err, errUnchanged) {
+		ps.reportWritten(events, err)
 	}
 }

@@ -13,24 +13,24 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// shiftKeys is how many keys make a table of some pieces.
-const shiftKeys = 120
+// storageChangeKeys is how many keys make a table of some pieces.
+const storageChangeKeys = 120
 
-// withPieces is a and b with such a table.
-func withPieces(t *testing.T, storage Storage) *few {
+// withBackfill is a and b with such a table.
+func withBackfill(t *testing.T, storage Storage) *testCluster {
 	t.Helper()
-	f := newFew(t, "a", "b")
+	f := newTestCluster(t, "a", "b")
 	f.run(6 * time.Second)
 	f.create("a", "t", TableOptions{Storage: storage})
 	f.run(time.Second)
-	for i := range shiftKeys {
-		f.put("a", "t", strconv.Itoa(i), strings.Repeat("v", 3*pieceBytes/shiftKeys))
+	for i := range storageChangeKeys {
+		f.put("a", "t", strconv.Itoa(i), strings.Repeat("v", 3*backfillBytes/storageChangeKeys))
 	}
 	f.run(time.Second)
 	return f
 }
 
-func (f *few) shift(to Storage) {
+func (f *testCluster) changeStorage(to Storage) {
 	f.t.Helper()
 	f.call("a", func(ctx context.Context, e *Engine) error {
 		_, err := e.AlterTable(ctx, "t", TableOptions{Storage: to})
@@ -38,13 +38,13 @@ func (f *few) shift(to Storage) {
 	})
 }
 
-func (f *few) isOnDisc() bool {
-	fact, _ := f.core("a").space.tableFact("t")
+func (f *testCluster) isOnDisk() bool {
+	fact, _ := f.core("a").store.tableFact("t")
 	return fact.Options.Storage == OnDisk
 }
 
 // removeThen deletes a key at a, and calls acked when that is acknowledged.
-func (f *few) removeThen(key string, level AckLevel, acked func()) {
+func (f *testCluster) removeThen(key string, level AckLevel, acked func()) {
 	f.t.Helper()
 	waits, err := f.nodes["a"].d.Call(func(ctx context.Context, e *Engine) error {
 		_, err := e.Delete(ctx, "t", []string{key}, WithAck(level))
@@ -60,13 +60,13 @@ func (f *few) removeThen(key string, level AckLevel, acked func()) {
 }
 
 // found are the keys that a start would find on a node's disc.
-func (f *few) found(name string) map[string]bool {
+func (f *testCluster) found(name string) map[string]bool {
 	f.t.Helper()
-	legacy, damage, err := Reopen(f.discs[name])
+	carried, damage, err := Reopen(f.hasDiskByActor[name])
 	require.NoError(f.t, err)
 	require.NoError(f.t, damage)
 	out := map[string]bool{}
-	for key := range legacy.space.tables["t"].allKeys() {
+	for key := range carried.store.tables["t"].allKeys() {
 		out[key] = true
 	}
 	return out
@@ -86,28 +86,28 @@ func TestCrashAtAnyBatchOfAChangeOfStorage(t *testing.T) {
 func crashAfter(t *testing.T, steps int, dead []string) (isOver bool) {
 	t.Helper()
 	random := rand.New(rand.NewPCG(uint64(dead[0][0]), uint64(len(dead))))
-	f, back, order := withPieces(t, OnDisk), random.IntN(4), random.Perm(shiftKeys)
+	f, back, order := withBackfill(t, OnDisk), random.IntN(4), random.Perm(storageChangeKeys)
 	var deleted []string
 	f.saved = nil
-	f.shift(InMemory)
+	f.changeStorage(InMemory)
 	for step := range steps {
 		key := strconv.Itoa(order[step])
 		f.removeThen(key, AckAll, func() { deleted = append(deleted, key) })
 		if step == back {
-			f.shift(OnDisk)
+			f.changeStorage(OnDisk)
 		}
 		f.run(TickInterval / 2)
 	}
 	for _, s := range f.saved {
-		require.Less(t, bytesOf(s.Changes), 2*pieceBytes)
+		require.Less(t, bytesOf(s.Changes), 2*backfillBytes)
 	}
-	isOver = f.isOnDisc()
+	isOver = f.isOnDisk()
 	for _, name := range dead {
 		f.kill(name)
 		f.start(name)
 	}
 	f.run(5 * time.Second)
-	require.Equal(t, steps > back, f.isOnDisc(), "the change goes on")
+	require.Equal(t, steps > back, f.isOnDisk(), "the change goes on")
 	require.Equal(t, f.nodes["a"].d.Digests(), f.nodes["b"].d.Digests())
 	for _, key := range deleted {
 		require.Empty(t, f.values("a", "t", key), "%v after %d steps", dead, steps)
@@ -120,90 +120,90 @@ func crashAfter(t *testing.T, steps int, dead []string) (isOver bool) {
 	return isOver
 }
 
-func TestMemberThatWasAwayCountsOnceItHasWrittenTheTable(t *testing.T) {
-	f := withPieces(t, InMemory)
-	f.keep = func(string, string, Transmit) bool { return false }
+func TestMemberThatWasDownCountsOnceItHasWrittenTheTable(t *testing.T) {
+	f := withBackfill(t, InMemory)
+	f.deliver = func(string, string, Transmit) bool { return false }
 	f.run(3 * time.Second)
-	f.shift(OnDisk)
+	f.changeStorage(OnDisk)
 	f.run(time.Second)
-	require.True(t, f.isOnDisc())
-	f.keep = func(_, _ string, e Transmit) bool { return frameKind(e.Payload[1]) != frameClocks } // b does not learn of it
+	require.True(t, f.isOnDisk())
+	f.deliver = func(_, _ string, e Transmit) bool { return frameKind(e.Payload[1]) != frameClocks } // b does not learn of it
 	f.run(time.Second)
 	var found map[string]bool
 	f.removeThen("0", AckQuorum, func() { found = f.found("b") })
 	f.run(4 * TickInterval)
-	f.keep = nil
+	f.deliver = nil
 	f.run(5 * time.Second)
-	require.Len(t, found, shiftKeys-1)
+	require.Len(t, found, storageChangeKeys-1)
 }
 
-func TestNothingStaysOnDiscOfATableInMemory(t *testing.T) {
+func TestNothingStaysOnDiskOfATableInMemory(t *testing.T) {
 	for _, storage := range []Storage{OnDisk, InMemory} {
-		f := withPieces(t, storage)
-		f.shift(OnDisk)
+		f := withBackfill(t, storage)
+		f.changeStorage(OnDisk)
 		f.run(TickInterval)
-		f.shift(InMemory)
+		f.changeStorage(InMemory)
 		f.removeThen("0", AckLocal, func() { require.Empty(t, f.found("a"), "a crash would bring the key back") })
 		f.run(time.Second)
-		for name, disc := range f.discs {
-			require.False(t, f.core(name).space.tables["t"].parts[0].isKept(), "writers wait for no disc")
-			for key := range disc {
+		for name, disk := range f.hasDiskByActor {
+			require.False(t, f.core(name).store.tables["t"].parts[0].isPersistent(), "writers wait for no disc")
+			for key := range disk {
 				require.NotContains(t, key, string(partitionMark)+"t\x00")
 			}
 		}
 	}
 }
 
-func TestShiftGoesOnAfterARestartInPlace(t *testing.T) {
-	f := withPieces(t, InMemory)
-	f.shift(OnDisk)
+func TestStorageChangeContinuesAfterARestartInPlace(t *testing.T) {
+	f := withBackfill(t, InMemory)
+	f.changeStorage(OnDisk)
 	f.run(TickInterval)
 	f.restart("a")
 	f.run(3 * time.Second)
-	require.True(t, f.isOnDisc())
-	require.Len(t, f.found("a"), shiftKeys)
+	require.True(t, f.isOnDisk())
+	require.Len(t, f.found("a"), storageChangeKeys)
 }
 
-func TestTableThatShiftsWhileADiscIsFilledGetsThere(t *testing.T) {
-	f := withoutDisc(t, 300)
-	f.shift(InMemory)
-	f.replaceDisc()
+func TestTableThatMovesToDiskDuringARebuildGetsThere(t *testing.T) {
+	f := withoutDisk(t, 300)
+	f.changeStorage(InMemory)
+	f.replaceDisk()
 	f.run(TickInterval / 2)
-	f.shift(OnDisk)
+	f.changeStorage(OnDisk)
 	f.run(2 * time.Second)
-	require.True(t, f.core("a").space.hasDisc())
+	require.True(t, f.core("a").store.hasDisk())
 	require.Len(t, f.found("a"), 300)
 }
 
-func TestSecondShiftToDiscLeavesTheTableThere(t *testing.T) {
-	f := withPieces(t, InMemory)
-	stale, err := f.core("a").space.table("t")
+func TestSecondChangeToDiskLeavesTheTableThere(t *testing.T) {
+	f := withBackfill(t, InMemory)
+	stale, err := f.core("a").store.table("t")
 	require.NoError(t, err)
-	f.shift(OnDisk)
+	f.changeStorage(OnDisk)
 	f.run(2 * time.Second)
-	_, _, err = f.core("a").beginShift(stale, OnDisk)
+	_, _, err = f.core("a").beginStorageChange(stale, OnDisk)
 	require.NoError(t, err)
-	require.True(t, f.isOnDisc())
+	require.True(t, f.isOnDisk())
 }
 
-func TestDropThatEndsLateLeavesTheNextTableOnDisc(t *testing.T) {
-	f := withPieces(t, InMemory)
+func TestDropThatEndsLateLeavesTheNextTableOnDisk(t *testing.T) {
+	f := withBackfill(t, InMemory)
 	f.call("b", func(ctx context.Context, e *Engine) error { return e.DropTable(ctx, "t") })
 	f.run(200 * time.Millisecond)
 	f.create("a", "t", TableOptions{})
-	f.shift(OnDisk)
+	f.changeStorage(OnDisk)
 	f.run(time.Second)
 	f.core("b").dropAltered("t")
 	f.run(time.Second)
-	require.True(t, f.isOnDisc())
+	require.True(t, f.isOnDisk())
 }
 
-func TestNodeAgreesToNoSealWhileItsDiscLacksPieces(t *testing.T) {
-	f := withPieces(t, InMemory)
-	c := &f.core("a").closing
-	seal := closingActor{Actor: clock.ActorFrom([16]byte{99}), Digest: c.entriesDigest(nil)}
-	f.shift(OnDisk)
-	require.False(t, c.agrees(seal))
+func TestNodeAgreesToNoRetirementDuringABackfill(t *testing.T) {
+	f := withBackfill(t, InMemory)
+	c := &f.core("a").retirement
+	retirement := retireProposal{Actor: clock.ActorFrom([16]byte{99}), Digest: c.entriesDigest(nil)}
+	f.changeStorage(OnDisk)
+	require.False(t, c.agrees(retirement))
 	f.run(3 * time.Second)
-	require.True(t, c.agrees(seal))
+	require.True(t, c.agrees(retirement))
 }

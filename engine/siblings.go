@@ -11,7 +11,7 @@ import (
 
 // writeOf is the write of what Put was given. It copies the values of siblings; the replica copies a single one.
 func writeOf(kv KV) (replica.Write, error) {
-	w := replica.Write{Key: kv.Key, Value: kv.Value, Ends: momentAt(kv.Expires)}
+	w := replica.Write{Key: kv.Key, Value: kv.Value, Ends: instantAt(kv.Expires)}
 	switch {
 	case len(kv.Siblings) == 0:
 		return w, checkValue(kv.Key, kv.Value)
@@ -40,7 +40,7 @@ func givenVersion(v Version) replica.Version {
 	if v.Deleted {
 		return replica.Version{Deleted: true}
 	}
-	return replica.Version{Value: slices.Clone(v.Value), Ends: momentAt(v.Expires)}
+	return replica.Version{Value: slices.Clone(v.Value), Ends: instantAt(v.Expires)}
 }
 
 func checkValue(key string, value []byte) error {
@@ -89,7 +89,7 @@ func forkBytes(f *replica.Fork) int {
 
 // siblingsHash identifies siblings, given in canonical order, by their dots.
 func siblingsHash(versions []replica.Version) string {
-	b := make([]byte, 0, shortNames)
+	b := make([]byte, 0, stackBufferBytes)
 	for _, v := range versions {
 		actor := v.Dot.Actor.Bytes()
 		b = binary.BigEndian.AppendUint64(append(b, actor[:]...), v.Dot.Counter)

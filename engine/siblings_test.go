@@ -42,8 +42,8 @@ func story(t *testing.T, n *enginetest.Node, table string) map[string]string {
 	return out
 }
 
-// quarrel leaves conflicts of all kinds in carts, with their bases.
-func quarrel(t *testing.T, c *enginetest.Cluster) {
+// makeConflict leaves conflicts of all kinds in carts, with their bases.
+func makeConflict(t *testing.T, c *enginetest.Cluster) {
 	t.Helper()
 	for _, key := range []string{"changed", "deleted", "alone"} {
 		put(t, c.Node("a"), "carts", key, "base")
@@ -64,7 +64,7 @@ func TestExportedConflictsComeBackAsTheyWereOnAllNodes(t *testing.T) {
 	for _, handler := range []string{"", "union", "latest", "delete"} {
 		synctest.Test(t, func(t *testing.T) {
 			c := openVisible(t, engine.Keep, handler, "a", "b", "c")
-			quarrel(t, c)
+			makeConflict(t, c)
 			want, kvs := story(t, c.Node("c"), "carts"), exported(t, c.Node("c"), "carts")
 			require.Len(t, want, 4)
 			require.Contains(t, want["changed"], ` "at a" false "at b" false from "base"`)

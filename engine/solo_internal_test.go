@@ -15,7 +15,7 @@ import (
 
 // NumViews counts the cached views of a table.
 func NumViews(e *Engine, name string) int {
-	t, err := e.core.space.table(name)
+	t, err := e.core.store.table(name)
 	if err != nil {
 		return 0
 	}
@@ -50,16 +50,16 @@ type solo struct {
 	t   *testing.T
 	d   *Driver
 	now time.Time
-	// seals is the digest that made-up peers send.
-	seals uint64
+	// retirements is the digest that made-up peers send.
+	retirements uint64
 }
 
 func newSolo(t *testing.T, change ...func(*Config)) *solo {
 	t.Helper()
-	return newJudgedSolo(t, anyModule{}, change...)
+	return newSoloWithHandler(t, anyModule{}, change...)
 }
 
-func newJudgedSolo(t *testing.T, resolver Resolver, change ...func(*Config)) *solo {
+func newSoloWithHandler(t *testing.T, resolver Resolver, change ...func(*Config)) *solo {
 	t.Helper()
 	s := &solo{t: t, now: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)}
 	cfg := Config{Name: "a", Actor: clock.ActorFrom([16]byte{1}), Now: func() time.Time { return s.now }}
@@ -70,7 +70,7 @@ func newJudgedSolo(t *testing.T, resolver Resolver, change ...func(*Config)) *so
 	s.d, err = NewDriver(cfg, resolver)
 	require.NoError(t, err)
 	s.step()
-	s.core().boot.settle() // what it is told by peers it takes, as the first node of a cluster does
+	s.core().boot.endStandalone() // what it is told by peers it takes, as the first node of a cluster does
 	return s
 }
 
@@ -127,7 +127,7 @@ func (s *solo) fork(key string) {
 
 func (s *solo) forkIn(table, key string) {
 	s.t.Helper()
-	t, err := s.core().space.table(table)
+	t, err := s.core().store.table(table)
 	require.NoError(s.t, err)
 	for _, value := range []string{"x", "y"} {
 		s.call(func(ctx context.Context, e *Engine) error {
@@ -140,10 +140,10 @@ func (s *solo) forkIn(table, key string) {
 }
 
 func (s *solo) active() catalogue.Handler {
-	t, err := s.core().space.table("carts")
+	t, err := s.core().store.table("carts")
 	require.NoError(s.t, err)
-	s.core().space.mu.RLock()
-	defer s.core().space.mu.RUnlock()
-	rec, _ := s.core().space.facts.Handler(t.name, t.epoch, t.options.Handler)
+	s.core().store.mu.RLock()
+	defer s.core().store.mu.RUnlock()
+	rec, _ := s.core().store.facts.Handler(t.name, t.epoch, t.options.Handler)
 	return rec
 }

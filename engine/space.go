@@ -29,9 +29,9 @@ type table struct {
 	parts   [Partitions]*partition
 	views   *viewCache
 	log     *changes.Log
-	// shift is the last change of its storage, and isKept says that it is on disc or on its way there.
-	shift  catalogue.StorageChange
-	isKept bool
+	// storageChange is the last change of its storage, and isPersistent says that it is on disc or on its way there.
+	storageChange catalogue.StorageChange
+	isPersistent  bool
 }
 
 func newTable(name string, epoch uint64, o TableOptions, self clock.Actor) *table {
@@ -56,8 +56,8 @@ func (t *table) partition(key string) *partition {
 	return t.parts[xxh3.HashString(key)%Partitions]
 }
 
-// space holds what this node stores: the catalogue and the tables. It is shared by the state machine, the readers and the writers.
-type space struct {
+// store holds what this node stores: the catalogue and the tables. It is shared by the state machine, the readers and the writers.
+type store struct {
 	self clock.Actor
 	// catalogue is the built-in replica of tables, handlers, modules, quarantines and members.
 	catalogue *partition
@@ -73,62 +73,62 @@ type space struct {
 	invited chan struct{}
 	// opened counts the tables that were opened or closed.
 	opened atomic.Uint64
-	// rejudged counts how often some table may have got another judge.
-	rejudged atomic.Uint64
+	// viewsVersion counts how often some table may have got another judge.
+	viewsVersion atomic.Uint64
 	// retired are the incarnations that no clock names any more; the set is replaced, never changed.
 	retired atomic.Pointer[map[clock.Actor]struct{}]
 	// release is the latest that every known member understands; 0 before anybody has asked.
 	release atomic.Int64
-	// said is what the last event said of that; the step owns it.
-	said Release
-	// passed is how long the incarnations of this process have been at work; the step owns it.
-	passed time.Duration
-	// awake is what had passed when the node last came back from a long absence, and looked when it last looked at the time; see wake.
-	awake  time.Duration
-	looked time.Time
+	// reportedRelease is what the last event said of that; the step owns it.
+	reportedRelease Release
+	// runTime is how long the incarnations of this process have been at work; the step owns it.
+	runTime time.Duration
+	// runTimeAtResume is what had passed when the node last came back from a long absence, and looked when it last looked at the time; see wake.
+	runTimeAtResume time.Duration
+	lastRunning     time.Time
 
-	signer  signer
-	clocks  clocks
-	watches watchCounts
-	tallies tallies
-	runs    *runs
-	shadows *shadowBook
-	backlog *backlog
+	signer       signer
+	clusterClock clusterClock
+	watches      watchCounts
+	counters     counters
+	runs         *runs
+	shadows      *shadowReports
+	backlog      *backlog
 	// changeLogs bounds what all tables remember for watchers.
 	changeLogs *changes.Budget
 
-	// shelf is what is to be written on disc; nil where there is none.
-	shelf atomic.Pointer[shelf]
+	// dirtySet is what is to be written on disc; nil where there is none.
+	dirtySet atomic.Pointer[dirtySet]
 
-	dirtyMu sync.Mutex
-	dirty   []*partition
+	toSendMu sync.Mutex
+	toSend   []*partition
 }
 
 func newCatalogue(self clock.Actor) *replica.Replica { return replica.New(self, catalogueOptions()) }
 
 func catalogueOptions() replica.Options { return replica.Options{Ordered: true, MaxDotKeys: 1 << 20} }
 
-func newSpace(self clock.Actor) *space {
-	s := &space{
-		self:       self,
-		catalogue:  &partition{rep: newCatalogue(self)},
-		tables:     map[string]*table{},
-		facts:      catalogue.NewFacts(),
-		creations:  map[string][]creation{},
-		codec:      record.NewCodec(),
-		invited:    make(chan struct{}),
-		clocks:     clocks{heard: map[string]heardClock{}},
-		backlog:    newBacklog(),
-		changeLogs: changes.NewBudget(changes.MaxBytes),
-		runs:       newRuns(),
-		shadows:    newShadowBook(),
+func newStore(self clock.Actor) *store {
+	s := &store{
+		self:         self,
+		catalogue:    &partition{rep: newCatalogue(self)},
+		tables:       map[string]*table{},
+		facts:        catalogue.NewFacts(),
+		creations:    map[string][]creation{},
+		codec:        record.NewCodec(),
+		invited:      make(chan struct{}),
+		clusterClock: clusterClock{heard: map[string]peerClock{}},
+		backlog:      newBacklog(),
+		changeLogs:   changes.NewBudget(changes.MaxBytes),
+		runs:         newRuns(),
+		shadows:      newShadowReports(),
 	}
 	s.setRetired(nil)
 	return s
 }
 
 // adopt makes everything that an earlier incarnation held this one's. Calls of the earlier one that are still under way find that it is over.
-func (s *space) adopt(self clock.Actor) {
+func (s *store) adopt(self clock.Actor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.self = self
@@ -136,7 +136,7 @@ func (s *space) adopt(self clock.Actor) {
 	for _, t := range s.tables {
 		for _, p := range t.parts {
 			if s.adoptPartition(p); t.options.Local {
-				p.change(leaveNothing) // also after a start from disc, where it could not know that nobody lacks anything
+				p.update(dropReplicationState) // also after a start from disc, where it could not know that nobody lacks anything
 			}
 		}
 		t.log.Reopen()
@@ -144,18 +144,18 @@ func (s *space) adopt(self clock.Actor) {
 }
 
 // adoptPartition hands one replica over; what waits in its outbox goes out under the new incarnation.
-func (s *space) adoptPartition(p *partition) {
+func (s *store) adoptPartition(p *partition) {
 	var pending bool
-	p.change(func(r *replica.Replica) {
+	p.update(func(r *replica.Replica) {
 		r.Adopt(s.self)
 		pending = r.Pending() > 0
 	})
 	if pending {
-		s.touch(p)
+		s.markToSend(p)
 	}
 }
 
-func (s *space) table(name string) (*table, error) {
+func (s *store) table(name string) (*table, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	t, ok := s.tables[name]
@@ -166,7 +166,7 @@ func (s *space) table(name string) (*table, error) {
 }
 
 // tableAt returns a table, unless it was dropped since it had this epoch.
-func (s *space) tableAt(name string, epoch uint64) (*table, error) {
+func (s *store) tableAt(name string, epoch uint64) (*table, error) {
 	if t, err := s.table(name); err == nil && t.epoch == epoch {
 		return t, nil
 	}
@@ -174,7 +174,7 @@ func (s *space) tableAt(name string, epoch uint64) (*table, error) {
 }
 
 // current returns the table as it is now: its options may have changed since t was found. A table that is dropped stays as it was.
-func (s *space) current(t *table) *table {
+func (s *store) current(t *table) *table {
 	if now, err := s.tableAt(t.name, t.epoch); err == nil {
 		return now
 	}
@@ -182,13 +182,13 @@ func (s *space) current(t *table) *table {
 }
 
 // sortedTables returns the open tables by name.
-func (s *space) sortedTables() []*table {
+func (s *store) sortedTables() []*table {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.sortedTablesLocked()
 }
 
-func (s *space) sortedTablesLocked() []*table {
+func (s *store) sortedTablesLocked() []*table {
 	out := make([]*table, 0, len(s.tables))
 	for _, t := range s.tables {
 		out = append(out, t)
@@ -198,21 +198,21 @@ func (s *space) sortedTablesLocked() []*table {
 }
 
 // handler returns the record in force for an open table; see catalogue.Facts.Handler.
-func (s *space) handler(t *table) (catalogue.Handler, bool) {
+func (s *store) handler(t *table) (catalogue.Handler, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.facts.Handler(t.name, t.epoch, t.options.Handler)
 }
 
 // modulesVersion counts the changes of modules' bytes that are known here.
-func (s *space) modulesVersion() uint64 {
+func (s *store) modulesVersion() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.facts.Modules
 }
 
-// seals returns the records of dead incarnations, in the order of their actors.
-func (s *space) seals() []catalogue.Retirement {
+// retirements returns the records of dead incarnations, in the order of their actors.
+func (s *store) retirements() []catalogue.Retirement {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	all := maps.Clone(s.facts.Seals)
@@ -222,15 +222,15 @@ func (s *space) seals() []catalogue.Retirement {
 	return slices.SortedFunc(maps.Values(all), func(a, b catalogue.Retirement) int { return a.Actor.Compare(b.Actor) })
 }
 
-// seal returns the record of a dead incarnation.
-func (s *space) seal(a clock.Actor) (catalogue.Retirement, bool) {
+// retirement returns the record of a dead incarnation.
+func (s *store) retirement(a clock.Actor) (catalogue.Retirement, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.facts.Seal(a)
 }
 
 // catalogueDots names the mutations that a record of the catalogue consists of.
-func (s *space) catalogueDots(key string) (dots []clock.Dot) {
+func (s *store) catalogueDots(key string) (dots []clock.Dot) {
 	for _, v := range s.catalogue.versions(key) {
 		dots = append(dots, v.Dot)
 	}
@@ -238,7 +238,7 @@ func (s *space) catalogueDots(key string) (dots []clock.Dot) {
 }
 
 // recordDots are these mutations, to be waited for.
-func (s *space) recordDots(key string) (out []waitDot) {
+func (s *store) recordDots(key string) (out []waitDot) {
 	for _, dot := range s.catalogueDots(key) {
 		out = append(out, waitDot{p: s.catalogue, dot: dot})
 	}
@@ -246,44 +246,44 @@ func (s *space) recordDots(key string) (out []waitDot) {
 }
 
 // setRetired says which incarnations no clock names any more.
-func (s *space) setRetired(actors map[clock.Actor]struct{}) {
+func (s *store) setRetired(actors map[clock.Actor]struct{}) {
 	set := maps.Clone(actors)
 	s.retired.Store(&set)
 }
 
 // isRetired says whether no clock names the incarnation any more.
-func (s *space) isRetired(a clock.Actor) bool {
+func (s *store) isRetired(a clock.Actor) bool {
 	_, retired := (*s.retired.Load())[a]
 	return retired
 }
 
-// bringsLost reports whether an object has a mutation that does not count, of an incarnation that is over. Its sender will
+// hasLostMutation reports whether an object has a mutation that does not count, of an incarnation that is over. Its sender will
 // make that again. Until then no part of it may be taken: what the mutation has replaced would go with nothing in its place.
 // The replicas see to that for incarnations that they still name.
-func (s *space) bringsLost(p *partition, object replica.Packed) bool {
+func (s *store) hasLostMutation(p *partition, object replica.Packed) bool {
 	return object.Brings(func(d clock.Dot) bool {
 		if !s.isRetired(d.Actor) {
 			return false
 		}
-		rec, known := s.seal(d.Actor)
+		rec, known := s.retirement(d.Actor)
 		return known && !rec.Of(p.id).Has(d.Counter)
 	})
 }
 
 // secrets are what tokens are authenticated with, the current one first. They must not be changed.
-func (s *space) secrets() [][]byte {
+func (s *store) secrets() [][]byte {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.facts.Secrets
 }
 
-// holdsLocal says whether a table that is not replicated has keys.
-func (s *space) holdsLocal() bool {
+// hasLocalKeys says whether a table that is not replicated has keys.
+func (s *store) hasLocalKeys() bool {
 	return slices.ContainsFunc(s.sortedTables(), func(t *table) bool { return t.options.Local && slices.ContainsFunc(t.parts[:], (*partition).hasKeys) })
 }
 
 // find returns the partition that a frame names, nil when this node has no such table of this epoch.
-func (s *space) find(id catalogue.PartitionID) *partition {
+func (s *store) find(id catalogue.PartitionID) *partition {
 	if id.Table == "" {
 		return s.catalogue
 	}
@@ -297,7 +297,7 @@ func (s *space) find(id catalogue.PartitionID) *partition {
 }
 
 // replicated returns the partitions of a table that peers hold too; of the catalogue for the empty name.
-func (s *space) replicated(name string, epoch uint64) []*partition {
+func (s *store) replicated(name string, epoch uint64) []*partition {
 	if name == "" {
 		return []*partition{s.catalogue}
 	}
@@ -310,35 +310,35 @@ func (s *space) replicated(name string, epoch uint64) []*partition {
 	return t.parts[:]
 }
 
-// touch notes that p has mutations to send.
-func (s *space) touch(p *partition) {
-	if p.dirty.Swap(true) {
+// markToSend notes that p has mutations to send.
+func (s *store) markToSend(p *partition) {
+	if p.hasOutgoing.Swap(true) {
 		return
 	}
-	s.dirtyMu.Lock()
-	defer s.dirtyMu.Unlock()
-	s.dirty = append(s.dirty, p)
+	s.toSendMu.Lock()
+	defer s.toSendMu.Unlock()
+	s.toSend = append(s.toSend, p)
 }
 
-// takeDirty returns the partitions that have mutations to send, in a fixed order.
-func (s *space) takeDirty() []*partition {
-	s.dirtyMu.Lock()
-	out := s.dirty
-	s.dirty = nil
-	s.dirtyMu.Unlock()
+// takeToSend returns the partitions that have mutations to send, in a fixed order.
+func (s *store) takeToSend() []*partition {
+	s.toSendMu.Lock()
+	out := s.toSend
+	s.toSend = nil
+	s.toSendMu.Unlock()
 	slices.SortFunc(out, func(a, b *partition) int { return catalogue.ComparePartitions(a.id, b.id) })
 	return out
 }
 
 // putBack returns partitions that could not be sent.
-func (s *space) putBack(ps []*partition) {
-	s.dirtyMu.Lock()
-	defer s.dirtyMu.Unlock()
-	s.dirty = append(s.dirty, ps...)
+func (s *store) putBack(ps []*partition) {
+	s.toSendMu.Lock()
+	defer s.toSendMu.Unlock()
+	s.toSend = append(s.toSend, ps...)
 }
 
 // refresh derives the facts that depend on these catalogue keys, and opens and closes tables to match.
-func (s *space) refresh(keys []string) []Event {
+func (s *store) refresh(keys []string) []Event {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var events []Event
@@ -364,11 +364,11 @@ func (s *space) refresh(keys []string) []Event {
 }
 
 // closeLocked takes a table out of the space.
-func (s *space) closeLocked(t *table) {
+func (s *store) closeLocked(t *table) {
 	delete(s.tables, t.name)
 	for _, p := range t.parts {
 		s.place(p, false)
-		p.lingers.Store(0)
+		p.leavingDisk.Store(0)
 	}
 	t.log.Close()
 	s.opened.Add(1)
@@ -384,7 +384,7 @@ func optionsDiffer(table string, f catalogue.TableFact) Event {
 }
 
 // alignLocked opens, replaces or closes the table so that it is what the catalogue says. Tables are replaced, never altered: readers hold them.
-func (s *space) alignLocked(name string) []Event {
+func (s *store) alignLocked(name string) []Event {
 	want, known := s.facts.Tables[name]
 	have, open := s.tables[name]
 	live := known && want.Live
@@ -399,15 +399,15 @@ func (s *space) alignLocked(name string) []Event {
 		s.opened.Add(1)
 		t := newTable(name, want.Epoch, want.Options, s.self)
 		s.changeLogs.Add(t.log)
-		t.shift, t.isKept = want.Shift, want.IsKept()
+		t.storageChange, t.isPersistent = want.Shift, want.IsKept()
 		s.tables[name] = t
 		s.placeTable(t)
-	case live && (have.options != want.Options || have.shift != want.Shift):
+	case live && (have.options != want.Options || have.storageChange != want.Shift):
 		same := *have // the other side's options win; the index that the keys are in stays as it was built here
-		same.options, same.shift, same.isKept = want.Options, want.Shift, want.IsKept()
+		same.options, same.storageChange, same.isPersistent = want.Options, want.Shift, want.IsKept()
 		s.tables[name] = &same
 		s.placeTable(&same)
-		s.rejudge(&same)
+		s.invalidateViews(&same)
 	}
 	return events
 }

@@ -34,7 +34,7 @@ func TestMutationsAreStableSoonAfterAllMembersHaveThem(t *testing.T) {
 	})
 }
 
-func TestMutationsStayUnstableWhileAKnownMemberIsAway(t *testing.T) {
+func TestMutationsStayUnstableWhileAKnownMemberIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b", "c")
 		isolate(c)
@@ -134,7 +134,7 @@ func TestPartiallyConnectedNodesKnowEverythingThroughOthers(t *testing.T) {
 	})
 }
 
-func TestSplitHoldsBothSidesWritesAndReadersSeeNoLoss(t *testing.T) {
+func TestSplitKeepsBothSidesWritesAndReadersSeeNoLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "union", "a", "b", "c")
 		put(t, c.Node("a"), "carts", "k", "x")

@@ -68,7 +68,7 @@ func TestAllJournalsSayHowAConflictHasEnded(t *testing.T) {
 	}
 }
 
-func TestAConflictThatNobodyHasJudgedEndsAsAnyOther(t *testing.T) {
+func TestAConflictThatNobodyHasResolvedEndsAsAnyOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "broken", "a", "b")
 		fork(t, c.Node("a"), "k", "1", "2")
@@ -110,7 +110,7 @@ func TestSettlingLeavesAloneWhatADisabledHandlerDoesNotDecide(t *testing.T) {
 	})
 }
 
-func TestAConflictThatIsShownIsJudgedAndSaysByWhom(t *testing.T) {
+func TestAConflictThatIsShownIsResolvedAndSaysByWhom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "union", "a", "b")
 		fork(t, c.Node("a"), "k", "1", "2")

@@ -32,8 +32,8 @@ type Stats struct {
 	RepairBytes   uint64
 }
 
-// tallies are the counts that the step keeps for Stats.
-type tallies struct {
+// counters are the counts that the step keeps for Stats.
+type counters struct {
 	unconfirmed, behind     atomic.Int64
 	lateBytes               atomic.Int64
 	byLog, byFull, repaired atomic.Uint64
@@ -43,14 +43,14 @@ type tallies struct {
 
 // Stats counts. It never blocks for long, and answers also while the node is not ready. Safe for concurrent use.
 func (e *Engine) Stats() Stats {
-	s := e.core.space
+	s := e.core.store
 	waiting, refused := s.backlog.counts()
 	out := Stats{
 		Watchers: int(s.watches.open.Load()), WatchersOverloaded: s.watches.overloaded.Load(),
-		Unconfirmed: int(s.tallies.unconfirmed.Load()), Behind: int(s.tallies.behind.Load()),
-		Waiting: waiting, Refused: refused, Runs: s.runs.all(), LateBytes: s.tallies.lateBytes.Load(),
-		ShadowEqual: s.tallies.shadowEqual.Load(), ShadowDifferent: s.tallies.shadowDifferent.Load(),
-		RepairsByLog: s.tallies.byLog.Load(), RepairsByFull: s.tallies.byFull.Load(), RepairBytes: s.tallies.repaired.Load(),
+		Unconfirmed: int(s.counters.unconfirmed.Load()), Behind: int(s.counters.behind.Load()),
+		Waiting: waiting, Refused: refused, Runs: s.runs.all(), LateBytes: s.counters.lateBytes.Load(),
+		ShadowEqual: s.counters.shadowEqual.Load(), ShadowDifferent: s.counters.shadowDifferent.Load(),
+		RepairsByLog: s.counters.byLog.Load(), RepairsByFull: s.counters.byFull.Load(), RepairBytes: s.counters.repaired.Load(),
 	}
 	for _, t := range s.sortedTables() {
 		out.Tables = append(out.Tables, e.core.info(t))
@@ -70,15 +70,15 @@ func (o *outgoing) countWindows() {
 			behind++
 		}
 	}
-	o.space.tallies.unconfirmed.Store(int64(most))
-	o.space.tallies.behind.Store(int64(behind))
+	o.store.counters.unconfirmed.Store(int64(most))
+	o.store.counters.behind.Store(int64(behind))
 }
 
 // countRepair notes a completed transfer.
 func (r *repairs) countRepair(full bool) {
 	if full {
-		r.space.tallies.byFull.Add(1)
+		r.store.counters.byFull.Add(1)
 		return
 	}
-	r.space.tallies.byLog.Add(1)
+	r.store.counters.byLog.Add(1)
 }

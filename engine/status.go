@@ -27,18 +27,18 @@ func (e *Engine) Members(context.Context) ([]Member, error) {
 	v := e.core.published.Load()
 	out := []Member{{
 		Name: cfg.Name, Incarnation: cfg.Actor, HTTP: cfg.HTTP, Route: cfg.Route, Self: true, Connected: true, Ready: v.ready,
-		Restarts: cfg.Restarts, Uptime: e.uptime().Round(time.Second).String(), Release: cfg.Release, Disc: v.keeps,
+		Restarts: cfg.Restarts, Uptime: e.uptime().Round(time.Second).String(), Release: cfg.Release, Disc: v.hasDisk,
 		DiskFull: v.diskState&diskLow != 0,
 	}}
 	for _, p := range v.peers {
 		out = append(out, Member{
 			Name: p.name, Incarnation: p.actor, HTTP: p.http, Route: p.route, Connected: true, Ready: p.ready, Restarts: p.restarts,
-			Uptime: cfg.Now().Sub(p.since).Round(time.Second).String(), Release: p.release, Disc: p.disc, DiskFull: p.diskState&diskLow != 0,
+			Uptime: cfg.Now().Sub(p.since).Round(time.Second).String(), Release: p.release, Disc: p.disk, DiskFull: p.diskState&diskLow != 0,
 		})
 	}
 	for _, m := range v.known {
 		if !slices.ContainsFunc(out, func(o Member) bool { return o.Name == m.Name }) {
-			out = append(out, Member{Name: m.Name, Incarnation: m.Actor, HTTP: m.HTTP, Route: m.Route, Release: v.releases[m.Name], Disc: v.discs[m.Actor]})
+			out = append(out, Member{Name: m.Name, Incarnation: m.Actor, HTTP: m.HTTP, Route: m.Route, Release: v.releases[m.Name], Disc: v.hasDiskByActor[m.Actor]})
 		}
 	}
 	slices.SortFunc(out, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
@@ -58,9 +58,9 @@ func (e *Engine) Status(ctx context.Context) (Status, error) {
 	cfg := e.core.cfg
 	out := Status{
 		Name: cfg.Name, Cluster: cfg.Cluster, Actor: cfg.Actor, Ready: e.Ready(), Uptime: e.uptime(), Restarts: cfg.Restarts, Members: members,
-		Findings: e.core.audit.findings.Load(), Release: Release(e.core.space.release.Load()),
+		Findings: e.core.audit.findings.Load(), Release: Release(e.core.store.release.Load()),
 	}
-	for _, t := range e.core.space.servedTables() {
+	for _, t := range e.core.store.servedTables() {
 		info := e.core.info(t)
 		out.Tables++
 		out.Keys += info.Keys

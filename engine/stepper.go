@@ -13,36 +13,36 @@ const (
 	stepInputs = 256
 )
 
-// stepper is what belongs to whoever takes a step: the engine's loop, or the goroutine on which a frame
+// stepState is what belongs to whoever takes a step: the engine's loop, or the goroutine on which a frame
 // has arrived. Inputs leave their queue under its lock, so that they keep their order.
-type stepper struct {
+type stepState struct {
 	mu sync.Mutex // guards what follows, and the Core
 	// ticker is nil before the first step and after the last.
-	ticker *time.Ticker
-	rests  time.Time // until when; zero while ticks come as usual
-	batch  []Input
+	ticker    *time.Ticker
+	idleUntil time.Time // until when; zero while ticks come as usual
+	batch     []Input
 }
 
 // pace has the next tick come after a rest, or soon if there is none.
-func (s *stepper) pace(now time.Time, rest time.Duration) {
+func (s *stepState) pace(now time.Time, rest time.Duration) {
 	switch {
-	case rest > 0 && s.rests.IsZero():
-		s.rests = now.Add(rest)
+	case rest > 0 && s.idleUntil.IsZero():
+		s.idleUntil = now.Add(rest)
 		s.ticker.Reset(rest)
-	case rest <= 0 && s.rests.After(now.Add(TickInterval)):
-		s.endRest()
+	case rest <= 0 && s.idleUntil.After(now.Add(TickInterval)):
+		s.endIdle()
 	}
 }
 
-func (s *stepper) endRest() {
-	s.rests = time.Time{}
+func (s *stepState) endIdle() {
+	s.idleUntil = time.Time{}
 	s.ticker.Reset(TickInterval)
 }
 
 // post hands an input to the step; it waits while the backlog is full.
 func (e *Engine) post(in Input) {
 	e.enqueue(in)
-	e.poke()
+	e.wakeLoop()
 }
 
 func (e *Engine) enqueue(in Input) {
@@ -50,7 +50,7 @@ func (e *Engine) enqueue(in Input) {
 	case e.inputs <- in:
 		return
 	default:
-		e.poke()
+		e.wakeLoop()
 	}
 	select {
 	case e.inputs <- in:
@@ -58,8 +58,8 @@ func (e *Engine) enqueue(in Input) {
 	}
 }
 
-// poke wakes the loop, so that it takes the inputs and sends what local writes have left.
-func (e *Engine) poke() {
+// wakeLoop wakes the loop, so that it takes the inputs and sends what local writes have left.
+func (e *Engine) wakeLoop() {
 	select {
 	case e.wake <- struct{}{}:
 	default:
@@ -71,22 +71,22 @@ func (e *Engine) arrive(from string, lane int, payload []byte, more bool) {
 	e.enqueue(Arrived{From: from, Payload: payload})
 	switch {
 	case more:
-	case lane == LaneFast && e.stepper.mu.TryLock():
+	case lane == LaneFast && e.stepState.mu.TryLock():
 		e.stepLocked(Flush{})
-		e.stepper.mu.Unlock()
+		e.stepState.mu.Unlock()
 	default:
-		e.poke()
+		e.wakeLoop()
 	}
 }
 
 // run steps until the engine closes: inputs as they come, many at a time.
 func (e *Engine) run() {
-	s, ticker := &e.stepper, time.NewTicker(TickInterval)
+	s, ticker := &e.stepState, time.NewTicker(TickInterval)
 	defer ticker.Stop()
 	for in := Input(Tick{}); in != (Leave{}); in = e.next(ticker) {
 		s.mu.Lock()
-		if s.ticker = ticker; in == (Tick{}) && !s.rests.IsZero() {
-			s.endRest()
+		if s.ticker = ticker; in == (Tick{}) && !s.idleUntil.IsZero() {
+			s.endIdle()
 		}
 		e.stepLocked(in)
 		s.mu.Unlock()
@@ -115,7 +115,7 @@ func (e *Engine) next(ticker *time.Ticker) Input {
 
 // stepLocked takes the inputs that wait, and one more.
 func (e *Engine) stepLocked(last Input) {
-	s := &e.stepper
+	s := &e.stepState
 	if s.ticker == nil {
 		return
 	}
@@ -128,9 +128,9 @@ func (e *Engine) stepLocked(last Input) {
 	}
 	clear(s.batch)
 	s.batch = s.batch[:0]
-	s.pace(e.core.now, e.core.rest())
+	s.pace(e.core.now, e.core.idleFor())
 	if e.core.unfinished || len(e.inputs) > 0 {
-		e.poke()
+		e.wakeLoop()
 	}
 	if e.core.published.Load().ready {
 		e.readyOnce.Do(func() { close(e.ready) })

@@ -119,7 +119,7 @@ func (c *cursor) more() bool {
 	}
 	c.size = min(max(firstKeys, 4*c.size), mostKeys)
 	c.page = make([]string, 0, c.size)
-	c.p.look(func(r *replica.Replica) {
+	c.p.view(func(r *replica.Replica) {
 		c.walk(r, c.last)(func(key string) bool {
 			c.page = append(c.page, key)
 			return len(c.page) < c.size

@@ -28,18 +28,18 @@ func (e *Engine) CreateTable(ctx context.Context, name string, o TableOptions) (
 	if err := e.AwaitReady(ctx); err != nil {
 		return TableInfo{}, err
 	}
-	if err := e.bringIn(ctx, asked); err != nil {
+	if err := e.installBuiltin(ctx, asked); err != nil {
 		return TableInfo{}, err
 	}
-	there, _ := e.core.space.tableFact(name)
+	there, _ := e.core.store.tableFact(name)
 	err = e.writeRecord(ctx, func() (clock.Dot, []Event, error) {
 		return e.core.createRecord(name, func(held []replica.Version) ([]byte, error) { return e.core.creationAsked(held, there, o) })
 	})
-	if err != nil && !errors.Is(err, errAsItIs) {
+	if err != nil && !errors.Is(err, errUnchanged) {
 		return TableInfo{}, err
 	}
-	if t, err := e.core.space.table(name); err == nil {
-		if err := e.renewBuiltin(ctx, t); err != nil {
+	if t, err := e.core.store.table(name); err == nil {
+		if err := e.upgradeBuiltin(ctx, t); err != nil {
 			return TableInfo{}, err
 		}
 	}
@@ -47,44 +47,44 @@ func (e *Engine) CreateTable(ctx context.Context, name string, o TableOptions) (
 }
 
 // creationAsked is the record of a table that somebody wants with these options. What is there may have been altered since it was created.
-func (g *ground) creationAsked(held []replica.Version, there catalogue.TableFact, o TableOptions) ([]byte, error) {
-	fact, known := catalogue.TableOf(g.codec.Codec, held)
+func (en *env) creationAsked(held []replica.Version, there catalogue.TableFact, o TableOptions) ([]byte, error) {
+	fact, known := catalogue.TableOf(en.codec.Codec, held)
 	if there.Live && there.Epoch == fact.Epoch {
 		fact.Options = there.Options
 	}
 	if !known || !fact.Live {
-		o, err := g.creatable(o, "create the table with --storage memory")
+		o, err := en.creatable(o, "create the table with --storage memory")
 		if err != nil {
 			return nil, err
 		}
-		return g.creation(held, o)
+		return en.creation(held, o)
 	}
-	if same := asFound(o, fact.Options); fact.Options != same {
-		return nil, fmt.Errorf("%w: it has %s", ErrTableExists, unlike(fact.Options, same))
+	if same := matchedTo(o, fact.Options); fact.Options != same {
+		return nil, fmt.Errorf("%w: it has %s", ErrTableExists, describeDifferences(fact.Options, same))
 	}
-	return nil, errAsItIs
+	return nil, errUnchanged
 }
 
 // creatable are the options of a new table as its record has them, unless the cluster cannot have such a table; see stored.
-func (g *ground) creatable(o TableOptions, instead string) (TableOptions, error) {
-	o, err := g.stored(o, instead)
-	if o = recorded(o); err == nil && (o.Order != "" || o.TTL != "") {
-		err = g.needsFour("a table with an order or a time to live")
+func (en *env) creatable(o TableOptions, instead string) (TableOptions, error) {
+	o, err := en.resolveStorage(o, instead)
+	if o = withoutDefaults(o); err == nil && (o.Order != "" || o.TTL != "") {
+		err = en.requireReleaseFour("a table with an order or a time to live")
 	}
 	return o, err
 }
 
 // creation is the record of a table that is created, where there is none.
-func (g *ground) creation(held []replica.Version, o TableOptions) ([]byte, error) {
-	fact, known := catalogue.TableOf(g.codec.Codec, held)
+func (en *env) creation(held []replica.Version, o TableOptions) ([]byte, error) {
+	fact, known := catalogue.TableOf(en.codec.Codec, held)
 	if known && fact.Live {
-		return nil, errAsItIs
+		return nil, errUnchanged
 	}
-	return g.codec.Encode(catalogue.Table{Epoch: max(fact.Epoch, 1), Live: true, Options: o}), nil
+	return en.codec.Encode(catalogue.Table{Epoch: max(fact.Epoch, 1), Live: true, Options: o}), nil
 }
 
-// errAsItIs ends a decision that changes nothing.
-var errAsItIs = errors.New("the record is as it should be")
+// errUnchanged ends a decision that changes nothing.
+var errUnchanged = errors.New("the record is as it should be")
 
 // DropTable removes a table with all its entries, at all nodes. A drop wins over writes that it has not seen, but
 // it leaves a table of the same name that was created elsewhere and is not known at this node yet.
@@ -108,10 +108,10 @@ func (e *Engine) DropTable(ctx context.Context, name string) error {
 
 // dropHandlers deletes the handler and the shadow of a table that is gone, which would else apply to a table of the
 // same name and epoch that was created elsewhere. Records of a later table stay.
-func (g *ground) dropHandlers(table string) {
+func (en *env) dropHandlers(table string) {
 	var keys []string
-	g.space.mu.RLock()
-	facts := g.space.facts
+	en.store.mu.RLock()
+	facts := en.store.facts
 	if h, has := facts.Handlers[table]; has && h.Active.TableEpoch < facts.Tables[table].Epoch {
 		keys = append(keys, catalogue.KeyHandler+table)
 	}
@@ -119,17 +119,17 @@ func (g *ground) dropHandlers(table string) {
 		keys = append(keys, catalogue.KeyShadow+table)
 	}
 	epoch := facts.Tables[table].Epoch
-	g.space.mu.RUnlock()
+	en.store.mu.RUnlock()
 	for _, key := range keys {
-		_, events, err := g.decideCatalogue(key, g.stamp(), func(held []replica.Version) ([]byte, error) {
-			_, hasHandler := catalogue.HandlersOf(g.codec.Codec, held, epoch)
-			if _, hasShadow := catalogue.ShadowOf(g.codec.Codec, held, epoch); hasHandler || hasShadow {
-				return nil, errAsItIs
+		_, events, err := en.decideCatalogue(key, en.stamp(), func(held []replica.Version) ([]byte, error) {
+			_, hasHandler := catalogue.HandlersOf(en.codec.Codec, held, epoch)
+			if _, hasShadow := catalogue.ShadowOf(en.codec.Codec, held, epoch); hasHandler || hasShadow {
+				return nil, errUnchanged
 			}
 			return nil, nil
 		})
-		if !errors.Is(err, errAsItIs) {
-			g.reportWritten(events, err)
+		if !errors.Is(err, errUnchanged) {
+			en.reportWritten(events, err)
 		}
 	}
 }
@@ -159,7 +159,7 @@ func (e *Engine) Tables(ctx context.Context) ([]TableInfo, error) {
 		return nil, err
 	}
 	out := []TableInfo{}
-	for _, t := range e.core.space.servedTables() {
+	for _, t := range e.core.store.servedTables() {
 		out = append(out, e.core.info(t))
 	}
 	return out, nil
@@ -174,15 +174,15 @@ func (e *Engine) Table(ctx context.Context, name string) (TableInfo, error) {
 	return e.core.info(t), nil
 }
 
-func (s *space) tableFact(name string) (catalogue.TableFact, bool) {
+func (s *store) tableFact(name string) (catalogue.TableFact, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	f, ok := s.facts.Tables[name]
 	return f, ok
 }
 
-func (g *ground) info(t *table) TableInfo {
-	s, now := g.space, g.time()
+func (en *env) info(t *table) TableInfo {
+	s, now := en.store, en.time()
 	s.mu.RLock()
 	out := TableInfo{Name: t.name, Epoch: t.epoch, Options: t.options, RejectedOptions: slices.Clone(s.facts.Tables[t.name].Rejected)}
 	if r, ok := s.facts.Handler(t.name, t.epoch, t.options.Handler); ok {
@@ -198,7 +198,7 @@ func (g *ground) info(t *table) TableInfo {
 	}
 	s.mu.RUnlock()
 	for _, p := range t.parts {
-		p.look(func(r *replica.Replica) {
+		p.view(func(r *replica.Replica) {
 			out.Keys += r.Len() - r.NumEnded(now)
 			out.Bytes += r.Bytes()
 			out.Conflicts += t.numConflicts(r)
@@ -231,18 +231,18 @@ func (e *Engine) writeRecord(ctx context.Context, write func() (clock.Dot, []Eve
 		return err
 	}
 	e.core.report(events...)
-	return e.awaitRecord(ctx, waitDot{p: e.core.space.catalogue, dot: dot})
+	return e.awaitRecord(ctx, waitDot{p: e.core.store.catalogue, dot: dot})
 }
 
 // awaitRecord waits until all connected members have these records of the catalogue.
 func (e *Engine) awaitRecord(ctx context.Context, dots ...waitDot) error {
-	e.poke()
+	e.wakeLoop()
 	_, err := e.awaitWaiter(ctx, &waiter{dots: dots, level: AckAll, timeout: e.core.cfg.AckTimeout})
 	return err
 }
 
-// unlike lists the options that differ from others: what these say, and what the others say.
-func unlike(o, others TableOptions) string {
+// describeDifferences lists the options that differ from others: what these say, and what the others say.
+func describeDifferences(o, others TableOptions) string {
 	var out []string
 	theirs := strings.Fields(others.String())
 	for i, ours := range strings.Fields(o.String()) {

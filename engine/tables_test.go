@@ -56,7 +56,7 @@ func TestBothSidesOfASplitCreateOneTable(t *testing.T) {
 	})
 }
 
-func TestOptionsOfTheEarlierCreatorHoldAfterASplit(t *testing.T) {
+func TestOptionsOfTheEarlierCreatorWinAfterASplit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a", "b", "c")
@@ -80,7 +80,7 @@ func TestOptionsOfTheEarlierCreatorHoldAfterASplit(t *testing.T) {
 	})
 }
 
-func TestDataOfASideThatCreatedTheTableLocalSpreadsWhenReplicatedOptionsHold(t *testing.T) {
+func TestDataOfASideThatCreatedTheTableLocalSpreadsWhenReplicatedOptionsWin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a", "b")
@@ -144,7 +144,7 @@ func TestConcurrentReCreationWinsOverADrop(t *testing.T) {
 
 func TestWriteToATableThatAPeerDoesNotKnowYetIsRepairedAndAcknowledged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openPatient(t, "a", "b")
+		c := openWithoutSuspicion(t, "a", "b")
 		c.Net().CutLink("a", "b")
 		_, err := c.Node("a").CreateTable(t.Context(), "late", engine.TableOptions{})
 		require.ErrorIs(t, err, engine.ErrNotAcknowledged)

@@ -15,8 +15,8 @@ import (
 const tagCheck = 8
 
 // appendTag writes a tag into b, which is empty.
-func appendTag(b []byte, t *table, key string, standing replica.VersionTag) []byte {
-	b = append(append(b, backend.TagVersion), standing...)
+func appendTag(b []byte, t *table, key string, current replica.VersionTag) []byte {
+	b = append(append(b, backend.TagVersion), current...)
 	return binary.BigEndian.AppendUint64(b, checkTag(t, key, b))
 }
 
@@ -32,9 +32,9 @@ func readTag(t *table, key string, tag []byte) (replica.VersionTag, error) {
 	if binary.BigEndian.Uint64(check) != checkTag(t, key, body) {
 		return "", fmt.Errorf("%w (it was read from another key or table)", ErrBadContext)
 	}
-	standing, err := replica.ParseVersionTag(body[1:])
+	current, err := replica.ParseVersionTag(body[1:])
 	if err != nil {
 		return "", fmt.Errorf("%w (%w)", ErrBadContext, err)
 	}
-	return standing, nil
+	return current, nil
 }

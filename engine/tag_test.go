@@ -70,7 +70,7 @@ func TestConditionOfWhatWasDeletedMeanwhileIsRefused(t *testing.T) {
 	})
 }
 
-func TestTagIsNoContext(t *testing.T) {
+func TestTagIsNotAContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
 		put(t, c.Node("a"), "carts", "k", "1")
@@ -87,7 +87,7 @@ func TestNodeAsksForWhatAWriterHasReadBeforeItRefuses(t *testing.T) {
 	for name, reads := range map[string]func(string) string{"token": func(s string) string { return s }, "tag": engine.Tag} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := openPatient(t, "a", "b", "c")
+				c := openWithoutSuspicion(t, "a", "b", "c")
 				put(t, c.Node("a"), "carts", "k", "1")
 				c.Net().CutLink("b", "a")
 				put(t, c.Node("b"), "carts", "k", "2", engine.WithAck(engine.AckLocal))
@@ -103,7 +103,7 @@ func TestNodeAsksForWhatAWriterHasReadBeforeItRefuses(t *testing.T) {
 
 func TestConditionOnWhatNobodyHasIsRefusedSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openPatient(t, "a", "b", "c")
+		c := openWithoutSuspicion(t, "a", "b", "c")
 		k := homedAt(t, c, "c")
 		put(t, c.Node("a"), "carts", k, "1")
 		c.Net().Cut([]string{"b"}, []string{"a", "c"})
@@ -117,7 +117,7 @@ func TestConditionOnWhatNobodyHasIsRefusedSoon(t *testing.T) {
 	})
 }
 
-func TestTokensGoOnAsInTheFirstReleaseUntilAllMembersKnowTags(t *testing.T) {
+func TestTokensWorkAsInTheFirstReleaseUntilAllMembersKnowTags(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := upgraded(t)
 		create(t, c.Node("a"), "carts", "")

@@ -27,8 +27,8 @@ const (
 )
 
 // token writes what a reader has seen of a key, and which versions stood there, given sorted by dot.
-func (c *Core) token(t *table, key string, seen clock.Context, standing []replica.Version) string {
-	return c.tokenOf(t, key, appendLastDots(make([]clock.Dot, 0, usualActors), seen), standing)
+func (c *Core) token(t *table, key string, seen clock.Context, current []replica.Version) string {
+	return c.tokenOf(t, key, appendLastDots(make([]clock.Dot, 0, usualActors), seen), current)
 }
 
 // appendLastDots appends a context as the last dot of each actor, sorted.
@@ -41,16 +41,16 @@ func appendLastDots(dots []clock.Dot, seen clock.Context) []clock.Dot {
 }
 
 // tokenOf is token for a context in that form.
-func (c *Core) tokenOf(t *table, key string, seen []clock.Dot, standing []replica.Version) string {
-	secrets := c.space.secrets()
+func (c *Core) tokenOf(t *table, key string, seen []clock.Dot, current []replica.Version) string {
+	secrets := c.store.secrets()
 	if len(secrets) == 0 {
 		return "" // nobody is ready yet, and nobody reads
 	}
 	var tag []byte
-	if c.space.understands(releaseTwo) {
-		tag = appendTag(make([]byte, 0, 64), t, key, replica.VersionTagOf(standing))
+	if c.store.understands(releaseTwo) {
+		tag = appendTag(make([]byte, 0, 64), t, key, replica.VersionTagOf(current))
 	}
-	return backend.JoinContext(tag, c.space.signer.appendToken(make([]byte, 0, 192), secrets[0], t, key, seen))
+	return backend.JoinContext(tag, c.store.signer.appendToken(make([]byte, 0, 192), secrets[0], t, key, seen))
 }
 
 // appendToken writes a token into b, which is empty.
@@ -82,22 +82,22 @@ func (c *Core) readSeen(t *table, key, text string) (seen replica.Precondition, 
 	case tag != nil && c.cfg.Release < releaseTwo:
 		return seen, fmt.Errorf("%w (not a token)", ErrBadContext)
 	case tag != nil:
-		standing, err := readTag(t, key, tag)
-		seen.Standing = &standing
+		current, err := readTag(t, key, tag)
+		seen.Standing = &current
 		if err != nil || token == nil {
 			return seen, err
 		}
 	}
-	seen.Whole = seen.Standing == nil && c.space.understands(releaseTwo)
-	seen.Context, err = c.space.signer.openToken(c.space.secrets(), t, key, token)
+	seen.Whole = seen.Standing == nil && c.store.understands(releaseTwo)
+	seen.Context, err = c.store.signer.openToken(c.store.secrets(), t, key, token)
 	if !t.options.Local { // its versions keep the names of incarnations that are over everywhere else
-		seen.Over = c.space.takeRetired(seen.Context)
+		seen.Over = c.store.takeRetired(seen.Context)
 	}
 	return seen, err
 }
 
 // takeRetired takes out of a context what no clock names any more, and returns it.
-func (s *space) takeRetired(seen clock.Context) clock.Context {
+func (s *store) takeRetired(seen clock.Context) clock.Context {
 	over := clock.Context{}
 	maps.DeleteFunc(seen, func(a clock.Actor, n uint64) bool {
 		if s.isRetired(a) {

@@ -66,8 +66,8 @@ func FuzzTokenIsReadOrRefused(f *testing.F) {
 	f.Fuzz(func(t *testing.T, entries []byte) {
 		body := binary.BigEndian.AppendUint64([]byte{tokenVersion}, tokenBinding(tokenTable(), "k"))
 		body = append(body, entries...)
-		sealed := base64.RawURLEncoding.EncodeToString(append(body, authenticate(tokenSecret(), body)...))
-		for _, token := range []string{sealed, string(entries), base64.RawURLEncoding.EncodeToString(entries)} {
+		isRecorded := base64.RawURLEncoding.EncodeToString(append(body, authenticate(tokenSecret(), body)...))
+		for _, token := range []string{isRecorded, string(entries), base64.RawURLEncoding.EncodeToString(entries)} {
 			seen, err := decodeToken([][]byte{tokenSecret()}, tokenTable(), "k", token)
 			if err != nil {
 				require.ErrorIs(t, err, ErrBadContext)

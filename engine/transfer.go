@@ -15,12 +15,12 @@ import (
 const (
 	// questionBytes is the size of a question about a chunk.
 	questionBytes = 32 << 10
-	// transferPatience is how long nothing may arrive before a transfer is given up.
-	transferPatience = 5 * time.Second
-	// leavingPatience is that time with a member which is about to go: it does not wait for many tries.
-	leavingPatience = 2 * time.Second
-	// lossPatience is how long an unanswered request may be kept alive by what else arrives from the same peer, and how long a served transfer is remembered.
-	lossPatience = time.Minute
+	// transferTimeout is how long nothing may arrive before a transfer is given up.
+	transferTimeout = 5 * time.Second
+	// leavingTransferTimeout is that time with a member which is about to go: it does not wait for many tries.
+	leavingTransferTimeout = 2 * time.Second
+	// maxTransferIdle is how long an unanswered request may be kept alive by what else arrives from the same peer, and how long a served transfer is remembered.
+	maxTransferIdle = time.Minute
 	// noMoreSteps is the step of a pull that asks nothing.
 	noMoreSteps = math.MaxUint64
 	// maxTransfers bounds the transfers that this node takes at a time.
@@ -29,24 +29,24 @@ const (
 
 // repairs is the state of anti-entropy: what this node takes from peers, and what it serves them.
 type repairs struct {
-	*ground
+	*env
 
-	members  *membership
-	boot     *boot
-	closing  *closing
-	outgoing *outgoing
-	waiting  *waiting
-	audit    *audit
-	catchUps *catchUps
+	members    *membership
+	boot       *boot
+	retirement *retirement
+	outgoing   *outgoing
+	ackTracker *ackTracker
+	audit      *audit
+	catchUps   *catchUps
 
-	next    uint64 // transfer
-	sent    uint64 // chunks
-	taking  map[catalogue.PartitionID]*transfer
-	serving map[servedID]*served
-	// given are the served transfers whose last chunk is on its way.
-	given map[servedID]*served
+	next     uint64 // transfer
+	sent     uint64 // chunks
+	incoming map[catalogue.PartitionID]*transfer
+	serving  map[servedID]*servedTransfer
+	// finishing are the served transfers whose last chunk is on its way.
+	finishing map[servedID]*servedTransfer
 	// due are the served transfers with a question to answer, in their turn.
-	due []*served
+	due []*servedTransfer
 	// arrived are the transfers with a chunk to take, in their turn.
 	arrived []*transfer
 	losses  losses
@@ -66,25 +66,25 @@ type transfer struct {
 }
 
 func newRepairs() repairs {
-	return repairs{taking: map[catalogue.PartitionID]*transfer{}, serving: map[servedID]*served{}, given: map[servedID]*served{}}
+	return repairs{incoming: map[catalogue.PartitionID]*transfer{}, serving: map[servedID]*servedTransfer{}, finishing: map[servedID]*servedTransfer{}}
 }
 
-// take starts a transfer of what this node's partition lacks, unless one is under way.
-func (r *repairs) take(from clock.Actor, p *partition, full bool) {
-	if _, busy := r.taking[p.id]; busy || len(r.taking) >= maxTransfers {
+// startTransfer starts a transfer of what this node's partition lacks, unless one is under way.
+func (r *repairs) startTransfer(from clock.Actor, p *partition, full bool) {
+	if _, busy := r.incoming[p.id]; busy || len(r.incoming) >= maxTransfers {
 		return
 	}
 	r.next++
 	t := &transfer{p: p, peer: from, id: r.next, alive: r.now}
 	var have clock.Clock
-	p.change(func(rep *replica.Replica) {
+	p.update(func(rep *replica.Replica) {
 		if t.intake = rep.Begin(); rep.IsVague() {
 			full = true
 		} else {
 			have = rep.Clock()
 		}
 	})
-	r.taking[p.id] = t
+	r.incoming[p.id] = t
 	r.ask(t, pullFrame{Full: full, Clock: have.AppendBinary(nil)})
 }
 
@@ -93,14 +93,14 @@ func (r *repairs) ask(t *transfer, f pullFrame) {
 	t.step++
 	t.asked = r.now
 	var q replica.Question
-	t.p.change(func(rep *replica.Replica) { q = rep.Ask(t.intake, questionBytes) })
+	t.p.update(func(rep *replica.Replica) { q = rep.Ask(t.intake, questionBytes) })
 	f.ID, f.Xfer, f.Step, f.Question = t.p.id, t.id, t.step, q.AppendBinary(nil)
 	r.send(t.peer, LaneFast, r.codec.frame(framePull, f))
 }
 
 // onChunk keeps a chunk until its turn. With the last one of a full transfer this node's clock grows, never before.
 func (r *repairs) onChunk(from clock.Actor, f chunkFrame) error {
-	t, ok := r.taking[f.ID]
+	t, ok := r.incoming[f.ID]
 	if !ok || t.peer != from || t.id != f.Xfer || t.step != f.Step || t.chunk != nil {
 		return nil
 	}
@@ -123,7 +123,7 @@ func (r *repairs) takeArrived() bool {
 	}
 	t := r.arrived[0]
 	r.arrived = r.arrived[1:]
-	if r.taking[t.p.id] != t {
+	if r.incoming[t.p.id] != t {
 		return true
 	}
 	f := *t.chunk
@@ -136,7 +136,7 @@ func (r *repairs) takeArrived() bool {
 
 // takeStep takes a chunk and asks for the next, or ends the transfer.
 func (r *repairs) takeStep(t *transfer, f chunkFrame) error {
-	if f.Gone || f.Same || r.space.find(f.ID) != t.p || r.isFrozen(t.p) || !r.closing.knowsSeals(t.peer, f.Seals) {
+	if f.Gone || f.Same || r.store.find(f.ID) != t.p || r.isFrozen(t.p) || !r.retirement.knowsRetirementsOf(t.peer, f.Retirements) {
 		r.endTransfer(t, f.Same)
 		return nil
 	}
@@ -146,9 +146,9 @@ func (r *repairs) takeStep(t *transfer, f chunkFrame) error {
 		r.endTransfer(t, false)
 	case err != nil:
 		r.endTransfer(t, false)
-		return r.ownActor(err)
+		return r.restartIfOwnActor(err)
 	case done:
-		r.askNoMore(t)
+		r.sendFinalAck(t)
 		r.finishTransfer(t)
 	default:
 		r.ask(t, pullFrame{})
@@ -156,8 +156,8 @@ func (r *repairs) takeStep(t *transfer, f chunkFrame) error {
 	return nil
 }
 
-// askNoMore tells the peer that its last chunk has arrived. To a node that does not know this it is a question out of turn, which has no effect.
-func (r *repairs) askNoMore(t *transfer) {
+// sendFinalAck tells the peer that its last chunk has arrived. To a node that does not know this it is a question out of turn, which has no effect.
+func (r *repairs) sendFinalAck(t *transfer) {
 	f := pullFrame{ID: t.p.id, Xfer: t.id, Step: noMoreSteps, Question: replica.Question{}.AppendBinary(nil)}
 	r.send(t.peer, LaneFast, r.codec.frame(framePull, f))
 }
@@ -165,8 +165,8 @@ func (r *repairs) askNoMore(t *transfer) {
 // extendTransfers gives the transfers from a peer more time: it is alive, and the link may be slow. Questions are answered in their turn, so one that was
 // overtaken by much younger ones is lost all the same.
 func (r *repairs) extendTransfers(from clock.Actor) {
-	for _, t := range r.taking {
-		if t.peer == from && r.now.Sub(t.asked) < lossPatience && r.members.peers[from].answered.Sub(t.asked) < transferPatience {
+	for _, t := range r.incoming {
+		if t.peer == from && r.now.Sub(t.asked) < maxTransferIdle && r.members.peers[from].answered.Sub(t.asked) < transferTimeout {
 			t.alive = r.now
 		}
 	}
@@ -177,30 +177,30 @@ func (r *repairs) takeChunk(t *transfer, f chunkFrame) (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if slices.ContainsFunc(answer.Delta.Objects, func(object replica.Packed) bool { return r.space.bringsLost(t.p, object) }) {
+	if slices.ContainsFunc(answer.Delta.Objects, func(object replica.Packed) bool { return r.store.hasLostMutation(t.p, object) }) {
 		return false, replica.ErrStale
 	}
 	t.keys += len(answer.Delta.Objects)
-	answer.Delta = answer.Delta.Without(r.space.isRetired)
+	answer.Delta = answer.Delta.Without(r.store.isRetired)
 	if answer.Clock != nil {
-		r.closing.dropRetired(answer.Clock)
+		r.retirement.dropRetired(answer.Clock)
 	}
-	r.space.tallies.repaired.Add(uint64(len(f.Answer)))
+	r.store.counters.repaired.Add(uint64(len(f.Answer)))
 	var changed []string
-	t.p.change(func(rep *replica.Replica) {
+	t.p.update(func(rep *replica.Replica) {
 		before := rep.NumConflicts()
 		changed, done, err = rep.Take(t.intake, answer)
-		changed = r.outgoing.concerning(t.p, changed, before+rep.NumConflicts())
+		changed = r.outgoing.relevantKeys(t.p, changed, before+rep.NumConflicts())
 	})
 	r.outgoing.changed(t.p, changed)
-	r.closing.madeAgain(t.p, t.intake.MadeAgain())
+	r.retirement.sendReissued(t.p, t.intake.MadeAgain())
 	return done, err
 }
 
 // finishTransfer notes that the partition has what the peer had.
 func (r *repairs) finishTransfer(t *transfer) {
 	t.p.witness(t.peer, t.intake.Clock())
-	t.p.tidy()
+	t.p.stripContexts()
 	r.countRepair(t.intake.IsFull())
 	r.report(Event{
 		Kind: EventRepaired, Table: t.p.id.Table, Peer: t.peer.Short(),
@@ -218,41 +218,41 @@ func (r *repairs) endTransfer(t *transfer, complete bool) {
 	if !r.boot.ready {
 		r.boot.pulled[t.p] = t.peer
 	}
-	if t.p == r.space.catalogue {
+	if t.p == r.store.catalogue {
 		r.syncSoon()
 	}
 	r.boot.advance()
 }
 
 func (r *repairs) forgetTransfer(t *transfer) {
-	delete(r.taking, t.p.id)
-	t.p.change(func(rep *replica.Replica) { rep.Abandon(t.intake) })
+	delete(r.incoming, t.p.id)
+	t.p.update(func(rep *replica.Replica) { rep.Abandon(t.intake) })
 }
 
 // dropTransfers forgets the transfers with a member that is gone.
 func (r *repairs) dropTransfers(member clock.Actor) {
 	r.forgetTransfers(func(t *transfer) bool { return t.peer == member })
-	r.forgetServed(func(s *served) bool { return s.id.to == member })
+	r.forgetServed(func(s *servedTransfer) bool { return s.id.to == member })
 }
 
 // expireTransfers gives up transfers whose peer does not answer; the next round tries again.
 func (r *repairs) expireTransfers() {
-	r.forgetTransfers(func(t *transfer) bool { return t.chunk == nil && r.now.Sub(t.alive) > r.patienceWith(t.peer) })
-	r.forgetServed(func(s *served) bool { return s.answer == nil && r.now.After(s.deadline) })
+	r.forgetTransfers(func(t *transfer) bool { return t.chunk == nil && r.now.Sub(t.alive) > r.timeoutFor(t.peer) })
+	r.forgetServed(func(s *servedTransfer) bool { return s.answer == nil && r.now.After(s.deadline) })
 	for _, p := range r.members.sorted {
-		p.chunks.free(func(f windowFrame) bool { return r.now.Sub(f.at) > lossPatience })
+		p.chunks.free(func(f windowFrame) bool { return r.now.Sub(f.at) > maxTransferIdle })
 	}
 }
 
-func (r *repairs) patienceWith(member clock.Actor) time.Duration {
+func (r *repairs) timeoutFor(member clock.Actor) time.Duration {
 	if p, ok := r.members.peers[member]; ok && p.hello.Leaving {
-		return leavingPatience
+		return leavingTransferTimeout
 	}
-	return transferPatience
+	return transferTimeout
 }
 
 func (r *repairs) forgetTransfers(which func(*transfer) bool) {
-	for _, t := range r.taking {
+	for _, t := range r.incoming {
 		if which(t) {
 			r.forgetTransfer(t)
 		}

@@ -63,18 +63,18 @@ func TestMutationsAreAcknowledgedBeforeAllChunksAreTaken(t *testing.T) {
 	done := (&replica.Answer{Stage: replica.StageDone}).AppendBinary(nil)
 	var ins []Input
 	for _, p := range s.core().everyPartition()[1:] {
-		s.core().repair.take(peer, p, false)
-		ins = append(ins, arrived(frameChunk, chunkFrame{ID: p.id, Xfer: s.core().repair.taking[p.id].id, Step: 1, Answer: done}))
+		s.core().repair.startTransfer(peer, p, false)
+		ins = append(ins, arrived(frameChunk, chunkFrame{ID: p.id, Xfer: s.core().repair.incoming[p.id].id, Step: 1, Answer: done}))
 	}
 	ins = append(ins, arrived(frameMutations, mutationsFrame{Sequence: 1}))
 	sent := kinds(s.core().Step(s.now, append(ins, ins[0])...))
 	require.Equal(t, 1, sent[frameAck])
-	require.Len(t, s.core().repair.taking, Partitions-1, "one was taken")
+	require.Len(t, s.core().repair.incoming, Partitions-1, "one was taken")
 	for steps := 0; s.core().unfinished; steps++ {
 		require.Less(t, steps, 100)
 		s.core().Step(s.now)
 	}
-	require.Empty(t, s.core().repair.taking)
+	require.Empty(t, s.core().repair.incoming)
 }
 
 func TestRepairUnderWayToAMemberIsBoundedInBytes(t *testing.T) {
@@ -99,16 +99,16 @@ func TestRepairUnderWayToAMemberIsBoundedInBytes(t *testing.T) {
 		if len(bulk) > 0 {
 			toB, bulk = append(toB, bulk[0]), bulk[1:]
 		}
-		underWay := 0
+		inFlight := 0
 		for _, in := range bulk {
-			underWay += len(in.(Arrived).Payload)
+			inFlight += len(in.(Arrived).Payload)
 		}
-		require.Less(t, underWay, windowBytes+2*large)
+		require.Less(t, inFlight, windowBytes+2*large)
 		toA, _ = arrivals(b, b.step(toB...))
 		toB = nil
 	}
-	require.Equal(t, 3*Partitions, b.core().info(b.core().space.sortedTables()[0]).Keys)
-	require.Empty(t, a.core().repair.given, "the last chunks are known to have arrived")
+	require.Equal(t, 3*Partitions, b.core().info(b.core().store.sortedTables()[0]).Keys)
+	require.Empty(t, a.core().repair.finishing, "the last chunks are known to have arrived")
 }
 
 // arrivals are the frames among the effects of one node as another receives them, by lane.
@@ -128,12 +128,12 @@ func arrivals(from *solo, effects []Effect) (small, bulk []Input) {
 }
 
 func TestNodeThatLeavesHandsOverThoughQuestionsAreLost(t *testing.T) {
-	f := newFew(t, "a", "b")
+	f := newTestCluster(t, "a", "b")
 	f.run(6 * time.Second)
 	f.create("a", "carts", TableOptions{})
 	f.run(time.Second)
 	pulls := 0
-	f.keep = func(_, _ string, e Transmit) bool {
+	f.deliver = func(_, _ string, e Transmit) bool {
 		kind := FrameName(e.Payload)
 		if kind == "pull" {
 			pulls++

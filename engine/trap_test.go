@@ -258,7 +258,7 @@ func manyTraps(t *testing.T, c *enginetest.Cluster) {
 	require.Zero(t, c.Count(engine.EventTrap))
 }
 
-func TestOfMergersThatTrapAtOneMomentOneRestarts(t *testing.T) {
+func TestOfMergersThatTrapAtTheSameTimeOneRestarts(t *testing.T) {
 	for _, delay := range []time.Duration{5 * time.Millisecond, 200 * time.Millisecond} { // with the longer one they trap before they hear of each other
 		synctest.Test(t, func(t *testing.T) {
 			c := open(t, "trap", "a", "b", "c")
@@ -274,7 +274,7 @@ func TestOfMergersThatTrapAtOneMomentOneRestarts(t *testing.T) {
 	}
 }
 
-func TestOfTwoNodesThatTrapAtOneMomentAtMostOneExits(t *testing.T) {
+func TestOfTwoNodesThatTrapAtTheSameTimeAtMostOneExits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		for _, name := range []string{"a", "b"} {

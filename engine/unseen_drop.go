@@ -71,13 +71,13 @@ func creationsIn(c record.Codec, versions []replica.Version) (out []creation) {
 
 // createRecord adds the record that decide returns beside the table's other records: overwriting them would hide
 // a creation whose table has not been moved yet.
-func (g *ground) createRecord(name string, decide decision) (dot clock.Dot, events []Event, err error) {
-	key, id, now := catalogue.KeyTable+name, g.cfg.Actor.Bytes(), g.stamp()
-	events, err = g.changeCatalogue([]string{key}, func(r *replica.Replica) error {
+func (en *env) createRecord(name string, decide decision) (dot clock.Dot, events []Event, err error) {
+	key, id, now := catalogue.KeyTable+name, en.cfg.Actor.Bytes(), en.stamp()
+	events, err = en.changeCatalogue([]string{key}, func(r *replica.Replica) error {
 		value, err := decide(replica.Canonical(r.Get(key)))
 		if err == nil {
 			// The logical part tells creations of the same millisecond apart, of this node and of others.
-			logical := uint16(xxh3.Hash(id[:]) + r.Entry(g.cfg.Actor).Max())
+			logical := uint16(xxh3.Hash(id[:]) + r.Entry(en.cfg.Actor).Max())
 			dot = r.AddSibling(key, replica.Version{Stamp: now | clock.Timestamp(logical), Value: value})
 		}
 		return err
@@ -88,28 +88,28 @@ func (g *ground) createRecord(name string, decide decision) (dot clock.Dot, even
 // carriedCreation is the record of a table that this node created while it was standalone. If the cluster has that
 // name, its options apply, but keys that are carried over get a creation of their own: a drop may be on its way that
 // knows only the cluster's table.
-func (g *ground) carriedCreation(held []replica.Version, o TableOptions, hasKeys bool) ([]byte, error) {
-	if fact, _ := catalogue.TableOf(g.codec.Codec, held); fact.Live && hasKeys {
-		return g.codec.Encode(fact.Table), nil
+func (en *env) carriedCreation(held []replica.Version, o TableOptions, hasKeys bool) ([]byte, error) {
+	if fact, _ := catalogue.TableOf(en.codec.Codec, held); fact.Live && hasKeys {
+		return en.codec.Encode(fact.Table), nil
 	}
-	return g.creation(held, o)
+	return en.creation(held, o)
 }
 
 // dropRecord overwrites all records of a table with the tombstone that decide returns, and lists the creations
 // that this removes.
-func (g *ground) dropRecord(name string, decide decision) (dot clock.Dot, events []Event, err error) {
-	key, listKey, now := catalogue.KeyTable+name, catalogue.KeyRemoved+name, g.stamp()
-	events, err = g.changeCatalogue([]string{listKey, key}, func(r *replica.Replica) error {
+func (en *env) dropRecord(name string, decide decision) (dot clock.Dot, events []Event, err error) {
+	key, listKey, now := catalogue.KeyTable+name, catalogue.KeyRemoved+name, en.stamp()
+	events, err = en.changeCatalogue([]string{listKey, key}, func(r *replica.Replica) error {
 		held := replica.Canonical(r.Get(key))
 		tombstone, err := decide(held)
 		if err != nil {
 			return err
 		}
-		removed := removedIn(g.codec.Codec, r.Get(listKey))
-		for _, c := range creationsIn(g.codec.Codec, held) {
+		removed := removedIn(en.codec.Codec, r.Get(listKey))
+		for _, c := range creationsIn(en.codec.Codec, held) {
 			removed = append(removed, c.stamp)
 		}
-		list := g.codec.Encode(removed[max(0, len(removed)-maxRemoved):])
+		list := en.codec.Encode(removed[max(0, len(removed)-maxRemoved):])
 		if _, err := r.Write(replica.Write{Key: listKey, Value: list, Now: now}); err != nil {
 			return err
 		}
@@ -144,7 +144,7 @@ type survivor struct {
 }
 
 // learnTableLocked does what a change of a table's record means for the open table.
-func (s *space) learnTableLocked(name string) (events []Event) {
+func (s *store) learnTableLocked(name string) (events []Event) {
 	key := catalogue.KeyTable + name
 	versions := replica.Canonical(s.catalogue.versions(key)) // read once: the record may change meanwhile
 	old, survives := s.survivorLocked(name, versions)
@@ -169,7 +169,7 @@ func (s *space) learnTableLocked(name string) (events []Event) {
 
 // survivorLocked returns the open table if a later epoch has won, and one of the creations that the table had until
 // now was not dropped.
-func (s *space) survivorLocked(name string, versions []replica.Version) (_ survivor, survives bool) {
+func (s *store) survivorLocked(name string, versions []replica.Version) (_ survivor, survives bool) {
 	t, isOpen := s.tables[name]
 	next, _ := catalogue.TableOf(s.codec, versions)
 	if !isOpen || next.Epoch <= t.epoch {
@@ -178,8 +178,8 @@ func (s *space) survivorLocked(name string, versions []replica.Version) (_ survi
 	removed := removedIn(s.codec, s.catalogue.versions(catalogue.KeyRemoved+name))
 	for _, c := range creationsIn(s.codec, versions) {
 		isOurs := slices.ContainsFunc(s.creations[name], func(own creation) bool { return own.stamp == c.stamp })
-		seal, _ := s.facts.Seal(c.actor) // all that a retired actor wrote has been overwritten
-		if isOurs && !seal.Retired && !slices.Contains(removed, c.stamp) {
+		retirement, _ := s.facts.Seal(c.actor) // all that a retired actor wrote has been overwritten
+		if isOurs && !retirement.Retired && !slices.Contains(removed, c.stamp) {
 			return s.withHandlersLocked(survivor{table: t, to: next.Epoch, created: c.stamp}), true
 		}
 	}
@@ -188,7 +188,7 @@ func (s *space) survivorLocked(name string, versions []replica.Version) (_ survi
 
 // withHandlersLocked adds the table's handlers and shadow. It prefers the facts, which do not have yet what has
 // arrived together with the drop: the dropped table's handlers may have the same epoch.
-func (s *space) withHandlersLocked(t survivor) survivor {
+func (s *store) withHandlersLocked(t survivor) survivor {
 	h, has := s.facts.Handlers[t.name]
 	if h.Active.TableEpoch > t.epoch {
 		h, has = catalogue.HandlersOf(s.codec, s.catalogue.versions(catalogue.KeyHandler+t.name), t.epoch)
@@ -204,7 +204,7 @@ func (s *space) withHandlersLocked(t survivor) survivor {
 }
 
 // recreateLocked adds the records of a table for its new epoch, and returns the new version of its own record.
-func (s *space) recreateLocked(t survivor) replica.Version {
+func (s *store) recreateLocked(t survivor) replica.Version {
 	if t.handlers != nil {
 		s.addRecordLocked(catalogue.KeyHandler+t.name, t.created, *t.handlers)
 	}
@@ -213,14 +213,14 @@ func (s *space) recreateLocked(t survivor) replica.Version {
 	}
 	rec := catalogue.Table{Epoch: t.to, Live: true, Options: t.options}
 	v := replica.Version{Dot: clock.Dot{Actor: s.self}, Stamp: t.created, Value: s.codec.Encode(rec)}
-	s.catalogue.change(func(r *replica.Replica) { r.Bring(catalogue.KeyTable+t.name, []replica.Version{v}) })
-	s.touch(s.catalogue)
+	s.catalogue.update(func(r *replica.Replica) { r.Bring(catalogue.KeyTable+t.name, []replica.Version{v}) })
+	s.markToSend(s.catalogue)
 	return v
 }
 
 // addRecordLocked adds a record beside those of its key.
-func (s *space) addRecordLocked(key string, stamp clock.Timestamp, rec any) {
-	s.catalogue.change(func(r *replica.Replica) {
+func (s *store) addRecordLocked(key string, stamp clock.Timestamp, rec any) {
+	s.catalogue.update(func(r *replica.Replica) {
 		r.Bring(key, []replica.Version{{Stamp: stamp, Value: s.codec.Encode(rec)}})
 	})
 	s.facts.Learn(key, replica.Canonical(s.catalogue.versions(key)))
@@ -228,19 +228,19 @@ func (s *space) addRecordLocked(key string, stamp clock.Timestamp, rec any) {
 
 // moveLocked fills a table that was just opened with the replicas of its earlier epoch. The next batch writes them
 // to disk whole, together with the catalogue.
-func (s *space) moveLocked(from, to *table) Moved {
+func (s *store) moveLocked(from, to *table) Moved {
 	m := Moved{Table: from.name, From: from.epoch, To: to.epoch}
 	for i, p := range from.parts {
 		var renamed *replica.Replica
-		p.change(func(r *replica.Replica) {
+		p.update(func(r *replica.Replica) {
 			p.isMoved = true
 			renamed = r.Renamed(replicaOptions(to.options), m.Actor)
 		})
-		if from.isKept {
-			p.lingers.Store(1) // writes that are under way wait for that batch
+		if from.isPersistent {
+			p.leavingDisk.Store(1) // writes that are under way wait for that batch
 		}
 		if to.options.Local {
-			leaveNothing(renamed) // no member lacks anything of it
+			dropReplicationState(renamed) // no member lacks anything of it
 		}
 		renamed.Listen(to.parts[i].listener)
 		to.parts[i].replace(renamed)
@@ -252,15 +252,15 @@ func (s *space) moveLocked(from, to *table) Moved {
 // noteMoved looks at the tables that have moved since the last step. The others may have retired a renamed actor
 // long ago; then this node follows their agreement again, as one that was away does.
 func (c *Core) noteMoved() {
-	c.space.mu.Lock()
-	c.moved, c.space.moved = c.space.moved, nil
-	c.space.mu.Unlock()
+	c.store.mu.Lock()
+	c.moved, c.store.moved = c.store.moved, nil
+	c.store.mu.Unlock()
 	if len(c.moved) == 0 {
 		return
 	}
-	c.space.setRetired(c.space.withoutNamed(c.closing.retired))
+	c.store.setRetired(c.store.withoutNamed(c.retirement.retired))
 	for _, m := range c.moved {
-		if t, err := c.space.tableAt(m.Table, m.To); err == nil {
+		if t, err := c.store.tableAt(m.Table, m.To); err == nil {
 			c.outgoing.changed(t.parts[0], t.conflicts())
 		}
 	}

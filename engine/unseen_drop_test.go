@@ -109,7 +109,7 @@ func TestDropInARestoredClusterLeavesTheTableOfAnOldNode(t *testing.T) {
 	})
 }
 
-func TestTableThatOutlivesADropKeepsItsOptionsAndHandler(t *testing.T) {
+func TestTableThatSurvivesADropKeepsItsOptionsAndHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		activate := func(n *enginetest.Node, module string) {
 			_, err := n.InstallPlugin(t.Context(), module, []byte(module), engine.Limits{})
@@ -171,7 +171,7 @@ func TestDropOnOneSideOfASplitLeavesTheTableThatTheOtherSideCreated(t *testing.T
 	})
 }
 
-func TestTableThatWasCreatedAloneOutlivesADropOfTheOneThatItHasJoined(t *testing.T) {
+func TestTableThatWasCreatedAloneSurvivesADropOfTheOneThatItHasJoined(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b", "c")
 		a := startAlone(t, c)
@@ -189,7 +189,7 @@ func TestTableThatWasCreatedAloneOutlivesADropOfTheOneThatItHasJoined(t *testing
 	})
 }
 
-func TestTableThatIsReplacedWithinAMillisecondOutlivesAnUnseenDrop(t *testing.T) {
+func TestTableThatIsReplacedWithinAMillisecondSurvivesAnUnseenDrop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a", "b")

@@ -15,7 +15,7 @@ import (
 var _ kv.Updater = (*Engine)(nil)
 
 // errUnavailable is about siblings whose handler has yet to see them: an update would drop all but one.
-var errUnavailable error = &wordedError{"the key has versions that its handler cannot judge just now: nothing was written, try again", []error{ErrNotReady}}
+var errUnavailable error = &rewordedError{"the key has versions that its handler cannot judge just now: nothing was written, try again", []error{ErrNotReady}}
 
 // unavailablePause is how long an update waits before it looks at these again, for AckTimeout in all.
 const unavailablePause = 100 * time.Millisecond
@@ -32,7 +32,7 @@ func (e *Engine) Update(ctx context.Context, table, key string, fn kv.UpdateFunc
 	if err != nil {
 		return Written{}, err
 	}
-	return e.update(ctx, t, key, taskOf(t, o), func(there Entry) (replica.Write, error) {
+	return e.update(ctx, t, key, operationFor(t, o), func(there Entry) (replica.Write, error) {
 		if there.State == Unavailable {
 			return replica.Write{}, errUnavailable
 		}
@@ -45,7 +45,7 @@ func (e *Engine) Update(ctx context.Context, table, key string, fn kv.UpdateFunc
 		}
 		w, err := writeOf(KV{Key: key, Value: slices.Clone(value), Expires: there.Expires})
 		if o.TTL != nil || !there.Exists() {
-			w.Ends = e.core.endAfter(ttlOf(t, o))
+			w.Ends = e.core.expiryAfter(ttlOf(t, o))
 		}
 		return w, err
 	})
@@ -65,24 +65,24 @@ func (e *Engine) UpdateAll(ctx context.Context, table string, fn kv.UpdateFunc, 
 }
 
 // updatable finds the table for a verb that needs the home of a key.
-func (e *Engine) updatable(ctx context.Context, name, key string, o WriteOptions, what string) (*table, error) {
+func (e *Engine) updatable(ctx context.Context, name, key string, o WriteOptions, op string) (*table, error) {
 	if o.Context != "" || o.Exists != nil {
-		return nil, fmt.Errorf("%w: %s takes no context or condition", ErrBadContext, what)
+		return nil, fmt.Errorf("%w: %s takes no context or condition", ErrBadContext, op)
 	}
 	t, err := e.writable(ctx, name, []replica.Write{{Key: key}}, o)
 	if err != nil {
 		return nil, err
 	}
-	return t, e.core.needsFour(what)
+	return t, e.core.requireReleaseFour(op)
 }
 
 // revision makes the write of a key out of what is there; kv.ErrLeaveKey stands for none.
 type revision func(there Entry) (replica.Write, error)
 
 // update writes what revise makes of a key as its home has it.
-func (e *Engine) update(ctx context.Context, t *table, key string, what task, revise revision) (Written, error) {
+func (e *Engine) update(ctx context.Context, t *table, key string, op operation, revise revision) (Written, error) {
 	for waited := time.Duration(0); ctx.Err() == nil; {
-		out, again, err := e.tryUpdate(ctx, e.core.space.current(t), key, what, revise)
+		out, again, err := e.tryUpdate(ctx, e.core.store.current(t), key, op, revise)
 		switch {
 		case errors.Is(err, kv.ErrLeaveKey):
 			return out, nil
@@ -99,22 +99,22 @@ func (e *Engine) update(ctx context.Context, t *table, key string, what task, re
 	return Written{}, fmt.Errorf("update: %w", ctx.Err())
 }
 
-func (e *Engine) tryUpdate(ctx context.Context, t *table, key string, what task, revise revision) (out Written, again bool, err error) {
+func (e *Engine) tryUpdate(ctx context.Context, t *table, key string, op operation, revise revision) (out Written, again bool, err error) {
 	now, isEnded := e.core.time(), false
-	if e.core.space.understands(releaseFour) {
-		turn := newErrand(t, task{Verb: verbTakeTurn}, replica.Write{Key: key})
+	if e.core.store.understands(releaseFour) {
+		turn := newForwardedCall(t, operation{Kind: opAcquireLease}, replica.Write{Key: key})
 		defer func() {
 			if !isEnded {
-				e.post(giveUp{turn})
+				e.post(cancelCall{turn})
 			}
 		}()
-		if err := e.runErrand(ctx, turn); err != nil {
+		if err := e.forward(ctx, turn); err != nil {
 			return out, false, err
 		}
-		if err := turn.last.err; err != nil {
+		if err := turn.lastAnswer.err; err != nil {
 			return out, errors.Is(err, errBusy), err
 		}
-		what.Turn, now = turn.trip.number, turn.last.time
+		op.Lease, now = turn.lastRequest.number, turn.lastAnswer.time
 	}
 	versions, seen := t.state(key, now)
 	w, err := revise(e.entry(ctx, t, key, versions))
@@ -122,14 +122,14 @@ func (e *Engine) tryUpdate(ctx context.Context, t *table, key string, what task,
 		return out, false, err
 	}
 	w.Key, w.If = key, seen
-	out, err = e.writeTo(ctx, t, []replica.Write{w}, what)
+	out, err = e.writeTo(ctx, t, []replica.Write{w}, op)
 	isEnded = err == nil
 	return out, errors.Is(err, ErrConflict), err
 }
 
 // writeIfExists writes a key if readers see a value there, or if they see none.
-func (e *Engine) writeIfExists(ctx context.Context, t *table, w replica.Write, what task, wanted bool) (Written, error) {
-	return e.update(ctx, t, w.Key, what, func(there Entry) (replica.Write, error) {
+func (e *Engine) writeIfExists(ctx context.Context, t *table, w replica.Write, op operation, wanted bool) (Written, error) {
+	return e.update(ctx, t, w.Key, op, func(there Entry) (replica.Write, error) {
 		switch {
 		case there.Exists() == wanted:
 			return w, nil

@@ -52,7 +52,7 @@ func TestClientsWhoUpdateAtAllNodesTakeTurnsAndComeToExactSums(t *testing.T) {
 	})
 }
 
-func TestUpdateThatWritesNothingLetsTheNextOneGoOnAtOnce(t *testing.T) {
+func TestUpdateThatWritesNothingLetsTheNextOneContinueAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openWith(t, engine.TableOptions{})
 		key, b := homedAt(t, c, "a"), c.Node("b")
@@ -158,7 +158,7 @@ func TestNumbersOfOtherTablesAreSiblingsAfterASplit(t *testing.T) {
 	})
 }
 
-func TestCountingRefusesWhatIsNoNumber(t *testing.T) {
+func TestCountingRefusesWhatIsNotANumber(t *testing.T) {
 	for _, handler := range []string{"", "counter"} {
 		synctest.Test(t, func(t *testing.T) {
 			c := openWith(t, engine.TableOptions{Handler: handler})
@@ -173,7 +173,7 @@ func TestCountingRefusesWhatIsNoNumber(t *testing.T) {
 	}
 }
 
-func TestUpdateWaitsUntilTheHandlerCanJudge(t *testing.T) {
+func TestUpdateWaitsUntilTheHandlerCanResolve(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "base", "a", "b")
 		told, _ := forkedDeltas(t)

@@ -58,7 +58,7 @@ func normalise(o TableOptions, name string) (TableOptions, error) {
 		return o, errBadStorage(o.Storage)
 	case o.Sync != "" && o.Sync != SyncAlways && o.Sync.Patience() == 0:
 		return o, fmt.Errorf("%w: sync %q: use %s, %s or a time such as 100ms", ErrBadOption, o.Sync, SyncAlways, SyncNever)
-	case isTooLong(o.Sync):
+	case exceedsMaxSync(o.Sync):
 		return o, fmt.Errorf("%w: sync %q: changes wait for %v at most: use that or a shorter time, or %s", ErrBadOption, o.Sync, kv.MaxSync, SyncNever)
 	case o.Sync != "" && o.Storage == InMemory:
 		return o, fmt.Errorf("%w: sync %q: a table in memory has no disc", ErrBadOption, o.Sync)
@@ -79,8 +79,8 @@ func normalise(o TableOptions, name string) (TableOptions, error) {
 	return o, nil
 }
 
-// recorded leaves out the defaults of options that the first release lacks, as the catalogue has them.
-func recorded(o TableOptions) TableOptions {
+// withoutDefaults leaves out the defaults of options that the first release lacks, as the catalogue has them.
+func withoutDefaults(o TableOptions) TableOptions {
 	o.Sync, o.Order, o.TTL = unless(o.Sync, SyncAlways), unless(o.Order, kv.AnyOrder), unless(o.TTL, kv.NoTTL)
 	return o
 }
@@ -100,8 +100,8 @@ func errBadAck(a AckLevel) error {
 	return fmt.Errorf("%w: ack %q: use %s, %s, %s or %s", ErrBadOption, a, AckLocal, AckOne, AckQuorum, AckAll)
 }
 
-// isTooLong says whether a time is beyond what changes wait at most.
-func isTooLong(s Sync) bool {
+// exceedsMaxSync says whether a time is beyond what changes wait at most.
+func exceedsMaxSync(s Sync) bool {
 	d, err := time.ParseDuration(string(s))
 	return err == nil && d > kv.MaxSync
 }

@@ -23,9 +23,9 @@ type view struct {
 	took    time.Duration
 }
 
-// shown returns what a table lets handlers and readers see of a key's versions, in canonical order: nothing where only deletes are left, and no deletes
+// visible returns what a table lets handlers and readers see of a key's versions, in canonical order: nothing where only deletes are left, and no deletes
 // where they are hidden, which have some when the other side of a split wanted them visible. It may change its argument.
-func (t *table) shown(versions []replica.Version) []replica.Version {
+func (t *table) visible(versions []replica.Version) []replica.Version {
 	switch {
 	case replica.IsAbsent(versions):
 		return nil
@@ -94,8 +94,8 @@ const maxViews = 100_000
 
 // viewCache keeps a table's views by key, each for the siblings and the handler record that it was computed from. Safe for concurrent use.
 type viewCache struct {
-	record memo[catalogue.Handler, string] // the ID of the handler record
-	judge  memo[viewRules, uint64]         // their hash, for watches
+	record    memo[catalogue.Handler, string] // the ID of the handler record
+	rulesHash memo[viewRules, uint64]         // their hash, for watches
 
 	mu   sync.Mutex // guards what follows
 	m    map[string]*cachedView
@@ -178,8 +178,8 @@ func (c *viewCache) waive(key, siblings string) {
 	c.waived[key] = siblings
 }
 
-// insist forgets which siblings may be judged without their base.
-func (c *viewCache) insist() {
+// clearWaivers forgets which siblings may be judged without their base.
+func (c *viewCache) clearWaivers() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.waived = nil

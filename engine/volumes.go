@@ -19,12 +19,12 @@ const (
 
 // volumes are the parts of a disc, each of which has all that a node knew.
 type volumes struct {
-	Current uint64         `cbor:"1,keyasint,omitempty"`
-	Packed  []packedVolume `cbor:"2,keyasint,omitempty"` // luggage, in the order in which it is written
+	Current  uint64         `cbor:"1,keyasint,omitempty"`
+	ToReplay []replayVolume `cbor:"2,keyasint,omitempty"` // luggage, in the order in which it is written
 }
 
-// packedVolume is where a luggage is, and how much of it is written anew.
-type packedVolume struct {
+// replayVolume is where a luggage is, and how much of it is written anew.
+type replayVolume struct {
 	Volume  uint64 `cbor:"1,keyasint,omitempty"`
 	Opened  bool   `cbor:"2,keyasint,omitempty"`
 	Written int    `cbor:"3,keyasint,omitempty"`
@@ -55,7 +55,7 @@ func (v volume) removal() []DiskChange {
 	if v.number > 0 {
 		return []DiskChange{{Key: v.key([]byte{}), Until: volume{number: v.number + 1}.key([]byte{})}}
 	}
-	return []DiskChange{{Key: []byte{nodeMark}, Until: after([]byte{nodeMark})}, {Key: []byte{partitionMark}, Until: after([]byte{partitionMark})}}
+	return []DiskChange{{Key: []byte{nodeMark}, Until: prefixEnd([]byte{nodeMark})}, {Key: []byte{partitionMark}, Until: prefixEnd([]byte{partitionMark})}}
 }
 
 // Reopen reads what an earlier process has left on disc: the Legacy of its last incarnation, or nil when there is none. What could not be read of it is reported as
@@ -69,53 +69,53 @@ func Reopen(d Disk) (l *CarriedState, damage, err error) {
 		return nil, damage, err
 	}
 	l.before.volumes = all
-	for _, packed := range all.Packed {
-		was, broken, err := reopen(volume{d, packed.Volume})
-		if damage = errors.Join(damage, broken, err); was != nil {
-			next := was.space.setAside()
-			next.packedVolume, next.isKept, next.skip = packed, true, packed.Written
-			l.before.luggage = append(l.before.luggage, next)
+	for _, packed := range all.ToReplay {
+		was, corrupt, err := reopen(volume{d, packed.Volume})
+		if damage = errors.Join(damage, corrupt, err); was != nil {
+			next := was.store.setAside()
+			next.replayVolume, next.isPersistent, next.skip = packed, true, packed.Written
+			l.before.toReplay = append(l.before.toReplay, next)
 		}
 	}
 	return l, damage, nil
 }
 
 // nextVolume leaves what is on disc as it is from now on, for the luggage that it names.
-func (k *keeper) nextVolume() (packed packedVolume, isKept bool) {
-	if !k.space.hasDisc() {
-		return packedVolume{}, false
+func (ps *persister) nextVolume() (packed replayVolume, isPersistent bool) {
+	if !ps.store.hasDisk() {
+		return replayVolume{}, false
 	}
-	k.rest = k.gather() // what has changed since the last batch belongs to it
-	packed.Volume = k.boot.volumes.Current
-	k.boot.volumes.Current++
-	k.node = nil // it is a record of each volume
+	ps.leftover = ps.collectChanges() // what has changed since the last batch belongs to it
+	packed.Volume = ps.boot.volumes.Current
+	ps.boot.volumes.Current++
+	ps.node = nil // it is a record of each volume
 	return packed, true
 }
 
-// placed puts changes into the current volume, and adds what has become of the others.
-func (k *keeper) placed(changes []DiskChange) []DiskChange {
-	all := &k.boot.volumes
+// inVolume puts changes into the current volume, and adds what has become of the others.
+func (ps *persister) inVolume(changes []DiskChange) []DiskChange {
+	all := &ps.boot.volumes
 	here := volume{number: all.Current}
 	for i, c := range changes {
 		changes[i].Key, changes[i].Until = here.key(c.Key), here.key(c.Until)
 	}
-	changes = append(k.rest, changes...)
-	k.rest = nil
-	var packed []packedVolume
-	for _, l := range k.boot.luggage {
-		if l.isKept {
-			packed = append(packed, l.packedVolume)
+	changes = append(ps.leftover, changes...)
+	ps.leftover = nil
+	var packed []replayVolume
+	for _, l := range ps.boot.toReplay {
+		if l.isPersistent {
+			packed = append(packed, l.replayVolume)
 		}
 	}
-	if !k.anew && slices.Equal(packed, all.Packed) {
+	if !ps.volumesUnsaved && slices.Equal(packed, all.ToReplay) {
 		return changes
 	}
-	k.anew = false
-	for _, was := range all.Packed {
-		if !slices.ContainsFunc(packed, func(p packedVolume) bool { return p.Volume == was.Volume }) {
+	ps.volumesUnsaved = false
+	for _, was := range all.ToReplay {
+		if !slices.ContainsFunc(packed, func(p replayVolume) bool { return p.Volume == was.Volume }) {
 			changes = append(changes, volume{number: was.Volume}.removal()...)
 		}
 	}
-	all.Packed = packed
-	return append(changes, DiskChange{Key: []byte{volumesMark}, Value: k.codec.Encode(*all)})
+	all.ToReplay = packed
+	return append(changes, DiskChange{Key: []byte{volumesMark}, Value: ps.codec.Encode(*all)})
 }

@@ -8,15 +8,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// packed is a loner that has joined others, and has nothing from them yet: what it was given alone is nowhere else.
-func packed(t *testing.T) (f *few, slow *bool) {
+// withReplaySet is a loner that has joined others, and has nothing from them yet: what it was given alone is nowhere else.
+func withReplaySet(t *testing.T) (f *testCluster, slow *bool) {
 	t.Helper()
-	f, slow = newFew(t, "b", "c"), new(bool)
+	f, slow = newTestCluster(t, "b", "c"), new(bool)
 	f.run(6 * time.Second)
 	f.create("b", "theirs", TableOptions{Storage: OnDisk})
 	f.put("b", "theirs", "other", "x")
 	isCut := true
-	f.keep = func(from, to string, e Transmit) bool {
+	f.deliver = func(from, to string, e Transmit) bool {
 		return (!isCut || from != "a" && to != "a") && (!*slow || e.Lane != LaneBulk)
 	}
 	f.start("a")
@@ -31,8 +31,8 @@ func packed(t *testing.T) (f *few, slow *bool) {
 	return f, slow
 }
 
-func TestWhatALonerWasGivenOutlivesACrashBeforeItIsWrittenAnew(t *testing.T) {
-	f, slow := packed(t)
+func TestWritesToReplaySurviveACrashBeforeTheirReplay(t *testing.T) {
+	f, slow := withReplaySet(t)
 	for range 2 { // it may crash again
 		f.kill("a")
 		f.start("a")
@@ -48,7 +48,7 @@ func TestWhatALonerWasGivenOutlivesACrashBeforeItIsWrittenAnew(t *testing.T) {
 	}
 	f.run(time.Second)
 	var volumes []string
-	for key := range f.discs["a"] {
+	for key := range f.hasDiskByActor["a"] {
 		volumes = append(volumes, key[:1])
 	}
 	require.NotContains(t, strings.Join(volumes, ""), "p", "what is written anew is not kept twice")
@@ -58,9 +58,9 @@ func TestWhatALonerWasGivenOutlivesACrashBeforeItIsWrittenAnew(t *testing.T) {
 	require.False(t, f.nodes["a"].d.HasLuggage())
 }
 
-func TestWhatIsWrittenOfALuggageIsNotWrittenAgainAfterACrash(t *testing.T) {
-	f, slow := packed(t)
-	l := f.core("a").boot.luggage[0]
+func TestReplayedWritesAreNotReplayedAgainAfterACrash(t *testing.T) {
+	f, slow := withReplaySet(t)
+	l := f.core("a").boot.toReplay[0]
 	l.Written, l.Opened = 1, true
 	f.run(time.Second)
 	f.kill("a")
@@ -68,19 +68,19 @@ func TestWhatIsWrittenOfALuggageIsNotWrittenAgainAfterACrash(t *testing.T) {
 	f.start("a")
 	f.run(10 * time.Second)
 	require.Len(t, f.ready(), 3)
-	_, err := f.core("a").space.table("ours")
+	_, err := f.core("a").store.table("ours")
 	require.ErrorIs(t, err, ErrNoTable, "another process had created it, and somebody has dropped it since")
 }
 
-func TestKeysOfALuggageThatAreWrittenAreCountedAndLeftOutAfterACrash(t *testing.T) {
-	f, slow := packed(t)
-	l := f.core("a").boot.luggage[0]
+func TestReplayedKeysAreCountedAndLeftOutAfterACrash(t *testing.T) {
+	f, slow := withReplaySet(t)
+	l := f.core("a").boot.toReplay[0]
 	*slow = false
 	f.run(10 * time.Second)
 	require.Equal(t, 1, l.Written)
 
-	f, slow = packed(t)
-	f.core("a").boot.luggage[0].Written = 1 // and somebody has deleted that key since
+	f, slow = withReplaySet(t)
+	f.core("a").boot.toReplay[0].Written = 1 // and somebody has deleted that key since
 	f.run(time.Second)
 	f.kill("a")
 	*slow = false

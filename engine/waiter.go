@@ -12,13 +12,13 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// waiting is who waits for acknowledgements.
-type waiting struct {
-	*ground
+// ackTracker is who waits for acknowledgements.
+type ackTracker struct {
+	*env
 
-	members *membership
-	boot    *boot
-	keeper  *keeper
+	members   *membership
+	boot      *boot
+	persister *persister
 
 	waiters map[*partition][]*waiter
 	// round counts the looks at them.
@@ -33,8 +33,8 @@ type inMemory struct {
 	isIdle bool // nothing has come since the last look
 }
 
-func newWaiting() waiting {
-	return waiting{waiters: map[*partition][]*waiter{}, applied: map[*partition]*inMemory{}}
+func newAckTracker() ackTracker {
+	return ackTracker{waiters: map[*partition][]*waiter{}, applied: map[*partition]*inMemory{}}
 }
 
 // waiter is a writer that waits until enough members have its dots.
@@ -43,10 +43,10 @@ type waiter struct {
 	level AckLevel
 	// table is that of the dots' keys, whose homes have to have them too; nil where that does not matter.
 	table *table
-	// onDisc says that the table is: then those that have written it there count alone.
-	onDisc bool
-	// lax says that it is enough if they have it in memory.
-	lax bool
+	// onDisk says that the table is: then those that have written it there count alone.
+	onDisk bool
+	// lazySync says that it is enough if they have it in memory.
+	lazySync bool
 	// timeout bounds the wait; deadline is set when the wait begins.
 	timeout  time.Duration
 	deadline time.Time
@@ -70,7 +70,7 @@ func newWaiter(t *table, ws []replica.Write, done []replica.Written, level AckLe
 	if t.options.Local {
 		level = AckLocal
 	}
-	w := &waiter{level: level, onDisc: t.options.Storage == OnDisk, lax: t.parts[0].isLax(), timeout: timeout}
+	w := &waiter{level: level, onDisk: t.options.Storage == OnDisk, lazySync: t.parts[0].isLazySync(), timeout: timeout}
 	w.dots = w.first[:0]
 	if level == AckOne || level == AckQuorum {
 		w.table = t
@@ -87,46 +87,46 @@ func newWaiter(t *table, ws []replica.Write, done []replica.Written, level AckLe
 	return w
 }
 
-func (q *waiting) await(w *waiter) {
-	w.deadline = q.now.Add(w.timeout)
+func (tr *ackTracker) await(w *waiter) {
+	w.deadline = tr.now.Add(w.timeout)
 	slices.SortStableFunc(w.dots, func(a, b waitDot) int { return catalogue.ComparePartitions(a.p.id, b.p.id) })
-	if q.checkWaiter(w) {
+	if tr.checkWaiter(w) {
 		return
 	}
 	for _, d := range w.dots {
-		if ws := q.waiters[d.p]; len(ws) == 0 || ws[len(ws)-1] != w {
-			q.waiters[d.p] = append(ws, w)
+		if ws := tr.waiters[d.p]; len(ws) == 0 || ws[len(ws)-1] != w {
+			tr.waiters[d.p] = append(ws, w)
 		}
 	}
 }
 
 // checkWaiter ends the wait if it can, and says whether it is over.
-func (q *waiting) checkWaiter(w *waiter) bool {
+func (tr *ackTracker) checkWaiter(w *waiter) bool {
 	if w.over {
 		return true
 	}
-	acked, enough := q.countAcks(w)
+	acked, enough := tr.countAcks(w)
 	switch {
-	case enough && q.isAtHome(w):
-		q.end(w, acked, nil)
-	case !q.now.Before(w.deadline) || q.stopped: // then nobody confirms anything any more
-		q.end(w, acked, ErrNotAcknowledged)
+	case enough && tr.isAtHome(w):
+		tr.end(w, acked, nil)
+	case !tr.now.Before(w.deadline) || tr.stopped: // then nobody confirms anything any more
+		tr.end(w, acked, ErrNotAcknowledged)
 	}
 	return w.over
 }
 
 // end tells the writer, once what it has written here is on disc if it is to be.
-func (q *waiting) end(w *waiter, acked int, err error) {
-	if w.lax || !slices.ContainsFunc(w.dots, func(d waitDot) bool { return d.p.isKept() }) {
-		w.end(acked, cmp.Or(err, q.checkCatalogueSaved(w)))
+func (tr *ackTracker) end(w *waiter, acked int, err error) {
+	if w.lazySync || !slices.ContainsFunc(w.dots, func(d waitDot) bool { return d.p.isPersistent() }) {
+		w.end(acked, cmp.Or(err, tr.checkCatalogueSaved(w)))
 		return
 	}
 	w.over = true
-	q.keeper.afterwards(func(failed error) { w.done(acked, cmp.Or(err, unsaved(failed), q.checkCatalogueSaved(w))) })
+	tr.persister.whenDurable(func(failed error) { w.done(acked, cmp.Or(err, errUnsaved(failed), tr.checkCatalogueSaved(w))) })
 }
 
-// unsaved is the error of a write whose batch has failed, if it has.
-func unsaved(failed error) error {
+// errUnsaved is the error of a write whose batch has failed, if it has.
+func errUnsaved(failed error) error {
 	if failed == nil {
 		return nil
 	}
@@ -135,13 +135,13 @@ func unsaved(failed error) error {
 
 // isAtHome says whether the homes of the keys have the dots. Else a condition could hold there that a confirmed write has ended. One that is behind is sent
 // nothing: it sees that it misses frames, and asks the members before it decides.
-func (q *waiting) isAtHome(w *waiter) bool {
-	if w.table == nil || !q.space.hasHomes(w.table) {
+func (tr *ackTracker) isAtHome(w *waiter) bool {
+	if w.table == nil || !tr.store.hasHomes(w.table) {
 		return true
 	}
 	return !slices.ContainsFunc(w.dots, func(d waitDot) bool {
-		home := q.members.homeOf(w.table, d.key)
-		return home != q.cfg.Actor && !q.members.peers[home].window.behind && q.lacks(home, w, d)
+		home := tr.members.homeOf(w.table, d.key)
+		return home != tr.cfg.Actor && !tr.members.peers[home].window.behind && tr.lacks(home, w, d)
 	})
 }
 
@@ -151,17 +151,17 @@ func (w *waiter) end(acked int, err error) {
 }
 
 // countAcks counts the members that have the dots, this one included. Of a table on disc only those count that keep it there.
-func (q *waiting) countAcks(w *waiter) (acked int, enough bool) {
-	if !w.onDisc || q.keeps() {
-		acked = q.weight(q.cfg.Actor, w)
+func (tr *ackTracker) countAcks(w *waiter) (acked int, enough bool) {
+	if !w.onDisk || tr.persists() {
+		acked = tr.weight(tr.cfg.Actor, w)
 	}
 	all := true
-	for _, p := range q.members.sorted {
+	for _, p := range tr.members.sorted {
 		switch {
-		case w.onDisc && !p.hello.hasDisc():
-		case q.knows(p.actor, w):
-			acked += q.weight(p.actor, w)
-		case q.boot.awaits(p):
+		case w.onDisk && !p.hello.hasDisk():
+		case tr.knows(p.actor, w):
+			acked += tr.weight(p.actor, w)
+		case tr.boot.awaits(p):
 			all = false
 		}
 	}
@@ -169,7 +169,7 @@ func (q *waiting) countAcks(w *waiter) (acked int, enough bool) {
 	case AckAll:
 		return acked, all && acked > 0
 	case AckQuorum:
-		return acked, q.hasQuorum(w)
+		return acked, tr.hasQuorum(w)
 	case AckOne:
 		return acked, acked >= 2
 	case AckLocal:
@@ -178,17 +178,17 @@ func (q *waiting) countAcks(w *waiter) (acked int, enough bool) {
 }
 
 // hasQuorum says whether most of the known members that count have the dots, this one included: also those that have left since they confirmed.
-func (q *waiting) hasQuorum(w *waiter) bool {
-	v := q.published.Load()
-	known, n := v.known, q.weight(q.cfg.Actor, w)
-	if w.onDisc {
-		if known = v.withDiscs(); !q.keeps() {
+func (tr *ackTracker) hasQuorum(w *waiter) bool {
+	v := tr.published.Load()
+	known, n := v.known, tr.weight(tr.cfg.Actor, w)
+	if w.onDisk {
+		if known = v.membersWithDisks(); !tr.persists() {
 			n = 0
 		}
 	}
 	for _, m := range known {
-		if m.Actor != q.cfg.Actor && q.knows(m.Actor, w) {
-			n += q.weight(m.Actor, w)
+		if m.Actor != tr.cfg.Actor && tr.knows(m.Actor, w) {
+			n += tr.weight(m.Actor, w)
 		}
 	}
 	return n >= quorum(len(known))
@@ -198,35 +198,35 @@ func (q *waiting) hasQuorum(w *waiter) bool {
 func quorum(known int) int { return max(known, 1)/2 + 1 }
 
 // knows says whether a member has what a writer waits for.
-func (q *waiting) knows(member clock.Actor, w *waiter) bool {
-	return !slices.ContainsFunc(w.dots, func(d waitDot) bool { return q.lacks(member, w, d) })
+func (tr *ackTracker) knows(member clock.Actor, w *waiter) bool {
+	return !slices.ContainsFunc(w.dots, func(d waitDot) bool { return tr.lacks(member, w, d) })
 }
 
 // overdueAfter is how long a confirmation may take before it is taken for one that will not come.
 const overdueAfter = time.Second
 
 // isOverdue says whether a writer has waited that long for a member that is not known to have its mutation in a partition.
-func (q *waiting) isOverdue(member clock.Actor, p *partition) bool {
-	return slices.ContainsFunc(q.waiters[p], func(w *waiter) bool {
-		return !w.over && w.timeout-w.deadline.Sub(q.now) >= overdueAfter && !q.knows(member, w)
+func (tr *ackTracker) isOverdue(member clock.Actor, p *partition) bool {
+	return slices.ContainsFunc(tr.waiters[p], func(w *waiter) bool {
+		return !w.over && w.timeout-w.deadline.Sub(tr.now) >= overdueAfter && !tr.knows(member, w)
 	})
 }
 
-func (q *waiting) lacks(member clock.Actor, w *waiter, d waitDot) bool {
-	return !d.p.knows(member, d.dot) && (!w.lax || !q.hasApplied(member, d))
+func (tr *ackTracker) lacks(member clock.Actor, w *waiter, d waitDot) bool {
+	return !d.p.knows(member, d.dot) && (!w.lazySync || !tr.hasApplied(member, d))
 }
 
-func (q *waiting) hasApplied(member clock.Actor, d waitDot) bool {
-	has := q.applied[d.p]
+func (tr *ackTracker) hasApplied(member clock.Actor, d waitDot) bool {
+	has := tr.applied[d.p]
 	return has != nil && has.by[member] != nil && has.by[member].Has(d.dot)
 }
 
 // noteApplied notes that a member has mutations in memory.
-func (q *waiting) noteApplied(member clock.Actor, p *partition, dots []clock.Dot) {
-	has := q.applied[p]
+func (tr *ackTracker) noteApplied(member clock.Actor, p *partition, dots []clock.Dot) {
+	has := tr.applied[p]
 	if has == nil {
 		has = &inMemory{by: map[clock.Actor]*clock.Clock{}}
-		q.applied[p] = has
+		tr.applied[p] = has
 	}
 	if has.isIdle = false; has.by[member] == nil {
 		has.by[member] = &clock.Clock{}
@@ -237,10 +237,10 @@ func (q *waiting) noteApplied(member clock.Actor, p *partition, dots []clock.Dot
 }
 
 // checkWaiters looks at the waiters of partitions of which some member's knowledge grew, each once.
-func (q *waiting) checkWaiters(touched []*partition) {
-	q.round++
+func (tr *ackTracker) checkWaiters(touched []*partition) {
+	tr.round++
 	for _, p := range touched {
-		q.checkPartitionWaiters(p)
+		tr.checkPartitionWaiters(p)
 	}
 }
 
@@ -252,26 +252,26 @@ func sortedPartitions[T any](ps map[*partition]T) []*partition {
 	return slices.SortedFunc(maps.Keys(ps), func(a, b *partition) int { return catalogue.ComparePartitions(a.id, b.id) })
 }
 
-func (q *waiting) checkPartitionWaiters(p *partition) {
-	left := slices.DeleteFunc(q.waiters[p], func(w *waiter) bool {
-		seen := w.checked == q.round
-		w.checked = q.round
-		return w.over || !seen && q.checkWaiter(w)
+func (tr *ackTracker) checkPartitionWaiters(p *partition) {
+	left := slices.DeleteFunc(tr.waiters[p], func(w *waiter) bool {
+		seen := w.checked == tr.round
+		w.checked = tr.round
+		return w.over || !seen && tr.checkWaiter(w)
 	})
 	if len(left) == 0 {
-		delete(q.waiters, p)
+		delete(tr.waiters, p)
 		return
 	}
-	q.waiters[p] = left
+	tr.waiters[p] = left
 }
 
 // checkAllWaiters looks at every wait: time has passed, or the members have changed.
-func (q *waiting) checkAllWaiters() {
-	for p, has := range q.applied {
-		if has.isIdle && len(q.waiters[p]) == 0 {
-			delete(q.applied, p)
+func (tr *ackTracker) checkAllWaiters() {
+	for p, has := range tr.applied {
+		if has.isIdle && len(tr.waiters[p]) == 0 {
+			delete(tr.applied, p)
 		}
 		has.isIdle = true
 	}
-	q.checkWaiters(sortedPartitions(q.waiters))
+	tr.checkWaiters(sortedPartitions(tr.waiters))
 }

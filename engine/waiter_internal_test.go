@@ -9,10 +9,10 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-func TestWriterThatWaitsWhenItsNodeEndsIsToldThatItsWriteIsApplied(t *testing.T) {
+func TestWriterThatWaitsWhenItsNodeStopsIsToldThatItsWriteIsApplied(t *testing.T) {
 	s := newSolo(t)
 	var outcome error
-	s.step(await{&waiter{level: AckOne, timeout: time.Minute, dots: []waitDot{{p: s.core().space.catalogue}}, done: func(_ int, err error) { outcome = err }}})
+	s.step(await{&waiter{level: AckOne, timeout: time.Minute, dots: []waitDot{{p: s.core().store.catalogue}}, done: func(_ int, err error) { outcome = err }}})
 	_, _, err := s.d.Close(s.now)
 	require.NoError(t, err)
 	require.ErrorIs(t, outcome, ErrClosed)
@@ -22,9 +22,9 @@ func TestWriterThatWaitsWhenItsNodeEndsIsToldThatItsWriteIsApplied(t *testing.T)
 func TestWriteThatIsAcknowledgedLocallyWaitsForNoOtherPartition(t *testing.T) {
 	s := newSolo(t)
 	s.create("carts")
-	parts := s.core().space.tables["carts"].parts
+	parts := s.core().store.tables["carts"].parts
 	key := "k"
-	for s.core().space.tables["carts"].partition(key) == parts[0] {
+	for s.core().store.tables["carts"].partition(key) == parts[0] {
 		key += "k"
 	}
 	parts[0].mu.Lock()
@@ -43,20 +43,20 @@ func TestWriteThatIsAcknowledgedLocallyWaitsForNoOtherPartition(t *testing.T) {
 }
 
 func TestWriterThatAsksLateIsToldWhoHasItsWriteInMemory(t *testing.T) {
-	f := newFew(t, "a", "b")
+	f := newTestCluster(t, "a", "b")
 	f.run(6 * time.Second)
 	f.create("a", "t", TableOptions{Storage: OnDisk, Sync: SyncNever})
 	c := f.core("a")
-	table, err := c.space.table("t")
+	table, err := c.store.table("t")
 	require.NoError(t, err)
 	p, d := table.parts[0], clock.Dot{Actor: c.cfg.Actor, Counter: 1}
-	c.waiting.noteApplied(f.core("b").cfg.Actor, p, []clock.Dot{d})
-	c.waiting.checkWaiters([]*partition{p})
+	c.ackTracker.noteApplied(f.core("b").cfg.Actor, p, []clock.Dot{d})
+	c.ackTracker.checkWaiters([]*partition{p})
 	acked := 0
-	c.waiting.await(&waiter{
-		level: AckAll, onDisc: true, lax: true, timeout: time.Minute, dots: []waitDot{{p: p, dot: d}}, done: func(n int, _ error) { acked = n },
+	c.ackTracker.await(&waiter{
+		level: AckAll, onDisk: true, lazySync: true, timeout: time.Minute, dots: []waitDot{{p: p, dot: d}}, done: func(n int, _ error) { acked = n },
 	})
 	require.Equal(t, 2, acked)
 	f.run(time.Second)
-	require.Empty(t, c.waiting.applied, "nobody asks any more")
+	require.Empty(t, c.ackTracker.applied, "nobody asks any more")
 }

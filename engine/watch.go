@@ -58,10 +58,10 @@ func (e *Engine) WatchSince(ctx context.Context, table string, p Pattern, since 
 	if err != nil {
 		return nil, err
 	}
-	e.core.space.watches.open.Add(1)
+	e.core.store.watches.open.Add(1)
 	end := sync.OnceFunc(func() {
 		f.reader.Close()
-		e.core.space.watches.open.Add(-1)
+		e.core.store.watches.open.Add(-1)
 	})
 	unsubscribe := context.AfterFunc(ctx, end)
 	return func(yield func(Change, error) bool) {
@@ -78,39 +78,39 @@ func (e *Engine) WatchSince(ctx context.Context, table string, p Pattern, since 
 type watch struct {
 	*feed
 
-	yield    func(Change, error) bool
-	told     string           // the last token
-	progress <-chan time.Time // nil unless there may be a newer one
+	yield     func(Change, error) bool
+	lastToken string           // the last token
+	progress  <-chan time.Time // nil unless there may be a newer one
 }
 
 // run returns nil when the reader has had enough.
 func (w *watch) run(ctx context.Context) error {
 	for {
-		news, err := w.drain(func(key string, mark kv.WatchMark) bool { return w.tell(ctx, key, mark) })
-		if err = w.ending(ctx, err); err != nil || news == nil {
+		news, err := w.drain(func(key string, mark kv.WatchMark) bool { return w.deliver(ctx, key, mark) })
+		if err = w.finalError(ctx, err); err != nil || news == nil {
 			return err
 		}
 		if !w.await(ctx, news) {
-			return w.ending(ctx, ErrClosed)
+			return w.finalError(ctx, ErrClosed)
 		}
 	}
 }
 
-// tell reports whether the reader wants more.
-func (w *watch) tell(ctx context.Context, key string, mark kv.WatchMark) bool {
+// deliver reports whether the reader wants more.
+func (w *watch) deliver(ctx context.Context, key string, mark kv.WatchMark) bool {
 	if ctx.Err() != nil {
 		return false
 	}
 	c, isShown := w.change(ctx, key, mark)
-	if c.Deleted && w.engine.core.space.isDisplaced(w.table) { // the key may only have moved
+	if c.Deleted && w.engine.core.store.isRenamed(w.table) { // the key may only have moved
 		w.yield(Change{}, ErrNoTable)
 		w.yield = nil
 		return false
 	}
-	if !isShown || mark == kv.Progressed && c.Token == w.told {
+	if !isShown || mark == kv.Progressed && c.Token == w.lastToken {
 		return true
 	}
-	if w.told = c.Token; !w.yield(c, nil) {
+	if w.lastToken = c.Token; !w.yield(c, nil) {
 		w.yield = nil
 	}
 	return w.yield != nil
@@ -126,7 +126,7 @@ func (w *watch) await(ctx context.Context, news <-chan struct{}) bool {
 		case <-news:
 			return true
 		case <-w.progress:
-			if w.progress = nil; !w.tell(ctx, "", kv.Progressed) {
+			if w.progress = nil; !w.deliver(ctx, "", kv.Progressed) {
 				return false
 			}
 		case <-ctx.Done():
@@ -137,8 +137,8 @@ func (w *watch) await(ctx context.Context, news <-chan struct{}) bool {
 	}
 }
 
-// ending is what the reader is told of the end of a feed, or of its context.
-func (w *watch) ending(ctx context.Context, err error) error {
+// finalError is what the reader is told of the end of a feed, or of its context.
+func (w *watch) finalError(ctx context.Context, err error) error {
 	switch {
 	case w.yield == nil:
 		return nil
@@ -147,7 +147,7 @@ func (w *watch) ending(ctx context.Context, err error) error {
 	case err != nil && w.engine.ctx.Err() != nil:
 		return ErrClosed
 	case errors.Is(err, ErrOverloaded):
-		w.engine.core.space.watches.overloaded.Add(1)
+		w.engine.core.store.watches.overloaded.Add(1)
 	}
 	return err
 }

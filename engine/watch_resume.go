@@ -9,29 +9,29 @@ import (
 )
 
 const (
-	// resumePatience is how long a watch waits for what its token has seen, looking every resumePause.
-	resumePatience = 2 * time.Second
-	resumePause    = 20 * time.Millisecond
-	// maxToldBytes bounds the keys that a member tells another.
-	maxToldBytes = 16 << 20
+	// resumeTimeout is how long a watch waits for what its token has seen, looking every resumePause.
+	resumeTimeout = 2 * time.Second
+	resumePause   = 20 * time.Millisecond
+	// maxListedBytes bounds the keys that a member tells another.
+	maxListedBytes = 16 << 20
 )
 
 // resumption is how a watcher gets from a position to the present: by the keys that another member
 // has told, if this node's log does not reach back so far, and then by a reader of that log.
 type resumption struct {
-	from   changes.Position
-	told   [][]byte
-	reader *changes.Reader
+	from     changes.Position
+	peerKeys [][]byte
+	reader   *changes.Reader
 }
 
 // resume returns nil when neither this node nor another can tell what has changed since a position.
 func (e *Engine) resume(ctx context.Context, t *table, from changes.Position) *resumption {
-	ctx, cancel := context.WithTimeout(ctx, resumePatience)
+	ctx, cancel := context.WithTimeout(ctx, resumeTimeout)
 	defer cancel()
 	own := func(p changes.Position) (*changes.Reader, error) { return t.awaitPosition(ctx, p) }
-	var others []func(questionFrame) replyFrame
+	var others []func(queryFrame) replyFrame
 	for _, p := range e.core.published.Load().peers {
-		others = append(others, func(q questionFrame) replyFrame { return e.question(ctx, p, q) })
+		others = append(others, func(q queryFrame) replyFrame { return e.queryPeer(ctx, p, q) })
 	}
 	return t.resume(from, own, others)
 }
@@ -53,7 +53,7 @@ func (t *table) awaitPosition(ctx context.Context, p changes.Position) (*changes
 
 // resume asks the own log, and then one member after the other: a node that has just started, or has
 // taken a whole table from another, does not know which keys were deleted before.
-func (t *table) resume(from changes.Position, own func(changes.Position) (*changes.Reader, error), others []func(questionFrame) replyFrame) *resumption {
+func (t *table) resume(from changes.Position, own func(changes.Position) (*changes.Reader, error), others []func(queryFrame) replyFrame) *resumption {
 	switch r, err := own(from); {
 	case err == nil:
 		return &resumption{reader: r}
@@ -61,25 +61,25 @@ func (t *table) resume(from changes.Position, own func(changes.Position) (*chang
 		return nil
 	}
 	for _, ask := range others {
-		reply := ask(questionFrame{Table: t.name, Epoch: t.epoch, Since: from.AppendBinary(nil)})
+		reply := ask(queryFrame{Table: t.name, Epoch: t.epoch, Since: from.AppendBinary(nil)})
 		if reached, err := changes.ParsePosition(reply.Position); err == nil {
 			if r, err := own(reached); err == nil {
-				return &resumption{from: from.Seeing(reached), told: reply.Keys, reader: r}
+				return &resumption{from: from.Seeing(reached), peerKeys: reply.Keys, reader: r}
 			}
 		}
 	}
 	return nil
 }
 
-// retelling gathers for another member which keys have changed since a position, and where that leads.
-type retelling struct {
+// changeListing gathers for another member which keys have changed since a position, and where that leads.
+type changeListing struct {
 	reader *changes.Reader
 	reply  replyFrame
 	bytes  int
 }
 
-// retell returns nil when this node cannot tell either.
-func (s *space) retell(f questionFrame) *retelling {
+// listChanges returns nil when this node cannot tell either.
+func (s *store) listChanges(f queryFrame) *changeListing {
 	t, err := s.tableAt(f.Table, f.Epoch)
 	if err != nil {
 		return nil
@@ -92,14 +92,14 @@ func (s *space) retell(f questionFrame) *retelling {
 	if err != nil {
 		return nil
 	}
-	return &retelling{reader: r}
+	return &changeListing{reader: r}
 }
 
 // gather takes up to so many keys, and reports whether the reply is complete.
-func (r *retelling) gather(keys int) (done bool) {
+func (r *changeListing) gather(keys int) (done bool) {
 	for range keys {
 		key, news, err := r.reader.Next()
-		if err != nil || r.bytes > maxToldBytes {
+		if err != nil || r.bytes > maxListedBytes {
 			r.reply = replyFrame{}
 			return true
 		}

@@ -52,7 +52,7 @@ func stocked(t *testing.T) (*enginetest.Cluster, string) {
 	return c, resumes(t, c.Node("a"), kv.SinceNow)
 }
 
-func TestEveryTokenGoesOnAtEveryNodeWithExactlyWhatIsLeft(t *testing.T) {
+func TestEveryTokenResumesAtEveryNodeWithExactlyWhatIsLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, token := stocked(t)
 		for _, name := range c.Names() {
@@ -140,7 +140,7 @@ func TestAWatchWaitsForWhatItsTokenHasSeen(t *testing.T) {
 	})
 }
 
-func TestTokensOutliveIncarnationsAndDoNotGrowWithThem(t *testing.T) {
+func TestTokensSurviveIncarnationsAndDoNotGrowWithThem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, token := stocked(t)
 		remove(t, c.Node("c"), "gone")
@@ -155,7 +155,7 @@ func TestTokensOutliveIncarnationsAndDoNotGrowWithThem(t *testing.T) {
 	})
 }
 
-func TestConflictsComeAgainOnlyWhenTheirJudgeHasChanged(t *testing.T) {
+func TestConflictsComeAgainOnlyWhenTheirHandlerHasChanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "union", "a", "b")
 		put(t, c.Node("a"), "carts", "quiet", "0")

@@ -156,7 +156,7 @@ func TestWatchEndsWithItsContext(t *testing.T) {
 	})
 }
 
-func TestWatchOfASlowReaderEndsOverloadedAndHoldsUpNobody(t *testing.T) {
+func TestWatchOfASlowReaderEndsOverloadedAndDelaysNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -191,7 +191,7 @@ func TestWatchShowsTheNewestStateOfAKeyThatChangesOften(t *testing.T) {
 	})
 }
 
-func TestWatchShowsTheViewUnderTheOptionsThatHoldAfterASplit(t *testing.T) {
+func TestWatchShowsTheViewUnderTheOptionsThatWinAfterASplit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a", "b")

@@ -14,8 +14,8 @@ import (
 const (
 	// windowBytes bounds what is sent to a member and not confirmed by it. While that of a member is full, mutations wait, and coalesce by key.
 	windowBytes = 8 << 20
-	// windowPatience is how long a full window holds the mutations for the other members up. Then the member is behind.
-	windowPatience = time.Second
+	// windowTimeout is how long a full window holds the mutations for the other members up. Then the member is behind.
+	windowTimeout = time.Second
 	// maxBacklog bounds the mutations that wait to be sent, in bytes of keys and values. Past it writes wait, and in the end are refused.
 	maxBacklog = 64 << 20
 )
@@ -51,8 +51,8 @@ func (w *window) confirm(sequence uint64) {
 
 // expire frees the window of what is so old that it must be lost, and finds out whether the member is behind.
 func (w *window) expire(now time.Time) (fallsBehind bool) {
-	w.free(func(f windowFrame) bool { return now.Sub(f.at) > sentMemory })
-	fallsBehind = !w.behind && !w.full.IsZero() && now.Sub(w.full) > windowPatience
+	w.free(func(f windowFrame) bool { return now.Sub(f.at) > sentRetention })
+	fallsBehind = !w.behind && !w.full.IsZero() && now.Sub(w.full) > windowTimeout
 	w.behind = w.behind || fallsBehind
 	return fallsBehind
 }
@@ -72,8 +72,8 @@ func (w *window) free(gone func(windowFrame) bool) {
 	}
 }
 
-// held says whether a member's window is full, so that mutations wait.
-func (o *outgoing) held() bool {
+// isWindowFull says whether a member's window is full, so that mutations wait.
+func (o *outgoing) isWindowFull() bool {
 	return slices.ContainsFunc(o.members.sorted, func(p *peer) bool { return !p.window.behind && p.window.bytes >= windowBytes })
 }
 
@@ -93,7 +93,7 @@ func (o *outgoing) sendToAll(sequence uint64, frame []byte, size int) []clock.Ac
 	for _, p := range o.members.sorted {
 		if !p.window.behind {
 			p.window.add(sequence, size, o.now)
-			p.hearing.expect(o.now)
+			p.reachability.expect(o.now)
 			to = append(to, p.actor)
 		}
 	}
@@ -157,12 +157,12 @@ func (b *backlog) counts() (bytes int, refused uint64) {
 
 // awaitRoom takes room for a write in the queue to the other nodes. It waits for it, at most AckTimeout, then answers ErrOverloaded.
 func (e *Engine) awaitRoom(ctx context.Context, size int) error {
-	b := e.core.space.backlog
+	b := e.core.store.backlog
 	again := b.reserve(size)
 	if again == nil {
 		return nil
 	}
-	e.poke()
+	e.wakeLoop()
 	timer := time.NewTimer(e.core.cfg.AckTimeout)
 	defer timer.Stop()
 	for ; again != nil; again = b.reserve(size) {

@@ -28,9 +28,9 @@ func putBlocks(ctx context.Context, n *enginetest.Node, prefix string, count int
 	return nil
 }
 
-func TestMemberThatConfirmsNothingIsSentNoMoreThanItsWindowAndHoldsNobodyUp(t *testing.T) {
+func TestMemberThatConfirmsNothingIsSentNoMoreThanItsWindowAndDelaysNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openPatient(t, "a", "b", "c")
+		c := openWithoutSuspicion(t, "a", "b", "c")
 		a := c.Node("a")
 		c.Net().Cut([]string{"a"}, []string{"b"})
 		require.NoError(t, putBlocks(t.Context(), a, "k", 1600, engine.AckLocal)) // 100 MB
@@ -52,7 +52,7 @@ func TestMemberThatConfirmsNothingIsSentNoMoreThanItsWindowAndHoldsNobodyUp(t *t
 
 func TestWriteWaitsForRoomInTheQueueToTheOtherNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openPatient(t, "a", "b")
+		c := openWithoutSuspicion(t, "a", "b")
 		a := c.Node("a")
 		c.Net().Cut([]string{"a"}, []string{"b"})
 		begin := time.Now()
@@ -64,7 +64,7 @@ func TestWriteWaitsForRoomInTheQueueToTheOtherNodes(t *testing.T) {
 
 func TestWriteThatFindsNoRoomInTimeIsRefusedAndNothingIsWritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openPatient(t, "a", "b")
+		c := openWithoutSuspicion(t, "a", "b")
 		a := c.Node("a")
 		c.Net().Cut([]string{"a"}, []string{"b"})
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
@@ -88,7 +88,7 @@ func TestWriteThatFindsNoRoomInTimeIsRefusedAndNothingIsWritten(t *testing.T) {
 
 func TestRefusedWriteGivesItsRoomBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openPatient(t, "a", "b")
+		c := openWithoutSuspicion(t, "a", "b")
 		a := c.Node("a")
 		c.Net().Cut([]string{"a"}, []string{"b"})
 		put(t, a, "carts", "k", "1", engine.WithAck(engine.AckLocal))
@@ -106,7 +106,7 @@ func TestRefusedWriteGivesItsRoomBack(t *testing.T) {
 
 func TestLocalTablesTakeNoRoomInTheQueueToTheOtherNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openPatient(t, "a", "b")
+		c := openWithoutSuspicion(t, "a", "b")
 		a := c.Node("a")
 		_, err := a.CreateTable(t.Context(), "here", engine.TableOptions{Local: true})
 		require.NoError(t, err)

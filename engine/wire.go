@@ -26,10 +26,10 @@ const (
 	frameChunk
 	frameVerdict
 	frameBeat
-	frameClosing
-	frameClosingReply
-	frameAskSeals
-	frameSeals
+	frameRetire
+	frameRetireReply
+	frameAskRetirements
+	frameRetirements
 	frameSurvey
 	frameSurveyed
 	frameInspect
@@ -43,10 +43,10 @@ const (
 	frameApplied
 	frameRequest
 	frameAnswer
-	frameFarewell
-	frameCanvass
-	frameCanvassed
-	frameQuestion
+	frameHomeShutdown
+	frameHandoff
+	frameHandoffReply
+	frameQuery
 	frameReply
 )
 
@@ -54,41 +54,41 @@ const (
 //
 //nolint:gochecknoglobals // a table that nobody changes.
 var frames = [...]struct {
-	name  string
-	taker func(c *Core) receiver
+	name        string
+	newReceiver func(c *Core) receiver
 }{
-	frameHello:        {"hello", func(c *Core) receiver { return on(c, c.members.onHello) }},
-	frameBye:          {"bye", func(c *Core) receiver { return on(c, c.members.onBye) }},
-	frameMutations:    {"mutations", func(c *Core) receiver { return onQuick(c, readMutations, c.outgoing.onMutations) }},
-	frameAck:          {"ack", func(c *Core) receiver { return onQuick(c, readAcks, c.outgoing.onAck) }},
-	frameProbe:        {"probe", func(c *Core) receiver { return on(c, c.repair.onProbe) }},
-	frameClocks:       {"clocks", func(c *Core) receiver { return on(c, c.repair.onClocks) }},
-	framePull:         {"pull", func(c *Core) receiver { return on(c, c.repair.onPull) }},
-	frameChunk:        {"chunk", func(c *Core) receiver { return on(c, c.repair.onChunk) }},
-	frameVerdict:      {"verdict", func(c *Core) receiver { return on(c, c.cases.onVerdict) }},
-	frameBeat:         {"beat", func(c *Core) receiver { return on(c, c.beats.onBeat) }},
-	frameClosing:      {"closing", func(c *Core) receiver { return on(c, c.closing.onClosing) }},
-	frameClosingReply: {"closing reply", func(c *Core) receiver { return on(c, c.closing.onClosingReply) }},
-	frameAskSeals:     {"ask seals", func(c *Core) receiver { return on(c, c.closing.onAskSeals) }},
-	frameSeals:        {"seals", func(c *Core) receiver { return on(c, c.closing.onSeals) }},
-	frameSurvey:       {"survey", func(c *Core) receiver { return on(c, c.audit.onSurvey) }},
-	frameSurveyed:     {"surveyed", func(c *Core) receiver { return on(c, c.audit.onSurveyed) }},
-	frameInspect:      {"inspect", func(c *Core) receiver { return on(c, c.audit.onInspect) }},
-	frameInspected:    {"inspected", func(c *Core) receiver { return on(c, c.audit.onInspected) }},
-	frameDisputed:     {"disputed", func(c *Core) receiver { return on(c, c.audit.onDisputed) }},
-	frameShadow:       {"shadow", func(c *Core) receiver { return on(c, c.cases.onShadow) }},
-	frameAskObjects:   {"ask objects", func(c *Core) receiver { return on(c, c.cases.onAskObjects) }},
-	frameObjects:      {"objects", func(c *Core) receiver { return on(c, c.cases.onObjects) }},
-	frameEnded:        {"ended", func(c *Core) receiver { return on(c, c.cases.onEnded) }},
-	frameRefused:      {"refused", func(c *Core) receiver { return on(c, c.members.onRefused) }},
-	frameApplied:      {"applied", func(c *Core) receiver { return onQuick(c, readAcks, c.outgoing.onApplied) }},
-	frameRequest:      {"request", func(c *Core) receiver { return on(c, c.home.askers.onRequest) }},
-	frameAnswer:       {"answer", func(c *Core) receiver { return on(c, c.errands.onAnswer) }},
-	frameFarewell:     {"farewell", func(c *Core) receiver { return on(c, c.errands.onFarewell) }},
-	frameCanvass:      {"canvass", func(c *Core) receiver { return on(c, c.home.canvassing.onCanvass) }},
-	frameCanvassed:    {"canvassed", func(c *Core) receiver { return on(c, c.home.canvassing.onCanvassed) }},
-	frameQuestion:     {"question", func(c *Core) receiver { return on(c, c.questions.onQuestion) }},
-	frameReply:        {"reply", func(c *Core) receiver { return on(c, c.questions.onReply) }},
+	frameHello:          {"hello", func(c *Core) receiver { return on(c, c.members.onHello) }},
+	frameBye:            {"bye", func(c *Core) receiver { return on(c, c.members.onBye) }},
+	frameMutations:      {"mutations", func(c *Core) receiver { return onFast(c, readMutations, c.outgoing.onMutations) }},
+	frameAck:            {"ack", func(c *Core) receiver { return onFast(c, readAcks, c.outgoing.onAck) }},
+	frameProbe:          {"probe", func(c *Core) receiver { return on(c, c.repair.onProbe) }},
+	frameClocks:         {"clocks", func(c *Core) receiver { return on(c, c.repair.onClocks) }},
+	framePull:           {"pull", func(c *Core) receiver { return on(c, c.repair.onPull) }},
+	frameChunk:          {"chunk", func(c *Core) receiver { return on(c, c.repair.onChunk) }},
+	frameVerdict:        {"verdict", func(c *Core) receiver { return on(c, c.conflicts.onVerdict) }},
+	frameBeat:           {"beat", func(c *Core) receiver { return on(c, c.heartbeats.onBeat) }},
+	frameRetire:         {"closing", func(c *Core) receiver { return on(c, c.retirement.onRetire) }},
+	frameRetireReply:    {"closing reply", func(c *Core) receiver { return on(c, c.retirement.onRetireReply) }},
+	frameAskRetirements: {"ask seals", func(c *Core) receiver { return on(c, c.retirement.onAskRetirements) }},
+	frameRetirements:    {"seals", func(c *Core) receiver { return on(c, c.retirement.onRetirements) }},
+	frameSurvey:         {"survey", func(c *Core) receiver { return on(c, c.audit.onSurvey) }},
+	frameSurveyed:       {"surveyed", func(c *Core) receiver { return on(c, c.audit.onSurveyed) }},
+	frameInspect:        {"inspect", func(c *Core) receiver { return on(c, c.audit.onInspect) }},
+	frameInspected:      {"inspected", func(c *Core) receiver { return on(c, c.audit.onInspected) }},
+	frameDisputed:       {"disputed", func(c *Core) receiver { return on(c, c.audit.onDisputed) }},
+	frameShadow:         {"shadow", func(c *Core) receiver { return on(c, c.conflicts.onShadow) }},
+	frameAskObjects:     {"ask objects", func(c *Core) receiver { return on(c, c.conflicts.onAskObjects) }},
+	frameObjects:        {"objects", func(c *Core) receiver { return on(c, c.conflicts.onObjects) }},
+	frameEnded:          {"ended", func(c *Core) receiver { return on(c, c.conflicts.onEnded) }},
+	frameRefused:        {"refused", func(c *Core) receiver { return on(c, c.members.onRefused) }},
+	frameApplied:        {"applied", func(c *Core) receiver { return onFast(c, readAcks, c.outgoing.onApplied) }},
+	frameRequest:        {"request", func(c *Core) receiver { return on(c, c.home.requesters.onRequest) }},
+	frameAnswer:         {"answer", func(c *Core) receiver { return on(c, c.forwarder.onAnswer) }},
+	frameHomeShutdown:   {"farewell", func(c *Core) receiver { return on(c, c.forwarder.onHomeShutdown) }},
+	frameHandoff:        {"canvass", func(c *Core) receiver { return on(c, c.home.handoff.onHandoff) }},
+	frameHandoffReply:   {"canvassed", func(c *Core) receiver { return on(c, c.home.handoff.onHandoffReply) }},
+	frameQuery:          {"question", func(c *Core) receiver { return on(c, c.queries.onQuery) }},
+	frameReply:          {"reply", func(c *Core) receiver { return on(c, c.queries.onReply) }},
 }
 
 // FrameName names the kind of a payload, for traces.
@@ -135,10 +135,10 @@ type byeFrame struct {
 
 // mutationsFrame carries what several partitions have to tell. Sequence counts the sender's frames, so that a loss is seen.
 type mutationsFrame struct {
-	_        struct{} `cbor:",toarray"`
-	Sequence uint64
-	Seals    uint64 // digest of the incarnations that the sender knows to be closed
-	Groups   []mutationGroup
+	_           struct{} `cbor:",toarray"`
+	Sequence    uint64
+	Retirements uint64 // digest of the incarnations that the sender knows to be closed
+	Groups      []mutationGroup
 }
 
 type mutationGroup struct {
@@ -249,23 +249,23 @@ type outcomeFrame struct {
 
 // chunkFrame answers a pull.
 type chunkFrame struct {
-	_      struct{} `cbor:",toarray"`
-	ID     catalogue.PartitionID
-	Xfer   uint64
-	Step   uint64
-	Seals  uint64
-	Gone   bool // the sender knows nothing of this transfer or table, or cannot go on with it: start again
-	Same   bool // nothing is missing
-	Answer []byte
+	_           struct{} `cbor:",toarray"`
+	ID          catalogue.PartitionID
+	Xfer        uint64
+	Step        uint64
+	Retirements uint64
+	Gone        bool // the sender knows nothing of this transfer or table, or cannot go on with it: start again
+	Same        bool // nothing is missing
+	Answer      []byte
 }
 
 // surveyFrame asks what the receiver has in spans of a partition, for the self-audit.
 type surveyFrame struct {
-	_       struct{} `cbor:",toarray"`
-	ID      catalogue.PartitionID
-	Inquiry uint64
-	Step    uint64
-	Spans   []surveySpan
+	_             struct{} `cbor:",toarray"`
+	ID            catalogue.PartitionID
+	Investigation uint64
+	Step          uint64
+	Spans         []surveySpan
 }
 
 type surveySpan struct {
@@ -276,11 +276,11 @@ type surveySpan struct {
 
 // surveyedFrame answers a survey, span by span in order.
 type surveyedFrame struct {
-	_       struct{} `cbor:",toarray"`
-	ID      catalogue.PartitionID
-	Inquiry uint64
-	Step    uint64
-	Surveys []surveyed
+	_             struct{} `cbor:",toarray"`
+	ID            catalogue.PartitionID
+	Investigation uint64
+	Step          uint64
+	Surveys       []surveyed
 }
 
 // surveyed has the sums of a span's parts, or its keys with their sums. Keys are any bytes, hence no texts.
@@ -292,21 +292,21 @@ type surveyed struct {
 
 // inspectFrame asks for what the receiver holds of keys, unless it is what the sender holds too.
 type inspectFrame struct {
-	_       struct{} `cbor:",toarray"`
-	ID      catalogue.PartitionID
-	Inquiry uint64
-	Keys    [][]byte
-	Have    []replica.Fingerprint
+	_             struct{} `cbor:",toarray"`
+	ID            catalogue.PartitionID
+	Investigation uint64
+	Keys          [][]byte
+	Have          []replica.Fingerprint
 }
 
 // inspectedFrame answers for some of the keys: Same are those of which the sender holds the same, the objects of the others are in Delta. The sender
 // is silent about what is broken there, too.
 type inspectedFrame struct {
-	_       struct{} `cbor:",toarray"`
-	ID      catalogue.PartitionID
-	Inquiry uint64
-	Same    [][]byte
-	Delta   []byte
+	_             struct{} `cbor:",toarray"`
+	ID            catalogue.PartitionID
+	Investigation uint64
+	Same          [][]byte
+	Delta         []byte
 }
 
 // disputedFrame tells that the sender has made siblings of values that no majority held.
@@ -326,10 +326,10 @@ type askObjectsFrame struct {
 
 // objectsFrame answers it.
 type objectsFrame struct {
-	_     struct{} `cbor:",toarray"`
-	ID    catalogue.PartitionID
-	Seals uint64
-	Delta []byte
+	_           struct{} `cbor:",toarray"`
+	ID          catalogue.PartitionID
+	Retirements uint64
+	Delta       []byte
 }
 
 var errFrame = errors.New("bad frame")
@@ -339,8 +339,8 @@ type codec struct{ record.Codec }
 
 // frame encodes a message with its header.
 func (c codec) frame(kind frameKind, msg any) []byte {
-	if f, is := msg.(quickFrame); is {
-		return f.appendTo(append(make([]byte, 0, 2+f.room()), protocolVersion, byte(kind)))
+	if f, is := msg.(fastFrame); is {
+		return f.appendTo(append(make([]byte, 0, 2+f.sizeHint()), protocolVersion, byte(kind)))
 	}
 	body := c.Encode(msg)
 	out := make([]byte, 0, 2+len(body))

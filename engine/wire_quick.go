@@ -7,19 +7,19 @@ import (
 	"github.com/kvnode/kvnode/engine/record"
 )
 
-// quickFrame is a frame that every write needs. It writes itself without reflection, to the bytes that
+// fastFrame is a frame that every write needs. It writes itself without reflection, to the bytes that
 // the codec would write.
-type quickFrame interface {
-	// room is about how many bytes it takes.
-	room() int
+type fastFrame interface {
+	// sizeHint is about how many bytes it takes.
+	sizeHint() int
 	appendTo(b []byte) []byte
 }
 
-// maxQuickItems bounds the lists of a usual frame.
-const maxQuickItems = 256
+// maxFastItems bounds the lists of a usual frame.
+const maxFastItems = 256
 
-// onQuick is on for frames whose usual form has a reader of its own. The codec reads, or refuses, the rest.
-func onQuick[T any](c *Core, read func([]byte) (T, bool), do func(clock.Actor, T) error) receiver {
+// onFast is on for frames whose usual form has a reader of its own. The codec reads, or refuses, the rest.
+func onFast[T any](c *Core, read func([]byte) (T, bool), do func(clock.Actor, T) error) receiver {
 	unusual := on(c, do)
 	return func(from clock.Actor, body []byte) error {
 		if f, ok := read(body); ok {
@@ -29,7 +29,7 @@ func onQuick[T any](c *Core, read func([]byte) (T, bool), do func(clock.Actor, T
 	}
 }
 
-func (f mutationsFrame) room() int {
+func (f mutationsFrame) sizeHint() int {
 	n := 3 * record.MaxHead
 	for _, g := range f.Groups {
 		n += 2*record.MaxHead + len(g.ID.Table) + len(g.Delta)
@@ -40,7 +40,7 @@ func (f mutationsFrame) room() int {
 func (f mutationsFrame) appendTo(b []byte) []byte {
 	b = record.Array.AppendHead(b, 3)
 	b = record.Number.AppendHead(b, f.Sequence)
-	b = record.Number.AppendHead(b, f.Seals)
+	b = record.Number.AppendHead(b, f.Retirements)
 	b = record.AppendLength(b, record.Array, f.Groups)
 	for _, g := range f.Groups {
 		b = record.Array.AppendHead(b, 2)
@@ -56,8 +56,8 @@ func (f mutationsFrame) appendTo(b []byte) []byte {
 func readMutations(body []byte) (f mutationsFrame, ok bool) {
 	r, table := record.ItemsOf(body), ""
 	r.Fields(3)
-	f.Sequence, f.Seals = r.Number(), r.Number()
-	f.Groups = make([]mutationGroup, r.Head(record.Array, maxQuickItems))
+	f.Sequence, f.Retirements = r.Number(), r.Number()
+	f.Groups = make([]mutationGroup, r.Head(record.Array, maxFastItems))
 	for i := range f.Groups {
 		r.Fields(2)
 		r.Fields(3)
@@ -71,7 +71,7 @@ func readMutations(body []byte) (f mutationsFrame, ok bool) {
 	return f, r.Done()
 }
 
-func (f ackFrame) room() int { return record.MaxHead * (1 + len(f.Acks)) }
+func (f ackFrame) sizeHint() int { return record.MaxHead * (1 + len(f.Acks)) }
 
 func (f ackFrame) appendTo(b []byte) []byte {
 	b = record.Array.AppendHead(b, 1)
@@ -90,7 +90,7 @@ func (f ackFrame) appendTo(b []byte) []byte {
 func readAcks(body []byte) (f ackFrame, ok bool) {
 	r := record.ItemsOf(body)
 	r.Fields(1)
-	f.Acks = make([]frameAcked, r.Head(record.Array, maxQuickItems))
+	f.Acks = make([]frameAcked, r.Head(record.Array, maxFastItems))
 	for i := range f.Acks {
 		r.Fields(2)
 		f.Acks[i].Sequence = r.Number()

@@ -17,7 +17,7 @@ func usualFrames(n uint64) (mutationsFrame, ackFrame) {
 		{ID: catalogue.PartitionID{Table: "carts", Epoch: n, Index: 3}, Delta: make([]byte, min(n, 1<<16))},
 		{ID: catalogue.PartitionID{Table: "carts", Epoch: n, Index: 15}, Delta: []byte("delta")},
 	}
-	return mutationsFrame{Sequence: n, Seals: ^n, Groups: groups}, ackFrame{Acks: []frameAcked{{Sequence: n}, {Sequence: ^n}}}
+	return mutationsFrame{Sequence: n, Retirements: ^n, Groups: groups}, ackFrame{Acks: []frameAcked{{Sequence: n}, {Sequence: ^n}}}
 }
 
 // readAlike reports whether the quick reader takes a body; then the codec has to read the same.
@@ -37,7 +37,7 @@ func TestQuickFramesHaveTheBytesOfTheCodec(t *testing.T) {
 	for _, n := range []uint64{0, 23, 24, 255, 256, 1<<16 - 1, 1 << 16, 1<<32 - 1, 1 << 32, math.MaxUint64} {
 		mutations, acks := usualFrames(n)
 		skipping := ackFrame{Acks: []frameAcked{{Sequence: n, Skipped: []int{0, 300}}}}
-		for _, f := range []quickFrame{mutations, acks, skipping, mutationsFrame{}, ackFrame{}} {
+		for _, f := range []fastFrame{mutations, acks, skipping, mutationsFrame{}, ackFrame{}} {
 			require.Equal(t, c.Encode(f), f.appendTo(nil))
 		}
 		require.True(t, readAlike(t, c, readMutations, c.Encode(mutations)))

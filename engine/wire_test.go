@@ -38,7 +38,7 @@ func goldenFrames() []struct {
 			Route: "127.0.0.1:6222", Restarts: 4, Rewriter: 1, Sequence: 300, Tables: []tableDigest{{Table: "carts", Epoch: 2, Clocks: 5, Sum: 6}},
 		}},
 		{"bye", frameBye, byeFrame{Refuse: two, Closed: one}},
-		{"mutations", frameMutations, mutationsFrame{Sequence: 7, Seals: 8, Groups: []mutationGroup{{ID: id, Delta: []byte("delta")}}}},
+		{"mutations", frameMutations, mutationsFrame{Sequence: 7, Retirements: 8, Groups: []mutationGroup{{ID: id, Delta: []byte("delta")}}}},
 		{"ack", frameAck, ackFrame{Acks: []frameAcked{{Sequence: 7, Skipped: []int{0, 2}}}}},
 		{"probe", frameProbe, probeFrame{Table: "carts", Epoch: 2, Hashes: []uint64{1, 2}, Sums: []uint64{3, 4}}},
 		{"clocks", frameClocks, clocksFrame{
@@ -55,45 +55,45 @@ func goldenFrames() []struct {
 			Live:   outcomeFrame{State: Resolved, Verdict: "value", Value: []byte("v")},
 			Shadow: outcomeFrame{State: Failed, Verdict: "error", Value: []byte("w"), Reason: "why"},
 		}},
-		{"closing", frameClosing, closingFrame{Round: 3, Actors: []closingActor{{Actor: one, Digest: 4}, {Actor: two, Retire: true}}}},
-		{"closing reply", frameClosingReply, closingReplyFrame{Round: 3, Agreed: []bool{true, false}}},
-		{"ask seals", frameAskSeals, askSealsFrame{}},
-		{"seals", frameSeals, sealsFrame{Seals: []catalogue.ReportedRetirement{{
+		{"closing", frameRetire, retireFrame{Round: 3, Actors: []retireProposal{{Actor: one, Digest: 4}, {Actor: two, Retire: true}}}},
+		{"closing reply", frameRetireReply, retireReplyFrame{Round: 3, Agreed: []bool{true, false}}},
+		{"ask seals", frameAskRetirements, askRetirementsFrame{}},
+		{"seals", frameRetirements, retirementsFrame{Retirements: []catalogue.ReportedRetirement{{
 			Seal: catalogue.Retirement{Actor: one, Time: 5, Retired: true, Entries: []catalogue.RetirementEntry{{ID: id, Known: []uint64{1, 7, 9, 9}}}},
 			Dots: []clock.Dot{{Actor: one, Counter: 3}},
 		}}}},
 		{"beat", frameBeat, beatFrame{Sequence: 300, Digest: 5, Ask: true}},
-		{"survey", frameSurvey, surveyFrame{ID: id, Inquiry: 12, Step: 13, Spans: []surveySpan{{First: 3 << 60, Bits: 4}}}},
+		{"survey", frameSurvey, surveyFrame{ID: id, Investigation: 12, Step: 13, Spans: []surveySpan{{First: 3 << 60, Bits: 4}}}},
 		{"surveyed", frameSurveyed, surveyedFrame{
-			ID: id, Inquiry: 12, Step: 13, Surveys: []surveyed{{Sums: []uint64{1, 2}}, {Sums: []uint64{3}, Keys: [][]byte{{'k', 0xff}}}},
+			ID: id, Investigation: 12, Step: 13, Surveys: []surveyed{{Sums: []uint64{1, 2}}, {Sums: []uint64{3}, Keys: [][]byte{{'k', 0xff}}}},
 		}},
-		{"inspect", frameInspect, inspectFrame{ID: id, Inquiry: 12, Keys: [][]byte{{'k', 0xff}}, Have: []replica.Fingerprint{{14, 15}}}},
-		{"inspected", frameInspected, inspectedFrame{ID: id, Inquiry: 12, Same: [][]byte{{'k', 0xff}}, Delta: []byte("delta")}},
+		{"inspect", frameInspect, inspectFrame{ID: id, Investigation: 12, Keys: [][]byte{{'k', 0xff}}, Have: []replica.Fingerprint{{14, 15}}}},
+		{"inspected", frameInspected, inspectedFrame{ID: id, Investigation: 12, Same: [][]byte{{'k', 0xff}}, Delta: []byte("delta")}},
 		{"disputed", frameDisputed, disputedFrame{ID: id, Key: []byte{'k', 0xff}, Values: 2}},
 		{"ask objects", frameAskObjects, askObjectsFrame{ID: id, Keys: [][]byte{{'k', 0xff}}}},
-		{"objects", frameObjects, objectsFrame{ID: id, Seals: 8, Delta: []byte("delta")}},
+		{"objects", frameObjects, objectsFrame{ID: id, Retirements: 8, Delta: []byte("delta")}},
 		{"ended", frameEnded, endedFrame{End: ByHand, IDs: []string{"0123456789ab"}}},
 		{"refused", frameRefused, refusedFrame{Actor: one, Reason: "too old"}},
 		{"applied", frameApplied, ackFrame{Acks: []frameAcked{{Sequence: 7, Skipped: []int{1}}}}},
 		{"request", frameRequest, requestFrame{
-			Number: 7, Floor: 5, Seals: 8, View: 9, Final: true, Objects: objects,
-			Task: task{Table: "carts", Epoch: 2, Verb: verbCount, Level: AckAll, Turn: 6, By: -3, Limits: true, Lasts: 11},
+			Number: 7, Floor: 5, Retirements: 8, View: 9, Final: true, Objects: objects,
+			Operation: operation{Table: "carts", Epoch: 2, Kind: opIncr, Level: AckAll, Lease: 6, By: -3, SetsExpiry: true, TTL: 11},
 			Writes: []sentWrite{{
-				Key: []byte{'k', 0xff}, Has: []byte("has"), Versions: []sentVersion{{Value: []byte("v"), Ends: replica.InstantOf(10)}},
+				Key: []byte{'k', 0xff}, Has: []byte("has"), Versions: []sentVersion{{Value: []byte("v"), Expires: replica.InstantOf(10)}},
 				Base: &sentVersion{Deleted: true}, New: true,
-				If: []sentSeen{{Context: dots, Standing: []byte("read"), Whole: true}, {Context: []clock.Dot{}, Standing: []byte{}}, {}},
+				If: []sentSeen{{Context: dots, Tag: []byte("read"), Whole: true}, {Context: []clock.Dot{}, Tag: []byte{}}, {}},
 			}},
 		}},
 		{"answer", frameAnswer, answerFrame{
-			Number: 7, Seals: 8, Errors: 9, Reason: "why", Homes: []clock.Actor{two}, Acked: 3, Count: -4, Time: replica.InstantOf(10),
-			Results: []sentResult{{New: true, Previous: []byte("delta"), Stands: dots, Context: dots}}, Objects: objects,
+			Number: 7, Retirements: 8, Errors: 9, Reason: "why", Homes: []clock.Actor{two}, Acked: 3, Count: -4, Time: replica.InstantOf(10),
+			Results: []sentResult{{New: true, Previous: []byte("delta"), Current: dots, Context: dots}}, Objects: objects,
 		}},
-		{"farewell", frameFarewell, farewellFrame{Floor: 5, Decided: []uint64{7}}},
-		{"canvass", frameCanvass, canvassFrame{Number: 7, Table: "carts", Epoch: 2, Keys: [][]byte{{'k', 0xff}}, Has: [][]byte{[]byte("has")}}},
-		{"canvassed", frameCanvassed, canvassedFrame{Number: 7, Seals: 8, Objects: objects}},
-		{"question", frameQuestion, questionFrame{Number: 7, Table: "carts", Epoch: 2, Key: []byte{'k', 0xff}, Since: []byte("since")}},
+		{"farewell", frameHomeShutdown, homeShutdownFrame{Floor: 5, Decided: []uint64{7}}},
+		{"canvass", frameHandoff, handoffFrame{Number: 7, Table: "carts", Epoch: 2, Keys: [][]byte{{'k', 0xff}}, Has: [][]byte{[]byte("has")}}},
+		{"canvassed", frameHandoffReply, handoffReplyFrame{Number: 7, Retirements: 8, Objects: objects}},
+		{"question", frameQuery, queryFrame{Number: 7, Table: "carts", Epoch: 2, Key: []byte{'k', 0xff}, Since: []byte("since")}},
 		{"reply", frameReply, replyFrame{Number: 7, Knows: true, Versions: dots, Seen: dots, Keys: [][]byte{{'k', 0xff}}, Position: []byte("at")}},
-		{"chunk", frameChunk, chunkFrame{ID: id, Xfer: 9, Step: 11, Seals: 8, Gone: true, Same: true, Answer: []byte("answer")}},
+		{"chunk", frameChunk, chunkFrame{ID: id, Xfer: 9, Step: 11, Retirements: 8, Gone: true, Same: true, Answer: []byte("answer")}},
 	}
 }
 
@@ -126,12 +126,12 @@ func TestFramesReadBackAreWhatWasSent(t *testing.T) {
 			back, err = decode[requestFrame](c, body)
 		case frameAnswer:
 			back, err = decode[answerFrame](c, body)
-		case frameFarewell:
-			back, err = decode[farewellFrame](c, body)
-		case frameCanvass:
-			back, err = decode[canvassFrame](c, body)
-		case frameCanvassed:
-			back, err = decode[canvassedFrame](c, body)
+		case frameHomeShutdown:
+			back, err = decode[homeShutdownFrame](c, body)
+		case frameHandoff:
+			back, err = decode[handoffFrame](c, body)
+		case frameHandoffReply:
+			back, err = decode[handoffReplyFrame](c, body)
 		case frameBye:
 			back, err = decode[byeFrame](c, body)
 		case frameMutations:
@@ -152,14 +152,14 @@ func TestFramesReadBackAreWhatWasSent(t *testing.T) {
 			back, err = decode[shadowFrame](c, body)
 		case frameBeat:
 			back, err = decode[beatFrame](c, body)
-		case frameAskSeals:
-			back, err = decode[askSealsFrame](c, body)
-		case frameSeals:
-			back, err = decode[sealsFrame](c, body)
-		case frameClosing:
-			back, err = decode[closingFrame](c, body)
-		case frameClosingReply:
-			back, err = decode[closingReplyFrame](c, body)
+		case frameAskRetirements:
+			back, err = decode[askRetirementsFrame](c, body)
+		case frameRetirements:
+			back, err = decode[retirementsFrame](c, body)
+		case frameRetire:
+			back, err = decode[retireFrame](c, body)
+		case frameRetireReply:
+			back, err = decode[retireReplyFrame](c, body)
 		case frameSurvey:
 			back, err = decode[surveyFrame](c, body)
 		case frameSurveyed:
@@ -176,8 +176,8 @@ func TestFramesReadBackAreWhatWasSent(t *testing.T) {
 			back, err = decode[askObjectsFrame](c, body)
 		case frameObjects:
 			back, err = decode[objectsFrame](c, body)
-		case frameQuestion:
-			back, err = decode[questionFrame](c, body)
+		case frameQuery:
+			back, err = decode[queryFrame](c, body)
 		case frameReply:
 			back, err = decode[replyFrame](c, body)
 		case frameEnded:

@@ -70,12 +70,12 @@ type witness struct {
 	c       *enginetest.Cluster
 	rand    *rand.Rand
 	stories ghost.Histories[string]
-	reads   []reading
+	reads   []clockReading
 	wrote   int
 }
 
-// reading is what somebody has read who has not written yet.
-type reading struct {
+// clockReading is what somebody has read who has not written yet.
+type clockReading struct {
 	key, token string
 	seen       ghost.Set
 }
@@ -96,7 +96,7 @@ func (w *witness) read(t *testing.T) {
 	t.Helper()
 	key := w.key()
 	if entry, err := w.node().Get(t.Context(), "carts", key); err == nil {
-		w.reads = append(w.reads, reading{key: key, token: entry.Context, seen: w.seen(key, entry.Siblings)})
+		w.reads = append(w.reads, clockReading{key: key, token: entry.Context, seen: w.seen(key, entry.Siblings)})
 	}
 }
 
@@ -119,20 +119,20 @@ func (w *witness) write(t *testing.T) {
 	w.tell(key, w.seen(key, done.Previous[0].Siblings))
 }
 
-func (w *witness) tell(key string, past ghost.Set) {
-	w.stories.Story(key).Add(ghost.Event{Dot: clock.Dot{Counter: uint64(w.wrote)}, Past: past, Value: strconv.Itoa(w.wrote)})
+func (w *witness) tell(key string, ancestry ghost.Set) {
+	w.stories.Story(key).Add(ghost.Event{Dot: clock.Dot{Counter: uint64(w.wrote)}, Past: ancestry, Value: strconv.Itoa(w.wrote)})
 }
 
 // seen is what somebody has seen who has read these versions.
-func (w *witness) seen(key string, versions []engine.Version) (past ghost.Set) {
+func (w *witness) seen(key string, versions []engine.Version) (ancestry ghost.Set) {
 	for _, v := range w.named(versions) {
 		for _, e := range w.stories.Story(key).Events {
 			if e.Dot == v.Dot {
-				past = past.And(e.Past).With(e.Index)
+				ancestry = ancestry.And(e.Past).With(e.Index)
 			}
 		}
 	}
-	return past
+	return ancestry
 }
 
 // named returns versions under the names that the stories have for them.

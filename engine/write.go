@@ -46,7 +46,7 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs
 	if err != nil {
 		return Written{}, err
 	}
-	if err := e.core.limit(t, ws, kvs, o); err != nil {
+	if err := e.core.applyTTL(t, ws, kvs, o); err != nil {
 		return Written{}, err
 	}
 	if t.options.Deletes != VisibleDeletes {
@@ -54,13 +54,13 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs
 			return Written{}, err
 		}
 	}
-	what := taskOf(t, o)
+	op := operationFor(t, o)
 	if isPlain(kvs) {
-		what = what.lasting(ttlOf(t, o))
+		op = op.withTTL(ttlOf(t, o))
 	}
 	switch {
 	case o.Exists != nil:
-		return e.writeIfExists(ctx, t, ws[0], what, *o.Exists)
+		return e.writeIfExists(ctx, t, ws[0], op, *o.Exists)
 	case o.Unchanged, t.options.Order == kv.HomeOrder && strings.TrimSpace(o.Context) != "":
 		ws[0].If, err = e.core.readCondition(t, ws[0].Key, o.Context)
 	case o.Context != "":
@@ -71,7 +71,7 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs
 	if err != nil {
 		return Written{}, err
 	}
-	return e.writeTo(ctx, t, ws, what)
+	return e.writeTo(ctx, t, ws, op)
 }
 
 // writable finds the table for writes that are valid.
@@ -83,20 +83,20 @@ func (e *Engine) writable(ctx context.Context, name string, ws []replica.Write, 
 }
 
 // writeTo applies writes and waits for their acknowledgements.
-func (e *Engine) writeTo(ctx context.Context, t *table, ws []replica.Write, what task) (Written, error) {
-	level := what.Level
+func (e *Engine) writeTo(ctx context.Context, t *table, ws []replica.Write, op operation) (Written, error) {
+	level := op.Level
 	if err := e.core.admitWrites(t, ws, level); err != nil {
 		return Written{}, err
 	}
-	if e.core.space.goesHome(t, ws, what) {
-		return e.writeAtHome(ctx, t, ws, what)
+	if e.core.store.needsHome(t, ws, op) {
+		return e.writeAtHome(ctx, t, ws, op)
 	}
-	done, err := e.applyExpected(ctx, t, ws)
+	done, err := e.applyConditional(ctx, t, ws)
 	if err != nil {
 		return Written{}, err
 	}
 	if len(ws) > 1 || len(done[0].Previous) > 1 {
-		e.poke() // to describe them may take long
+		e.wakeLoop() // to describe them may take long
 	}
 	out := e.describe(ctx, t, ws, done)
 	e.announce(t, ws, done)
@@ -149,11 +149,11 @@ func validOptions(o WriteOptions, keys int) error {
 }
 
 // reachable refuses a write that cannot be acknowledged at its level, before anything is applied.
-func (g *ground) reachable(t *table, level AckLevel) error {
-	v := g.published.Load()
+func (en *env) reachable(t *table, level AckLevel) error {
+	v := en.published.Load()
 	switch {
 	case t.options.Storage == OnDisk:
-		return v.reachableOnDisc(t, level)
+		return v.reachableOnDisk(t, level)
 	case t.options.Local:
 		return nil
 	}
@@ -200,24 +200,24 @@ func (e *Engine) withRoom(ctx context.Context, t *table, ws []replica.Write, app
 			return err
 		}
 	}
-	changeAll(parts, func() { err = apply(parts) })
+	updateAll(parts, func() { err = apply(parts) })
 	if err != nil {
-		e.core.space.backlog.release(size)
+		e.core.store.backlog.release(size)
 	}
 	return err
 }
 
 // applyNowLocked is applyBounded for the step, which cannot wait.
-func (g *ground) applyNowLocked(t *table, ws []replica.Write, parts []*partition) ([]replica.Written, error) {
+func (en *env) applyNowLocked(t *table, ws []replica.Write, parts []*partition) ([]replica.Written, error) {
 	if t.options.Local {
-		return g.applyLocked(t, ws, parts)
+		return en.applyLocked(t, ws, parts)
 	}
-	if g.space.backlog.reserve(sizeOf(ws)) != nil {
-		return nil, g.space.backlog.refuse()
+	if en.store.backlog.reserve(sizeOf(ws)) != nil {
+		return nil, en.store.backlog.refuse()
 	}
-	done, err := g.applyLocked(t, ws, parts)
+	done, err := en.applyLocked(t, ws, parts)
 	if err != nil {
-		g.space.backlog.release(sizeOf(ws))
+		en.store.backlog.release(sizeOf(ws))
 	}
 	return done, err
 }
@@ -226,19 +226,19 @@ func (g *ground) applyNowLocked(t *table, ws []replica.Write, parts []*partition
 func sizeOf(ws []replica.Write) int {
 	n := 0
 	for _, w := range ws {
-		n += size(w)
+		n += writeSize(w)
 	}
 	return n
 }
 
-func size(w replica.Write) int { return len(w.Key) + len(w.Value) + forkBytes(w.Fork) }
+func writeSize(w replica.Write) int { return len(w.Key) + len(w.Value) + forkBytes(w.Fork) }
 
 // applyLocked writes all or nothing.
-func (g *ground) applyLocked(t *table, ws []replica.Write, parts []*partition) ([]replica.Written, error) {
-	if err := g.takesLocked(parts); err != nil {
+func (en *env) applyLocked(t *table, ws []replica.Write, parts []*partition) ([]replica.Written, error) {
+	if err := en.checkWritableLocked(parts); err != nil {
 		return nil, err
 	}
-	g.date(t, ws)
+	en.prepareWrites(t, ws)
 	for i := range ws {
 		if len(ws) == 1 && ws[i].Context == nil && ws[i].If == nil && ws[i].Fork == nil {
 			break // it replaces all, which is never refused
@@ -254,50 +254,50 @@ func (g *ground) applyLocked(t *table, ws []replica.Write, parts []*partition) (
 			return nil, refusal(w.Key, err) // cannot happen after Check
 		}
 	}
-	g.queue(t, ws, parts)
+	en.queue(t, ws, parts)
 	return done, nil
 }
 
-// date tells writes the time, and what their table and the members expect of them.
-func (g *ground) date(t *table, ws []replica.Write) {
-	now, origin := g.stamp(), g.space.understands(releaseTwo)
-	alone := t.options.Local || g.published.Load().isSolitary()
+// prepareWrites tells writes the time, and what their table and the members expect of them.
+func (en *env) prepareWrites(t *table, ws []replica.Write) {
+	now, origin := en.stamp(), en.store.understands(releaseTwo)
+	alone := t.options.Local || en.published.Load().isOnlyMember()
 	for i := range ws {
 		ws[i].Alone = alone && !ws[i].Delete
 		if ws[i].Origin = origin; ws[i].If != nil {
-			ws[i].Time = g.time()
+			ws[i].Time = en.time()
 		}
 		ws[i].Now, ws[i].Visible = now, t.options.Deletes == VisibleDeletes
 	}
 }
 
-// takesLocked refuses writes that come when this incarnation is over, or about to be.
-func (g *ground) takesLocked(parts []*partition) error {
-	if parts[0].rep.Self() != g.cfg.Actor {
+// checkWritableLocked refuses writes that come when this incarnation is over, or about to be.
+func (en *env) checkWritableLocked(parts []*partition) error {
+	if parts[0].rep.Self() != en.cfg.Actor {
 		return ErrClosed // a later incarnation has taken the replicas over
 	}
 	if slices.ContainsFunc(parts, func(p *partition) bool { return p.isMoved }) {
 		return fmt.Errorf("%w: the table is being merged with another one of its name", ErrNotReady)
 	}
-	if g.frozen.Load() {
+	if en.frozen.Load() {
 		return ErrClosed // it goes down; a peer may have been asked whether it has all that is here
 	}
 	return nil
 }
 
 // queue leaves what was written to be sent. The partitions are locked.
-func (g *ground) queue(t *table, ws []replica.Write, parts []*partition) {
+func (en *env) queue(t *table, ws []replica.Write, parts []*partition) {
 	if t.options.Local {
 		for _, p := range parts {
-			leaveNothing(p.rep)
+			dropReplicationState(p.rep)
 		}
 		return
 	}
 	for _, w := range ws {
-		t.partition(w.Key).waiting += size(w)
+		t.partition(w.Key).backlogBytes += writeSize(w)
 	}
 	for _, p := range parts {
-		g.space.touch(p)
+		en.store.markToSend(p)
 	}
 }
 
@@ -328,7 +328,7 @@ func refusal(key string, err error) error {
 
 // announce tells the step of conflicts that began or ended.
 func (e *Engine) announce(t *table, ws []replica.Write, done []replica.Written) {
-	noticeConflicts(ws, done, func(key string) { e.post(noticed{t: t, key: key}) })
+	noticeConflicts(ws, done, func(key string) { e.post(conflictNoticed{t: t, key: key}) })
 }
 
 // noticeConflicts names the keys at which writes may have begun or ended a conflict.
@@ -350,7 +350,7 @@ func (e *Engine) describe(ctx context.Context, t *table, ws []replica.Write, don
 		if d.Context == nil {
 			continue // its home has not written it
 		}
-		d.Previous = e.core.living(d.Previous)
+		d.Previous = e.core.unexpired(d.Previous)
 		out.Previous[i] = e.entry(ctx, t, ws[i].Key, canonical(d.Previous))
 		out.Contexts[i] = e.core.token(t, ws[i].Key, d.Context, d.Versions)
 		if len(d.Previous) > 1 {
@@ -378,11 +378,11 @@ func (e *Engine) awaitAcks(ctx context.Context, t *table, ws []replica.Write, do
 	isAlone := t.options.Local || len(e.core.published.Load().peers) == 0
 	// Who waits for the step finds a conflict in the journal afterwards.
 	isEnough := level == AckLocal || t.options.Local || level == AckAll && isAlone && !slices.ContainsFunc(done, metSiblings)
-	if !isEnough || t.options.Storage == OnDisk || t.parts[0].isKept() {
+	if !isEnough || t.options.Storage == OnDisk || t.parts[0].isPersistent() {
 		return e.awaitWaiter(ctx, newWaiter(t, ws, done, level, e.core.cfg.AckTimeout))
 	}
 	if !isAlone { // else the next tick is early enough to clear up
-		e.poke()
+		e.wakeLoop()
 	}
 	return 1, nil
 }

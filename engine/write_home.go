@@ -11,44 +11,44 @@ import (
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
-// goesHome says whether writes are decided by the homes of their keys.
-func (s *space) goesHome(t *table, ws []replica.Write, what task) bool {
-	return what.Turn != 0 || (ws[0].If != nil || t.options.Order == kv.HomeOrder) && s.hasHomes(t)
+// needsHome says whether writes are decided by the homes of their keys.
+func (s *store) needsHome(t *table, ws []replica.Write, op operation) bool {
+	return op.Lease != 0 || (ws[0].If != nil || t.options.Order == kv.HomeOrder) && s.hasHomes(t)
 }
 
 // writeAtHome lets the homes of the keys write, and waits for their answers.
-func (e *Engine) writeAtHome(ctx context.Context, t *table, ws []replica.Write, what task) (Written, error) {
+func (e *Engine) writeAtHome(ctx context.Context, t *table, ws []replica.Write, op operation) (Written, error) {
 	if size := sizeOf(ws); len(ws) > 1 && size > maxHomeBytes {
 		return Written{}, &backend.BatchTooLargeError{Size: size, Limit: maxHomeBytes, Unit: "bytes in a table with order home"}
 	}
-	r := newErrand(t, what, slices.Clone(ws)...)
+	r := newForwardedCall(t, op, slices.Clone(ws)...)
 	for i := range r.ws {
 		r.ws[i].Value = slices.Clone(r.ws[i].Value) // the errand may outlast the call
 	}
-	if err := e.runErrand(ctx, r); err != nil {
-		return untold(len(ws), err), err
+	if err := e.forward(ctx, r); err != nil {
+		return unknownOutcome(len(ws), err), err
 	}
 	return e.outcome(ctx, t, r)
 }
 
-// untold is the outcome of writes of which no home has told. With ErrNotAcknowledged callers count on
+// unknownOutcome is the outcome of writes of which no home has told. With ErrNotAcknowledged callers count on
 // a place for each key.
-func untold(keys int, err error) Written {
+func unknownOutcome(keys int, err error) Written {
 	if !errors.Is(err, ErrNotAcknowledged) {
 		return Written{}
 	}
 	return Written{Previous: make([]Entry, keys), Contexts: make([]string, keys)}
 }
 
-// runErrand waits until an errand is over. The error says why nobody waited so long.
-func (e *Engine) runErrand(ctx context.Context, r *errand) error {
+// forward waits until an errand is over. The error says why nobody waited so long.
+func (e *Engine) forward(ctx context.Context, r *forwardedCall) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("ask the home of the key: %w", err)
 	}
 	e.post(r)
 	why := ErrClosed
 	select {
-	case <-r.over:
+	case <-r.finished:
 		return nil
 	case <-ctx.Done():
 		if e.ctx.Err() == nil { // if both have ended, chance must not choose: simulations replay
@@ -57,21 +57,21 @@ func (e *Engine) runErrand(ctx context.Context, r *errand) error {
 	case <-e.ctx.Done():
 	}
 	select {
-	case <-r.over: // both have happened
+	case <-r.finished: // both have happened
 		return nil
 	default:
 	}
 	if r.writes() {
-		e.post(giveUp{r})
+		e.post(cancelCall{r})
 		return fmt.Errorf("%w: %w", errUnanswered, why)
 	}
 	return fmt.Errorf("ask the home of the key: %w", why)
 }
 
 // outcome is what the client of an errand is told.
-func (e *Engine) outcome(ctx context.Context, t *table, r *errand) (out Written, err error) {
+func (e *Engine) outcome(ctx context.Context, t *table, r *forwardedCall) (out Written, err error) {
 	if err = r.err(); !slices.ContainsFunc(r.done, func(d replica.Written) bool { return d.Context != nil }) {
-		return untold(len(r.ws), err), err
+		return unknownOutcome(len(r.ws), err), err
 	}
 	out = e.describe(ctx, t, r.ws, r.done)
 	out.Acked = r.nodes
@@ -79,21 +79,21 @@ func (e *Engine) outcome(ctx context.Context, t *table, r *errand) (out Written,
 }
 
 // err sums up the errors of an errand that is over.
-func (e *errand) err() error {
+func (call *forwardedCall) err() error {
 	var refused kv.RefusedKeysError
 	var unconfirmed error
-	for i, err := range e.errs {
+	for i, err := range call.errs {
 		switch {
 		case errors.Is(err, ErrNotAcknowledged):
 			unconfirmed = err
 		case err != nil:
-			refused.Keys, refused.Err = append(refused.Keys, e.ws[i].Key), err
+			refused.Keys, refused.Err = append(refused.Keys, call.ws[i].Key), err
 		}
 	}
 	switch len(refused.Keys) {
 	case 0:
 		return unconfirmed
-	case len(e.ws):
+	case len(call.ws):
 		return refused.Err
 	}
 	return errors.Join(&refused, unconfirmed)

@@ -141,7 +141,7 @@ func TestEqualValueMakesNoMutation(t *testing.T) {
 
 func TestEqualValueWaitsForTheMutationThatIsThere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openPatient(t, "a", "b")
+		c := openWithoutSuspicion(t, "a", "b")
 		c.Net().CutLink("a", "b")
 		put(t, c.Node("a"), "carts", "k", "v", engine.WithAck(engine.AckLocal))
 		again := []engine.KV{{Key: "k", Value: []byte("v")}}
@@ -155,7 +155,7 @@ func TestEqualValueWaitsForTheMutationThatIsThere(t *testing.T) {
 	})
 }
 
-func TestWriteWithContextLeavesUnseenVersionsStanding(t *testing.T) {
+func TestWriteWithContextLeavesUnseenVersionsInPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "union", "a", "b")
 		put(t, c.Node("a"), "carts", "k", "1")
