@@ -10,8 +10,8 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// askerTimeoutTicks is how long a promise keeps a disk out of other groups once its asker is absent.
-const askerTimeoutTicks = 50
+// coordinatorTimeoutTicks is how long a promise keeps a disk out of other groups once its asker is absent.
+const coordinatorTimeoutTicks = 50
 
 // Bootstrap asks a node to found the groups of a cluster. It succeeds once the node has its replicas,
 // whoever has founded them.
@@ -21,192 +21,194 @@ type Bootstrap struct {
 	Rules shard.Rules
 }
 
-// birth decides to which groups a disc belongs. It is a commit in two phases: the asker collects
+// bootstrapper decides to which groups a disc belongs. It is a commit in two phases: the asker collects
 // written promises, and then writes the charters down. Whoever has promised says so until it gets
 // the charters, or the asker takes the promise back. An asker that has crashed has given up.
-type birth struct {
+type bootstrapper struct {
 	core       *Core
 	isVolatile bool
 
 	// origin is that of the groups to which the disc belongs, or with an asker is promised; else 0.
-	origin   uint64
-	asker    shard.Address
-	charters []shard.InitialConfig // if it is a founder
-	standing GenerationStatus
+	origin      uint64
+	coordinator shard.Address
+	configs     []shard.InitialConfig // if it is a founder
+	status      GenerationStatus
 	// saved is written when these are on disc. Until then nothing is said.
 	saved store.Ticket
 
 	waiters []waiter
-	wish    Bootstrap
-	canvass *canvass // nil unless it asks
-	// obstacle is why it last gave way, and rest for how many ticks it does not ask again.
-	obstacle string
-	rest     int
-	// mustSpeak says that it is time to ask, or to repeat the promise.
-	mustSpeak bool
-	// askerSilence counts the ticks for which the asker of its promise has not been present.
-	askerSilence int
+	request Bootstrap
+	round   *bootstrapRound // nil unless it asks
+	// lastFailure is why it last gave way, and rest for how many ticks it does not ask again.
+	lastFailure  string
+	backoffTicks int
+	// mustSend says that it is time to ask, or to repeat the promise.
+	mustSend bool
+	// coordinatorSilence counts the ticks for which the asker of its promise has not been present.
+	coordinatorSilence int
 }
 
-// note is a message about a birth.
-type note struct {
-	kind   noteKind
+// bootstrapMessage is a message about a birth.
+type bootstrapMessage struct {
+	kind   bootstrapKind
 	origin uint64
 	// other is in a promise the asker's disc, and in a refusal the origin that is in the way, or 0
 	// if that is founded.
 	other      uint64
 	isVolatile bool
-	charters   []shard.InitialConfig
+	configs    []shard.InitialConfig
 }
 
-type noteKind uint8
+type bootstrapKind uint8
 
 // The kinds of note. Their numbers travel.
 const (
-	askNote noteKind = iota
-	promiseNote
-	refuseNote
-	releaseNote
-	foundNote
+	bootstrapPrepare bootstrapKind = iota
+	bootstrapPromise
+	bootstrapRefuse
+	bootstrapAbort
+	bootstrapCommit
 )
 
-func (n *note) code(c *codec.Coder) {
+func (n *bootstrapMessage) code(c *codec.Coder) {
 	codec.Number(c, &n.kind)
 	c.Numbers(&n.origin, &n.other)
-	c.Require(n.kind <= foundNote && n.origin != 0)
+	c.Require(n.kind <= bootstrapCommit && n.origin != 0)
 	c.Bool(&n.isVolatile)
-	codec.List(c, &n.charters, (*shard.InitialConfig).Code)
+	codec.List(c, &n.configs, (*shard.InitialConfig).Code)
 }
 
-func (b *birth) code(c *codec.Coder) {
+func (b *bootstrapper) code(c *codec.Coder) {
 	c.Format(format)
-	c.Numbers(&b.origin, &b.asker.Disc)
-	codec.Bytes(c, &b.asker.Node)
-	codec.List(c, &b.charters, (*shard.InitialConfig).Code)
-	codec.Number(c, &b.standing)
-	c.Require(b.standing <= Orphaned)
+	c.Numbers(&b.origin, &b.coordinator.Disc)
+	codec.Bytes(c, &b.coordinator.Node)
+	codec.List(c, &b.configs, (*shard.InitialConfig).Code)
+	codec.Number(c, &b.status)
+	c.Require(b.status <= Orphaned)
 }
 
-func (b *birth) load() error { return loadRow(b.core.host.Disc, birthRow, b.code) }
+func (b *bootstrapper) load() error { return loadRow(b.core.host.Disc, bootstrapRow, b.code) }
 
-func (b *birth) bind(origin uint64, asker shard.Address) {
-	b.origin, b.asker, b.canvass, b.mustSpeak = origin, asker, nil, true
-	b.saved = saveRow(b.core.host.Disc, birthRow, b.code)
+func (b *bootstrapper) bind(origin uint64, coordinator shard.Address) {
+	b.origin, b.coordinator, b.round, b.mustSend = origin, coordinator, nil, true
+	b.saved = saveRow(b.core.host.Disc, bootstrapRow, b.code)
 }
 
-// yield writes down that the disc's groups are over.
-func (b *birth) yield(s GenerationStatus) {
-	b.standing = s
+// supersede writes down that the disc's groups are over.
+func (b *bootstrapper) supersede(s GenerationStatus) {
+	b.status = s
 	b.bind(b.origin, shard.Address{})
 }
 
-func (b *birth) isPromised() bool { return b.asker.Disc != 0 }
+func (b *bootstrapper) isPromised() bool { return b.coordinator.Disc != 0 }
 
 // join reports whether the disk may take a replica of an origin. One that is free belongs to it from now on.
 // So does one whose asker has long been silent: that disk may be lost, and nobody else could release the
 // promise. It founds nothing by that. If the asker has founded a group, this disk counts as lost there.
-func (b *birth) join(origin uint64) bool {
-	if b.origin == 0 || b.origin != origin && b.isPromised() && b.askerSilence >= askerTimeoutTicks {
+func (b *bootstrapper) join(origin uint64) bool {
+	if b.origin == 0 || b.origin != origin && b.isPromised() && b.coordinatorSilence >= coordinatorTimeoutTicks {
 		b.bind(origin, shard.Address{})
 	}
 	return b.origin == origin
 }
 
-func (b *birth) add(w waiter, wish Bootstrap) { b.waiters, b.wish = append(b.waiters, w), wish }
+func (b *bootstrapper) add(w waiter, request Bootstrap) {
+	b.waiters, b.request = append(b.waiters, w), request
+}
 
-func (b *birth) tick() {
-	b.mustSpeak, b.rest = true, max(b.rest-1, 0)
-	if b.askerSilence++; !b.isPromised() || slices.Contains(b.core.discs.present(), b.asker) {
-		b.askerSilence = 0
+func (b *bootstrapper) tick() {
+	b.mustSend, b.backoffTicks = true, max(b.backoffTicks-1, 0)
+	if b.coordinatorSilence++; !b.isPromised() || slices.Contains(b.core.disks.present(), b.coordinator) {
+		b.coordinatorSilence = 0
 	}
 }
 
-func (b *birth) advance() {
+func (b *bootstrapper) advance() {
 	c := b.core
-	if !c.takesPart() || !c.host.Disc.IsWritten(b.saved) {
+	if !c.isActive() || !c.host.Disc.IsWritten(b.saved) {
 		return
 	}
 	switch {
 	case len(b.waiters) == 0:
 	case c.group(Meta).status().Applied > 0 && c.group(Data).status().Applied > 0:
-		b.reply(everybody, nil)
-	case b.origin == 0 && b.canvass == nil && b.rest == 0:
-		b.canvass, b.mustSpeak = newCanvass(&c.host, b.wish, b.isVolatile), true
+		b.reply(allWaiters, nil)
+	case b.origin == 0 && b.round == nil && b.backoffTicks == 0:
+		b.round, b.mustSend = newBootstrapRound(&c.host, b.request, b.isVolatile), true
 	}
-	if b.canvass != nil && len(b.canvass.missing) == 0 {
-		b.conclude()
-	} else if b.mustSpeak {
-		b.speak()
+	if b.round != nil && len(b.round.missing) == 0 {
+		b.commit()
+	} else if b.mustSend {
+		b.sendPending()
 	}
 }
 
-func (b *birth) speak() {
-	b.mustSpeak = false
-	if b.canvass != nil {
-		for _, node := range b.canvass.missing {
-			b.send(shard.Address{Node: node}, note{kind: askNote, origin: b.canvass.origin})
+func (b *bootstrapper) sendPending() {
+	b.mustSend = false
+	if b.round != nil {
+		for _, node := range b.round.missing {
+			b.send(shard.Address{Node: node}, bootstrapMessage{kind: bootstrapPrepare, origin: b.round.origin})
 		}
 	}
 	if b.isPromised() { // any founder may answer: the asker may be lost
-		others := slices.DeleteFunc(b.core.discs.present(), func(a shard.Address) bool { return a == b.asker })
-		for _, to := range append(others, b.asker) {
-			b.send(to, note{kind: promiseNote, origin: b.origin, other: b.asker.Disc, isVolatile: b.isVolatile})
+		others := slices.DeleteFunc(b.core.disks.present(), func(a shard.Address) bool { return a == b.coordinator })
+		for _, to := range append(others, b.coordinator) {
+			b.send(to, bootstrapMessage{kind: bootstrapPromise, origin: b.origin, other: b.coordinator.Disc, isVolatile: b.isVolatile})
 		}
 	}
 }
 
-func (b *birth) take(from shard.Address, n *note) {
-	isAsking := b.canvass != nil && b.canvass.origin == n.origin
+func (b *bootstrapper) receive(from shard.Address, n *bootstrapMessage) {
+	isCoordinating := b.round != nil && b.round.origin == n.origin
 	isPromised := b.isPromised() && b.origin == n.origin
 	switch {
 	case !b.core.host.Disc.IsWritten(b.saved):
-	case n.kind == askNote:
-		b.consider(from, n.origin)
-	case n.kind == promiseNote && isAsking:
-		b.canvass.count(from, n.isVolatile)
-	case n.kind == promiseNote && b.origin == n.origin && b.charters != nil:
-		b.send(from, note{kind: foundNote, origin: n.origin, charters: b.charters})
-	case n.kind == promiseNote && n.other == b.core.host.Address.Disc:
-		b.send(from, note{kind: releaseNote, origin: n.origin})
-	case n.kind == refuseNote && isAsking && n.other < n.origin:
-		b.canvass, b.rest, b.obstacle = nil, shard.ElectionTicks, from.Node+" belongs to other groups, or has promised to"
-		b.core.tell(BootstrapAbandoned, nil)
-	case n.kind == releaseNote && isPromised:
+	case n.kind == bootstrapPrepare:
+		b.handlePrepare(from, n.origin)
+	case n.kind == bootstrapPromise && isCoordinating:
+		b.round.addPromise(from, n.isVolatile)
+	case n.kind == bootstrapPromise && b.origin == n.origin && b.configs != nil:
+		b.send(from, bootstrapMessage{kind: bootstrapCommit, origin: n.origin, configs: b.configs})
+	case n.kind == bootstrapPromise && n.other == b.core.host.Address.Disc:
+		b.send(from, bootstrapMessage{kind: bootstrapAbort, origin: n.origin})
+	case n.kind == bootstrapRefuse && isCoordinating && n.other < n.origin:
+		b.round, b.backoffTicks, b.lastFailure = nil, shard.ElectionTicks, from.Node+" belongs to other groups, or has promised to"
+		b.core.emit(BootstrapAbandoned, nil)
+	case n.kind == bootstrapAbort && isPromised:
 		b.bind(0, shard.Address{})
-	case n.kind == foundNote && isPromised:
-		b.found(n.origin, n.charters)
+	case n.kind == bootstrapCommit && isPromised:
+		b.createReplicas(n.origin, n.configs)
 	}
 }
 
-// consider answers a node that asks for a promise.
-func (b *birth) consider(from shard.Address, origin uint64) {
+// handlePrepare answers a node that asks for a promise.
+func (b *bootstrapper) handlePrepare(from shard.Address, origin uint64) {
 	switch {
 	case b.origin == origin:
-	case b.canvass != nil:
-		b.send(from, note{kind: refuseNote, origin: origin, other: b.canvass.origin})
+	case b.round != nil:
+		b.send(from, bootstrapMessage{kind: bootstrapRefuse, origin: origin, other: b.round.origin})
 	case b.isPromised():
-		b.send(from, note{kind: refuseNote, origin: origin, other: b.origin})
+		b.send(from, bootstrapMessage{kind: bootstrapRefuse, origin: origin, other: b.origin})
 	case b.origin != 0:
-		b.send(from, note{kind: refuseNote, origin: origin})
+		b.send(from, bootstrapMessage{kind: bootstrapRefuse, origin: origin})
 	default:
 		b.bind(origin, from)
 	}
 }
 
-func (b *birth) conclude() {
-	charters, err := b.canvass.charters(b.core.host.Now.Wall)
+func (b *bootstrapper) commit() {
+	configs, err := b.round.initialConfigs(b.core.host.Now.Wall)
 	if err != nil {
-		b.reply(everybody, fmt.Errorf("%w: %w", ErrNotBootstrapped, err))
+		b.reply(allWaiters, fmt.Errorf("%w: %w", ErrNotBootstrapped, err))
 		return
 	}
-	b.found(b.canvass.origin, charters)
-	b.core.tell(Bootstrapped, nil)
+	b.createReplicas(b.round.origin, configs)
+	b.core.emit(Bootstrapped, nil)
 }
 
-func (b *birth) found(origin uint64, charters []shard.InitialConfig) {
-	b.charters = charters
+func (b *bootstrapper) createReplicas(origin uint64, configs []shard.InitialConfig) {
+	b.configs = configs
 	b.bind(origin, shard.Address{})
-	for _, ch := range charters {
+	for _, ch := range configs {
 		if !isKnown(ch.Group.Shard) {
 			continue
 		}
@@ -217,35 +219,35 @@ func (b *birth) found(origin uint64, charters []shard.InitialConfig) {
 	}
 }
 
-func (b *birth) abandon(which func(waiter) bool, cause error) {
+func (b *bootstrapper) abandon(which func(waiter) bool, cause error) {
 	if !slices.ContainsFunc(b.waiters, which) {
 		return
 	}
-	why := cmp.Or(b.obstacle, "this node's disc or the first snapshot is late")
+	why := cmp.Or(b.lastFailure, "this node's disc or the first snapshot is late")
 	switch {
-	case b.canvass != nil:
-		why = fmt.Sprintf("no promise from %q", b.canvass.missing)
+	case b.round != nil:
+		why = fmt.Sprintf("no promise from %q", b.round.missing)
 	case b.isPromised():
-		why = "this node has promised to wait for " + b.asker.Node
+		why = "this node has promised to wait for " + b.coordinator.Node
 	}
 	b.reply(which, cmp.Or(cause, fmt.Errorf("%w: %s", ErrNotBootstrapped, why)))
 }
 
-func (b *birth) reply(which func(waiter) bool, err error) {
+func (b *bootstrapper) reply(which func(waiter) bool, err error) {
 	b.waiters = slices.DeleteFunc(b.waiters, func(w waiter) bool {
 		if !which(w) {
 			return false
 		}
-		b.core.desk.reply(w, Reply{Err: err})
+		b.core.admission.reply(w, Reply{Err: err})
 		return true
 	})
 	if len(b.waiters) == 0 {
-		b.canvass, b.obstacle = nil, ""
+		b.round, b.lastFailure = nil, ""
 	}
 }
 
 // send greets as well: the other may not know this start yet.
-func (b *birth) send(to shard.Address, n note) {
-	b.core.post.add(to, LaneQuick, b.core.greeting())
-	b.core.post.add(to, LaneQuick, &part{kind: notePart, note: &n})
+func (b *bootstrapper) send(to shard.Address, n bootstrapMessage) {
+	b.core.outbox.add(to, LaneQuick, b.core.greeting())
+	b.core.outbox.add(to, LaneQuick, &part{kind: bootstrapPart, bootstrap: &n})
 }

@@ -10,8 +10,8 @@ import (
 type caller struct {
 	replied chan Reply
 	timer   *time.Timer
-	// party is the one whose host the caller is, or nil.
-	party *party
+	// batch is the one whose host the caller is, or nil.
+	batch *readBatch
 }
 
 // callers are those who wait for a node's replies. It is safe for concurrent use.
@@ -27,15 +27,15 @@ type callers struct {
 	waiting map[uint64]*caller
 }
 
-// enter returns the ID for a call, and a caller that is sent exactly one reply.
-func (cs *callers) enter(timeout time.Duration, p *party) (uint64, *caller) {
+// register returns the ID for a call, and a caller that is sent exactly one reply.
+func (cs *callers) register(timeout time.Duration, p *readBatch) (uint64, *caller) {
 	c, ok := cs.idle.Get().(*caller)
 	if ok {
 		c.timer.Reset(timeout)
 	} else {
 		c = &caller{replied: make(chan Reply, 1), timer: time.NewTimer(timeout)}
 	}
-	c.party = p
+	c.batch = p
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	cs.lastID++
@@ -43,10 +43,10 @@ func (cs *callers) enter(timeout time.Duration, p *party) (uint64, *caller) {
 	return cs.lastID, c
 }
 
-// leave takes a caller back whose reply was received.
-func (cs *callers) leave(c *caller) {
+// recycle takes a caller back whose reply was received.
+func (cs *callers) recycle(c *caller) {
 	c.timer.Stop()
-	c.party = nil
+	c.batch = nil
 	cs.idle.Put(c)
 	cs.resume()
 }
@@ -69,8 +69,8 @@ func (cs *callers) reply(r Reply) {
 	cs.mu.Unlock()
 	if c != nil {
 		cs.resuming.Add(1)
-		if c.party != nil {
-			c.party.end(r, cs)
+		if c.batch != nil {
+			c.batch.finish(r, cs)
 		}
 		c.replied <- r
 	} else if r.View != nil {

@@ -17,8 +17,8 @@ var ErrNoDisk = errors.New("no member has --data, which one of several needs to 
 // VotersOf returns how many of so many nodes vote: one, three or five.
 func VotersOf(nodes int) int { return min(MaxVoters, (nodes-1)/2*2+1) }
 
-// canvass is one attempt to collect the promises for a birth.
-type canvass struct {
+// bootstrapRound is one attempt to collect the promises for a birth.
+type bootstrapRound struct {
 	origin  uint64
 	rules   shard.Rules
 	missing []string
@@ -26,13 +26,13 @@ type canvass struct {
 	durable, volatile []shard.Address
 }
 
-func newCanvass(h *shard.Host, wish Bootstrap, isVolatile bool) *canvass {
-	c := &canvass{origin: drawID(h.Rand), rules: wish.Rules, missing: append(slices.Clone(wish.Nodes), h.Address.Node)}
-	c.count(h.Address, isVolatile)
+func newBootstrapRound(h *shard.Host, request Bootstrap, isVolatile bool) *bootstrapRound {
+	c := &bootstrapRound{origin: randomID(h.Rand), rules: request.Rules, missing: append(slices.Clone(request.Nodes), h.Address.Node)}
+	c.addPromise(h.Address, isVolatile)
 	return c
 }
 
-func (c *canvass) count(from shard.Address, isVolatile bool) {
+func (c *bootstrapRound) addPromise(from shard.Address, isVolatile bool) {
 	if !slices.Contains(c.missing, from.Node) {
 		return
 	}
@@ -44,8 +44,8 @@ func (c *canvass) count(from shard.Address, isVolatile bool) {
 	}
 }
 
-// charters seats all who have promised. One, three or five of them vote.
-func (c *canvass) charters(now shard.Time) ([]shard.InitialConfig, error) {
+// initialConfigs seats all who have promised. One, three or five of them vote.
+func (c *bootstrapRound) initialConfigs(now shard.Time) ([]shard.InitialConfig, error) {
 	if len(c.durable) == 0 && len(c.volatile) > 1 {
 		return nil, ErrNoDisk
 	}

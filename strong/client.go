@@ -38,27 +38,27 @@ func (c Client) View(ctx context.Context, r Read) (*shard.View, time.Duration, e
 // Write applies writes, which are in the order of their keys, and returns their version. The error is
 // kv.ErrConflict unless all conditions hold. It waits for marks that are in its way.
 func (c Client) Write(ctx context.Context, conditions []shard.Read, writes ...shard.Write) (shard.Version, error) {
-	return c.errand(ctx).write(ctx, conditions, writes)
+	return c.newOperation(ctx).write(ctx, conditions, writes)
 }
 
 // WriteByGuess is Write for one write and one condition, which a function makes of this node's copy as it is; see
 // [TxOptions]. It is not done, and has written nothing, if that copy is old, the function declines, or the condition fails.
-func (c Client) WriteByGuess(ctx context.Context, guess func(*shard.View) (shard.Read, shard.Write, bool)) (_ shard.Version, isDone bool, _ error) {
-	e := c.errand(ctx)
+func (c Client) WriteByGuess(ctx context.Context, prepare func(*shard.View) (shard.Read, shard.Write, bool)) (_ shard.Version, isDone bool, _ error) {
+	e := c.newOperation(ctx)
 	view, _ := e.recentView(ctx) // the transaction that follows meets the error too, if it matters
 	if view == nil {
 		return 0, false, nil
 	}
-	condition, w, ok := guess(view)
+	condition, w, ok := prepare(view)
 	view.Close()
-	if isFit := ok && w.Validate() == nil; !isFit {
+	if isValid := ok && w.Validate() == nil; !isValid {
 		return 0, false, nil
 	}
 	version, err := e.write(ctx, []shard.Read{condition}, []shard.Write{w})
 	return version, e.last.Verdict != shard.Stale, err
 }
 
-func (e *errand) write(ctx context.Context, conditions []shard.Read, writes []shard.Write) (shard.Version, error) {
+func (e *operation) write(ctx context.Context, conditions []shard.Read, writes []shard.Write) (shard.Version, error) {
 	for {
 		err := e.request(ctx, shard.Request{Reads: conditions, Writes: writes})
 		if err == nil {
@@ -67,7 +67,7 @@ func (e *errand) write(ctx context.Context, conditions []shard.Read, writes []sh
 		if e.last.Verdict != shard.Blocked {
 			return 0, err
 		}
-		if err := e.awaitTurn(ctx); err != nil {
+		if err := e.awaitUnlock(ctx); err != nil {
 			return 0, err
 		}
 	}
@@ -98,17 +98,17 @@ func (c Client) Changes(ctx context.Context, after shard.Version, visit func(sha
 // Reseat says who the members are to be, and leaves it to the leader to get there. The error is
 // kv.ErrConflict if the roster has another epoch by now.
 func (c Client) Reseat(ctx context.Context, s shard.Seating) error {
-	return c.errand(ctx).request(ctx, shard.Request{Verb: shard.Reseat, Seating: s})
+	return c.newOperation(ctx).request(ctx, shard.Request{Verb: shard.Reseat, Seating: s})
 }
 
 // Discard lets the replicas remove a table's values from the change log, no sooner than 15 seconds from
 // now. The table must never be written again. It needs a group whose views report AllowsDiscard.
 func (c Client) Discard(ctx context.Context, t shard.Table) error {
-	return c.errand(ctx).request(ctx, shard.Request{Verb: shard.Discard, Table: t})
+	return c.newOperation(ctx).request(ctx, shard.Request{Verb: shard.Discard, Table: t})
 }
 
-// errand is the calls that one method of a client makes. They share a deadline and an age.
-type errand struct {
+// operation is the calls that one method of a client makes. They share a deadline and an age.
+type operation struct {
 	Client
 	deadline time.Duration
 	owner    shard.Age
@@ -121,8 +121,8 @@ type errand struct {
 // maxTimeout bounds an errand, and with that its marks.
 const maxTimeout = 24 * time.Hour
 
-func (c Client) errand(ctx context.Context) *errand {
-	return &errand{Client: c, deadline: c.Node.Now() + timeoutOf(ctx)}
+func (c Client) newOperation(ctx context.Context) *operation {
+	return &operation{Client: c, deadline: c.Node.Now() + timeoutOf(ctx)}
 }
 
 func timeoutOf(ctx context.Context) time.Duration {
@@ -132,10 +132,10 @@ func timeoutOf(ctx context.Context) time.Duration {
 	return DefaultTimeout
 }
 
-func (e *errand) left() time.Duration { return e.deadline - e.Node.Now() }
+func (e *operation) remaining() time.Duration { return e.deadline - e.Node.Now() }
 
-func (e *errand) call(ctx context.Context, call Call) Reply {
-	if call.Shard, call.Timeout = e.Shard, e.left(); call.Timeout <= 0 {
+func (e *operation) call(ctx context.Context, call Call) Reply {
+	if call.Shard, call.Timeout = e.Shard, e.remaining(); call.Timeout <= 0 {
 		return Reply{Err: context.DeadlineExceeded}
 	}
 	reply := e.Node.Call(ctx, call)
@@ -146,7 +146,7 @@ func (e *errand) call(ctx context.Context, call Call) Reply {
 }
 
 // request returns nil if the verdict is Done.
-func (e *errand) request(ctx context.Context, r shard.Request) error {
+func (e *operation) request(ctx context.Context, r shard.Request) error {
 	r.Owner = e.owner
 	reply := e.call(ctx, Call{Request: &r})
 	e.last, e.owner = reply.Answer, max(e.owner, reply.Answer.Owner)
@@ -162,8 +162,8 @@ func (e *errand) request(ctx context.Context, r shard.Request) error {
 	return reply.Err
 }
 
-// awaitTurn waits until the marks are gone that blocked the last request, if any did.
-func (e *errand) awaitTurn(ctx context.Context) error {
+// awaitUnlock waits until the marks are gone that blocked the last request, if any did.
+func (e *operation) awaitUnlock(ctx context.Context) error {
 	if e.last.Blocker == 0 {
 		return nil
 	}

@@ -25,7 +25,7 @@ func newCommitter(qs *Queues, q *queue) *committer {
 }
 
 func (m *committer) reset() {
-	m.transaction, m.conflicts = transaction{errand: &errand{Client: m.queues.client}, isGuessing: true}, 0
+	m.transaction, m.conflicts = transaction{operation: &operation{Client: m.queues.client}, isOptimistic: true}, 0
 }
 
 // begin works on the goroutine of the first call while that is alone, and then leaves the rest to a new one.
@@ -59,12 +59,12 @@ func (m *committer) step(ctx context.Context, calls []*queuedCall) {
 	}
 	var err error
 	switch {
-	case m.left() <= 0:
+	case m.remaining() <= 0:
 		m.queues.mu.Lock()
 		err = m.queue.timeoutLocked()
 		m.queues.mu.Unlock()
 	case m.last.Blocker != 0:
-		err = m.awaitTurn(ctx)
+		err = m.awaitUnlock(ctx)
 		m.last.Blocker = 0
 	default:
 		err = m.attempt(ctx, calls)
@@ -76,12 +76,12 @@ func (m *committer) step(ctx context.Context, calls []*queuedCall) {
 
 // attempt runs calls and commits them. Its error is for all of them, and says that none was run.
 func (m *committer) attempt(ctx context.Context, calls []*queuedCall) error {
-	isLinearizable := !m.isGuessing && m.last.Verdict == 0
+	isLinearizable := !m.isOptimistic && m.last.Verdict == 0
 	view, err := m.view(ctx)
-	if err != nil && !m.isGuessing {
+	if err != nil && !m.isOptimistic {
 		return err
 	}
-	if m.isGuessing = false; err != nil {
+	if m.isOptimistic = false; err != nil {
 		return nil //nolint:nilerr // the linearizable read that follows meets the error too, if it matters
 	}
 	s := series{view: view, now: m.time}
@@ -123,7 +123,7 @@ func (m *committer) run(s *series, calls []*queuedCall) (added []*queuedCall) {
 }
 
 func (m *committer) commit(ctx context.Context, calls []*queuedCall, commit shard.Request) {
-	switch err := m.ask(ctx, commit, m.conflicts+1 >= markingRun); {
+	switch err := m.submit(ctx, commit, m.conflicts+1 >= firstLockingRun); {
 	case isConflict(err):
 		m.conflicts++
 		m.queues.setContended(m.queue)
@@ -142,18 +142,18 @@ func (m *committer) fail(ctx context.Context, calls []*queuedCall, err error) {
 	for _, c := range calls {
 		c.err = err
 	}
-	var obstacle error
+	var lastFailure error
 	if errors.Is(err, ErrLocked) {
-		obstacle = ErrLocked
+		lastFailure = ErrLocked
 	} else if errors.Is(err, kv.ErrNoQuorum) && !errors.Is(err, context.Canceled) {
-		obstacle = err
+		lastFailure = err
 	}
-	m.finish(ctx, calls, obstacle)
+	m.finish(ctx, calls, lastFailure)
 }
 
 // finish answers calls, and lets the next ones begin as a new transaction.
-func (m *committer) finish(ctx context.Context, calls []*queuedCall, obstacle error) {
-	m.queues.answer(m.queue, calls, obstacle)
+func (m *committer) finish(ctx context.Context, calls []*queuedCall, lastFailure error) {
+	m.queues.answer(m.queue, calls, lastFailure)
 	m.release(ctx)
 	m.reset()
 }

@@ -40,12 +40,12 @@ type Config struct {
 // Core is all groups of a node. It reads its store, and leaves all else to whoever calls Step. It is
 // not safe for concurrent use.
 type Core struct {
-	host   shard.Host
-	discs  discs
-	post   post
-	desk   desk
-	birth  birth
-	groups []*group
+	host      shard.Host
+	disks     diskTracker
+	outbox    outbox
+	admission admission
+	bootstrap bootstrapper
+	groups    []*group
 	// arrival is the frame that was read last; its memory serves the next.
 	arrival frame
 	// ticks counts all ticks, and busyTicks those since the write that is under way began.
@@ -63,12 +63,12 @@ func NewCore(cfg Config, s store.Store) (*Core, error) {
 		Address: shard.Address{Node: cfg.Name}, Disc: store.NewBuffer(s), Tuning: cfg.Tuning, Release: cfg.Release,
 		Rand: cmp.Or(cfg.Rand, rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))),
 	}}
-	c.discs.host, c.desk.room = &c.host, cmp.Or(cfg.MaxPendingBytes, 64<<20)
-	c.birth = birth{core: c, isVolatile: cfg.IsVolatile}
-	if err := errors.Join(c.discs.start(), c.birth.load()); err != nil {
+	c.disks.host, c.admission.freeBytes = &c.host, cmp.Or(cfg.MaxPendingBytes, 64<<20)
+	c.bootstrap = bootstrapper{core: c, isVolatile: cfg.IsVolatile}
+	if err := errors.Join(c.disks.start(), c.bootstrap.load()); err != nil {
 		return nil, fmt.Errorf("start consistent tables: %w", err)
 	}
-	c.post.from = c.discs.stamp()
+	c.outbox.from = c.disks.incarnation()
 	replicas, err := shard.Load(&c.host)
 	if err != nil {
 		return nil, fmt.Errorf("start consistent tables: %w", err)
@@ -83,14 +83,14 @@ func NewCore(cfg Config, s store.Store) (*Core, error) {
 func (c *Core) Step(now shard.Now, inputs ...Input) Effects {
 	c.host.Now = now
 	for _, in := range inputs {
-		in.enter(c)
+		in.applyTo(c)
 	}
 	if c.err == nil {
 		c.advance()
 	}
-	e := Effects{Frames: c.post.take(), Replies: c.desk.replies, Events: c.host.Events, Write: c.host.Disc.Take(), Wake: c.host.Wake}
-	c.desk.replies, c.host.Events, c.host.Wake = e.Replies[:0], nil, 0
-	if !c.takesPart() {
+	e := Effects{Frames: c.outbox.take(), Replies: c.admission.replies, Events: c.host.Events, Write: c.host.Disc.Take(), Wake: c.host.Wake}
+	c.admission.replies, c.host.Events, c.host.Wake = e.Replies[:0], nil, 0
+	if !c.isActive() {
 		e.Frames = nil
 	}
 	return e
@@ -117,7 +117,7 @@ type Status struct {
 
 // Status returns where the node stands.
 func (c *Core) Status() Status {
-	s := Status{Address: c.host.Address, Origin: c.birth.origin, Standing: c.birth.standing, Starts: c.discs.counts(), Shards: map[shard.ID]shard.Status{}, Err: c.err}
+	s := Status{Address: c.host.Address, Origin: c.bootstrap.origin, Standing: c.bootstrap.status, Starts: c.disks.counts(), Shards: map[shard.ID]shard.Status{}, Err: c.err}
 	for _, g := range c.groups {
 		if g.replica != nil {
 			s.Shards[g.id] = g.replica.Status()
@@ -131,11 +131,11 @@ func (c *Core) Status() Status {
 func (c *Core) IsNeeded() bool {
 	return slices.ContainsFunc(c.groups, func(g *group) bool {
 		s := g.status()
-		return c.err == nil && c.birth.standing == Current && len(s.Roster.Voters) > 1 && (s.Leads() || s.Reign.Leader == 0)
+		return c.err == nil && c.bootstrap.status == Current && len(s.Roster.Voters) > 1 && (s.Leads() || s.Reign.Leader == 0)
 	})
 }
 
-func (Tick) enter(c *Core) {
+func (Tick) applyTo(c *Core) {
 	c.ticks++
 	c.mustGreet = c.mustGreet || c.ticks%greetTicks == 0
 	if c.ticks%flushTicks == 0 {
@@ -145,42 +145,42 @@ func (Tick) enter(c *Core) {
 		c.busyTicks++
 	}
 	if c.busyTicks == stallTicks {
-		c.tell(Stalled, nil)
+		c.emit(Stalled, nil)
 	}
 	for _, g := range c.groups {
-		g.tick(c.takesPart())
+		g.tick(c.isActive())
 	}
-	c.birth.tick()
+	c.bootstrap.tick()
 	c.abandon(func(w waiter) bool { return w.deadline <= c.host.Now.Mono }, nil)
 }
 
-func (Woken) enter(*Core) {}
+func (Woken) applyTo(*Core) {}
 
-func (w Written) enter(c *Core) {
+func (w Written) applyTo(c *Core) {
 	if w.Err != nil {
 		c.fail(fmt.Errorf("write: %w", w.Err))
 		return
 	}
 	if c.busyTicks >= stallTicks {
-		c.tell(Resumed, nil)
+		c.emit(Resumed, nil)
 	}
 	c.busyTicks = 0
 	c.host.Disc.Written()
 }
 
-func (call Call) enter(c *Core) {
-	w, err := c.desk.admit(call, c.host.Now.Mono)
+func (call Call) applyTo(c *Core) {
+	w, err := c.admission.admit(call, c.host.Now.Mono)
 	switch err = cmp.Or(c.err, err); {
 	case err != nil:
-		c.desk.reply(w, Reply{Err: err})
-	case c.birth.standing != Current && !call.Read.Local:
-		c.desk.reply(w, Reply{Err: c.birth.standing.refusal()})
+		c.admission.reply(w, Reply{Err: err})
+	case c.bootstrap.status != Current && !call.Read.Local:
+		c.admission.reply(w, Reply{Err: c.bootstrap.status.refusal()})
 	case call.Recovery != nil:
-		c.desk.reply(w, Reply{Err: c.recover(*call.Recovery)})
+		c.admission.reply(w, Reply{Err: c.recover(*call.Recovery)})
 	case call.Birth != nil:
-		c.birth.add(w, *call.Birth)
+		c.bootstrap.add(w, *call.Birth)
 	case !isKnown(call.Shard):
-		c.desk.reply(w, Reply{Err: ErrNoReplica})
+		c.admission.reply(w, Reply{Err: ErrNoReplica})
 	case call.Request != nil:
 		c.group(call.Shard).writes.add(w, call.Request)
 	case call.Watch != nil:
@@ -190,32 +190,32 @@ func (call Call) enter(c *Core) {
 	}
 }
 
-func (x Cancel) enter(c *Core) { c.abandon(func(w waiter) bool { return w.id == x.ID }, nil) }
+func (x Cancel) applyTo(c *Core) { c.abandon(func(w waiter) bool { return w.id == x.ID }, nil) }
 
-func (Leave) enter(c *Core) { c.host.IsLeaving = true }
+func (Leave) applyTo(c *Core) { c.host.IsLeaving = true }
 
-// takesPart reports whether the node speaks and listens. It does not before its start is on disc, nor
+// isActive reports whether the node speaks and listens. It does not before its start is on disc, nor
 // while its disc hangs or its groups are over: then it must neither lead, stand nor vote.
-func (c *Core) takesPart() bool {
-	return c.err == nil && !c.discs.own.isCopy && c.birth.standing == Current && c.busyTicks < stallTicks && c.host.Disc.IsWritten(c.discs.started)
+func (c *Core) isActive() bool {
+	return c.err == nil && !c.disks.own.isCopy && c.bootstrap.status == Current && c.busyTicks < stallTicks && c.host.Disc.IsWritten(c.disks.started)
 }
 
 func (c *Core) advance() {
-	c.birth.advance()
+	c.bootstrap.advance()
 	for _, g := range c.groups {
-		g.advance(c.takesPart())
+		g.advance(c.isActive())
 	}
-	if c.mustGreet && c.takesPart() {
+	if c.mustGreet && c.isActive() {
 		c.greet()
 	}
 	for i := range c.host.Outbox {
-		c.post.message(&c.host.Outbox[i])
+		c.outbox.addMessage(&c.host.Outbox[i])
 	}
 	clear(c.host.Outbox)
 	c.host.Outbox = c.host.Outbox[:0]
 	if err := c.host.Disc.Err(); err != nil {
 		c.fail(fmt.Errorf("read: %w", err))
-	} else if c.discs.own.isCopy && c.host.Disc.IsWritten(c.discs.condemned) {
+	} else if c.disks.own.isCopy && c.host.Disc.IsWritten(c.disks.markedAsCopy) {
 		c.fail(ErrCopiedDisk)
 	}
 }
@@ -227,14 +227,14 @@ func isKnown(id shard.ID) bool { return id == Meta || id == Data }
 func (c *Core) group(id shard.ID) *group {
 	i, ok := slices.BinarySearchFunc(c.groups, id, func(g *group, id shard.ID) int { return cmp.Compare(g.id, id) })
 	if !ok {
-		c.groups = slices.Insert(c.groups, i, &group{id: id, host: &c.host, writes: writes{desk: &c.desk}, reads: reads{desk: &c.desk}, watches: watches{desk: &c.desk}})
+		c.groups = slices.Insert(c.groups, i, &group{id: id, host: &c.host, writes: writes{admission: &c.admission}, reads: reads{admission: &c.admission}, watches: watches{admission: &c.admission}})
 	}
 	return c.groups[i]
 }
 
 // abandon ends some calls, for a cause or else because their time is up.
 func (c *Core) abandon(which func(waiter) bool, cause error) {
-	c.birth.abandon(which, cause)
+	c.bootstrap.abandon(which, cause)
 	for _, g := range c.groups {
 		g.abandon(which, cause)
 	}
@@ -242,13 +242,13 @@ func (c *Core) abandon(which func(waiter) bool, cause error) {
 
 func (c *Core) fail(err error) {
 	c.stop(err)
-	c.tell(Failed, err)
+	c.emit(Failed, err)
 }
 
 func (c *Core) stop(err error) {
 	c.err = cmp.Or(c.err, err)
 	c.host.Disc.Fail(err)
-	c.abandon(everybody, err)
+	c.abandon(allWaiters, err)
 	for _, g := range c.groups {
 		if g.replica != nil {
 			g.replica.Close()
@@ -256,9 +256,9 @@ func (c *Core) stop(err error) {
 	}
 }
 
-func (c *Core) tell(kind shard.EventKind, err error) {
+func (c *Core) emit(kind shard.EventKind, err error) {
 	c.host.Events = append(c.host.Events, shard.Event{Kind: kind, Err: err})
 }
 
-// drawID returns a random number that is not 0.
-func drawID(r *rand.Rand) uint64 { return 1 + r.Uint64N(1<<63-1) }
+// randomID returns a random number that is not 0.
+func randomID(r *rand.Rand) uint64 { return 1 + r.Uint64N(1<<63-1) }

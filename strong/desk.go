@@ -18,29 +18,29 @@ type waiter struct {
 	bytes    int
 }
 
-func everybody(waiter) bool { return true }
+func allWaiters(waiter) bool { return true }
 
-// desk admits calls while there is room, and gathers their replies.
-type desk struct {
-	room    int
-	replies []Reply
+// admission admits calls while there is room, and gathers their replies.
+type admission struct {
+	freeBytes int
+	replies   []Reply
 }
 
 // admit returns the waiter to reply to, also with an error.
-func (d *desk) admit(call Call, now time.Duration) (w waiter, err error) {
+func (d *admission) admit(call Call, now time.Duration) (w waiter, err error) {
 	w = waiter{call.ID, now + min(cmp.Or(call.Timeout, DefaultTimeout), math.MaxInt64-now), callBytes}
 	if call.Request != nil {
 		w.bytes += call.Request.Size()
 		err = call.Request.Validate()
 	}
-	if d.room -= w.bytes; d.room < 0 && err == nil {
+	if d.freeBytes -= w.bytes; d.freeBytes < 0 && err == nil {
 		err = kv.ErrOverloaded
 	}
 	return w, err
 }
 
-func (d *desk) reply(w waiter, r Reply) {
-	d.room += w.bytes
+func (d *admission) reply(w waiter, r Reply) {
+	d.freeBytes += w.bytes
 	if r.ID = w.id; r.ID != 0 {
 		d.replies = append(d.replies, r)
 	}

@@ -45,11 +45,11 @@ func (g *group) localReply() Reply {
 	return g.reads.viewOf(g.replica, g.host.Now.Mono)
 }
 
-func (g *group) tick(takesPart bool) {
+func (g *group) tick(isActive bool) {
 	g.watches.tick(g.host.Now.Mono)
 	switch {
 	case g.replica == nil:
-	case takesPart:
+	case isActive:
 		g.replica.Tick()
 		g.reads.refresh(g.host.Now.Mono)
 	default:
@@ -57,24 +57,24 @@ func (g *group) tick(takesPart bool) {
 	}
 }
 
-func (g *group) advance(takesPart bool) {
+func (g *group) advance(isActive bool) {
 	r, now := g.replica, g.host.Now.Mono
 	if r == nil {
 		g.reads.refuseLocal(ErrNoReplica)
 		return
 	}
 	r.Advance()
-	replies := len(g.reads.desk.replies)
+	replies := len(g.reads.admission.replies)
 	s, ok := g.collect()
 	// Those who are answered often ask again at once. Then they share a round with those who wait.
-	if g.hasPaused = !g.hasPaused && len(g.reads.desk.replies) > replies && g.needsRound(); g.hasPaused {
+	if g.hasPaused = !g.hasPaused && len(g.reads.admission.replies) > replies && g.needsRound(); g.hasPaused {
 		g.host.WakeAt(now)
 		return
 	}
 	hasAsked := false
-	if ok && takesPart && r.IsServing() && s.Reign.Leader != 0 {
+	if ok && isActive && r.IsServing() && s.Reign.Leader != 0 {
 		g.writes.send(r, &s, now)
-		hasAsked = g.reads.ask(r, s.Reign, now)
+		hasAsked = g.reads.maybeStartRound(r, s.Reign, now)
 	}
 	if r.Dispatch(); hasAsked { // a lone voter answers at once
 		g.collect()
@@ -89,7 +89,7 @@ func (g *group) needsRound() bool {
 func (g *group) collect() (shard.Status, bool) {
 	r, s := g.replica, g.replica.Status()
 	if err := cmp.Or(s.Err, g.host.Disc.Err()); err != nil {
-		g.abandon(everybody, err)
+		g.abandon(allWaiters, err)
 		return s, false
 	}
 	if r.IsServing() {

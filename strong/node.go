@@ -16,12 +16,12 @@ import (
 const (
 	// maxInputs is how many inputs wait for the step, and how many frames for each lane.
 	maxInputs = 1024
-	// handOverTime is how long Close waits for others to take over.
-	handOverTime = time.Second
-	// resumePatience is how long the step gives way to callers that it has answered.
-	resumePatience = 2 * time.Millisecond
-	// stepPatience is how long a caller whose time is up waits for the step, which may hang in a read.
-	stepPatience = 500 * time.Millisecond
+	// transferTimeout is how long Close waits for others to take over.
+	transferTimeout = time.Second
+	// resumeTimeout is how long the step gives way to callers that it has answered.
+	resumeTimeout = 2 * time.Millisecond
+	// stepTimeout is how long a caller whose time is up waits for the step, which may hang in a read.
+	stepTimeout = 500 * time.Millisecond
 )
 
 // Disk is a store that is safe for concurrent use, and can be written.
@@ -43,13 +43,13 @@ type Node struct {
 	began  time.Time
 	report func(shard.Event)
 
-	inputs   chan Input
-	writes   chan store.Batch
-	lanes    [2]chan Frame
-	alarm    alarm
-	callers  callers
-	door     door
-	showcase showcase
+	inputs    chan Input
+	writes    chan store.Batch
+	lanes     [2]chan Frame
+	wakeTimer wakeTimer
+	callers   callers
+	batcher   readBatcher
+	lastView  viewCache
 
 	leave   sync.Once
 	ended   chan struct{}
@@ -59,13 +59,13 @@ type Node struct {
 var _ Caller = (*Node)(nil)
 
 // Start starts a node. Report is told its events; it must return soon, and not call the node.
-func Start(cfg Config, disc Disk, port Port, report func(shard.Event)) (*Node, error) {
-	core, err := NewCore(cfg, disc)
+func Start(cfg Config, disk Disk, port Port, report func(shard.Event)) (*Node, error) {
+	core, err := NewCore(cfg, disk)
 	if err != nil {
 		return nil, err
 	}
 	n := &Node{
-		core: core, began: time.Now(), report: report, alarm: newAlarm(),
+		core: core, began: time.Now(), report: report, wakeTimer: newWakeTimer(),
 		inputs: make(chan Input, maxInputs), writes: make(chan store.Batch, 1), ended: make(chan struct{}),
 		callers: callers{waiting: map[uint64]*caller{}, resumed: make(chan struct{}, 1)},
 	}
@@ -74,17 +74,17 @@ func Start(cfg Config, disc Disk, port Port, report func(shard.Event)) (*Node, e
 		n.working.Go(func() {
 			for f := range n.lanes[lane] {
 				_ = port.Send(f.To, f.Lane, f.Payload) // what is lost is sent again
-				core.post.spare.give(f)
+				core.outbox.pool.put(f)
 			}
 		})
 	}
 	n.working.Go(func() {
 		for b := range n.writes {
-			n.tell(Written{disc.Write(b)}, nil)
+			n.enqueue(Written{disk.Write(b)}, nil)
 		}
 	})
 	n.working.Go(n.run)
-	port.Listen(func(from string, _ int, payload []byte) { n.tell(Arrived{from, payload}, nil) })
+	port.Listen(func(from string, _ int, payload []byte) { n.enqueue(Arrived{from, payload}, nil) })
 	return n, nil
 }
 
@@ -100,13 +100,13 @@ func (n *Node) Call(ctx context.Context, call Call) Reply {
 		return Reply{Err: cmp.Or(err, context.DeadlineExceeded)}
 	}
 	if call.IsGuess && call.Shard == Data {
-		if r, ok := n.showcase.take(n.Now()); ok {
+		if r, ok := n.lastView.get(n.Now()); ok {
 			return r
 		}
 	}
-	if call.mayJoin() {
+	if call.isBatchable() {
 		began := n.Now()
-		if r := n.readTogether(ctx); r.View != nil {
+		if r := n.readInBatch(ctx); r.View != nil {
 			return r
 		}
 		call.Timeout = max(call.Timeout-(n.Now()-began), 1)
@@ -114,34 +114,34 @@ func (n *Node) Call(ctx context.Context, call Call) Reply {
 	return n.call(ctx, call, nil)
 }
 
-// readTogether returns a view for a linearizable read of the data, unless anything goes wrong.
-func (n *Node) readTogether(ctx context.Context) Reply {
-	p, isHost := n.door.join()
-	if isHost {
-		return n.call(ctx, Call{Shard: Data, Timeout: partyPatience}, p)
+// readInBatch returns a view for a linearizable read of the data, unless anything goes wrong.
+func (n *Node) readInBatch(ctx context.Context) Reply {
+	p, isFirst := n.batcher.join()
+	if isFirst {
+		return n.call(ctx, Call{Shard: Data, Timeout: readBatchTimeout}, p)
 	}
 	return p.await(ctx, &n.callers)
 }
 
 // call takes a call to the step, for a party if one is given.
-func (n *Node) call(ctx context.Context, call Call, p *party) Reply {
+func (n *Node) call(ctx context.Context, call Call, p *readBatch) Reply {
 	var c *caller
-	call.ID, c = n.callers.enter(call.Timeout, p)
-	defer n.callers.leave(c)
+	call.ID, c = n.callers.register(call.Timeout, p)
+	defer n.callers.recycle(c)
 	var in Input
 	if p != nil {
-		in = partyCall{call, p}
+		in = batchCall{call, p}
 	} else {
 		in = call
 	}
 	if err := n.submit(ctx, in, c); err != nil {
-		return n.end(c, Reply{ID: call.ID, Err: err})
+		return n.finish(c, Reply{ID: call.ID, Err: err})
 	}
 	select {
 	case r := <-c.replied:
 		return r
 	case <-n.ended: // the step has answered all calls that it has seen
-		return n.end(c, Reply{ID: call.ID, Err: kv.ErrClosed})
+		return n.finish(c, Reply{ID: call.ID, Err: kv.ErrClosed})
 	case <-ctx.Done():
 	case <-c.timer.C:
 	}
@@ -150,8 +150,8 @@ func (n *Node) call(ctx context.Context, call Call, p *party) Reply {
 
 // Status returns where the node stands.
 func (n *Node) Status(ctx context.Context) (Status, error) {
-	answer := make(inquiry, 1)
-	n.tell(answer, ctx.Done())
+	answer := make(statusQuery, 1)
+	n.enqueue(answer, ctx.Done())
 	select {
 	case s := <-answer:
 		return s, nil
@@ -162,14 +162,14 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 	}
 }
 
-type inquiry chan Status
+type statusQuery chan Status
 
-func (q inquiry) enter(c *Core) { q <- c.Status() }
+func (q statusQuery) applyTo(c *Core) { q <- c.Status() }
 
 // Close hands the node's leaderships over, and ends it. It waits for a write that is under way: close
 // a disc that hangs first.
 func (n *Node) Close() {
-	n.leave.Do(func() { n.tell(Leave{}, nil) })
+	n.leave.Do(func() { n.enqueue(Leave{}, nil) })
 	n.working.Wait()
 }
 
@@ -191,25 +191,25 @@ func (n *Node) submit(ctx context.Context, call Input, c *caller) error {
 	}
 }
 
-// end ends a call with a reply, unless the step was quicker.
-func (n *Node) end(c *caller, r Reply) Reply {
+// finish ends a call with a reply, unless the step was quicker.
+func (n *Node) finish(c *caller, r Reply) Reply {
 	n.callers.reply(r)
 	return <-c.replied
 }
 
 // cancel asks the step whether a call whose time is up was proposed.
 func (n *Node) cancel(ctx context.Context, call Call, c *caller) (r Reply) {
-	patience, stop := context.WithTimeout(context.WithoutCancel(ctx), stepPatience)
+	grace, stop := context.WithTimeout(context.WithoutCancel(ctx), stepTimeout)
 	defer stop()
-	n.tell(Cancel{call.ID}, patience.Done())
+	n.enqueue(Cancel{call.ID}, grace.Done())
 	select {
 	case r = <-c.replied:
-	case <-patience.Done():
+	case <-grace.Done():
 		r = Reply{ID: call.ID, Err: kv.ErrNotReady}
 		if call.Request != nil {
 			r.Err = &OutcomeUnknownError{}
 		}
-		r = n.end(c, r)
+		r = n.finish(c, r)
 	}
 	if r.Err != nil && errors.Is(ctx.Err(), context.Canceled) {
 		r.Err = errors.Join(r.Err, ctx.Err())
@@ -217,7 +217,7 @@ func (n *Node) cancel(ctx context.Context, call Call, c *caller) (r Reply) {
 	return r
 }
 
-func (n *Node) tell(in Input, giveUp <-chan struct{}) {
+func (n *Node) enqueue(in Input, giveUp <-chan struct{}) {
 	select {
 	case n.inputs <- in:
 	case <-n.ended:
@@ -228,21 +228,21 @@ func (n *Node) tell(in Input, giveUp <-chan struct{}) {
 func (n *Node) run() {
 	ticker := time.NewTicker(shard.TickInterval)
 	defer ticker.Stop()
-	defer n.alarm.timer.Stop()
+	defer n.wakeTimer.timer.Stop()
 	var inputs []Input
 	var e Effects
-	for stayed := n.Now(); ; inputs = n.gather(inputs[:0], &e, ticker.C) {
+	for leavingSince := n.Now(); ; inputs = n.nextInputs(inputs[:0], &e, ticker.C) {
 		e = n.core.Step(shard.Now{Wall: shard.Time(time.Now().UnixNano()), Mono: n.Now()}, inputs...)
-		n.do(e)
+		n.perform(e)
 		clear(inputs)
 		if !n.core.host.IsLeaving {
-			stayed = n.Now()
-		} else if !n.core.IsNeeded() || n.Now()-stayed > handOverTime {
+			leavingSince = n.Now()
+		} else if !n.core.IsNeeded() || n.Now()-leavingSince > transferTimeout {
 			break
 		}
 	}
-	n.do(Effects{Replies: n.core.Close()})
-	n.showcase.show(Reply{}, 0)
+	n.perform(Effects{Replies: n.core.Close()})
+	n.lastView.set(Reply{}, 0)
 	close(n.ended)
 	close(n.writes)
 	for _, lane := range n.lanes {
@@ -250,12 +250,12 @@ func (n *Node) run() {
 	}
 }
 
-// gather waits for an input, unless the last step wants the next at once, and takes all that are there.
-func (n *Node) gather(inputs []Input, last *Effects, ticks <-chan time.Time) []Input {
+// nextInputs waits for an input, unless the last step wants the next at once, and takes all that are there.
+func (n *Node) nextInputs(inputs []Input, last *Effects, ticks <-chan time.Time) []Input {
 	now := n.Now()
 	isDue := last.Wake != 0 && last.Wake <= now
 	if isDue || len(last.Replies) > 1 || n.callers.resuming.Load() > 1 {
-		inputs = n.giveWay(inputs)
+		inputs = n.awaitResumed(inputs)
 	}
 	if isDue || len(inputs) > 0 {
 		select {
@@ -263,43 +263,43 @@ func (n *Node) gather(inputs []Input, last *Effects, ticks <-chan time.Time) []I
 			inputs = append(inputs, Tick{})
 		default:
 		}
-		return n.takeRest(inputs)
+		return n.takeQueued(inputs)
 	}
 	if last.Wake != 0 {
-		n.alarm.set(last.Wake, n.Now())
+		n.wakeTimer.set(last.Wake, n.Now())
 	}
 	select {
 	case <-ticks:
 		inputs = append(inputs, Tick{})
-	case <-n.alarm.timer.C:
-		inputs = n.alarm.rung(inputs)
+	case <-n.wakeTimer.timer.C:
+		inputs = n.wakeTimer.fired(inputs)
 	case in := <-n.inputs:
 		inputs = append(inputs, in)
 	}
-	return n.takeRest(inputs)
+	return n.takeQueued(inputs)
 }
 
-// giveWay lets those who were answered run, so that the next step has their next calls too.
-func (n *Node) giveWay(inputs []Input) []Input {
+// awaitResumed lets those who were answered run, so that the next step has their next calls too.
+func (n *Node) awaitResumed(inputs []Input) []Input {
 	for now := n.Now(); n.callers.resuming.Load() > 0; {
-		n.alarm.set(now+resumePatience, now)
+		n.wakeTimer.set(now+resumeTimeout, now)
 		select {
 		case <-n.callers.resumed:
-		case <-n.alarm.timer.C:
-			return n.alarm.rung(inputs)
+		case <-n.wakeTimer.timer.C:
+			return n.wakeTimer.fired(inputs)
 		}
 	}
 	return inputs
 }
 
-func (n *Node) takeRest(inputs []Input) []Input {
+func (n *Node) takeQueued(inputs []Input) []Input {
 	for range len(n.inputs) {
 		inputs = append(inputs, <-n.inputs)
 	}
 	return inputs
 }
 
-func (n *Node) do(e Effects) {
+func (n *Node) perform(e Effects) {
 	if e.Write != nil {
 		n.writes <- *e.Write
 	}
@@ -309,7 +309,7 @@ func (n *Node) do(e Effects) {
 		default: // lost, as in a network that is full
 		}
 	}
-	n.exhibit(e.Replies)
+	n.updateCachedView(e.Replies)
 	for _, r := range e.Replies {
 		n.callers.reply(r)
 	}
@@ -318,12 +318,12 @@ func (n *Node) do(e Effects) {
 	}
 }
 
-// exhibit comes before the replies of a step: who is answered must find its own write in the showcase.
-func (n *Node) exhibit(replies []Reply) {
+// updateCachedView comes before the replies of a step: who is answered must find its own write in the showcase.
+func (n *Node) updateCachedView(replies []Reply) {
 	data, now := n.core.group(Data), n.core.host.Now.Mono
 	if slices.ContainsFunc(replies, func(r Reply) bool { return r.Answer.Verdict != 0 }) {
-		n.showcase.show(data.localReply(), now)
-	} else if n.showcase.isOutdated(data.version(), now) {
-		n.showcase.show(Reply{}, now)
+		n.lastView.set(data.localReply(), now)
+	} else if n.lastView.isOutdated(data.version(), now) {
+		n.lastView.set(Reply{}, now)
 	}
 }

@@ -32,8 +32,8 @@ type machine struct {
 	stop  func()
 }
 
-// patient returns a context that is long enough for a loaded machine.
-func patient(tb testing.TB) context.Context {
+// longContext returns a context that is long enough for a loaded machine.
+func longContext(tb testing.TB) context.Context {
 	tb.Helper()
 	ctx, cancel := context.WithTimeout(tb.Context(), 2*time.Minute)
 	tb.Cleanup(cancel)
@@ -70,9 +70,9 @@ func count(ctx context.Context, c strong.Client) (n int, err error) {
 	return n, err
 }
 
-func TestLoneNodeRestartsGrowsToThreeAndLeaves(t *testing.T) {
+func TestSingleNodeRestartsGrowsToThreeAndLeaves(t *testing.T) {
 	t.Parallel()
-	ctx, dir := patient(t), t.TempDir()
+	ctx, dir := longContext(t), t.TempDir()
 	a := boot(t, "a", dir)
 	require.NoError(t, a.node.Call(ctx, strong.Call{Birth: &strong.Bootstrap{}}).Err)
 	_, err := count(ctx, a.Client)
@@ -110,71 +110,71 @@ func TestLoneNodeRestartsGrowsToThreeAndLeaves(t *testing.T) {
 	require.Equal(t, 32, n)
 }
 
-// moody is a disc in memory whose reads and writes first ask a function.
-type moody struct {
+// faultyDisk is a disc in memory whose reads and writes first ask a function.
+type faultyDisk struct {
 	mu          sync.Mutex
 	memory      *store.Memory
 	read, write atomic.Pointer[func() error]
 }
 
-func ask(p *atomic.Pointer[func() error]) error {
+func callHook(p *atomic.Pointer[func() error]) error {
 	if f := p.Load(); f != nil {
 		return (*f)()
 	}
 	return nil
 }
 
-func (m *moody) Freeze() store.Frozen {
+func (m *faultyDisk) Freeze() store.Frozen {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.memory.Freeze()
 }
 
-func (m *moody) Get(key string) ([]byte, error) {
+func (m *faultyDisk) Get(key string) ([]byte, error) {
 	value, _ := m.Freeze().Get(key)
-	return value, ask(&m.read)
+	return value, callHook(&m.read)
 }
 
-func (m *moody) Scan(from, to string, order store.Order, visit func(string, []byte) bool) error {
+func (m *faultyDisk) Scan(from, to string, order store.Order, visit func(string, []byte) bool) error {
 	return m.Freeze().Scan(from, to, order, visit)
 }
 
-func (m *moody) Write(b store.Batch) error {
+func (m *faultyDisk) Write(b store.Batch) error {
 	m.mu.Lock()
 	m.memory.Write(b)
 	m.mu.Unlock()
-	return ask(&m.write)
+	return callHook(&m.write)
 }
 
-func lone(t *testing.T) (strong.Client, *moody) {
+func singleNode(t *testing.T) (strong.Client, *faultyDisk) {
 	t.Helper()
-	disc, network := &moody{memory: store.NewMemory()}, bus.NewMemory(bus.MemoryConfig{})
+	fake, network := &faultyDisk{memory: store.NewMemory()}, bus.NewMemory(bus.MemoryConfig{})
 	t.Cleanup(network.Close)
-	n, err := strong.Start(strong.Config{Name: "a"}, disc, network.Node("a"), func(shard.Event) {})
+	n, err := strong.Start(strong.Config{Name: "a"}, fake, network.Node("a"), func(shard.Event) {})
 	require.NoError(t, err)
 	t.Cleanup(n.Close)
 	require.NoError(t, n.Call(t.Context(), strong.Call{Birth: &strong.Bootstrap{}}).Err)
 	c := strong.Client{Node: n, Shard: strong.Data}
 	_, err = count(t.Context(), c)
 	require.NoError(t, err)
-	return c, disc
+	return c, fake
 }
 
-func TestWriteEndsInTimeWhenTheDiscHangsOrFails(t *testing.T) {
+func TestWriteReturnsInTimeWhenTheDiskHangsOrFails(t *testing.T) {
 	t.Parallel()
 	for _, is := range []struct{ reads, hangs bool }{{true, true}, {true, false}, {false, true}, {false, false}} {
 		synctest.Test(t, func(t *testing.T) {
-			c, disc := lone(t)
-			trouble := func() error {
+			c, fake := singleNode(t)
+			fault := func() error {
 				if is.hangs {
 					<-t.Context().Done()
 				}
 				return disk.ErrFailed
 			}
 			if is.reads {
-				disc.read.Store(&trouble)
+				fake.read.Store(&fault)
 			} else {
-				disc.write.Store(&trouble)
+				fake.write.Store(&fault)
 			}
 			began := time.Now()
 			_, err := c.Write(t.Context(), nil, shard.Write{Key: accounts.Key("k")})
@@ -190,10 +190,10 @@ func TestWriteEndsInTimeWhenTheDiscHangsOrFails(t *testing.T) {
 func TestTransactionThatIsCancelledWhileItLocksLeavesNoLock(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c, disc := lone(t)
-		ctx, cancel := context.WithCancel(patient(t))
+		c, fake := singleNode(t)
+		ctx, cancel := context.WithCancel(longContext(t))
 		defer cancel()
-		disc.write.Store(new(func() error {
+		fake.write.Store(new(func() error {
 			cancel()
 			<-time.After(time.Millisecond)
 			return t.Context().Err()
@@ -206,12 +206,12 @@ func TestTransactionThatIsCancelledWhileItLocksLeavesNoLock(t *testing.T) {
 	})
 }
 
-func TestGuessSeesWhatWasAnsweredAtItsNodeAndWhatHasExpired(t *testing.T) {
+func TestOptimisticReadSeesLocalWritesAndExpiry(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := lone(t)
+		c, _ := singleNode(t)
 		k := accounts.Key("k")
-		guess := func(finds string, w shard.Write) {
+		write := func(finds string, w shard.Write) {
 			_, err := c.Transact(t.Context(), strong.TxOptions{Guess: true}, func(tx *strong.Tx) error {
 				e, _ := tx.Get(k)
 				require.Equal(t, finds, string(e.Value))
@@ -219,18 +219,18 @@ func TestGuessSeesWhatWasAnsweredAtItsNodeAndWhatHasExpired(t *testing.T) {
 			})
 			require.NoError(t, err)
 		}
-		guess("", shard.Write{Key: k, Value: []byte("0")})
+		write("", shard.Write{Key: k, Value: []byte("0")})
 		for i := range 100 {
-			guess(strconv.Itoa(i), shard.Write{Key: k, Value: []byte(strconv.Itoa(i + 1)), TTL: time.Millisecond})
+			write(strconv.Itoa(i), shard.Write{Key: k, Value: []byte(strconv.Itoa(i + 1)), TTL: time.Millisecond})
 		}
 		<-time.After(2 * shard.TickInterval)
-		guess("", shard.Write{Key: k, Delete: true})
+		write("", shard.Write{Key: k, Delete: true})
 	})
 }
 
 // BenchmarkWrite has 64 clients write 64 bytes, synced, at three nodes in this process.
 func BenchmarkWrite(b *testing.B) {
-	ctx, a := patient(b), boot(b, "a", b.TempDir())
+	ctx, a := longContext(b), boot(b, "a", b.TempDir())
 	all := []machine{a, boot(b, "b", b.TempDir(), a.route), boot(b, "c", b.TempDir(), a.route)}
 	require.NoError(b, a.node.Call(ctx, strong.Call{Birth: &strong.Bootstrap{Nodes: []string{"b", "c"}}}).Err)
 	_, err := count(ctx, a.Client)

@@ -18,13 +18,13 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// distant is a port at which frames arrive late, or not at all while the delay is negative.
-type distant struct {
+// delayedPort is a port at which frames arrive late, or not at all while the delay is negative.
+type delayedPort struct {
 	strong.Port
 	delay atomic.Int64
 }
 
-func (d *distant) Listen(receive func(string, int, []byte)) {
+func (d *delayedPort) Listen(receive func(string, int, []byte)) {
 	d.Port.Listen(func(from string, lane int, payload []byte) {
 		switch delay := time.Duration(d.delay.Load()); {
 		case delay == 0:
@@ -36,48 +36,48 @@ func (d *distant) Listen(receive func(string, int, []byte)) {
 	})
 }
 
-// counted is a disc that knows how many of its views are open.
-type counted struct {
-	*moody
+// countingDisk is a disc that knows how many of its views are open.
+type countingDisk struct {
+	*faultyDisk
 	views atomic.Int64
 }
 
 type countedView struct {
 	store.Frozen
-	disc *counted
+	disk *countingDisk
 }
 
-func (c *counted) Freeze() store.Frozen {
+func (c *countingDisk) Freeze() store.Frozen {
 	c.views.Add(1)
-	return countedView{c.moody.Freeze(), c}
+	return countedView{c.faultyDisk.Freeze(), c}
 }
 
-func (v countedView) Close() { v.disc.views.Add(-1) }
+func (v countedView) Close() { v.disk.views.Add(-1) }
 
 // leaderAndLearner returns their clients, and the learner's port. All views must be closed when the test ends.
-func leaderAndLearner(t *testing.T) (leader, learner strong.Client, port *distant) {
+func leaderAndLearner(t *testing.T) (leader, learner strong.Client, port *delayedPort) {
 	t.Helper()
 	network := bus.NewMemory(bus.MemoryConfig{})
 	t.Cleanup(network.Close)
 	start := func(name string, port strong.Port) (strong.Client, shard.Address) {
-		disc := &counted{moody: &moody{memory: store.NewMemory()}}
-		n, err := strong.Start(strong.Config{Name: name}, disc, port, func(shard.Event) {})
+		disk := &countingDisk{faultyDisk: &faultyDisk{memory: store.NewMemory()}}
+		n, err := strong.Start(strong.Config{Name: name}, disk, port, func(shard.Event) {})
 		require.NoError(t, err)
 		t.Cleanup(func() {
 			n.Close()
 			synctest.Wait()
-			require.Zero(t, disc.views.Load())
+			require.Zero(t, disk.views.Load())
 		})
 		status, err := n.Status(t.Context())
 		require.NoError(t, err)
 		return strong.Client{Node: n, Shard: strong.Data}, status.Address
 	}
-	port = &distant{Port: network.Node("b")}
+	port = &delayedPort{Port: network.Node("b")}
 	leader, a := start("a", network.Node("a"))
 	learner, b := start("b", port)
 	require.NoError(t, leader.Node.Call(t.Context(), strong.Call{Birth: &strong.Bootstrap{}}).Err)
 	require.NoError(t, leader.Reseat(t.Context(), shard.Seating{Epoch: 1, Seats: []shard.Seat{{Address: a, Votes: true}, {Address: b}}}))
-	_, err := count(patient(t), learner)
+	_, err := count(longContext(t), learner)
 	require.NoError(t, err)
 	return leader, learner, port
 }
@@ -89,8 +89,8 @@ type outcome struct {
 	took    time.Duration
 }
 
-// crowd begins many reads at once, and returns what waits for their outcomes.
-func crowd(ctx context.Context, c strong.Client) func() []outcome {
+// startReads begins many reads at once, and returns what waits for their outcomes.
+func startReads(ctx context.Context, c strong.Client) func() []outcome {
 	var readers sync.WaitGroup
 	all, began := make([]outcome, 20), time.Now()
 	for i := range all {
@@ -108,19 +108,19 @@ func crowd(ctx context.Context, c strong.Client) func() []outcome {
 	}
 }
 
-func TestReadsThatWaitTogetherSeeAllThatWasAnsweredBeforeEach(t *testing.T) {
+func TestBatchedReadsSeeEveryEarlierWrite(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		leader, learner, port := leaderAndLearner(t)
 		port.delay.Store(int64(50 * time.Millisecond))
-		crowds := map[shard.Version]func() []outcome{}
+		reads := map[shard.Version]func() []outcome{}
 		for range 20 {
 			written, err := leader.Write(t.Context(), nil, shard.Write{Key: accounts.Key("k")})
 			require.NoError(t, err)
-			crowds[written] = crowd(t.Context(), learner)
+			reads[written] = startReads(t.Context(), learner)
 			<-time.After(7 * time.Millisecond)
 		}
-		for written, outcomes := range crowds {
+		for written, outcomes := range reads {
 			for _, read := range outcomes() {
 				require.NoError(t, read.err)
 				require.GreaterOrEqual(t, read.version, written)
@@ -129,7 +129,7 @@ func TestReadsThatWaitTogetherSeeAllThatWasAnsweredBeforeEach(t *testing.T) {
 	})
 }
 
-func TestEachOfTheReadsThatWaitTogetherEndsByItsOwnContext(t *testing.T) {
+func TestEachBatchedReadObeysItsOwnContext(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		_, learner, port := leaderAndLearner(t)
@@ -139,8 +139,8 @@ func TestEachOfTheReadsThatWaitTogetherEndsByItsOwnContext(t *testing.T) {
 			time.AfterFunc(outage, func() { port.delay.Store(0) })
 			cancelled, cancel := context.WithCancel(t.Context())
 			time.AfterFunc(time.Millisecond, cancel)
-			hasty, usual, lasting := crowd(cancelled, learner), crowd(t.Context(), learner), crowd(patient(t), learner)
-			for _, read := range hasty() {
+			short, usual, long := startReads(cancelled, learner), startReads(t.Context(), learner), startReads(longContext(t), learner)
+			for _, read := range short() {
 				require.ErrorIs(t, read.err, context.Canceled)
 				require.Equal(t, time.Millisecond, read.took)
 			}
@@ -152,7 +152,7 @@ func TestEachOfTheReadsThatWaitTogetherEndsByItsOwnContext(t *testing.T) {
 				require.ErrorIs(t, read.err, kv.ErrNoQuorum)
 				require.Equal(t, strong.DefaultTimeout, read.took)
 			}
-			for _, read := range lasting() {
+			for _, read := range long() {
 				require.NoError(t, read.err)
 			}
 		}

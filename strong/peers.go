@@ -9,40 +9,40 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-func (a Arrived) enter(c *Core) {
-	if !c.takesPart() {
+func (a Arrived) applyTo(c *Core) {
+	if !c.isActive() {
 		return
 	}
 	f := &c.arrival
 	clear(f.parts)
 	f.parts = f.parts[:0]
 	if err := codec.Decode(a.Payload, f.code); err != nil {
-		c.tell(Unreadable, fmt.Errorf("frame from %s: %w", a.From, err))
+		c.emit(Unreadable, fmt.Errorf("frame from %s: %w", a.From, err))
 		return
 	}
-	if f.toDisc != 0 && f.toDisc != c.host.Address.Disc {
+	if f.toDisk != 0 && f.toDisk != c.host.Address.Disc {
 		return
 	}
-	from := shard.Address{Node: a.From, Disc: f.from.disc}
-	switch c.discs.meet(from, f.from, f.lineage()) {
-	case unproven:
+	from := shard.Address{Node: a.From, Disc: f.from.disk}
+	switch c.disks.observe(from, f.from, f.recentStarts()) {
+	case peerUnverified:
 		return
-	case outdated:
-		if f.lineage() != nil && !slices.ContainsFunc(f.parts, func(p part) bool { return p.kind == refusalPart }) {
-			c.post.add(from, LaneQuick, c.greeting()) // a copy may not know this start
-			c.post.add(from, LaneQuick, &part{kind: refusalPart, refused: f.from.start})
+	case peerOutdated:
+		if f.recentStarts() != nil && !slices.ContainsFunc(f.parts, func(p part) bool { return p.kind == refusalPart }) {
+			c.outbox.add(from, LaneQuick, c.greeting()) // a copy may not know this start
+			c.outbox.add(from, LaneQuick, &part{kind: refusalPart, refused: f.from.start})
 		}
 		return
-	case restarted:
+	case peerRestarted:
 		c.mustGreet = true
-	case familiar:
+	case peerKnown:
 	}
-	for i := 0; i < len(f.parts) && c.takesPart(); i++ {
-		c.take(from, f.from.start, &f.parts[i])
+	for i := 0; i < len(f.parts) && c.isActive(); i++ {
+		c.handlePart(from, f.from.start, &f.parts[i])
 	}
 }
 
-func (c *Core) take(from shard.Address, start uint64, p *part) {
+func (c *Core) handlePart(from shard.Address, start uint64, p *part) {
 	switch p.kind {
 	case messagePart:
 		c.deliver(from, &p.message)
@@ -52,13 +52,13 @@ func (c *Core) take(from shard.Address, start uint64, p *part) {
 				g.replica.Hear(shard.Greeting{From: from, Start: start, Wall: p.greeting.wall, Reports: p.greeting.reports})
 			}
 		}
-		c.maybeYield(p.greeting.reports)
+		c.maybeSupersede(p.greeting.reports)
 	case refusalPart:
 		if p.refused == c.host.Start { // else it is about a late frame of an earlier start
-			c.discs.condemn()
+			c.disks.markAsCopy()
 		}
-	case notePart:
-		c.birth.take(from, p.note)
+	case bootstrapPart:
+		c.bootstrap.receive(from, p.bootstrap)
 	}
 }
 
@@ -67,14 +67,14 @@ func (c *Core) deliver(from shard.Address, m *shard.Message) {
 		return
 	}
 	g := c.group(m.Group.Shard)
-	if g.replica == nil && m.IsSnapshot() && c.birth.join(m.Group.Origin) {
+	if g.replica == nil && m.IsSnapshot() && c.bootstrap.join(m.Group.Origin) {
 		g.replica = shard.Empty(&c.host, m.Group)
 	}
 	if g.replica == nil {
 		return
 	}
 	if g.replica.Receive(from, m); errors.Is(g.replica.Err(), shard.ErrLostEntries) {
-		c.discs.condemn()
+		c.disks.markAsCopy()
 	}
 }
 
@@ -82,7 +82,7 @@ func (c *Core) deliver(from shard.Address, m *shard.Message) {
 // yet knows no members.
 func (c *Core) greet() {
 	c.mustGreet = false
-	all := c.discs.present()
+	all := c.disks.present()
 	for _, g := range c.groups {
 		for _, m := range g.status().Roster.Members {
 			if m.Disc != c.host.Address.Disc && !slices.Contains(all, m.Address) {
@@ -92,12 +92,12 @@ func (c *Core) greet() {
 	}
 	hello := c.greeting()
 	for _, to := range all {
-		c.post.add(to, LaneQuick, hello)
+		c.outbox.add(to, LaneQuick, hello)
 	}
 }
 
 func (c *Core) greeting() *part {
-	hello := &greeting{lineage: c.discs.own.lineage, wall: c.host.Now.Wall}
+	hello := &greeting{recentStarts: c.disks.own.recentStarts, wall: c.host.Now.Wall}
 	for _, g := range c.groups {
 		if g.replica != nil {
 			hello.reports = append(hello.reports, g.replica.Report())

@@ -88,8 +88,8 @@ func NewQueues(c Client, s Scheduler) *Queues {
 type queue struct {
 	name  string
 	calls []*queuedCall
-	// obstacle is why the last attempt got nowhere, or nil: ErrLocked, or a kv.ErrNoQuorum that says who is missing.
-	obstacle error
+	// lastFailure is why the last attempt got nowhere, or nil: ErrLocked, or a kv.ErrNoQuorum that says who is missing.
+	lastFailure error
 	// cancel interrupts the queue's goroutine, if it has one.
 	cancel context.CancelFunc
 }
@@ -168,13 +168,13 @@ func (qs *Queues) leave(ctx context.Context, q *queue, c *queuedCall) error {
 }
 
 // timeoutLocked returns the error of a call that is not applied in time.
-func (q *queue) timeoutLocked() error { return cmp.Or(q.obstacle, kv.ErrNoQuorum) }
+func (q *queue) timeoutLocked() error { return cmp.Or(q.lastFailure, kv.ErrNoQuorum) }
 
 // answer ends calls that have their version and error.
-func (qs *Queues) answer(q *queue, calls []*queuedCall, obstacle error) {
+func (qs *Queues) answer(q *queue, calls []*queuedCall, lastFailure error) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
-	q.obstacle = obstacle
+	q.lastFailure = lastFailure
 	for _, c := range calls {
 		close(c.done)
 	}
@@ -203,7 +203,7 @@ func (qs *Queues) front(q *queue) []*queuedCall {
 func (qs *Queues) setContended(q *queue) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
-	q.obstacle = ErrLocked
+	q.lastFailure = ErrLocked
 }
 
 func (c *queuedCall) isDone() bool {

@@ -16,7 +16,7 @@ import (
 
 func TestQueuedCallsOfGoroutinesCountExactlyWhileSomeAreCancelled(t *testing.T) {
 	t.Parallel()
-	ctx, a := patient(t), boot(t, "a", t.TempDir())
+	ctx, a := longContext(t), boot(t, "a", t.TempDir())
 	require.NoError(t, a.node.Call(ctx, strong.Call{Birth: &strong.Bootstrap{}}).Err)
 	queues := strong.NewQueues(a.Client, nil)
 	incr := func(ctx context.Context, meanwhile func()) (n int, err error) {

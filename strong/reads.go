@@ -13,44 +13,44 @@ const refreshInterval = time.Second
 // reads are the calls that wait for a view of a shard. One round of Raft's ReadIndex is under way at a
 // time, and serves all that came before it was asked.
 type reads struct {
-	desk    *desk
-	pending []*read
-	round   uint64
-	asked   attempt
+	admission *admission
+	pending   []*read
+	round     uint64
+	asked     attempt
 	// With isConfirmed the copy has all that was answered before fresh.
-	isConfirmed      bool
-	fresh, refreshed time.Duration
+	isConfirmed            bool
+	confirmedAt, refreshed time.Duration
 }
 
 type read struct {
 	waiter
 	Read
-	came time.Duration
+	arrived time.Duration
 	// round is the first that may serve it, and index that round's answer or a later one's.
 	round, index uint64
 }
 
 func (rs *reads) add(w waiter, r Read, now time.Duration) {
-	rs.pending = append(rs.pending, &read{waiter: w, Read: r, came: now, round: rs.round + 1})
+	rs.pending = append(rs.pending, &read{waiter: w, Read: r, arrived: now, round: rs.round + 1})
 }
 
 func (rs *reads) refresh(now time.Duration) {
-	if now-max(rs.fresh, rs.refreshed) >= refreshInterval {
+	if now-max(rs.confirmedAt, rs.refreshed) >= refreshInterval {
 		rs.refreshed = now
 		rs.add(waiter{deadline: now + DefaultTimeout}, Read{}, now)
 	}
 }
 
-// ask begins a round if one is needed, and reports whether it has.
-func (rs *reads) ask(r *shard.Replica, reign shard.Leadership, now time.Duration) bool {
-	if answered, _ := r.Confirmed(); answered < rs.round && !rs.asked.isLost(reign, now) {
+// maybeStartRound begins a round if one is needed, and reports whether it has.
+func (rs *reads) maybeStartRound(r *shard.Replica, leadership shard.Leadership, now time.Duration) bool {
+	if answered, _ := r.Confirmed(); answered < rs.round && !rs.asked.isLost(leadership, now) {
 		return false
 	}
 	if !slices.ContainsFunc(rs.pending, (*read).lacksIndex) || !r.AskIndex(rs.round+1) {
 		return false
 	}
 	rs.round++
-	rs.asked = attempt{reign, now + shard.RetryTimeout(0)}
+	rs.asked = attempt{leadership, now + shard.RetryTimeout(0)}
 	return true
 }
 
@@ -66,16 +66,16 @@ func (rs *reads) serve(r *shard.Replica, s *shard.Status, now time.Duration) {
 			return false
 		}
 		if !q.Local {
-			rs.isConfirmed, rs.fresh = true, max(rs.fresh, q.came)
+			rs.isConfirmed, rs.confirmedAt = true, max(rs.confirmedAt, q.arrived)
 		}
-		return q.id == 0 || rs.show(q, r, now)
+		return q.id == 0 || rs.replyWithView(q, r, now)
 	})
 }
 
-func (rs *reads) show(q *read, r *shard.Replica, now time.Duration) bool {
+func (rs *reads) replyWithView(q *read, r *shard.Replica, now time.Duration) bool {
 	reply := rs.viewOf(r, now)
 	if reply.View != nil {
-		rs.desk.reply(q.waiter, reply)
+		rs.admission.reply(q.waiter, reply)
 	}
 	return reply.View != nil
 }
@@ -83,7 +83,7 @@ func (rs *reads) show(q *read, r *shard.Replica, now time.Duration) bool {
 func (rs *reads) viewOf(r *shard.Replica, now time.Duration) Reply {
 	reply := Reply{View: r.View(), Staleness: NeverConfirmed, Time: r.Time()}
 	if rs.isConfirmed {
-		reply.Staleness = now - rs.fresh
+		reply.Staleness = now - rs.confirmedAt
 	}
 	return reply
 }
@@ -102,7 +102,7 @@ func (rs *reads) end(which func(*read) bool, cause error) {
 		if !which(q) {
 			return false
 		}
-		rs.desk.reply(q.waiter, Reply{Err: cause})
+		rs.admission.reply(q.waiter, Reply{Err: cause})
 		return true
 	})
 }

@@ -19,10 +19,10 @@ type Recovery struct {
 // StalePeer is a disc that seems to have missed a recovery. It is greeted, and so hears of it.
 type StalePeer struct{ shard.Address }
 
-func (s StalePeer) enter(c *Core) { c.post.add(s.Address, LaneQuick, c.greeting()) }
+func (s StalePeer) applyTo(c *Core) { c.outbox.add(s.Address, LaneQuick, c.greeting()) }
 
 // Sight tells the core of such a disc.
-func (n *Node) Sight(ctx context.Context, a shard.Address) { n.tell(StalePeer{a}, ctx.Done()) }
+func (n *Node) Sight(ctx context.Context, a shard.Address) { n.enqueue(StalePeer{a}, ctx.Done()) }
 
 // GenerationStatus is whether a node's replicas still count.
 type GenerationStatus uint8
@@ -38,48 +38,48 @@ const (
 )
 
 // recover founds the next generation of all groups in one batch.
-func (c *Core) recover(wish Recovery) error {
+func (c *Core) recover(request Recovery) error {
 	meta, data := c.group(Meta), c.group(Data)
 	switch {
-	case !c.takesPart() || !meta.isServing() || !data.isServing():
+	case !c.isActive() || !meta.isServing() || !data.isServing():
 		return fmt.Errorf("%w: this node has no whole copy to go on with", kv.ErrNotReady)
-	case data.status().Group.Generation != wish.From:
+	case data.status().Group.Generation != request.From:
 		return fmt.Errorf("%w: the consistent tables were recovered meanwhile", kv.ErrUnsupported)
 	case meta.status().Reign.Leader != 0 && data.status().Reign.Leader != 0:
 		return ErrHasMajority
 	}
-	next := wish.From.Next(c.host.Rand)
+	next := request.From.Next(c.host.Rand)
 	meta.replica.DropRest() // a decision that was answered is in effect in the data; another may have been overruled
 	meta.replica.Refound(next)
 	data.replica.Refound(next)
 	return nil
 }
 
-// maybeYield takes the node out of its groups for good if a greeting tells of a later generation.
-func (c *Core) maybeYield(reports []shard.Report) {
+// maybeSupersede takes the node out of its groups for good if a greeting tells of a later generation.
+func (c *Core) maybeSupersede(reports []shard.Report) {
 	i := slices.IndexFunc(reports, func(r shard.Report) bool { return r.Group.Shard == Data })
 	if i < 0 {
 		return
 	}
 	for _, g := range c.groups {
-		if heritage, ok := reports[i].Succeeds(g.status().Group); ok {
-			c.yield(c.group(Data).standingBeside(reports[i].Group.Generation, heritage))
+		if recoveryPoint, ok := reports[i].Succeeds(g.status().Group); ok {
+			c.supersede(c.group(Data).statusAgainst(reports[i].Group.Generation, recoveryPoint))
 			return
 		}
 	}
 }
 
-func (c *Core) yield(s GenerationStatus) {
-	c.birth.yield(s)
-	c.abandon(everybody, s.refusal())
+func (c *Core) supersede(s GenerationStatus) {
+	c.bootstrap.supersede(s)
+	c.abandon(allWaiters, s.refusal())
 	if s == Obsolete {
-		c.tell(Superseded, nil)
+		c.emit(Superseded, nil)
 		return
 	}
 	if data := c.group(Data); data.isServing() {
 		data.replica.Conclude()
 	}
-	c.tell(LeftBehind, nil)
+	c.emit(LeftBehind, nil)
 }
 
 // refusal is what calls get that need the others.
@@ -90,12 +90,12 @@ func (s GenerationStatus) refusal() error {
 	return fmt.Errorf("%w (it joins the consistent tables anew after their recovery)", kv.ErrNotReady)
 }
 
-// standingBeside says what a replica is worth beside a later generation that has taken over a log up to somewhere.
-func (g *group) standingBeside(later shard.Generation, heritage shard.LogPosition) GenerationStatus {
+// statusAgainst says what a replica is worth beside a later generation that has taken over a log up to somewhere.
+func (g *group) statusAgainst(later shard.Generation, recoveryPoint shard.LogPosition) GenerationStatus {
 	switch own := g.status().Reach; {
 	case own.Index == 0, own.Generation == later:
 		return Obsolete
-	case own.Generation != heritage.Generation, own.Compare(heritage) > 0:
+	case own.Generation != recoveryPoint.Generation, own.Compare(recoveryPoint) > 0:
 		return Orphaned
 	}
 	return Obsolete

@@ -7,20 +7,20 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// showcase has the view of the data after the last write that was answered here, so that the guess of the
+// viewCache has the view of the data after the last write that was answered here, so that the guess of the
 // next write need not wait for a step. It is safe for concurrent use.
-type showcase struct {
+type viewCache struct {
 	mu sync.RWMutex // guards what follows
-	// shown is what a local read got at that time, or has no view.
-	shown Reply
+	// reply is what a local read got at that time, or has no view.
+	reply Reply
 	since time.Duration
 }
 
-// show takes the place of what was shown before.
-func (s *showcase) show(r Reply, now time.Duration) {
+// set takes the place of what was shown before.
+func (s *viewCache) set(r Reply, now time.Duration) {
 	s.mu.Lock()
-	before := s.shown.View
-	s.shown, s.since = r, now
+	before := s.reply.View
+	s.reply, s.since = r, now
 	s.mu.Unlock()
 	if before != nil {
 		before.Close()
@@ -28,17 +28,17 @@ func (s *showcase) show(r Reply, now time.Duration) {
 }
 
 // isOutdated reports whether a view is shown that is not of the data's version, or has been there for a tick.
-func (s *showcase) isOutdated(v shard.Version, now time.Duration) bool {
+func (s *viewCache) isOutdated(v shard.Version, now time.Duration) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.shown.View != nil && (s.shown.View.Version() != v || now-s.since >= shard.TickInterval)
+	return s.reply.View != nil && (s.reply.View.Version() != v || now-s.since >= shard.TickInterval)
 }
 
-// take returns a reply for a guess, if there is a recent one.
-func (s *showcase) take(now time.Duration) (Reply, bool) {
+// get returns a reply for a guess, if there is a recent one.
+func (s *viewCache) get(now time.Duration) (Reply, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	r, age := s.shown, max(now-s.since, 0)
+	r, age := s.reply, max(now-s.since, 0)
 	if r.View == nil || age >= shard.TickInterval || r.Staleness == NeverConfirmed {
 		return Reply{}, false
 	}

@@ -20,7 +20,7 @@ const (
 const DefaultTimeout = 5 * time.Second
 
 // Input is something that has happened: a Tick, Woken, Arrived, Written, Call, Cancel, Sighted or Leave.
-type Input interface{ enter(c *Core) }
+type Input interface{ applyTo(c *Core) }
 
 type (
 	// Tick comes every [shard.TickInterval].

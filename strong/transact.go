@@ -10,18 +10,18 @@ import (
 )
 
 const (
-	// markingRun is the first run that leaves marks when it conflicts.
-	markingRun = 3
+	// firstLockingRun is the first run that leaves marks when it conflicts.
+	firstLockingRun = 3
 	// releaseTimeout is how long a transaction that has failed tries to give its marks back. They end
 	// with its deadline in any case.
 	releaseTimeout = time.Second
-	// maxGuessAge is how stale a copy may be for a guess. One that reaches a majority is fresher. A node that
+	// maxOptimisticStaleness is how stale a copy may be for a guess. One that reaches a majority is fresher. A node that
 	// does not had better propose nothing: then it can say that the write is surely not applied.
-	maxGuessAge = refreshInterval * 3 / 2
+	maxOptimisticStaleness = refreshInterval * 3 / 2
 )
 
-// errOnlyGuessed ends a run that has read the copy here as it was, and leaves the shard nothing to certify.
-var errOnlyGuessed = errors.New("the outcome rests on a copy that may be stale")
+// errUnconfirmed ends a run that has read the copy here as it was, and leaves the shard nothing to certify.
+var errUnconfirmed = errors.New("the outcome rests on a copy that may be stale")
 
 // TxOptions modify a transaction.
 type TxOptions struct {
@@ -43,21 +43,21 @@ type TxOptions struct {
 // The function runs again after a conflict, and never after an outcome that is not known. When it
 // returns an error or panics nothing is written, and the caller gets that error or panic.
 func (c Client) Transact(ctx context.Context, o TxOptions, do func(*Tx) error) (shard.Version, error) {
-	t := &transaction{errand: c.errand(ctx), isGuessing: o.Guess}
+	t := &transaction{operation: c.newOperation(ctx), isOptimistic: o.Guess}
 	if _, hasDeadline := ctx.Deadline(); !hasDeadline {
 		t.deadline -= o.Spent
 	}
 	defer t.release(ctx)
 	for run := 1; ; run++ {
-		version, again, err := t.run(ctx, do, run >= markingRun && run != o.Attempts)
-		if t.isGuessing = false; errors.Is(err, errOnlyGuessed) {
+		version, again, err := t.run(ctx, do, run >= firstLockingRun && run != o.Attempts)
+		if t.isOptimistic = false; errors.Is(err, errUnconfirmed) {
 			run--
 			continue
 		}
-		if !again || run == o.Attempts || t.left() <= 0 {
+		if !again || run == o.Attempts || t.remaining() <= 0 {
 			return version, err
 		}
-		if err := t.awaitTurn(ctx); err != nil {
+		if err := t.awaitUnlock(ctx); err != nil {
 			return 0, err
 		}
 	}
@@ -65,22 +65,22 @@ func (c Client) Transact(ctx context.Context, o TxOptions, do func(*Tx) error) (
 
 // transaction is what lasts from one run of a function to the next.
 type transaction struct {
-	*errand
-	mayHaveMarks bool
-	isGuessing   bool
+	*operation
+	mayHoldLocks bool
+	isOptimistic bool
 }
 
-func (t *transaction) run(ctx context.Context, do func(*Tx) error, leavesMarks bool) (v shard.Version, again bool, err error) {
+func (t *transaction) run(ctx context.Context, do func(*Tx) error, locksOnConflict bool) (v shard.Version, again bool, err error) {
 	tx := newTx(
 		func() (*shard.View, error) { return t.view(ctx) },
 		func(r shard.Request) error { return t.lock(ctx, r) },
-		func() error { return t.late(ctx) },
+		func() error { return t.checkDeadline(ctx) },
 	)
 	defer tx.close()
 	err = do(tx)
 	switch {
-	case t.isGuessing && (err != nil || tx.err != nil || tx.writes.Len() == 0):
-		return 0, false, errOnlyGuessed
+	case t.isOptimistic && (err != nil || tx.err != nil || tx.writes.Len() == 0):
+		return 0, false, errUnconfirmed
 	case tx.err != nil: // whatever the function has made of it
 		return 0, isConflict(tx.err), tx.err
 	case err != nil:
@@ -89,17 +89,17 @@ func (t *transaction) run(ctx context.Context, do func(*Tx) error, leavesMarks b
 		return tx.version(), false, nil
 	}
 	commit := tx.commit()
-	if t.isGuessing && commit.Validate() != nil {
-		return 0, false, errOnlyGuessed
+	if t.isOptimistic && commit.Validate() != nil {
+		return 0, false, errUnconfirmed
 	}
-	if err := t.ask(ctx, commit, leavesMarks); err != nil {
+	if err := t.submit(ctx, commit, locksOnConflict); err != nil {
 		return 0, isConflict(err), err
 	}
 	return t.last.Version, false, nil
 }
 
-func (t *transaction) late(ctx context.Context) error {
-	if t.left() <= 0 {
+func (t *transaction) checkDeadline(ctx context.Context) error {
+	if t.remaining() <= 0 {
 		return context.DeadlineExceeded
 	}
 	return ctx.Err()
@@ -109,7 +109,7 @@ func isConflict(err error) bool { return errors.Is(err, kv.ErrConflict) || error
 
 // view asks no leader once a request was answered: the copy here has all that came before that.
 func (t *transaction) view(ctx context.Context) (*shard.View, error) {
-	if t.isGuessing {
+	if t.isOptimistic {
 		return t.recentView(ctx)
 	}
 	reply := t.call(ctx, Call{Read: Read{Local: t.last.Verdict != 0, AtLeast: t.last.Version}})
@@ -117,11 +117,11 @@ func (t *transaction) view(ctx context.Context) (*shard.View, error) {
 }
 
 // recentView returns the copy here as it is, if that is fit for a guess.
-func (e *errand) recentView(ctx context.Context) (*shard.View, error) {
+func (e *operation) recentView(ctx context.Context) (*shard.View, error) {
 	reply := e.call(ctx, Call{Read: Read{Local: true}, IsGuess: true})
-	if reply.View != nil && reply.Staleness > maxGuessAge {
+	if reply.View != nil && reply.Staleness > maxOptimisticStaleness {
 		reply.View.Close()
-		return nil, errOnlyGuessed
+		return nil, errUnconfirmed
 	}
 	return reply.View, reply.Err
 }
@@ -129,33 +129,33 @@ func (e *errand) recentView(ctx context.Context) (*shard.View, error) {
 // lock first asks for an age alone if the deadline is far off: a lock whose answer is not awaited can be
 // given back only under a known age.
 func (t *transaction) lock(ctx context.Context, r shard.Request) error {
-	if t.owner == 0 && t.left() > DefaultTimeout {
-		if err := t.ask(ctx, shard.Request{Verb: shard.Lock}, true); err != nil {
+	if t.owner == 0 && t.remaining() > DefaultTimeout {
+		if err := t.submit(ctx, shard.Request{Verb: shard.Lock}, true); err != nil {
 			return err
 		}
 	}
-	return t.ask(ctx, r, true)
+	return t.submit(ctx, r, true)
 }
 
-func (t *transaction) ask(ctx context.Context, r shard.Request, marks bool) error {
-	if marks {
-		r.Hold = t.left()
+func (t *transaction) submit(ctx context.Context, r shard.Request, takesLocks bool) error {
+	if takesLocks {
+		r.Hold = t.remaining()
 	}
 	err := t.request(ctx, r)
 	switch v := t.last.Verdict; {
 	case v == 0 && r.Verb == shard.Lock && errors.Is(err, ErrOutcomeUnknown):
-		t.mayHaveMarks = true
+		t.mayHoldLocks = true
 		return errors.Join(kv.ErrNoQuorum, ctx.Err()) // the lock is in doubt, but nothing was written
 	case v == 0:
-		t.mayHaveMarks = t.mayHaveMarks || marks
+		t.mayHoldLocks = t.mayHoldLocks || takesLocks
 	default:
-		t.mayHaveMarks = v == shard.Stale && marks || v == shard.Done && r.Verb == shard.Lock
+		t.mayHoldLocks = v == shard.Stale && takesLocks || v == shard.Done && r.Verb == shard.Lock
 	}
 	return err
 }
 
 func (t *transaction) release(ctx context.Context) {
-	if t.mayHaveMarks && t.owner != 0 {
+	if t.mayHoldLocks && t.owner != 0 {
 		t.deadline = min(t.deadline, t.Node.Now()+releaseTimeout)
 		_ = t.request(context.WithoutCancel(ctx), shard.Request{Verb: shard.Release}) // see releaseTimeout
 	}

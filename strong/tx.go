@@ -19,8 +19,8 @@ import (
 type Tx struct {
 	open    func() (*shard.View, error)
 	request func(shard.Request) error
-	// late returns an error once the transaction's time is up.
-	late func() error
+	// checkDeadline returns an error once the transaction's time is up.
+	checkDeadline func() error
 	// series is nil unless the function is one of several, and sees the writes of those before it.
 	series *series
 
@@ -33,23 +33,23 @@ type Tx struct {
 	// The commit depends on it like on a read: while it is there, so are the others.
 	expiring shard.Read
 	expires  shard.Time
-	writes   *btree.Map[string, draft]
+	writes   *btree.Map[string, txEntry]
 	bytes    int // of the writes
 	hasLocks bool
 	// err ends the run, also if the function takes no notice.
 	err error
 }
 
-// draft is an entry as a transaction sees it, and how long it is to live if the transaction wrote it.
-type draft struct {
+// txEntry is an entry as a transaction sees it, and how long it is to live if the transaction wrote it.
+type txEntry struct {
 	shard.Entry
 	ttl time.Duration
 }
 
-func (d draft) size() int { return len(d.Key) + len(d.Value) }
+func (d txEntry) size() int { return len(d.Key) + len(d.Value) }
 
-func newTx(open func() (*shard.View, error), request func(shard.Request) error, late func() error) *Tx {
-	return &Tx{open: open, request: request, late: late, writes: new(btree.Map[string, draft])}
+func newTx(open func() (*shard.View, error), request func(shard.Request) error, checkDeadline func() error) *Tx {
+	return &Tx{open: open, request: request, checkDeadline: checkDeadline, writes: new(btree.Map[string, txEntry])}
 }
 
 // Get returns the entry of a key, or kv.ErrNotFound.
@@ -84,7 +84,7 @@ func (tx *Tx) Write(w shard.Write) error {
 	if own, ok := tx.writes.Get(string(w.Key)); ok && w.TTL == shard.KeepTTL {
 		w.TTL = own.ttl
 	}
-	d := draft{shard.Entry{Key: w.Key, Value: bytes.Clone(w.Value)}, w.TTL}
+	d := txEntry{shard.Entry{Key: w.Key, Value: bytes.Clone(w.Value)}, w.TTL}
 	if w.Delete {
 		d.Fate = shard.Deleted
 	}
@@ -173,7 +173,7 @@ func (tx *Tx) catchUp() error {
 		tx.closeViews()
 	}
 	tx.views = append(tx.views, view)
-	if holds, err := view.Confirms(&read); !holds {
+	if isValid, err := view.Confirms(&read); !isValid {
 		return cmp.Or(err, kv.ErrConflict)
 	}
 	return nil
@@ -191,7 +191,7 @@ func (tx *Tx) scan(s shard.Span, order store.Order, visit func(shard.Entry) bool
 	tx.ranges = append(tx.ranges, s)
 	tx.scans++
 	defer func() { tx.scans-- }()
-	merge := store.NewMerge(tx.writes.Copy(), string(s.From), string(s.To), order, func(_ string, d draft) bool {
+	merge := store.NewMerge(tx.writes.Copy(), string(s.From), string(s.To), order, func(_ string, d txEntry) bool {
 		if d.Ends != 0 && (tx.expires == 0 || d.Ends < tx.expires) {
 			tx.expiring, tx.expires = shard.Read{Key: d.Key, Version: d.Version}, d.Ends
 		}
@@ -205,7 +205,7 @@ func (tx *Tx) scan(s shard.Span, order store.Order, visit func(shard.Entry) bool
 		}
 		return false
 	})
-	err := tx.view().Scan(s, order, func(e shard.Entry) bool { return merge.Below(string(e.Key), draft{Entry: e}) })
+	err := tx.view().Scan(s, order, func(e shard.Entry) bool { return merge.Below(string(e.Key), txEntry{Entry: e}) })
 	if tx.err = cmp.Or(tx.err, err); tx.err == nil {
 		merge.Finish()
 	}
@@ -214,7 +214,7 @@ func (tx *Tx) scan(s shard.Span, order store.Order, visit func(shard.Entry) bool
 // prepare reports whether there is a view to read, and time.
 func (tx *Tx) prepare() bool {
 	if tx.err == nil && len(tx.views) > 0 {
-		tx.err = tx.late()
+		tx.err = tx.checkDeadline()
 	} else if tx.err == nil {
 		var view *shard.View
 		if view, tx.err = tx.open(); tx.err == nil {

@@ -18,8 +18,8 @@ import (
 const (
 	// watchInterval is how long a Watch waits at most. So its caller soon sees when the copy has become stale.
 	watchInterval = 2 * time.Second
-	// watchLife is how long a Watch stays registered without a call.
-	watchLife = 10 * time.Second
+	// watchTTL is how long a Watch stays registered without a call.
+	watchTTL = 10 * time.Second
 )
 
 // Watch is a watcher's interest in some keys. A call with it is a local read that first waits until one of
@@ -42,9 +42,9 @@ func NewWatch(spans ...shard.Span) *Watch { return &Watch{spans: slices.Clone(sp
 
 // watches are those that are registered with a shard.
 type watches struct {
-	desk    *desk
-	all     []*Watch
-	byTable map[shard.Table][]watchedSpan
+	admission *admission
+	all       []*Watch
+	byTable   map[shard.Table][]watchedSpan
 	// ready have a call that is to be answered as soon as the replica has a view.
 	ready []*Watch
 }
@@ -103,24 +103,24 @@ func (ws *watches) answer(w *Watch, g *group) bool {
 	if reply.Unchanged = reply.View.Version(); w.isTouched {
 		reply.Unchanged = w.unchanged
 	}
-	ws.desk.reply(w.waiter, reply)
-	w.waiter, w.isTouched, w.due = waiter{}, false, g.host.Now.Mono+watchLife
+	ws.admission.reply(w.waiter, reply)
+	w.waiter, w.isTouched, w.due = waiter{}, false, g.host.Now.Mono+watchTTL
 	return true
 }
 
 // tick makes the calls ready that have waited long enough, and forgets the watches that nobody calls with.
 func (ws *watches) tick(now time.Duration) {
-	isAnyOver := false
+	hasExpired := false
 	for _, w := range ws.all {
 		switch {
 		case now < w.due:
 		case w.waiter.id == 0:
-			w.isRegistered, isAnyOver = false, true
+			w.isRegistered, hasExpired = false, true
 		default:
-			ws.ready, w.due = append(ws.ready, w), now+watchLife
+			ws.ready, w.due = append(ws.ready, w), now+watchTTL
 		}
 	}
-	if !isAnyOver {
+	if !hasExpired {
 		return
 	}
 	ws.all = slices.DeleteFunc(ws.all, func(w *Watch) bool { return !w.isRegistered })
@@ -134,7 +134,7 @@ func (ws *watches) tick(now time.Duration) {
 func (ws *watches) abandon(which func(waiter) bool, cause error) {
 	for _, w := range ws.all {
 		if w.waiter.id != 0 && which(w.waiter) {
-			ws.desk.reply(w.waiter, Reply{Err: cause})
+			ws.admission.reply(w.waiter, Reply{Err: cause})
 			w.waiter, w.due = waiter{}, 0
 		}
 	}

@@ -16,18 +16,18 @@ const (
 
 // frame is what one step has for one disc in one lane.
 type frame struct {
-	from stamp
-	// toDisc is 0 for whichever disc the node has.
-	toDisc uint64
+	from incarnation
+	// toDisk is 0 for whichever disc the node has.
+	toDisk uint64
 	parts  []part
 }
 
 type part struct {
-	kind     partKind
-	message  shard.Message
-	greeting *greeting
-	refused  uint64 // a start that is taken for that of a copy
-	note     *note
+	kind      partKind
+	message   shard.Message
+	greeting  *greeting
+	refused   uint64 // a start that is taken for that of a copy
+	bootstrap *bootstrapMessage
 }
 
 type partKind uint8
@@ -37,13 +37,13 @@ const (
 	messagePart partKind = iota
 	greetingPart
 	refusalPart
-	notePart
+	bootstrapPart
 )
 
 type greeting struct {
-	lineage []uint64
-	wall    shard.Time
-	reports []shard.Report
+	recentStarts []uint64
+	wall         shard.Time
+	reports      []shard.Report
 }
 
 func (f *frame) code(c *codec.Coder) {
@@ -54,14 +54,14 @@ func (f *frame) code(c *codec.Coder) {
 func (f *frame) codeHead(c *codec.Coder) {
 	c.Format(format)
 	f.from.code(c)
-	c.Numbers(&f.toDisc)
+	c.Numbers(&f.toDisk)
 }
 
-// lineage returns that of the frame's greeting, or nil.
-func (f *frame) lineage() []uint64 {
+// recentStarts returns that of the frame's greeting, or nil.
+func (f *frame) recentStarts() []uint64 {
 	for i := range f.parts {
 		if g := f.parts[i].greeting; g != nil {
-			return g.lineage
+			return g.recentStarts
 		}
 	}
 	return nil
@@ -73,34 +73,34 @@ func (p *part) code(c *codec.Coder) {
 	case messagePart:
 		p.message.Code(c)
 	case greetingPart:
-		codec.Made(&p.greeting).code(c)
+		codec.Ensure(&p.greeting).code(c)
 	case refusalPart:
 		c.Numbers(&p.refused)
-	case notePart:
-		codec.Made(&p.note).code(c)
+	case bootstrapPart:
+		codec.Ensure(&p.bootstrap).code(c)
 	default:
 		c.Require(false)
 	}
 }
 
 func (g *greeting) code(c *codec.Coder) {
-	c.NumberList(&g.lineage)
+	c.NumberList(&g.recentStarts)
 	codec.Number(c, &g.wall)
 	codec.List(c, &g.reports, (*shard.Report).Code)
 }
 
-// post gathers the frames of a step.
-type post struct {
-	from   stamp
+// outbox gathers the frames of a step.
+type outbox struct {
+	from   incarnation
 	frames []Frame
-	discs  []uint64 // for which each frame is
-	spare  spare
+	disks  []uint64 // for which each frame is
+	pool   payloadPool
 }
 
-// spare has the payloads of bulk frames that were sent, whose memory serves later ones. It is safe for concurrent use.
-type spare struct{ pool sync.Pool }
+// payloadPool has the payloads of bulk frames that were sent, whose memory serves later ones. It is safe for concurrent use.
+type payloadPool struct{ pool sync.Pool }
 
-func (s *spare) take(lane int) []byte {
+func (s *payloadPool) get(lane int) []byte {
 	if lane == LaneBulk {
 		if payload, ok := s.pool.Get().(*[]byte); ok {
 			return (*payload)[:0]
@@ -109,13 +109,13 @@ func (s *spare) take(lane int) []byte {
 	return make([]byte, 0, 128)
 }
 
-func (s *spare) give(f Frame) {
+func (s *payloadPool) put(f Frame) {
 	if f.Lane == LaneBulk {
 		s.pool.Put(new(f.Payload))
 	}
 }
 
-func (p *post) message(e *shard.Envelope) {
+func (p *outbox) addMessage(e *shard.Envelope) {
 	lane := LaneQuick
 	if e.Message.IsBulk() {
 		lane = LaneBulk
@@ -123,25 +123,25 @@ func (p *post) message(e *shard.Envelope) {
 	p.add(e.To, lane, &part{message: e.Message})
 }
 
-func (p *post) add(to shard.Address, lane int, next *part) {
+func (p *outbox) add(to shard.Address, lane int, next *part) {
 	f := p.open(to, lane)
 	f.Payload = codec.Append(f.Payload, next.code)
 }
 
-func (p *post) open(to shard.Address, lane int) *Frame {
+func (p *outbox) open(to shard.Address, lane int) *Frame {
 	for i := range p.frames {
-		if f := &p.frames[i]; p.discs[i] == to.Disc && f.To == to.Node && f.Lane == lane && len(f.Payload) < frameBytes {
+		if f := &p.frames[i]; p.disks[i] == to.Disc && f.To == to.Node && f.Lane == lane && len(f.Payload) < frameBytes {
 			return f
 		}
 	}
-	head := frame{from: p.from, toDisc: to.Disc}
-	p.frames = append(p.frames, Frame{to.Node, lane, codec.Append(p.spare.take(lane), head.codeHead)})
-	p.discs = append(p.discs, to.Disc)
+	head := frame{from: p.from, toDisk: to.Disc}
+	p.frames = append(p.frames, Frame{to.Node, lane, codec.Append(p.pool.get(lane), head.codeHead)})
+	p.disks = append(p.disks, to.Disc)
 	return &p.frames[len(p.frames)-1]
 }
 
-func (p *post) take() []Frame {
+func (p *outbox) take() []Frame {
 	frames := p.frames
-	p.frames, p.discs = p.frames[:0], p.discs[:0]
+	p.frames, p.disks = p.frames[:0], p.disks[:0]
 	return frames
 }

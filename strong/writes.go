@@ -13,7 +13,7 @@ const maxNumbers = 4096
 // writes are the requests that wait for a shard. Each gets a number in the node's session when it is
 // first proposed, and is proposed again under that number until the replica here has its answer.
 type writes struct {
-	desk *desk
+	admission *admission
 	// pending are in the order of their numbers, those without one last.
 	pending             []*write
 	session, lastNumber uint64
@@ -31,12 +31,12 @@ type write struct {
 
 // attempt is a message to a leader, and when to take it for lost.
 type attempt struct {
-	reign shard.Leadership
-	due   time.Duration
+	leadership shard.Leadership
+	due        time.Duration
 }
 
-func (a attempt) isLost(reign shard.Leadership, now time.Duration) bool {
-	return a.reign != reign || now >= a.due
+func (a attempt) isLost(leadership shard.Leadership, now time.Duration) bool {
+	return a.leadership != leadership || now >= a.due
 }
 
 func (ws *writes) add(w waiter, r *shard.Request) {
@@ -93,9 +93,9 @@ func (ws *writes) collect(r *shard.Replica, applied uint64) {
 	ws.pending = slices.DeleteFunc(ws.pending, func(w *write) bool {
 		switch answer, ok := r.Answer(w.proposal.Session, w.proposal.Number); {
 		case ok:
-			ws.desk.reply(w.waiter, Reply{Answer: answer})
+			ws.admission.reply(w.waiter, Reply{Answer: answer})
 		case w.proposal.Number != 0 && w.proposal.Session != ws.session:
-			ws.desk.reply(w.waiter, Reply{Err: w.unknown()})
+			ws.admission.reply(w.waiter, Reply{Err: w.unknown()})
 		default:
 			return false
 		}
@@ -109,9 +109,9 @@ func (ws *writes) abandon(which func(waiter) bool, cause error) {
 		case !which(w.waiter):
 			return false
 		case w.proposal.Number == 0:
-			ws.desk.reply(w.waiter, Reply{Err: cause})
+			ws.admission.reply(w.waiter, Reply{Err: cause})
 		default:
-			ws.desk.reply(w.waiter, Reply{Err: w.unknown()})
+			ws.admission.reply(w.waiter, Reply{Err: w.unknown()})
 		}
 		return true
 	})

@@ -9,10 +9,10 @@ import (
 )
 
 type (
-	run    = check.Run[string]
-	sight  = check.Observation[string]
-	access = check.Access
-	change = check.Change[string]
+	run         = check.Run[string]
+	observation = check.Observation[string]
+	access      = check.Access
+	change      = check.Change[string]
 )
 
 func TestCheckOfTransactionsFindsTheKnownAnomalies(t *testing.T) {
@@ -22,16 +22,16 @@ func TestCheckOfTransactionsFindsTheKnownAnomalies(t *testing.T) {
 		second run
 		says   string
 	}{
-		"serial":          {run{Began: 2, Ended: 9, Version: 2, Reads: []sight{{Key: x, Version: 1, Author: 0}}, Writes: []string{y}}, ""},
-		"concurrent read": {run{Began: 2, Ended: 9, Reads: []sight{{Key: x}}}, ""},
-		"stale read":      {run{Began: 6, Ended: 9, Reads: []sight{{Key: x}}}, "cycle"},
-		"lost update":     {run{Began: 2, Ended: 9, Version: 2, Reads: []sight{{Key: x}}, Writes: []string{x}}, "cycle"},
-		"write skew":      {run{Began: 2, Ended: 9, Version: 2, Reads: []sight{{Key: x}}, Writes: []string{y}}, "cycle"},
-		"applied twice":   {run{Reads: []sight{{Key: x, Version: 2, Author: 0}}}, "versions 1 and 2"},
-		"aborted read":    {run{Reads: []sight{{Key: y, Version: 2, Author: 1}}}, "did not commit"},
+		"serial":          {run{Began: 2, Ended: 9, Version: 2, Reads: []observation{{Key: x, Version: 1, Author: 0}}, Writes: []string{y}}, ""},
+		"concurrent read": {run{Began: 2, Ended: 9, Reads: []observation{{Key: x}}}, ""},
+		"stale read":      {run{Began: 6, Ended: 9, Reads: []observation{{Key: x}}}, "cycle"},
+		"lost update":     {run{Began: 2, Ended: 9, Version: 2, Reads: []observation{{Key: x}}, Writes: []string{x}}, "cycle"},
+		"write skew":      {run{Began: 2, Ended: 9, Version: 2, Reads: []observation{{Key: x}}, Writes: []string{y}}, "cycle"},
+		"applied twice":   {run{Reads: []observation{{Key: x, Version: 2, Author: 0}}}, "versions 1 and 2"},
+		"aborted read":    {run{Reads: []observation{{Key: y, Version: 2, Author: 1}}}, "did not commit"},
 		"shared version":  {run{Began: 2, Ended: 9, Version: 1, Writes: []string{y}}, "two transactions"},
 	} {
-		err := check.Serializable([]*run{{Began: 1, Ended: 5, Version: 1, Reads: []sight{{Key: x}, {Key: y}}, Writes: []string{x}}, &is.second})
+		err := check.Serializable([]*run{{Began: 1, Ended: 5, Version: 1, Reads: []observation{{Key: x}, {Key: y}}, Writes: []string{x}}, &is.second})
 		if is.says == "" {
 			require.NoError(t, err, name)
 		} else {

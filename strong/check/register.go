@@ -29,7 +29,7 @@ func IsLinearizable(all []Access) bool {
 	return porcupine.CheckOperations(porcupine.Model{
 		Init: func() any { return "" },
 		Step: func(state, input, _ any) (bool, any) { return input.(Access).step(state.(string)) },
-	}, withoutUnseen(ops))
+	}, withoutUnobserved(ops))
 }
 
 func (a Access) step(value string) (isPossible bool, next string) {
@@ -43,22 +43,22 @@ func (a Access) step(value string) (isPossible bool, next string) {
 	}
 }
 
-// withoutUnseen leaves out the puts of unknown outcome whose value nobody has read, since each doubles
+// withoutUnobserved leaves out the puts of unknown outcome whose value nobody has read, since each doubles
 // the search. All that one of them can explain is a refusal after it began, so those go too.
-func withoutUnseen(ops []porcupine.Operation) []porcupine.Operation {
+func withoutUnobserved(ops []porcupine.Operation) []porcupine.Operation {
 	seen := map[string]bool{"": true}
 	for _, op := range ops {
 		if a := op.Input.(Access); !a.Writes {
 			seen[a.Value] = true
 		}
 	}
-	doubt := int64(math.MaxInt64)
+	firstUnknown := int64(math.MaxInt64)
 	ops = slices.DeleteFunc(slices.Clone(ops), func(op porcupine.Operation) bool {
 		if a := op.Input.(Access); !a.IsUnknown || seen[a.Value] {
 			return false
 		}
-		doubt = min(doubt, op.Call)
+		firstUnknown = min(firstUnknown, op.Call)
 		return true
 	})
-	return slices.DeleteFunc(ops, func(op porcupine.Operation) bool { return op.Input.(Access).IsRefused && op.Return > doubt })
+	return slices.DeleteFunc(ops, func(op porcupine.Operation) bool { return op.Input.(Access).IsRefused && op.Return > firstUnknown })
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-func TestChoosingAMemberThatIsDownIsNoBadOption(t *testing.T) {
+func TestChoosingAMemberThatIsDownIsNotABadOption(t *testing.T) {
 	r := shard.Configuration{Members: []shard.Member{{Seat: shard.Seat{Address: shard.Address{Node: "down"}}}}}
 	_, err := seats.Choose(r, nil, []string{"down"})
 	require.ErrorIs(t, err, kv.ErrNoQuorum)

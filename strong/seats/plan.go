@@ -60,7 +60,7 @@ func (choiceError) Unwrap() error   { return kv.ErrBadOption }
 func Without(r shard.Configuration, present []Node, name string) (shard.Seating, error) {
 	p := plan{r.Seating()}
 	for _, voter := range p.voters() {
-		if voter.Node == name && !p.pass(voter, p.spares(present, func(n Node) bool { return n.Node != name })) {
+		if voter.Node == name && !p.transferVote(voter, p.candidates(present, func(n Node) bool { return n.Node != name })) {
 			return p.Seating, fmt.Errorf("%w: %s votes for the consistent tables, and no node can take its place: "+
 				"start one with --data, or name fewer with 'kvnode cluster voters NODE...'", kv.ErrUnsupported, name)
 		}
@@ -105,20 +105,20 @@ func (p *plan) admit(present []Node) {
 	})
 }
 
-// spares returns the learners that could be given a vote.
-func (p *plan) spares(present []Node, fits func(Node) bool) []Node {
+// candidates returns the learners that could be given a vote.
+func (p *plan) candidates(present []Node, fits func(Node) bool) []Node {
 	return slices.DeleteFunc(slices.Clone(present), func(n Node) bool {
 		s := p.seat(n.Address)
 		return s == nil || s.Votes || n.IsVolatile || !fits(n)
 	})
 }
 
-// pass gives a vote to the first of the heirs, and reports whether there is one.
-func (p *plan) pass(voter shard.Address, heirs []Node) bool {
-	if len(heirs) == 0 {
+// transferVote gives a vote to the first of the heirs, and reports whether there is one.
+func (p *plan) transferVote(voter shard.Address, successors []Node) bool {
+	if len(successors) == 0 {
 		return false
 	}
-	p.seat(voter).Votes, p.seat(heirs[0].Address).Votes = false, true
+	p.seat(voter).Votes, p.seat(successors[0].Address).Votes = false, true
 	return true
 }
 

@@ -20,21 +20,21 @@ type Copy struct {
 
 // PlanRecovery finds the voters that are lost, and the copy to go on from. It refuses while a majority
 // of each roster is there. There is at least one copy.
-func PlanRecovery(rosters []shard.Configuration, copies []Copy) (plan kv.Recovery, err error) {
+func PlanRecovery(configs []shard.Configuration, copies []Copy) (plan kv.Recovery, err error) {
 	hasMajority := true
-	for _, r := range rosters {
+	for _, r := range configs {
 		for _, voters := range [][]uint64{r.Voters, r.Outgoing} {
 			lost := absent(r, voters, copies)
 			hasMajority = hasMajority && (len(voters) == 0 || 2*len(lost) < len(voters))
 			plan.Lost = append(plan.Lost, lost...)
 		}
 	}
-	heir := slices.MaxFunc(copies, func(a, b Copy) int { return cmp.Or(a.Reach.Compare(b.Reach), a.durability()-b.durability()) })
-	plan.Lost, plan.Node, plan.Version = slices.Compact(slices.Sorted(slices.Values(plan.Lost))), heir.Address.Node, uint64(heir.Version)
+	best := slices.MaxFunc(copies, func(a, b Copy) int { return cmp.Or(a.Reach.Compare(b.Reach), a.durability()-b.durability()) })
+	plan.Lost, plan.Node, plan.Version = slices.Compact(slices.Sorted(slices.Values(plan.Lost))), best.Address.Node, uint64(best.Version)
 	switch {
 	case hasMajority:
 		return plan, strong.ErrHasMajority
-	case heir.IsVolatile:
+	case best.IsVolatile:
 		return plan, fmt.Errorf("%w: %s has the most advanced copy, and no --data: save that with 'kvnode backup --read local', "+
 			"then stop the node and recover without it", kv.ErrUnsupported, plan.Node)
 	}

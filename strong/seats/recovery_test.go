@@ -11,19 +11,19 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-func TestRecoveryGoesOnFromTheLatestLogAndOnlyWithoutAMajority(t *testing.T) {
+func TestRecoveryUsesTheLatestLogAndNeedsALostMajority(t *testing.T) {
 	t.Parallel()
-	roster := shard.Configuration{Voters: []uint64{1, 2, 3}}
+	config := shard.Configuration{Voters: []uint64{1, 2, 3}}
 	for i, name := range []string{"a", "b", "c", "learner"} {
 		id := uint64(i + 1)
-		roster.Members = append(roster.Members, shard.Member{ID: id, Seat: shard.Seat{Address: shard.Address{Node: name, Disc: id}}})
+		config.Members = append(config.Members, shard.Member{ID: id, Seat: shard.Seat{Address: shard.Address{Node: name, Disc: id}}})
 	}
-	at := func(name string, disc, term, index uint64) seats.Copy {
-		node := seats.Node{Address: shard.Address{Node: name, Disc: disc}}
+	at := func(name string, disk, term, index uint64) seats.Copy {
+		node := seats.Node{Address: shard.Address{Node: name, Disc: disk}}
 		return seats.Copy{Node: node, Reach: shard.LogPosition{Term: term, Index: index}, Version: shard.Version(index)}
 	}
 	plan := func(copies ...seats.Copy) (kv.Recovery, error) {
-		return seats.PlanRecovery([]shard.Configuration{roster}, copies)
+		return seats.PlanRecovery([]shard.Configuration{config}, copies)
 	}
 
 	_, err := plan(at("a", 1, 2, 9), at("b", 2, 2, 9))
@@ -44,7 +44,7 @@ func TestRecoveryGoesOnFromTheLatestLogAndOnlyWithoutAMajority(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "a", got.Node)
 
-	roster.Outgoing, roster.Voters = roster.Voters, []uint64{1}
+	config.Outgoing, config.Voters = config.Voters, []uint64{1}
 	got, err = plan(at("a", 1, 2, 9))
 	require.NoError(t, err, "a joint change needs both majorities")
 	require.Equal(t, []string{"b", "c"}, got.Lost)

@@ -25,33 +25,35 @@ func DefaultTimeouts() Timeouts { return Timeouts{Long: 10 * time.Minute, Short:
 // Autopilot changes the seats as nodes come and go. Each node has one that watches, and the leader's acts.
 // It is not safe for concurrent use.
 type Autopilot struct {
-	patience Timeouts
+	timeouts Timeouts
 	// began is since when it has watched without a break, and now when it last did.
 	began, now time.Duration
 	present    []Node
-	stays      map[uint64]stay // by disc
+	presences  map[uint64]presence // by disc
 }
 
-// stay is from when to when a disc was last there.
-type stay struct{ from, to time.Duration }
+// presence is from when to when a disc was last there.
+type presence struct{ from, to time.Duration }
 
 // NewAutopilot returns a steward for a monotonic clock that begins at 0.
-func NewAutopilot(p Timeouts) *Autopilot { return &Autopilot{patience: p, stays: map[uint64]stay{}} }
+func NewAutopilot(p Timeouts) *Autopilot {
+	return &Autopilot{timeouts: p, presences: map[uint64]presence{}}
+}
 
 // See notes who is there, the own node included. It is to be called several times within Short.
 func (s *Autopilot) See(now time.Duration, present []Node) {
-	if now-s.now > s.patience.Short {
+	if now-s.now > s.timeouts.Short {
 		s.began = now
 	}
 	s.now, s.present = now, present
 	for _, n := range present {
-		last, ok := s.stays[n.Disc]
-		if !ok || now-last.to > s.patience.Short {
+		last, ok := s.presences[n.Disc]
+		if !ok || now-last.to > s.timeouts.Short {
 			last.from = now
 		}
-		s.stays[n.Disc] = stay{last.from, now}
+		s.presences[n.Disc] = presence{last.from, now}
 	}
-	maps.DeleteFunc(s.stays, func(_ uint64, last stay) bool { return now-last.to > s.patience.Long })
+	maps.DeleteFunc(s.presences, func(_ uint64, last presence) bool { return now-last.to > s.timeouts.Long })
 }
 
 // Next returns the seating that the node should propose for a shard, if any. The others follow that of the data.
@@ -90,43 +92,43 @@ func (s *Autopilot) improve(r shard.Configuration) shard.Seating {
 // isStuck reports whether a change waits for a future voter that has gone. It would hold up all others.
 func (s *Autopilot) isStuck(r shard.Configuration) bool {
 	return len(r.Outgoing) == 0 && slices.ContainsFunc(r.Members, func(m shard.Member) bool {
-		return m.Votes && !slices.Contains(r.Voters, m.ID) && s.away(m.Address) > s.patience.Short
+		return m.Votes && !slices.Contains(r.Voters, m.ID) && s.absentFor(m.Address) > s.timeouts.Short
 	})
 }
 
 // replace passes on one vote whose disc is gone, and reports whether it has.
 func (s *Autopilot) replace(p *plan) bool {
 	for _, voter := range p.voters() {
-		if p.pass(voter, s.heirs(p, voter)) {
+		if p.transferVote(voter, s.successors(p, voter)) {
 			return true
 		}
 	}
 	return false
 }
 
-// heirs returns who may take a vote by now, the new disc of the voter's own node first.
-func (s *Autopilot) heirs(p *plan, voter shard.Address) (all []Node) {
-	if s.away(voter) >= s.patience.Short {
-		all = p.spares(s.present, func(n Node) bool { return n.Node == voter.Node && s.there(n) >= s.patience.Short })
+// successors returns who may take a vote by now, the new disc of the voter's own node first.
+func (s *Autopilot) successors(p *plan, voter shard.Address) (all []Node) {
+	if s.absentFor(voter) >= s.timeouts.Short {
+		all = p.candidates(s.present, func(n Node) bool { return n.Node == voter.Node && s.presentFor(n) >= s.timeouts.Short })
 	}
-	if s.away(voter) >= s.patience.Long {
-		all = append(all, p.spares(s.present, s.isSeasoned)...)
+	if s.absentFor(voter) >= s.timeouts.Long {
+		all = append(all, p.candidates(s.present, s.isStable)...)
 	}
 	return all
 }
 
 // grow makes three or five: an even number needs one more for a majority, and can lose no more.
 func (s *Autopilot) grow(p *plan) {
-	voters, spares := len(p.voters()), p.spares(s.present, s.isSeasoned)
-	for _, n := range spares[:max(strong.VotersOf(voters+len(spares))-voters, 0)] {
+	voters, candidates := len(p.voters()), p.candidates(s.present, s.isStable)
+	for _, n := range candidates[:max(strong.VotersOf(voters+len(candidates))-voters, 0)] {
 		p.seat(n.Address).Votes = true
 	}
 }
 
-func (s *Autopilot) isSeasoned(n Node) bool { return s.there(n) >= s.patience.Long }
+func (s *Autopilot) isStable(n Node) bool { return s.presentFor(n) >= s.timeouts.Long }
 
-func (s *Autopilot) there(n Node) time.Duration { return s.now - s.stays[n.Disc].from }
+func (s *Autopilot) presentFor(n Node) time.Duration { return s.now - s.presences[n.Disc].from }
 
-func (s *Autopilot) away(a shard.Address) time.Duration {
-	return s.now - max(s.began, s.stays[a.Disc].to)
+func (s *Autopilot) absentFor(a shard.Address) time.Duration {
+	return s.now - max(s.began, s.presences[a.Disc].to)
 }

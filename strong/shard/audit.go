@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// silence is after how long a node counts as gone.
-	silence = time.Second
+	// silenceTimeout is after how long a node counts as gone.
+	silenceTimeout = time.Second
 	// keptHashes is for how many entries the hash is remembered at least.
 	keptHashes = 4096
 )
@@ -21,7 +21,7 @@ type Report struct {
 	id            uint64
 	applied, hash uint64
 	changed       position // as in its roster
-	heritage      LogPosition
+	recoveryPoint LogPosition
 	// understood is the highest release that the node understands.
 	understood uint64
 	hasStopped bool
@@ -31,7 +31,7 @@ type Report struct {
 func (r *Report) Code(c *codec.Coder) {
 	r.Group.code(c)
 	c.Numbers(&r.id, &r.applied, &r.hash, &r.changed.index, &r.changed.term)
-	r.heritage.Code(c)
+	r.recoveryPoint.Code(c)
 	c.Numbers(&r.understood)
 	c.Bool(&r.hasStopped)
 }
@@ -45,14 +45,14 @@ type Greeting struct {
 	Reports []Report
 }
 
-// news is the last that was heard from a member's node.
-type news struct {
+// peerInfo is the last that was heard from a member's node.
+type peerInfo struct {
 	report Report
 	start  uint64
 	wall   Time
 	at     time.Duration
-	// made is from its last ageMessage.
-	made madeBy
+	// created is from its last ageMessage.
+	created creationBound
 }
 
 // hashes are the running hash after each of the last entries.
@@ -79,36 +79,36 @@ func (r *Replica) Report() Report {
 		p.id = r.log.id
 	}
 	if s := r.state; r.IsServing() {
-		p.applied, p.hash, p.changed, p.heritage = s.applied, s.hash, s.roster.changed, s.heritage
+		p.applied, p.hash, p.changed, p.recoveryPoint = s.applied, s.hash, s.config.changed, s.recoveryPoint
 	}
 	return p
 }
 
 // Hear takes a greeting.
 func (r *Replica) Hear(g Greeting) {
-	if m := r.state.roster.memberAt(g.From.Disc); m.ID != 0 {
+	if m := r.state.config.memberAt(g.From.Disc); m.ID != 0 {
 		report := first(g.Reports, func(p Report) bool { return p.Group == r.log.group })
-		r.news[m.ID] = news{report, g.Start, g.Wall, r.host.Now.Mono, r.news[m.ID].made}
+		r.peers[m.ID] = peerInfo{report, g.Start, g.Wall, r.host.Now.Mono, r.peers[m.ID].created}
 		r.routes[m.ID] = g.From // its node may have another name by now
-		r.tellAge(m.ID, &report)
+		r.sendAge(m.ID, &report)
 	}
 }
 
 // recent returns the news of a member, unless it has fallen silent.
-func (r *Replica) recent(id uint64) (news, bool) {
+func (r *Replica) recent(id uint64) (peerInfo, bool) {
 	now := r.host.Now
 	if id == r.log.id {
-		return news{report: r.Report(), start: r.host.Start, wall: now.Wall, at: now.Mono}, true
+		return peerInfo{report: r.Report(), start: r.host.Start, wall: now.Wall, at: now.Mono}, true
 	}
-	n, ok := r.news[id]
-	return n, ok && now.Mono-n.at < silence
+	n, ok := r.peers[id]
+	return n, ok && now.Mono-n.at < silenceTimeout
 }
 
 // audit stops serving when most voters have another hash after the same entry, or half of them with
 // the leader. The log is not in doubt, so the replica goes on voting and storing entries.
 func (r *Replica) audit() {
 	against := 0 // two for a voter, and one more for the leader
-	for _, id := range r.state.roster.Voters {
+	for _, id := range r.state.config.Voters {
 		if n, ok := r.recent(id); ok && n.report.id == id && r.hashes.contradict(n.report) {
 			against += 2
 			if id == r.election.leader {
@@ -116,11 +116,11 @@ func (r *Replica) audit() {
 			}
 		}
 	}
-	if against > len(r.state.roster.Voters) {
+	if against > len(r.state.config.Voters) {
 		r.log.hasDiverged = true
 		r.log.sync()
 		r.dropView()
 		r.Resign()
-		r.tell(Diverged, nil)
+		r.emit(Diverged, nil)
 	}
 }

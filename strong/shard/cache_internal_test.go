@@ -18,7 +18,7 @@ func TestViewsOfAllAgesShowTheirOwnVersionThroughOneCache(t *testing.T) {
 		anyKey := func() Key { return table.Key(strconv.Itoa(random.IntN(12))) }
 		var views []*View
 		for i := range 500 {
-			r.ask(Request{Writes: []Write{{Key: anyKey(), Value: []byte(strconv.Itoa(i)), Delete: random.IntN(3) == 0}}})
+			r.submit(Request{Writes: []Write{{Key: anyKey(), Value: []byte(strconv.Itoa(i)), Delete: random.IntN(3) == 0}}})
 			views = append(views, r.View())
 			for range 4 {
 				view, k := views[max(0, i-random.IntN(1<<random.IntN(6)))], anyKey()

@@ -4,18 +4,18 @@ package shard
 func (s *state) decide(p *Proposal) Answer {
 	switch {
 	case p.Verb == Reseat:
-		verdict := s.roster.reseat(p.Seating)
-		s.saveConstitution()
+		verdict := s.config.reseat(p.Seating)
+		s.saveMetadata()
 		return Answer{Verdict: verdict}
 	case p.Verb == Release:
-		s.marks.drop(p.Owner)
+		s.locks.drop(p.Owner)
 		return Answer{Verdict: Done, Owner: p.Owner}
 	case p.Verb == Discard:
 		s.discard(p.Table)
 		return Answer{Verdict: Done}
 	case !p.liesIn(s.keys):
 		return s.refuse(p, Misplaced, 0)
-	case p.HasLocks && s.marks.find(p.Owner) == nil:
+	case p.HasLocks && s.locks.find(p.Owner) == nil:
 		return s.refuse(p, LocksLost, 0)
 	default:
 		return s.certify(p)
@@ -27,24 +27,24 @@ func (s *state) decide(p *Proposal) Answer {
 // it is.
 func (s *state) certify(p *Proposal) Answer {
 	var needs footprint
-	if len(s.marks.claims) > 0 || p.Hold > 0 {
+	if len(s.locks.sets) > 0 || p.Hold > 0 {
 		needs = footprintOf(&p.Request)
 	}
-	if blocker := s.marks.older(p.Owner, needs); blocker != 0 {
+	if blocker := s.locks.olderConflict(p.Owner, needs); blocker != 0 {
 		return s.refuse(p, Blocked, blocker)
 	}
 	if p.Verb == Lock {
-		return s.mark(p, Done, needs)
+		return s.grantLocks(p, Done, needs)
 	}
-	holds, err := s.contents(s.disc).Confirms(&p.Request)
-	s.disc.Fail(err)
+	isValid, err := s.contents(s.disk).Confirms(&p.Request)
+	s.disk.Fail(err)
 	switch {
-	case holds:
-		s.marks.displace(p.Owner, needs)
+	case isValid:
+		s.locks.preempt(p.Owner, needs)
 		s.commit(&p.Request)
 		return Answer{Verdict: Done, Owner: p.Owner}
 	case p.Hold > 0:
-		return s.mark(p, Stale, needs)
+		return s.grantLocks(p, Stale, needs)
 	default:
 		return s.refuse(p, Stale, 0)
 	}
@@ -52,13 +52,13 @@ func (s *state) certify(p *Proposal) Answer {
 
 // refuse takes all marks from the owner: whoever waits holds nothing, so nobody waits in a circle.
 func (s *state) refuse(p *Proposal, v Verdict, blocker Age) Answer {
-	s.marks.drop(p.Owner)
+	s.locks.drop(p.Owner)
 	return Answer{Verdict: v, Owner: s.ageOf(p), Blocker: blocker}
 }
 
-func (s *state) mark(p *Proposal, v Verdict, needs footprint) Answer {
+func (s *state) grantLocks(p *Proposal, v Verdict, needs footprint) Answer {
 	owner := s.ageOf(p)
-	s.marks.grant(&claim{owner: owner, session: p.Session, until: s.time.add(p.Hold), footprint: needs})
+	s.locks.grant(&lockSet{owner: owner, session: p.Session, expires: s.time.add(p.Hold), footprint: needs})
 	return Answer{Verdict: v, Owner: owner}
 }
 

@@ -7,11 +7,11 @@ import (
 // maxFillBytes is about how much of the change log is given its values in one tick.
 const maxFillBytes = 4 << 20
 
-// seal adds the page of the entry that was just applied to the change log.
-func (s *state) seal(index uint64) {
+// appendPage adds the page of the entry that was just applied to the change log.
+func (s *state) appendPage(index uint64) {
 	if len(s.page.changes) > 0 {
 		s.page.index = index
-		s.disc.Set(pageRow(s.prefix, s.version), s.page.encode())
+		s.disk.Set(pageRow(s.prefix, s.version), s.page.encode())
 		s.changeBytes += s.page.bytes
 		s.page = page{changes: s.page.changes[:0]}
 	}
@@ -24,33 +24,33 @@ func (s *state) compact() {
 		return
 	}
 	goal, from := s.rules.ChangeLogBytes-s.rules.ChangeLogBytes/16, pageRow(s.prefix, s.compacted+1)
-	s.disc.Fail(scanPages(s.disc, s.prefix, s.compacted, func(last Version, p *page) bool {
+	s.disk.Fail(scanPages(s.disk, s.prefix, s.compacted, func(last Version, p *page) bool {
 		s.compacted = last
 		s.changeBytes -= p.bytes
 		return s.changeBytes > goal
 	}))
-	s.disc.Queue(store.Op{Kind: store.Clear, Key: from, To: pageRow(s.prefix, s.compacted+1)})
+	s.disk.Queue(store.Op{Kind: store.Clear, Key: from, To: pageRow(s.prefix, s.compacted+1)})
 }
 
-// detach gives the pages of the entries up to an index their values, so that Raft's log can do without
+// inlineValues gives the pages of the entries up to an index their values, so that Raft's log can do without
 // these entries. It stops after some bytes, and returns the index to which it has got. Under a heavy
 // load there is nothing to do: the change log has dropped a page long before its entry goes.
-func (s *state) detach(l *log, upTo uint64, room int) uint64 {
+func (s *state) inlineValues(l *log, upTo uint64, room int) uint64 {
 	var pages []page
 	var lasts []Version
-	s.disc.Fail(scanPages(s.disc, s.prefix, max(s.detached, s.compacted), func(last Version, p *page) bool {
+	s.disk.Fail(scanPages(s.disk, s.prefix, max(s.inlined, s.compacted), func(last Version, p *page) bool {
 		if p.index > upTo || room <= 0 {
 			upTo = min(upTo, p.index-1)
 			return false
 		}
-		if room, s.detached = room-p.bytes, last; p.values == nil {
+		if room, s.inlined = room-p.bytes, last; p.values == nil {
 			pages, lasts = append(pages, *p), append(lasts, last)
 		}
 		return true
 	}))
 	for i := range pages {
-		s.disc.Fail(pages[i].fill(l.dataAt))
-		s.disc.Set(pageRow(s.prefix, lasts[i]), pages[i].encode())
+		s.disk.Fail(pages[i].fill(l.dataAt))
+		s.disk.Set(pageRow(s.prefix, lasts[i]), pages[i].encode())
 	}
 	return upTo
 }

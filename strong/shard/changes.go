@@ -14,29 +14,29 @@ func (s *state) write(writes []Write, first int) {
 		case w.Delete:
 			e.Value, e.Fate = nil, Deleted
 		case w.TTL == KeepTTL:
-			old, err := s.contents(s.disc).Get(w.Key)
-			s.disc.Fail(err)
+			old, err := s.contents(s.disk).Get(w.Key)
+			s.disk.Fail(err)
 			e.Ends = old.Ends
 		case w.TTL > 0:
 			e.Ends = s.time.add(w.TTL)
 		}
-		s.change(e, source{s.taking, uint64(first + i)})
+		s.change(e, source{s.proposalIndex, uint64(first + i)})
 	}
 }
 
 // change is the one door to the data: it keeps the change log, the hash, the sizes and the ends of keys in step.
 func (s *state) change(e Entry, from source) {
-	old, err := s.contents(s.disc).stored(e.Key)
-	s.disc.Fail(err)
+	old, err := s.contents(s.disk).stored(e.Key)
+	s.disk.Fail(err)
 	if old.Version == 0 && e.Fate != Stored {
 		return
 	}
 	if old.Ends != 0 {
-		s.disc.Set(s.endRow(old.Ends, e.Key), nil)
+		s.disk.Set(s.expiryRow(old.Ends, e.Key), nil)
 	}
 	if e.Ends != 0 {
-		s.disc.Set(s.endRow(e.Ends, e.Key), []byte{format})
-		s.nextEnd = min(s.nextEnd, e.Ends)
+		s.disk.Set(s.expiryRow(e.Ends, e.Key), []byte{format})
+		s.nextExpiry = min(s.nextExpiry, e.Ends)
 	}
 	e.Version = s.version
 	key, row := dataRows+string(e.Key), e.encode()
@@ -47,6 +47,6 @@ func (s *state) change(e Entry, from source) {
 	if e.Fate != Stored {
 		row = nil
 	}
-	s.disc.Set(key, row)
+	s.disk.Set(key, row)
 	s.cache.Change(key[len(dataRows):], store.Cached{Row: row, Since: uint64(e.Version)})
 }

@@ -71,28 +71,28 @@ func (r *Rules) code(c *codec.Coder) {
 	codec.Number(c, &r.SessionLife)
 }
 
-// constitution is the part of the state that seldom changes.
-type constitution struct {
+// metadata is the part of the state that seldom changes.
+type metadata struct {
 	release uint64
 	keys    Span
 	rules   Rules
-	roster  Configuration
-	// heritage is how far the log went from which this generation was recovered.
-	heritage LogPosition
+	config  Configuration
+	// recoveryPoint is how far the log went from which this generation was recovered.
+	recoveryPoint LogPosition
 }
 
-func constitutionOf(ch *InitialConfig) constitution {
-	return constitution{release: firstRelease, keys: ch.Keys, roster: firstRoster(ch.Seats), rules: Rules{
+func metadataOf(ch *InitialConfig) metadata {
+	return metadata{release: firstRelease, keys: ch.Keys, config: firstConfiguration(ch.Seats), rules: Rules{
 		ChangeLogBytes: cmp.Or(ch.Rules.ChangeLogBytes, 64<<20),
 		SessionLife:    cmp.Or(ch.Rules.SessionLife, 10*time.Minute),
 	}}
 }
 
-func (k *constitution) code(c *codec.Coder) {
+func (k *metadata) code(c *codec.Coder) {
 	c.Format(format)
 	c.Numbers(&k.release) // first, so that it is known where the rest cannot be read
 	k.keys.code(c)
 	k.rules.code(c)
-	k.roster.code(c)
-	k.heritage.Code(c)
+	k.config.code(c)
+	k.recoveryPoint.Code(c)
 }

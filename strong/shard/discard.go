@@ -40,13 +40,13 @@ func (d *discards) isEmpty() bool { return len(d.fresh)+len(d.waiting)+len(d.act
 func (s *state) discardRow(t Table) string { return s.prefix + discardRows + ordered(t) }
 
 func (s *state) discard(t Table) {
-	s.disc.Set(s.discardRow(t), []byte{format})
+	s.disk.Set(s.discardRow(t), []byte{format})
 	s.discards.fresh = append(s.discards.fresh, t)
 }
 
 func (s *state) loadDiscards() error {
 	prefix := s.prefix + discardRows
-	return s.disc.Scan(prefix, prefix+beyond, store.Ascending, func(key string, _ []byte) bool {
+	return s.disk.Scan(prefix, prefix+prefixEnd, store.Ascending, func(key string, _ []byte) bool {
 		s.discards.fresh = append(s.discards.fresh, Table(numberAt(key[len(prefix):])))
 		return true
 	})
@@ -63,7 +63,7 @@ func (s *state) tickDiscards(now time.Duration) {
 		return
 	}
 	for _, t := range d.active {
-		s.disc.Set(s.discardRow(t), nil)
+		s.disk.Set(s.discardRow(t), nil)
 	}
 	if d.numChanges >= manyChanges {
 		s.cache = store.NewCache(s.cacheBytes) // older views keep theirs
@@ -75,9 +75,9 @@ func (s *state) tickDiscards(now time.Duration) {
 func (s *state) stripPages() (hasMore bool) {
 	var rows []row // from the first page that changes
 	d, room, numNeeded := &s.discards, maxFillBytes, 0
-	s.disc.Fail(scanPages(s.disc, s.prefix, max(d.at, s.compacted), func(last Version, p *page) bool {
+	s.disk.Fail(scanPages(s.disk, s.prefix, max(d.at, s.compacted), func(last Version, p *page) bool {
 		isChanged, err := d.strip(p)
-		s.disc.Fail(err)
+		s.disk.Fail(err)
 		if isChanged || len(rows) > 0 {
 			rows = append(rows, row{pageRow(s.prefix, last), p.encode()})
 		}
@@ -89,10 +89,10 @@ func (s *state) stripPages() (hasMore bool) {
 	}))
 	if rows = rows[:numNeeded]; len(rows) > 0 {
 		// The store frees the space of what is deleted at once, and that of what is overwritten only under load.
-		s.disc.Queue(store.Op{Kind: store.Clear, Key: rows[0].key, To: rows[len(rows)-1].key + "\x00"})
+		s.disk.Queue(store.Op{Kind: store.Clear, Key: rows[0].key, To: rows[len(rows)-1].key + "\x00"})
 	}
 	for _, r := range rows {
-		s.disc.Set(r.key, r.value)
+		s.disk.Set(r.key, r.value)
 	}
 	return room <= 0
 }

@@ -19,7 +19,7 @@ const largeValueBytes = maxFillBytes / 4
 // largeValues returns how many large values the rows with a prefix have room for.
 func (r *rig) largeValues(t *testing.T, prefix string) (n int) {
 	t.Helper()
-	require.NoError(t, r.disc.Scan(prefix, prefix+beyond, store.Ascending, func(_ string, row []byte) bool {
+	require.NoError(t, r.disk.Scan(prefix, prefix+prefixEnd, store.Ascending, func(_ string, row []byte) bool {
 		n += len(row) / largeValueBytes
 		return true
 	}))
@@ -57,18 +57,18 @@ func TestDiscardRemovesTheValuesOfOneTableFromBothLogs(t *testing.T) {
 			t.Parallel()
 			r := newRig(t, 1, Rules{})
 			r.state.keys.To = dropped.Span().To
-			r.state.saveConstitution()
+			r.state.saveMetadata()
 			r.pass(TickInterval)
 			var want []Entry
 			for i := range 10 {
 				small := Write{Key: table.Key(strconv.Itoa(i)), Value: []byte("v")}
 				large := Write{Key: dropped.Key("k"), Value: bytes.Repeat([]byte{1}, largeValueBytes)}
-				both, one := r.ask(Request{Writes: []Write{small, large}}).Version, r.ask(Request{Writes: []Write{small}}).Version
+				both, one := r.submit(Request{Writes: []Write{small, large}}).Version, r.submit(Request{Writes: []Write{small}}).Version
 				want = append(want, Entry{Key: small.Key, Value: small.Value, Version: both},
 					Entry{Key: large.Key, Version: both, Fate: Discarded}, Entry{Key: small.Key, Value: small.Value, Version: one})
 			}
 			r.passSeconds(c.ageSeconds)
-			require.Equal(t, Done, r.ask(Request{Verb: Discard, Table: dropped}).Verdict)
+			require.Equal(t, Done, r.submit(Request{Verb: Discard, Table: dropped}).Verdict)
 			before := r.state.head
 			if c.restarts {
 				again, err := Load(r.host)
@@ -84,14 +84,14 @@ func TestDiscardRemovesTheValuesOfOneTableFromBothLogs(t *testing.T) {
 			require.Equal(t, want, r.changesAfter(t, 0))
 			require.Equal(t, before.changeBytes, r.state.changeBytes)
 			require.Equal(t, before.hash, r.state.hash)
-			require.Equal(t, Stale, r.ask(Request{Ranges: []Span{dropped.Span()}}).Verdict)
+			require.Equal(t, Stale, r.submit(Request{Ranges: []Span{dropped.Span()}}).Verdict)
 			require.NoError(t, r.state.loadDiscards())
 			require.True(t, r.state.discards.isEmpty())
 		})
 	}
 }
 
-func TestBytesOfADiscardStayAsTheyAre(t *testing.T) {
+func TestEncodingOfADiscardIsStable(t *testing.T) {
 	t.Parallel()
 	sample, err := os.ReadFile("testdata/discard")
 	require.NoError(t, err)
@@ -104,10 +104,10 @@ func TestLargeLogIsKeptForTwoMinutesOnlyIfAMemberNeedsIt(t *testing.T) {
 	for hasAbsentMember, want := range map[bool]int{false: 0, true: 3} {
 		r := newRig(t, 1, Rules{})
 		if hasAbsentMember {
-			r.ask(Request{Verb: Reseat, Seating: Seating{1, []Seat{{Address{"a", 1}, true}, {Address{"b", 2}, false}}, true}})
+			r.submit(Request{Verb: Reseat, Seating: Seating{1, []Seat{{Address{"a", 1}, true}, {Address{"b", 2}, false}}, true}})
 		}
 		for range 3 {
-			r.ask(Request{Writes: []Write{{Key: table.Key("k"), Value: make([]byte, largeValueBytes)}}})
+			r.submit(Request{Writes: []Write{{Key: table.Key("k"), Value: make([]byte, largeValueBytes)}}})
 		}
 		r.passSeconds(60)
 		require.Equal(t, want, r.largeValues(t, logRows))

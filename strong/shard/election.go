@@ -18,17 +18,17 @@ const (
 // seed governs; so Raft is ticked only while it leads, and is told here when to stand.
 type election struct {
 	leader uint64
-	// quiet counts the ticks since a leader was heard or a vote given; at timeout the replica stands.
-	quiet, timeout int
+	// elapsed counts the ticks since a leader was heard or a vote given; at timeout the replica stands.
+	elapsed, timeout int
 }
 
-func (e *election) tick(node *raft.RawNode, random *rand.Rand, mayStand bool) {
-	if e.quiet++; e.quiet == ElectionTicks {
+func (e *election) tick(node *raft.RawNode, random *rand.Rand, mayCampaign bool) {
+	if e.elapsed++; e.elapsed == ElectionTicks {
 		e.timeout = ElectionTicks + 1 + random.IntN(ElectionTicks-1)
 		_ = node.ForgetLeader() // until now it would have voted for nobody else
 	}
-	if mayStand && e.quiet > ElectionTicks && e.quiet >= e.timeout {
-		e.quiet = 0
+	if mayCampaign && e.elapsed > ElectionTicks && e.elapsed >= e.timeout {
+		e.elapsed = 0
 		_ = node.Campaign() // Raft ignores it at a learner
 	}
 }

@@ -1,7 +1,7 @@
 package shard
 
 // A key is absent from the first entry on whose time is at or after the key's expiry time. Its row may stay
-// longer, because one entry removes only maxEnding keys; until then views and certification skip it. A group
+// longer, because one entry removes only maxExpiredPerEntry keys; until then views and certification skip it. A group
 // of the first release shows such a row, as its older replicas do.
 //
 // An entry that finds expired rows removes some, and so takes a version. Therefore all views of one version
@@ -14,8 +14,8 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// maxEnding is how many keys one entry removes, beside those that it writes. All replicas must agree on it.
-const maxEnding = 1000
+// maxExpiredPerEntry is how many keys one entry removes, beside those that it writes. All replicas must agree on it.
+const maxExpiredPerEntry = 1000
 
 // HidesExpired reports whether the group treats a key as absent from its expiry time on.
 func (c contents) HidesExpired() bool { return c.release >= secondRelease }
@@ -25,12 +25,12 @@ func (c contents) isExpired(e *Entry) bool {
 }
 
 // mayHaveExpired is false if no row is waiting for its removal.
-func (c contents) mayHaveExpired() bool { return c.nextEnd <= c.time && c.HidesExpired() }
+func (c contents) mayHaveExpired() bool { return c.nextExpiry <= c.time && c.HidesExpired() }
 
 // AsOf returns the view without the keys that expire up to a later time. The caller closes the result instead
 // of v. It is for local reads only: the log has not confirmed that time.
 func (v *View) AsOf(t Time) *View {
-	if t <= v.time || t < v.nextEnd {
+	if t <= v.time || t < v.nextExpiry {
 		return v
 	}
 	later := &View{contents: v.contents, frozen: borrowed{v.frozen, v}, origin: v.origin}
@@ -54,13 +54,13 @@ func (c contents) Size(t Table) (Size, error) {
 		return size, err
 	}
 	var unreadable error
-	err = c.scanExpiries(c.nextEnd, func(ends Time, k Key) bool {
-		if ends <= c.time && k.Table() == t {
+	err = c.scanExpiries(c.nextExpiry, func(expires Time, k Key) bool {
+		if expires <= c.time && k.Table() == t {
 			var e Entry
 			e, unreadable = c.stored(k)
-			size = size.plus(e.share(-1))
+			size = size.plus(e.signedSize(-1))
 		}
-		return ends <= c.time && unreadable == nil
+		return expires <= c.time && unreadable == nil
 	})
 	return size, cmp.Or(err, unreadable)
 }
@@ -68,20 +68,22 @@ func (c contents) Size(t Table) (Size, error) {
 // scanExpiries visits the keys that expire at or after a time, the earliest first.
 func (c contents) scanExpiries(since Time, visit func(Time, Key) bool) error {
 	index := c.prefix + expiryRows
-	return c.rows.Scan(index+ordered(since), index+beyond, store.Ascending, func(row string, _ []byte) bool {
+	return c.rows.Scan(index+ordered(since), index+prefixEnd, store.Ascending, func(row string, _ []byte) bool {
 		return visit(Time(numberAt(row[len(index):])), Key(row[len(index)+numberBytes:]))
 	})
 }
 
-func (s *state) endRow(t Time, k Key) string { return s.prefix + expiryRows + ordered(t) + string(k) }
+func (s *state) expiryRow(t Time, k Key) string {
+	return s.prefix + expiryRows + ordered(t) + string(k)
+}
 
-// endKeys removes expired keys as one transaction, before the proposals of an entry are applied.
-func (s *state) endKeys(proposals []Proposal) {
-	if s.nextEnd > s.time {
+// expireKeys removes expired keys as one transaction, before the proposals of an entry are applied.
+func (s *state) expireKeys(proposals []Proposal) {
+	if s.nextExpiry > s.time {
 		return
 	}
 	var keys []Key
-	if keys, s.nextEnd = s.ending(s.nextEnd, maxEnding); len(keys) == 0 {
+	if keys, s.nextExpiry = s.expiredKeys(s.nextExpiry, maxExpiredPerEntry); len(keys) == 0 {
 		return
 	}
 	keys = append(keys, s.expiredAmong(proposals)...)
@@ -92,10 +94,10 @@ func (s *state) endKeys(proposals []Proposal) {
 	}
 }
 
-// ending returns the first keys that have expired since some time, and when the next one expires.
-func (s *state) ending(since Time, limit int) (keys []Key, next Time) {
+// expiredKeys returns the first keys that have expired since some time, and when the next one expires.
+func (s *state) expiredKeys(since Time, limit int) (keys []Key, next Time) {
 	next = never
-	s.disc.Fail(s.contents(s.disc).scanExpiries(since, func(t Time, k Key) bool {
+	s.disk.Fail(s.contents(s.disk).scanExpiries(since, func(t Time, k Key) bool {
 		if t > s.time || len(keys) == limit {
 			next = t
 			return false
@@ -109,14 +111,14 @@ func (s *state) ending(since Time, limit int) (keys []Key, next Time) {
 // expiredAmong returns the expired keys that proposals write. They are removed out of turn, so that a watcher
 // sees a key expire before it is written again.
 func (s *state) expiredAmong(proposals []Proposal) (keys []Key) {
-	c := s.contents(s.disc)
+	c := s.contents(s.disk)
 	for i := 0; i < len(proposals) && c.mayHaveExpired(); i++ {
 		for _, w := range proposals[i].Writes {
 			if !s.keys.Has(w.Key) { // certification refuses it
 				continue
 			}
 			e, err := c.stored(w.Key)
-			if s.disc.Fail(err); c.isExpired(&e) {
+			if s.disk.Fail(err); c.isExpired(&e) {
 				keys = append(keys, w.Key)
 			}
 		}

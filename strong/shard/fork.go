@@ -40,7 +40,7 @@ func (r *Replica) checkFork(m *Message) {
 	r.hasForked, r.log.hasDiverged = true, true
 	r.log.sync()
 	r.dropView()
-	r.tell(Forked, nil)
+	r.emit(Forked, nil)
 }
 
 func (r *Replica) committed() uint64 { return max(r.log.commit, r.state.applied) }

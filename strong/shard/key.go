@@ -74,14 +74,14 @@ func MergeSpans(lists ...[]Span) []Span {
 	return set
 }
 
-func (s spans) touches(t Span) bool {
+func (s spans) overlaps(t Span) bool {
 	i := sort.Search(len(s), func(i int) bool { return s[i].To > t.From })
 	return i < len(s) && s[i].From < t.To
 }
 
-func (s spans) meets(t spans) bool {
+func (s spans) intersects(t spans) bool {
 	if len(t) > len(s) {
 		s, t = t, s
 	}
-	return slices.ContainsFunc(t, s.touches)
+	return slices.ContainsFunc(t, s.overlaps)
 }

@@ -23,9 +23,9 @@ const (
 
 	changeRows  = "c" // last version: page
 	discardRows = "d" // table: nothing
-	groupRow    = "g" // constitution
+	metadataRow = "g" // constitution
 	headRow     = "h" // head
-	markRows    = "m" // age: claim
+	lockRows    = "m" // age: claim
 	sessionRows = "s" // ID: session
 	sizeRows    = "t" // table: Size
 	expiryRows  = "x" // time, table, name: nothing
@@ -33,8 +33,8 @@ const (
 
 const (
 	numberBytes = 8
-	// beyond is greater than whatever follows a prefix: a letter, or a number below 2^63.
-	beyond = "\xff"
+	// prefixEnd is greater than whatever follows a prefix: a letter, or a number below 2^63.
+	prefixEnd = "\xff"
 )
 
 func ordered[T ~uint64 | ~int64](n T) string {
@@ -53,10 +53,10 @@ func (id ID) rows(kind string) string { return kind + ordered(id) }
 
 // Log returns the keys between which the shard has Raft's log. That may be much, only grows at its end, and is
 // soon dropped.
-func (id ID) Log() (from, to string) { return id.rows(logRows), id.rows(logRows) + beyond }
+func (id ID) Log() (from, to string) { return id.rows(logRows), id.rows(logRows) + prefixEnd }
 
 func clearing(prefix string) store.Op {
-	return store.Op{Kind: store.Clear, Key: prefix, To: prefix + beyond}
+	return store.Op{Kind: store.Clear, Key: prefix, To: prefix + prefixEnd}
 }
 
 // readRow reads a row that has to be there.
@@ -93,7 +93,7 @@ func scanRows[T any](r store.Reader, from, to string, order store.Order, fields 
 // readRows reads all rows with a prefix.
 func readRows[T any](r store.Reader, prefix string, fields func(*T, *codec.Coder)) ([]*T, error) {
 	var all []*T
-	err := scanRows(r, prefix, prefix+beyond, store.Ascending, fields, func(_ string, row T) bool {
+	err := scanRows(r, prefix, prefix+prefixEnd, store.Ascending, fields, func(_ string, row T) bool {
 		all = append(all, &row)
 		return true
 	})

@@ -28,8 +28,8 @@ const (
 // position names an entry of the log.
 type position struct{ index, term uint64 }
 
-// ballot is what a replica keeps on disc about itself. No snapshot carries it.
-type ballot struct {
+// hardState is what a replica keeps on disc about itself. No snapshot carries it.
+type hardState struct {
 	group              Group
 	id                 uint64
 	term, vote, commit uint64
@@ -39,7 +39,7 @@ type ballot struct {
 	hasDiverged bool
 }
 
-func (b *ballot) code(c *codec.Coder) {
+func (b *hardState) code(c *codec.Coder) {
 	c.Format(format)
 	b.group.code(c)
 	c.Numbers(&b.id, &b.term, &b.vote, &b.commit, &b.base.index, &b.base.term)
@@ -49,8 +49,8 @@ func (b *ballot) code(c *codec.Coder) {
 // log is Raft's log on disc. An entry stays in memory at least until it is applied, and by then the
 // store has it.
 type log struct {
-	ballot
-	disc  *store.Buffer
+	hardState
+	disk  *store.Buffer
 	slots []slot // of the entries behind base
 	// The entries behind uncached are in memory, and take cached bytes.
 	uncached uint64
@@ -72,7 +72,7 @@ type slot struct {
 func (l *log) load(now time.Duration) error {
 	l.slots, l.cached = nil, 0
 	var gap error
-	err := scanRows(l.disc, l.row(l.base.index+1), l.group.Shard.rows(logRows)+beyond, store.Ascending, codeEntry, func(_ string, e *pb.Entry) bool {
+	err := scanRows(l.disk, l.row(l.base.index+1), l.group.Shard.rows(logRows)+prefixEnd, store.Ascending, codeEntry, func(_ string, e *pb.Entry) bool {
 		if e.GetIndex() != l.last()+1 {
 			gap = fmt.Errorf("entry %d is missing: %w", l.last()+1, ErrBrokenLog)
 		}
@@ -110,13 +110,13 @@ func (l *log) has(p position) bool {
 }
 
 func (l *log) save() {
-	l.disc.QueueAhead(store.Op{Key: l.group.Shard.rows(replicaRows), Value: codec.Encode(l.code)})
+	l.disk.QueueAhead(store.Op{Key: l.group.Shard.rows(replicaRows), Value: codec.Encode(l.code)})
 }
 
 // sync writes the ballot, and the state with it.
 func (l *log) sync() {
 	l.save()
-	l.synced = l.disc.Sync()
+	l.synced = l.disk.Sync()
 }
 
 // write does what a MsgStorageAppend asks for. A commit index alone is not worth a write.
@@ -130,11 +130,11 @@ func (l *log) write(m *pb.Message, now time.Duration) {
 		l.cutFrom(e.GetIndex())
 		l.add(e, now)
 		l.cached += len(e.Data)
-		l.disc.QueueAhead(store.Op{Key: l.row(e.GetIndex()), Value: headOf(e), Tail: e.Data})
+		l.disk.QueueAhead(store.Op{Key: l.row(e.GetIndex()), Value: headOf(e), Tail: e.Data})
 	}
 	if mustSync {
 		l.save()
-		l.synced = l.disc.SyncAhead()
+		l.synced = l.disk.SyncAhead()
 	}
 }
 
@@ -143,7 +143,7 @@ func (l *log) cutFrom(index uint64) {
 	if index > l.last() {
 		return
 	}
-	l.disc.QueueAhead(store.Op{Kind: store.Clear, Key: l.row(index), To: l.row(l.last() + 1)})
+	l.disk.QueueAhead(store.Op{Kind: store.Clear, Key: l.row(index), To: l.row(l.last() + 1)})
 	l.end = l.at(index).offset
 	for l.last() >= index {
 		l.cached -= len(l.at(l.last()).entry.GetData())
@@ -161,11 +161,11 @@ func (l *log) beginAfter(p position) store.Ticket {
 	}
 	end := min(p.index, l.last())
 	l.evict(end, -1)
-	l.disc.QueueAhead(store.Op{Kind: store.Clear, Key: l.row(l.base.index + 1), To: l.row(end + 1)})
+	l.disk.QueueAhead(store.Op{Kind: store.Clear, Key: l.row(l.base.index + 1), To: l.row(end + 1)})
 	l.slots = slices.Delete(l.slots, 0, int(end-l.base.index))
 	l.base, l.uncached, l.commit = p, max(l.uncached, p.index), max(l.commit, p.index)
 	l.save()
-	return l.disc.Sync()
+	return l.disk.Sync()
 }
 
 // evict takes entries up to an index out of memory, while that holds more than some bytes.
@@ -244,7 +244,7 @@ func (l *log) entry(index uint64) (*pb.Entry, error) {
 	if e := l.at(index).entry; e != nil {
 		return e, nil
 	}
-	return readEntry(l.disc, l.group.Shard, index)
+	return readEntry(l.disk, l.group.Shard, index)
 }
 
 // dataAt returns what an entry holds that a page names.

@@ -11,7 +11,7 @@ import (
 // stored returns how many bytes the rows with a prefix take.
 func (r *rig) stored(tb testing.TB, prefix string) (bytes int) {
 	tb.Helper()
-	require.NoError(tb, r.disc.Scan(prefix, prefix+beyond, store.Ascending, func(key string, row []byte) bool {
+	require.NoError(tb, r.disk.Scan(prefix, prefix+prefixEnd, store.Ascending, func(key string, row []byte) bool {
 		bytes += len(key) + len(row)
 		return true
 	}))
@@ -21,7 +21,7 @@ func (r *rig) stored(tb testing.TB, prefix string) (bytes int) {
 // reopen starts the replica again from its disk.
 func (r *rig) reopen(tb testing.TB) {
 	tb.Helper()
-	h := hostOn(r.disc)
+	h := hostOn(r.disk)
 	h.Address, h.Tuning = r.host.Address, r.host.Tuning
 	all, err := Load(h)
 	require.NoError(tb, err)
@@ -33,7 +33,7 @@ func TestLogIsBoundedInBytesHoweverYoungItsEntriesAre(t *testing.T) {
 	t.Parallel()
 	r, value := newRig(t, 1, Rules{}), make([]byte, 4e6)
 	for i := range 30 {
-		require.Equal(t, Done, r.ask(Request{Writes: []Write{{Key: table.Key("k"), Value: value}}}).Verdict)
+		require.Equal(t, Done, r.submit(Request{Writes: []Write{{Key: table.Key("k"), Value: value}}}).Verdict)
 		if i%10 == 9 {
 			r.reopen(t)
 			r.settle()

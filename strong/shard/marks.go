@@ -22,53 +22,53 @@ func footprintOf(r *Request) footprint {
 	return footprint{MergeSpans(read, r.Ranges, r.Shared), MergeSpans(written, r.Exclusive)}
 }
 
-func (f footprint) excludes(g footprint) bool {
-	return f.written.meets(g.written) || f.written.meets(g.read) || f.read.meets(g.written)
+func (f footprint) conflictsWith(g footprint) bool {
+	return f.written.intersects(g.written) || f.written.intersects(g.read) || f.read.intersects(g.written)
 }
 
-// claim is all marks of one owner. They end together.
-type claim struct {
+// lockSet is all marks of one owner. They end together.
+type lockSet struct {
 	footprint
 	owner   Age
 	session uint64
-	until   Time
+	expires Time
 }
 
-func (m *claim) code(c *codec.Coder) {
+func (m *lockSet) code(c *codec.Coder) {
 	codec.Number(c, &m.owner)
 	c.Numbers(&m.session)
-	codec.Number(c, &m.until)
+	codec.Number(c, &m.expires)
 	codec.List(c, (*[]Span)(&m.read), (*Span).code)
 	codec.List(c, (*[]Span)(&m.written), (*Span).code)
 }
 
-// marks are the claims of a shard, the oldest first. Invariant: none excludes another.
-type marks struct {
-	disc   *store.Buffer
+// lockTable are the claims of a shard, the oldest first. Invariant: none excludes another.
+type lockTable struct {
+	disk   *store.Buffer
 	prefix string
-	claims []*claim
+	sets   []*lockSet
 }
 
-func (m *marks) load() (err error) {
-	m.claims, err = readRows(m.disc, m.prefix, (*claim).code)
+func (m *lockTable) load() (err error) {
+	m.sets, err = readRows(m.disk, m.prefix, (*lockSet).code)
 	return err
 }
 
-func (m *marks) place(owner Age) (int, bool) {
-	return slices.BinarySearchFunc(m.claims, owner, func(c *claim, a Age) int { return cmp.Compare(c.owner, a) })
+func (m *lockTable) search(owner Age) (int, bool) {
+	return slices.BinarySearchFunc(m.sets, owner, func(c *lockSet, a Age) int { return cmp.Compare(c.owner, a) })
 }
 
-func (m *marks) find(owner Age) *claim {
-	if i, ok := m.place(owner); ok {
-		return m.claims[i]
+func (m *lockTable) find(owner Age) *lockSet {
+	if i, ok := m.search(owner); ok {
+		return m.sets[i]
 	}
 	return nil
 }
 
-// older returns an older owner whose marks are in the way, or 0.
-func (m *marks) older(owner Age, needs footprint) Age {
-	for _, c := range m.claims {
-		if (owner == 0 || c.owner < owner) && c.excludes(needs) {
+// olderConflict returns an older owner whose marks are in the way, or 0.
+func (m *lockTable) olderConflict(owner Age, needs footprint) Age {
+	for _, c := range m.sets {
+		if (owner == 0 || c.owner < owner) && c.conflictsWith(needs) {
 			return c.owner
 		}
 	}
@@ -76,39 +76,41 @@ func (m *marks) older(owner Age, needs footprint) Age {
 }
 
 // grant adds to an owner's marks. No older owner is in the way.
-func (m *marks) grant(c *claim) {
+func (m *lockTable) grant(c *lockSet) {
 	if had := m.find(c.owner); had != nil {
 		c.footprint = footprint{MergeSpans(c.read, had.read), MergeSpans(c.written, had.written)}
 	}
-	m.displace(c.owner, c.footprint)
-	i, _ := m.place(c.owner)
-	m.claims = slices.Insert(m.claims, i, c)
-	m.disc.Set(m.prefix+ordered(c.owner), codec.Encode(c.code))
+	m.preempt(c.owner, c.footprint)
+	i, _ := m.search(c.owner)
+	m.sets = slices.Insert(m.sets, i, c)
+	m.disk.Set(m.prefix+ordered(c.owner), codec.Encode(c.code))
 }
 
-// displace ends the owner's claim, and those in its way.
-func (m *marks) displace(owner Age, needs footprint) {
-	m.dropIf(func(c *claim) bool { return c.owner == owner || c.excludes(needs) })
+// preempt ends the owner's claim, and those in its way.
+func (m *lockTable) preempt(owner Age, needs footprint) {
+	m.dropIf(func(c *lockSet) bool { return c.owner == owner || c.conflictsWith(needs) })
 }
 
-func (m *marks) drop(owner Age) { m.dropIf(func(c *claim) bool { return c.owner == owner }) }
+func (m *lockTable) drop(owner Age) { m.dropIf(func(c *lockSet) bool { return c.owner == owner }) }
 
-func (m *marks) dropSession(id uint64) { m.dropIf(func(c *claim) bool { return c.session == id }) }
+func (m *lockTable) dropSession(id uint64) {
+	m.dropIf(func(c *lockSet) bool { return c.session == id })
+}
 
-func (m *marks) dropIf(ends func(*claim) bool) {
-	m.claims = slices.DeleteFunc(m.claims, func(c *claim) bool {
-		if !ends(c) {
+func (m *lockTable) dropIf(which func(*lockSet) bool) {
+	m.sets = slices.DeleteFunc(m.sets, func(c *lockSet) bool {
+		if !which(c) {
 			return false
 		}
-		m.disc.Set(m.prefix+ordered(c.owner), nil)
+		m.disk.Set(m.prefix+ordered(c.owner), nil)
 		return true
 	})
 }
 
-func (m *marks) due() Time {
+func (m *lockTable) due() Time {
 	due := never
-	for _, c := range m.claims {
-		due = min(due, c.until)
+	for _, c := range m.sets {
+		due = min(due, c.expires)
 	}
 	return due
 }

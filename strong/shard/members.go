@@ -9,7 +9,7 @@ import (
 
 // nextChange returns the change of Raft's configuration that brings it closer to the seats, or nil.
 // Everybody comes and goes as a learner, and voters are exchanged in one joint change.
-func (r *Configuration) nextChange(keepsUp func(id uint64) bool) *pb.ConfChangeV2 {
+func (r *Configuration) nextChange(isCaughtUp func(id uint64) bool) *pb.ConfChangeV2 {
 	if len(r.Outgoing) > 0 {
 		return &pb.ConfChangeV2{}
 	}
@@ -21,11 +21,11 @@ func (r *Configuration) nextChange(keepsUp func(id uint64) bool) *pb.ConfChangeV
 			return &pb.ConfChangeV2{Changes: changeOf(pb.ConfChangeRemoveNode, m.ID)}
 		}
 	}
-	return r.jointChange(keepsUp)
+	return r.jointChange(isCaughtUp)
 }
 
 // jointChange is nil until every new voter keeps up, and a majority of all future voters does.
-func (r *Configuration) jointChange(keepsUp func(id uint64) bool) *pb.ConfChangeV2 {
+func (r *Configuration) jointChange(isCaughtUp func(id uint64) bool) *pb.ConfChangeV2 {
 	var changes []*pb.ConfChangeSingle
 	lead := 0 // of the future voters that keep up over those that do not
 	for _, m := range r.Members {
@@ -33,9 +33,9 @@ func (r *Configuration) jointChange(keepsUp func(id uint64) bool) *pb.ConfChange
 		case !m.Votes && r.Votes(m.ID):
 			changes = append(changes, changeOf(pb.ConfChangeAddLearnerNode, m.ID)...)
 		case !m.Votes:
-		case !keepsUp(m.ID) && !r.Votes(m.ID):
+		case !isCaughtUp(m.ID) && !r.Votes(m.ID):
 			return nil
-		case !keepsUp(m.ID):
+		case !isCaughtUp(m.ID):
 			lead--
 		case !r.Votes(m.ID):
 			changes = append(changes, changeOf(pb.ConfChangeAddNode, m.ID)...)
@@ -57,8 +57,8 @@ func (r *Replica) learnChanges() {
 	if r.election.leader != 0 || !r.host.Disc.IsWritten(r.log.synced) {
 		return
 	}
-	for _, m := range r.state.roster.Members {
-		if p := r.news[m.ID].report.changed; p.index > max(r.log.commit, r.state.applied) && r.log.has(p) {
+	for _, m := range r.state.config.Members {
+		if p := r.peers[m.ID].report.changed; p.index > max(r.log.commit, r.state.applied) && r.log.has(p) {
 			r.log.commit = p.index
 			r.raft = newRaft(&r.log, r.state) // at work it takes a commit index from a leader alone
 		}

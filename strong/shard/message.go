@@ -15,7 +15,7 @@ type Message struct {
 	raft     *pb.Message
 	proposal []byte
 	chunk    *chunk
-	receipt  *receipt
+	ack      *chunkAck
 	age      *logAge
 }
 
@@ -26,7 +26,7 @@ const (
 	raftMessage messageKind = iota
 	proposalMessage
 	chunkMessage
-	receiptMessage
+	ackMessage
 	ageMessage // only for replicas that understand the second release
 )
 
@@ -51,18 +51,18 @@ func (m *Message) Code(c *codec.Coder) {
 	case proposalMessage:
 		codec.Bytes(c, &m.proposal)
 	case chunkMessage:
-		codec.Made(&m.chunk).code(c)
-	case receiptMessage:
-		codec.Made(&m.receipt).code(c)
+		codec.Ensure(&m.chunk).code(c)
+	case ackMessage:
+		codec.Ensure(&m.ack).code(c)
 	case ageMessage:
-		codec.Made(&m.age).code(c)
+		codec.Ensure(&m.age).code(c)
 	default:
 		c.Require(false)
 	}
 }
 
-// travelling has a bit for each type of Raft's messages that passes between replicas.
-const travelling uint64 = 1<<pb.MsgApp | 1<<pb.MsgAppResp | 1<<pb.MsgVote | 1<<pb.MsgVoteResp | 1<<pb.MsgPreVote | 1<<pb.MsgPreVoteResp |
+// wireTypes has a bit for each type of Raft's messages that passes between replicas.
+const wireTypes uint64 = 1<<pb.MsgApp | 1<<pb.MsgAppResp | 1<<pb.MsgVote | 1<<pb.MsgVoteResp | 1<<pb.MsgPreVote | 1<<pb.MsgPreVoteResp |
 	1<<pb.MsgHeartbeat | 1<<pb.MsgHeartbeatResp | 1<<pb.MsgTimeoutNow | 1<<pb.MsgReadIndex | 1<<pb.MsgReadIndexResp
 
 // raftFields are the numbers of a message in one piece of memory: Raft wants a pointer to each.
@@ -73,7 +73,7 @@ type raftFields struct {
 }
 
 func (m *Message) codeRaft(c *codec.Coder) {
-	r := codec.Made(&m.raft)
+	r := codec.Ensure(&m.raft)
 	f := raftFields{r.GetType(), r.GetReject(), m.from, m.to, r.GetTerm(), r.GetLogTerm(), r.GetIndex(), r.GetCommit(), r.GetRejectHint()}
 	codec.Number(c, &f.kind)
 	c.Bool(&f.reject)
@@ -83,14 +83,14 @@ func (m *Message) codeRaft(c *codec.Coder) {
 	if !c.Reads() {
 		return
 	}
-	c.Require(travelling>>uint32(f.kind)&1 == 1 && (f.kind != pb.MsgReadIndex || len(r.Entries) == 1))
+	c.Require(wireTypes>>uint32(f.kind)&1 == 1 && (f.kind != pb.MsgReadIndex || len(r.Entries) == 1))
 	p := new(f)
 	r.Type, r.Reject, r.From, r.To, r.Term = &p.kind, &p.reject, &p.from, &p.to, &p.term
 	r.LogTerm, r.Index, r.Commit, r.RejectHint = &p.logTerm, &p.index, &p.commit, &p.hint
 }
 
 func codeEntry(entry **pb.Entry, c *codec.Coder) {
-	e := codec.Made(entry)
+	e := codec.Ensure(entry)
 	f := struct {
 		kind        pb.EntryType
 		term, index uint64

@@ -94,7 +94,7 @@ func (p *page) fill(entryAt func(index uint64) ([]byte, error)) error {
 	if err != nil {
 		return err
 	}
-	var a agenda
+	var a entryPayload
 	all, err := p.decodeChanges()
 	if err != nil || codec.Decode(data, a.code) != nil {
 		return codec.ErrUnreadable
@@ -113,7 +113,7 @@ func (p *page) fill(entryAt func(index uint64) ([]byte, error)) error {
 	return nil
 }
 
-func (a *agenda) writeAt(s source) Write {
+func (a *entryPayload) writeAt(s source) Write {
 	if s.proposal >= uint64(len(a.proposals)) || s.write >= uint64(len(a.proposals[s.proposal].Writes)) {
 		return Write{}
 	}
@@ -126,7 +126,7 @@ func pageRow(prefix string, last Version) string { return prefix + changeRows + 
 // scanPages visits the pages that have changes after a version.
 func scanPages(rows store.Reader, prefix string, after Version, visit func(last Version, p *page) bool) error {
 	log := prefix + changeRows
-	return scanRows(rows, pageRow(prefix, after+1), log+beyond, store.Ascending, (*page).code, func(key string, p page) bool {
+	return scanRows(rows, pageRow(prefix, after+1), log+prefixEnd, store.Ascending, (*page).code, func(key string, p page) bool {
 		return visit(Version(numberAt(key[len(log):])), &p)
 	})
 }

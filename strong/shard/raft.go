@@ -40,7 +40,7 @@ type storage struct {
 
 func (s storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
 	hard := &pb.HardState{Term: new(s.term), Vote: new(s.vote), Commit: new(max(s.commit, s.state.applied))}
-	return hard, s.state.roster.conf(), nil
+	return hard, s.state.config.conf(), nil
 }
 
 // Snapshot only names one. Its rows travel outside Raft, see sender.

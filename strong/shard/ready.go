@@ -16,7 +16,7 @@ const maxProbeBytes = 16 << 10
 
 // drain keeps the promises whose batch is written, and does what Raft asks for until it is content.
 func (r *Replica) drain() {
-	r.promises = slices.DeleteFunc(r.promises, func(p promise) bool {
+	r.deferred = slices.DeleteFunc(r.deferred, func(p deferredMessage) bool {
 		if !r.host.Disc.IsWritten(p.after) {
 			return false
 		}
@@ -24,18 +24,18 @@ func (r *Replica) drain() {
 		return true
 	})
 	for r.raft != nil && r.raft.HasReady() {
-		r.serve(r.raft.Ready())
+		r.handleReady(r.raft.Ready())
 	}
 }
 
-func (r *Replica) serve(ready raft.Ready) {
+func (r *Replica) handleReady(ready raft.Ready) {
 	if ready.SoftState != nil {
-		r.follow(ready.SoftState)
+		r.handleSoftState(ready.SoftState)
 	}
 	for _, answer := range ready.ReadStates {
 		r.confirm(answer)
-		if r.office != nil {
-			r.office.thrift.confirmed()
+		if r.leading != nil {
+			r.leading.coalescer.readConfirmed()
 		}
 	}
 	if m := first(ready.Messages, func(m *pb.Message) bool { return m.GetType() == pb.MsgStorageAppend }); m != nil {
@@ -52,24 +52,24 @@ func (r *Replica) serve(ready raft.Ready) {
 	}
 }
 
-func (r *Replica) follow(s *raft.SoftState) {
+func (r *Replica) handleSoftState(s *raft.SoftState) {
 	r.election.leader = s.Lead
 	if r.mustSkipTerms && s.RaftState == raft.StateCandidate {
 		r.skipTerms()
 	}
 	r.mustSkipTerms = r.mustSkipTerms && s.Lead == 0 && s.RaftState != raft.StateCandidate
-	r.leaveOffice()
+	r.stopLeading()
 	if s.RaftState == raft.StateLeader {
-		r.office = &office{r: r, since: r.host.Now.Mono, lately: r.state.applied, sender: sender{r: r, logEnd: r.log.end}}
-		r.office.thrift = thrift{r: r, proposed: map[uint64]time.Duration{}}
-		r.election.quiet = 0
-		r.tell(Elected, nil)
+		r.leading = &leaderState{r: r, since: r.host.Now.Mono, appliedLastTick: r.state.applied, sender: snapshotSender{r: r, logEnd: r.log.end}}
+		r.leading.coalescer = coalescer{r: r, proposed: map[uint64]time.Duration{}}
+		r.election.elapsed = 0
+		r.emit(Elected, nil)
 	}
 }
 
 func (r *Replica) persist(m *pb.Message) {
 	if m.GetVote() != 0 && (m.GetVote() != r.log.vote || m.GetTerm() != r.log.term) {
-		r.election.quiet = 0
+		r.election.elapsed = 0
 	}
 	if slices.ContainsFunc(m.Entries, hasTime) {
 		r.arrived = r.host.Now.Mono
@@ -87,20 +87,20 @@ func (r *Replica) transmit(m *pb.Message) {
 		r.sendAfter(r.log.synced, Message{to: m.GetTo(), raft: m})
 		return
 	case kind == pb.MsgSnap:
-		if r.office != nil {
-			r.office.sender.want(m.GetTo())
+		if r.leading != nil {
+			r.leading.sender.request(m.GetTo())
 		}
 		return
 	case kind == pb.MsgApp && r.isLargeProbe(m):
 		m.Entries = nil // Raft repeats a probe with every heartbeat, which would choke a slow link
 	}
-	if r.office == nil || !r.office.thrift.keeps(m) {
+	if r.leading == nil || !r.leading.coalescer.delays(m) {
 		r.send(Message{to: m.GetTo(), raft: m})
 	}
 }
 
 func (r *Replica) isLargeProbe(m *pb.Message) bool {
-	return sizeOf(m.Entries) > maxProbeBytes && r.office != nil && r.office.progress(m.GetTo()).State == tracker.StateProbe
+	return sizeOf(m.Entries) > maxProbeBytes && r.leading != nil && r.leading.progress(m.GetTo()).State == tracker.StateProbe
 }
 
 func sizeOf(entries []*pb.Entry) (bytes int) {
@@ -123,11 +123,11 @@ func (r *Replica) apply(m *pb.Message) {
 		}
 		r.state.applied = e.GetIndex()
 		r.hashes.add(r.state.hash)
-		if r.office != nil && e.GetTerm() == r.log.term {
-			r.office.isEstablished = true
+		if r.leading != nil && e.GetTerm() == r.log.term {
+			r.leading.isEstablished = true
 		}
 		if hasTime(e) {
-			r.made = madeBy{e.GetIndex(), r.arrived}
+			r.created = creationBound{e.GetIndex(), r.arrived}
 		}
 	}
 	r.log.evict(r.state.applied, cacheBytes)
@@ -154,15 +154,15 @@ func (r *Replica) reconfigure(e *pb.Entry) error {
 	if err != nil {
 		return err
 	}
-	roster := &r.state.roster
-	roster.follow(r.raft.ApplyConfChange(change))
-	roster.changed = position{e.GetIndex(), e.GetTerm()}
-	r.state.saveConstitution()
+	config := &r.state.config
+	config.adopt(r.raft.ApplyConfChange(change))
+	config.changed = position{e.GetIndex(), e.GetTerm()}
+	r.state.saveMetadata()
 	r.host.Disc.Flush() // the log must not get two changes ahead of the members on disc
-	maps.DeleteFunc(r.news, func(id uint64, _ news) bool { return roster.member(id).ID == 0 })
-	if r.office != nil {
-		r.office.isChanging = false
-		r.tell(Reconfigured, nil)
+	maps.DeleteFunc(r.peers, func(id uint64, _ peerInfo) bool { return config.member(id).ID == 0 })
+	if r.leading != nil {
+		r.leading.isChanging = false
+		r.emit(Reconfigured, nil)
 	}
 	return nil
 }

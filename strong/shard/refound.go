@@ -39,7 +39,7 @@ func (a *LogPosition) Code(c *codec.Coder) {
 	c.Numbers(&a.Term, &a.Index)
 }
 
-func (l *log) reach() LogPosition {
+func (l *log) lastPosition() LogPosition {
 	term, _ := l.Term(l.last()) // it has its last entry
 	return LogPosition{l.group.Generation, term, l.last()}
 }
@@ -48,20 +48,20 @@ func (l *log) reach() LogPosition {
 // for entries that only the two of them had. It is for one that never takes part in its group again,
 // and serves again when that is on disc.
 func (r *Replica) Conclude() {
-	defer r.guard()
+	defer r.recoverHalt()
 	r.drain()
 	r.Close()
 	r.receiver.drop()
-	r.applyRest()
+	r.applyUncommitted()
 	r.state.save()
-	end := r.log.reach()
-	r.state.detach(&r.log, end.Index, math.MaxInt)
-	r.concluded = r.log.beginAfter(position{end.Index, end.Term})
+	end := r.log.lastPosition()
+	r.state.inlineValues(&r.log, end.Index, math.MaxInt)
+	r.finalized = r.log.beginAfter(position{end.Index, end.Term})
 }
 
 // DropRest leaves out of a Refound that follows at once what is not applied yet.
 func (r *Replica) DropRest() {
-	defer r.guard()
+	defer r.recoverHalt()
 	r.drain()
 	r.Close()
 	r.log.cutFrom(r.state.applied + 1)
@@ -74,19 +74,19 @@ func (r *Replica) Refound(g Generation) {
 		return
 	}
 	s := r.state
-	s.leap(g)
-	s.roster, s.heritage = firstRoster([]Seat{{r.host.Address, true}}), r.log.reach()
-	s.saveConstitution()
+	s.skipVersions(g)
+	s.config, s.recoveryPoint = firstConfiguration([]Seat{{r.host.Address, true}}), r.log.lastPosition()
+	s.saveMetadata()
 	s.save()
-	clear(r.news)
+	clear(r.peers)
 	clear(r.routes)
-	r.log.group.Generation, r.log.id, r.log.vote = g, s.roster.Voters[0], 0
+	r.log.group.Generation, r.log.id, r.log.vote = g, s.config.Voters[0], 0
 	r.log.save()
-	r.tell(Recovered, nil)
+	r.emit(Recovered, nil)
 }
 
-// applyRest applies what is not known to be committed, but for changes of the members.
-func (r *Replica) applyRest() {
+// applyUncommitted applies what is not known to be committed, but for changes of the members.
+func (r *Replica) applyUncommitted() {
 	for s := r.state; s.applied < r.log.last(); {
 		entries, _ := r.log.Entries(s.applied+1, r.log.last()+1, maxEntryBytes) // they are behind the base
 		for _, e := range entries {
@@ -100,26 +100,26 @@ func (r *Replica) applyRest() {
 	}
 }
 
-// leap goes on above all versions that the lost may have given out. The change log begins there: who
+// skipVersions goes on above all versions that the lost may have given out. The change log begins there: who
 // has watched the lost must not take this for the sequel.
 //
 // The random half of the generation adds up to another versionGap. Otherwise two recoveries from equal
 // copies would give the same versions to different writes.
-func (s *state) leap(g Generation) {
+func (s *state) skipVersions(g Generation) {
 	s.version += versionGap + Version(g&math.MaxUint32)*(versionGap>>32)
 	s.compacted, s.changeBytes = s.version, 0
-	s.disc.Queue(clearing(s.prefix + changeRows))
+	s.disk.Queue(clearing(s.prefix + changeRows))
 }
 
 func (r *Replica) maybeResume() {
-	if r.concluded != 0 && r.host.Disc.IsWritten(r.concluded) {
-		r.concluded = 0
+	if r.finalized != 0 && r.host.Disc.IsWritten(r.finalized) {
+		r.finalized = 0
 		r.start()
 	}
 }
 
 // Succeeds reports whether the report is of a replica that serves a later generation of a group. If so,
 // it says up to where that has taken over the log of the one before.
-func (r *Report) Succeeds(g Group) (heritage LogPosition, ok bool) {
-	return r.heritage, r.applied > 0 && r.Group.Origin == g.Origin && r.Group.Generation > g.Generation
+func (r *Report) Succeeds(g Group) (recoveryPoint LogPosition, ok bool) {
+	return r.recoveryPoint, r.applied > 0 && r.Group.Origin == g.Origin && r.Group.Generation > g.Generation
 }

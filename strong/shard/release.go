@@ -17,8 +17,8 @@ const (
 	LatestRelease = secondRelease
 )
 
-// raising is a leader's finding that all members of the roster with an epoch understand a release.
-type raising struct{ release, epoch uint64 }
+// releaseRaise is a leader's finding that all members of the roster with an epoch understand a release.
+type releaseRaise struct{ release, epoch uint64 }
 
 func (h *Host) release() uint64 { return cmp.Or(h.Release, LatestRelease) }
 
@@ -31,31 +31,31 @@ func checkRelease(release, understood uint64) error {
 }
 
 // maybeRaise proposes the highest release that all members understand, if each has just said so.
-func (o *office) maybeRaise() {
-	s, common := o.r.state, uint64(math.MaxUint64)
-	if s.release >= o.r.host.release() {
+func (ls *leaderState) maybeRaise() {
+	s, common := ls.r.state, uint64(math.MaxUint64)
+	if s.release >= ls.r.host.release() {
 		return
 	}
-	for _, m := range s.roster.Members {
-		n, ok := o.r.recent(m.ID)
+	for _, m := range s.config.Members {
+		n, ok := ls.r.recent(m.ID)
 		if !ok {
 			return
 		}
 		common = min(common, n.report.understood)
 	}
 	if common > s.release {
-		p := Proposal{Request: Request{Verb: raise, raising: raising{common, s.roster.Epoch}}}
-		o.enqueueCoded(p.code)
+		p := Proposal{Request: Request{Verb: raise, releaseRaise: releaseRaise{common, s.config.Epoch}}}
+		ls.enqueueCoded(p.code)
 	}
 }
 
 // releaseAfter returns the group's release after an entry. A raising does not count if the seats were
 // set since it was proposed: a new member was not asked.
-func (s *state) releaseAfter(a *agenda) uint64 {
+func (s *state) releaseAfter(a *entryPayload) uint64 {
 	release := s.release
 	for i := range a.proposals {
-		if p := &a.proposals[i]; p.Verb == raise && p.raising.epoch == s.roster.Epoch {
-			release = max(release, p.raising.release)
+		if p := &a.proposals[i]; p.Verb == raise && p.releaseRaise.epoch == s.config.Epoch {
+			release = max(release, p.releaseRaise.release)
 		}
 	}
 	return release

@@ -8,7 +8,7 @@ import "github.com/kvnode/kvnode/strong/store"
 //
 // The ballot stays as a tombstone. Otherwise a late snapshot could bring the old ID back, without its votes.
 func (r *Replica) maybeDiscard() bool {
-	if r.state.roster.memberAt(r.host.Address.Disc).ID != 0 {
+	if r.state.config.memberAt(r.host.Address.Disc).ID != 0 {
 		return false
 	}
 	r.Close()
@@ -18,8 +18,8 @@ func (r *Replica) maybeDiscard() bool {
 	}
 	r.log.discard()
 	r.state = newState(r.host, r.log.group.Shard)
-	clear(r.news)
-	r.tell(discarded, nil)
+	clear(r.peers)
+	r.emit(discarded, nil)
 	return true
 }
 
@@ -33,7 +33,7 @@ func (l *log) discard() {
 }
 
 // isRemoved reports whether the ballot is a tombstone: every log begins after index 1 or later.
-func (b *ballot) isRemoved() bool { return b.id != 0 && b.base.index == 0 }
+func (b *hardState) isRemoved() bool { return b.id != 0 && b.base.index == 0 }
 
 // mayBecome reports whether the replica may take a snapshot that is addressed to an ID.
-func (b *ballot) mayBecome(id uint64) bool { return id > b.id || id == b.id && !b.isRemoved() }
+func (b *hardState) mayBecome(id uint64) bool { return id > b.id || id == b.id && !b.isRemoved() }

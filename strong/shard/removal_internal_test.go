@@ -12,11 +12,11 @@ func TestRemovedReplicaTakesASnapshotOnlyUnderANewID(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 3, Rules{})
 	snapshot := chunk{transfer: transferID{1, 1}, at: position{1, 1}, keys: table.Span(), number: 1, isLast: true}
-	require.NoError(t, r.disc.Scan(stateRows, stateRows+beyond, store.Ascending, func(key string, value []byte) bool {
+	require.NoError(t, r.disk.Scan(stateRows, stateRows+prefixEnd, store.Ascending, func(key string, value []byte) bool {
 		snapshot.rows = append(snapshot.rows, row{key, value})
 		return true
 	}))
-	r.state.roster.Members = r.state.roster.Members[1:]
+	r.state.config.Members = r.state.config.Members[1:]
 	r.pass(TickInterval)
 	r.reopen(t)
 	for _, id := range []uint64{1, 4} {

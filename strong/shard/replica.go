@@ -25,21 +25,21 @@ type Replica struct {
 	err  error
 
 	election election
-	office   *office // nil unless it leads
-	receiver receiver
-	// made is about the last applied entry with a time, and arrived is when the log last got such an entry.
-	made    madeBy
+	leading  *leaderState // nil unless it leads
+	receiver snapshotReceiver
+	// created is about the last applied entry with a time, and arrived is when the log last got such an entry.
+	created creationBound
 	arrived time.Duration
 	hashes  hashes
-	news    map[uint64]news
+	peers   map[uint64]peerInfo
 	// routes say where messages came from: the roster here may not know the sender yet.
 	routes   map[uint64]Address
-	promises []promise
+	deferred []deferredMessage
 	// confirmed is the latest answer to AskIndex.
 	confirmed struct{ round, index uint64 }
 	view      *View // of the state as it is, if somebody has asked
-	// concluded is written when what Conclude has done is on disc; 0 unless the replica waits for that.
-	concluded store.Ticket
+	// finalized is written when what Conclude has done is on disc; 0 unless the replica waits for that.
+	finalized store.Ticket
 	// mustSkipTerms holds from a restart until a leader is known, and hasForked from a mismatch of logs until a snapshot; see fork.go.
 	mustSkipTerms, hasForked bool
 }
@@ -47,8 +47,8 @@ type Replica struct {
 // Empty returns a replica without a state, which waits for a snapshot.
 func Empty(h *Host, g Group) *Replica {
 	r := &Replica{
-		host: h, log: log{ballot: ballot{group: g}, disc: h.Disc}, state: newState(h, g.Shard),
-		news: map[uint64]news{}, routes: map[uint64]Address{},
+		host: h, log: log{hardState: hardState{group: g}, disk: h.Disc}, state: newState(h, g.Shard),
+		peers: map[uint64]peerInfo{}, routes: map[uint64]Address{},
 	}
 	r.receiver.r = r
 	return r
@@ -62,11 +62,11 @@ func Bootstrap(h *Host, ch InitialConfig) (*Replica, error) {
 	}
 	r := Empty(h, ch.Group)
 	s := r.state
-	s.constitution, s.head = constitutionOf(&ch), head{applied: 1, version: ch.Version, compacted: ch.Version, time: ch.Time}
-	if r.log.id = s.roster.memberAt(h.Address.Disc).ID; r.log.id == 0 {
+	s.metadata, s.head = metadataOf(&ch), head{applied: 1, version: ch.Version, compacted: ch.Version, time: ch.Time}
+	if r.log.id = s.config.memberAt(h.Address.Disc).ID; r.log.id == 0 {
 		return nil, fmt.Errorf("%w: the charter has no seat for this disc", ErrBadRequest)
 	}
-	s.saveConstitution()
+	s.saveMetadata()
 	s.save()
 	r.log.term, r.log.base = 1, position{1, 1}
 	r.log.sync()
@@ -76,14 +76,14 @@ func Bootstrap(h *Host, ch InitialConfig) (*Replica, error) {
 
 // Load returns the replicas that the host's disc has. One that cannot be read is stopped.
 func Load(h *Host) ([]*Replica, error) {
-	ballots, err := readRows(h.Disc, replicaRows, (*ballot).code)
+	states, err := readRows(h.Disc, replicaRows, (*hardState).code)
 	if err != nil {
 		return nil, fmt.Errorf("load replicas: %w", err)
 	}
 	var all []*Replica
-	for _, b := range ballots {
+	for _, b := range states {
 		r := Empty(h, b.group)
-		r.log.ballot, r.mustSkipTerms = *b, true
+		r.log.hardState, r.mustSkipTerms = *b, true
 		if !r.log.isRemoved() && !r.receiver.resume() {
 			r.start()
 		}
@@ -95,7 +95,7 @@ func Load(h *Host) ([]*Replica, error) {
 
 // Tick lets TickInterval pass.
 func (r *Replica) Tick() {
-	defer r.guard()
+	defer r.recoverHalt()
 	r.receiver.tick()
 	if r.drain(); r.raft == nil { // whether it leads must be up to date
 		return
@@ -105,13 +105,13 @@ func (r *Replica) Tick() {
 	}
 	r.dropView() // a view holds back the store's garbage
 	needed := r.state.applied
-	if r.office != nil {
-		r.office.tick()
+	if r.leading != nil {
+		r.leading.tick()
 		r.raft.Tick()
-		needed = r.office.sender.needs(needed)
+		needed = r.leading.sender.truncationLimit(needed)
 	} else {
 		r.learnChanges()
-		r.election.tick(r.raft, r.host.Rand, r.mayStand())
+		r.election.tick(r.raft, r.host.Rand, r.mayCampaign())
 	}
 	r.state.tickDiscards(r.host.Now.Mono)
 	r.truncate(needed)
@@ -122,35 +122,35 @@ func (r *Replica) Tick() {
 
 // Receive takes a message that was sent to the host's disc.
 func (r *Replica) Receive(from Address, m *Message) {
-	defer r.guard()
+	defer r.recoverHalt()
 	if r.err != nil || m.Group != r.log.group {
 		return
 	}
 	r.routes[m.from] = from
 	r.checkFork(m)
-	if r.office != nil {
-		r.office.thrift.hear(m)
+	if r.leading != nil {
+		r.leading.coalescer.observe(m)
 	}
 	switch {
 	case m.kind == chunkMessage:
-		r.receiver.take(m)
+		r.receiver.receive(m)
 	case r.raft == nil || m.to != r.log.id:
 	case m.kind == raftMessage:
 		r.step(m.raft)
 	case m.kind == ageMessage:
-		r.hearAge(m.from, m.age)
-	case r.office == nil:
-	case m.kind == receiptMessage:
-		r.office.sender.confirm(m.receipt)
+		r.receiveAge(m.from, m.age)
+	case r.leading == nil:
+	case m.kind == ackMessage:
+		r.leading.sender.handleAck(m.ack)
 	case isProposal(m.proposal): // anything else would stop every replica
-		r.office.enqueue(m.proposal)
+		r.leading.enqueue(m.proposal)
 	}
 }
 
 // Resign ends a leadership at once, unless there is no other voter.
 func (r *Replica) Resign() {
-	defer r.guard()
-	if r.drain(); r.office == nil {
+	defer r.recoverHalt()
+	if r.drain(); r.leading == nil {
 		return
 	}
 	// Raft steps down when it has heard nobody for a whole timeout.
@@ -162,7 +162,7 @@ func (r *Replica) Resign() {
 
 // Advance does all that follows from what has happened: it answers, writes and applies.
 func (r *Replica) Advance() {
-	defer r.guard()
+	defer r.recoverHalt()
 	r.maybeResume()
 	if r.drain(); r.err == nil {
 		r.receiver.advance()
@@ -171,12 +171,12 @@ func (r *Replica) Advance() {
 
 // Dispatch sets going what was asked since the last one. It comes after an Advance, or after the next.
 func (r *Replica) Dispatch() {
-	defer r.guard()
-	if r.office != nil {
-		r.office.propose()
+	defer r.recoverHalt()
+	if r.leading != nil {
+		r.leading.propose()
 	}
-	if r.drain(); r.office != nil {
-		r.office.thrift.advance()
+	if r.drain(); r.leading != nil {
+		r.leading.coalescer.advance()
 	}
 }
 
@@ -188,7 +188,7 @@ func (r *Replica) Close() {
 
 // start begins with what the disc has.
 func (r *Replica) start() {
-	defer r.guard()
+	defer r.recoverHalt()
 	r.dropView()
 	now := r.host.Now.Mono
 	s, err := loadState(r.host, r.log.group.Shard)
@@ -198,8 +198,8 @@ func (r *Replica) start() {
 	}
 	r.raft = newRaft(&r.log, s)
 	r.state, r.hashes = s, hashes{s.applied, []uint64{s.hash}}
-	r.made, r.arrived = madeBy{s.applied, now}, now
-	if slices.Equal(s.roster.Voters, []uint64{r.log.id}) && r.mayStand() {
+	r.created, r.arrived = creationBound{s.applied, now}, now
+	if slices.Equal(s.config.Voters, []uint64{r.log.id}) && r.mayCampaign() {
 		_ = r.raft.Campaign() // there is nobody to wait for
 	}
 }
@@ -207,7 +207,7 @@ func (r *Replica) start() {
 func (r *Replica) step(m *pb.Message) {
 	kind := m.GetType()
 	switch {
-	case kind == pb.MsgTimeoutNow && !r.mayStand():
+	case kind == pb.MsgTimeoutNow && !r.mayCampaign():
 		return
 	case kind == pb.MsgReadIndex && !r.mayConfirm():
 		return
@@ -217,17 +217,17 @@ func (r *Replica) step(m *pb.Message) {
 		r.stop(ErrLostEntries)
 		return
 	case (kind == pb.MsgHeartbeat || kind == pb.MsgApp) && m.GetTerm() >= r.log.term:
-		r.election.quiet = 0
+		r.election.elapsed = 0
 	}
 	_ = r.raft.Step(m) // it refuses answers of those who are no members any more
 }
 
-func (r *Replica) mayStand() bool { return !r.host.IsLeaving && !r.log.hasDiverged }
+func (r *Replica) mayCampaign() bool { return !r.host.IsLeaving && !r.log.hasDiverged }
 
 // mayConfirm reports whether Raft may be asked for a read index. Where there is one voter it answers
 // at once, even before it has found out again what was committed before a crash.
 func (r *Replica) mayConfirm() bool {
-	return len(r.state.roster.Voters) > 1 || r.office == nil || r.office.isEstablished
+	return len(r.state.config.Voters) > 1 || r.leading == nil || r.leading.isEstablished
 }
 
 func isProposal(data []byte) bool {
@@ -240,7 +240,7 @@ func (r *Replica) truncate(upTo uint64) {
 	l := &r.log
 	upTo = max(l.expired(upTo, r.host.Now.Mono, r.keepLog()), r.unneeded(upTo), min(upTo, l.excess(r.logBytes())))
 	if upTo > l.base.index {
-		upTo = r.state.detach(l, upTo, maxFillBytes)
+		upTo = r.state.inlineValues(l, upTo, maxFillBytes)
 	}
 	if upTo > l.base.index {
 		l.beginAfter(position{upTo, l.at(upTo).term})
@@ -255,7 +255,7 @@ func (r *Replica) unneeded(upTo uint64) uint64 {
 	if l.bytesAfter(l.base.index) < smallLogBytes || !r.state.discards.isEmpty() {
 		return l.base.index
 	}
-	for _, m := range r.state.roster.Members {
+	for _, m := range r.state.config.Members {
 		n, isUp := r.recent(m.ID)
 		if !isUp {
 			return l.base.index
@@ -270,25 +270,25 @@ func (r *Replica) keepLog() time.Duration { return cmp.Or(r.host.Tuning.KeepLog,
 func (r *Replica) logBytes() int64 { return int64(cmp.Or(r.host.Tuning.LogBytes, defaultLogBytes)) }
 
 func (r *Replica) pause() {
-	r.leaveOffice()
-	r.raft, r.promises, r.election = nil, nil, election{}
+	r.stopLeading()
+	r.raft, r.deferred, r.election = nil, nil, election{}
 }
 
-func (r *Replica) leaveOffice() {
-	if r.office != nil {
-		r.office.sender.close()
-		r.office = nil
+func (r *Replica) stopLeading() {
+	if r.leading != nil {
+		r.leading.sender.close()
+		r.leading = nil
 	}
 }
 
 func (r *Replica) stop(err error) {
 	r.Close()
 	r.err = fmt.Errorf("shard %d: %w", r.log.group.Shard, err)
-	r.tell(Stopped, r.err)
+	r.emit(Stopped, r.err)
 }
 
-// guard is deferred wherever Raft may read the log.
-func (r *Replica) guard() {
+// recoverHalt is deferred wherever Raft may read the log.
+func (r *Replica) recoverHalt() {
 	switch cause := recover().(type) {
 	case nil:
 	case halt:
@@ -298,12 +298,12 @@ func (r *Replica) guard() {
 	}
 }
 
-func (r *Replica) tell(kind EventKind, err error) {
+func (r *Replica) emit(kind EventKind, err error) {
 	r.host.Events = append(r.host.Events, Event{kind, r.log.group.Shard, err})
 }
 
-// promise is a message that may leave once a batch is written.
-type promise struct {
+// deferredMessage is a message that may leave once a batch is written.
+type deferredMessage struct {
 	after   store.Ticket
 	message Message
 }
@@ -313,7 +313,7 @@ func (r *Replica) sendAfter(t store.Ticket, m Message) {
 		r.send(m)
 		return
 	}
-	r.promises = append(r.promises, promise{t, m})
+	r.deferred = append(r.deferred, deferredMessage{t, m})
 }
 
 func (r *Replica) send(m Message) {
@@ -322,7 +322,7 @@ func (r *Replica) send(m Message) {
 		return
 	}
 	m.Group, m.from = r.log.group, cmp.Or(m.from, r.log.id)
-	if to := cmp.Or(r.routes[m.to], r.state.roster.member(m.to).Address); to.Disc != 0 {
+	if to := cmp.Or(r.routes[m.to], r.state.config.member(m.to).Address); to.Disc != 0 {
 		r.host.Outbox = append(r.host.Outbox, Envelope{to, m})
 	}
 }

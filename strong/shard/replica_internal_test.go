@@ -26,7 +26,7 @@ const table Table = 1
 // rig is the first replica of a group. If it is the only one, it leads and has session 1.
 type rig struct {
 	*Replica
-	disc   *store.Memory
+	disk   *store.Memory
 	number uint64
 }
 
@@ -46,12 +46,12 @@ func newRigOf(tb testing.TB, release uint64, voters int, rules Rules) *rig {
 	for i := range voters {
 		ch.Seats = append(ch.Seats, Seat{Address{string(rune('a' + i)), uint64(i + 1)}, true})
 	}
-	disc := store.NewMemory()
-	host := hostOn(disc)
+	disk := store.NewMemory()
+	host := hostOn(disk)
 	host.Release = release
 	replica, err := Bootstrap(host, ch)
 	require.NoError(tb, err)
-	r := &rig{Replica: replica, disc: disc}
+	r := &rig{Replica: replica, disk: disk}
 	r.settle()
 	r.OpenSession()
 	r.settle()
@@ -67,12 +67,12 @@ func (r *rig) settle() {
 		if batch == nil {
 			return
 		}
-		r.disc.Write(*batch)
+		r.disk.Write(*batch)
 		r.host.Disc.Written()
 	}
 }
 
-func (r *rig) ask(q Request) Answer {
+func (r *rig) submit(q Request) Answer {
 	r.number++
 	r.Propose(&Proposal{1, r.number, r.number, q})
 	r.settle()
@@ -86,7 +86,7 @@ func (r *rig) pass(d time.Duration) {
 	r.settle()
 }
 
-func (r *rig) hear(m *pb.Message) {
+func (r *rig) receive(m *pb.Message) {
 	m.From, m.To = new(uint64(2)), new(uint64(1))
 	r.Receive(Address{"b", 2}, &Message{Group: r.log.group, from: 2, to: 1, raft: m})
 	r.Advance()
@@ -102,7 +102,7 @@ func put(name string) Request {
 
 func TestUnknownEntryStopsTheReplicaBeforeAnyOfItIsApplied(t *testing.T) {
 	t.Parallel()
-	known := codec.Encode((&agenda{proposals: []Proposal{{1, 1, 1, put("k")}}}).code)
+	known := codec.Encode((&entryPayload{proposals: []Proposal{{1, 1, 1, put("k")}}}).code)
 	for name, propose := range map[string]func(*rig) error{
 		"format": func(r *rig) error { return r.raft.Propose(slices.Concat([]byte{format + 1}, known[1:])) },
 		"field":  func(r *rig) error { return r.raft.Propose(slices.Concat(known, []byte{1})) },
@@ -120,14 +120,14 @@ func TestUnknownEntryStopsTheReplicaBeforeAnyOfItIsApplied(t *testing.T) {
 			require.ErrorIs(t, r.Err(), ErrUnknownEntry, name)
 			require.Equal(t, before, r.state.head, name)
 			require.Nil(t, r.View())
-			again, err := Load(hostOn(r.disc))
+			again, err := Load(hostOn(r.disk))
 			require.NoError(t, err)
 			r.Replica = again[0]
 		}
 	}
 }
 
-func TestRaisingDoesNotCountForAMemberThatCameMeanwhile(t *testing.T) {
+func TestReleaseRaiseIsIgnoredIfAMemberJoinedMeanwhile(t *testing.T) {
 	t.Parallel()
 	r := newRigOf(t, firstRelease, 1, Rules{})
 	r.Propose(&Proposal{1, 1, 1, Request{Verb: Reseat, Seating: Seating{1, []Seat{{Address{"a", 1}, true}, {Address{"b", 2}, false}}, true}}})
@@ -146,11 +146,11 @@ func TestNumberIsAppliedOnceAndItsAnswerKeptDownToTheFloor(t *testing.T) {
 	}
 	r.settle()
 	require.Equal(t, Version(3), r.Status().Version)
-	require.Equal(t, []numbered{{2, Answer{Verdict: Done, Version: 1}}, {3, Answer{Verdict: Done, Version: 3}}}, r.state.sessions.find(1).answers)
+	require.Equal(t, []numberedAnswer{{2, Answer{Verdict: Done, Version: 1}}, {3, Answer{Verdict: Done, Version: 3}}}, r.state.sessions.find(1).answers)
 
 	r.pass(11 * time.Minute)
 	r.OpenSession()
-	require.Zero(t, r.ask(put("k")))
+	require.Zero(t, r.submit(put("k")))
 	require.Equal(t, uint64(2), r.Session())
 }
 
@@ -158,16 +158,16 @@ func TestChangeLogIsBoundedAndRangesFromBeforeItConflict(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1, Rules{ChangeLogBytes: 220})
 	for range 20 {
-		r.ask(put("k"))
+		r.submit(put("k"))
 	}
-	rows, err := readRows(r.disc, r.state.prefix+changeRows, (*page).code)
+	rows, err := readRows(r.disk, r.state.prefix+changeRows, (*page).code)
 	require.NoError(t, err)
 	require.Len(t, rows, 6)
 	require.Equal(t, &CompactedError{20}, r.View().Changes(13, nil))
 	elsewhere := []Span{table.Key("z").Span()}
-	require.Equal(t, Stale, r.ask(Request{At: 13, Ranges: elsewhere}).Verdict)
-	require.Equal(t, Done, r.ask(Request{At: 14, Ranges: elsewhere}).Verdict)
-	require.Equal(t, Misplaced, r.ask(Request{At: 14, Ranges: []Span{(table + 1).Span()}}).Verdict)
+	require.Equal(t, Stale, r.submit(Request{At: 13, Ranges: elsewhere}).Verdict)
+	require.Equal(t, Done, r.submit(Request{At: 14, Ranges: elsewhere}).Verdict)
+	require.Equal(t, Misplaced, r.submit(Request{At: 14, Ranges: []Span{(table + 1).Span()}}).Verdict)
 }
 
 func TestChangeLogTakesItsValuesOutOfRaftsLogBeforeThatDropsThem(t *testing.T) {
@@ -180,16 +180,16 @@ func TestChangeLogTakesItsValuesOutOfRaftsLogBeforeThatDropsThem(t *testing.T) {
 		want = append(want, Entry{Key: w.Key, Value: w.Value, Version: Version(i + 1)})
 	}
 	r.settle()
-	holds := func(prefix string) (n int) {
-		require.NoError(t, r.disc.Scan(prefix, prefix+beyond, store.Ascending, func(_ string, row []byte) bool {
+	valuesIn := func(prefix string) (n int) {
+		require.NoError(t, r.disk.Scan(prefix, prefix+prefixEnd, store.Ascending, func(_ string, row []byte) bool {
 			n += len(row) / (maxFillBytes / 10)
 			return true
 		}))
 		return n
 	}
 	for _, inLog := range []int{24, 14, 4, 0} {
-		require.Equal(t, inLog, holds(logRows))
-		require.Equal(t, 24-inLog, holds(r.state.prefix+changeRows))
+		require.Equal(t, inLog, valuesIn(logRows))
+		require.Equal(t, 24-inLog, valuesIn(r.state.prefix+changeRows))
 		var got []Entry
 		require.NoError(t, r.View().Changes(1, func(e Entry) bool {
 			got = append(got, e)
@@ -205,29 +205,29 @@ func TestRangeConflictsWithAChangeOfTheSameEntry(t *testing.T) {
 	r := newRig(t, 1, Rules{})
 	r.Propose(&Proposal{1, 1, 1, put("k")})
 	r.number++
-	require.Equal(t, Stale, r.ask(Request{Ranges: []Span{table.Span()}}).Verdict)
+	require.Equal(t, Stale, r.submit(Request{Ranges: []Span{table.Span()}}).Verdict)
 }
 
-func TestKeysAndMarksEndInBoundedEntries(t *testing.T) {
+func TestKeysAndLocksExpireInBoundedEntries(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1, Rules{})
 	var q Request
-	for i := range maxEnding + 2 {
+	for i := range maxExpiredPerEntry + 2 {
 		q.Writes = append(q.Writes, Write{Key: table.Key(strconv.Itoa(10000 + i)), TTL: time.Second})
 	}
-	r.ask(q)
-	r.ask(put("10000"))
-	owner := r.ask(Request{Verb: Lock, Hold: time.Second, Shared: []Span{table.Span()}}).Owner
-	for i, left := range []int{maxEnding + 2, 2, 1, 1} {
+	r.submit(q)
+	r.submit(put("10000"))
+	owner := r.submit(Request{Verb: Lock, Hold: time.Second, Shared: []Span{table.Span()}}).Owner
+	for i, left := range []int{maxExpiredPerEntry + 2, 2, 1, 1} {
 		r.pass(600 * time.Millisecond)
-		rows, err := readRows(r.disc, dataRows, (*Entry).code)
+		rows, err := readRows(r.disk, dataRows, (*Entry).code)
 		require.NoError(t, err)
 		require.Len(t, rows, left)
 		require.Equal(t, i == 0, r.IsMarked(owner))
 	}
 }
 
-func TestEntryEndsAtItsSize(t *testing.T) {
+func TestEntrySizeIsBounded(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1, Rules{})
 	before := r.Status().Applied
@@ -238,33 +238,33 @@ func TestEntryEndsAtItsSize(t *testing.T) {
 	require.Equal(t, before+2, r.Status().Applied)
 }
 
-func TestVotesAreAskedForAndGivenOnlyWhenTheyAreOnDisc(t *testing.T) {
+func TestVotesAreRequestedAndGrantedOnlyOnceOnDisk(t *testing.T) {
 	t.Parallel()
 	for heard, sent := range map[pb.MessageType]pb.MessageType{pb.MsgTimeoutNow: pb.MsgVote, pb.MsgVote: pb.MsgVoteResp} {
 		r := newRig(t, 3, Rules{})
-		r.hear(&pb.Message{Type: &heard, Term: new(uint64(2)), LogTerm: new(uint64(2))})
+		r.receive(&pb.Message{Type: &heard, Term: new(uint64(2)), LogTerm: new(uint64(2))})
 		require.False(t, r.hasSent(sent))
 		r.settle()
 		require.True(t, r.hasSent(sent))
 	}
 }
 
-func TestAnswerToAReadOfAnEarlierStartConfirmsNothing(t *testing.T) {
+func TestReadIndexReplyToAnEarlierIncarnationIsIgnored(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 3, Rules{})
 	for want, start := range []uint64{6, 7} {
-		r.hear(&pb.Message{Type: pb.MsgReadIndexResp.Enum(), Entries: []*pb.Entry{{Data: []byte(ordered(start) + ordered(uint64(1)))}}})
+		r.receive(&pb.Message{Type: pb.MsgReadIndexResp.Enum(), Entries: []*pb.Entry{{Data: []byte(ordered(start) + ordered(uint64(1)))}}})
 		round, _ := r.Confirmed()
 		require.EqualValues(t, want, round)
 	}
 }
 
-func TestSnapshotKeepsTheEntriesBehindItOnlyIfTheLogAgrees(t *testing.T) {
+func TestSnapshotKeepsLaterEntriesOnlyIfTheLogMatches(t *testing.T) {
 	t.Parallel()
 	for at, last := range map[position]uint64{{2, 2}: 3, {2, 5}: 2, {9, 2}: 9} {
 		r := newRig(t, 1, Rules{})
 		r.log.beginAfter(at)
-		r.disc.Write(*r.host.Disc.Take())
+		r.disk.Write(*r.host.Disc.Take())
 		require.NoError(t, r.log.load(0))
 		require.Equal(t, last, r.log.last())
 	}
@@ -273,10 +273,10 @@ func TestSnapshotKeepsTheEntriesBehindItOnlyIfTheLogAgrees(t *testing.T) {
 func TestEntryThatMeetsADamagedRowWritesNothing(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1, Rules{})
-	r.disc.Write(store.Batch{Ops: []store.Op{{Key: dataRows + string(table.Key("k")), Value: []byte{9}}}})
-	r.ask(put("k"))
+	r.disk.Write(store.Batch{Ops: []store.Op{{Key: dataRows + string(table.Key("k")), Value: []byte{9}}}})
+	r.submit(put("k"))
 	require.ErrorIs(t, r.host.Disc.Err(), codec.ErrUnreadable)
-	again, err := Load(hostOn(r.disc))
+	again, err := Load(hostOn(r.disk))
 	require.NoError(t, err)
 	require.Zero(t, again[0].Status().Version)
 }
@@ -323,7 +323,7 @@ func everyMessage() []Message {
 		}},
 		{kind: proposalMessage, proposal: []byte("p")},
 		{kind: chunkMessage, chunk: &chunk{transferID{3, 4}, position{5, 6}, table.Span(), 7, true, []row{{"k", []byte("v")}}, 8}},
-		{kind: receiptMessage, receipt: &receipt{transferID{3, 4}, 5}},
+		{kind: ackMessage, ack: &chunkAck{transferID{3, 4}, 5}},
 	}
 	for i := range all {
 		all[i].Group, all[i].from, all[i].to = Group{Origin: 9, Shard: 1}, 1, 2
@@ -331,7 +331,7 @@ func everyMessage() []Message {
 	return all
 }
 
-func TestBytesStayAsTheyAre(t *testing.T) {
+func TestEncodingIsStable(t *testing.T) {
 	t.Parallel()
 	datadriven.RunTest(t, "testdata/format1", func(t *testing.T, d *datadriven.TestData) string {
 		t.Helper()
@@ -344,16 +344,16 @@ func TestBytesStayAsTheyAre(t *testing.T) {
 		}
 		r := newRigOf(t, firstRelease, 1, Rules{})
 		for _, q := range everyRequest() {
-			r.ask(q)
+			r.submit(q)
 		}
 		r.host.Release = 2
 		r.pass(0)
-		from, to := "", beyond
+		from, to := "", prefixEnd
 		if d.Cmd == "pages" {
 			r.pass(3 * time.Minute)
-			from, to = r.state.prefix+changeRows, r.state.prefix+changeRows+beyond
+			from, to = r.state.prefix+changeRows, r.state.prefix+changeRows+prefixEnd
 		}
-		require.NoError(t, errors.Join(r.Err(), r.disc.Scan(from, to, store.Ascending, func(key string, value []byte) bool {
+		require.NoError(t, errors.Join(r.Err(), r.disk.Scan(from, to, store.Ascending, func(key string, value []byte) bool {
 			fmt.Fprintf(&out, "%c %x = %x\n", key[0], key[1:], value)
 			return true
 		})))
@@ -374,7 +374,7 @@ func FuzzProposalFromAFollowerNeverStopsTheLeader(f *testing.F) {
 	})
 }
 
-func FuzzMessageThatIsReadIsWrittenAlike(f *testing.F) {
+func FuzzMessageRoundTrip(f *testing.F) {
 	for _, m := range everyMessage() {
 		f.Add(codec.Encode(m.Code))
 	}

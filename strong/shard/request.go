@@ -19,7 +19,7 @@ const (
 
 	maxValueBytes = 8 << 20
 	maxNameBytes  = 1024
-	maxLife       = 100 * 366 * 24 * time.Hour
+	maxTTL        = 100 * 366 * 24 * time.Hour
 )
 
 // Version counts the transactions that have written to a shard. A key has that of its last write,
@@ -85,7 +85,7 @@ type Request struct {
 	Table Table
 	// Seating is for Reseat.
 	Seating
-	raising raising
+	releaseRaise releaseRaise
 }
 
 // Read is a condition: the key has this version.
@@ -104,7 +104,7 @@ type Write struct {
 }
 
 // KeepTTL as the TTL of a write lets the key end when it would have. Its number is in logs.
-const KeepTTL = maxLife + 1
+const KeepTTL = maxTTL + 1
 
 // Verdict says what came of a request. Only with Done is anything written.
 type Verdict uint8
@@ -134,7 +134,7 @@ func (r *Request) Validate() error {
 		return fmt.Errorf("%w: unknown verb %d", ErrBadRequest, r.Verb)
 	case r.Verb == Reseat:
 		return checkSeats(r.Seats)
-	case r.Hold < 0 || r.Hold > maxLife || r.Verb == Lock && r.Hold == 0:
+	case r.Hold < 0 || r.Hold > maxTTL || r.Verb == Lock && r.Hold == 0:
 		return fmt.Errorf("%w: marks cannot last %v", ErrBadRequest, r.Hold)
 	}
 	if err := r.checkLengths(); err != nil {
@@ -223,7 +223,7 @@ func (r *Request) code(c *codec.Coder) {
 	case Discard:
 		codec.Number(c, &r.Table)
 	case raise:
-		c.Numbers(&r.raising.release, &r.raising.epoch)
+		c.Numbers(&r.releaseRaise.release, &r.releaseRaise.epoch)
 	case open, evict:
 	default:
 		c.Require(false)

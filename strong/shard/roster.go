@@ -72,7 +72,7 @@ func checkSeats(seats []Seat) error {
 	return nil
 }
 
-func firstRoster(seats []Seat) Configuration {
+func firstConfiguration(seats []Seat) Configuration {
 	var r Configuration
 	r.reseat(Seating{Seats: seats})
 	for _, m := range r.Members {
@@ -114,8 +114,8 @@ func (r *Configuration) member(id uint64) Member {
 	return first(r.Members, func(m Member) bool { return m.ID == id })
 }
 
-func (r *Configuration) memberAt(disc uint64) Member {
-	return first(r.Members, func(m Member) bool { return m.Disc == disc })
+func (r *Configuration) memberAt(disk uint64) Member {
+	return first(r.Members, func(m Member) bool { return m.Disc == disk })
 }
 
 func (r *Configuration) reseat(next Seating) Verdict {
@@ -142,8 +142,8 @@ func (r *Configuration) admit(s Seat) {
 	r.Members = append(r.Members, Member{Seat: s, ID: r.lastID})
 }
 
-// follow takes over Raft's configuration.
-func (r *Configuration) follow(conf *pb.ConfState) {
+// adopt takes over Raft's configuration.
+func (r *Configuration) adopt(conf *pb.ConfState) {
 	before := *r
 	r.Voters, r.Outgoing, r.Learners, r.demoted = conf.Voters, conf.VotersOutgoing, conf.Learners, conf.LearnersNext
 	r.Members = nil

@@ -15,12 +15,12 @@ func TestSeriesIsCertifiedOnceAndTakesAVersionForEachTransaction(t *testing.T) {
 	r := newRig(t, 1, Rules{})
 	r.pass(TickInterval)
 	k, other := table.Key("k"), table.Key("a")
-	began := r.ask(put("k")).Version
+	began := r.submit(put("k")).Version
 	series := Request{Verb: Series, Reads: []Read{{k, began}}, Lengths: []int{1, 0, 2}, Writes: []Write{
 		{Key: k, Value: []byte("1")}, {Key: other, Value: []byte("2")}, {Key: k, Value: []byte("3")},
 	}}
-	require.Equal(t, Answer{Verdict: Done, Version: began + 3}, r.ask(series))
-	require.Equal(t, Stale, r.ask(series).Verdict)
+	require.Equal(t, Answer{Verdict: Done, Version: began + 3}, r.submit(series))
+	require.Equal(t, Stale, r.submit(series).Verdict)
 
 	view := r.View()
 	defer view.Close()
@@ -43,7 +43,7 @@ func TestSeriesWhoseLengthsDoNotDivideItsWritesIsRefused(t *testing.T) {
 	}
 }
 
-func TestBytesOfASeriesStayAsTheyAre(t *testing.T) {
+func TestEncodingOfASeriesIsStable(t *testing.T) {
 	t.Parallel()
 	sample, err := os.ReadFile("testdata/series")
 	require.NoError(t, err)

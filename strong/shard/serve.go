@@ -39,8 +39,8 @@ type Leadership struct{ Leader, Term uint64 }
 func (r *Replica) Status() Status {
 	s := r.state
 	return Status{
-		Group: r.log.group, ID: r.log.id, Reign: Leadership{r.election.leader, r.log.term}, Reach: r.log.reach(), IsConcluding: r.concluded != 0, Err: r.err,
-		Applied: s.applied, Version: s.version, Time: s.time, Hash: s.hash, Keys: s.keys, Rules: s.rules, Roster: s.roster, Release: s.release,
+		Group: r.log.group, ID: r.log.id, Reign: Leadership{r.election.leader, r.log.term}, Reach: r.log.lastPosition(), IsConcluding: r.finalized != 0, Err: r.err,
+		Applied: s.applied, Version: s.version, Time: s.time, Hash: s.hash, Keys: s.keys, Rules: s.rules, Roster: s.config, Release: s.release,
 	}
 }
 
@@ -66,8 +66,8 @@ func (r *Replica) Session() uint64 {
 
 // Propose sends a valid proposal to the leader. It may be lost.
 func (r *Replica) Propose(p *Proposal) {
-	if r.office != nil {
-		r.office.enqueueCoded(p.code)
+	if r.leading != nil {
+		r.leading.enqueueCoded(p.code)
 		return
 	}
 	data := codec.Append(make([]byte, 0, p.Size()+48), p.code)
@@ -77,7 +77,7 @@ func (r *Replica) Propose(p *Proposal) {
 // Answer returns the answer to a proposal, once this replica has applied it.
 func (r *Replica) Answer(session, number uint64) (Answer, bool) {
 	if s := r.state.sessions.find(session); s != nil {
-		if i, ok := s.place(number); ok {
+		if i, ok := s.search(number); ok {
 			return s.answers[i].answer, true
 		}
 	}
@@ -85,7 +85,7 @@ func (r *Replica) Answer(session, number uint64) (Answer, bool) {
 }
 
 // IsMarked reports whether an owner has marks.
-func (r *Replica) IsMarked(owner Age) bool { return r.state.marks.find(owner) != nil }
+func (r *Replica) IsMarked(owner Age) bool { return r.state.locks.find(owner) != nil }
 
 // AskIndex asks the leader how far the log is committed, and reports whether it could. The question
 // may be lost. Rounds count up from 1 in each start of the node.

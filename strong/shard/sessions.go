@@ -27,53 +27,53 @@ func (p *Proposal) code(c *codec.Coder) {
 // arrives late cannot bring back one that has ended.
 type session struct {
 	id, start, floor uint64
-	until            Time
-	answers          []numbered // by number, none below floor
+	expires          Time
+	answers          []numberedAnswer // by number, none below floor
 	isDirty          bool
 }
 
-type numbered struct {
+type numberedAnswer struct {
 	number uint64
 	answer Answer
 }
 
 func (s *session) code(c *codec.Coder) {
 	c.Numbers(&s.id, &s.start, &s.floor)
-	codec.Number(c, &s.until)
-	codec.List(c, &s.answers, func(n *numbered, c *codec.Coder) {
+	codec.Number(c, &s.expires)
+	codec.List(c, &s.answers, func(n *numberedAnswer, c *codec.Coder) {
 		c.Numbers(&n.number)
 		n.answer.code(c)
 	})
 }
 
-func (s *session) place(number uint64) (int, bool) {
-	return slices.BinarySearchFunc(s.answers, number, func(n numbered, m uint64) int { return cmp.Compare(n.number, m) })
+func (s *session) search(number uint64) (int, bool) {
+	return slices.BinarySearchFunc(s.answers, number, func(n numberedAnswer, m uint64) int { return cmp.Compare(n.number, m) })
 }
 
 func (s *session) isNew(number uint64) bool {
-	_, isAnswered := s.place(number)
+	_, isAnswered := s.search(number)
 	return number >= s.floor && !isAnswered
 }
 
 func (s *session) remember(p *Proposal, a Answer) {
-	i, _ := s.place(p.Number)
-	s.answers = slices.Insert(s.answers, i, numbered{p.Number, a})
+	i, _ := s.search(p.Number)
+	s.answers = slices.Insert(s.answers, i, numberedAnswer{p.Number, a})
 	s.floor = max(s.floor, p.Floor)
-	i, _ = s.place(s.floor)
+	i, _ = s.search(s.floor)
 	s.answers = slices.Delete(s.answers, 0, i)
 }
 
-func (s *session) touch(until Time) { s.until, s.isDirty = until, true }
+func (s *session) touch(expires Time) { s.expires, s.isDirty = expires, true }
 
 // sessions are those of a shard, about one for each node.
 type sessions struct {
-	disc   *store.Buffer
+	disk   *store.Buffer
 	prefix string
 	all    []*session
 }
 
 func (ss *sessions) load() (err error) {
-	ss.all, err = readRows(ss.disc, ss.prefix, (*session).code)
+	ss.all, err = readRows(ss.disk, ss.prefix, (*session).code)
 	return err
 }
 
@@ -95,24 +95,24 @@ func (ss *sessions) open(start uint64, lastID *uint64) *session {
 	return s
 }
 
-// end ends the sessions whose time has come, and returns their IDs.
-func (ss *sessions) end(now Time) (ended []uint64) {
+// expire ends the sessions whose time has come, and returns their IDs.
+func (ss *sessions) expire(now Time) (expired []uint64) {
 	ss.all = slices.DeleteFunc(ss.all, func(s *session) bool {
-		if s.until > now {
+		if s.expires > now {
 			return false
 		}
-		ended = append(ended, s.id)
-		ss.disc.Set(ss.prefix+ordered(s.id), nil)
+		expired = append(expired, s.id)
+		ss.disk.Set(ss.prefix+ordered(s.id), nil)
 		return true
 	})
-	return ended
+	return expired
 }
 
 func (ss *sessions) save() {
 	for _, s := range ss.all {
 		if s.isDirty {
 			s.isDirty = false
-			ss.disc.Set(ss.prefix+ordered(s.id), codec.Encode(s.code))
+			ss.disk.Set(ss.prefix+ordered(s.id), codec.Encode(s.code))
 		}
 	}
 }
@@ -120,7 +120,7 @@ func (ss *sessions) save() {
 func (ss *sessions) due() Time {
 	due := never
 	for _, s := range ss.all {
-		due = min(due, s.until)
+		due = min(due, s.expires)
 	}
 	return due
 }

@@ -18,7 +18,7 @@ func (z *Size) code(c *codec.Coder) {
 
 func (z Size) plus(other Size) Size { return Size{z.Keys + other.Keys, z.Bytes + other.Bytes} }
 
-func (e *Entry) share(sign int64) Size {
+func (e *Entry) signedSize(sign int64) Size {
 	if e.Version == 0 || e.Fate != Stored {
 		return Size{}
 	}
@@ -40,7 +40,7 @@ func sizeRow(prefix string, t Table) string { return prefix + sizeRows + ordered
 // count notes that one entry of a key takes the place of another.
 func (s *state) count(before, after *Entry) {
 	t := after.Key.Table()
-	s.growth[t] = s.growth[t].plus(before.share(-1)).plus(after.share(1))
+	s.growth[t] = s.growth[t].plus(before.signedSize(-1)).plus(after.signedSize(1))
 }
 
 // saveSizes leaves no row for a table without keys.
@@ -49,13 +49,13 @@ func (s *state) saveSizes() {
 		if growth == (Size{}) {
 			continue
 		}
-		z, err := s.contents(s.disc).storedSize(t)
-		s.disc.Fail(err)
+		z, err := s.contents(s.disk).storedSize(t)
+		s.disk.Fail(err)
 		var row []byte
 		if z = z.plus(growth); z.Keys != 0 {
 			row = codec.Encode(z.code)
 		}
-		s.disc.Set(sizeRow(s.prefix, t), row)
+		s.disk.Set(sizeRow(s.prefix, t), row)
 	}
 	clear(s.growth)
 }

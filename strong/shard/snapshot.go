@@ -53,13 +53,13 @@ func (r *Replica) chunkBytes() int { return cmp.Or(r.host.Tuning.ChunkBytes, 512
 // stillInstalling is the number of a receipt that confirms no chunk, and only keeps the sender waiting.
 const stillInstalling = math.MaxUint64
 
-// receipt says that a chunk is on disk, or with number 0 that the replica is as far as the snapshot.
-type receipt struct {
+// chunkAck says that a chunk is on disk, or with number 0 that the replica is as far as the snapshot.
+type chunkAck struct {
 	transfer transferID
 	number   uint64
 }
 
-func (r *receipt) code(c *codec.Coder) { c.Numbers(&r.transfer.term, &r.transfer.number, &r.number) }
+func (r *chunkAck) code(c *codec.Coder) { c.Numbers(&r.transfer.term, &r.transfer.number, &r.number) }
 
 // extent is the rows from one key of the store, included, to another, excluded.
 type extent struct{ from, to string }
@@ -68,6 +68,6 @@ type extent struct{ from, to string }
 func extentsOf(prefix string, keys Span, after Version) []extent {
 	return []extent{
 		{dataRows + string(keys.From), dataRows + string(keys.To)},
-		{pageRow(prefix, after+1), prefix + beyond}, // changes sort before the other rows
+		{pageRow(prefix, after+1), prefix + prefixEnd}, // changes sort before the other rows
 	}
 }

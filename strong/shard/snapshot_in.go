@@ -8,13 +8,13 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// abandoned is after how long the rows of a snapshot are dropped of which nothing more arrives.
-const abandoned = time.Minute
+// transferTimeout is after how long the rows of a snapshot are dropped of which nothing more arrives.
+const transferTimeout = time.Minute
 
-// receiver takes snapshots. Their rows are staged beside the state and then moved into its place, see
+// snapshotReceiver takes snapshots. Their rows are staged beside the state and then moved into its place, see
 // install, and the replica starts from its disk as after a crash. Raft is not asked, since it would refuse
 // a snapshot of entries that it has, which is just what a replica with a wrong state needs.
-type receiver struct {
+type snapshotReceiver struct {
 	r *Replica
 	// last is the latest chunk of the latest transfer, without its rows.
 	last  Message
@@ -29,9 +29,9 @@ type receiver struct {
 	unmoved []extent
 }
 
-func (v *receiver) staging() string { return v.r.log.group.Shard.rows(stagedRows) }
+func (v *snapshotReceiver) staging() string { return v.r.log.group.Shard.rows(stagedRows) }
 
-func (v *receiver) take(m *Message) {
+func (v *snapshotReceiver) receive(m *Message) {
 	if err := checkRelease(m.chunk.release, v.r.host.release()); err != nil {
 		panic(halt{fmt.Errorf("snapshot: %w", err)})
 	}
@@ -42,9 +42,9 @@ func (v *receiver) take(m *Message) {
 	switch {
 	case order < 0 || !v.r.log.mayBecome(m.to) || !v.fits(m.chunk):
 	case v.isInstalling:
-		v.answer(m, stillInstalling, 0)
+		v.acknowledge(m, stillInstalling, 0)
 	case !v.isNeeded(m):
-		v.answer(m, 0, v.r.log.synced)
+		v.acknowledge(m, 0, v.r.log.synced)
 	default:
 		if order > 0 || v.has == nil {
 			v.drop()
@@ -55,25 +55,25 @@ func (v *receiver) take(m *Message) {
 }
 
 // fits reports whether all rows are the shard's.
-func (v *receiver) fits(k *chunk) bool {
+func (v *snapshotReceiver) fits(k *chunk) bool {
 	extents := extentsOf(v.r.state.prefix, k.keys, 0)
 	return !slices.ContainsFunc(k.rows, func(r row) bool {
 		return !slices.ContainsFunc(extents, func(e extent) bool { return e.from <= r.key && r.key < e.to })
 	})
 }
 
-func (v *receiver) isNeeded(m *Message) bool {
+func (v *snapshotReceiver) isNeeded(m *Message) bool {
 	r, index := v.r, m.chunk.at.index
 	return r.hasForked || index > r.state.applied || index == r.state.applied && (r.log.hasDiverged || m.to > r.log.id)
 }
 
-func (v *receiver) stage(m *Message) {
-	k, disc := *m.chunk, v.r.host.Disc
+func (v *snapshotReceiver) stage(m *Message) {
+	k, disk := *m.chunk, v.r.host.Disc
 	if !v.has[k.number] {
 		for _, r := range k.rows {
-			disc.Queue(store.Op{Key: v.staging() + r.key, Value: r.value})
+			disk.Queue(store.Op{Key: v.staging() + r.key, Value: r.value})
 		}
-		v.has[k.number], v.written = true, disc.Sync()
+		v.has[k.number], v.written = true, disk.Sync()
 	}
 	if k.isLast {
 		v.total = int(k.number)
@@ -81,16 +81,16 @@ func (v *receiver) stage(m *Message) {
 	v.last, v.heard = *m, v.r.host.Now.Mono
 	v.last.chunk, k.rows = &k, nil
 	if len(v.has) != v.total { // the chunk that completes it is sent again until all is in place
-		v.answer(m, k.number, v.written)
+		v.acknowledge(m, k.number, v.written)
 	}
 }
 
-func (v *receiver) answer(m *Message, number uint64, after store.Ticket) {
-	v.r.sendAfter(after, Message{from: m.to, to: m.from, kind: receiptMessage, receipt: &receipt{m.chunk.transfer, number}})
+func (v *snapshotReceiver) acknowledge(m *Message, number uint64, after store.Ticket) {
+	v.r.sendAfter(after, Message{from: m.to, to: m.from, kind: ackMessage, ack: &chunkAck{m.chunk.transfer, number}})
 }
 
 // advance does what has waited for the disc. Raft has nothing ready.
-func (v *receiver) advance() {
+func (v *snapshotReceiver) advance() {
 	switch {
 	case !v.r.host.Disc.IsWritten(v.written):
 	case len(v.unmoved) > 0:
@@ -105,13 +105,13 @@ func (v *receiver) advance() {
 	}
 }
 
-func (v *receiver) tick() {
-	if v.has != nil && v.r.host.Now.Mono-v.heard > abandoned {
+func (v *snapshotReceiver) tick() {
+	if v.has != nil && v.r.host.Now.Mono-v.heard > transferTimeout {
 		v.drop()
 	}
 }
 
-func (v *receiver) drop() {
+func (v *snapshotReceiver) drop() {
 	v.has, v.total = nil, 0
 	v.r.host.Disc.Queue(clearing(v.staging()))
 }

@@ -16,14 +16,14 @@ import (
 )
 
 // install commits to the snapshot whose chunks are all staged.
-func (v *receiver) install(k *chunk) {
-	r, disc := v.r, v.r.host.Disc
+func (v *snapshotReceiver) install(k *chunk) {
+	r, disk := v.r, v.r.host.Disc
 	if view := r.View(); view != nil { // the replica keeps it, and serves local reads from it meanwhile
 		view.Close()
 	}
 	r.pause()
 	for _, e := range extentsOf(r.state.prefix, k.keys, 0) {
-		disc.Queue(store.Op{Kind: store.Clear, Key: e.from, To: e.to})
+		disk.Queue(store.Op{Kind: store.Clear, Key: e.from, To: e.to})
 	}
 	if k.transfer.term > r.log.term {
 		r.log.term, r.log.vote = k.transfer.term, 0
@@ -38,7 +38,7 @@ func (v *receiver) install(k *chunk) {
 }
 
 // resume continues an install that a crash has interrupted, and reports whether there is one.
-func (v *receiver) resume() bool {
+func (v *snapshotReceiver) resume() bool {
 	r, head := v.r, v.r.state.prefix+headRow
 	if row, err := r.host.Disc.Get(head); row != nil || err != nil {
 		return false
@@ -53,52 +53,52 @@ func (v *receiver) resume() bool {
 	return true
 }
 
-func (v *receiver) beginMoving() {
+func (v *snapshotReceiver) beginMoving() {
 	head := v.staging() + v.r.state.prefix + headRow
-	v.unmoved = []extent{{v.staging(), head}, {head + "\x00", v.staging() + beyond}, {head, head + "\x00"}}
+	v.unmoved = []extent{{v.staging(), head}, {head + "\x00", v.staging() + prefixEnd}, {head, head + "\x00"}}
 	v.has, v.total, v.isInstalling = nil, 0, true
 }
 
 // move queues the next batch of the install, of about as many bytes as a sender has under way.
-func (v *receiver) move() {
-	disc, staging := v.r.host.Disc, v.staging()
+func (v *snapshotReceiver) move() {
+	disk, staging := v.r.host.Disc, v.staging()
 	for room := window * v.r.chunkBytes(); room > 0 && len(v.unmoved) > 0; {
 		moved := v.unmoved[0]
-		disc.Fail(disc.Scan(moved.from, moved.to, store.Ascending, func(key string, value []byte) bool {
-			disc.Queue(store.Op{Key: key[len(staging):], Value: value})
+		disk.Fail(disk.Scan(moved.from, moved.to, store.Ascending, func(key string, value []byte) bool {
+			disk.Queue(store.Op{Key: key[len(staging):], Value: value})
 			if room -= len(key) + len(value); room <= 0 {
 				moved.to = key + "\x00"
 			}
 			return room > 0
 		}))
-		disc.Queue(store.Op{Kind: store.Clear, Key: moved.from, To: moved.to})
+		disk.Queue(store.Op{Kind: store.Clear, Key: moved.from, To: moved.to})
 		if v.unmoved[0].from = moved.to; moved.to == v.unmoved[0].to {
 			v.unmoved = v.unmoved[1:]
 		}
 	}
-	v.written = disc.Sync()
+	v.written = disk.Sync()
 }
 
 // finish starts the replica from the state that is now whole on disk.
-func (v *receiver) finish() {
+func (v *snapshotReceiver) finish() {
 	v.isInstalling = false
 	if v.r.start(); v.r.err != nil {
 		return
 	}
-	v.r.tell(Installed, nil)
+	v.r.emit(Installed, nil)
 	if v.last.chunk != nil { // after a crash the sender learns it when it repeats a chunk
-		v.answer(&v.last, 0, 0)
+		v.acknowledge(&v.last, 0, 0)
 	}
 }
 
 // dropStaged deletes all staged rows but those that the replicas, in the order of their shards, are installing.
-func dropStaged(disc *store.Buffer, replicas []*Replica) {
+func dropStaged(disk *store.Buffer, replicas []*Replica) {
 	rest := clearing(stagedRows)
 	for _, r := range replicas {
 		if v := &r.receiver; v.isInstalling {
-			disc.Queue(store.Op{Kind: store.Clear, Key: rest.Key, To: v.staging()})
-			rest.Key = v.staging() + beyond
+			disk.Queue(store.Op{Kind: store.Clear, Key: rest.Key, To: v.staging()})
+			rest.Key = v.staging() + prefixEnd
 		}
 	}
-	disc.Queue(rest)
+	disk.Queue(rest)
 }

@@ -20,8 +20,8 @@ const (
 	resendBytes            = 64 << 20
 )
 
-// sender sends a leader's snapshots, one at a time, to each member in its turn.
-type sender struct {
+// snapshotSender sends a leader's snapshots, one at a time, to each member in its turn.
+type snapshotSender struct {
 	r       *Replica
 	waiting []uint64
 	current *transfer
@@ -46,16 +46,16 @@ type transfer struct {
 	bytes int64
 }
 
-func (s *sender) want(id uint64) {
+func (s *snapshotSender) request(id uint64) {
 	if !slices.Contains(s.waiting, id) && (s.current == nil || s.current.to != id) {
 		s.waiting = append(s.waiting, id)
 	}
 }
 
-// needs returns the index up to which the log may be truncated. The receiver of a snapshot needs the
+// truncationLimit returns the index up to which the log may be truncated. The receiver of a snapshot needs the
 // entries after it. They may exceed the log's bound by the size of the snapshot: with a fixed bound, a
 // large shard under steady writes could never gain a member.
-func (s *sender) needs(index uint64) uint64 {
+func (s *snapshotSender) truncationLimit(index uint64) uint64 {
 	for _, t := range s.recent {
 		if has, missing, ok := s.backlog(t); ok && missing <= s.r.logBytes()+t.bytes {
 			index = min(index, has)
@@ -66,50 +66,50 @@ func (s *sender) needs(index uint64) uint64 {
 
 // backlog returns the index after which a transfer's receiver needs entries, and their size. It is not
 // ok if these are gone, or the receiver is no longer a member.
-func (s *sender) backlog(t *transfer) (has uint64, bytes int64, ok bool) {
+func (s *snapshotSender) backlog(t *transfer) (has uint64, bytes int64, ok bool) {
 	r := s.r
-	if has = max(t.head.at.index, r.office.progress(t.to).Match); has < r.log.base.index || !r.state.roster.has(t.to) {
+	if has = max(t.head.at.index, r.leading.progress(t.to).Match); has < r.log.base.index || !r.state.config.has(t.to) {
 		return 0, 0, false
 	}
 	return has, r.log.bytesAfter(has), true
 }
 
 // isOver reports whether the log is no longer kept for a transfer's receiver.
-func (s *sender) isOver(t *transfer) bool {
+func (s *snapshotSender) isOver(t *transfer) bool {
 	_, missing, _ := s.backlog(t)
 	_, isUp := s.r.recent(t.to)
 	isCatchingUp := isUp && missing > s.r.logBytes()
 	return t != s.current && s.r.host.Now.Mono-t.heard > s.r.keepLog() && !isCatchingUp
 }
 
-func (s *sender) tick() {
+func (s *snapshotSender) tick() {
 	r, now := s.r, s.r.host.Now.Mono
 	s.recent = slices.DeleteFunc(s.recent, s.isOver)
 	s.budget = min(s.budget, 0) + cmp.Or(r.host.Tuning.SnapshotBytesPerSecond, 16e6)/int(time.Second/TickInterval)
 	s.budget += 2 * int(r.log.end-s.logEnd) // a transfer must outrun the log, see needs
 	s.logEnd = r.log.end
-	for _, m := range r.state.roster.Members {
-		if n, ok := r.recent(m.ID); ok && n.report.id != m.ID && r.state.roster.has(m.ID) {
-			s.want(m.ID)
+	for _, m := range r.state.config.Members {
+		if n, ok := r.recent(m.ID); ok && n.report.id != m.ID && r.state.config.has(m.ID) {
+			s.request(m.ID)
 		}
 	}
 	if s.current != nil {
-		s.remind(s.current, now)
+		s.resend(s.current, now)
 	}
-	if i := slices.IndexFunc(s.waiting, s.mayListen); s.current == nil && i >= 0 {
+	if i := slices.IndexFunc(s.waiting, s.mayReceive); s.current == nil && i >= 0 {
 		s.begin(s.waiting[i], now)
 		s.waiting = slices.Delete(s.waiting, i, i+1)
 	}
 	s.fill()
 }
 
-// mayListen is false for a replica that says that it has stopped. It would only hold up the others.
-func (s *sender) mayListen(id uint64) bool {
+// mayReceive is false for a replica that says that it has stopped. It would only hold up the others.
+func (s *snapshotSender) mayReceive(id uint64) bool {
 	n, ok := s.r.recent(id)
 	return !ok || !n.report.hasStopped
 }
 
-func (s *sender) begin(to uint64, now time.Duration) {
+func (s *snapshotSender) begin(to uint64, now time.Duration) {
 	state := s.r.state
 	term, _ := s.r.log.Term(state.applied) // the log never begins behind what is applied
 	s.count++
@@ -120,8 +120,8 @@ func (s *sender) begin(to uint64, now time.Duration) {
 	s.recent = append(slices.DeleteFunc(s.recent, func(t *transfer) bool { return t.to == to }), s.current)
 }
 
-// remind sends again what is overdue, or gives up.
-func (s *sender) remind(t *transfer, now time.Duration) {
+// resend sends again what is overdue, or gives up.
+func (s *snapshotSender) resend(t *transfer, now time.Duration) {
 	bytes := 0
 	for _, k := range t.unconfirmed {
 		bytes += k.size()
@@ -141,7 +141,7 @@ func (s *sender) remind(t *transfer, now time.Duration) {
 	}
 }
 
-func (s *sender) fill() {
+func (s *snapshotSender) fill() {
 	for t := s.current; t != nil && len(t.left) > 0 && len(t.unconfirmed) < window && s.budget > 0; {
 		k, err := t.next(s.r.chunkBytes())
 		if err != nil {
@@ -154,21 +154,21 @@ func (s *sender) fill() {
 	}
 }
 
-func (s *sender) send(k *chunk) {
+func (s *snapshotSender) send(k *chunk) {
 	s.budget -= k.size()
 	s.r.send(Message{to: s.current.to, kind: chunkMessage, chunk: k})
 }
 
-func (s *sender) confirm(r *receipt) {
+func (s *snapshotSender) handleAck(r *chunkAck) {
 	t := s.current
 	if t == nil || t.head.transfer != r.transfer {
 		return
 	}
 	t.heard, t.resends = s.r.host.Now.Mono, 0
 	if r.number == 0 {
-		if n, ok := s.r.news[t.to]; ok { // its last greeting still asks for a snapshot
+		if n, ok := s.r.peers[t.to]; ok { // its last greeting still asks for a snapshot
 			n.report = Report{id: t.to}
-			s.r.news[t.to] = n
+			s.r.peers[t.to] = n
 		}
 		// Raft would resume at the index at which it asked for the snapshot. That may be earlier than the one
 		// that was sent, and truncated by now: it would ask for one snapshot after another.
@@ -182,12 +182,12 @@ func (s *sender) confirm(r *receipt) {
 	s.fill()
 }
 
-func (s *sender) end(status raft.SnapshotStatus) {
+func (s *snapshotSender) end(status raft.SnapshotStatus) {
 	s.r.raft.ReportSnapshot(s.current.to, status)
 	s.close()
 }
 
-func (s *sender) close() {
+func (s *snapshotSender) close() {
 	if t := s.current; t != nil {
 		t.view.Close()
 		s.current, t.view, t.unconfirmed = nil, nil, nil
@@ -201,7 +201,7 @@ func (t *transfer) next(room int) (*chunk, error) {
 	for room > 0 && len(t.left) > 0 {
 		var unreadable error
 		err := t.view.rows.Scan(t.left[0].from, t.left[0].to, store.Ascending, func(key string, value []byte) bool {
-			value, unreadable = t.view.portable(key, value)
+			value, unreadable = t.view.snapshotRow(key, value)
 			k.rows = append(k.rows, row{key, value})
 			room -= len(key) + len(value)
 			return room > 0 && unreadable == nil

@@ -16,28 +16,28 @@ import (
 // also in memory. A read that fails makes the buffer fail, so that nothing of its entry is written.
 type state struct {
 	head
-	constitution
-	disc     *store.Buffer
+	metadata
+	disk     *store.Buffer
 	id       ID
 	prefix   string
 	stateID  uint64 // see View.StateID
 	sessions sessions
-	marks    marks
-	// nextEnd is a time before which no key ends.
-	nextEnd Time
+	locks    lockTable
+	// nextExpiry is a time before which no key ends.
+	nextExpiry Time
 	// cache takes up to cacheBytes.
 	cache      *store.Cache
 	cacheBytes int
 	discards   discards
 	// page has the changes of the entry that is being applied, and taking counts its proposals.
-	page   page
-	taking uint64
+	page          page
+	proposalIndex uint64
 	// changed is for those who wait for keys.
 	changed changedKeys
 	// growth is what the tables have gained since the last save.
 	growth map[Table]Size
-	// detached is a version up to which no page needs Raft's log.
-	detached Version
+	// inlined is a version up to which no page needs Raft's log.
+	inlined Version
 	// proposals and scratch are empty, and lend their memory to each entry.
 	proposals []Proposal
 	scratch   [48]byte
@@ -67,41 +67,41 @@ func (h *head) code(c *codec.Coder) {
 	codec.Number(c, &h.lastAge)
 }
 
-// agenda is what an entry of Raft's log holds.
-type agenda struct {
+// entryPayload is what an entry of Raft's log holds.
+type entryPayload struct {
 	time      Time
 	proposals []Proposal
 }
 
-func (a *agenda) code(c *codec.Coder) {
+func (a *entryPayload) code(c *codec.Coder) {
 	c.Format(format)
 	codec.Number(c, &a.time)
 	codec.Rest(c, &a.proposals, (*Proposal).code)
 }
 
 func newState(h *Host, id ID) *state {
-	disc, prefix, room := h.Disc, id.rows(stateRows), cmp.Or(h.Tuning.CacheBytes, 32<<20)
+	disk, prefix, room := h.Disc, id.rows(stateRows), cmp.Or(h.Tuning.CacheBytes, 32<<20)
 	h.numStates++
 	return &state{
-		disc: disc, id: id, prefix: prefix, stateID: h.numStates, nextEnd: never, growth: map[Table]Size{},
+		disk: disk, id: id, prefix: prefix, stateID: h.numStates, nextExpiry: never, growth: map[Table]Size{},
 		cache: store.NewCache(room), cacheBytes: room,
-		sessions: sessions{disc: disc, prefix: prefix + sessionRows},
-		marks:    marks{disc: disc, prefix: prefix + markRows},
+		sessions: sessions{disk: disk, prefix: prefix + sessionRows},
+		locks:    lockTable{disk: disk, prefix: prefix + lockRows},
 	}
 }
 
 func loadState(h *Host, id ID) (*state, error) {
-	s, disc := newState(h, id), h.Disc
-	_, s.nextEnd = s.ending(0, 0)
+	s, disk := newState(h, id), h.Disc
+	_, s.nextExpiry = s.expiredKeys(0, 0)
 	return s, errors.Join(
-		readRow(disc, s.prefix+headRow, s.head.code), readRow(disc, s.prefix+groupRow, s.constitution.code),
-		s.sessions.load(), s.marks.load(), s.loadDiscards(), disc.Err(),
+		readRow(disk, s.prefix+headRow, s.head.code), readRow(disk, s.prefix+metadataRow, s.metadata.code),
+		s.sessions.load(), s.locks.load(), s.loadDiscards(), disk.Err(),
 	)
 }
 
 // apply does all that an entry says, or nothing if any of it is unknown.
 func (s *state) apply(index uint64, data []byte, understood uint64) error {
-	a := agenda{proposals: s.proposals}
+	a := entryPayload{proposals: s.proposals}
 	defer func() { s.proposals = slices.Delete(a.proposals, 0, len(a.proposals)) }()
 	if codec.Decode(data, a.code) != nil {
 		return ErrUnknownEntry
@@ -111,30 +111,30 @@ func (s *state) apply(index uint64, data []byte, understood uint64) error {
 			return err
 		}
 		s.release = release
-		s.saveConstitution()
+		s.saveMetadata()
 	}
 	s.time = max(s.time, a.time)
-	s.endKeys(a.proposals)
-	s.marks.dropIf(func(c *claim) bool { return c.until <= s.time })
+	s.expireKeys(a.proposals)
+	s.locks.dropIf(func(c *lockSet) bool { return c.expires <= s.time })
 	for i := range a.proposals {
-		s.taking = uint64(i)
-		s.take(&a.proposals[i])
+		s.proposalIndex = uint64(i)
+		s.applyProposal(&a.proposals[i])
 	}
-	for _, id := range s.sessions.end(s.time) {
-		s.marks.dropSession(id)
+	for _, id := range s.sessions.expire(s.time) {
+		s.locks.dropSession(id)
 	}
-	s.seal(index)
+	s.appendPage(index)
 	s.compact()
 	return nil
 }
 
-func (s *state) take(p *Proposal) {
+func (s *state) applyProposal(p *Proposal) {
 	switch p.Verb {
 	case open:
 		s.sessions.open(p.Session, &s.lastSession).touch(s.time.add(s.rules.SessionLife))
 	case raise: // it counts before all else in its entry
 	case evict:
-		s.marks.dropSession(p.Session)
+		s.locks.dropSession(p.Session)
 	case Commit, Series, Lock, Release, Reseat, Discard:
 		session := s.sessions.find(p.Session)
 		if session == nil || !session.isNew(p.Number) {
@@ -155,18 +155,18 @@ func (s *state) take(p *Proposal) {
 func (s *state) save() {
 	s.sessions.save()
 	s.saveSizes()
-	s.disc.Set(s.prefix+headRow, codec.Encode(s.head.code))
+	s.disk.Set(s.prefix+headRow, codec.Encode(s.head.code))
 }
 
-func (s *state) saveConstitution() { s.disc.Set(s.prefix+groupRow, codec.Encode(s.constitution.code)) }
+func (s *state) saveMetadata() { s.disk.Set(s.prefix+metadataRow, codec.Encode(s.metadata.code)) }
 
 // due returns when something ends next.
-func (s *state) due() Time { return min(s.nextEnd, s.marks.due(), s.sessions.due()) }
+func (s *state) due() Time { return min(s.nextExpiry, s.locks.due(), s.sessions.due()) }
 
 // contents reads the shard in rows, which are as far as the state is now.
 func (s *state) contents(rows store.Reader) contents {
 	return contents{
 		rows: rows, cache: s.cache, id: s.id, prefix: s.prefix, keys: s.keys, version: s.version, compacted: s.compacted, open: s.page.changes,
-		release: s.release, time: s.time, nextEnd: s.nextEnd, stateID: s.stateID,
+		release: s.release, time: s.time, nextExpiry: s.nextExpiry, stateID: s.stateID,
 	}
 }

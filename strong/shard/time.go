@@ -33,17 +33,17 @@ type Now struct {
 	Mono time.Duration
 }
 
-// pace is the time of an entry, and a monotonic time of this node at which that entry had been made.
-type pace struct {
+// timeAnchor is the time of an entry, and a monotonic time of this node at which that entry had been made.
+type timeAnchor struct {
 	time Time
 	at   time.Duration
 }
 
-func (p pace) timeAt(now time.Duration) Time { return p.time.add(now - p.at) }
+func (p timeAnchor) timeAt(now time.Duration) Time { return p.time.add(now - p.at) }
 
 // next returns the time of an entry that is made now: the median of the clocks, but never less than
 // the last entry's, and no further from that than the monotonic clock has gone.
-func (p pace) next(clocks []Time, now time.Duration) Time {
+func (p timeAnchor) next(clocks []Time, now time.Duration) Time {
 	if len(clocks) == 0 {
 		return p.time
 	}
@@ -51,14 +51,14 @@ func (p pace) next(clocks []Time, now time.Duration) Time {
 	return max(p.time, min(clocks[(len(clocks)-1)/2], p.timeAt(now)))
 }
 
-// madeBy says that all committed entries with a time, up to an index, had been made at a monotonic time of
+// creationBound says that all committed entries with a time, up to an index, had been made at a monotonic time of
 // this node. That is negative if they were made before the node started.
-type madeBy struct {
+type creationBound struct {
 	index uint64
 	at    time.Duration
 }
 
-// logAge is madeBy as it travels: the entries up to index are at least so old.
+// logAge is creationBound as it travels: the entries up to index are at least so old.
 type logAge struct {
 	index uint64
 	age   time.Duration
@@ -74,33 +74,33 @@ func (a *logAge) code(c *codec.Coder) {
 func hasTime(e *pb.Entry) bool { return e.GetType() == pb.EntryNormal && len(e.Data) > 0 }
 
 // Time estimates the shard's time now, by the monotonic clock alone.
-func (r *Replica) Time() Time { return r.pace().timeAt(r.host.Now.Mono) }
+func (r *Replica) Time() Time { return r.anchor().timeAt(r.host.Now.Mono) }
 
-// pace returns that of the applied state, with the earliest time that any member vouches for.
-func (r *Replica) pace() pace {
-	p := pace{r.state.time, r.made.at}
-	for _, m := range r.state.roster.Members {
-		if told := r.news[m.ID].made; told.index >= max(r.made.index, 1) {
+// anchor returns that of the applied state, with the earliest time that any member vouches for.
+func (r *Replica) anchor() timeAnchor {
+	p := timeAnchor{r.state.time, r.created.at}
+	for _, m := range r.state.config.Members {
+		if told := r.peers[m.ID].created; told.index >= max(r.created.index, 1) {
 			p.at = min(p.at, told.at)
 		}
 	}
 	return p
 }
 
-// tellAge answers a member's greeting while keys wait for their expiry. A replica of the first release could
+// sendAge answers a member's greeting while keys wait for their expiry. A replica of the first release could
 // not read the message, and learners have nothing to tell each other that a voter does not.
-func (r *Replica) tellAge(to uint64, its *Report) {
+func (r *Replica) sendAge(to uint64, its *Report) {
 	s := r.state
 	understands := its.id == to && min(its.understood, r.host.release()) >= secondRelease
-	if understands && r.IsServing() && s.nextEnd != never && to != r.log.id && (s.roster.Votes(to) || s.roster.Votes(r.log.id)) {
-		r.send(Message{to: to, kind: ageMessage, age: &logAge{s.applied, r.host.Now.Mono - r.pace().at}})
+	if understands && r.IsServing() && s.nextExpiry != never && to != r.log.id && (s.config.Votes(to) || s.config.Votes(r.log.id)) {
+		r.send(Message{to: to, kind: ageMessage, age: &logAge{s.applied, r.host.Now.Mono - r.anchor().at}})
 	}
 }
 
-func (r *Replica) hearAge(from uint64, a *logAge) {
-	if n, ok := r.news[from]; ok {
-		r.made.at = r.pace().at // the sender may have restarted, and know less than it told before
-		n.made = madeBy{a.index, r.host.Now.Mono - a.age}
-		r.news[from] = n
+func (r *Replica) receiveAge(from uint64, a *logAge) {
+	if n, ok := r.peers[from]; ok {
+		r.created.at = r.anchor().at // the sender may have restarted, and know less than it told before
+		n.created = creationBound{a.index, r.host.Now.Mono - a.age}
+		r.peers[from] = n
 	}
 }

@@ -101,8 +101,8 @@ type contents struct {
 	stateID            uint64
 	// release is the group's at this version.
 	release uint64
-	// Keys that expire at or before time are absent. None expires before nextEnd.
-	time, nextEnd Time
+	// Keys that expire at or before time are absent. None expires before nextExpiry.
+	time, nextExpiry Time
 	// open are the changes of the entry that is being applied; a view has none.
 	open []byte
 }
@@ -183,8 +183,8 @@ func (c contents) entryAt(index uint64) ([]byte, error) {
 	return e.GetData(), err
 }
 
-// portable returns a row as a snapshot carries it.
-func (c contents) portable(key string, value []byte) ([]byte, error) {
+// snapshotRow returns a row as a snapshot carries it.
+func (c contents) snapshotRow(key string, value []byte) ([]byte, error) {
 	if !strings.HasPrefix(key, c.prefix+changeRows) {
 		return value, nil
 	}
@@ -210,12 +210,12 @@ func (c contents) Confirms(r *Request) (bool, error) {
 	if r.At < c.compacted || r.At > c.version || !r.ReadsCoverExpiry && c.mayHaveExpired() {
 		return false, nil
 	}
-	ranges, holds := spans(MergeSpans(r.Ranges)), true
+	ranges, isValid := spans(MergeSpans(r.Ranges)), true
 	err := c.changes(r.At, func(*page) error { return nil }, func(e Entry) bool {
-		holds = r.ReadsCoverExpiry && e.Fate == Expired || !ranges.touches(e.Key.Span())
-		return holds
+		isValid = r.ReadsCoverExpiry && e.Fate == Expired || !ranges.overlaps(e.Key.Span())
+		return isValid
 	})
-	return holds && err == nil, err
+	return isValid && err == nil, err
 }
 
 func misplaced(s Span) error {

@@ -16,8 +16,8 @@ type Ticket uint64
 // It is not safe for concurrent use.
 type Buffer struct {
 	store *lookups
-	// gathering lies on top of writing, and that on top of the store.
-	gathering, writing overlay
+	// pending lies on top of writing, and that on top of the store.
+	pending, writing overlay
 	// A batch has ahead, queued and gathering, in this order. The last two take bytes.
 	ahead, queued []Op
 	bytes         int
@@ -33,22 +33,22 @@ var _ Store = (*Buffer)(nil)
 func NewBuffer(s Store) *Buffer {
 	b := &Buffer{store: &lookups{Store: s}}
 	b.writing = newOverlay(b.store)
-	b.gathering = newOverlay(&b.writing)
+	b.pending = newOverlay(&b.writing)
 	return b
 }
 
 // Get implements Reader.
-func (b *Buffer) Get(key string) ([]byte, error) { return b.gathering.Get(key) }
+func (b *Buffer) Get(key string) ([]byte, error) { return b.pending.Get(key) }
 
 // Scan implements Reader. Nothing may be set meanwhile.
 func (b *Buffer) Scan(from, to string, order Order, visit func(string, []byte) bool) error {
-	return b.gathering.Scan(from, to, order, visit)
+	return b.pending.Scan(from, to, order, visit)
 }
 
 // Freeze implements Store.
 func (b *Buffer) Freeze() Frozen {
 	base := b.store.Freeze()
-	return frozen{b.gathering.over(b.writing.over(base)), base}
+	return frozen{b.pending.over(b.writing.over(base)), base}
 }
 
 type frozen struct {
@@ -60,7 +60,7 @@ func (f frozen) Close() { f.base.Close() }
 
 // Set gives a key a value, or removes it if that is nil. Readers see it at once.
 func (b *Buffer) Set(key string, value []byte) {
-	old, isReplaced := b.gathering.changes.Set(key, value)
+	old, isReplaced := b.pending.changes.Set(key, value)
 	if b.bytes += len(value) - len(old); !isReplaced {
 		b.bytes += len(key) + opBytes
 	}
@@ -72,7 +72,7 @@ func (b *Buffer) Queue(op Op) {
 	b.queued = append(b.queued, op)
 	b.bytes += len(op.Key) + len(op.Value) + len(op.Tail) + opBytes
 	if op.Kind == Clear {
-		b.gathering.forget(op.Key, op.To)
+		b.pending.forget(op.Key, op.To)
 	}
 }
 
@@ -110,9 +110,9 @@ func (b *Buffer) Take() *Batch {
 	}
 	batch := &Batch{Ops: b.ahead, Sync: b.mustSync}
 	if isWhole {
-		batch.Ops = b.gathering.appendTo(append(batch.Ops, b.queued...))
+		batch.Ops = b.pending.appendTo(append(batch.Ops, b.queued...))
 		b.queued, b.bytes = nil, 0
-		b.writing.changes, b.gathering.changes = b.gathering.changes, b.writing.changes
+		b.writing.changes, b.pending.changes = b.pending.changes, b.writing.changes
 	}
 	b.ahead, b.mustSync, b.mustFlush = make([]Op, 0, 2), false, false
 	b.taken++

@@ -7,14 +7,14 @@ import "sync"
 //
 // Invariant: a row that has changed after forgotten is in young or old.
 type Cache struct {
-	room int
+	capacity int
 
 	mu sync.Mutex // guards what follows
 	// When young takes half of the room it replaces old.
 	young, old map[string]Cached
 	bytes      int
 	// The version of the latest change now, when young began, and when old began.
-	latest, aged, forgotten uint64
+	latest, youngSince, evictedUpTo uint64
 }
 
 // Cached is a row, nil if it is absent, and a version since which it has been so.
@@ -24,8 +24,8 @@ type Cached struct {
 }
 
 // NewCache returns a cache that takes about so many bytes.
-func NewCache(room int) *Cache {
-	return &Cache{room: room, young: map[string]Cached{}, old: map[string]Cached{}}
+func NewCache(capacity int) *Cache {
+	return &Cache{capacity: capacity, young: map[string]Cached{}, old: map[string]Cached{}}
 }
 
 // Get returns a row as it was at a version, if that is known.
@@ -49,7 +49,7 @@ func (c *Cache) Offer(key string, read Cached, at uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	_, isYoung := c.young[key]
-	if _, isOld := c.old[key]; !isYoung && !isOld && at >= c.forgotten {
+	if _, isOld := c.old[key]; !isYoung && !isOld && at >= c.evictedUpTo {
 		c.addLocked(key, read)
 	}
 }
@@ -68,9 +68,9 @@ func (c *Cache) Change(key string, next Cached) {
 
 func (c *Cache) addLocked(key string, row Cached) {
 	c.young[key] = row
-	if c.bytes += len(key) + len(row.Row) + opBytes; c.bytes > c.room/2 {
+	if c.bytes += len(key) + len(row.Row) + opBytes; c.bytes > c.capacity/2 {
 		clear(c.old)
 		c.young, c.old, c.bytes = c.old, c.young, 0
-		c.forgotten, c.aged = c.aged, c.latest
+		c.evictedUpTo, c.youngSince = c.youngSince, c.latest
 	}
 }

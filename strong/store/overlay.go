@@ -83,12 +83,12 @@ func NewMerge[V any](tree *btree.Map[string, V], from, to string, order Order, v
 // Below takes the next key of the scan below, and reports whether more are wanted.
 func (m *Merge[V]) Below(key string, value V) bool {
 	for m.has && !m.isOver && m.key != key && (m.key < key) == (m.order == Ascending) {
-		m.pass()
+		m.emit()
 	}
 	switch {
 	case m.isOver:
 	case m.has && m.key == key:
-		m.pass()
+		m.emit()
 	default:
 		m.isOver = !m.visit(key, value)
 	}
@@ -98,11 +98,11 @@ func (m *Merge[V]) Below(key string, value V) bool {
 // Finish visits what the tree has beyond the last key below.
 func (m *Merge[V]) Finish() {
 	for m.has && !m.isOver {
-		m.pass()
+		m.emit()
 	}
 }
 
-func (m *Merge[V]) pass() {
+func (m *Merge[V]) emit() {
 	m.isOver = !m.visit(m.key, m.value)
 	if m.order == Ascending {
 		m.from = m.key + "\x00"

@@ -156,8 +156,8 @@ func Rest[T any](c *Coder, list *[]T, fields func(*T, *Coder)) {
 	}
 }
 
-// Made returns what a pointer points to, after making it for a reader to fill if there is nothing.
-func Made[T any](p **T) *T {
+// Ensure returns what a pointer points to, after making it for a reader to fill if there is nothing.
+func Ensure[T any](p **T) *T {
 	if *p == nil {
 		*p = new(T)
 	}

@@ -68,9 +68,9 @@ func (v View) peer(name string) (Peer, bool) {
 }
 
 // Match reports whether a group has finished its changes, and has the voters of a seating.
-func Match(r shard.Configuration, wish shard.Seating) bool {
+func Match(r shard.Configuration, desired shard.Seating) bool {
 	votersOnly := func(s shard.Seating) shard.Seating {
 		return shard.Seating{Seats: slices.DeleteFunc(slices.Clone(s.Seats), func(s shard.Seat) bool { return !s.Votes })}
 	}
-	return r.IsSettled() && votersOnly(r.Seating()).IsLike(votersOnly(wish))
+	return r.IsSettled() && votersOnly(r.Seating()).IsLike(votersOnly(desired))
 }

@@ -41,7 +41,7 @@ func TestEachCauseOfNoQuorumHasItsOwnNextStep(t *testing.T) {
 	}
 }
 
-func TestSeatsShowWhoVotesLeadsLagsAndHasLostItsDisc(t *testing.T) {
+func TestSeatsShowWhoVotesLeadsLagsAndHasLostItsDisk(t *testing.T) {
 	t.Parallel()
 	s := shard.Status{Reign: shard.Leadership{Leader: 2}, Roster: shard.Configuration{Voters: []uint64{1, 2, 3}, Learners: []uint64{4}}}
 	for i, name := range []string{"a", "b", "c", "a"} {
