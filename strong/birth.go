@@ -10,50 +10,53 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// coordinatorTimeoutTicks is how long a promise keeps a disk out of other groups once its asker is absent.
+// coordinatorTimeoutTicks is how long a promise keeps a disk from joining other groups after its
+// coordinator has become unreachable.
 const coordinatorTimeoutTicks = 50
 
-// Bootstrap asks a node to found the groups of a cluster. It succeeds once the node has its replicas,
-// whoever has founded them.
+// Bootstrap asks a node to create the cluster's Raft groups. The call succeeds once the node has
+// its replicas, even if another node created the groups.
 type Bootstrap struct {
-	// Nodes must all promise to belong to these groups and to no others. The asked one may be among them.
+	// Nodes must all promise to join these groups and no others. The list may include the local
+	// node.
 	Nodes []string
 	Rules shard.Rules
 }
 
-// bootstrapper decides to which groups a disc belongs. It is a commit in two phases: the asker collects
-// written promises, and then writes the charters down. Whoever has promised says so until it gets
-// the charters, or the asker takes the promise back. An asker that has crashed has given up.
+// bootstrapper runs the bootstrap protocol, as coordinator or as participant, and remembers which
+// groups the disk belongs to.
 type bootstrapper struct {
 	core       *Core
 	isVolatile bool
 
-	// origin is that of the groups to which the disc belongs, or with an asker is promised; else 0.
+	// origin identifies the groups that the disk belongs to or, while coordinator is set, is
+	// promised to. It is 0 if the disk is free.
 	origin      uint64
 	coordinator shard.Address
-	configs     []shard.InitialConfig // if it is a founder
+	configs     []shard.InitialConfig // only on a node that took part in the bootstrap
 	status      GenerationStatus
-	// saved is written when these are on disc. Until then nothing is said.
+	// saved is written once the fields above are durable. No message is sent or handled before
+	// that.
 	saved store.Ticket
 
 	waiters []waiter
 	request Bootstrap
-	round   *bootstrapRound // nil unless it asks
-	// lastFailure is why it last gave way, and rest for how many ticks it does not ask again.
+	round   *bootstrapRound // nil unless this node is coordinating
+	// lastFailure says why the last round was abandoned. No new round starts for backoffTicks.
 	lastFailure  string
 	backoffTicks int
-	// mustSend says that it is time to ask, or to repeat the promise.
+	// mustSend says that it is time to send, or resend, the prepare messages or the promise.
 	mustSend bool
-	// coordinatorSilence counts the ticks for which the asker of its promise has not been present.
+	// coordinatorSilence counts the ticks for which the coordinator of our promise has been absent.
 	coordinatorSilence int
 }
 
-// bootstrapMessage is a message about a birth.
+// bootstrapMessage is a message of the bootstrap protocol.
 type bootstrapMessage struct {
 	kind   bootstrapKind
 	origin uint64
-	// other is in a promise the asker's disc, and in a refusal the origin that is in the way, or 0
-	// if that is founded.
+	// other is the coordinator's disk in a promise. In a refusal it is the competing origin, or 0
+	// if the sender already belongs to a group.
 	other      uint64
 	isVolatile bool
 	configs    []shard.InitialConfig
@@ -61,7 +64,7 @@ type bootstrapMessage struct {
 
 type bootstrapKind uint8
 
-// The kinds of note. Their numbers travel.
+// The kinds of bootstrap message. Their numbers are part of the wire format.
 const (
 	bootstrapPrepare bootstrapKind = iota
 	bootstrapPromise
@@ -89,12 +92,14 @@ func (b *bootstrapper) code(c *codec.Coder) {
 
 func (b *bootstrapper) load() error { return loadRow(b.core.host.Disc, bootstrapRow, b.code) }
 
+// bind durably ties the disk to an origin: as a promise if a coordinator is given, and otherwise as
+// a member. Origin 0 frees the disk.
 func (b *bootstrapper) bind(origin uint64, coordinator shard.Address) {
 	b.origin, b.coordinator, b.round, b.mustSend = origin, coordinator, nil, true
 	b.saved = saveRow(b.core.host.Disc, bootstrapRow, b.code)
 }
 
-// supersede writes down that the disc's groups are over.
+// supersede durably records that a later generation has replaced the disk's groups.
 func (b *bootstrapper) supersede(s GenerationStatus) {
 	b.status = s
 	b.bind(b.origin, shard.Address{})
@@ -102,9 +107,12 @@ func (b *bootstrapper) supersede(s GenerationStatus) {
 
 func (b *bootstrapper) isPromised() bool { return b.coordinator.Disc != 0 }
 
-// join reports whether the disk may take a replica of an origin. One that is free belongs to it from now on.
-// So does one whose asker has long been silent: that disk may be lost, and nobody else could release the
-// promise. It founds nothing by that. If the asker has founded a group, this disk counts as lost there.
+// join reports whether the disk may accept a replica of the given origin, and binds it to that
+// origin if it is free.
+//
+// A disk whose coordinator has long been silent counts as free: the coordinator may be lost, and
+// nobody else could release the promise. Joining creates no new group. If the coordinator did
+// commit, its group treats this disk as lost.
 func (b *bootstrapper) join(origin uint64) bool {
 	if b.origin == 0 || b.origin != origin && b.isPromised() && b.coordinatorSilence >= coordinatorTimeoutTicks {
 		b.bind(origin, shard.Address{})
@@ -123,6 +131,7 @@ func (b *bootstrapper) tick() {
 	}
 }
 
+// advance answers the waiting calls, or starts, continues or commits a round.
 func (b *bootstrapper) advance() {
 	c := b.core
 	if !c.isActive() || !c.host.Disc.IsWritten(b.saved) {
@@ -149,7 +158,7 @@ func (b *bootstrapper) sendPending() {
 			b.send(shard.Address{Node: node}, bootstrapMessage{kind: bootstrapPrepare, origin: b.round.origin})
 		}
 	}
-	if b.isPromised() { // any founder may answer: the asker may be lost
+	if b.isPromised() { // any node that has the outcome may answer: the coordinator may be lost
 		others := slices.DeleteFunc(b.core.disks.present(), func(a shard.Address) bool { return a == b.coordinator })
 		for _, to := range append(others, b.coordinator) {
 			b.send(to, bootstrapMessage{kind: bootstrapPromise, origin: b.origin, other: b.coordinator.Disc, isVolatile: b.isVolatile})
@@ -180,7 +189,7 @@ func (b *bootstrapper) receive(from shard.Address, n *bootstrapMessage) {
 	}
 }
 
-// handlePrepare answers a node that asks for a promise.
+// handlePrepare promises the disk to a coordinator if it is free, and refuses otherwise.
 func (b *bootstrapper) handlePrepare(from shard.Address, origin uint64) {
 	switch {
 	case b.origin == origin:
@@ -195,6 +204,7 @@ func (b *bootstrapper) handlePrepare(from shard.Address, origin uint64) {
 	}
 }
 
+// commit ends a round in which every node has promised.
 func (b *bootstrapper) commit() {
 	configs, err := b.round.initialConfigs(b.core.host.Now.Wall)
 	if err != nil {
@@ -205,6 +215,7 @@ func (b *bootstrapper) commit() {
 	b.core.emit(Bootstrapped, nil)
 }
 
+// createReplicas durably records the outcome of the bootstrap and creates the local replicas.
 func (b *bootstrapper) createReplicas(origin uint64, configs []shard.InitialConfig) {
 	b.configs = configs
 	b.bind(origin, shard.Address{})
@@ -212,8 +223,9 @@ func (b *bootstrapper) createReplicas(origin uint64, configs []shard.InitialConf
 		if !isKnown(ch.Group.Shard) {
 			continue
 		}
-		if g := b.core.group(ch.Group.Shard); g.status().ID == 0 { // else a snapshot was quicker
-			// A disc that has taken the place of the one that promised has no seat, and waits for one.
+		if g := b.core.group(ch.Group.Shard); g.status().ID == 0 { // otherwise a snapshot arrived first
+			// If this disk replaced the one that promised, it has no seat and waits to be given
+			// one.
 			g.replica, _ = shard.Bootstrap(&b.core.host, ch)
 		}
 	}
@@ -246,7 +258,8 @@ func (b *bootstrapper) reply(which func(waiter) bool, err error) {
 	}
 }
 
-// send greets as well: the other may not know this start yet.
+// send precedes the message with a greeting, because the receiver may not know this incarnation yet
+// and would drop the frame.
 func (b *bootstrapper) send(to shard.Address, n bootstrapMessage) {
 	b.core.outbox.add(to, LaneQuick, b.core.greeting())
 	b.core.outbox.add(to, LaneQuick, &part{kind: bootstrapPart, bootstrap: &n})

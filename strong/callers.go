@@ -6,28 +6,30 @@ import (
 	"time"
 )
 
-// caller is what a goroutine needs to wait for a reply. It serves one call after the other.
+// caller holds what a goroutine needs to wait for a reply. Callers are pooled and reused.
 type caller struct {
 	replied chan Reply
 	timer   *time.Timer
-	// batch is the one whose host the caller is, or nil.
+	// batch is the read batch on whose behalf the call is made, or nil.
 	batch *readBatch
 }
 
-// callers are those who wait for a node's replies. It is safe for concurrent use.
+// callers routes the event loop's replies to the goroutines that wait for them. It is safe for
+// concurrent use.
 type callers struct {
 	idle sync.Pool
-	// resuming counts those who have a reply and have not run since; resumed is told when none is left.
+	// resuming counts the goroutines that have been sent a reply but have not run yet. resumed is
+	// signalled when the count drops to zero; see Node.awaitResumed.
 	resuming atomic.Int64
 	resumed  chan struct{}
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	lastID uint64
-	// waiting is by the ID of the call. Whoever removes one decides how the call ends.
+	// waiting is keyed by call ID. Whoever removes an entry decides which reply the call gets.
 	waiting map[uint64]*caller
 }
 
-// register returns the ID for a call, and a caller that is sent exactly one reply.
+// register returns a new call ID and a caller that will be sent exactly one reply.
 func (cs *callers) register(timeout time.Duration, p *readBatch) (uint64, *caller) {
 	c, ok := cs.idle.Get().(*caller)
 	if ok {
@@ -43,7 +45,7 @@ func (cs *callers) register(timeout time.Duration, p *readBatch) (uint64, *calle
 	return cs.lastID, c
 }
 
-// recycle takes a caller back whose reply was received.
+// recycle returns a caller to the pool after its reply has been received.
 func (cs *callers) recycle(c *caller) {
 	c.timer.Stop()
 	c.batch = nil
@@ -51,7 +53,7 @@ func (cs *callers) recycle(c *caller) {
 	cs.resume()
 }
 
-// resume is told that somebody runs who has a reply.
+// resume records that a goroutine that was sent a reply is running again.
 func (cs *callers) resume() {
 	if cs.resuming.Add(-1) == 0 {
 		select {
@@ -61,7 +63,7 @@ func (cs *callers) resume() {
 	}
 }
 
-// reply ends a call, unless another reply has.
+// reply delivers r to its caller. If the call already has a reply, r is discarded.
 func (cs *callers) reply(r Reply) {
 	cs.mu.Lock()
 	c := cs.waiting[r.ID]

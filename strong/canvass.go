@@ -8,21 +8,22 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// MaxVoters bounds the voters of a group.
+// MaxVoters is the largest number of voters in a group.
 const MaxVoters = 5
 
-// ErrNoDisk refuses a birth among several nodes of which none could vote.
+// ErrNoDisk means that several nodes tried to bootstrap, but none has a data directory, so none can
+// vote.
 var ErrNoDisk = errors.New("no member has --data, which one of several needs to vote: start them with --data, each with a directory of its own")
 
-// VotersOf returns how many of so many nodes vote: one, three or five.
+// VotersOf returns the number of voters for a given number of nodes: one, three or five.
 func VotersOf(nodes int) int { return min(MaxVoters, (nodes-1)/2*2+1) }
 
-// bootstrapRound is one attempt to collect the promises for a birth.
+// bootstrapRound is one attempt by a coordinator to collect promises.
 type bootstrapRound struct {
 	origin  uint64
 	rules   shard.Rules
 	missing []string
-	// durable and volatile are those who have promised, by their kind of store.
+	// durable and volatile are the nodes that have promised, with and without a data directory.
 	durable, volatile []shard.Address
 }
 
@@ -44,7 +45,8 @@ func (c *bootstrapRound) addPromise(from shard.Address, isVolatile bool) {
 	}
 }
 
-// initialConfigs seats all who have promised. One, three or five of them vote.
+// initialConfigs returns the configurations of the meta and data groups. Every node that has
+// promised gets a seat, and one, three or five of them vote.
 func (c *bootstrapRound) initialConfigs(now shard.Time) ([]shard.InitialConfig, error) {
 	if len(c.durable) == 0 && len(c.volatile) > 1 {
 		return nil, ErrNoDisk
@@ -63,7 +65,8 @@ func (c *bootstrapRound) initialConfigs(now shard.Time) ([]shard.InitialConfig, 
 	return []shard.InitialConfig{meta, data}, meta.Validate()
 }
 
-// firstVersion is the Unix time in microseconds. No group commits a million transactions a second, so a new
-// group starts above the versions of its predecessors, and their ETags match none of its keys. The bound
-// keeps versions below 2^53, which JSON carries exactly, even if the clock is centuries ahead.
+// firstVersion returns the version at which a new group starts: the Unix time in microseconds. No
+// group commits a million transactions a second, so a new group starts above the versions of its
+// predecessors, and their ETags match none of its keys. The cap keeps versions below 2^53, which
+// JSON represents exactly, even if the clock is centuries ahead.
 func firstVersion(now shard.Time) shard.Version { return min(shard.Version(now/1000), 7<<50) }

@@ -10,22 +10,24 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// Caller is a node as its clients see it.
+// Caller is what a Client needs from a node. [Node] implements it, and so do simulated nodes.
 type Caller interface {
-	// Call waits for the reply. It chooses the ID.
+	// Call assigns the call an ID, submits it and waits for the reply.
 	Call(ctx context.Context, call Call) Reply
 	// Now reads a monotonic clock.
 	Now() time.Duration
 }
 
-// Client asks one shard at one node. Its methods end with their context, and after DefaultTimeout if
-// that has no deadline. They are safe for concurrent use if the Caller is.
+// Client reads and writes one shard through one node. Its methods return when their context is
+// done, or after DefaultTimeout if the context has no deadline. They are safe for concurrent use if
+// the Caller is.
 type Client struct {
 	Node  Caller
 	Shard shard.ID
 }
 
-// View returns the shard at one version, to be closed, and how stale that is at most.
+// View returns a snapshot of the shard and an upper bound on its staleness. The caller must close
+// the view.
 func (c Client) View(ctx context.Context, r Read) (*shard.View, time.Duration, error) {
 	timeout := timeoutOf(ctx)
 	if timeout <= 0 {
@@ -35,17 +37,21 @@ func (c Client) View(ctx context.Context, r Read) (*shard.View, time.Duration, e
 	return reply.View, reply.Staleness, reply.Err
 }
 
-// Write applies writes, which are in the order of their keys, and returns their version. The error is
-// kv.ErrConflict unless all conditions hold. It waits for marks that are in its way.
+// Write atomically applies writes, which must be sorted by key, and returns their version. It
+// returns kv.ErrConflict if any condition is not met. If another transaction has locked a key,
+// Write waits for it.
 func (c Client) Write(ctx context.Context, conditions []shard.Read, writes ...shard.Write) (shard.Version, error) {
 	return c.newOperation(ctx).write(ctx, conditions, writes)
 }
 
-// WriteByGuess is Write for one write and one condition, which a function makes of this node's copy as it is; see
-// [TxOptions]. It is not done, and has written nothing, if that copy is old, the function declines, or the condition fails.
+// WriteByGuess is the optimistic fast path for a single conditional write; see [TxOptions.Guess].
+// prepare derives the condition and the write from the local replica, without a quorum check.
+//
+// If the replica is too stale, prepare returns false or the condition fails, then nothing has been
+// written and isDone is false. The caller should fall back to a transaction.
 func (c Client) WriteByGuess(ctx context.Context, prepare func(*shard.View) (shard.Read, shard.Write, bool)) (_ shard.Version, isDone bool, _ error) {
 	e := c.newOperation(ctx)
-	view, _ := e.recentView(ctx) // the transaction that follows meets the error too, if it matters
+	view, _ := e.recentView(ctx) // if the error matters, the fallback will report it
 	if view == nil {
 		return 0, false, nil
 	}
@@ -73,9 +79,10 @@ func (e *operation) write(ctx context.Context, conditions []shard.Read, writes [
 	}
 }
 
-// Changes waits until this node's copy is beyond a version, visits what has changed since, and returns
-// the version to go on from, here or at any other node. If nothing changes in time that is the same.
-// The error is a *shard.CompactedError when the change log begins later.
+// Changes waits until the local replica is past the version after, visits the changes since then,
+// and returns the version to resume from, on this or any other node. If nothing changes before the
+// timeout, it returns after. The error is a *shard.CompactedError if the change log no longer
+// reaches back that far.
 func (c Client) Changes(ctx context.Context, after shard.Version, visit func(shard.Entry)) (shard.Version, error) {
 	view, _, err := c.View(ctx, Read{Local: true, AtLeast: after + 1})
 	if errors.Is(err, kv.ErrNoQuorum) {
@@ -95,30 +102,32 @@ func (c Client) Changes(ctx context.Context, after shard.Version, visit func(sha
 	return view.Version(), nil
 }
 
-// Reseat says who the members are to be, and leaves it to the leader to get there. The error is
-// kv.ErrConflict if the roster has another epoch by now.
+// Reseat sets the desired membership of the group. The leader then makes the necessary Raft
+// configuration changes in the background. The error is kv.ErrConflict if the configuration's epoch
+// is no longer s.Epoch.
 func (c Client) Reseat(ctx context.Context, s shard.Seating) error {
 	return c.newOperation(ctx).request(ctx, shard.Request{Verb: shard.Reseat, Seating: s})
 }
 
-// Discard lets the replicas remove a table's values from the change log, no sooner than 15 seconds from
-// now. The table must never be written again. It needs a group whose views report AllowsDiscard.
+// Discard lets the replicas remove a table's values from the change log, at the earliest 15 seconds
+// from now. The table must never be written again. The group's views must report AllowsDiscard.
 func (c Client) Discard(ctx context.Context, t shard.Table) error {
 	return c.newOperation(ctx).request(ctx, shard.Request{Verb: shard.Discard, Table: t})
 }
 
-// operation is the calls that one method of a client makes. They share a deadline and an age.
+// operation is the state shared by the calls that one Client method makes: a deadline, and the age
+// under which they compete for locks.
 type operation struct {
 	Client
 	deadline time.Duration
 	owner    shard.Age
-	// last is the answer to the last request; the zero value if it got none.
+	// last is the answer to the latest request, or the zero value if it got none.
 	last shard.Answer
-	// time is about the shard's when the last view was taken.
+	// time estimates the shard's time when the latest view was taken.
 	time shard.Time
 }
 
-// maxTimeout bounds an errand, and with that its marks.
+// maxTimeout bounds the duration of an operation, and thus of its locks.
 const maxTimeout = 24 * time.Hour
 
 func (c Client) newOperation(ctx context.Context) *operation {
@@ -145,7 +154,7 @@ func (e *operation) call(ctx context.Context, call Call) Reply {
 	return reply
 }
 
-// request returns nil if the verdict is Done.
+// request submits r and turns its verdict into an error, which is nil for Done.
 func (e *operation) request(ctx context.Context, r shard.Request) error {
 	r.Owner = e.owner
 	reply := e.call(ctx, Call{Request: &r})
@@ -162,7 +171,8 @@ func (e *operation) request(ctx context.Context, r shard.Request) error {
 	return reply.Err
 }
 
-// awaitUnlock waits until the marks are gone that blocked the last request, if any did.
+// awaitUnlock waits until the transaction that blocked the latest request, if any, has released its
+// locks.
 func (e *operation) awaitUnlock(ctx context.Context) error {
 	if e.last.Blocker == 0 {
 		return nil
@@ -171,7 +181,7 @@ func (e *operation) awaitUnlock(ctx context.Context) error {
 	switch {
 	case reply.Err == nil:
 		reply.View.Close()
-	case errors.Is(reply.Err, kv.ErrNoQuorum): // the time is up
+	case errors.Is(reply.Err, kv.ErrNoQuorum): // the wait timed out
 		return errors.Join(ErrLocked, ctx.Err())
 	}
 	return reply.Err

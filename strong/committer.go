@@ -9,11 +9,12 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// committer makes the attempts of one queue; see queue.go. One goroutine uses it at a time.
+// committer makes the commit attempts of one queue. Only one goroutine uses it at a time.
 type committer struct {
 	queues *Queues
 	queue  *queue
-	// transaction keeps the age and the marks from one attempt to the next, until a series has its answer.
+	// transaction carries the age and the locks from one attempt to the next, until a series is
+	// decided.
 	transaction
 	conflicts int
 }
@@ -28,7 +29,8 @@ func (m *committer) reset() {
 	m.transaction, m.conflicts = transaction{operation: &operation{Client: m.queues.client}, isOptimistic: true}, 0
 }
 
-// begin works on the goroutine of the first call while that is alone, and then leaves the rest to a new one.
+// begin works on the first call's goroutine for as long as that call is alone in the queue. It then
+// hands the remaining work to a new goroutine.
 func (m *committer) begin(ctx context.Context, first *queuedCall) {
 	calls := m.queues.front(m.queue)
 	for ; len(calls) == 1 && calls[0] == first; calls = m.queues.front(m.queue) {
@@ -50,8 +52,8 @@ func (m *committer) begin(ctx context.Context, first *queuedCall) {
 	})
 }
 
-// step waits for the marks that have blocked the last attempt, or else makes the next. It takes as long
-// as the most patient of the calls allows.
+// step waits for the locks that blocked the previous attempt, or else makes the next attempt. It
+// runs until the latest deadline among the calls.
 func (m *committer) step(ctx context.Context, calls []*queuedCall) {
 	m.deadline = 0
 	for _, c := range calls {
@@ -74,7 +76,8 @@ func (m *committer) step(ctx context.Context, calls []*queuedCall) {
 	}
 }
 
-// attempt runs calls and commits them. Its error is for all of them, and says that none was run.
+// attempt runs the calls and commits them. An error applies to all of them and means that none was
+// run.
 func (m *committer) attempt(ctx context.Context, calls []*queuedCall) error {
 	isLinearizable := !m.isOptimistic && m.last.Verdict == 0
 	view, err := m.view(ctx)
@@ -82,7 +85,7 @@ func (m *committer) attempt(ctx context.Context, calls []*queuedCall) error {
 		return err
 	}
 	if m.isOptimistic = false; err != nil {
-		return nil //nolint:nilerr // the linearizable read that follows meets the error too, if it matters
+		return nil //nolint:nilerr // if the error matters, the linearizable read that follows will report it
 	}
 	s := series{view: view, now: m.time}
 	calls = m.run(&s, calls)
@@ -96,14 +99,14 @@ func (m *committer) attempt(ctx context.Context, calls []*queuedCall) error {
 			c.version = commit.At
 		}
 		m.finish(ctx, calls, nil)
-	default: // nothing would confirm what they have read
+	default: // no commit would validate their reads, so retry with a linearizable view
 		m.last = shard.Answer{}
 		withdraw(calls)
 	}
 	return nil
 }
 
-// run adds as many calls to a series as it takes, and returns those.
+// run adds calls to the series until it is full, and returns the calls that were added.
 func (m *committer) run(s *series, calls []*queuedCall) (added []*queuedCall) {
 	began := m.Node.Now()
 	for _, c := range calls {
@@ -151,7 +154,7 @@ func (m *committer) fail(ctx context.Context, calls []*queuedCall, err error) {
 	m.finish(ctx, calls, lastFailure)
 }
 
-// finish answers calls, and lets the next ones begin as a new transaction.
+// finish answers the calls and resets the committer, so that the next ones start a new transaction.
 func (m *committer) finish(ctx context.Context, calls []*queuedCall, lastFailure error) {
 	m.queues.answer(m.queue, calls, lastFailure)
 	m.release(ctx)

@@ -13,32 +13,35 @@ import (
 )
 
 const (
-	// stallTicks is how long a write may take before the node keeps out of its groups.
+	// stallTicks is how long a disk write may take before the node withdraws from its groups.
 	stallTicks = 2 * shard.ElectionTicks
-	// greetTicks is how often nodes greet each other.
+	// greetTicks is the interval between greetings.
 	greetTicks = 2
-	// flushTicks is how often the state is written. A crash loses nothing by that: the log has it all.
+	// flushTicks is the interval at which the state machine's changes are written to disk. A crash
+	// in between loses nothing, because they are replayed from the Raft log.
 	flushTicks = 20
 )
 
-// Config says what a node is.
+// Config configures a node.
 type Config struct {
-	// Name is where the others send frames. It stays the same from start to start.
+	// Name is the address to which other nodes send frames. It must stay the same across restarts.
 	Name string
-	// IsVolatile says that the store ends with the process. Such a node votes in no group that it
-	// founds with others.
+	// IsVolatile says that the store is lost when the process exits. Such a node does not become a
+	// voter when it bootstraps together with others.
 	IsVolatile bool
-	// MaxPendingBytes bounds the calls that wait; 0 means 64 MiB. Beyond it they get kv.ErrOverloaded.
+	// MaxPendingBytes bounds the total size of unanswered calls; 0 means 64 MiB. Further calls fail
+	// with kv.ErrOverloaded.
 	MaxPendingBytes int
 	Tuning          shard.Tuning
-	// Release is the highest that the node says it understands; 0 means shard.LatestRelease. Others are for tests.
+	// Release is the highest feature level that the node claims to understand; 0 means
+	// shard.LatestRelease. Other values are for tests.
 	Release uint64
-	// Rand must give other numbers at each start; nil means a source with a random seed.
+	// Rand must yield a different sequence on each start; nil means a randomly seeded source.
 	Rand *rand.Rand
 }
 
-// Core is all groups of a node. It reads its store, and leaves all else to whoever calls Step. It is
-// not safe for concurrent use.
+// Core is the deterministic part of a node, covering all its Raft groups. It reads from its store,
+// and leaves writing, sending and timers to the caller of Step. It is not safe for concurrent use.
 type Core struct {
 	host      shard.Host
 	disks     diskTracker
@@ -46,15 +49,16 @@ type Core struct {
 	admission admission
 	bootstrap bootstrapper
 	groups    []*group
-	// arrival is the frame that was read last; its memory serves the next.
+	// arrival is the most recently decoded frame. Its memory is reused for the next one.
 	arrival frame
-	// ticks counts all ticks, and busyTicks those since the write that is under way began.
+	// ticks counts all ticks, and busyTicks those since the disk write in flight began.
 	ticks, busyTicks int
 	mustGreet        bool
 	err              error
 }
 
-// NewCore starts a node from what its store has. The monotonic time of its steps counts from here.
+// NewCore loads a node's state from its store. The monotonic time passed to Step must count from
+// this call.
 func NewCore(cfg Config, s store.Store) (*Core, error) {
 	if cfg.Name == "" || min(cfg.MaxPendingBytes, cfg.Tuning.ChunkBytes, cfg.Tuning.CacheBytes, cfg.Tuning.LogBytes, cfg.Tuning.SnapshotBytesPerSecond) < 0 || cfg.Tuning.KeepLog < 0 {
 		return nil, errors.New("start consistent tables: give a Name, and no negative MaxPendingBytes or Tuning")
@@ -79,7 +83,8 @@ func NewCore(cfg Config, s store.Store) (*Core, error) {
 	return c, nil
 }
 
-// Step takes what has happened. The more inputs come at once, the more they share entries, frames and syncs.
+// Step processes inputs and returns the effects that the caller must carry out. Inputs that are
+// passed together share log entries, frames and disk syncs.
 func (c *Core) Step(now shard.Now, inputs ...Input) Effects {
 	c.host.Now = now
 	for _, in := range inputs {
@@ -96,26 +101,26 @@ func (c *Core) Step(now shard.Now, inputs ...Input) Effects {
 	return e
 }
 
-// Close ends the core, and returns the replies to the calls that were waiting.
+// Close stops the core and returns the replies to the calls that were still waiting.
 func (c *Core) Close() []Reply {
 	c.stop(kv.ErrClosed)
 	return c.Step(c.host.Now).Replies
 }
 
-// Status is where a node stands.
+// Status describes a node and its replicas.
 type Status struct {
 	Address shard.Address
-	// Origin is that of the groups to which the node belongs, or has promised to; else 0.
+	// Origin identifies the groups that the node belongs to or has promised to join, or is 0.
 	Origin   uint64
 	Standing GenerationStatus
-	// Starts says for each disc that the node knows, its own too, how often it was started.
+	// Starts maps each known disk, including the node's own, to the number of times it was started.
 	Starts map[uint64]uint64
 	Shards map[shard.ID]shard.Status
-	// Err is why the node has stopped.
+	// Err is the reason why the node has stopped, or nil.
 	Err error
 }
 
-// Status returns where the node stands.
+// Status returns the node's current status.
 func (c *Core) Status() Status {
 	s := Status{Address: c.host.Address, Origin: c.bootstrap.origin, Standing: c.bootstrap.status, Starts: c.disks.counts(), Shards: map[shard.ID]shard.Status{}, Err: c.err}
 	for _, g := range c.groups {
@@ -126,8 +131,8 @@ func (c *Core) Status() Status {
 	return s
 }
 
-// IsNeeded reports whether others might have to wait for an election if the node ended now: it
-// leads, or they may need its vote.
+// IsNeeded reports whether stopping the node now could make others wait for an election: it leads a
+// group, or a group has no leader and may need its vote.
 func (c *Core) IsNeeded() bool {
 	return slices.ContainsFunc(c.groups, func(g *group) bool {
 		s := g.status()
@@ -194,8 +199,9 @@ func (x Cancel) applyTo(c *Core) { c.abandon(func(w waiter) bool { return w.id =
 
 func (Leave) applyTo(c *Core) { c.host.IsLeaving = true }
 
-// isActive reports whether the node speaks and listens. It does not before its start is on disc, nor
-// while its disc hangs or its groups are over: then it must neither lead, stand nor vote.
+// isActive reports whether the node exchanges messages with its peers. It does not until this
+// incarnation is recorded on disk, while its disk is stalled, or once its disk is known to be a
+// copy or its groups are superseded. An inactive node must not lead, campaign or vote.
 func (c *Core) isActive() bool {
 	return c.err == nil && !c.disks.own.isCopy && c.bootstrap.status == Current && c.busyTicks < stallTicks && c.host.Disc.IsWritten(c.disks.started)
 }
@@ -220,10 +226,10 @@ func (c *Core) advance() {
 	}
 }
 
-// isKnown reports whether a cluster has such a shard. The node keeps nothing for any other.
+// isKnown reports whether id is one of the cluster's shards. The node keeps no state for other IDs.
 func isKnown(id shard.ID) bool { return id == Meta || id == Data }
 
-// group returns the group of a known shard, of which the node need not have a replica.
+// group returns the group of a known shard, creating it if necessary. It may have no local replica.
 func (c *Core) group(id shard.ID) *group {
 	i, ok := slices.BinarySearchFunc(c.groups, id, func(g *group, id shard.ID) int { return cmp.Compare(g.id, id) })
 	if !ok {
@@ -232,7 +238,7 @@ func (c *Core) group(id shard.ID) *group {
 	return c.groups[i]
 }
 
-// abandon ends some calls, for a cause or else because their time is up.
+// abandon fails the selected calls with cause, or with a timeout error if cause is nil.
 func (c *Core) abandon(which func(waiter) bool, cause error) {
 	c.bootstrap.abandon(which, cause)
 	for _, g := range c.groups {
@@ -260,5 +266,5 @@ func (c *Core) emit(kind shard.EventKind, err error) {
 	c.host.Events = append(c.host.Events, shard.Event{Kind: kind, Err: err})
 }
 
-// randomID returns a random number that is not 0.
+// randomID returns a random nonzero number.
 func randomID(r *rand.Rand) uint64 { return 1 + r.Uint64N(1<<63-1) }

@@ -8,10 +8,11 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// callBytes is what a call counts for beside its keys and values.
+// callBytes is the fixed overhead charged for each call, in addition to its keys and values.
 const callBytes = 512
 
-// waiter is a call that has no reply yet. With id 0 it is the node's own, and gets none.
+// waiter is a call that has not been answered yet. ID 0 marks an internal call, which gets no
+// reply.
 type waiter struct {
 	id       uint64
 	deadline time.Duration
@@ -20,13 +21,14 @@ type waiter struct {
 
 func allWaiters(waiter) bool { return true }
 
-// admission admits calls while there is room, and gathers their replies.
+// admission bounds the memory held by waiting calls, and collects the replies of a step.
 type admission struct {
 	freeBytes int
 	replies   []Reply
 }
 
-// admit returns the waiter to reply to, also with an error.
+// admit charges a call against the limit. Even on error it returns a waiter, which must be passed
+// to reply to release the charge.
 func (d *admission) admit(call Call, now time.Duration) (w waiter, err error) {
 	w = waiter{call.ID, now + min(cmp.Or(call.Timeout, DefaultTimeout), math.MaxInt64-now), callBytes}
 	if call.Request != nil {

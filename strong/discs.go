@@ -10,53 +10,53 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// The node's own rows in the store.
+// The keys of the node's own rows in the store.
 const (
 	disksRow     = "nd"
 	bootstrapRow = "nb"
 )
 
 const (
-	// maxRecentStarts is how many of its last starts a disc remembers.
+	// maxRecentStarts is how many of its latest starts a disk remembers.
 	maxRecentStarts = 8
-	// presenceTimeout is how long a node is greeted after it has spoken.
+	// presenceTimeout is how long a peer counts as present, and is greeted, after its last frame.
 	presenceTimeout = 2 * time.Second
 )
 
-// incarnation names a start: the disc, how often that was started, and a random number.
+// incarnation identifies one start of a node: its disk, how often that disk has been started, and a
+// random number drawn for this start.
 type incarnation struct{ disk, count, start uint64 }
 
 func (s *incarnation) code(c *codec.Coder) { c.Numbers(&s.disk, &s.count, &s.start) }
 
-// diskTracker knows the node's own disc, and the latest start of each other one. So it finds out a copy
-// that was made before that start. One that was made during it looks like the disc after a crash,
-// unless a leader still knows which entries it has confirmed.
+// diskTracker remembers the identity of the local disk and the latest incarnation of every other
+// disk, in order to detect copies.
 type diskTracker struct {
 	host *shard.Host
 	own  struct {
 		disk, count  uint64
-		recentStarts []uint64 // the random numbers of the last starts, this one first
+		recentStarts []uint64 // the random numbers of the latest starts, newest first
 		isCopy       bool
 	}
 	peers []peer
-	// started is written when this start is on disc, and condemned when isCopy is.
+	// started is written once this incarnation is durable, and markedAsCopy once isCopy is.
 	started, markedAsCopy store.Ticket
 }
 
 type peer struct {
 	incarnation
-	node  string // empty until it speaks
+	node  string // empty until a frame arrives from it
 	heard time.Duration
 }
 
-// peerStatus is what to make of a frame's sender.
+// peerStatus classifies the incarnation that sent a frame.
 type peerStatus int
 
 const (
 	peerKnown      peerStatus = iota
-	peerRestarted             // a new disc, or a new start that follows from the known one
-	peerUnverified            // a new start that has not greeted yet
-	peerOutdated              // an earlier start, or a copy
+	peerRestarted             // a new disk, or a valid successor of the known incarnation
+	peerUnverified            // a new incarnation that has not sent a greeting yet
+	peerOutdated              // an earlier incarnation, or a copy
 )
 
 func (d *diskTracker) code(c *codec.Coder) {
@@ -87,10 +87,11 @@ func (d *diskTracker) incarnation() incarnation {
 	return incarnation{d.own.disk, d.own.count, d.host.Start}
 }
 
+// observe classifies the sender of a frame, and records its incarnation if that is valid.
 func (d *diskTracker) observe(from shard.Address, s incarnation, recentStarts []uint64) peerStatus {
 	met := peer{s, from.Node, d.host.Now.Mono}
 	switch i := slices.IndexFunc(d.peers, func(p peer) bool { return p.disk == s.disk }); {
-	case s.disk == d.own.disk: // the others decide which of the two is the copy
+	case s.disk == d.own.disk: // the other nodes decide which of the two is the copy
 		return peerUnverified
 	case i < 0:
 		d.peers = append(d.peers, met)
@@ -108,14 +109,15 @@ func (d *diskTracker) observe(from shard.Address, s incarnation, recentStarts []
 	return peerRestarted
 }
 
-// follows reports whether the start may have come after a known one on the same disc. The count
-// alone would pass a copy that was started often enough.
+// follows reports whether s can be a later start of the same disk as known. Comparing the counts
+// alone would accept a copy that has been restarted often enough.
 func (s *incarnation) follows(known incarnation, recentStarts []uint64) bool {
 	back := s.count - known.count
 	return s.count > known.count && (back >= uint64(len(recentStarts)) || recentStarts[back] == known.start)
 }
 
-// markAsCopy writes down that the disc is a copy, so that no number of restarts makes it pass.
+// markAsCopy durably records that the local disk is a copy, so that further restarts cannot make it
+// pass as the original.
 func (d *diskTracker) markAsCopy() {
 	d.own.isCopy = true
 	d.markedAsCopy = d.save()
@@ -145,7 +147,7 @@ func saveRow(disk *store.Buffer, key string, fields func(*codec.Coder)) store.Ti
 	return disk.Sync()
 }
 
-// loadRow leaves the fields as they are if the row is not there.
+// loadRow decodes a row. If the row does not exist, the fields are left unchanged.
 func loadRow(disk *store.Buffer, key string, fields func(*codec.Coder)) error {
 	row, err := disk.Get(key)
 	if row != nil {

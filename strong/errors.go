@@ -7,10 +7,10 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// Errors of calls, beside those of packages kv and shard. After any but ErrOutcomeUnknown a write
-// is not applied, and never will be.
+// Errors returned by calls, in addition to those of packages kv and shard. After any error other
+// than ErrOutcomeUnknown, the write has not been applied and never will be.
 var (
-	// ErrOutcomeUnknown comes as an *OutcomeUnknownError.
+	// ErrOutcomeUnknown means that a write may or may not be applied; see [OutcomeUnknownError].
 	ErrOutcomeUnknown  = kv.ErrOutcomeUnknown
 	ErrLocked          = kv.ErrLocked
 	ErrNoReplica       = errors.New("this node has no copy of the consistent tables: ask another one")
@@ -18,18 +18,19 @@ var (
 	ErrTxOver          = errors.New("the transaction is over: use it only inside its function")
 )
 
-// Errors about recoveries.
+// Errors related to recovery.
 var (
 	ErrHasMajority = fmt.Errorf("%w: a majority of the voters is there, so nothing is to be recovered", kv.ErrUnsupported)
 	ErrSuperseded  = fmt.Errorf("%w: the others have recovered the consistent tables without this node's copy", kv.ErrTwoGroups)
 )
 
-// ErrCopiedDisk stops a node. Such a disc has forgotten votes and entries that others rely on.
+// ErrCopiedDisk stops a node whose data directory is an old copy. Such a disk has lost votes and
+// log entries that other nodes rely on.
 var ErrCopiedDisk = errors.New("the data directory is an old copy of one that was used since")
 
-// OutcomeUnknownError is about a write that was proposed, and whose end is not known.
+// OutcomeUnknownError reports a write that was proposed, but whose outcome is not known.
 type OutcomeUnknownError struct {
-	// Session and Number name the write. They are 0 if the node could not be asked for them.
+	// Session and Number identify the write. They are 0 if the event loop did not respond in time.
 	Session, Number uint64
 }
 
@@ -38,5 +39,5 @@ func (e *OutcomeUnknownError) Error() string {
 	return fmt.Sprintf("%v (number %d.%d)", ErrOutcomeUnknown, e.Session, e.Number)
 }
 
-// Unwrap makes it an ErrOutcomeUnknown.
+// Unwrap returns ErrOutcomeUnknown.
 func (*OutcomeUnknownError) Unwrap() error { return ErrOutcomeUnknown }

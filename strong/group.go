@@ -8,15 +8,15 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// group is the node's replica of a shard, and the calls that wait for it.
+// group pairs the local replica of a shard with the calls that are waiting on it.
 type group struct {
 	id      shard.ID
 	host    *shard.Host
-	replica *shard.Replica // nil until it is founded, or a snapshot arrives
+	replica *shard.Replica // nil until the group is bootstrapped or a snapshot arrives
 	writes  writes
 	reads   reads
 	watches watches
-	// hasPaused says that the last step has left its calls to this one.
+	// hasPaused says that the previous step put off its proposals and read round until this one.
 	hasPaused bool
 }
 
@@ -29,7 +29,7 @@ func (g *group) status() shard.Status {
 
 func (g *group) isServing() bool { return g.replica != nil && g.replica.IsServing() }
 
-// version is 0 without a state to trust.
+// version returns the replica's version, or 0 if it is not serving.
 func (g *group) version() shard.Version {
 	if !g.isServing() {
 		return 0
@@ -37,7 +37,7 @@ func (g *group) version() shard.Version {
 	return g.replica.Status().Version
 }
 
-// localReply returns what a local read would get. It has no view if that would be an error.
+// localReply returns the reply to a local read. It has no view if that read would fail.
 func (g *group) localReply() Reply {
 	if !g.isServing() || g.host.Disc.Err() != nil {
 		return Reply{}
@@ -57,6 +57,8 @@ func (g *group) tick(isActive bool) {
 	}
 }
 
+// advance lets the replica process its inputs, answers the calls that are complete, and then sends
+// new proposals and read requests.
 func (g *group) advance(isActive bool) {
 	r, now := g.replica, g.host.Now.Mono
 	if r == nil {
@@ -66,7 +68,8 @@ func (g *group) advance(isActive bool) {
 	r.Advance()
 	replies := len(g.reads.admission.replies)
 	s, ok := g.collect()
-	// Those who are answered often ask again at once. Then they share a round with those who wait.
+	// Clients that have just been answered often call again at once. Pausing for one step lets
+	// those calls share a round with the ones already waiting.
 	if g.hasPaused = !g.hasPaused && len(g.reads.admission.replies) > replies && g.needsRound(); g.hasPaused {
 		g.host.WakeAt(now)
 		return
@@ -76,7 +79,7 @@ func (g *group) advance(isActive bool) {
 		g.writes.send(r, &s, now)
 		hasAsked = g.reads.maybeStartRound(r, s.Reign, now)
 	}
-	if r.Dispatch(); hasAsked { // a lone voter answers at once
+	if r.Dispatch(); hasAsked { // a single voter confirms reads immediately
 		g.collect()
 	}
 }
@@ -85,7 +88,8 @@ func (g *group) needsRound() bool {
 	return len(g.writes.pending) > 0 || slices.ContainsFunc(g.reads.pending, (*read).lacksIndex)
 }
 
-// collect replies to the calls that the replica has got far enough for, unless it has failed.
+// collect answers the calls that the replica can now satisfy. If the replica or the disk has
+// failed, it fails all calls and returns false.
 func (g *group) collect() (shard.Status, bool) {
 	r, s := g.replica, g.replica.Status()
 	if err := cmp.Or(s.Err, g.host.Disc.Err()); err != nil {

@@ -14,30 +14,32 @@ import (
 )
 
 const (
-	// maxInputs is how many inputs wait for the step, and how many frames for each lane.
+	// maxInputs is the capacity of the input queue, and of each lane's queue of outgoing frames.
 	maxInputs = 1024
-	// transferTimeout is how long Close waits for others to take over.
+	// transferTimeout is how long Close waits for leadership to move to other nodes.
 	transferTimeout = time.Second
-	// resumeTimeout is how long the step gives way to callers that it has answered.
+	// resumeTimeout is how long the event loop yields to callers that it has just answered.
 	resumeTimeout = 2 * time.Millisecond
-	// stepTimeout is how long a caller whose time is up waits for the step, which may hang in a read.
+	// stepTimeout is how long a timed-out caller waits for the event loop to say what became of its
+	// call. The loop may be blocked in a disk read.
 	stepTimeout = 500 * time.Millisecond
 )
 
-// Disk is a store that is safe for concurrent use, and can be written.
+// Disk is a writable store that is safe for concurrent use.
 type Disk interface {
 	store.Store
 	Write(b store.Batch) error
 }
 
-// Port carries frames between the nodes, by their names. It may lose them. Send does not keep the payload.
+// Port carries frames between nodes, which are addressed by name. It may lose frames. Send must not
+// retain the payload.
 type Port interface {
 	Send(to string, lane int, payload []byte) error
 	Listen(receive func(from string, lane int, payload []byte))
 }
 
-// Node is a Core at work. One goroutine steps, one writes, and one for each lane sends; Close ends
-// them. It is safe for concurrent use.
+// Node runs a Core in real time. One goroutine runs the event loop, one writes to the disk, and one
+// per lane sends frames; Close stops them all. A Node is safe for concurrent use.
 type Node struct {
 	core   *Core
 	began  time.Time
@@ -58,7 +60,8 @@ type Node struct {
 
 var _ Caller = (*Node)(nil)
 
-// Start starts a node. Report is told its events; it must return soon, and not call the node.
+// Start starts a node. The event loop calls report for each event, so report must return quickly
+// and must not call the node.
 func Start(cfg Config, disk Disk, port Port, report func(shard.Event)) (*Node, error) {
 	core, err := NewCore(cfg, disk)
 	if err != nil {
@@ -73,7 +76,7 @@ func Start(cfg Config, disk Disk, port Port, report func(shard.Event)) (*Node, e
 		n.lanes[lane] = make(chan Frame, maxInputs)
 		n.working.Go(func() {
 			for f := range n.lanes[lane] {
-				_ = port.Send(f.To, f.Lane, f.Payload) // what is lost is sent again
+				_ = port.Send(f.To, f.Lane, f.Payload) // the protocols resend what is lost
 				core.outbox.pool.put(f)
 			}
 		})
@@ -91,7 +94,7 @@ func Start(cfg Config, disk Disk, port Port, report func(shard.Event)) (*Node, e
 // Now implements Caller.
 func (n *Node) Now() time.Duration { return time.Since(n.began) }
 
-// Call implements Caller. When the context is cancelled, its error is added to the reply's.
+// Call implements Caller. If the context is cancelled, its error is joined to that of the reply.
 func (n *Node) Call(ctx context.Context, call Call) Reply {
 	if call.Timeout == 0 {
 		call.Timeout = timeoutOf(ctx)
@@ -114,7 +117,8 @@ func (n *Node) Call(ctx context.Context, call Call) Reply {
 	return n.call(ctx, call, nil)
 }
 
-// readInBatch returns a view for a linearizable read of the data, unless anything goes wrong.
+// readInBatch performs a linearizable read of the data shard as part of a read batch. The reply has
+// no view if anything went wrong.
 func (n *Node) readInBatch(ctx context.Context) Reply {
 	p, isFirst := n.batcher.join()
 	if isFirst {
@@ -123,7 +127,8 @@ func (n *Node) readInBatch(ctx context.Context) Reply {
 	return p.await(ctx, &n.callers)
 }
 
-// call takes a call to the step, for a party if one is given.
+// call submits a call to the event loop and waits for its reply. If p is not nil, the call is made
+// on behalf of that read batch.
 func (n *Node) call(ctx context.Context, call Call, p *readBatch) Reply {
 	var c *caller
 	call.ID, c = n.callers.register(call.Timeout, p)
@@ -140,7 +145,7 @@ func (n *Node) call(ctx context.Context, call Call, p *readBatch) Reply {
 	select {
 	case r := <-c.replied:
 		return r
-	case <-n.ended: // the step has answered all calls that it has seen
+	case <-n.ended: // the event loop has answered every call that it saw
 		return n.finish(c, Reply{ID: call.ID, Err: kv.ErrClosed})
 	case <-ctx.Done():
 	case <-c.timer.C:
@@ -148,7 +153,7 @@ func (n *Node) call(ctx context.Context, call Call, p *readBatch) Reply {
 	return n.cancel(ctx, call, c)
 }
 
-// Status returns where the node stands.
+// Status returns the node's current status.
 func (n *Node) Status(ctx context.Context) (Status, error) {
 	answer := make(statusQuery, 1)
 	n.enqueue(answer, ctx.Done())
@@ -166,8 +171,8 @@ type statusQuery chan Status
 
 func (q statusQuery) applyTo(c *Core) { q <- c.Status() }
 
-// Close hands the node's leaderships over, and ends it. It waits for a write that is under way: close
-// a disc that hangs first.
+// Close transfers the node's leaderships to other nodes and stops it. It waits for a disk write in
+// flight, so close a hung disk first.
 func (n *Node) Close() {
 	n.leave.Do(func() { n.enqueue(Leave{}, nil) })
 	n.working.Wait()
@@ -175,7 +180,7 @@ func (n *Node) Close() {
 
 func (n *Node) submit(ctx context.Context, call Input, c *caller) error {
 	select {
-	case n.inputs <- call: // much cheaper than the choice below
+	case n.inputs <- call: // much cheaper than the full select below
 		return nil
 	default:
 	}
@@ -191,13 +196,15 @@ func (n *Node) submit(ctx context.Context, call Input, c *caller) error {
 	}
 }
 
-// finish ends a call with a reply, unless the step was quicker.
+// finish completes a call with r, unless the event loop has replied first, and returns the reply
+// that won.
 func (n *Node) finish(c *caller, r Reply) Reply {
 	n.callers.reply(r)
 	return <-c.replied
 }
 
-// cancel asks the step whether a call whose time is up was proposed.
+// cancel gives up on a call whose context or timeout has expired. It asks the event loop for the
+// final reply, because only the loop knows whether a write was already proposed.
 func (n *Node) cancel(ctx context.Context, call Call, c *caller) (r Reply) {
 	grace, stop := context.WithTimeout(context.WithoutCancel(ctx), stepTimeout)
 	defer stop()
@@ -225,6 +232,7 @@ func (n *Node) enqueue(in Input, giveUp <-chan struct{}) {
 	}
 }
 
+// run is the event loop.
 func (n *Node) run() {
 	ticker := time.NewTicker(shard.TickInterval)
 	defer ticker.Stop()
@@ -250,7 +258,8 @@ func (n *Node) run() {
 	}
 }
 
-// nextInputs waits for an input, unless the last step wants the next at once, and takes all that are there.
+// nextInputs returns all queued inputs. It blocks for the first one unless the last step asked to
+// be followed immediately.
 func (n *Node) nextInputs(inputs []Input, last *Effects, ticks <-chan time.Time) []Input {
 	now := n.Now()
 	isDue := last.Wake != 0 && last.Wake <= now
@@ -279,7 +288,8 @@ func (n *Node) nextInputs(inputs []Input, last *Effects, ticks <-chan time.Time)
 	return n.takeQueued(inputs)
 }
 
-// awaitResumed lets those who were answered run, so that the next step has their next calls too.
+// awaitResumed yields to the callers that were just answered, so that their next calls can share
+// the next step.
 func (n *Node) awaitResumed(inputs []Input) []Input {
 	for now := n.Now(); n.callers.resuming.Load() > 0; {
 		n.wakeTimer.set(now+resumeTimeout, now)
@@ -306,7 +316,7 @@ func (n *Node) perform(e Effects) {
 	for _, f := range e.Frames {
 		select {
 		case n.lanes[f.Lane] <- f:
-		default: // lost, as in a network that is full
+		default: // the queue is full: drop the frame, as a congested network would
 		}
 	}
 	n.updateCachedView(e.Replies)
@@ -318,7 +328,8 @@ func (n *Node) perform(e Effects) {
 	}
 }
 
-// updateCachedView comes before the replies of a step: who is answered must find its own write in the showcase.
+// updateCachedView refreshes or clears lastView. It must run before the replies of a step are
+// delivered, so that a caller's next optimistic read sees its own write.
 func (n *Node) updateCachedView(replies []Reply) {
 	data, now := n.core.group(Data), n.core.host.Now.Mono
 	if slices.ContainsFunc(replies, func(r Reply) bool { return r.Answer.Verdict != 0 }) {

@@ -24,7 +24,7 @@ import (
 
 const accounts shard.Table = 1
 
-// machine is a node with a real data directory and NATS.
+// machine is a node with a real data directory and a real NATS server.
 type machine struct {
 	strong.Client
 	node  *strong.Node
@@ -32,7 +32,7 @@ type machine struct {
 	stop  func()
 }
 
-// longContext returns a context that is long enough for a loaded machine.
+// longContext returns a context whose timeout is generous enough for a busy machine.
 func longContext(tb testing.TB) context.Context {
 	tb.Helper()
 	ctx, cancel := context.WithTimeout(tb.Context(), 2*time.Minute)
@@ -110,7 +110,7 @@ func TestSingleNodeRestartsGrowsToThreeAndLeaves(t *testing.T) {
 	require.Equal(t, 32, n)
 }
 
-// faultyDisk is a disc in memory whose reads and writes first ask a function.
+// faultyDisk is an in-memory disk with hooks that can delay or fail reads and writes.
 type faultyDisk struct {
 	mu          sync.Mutex
 	memory      *store.Memory
@@ -228,7 +228,7 @@ func TestOptimisticReadSeesLocalWritesAndExpiry(t *testing.T) {
 	})
 }
 
-// BenchmarkWrite has 64 clients write 64 bytes, synced, at three nodes in this process.
+// BenchmarkWrite measures synced 64-byte writes by 64 clients to three nodes in this process.
 func BenchmarkWrite(b *testing.B) {
 	ctx, a := longContext(b), boot(b, "a", b.TempDir())
 	all := []machine{a, boot(b, "b", b.TempDir(), a.route), boot(b, "c", b.TempDir(), a.route)}

@@ -6,33 +6,35 @@ import (
 	"time"
 )
 
-// readBatchTimeout is how long reads wait together. After that each asks by itself, and gets its own error.
+// readBatchTimeout is how long reads wait as a batch. After that each one makes its own call, and
+// so gets its own error.
 const readBatchTimeout = time.Second
 
-// readBatch is linearizable reads of the data that have come before the step has seen the first of them. That one makes
-// the call, and the others are its guests: they cost the step nothing.
+// readBatch groups concurrent linearizable reads so that they share one call to the event loop.
 type readBatch struct {
 	batcher *readBatcher
-	// The door guards guests, which does not change any more once isFinished.
+	// batcher.mu guards numWaiters and isFinished. numWaiters is constant once isFinished is set.
 	numWaiters int
 	isFinished bool
-	// done is closed once reply is set. If that has a view, each guest has a share in it.
+	// done is closed once reply is set. If the reply has a view, each waiter holds a reference to
+	// it.
 	done  chan struct{}
 	reply Reply
 }
 
-// readBatcher leads to the party that still takes guests. It is safe for concurrent use.
+// readBatcher tracks the batch that new reads may still join. It is safe for concurrent use.
 type readBatcher struct {
 	mu   sync.Mutex // guards open
 	open *readBatch
 }
 
-// isBatchable reports whether a call asks what all of a party ask, and has the time.
+// isBatchable reports whether the call is a plain linearizable read of the data shard, with enough
+// time left to retry alone if its batch fails.
 func (call Call) isBatchable() bool {
 	return call.Timeout > 2*readBatchTimeout && call == Call{Shard: Data, Timeout: call.Timeout}
 }
 
-// join returns the open party, which is a new one if the caller is to be its host.
+// join adds a read to the open batch, or opens a new one. The first read must make the call.
 func (d *readBatcher) join() (p *readBatch, isFirst bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -44,7 +46,7 @@ func (d *readBatcher) join() (p *readBatch, isFirst bool) {
 	return d.open, false
 }
 
-// closeToNewReads lets no more guests in.
+// closeToNewReads makes later reads start a new batch.
 func (p *readBatch) closeToNewReads() {
 	p.batcher.mu.Lock()
 	defer p.batcher.mu.Unlock()
@@ -53,19 +55,20 @@ func (p *readBatch) closeToNewReads() {
 	}
 }
 
-// batchCall is the call of a host.
+// batchCall is the call that the first read makes for its batch.
 type batchCall struct {
 	Call
 	batch *readBatch
 }
 
-// applyTo shuts the party first: who comes once the leader is asked may know of a write that the answer lacks.
+// applyTo closes the batch before it starts the read. A read that arrives after the leader has been
+// asked may already know of a write that the answer does not include.
 func (x batchCall) applyTo(c *Core) {
 	x.batch.closeToNewReads()
 	x.Call.applyTo(c)
 }
 
-// finish gives the host's reply to the guests, who count as resuming from then on.
+// finish passes the reply to the waiters, which count as resuming from then on.
 func (p *readBatch) finish(r Reply, cs *callers) {
 	p.closeToNewReads()
 	p.batcher.mu.Lock()
@@ -79,7 +82,8 @@ func (p *readBatch) finish(r Reply, cs *callers) {
 	close(p.done)
 }
 
-// await is what a guest does. The reply has no view if the host has failed, or the context has ended.
+// await blocks a waiter until the batch is finished. The reply has no view if the batch's call
+// failed or the context is done.
 func (p *readBatch) await(ctx context.Context, cs *callers) Reply {
 	select {
 	case <-p.done:
@@ -93,7 +97,8 @@ func (p *readBatch) await(ctx context.Context, cs *callers) Reply {
 	return p.reply
 }
 
-// leave takes a guest off the list, unless it has its share already.
+// leave removes a waiter from the batch. It returns false if it is too late, and the waiter already
+// holds a reference to the view.
 func (p *readBatch) leave() bool {
 	p.batcher.mu.Lock()
 	defer p.batcher.mu.Unlock()

@@ -18,7 +18,7 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// delayedPort is a port at which frames arrive late, or not at all while the delay is negative.
+// delayedPort delays incoming frames, and drops them while the delay is negative.
 type delayedPort struct {
 	strong.Port
 	delay atomic.Int64
@@ -36,7 +36,7 @@ func (d *delayedPort) Listen(receive func(string, int, []byte)) {
 	})
 }
 
-// countingDisk is a disc that knows how many of its views are open.
+// countingDisk counts its open views.
 type countingDisk struct {
 	*faultyDisk
 	views atomic.Int64
@@ -54,7 +54,8 @@ func (c *countingDisk) Freeze() store.Frozen {
 
 func (v countedView) Close() { v.disk.views.Add(-1) }
 
-// leaderAndLearner returns their clients, and the learner's port. All views must be closed when the test ends.
+// leaderAndLearner starts two nodes, and returns their clients and the learner's port. It checks
+// that all views are closed at the end of the test.
 func leaderAndLearner(t *testing.T) (leader, learner strong.Client, port *delayedPort) {
 	t.Helper()
 	network := bus.NewMemory(bus.MemoryConfig{})
@@ -82,14 +83,14 @@ func leaderAndLearner(t *testing.T) (leader, learner strong.Client, port *delaye
 	return leader, learner, port
 }
 
-// outcome is how a read has ended, and when.
+// outcome is the result and the duration of a read.
 type outcome struct {
 	version shard.Version
 	err     error
 	took    time.Duration
 }
 
-// startReads begins many reads at once, and returns what waits for their outcomes.
+// startReads starts many concurrent reads, and returns a function that waits for their outcomes.
 func startReads(ctx context.Context, c strong.Client) func() []outcome {
 	var readers sync.WaitGroup
 	all, began := make([]outcome, 20), time.Now()
@@ -133,7 +134,7 @@ func TestEachBatchedReadObeysItsOwnContext(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		_, learner, port := leaderAndLearner(t)
-		// The outage is shorter or longer than reads wait together.
+		// One outage is shorter than readBatchTimeout, and the other longer.
 		for _, outage := range []time.Duration{300 * time.Millisecond, 7 * time.Second} {
 			port.delay.Store(-1)
 			time.AfterFunc(outage, func() { port.delay.Store(0) })

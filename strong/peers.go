@@ -29,7 +29,7 @@ func (a Arrived) applyTo(c *Core) {
 		return
 	case peerOutdated:
 		if f.recentStarts() != nil && !slices.ContainsFunc(f.parts, func(p part) bool { return p.kind == refusalPart }) {
-			c.outbox.add(from, LaneQuick, c.greeting()) // a copy may not know this start
+			c.outbox.add(from, LaneQuick, c.greeting()) // a copy may not know our incarnation
 			c.outbox.add(from, LaneQuick, &part{kind: refusalPart, refused: f.from.start})
 		}
 		return
@@ -54,7 +54,7 @@ func (c *Core) handlePart(from shard.Address, start uint64, p *part) {
 		}
 		c.maybeSupersede(p.greeting.reports)
 	case refusalPart:
-		if p.refused == c.host.Start { // else it is about a late frame of an earlier start
+		if p.refused == c.host.Start { // otherwise it refers to a delayed frame from an earlier incarnation
 			c.disks.markAsCopy()
 		}
 	case bootstrapPart:
@@ -62,6 +62,7 @@ func (c *Core) handlePart(from shard.Address, start uint64, p *part) {
 	}
 }
 
+// deliver passes a message to its replica. The first snapshot chunk creates the replica.
 func (c *Core) deliver(from shard.Address, m *shard.Message) {
 	if !isKnown(m.Group.Shard) {
 		return
@@ -78,8 +79,8 @@ func (c *Core) deliver(from shard.Address, m *shard.Message) {
 	}
 }
 
-// greet greets the members of all groups, and whoever has spoken lately: a node that has no replica
-// yet knows no members.
+// greet sends a greeting to the members of all groups and to every node heard from recently. The
+// latter matters to a node that has no replica yet, and so knows no members.
 func (c *Core) greet() {
 	c.mustGreet = false
 	all := c.disks.present()

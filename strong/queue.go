@@ -2,19 +2,23 @@ package strong
 
 // Group commit for hot keys.
 //
-// Transactions that read and write the same key conflict, so of those that run at once only one commits,
-// and the others have wasted a round of Raft. Here the calls that name the same keys wait in one queue
-// instead, which has one commit in flight. Each attempt takes the calls that wait, runs them in order on one
-// view, and proposes them as a series (series.go). Between nodes the series compete as transactions do.
+// Transactions that read and write the same key conflict: of those that run concurrently only one
+// commits, and the others have wasted a Raft round trip. Instead, calls that name the same keys
+// wait in one queue, which has at most one commit in flight. Each attempt takes the waiting calls,
+// runs them in order on one view, and proposes them together as a series (series.go). Series from
+// different nodes compete like ordinary transactions.
 //
 // Invariants:
-//   - No call is answered before what it has read is confirmed, also if it fails: by the commit of its series,
-//     or by a linearizable read that began after it came.
-//   - A call that gives up while an attempt has it gets ErrOutcomeUnknown, because later calls have built on
-//     it and the commit continues. At any other time it is not applied, and never will be.
 //
-// While a call is the only one in its queue, its own goroutine makes the attempts. Otherwise a goroutine
-// of the queue does, so that no caller has to stay for the others. That one exits when the queue is empty.
+//   - No call is answered, even with an error, until its reads are validated: either by the commit
+//     of its series, or by a linearizable read that started after the call arrived.
+//   - A call that gives up while it is part of an attempt gets ErrOutcomeUnknown, because later
+//     calls have built on it and the commit continues. A call that gives up at any other time is
+//     never applied.
+//
+// While a call is alone in its queue, its own goroutine makes the attempts. Otherwise the queue
+// starts a goroutine, so that no caller is held up working for the others. That goroutine exits
+// when the queue is empty.
 
 import (
 	"cmp"
@@ -29,26 +33,28 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// maxQueued bounds the calls in all queues of a client. Beyond it they get kv.ErrOverloaded.
+// maxQueued bounds the number of calls in all queues of a client. Further calls fail with
+// kv.ErrOverloaded.
 const maxQueued = 1 << 15
 
 // QueuedCall is a transaction that may share its commit with others.
 type QueuedCall struct {
-	// Queue names the keys that Do uses. Calls with other keys must name another queue, or a lock on one of
-	// their keys would block everybody.
+	// Queue names the keys that Do uses. Calls that use other keys must name another queue, or a
+	// lock on one of their keys would block every call in this one.
 	Queue string
-	// Token, unless it is empty, keeps calls that have the same one out of one series.
+	// Token, if not empty, keeps calls with the same token out of the same series.
 	Token string
-	// Do may get, put and delete. It runs on any goroutine, never after Transact has returned, and must neither
-	// block nor panic. As with [TxOptions.Guess] it may run again and be shown the past. The versions of the
-	// entries that it gets mean nothing until [AbsoluteVersion] has translated them.
+	// Do may get, put and delete. It may run on any goroutine, but never after Transact has
+	// returned, and must not block or panic. As with [TxOptions.Guess], it may run more than once
+	// and may see stale data. The versions of the entries that it reads must be translated by
+	// [AbsoluteVersion] before use.
 	Do func(*Tx) error
 }
 
-// Scheduler starts goroutines and lets them wait. A simulation has its own, in virtual time.
+// Scheduler starts and blocks goroutines. The simulation supplies one that runs in virtual time.
 type Scheduler interface {
 	Go(func())
-	// Await waits until done is closed, the context has ended, or the time is up.
+	// Await blocks until done is closed, the context is done, or the timeout expires.
 	Await(ctx context.Context, done <-chan struct{}, timeout time.Duration)
 }
 
@@ -71,12 +77,12 @@ type Queues struct {
 	client    Client
 	scheduler Scheduler
 
-	mu     sync.Mutex // guards what follows, and the fields of each queue
+	mu     sync.Mutex // guards the fields below, and the fields of each queue
 	byName map[string]*queue
 	queued int
 }
 
-// NewQueues returns empty queues. A nil scheduler means that of Go.
+// NewQueues returns an empty set of queues. A nil scheduler means ordinary goroutines.
 func NewQueues(c Client, s Scheduler) *Queues {
 	if s == nil {
 		s = goScheduler{}
@@ -84,11 +90,12 @@ func NewQueues(c Client, s Scheduler) *Queues {
 	return &Queues{client: c, scheduler: s, byName: map[string]*queue{}}
 }
 
-// queue has the calls without an answer, in the order of their arrival. Once it is empty it stays so.
+// queue holds unanswered calls in order of arrival. A queue that has become empty is never reused.
 type queue struct {
 	name  string
 	calls []*queuedCall
-	// lastFailure is why the last attempt got nowhere, or nil: ErrLocked, or a kv.ErrNoQuorum that says who is missing.
+	// lastFailure is why the last attempt made no progress: ErrLocked, a kv.ErrNoQuorum that names
+	// the missing nodes, or nil.
 	lastFailure error
 	// cancel interrupts the queue's goroutine, if it has one.
 	cancel context.CancelFunc
@@ -97,18 +104,18 @@ type queue struct {
 type queuedCall struct {
 	QueuedCall
 	deadline time.Duration
-	// done is closed once version and err are the answer.
+	// done is closed once version and err are final.
 	done    chan struct{}
 	version shard.Version
 	err     error
 
-	mu sync.Mutex // guards what follows, and is held while Do runs
-	// isInAttempt says that it may yet be committed, whatever its caller does.
+	mu sync.Mutex // guards the fields below, and is held while Do runs
+	// isInAttempt says that the call may still commit, even if its caller gives up.
 	isInAttempt, hasLeft bool
 }
 
-// Transact is [Client.Transact] for a call that waits for its turn. If others were quicker until its time
-// was up, the error is ErrLocked.
+// Transact is like [Client.Transact], but waits in the call's queue. If it times out because other
+// transactions kept winning, the error is ErrLocked.
 func (qs *Queues) Transact(ctx context.Context, call QueuedCall) (shard.Version, error) {
 	timeout := timeoutOf(ctx)
 	if err := ctx.Err(); err != nil || timeout <= 0 {
@@ -131,7 +138,7 @@ func (qs *Queues) Transact(ctx context.Context, call QueuedCall) (shard.Version,
 	return c.version, c.err
 }
 
-// join returns no queue if too many calls wait.
+// join appends a call to its queue. It returns a nil queue if too many calls are waiting.
 func (qs *Queues) join(c *queuedCall) (q *queue, isFirst bool) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
@@ -147,7 +154,7 @@ func (qs *Queues) join(c *queuedCall) (q *queue, isFirst bool) {
 	return q, len(q.calls) == 1
 }
 
-// leave removes a call that gives up, and returns its error.
+// leave removes a call whose caller has given up, and returns the error for that caller.
 func (qs *Queues) leave(ctx context.Context, q *queue, c *queuedCall) error {
 	c.mu.Lock()
 	isInAttempt := c.isInAttempt
@@ -167,10 +174,10 @@ func (qs *Queues) leave(ctx context.Context, q *queue, c *queuedCall) error {
 	return err
 }
 
-// timeoutLocked returns the error of a call that is not applied in time.
+// timeoutLocked returns the error for a call that timed out without being applied.
 func (q *queue) timeoutLocked() error { return cmp.Or(q.lastFailure, kv.ErrNoQuorum) }
 
-// answer ends calls that have their version and error.
+// answer completes calls whose version and error have been set.
 func (qs *Queues) answer(q *queue, calls []*queuedCall, lastFailure error) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
@@ -215,7 +222,7 @@ func (c *queuedCall) isDone() bool {
 	}
 }
 
-// runIn adds the call to a series, unless it has left or finds no room.
+// runIn runs the call as part of a series, unless its caller has given up or the series is full.
 func (c *queuedCall) runIn(s *series) (isAdded, isFull bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -226,7 +233,7 @@ func (c *queuedCall) runIn(s *series) (isAdded, isFull bool) {
 	return c.isInAttempt, !c.isInAttempt
 }
 
-// withdraw notes that the call's attempt will never commit.
+// withdraw records that the attempt containing the call will never commit.
 func (c *queuedCall) withdraw() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

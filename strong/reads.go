@@ -7,17 +7,17 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// refreshInterval is how often a copy that nobody reads linearizably finds out that it is up to date.
+// refreshInterval is how often an idle replica runs a linearizable read of its own, which keeps the
+// reported staleness of local reads low.
 const refreshInterval = time.Second
 
-// reads are the calls that wait for a view of a shard. One round of Raft's ReadIndex is under way at a
-// time, and serves all that came before it was asked.
+// reads holds the calls that are waiting for a view of a shard.
 type reads struct {
 	admission *admission
 	pending   []*read
 	round     uint64
 	asked     attempt
-	// With isConfirmed the copy has all that was answered before fresh.
+	// If isConfirmed is set, the replica has every write that was acknowledged before confirmedAt.
 	isConfirmed            bool
 	confirmedAt, refreshed time.Duration
 }
@@ -26,7 +26,8 @@ type read struct {
 	waiter
 	Read
 	arrived time.Duration
-	// round is the first that may serve it, and index that round's answer or a later one's.
+	// round is the first round that may serve this read. index is the read index from that round or
+	// a later one, or 0 until it is known.
 	round, index uint64
 }
 
@@ -41,7 +42,8 @@ func (rs *reads) refresh(now time.Duration) {
 	}
 }
 
-// maybeStartRound begins a round if one is needed, and reports whether it has.
+// maybeStartRound starts a ReadIndex round if a read needs one and the previous round is answered
+// or presumed lost. It reports whether it did.
 func (rs *reads) maybeStartRound(r *shard.Replica, leadership shard.Leadership, now time.Duration) bool {
 	if answered, _ := r.Confirmed(); answered < rs.round && !rs.asked.isLost(leadership, now) {
 		return false
@@ -56,6 +58,7 @@ func (rs *reads) maybeStartRound(r *shard.Replica, leadership shard.Leadership, 
 
 func (q *read) lacksIndex() bool { return !q.Local && q.index == 0 }
 
+// serve answers the reads whose conditions the replica now meets.
 func (rs *reads) serve(r *shard.Replica, s *shard.Status, now time.Duration) {
 	round, index := r.Confirmed()
 	rs.pending = slices.DeleteFunc(rs.pending, func(q *read) bool {
@@ -88,7 +91,7 @@ func (rs *reads) viewOf(r *shard.Replica, now time.Duration) Reply {
 	return reply
 }
 
-// refuseLocal ends the reads that must not wait.
+// refuseLocal fails the plain local reads, which must never wait.
 func (rs *reads) refuseLocal(cause error) {
 	rs.end(func(q *read) bool { return q.Read == Read{Local: true} }, cause)
 }

@@ -9,35 +9,39 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// Recovery asks a node to go on alone with its replicas, as a new generation of the groups. What only
-// the other members had is gone, and these stop when they hear of it.
+// Recovery asks a node to continue alone from its own replicas, as a new generation of the groups.
+// Writes that only the other members had are lost, and those members stop when they learn of the
+// recovery.
 type Recovery struct {
-	// From is the generation that has lost its majority. The call is refused in any other.
+	// From is the generation that has lost its majority. The call fails if the node is in another
+	// one.
 	From shard.Generation
 }
 
-// StalePeer is a disc that seems to have missed a recovery. It is greeted, and so hears of it.
+// StalePeer reports a disk that seems to have missed a recovery. The core greets it, which tells it
+// of the new generation.
 type StalePeer struct{ shard.Address }
 
 func (s StalePeer) applyTo(c *Core) { c.outbox.add(s.Address, LaneQuick, c.greeting()) }
 
-// Sight tells the core of such a disc.
+// Sight passes a [StalePeer] to the core.
 func (n *Node) Sight(ctx context.Context, a shard.Address) { n.enqueue(StalePeer{a}, ctx.Done()) }
 
-// GenerationStatus is whether a node's replicas still count.
+// GenerationStatus says whether a node's replicas have been superseded by a recovery.
 type GenerationStatus uint8
 
-// The standings. Their numbers are on disc.
+// The generation statuses. Their numbers are stored on disk.
 const (
-	// Current replicas are of the latest generation that the node has heard of.
+	// Current replicas belong to the latest generation that the node knows of.
 	Current GenerationStatus = iota
-	// Obsolete ones are of an earlier generation, and have nothing that the later one has not taken over.
+	// Obsolete replicas belong to an earlier generation, and hold nothing that the later one lacks.
 	Obsolete
-	// Orphaned ones may have more. They serve local reads, so that it can be saved.
+	// Orphaned replicas belong to an earlier generation, and may hold writes that the later one
+	// lacks. They still serve local reads, so that those writes can be exported.
 	Orphaned
 )
 
-// recover founds the next generation of all groups in one batch.
+// recover starts the next generation of both groups, in one atomic batch.
 func (c *Core) recover(request Recovery) error {
 	meta, data := c.group(Meta), c.group(Data)
 	switch {
@@ -49,13 +53,14 @@ func (c *Core) recover(request Recovery) error {
 		return ErrHasMajority
 	}
 	next := request.From.Next(c.host.Rand)
-	meta.replica.DropRest() // a decision that was answered is in effect in the data; another may have been overruled
+	meta.replica.DropRest() // an acknowledged decision has taken effect in the data; any other may have been overruled
 	meta.replica.Refound(next)
 	data.replica.Refound(next)
 	return nil
 }
 
-// maybeSupersede takes the node out of its groups for good if a greeting tells of a later generation.
+// maybeSupersede permanently withdraws the node from its groups if a greeting reports a later
+// generation.
 func (c *Core) maybeSupersede(reports []shard.Report) {
 	i := slices.IndexFunc(reports, func(r shard.Report) bool { return r.Group.Shard == Data })
 	if i < 0 {
@@ -82,7 +87,7 @@ func (c *Core) supersede(s GenerationStatus) {
 	c.emit(LeftBehind, nil)
 }
 
-// refusal is what calls get that need the others.
+// refusal returns the error for calls that need other nodes.
 func (s GenerationStatus) refusal() error {
 	if s == Orphaned {
 		return ErrSuperseded
@@ -90,7 +95,8 @@ func (s GenerationStatus) refusal() error {
 	return fmt.Errorf("%w (it joins the consistent tables anew after their recovery)", kv.ErrNotReady)
 }
 
-// statusAgainst says what a replica is worth beside a later generation that has taken over a log up to somewhere.
+// statusAgainst decides whether the replica is Obsolete or Orphaned, given a later generation that
+// was recovered from a log ending at recoveryPoint.
 func (g *group) statusAgainst(later shard.Generation, recoveryPoint shard.LogPosition) GenerationStatus {
 	switch own := g.status().Reach; {
 	case own.Index == 0, own.Generation == later:

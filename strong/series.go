@@ -10,20 +10,20 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// The limits of a series, beside shard.MaxSeries. They do not apply to its first call.
+// Limits on a series, in addition to shard.MaxSeries. They do not apply to its first call.
 const (
 	maxSeriesBytes = 1 << 20
 	maxSeriesTime  = 10 * time.Millisecond
 )
 
-// relative marks the version of an entry that an earlier call of the same series has written. The other
-// bits say how many calls earlier, since the versions themselves are not known before the commit.
+// relative flags the version of an entry that was written by an earlier call of the same series.
+// Real versions are not known before the commit, so the other bits say how many calls earlier.
 const relative shard.Version = 1 << 63
 
 var errKeysOnly = errors.New("a queued call can neither scan nor lock: use a transaction")
 
-// AbsoluteVersion returns the real version of an entry that a [QueuedCall] has read, given the version of
-// that call. It returns the version of any other entry as it is.
+// AbsoluteVersion returns the real version of an entry that a [QueuedCall] has read, given the
+// version at which that call committed. Versions that are already absolute are returned unchanged.
 func AbsoluteVersion(read, own shard.Version) shard.Version {
 	if read&relative == 0 {
 		return read
@@ -31,23 +31,24 @@ func AbsoluteVersion(read, own shard.Version) shard.Version {
 	return own - read&^relative
 }
 
-// series runs functions one after the other on one view, each on the writes of those before it, and
-// builds the request that commits them all.
+// series runs transaction functions in sequence on one view, so that each sees the writes of those
+// before it, and builds the single request that commits them all.
 type series struct {
 	view *shard.View
-	// now is about the shard's time.
+	// now estimates the shard's time.
 	now shard.Time
-	// reads are those of all functions, also of those that failed: their answers rest on them.
+	// reads includes the reads of functions that failed, because their errors depend on them.
 	reads   btree.Map[shard.Key, shard.Version]
 	writes  []shard.Write
 	lengths []int
 	bytes   int
-	// written has the last write to each key. Its Version is the index of its function.
+	// written holds the latest write to each key. Its Version is the index of the function that
+	// wrote it.
 	written btree.Map[shard.Key, shard.Entry]
 }
 
-// add runs a function and returns its error, which discards its writes. If the series has no room for
-// what the function has read and written, it stays as it was.
+// add runs a function and returns its error. An error discards the function's writes. If its reads
+// and writes do not fit, the series is left unchanged.
 func (s *series) add(do func(*Tx) error) (fits bool, err error) {
 	tx := newTx(
 		func() (*shard.View, error) { return s.view.Share(), nil },
@@ -71,13 +72,13 @@ func (s *series) add(do func(*Tx) error) (fits bool, err error) {
 	return s.take(&r), err
 }
 
-// takeLast adds a transaction that writes nothing, and leaves no room for another.
+// takeLast adds a transaction that writes nothing, and marks the series as full.
 func (s *series) takeLast() bool {
 	s.lengths, s.bytes = append(s.lengths, 0), maxSeriesBytes+1
 	return true
 }
 
-// take adds a transaction if there is room.
+// take adds a transaction if it fits.
 func (s *series) take(r *shard.Request) bool {
 	bytes, keys := s.bytes+r.Size(), max(s.reads.Len()+len(r.Reads), len(s.writes)+len(r.Writes))
 	if len(s.lengths) > 0 && (bytes > maxSeriesBytes || keys > shard.MaxKeys) {
@@ -93,8 +94,8 @@ func (s *series) take(r *shard.Request) bool {
 	return true
 }
 
-// entryAfter returns what later functions find after a write. Its expiry time is an estimate: the shard
-// counts a time to live from the commit.
+// entryAfter returns the entry that later functions see after a write. Its expiry time is an
+// estimate, because the shard counts a time to live from the commit.
 func (s *series) entryAfter(w shard.Write) shard.Entry {
 	e := shard.Entry{Key: w.Key, Value: w.Value, Version: shard.Version(len(s.lengths))}
 	switch {
@@ -103,7 +104,7 @@ func (s *series) entryAfter(w shard.Write) shard.Entry {
 	case w.TTL == shard.KeepTTL:
 		old, ok := s.written.Get(w.Key)
 		if !ok {
-			old, _ = s.view.Get(w.Key) // who keeps an expiry time has read the key, and has met any error
+			old, _ = s.view.Get(w.Key) // a function that keeps the TTL has read the key, and seen any error
 		}
 		e.Ends = old.Ends
 	case w.TTL > 0:
@@ -112,7 +113,7 @@ func (s *series) entryAfter(w shard.Write) shard.Entry {
 	return e
 }
 
-// get returns what the functions so far have written to a key, if anything. The series may be nil.
+// get returns the latest write to a key by the functions so far, if any. The series may be nil.
 func (s *series) get(k shard.Key) (e shard.Entry, ok bool) {
 	if s != nil {
 		e, ok = s.written.Get(k)
@@ -121,7 +122,8 @@ func (s *series) get(k shard.Key) (e shard.Entry, ok bool) {
 	return e, ok
 }
 
-// request returns the commit. One transaction needs no series, and so suits a group of any release.
+// request returns the commit request. A single transaction is sent as a plain Commit, which a group
+// of any release understands.
 func (s *series) request() shard.Request {
 	r := shard.Request{At: s.view.Version(), Writes: s.writes, Reads: make([]shard.Read, 0, s.reads.Len())}
 	for k, version := range s.reads.Scan {

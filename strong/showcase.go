@@ -7,16 +7,17 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// viewCache has the view of the data after the last write that was answered here, so that the guess of the
-// next write need not wait for a step. It is safe for concurrent use.
+// viewCache holds the view of the data shard after the latest write that this node answered, so
+// that the next optimistic read does not have to wait for the event loop. It is safe for concurrent
+// use.
 type viewCache struct {
-	mu sync.RWMutex // guards what follows
-	// reply is what a local read got at that time, or has no view.
+	mu sync.RWMutex // guards the fields below
+	// reply is what a local read returned at the time since. It has no view if the cache is empty.
 	reply Reply
 	since time.Duration
 }
 
-// set takes the place of what was shown before.
+// set replaces the cached reply and closes the previous view.
 func (s *viewCache) set(r Reply, now time.Duration) {
 	s.mu.Lock()
 	before := s.reply.View
@@ -27,14 +28,14 @@ func (s *viewCache) set(r Reply, now time.Duration) {
 	}
 }
 
-// isOutdated reports whether a view is shown that is not of the data's version, or has been there for a tick.
+// isOutdated reports whether a view is cached that is not at version v, or is at least a tick old.
 func (s *viewCache) isOutdated(v shard.Version, now time.Duration) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.reply.View != nil && (s.reply.View.Version() != v || now-s.since >= shard.TickInterval)
 }
 
-// get returns a reply for a guess, if there is a recent one.
+// get returns a reply for an optimistic read, if the cached one is recent enough.
 func (s *viewCache) get(now time.Duration) (Reply, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -16,61 +16,67 @@ const (
 	Data
 )
 
-// DefaultTimeout is that of calls without one.
+// DefaultTimeout applies to calls that have no deadline.
 const DefaultTimeout = 5 * time.Second
 
-// Input is something that has happened: a Tick, Woken, Arrived, Written, Call, Cancel, Sighted or Leave.
+// Input is an event for [Core.Step]: a Tick, Woken, Arrived, Written, Call, Cancel, StalePeer or
+// Leave.
 type Input interface{ applyTo(c *Core) }
 
 type (
-	// Tick comes every [shard.TickInterval].
+	// Tick must be delivered every [shard.TickInterval].
 	Tick struct{}
-	// Woken comes at the time that an earlier step has named as its Wake.
+	// Woken is delivered at the time that an earlier step requested in [Effects.Wake].
 	Woken struct{}
-	// Arrived is a frame from another node. The core keeps the payload.
+	// Arrived is a frame from another node. The core retains the payload.
 	Arrived struct {
 		From    string
 		Payload []byte
 	}
-	// Written answers the Write of an earlier step. An error stops the core.
+	// Written reports the completion of [Effects.Write]. An error stops the core.
 	Written struct{ Err error }
-	// Cancel ends a call as its timeout would.
+	// Cancel fails a call as if it had timed out.
 	Cancel struct{ ID uint64 }
-	// Leave says that the node is about to end. It hands its leaderships over, and takes none.
+	// Leave announces that the node is about to stop. It transfers its leaderships and no longer
+	// campaigns.
 	Leave struct{}
 )
 
-// Call is a client's question: a Request, a Birth, a Recovery, or else a Read. It gets exactly one Reply.
+// Call is a client's request: a write (Request), a bootstrap (Birth), a Recovery, or otherwise a
+// Read. It gets exactly one Reply.
 type Call struct {
-	// ID comes back in the reply. It is not 0.
+	// ID is returned in the reply. It must not be 0.
 	ID    uint64
 	Shard shard.ID
-	// Timeout is DefaultTimeout if it is 0.
+	// Timeout defaults to DefaultTimeout.
 	Timeout time.Duration
 
-	// Request is answered when this node has applied it. It must not change until then.
+	// Request is answered once this node has applied it, and must not be modified until then.
 	Request *shard.Request
 	Birth   *Bootstrap
-	// Recovery is answered when it has begun. It is over when the node leads.
+	// Recovery is answered once it has started. It is complete when the node is the leader.
 	Recovery *Recovery
 	Read     Read
-	// Watch lets a local Read wait for some keys.
+	// Watch makes a local Read wait until one of some keys changes.
 	Watch *Watch
-	// IsGuess says that a local Read may get a view that the copy here has just left behind.
+	// IsGuess marks an optimistic local Read, which may be served from a cached view that is
+	// slightly behind the local replica.
 	IsGuess bool
 }
 
-// Read asks for a view. The zero value is linearizable: it shows all that was answered before, anywhere.
+// Read requests a view. The zero value is a linearizable read: it sees every write that any node
+// acknowledged before the read began.
 type Read struct {
-	// Local takes this node's copy as it is, and asks nobody.
+	// Local reads the local replica as it is, without contacting other nodes.
 	Local bool
-	// AtLeast waits for a version.
+	// AtLeast waits until the replica has reached this version.
 	AtLeast shard.Version
-	// Unmarked waits until this owner has no marks.
+	// Unmarked waits until the transaction with this age holds no locks.
 	Unmarked shard.Age
 }
 
-// NeverConfirmed is the staleness of a copy that has reached no leader since the node started.
+// NeverConfirmed is the staleness of a replica that has not reached a leader since the node
+// started.
 const NeverConfirmed time.Duration = math.MaxInt64
 
 // Reply answers a Call.
@@ -78,40 +84,44 @@ type Reply struct {
 	ID     uint64
 	Err    error
 	Answer shard.Answer
-	// View is the caller's to close. It has all that was answered up to Staleness ago.
+	// View must be closed by the caller. It includes every write acknowledged more than Staleness
+	// ago.
 	View      *shard.View
 	Staleness time.Duration
-	// Unchanged answers a Watch: from its last reply up to this version, none of its keys has changed.
+	// Unchanged is set for a Watch: none of its keys changed between its previous reply and this
+	// version.
 	Unchanged shard.Version
-	// Time comes with a view: about what the shard's is now.
+	// Time accompanies a view, and estimates the shard's current time.
 	Time shard.Time
 }
 
-// Effects are what a step wants done. The slices are valid until the next step.
+// Effects are the actions that the caller of Step must carry out. The slices are valid until the
+// next step.
 type Effects struct {
-	// Write is to be answered with Written. Until then there is no other.
+	// Write is a batch to write, and to acknowledge with Written. Only one is in flight at a time.
 	Write   *store.Batch
 	Frames  []Frame
 	Replies []Reply
 	Events  []shard.Event
-	// Wake is the monotonic time at which the core wants its next step at the latest; 0 means the next Tick.
+	// Wake is the latest monotonic time for the next step; 0 means that the next Tick is soon
+	// enough.
 	Wake time.Duration
 }
 
-// Frame is bytes for another node.
+// Frame is an encoded message for another node.
 type Frame struct {
 	To      string
 	Lane    int
 	Payload []byte
 }
 
-// The lanes, numbered as those of package bus. Frames of the first must not wait for the second.
+// The lanes, numbered as in package bus. Quick frames must never wait behind bulk frames.
 const (
-	LaneQuick = 0 // greetings, heartbeats, votes, reads, confirmations
+	LaneQuick = 0 // greetings, heartbeats, votes, reads, acknowledgements
 	LaneBulk  = 1 // proposals, entries, snapshots
 )
 
-// What happens to nodes.
+// Events that concern a whole node.
 const (
 	Bootstrapped       shard.EventKind = "groups founded"
 	BootstrapAbandoned shard.EventKind = "birth given up for another"

@@ -10,38 +10,42 @@ import (
 )
 
 const (
-	// firstLockingRun is the first run that leaves marks when it conflicts.
+	// firstLockingRun is the first run of a transaction that locks its keys if it conflicts.
 	firstLockingRun = 3
-	// releaseTimeout is how long a transaction that has failed tries to give its marks back. They end
-	// with its deadline in any case.
+	// releaseTimeout is how long a failed transaction tries to release its locks. They expire at
+	// its deadline in any case.
 	releaseTimeout = time.Second
-	// maxOptimisticStaleness is how stale a copy may be for a guess. One that reaches a majority is fresher. A node that
-	// does not had better propose nothing: then it can say that the write is surely not applied.
+	// maxOptimisticStaleness is how stale a replica may be for an optimistic read. A replica that
+	// can reach a majority is fresher than this. One that cannot should not propose at all, so that
+	// it can report that the write was definitely not applied.
 	maxOptimisticStaleness = refreshInterval * 3 / 2
 )
 
-// errUnconfirmed ends a run that has read the copy here as it was, and leaves the shard nothing to certify.
+// errUnconfirmed aborts an optimistic run whose reads no commit would validate.
 var errUnconfirmed = errors.New("the outcome rests on a copy that may be stale")
 
-// TxOptions modify a transaction.
+// TxOptions configures a transaction.
 type TxOptions struct {
-	// Attempts is how often the function runs at most; 0 is as often as there is time for. After the
-	// last the error is kv.ErrConflict or ErrLocked.
+	// Attempts limits how often the function runs; 0 means until the deadline. After the last
+	// attempt the error is kv.ErrConflict or ErrLocked.
 	Attempts int
-	// Guess lets the first run read this node's copy as it is, so that a majority is asked only once, for
-	// the commit. That fails if anything that was read has changed. A run that commits nothing does not
-	// count, and is repeated at a version that a majority confirms. So the outcome is as without Guess,
-	// but the function may be shown the past: it must keep what it sees to itself.
+	// Guess makes the first run optimistic: it reads the local replica without a quorum check, so
+	// the commit is the only round trip. The commit fails if anything that was read has changed. An
+	// optimistic run that commits nothing does not count, and is repeated with a linearizable view.
+	//
+	// The outcome is therefore the same as without Guess, but the function may see stale data, and
+	// must not let what it reads escape.
 	Guess bool
-	// Spent is what an earlier try has taken of the DefaultTimeout, where the context has no deadline.
+	// Spent is the part of DefaultTimeout that an earlier attempt has used. It applies only if the
+	// context has no deadline.
 	Spent time.Duration
 }
 
-// Transact runs a function, and applies its writes as if nothing else had happened meanwhile. It
-// returns their version, or that at which the function has read if it wrote nothing.
+// Transact runs do as a strictly serializable transaction. It returns the version of the writes or,
+// if there were none, the version that do read.
 //
-// The function runs again after a conflict, and never after an outcome that is not known. When it
-// returns an error or panics nothing is written, and the caller gets that error or panic.
+// The function runs again after a conflict, but never after an unknown outcome. If it returns an
+// error or panics, nothing is written and the error or panic reaches the caller.
 func (c Client) Transact(ctx context.Context, o TxOptions, do func(*Tx) error) (shard.Version, error) {
 	t := &transaction{operation: c.newOperation(ctx), isOptimistic: o.Guess}
 	if _, hasDeadline := ctx.Deadline(); !hasDeadline {
@@ -63,13 +67,14 @@ func (c Client) Transact(ctx context.Context, o TxOptions, do func(*Tx) error) (
 	}
 }
 
-// transaction is what lasts from one run of a function to the next.
+// transaction is the state that is kept across the runs of a transaction's function.
 type transaction struct {
 	*operation
 	mayHoldLocks bool
 	isOptimistic bool
 }
 
+// run runs the function once and commits. again reports a conflict that another run may resolve.
 func (t *transaction) run(ctx context.Context, do func(*Tx) error, locksOnConflict bool) (v shard.Version, again bool, err error) {
 	tx := newTx(
 		func() (*shard.View, error) { return t.view(ctx) },
@@ -81,7 +86,7 @@ func (t *transaction) run(ctx context.Context, do func(*Tx) error, locksOnConfli
 	switch {
 	case t.isOptimistic && (err != nil || tx.err != nil || tx.writes.Len() == 0):
 		return 0, false, errUnconfirmed
-	case tx.err != nil: // whatever the function has made of it
+	case tx.err != nil: // even if the function ignored or replaced it
 		return 0, isConflict(tx.err), tx.err
 	case err != nil:
 		return 0, false, err
@@ -107,7 +112,8 @@ func (t *transaction) checkDeadline(ctx context.Context) error {
 
 func isConflict(err error) bool { return errors.Is(err, kv.ErrConflict) || errors.Is(err, ErrLocked) }
 
-// view asks no leader once a request was answered: the copy here has all that came before that.
+// view returns the view for a run. Once a request has been answered no quorum check is needed,
+// because the local replica has applied everything before that request.
 func (t *transaction) view(ctx context.Context) (*shard.View, error) {
 	if t.isOptimistic {
 		return t.recentView(ctx)
@@ -116,7 +122,7 @@ func (t *transaction) view(ctx context.Context) (*shard.View, error) {
 	return reply.View, reply.Err
 }
 
-// recentView returns the copy here as it is, if that is fit for a guess.
+// recentView returns a view of the local replica, if it is fresh enough for an optimistic read.
 func (e *operation) recentView(ctx context.Context) (*shard.View, error) {
 	reply := e.call(ctx, Call{Read: Read{Local: true}, IsGuess: true})
 	if reply.View != nil && reply.Staleness > maxOptimisticStaleness {
@@ -126,8 +132,8 @@ func (e *operation) recentView(ctx context.Context) (*shard.View, error) {
 	return reply.View, reply.Err
 }
 
-// lock first asks for an age alone if the deadline is far off: a lock whose answer is not awaited can be
-// given back only under a known age.
+// lock sends a lock request. If the deadline is far away, it first obtains an age with an empty
+// request: a lock whose answer never arrives can only be released if its owner's age is known.
 func (t *transaction) lock(ctx context.Context, r shard.Request) error {
 	if t.owner == 0 && t.remaining() > DefaultTimeout {
 		if err := t.submit(ctx, shard.Request{Verb: shard.Lock}, true); err != nil {
@@ -137,6 +143,7 @@ func (t *transaction) lock(ctx context.Context, r shard.Request) error {
 	return t.submit(ctx, r, true)
 }
 
+// submit sends a request and tracks whether the transaction may now hold locks.
 func (t *transaction) submit(ctx context.Context, r shard.Request, takesLocks bool) error {
 	if takesLocks {
 		r.Hold = t.remaining()

@@ -14,33 +14,36 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// Tx is one run of a transaction's function. It shows the shard at one version, with its own writes on
-// top; those have version 0. It is not safe for concurrent use.
+// Tx is one run of a transaction's function. It reads the shard at one version, overlaid with its
+// own buffered writes, which have version 0. It is not safe for concurrent use.
 type Tx struct {
 	open    func() (*shard.View, error)
 	request func(shard.Request) error
-	// checkDeadline returns an error once the transaction's time is up.
+	// checkDeadline returns an error once the transaction has timed out or been cancelled.
 	checkDeadline func() error
-	// series is nil unless the function is one of several, and sees the writes of those before it.
+	// series is set if the function runs as part of a series, and sees the writes of those before
+	// it.
 	series *series
 
-	// views are empty before the first read. The last is the current one, and scans may use the others.
+	// views is empty until the first read. The last view is current; running scans may still use
+	// earlier ones.
 	views  []*shard.View
 	scans  int
 	reads  btree.Map[shard.Key, shard.Version]
 	ranges []shard.Span
-	// expiring is the key that expires first of those that scans have found, and expires is its expiry time, or 0.
-	// The commit depends on it like on a read: while it is there, so are the others.
+	// expiring is the key that expires first among those found by scans, and expires is its expiry
+	// time, or 0. The commit includes it as a read: as long as it has not expired, neither have the
+	// others.
 	expiring shard.Read
 	expires  shard.Time
 	writes   *btree.Map[string, txEntry]
-	bytes    int // of the writes
+	bytes    int // total size of writes
 	hasLocks bool
-	// err ends the run, also if the function takes no notice.
+	// err aborts the run, even if the function ignores it.
 	err error
 }
 
-// txEntry is an entry as a transaction sees it, and how long it is to live if the transaction wrote it.
+// txEntry is an entry as a transaction sees it. ttl is set if the transaction wrote it.
 type txEntry struct {
 	shard.Entry
 	ttl time.Duration
@@ -68,15 +71,15 @@ func (tx *Tx) Get(k shard.Key) (shard.Entry, error) {
 	return d.Entry, nil
 }
 
-// Put gives a key a copy of a value.
+// Put sets a key to a copy of value.
 func (tx *Tx) Put(k shard.Key, value []byte) error {
 	return tx.Write(shard.Write{Key: k, Value: value})
 }
 
-// Delete removes a key, if it is there.
+// Delete removes a key, if it exists.
 func (tx *Tx) Delete(k shard.Key) error { return tx.Write(shard.Write{Key: k, Delete: true}) }
 
-// Write is Put or Delete, and can give the key a time to live.
+// Write is like Put or Delete, and can also set a time to live.
 func (tx *Tx) Write(w shard.Write) error {
 	if err := cmp.Or(tx.err, w.Validate()); err != nil {
 		return err
@@ -95,8 +98,8 @@ func (tx *Tx) Write(w shard.Write) error {
 	return tx.err
 }
 
-// Scan returns the entries of a span as they are when the loop begins. The transaction depends on as
-// much of the span as the loop gets to, absent keys included.
+// Scan iterates over the entries of a span as of the start of the loop. The part of the span that
+// the loop covers, including absent keys, is validated at commit.
 func (tx *Tx) Scan(s shard.Span, order store.Order) iter.Seq2[shard.Entry, error] {
 	return func(yield func(shard.Entry, error) bool) {
 		wantsMore := true
@@ -112,24 +115,25 @@ func (tx *Tx) Scan(s shard.Span, order store.Order) iter.Seq2[shard.Entry, error
 	}
 }
 
-// First returns the first entry of a table. Like Last, Next and Prev it returns kv.ErrNotFound if there is none.
+// First returns the first entry of a table. Like Last, Next and Prev, it returns kv.ErrNotFound if
+// there is none.
 func (tx *Tx) First(t shard.Table) (shard.Entry, error) { return tx.nearest(t.Span(), store.Ascending) }
 
 // Last returns the last entry of a table.
 func (tx *Tx) Last(t shard.Table) (shard.Entry, error) { return tx.nearest(t.Span(), store.Descending) }
 
-// Next returns the entry that follows a key in its table. The key need not be there.
+// Next returns the first entry after k in its table. k need not exist.
 func (tx *Tx) Next(k shard.Key) (shard.Entry, error) {
 	return tx.nearest(shard.Span{From: k.Next(), To: k.Table().Span().To}, store.Ascending)
 }
 
-// Prev returns the entry before a key in its table. The key need not be there.
+// Prev returns the last entry before k in its table. k need not exist.
 func (tx *Tx) Prev(k shard.Key) (shard.Entry, error) {
 	return tx.nearest(shard.Span{From: k.Table().Span().From, To: k}, store.Descending)
 }
 
-// Nest runs a function as a part of the transaction. If it returns an error or panics its writes are
-// dropped. Its reads and locks stay: what happens next depends on them.
+// Nest runs do as a nested transaction. If do returns an error or panics, its writes are rolled
+// back. Its reads and locks are kept, because the rest of the transaction depends on them.
 func (tx *Tx) Nest(do func(*Tx) error) error {
 	kept, size := tx.writes.Copy(), tx.bytes
 	defer func() { tx.writes, tx.bytes = kept, size }()
@@ -140,11 +144,12 @@ func (tx *Tx) Nest(do func(*Tx) error) error {
 	return err
 }
 
-// Lock keeps other transactions from writing and locking these keys, and from committing writes that
-// rest on a read of them, until this one ends. An older one may take them away; then this one runs again.
+// Lock takes exclusive locks. Until this transaction finishes, others cannot write or lock these
+// keys, nor commit writes that depend on reading them. An older transaction may preempt the locks,
+// in which case this one runs again.
 func (tx *Tx) Lock(s ...shard.Span) error { return tx.lock(shard.Request{Exclusive: s}) }
 
-// RLock is like Lock, but lets others read and RLock.
+// RLock is like Lock, but takes shared locks: others may still read and RLock the keys.
 func (tx *Tx) RLock(s ...shard.Span) error { return tx.lock(shard.Request{Shared: s}) }
 
 func (tx *Tx) lock(r shard.Request) error {
@@ -159,7 +164,8 @@ func (tx *Tx) lock(r shard.Request) error {
 	return tx.err
 }
 
-// catchUp moves to a version at which a new lock holds. All that was read must be the same there.
+// catchUp moves the transaction to a version at which a newly granted lock is held. It reports a
+// conflict if anything read so far differs at that version.
 func (tx *Tx) catchUp() error {
 	if len(tx.views) == 0 {
 		return nil
@@ -211,7 +217,7 @@ func (tx *Tx) scan(s shard.Span, order store.Order, visit func(shard.Entry) bool
 	}
 }
 
-// prepare reports whether there is a view to read, and time.
+// prepare opens the view on first use, and reports whether the transaction may still read.
 func (tx *Tx) prepare() bool {
 	if tx.err == nil && len(tx.views) > 0 {
 		tx.err = tx.checkDeadline()
@@ -233,6 +239,7 @@ func (tx *Tx) version() shard.Version {
 	return tx.view().Version()
 }
 
+// conditions returns a request with everything that the transaction has read.
 func (tx *Tx) conditions() shard.Request {
 	r := shard.Request{At: tx.version(), Ranges: shard.MergeSpans(tx.ranges), HasLocks: tx.hasLocks}
 	r.Reads = slices.Grow(r.Reads, tx.reads.Len())

@@ -1,12 +1,19 @@
 package strong
 
-// Waiting for changes of some keys.
+// Watches.
 //
-// A watcher that waited for the shard's next version would be woken by every write to any table, and would
-// read the change log to find nothing. So it registers the keys that it wants, and stays registered between
-// its calls. The step compares each changed key with the watches of its table, and answers only those that it
-// concerns. The answer also says how much of the change log has nothing for the watcher, who then cannot fall
-// out of that log because others are busy.
+// A watcher reads changes from the shard's change log (see shard.View.Changes), on any replica.
+// This file decides when it is worth looking. If a watcher simply waited for the shard's next
+// version, every write to any table would wake it, usually for nothing. Instead it registers the
+// spans that it cares about, and stays registered between its calls. After each step, the changed
+// keys are matched against the watches of their table, and only those that match are answered.
+//
+// Each reply also says up to which version nothing relevant has changed. The watcher skips that
+// part of the change log, so heavy traffic on other keys cannot make it fall behind the log's
+// compaction.
+//
+// Invariant: a relevant change is never missed, but a wake-up may be spurious. When the changed
+// keys are not known, as after a snapshot or a new registration, the watch is treated as touched.
 
 import (
 	"slices"
@@ -16,36 +23,40 @@ import (
 )
 
 const (
-	// watchInterval is how long a Watch waits at most. So its caller soon sees when the copy has become stale.
+	// watchInterval is the longest that a call with a Watch waits, so that its caller soon notices
+	// a stale replica.
 	watchInterval = 2 * time.Second
 	// watchTTL is how long a Watch stays registered without a call.
 	watchTTL = 10 * time.Second
 )
 
-// Watch is a watcher's interest in some keys. A call with it is a local read that first waits until one of
-// them has changed since the last such call, for two seconds at most. It serves one call at a time, at one node.
+// Watch is a registration of interest in some keys. A call with a Watch is a local read that first
+// waits, for at most two seconds, until one of the keys has changed since the previous such call. A
+// Watch serves one call at a time, on one node.
 type Watch struct {
 	spans []shard.Span
 
-	// The step owns the rest.
+	// The remaining fields belong to the event loop.
 	isRegistered bool
-	// With isTouched something may have changed since the last reply, but nothing up to the version unchanged.
+	// isTouched says that a key may have changed since the last reply, but not at or before the
+	// version unchanged.
 	isTouched bool
 	unchanged shard.Version
-	// waiter is the call that waits, unless its id is 0. due is when it is answered, or else the registration ends.
+	// waiter is the waiting call, if its id is not 0. due is when that call is answered at the
+	// latest or, without a call, when the registration expires.
 	waiter waiter
 	due    time.Duration
 }
 
-// NewWatch returns a watch of some spans, each of which lies within one table.
+// NewWatch returns a watch on the spans, each of which must lie within one table.
 func NewWatch(spans ...shard.Span) *Watch { return &Watch{spans: slices.Clone(spans)} }
 
-// watches are those that are registered with a shard.
+// watches holds the watches registered with one shard.
 type watches struct {
 	admission *admission
 	all       []*Watch
 	byTable   map[shard.Table][]watchedSpan
-	// ready have a call that is to be answered as soon as the replica has a view.
+	// ready are the watches whose call is answered as soon as the replica has a view.
 	ready []*Watch
 }
 
@@ -63,14 +74,14 @@ func (ws *watches) add(call waiter, w *Watch, now time.Duration) {
 			ws.byTable[s.From.Table()] = append(ws.byTable[s.From.Table()], watchedSpan{s, w})
 		}
 		ws.all = append(ws.all, w)
-		w.isRegistered, w.isTouched, w.unchanged = true, true, 0 // nobody has looked so far
+		w.isRegistered, w.isTouched, w.unchanged = true, true, 0 // earlier changes were not tracked
 	}
 	if w.waiter, w.due = call, now+watchInterval; w.isTouched {
 		ws.ready = append(ws.ready, w)
 	}
 }
 
-// touch notes that something may have changed for a watch after a version.
+// touch records that a watched key may have changed after the version unchanged.
 func (ws *watches) touch(w *Watch, unchanged shard.Version) {
 	if w.isTouched {
 		return
@@ -80,7 +91,8 @@ func (ws *watches) touch(w *Watch, unchanged shard.Version) {
 	}
 }
 
-// serve takes what the replica has changed since the last time, and answers the calls that are ready.
+// serve matches the replica's latest changes against the watches, and answers the calls that are
+// ready.
 func (ws *watches) serve(g *group) {
 	isComplete := g.replica.TakeChanged(func(k shard.Key, v shard.Version) {
 		for _, s := range ws.byTable[k.Table()] {
@@ -108,7 +120,7 @@ func (ws *watches) answer(w *Watch, g *group) bool {
 	return true
 }
 
-// tick makes the calls ready that have waited long enough, and forgets the watches that nobody calls with.
+// tick readies the calls that have waited for watchInterval, and drops expired registrations.
 func (ws *watches) tick(now time.Duration) {
 	hasExpired := false
 	for _, w := range ws.all {

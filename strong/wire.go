@@ -8,16 +8,17 @@ import (
 )
 
 const (
-	// format is the version of frames, and of the node's own rows.
+	// format is the version of the encoding of frames and of the node's own rows.
 	format = 1
-	// frameBytes is from which size on a frame takes no further part. With an entry more it still travels in one piece.
+	// frameBytes is the size at which a frame stops taking further parts. Even with one more log
+	// entry, it then still fits into a single bus message.
 	frameBytes = 48 << 10
 )
 
-// frame is what one step has for one disc in one lane.
+// frame carries the parts that one step sends to one disk on one lane.
 type frame struct {
 	from incarnation
-	// toDisk is 0 for whichever disc the node has.
+	// toDisk is the intended receiver, or 0 for whichever disk the node has.
 	toDisk uint64
 	parts  []part
 }
@@ -26,13 +27,13 @@ type part struct {
 	kind      partKind
 	message   shard.Message
 	greeting  *greeting
-	refused   uint64 // a start that is taken for that of a copy
+	refused   uint64 // the start that the sender considers a copy
 	bootstrap *bootstrapMessage
 }
 
 type partKind uint8
 
-// The kinds of part. Their numbers travel.
+// The kinds of part. Their numbers are part of the wire format.
 const (
 	messagePart partKind = iota
 	greetingPart
@@ -40,6 +41,7 @@ const (
 	bootstrapPart
 )
 
+// greeting is the status message that nodes send each other every greetTicks.
 type greeting struct {
 	recentStarts []uint64
 	wall         shard.Time
@@ -57,7 +59,7 @@ func (f *frame) codeHead(c *codec.Coder) {
 	c.Numbers(&f.toDisk)
 }
 
-// recentStarts returns that of the frame's greeting, or nil.
+// recentStarts returns the start history from the frame's greeting, or nil if it has none.
 func (f *frame) recentStarts() []uint64 {
 	for i := range f.parts {
 		if g := f.parts[i].greeting; g != nil {
@@ -89,15 +91,16 @@ func (g *greeting) code(c *codec.Coder) {
 	codec.List(c, &g.reports, (*shard.Report).Code)
 }
 
-// outbox gathers the frames of a step.
+// outbox packs the outgoing messages of a step into frames.
 type outbox struct {
 	from   incarnation
 	frames []Frame
-	disks  []uint64 // for which each frame is
+	disks  []uint64 // the receiving disk of each frame
 	pool   payloadPool
 }
 
-// payloadPool has the payloads of bulk frames that were sent, whose memory serves later ones. It is safe for concurrent use.
+// payloadPool recycles the buffers of bulk frames after they are sent. It is safe for concurrent
+// use.
 type payloadPool struct{ pool sync.Pool }
 
 func (s *payloadPool) get(lane int) []byte {

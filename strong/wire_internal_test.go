@@ -13,7 +13,7 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// settle steps until all is written, and returns the events.
+// settle steps the core until it has nothing more to write, and returns its events.
 func settle(c *Core, disk *store.Memory, inputs ...Input) (events []shard.Event) {
 	for e := c.Step(shard.Now{}, inputs...); ; e = c.Step(shard.Now{}, Written{}) {
 		if events = append(events, e.Events...); e.Write == nil {
@@ -23,7 +23,7 @@ func settle(c *Core, disk *store.Memory, inputs ...Input) (events []shard.Event)
 	}
 }
 
-// nodeAndFrame returns a lone node, and a frame for it.
+// nodeAndFrame returns a single bootstrapped node and a frame addressed to it.
 func nodeAndFrame(t *testing.T) (*Core, *store.Memory, *frame) {
 	t.Helper()
 	disk := store.NewMemory()

@@ -7,19 +7,19 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// maxNumbers is how far numbers run ahead of the lowest unanswered one: a shard keeps so many answers.
+// maxNumbers bounds how far sequence numbers run ahead of the lowest unanswered one, and thus how
+// many answers the shard stores for a session.
 const maxNumbers = 4096
 
-// writes are the requests that wait for a shard. Each gets a number in the node's session when it is
-// first proposed, and is proposed again under that number until the replica here has its answer.
+// writes holds the requests that are waiting to be applied to a shard.
 type writes struct {
 	admission *admission
-	// pending are in the order of their numbers, those without one last.
+	// pending is ordered by sequence number; requests that have none yet come last.
 	pending             []*write
 	session, lastNumber uint64
-	// applied is how far the replica was when answers were last looked for.
+	// applied is the replica's applied index when answers were last collected.
 	applied uint64
-	// opened is when the session was last asked for, or asked to live on.
+	// opened is the latest attempt to open or renew the session.
 	opened attempt
 }
 
@@ -29,7 +29,7 @@ type write struct {
 	sent     attempt
 }
 
-// attempt is a message to a leader, and when to take it for lost.
+// attempt records the leader that a message was sent to, and when to consider the message lost.
 type attempt struct {
 	leadership shard.Leadership
 	due        time.Duration
@@ -43,7 +43,7 @@ func (ws *writes) add(w waiter, r *shard.Request) {
 	ws.pending = append(ws.pending, &write{waiter: w, proposal: shard.Proposal{Request: *r}})
 }
 
-// send proposes what is new or lost.
+// send proposes the requests that are new or presumed lost.
 func (ws *writes) send(r *shard.Replica, s *shard.Status, now time.Duration) {
 	ws.keepSession(r, s, now)
 	bytes := 0
@@ -56,12 +56,14 @@ func (ws *writes) send(r *shard.Replica, s *shard.Status, now time.Duration) {
 		if w.sent.isLost(s.Reign, now) {
 			p.Floor = ws.pending[0].proposal.Number
 			r.Propose(p)
-			// It travels to the leader, and from there to every member.
+			// The request travels to the leader, and from there to every member.
 			w.sent = attempt{s.Reign, now + shard.RetryTimeout(bytes*len(s.Roster.Members))}
 		}
 	}
 }
 
+// number assigns the next sequence number. It fails if there is no session yet, or too many are
+// outstanding.
 func (ws *writes) number(p *shard.Proposal) bool {
 	floor := ws.pending[0].proposal.Number
 	if ws.session == 0 || floor != 0 && ws.lastNumber-floor >= maxNumbers {
@@ -72,7 +74,7 @@ func (ws *writes) number(p *shard.Proposal) bool {
 	return true
 }
 
-// keepSession opens a session for the first write, and keeps it from ending under later ones.
+// keepSession opens a session for the first write, and then renews it well before it would expire.
 func (ws *writes) keepSession(r *shard.Replica, s *shard.Status, now time.Duration) {
 	isDue := now >= ws.opened.due+s.Rules.SessionLife/4
 	if ws.session == 0 {
@@ -84,7 +86,8 @@ func (ws *writes) keepSession(r *shard.Replica, s *shard.Status, now time.Durati
 	}
 }
 
-// collect looks for answers in the state, where a snapshot may have put them as well as an entry.
+// collect answers the requests whose results are in the session table. It looks there rather than
+// at applied entries, because a snapshot may have delivered the results instead.
 func (ws *writes) collect(r *shard.Replica, applied uint64) {
 	if applied == ws.applied {
 		return

@@ -8,9 +8,9 @@ import (
 	"sort"
 )
 
-// Run is what one run of a transaction read and wrote, of keys of type K.
+// Run records what one run of a transaction read and wrote. K is the type of the keys.
 type Run[K comparable] struct {
-	// Ended is 0 unless its client heard that it committed.
+	// Ended is 0 unless the client was told that the run committed.
 	Began, Ended int64
 	IsUnknown    bool
 	Version      uint64
@@ -18,7 +18,8 @@ type Run[K comparable] struct {
 	Writes       []K
 }
 
-// Observation is a read: of an absent key with version 0, else of what the run at index Author wrote.
+// Observation is one read. Version 0 means that the key was absent. Otherwise the value was written
+// by the run at index Author.
 type Observation[K comparable] struct {
 	Key     K
 	Version uint64
@@ -27,9 +28,9 @@ type Observation[K comparable] struct {
 
 func (r *Run[K]) isCommitted() bool { return r.Ended != 0 || r.Version != 0 }
 
-// Serializable finds out whether the runs that committed are strictly serializable: whether the graph of
-// who must come before whom has no cycle (A. Adya, "Weak Consistency", 1999, chapter 3).
-// A run of unknown outcome whose writes were read is given their version.
+// Serializable checks that the committed runs are strictly serializable, that is, that their
+// dependency graph with real-time edges has no cycle (A. Adya, "Weak Consistency", 1999, chapter
+// 3). As a side effect, it sets the Version of runs with unknown outcome whose writes were read.
 func Serializable[K comparable](runs []*Run[K]) error {
 	if err := resolve(runs); err != nil {
 		return err
@@ -51,7 +52,7 @@ func Serializable[K comparable](runs []*Run[K]) error {
 	return nil
 }
 
-// resolve gives runs of unknown outcome the version under which somebody has read their writes.
+// resolve infers the versions of runs with unknown outcome from the reads of their writes.
 func resolve[K comparable](runs []*Run[K]) error {
 	for _, r := range runs {
 		for _, s := range r.Reads {
@@ -69,7 +70,8 @@ func resolve[K comparable](runs []*Run[K]) error {
 	return nil
 }
 
-// graph says for each run which ones come later. Behind the runs are the moments at which they ended.
+// graph lists for each run the runs that must come after it. The second half of the nodes stands
+// for the times at which runs ended, which keeps the number of real-time edges linear.
 type graph[K comparable] [][]int
 
 func (g graph[K]) order(before, after int) {
@@ -78,7 +80,7 @@ func (g graph[K]) order(before, after int) {
 	}
 }
 
-// addWrites orders the writers of each key by their versions, and returns them so.
+// addWrites orders the writers of each key by version, and returns them in that order.
 func (g graph[K]) addWrites(runs []*Run[K]) (map[K][]int, error) {
 	byVersion := map[uint64]int{}
 	for i, r := range runs {
@@ -103,7 +105,7 @@ func (g graph[K]) addWrites(runs []*Run[K]) (map[K][]int, error) {
 	return writers, nil
 }
 
-// addReads puts a reader between the writer that it saw and the next.
+// addReads orders each reader after the writer that it saw and before the next writer.
 func (g graph[K]) addReads(runs []*Run[K], writers map[K][]int) {
 	for i, r := range runs {
 		if !r.isCommitted() {
@@ -121,7 +123,7 @@ func (g graph[K]) addReads(runs []*Run[K], writers map[K][]int) {
 	}
 }
 
-// addTime puts a run behind all that had ended when it began.
+// addTime orders each run after all runs that had ended when it began.
 func (g graph[K]) addTime(runs []*Run[K]) {
 	var ended []int
 	for i, r := range runs {
@@ -141,7 +143,7 @@ func (g graph[K]) addTime(runs []*Run[K]) {
 	}
 }
 
-// cycle returns one, or nil.
+// cycle returns a cycle of the graph, or nil.
 func (g graph[K]) cycle() []int {
 	entered, left := make([]bool, len(g)), make([]bool, len(g))
 	var path []int

@@ -1,3 +1,7 @@
-// Package check judges what the clients of consistent tables have seen, in a simulation or at real
-// nodes. Moments are positive numbers that grow with time.
+// Package check verifies histories that clients of strong tables have recorded, in a simulation or
+// against real nodes. It checks that single-key operations are linearizable ([IsLinearizable]),
+// that transactions are strictly serializable ([Serializable]), and that watchers see each change
+// once and in order ([Feed]).
+//
+// Timestamps are positive numbers that increase with time.
 package check

@@ -5,7 +5,8 @@ import (
 	"fmt"
 )
 
-// Change is what a watcher is told of a key. No key is given the same value twice.
+// Change is an event that a watcher receives. The workload must never write the same value to a key
+// twice.
 type Change[K cmp.Ordered] struct {
 	Key     K
 	Version uint64
@@ -13,13 +14,14 @@ type Change[K cmp.Ordered] struct {
 	IsGone  bool
 }
 
-// Feed checks that changes come once, by version and then by key. The zero value has seen none.
+// Feed checks that changes arrive exactly once, ordered by version and then by key. The zero value
+// is ready to use.
 type Feed[K cmp.Ordered] struct {
 	last Change[K]
 	seen map[Change[K]]bool // without versions
 }
 
-// Take takes the next change of a watcher that has had all up to a version.
+// Take checks the next change of a watcher that has already seen everything up to version at.
 func (f *Feed[K]) Take(c Change[K], at uint64) error {
 	last, write := f.last, Change[K]{Key: c.Key, Value: c.Value}
 	f.last = c

@@ -7,17 +7,19 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// Access is an operation on a single key. The empty value is an absent key; no other is written twice.
+// Access is an operation on a single key. The empty value stands for an absent key. No other value
+// may be written twice.
 type Access struct {
 	Began, Ended          int64
 	Writes, IsConditional bool
 	Value, Expects        string
-	// IsRefused says that the condition did not hold, and IsUnknown that nobody knows: it never ends.
+	// IsRefused says that the condition failed. IsUnknown says that the outcome is unknown, so the
+	// write may take effect at any later time.
 	IsRefused, IsUnknown bool
 }
 
-// IsLinearizable reports whether the accesses to a key, which is absent at first, can each have taken
-// place at one moment of its time.
+// IsLinearizable reports whether the accesses to one key, which is initially absent, are
+// linearizable.
 func IsLinearizable(all []Access) bool {
 	ops := make([]porcupine.Operation, len(all))
 	for i, a := range all {
@@ -43,8 +45,9 @@ func (a Access) step(value string) (isPossible bool, next string) {
 	}
 }
 
-// withoutUnobserved leaves out the puts of unknown outcome whose value nobody has read, since each doubles
-// the search. All that one of them can explain is a refusal after it began, so those go too.
+// withoutUnobserved drops the writes of unknown outcome whose value nobody has read, because each
+// one doubles the search space. The only thing such a write can explain is a later failed
+// condition, so those are dropped too.
 func withoutUnobserved(ops []porcupine.Operation) []porcupine.Operation {
 	seen := map[string]bool{"": true}
 	for _, op := range ops {

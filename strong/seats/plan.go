@@ -1,6 +1,14 @@
-// Package seats decides who votes for the consistent tables. It is pure: its caller tells it the time
-// and who is there, and proposes what it returns. Raft keeps every seating safe; these rules keep a
-// majority within reach.
+// Package seats decides which nodes are members and voters of the Raft groups of strong tables. A
+// seat is the place of one disk in a group, as voter or learner, and a shard.Seating is the desired
+// set of seats.
+//
+// The package is pure: the caller supplies the time and the connected nodes, and proposes the
+// seating that is returned. Raft's joint consensus makes any change safe. The rules here are about
+// availability: they keep a majority reachable.
+//
+//   - plan.go has the changes that an operator asks for: [Choose] and [Without].
+//   - autopilot.go has the changes that the leader makes by itself: [Autopilot].
+//   - recovery.go picks the replica to recover from after a lost majority: [PlanRecovery].
 package seats
 
 import (
@@ -12,15 +20,15 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// Node is a disc that is there, and belongs to no other groups.
+// Node is a connected node whose disk does not belong to another cluster's groups.
 type Node struct {
 	shard.Address
-	// IsVolatile says that it ends with its process. It is given no vote.
+	// IsVolatile says that the node has no data directory. It is never made a voter.
 	IsVolatile bool
 }
 
-// Choose gives the votes to these nodes, and fixes their number. Without names it leaves the voters as
-// they are, and lets them grow again.
+// Choose makes exactly the named nodes voters, and fixes the number of voters. Without names it
+// keeps the current voters and lets the autopilot add more again.
 func Choose(r shard.Configuration, present []Node, names []string) (shard.Seating, error) {
 	p := plan{r.Seating()}
 	if p.IsFixed = len(names) > 0; !p.IsFixed {
@@ -48,7 +56,7 @@ func Choose(r shard.Configuration, present []Node, names []string) (shard.Seatin
 	return p.Seating, nil
 }
 
-// choiceError is a kv.ErrBadOption without that error's text, which is about tables.
+// choiceError matches kv.ErrBadOption but omits its text, which is about tables.
 type choiceError string
 
 func badChoice(format string, args ...any) error { return choiceError(fmt.Sprintf(format, args...)) }
@@ -56,7 +64,7 @@ func badChoice(format string, args ...any) error { return choiceError(fmt.Sprint
 func (e choiceError) Error() string { return string(e) }
 func (choiceError) Unwrap() error   { return kv.ErrBadOption }
 
-// Without takes the seats of a node away. Its vote goes to a learner that is there.
+// Without removes a node's seats. If the node is a voter, a connected learner takes over its vote.
 func Without(r shard.Configuration, present []Node, name string) (shard.Seating, error) {
 	p := plan{r.Seating()}
 	for _, voter := range p.voters() {
@@ -69,10 +77,10 @@ func Without(r shard.Configuration, present []Node, name string) (shard.Seating,
 	return p.Seating, nil
 }
 
-// plan is a seating in the making.
+// plan is a seating under construction.
 type plan struct{ shard.Seating }
 
-// seat returns nil for a disc that has none.
+// seat returns the seat of a disk, or nil.
 func (p *plan) seat(a shard.Address) *shard.Seat {
 	if i := slices.IndexFunc(p.Seats, func(s shard.Seat) bool { return s.Disc == a.Disc }); i >= 0 {
 		return &p.Seats[i]
@@ -89,8 +97,8 @@ func (p *plan) voters() (all []shard.Address) {
 	return all
 }
 
-// admit seats new discs as learners, and takes away the earlier discs of their nodes unless these vote.
-// A disc that is there under another name keeps its seat.
+// admit adds new disks as learners, and removes earlier disks of the same nodes unless they are
+// voters. A disk that reappears under another node name keeps its seat.
 func (p *plan) admit(present []Node) {
 	for _, n := range present {
 		switch s := p.seat(n.Address); {
@@ -105,7 +113,7 @@ func (p *plan) admit(present []Node) {
 	})
 }
 
-// candidates returns the learners that could be given a vote.
+// candidates returns the connected, durable learners that satisfy fits.
 func (p *plan) candidates(present []Node, fits func(Node) bool) []Node {
 	return slices.DeleteFunc(slices.Clone(present), func(n Node) bool {
 		s := p.seat(n.Address)
@@ -113,7 +121,7 @@ func (p *plan) candidates(present []Node, fits func(Node) bool) []Node {
 	})
 }
 
-// transferVote gives a vote to the first of the heirs, and reports whether there is one.
+// transferVote moves a vote to the first of the successors, and reports whether there was one.
 func (p *plan) transferVote(voter shard.Address, successors []Node) bool {
 	if len(successors) == 0 {
 		return false

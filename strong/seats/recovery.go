@@ -11,15 +11,16 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// Copy is a node that is there with a replica of the data.
+// Copy describes a connected node's replica of the data shard.
 type Copy struct {
 	Node
 	Reach   shard.LogPosition
 	Version shard.Version
 }
 
-// PlanRecovery finds the voters that are lost, and the copy to go on from. It refuses while a majority
-// of each roster is there. There is at least one copy.
+// PlanRecovery determines which voters are lost and which replica to recover from: the one with the
+// most advanced log. It fails if every configuration still has a majority. copies must not be
+// empty.
 func PlanRecovery(configs []shard.Configuration, copies []Copy) (plan kv.Recovery, err error) {
 	hasMajority := true
 	for _, r := range configs {
@@ -41,7 +42,7 @@ func PlanRecovery(configs []shard.Configuration, copies []Copy) (plan kv.Recover
 	return plan, nil
 }
 
-// CheckLost refuses names that are not those of the lost voters.
+// CheckLost verifies that the operator has named exactly the lost voters.
 func CheckLost(plan kv.Recovery, named []string) error {
 	if named = slices.Compact(slices.Sorted(slices.Values(named))); !slices.Equal(named, plan.Lost) {
 		return fmt.Errorf("%w: the voters that are away are %s: name just these, and only if they are gone for good", kv.ErrUnsupported, strings.Join(plan.Lost, ", "))

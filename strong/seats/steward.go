@@ -9,38 +9,60 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// Timeouts is how long the steward waits.
+// Timeouts configures how long the autopilot waits before it acts.
 type Timeouts struct {
-	// Long is how long a learner is there before it votes, and a voter away before it is replaced.
-	// Guests must not take the majority with them.
+	// Long is how long a learner must be present before it becomes a voter, and how long a voter
+	// must be absent before it is replaced. It keeps a node that joins briefly and leaves from
+	// costing the cluster its majority.
 	Long time.Duration
-	// Short is the longest absence that does not count, and how long a voter's node is there with
-	// another disc before that gets the vote. A second process of one name ends sooner.
+	// Short is the longest absence that is ignored. It is also how long a voter's node must be back
+	// with a new disk before that disk gets the vote. A second process started under the same name
+	// exits sooner than that.
 	Short time.Duration
 }
 
-// DefaultTimeouts is the patience of nodes.
+// DefaultTimeouts returns the timeouts that nodes use.
 func DefaultTimeouts() Timeouts { return Timeouts{Long: 10 * time.Minute, Short: 10 * time.Second} }
 
-// Autopilot changes the seats as nodes come and go. Each node has one that watches, and the leader's acts.
-// It is not safe for concurrent use.
+// The autopilot.
+//
+// Every node tracks how long each disk has been present or absent, so that a new leader can act at
+// once, but only the leader proposes changes. It applies these rules to the data group, and the
+// meta group copies the result:
+//
+//   - A new disk is added as a learner immediately.
+//   - A voter whose node is back with a new disk is replaced by that disk after the Short timeout.
+//   - A voter that has been absent for the Long timeout is replaced by a learner that has been
+//     present for as long.
+//   - Such learners are also promoted to reach three or five voters, unless an operator has fixed
+//     the number.
+//   - A promotion that is waiting for a node that has since disappeared is cancelled.
+//
+// Votes move only while no earlier change is in progress, and the number of voters never shrinks.
+// If the local node itself was not observing for a while, absences are counted from when it
+// resumed.
+
+// Autopilot adjusts the seats as nodes come and go. It is not safe for concurrent use.
 type Autopilot struct {
 	timeouts Timeouts
-	// began is since when it has watched without a break, and now when it last did.
+	// began is the start of the current uninterrupted observation, and now the time of the latest
+	// See.
 	began, now time.Duration
 	present    []Node
-	presences  map[uint64]presence // by disc
+	presences  map[uint64]presence // by disk ID
 }
 
-// presence is from when to when a disc was last there.
+// presence is the latest interval during which a disk was continuously present.
 type presence struct{ from, to time.Duration }
 
-// NewAutopilot returns a steward for a monotonic clock that begins at 0.
+// NewAutopilot returns an autopilot. The times passed to See must come from a monotonic clock that
+// starts at 0.
 func NewAutopilot(p Timeouts) *Autopilot {
 	return &Autopilot{timeouts: p, presences: map[uint64]presence{}}
 }
 
-// See notes who is there, the own node included. It is to be called several times within Short.
+// See records which nodes are present, including the local one. It must be called several times per
+// Short timeout.
 func (s *Autopilot) See(now time.Duration, present []Node) {
 	if now-s.now > s.timeouts.Short {
 		s.began = now
@@ -56,7 +78,8 @@ func (s *Autopilot) See(now time.Duration, present []Node) {
 	maps.DeleteFunc(s.presences, func(_ uint64, last presence) bool { return now-last.to > s.timeouts.Long })
 }
 
-// Next returns the seating that the node should propose for a shard, if any. The others follow that of the data.
+// Next returns the seating that this node should propose for a shard, if any. Only the shard's
+// leader gets one. Other shards follow the seating of the data shard.
 func (s *Autopilot) Next(status strong.Status, id shard.ID) (shard.Seating, bool) {
 	own, data := status.Shards[id], status.Shards[strong.Data]
 	if !own.Leads() || data.ID == 0 {
@@ -89,14 +112,15 @@ func (s *Autopilot) improve(r shard.Configuration) shard.Seating {
 	return p.Seating
 }
 
-// isStuck reports whether a change waits for a future voter that has gone. It would hold up all others.
+// isStuck reports whether a change is waiting for a future voter that has disappeared. That would
+// block all further changes.
 func (s *Autopilot) isStuck(r shard.Configuration) bool {
 	return len(r.Outgoing) == 0 && slices.ContainsFunc(r.Members, func(m shard.Member) bool {
 		return m.Votes && !slices.Contains(r.Voters, m.ID) && s.absentFor(m.Address) > s.timeouts.Short
 	})
 }
 
-// replace passes on one vote whose disc is gone, and reports whether it has.
+// replace transfers the vote of one absent disk, and reports whether it did.
 func (s *Autopilot) replace(p *plan) bool {
 	for _, voter := range p.voters() {
 		if p.transferVote(voter, s.successors(p, voter)) {
@@ -106,7 +130,8 @@ func (s *Autopilot) replace(p *plan) bool {
 	return false
 }
 
-// successors returns who may take a vote by now, the new disc of the voter's own node first.
+// successors returns the learners that may take over a vote now. A new disk of the voter's own node
+// comes first.
 func (s *Autopilot) successors(p *plan, voter shard.Address) (all []Node) {
 	if s.absentFor(voter) >= s.timeouts.Short {
 		all = p.candidates(s.present, func(n Node) bool { return n.Node == voter.Node && s.presentFor(n) >= s.timeouts.Short })
@@ -117,7 +142,8 @@ func (s *Autopilot) successors(p *plan, voter shard.Address) (all []Node) {
 	return all
 }
 
-// grow makes three or five: an even number needs one more for a majority, and can lose no more.
+// grow promotes learners to reach three or five voters. An even number would need a larger majority
+// without tolerating more failures.
 func (s *Autopilot) grow(p *plan) {
 	voters, candidates := len(p.voters()), p.candidates(s.present, s.isStable)
 	for _, n := range candidates[:max(strong.VotersOf(voters+len(candidates))-voters, 0)] {

@@ -8,26 +8,27 @@ import (
 )
 
 const (
-	// silenceTimeout is after how long a node counts as gone.
+	// silenceTimeout is how long after its last greeting a node counts as down.
 	silenceTimeout = time.Second
-	// keptHashes is for how many entries the hash is remembered at least.
+	// keptHashes is the minimum number of recent entries for which the state hash is remembered.
 	keptHashes = 4096
 )
 
-// Report is what a replica tells the others about itself, several times a second.
+// Report is the status that a replica sends to the other members, several times a second.
 type Report struct {
 	Group Group
-	// id is 0 when the node wants a snapshot: it has no state, or a wrong one.
+	// id is the replica's Raft ID, or 0 to request a snapshot because its state is missing or
+	// wrong.
 	id            uint64
 	applied, hash uint64
-	changed       position // as in its roster
+	changed       position // the last configuration change applied
 	recoveryPoint LogPosition
 	// understood is the highest release that the node understands.
 	understood uint64
 	hasStopped bool
 }
 
-// Code writes or reads the report.
+// Code encodes or decodes the report.
 func (r *Report) Code(c *codec.Coder) {
 	r.Group.code(c)
 	c.Numbers(&r.id, &r.applied, &r.hash, &r.changed.index, &r.changed.term)
@@ -36,26 +37,27 @@ func (r *Report) Code(c *codec.Coder) {
 	c.Bool(&r.hasStopped)
 }
 
-// Greeting is a sign of life from a node.
+// Greeting is the periodic status message of a node. Start identifies its incarnation, and Wall is
+// its wall clock.
 type Greeting struct {
 	From  Address
 	Start uint64
 	Wall  Time
-	// Reports are of all its replicas.
+	// Reports has one report for each of the node's replicas.
 	Reports []Report
 }
 
-// peerInfo is the last that was heard from a member's node.
+// peerInfo is the latest information received from a member's node.
 type peerInfo struct {
 	report Report
 	start  uint64
 	wall   Time
 	at     time.Duration
-	// created is from its last ageMessage.
+	// created comes from the member's latest ageMessage.
 	created creationBound
 }
 
-// hashes are the running hash after each of the last entries.
+// hashes holds the running state hash after each of the most recently applied entries.
 type hashes struct {
 	first uint64
 	all   []uint64
@@ -72,7 +74,7 @@ func (h *hashes) contradict(r Report) bool {
 	return r.applied >= h.first && r.applied-h.first < uint64(len(h.all)) && h.all[r.applied-h.first] != r.hash
 }
 
-// Report returns what the node's greetings say of this replica.
+// Report returns this replica's part of the node's greeting.
 func (r *Replica) Report() Report {
 	p := Report{Group: r.log.group, understood: r.host.release(), hasStopped: r.err != nil}
 	if !r.log.hasDiverged {
@@ -84,17 +86,18 @@ func (r *Replica) Report() Report {
 	return p
 }
 
-// Hear takes a greeting.
+// Hear processes a greeting from another node.
 func (r *Replica) Hear(g Greeting) {
 	if m := r.state.config.memberAt(g.From.Disc); m.ID != 0 {
 		report := first(g.Reports, func(p Report) bool { return p.Group == r.log.group })
 		r.peers[m.ID] = peerInfo{report, g.Start, g.Wall, r.host.Now.Mono, r.peers[m.ID].created}
-		r.routes[m.ID] = g.From // its node may have another name by now
+		r.routes[m.ID] = g.From // the node may have been renamed
 		r.sendAge(m.ID, &report)
 	}
 }
 
-// recent returns the news of a member, unless it has fallen silent.
+// recent returns the latest information about a member, and whether it is recent enough for the
+// member to count as up.
 func (r *Replica) recent(id uint64) (peerInfo, bool) {
 	now := r.host.Now
 	if id == r.log.id {
@@ -104,10 +107,11 @@ func (r *Replica) recent(id uint64) (peerInfo, bool) {
 	return n, ok && now.Mono-n.at < silenceTimeout
 }
 
-// audit stops serving when most voters have another hash after the same entry, or half of them with
-// the leader. The log is not in doubt, so the replica goes on voting and storing entries.
+// audit stops serving if a majority of the voters, or half of them including the leader, report a
+// different hash for the same applied index. Only the state is suspect, not the log, so the replica
+// keeps voting and storing entries.
 func (r *Replica) audit() {
-	against := 0 // two for a voter, and one more for the leader
+	against := 0 // two points for each voter, and one more for the leader
 	for _, id := range r.state.config.Voters {
 		if n, ok := r.recent(id); ok && n.report.id == id && r.hashes.contradict(n.report) {
 			against += 2

@@ -1,6 +1,6 @@
 package shard
 
-// decide answers a request that is applied for the first time.
+// decide executes a request that has not been applied before, and returns its answer.
 func (s *state) decide(p *Proposal) Answer {
 	switch {
 	case p.Verb == Reseat:
@@ -22,9 +22,7 @@ func (s *state) decide(p *Proposal) Answer {
 	}
 }
 
-// certify decides a Commit, Series or Lock. Serializability rests on the check of the reads alone (H. T.
-// Kung, J. T. Robinson, "On Optimistic Methods for Concurrency Control", 1981); marks say whose turn
-// it is.
+// certify decides a Commit, Series or Lock request.
 func (s *state) certify(p *Proposal) Answer {
 	var needs footprint
 	if len(s.locks.sets) > 0 || p.Hold > 0 {
@@ -50,7 +48,8 @@ func (s *state) certify(p *Proposal) Answer {
 	}
 }
 
-// refuse takes all marks from the owner: whoever waits holds nothing, so nobody waits in a circle.
+// refuse rejects a request and releases all of its owner's locks. A waiting transaction thus holds
+// nothing, which rules out deadlock.
 func (s *state) refuse(p *Proposal, v Verdict, blocker Age) Answer {
 	s.locks.drop(p.Owner)
 	return Answer{Verdict: v, Owner: s.ageOf(p), Blocker: blocker}
@@ -62,6 +61,7 @@ func (s *state) grantLocks(p *Proposal, v Verdict, needs footprint) Answer {
 	return Answer{Verdict: v, Owner: owner}
 }
 
+// ageOf returns the age of the request's transaction, and assigns one if it has none yet.
 func (s *state) ageOf(p *Proposal) Age {
 	if p.Owner != 0 {
 		return p.Owner

@@ -1,11 +1,11 @@
 package shard
 
-// maxKeptChanged is for how many changed keys the memory is kept from one step to the next.
+// maxKeptChanged is the largest capacity of the list of changed keys that is kept for reuse.
 const maxKeptChanged = 4096
 
-// changedKeys are the keys that a state has changed since its owner last took them.
+// changedKeys lists the keys that have changed since the last TakeChanged.
 type changedKeys struct {
-	// isWanted says that they were taken before. Until then none are noted.
+	// isWanted is set by the first TakeChanged. Nothing is recorded before that.
 	isWanted bool
 	keys     []Read
 }
@@ -16,9 +16,10 @@ func (c *changedKeys) note(k Key, v Version) {
 	}
 }
 
-// TakeChanged visits the keys that have changed since the last call, with the version of each change, in
-// the order of the change log. It reports whether these are all: they are not at the first call, nor after a
-// snapshot has replaced the state. Whoever calls it once must call it regularly.
+// TakeChanged visits the keys that have changed since the previous call, with the version of each
+// change, in change log order. isComplete is false if changes may be missing: on the first call,
+// and after a snapshot has replaced the state. Once it has been called it must be called regularly,
+// or the list grows without bound.
 func (r *Replica) TakeChanged(visit func(Key, Version)) (isComplete bool) {
 	c := &r.state.changed
 	for _, change := range c.keys {

@@ -4,10 +4,10 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// maxFillBytes is about how much of the change log is given its values in one tick.
+// maxFillBytes is roughly how much of the change log is rewritten in one tick.
 const maxFillBytes = 4 << 20
 
-// appendPage adds the page of the entry that was just applied to the change log.
+// appendPage adds the changes of the entry that was just applied to the change log.
 func (s *state) appendPage(index uint64) {
 	if len(s.page.changes) > 0 {
 		s.page.index = index
@@ -17,8 +17,8 @@ func (s *state) appendPage(index uint64) {
 	}
 }
 
-// compact drops the oldest pages from a change log that is too long, and some more than it must, so that
-// it seldom has to.
+// compact drops the oldest pages if the change log is over its limit. It frees a sixteenth more
+// than necessary, so that it rarely has to run.
 func (s *state) compact() {
 	if s.changeBytes <= s.rules.ChangeLogBytes {
 		return
@@ -32,9 +32,10 @@ func (s *state) compact() {
 	s.disk.Queue(store.Op{Kind: store.Clear, Key: from, To: pageRow(s.prefix, s.compacted+1)})
 }
 
-// inlineValues gives the pages of the entries up to an index their values, so that Raft's log can do without
-// these entries. It stops after some bytes, and returns the index to which it has got. Under a heavy
-// load there is nothing to do: the change log has dropped a page long before its entry goes.
+// inlineValues copies values from the Raft entries up to index upTo into their pages, so that those
+// entries can be truncated. It stops after about room bytes, and returns the index that it has
+// reached. Under heavy load there is nothing to copy, because pages are compacted long before their
+// entries are truncated.
 func (s *state) inlineValues(l *log, upTo uint64, room int) uint64 {
 	var pages []page
 	var lasts []Version

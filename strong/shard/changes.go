@@ -6,7 +6,7 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// write applies the writes of one transaction, which begin at an index of their request's.
+// write applies the writes of one transaction. first is the index of writes[0] within its request.
 func (s *state) write(writes []Write, first int) {
 	for i, w := range writes {
 		e := Entry{Key: w.Key, Value: w.Value}
@@ -24,7 +24,8 @@ func (s *state) write(writes []Write, first int) {
 	}
 }
 
-// change is the one door to the data: it keeps the change log, the hash, the sizes and the ends of keys in step.
+// change is the only function that modifies a key. It keeps the change log, the hash, the table
+// sizes, the expiry index and the cache consistent with the data.
 func (s *state) change(e Entry, from source) {
 	old, err := s.contents(s.disk).stored(e.Key)
 	s.disk.Fail(err)

@@ -8,15 +8,16 @@ import (
 	"github.com/kvnode/kvnode/strong/internal/codec"
 )
 
-// ID is the number of a shard.
+// ID identifies a shard.
 type ID uint64
 
-// Group names a Raft group.
+// Group identifies a Raft group.
 type Group struct {
-	// Origin is drawn at random by whoever founds the group. Groups of different origins ignore each
+	// Origin is a random number chosen at bootstrap. Groups with different origins ignore each
 	// other.
 	Origin uint64
-	// Generation is 0 until the group is recovered. Generations ignore each other's messages.
+	// Generation is 0 until the group is first recovered. Different generations ignore each other's
+	// messages.
 	Generation Generation
 	Shard      ID
 }
@@ -27,28 +28,30 @@ func (g *Group) code(c *codec.Coder) {
 	codec.Number(c, &g.Shard)
 }
 
-// InitialConfig is what a group begins with. All founders must be given the same.
+// InitialConfig is the state from which a group starts. All bootstrapping members must be given the
+// same one.
 type InitialConfig struct {
 	Group Group
 	Keys  Span
 	Seats []Seat
 	Rules Rules
-	// Version and Time are where the shard's begin.
+	// Version and Time are the shard's initial version and time.
 	Version Version
 	Time    Time
 }
 
-// Rules are the settings that answers depend on. They belong to the state, not to a node.
+// Rules are the settings that affect the outcome of requests. They must be equal on all replicas,
+// so they are part of the replicated state.
 type Rules struct {
-	// ChangeLogBytes bounds the change log; 0 means 64 MiB. With less, watchers fall out of it and
-	// transactions with ranges conflict sooner.
+	// ChangeLogBytes bounds the change log; 0 means 64 MiB. With a smaller log, slow watchers fall
+	// behind it sooner, and long transactions that read ranges conflict sooner.
 	ChangeLogBytes int
-	// SessionLife is how long a session lasts unused; 0 means ten minutes. A node that is away for
-	// longer does not learn what came of its requests.
+	// SessionLife is how long an unused session lasts; 0 means ten minutes. A node that is
+	// unreachable for longer cannot learn the outcome of its pending requests.
 	SessionLife time.Duration
 }
 
-// Validate refuses a charter by which no group can work.
+// Validate returns an error if no group could work with this configuration.
 func (ch *InitialConfig) Validate() error {
 	if ch.Keys.From >= ch.Keys.To || ch.Time < 0 || ch.Rules.ChangeLogBytes < 0 || ch.Rules.SessionLife < 0 {
 		return fmt.Errorf("%w: a charter needs keys, and no negative time or rule", ErrBadRequest)
@@ -56,7 +59,7 @@ func (ch *InitialConfig) Validate() error {
 	return checkSeats(ch.Seats)
 }
 
-// Code writes or reads the charter.
+// Code encodes or decodes the configuration.
 func (ch *InitialConfig) Code(c *codec.Coder) {
 	ch.Group.code(c)
 	ch.Keys.code(c)
@@ -71,13 +74,13 @@ func (r *Rules) code(c *codec.Coder) {
 	codec.Number(c, &r.SessionLife)
 }
 
-// metadata is the part of the state that seldom changes.
+// metadata is the part of the state that rarely changes.
 type metadata struct {
 	release uint64
 	keys    Span
 	rules   Rules
 	config  Configuration
-	// recoveryPoint is how far the log went from which this generation was recovered.
+	// recoveryPoint is the end of the log from which this generation was recovered.
 	recoveryPoint LogPosition
 }
 
@@ -90,7 +93,7 @@ func metadataOf(ch *InitialConfig) metadata {
 
 func (k *metadata) code(c *codec.Coder) {
 	c.Format(format)
-	c.Numbers(&k.release) // first, so that it is known where the rest cannot be read
+	c.Numbers(&k.release) // first, so that it can be read even if the rest cannot
 	k.keys.code(c)
 	k.rules.code(c)
 	k.config.code(c)

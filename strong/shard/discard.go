@@ -1,9 +1,13 @@
 package shard
 
-// The change log would keep the values of a dropped table until newer changes replace them, which on a
-// quiet shard is never. A request with the verb Discard lets each replica remove them in the background.
-// Keys, versions and the sizes that pages count for stay, and certification reads nothing else. So replicas
-// decide alike however far each has got, and the changes of other tables stay as long as they would have.
+// Discarding the values of dropped tables.
+//
+// The change log would keep the values of a dropped table until newer changes push them out, which
+// on a quiet shard is never. A Discard request lets each replica remove them in the background.
+//
+// Keys, versions and the accounted sizes of pages are preserved, and certification reads nothing
+// else. Replicas therefore make the same decisions however far each has progressed, and the changes
+// of other tables are kept for as long as they would have been.
 
 import (
 	"slices"
@@ -14,23 +18,25 @@ import (
 )
 
 const (
-	// discardInterval is the time between passes over the change log. A table waits for at least one whole
-	// interval, in which its watchers can read its last changes.
+	// discardInterval is the time between passes over the change log. A table waits for at least
+	// one full interval, during which its watchers can still read its last changes.
 	discardInterval = 15 * time.Second
-	// manyChanges is from how many changes of discarded tables a pass also empties the cache, which has
-	// an item for each deleted key.
+	// manyChanges is the number of changes to discarded tables at which a pass also clears the row
+	// cache, which holds an item for each deleted key.
 	manyChanges = 10_000
 )
 
-// AllowsDiscard reports whether every member of the group understands a request with the verb Discard.
+// AllowsDiscard reports whether every member of the group understands Discard requests.
 func (v *View) AllowsDiscard() bool { return v.release >= secondRelease }
 
-// discards are the tables whose values the change log may still have. Each has a row until then.
+// discards tracks the dropped tables whose values may still be in the change log. Each has a row in
+// the store, so that the work survives a restart.
 type discards struct {
-	// A table moves from fresh to waiting to active, one step in each interval.
+	// A table moves from fresh to waiting to active, one stage per interval.
 	fresh, waiting, active []Table
 	due                    time.Duration
-	// The pass for the active tables has got to version at, and has met numChanges of theirs.
+	// The pass for the active tables has reached version at, and has seen numChanges of their
+	// changes.
 	at         Version
 	numChanges int
 }
@@ -52,7 +58,7 @@ func (s *state) loadDiscards() error {
 	})
 }
 
-// tickDiscards does a bounded part of the work.
+// tickDiscards does a bounded amount of discarding.
 func (s *state) tickDiscards(now time.Duration) {
 	d := &s.discards
 	if len(d.active) == 0 && !d.isEmpty() && now >= d.due {
@@ -66,14 +72,14 @@ func (s *state) tickDiscards(now time.Duration) {
 		s.disk.Set(s.discardRow(t), nil)
 	}
 	if d.numChanges >= manyChanges {
-		s.cache = store.NewCache(s.cacheBytes) // older views keep theirs
+		s.cache = store.NewCache(s.cacheBytes) // existing views keep the old cache
 	}
 	d.active = nil
 }
 
 // stripPages removes the active tables' values from the next pages, and reports whether more may follow.
 func (s *state) stripPages() (hasMore bool) {
-	var rows []row // from the first page that changes
+	var rows []row // from the first modified page on
 	d, room, numNeeded := &s.discards, maxFillBytes, 0
 	s.disk.Fail(scanPages(s.disk, s.prefix, max(d.at, s.compacted), func(last Version, p *page) bool {
 		isChanged, err := d.strip(p)
@@ -88,7 +94,7 @@ func (s *state) stripPages() (hasMore bool) {
 		return room > 0
 	}))
 	if rows = rows[:numNeeded]; len(rows) > 0 {
-		// The store frees the space of what is deleted at once, and that of what is overwritten only under load.
+		// The store reclaims deleted ranges promptly, but overwritten rows only under write load.
 		s.disk.Queue(store.Op{Kind: store.Clear, Key: rows[0].key, To: rows[len(rows)-1].key + "\x00"})
 	}
 	for _, r := range rows {

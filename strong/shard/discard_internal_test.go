@@ -16,7 +16,7 @@ import (
 
 const largeValueBytes = maxFillBytes / 4
 
-// largeValues returns how many large values the rows with a prefix have room for.
+// largeValues estimates from their sizes how many large values the rows with a prefix contain.
 func (r *rig) largeValues(t *testing.T, prefix string) (n int) {
 	t.Helper()
 	require.NoError(t, r.disk.Scan(prefix, prefix+prefixEnd, store.Ascending, func(_ string, row []byte) bool {

@@ -1,14 +1,35 @@
-// Package shard is one replica of one shard of consistent tables: a member of a Raft group, and the
-// state machine that its log drives. It starts no goroutine, looks at no clock and waits for no write.
-// Time, randomness and the store are handed in, so one seed gives one history.
+// Package shard implements one replica of one shard of the strong tables: a member of a Raft group,
+// and the state machine that its log drives.
 //
-// The state machine (state.go) certifies each transaction when it is applied (certify.go), honours
-// marks (marks.go), applies no request twice (sessions.go), and keeps a log of changes (changelog.go).
-// Keys expire (expiry.go) by a time that is part of the log (time.go).
-// Readers get a [View]. A [Replica] feeds it from Raft's log (log.go), elects (election.go), proposes
-// (leading.go), changes members (members.go), compares hashes (audit.go), raises the group's release
-// (release.go), and sends and takes snapshots. Where all this lies on disc is in layout.go.
+// The package is deterministic. It starts no goroutines, reads no clocks and never waits for a disk
+// write. Time, randomness and the store are supplied through a [Host], so one seed gives one
+// history. It is the only package that uses the Raft library. Raft is described in D. Ongaro,
+// "Consensus: Bridging Theory and Practice", 2014.
 //
-// Raft is described in D. Ongaro, "Consensus: Bridging Theory and Practice", 2014. This is the only
-// package that knows the library that implements it.
+// The state machine is a versioned, ordered key-value map. Clients send it a [Request] and read it
+// through a [View]:
+//
+//	state.go      applying a log entry
+//	sessions.go   exactly-once execution of requests
+//	certify.go    validating transactions, and locks
+//	changelog.go  recent changes, for range validation and watches
+//	discard.go    removing a dropped table's values from the change log
+//	time.go       the shard's replicated clock
+//	expiry.go     keys with a time to live
+//	layout.go     the keys under which all this is stored
+//
+// A [Replica] connects the state machine to Raft:
+//
+//	replica.go           the interface to the host
+//	raft.go              handling Raft's output, and the election timer
+//	leader.go            batching proposals into entries, and the leader's periodic duties
+//	coalesce.go          saving messages at the leader
+//	log.go               the Raft log and its compaction
+//	snapshot.go          sending snapshots
+//	snapshot_receive.go  receiving and installing them
+//	membership.go        configuration changes
+//	group.go             a group's identity, initial configuration and feature level
+//	audit.go             status reports, and comparing state hashes
+//	fork.go              logs that diverge after a restore from volume snapshots
+//	recovery.go          forcing a new generation after a lost majority
 package shard

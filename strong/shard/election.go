@@ -8,27 +8,30 @@ import (
 )
 
 const (
-	// TickInterval is how often a replica wants a Tick. A leader sends a heartbeat with each.
+	// TickInterval is how often Tick must be called. A leader sends a heartbeat on each tick.
 	TickInterval = 100 * time.Millisecond
-	// ElectionTicks is the election timeout. A voter stands after one to two of them without a leader.
+	// ElectionTicks is the election timeout. A voter campaigns after one to two timeouts without a
+	// leader.
 	ElectionTicks = 6
 )
 
-// election is the timer of a replica that does not lead. Raft's own draws from crypto/rand, which no
-// seed governs; so Raft is ticked only while it leads, and is told here when to stand.
+// election is the election timer of a replica that is not the leader. The Raft library's own timer
+// draws from crypto/rand, which cannot be seeded. So the library is ticked only while it leads, and
+// this timer tells it when to campaign.
 type election struct {
 	leader uint64
-	// elapsed counts the ticks since a leader was heard or a vote given; at timeout the replica stands.
+	// elapsed counts the ticks since a leader was heard from or a vote was granted. The replica
+	// campaigns when it reaches timeout.
 	elapsed, timeout int
 }
 
 func (e *election) tick(node *raft.RawNode, random *rand.Rand, mayCampaign bool) {
 	if e.elapsed++; e.elapsed == ElectionTicks {
 		e.timeout = ElectionTicks + 1 + random.IntN(ElectionTicks-1)
-		_ = node.ForgetLeader() // until now it would have voted for nobody else
+		_ = node.ForgetLeader() // until now it has refused to vote for others
 	}
 	if mayCampaign && e.elapsed > ElectionTicks && e.elapsed >= e.timeout {
 		e.elapsed = 0
-		_ = node.Campaign() // Raft ignores it at a learner
+		_ = node.Campaign() // ignored on a learner
 	}
 }

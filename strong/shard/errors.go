@@ -7,11 +7,11 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// Errors about what was asked.
+// Errors caused by a request.
 var (
 	ErrTooLarge   = kv.ErrTxnTooLarge
 	ErrBadRequest = errors.New("bad request")
-	// ErrCompacted comes as a *CompactedError.
+	// ErrCompacted is returned as a *CompactedError.
 	ErrCompacted = kv.ErrCompacted
 )
 
@@ -19,14 +19,14 @@ var (
 var (
 	ErrUnknownEntry = errors.New("the others have written what this release cannot read: upgrade this node")
 	ErrBrokenLog    = errors.New("the log cannot be used: start this node with an empty data directory")
-	// ErrLostEntries is about a disc that is an old copy, or does not really sync.
+	// ErrLostEntries means that the disk is an old copy, or does not honour syncs.
 	ErrLostEntries = errors.New("the log lacks entries that this replica has confirmed")
 )
 
-// CompactedError says that changes were asked for which the change log no longer has.
+// CompactedError reports that the requested changes are no longer in the change log.
 type CompactedError struct {
-	// Version is where to go on: a scan at this version or a later one, and a watch from the version
-	// of that scan, miss nothing.
+	// Version is where to resume. A scan at this or a later version, followed by a watch from the
+	// version of that scan, misses nothing.
 	Version Version
 }
 
@@ -35,5 +35,5 @@ func (e *CompactedError) Error() string {
 	return fmt.Sprintf("%v: scan at version %d or later, and watch from there", ErrCompacted, e.Version)
 }
 
-// Unwrap makes it an ErrCompacted.
+// Unwrap returns ErrCompacted.
 func (*CompactedError) Unwrap() error { return ErrCompacted }

@@ -1,11 +1,18 @@
 package shard
 
-// A key is absent from the first entry on whose time is at or after the key's expiry time. Its row may stay
-// longer, because one entry removes only maxExpiredPerEntry keys; until then views and certification skip it. A group
-// of the first release shows such a row, as its older replicas do.
+// Key expiry.
 //
-// An entry that finds expired rows removes some, and so takes a version. Therefore all views of one version
-// show the same keys, unless [View.AsOf] has moved them ahead.
+// Expiry is driven by the log, not by local clocks, so that all replicas agree on it. Each entry
+// carries the shard's time (time.go), and a key is absent from the first entry whose time is at or
+// after the key's expiry time. The leader proposes an empty entry when a key is due
+// (leaderState.maybeExpire). An index ordered by expiry time finds the keys to remove.
+//
+// An expired key's row may remain for a while, because one entry removes at most maxExpiredPerEntry
+// keys. Until it is removed, views and certification skip it. A group at the first release still
+// shows such a row, because its older replicas do.
+//
+// An entry that finds expired rows always removes some, and so takes a new version. All views of
+// one version therefore show the same keys, unless [View.AsOf] has advanced their time.
 
 import (
 	"cmp"
@@ -14,21 +21,24 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// maxExpiredPerEntry is how many keys one entry removes, beside those that it writes. All replicas must agree on it.
+// maxExpiredPerEntry is how many expired keys one entry removes, in addition to those that it
+// overwrites. It must be the same on all replicas.
 const maxExpiredPerEntry = 1000
 
-// HidesExpired reports whether the group treats a key as absent from its expiry time on.
+// HidesExpired reports whether the group treats an expired key as absent even before its row is
+// removed.
 func (c contents) HidesExpired() bool { return c.release >= secondRelease }
 
 func (c contents) isExpired(e *Entry) bool {
 	return e.Ends != 0 && e.Ends <= c.time && c.HidesExpired()
 }
 
-// mayHaveExpired is false if no row is waiting for its removal.
+// mayHaveExpired reports whether any expired row may still be awaiting removal.
 func (c contents) mayHaveExpired() bool { return c.nextExpiry <= c.time && c.HidesExpired() }
 
-// AsOf returns the view without the keys that expire up to a later time. The caller closes the result instead
-// of v. It is for local reads only: the log has not confirmed that time.
+// AsOf returns a view that also hides the keys that expire by the later time t. The caller closes
+// the result instead of v. Use it only for local reads, because the log has not confirmed that
+// time.
 func (v *View) AsOf(t Time) *View {
 	if t <= v.time || t < v.nextExpiry {
 		return v
@@ -38,7 +48,7 @@ func (v *View) AsOf(t Time) *View {
 	return later.Share()
 }
 
-// borrowed is the rows of a view, and closes that view.
+// borrowed reads the rows of another view, and closes that view when it is closed.
 type borrowed struct {
 	store.Reader
 	owner *View
@@ -46,8 +56,8 @@ type borrowed struct {
 
 func (b borrowed) Close() { b.owner.Close() }
 
-// Size returns how much there is of a table. It reads only those of its keys that have expired and are not
-// removed yet.
+// Size returns the size of a table. It uses stored totals, and reads only those keys that have
+// expired but are not removed yet.
 func (c contents) Size(t Table) (Size, error) {
 	size, err := c.storedSize(t)
 	if err != nil || !c.mayHaveExpired() {
@@ -65,7 +75,7 @@ func (c contents) Size(t Table) (Size, error) {
 	return size, cmp.Or(err, unreadable)
 }
 
-// scanExpiries visits the keys that expire at or after a time, the earliest first.
+// scanExpiries visits the keys that expire at or after since, earliest first.
 func (c contents) scanExpiries(since Time, visit func(Time, Key) bool) error {
 	index := c.prefix + expiryRows
 	return c.rows.Scan(index+ordered(since), index+prefixEnd, store.Ascending, func(row string, _ []byte) bool {
@@ -87,14 +97,15 @@ func (s *state) expireKeys(proposals []Proposal) {
 		return
 	}
 	keys = append(keys, s.expiredAmong(proposals)...)
-	slices.Sort(keys) // the order of the change log
+	slices.Sort(keys) // the change log is ordered by key within a version
 	s.version++
 	for _, k := range slices.Compact(keys) {
 		s.change(Entry{Key: k, Fate: Expired}, source{})
 	}
 }
 
-// expiredKeys returns the first keys that have expired since some time, and when the next one expires.
+// expiredKeys returns up to limit keys that expired at or after since, and the expiry time of the
+// next key.
 func (s *state) expiredKeys(since Time, limit int) (keys []Key, next Time) {
 	next = never
 	s.disk.Fail(s.contents(s.disk).scanExpiries(since, func(t Time, k Key) bool {
@@ -108,13 +119,13 @@ func (s *state) expiredKeys(since Time, limit int) (keys []Key, next Time) {
 	return keys, next
 }
 
-// expiredAmong returns the expired keys that proposals write. They are removed out of turn, so that a watcher
-// sees a key expire before it is written again.
+// expiredAmong returns the expired keys that the proposals write. They are removed ahead of their
+// turn, so that a watcher sees a key expire before it is written again.
 func (s *state) expiredAmong(proposals []Proposal) (keys []Key) {
 	c := s.contents(s.disk)
 	for i := 0; i < len(proposals) && c.mayHaveExpired(); i++ {
 		for _, w := range proposals[i].Writes {
-			if !s.keys.Has(w.Key) { // certification refuses it
+			if !s.keys.Has(w.Key) { // certification will reject it
 				continue
 			}
 			e, err := c.stored(w.Key)

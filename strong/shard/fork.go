@@ -1,16 +1,20 @@
 package shard
 
-// Raft assumes that no disk goes back in time. All of them do when a cluster is started from volume
-// snapshots, and by different amounts unless the snapshots were taken at the same instant. The nodes with
-// the older snapshots may then elect a leader that lacks entries which another replica has applied: that
-// replica's log has forked from the group's. Two rules make the group converge on the leader's log.
+// Forked logs.
 //
-// The first election after a restart skips many terms. So no term is used twice, and once the new leader
-// has committed an entry, a log from before the restart wins no election.
+// Raft assumes that a disk never goes back in time. But all disks do when a cluster is restarted
+// from volume snapshots, and by different amounts unless the snapshots were taken at the same
+// instant. The nodes with the older snapshots may then elect a leader that lacks entries which
+// another replica has applied: that replica's log has forked from the group's. Two rules make the
+// group converge on the leader's log.
 //
-// A replica compares every position that a leader names with its own committed entries. On a mismatch it
-// stops serving and takes a snapshot. It may drop its whole log for that: it cannot have stored an entry
-// of the new terms, so no commit since the restart has counted it.
+// First, the first election after a restart skips many terms. No term is therefore used twice, and
+// once the new leader has committed an entry, a log from before the restart cannot win an election.
+//
+// Second, a replica compares every log position that a leader mentions with its own committed
+// entries. On a mismatch it stops serving and requests a snapshot. It is safe for it to drop its
+// whole log: it cannot have stored an entry of the new terms, so no commit since the restart has
+// relied on it.
 
 import (
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -19,8 +23,8 @@ import (
 // skippedTerms exceeds the number of elections between the snapshots of one cluster.
 const skippedTerms = 1 << 16
 
-// skipTerms repeats a campaign in a far later term. It is called when the pre-vote is won, because a node
-// that raised its term sooner would depose a leader that the others still follow.
+// skipTerms restarts a campaign in a much later term. It is called only once the pre-vote is won,
+// because a node that raised its term sooner would depose a leader that the others still follow.
 func (r *Replica) skipTerms() {
 	term := r.raft.BasicStatus().GetTerm() + skippedTerms
 	_ = r.raft.Step(&pb.Message{Type: pb.MsgAppResp.Enum(), From: &r.log.id, To: &r.log.id, Term: &term}) // any message of a later term will do
@@ -45,8 +49,9 @@ func (r *Replica) checkFork(m *Message) {
 
 func (r *Replica) committed() uint64 { return max(r.log.commit, r.state.applied) }
 
-// leaderPosition returns a position in the log of the leader that has sent the message, and that leader's
-// term. Of several it takes the last one up to an index. Other messages give zeros.
+// leaderPosition returns a position in the log of the leader that sent m, and that leader's term.
+// If m has several, it returns the last one at or before upTo. The position is zero for messages
+// that have none.
 func (m *Message) leaderPosition(upTo uint64) (p position, term uint64) {
 	switch {
 	case m.kind == chunkMessage:
@@ -64,20 +69,22 @@ func (m *Message) leaderPosition(upTo uint64) (p position, term uint64) {
 	return p, m.raft.GetTerm()
 }
 
-// mayHaveHad is like has, but also accepts a truncated position whose term is not too late.
+// mayHaveHad is like has, but also accepts a compacted position, unless its term is later than that
+// of the log's base.
 func (l *log) mayHaveHad(p position) bool {
 	return l.has(p) || p.index < l.base.index && p.term <= l.base.term
 }
 
-// interceptAppend reports whether a MsgApp must be kept from Raft. To one that ends before the commit
-// index Raft would confirm all committed entries without comparing them. That is sure to be right only if
-// they came from the same leader, so any other is confirmed just what it has sent.
+// interceptAppend reports whether a MsgApp must be withheld from Raft. If a MsgApp ends before the
+// commit index, Raft acknowledges all committed entries without comparing them. That is only
+// certain to be right if they came from the same leader, so any other leader gets an
+// acknowledgement for just what it sent.
 func (r *Replica) interceptAppend(m *pb.Message) bool {
 	end, committed := m.GetIndex()+uint64(len(m.Entries)), r.committed()
 	if r.hasForked || end >= committed || r.log.has(position{committed, m.GetTerm()}) {
 		return r.hasForked
 	}
-	if m.GetTerm() == r.log.term { // else a heartbeat brings the term, and the leader asks again
+	if m.GetTerm() == r.log.term { // otherwise a heartbeat will bring the term, and the leader will retry
 		answer := &pb.Message{Type: pb.MsgAppResp.Enum(), Term: m.Term, Index: &end}
 		r.sendAfter(r.log.synced, Message{to: m.GetFrom(), raft: answer})
 	}

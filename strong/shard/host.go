@@ -7,61 +7,64 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// Host is what the replicas of a node share. Its owner sets Now before it calls them, and empties
-// Outbox, Events and Wake afterwards.
+// Host is the environment that a node's replicas share. Its owner sets Now before calling them, and
+// drains Outbox, Events and Wake afterwards. Disc buffers all writes to the node's disk.
 type Host struct {
 	Address Address
-	// Start is a random number that names this start of the node.
+	// Start is a random number that identifies this incarnation of the node.
 	Start  uint64
 	Disc   *store.Buffer
 	Rand   *rand.Rand
 	Tuning Tuning
-	// Release is the highest that the node understands; 0 means LatestRelease.
+	// Release is the highest feature level that the node understands; 0 means LatestRelease.
 	Release uint64
 
 	Now Now
-	// IsLeaving makes replicas hand their leaderships over, and stand for none.
+	// IsLeaving makes the replicas transfer their leaderships and stop campaigning.
 	IsLeaving bool
 
 	Outbox []Envelope
 	Events []Event
-	// Wake is the monotonic time at which a replica wants an Advance although nothing has happened, or 0.
+	// Wake is the monotonic time at which a replica needs an Advance even without new input, or 0.
 	Wake time.Duration
 
-	// numStates counts the states that its replicas have had.
+	// numStates counts the state machines created so far; see View.StateID.
 	numStates uint64
 }
 
-// WakeAt asks for the next Advance by some time.
+// WakeAt requests an Advance no later than t.
 func (h *Host) WakeAt(t time.Duration) {
 	if h.Wake == 0 || t < h.Wake {
 		h.Wake = max(t, 1)
 	}
 }
 
-// Tuning is the settings in which nodes may differ.
+// Tuning holds the settings that may differ between nodes.
 type Tuning struct {
-	// KeepLog is how long applied entries stay, unless they exceed LogBytes; 0 means two minutes.
-	// A member that is down for longer needs a snapshot. Entries that all members have may go sooner.
+	// KeepLog is how long applied entries are kept, unless they exceed LogBytes; 0 means two
+	// minutes. A member that is down for longer needs a snapshot. Entries that all members have may
+	// be dropped sooner.
 	KeepLog time.Duration
-	// ChunkBytes is the size of a snapshot's pieces, of which eight are under way; 0 means 512 KiB.
+	// ChunkBytes is the size of a snapshot chunk; 0 means 512 KiB. Eight chunks are in flight at a
+	// time.
 	ChunkBytes int
-	// SnapshotBytesPerSecond limits what a leader sends; 0 means 16 MB. More slows its writes down.
+	// SnapshotBytesPerSecond limits the rate at which a leader sends snapshots; 0 means 16 MB. A
+	// higher rate slows down its writes.
 	SnapshotBytesPerSecond int
-	// CacheBytes is a replica's memory for keys that were lately read or written; 0 means 32 MiB.
+	// CacheBytes is the size of a replica's cache of recently read or written keys; 0 means 32 MiB.
 	CacheBytes int
 	// LogBytes bounds a replica's log; 0 means 96 MiB. A member that misses more needs a snapshot. While
 	// a member catches up from a snapshot, the leader's log may exceed it by the size of that snapshot.
 	LogBytes int
 }
 
-// Envelope is a message on its way out.
+// Envelope is an outgoing message with its destination.
 type Envelope struct {
 	To      Address
 	Message Message
 }
 
-// Event is something that operators want to know.
+// Event is an occurrence that operators should know about.
 type Event struct {
 	Kind  EventKind
 	Shard ID
@@ -71,7 +74,7 @@ type Event struct {
 // EventKind says what has happened.
 type EventKind string
 
-// What happens to replicas.
+// Events that concern one replica.
 const (
 	Elected      EventKind = "leader elected"
 	Reconfigured EventKind = "members changed"
@@ -82,8 +85,8 @@ const (
 	Stopped      EventKind = "replica stopped"
 )
 
-// RetryTimeout returns how long to wait for an answer before sending again, while so many bytes are under
-// way. It allows for links of 16 Mbit/s.
+// RetryTimeout returns how long to wait for a response before resending, given the number of bytes
+// in flight. It allows for links as slow as 16 Mbit/s.
 func RetryTimeout(bytes int) time.Duration {
 	return 3*TickInterval + time.Duration(bytes)*time.Second/2e6
 }

@@ -10,13 +10,14 @@ import (
 	"github.com/kvnode/kvnode/strong/internal/codec"
 )
 
-// Table is the number of a table.
+// Table is the numeric ID of a table.
 type Table uint64
 
-// Key is a table and a name in it. Keys compare as strings do: by table, then by name.
+// Key is a table ID followed by a name within that table. Comparing keys as strings orders them by
+// table, then by name.
 type Key string
 
-// Key returns the key of a name.
+// Key returns the key for a name in the table.
 func (t Table) Key(name string) Key {
 	var b [numberBytes]byte
 	binary.BigEndian.PutUint64(b[:], uint64(t))
@@ -32,16 +33,16 @@ func (k Key) Table() Table { return Table(numberAt(string(k))) }
 // Name returns the key's name in its table.
 func (k Key) Name() string { return string(k[min(len(k), numberBytes):]) }
 
-// Next returns the least key that is greater.
+// Next returns the smallest key greater than k.
 func (k Key) Next() Key { return k + "\x00" }
 
-// Span returns the span of this key alone.
+// Span returns the span that contains only k.
 func (k Key) Span() Span { return Span{k, k.Next()} }
 
 // String implements fmt.Stringer.
 func (k Key) String() string { return fmt.Sprintf("%d/%q", k.Table(), k.Name()) }
 
-// Span is the keys from one, included, to another, excluded.
+// Span is the key range [From, To).
 type Span struct{ From, To Key }
 
 // Has reports whether the key lies in the span.
@@ -57,7 +58,7 @@ func (s *Span) code(c *codec.Coder) {
 // spans is a set of keys. Invariant: s[i].From < s[i].To < s[i+1].From.
 type spans []Span
 
-// MergeSpans returns the keys of all lists in as few spans as possible, in order.
+// MergeSpans returns the union of the spans as a sorted list of as few spans as possible.
 func MergeSpans(lists ...[]Span) []Span {
 	all := slices.Concat(lists...)
 	slices.SortFunc(all, func(a, b Span) int { return cmp.Compare(a.From, b.From) })

@@ -8,24 +8,24 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// format is the version of entries and rows.
+// format is the version of the encoding of log entries and rows.
 const format = 1
 
-// Where rows lie in the store. Numbers in keys take eight bytes, the highest first. Data are not
-// filed under their shard, so that moving a border between shards moves nothing. Keys that begin
-// with "n" are left to the node.
+// The key prefixes in the store. Each comment gives the rest of the key, and then the value.
+// Numbers in keys are 8 bytes, big-endian. Data rows do not include their shard, so moving a
+// boundary between shards moves no data. Keys that start with "n" are reserved for the node.
 const (
 	dataRows    = "d" // table, name: Entry
-	stagedRows  = "i" // shard, the key of a row: that row of a snapshot that is arriving
-	logRows     = "l" // shard, index: an entry of Raft's log
-	replicaRows = "r" // shard: ballot
-	stateRows   = "s" // shard, and one of the following
+	stagedRows  = "i" // shard, key of a row: that row of an incoming snapshot
+	logRows     = "l" // shard, index: Raft log entry
+	replicaRows = "r" // shard: hardState
+	stateRows   = "s" // shard, followed by one of the prefixes below
 
 	changeRows  = "c" // last version: page
 	discardRows = "d" // table: nothing
-	metadataRow = "g" // constitution
+	metadataRow = "g" // metadata
 	headRow     = "h" // head
-	lockRows    = "m" // age: claim
+	lockRows    = "m" // age: lockSet
 	sessionRows = "s" // ID: session
 	sizeRows    = "t" // table: Size
 	expiryRows  = "x" // time, table, name: nothing
@@ -33,10 +33,11 @@ const (
 
 const (
 	numberBytes = 8
-	// prefixEnd is greater than whatever follows a prefix: a letter, or a number below 2^63.
+	// prefixEnd sorts after anything that can follow a prefix: a letter, or a number below 2^63.
 	prefixEnd = "\xff"
 )
 
+// ordered encodes a number so that keys sort numerically.
 func ordered[T ~uint64 | ~int64](n T) string {
 	var b [numberBytes]byte
 	binary.BigEndian.PutUint64(b[:], uint64(n))
@@ -51,15 +52,15 @@ func numberAt(key string) uint64 {
 
 func (id ID) rows(kind string) string { return kind + ordered(id) }
 
-// Log returns the keys between which the shard has Raft's log. That may be much, only grows at its end, and is
-// soon dropped.
+// Log returns the key range of the shard's Raft log, so that the store can treat it specially: it
+// may be large, is only appended to, and is soon deleted.
 func (id ID) Log() (from, to string) { return id.rows(logRows), id.rows(logRows) + prefixEnd }
 
 func clearing(prefix string) store.Op {
 	return store.Op{Kind: store.Clear, Key: prefix, To: prefix + prefixEnd}
 }
 
-// readRow reads a row that has to be there.
+// readRow reads and decodes a row that must exist.
 func readRow(r store.Reader, key string, fields func(*codec.Coder)) error {
 	value, err := r.Get(key)
 	if err != nil {
@@ -75,7 +76,7 @@ func decodeRow(key string, value []byte, fields func(*codec.Coder)) error {
 	return nil
 }
 
-// scanRows is a scan that decodes.
+// scanRows scans a range and decodes each row.
 func scanRows[T any](r store.Reader, from, to string, order store.Order, fields func(*T, *codec.Coder), visit func(string, T) bool) error {
 	var row, zero T
 	var unreadable error

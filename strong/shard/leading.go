@@ -11,42 +11,45 @@ import (
 	"github.com/kvnode/kvnode/strong/internal/codec"
 )
 
-// timeInterval is how often an idle group writes its time down while keys wait for their end. A
-// restart of all its nodes forgets what has passed since.
+// timeInterval is how often an idle group logs its time while any key has an expiry time. If all
+// its nodes restart, the time since the last entry is lost.
 const timeInterval = 10 * time.Second
 
-// expiryInterval is the least time between entries that are made only to expire keys.
+// expiryInterval is the minimum time between entries that are proposed only to expire keys.
 const expiryInterval = 10 * time.Millisecond
 
-// batchDelay is how long after an entry the next one waits for its commit, unless batchBytes wait. So members
-// that are far apart have several under way.
+// New proposals wait for the previous entry to commit, but for at most batchDelay after that entry
+// was proposed, and only while less than batchBytes is queued. So a group with a long round trip
+// has several entries in flight.
 const (
 	batchDelay = 5 * time.Millisecond
 	batchBytes = 1 << 20
 )
 
-// leaderState is one term of a replica as the leader.
+// leaderState is the state that a replica keeps for one term as leader.
 type leaderState struct {
 	r     *Replica
 	since time.Duration
-	// isEstablished says that an entry of this term is applied, and so are all that were ever committed
-	// before it.
+	// isEstablished says that an entry of this term has been applied, and with it everything
+	// committed in earlier terms.
 	isEstablished bool
-	// isChanging says that a change of members is proposed and not applied.
+	// isChanging says that a configuration change has been proposed but not applied.
 	isChanging bool
-	// appliedLastTick is what was applied a tick ago. Whoever has that much keeps up.
+	// appliedLastTick is the applied index one tick ago. A follower that has reached it counts as
+	// caught up.
 	appliedLastTick uint64
-	// proposed is the pace of the last entry of this term, if hasProposed.
+	// proposed anchors the time of the latest entry of this term, if hasProposed is set.
 	proposed    timeAnchor
 	hasProposed bool
-	// queue has the encoded proposals that wait, one after the other, and sizes how long each is.
+	// queue holds the waiting proposals, encoded back to back, and sizes holds their lengths.
 	queue     []byte
 	sizes     []int
 	sender    snapshotSender
 	coalescer coalescer
 }
 
-// enqueue takes an encoded proposal, if there is room. Its client sends it again otherwise.
+// enqueue queues an encoded proposal. If the queue is full the proposal is dropped, and its client
+// resends it.
 func (ls *leaderState) enqueue(proposal []byte) {
 	ls.enqueueCoded(func(c *codec.Coder) { *c = codec.Writer(append(c.Written(), proposal...)) })
 }
@@ -58,7 +61,7 @@ func (ls *leaderState) enqueueCoded(proposal func(*codec.Coder)) {
 	}
 }
 
-// dequeue removes the first proposals, and keeps the memory for later ones unless that is much.
+// dequeue removes the first n proposals. It keeps the buffer for reuse unless that has grown large.
 func (ls *leaderState) dequeue(n, size int) {
 	ls.queue, ls.sizes = ls.queue[:copy(ls.queue, ls.queue[size:])], slices.Delete(ls.sizes, 0, n)
 	if len(ls.queue) == 0 && cap(ls.queue) > 4*batchBytes {
@@ -66,8 +69,8 @@ func (ls *leaderState) dequeue(n, size int) {
 	}
 }
 
-// propose makes entries of all that waits. What comes until they are committed shares the next one: an
-// entry costs as much as dozens of proposals in it.
+// propose packs the queued proposals into log entries. Proposals that arrive before these commit
+// share the next entry, because an entry costs as much as dozens of the proposals in it.
 func (ls *leaderState) propose() {
 	ls.maybeExpire()
 	if len(ls.sizes) == 0 || !ls.isEstablished || !ls.r.host.Disc.IsWritten(ls.r.log.synced) {
@@ -85,8 +88,9 @@ func (ls *leaderState) propose() {
 		for ; next < len(ls.sizes) && to-from+ls.sizes[next] <= maxEntryBytes; next++ {
 			to += ls.sizes[next]
 		}
-		data := bytes.Join([][]byte{codec.Encode(a.code), ls.queue[from:to]}, nil) // unlike make, it clears no memory
-		if ls.r.raft.Propose(data) != nil {                                        // too much is uncommitted, or the office is being handed over
+		// Unlike make, Join does not zero the memory.
+		data := bytes.Join([][]byte{codec.Encode(a.code), ls.queue[from:to]}, nil)
+		if ls.r.raft.Propose(data) != nil { // too much is uncommitted, or leadership is being transferred
 			break
 		}
 		ls.proposed, ls.hasProposed, taken, from = timeAnchor{a.time, ls.r.host.Now.Mono}, true, next, to
@@ -94,7 +98,7 @@ func (ls *leaderState) propose() {
 	ls.dequeue(taken, from)
 }
 
-// time returns the time of an entry that is made now.
+// time returns the time for an entry that is created now.
 func (ls *leaderState) time() Time {
 	now := ls.r.host.Now.Mono
 	clocks := make([]Time, 0, 8)
@@ -113,7 +117,8 @@ func (ls *leaderState) anchor() timeAnchor {
 	return ls.r.anchor()
 }
 
-// maybeExpire queues an entry as soon as a key's expiry time has come: linearizable reads show the key until then.
+// maybeExpire queues an empty proposal as soon as a key is due to expire. Linearizable reads show
+// the key until that entry is applied.
 func (ls *leaderState) maybeExpire() {
 	s, now := ls.r.state, ls.r.host.Now.Mono
 	if len(ls.sizes) > 0 || !ls.isEstablished || s.applied < ls.r.log.last() || s.nextExpiry > ls.anchor().timeAt(now+TickInterval) {
@@ -129,13 +134,13 @@ func (ls *leaderState) maybeExpire() {
 
 func (ls *leaderState) tick() {
 	ls.coalescer.tick()
-	ls.sender.tick() // the majority for the first entry may need a snapshot
+	ls.sender.tick() // committing the first entry may depend on a member that needs a snapshot
 	if !ls.isEstablished {
 		return
 	}
 	s := ls.r.state
 	if now := ls.time(); now >= s.due() || s.nextExpiry != never && now >= s.time.add(timeInterval) {
-		ls.enqueue(nil) // any entry ends what is due
+		ls.enqueue(nil) // any entry expires whatever is due
 	}
 	ls.evictSilent()
 	ls.maybeRaise()
@@ -145,10 +150,10 @@ func (ls *leaderState) tick() {
 	ls.appliedLastTick = s.applied
 }
 
-// evictSilent ends the marks of sessions whose node has fallen silent, or has started anew.
+// evictSilent releases the locks of sessions whose node is down or has restarted.
 func (ls *leaderState) evictSilent() {
 	s := ls.r.state
-	if ls.r.host.Now.Mono-ls.since < silenceTimeout/2 { // the leader itself may have been the one who was away
+	if ls.r.host.Now.Mono-ls.since < silenceTimeout/2 { // it may be the new leader that was out of touch
 		return
 	}
 	for _, session := range s.sessions.all {
@@ -164,7 +169,8 @@ func (ls *leaderState) evictSilent() {
 	}
 }
 
-// transferLeadership passes the office on if the node leaves or loses its vote, and reports whether it tries to.
+// transferLeadership starts a leadership transfer if the node is stopping or losing its vote, and
+// reports whether it did.
 func (ls *leaderState) transferLeadership() bool {
 	r := ls.r
 	voters := r.state.config.Voters

@@ -14,28 +14,31 @@ import (
 )
 
 const (
-	// cacheBytes is how much of the log stays in memory although it is applied.
+	// cacheBytes is how much of the already applied log is kept in memory.
 	cacheBytes = 16 << 20
-	// defaultLogBytes exceeds the default size of the change log, whose pages must copy their values
-	// out of every entry that is dropped before them.
+	// defaultLogBytes exceeds the default size of the change log, because pages must copy their
+	// values out of every entry that is dropped before them.
 	defaultLogBytes = 96 << 20
-	// smallLogBytes is the size below which entries stay for the whole of Tuning.KeepLog.
+	// smallLogBytes is the log size below which entries are always kept for the whole of
+	// Tuning.KeepLog.
 	smallLogBytes = 1 << 20
-	// entryOverhead is what an entry counts for beside its data: its key, its header and its slot.
+	// entryOverhead is the size charged for an entry in addition to its data: its key, header and
+	// slot.
 	entryOverhead = 64
 )
 
-// position names an entry of the log.
+// position identifies an entry of the log.
 type position struct{ index, term uint64 }
 
-// hardState is what a replica keeps on disc about itself. No snapshot carries it.
+// hardState is the replica's own durable state: Raft's HardState, its identity and the start of its
+// log. It is not part of snapshots.
 type hardState struct {
 	group              Group
 	id                 uint64
 	term, vote, commit uint64
-	// base is the entry before the first of the log.
+	// base is the position just before the first entry of the log.
 	base position
-	// hasDiverged says that the state is not to be trusted until a snapshot has replaced it.
+	// hasDiverged says that the state machine cannot be trusted until a snapshot replaces it.
 	hasDiverged bool
 }
 
@@ -46,25 +49,25 @@ func (b *hardState) code(c *codec.Coder) {
 	c.Bool(&b.hasDiverged)
 }
 
-// log is Raft's log on disc. An entry stays in memory at least until it is applied, and by then the
-// store has it.
+// log stores the Raft log. An entry stays in memory at least until it is applied, by which time it
+// can be read back from the store.
 type log struct {
 	hardState
 	disk  *store.Buffer
-	slots []slot // of the entries behind base
-	// The entries behind uncached are in memory, and take cached bytes.
+	slots []slot // one for each entry after base
+	// The entries after index uncached are in memory, and their total size is cached.
 	uncached uint64
 	cached   int
 	// end is the offset of the next entry.
 	end int64
-	// synced is written when all entries and votes so far outlast a crash.
+	// synced is written once all entries and votes so far are durable.
 	synced store.Ticket
 }
 
 type slot struct {
 	term  uint64
 	since time.Duration
-	// offset is the size of all entries before this one, counted from an arbitrary start.
+	// offset is the total size of all earlier entries, counted from an arbitrary start.
 	offset int64
 	entry  *pb.Entry
 }
@@ -96,7 +99,7 @@ func (l *log) add(e *pb.Entry, now time.Duration) *slot {
 	return l.at(l.last())
 }
 
-// bytesAfter returns the size of the entries after an index, which is the base or a later one.
+// bytesAfter returns the size of the entries after index, which must not be before the base.
 func (l *log) bytesAfter(index uint64) int64 {
 	if index >= l.last() {
 		return 0
@@ -113,13 +116,13 @@ func (l *log) save() {
 	l.disk.QueueAhead(store.Op{Key: l.group.Shard.rows(replicaRows), Value: codec.Encode(l.code)})
 }
 
-// sync writes the ballot, and the state with it.
+// sync makes the hard state durable, together with all pending changes to the state machine.
 func (l *log) sync() {
 	l.save()
 	l.synced = l.disk.Sync()
 }
 
-// write does what a MsgStorageAppend asks for. A commit index alone is not worth a write.
+// write handles a MsgStorageAppend. A change of the commit index alone is not written.
 func (l *log) write(m *pb.Message, now time.Duration) {
 	mustSync := len(m.Entries) > 0
 	if m.Term != nil {
@@ -138,7 +141,7 @@ func (l *log) write(m *pb.Message, now time.Duration) {
 	}
 }
 
-// cutFrom removes the end of the log.
+// cutFrom removes the entries from index on.
 func (l *log) cutFrom(index uint64) {
 	if index > l.last() {
 		return
@@ -152,9 +155,9 @@ func (l *log) cutFrom(index uint64) {
 	l.uncached = min(l.uncached, l.last())
 }
 
-// beginAfter makes a committed entry the base. What follows it stays, if the log has that entry: it
-// may have been promised to a leader. It returns when that is written, together with the state that
-// takes the place of the entries.
+// beginAfter makes the committed position p the base of the log. If the log contains p, the entries
+// after it are kept, because they may have been acknowledged to a leader. The change is written in
+// one batch with the state that replaces the dropped entries, and the ticket is for that batch.
 func (l *log) beginAfter(p position) store.Ticket {
 	if !l.has(p) {
 		l.cutFrom(l.base.index + 1)
@@ -168,7 +171,7 @@ func (l *log) beginAfter(p position) store.Ticket {
 	return l.disk.Sync()
 }
 
-// evict takes entries up to an index out of memory, while that holds more than some bytes.
+// evict drops entries up to index upTo from memory until at most bytes remain cached.
 func (l *log) evict(upTo uint64, bytes int) {
 	for l.uncached < upTo && l.cached > bytes {
 		l.uncached++
@@ -178,8 +181,8 @@ func (l *log) evict(upTo uint64, bytes int) {
 	}
 }
 
-// expired returns the last of the entries up to an index that are older than keep. That is the base
-// until they are many.
+// expired returns the index of the last entry, at most upTo, that is older than keep. To truncate
+// in batches, it returns the base until the oldest entry is a quarter older than that.
 func (l *log) expired(upTo uint64, now, keep time.Duration) uint64 {
 	if upTo <= l.base.index || now-l.slots[0].since < keep+keep/4 {
 		return l.base.index
@@ -191,8 +194,8 @@ func (l *log) expired(upTo uint64, now, keep time.Duration) uint64 {
 	return end
 }
 
-// excess returns the last entry to drop from a log that is larger than limit, and otherwise the base.
-// It frees an eighth more than it must, so that the log is seldom truncated.
+// excess returns the last entry to drop if the log is larger than limit, and otherwise the base. It
+// frees an eighth more than necessary, so that the log is rarely truncated.
 func (l *log) excess(limit int64) uint64 {
 	if l.bytesAfter(l.base.index) <= limit {
 		return l.base.index
@@ -247,7 +250,7 @@ func (l *log) entry(index uint64) (*pb.Entry, error) {
 	return readEntry(l.disk, l.group.Shard, index)
 }
 
-// dataAt returns what an entry holds that a page names.
+// dataAt returns the data of an entry that a change log page refers to.
 func (l *log) dataAt(index uint64) ([]byte, error) {
 	if index <= l.base.index || index > l.last() {
 		return nil, fmt.Errorf("entry %d is missing: %w", index, ErrBrokenLog)

@@ -8,7 +8,7 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// stored returns how many bytes the rows with a prefix take.
+// stored returns the total size of the rows with a prefix.
 func (r *rig) stored(tb testing.TB, prefix string) (bytes int) {
 	tb.Helper()
 	require.NoError(tb, r.disk.Scan(prefix, prefix+prefixEnd, store.Ascending, func(key string, row []byte) bool {
@@ -18,7 +18,7 @@ func (r *rig) stored(tb testing.TB, prefix string) (bytes int) {
 	return bytes
 }
 
-// reopen starts the replica again from its disk.
+// reopen restarts the replica from its disk.
 func (r *rig) reopen(tb testing.TB) {
 	tb.Helper()
 	h := hostOn(r.disk)

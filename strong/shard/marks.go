@@ -8,7 +8,7 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// footprint is the keys that somebody reads and writes.
+// footprint is the set of keys that a transaction reads and the set that it writes.
 type footprint struct{ read, written spans }
 
 func footprintOf(r *Request) footprint {
@@ -26,7 +26,8 @@ func (f footprint) conflictsWith(g footprint) bool {
 	return f.written.intersects(g.written) || f.written.intersects(g.read) || f.read.intersects(g.written)
 }
 
-// lockSet is all marks of one owner. They end together.
+// lockSet is all locks of one transaction: shared ones on read, and exclusive ones on written. They
+// are released together.
 type lockSet struct {
 	footprint
 	owner   Age
@@ -42,7 +43,7 @@ func (m *lockSet) code(c *codec.Coder) {
 	codec.List(c, (*[]Span)(&m.written), (*Span).code)
 }
 
-// lockTable are the claims of a shard, the oldest first. Invariant: none excludes another.
+// lockTable holds the lock sets of a shard, oldest owner first. Invariant: no two of them conflict.
 type lockTable struct {
 	disk   *store.Buffer
 	prefix string
@@ -65,7 +66,7 @@ func (m *lockTable) find(owner Age) *lockSet {
 	return nil
 }
 
-// olderConflict returns an older owner whose marks are in the way, or 0.
+// olderConflict returns the age of an older transaction whose locks conflict with needs, or 0.
 func (m *lockTable) olderConflict(owner Age, needs footprint) Age {
 	for _, c := range m.sets {
 		if (owner == 0 || c.owner < owner) && c.conflictsWith(needs) {
@@ -75,7 +76,8 @@ func (m *lockTable) olderConflict(owner Age, needs footprint) Age {
 	return 0
 }
 
-// grant adds to an owner's marks. No older owner is in the way.
+// grant adds to a transaction's locks, and preempts conflicting ones. The caller has checked that
+// none of those belongs to an older transaction.
 func (m *lockTable) grant(c *lockSet) {
 	if had := m.find(c.owner); had != nil {
 		c.footprint = footprint{MergeSpans(c.read, had.read), MergeSpans(c.written, had.written)}
@@ -86,7 +88,7 @@ func (m *lockTable) grant(c *lockSet) {
 	m.disk.Set(m.prefix+ordered(c.owner), codec.Encode(c.code))
 }
 
-// preempt ends the owner's claim, and those in its way.
+// preempt releases the owner's locks and all lock sets that conflict with needs.
 func (m *lockTable) preempt(owner Age, needs footprint) {
 	m.dropIf(func(c *lockSet) bool { return c.owner == owner || c.conflictsWith(needs) })
 }

@@ -7,8 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// nextChange returns the change of Raft's configuration that brings it closer to the seats, or nil.
-// Everybody comes and goes as a learner, and voters are exchanged in one joint change.
+// nextChange returns the next Raft configuration change towards the desired seats, or nil.
 func (r *Configuration) nextChange(isCaughtUp func(id uint64) bool) *pb.ConfChangeV2 {
 	if len(r.Outgoing) > 0 {
 		return &pb.ConfChangeV2{}
@@ -24,10 +23,11 @@ func (r *Configuration) nextChange(isCaughtUp func(id uint64) bool) *pb.ConfChan
 	return r.jointChange(isCaughtUp)
 }
 
-// jointChange is nil until every new voter keeps up, and a majority of all future voters does.
+// jointChange returns the change that promotes and demotes voters. It returns nil until every new
+// voter, and a majority of all future voters, is caught up.
 func (r *Configuration) jointChange(isCaughtUp func(id uint64) bool) *pb.ConfChangeV2 {
 	var changes []*pb.ConfChangeSingle
-	lead := 0 // of the future voters that keep up over those that do not
+	lead := 0 // future voters that are caught up, minus those that are not
 	for _, m := range r.Members {
 		switch {
 		case !m.Votes && r.Votes(m.ID):
@@ -50,9 +50,10 @@ func (r *Configuration) jointChange(isCaughtUp func(id uint64) bool) *pb.ConfCha
 	return &pb.ConfChangeV2{Transition: pb.ConfChangeTransitionJointExplicit.Enum(), Changes: changes}
 }
 
-// learnChanges commits, while there is no leader, a change of members that another has applied. That
-// one may have lost its vote by it and have the longest log: it would neither stand, nor vote for those
-// who think that they still need it.
+// learnChanges marks a configuration change as committed if there is no leader and another member
+// reports having applied it. Without this the group could be stuck: that member may have been
+// demoted by the change and have the longest log, so it would neither campaign nor vote for the
+// others, who believe that they still need its vote.
 func (r *Replica) learnChanges() {
 	if r.election.leader != 0 || !r.host.Disc.IsWritten(r.log.synced) {
 		return
@@ -60,7 +61,7 @@ func (r *Replica) learnChanges() {
 	for _, m := range r.state.config.Members {
 		if p := r.peers[m.ID].report.changed; p.index > max(r.log.commit, r.state.applied) && r.log.has(p) {
 			r.log.commit = p.index
-			r.raft = newRaft(&r.log, r.state) // at work it takes a commit index from a leader alone
+			r.raft = newRaft(&r.log, r.state) // a running Raft node accepts a commit index only from a leader
 		}
 	}
 }
@@ -69,7 +70,8 @@ func changeOf(kind pb.ConfChangeType, id uint64) []*pb.ConfChangeSingle {
 	return []*pb.ConfChangeSingle{{Type: &kind, NodeId: &id}}
 }
 
-// decodeChange reads the one kind of entry whose bytes are Raft's own, as strictly as the others.
+// decodeChange decodes a configuration change, the only kind of entry in the Raft library's own
+// encoding. Like our codec, it rejects unknown fields.
 func decodeChange(data []byte) (*pb.ConfChangeV2, error) {
 	change := &pb.ConfChangeV2{}
 	if proto.Unmarshal(data, change) != nil || len(change.Context) > 0 || len(change.ProtoReflect().GetUnknown()) > 0 ||

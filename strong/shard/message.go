@@ -6,7 +6,7 @@ import (
 	"github.com/kvnode/kvnode/strong/internal/codec"
 )
 
-// Message is what one replica tells another. It may be lost, doubled, late and overtaken.
+// Message is sent from one replica to another. It may be lost, duplicated, delayed or reordered.
 type Message struct {
 	Group    Group
 	from, to uint64
@@ -21,7 +21,7 @@ type Message struct {
 
 type messageKind uint8
 
-// The kinds of message. Their numbers travel.
+// The kinds of message. Their numbers are part of the wire format.
 const (
 	raftMessage messageKind = iota
 	proposalMessage
@@ -30,16 +30,16 @@ const (
 	ageMessage // only for replicas that understand the second release
 )
 
-// IsBulk reports whether the message may be large, or must not overtake such ones. Heartbeats, votes
-// and reads are not, and must never wait behind those that are.
+// IsBulk reports whether the message may be large, or must not overtake large ones. Heartbeats,
+// votes and reads are not bulk, and must never wait behind bulk messages.
 func (m *Message) IsBulk() bool {
 	return m.kind == proposalMessage || m.kind == chunkMessage || m.raft.GetType() == pb.MsgApp
 }
 
-// IsSnapshot reports whether the message is part of a snapshot. No other makes a replica.
+// IsSnapshot reports whether the message is a snapshot chunk. Only those may create a replica.
 func (m *Message) IsSnapshot() bool { return m.kind == chunkMessage }
 
-// Code writes or reads the message.
+// Code encodes or decodes the message.
 func (m *Message) Code(c *codec.Coder) {
 	m.Group.code(c)
 	c.Numbers(&m.from, &m.to)
@@ -61,11 +61,12 @@ func (m *Message) Code(c *codec.Coder) {
 	}
 }
 
-// wireTypes has a bit for each type of Raft's messages that passes between replicas.
+// wireTypes has a bit for each type of Raft message that is sent between replicas.
 const wireTypes uint64 = 1<<pb.MsgApp | 1<<pb.MsgAppResp | 1<<pb.MsgVote | 1<<pb.MsgVoteResp | 1<<pb.MsgPreVote | 1<<pb.MsgPreVoteResp |
 	1<<pb.MsgHeartbeat | 1<<pb.MsgHeartbeatResp | 1<<pb.MsgTimeoutNow | 1<<pb.MsgReadIndex | 1<<pb.MsgReadIndexResp
 
-// raftFields are the numbers of a message in one piece of memory: Raft wants a pointer to each.
+// raftFields holds the scalar fields of a Raft message, so that decoding takes one allocation
+// although the library needs a pointer to each.
 type raftFields struct {
 	kind                                         pb.MessageType
 	reject                                       bool

@@ -5,20 +5,20 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// changeOverhead is what a change counts for in the change log beside its key and value. All replicas
-// must agree on it.
+// changeOverhead is the size charged for a change in addition to its key and value. It must be the
+// same on all replicas.
 const changeOverhead = 24
 
-// page is the part of the change log that one entry of Raft's log has made. While that entry is there the
-// page has no values, and says where in the entry they are. Whether it has them is each replica's own affair;
-// in snapshots it always does.
+// page is the part of the change log that one Raft entry produced. While that entry is in the Raft
+// log, the page omits the values and refers to them by their source. Whether a page has its values
+// may differ between replicas. In snapshots it always has them.
 type page struct {
 	index uint64
-	// bytes is what its changes count for.
+	// bytes is the accounted size of the changes, including their values.
 	bytes int
-	// changes are encoded one after the other, by version and then by key.
+	// changes are encoded back to back, ordered by version and then by key.
 	changes []byte
-	// values has one for each change, or none.
+	// values is nil, or has one element for each change.
 	values [][]byte
 }
 
@@ -29,13 +29,14 @@ func (p *page) code(c *codec.Coder) {
 	codec.List(c, &p.values, func(v *[]byte, c *codec.Coder) { codec.Bytes(c, v) })
 }
 
-// change is an Entry without its value, and with Fate Stored the write that has that.
+// change is an Entry without its value. If the key was stored, source locates the value.
 type change struct {
 	Entry
 	source
 }
 
-// source counts the proposals of an entry of Raft's log, and the writes of one of them.
+// source locates a write within a Raft entry, by the index of the proposal and of the write within
+// it.
 type source struct{ proposal, write uint64 }
 
 func (h *change) code(c *codec.Coder) {
@@ -70,8 +71,8 @@ func (p *page) decodeChanges() (all []change, err error) {
 	return all, err
 }
 
-// visit shows the changes after a version, with their values if the page has those, and reports whether
-// more are wanted.
+// visit visits the changes after a version, with their values if the page has them, and reports
+// whether to continue.
 func (p *page) visit(after Version, visit func(Entry) bool) (bool, error) {
 	all, err := p.decodeChanges()
 	for i := 0; err == nil && i < len(all); i++ {
@@ -85,7 +86,7 @@ func (p *page) visit(after Version, visit func(Entry) bool) (bool, error) {
 	return err == nil, err
 }
 
-// fill gives the page its values, unless it has them.
+// fill loads the page's values from its Raft entry, unless it already has them.
 func (p *page) fill(entryAt func(index uint64) ([]byte, error)) error {
 	if p.values != nil {
 		return nil
@@ -120,7 +121,7 @@ func (a *entryPayload) writeAt(s source) Write {
 	return a.proposals[s.proposal].Writes[s.write]
 }
 
-// pageRow is the key of the page that ends with a version.
+// pageRow returns the key of the page whose last version is last.
 func pageRow(prefix string, last Version) string { return prefix + changeRows + ordered(last) }
 
 // scanPages visits the pages that have changes after a version.

@@ -8,12 +8,13 @@ import (
 )
 
 const (
-	// maxEntryBytes ends an entry, unless it has one proposal. Network and store have buffers for 256 KiB, and make
-	// new ones for each that is larger.
+	// maxEntryBytes bounds the size of an entry, unless it holds a single proposal. The network and
+	// the store reuse buffers of 256 KiB, and allocate for anything larger.
 	maxEntryBytes = 200 << 10
-	// maxInFlightBytes bounds the entries that a follower has not confirmed.
+	// maxInFlightBytes bounds the entries that a follower has not acknowledged.
 	maxInFlightBytes = 16 << 20
-	// maxUncommittedBytes bounds what a leader has appended and not applied, and what waits for that.
+	// maxUncommittedBytes bounds the entries that a leader has appended but not applied, and also
+	// its queue of proposals.
 	maxUncommittedBytes = 64 << 20
 )
 
@@ -24,7 +25,7 @@ func newRaft(l *log, s *state) *raft.RawNode {
 		ReadOnlyOption: raft.ReadOnlySafe,
 		MaxSizePerMsg:  maxEntryBytes, MaxUncommittedEntriesSize: maxUncommittedBytes,
 		MaxInflightMsgs: 256, MaxInflightBytes: maxInFlightBytes,
-		DisableProposalForwarding: true, // only the leader makes entries: it gives them their time
+		DisableProposalForwarding: true, // only the leader creates entries, because it assigns their time
 	})
 	if err != nil {
 		panic(halt{err})
@@ -32,7 +33,7 @@ func newRaft(l *log, s *state) *raft.RawNode {
 	return node
 }
 
-// storage is what Raft reads.
+// storage implements raft.Storage.
 type storage struct {
 	*log
 	state *state
@@ -43,16 +44,18 @@ func (s storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
 	return hard, s.state.config.conf(), nil
 }
 
-// Snapshot only names one. Its rows travel outside Raft, see sender.
+// Snapshot returns only the metadata. The rows are sent outside of Raft, by snapshotSender.
 func (s storage) Snapshot() (*pb.Snapshot, error) {
 	term, err := s.Term(s.state.applied)
 	return &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(s.state.applied), Term: &term}}, err
 }
 
-// halt is a panic that stops one replica. Raft has no other way out of a log that it cannot use.
+// halt is a panic value that stops one replica; see recoverHalt. The Raft library can report an
+// unusable log only by panicking.
 type halt struct{ err error }
 
-// assertions is a raft.Logger that turns failed assertions into a halt, and drops the rest.
+// assertions is a raft.Logger that turns failed assertions into a halt, and discards everything
+// else.
 type assertions struct{}
 
 func (assertions) Debug(...any)                {}

@@ -11,10 +11,12 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// maxProbeBytes is how much is sent to a follower of which the leader does not know where its log ends.
+// maxProbeBytes bounds the entries sent to a follower whose log position the leader does not know
+// yet.
 const maxProbeBytes = 16 << 10
 
-// drain keeps the promises whose batch is written, and does what Raft asks for until it is content.
+// drain sends the deferred messages whose batch has been written, and then handles Raft's output
+// until there is no more.
 func (r *Replica) drain() {
 	r.deferred = slices.DeleteFunc(r.deferred, func(p deferredMessage) bool {
 		if !r.host.Disc.IsWritten(p.after) {
@@ -83,7 +85,8 @@ func (r *Replica) persist(m *pb.Message) {
 func (r *Replica) transmit(m *pb.Message) {
 	switch kind := m.GetType(); {
 	case kind == pb.MsgVote:
-		// Others could elect a candidate whose term is not on disc, and after a crash elect it again.
+		// Otherwise a candidate whose term is not on disk could be elected, crash, and be elected
+		// again in the same term.
 		r.sendAfter(r.log.synced, Message{to: m.GetTo(), raft: m})
 		return
 	case kind == pb.MsgSnap:
@@ -92,7 +95,7 @@ func (r *Replica) transmit(m *pb.Message) {
 		}
 		return
 	case kind == pb.MsgApp && r.isLargeProbe(m):
-		m.Entries = nil // Raft repeats a probe with every heartbeat, which would choke a slow link
+		m.Entries = nil // Raft repeats a probe with every heartbeat, which would saturate a slow link
 	}
 	if r.leading == nil || !r.leading.coalescer.delays(m) {
 		r.send(Message{to: m.GetTo(), raft: m})
@@ -110,7 +113,8 @@ func sizeOf(entries []*pb.Entry) (bytes int) {
 	return bytes
 }
 
-// apply does what a MsgStorageApply asks for. It needs no sync: the log has the entries.
+// apply handles a MsgStorageApply. It needs no sync, because the entries can be replayed from the
+// log.
 func (r *Replica) apply(m *pb.Message) {
 	if r.log.hasDiverged {
 		return
@@ -142,7 +146,7 @@ func (r *Replica) applyEntry(e *pb.Entry) error {
 		return r.reconfigure(e)
 	case e.GetType() != pb.EntryNormal:
 		return ErrUnknownEntry
-	case len(e.Data) == 0: // a leader's first
+	case len(e.Data) == 0: // the empty entry that starts a leader's term
 		return nil
 	default:
 		return r.state.apply(e.GetIndex(), e.Data, r.host.release())
@@ -158,7 +162,7 @@ func (r *Replica) reconfigure(e *pb.Entry) error {
 	config.adopt(r.raft.ApplyConfChange(change))
 	config.changed = position{e.GetIndex(), e.GetTerm()}
 	r.state.saveMetadata()
-	r.host.Disc.Flush() // the log must not get two changes ahead of the members on disc
+	r.host.Disc.Flush() // the log must not get two changes ahead of the configuration on disk
 	maps.DeleteFunc(r.peers, func(id uint64, _ peerInfo) bool { return config.member(id).ID == 0 })
 	if r.leading != nil {
 		r.leading.isChanging = false

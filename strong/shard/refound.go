@@ -11,42 +11,43 @@ import (
 	"github.com/kvnode/kvnode/strong/internal/codec"
 )
 
-// versionGap is by how much versions leap in a recovery. Nobody knows how far the lost have got; at
-// 100,000 transactions a second they would need four months for so many.
+// versionGap is how far versions jump in a recovery. Nobody knows how far the lost replicas got,
+// but at 100,000 transactions a second they would need four months to use this many versions.
 const versionGap = 1 << 40
 
-// Generation counts the recoveries of a group in its upper half. The lower half is drawn, so that of
-// two recoveries from the same generation one is the later.
+// Generation counts the recoveries of a group in its upper 32 bits. The lower bits are random, so
+// that two independent recoveries from the same generation are still ordered.
 type Generation uint64
 
-// Next returns a generation for a recovery from this one.
+// Next returns a new generation for a recovery from g.
 func (g Generation) Next(r *rand.Rand) Generation { return (g>>32+1)<<32 | Generation(r.Uint32()) }
 
-// LogPosition is how far a log goes.
+// LogPosition identifies the end of a replica's log.
 type LogPosition struct {
 	Generation  Generation
 	Term, Index uint64
 }
 
-// Compare orders logs as Raft's elections do: the greater has all that is known to be committed.
+// Compare orders logs by generation, and then as Raft elections do: the greater log has every entry
+// that is known to be committed.
 func (a LogPosition) Compare(b LogPosition) int {
 	return cmp.Or(cmp.Compare(a.Generation, b.Generation), cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index))
 }
 
-// Code writes or reads the reach.
+// Code encodes or decodes the position.
 func (a *LogPosition) Code(c *codec.Coder) {
 	codec.Number(c, &a.Generation)
 	c.Numbers(&a.Term, &a.Index)
 }
 
 func (l *log) lastPosition() LogPosition {
-	term, _ := l.Term(l.last()) // it has its last entry
+	term, _ := l.Term(l.last()) // the term of the last entry is always known
 	return LogPosition{l.group.Generation, term, l.last()}
 }
 
-// Conclude takes the whole log of a replica that is serving for committed: a leader may have answered
-// for entries that only the two of them had. It is for one that never takes part in its group again,
-// and serves again when that is on disc.
+// Conclude applies a serving replica's entire log as if it were committed, because a leader may
+// have acknowledged entries that only it and this replica had. The replica must never take part in
+// its group again. It resumes serving once the result is on disk.
 func (r *Replica) Conclude() {
 	defer r.recoverHalt()
 	r.drain()
@@ -59,7 +60,8 @@ func (r *Replica) Conclude() {
 	r.finalized = r.log.beginAfter(position{end.Index, end.Term})
 }
 
-// DropRest leaves out of a Refound that follows at once what is not applied yet.
+// DropRest discards the entries that are not applied yet. It may only be called immediately before
+// Refound.
 func (r *Replica) DropRest() {
 	defer r.recoverHalt()
 	r.drain()
@@ -68,7 +70,8 @@ func (r *Replica) DropRest() {
 	r.log.commit = r.state.applied
 }
 
-// Refound is Conclude, and makes the replica the only member of a later generation of its group.
+// Refound forces a new generation: it does what Conclude does, and makes the replica the only
+// member of generation g of its group.
 func (r *Replica) Refound(g Generation) {
 	if r.Conclude(); r.err != nil {
 		return
@@ -85,10 +88,11 @@ func (r *Replica) Refound(g Generation) {
 	r.emit(Recovered, nil)
 }
 
-// applyUncommitted applies what is not known to be committed, but for changes of the members.
+// applyUncommitted applies the entries that are not known to be committed, except configuration
+// changes.
 func (r *Replica) applyUncommitted() {
 	for s := r.state; s.applied < r.log.last(); {
-		entries, _ := r.log.Entries(s.applied+1, r.log.last()+1, maxEntryBytes) // they are behind the base
+		entries, _ := r.log.Entries(s.applied+1, r.log.last()+1, maxEntryBytes) // they are after the base
 		for _, e := range entries {
 			if s.applied = e.GetIndex(); e.GetType() == pb.EntryConfChangeV2 {
 				continue
@@ -100,11 +104,12 @@ func (r *Replica) applyUncommitted() {
 	}
 }
 
-// skipVersions goes on above all versions that the lost may have given out. The change log begins there: who
-// has watched the lost must not take this for the sequel.
+// skipVersions jumps past all versions that the lost replicas may have assigned. It also restarts
+// the change log there, so that a watcher of the lost replicas gets ErrCompacted rather than a
+// history that does not continue its own.
 //
-// The random half of the generation adds up to another versionGap. Otherwise two recoveries from equal
-// copies would give the same versions to different writes.
+// The random half of the generation adds up to one more versionGap. Otherwise two recoveries from
+// identical copies would assign the same versions to different writes.
 func (s *state) skipVersions(g Generation) {
 	s.version += versionGap + Version(g&math.MaxUint32)*(versionGap>>32)
 	s.compacted, s.changeBytes = s.version, 0
@@ -118,8 +123,8 @@ func (r *Replica) maybeResume() {
 	}
 }
 
-// Succeeds reports whether the report is of a replica that serves a later generation of a group. If so,
-// it says up to where that has taken over the log of the one before.
+// Succeeds reports whether r comes from a replica that serves a later generation of g. If so, it
+// returns the end of the log from which that generation was recovered.
 func (r *Report) Succeeds(g Group) (recoveryPoint LogPosition, ok bool) {
 	return r.recoveryPoint, r.applied > 0 && r.Group.Origin == g.Origin && r.Group.Generation > g.Generation
 }

@@ -6,23 +6,27 @@ import (
 	"math"
 )
 
-// A group's release says which kinds of entry, and which fields, its log and its state may have. Whatever
-// a later release adds is used only once the group's has been raised to it.
+// A group's release is its feature level, like etcd's cluster version: it says which kinds of entry
+// and which fields the log and the state may contain. An unknown entry stops a replica, so new
+// features are used only after the leader has raised the release, which requires every member to
+// understand it.
 const (
-	// firstRelease is that of a new group, whose leader raises it as soon as it has heard every member.
+	// firstRelease is where a new group starts. Its leader raises the release as soon as it has
+	// heard from every member.
 	firstRelease = 1
-	// secondRelease hides a key from its expiry time on, has series of transactions, and discards values.
+	// secondRelease adds hiding keys as soon as they expire, and the Series and Discard requests.
 	secondRelease = 2
-	// LatestRelease is the highest that this code understands.
+	// LatestRelease is the highest release that this code understands.
 	LatestRelease = secondRelease
 )
 
-// releaseRaise is a leader's finding that all members of the roster with an epoch understand a release.
+// releaseRaise states that all members of the configuration with this epoch understand this
+// release.
 type releaseRaise struct{ release, epoch uint64 }
 
 func (h *Host) release() uint64 { return cmp.Or(h.Release, LatestRelease) }
 
-// checkRelease refuses a group's release that is above the one that is understood.
+// checkRelease returns an error if the group's release is higher than this node understands.
 func checkRelease(release, understood uint64) error {
 	if release > understood {
 		return fmt.Errorf("%w (the consistent tables are at release %d, and it understands %d)", ErrUnknownEntry, release, understood)
@@ -30,7 +34,8 @@ func checkRelease(release, understood uint64) error {
 	return nil
 }
 
-// maybeRaise proposes the highest release that all members understand, if each has just said so.
+// maybeRaise proposes the highest release that all members understand, provided that all have
+// reported recently.
 func (ls *leaderState) maybeRaise() {
 	s, common := ls.r.state, uint64(math.MaxUint64)
 	if s.release >= ls.r.host.release() {
@@ -49,8 +54,8 @@ func (ls *leaderState) maybeRaise() {
 	}
 }
 
-// releaseAfter returns the group's release after an entry. A raising does not count if the seats were
-// set since it was proposed: a new member was not asked.
+// releaseAfter returns the group's release after an entry. A raise is ignored if the seats have
+// changed since it was proposed, because a new member may not understand it.
 func (s *state) releaseAfter(a *entryPayload) uint64 {
 	release := s.release
 	for i := range a.proposals {

@@ -2,11 +2,12 @@ package shard
 
 import "github.com/kvnode/kvnode/strong/store"
 
-// maybeDiscard deletes the state and the log of a replica that has applied its own removal, and reports
-// whether it has. Nobody needs them: a member is removed only as a learner, and a majority that has
-// stored the removal knows that the change which took its vote is committed.
+// maybeDiscard deletes the state and the log of a replica that has applied its own removal, and
+// reports whether it did. Nobody needs them: only learners are removed, and a majority that has
+// stored the removal knows that the preceding demotion is committed.
 //
-// The ballot stays as a tombstone. Otherwise a late snapshot could bring the old ID back, without its votes.
+// The hard state remains as a tombstone. Otherwise a delayed snapshot could revive the old Raft ID
+// without the votes that it had cast.
 func (r *Replica) maybeDiscard() bool {
 	if r.state.config.memberAt(r.host.Address.Disc).ID != 0 {
 		return false
@@ -25,15 +26,16 @@ func (r *Replica) maybeDiscard() bool {
 
 const discarded EventKind = "replica removed and its data deleted"
 
-// discard deletes all entries, and leaves the tombstone in one batch with all else that is queued.
+// discard deletes all entries and writes the tombstone, in one batch with everything else that is
+// queued.
 func (l *log) discard() {
 	l.cutFrom(l.base.index + 1)
 	l.base, l.commit, l.uncached = position{}, 0, 0
 	l.sync()
 }
 
-// isRemoved reports whether the ballot is a tombstone: every log begins after index 1 or later.
+// isRemoved reports whether the hard state is a tombstone. The base of a live log is at least 1.
 func (b *hardState) isRemoved() bool { return b.id != 0 && b.base.index == 0 }
 
-// mayBecome reports whether the replica may take a snapshot that is addressed to an ID.
+// mayBecome reports whether the replica may accept a snapshot that is addressed to the Raft ID id.
 func (b *hardState) mayBecome(id uint64) bool { return id > b.id || id == b.id && !b.isRemoved() }

@@ -14,37 +14,42 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// Replica is one member of a group. Its owner tells it what has happened, and then calls Advance and
-// Dispatch before it takes a batch from the host's disc. It is not safe for concurrent use.
+// Replica is one member of a Raft group. In each step its owner passes it inputs (Tick, Receive,
+// Propose and so on), then calls Advance and Dispatch, and only then takes a batch from the host's
+// buffer. A Replica is not safe for concurrent use.
 type Replica struct {
 	host  *Host
 	log   log
 	state *state
-	// raft is nil without a state, while a snapshot replaces it, and after err.
+	// raft is nil if the replica has no state, is installing a snapshot, or has stopped with err.
 	raft *raft.RawNode
 	err  error
 
 	election election
-	leading  *leaderState // nil unless it leads
+	leading  *leaderState // nil unless this replica is the leader
 	receiver snapshotReceiver
-	// created is about the last applied entry with a time, and arrived is when the log last got such an entry.
+	// created bounds when the last applied entry with a time was created. arrived is when such an
+	// entry was last appended to the log.
 	created creationBound
 	arrived time.Duration
 	hashes  hashes
 	peers   map[uint64]peerInfo
-	// routes say where messages came from: the roster here may not know the sender yet.
+	// routes remembers where messages came from, since the local configuration may not include the
+	// sender yet.
 	routes   map[uint64]Address
 	deferred []deferredMessage
 	// confirmed is the latest answer to AskIndex.
 	confirmed struct{ round, index uint64 }
-	view      *View // of the state as it is, if somebody has asked
-	// finalized is written when what Conclude has done is on disc; 0 unless the replica waits for that.
+	view      *View // of the current state; created on demand
+	// finalized is written once the result of Conclude is on disk. It is 0 unless the replica is
+	// waiting for that.
 	finalized store.Ticket
-	// mustSkipTerms holds from a restart until a leader is known, and hasForked from a mismatch of logs until a snapshot; see fork.go.
+	// mustSkipTerms is set from a restart until a leader is known, and hasForked from a log
+	// mismatch until the next snapshot; see fork.go.
 	mustSkipTerms, hasForked bool
 }
 
-// Empty returns a replica without a state, which waits for a snapshot.
+// Empty returns a replica that has no state and waits for a snapshot.
 func Empty(h *Host, g Group) *Replica {
 	r := &Replica{
 		host: h, log: log{hardState: hardState{group: g}, disk: h.Disc}, state: newState(h, g.Shard),
@@ -54,8 +59,9 @@ func Empty(h *Host, g Group) *Replica {
 	return r
 }
 
-// Bootstrap returns a replica of a new group. The host's disc must never have had one of that shard.
-// When a majority of the voters has founded theirs, the other members get a snapshot.
+// Bootstrap returns a replica of a new group. The host's disk must never have held a replica of
+// that shard. Once a majority of the voters has bootstrapped, the remaining members are sent a
+// snapshot.
 func Bootstrap(h *Host, ch InitialConfig) (*Replica, error) {
 	if err := ch.Validate(); err != nil {
 		return nil, err
@@ -74,7 +80,8 @@ func Bootstrap(h *Host, ch InitialConfig) (*Replica, error) {
 	return r, r.err
 }
 
-// Load returns the replicas that the host's disc has. One that cannot be read is stopped.
+// Load returns the replicas stored on the host's disk. A replica that cannot be read is returned
+// stopped.
 func Load(h *Host) ([]*Replica, error) {
 	states, err := readRows(h.Disc, replicaRows, (*hardState).code)
 	if err != nil {
@@ -93,17 +100,17 @@ func Load(h *Host) ([]*Replica, error) {
 	return all, nil
 }
 
-// Tick lets TickInterval pass.
+// Tick advances the replica's timers by TickInterval, and runs its periodic work.
 func (r *Replica) Tick() {
 	defer r.recoverHalt()
 	r.receiver.tick()
-	if r.drain(); r.raft == nil { // whether it leads must be up to date
+	if r.drain(); r.raft == nil { // drain first, so that r.leading is up to date
 		return
 	}
 	if r.maybeDiscard() {
 		return
 	}
-	r.dropView() // a view holds back the store's garbage
+	r.dropView() // an open view keeps the store from reclaiming space
 	needed := r.state.applied
 	if r.leading != nil {
 		r.leading.tick()
@@ -120,7 +127,7 @@ func (r *Replica) Tick() {
 	}
 }
 
-// Receive takes a message that was sent to the host's disc.
+// Receive processes a message that was addressed to the host's disk.
 func (r *Replica) Receive(from Address, m *Message) {
 	defer r.recoverHalt()
 	if r.err != nil || m.Group != r.log.group {
@@ -142,25 +149,26 @@ func (r *Replica) Receive(from Address, m *Message) {
 	case r.leading == nil:
 	case m.kind == ackMessage:
 		r.leading.sender.handleAck(m.ack)
-	case isProposal(m.proposal): // anything else would stop every replica
+	case isProposal(m.proposal): // a malformed proposal in the log would stop every replica
 		r.leading.enqueue(m.proposal)
 	}
 }
 
-// Resign ends a leadership at once, unless there is no other voter.
+// Resign makes a leader step down immediately, unless it is the only voter.
 func (r *Replica) Resign() {
 	defer r.recoverHalt()
 	if r.drain(); r.leading == nil {
 		return
 	}
-	// Raft steps down when it has heard nobody for a whole timeout.
+	// Raft steps down when it has not heard from a majority for a whole election timeout.
 	for i := 0; i < 2*ElectionTicks && r.raft.BasicStatus().RaftState == raft.StateLeader; i++ {
 		r.raft.Tick()
 	}
 	r.drain()
 }
 
-// Advance does all that follows from what has happened: it answers, writes and applies.
+// Advance processes the inputs so far: it queues responses and writes, and applies committed
+// entries.
 func (r *Replica) Advance() {
 	defer r.recoverHalt()
 	r.maybeResume()
@@ -169,7 +177,8 @@ func (r *Replica) Advance() {
 	}
 }
 
-// Dispatch sets going what was asked since the last one. It comes after an Advance, or after the next.
+// Dispatch sends out the proposals and read requests made since the previous Dispatch. It follows
+// an Advance, but may be put off until after the next one.
 func (r *Replica) Dispatch() {
 	defer r.recoverHalt()
 	if r.leading != nil {
@@ -180,13 +189,13 @@ func (r *Replica) Dispatch() {
 	}
 }
 
-// Close gives back what the replica holds of the store. It does nothing afterwards.
+// Close releases the replica's snapshots of the store. The replica does nothing afterwards.
 func (r *Replica) Close() {
 	r.pause()
 	r.dropView()
 }
 
-// start begins with what the disc has.
+// start loads the state and the log from the disk, and creates the Raft node.
 func (r *Replica) start() {
 	defer r.recoverHalt()
 	r.dropView()
@@ -200,7 +209,7 @@ func (r *Replica) start() {
 	r.state, r.hashes = s, hashes{s.applied, []uint64{s.hash}}
 	r.created, r.arrived = creationBound{s.applied, now}, now
 	if slices.Equal(s.config.Voters, []uint64{r.log.id}) && r.mayCampaign() {
-		_ = r.raft.Campaign() // there is nobody to wait for
+		_ = r.raft.Campaign() // a single voter need not wait for the timeout
 	}
 }
 
@@ -219,13 +228,13 @@ func (r *Replica) step(m *pb.Message) {
 	case (kind == pb.MsgHeartbeat || kind == pb.MsgApp) && m.GetTerm() >= r.log.term:
 		r.election.elapsed = 0
 	}
-	_ = r.raft.Step(m) // it refuses answers of those who are no members any more
+	_ = r.raft.Step(m) // it rejects responses from former members, which is harmless
 }
 
 func (r *Replica) mayCampaign() bool { return !r.host.IsLeaving && !r.log.hasDiverged }
 
-// mayConfirm reports whether Raft may be asked for a read index. Where there is one voter it answers
-// at once, even before it has found out again what was committed before a crash.
+// mayConfirm reports whether Raft may be asked for a read index. With a single voter the library
+// answers immediately, even before it has rediscovered what was committed before a crash.
 func (r *Replica) mayConfirm() bool {
 	return len(r.state.config.Voters) > 1 || r.leading == nil || r.leading.isEstablished
 }
@@ -235,7 +244,8 @@ func isProposal(data []byte) bool {
 	return codec.Decode(data, p.code) == nil && (p.Verb == open || p.Validate() == nil)
 }
 
-// truncate drops those of the entries up to an index that are too old or unneeded, or make the log too large.
+// truncate compacts the log, at most up to index upTo. It drops entries that are too old, that no
+// member needs, or that make the log too large.
 func (r *Replica) truncate(upTo uint64) {
 	l := &r.log
 	upTo = max(l.expired(upTo, r.host.Now.Mono, r.keepLog()), r.unneeded(upTo), min(upTo, l.excess(r.logBytes())))
@@ -247,9 +257,9 @@ func (r *Replica) truncate(upTo uint64) {
 	}
 }
 
-// unneeded returns the last of the entries up to an index that may go after a quarter of the usual time,
-// because every member has applied them. A small log is not worth it, and values that are about to be
-// discarded are not worth copying into the change log.
+// unneeded returns the last entry, at most upTo, that every member has applied and that is older
+// than a quarter of the usual retention time. It returns the base if the log is small, or if values
+// are about to be discarded and would only be copied into the change log in vain.
 func (r *Replica) unneeded(upTo uint64) uint64 {
 	l := &r.log
 	if l.bytesAfter(l.base.index) < smallLogBytes || !r.state.discards.isEmpty() {
@@ -287,7 +297,8 @@ func (r *Replica) stop(err error) {
 	r.emit(Stopped, r.err)
 }
 
-// recoverHalt is deferred wherever Raft may read the log.
+// recoverHalt turns a halt panic into a stopped replica. It is deferred wherever Raft may read the
+// log.
 func (r *Replica) recoverHalt() {
 	switch cause := recover().(type) {
 	case nil:
@@ -302,7 +313,7 @@ func (r *Replica) emit(kind EventKind, err error) {
 	r.host.Events = append(r.host.Events, Event{kind, r.log.group.Shard, err})
 }
 
-// deferredMessage is a message that may leave once a batch is written.
+// deferredMessage is a message that may be sent only after a batch has been written.
 type deferredMessage struct {
 	after   store.Ticket
 	message Message

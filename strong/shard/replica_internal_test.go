@@ -23,7 +23,8 @@ import (
 
 const table Table = 1
 
-// rig is the first replica of a group. If it is the only one, it leads and has session 1.
+// rig drives the first replica of a group. If that is the only member, it is the leader and has
+// session 1.
 type rig struct {
 	*Replica
 	disk   *store.Memory
@@ -39,7 +40,7 @@ func newRig(tb testing.TB, voters int, rules Rules) *rig {
 	return newRigOf(tb, LatestRelease, voters, rules)
 }
 
-// newRigOf is newRig at a node that understands a release.
+// newRigOf is like newRig, for a node that understands only the given release.
 func newRigOf(tb testing.TB, release uint64, voters int, rules Rules) *rig {
 	tb.Helper()
 	ch := InitialConfig{Group: Group{Origin: 9, Shard: 1}, Keys: table.Span(), Rules: rules, Time: 1000}

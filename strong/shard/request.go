@@ -9,12 +9,13 @@ import (
 	"github.com/kvnode/kvnode/strong/internal/codec"
 )
 
-// The limits of a request.
+// Limits on a request.
 const (
-	// MaxKeys bounds the keys that are read, those that are written, and ranges and locks, each: the
-	// largest batch, with room for the records of its tables.
+	// MaxKeys separately bounds the number of keys read, of keys written, and of ranges and locks.
+	// It allows for the largest batch plus the records of its tables.
 	MaxKeys = kv.MaxBatch + 64
-	// MaxBytes bounds keys and values together: the largest value, with room for its key and conditions.
+	// MaxBytes bounds the total size of keys and values. It allows for the largest value plus its
+	// key and conditions.
 	MaxBytes = maxValueBytes + 16<<10
 
 	maxValueBytes = 8 << 20
@@ -22,59 +23,66 @@ const (
 	maxTTL        = 100 * 366 * 24 * time.Hour
 )
 
-// Version counts the transactions that have written to a shard. A key has that of its last write,
-// and 0 while it is absent.
+// Version counts the transactions that have written to a shard. A key's version is that of its
+// latest write, or 0 if the key is absent. It is not the Raft index, because one entry holds many
+// transactions.
 type Version uint64
 
-// Age orders transactions that compete: the lower is the older. A shard gives one to a transaction
-// when it first refuses it or grants it a lock. Until then it has 0, and is younger than all.
+// Age is a transaction's priority in lock conflicts: the lower number is older and wins. A shard
+// assigns it when it first rejects the transaction or grants it a lock. Until then the age is 0,
+// which counts as youngest.
 type Age uint64
 
-// Verb says what a request asks for.
+// Verb is the kind of a request.
 type Verb uint8
 
-// The verbs. Their numbers are in logs.
+// The verbs. Their numbers are stored in the log.
 const (
-	// Commit applies Writes if Reads and Ranges are unchanged and no older owner's mark is in the way.
+	// Commit applies Writes if Reads and Ranges are unchanged and no older transaction holds a
+	// conflicting lock.
 	Commit Verb = iota
-	// Lock adds Shared and Exclusive to the owner's marks.
+	// Lock adds Shared and Exclusive to the owner's locks.
 	Lock
-	// Release ends the owner's marks.
+	// Release releases the owner's locks.
 	Release
-	// Reseat says who the members of the group are to be.
+	// Reseat sets the desired membership of the group.
 	Reseat
 
-	open  // begins the session of a start, or keeps it alive
-	evict // ends all marks of a session
+	open  // opens or renews the session of an incarnation
+	evict // releases all locks of a session
 	raise // raises the group's release
 
-	// Series is Commit for several transactions, of which each has built on the one before. Their reads
-	// are certified once, and they get consecutive versions. See [View.AllowsSeries].
+	// Series commits several transactions, each of which builds on the one before. Their reads are
+	// certified once, and they get consecutive versions. See [View.AllowsSeries].
 	Series
-	// Discard says that Table is never written again, and that the change log need not keep its values.
-	// See [View.AllowsDiscard].
+	// Discard declares that Table will never be written again, so the change log need not keep its
+	// values. See [View.AllowsDiscard].
 	Discard
 )
 
-// Request is what a client asks of a shard.
+// Request is a command for a shard's state machine.
 type Request struct {
 	Verb Verb
-	// Owner is the age from an earlier answer to the same transaction.
+	// Owner is the age from an earlier answer to the same transaction, or 0.
 	Owner Age
-	// HasLocks says that the owner relies on locks, and is to be refused if they are gone.
+	// HasLocks says that the transaction relies on explicit locks, and must be rejected if it has
+	// lost them.
 	HasLocks bool
-	// Hold is how long marks last at most: those of a Lock, and those that a Commit which is Stale
-	// leaves on all that it read and wrote. With 0 it leaves none.
+	// Hold is the longest that locks are held. It applies to a Lock, and to a Commit that turns out
+	// to be Stale, which then locks everything that it read and wrote. With 0 such a Commit takes
+	// no locks.
 	Hold time.Duration
 
 	// At is the version at which Ranges were read.
 	At     Version
 	Ranges []Span
 	Reads  []Read
-	// ReadsCoverExpiry says that Reads has the key that expires first of those that were found in Ranges. Then
-	// removing an expired key does not change a range. It needs a group whose views report HidesExpired.
+	// ReadsCoverExpiry says that Reads includes the key that expires first among those found in
+	// Ranges. The removal of an expired key then does not count as a change to a range. The group's
+	// views must report HidesExpired.
 	ReadsCoverExpiry bool
-	// Writes are in the order of their keys, one for each; in a Series, one transaction after the other.
+	// Writes is sorted by key, with at most one write per key. In a Series this applies to each
+	// transaction, and the transactions follow one another.
 	Writes []Write
 	// Lengths says how many of the Writes belong to each transaction of a Series.
 	Lengths []int
@@ -88,7 +96,7 @@ type Request struct {
 	releaseRaise releaseRaise
 }
 
-// Read is a condition: the key has this version.
+// Read is a condition: the key must still have this version.
 type Read struct {
 	Key     Key
 	Version Version
@@ -99,35 +107,37 @@ type Write struct {
 	Key    Key
 	Value  []byte
 	Delete bool
-	// TTL is how long the key lives, by the shard's time; 0 is for ever.
+	// TTL is the key's time to live, measured in the shard's time; 0 means no expiry.
 	TTL time.Duration
 }
 
-// KeepTTL as the TTL of a write lets the key end when it would have. Its number is in logs.
+// KeepTTL, used as the TTL of a write, keeps the key's current expiry time. Its value is stored in
+// the log.
 const KeepTTL = maxTTL + 1
 
-// Verdict says what came of a request. Only with Done is anything written.
+// Verdict is the outcome of a request. Keys are written only if it is Done.
 type Verdict uint8
 
-// The verdicts. Their numbers are on disc.
+// The verdicts. Their numbers are stored on disk.
 const (
 	Done      Verdict = iota + 1
 	Stale             // something that was read has changed
-	Blocked           // an older owner's mark is in the way
-	LocksLost         // they have ended, or an older owner has taken them
+	Blocked           // an older transaction holds a conflicting lock
+	LocksLost         // the locks have expired or were preempted
 	Misplaced         // a key belongs to another shard
 )
 
-// Answer is what a shard says to a request.
+// Answer is a shard's response to a request.
 type Answer struct {
 	Verdict Verdict
-	// Version is the shard's, after the request.
+	// Version is the shard's version after the request.
 	Version Version
-	// Owner is the transaction's age, for its next request; Blocker that of the one in its way.
+	// Owner is the transaction's age, to be sent with its next request. Blocker is the age of the
+	// transaction that blocked it.
 	Owner, Blocker Age
 }
 
-// Validate refuses a request that no shard takes.
+// Validate returns an error if the request is malformed or exceeds a limit.
 func (r *Request) Validate() error {
 	switch {
 	case r.Verb > Reseat && r.Verb != Series && r.Verb != Discard:
@@ -163,7 +173,7 @@ func checkWrites(writes []Write) error {
 	return nil
 }
 
-// Validate refuses a write that no shard takes.
+// Validate returns an error if the key, value or TTL is out of bounds.
 func (w *Write) Validate() error {
 	switch name := w.Key.Name(); {
 	case name == "" || len(name) > maxNameBytes:
@@ -176,7 +186,7 @@ func (w *Write) Validate() error {
 	return nil
 }
 
-// Size returns the bytes of all keys and values.
+// Size returns the total size of the request's keys and values, in bytes.
 func (r *Request) Size() int {
 	size := 0
 	for _, read := range r.Reads {

@@ -9,27 +9,30 @@ import (
 	"github.com/kvnode/kvnode/strong/internal/codec"
 )
 
-// Address names a disc, and the node at which it is.
+// Address identifies a disk (a data directory), and names the node that runs on it.
 type Address struct {
 	Node string
 	Disc uint64
 }
 
-// Seat is a place in a group that a disc is to have.
+// Seat is a disk's desired place in a group, as a voter or a learner.
 type Seat struct {
 	Address
 	Votes bool
 }
 
-// Seating is who is to be in a group, in place of those of the roster with this Epoch.
+// Seating is the desired membership of a group. It replaces that of the configuration with the same
+// Epoch.
 type Seating struct {
 	Epoch uint64
 	Seats []Seat
-	// IsFixed says that a person has chosen how many vote. The group only remembers it.
+	// IsFixed says that an operator has chosen the number of voters. The group only stores this
+	// flag.
 	IsFixed bool
 }
 
-// IsLike reports whether two seatings are equal but for their epochs and the order of their seats.
+// IsLike reports whether two seatings are equal, ignoring their epochs and the order of their
+// seats.
 func (s Seating) IsLike(other Seating) bool {
 	return s.IsFixed == other.IsFixed && len(s.Seats) == len(other.Seats) &&
 		!slices.ContainsFunc(s.Seats, func(seat Seat) bool { return !slices.Contains(other.Seats, seat) })
@@ -38,25 +41,28 @@ func (s Seating) IsLike(other Seating) bool {
 // Member is a replica of a group.
 type Member struct {
 	Seat
-	// ID is never given out twice in a group: a disc that is removed and added again has another.
+	// ID is the Raft ID. It is never reused within a group: a disk that is removed and added again
+	// gets a new one.
 	ID uint64
-	// IsLeaving says that the member has no seat any more.
+	// IsLeaving says that the member has lost its seat, but Raft has not removed it yet.
 	IsLeaving bool
 }
 
-// Configuration says who is to be in a group, and how far Raft has followed. The leader closes the gap.
-// Its slices are replaced, never changed.
+// Configuration holds a group's desired membership (Members) and its current Raft configuration.
+// The leader changes the latter until they match. The slices are replaced, never modified in place,
+// so copies may be retained.
 type Configuration struct {
-	// Epoch counts how often the seats were set.
+	// Epoch counts the accepted Reseat requests.
 	Epoch   uint64
 	Members []Member
 	IsFixed bool // as in the last Seating
-	// Voters and Learners are IDs. During a joint change a decision also needs a majority of Outgoing.
+	// These are Raft IDs. During a joint change, decisions need a majority of Outgoing as well as
+	// of Voters.
 	Voters, Outgoing, Learners []uint64
 
-	demoted []uint64 // those of Outgoing that will be learners
+	demoted []uint64 // the members of Outgoing that will become learners
 	lastID  uint64
-	// changed is the entry of the last change that Raft has made.
+	// changed is the log position of the latest Raft configuration change.
 	changed position
 }
 
@@ -85,7 +91,7 @@ func firstConfiguration(seats []Seat) Configuration {
 	return r
 }
 
-// Seating returns the seats that were last asked for.
+// Seating returns the desired membership.
 func (r *Configuration) Seating() Seating {
 	s := Seating{Epoch: r.Epoch, IsFixed: r.IsFixed}
 	for _, m := range r.Members {
@@ -96,14 +102,14 @@ func (r *Configuration) Seating() Seating {
 	return s
 }
 
-// IsSettled reports whether everybody has the seat that was asked for, and nobody else has one.
+// IsSettled reports whether the Raft configuration matches the desired membership.
 func (r *Configuration) IsSettled() bool {
 	return len(r.Outgoing) == 0 && !slices.ContainsFunc(r.Members, func(m Member) bool {
 		return m.IsLeaving || !r.has(m.ID) || m.Votes != r.Votes(m.ID)
 	})
 }
 
-// Votes reports whether Raft counts the vote of a member by now.
+// Votes reports whether the member is a voter in the current Raft configuration.
 func (r *Configuration) Votes(id uint64) bool {
 	return slices.Contains(r.Voters, id) || slices.Contains(r.Outgoing, id)
 }
@@ -142,7 +148,7 @@ func (r *Configuration) admit(s Seat) {
 	r.Members = append(r.Members, Member{Seat: s, ID: r.lastID})
 }
 
-// adopt takes over Raft's configuration.
+// adopt records a new Raft configuration, and drops the members that it has removed.
 func (r *Configuration) adopt(conf *pb.ConfState) {
 	before := *r
 	r.Voters, r.Outgoing, r.Learners, r.demoted = conf.Voters, conf.VotersOutgoing, conf.Learners, conf.LearnersNext
@@ -151,7 +157,7 @@ func (r *Configuration) adopt(conf *pb.ConfState) {
 		switch {
 		case r.has(m.ID) || !before.has(m.ID):
 			r.Members = append(r.Members, m)
-		case !m.IsLeaving: // it got its seat back while its removal was under way
+		case !m.IsLeaving: // it regained its seat while its removal was in flight
 			r.admit(m.Seat)
 		}
 	}

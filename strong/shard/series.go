@@ -5,13 +5,14 @@ import (
 	"iter"
 )
 
-// MaxSeries bounds the transactions of a series.
+// MaxSeries is the largest number of transactions in a series.
 const MaxSeries = 256
 
-// AllowsSeries reports whether every member of the group understands a request with the verb Series.
+// AllowsSeries reports whether every member of the group understands Series requests.
 func (v *View) AllowsSeries() bool { return v.release >= secondRelease }
 
-// transactions yields the writes of each transaction of a valid request, and the index of the first one in Writes.
+// transactions yields, for each transaction of a valid request, the index of its first write and
+// its writes.
 func (r *Request) transactions() iter.Seq2[int, []Write] {
 	return func(yield func(int, []Write) bool) {
 		if r.Verb != Series {
@@ -28,7 +29,7 @@ func (r *Request) transactions() iter.Seq2[int, []Write] {
 	}
 }
 
-// checkLengths refuses a series whose Lengths do not divide its Writes.
+// checkLengths returns an error if the Lengths of a series do not partition its Writes.
 func (r *Request) checkLengths() error {
 	if r.Verb != Series {
 		return nil
@@ -44,8 +45,9 @@ func (r *Request) checkLengths() error {
 	return nil
 }
 
-// commit applies the writes of a request that has passed certification. Each transaction of a series
-// takes a version, also one that writes nothing, so a client can count back from the last to its own.
+// commit applies the writes of a certified request. Every transaction of a series takes a version,
+// even one that writes nothing, so that a client can compute its own version by counting back from
+// the last.
 func (s *state) commit(r *Request) {
 	for first, writes := range r.transactions() {
 		if len(writes) > 0 || r.Verb == Series {

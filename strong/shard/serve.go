@@ -6,10 +6,11 @@ import (
 	"github.com/kvnode/kvnode/strong/internal/codec"
 )
 
-// Status is where a replica stands.
+// Status describes a replica. Reign is the current leadership, Reach the end of the log, and Roster
+// the configuration.
 type Status struct {
 	Group Group
-	// ID is the replica's in the roster, 0 before its first snapshot.
+	// ID is the replica's Raft ID, or 0 before its first snapshot.
 	ID      uint64
 	Reign   Leadership
 	Reach   LogPosition
@@ -20,22 +21,22 @@ type Status struct {
 	Keys    Span
 	Rules   Rules
 	Roster  Configuration
-	// Release is the group's: all members understood it when it was raised.
+	// Release is the group's feature level. All members understood it when it was raised.
 	Release uint64
-	// IsConcluding says that what Refound or Conclude has done is not on disc yet.
+	// IsConcluding says that the result of Refound or Conclude is not on disk yet.
 	IsConcluding bool
-	// Err is why the replica has stopped.
+	// Err is the reason why the replica has stopped, or nil.
 	Err error
 }
 
-// Leads reports whether the replica takes itself for the leader.
+// Leads reports whether the replica believes that it is the leader.
 func (s Status) Leads() bool { return s.ID != 0 && s.ID == s.Reign.Leader }
 
-// Leadership is a leader and its term. The leader is 0 while none is known. What was sent in one reign and
-// not answered is best sent again in the next.
+// Leadership is a leader and its term. Leader is 0 while none is known. Unanswered messages should
+// be resent when the leadership changes.
 type Leadership struct{ Leader, Term uint64 }
 
-// Status returns where the replica stands.
+// Status returns the replica's current status.
 func (r *Replica) Status() Status {
 	s := r.state
 	return Status{
@@ -47,16 +48,17 @@ func (r *Replica) Status() Status {
 // Err returns why the replica has stopped, or nil.
 func (r *Replica) Err() error { return r.err }
 
-// IsServing reports whether the replica has a state that it trusts, and follows the log. Only then do
-// Session, Answer and IsMarked tell the truth.
+// IsServing reports whether the replica has a trusted state and is following the log. The results
+// of Session, Answer and IsMarked are valid only then.
 func (r *Replica) IsServing() bool { return r.raft != nil && !r.log.hasDiverged }
 
-// OpenSession proposes a session for this start of the node, or that the one it has lives on.
+// OpenSession proposes to open a session for this incarnation of the node, or to renew the existing
+// one.
 func (r *Replica) OpenSession() {
 	r.Propose(&Proposal{Session: r.host.Start, Request: Request{Verb: open}})
 }
 
-// Session returns the session of this start of the node, or 0.
+// Session returns the ID of this incarnation's session, or 0.
 func (r *Replica) Session() uint64 {
 	if s := r.state.sessions.of(r.host.Start); s != nil {
 		return s.id
@@ -84,11 +86,11 @@ func (r *Replica) Answer(session, number uint64) (Answer, bool) {
 	return Answer{}, false
 }
 
-// IsMarked reports whether an owner has marks.
+// IsMarked reports whether the transaction with this age holds locks.
 func (r *Replica) IsMarked(owner Age) bool { return r.state.locks.find(owner) != nil }
 
-// AskIndex asks the leader how far the log is committed, and reports whether it could. The question
-// may be lost. Rounds count up from 1 in each start of the node.
+// AskIndex sends a ReadIndex request to the leader, and reports whether it could. The request may
+// be lost. Rounds count up from 1 in each incarnation of the node.
 func (r *Replica) AskIndex(round uint64) bool {
 	if r.election.leader == 0 || !r.mayConfirm() {
 		return false
@@ -97,8 +99,8 @@ func (r *Replica) AskIndex(round uint64) bool {
 	return true
 }
 
-// Confirmed returns the latest round that was answered, and an index that includes all that was
-// committed when it was asked.
+// Confirmed returns the latest round that was answered, and its read index: everything that was
+// committed when the round started is at or before that index.
 func (r *Replica) Confirmed() (round, index uint64) { return r.confirmed.round, r.confirmed.index }
 
 func (r *Replica) confirm(answer raft.ReadState) {
@@ -111,7 +113,8 @@ func (r *Replica) confirm(answer raft.ReadState) {
 	}
 }
 
-// View returns the shard as far as it is applied here, or nil if there is no state to trust.
+// View returns a snapshot of the applied state, or nil if there is no trusted state. The caller
+// must close it.
 func (r *Replica) View() *View {
 	if r.view == nil && r.IsServing() {
 		frozen := r.host.Disc.Freeze()

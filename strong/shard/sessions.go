@@ -8,12 +8,12 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// Proposal is a request with a number in a session. However often it is proposed, it is applied once
-// at most, and never after its session has ended.
+// Proposal is a request with a sequence number in a session. However often it is proposed, it is
+// applied at most once, and never after its session has expired.
 type Proposal struct {
 	Session, Number uint64
-	// Floor is the lowest number that the client still waits for. Lower ones are not applied any
-	// more, and their answers are forgotten.
+	// Floor is the lowest number that the client is still waiting for. Lower numbers are no longer
+	// applied, and their answers are forgotten.
 	Floor uint64
 	Request
 }
@@ -23,12 +23,13 @@ func (p *Proposal) code(c *codec.Coder) {
 	p.Request.code(c)
 }
 
-// session is what one start of a node was answered. Its ID is the shard's choice, so an opening that
-// arrives late cannot bring back one that has ended.
+// session stores the answers given to one incarnation of a node, in order to deduplicate its
+// proposals (Ongaro, section 6.3). The shard chooses the ID, so a delayed open request cannot
+// revive an expired session.
 type session struct {
 	id, start, floor uint64
 	expires          Time
-	answers          []numberedAnswer // by number, none below floor
+	answers          []numberedAnswer // sorted by number, none below floor
 	isDirty          bool
 }
 
@@ -65,7 +66,7 @@ func (s *session) remember(p *Proposal, a Answer) {
 
 func (s *session) touch(expires Time) { s.expires, s.isDirty = expires, true }
 
-// sessions are those of a shard, about one for each node.
+// sessions is a shard's session table. It has about one session per node.
 type sessions struct {
 	disk   *store.Buffer
 	prefix string
@@ -95,7 +96,7 @@ func (ss *sessions) open(start uint64, lastID *uint64) *session {
 	return s
 }
 
-// expire ends the sessions whose time has come, and returns their IDs.
+// expire removes the sessions that have expired, and returns their IDs.
 func (ss *sessions) expire(now Time) (expired []uint64) {
 	ss.all = slices.DeleteFunc(ss.all, func(s *session) bool {
 		if s.expires > now {
@@ -125,7 +126,7 @@ func (ss *sessions) due() Time {
 	return due
 }
 
-// first returns the first element that fits, or the zero value.
+// first returns the first element that satisfies fits, or the zero value.
 func first[T any](all []T, fits func(T) bool) (found T) {
 	if i := slices.IndexFunc(all, fits); i >= 0 {
 		return all[i]

@@ -4,10 +4,10 @@ import (
 	"github.com/kvnode/kvnode/strong/internal/codec"
 )
 
-// Size is how much a shard has of a table.
+// Size is the size of a table within a shard.
 type Size struct {
 	Keys int64
-	// Bytes are those of the keys' names and of the values.
+	// Bytes is the total length of the key names and values.
 	Bytes int64
 }
 
@@ -25,7 +25,7 @@ func (e *Entry) signedSize(sign int64) Size {
 	return Size{sign, sign * int64(len(e.Key.Name())+len(e.Value))}
 }
 
-// storedSize counts the rows of a table, expired ones included, and reads none of them.
+// storedSize returns a table's stored totals, which include expired rows.
 func (c contents) storedSize(t Table) (z Size, err error) {
 	key := sizeRow(c.prefix, t)
 	row, err := c.rows.Get(key)
@@ -37,13 +37,13 @@ func (c contents) storedSize(t Table) (z Size, err error) {
 
 func sizeRow(prefix string, t Table) string { return prefix + sizeRows + ordered(t) }
 
-// count notes that one entry of a key takes the place of another.
+// count updates the table's size for the replacement of one entry by another.
 func (s *state) count(before, after *Entry) {
 	t := after.Key.Table()
 	s.growth[t] = s.growth[t].plus(before.signedSize(-1)).plus(after.signedSize(1))
 }
 
-// saveSizes leaves no row for a table without keys.
+// saveSizes writes the changed totals. An empty table has no row.
 func (s *state) saveSizes() {
 	for t, growth := range s.growth {
 		if growth == (Size{}) {

@@ -7,14 +7,14 @@ import (
 	"github.com/kvnode/kvnode/strong/internal/codec"
 )
 
-// transferID names one attempt to send a snapshot. Later ones are greater.
+// transferID identifies one attempt to send a snapshot. Later attempts compare greater.
 type transferID struct{ term, number uint64 }
 
 func (a transferID) compare(b transferID) int {
 	return cmp.Or(cmp.Compare(a.term, b.term), cmp.Compare(a.number, b.number))
 }
 
-// chunk is some rows of a snapshot. Chunks are numbered from 1, and may arrive in any order.
+// chunk is a piece of a snapshot. Chunks are numbered from 1, and may arrive in any order.
 type chunk struct {
 	transfer transferID
 	at       position
@@ -22,7 +22,7 @@ type chunk struct {
 	number   uint64
 	isLast   bool
 	rows     []row
-	release  uint64 // the group's
+	release  uint64 // the group's release
 }
 
 type row struct {
@@ -50,10 +50,12 @@ func (k *chunk) size() (bytes int) {
 
 func (r *Replica) chunkBytes() int { return cmp.Or(r.host.Tuning.ChunkBytes, 512<<10) }
 
-// stillInstalling is the number of a receipt that confirms no chunk, and only keeps the sender waiting.
+// stillInstalling is the number of a chunkAck that acknowledges nothing, and only keeps the sender
+// from timing out.
 const stillInstalling = math.MaxUint64
 
-// chunkAck says that a chunk is on disk, or with number 0 that the replica is as far as the snapshot.
+// chunkAck says that a chunk is on disk. Number 0 says that the replica has reached the snapshot's
+// index.
 type chunkAck struct {
 	transfer transferID
 	number   uint64
@@ -61,13 +63,13 @@ type chunkAck struct {
 
 func (r *chunkAck) code(c *codec.Coder) { c.Numbers(&r.transfer.term, &r.transfer.number, &r.number) }
 
-// extent is the rows from one key of the store, included, to another, excluded.
+// extent is the range [from, to) of keys in the store.
 type extent struct{ from, to string }
 
-// extentsOf returns the rows of a shard's state, with the changes after a version.
+// extentsOf returns the ranges that hold a shard's state, including the change log after a version.
 func extentsOf(prefix string, keys Span, after Version) []extent {
 	return []extent{
 		{dataRows + string(keys.From), dataRows + string(keys.To)},
-		{pageRow(prefix, after+1), prefix + prefixEnd}, // changes sort before the other rows
+		{pageRow(prefix, after+1), prefix + prefixEnd}, // the change log sorts before the other state rows
 	}
 }

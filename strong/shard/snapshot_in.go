@@ -8,24 +8,24 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// transferTimeout is after how long the rows of a snapshot are dropped of which nothing more arrives.
+// transferTimeout is how long the staged rows of a stalled transfer are kept.
 const transferTimeout = time.Minute
 
-// snapshotReceiver takes snapshots. Their rows are staged beside the state and then moved into its place, see
-// install, and the replica starts from its disk as after a crash. Raft is not asked, since it would refuse
-// a snapshot of entries that it has, which is just what a replica with a wrong state needs.
+// snapshotReceiver receives and installs snapshots.
 type snapshotReceiver struct {
 	r *Replica
 	// last is the latest chunk of the latest transfer, without its rows.
 	last  Message
 	heard time.Duration
-	// has are the chunks that are staged, of total; nil when no transfer is under way.
+	// has is the set of staged chunks, or nil if no transfer is in progress. total is the number of
+	// chunks, once the last one has arrived.
 	has   map[uint64]bool
 	total int
-	// written is when they are on disk, or with isInstalling when the last batch of the install is.
+	// written is the ticket for the staged chunks or, if isInstalling, for the latest batch of the
+	// install.
 	written      store.Ticket
 	isInstalling bool
-	// unmoved are the staged rows that the install has yet to move, in the order in which it does.
+	// unmoved are the ranges of staged rows that the install has yet to move, in order.
 	unmoved []extent
 }
 
@@ -54,7 +54,7 @@ func (v *snapshotReceiver) receive(m *Message) {
 	}
 }
 
-// fits reports whether all rows are the shard's.
+// fits reports whether all rows of the chunk belong to the shard.
 func (v *snapshotReceiver) fits(k *chunk) bool {
 	extents := extentsOf(v.r.state.prefix, k.keys, 0)
 	return !slices.ContainsFunc(k.rows, func(r row) bool {
@@ -80,7 +80,7 @@ func (v *snapshotReceiver) stage(m *Message) {
 	}
 	v.last, v.heard = *m, v.r.host.Now.Mono
 	v.last.chunk, k.rows = &k, nil
-	if len(v.has) != v.total { // the chunk that completes it is sent again until all is in place
+	if len(v.has) != v.total { // the completing chunk is not acknowledged, so it is resent until the install is done
 		v.acknowledge(m, k.number, v.written)
 	}
 }
@@ -89,7 +89,7 @@ func (v *snapshotReceiver) acknowledge(m *Message, number uint64, after store.Ti
 	v.r.sendAfter(after, Message{from: m.to, to: m.from, kind: ackMessage, ack: &chunkAck{m.chunk.transfer, number}})
 }
 
-// advance does what has waited for the disc. Raft has nothing ready.
+// advance takes the next step once the previous batch is written. Raft must have been drained.
 func (v *snapshotReceiver) advance() {
 	switch {
 	case !v.r.host.Disc.IsWritten(v.written):

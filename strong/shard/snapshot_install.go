@@ -1,24 +1,13 @@
 package shard
 
-// A snapshot may be far larger than memory, so it is installed in many batches.
-//
-// The first batch is the commit point. It clears the old state, and makes the snapshot's index the base
-// of the log. Every batch, the first included, moves some staged rows to their own keys, and deletes the
-// staged copies. The state's head row moves last. So the disk itself says what a crash has interrupted:
-//
-//	head row in place    the state is whole; staged rows are of an unfinished transfer, and are dropped
-//	head row only staged the install is committed; it resumes, and needs no other member for that
-//
-// From the first batch to the last the replica neither votes nor stores entries.
-
 import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// install commits to the snapshot whose chunks are all staged.
+// install commits the replica to a snapshot whose chunks are all staged.
 func (v *snapshotReceiver) install(k *chunk) {
 	r, disk := v.r, v.r.host.Disc
-	if view := r.View(); view != nil { // the replica keeps it, and serves local reads from it meanwhile
+	if view := r.View(); view != nil { // the replica retains this view, and serves local reads from it meanwhile
 		view.Close()
 	}
 	r.pause()
@@ -37,7 +26,7 @@ func (v *snapshotReceiver) install(k *chunk) {
 	v.move()
 }
 
-// resume continues an install that a crash has interrupted, and reports whether there is one.
+// resume continues an install that a crash interrupted, and reports whether there was one.
 func (v *snapshotReceiver) resume() bool {
 	r, head := v.r, v.r.state.prefix+headRow
 	if row, err := r.host.Disc.Get(head); row != nil || err != nil {
@@ -59,7 +48,7 @@ func (v *snapshotReceiver) beginMoving() {
 	v.has, v.total, v.isInstalling = nil, 0, true
 }
 
-// move queues the next batch of the install, of about as many bytes as a sender has under way.
+// move queues the next batch of the install, which is about the size of the sender's window.
 func (v *snapshotReceiver) move() {
 	disk, staging := v.r.host.Disc, v.staging()
 	for room := window * v.r.chunkBytes(); room > 0 && len(v.unmoved) > 0; {
@@ -79,19 +68,20 @@ func (v *snapshotReceiver) move() {
 	v.written = disk.Sync()
 }
 
-// finish starts the replica from the state that is now whole on disk.
+// finish restarts the replica from the state that is now complete on disk.
 func (v *snapshotReceiver) finish() {
 	v.isInstalling = false
 	if v.r.start(); v.r.err != nil {
 		return
 	}
 	v.r.emit(Installed, nil)
-	if v.last.chunk != nil { // after a crash the sender learns it when it repeats a chunk
+	if v.last.chunk != nil { // after a crash, the sender finds out when it resends a chunk
 		v.acknowledge(&v.last, 0, 0)
 	}
 }
 
-// dropStaged deletes all staged rows but those that the replicas, in the order of their shards, are installing.
+// dropStaged deletes all staged rows except those of installs in progress. The replicas must be
+// sorted by shard.
 func dropStaged(disk *store.Buffer, replicas []*Replica) {
 	rest := clearing(stagedRows)
 	for _, r := range replicas {

@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	// window is how many chunks are under way.
+	// window is the number of unacknowledged chunks in flight.
 	window = 8
-	// They are sent again minResends times without any answer, and once more for each resendBytes that
-	// would be sent in vain if the transfer were given up, up to maxResends times.
+	// Without any response, chunks are resent minResends times, plus once for every resendBytes
+	// that giving up would waste, but at most maxResends times.
 	minResends, maxResends = 3, 20
 	resendBytes            = 64 << 20
 )
 
-// snapshotSender sends a leader's snapshots, one at a time, to each member in its turn.
+// snapshotSender sends a leader's snapshots, to one member at a time.
 type snapshotSender struct {
 	r       *Replica
 	waiting []uint64
@@ -28,7 +28,7 @@ type snapshotSender struct {
 	count   uint64
 	// budget is how many bytes may still be sent in this tick.
 	budget int
-	// logEnd is where the log ended a tick ago.
+	// logEnd is the log's end offset one tick ago.
 	logEnd int64
 	// recent are the transfers whose receivers may still be catching up with the log.
 	recent []*transfer
@@ -36,13 +36,13 @@ type snapshotSender struct {
 
 type transfer struct {
 	to          uint64
-	head        chunk // what all chunks say, and the number of the last one made
+	head        chunk // the fields common to all chunks, and the latest chunk number
 	view        *View
 	left        []extent
 	unconfirmed []*chunk
 	heard       time.Duration
 	resends     int
-	// bytes is the size of the chunks made so far.
+	// bytes is the total size of the chunks created so far.
 	bytes int64
 }
 
@@ -52,9 +52,10 @@ func (s *snapshotSender) request(id uint64) {
 	}
 }
 
-// truncationLimit returns the index up to which the log may be truncated. The receiver of a snapshot needs the
-// entries after it. They may exceed the log's bound by the size of the snapshot: with a fixed bound, a
-// large shard under steady writes could never gain a member.
+// truncationLimit lowers index to the point up to which the log may be truncated. The receiver of a
+// snapshot needs the entries that follow it. These may exceed the log's size limit by the size of
+// the snapshot, because with a fixed limit a large shard under steady writes could never gain a
+// member.
 func (s *snapshotSender) truncationLimit(index uint64) uint64 {
 	for _, t := range s.recent {
 		if has, missing, ok := s.backlog(t); ok && missing <= s.r.logBytes()+t.bytes {
@@ -64,8 +65,8 @@ func (s *snapshotSender) truncationLimit(index uint64) uint64 {
 	return index
 }
 
-// backlog returns the index after which a transfer's receiver needs entries, and their size. It is not
-// ok if these are gone, or the receiver is no longer a member.
+// backlog returns the index after which a transfer's receiver needs entries, and their size. ok is
+// false if they are already truncated, or the receiver is no longer a member.
 func (s *snapshotSender) backlog(t *transfer) (has uint64, bytes int64, ok bool) {
 	r := s.r
 	if has = max(t.head.at.index, r.leading.progress(t.to).Match); has < r.log.base.index || !r.state.config.has(t.to) {
@@ -74,7 +75,7 @@ func (s *snapshotSender) backlog(t *transfer) (has uint64, bytes int64, ok bool)
 	return has, r.log.bytesAfter(has), true
 }
 
-// isOver reports whether the log is no longer kept for a transfer's receiver.
+// isOver reports whether the log no longer needs to be retained for a transfer's receiver.
 func (s *snapshotSender) isOver(t *transfer) bool {
 	_, missing, _ := s.backlog(t)
 	_, isUp := s.r.recent(t.to)
@@ -86,7 +87,7 @@ func (s *snapshotSender) tick() {
 	r, now := s.r, s.r.host.Now.Mono
 	s.recent = slices.DeleteFunc(s.recent, s.isOver)
 	s.budget = min(s.budget, 0) + cmp.Or(r.host.Tuning.SnapshotBytesPerSecond, 16e6)/int(time.Second/TickInterval)
-	s.budget += 2 * int(r.log.end-s.logEnd) // a transfer must outrun the log, see needs
+	s.budget += 2 * int(r.log.end-s.logEnd) // a transfer must outpace the log; see truncationLimit
 	s.logEnd = r.log.end
 	for _, m := range r.state.config.Members {
 		if n, ok := r.recent(m.ID); ok && n.report.id != m.ID && r.state.config.has(m.ID) {
@@ -103,7 +104,8 @@ func (s *snapshotSender) tick() {
 	s.fill()
 }
 
-// mayReceive is false for a replica that says that it has stopped. It would only hold up the others.
+// mayReceive is false for a replica that reports having stopped. Sending to it would only delay the
+// others.
 func (s *snapshotSender) mayReceive(id uint64) bool {
 	n, ok := s.r.recent(id)
 	return !ok || !n.report.hasStopped
@@ -111,7 +113,7 @@ func (s *snapshotSender) mayReceive(id uint64) bool {
 
 func (s *snapshotSender) begin(to uint64, now time.Duration) {
 	state := s.r.state
-	term, _ := s.r.log.Term(state.applied) // the log never begins behind what is applied
+	term, _ := s.r.log.Term(state.applied) // the log's base is never past the applied index
 	s.count++
 	s.current = &transfer{
 		to: to, view: s.r.View(), left: extentsOf(state.prefix, state.keys, state.compacted), heard: now,
@@ -120,14 +122,14 @@ func (s *snapshotSender) begin(to uint64, now time.Duration) {
 	s.recent = append(slices.DeleteFunc(s.recent, func(t *transfer) bool { return t.to == to }), s.current)
 }
 
-// resend sends again what is overdue, or gives up.
+// resend resends overdue chunks, or gives up the transfer.
 func (s *snapshotSender) resend(t *transfer, now time.Duration) {
 	bytes := 0
 	for _, k := range t.unconfirmed {
 		bytes += k.size()
 	}
 	switch {
-	case len(t.unconfirmed) == 0 && len(t.left) > 0: // it waits for the budget
+	case len(t.unconfirmed) == 0 && len(t.left) > 0: // held back only by the rate limit
 		t.heard = now
 	case now-t.heard < RetryTimeout(bytes):
 	case t.resends >= min(minResends+int(t.bytes/resendBytes), maxResends):
@@ -166,12 +168,13 @@ func (s *snapshotSender) handleAck(r *chunkAck) {
 	}
 	t.heard, t.resends = s.r.host.Now.Mono, 0
 	if r.number == 0 {
-		if n, ok := s.r.peers[t.to]; ok { // its last greeting still asks for a snapshot
+		if n, ok := s.r.peers[t.to]; ok { // its latest greeting still requests a snapshot
 			n.report = Report{id: t.to}
 			s.r.peers[t.to] = n
 		}
-		// Raft would resume at the index at which it asked for the snapshot. That may be earlier than the one
-		// that was sent, and truncated by now: it would ask for one snapshot after another.
+		// Raft would resume at the index at which it requested the snapshot. That may be earlier
+		// than the snapshot that was sent, and already truncated, so Raft would request one
+		// snapshot after another.
 		_ = s.r.raft.Step(&pb.Message{ // see Replica.step
 			Type: pb.MsgAppResp.Enum(), From: new(t.to), To: new(s.r.log.id), Term: new(t.head.transfer.term), Index: new(t.head.at.index),
 		})

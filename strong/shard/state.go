@@ -11,9 +11,12 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// state is the state machine. It follows from the entries alone, and is the same at every replica
-// that has applied as many. Data, changes and the ends of keys are read from the store; the rest is
-// also in memory. A read that fails makes the buffer fail, so that nothing of its entry is written.
+// state is the replicated state machine. It is determined by the log alone, and is identical on all
+// replicas at the same applied index.
+//
+// The data, the change log and the expiry index are read from the store. Everything else is also
+// kept in memory. A failed read fails the whole buffer, so that no effect of the current entry is
+// written.
 type state struct {
 	head
 	metadata
@@ -23,34 +26,35 @@ type state struct {
 	stateID  uint64 // see View.StateID
 	sessions sessions
 	locks    lockTable
-	// nextExpiry is a time before which no key ends.
+	// nextExpiry is a lower bound on the expiry times of all keys.
 	nextExpiry Time
-	// cache takes up to cacheBytes.
+	// cache is the row cache, and cacheBytes its capacity.
 	cache      *store.Cache
 	cacheBytes int
 	discards   discards
-	// page has the changes of the entry that is being applied, and taking counts its proposals.
+	// page collects the changes of the entry being applied, and proposalIndex is the position
+	// within that entry.
 	page          page
 	proposalIndex uint64
-	// changed is for those who wait for keys.
+	// changed feeds the watches; see TakeChanged.
 	changed changedKeys
-	// growth is what the tables have gained since the last save.
+	// growth is the change in each table's size since the last save.
 	growth map[Table]Size
-	// inlined is a version up to which no page needs Raft's log.
+	// inlined is a version up to which no page refers to the Raft log.
 	inlined Version
-	// proposals and scratch are empty, and lend their memory to each entry.
+	// proposals and scratch are buffers that are reused for each entry.
 	proposals []Proposal
 	scratch   [48]byte
 }
 
-// head is what changes with every entry.
+// head is the part of the state that changes with every entry.
 type head struct {
 	applied uint64
 	version Version
 	time    Time
-	// hash runs over all changes and answers.
+	// hash is a running hash of all changes and answers; see audit.go.
 	hash uint64
-	// The change log has all changes above compacted, which take changeBytes.
+	// The change log holds all changes after version compacted, and their size is changeBytes.
 	compacted   Version
 	changeBytes int
 	lastAge     Age
@@ -67,7 +71,7 @@ func (h *head) code(c *codec.Coder) {
 	codec.Number(c, &h.lastAge)
 }
 
-// entryPayload is what an entry of Raft's log holds.
+// entryPayload is the data of a normal Raft entry: the shard's time, and a batch of proposals.
 type entryPayload struct {
 	time      Time
 	proposals []Proposal
@@ -99,7 +103,7 @@ func loadState(h *Host, id ID) (*state, error) {
 	)
 }
 
-// apply does all that an entry says, or nothing if any of it is unknown.
+// apply applies one entry. If any part of it is not understood, none of it is applied.
 func (s *state) apply(index uint64, data []byte, understood uint64) error {
 	a := entryPayload{proposals: s.proposals}
 	defer func() { s.proposals = slices.Delete(a.proposals, 0, len(a.proposals)) }()
@@ -132,7 +136,7 @@ func (s *state) applyProposal(p *Proposal) {
 	switch p.Verb {
 	case open:
 		s.sessions.open(p.Session, &s.lastSession).touch(s.time.add(s.rules.SessionLife))
-	case raise: // it counts before all else in its entry
+	case raise: // already applied, before the rest of its entry
 	case evict:
 		s.locks.dropSession(p.Session)
 	case Commit, Series, Lock, Release, Reseat, Discard:
@@ -150,8 +154,8 @@ func (s *state) applyProposal(p *Proposal) {
 	}
 }
 
-// save writes what is in memory. It is called before the buffer's batch is taken, so that the applied
-// index is in one batch with its effects.
+// save writes the in-memory part of the state to the buffer. It must be called before the buffer's
+// batch is taken, so that the applied index is written atomically with the effects of the entries.
 func (s *state) save() {
 	s.sessions.save()
 	s.saveSizes()
@@ -160,10 +164,10 @@ func (s *state) save() {
 
 func (s *state) saveMetadata() { s.disk.Set(s.prefix+metadataRow, codec.Encode(s.metadata.code)) }
 
-// due returns when something ends next.
+// due returns the earliest time at which a key, a lock or a session expires.
 func (s *state) due() Time { return min(s.nextExpiry, s.locks.due(), s.sessions.due()) }
 
-// contents reads the shard in rows, which are as far as the state is now.
+// contents returns a reader of the shard over rows, which must reflect the current state.
 func (s *state) contents(rows store.Reader) contents {
 	return contents{
 		rows: rows, cache: s.cache, id: s.id, prefix: s.prefix, keys: s.keys, version: s.version, compacted: s.compacted, open: s.page.changes,

@@ -7,34 +7,26 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// linger is how long a leader keeps back a message that is likely to become needless.
+// linger is how long a leader delays a message that is likely to become unnecessary.
 const linger = 2 * time.Millisecond
 
-// maxLingerBytes is up to which size entries cost less than the message and the sync that they need.
+// maxLingerBytes is the size up to which entries are cheaper than the message and the sync that
+// they need.
 const maxLingerBytes = 16 << 10
 
-// coalescer spares a leader's messages, which cost far more than what they say. To Raft a message that it
-// keeps back is only late, or lost. There are three kinds:
-//
-// That more is committed is said by the next entry as well. Only a follower that waits is told at once.
-//
-// A read needs the answers of a majority. So it asks those first who answered the last one, and the
-// others only if that takes long.
-//
-// An entry, too, needs only a majority. Small ones go at once to those who were the first to confirm the
-// last one. The others get several together, and sync once for them.
+// coalescer delays and drops a leader's outgoing messages as described above.
 type coalescer struct {
 	r       *Replica
 	delayed []delayedMessage
 	// proposed is when each follower last sent a proposal.
 	proposed map[uint64]time.Duration
-	// heartbeatSent have been sent a heartbeat in this tick.
+	// heartbeatSent lists the members that have been sent a heartbeat in this tick.
 	heartbeatSent []uint64
-	// heard are the voters that have answered a heartbeat, the latest first. The first of them were
-	// witnesses when a read was last confirmed.
+	// heard lists the voters that have answered a heartbeat, most recent first. readQuorum is the
+	// prefix of it that made a majority with the leader when a read was last confirmed.
 	heard, readQuorum []uint64
-	// arrived are the first voters that have confirmed the entry at latest. Couriers are such voters that were
-	// a majority with the leader.
+	// acked lists the voters that have acknowledged index latest, in order of arrival.
+	// fastFollowers are the first ones that, most recently, made a majority with the leader.
 	latest               uint64
 	acked, fastFollowers []uint64
 }
@@ -46,7 +38,8 @@ type delayedMessage struct {
 
 func (t *coalescer) tick() { t.heartbeatSent = t.heartbeatSent[:0] }
 
-// delays is shown each message on its way out, and reports whether that is to stay for now.
+// delays is called for each outgoing message, and reports whether it has taken the message to send
+// later.
 func (t *coalescer) delays(m *pb.Message) bool {
 	switch to, kind := m.GetTo(), m.GetType(); {
 	case kind == pb.MsgApp:
@@ -64,7 +57,8 @@ func (t *coalescer) delays(m *pb.Message) bool {
 	return false
 }
 
-// queue is replace for entries. Those for one member stay in their order, and leave together.
+// queue is the counterpart of replace for MsgApp. The entries for one member stay in order, and are
+// sent together.
 func (t *coalescer) queue(m *pb.Message, mayWait bool) bool {
 	isEarlier := func(k delayedMessage) bool { return k.message.GetTo() == m.GetTo() && k.message.GetType() == pb.MsgApp }
 	due := t.r.host.Now.Mono + linger
@@ -80,7 +74,8 @@ func (t *coalescer) queue(m *pb.Message, mayWait bool) bool {
 	return mayWait
 }
 
-// replace drops the kept message of the same type for the same member, and keeps this one if it may wait.
+// replace drops the delayed message of the same type to the same member, and delays m instead if it
+// may wait.
 func (t *coalescer) replace(m *pb.Message, mayWait bool) bool {
 	i := slices.IndexFunc(t.delayed, func(k delayedMessage) bool {
 		return k.message.GetTo() == m.GetTo() && k.message.GetType() == m.GetType()
@@ -96,7 +91,7 @@ func (t *coalescer) replace(m *pb.Message, mayWait bool) bool {
 	return mayWait
 }
 
-// observe is shown each message on its way in.
+// observe is called for each incoming message.
 func (t *coalescer) observe(m *Message) {
 	switch {
 	case m.kind == proposalMessage:
@@ -108,7 +103,7 @@ func (t *coalescer) observe(m *Message) {
 	}
 }
 
-// noteAck is told that a voter has confirmed an entry.
+// noteAck records that a voter has acknowledged an entry.
 func (t *coalescer) noteAck(voter, index uint64) {
 	if index > t.latest {
 		t.latest, t.acked = index, t.acked[:0]
@@ -121,7 +116,8 @@ func (t *coalescer) noteAck(voter, index uint64) {
 	}
 }
 
-// readConfirmed is told that a majority has answered for a read.
+// readConfirmed records that a majority has confirmed a read, which makes the delayed heartbeats
+// unnecessary.
 func (t *coalescer) readConfirmed() {
 	t.readQuorum = append(t.readQuorum[:0], t.heard[:min(len(t.heard), len(t.r.state.config.Voters)/2)]...)
 	t.delayed = slices.DeleteFunc(t.delayed, func(k delayedMessage) bool { return k.message.GetType() == pb.MsgHeartbeat })

@@ -1,12 +1,19 @@
 package shard
 
-// A shard has a time of its own, which the leader writes into each entry. It follows the median of the voters'
-// wall clocks, but never goes back, and never advances by more than the monotonic time that has passed since
-// the previous entry was made. So no jump of a clock expires a key early.
+// The shard's time.
 //
-// Time that a leader does not know to have passed is lost, and lengthens every time to live. Therefore a
-// replica counts from the arrival of an entry rather than from applying it, and replicas tell each other how
-// old their last entry is: one that has restarted or caught up learns that before it can win an election.
+// Keys, locks and sessions must expire at the same point of the log on every replica, so the state
+// machine cannot read a clock. Instead the leader writes a time into each entry. That time follows
+// the median of the voters' wall clocks, which they report in their greetings.
+//
+// Invariants: the time never goes back, and never advances by more than the monotonic time that has
+// passed since the previous entry was created. A clock that jumps can therefore not expire a key
+// early.
+//
+// The price is that time which a leader cannot prove to have passed is lost, and lengthens every
+// time to live. To lose as little as possible, a replica counts from the arrival of an entry rather
+// than from applying it, and replicas tell each other how old their last entry is. A replica that
+// has restarted or caught up learns that before it can win an election.
 
 import (
 	"math"
@@ -18,14 +25,14 @@ import (
 	"github.com/kvnode/kvnode/strong/internal/codec"
 )
 
-// Time is a moment, in nanoseconds since 1970.
+// Time is a timestamp, in nanoseconds since the Unix epoch.
 type Time int64
 
 const never Time = math.MaxInt64
 
 func (t Time) add(d time.Duration) Time { return t + Time(d) }
 
-// Now is what a node's two clocks show.
+// Now is a reading of a node's two clocks.
 type Now struct {
 	// Wall may be wrong, and may jump.
 	Wall Time
@@ -33,7 +40,8 @@ type Now struct {
 	Mono time.Duration
 }
 
-// timeAnchor is the time of an entry, and a monotonic time of this node at which that entry had been made.
+// timeAnchor ties the time of an entry to a local monotonic time by which that entry had been
+// created.
 type timeAnchor struct {
 	time Time
 	at   time.Duration
@@ -41,8 +49,8 @@ type timeAnchor struct {
 
 func (p timeAnchor) timeAt(now time.Duration) Time { return p.time.add(now - p.at) }
 
-// next returns the time of an entry that is made now: the median of the clocks, but never less than
-// the last entry's, and no further from that than the monotonic clock has gone.
+// next returns the time for an entry that is created now: the median of the clocks, but no earlier
+// than the previous entry, and no further ahead of it than the monotonic clock has advanced.
 func (p timeAnchor) next(clocks []Time, now time.Duration) Time {
 	if len(clocks) == 0 {
 		return p.time
@@ -51,14 +59,14 @@ func (p timeAnchor) next(clocks []Time, now time.Duration) Time {
 	return max(p.time, min(clocks[(len(clocks)-1)/2], p.timeAt(now)))
 }
 
-// creationBound says that all committed entries with a time, up to an index, had been made at a monotonic time of
-// this node. That is negative if they were made before the node started.
+// creationBound says that all committed entries with a time, up to index, had been created by the
+// local monotonic time at. That is negative if they were created before the node started.
 type creationBound struct {
 	index uint64
 	at    time.Duration
 }
 
-// logAge is creationBound as it travels: the entries up to index are at least so old.
+// logAge is the wire form of creationBound: the entries up to index are at least this old.
 type logAge struct {
 	index uint64
 	age   time.Duration
@@ -70,13 +78,14 @@ func (a *logAge) code(c *codec.Coder) {
 	c.Require(a.age >= 0)
 }
 
-// hasTime is false for a change of members, and for a leader's first entry.
+// hasTime is false for configuration changes, and for the empty entry that starts a term.
 func hasTime(e *pb.Entry) bool { return e.GetType() == pb.EntryNormal && len(e.Data) > 0 }
 
-// Time estimates the shard's time now, by the monotonic clock alone.
+// Time estimates the shard's current time, using only the monotonic clock.
 func (r *Replica) Time() Time { return r.anchor().timeAt(r.host.Now.Mono) }
 
-// anchor returns that of the applied state, with the earliest time that any member vouches for.
+// anchor returns the anchor of the applied state, using the earliest creation time that any member
+// has reported.
 func (r *Replica) anchor() timeAnchor {
 	p := timeAnchor{r.state.time, r.created.at}
 	for _, m := range r.state.config.Members {
@@ -87,8 +96,9 @@ func (r *Replica) anchor() timeAnchor {
 	return p
 }
 
-// sendAge answers a member's greeting while keys wait for their expiry. A replica of the first release could
-// not read the message, and learners have nothing to tell each other that a voter does not.
+// sendAge responds to a member's greeting with the age of the log, as long as any key has an expiry
+// time. It skips replicas of the first release, which could not decode the message. Learners do not
+// tell each other, because a voter tells them as much.
 func (r *Replica) sendAge(to uint64, its *Report) {
 	s := r.state
 	understands := its.id == to && min(its.understood, r.host.release()) >= secondRelease
@@ -99,7 +109,7 @@ func (r *Replica) sendAge(to uint64, its *Report) {
 
 func (r *Replica) receiveAge(from uint64, a *logAge) {
 	if n, ok := r.peers[from]; ok {
-		r.created.at = r.anchor().at // the sender may have restarted, and know less than it told before
+		r.created.at = r.anchor().at // the sender may have restarted, and now know less than it reported before
 		n.created = creationBound{a.index, r.host.Now.Mono - a.age}
 		r.peers[from] = n
 	}

@@ -10,12 +10,12 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// Entry is a key as a transaction left it. Its value must not be changed.
+// Entry is the state of a key after a transaction. Its value must not be modified.
 type Entry struct {
 	Key     Key
 	Value   []byte
 	Version Version
-	// Ends is when the key expires, by the shard's time; 0 is never.
+	// Ends is the key's expiry time, in the shard's time; 0 means that it does not expire.
 	Ends Time
 	Fate ChangeKind
 }
@@ -23,12 +23,12 @@ type Entry struct {
 // ChangeKind says what a change did to its key.
 type ChangeKind uint8
 
-// The fates. Their numbers are on disc.
+// The kinds of change. Their numbers are stored on disk.
 const (
 	Stored ChangeKind = iota
 	Deleted
 	Expired
-	// Discarded is Stored in the change log once the value is gone; see [Discard].
+	// Discarded replaces Stored in the change log once the value has been removed; see [Discard].
 	Discarded
 )
 
@@ -46,7 +46,7 @@ func (e *Entry) encode() []byte {
 	return c.Written()
 }
 
-// decodeEntry takes nil for the row of an absent key.
+// decodeEntry decodes a data row. A nil row is an absent key.
 func decodeEntry(k Key, row []byte) (Entry, error) {
 	e := Entry{Key: k}
 	if row == nil {
@@ -61,8 +61,8 @@ func decodeEntry(k Key, row []byte) (Entry, error) {
 
 func (e *Entry) size() int { return len(e.Key) + len(e.Value) }
 
-// View is a shard at one version, whatever happens to its replica later. It is safe for concurrent
-// use. Whoever is given one closes it, once.
+// View is an immutable snapshot of a shard at one version. It is reference-counted: whoever
+// receives a view must close it exactly once. It is safe for concurrent use.
 type View struct {
 	contents
 	frozen store.Frozen
@@ -70,20 +70,21 @@ type View struct {
 	origin uint64
 }
 
-// Origin returns that of the group; see [Group].
+// Origin returns the origin of the view's group; see [Group].
 func (v *View) Origin() uint64 { return v.origin }
 
-// StateID grows whenever a snapshot or a recovery replaces the state at this node. What was derived from a
-// view with another ID must be derived again: after a fork (see fork.go) the same version has other contents.
+// StateID increases whenever a snapshot or a recovery replaces the state on this node. Anything
+// derived from a view with another ID must be recomputed, because after a fork (see fork.go) the
+// same version can have different contents.
 func (v *View) StateID() uint64 { return v.stateID }
 
-// Share returns the view for one more user, who closes it too.
+// Share adds a reference to the view, which must be closed too.
 func (v *View) Share() *View {
 	v.users.Add(1)
 	return v
 }
 
-// Close gives the view back.
+// Close releases a reference to the view.
 func (v *View) Close() {
 	if v.users.Add(-1) == 0 {
 		v.frozen.Close()
@@ -99,18 +100,18 @@ type contents struct {
 	keys               Span
 	version, compacted Version
 	stateID            uint64
-	// release is the group's at this version.
+	// release is the group's release at this version.
 	release uint64
-	// Keys that expire at or before time are absent. None expires before nextExpiry.
+	// Keys that expire at or before time are absent. No key expires before nextExpiry.
 	time, nextExpiry Time
-	// open are the changes of the entry that is being applied; a view has none.
+	// open holds the changes of the entry being applied. It is empty in a View.
 	open []byte
 }
 
 // Version returns the version of the shard.
 func (c contents) Version() Version { return c.version }
 
-// Get returns the entry of a key. That of an absent or expired key has version 0.
+// Get returns the entry of a key. If the key is absent or expired, the entry has version 0.
 func (c contents) Get(k Key) (Entry, error) {
 	e, err := c.stored(k)
 	if c.isExpired(&e) {
@@ -119,7 +120,7 @@ func (c contents) Get(k Key) (Entry, error) {
 	return e, err
 }
 
-// stored is Get, but also returns an expired key that is not removed yet.
+// stored is like Get, but also returns an expired key that has not been removed yet.
 func (c contents) stored(k Key) (Entry, error) {
 	if !c.keys.Has(k) {
 		return Entry{Key: k}, misplaced(k.Span())
@@ -149,13 +150,13 @@ func (c contents) Scan(s Span, order store.Order, visit func(Entry) bool) error 
 	})
 }
 
-// Changes visits what has changed after a version, by version and then by key, until visit returns
-// false. The error is a *CompactedError when the change log begins later.
+// Changes visits the changes after a version, ordered by version and then by key, until visit
+// returns false. The error is a *CompactedError if the change log no longer reaches back that far.
 func (c contents) Changes(after Version, visit func(Entry) bool) error {
 	return c.changes(after, func(p *page) error { return p.fill(c.entryAt) }, visit)
 }
 
-// changes prepares each page before its changes are visited.
+// changes is like Changes, but calls prepare on each page before visiting it.
 func (c contents) changes(after Version, prepare func(*page) error, visit func(Entry) bool) error {
 	switch {
 	case after < c.compacted:
@@ -177,13 +178,14 @@ func (c contents) changes(after Version, prepare func(*page) error, visit func(E
 	return err
 }
 
-// entryAt returns what an applied entry of Raft's log holds.
+// entryAt returns the data of an applied Raft entry.
 func (c contents) entryAt(index uint64) ([]byte, error) {
 	e, err := readEntry(c.rows, c.id, index)
 	return e.GetData(), err
 }
 
-// snapshotRow returns a row as a snapshot carries it.
+// snapshotRow returns a row as it is sent in a snapshot. Change log pages get their values, since
+// the receiver lacks the Raft entries.
 func (c contents) snapshotRow(key string, value []byte) ([]byte, error) {
 	if !strings.HasPrefix(key, c.prefix+changeRows) {
 		return value, nil

@@ -1,27 +1,30 @@
 package store
 
 const (
-	// lazyBytes is how much may gather although nobody waits for it.
+	// lazyBytes is how much may accumulate before it is written without anybody asking for it.
 	lazyBytes = 8 << 20
-	// opBytes is what a change counts for beside its key and value.
+	// opBytes is the overhead charged for each change, in addition to its key and value.
 	opBytes = 128
 )
 
-// Ticket names a batch. The zero value names one that is written.
+// Ticket identifies a batch. The zero Ticket counts as already written.
 type Ticket uint64
 
-// Buffer gathers what all groups of a node write. One batch is under way at a time, and what
-// gathers meanwhile shares the next sync. A batch has all that has gathered, or only what may go ahead:
-// a log must be synced at once, while what follows from it can wait, and is often replaced meanwhile.
-// It is not safe for concurrent use.
+// Buffer collects the writes of all groups on a node, for group commit: one batch is in flight at a
+// time, and whatever accumulates meanwhile shares the next sync.
+//
+// A batch holds either everything, or only the changes given to QueueAhead. That lets the Raft log
+// be synced immediately, while the state derived from it waits, and is often overwritten before it
+// is written at all. A Buffer is not safe for concurrent use.
 type Buffer struct {
 	store *lookups
-	// pending lies on top of writing, and that on top of the store.
+	// Reads go through pending, then writing (the batch in flight), then the store.
 	pending, writing overlay
-	// A batch has ahead, queued and gathering, in this order. The last two take bytes.
+	// A full batch consists of ahead, queued and pending, in that order. bytes is the size of the
+	// last two.
 	ahead, queued []Op
 	bytes         int
-	// The next batch is synced if mustSync, and has all that has gathered if mustFlush.
+	// The next batch is synced if mustSync is set, and is a full batch if mustFlush is.
 	mustSync, mustFlush bool
 	taken, written      Ticket
 	err                 error
@@ -40,7 +43,7 @@ func NewBuffer(s Store) *Buffer {
 // Get implements Reader.
 func (b *Buffer) Get(key string) ([]byte, error) { return b.pending.Get(key) }
 
-// Scan implements Reader. Nothing may be set meanwhile.
+// Scan implements Reader. Set must not be called during the scan.
 func (b *Buffer) Scan(from, to string, order Order, visit func(string, []byte) bool) error {
 	return b.pending.Scan(from, to, order, visit)
 }
@@ -58,7 +61,7 @@ type frozen struct {
 
 func (f frozen) Close() { f.base.Close() }
 
-// Set gives a key a value, or removes it if that is nil. Readers see it at once.
+// Set sets a key, or deletes it if value is nil. Readers see the change immediately.
 func (b *Buffer) Set(key string, value []byte) {
 	old, isReplaced := b.pending.changes.Set(key, value)
 	if b.bytes += len(value) - len(old); !isReplaced {
@@ -66,8 +69,8 @@ func (b *Buffer) Set(key string, value []byte) {
 	}
 }
 
-// Queue adds a change that readers see only when it is written. Until then they keep off its keys.
-// Only a Clear may be about keys that were given to Set.
+// Queue adds a change that becomes visible only once it is written. Until then its keys must not be
+// read. Only a Clear may affect keys that were given to Set.
 func (b *Buffer) Queue(op Op) {
 	b.queued = append(b.queued, op)
 	b.bytes += len(op.Key) + len(op.Value) + len(op.Tail) + opBytes
@@ -76,29 +79,31 @@ func (b *Buffer) Queue(op Op) {
 	}
 }
 
-// QueueAhead is Queue for keys that are never given to Set or Queue. The change may be written before
-// earlier ones of those. Whoever needs them written together calls Sync before the next Take.
+// QueueAhead is like Queue, for keys that are never given to Set or Queue. The change may be
+// written before earlier changes made through those. To have them written in one batch, call Sync
+// before the next Take.
 func (b *Buffer) QueueAhead(op Op) { b.ahead = append(b.ahead, op) }
 
-// Sync asks that all changes so far outlast a crash. They do once the ticket IsWritten.
+// Sync requests that all changes so far be made durable. They are once IsWritten is true for the
+// ticket.
 func (b *Buffer) Sync() Ticket {
 	b.mustFlush = true
 	return b.SyncAhead()
 }
 
-// SyncAhead is Sync for the changes that were given to QueueAhead.
+// SyncAhead is like Sync, but covers only the changes given to QueueAhead.
 func (b *Buffer) SyncAhead() Ticket {
 	b.mustSync = true
 	return b.taken + 1
 }
 
-// Flush asks that all changes so far are written, but not for a sync.
+// Flush requests that all changes so far be written, without a sync.
 func (b *Buffer) Flush() { b.mustFlush = b.mustFlush || b.bytes > 0 || len(b.ahead) > 0 }
 
-// IsWritten reports whether the store has answered for a batch.
+// IsWritten reports whether the batch has been written.
 func (b *Buffer) IsWritten(t Ticket) bool { return t <= b.written }
 
-// IsBusy reports whether a batch is under way.
+// IsBusy reports whether a batch is in flight.
 func (b *Buffer) IsBusy() bool { return b.written < b.taken }
 
 // Take returns the batch to write now, or nil.
@@ -119,14 +124,15 @@ func (b *Buffer) Take() *Batch {
 	return batch
 }
 
-// Written says that the store has the batch that was taken last.
+// Written records that the batch returned by the last Take has been written.
 func (b *Buffer) Written() {
 	b.store.reset()
 	b.written = b.taken
 	b.writing.changes.Clear()
 }
 
-// Fail ends all writing, unless err is nil: what has gathered may rest on a read that went wrong.
+// Fail stops all further writing, because the pending changes may be based on a failed read. It
+// does nothing if err is nil.
 func (b *Buffer) Fail(err error) {
 	if b.err == nil {
 		b.err = err

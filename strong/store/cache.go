@@ -2,33 +2,36 @@ package store
 
 import "sync"
 
-// Cache has those rows of a map with versions that were lately read or changed, each as it is now. So it
-// serves the map itself, and all frozen copies since the row's last change. It is safe for concurrent use.
+// Cache holds the current value of recently read or changed rows of a versioned map. Each value is
+// tagged with the version since which it has been valid, so the cache serves both the live map and
+// every snapshot taken since the row last changed. Eviction uses two generations, young and old. A
+// Cache is safe for concurrent use.
 //
-// Invariant: a row that has changed after forgotten is in young or old.
+// Invariant: a row that has changed after version evictedUpTo is in young or old.
 type Cache struct {
 	capacity int
 
-	mu sync.Mutex // guards what follows
-	// When young takes half of the room it replaces old.
+	mu sync.Mutex // guards the fields below
+	// When young reaches half the capacity, it replaces old.
 	young, old map[string]Cached
 	bytes      int
-	// The version of the latest change now, when young began, and when old began.
+	// These are the version of the latest change: now, when young was started, and when old was
+	// started.
 	latest, youngSince, evictedUpTo uint64
 }
 
-// Cached is a row, nil if it is absent, and a version since which it has been so.
+// Cached is a row, or nil for an absent one, and a version since which it has been unchanged.
 type Cached struct {
 	Row   []byte
 	Since uint64
 }
 
-// NewCache returns a cache that takes about so many bytes.
+// NewCache returns a cache that uses about capacity bytes.
 func NewCache(capacity int) *Cache {
 	return &Cache{capacity: capacity, young: map[string]Cached{}, old: map[string]Cached{}}
 }
 
-// Get returns a row as it was at a version, if that is known.
+// Get returns the row as of a version, if the cache knows it.
 func (c *Cache) Get(key string, at uint64) ([]byte, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -44,7 +47,7 @@ func (c *Cache) Get(key string, at uint64) ([]byte, bool) {
 	return found.Row, true
 }
 
-// Offer takes what was read at a version, unless it may have changed since.
+// Offer caches a row that was read at a version, unless it may have changed since.
 func (c *Cache) Offer(key string, read Cached, at uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -54,7 +57,8 @@ func (c *Cache) Offer(key string, read Cached, at uint64) {
 	}
 }
 
-// Change must be told every change, in order, and before anybody reads at its version.
+// Change records a change. It must be called for every change, in order, and before anybody reads
+// at the change's version.
 func (c *Cache) Change(key string, next Cached) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -1,10 +1,11 @@
 package store
 
-// manyLookups is after how many lookups in a row more are expected.
+// manyLookups is the number of consecutive lookups after which more are expected.
 const manyLookups = 16
 
-// lookups is a store that serves a long series of Gets from one frozen copy. A transaction looks up its
-// keys in order, and a frozen copy on disk continues from the last key where the store starts from the top.
+// lookups wraps a store, and serves a long run of Gets from a single snapshot. A transaction looks
+// up its keys in order, and a snapshot on disk can seek forward from the previous key, whereas the
+// store searches from the top each time.
 type lookups struct {
 	Store
 	count  int
@@ -22,7 +23,7 @@ func (l *lookups) Get(key string) ([]byte, error) {
 	return l.frozen.Get(key)
 }
 
-// reset ends the series. It must come before anybody relies on seeing a later batch.
+// reset drops the snapshot. It must be called before anybody relies on seeing a later batch.
 func (l *lookups) reset() {
 	if l.frozen != nil {
 		l.frozen.Close()

@@ -6,10 +6,10 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// degree keeps the nodes of trees small: each write after a Freeze copies a path of them.
+// degree keeps B-tree nodes small, because each write after a Freeze copies a path of them.
 const degree = 8
 
-// Memory is a Store that ends with the process. It is not safe for concurrent use.
+// Memory is an in-memory Store. It is not safe for concurrent use.
 type Memory struct{ rows *btree.Map[string, []byte] }
 
 var _ Store = (*Memory)(nil)
@@ -35,7 +35,7 @@ func (m *Memory) Clone() *Memory { return &Memory{m.rows.Copy()} }
 // Freeze implements Store.
 func (m *Memory) Freeze() Frozen { return m.Clone() }
 
-// Close implements Frozen. There is nothing to give back.
+// Close implements Frozen. It does nothing.
 func (*Memory) Close() {}
 
 // Write applies a batch.

@@ -6,15 +6,15 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// overlay is a Reader with changes on top of another one.
+// overlay is a Reader that layers changes over another Reader.
 type overlay struct {
 	base    Reader
-	changes *btree.Map[string, []byte] // nil: removed
+	changes *btree.Map[string, []byte] // nil means deleted
 }
 
 func newOverlay(base Reader) overlay { return overlay{base, btree.NewMap[string, []byte](degree)} }
 
-// over returns a copy of the changes on top of another base, in constant time.
+// over returns a snapshot of the changes, layered over another base. It takes constant time.
 func (o overlay) over(base Reader) Reader {
 	if o.changes.Len() == 0 {
 		return base
@@ -22,7 +22,7 @@ func (o overlay) over(base Reader) Reader {
 	return overlay{base, o.changes.Copy()}
 }
 
-// forget drops the changes of the keys from one, included, to another, excluded.
+// forget drops the changes to the keys in [from, to).
 func (o overlay) forget(from, to string) {
 	var keys []string
 	walk(o.changes, from, to, Ascending, func(key string, _ []byte) bool {
@@ -34,7 +34,7 @@ func (o overlay) forget(from, to string) {
 	}
 }
 
-// appendTo adds the changes to a batch's, in the order of their keys.
+// appendTo appends the changes to ops, in key order.
 func (o overlay) appendTo(ops []Op) []Op {
 	ops = slices.Grow(ops, o.changes.Len())
 	for key, value := range o.changes.Scan {
@@ -61,26 +61,27 @@ func (o overlay) Scan(from, to string, order Order, visit func(string, []byte) b
 	return nil
 }
 
-// Merge weaves the keys of a tree into a scan of what lies below it. Of equal keys the tree's wins.
+// Merge merges the keys of a tree into a scan of an underlying map. If both have a key, the tree's
+// value wins.
 type Merge[V any] struct {
 	tree     *btree.Map[string, V]
-	from, to string // what is left of the tree
+	from, to string // the part of the tree not yet visited
 	order    Order
 	visit    func(string, V) bool
 
-	key         string // the tree's next
+	key         string // the tree's next key
 	value       V
 	has, isOver bool
 }
 
-// NewMerge begins a scan with the arguments of [Reader.Scan].
+// NewMerge starts a merged scan. The arguments are those of [Reader.Scan].
 func NewMerge[V any](tree *btree.Map[string, V], from, to string, order Order, visit func(string, V) bool) *Merge[V] {
 	m := &Merge[V]{tree: tree, from: from, to: to, order: order, visit: visit}
 	m.seek()
 	return m
 }
 
-// Below takes the next key of the scan below, and reports whether more are wanted.
+// Below takes the next key of the underlying scan, and reports whether to continue.
 func (m *Merge[V]) Below(key string, value V) bool {
 	for m.has && !m.isOver && m.key != key && (m.key < key) == (m.order == Ascending) {
 		m.emit()
@@ -95,7 +96,7 @@ func (m *Merge[V]) Below(key string, value V) bool {
 	return !m.isOver
 }
 
-// Finish visits what the tree has beyond the last key below.
+// Finish visits the tree's keys that come after the last underlying key.
 func (m *Merge[V]) Finish() {
 	for m.has && !m.isOver {
 		m.emit()

@@ -1,6 +1,14 @@
-// Package store is the disc as consistent tables see it: an ordered map that is read at once and
-// written later, in batches. A [Buffer] shows what is still on its way, so that no decision waits
-// for a write.
+// Package store is the storage interface of strong tables: an ordered map with synchronous reads
+// and asynchronous, batched writes.
+//
+// The Raft event loop must never wait for a disk write. It therefore puts its changes into a
+// [Buffer], which overlays them on the [Store] so that they can be read back at once, and hands
+// them out as one [Batch] at a time for another goroutine to write. A [Ticket] tells the loop when
+// a change has become durable, for example so that it can then send a vote.
+//
+// [Memory] is the in-memory store, used by the simulation and by nodes without a data directory;
+// package ondisk has the persistent one. [Cache] is a row cache that is shared by snapshots of
+// different versions.
 package store
 
 // Order is the direction of a scan.
@@ -12,28 +20,29 @@ const (
 	Descending Order = true
 )
 
-// Reader reads an ordered map. Values are never empty; they may be kept, but not changed.
+// Reader reads an ordered map. Values are never empty. Callers may retain them, but must not modify
+// them.
 type Reader interface {
 	// Get returns a key's value, or nil.
 	Get(key string) ([]byte, error)
-	// Scan visits the keys from one, included, to another, excluded, until visit returns false.
+	// Scan visits the keys in [from, to) until visit returns false.
 	Scan(from, to string, order Order, visit func(key string, value []byte) bool) error
 }
 
-// Frozen is a map as it was at one moment. It is safe for concurrent use until Close.
+// Frozen is a point-in-time snapshot of a map. It is safe for concurrent use until it is closed.
 type Frozen interface {
 	Reader
 	Close()
 }
 
-// Store is a map that somebody writes batches to. Readers see each batch as a whole or not at all.
+// Store is a map that is written in batches by some other party. Readers see each batch atomically.
 type Store interface {
 	Reader
 	Freeze() Frozen
 }
 
-// Batch is changes that are there as a whole or not at all. A crash leaves a prefix of all batches,
-// which includes the last one that was written with Sync.
+// Batch is a list of changes that are applied atomically. After a crash the store holds a prefix of
+// all batches, which includes the last one that was written with Sync.
 type Batch struct {
 	Ops  []Op
 	Sync bool
@@ -44,7 +53,8 @@ type Op struct {
 	Kind    Kind
 	Key, To string
 	Value   []byte
-	// Tail is the rest of the Value, if that would be much to copy. It is for Queue and QueueAhead.
+	// Tail is appended to Value. It saves copying a large value, and works only with Queue and
+	// QueueAhead.
 	Tail []byte
 }
 
@@ -53,11 +63,12 @@ type Kind uint8
 
 // The kinds of change.
 const (
-	// Set gives Key the Value, or removes it if that is nil.
+	// Set sets Key to Value, or deletes it if Value is nil.
 	Set Kind = iota
-	// Clear removes the keys from Key, included, to To, excluded.
+	// Clear deletes the keys in [Key, To).
 	Clear
-	// Lift copies the keys from Key to To, which all begin with Key and were written by earlier
-	// batches, to their names without that beginning. They pass through memory, so it suits few keys only.
+	// Lift copies each key in [Key, To) to the same key without the prefix Key. All keys in the
+	// range must have that prefix, and must have been written by earlier batches. They pass through
+	// memory, so Lift is only suitable for a few keys.
 	Lift
 )

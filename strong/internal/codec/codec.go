@@ -1,6 +1,8 @@
-// Package codec turns the records of consistent tables into bytes and back. A record lists its fields
-// once, in a function that serves both directions. Fields have no tags and none is optional: bytes
-// that are missing or left over are an error, so no reader passes over what it does not know.
+// Package codec is the binary encoding of the messages, log entries and rows of strong tables.
+//
+// A record lists its fields once, in a function that both encodes and decodes. Fields have no tags
+// and none is optional. Missing or leftover bytes are an error, so a reader can never skip
+// something that it does not understand, which in a Raft log would make replicas diverge.
 package codec
 
 import (
@@ -8,42 +10,43 @@ import (
 	"errors"
 )
 
-// ErrUnreadable is about bytes that are damaged, or of a later release.
+// ErrUnreadable means that data is corrupt or was written by a later release.
 var ErrUnreadable = errors.New("damaged, or written by a later release")
 
-// Coder writes or reads fields. The zero value writes. After a failure it reads zeros.
+// Coder encodes or decodes fields. The zero value encodes. After a decoding error it yields zeros.
 type Coder struct {
 	buf           []byte
 	reads, failed bool
 }
 
-// Encode returns the bytes of the fields.
+// Encode returns the encoding of the fields.
 func Encode(fields func(*Coder)) []byte { return Append(make([]byte, 0, 48), fields) }
 
-// Append adds the bytes of the fields to buf.
+// Append appends the encoding of the fields to buf.
 func Append(buf []byte, fields func(*Coder)) []byte {
 	c := Coder{buf: buf}
 	fields(&c)
 	return c.buf
 }
 
-// Decode fills the fields from all of data. Slices of bytes among them point into data.
+// Decode decodes all of data into the fields. Decoded byte slices alias data.
 func Decode(data []byte, fields func(*Coder)) error {
 	c := Reader(data)
 	fields(&c)
 	return c.End()
 }
 
-// Writer is Append for code that runs so often that it should not allocate a coder.
+// Writer returns a coder that appends to buf. Unlike Append, it lets hot paths keep the coder on
+// the stack.
 func Writer(buf []byte) Coder { return Coder{buf: buf} }
 
-// Written returns the bytes of a Writer.
+// Written returns what a Writer has encoded.
 func (c *Coder) Written() []byte { return c.buf }
 
-// Reader is to Decode what Writer is to Append.
+// Reader returns a coder that decodes data. Like Writer, it is for hot paths.
 func Reader(data []byte) Coder { return Coder{buf: data, reads: true} }
 
-// End says whether a Reader has read all its bytes, and no more.
+// End returns an error unless a Reader has decoded exactly its input.
 func (c *Coder) End() error {
 	if c.failed || len(c.buf) > 0 {
 		return ErrUnreadable
@@ -51,24 +54,24 @@ func (c *Coder) End() error {
 	return nil
 }
 
-// Reads reports the direction.
+// Reads reports whether the coder is decoding.
 func (c *Coder) Reads() bool { return c.reads }
 
-// Require refuses what is being read unless it is ok.
+// Require makes decoding fail unless ok is true. It has no effect on encoding.
 func (c *Coder) Require(ok bool) {
 	if c.reads && !ok {
 		c.failed, c.buf = true, nil
 	}
 }
 
-// Format writes the version of a format, and refuses to read any other.
+// Format encodes a format version. Decoding fails on any other version.
 func (c *Coder) Format(version uint8) {
 	found := version
 	Number(c, &found)
 	c.Require(found == version)
 }
 
-// Number codes an integer. Small ones take one byte, negative ones ten.
+// Number codes an integer as a varint. Small numbers take one byte, and negative ones ten.
 func Number[T ~uint8 | ~int32 | ~int | ~int64 | ~uint64](c *Coder, v *T) {
 	if !c.reads {
 		c.buf = binary.AppendUvarint(c.buf, uint64(*v))
@@ -86,7 +89,7 @@ func (c *Coder) Numbers(all ...*uint64) {
 	}
 }
 
-// Bool codes a truth.
+// Bool codes a boolean.
 func (c *Coder) Bool(v *bool) {
 	var n uint8
 	if *v {
@@ -99,7 +102,8 @@ func (c *Coder) Bool(v *bool) {
 	}
 }
 
-// Flags codes several truths as the bits of a number. While only the first is true, the bytes are those of Bool.
+// Flags codes several booleans as the bits of a number. As long as all but the first are false, the
+// encoding equals that of Bool.
 func (c *Coder) Flags(all ...*bool) {
 	var bits uint64
 	for i, v := range all {
@@ -114,7 +118,7 @@ func (c *Coder) Flags(all ...*bool) {
 	}
 }
 
-// Bytes codes bytes or a string. No bytes are read as nil.
+// Bytes codes a byte slice or a string. An empty slice is decoded as nil.
 func Bytes[T ~string | ~[]byte](c *Coder, v *T) {
 	switch n := c.length(len(*v)); {
 	case !c.reads:
@@ -128,7 +132,7 @@ func Bytes[T ~string | ~[]byte](c *Coder, v *T) {
 func List[T any](c *Coder, list *[]T, fields func(*T, *Coder)) {
 	n := c.length(len(*list))
 	if c.reads && n > 0 {
-		*list = make([]T, 0, min(n, 64)) // a damaged length must not take the memory
+		*list = make([]T, 0, min(n, 64)) // a corrupt length must not exhaust memory
 	}
 	for i := 0; i < n && !c.failed; i++ {
 		if c.reads {
@@ -143,7 +147,8 @@ func (c *Coder) NumberList(list *[]uint64) {
 	List(c, list, func(v *uint64, c *Coder) { Number(c, v) })
 }
 
-// Rest codes a slice that ends with the bytes, so that encoded elements can be appended to them.
+// Rest codes a slice that extends to the end of the data. It has no length prefix, so encoded
+// elements can be appended later.
 func Rest[T any](c *Coder, list *[]T, fields func(*T, *Coder)) {
 	if c.reads {
 		*list = (*list)[:0]
@@ -156,7 +161,7 @@ func Rest[T any](c *Coder, list *[]T, fields func(*T, *Coder)) {
 	}
 }
 
-// Ensure returns what a pointer points to, after making it for a reader to fill if there is nothing.
+// Ensure returns *p, after allocating it if it is nil, so that a decoder can fill it in.
 func Ensure[T any](p **T) *T {
 	if *p == nil {
 		*p = new(T)

@@ -8,7 +8,7 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// WhyNoQuorum names the reason why a group does not answer at this node, and one next step.
+// WhyNoQuorum explains why a group is unavailable at this node, and suggests a next step.
 func (v View) WhyNoQuorum(id shard.ID) string {
 	r := v.Status.Shards[id].Roster
 	for _, ids := range [][]uint64{r.Voters, r.Outgoing} { // a joint change needs a majority of each
@@ -22,7 +22,8 @@ func (v View) WhyNoQuorum(id shard.ID) string {
 	return "a majority of the voters is connected, but this node knows no leader of the strong tables yet: try again"
 }
 
-// tally names some voters, those of them that are down, and those that came back with another disk.
+// tally lists a set of voters, those of them that are down, and those that came back with another
+// disk.
 type tally struct{ all, down, lost []string }
 
 func (v View) count(r shard.Configuration, ids []uint64) (t tally) {
@@ -45,7 +46,7 @@ func (v View) count(r shard.Configuration, ids []uint64) (t tally) {
 
 const orRecover = ", or run 'kvnode cluster recover' if the majority is gone permanently"
 
-// shortage is empty while a majority is connected.
+// shortage describes the missing majority. It is empty if a majority is connected.
 func (t tally) shortage() string {
 	need := len(t.all)/2 + 1
 	missing := need - (len(t.all) - len(t.down) - len(t.lost))

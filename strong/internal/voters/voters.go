@@ -14,7 +14,7 @@ import (
 // Peer is a node that is connected, or the local node.
 type Peer struct {
 	shard.Address
-	// Version is that of its copy of the data, and LastIndex where that copy's log ends.
+	// Version is the version of the peer's data replica, and LastIndex the last index of its log.
 	Version   shard.Version
 	LastIndex uint64
 }
@@ -27,7 +27,8 @@ type View struct {
 	Due uint64
 }
 
-// Voters lists the seats of the data group. A change is not over until the meta group has followed.
+// Voters lists the seats of the data group. A change counts as in progress until the meta group has
+// made it too.
 func (v View) Voters() kv.Voters {
 	s := v.Status.Shards[strong.Data]
 	r := s.Roster
@@ -51,7 +52,7 @@ func (v View) Voters() kv.Voters {
 	return all
 }
 
-// Leader names the leader of a group, and is empty while this node knows none.
+// Leader returns the name of a group's leader, or "" if this node knows of none.
 func (v View) Leader(id shard.ID) string {
 	s := v.Status.Shards[id]
 	if i := slices.IndexFunc(s.Roster.Members, func(m shard.Member) bool { return m.ID == s.Reign.Leader }); i >= 0 {

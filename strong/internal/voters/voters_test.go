@@ -11,7 +11,8 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// view has the voters a, b and c, and sees these disks at them; 0 is a node that is down.
+// view returns a view with the voters a, b and c, whose nodes have the given disks. Disk 0 means
+// that the node is down.
 func view(leader uint64, disks ...uint64) voters.View {
 	s := shard.Status{Reign: shard.Leadership{Leader: leader}, Roster: shard.Configuration{Voters: []uint64{1, 2, 3}}}
 	var v voters.View

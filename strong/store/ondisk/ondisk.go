@@ -1,4 +1,4 @@
-// Package ondisk keeps the store of consistent tables in a data directory.
+// Package ondisk implements the store of strong tables on top of a data directory.
 package ondisk
 
 import (
@@ -9,10 +9,10 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// opBytes is about what a change takes in a batch beside its key and value.
+// opBytes estimates the size of a change in a batch, apart from its key and value.
 const opBytes = 32
 
-// Store is those keys of a disk.Store that begin with a prefix. It is safe for concurrent use.
+// Store is the part of a disk.Store whose keys start with Prefix. It is safe for concurrent use.
 type Store struct {
 	Disk   *disk.Store
 	Prefix string

@@ -22,7 +22,7 @@ func open(t *testing.T) ondisk.Store {
 	return ondisk.Store{Disk: d, Prefix: "p"}
 }
 
-// both runs a test on the real store and on the one that the simulation uses.
+// both runs a test against the in-memory store and the on-disk store.
 func both(t *testing.T, test func(s store.Store, write func(store.Batch))) {
 	t.Helper()
 	memory, onDisk := store.NewMemory(), open(t)
