@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/kvnode/kvnode/kv"
@@ -337,4 +338,141 @@ func (n *Node) updateCachedView(replies []Reply) {
 	} else if n.lastView.isOutdated(data.version(), now) {
 		n.lastView.set(Reply{}, now)
 	}
+}
+
+// caller holds what a goroutine needs to wait for a reply. Callers are pooled and reused.
+type caller struct {
+	replied chan Reply
+	timer   *time.Timer
+	// batch is the read batch on whose behalf the call is made, or nil.
+	batch *readBatch
+}
+
+// callers routes the event loop's replies to the goroutines that wait for them. It is safe for
+// concurrent use.
+type callers struct {
+	idle sync.Pool
+	// resuming counts the goroutines that have been sent a reply but have not run yet. resumed is
+	// signalled when the count drops to zero; see Node.awaitResumed.
+	resuming atomic.Int64
+	resumed  chan struct{}
+
+	mu     sync.Mutex // guards the fields below
+	lastID uint64
+	// waiting is keyed by call ID. Whoever removes an entry decides which reply the call gets.
+	waiting map[uint64]*caller
+}
+
+// register returns a new call ID and a caller that will be sent exactly one reply.
+func (cs *callers) register(timeout time.Duration, p *readBatch) (uint64, *caller) {
+	c, ok := cs.idle.Get().(*caller)
+	if ok {
+		c.timer.Reset(timeout)
+	} else {
+		c = &caller{replied: make(chan Reply, 1), timer: time.NewTimer(timeout)}
+	}
+	c.batch = p
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	cs.lastID++
+	cs.waiting[cs.lastID] = c
+	return cs.lastID, c
+}
+
+// recycle returns a caller to the pool after its reply has been received.
+func (cs *callers) recycle(c *caller) {
+	c.timer.Stop()
+	c.batch = nil
+	cs.idle.Put(c)
+	cs.resume()
+}
+
+// resume records that a goroutine that was sent a reply is running again.
+func (cs *callers) resume() {
+	if cs.resuming.Add(-1) == 0 {
+		select {
+		case cs.resumed <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// reply delivers r to its caller. If the call already has a reply, r is discarded.
+func (cs *callers) reply(r Reply) {
+	cs.mu.Lock()
+	c := cs.waiting[r.ID]
+	delete(cs.waiting, r.ID)
+	cs.mu.Unlock()
+	if c != nil {
+		cs.resuming.Add(1)
+		if c.batch != nil {
+			c.batch.finish(r, cs)
+		}
+		c.replied <- r
+	} else if r.View != nil {
+		r.View.Close()
+	}
+}
+
+// viewCache holds the view of the data shard after the latest write that this node answered, so
+// that the next optimistic read does not have to wait for the event loop. It is safe for concurrent
+// use.
+type viewCache struct {
+	mu sync.RWMutex // guards the fields below
+	// reply is what a local read returned at the time since. It has no view if the cache is empty.
+	reply Reply
+	since time.Duration
+}
+
+// set replaces the cached reply and closes the previous view.
+func (s *viewCache) set(r Reply, now time.Duration) {
+	s.mu.Lock()
+	before := s.reply.View
+	s.reply, s.since = r, now
+	s.mu.Unlock()
+	if before != nil {
+		before.Close()
+	}
+}
+
+// isOutdated reports whether a view is cached that is not at version v, or is at least a tick old.
+func (s *viewCache) isOutdated(v shard.Version, now time.Duration) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.reply.View != nil && (s.reply.View.Version() != v || now-s.since >= shard.TickInterval)
+}
+
+// get returns a reply for an optimistic read, if the cached one is recent enough.
+func (s *viewCache) get(now time.Duration) (Reply, bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	r, age := s.reply, max(now-s.since, 0)
+	if r.View == nil || age >= shard.TickInterval || r.Staleness == NeverConfirmed {
+		return Reply{}, false
+	}
+	return Reply{View: r.View.Share(), Staleness: r.Staleness + age, Time: r.Time + shard.Time(age)}, true
+}
+
+// wakeTimer wakes the event loop. It is only ever moved earlier, never postponed or stopped,
+// because an unnecessary step is cheaper than resetting the timer.
+type wakeTimer struct {
+	timer *time.Timer
+	// due is when the timer fires, or 0 if it is not running.
+	due time.Duration
+}
+
+func newWakeTimer() wakeTimer { return wakeTimer{timer: time.NewTimer(0), due: 1} }
+
+// set makes the timer fire no later than due.
+func (a *wakeTimer) set(due, now time.Duration) {
+	if a.due == 0 || due < a.due {
+		a.due = due
+		a.timer.Reset(due - now)
+	}
+}
+
+// fired records that the timer has fired and appends a Woken to the inputs of the next step.
+func (a *wakeTimer) fired(inputs []Input) []Input {
+	a.due = 0
+	return append(inputs, Woken{})
 }

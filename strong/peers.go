@@ -4,9 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/kvnode/kvnode/strong/internal/codec"
 	"github.com/kvnode/kvnode/strong/shard"
+	"github.com/kvnode/kvnode/strong/store"
 )
 
 func (a Arrived) applyTo(c *Core) {
@@ -105,4 +107,153 @@ func (c *Core) greeting() *part {
 		}
 	}
 	return &part{kind: greetingPart, greeting: hello}
+}
+
+// The keys of the node's own rows in the store.
+const (
+	disksRow     = "nd"
+	bootstrapRow = "nb"
+)
+
+const (
+	// maxRecentStarts is how many of its latest starts a disk remembers.
+	maxRecentStarts = 8
+	// presenceTimeout is how long a peer counts as present, and is greeted, after its last frame.
+	presenceTimeout = 2 * time.Second
+)
+
+// incarnation identifies one start of a node: its disk, how often that disk has been started, and a
+// random number drawn for this start.
+type incarnation struct{ disk, count, start uint64 }
+
+func (s *incarnation) code(c *codec.Coder) { c.Numbers(&s.disk, &s.count, &s.start) }
+
+// diskTracker remembers the identity of the local disk and the latest incarnation of every other
+// disk, in order to detect copies.
+type diskTracker struct {
+	host *shard.Host
+	own  struct {
+		disk, count  uint64
+		recentStarts []uint64 // the random numbers of the latest starts, newest first
+		isCopy       bool
+	}
+	peers []peer
+	// started is written once this incarnation is durable, and markedAsCopy once isCopy is.
+	started, markedAsCopy store.Ticket
+}
+
+type peer struct {
+	incarnation
+	node  string // empty until a frame arrives from it
+	heard time.Duration
+}
+
+// peerStatus classifies the incarnation that sent a frame.
+type peerStatus int
+
+const (
+	peerKnown      peerStatus = iota
+	peerRestarted             // a new disk, or a valid successor of the known incarnation
+	peerUnverified            // a new incarnation that has not sent a greeting yet
+	peerOutdated              // an earlier incarnation, or a copy
+)
+
+func (d *diskTracker) code(c *codec.Coder) {
+	c.Format(format)
+	c.Numbers(&d.own.disk, &d.own.count)
+	c.NumberList(&d.own.recentStarts)
+	c.Bool(&d.own.isCopy)
+	codec.List(c, &d.peers, (*peer).code)
+}
+
+func (d *diskTracker) start() error {
+	h := d.host
+	d.own.disk = randomID(h.Rand)
+	if err := loadRow(h.Disc, disksRow, d.code); err != nil {
+		return err
+	}
+	if d.own.isCopy {
+		return ErrCopiedDisk
+	}
+	h.Address.Disc, h.Start = d.own.disk, randomID(h.Rand)
+	d.own.count++
+	d.own.recentStarts = slices.Insert(d.own.recentStarts[:min(len(d.own.recentStarts), maxRecentStarts-1)], 0, h.Start)
+	d.started = d.save()
+	return nil
+}
+
+func (d *diskTracker) incarnation() incarnation {
+	return incarnation{d.own.disk, d.own.count, d.host.Start}
+}
+
+// observe classifies the sender of a frame, and records its incarnation if that is valid.
+func (d *diskTracker) observe(from shard.Address, s incarnation, recentStarts []uint64) peerStatus {
+	met := peer{s, from.Node, d.host.Now.Mono}
+	switch i := slices.IndexFunc(d.peers, func(p peer) bool { return p.disk == s.disk }); {
+	case s.disk == d.own.disk: // the other nodes decide which of the two is the copy
+		return peerUnverified
+	case i < 0:
+		d.peers = append(d.peers, met)
+	case d.peers[i].incarnation == s:
+		d.peers[i] = met
+		return peerKnown
+	case !s.follows(d.peers[i].incarnation, recentStarts):
+		return peerOutdated
+	case recentStarts == nil:
+		return peerUnverified
+	default:
+		d.peers[i] = met
+	}
+	d.save()
+	return peerRestarted
+}
+
+// follows reports whether s can be a later start of the same disk as known. Comparing the counts
+// alone would accept a copy that has been restarted often enough.
+func (s *incarnation) follows(known incarnation, recentStarts []uint64) bool {
+	back := s.count - known.count
+	return s.count > known.count && (back >= uint64(len(recentStarts)) || recentStarts[back] == known.start)
+}
+
+// markAsCopy durably records that the local disk is a copy, so that further restarts cannot make it
+// pass as the original.
+func (d *diskTracker) markAsCopy() {
+	d.own.isCopy = true
+	d.markedAsCopy = d.save()
+}
+
+func (d *diskTracker) present() (all []shard.Address) {
+	for _, p := range d.peers {
+		if p.node != "" && d.host.Now.Mono-p.heard < presenceTimeout {
+			all = append(all, shard.Address{Node: p.node, Disc: p.disk})
+		}
+	}
+	return all
+}
+
+func (d *diskTracker) counts() map[uint64]uint64 {
+	counts := map[uint64]uint64{d.own.disk: d.own.count}
+	for _, p := range d.peers {
+		counts[p.disk] = p.count
+	}
+	return counts
+}
+
+func (d *diskTracker) save() store.Ticket { return saveRow(d.host.Disc, disksRow, d.code) }
+
+func saveRow(disk *store.Buffer, key string, fields func(*codec.Coder)) store.Ticket {
+	disk.Queue(store.Op{Key: key, Value: codec.Encode(fields)})
+	return disk.Sync()
+}
+
+// loadRow decodes a row. If the row does not exist, the fields are left unchanged.
+func loadRow(disk *store.Buffer, key string, fields func(*codec.Coder)) error {
+	row, err := disk.Get(key)
+	if row != nil {
+		err = codec.Decode(row, fields)
+	}
+	if err != nil {
+		return fmt.Errorf("row %q: %w", key, err)
+	}
+	return nil
 }

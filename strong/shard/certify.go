@@ -1,5 +1,13 @@
 package shard
 
+import (
+	"cmp"
+	"slices"
+
+	"github.com/kvnode/kvnode/strong/internal/codec"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
 // decide executes a request that has not been applied before, and returns its answer.
 func (s *state) decide(p *Proposal) Answer {
 	switch {
@@ -68,4 +76,113 @@ func (s *state) ageOf(p *Proposal) Age {
 	}
 	s.lastAge++
 	return s.lastAge
+}
+
+// footprint is the set of keys that a transaction reads and the set that it writes.
+type footprint struct{ read, written spans }
+
+func footprintOf(r *Request) footprint {
+	var read, written []Span
+	for _, k := range r.Reads {
+		read = append(read, k.Key.Span())
+	}
+	for _, w := range r.Writes {
+		written = append(written, w.Key.Span())
+	}
+	return footprint{MergeSpans(read, r.Ranges, r.Shared), MergeSpans(written, r.Exclusive)}
+}
+
+func (f footprint) conflictsWith(g footprint) bool {
+	return f.written.intersects(g.written) || f.written.intersects(g.read) || f.read.intersects(g.written)
+}
+
+// lockSet is all locks of one transaction: shared ones on read, and exclusive ones on written. They
+// are released together.
+type lockSet struct {
+	footprint
+	owner   Age
+	session uint64
+	expires Time
+}
+
+func (m *lockSet) code(c *codec.Coder) {
+	codec.Number(c, &m.owner)
+	c.Numbers(&m.session)
+	codec.Number(c, &m.expires)
+	codec.List(c, (*[]Span)(&m.read), (*Span).code)
+	codec.List(c, (*[]Span)(&m.written), (*Span).code)
+}
+
+// lockTable holds the lock sets of a shard, oldest owner first. Invariant: no two of them conflict.
+type lockTable struct {
+	disk   *store.Buffer
+	prefix string
+	sets   []*lockSet
+}
+
+func (m *lockTable) load() (err error) {
+	m.sets, err = readRows(m.disk, m.prefix, (*lockSet).code)
+	return err
+}
+
+func (m *lockTable) search(owner Age) (int, bool) {
+	return slices.BinarySearchFunc(m.sets, owner, func(c *lockSet, a Age) int { return cmp.Compare(c.owner, a) })
+}
+
+func (m *lockTable) find(owner Age) *lockSet {
+	if i, ok := m.search(owner); ok {
+		return m.sets[i]
+	}
+	return nil
+}
+
+// olderConflict returns the age of an older transaction whose locks conflict with needs, or 0.
+func (m *lockTable) olderConflict(owner Age, needs footprint) Age {
+	for _, c := range m.sets {
+		if (owner == 0 || c.owner < owner) && c.conflictsWith(needs) {
+			return c.owner
+		}
+	}
+	return 0
+}
+
+// grant adds to a transaction's locks, and preempts conflicting ones. The caller has checked that
+// none of those belongs to an older transaction.
+func (m *lockTable) grant(c *lockSet) {
+	if had := m.find(c.owner); had != nil {
+		c.footprint = footprint{MergeSpans(c.read, had.read), MergeSpans(c.written, had.written)}
+	}
+	m.preempt(c.owner, c.footprint)
+	i, _ := m.search(c.owner)
+	m.sets = slices.Insert(m.sets, i, c)
+	m.disk.Set(m.prefix+ordered(c.owner), codec.Encode(c.code))
+}
+
+// preempt releases the owner's locks and all lock sets that conflict with needs.
+func (m *lockTable) preempt(owner Age, needs footprint) {
+	m.dropIf(func(c *lockSet) bool { return c.owner == owner || c.conflictsWith(needs) })
+}
+
+func (m *lockTable) drop(owner Age) { m.dropIf(func(c *lockSet) bool { return c.owner == owner }) }
+
+func (m *lockTable) dropSession(id uint64) {
+	m.dropIf(func(c *lockSet) bool { return c.session == id })
+}
+
+func (m *lockTable) dropIf(which func(*lockSet) bool) {
+	m.sets = slices.DeleteFunc(m.sets, func(c *lockSet) bool {
+		if !which(c) {
+			return false
+		}
+		m.disk.Set(m.prefix+ordered(c.owner), nil)
+		return true
+	})
+}
+
+func (m *lockTable) due() Time {
+	due := never
+	for _, c := range m.sets {
+		due = min(due, c.expires)
+	}
+	return due
 }

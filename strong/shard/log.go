@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sort"
@@ -90,8 +91,10 @@ func (l *log) load(now time.Duration) error {
 }
 
 func (l *log) row(index uint64) string { return l.group.Shard.rows(logRows) + ordered(index) }
-func (l *log) last() uint64            { return l.base.index + uint64(len(l.slots)) }
-func (l *log) at(index uint64) *slot   { return &l.slots[index-l.base.index-1] }
+
+func (l *log) last() uint64 { return l.base.index + uint64(len(l.slots)) }
+
+func (l *log) at(index uint64) *slot { return &l.slots[index-l.base.index-1] }
 
 func (l *log) add(e *pb.Entry, now time.Duration) *slot {
 	l.slots = append(l.slots, slot{e.GetTerm(), now, l.end, e})
@@ -263,3 +266,38 @@ func readEntry(rows store.Reader, id ID, index uint64) (e *pb.Entry, err error) 
 	err = readRow(rows, id.rows(logRows)+ordered(index), func(c *codec.Coder) { codeEntry(&e, c) })
 	return e, err
 }
+
+// truncate compacts the log, at most up to index upTo. It drops entries that are too old, that no
+// member needs, or that make the log too large.
+func (r *Replica) truncate(upTo uint64) {
+	l := &r.log
+	upTo = max(l.expired(upTo, r.host.Now.Mono, r.keepLog()), r.unneeded(upTo), min(upTo, l.excess(r.logBytes())))
+	if upTo > l.base.index {
+		upTo = r.state.inlineValues(l, upTo, maxFillBytes)
+	}
+	if upTo > l.base.index {
+		l.beginAfter(position{upTo, l.at(upTo).term})
+	}
+}
+
+// unneeded returns the last entry, at most upTo, that every member has applied and that is older
+// than a quarter of the usual retention time. It returns the base if the log is small, or if values
+// are about to be discarded and would only be copied into the change log in vain.
+func (r *Replica) unneeded(upTo uint64) uint64 {
+	l := &r.log
+	if l.bytesAfter(l.base.index) < smallLogBytes || !r.state.discards.isEmpty() {
+		return l.base.index
+	}
+	for _, m := range r.state.config.Members {
+		n, isUp := r.recent(m.ID)
+		if !isUp {
+			return l.base.index
+		}
+		upTo = min(upTo, n.report.applied)
+	}
+	return l.expired(upTo, r.host.Now.Mono, r.keepLog()/4)
+}
+
+func (r *Replica) keepLog() time.Duration { return cmp.Or(r.host.Tuning.KeepLog, 2*time.Minute) }
+
+func (r *Replica) logBytes() int64 { return int64(cmp.Or(r.host.Tuning.LogBytes, defaultLogBytes)) }

@@ -3,8 +3,14 @@ package shard
 import (
 	"cmp"
 	"math"
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/kvnode/kvnode/strong/internal/codec"
+	"github.com/kvnode/kvnode/strong/store"
 )
 
 // transferID identifies one attempt to send a snapshot. Later attempts compare greater.
@@ -72,4 +78,215 @@ func extentsOf(prefix string, keys Span, after Version) []extent {
 		{dataRows + string(keys.From), dataRows + string(keys.To)},
 		{pageRow(prefix, after+1), prefix + prefixEnd}, // the change log sorts before the other state rows
 	}
+}
+
+const (
+	// window is the number of unacknowledged chunks in flight.
+	window = 8
+	// Without any response, chunks are resent minResends times, plus once for every resendBytes
+	// that giving up would waste, but at most maxResends times.
+	minResends, maxResends = 3, 20
+	resendBytes            = 64 << 20
+)
+
+// snapshotSender sends a leader's snapshots, to one member at a time.
+type snapshotSender struct {
+	r       *Replica
+	waiting []uint64
+	current *transfer
+	count   uint64
+	// budget is how many bytes may still be sent in this tick.
+	budget int
+	// logEnd is the log's end offset one tick ago.
+	logEnd int64
+	// recent are the transfers whose receivers may still be catching up with the log.
+	recent []*transfer
+}
+
+type transfer struct {
+	to          uint64
+	head        chunk // the fields common to all chunks, and the latest chunk number
+	view        *View
+	left        []extent
+	unconfirmed []*chunk
+	heard       time.Duration
+	resends     int
+	// bytes is the total size of the chunks created so far.
+	bytes int64
+}
+
+func (s *snapshotSender) request(id uint64) {
+	if !slices.Contains(s.waiting, id) && (s.current == nil || s.current.to != id) {
+		s.waiting = append(s.waiting, id)
+	}
+}
+
+// truncationLimit lowers index to the point up to which the log may be truncated. The receiver of a
+// snapshot needs the entries that follow it. These may exceed the log's size limit by the size of
+// the snapshot, because with a fixed limit a large shard under steady writes could never gain a
+// member.
+func (s *snapshotSender) truncationLimit(index uint64) uint64 {
+	for _, t := range s.recent {
+		if has, missing, ok := s.backlog(t); ok && missing <= s.r.logBytes()+t.bytes {
+			index = min(index, has)
+		}
+	}
+	return index
+}
+
+// backlog returns the index after which a transfer's receiver needs entries, and their size. ok is
+// false if they are already truncated, or the receiver is no longer a member.
+func (s *snapshotSender) backlog(t *transfer) (has uint64, bytes int64, ok bool) {
+	r := s.r
+	if has = max(t.head.at.index, r.leading.progress(t.to).Match); has < r.log.base.index || !r.state.config.has(t.to) {
+		return 0, 0, false
+	}
+	return has, r.log.bytesAfter(has), true
+}
+
+// isOver reports whether the log no longer needs to be retained for a transfer's receiver.
+func (s *snapshotSender) isOver(t *transfer) bool {
+	_, missing, _ := s.backlog(t)
+	_, isUp := s.r.recent(t.to)
+	isCatchingUp := isUp && missing > s.r.logBytes()
+	return t != s.current && s.r.host.Now.Mono-t.heard > s.r.keepLog() && !isCatchingUp
+}
+
+func (s *snapshotSender) tick() {
+	r, now := s.r, s.r.host.Now.Mono
+	s.recent = slices.DeleteFunc(s.recent, s.isOver)
+	s.budget = min(s.budget, 0) + cmp.Or(r.host.Tuning.SnapshotBytesPerSecond, 16e6)/int(time.Second/TickInterval)
+	s.budget += 2 * int(r.log.end-s.logEnd) // a transfer must outpace the log; see truncationLimit
+	s.logEnd = r.log.end
+	for _, m := range r.state.config.Members {
+		if n, ok := r.recent(m.ID); ok && n.report.id != m.ID && r.state.config.has(m.ID) {
+			s.request(m.ID)
+		}
+	}
+	if s.current != nil {
+		s.resend(s.current, now)
+	}
+	if i := slices.IndexFunc(s.waiting, s.mayReceive); s.current == nil && i >= 0 {
+		s.begin(s.waiting[i], now)
+		s.waiting = slices.Delete(s.waiting, i, i+1)
+	}
+	s.fill()
+}
+
+// mayReceive is false for a replica that reports having stopped. Sending to it would only delay the
+// others.
+func (s *snapshotSender) mayReceive(id uint64) bool {
+	n, ok := s.r.recent(id)
+	return !ok || !n.report.hasStopped
+}
+
+func (s *snapshotSender) begin(to uint64, now time.Duration) {
+	state := s.r.state
+	term, _ := s.r.log.Term(state.applied) // the log's base is never past the applied index
+	s.count++
+	s.current = &transfer{
+		to: to, view: s.r.View(), left: extentsOf(state.prefix, state.keys, state.compacted), heard: now,
+		head: chunk{transfer: transferID{s.r.log.term, s.count}, at: position{state.applied, term}, keys: state.keys, release: state.release},
+	}
+	s.recent = append(slices.DeleteFunc(s.recent, func(t *transfer) bool { return t.to == to }), s.current)
+}
+
+// resend resends overdue chunks, or gives up the transfer.
+func (s *snapshotSender) resend(t *transfer, now time.Duration) {
+	bytes := 0
+	for _, k := range t.unconfirmed {
+		bytes += k.size()
+	}
+	switch {
+	case len(t.unconfirmed) == 0 && len(t.left) > 0: // held back only by the rate limit
+		t.heard = now
+	case now-t.heard < RetryTimeout(bytes):
+	case t.resends >= min(minResends+int(t.bytes/resendBytes), maxResends):
+		s.end(raft.SnapshotFailure)
+	default:
+		t.heard = now
+		t.resends++
+		for _, k := range t.unconfirmed {
+			s.send(k)
+		}
+	}
+}
+
+func (s *snapshotSender) fill() {
+	for t := s.current; t != nil && len(t.left) > 0 && len(t.unconfirmed) < window && s.budget > 0; {
+		k, err := t.next(s.r.chunkBytes())
+		if err != nil {
+			s.r.host.Disc.Fail(err)
+			return
+		}
+		t.unconfirmed = append(t.unconfirmed, k)
+		t.bytes += int64(k.size())
+		s.send(k)
+	}
+}
+
+func (s *snapshotSender) send(k *chunk) {
+	s.budget -= k.size()
+	s.r.send(Message{to: s.current.to, kind: chunkMessage, chunk: k})
+}
+
+func (s *snapshotSender) handleAck(r *chunkAck) {
+	t := s.current
+	if t == nil || t.head.transfer != r.transfer {
+		return
+	}
+	t.heard, t.resends = s.r.host.Now.Mono, 0
+	if r.number == 0 {
+		if n, ok := s.r.peers[t.to]; ok { // its latest greeting still requests a snapshot
+			n.report = Report{id: t.to}
+			s.r.peers[t.to] = n
+		}
+		// Raft would resume at the index at which it requested the snapshot. That may be earlier
+		// than the snapshot that was sent, and already truncated, so Raft would request one
+		// snapshot after another.
+		_ = s.r.raft.Step(&pb.Message{ // see Replica.step
+			Type: pb.MsgAppResp.Enum(), From: new(t.to), To: new(s.r.log.id), Term: new(t.head.transfer.term), Index: new(t.head.at.index),
+		})
+		s.end(raft.SnapshotFinish)
+		return
+	}
+	t.unconfirmed = slices.DeleteFunc(t.unconfirmed, func(k *chunk) bool { return k.number == r.number })
+	s.fill()
+}
+
+func (s *snapshotSender) end(status raft.SnapshotStatus) {
+	s.r.raft.ReportSnapshot(s.current.to, status)
+	s.close()
+}
+
+func (s *snapshotSender) close() {
+	if t := s.current; t != nil {
+		t.view.Close()
+		s.current, t.view, t.unconfirmed = nil, nil, nil
+	}
+}
+
+// next reads the next chunk.
+func (t *transfer) next(room int) (*chunk, error) {
+	t.head.number++
+	k := t.head
+	for room > 0 && len(t.left) > 0 {
+		var unreadable error
+		err := t.view.rows.Scan(t.left[0].from, t.left[0].to, store.Ascending, func(key string, value []byte) bool {
+			value, unreadable = t.view.snapshotRow(key, value)
+			k.rows = append(k.rows, row{key, value})
+			room -= len(key) + len(value)
+			return room > 0 && unreadable == nil
+		})
+		switch err = cmp.Or(err, unreadable); {
+		case err != nil:
+			return nil, err
+		case room > 0:
+			t.left = t.left[1:]
+		default:
+			t.left[0].from = k.rows[len(k.rows)-1].key + "\x00"
+		}
+	}
+	k.isLast = len(t.left) == 0
+	return &k, nil
 }

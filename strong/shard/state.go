@@ -174,3 +174,117 @@ func (s *state) contents(rows store.Reader) contents {
 		release: s.release, time: s.time, nextExpiry: s.nextExpiry, stateID: s.stateID,
 	}
 }
+
+// commit applies the writes of a certified request. Every transaction of a series takes a version,
+// even one that writes nothing, so that a client can compute its own version by counting back from
+// the last.
+func (s *state) commit(r *Request) {
+	for first, writes := range r.transactions() {
+		if len(writes) > 0 || r.Verb == Series {
+			s.version++
+		}
+		s.write(writes, first)
+	}
+}
+
+// write applies the writes of one transaction. first is the index of writes[0] within its request.
+func (s *state) write(writes []Write, first int) {
+	for i, w := range writes {
+		e := Entry{Key: w.Key, Value: w.Value}
+		switch {
+		case w.Delete:
+			e.Value, e.Fate = nil, Deleted
+		case w.TTL == KeepTTL:
+			old, err := s.contents(s.disk).Get(w.Key)
+			s.disk.Fail(err)
+			e.Ends = old.Ends
+		case w.TTL > 0:
+			e.Ends = s.time.add(w.TTL)
+		}
+		s.change(e, source{s.proposalIndex, uint64(first + i)})
+	}
+}
+
+// change is the only function that modifies a key. It keeps the change log, the hash, the table
+// sizes, the expiry index and the cache consistent with the data.
+func (s *state) change(e Entry, from source) {
+	old, err := s.contents(s.disk).stored(e.Key)
+	s.disk.Fail(err)
+	if old.Version == 0 && e.Fate != Stored {
+		return
+	}
+	if old.Ends != 0 {
+		s.disk.Set(s.expiryRow(old.Ends, e.Key), nil)
+	}
+	if e.Ends != 0 {
+		s.disk.Set(s.expiryRow(e.Ends, e.Key), []byte{format})
+		s.nextExpiry = min(s.nextExpiry, e.Ends)
+	}
+	e.Version = s.version
+	key, row := dataRows+string(e.Key), e.encode()
+	s.count(&old, &e)
+	s.page.add(change{e, from})
+	s.changed.note(e.Key, e.Version)
+	s.hash = xxh3.HashSeed(row, xxh3.HashStringSeed(key, s.hash))
+	if e.Fate != Stored {
+		row = nil
+	}
+	s.disk.Set(key, row)
+	s.cache.Change(key[len(dataRows):], store.Cached{Row: row, Since: uint64(e.Version)})
+}
+
+// Size is the size of a table within a shard.
+type Size struct {
+	Keys int64
+	// Bytes is the total length of the key names and values.
+	Bytes int64
+}
+
+func (z *Size) code(c *codec.Coder) {
+	codec.Number(c, &z.Keys)
+	codec.Number(c, &z.Bytes)
+}
+
+func (z Size) plus(other Size) Size { return Size{z.Keys + other.Keys, z.Bytes + other.Bytes} }
+
+func (e *Entry) signedSize(sign int64) Size {
+	if e.Version == 0 || e.Fate != Stored {
+		return Size{}
+	}
+	return Size{sign, sign * int64(len(e.Key.Name())+len(e.Value))}
+}
+
+// storedSize returns a table's stored totals, which include expired rows.
+func (c contents) storedSize(t Table) (z Size, err error) {
+	key := sizeRow(c.prefix, t)
+	row, err := c.rows.Get(key)
+	if err == nil && row != nil {
+		err = decodeRow(key, row, z.code)
+	}
+	return z, err
+}
+
+func sizeRow(prefix string, t Table) string { return prefix + sizeRows + ordered(t) }
+
+// count updates the table's size for the replacement of one entry by another.
+func (s *state) count(before, after *Entry) {
+	t := after.Key.Table()
+	s.growth[t] = s.growth[t].plus(before.signedSize(-1)).plus(after.signedSize(1))
+}
+
+// saveSizes writes the changed totals. An empty table has no row.
+func (s *state) saveSizes() {
+	for t, growth := range s.growth {
+		if growth == (Size{}) {
+			continue
+		}
+		z, err := s.contents(s.disk).storedSize(t)
+		s.disk.Fail(err)
+		var row []byte
+		if z = z.plus(growth); z.Keys != 0 {
+			row = codec.Encode(z.code)
+		}
+		s.disk.Set(sizeRow(s.prefix, t), row)
+	}
+	clear(s.growth)
+}
