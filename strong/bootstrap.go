@@ -1,5 +1,32 @@
 package strong
 
+// Bootstrap.
+//
+// Raft needs every first member to start from the same configuration, and two nodes may be asked to
+// create the first strong table at the same time. If each simply created its own groups, the
+// cluster would have two sets of strong tables. So the groups are created by a two-phase commit,
+// coordinated by the node that was asked:
+//
+//  1. The coordinator picks a random origin, which will identify the groups, and sends prepare to
+//     every node listed in the call.
+//  2. A node whose disk is free durably promises it to that origin, and repeats the promise on
+//     every tick. Any other node refuses.
+//  3. Once all have promised, the coordinator durably records the initial configurations and
+//     creates its replicas. This is the commit point.
+//  4. From then on, a repeated promise is answered with commit, which carries the configurations.
+//     Any node that has them may answer, so the coordinator is no longer needed.
+//
+// A coordinator keeps nothing on disk before the commit point. If it has crashed, timed out or
+// given up, it answers a promise with abort, which frees that disk. When two rounds block each
+// other, the one with the greater origin gives up, and retries after an election timeout. A refusal
+// by a node that already belongs to a group also ends the round.
+//
+// Invariant: a disk belongs to at most one origin, and says nothing about a promise or a commit
+// before that is on disk.
+//
+// Nodes that come later take no part in this. The leader gives them a seat and sends a snapshot,
+// whose first chunk binds the disk to the origin (bootstrapper.join).
+
 import (
 	"cmp"
 	"errors"

@@ -1,5 +1,26 @@
 package strong
 
+// Greetings, and the detection of copied disks.
+//
+// A member of a Raft group is a disk (a data directory with a random ID), not a node name. Every
+// few ticks each node sends a greeting to the others. It carries the node's wall clock and a status
+// report for each replica, and doubles as a liveness signal.
+//
+// Raft is unsafe if a member forgets its votes or log entries, which is what happens when a node is
+// started from an old copy of its data directory. To detect that, a disk counts its starts and
+// draws a random number for each, and every frame names the incarnation that sent it. Each node
+// durably remembers the latest incarnation of every other disk:
+//
+//   - Frames from a new incarnation are dropped until it greets. The greeting lists the random
+//     numbers of the disk's recent starts, which shows whether it descends from the known
+//     incarnation.
+//   - A sender that does not descend from it gets a refusal. It then durably marks itself as a
+//     copy, and stops with ErrCopiedDisk.
+//
+// This catches any copy made before the disk's latest start. A copy made since then looks like the
+// disk after a crash. It is caught only if a leader still remembers that the disk acknowledged
+// entries which it now lacks (shard.ErrLostEntries).
+
 import (
 	"errors"
 	"fmt"

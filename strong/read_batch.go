@@ -1,5 +1,18 @@
 package strong
 
+// Read batches.
+//
+// Reads already share ReadIndex rounds (reads.go), but each call still costs the event loop some
+// work. So concurrent linearizable reads are also batched before they reach the loop. The first
+// read opens a batch and submits one call. Reads that arrive before the loop picks that call up
+// join the batch, and then share the view in its reply.
+//
+// Invariant: a batch is closed to new reads before the loop starts its read, so every member
+// arrived before the ReadIndex round that serves it.
+//
+// Errors are not shared. If the batch's call fails or takes longer than readBatchTimeout, each read
+// retries alone, under its own deadline.
+
 import (
 	"context"
 	"sync"

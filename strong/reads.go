@@ -1,5 +1,22 @@
 package strong
 
+// Linearizable reads.
+//
+// A replica may lag behind, and a leader may have been deposed without knowing it. A linearizable
+// read therefore uses Raft's ReadIndex (Ongaro, section 6.4): the replica asks the leader for its
+// commit index, the leader confirms with a majority that it still leads, and the read is served
+// locally once the replica has applied that index. This works on any member, writes nothing to the
+// log, and uses no leases, so it does not depend on clocks.
+//
+// One ReadIndex round is in flight per shard, and serves all reads that were waiting when it
+// started. A round that is presumed lost is replaced by a new one.
+//
+// Invariant: a read is served only by a round that started after the read arrived. An earlier
+// round's index may miss a write that the client has already seen acknowledged.
+//
+// A local read skips the round. Its reply says how stale the view may be: the time since the
+// arrival of the latest linearizable read that this replica has served.
+
 import (
 	"slices"
 	"time"

@@ -1,5 +1,26 @@
 package strong
 
+// Recovery after a lost majority.
+//
+// A group that has permanently lost a majority of its voters can never commit again, not even a
+// configuration change. An operator can then force a new cluster. The surviving replica with the
+// most advanced log (seats.PlanRecovery) becomes the only member of a new generation of both groups
+// (shard/recovery.go). Other nodes are then added as usual. Writes that only the lost voters had
+// are gone.
+//
+// The danger is that the lost voters come back and continue as a second cluster. So every message
+// names its generation, and different generations ignore each other. A node that sees a later
+// generation of its own groups in a greeting durably withdraws, and never votes again. It compares
+// its log with the point from which the recovery started:
+//
+//   - If it has nothing beyond that point, it is Obsolete. Package member then replaces its store
+//     with an empty one, and it rejoins as a new disk.
+//   - Otherwise it is Orphaned. It keeps its data and serves local reads, so that the operator can
+//     save what the new generation lacks.
+//
+// Members of the old generation that still form a majority, and cannot reach the new one, are not
+// stopped by this. That is why the operator must name the lost voters.
+
 import (
 	"context"
 	"fmt"

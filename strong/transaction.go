@@ -1,5 +1,27 @@
 package strong
 
+// Transactions, from the client's side.
+//
+// Transactions use optimistic concurrency control. The function runs at the caller, against a view
+// of the shard at one version. Tx records the keys and ranges that it reads, and buffers its
+// writes. The commit request carries all three, and each replica certifies it when the entry is
+// applied: if nothing that was read has changed, the writes are applied (shard/certify.go).
+// Otherwise the function runs again on a newer view.
+//
+// A read-only transaction needs no commit, because its view is linearizable. With TxOptions.Guess
+// the first run skips the quorum check for its view, and relies on certification instead.
+//
+// A long transaction could lose against short ones forever. So from its third run on, a commit that
+// conflicts leaves locks on everything that it read and wrote, which keep younger transactions away
+// while it runs again. Tx.Lock takes the same kind of lock explicitly. A transaction keeps its age
+// across runs, so it eventually becomes the oldest and wins. One that is blocked by an older
+// transaction waits until that has released its locks.
+//
+// Locks are released by the commit or by a Release request. They also expire at the transaction's
+// deadline, or when its node goes down.
+//
+// Invariant: the function runs again only after a definite conflict, never after ErrOutcomeUnknown.
+
 import (
 	"context"
 	"errors"

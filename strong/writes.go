@@ -1,5 +1,26 @@
 package strong
 
+// The write path.
+//
+// A client's request, usually the commit of a transaction, takes these steps:
+//
+//  1. The local node gives it the next sequence number in the node's session, and sends it to the
+//     leader as a proposal.
+//  2. The leader packs the waiting proposals into a log entry (shard/leader.go), and Raft
+//     replicates it.
+//  3. Every replica applies the entry. For each proposal that it has not seen before, it certifies
+//     the transaction, applies the writes if it passes (shard/certify.go), and stores the answer in
+//     the session table (shard/sessions.go).
+//  4. The local node finds the answer in its own replica's session table, and replies. So a local
+//     read that follows sees the write.
+//
+// Proposals can be lost, so a request is proposed again under the same number whenever the leader
+// changes or no answer arrives in time. The session table makes that exactly-once.
+//
+// Invariant: a request that has no number yet was never sent, so it can fail with a definite error
+// such as kv.ErrNoQuorum. Once it has a number, a timeout or an expired session can only yield
+// ErrOutcomeUnknown.
+
 import (
 	"slices"
 	"time"

@@ -1,5 +1,16 @@
 package shard
 
+// Status reports and the self-audit.
+//
+// Each node regularly sends a greeting with a Report for each of its replicas. The reports tell a
+// replica which members are up, how far they have applied, which release they understand, and
+// whether they need a snapshot.
+//
+// They also reveal replicas that diverge through a bug or a corrupt disk. The state machine keeps a
+// running hash of all changes and answers, and each report carries the hash at the sender's applied
+// index. A replica compares these with its own recent hashes. If it is outvoted, it durably marks
+// its state as untrusted, stops serving, and requests a snapshot.
+
 import (
 	"slices"
 	"time"

@@ -1,5 +1,30 @@
 package shard
 
+// Certification and locks.
+//
+// A transaction runs at the client, against a snapshot. Its commit request lists the versions of
+// the keys that it read, the ranges that it scanned, and its writes. Every replica certifies the
+// request when it applies it, and all reach the same verdict, because that depends only on the
+// replicated state:
+//
+//   - Each key that was read must still have the same version.
+//   - No change since the snapshot may fall into a scanned range. This is checked against the
+//     change log, and also fails if the change log no longer reaches back to the snapshot.
+//
+// A transaction that passes is applied as if it had run at that point of the log (H. T. Kung and J.
+// T. Robinson, "On Optimistic Methods for Concurrency Control", 1981). Serializability rests on
+// this check alone.
+//
+// Locks only decide whose turn it is, so that no transaction starves. They are taken explicitly by
+// a Lock request, or implicitly by a Commit that fails with a nonzero Hold. Conflicts are resolved
+// by age, much as in wound-wait: a request that conflicts with an older transaction's locks is
+// Blocked and loses all its own, and one that conflicts with a younger transaction's locks preempts
+// them. Every write respects locks, even a plain put.
+//
+// Locks are part of the replicated state. They are released when the owner commits or sends
+// Release, when Hold has passed in the shard's time, and when the owner's session is evicted or
+// expires.
+
 import (
 	"cmp"
 	"slices"

@@ -1,5 +1,21 @@
 package shard
 
+// The change log.
+//
+// The change log lists the most recent changes to keys, in version order. It is part of the
+// replicated state and of snapshots, and is distinct from the Raft log. Certification uses it to
+// validate range reads, and watchers read their events from it.
+//
+// It is stored as one page per Raft entry, and is bounded by Rules.ChangeLogBytes. Compaction
+// depends only on the accounted size of the pages, so all replicas drop the same pages at the same
+// entry.
+//
+// Storing values in pages would write each one a third time, after the Raft log and the data row.
+// So a page starts out referring to the values in its Raft entry, and gets its own copy only if
+// that entry is truncated first, or when it is sent in a snapshot.
+//
+// Invariant: a Raft entry is never truncated while a page still refers to it.
+
 import (
 	"github.com/kvnode/kvnode/strong/internal/codec"
 	"github.com/kvnode/kvnode/strong/store"

@@ -1,5 +1,20 @@
 package shard
 
+// Message coalescing.
+//
+// Sending a message costs far more than processing its contents, so a leader delays messages that
+// are likely to become unnecessary, for at most linger. To Raft, such a message is merely late or
+// lost, so safety is not affected. There are three cases:
+//
+//   - A new commit index is also carried by the next entry. Only a follower that has recently sent
+//     a proposal, and so has a client waiting, is told immediately.
+//   - A read needs heartbeat responses from a majority only. The followers that answered for the
+//     previous read are asked first, and the others only if that takes too long. The first
+//     heartbeat of each tick always goes out.
+//   - An entry also needs only a majority. Small entries go immediately to the followers that were
+//     the first to acknowledge the previous one. The others get several at once, and sync once for
+//     all of them.
+
 import (
 	"slices"
 	"time"

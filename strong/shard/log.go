@@ -1,5 +1,24 @@
 package shard
 
+// The Raft log and its compaction.
+//
+// The log is stored one row per entry. It is synced ahead of the state machine: entries and votes
+// are made durable immediately, while the state follows every few seconds, and is rebuilt from the
+// log after a crash.
+//
+// The state on disk serves as the snapshot, so compaction only has to delete entries. On each tick,
+// Replica.truncate drops applied entries that are:
+//
+//   - older than Tuning.KeepLog;
+//   - older than a quarter of that, if every member has applied them and the log is large; or
+//   - the oldest ones of a log that exceeds Tuning.LogBytes.
+//
+// A leader also keeps the entries that the receiver of a snapshot will need (snapshot.go), and the
+// change log must first copy any values that it still refers to (changelog.go).
+//
+// Invariant: entries are deleted only in the same batch as the state that replaces them, so the
+// log's base is never past the applied index on disk.
+
 import (
 	"cmp"
 	"fmt"

@@ -1,5 +1,26 @@
 package shard
 
+// Membership changes.
+//
+// Membership is declarative. A Reseat request stores the desired members and voters in the
+// replicated state. It is a compare-and-swap on the configuration's epoch, so concurrent changes
+// cannot overwrite each other. Package seats decides what to ask for.
+//
+// Whichever replica leads then moves the Raft configuration towards that goal, one change at a
+// time:
+//
+//  1. Every new member is added as a learner, and catches up from a snapshot.
+//  2. Once the new voters, and a majority of all future voters, are caught up, one joint-consensus
+//     change promotes and demotes all voters together (Ongaro, section 4.3). A second entry leaves
+//     the joint configuration.
+//  3. Members without a seat are removed, once they are learners.
+//
+// Because the goal is replicated, a new leader continues where the previous one stopped. A leader
+// that is being demoted transfers its leadership first.
+//
+// Invariants: only learners are added or removed, and a Raft ID is never reused. A disk that
+// returns after its removal starts empty, under a new ID.
+
 import (
 	"fmt"
 	"slices"

@@ -1,5 +1,18 @@
 package shard
 
+// Forcing a new generation.
+//
+// After a majority is permanently lost, one surviving replica is turned into the only member of a
+// new generation of its group; see recovery.go in package strong for the whole protocol.
+//
+// The survivor first applies its entire log, including entries that it does not know to be
+// committed. A leader acknowledges a write once a majority has stored it, and tells the followers
+// only afterwards, so dropping the end of the log could lose acknowledged writes. Applying it can
+// only add writes whose outcome no client was told.
+//
+// The versions then jump far ahead, so that no version that the lost replicas assigned is reused
+// for different contents.
+
 import (
 	"cmp"
 	"fmt"

@@ -1,5 +1,22 @@
 package shard
 
+// Snapshots.
+//
+// A member needs a snapshot if it is new, if the entries that it lacks have been truncated, or if
+// its state is wrong (audit.go, fork.go). Either Raft asks for one, or the member does, in its
+// greetings.
+//
+// A snapshot is the rows of the state machine at one applied index. It may be far larger than
+// memory, so it does not go through the Raft library. The leader reads it from a View, and streams
+// it in numbered chunks with a sliding window. The receiver acknowledges each chunk once it is on
+// disk, and finally acknowledges the whole snapshot once it is installed (snapshot_receive.go).
+// Unacknowledged chunks are resent.
+//
+// Transfers run one at a time, and are rate-limited to protect the leader's other work. The
+// receiver must afterwards catch up from the log, so two rules ensure that it can: the leader sends
+// at least twice as fast as its log grows, and lets the log exceed its limit by the size of the
+// snapshot.
+
 import (
 	"cmp"
 	"math"

@@ -1,5 +1,23 @@
 package shard
 
+// Receiving and installing a snapshot.
+//
+// Incoming rows are staged under a separate prefix, so the old state remains valid until the whole
+// snapshot has arrived. The rows are then moved into place, and the replica restarts from its disk,
+// as after a crash. The Raft library is bypassed, because it would reject a snapshot of entries
+// that it already has, which is exactly what a replica with a wrong state needs.
+//
+// A snapshot may be far larger than memory, so it is installed in many batches. The first batch is
+// the commit point: it clears the old state, and makes the snapshot's index the base of the log.
+// Every batch, including the first, moves some staged rows to their real keys and deletes the
+// staged copies. The state's head row moves last. After a crash, the disk therefore shows how far
+// the install got:
+//
+//	head row in place     the state is complete; any staged rows are left over, and are dropped
+//	head row only staged  the install is committed, and resumes without help from other members
+//
+// From the first batch to the last, the replica neither votes nor stores entries.
+
 import (
 	"fmt"
 	"slices"
