@@ -101,7 +101,7 @@ func ExampleNode_Recover() {
 	// Without names it says who is lost. With those of the lost voters it goes on without them.
 	_, err := node.Recover(ctx, nil)
 	fmt.Println(err)
-	// Output: not supported: a majority of the voters is there, so nothing is to be recovered
+	// Output: not supported: a majority of the voters is reachable, so there is nothing to recover
 }
 
 func ExampleNode_Adopt() {

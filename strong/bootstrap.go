@@ -209,7 +209,7 @@ func (b *bootstrapper) receive(from shard.Address, n *bootstrapMessage) {
 	case n.kind == bootstrapPromise && n.other == b.core.host.Address.Disc:
 		b.send(from, bootstrapMessage{kind: bootstrapAbort, origin: n.origin})
 	case n.kind == bootstrapRefuse && isCoordinating && n.other < n.origin:
-		b.round, b.backoffTicks, b.lastFailure = nil, shard.ElectionTicks, from.Node+" belongs to other groups, or has promised to"
+		b.round, b.backoffTicks, b.lastFailure = nil, shard.ElectionTicks, from.Node+" belongs to other Raft groups, or has promised to join them"
 		b.core.emit(BootstrapAbandoned, nil)
 	case n.kind == bootstrapAbort && isPromised:
 		b.bind(0, shard.Address{})
@@ -264,12 +264,12 @@ func (b *bootstrapper) abandon(which func(waiter) bool, cause error) {
 	if !slices.ContainsFunc(b.waiters, which) {
 		return
 	}
-	why := cmp.Or(b.lastFailure, "this node's disc or the first snapshot is late")
+	why := cmp.Or(b.lastFailure, "still waiting for this node's disk or for the first snapshot")
 	switch {
 	case b.round != nil:
 		why = fmt.Sprintf("no promise from %q", b.round.missing)
 	case b.isPromised():
-		why = "this node has promised to wait for " + b.coordinator.Node
+		why = "this node is waiting for the bootstrap started by " + b.coordinator.Node
 	}
 	b.reply(which, cmp.Or(cause, fmt.Errorf("%w: %s", ErrNotBootstrapped, why)))
 }
@@ -299,7 +299,7 @@ const MaxVoters = 5
 
 // ErrNoDisk means that several nodes tried to bootstrap, but none has a data directory, so none can
 // vote.
-var ErrNoDisk = errors.New("no member has --data, which one of several needs to vote: start them with --data, each with a directory of its own")
+var ErrNoDisk = errors.New("no member has --data, which voters need in a cluster of several nodes: start them with --data, each with a directory of its own")
 
 // VotersOf returns the number of voters for a given number of nodes: one, three or five.
 func VotersOf(nodes int) int { return min(MaxVoters, (nodes-1)/2*2+1) }

@@ -63,7 +63,7 @@ type Core struct {
 // this call.
 func NewCore(cfg Config, s store.Store) (*Core, error) {
 	if cfg.Name == "" || min(cfg.MaxPendingBytes, cfg.Tuning.ChunkBytes, cfg.Tuning.CacheBytes, cfg.Tuning.LogBytes, cfg.Tuning.SnapshotBytesPerSecond) < 0 || cfg.Tuning.KeepLog < 0 {
-		return nil, errors.New("start consistent tables: give a Name, and no negative MaxPendingBytes or Tuning")
+		return nil, errors.New("start strong tables: Name must be set, and MaxPendingBytes and Tuning must not be negative")
 	}
 	c := &Core{mustGreet: true, host: shard.Host{
 		Address: shard.Address{Node: cfg.Name}, Disc: store.NewBuffer(s), Tuning: cfg.Tuning, Release: cfg.Release,
@@ -72,12 +72,12 @@ func NewCore(cfg Config, s store.Store) (*Core, error) {
 	c.disks.host, c.admission.freeBytes = &c.host, cmp.Or(cfg.MaxPendingBytes, 64<<20)
 	c.bootstrap = bootstrapper{core: c, isVolatile: cfg.IsVolatile}
 	if err := errors.Join(c.disks.start(), c.bootstrap.load()); err != nil {
-		return nil, fmt.Errorf("start consistent tables: %w", err)
+		return nil, fmt.Errorf("start strong tables: %w", err)
 	}
 	c.outbox.from = c.disks.incarnation()
 	replicas, err := shard.Load(&c.host)
 	if err != nil {
-		return nil, fmt.Errorf("start consistent tables: %w", err)
+		return nil, fmt.Errorf("start strong tables: %w", err)
 	}
 	for _, r := range replicas {
 		c.group(r.Status().Group.Shard).replica = r

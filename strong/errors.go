@@ -13,15 +13,15 @@ var (
 	// ErrOutcomeUnknown means that a write may or may not be applied; see [OutcomeUnknownError].
 	ErrOutcomeUnknown  = kv.ErrOutcomeUnknown
 	ErrLocked          = kv.ErrLocked
-	ErrNoReplica       = errors.New("this node has no copy of the consistent tables: ask another one")
-	ErrNotBootstrapped = errors.New("consistent tables could not be founded")
+	ErrNoReplica       = errors.New("this node has no copy of the strong tables: connect to another node")
+	ErrNotBootstrapped = errors.New("strong tables could not be bootstrapped")
 	ErrTxOver          = errors.New("the transaction is over: use it only inside its function")
 )
 
 // Errors related to recovery.
 var (
-	ErrHasMajority = fmt.Errorf("%w: a majority of the voters is there, so nothing is to be recovered", kv.ErrUnsupported)
-	ErrSuperseded  = fmt.Errorf("%w: the others have recovered the consistent tables without this node's copy", kv.ErrTwoGroups)
+	ErrHasMajority = fmt.Errorf("%w: a majority of the voters is reachable, so there is nothing to recover", kv.ErrUnsupported)
+	ErrSuperseded  = fmt.Errorf("%w: the other nodes have recovered the strong tables without this node's copy", kv.ErrTwoGroups)
 )
 
 // ErrCopiedDisk stops a node whose data directory is an old copy. Such a disk has lost votes and

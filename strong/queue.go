@@ -124,7 +124,7 @@ func (qs *Queues) Transact(ctx context.Context, call QueuedCall) (shard.Version,
 	c := &queuedCall{QueuedCall: call, deadline: qs.client.Node.Now() + timeout, done: make(chan struct{})}
 	q, isFirst := qs.join(c)
 	if q == nil {
-		return 0, fmt.Errorf("%w: %d calls wait for their keys: use fewer clients", kv.ErrOverloaded, maxQueued)
+		return 0, fmt.Errorf("%w: %d calls are waiting for their keys: use fewer clients", kv.ErrOverloaded, maxQueued)
 	}
 	if isFirst {
 		newCommitter(qs, q).begin(ctx, c)

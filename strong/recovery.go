@@ -67,9 +67,9 @@ func (c *Core) recover(request Recovery) error {
 	meta, data := c.group(Meta), c.group(Data)
 	switch {
 	case !c.isActive() || !meta.isServing() || !data.isServing():
-		return fmt.Errorf("%w: this node has no whole copy to go on with", kv.ErrNotReady)
+		return fmt.Errorf("%w: this node has no complete copy to recover from", kv.ErrNotReady)
 	case data.status().Group.Generation != request.From:
-		return fmt.Errorf("%w: the consistent tables were recovered meanwhile", kv.ErrUnsupported)
+		return fmt.Errorf("%w: the strong tables have already been recovered", kv.ErrUnsupported)
 	case meta.status().Reign.Leader != 0 && data.status().Reign.Leader != 0:
 		return ErrHasMajority
 	}
@@ -113,7 +113,7 @@ func (s GenerationStatus) refusal() error {
 	if s == Orphaned {
 		return ErrSuperseded
 	}
-	return fmt.Errorf("%w (it joins the consistent tables anew after their recovery)", kv.ErrNotReady)
+	return fmt.Errorf("%w (it is rejoining the strong tables after their recovery)", kv.ErrNotReady)
 }
 
 // statusAgainst decides whether the replica is Obsolete or Orphaned, given a later generation that

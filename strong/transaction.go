@@ -44,7 +44,7 @@ const (
 )
 
 // errUnconfirmed aborts an optimistic run whose reads no commit would validate.
-var errUnconfirmed = errors.New("the outcome rests on a copy that may be stale")
+var errUnconfirmed = errors.New("the outcome depends on a replica that may be stale")
 
 // TxOptions configures a transaction.
 type TxOptions struct {

@@ -67,7 +67,7 @@ func TestRecoveryWhileTheLostLiveLosesNothingThatTheyHave(t *testing.T) {
 		plan, err := asked.Recover(ctx, nil)
 		return err == nil && !plan.Done && len(plan.Lost) == 2
 	}, patience, 20*time.Millisecond)
-	require.ErrorContains(t, errOf(asked.Recover(ctx, []string{"b"})), "the voters that are away are")
+	require.ErrorContains(t, errOf(asked.Recover(ctx, []string{"b"})), "the unreachable voters are")
 	awaitEnd(t, nil, func() error { return errOf(asked.Recover(ctx, []string{"b", "c"})) })
 	awaitValue(t, a, "bank", "before")
 	setEventually(t, learner, "bank", "recovered")

@@ -44,7 +44,7 @@ func Choose(r shard.Configuration, present []Node, names []string) (shard.Seatin
 	for _, name := range names {
 		switch i := slices.IndexFunc(present, func(n Node) bool { return n.Node == name }); {
 		case i < 0 && slices.ContainsFunc(p.Seats, func(s shard.Seat) bool { return s.Node == name }):
-			return p.Seating, fmt.Errorf("%w (%s cannot vote while it does not answer: start it, and try again)", kv.ErrNoQuorum, name)
+			return p.Seating, fmt.Errorf("%w (%s cannot become a voter while it is unreachable: start it, and try again)", kv.ErrNoQuorum, name)
 		case i < 0:
 			return p.Seating, badChoice("%.64q cannot vote: no node of that name is connected; see 'kvnode cluster members'", name)
 		case present[i].IsVolatile:
@@ -69,7 +69,7 @@ func Without(r shard.Configuration, present []Node, name string) (shard.Seating,
 	p := plan{r.Seating()}
 	for _, voter := range p.voters() {
 		if voter.Node == name && !p.transferVote(voter, p.candidates(present, func(n Node) bool { return n.Node != name })) {
-			return p.Seating, fmt.Errorf("%w: %s votes for the consistent tables, and no node can take its place: "+
+			return p.Seating, fmt.Errorf("%w: %s is a voter of the strong tables, and no node can take its place: "+
 				"start one with --data, or name fewer with 'kvnode cluster voters NODE...'", kv.ErrUnsupported, name)
 		}
 	}

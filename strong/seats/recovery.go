@@ -45,7 +45,7 @@ func PlanRecovery(configs []shard.Configuration, copies []Copy) (plan kv.Recover
 // CheckLost verifies that the operator has named exactly the lost voters.
 func CheckLost(plan kv.Recovery, named []string) error {
 	if named = slices.Compact(slices.Sorted(slices.Values(named))); !slices.Equal(named, plan.Lost) {
-		return fmt.Errorf("%w: the voters that are away are %s: name just these, and only if they are gone for good", kv.ErrUnsupported, strings.Join(plan.Lost, ", "))
+		return fmt.Errorf("%w: the unreachable voters are %s: name exactly these, and only if they are gone permanently", kv.ErrUnsupported, strings.Join(plan.Lost, ", "))
 	}
 	return nil
 }

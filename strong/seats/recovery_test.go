@@ -34,7 +34,7 @@ func TestRecoveryUsesTheLatestLogAndNeedsALostMajority(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, kv.Recovery{Lost: []string{"b", "c"}, Node: "learner", Version: 7}, got)
 	require.NoError(t, seats.CheckLost(got, []string{"c", "b", "c"}))
-	require.ErrorContains(t, seats.CheckLost(got, []string{"c"}), "away are b, c")
+	require.ErrorContains(t, seats.CheckLost(got, []string{"c"}), "unreachable voters are b, c")
 	require.ErrorIs(t, seats.CheckLost(got, []string{"a", "b", "c"}), kv.ErrUnsupported)
 
 	learner.IsVolatile = true

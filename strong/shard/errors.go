@@ -17,10 +17,10 @@ var (
 
 // Errors that stop a replica.
 var (
-	ErrUnknownEntry = errors.New("the others have written what this release cannot read: upgrade this node")
+	ErrUnknownEntry = errors.New("other nodes have written data that this release cannot read: upgrade this node")
 	ErrBrokenLog    = errors.New("the log cannot be used: start this node with an empty data directory")
 	// ErrLostEntries means that the disk is an old copy, or does not honour syncs.
-	ErrLostEntries = errors.New("the log lacks entries that this replica has confirmed")
+	ErrLostEntries = errors.New("the log lacks entries that this replica has acknowledged")
 )
 
 // CompactedError reports that the requested changes are no longer in the change log.

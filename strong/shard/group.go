@@ -55,7 +55,7 @@ type Rules struct {
 // Validate returns an error if no group could work with this configuration.
 func (ch *InitialConfig) Validate() error {
 	if ch.Keys.From >= ch.Keys.To || ch.Time < 0 || ch.Rules.ChangeLogBytes < 0 || ch.Rules.SessionLife < 0 {
-		return fmt.Errorf("%w: a charter needs keys, and no negative time or rule", ErrBadRequest)
+		return fmt.Errorf("%w: an initial configuration needs a key range, and no negative time or rule", ErrBadRequest)
 	}
 	return checkSeats(ch.Seats)
 }
@@ -124,7 +124,7 @@ func (h *Host) release() uint64 { return cmp.Or(h.Release, LatestRelease) }
 // checkRelease returns an error if the group's release is higher than this node understands.
 func checkRelease(release, understood uint64) error {
 	if release > understood {
-		return fmt.Errorf("%w (the consistent tables are at release %d, and it understands %d)", ErrUnknownEntry, release, understood)
+		return fmt.Errorf("%w (the strong tables are at release %d, and it understands %d)", ErrUnknownEntry, release, understood)
 	}
 	return nil
 }

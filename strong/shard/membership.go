@@ -92,7 +92,7 @@ type Configuration struct {
 func checkSeats(seats []Seat) error {
 	for i, s := range seats {
 		if s.Node == "" || s.Disc == 0 || slices.ContainsFunc(seats[:i], func(t Seat) bool { return t.Disc == s.Disc }) {
-			return fmt.Errorf("%w: seat %d needs a node, and a disc of its own", ErrBadRequest, i+1)
+			return fmt.Errorf("%w: seat %d needs a node, and a disk of its own", ErrBadRequest, i+1)
 		}
 	}
 	if !slices.ContainsFunc(seats, func(s Seat) bool { return s.Votes }) {

@@ -70,7 +70,7 @@ func Bootstrap(h *Host, ch InitialConfig) (*Replica, error) {
 	s := r.state
 	s.metadata, s.head = metadataOf(&ch), head{applied: 1, version: ch.Version, compacted: ch.Version, time: ch.Time}
 	if r.log.id = s.config.memberAt(h.Address.Disc).ID; r.log.id == 0 {
-		return nil, fmt.Errorf("%w: the charter has no seat for this disc", ErrBadRequest)
+		return nil, fmt.Errorf("%w: the initial configuration has no seat for this disk", ErrBadRequest)
 	}
 	s.saveMetadata()
 	s.save()

@@ -146,7 +146,7 @@ func (r *Request) Validate() error {
 	case r.Verb == Reseat:
 		return checkSeats(r.Seats)
 	case r.Hold < 0 || r.Hold > maxTTL || r.Verb == Lock && r.Hold == 0:
-		return fmt.Errorf("%w: marks cannot last %v", ErrBadRequest, r.Hold)
+		return fmt.Errorf("%w: locks cannot be held for %v", ErrBadRequest, r.Hold)
 	}
 	if err := r.checkLengths(); err != nil {
 		return err
