@@ -129,7 +129,7 @@ torture-strong: ## Trouble consistent tables on five real processes for MINUTES 
 	$(GO) run ./cmd/kvnode torture --real --consistency strong --nodes 5 --minutes $(MINUTES)
 
 .PHONY: torture-defects
-torture-defects: ## Build kvnode with known defects of consistent tables; that torture must find each (MUTANT='reads go by a lease' for one).
+torture-defects: ## Build kvnode with known defects of consistent tables; that torture must find each (MUTANT='reads use a lease' for one).
 	scripts/defects.sh $(if $(MUTANT),'$(MUTANT)')
 
 .PHONY: power

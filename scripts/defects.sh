@@ -3,7 +3,7 @@
 # broken promise within MINUTES (20). The defects are mutants of the table below, named without "strong: ". The go command sees them through
 # an overlay, so the files stay as they are.
 #
-#   scripts/defects.sh ['reads go by a lease'...]
+#   scripts/defects.sh ['reads use a lease'...]
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=scripts/lib.sh
@@ -11,7 +11,7 @@ cd "$(dirname "$0")/.."
 need go jq
 
 readonly TABLE=engine/enginetest/mutate/testdata/strong.txt
-(($# > 0)) || set -- 'reads go by a lease' 'read does not wait for its index' 'reads are not certified'
+(($# > 0)) || set -- 'reads use a lease' 'read does not wait for its index' 'reads are not certified'
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
