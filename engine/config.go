@@ -176,11 +176,3 @@ func (c Config) withDefaults() Config {
 	}
 	return c
 }
-
-func orDefault[T comparable](v, d T) T {
-	var zero T
-	if v == zero {
-		return d
-	}
-	return v
-}

@@ -3,13 +3,10 @@ package engine
 import (
 	"maps"
 	"slices"
-	"sync/atomic"
 	"time"
 
-	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/record"
-	"github.com/kvnode/kvnode/engine/replica"
 )
 
 // Core takes all of a node's decisions in one single-threaded step: events in, effects out. It starts no goroutine and reads no clock, except for the dates that it writes down; the same
@@ -50,37 +47,6 @@ type Core struct {
 	handlers        map[string]catalogue.Handler
 	// localsToPrune are partitions of local tables that may have pasts to forget.
 	localsToPrune []*partition
-}
-
-// env is what all parts of the engine stand on: the configuration, the data, the time of the step under way, and what it wants done. Readers and writers
-// use the first group without asking the step; frozen they read under the lock of a write's partitions.
-type env struct {
-	cfg     Config
-	codec   codec
-	store   *store
-	journal *journal
-	loader  *loader
-	// published is what readers and writers may know of the cluster.
-	published atomic.Pointer[clusterView]
-	// frozen says that this node goes down and takes nothing any more.
-	frozen atomic.Bool
-
-	// now is the time of the step, and wall what the wall clock showed then.
-	now, wall    time.Time
-	started      time.Time
-	lastTick     time.Time
-	nextHello    time.Time
-	lastActivity time.Time // when something happened last; see rest
-	leaving      *leaving
-	// stopped says that this incarnation is over: another live node has its name, or the others have closed it.
-	stopped bool
-	out     []Effect
-	// reissued is what the last step made again, reaped the deletes that it ended, and packed whether it has set aside what there was.
-	reissued    []Reissued
-	reaped      []Reaped
-	didSetAside bool
-	// moved are the tables that the last step found moved to another epoch.
-	moved []Moved
 }
 
 // NewCore builds the state machine of one incarnation. The resolver runs handlers for readers too.
@@ -334,50 +300,56 @@ func (c *Core) announceHandlers() {
 	}
 }
 
-// collect drops the log entries of mutations that all known members have, and ends deletes.
-func (c *Core) collect() {
-	known, connected := c.members.knownActors(), c.members.reapers()
-	for _, p := range c.everyPartition() {
-		var reaped bool
-		p.update(func(r *replica.Replica) {
-			if r.NumUnstable() > 0 {
-				r.Collect(known)
-			}
-			if r.NumPasts() > 0 && r.CollectAged(known) > 0 {
-				c.noteActivity()
-			}
-			reaped = c.reapLocked(p, known, connected)
-		})
-		if reaped {
-			c.store.markToSend(p)
-		}
-	}
-	c.reapLocals()
-}
+// To wake a process costs more than an idle tick does. So a node at which nothing happens rests: it
+// ticks with its heartbeats alone.
+const (
+	// idleAfter is how long nothing but heartbeats must have come and gone.
+	idleAfter = 3 * time.Second
+	// maxIdleTicks is for how many ticks one stands at most.
+	maxIdleTicks = 5
+)
 
-// everyPartition lists the replicated partitions, catalogue first, then by table and index.
-func (en *env) everyPartition() []*partition {
-	tables := en.store.sortedTables()
-	out := append(make([]*partition, 0, 1+len(tables)*Partitions), en.store.catalogue)
-	for _, t := range tables {
-		if !t.options.Local {
-			out = append(out, t.parts[:]...)
-		}
-	}
-	return out
-}
+// noteActivity notes that something has happened.
+func (en *env) noteActivity() { en.lastActivity = en.now }
 
-func (en *env) do(e Effect) { en.out = append(en.out, e) }
+func (en *env) isIdle() bool { return en.now.Sub(en.lastActivity) >= idleAfter }
 
-func (en *env) send(to clock.Actor, lane int, frame []byte) {
-	en.do(Transmit{To: to.String(), Lane: lane, Payload: frame})
-}
-
-func (en *env) report(events ...Event) {
-	for _, e := range events {
-		en.cfg.Events(e)
+// noteStepActivity stirs unless the step has taken and made nothing but ticks and heartbeats.
+func (c *Core) noteStepActivity(events []Input) {
+	if slices.ContainsFunc(events, isActivity) || slices.ContainsFunc(c.out, isActivity) {
+		c.noteActivity()
 	}
 }
 
-// stamp is the date that records and writes carry. It is never used to measure time: that is what now is for.
-func (en *env) stamp() clock.Timestamp { return clock.TimestampOf(en.cfg.Now()) }
+func isActivity[T any](inputOrEffect T) bool {
+	switch e := any(inputOrEffect).(type) {
+	case Tick, Flush:
+		return false
+	case Arrived:
+		return !isHeartbeat(e.Payload)
+	case Transmit:
+		return !isHeartbeat(e.Payload)
+	}
+	return true
+}
+
+func isHeartbeat(frame []byte) bool {
+	return len(frame) > 1 && (frameKind(frame[1]) == frameBeat || frameKind(frame[1]) == frameHello)
+}
+
+// idleFor is for how long ticks have no effect; not above zero while the node is at work.
+func (c *Core) idleFor() time.Duration {
+	if !c.isIdle() || c.needsTicks() {
+		return 0
+	}
+	longest := min(maxIdleTicks*TickInterval, c.cfg.SuspectAfter/4) // or it would seem to have stood still
+	return min(c.nextHello.Sub(c.now), c.lastTick.Add(longest).Sub(c.now))
+}
+
+// needsTicks says whether a deadline runs, or work is left that is done a little with each tick.
+func (c *Core) needsTicks() bool {
+	isQuiet := func(p *peer) bool { return c.now.Sub(p.heard) > c.cfg.SuspectAfter/2 }
+	return !c.boot.ready || c.stopped || c.leaving != nil || !c.persister.since.IsZero() || !c.audit.pace.allowsIdle() ||
+		len(c.ackTracker.waiters)+len(c.forwarder.requests)+len(c.forwarder.parked)+len(c.conflicts.pending)+len(c.localsToPrune) > 0 ||
+		slices.ContainsFunc(c.members.sorted, isQuiet)
+}

@@ -70,33 +70,6 @@ func withDiskState(digests []tableDigest, s diskState) []tableDigest {
 	return digests
 }
 
-// diskState is the state of the sender's disk.
-func (h helloFrame) diskState() diskState {
-	if h.release() < releaseThree {
-		return 0
-	}
-	return diskState(h.Tables[len(h.Tables)-1].Clocks) & diskStates
-}
-
-// countDisks counts the working disks of connected members that are in none of the given states,
-// and names the members whose disks are in one.
-func (v *clusterView) countDisks(bad diskState, isLocal bool) (usable int, others []string) {
-	count := func(name string, works bool, s diskState) {
-		if s&bad != 0 {
-			others = append(others, name)
-		} else if works {
-			usable++
-		}
-	}
-	count(v.self, v.hasDisk, v.diskState)
-	for _, p := range v.peers {
-		if !isLocal {
-			count(p.name, p.disk && p.awaited, p.diskState)
-		}
-	}
-	return usable, others
-}
-
 // admitWrites refuses writes that cannot be acknowledged at their level, before anything is applied.
 func (en *env) admitWrites(t *table, ws []replica.Write, level AckLevel) error {
 	if err := en.checkSpace(t, ws, level); err != nil {
@@ -122,17 +95,6 @@ func (en *env) checkSpace(t *table, ws []replica.Write, level AckLevel) error {
 		return errNoReserve(full)
 	}
 	return errNoRoom(full)
-}
-
-func (v *clusterView) disksNeeded(t *table, level AckLevel) int {
-	switch {
-	case t.options.Local:
-	case level == AckOne:
-		return 2
-	case level == AckQuorum:
-		return quorum(len(v.membersWithDisks()))
-	}
-	return 1
 }
 
 // checkDisksForAlter also refuses to move a table to disk while no disk has room for new values.
@@ -165,24 +127,6 @@ func errNoRoom(members []string) error {
 
 func errNoReserve(members []string) error {
 	return fmt.Errorf("%w (at %s, including the reserve): remove other files there, or enlarge the disk", kv.ErrDiskFull, joinNames(members))
-}
-
-// checkCatalogueSaved is checkCatalogueDisks for a change that was admitted before the disks failed.
-func (tr *ackTracker) checkCatalogueSaved(w *waiter) error {
-	if len(w.dots) == 0 || w.dots[0].p != tr.store.catalogue || tr.store.hasDisk() {
-		return nil
-	}
-	hasFailed := tr.persister.disk != nil
-	for _, p := range tr.members.sorted {
-		if p.hello.hasDisk() && tr.knows(p.actor, w) {
-			return nil
-		}
-		hasFailed = hasFailed || p.hello.diskState()&diskFailed != 0
-	}
-	if !hasFailed {
-		return nil
-	}
-	return fmt.Errorf("%w: no disk has it, so a restart may undo it: see 'kvnode cluster health'", ErrNotAcknowledged)
 }
 
 // IsOnOtherDisks reports whether a majority of the members with working disks is connected, and has

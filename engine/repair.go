@@ -2,12 +2,43 @@ package engine
 
 import (
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
 )
+
+// repairs is the state of anti-entropy: what this node takes from peers, and what it serves them.
+type repairs struct {
+	*env
+
+	members    *membership
+	boot       *boot
+	retirement *retirement
+	outgoing   *outgoing
+	ackTracker *ackTracker
+	audit      *audit
+	catchUps   *catchUps
+
+	next     uint64 // transfer
+	sent     uint64 // chunks
+	incoming map[catalogue.PartitionID]*transfer
+	serving  map[servedID]*servedTransfer
+	// finishing are the served transfers whose last chunk is on its way.
+	finishing map[servedID]*servedTransfer
+	// due are the served transfers with a question to answer, in their turn.
+	due []*servedTransfer
+	// arrived are the transfers with a chunk to take, in their turn.
+	arrived []*transfer
+	losses  losses
+}
+
+func newRepairs() repairs {
+	return repairs{incoming: map[catalogue.PartitionID]*transfer{}, serving: map[servedID]*servedTransfer{}, finishing: map[servedID]*servedTransfer{}}
+}
 
 // digests are the hashes that tell peers what this node knows, catalogue first.
 func (en *env) digests() []tableDigest {
@@ -202,4 +233,61 @@ func (r *repairs) restartIfOwnActor(err error) error {
 	r.report(Event{Kind: EventAlarm, Err: err})
 	r.do(Restart{Reason: err.Error()})
 	return nil
+}
+
+const (
+	// fastSyncPeriod is how long after a loss a node with waiting writers compares clocks every fastSyncInterval.
+	fastSyncPeriod   = 2 * time.Second
+	fastSyncInterval = 2 * TickInterval
+	// lossBurstGap is the quiet that ends a spell of losses, and how long into one transfers begin anew:
+	// a route that keeps breaking must not starve slow transfers over the others.
+	lossBurstGap = 10 * time.Second
+)
+
+// losses is when the network has said that payloads may be lost.
+type losses struct {
+	first, last time.Time // of the latest spell
+	compared    time.Time
+}
+
+// note takes a loss, and reports whether its spell is still young.
+func (l *losses) note(now time.Time) bool {
+	if now.Sub(l.last) > lossBurstGap {
+		l.first = now
+	}
+	l.last, l.compared = now, now
+	return now.Sub(l.first) < lossBurstGap
+}
+
+// isFastSyncDue reports whether it is time to compare clocks again, and takes that for done.
+func (l *losses) isFastSyncDue(now time.Time) bool {
+	if now.Sub(l.last) > fastSyncPeriod || now.Sub(l.compared) < fastSyncInterval {
+		return false
+	}
+	l.compared = now
+	return true
+}
+
+// onLoss repairs at once. A transfer that has had no answer yet may have lost it, and would keep its
+// partition from repair for as long as writers wait: it begins anew. A node that is not ready has no
+// writers, and much on its way.
+func (r *repairs) onLoss() {
+	r.syncSoon()
+	if !r.boot.ready || !r.losses.note(r.now) {
+		return
+	}
+	for _, id := range slices.SortedFunc(maps.Keys(r.incoming), catalogue.ComparePartitions) {
+		if t := r.incoming[id]; t.step == 1 && t.chunk == nil {
+			r.sendFinalAck(t) // or its chunk would stay in the peer's window
+			r.forgetTransfer(t)
+		}
+	}
+}
+
+// maybeFastSync compares clocks again while writers wait after a loss. Nobody acknowledges what a repair
+// has brought: only clocks tell.
+func (r *repairs) maybeFastSync() {
+	if len(r.ackTracker.waiters) > 0 && r.losses.isFastSyncDue(r.now) {
+		r.syncSoon()
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -150,4 +151,167 @@ func (w *watch) finalError(ctx context.Context, err error) error {
 		w.engine.core.store.watches.overloaded.Add(1)
 	}
 	return err
+}
+
+// feed says which keys one watcher is to be given, and how far it is. It never waits.
+type feed struct {
+	engine    *Engine
+	table     *table
+	selection backend.Selection
+	resumption
+
+	// needsSnapshot says that the watcher is to be given all entries, before anything else.
+	needsSnapshot bool
+	isSynced      bool
+	// rulesHash is the rule by which the watcher has seen all conflicts, see viewRulesHash, but for those in doubt.
+	rulesHash  uint64
+	unresolved map[string]struct{}
+	// compared is one more than the space's rejudged was when judge was last looked at.
+	compared uint64
+}
+
+// openFeed subscribes. resume returns nil when the changes since a position cannot be told.
+func (e *Engine) openFeed(t *table, s backend.Selection, since string, resume func(changes.Position) *resumption) (*feed, error) {
+	f := &feed{engine: e, table: t, selection: s, rulesHash: e.core.viewRulesHash(t), needsSnapshot: since != kv.SinceNow && since != ""}
+	if f.needsSnapshot && since != kv.SinceStart {
+		token, err := parseWatchToken(t.name, since)
+		if err != nil {
+			return nil, err
+		}
+		if token.epoch == t.epoch && !token.position.IsZero() {
+			if r := resume(token.position); r != nil {
+				f.resumption, f.rulesHash, f.needsSnapshot = *r, token.rulesHash, false
+				return f, nil
+			}
+		}
+	}
+	f.reader = t.log.Follow()
+	return f, nil
+}
+
+// consumer is given a key or a mark, and reports whether it wants more.
+type consumer func(key string, mark kv.WatchMark) bool
+
+// drain gives what is due, and returns a channel that is closed when there is more; nil when the
+// taker has had enough. Errors: ErrOverloaded, ErrNoTable.
+func (f *feed) drain(take consumer) (news <-chan struct{}, err error) {
+	if !f.emitAll(take) || !f.emitFromPeer(take) {
+		return nil, nil
+	}
+	for f.emitReresolved(take) && f.emitSynced(take) {
+		if news != nil {
+			return news, nil
+		}
+		var key string
+		switch key, news, err = f.reader.Next(); {
+		case errors.Is(err, changes.ErrOverrun):
+			return nil, errWatchOverloaded
+		case err != nil:
+			return nil, ErrNoTable
+		case news == nil && !f.emit(key, take):
+			return nil, nil
+		}
+	}
+	return nil, nil
+}
+
+func (f *feed) emit(key string, take consumer) bool {
+	return !f.selection.MatchKey(key) || take(key, "")
+}
+
+func (f *feed) emitAll(take consumer) bool {
+	if !f.needsSnapshot {
+		return true
+	}
+	if !take("", kv.Restarted) {
+		return false
+	}
+	for key := range f.table.keys(f.selection) {
+		if !f.emit(key, take) {
+			return false
+		}
+	}
+	f.needsSnapshot = false
+	return true
+}
+
+func (f *feed) emitFromPeer(take consumer) bool {
+	for len(f.peerKeys) > 0 {
+		key := string(f.peerKeys[0])
+		if f.peerKeys = f.peerKeys[1:]; !f.emit(key, take) {
+			return false
+		}
+	}
+	f.peerKeys = nil
+	return true
+}
+
+// emitReresolved gives all conflicts when they are judged by another rule than the watcher has seen.
+func (f *feed) emitReresolved(take consumer) bool {
+	now := f.engine.core.store.viewsVersion.Load() + 1
+	if now == f.compared {
+		return true
+	}
+	rulesHash := f.engine.core.viewRulesHash(f.table)
+	if rulesHash != f.rulesHash && slices.ContainsFunc(f.table.conflicts(), func(key string) bool { return !f.emit(key, take) }) {
+		return false
+	}
+	f.rulesHash, f.compared = rulesHash, now
+	return true
+}
+
+func (f *feed) emitSynced(take consumer) bool {
+	if f.isSynced || !f.reader.IsCaughtUp() {
+		return true
+	}
+	f.isSynced = true
+	return take("", kv.Synced)
+}
+
+// change reads what drain has given, and says whether the watcher is to see it.
+func (f *feed) change(ctx context.Context, key string, mark kv.WatchMark) (c Change, isShown bool) {
+	c = Change{Table: f.table.name, Mark: mark}
+	if mark == "" {
+		c.Entry = f.engine.read(ctx, f.engine.core.store.current(f.table), key)
+		c.Deleted = isAbsent(c.Entry)
+		f.noteUnresolved(c.Entry)
+		if c.Deleted && f.needsSnapshot || !c.Deleted && !f.selection.MatchValue(c.Entry.Value) {
+			return c, false
+		}
+	}
+	c.Token = f.token()
+	return c, true
+}
+
+// noteUnresolved remembers whether another node may show the same versions of a key as something else.
+func (f *feed) noteUnresolved(e Entry) {
+	delete(f.unresolved, e.Key)
+	if len(e.Siblings) < 2 {
+		return
+	}
+	if f.engine.core.viewRulesHash(f.table) != f.rulesHash {
+		f.rulesHash, f.compared = unknownRules, 0
+	}
+	if e.State == Unavailable {
+		if f.unresolved == nil {
+			f.unresolved = map[string]struct{}{}
+		}
+		f.unresolved[e.Key] = struct{}{}
+	}
+}
+
+// token names what was given so far. It is asked for after the key was read.
+func (f *feed) token() string {
+	t := watchToken{epoch: f.table.epoch, rulesHash: f.rulesHash}
+	switch {
+	case f.needsSnapshot:
+	case len(f.peerKeys) > 0:
+		t.position = f.from.Seeing(f.reader.Position())
+	default:
+		t.position = f.reader.Position()
+	}
+	if len(f.unresolved) > 0 {
+		t.rulesHash = unknownRules
+	}
+	return t.text(f.table.name)
 }

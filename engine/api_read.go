@@ -1,0 +1,223 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"iter"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
+)
+
+// Get reads one key. ErrNotFound comes with an entry whose Context is of use: it stands for "known to be absent".
+func (e *Engine) Get(ctx context.Context, table, key string) (Entry, error) {
+	if err := validKey(key); err != nil {
+		return Entry{}, err
+	}
+	t, err := e.readable(ctx, table)
+	if err != nil {
+		return Entry{}, err
+	}
+	entry := e.read(ctx, t, key)
+	if isAbsent(entry) {
+		return entry, ErrNotFound
+	}
+	return entry, nil
+}
+
+// Value is Get for callers that need no token: it returns what readers see at the key, which must
+// not be changed, and the write that has put it there. No single write has made what is seen of
+// siblings: their version is the zero Dot.
+func (e *Engine) Value(ctx context.Context, table, key string) (value []byte, version clock.Dot, err error) {
+	if err := validKey(key); err != nil {
+		return nil, version, err
+	}
+	t, err := e.readable(ctx, table)
+	if err != nil {
+		return nil, version, err
+	}
+	p := t.partition(key)
+	if v, isSole := p.sole(key); isSole && !v.Deleted && len(e.core.unexpired([]replica.Version{v})) > 0 {
+		return v.Value, v.Dot, nil
+	}
+	versions := t.visible(replica.Canonical(e.core.unexpired(p.versions(key))))
+	if len(versions) == 1 {
+		version = versions[0].Dot
+	}
+	if v := e.visibleView(ctx, t, key, versions); !v.absent {
+		return v.value, version, nil
+	}
+	return nil, clock.Dot{}, ErrNotFound
+}
+
+// GetMany reads several keys, there or not; see kv.Scanner.
+func (e *Engine) GetMany(ctx context.Context, table string, keys []string) ([]Entry, error) {
+	if len(keys) > MaxBatch {
+		return nil, &backend.BatchTooLargeError{Size: len(keys), Limit: MaxBatch, Unit: "keys"}
+	}
+	t, err := e.readable(ctx, table)
+	if err != nil {
+		return nil, err
+	}
+	entries := make([]Entry, len(keys))
+	for i, key := range keys {
+		if err := validKey(key); err != nil {
+			return nil, err
+		}
+		entries[i] = e.read(ctx, t, key)
+	}
+	return entries, nil
+}
+
+// readable returns a table once the node serves.
+func (e *Engine) readable(ctx context.Context, name string) (*table, error) {
+	if err := e.AwaitReady(ctx); err != nil {
+		return nil, err
+	}
+	return e.core.store.table(name)
+}
+
+func (e *Engine) read(ctx context.Context, t *table, key string) Entry {
+	versions, seen := t.partition(key).readDots(key, make([]clock.Dot, 0, usualActors))
+	versions = e.core.unexpired(versions)
+	entry := e.entry(ctx, t, key, canonical(versions))
+	entry.Context = e.core.tokenOf(t, key, seen, versions)
+	return entry
+}
+
+// entry shows versions, given in canonical order, as a reader sees them. It may change them.
+func (e *Engine) entry(ctx context.Context, t *table, key string, versions []replica.Version) Entry {
+	versions = t.visible(versions)
+	v := e.visibleView(ctx, t, key, versions)
+	out := Entry{Key: key, Value: v.value, Deleted: v.absent, State: v.state, Siblings: publicVersions(versions), Reason: v.reason}
+	e.core.showExpiry(&out, t, versions)
+	if len(versions) > 1 {
+		out.Conflict = conflictID(t.name, t.epoch, key, siblingsHash(versions))
+		out.Base, out.New = e.core.store.originOf(versions).public()
+	}
+	return out
+}
+
+// visibleView is what a reader sees of versions that the table shows.
+func (e *Engine) visibleView(ctx context.Context, t *table, key string, versions []replica.Version) view {
+	if len(versions) == 1 {
+		return view{state: Single, value: versions[0].Value}
+	}
+	return e.core.viewOfSiblings(ctx, t, key, versions)
+}
+
+// canonical is replica.Canonical without the copy of a single version, which entry never changes.
+func canonical(versions []replica.Version) []replica.Version {
+	if len(versions) < 2 {
+		return versions
+	}
+	return replica.Canonical(versions)
+}
+
+// isAbsent says whether readers see nothing at the key.
+func isAbsent(e Entry) bool { return !e.Exists() }
+
+var _ kv.Scanner = (*Engine)(nil)
+
+// Match yields the entries that a pattern selects: in key order within a table of type ordered_set,
+// in no order otherwise. It sees each key that is there during the whole call; writes meanwhile may
+// be seen or not. ErrBadPattern, ErrNoTable and ErrNotReady come as the only element.
+func (e *Engine) Match(ctx context.Context, table string, p Pattern) iter.Seq2[Entry, error] {
+	return e.Scan(ctx, table, kv.Query{Pattern: p, AnyOrder: true})
+}
+
+// Scan is Match for a query; see [kv.Scanner].
+func (e *Engine) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[Entry, error] {
+	return func(yield func(Entry, error) bool) {
+		if err := e.scan(ctx, table, q, func(found Entry) bool { return yield(found, nil) }); err != nil {
+			yield(Entry{}, err)
+		}
+	}
+}
+
+// Count says how many entries a query selects; see [kv.Scanner].
+func (e *Engine) Count(ctx context.Context, table string, q kv.Query) (n int, err error) {
+	if q.After != "" {
+		return 0, backend.ErrCountOfPage
+	}
+	q.KeysOnly, q.AnyOrder, q.Reverse = true, true, false
+	err = e.scan(ctx, table, q, func(Entry) bool {
+		n++
+		return true
+	})
+	return n, err
+}
+
+// DeleteMatching deletes the keys that a pattern selects; see [kv.Scanner].
+func (e *Engine) DeleteMatching(ctx context.Context, table string, p Pattern, opts ...WriteOption) (n int, err error) {
+	switch o := GatherOptions(opts...); {
+	case p.Key == "" && p.JSONKey == "":
+		return 0, fmt.Errorf("%w: it is empty; '*' deletes all keys", ErrBadPattern)
+	case p.Value != "":
+		return 0, fmt.Errorf("%w: a value may change before its key is deleted; select by keys alone", ErrBadPattern)
+	case o.Context != "" || o.Unchanged || o.Exists != nil:
+		return 0, fmt.Errorf("%w (contexts and conditions are for writes of one key)", ErrBadContext)
+	}
+	p.Deleted = false
+	for q := (kv.Query{Pattern: p, AnyOrder: true, KeysOnly: true, Limit: MaxBatch}); ; {
+		var keys []string
+		q.After, err = backend.EachOfPage(ctx, e, table, q, func(found Entry) error {
+			keys = append(keys, found.Key)
+			return nil
+		})
+		if err != nil || len(keys) == 0 {
+			return n, err
+		}
+		if _, err := e.Delete(ctx, table, keys, opts...); err != nil {
+			return n, fmt.Errorf("after %d keys: %w", n, err)
+		}
+		if n += len(keys); q.After == "" {
+			return n, nil
+		}
+	}
+}
+
+func (e *Engine) scan(ctx context.Context, table string, q kv.Query, yield func(Entry) bool) error {
+	s, err := backend.Select(table, q)
+	if err != nil {
+		return err
+	}
+	t, err := e.readable(ctx, table)
+	if err != nil {
+		return err
+	}
+	for key := range t.keys(s) {
+		if err := ctx.Err(); err != nil {
+			return fmt.Errorf("read entries: %w", err)
+		}
+		entry, isSelected := e.pick(ctx, t, &s, key, q.KeysOnly)
+		if !isSelected {
+			continue
+		}
+		if s.Limit--; !yield(entry) || s.Limit == 0 {
+			break
+		}
+	}
+	return nil
+}
+
+// pick reads a key if it is selected. Most keys have one version, which tells that cheaply.
+func (e *Engine) pick(ctx context.Context, t *table, m *backend.Selection, key string, keyOnly bool) (Entry, bool) {
+	if !m.Range.Has(key) || !m.MatchKey(key) {
+		return Entry{}, false
+	}
+	switch versions := e.core.unexpired(t.partition(key).versions(key)); {
+	case replica.IsAbsent(versions), len(versions) == 1 && !m.MatchValue(versions[0].Value):
+		return Entry{}, false
+	case len(versions) == 1 && keyOnly:
+		return Entry{Key: key}, true
+	}
+	entry := e.read(ctx, t, key)
+	isSelected := (entry.Exists() || m.Deleted() && len(entry.Siblings) > 0) && m.MatchValue(entry.Value)
+	if keyOnly {
+		entry = Entry{Key: key, Deleted: entry.Deleted}
+	}
+	return entry, isSelected
+}

@@ -1,0 +1,447 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
+)
+
+// CreateTable creates a table in the whole cluster, or finds it there with the same options: creating is idempotent. When the table exists with other
+// options the error is ErrTableExists and nothing changes. Both sides of a split may create a table; when they meet, the options that were given
+// first hold, and TableInfo names the others.
+func (e *Engine) CreateTable(ctx context.Context, name string, o TableOptions) (TableInfo, error) {
+	if !validName(name) {
+		return TableInfo{}, ErrBadTableName
+	}
+	asked := o.Handler
+	o, err := normalise(o, name)
+	if err != nil {
+		return TableInfo{}, err
+	}
+	if err := e.AwaitReady(ctx); err != nil {
+		return TableInfo{}, err
+	}
+	if err := e.installBuiltin(ctx, asked); err != nil {
+		return TableInfo{}, err
+	}
+	there, _ := e.core.store.tableFact(name)
+	err = e.writeRecord(ctx, func() (clock.Dot, []Event, error) {
+		return e.core.createRecord(name, func(held []replica.Version) ([]byte, error) { return e.core.creationAsked(held, there, o) })
+	})
+	if err != nil && !errors.Is(err, errUnchanged) {
+		return TableInfo{}, err
+	}
+	if t, err := e.core.store.table(name); err == nil {
+		if err := e.upgradeBuiltin(ctx, t); err != nil {
+			return TableInfo{}, err
+		}
+	}
+	return e.Table(ctx, name)
+}
+
+// creationAsked is the record of a table that somebody wants with these options. What is there may have been altered since it was created.
+func (en *env) creationAsked(held []replica.Version, there catalogue.TableFact, o TableOptions) ([]byte, error) {
+	fact, known := catalogue.TableOf(en.codec.Codec, held)
+	if there.Live && there.Epoch == fact.Epoch {
+		fact.Options = there.Options
+	}
+	if !known || !fact.Live {
+		o, err := en.creatable(o, "create the table with --storage memory")
+		if err != nil {
+			return nil, err
+		}
+		return en.creation(held, o)
+	}
+	if same := matchedTo(o, fact.Options); fact.Options != same {
+		return nil, fmt.Errorf("%w: it has %s", ErrTableExists, describeDifferences(fact.Options, same))
+	}
+	return nil, errUnchanged
+}
+
+// creatable are the options of a new table as its record has them, unless the cluster cannot have such a table; see stored.
+func (en *env) creatable(o TableOptions, instead string) (TableOptions, error) {
+	o, err := en.resolveStorage(o, instead)
+	if o = withoutDefaults(o); err == nil && (o.Order != "" || o.TTL != "") {
+		err = en.requireReleaseFour("a table with an order or a time to live")
+	}
+	return o, err
+}
+
+// creation is the record of a table that is created, where there is none.
+func (en *env) creation(held []replica.Version, o TableOptions) ([]byte, error) {
+	fact, known := catalogue.TableOf(en.codec.Codec, held)
+	if known && fact.Live {
+		return nil, errUnchanged
+	}
+	return en.codec.Encode(catalogue.Table{Epoch: max(fact.Epoch, 1), Live: true, Options: o}), nil
+}
+
+// DropTable removes a table with all its entries, at all nodes. A drop wins over writes that it has not seen, but
+// it leaves a table of the same name that was created elsewhere and is not known at this node yet.
+func (e *Engine) DropTable(ctx context.Context, name string) error {
+	if err := e.AwaitReady(ctx); err != nil {
+		return err
+	}
+	err := e.drop(ctx, name, func(held []replica.Version) ([]byte, error) {
+		fact, known := catalogue.TableOf(e.core.codec.Codec, held)
+		if !known || !fact.Live {
+			return nil, ErrNoTable
+		}
+		return e.core.codec.Encode(catalogue.Table{Epoch: fact.Epoch + 1, Options: fact.Options}), nil
+	})
+	if err == nil {
+		e.core.dropAltered(name)
+		e.core.dropHandlers(name)
+	}
+	return err
+}
+
+// dropHandlers deletes the handler and the shadow of a table that is gone, which would else apply to a table of the
+// same name and epoch that was created elsewhere. Records of a later table stay.
+func (en *env) dropHandlers(table string) {
+	var keys []string
+	en.store.mu.RLock()
+	facts := en.store.facts
+	if h, has := facts.Handlers[table]; has && h.Active.TableEpoch < facts.Tables[table].Epoch {
+		keys = append(keys, catalogue.KeyHandler+table)
+	}
+	if w, has := facts.Shadows[table]; has && w.TableEpoch < facts.Tables[table].Epoch {
+		keys = append(keys, catalogue.KeyShadow+table)
+	}
+	epoch := facts.Tables[table].Epoch
+	en.store.mu.RUnlock()
+	for _, key := range keys {
+		_, events, err := en.decideCatalogue(key, en.stamp(), func(held []replica.Version) ([]byte, error) {
+			_, hasHandler := catalogue.HandlersOf(en.codec.Codec, held, epoch)
+			if _, hasShadow := catalogue.ShadowOf(en.codec.Codec, held, epoch); hasHandler || hasShadow {
+				return nil, errUnchanged
+			}
+			return nil, nil
+		})
+		if !errors.Is(err, errUnchanged) {
+			en.reportWritten(events, err)
+		}
+	}
+}
+
+// drop writes the tombstone that decide returns, and waits until the connected members have it.
+func (e *Engine) drop(ctx context.Context, name string, decide decision) error {
+	return e.writeRecord(ctx, func() (clock.Dot, []Event, error) { return e.core.dropRecord(name, decide) })
+}
+
+// ClearTable deletes all entries that this node knows of; what it has not seen stays.
+func (e *Engine) ClearTable(ctx context.Context, name string) error {
+	t, err := e.readable(ctx, name)
+	if err != nil {
+		return err
+	}
+	for batch := range slices.Chunk(slices.Collect(t.sortedKeys(backend.Range{}, backend.Ascending)), MaxBatch) {
+		if _, err := e.Delete(ctx, name, batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Tables describes all tables, by name.
+func (e *Engine) Tables(ctx context.Context) ([]TableInfo, error) {
+	if err := e.AwaitReady(ctx); err != nil {
+		return nil, err
+	}
+	out := []TableInfo{}
+	for _, t := range e.core.store.servedTables() {
+		out = append(out, e.core.info(t))
+	}
+	return out, nil
+}
+
+// Table describes one table.
+func (e *Engine) Table(ctx context.Context, name string) (TableInfo, error) {
+	t, err := e.readable(ctx, name)
+	if err != nil {
+		return TableInfo{}, err
+	}
+	return e.core.info(t), nil
+}
+
+func (en *env) info(t *table) TableInfo {
+	s, now := en.store, en.time()
+	s.mu.RLock()
+	out := TableInfo{Name: t.name, Epoch: t.epoch, Options: t.options, RejectedOptions: slices.Clone(s.facts.Tables[t.name].Rejected)}
+	if r, ok := s.facts.Handler(t.name, t.epoch, t.options.Handler); ok {
+		active := s.facts.Public(r)
+		out.Active = &active
+	}
+	if r, ok := s.facts.Shadow(t.name, t.epoch); ok {
+		shadow := s.facts.Public(r)
+		out.Shadow = &shadow
+	}
+	for _, r := range s.facts.Earlier(t.name, t.epoch) {
+		out.Earlier = append(out.Earlier, s.facts.Public(r))
+	}
+	s.mu.RUnlock()
+	for _, p := range t.parts {
+		p.view(func(r *replica.Replica) {
+			out.Keys += r.Len() - r.NumEnded(now)
+			out.Bytes += r.Bytes()
+			out.Conflicts += t.numConflicts(r)
+			out.Unstable += r.NumUnstable()
+		})
+	}
+	return out
+}
+
+// describeDifferences lists the options that differ from others: what these say, and what the others say.
+func describeDifferences(o, others TableOptions) string {
+	var out []string
+	theirs := strings.Fields(others.String())
+	for i, ours := range strings.Fields(o.String()) {
+		if _, other, _ := strings.Cut(theirs[i], "="); ours != theirs[i] {
+			out = append(out, ours+", not "+other)
+		}
+	}
+	return strings.Join(out, "; ")
+}
+
+// AlterTable gives a table other options in the whole cluster; zero fields of o stay as they are. A
+// table cannot become another type, nor change whether it is replicated. When both sides of a split
+// alter a table all changes hold, and of one option the later one. A table in memory has no sync.
+// A handler that replaces another one has to be installed or built in: ErrNoPlugin.
+//
+// With storage OnDisk it returns once every connected member with a disc has the table there, which
+// takes as long as writing it does. Meanwhile the table serves as one in memory, and its options say
+// so. After ErrNotAcknowledged the change goes on, and the same call waits for it again.
+func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (TableInfo, error) {
+	t, err := e.readable(ctx, name)
+	if err != nil {
+		return TableInfo{}, err
+	}
+	wanted, err := altered(t.options, o, name)
+	if err != nil {
+		return TableInfo{}, err
+	}
+	if err := e.core.checkDisksForAlter(t, o.Storage); err != nil {
+		return TableInfo{}, err
+	}
+	changes := catalogue.Differences(t.options, wanted)
+	awaitsDisk := o.Storage == OnDisk && (t.needsStorageChange(OnDisk) || t.storageChange.Stamp != 0)
+	if len(changes) == 0 && !t.needsStorageChange(o.Storage) && !awaitsDisk && !e.core.store.hasOtherHandler(t, o.Handler) {
+		return e.Table(ctx, name)
+	}
+	if err := e.prepareAltered(ctx, t, o); err != nil {
+		return TableInfo{}, err
+	}
+	if err = e.writeAltered(ctx, t, changes, o.Storage); err == nil && awaitsDisk {
+		err = e.awaitOnDisk(ctx, t)
+	}
+	if err == nil && o.Handler != "" {
+		err = e.upgradeBuiltin(ctx, e.core.store.current(t))
+	}
+	if err != nil {
+		return TableInfo{}, err
+	}
+	return e.Table(ctx, name)
+}
+
+// prepareAltered refuses options that the cluster cannot have, and brings in the handler that they name, or puts it in force.
+func (e *Engine) prepareAltered(ctx context.Context, t *table, o TableOptions) error {
+	if err := e.core.requireReleaseFour("options that change"); err != nil {
+		return err
+	}
+	if o.Local = t.options.Local; o.Storage == OnDisk {
+		if _, err := e.core.resolveStorage(o, "leave the table as it is"); err != nil {
+			return err
+		}
+	}
+	if !e.core.store.hasOtherHandler(t, o.Handler) {
+		return e.installBuiltin(ctx, o.Handler)
+	}
+	if _, err := e.Activate(ctx, t.name, o.Handler); err != nil {
+		return fmt.Errorf("replace the handler by %s ('kvnode plugin disable' lets none judge): %w", o.Handler, err)
+	}
+	return nil
+}
+
+// hasOtherHandler says whether a handler is wanted, and another one is in force or this one disabled.
+// The option alone would not replace one that was activated.
+func (s *store) hasOtherHandler(t *table, wanted string) bool {
+	rec, ok := s.handler(t)
+	return wanted != "" && ok && (rec.Plugin != wanted || rec.Disabled)
+}
+
+// altered are the options of a table once those are changed that o names.
+func altered(is, o TableOptions, name string) (TableOptions, error) {
+	is.Storage = cmp.Or(o.Storage, is.Storage, InMemory)
+	switch {
+	case o.Type != "" && o.Type != is.Type:
+		return is, fmt.Errorf("%w: type %q: it stays what it was created with, %s: create another table, and copy the entries there", ErrBadOption, o.Type, is.Type)
+	case o.Local && !is.Local:
+		return is, fmt.Errorf("%w: a table that is replicated stays so: create another one", ErrBadOption)
+	case is.Storage == InMemory:
+		is.Sync = ""
+	}
+	is.Ack, is.Unresolved, is.Deletes = cmp.Or(o.Ack, is.Ack), cmp.Or(o.Unresolved, is.Unresolved), cmp.Or(o.Deletes, is.Deletes)
+	is.Handler, is.Sync = cmp.Or(o.Handler, is.Handler), cmp.Or(o.Sync, is.Sync)
+	is.Order, is.TTL = cmp.Or(o.Order, is.Order), cmp.Or(o.TTL, is.TTL)
+	wanted, err := normalise(is, name)
+	return withoutDefaults(wanted), err
+}
+
+// writeAltered writes a record for each option that changes, and waits until the connected members have them.
+func (e *Engine) writeAltered(ctx context.Context, t *table, changes map[string]string, to Storage) error {
+	var dots []waitDot
+	for _, option := range slices.Sorted(maps.Keys(changes)) {
+		rec := e.core.codec.Encode(catalogue.Altered{Epoch: t.epoch, Value: changes[option]})
+		dot, events, err := e.core.putCatalogue(catalogue.KeyOfAltered(t.name, option), rec, e.core.stamp())
+		if err != nil {
+			return fmt.Errorf("alter %s: %w", option, err)
+		}
+		e.core.report(events...)
+		dots = append(dots, waitDot{p: e.core.store.catalogue, dot: dot})
+	}
+	if t.needsStorageChange(to) {
+		dot, events, err := e.core.beginStorageChange(t, to)
+		if err != nil {
+			return fmt.Errorf("alter storage: %w", err)
+		}
+		e.core.report(events...)
+		dots = append(dots, waitDot{p: e.core.store.catalogue, dot: dot})
+	}
+	return e.awaitRecord(ctx, dots...)
+}
+
+// dropAltered deletes what is known of the options of a table that is gone. Records of a later table of that name stay.
+func (en *env) dropAltered(table string) {
+	en.store.mu.RLock()
+	keys := en.store.facts.AlteredKeys(table)
+	epoch := en.store.facts.Tables[table].Epoch
+	en.store.mu.RUnlock()
+	for _, key := range keys {
+		_, events, err := en.decideCatalogue(key, en.stamp(), func(held []replica.Version) ([]byte, error) {
+			if catalogue.AlteredEpoch(en.codec.Codec, held) >= epoch {
+				return nil, errUnchanged
+			}
+			return nil, nil
+		})
+		if !errors.Is(err, errUnchanged) {
+			en.reportWritten(events, err)
+		}
+	}
+}
+
+const maxNameBytes = 128
+
+// validName accepts 1 to 128 letters, digits, '-', '_' or '.', starting with a letter or digit.
+func validName(s string) bool {
+	if s == "" || len(s) > maxNameBytes || !alphanumeric(s[0]) {
+		return false
+	}
+	for i := range len(s) {
+		if !alphanumeric(s[i]) && s[i] != '-' && s[i] != '_' && s[i] != '.' {
+			return false
+		}
+	}
+	return true
+}
+
+func alphanumeric(c byte) bool {
+	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
+}
+
+func validKey(key string) error {
+	if key == "" || len(key) > MaxKeyBytes {
+		return fmt.Errorf("%w, this one has %d", ErrBadKey, len(key))
+	}
+	return nil
+}
+
+// normalise fills the defaults of a table's options and refuses unknown ones with ErrBadOption.
+func normalise(o TableOptions, name string) (TableOptions, error) {
+	if o.Consistency != "" && o.Consistency != kv.Eventual {
+		return o, fmt.Errorf("%w: consistency %.40q: an engine has only tables that are %s", ErrBadOption, o.Consistency, kv.Eventual)
+	}
+	o.Consistency = ""
+	o.Type = orDefault(o.Type, Set)
+	o.Ack = orDefault(o.Ack, AckAll)
+	o.Unresolved = orDefault(o.Unresolved, Keep)
+	o.Deletes = orDefault(o.Deletes, HiddenDeletes)
+	o.Handler = orDefault(o.Handler, name)
+	switch {
+	case !slices.Contains([]TableType{Set, OrderedSet}, o.Type):
+		return o, fmt.Errorf("%w: type %q: use %s or %s", ErrBadOption, o.Type, Set, OrderedSet)
+	case !validAck(o.Ack):
+		return o, errBadAck(o.Ack)
+	case !slices.Contains([]Policy{Keep, LWW, RestartNode}, o.Unresolved):
+		return o, fmt.Errorf("%w: unresolved %q: use %s, %s or %s", ErrBadOption, o.Unresolved, Keep, LWW, RestartNode)
+	case !slices.Contains([]Deletes{HiddenDeletes, VisibleDeletes}, o.Deletes):
+		return o, fmt.Errorf("%w: deletes %q: use %s or %s", ErrBadOption, o.Deletes, HiddenDeletes, VisibleDeletes)
+	case !validStorage(o.Storage):
+		return o, errBadStorage(o.Storage)
+	case o.Sync != "" && o.Sync != SyncAlways && o.Sync.Patience() == 0:
+		return o, fmt.Errorf("%w: sync %q: use %s, %s or a time such as 100ms", ErrBadOption, o.Sync, SyncAlways, SyncNever)
+	case exceedsMaxSync(o.Sync):
+		return o, fmt.Errorf("%w: sync %q: changes wait for %v at most: use that or a shorter time, or %s", ErrBadOption, o.Sync, kv.MaxSync, SyncNever)
+	case o.Sync != "" && o.Storage == InMemory:
+		return o, fmt.Errorf("%w: sync %q: a table in memory has no disc", ErrBadOption, o.Sync)
+	case !validName(o.Handler):
+		return o, fmt.Errorf("%w: handler %q: %w", ErrBadOption, o.Handler, ErrBadPluginName)
+	case !slices.Contains([]kv.Order{"", kv.AnyOrder, kv.HomeOrder}, o.Order):
+		return o, fmt.Errorf("%w: order %.40q: use %s or %s", ErrBadOption, o.Order, kv.AnyOrder, kv.HomeOrder)
+	case o.Order == kv.HomeOrder && o.Local:
+		return o, fmt.Errorf("%w: order %q: the keys of a local table are at home where they are written", ErrBadOption, o.Order)
+	}
+	ttl, err := o.TTL.Duration()
+	if err != nil {
+		return o, fmt.Errorf("%w: %w", ErrBadOption, err)
+	}
+	if o.TTL != "" {
+		o.TTL = kv.TTLOf(ttl)
+	}
+	return o, nil
+}
+
+// withoutDefaults leaves out the defaults of options that the first release lacks, as the catalogue has them.
+func withoutDefaults(o TableOptions) TableOptions {
+	o.Sync, o.Order, o.TTL = unless(o.Sync, SyncAlways), unless(o.Order, kv.AnyOrder), unless(o.TTL, kv.NoTTL)
+	return o
+}
+
+func unless[T ~string](v, usual T) T {
+	if v == usual {
+		return ""
+	}
+	return v
+}
+
+func validAck(a AckLevel) bool {
+	return slices.Contains(kv.AckLevels(), a)
+}
+
+func errBadAck(a AckLevel) error {
+	return fmt.Errorf("%w: ack %q: use %s, %s, %s or %s", ErrBadOption, a, AckLocal, AckOne, AckQuorum, AckAll)
+}
+
+// exceedsMaxSync says whether a time is beyond what changes wait at most.
+func exceedsMaxSync(s Sync) bool {
+	d, err := time.ParseDuration(string(s))
+	return err == nil && d > kv.MaxSync
+}
+
+func validStorage(s Storage) bool {
+	return slices.Contains([]Storage{"", InMemory, OnDisk}, s)
+}
+
+func errBadStorage(s Storage) error {
+	return fmt.Errorf("%w: storage %.40q: use %s or %s", ErrBadOption, s, InMemory, OnDisk)
+}

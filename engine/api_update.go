@@ -1,0 +1,290 @@
+package engine
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
+	"github.com/kvnode/kvnode/kv/counter"
+)
+
+var _ kv.Updater = (*Engine)(nil)
+
+// errUnavailable is about siblings whose handler has yet to see them: an update would drop all but one.
+var errUnavailable error = &rewordedError{"the key has versions that its handler cannot judge just now: nothing was written, try again", []error{ErrNotReady}}
+
+// unavailablePause is how long an update waits before it looks at these again, for AckTimeout in all.
+const unavailablePause = 100 * time.Millisecond
+
+// Update replaces the value of a key by what fn makes of it. While the members see each other no
+// other update, count or conditional write of the key comes between, wherever it is sent. Those
+// wait while fn runs, for a second at most; fn runs in the caller's goroutine, and again if the key
+// has changed all the same. The key ends when it would have, unless WithTTL says otherwise.
+//
+// The errors are those of fn and of Put. After ErrNotAcknowledged the value may have been written.
+func (e *Engine) Update(ctx context.Context, table, key string, fn kv.UpdateFunc, opts ...WriteOption) (Written, error) {
+	o := GatherOptions(opts...)
+	t, err := e.updatable(ctx, table, key, o, "an update")
+	if err != nil {
+		return Written{}, err
+	}
+	return e.update(ctx, t, key, operationFor(t, o), func(there Entry) (replica.Write, error) {
+		if there.State == Unavailable {
+			return replica.Write{}, errUnavailable
+		}
+		value, err := fn(there)
+		switch {
+		case errors.Is(err, kv.ErrDeleteKey):
+			return replica.Write{Delete: true}, nil
+		case err != nil:
+			return replica.Write{}, err
+		}
+		w, err := writeOf(KV{Key: key, Value: slices.Clone(value), Expires: there.Expires})
+		if o.TTL != nil || !there.Exists() {
+			w.Ends = e.core.expiryAfter(ttlOf(t, o))
+		}
+		return w, err
+	})
+}
+
+// UpdateAll is Update for each key that this node has of a table and that is still there at its
+// turn, one after the other. It is no transaction: what was updated before an error stays. It
+// returns for how many keys fn has given a value or a delete.
+func (e *Engine) UpdateAll(ctx context.Context, table string, fn kv.UpdateFunc, opts ...WriteOption) (updated int, err error) {
+	t, err := e.readable(ctx, table)
+	if err != nil {
+		return 0, err
+	}
+	return backend.UpdateAll(t.allKeys(), fn, func(key string, fn kv.UpdateFunc) (Written, error) {
+		return e.Update(ctx, table, key, fn, opts...)
+	})
+}
+
+// updatable finds the table for a verb that needs the home of a key.
+func (e *Engine) updatable(ctx context.Context, name, key string, o WriteOptions, op string) (*table, error) {
+	if o.Context != "" || o.Exists != nil {
+		return nil, fmt.Errorf("%w: %s takes no context or condition", ErrBadContext, op)
+	}
+	t, err := e.writable(ctx, name, []replica.Write{{Key: key}}, o)
+	if err != nil {
+		return nil, err
+	}
+	return t, e.core.requireReleaseFour(op)
+}
+
+// revision makes the write of a key out of what is there; kv.ErrLeaveKey stands for none.
+type revision func(there Entry) (replica.Write, error)
+
+// update writes what revise makes of a key as its home has it.
+func (e *Engine) update(ctx context.Context, t *table, key string, op operation, revise revision) (Written, error) {
+	for waited := time.Duration(0); ctx.Err() == nil; {
+		out, again, err := e.tryUpdate(ctx, e.core.store.current(t), key, op, revise)
+		switch {
+		case errors.Is(err, kv.ErrLeaveKey):
+			return out, nil
+		case errors.Is(err, errUnavailable) && waited < e.core.cfg.AckTimeout:
+			waited += unavailablePause
+			select {
+			case <-time.After(unavailablePause):
+			case <-ctx.Done():
+			}
+		case !again:
+			return out, err
+		}
+	}
+	return Written{}, fmt.Errorf("update: %w", ctx.Err())
+}
+
+func (e *Engine) tryUpdate(ctx context.Context, t *table, key string, op operation, revise revision) (out Written, again bool, err error) {
+	now, isEnded := e.core.time(), false
+	if e.core.store.understands(releaseFour) {
+		turn := newForwardedCall(t, operation{Kind: opAcquireLease}, replica.Write{Key: key})
+		defer func() {
+			if !isEnded {
+				e.post(cancelCall{turn})
+			}
+		}()
+		if err := e.forward(ctx, turn); err != nil {
+			return out, false, err
+		}
+		if err := turn.lastAnswer.err; err != nil {
+			return out, errors.Is(err, errBusy), err
+		}
+		op.Lease, now = turn.lastRequest.number, turn.lastAnswer.time
+	}
+	versions, seen := t.state(key, now)
+	w, err := revise(e.entry(ctx, t, key, versions))
+	if err != nil {
+		return out, false, err
+	}
+	w.Key, w.If = key, seen
+	out, err = e.writeTo(ctx, t, []replica.Write{w}, op)
+	isEnded = err == nil
+	return out, errors.Is(err, ErrConflict), err
+}
+
+// writeIfExists writes a key if readers see a value there, or if they see none.
+func (e *Engine) writeIfExists(ctx context.Context, t *table, w replica.Write, op operation, wanted bool) (Written, error) {
+	return e.update(ctx, t, w.Key, op, func(there Entry) (replica.Write, error) {
+		switch {
+		case there.Exists() == wanted:
+			return w, nil
+		case wanted:
+			return w, fmt.Errorf("%w: the key does not exist", ErrConflict)
+		}
+		return w, fmt.Errorf("%w: the key exists", ErrConflict)
+	})
+}
+
+// counterHandler is the built-in handler whose tables hold the lines of package counter.
+const counterHandler = "counter"
+
+// errHasSiblings is a home's answer where it takes a handler to say which number stands at a key.
+var errHasSiblings = errors.New("the key has siblings")
+
+// Incr adds to the number at a key, at its home, and returns the sum; see [kv.Updater]. In a table
+// whose handler is the built-in counter the value is the lines of package counter, and what both
+// sides of a split have counted adds up. In others it is the decimal number.
+func (e *Engine) Incr(ctx context.Context, table, key string, by int64, opts ...WriteOption) (kv.Counted, error) {
+	o := GatherOptions(opts...)
+	t, err := e.updatable(ctx, table, key, o, "counting")
+	if err != nil {
+		return kv.Counted{}, err
+	}
+	op := operationFor(t, o).withTTL(ttlOf(t, o))
+	op.Kind, op.By, op.SetsExpiry = opIncr, by, o.TTL != nil
+	r := newForwardedCall(t, op, replica.Write{Key: key})
+	if err := e.forward(ctx, r); err != nil {
+		return kv.Counted{}, err
+	}
+	if errors.Is(r.lastAnswer.err, errHasSiblings) {
+		return e.incrResolved(ctx, t, key, op)
+	}
+	written, err := e.outcome(ctx, t, r)
+	return kv.Counted{Written: written, Number: r.lastAnswer.count}, err
+}
+
+// incrResolved counts on from what the handler, or the policy, makes of siblings.
+func (e *Engine) incrResolved(ctx context.Context, t *table, key string, op operation) (out kv.Counted, err error) {
+	out.Written, err = e.update(ctx, t, key, operation{Level: op.Level}, func(there Entry) (next replica.Write, err error) {
+		if there.State == Unavailable {
+			return next, errUnavailable
+		}
+		if !isDecided(there) {
+			return next, fmt.Errorf("key %.64q: %w: it has %d versions that nobody has merged: put the right number, or give the table a handler such as max",
+				key, ErrConflict, len(there.Siblings))
+		}
+		next = replica.Write{Ends: op.expiryAfterIncr(e.core.expiryAfter(cmp.Or(op.TTL, kv.Forever)), instantAt(there.Expires), there.Exists())}
+		if !there.Exists() {
+			there.Value = []byte("0")
+		}
+		if next.Value, out.Number, err = addDecimal(there.Value, op.By); err == nil && op.By == 0 {
+			return next, kv.ErrLeaveKey
+		}
+		return next, notNumber(key, err)
+	})
+	return out, err
+}
+
+// isDecided says whether the value of an entry stands for all its siblings.
+func isDecided(e Entry) bool { return e.State == Single || e.State == Resolved }
+
+// isCounter says whether a table has that handler, or will as soon as its record has arrived. One that
+// is just called so has not asked for it.
+func (s *store) isCounter(t *table) bool {
+	if rec, ok := s.handler(t); ok {
+		return rec.Plugin == counterHandler
+	}
+	return t.options.Handler == counterHandler && t.name != counterHandler
+}
+
+// countLocked makes the write of a request that of the sum, and returns that.
+func (en *env) countLocked(t *table, r *request, isCounter bool, now replica.Instant) (sum int64, err error) {
+	w := &r.ws[0]
+	rep := t.partition(w.Key).rep
+	versions := collapse(t.visible(replica.Canonical(replica.Unexpired(rep.Get(w.Key), now))))
+	w.Ends = r.expiryAfterIncr(w.Ends, replica.ExpiryOf(versions), len(versions) > 0)
+	switch {
+	case isCounter:
+		w.Value, sum, err = en.addLine(rep, versions, r.By)
+	case len(versions) > 1:
+		return 0, errHasSiblings
+	case len(versions) == 0:
+		w.Value, sum, err = addDecimal([]byte("0"), r.By)
+	default:
+		w.Value, sum, err = addDecimal(versions[0].Value, r.By)
+	}
+	return sum, notNumber(w.Key, err)
+}
+
+// expiryAfterIncr is when a key ends on which somebody counts: counting prolongs nothing.
+func (op operation) expiryAfterIncr(given, there replica.Instant, exists bool) replica.Instant {
+	if !exists || op.SetsExpiry && there.IsNever() {
+		return given
+	}
+	return there
+}
+
+func addDecimal(value []byte, by int64) (next []byte, sum int64, err error) {
+	n, ok := counter.Plain(value)
+	switch sum = n + by; {
+	case !ok && bytes.HasPrefix(value, []byte("@")):
+		return nil, 0, fmt.Errorf("%.32q may be the lines of a counter, and the table's handler is not %s", value, counterHandler)
+	case !ok:
+		return nil, 0, fmt.Errorf("%.32q is no whole number of 64 bits", value)
+	case sum < n != (by < 0):
+		return nil, 0, fmt.Errorf("%d and %d: %w", n, by, counter.ErrRange)
+	}
+	return strconv.AppendInt(nil, sum, 10), sum, nil
+}
+
+// maxCounterBytes bounds the lines that the step reads, under the lock of their partition.
+const maxCounterBytes = 256 << 10
+
+// addLine merges the versions of a counter, and counts on the line of this incarnation.
+func (en *env) addLine(rep *replica.Replica, versions []replica.Version, by int64) (next []byte, sum int64, err error) {
+	var all []counter.Counter
+	room := maxCounterBytes
+	for _, v := range versions {
+		if room -= len(v.Value); room < 0 {
+			return nil, 0, fmt.Errorf("its lines have more than %d KiB", maxCounterBytes>>10)
+		}
+		c, err := counter.Parse(v.Value, uint64(v.Stamp))
+		if err != nil {
+			return nil, 0, err
+		}
+		all = append(all, c)
+	}
+	c := counter.Merge(all)
+	if err := c.Add(en.cfg.Actor.Origin(), uint64(en.stamp()), by); err != nil {
+		return nil, 0, err
+	}
+	c.Fold(func(origin uint64) bool { return en.hasCounted(rep, origin) })
+	sum, err = c.Number()
+	return c.Bytes(), sum, err
+}
+
+// hasCounted says whether an incarnation is over, and all that it has counted is in a replica.
+func (en *env) hasCounted(rep *replica.Replica, origin uint64) bool {
+	v := en.published.Load()
+	return origin != en.cfg.Actor.Origin() &&
+		!slices.ContainsFunc(v.known, func(m catalogue.Member) bool { return m.Actor.Origin() == origin }) &&
+		!slices.ContainsFunc(rep.Actors(), func(a clock.Actor) bool { return a.Origin() == origin && !rep.IsClosed(a) })
+}
+
+func notNumber(key string, why error) error {
+	if why == nil {
+		return nil
+	}
+	return fmt.Errorf("key %.64q: %w: %w", key, kv.ErrNotNumber, why)
+}

@@ -1,0 +1,310 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/record"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
+)
+
+// The engine keeps no consistent tables. It carries copies of their names to all members, also to those
+// that no voter reaches, and whoever puts the two kinds together goes by these.
+
+// Invite asks all members to get ready for consistent tables, for good, and waits until the connected ones
+// have heard it. It fails with kv.ErrOldMembers while one of them knows no such tables, and else with what
+// precheck says.
+func (e *Engine) Invite(ctx context.Context, precheck func() error) error {
+	if err := e.AwaitReady(ctx); err != nil {
+		return err
+	}
+	if !e.core.store.understands(releaseSix) {
+		return fmt.Errorf("consistent tables: %w (%s)", kv.ErrOldMembers, e.core.published.Load().membersBelow(releaseSix))
+	}
+	if err := precheck(); err != nil {
+		return err
+	}
+	return e.NoteCensus(ctx, backend.TableDirectory{})
+}
+
+// Invited is closed once this node knows of an invitation, or of any census.
+func (e *Engine) Invited() <-chan struct{} { return e.core.store.invited }
+
+// Censuses returns the latest that is known of each group. One that was recovered since has no names.
+func (e *Engine) Censuses() (all []backend.TableDirectory) {
+	s := e.core.store
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, key := range slices.Sorted(maps.Keys(s.facts.Censuses)) {
+		if c := s.facts.InForce(s.facts.Censuses[key]); c.Origin != 0 {
+			group := backend.Group{Origin: c.Origin, Generation: c.Generation}
+			all = append(all, backend.TableDirectory{Group: group, Version: c.Version, Voters: c.Voters, Names: slices.Clone(c.Names)})
+		}
+	}
+	return all
+}
+
+// NoteCensus writes a census down, unless it is outdated or says nothing new, and waits until the
+// connected members have it.
+func (e *Engine) NoteCensus(ctx context.Context, c backend.TableDirectory) error {
+	next := catalogue.TableDirectory{Origin: c.Origin, Generation: c.Generation, Version: c.Version, Voters: c.Voters, Names: c.Names}
+	return e.decideWhenReady(ctx, next.Key(), func(held []replica.Version) ([]byte, error) {
+		isNews := len(held) != 1 // siblings are joined
+		for _, v := range held {
+			old, err := record.Decode[catalogue.TableDirectory](e.core.codec.Codec, v.Value)
+			if err != nil || old.Version > next.Version {
+				return nil, errUnchanged
+			}
+			isNews = isNews || old.Voters != next.Voters || !slices.Equal(old.Names, next.Names)
+		}
+		if !isNews {
+			return nil, errUnchanged
+		}
+		return e.core.codec.Encode(next), nil
+	})
+}
+
+// DropCensus removes the census of a group of which no member has a copy any more.
+func (e *Engine) DropCensus(ctx context.Context, g backend.Group) error {
+	key := catalogue.TableDirectory{Origin: g.Origin, Generation: g.Generation}.Key()
+	return e.decideWhenReady(ctx, key, func([]replica.Version) ([]byte, error) { return nil, nil })
+}
+
+// Whose says whether the engine serves a table of this name, and whether a census has the name. It never
+// waits, so a node that is not ready may know neither.
+func (e *Engine) Whose(name string) (isOwn, isTaken bool) {
+	s := e.core.store
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	t, isOpen := s.tables[name]
+	return isOpen && !s.isRenamedLocked(t), s.facts.Taken[name]
+}
+
+// inviteLocked tells who waits for the first census.
+func (s *store) inviteLocked() {
+	select {
+	case <-s.invited:
+	default:
+		if len(s.facts.Censuses) > 0 {
+			close(s.invited)
+		}
+	}
+}
+
+// A table that a split has made under the name of a consistent one is displaced: its keys are moved to
+// a successor, NAME.NODE. The table itself stays, hidden, for a drop would win over what members that
+// are away have been given. What they bring later is moved too.
+
+// Contested returns the tables whose names a census has too. There are none while a member of an
+// earlier release would go on serving them.
+func (e *Engine) Contested() (names []string) {
+	s := e.core.store
+	if !s.understands(releaseSix) {
+		return nil
+	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for name := range s.facts.Taken {
+		if t, isOpen := s.tables[name]; isOpen && !s.isRenamedLocked(t) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Displace lets a contested table go on under another name, if isBuiltinName confirms that the consistent one
+// is there. A census alone may be late.
+func (e *Engine) Displace(ctx context.Context, name string, isTaken func() bool) error {
+	t, err := e.readable(ctx, name)
+	if err != nil || !isTaken() {
+		return err
+	}
+	if err := e.catchUp(ctx, e.core.cfg.AckTimeout); err != nil { // its drop may be on the way
+		return err
+	}
+	if isOwn, _ := e.Whose(name); !isOwn {
+		return nil
+	}
+	d := catalogue.Renamed{Epoch: t.epoch, To: e.core.successorOf(t)}
+	return e.decide(ctx, catalogue.KeyRenamed+name, func([]replica.Version) ([]byte, error) { return e.core.codec.Encode(d), nil })
+}
+
+// successorOf finds a free name, after the member that has created a table or else this one.
+func (c *Core) successorOf(t *table) string {
+	node, creations := c.cfg.Name, creationsIn(c.codec.Codec, c.store.catalogue.versions(catalogue.KeyTable+t.name))
+	for _, m := range slices.Backward(c.published.Load().known) {
+		if slices.ContainsFunc(creations, func(by creation) bool { return by.actor == m.Actor }) {
+			node = m.Name
+		}
+	}
+	c.store.mu.RLock()
+	defer c.store.mu.RUnlock()
+	node = "." + node[:min(len(node), maxNameBytes/2)]
+	for i, suffix := 2, node; ; i, suffix = i+1, node+"."+strconv.Itoa(i) {
+		name := t.name[:min(len(t.name), maxNameBytes-len(suffix))] + suffix
+		if _, isKnown := c.store.facts.Tables[name]; !isKnown && !c.store.facts.Taken[name] {
+			return name
+		}
+	}
+}
+
+// MoveDisplaced moves what displaced tables have to their successors. Every node has to call it now and
+// then. Replicated keys are moved by the first of the ready members.
+func (e *Engine) MoveDisplaced(ctx context.Context) (err error) {
+	v := e.core.published.Load()
+	isFirst := !slices.ContainsFunc(v.peers, func(p peerView) bool { return p.ready && p.name < v.self })
+	for _, t := range e.core.store.renamedTables() {
+		if v.ready && e.core.store.understands(releaseSix) && (isFirst || t.options.Local) {
+			err = errors.Join(err, e.move(ctx, t))
+		}
+	}
+	return err
+}
+
+// Vacate drops a displaced table after a last move, so that its name can be given to another. It fails
+// with ErrNoQuorum while a member is away that may still bring keys.
+func (e *Engine) Vacate(ctx context.Context, name string) error {
+	t, _ := e.core.store.table(name) // where there is none, none is in the way
+	if t == nil || !e.core.store.isRenamed(t) {
+		return nil
+	}
+	if err := e.drainRenamed(ctx, t); err != nil {
+		return err
+	}
+	err := e.drop(ctx, name, func(held []replica.Version) ([]byte, error) {
+		if fact, _ := catalogue.TableOf(e.core.codec.Codec, held); !fact.Live || fact.Epoch != t.epoch {
+			return nil, errUnchanged // somebody else was quicker, and may have made the next
+		}
+		return e.core.codec.Encode(catalogue.Table{Epoch: t.epoch + 1, Options: t.options}), nil
+	})
+	if errors.Is(err, errUnchanged) {
+		return nil
+	}
+	return err
+}
+
+// drainRenamed moves all that any member has of a table, once all know that they are to write no more.
+func (e *Engine) drainRenamed(ctx context.Context, t *table) error {
+	v := e.core.published.Load()
+	if away := v.disconnected(v.known); away != "" {
+		return fmt.Errorf("%w: an earlier table of this name was renamed, and members that are down may still bring keys for it: start %s", ErrNoQuorum, away)
+	}
+	if err := e.awaitRecord(ctx, e.core.store.recordDots(catalogue.KeyRenamed+t.name)...); err != nil {
+		return err
+	}
+	if err := e.catchUp(ctx, e.core.cfg.AckTimeout); err != nil {
+		return err
+	}
+	return e.move(ctx, t)
+}
+
+func (e *Engine) move(ctx context.Context, t *table) error {
+	e.moving.Lock()
+	defer e.moving.Unlock()
+	to := &restored{Table: e.core.archived(t)}
+	e.core.store.mu.RLock()
+	name, _ := e.core.store.facts.Successor(t.name, t.epoch)
+	_, wasMade := e.core.store.facts.Tables[name]
+	e.core.store.mu.RUnlock()
+	if wasMade && !slices.ContainsFunc(t.parts[:], (*partition).hasKeys) {
+		return nil
+	}
+	if to.Options.Handler == t.name {
+		to.Options.Handler = name
+	}
+	to.Name, to.count.Name = name, name
+	o := &restoration{Engine: e, current: to}
+	err := o.makeSuccessor(ctx)
+	for keys := range slices.Chunk(slices.Collect(t.allKeys()), backend.RestoreKeys) {
+		if err == nil {
+			err = o.moveKeys(ctx, t, keys)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("move table %s to %s: %w", t.name, name, err)
+	}
+	return nil
+}
+
+// makeSuccessor creates the table, and gives it the handler unless it has one.
+func (o *restoration) makeSuccessor(ctx context.Context) error {
+	if err := o.makeTable(ctx, o.current); err != nil {
+		return err
+	}
+	t, err := o.core.store.table(o.current.Name)
+	if err != nil {
+		return err
+	}
+	if _, hasHandler := o.core.store.handler(t); hasHandler || o.current.Handler == nil {
+		return nil
+	}
+	return o.writeHandler(ctx, o.current)
+}
+
+// moveKeys deletes exactly the versions that it has copied, once the connected members have the copies.
+func (o *restoration) moveKeys(ctx context.Context, from *table, keys []string) error {
+	deletes := make([]replica.Write, len(keys))
+	for i, key := range keys {
+		versions, seen := from.partition(key).read(key)
+		deletes[i] = replica.Write{Key: key, Delete: true, Context: seen}
+		if shown := from.visible(replica.Canonical(versions)); len(shown) > 0 {
+			if err := o.add(ctx, restoredWrite(*o.core.archivedEntry(key, shown))); err != nil {
+				return err
+			}
+		}
+	}
+	if err := o.flush(ctx); err != nil {
+		return err
+	}
+	_, err := o.applyBounded(ctx, from, deletes)
+	o.wakeLoop()
+	return err
+}
+
+func (s *store) isRenamed(t *table) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.isRenamedLocked(t)
+}
+
+func (s *store) isRenamedLocked(t *table) bool {
+	_, is := s.facts.Successor(t.name, t.epoch)
+	return is
+}
+
+// servedTables returns the open tables that are not displaced, by name.
+func (s *store) servedTables() []*table {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return slices.DeleteFunc(s.sortedTablesLocked(), s.isRenamedLocked)
+}
+
+func (s *store) renamedTables() (all []*table) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, t := range s.tables {
+		if s.isRenamedLocked(t) {
+			all = append(all, t)
+		}
+	}
+	return all
+}
+
+// hideLocked ends the watches of a table that is displaced: to them a move would look like deletes.
+func (s *store) hideLocked(name string) []Event {
+	t, isOpen := s.tables[name]
+	if !isOpen || !s.isRenamedLocked(t) {
+		return nil
+	}
+	t.log.Close()
+	to, _ := s.facts.Successor(t.name, t.epoch)
+	return []Event{{Kind: EventAlarm, Table: name, Err: fmt.Errorf("a consistent table has this name too: the one that is always writable goes on as %s", to)}}
+}

@@ -1,0 +1,140 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/replica"
+)
+
+// Job is one run of a handler: exactly this record on exactly these siblings.
+type Job struct {
+	t        *table
+	key      string
+	versions []replica.Version // canonical order
+	siblings string
+	handler  catalogue.Handler
+	record   string
+	isShadow bool
+
+	origin
+}
+
+func (j Job) id() tableKey { return tableKey{j.t.name, j.t.epoch, j.key} }
+
+// conflict is the job's name in the journal.
+func (j Job) conflict() string { return conflictID(j.t.name, j.t.epoch, j.key, j.siblings) }
+
+// Table names the job's table.
+func (j Job) Table() string { return j.t.name }
+
+// Key names the job's key.
+func (j Job) Key() string { return j.key }
+
+// String names table, key, siblings and handler record of a job: equal on every node.
+func (j Job) String() string {
+	return fmt.Sprintf("%s/%s conflict %s record %.8s", j.t.name, j.key, j.conflict(), j.record)
+}
+
+// cacheKey names what is judged, in the cache of views: what was judged without its base is judged again once that is known.
+func (j Job) cacheKey() string {
+	switch {
+	case j.isNew:
+		return j.siblings + " new"
+	case j.given() == nil:
+		return j.siblings + " without base"
+	}
+	return j.siblings
+}
+
+func (j Job) cached() (view, bool) { return j.t.views.get(j.key, j.cacheKey(), j.record) }
+
+func (j Job) cache(v view) { j.t.views.put(j.key, j.cacheKey(), j.record, v) }
+
+// awaitsBase says whether the base is not here, and may be somewhere else.
+func (j Job) awaitsBase() bool {
+	return j.base != nil && j.base.Lacks && !j.t.views.isWaived(j.key, j.siblings)
+}
+
+// job is the run of the handler in force on siblings, given in canonical order. Without a handler, the job has the zero record.
+func (en *env) job(t *table, key string, versions []replica.Version) (job Job, have bool) {
+	rec, have := en.store.handler(t)
+	return Job{
+		t: t, key: key, versions: collapse(versions), siblings: siblingsHash(versions), origin: en.store.originOf(versions), handler: rec,
+		record: t.views.record.of(rec, func() string { return rec.ID(en.codec.Codec) }),
+	}, have
+}
+
+// viewOfSiblings is what a reader sees of a key's siblings, given as the table shows them. It may run the handler, in the caller's goroutine and with no lock held.
+func (en *env) viewOfSiblings(ctx context.Context, t *table, key string, versions []replica.Version) view {
+	distinct := collapse(versions)
+	switch len(distinct) {
+	case 0:
+		return view{state: Single, absent: true}
+	case 1:
+		return view{state: Single, value: distinct[0].Value}
+	}
+	job, have := en.job(t, key, versions)
+	if !have {
+		return policyView(distinct, t.options.Unresolved)
+	}
+	if v, ok := en.loader.cached(job); ok {
+		return v
+	}
+	if job.handler.Disabled {
+		return latest(distinct, Disabled, job.handler.WhyDisabled())
+	}
+	if q, ok := en.store.quarantined(job); ok {
+		return latest(distinct, Quarantined, q.Reason)
+	}
+	if v, ok := job.cached(); ok && v.state == Quarantined {
+		return v
+	}
+	return en.run(ctx, job)
+}
+
+// run judges in the caller's goroutine. A trap is only remembered for this node's other readers: a
+// quarantine would keep the merger from running the handler, and so from restarting.
+func (en *env) run(ctx context.Context, job Job) view {
+	en.store.runs.byReaders.Add(1)
+	v, err := en.runCounted(ctx, job)
+	if trap, ok := asTrap(err); ok {
+		v = latest(job.versions, Quarantined, trap.Reason)
+		job.cache(v)
+		return v
+	}
+	if err != nil {
+		return latest(job.versions, Unavailable, err.Error())
+	}
+	en.noteVerdict(job, v)
+	return v
+}
+
+// runCounted runs a handler, in the caller's goroutine, and counts what came of it.
+func (en *env) runCounted(ctx context.Context, job Job) (view, error) {
+	v, err := en.loader.run(ctx, job)
+	en.store.runs.add(job.handler.SHA256, runOf(v, err))
+	return v, err
+}
+
+// noteVerdict puts a verdict into the journal.
+func (en *env) noteVerdict(job Job, v view) {
+	en.journal.noteOf(job.versions, withOrigin(Conflict{
+		ID: job.conflict(), Table: job.t.name, Key: job.key,
+		State: v.state, Verdict: v.verdict, Value: v.value, Reason: v.reason, Plugin: job.handler.Plugin, SHA256: job.handler.SHA256, Fuel: v.fuel,
+		Took: v.took, Time: en.cfg.Now().UTC(),
+	}, job.origin))
+}
+
+func publicVersions(versions []replica.Version) []Version {
+	out := make([]Version, len(versions))
+	for i, v := range versions {
+		out[i] = publicVersion(v)
+	}
+	return out
+}
+
+func publicVersion(v replica.Version) Version {
+	return Version{Value: v.Value, Stamp: v.Stamp, Time: v.Stamp.Time().UTC(), Actor: v.Dot.Actor, Dot: v.Dot.String(), Deleted: v.Deleted, Expires: timeOf(v.Ends)}
+}

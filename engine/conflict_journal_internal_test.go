@@ -1,0 +1,162 @@
+package engine
+
+import (
+	"context"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/clock"
+)
+
+func TestJournalIsBoundedAndForgetsTheOldest(t *testing.T) {
+	j := newJournal()
+	for i := range maxJournal + 10 {
+		require.True(t, j.note(Conflict{ID: strconv.Itoa(i)}))
+	}
+	all := j.list()
+	require.Len(t, all, maxJournal)
+	require.Equal(t, strconv.Itoa(maxJournal+9), all[0].ID)
+	require.Equal(t, "10", all[maxJournal-1].ID)
+}
+
+func TestJournalAddsToTheEntryThatItHas(t *testing.T) {
+	j := newJournal()
+	require.True(t, j.note(Conflict{ID: "x", Merger: "a"}))
+	require.False(t, j.note(Conflict{ID: "x", State: Quarantined, Verdict: "trap", Reason: "unreachable"}))
+	require.False(t, j.note(Conflict{ID: "x", Restarted: "a"}))
+	require.Equal(t, []Conflict{{ID: "x", Merger: "a", State: Quarantined, Verdict: "trap", Reason: "unreachable", Restarted: "a"}}, j.list())
+}
+
+func TestJournalIsBoundedByTheBytesThatItKeepsAlive(t *testing.T) {
+	half := make([]byte, maxJournalBytes/16)
+	j := newJournal()
+	for i := range 20 {
+		j.note(Conflict{ID: strconv.Itoa(i), Versions: []Version{{Value: half}}})
+		j.note(Conflict{ID: strconv.Itoa(i), State: Resolved, Value: half})
+	}
+	require.Equal(t, []string{"19", "18", "17", "16", "15", "14", "13", "12"}, listed(j))
+}
+
+func TestJournalKeepsTheNewestConflictHoweverLarge(t *testing.T) {
+	huge := make([]byte, maxJournalBytes+1)
+	j := newJournal()
+	for i := range 3 {
+		j.note(Conflict{ID: strconv.Itoa(i), Value: huge})
+	}
+	require.Equal(t, []string{"2"}, listed(j))
+}
+
+// listed names the entries of a journal, newest first.
+func listed(j *journal) (ids []string) {
+	for _, entry := range j.list() {
+		ids = append(ids, entry.ID)
+	}
+	return ids
+}
+
+// inConflict gives a node that is alone a handler, and two versions of each key.
+func inConflict(t *testing.T, f *testCluster, keys ...string) *table {
+	t.Helper()
+	f.call("a", func(ctx context.Context, e *Engine) error {
+		_, err := e.InstallPlugin(ctx, "m", []byte("m"), Limits{})
+		return err
+	})
+	f.call("a", func(ctx context.Context, e *Engine) error {
+		_, err := e.Activate(ctx, "t", "m")
+		return err
+	})
+	on, err := f.core("a").store.table("t")
+	require.NoError(t, err)
+	for _, key := range keys {
+		for _, value := range []string{"x", "y"} {
+			f.call("a", func(ctx context.Context, e *Engine) error {
+				_, err := e.Put(ctx, "t", []KV{{Key: key, Value: []byte(value)}}, WithContext(e.core.token(on, key, clock.Context{}, nil)))
+				return err
+			})
+		}
+	}
+	return on
+}
+
+func TestConflictsThatAreOnDiskAreListedAfterAStart(t *testing.T) {
+	f := alone(t)
+	on := inConflict(t, f, "trapped", "quiet")
+	job, _ := f.core("a").job(on, "trapped", on.siblings("trapped"))
+	_, err := f.core("a").conflicts.quarantine(job, "unreachable", false)
+	require.NoError(t, err)
+	f.run(4 * time.Second)
+
+	f.kill("a")
+	f.start("a")
+	f.run(8 * time.Second)
+	states := map[string]State{}
+	for _, entry := range f.core("a").listed(JournalOptions{Open: true}) {
+		require.Equal(t, "a", entry.Merger)
+		states[entry.Key] = entry.State
+	}
+	require.Equal(t, map[string]State{"trapped": Quarantined, "quiet": Pending}, states)
+}
+
+func TestVerdictOfAnotherHandlerThatComesLateHidesNothingOfTheOneInForce(t *testing.T) {
+	f := alone(t)
+	on, c := inConflict(t, f, "trapped", "judged"), f.core("a")
+	trapped, _ := c.job(on, "trapped", on.siblings("trapped"))
+	_, err := c.conflicts.quarantine(trapped, "unreachable", false)
+	require.NoError(t, err)
+	f.run(time.Second)
+	hasHandler, _ := c.job(on, "judged", on.siblings("judged"))
+	hasHandler.cache(view{state: Resolved, verdict: string(VerdictValue), value: []byte("xy")})
+	for _, job := range []Job{trapped, hasHandler} {
+		late := verdictFrame{ID: job.conflict(), Table: "t", Key: []byte(job.key), State: Kept, Verdict: string(VerdictKeep), SHA256: "earlier"}
+		require.NoError(t, c.conflicts.onVerdict(clock.Actor{}, late))
+	}
+	states := map[string]State{}
+	for _, entry := range c.listed(JournalOptions{Open: true}) {
+		require.Equal(t, Kept, entry.Outcome().State, "it stays on record")
+		states[entry.Key] = entry.State
+	}
+	require.Equal(t, map[string]State{"trapped": Quarantined, "judged": Resolved}, states)
+}
+
+// BenchmarkJournalNote is a new conflict in the journal, while that has room and when it is full: dropping the oldest entry costs the same however many there are.
+func BenchmarkJournalNote(b *testing.B) {
+	for name, entries := range map[string]int{"few": 0, "full": maxJournal} {
+		b.Run(name, func(b *testing.B) {
+			b.ReportAllocs()
+			ids := make([]string, 2*maxJournal)
+			for i := range ids {
+				ids[i] = strconv.Itoa(i)
+			}
+			j := newJournal()
+			for i := range entries {
+				j.note(Conflict{ID: ids[i]})
+			}
+			for i := entries; b.Loop(); i++ {
+				if entries == 0 && len(j.order) == maxJournal/2 {
+					j = newJournal()
+				}
+				j.note(Conflict{ID: ids[i%len(ids)]})
+			}
+		})
+	}
+}
+
+// BenchmarkWindowConfirm is one frame that is sent to a member and one that it confirms, while many others are under way.
+func BenchmarkWindowConfirm(b *testing.B) {
+	for _, under := range []uint64{16, 16384} {
+		b.Run(strconv.FormatUint(under, 10)+" under way", func(b *testing.B) {
+			b.ReportAllocs()
+			var w window
+			for i := range under {
+				w.add(i, 1, time.Time{})
+			}
+			for i := under; b.Loop(); i++ {
+				w.add(i, 1, time.Time{})
+				w.confirm(i - under)
+			}
+		})
+	}
+}

@@ -1,0 +1,207 @@
+package engine
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/kvnode/kvnode/clock"
+)
+
+// Input is an event for the state machine.
+type Input interface{ apply(c *Core) }
+
+// Tick lets time pass. The shell sends one about every TickInterval.
+type Tick struct{}
+
+// TickInterval is the pause between ticks.
+const TickInterval = 50 * time.Millisecond
+
+// Arrived is a payload from the network.
+type Arrived struct {
+	From    string
+	Payload []byte
+}
+
+// Heard says that a part of a payload has come from a node, and the rest of it is on its way.
+type Heard struct {
+	From string
+	Lane int
+}
+
+// Flush says that local writes wait to be sent.
+type Flush struct{}
+
+// Lost says that the network may have lost something: repair at once.
+type Lost struct{}
+
+// Leave announces an orderly end.
+type Leave struct{}
+
+// await registers a writer that waits for acknowledgements.
+type await struct{ w *waiter }
+
+// conflictNoticed says that a local write made siblings.
+type conflictNoticed struct {
+	t   *table
+	key string
+}
+
+// handlerFinished is the outcome of a Judge effect.
+type handlerFinished struct {
+	job  Job
+	view view
+	err  error
+}
+
+// shadowFinished is the outcome of a ShadowConflict effect; live is what readers saw when it began.
+type shadowFinished struct {
+	job  Job
+	live view
+	view view
+	err  error
+}
+
+// conflictsEnded says how conflicts have ended here.
+type conflictsEnded struct{ frame endedFrame }
+
+func (Tick) apply(c *Core) { c.tick() }
+
+func (Flush) apply(*Core) {}
+
+func (Lost) apply(c *Core) { c.repair.onLoss() }
+
+func (Leave) apply(c *Core) {
+	c.members.sendBye()
+	c.persister.isClosing = true
+}
+
+func (e Arrived) apply(c *Core) { c.receive(e) }
+
+func (e Heard) apply(c *Core) { c.members.hear(e) }
+
+func (e await) apply(c *Core) { c.ackTracker.await(e.w) }
+
+func (e conflictNoticed) apply(c *Core) { c.conflicts.noticeConflict(e.t, e.key) }
+
+func (e handlerFinished) apply(c *Core) { c.conflicts.onHandlerFinished(e) }
+
+func (e shadowFinished) apply(c *Core) { c.conflicts.onShadowFinished(e) }
+
+func (e conflictsEnded) apply(c *Core) { c.members.broadcast(c.codec.frame(frameEnded, e.frame)) }
+
+// Effect is something that the shell has to do.
+type Effect interface{ effect() }
+
+// Transmit sends a payload, to one node, or to all when To is empty.
+type Transmit struct {
+	To      string
+	Lane    int
+	Payload []byte
+	// early says that it tells nothing that has to be on disc first, patient that nobody waits for it.
+	early, lazy bool
+}
+
+// RunHandler runs a handler; the outcome comes back as an input.
+type RunHandler struct{ Job Job }
+
+// ShadowConflict runs a shadow on a conflict; the outcome comes back as an input.
+type ShadowConflict struct {
+	Job  Job
+	live view
+}
+
+// PrepareHandlers loads the modules that are in force and closes others.
+type PrepareHandlers struct{}
+
+// SetRoutes passes the known members' addresses to the network.
+type SetRoutes struct{ Addrs []string }
+
+// Restart ends this incarnation. Exit asks for the end of the process instead.
+type Restart struct {
+	Reason string
+	Exit   bool
+}
+
+// Stop ends the node for good.
+type Stop struct{ Err error }
+
+func (Transmit) effect() {}
+
+func (RunHandler) effect() {}
+
+func (ShadowConflict) effect() {}
+
+func (PrepareHandlers) effect() {}
+
+func (SetRoutes) effect() {}
+
+func (Restart) effect() {}
+
+func (Stop) effect() {}
+
+// receive takes one payload apart and hands it to its kind.
+func (c *Core) receive(e Arrived) {
+	if c.stopped {
+		return
+	}
+	kind, body, err := c.codec.open(e.Payload)
+	if err != nil {
+		c.report(Event{Kind: EventError, Peer: e.From, Err: err})
+		return
+	}
+	from, err := clock.ParseActor(e.From)
+	if err != nil || from == c.cfg.Actor || slices.Contains(c.members.former, from) {
+		return
+	}
+	if c.retirement.isFenced(from) {
+		c.members.receiveFenced(kind, from, body)
+		return
+	}
+	if p, known := c.members.peers[from]; known {
+		p.heard = c.now
+		p.reachability.note(kind)
+		if !isAcceptedWhenStandalone(kind) {
+			p.standaloneSince = time.Time{} // it has begun a cluster, or joined one, and has not come to say so
+		}
+	} else if kind != frameHello && kind != frameBye && kind != frameBeat {
+		return // who has not said who it is may belong to another cluster; what is missed is repaired
+	}
+	if c.boot.standalone && !isAcceptedWhenStandalone(kind) {
+		return
+	}
+	if err := c.dispatch(kind, from, body); err != nil {
+		c.report(Event{Kind: EventError, Peer: e.From, Err: err})
+	}
+}
+
+// receiver takes the body of one kind of frame.
+type receiver func(from clock.Actor, body []byte) error
+
+// newReceivers returns what takes each kind of frame.
+func (c *Core) newReceivers() []receiver {
+	out := make([]receiver, len(frames))
+	for kind, f := range frames {
+		if f.newReceiver != nil {
+			out[kind] = f.newReceiver(c)
+		}
+	}
+	return out
+}
+
+func on[T any](c *Core, do func(clock.Actor, T) error) receiver {
+	return func(from clock.Actor, body []byte) error {
+		f, err := decode[T](c.codec, body)
+		if err != nil {
+			return err
+		}
+		return do(from, f)
+	}
+}
+
+func (c *Core) dispatch(kind frameKind, from clock.Actor, body []byte) error {
+	if int(kind) >= len(c.receivers) || c.receivers[kind] == nil {
+		return fmt.Errorf("%w: kind %d", errFrame, kind)
+	}
+	return c.receivers[kind](from, body)
+}

@@ -1,0 +1,298 @@
+package engine
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/record"
+	"github.com/kvnode/kvnode/engine/replica"
+)
+
+// On disc are the node's record, and for each partition its state and its objects. A partition's keys begin with its table's name, epoch and index.
+const (
+	nodeMark      = 'n'
+	partitionMark = 'p'
+	stateMark     = 's'
+	objectMark    = 'o'
+)
+
+// diskFormat is the version of what is on disc.
+const diskFormat = 1
+
+// ErrLaterFormat is what Reopen returns for data that a later release has written.
+var ErrLaterFormat = errors.New("the data are of a later release")
+
+// nodeRecord is what a node knows besides its partitions. Later releases add fields with numbers of their own, which earlier ones pass over; what these would
+// misunderstand has a later format.
+type nodeRecord struct {
+	Format     int                            `cbor:"1,keyasint"`
+	Cluster    string                         `cbor:"2,keyasint"`
+	Actor      clock.Actor                    `cbor:"3,keyasint"`
+	Former     []clock.Actor                  `cbor:"4,keyasint,omitempty"`
+	Retired    []clock.Actor                  `cbor:"5,keyasint,omitempty"`
+	Fenced     []clock.Actor                  `cbor:"6,keyasint,omitempty"`
+	Seen       []seenQuarantine               `cbor:"7,keyasint,omitempty"`
+	Reported   []catalogue.ReportedRetirement `cbor:"8,keyasint,omitempty"`
+	Standalone bool                           `cbor:"9,keyasint,omitempty"`
+}
+
+// seenQuarantine is when this node has learnt of a quarantine, by its key in the catalogue.
+type seenQuarantine struct {
+	_   struct{} `cbor:",toarray"`
+	Key []byte
+	At  int64 // unix milliseconds
+}
+
+func nodeKey() []byte { return []byte{nodeMark} }
+
+func partitionKey(id catalogue.PartitionID) []byte {
+	b := append([]byte{partitionMark}, id.Table...)
+	return append(binary.BigEndian.AppendUint64(append(b, 0), id.Epoch), byte(id.Index))
+}
+
+func stateKey(partition []byte) []byte { return append(slices.Clip(partition), stateMark) }
+
+func objectKey(partition []byte, key string) []byte {
+	return append(append(slices.Clip(partition), objectMark), key...)
+}
+
+// partitionOf reads which partition a key is of.
+func partitionOf(key []byte) (id catalogue.PartitionID, ok bool) {
+	table, rest, found := bytes.Cut(key[1:], []byte{0})
+	if !found || len(rest) < 9 {
+		return id, false
+	}
+	return catalogue.PartitionID{Table: string(table), Epoch: binary.BigEndian.Uint64(rest), Index: int(rest[8])}, true
+}
+
+// partitionsOn lists the partitions of which a disc has something.
+func partitionsOn(d Disk) (out []catalogue.PartitionID, damage error) {
+	from, until := []byte{partitionMark}, prefixEnd([]byte{partitionMark})
+	for from != nil {
+		next := from
+		from = nil
+		err := d.Scan(next, until, func(key, _ []byte) bool {
+			if id, ok := partitionOf(key); ok {
+				out = append(out, id)
+				from = prefixEnd(partitionKey(id))
+			}
+			return from == nil
+		})
+		damage = errors.Join(damage, err)
+	}
+	return out, damage
+}
+
+// prefixEnd is the first key behind all that begin with a prefix, which ends in no byte 255.
+func prefixEnd(prefix []byte) []byte {
+	out := slices.Clone(prefix)
+	out[len(out)-1]++
+	return out
+}
+
+// readRecord reads the record under a key; found is false when there is none.
+func readRecord[T any](d Disk, key []byte) (rec T, found bool, err error) {
+	var unread error
+	err = d.Scan(key, prefixEnd(key), func(_, value []byte) bool {
+		rec, unread = record.Decode[T](record.NewCodec(), value)
+		found = true
+		return false
+	})
+	return rec, found, errors.Join(err, unread)
+}
+
+// reopen reads what is in a volume, as Reopen does.
+func reopen(d Disk) (l *CarriedState, damage, err error) {
+	node, found, err := readRecord[nodeRecord](d, nodeKey())
+	switch {
+	case err != nil:
+		return nil, nil, fmt.Errorf("read the node's record: %w", err)
+	case !found:
+		return nil, nil, nil
+	case node.Format > diskFormat:
+		return nil, nil, fmt.Errorf("%w: they have format %d, and this release knows formats up to %d: start the release that wrote them", ErrLaterFormat, node.Format, diskFormat)
+	}
+	s := newStore(node.Actor)
+	s.dirtySet.Store(newDirtySet())
+	damage = s.reopen(d, node.Actor)
+	l = &CarriedState{
+		cluster: node.Cluster, store: s, journal: newJournal(), actor: node.Actor, former: node.Former, seen: map[string]time.Time{},
+		deadSince: map[clock.Actor]time.Time{}, fenced: setOf(node.Fenced), retired: s.withoutNamed(setOf(node.Retired)),
+		before: boot{standalone: node.Standalone, journalIncomplete: true},
+	}
+	for _, q := range node.Seen {
+		l.seen[string(q.Key)] = time.UnixMilli(q.At)
+	}
+	for _, reported := range node.Reported {
+		s.facts.Told[reported.Seal.Actor] = reported
+	}
+	s.setRetired(l.retired)
+	return l, damage, nil
+}
+
+// reopen reads the catalogue, and the tables of which that says that they are on disc. What is there besides stays until it is certain that it is over.
+func (s *store) reopen(d Disk, self clock.Actor) (damage error) {
+	set := s.dirtySet.Load()
+	read := func(p *partition, o replica.Options) {
+		if err := p.reopen(d, self, o, set); err != nil {
+			damage = errors.Join(damage, fmt.Errorf("partition %d of table %q: %w", p.id.Index, p.id.Table, err))
+		}
+	}
+	read(s.catalogue, catalogueOptions())
+	s.refresh(s.catalogue.allKeys())
+	isThere := map[catalogue.PartitionID]bool{s.catalogue.id: true}
+	for _, t := range s.sortedTables() {
+		for _, p := range t.parts {
+			if isThere[p.id] = t.isPersistent; isThere[p.id] {
+				read(p, replicaOptions(t.options))
+			}
+		}
+	}
+	all, err := partitionsOn(d)
+	set.markStale(slices.DeleteFunc(all, func(id catalogue.PartitionID) bool { return isThere[id] })...)
+	return errors.Join(damage, err)
+}
+
+// withoutNamed leaves out incarnations that a partition still names: with these the node has yet to follow the others' agreement.
+func (s *store) withoutNamed(retired map[clock.Actor]struct{}) map[clock.Actor]struct{} {
+	drop := func(r *replica.Replica) {
+		maps.DeleteFunc(retired, func(a clock.Actor, _ struct{}) bool { return !r.Entry(a).IsEmpty() || r.NumVersions(a) > 0 })
+	}
+	s.catalogue.view(drop)
+	for _, t := range s.sortedTables() {
+		for _, p := range t.parts {
+			if !t.options.Local {
+				p.view(drop)
+			}
+		}
+	}
+	return retired
+}
+
+func setOf(actors []clock.Actor) map[clock.Actor]struct{} {
+	out := map[clock.Actor]struct{}{}
+	for _, a := range actors {
+		out[a] = struct{}{}
+	}
+	return out
+}
+
+// A loner that joins others sets aside what it was given, and writes it anew when it has taken everything from them (see luggage). Until then that is nowhere else, and
+// must outlive the process. So nothing of it is touched on disc: the node goes on in another volume, and the earlier ones stay until all that is in them is written.
+
+const (
+	// volumesMark is the key of the record that says which volumes there are.
+	volumesMark = 'v'
+	// volumeMark begins all keys of a volume, but for those of the first: they have nothing before them.
+	volumeMark = 'w'
+)
+
+// volumes are the parts of a disc, each of which has all that a node knew.
+type volumes struct {
+	Current  uint64         `cbor:"1,keyasint,omitempty"`
+	ToReplay []replayVolume `cbor:"2,keyasint,omitempty"` // luggage, in the order in which it is written
+}
+
+// replayVolume is where a luggage is, and how much of it is written anew.
+type replayVolume struct {
+	Volume  uint64 `cbor:"1,keyasint,omitempty"`
+	Opened  bool   `cbor:"2,keyasint,omitempty"`
+	Written int    `cbor:"3,keyasint,omitempty"`
+}
+
+// volume is a part of a disc. It implements Disk.
+type volume struct {
+	Disk
+
+	number uint64
+}
+
+func (v volume) key(k []byte) []byte {
+	if v.number == 0 || k == nil {
+		return k
+	}
+	return append(binary.BigEndian.AppendUint64([]byte{volumeMark}, v.number), k...)
+}
+
+// Scan implements Disk.
+func (v volume) Scan(from, until []byte, yield func(key, value []byte) bool) error {
+	prefix := len(v.key([]byte{}))
+	return v.Disk.Scan(v.key(from), v.key(until), func(key, value []byte) bool { return yield(key[prefix:], value) })
+}
+
+// removal deletes all that is in the volume.
+func (v volume) removal() []DiskChange {
+	if v.number > 0 {
+		return []DiskChange{{Key: v.key([]byte{}), Until: volume{number: v.number + 1}.key([]byte{})}}
+	}
+	return []DiskChange{{Key: []byte{nodeMark}, Until: prefixEnd([]byte{nodeMark})}, {Key: []byte{partitionMark}, Until: prefixEnd([]byte{partitionMark})}}
+}
+
+// Reopen reads what an earlier process has left on disc: the Legacy of its last incarnation, or nil when there is none. What could not be read of it is reported as
+// damage, and repaired from others.
+func Reopen(d Disk) (l *CarriedState, damage, err error) {
+	all, _, err := readRecord[volumes](d, []byte{volumesMark})
+	if err != nil {
+		return nil, nil, fmt.Errorf("read which volumes there are: %w", err)
+	}
+	if l, damage, err = reopen(volume{d, all.Current}); err != nil || l == nil {
+		return nil, damage, err
+	}
+	l.before.volumes = all
+	for _, packed := range all.ToReplay {
+		was, corrupt, err := reopen(volume{d, packed.Volume})
+		if damage = errors.Join(damage, corrupt, err); was != nil {
+			next := was.store.setAside()
+			next.replayVolume, next.isPersistent, next.skip = packed, true, packed.Written
+			l.before.toReplay = append(l.before.toReplay, next)
+		}
+	}
+	return l, damage, nil
+}
+
+// nextVolume leaves what is on disc as it is from now on, for the luggage that it names.
+func (ps *persister) nextVolume() (packed replayVolume, isPersistent bool) {
+	if !ps.store.hasDisk() {
+		return replayVolume{}, false
+	}
+	ps.leftover = ps.collectChanges() // what has changed since the last batch belongs to it
+	packed.Volume = ps.boot.volumes.Current
+	ps.boot.volumes.Current++
+	ps.node = nil // it is a record of each volume
+	return packed, true
+}
+
+// inVolume puts changes into the current volume, and adds what has become of the others.
+func (ps *persister) inVolume(changes []DiskChange) []DiskChange {
+	all := &ps.boot.volumes
+	here := volume{number: all.Current}
+	for i, c := range changes {
+		changes[i].Key, changes[i].Until = here.key(c.Key), here.key(c.Until)
+	}
+	changes = append(ps.leftover, changes...)
+	ps.leftover = nil
+	var packed []replayVolume
+	for _, l := range ps.boot.toReplay {
+		if l.isPersistent {
+			packed = append(packed, l.replayVolume)
+		}
+	}
+	if !ps.volumesUnsaved && slices.Equal(packed, all.ToReplay) {
+		return changes
+	}
+	ps.volumesUnsaved = false
+	for _, was := range all.ToReplay {
+		if !slices.ContainsFunc(packed, func(p replayVolume) bool { return p.Volume == was.Volume }) {
+			changes = append(changes, volume{number: was.Volume}.removal()...)
+		}
+	}
+	all.ToReplay = packed
+	return append(changes, DiskChange{Key: []byte{volumesMark}, Value: ps.codec.Encode(*all)})
+}

@@ -1,0 +1,342 @@
+package engine
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/replica"
+)
+
+// NumViews counts the cached views of a table.
+func NumViews(e *Engine, name string) int {
+	t, err := e.core.store.table(name)
+	if err != nil {
+		return 0
+	}
+	t.views.mu.Lock()
+	defer t.views.mu.Unlock()
+	return len(t.views.m)
+}
+
+// anyModule is a resolver for which every module keeps the siblings.
+type anyModule struct{}
+
+func (anyModule) Check(context.Context, []byte, Limits) (ModuleInfo, error) {
+	return ModuleInfo{}, nil
+}
+
+func (anyModule) Load(context.Context, []byte, Limits) (LoadedHandler, error) {
+	return anyModule{}, nil
+}
+
+func (anyModule) Defaults() Limits { return Limits{} }
+
+func (anyModule) Rewriter() int { return 1 }
+
+func (anyModule) Judge(context.Context, string, []replica.Version, *replica.Version) (Verdict, error) {
+	return Verdict{Kind: VerdictKeep}, nil
+}
+
+func (anyModule) Close() error { return nil }
+
+// solo is one node without a network, whose time the test owns.
+type solo struct {
+	t   *testing.T
+	d   *Driver
+	now time.Time
+	// retirements is the digest that made-up peers send.
+	retirements uint64
+}
+
+func newSolo(t *testing.T, change ...func(*Config)) *solo {
+	t.Helper()
+	return newSoloWithHandler(t, anyModule{}, change...)
+}
+
+func newSoloWithHandler(t *testing.T, resolver Resolver, change ...func(*Config)) *solo {
+	t.Helper()
+	s := &solo{t: t, now: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)}
+	cfg := Config{Name: "a", Actor: clock.ActorFrom([16]byte{1}), Now: func() time.Time { return s.now }}
+	for _, f := range change {
+		f(&cfg)
+	}
+	var err error
+	s.d, err = NewDriver(cfg, resolver)
+	require.NoError(t, err)
+	s.step()
+	s.core().boot.endStandalone() // what it is told by peers it takes, as the first node of a cluster does
+	return s
+}
+
+func (s *solo) core() *Core { return s.d.engine.core }
+
+// step lets one tick pass, after these events.
+func (s *solo) step(events ...Input) []Effect {
+	s.now = s.now.Add(TickInterval)
+	return s.d.Step(s.now, append(events, Tick{})...)
+}
+
+func (s *solo) run(d time.Duration) (effects []Effect) {
+	for end := s.now.Add(d); s.now.Before(end); {
+		effects = append(effects, s.step()...)
+	}
+	return effects
+}
+
+func (s *solo) call(f func(ctx context.Context, e *Engine) error) {
+	s.t.Helper()
+	_, err := s.d.Call(f, func(int, error) {})
+	require.NoError(s.t, err)
+}
+
+func (s *solo) create(name string) {
+	s.t.Helper()
+	s.call(func(ctx context.Context, e *Engine) error {
+		_, err := e.CreateTable(ctx, name, TableOptions{})
+		return err
+	})
+}
+
+func (s *solo) install(name, module string) {
+	s.t.Helper()
+	s.call(func(ctx context.Context, e *Engine) error {
+		_, err := e.InstallPlugin(ctx, name, []byte(module), Limits{})
+		return err
+	})
+}
+
+func (s *solo) activate(table, plugin string) {
+	s.t.Helper()
+	s.call(func(ctx context.Context, e *Engine) error {
+		_, err := e.Activate(ctx, table, plugin)
+		return err
+	})
+}
+
+// fork makes siblings of a key of carts that nobody has judged.
+func (s *solo) fork(key string) {
+	s.t.Helper()
+	s.forkIn("carts", key)
+}
+
+func (s *solo) forkIn(table, key string) {
+	s.t.Helper()
+	t, err := s.core().store.table(table)
+	require.NoError(s.t, err)
+	for _, value := range []string{"x", "y"} {
+		s.call(func(ctx context.Context, e *Engine) error {
+			kv := KV{Key: key, Value: []byte(value)}
+			_, err := e.Put(ctx, table, []KV{kv}, WithAck(AckLocal), WithContext(e.core.token(t, key, clock.Context{}, nil)))
+			return err
+		})
+	}
+	t.views.drop(key)
+}
+
+func (s *solo) active() catalogue.Handler {
+	t, err := s.core().store.table("carts")
+	require.NoError(s.t, err)
+	s.core().store.mu.RLock()
+	defer s.core().store.mu.RUnlock()
+	rec, _ := s.core().store.facts.Handler(t.name, t.epoch, t.options.Handler)
+	return rec
+}
+
+// testCluster is some nodes with a disc each, on a network without faults, whose time the test owns.
+type testCluster struct {
+	t              *testing.T
+	now            time.Time
+	nodes          map[string]*testNode
+	hasDiskByActor map[string]Records
+	next           byte
+	// deliver says which frames arrive; nil: all.
+	deliver func(from, to string, e Transmit) bool
+	// change alters the configuration of what boots.
+	change func(*Config)
+	events []namedEvent
+	saved  []Save
+	// emptied are the nodes that have set their disc aside.
+	emptied []string
+}
+
+// namedEvent is an event with the name of the node that raised it.
+type namedEvent struct {
+	node string
+	Event
+}
+
+type testNode struct {
+	name string
+	d    *Driver
+	in   []Input
+}
+
+func newTestCluster(t *testing.T, names ...string) *testCluster {
+	t.Helper()
+	f := &testCluster{t: t, now: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC), nodes: map[string]*testNode{}, hasDiskByActor: map[string]Records{}}
+	for _, name := range names {
+		f.start(name)
+	}
+	return f
+}
+
+// start boots a node from its disc, or with an empty one when it has none.
+func (f *testCluster) start(name string) {
+	f.t.Helper()
+	if f.hasDiskByActor[name] == nil {
+		f.hasDiskByActor[name] = Records{}
+	}
+	carried, damage, err := Reopen(f.hasDiskByActor[name])
+	require.NoError(f.t, err)
+	require.NoError(f.t, damage)
+	f.boot(name, carried)
+}
+
+func (f *testCluster) boot(name string, carried *CarriedState) {
+	f.t.Helper()
+	f.next++
+	cfg := DefaultConfig()
+	cfg.Name, cfg.Actor, cfg.Legacy, cfg.ExpectPeers = name, clock.ActorFrom([16]byte{f.next}), carried, true
+	cfg.Now = func() time.Time { return f.now }
+	cfg.Events = func(e Event) { f.events = append(f.events, namedEvent{name, e}) }
+	cfg.Disk = f.hasDiskByActor[name]
+	if f.change != nil {
+		f.change(&cfg)
+	}
+	d, err := NewDriver(cfg, anyModule{})
+	require.NoError(f.t, err)
+	f.nodes[name] = &testNode{name: name, d: d}
+}
+
+// kill ends nodes without a word. What they had written last is on their discs.
+func (f *testCluster) kill(names ...string) {
+	for _, name := range names {
+		delete(f.nodes, name)
+	}
+}
+
+func (f *testCluster) run(d time.Duration) {
+	f.t.Helper()
+	for end := f.now.Add(d); f.now.Before(end); f.now = f.now.Add(TickInterval / 2) {
+		for _, name := range slices.Sorted(maps.Keys(f.nodes)) {
+			n := f.nodes[name]
+			in := append(n.in, Tick{})
+			n.in = nil
+			for _, e := range n.d.Step(f.now, in...) {
+				f.perform(n, e)
+			}
+		}
+	}
+}
+
+func (f *testCluster) perform(n *testNode, effect Effect) {
+	f.t.Helper()
+	switch e := effect.(type) {
+	case Transmit:
+		f.transmit(n, e)
+	case Save:
+		f.saved = append(f.saved, e)
+		n.in = append(n.in, Saved{Number: e.Number, Err: e.Write()})
+	case Restart:
+		_, carried, err := n.d.Close(f.now)
+		require.NoError(f.t, err)
+		f.boot(n.name, carried)
+	case StartEmpty:
+		f.emptied = append(f.emptied, n.name)
+		f.hasDiskByActor[n.name] = Records{}
+		f.start(n.name)
+	case PrepareHandlers:
+		n.d.Prepare()
+	}
+}
+
+// testSpare takes the place of a node's disc.
+type testSpare struct {
+	Records
+
+	f    *testCluster
+	name string
+}
+
+func (s testSpare) Install() error {
+	carried, damage, err := Reopen(s.Records)
+	require.NoError(s.f.t, err)
+	require.NoError(s.f.t, damage, "it is of two moments")
+	require.NotNil(s.f.t, carried, "it has nothing of the node")
+	s.f.hasDiskByActor[s.name] = s.Records
+	return nil
+}
+
+// replaceDisk has node a write everything on an empty disc.
+func (f *testCluster) replaceDisk() { f.nodes["a"].d.MoveTo(testSpare{Records{}, f, "a"}) }
+
+func (f *testCluster) transmit(from *testNode, e Transmit) {
+	self := from.d.engine.core.cfg.Actor.String()
+	for _, name := range slices.Sorted(maps.Keys(f.nodes)) {
+		to := f.nodes[name]
+		isTo := e.To == "" || e.To == to.d.engine.core.cfg.Actor.String()
+		if to != from && isTo && (f.deliver == nil || f.deliver(from.name, name, e)) {
+			to.in = append(to.in, Arrived{From: self, Payload: slices.Clone(e.Payload)})
+		}
+	}
+}
+
+func (f *testCluster) core(name string) *Core { return f.nodes[name].d.engine.core }
+
+func (f *testCluster) call(name string, do func(ctx context.Context, e *Engine) error) {
+	f.t.Helper()
+	_, err := f.nodes[name].d.Call(do, func(int, error) {})
+	require.NoError(f.t, err, "%s", name)
+}
+
+func (f *testCluster) create(at, table string, o TableOptions) {
+	f.t.Helper()
+	f.call(at, func(ctx context.Context, e *Engine) error {
+		_, err := e.CreateTable(ctx, table, o)
+		return err
+	})
+}
+
+func (f *testCluster) put(at, table, key, value string) {
+	f.t.Helper()
+	f.call(at, func(ctx context.Context, e *Engine) error {
+		_, err := e.Put(ctx, table, []KV{{Key: key, Value: []byte(value)}})
+		return err
+	})
+}
+
+func (f *testCluster) remove(at, table, key string) {
+	f.t.Helper()
+	f.call(at, func(ctx context.Context, e *Engine) error {
+		_, err := e.Delete(ctx, table, []string{key})
+		return err
+	})
+}
+
+// values are what a node holds of a key, ready or not.
+func (f *testCluster) values(at, table, key string) string {
+	f.t.Helper()
+	held, err := f.nodes[at].d.Held(table, key)
+	require.NoError(f.t, err)
+	var out []string
+	for _, v := range held.Versions {
+		out = append(out, string(v.Value))
+	}
+	return strings.Join(out, " ")
+}
+
+// restart lets a node restart in order, in its process.
+func (f *testCluster) restart(name string) {
+	f.t.Helper()
+	_, carried, err := f.nodes[name].d.Close(f.now)
+	require.NoError(f.t, err)
+	f.boot(name, carried)
+}

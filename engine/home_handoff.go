@@ -1,0 +1,256 @@
+package engine
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/replica"
+)
+
+const (
+	// handoffTimeout bounds how long a home waits for what the members have of a key.
+	handoffTimeout = time.Second
+	// maxHandoffKeys bounds the keys of which a home remembers that it has asked for them, and
+	// handoffRetention for how long it does.
+	maxHandoffKeys   = 1 << 16
+	handoffRetention = time.Minute
+)
+
+// handoffReads asks the members for a key before its home decides for the first time since the view
+// has changed. Who answers knows of the new home by then: what it has decided is in the answer, and
+// it decides nothing later.
+type handoffReads struct {
+	piggyback
+
+	home       *home
+	heartbeats *heartbeats
+
+	// round counts the views; known are the hashes of the keys that were asked for in this one.
+	round, view uint64
+	known       map[uint64]struct{}
+	until       time.Time
+	// open are the questions under way, by number.
+	open map[uint64]*handoffRead
+	last uint64
+}
+
+// handoffRead is one question.
+type handoffRead struct {
+	request            *request
+	frame              handoffFrame
+	pending            []clock.Actor
+	resendAt, deadline time.Time
+	// received has the keys that each member has sent so far.
+	received map[clock.Actor]map[string]bool
+}
+
+// frameFor is the question without the keys that a member has sent already.
+func (q *handoffRead) frameFor(member clock.Actor) handoffFrame {
+	f, received := q.frame, q.received[member]
+	if len(received) == 0 {
+		return f
+	}
+	f.Keys, f.Has = nil, nil
+	for i, key := range q.frame.Keys {
+		if !received[string(key)] {
+			f.Keys, f.Has = append(f.Keys, key), append(f.Has, q.frame.Has[i])
+		}
+	}
+	return f
+}
+
+// noteReceived records the keys of an answer, and reports whether any of them is new.
+func (q *handoffRead) noteReceived(from clock.Actor, objects []mutationGroup) (isNew bool) {
+	if q.received[from] == nil {
+		q.received[from] = map[string]bool{}
+	}
+	for _, g := range objects {
+		delta, _ := replica.ParseDelta(g.Delta) // it has been parsed and joined already
+		for _, o := range delta.Objects {
+			isNew = isNew || !q.received[from][o.Key]
+			q.received[from][o.Key] = true
+		}
+	}
+	return isNew
+}
+
+// isCurrent says whether this node has what the members had of the keys of a request.
+func (hr *handoffReads) isCurrent(t *table, r *request, isHome bool) bool {
+	if view := hr.members.homesView(); view != hr.view {
+		hr.view = view
+		hr.newRound()
+	}
+	if t.options.Local || hr.members.boot.standalone {
+		return true
+	}
+	if r.handoffRound == hr.round {
+		if isHome {
+			hr.remember(t, r)
+		}
+		return true
+	}
+	return isHome && !hr.wasPaused() && !slices.ContainsFunc(r.ws, func(w replica.Write) bool {
+		_, known := hr.known[handoffKey(t, w.Key)]
+		return !known
+	})
+}
+
+// wasPaused says whether the others may have given this node up without its noticing.
+func (hr *handoffReads) wasPaused() bool { return hr.now.Sub(hr.lastTick) >= hr.cfg.SuspectAfter/2 }
+
+// newRound begins another round.
+func (hr *handoffReads) newRound() { hr.round, hr.known = hr.round+1, nil }
+
+// invalidate has each key asked for once more: mutations of it may have been lost on their way here.
+func (hr *handoffReads) invalidate() { hr.known = nil }
+
+func (hr *handoffReads) remember(t *table, r *request) {
+	if hr.known == nil || len(hr.known) >= maxHandoffKeys {
+		hr.known, hr.until = map[uint64]struct{}{}, hr.now.Add(handoffRetention)
+	}
+	for _, w := range r.ws {
+		hr.known[handoffKey(t, w.Key)] = struct{}{}
+	}
+}
+
+// handoffKey names a key, and what its home depends on besides the members.
+func handoffKey(t *table, key string) uint64 {
+	return xxh3.HashStringSeed(string(t.options.Storage), tokenBinding(t, key))
+}
+
+// begin asks for the keys of a request, which is due again when all have answered.
+func (hr *handoffReads) begin(t *table, r *request) {
+	hr.last++
+	r.handoffRound = hr.round
+	q := &handoffRead{request: r, frame: handoffFrame{Number: hr.last, Table: t.name, Epoch: t.epoch}, deadline: hr.now.Add(handoffTimeout)}
+	q.received = map[clock.Actor]map[string]bool{}
+	for _, w := range r.ws {
+		has := replica.VersionTagOf(t.partition(w.Key).versions(w.Key))
+		q.frame.Keys, q.frame.Has = append(q.frame.Keys, []byte(w.Key)), append(q.frame.Has, []byte(has))
+	}
+	if !t.options.Local && !hr.members.boot.standalone {
+		q.pending = clock.SortedActors(hr.members.liveActors())
+	}
+	hr.open[hr.last] = q
+	hr.advance(q)
+}
+
+// isAwaited says whether somebody may answer. A node that has just started may not have met all
+// members yet.
+func (hr *handoffReads) isAwaited(a clock.Actor) bool {
+	if p := hr.members.peers[a]; p != nil {
+		return p.supportsHomes() && !p.reachability.isUnresponsive
+	}
+	return a != hr.cfg.Actor && hr.now.Sub(hr.started) < hr.cfg.SuspectAfter
+}
+
+// advance ends a question, or sends it to those who have not answered.
+func (hr *handoffReads) advance(q *handoffRead) {
+	q.pending = slices.DeleteFunc(q.pending, func(a clock.Actor) bool { return !hr.isAwaited(a) })
+	switch {
+	case len(q.pending) == 0 || !hr.now.Before(q.deadline):
+		delete(hr.open, q.frame.Number)
+		hr.home.due = append(hr.home.due, q.request)
+	case !hr.now.Before(q.resendAt):
+		for _, a := range q.pending {
+			q.resendAt = hr.now.Add(resendAfter + hr.transmit(a, frameHandoff, q.frameFor(a)))
+		}
+	}
+}
+
+func (hr *handoffReads) tick() {
+	hr.checkReachability()
+	if hr.wasPaused() {
+		hr.newRound()
+	}
+	if hr.now.After(hr.until) {
+		hr.invalidate()
+	}
+	for _, q := range inOrder(hr.open) {
+		hr.advance(q)
+	}
+}
+
+// onHandoff answers a home, once this node counts it as ready.
+func (hr *handoffReads) onHandoff(from clock.Actor, f handoffFrame) error {
+	if len(f.Keys) != len(f.Has) {
+		return fmt.Errorf("%w: %d keys with %d names of versions", errFrame, len(f.Keys), len(f.Has))
+	}
+	if !hr.members.peers[from].hello.Ready {
+		hr.heartbeats.askHello(from)
+		return nil
+	}
+	var keys []string
+	if t, err := hr.store.tableAt(f.Table, f.Epoch); err == nil {
+		for i, b := range f.Keys {
+			key := string(b)
+			delete(hr.known, handoffKey(t, key)) // somebody else decides
+			if replica.VersionTagOf(t.partition(key).versions(key)) != replica.VersionTag(f.Has[i]) {
+				keys = append(keys, key)
+			}
+		}
+	}
+	hr.transmit(from, frameHandoffReply, handoffReplyFrame{Number: f.Number, Retirements: hr.retirement.digest, Objects: hr.pack(f.Table, f.Epoch, keys, from)})
+	return nil
+}
+
+// onHandoffReply joins an answer. An answer is cut at maxHomeBytes and does not say so. Therefore the
+// member is asked again for the other keys, until it has sent them all or answers with none.
+func (hr *handoffReads) onHandoffReply(from clock.Actor, f handoffReplyFrame) error {
+	q := hr.open[f.Number]
+	if q == nil {
+		return nil
+	}
+	if joined, err := hr.join(from, f.Retirements, f.Objects); !joined {
+		return err
+	}
+	switch isNew := q.noteReceived(from, f.Objects); {
+	case len(f.Objects) == 0 || len(q.frameFor(from).Keys) == 0:
+		q.pending = slices.DeleteFunc(q.pending, func(a clock.Actor) bool { return a == from })
+	case isNew:
+		q.resendAt, q.deadline = hr.now, hr.now.Add(handoffTimeout)
+	}
+	hr.advance(q)
+	return nil
+}
+
+// reachability is whether a member that is heard hears this node, too. One that does not is no home for
+// it: else a link that fails in one direction would hold up writes for as long as that lasts.
+type reachability struct {
+	// since is when the first frame went to it after its last answer; zero when it owes none.
+	since, asked   time.Time
+	isUnresponsive bool
+}
+
+// expect notes that a member has something to answer.
+func (h *reachability) expect(now time.Time) {
+	if h.since.IsZero() {
+		h.since, h.asked = now, now
+	}
+}
+
+// note takes a frame from the member.
+func (h *reachability) note(kind frameKind) {
+	if kind == frameAck || kind == frameApplied || kind == frameAnswer || kind == frameHandoffReply {
+		*h = reachability{}
+	}
+}
+
+// checkReachability asks members that owe an answer for no keys at all, and finds those that are deaf.
+func (hr *handoffReads) checkReachability() {
+	for _, p := range hr.members.sorted {
+		h := &p.reachability
+		switch {
+		case h.since.IsZero():
+		case !p.supportsHomes() || !hr.members.boot.ready || hr.stopped || hr.wasPaused():
+			*h = reachability{}
+		case hr.now.Sub(h.asked) >= resendAfter:
+			h.asked, h.isUnresponsive = hr.now, hr.now.Sub(h.since) > hr.cfg.SuspectAfter
+			hr.transmit(p.actor, frameHandoff, handoffFrame{})
+		}
+	}
+}

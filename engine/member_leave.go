@@ -1,0 +1,195 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/replica"
+)
+
+// Forget removes a member that is gone for good: nothing waits for it any more, neither quorums nor the collection of what all members have. If it
+// comes back after all, it takes what it lacks and is a member again. ErrNoMember, ErrMemberConnected.
+func (e *Engine) Forget(ctx context.Context, name string) error {
+	if err := e.AwaitReady(ctx); err != nil {
+		return err
+	}
+	if err := e.core.checkCatalogueDisks(); err != nil {
+		return err
+	}
+	v := e.core.published.Load()
+	connected := name == e.core.cfg.Name || slices.ContainsFunc(v.peers, func(p peerView) bool { return p.name == name })
+	switch {
+	case connected:
+		return fmt.Errorf("%w (%s)", ErrMemberConnected, name)
+	case !slices.ContainsFunc(v.known, func(m catalogue.Member) bool { return m.Name == name }):
+		return fmt.Errorf("%w (asked for %.40q)", ErrNoMember, name)
+	}
+	dot, events, err := e.core.deleteCatalogue(catalogue.KeyMember+name, e.core.stamp())
+	if err != nil {
+		return fmt.Errorf("catalogue: %w", err)
+	}
+	e.core.report(append(events, Event{Kind: EventForgotten, Peer: name})...)
+	return e.awaitRecord(ctx, waitDot{p: e.core.store.catalogue, dot: dot})
+}
+
+// forgetAbsent forgets the members that have been away for too long. The smallest actor does it.
+func (m *membership) forgetAbsent() {
+	m.noteAbsent()
+	if !m.boot.ready || !m.hasSmallestActor() {
+		return
+	}
+	m.dropReleases()
+	for _, name := range slices.Sorted(maps.Keys(m.absent)) {
+		if m.now.Sub(m.absent[name]) < m.cfg.ForgetAfter {
+			continue
+		}
+		_, events, err := m.deleteCatalogue(catalogue.KeyMember+name, m.stamp())
+		m.report(events...)
+		m.report(Event{Kind: EventForgotten, Peer: name, Err: err})
+	}
+}
+
+// noteAbsent keeps since when each known member is away.
+func (m *membership) noteAbsent() {
+	v := m.published.Load()
+	away := map[string]struct{}{}
+	for _, r := range v.known {
+		if r.Name != m.cfg.Name && !slices.ContainsFunc(v.peers, func(p peerView) bool { return p.name == r.Name }) {
+			away[r.Name] = struct{}{}
+		}
+	}
+	for name := range m.absent {
+		if _, still := away[name]; !still {
+			delete(m.absent, name)
+		}
+	}
+	for name := range away {
+		if _, noted := m.absent[name]; !noted {
+			m.absent[name] = m.now
+		}
+	}
+}
+
+// forgetSeen drops what an incarnation is known to have.
+func (m *membership) forgetSeen(a clock.Actor) {
+	for _, p := range m.everyPartition() {
+		p.update(func(r *replica.Replica) { r.ForgetMember(a) })
+	}
+}
+
+// isListed says whether the catalogue names this incarnation of a member.
+func (m *membership) isListed(name string, a clock.Actor) bool {
+	m.store.mu.RLock()
+	defer m.store.mu.RUnlock()
+	return m.store.facts.Members[name].Actor == a
+}
+
+// noteForgotten drops what is known of members that the catalogue does not name any more. When this node itself was forgotten while it was away, or
+// an earlier incarnation's record has won, it lists itself again. Nothing is lost by that: what others have collected meanwhile has no entry in their logs, so the repair between them is FULL.
+func (m *membership) noteForgotten() {
+	m.store.mu.RLock()
+	current := map[clock.Actor]struct{}{}
+	for _, r := range m.store.facts.Members {
+		current[r.Actor] = struct{}{}
+	}
+	listed := m.store.facts.Members[m.cfg.Name]
+	m.store.mu.RUnlock()
+	for _, r := range m.published.Load().known {
+		if _, still := current[r.Actor]; still || r.Actor == m.cfg.Actor || m.peers[r.Actor] != nil {
+			continue
+		}
+		m.forgetSeen(r.Actor)
+	}
+	if m.leaving != nil && m.leaving.isDeregistered {
+		return
+	}
+	if m.boot.ready && listed.Actor != m.cfg.Actor {
+		m.report(Event{Kind: EventForgotten, Peer: m.cfg.Name})
+		m.boot.register()
+	} else if m.boot.ready {
+		m.registerRelease()
+		m.reregisterDisk()
+	}
+}
+
+// handOverTimeout bounds the wait until a ready member has everything that a node has which leaves for good.
+const handOverTimeout = 10 * time.Second
+
+var (
+	// errResignUnnoticed is about a node that stays on the lists of the others.
+	errResignUnnoticed = errors.New("no other member was there to take note")
+	// errNotHandedOver is about a node that has left.
+	errNotHandedOver = errors.New("it has left, but no ready member had everything in time: what only this node had is lost")
+)
+
+// Resign takes this node out of the members for good, as Forget does for one that is gone: no quorum counts it any more, and nothing waits for it. First a
+// ready member gets everything that is here; from then on writes are refused with ErrClosed. It ends when the connected members know; Close the engine then.
+//
+// Errors: ErrNotReady, ErrClosed; others say that no member was there to take note, so that they have to Forget it, or that nobody had everything in time.
+func (e *Engine) Resign(ctx context.Context) error {
+	if err := e.AwaitReady(ctx); err != nil {
+		return err
+	}
+	if err := ctx.Err(); err != nil { // once begun, it cannot be called off
+		return fmt.Errorf("resign: %w", err)
+	}
+	over := make(chan error, 1)
+	e.post(resign{done: func(err error) { over <- err }})
+	select {
+	case err := <-over:
+		return err
+	case <-ctx.Done():
+		return fmt.Errorf("resign: %w", ctx.Err())
+	case <-e.ctx.Done():
+		return ErrClosed
+	}
+}
+
+// resign begins a departure for good; done is called once, in the step.
+type resign struct{ done func(error) }
+
+func (r resign) apply(c *Core) {
+	if c.stopped || c.leaving != nil && (c.leaving.gone || c.leaving.resigned != nil) {
+		r.done(ErrClosed) // the others do not hear it any more, or it resigns already
+		return
+	}
+	c.leaving = &leaving{isAnnounced: true, resigned: r.done, deadline: c.now.Add(handOverTimeout)}
+	c.nextHello = c.now
+	c.conflicts.checkLeaving()
+}
+
+// deregister deletes this node's record once a ready member has all that is here, or none can have it.
+func (c *conflictManager) deregister(l *leaving) {
+	safe := !c.boot.anyMayDonate() || c.freezeAndCheckMirrored()
+	if l.isDeregistered || !safe && c.now.Before(l.deadline) {
+		return
+	}
+	l.isDeregistered = true
+	c.frozen.Store(true)
+	alone := len(c.published.Load().known) < 2
+	dot, events, err := c.deleteCatalogue(catalogue.KeyMember+c.cfg.Name, c.stamp())
+	c.report(events...)
+	if err != nil {
+		l.resigned(fmt.Errorf("catalogue: %w", err))
+		return
+	}
+	c.ackTracker.await(&waiter{
+		dots: []waitDot{{p: c.store.catalogue, dot: dot}}, level: AckAll, timeout: leaveTimeout,
+		done: func(acked int, _ error) {
+			switch {
+			case acked < 2 && !alone:
+				l.resigned(errResignUnnoticed)
+			case !safe:
+				l.resigned(errNotHandedOver)
+			default:
+				l.resigned(nil)
+			}
+		},
+	})
+}

@@ -1,0 +1,205 @@
+package engine
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/catalogue"
+)
+
+// clusterView is an immutable picture of the cluster, sorted by name.
+type clusterView struct {
+	self  string // this node's name
+	ready bool
+	peers []peerView
+	known []catalogue.Member
+	// releases are what the known members understand, by name.
+	releases map[string]Release
+	// hasDisk says that this node keeps tables on disc, discs which known incarnations do.
+	hasDisk        bool
+	hasDiskByActor map[clock.Actor]bool
+	// diskState is that of this node.
+	diskState diskState
+	// upgradesBuiltins says that this node brings in the built-in handlers of its release, which all members understand by now.
+	upgradesBuiltins bool
+}
+
+type peerView struct {
+	name     string
+	actor    clock.Actor
+	ready    bool
+	leaving  bool
+	http     string
+	route    string
+	restarts int
+	since    time.Time
+	release  Release
+	awaited  bool
+	disk     bool
+
+	diskState diskState
+}
+
+// publish renews the picture for readers and writers.
+func (m *membership) publish() {
+	m.noteActivity()
+	m.noteReleases()
+	v := &clusterView{self: m.cfg.Name, ready: m.boot.ready, releases: map[string]Release{}, hasDisk: m.persists(), hasDiskByActor: map[clock.Actor]bool{}}
+	v.diskState = m.retirement.persister.diskState()
+	for _, p := range m.sorted {
+		v.peers = append(v.peers, peerView{
+			name: p.hello.Name, actor: p.actor, ready: p.hello.Ready, leaving: p.hello.Leaving, http: p.hello.HTTP, route: p.hello.Route,
+			restarts: p.hello.Restarts, since: p.since, release: p.hello.release(), awaited: m.boot.awaits(p), disk: p.hello.hasDisk(),
+			diskState: p.hello.diskState(),
+		})
+	}
+	m.store.mu.RLock()
+	v.known = slices.SortedFunc(maps.Values(m.store.facts.Members), func(a, b catalogue.Member) int { return strings.Compare(a.Name, b.Name) })
+	for _, r := range v.known {
+		v.releases[r.Name] = m.store.facts.ReleaseOf(r)
+		v.hasDiskByActor[r.Actor] = m.store.facts.HasDisc(r)
+	}
+	m.store.mu.RUnlock()
+	v.upgradesBuiltins = m.boot.ready && m.store.understands(m.cfg.Release) && m.hasSmallestActor()
+	if v.ready {
+		m.store.clusterClock.update(v, m.now, m.wall)
+	}
+	if before := m.published.Swap(v); v.upgradesBuiltins && (before == nil || !before.upgradesBuiltins) {
+		m.do(PrepareHandlers{})
+	}
+}
+
+// knownConnected counts the known members that are connected, this one included.
+func (v *clusterView) knownConnected() int {
+	n := 1
+	for _, m := range v.known {
+		if v.isConnected(m) {
+			n++
+		}
+	}
+	return n
+}
+
+func (v *clusterView) isConnected(m catalogue.Member) bool {
+	return slices.ContainsFunc(v.peers, func(p peerView) bool { return p.actor == m.Actor })
+}
+
+// isOnlyMember says that no other member is known or connected.
+func (v *clusterView) isOnlyMember() bool {
+	return len(v.peers) == 0 && len(v.known) == 1 && v.known[0].Name == v.self
+}
+
+// hasName says whether a known or connected member has a name.
+func (v *clusterView) hasName(name string) bool {
+	return slices.ContainsFunc(v.known, func(m catalogue.Member) bool { return m.Name == name }) ||
+		slices.ContainsFunc(v.peers, func(p peerView) bool { return p.name == name })
+}
+
+// disconnected names those of some known members that are not connected.
+func (v *clusterView) disconnected(known []catalogue.Member) string {
+	var names []string
+	for _, m := range known {
+		if m.Name != v.self && !v.isConnected(m) {
+			names = append(names, m.Name)
+		}
+	}
+	return joinNames(names)
+}
+
+// errTooFew refuses a write at level quorum, for which only so many of these members are connected.
+func (v *clusterView) errTooFew(kind string, known []catalogue.Member, have int) error {
+	verb, them := "are", "them"
+	if len(known)-have == 1 {
+		verb, them = "is", "it"
+	}
+	return fmt.Errorf("%w: ack level quorum needs %d of the %d %s; %s %s down: start %s, or 'kvnode cluster forget' %[7]s if gone permanently",
+		ErrNoQuorum, quorum(len(known)), len(known), kind, v.disconnected(known), verb, them)
+}
+
+// membersWithDisks are the known members that keep tables on disc.
+func (v *clusterView) membersWithDisks() []catalogue.Member {
+	return slices.DeleteFunc(slices.Clone(v.known), func(m catalogue.Member) bool { return !v.hasDiskByActor[m.Actor] })
+}
+
+// reachableOnDisk refuses a write to a table on disc that cannot be acknowledged at its level, before anything is applied.
+func (v *clusterView) reachableOnDisk(t *table, level AckLevel) error {
+	have := 0
+	if v.hasDisk {
+		have++
+	}
+	for _, p := range v.peers {
+		if p.disk && p.awaited && !t.options.Local {
+			have++
+		}
+	}
+	known := v.membersWithDisks()
+	here := slices.DeleteFunc(slices.Clone(known), func(m catalogue.Member) bool { return m.Name != v.self && !v.isConnected(m) })
+	switch {
+	case have == 0 && t.options.Local:
+		return fmt.Errorf("%w: table %q is local and on disk, and this node has no working disk: see 'kvnode cluster status'", ErrNoQuorum, t.name)
+	case have == 0:
+		return fmt.Errorf("%w: table %q is on disk, and no connected member has a working disk: see 'kvnode cluster health'", ErrNoQuorum, t.name)
+	case t.options.Local:
+	case level == AckOne && have == 1:
+		return fmt.Errorf("%w: table %q is on disk, so ack level one needs two connected members with a working disk: start a second one with --data", ErrNoQuorum, t.name)
+	case level == AckQuorum && len(here) < quorum(len(known)):
+		return v.errTooFew("members with a disk", known, len(here))
+	}
+	return nil
+}
+
+// membersBelow names the members that do not understand a release.
+func (v *clusterView) membersBelow(r Release) string {
+	var names []string
+	for _, m := range v.known {
+		if v.releases[m.Name] < r {
+			names = append(names, m.Name)
+		}
+	}
+	return joinNames(names)
+}
+
+// countDisks counts the working disks of connected members that are in none of the given states,
+// and names the members whose disks are in one.
+func (v *clusterView) countDisks(bad diskState, isLocal bool) (usable int, others []string) {
+	count := func(name string, works bool, s diskState) {
+		if s&bad != 0 {
+			others = append(others, name)
+		} else if works {
+			usable++
+		}
+	}
+	count(v.self, v.hasDisk, v.diskState)
+	for _, p := range v.peers {
+		if !isLocal {
+			count(p.name, p.disk && p.awaited, p.diskState)
+		}
+	}
+	return usable, others
+}
+
+func (v *clusterView) disksNeeded(t *table, level AckLevel) int {
+	switch {
+	case t.options.Local:
+	case level == AckOne:
+		return 2
+	case level == AckQuorum:
+		return quorum(len(v.membersWithDisks()))
+	}
+	return 1
+}
+
+// maxNamedMembers bounds the members that an error names.
+const maxNamedMembers = 8
+
+// joinNames names members in an error.
+func joinNames(names []string) string {
+	if more := len(names) - maxNamedMembers; more > 0 {
+		names = append(names[:maxNamedMembers], fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(names, ", ")
+}

@@ -1,0 +1,392 @@
+package engine
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv/backend"
+)
+
+// InstallPlugin checks a module and replicates its bytes, in chunks, to all nodes, also to those that join later. Installing the same bytes under the same
+// name again changes nothing, but brings bytes back that were lost with the node that first had them, and replaces the check report and the limits where
+// they are given, all limits together: ResetStrict alone is all defaults. New limits are in force at once, in all tables that the module judges and whose shadow it is: their conflicts are judged anew.
+// The first module under a table's handler name is in force at once, later ones after Activate. Where a table uses the module, this node has compiled it
+// when the call returns. Errors: ErrBadPluginName, ErrBuiltinName, ErrBadModule, ErrBadLimits, ErrBadCheck, ErrNotReady.
+func (e *Engine) InstallPlugin(ctx context.Context, name string, module []byte, l Limits, opts ...InstallOption) (PluginInfo, error) {
+	return e.installAfter(ctx, catalogue.Plugin{}, name, module, l, opts...)
+}
+
+// installAfter is InstallPlugin with a date that the installation is later than, whatever the clock says, and the least number that the module gets.
+func (e *Engine) installAfter(
+	ctx context.Context, after catalogue.Plugin, name string, module []byte, l Limits, opts ...InstallOption,
+) (PluginInfo, error) {
+	switch {
+	case !validName(name):
+		return PluginInfo{}, ErrBadPluginName
+	case len(module) > MaxModuleBytes:
+		return PluginInfo{}, fmt.Errorf("%w (this one has %d bytes)", ErrModuleTooLarge, len(module))
+	case e.core.isBuiltinName(name, module):
+		return PluginInfo{}, fmt.Errorf("%w (asked for %q)", ErrBuiltinName, name)
+	}
+	isLimited := l != Limits{}
+	if l.Reset == ResetStrict {
+		l.Reset = "" // equal limits are equal records
+	}
+	rec, asked := e.core.newPlugin(name, module, l, isLimited), GatherInstallOptions(opts...)
+	rec.Time, rec.Number = max(rec.Time, after.Time+1), after.Number
+	if rec.Check = asked.Check; len(rec.Check) > 0 {
+		if _, err := ReadCheck(rec.Check, rec.SHA256); err != nil {
+			return PluginInfo{}, err
+		}
+	}
+	if err := e.AwaitReady(ctx); err != nil {
+		return PluginInfo{}, err
+	}
+	info, err := e.core.loader.resolver.Check(ctx, module, l)
+	if err != nil {
+		return PluginInfo{}, err
+	}
+	rec.Imports = boundedImports(info.Imports)
+	return e.install(ctx, rec, module)
+}
+
+// install writes what there is not yet of a module that was checked.
+func (e *Engine) install(ctx context.Context, rec catalogue.Plugin, module []byte) (PluginInfo, error) {
+	if err := e.core.checkCatalogueDisks(); err != nil {
+		return PluginInfo{}, err
+	}
+	s := e.core.store
+	held, known := s.plugin(rec.Key())
+	if known {
+		rec.Number = held.Number
+	} else {
+		rec.Number = max(rec.Number, s.nextNumber(rec.Name))
+	}
+	var dots []waitDot
+	missing := !known || !s.hasModule(rec.SHA256)
+	if missing {
+		var err error
+		if dots, err = e.core.storeModule(rec, module); err != nil {
+			return PluginInfo{}, err
+		}
+	}
+	rec, written, err := e.core.writePlugin(rec, missing) // with bytes also as it was: a removal elsewhere has not seen them
+	if err != nil {
+		return PluginInfo{}, err
+	}
+	if dots = append(dots, written...); len(dots) > 0 {
+		err = e.awaitRecord(ctx, dots...)
+	}
+	return e.installed(ctx, rec, err)
+}
+
+// newPlugin is the record of a module; isLimited says that its limits were given.
+func (c *Core) newPlugin(name string, module []byte, l Limits, isLimited bool) catalogue.Plugin {
+	rec := catalogue.Plugin{
+		Name: name, SHA256: hashOf(module), Size: len(module), Chunks: (len(module) + moduleChunk - 1) / moduleChunk,
+		Time: c.unixMilli(), Limits: l, Rewriter: c.loader.rewriter(),
+	}
+	if isLimited {
+		rec.Given = rec.Time
+	}
+	return rec
+}
+
+// hashOf names a module by its bytes: their SHA-256, in hex.
+func hashOf(module []byte) string {
+	sum := sha256.Sum256(module)
+	return hex.EncodeToString(sum[:])
+}
+
+// maxImports bounds the imports that are shown of a module: a module may import one function many times.
+const maxImports = 64
+
+func boundedImports(imports []string) []string {
+	out := slices.Compact(slices.Sorted(slices.Values(imports)))
+	return out[:min(len(out), maxImports)]
+}
+
+// nextNumber is the number of the next module of a name.
+func (s *store) nextNumber(name string) int {
+	next := 1
+	for _, p := range s.plugins() {
+		if p.Name == name {
+			next = max(next, p.Number+1)
+		}
+	}
+	return next
+}
+
+func chunkKey(sha string, i int) string { return fmt.Sprintf("%s%s/%05d", catalogue.KeyModule, sha, i) }
+
+// storeModule writes the module's chunks into the catalogue, before the record that names it.
+func (c *Core) storeModule(r catalogue.Plugin, module []byte) ([]waitDot, error) {
+	var dots []waitDot
+	for chunk := range slices.Chunk(slices.Clone(module), moduleChunk) {
+		dot, _, err := c.putCatalogue(chunkKey(r.SHA256, len(dots)), chunk, c.stamp())
+		if err != nil {
+			return nil, fmt.Errorf("store module: %w", err)
+		}
+		dots = append(dots, waitDot{p: c.store.catalogue, dot: dot})
+	}
+	return dots, nil
+}
+
+// module puts a module together from its chunks and checks it against its hash.
+func (s *store) module(sha string) ([]byte, error) {
+	var out []byte
+	s.catalogue.view(func(r *replica.Replica) {
+		for key, versions := range r.Prefix(catalogue.KeyModule + sha + "/") {
+			if key != chunkKey(sha, len(out)/moduleChunk) || len(versions) == 0 {
+				break
+			}
+			out = append(out, versions[0].Value...)
+		}
+	})
+	if hashOf(out) != sha {
+		return nil, errModuleMissing
+	}
+	return out, nil
+}
+
+// hasModule says whether all bytes of a module are here. They are put together once for each change of them.
+func (s *store) hasModule(sha string) bool {
+	s.mu.RLock()
+	complete, known := s.facts.Complete[sha]
+	version := s.facts.Modules
+	s.mu.RUnlock()
+	if known {
+		return complete
+	}
+	_, err := s.module(sha)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.facts.Modules == version { // else what was put together may be out of date by now
+		s.facts.Complete[sha] = err == nil
+	}
+	return err == nil
+}
+
+// Plugins lists the installed modules: those of one name in the order of their installation, the earliest names first.
+func (e *Engine) Plugins(ctx context.Context) ([]PluginInfo, error) {
+	if err := e.AwaitReady(ctx); err != nil {
+		return nil, err
+	}
+	out := []PluginInfo{}
+	for _, r := range e.core.store.plugins() {
+		out = append(out, e.core.pluginInfo(r))
+	}
+	return out, nil
+}
+
+// Plugin describes in full all modules of a name, earliest first, or the one that NAME@NUMBER, NAME@SHA-256, a SHA-256, or an unambiguous beginning of
+// one names. ErrNoPlugin when there is none.
+func (e *Engine) Plugin(ctx context.Context, plugin string) ([]PluginInfo, error) {
+	if err := e.AwaitReady(ctx); err != nil {
+		return nil, err
+	}
+	s := e.core.store
+	records := slices.DeleteFunc(s.plugins(), func(r catalogue.Plugin) bool { return r.Name != plugin })
+	if len(records) == 0 {
+		found, err := s.findPlugin(plugin)
+		if err != nil {
+			return nil, e.core.explainNoPlugin(plugin, err)
+		}
+		records = append(records, found)
+	}
+	out := make([]PluginInfo, len(records))
+	for i, r := range records {
+		out[i] = e.core.pluginInfo(r)
+		ran := s.runs.of(r.SHA256)
+		out[i].Check, out[i].Imports, out[i].Runs = r.Check, r.Imports, &ran
+	}
+	return out, nil
+}
+
+func (s *store) plugin(key string) (catalogue.Plugin, bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	r, ok := s.facts.Plugins[key]
+	return r, ok
+}
+
+func (s *store) plugins() []catalogue.Plugin {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.facts.SortedPlugins()
+}
+
+func (c *Core) pluginInfo(r catalogue.Plugin) PluginInfo {
+	s := c.store
+	out := PluginInfo{
+		Name: r.Name, SHA256: r.SHA256, Number: r.Number, Size: r.Size, Installed: time.UnixMilli(int64(r.Time)).UTC(), Limits: r.Limits,
+		Rewriter: r.Rewriter, Here: s.hasModule(r.SHA256), Tables: []string{}, Builtin: c.isBuiltin(r),
+	}
+	if checked, err := backend.ReadCheck(r.Check, r.SHA256, r.Limits, c.loader.resolver.Defaults()); err == nil {
+		out.Checked = &checked
+	}
+	for _, t := range s.sortedTables() {
+		switch h, ok := s.handler(t); {
+		case !ok || h.Plugin != r.Name:
+		case h.SHA256 == r.SHA256 && !h.Disabled:
+			out.Tables = append(out.Tables, t.name)
+		default:
+			out.CandidateFor = append(out.CandidateFor, t.name)
+		}
+		if w, ok := s.shadow(t); ok && w.SHA256 == r.SHA256 && w.Plugin == r.Name {
+			out.Shadows = append(out.Shadows, t.name)
+		}
+	}
+	return out
+}
+
+// findPlugin finds a module by name (the newest of that name), by NAME@NUMBER, or by SHA-256 or an unambiguous beginning of it, with NAME@ before it or
+// not.
+func (s *store) findPlugin(ref string) (catalogue.Plugin, error) {
+	found := s.namedBy(ref)
+	switch {
+	case len(found) == 0:
+		return catalogue.Plugin{}, fmt.Errorf("%w (asked for %.80q)", ErrNoPlugin, ref)
+	case found[0].Name != ref && slices.ContainsFunc(found, func(r catalogue.Plugin) bool { return r.SHA256 != found[0].SHA256 }):
+		return catalogue.Plugin{}, fmt.Errorf("%w (asked for %.80q)", ErrAmbiguous, ref)
+	}
+	return found[len(found)-1], nil
+}
+
+// namedBy lists the modules that a reference stands for, in the order of their installation: those of a name, or those that the rest of it means.
+func (s *store) namedBy(ref string) []catalogue.Plugin {
+	all := s.plugins()
+	if slices.ContainsFunc(all, func(r catalogue.Plugin) bool { return r.Name == ref }) {
+		return slices.DeleteFunc(all, func(r catalogue.Plugin) bool { return r.Name != ref })
+	}
+	name, version, named := strings.Cut(ref, "@")
+	if !named {
+		version = ref
+	}
+	return slices.DeleteFunc(all, func(r catalogue.Plugin) bool { return named && r.Name != name || !r.Is(version, named) })
+}
+
+// writePlugin writes the record of a module that is installed: what comes with that, over what is held by now. Where that changes nothing it is written only
+// if anyway says so. It returns the record that holds, and what to wait for.
+func (c *Core) writePlugin(rec catalogue.Plugin, anyway bool) (catalogue.Plugin, []waitDot, error) {
+	isRenewed := false
+	dot, events, err := c.decideCatalogue(rec.Key(), c.stamp(), func(held []replica.Version) ([]byte, error) {
+		if before, known := catalogue.PluginOf(c.codec.Codec, held); known {
+			var changed bool
+			if rec, changed = before.Renewed(rec); !changed && !anyway {
+				return nil, errUnchanged
+			}
+			isRenewed = rec.Limits != before.Limits || rec.Rewriter != before.Rewriter
+		}
+		return c.codec.Encode(rec), nil
+	})
+	switch {
+	case errors.Is(err, errUnchanged):
+		return rec, nil, nil
+	case err != nil:
+		return rec, nil, fmt.Errorf("write the record of the module: %w", err)
+	}
+	c.report(events...)
+	if isRenewed {
+		c.reportRenewed(rec)
+	}
+	return rec, []waitDot{{p: c.store.catalogue, dot: dot}}, nil
+}
+
+// reportRenewed reports in which tables the handler is another from now on: limits belong to a module, and the one that judges them has new ones.
+func (c *Core) reportRenewed(p catalogue.Plugin) {
+	for _, t := range c.store.sortedTables() {
+		if h, ok := c.store.handler(t); ok && h.Runs(p) && !h.Disabled {
+			c.report(Event{Kind: EventHandlerActive, Table: t.name})
+		}
+	}
+}
+
+// installed describes a module that was written, and loads it if a table uses it: the first conflict does not wait for that.
+func (e *Engine) installed(ctx context.Context, p catalogue.Plugin, err error) (PluginInfo, error) {
+	out := e.core.pluginInfo(p)
+	if err != nil || len(out.Tables)+len(out.Shadows) == 0 {
+		return out, err
+	}
+	if err := e.prepareHandlers(ctx); err != nil {
+		return out, errors.Join(errors.New("installed, but this node cannot run it now"), err)
+	}
+	return out, nil
+}
+
+// RemovePlugin removes one module from all nodes, with its bytes unless they are installed under another name too. The plugin is a name that has one module,
+// NAME@NUMBER, a SHA-256, or an unambiguous beginning of one. Errors: ErrNoPlugin, ErrAmbiguous, ErrPluginInUse while it judges a table or is a table's shadow,
+// ErrNotReady. Where it is activated on the other side of a split meanwhile, it stays in force without its bytes: readers see the siblings, until it is
+// installed again or another one is activated.
+func (e *Engine) RemovePlugin(ctx context.Context, plugin string) error {
+	if err := e.AwaitReady(ctx); err != nil {
+		return err
+	}
+	if err := e.core.checkCatalogueDisks(); err != nil {
+		return err
+	}
+	s := e.core.store
+	rec, err := s.onePlugin(plugin)
+	if err != nil {
+		return e.core.explainNoPlugin(plugin, err)
+	}
+	if users := s.users(rec); len(users) > 0 {
+		return fmt.Errorf("%w (by %s)", ErrPluginInUse, strings.Join(users, ", "))
+	}
+	var dots []waitDot
+	for _, key := range s.keysOf(rec) {
+		dot, events, err := e.core.deleteCatalogue(key, e.core.stamp())
+		e.core.report(events...)
+		if err != nil {
+			return err
+		}
+		if !dot.Actor.IsZero() {
+			dots = append(dots, waitDot{p: s.catalogue, dot: dot})
+		}
+	}
+	return e.awaitRecord(ctx, dots...)
+}
+
+// onePlugin finds the one module that a reference names.
+func (s *store) onePlugin(ref string) (catalogue.Plugin, error) {
+	if len(s.namedBy(ref)) > 1 {
+		return catalogue.Plugin{}, fmt.Errorf("%w (asked for %.80q)", ErrAmbiguous, ref)
+	}
+	return s.findPlugin(ref)
+}
+
+// users are the tables that a module judges, or whose shadow it is. Where it is disabled it judges nothing.
+func (s *store) users(r catalogue.Plugin) []string {
+	var out []string
+	for _, t := range s.sortedTables() {
+		h, hasHandler := s.handler(t)
+		w, shadowed := s.shadow(t)
+		if hasHandler && !h.Disabled && h.Runs(r) || shadowed && w.Runs(r) {
+			out = append(out, t.name)
+		}
+	}
+	return out
+}
+
+// keysOf are the records of the catalogue that are the module's alone.
+func (s *store) keysOf(r catalogue.Plugin) []string {
+	keys := []string{r.Key()}
+	others := func(other catalogue.Plugin) bool { return other.SHA256 == r.SHA256 && other.Name != r.Name }
+	if slices.ContainsFunc(s.plugins(), others) {
+		return keys
+	}
+	s.catalogue.view(func(held *replica.Replica) {
+		for key := range held.Prefix(catalogue.KeyModule + r.SHA256 + "/") {
+			keys = append(keys, key)
+		}
+	})
+	return keys
+}

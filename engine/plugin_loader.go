@@ -1,0 +1,396 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/kvnode/kvnode/engine/catalogue"
+)
+
+// moduleChunk is the size of the pieces in which a module's bytes travel through the catalogue.
+const moduleChunk = 128 << 10
+
+var (
+	errModuleMissing = errors.New("the module's bytes are not all here: if they do not arrive, install it again or activate another one")
+	errBaseMissing   = errors.New("what these versions have overwritten is being fetched from another member")
+	errRewriter      = errors.New("this node's metering is of another version than the handler record asks for")
+)
+
+// loader keeps the loaded modules. Safe for concurrent use; loading happens with no lock held that others need.
+type loader struct {
+	store    *store
+	resolver Resolver
+	now      func() time.Time
+	report   func(...Event)
+
+	mu     sync.Mutex
+	loaded map[moduleID]*loadedModule
+	// impure are the modules, by SHA-256, that were reported not to be pure.
+	impure map[string]struct{}
+	closed bool
+}
+
+// moduleID is what a compiled module depends on.
+type moduleID struct {
+	sha256 string
+	limits Limits
+}
+
+func moduleOf(r catalogue.Handler) moduleID { return moduleID{sha256: r.SHA256, limits: r.Limits} }
+
+// loadedModule is loaded once; done is closed when judge and err are set.
+type loadedModule struct {
+	done        chan struct{}
+	isAnnounced bool // watchers were told that it is loaded; guarded by loader.mu
+	handler     LoadedHandler
+	err         error
+}
+
+func newLoader(s *store, r Resolver, now func() time.Time, report func(...Event)) *loader {
+	return &loader{store: s, resolver: r, now: now, report: report, loaded: map[moduleID]*loadedModule{}, impure: map[string]struct{}{}}
+}
+
+func (l *loader) rewriter() int { return l.resolver.Rewriter() }
+
+// run judges one job: the view, or an error that is a *Trap or says why this host cannot run the handler now.
+func (l *loader) run(ctx context.Context, job Job) (view, error) {
+	if job.handler.Rewriter != l.rewriter() {
+		return view{}, errRewriter
+	}
+	if job.awaitsBase() {
+		return view{}, errBaseMissing
+	}
+	loaded, err := l.load(ctx, job.handler)
+	if err != nil {
+		return view{}, err
+	}
+	for {
+		trusted := impurityOf(loaded) == nil
+		v, err := l.call(ctx, loaded, job)
+		impurity := impurityOf(loaded)
+		if impurity == nil || !trusted {
+			return v, err
+		}
+		l.discardImpureViews(job, impurity)
+	}
+}
+
+// call runs the job once, and says with an error too how long that took.
+func (l *loader) call(ctx context.Context, loaded LoadedHandler, job Job) (view, error) {
+	begin := l.now()
+	v, err := runHandler(ctx, loaded, job.key, job.versions, job.given(), job.isNew)
+	took := l.now().Sub(begin)
+	if trap, ok := asTrap(err); ok {
+		return view{took: took}, &Trap{Reason: validText(trap.Reason), Fuel: trap.Fuel}
+	}
+	if err != nil {
+		return view{took: took}, fmt.Errorf("judge: %w", err)
+	}
+	v.Reason = validText(v.Reason)
+	w := viewOf(job.versions, v)
+	w.took = took
+	if !job.isShadow {
+		job.cache(w)
+	}
+	return w, nil
+}
+
+// impurityOf says why a judge cannot be trusted, nil when it can.
+func impurityOf(loaded LoadedHandler) error {
+	if d, ok := loaded.(PurityReporter); ok {
+		return d.Doubt()
+	}
+	return nil
+}
+
+// discardImpureViews has the views of a module computed anew that may depend on earlier calls, and reports it once.
+func (l *loader) discardImpureViews(job Job, impurity error) {
+	sha := job.handler.SHA256
+	for _, t := range l.store.sortedTables() {
+		if rec, ok := l.store.handler(t); ok && rec.SHA256 == sha {
+			t.views.clear()
+			t.log.Rejudge(t.conflicts()...)
+		}
+	}
+	if l.markImpure(sha) {
+		l.report(Event{Kind: EventImpure, Table: job.t.name, Key: job.key, Err: impurity, Attrs: []slog.Attr{slog.String("plugin", job.handler.Plugin)}})
+	}
+}
+
+// markImpure notes that a module is not pure, whatever its limits, and says whether that is news.
+func (l *loader) markImpure(sha256 string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	_, known := l.impure[sha256]
+	l.impure[sha256] = struct{}{}
+	return !known
+}
+
+// validText makes a text of what a handler gives as a reason: frames and records with other bytes would be refused.
+func validText(s string) string { return strings.ToValidUTF8(s, "?") }
+
+// cached returns what was judged before. It goes with the bytes of the module: whether a handler can run is the same everywhere, whoever has loaded it.
+func (l *loader) cached(job Job) (view, bool) {
+	if !l.store.hasModule(job.handler.SHA256) {
+		return view{}, false
+	}
+	v, ok := job.cached()
+	return v, ok && v.state != Quarantined // a reader's trap is no verdict
+}
+
+// load returns the module of a handler record, compiled, as long as its bytes are here. Of concurrent callers one compiles and the others wait.
+func (l *loader) load(ctx context.Context, r catalogue.Handler) (LoadedHandler, error) {
+	for {
+		version := l.store.modulesVersion()
+		if !l.store.hasModule(r.SHA256) {
+			return nil, errModuleMissing
+		}
+		m, first, err := l.enter(moduleOf(r))
+		if err != nil {
+			return nil, err
+		}
+		if first {
+			m.handler, m.err = l.compile(ctx, r)
+			close(m.done)
+		}
+		select {
+		case <-m.done:
+		case <-ctx.Done():
+			return nil, fmt.Errorf("wait for the module: %w", ctx.Err())
+		}
+		if l.store.modulesVersion() == version {
+			return m.handler, m.err
+		}
+	}
+}
+
+// enter joins the latest attempt to load a module. The first to come, also after one whose bytes went meanwhile, makes it.
+func (l *loader) enter(id moduleID) (m *loadedModule, first bool, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed {
+		return nil, false, ErrClosed
+	}
+	if m, ok := l.loaded[id]; ok && (!m.failed() || !errors.Is(m.err, errModuleMissing)) {
+		return m, false, nil
+	}
+	m = &loadedModule{done: make(chan struct{})}
+	l.loaded[id] = m
+	return m, true, nil
+}
+
+func (l *loader) compile(ctx context.Context, r catalogue.Handler) (LoadedHandler, error) {
+	module, err := l.store.module(r.SHA256)
+	if err != nil {
+		return nil, err
+	}
+	loaded, err := l.resolver.Load(context.WithoutCancel(ctx), module, r.Limits)
+	if err != nil {
+		return nil, fmt.Errorf("load module %.12s: %w", r.SHA256, err)
+	}
+	return loaded, nil
+}
+
+// prepare loads the modules in force, also those that could not be loaded before, and closes the others. It returns those that have been loaded,
+// by whomever, since it was last called, and those whose bytes have gone.
+func (l *loader) prepare(ctx context.Context) (changed []moduleID, err error) {
+	l.forgetFailures()
+	active := l.store.activeHandlers()
+	changed = l.gone()
+	errs := []error{l.closeOthers(active, changed)}
+	for _, r := range active {
+		if r.Disabled || r.Rewriter != l.rewriter() {
+			continue
+		}
+		switch _, err := l.load(ctx, r); {
+		case err == nil && l.markAnnounced(moduleOf(r)):
+			changed = append(changed, moduleOf(r))
+		case err != nil && !errors.Is(err, errModuleMissing) && !errors.Is(err, ErrClosed):
+			errs = append(errs, err)
+		}
+	}
+	return changed, errors.Join(errs...)
+}
+
+// markAnnounced reports whether a module is loaded and this has not been asked before.
+func (l *loader) markAnnounced(id moduleID) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	m, ok := l.loaded[id]
+	if !ok || m.isAnnounced {
+		return false
+	}
+	m.isAnnounced = true
+	return true
+}
+
+// forgetFailures lets the next caller try again.
+func (l *loader) forgetFailures() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	maps.DeleteFunc(l.loaded, func(_ moduleID, m *loadedModule) bool { return m.failed() })
+}
+
+// maxIdleModules is how many modules that are not in force stay loaded, for a quick way back.
+const maxIdleModules = 4
+
+// gone lists the loaded modules whose bytes are not here any more.
+func (l *loader) gone() []moduleID {
+	l.mu.Lock()
+	loaded := slices.Collect(maps.Keys(l.loaded))
+	l.mu.Unlock()
+	return slices.DeleteFunc(loaded, func(id moduleID) bool { return l.store.hasModule(id.sha256) })
+}
+
+// closeOthers closes modules that are gone, and those that no record in force uses, beyond a few.
+func (l *loader) closeOthers(active []catalogue.Handler, gone []moduleID) error {
+	l.mu.Lock()
+	var idle []LoadedHandler
+	kept := 0
+	for id, m := range l.loaded {
+		isGone := slices.Contains(gone, id)
+		used := !isGone && slices.ContainsFunc(active, func(r catalogue.Handler) bool { return moduleOf(r) == id })
+		if used || !m.finished() {
+			continue
+		}
+		if kept++; kept > maxIdleModules || isGone {
+			delete(l.loaded, id)
+			idle = append(idle, m.handler)
+		}
+	}
+	l.mu.Unlock()
+	return closeAll(idle)
+}
+
+func (m *loadedModule) finished() bool {
+	select {
+	case <-m.done:
+		return m.err == nil
+	default:
+		return false
+	}
+}
+
+func (m *loadedModule) failed() bool {
+	select {
+	case <-m.done:
+		return m.err != nil
+	default:
+		return false
+	}
+}
+
+// close closes all modules; later runs answer ErrClosed.
+func (l *loader) close() error {
+	l.mu.Lock()
+	l.closed = true
+	loaded := slices.Collect(maps.Values(l.loaded))
+	l.loaded = map[moduleID]*loadedModule{}
+	l.mu.Unlock()
+	var idle []LoadedHandler
+	for _, m := range loaded {
+		<-m.done
+		if m.err == nil {
+			idle = append(idle, m.handler)
+		}
+	}
+	return closeAll(idle)
+}
+
+func closeAll(idle []LoadedHandler) error {
+	var errs []error
+	for _, loaded := range idle {
+		errs = append(errs, loaded.Close())
+	}
+	return errors.Join(errs...)
+}
+
+// activeHandlers lists the handler records of all open tables, those of shadows too.
+func (s *store) activeHandlers() []catalogue.Handler {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	var out []catalogue.Handler
+	for _, name := range slices.Sorted(maps.Keys(s.tables)) {
+		t := s.tables[name]
+		if r, ok := s.facts.Handler(t.name, t.epoch, t.options.Handler); ok && !slices.Contains(out, r) {
+			out = append(out, r)
+		}
+		if r, ok := s.facts.Shadow(name, t.epoch); ok && !slices.Contains(out, r) {
+			out = append(out, r)
+		}
+	}
+	return out
+}
+
+// addRunStats adds two counts.
+func addRunStats(r, s RunStats) RunStats {
+	return RunStats{
+		Runs: r.Runs + s.Runs, Values: r.Values + s.Values, Deletes: r.Deletes + s.Deletes, Keeps: r.Keeps + s.Keeps, Errors: r.Errors + s.Errors,
+		Traps: r.Traps + s.Traps, Failures: r.Failures + s.Failures, Fuel: r.Fuel + s.Fuel, Took: r.Took + s.Took,
+	}
+}
+
+// runOf is the count of one run.
+func runOf(v view, err error) RunStats {
+	r := RunStats{Runs: 1, Fuel: v.fuel, Took: v.took}
+	if trap, ok := asTrap(err); ok {
+		r.Traps, r.Fuel = 1, trap.Fuel
+		return r
+	}
+	if err != nil {
+		r.Failures = 1
+		return r
+	}
+	switch VerdictKind(v.verdict) {
+	case VerdictValue:
+		r.Values = 1
+	case VerdictDelete:
+		r.Deletes = 1
+	case VerdictKeep:
+		r.Keeps = 1
+	case VerdictError:
+		r.Errors = 1
+	}
+	return r
+}
+
+// runs counts the runs of all modules, by SHA-256. Safe for concurrent use.
+type runs struct {
+	byReaders atomic.Int64 // since the merger last looked
+
+	mu sync.Mutex
+	m  map[string]RunStats
+}
+
+func newRuns() *runs { return &runs{m: map[string]RunStats{}} }
+
+func (r *runs) add(sha256 string, s RunStats) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.m[sha256] = addRunStats(r.m[sha256], s)
+}
+
+func (r *runs) of(sha256 string) RunStats {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.m[sha256]
+}
+
+// all adds up the runs of all modules.
+func (r *runs) all() RunStats {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var out RunStats
+	for _, s := range r.m {
+		out = addRunStats(out, s)
+	}
+	return out
+}

@@ -1,0 +1,293 @@
+package engine
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/engine/replica"
+)
+
+// slow takes a second to load, and ten milliseconds to judge.
+type slow struct {
+	anyModule
+
+	now *time.Time
+}
+
+func (s slow) Load(context.Context, []byte, Limits) (LoadedHandler, error) {
+	*s.now = s.now.Add(time.Second)
+	return s, nil
+}
+
+func (s slow) Judge(context.Context, string, []replica.Version, *replica.Version) (Verdict, error) {
+	*s.now = s.now.Add(10 * time.Millisecond)
+	return Verdict{Kind: VerdictKeep}, nil
+}
+
+func TestWhatARunTookIsWithoutTheLoadingOfTheModule(t *testing.T) {
+	s := newSolo(t)
+	now := time.Unix(1, 0)
+	s.core().loader = newLoader(s.core().store, slow{now: &now}, func() time.Time { return now }, s.core().report)
+	s.create("carts")
+	s.install("carts", "module")
+	s.forkIn("carts", "k")
+	s.value("carts", "k")
+	require.Equal(t, time.Unix(1, 0).Add(time.Second+10*time.Millisecond), now, "it was loaded for this run")
+	entry := s.core().journal.list()[0]
+	require.Equal(t, "keep", entry.Verdict)
+	require.Equal(t, 10*time.Millisecond, entry.Took)
+	require.Equal(t, 10*time.Millisecond, s.core().store.runs.all().Took)
+}
+
+// late is a node with the tables carts and bills, each with a conflict, whose module has lost its bytes before it was ever loaded.
+func late(t *testing.T) *solo {
+	t.Helper()
+	s := newSolo(t)
+	s.create("carts")
+	s.create("bills")
+	s.install("carts", "module")
+	s.activate("bills", "carts")
+	closed := s.core().loader
+	s.core().loader = newLoader(s.core().store, anyModule{}, s.core().cfg.Now, s.core().report)
+	require.NoError(t, closed.close())
+	sum := sha256.Sum256([]byte("module"))
+	require.NoError(t, LoseModule(s.d.engine, hex.EncodeToString(sum[:])))
+	s.step()
+	s.forkIn("carts", "k")
+	s.forkIn("bills", "k")
+	return s
+}
+
+// invalidReasonHandler gives reasons that are no texts.
+type invalidReasonHandler struct{ anyModule }
+
+func (invalidReasonHandler) Load(context.Context, []byte, Limits) (LoadedHandler, error) {
+	return invalidReasonHandler{}, nil
+}
+
+func (invalidReasonHandler) Judge(_ context.Context, key string, _ []replica.Version, _ *replica.Version) (Verdict, error) {
+	if key == "trap" {
+		return Verdict{}, &Trap{Reason: "no \xff\xfe cart", Fuel: 7}
+	}
+	return Verdict{Kind: VerdictError, Reason: "no \xff\xfe cart"}, nil
+}
+
+func TestReasonsThatTravelAreTexts(t *testing.T) {
+	s := newSolo(t)
+	s.core().loader = newLoader(s.core().store, invalidReasonHandler{}, s.core().cfg.Now, s.core().report)
+	s.create("carts")
+	s.install("carts", "module")
+	for _, key := range []string{"trap", "fail"} {
+		s.fork(key)
+		carts, err := s.core().store.table("carts")
+		require.NoError(t, err)
+		job, _ := s.core().job(carts, key, carts.siblings(key))
+		v, err := s.core().loader.run(t.Context(), job)
+		if trap, ok := asTrap(err); ok {
+			require.Equal(t, "trap", key)
+			require.Equal(t, &Trap{Reason: "no ? cart", Fuel: 7}, trap)
+			continue
+		}
+		require.NoError(t, err)
+		require.Equal(t, "fail", key)
+		require.Equal(t, "no ? cart", v.reason)
+	}
+}
+
+// state is how a reader is shown the key k of a table.
+func (s *solo) state(table string) (state State) {
+	s.t.Helper()
+	s.call(func(ctx context.Context, e *Engine) error {
+		entry, err := e.Get(ctx, table, "k")
+		state = entry.State
+		return err
+	})
+	return state
+}
+
+func TestReaderTriesAModuleAgainOnceItsBytesHaveArrived(t *testing.T) {
+	s := late(t)
+	require.Equal(t, Unavailable, s.state("carts"))
+	s.install("carts", "module")
+	require.Equal(t, Kept, s.state("carts"), "handlers were not prepared again meanwhile")
+}
+
+func TestReaderSeesNoVerdictOfAModuleWhoseBytesHaveGone(t *testing.T) {
+	s := late(t)
+	s.install("carts", "module")
+	require.Equal(t, Kept, s.state("carts"))
+	require.NoError(t, LoseModule(s.d.engine, s.core().store.activeHandlers()[0].SHA256))
+	require.Equal(t, Unavailable, s.state("carts"), "handlers were not prepared again meanwhile")
+	s.install("carts", "module")
+	require.Equal(t, Kept, s.state("carts"))
+}
+
+func TestModuleWhoseBytesAreMissingIsNotLookedForUntilMoreArrive(t *testing.T) {
+	s := late(t)
+	require.Equal(t, Unavailable, s.state("carts"))
+	sha := s.core().store.activeHandlers()[0].SHA256
+	s.create("other")
+	require.Contains(t, s.core().store.facts.Complete, sha, "that they are missing is known")
+	require.Equal(t, Unavailable, s.state("carts"))
+	require.Empty(t, s.core().loader.loaded, "nobody has tried to load it")
+}
+
+func TestWatchersOfAllTablesAreToldOfAModuleThatAReaderLoadedFirst(t *testing.T) {
+	s := late(t)
+	watches := map[string]*Subscription{}
+	for _, table := range []string{"carts", "bills"} {
+		w, err := s.d.Watch(table, Pattern{})
+		require.NoError(t, err)
+		watches[table] = w
+		require.Equal(t, Unavailable, s.state(table))
+	}
+	s.install("carts", "module")
+	require.Equal(t, Kept, s.state("carts"))
+	s.d.Prepare()
+	for table, w := range watches {
+		changes, err := w.Changes()
+		require.NoError(t, err)
+		require.Len(t, changes, 1, table)
+		require.Equal(t, Kept, changes[0].Entry.State, table)
+	}
+	s.d.Prepare()
+	changes, err := watches["carts"].Changes()
+	require.NoError(t, err)
+	require.Empty(t, changes, "they are told once")
+}
+
+// impureLater says "early" until it is found out, which is by the key "sample"; what it says after that is right.
+type impureLater struct {
+	anyModule
+
+	impurity *error
+}
+
+var _ PurityReporter = impureLater{}
+
+func (c impureLater) Load(context.Context, []byte, Limits) (LoadedHandler, error) { return c, nil }
+
+func (c impureLater) Doubt() error { return *c.impurity }
+
+func (c impureLater) Judge(_ context.Context, key string, _ []replica.Version, _ *replica.Version) (Verdict, error) {
+	value := "right"
+	if *c.impurity == nil && key == "early" {
+		value = "early"
+	}
+	if key == "sample" {
+		*c.impurity = errors.New("it is not pure")
+	}
+	return Verdict{Kind: VerdictValue, Value: []byte(value)}, nil
+}
+
+func TestWhatAHandlerSaidBeforeItWasFoundNotToBePureIsComputedAgain(t *testing.T) {
+	var reported []Event
+	s := newSolo(t, func(c *Config) { c.Events = func(e Event) { reported = append(reported, e) } })
+	s.core().loader = newLoader(s.core().store, impureLater{impurity: new(error)}, s.core().cfg.Now, s.core().report)
+	s.create("carts")
+	s.create("bills")
+	s.install("carts", "module")
+	s.activate("bills", "carts")
+	for _, table := range []string{"carts", "bills"} {
+		s.forkIn(table, "early")
+		s.forkIn(table, "sample")
+	}
+	w, err := s.d.Watch("bills", Pattern{})
+	require.NoError(t, err)
+	require.Equal(t, "early", s.value("bills", "early"))
+	require.Equal(t, "right", s.value("carts", "sample"))
+	require.Equal(t, "right", s.value("bills", "early"))
+	require.Equal(t, "right", s.value("bills", "sample"))
+
+	changes, err := w.Changes()
+	require.NoError(t, err)
+	require.Len(t, changes, 2, "watchers are told of all conflicts of the tables that it judges")
+	var alarms []Event
+	for _, e := range reported {
+		if e.Kind == EventImpure {
+			alarms = append(alarms, e)
+		}
+	}
+	require.Len(t, alarms, 1)
+	require.Equal(t, "carts", alarms[0].Table)
+	require.Equal(t, "sample", alarms[0].Key)
+	require.EqualError(t, alarms[0].Err, "it is not pure")
+}
+
+// value is what a reader is shown of a key.
+func (s *solo) value(table, key string) (value string) {
+	s.t.Helper()
+	s.call(func(ctx context.Context, e *Engine) error {
+		entry, err := e.Get(ctx, table, key)
+		value = string(entry.Value)
+		return err
+	})
+	return value
+}
+
+func TestOneFindingIsReportedOnceForAllLimitsOfAModule(t *testing.T) {
+	alarms := 0
+	s := newSolo(t, func(c *Config) {
+		c.Events = func(e Event) {
+			if e.Kind == EventImpure {
+				alarms++
+			}
+		}
+	})
+	s.core().loader = newLoader(s.core().store, &impureAtOnce{}, s.core().cfg.Now, s.core().report)
+	for table, fuel := range map[string]uint64{"carts": 1, "bills": 2} {
+		s.create(table)
+		s.call(func(ctx context.Context, e *Engine) error {
+			_, err := e.InstallPlugin(ctx, table, []byte("module"), Limits{Fuel: fuel})
+			return err
+		})
+		s.forkIn(table, "k")
+		s.value(table, "k")
+	}
+	require.Equal(t, 1, alarms)
+}
+
+// impureAtOnce is found out by the first call of each of its judges.
+type impureAtOnce struct {
+	anyModule
+
+	impurity error
+}
+
+var _ PurityReporter = (*impureAtOnce)(nil)
+
+func (*impureAtOnce) Load(context.Context, []byte, Limits) (LoadedHandler, error) {
+	return &impureAtOnce{}, nil
+}
+
+func (f *impureAtOnce) Doubt() error { return f.impurity }
+
+func (f *impureAtOnce) Judge(context.Context, string, []replica.Version, *replica.Version) (Verdict, error) {
+	f.impurity = errors.New("it is not pure")
+	return Verdict{Kind: VerdictKeep}, nil
+}
+
+func TestStrictResetIsTheSameRecordAsNone(t *testing.T) {
+	s := newSolo(t)
+	s.create("carts")
+	for name, limits := range map[string]Limits{"carts": {Reset: ResetStrict}, "quick": {Reset: ResetNone}} {
+		s.call(func(ctx context.Context, e *Engine) error {
+			_, err := e.InstallPlugin(ctx, name, []byte("module"), limits)
+			return err
+		})
+	}
+	s.activate("carts", "carts")
+	t1, err := s.core().store.table("carts")
+	require.NoError(t, err)
+	rec, _ := s.core().store.handler(t1)
+	require.Equal(t, Limits{}, rec.Limits)
+	s.activate("carts", "quick")
+	rec, _ = s.core().store.handler(t1)
+	require.Equal(t, Limits{Reset: ResetNone}, rec.Limits)
+}

@@ -1,0 +1,309 @@
+package engine
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// ActivateShadow lets a module run beside the handler in force on all conflicts of a table, those that are open too, without effect; see ShadowReport. It
+// takes the place of the shadow before it. Traps of a shadow restart nobody and quarantine nothing. Errors are those of Activate.
+func (e *Engine) ActivateShadow(ctx context.Context, table, plugin string) (Handler, error) {
+	t, p, err := e.candidate(ctx, table, plugin)
+	if err != nil {
+		return Handler{}, err
+	}
+	rec := p.Handler(t.epoch, e.core.unixMilli())
+	err = e.decide(ctx, catalogue.KeyShadow+table, func(held []replica.Version) ([]byte, error) {
+		before, _ := catalogue.ShadowOf(e.core.codec.Codec, held, t.epoch)
+		rec.Epoch = before.Epoch + 1
+		return e.core.codec.Encode(rec), nil
+	})
+	if err != nil {
+		return Handler{}, err
+	}
+	if err := e.prepareHandlers(ctx); err != nil {
+		return e.core.store.publicHandler(rec), errors.Join(errors.New("activated as a shadow, but this node cannot run it now"), err)
+	}
+	return e.core.store.publicHandler(rec), nil
+}
+
+// Shadow reports on the shadow of a table. Errors: ErrNoTable, ErrNoShadow, ErrNotReady.
+func (e *Engine) Shadow(ctx context.Context, table string) (ShadowReport, error) {
+	t, err := e.readable(ctx, table)
+	if err != nil {
+		return ShadowReport{}, err
+	}
+	rec, ok := e.core.store.shadow(t)
+	if !ok {
+		return ShadowReport{}, ErrNoShadow
+	}
+	out := e.core.store.shadows.report(table, rec.ID(e.core.codec.Codec))
+	out.Table, out.Handler = table, e.core.store.publicHandler(rec)
+	return out, nil
+}
+
+// EndShadow ends the shadow of a table, everywhere, and returns the last report on it. Errors are those of Shadow.
+func (e *Engine) EndShadow(ctx context.Context, table string) (ShadowReport, error) {
+	out, err := e.Shadow(ctx, table)
+	if err != nil {
+		return out, err
+	}
+	return out, e.decide(ctx, catalogue.KeyShadow+table, func([]replica.Version) ([]byte, error) { return nil, nil })
+}
+
+// endShadowOf ends the shadow of a table if its module is the one in force: there is nothing left to compare it with. It returns what to wait for.
+func (c *Core) endShadowOf(t *table, active catalogue.Handler) ([]waitDot, error) {
+	if w, ok := c.store.shadow(t); !ok || !w.SameModule(active) || active.Disabled {
+		return nil, nil
+	}
+	dot, events, err := c.decideCatalogue(catalogue.KeyShadow+t.name, c.stamp(), func(held []replica.Version) ([]byte, error) {
+		if w, ok := catalogue.ShadowOf(c.codec.Codec, held, t.epoch); !ok || !w.SameModule(active) {
+			return nil, errUnchanged // another one was started meanwhile
+		}
+		return nil, nil
+	})
+	switch {
+	case errors.Is(err, errUnchanged):
+		return nil, nil
+	case err != nil:
+		return nil, fmt.Errorf("end the shadow: %w", err)
+	}
+	c.report(events...)
+	return []waitDot{{p: c.store.catalogue, dot: dot}}, nil
+}
+
+// shadow returns the shadow of an open table.
+func (s *store) shadow(t *table) (catalogue.Handler, bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.facts.Shadow(t.name, t.epoch)
+}
+
+// A shadow is a handler that runs beside the one in force, at the merger and on the same conflicts, without effect: what readers see, quarantines and
+// restarts are the live handler's alone. What it would have changed is counted. Every conflict has one merger, which tells the others, so that
+// each node can report on all; telling is not repaired, and a node that joins later counts from then on.
+
+// maxDifferences bounds the differences that are kept, maxCompared the conflicts of which a node remembers that they were compared.
+const (
+	maxDifferences = 20
+	maxCompared    = 100_000
+)
+
+// shadowReports keeps the reports, by table. Safe for concurrent use.
+type shadowReports struct {
+	mu sync.Mutex
+	m  map[string]*shadowTally
+}
+
+// shadowTally is about one shadow of one table.
+type shadowTally struct {
+	record   string
+	compared map[string]struct{}
+	report   ShadowReport
+}
+
+func newShadowReports() *shadowReports { return &shadowReports{m: map[string]*shadowTally{}} }
+
+// note counts a comparison, once for each conflict. The record says which shadow it is about; what is about another than the one in force is not counted
+// where there is news of that one.
+func (sr *shadowReports) note(table, record, active string, d Difference, isEqual bool) {
+	sr.mu.Lock()
+	defer sr.mu.Unlock()
+	tally, ok := sr.m[table]
+	if !ok || tally.record != record {
+		if ok && tally.record == active {
+			return
+		}
+		tally = &shadowTally{record: record, compared: map[string]struct{}{}}
+		sr.m[table] = tally
+	}
+	if _, known := tally.compared[d.ID]; !known {
+		tally.add(d, isEqual)
+	}
+}
+
+func (t *shadowTally) add(d Difference, isEqual bool) {
+	if len(t.compared) >= maxCompared {
+		clear(t.compared) // what is open is compared, and counted, again
+	}
+	t.compared[d.ID] = struct{}{}
+	r := &t.report
+	r.Compared++
+	switch d.Shadow.Verdict {
+	case string(VerdictError):
+		r.Errors++
+	case kv.VerdictTrap:
+		r.Traps++
+	}
+	if isEqual {
+		r.Equal++
+		return
+	}
+	r.Different++
+	r.Differences = slices.Insert(r.Differences, 0, d)
+	r.Differences = r.Differences[:min(len(r.Differences), maxDifferences)]
+}
+
+// keep forgets what is about other shadows than these, by table.
+func (sr *shadowReports) keep(active map[string]string) {
+	sr.mu.Lock()
+	defer sr.mu.Unlock()
+	maps.DeleteFunc(sr.m, func(table string, tally *shadowTally) bool { return active[table] != tally.record })
+}
+
+// knows says whether a conflict was compared under a shadow.
+func (sr *shadowReports) knows(table, record, id string) bool {
+	sr.mu.Lock()
+	defer sr.mu.Unlock()
+	tally, ok := sr.m[table]
+	if !ok || tally.record != record {
+		return false
+	}
+	_, known := tally.compared[id]
+	return known
+}
+
+// report returns what was found of a shadow.
+func (sr *shadowReports) report(table, record string) ShadowReport {
+	sr.mu.Lock()
+	defer sr.mu.Unlock()
+	tally, ok := sr.m[table]
+	if !ok || tally.record != record {
+		return ShadowReport{}
+	}
+	out := tally.report
+	out.Differences = slices.Clone(out.Differences)
+	return out
+}
+
+// outcome is a view as others are told of it.
+func (v view) outcome() Outcome {
+	o := Outcome{State: v.state, Verdict: v.verdict, Reason: v.reason}
+	if len(v.value) <= maxBroadcastValue && !v.absent {
+		o.Value = v.value
+	}
+	return o
+}
+
+// endsAs says whether readers see the same in both views, and in the same state.
+func (v view) endsAs(w view) bool {
+	return v.state == w.state && v.absent == w.absent && bytes.Equal(v.value, w.value)
+}
+
+// compareShadow lets the table's shadow, if it has one, judge a conflict that has come to its end under what is in force.
+func (c *conflictManager) compareShadow(job Job, have, isQuarantined bool) {
+	rec, ok := c.store.shadow(job.t)
+	if !ok || rec.SameModule(job.handler) || rec.Rewriter != c.loader.rewriter() || !have && c.fetchBase(job) {
+		return
+	}
+	shadow := job
+	shadow.handler, shadow.record, shadow.isShadow = rec, rec.ID(c.codec.Codec), true
+	live, ended := c.liveView(job, have, isQuarantined)
+	if _, running := c.running[job.id()]; running || !ended || c.store.shadows.knows(job.t.name, shadow.record, job.conflict()) {
+		return
+	}
+	c.running[job.id()] = struct{}{}
+	c.do(ShadowConflict{Job: shadow, live: live})
+}
+
+// liveView is what readers see of a conflict, once that is known without running a handler.
+func (c *conflictManager) liveView(job Job, have, isQuarantined bool) (live view, ended bool) {
+	switch {
+	case !have:
+		return policyView(job.versions, job.t.options.Unresolved), true
+	case job.handler.Disabled:
+		return latest(job.versions, Disabled, job.handler.WhyDisabled()), true
+	case isQuarantined:
+		live = latest(job.versions, Quarantined, "")
+		live.verdict = kv.VerdictTrap
+		return live, true
+	}
+	return c.loader.cached(job)
+}
+
+// onShadowFinished takes the outcome of a shadow's run: it is counted and told, and has no other effect.
+func (c *conflictManager) onShadowFinished(e shadowFinished) {
+	delete(c.running, e.job.id())
+	trap, isTrap := asTrap(e.err)
+	switch {
+	case isTrap:
+		e.view = latest(e.job.versions, Quarantined, trap.Reason)
+		e.view.verdict = kv.VerdictTrap
+	case e.err != nil:
+		c.deferred = append(c.deferred, e.job.id())
+		c.retryAt = c.now.Add(handlerRetry)
+		c.report(Event{Kind: EventError, Table: e.job.t.name, Key: e.job.key, Err: e.err})
+		return
+	}
+	c.enqueue(e.job.id()) // the siblings or the handlers may have changed meanwhile
+	f := shadowFrame{
+		Table: e.job.t.name, Record: e.job.record, ID: e.job.conflict(), Key: []byte(e.job.key), Equal: e.view.endsAs(e.live),
+		Live: frameOfOutcome(e.live.outcome()), Shadow: frameOfOutcome(e.view.outcome()),
+	}
+	c.noteShadow(f)
+	if !e.job.t.options.Local {
+		c.members.broadcast(c.codec.frame(frameShadow, f))
+	}
+	counted := &c.store.counters.shadowDifferent
+	if f.Equal {
+		counted = &c.store.counters.shadowEqual
+	}
+	counted.Add(1)
+	c.report(Event{
+		Kind: EventShadowed, Table: e.job.t.name, Key: e.job.key,
+		Attrs: []slog.Attr{
+			slog.Bool("equal", f.Equal), slog.String("live", f.Live.Verdict), slog.String("shadow", f.Shadow.Verdict), slog.String("reason", f.Shadow.Reason),
+			slog.String("plugin", e.job.handler.Plugin), slog.String("module", e.job.handler.SHA256),
+		},
+	})
+	c.considerPending()
+}
+
+// onShadow notes what another member has found.
+func (c *conflictManager) onShadow(_ clock.Actor, f shadowFrame) error {
+	c.noteShadow(f)
+	return nil
+}
+
+func (c *conflictManager) noteShadow(f shadowFrame) {
+	t, err := c.store.table(f.Table)
+	if err != nil {
+		return
+	}
+	active := ""
+	if rec, ok := c.store.shadow(t); ok {
+		active = rec.ID(c.codec.Codec)
+	}
+	d := Difference{ID: f.ID, Key: string(f.Key), Live: f.Live.public(), Shadow: f.Shadow.public(), Time: c.cfg.Now().UTC()}
+	c.store.shadows.note(f.Table, f.Record, active, d, f.Equal)
+}
+
+// dropEndedShadowReports forgets the reports on shadows that have ended.
+func (c *conflictManager) dropEndedShadowReports() {
+	active := map[string]string{}
+	for _, t := range c.store.sortedTables() {
+		if rec, ok := c.store.shadow(t); ok {
+			active[t.name] = rec.ID(c.codec.Codec)
+		}
+	}
+	c.store.shadows.keep(active)
+}
+
+func frameOfOutcome(o Outcome) outcomeFrame {
+	return outcomeFrame{State: o.State, Verdict: o.Verdict, Value: o.Value, Reason: o.Reason}
+}
+
+func (f outcomeFrame) public() Outcome {
+	return Outcome{State: f.State, Verdict: f.Verdict, Value: f.Value, Reason: f.Reason}
+}

@@ -1,0 +1,285 @@
+package engine
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/replica"
+)
+
+// mutation is a frame with a put of a key of carts by another incarnation, on top of what others wrote.
+func (s *solo) mutation(from clock.Actor, sequence uint64, key string, seen clock.Context) Input {
+	s.t.Helper()
+	carts, err := s.core().store.table("carts")
+	require.NoError(s.t, err)
+	r := replica.New(from, replica.Options{})
+	_, err = r.Write(replica.Write{Key: key, Value: []byte("v"), Context: seen})
+	require.NoError(s.t, err)
+	delta, _ := r.Drain(1 << 20)
+	group := mutationGroup{ID: carts.partition(key).id, Delta: delta.AppendBinary(nil)}
+	return s.arrived(from, frameMutations, mutationsFrame{Sequence: sequence, Retirements: s.retirements, Groups: []mutationGroup{group}})
+}
+
+// shown counts the versions of a key of carts.
+func (s *solo) shown(key string) int {
+	s.t.Helper()
+	held, err := s.d.Held("carts", key)
+	require.NoError(s.t, err)
+	return len(held.Versions)
+}
+
+// replies returns the last answer to a question about dead incarnations among effects.
+func (s *solo) replies(effects []Effect) (out retireReplyFrame) {
+	s.t.Helper()
+	for _, e := range effects {
+		if f, ok := e.(Transmit); ok && frameKind(f.Payload[1]) == frameRetireReply {
+			_, body, err := s.core().codec.open(f.Payload)
+			require.NoError(s.t, err)
+			out, err = decode[retireReplyFrame](s.core().codec, body)
+			require.NoError(s.t, err)
+		}
+	}
+	return out
+}
+
+func TestNoDataAreTakenFromAMemberBeforeItsRetirementsAreKnown(t *testing.T) {
+	s := newSolo(t)
+	s.create("carts")
+	gone, peer := peerActor(3), peerActor(2)
+	s.dead(gone, "k")
+	s.step(s.hello("b", peer))
+	records := []catalogue.Retirement{{Actor: gone}}
+	s.retirements = s.core().retirement.digestOfRecords(records)
+	require.Contains(t, sentKinds(s.step(s.mutation(peer, 1, "k", clock.Context{gone: 1}))), frameAskRetirements)
+	require.Equal(t, 1, s.shown("k"), "b replaces what, to its knowledge, was never written")
+	s.step(s.arrived(peer, frameRetirements, retirementsFrame{Retirements: []catalogue.ReportedRetirement{{Seal: records[0], Dots: []clock.Dot{{Actor: peer, Counter: 1}}}}}))
+	require.Equal(t, 1, s.shown("k"), "it was made again")
+	s.step(s.mutation(peer, 2, "k", clock.Context{gone: 1}))
+	require.Equal(t, 2, s.shown("k"))
+}
+
+// Both sides of a split may have closed the same incarnations, and differently.
+func TestNoDataAreTakenFromAMemberThatIsNewBeforeItHasReportedItsRetirements(t *testing.T) {
+	s := newSolo(t)
+	s.create("carts")
+	gone, peer, c := peerActor(3), peerActor(2), s.core()
+	s.dead(gone, "k")
+	ours := catalogue.Retirement{Actor: gone, Entries: c.retirement.entriesOf(gone)}
+	_, _, err := c.putCatalogue(catalogue.KeyRetirement+gone.String(), c.codec.Encode(ours), c.stamp())
+	require.NoError(t, err)
+	s.step(s.hello("b", peer))
+	theirs := []catalogue.Retirement{{Actor: gone}}
+	s.retirements = c.retirement.digest
+	require.Equal(t, s.retirements, c.retirement.digestOfRecords(theirs))
+	require.Contains(t, sentKinds(s.step(s.mutation(peer, 1, "k", clock.Context{gone: 1}))), frameAskRetirements)
+	require.Equal(t, 1, s.shown("k"), "b replaces what did not count there")
+	s.step(s.arrived(peer, frameRetirements, retirementsFrame{Retirements: []catalogue.ReportedRetirement{{Seal: theirs[0], Dots: []clock.Dot{{Actor: peer, Counter: 1}}}}}))
+	s.step(s.mutation(peer, 2, "k", clock.Context{gone: 1}))
+	require.Equal(t, 2, s.shown("k"), "it was made again")
+}
+
+func TestMemberThatAsksIsSentTheRetirements(t *testing.T) {
+	s := newSolo(t)
+	c := s.core()
+	_, _, err := c.putCatalogue(catalogue.KeyRetirement+peerActor(3).String(), c.codec.Encode(catalogue.Retirement{Actor: peerActor(3)}), c.stamp())
+	require.NoError(t, err)
+	peer := peerActor(2)
+	s.step(s.hello("b", peer))
+	require.Contains(t, sentKinds(s.step(s.arrived(peer, frameAskRetirements, askRetirementsFrame{}))), frameRetirements)
+	require.NotZero(t, c.retirement.digest)
+}
+
+// dead makes the node hear from an incarnation that ends in order, and is nobody's any more.
+func (s *solo) dead(actor clock.Actor, keys ...string) {
+	s.t.Helper()
+	s.step(s.hello("dead", actor))
+	for i, key := range keys {
+		s.step(s.mutation(actor, uint64(i+1), key, clock.Context{}))
+		require.Equal(s.t, 1, s.shown(key))
+	}
+	s.step(s.arrived(actor, frameBye, byeFrame{}))
+}
+
+func TestIncarnationOfWhichOneMemberHasMoreIsNotFinalized(t *testing.T) {
+	s := newSolo(t)
+	s.create("carts")
+	gone, peer := peerActor(3), peerActor(2)
+	s.dead(gone, "k")
+	s.step(s.hello("b", peer))
+	c := s.core()
+	same := c.retirement.entriesDigest(c.retirement.entriesOf(gone))
+	for digest, agreed := range map[uint64]bool{same: true, same + 1: false} {
+		ask := retireFrame{Round: 1, Actors: []retireProposal{{Actor: gone, Digest: digest}}}
+		require.Equal(t, []bool{agreed}, s.replies(s.step(s.arrived(peer, frameRetire, ask))).Agreed)
+	}
+}
+
+func TestNobodyAgreesThatALiveIncarnationIsDead(t *testing.T) {
+	s := newSolo(t)
+	s.create("carts")
+	peer := peerActor(2)
+	s.step(s.hello("b", peer))
+	c := s.core()
+	for _, live := range []clock.Actor{peer, c.cfg.Actor} {
+		ask := retireFrame{Round: 1, Actors: []retireProposal{{Actor: live, Digest: c.retirement.entriesDigest(c.retirement.entriesOf(live))}}}
+		require.Equal(t, []bool{false}, s.replies(s.step(s.arrived(peer, frameRetire, ask))).Agreed)
+	}
+	require.False(t, c.retirement.isFenced(peer))
+}
+
+func TestWhoAgreesThatAnIncarnationIsDeadHearsItNoMore(t *testing.T) {
+	s := newSolo(t)
+	s.create("carts")
+	gone, peer := peerActor(3), peerActor(2)
+	s.dead(gone, "k")
+	s.step(s.hello("b", peer))
+	c := s.core()
+	ask := retireFrame{Round: 1, Actors: []retireProposal{{Actor: gone, Digest: c.retirement.entriesDigest(c.retirement.entriesOf(gone))}}}
+	s.step(s.arrived(peer, frameRetire, ask))
+	s.step(s.hello("dead", gone))
+	s.step(s.mutation(gone, 2, "late", clock.Context{}))
+	require.Zero(t, s.shown("late"))
+	require.Equal(t, []clock.Actor{peer}, s.connected())
+}
+
+func TestFrameThatNamesARetiredIncarnationIsTakenWithoutIt(t *testing.T) {
+	s := newSolo(t)
+	s.create("carts")
+	gone, peer := peerActor(3), peerActor(2)
+	c := s.core()
+	_, _, err := c.putCatalogue(catalogue.KeyRetirement+gone.String(), c.codec.Encode(catalogue.Retirement{Actor: gone, Retired: true}), c.stamp())
+	require.NoError(t, err)
+	s.step(s.hello("b", peer))
+	s.step(s.hello("b", peer))
+	s.step(s.mutation(peer, 1, "k", clock.Context{gone: 7}))
+	held, err := s.d.Held("carts", "k")
+	require.NoError(t, err)
+	require.Len(t, held.Versions, 1)
+	require.NotContains(t, held.Known, gone)
+}
+
+// The sender was away when the incarnation was closed, and has yet to make the mutation again.
+func TestLostMutationOfARetiredIncarnationRemovesNothing(t *testing.T) {
+	gone, peer := peerActor(3), peerActor(2)
+	for name, bring := range map[string]func(*solo, *partition, replica.Delta) Input{
+		"with mutations": func(s *solo, p *partition, d replica.Delta) Input {
+			return s.arrived(peer, frameMutations, mutationsFrame{Sequence: 2, Groups: []mutationGroup{{ID: p.id, Delta: d.AppendBinary(nil)}}})
+		},
+		"by repair": func(s *solo, p *partition, d replica.Delta) Input {
+			s.core().repair.startTransfer(peer, p, false)
+			answer := replica.Answer{Delta: d, Stage: replica.StageDone}
+			return s.arrived(peer, frameChunk, chunkFrame{ID: p.id, Xfer: s.core().repair.next, Step: 1, Answer: answer.AppendBinary(nil)})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSolo(t)
+			s.create("carts")
+			c := s.core()
+			_, _, err := c.putCatalogue(catalogue.KeyRetirement+gone.String(), c.codec.Encode(catalogue.Retirement{Actor: gone, Retired: true}), c.stamp())
+			require.NoError(t, err)
+			s.step(s.hello("b", peer))
+			s.step(s.mutation(peer, 1, "k", nil))
+			carts, err := c.store.table("carts")
+			require.NoError(t, err)
+
+			author := replica.New(gone, replica.Options{})
+			_, err = author.Write(replica.Write{Key: "k", Value: []byte("lost"), Context: clock.Context{peer: 1}})
+			require.NoError(t, err)
+			lost, _ := author.Drain(1 << 20)
+			s.step(bring(s, carts.partition("k"), lost))
+			require.Equal(t, 1, s.shown("k"))
+		})
+	}
+}
+
+func TestIncarnationThatTheOthersHaveFinalizedContinuesAsAnother(t *testing.T) {
+	s := newSolo(t)
+	peer := peerActor(2)
+	s.step(s.hello("b", peer))
+	require.False(t, restarts(s.step(s.arrived(peer, frameBye, byeFrame{Closed: peerActor(4)}))), "that is another")
+	require.True(t, restarts(s.step(s.arrived(peer, frameBye, byeFrame{Closed: s.core().cfg.Actor}))))
+}
+
+// What is told of the closed is what the digest in every frame stands for; else whoever is told asks for ever, and takes nothing.
+func TestReportedRetirementsMatchTheDigest(t *testing.T) {
+	s := newSolo(t)
+	c, gone, peer := s.core(), peerActor(3), peerActor(2)
+	s.step(s.hello("b", peer))
+	told := catalogue.ReportedRetirement{Seal: catalogue.Retirement{Actor: gone}, Dots: []clock.Dot{{Actor: peer, Counter: 1}}}
+	s.step(s.arrived(peer, frameRetirements, retirementsFrame{Retirements: []catalogue.ReportedRetirement{told}}))
+	require.Len(t, c.store.retirements(), 1)
+	_, _, err := c.putCatalogue(catalogue.KeyRetirement+gone.String(), c.codec.Encode(catalogue.Retirement{Actor: gone, Retired: true}), c.stamp())
+	require.NoError(t, err)
+	reports := c.store.reports()
+	require.Len(t, reports, 1)
+	require.True(t, reports[0].Seal.Retired)
+	s.step()
+	require.Empty(t, c.store.facts.Told)
+	require.Equal(t, c.retirement.digestOfRecords([]catalogue.Retirement{reports[0].Seal}), c.retirement.digest)
+}
+
+// A member told of a retirement, and was forgotten and closed before the record of it had come: the record would be gone, and what was retired would stay in
+// the clocks of others.
+func TestReportedRetirementSurvivesTheLossOfItsMutation(t *testing.T) {
+	s := newSolo(t, func(cfg *Config) { cfg.CloseAfter = time.Second })
+	c, gone, peer := s.core(), peerActor(3), peerActor(2)
+	s.step(s.hello("b", peer))
+	told := catalogue.ReportedRetirement{Seal: catalogue.Retirement{Actor: gone, Retired: true, Time: uint64(s.now.UnixMilli())}, Dots: []clock.Dot{{Actor: peer, Counter: 1}}}
+	s.step(s.arrived(peer, frameRetirements, retirementsFrame{Retirements: []catalogue.ReportedRetirement{told}}))
+	r := replica.New(peer, replica.Options{})
+	for i, key := range []string{catalogue.KeyRetirement + gone.String(), "unknown"} {
+		_, err := r.Write(replica.Write{Key: key, Value: []byte("v")})
+		require.NoError(t, err)
+		delta, _ := r.Drain(1 << 20)
+		group := mutationGroup{ID: c.store.catalogue.id, Delta: delta.AppendBinary(nil)}
+		if i > 0 { // the first one is lost
+			s.step(s.arrived(peer, frameMutations, mutationsFrame{Sequence: 1, Retirements: c.retirement.digest, Groups: []mutationGroup{group}}))
+		}
+	}
+	_, _, err := c.putCatalogue(catalogue.KeyRetirement+peer.String(), c.codec.Encode(catalogue.Retirement{
+		Actor: peer, Entries: []catalogue.RetirementEntry{{ID: c.store.catalogue.id, Known: []uint64{2, 2}}},
+	}), c.stamp())
+	require.NoError(t, err)
+	s.step()
+	lost := clock.Dot{Actor: peer, Counter: 1}
+	require.True(t, c.store.catalogue.rep.IsLost(lost) && c.store.catalogue.rep.Knows(c.cfg.Actor, lost), "nobody has it, and the clock says it is known")
+	c.retirement.applyRetirements()
+	rec, known := c.store.retirement(gone)
+	require.True(t, known && rec.Retired)
+	s.run(3 * time.Second)
+	require.True(t, c.store.facts.Seals[gone].Retired, "it is in the catalogue")
+	require.Empty(t, c.store.facts.Told)
+}
+
+// After a power cut nobody has what an incarnation wrote into the table in memory, and everybody waits for it.
+func TestTableInMemoryDoesNotKeepTheDead(t *testing.T) {
+	f := newTestCluster(t, "a", "b")
+	f.run(6 * time.Second)
+	f.create("a", "disc", TableOptions{Storage: OnDisk})
+	f.create("a", "memory", TableOptions{})
+	f.run(time.Second)
+	f.put("a", "disc", "k", "v1")
+	f.put("a", "memory", "k", "m1")
+	f.run(time.Second)
+	gone := f.core("a").cfg.Actor
+	f.restart("a")
+	f.run(90 * time.Second)
+	rec, isRecorded := f.core("b").store.retirement(gone)
+	require.True(t, isRecorded && !rec.Retired, "what it wrote stands")
+
+	f.kill("a", "b")
+	f.start("a")
+	f.start("b")
+	f.run(10 * time.Second)
+	f.put("b", "disc", "k", "v2")
+	f.run(5 * time.Minute)
+	for _, name := range []string{"a", "b"} {
+		rec, _ = f.core(name).store.retirement(gone)
+		require.True(t, rec.Retired, "at %s nothing is left of it", name)
+		require.Equal(t, "v2", f.values(name, "disc", "k"))
+	}
+}

@@ -1,0 +1,335 @@
+package engine
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/catalogue"
+)
+
+// newCutOff is a cluster of two. One is cut off, and has missed how an incarnation of its own has ended: the other, which knows, has replaced what that had written, and
+// closed it.
+func newCutOff(t *testing.T, knows string, r Release) (*testCluster, clock.Actor) {
+	t.Helper()
+	f := newTestCluster(t)
+	f.change = func(cfg *Config) { cfg.Disk, cfg.CloseAfter, cfg.Release = nil, 6*time.Second, r }
+	f.start(knows)
+	f.start("behind")
+	f.run(6 * time.Second)
+	f.create("behind", "carts", TableOptions{})
+	f.run(time.Second)
+	f.put("behind", "carts", "k", "v")
+	gone := f.core("behind").cfg.Actor
+	f.restart("behind")
+	f.run(20 * time.Second)
+	f.deliver = func(from, to string, _ Transmit) bool { return from != "behind" && to != "behind" }
+	f.run(3 * time.Second)
+	f.call(knows, func(ctx context.Context, e *Engine) error { return e.Forget(ctx, "behind") })
+	f.put(knows, "carts", "k", "later")
+	f.run(20 * time.Second)
+	rec, _ := f.core(knows).store.retirement(gone)
+	require.True(t, rec.Retired)
+	return f, gone
+}
+
+// newBehind is that cluster when the one that knows has told that the incarnation is over, and nothing else.
+func newBehind(t *testing.T, knows string, r Release) *testCluster {
+	t.Helper()
+	f, gone := newCutOff(t, knows, r)
+	f.deliver = nil
+	isReported := false
+	for end := f.now.Add(5 * time.Second); !isReported && f.now.Before(end); {
+		f.run(TickInterval / 2)
+		rec, _ := f.core("behind").store.retirement(gone)
+		isReported = rec.Retired
+	}
+	require.True(t, isReported)
+	require.Equal(t, "v", f.values("behind", "carts", "k"))
+	return f
+}
+
+// Nobody is left who knows what has replaced its values.
+func TestWhatOnlyALaggingMemberHasIsNotRemoved(t *testing.T) {
+	f := newBehind(t, "a", LatestRelease)
+	f.kill("a")
+	f.run(20 * time.Second)
+	f.start("a")
+	f.run(time.Minute)
+	require.Equal(t, "v", f.values("behind", "carts", "k"))
+	require.Equal(t, "v", f.values("a", "carts", "k"))
+}
+
+// A member that has come since is behind as well, and no help.
+func TestWhoIsBehindTakesEverythingFromOneThatIsNot(t *testing.T) {
+	f := newBehind(t, "knows", LatestRelease)
+	f.deliver = func(from, to string, _ Transmit) bool { return from != "knows" && to != "knows" }
+	f.run(20 * time.Second)
+	f.start("a")
+	started := f.next
+	f.run(40 * time.Second)
+	require.Equal(t, "v", f.values("a", "carts", "k"))
+	require.Equal(t, started, f.next, "neither takes anything from the other")
+	f.deliver = nil
+	f.run(time.Minute)
+	for name := range f.nodes {
+		require.Equal(t, "later", f.values(name, "carts", "k"), "%s", name)
+		require.False(t, f.nodes[name].d.Lags(), "%s", name)
+	}
+}
+
+// Nodes of the first release do not say how far they are behind.
+func TestWhoDoesNotSayThatItLagsCausesOnlyAFewFutileRestarts(t *testing.T) {
+	f := newBehind(t, "a", FirstRelease)
+	f.kill("a")
+	f.run(20 * time.Second)
+	f.start("a")
+	began := f.next
+	f.run(50 * time.Second)
+	require.LessOrEqual(t, f.next-began, byte(2*maxFutileRestarts))
+	require.Equal(t, "v", f.values("behind", "carts", "k"))
+	require.Equal(t, "v", f.values("a", "carts", "k"))
+}
+
+// goFirst starts an empty node a while the only member that it can reach restarts, and ends that one as soon as a is ready.
+func (f *testCluster) goFirst(member string) {
+	f.t.Helper()
+	f.start("a")
+	f.restart(member)
+	for end := f.now.Add(10 * time.Second); len(f.ready()) == 0 && f.now.Before(end); {
+		f.run(TickInterval / 2)
+	}
+	require.Equal(f.t, []string{"a"}, f.ready())
+	require.False(f.t, f.nodes[member].d.Ready())
+	f.kill(member)
+}
+
+// Else it would close the incarnation anew, as one of which nothing counts, and whoever has its values would make them again.
+func TestFirstToBeReadyIsNotBehindWhenItHasAllOfOneThatIsNot(t *testing.T) {
+	f, _ := newCutOff(t, "knows", LatestRelease)
+	f.goFirst("knows")
+	f.run(3 * time.Second)
+	f.call("a", func(ctx context.Context, e *Engine) error { return e.Forget(ctx, "knows") })
+	f.run(20 * time.Second)
+	f.deliver = nil
+	f.run(30 * time.Second)
+	for name := range f.nodes {
+		require.Equal(t, "later", f.values(name, "carts", "k"), "%s", name)
+	}
+}
+
+// Their clocks name the incarnation as little as those of a member that has removed it.
+func TestFirstToBeReadyStaysBehindBesideOneThatHasTheCatalogueAlone(t *testing.T) {
+	f, gone := newCutOff(t, "knows", LatestRelease)
+	f.kill("behind")
+	f.start("half")
+	for end := f.now.Add(5 * time.Second); !f.core("half").store.facts.Seals[gone].Retired && f.now.Before(end); {
+		f.run(TickInterval / 2)
+	}
+	f.kill("knows")
+	f.goFirst("half")
+	require.True(t, f.nodes["a"].d.Lags())
+}
+
+// over writes records of incarnations that are over, one with each of these dates.
+func over(t *testing.T, c *Core, dates ...time.Time) {
+	t.Helper()
+	for i, at := range dates {
+		actor := clock.ActorFrom([16]byte{200, byte(i >> 8), byte(i)})
+		rec := catalogue.Retirement{Actor: actor, Retired: true, Time: uint64(at.UnixMilli())}
+		_, _, err := c.putCatalogue(catalogue.KeyRetirement+actor.String(), c.codec.Encode(rec), c.stamp())
+		require.NoError(t, err)
+	}
+}
+
+// every returns n dates, the last one now.
+func every(d time.Duration, n int, now time.Time) (dates []time.Time) {
+	for i := range n {
+		dates = append(dates, now.Add(-d*time.Duration(n-1-i)))
+	}
+	return dates
+}
+
+func TestRecordsOfIncarnationsThatAreOverAreKeptForNinetyDays(t *testing.T) {
+	day := 24 * time.Hour
+	s := newSolo(t, func(cfg *Config) { cfg.CloseAfter = time.Second })
+	dates := every(day, 120, s.now)
+	over(t, s.core(), dates...)
+	s.run(3 * time.Second)
+	require.Len(t, s.core().store.retirements(), 90)
+	require.Len(t, s.core().retirement.retired, 90)
+	require.Equal(t, uint64(dates[29].UnixMilli()), s.core().store.facts.Dropped)
+	s.now = s.now.Add(365 * day)
+	s.run(3 * time.Second)
+	require.Len(t, s.core().store.retirements(), 1, "who has the youngest has missed nothing")
+}
+
+func TestRecordsOfIncarnationsThatAreOverAreBounded(t *testing.T) {
+	for release, want := range map[Release]int{FirstRelease: firstKeepRetired, horizonRelease: 300} {
+		s := newSolo(t, func(cfg *Config) { cfg.CloseAfter, cfg.KeepRetired, cfg.Release = time.Second, 300, release })
+		over(t, s.core(), every(time.Second, 320, s.now)...)
+		s.run(3 * time.Second)
+		require.Len(t, s.core().store.retirements(), want)
+		_, kept := s.core().store.retirement(clock.ActorFrom([16]byte{200, 0, 0}))
+		require.False(t, kept, "the oldest goes")
+		require.Equal(t, release == horizonRelease, s.core().store.facts.Dropped > 0, "who does not know the date is told none")
+	}
+}
+
+// longGone is a node with a disc on which k is, which was deleted meanwhile by incarnations of which nobody knows any more. It has just started again.
+func longGone(t *testing.T, keep int) *testCluster {
+	t.Helper()
+	f := withKey(t, func(cfg *Config) { cfg.KeepRetired = keep })
+	f.kill("a")
+	f.passHorizon()
+	f.start("a")
+	return f
+}
+
+// withKey is two nodes with a disc on which k is.
+func withKey(t *testing.T, change func(*Config)) *testCluster {
+	t.Helper()
+	f := newTestCluster(t)
+	f.change = change
+	f.start("b")
+	f.start("a")
+	f.run(6 * time.Second)
+	f.create("b", "t", TableOptions{Storage: OnDisk})
+	f.run(time.Second)
+	f.put("b", "t", "k", "v")
+	f.run(2 * time.Second)
+	return f
+}
+
+// passHorizon lets b delete k without a, and the incarnations that did so end.
+func (f *testCluster) passHorizon() {
+	f.t.Helper()
+	f.run(5 * time.Second)
+	f.restart("b")
+	f.run(10 * time.Second)
+	f.call("b", func(ctx context.Context, e *Engine) error { return e.Forget(ctx, "a") })
+	f.remove("b", "t", "k")
+	f.run(4 * time.Minute)
+	for range 3 {
+		f.restart("b")
+		f.run(4 * time.Minute)
+	}
+	require.Empty(f.t, f.values("b", "t", "k"))
+}
+
+func TestNodeWithADiskOlderThanTheHorizonStartsEmpty(t *testing.T) {
+	f := longGone(t, 1)
+	before := f.core("b").store.facts.Dropped
+	require.Positive(t, before)
+	f.run(30 * time.Second)
+	require.Equal(t, []string{"a"}, f.emptied)
+	for _, name := range []string{"a", "b"} {
+		require.Empty(t, f.values(name, "t", "k"), "what was deleted does not come back with an old disc, at %s", name)
+	}
+	require.Len(t, f.ready(), 2)
+}
+
+func TestNodeThatFindsTheRecordsOfWhatItHasMissedKeepsItsDisk(t *testing.T) {
+	f := longGone(t, 100)
+	f.run(30 * time.Second)
+	require.Empty(t, f.emptied)
+	require.Empty(t, f.values("a", "t", "k"))
+	require.Len(t, f.ready(), 2)
+}
+
+// The others may have come up just now, and know nothing yet that would tell this node how old it is.
+func TestNodeWithAnOldDiskGivesNothingToWhoRemembersNothing(t *testing.T) {
+	f := longGone(t, 1)
+	f.kill("b")
+	f.start("c")
+	f.run(time.Second)
+	f.start("b")
+	f.run(30 * time.Second)
+	require.Equal(t, []string{"a"}, f.emptied)
+	for _, name := range []string{"b", "c"} {
+		require.Empty(t, f.values(name, "t", "k"), "at %s", name)
+	}
+}
+
+// withholdTables keeps from a all that b has, but for the catalogue.
+func (f *testCluster) withholdTables() {
+	f.deliver = func(from, _ string, e Transmit) bool {
+		if from != "b" || frameKind(e.Payload[1]) != frameChunk {
+			return true
+		}
+		chunk, err := decode[chunkFrame](f.core("b").codec, e.Payload[2:])
+		require.NoError(f.t, err)
+		return chunk.ID.Table == ""
+	}
+}
+
+func TestNodeThatCatchesUpStartsEmptyWhenWhatItHasMissedIsForgotten(t *testing.T) {
+	f := longGone(t, 100)
+	f.withholdTables()
+	f.run(2 * time.Second)
+	require.True(t, f.nodes["a"].d.Lags())
+	isLate := f.deliver
+	f.deliver = func(from, to string, e Transmit) bool { // the catalogue is faster than the hello that tells the date
+		return isLate(from, to, e) && (from != "b" || frameKind(e.Payload[1]) != frameHello)
+	}
+	f.core("b").cfg.KeepRetired = 1
+	f.core("b").retirement.dropOldRecords()
+	f.run(500 * time.Millisecond)
+	require.Equal(t, []string{"a"}, f.emptied)
+	f.deliver = nil
+	f.run(30 * time.Second)
+	require.Len(t, f.ready(), 2)
+	for _, name := range []string{"a", "b"} {
+		require.Empty(t, f.values(name, "t", "k"), "at %s", name)
+	}
+}
+
+func TestNodeThatOnlyKnowsOfAnEndIsAsOldAsWhatItHas(t *testing.T) {
+	f := longGone(t, 100)
+	f.withholdTables()
+	f.run(2 * time.Second)
+	require.True(t, f.nodes["a"].d.Lags())
+	f.kill("a")
+	f.core("b").cfg.KeepRetired = 1
+	f.deliver = nil
+	f.run(time.Minute)
+	require.Positive(t, f.core("b").store.facts.Dropped)
+	f.start("a")
+	f.run(30 * time.Second)
+	require.Equal(t, []string{"a"}, f.emptied)
+	require.Empty(t, f.values("b", "t", "k"))
+}
+
+func TestNodeThatWasDownForLongIsNotAClusterOfItsOwn(t *testing.T) {
+	f := withKey(t, func(cfg *Config) { cfg.KeepRetired, cfg.ForgetAfter = 1, time.Minute })
+	f.run(2 * time.Minute)
+	_, carried, err := f.nodes["a"].d.Close(f.now)
+	require.NoError(t, err)
+	f.kill("a")
+	f.passHorizon()
+	f.boot("a", carried)
+	f.run(30 * time.Second)
+	require.Equal(t, []string{"a"}, f.emptied)
+	require.Empty(t, f.values("b", "t", "k"))
+}
+
+func TestNodeThatKnowsTheYoungestRecordThatWasDroppedKeepsItsDisk(t *testing.T) {
+	f := newTestCluster(t)
+	f.change = func(cfg *Config) { cfg.KeepRetired, cfg.CloseAfter = 1, time.Second }
+	f.start("b")
+	f.start("a")
+	f.run(6 * time.Second)
+	f.create("b", "t", TableOptions{Storage: OnDisk})
+	over(t, f.core("b"), every(time.Second, 5, f.now)...)
+	f.run(5 * time.Second)
+	require.Positive(t, f.core("a").store.facts.Dropped)
+	f.kill("a")
+	f.run(time.Second)
+	f.start("a")
+	f.run(10 * time.Second)
+	require.Empty(t, f.emptied)
+	require.Len(t, f.ready(), 2)
+}

@@ -1,0 +1,180 @@
+package engine
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/replica"
+)
+
+// collect drops the log entries of mutations that all known members have, and ends deletes.
+func (c *Core) collect() {
+	known, connected := c.members.knownActors(), c.members.reapers()
+	for _, p := range c.everyPartition() {
+		var reaped bool
+		p.update(func(r *replica.Replica) {
+			if r.NumUnstable() > 0 {
+				r.Collect(known)
+			}
+			if r.NumPasts() > 0 && r.CollectAged(known) > 0 {
+				c.noteActivity()
+			}
+			reaped = c.reapLocked(p, known, connected)
+		})
+		if reaped {
+			c.store.markToSend(p)
+		}
+	}
+	c.reapLocals()
+}
+
+// Reaped is a mutation by which a node has ended visible deletes that were alone at their key.
+type Reaped struct {
+	Table string
+	Epoch uint64
+	replica.Reaped
+}
+
+// reapers are the connected members that can end deletes.
+func (m *membership) reapers() []clock.Actor {
+	var out []clock.Actor
+	for _, p := range m.sorted {
+		if p.hello.Ready && !p.hello.Leaving {
+			out = append(out, p.actor)
+		}
+	}
+	return out
+}
+
+// reapLocked ends the deletes of a partition that are alone, stable, and this node's to end. A node that is not ready, or goes down, leaves that to
+// others.
+func (c *Core) reapLocked(p *partition, known, connected []clock.Actor) bool {
+	if p.rep.NumLone() == 0 || !c.boot.ready || c.leaving != nil || c.frozen.Load() || p.rep.Self() != c.cfg.Actor {
+		return false
+	}
+	reaped := p.rep.Reap(known, connected)
+	for _, m := range reaped {
+		c.reaped = append(c.reaped, Reaped{Table: p.id.Table, Epoch: p.id.Epoch, Reaped: m})
+	}
+	return len(reaped) > 0
+}
+
+// reapLocals ends the deletes of tables that are not replicated: what this node has, all have.
+func (c *Core) reapLocals() {
+	for _, t := range c.store.sortedTables() {
+		if !t.options.Local {
+			continue
+		}
+		for _, p := range t.parts {
+			p.update(func(r *replica.Replica) {
+				if c.reapLocked(p, nil, nil) {
+					dropReplicationState(r)
+				}
+			})
+		}
+	}
+}
+
+// numTombstones counts the keys of all tables of which nothing but deletes is left.
+func (s *store) numTombstones() int {
+	n := 0
+	for _, t := range s.sortedTables() {
+		for _, p := range t.parts {
+			p.view(func(r *replica.Replica) { n += r.NumLone() })
+		}
+	}
+	return n
+}
+
+// localPruneRounds is how often a tick takes the lock of a partition of a local table to forget pasts, each time of some thousand keys.
+const localPruneRounds = 8
+
+// planLocalPruning looks which partitions of local tables have pasts: in a table that is not replicated they are of use for some seconds, to writes with an
+// old context.
+func (c *Core) planLocalPruning() {
+	if len(c.localsToPrune) > 0 {
+		return
+	}
+	for _, t := range c.store.sortedTables() {
+		if !t.options.Local {
+			continue
+		}
+		for _, p := range t.parts {
+			if p.numAncestries() > 0 {
+				c.localsToPrune = append(c.localsToPrune, p)
+			}
+		}
+	}
+}
+
+// pruneLocals forgets some of these pasts.
+func (c *Core) pruneLocals() {
+	for range localPruneRounds {
+		if len(c.localsToPrune) == 0 {
+			return
+		}
+		if !c.localsToPrune[0].pruneAncestries() {
+			c.localsToPrune = c.localsToPrune[1:]
+		}
+	}
+}
+
+// historyRetention is how long overwritten versions are remembered, for writes that build on them.
+const historyRetention = 10 * time.Minute
+
+// historyPruneInterval is how often overwritten versions are forgotten.
+const historyPruneInterval = time.Second
+
+// historyPruneRounds bounds how often one tick has each replica forget its thousand keys: more than writers
+// can overwrite meanwhile.
+const historyPruneRounds = 4
+
+// pruneHistory forgets what was overwritten long ago, and what there is no room for. The oldest versions go of those partitions that have the most, so that a busy
+// table does not take the room of the others. Its clock is the time that has passed between ticks, which nobody sets.
+func (c *Core) pruneHistory() {
+	s := c.store
+	s.runTime += max(c.now.Sub(c.lastTick), 0)
+	s.noteRunning(c.now, c.cfg.CloseAfter)
+	if c.now.Before(c.nextHistoryPrune) {
+		return
+	}
+	c.nextHistoryPrune = c.now.Add(historyPruneInterval)
+	var parts []*partition
+	for _, t := range s.sortedTables() {
+		parts = append(parts, t.parts[:]...)
+	}
+	now, before := stampAfter(s.runTime), stampAfter(max(s.runTime-historyRetention, 0))
+	forget := func(room int64) (sizes []int64, all int64) {
+		for _, p := range parts {
+			sizes = append(sizes, p.pruneHistory(now, before, room))
+			all += sizes[len(sizes)-1]
+		}
+		return sizes, all
+	}
+	sizes, left := forget(math.MaxInt64)
+	if left > c.cfg.LateBytes {
+		c.nextHistoryPrune = c.now // little and often while writers keep it full
+		share := shareOf(c.cfg.LateBytes, sizes)
+		for round := 0; round < historyPruneRounds && left > c.cfg.LateBytes; round++ {
+			_, left = forget(share)
+		}
+	}
+	s.counters.lateBytes.Store(left)
+	s.catalogue.pruneHistory(now, clock.MaxTimestamp, 0) // its conflicts are never merged
+}
+
+func stampAfter(d time.Duration) clock.Timestamp { return clock.Timestamp(d.Milliseconds()) }
+
+// shareOf returns the most that each may have so that all fit into the room; who has less leaves the rest to the others.
+func shareOf(room int64, sizes []int64) int64 {
+	sizes = slices.Sorted(slices.Values(sizes))
+	for i, size := range sizes {
+		if left := int64(len(sizes) - i); size > room/left {
+			return room / left
+		}
+		room -= size
+	}
+	return math.MaxInt64
+}

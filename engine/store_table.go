@@ -1,0 +1,268 @@
+package engine
+
+import (
+	"container/heap"
+	"iter"
+	"slices"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/changes"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv/backend"
+)
+
+// Partitions is the number of replicas of a table at every node; the same in the whole cluster.
+const Partitions = changes.Partitions
+
+// table is one open table: a name with an epoch.
+type table struct {
+	name    string
+	epoch   uint64
+	options TableOptions
+	parts   [Partitions]*partition
+	views   *viewCache
+	log     *changes.Log
+	// storageChange is the last change of its storage, and isPersistent says that it is on disc or on its way there.
+	storageChange catalogue.StorageChange
+	isPersistent  bool
+}
+
+func newTable(name string, epoch uint64, o TableOptions, self clock.Actor) *table {
+	t := &table{name: name, epoch: epoch, options: o, views: newViewCache(), log: &changes.Log{}}
+	for i := range t.parts {
+		t.parts[i] = &partition{
+			id:       catalogue.PartitionID{Table: name, Epoch: epoch, Index: i},
+			rep:      replica.New(self, replicaOptions(o)),
+			listener: t.log.Listener(i),
+		}
+		t.parts[i].rep.Listen(t.parts[i].listener)
+	}
+	return t
+}
+
+// replicaOptions are those of a table's replicas.
+func replicaOptions(o TableOptions) replica.Options {
+	return replica.Options{Ordered: o.Type == OrderedSet}
+}
+
+func (t *table) partition(key string) *partition {
+	return t.parts[xxh3.HashString(key)%Partitions]
+}
+
+// partitionsOf returns the partitions of all keys.
+func (t *table) partitionsOf(ws []replica.Write) []*partition {
+	if len(ws) == 1 {
+		i := t.partition(ws[0].Key).id.Index
+		return t.parts[i : i+1 : i+1]
+	}
+	var parts []*partition
+	for _, w := range ws {
+		if p := t.partition(w.Key); !slices.Contains(parts, p) {
+			parts = append(parts, p)
+		}
+	}
+	return parts
+}
+
+// siblings reads what the table shows of a key's versions, in canonical order.
+func (t *table) siblings(key string) []replica.Version {
+	versions := t.partition(key).versions(key)
+	if len(versions) < 2 {
+		return t.visible(versions)
+	}
+	return t.visible(replica.Canonical(versions))
+}
+
+// visible returns what a table lets handlers and readers see of a key's versions, in canonical order: nothing where only deletes are left, and no deletes
+// where they are hidden, which have some when the other side of a split wanted them visible. It may change its argument.
+func (t *table) visible(versions []replica.Version) []replica.Version {
+	switch {
+	case replica.IsAbsent(versions):
+		return nil
+	case t.options.Deletes == VisibleDeletes:
+		return versions
+	}
+	return slices.DeleteFunc(versions, func(v replica.Version) bool { return v.Deleted })
+}
+
+// conflicts lists the keys with siblings.
+func (t *table) conflicts() []string {
+	var out []string
+	for _, p := range t.parts {
+		p.view(func(r *replica.Replica) { out = append(out, slices.Sorted(r.Conflicts())...) })
+	}
+	return out
+}
+
+// numConflicts is the number of keys of a replica with two or more versions that the table shows.
+func (t *table) numConflicts(r *replica.Replica) int {
+	if t.options.Deletes == VisibleDeletes {
+		return r.NumConflicts()
+	}
+	return r.NumContested()
+}
+
+// state reads what the table shows of a key's versions, in canonical order, and what a write has to expect to replace exactly these.
+func (t *table) state(key string, now replica.Instant) ([]replica.Version, []replica.Precondition) {
+	versions, seen := t.partition(key).read(key)
+	versions = replica.Unexpired(versions, now)
+	current := replica.VersionTagOf(versions)
+	return t.visible(replica.Canonical(versions)), []replica.Precondition{{Context: seen, Standing: &current}}
+}
+
+// describeKey tells which versions of a key are here, and which mutations of it are known.
+func (t *table) describeKey(key string) replyFrame {
+	versions, seen := t.partition(key).read(key)
+	reply := replyFrame{Knows: true}
+	for _, v := range t.visible(slices.Clone(versions)) {
+		reply.Versions = append(reply.Versions, v.Dot)
+	}
+	for _, a := range clock.SortedActors(seen) {
+		reply.Seen = append(reply.Seen, clock.Dot{Actor: a, Counter: seen[a]})
+	}
+	return reply
+}
+
+// needsStorageChange says whether the table is not where somebody wants it. One on its way to disc is in
+// neither place.
+func (t *table) needsStorageChange(to Storage) bool {
+	return to == OnDisk && t.options.Storage != OnDisk || to == InMemory && t.isPersistent
+}
+
+func (t *table) hasAllFinalized() bool {
+	has := true
+	for _, p := range t.parts {
+		p.view(func(r *replica.Replica) { has = has && r.HasAllOfTheDead() })
+	}
+	return has
+}
+
+// A partition's keys are read some at a time under its lock: few at first, for who wants few.
+const (
+	firstKeys = 2
+	mostKeys  = 256
+)
+
+// keys yields, in a selection's order, the keys that it may have: others may be among them, also some
+// at which readers see nothing. No lock is held while it yields.
+func (t *table) keys(s backend.Selection) iter.Seq[string] {
+	switch {
+	case t.options.Type != OrderedSet && s.Order == backend.AnyOrder:
+		return t.placedKeys(s.Last)
+	case t.parts[0].isOrdered():
+		return t.mergedKeys(s.Range.After(s.Last, s.Order), s.Order)
+	}
+	return t.sortedKeys(s.Range.After(s.Last, s.Order), s.Order)
+}
+
+// allKeys yields all keys; those of an ordered table in order.
+func (t *table) allKeys() iter.Seq[string] { return t.keys(backend.Selection{Order: backend.AnyOrder}) }
+
+// placedKeys yields the keys behind one in the order in which repair walks them.
+func (t *table) placedKeys(last string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		parts := t.parts[:]
+		if last != "" {
+			parts = parts[t.partition(last).id.Index:]
+		}
+		for _, p := range parts {
+			for c := (cursor{p: p, last: last, walk: (*replica.Replica).Behind}); c.more(); {
+				if !yield(c.take()) {
+					return
+				}
+			}
+			last = ""
+		}
+	}
+}
+
+// mergedKeys merges the keys of partitions that have them in order.
+func (t *table) mergedKeys(within backend.Range, o backend.Order) iter.Seq[string] {
+	walk := func(r *replica.Replica, last string) iter.Seq[string] {
+		left := within.After(last, o)
+		return r.Between(left.From, left.To, o == backend.Descending)
+	}
+	return func(yield func(string) bool) {
+		var cursors []*cursor
+		for _, p := range t.parts {
+			if c := (&cursor{p: p, walk: walk}); c.more() {
+				cursors = append(cursors, c)
+			}
+		}
+		for len(cursors) > 0 {
+			c := slices.MinFunc(cursors, func(a, b *cursor) int { return o.Compare(a.page[0], b.page[0]) })
+			if !yield(c.take()) {
+				return
+			}
+			if !c.more() {
+				cursors = slices.DeleteFunc(cursors, func(d *cursor) bool { return d == c })
+			}
+		}
+	}
+}
+
+// sortedKeys looks at all keys, and sorts no more of them than are taken.
+func (t *table) sortedKeys(within backend.Range, o backend.Order) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		left := &keyHeap{order: o}
+		for _, p := range t.parts {
+			left.keys = append(left.keys, slices.DeleteFunc(p.allKeys(), func(key string) bool { return !within.Has(key) })...)
+		}
+		for heap.Init(left); left.Len() > 0 && yield(left.keys[0]); {
+			heap.Pop(left)
+		}
+	}
+}
+
+// keyHeap implements heap.Interface.
+type keyHeap struct {
+	keys  []string
+	order backend.Order
+}
+
+func (h *keyHeap) Len() int { return len(h.keys) }
+
+func (h *keyHeap) Less(i, j int) bool { return h.order.Compare(h.keys[i], h.keys[j]) < 0 }
+
+func (h *keyHeap) Swap(i, j int) { h.keys[i], h.keys[j] = h.keys[j], h.keys[i] }
+
+func (h *keyHeap) Push(key any) { h.keys = append(h.keys, key.(string)) }
+
+func (h *keyHeap) Pop() (key any) {
+	h.keys, key = h.keys[:h.Len()-1], h.keys[h.Len()-1]
+	return key
+}
+
+// cursor walks the keys of one partition, page by page.
+type cursor struct {
+	p *partition
+	// walk yields the keys behind one; all behind the empty one.
+	walk func(r *replica.Replica, last string) iter.Seq[string]
+	last string
+	page []string
+	size int
+}
+
+// more fills an empty page and says whether there is a key.
+func (c *cursor) more() bool {
+	if len(c.page) > 0 {
+		return true
+	}
+	c.size = min(max(firstKeys, 4*c.size), mostKeys)
+	c.page = make([]string, 0, c.size)
+	c.p.view(func(r *replica.Replica) {
+		c.walk(r, c.last)(func(key string) bool {
+			c.page = append(c.page, key)
+			return len(c.page) < c.size
+		})
+	})
+	return len(c.page) > 0
+}
+
+func (c *cursor) take() string {
+	c.last, c.page = c.page[0], c.page[1:]
+	return c.last
+}

@@ -1,0 +1,253 @@
+package engine
+
+import (
+	"encoding/hex"
+	"flag"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/record"
+	"github.com/kvnode/kvnode/engine/replica"
+)
+
+var rewrite = flag.Bool("rewrite", false, "write the golden files anew")
+
+// goldenFrames is one frame of each kind, with all fields set.
+func goldenFrames() []struct {
+	name string
+	kind frameKind
+	msg  any
+} {
+	one, two := clock.ActorFrom([16]byte{1}), clock.ActorFrom([16]byte{2})
+	id := catalogue.PartitionID{Table: "carts", Epoch: 2, Index: 3}
+	dots, objects := []clock.Dot{{Actor: one, Counter: 3}}, []mutationGroup{{ID: id, Delta: []byte("delta")}}
+	return []struct {
+		name string
+		kind frameKind
+		msg  any
+	}{
+		{"hello", frameHello, helloFrame{
+			Cluster: "kvnode", Name: "a", Actor: one, Partitions: Partitions, Uptime: 1500, Ready: true, Leaving: true, HTTP: "127.0.0.1:7070",
+			Route: "127.0.0.1:6222", Restarts: 4, Rewriter: 1, Sequence: 300, Tables: []tableDigest{{Table: "carts", Epoch: 2, Clocks: 5, Sum: 6}},
+		}},
+		{"bye", frameBye, byeFrame{Refuse: two, Closed: one}},
+		{"mutations", frameMutations, mutationsFrame{Sequence: 7, Retirements: 8, Groups: []mutationGroup{{ID: id, Delta: []byte("delta")}}}},
+		{"ack", frameAck, ackFrame{Acks: []frameAcked{{Sequence: 7, Skipped: []int{0, 2}}}}},
+		{"probe", frameProbe, probeFrame{Table: "carts", Epoch: 2, Hashes: []uint64{1, 2}, Sums: []uint64{3, 4}}},
+		{"clocks", frameClocks, clocksFrame{
+			Table: "carts", Epoch: 2, Equal: []partitionEqual{{Index: 1, Hash: 8, SumDiffers: true}},
+			Clocks: []partitionClock{{Index: 2, Clock: []byte("clock")}},
+		}},
+		{"pull", framePull, pullFrame{ID: id, Xfer: 9, Step: 10, Full: true, Clock: []byte("clock"), Question: []byte("question")}},
+		{"verdict", frameVerdict, verdictFrame{
+			ID: "0123456789ab", Table: "carts", Key: []byte{'k', 0xff}, Merger: "b", State: Resolved, Verdict: "value", Value: []byte("v"), Plugin: "carts",
+			SHA256: "ab", Fuel: 9, Took: 10,
+		}},
+		{"shadow", frameShadow, shadowFrame{
+			Table: "carts", Record: "cd", ID: "0123456789ab", Key: []byte{'k', 0xff}, Equal: true,
+			Live:   outcomeFrame{State: Resolved, Verdict: "value", Value: []byte("v")},
+			Shadow: outcomeFrame{State: Failed, Verdict: "error", Value: []byte("w"), Reason: "why"},
+		}},
+		{"closing", frameRetire, retireFrame{Round: 3, Actors: []retireProposal{{Actor: one, Digest: 4}, {Actor: two, Retire: true}}}},
+		{"closing reply", frameRetireReply, retireReplyFrame{Round: 3, Agreed: []bool{true, false}}},
+		{"ask seals", frameAskRetirements, askRetirementsFrame{}},
+		{"seals", frameRetirements, retirementsFrame{Retirements: []catalogue.ReportedRetirement{{
+			Seal: catalogue.Retirement{Actor: one, Time: 5, Retired: true, Entries: []catalogue.RetirementEntry{{ID: id, Known: []uint64{1, 7, 9, 9}}}},
+			Dots: []clock.Dot{{Actor: one, Counter: 3}},
+		}}}},
+		{"beat", frameBeat, beatFrame{Sequence: 300, Digest: 5, Ask: true}},
+		{"survey", frameSurvey, surveyFrame{ID: id, Investigation: 12, Step: 13, Spans: []surveySpan{{First: 3 << 60, Bits: 4}}}},
+		{"surveyed", frameSurveyed, surveyedFrame{
+			ID: id, Investigation: 12, Step: 13, Surveys: []surveyed{{Sums: []uint64{1, 2}}, {Sums: []uint64{3}, Keys: [][]byte{{'k', 0xff}}}},
+		}},
+		{"inspect", frameInspect, inspectFrame{ID: id, Investigation: 12, Keys: [][]byte{{'k', 0xff}}, Have: []replica.Fingerprint{{14, 15}}}},
+		{"inspected", frameInspected, inspectedFrame{ID: id, Investigation: 12, Same: [][]byte{{'k', 0xff}}, Delta: []byte("delta")}},
+		{"disputed", frameDisputed, disputedFrame{ID: id, Key: []byte{'k', 0xff}, Values: 2}},
+		{"ask objects", frameAskObjects, askObjectsFrame{ID: id, Keys: [][]byte{{'k', 0xff}}}},
+		{"objects", frameObjects, objectsFrame{ID: id, Retirements: 8, Delta: []byte("delta")}},
+		{"ended", frameEnded, endedFrame{End: ByHand, IDs: []string{"0123456789ab"}}},
+		{"refused", frameRefused, refusedFrame{Actor: one, Reason: "too old"}},
+		{"applied", frameApplied, ackFrame{Acks: []frameAcked{{Sequence: 7, Skipped: []int{1}}}}},
+		{"request", frameRequest, requestFrame{
+			Number: 7, Floor: 5, Retirements: 8, View: 9, Final: true, Objects: objects,
+			Operation: operation{Table: "carts", Epoch: 2, Kind: opIncr, Level: AckAll, Lease: 6, By: -3, SetsExpiry: true, TTL: 11},
+			Writes: []sentWrite{{
+				Key: []byte{'k', 0xff}, Has: []byte("has"), Versions: []sentVersion{{Value: []byte("v"), Expires: replica.InstantOf(10)}},
+				Base: &sentVersion{Deleted: true}, New: true,
+				If: []sentSeen{{Context: dots, Tag: []byte("read"), Whole: true}, {Context: []clock.Dot{}, Tag: []byte{}}, {}},
+			}},
+		}},
+		{"answer", frameAnswer, answerFrame{
+			Number: 7, Retirements: 8, Errors: 9, Reason: "why", Homes: []clock.Actor{two}, Acked: 3, Count: -4, Time: replica.InstantOf(10),
+			Results: []sentResult{{New: true, Previous: []byte("delta"), Current: dots, Context: dots}}, Objects: objects,
+		}},
+		{"farewell", frameHomeShutdown, homeShutdownFrame{Floor: 5, Decided: []uint64{7}}},
+		{"canvass", frameHandoff, handoffFrame{Number: 7, Table: "carts", Epoch: 2, Keys: [][]byte{{'k', 0xff}}, Has: [][]byte{[]byte("has")}}},
+		{"canvassed", frameHandoffReply, handoffReplyFrame{Number: 7, Retirements: 8, Objects: objects}},
+		{"question", frameQuery, queryFrame{Number: 7, Table: "carts", Epoch: 2, Key: []byte{'k', 0xff}, Since: []byte("since")}},
+		{"reply", frameReply, replyFrame{Number: 7, Knows: true, Versions: dots, Seen: dots, Keys: [][]byte{{'k', 0xff}}, Position: []byte("at")}},
+		{"chunk", frameChunk, chunkFrame{ID: id, Xfer: 9, Step: 11, Retirements: 8, Gone: true, Same: true, Answer: []byte("answer")}},
+	}
+}
+
+func TestFramesOnTheWireAreAsTheGoldenFileHasThem(t *testing.T) {
+	var b strings.Builder
+	for _, g := range goldenFrames() {
+		fmt.Fprintf(&b, "%s %s\n", g.name, hex.EncodeToString(codec{record.NewCodec()}.frame(g.kind, g.msg)))
+	}
+	golden := filepath.Join("testdata", "frames.golden")
+	if *rewrite {
+		require.NoError(t, os.MkdirAll("testdata", 0o755))
+		require.NoError(t, os.WriteFile(golden, []byte(b.String()), 0o644))
+	}
+	want, err := os.ReadFile(golden)
+	require.NoError(t, err)
+	require.Equal(t, string(want), b.String())
+}
+
+func TestFramesReadBackAreWhatWasSent(t *testing.T) {
+	c := codec{record.NewCodec()}
+	for _, g := range goldenFrames() {
+		kind, body, err := c.open(c.frame(g.kind, g.msg))
+		require.NoError(t, err)
+		require.Equal(t, g.kind, kind)
+		var back any
+		switch kind {
+		case frameHello:
+			back, err = decode[helloFrame](c, body)
+		case frameRequest:
+			back, err = decode[requestFrame](c, body)
+		case frameAnswer:
+			back, err = decode[answerFrame](c, body)
+		case frameHomeShutdown:
+			back, err = decode[homeShutdownFrame](c, body)
+		case frameHandoff:
+			back, err = decode[handoffFrame](c, body)
+		case frameHandoffReply:
+			back, err = decode[handoffReplyFrame](c, body)
+		case frameBye:
+			back, err = decode[byeFrame](c, body)
+		case frameMutations:
+			back, err = decode[mutationsFrame](c, body)
+		case frameAck, frameApplied:
+			back, err = decode[ackFrame](c, body)
+		case frameProbe:
+			back, err = decode[probeFrame](c, body)
+		case frameClocks:
+			back, err = decode[clocksFrame](c, body)
+		case framePull:
+			back, err = decode[pullFrame](c, body)
+		case frameChunk:
+			back, err = decode[chunkFrame](c, body)
+		case frameVerdict:
+			back, err = decode[verdictFrame](c, body)
+		case frameShadow:
+			back, err = decode[shadowFrame](c, body)
+		case frameBeat:
+			back, err = decode[beatFrame](c, body)
+		case frameAskRetirements:
+			back, err = decode[askRetirementsFrame](c, body)
+		case frameRetirements:
+			back, err = decode[retirementsFrame](c, body)
+		case frameRetire:
+			back, err = decode[retireFrame](c, body)
+		case frameRetireReply:
+			back, err = decode[retireReplyFrame](c, body)
+		case frameSurvey:
+			back, err = decode[surveyFrame](c, body)
+		case frameSurveyed:
+			back, err = decode[surveyedFrame](c, body)
+		case frameInspect:
+			back, err = decode[inspectFrame](c, body)
+		case frameInspected:
+			back, err = decode[inspectedFrame](c, body)
+		case frameDisputed:
+			back, err = decode[disputedFrame](c, body)
+		case frameRefused:
+			back, err = decode[refusedFrame](c, body)
+		case frameAskObjects:
+			back, err = decode[askObjectsFrame](c, body)
+		case frameObjects:
+			back, err = decode[objectsFrame](c, body)
+		case frameQuery:
+			back, err = decode[queryFrame](c, body)
+		case frameReply:
+			back, err = decode[replyFrame](c, body)
+		case frameEnded:
+			back, err = decode[endedFrame](c, body)
+		}
+		require.NoError(t, err)
+		require.Equal(t, g.msg, back, g.name)
+	}
+}
+
+func TestFrameWithBytesAfterItsEndIsRefused(t *testing.T) {
+	c := codec{record.NewCodec()}
+	_, body, err := c.open(append(c.frame(frameBye, byeFrame{}), 0))
+	require.NoError(t, err)
+	_, err = decode[byeFrame](c, body)
+	require.ErrorIs(t, err, errFrame)
+}
+
+func TestFrameOfAnotherProtocolVersionIsRefused(t *testing.T) {
+	_, _, err := codec{record.NewCodec()}.open([]byte{protocolVersion + 1, byte(frameHello)})
+	require.ErrorIs(t, err, errFrame)
+}
+
+func usualFrames(n uint64) (mutationsFrame, ackFrame) {
+	groups := []mutationGroup{
+		{Delta: []byte("of the catalogue")},
+		{ID: catalogue.PartitionID{Table: "carts", Epoch: n, Index: 3}, Delta: make([]byte, min(n, 1<<16))},
+		{ID: catalogue.PartitionID{Table: "carts", Epoch: n, Index: 15}, Delta: []byte("delta")},
+	}
+	return mutationsFrame{Sequence: n, Retirements: ^n, Groups: groups}, ackFrame{Acks: []frameAcked{{Sequence: n}, {Sequence: ^n}}}
+}
+
+// readAlike reports whether the quick reader takes a body; then the codec has to read the same.
+func readAlike[T any](t *testing.T, c record.Codec, read func([]byte) (T, bool), body []byte) bool {
+	t.Helper()
+	got, ok := read(body)
+	if ok {
+		want, err := record.Decode[T](c, body)
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+	}
+	return ok
+}
+
+func TestQuickFramesHaveTheBytesOfTheCodec(t *testing.T) {
+	c := record.NewCodec()
+	for _, n := range []uint64{0, 23, 24, 255, 256, 1<<16 - 1, 1 << 16, 1<<32 - 1, 1 << 32, math.MaxUint64} {
+		mutations, acks := usualFrames(n)
+		skipping := ackFrame{Acks: []frameAcked{{Sequence: n, Skipped: []int{0, 300}}}}
+		for _, f := range []fastFrame{mutations, acks, skipping, mutationsFrame{}, ackFrame{}} {
+			require.Equal(t, c.Encode(f), f.appendTo(nil))
+		}
+		require.True(t, readAlike(t, c, readMutations, c.Encode(mutations)))
+		require.True(t, readAlike(t, c, readAcks, c.Encode(acks)))
+	}
+}
+
+func TestQuickReadersTakeNothingThatTheCodecReadsOtherwise(t *testing.T) {
+	c := record.NewCodec()
+	mutations, acks := usualFrames(2)
+	for _, body := range [][]byte{c.Encode(mutations), c.Encode(acks)} {
+		for i := range body {
+			require.False(t, readAlike(t, c, readMutations, body[:i]) || readAlike(t, c, readAcks, body[:i]))
+			for damaged := slices.Clone(body); damaged[i] != body[i]-1; {
+				damaged[i]++
+				readAlike(t, c, readMutations, damaged)
+				readAlike(t, c, readAcks, damaged)
+			}
+		}
+	}
+}

@@ -1,0 +1,337 @@
+package engine
+
+import (
+	"slices"
+	"time"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/replica"
+)
+
+const (
+	// frameBytes is the size at which a mutations frame is full.
+	frameBytes = 256 << 10
+	// sentRetention is how long a late acknowledgement still counts.
+	sentRetention = 10 * time.Second
+)
+
+// outgoing is what this node has sent and who has confirmed it.
+type outgoing struct {
+	*env
+
+	members    *membership
+	boot       *boot
+	retirement *retirement
+	repair     *repairs
+	ackTracker *ackTracker
+	conflicts  *conflictManager
+	// catchUps learn what has been confirmed.
+	catchUps *catchUps
+
+	sequence uint64
+	sent     map[uint64]*sentFrame
+	acks     pendingAcks
+	// buffer holds the delta that is being sent or taken, encoded the groups of the next frame.
+	buffer  replica.Buffer
+	encoded []byte
+}
+
+type sentFrame struct {
+	groups  []sentGroup
+	missing []clock.Actor
+	at      time.Time
+}
+
+type sentGroup struct {
+	p    *partition
+	dots []clock.Dot
+}
+
+func newOutgoing() outgoing {
+	return outgoing{sent: map[uint64]*sentFrame{}, acks: newPendingAcks()}
+}
+
+// flush sends what local writes have left in the replicas. It never waits in order to batch: what gathered since the last flush goes together.
+func (o *outgoing) flush() {
+	for !o.isWindowFull() && !o.stopped {
+		toSend := o.store.takeToSend()
+		if len(toSend) == 0 {
+			return
+		}
+		o.noteActivity()
+		if len(o.members.sorted) == 0 || o.boot.standalone {
+			o.store.discard(toSend) // whoever comes repairs
+			return
+		}
+		o.flushPartitions(toSend)
+	}
+}
+
+func (o *outgoing) flushPartitions(toSend []*partition) {
+	f, sent := mutationsFrame{Groups: make([]mutationGroup, 0, len(toSend))}, make([]sentGroup, 0, len(toSend))
+	size := 0
+	for i, p := range toSend {
+		if o.isWindowFull() {
+			o.store.putBack(toSend[i:])
+			break
+		}
+		group, own, more := o.drain(p)
+		if more {
+			o.store.markToSend(p)
+		}
+		if len(own) == 0 {
+			continue
+		}
+		f.Groups = append(f.Groups, group)
+		sent = append(sent, sentGroup{p: p, dots: own})
+		if size += len(group.Delta); size >= frameBytes {
+			o.sendMutations(f, sent, size)
+			f, sent, size = mutationsFrame{}, nil, 0
+		}
+	}
+	if len(f.Groups) > 0 {
+		o.sendMutations(f, sent, size)
+	}
+}
+
+// drain takes a frame's worth of mutations out of a partition's outbox.
+func (o *outgoing) drain(p *partition) (g mutationGroup, own []clock.Dot, more bool) {
+	p.hasOutgoing.Store(false)
+	p.update(func(r *replica.Replica) {
+		var delta replica.Delta
+		delta, own = r.DrainTo(&o.buffer, frameBytes)
+		start := len(o.encoded)
+		o.encoded = delta.AppendBinary(o.encoded)
+		g, more = mutationGroup{ID: p.id, Delta: o.encoded[start:]}, r.Pending() > 0
+		sent := p.backlogBytes
+		if more {
+			sent = min(len(g.Delta), p.backlogBytes)
+		}
+		p.backlogBytes -= sent
+		o.store.backlog.release(sent)
+	})
+	return g, own, more
+}
+
+func (o *outgoing) sendMutations(f mutationsFrame, sent []sentGroup, size int) {
+	o.sequence++
+	f.Sequence, f.Retirements = o.sequence, o.retirement.digest
+	s := &sentFrame{groups: sent, at: o.now}
+	s.missing = o.sendToAll(f.Sequence, o.codec.frame(frameMutations, f), size)
+	o.encoded = o.encoded[:0]
+	if len(s.missing) > 0 {
+		o.sent[f.Sequence] = s
+	}
+}
+
+// onMutations applies a frame group by group and confirms what was applied.
+func (o *outgoing) onMutations(from clock.Actor, f mutationsFrame) error {
+	member, ok := o.members.peers[from]
+	if !ok {
+		return nil
+	}
+	if f.Sequence > member.sequence+1 {
+		member.nextSync = o.now // frames are missing: repair at once
+		o.members.home.handoff.invalidate()
+	}
+	member.sequence, member.arriving = max(member.sequence, f.Sequence), time.Time{}
+	ack, applied := frameAcked{Sequence: f.Sequence}, make([]*partition, len(f.Groups))
+	known := o.retirement.knowsRetirementsOf(from, f.Retirements)
+	for i, g := range f.Groups {
+		if !known {
+			ack.Skipped = append(ack.Skipped, i)
+			continue
+		}
+		if err := o.applyGroup(g); err != nil {
+			ack.Skipped = append(ack.Skipped, i)
+			o.report(Event{Kind: EventError, Table: g.ID.Table, Peer: from.Short(), Err: err})
+		} else if p := o.store.find(g.ID); p == nil || o.isFrozen(p) {
+			ack.Skipped = append(ack.Skipped, i)
+		} else {
+			applied[i] = p
+		}
+	}
+	o.acks.add(from, ack, applied)
+	return nil
+}
+
+// applyGroup receives one partition's objects. What cannot be taken now is dropped and repaired later.
+func (o *outgoing) applyGroup(g mutationGroup) error {
+	p := o.store.find(g.ID)
+	if p == nil || o.isFrozen(p) {
+		return nil
+	}
+	delta, err := replica.ParseDeltaTo(&o.buffer, g.Delta)
+	if err != nil {
+		return err
+	}
+	delta.Objects = slices.DeleteFunc(delta.Objects, func(object replica.Packed) bool { return o.store.hasLostMutation(p, object) })
+	delta = delta.Without(o.store.isRetired)
+	var changed []string
+	p.update(func(r *replica.Replica) {
+		before := r.NumConflicts()
+		changed, err = r.Receive(delta)
+		changed = o.relevantKeys(p, changed, before+r.NumConflicts())
+	})
+	if err != nil {
+		return o.repair.restartIfOwnActor(err)
+	}
+	o.changed(p, changed)
+	return nil
+}
+
+// relevantKeys returns the keys that have changed, or none if that concerns nobody: they are of a
+// table's partition that had no conflicts before or afterwards.
+func (o *outgoing) relevantKeys(p *partition, keys []string, conflicts int) []string {
+	if conflicts == 0 && p != o.store.catalogue {
+		return nil
+	}
+	return keys
+}
+
+// changed tells everyone concerned that remote state altered these keys.
+func (o *outgoing) changed(p *partition, keys []string) {
+	if len(keys) == 0 {
+		return
+	}
+	if p == o.store.catalogue {
+		o.report(o.store.refresh(keys)...)
+		return
+	}
+	t, err := o.store.tableAt(p.id.Table, p.id.Epoch)
+	if err != nil {
+		return
+	}
+	for _, key := range keys {
+		o.conflicts.noticeConflict(t, key)
+	}
+}
+
+func (o *outgoing) confirmSent(seq uint64, s *sentFrame, by clock.Actor) {
+	s.missing = slices.DeleteFunc(s.missing, func(a clock.Actor) bool { return a == by })
+	if len(s.missing) == 0 {
+		delete(o.sent, seq)
+	}
+}
+
+// forgetSent stops waiting for a member that is gone.
+func (o *outgoing) forgetSent(member clock.Actor) {
+	for seq, s := range o.sent {
+		o.confirmSent(seq, s, member)
+	}
+}
+
+// expireSent forgets frames that nobody confirms: repair will see to them.
+func (o *outgoing) expireSent() {
+	for seq, s := range o.sent {
+		if o.now.Sub(s.at) > sentRetention {
+			delete(o.sent, seq)
+		}
+	}
+	o.expireWindows()
+	o.buffer, o.encoded = replica.Buffer{}, nil // they may hold large values
+}
+
+// pendingAcks are what this step confirms to the senders of mutations. Once a member has confirmed a mutation others may drop their last copy of what it has replaced: so it is on disc
+// first where it is to be. Of a table whose writers do not wait for that they are told at once that it is in memory, which nobody else relies on.
+type pendingAcks struct {
+	// volatile have nothing that is to be on disc, kept have, and lax are of these what nobody waits for.
+	volatile, durable, lazy map[clock.Actor][]frameAcked
+	// applied is what is to be told of the lax ones.
+	applied map[clock.Actor][]frameAcked
+}
+
+func newPendingAcks() pendingAcks {
+	return pendingAcks{
+		volatile: map[clock.Actor][]frameAcked{}, durable: map[clock.Actor][]frameAcked{}, lazy: map[clock.Actor][]frameAcked{},
+		applied: map[clock.Actor][]frameAcked{},
+	}
+}
+
+// add notes what a frame of mutations is answered, and where its groups were applied: nil stands for one that was skipped.
+func (a *pendingAcks) add(to clock.Actor, ack frameAcked, applied []*partition) {
+	durable, lazy := 0, 0
+	for _, p := range applied {
+		if p != nil && p.isPersistent() {
+			if durable++; p.isLazySync() {
+				lazy++
+			}
+		}
+	}
+	if lazy > 0 {
+		a.applied[to] = append(a.applied[to], lazyGroupsOnly(ack.Sequence, applied))
+	}
+	switch durable {
+	case 0:
+		a.volatile[to] = append(a.volatile[to], ack)
+	case lazy:
+		a.lazy[to] = append(a.lazy[to], ack)
+	default:
+		a.durable[to] = append(a.durable[to], ack)
+	}
+}
+
+// lazyGroupsOnly confirms those groups alone whose writers do not wait for the disc.
+func lazyGroupsOnly(sequence uint64, applied []*partition) frameAcked {
+	ack := frameAcked{Sequence: sequence}
+	for i, p := range applied {
+		if p == nil || !p.isPersistent() || !p.isLazySync() {
+			ack.Skipped = append(ack.Skipped, i)
+		}
+	}
+	return ack
+}
+
+func (o *outgoing) sendAcks() {
+	send := func(acks map[clock.Actor][]frameAcked, kind frameKind, early, lazy bool) {
+		if len(acks) == 0 {
+			return
+		}
+		for _, to := range clock.SortedActors(acks) {
+			o.do(Transmit{To: to.String(), Lane: LaneFast, Payload: o.codec.frame(kind, ackFrame{Acks: acks[to]}), early: early, lazy: lazy})
+		}
+		clear(acks)
+	}
+	send(o.acks.applied, frameApplied, true, false)
+	send(o.acks.volatile, frameAck, true, false)
+	send(o.acks.durable, frameAck, false, false)
+	send(o.acks.lazy, frameAck, false, true)
+}
+
+func (o *outgoing) onAck(from clock.Actor, f ackFrame) error {
+	o.confirmed(from, f, func(g sentGroup) { g.p.witnessDots(from, g.dots) })
+	for _, a := range f.Acks {
+		if s, ok := o.sent[a.Sequence]; ok {
+			o.confirmSent(a.Sequence, s, from)
+		}
+	}
+	o.catchUps.confirmed(from, f)
+	return nil
+}
+
+// onApplied learns that a member has mutations in memory which are to be on disc.
+func (o *outgoing) onApplied(from clock.Actor, f ackFrame) error {
+	o.confirmed(from, f, func(g sentGroup) { o.ackTracker.noteApplied(from, g.p, g.dots) })
+	return nil
+}
+
+// confirmed has each group noted that a member confirms, and tells those who wait for it.
+func (o *outgoing) confirmed(from clock.Actor, f ackFrame, note func(sentGroup)) {
+	touched := make([]*partition, 0, Partitions)
+	for _, a := range f.Acks {
+		s, ok := o.sent[a.Sequence]
+		if !ok {
+			continue
+		}
+		for i, g := range s.groups {
+			if !slices.Contains(a.Skipped, i) {
+				note(g)
+				touched = append(touched, g.p)
+			}
+		}
+	}
+	if p, ok := o.members.peers[from]; ok && len(f.Acks) > 0 {
+		p.window.confirm(f.Acks[len(f.Acks)-1].Sequence)
+	}
+	o.ackTracker.checkWaiters(touched)
+}
