@@ -42,7 +42,7 @@ func TestBirthNamesWhoIsMissingAndTakesThePromisesBack(t *testing.T) {
 		require.NoError(t, s.bear("b", "a"))
 		s.put(s.named("a"), "k", "v")
 		s.named("c").start()
-		require.ErrorContains(t, s.bear("c", "a"), "a belongs to other groups")
+		require.ErrorContains(t, s.bear("c", "a"), "a belongs to other Raft groups")
 		require.ErrorIs(t, s.tryPut(s.named("c"), "k", "v"), strong.ErrNoReplica)
 	})
 }
@@ -55,7 +55,7 @@ func TestPromiseBindsThroughACrashUntilItsAskerIsBack(t *testing.T) {
 		s.after(time.Second, a.crash)
 		require.Error(t, s.bear("a", "b", "c"))
 		b.swapDisc(b.disc.synced(), false)
-		require.ErrorContains(t, s.bear("b"), "promised to wait for a")
+		require.ErrorContains(t, s.bear("b"), "waiting for the bootstrap started by a")
 		c.start()
 		require.ErrorIs(t, s.bear("c", "b"), strong.ErrNotBootstrapped)
 		a.start()

@@ -96,7 +96,7 @@ func TestPromiseToALostDiskGivesWayToAGroupThatExists(t *testing.T) {
 		c.crash()
 		s.after(time.Second, a.crash)
 		require.Error(t, s.bear("a", "b", "c"))
-		require.ErrorContains(t, s.bear("b"), "promised to wait for a")
+		require.ErrorContains(t, s.bear("b"), "waiting for the bootstrap started by a")
 		a.swapDisc(store.NewMemory(), false)
 		require.NoError(t, s.bear("a"))
 		s.seats, s.epoch = []shard.Seat{{Address: s.address(a), Votes: true}}, a.status(strong.Data).Roster.Epoch
