@@ -1,10 +1,11 @@
 package bus
 
-// maxSenders bounds the sender IDs that an assembler remembers to save their allocation.
+// maxSenders bounds the number of sender IDs that an assembler interns.
 const maxSenders = 4096
 
-// assembler turns the frames of one lane back into payloads, in bounded memory: at most perSender unfinished payloads a sender and
-// budget bytes of them in all. What exceeds that is given up, the unfinished payload that waits longest first. It is not safe for
+// assembler reassembles the frames of one lane into payloads, in bounded memory: it keeps at most
+// perSender incomplete payloads for each sender, and budget bytes in total. Beyond either limit it
+// evicts the incomplete payload that has gone longest without a fragment. It is not safe for
 // concurrent use.
 type assembler struct {
 	perSender int
@@ -13,7 +14,7 @@ type assembler struct {
 	names    map[string]string
 	partials map[partialKey]*partial
 	bytes    int
-	clock    uint64 // counts fragments, to know which partial waits longest
+	clock    uint64 // counts fragments; orders partials for eviction
 	dropped  uint64
 }
 
@@ -22,7 +23,7 @@ type partialKey struct {
 	number uint64
 }
 
-// partial is a payload of which fragments are missing. Its buffer has its final size from the start.
+// partial is a payload that still lacks fragments. Its buffer is allocated at full size.
 type partial struct {
 	buf     []byte
 	have    []bool // by fragment
@@ -39,7 +40,8 @@ func newAssembler(perSender, budget int) *assembler {
 	}
 }
 
-// take consumes one message, which it owns from here on, and returns the payload that it completes, if it does.
+// take consumes one frame and returns the payload that it completes, if any. It takes ownership of
+// raw.
 func (a *assembler) take(raw []byte) (from string, payload []byte, ok bool) {
 	f, err := decodeFrame(raw)
 	if err != nil {
@@ -54,7 +56,7 @@ func (a *assembler) take(raw []byte) (from string, payload []byte, ok bool) {
 	return from, payload, ok
 }
 
-// name returns from as a string, always the same one, so that frames of known senders allocate nothing.
+// name interns from, so that frames from known senders do not allocate.
 func (a *assembler) name(from []byte) string {
 	if name, ok := a.names[string(from)]; ok {
 		return name
@@ -90,7 +92,7 @@ func (a *assembler) add(from string, f frame) ([]byte, bool) {
 	return p.buf, true
 }
 
-// start makes room for a payload of total bytes and begins it.
+// start makes room for a payload of total bytes and allocates it.
 func (a *assembler) start(key partialKey, total int) *partial {
 	for a.count(key.from) >= a.perSender {
 		a.giveUp(func(k partialKey) bool { return k.from == key.from })
@@ -115,7 +117,7 @@ func (a *assembler) count(from string) int {
 	return n
 }
 
-// giveUp drops the partial that waits longest among those that match.
+// evict drops the least recently used partial among those that match.
 func (a *assembler) giveUp(match func(partialKey) bool) {
 	var oldest partialKey
 	var found *partial

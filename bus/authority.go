@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// authorityTrust knows nodes by certificates from the operator's authority. One must name both
-// serverAuth and clientAuth, whichever side dials: that keeps out the clients of the same authority.
-// Host names are not compared. Routes work alike in both directions, and the side that accepts has
-// no name to expect.
+// caTrust authenticates nodes by certificates from the operator's CA. A node's certificate must
+// allow both serverAuth and clientAuth, whichever side dials, which keeps out clients with
+// certificates from the same CA. Host names are not checked: routes are symmetric, and the
+// accepting side has no name to expect.
 type authorityTrust struct {
 	roots *x509.CertPool
 	load  func() (*tls.Certificate, error)
@@ -63,7 +63,8 @@ func (a authorityTrust) whyRefused() error {
 	return misfit("it refused this node's certificate: it trusts another authority or a cluster secret, or its clock is wrong")
 }
 
-// flaw says why a chain is not a node's, as the end of a sentence about its first certificate.
+// checkChain returns why chain is not a valid node certificate, or nil. The message is worded to
+// follow "the certificate".
 func (a authorityTrust) flaw(chain []*x509.Certificate) error {
 	between := x509.NewCertPool()
 	for _, c := range chain[1:] {
@@ -81,7 +82,8 @@ func (a authorityTrust) flaw(chain []*x509.Certificate) error {
 	return nil
 }
 
-// wordFlaw leaves out the present time, which x509 names: what is repeated is known by its text.
+// describeVerifyError rewords an x509 error without the current time, which x509 includes, because
+// the reporter recognises repeated errors by their text.
 func wordFlaw(leaf *x509.Certificate, err error) error {
 	if _, foreign := errors.AsType[x509.UnknownAuthorityError](err); foreign {
 		return fmt.Errorf("is from another authority, %.64q, than this node trusts", leaf.Issuer)

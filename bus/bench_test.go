@@ -11,7 +11,7 @@ import (
 	"github.com/kvnode/kvnode/bus"
 )
 
-// window is how many messages may be on their way in a benchmark.
+// window is the number of messages that a benchmark keeps in flight.
 const window = 4096
 
 // BenchmarkBroadcast measures broadcasts between three embedded nodes, from the sender's call to the call of both receivers.
@@ -59,7 +59,8 @@ func benchmarkBroadcast(b *testing.B, payload []byte, parts int) {
 	<-done
 }
 
-// openThree returns three nodes that hear each other; what the last two receive from the first counts in received.
+// openThree returns three connected nodes, and a channel that counts what the last two receive from
+// the first.
 func openThree(b *testing.B) ([]*bus.NATS, chan struct{}) {
 	b.Helper()
 	received := make(chan struct{}, 2*window)

@@ -1,9 +1,3 @@
-// Package bus carries bytes between the nodes of a cluster. It knows bytes and node names and nothing of what they mean.
-//
-// Two kinds of bus offer the same methods: [NATS] (a NATS server embedded in every node and joined to the others by routes, or an
-// external NATS named by a URL) and [MemoryNode] (an in-process network with faults, for tests). Both promise the same little:
-// a payload arrives whole or not at all, at most once, and in the order in which one sender sent it within one lane. Nothing tells
-// the sender that a payload was lost.
 package bus
 
 import (
@@ -11,26 +5,27 @@ import (
 	"sync/atomic"
 )
 
-// The lanes of a bus. Lanes do not wait for each other: with an embedded NATS each has its own connection to every peer.
+// The lanes of a bus. Traffic in one lane does not delay the other: with an embedded server, each
+// lane has its own connection to every peer.
 const (
-	LaneControl = 0 // mutations and control
-	LaneBulk    = 1 // large transfers that may take their time
+	LaneControl = 0 // mutations and control messages
+	LaneBulk    = 1 // large transfers that are not urgent
 	NumLanes    = 2
 )
 
-// MaxPayload is the greatest number of bytes that one payload may have. Greater ones are refused with [ErrTooLarge].
+// MaxPayload is the size limit of a payload in bytes. Larger ones are refused with [ErrTooLarge].
 const MaxPayload = 64 << 20
 
-// Stats counts what a bus has done since it was opened, lane by lane.
+// Stats counts the traffic of each lane since the bus was opened.
 type Stats [NumLanes]LaneStats
 
-// LaneStats counts what a lane has done. Payloads are counted, not their fragments.
+// LaneStats counts the traffic of one lane, in payloads rather than fragments.
 type LaneStats struct {
 	Sent          uint64 // payloads handed to the network; a broadcast counts once
 	SentBytes     uint64
 	Received      uint64 // payloads handed to the listener
 	ReceivedBytes uint64
-	Dropped       uint64 // frames that were refused, and payloads that were given up because a fragment or the room for them was missing
+	Dropped       uint64 // invalid frames, and payloads that lacked a fragment or buffer space
 }
 
 // Total returns the sums over all lanes.
@@ -42,7 +37,7 @@ func (s Stats) Total() LaneStats {
 	return t
 }
 
-// Plus returns the sums.
+// Plus returns the sum of l and m.
 func (l LaneStats) Plus(m LaneStats) LaneStats {
 	return LaneStats{
 		Sent: l.Sent + m.Sent, SentBytes: l.SentBytes + m.SentBytes,
@@ -51,7 +46,7 @@ func (l LaneStats) Plus(m LaneStats) LaneStats {
 	}
 }
 
-// tally counts what a lane does.
+// counters is the concurrently updated form of [LaneStats].
 type tally struct {
 	sent, sentBytes, received, receivedBytes, dropped atomic.Uint64
 }
@@ -62,15 +57,17 @@ func (t *tally) stats() LaneStats {
 	}
 }
 
-// Receiver is called with every payload that arrives: from one goroutine a lane, in the order in which each sender sent. It owns
-// the payload. While it runs, later payloads of its lane wait; it must not close the bus that called it.
+// Receiver is called with every payload that arrives, from one goroutine per lane, in the order in
+// which each sender sent them. It owns the payload. Later payloads of the lane wait until it
+// returns. It must not close the bus that called it.
 type Receiver = func(from string, lane int, payload []byte)
 
-// DirectReceiver is a [Receiver] that is also told whether more has arrived: if so, the next call of
-// its lane follows at once, unless the bus closes. Calls of one lane never overlap.
+// DirectReceiver is a [Receiver] that is also told whether more payloads are waiting. If more is
+// true, the next call for that lane follows immediately, unless the bus closes. Calls for one lane
+// never overlap.
 type DirectReceiver = func(from string, lane int, payload []byte, more bool)
 
-// checkSend returns the error of sending payload in lane, if there is one that needs no network to find.
+// checkSend validates the arguments of a send.
 func checkSend(lane int, payload []byte) error {
 	switch {
 	case lane < 0 || lane >= NumLanes:

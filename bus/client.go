@@ -10,13 +10,14 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// arrivals is the room, in messages, between an external NATS and the pump, which empties it as fast as it can.
+// externalQueueLen is the capacity, in messages, of the channel between the connection to an
+// external NATS and pump, which drains it as fast as it can.
 const arrivals = 64 << 10
 
-// client connects a lane to its server, embedded or external.
+// client is the NATS connection of one lane, to the embedded or an external server.
 type client struct {
 	lane *lane
-	// connect makes a connection; it is made anew if the server has closed it for good.
+	// connect dials the server. It is called again if the connection is closed permanently.
 	connect func(retry bool) (*nats.Conn, error)
 	conn    atomic.Pointer[nats.Conn]
 	subs    []*nats.Subscription
@@ -38,8 +39,9 @@ func (n *NATS) openClient(l *lane) error {
 		nats.Name("kvnode "+n.cfg.Name+" lane "+l.title),
 		nats.NoEcho(),
 		nats.MaxReconnects(-1),
-		nats.IgnoreAuthErrorAbort(), // without it a server that refuses the same twice ends the connection for good
-		nats.ReconnectBufSize(-1),   // what cannot be sent now is lost: the sender is told, and sends something newer later
+		nats.IgnoreAuthErrorAbort(), // otherwise two equal authentication errors close the connection permanently
+		// Do not buffer while disconnected: the sender gets an error and sends newer data later.
+		nats.ReconnectBufSize(-1),
 		nats.NoCallbacksAfterClientClose(),
 		nats.DisconnectErrHandler(func(*nats.Conn, error) { l.lost() }),
 		nats.ReconnectHandler(func(*nats.Conn) { l.lost() }),
@@ -68,7 +70,8 @@ func (n *NATS) openClient(l *lane) error {
 	return nil
 }
 
-// externalOptions has patience with pings, which wait behind the data of their connection. What is dead is found by tendLanes.
+// externalOptions returns the options for an external server. They tolerate many unanswered pings,
+// because pings queue behind the connection's data. monitorLanes detects dead connections instead.
 func (n *NATS) externalOptions(v *verdict) []nats.Option {
 	return []nats.Option{
 		nats.Timeout(2 * time.Second),
@@ -89,7 +92,7 @@ func (n *NATS) clients() (all []*client) {
 	return all
 }
 
-// open takes over conn and subscribes.
+// open adopts conn and subscribes.
 func (c *client) open(conn *nats.Conn) error {
 	c.conn.Store(conn)
 	if err := checkMaxPayload(conn); err != nil {
@@ -99,7 +102,7 @@ func (c *client) open(conn *nats.Conn) error {
 		return err
 	}
 	if err := conn.LastError(); errors.Is(err, nats.ErrPermissionViolation) {
-		c.verdict.hear(err) // the connection tells it too, but perhaps too late for whoever asks now
+		c.verdict.hear(err) // the error handler records it too, but possibly after the caller has checked
 	}
 	return nil
 }
@@ -111,10 +114,11 @@ func checkMaxPayload(conn *nats.Conn) error {
 	return nil
 }
 
-// subscribe asks for what is sent to this node, in place of earlier subscriptions. That the server refuses it is no error, but a verdict.
+// subscribe subscribes to this node's subjects, replacing earlier subscriptions. A refusal by the
+// server is not returned; it is recorded in c.status.
 func (c *client) subscribe(conn *nats.Conn) error {
 	for _, old := range c.subs {
-		_ = old.Unsubscribe() // its connection may be gone, and the subscription with it
+		_ = old.Unsubscribe() // its connection may already be closed
 	}
 	c.subs = nil
 	for _, subject := range []string{c.lane.broadcast, c.lane.subjectOf(c.lane.self)} {
@@ -125,7 +129,7 @@ func (c *client) subscribe(conn *nats.Conn) error {
 		c.subs = append(c.subs, sub)
 	}
 	if !conn.IsConnected() {
-		return nil // the server hears of them when it is there
+		return nil // the subscriptions are sent once the connection is up
 	}
 	if err := conn.FlushTimeout(closeTimeout); err != nil {
 		return fmt.Errorf("subscribe: %w", err)
@@ -133,7 +137,8 @@ func (c *client) subscribe(conn *nats.Conn) error {
 	return nil
 }
 
-// hearPulses makes the other servers send their pulses. This one counts what arrives, and that is all they are for.
+// subscribeHeartbeats makes the other servers forward their heartbeats. The messages are discarded:
+// they only serve to advance the routes' message counters, which monitorRoutes reads.
 func (c *client) hearPulses() error {
 	if _, err := c.conn.Load().ChanSubscribe(c.lane.pulses, c.arrived); err != nil {
 		return fmt.Errorf("subscribe %s: %w", c.lane.pulses, err)
@@ -156,7 +161,8 @@ func (c *client) collect() (found bool) {
 	}
 }
 
-// pump moves messages to the inbox, which is bounded in bytes where a channel can only count.
+// pump moves messages from the channel, which can only bound their number, to the inbox, which
+// bounds their bytes.
 func (c *client) pump() {
 	for {
 		select {
@@ -173,7 +179,7 @@ func (c *client) publish(subject string, frame []byte) error {
 	return c.conn.Load().Publish(subject, frame)
 }
 
-// drain waits until the server has all that was published, for closeTimeout at most.
+// drain waits up to closeTimeout for the server to receive everything that was published.
 func (c *client) drain() error { return c.conn.Load().FlushTimeout(closeTimeout) }
 
 func (c *client) hangUp() { c.conn.Load().Close() }

@@ -18,73 +18,88 @@ const (
 	DefaultStaleAfter = 4 * time.Second
 )
 
-// minStaleAfter is the shortest silence that says anything on a busy machine.
+// minStaleAfter is the lower bound of Config.StaleAfter. On a busy machine a shorter silence means
+// nothing.
 const minStaleAfter = time.Second
 
-// maxNameLen bounds names that travel in every frame or subject, in bytes.
+// maxNameLen is the limit, in bytes, of names that are part of every frame or subject.
 const maxNameLen = 128
 
-// Config says how to open a [NATS] bus.
+// Config configures a [NATS] bus.
 type Config struct {
-	// ID names this incarnation of the node: it is what peers see as the sender, and it must never be used again by a later
-	// incarnation. Required; at most 128 bytes.
+	// ID identifies this incarnation of the node. Peers see it as the sender, and a later
+	// incarnation must never reuse it. Required; at most 128 bytes.
 	ID string
-	// Name is the node's name for people; it appears in logs only. Default: ID.
+	// Name is the node's human-readable name, used only in logs. Default: ID.
 	Name string
-	// Cluster is the name of the cluster; nodes of another cluster are refused. Printable, without spaces. Default "kvnode".
+	// Cluster is the cluster's name. Nodes of other clusters are refused. It must be printable and
+	// without spaces. Default: "kvnode".
 	Cluster string
 	// Route is the host:port on which the embedded server listens for other nodes; port 0 takes a free one (see NATS.RouteAddr).
 	// Default "127.0.0.1:6222".
 	Route string
-	// Advertise is the host:port under which other nodes reach Route, where it differs (behind NAT, in containers). Default: Route,
-	// with an address of this machine in place of 0.0.0.0.
+	// Advertise is the host:port at which other nodes reach Route, if that differs (behind NAT, in
+	// containers). Default: Route, with 0.0.0.0 replaced by an address of this machine.
 	Advertise string
-	// Join lists route addresses (host:port) of other nodes. One is enough; the others are learnt from it. Default: none.
+	// Join lists route addresses (host:port) of other nodes. One is enough: the rest are discovered
+	// through it. Default: none.
 	Join []string
-	// ClientAddr is the host:port on which the embedded server takes ordinary NATS clients, without a password and in an account of
-	// their own, apart from the nodes' traffic. Default: empty, no client is let in.
+	// ClientAddr is the host:port on which the embedded server accepts ordinary NATS clients. They
+	// need no password and get their own account, isolated from the nodes' traffic. Default: empty,
+	// which admits no clients.
 	ClientAddr string
-	// Password, when set, is asked of every node that opens a route here, and shown to every node that a route is opened to. It
-	// travels in the clear unless TLS is set, which makes it needless.
+	// Password, if set, is required of every node that opens a route to this one, and is sent on
+	// every route that this node opens. Without TLS it is sent in the clear; with TLS it is
+	// unnecessary.
 	Password string
-	// TLS encrypts the routes and keeps strangers off them; see also [NATS.SetTLS]. Not with URL. Default: plain routes.
+	// TLS encrypts and authenticates the routes; see also [NATS.SetTLS]. It cannot be combined with
+	// URL. Default: no TLS.
 	TLS RouteTLS
 	// URL names an external NATS ("nats://user:password@host:4222"; several separated by commas). When it is set no server is
 	// embedded, and Route, Advertise, Join, ClientAddr and Password are not used.
 	URL string
 	// External holds certificates and credentials for the NATS that URL names. Default: none.
 	External External
-	// Persist lets Open succeed although the external NATS cannot be reached, or refuses the node: the bus goes on trying, and [NATS.Health] tells. For a node
-	// that has run before, and must not end with its server.
+	// Persist lets Open succeed even if the external NATS is unreachable or refuses the node. The
+	// bus keeps retrying, and [NATS.Health] reports the problem. It is meant for a node that has
+	// run before, which must not fail because its server is down.
 	Persist bool
-	// StaleAfter is how long another node may stay silent before the routes to it are closed, and dialled anew; 1 s at least, default 4 s. Whatever
-	// arrives from it counts, parts of large payloads included; who has nothing to say gives signs of life. A shorter time lets nodes meet sooner after a
-	// short cut; on a link that needs longer than this for 256 KiB it breaks routes that would have gone on, and loses what was on its way.
+	// StaleAfter is how long a peer may be silent before the routes to it are closed and dialled
+	// again. Minimum 1 s, default 4 s. Any traffic from the peer counts, including fragments of
+	// large payloads, and idle nodes send heartbeats.
+	//
+	// A lower value reconnects nodes sooner after a brief network split. On a link that needs
+	// longer than StaleAfter for 256 KiB, it breaks working routes and loses the data in flight.
 	StaleAfter time.Duration
-	// RewriteRoute, when set, maps each route address, from Join or SetRoutes, to the one that is dialled in its place. See Links.
+	// RewriteRoute, if set, maps each address from Join or SetRoutes to the address to dial
+	// instead. See [Links].
 	RewriteRoute func(addr string) string
 	// OnListen, when set, is called once while the bus opens, with the host:port that the embedded server is bound to.
 	OnListen func(addr string)
-	// OnLoss, when set, is called after something happened that may have lost payloads: a route or connection that went or came
-	// back, a receiver that was too slow. Calls never overlap with each other or with OnError; several causes may share one call.
-	// Ports tell their own losses, see [Port.Lost].
+	// OnLoss, if set, is called after an event that may have lost payloads: a route or connection
+	// closed or reopened, or the receiver was too slow. Several events may share one call. Calls
+	// never overlap with each other or with OnError. Named ports report their losses through
+	// [Port.Lost] instead.
 	OnLoss func()
-	// OnPart, when set, is called when a part of a large payload has come from a node, and more of it is on its way: the node lives, though what it sends
-	// behind that has to wait. It is called by the goroutines that call the listener, and must not block. Those of ports are not told.
+	// OnPart, if set, is called for each fragment of a large payload that is still incomplete. It
+	// shows that the sender is alive even though its later payloads are held up. It is called on
+	// the goroutines that call the receiver, and must not block. It is not called for named ports.
 	OnPart func(from string, lane int)
-	// OnError, when set, is called with what goes wrong at run time and a person should know: ErrClusterName, ErrPassword, ErrTLS. The
-	// same error is repeated once a minute at most.
+	// OnError, if set, is called with run-time problems that an operator should see:
+	// ErrClusterName, ErrPassword, ErrTLS. The same error is reported at most once a minute.
 	OnError func(err error)
-	// Logger gets the server's lines, nearly all at debug level. Default: nothing is logged.
+	// Logger receives the embedded server's log, nearly all at debug level. Default: no logging.
 	Logger *slog.Logger
 }
 
-// DefaultConfig returns the configuration of a node that listens on loopback and joins nobody. ID is still to be set.
+// DefaultConfig returns the configuration of a node that listens on loopback and joins no other
+// node. The caller must set ID.
 func DefaultConfig() Config {
 	return Config{Cluster: DefaultCluster, Route: DefaultRoute, StaleAfter: DefaultStaleAfter}
 }
 
-// Validate returns [ErrConfig], naming the first field that is wrong. Zero fields that have a default are right.
+// Validate returns [ErrConfig], naming the first invalid field. A zero value is valid for every
+// field that has a default.
 func (c Config) Validate() error {
 	if err := checkName(ErrConfig, "ID", c.ID, true); err != nil {
 		return err
@@ -137,7 +152,7 @@ func (c Config) validateAddrs() error {
 	return nil
 }
 
-// checkName returns an error of this kind if name cannot be.
+// checkName returns an error wrapping kind if name is invalid.
 func checkName(kind error, field, name string, required bool) error {
 	switch {
 	case name == "" && required:
@@ -174,7 +189,7 @@ func checkAddr(field, addr string, dialled bool) error {
 	}
 }
 
-// withDefaults returns a copy of c that shares no memory with it and has no zero field that has a default.
+// withDefaults returns a copy of c with defaults filled in and its own copy of Join.
 func (c Config) withDefaults() Config {
 	if c.Name == "" {
 		c.Name = c.ID

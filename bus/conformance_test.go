@@ -20,7 +20,7 @@ type network struct {
 	add func(id string) peer
 }
 
-// nodes returns nodes with these IDs that all hear each other.
+// nodes returns connected nodes with these IDs.
 func (n network) nodes(ids ...string) []*node {
 	n.t.Helper()
 	nodes := make([]*node, len(ids))
@@ -209,7 +209,8 @@ func TestControlLaneDoesNotWaitForBulkReceiver(t *testing.T) {
 	})
 }
 
-// untilReceived calls send until received is closed: the first ones may come before the network knows the receiver.
+// untilReceived calls send until received is closed, since early payloads may precede the
+// receiver's subscription.
 func untilReceived(t *testing.T, received <-chan struct{}, send func()) {
 	t.Helper()
 	deadline := time.After(patience)

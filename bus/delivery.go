@@ -2,12 +2,12 @@ package bus
 
 import "sync"
 
-// delivery takes the messages of a lane from its inbox to the receiver.
+// delivery reassembles the frames in a lane's inbox and passes the payloads to the receiver.
 type delivery struct {
 	lane    *lane
 	receive DirectReceiver
 
-	mu        sync.Mutex // held over a batch, so that calls of the receiver keep their order
+	mu        sync.Mutex // held for a whole batch, to keep the receiver's calls in order
 	assembler *assembler
 	batch     [][]byte
 }
@@ -16,7 +16,7 @@ func newDelivery(l *lane, receive DirectReceiver) *delivery {
 	return &delivery{lane: l, receive: receive, assembler: newAssembler(1, assembleBudget)}
 }
 
-// run delivers whenever the inbox rings, until the lane closes.
+// run delivers whenever the inbox is notified, until the lane closes.
 func (d *delivery) run() {
 	for {
 		select {
@@ -28,7 +28,8 @@ func (d *delivery) run() {
 	}
 }
 
-// deliver empties the inbox. It stays one payload behind, to know which is the last.
+// deliver empties the inbox. It holds each payload back until the next is complete, so that it can
+// tell the receiver whether more follow.
 func (d *delivery) deliver() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

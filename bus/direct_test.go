@@ -30,8 +30,8 @@ func TestDirectReceiverWorksOnEveryNetwork(t *testing.T) {
 	})
 }
 
-// echoing returns a node, and one that answers all it gets from within its direct receiver. Before
-// it does, it calls first.
+// echoing returns two nodes. The second calls first and then echoes each payload, from within its
+// direct receiver.
 func echoing(t *testing.T, first func(payload string)) (a *node, b *bus.NATS) {
 	t.Helper()
 	a = record(t, "a", newNATS(t, bus.Config{ID: "a"}))
@@ -44,7 +44,7 @@ func echoing(t *testing.T, first func(payload string)) (a *node, b *bus.NATS) {
 			return
 		}
 		for _, p := range gathered {
-			_ = b.Send(from, lane, p) // the test misses the answer
+			_ = b.Send(from, lane, p) // if this fails, the test times out waiting for the answer
 		}
 		gathered = nil
 	})

@@ -8,10 +8,10 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// FragmentSize is the number of bytes above which a payload is cut.
+// FragmentSize is the size above which a payload is fragmented.
 const FragmentSize = fragmentSize
 
-// Frames returns the frames of payload, as the number-th that from cuts in a lane.
+// Frames returns the frames of payload, sent by from with the given payload number.
 func Frames(from string, number uint64, payload []byte) [][]byte {
 	f := framer{from: from, number: number - 1}
 	var frames [][]byte
@@ -22,7 +22,7 @@ func Frames(from string, number uint64, payload []byte) [][]byte {
 	return frames
 }
 
-// Assembler is the way from frames back to payloads.
+// Assembler exposes assembler.
 type Assembler struct{ a *assembler }
 
 // NewAssembler returns an assembler with these bounds.
@@ -42,14 +42,14 @@ func (a Assembler) Dropped() uint64 { return a.a.dropped }
 // AccountRoute returns the names of the lanes' accounts and the number of connections that they are spread over.
 func AccountRoute() ([NumLanes]string, int) { return laneAccounts(), routePoolSize }
 
-// EndConnections closes the connections to NATS for good, as some errors of a server do.
+// EndConnections closes the NATS connections permanently, as some server errors do.
 func (n *NATS) EndConnections() {
 	for _, l := range n.openLanes() {
 		l.client.hangUp()
 	}
 }
 
-// SetRoom bounds what waits for the listener of a port of a [NATS] bus, in bytes, a lane.
+// SetRoom sets the inbox limit, in bytes, of each lane of a [NATS] port.
 func (p *Port) SetRoom(limit int) {
 	for _, c := range p.lanes {
 		l := c.(*lane)
@@ -59,7 +59,7 @@ func (p *Port) SetRoom(limit int) {
 	}
 }
 
-// EndGrace lets the time run out that routes from before a switch have.
+// EndGrace ends the grace period of a TLS switch.
 func (n *NATS) EndGrace() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -75,7 +75,7 @@ func (n *NATS) ClientURL() string { return n.server.ClientURL() }
 // ParseGreeting reads the first line of a server.
 func ParseGreeting(line []byte) (name, cluster string, err error) { return parseGreeting(line) }
 
-// Trust returns what a node with this setting shows, and how it judges what others show.
+// Trust returns the certificate that a node with this setting presents, and its verifier for peers.
 func (t RouteTLS) Trust() (*tls.Certificate, func([]*x509.Certificate) error, error) {
 	g, err := newGuard(t)
 	if err != nil {
@@ -102,5 +102,5 @@ func (n *NATS) Pipes() []*server.ConnInfo {
 	return connz.Conns
 }
 
-// Kick makes the embedded server hang up on a client.
+// Kick makes the embedded server disconnect a client.
 func (n *NATS) Kick(id uint64) error { return n.server.DisconnectClientByID(id) }

@@ -11,14 +11,16 @@ import (
 )
 
 const (
-	// tendInterval is the pause between looks at the connections to an external NATS.
+	// monitorInterval is how often the connections to an external NATS are checked.
 	tendInterval = time.Second
-	// pardon is how long the server must not have refused anything, while all of it is tried again, before a node counts as let in.
+	// refusalExpiry is how long a permission violation counts against a connection. Whatever was
+	// refused is retried meanwhile, so the record expires only once the server stops refusing.
 	pardon = 3 * tendInterval
 )
 
-// Health returns nil while the network carries what is sent. With an external NATS it says what is wrong: [ErrUnreachable], or [ErrRefused] where the server
-// does not let the node in, or refuses what it needs. The node goes on trying. An embedded server is always well; who can be reached is another question.
+// Health reports whether the node can use an external NATS. It returns nil, [ErrUnreachable], or
+// [ErrRefused] if the server rejects the login or denies a permission. The node keeps retrying in
+// either case. With an embedded server it always returns nil, whether or not peers are reachable.
 func (n *NATS) Health() error {
 	if n.server != nil {
 		return nil
@@ -31,7 +33,8 @@ func (n *NATS) Health() error {
 	return nil
 }
 
-// tendLanes keeps the lanes connected to an external NATS, and tells when they are not, until ctx ends.
+// monitorLanes keeps the lanes connected to an external NATS and reports failures, until ctx is
+// done.
 func (n *NATS) tendLanes(ctx context.Context) {
 	ticker := time.NewTicker(tendInterval)
 	defer ticker.Stop()
@@ -46,14 +49,15 @@ func (n *NATS) tendLanes(ctx context.Context) {
 		}
 		now := uint64(0)
 		for _, c := range n.clients() {
-			now += c.conn.Load().Stats().InMsgs // parts of payloads too
+			now += c.conn.Load().Stats().InMsgs // includes fragments
 		}
 		if silence += tendInterval; now != heard {
 			heard, silence = now, 0
 		}
 		var wg sync.WaitGroup
 		for _, c := range n.clients() {
-			wg.Go(func() { c.tend(ctx, silence, n.cfg.StaleAfter) }) // a dead connection takes its time to show
+			// Concurrently: detecting a dead connection is slow.
+			wg.Go(func() { c.tend(ctx, silence, n.cfg.StaleAfter) })
 		}
 		wg.Wait()
 		err := n.Health()
@@ -67,15 +71,15 @@ func (n *NATS) tendLanes(ctx context.Context) {
 	}
 }
 
-// verdict is what an external server thinks of a lane.
+// connStatus records the latest errors of a lane's connection to an external server.
 type verdict struct {
 	mu      sync.Mutex // guards what follows
-	refused error      // what it has refused, nil if nothing
-	at      time.Time  // when it did so last
-	away    error      // the last error of another kind: why the connection does not stand, if it does not
+	refused error      // the latest permission violation, or nil
+	at      time.Time  // when it occurred
+	away    error      // the latest other error, which explains a lost connection
 }
 
-// hear notes an error of the connection.
+// record notes an error of the connection.
 func (v *verdict) hear(err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -112,7 +116,7 @@ func (c *client) health() error {
 	}
 }
 
-// isRefusal says whether a server did not let the node in.
+// isRefusal reports whether err means that the server rejected the login.
 func isRefusal(err error) bool {
 	for _, refusal := range []error{nats.ErrAuthorization, nats.ErrAuthExpired, nats.ErrAuthRevoked, nats.ErrAccountAuthExpired} {
 		if errors.Is(err, refusal) {
@@ -122,8 +126,9 @@ func isRefusal(err error) bool {
 	return false
 }
 
-// tend replaces a connection that was closed for good, as some errors of the server do, tries again what was refused, and breaks a connection on which
-// nothing comes: it may be dead, and nobody said so.
+// repair reopens a connection that was closed permanently, which some server errors cause, and
+// retries refused subscriptions. If nothing has arrived for staleAfter, it pings the server and
+// reconnects unless that is answered: the connection may have died silently.
 func (c *client) tend(ctx context.Context, silence, patience time.Duration) {
 	conn := c.conn.Load()
 	refused, _ := c.verdict.get()

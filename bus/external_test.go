@@ -13,7 +13,7 @@ import (
 	"github.com/kvnode/kvnode/bus"
 )
 
-// doorman lets clients of a NATS server in, or counts those that it does not.
+// switchableAuth admits the clients of a NATS server, or refuses and counts them.
 type doorman struct {
 	closed  atomic.Bool
 	refused atomic.Int64
@@ -27,7 +27,7 @@ func (d *doorman) Check(server.ClientAuthentication) bool {
 	return true
 }
 
-// external opens a bus on a NATS server that is not its own.
+// external opens a bus on an external NATS server.
 func external(t *testing.T, id, url string) *node {
 	t.Helper()
 	return record(t, id, newNATS(t, bus.Config{ID: id, URL: url}))
@@ -76,7 +76,7 @@ func TestNodeThatMayNotListenOrSpeakIsToldUntilItMay(t *testing.T) {
 			told := make(chan error, 16)
 			url := "nats://u:p@" + s.Addr().String()
 			a := record(t, "a", newNATS(t, bus.Config{ID: "a", URL: url, OnError: func(err error) { told <- err }}))
-			if name == "speak" { // the server says it when the node speaks
+			if name == "speak" { // the server refuses only when the node publishes
 				require.NoError(t, a.Broadcast(bus.LaneControl, []byte(hello)))
 				require.Eventually(t, func() bool { return health(a) != nil }, patience, time.Millisecond)
 			}

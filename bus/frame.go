@@ -6,13 +6,13 @@ import (
 	"sync"
 )
 
-// A frame is what travels as one message of the network:
+// A frame is one network message. It carries a whole payload or one fragment of a payload:
 //
 //	version  1 byte, frameVersion
 //	kind     1 byte, kindWhole or kindFragment
 //	length   1 byte, of the sender's ID
 //	sender   that many bytes
-//	number   8 bytes, of the payload within the sender's lane    } of fragments
+//	number   8 bytes, of the payload within the sender's lane    } fragments
 //	offset   4 bytes, of the body within the payload             } only, all
 //	total    4 bytes, the length of the payload                  } big-endian
 //	body     the rest
@@ -26,7 +26,7 @@ const (
 	fragmentHeaderLen = 16
 	maxFrameLen       = prefixLen + maxNameLen + fragmentHeaderLen + fragmentSize
 
-	// fragmentSize is the number of bytes above which a payload is cut, and of every fragment but the last.
+	// fragmentSize is the size of every fragment but the last. Only larger payloads are fragmented.
 	fragmentSize = 256 << 10
 )
 
@@ -42,8 +42,8 @@ type frame struct {
 	body     []byte
 }
 
-// decodeFrame reads a frame that a stranger may have written.
-// Invariant of a fragment: offset is a multiple of fragmentSize, and every body but the last fills fragmentSize.
+// decodeFrame decodes an untrusted frame. In a valid fragment, offset is a multiple of
+// fragmentSize, and every body but the last has exactly fragmentSize bytes.
 func decodeFrame(raw []byte) (frame, error) {
 	if len(raw) < prefixLen || raw[0] != frameVersion || len(raw) < prefixLen+int(raw[2]) {
 		return frame{}, errMalformed
@@ -85,16 +85,16 @@ func (f frame) decodeFragment() (frame, error) {
 	}
 }
 
-// framer makes the frames of one sender's lane.
+// framer encodes the frames that a node sends in one lane.
 type framer struct {
 	from string
 
-	mu     sync.Mutex // held over all frames of a payload, so that those of two payloads do not mix
+	mu     sync.Mutex // held across all frames of a payload, so that payloads do not interleave
 	number uint64
 	buf    []byte
 }
 
-// emit calls publish with each frame of payload, one after the other. A frame is valid during the call only.
+// emit calls publish with each frame of payload in order. A frame is valid only during the call.
 func (f *framer) emit(payload []byte, publish func(frame []byte) error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -37,7 +37,7 @@ func TestFramesOnTheWire(t *testing.T) {
 	})
 }
 
-// payloads draws payloads of which some are cut.
+// payloads generates payloads, some large enough to be fragmented.
 func payloads() *rapid.Generator[[]byte] {
 	return rapid.Custom(func(t *rapid.T) []byte {
 		size := rapid.SampledFrom([]int{0, 1, 100, bus.FragmentSize, bus.FragmentSize + 1, 3*bus.FragmentSize + 5}).Draw(t, "size")

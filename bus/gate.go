@@ -10,8 +10,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// gate lets in the connections that others open to the route port, and remembers them. The server
-// lists only those that have become routes, but serves the others too.
+// routeAuth authenticates inbound connections to the route port and tracks the ones it admitted.
+// The server lists only connections that have become routes, but it serves the others too, so a TLS
+// switch needs this list to close them.
 type gate struct {
 	password string
 	guard    func() *guard
@@ -24,8 +25,9 @@ func newGate(password string, guard func() *guard) *gate {
 	return &gate{password: password, guard: guard, admitted: make(map[server.ClientAuthentication]time.Time)}
 }
 
-// Check implements server.Authentication. The server asks at CONNECT, which may come long after the
-// handshake, and again at every reload: whoever is in stays until the switch ends.
+// Check implements server.Authentication. The server calls it at CONNECT, which may come long after
+// the TLS handshake, and again at every reload. A connection that was admitted once stays admitted
+// until a TLS switch closes it.
 func (g *gate) Check(c server.ClientAuthentication) bool {
 	state := c.GetTLSConnectionState()
 	g.mu.Lock()
@@ -33,7 +35,7 @@ func (g *gate) Check(c server.ClientAuthentication) bool {
 	if _, ok := g.admitted[c]; ok {
 		return true
 	}
-	now := time.Now() // before the guard is read, and so before any switch that replaces it
+	now := time.Now() // read before the policy, so it precedes any switch that replaces the policy
 	if !g.fitsTLS(state) || !g.fitsPassword(c.GetOpts()) {
 		return false
 	}
@@ -51,14 +53,14 @@ func (g *gate) fitsPassword(shown *server.ClientOpts) bool {
 		shown.Username == routeUser && subtle.ConstantTimeCompare([]byte(shown.Password), []byte(g.password)) == 1
 }
 
-// forgetClosed drops the connections that have ended.
+// forgetClosed drops the connections that have closed.
 func (g *gate) forgetClosed() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	maps.DeleteFunc(g.admitted, func(c server.ClientAuthentication, _ time.Time) bool { return c.RemoteAddress() == nil })
 }
 
-// admittedUntil returns the open connections that were let in no later than at.
+// admittedUntil returns the open connections that were admitted at or before at.
 func (g *gate) admittedUntil(at time.Time) (old []server.ClientAuthentication) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -70,7 +72,7 @@ func (g *gate) admittedUntil(at time.Time) (old []server.ClientAuthentication) {
 	return old
 }
 
-// dismiss makes the server close the connections that were let in no later than at.
+// closeAdmitted makes the server close the connections that were admitted at or before at.
 func (g *gate) dismiss(at time.Time) {
 	for _, c := range g.admittedUntil(at) {
 		c.RegisterUser(&server.User{ConnectionDeadline: time.Now()})

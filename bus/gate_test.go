@@ -34,7 +34,7 @@ func newCaller(t *testing.T, n *bus.NATS, setting bus.RouteTLS) caller {
 	return c
 }
 
-// isServedAfter says text, and reports whether a ping is answered then.
+// isServedAfter sends text and reports whether a ping is still answered.
 func (c caller) isServedAfter(text string) bool {
 	_, _ = io.WriteString(c.conn, text+"PONG\r\nPING\r\n")
 	for c.lines.Scan() {

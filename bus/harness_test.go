@@ -15,10 +15,10 @@ import (
 	"github.com/kvnode/kvnode/bus"
 )
 
-// patience is how long a test waits for what must happen.
+// waitTimeout is how long a test waits for something that must happen.
 const patience = 15 * time.Second
 
-// hello is the payload by which meet finds out who hears whom; recorders do not keep it.
+// hello is the payload with which awaitConnected tests connectivity. It is not recorded.
 const hello = "hello"
 
 // peer is what all buses offer.
@@ -39,13 +39,13 @@ var (
 	_ peer = (*bus.MemoryNode)(nil)
 )
 
-// viaPort is a node that speaks and listens at one of its ports.
+// viaPort is a node that sends and receives through a named port.
 type viaPort struct {
 	peer
 	port *bus.Port
 }
 
-// openPort opens a port of p. The node's own may have a listener by then, or none.
+// openPort opens a port of p, whether or not its default port has a receiver.
 func openPort(t *testing.T, p peer, name string) viaPort {
 	t.Helper()
 	port, err := p.Port(name)
@@ -146,7 +146,7 @@ func (n *node) hears(others ...*node) bool {
 	return !slices.ContainsFunc(others, func(o *node) bool { return o != n && n.heard[o.id] == 0 })
 }
 
-// meet waits until all nodes hear each other in both lanes, from now on.
+// awaitConnected waits until all nodes receive new payloads from each other in both lanes.
 func meet(t *testing.T, nodes ...*node) {
 	t.Helper()
 	for lane := range bus.NumLanes {
@@ -186,8 +186,8 @@ func deafness(nodes []*node) string {
 	return b.String()
 }
 
-// newNATS opens a bus, on a free port if it is an embedded one. Unless cfg says otherwise it is patient with silent routes, so that
-// nothing is lost on a busy machine either.
+// newNATS opens a bus, on a free port if it embeds a server. StaleAfter defaults to a long time, so
+// that a busy machine does not cause losses.
 func newNATS(t *testing.T, cfg bus.Config) *bus.NATS {
 	t.Helper()
 	if cfg.Route == "" && cfg.URL == "" {
@@ -201,7 +201,7 @@ func newNATS(t *testing.T, cfg bus.Config) *bus.NATS {
 	return n
 }
 
-// newServer starts a NATS server of the kind that is not ours.
+// newServer starts an external NATS server.
 func newServer(t *testing.T, port int) *server.Server {
 	t.Helper()
 	return startServer(t, &server.Options{Host: "127.0.0.1", Port: port, NoSigs: true, NoLog: true})

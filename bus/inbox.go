@@ -2,11 +2,11 @@ package bus
 
 import "sync"
 
-// inbox is a queue of messages between the network and the goroutine that hands them to the listener. It is bounded in bytes: what
-// exceeds the limit is lost.
+// inbox queues frames between the network and the goroutine that calls the receiver. It is bounded
+// in bytes, and frames beyond the limit are dropped.
 type inbox struct {
 	limit int
-	wake  chan struct{} // has an element when messages wait
+	wake  chan struct{} // signalled when frames are waiting
 
 	mu    sync.Mutex // guards what follows
 	queue [][]byte
@@ -17,7 +17,7 @@ func newInbox(limit int) *inbox {
 	return &inbox{limit: limit, wake: make(chan struct{}, 1)}
 }
 
-// put appends raw, which the inbox owns from here on, and reports whether there was room.
+// put takes ownership of raw, appends it, and reports whether there was room.
 func (b *inbox) put(raw []byte) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -29,17 +29,18 @@ func (b *inbox) put(raw []byte) bool {
 	return true
 }
 
-// ring wakes the goroutine that empties the inbox.
+// notify wakes the goroutine that empties the inbox.
 func (b *inbox) ring() { signal(b.wake) }
 
-// held returns how many bytes wait.
+// size returns the number of bytes waiting.
 func (b *inbox) held() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.bytes
 }
 
-// takeAll returns all messages that wait, oldest first, and takes spent, the slice that an earlier call returned, for later ones.
+// takeAll returns all waiting frames, oldest first. It reuses spent, the result of an earlier call,
+// as the new queue.
 func (b *inbox) takeAll(spent [][]byte) [][]byte {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -13,21 +13,24 @@ import (
 
 const (
 	probeInterval = 500 * time.Millisecond
-	// joinLook is the pause between looks for a first route.
+	// joinPollInterval is how often Joined checks for a first route.
 	joinLook = 10 * time.Millisecond
 )
 
-// Joined waits until the routes to one other node are up. It returns nil at once if nobody is to be joined or the NATS is external.
+// Joined waits until the routes to one other node are up. It returns nil immediately if there is no
+// node to join or the NATS is external.
 //
-// It gives up when ctx ends: [ErrNotJoined], with what each address of Config.Join answered; and at once when every address
-// belongs to another cluster: [ErrClusterName], naming both; when the TLS of none fits: [ErrTLS]; or when HTTP is spoken at all of them: [ErrHTTP]. [ErrPassword],
-// [ErrNotNode] and [ErrUnreachable] can be among the answers. The node goes on dialling after any error.
+// When ctx is done it returns [ErrNotJoined], with the response from each address in Config.Join.
+// These may include [ErrPassword], [ErrNotNode] and [ErrUnreachable]. It fails early if all
+// addresses belong to another cluster ([ErrClusterName]), if all have mismatched TLS ([ErrTLS]), or
+// if all speak HTTP ([ErrHTTP]). The node keeps dialling after any error.
 func (n *NATS) Joined(ctx context.Context) error {
 	addrs := n.joinAddrs()
 	if n.server == nil || len(addrs) == 0 {
 		return nil
 	}
-	probing, cancel := context.WithCancel(context.WithoutCancel(ctx)) // a deadline of ctx would look like an address without answer
+	// Ctx's deadline would look like an address that timed out.
+	probing, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	answers := newAnswers(len(addrs))
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
@@ -56,7 +59,7 @@ func (n *NATS) Joined(ctx context.Context) error {
 	}
 }
 
-// Identify returns the ID of the node that takes routes at an address, which may be this one.
+// Identify returns the ID of the node whose route address is addr. That may be this node.
 func (n *NATS) Identify(ctx context.Context, addr string) (id string, err error) {
 	if n.server == nil {
 		return "", fmt.Errorf("%w: a node at an external NATS has no routes", ErrConfig)
@@ -100,7 +103,7 @@ func (n *NATS) joinError(addrs []string, answers *answers) error {
 	return named
 }
 
-// joinError lists what every address answered. Its kind is what that comes to.
+// joinError lists the response from every address. kind is the overall conclusion.
 type joinError struct {
 	kind   error
 	causes []error
@@ -116,7 +119,7 @@ func (e *joinError) Error() string {
 
 func (e *joinError) Unwrap() []error { return append([]error{ErrNotJoined, e.kind}, e.causes...) }
 
-// answers holds the latest answer of every address.
+// probeResults holds the latest result of probing each address.
 type answers struct {
 	news chan struct{}
 
@@ -161,7 +164,7 @@ func (a *answers) allAre(target error) bool {
 	return !slices.ContainsFunc(a.errs, func(err error) bool { return !errors.Is(err, target) })
 }
 
-// probeOften asks addr who it is, again and again until ctx ends.
+// probeRepeatedly probes addr and passes each result to answer, until ctx is done.
 func (n *NATS) probeOften(ctx context.Context, addr string, answer func(error)) {
 	ticker := time.NewTicker(probeInterval)
 	defer ticker.Stop()
@@ -179,7 +182,8 @@ func (n *NATS) probeOften(ctx context.Context, addr string, answer func(error)) 
 	}
 }
 
-// diagnose asks every address that this node dials who it is, and returns the first that is of another cluster.
+// diagnose probes every address that this node dials, and returns an error for the first that
+// belongs to another cluster.
 func (n *NATS) diagnose(ctx context.Context) error {
 	for _, addr := range n.explicit() {
 		if _, err := n.probe(ctx, addr); errors.Is(err, ErrClusterName) {

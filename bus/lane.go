@@ -10,24 +10,24 @@ import (
 )
 
 const (
-	// inboxLimit bounds what waits for a slow receiver, in bytes, a lane.
+	// inboxLimit is the number of bytes per lane that may wait for a slow receiver.
 	inboxLimit = 256 << 20
-	// assembleBudget bounds the unfinished payloads of all senders, in bytes, a lane.
+	// assembleBudget is the number of bytes per lane that incomplete payloads may occupy.
 	assembleBudget = 2 * MaxPayload
 )
 
-// lane is one lane of a port of a NATS bus: a connection of its own, in an account of its own where
-// the server is embedded. Both of its subjects arrive in one inbox, because the order of one sender
-// holds across them.
+// lane is one lane of one port of a [NATS] bus. It has its own connection to the server; an
+// embedded server also has one account for each lane number. Broadcasts and directed messages
+// arrive in the same inbox, because a sender's order must hold across both.
 type lane struct {
 	tally
 
 	number    int
-	title     string // the number, and which port's it is, for people
+	title     string // the lane number and port name, for messages
 	self      string
 	prefix    string
 	broadcast string
-	pulses    string // where nodes that have nothing to say give signs of life
+	pulses    string // the subject on which idle nodes send heartbeats
 	lost      func()
 	part      func(from string, lane int)
 	logger    *slog.Logger
@@ -35,16 +35,17 @@ type lane struct {
 	client *client
 	inbox  *inbox
 	framer framer
-	direct atomic.Pointer[delivery] // set if the goroutine that reads is to call the receiver
+	direct atomic.Pointer[delivery] // set if the read loop calls the receiver itself
 
-	spoken atomic.Bool // something was broadcast since the last pulse was due
+	spoken atomic.Bool // a broadcast since the last tick makes the heartbeat unnecessary
 
 	done chan struct{}
 	wg   sync.WaitGroup
 }
 
-// newLane returns a lane of port p. Nodes of all releases agree on the subjects: those of the node's own port have no name in them, and
-// no lane is called "port".
+// newLane returns a lane of port p. The subjects are part of the wire format, shared by all
+// releases. Those of the default port contain no port name, and cannot clash with a named port's
+// because no lane is called "port".
 func newLane(p *Port, number int, cfg Config) *lane {
 	prefix := "kvnode." + escape(cfg.Cluster) + "."
 	title := strconv.Itoa(number)
@@ -73,7 +74,7 @@ func newLane(p *Port, number int, cfg Config) *lane {
 
 func (l *lane) subjectOf(id string) string { return l.prefix + "to." + escape(id) }
 
-// pulse tells the others that this node lives, unless they have heard of it anyway.
+// heartbeat tells the peers that this node is alive, unless a recent broadcast has done so.
 func (l *lane) pulse() {
 	if l.spoken.Swap(false) {
 		return
@@ -108,7 +109,7 @@ func (l *lane) publish(subject string, payload []byte) error {
 	}
 }
 
-// keep puts a message into the inbox, or loses it.
+// enqueue puts a frame into the inbox, or drops it and reports the loss if the inbox is full.
 func (l *lane) keep(raw []byte) {
 	if !l.inbox.put(raw) {
 		l.dropped.Add(1)
@@ -116,7 +117,8 @@ func (l *lane) keep(raw []byte) {
 	}
 }
 
-// passOn sees to it that what is kept gets to the receiver.
+// dispatch gets the queued frames to the receiver: on this goroutine for a direct receiver,
+// otherwise by waking the delivery goroutine.
 func (l *lane) passOn() {
 	if d := l.direct.Load(); d != nil {
 		d.deliver()
@@ -132,10 +134,10 @@ func (l *lane) listen(receive Receiver) {
 func (l *lane) listenDirect(receive DirectReceiver) {
 	d := newDelivery(l, receive)
 	l.direct.Store(d)
-	l.wg.Go(d.run) // for what has come already, and for all that comes from an external NATS
+	l.wg.Go(d.run) // for frames already queued, and for everything from an external NATS
 }
 
-// close sends what is still buffered, if that is possible soon, and ends the lane's goroutines.
+// close flushes buffered frames, waiting at most closeTimeout, and stops the lane's goroutines.
 func (l *lane) close() {
 	if err := l.client.drain(); err != nil {
 		l.logger.Debug("last payloads may be lost", "lane", l.title, "error", err)
@@ -144,7 +146,7 @@ func (l *lane) close() {
 	l.client.hangUp()
 	l.wg.Wait()
 	if d := l.direct.Load(); d != nil {
-		d.deliver() // hands on nothing now, but waits for the read loop to leave the receiver
+		d.deliver() // delivers nothing, but waits for the read loop to return from the receiver
 	}
 }
 
@@ -157,7 +159,8 @@ func (l *lane) closed() bool {
 	}
 }
 
-// escape makes any name one token of a NATS subject: bytes other than letters, digits, '-' and '_' become "=" and two hex digits.
+// escape turns any name into a single token of a NATS subject. Bytes other than letters, digits,
+// '-' and '_' become "=" and two hex digits.
 func escape(name string) string {
 	if !strings.ContainsFunc(name, func(r rune) bool { return r > 0x7f || !isPlain(byte(r)) }) {
 		return name

@@ -6,8 +6,8 @@ import (
 	"github.com/kvnode/kvnode/bus/links"
 )
 
-// Links is a [links.Links] for buses, so that tests and demonstrations can cut real connections between
-// the nodes of one machine.
+// Links adapts [links.Links] to buses, so that tests and demos can cut real connections between
+// nodes on one machine.
 //
 //	links := bus.NewLinks()
 //	defer links.Close()
@@ -17,11 +17,11 @@ import (
 //	links.Heal()
 type Links struct{ *links.Links }
 
-// NewLinks returns links between no nodes yet.
+// NewLinks returns a Links without nodes.
 func NewLinks() *Links { return &Links{links.New()} }
 
-// Wrap returns cfg changed so that all routes of the node called name lead through the links. A later
-// incarnation of a node takes the place of an earlier one of the same name.
+// Wrap returns cfg modified so that all routes of the named node go through the proxies. A later
+// incarnation replaces an earlier one of the same name.
 func (l *Links) Wrap(name string, cfg Config) Config {
 	cfg.Advertise = l.Addr(name)
 	cfg.RewriteRoute = func(addr string) string { return l.Rewrite(name, addr) }

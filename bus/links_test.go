@@ -26,7 +26,7 @@ func linked(t *testing.T, ids ...string) (*bus.Links, map[string]*node) {
 	return links, nodes
 }
 
-// know gives every node the addresses of all.
+// setAllRoutes gives every node the addresses of all the others.
 func know(t *testing.T, nodes map[string]*node) {
 	t.Helper()
 	var addrs []string

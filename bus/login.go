@@ -11,13 +11,14 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// External says how a node and an external NATS prove to each other who they are, beyond what the URL
-// says. With CA or Certificate, a server without TLS is refused before it is told anything.
+// External holds the credentials, beyond those in the URL, with which a node and an external NATS
+// authenticate each other. If CA or Certificate is set, a server without TLS is refused before
+// anything is sent to it.
 type External struct {
-	// CA holds the authorities of the server's certificate. Default: those of the system.
+	// CA verifies the server's certificate. Default: the system's CAs.
 	CA *x509.CertPool
-	// Certificate returns what the node shows to a server that asks. It is called for every
-	// connection. Default: none is shown.
+	// Certificate returns the client certificate, if the server asks for one. It is called for
+	// every connection. Default: none.
 	Certificate func() (*tls.Certificate, error)
 	// CredentialsFile holds a user's JWT and seed, as nsc writes them. It is read for every
 	// connection. Default: none.
@@ -41,7 +42,7 @@ func (e External) options() []nats.Option {
 	return options
 }
 
-// hint says what to do about a connection that failed.
+// hint suggests a remedy for a failed connection.
 func (e External) hint(err error) string {
 	_, unverified := errors.AsType[*tls.CertificateVerificationError](err)
 	switch {
@@ -70,8 +71,9 @@ func (n *NATS) externalSecurity() Security {
 	return SecurityTLS // the server asked for it
 }
 
-// wellFormed reports whether it is clear where the passwords in a comma-separated list of URLs end.
-// The client library would quote any other list in its errors, or dial a part of a password.
+// wellFormed reports whether the passwords in a comma-separated list of URLs can be delimited
+// unambiguously. Otherwise the client library would quote the list in its errors, or dial part of a
+// password.
 func wellFormed(urls string) bool {
 	for text := range strings.SplitSeq(urls, ",") {
 		if text = strings.TrimSpace(text); !strings.Contains(text, "://") {

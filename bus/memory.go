@@ -6,16 +6,16 @@ import (
 	"github.com/kvnode/kvnode/bus/memory"
 )
 
-// MemoryConfig says how to make a [Memory] network.
+// MemoryConfig configures a [Memory] network.
 type MemoryConfig = memory.Config
 
-// Faults are what a [Memory] network does to frames. A payload above 256 KiB travels as several
-// frames, and losing one loses it.
+// Faults are the faults that a [Memory] network injects. They apply to frames: a payload above 256
+// KiB is sent as several frames, and is lost if any of them is.
 type Faults = memory.Faults
 
-// Memory is a [memory.Network] of buses: one inside the process, with faults. It works inside a
-// testing/synctest bubble: its time is that of package time, and its goroutines end with the nodes
-// that they belong to. All methods are safe for concurrent use.
+// Memory is an in-process network of buses with fault injection, built on [memory.Network]. It
+// works inside a testing/synctest bubble: it takes its time from package time, and its goroutines
+// stop when their nodes close. All methods are safe for concurrent use.
 type Memory struct {
 	*memory.Network
 
@@ -28,12 +28,11 @@ func NewMemory(cfg MemoryConfig) *Memory {
 	return &Memory{Network: memory.New(cfg), nodes: make(map[string]*MemoryNode)}
 }
 
-// Node returns the node with this ID, which it adds to the network if it is not there. Its name is
-// its ID.
+// Node returns the node with this ID, adding it to the network if necessary. Its name is its ID.
 func (m *Memory) Node(id string) *MemoryNode { return m.NamedNode(id, id) }
 
-// NamedNode is as Node, for a node whose name differs from its ID. Cuts are by name, so that they
-// outlast an incarnation.
+// NamedNode is like Node for a node whose name differs from its ID. Cuts refer to names, so they
+// also apply to later incarnations.
 func (m *Memory) NamedNode(name, id string) *MemoryNode {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -58,8 +57,8 @@ func (m *Memory) Close() {
 	}
 }
 
-// memoryPartials is how many unfinished payloads of one sender a node of a [Memory] network keeps:
-// more than one, because frames may pass each other there.
+// memoryPartials is how many incomplete payloads a [MemoryNode] keeps for each sender. It is more
+// than one because a [Memory] network can reorder frames.
 const memoryPartials = 4
 
 // memoryLane is one lane of a port of a [MemoryNode].
@@ -98,7 +97,7 @@ func (l *memoryLane) listen(receive Receiver) {
 	l.node.wg.Go(func() { l.deliver(receive) })
 }
 
-// deliver hands what arrives to receive, until the node is closed.
+// deliver passes arriving payloads to receive until the node is closed.
 func (l *memoryLane) deliver(receive Receiver) {
 	assembler := newAssembler(memoryPartials, assembleBudget)
 	for {

@@ -8,13 +8,13 @@ import (
 	"github.com/kvnode/kvnode/bus/memory"
 )
 
-// MemoryNode is a node of a [Memory] network. It has the methods of [NATS]; those that speak of routes do nothing. All methods are
-// safe for concurrent use.
+// MemoryNode is a node of a [Memory] network. It has the same methods as [NATS], but those that
+// concern routes do nothing. All methods are safe for concurrent use.
 type MemoryNode struct {
 	net  *Memory
 	id   string
 	node *memory.Node
-	main *Port // what is sent and heard without naming a port
+	main *Port // the default port
 	wg   sync.WaitGroup
 
 	mu     sync.Mutex // guards what follows
@@ -29,7 +29,7 @@ func newMemoryNode(net *Memory, name, id string) *MemoryNode {
 	return n
 }
 
-// openLocked gives p its lanes.
+// openLocked creates the lanes of p.
 func (n *MemoryNode) openLocked(p *Port) {
 	n.ports[p.name] = p
 	for number := range p.lanes {
@@ -40,7 +40,8 @@ func (n *MemoryNode) openLocked(p *Port) {
 	}
 }
 
-// Port opens the port with this name: at most 128 bytes, printable, without spaces. What others have sent to it before is lost.
+// Port opens the named port. The name must be printable, without spaces, and at most 128 bytes
+// long. Payloads sent to the port before it is opened are lost.
 //
 // Errors: [ErrPort], [ErrClosed].
 func (n *MemoryNode) Port(name string) (*Port, error) {
@@ -67,27 +68,27 @@ func (n *MemoryNode) Broadcast(lane int, payload []byte) error {
 	return n.main.Broadcast(lane, payload)
 }
 
-// Send sends payload to the node with the ID to. That no such node exists is not an error. It does not keep payload. Errors as
-// those of Broadcast.
+// Send sends payload to the node whose ID is to. It is not an error if there is no such node. Send
+// does not retain payload, and returns the same errors as Broadcast.
 func (n *MemoryNode) Send(to string, lane int, payload []byte) error {
 	return n.main.Send(to, lane, payload)
 }
 
-// Listen sets the receiver of all payloads that are sent without a port, for good; calls after the first do nothing.
+// Listen sets the receiver of the default port. Only the first call has an effect.
 func (n *MemoryNode) Listen(receive func(from string, lane int, payload []byte)) {
 	n.main.Listen(receive)
 }
 
-// SetRoutes does nothing: the nodes of a network in memory all know each other.
+// SetRoutes does nothing: all nodes of an in-process network are connected.
 func (n *MemoryNode) SetRoutes([]string) error { return nil }
 
-// RouteAddr returns no address.
+// RouteAddr returns the empty string.
 func (n *MemoryNode) RouteAddr() string { return "" }
 
 // Joined returns nil at once.
 func (n *MemoryNode) Joined(context.Context) error { return nil }
 
-// Stats returns what the node has counted so far, over all ports.
+// Stats returns the node's counters, summed over all ports.
 func (n *MemoryNode) Stats() Stats {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -98,7 +99,8 @@ func (n *MemoryNode) Stats() Stats {
 	return stats
 }
 
-// Close takes the node off the network, with what is on its way to it, and waits for its goroutines. It returns nil.
+// Close removes the node from the network, drops the frames in flight to it, and waits for its
+// goroutines. It returns nil.
 func (n *MemoryNode) Close() error {
 	n.net.mu.Lock()
 	if n.net.nodes[n.id] == n {

@@ -26,7 +26,7 @@ func broadcast(t *testing.T, n *node, payload string) {
 	require.NoError(t, n.Broadcast(bus.LaneControl, []byte(payload)))
 }
 
-// texts returns what n has received by now, when nothing happens any more without the clock.
+// texts returns what n has received once all goroutines are blocked.
 func texts(n *node) []string {
 	synctest.Wait()
 	var texts []string

@@ -10,11 +10,12 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// closeTimeout bounds how long Close waits for what was sent last to leave.
+// closeTimeout bounds how long Close waits to flush outgoing payloads.
 const closeTimeout = time.Second
 
-// NATS is a bus over NATS. With an empty Config.URL the node embeds a NATS server and is joined to the others by routes; with a URL
-// it is a client of an external NATS. All methods are safe for concurrent use.
+// NATS is a bus over NATS. If Config.URL is empty, the node embeds a NATS server that connects to
+// the other nodes by routes. Otherwise it is a client of an external NATS. All methods are safe for
+// concurrent use.
 type NATS struct {
 	cfg     Config
 	server  *server.Server // nil with an external NATS
@@ -23,20 +24,20 @@ type NATS struct {
 	listens string // host:port that the server is bound to
 	watch   *watch
 	gate    *gate
-	awaited string // the nodes that a switch was last said to wait for; tendSwitch alone uses it
-	main    *Port  // what is sent and heard without naming a port
+	awaited string // the addresses last logged as not yet switched; used only by monitorSwitch
+	main    *Port  // the default port
 	close   sync.Once
-	cancel  context.CancelFunc // ends the chores
+	cancel  context.CancelFunc // stops the background tasks
 	chores  sync.WaitGroup
 
-	mu       sync.Mutex // guards what follows; held over a reload
+	mu       sync.Mutex // guards what follows; held during a reload of the server
 	routes   []string   // the explicit routes after rewriting, sorted
-	strict   bool       // somebody is silent, see suspect
+	strict   bool       // a peer is silent; see setStrictPings
 	switched switchover
 	plain    plainOptions
 
 	guard   atomic.Pointer[guard] // replaced with mu held
-	guarded chan struct{}         // has an element once it was replaced
+	guarded chan struct{}         // signalled when policy is replaced
 
 	opening sync.Mutex      // guards what follows; held while a port opens, so that none outlives the node; taken before mu
 	names   map[string]bool // of the ports
@@ -45,11 +46,12 @@ type NATS struct {
 	lanes atomic.Pointer[[]*lane] // of all ports, those of main first; replaced with opening held
 }
 
-// Open starts the bus that cfg describes: its server listens and its connections stand when Open returns, but it need not have met
-// another node (see [NATS.Joined]). What arrives is kept, within bounds, until Listen is called. ctx limits the start only.
+// Open starts a bus. When it returns, the server is listening and the lanes are connected to it,
+// but no other node need have been reached (see [NATS.Joined]). Incoming payloads are buffered, up
+// to a limit, until Listen is called. ctx applies only to startup.
 //
-// Errors: [ErrConfig], [ErrAddrInUse], [ErrListen], [ErrUnreachable] (external NATS), and [ErrTLS] if the certificate of a new node that
-// joins nobody is of no use.
+// Errors: [ErrConfig], [ErrAddrInUse], [ErrListen], [ErrUnreachable] (external NATS), and [ErrTLS]
+// if a new node has no node to join and an unusable certificate.
 func Open(ctx context.Context, cfg Config) (*NATS, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -82,7 +84,7 @@ func (n *NATS) open(ctx context.Context) error {
 		if !n.cfg.Persist && len(n.joinAddrs()) == 0 {
 			return err
 		}
-		n.watch.tell(err) // Joined fails with it, once the others have seen the certificate and can tell too
+		n.watch.tell(err) // Joined fails with it later, so that the peers see the certificate and report it too
 	}
 	if err := n.openPort(n.main); err != nil {
 		return err
@@ -98,29 +100,32 @@ func (n *NATS) open(ctx context.Context) error {
 	return n.clients()[LaneControl].hearPulses()
 }
 
-// Broadcast sends payload to every other node of the cluster, never to this one. It does not keep payload.
+// Broadcast sends payload to every other node of the cluster. It does not retain payload.
 //
-// Errors: [ErrTooLarge], [ErrLane], [ErrClosed], and [ErrUnreachable] while an external NATS is away.
+// Errors: [ErrTooLarge], [ErrLane], [ErrClosed], and [ErrUnreachable] while an external NATS is
+// down.
 func (n *NATS) Broadcast(lane int, payload []byte) error {
 	return n.main.Broadcast(lane, payload)
 }
 
-// Send sends payload to the node with the ID to. That no such node exists is not an error. It does not keep payload. Errors as
-// those of Broadcast.
+// Send sends payload to the node whose ID is to. It is not an error if there is no such node. Send
+// does not retain payload, and returns the same errors as Broadcast.
 func (n *NATS) Send(to string, lane int, payload []byte) error {
 	return n.main.Send(to, lane, payload)
 }
 
-// Listen sets the receiver of all payloads that are sent without a port, for good; calls after the first do nothing.
+// Listen sets the receiver of the default port. Only the first call has an effect.
 func (n *NATS) Listen(receive func(from string, lane int, payload []byte)) { n.main.Listen(receive) }
 
-// ListenDirect is [Port.ListenDirect] for the payloads that are sent without a port.
+// ListenDirect is [Port.ListenDirect] for the default port.
 func (n *NATS) ListenDirect(receive DirectReceiver) { n.main.ListenDirect(receive) }
 
-// Port opens the port with this name: at most 128 bytes, printable, without spaces. Other nodes hear of it a moment later, and what they
-// send to it before is lost.
+// Port opens the named port. The name must be printable, without spaces, and at most 128 bytes
+// long. Other nodes learn of the port shortly afterwards, and what they send to it before then is
+// lost.
 //
-// Errors: [ErrPort], [ErrClosed], and [ErrUnreachable] while an external NATS is away, unless Config.Persist is set.
+// Errors: [ErrPort], [ErrClosed], and [ErrUnreachable] while an external NATS is down, unless
+// Config.Persist is set.
 func (n *NATS) Port(name string) (*Port, error) {
 	if err := checkName(ErrPort, "name", name, true); err != nil {
 		return nil, err
@@ -134,7 +139,7 @@ func (n *NATS) Port(name string) (*Port, error) {
 		return nil, errTaken(name)
 	}
 	if n.server != nil {
-		n.mu.Lock() // a reload and a client that is logging in would each wait for the other to read
+		n.mu.Lock() // a reload would deadlock with a client that is logging in: each waits for the other to read
 		defer n.mu.Unlock()
 	}
 	p := newPort(name)
@@ -145,7 +150,7 @@ func (n *NATS) Port(name string) (*Port, error) {
 	return p, nil
 }
 
-// openLanes returns the lanes of all ports, those of the node's own first.
+// openLanes returns the lanes of all ports, those of the default port first.
 func (n *NATS) openLanes() []*lane {
 	if lanes := n.lanes.Load(); lanes != nil {
 		return *lanes
@@ -153,7 +158,7 @@ func (n *NATS) openLanes() []*lane {
 	return nil
 }
 
-// Stats returns what the bus has counted so far, over all ports.
+// Stats returns the bus's counters, summed over all ports.
 func (n *NATS) Stats() Stats {
 	var stats Stats
 	for _, l := range n.openLanes() {
@@ -162,7 +167,8 @@ func (n *NATS) Stats() Stats {
 	return stats
 }
 
-// Held returns how many bytes wait in this process: to leave for other nodes, and for the receivers of all ports. Those in the sockets are the system's.
+// Held returns the number of bytes buffered in this process, both outgoing and waiting for the
+// receivers of all ports. It does not include the kernel's socket buffers.
 func (n *NATS) Held() int {
 	held := 0
 	for _, l := range n.openLanes() {
@@ -184,8 +190,9 @@ func (n *NATS) Held() int {
 	return held
 }
 
-// Close sends what is still on its way out, leaves the cluster and stops the server. Payloads that wait for the receiver are lost.
-// When it returns no callback runs any more; a callback must not call it. Later calls wait for the first. It returns nil.
+// Close flushes outgoing payloads, leaves the cluster and stops the server. Payloads still waiting
+// for the receiver are lost. No callback runs after Close returns, and a callback must not call it.
+// Later calls wait for the first. It returns nil.
 func (n *NATS) Close() error {
 	n.close.Do(n.shutdown)
 	return nil
@@ -202,7 +209,7 @@ func (n *NATS) shutdown() {
 	n.watch.stop()
 }
 
-// closePorts closes all ports, and sees to it that no other opens.
+// closePorts closes all ports and prevents new ones from opening.
 func (n *NATS) closePorts() {
 	n.opening.Lock()
 	n.closed = true
@@ -210,7 +217,8 @@ func (n *NATS) closePorts() {
 	closeLanes(n.openLanes())
 }
 
-// closeLanes closes lanes side by side: with an external NATS that is away, each takes closeTimeout.
+// closeLanes closes lanes concurrently, because each takes closeTimeout if an external NATS is
+// down.
 func closeLanes(lanes []*lane) {
 	var wg sync.WaitGroup
 	for _, l := range lanes {

@@ -10,20 +10,21 @@ import (
 )
 
 const (
-	// pipeRead is the most that is read from the embedded server at a time, in bytes.
+	// pipeRead is the maximum size of one read from the embedded server, in bytes.
 	pipeRead = 32 << 10
-	// pipeArrivals is room for all messages of one read: none takes less than 16 bytes.
+	// pipeQueueLen is enough for all messages of one read, since each takes at least 16 bytes.
 	pipeArrivals = pipeRead / 16
 )
 
-// pipes makes a client's connections to the embedded server.
+// pipeDialer opens a client's in-process connections to the embedded server.
 type pipes struct {
 	server *server.Server
 	client *client
 }
 
-// pipe is such a connection. The read loop of nats.go puts messages into the client's channel, and
-// then calls Read with no lock held. Taking them out there saves waking another goroutine.
+// pipe is an in-process connection to the embedded server. The read loop of the NATS client library
+// puts messages into the client's channel and then calls Read with no lock held. Draining the
+// channel in Read saves waking another goroutine.
 type pipe struct {
 	net.Conn
 
@@ -40,8 +41,9 @@ func (n *NATS) embeddedOptions(c *client) []nats.Option {
 	}
 }
 
-// InProcessConn implements nats.InProcessConnProvider. While it connects, nats.go reads with its
-// lock held, so what the last read loop has left goes to the receiver by another goroutine.
+// InProcessConn implements nats.InProcessConnProvider. The client library holds its lock while it
+// connects and reads, so messages left by the previous read loop are handed to the delivery
+// goroutine here, rather than to the receiver in Read.
 func (p pipes) InProcessConn() (net.Conn, error) {
 	if p.client.collect() {
 		p.client.lane.inbox.ring()
@@ -53,7 +55,7 @@ func (p pipes) InProcessConn() (net.Conn, error) {
 	return pipe{Conn: conn, client: p.client}, nil
 }
 
-// Read passes on the messages of the last read before it waits for more.
+// Read dispatches the messages of the previous read before it waits for more.
 func (p pipe) Read(b []byte) (int, error) {
 	if p.client.collect() {
 		p.client.lane.passOn()

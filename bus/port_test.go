@@ -106,8 +106,9 @@ func TestPortsCloseWithTheirNode(t *testing.T) {
 	})
 }
 
-// TestWireOfTheNodesOwnPortStays holds subjects and frames to those of released nodes, which share clusters with this release. What ports
-// send goes to subjects that those do not listen to.
+// TestDefaultPortKeepsItsWireFormat pins the subjects and frames to those of released nodes, which
+// may share a cluster with this version. Named ports use subjects that those nodes do not subscribe
+// to.
 func TestWireOfTheNodesOwnPortStays(t *testing.T) {
 	url := newServer(t, -1).ClientURL()
 	wire, err := nats.Connect(url)
@@ -247,7 +248,8 @@ func TestMemoryPortTellsWhatItGaveUp(t *testing.T) {
 	})
 }
 
-// A reload of the embedded server turns away a client that has not logged in yet, over a pipe on which that is still writing.
+// A reload of the embedded server rejects a client that has not logged in yet, over a pipe to which
+// that client is still writing.
 func TestPortOpensWhileRoutesChange(t *testing.T) {
 	t.Parallel()
 	links := bus.NewLinks()

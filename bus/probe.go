@@ -16,16 +16,16 @@ import (
 
 const (
 	probeTimeout = time.Second
-	// maxGreeting bounds the first line that a server may say, in bytes.
+	// maxGreeting is the size limit of a server's first line, in bytes.
 	maxGreeting = 64 << 10
-	// httpProtocol is what HTTPS calls itself in a handshake.
+	// httpProtocol is the ALPN name of HTTP/1.1.
 	httpProtocol = "http/1.1"
 )
 
 var errStranger = fmt.Errorf("%w: something else answers there", ErrNotNode)
 
-// probe asks addr who it is, in the way a route does: after the handshake, if routes have TLS, a
-// server greets first. It returns the server's name if that is another node of this cluster.
+// probe connects to addr as a route would and reads the server's greeting, which follows the TLS
+// handshake if there is one. It returns the server's name if it is another node of this cluster.
 func (n *NATS) probe(ctx context.Context, addr string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -63,8 +63,8 @@ func parseGreeting(line []byte) (name, cluster string, err error) {
 	return info.Name, info.Cluster, nil
 }
 
-// plainGreeting returns what addr says to the first word of a route. A server with TLS hangs up on
-// that, and is asked again with a handshake.
+// plainGreeting sends the first word of the route protocol to addr and returns the reply. A server
+// that uses TLS disconnects at that, so it is then tried with a handshake to get a better error.
 func plainGreeting(ctx context.Context, addr string, g *guard) ([]byte, error) {
 	line, err := firstLine(ctx, addr, nil, "CONNECT ")
 	if err == nil || isTimeout(err) || errors.Is(err, syscall.ECONNREFUSED) {
@@ -76,11 +76,12 @@ func plainGreeting(ctx context.Context, addr string, g *guard) ([]byte, error) {
 	return nil, err
 }
 
-// tlsGreeting returns what addr says after a handshake. A plain node only finds out who is there.
+// tlsGreeting returns the greeting that addr sends after a TLS handshake. A node without TLS uses
+// it only to find out what is listening there.
 func tlsGreeting(ctx context.Context, addr string, g *guard) ([]byte, error) {
 	config := g.config()
 	if g.plain() {
-		config = &tls.Config{InsecureSkipVerify: true} // it has no certificate, and is not let in
+		config = &tls.Config{InsecureSkipVerify: true} // without a certificate, this node is not admitted anyway
 	}
 	var protocol string
 	config.NextProtos = []string{routeProtocol, httpProtocol}
@@ -91,7 +92,7 @@ func tlsGreeting(ctx context.Context, addr string, g *guard) ([]byte, error) {
 		case protocol != routeProtocol:
 			return errStranger
 		case g.plain():
-			return nil // to break off here would tell the other node that its certificate is wrong
+			return nil // failing here would tell the peer that its certificate is bad
 		default:
 			return g.verify(state)
 		}
@@ -108,7 +109,7 @@ func tlsGreeting(ctx context.Context, addr string, g *guard) ([]byte, error) {
 	}
 }
 
-// whyNot says why a server did not greet.
+// explainProbeError explains why a server sent no greeting.
 func whyNot(ctx context.Context, addr string, g *guard, err error) error {
 	switch reason := g.explain(err); {
 	case reason != nil:
@@ -122,16 +123,18 @@ func whyNot(ctx context.Context, addr string, g *guard, err error) error {
 	}
 }
 
-// speaksHTTP reports whether a silent server waits for a request, as the HTTP address of a node does.
+// speaksHTTP reports whether a silent server answers an HTTP request, as a node's HTTP address
+// does.
 func speaksHTTP(ctx context.Context, addr string) bool {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout/2)
 	defer cancel()
-	line, err := firstLine(ctx, addr, nil, "CONNECT / HTTP/1.0\r\n\r\n") // a node that is merely slow would report any other word
+	// A node that is merely slow would report any word but CONNECT as an error.
+	line, err := firstLine(ctx, addr, nil, "CONNECT / HTTP/1.0\r\n\r\n")
 	return err == nil && bytes.HasPrefix(line, []byte("HTTP/"))
 }
 
-// greetsUnasked reports whether addr has plain routes. It sends nothing, so no node takes it for a
-// caller that does not fit. One that is slow to greet is missed.
+// greetsWithoutTLS reports whether addr accepts routes without TLS. It sends nothing, so the peer
+// does not report a TLS mismatch. It misses a server that is slow to greet.
 func greetsUnasked(ctx context.Context, addr string) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout/4)
 	defer cancel()
@@ -139,7 +142,8 @@ func greetsUnasked(ctx context.Context, addr string) bool {
 	return err == nil
 }
 
-// firstLine returns the first line that addr says: over TLS if config is set, to a request if one is given.
+// firstLine sends request, which may be empty, to addr and returns the first line of the reply. It
+// uses TLS if config is set.
 func firstLine(ctx context.Context, addr string, config *tls.Config, request string) ([]byte, error) {
 	socket, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
 	if err != nil {
@@ -153,7 +157,7 @@ func firstLine(ctx context.Context, addr string, config *tls.Config, request str
 		conn = tls.Client(socket, config)
 	}
 	if _, err := io.WriteString(conn, request); err != nil {
-		return nil, err // the handshake is part of the first write, and its errors speak for themselves
+		return nil, err // the first write performs the handshake, whose errors need no context
 	}
 	line, err := bufio.NewReader(io.LimitReader(conn, maxGreeting)).ReadBytes('\n')
 	if err != nil {
@@ -162,7 +166,7 @@ func firstLine(ctx context.Context, addr string, config *tls.Config, request str
 	return line, nil
 }
 
-// describe says in a few words why addr did not answer.
+// describeDialError says briefly why an address did not answer.
 func describe(err error) error {
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):

@@ -9,23 +9,24 @@ import (
 )
 
 const (
-	// beatInterval is the pause between looks at the routes, and how long a node that broadcasts
-	// nothing leaves the others without a sign of life.
+	// heartbeatInterval is how often the routes are polled, and how often a node sends a heartbeat
+	// if it has broadcast nothing.
 	beatInterval = 250 * time.Millisecond
-	// settleTime is how long after a notice of the server the routes are looked at out of turn.
+	// settleTime is the delay between a notice in the server's log and an extra poll of the routes.
 	settleTime = 50 * time.Millisecond
 )
 
-// remotes is who is connected by routes, by server name, and what was heard of them by the last look. The server tells only its log which routes come and
-// go.
+// remotes is the state of the connected peers at the last poll, by server name. Polling is needed
+// because the server reports opened and closed routes only to its log.
 type remotes map[string]remote
 
 type remote struct {
-	routes  map[uint64]int64 // messages that have come from it, by connection
+	routes  map[uint64]int64 // messages received, by connection ID
 	silence time.Duration
 }
 
-// look takes what the server says of its routes, some time after the last look. It returns what is known now, and whether a connection has come or gone.
+// update returns the new state, given the server's routes and the time since the last poll. It also
+// reports whether a connection has opened or closed.
 func (r remotes) look(routes []*server.RouteInfo, passed time.Duration) (now remotes, changed bool) {
 	now = remotes{}
 	for _, route := range routes {
@@ -47,7 +48,7 @@ func (r remotes) look(routes []*server.RouteInfo, passed time.Duration) (now rem
 	return now, changed
 }
 
-// silence returns how long the node that has been silent for the longest time has been.
+// silence returns the longest time for which any peer has been silent.
 func (r remotes) silence() time.Duration {
 	var longest time.Duration
 	for _, m := range r {
@@ -56,7 +57,7 @@ func (r remotes) silence() time.Duration {
 	return longest
 }
 
-// tendRoutes lets the others know that this node lives, and notices which routes come and go, and who falls silent, until ctx ends.
+// monitorRoutes sends heartbeats and polls for changed routes and silent peers, until ctx is done.
 func (n *NATS) tendRoutes(ctx context.Context) {
 	beat := time.NewTimer(untilBeat())
 	defer beat.Stop()
@@ -75,13 +76,13 @@ func (n *NATS) tendRoutes(ctx context.Context) {
 			return
 		}
 		now := time.Now()
-		passed := min(now.Sub(last), 2*beatInterval) // while this process stood still it did not listen, so silence means nothing
+		passed := min(now.Sub(last), 2*beatInterval) // time for which this process was paused is not the peers' silence
 		known, last = n.lookAtRoutes(known, passed), now
 	}
 }
 
-// untilBeat returns the time to the next multiple of beatInterval. Waking an idle process costs more
-// than all that it does then, so its timers go off together.
+// untilHeartbeat returns the time until the next multiple of heartbeatInterval. Timers are aligned
+// so that they fire together, because waking an idle process costs more than the work it then does.
 func untilBeat() time.Duration {
 	now := time.Now()
 	return now.Round(beatInterval).Add(beatInterval).Sub(now)
@@ -94,14 +95,15 @@ func (n *NATS) lookAtRoutes(before remotes, passed time.Duration) remotes {
 			l.lost()
 		}
 	}
-	n.suspect(known.silence()+beatInterval/2 >= n.cfg.StaleAfter) // it began between two looks
+	n.suspect(known.silence()+beatInterval/2 >= n.cfg.StaleAfter) // the silence began between two polls
 	n.gate.forgetClosed()
 	return known
 }
 
-// suspect makes the server close the routes that leave some pings unanswered, as long as somebody is silent; the server then dials those nodes anew. What TCP
-// has tried to send during a cut it would try again only after as long a time as the cut has lasted. While all are heard the server has patience: pings wait
-// behind the data of their connection, and over a slow link say nothing.
+// setStrictPings switches the server's ping limit. While a peer is silent, routes close after a few
+// unanswered pings and are dialled again. That is faster than waiting for TCP, which after a
+// network split backs off for about as long as the split lasted. Otherwise the limit is lenient,
+// because pings queue behind data and say nothing about a slow link.
 func (n *NATS) suspect(silent bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

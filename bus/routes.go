@@ -8,13 +8,16 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// SetRoutes makes the addresses (host:port) of the cluster's members the routes that this node keeps dialling for ever, in place of
-// those of the last call. The addresses of Config.Join always stay; this node's own is skipped. It is needed because an address
-// that a node merely heard of from another is given up after one failed attempt, so that two nodes that know each other through a
-// third would not meet again after a split. A call that changes nothing costs nothing; with an external NATS none does anything.
+// SetRoutes sets the members' route addresses (host:port), which this node keeps dialling
+// indefinitely. They replace those of the previous call. The addresses in Config.Join always stay,
+// and the node's own is skipped. A call that changes nothing is cheap, and with an external NATS it
+// has no effect.
 //
-// A connection to a node whose address is left out is closed. Errors: [ErrConfig], naming an address that is malformed, and then
-// nothing has changed; [ErrClosed].
+// It is needed because the server gives up on an address learnt by gossip after one failed attempt.
+// Two nodes that know each other only through a third would not reconnect after a network split.
+//
+// Connections to addresses that are left out are closed. Errors: [ErrConfig] for a malformed
+// address, in which case nothing changes; [ErrClosed].
 func (n *NATS) SetRoutes(addrs []string) error {
 	for _, addr := range addrs {
 		if err := checkAddr("route", addr, true); err != nil {
@@ -40,7 +43,8 @@ func (n *NATS) SetRoutes(addrs []string) error {
 	return nil
 }
 
-// reloadLocked gives the running server these explicit routes, and the patience that n.strict says.
+// reloadLocked reloads the running server with these explicit routes and the ping limit that
+// n.strict selects.
 func (n *NATS) reloadLocked(routes []string) error {
 	options, err := n.optionsWith(routes)
 	if err != nil {
@@ -52,8 +56,8 @@ func (n *NATS) reloadLocked(routes []string) error {
 	return nil
 }
 
-// RouteAddr returns the host:port under which other nodes can open a route to this one: Config.Advertise if it is set. It is empty
-// with an external NATS.
+// RouteAddr returns the host:port at which other nodes can open a route to this one, which is
+// Config.Advertise if that is set. It is empty with an external NATS.
 func (n *NATS) RouteAddr() string {
 	if n.listens == "" || n.cfg.Advertise != "" {
 		return n.cfg.Advertise
@@ -68,10 +72,12 @@ func (n *NATS) RouteAddr() string {
 	return net.JoinHostPort(host, port)
 }
 
-// ListenAddr returns the host:port that the embedded server is bound to, whatever others are told. It is empty with an external NATS.
+// ListenAddr returns the host:port that the embedded server is bound to, regardless of what is
+// advertised. It is empty with an external NATS.
 func (n *NATS) ListenAddr() string { return n.listens }
 
-// machineAddr returns an address of this machine that others may know: the first that is not a loopback one, IPv4 before IPv6.
+// machineAddr returns an address of this machine that other nodes may be able to reach: the first
+// global unicast address, preferring IPv4, or else loopback.
 func machineAddr() string {
 	best := "127.0.0.1"
 	addrs, err := net.InterfaceAddrs()
@@ -93,14 +99,14 @@ func machineAddr() string {
 	return best
 }
 
-// explicit returns the addresses that the node dials now.
+// dialledAddrs returns the current explicit routes.
 func (n *NATS) explicit() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.Clone(n.routes)
 }
 
-// standing returns the connections to other nodes.
+// openRoutes returns the open connections to other nodes.
 func (n *NATS) standing() []*server.RouteInfo {
 	routez, err := n.server.Routez(nil)
 	if err != nil {
@@ -109,12 +115,13 @@ func (n *NATS) standing() []*server.RouteInfo {
 	return routez.Routes
 }
 
-// routed returns the server names of the nodes to which all connections are up. The first alone proves little: it counts as up before the other
-// side has looked at the password.
+// connectedPeers returns the server names of the nodes to which all pooled connections are up. The
+// first connection alone proves little, because it counts as up before the peer has checked the
+// password.
 func (n *NATS) routed() map[string]bool {
 	connections, names := make(map[string]int), make(map[string]bool)
 	for _, route := range n.standing() {
-		if route.Account == "" { // one of the pool
+		if route.Account == "" { // a pooled connection
 			connections[route.RemoteID]++
 		}
 		if connections[route.RemoteID] >= routePoolSize {

@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	// Whoever reaches a route port is shown a certificate, and can try guesses against it at home.
+	// Anyone who reaches a route port receives a certificate and can test guesses against it
+	// offline, so a secret must be long.
 	minSecretBytes = 24
 	maxSecretBytes = 1024
 	// Every secret adds a certificate to every handshake.
@@ -31,8 +32,8 @@ const (
 	secretHint = "make one with 'openssl rand -base64 32'"
 )
 
-// ParseSecrets returns the secrets in the text of a file, one a line. Space around them, empty lines
-// and lines that begin with # are skipped. Errors name the line and never quote it.
+// ParseSecrets parses the text of a file with one secret per line. It trims white space, and skips
+// empty lines and lines that begin with #. Errors give the line number but never quote the line.
 func ParseSecrets(text string) ([]string, error) {
 	var secrets []string
 	text = strings.NewReplacer("\r\n", "\n", "\r", "\n", "\ufeff", "").Replace(text)
@@ -57,7 +58,7 @@ func checkSecret(secret string) error {
 	switch {
 	case !utf8.ValidString(secret) || strings.ContainsFunc(secret, unicode.IsControl):
 		return errors.New("a cluster secret is a line of text, and this is not; " + secretHint)
-	case strings.HasPrefix(secret, "-----"): // a line that everybody knows would open the cluster
+	case strings.HasPrefix(secret, "-----"): // a well-known line would be a guessable secret
 		return errors.New("a key or certificate in PEM is no cluster secret; " + secretHint)
 	case len(secret) < minSecretBytes || len(secret) > maxSecretBytes:
 		return fmt.Errorf("a cluster secret has %d to %d bytes, not %d; %s", minSecretBytes, maxSecretBytes, len(secret), secretHint)
@@ -66,9 +67,10 @@ func checkSecret(secret string) error {
 	}
 }
 
-// secretTrust knows nodes by cluster secrets. Each secret yields the key of an authority. A node
-// makes a key of its own and shows a certificate for it from each of its authorities, so two nodes
-// fit if they share any secret. Clocks play no part.
+// secretTrust authenticates nodes by shared secrets. A CA key is derived from each secret. A node
+// generates its own key and presents one certificate for it from each of these CAs, so two nodes
+// trust each other if they share any secret. Validity periods are not checked, so clocks do not
+// matter.
 type secretTrust struct {
 	authorities []ed25519.PublicKey
 	own         tls.Certificate
@@ -84,7 +86,7 @@ func newSecretTrust(secrets []string) (*secretTrust, error) {
 	node := &x509.Certificate{
 		Subject:     pkix.Name{CommonName: "kvnode"},
 		NotBefore:   time.Unix(0, 0),
-		NotAfter:    time.Date(9999, time.December, 31, 23, 59, 59, 0, time.UTC), // never: RFC 5280, 4.1.2.5
+		NotAfter:    time.Date(9999, time.December, 31, 23, 59, 59, 0, time.UTC), // no expiry: RFC 5280, 4.1.2.5
 		KeyUsage:    x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
@@ -114,7 +116,7 @@ func (s *secretTrust) verify(chain []*x509.Certificate) error {
 	}
 	for _, c := range chain[:min(len(chain), maxSecrets)] {
 		if !bytes.Equal(c.RawSubjectPublicKeyInfo, chain[0].RawSubjectPublicKeyInfo) {
-			continue // the handshake proves only the key of the first; anybody can copy a certificate
+			continue // the handshake proves possession of the first key only; certificates can be copied
 		}
 		for _, authority := range s.authorities {
 			if ed25519.Verify(authority, c.RawTBSCertificate, c.Signature) {

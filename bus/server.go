@@ -19,25 +19,28 @@ import (
 const (
 	// routeUser is the user name that goes with Config.Password.
 	routeUser = "kvnode"
-	// routePoolSize is the number of connections a pair of nodes has; an account's traffic always takes the same one.
+	// routePoolSize is the number of connections between two nodes. An account always uses the same
+	// one.
 	routePoolSize = 2
 
-	// pingsInSilence is how many pings a route sends in Config.StaleAfter. A patient route may leave patientPings unanswered: behind the data of its
-	// connection they wait as long as all takes that is on its way to a member. A strict one closes when the silent node has answered none.
+	// pingsPerStale is how many pings a route sends in Config.StaleAfter. Normally lenientPings may
+	// go unanswered, because pings queue behind all the data in flight to the peer. While a peer is
+	// silent the limit is strictPings, which closes the routes on which it has answered none.
 	pingsInSilence = 4
 	strictPings    = pingsInSilence - 1
 	patientPings   = 15 * pingsInSilence
 
 	maxPendingBytes = 256 << 20
 	serverTimeout   = 10 * time.Second
-	// The server is ready after a millisecond or two, which ReadyForConnections spins through when it is given little time; given
-	// more, it sleeps between looks.
+	// The server is ready after a millisecond or two. ReadyForConnections spins when given a short
+	// timeout and sleeps between checks when given a long one, so the first wait is short.
 	readySpin = 5 * time.Millisecond
 	readyWait = 50 * time.Millisecond
 )
 
-// laneAccounts names the accounts of the lanes; their users have the same names. The server puts an account on the route connection
-// that the FNV-1a hash of its name chooses among routePoolSize: these names choose different ones.
+// laneAccounts returns the names of the lanes' accounts, which are also the names of their users.
+// The server assigns an account to one of routePoolSize connections by the FNV-1a hash of its name,
+// and these names hash to different connections.
 func laneAccounts() [NumLanes]string { return [NumLanes]string{"CONTROL", "BULK"} }
 
 // startServer starts the embedded server and waits until it listens.
@@ -80,14 +83,14 @@ func (n *NATS) options() (*server.Options, error) {
 	o.NoSigs = true
 	o.CustomRouterAuthentication = n.gate
 	o.DisableJetStreamBanner = true
-	o.NoSystemAccount = true // its events do not matter here, and it would have a connection of its own to every node
+	o.NoSystemAccount = true // its events are not needed, and it would add a connection to every peer
 	o.MaxPending = maxPendingBytes
 	o.Cluster = server.ClusterOpts{
 		Name:         n.cfg.Cluster,
 		Host:         host,
 		Port:         port,
 		Advertise:    n.cfg.Advertise,
-		NoAdvertise:  true, // of clients' addresses; nothing to do with Advertise
+		NoAdvertise:  true, // concerns client addresses only; unrelated to Advertise
 		PoolSize:     routePoolSize,
 		TLSTimeout:   serverTimeout.Seconds(),
 		PingInterval: n.cfg.StaleAfter / pingsInSilence,
@@ -96,8 +99,8 @@ func (n *NATS) options() (*server.Options, error) {
 	if n.cfg.Password != "" {
 		o.Cluster.Username, o.Cluster.Password = routeUser, n.cfg.Password
 	}
-	// A clustered server that does not listen for clients never becomes ready. Where nobody asked for a client port it is a random
-	// one on loopback that lets in only those who know the lanes' random password.
+	// A clustered server never becomes ready unless it listens for clients. If no client address is
+	// configured, use a random loopback port that requires the lanes' random password.
 	o.Host, o.Port = "127.0.0.1", server.RANDOM_PORT
 	if n.cfg.ClientAddr != "" {
 		if o.Host, o.Port, err = hostPort(n.cfg.ClientAddr); err != nil {
@@ -107,8 +110,9 @@ func (n *NATS) options() (*server.Options, error) {
 	return o, nil
 }
 
-// accountsConfig gives every lane an account, and strangers one of their own if they are let in. Accounts come by configuration
-// text, because those that are made by code do not survive a reload.
+// accountsConfig defines an account for each lane, and one for outside clients if they are
+// admitted. Accounts are defined as configuration text because those created in code do not survive
+// a reload.
 func (n *NATS) accountsConfig() string {
 	var b strings.Builder
 	b.WriteString("accounts {\n")
@@ -125,8 +129,8 @@ func (n *NATS) accountsConfig() string {
 	return b.String()
 }
 
-// optionsWith returns the server's options with these explicit routes, the present TLS, and strict or patient pings.
-// Once the server runs, n.mu must be held.
+// optionsWith returns the server's options with these explicit routes and the current TLS policy
+// and ping limit. Once the server is running, the caller must hold n.mu.
 func (n *NATS) optionsWith(routes []string) (*server.Options, error) {
 	options := n.base.Clone()
 	options.Cluster.TLSConfig = n.guard.Load().config()
@@ -151,7 +155,7 @@ func (n *NATS) optionsWith(routes []string) (*server.Options, error) {
 	return options, nil
 }
 
-// awaitServer returns when the server listens, or says why it does not.
+// awaitServer waits until the server is listening, or returns why it is not.
 func (n *NATS) awaitServer(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, serverTimeout)
 	defer cancel()
@@ -178,13 +182,13 @@ func (n *NATS) startError(cause error) error {
 	switch {
 	case n.cfg.ClientAddr != "":
 		addrs += " (routes) or " + n.cfg.ClientAddr + " (clients)"
-	case errors.Is(named, ErrAddrInUse): // the cause says no more than that
+	case errors.Is(named, ErrAddrInUse): // the cause adds nothing
 		return fmt.Errorf("listen on %s: %w; choose another address, or stop what uses it", addrs, named)
 	}
 	return fmt.Errorf("listen on %s: %w: %w; choose another address, or stop what uses it", addrs, named, cause)
 }
 
-// hostPort splits an address that has passed Validate. Port 0 becomes the server's way to say "any".
+// hostPort splits a validated address. Port 0 becomes server.RANDOM_PORT.
 func hostPort(addr string) (string, int, error) {
 	host, text, err := net.SplitHostPort(addr)
 	if err != nil {

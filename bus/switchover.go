@@ -14,12 +14,14 @@ import (
 )
 
 const (
-	// switchGrace is how long routes from before a switch wait for the other nodes to switch too.
+	// switchGrace is how long routes from before a TLS switch stay open, waiting for the other
+	// nodes to switch too.
 	switchGrace = 5 * time.Minute
-	// switchLook is the shortest pause between looks at whether they have.
+	// switchPollInterval is the minimum time between checks of whether they have.
 	switchLook = 500 * time.Millisecond
-	// firstRedial is how long a replaced route has to come up before it is dialled again. The time
-	// doubles up to lastRedial; from then on the server's own attempts, a second apart, will do.
+	// firstRedial is how long a replaced route may take to come up before it is dialled again. The
+	// wait doubles up to lastRedial, after which the server's own retries, once a second, are
+	// enough.
 	firstRedial = 40 * time.Millisecond
 	lastRedial  = 400 * time.Millisecond
 )
@@ -27,23 +29,25 @@ const (
 // Security says how the traffic between nodes is protected.
 type Security string
 
-// What [NATS.Security] answers.
+// The values that [NATS.Security] returns.
 const (
 	// SecurityPlain is traffic without TLS.
 	SecurityPlain Security = "plain"
-	// SecuritySwitching means that new routes have TLS, and some from before [NATS.SetTLS] still stand.
+	// SecuritySwitching means that new routes use TLS, but some from before [NATS.SetTLS] are still
+	// open.
 	SecuritySwitching Security = "switching"
-	// SecurityTLS means that all traffic has TLS as it is set now.
+	// SecurityTLS means that all traffic uses the current TLS settings.
 	SecurityTLS Security = "tls"
 )
 
-// switchover is the last change of TLS that makes standing routes outdated. Zero: there was none.
+// switchover describes the last TLS change that made existing routes outdated. It is zero if there
+// was none.
 type switchover struct {
-	at       time.Time // routes that began before this are outdated
-	deadline time.Time // they are closed then, whether or not they can be replaced
+	at       time.Time // routes opened before this are outdated
+	deadline time.Time // when they are closed even if they cannot be replaced
 }
 
-// outdated returns the server names of the nodes to which outdated routes lead.
+// outdated returns the server names of the peers that have outdated routes.
 func (s switchover) outdated(routes []*server.RouteInfo) []string {
 	var names []string
 	for _, route := range routes {
@@ -54,15 +58,17 @@ func (s switchover) outdated(routes []*server.RouteInfo) []string {
 	return names
 }
 
-// SetTLS replaces Config.TLS. New routes follow t when it returns, and those that stand are replaced
+// SetTLS replaces Config.TLS. New routes use t as soon as it returns. Existing routes are replaced
 // in the background, which can lose payloads:
 //
-//   - After a change of kind (plain, secrets, certificates) once all connected nodes have made it
-//     too, and after five minutes at the latest. So a cluster can switch node by node.
-//   - After a secret was removed or the CA has changed, within seconds. Who no longer fits is out.
+//   - After a change of kind (plain, secrets, certificates), once all connected nodes have made the
+//     same change, or after five minutes at the latest. This lets a cluster switch one node at a
+//     time.
+//   - After a secret is removed or the CA changes, within seconds. Peers that are no longer trusted
+//     are disconnected.
 //
-// Errors, after which nothing has changed: [ErrConfig], also for going back to plain routes;
-// [ErrTLS] if the node's own certificate is of no use; [ErrClosed].
+// On an error nothing changes. Errors: [ErrConfig], also for an attempt to turn TLS off; [ErrTLS]
+// if the node's own certificate is unusable; [ErrClosed].
 func (n *NATS) SetTLS(t RouteTLS) error {
 	cfg := n.cfg
 	cfg.TLS = t
@@ -103,7 +109,7 @@ func (n *NATS) setGuard(next *guard) error {
 	case !next.setting.sameKind(last.setting):
 		n.switched = switchover{at: now, deadline: now.Add(switchGrace)}
 	case next.setting.covers(last.setting):
-	case switching: // a wrong secret is put right, and the others may not have switched yet
+	case switching: // a wrong secret is being corrected, and the peers may not have switched yet
 		n.switched.at = now
 	default:
 		n.switched = switchover{at: now, deadline: now}
@@ -111,7 +117,7 @@ func (n *NATS) setGuard(next *guard) error {
 	return nil
 }
 
-// Security says whether the routes have TLS, or else the connections to an external NATS.
+// Security reports whether the routes, or the connections to an external NATS, use TLS.
 func (n *NATS) Security() Security {
 	if n.server == nil {
 		return n.externalSecurity()
@@ -128,7 +134,7 @@ func (n *NATS) Security() Security {
 	}
 }
 
-// tendSwitch replaces outdated routes, until ctx ends. Before the first SetTLS there are none.
+// monitorSwitch replaces outdated routes until ctx is done. It sleeps until the first SetTLS.
 func (n *NATS) tendSwitch(ctx context.Context) {
 	select {
 	case <-n.guarded:
@@ -145,7 +151,8 @@ func (n *NATS) maybeReplaceRoutes(ctx context.Context) error {
 	n.mu.Lock()
 	last := n.switched
 	n.mu.Unlock()
-	// Nodes that are switched together are not called on in the middle of their reloads.
+	// Wait a little, so that nodes that switch together are not probed in the middle of their
+	// reloads.
 	if last.at.IsZero() || time.Since(last.at) < switchLook {
 		return nil
 	}
@@ -156,7 +163,7 @@ func (n *NATS) maybeReplaceRoutes(ctx context.Context) error {
 	}
 	patient := time.Now().Before(last.deadline)
 	fit := n.canvass(ctx, patient)
-	outdated := last.outdated(n.standing()) // the other ends may have replaced them meanwhile
+	outdated := last.outdated(n.standing()) // the peers may have replaced them meanwhile
 	awaited := slices.ContainsFunc(outdated, func(name string) bool { return fit[name] == "" })
 	if awaited && patient {
 		n.logAwaited(fit, last.deadline)
@@ -178,7 +185,7 @@ func (n *NATS) maybeReplaceRoutes(ctx context.Context) error {
 	return nil
 }
 
-// logAwaited says which addresses have not switched yet, if that has changed.
+// logAwaited logs the addresses that have not switched yet, if they differ from the last time.
 func (n *NATS) logAwaited(fit map[string]string, deadline time.Time) {
 	addrs := n.explicit()
 	for _, addr := range fit {
@@ -190,8 +197,8 @@ func (n *NATS) logAwaited(fit map[string]string, deadline time.Time) {
 	}
 }
 
-// canvass returns the addresses of the nodes that would take a new route, by server name, and
-// reports those whose TLS does not fit. While it is patient, a node that is still plain is no error.
+// probePeers returns the addresses of the nodes that would accept a new route, by server name, and
+// reports TLS mismatches. During the grace period, a peer that has no TLS yet is not reported.
 func (n *NATS) canvass(ctx context.Context, patient bool) map[string]string {
 	addrs := n.explicit()
 	names := make([]string, len(addrs))
@@ -218,9 +225,9 @@ func (n *NATS) canvass(ctx context.Context, patient bool) map[string]string {
 	return fit
 }
 
-// replaceRoutes closes all routes, and dials anew. Taking addresses out closes only what this node
-// has dialled under them. Those that others opened or gossip brought go when a certificate is pinned
-// that nobody has.
+// replaceRoutes closes all routes and dials again. Removing the addresses closes only the routes
+// that this node dialled explicitly. To close inbound and gossiped routes too, it briefly pins a
+// certificate that nobody has.
 func (n *NATS) replaceRoutes() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -235,8 +242,9 @@ func (n *NATS) replaceRoutes() error {
 	return n.reloadLocked(n.routes)
 }
 
-// redial takes out and puts back the addresses of those nodes to which routes are missing, so that the
-// server dials at once. Two nodes that dial each other at the same moment both refuse a duplicate.
+// redial removes and restores the addresses of the nodes that lack routes, which makes the server
+// dial them immediately. Routes can be missing because two nodes that dial each other at the same
+// time both reject the other's connection as a duplicate.
 func (n *NATS) redial(nodes map[string]string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -252,7 +260,8 @@ func (n *NATS) redial(nodes map[string]string) error {
 	return errors.Join(n.reloadLocked(kept), n.reloadLocked(n.routes))
 }
 
-// pause waits between least and twice as long, so that nodes fall out of step. It reports whether ctx goes on.
+// sleepJittered waits between least and twice that, to desynchronise the nodes. It returns false if
+// ctx is done first.
 func pause(ctx context.Context, least time.Duration) bool {
 	select {
 	case <-time.After(least + rand.N(least)):

@@ -9,28 +9,28 @@ import (
 	"slices"
 )
 
-// routeProtocol is what a route port calls itself in a handshake (ALPN), so that it can be told from HTTPS.
+// routeProtocol is the ALPN name of a route port, which distinguishes it from HTTPS.
 const routeProtocol = "kvnode-route"
 
-// RouteTLS says how nodes prove to each other that they belong to the cluster: by Secrets, or by
-// Certificate and CA. Either gives TLS 1.3 on all routes, checked by both ends. With the zero value
-// routes are plain, and open to whoever reaches them.
+// RouteTLS configures how nodes authenticate each other: by Secrets, or by Certificate and CA.
+// Either enables mutual TLS 1.3 on all routes. With the zero value, routes are unencrypted and open
+// to anyone who can reach them.
 type RouteTLS struct {
-	// Secrets are up to 8 random texts of 24 to 1024 bytes. Two nodes fit if they share one. No
-	// secret is ever sent.
+	// Secrets are up to 8 random strings of 24 to 1024 bytes. Two nodes trust each other if they
+	// share one. Secrets are never sent.
 	Secrets []string
-	// Certificate returns this node's certificate. It is called for every handshake, also
-	// concurrently, so a renewed one needs no reload.
+	// Certificate returns this node's certificate. It is called for every handshake, possibly
+	// concurrently, so a renewal needs no reload.
 	Certificate func() (*tls.Certificate, error)
-	// CA holds the authorities of all nodes' certificates. Whoever has one from them with the usages
-	// serverAuth and clientAuth counts as a node, whatever names are in it.
+	// CA verifies the certificates of all nodes. Any certificate from it with the usages serverAuth
+	// and clientAuth is accepted as a node's, whatever names it contains.
 	CA *x509.CertPool
 }
 
 // Enabled reports whether t asks for TLS.
 func (t RouteTLS) Enabled() bool { return len(t.Secrets) > 0 || t.Certificate != nil || t.CA != nil }
 
-// Validate returns [ErrConfig] if the fields do not go together, or a secret cannot be one.
+// Validate returns [ErrConfig] if the fields conflict or a secret is invalid.
 func (t RouteTLS) Validate() error {
 	switch {
 	case len(t.Secrets) > 0 && (t.Certificate != nil || t.CA != nil):
@@ -53,28 +53,29 @@ func (t RouteTLS) sameKind(other RouteTLS) bool {
 	return t.Enabled() == other.Enabled() && (t.CA == nil) == (other.CA == nil)
 }
 
-// covers reports whether t is sure to let in all whom an earlier setting of its kind did.
+// covers reports whether t is certain to accept every peer that an earlier setting of the same kind
+// accepted.
 func (t RouteTLS) covers(earlier RouteTLS) bool {
 	gone := func(secret string) bool { return !slices.Contains(t.Secrets, secret) }
 	return t.CA.Equal(earlier.CA) && !slices.ContainsFunc(earlier.Secrets, gone)
 }
 
-// trust is a way to tell the nodes of the cluster from strangers. All its errors are [ErrTLS].
+// trust is a method of authenticating the cluster's nodes. All its errors wrap [ErrTLS].
 type trust interface {
-	// certificate returns what this node shows.
+	// certificate returns the certificate that this node presents.
 	certificate() (*tls.Certificate, error)
-	// check says what is wrong with that.
+	// check validates this node's own certificate.
 	check() error
-	// verify judges what the other end shows: one certificate or more.
+	// verify validates the peer's chain, which is not empty.
 	verify(chain []*x509.Certificate) error
-	// whyRefused says why the other end may have refused this node: TLS carries no reason.
+	// whyRefused guesses why the peer refused this node, since TLS alerts carry no reason.
 	whyRefused() error
 }
 
-// guard is a RouteTLS at work. It never changes.
+// tlsPolicy is a RouteTLS prepared for use. It is immutable.
 type guard struct {
 	setting RouteTLS
-	trust   trust // nil: routes are plain
+	trust   trust // nil if routes have no TLS
 }
 
 func newGuard(t RouteTLS) (*guard, error) {
@@ -95,7 +96,7 @@ func newGuard(t RouteTLS) (*guard, error) {
 
 func (g *guard) plain() bool { return g.trust == nil }
 
-// check says why nodes with the same setting would refuse this one.
+// check returns why nodes with the same setting would refuse this one, or nil.
 func (g *guard) check() error {
 	if g.plain() {
 		return nil
@@ -103,7 +104,7 @@ func (g *guard) check() error {
 	return g.trust.check()
 }
 
-// config returns the configuration of both ends of a route, nil if routes are plain.
+// config returns the TLS configuration for both ends of a route, or nil if routes have no TLS.
 func (g *guard) config() *tls.Config {
 	if g.plain() {
 		return nil
@@ -114,7 +115,7 @@ func (g *guard) config() *tls.Config {
 		SessionTicketsDisabled: true,
 		GetCertificate:         func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return g.trust.certificate() },
 		GetClientCertificate:   func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return g.trust.certificate() },
-		// VerifyConnection takes the place of the built-in checks, at both ends.
+		// VerifyConnection replaces the built-in checks at both ends.
 		ClientAuth:         tls.RequireAnyClientCert,
 		InsecureSkipVerify: true,
 		VerifyConnection:   g.verify,
@@ -128,7 +129,7 @@ func (g *guard) verify(state tls.ConnectionState) error {
 	return g.trust.verify(state.PeerCertificates)
 }
 
-// explain returns the [ErrTLS] behind the error of a connection, or nil if it failed for another reason.
+// explain returns the [ErrTLS] behind a connection error, or nil if the cause was something else.
 func (g *guard) explain(err error) error {
 	header, _ := errors.AsType[tls.RecordHeaderError](err)
 	switch begins := string(header.RecordHeader[:]); {
@@ -136,7 +137,8 @@ func (g *guard) explain(err error) error {
 		return err
 	case g.plain():
 		return nil
-	case begins == "INFO " || begins == "CONNE": // how a plain route is accepted, and how it is opened
+	// The first bytes from the accepting and the dialling end of a plain route.
+	case begins == "INFO " || begins == "CONNE":
 		return errPlainPeer
 	case isBadCertificate(err):
 		return g.trust.whyRefused()
@@ -145,8 +147,8 @@ func (g *guard) explain(err error) error {
 	}
 }
 
-// isBadCertificate reports whether the other end has refused a certificate. Package tls exports no
-// type for the alerts that it receives.
+// isBadCertificate reports whether the peer refused a certificate. It compares strings because
+// package tls exports no type for received alerts.
 func isBadCertificate(err error) bool {
 	const badCertificate = tls.AlertError(42) // RFC 8446, 6
 	remote, ok := errors.AsType[*net.OpError](err)
@@ -157,7 +159,7 @@ const sameTLSHint = "give all nodes the same cluster secret, or certificates fro
 
 var errPlainPeer = misfit("it has no TLS on routes, and this node has; " + sameTLSHint)
 
-// misfit returns an [ErrTLS] with its reason, in which "it" is the other node.
+// tlsError returns an [ErrTLS] with a reason. In the reason, "it" is the peer.
 func misfit(format string, v ...any) error {
 	return fmt.Errorf("%w: %w", ErrTLS, fmt.Errorf(format, v...))
 }

@@ -33,7 +33,7 @@ func eventually(t *testing.T, what string, holds func() bool) {
 	require.Eventually(t, holds, 2*patience, 10*time.Millisecond, what)
 }
 
-// authority issues certificates.
+// testCA issues certificates.
 type authority struct {
 	own  *tls.Certificate
 	pool *x509.CertPool
@@ -73,7 +73,7 @@ func (a authority) issue(tb testing.TB, changes ...func(*x509.Certificate)) *tls
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private, Leaf: leaf}
 }
 
-// showing returns the setting of a node that trusts a, and shows c.
+// presenting returns the setting of a node that trusts a and presents c.
 func (a authority) showing(c *tls.Certificate) bus.RouteTLS {
 	return bus.RouteTLS{CA: a.pool, Certificate: func() (*tls.Certificate, error) { return c, nil }}
 }
@@ -105,7 +105,7 @@ type tapped struct {
 	*node
 	bus  *bus.NATS
 	wire transcript // all that passed the proxy, in both directions
-	errs transcript // what OnError heard
+	errs transcript // the errors passed to OnError
 	log  transcript
 }
 
@@ -159,7 +159,7 @@ func (n *tapped) awaitError(t *testing.T, text string) {
 	eventually(t, n.id+" reports: "+text, func() bool { return strings.Contains(n.errs.String(), text) })
 }
 
-// trio returns three nodes that hear each other. The last two have met by gossip.
+// trio returns three connected nodes. The last two found each other by gossip.
 func trio(t *testing.T, setting bus.RouteTLS) (a, b, c *tapped) {
 	t.Helper()
 	a = newTapped(t, "a", setting)
@@ -170,7 +170,8 @@ func trio(t *testing.T, setting bus.RouteTLS) (a, b, c *tapped) {
 	return a, b, c
 }
 
-// overhear lets all nodes say text to each other in both lanes, and returns all that was ever on their wires.
+// captureTraffic makes all nodes send text to each other in both lanes, and returns all bytes that
+// have passed their proxies.
 func overhear(t *testing.T, text string, nodes ...*tapped) string {
 	t.Helper()
 	eventually(t, "all hear "+text, func() bool {

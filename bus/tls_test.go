@@ -86,7 +86,8 @@ func TestMisfitIsRefusedWithItsReasonOnBothSides(t *testing.T) {
 	}
 }
 
-// A node breaks off when it sees a wrong secret at the other end. These callers do not look.
+// A real node disconnects when it sees that the peer has the wrong secret. These callers do not
+// check.
 func TestRoutePortGreetsOnlyWhoProvesTheSecret(t *testing.T) {
 	t.Parallel()
 	a := newTapped(t, "a", secrets(oldSecret))
@@ -150,7 +151,7 @@ func TestJoinTellsHTTPFromRoutesWithAndWithoutTLS(t *testing.T) {
 	require.ErrorIs(t, newTapped(t, "c", bus.RouteTLS{}, secure.Listener.Addr().String()).join(t), bus.ErrHTTP)
 }
 
-// Nodes of all releases must derive the same authority. This key was computed with OpenSSL.
+// Nodes of all releases must derive the same CA key. This one was computed with OpenSSL.
 func TestAuthorityOfASecretStaysTheSame(t *testing.T) {
 	t.Parallel()
 	key, err := hex.DecodeString("3255bc8e07ce9f21a0cf6e0fc31526b1fe54f97f5d81ed3c6ea66119a99baecf")

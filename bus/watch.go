@@ -17,37 +17,41 @@ import (
 )
 
 const (
-	// repeatAfter is how long the same error is not reported again.
+	// repeatAfter is how long repeats of an error are suppressed.
 	repeatAfter = time.Minute
-	// maxReports bounds the errors that are reported in that time: strangers can cause ever new ones.
+	// maxReports bounds the distinct errors reported in that time, since outsiders can cause any
+	// number of them.
 	maxReports = 64
 )
 
-// failedHandshake is a route that TLS did not let come up.
+// failedHandshake is a route connection that failed during the TLS handshake.
 type failedHandshake struct {
 	host string
 	err  error
 }
 
-// watch calls Config.OnLoss and Config.OnError, in one goroutine. It is also the embedded server's logger, because the server tells some things to its log
-// only: an address that is taken, a node of another cluster, a password that was refused. The server calls it with its own locks held, so it only takes notes.
-// Tests that bear the names of these refusals fail when another version of the server says them differently.
+// reporter calls Config.OnLoss and Config.OnError from a single goroutine.
+//
+// It is also the embedded server's logger, because the server reports some failures only to its
+// log: an address in use, a node of another cluster, a refused password. The server logs with its
+// own locks held, so the logger methods only record and signal. Tests cover each of these failures,
+// and break if a new server version words them differently.
 type watch struct {
 	cfg      Config
-	diagnose func(ctx context.Context) error // asks the other nodes which cluster they are of
+	diagnose func(ctx context.Context) error // probes the peers for their cluster names
 	guard    func() *guard
 
-	losses     <-chan struct{}      // payloads of the node's own port may have been lost
-	notices    chan struct{}        // the server has said something, perhaps of a route
-	conflict   chan struct{}        // a route was closed because of its cluster's name
-	handshakes chan failedHandshake // to be explained, which may read files
-	errs       chan error           // to be reported
+	losses     <-chan struct{}      // payloads of the default port may have been lost
+	notices    chan struct{}        // the server logged a notice, possibly about a route
+	conflict   chan struct{}        // a route was closed because the cluster names differ
+	handshakes chan failedHandshake // explained in run, because that may read files
+	errs       chan error           // for OnError
 	fatal      chan error           // why the server cannot start
 	cancel     context.CancelFunc
 	wg         sync.WaitGroup
 
 	mu      sync.Mutex // guards what follows
-	refused error      // what the last route was refused for
+	refused error      // why a route was last refused
 }
 
 var _ server.Logger = (*watch)(nil)
@@ -99,7 +103,7 @@ func (w *watch) run(ctx context.Context) {
 	}
 }
 
-// report calls OnError unless it has heard the same less than repeatAfter ago.
+// report calls OnError, unless the same error was reported within repeatAfter.
 func (w *watch) report(reported map[string]time.Time, err error) {
 	now := time.Now()
 	for text, at := range reported {
@@ -114,7 +118,7 @@ func (w *watch) report(reported map[string]time.Time, err error) {
 	w.cfg.OnError(err)
 }
 
-// fail notes what a route was refused for.
+// recordRefusal records and reports why a route was refused.
 func (w *watch) fail(err error) {
 	w.mu.Lock()
 	w.refused = err
@@ -122,31 +126,32 @@ func (w *watch) fail(err error) {
 	w.tell(err)
 }
 
-// tell passes an error on to people.
+// post queues an error for OnError.
 func (w *watch) tell(err error) {
 	select {
 	case w.errs <- err:
-	default: // so many wait already that one more says nothing new
+	default: // the queue is full, and one more error adds little
 	}
 }
 
-// refusal returns what the last route was refused for, nil if none was.
+// refusal returns why a route was last refused, or nil.
 func (w *watch) refusal() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.refused
 }
 
-// connectionError is called by the lanes' connections.
+// connectionError logs an asynchronous error of a lane's connection.
 func (w *watch) connectionError(err error) {
 	level := slog.LevelWarn
 	if isRefusal(err) || errors.Is(err, nats.ErrPermissionViolation) {
-		level = slog.LevelDebug // it comes with every attempt, and Health tells
+		level = slog.LevelDebug // it recurs with every attempt, and Health reports it
 	}
 	w.cfg.Logger.Log(context.Background(), level, "nats connection", "node", w.cfg.Name, "error", err)
 }
 
-// Noticef hears that a route was closed because of its cluster's name. Which routes there are is asked of the server.
+// Noticef detects routes that were closed because the cluster names differ. Any notice also
+// triggers a poll of the routes.
 func (w *watch) Noticef(format string, v ...any) {
 	if slices.Contains(v, any(server.ClusterNameConflict)) {
 		signal(w.conflict)
@@ -155,11 +160,11 @@ func (w *watch) Noticef(format string, v ...any) {
 	w.log(slog.LevelDebug, format, v)
 }
 
-// Warnf hears nothing that matters here.
+// Warnf only logs.
 func (w *watch) Warnf(format string, v ...any) { w.log(slog.LevelDebug, format, v) }
 
-// Errorf hears of nodes that were refused here, and of refusals elsewhere. A route that does not come up is no news: those who
-// wait for it ask with Joined.
+// Errorf detects refusals by this node and by its peers. It does not report a route that merely
+// fails to connect; Joined does that.
 func (w *watch) Errorf(format string, v ...any) {
 	if _, rest, ok := strings.Cut(format, "Rejecting connection, cluster name "); ok {
 		w.refuse(rest)
@@ -171,14 +176,16 @@ func (w *watch) Errorf(format string, v ...any) {
 	w.log(slog.LevelDebug, format, v)
 }
 
-// routeTLSError notes what a line of the log says about the TLS of a route. Such a line begins with the other end's address.
+// routeTLSError extracts TLS failures from a log line about a route. Such lines begin with the
+// peer's address.
 func (w *watch) routeTLSError(format string, v []any) {
 	addr, _, ofRoute := strings.Cut(format, " - rid:")
-	host, _, err := net.SplitHostPort(addr) // the port differs with every attempt
+	host, _, err := net.SplitHostPort(addr) // drop the port, which differs with every attempt
 	if !ofRoute || err != nil {
 		return
 	}
-	// Without a password the server says this only of a connection that does not begin with CONNECT.
+	// Without a password, the server logs this only for a connection that does not begin with
+	// CONNECT.
 	if strings.HasSuffix(format, server.ErrAuthentication.Error()) && w.cfg.Password == "" && w.guard().plain() {
 		w.tell(fmt.Errorf("caller at %s: %w", host, misfit("it has TLS on routes, and this node has not, or it is no node; "+sameTLSHint)))
 	}
@@ -186,13 +193,14 @@ func (w *watch) routeTLSError(format string, v []any) {
 		if err, ok := arg.(error); ok {
 			select {
 			case w.handshakes <- failedHandshake{host: host, err: err}:
-			default: // it will be tried again
+			default: // the peer will retry
 			}
 		}
 	}
 }
 
-// refuse notes that a node was refused, whose cluster's name is quoted at the beginning of text.
+// refuse records that a node of another cluster was refused. text begins with that cluster's quoted
+// name.
 func (w *watch) refuse(text string) {
 	name, err := strconv.QuotedPrefix(text)
 	if err != nil {
@@ -208,7 +216,7 @@ func (w *watch) routeError(text string) {
 	}
 }
 
-// Fatalf hears why the server cannot start. It ends nothing.
+// Fatalf records why the server cannot start. It does not exit.
 func (w *watch) Fatalf(format string, v ...any) {
 	err := fmt.Errorf(format, v...)
 	for _, arg := range v {
@@ -223,10 +231,10 @@ func (w *watch) Fatalf(format string, v ...any) {
 	w.log(slog.LevelError, format, v)
 }
 
-// Debugf hears nothing that matters here.
+// Debugf only logs.
 func (w *watch) Debugf(format string, v ...any) { w.log(slog.LevelDebug, format, v) }
 
-// Tracef hears nothing: tracing is off.
+// Tracef does nothing: tracing is off.
 func (w *watch) Tracef(string, ...any) {}
 
 func (w *watch) log(level slog.Level, format string, v []any) {

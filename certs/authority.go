@@ -1,5 +1,5 @@
-// Package certs makes certificates for nodes and clients, and keeps those in files at hand for TLS while
-// the files change.
+// Package certs issues certificates for nodes and clients ([CA]), and serves certificates from PEM
+// files to TLS, reloading them when the files change ([Source]).
 package certs
 
 import (
@@ -18,7 +18,7 @@ import (
 	"time"
 )
 
-// backdating lets a new certificate hold at a machine whose clock is behind.
+// backdating makes a new certificate valid on a machine whose clock is behind.
 const backdating = time.Hour
 
 var hostForm = regexp.MustCompile(`^(\*\.)?[A-Za-z0-9_-]{1,63}(\.[A-Za-z0-9_-]{1,63})*$`)
@@ -28,16 +28,16 @@ type Pair struct {
 	Cert, Key []byte
 }
 
-// CA signs certificates.
+// CA is a certificate authority.
 type CA struct {
-	// Pair is the authority's own.
+	// Pair is the CA's own certificate and key.
 	Pair
 
 	cert *x509.Certificate
 	key  crypto.PrivateKey
 }
 
-// NewCA makes an authority with a new key.
+// NewCA creates a CA with a new key.
 func NewCA(name string, notAfter time.Time) (*CA, error) {
 	cert := template(name, notAfter)
 	cert.IsCA, cert.MaxPathLenZero, cert.KeyUsage = true, true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign
@@ -48,7 +48,7 @@ func NewCA(name string, notAfter time.Time) (*CA, error) {
 	return authorityOf(pair)
 }
 
-// ReadCA reads an authority from the files of its certificate and its key.
+// ReadCA reads a CA from its certificate and key files.
 func ReadCA(certFile, keyFile string) (*CA, error) {
 	pair, err := readPair(certFile, keyFile)
 	if err != nil {
@@ -64,11 +64,11 @@ func ReadCA(certFile, keyFile string) (*CA, error) {
 	return a, nil
 }
 
-// Expires is when the authority ends, and with it all that it has signed.
+// Expires returns when the CA expires, and with it every certificate that it has signed.
 func (a *CA) Expires() time.Time { return a.cert.NotAfter }
 
-// Node makes a certificate with which a node both accepts and dials connections. It holds for the
-// hosts, which are names or IP addresses, for loopback, and for the name if that can be a host's.
+// Node issues a certificate with which a node can both accept and open connections. It is valid for
+// hosts (DNS names or IP addresses), for loopback, and for name if that is a valid host name.
 func (a *CA) Node(name string, hosts []string, notAfter time.Time) (Pair, error) {
 	cert := template(name, notAfter)
 	cert.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
@@ -90,7 +90,7 @@ func (a *CA) Node(name string, hosts []string, notAfter time.Time) (Pair, error)
 	return issue(cert, a)
 }
 
-// Client makes a certificate that names a user. No node can serve or join with it.
+// Client issues a certificate that names a user. It cannot be used to serve or to join a cluster.
 func (a *CA) Client(user string, notAfter time.Time) (Pair, error) {
 	cert := template(user, notAfter)
 	cert.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
@@ -113,8 +113,8 @@ func template(name string, notAfter time.Time) *x509.Certificate {
 	}
 }
 
-// issue makes a key and its certificate, which signs itself without an authority. The curve is P-256,
-// since browsers take no Ed25519.
+// issue generates a key and its certificate, which is self-signed if by is nil. The curve is P-256
+// because browsers do not accept Ed25519.
 func issue(cert *x509.Certificate, by *CA) (Pair, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

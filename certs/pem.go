@@ -14,10 +14,10 @@ import (
 	"github.com/kvnode/kvnode/input"
 )
 
-// maxFileBytes has room for all public authorities many times over.
+// maxFileBytes is many times the size of a bundle of all public CAs.
 const maxFileBytes = 4 << 20
 
-// The kinds of blocks; those of keys may begin with the name of an algorithm.
+// PEM block types. That of a key may be prefixed with the name of an algorithm.
 const (
 	certificateBlock = "CERTIFICATE"
 	keyBlock         = "PRIVATE KEY"
@@ -25,7 +25,7 @@ const (
 
 func (p Pair) parse() (*tls.Certificate, error) {
 	parsed, err := tls.X509KeyPair(p.Cert, p.Key)
-	if err == nil && parsed.Leaf == nil { // GODEBUG may say so
+	if err == nil && parsed.Leaf == nil { // a GODEBUG setting can leave Leaf unset
 		parsed.Leaf, err = x509.ParseCertificate(parsed.Certificate[0])
 	}
 	if err != nil {
@@ -55,7 +55,7 @@ func readPool(path string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// readPEM returns the blocks of one kind that a file has, at least one.
+// readPEM returns the file's blocks of one type. It fails if there are none.
 func readPEM(path, kind string) ([]byte, error) {
 	text, err := readText(path)
 	if err != nil {
@@ -82,7 +82,8 @@ func readPEM(path, kind string) ([]byte, error) {
 	return found, nil
 }
 
-// readText returns the lines of a file without what editors and pasting put around them.
+// readText returns a file's text without the stray white space and byte order marks that editors
+// and pasting add.
 func readText(path string) ([]byte, error) {
 	in, err := os.Open(path)
 	if err != nil {

@@ -13,39 +13,40 @@ import (
 	"time"
 )
 
-// Files are the paths of files in PEM.
+// Files names the PEM files of a TLS endpoint.
 type Files struct {
-	// Cert is one's own certificate, followed by those between it and the authority, and Key its key.
-	// A client may have neither.
+	// Cert is the endpoint's certificate, followed by any intermediates, and Key is its private
+	// key. A client may omit both.
 	Cert, Key string
-	// CA has the authorities that are trusted. Without it a client trusts those of the system, and a
-	// server asks for no certificate.
+	// CA holds the trusted CAs. Without it, a client trusts the system's CAs and a server does not
+	// ask for client certificates.
 	CA string
 }
 
-// Source has what Files say. Whenever it is asked, it looks whether they have changed; while they cannot
-// be used, as between the renewal of a certificate and of its key, it goes on with what it has. It is safe
-// for concurrent use, and starts no goroutine.
+// Source provides the contents of Files, and checks on every use whether the files have changed.
+// While they are unusable, for example between the renewal of a certificate and of its key, it
+// keeps the previous contents. It is safe for concurrent use and starts no goroutine.
 type Source struct {
 	files  Files
 	log    *slog.Logger
-	serves bool // the certificate must be fit for a server
+	serves bool // the certificate must be usable by a server
 
 	mu   sync.Mutex    // guards what follows
-	seen []os.FileInfo // the files before they were last read, with or without success
+	seen []os.FileInfo // the files' state before the last attempt to read them
 	held material
 }
 
-// material is one reading of the files.
+// material is the parsed contents of the files.
 type material struct {
 	own         *tls.Certificate
 	authorities *x509.CertPool
 }
 
-// Open reads the files. The logger, which may be nil, hears what comes of later changes.
+// Open reads the files. The results of later reloads go to log, which may be nil.
 func Open(files Files, log *slog.Logger) (*Source, error) { return open(files, log, false) }
 
-// OpenServer is Open for a server. It takes no certificate, now or later, whose usages rule that out.
+// OpenServer is like Open, but refuses, also on a reload, a certificate whose usages do not allow
+// serving.
 func OpenServer(files Files, log *slog.Logger) (*Source, error) { return open(files, log, true) }
 
 func open(files Files, log *slog.Logger, serves bool) (*Source, error) {
@@ -59,20 +60,23 @@ func open(files Files, log *slog.Logger, serves bool) (*Source, error) {
 	return s, nil
 }
 
-// Reload reads the files, changed or not. After an error all is as it was.
+// Reload reads the files whether or not they have changed. On an error the previous contents stay
+// in use.
 func (s *Source) Reload() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.reloadLocked()
 }
 
-// Certificate returns one's own, nil without Files.Cert. The caller must not change it.
+// Certificate returns the endpoint's certificate, or nil without Files.Cert. The caller must not
+// modify it.
 func (s *Source) Certificate() *tls.Certificate { return s.current().own }
 
-// Authorities returns those of Files.CA, nil without. The caller must not change them.
+// Authorities returns the CAs in Files.CA, or nil without that file. The caller must not modify the
+// pool.
 func (s *Source) Authorities() *x509.CertPool { return s.current().authorities }
 
-// Expires is when one's own certificate ends; zero without one.
+// Expires returns when the endpoint's certificate expires, or the zero time if there is none.
 func (s *Source) Expires() time.Time {
 	if own := s.Certificate(); own != nil {
 		return own.Leaf.NotAfter
@@ -80,8 +84,9 @@ func (s *Source) Expires() time.Time {
 	return time.Time{}
 }
 
-// Server returns a configuration that follows the files. With Files.CA it verifies the certificate of a
-// client that shows one. No session is resumed, so every connection meets the files as they are.
+// Server returns a server configuration that follows changes to the files. With Files.CA, it
+// verifies the certificate of any client that presents one. Session resumption is off, so every
+// connection is checked against the current files.
 func (s *Source) Server() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		now := s.current()
@@ -96,8 +101,9 @@ func (s *Source) Server() *tls.Config {
 	}}
 }
 
-// Client returns a configuration with the authorities of this moment, whose own certificate follows the
-// files. It shows that also to a server that names other authorities, so that both learn what is wrong.
+// Client returns a client configuration. Its CAs are fixed at the time of the call, but its
+// certificate follows changes to the files. The certificate is presented even to a server that asks
+// for other CAs, so that both sides get a meaningful error.
 func (s *Source) Client() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12, RootCAs: s.Authorities(),
@@ -137,7 +143,7 @@ func (s *Source) reloadLocked() error {
 	return nil
 }
 
-// mayServe judges as clients do: a certificate that names no usage has all.
+// mayServe applies the rule that clients use: a certificate without extended key usages allows all.
 func mayServe(c *x509.Certificate) bool {
 	return len(c.ExtKeyUsage)+len(c.UnknownExtKeyUsage) == 0 ||
 		slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageServerAuth) || slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny)
@@ -159,7 +165,8 @@ func (f Files) read() (m material, err error) {
 	return m, err
 }
 
-// stat describes those of the files that are there, and can be read twice: a pipe cannot.
+// stat returns information on those files that exist and are regular. Others, such as pipes, cannot
+// be read twice.
 func (f Files) stat() (all []os.FileInfo) {
 	for _, path := range []string{f.Cert, f.Key, f.CA} {
 		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {

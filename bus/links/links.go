@@ -1,5 +1,6 @@
-// Package links cuts, slows and breaks the TCP connections between the nodes of one machine. It
-// knows addresses and names, and nothing of what travels.
+// Package links injects faults into the TCP connections between nodes on one machine: it can block,
+// throttle and reset them. It works with addresses and node names, and does not interpret the
+// traffic.
 package links
 
 import (
@@ -10,14 +11,14 @@ import (
 	"sync"
 )
 
-// ErrClosed says that the links are closed.
+// ErrClosed means that the Links is closed.
 var ErrClosed = errors.New("links are closed")
 
 // Links puts a TCP proxy on every route between nodes, so that real connections can be cut at run
-// time. Each ordered pair of nodes has a proxy of its own; the nodes know each other by addresses
-// at which nothing listens ([Links.Addr]), which each node rewrites to its own proxies
-// ([Links.Rewrite]). So what one node hears of another by gossip leads nowhere, and no connection
-// goes round the proxies. All methods are safe for concurrent use.
+// time. Each ordered pair of nodes has its own proxy. Nodes advertise placeholder addresses at
+// which nothing listens ([Links.Addr]), and each node maps these to its own proxies
+// ([Links.Rewrite]). An address learnt by gossip therefore leads nowhere, and no connection
+// bypasses the proxies. All methods are safe for concurrent use.
 type Links struct {
 	mu      sync.Mutex // guards what follows
 	nodes   []linkedNode
@@ -27,7 +28,7 @@ type Links struct {
 	closed  bool
 }
 
-// linkedNode is a node behind Links. Its index gives its address.
+// linkedNode is a node behind the proxies. Its index determines its placeholder address.
 type linkedNode struct {
 	name   string
 	listen string // where its server listens; empty until it does
@@ -36,7 +37,7 @@ type linkedNode struct {
 // Pair is an ordered pair of node names.
 type Pair struct{ From, To string }
 
-// Reversed is the other direction.
+// Reversed returns the opposite direction.
 func (p Pair) Reversed() Pair { return Pair{From: p.To, To: p.From} }
 
 func (p Pair) unordered() Pair {
@@ -46,14 +47,14 @@ func (p Pair) unordered() Pair {
 	return p
 }
 
-// New returns links between no nodes yet.
+// New returns a Links without nodes.
 func New() *Links {
 	return &Links{proxies: make(map[Pair]*proxy), gates: make(map[Pair]*gate)}
 }
 
-// Addr returns the address by which the others know the node called name: what belongs in their
-// Join, and what the node's RouteAddr returns. It is fixed by the first call with that name. It is
-// a port of loopback below 1024 at which nothing should listen.
+// Addr returns the placeholder address of the named node: the one that other nodes put in Join, and
+// that its RouteAddr returns. The first call for a name assigns it. It is a loopback port below
+// 1024, where nothing should be listening.
 func (l *Links) Addr(name string) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -64,7 +65,7 @@ func linkAddr(index int) string {
 	return net.JoinHostPort("127.0.0.1", strconv.Itoa(index+1))
 }
 
-// indexLocked returns the place of the node called name, which it makes if there is none.
+// indexLocked returns the index of the named node, adding it if necessary.
 func (l *Links) indexLocked(name string) int {
 	i := slices.IndexFunc(l.nodes, func(n linkedNode) bool { return n.name == name })
 	if i < 0 {
@@ -74,17 +75,17 @@ func (l *Links) indexLocked(name string) int {
 	return i
 }
 
-// Attach says where the node called name listens now. A later incarnation of a node takes the place
-// of an earlier one of the same name.
+// Attach records where the named node is listening. A later incarnation replaces an earlier one of
+// the same name.
 func (l *Links) Attach(name, listen string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.nodes[l.indexLocked(name)].listen = listen
 }
 
-// Rewrite returns the address of the proxy from the node called from to the node at addr. Addresses
-// that are none of the links' stay as they are; so does one for which no proxy can listen, and then
-// nothing connects.
+// Rewrite returns the address of the proxy from the node named from to the node at addr. It returns
+// addr unchanged if that is not a placeholder, or if the proxy cannot listen, in which case nothing
+// connects.
 func (l *Links) Rewrite(from, addr string) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -126,7 +127,7 @@ func (l *Links) proxyLocked(key Pair) (*proxy, error) {
 	return p, nil
 }
 
-// namedLocked returns the name of the node that the others know by addr.
+// namedLocked returns the name of the node whose placeholder address is addr.
 func (l *Links) namedLocked(addr string) (string, bool) {
 	for i, node := range l.nodes {
 		if linkAddr(i) == addr {
@@ -151,10 +152,9 @@ func (l *Links) target(name string) string {
 	return l.nodes[l.indexLocked(name)].listen
 }
 
-// Cut splits the nodes: nothing passes between nodes of different groups any more, in either
-// direction, and nobody is told. Connections stay open, and what was sent waits, as it does in a
-// network that drops packets. Nodes of one group, and nodes in no group, keep their links; so do
-// pairs that an earlier Cut has cut stay cut.
+// Cut silently blocks traffic in both directions between nodes of different groups. Connections
+// stay open and sent data waits, as in a network that drops packets. Nodes in the same group or in
+// no group are unaffected, and earlier cuts remain.
 func (l *Links) Cut(groups ...[]string) {
 	for _, pair := range Between(groups) {
 		l.CutOneWay(pair.From, pair.To)
@@ -162,8 +162,8 @@ func (l *Links) Cut(groups ...[]string) {
 	}
 }
 
-// CutOneWay makes everything wait that one node sends to another; what comes back passes. New
-// connections between the two wait too, as their greetings go both ways.
+// CutOneWay blocks traffic from one node to another, but not the reverse. New connections between
+// the two stall too, because their handshake needs both directions.
 func (l *Links) CutOneWay(from, to string) {
 	l.mu.Lock()
 	g := l.gateLocked(Pair{From: from, To: to})
@@ -184,7 +184,7 @@ func Between(groups [][]string) []Pair {
 	return pairs
 }
 
-// Heal undoes every Cut and CutOneWay. Connections that both ends still hold go on where they were.
+// Heal undoes every Cut and CutOneWay. Connections that are still open at both ends resume.
 func (l *Links) Heal() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -193,8 +193,7 @@ func (l *Links) Heal() {
 	}
 }
 
-// Limit lets at most so many bytes a second pass from each node to each other one, as a slow line
-// does; 0 lifts the limit.
+// Limit throttles the traffic from each node to each other node. Zero removes the limit.
 func (l *Links) Limit(bytesPerSecond int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -204,8 +203,8 @@ func (l *Links) Limit(bytesPerSecond int) {
 	}
 }
 
-// Reset breaks every open connection between nodes of different groups, so that both ends know at
-// once. New ones can be made.
+// Reset resets every open connection between nodes of different groups, so that both ends notice
+// immediately. New connections are still possible.
 func (l *Links) Reset(groups ...[]string) {
 	pairs := Between(groups)
 	l.mu.Lock()

@@ -10,20 +10,20 @@ import (
 
 const (
 	proxyBuffer = 64 << 10
-	// holdTime is how long a connection that is made during a cut waits for the cut to heal. A
-	// dialler has given up by then.
+	// holdTime is how long a connection opened during a cut waits for the cut to heal. The dialler
+	// has given up by then.
 	holdTime = 5 * time.Second
-	// dialTime bounds how long a node may take to be reached.
+	// dialTime is the timeout for dialling the target node.
 	dialTime = time.Second
 )
 
-// gate lets bytes pass or makes them wait.
+// gate blocks or throttles the traffic in one direction.
 type gate struct {
 	mu     sync.Mutex
 	passed chan struct{} // closed while the gate is open
 	open   bool
-	rate   int       // bytes a second, 0 for as fast as they come
-	free   time.Time // when all that has entered will have passed
+	rate   int       // bytes per second; 0 is unlimited
+	free   time.Time // when all bytes admitted so far will have passed
 }
 
 func newGate() *gate {
@@ -49,7 +49,7 @@ func (g *gate) release() {
 	}
 }
 
-// passage returns a channel that is closed as soon as the gate is open.
+// opened returns a channel that is closed once the gate is open.
 func (g *gate) passage() <-chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -62,7 +62,8 @@ func (g *gate) limit(rate int) {
 	g.rate = rate
 }
 
-// enter returns how long these bytes take, behind those of the other connections.
+// enter returns how long the bytes must wait under the rate limit, which all connections through
+// the gate share.
 func (g *gate) enter(bytes int) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -77,12 +78,12 @@ func (g *gate) enter(bytes int) time.Duration {
 	return g.free.Sub(now)
 }
 
-// proxy carries the connections that one node makes to another.
+// proxy forwards the connections that one node opens to another.
 type proxy struct {
 	listener net.Listener
-	there    *gate         // what the first node sends
-	back     *gate         // what the other node sends
-	target   func() string // where the other node listens now
+	there    *gate         // from the dialling node
+	back     *gate         // from the target node
+	target   func() string // the target's current address
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
 
@@ -114,7 +115,8 @@ func (p *proxy) accept(ctx context.Context) {
 	}
 }
 
-// carry joins conn to the other node, once both gates let it, until either side closes.
+// forward connects conn to the target once both gates are open, and copies data until either side
+// closes.
 func (p *proxy) carry(ctx context.Context, conn net.Conn) {
 	if !p.add(conn) {
 		return
@@ -135,7 +137,7 @@ func (p *proxy) carry(ctx context.Context, conn net.Conn) {
 	back.Wait()
 }
 
-// hold waits until each gate is open, and reports whether none kept it too long.
+// awaitGates waits for each gate to open. It returns false after holdTime or when ctx is done.
 func hold(ctx context.Context, gates ...*gate) bool {
 	timer := time.NewTimer(holdTime)
 	defer timer.Stop()
@@ -151,7 +153,7 @@ func hold(ctx context.Context, gates ...*gate) bool {
 	return true
 }
 
-// copy moves bytes from src to dst while the gate lets them pass. When src ends it ends both.
+// copy copies from src to dst while the gate is open. It closes both when src ends.
 func (p *proxy) copy(ctx context.Context, g *gate, dst, src net.Conn) {
 	defer abort(dst)
 	defer abort(src)
@@ -177,7 +179,7 @@ func (p *proxy) copy(ctx context.Context, g *gate, dst, src net.Conn) {
 	}
 }
 
-// sleep returns after d, or false when ctx ends before.
+// sleep waits for d. It returns false if ctx is done first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	if d == 0 {
 		return true
@@ -192,10 +194,10 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// abort closes conn. Nobody could act on an error.
+// abort closes conn, ignoring the error.
 func abort(conn net.Conn) { _ = conn.Close() }
 
-// add notes conn as open, or closes it if the proxy is closed.
+// add tracks conn. If the proxy is closed, it closes conn and returns false.
 func (p *proxy) add(conn net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -220,16 +222,16 @@ func (p *proxy) reset() {
 	defer p.mu.Unlock()
 	for conn := range p.conns {
 		if tcp, ok := conn.(*net.TCPConn); ok {
-			_ = tcp.SetLinger(0) // so that the other end sees a reset, not an orderly end
+			_ = tcp.SetLinger(0) // the peer sees RST rather than FIN
 		}
 		abort(conn)
 	}
 }
 
-// close ends the proxy and waits for its goroutines.
+// close stops the proxy and waits for its goroutines.
 func (p *proxy) close() {
 	p.cancel()
-	_ = p.listener.Close() // accept ends with it
+	_ = p.listener.Close() // makes accept return
 	p.reset()
 	p.mu.Lock()
 	p.conns = nil

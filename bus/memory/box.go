@@ -19,8 +19,8 @@ type Node struct {
 	boxes  map[string]*Box
 }
 
-// Open opens a box with this name, which the node has not yet. Frames that wait in it take so many
-// bytes at most; lost is called, with the network's lock held, when one more had to go.
+// Open opens a mailbox, whose name must be new on this node. At most room bytes can wait in it.
+// lost is called, with the network's lock held, for each frame that is dropped for lack of room.
 func (n *Node) Open(name string, room int, lost func()) *Box {
 	n.net.mu.Lock()
 	defer n.net.mu.Unlock()
@@ -29,8 +29,8 @@ func (n *Node) Open(name string, room int, lost func()) *Box {
 	return b
 }
 
-// Close takes the node off the network, with what is on its way to it. Its boxes have nothing more
-// to say. Closing twice does nothing.
+// Close removes the node from the network and drops the frames in flight to it. Next then returns
+// false on all its mailboxes. Closing twice has no effect.
 func (n *Node) Close() {
 	n.net.mu.Lock()
 	defer n.net.mu.Unlock()
@@ -44,15 +44,15 @@ func (n *Node) Close() {
 	}
 }
 
-// Box is where the frames of one kind leave a node, and arrive from the boxes of this name at
-// others. One goroutine at a time takes them.
+// Box is a named mailbox. It sends frames to, and receives frames from, the mailboxes of the same
+// name on other nodes. Only one goroutine at a time may receive.
 type Box struct {
 	node *Node
 	name string
 	room int
 	lost func()
 
-	wake    chan struct{} // has an element when a parcel came that may be the first
+	wake    chan struct{} // signalled when a packet is added, as it may be the next one due
 	parcels parcels       // guarded by net.mu, as is bytes
 	bytes   int
 }
@@ -68,7 +68,8 @@ func (b *Box) SendAll(frame []byte) bool {
 			others = append(others, node)
 		}
 	}
-	slices.SortFunc(others, func(a, b *Node) int { return strings.Compare(a.id, b.id) }) // the same faults for the same seed
+	// A fixed order gives the same faults for the same seed.
+	slices.SortFunc(others, func(a, b *Node) int { return strings.Compare(a.id, b.id) })
 	return b.sendLocked(frame, others...)
 }
 
@@ -112,8 +113,8 @@ func (b *Box) Next() ([]byte, bool) {
 	}
 }
 
-// sleep returns after wait (for ever if it is negative) or when a parcel came; false when the node
-// is closed.
+// sleep returns after wait, which is indefinite if negative, or when a packet is added. It returns
+// false if the node is closed.
 func (b *Box) sleep(wait time.Duration) bool {
 	var due <-chan time.Time
 	if wait >= 0 {
@@ -130,8 +131,8 @@ func (b *Box) sleep(wait time.Duration) bool {
 	return true
 }
 
-// poll returns the oldest frame that is due, or how long to wait for one; negative means that none
-// is on its way.
+// poll returns the oldest frame that is due, or else how long to wait for one. The wait is negative
+// if no frame is in flight.
 func (b *Box) poll() (frame []byte, wait time.Duration) {
 	net := b.node.net
 	net.mu.Lock()
@@ -172,7 +173,7 @@ func (b *Box) popLocked() parcel {
 	return p
 }
 
-// parcel is a frame on its way.
+// packet is a frame in flight.
 type parcel struct {
 	due  time.Time
 	seq  uint64
@@ -180,7 +181,7 @@ type parcel struct {
 	raw  []byte
 }
 
-// parcels are a heap, the next to arrive first.
+// packetHeap orders packets by arrival time.
 type parcels []parcel
 
 func (p parcels) Len() int      { return len(p) }

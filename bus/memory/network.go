@@ -1,6 +1,7 @@
-// Package memory is a network inside the process, with faults. It moves frames between the boxes of
-// nodes, and knows nothing of what they say. It works inside a testing/synctest bubble: its time is
-// that of package time, and it has no goroutines.
+// Package memory is an in-process network with fault injection. It moves opaque frames between the
+// mailboxes of nodes, and can delay, drop, duplicate and reorder them, reproducibly from a seed. It
+// works inside a testing/synctest bubble, because it takes its time from package time and starts no
+// goroutines.
 package memory
 
 import (
@@ -13,19 +14,19 @@ import (
 	"github.com/kvnode/kvnode/bus/links"
 )
 
-// Config says how to make a [Network].
+// Config configures a [Network].
 type Config struct {
-	// Rand decides which frames the faults hit; the network alone may use it from then on. Default:
-	// a fixed seed.
+	// Rand decides which frames the faults affect. The network takes ownership of it. Default: a
+	// fixed seed.
 	Rand *rand.Rand
-	// Faults are in force from the start; see SetFaults. Default: none.
+	// Faults are the initial faults; see SetFaults. Default: none.
 	Faults Faults
 }
 
-// Faults are what a network does to frames.
+// Faults are the faults that a network injects.
 type Faults struct {
 	Delay     time.Duration // how long every frame takes
-	Jitter    time.Duration // up to this much longer, at random; the order of a sender holds
+	Jitter    time.Duration // random extra delay up to this; each sender's order is kept
 	Drop      float64       // probability from 0 to 1 that a frame is lost
 	Duplicate float64       // probability that a frame arrives twice
 	Reorder   float64       // probability that a frame is held back while later ones pass it
@@ -43,7 +44,7 @@ type Network struct {
 	seq    uint64
 }
 
-// flow is what one node sends to one box of another: the unit in which order holds.
+// flow is the traffic from one node to one mailbox of another. Order is kept within a flow.
 type flow struct {
 	from, to, box string
 }
@@ -62,8 +63,8 @@ func New(cfg Config) *Network {
 	}
 }
 
-// Join adds a node. Cuts are by its name, so that they outlast an incarnation; frames go to its ID.
-// It takes the place of a node that has the same.
+// Join adds a node, replacing any with the same ID. Frames are addressed by ID. Cuts refer to the
+// name, so they also apply to later incarnations.
 func (m *Network) Join(name, id string) *Node {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -78,16 +79,15 @@ func (m *Network) forgetLocked(id string) {
 	maps.DeleteFunc(m.flows, func(f flow, _ time.Time) bool { return f.from == id || f.to == id })
 }
 
-// SetFaults replaces the faults. Frames on their way are not touched.
+// SetFaults replaces the faults. Frames in flight are not affected.
 func (m *Network) SetFaults(faults Faults) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.faults = faults
 }
 
-// Cut splits the network: frames between nodes of different groups are lost, also those on their
-// way. Nodes of one group, and nodes in no group, keep their links; pairs that were cut before stay
-// cut.
+// Cut splits the network: frames between nodes of different groups are lost, including those in
+// flight. Nodes in the same group or in no group are unaffected, and earlier cuts remain.
 func (m *Network) Cut(groups ...[]string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -111,8 +111,8 @@ func (m *Network) Heal() {
 	clear(m.cut)
 }
 
-// sendLocked puts a copy of a frame on the way from one node to a box of another, as the faults
-// will have it.
+// sendLocked sends a copy of frame to the named mailbox of another node, subject to cuts and
+// faults.
 func (m *Network) sendLocked(from, to *Node, name string, frame []byte) {
 	box := to.boxes[name]
 	if box == nil {

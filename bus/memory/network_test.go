@@ -18,7 +18,7 @@ func open(t *testing.T, n *memory.Network, id string, lost func()) *memory.Box {
 	return node.Open("x", 10, lost)
 }
 
-// arrives expects that a frame is the next.
+// arrives asserts that want is the next frame.
 func arrives(t *testing.T, b *memory.Box, want string) {
 	t.Helper()
 	got, ok := b.Next()
