@@ -95,10 +95,10 @@ func (a *assembler) add(from string, f frame) ([]byte, bool) {
 // start makes room for a payload of total bytes and allocates it.
 func (a *assembler) start(key partialKey, total int) *partial {
 	for a.count(key.from) >= a.perSender {
-		a.giveUp(func(k partialKey) bool { return k.from == key.from })
+		a.evict(func(k partialKey) bool { return k.from == key.from })
 	}
 	for len(a.partials) > 0 && a.bytes+total > a.budget {
-		a.giveUp(func(partialKey) bool { return true })
+		a.evict(func(partialKey) bool { return true })
 	}
 	fragments := (total + fragmentSize - 1) / fragmentSize
 	p := &partial{buf: make([]byte, total), have: make([]bool, fragments), missing: fragments}
@@ -118,7 +118,7 @@ func (a *assembler) count(from string) int {
 }
 
 // evict drops the least recently used partial among those that match.
-func (a *assembler) giveUp(match func(partialKey) bool) {
+func (a *assembler) evict(match func(partialKey) bool) {
 	var oldest partialKey
 	var found *partial
 	for key, p := range a.partials {

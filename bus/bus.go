@@ -47,11 +47,11 @@ func (l LaneStats) Plus(m LaneStats) LaneStats {
 }
 
 // counters is the concurrently updated form of [LaneStats].
-type tally struct {
+type counters struct {
 	sent, sentBytes, received, receivedBytes, dropped atomic.Uint64
 }
 
-func (t *tally) stats() LaneStats {
+func (t *counters) stats() LaneStats {
 	return LaneStats{
 		Sent: t.sent.Load(), SentBytes: t.sentBytes.Load(), Received: t.received.Load(), ReceivedBytes: t.receivedBytes.Load(), Dropped: t.dropped.Load(),
 	}

@@ -12,7 +12,7 @@ import (
 
 // externalQueueLen is the capacity, in messages, of the channel between the connection to an
 // external NATS and pump, which drains it as fast as it can.
-const arrivals = 64 << 10
+const externalQueueLen = 64 << 10
 
 // client is the NATS connection of one lane, to the embedded or an external server.
 type client struct {
@@ -21,7 +21,7 @@ type client struct {
 	connect func(retry bool) (*nats.Conn, error)
 	conn    atomic.Pointer[nats.Conn]
 	subs    []*nats.Subscription
-	verdict verdict
+	status  connStatus
 	arrived chan *nats.Msg
 }
 
@@ -29,11 +29,11 @@ type client struct {
 func (n *NATS) openClient(l *lane) error {
 	c := &client{lane: l}
 	l.client = c
-	url, options, room := n.cfg.URL, append(n.externalOptions(&c.verdict), n.cfg.External.options()...), arrivals
+	url, options, queueLen := n.cfg.URL, append(n.externalOptions(&c.status), n.cfg.External.options()...), externalQueueLen
 	if n.server != nil {
-		options, room = n.embeddedOptions(c), pipeArrivals
+		options, queueLen = n.embeddedOptions(c), pipeQueueLen
 	}
-	c.arrived = make(chan *nats.Msg, room)
+	c.arrived = make(chan *nats.Msg, queueLen)
 	options = append(
 		options,
 		nats.Name("kvnode "+n.cfg.Name+" lane "+l.title),
@@ -46,11 +46,11 @@ func (n *NATS) openClient(l *lane) error {
 		nats.DisconnectErrHandler(func(*nats.Conn, error) { l.lost() }),
 		nats.ReconnectHandler(func(*nats.Conn) { l.lost() }),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
-			c.verdict.hear(err)
+			c.status.record(err)
 			if errors.Is(err, nats.ErrSlowConsumer) {
 				l.lost()
 			}
-			n.watch.connectionError(err)
+			n.reporter.connectionError(err)
 		}),
 	)
 	c.connect = func(retry bool) (*nats.Conn, error) {
@@ -72,13 +72,13 @@ func (n *NATS) openClient(l *lane) error {
 
 // externalOptions returns the options for an external server. They tolerate many unanswered pings,
 // because pings queue behind the connection's data. monitorLanes detects dead connections instead.
-func (n *NATS) externalOptions(v *verdict) []nats.Option {
+func (n *NATS) externalOptions(v *connStatus) []nats.Option {
 	return []nats.Option{
 		nats.Timeout(2 * time.Second),
-		nats.PingInterval(n.cfg.StaleAfter / pingsInSilence),
-		nats.MaxPingsOutstanding(patientPings),
+		nats.PingInterval(n.cfg.StaleAfter / pingsPerStale),
+		nats.MaxPingsOutstanding(lenientPings),
 		nats.FlusherTimeout(n.cfg.StaleAfter),
-		nats.ReconnectErrHandler(func(_ *nats.Conn, err error) { v.hear(err) }),
+		nats.ReconnectErrHandler(func(_ *nats.Conn, err error) { v.record(err) }),
 		nats.ReconnectWait(250 * time.Millisecond),
 		nats.ReconnectJitter(100*time.Millisecond, 100*time.Millisecond),
 	}
@@ -102,7 +102,7 @@ func (c *client) open(conn *nats.Conn) error {
 		return err
 	}
 	if err := conn.LastError(); errors.Is(err, nats.ErrPermissionViolation) {
-		c.verdict.hear(err) // the error handler records it too, but possibly after the caller has checked
+		c.status.record(err) // the error handler records it too, but possibly after the caller has checked
 	}
 	return nil
 }
@@ -139,9 +139,9 @@ func (c *client) subscribe(conn *nats.Conn) error {
 
 // subscribeHeartbeats makes the other servers forward their heartbeats. The messages are discarded:
 // they only serve to advance the routes' message counters, which monitorRoutes reads.
-func (c *client) hearPulses() error {
-	if _, err := c.conn.Load().ChanSubscribe(c.lane.pulses, c.arrived); err != nil {
-		return fmt.Errorf("subscribe %s: %w", c.lane.pulses, err)
+func (c *client) subscribeHeartbeats() error {
+	if _, err := c.conn.Load().ChanSubscribe(c.lane.heartbeats, c.arrived); err != nil {
+		return fmt.Errorf("subscribe %s: %w", c.lane.heartbeats, err)
 	}
 	return nil
 }
@@ -151,8 +151,8 @@ func (c *client) collect() (found bool) {
 	for {
 		select {
 		case msg := <-c.arrived:
-			if msg.Subject != c.lane.pulses {
-				c.lane.keep(msg.Data)
+			if msg.Subject != c.lane.heartbeats {
+				c.lane.enqueue(msg.Data)
 				found = true
 			}
 		default:
@@ -167,8 +167,8 @@ func (c *client) pump() {
 	for {
 		select {
 		case msg := <-c.arrived:
-			c.lane.keep(msg.Data)
-			c.lane.inbox.ring()
+			c.lane.enqueue(msg.Data)
+			c.lane.inbox.notify()
 		case <-c.lane.done:
 			return
 		}
@@ -182,4 +182,4 @@ func (c *client) publish(subject string, frame []byte) error {
 // drain waits up to closeTimeout for the server to receive everything that was published.
 func (c *client) drain() error { return c.conn.Load().FlushTimeout(closeTimeout) }
 
-func (c *client) hangUp() { c.conn.Load().Close() }
+func (c *client) disconnect() { c.conn.Load().Close() }

@@ -27,7 +27,7 @@ func (n network) nodes(ids ...string) []*node {
 	for i, id := range ids {
 		nodes[i] = record(n.t, id, n.add(id))
 	}
-	meet(n.t, nodes...)
+	awaitConnected(n.t, nodes...)
 	return nodes
 }
 
@@ -203,7 +203,7 @@ func TestControlLaneDoesNotWaitForBulkReceiver(t *testing.T) {
 		select {
 		case got := <-control:
 			require.Equal(t, "control", got)
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			require.FailNow(t, "the control lane waits for the bulk lane")
 		}
 	})
@@ -213,7 +213,7 @@ func TestControlLaneDoesNotWaitForBulkReceiver(t *testing.T) {
 // receiver's subscription.
 func untilReceived(t *testing.T, received <-chan struct{}, send func()) {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(waitTimeout)
 	for {
 		send()
 		select {
@@ -230,13 +230,13 @@ func TestLateJoinerHearsAndIsHeard(t *testing.T) {
 	eachKind(t, func(t *testing.T, net network) {
 		nodes := net.nodes("a", "b")
 		late := record(t, "c", net.add("c"))
-		meet(t, nodes[0], nodes[1], late)
+		awaitConnected(t, nodes[0], nodes[1], late)
 		require.NoError(t, nodes[1].Send("c", bus.LaneControl, []byte("welcome")))
 		late.awaitMessage(t, message{from: "b", payload: "welcome"})
 	})
 }
 
-func TestOthersGoOnAfterOneCloses(t *testing.T) {
+func TestOthersContinueAfterOneCloses(t *testing.T) {
 	eachKind(t, func(t *testing.T, net network) {
 		nodes := net.nodes("a", "b", "c")
 		require.NoError(t, nodes[0].Broadcast(bus.LaneControl, []byte("bye")))

@@ -44,21 +44,21 @@ func (d *delivery) deliver() {
 		switch from, payload, whole := d.assembler.take(raw); {
 		case from == l.self || from == "":
 		case whole:
-			d.hand(lastFrom, last, true)
+			d.callReceiver(lastFrom, last, true)
 			lastFrom, last = from, payload
 		default:
 			l.part(from, l.number)
 		}
 	}
 	clear(d.batch)
-	if given := d.assembler.dropped - before; given > 0 {
-		l.dropped.Add(given)
+	if dropped := d.assembler.dropped - before; dropped > 0 {
+		l.dropped.Add(dropped)
 		l.lost()
 	}
-	d.hand(lastFrom, last, false)
+	d.callReceiver(lastFrom, last, false)
 }
 
-func (d *delivery) hand(from string, payload []byte, more bool) {
+func (d *delivery) callReceiver(from string, payload []byte, more bool) {
 	if from == "" || d.lane.closed() {
 		return
 	}

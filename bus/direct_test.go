@@ -50,7 +50,7 @@ func echoing(t *testing.T, first func(payload string)) (a *node, b *bus.NATS) {
 	})
 	require.Eventually(t, func() bool {
 		return a.Send("b", bus.LaneControl, []byte(hello)) == nil && a.Stats().Total().Received > 0
-	}, patience, 5*time.Millisecond)
+	}, waitTimeout, 5*time.Millisecond)
 	return a, b
 }
 
@@ -69,7 +69,7 @@ func TestDirectReceiverMayBlockAndAnswerAndIsToldTheLastOfABatch(t *testing.T) {
 	for i := range count {
 		require.NoError(t, a.Send("b", bus.LaneControl, []byte(strconv.Itoa(i))))
 	}
-	require.Eventually(t, func() bool { return b.Held() > count }, patience, time.Millisecond, "what waits in the server counts")
+	require.Eventually(t, func() bool { return b.Held() > count }, waitTimeout, time.Millisecond, "what waits in the server counts")
 	close(goOn)
 	for i, m := range a.awaitCount(t, count) {
 		require.Equal(t, strconv.Itoa(i), m.payload)
@@ -89,7 +89,7 @@ func TestDirectReceiverRunsOnTheReadLoopAndAnswersAfterAReconnect(t *testing.T) 
 	}
 	require.Eventually(t, func() bool {
 		return a.Send("b", bus.LaneControl, []byte("again")) == nil && len(a.messages()) > 0 && isOnReadLoop.Load()
-	}, patience, time.Millisecond)
+	}, waitTimeout, time.Millisecond)
 }
 
 func TestCloseWaitsForADirectReceiver(t *testing.T) {
@@ -105,6 +105,6 @@ func TestCloseWaitsForADirectReceiver(t *testing.T) {
 	require.NoError(t, a.Send("b", bus.LaneControl, []byte("wait")))
 	awaitSignal(t, entered, "the receiver")
 	go func() { closed <- b.Close() }()
-	require.Eventually(t, func() bool { return len(b.Pipes()) == 0 }, patience, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return len(b.Pipes()) == 0 }, waitTimeout, 10*time.Millisecond)
 	require.Never(t, func() bool { return len(closed) > 0 }, 100*time.Millisecond, 10*time.Millisecond)
 }

@@ -45,7 +45,7 @@ func AccountRoute() ([NumLanes]string, int) { return laneAccounts(), routePoolSi
 // EndConnections closes the NATS connections permanently, as some server errors do.
 func (n *NATS) EndConnections() {
 	for _, l := range n.openLanes() {
-		l.client.hangUp()
+		l.client.disconnect()
 	}
 }
 
@@ -67,7 +67,7 @@ func (n *NATS) EndGrace() {
 }
 
 // NumRoutes returns the number of connections to other nodes.
-func (n *NATS) NumRoutes() int { return len(n.standing()) }
+func (n *NATS) NumRoutes() int { return len(n.openRoutes()) }
 
 // ClientURL returns where the embedded server listens for clients.
 func (n *NATS) ClientURL() string { return n.server.ClientURL() }
@@ -77,7 +77,7 @@ func ParseGreeting(line []byte) (name, cluster string, err error) { return parse
 
 // Trust returns the certificate that a node with this setting presents, and its verifier for peers.
 func (t RouteTLS) Trust() (*tls.Certificate, func([]*x509.Certificate) error, error) {
-	g, err := newGuard(t)
+	g, err := newTLSPolicy(t)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -12,10 +12,10 @@ import (
 
 const (
 	// monitorInterval is how often the connections to an external NATS are checked.
-	tendInterval = time.Second
+	monitorInterval = time.Second
 	// refusalExpiry is how long a permission violation counts against a connection. Whatever was
 	// refused is retried meanwhile, so the record expires only once the server stops refusing.
-	pardon = 3 * tendInterval
+	refusalExpiry = 3 * monitorInterval
 )
 
 // Health reports whether the node can use an external NATS. It returns nil, [ErrUnreachable], or
@@ -35,12 +35,12 @@ func (n *NATS) Health() error {
 
 // monitorLanes keeps the lanes connected to an external NATS and reports failures, until ctx is
 // done.
-func (n *NATS) tendLanes(ctx context.Context) {
-	ticker := time.NewTicker(tendInterval)
+func (n *NATS) monitorLanes(ctx context.Context) {
+	ticker := time.NewTicker(monitorInterval)
 	defer ticker.Stop()
 	var heard uint64
 	var silence time.Duration
-	well := true
+	healthy := true
 	for {
 		select {
 		case <-ticker.C:
@@ -51,68 +51,68 @@ func (n *NATS) tendLanes(ctx context.Context) {
 		for _, c := range n.clients() {
 			now += c.conn.Load().Stats().InMsgs // includes fragments
 		}
-		if silence += tendInterval; now != heard {
+		if silence += monitorInterval; now != heard {
 			heard, silence = now, 0
 		}
 		var wg sync.WaitGroup
 		for _, c := range n.clients() {
 			// Concurrently: detecting a dead connection is slow.
-			wg.Go(func() { c.tend(ctx, silence, n.cfg.StaleAfter) })
+			wg.Go(func() { c.repair(ctx, silence, n.cfg.StaleAfter) })
 		}
 		wg.Wait()
 		err := n.Health()
 		switch {
 		case err != nil:
-			n.watch.tell(err)
-		case !well:
+			n.reporter.post(err)
+		case !healthy:
 			n.cfg.Logger.Info("the external NATS carries what is sent again", "node", n.cfg.Name)
 		}
-		well = err == nil
+		healthy = err == nil
 	}
 }
 
 // connStatus records the latest errors of a lane's connection to an external server.
-type verdict struct {
+type connStatus struct {
 	mu      sync.Mutex // guards what follows
 	refused error      // the latest permission violation, or nil
 	at      time.Time  // when it occurred
-	away    error      // the latest other error, which explains a lost connection
+	connErr error      // the latest other error, which explains a lost connection
 }
 
 // record notes an error of the connection.
-func (v *verdict) hear(err error) {
+func (v *connStatus) record(err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if errors.Is(err, nats.ErrPermissionViolation) {
 		v.refused, v.at = err, time.Now()
 	} else {
-		v.away = err
+		v.connErr = err
 	}
 }
 
-func (v *verdict) get() (refused, away error) {
+func (v *connStatus) get() (refused, connErr error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.refused != nil && time.Since(v.at) > pardon {
+	if v.refused != nil && time.Since(v.at) > refusalExpiry {
 		v.refused = nil
 	}
-	return v.refused, v.away
+	return v.refused, v.connErr
 }
 
 func (c *client) health() error {
 	conn := c.conn.Load()
-	refused, away := c.verdict.get()
+	refused, connErr := c.status.get()
 	switch {
 	case refused != nil:
 		return fmt.Errorf("%w: %w; allow its user to publish and to subscribe to %s>", ErrRefused, refused, c.lane.prefix)
 	case conn.IsConnected():
 		return checkMaxPayload(conn)
-	case isRefusal(away):
-		return fmt.Errorf("%w: %w; check the user and the password in its URL, or the credentials file", ErrRefused, away)
-	case away == nil:
+	case isRefusal(connErr):
+		return fmt.Errorf("%w: %w; check the user and the password in its URL, or the credentials file", ErrRefused, connErr)
+	case connErr == nil:
 		return ErrUnreachable
 	default:
-		return fmt.Errorf("%w: %w", ErrUnreachable, away)
+		return fmt.Errorf("%w: %w", ErrUnreachable, connErr)
 	}
 }
 
@@ -129,9 +129,9 @@ func isRefusal(err error) bool {
 // repair reopens a connection that was closed permanently, which some server errors cause, and
 // retries refused subscriptions. If nothing has arrived for staleAfter, it pings the server and
 // reconnects unless that is answered: the connection may have died silently.
-func (c *client) tend(ctx context.Context, silence, patience time.Duration) {
+func (c *client) repair(ctx context.Context, silence, staleAfter time.Duration) {
 	conn := c.conn.Load()
-	refused, _ := c.verdict.get()
+	refused, _ := c.status.get()
 	var err error
 	switch {
 	case conn.IsClosed():
@@ -139,8 +139,8 @@ func (c *client) tend(ctx context.Context, silence, patience time.Duration) {
 	case !conn.IsConnected():
 	case refused != nil:
 		err = c.subscribe(conn)
-	case silence >= patience:
-		ctx, cancel := context.WithTimeout(ctx, patience)
+	case silence >= staleAfter:
+		ctx, cancel := context.WithTimeout(ctx, staleAfter)
 		defer cancel()
 		if conn.FlushWithContext(ctx) != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			err = conn.ForceReconnect()

@@ -14,12 +14,12 @@ import (
 )
 
 // switchableAuth admits the clients of a NATS server, or refuses and counts them.
-type doorman struct {
+type switchableAuth struct {
 	closed  atomic.Bool
 	refused atomic.Int64
 }
 
-func (d *doorman) Check(server.ClientAuthentication) bool {
+func (d *switchableAuth) Check(server.ClientAuthentication) bool {
 	if d.closed.Load() {
 		d.refused.Add(1)
 		return false
@@ -37,36 +37,36 @@ func health(n *node) error { return n.peer.(*bus.NATS).Health() }
 
 func TestExternalNATSThatRefusedAgainAndAgainIsUsedAgain(t *testing.T) {
 	t.Parallel()
-	door := &doorman{}
+	door := &switchableAuth{}
 	options := &server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true, CustomClientAuthentication: door}
 	first := startServer(t, options)
 	options.Port = first.Addr().(*net.TCPAddr).Port
 	a, b := external(t, "a", first.ClientURL()), external(t, "b", first.ClientURL())
-	meet(t, a, b)
+	awaitConnected(t, a, b)
 	require.NoError(t, health(a))
 
 	door.closed.Store(true)
 	first.Shutdown()
 	first.WaitForShutdown()
 	startServer(t, options)
-	require.Eventually(t, func() bool { return door.refused.Load() > 10 }, patience, 10*time.Millisecond, "two nodes have four connections")
+	require.Eventually(t, func() bool { return door.refused.Load() > 10 }, waitTimeout, 10*time.Millisecond, "two nodes have four connections")
 	require.ErrorIs(t, health(a), bus.ErrRefused)
 	require.ErrorContains(t, health(a), "check the user and the password")
 	require.ErrorIs(t, a.Broadcast(bus.LaneControl, nil), bus.ErrUnreachable)
 
 	door.closed.Store(false)
-	requireWell(t, a, b)
-	meet(t, a, b)
+	requireHealthy(t, a, b)
+	awaitConnected(t, a, b)
 }
 
-func requireWell(t *testing.T, nodes ...*node) {
+func requireHealthy(t *testing.T, nodes ...*node) {
 	t.Helper()
 	for _, n := range nodes {
-		require.Eventually(t, func() bool { return health(n) == nil }, patience, 10*time.Millisecond)
+		require.Eventually(t, func() bool { return health(n) == nil }, waitTimeout, 10*time.Millisecond)
 	}
 }
 
-func TestNodeThatMayNotListenOrSpeakIsToldUntilItMay(t *testing.T) {
+func TestDeniedPermissionIsReportedUntilGranted(t *testing.T) {
 	t.Parallel()
 	nothing := &server.SubjectPermission{Deny: []string{"kvnode.>"}}
 	for name, permissions := range map[string]*server.Permissions{"listen": {Subscribe: nothing}, "speak": {Publish: nothing}} {
@@ -78,7 +78,7 @@ func TestNodeThatMayNotListenOrSpeakIsToldUntilItMay(t *testing.T) {
 			a := record(t, "a", newNATS(t, bus.Config{ID: "a", URL: url, OnError: func(err error) { told <- err }}))
 			if name == "speak" { // the server refuses only when the node publishes
 				require.NoError(t, a.Broadcast(bus.LaneControl, []byte(hello)))
-				require.Eventually(t, func() bool { return health(a) != nil }, patience, time.Millisecond)
+				require.Eventually(t, func() bool { return health(a) != nil }, waitTimeout, time.Millisecond)
 			}
 			require.ErrorIs(t, health(a), bus.ErrRefused)
 			require.ErrorContains(t, <-told, "allow its user to publish and to subscribe to kvnode.kvnode.0.>")
@@ -88,20 +88,20 @@ func TestNodeThatMayNotListenOrSpeakIsToldUntilItMay(t *testing.T) {
 			granted.Users = []*server.User{{Username: "u", Password: "p"}}
 			require.NoError(t, s.ReloadOptions(granted))
 			b := external(t, "b", url)
-			requireWell(t, a, b)
-			meet(t, a, b)
+			requireHealthy(t, a, b)
+			awaitConnected(t, a, b)
 		})
 	}
 }
 
-func TestConnectionThatWasClosedForGoodIsMadeAnew(t *testing.T) {
+func TestPermanentlyClosedConnectionIsReopened(t *testing.T) {
 	url := newServer(t, -1).ClientURL()
 	a, b := external(t, "a", url), external(t, "b", url)
-	meet(t, a, b)
+	awaitConnected(t, a, b)
 	a.peer.(*bus.NATS).EndConnections()
 	require.ErrorIs(t, a.Broadcast(bus.LaneControl, nil), bus.ErrUnreachable, "it is not the bus that was closed")
-	requireWell(t, a)
-	meet(t, a, b)
+	requireHealthy(t, a)
+	awaitConnected(t, a, b)
 }
 
 func TestDeadConnectionToAnExternalNATSIsReplaced(t *testing.T) {
@@ -126,6 +126,6 @@ func TestPersistentNodeOpensWithoutItsExternalNATS(t *testing.T) {
 	port, err := strconv.Atoi(text)
 	require.NoError(t, err)
 	s := newServer(t, port)
-	requireWell(t, a)
-	meet(t, a, external(t, "b", s.ClientURL()))
+	requireHealthy(t, a)
+	awaitConnected(t, a, external(t, "b", s.ClientURL()))
 }

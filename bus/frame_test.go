@@ -30,8 +30,8 @@ func TestFramesOnTheWire(t *testing.T) {
 		}
 		var b strings.Builder
 		for _, frame := range bus.Frames(from, number, payload) {
-			shown := frame[:min(len(frame), 32)]
-			fmt.Fprintf(&b, "%s (%d bytes)\n", hex.EncodeToString(shown), len(frame))
+			presented := frame[:min(len(frame), 32)]
+			fmt.Fprintf(&b, "%s (%d bytes)\n", hex.EncodeToString(presented), len(frame))
 		}
 		return b.String()
 	})

@@ -16,7 +16,7 @@ import (
 )
 
 // waitTimeout is how long a test waits for something that must happen.
-const patience = 15 * time.Second
+const waitTimeout = 15 * time.Second
 
 // hello is the payload with which awaitConnected tests connectivity. It is not recorded.
 const hello = "hello"
@@ -102,7 +102,7 @@ func (n *node) receive(from string, lane int, payload []byte) {
 // await waits until check, called with what was received so far, is true.
 func (n *node) await(t *testing.T, what string, check func(got []message) bool) []message {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(waitTimeout)
 	for {
 		n.mu.Lock()
 		got, changed := slices.Clone(n.got), n.changed
@@ -147,19 +147,19 @@ func (n *node) hears(others ...*node) bool {
 }
 
 // awaitConnected waits until all nodes receive new payloads from each other in both lanes.
-func meet(t *testing.T, nodes ...*node) {
+func awaitConnected(t *testing.T, nodes ...*node) {
 	t.Helper()
 	for lane := range bus.NumLanes {
 		for _, n := range nodes {
 			n.forgetHellos()
 		}
-		meetInLane(t, lane, nodes)
+		awaitConnectedInLane(t, lane, nodes)
 	}
 }
 
-func meetInLane(t *testing.T, lane int, nodes []*node) {
+func awaitConnectedInLane(t *testing.T, lane int, nodes []*node) {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(waitTimeout)
 	again := time.NewTicker(10 * time.Millisecond)
 	defer again.Stop()
 	for slices.ContainsFunc(nodes, func(n *node) bool { return !n.hears(nodes...) }) {
@@ -212,7 +212,7 @@ func startServer(t *testing.T, options *server.Options) *server.Server {
 	s, err := server.NewServer(options.Clone())
 	require.NoError(t, err)
 	s.Start()
-	require.True(t, s.ReadyForConnections(patience))
+	require.True(t, s.ReadyForConnections(waitTimeout))
 	t.Cleanup(func() {
 		s.Shutdown()
 		s.WaitForShutdown()

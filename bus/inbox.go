@@ -30,10 +30,10 @@ func (b *inbox) put(raw []byte) bool {
 }
 
 // notify wakes the goroutine that empties the inbox.
-func (b *inbox) ring() { signal(b.wake) }
+func (b *inbox) notify() { signal(b.wake) }
 
 // size returns the number of bytes waiting.
-func (b *inbox) held() int {
+func (b *inbox) size() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.bytes

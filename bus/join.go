@@ -14,7 +14,7 @@ import (
 const (
 	probeInterval = 500 * time.Millisecond
 	// joinPollInterval is how often Joined checks for a first route.
-	joinLook = 10 * time.Millisecond
+	joinPollInterval = 10 * time.Millisecond
 )
 
 // Joined waits until the routes to one other node are up. It returns nil immediately if there is no
@@ -31,30 +31,30 @@ func (n *NATS) Joined(ctx context.Context) error {
 	}
 	// Ctx's deadline would look like an address that timed out.
 	probing, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	answers := newAnswers(len(addrs))
+	results := newProbeResults(len(addrs))
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
-		wg.Go(func() { n.probeOften(probing, addr, func(err error) { answers.set(i, err) }) })
+		wg.Go(func() { n.probeRepeatedly(probing, addr, func(err error) { results.set(i, err) }) })
 	}
 	defer wg.Wait()
 	defer cancel()
-	look := time.NewTicker(joinLook)
-	defer look.Stop()
+	poll := time.NewTicker(joinPollInterval)
+	defer poll.Stop()
 	for {
-		if len(n.routed()) > 0 {
+		if len(n.connectedPeers()) > 0 {
 			return nil
 		}
 		select {
-		case <-look.C:
-		case <-answers.news:
+		case <-poll.C:
+		case <-results.changed:
 			switch {
-			case answers.allAre(errSelf):
+			case results.allAre(errSelf):
 				return nil
-			case answers.allAre(ErrClusterName), answers.allAre(errHTTP), answers.allAre(ErrTLS):
-				return n.joinError(addrs, answers)
+			case results.allAre(ErrClusterName), results.allAre(errHTTP), results.allAre(ErrTLS):
+				return n.joinError(addrs, results)
 			}
 		case <-ctx.Done():
-			return n.joinError(addrs, answers)
+			return n.joinError(addrs, results)
 		}
 	}
 }
@@ -80,23 +80,23 @@ func (n *NATS) joinAddrs() []string {
 	return slices.DeleteFunc(slices.Clone(n.cfg.Join), func(addr string) bool { return slices.Contains(own, addr) })
 }
 
-func (n *NATS) joinError(addrs []string, answers *answers) error {
+func (n *NATS) joinError(addrs []string, results *probeResults) error {
 	named := &joinError{kind: ErrNotJoined}
 	for i, addr := range addrs {
-		err := answers.get(i)
+		err := results.get(i)
 		if err == nil {
 			err = errors.New("answers, but no route came up")
-			if refused := n.watch.refusal(); refused != nil {
+			if refused := n.reporter.refusal(); refused != nil {
 				err = refused
 			}
 		}
 		named.causes = append(named.causes, fmt.Errorf("%s: %w", addr, err))
 	}
-	switch own := n.guard.Load().check(); {
-	case answers.allAre(errHTTP):
+	switch own := n.policy.Load().check(); {
+	case results.allAre(errHTTP):
 		named.kind = ErrHTTP
-	case answers.allAre(ErrTLS):
-		named.kind = errNoneFits
+	case results.allAre(ErrTLS):
+		named.kind = errAllTLSMismatch
 	case own != nil:
 		named.kind = own
 	}
@@ -120,52 +120,52 @@ func (e *joinError) Error() string {
 func (e *joinError) Unwrap() []error { return append([]error{ErrNotJoined, e.kind}, e.causes...) }
 
 // probeResults holds the latest result of probing each address.
-type answers struct {
-	news chan struct{}
+type probeResults struct {
+	changed chan struct{}
 
 	mu   sync.Mutex // guards errs
 	errs []error
 }
 
-func newAnswers(count int) *answers {
-	a := &answers{news: make(chan struct{}, 1), errs: make([]error, count)}
+func newProbeResults(count int) *probeResults {
+	a := &probeResults{changed: make(chan struct{}, 1), errs: make([]error, count)}
 	for i := range a.errs {
-		a.errs[i] = errNotAsked
+		a.errs[i] = errNotProbed
 	}
 	return a
 }
 
 var (
-	errNotAsked = fmt.Errorf("%w: no answer yet", ErrUnreachable)
-	errNoneFits = errors.New("no route can be opened")
-	errSelf     = errors.New("it is this node itself")
-	errHTTP     = fmt.Errorf("%w: it speaks HTTP", ErrNotNode)
+	errNotProbed      = fmt.Errorf("%w: no answer yet", ErrUnreachable)
+	errAllTLSMismatch = errors.New("no route can be opened")
+	errSelf           = errors.New("it is this node itself")
+	errHTTP           = fmt.Errorf("%w: it speaks HTTP", ErrNotNode)
 )
 
-func (a *answers) set(i int, err error) {
+func (a *probeResults) set(i int, err error) {
 	a.mu.Lock()
 	a.errs[i] = err
 	a.mu.Unlock()
 	select {
-	case a.news <- struct{}{}:
+	case a.changed <- struct{}{}:
 	default:
 	}
 }
 
-func (a *answers) get(i int) error {
+func (a *probeResults) get(i int) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.errs[i]
 }
 
-func (a *answers) allAre(target error) bool {
+func (a *probeResults) allAre(target error) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return !slices.ContainsFunc(a.errs, func(err error) bool { return !errors.Is(err, target) })
 }
 
 // probeRepeatedly probes addr and passes each result to answer, until ctx is done.
-func (n *NATS) probeOften(ctx context.Context, addr string, answer func(error)) {
+func (n *NATS) probeRepeatedly(ctx context.Context, addr string, answer func(error)) {
 	ticker := time.NewTicker(probeInterval)
 	defer ticker.Stop()
 	for {
@@ -185,7 +185,7 @@ func (n *NATS) probeOften(ctx context.Context, addr string, answer func(error)) 
 // diagnose probes every address that this node dials, and returns an error for the first that
 // belongs to another cluster.
 func (n *NATS) diagnose(ctx context.Context) error {
-	for _, addr := range n.explicit() {
+	for _, addr := range n.dialledAddrs() {
 		if _, err := n.probe(ctx, addr); errors.Is(err, ErrClusterName) {
 			return fmt.Errorf("%s: %w", addr, err)
 		}

@@ -20,24 +20,24 @@ const (
 // embedded server also has one account for each lane number. Broadcasts and directed messages
 // arrive in the same inbox, because a sender's order must hold across both.
 type lane struct {
-	tally
+	counters
 
-	number    int
-	title     string // the lane number and port name, for messages
-	self      string
-	prefix    string
-	broadcast string
-	pulses    string // the subject on which idle nodes send heartbeats
-	lost      func()
-	part      func(from string, lane int)
-	logger    *slog.Logger
+	number     int
+	title      string // the lane number and port name, for messages
+	self       string
+	prefix     string
+	broadcast  string
+	heartbeats string // the subject on which idle nodes send heartbeats
+	lost       func()
+	part       func(from string, lane int)
+	logger     *slog.Logger
 
 	client *client
 	inbox  *inbox
 	framer framer
 	direct atomic.Pointer[delivery] // set if the read loop calls the receiver itself
 
-	spoken atomic.Bool // a broadcast since the last tick makes the heartbeat unnecessary
+	sentBroadcast atomic.Bool // a broadcast since the last tick makes the heartbeat unnecessary
 
 	done chan struct{}
 	wg   sync.WaitGroup
@@ -57,29 +57,29 @@ func newLane(p *Port, number int, cfg Config) *lane {
 	}
 	prefix += strconv.Itoa(number) + "."
 	return &lane{
-		number:    number,
-		title:     title,
-		self:      cfg.ID,
-		prefix:    prefix,
-		broadcast: prefix + "all",
-		pulses:    prefix + "pulse",
-		lost:      p.lose,
-		part:      part,
-		logger:    cfg.Logger,
-		inbox:     newInbox(inboxLimit),
-		framer:    framer{from: cfg.ID},
-		done:      make(chan struct{}),
+		number:     number,
+		title:      title,
+		self:       cfg.ID,
+		prefix:     prefix,
+		broadcast:  prefix + "all",
+		heartbeats: prefix + "pulse",
+		lost:       p.signalLoss,
+		part:       part,
+		logger:     cfg.Logger,
+		inbox:      newInbox(inboxLimit),
+		framer:     framer{from: cfg.ID},
+		done:       make(chan struct{}),
 	}
 }
 
 func (l *lane) subjectOf(id string) string { return l.prefix + "to." + escape(id) }
 
 // heartbeat tells the peers that this node is alive, unless a recent broadcast has done so.
-func (l *lane) pulse() {
-	if l.spoken.Swap(false) {
+func (l *lane) heartbeat() {
+	if l.sentBroadcast.Swap(false) {
 		return
 	}
-	if err := l.client.publish(l.pulses, nil); err != nil {
+	if err := l.client.publish(l.heartbeats, nil); err != nil {
 		l.logger.Debug("a sign of life did not leave", "error", err)
 	}
 }
@@ -97,7 +97,7 @@ func (l *lane) publish(subject string, payload []byte) error {
 	switch {
 	case err == nil:
 		if subject == l.broadcast {
-			l.spoken.Store(true)
+			l.sentBroadcast.Store(true)
 		}
 		l.sent.Add(1)
 		l.sentBytes.Add(uint64(len(payload)))
@@ -110,7 +110,7 @@ func (l *lane) publish(subject string, payload []byte) error {
 }
 
 // enqueue puts a frame into the inbox, or drops it and reports the loss if the inbox is full.
-func (l *lane) keep(raw []byte) {
+func (l *lane) enqueue(raw []byte) {
 	if !l.inbox.put(raw) {
 		l.dropped.Add(1)
 		l.lost()
@@ -119,11 +119,11 @@ func (l *lane) keep(raw []byte) {
 
 // dispatch gets the queued frames to the receiver: on this goroutine for a direct receiver,
 // otherwise by waking the delivery goroutine.
-func (l *lane) passOn() {
+func (l *lane) dispatch() {
 	if d := l.direct.Load(); d != nil {
 		d.deliver()
 	} else {
-		l.inbox.ring()
+		l.inbox.notify()
 	}
 }
 
@@ -143,7 +143,7 @@ func (l *lane) close() {
 		l.logger.Debug("last payloads may be lost", "lane", l.title, "error", err)
 	}
 	close(l.done)
-	l.client.hangUp()
+	l.client.disconnect()
 	l.wg.Wait()
 	if d := l.direct.Load(); d != nil {
 		d.deliver() // delivers nothing, but waits for the read loop to return from the receiver

@@ -20,14 +20,14 @@ func linked(t *testing.T, ids ...string) (*bus.Links, map[string]*node) {
 	for _, id := range ids {
 		cfg := links.Wrap(id, bus.Config{ID: id, Route: "127.0.0.1:0", Join: join})
 		nodes[id] = record(t, id, newNATS(t, cfg))
-		require.NoError(t, nodes[id].Joined(soon(t, patience)))
+		require.NoError(t, nodes[id].Joined(soon(t, waitTimeout)))
 		join = []string{links.Addr(id)}
 	}
 	return links, nodes
 }
 
 // setAllRoutes gives every node the addresses of all the others.
-func know(t *testing.T, nodes map[string]*node) {
+func setAllRoutes(t *testing.T, nodes map[string]*node) {
 	t.Helper()
 	var addrs []string
 	for _, n := range nodes {
@@ -38,37 +38,37 @@ func know(t *testing.T, nodes map[string]*node) {
 	}
 }
 
-func TestGossipDoesNotGoRoundTheLinks(t *testing.T) {
+func TestGossipDoesNotBypassTheLinks(t *testing.T) {
 	_, nodes := linked(t, "a", "b", "c")
-	meet(t, nodes["a"], nodes["b"])
-	meet(t, nodes["b"], nodes["c"])
+	awaitConnected(t, nodes["a"], nodes["b"])
+	awaitConnected(t, nodes["b"], nodes["c"])
 	require.False(t, nodes["a"].hears(nodes["c"]), "a and c know each other by gossip alone")
-	know(t, nodes)
-	meet(t, nodes["a"], nodes["b"], nodes["c"])
+	setAllRoutes(t, nodes)
+	awaitConnected(t, nodes["a"], nodes["b"], nodes["c"])
 }
 
-func TestIslandsGoOnAndMeetAgainAfterACut(t *testing.T) {
+func TestPartitionsKeepWorkingAndReconnectAfterACut(t *testing.T) {
 	links, nodes := linked(t, "a", "b", "c")
 	a, b, c := nodes["a"], nodes["b"], nodes["c"]
-	know(t, nodes)
-	meet(t, a, b, c)
+	setAllRoutes(t, nodes)
+	awaitConnected(t, a, b, c)
 
 	links.Cut([]string{"a"}, []string{"b", "c"})
 	require.NoError(t, a.Broadcast(bus.LaneControl, []byte("from the small island")))
-	meet(t, b, c)
+	awaitConnected(t, b, c)
 	require.NoError(t, b.Broadcast(bus.LaneControl, []byte("from the great island")))
 	c.awaitMessage(t, message{from: "b", payload: "from the great island"})
 	require.Empty(t, a.messages())
 	require.NotContains(t, b.messages(), message{from: "a", payload: "from the small island"})
 
 	links.Heal()
-	meet(t, a, b, c)
+	awaitConnected(t, a, b, c)
 }
 
 func TestOneWayCutLetsTheOtherDirectionPass(t *testing.T) {
 	links, nodes := linked(t, "a", "b")
 	a, b := nodes["a"], nodes["b"]
-	meet(t, a, b)
+	awaitConnected(t, a, b)
 
 	links.CutOneWay("a", "b")
 	require.NoError(t, a.Broadcast(bus.LaneControl, []byte("held back")))
@@ -77,7 +77,7 @@ func TestOneWayCutLetsTheOtherDirectionPass(t *testing.T) {
 	require.Empty(t, b.messages())
 
 	links.Heal()
-	meet(t, a, b)
+	awaitConnected(t, a, b)
 }
 
 func TestNodeOfAnotherProcessIsReachedByItsAddressOfTheProxy(t *testing.T) {
@@ -88,7 +88,7 @@ func TestNodeOfAnotherProcessIsReachedByItsAddressOfTheProxy(t *testing.T) {
 	via, err := links.Via("b", "a")
 	require.NoError(t, err)
 	b := record(t, "b", newNATS(t, bus.Config{ID: "b", Advertise: links.Addr("b"), Route: "127.0.0.1:0", Join: []string{via}}))
-	meet(t, a, b)
+	awaitConnected(t, a, b)
 
 	links.Cut([]string{"a"}, []string{"b"})
 	require.NoError(t, a.Broadcast(bus.LaneControl, []byte("held back")))
@@ -110,18 +110,18 @@ func TestLongCutIsNoticedAndHealsWithinSeconds(t *testing.T) {
 	a := record(t, "a", newNATS(t, links.Wrap("a", cfg)))
 	cfg = bus.Config{ID: "b", Route: "127.0.0.1:0", StaleAfter: bus.DefaultStaleAfter, Join: []string{links.Addr("a")}}
 	b := record(t, "b", newNATS(t, links.Wrap("b", cfg)))
-	meet(t, a, b)
+	awaitConnected(t, a, b)
 	awaitSignal(t, losses, "OnLoss when the route comes up")
 
 	links.Cut([]string{"a"}, []string{"b"})
 	awaitSignal(t, losses, "OnLoss when the pings stay away")
 	links.Heal()
 	healed := time.Now()
-	meet(t, a, b)
-	require.Less(t, time.Since(healed), patience/2)
+	awaitConnected(t, a, b)
+	require.Less(t, time.Since(healed), waitTimeout/2)
 }
 
-func TestRoutesOfASlowLinkStandWhileALargePayloadArrives(t *testing.T) {
+func TestRoutesOfASlowLinkSurviveALargePayload(t *testing.T) {
 	const patience, rate = 2 * time.Second, 4 << 20
 	links := bus.NewLinks()
 	t.Cleanup(links.Close)
@@ -131,7 +131,7 @@ func TestRoutesOfASlowLinkStandWhileALargePayloadArrives(t *testing.T) {
 	}
 	a := open("a")
 	b := open("b", links.Addr("a"))
-	meet(t, a, b)
+	awaitConnected(t, a, b)
 	links.Limit(rate)
 	large := strings.Repeat("x", rate*3) // its pings wait for longer than a node may be silent
 	require.NoError(t, a.Broadcast(bus.LaneControl, []byte(large)))
@@ -140,41 +140,41 @@ func TestRoutesOfASlowLinkStandWhileALargePayloadArrives(t *testing.T) {
 	require.Equal(t, []message{{from: "a", payload: large}, {from: "a", payload: "behind it"}}, b.messages())
 }
 
-func TestNodesThatJoinedThroughADeadOneMeetAgain(t *testing.T) {
+func TestNodesThatJoinedThroughADeadOneReconnect(t *testing.T) {
 	links, nodes := linked(t, "seed")
 	for _, id := range []string{"a", "b"} {
 		cfg := links.Wrap(id, bus.Config{ID: id, Route: "127.0.0.1:0", Join: []string{links.Addr("seed")}})
 		nodes[id] = record(t, id, newNATS(t, cfg))
-		require.NoError(t, nodes[id].Joined(soon(t, patience)))
+		require.NoError(t, nodes[id].Joined(soon(t, waitTimeout)))
 	}
-	know(t, nodes)
-	meet(t, nodes["seed"], nodes["a"], nodes["b"])
+	setAllRoutes(t, nodes)
+	awaitConnected(t, nodes["seed"], nodes["a"], nodes["b"])
 	require.NoError(t, nodes["seed"].Close())
-	meet(t, nodes["a"], nodes["b"])
+	awaitConnected(t, nodes["a"], nodes["b"])
 
 	links.Cut([]string{"a"}, []string{"b"})
 	links.Reset([]string{"a"}, []string{"b"})
 	require.NoError(t, nodes["b"].Broadcast(bus.LaneControl, []byte("lost")))
 	links.Heal()
-	meet(t, nodes["a"], nodes["b"])
+	awaitConnected(t, nodes["a"], nodes["b"])
 	require.Empty(t, nodes["a"].messages())
 }
 
 func TestResetIsRepaired(t *testing.T) {
 	links, nodes := linked(t, "a", "b")
-	meet(t, nodes["a"], nodes["b"])
+	awaitConnected(t, nodes["a"], nodes["b"])
 	for range 2 {
 		links.Reset([]string{"a"}, []string{"b"})
-		meet(t, nodes["a"], nodes["b"])
+		awaitConnected(t, nodes["a"], nodes["b"])
 	}
 }
 
 func TestNextIncarnationTakesThePlaceBehindTheLinks(t *testing.T) {
 	links, nodes := linked(t, "a", "b")
-	meet(t, nodes["a"], nodes["b"])
+	awaitConnected(t, nodes["a"], nodes["b"])
 	require.NoError(t, nodes["a"].Close())
 	next := record(t, "a2", newNATS(t, links.Wrap("a", bus.Config{ID: "a2", Route: "127.0.0.1:0"})))
-	meet(t, next, nodes["b"])
+	awaitConnected(t, next, nodes["b"])
 }
 
 func TestSetRoutesDropsWhatIsLeftOutAndKeepsJoin(t *testing.T) {
@@ -182,9 +182,9 @@ func TestSetRoutesDropsWhatIsLeftOutAndKeepsJoin(t *testing.T) {
 	b := record(t, "b", newNATS(t, bus.Config{ID: "b"}))
 	c := record(t, "c", newNATS(t, bus.Config{ID: "c", Join: []string{a.RouteAddr()}}))
 	require.NoError(t, c.SetRoutes([]string{b.RouteAddr(), c.RouteAddr()}))
-	meet(t, a, b, c)
+	awaitConnected(t, a, b, c)
 	require.NoError(t, c.SetRoutes(nil))
-	meet(t, a, c)
+	awaitConnected(t, a, c)
 	require.ErrorIs(t, c.SetRoutes([]string{"nowhere"}), bus.ErrConfig)
 	require.NoError(t, c.Close())
 	require.ErrorIs(t, c.SetRoutes([]string{b.RouteAddr()}), bus.ErrClosed)
@@ -194,7 +194,7 @@ func TestSetRoutesKeepsOpenRoutes(t *testing.T) {
 	const count, every = 2000, 200
 	a := record(t, "a", newNATS(t, bus.Config{ID: "a"}))
 	b := record(t, "b", newNATS(t, bus.Config{ID: "b", Join: []string{a.RouteAddr()}}))
-	meet(t, a, b)
+	awaitConnected(t, a, b)
 	addrs := []string{b.RouteAddr(), freeAddr(t)}
 	for i := range count {
 		if i%every == 0 {

@@ -16,18 +16,18 @@ import (
 
 func TestExternalNATSWithCAAndClientCertificate(t *testing.T) {
 	t.Parallel()
-	ca := newAuthority(t, "ours")
+	ca := newTestCA(t, "ours")
 	s := startServer(t, &server.Options{
-		Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true, TLSVerify: true, TLSTimeout: patience.Seconds(),
+		Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true, TLSVerify: true, TLSTimeout: waitTimeout.Seconds(),
 		TLSConfig: &tls.Config{Certificates: []tls.Certificate{*ca.issue(t)}, ClientCAs: ca.pool, ClientAuth: tls.RequireAndVerifyClientCert},
 	})
-	login := bus.External{CA: ca.pool, Certificate: ca.showing(ca.issue(t, ofClient)).Certificate}
+	login := bus.External{CA: ca.pool, Certificate: ca.presenting(ca.issue(t, ofClient)).Certificate}
 	a := newNATS(t, bus.Config{ID: "a", URL: s.ClientURL(), External: login})
-	meet(t, record(t, "a", a), record(t, "b", newNATS(t, bus.Config{ID: "b", URL: s.ClientURL(), External: login})))
+	awaitConnected(t, record(t, "a", a), record(t, "b", newNATS(t, bus.Config{ID: "b", URL: s.ClientURL(), External: login})))
 	require.Equal(t, bus.SecurityTLS, a.Security())
 	require.ErrorIs(t, a.SetTLS(secrets(oldSecret)), bus.ErrConfig)
 
-	_, err := bus.Open(t.Context(), bus.Config{ID: "c", URL: s.ClientURL(), External: bus.External{CA: newAuthority(t, "theirs").pool}})
+	_, err := bus.Open(t.Context(), bus.Config{ID: "c", URL: s.ClientURL(), External: bus.External{CA: newTestCA(t, "theirs").pool}})
 	require.ErrorContains(t, err, "give the node the CA")
 	_, err = bus.Open(t.Context(), bus.Config{ID: "c", URL: s.ClientURL(), External: bus.External{CA: ca.pool}})
 	require.ErrorContains(t, err, "a client certificate")
@@ -68,7 +68,7 @@ func TestExternalNATSWithCredentialsFile(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, credentials, 0o600))
 	a := newNATS(t, cfg)
 	cfg.ID = "b"
-	meet(t, record(t, "a", a), record(t, "b", newNATS(t, cfg)))
+	awaitConnected(t, record(t, "a", a), record(t, "b", newNATS(t, cfg)))
 	require.Equal(t, bus.SecurityPlain, a.Security())
 }
 

@@ -63,7 +63,7 @@ const memoryPartials = 4
 
 // memoryLane is one lane of a port of a [MemoryNode].
 type memoryLane struct {
-	tally
+	counters
 
 	node   *MemoryNode
 	number int

@@ -33,7 +33,7 @@ func newMemoryNode(net *Memory, name, id string) *MemoryNode {
 func (n *MemoryNode) openLocked(p *Port) {
 	n.ports[p.name] = p
 	for number := range p.lanes {
-		l := &memoryLane{node: n, number: number, framer: framer{from: n.id}, lost: p.lose}
+		l := &memoryLane{node: n, number: number, framer: framer{from: n.id}, lost: p.signalLoss}
 		l.box = n.node.Open(strconv.Itoa(number)+" "+p.name, inboxLimit, func() { l.drop(1) })
 		n.lanes = append(n.lanes, l)
 		p.lanes[number] = l

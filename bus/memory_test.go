@@ -67,7 +67,7 @@ func TestMemoryCutSplitsIntoIslandsUntilHealed(t *testing.T) {
 	})
 }
 
-func TestMemoryCutLosesWhatIsOnItsWay(t *testing.T) {
+func TestMemoryCutLosesFramesInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, a, b, _ := memoryNodes(t, bus.Faults{Delay: time.Second})
 		broadcast(t, a, "1")

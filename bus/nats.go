@@ -17,18 +17,18 @@ const closeTimeout = time.Second
 // the other nodes by routes. Otherwise it is a client of an external NATS. All methods are safe for
 // concurrent use.
 type NATS struct {
-	cfg     Config
-	server  *server.Server // nil with an external NATS
-	base    *server.Options
-	secret  string // password of the lanes' in-process connections
-	listens string // host:port that the server is bound to
-	watch   *watch
-	gate    *gate
-	awaited string // the addresses last logged as not yet switched; used only by monitorSwitch
-	main    *Port  // the default port
-	close   sync.Once
-	cancel  context.CancelFunc // stops the background tasks
-	chores  sync.WaitGroup
+	cfg      Config
+	server   *server.Server // nil with an external NATS
+	base     *server.Options
+	secret   string // password of the lanes' in-process connections
+	listens  string // host:port that the server is bound to
+	reporter *reporter
+	auth     *routeAuth
+	awaited  string // the addresses last logged as not yet switched; used only by monitorSwitch
+	main     *Port  // the default port
+	close    sync.Once
+	cancel   context.CancelFunc // stops the background tasks
+	tasks    sync.WaitGroup
 
 	mu       sync.Mutex // guards what follows; held during a reload of the server
 	routes   []string   // the explicit routes after rewriting, sorted
@@ -36,8 +36,8 @@ type NATS struct {
 	switched switchover
 	plain    plainOptions
 
-	guard   atomic.Pointer[guard] // replaced with mu held
-	guarded chan struct{}         // signalled when policy is replaced
+	policy        atomic.Pointer[tlsPolicy] // replaced with mu held
+	policyChanged chan struct{}             // signalled when policy is replaced
 
 	opening sync.Mutex      // guards what follows; held while a port opens, so that none outlives the node; taken before mu
 	names   map[string]bool // of the ports
@@ -57,15 +57,15 @@ func Open(ctx context.Context, cfg Config) (*NATS, error) {
 		return nil, err
 	}
 	n := &NATS{cfg: cfg.withDefaults(), main: newPort(""), cancel: func() {}, names: make(map[string]bool)}
-	first, err := newGuard(cfg.TLS)
+	first, err := newTLSPolicy(cfg.TLS)
 	if err != nil {
 		return nil, err
 	}
-	n.guard.Store(first)
-	n.guarded = make(chan struct{}, 1)
-	n.gate = newGate(n.cfg.Password, n.guard.Load)
-	n.watch = newWatch(n.cfg, n.main.losses, n.diagnose, n.guard.Load)
-	n.watch.start()
+	n.policy.Store(first)
+	n.policyChanged = make(chan struct{}, 1)
+	n.auth = newRouteAuth(n.cfg.Password, n.policy.Load)
+	n.reporter = newReporter(n.cfg, n.main.losses, n.diagnose, n.policy.Load)
+	n.reporter.start()
 	if err := n.open(ctx); err != nil {
 		n.shutdown()
 		return nil, err
@@ -80,24 +80,24 @@ func (n *NATS) open(ctx context.Context) error {
 		}
 		n.cfg.OnListen(n.listens)
 	}
-	if err := n.guard.Load().check(); err != nil {
+	if err := n.policy.Load().check(); err != nil {
 		if !n.cfg.Persist && len(n.joinAddrs()) == 0 {
 			return err
 		}
-		n.watch.tell(err) // Joined fails with it later, so that the peers see the certificate and report it too
+		n.reporter.post(err) // Joined fails with it later, so that the peers see the certificate and report it too
 	}
 	if err := n.openPort(n.main); err != nil {
 		return err
 	}
-	var chores context.Context
-	chores, n.cancel = context.WithCancel(context.Background())
+	var tasks context.Context
+	tasks, n.cancel = context.WithCancel(context.Background())
 	if n.server == nil {
-		n.chores.Go(func() { n.tendLanes(chores) })
+		n.tasks.Go(func() { n.monitorLanes(tasks) })
 		return nil
 	}
-	n.chores.Go(func() { n.tendRoutes(chores) })
-	n.chores.Go(func() { n.tendSwitch(chores) })
-	return n.clients()[LaneControl].hearPulses()
+	n.tasks.Go(func() { n.monitorRoutes(tasks) })
+	n.tasks.Go(func() { n.monitorSwitch(tasks) })
+	return n.clients()[LaneControl].subscribeHeartbeats()
 }
 
 // Broadcast sends payload to every other node of the cluster. It does not retain payload.
@@ -172,12 +172,12 @@ func (n *NATS) Stats() Stats {
 func (n *NATS) Held() int {
 	held := 0
 	for _, l := range n.openLanes() {
-		held += l.inbox.held()
+		held += l.inbox.size()
 	}
 	if n.server == nil {
 		return held
 	}
-	for _, route := range n.standing() {
+	for _, route := range n.openRoutes() {
 		held += route.Pending
 	}
 	for _, account := range laneAccounts() {
@@ -200,13 +200,13 @@ func (n *NATS) Close() error {
 
 func (n *NATS) shutdown() {
 	n.cancel()
-	n.chores.Wait()
+	n.tasks.Wait()
 	n.closePorts()
 	if n.server != nil {
 		n.server.Shutdown()
 		n.server.WaitForShutdown()
 	}
-	n.watch.stop()
+	n.reporter.stop()
 }
 
 // closePorts closes all ports and prevents new ones from opening.

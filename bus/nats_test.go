@@ -53,7 +53,7 @@ func awaitSignal(t *testing.T, c <-chan struct{}, what string) {
 	t.Helper()
 	select {
 	case <-c:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		require.FailNow(t, "waited in vain", what)
 	}
 }
@@ -154,10 +154,10 @@ func TestJoinedWaitsForANodeThatStartsLater(t *testing.T) {
 	addr := freeAddr(t)
 	early := record(t, "a", newNATS(t, bus.Config{ID: "a", Join: []string{addr}}))
 	joined := make(chan error, 1)
-	go func() { joined <- early.Joined(soon(t, patience)) }()
+	go func() { joined <- early.Joined(soon(t, waitTimeout)) }()
 	late := record(t, "b", newNATS(t, bus.Config{ID: "b", Route: addr}))
 	require.NoError(t, <-joined)
-	meet(t, early, late)
+	awaitConnected(t, early, late)
 }
 
 func TestAnotherClusterIsRefusedAndBothAreTold(t *testing.T) {
@@ -168,8 +168,8 @@ func TestAnotherClusterIsRefusedAndBothAreTold(t *testing.T) {
 		ID: "b", Cluster: "blue", Join: []string{red.RouteAddr()}, OnError: func(err error) { toldBlue <- err },
 	}))
 	started := time.Now()
-	err := blue.Joined(soon(t, patience))
-	require.Less(t, time.Since(started), patience/2, "it must not wait for what cannot come")
+	err := blue.Joined(soon(t, waitTimeout))
+	require.Less(t, time.Since(started), waitTimeout/2, "it must not wait for what cannot come")
 	for _, err := range []error{err, <-told, <-toldBlue} {
 		require.ErrorIs(t, err, bus.ErrClusterName)
 		require.ErrorContains(t, err, `"red"`)
@@ -177,7 +177,7 @@ func TestAnotherClusterIsRefusedAndBothAreTold(t *testing.T) {
 	}
 }
 
-func TestAnotherClusterIsToldAtRunTime(t *testing.T) {
+func TestAnotherClusterIsReportedAtRunTime(t *testing.T) {
 	told := make(chan error, 16)
 	red := record(t, "a", newNATS(t, bus.Config{ID: "a", Cluster: "red"}))
 	blue := record(t, "b", newNATS(t, bus.Config{ID: "b", Cluster: "blue", OnError: func(err error) { told <- err }}))
@@ -191,8 +191,8 @@ func TestClustersDoNotMixInOneExternalNATS(t *testing.T) {
 		return record(t, id, newNATS(t, bus.Config{ID: id, Cluster: cluster, URL: url}))
 	}
 	red1, red2, blue1, blue2 := open("a", "x.red"), open("b", "x.red"), open("a", "x*>"), open("b", "x*>")
-	meet(t, red1, red2)
-	meet(t, blue1, blue2)
+	awaitConnected(t, red1, red2)
+	awaitConnected(t, blue1, blue2)
 	require.NoError(t, red1.Broadcast(bus.LaneControl, []byte("red")))
 	require.NoError(t, blue1.Broadcast(bus.LaneControl, []byte("blue")))
 	red2.awaitMessage(t, message{from: "a", payload: "red"})
@@ -205,11 +205,11 @@ func TestRoutePassword(t *testing.T) {
 	t.Parallel()
 	seed := record(t, "a", newNATS(t, bus.Config{ID: "a", Password: "s3cret"}))
 	friend := record(t, "b", newNATS(t, bus.Config{ID: "b", Password: "s3cret", Join: []string{seed.RouteAddr()}}))
-	require.NoError(t, friend.Joined(soon(t, patience)))
-	meet(t, seed, friend)
+	require.NoError(t, friend.Joined(soon(t, waitTimeout)))
+	awaitConnected(t, seed, friend)
 	third := record(t, "c", newNATS(t, bus.Config{ID: "c", Password: "s3cret"}))
 	require.NoError(t, third.SetRoutes([]string{friend.RouteAddr()}))
-	meet(t, seed, friend, third)
+	awaitConnected(t, seed, friend, third)
 	told := make(chan error, 16)
 	stranger := record(t, "d", newNATS(t, bus.Config{
 		ID: "d", Password: "guess", Join: []string{seed.RouteAddr()}, OnError: func(err error) { told <- err },
@@ -229,7 +229,7 @@ func TestClientsAreApartFromTheNodes(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, client.Flush())
 	other := record(t, "b", newNATS(t, bus.Config{ID: "b", Join: []string{open.RouteAddr()}}))
-	meet(t, open, other)
+	awaitConnected(t, open, other)
 	require.NoError(t, client.Flush())
 	require.Zero(t, seen.Load())
 }
@@ -241,27 +241,27 @@ func TestExternalNATSThatComesBackIsUsedAgain(t *testing.T) {
 	url, port := server.ClientURL(), server.Addr().(*net.TCPAddr).Port
 	a := record(t, "a", newNATS(t, bus.Config{ID: "a", URL: url, OnLoss: lost}))
 	b := record(t, "b", newNATS(t, bus.Config{ID: "b", URL: url}))
-	meet(t, a, b)
+	awaitConnected(t, a, b)
 	server.Shutdown()
 	server.WaitForShutdown()
 	awaitSignal(t, losses, "OnLoss when the connection goes")
-	require.Eventually(t, func() bool { return a.Broadcast(bus.LaneControl, []byte("lost")) != nil }, patience, time.Millisecond)
+	require.Eventually(t, func() bool { return a.Broadcast(bus.LaneControl, []byte("lost")) != nil }, waitTimeout, time.Millisecond)
 	require.ErrorIs(t, a.Broadcast(bus.LaneControl, []byte("lost")), bus.ErrUnreachable)
 	newServer(t, port)
 	awaitSignal(t, losses, "OnLoss when the connection is back")
-	require.Eventually(t, func() bool { return a.Broadcast(bus.LaneControl, []byte(hello)) == nil }, patience, 10*time.Millisecond)
-	require.Eventually(t, func() bool { return b.Broadcast(bus.LaneBulk, []byte(hello)) == nil }, patience, 10*time.Millisecond)
-	require.Eventually(t, func() bool { return b.Broadcast(bus.LaneControl, []byte(hello)) == nil }, patience, 10*time.Millisecond)
-	require.Eventually(t, func() bool { return a.Broadcast(bus.LaneBulk, []byte(hello)) == nil }, patience, 10*time.Millisecond)
-	meet(t, a, b)
+	require.Eventually(t, func() bool { return a.Broadcast(bus.LaneControl, []byte(hello)) == nil }, waitTimeout, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return b.Broadcast(bus.LaneBulk, []byte(hello)) == nil }, waitTimeout, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return b.Broadcast(bus.LaneControl, []byte(hello)) == nil }, waitTimeout, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return a.Broadcast(bus.LaneBulk, []byte(hello)) == nil }, waitTimeout, 10*time.Millisecond)
+	awaitConnected(t, a, b)
 }
 
-func TestLossIsToldWhenAPeerGoesAndComes(t *testing.T) {
+func TestLossIsReportedWhenAPeerLeavesAndReturns(t *testing.T) {
 	lost, losses := signal()
 	a := record(t, "a", newNATS(t, bus.Config{ID: "a", OnLoss: lost}))
 	b := record(t, "b", newNATS(t, bus.Config{ID: "b", Join: []string{a.RouteAddr()}}))
 	awaitSignal(t, losses, "OnLoss when a route comes up")
-	meet(t, a, b)
+	awaitConnected(t, a, b)
 	require.NoError(t, b.Close())
 	awaitSignal(t, losses, "OnLoss when a route goes")
 }
@@ -280,7 +280,7 @@ func TestJoinAddressThatHangsUpIsNoLoss(t *testing.T) {
 	require.Zero(t, losses.Load())
 }
 
-func TestPartsOfALargePayloadAreToldBeforeItIsWhole(t *testing.T) {
+func TestFragmentsAreReportedBeforeThePayloadIsComplete(t *testing.T) {
 	eachKindOfNATS(t, func(t *testing.T, cfg bus.Config) {
 		t.Helper()
 		var parts atomic.Int64
@@ -294,7 +294,7 @@ func TestPartsOfALargePayloadAreToldBeforeItIsWhole(t *testing.T) {
 			cfg.Join = []string{a.RouteAddr()}
 		}
 		b := record(t, "b", newNATS(t, cfg))
-		meet(t, a, b)
+		awaitConnected(t, a, b)
 		require.Zero(t, parts.Load(), "small payloads have no parts")
 		require.NoError(t, a.Send("b", bus.LaneBulk, make([]byte, 4*bus.FragmentSize)))
 		b.awaitCount(t, 1)
@@ -313,7 +313,7 @@ func TestForeignFramesAreDroppedAndCounted(t *testing.T) {
 	url := newServer(t, -1).ClientURL()
 	a := record(t, "a", newNATS(t, bus.Config{ID: "a", URL: url}))
 	b := record(t, "b", newNATS(t, bus.Config{ID: "b", URL: url}))
-	meet(t, a, b)
+	awaitConnected(t, a, b)
 	stranger, err := nats.Connect(url)
 	require.NoError(t, err)
 	t.Cleanup(stranger.Close)

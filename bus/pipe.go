@@ -13,11 +13,11 @@ const (
 	// pipeRead is the maximum size of one read from the embedded server, in bytes.
 	pipeRead = 32 << 10
 	// pipeQueueLen is enough for all messages of one read, since each takes at least 16 bytes.
-	pipeArrivals = pipeRead / 16
+	pipeQueueLen = pipeRead / 16
 )
 
 // pipeDialer opens a client's in-process connections to the embedded server.
-type pipes struct {
+type pipeDialer struct {
 	server *server.Server
 	client *client
 }
@@ -33,7 +33,7 @@ type pipe struct {
 
 func (n *NATS) embeddedOptions(c *client) []nats.Option {
 	return []nats.Option{
-		nats.InProcessServer(pipes{server: n.server, client: c}),
+		nats.InProcessServer(pipeDialer{server: n.server, client: c}),
 		nats.UserInfo(laneAccounts()[c.lane.number], n.secret),
 		nats.ReconnectWait(50 * time.Millisecond),
 		nats.FlusherTimeout(0),       // the server always reads, and a deadline costs a timer for each write
@@ -44,9 +44,9 @@ func (n *NATS) embeddedOptions(c *client) []nats.Option {
 // InProcessConn implements nats.InProcessConnProvider. The client library holds its lock while it
 // connects and reads, so messages left by the previous read loop are handed to the delivery
 // goroutine here, rather than to the receiver in Read.
-func (p pipes) InProcessConn() (net.Conn, error) {
+func (p pipeDialer) InProcessConn() (net.Conn, error) {
 	if p.client.collect() {
-		p.client.lane.inbox.ring()
+		p.client.lane.inbox.notify()
 	}
 	conn, err := p.server.InProcessConn()
 	if err != nil {
@@ -58,7 +58,7 @@ func (p pipes) InProcessConn() (net.Conn, error) {
 // Read dispatches the messages of the previous read before it waits for more.
 func (p pipe) Read(b []byte) (int, error) {
 	if p.client.collect() {
-		p.client.lane.passOn()
+		p.client.lane.dispatch()
 	}
 	return p.Conn.Read(b[:min(len(b), pipeRead)])
 }

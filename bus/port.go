@@ -14,13 +14,13 @@ import (
 // A port stays open from the return of [NATS.Port] or [MemoryNode.Port] until its node closes.
 type Port struct {
 	name   string // empty for the default port
-	lanes  [NumLanes]carrier
+	lanes  [NumLanes]transport
 	losses chan struct{} // signalled when payloads may have been lost
 	listen sync.Once
 }
 
 // transport is one lane of a port, implemented once for each kind of network.
-type carrier interface {
+type transport interface {
 	sendAll(payload []byte) error
 	send(to string, payload []byte) error
 	listen(receive Receiver)
@@ -28,8 +28,8 @@ type carrier interface {
 }
 
 var (
-	_ carrier = (*lane)(nil)
-	_ carrier = (*memoryLane)(nil)
+	_ transport = (*lane)(nil)
+	_ transport = (*memoryLane)(nil)
 )
 
 func newPort(name string) *Port {
@@ -85,7 +85,7 @@ func (p *Port) ListenDirect(receive DirectReceiver) {
 func (p *Port) Lost() <-chan struct{} { return p.losses }
 
 // signalLoss notes that payloads may have been lost.
-func (p *Port) lose() { signal(p.losses) }
+func (p *Port) signalLoss() { signal(p.losses) }
 
 // signal sends on c without blocking.
 func signal(c chan<- struct{}) {

@@ -16,7 +16,7 @@ import (
 	"github.com/kvnode/kvnode/bus"
 )
 
-func TestPortsHearTheirOwnAlone(t *testing.T) {
+func TestPortsReceiveOnlyTheirOwnPayloads(t *testing.T) {
 	eachNetwork(t, func(t *testing.T, net network) {
 		t.Helper()
 		own := net.nodes("a", "b")
@@ -25,8 +25,8 @@ func TestPortsHearTheirOwnAlone(t *testing.T) {
 			red = append(red, record(t, n.id, openPort(t, n, "red")))
 			blue = append(blue, record(t, n.id, openPort(t, n, "blue")))
 		}
-		meet(t, red...)
-		meet(t, blue...)
+		awaitConnected(t, red...)
+		awaitConnected(t, blue...)
 		ports := map[string][]*node{"own": own, "red": red, "blue": blue}
 		for name, nodes := range ports {
 			require.NoError(t, nodes[0].Broadcast(bus.LaneControl, []byte(name+" to all")))
@@ -46,7 +46,7 @@ func TestPortsDoNotWaitForEachOthersListeners(t *testing.T) {
 		t.Helper()
 		own := net.nodes("a", "b")
 		busy := []*node{record(t, "a", openPort(t, own[0], "busy")), record(t, "b", openPort(t, own[1], "busy"))}
-		meet(t, busy...)
+		awaitConnected(t, busy...)
 		deaf, slow := openPort(t, own[0], "deaf"), openPort(t, own[0], "slow")
 		openPort(t, own[1], "deaf")
 		release, blocked := make(chan struct{}), make(chan struct{}, 2)
@@ -73,7 +73,7 @@ func TestPortsDoNotWaitForEachOthersListeners(t *testing.T) {
 	})
 }
 
-func TestPortWhoseNameCannotBeOrIsTakenIsRefused(t *testing.T) {
+func TestInvalidOrTakenPortNameIsRefused(t *testing.T) {
 	eachNetwork(t, func(t *testing.T, net network) {
 		t.Helper()
 		a := net.nodes("a")[0]
@@ -109,7 +109,7 @@ func TestPortsCloseWithTheirNode(t *testing.T) {
 // TestDefaultPortKeepsItsWireFormat pins the subjects and frames to those of released nodes, which
 // may share a cluster with this version. Named ports use subjects that those nodes do not subscribe
 // to.
-func TestWireOfTheNodesOwnPortStays(t *testing.T) {
+func TestDefaultPortKeepsItsWireFormat(t *testing.T) {
 	url := newServer(t, -1).ClientURL()
 	wire, err := nats.Connect(url)
 	require.NoError(t, err)
@@ -130,7 +130,7 @@ func TestWireOfTheNodesOwnPortStays(t *testing.T) {
 		select {
 		case msg := <-seen:
 			got = append(got, msg.Subject+" "+hex.EncodeToString(msg.Data))
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			require.FailNow(t, "too little was sent", "%v", got)
 		}
 	}
@@ -148,7 +148,7 @@ func TestWireOfTheNodesOwnPortStays(t *testing.T) {
 	own.awaitMessage(t, message{from: "z", lane: bus.LaneBulk, payload: "kvnode.kvnode.1.to.a=2E1"})
 }
 
-func TestPortWithoutAListenerLosesWhatExceedsItsRoomAndAloneIsTold(t *testing.T) {
+func TestInboxOverflowIsReportedOnlyToItsPort(t *testing.T) {
 	const room, size, count = 1 << 20, 100 << 10, 30
 	url := newServer(t, -1).ClientURL()
 	var losses atomic.Int64
@@ -163,7 +163,7 @@ func TestPortWithoutAListenerLosesWhatExceedsItsRoomAndAloneIsTold(t *testing.T)
 	}
 	awaitLoss(t, full.port)
 	kept := room / (size + len("\x01\x00\x01a"))
-	require.Eventually(t, func() bool { return n.Stats()[bus.LaneBulk].Dropped == uint64(count-kept) }, patience, time.Millisecond)
+	require.Eventually(t, func() bool { return n.Stats()[bus.LaneBulk].Dropped == uint64(count-kept) }, waitTimeout, time.Millisecond)
 	require.Equal(t, kept*(size+len("\x01\x00\x01a")), n.Held())
 	require.Zero(t, losses.Load())
 	require.Empty(t, other.port.Lost())
@@ -178,11 +178,11 @@ func awaitLoss(t *testing.T, port *bus.Port) {
 	awaitSignal(t, port.Lost(), "a loss at the port")
 }
 
-func TestEveryPortIsToldWhenAPeerGoesAndComes(t *testing.T) {
+func TestEveryPortReportsLossWhenAPeerLeavesAndReturns(t *testing.T) {
 	a := record(t, "a", newNATS(t, bus.Config{ID: "a"}))
 	red, blue := openPort(t, a, "red"), openPort(t, a, "blue")
 	b := record(t, "b", newNATS(t, bus.Config{ID: "b", Join: []string{a.RouteAddr()}}))
-	meet(t, a, b)
+	awaitConnected(t, a, b)
 	for _, p := range []viaPort{red, blue} {
 		awaitLoss(t, p.port)
 	}
@@ -233,7 +233,7 @@ func TestMemoryPortThatNobodyElseHasOpenedChangesNoFault(t *testing.T) {
 	require.Equal(t, run(false), run(true))
 }
 
-func TestMemoryPortTellsWhatItGaveUp(t *testing.T) {
+func TestMemoryPortReportsWhatItDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, a, b, _ := memoryNodes(t, bus.Faults{Drop: 0.5})
 		from, to, other := openPort(t, a, "p"), openPort(t, b, "p"), openPort(t, b, "q")

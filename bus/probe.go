@@ -22,20 +22,20 @@ const (
 	httpProtocol = "http/1.1"
 )
 
-var errStranger = fmt.Errorf("%w: something else answers there", ErrNotNode)
+var errUnknownProtocol = fmt.Errorf("%w: something else answers there", ErrNotNode)
 
 // probe connects to addr as a route would and reads the server's greeting, which follows the TLS
 // handshake if there is one. It returns the server's name if it is another node of this cluster.
 func (n *NATS) probe(ctx context.Context, addr string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	g, greeting := n.guard.Load(), tlsGreeting
+	g, greeting := n.policy.Load(), tlsGreeting
 	if g.plain() {
 		greeting = plainGreeting
 	}
 	line, err := greeting(ctx, addr, g)
 	if err != nil {
-		return "", whyNot(ctx, addr, g, err)
+		return "", explainProbeError(ctx, addr, g, err)
 	}
 	name, cluster, err := parseGreeting(line)
 	switch {
@@ -58,14 +58,14 @@ func parseGreeting(line []byte) (name, cluster string, err error) {
 		Cluster string `json:"cluster"`
 	}
 	if !ok || json.Unmarshal(text, &info) != nil {
-		return "", "", errStranger
+		return "", "", errUnknownProtocol
 	}
 	return info.Name, info.Cluster, nil
 }
 
 // plainGreeting sends the first word of the route protocol to addr and returns the reply. A server
 // that uses TLS disconnects at that, so it is then tried with a handshake to get a better error.
-func plainGreeting(ctx context.Context, addr string, g *guard) ([]byte, error) {
+func plainGreeting(ctx context.Context, addr string, g *tlsPolicy) ([]byte, error) {
 	line, err := firstLine(ctx, addr, nil, "CONNECT ")
 	if err == nil || isTimeout(err) || errors.Is(err, syscall.ECONNREFUSED) {
 		return line, err
@@ -78,7 +78,7 @@ func plainGreeting(ctx context.Context, addr string, g *guard) ([]byte, error) {
 
 // tlsGreeting returns the greeting that addr sends after a TLS handshake. A node without TLS uses
 // it only to find out what is listening there.
-func tlsGreeting(ctx context.Context, addr string, g *guard) ([]byte, error) {
+func tlsGreeting(ctx context.Context, addr string, g *tlsPolicy) ([]byte, error) {
 	config := g.config()
 	if g.plain() {
 		config = &tls.Config{InsecureSkipVerify: true} // without a certificate, this node is not admitted anyway
@@ -90,7 +90,7 @@ func tlsGreeting(ctx context.Context, addr string, g *guard) ([]byte, error) {
 		case protocol == httpProtocol:
 			return errHTTP
 		case protocol != routeProtocol:
-			return errStranger
+			return errUnknownProtocol
 		case g.plain():
 			return nil // failing here would tell the peer that its certificate is bad
 		default:
@@ -101,7 +101,7 @@ func tlsGreeting(ctx context.Context, addr string, g *guard) ([]byte, error) {
 	header, _ := errors.AsType[tls.RecordHeaderError](err)
 	switch {
 	case g.plain() && protocol == routeProtocol:
-		return nil, misfit("it has TLS on routes, and this node has not; " + sameTLSHint)
+		return nil, tlsError("it has TLS on routes, and this node has not; " + sameTLSHint)
 	case string(header.RecordHeader[:]) == "HTTP/":
 		return nil, errHTTP
 	default:
@@ -110,16 +110,16 @@ func tlsGreeting(ctx context.Context, addr string, g *guard) ([]byte, error) {
 }
 
 // explainProbeError explains why a server sent no greeting.
-func whyNot(ctx context.Context, addr string, g *guard, err error) error {
+func explainProbeError(ctx context.Context, addr string, g *tlsPolicy, err error) error {
 	switch reason := g.explain(err); {
 	case reason != nil:
 		return reason
 	case errors.Is(err, errHTTP), g.plain() && errors.Is(ctx.Err(), context.DeadlineExceeded) && speaksHTTP(ctx, addr):
 		return fmt.Errorf("%w; 'kvnode cluster members --addr %s' shows the route address of a node there", errHTTP, addr)
-	case errors.Is(err, errStranger):
+	case errors.Is(err, errUnknownProtocol):
 		return err
 	default:
-		return describe(err)
+		return describeDialError(err)
 	}
 }
 
@@ -135,7 +135,7 @@ func speaksHTTP(ctx context.Context, addr string) bool {
 
 // greetsWithoutTLS reports whether addr accepts routes without TLS. It sends nothing, so the peer
 // does not report a TLS mismatch. It misses a server that is slow to greet.
-func greetsUnasked(ctx context.Context, addr string) bool {
+func greetsWithoutTLS(ctx context.Context, addr string) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout/4)
 	defer cancel()
 	_, err := firstLine(ctx, addr, nil, "")
@@ -167,7 +167,7 @@ func firstLine(ctx context.Context, addr string, config *tls.Config, request str
 }
 
 // describeDialError says briefly why an address did not answer.
-func describe(err error) error {
+func describeDialError(err error) error {
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return fmt.Errorf("%w: connection refused; is the node running?", ErrUnreachable)

@@ -11,7 +11,7 @@ import (
 const (
 	// heartbeatInterval is how often the routes are polled, and how often a node sends a heartbeat
 	// if it has broadcast nothing.
-	beatInterval = 250 * time.Millisecond
+	heartbeatInterval = 250 * time.Millisecond
 	// settleTime is the delay between a notice in the server's log and an extra poll of the routes.
 	settleTime = 50 * time.Millisecond
 )
@@ -27,7 +27,7 @@ type remote struct {
 
 // update returns the new state, given the server's routes and the time since the last poll. It also
 // reports whether a connection has opened or closed.
-func (r remotes) look(routes []*server.RouteInfo, passed time.Duration) (now remotes, changed bool) {
+func (r remotes) update(routes []*server.RouteInfo, passed time.Duration) (now remotes, changed bool) {
 	now = remotes{}
 	for _, route := range routes {
 		m, listed := now[route.RemoteName]
@@ -58,17 +58,17 @@ func (r remotes) silence() time.Duration {
 }
 
 // monitorRoutes sends heartbeats and polls for changed routes and silent peers, until ctx is done.
-func (n *NATS) tendRoutes(ctx context.Context) {
-	beat := time.NewTimer(untilBeat())
+func (n *NATS) monitorRoutes(ctx context.Context) {
+	beat := time.NewTimer(untilHeartbeat())
 	defer beat.Stop()
 	var settled <-chan time.Time
 	known, last := remotes{}, time.Now()
 	for {
 		select {
 		case <-beat.C:
-			beat.Reset(untilBeat())
-			n.openLanes()[LaneControl].pulse()
-		case <-n.watch.notices:
+			beat.Reset(untilHeartbeat())
+			n.openLanes()[LaneControl].heartbeat()
+		case <-n.reporter.notices:
 			settled = time.After(settleTime)
 			continue
 		case <-settled:
@@ -76,27 +76,27 @@ func (n *NATS) tendRoutes(ctx context.Context) {
 			return
 		}
 		now := time.Now()
-		passed := min(now.Sub(last), 2*beatInterval) // time for which this process was paused is not the peers' silence
-		known, last = n.lookAtRoutes(known, passed), now
+		passed := min(now.Sub(last), 2*heartbeatInterval) // time for which this process was paused is not the peers' silence
+		known, last = n.pollRoutes(known, passed), now
 	}
 }
 
 // untilHeartbeat returns the time until the next multiple of heartbeatInterval. Timers are aligned
 // so that they fire together, because waking an idle process costs more than the work it then does.
-func untilBeat() time.Duration {
+func untilHeartbeat() time.Duration {
 	now := time.Now()
-	return now.Round(beatInterval).Add(beatInterval).Sub(now)
+	return now.Round(heartbeatInterval).Add(heartbeatInterval).Sub(now)
 }
 
-func (n *NATS) lookAtRoutes(before remotes, passed time.Duration) remotes {
-	known, changed := before.look(n.standing(), passed)
+func (n *NATS) pollRoutes(before remotes, passed time.Duration) remotes {
+	known, changed := before.update(n.openRoutes(), passed)
 	if changed {
 		for _, l := range n.openLanes() {
 			l.lost()
 		}
 	}
-	n.suspect(known.silence()+beatInterval/2 >= n.cfg.StaleAfter) // the silence began between two polls
-	n.gate.forgetClosed()
+	n.setStrictPings(known.silence()+heartbeatInterval/2 >= n.cfg.StaleAfter) // the silence began between two polls
+	n.auth.forgetClosed()
 	return known
 }
 
@@ -104,7 +104,7 @@ func (n *NATS) lookAtRoutes(before remotes, passed time.Duration) remotes {
 // unanswered pings and are dialled again. That is faster than waiting for TCP, which after a
 // network split backs off for about as long as the split lasted. Otherwise the limit is lenient,
 // because pings queue behind data and say nothing about a slow link.
-func (n *NATS) suspect(silent bool) {
+func (n *NATS) setStrictPings(silent bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if silent == n.strict {

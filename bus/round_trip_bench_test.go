@@ -43,7 +43,7 @@ func benchmarkTrips(b *testing.B, use func(viaPort) peer) {
 	})
 	require.Eventually(b, func() bool {
 		return near.Send("far", bus.LaneControl, nil) == nil && near.Stats().Total().Received > 0
-	}, patience, 5*time.Millisecond)
+	}, waitTimeout, 5*time.Millisecond)
 	payload := make([]byte, tripBytes)
 	b.ReportAllocs()
 	for b.Loop() {

@@ -100,14 +100,14 @@ func machineAddr() string {
 }
 
 // dialledAddrs returns the current explicit routes.
-func (n *NATS) explicit() []string {
+func (n *NATS) dialledAddrs() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.Clone(n.routes)
 }
 
 // openRoutes returns the open connections to other nodes.
-func (n *NATS) standing() []*server.RouteInfo {
+func (n *NATS) openRoutes() []*server.RouteInfo {
 	routez, err := n.server.Routez(nil)
 	if err != nil {
 		return nil // the server is down
@@ -118,9 +118,9 @@ func (n *NATS) standing() []*server.RouteInfo {
 // connectedPeers returns the server names of the nodes to which all pooled connections are up. The
 // first connection alone proves little, because it counts as up before the peer has checked the
 // password.
-func (n *NATS) routed() map[string]bool {
+func (n *NATS) connectedPeers() map[string]bool {
 	connections, names := make(map[string]int), make(map[string]bool)
-	for _, route := range n.standing() {
+	for _, route := range n.openRoutes() {
 		if route.Account == "" { // a pooled connection
 			connections[route.RemoteID]++
 		}

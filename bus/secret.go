@@ -72,8 +72,8 @@ func checkSecret(secret string) error {
 // trust each other if they share any secret. Validity periods are not checked, so clocks do not
 // matter.
 type secretTrust struct {
-	authorities []ed25519.PublicKey
-	own         tls.Certificate
+	caKeys []ed25519.PublicKey
+	own    tls.Certificate
 }
 
 func newSecretTrust(secrets []string) (*secretTrust, error) {
@@ -95,12 +95,12 @@ func newSecretTrust(secrets []string) (*secretTrust, error) {
 		if err != nil {
 			return nil, fmt.Errorf("derive an authority from the cluster secret: %w", err)
 		}
-		authority := ed25519.NewKeyFromSeed(seed)
-		der, err := x509.CreateCertificate(rand.Reader, node, issuer, public, authority)
+		caKey := ed25519.NewKeyFromSeed(seed)
+		der, err := x509.CreateCertificate(rand.Reader, node, issuer, public, caKey)
 		if err != nil {
 			return nil, fmt.Errorf("make a certificate for routes: %w", err)
 		}
-		s.authorities = append(s.authorities, authority.Public().(ed25519.PublicKey))
+		s.caKeys = append(s.caKeys, caKey.Public().(ed25519.PublicKey))
 		s.own.Certificate = append(s.own.Certificate, der)
 	}
 	return s, nil
@@ -112,21 +112,21 @@ func (s *secretTrust) check() error { return nil }
 
 func (s *secretTrust) verify(chain []*x509.Certificate) error {
 	if chain[0].Issuer.CommonName != secretIssuer {
-		return misfit("it shows a certificate from %.64q, and this node has a cluster secret; give all nodes the same", chain[0].Issuer)
+		return tlsError("it shows a certificate from %.64q, and this node has a cluster secret; give all nodes the same", chain[0].Issuer)
 	}
 	for _, c := range chain[:min(len(chain), maxSecrets)] {
 		if !bytes.Equal(c.RawSubjectPublicKeyInfo, chain[0].RawSubjectPublicKeyInfo) {
 			continue // the handshake proves possession of the first key only; certificates can be copied
 		}
-		for _, authority := range s.authorities {
-			if ed25519.Verify(authority, c.RawTBSCertificate, c.Signature) {
+		for _, caKey := range s.caKeys {
+			if ed25519.Verify(caKey, c.RawTBSCertificate, c.Signature) {
 				return nil
 			}
 		}
 	}
-	return misfit("the cluster secrets differ; give all nodes the same")
+	return tlsError("the cluster secrets differ; give all nodes the same")
 }
 
 func (s *secretTrust) whyRefused() error {
-	return misfit("it refused this node: the cluster secrets differ, or it uses certificates instead; give all nodes the same")
+	return tlsError("it refused this node: the cluster secrets differ, or it uses certificates instead; give all nodes the same")
 }

@@ -26,9 +26,9 @@ const (
 	// pingsPerStale is how many pings a route sends in Config.StaleAfter. Normally lenientPings may
 	// go unanswered, because pings queue behind all the data in flight to the peer. While a peer is
 	// silent the limit is strictPings, which closes the routes on which it has answered none.
-	pingsInSilence = 4
-	strictPings    = pingsInSilence - 1
-	patientPings   = 15 * pingsInSilence
+	pingsPerStale = 4
+	strictPings   = pingsPerStale - 1
+	lenientPings  = 15 * pingsPerStale
 
 	maxPendingBytes = 256 << 20
 	serverTimeout   = 10 * time.Second
@@ -60,7 +60,7 @@ func (n *NATS) startServer(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("start NATS server: %w", err)
 	}
-	n.server.SetLoggerV2(n.watch, true, false, false)
+	n.server.SetLoggerV2(n.reporter, true, false, false)
 	n.server.Start()
 	if err := n.awaitServer(ctx); err != nil {
 		return err
@@ -81,7 +81,7 @@ func (n *NATS) options() (*server.Options, error) {
 	}
 	o.ServerName = escape(n.cfg.ID)
 	o.NoSigs = true
-	o.CustomRouterAuthentication = n.gate
+	o.CustomRouterAuthentication = n.auth
 	o.DisableJetStreamBanner = true
 	o.NoSystemAccount = true // its events are not needed, and it would add a connection to every peer
 	o.MaxPending = maxPendingBytes
@@ -93,7 +93,7 @@ func (n *NATS) options() (*server.Options, error) {
 		NoAdvertise:  true, // concerns client addresses only; unrelated to Advertise
 		PoolSize:     routePoolSize,
 		TLSTimeout:   serverTimeout.Seconds(),
-		PingInterval: n.cfg.StaleAfter / pingsInSilence,
+		PingInterval: n.cfg.StaleAfter / pingsPerStale,
 		Compression:  server.CompressionOpts{Mode: server.CompressionOff},
 	}
 	if n.cfg.Password != "" {
@@ -133,11 +133,11 @@ func (n *NATS) accountsConfig() string {
 // and ping limit. Once the server is running, the caller must hold n.mu.
 func (n *NATS) optionsWith(routes []string) (*server.Options, error) {
 	options := n.base.Clone()
-	options.Cluster.TLSConfig = n.guard.Load().config()
+	options.Cluster.TLSConfig = n.policy.Load().config()
 	if options.Cluster.TLSConfig == nil {
 		n.plain.add(options)
 	}
-	options.Cluster.MaxPingsOut = patientPings
+	options.Cluster.MaxPingsOut = lenientPings
 	if n.strict {
 		options.Cluster.MaxPingsOut = strictPings
 	}
@@ -159,15 +159,15 @@ func (n *NATS) optionsWith(routes []string) (*server.Options, error) {
 func (n *NATS) awaitServer(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, serverTimeout)
 	defer cancel()
-	patience := readySpin
-	for !n.server.ReadyForConnections(patience) {
+	wait := readySpin
+	for !n.server.ReadyForConnections(wait) {
 		select {
-		case err := <-n.watch.fatal:
+		case err := <-n.reporter.fatal:
 			return n.startError(err)
 		case <-ctx.Done():
 			return n.startError(ctx.Err())
 		default:
-			patience = readyWait
+			wait = readyWait
 		}
 	}
 	return nil

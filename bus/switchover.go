@@ -18,7 +18,7 @@ const (
 	// nodes to switch too.
 	switchGrace = 5 * time.Minute
 	// switchPollInterval is the minimum time between checks of whether they have.
-	switchLook = 500 * time.Millisecond
+	switchPollInterval = 500 * time.Millisecond
 	// firstRedial is how long a replaced route may take to come up before it is dialled again. The
 	// wait doubles up to lastRedial, after which the server's own retries, once a second, are
 	// enough.
@@ -75,20 +75,20 @@ func (n *NATS) SetTLS(t RouteTLS) error {
 	if err := cfg.Validate(); err != nil || n.server == nil {
 		return err
 	}
-	next, err := newGuard(t)
+	next, err := newTLSPolicy(t)
 	if err != nil {
 		return err
 	}
 	if err := next.check(); err != nil {
 		return err
 	}
-	return n.setGuard(next)
+	return n.setTLSPolicy(next)
 }
 
-func (n *NATS) setGuard(next *guard) error {
+func (n *NATS) setTLSPolicy(next *tlsPolicy) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	last := n.guard.Load()
+	last := n.policy.Load()
 	switch {
 	case !n.server.Running():
 		return ErrClosed
@@ -97,14 +97,14 @@ func (n *NATS) setGuard(next *guard) error {
 	case next.plain():
 		return fmt.Errorf("%w: TLS on routes cannot be switched off while the node runs", ErrConfig)
 	}
-	switching := len(n.switched.outdated(n.standing())) > 0
+	switching := len(n.switched.outdated(n.openRoutes())) > 0
 	n.plain.secure(next.config())
-	n.guard.Store(next)
+	n.policy.Store(next)
 	if err := n.reloadLocked(n.routes); err != nil {
-		n.guard.Store(last)
+		n.policy.Store(last)
 		return err
 	}
-	signal(n.guarded)
+	signal(n.policyChanged)
 	switch now := time.Now(); {
 	case !next.setting.sameKind(last.setting):
 		n.switched = switchover{at: now, deadline: now.Add(switchGrace)}
@@ -125,9 +125,9 @@ func (n *NATS) Security() Security {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch {
-	case n.guard.Load().plain():
+	case n.policy.Load().plain():
 		return SecurityPlain
-	case len(n.switched.outdated(n.standing())) > 0, len(n.gate.admittedUntil(n.switched.at)) > 0:
+	case len(n.switched.outdated(n.openRoutes())) > 0, len(n.auth.admittedUntil(n.switched.at)) > 0:
 		return SecuritySwitching
 	default:
 		return SecurityTLS
@@ -135,14 +135,14 @@ func (n *NATS) Security() Security {
 }
 
 // monitorSwitch replaces outdated routes until ctx is done. It sleeps until the first SetTLS.
-func (n *NATS) tendSwitch(ctx context.Context) {
+func (n *NATS) monitorSwitch(ctx context.Context) {
 	select {
-	case <-n.guarded:
+	case <-n.policyChanged:
 	case <-ctx.Done():
 	}
-	for pause(ctx, switchLook) {
+	for sleepJittered(ctx, switchPollInterval) {
 		if err := n.maybeReplaceRoutes(ctx); err != nil {
-			n.watch.tell(err)
+			n.reporter.post(err)
 		}
 	}
 }
@@ -153,20 +153,20 @@ func (n *NATS) maybeReplaceRoutes(ctx context.Context) error {
 	n.mu.Unlock()
 	// Wait a little, so that nodes that switch together are not probed in the middle of their
 	// reloads.
-	if last.at.IsZero() || time.Since(last.at) < switchLook {
+	if last.at.IsZero() || time.Since(last.at) < switchPollInterval {
 		return nil
 	}
-	if len(last.outdated(n.standing())) == 0 {
-		n.gate.dismiss(last.at)
+	if len(last.outdated(n.openRoutes())) == 0 {
+		n.auth.closeAdmitted(last.at)
 		n.awaited = ""
 		return nil
 	}
-	patient := time.Now().Before(last.deadline)
-	fit := n.canvass(ctx, patient)
-	outdated := last.outdated(n.standing()) // the peers may have replaced them meanwhile
-	awaited := slices.ContainsFunc(outdated, func(name string) bool { return fit[name] == "" })
-	if awaited && patient {
-		n.logAwaited(fit, last.deadline)
+	inGrace := time.Now().Before(last.deadline)
+	ready := n.probePeers(ctx, inGrace)
+	outdated := last.outdated(n.openRoutes()) // the peers may have replaced them meanwhile
+	awaited := slices.ContainsFunc(outdated, func(name string) bool { return ready[name] == "" })
+	if awaited && inGrace {
+		n.logAwaited(ready, last.deadline)
 		return nil
 	}
 	if len(outdated) == 0 {
@@ -175,10 +175,10 @@ func (n *NATS) maybeReplaceRoutes(ctx context.Context) error {
 	if err := n.replaceRoutes(); err != nil {
 		return err
 	}
-	n.gate.dismiss(last.at)
+	n.auth.closeAdmitted(last.at)
 	n.cfg.Logger.Info("routes are replaced after a change of their TLS", "node", n.cfg.Name)
-	for wait := firstRedial; wait <= lastRedial && pause(ctx, wait); wait *= 2 {
-		if err := n.redial(fit); err != nil {
+	for wait := firstRedial; wait <= lastRedial && sleepJittered(ctx, wait); wait *= 2 {
+		if err := n.redial(ready); err != nil {
 			return err
 		}
 	}
@@ -186,9 +186,9 @@ func (n *NATS) maybeReplaceRoutes(ctx context.Context) error {
 }
 
 // logAwaited logs the addresses that have not switched yet, if they differ from the last time.
-func (n *NATS) logAwaited(fit map[string]string, deadline time.Time) {
-	addrs := n.explicit()
-	for _, addr := range fit {
+func (n *NATS) logAwaited(ready map[string]string, deadline time.Time) {
+	addrs := n.dialledAddrs()
+	for _, addr := range ready {
 		addrs = slices.DeleteFunc(addrs, func(a string) bool { return a == addr })
 	}
 	if awaited := strings.Join(addrs, ","); awaited != n.awaited {
@@ -199,30 +199,30 @@ func (n *NATS) logAwaited(fit map[string]string, deadline time.Time) {
 
 // probePeers returns the addresses of the nodes that would accept a new route, by server name, and
 // reports TLS mismatches. During the grace period, a peer that has no TLS yet is not reported.
-func (n *NATS) canvass(ctx context.Context, patient bool) map[string]string {
-	addrs := n.explicit()
+func (n *NATS) probePeers(ctx context.Context, inGrace bool) map[string]string {
+	addrs := n.dialledAddrs()
 	names := make([]string, len(addrs))
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
 		wg.Go(func() {
-			if patient && greetsUnasked(ctx, addr) {
+			if inGrace && greetsWithoutTLS(ctx, addr) {
 				return
 			}
 			var err error
 			names[i], err = n.probe(ctx, addr)
-			if expected := patient && errors.Is(err, errPlainPeer); !expected && errors.Is(err, ErrTLS) {
-				n.watch.tell(fmt.Errorf("%s: %w", addr, err))
+			if expected := inGrace && errors.Is(err, errPlainPeer); !expected && errors.Is(err, ErrTLS) {
+				n.reporter.post(fmt.Errorf("%s: %w", addr, err))
 			}
 		})
 	}
 	wg.Wait()
-	fit := make(map[string]string)
+	ready := make(map[string]string)
 	for i, name := range names {
 		if name != "" {
-			fit[name] = addrs[i]
+			ready[name] = addrs[i]
 		}
 	}
-	return fit
+	return ready
 }
 
 // replaceRoutes closes all routes and dials again. Removing the addresses closes only the routes
@@ -248,7 +248,7 @@ func (n *NATS) replaceRoutes() error {
 func (n *NATS) redial(nodes map[string]string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	routed, kept := n.routed(), slices.Clone(n.routes)
+	routed, kept := n.connectedPeers(), slices.Clone(n.routes)
 	for name, addr := range nodes {
 		if !routed[name] {
 			kept = slices.DeleteFunc(kept, func(a string) bool { return a == addr })
@@ -262,7 +262,7 @@ func (n *NATS) redial(nodes map[string]string) error {
 
 // sleepJittered waits between least and twice that, to desynchronise the nodes. It returns false if
 // ctx is done first.
-func pause(ctx context.Context, least time.Duration) bool {
+func sleepJittered(ctx context.Context, least time.Duration) bool {
 	select {
 	case <-time.After(least + rand.N(least)):
 		return true

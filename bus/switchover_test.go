@@ -34,7 +34,7 @@ func awaitTLS(t *testing.T, nodes ...*tapped) {
 	})
 }
 
-func TestPlainRoutesStandUntilAllHaveSwitched(t *testing.T) {
+func TestPlainRoutesStayOpenUntilAllHaveSwitched(t *testing.T) {
 	t.Parallel()
 	a, b, c := members(t, bus.RouteTLS{})
 	setTLS(t, secrets(oldSecret), a)
@@ -43,15 +43,15 @@ func TestPlainRoutesStandUntilAllHaveSwitched(t *testing.T) {
 	setTLS(t, secrets(oldSecret), b)
 	require.NotContains(t, a.errs.String(), c.RouteAddr())
 	eventually(t, "a says whom it waits for", func() bool { return strings.Contains(a.log.String(), "awaited="+c.RouteAddr()+"\n") })
-	require.Contains(t, overhear(t, "half way", a, b, c), "half way")
+	require.Contains(t, captureTraffic(t, "half way", a, b, c), "half way")
 	require.Equal(t, bus.SecuritySwitching, a.bus.Security())
 
 	setTLS(t, secrets(oldSecret), c)
 	awaitTLS(t, a, b, c)
-	require.NotContains(t, overhear(t, "confidential", a, b, c), "confidential")
+	require.NotContains(t, captureTraffic(t, "confidential", a, b, c), "confidential")
 }
 
-func TestPlainRoutesEndWithTheGraceWhoeverOpenedThem(t *testing.T) {
+func TestPlainRoutesCloseAfterTheGracePeriod(t *testing.T) {
 	t.Parallel()
 	a, b, c := trio(t, bus.RouteTLS{})
 	setTLS(t, secrets(oldSecret), a, b)
@@ -59,7 +59,7 @@ func TestPlainRoutesEndWithTheGraceWhoeverOpenedThem(t *testing.T) {
 	b.bus.EndGrace()
 	eventually(t, "c is out", func() bool { return c.bus.NumRoutes() == 0 })
 	awaitTLS(t, a, b)
-	require.NotContains(t, overhear(t, "confidential", a, b), "confidential")
+	require.NotContains(t, captureTraffic(t, "confidential", a, b), "confidential")
 }
 
 func TestNewSecretIsAcceptedBesideTheOldUntilThatIsRemoved(t *testing.T) {
@@ -76,31 +76,31 @@ func TestNewSecretIsAcceptedBesideTheOldUntilThatIsRemoved(t *testing.T) {
 	setTLS(t, secrets(newSecret), a, b)
 	eventually(t, "c is out", func() bool { return c.bus.NumRoutes() == 0 })
 	c.awaitError(t, "the cluster secrets differ")
-	meet(t, a.node, b.node)
+	awaitConnected(t, a.node, b.node)
 }
 
 func TestClusterMovesFromASecretToCertificates(t *testing.T) {
 	t.Parallel()
-	ca := newAuthority(t, "ours")
+	ca := newTestCA(t, "ours")
 	a, b, c := members(t, secrets(oldSecret))
-	setTLS(t, ca.showing(ca.issue(t)), a, b)
+	setTLS(t, ca.presenting(ca.issue(t)), a, b)
 	a.awaitError(t, c.RouteAddr())
-	meet(t, a.node, b.node, c.node)
-	setTLS(t, ca.showing(ca.issue(t)), c)
+	awaitConnected(t, a.node, b.node, c.node)
+	setTLS(t, ca.presenting(ca.issue(t)), c)
 	awaitTLS(t, a, b, c)
-	meet(t, a.node, b.node, c.node)
+	awaitConnected(t, a.node, b.node, c.node)
 }
 
 func TestSettingThatIsRefusedChangesNothing(t *testing.T) {
 	t.Parallel()
-	ca := newAuthority(t, "ours")
-	both := ca.showing(ca.issue(t))
+	ca := newTestCA(t, "ours")
+	both := ca.presenting(ca.issue(t))
 	both.Secrets = []string{newSecret}
 	a := newTapped(t, "a", secrets(oldSecret))
 	for _, setting := range []bus.RouteTLS{{}, secrets("short"), {CA: ca.pool}, both} {
 		require.ErrorIs(t, a.bus.SetTLS(setting), bus.ErrConfig)
 	}
-	require.ErrorIs(t, a.bus.SetTLS(ca.showing(ca.issue(t, expired))), bus.ErrTLS)
+	require.ErrorIs(t, a.bus.SetTLS(ca.presenting(ca.issue(t, expired))), bus.ErrTLS)
 	require.NoError(t, newTapped(t, "b", secrets(oldSecret), a.RouteAddr()).join(t))
 	require.NoError(t, a.Close())
 	require.ErrorIs(t, a.bus.SetTLS(secrets(newSecret)), bus.ErrClosed)

@@ -73,31 +73,31 @@ type trust interface {
 }
 
 // tlsPolicy is a RouteTLS prepared for use. It is immutable.
-type guard struct {
+type tlsPolicy struct {
 	setting RouteTLS
 	trust   trust // nil if routes have no TLS
 }
 
-func newGuard(t RouteTLS) (*guard, error) {
+func newTLSPolicy(t RouteTLS) (*tlsPolicy, error) {
 	t.Secrets = slices.Clone(t.Secrets)
 	switch {
 	case !t.Enabled():
-		return &guard{}, nil
+		return &tlsPolicy{}, nil
 	case t.CA != nil:
 		t.CA = t.CA.Clone()
-		return &guard{setting: t, trust: authorityTrust{roots: t.CA, load: t.Certificate}}, nil
+		return &tlsPolicy{setting: t, trust: caTrust{roots: t.CA, load: t.Certificate}}, nil
 	}
 	secrets, err := newSecretTrust(t.Secrets)
 	if err != nil {
 		return nil, err
 	}
-	return &guard{setting: t, trust: secrets}, nil
+	return &tlsPolicy{setting: t, trust: secrets}, nil
 }
 
-func (g *guard) plain() bool { return g.trust == nil }
+func (g *tlsPolicy) plain() bool { return g.trust == nil }
 
 // check returns why nodes with the same setting would refuse this one, or nil.
-func (g *guard) check() error {
+func (g *tlsPolicy) check() error {
 	if g.plain() {
 		return nil
 	}
@@ -105,7 +105,7 @@ func (g *guard) check() error {
 }
 
 // config returns the TLS configuration for both ends of a route, or nil if routes have no TLS.
-func (g *guard) config() *tls.Config {
+func (g *tlsPolicy) config() *tls.Config {
 	if g.plain() {
 		return nil
 	}
@@ -122,15 +122,15 @@ func (g *guard) config() *tls.Config {
 	}
 }
 
-func (g *guard) verify(state tls.ConnectionState) error {
+func (g *tlsPolicy) verify(state tls.ConnectionState) error {
 	if len(state.PeerCertificates) == 0 {
-		return misfit("it shows no certificate")
+		return tlsError("it shows no certificate")
 	}
 	return g.trust.verify(state.PeerCertificates)
 }
 
 // explain returns the [ErrTLS] behind a connection error, or nil if the cause was something else.
-func (g *guard) explain(err error) error {
+func (g *tlsPolicy) explain(err error) error {
 	header, _ := errors.AsType[tls.RecordHeaderError](err)
 	switch begins := string(header.RecordHeader[:]); {
 	case errors.Is(err, ErrTLS):
@@ -157,9 +157,9 @@ func isBadCertificate(err error) bool {
 
 const sameTLSHint = "give all nodes the same cluster secret, or certificates from the same authority"
 
-var errPlainPeer = misfit("it has no TLS on routes, and this node has; " + sameTLSHint)
+var errPlainPeer = tlsError("it has no TLS on routes, and this node has; " + sameTLSHint)
 
 // tlsError returns an [ErrTLS] with a reason. In the reason, "it" is the peer.
-func misfit(format string, v ...any) error {
+func tlsError(format string, v ...any) error {
 	return fmt.Errorf("%w: %w", ErrTLS, fmt.Errorf(format, v...))
 }

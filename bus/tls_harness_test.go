@@ -30,18 +30,18 @@ func secrets(list ...string) bus.RouteTLS { return bus.RouteTLS{Secrets: list} }
 
 func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	require.Eventually(t, holds, 2*patience, 10*time.Millisecond, what)
+	require.Eventually(t, holds, 2*waitTimeout, 10*time.Millisecond, what)
 }
 
 // testCA issues certificates.
-type authority struct {
+type testCA struct {
 	own  *tls.Certificate
 	pool *x509.CertPool
 }
 
-func newAuthority(tb testing.TB, name string) authority {
+func newTestCA(tb testing.TB, name string) testCA {
 	tb.Helper()
-	a := authority{pool: x509.NewCertPool()}
+	a := testCA{pool: x509.NewCertPool()}
 	a.own = a.issue(tb, func(c *x509.Certificate) {
 		c.Subject.CommonName, c.IsCA, c.BasicConstraintsValid = name, true, true
 	})
@@ -50,7 +50,7 @@ func newAuthority(tb testing.TB, name string) authority {
 }
 
 // issue returns a node's certificate, with changes.
-func (a authority) issue(tb testing.TB, changes ...func(*x509.Certificate)) *tls.Certificate {
+func (a testCA) issue(tb testing.TB, changes ...func(*x509.Certificate)) *tls.Certificate {
 	tb.Helper()
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	require.NoError(tb, err)
@@ -74,7 +74,7 @@ func (a authority) issue(tb testing.TB, changes ...func(*x509.Certificate)) *tls
 }
 
 // presenting returns the setting of a node that trusts a and presents c.
-func (a authority) showing(c *tls.Certificate) bus.RouteTLS {
+func (a testCA) presenting(c *tls.Certificate) bus.RouteTLS {
 	return bus.RouteTLS{CA: a.pool, Certificate: func() (*tls.Certificate, error) { return c, nil }}
 }
 
@@ -149,7 +149,7 @@ func newTapped(t *testing.T, id string, setting bus.RouteTLS, join ...string) *t
 
 func (n *tapped) join(t *testing.T) error {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	return n.Joined(ctx)
 }
@@ -166,13 +166,13 @@ func trio(t *testing.T, setting bus.RouteTLS) (a, b, c *tapped) {
 	b = newTapped(t, "b", setting, a.RouteAddr())
 	require.NoError(t, b.join(t))
 	c = newTapped(t, "c", setting, a.RouteAddr())
-	meet(t, a.node, b.node, c.node)
+	awaitConnected(t, a.node, b.node, c.node)
 	return a, b, c
 }
 
 // captureTraffic makes all nodes send text to each other in both lanes, and returns all bytes that
 // have passed their proxies.
-func overhear(t *testing.T, text string, nodes ...*tapped) string {
+func captureTraffic(t *testing.T, text string, nodes ...*tapped) string {
 	t.Helper()
 	eventually(t, "all hear "+text, func() bool {
 		all := true

@@ -23,14 +23,14 @@ import (
 
 func TestCapturedRoutesShowNoPlainText(t *testing.T) {
 	t.Parallel()
-	ca := newAuthority(t, "ours")
+	ca := newTestCA(t, "ours")
 	for name, setting := range map[string]bus.RouteTLS{
-		"secret": secrets(oldSecret), "certificates": ca.showing(ca.issue(t)), "unless they are plain": {},
+		"secret": secrets(oldSecret), "certificates": ca.presenting(ca.issue(t)), "unless they are plain": {},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			a, b, c := trio(t, setting)
-			wires := overhear(t, "confidential", a, b, c)
+			wires := captureTraffic(t, "confidential", a, b, c)
 			require.NotEmpty(t, b.wire.String()+c.wire.String(), "the route that gossip made is captured too")
 			for _, text := range []string{"confidential", "CONNECT {", "server_name", "CONTROL"} {
 				require.Equal(t, !setting.Enabled(), strings.Contains(wires, text), text)
@@ -42,10 +42,10 @@ func TestCapturedRoutesShowNoPlainText(t *testing.T) {
 	}
 }
 
-func TestMisfitIsRefusedWithItsReasonOnBothSides(t *testing.T) {
+func TestTLSMismatchIsExplainedOnBothSides(t *testing.T) {
 	t.Parallel()
-	ca, foreign := newAuthority(t, "ours"), newAuthority(t, "theirs")
-	good, secret, plain := ca.showing(ca.issue(t)), secrets(oldSecret), bus.RouteTLS{}
+	ca, foreign := newTestCA(t, "ours"), newTestCA(t, "theirs")
+	good, secret, plain := ca.presenting(ca.issue(t)), secrets(oldSecret), bus.RouteTLS{}
 	for name, c := range map[string]struct {
 		one, other         bus.RouteTLS
 		oneSays, otherSays string
@@ -53,15 +53,15 @@ func TestMisfitIsRefusedWithItsReasonOnBothSides(t *testing.T) {
 		"wrong secret": {secret, secrets(newSecret), "the cluster secrets differ", "the cluster secrets differ"},
 		"plain":        {secret, plain, "it has no TLS on routes, and this node has", "it has TLS on routes, and this node has not"},
 		"expired": {
-			good, ca.showing(ca.issue(t, expired)),
+			good, ca.presenting(ca.issue(t, expired)),
 			`its certificate "CN=node" expired at 2020-05-01`, `this node's certificate "CN=node" expired at 2020-05-01`,
 		},
 		"foreign certificate": {
-			good, ca.showing(foreign.issue(t)),
+			good, ca.presenting(foreign.issue(t)),
 			`its certificate "CN=node" is from another authority, "CN=theirs"`, `this node's certificate "CN=node" is from another authority`,
 		},
-		"foreign cluster":     {good, foreign.showing(foreign.issue(t)), "another authority", "another authority"},
-		"client certificate":  {good, ca.showing(ca.issue(t, ofClient)), "serverAuth and clientAuth", "serverAuth and clientAuth"},
+		"foreign cluster":     {good, foreign.presenting(foreign.issue(t)), "another authority", "another authority"},
+		"client certificate":  {good, ca.presenting(ca.issue(t, ofClient)), "serverAuth and clientAuth", "serverAuth and clientAuth"},
 		"secret, certificate": {good, secret, "a cluster secret", "certificate"},
 	} {
 		try := func(accepts, dials bus.RouteTLS, acceptorSays, diallerSays string) func(*testing.T) {
@@ -91,8 +91,8 @@ func TestMisfitIsRefusedWithItsReasonOnBothSides(t *testing.T) {
 func TestRoutePortGreetsOnlyWhoProvesTheSecret(t *testing.T) {
 	t.Parallel()
 	a := newTapped(t, "a", secrets(oldSecret))
-	greet := func(shown ...tls.Certificate) error {
-		dialer := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true, Certificates: shown}}
+	greet := func(presented ...tls.Certificate) error {
+		dialer := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true, Certificates: presented}}
 		conn, err := dialer.DialContext(t.Context(), "tcp", a.bus.ListenAddr())
 		require.NoError(t, err)
 		defer func() { _ = conn.Close() }()
@@ -112,7 +112,7 @@ func TestRoutePortGreetsOnlyWhoProvesTheSecret(t *testing.T) {
 		"a copied certificate behind one's own")
 }
 
-func TestClientPortIsNoWayRoundTLS(t *testing.T) {
+func TestClientPortDoesNotBypassTLS(t *testing.T) {
 	t.Parallel()
 	a := newTapped(t, "a", secrets(oldSecret))
 	require.NoError(t, a.bus.SetTLS(secrets(oldSecret, newSecret)))
@@ -125,7 +125,7 @@ func TestClientPortIsNoWayRoundTLS(t *testing.T) {
 
 func TestRenewedCertificateNeedsNoReload(t *testing.T) {
 	t.Parallel()
-	ca := newAuthority(t, "ours")
+	ca := newTestCA(t, "ours")
 	var file atomic.Pointer[tls.Certificate]
 	file.Store(ca.issue(t, expired))
 	setting := bus.RouteTLS{CA: ca.pool, Certificate: func() (*tls.Certificate, error) { return file.Load(), nil }}
@@ -136,7 +136,7 @@ func TestRenewedCertificateNeedsNoReload(t *testing.T) {
 	b := newTapped(t, "b", setting, a.RouteAddr())
 	require.ErrorIs(t, b.join(t), bus.ErrTLS)
 	file.Store(ca.issue(t))
-	meet(t, a.node, b.node)
+	awaitConnected(t, a.node, b.node)
 }
 
 func TestJoinTellsHTTPFromRoutesWithAndWithoutTLS(t *testing.T) {
@@ -152,7 +152,7 @@ func TestJoinTellsHTTPFromRoutesWithAndWithoutTLS(t *testing.T) {
 }
 
 // Nodes of all releases must derive the same CA key. This one was computed with OpenSSL.
-func TestAuthorityOfASecretStaysTheSame(t *testing.T) {
+func TestCAKeyOfASecretStaysTheSame(t *testing.T) {
 	t.Parallel()
 	key, err := hex.DecodeString("3255bc8e07ce9f21a0cf6e0fc31526b1fe54f97f5d81ed3c6ea66119a99baecf")
 	require.NoError(t, err)
@@ -195,16 +195,16 @@ func FuzzGreetingIsReadOrCalledForeign(f *testing.F) {
 }
 
 func FuzzStrangersCertificatesAreRefusedInPrintableWords(f *testing.F) {
-	ca := newAuthority(f, "ours")
+	ca := newTestCA(f, "ours")
 	_, bySecret, err := secrets(oldSecret).Trust()
 	require.NoError(f, err)
-	_, byAuthority, err := ca.showing(ca.issue(f)).Trust()
+	_, byAuthority, err := ca.presenting(ca.issue(f)).Trust()
 	require.NoError(f, err)
 	wrong, _, err := secrets(newSecret, newSecret+"2").Trust()
 	require.NoError(f, err)
 	f.Add(bytes.Join(wrong.Certificate, nil))
-	f.Add(newAuthority(f, "\x1b[2J\n").issue(f).Certificate[0])
-	f.Add(newAuthority(f, "ours").issue(f).Certificate[0])
+	f.Add(newTestCA(f, "\x1b[2J\n").issue(f).Certificate[0])
+	f.Add(newTestCA(f, "ours").issue(f).Certificate[0])
 	f.Fuzz(func(t *testing.T, der []byte) {
 		chain, _ := x509.ParseCertificates(der) // what is malformed gives no chain, which is refused too
 		for _, err := range []error{bySecret(chain), byAuthority(chain)} {

@@ -36,10 +36,10 @@ type failedHandshake struct {
 // log: an address in use, a node of another cluster, a refused password. The server logs with its
 // own locks held, so the logger methods only record and signal. Tests cover each of these failures,
 // and break if a new server version words them differently.
-type watch struct {
+type reporter struct {
 	cfg      Config
 	diagnose func(ctx context.Context) error // probes the peers for their cluster names
-	guard    func() *guard
+	policy   func() *tlsPolicy
 
 	losses     <-chan struct{}      // payloads of the default port may have been lost
 	notices    chan struct{}        // the server logged a notice, possibly about a route
@@ -54,13 +54,13 @@ type watch struct {
 	refused error      // why a route was last refused
 }
 
-var _ server.Logger = (*watch)(nil)
+var _ server.Logger = (*reporter)(nil)
 
-func newWatch(cfg Config, losses <-chan struct{}, diagnose func(context.Context) error, guard func() *guard) *watch {
-	return &watch{
+func newReporter(cfg Config, losses <-chan struct{}, diagnose func(context.Context) error, policy func() *tlsPolicy) *reporter {
+	return &reporter{
 		cfg:        cfg,
 		diagnose:   diagnose,
-		guard:      guard,
+		policy:     policy,
 		handshakes: make(chan failedHandshake, 16),
 		losses:     losses,
 		notices:    make(chan struct{}, 1),
@@ -70,18 +70,18 @@ func newWatch(cfg Config, losses <-chan struct{}, diagnose func(context.Context)
 	}
 }
 
-func (w *watch) start() {
+func (w *reporter) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	w.cancel = cancel
 	w.wg.Go(func() { w.run(ctx) })
 }
 
-func (w *watch) stop() {
+func (w *reporter) stop() {
 	w.cancel()
 	w.wg.Wait()
 }
 
-func (w *watch) run(ctx context.Context) {
+func (w *reporter) run(ctx context.Context) {
 	reported := make(map[string]time.Time)
 	for {
 		select {
@@ -92,7 +92,7 @@ func (w *watch) run(ctx context.Context) {
 		case err := <-w.errs:
 			w.report(reported, err)
 		case failed := <-w.handshakes:
-			if err := w.guard().explain(failed.err); err != nil {
+			if err := w.policy().explain(failed.err); err != nil {
 				w.report(reported, fmt.Errorf("node at %s: %w", failed.host, err))
 			}
 		case <-w.conflict:
@@ -104,7 +104,7 @@ func (w *watch) run(ctx context.Context) {
 }
 
 // report calls OnError, unless the same error was reported within repeatAfter.
-func (w *watch) report(reported map[string]time.Time, err error) {
+func (w *reporter) report(reported map[string]time.Time, err error) {
 	now := time.Now()
 	for text, at := range reported {
 		if now.Sub(at) >= repeatAfter {
@@ -119,15 +119,15 @@ func (w *watch) report(reported map[string]time.Time, err error) {
 }
 
 // recordRefusal records and reports why a route was refused.
-func (w *watch) fail(err error) {
+func (w *reporter) recordRefusal(err error) {
 	w.mu.Lock()
 	w.refused = err
 	w.mu.Unlock()
-	w.tell(err)
+	w.post(err)
 }
 
 // post queues an error for OnError.
-func (w *watch) tell(err error) {
+func (w *reporter) post(err error) {
 	select {
 	case w.errs <- err:
 	default: // the queue is full, and one more error adds little
@@ -135,14 +135,14 @@ func (w *watch) tell(err error) {
 }
 
 // refusal returns why a route was last refused, or nil.
-func (w *watch) refusal() error {
+func (w *reporter) refusal() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.refused
 }
 
 // connectionError logs an asynchronous error of a lane's connection.
-func (w *watch) connectionError(err error) {
+func (w *reporter) connectionError(err error) {
 	level := slog.LevelWarn
 	if isRefusal(err) || errors.Is(err, nats.ErrPermissionViolation) {
 		level = slog.LevelDebug // it recurs with every attempt, and Health reports it
@@ -152,7 +152,7 @@ func (w *watch) connectionError(err error) {
 
 // Noticef detects routes that were closed because the cluster names differ. Any notice also
 // triggers a poll of the routes.
-func (w *watch) Noticef(format string, v ...any) {
+func (w *reporter) Noticef(format string, v ...any) {
 	if slices.Contains(v, any(server.ClusterNameConflict)) {
 		signal(w.conflict)
 	}
@@ -161,11 +161,11 @@ func (w *watch) Noticef(format string, v ...any) {
 }
 
 // Warnf only logs.
-func (w *watch) Warnf(format string, v ...any) { w.log(slog.LevelDebug, format, v) }
+func (w *reporter) Warnf(format string, v ...any) { w.log(slog.LevelDebug, format, v) }
 
 // Errorf detects refusals by this node and by its peers. It does not report a route that merely
 // fails to connect; Joined does that.
-func (w *watch) Errorf(format string, v ...any) {
+func (w *reporter) Errorf(format string, v ...any) {
 	if _, rest, ok := strings.Cut(format, "Rejecting connection, cluster name "); ok {
 		w.refuse(rest)
 	}
@@ -178,7 +178,7 @@ func (w *watch) Errorf(format string, v ...any) {
 
 // routeTLSError extracts TLS failures from a log line about a route. Such lines begin with the
 // peer's address.
-func (w *watch) routeTLSError(format string, v []any) {
+func (w *reporter) routeTLSError(format string, v []any) {
 	addr, _, ofRoute := strings.Cut(format, " - rid:")
 	host, _, err := net.SplitHostPort(addr) // drop the port, which differs with every attempt
 	if !ofRoute || err != nil {
@@ -186,8 +186,8 @@ func (w *watch) routeTLSError(format string, v []any) {
 	}
 	// Without a password, the server logs this only for a connection that does not begin with
 	// CONNECT.
-	if strings.HasSuffix(format, server.ErrAuthentication.Error()) && w.cfg.Password == "" && w.guard().plain() {
-		w.tell(fmt.Errorf("caller at %s: %w", host, misfit("it has TLS on routes, and this node has not, or it is no node; "+sameTLSHint)))
+	if strings.HasSuffix(format, server.ErrAuthentication.Error()) && w.cfg.Password == "" && w.policy().plain() {
+		w.post(fmt.Errorf("caller at %s: %w", host, tlsError("it has TLS on routes, and this node has not, or it is no node; "+sameTLSHint)))
 	}
 	for _, arg := range v {
 		if err, ok := arg.(error); ok {
@@ -201,23 +201,23 @@ func (w *watch) routeTLSError(format string, v []any) {
 
 // refuse records that a node of another cluster was refused. text begins with that cluster's quoted
 // name.
-func (w *watch) refuse(text string) {
+func (w *reporter) refuse(text string) {
 	name, err := strconv.QuotedPrefix(text)
 	if err != nil {
 		name = "another name"
 	}
-	w.fail(fmt.Errorf("%w: a node of cluster %s was refused, this node is of cluster %q; give both the same cluster name, "+
+	w.recordRefusal(fmt.Errorf("%w: a node of cluster %s was refused, this node is of cluster %q; give both the same cluster name, "+
 		"or take this node's address out of the other's", ErrClusterName, name, w.cfg.Cluster))
 }
 
-func (w *watch) routeError(text string) {
+func (w *reporter) routeError(text string) {
 	if strings.Contains(text, "Authorization Violation") {
-		w.fail(fmt.Errorf("%w by another node; give all nodes the same route password", ErrPassword))
+		w.recordRefusal(fmt.Errorf("%w by another node; give all nodes the same route password", ErrPassword))
 	}
 }
 
 // Fatalf records why the server cannot start. It does not exit.
-func (w *watch) Fatalf(format string, v ...any) {
+func (w *reporter) Fatalf(format string, v ...any) {
 	err := fmt.Errorf(format, v...)
 	for _, arg := range v {
 		if cause, ok := arg.(error); ok {
@@ -232,12 +232,12 @@ func (w *watch) Fatalf(format string, v ...any) {
 }
 
 // Debugf only logs.
-func (w *watch) Debugf(format string, v ...any) { w.log(slog.LevelDebug, format, v) }
+func (w *reporter) Debugf(format string, v ...any) { w.log(slog.LevelDebug, format, v) }
 
 // Tracef does nothing: tracing is off.
-func (w *watch) Tracef(string, ...any) {}
+func (w *reporter) Tracef(string, ...any) {}
 
-func (w *watch) log(level slog.Level, format string, v []any) {
+func (w *reporter) log(level slog.Level, format string, v []any) {
 	ctx := context.Background()
 	if w.cfg.Logger.Enabled(ctx, level) {
 		w.cfg.Logger.Log(ctx, level, "nats server", "node", w.cfg.Name, "line", fmt.Sprintf(format, v...))

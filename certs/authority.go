@@ -45,7 +45,7 @@ func NewCA(name string, notAfter time.Time) (*CA, error) {
 	if err != nil {
 		return nil, err
 	}
-	return authorityOf(pair)
+	return parseCA(pair)
 }
 
 // ReadCA reads a CA from its certificate and key files.
@@ -54,7 +54,7 @@ func ReadCA(certFile, keyFile string) (*CA, error) {
 	if err != nil {
 		return nil, err
 	}
-	a, err := authorityOf(pair)
+	a, err := parseCA(pair)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("%s and %s: %w", certFile, keyFile, err)
@@ -97,7 +97,7 @@ func (a *CA) Client(user string, notAfter time.Time) (Pair, error) {
 	return issue(cert, a)
 }
 
-func authorityOf(pair Pair) (*CA, error) {
+func parseCA(pair Pair) (*CA, error) {
 	parsed, err := pair.parse()
 	if err != nil {
 		return nil, err

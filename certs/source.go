@@ -31,15 +31,15 @@ type Source struct {
 	log    *slog.Logger
 	serves bool // the certificate must be usable by a server
 
-	mu   sync.Mutex    // guards what follows
-	seen []os.FileInfo // the files' state before the last attempt to read them
-	held material
+	mu     sync.Mutex    // guards what follows
+	seen   []os.FileInfo // the files' state before the last attempt to read them
+	loaded material
 }
 
 // material is the parsed contents of the files.
 type material struct {
-	own         *tls.Certificate
-	authorities *x509.CertPool
+	own *tls.Certificate
+	cas *x509.CertPool
 }
 
 // Open reads the files. The results of later reloads go to log, which may be nil.
@@ -74,7 +74,7 @@ func (s *Source) Certificate() *tls.Certificate { return s.current().own }
 
 // Authorities returns the CAs in Files.CA, or nil without that file. The caller must not modify the
 // pool.
-func (s *Source) Authorities() *x509.CertPool { return s.current().authorities }
+func (s *Source) Authorities() *x509.CertPool { return s.current().cas }
 
 // Expires returns when the endpoint's certificate expires, or the zero time if there is none.
 func (s *Source) Expires() time.Time {
@@ -94,8 +94,8 @@ func (s *Source) Server() *tls.Config {
 		if now.own != nil {
 			config.Certificates = []tls.Certificate{*now.own}
 		}
-		if now.authorities != nil {
-			config.ClientAuth, config.ClientCAs = tls.VerifyClientCertIfGiven, now.authorities
+		if now.cas != nil {
+			config.ClientAuth, config.ClientCAs = tls.VerifyClientCertIfGiven, now.cas
 		}
 		return config, nil
 	}}
@@ -117,14 +117,14 @@ func (s *Source) current() material {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if slices.EqualFunc(s.seen, s.files.stat(), isUnchanged) {
-		return s.held
+		return s.loaded
 	}
 	if err := s.reloadLocked(); err != nil {
 		s.log.Warn("changed certificates cannot be used, the earlier ones hold", "error", err)
 	} else {
 		s.log.Info("certificates read again", "cert", s.files.Cert, "ca", s.files.CA)
 	}
-	return s.held
+	return s.loaded
 }
 
 func (s *Source) reloadLocked() error {
@@ -136,7 +136,7 @@ func (s *Source) reloadLocked() error {
 	if s.serves && read.own != nil && !mayServe(read.own.Leaf) {
 		return fmt.Errorf("%s is not a server's certificate, since it lacks the usage serverAuth: 'kvnode cert create-node' makes one", s.files.Cert)
 	}
-	s.held = read
+	s.loaded = read
 	if read.own != nil && time.Now().After(read.own.Leaf.NotAfter) {
 		s.log.Warn("certificate has expired, others will refuse it", "cert", s.files.Cert, "expired", read.own.Leaf.NotAfter)
 	}
@@ -160,7 +160,7 @@ func (f Files) read() (m material, err error) {
 		}
 	}
 	if f.CA != "" {
-		m.authorities, err = readPool(f.CA)
+		m.cas, err = readPool(f.CA)
 	}
 	return m, err
 }

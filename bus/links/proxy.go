@@ -50,7 +50,7 @@ func (g *gate) release() {
 }
 
 // opened returns a channel that is closed once the gate is open.
-func (g *gate) passage() <-chan struct{} {
+func (g *gate) opened() <-chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.passed
@@ -111,18 +111,18 @@ func (p *proxy) accept(ctx context.Context) {
 		if err != nil {
 			return // closed
 		}
-		p.wg.Go(func() { p.carry(ctx, conn) })
+		p.wg.Go(func() { p.forward(ctx, conn) })
 	}
 }
 
 // forward connects conn to the target once both gates are open, and copies data until either side
 // closes.
-func (p *proxy) carry(ctx context.Context, conn net.Conn) {
+func (p *proxy) forward(ctx context.Context, conn net.Conn) {
 	if !p.add(conn) {
 		return
 	}
 	defer p.remove(conn)
-	if !hold(ctx, p.there, p.back) {
+	if !awaitGates(ctx, p.there, p.back) {
 		return
 	}
 	dialer := net.Dialer{Timeout: dialTime}
@@ -138,12 +138,12 @@ func (p *proxy) carry(ctx context.Context, conn net.Conn) {
 }
 
 // awaitGates waits for each gate to open. It returns false after holdTime or when ctx is done.
-func hold(ctx context.Context, gates ...*gate) bool {
+func awaitGates(ctx context.Context, gates ...*gate) bool {
 	timer := time.NewTimer(holdTime)
 	defer timer.Stop()
 	for _, g := range gates {
 		select {
-		case <-g.passage():
+		case <-g.opened():
 		case <-timer.C:
 			return false
 		case <-ctx.Done():
@@ -164,7 +164,7 @@ func (p *proxy) copy(ctx context.Context, g *gate, dst, src net.Conn) {
 			return
 		}
 		select {
-		case <-g.passage():
+		case <-g.opened():
 		case <-ctx.Done():
 			return
 		}

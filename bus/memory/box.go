@@ -53,7 +53,7 @@ type Box struct {
 	lost func()
 
 	wake    chan struct{} // signalled when a packet is added, as it may be the next one due
-	parcels parcels       // guarded by net.mu, as is bytes
+	packets packetHeap    // guarded by net.mu, as is bytes
 	bytes   int
 }
 
@@ -138,8 +138,8 @@ func (b *Box) poll() (frame []byte, wait time.Duration) {
 	net.mu.Lock()
 	defer net.mu.Unlock()
 	now := time.Now()
-	for len(b.parcels) > 0 {
-		if due := b.parcels[0].due; due.After(now) {
+	for len(b.packets) > 0 {
+		if due := b.packets[0].due; due.After(now) {
 			return nil, due.Sub(now)
 		}
 		p := b.popLocked()
@@ -151,21 +151,21 @@ func (b *Box) poll() (frame []byte, wait time.Duration) {
 }
 
 // pushLocked puts p into the box, if there is room.
-func (b *Box) pushLocked(p parcel) {
+func (b *Box) pushLocked(p packet) {
 	if b.bytes+len(p.raw) > b.room {
 		b.lost()
 		return
 	}
 	b.bytes += len(p.raw)
-	heap.Push(&b.parcels, p)
+	heap.Push(&b.packets, p)
 	select {
 	case b.wake <- struct{}{}:
 	default:
 	}
 }
 
-func (b *Box) popLocked() parcel {
-	p, ok := heap.Pop(&b.parcels).(parcel)
+func (b *Box) popLocked() packet {
+	p, ok := heap.Pop(&b.packets).(packet)
 	if !ok {
 		panic("memory: a box holds something that is no parcel")
 	}
@@ -174,7 +174,7 @@ func (b *Box) popLocked() parcel {
 }
 
 // packet is a frame in flight.
-type parcel struct {
+type packet struct {
 	due  time.Time
 	seq  uint64
 	from string // the sender's name
@@ -182,29 +182,29 @@ type parcel struct {
 }
 
 // packetHeap orders packets by arrival time.
-type parcels []parcel
+type packetHeap []packet
 
-func (p parcels) Len() int      { return len(p) }
-func (p parcels) Swap(i, j int) { p[i], p[j] = p[j], p[i] }
-func (p parcels) Less(i, j int) bool {
+func (p packetHeap) Len() int      { return len(p) }
+func (p packetHeap) Swap(i, j int) { p[i], p[j] = p[j], p[i] }
+func (p packetHeap) Less(i, j int) bool {
 	if !p[i].due.Equal(p[j].due) {
 		return p[i].due.Before(p[j].due)
 	}
 	return p[i].seq < p[j].seq
 }
 
-func (p *parcels) Push(x any) {
-	item, ok := x.(parcel)
+func (p *packetHeap) Push(x any) {
+	item, ok := x.(packet)
 	if !ok {
 		panic("memory: a box takes parcels only")
 	}
 	*p = append(*p, item)
 }
 
-func (p *parcels) Pop() any {
+func (p *packetHeap) Pop() any {
 	old := *p
 	last := old[len(old)-1]
-	old[len(old)-1] = parcel{}
+	old[len(old)-1] = packet{}
 	*p = old[:len(old)-1]
 	return last
 }

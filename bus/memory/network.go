@@ -127,7 +127,7 @@ func (m *Network) sendLocked(from, to *Node, name string, frame []byte) {
 	}
 	for range copies {
 		m.seq++
-		box.pushLocked(parcel{
+		box.pushLocked(packet{
 			due:  m.dueLocked(flow{from: from.id, to: to.id, box: name}),
 			seq:  m.seq,
 			from: from.name,

@@ -41,7 +41,7 @@ func TestFramesArriveInOrderAfterTheirDelay(t *testing.T) {
 	})
 }
 
-func TestCutTakesWhatIsOnItsWayInItsDirectionOnly(t *testing.T) {
+func TestCutDropsFramesInFlightInOneDirection(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := memory.New(memory.Config{Faults: memory.Faults{Delay: time.Second}})
