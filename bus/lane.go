@@ -180,3 +180,116 @@ func escape(name string) string {
 func isPlain(c byte) bool {
 	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '-' || c == '_'
 }
+
+// inbox queues frames between the network and the goroutine that calls the receiver. It is bounded
+// in bytes, and frames beyond the limit are dropped.
+type inbox struct {
+	limit int
+	wake  chan struct{} // signalled when frames are waiting
+
+	mu    sync.Mutex // guards what follows
+	queue [][]byte
+	bytes int
+}
+
+func newInbox(limit int) *inbox {
+	return &inbox{limit: limit, wake: make(chan struct{}, 1)}
+}
+
+// put takes ownership of raw, appends it, and reports whether there was room.
+func (b *inbox) put(raw []byte) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.bytes+len(raw) > b.limit && len(b.queue) > 0 {
+		return false
+	}
+	b.queue = append(b.queue, raw)
+	b.bytes += len(raw)
+	return true
+}
+
+// notify wakes the goroutine that empties the inbox.
+func (b *inbox) notify() { signal(b.wake) }
+
+// size returns the number of bytes waiting.
+func (b *inbox) size() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.bytes
+}
+
+// takeAll returns all waiting frames, oldest first. It reuses spent, the result of an earlier call,
+// as the new queue.
+func (b *inbox) takeAll(spent [][]byte) [][]byte {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	taken := b.queue
+	b.queue = spent[:0]
+	b.bytes = 0
+	return taken
+}
+
+// delivery reassembles the frames in a lane's inbox and passes the payloads to the receiver.
+type delivery struct {
+	lane    *lane
+	receive DirectReceiver
+
+	mu        sync.Mutex // held for a whole batch, to keep the receiver's calls in order
+	assembler *assembler
+	batch     [][]byte
+}
+
+func newDelivery(l *lane, receive DirectReceiver) *delivery {
+	return &delivery{lane: l, receive: receive, assembler: newAssembler(1, assembleBudget)}
+}
+
+// run delivers whenever the inbox is notified, until the lane closes.
+func (d *delivery) run() {
+	for {
+		select {
+		case <-d.lane.inbox.wake:
+			d.deliver()
+		case <-d.lane.done:
+			return
+		}
+	}
+}
+
+// deliver empties the inbox. It holds each payload back until the next is complete, so that it can
+// tell the receiver whether more follow.
+func (d *delivery) deliver() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.lane.closed() {
+		return
+	}
+	l, before := d.lane, d.assembler.dropped
+	var lastFrom string
+	var last []byte
+	d.batch = l.inbox.takeAll(d.batch)
+	for _, raw := range d.batch {
+		switch from, payload, whole := d.assembler.take(raw); {
+		case from == l.self || from == "":
+		case whole:
+			d.callReceiver(lastFrom, last, true)
+			lastFrom, last = from, payload
+		default:
+			l.part(from, l.number)
+		}
+	}
+	clear(d.batch)
+	if dropped := d.assembler.dropped - before; dropped > 0 {
+		l.dropped.Add(dropped)
+		l.lost()
+	}
+	d.callReceiver(lastFrom, last, false)
+}
+
+func (d *delivery) callReceiver(from string, payload []byte, more bool) {
+	if from == "" || d.lane.closed() {
+		return
+	}
+	d.lane.received.Add(1)
+	d.lane.receivedBytes.Add(uint64(len(payload)))
+	d.receive(from, d.lane.number, payload, more)
+}
