@@ -8,8 +8,9 @@ import (
 	"github.com/kvnode/kvnode/plugins/abi"
 )
 
-// Check loads a module as Load does and keeps nothing of it. A module that passes will load on every node, and its limits let it
-// decide the smallest conflict: ErrTightLimits says which of them does not, and what the module needs.
+// Check loads a module as Load does, and closes it again. A module that passes will load on every
+// node, and can resolve a minimal conflict within its limits. Otherwise ErrTightLimits says which
+// limit is too low and what the module needs.
 func (h *Host) Check(ctx context.Context, module []byte, l Limits) (Info, error) {
 	m, err := h.Load(ctx, module, l)
 	if err != nil {
@@ -21,7 +22,8 @@ func (h *Host) Check(ctx context.Context, module []byte, l Limits) (Info, error)
 	return m.info, nil
 }
 
-// blameMemory explains why a module did not load: it would, with the default memory.
+// explainLoadError returns ErrTightLimits if the module failed to load only because its memory
+// limit is below the default. Otherwise it returns err.
 func (h *Host) blameMemory(ctx context.Context, module []byte, l Limits, err error) error {
 	given := l.withDefaults().MemoryBytes
 	if given >= DefaultLimits().MemoryBytes || !errors.Is(err, ErrMemory) && !errors.Is(err, ErrInitialise) {
@@ -36,8 +38,9 @@ func (h *Host) blameMemory(ctx context.Context, module []byte, l Limits, err err
 	return errors.Join(tight, m.Close(ctx))
 }
 
-// affords returns ErrTightLimits when a call's fuel does not suffice for the smallest conflict, and the default does. A handler that uses
-// up any fuel is let in: that is no matter of limits.
+// checkFuel returns ErrTightLimits if a minimal conflict needs more fuel than the module's limit
+// but less than the default. A handler that exhausts the default too is accepted, because the limit
+// is not its problem.
 func (m *Module) affords(ctx context.Context) error {
 	generous := m.limits
 	generous.Fuel = DefaultLimits().Fuel
@@ -48,12 +51,12 @@ func (m *Module) affords(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	i.console.out = muted() // the conflict is made up: nobody should read of it
+	i.console.out = muted() // the conflict is synthetic, so keep it out of the log
 	in := smallest()
 	var f abi.Frame
 	in.fill(&f)
 	var v Verdict
-	_ = i.resolve(&f, f.Size(), &generous, &v) // a trap is no matter of limits either
+	_ = i.resolve(&f, f.Size(), &generous, &v) // a trap is not caused by the limit either
 	used := i.used()
 	m.discard(i, m.pool)
 	if used <= m.limits.Fuel || used >= generous.Fuel {
@@ -62,7 +65,7 @@ func (m *Module) affords(ctx context.Context) error {
 	return fmt.Errorf("%w: %d units of fuel, and a conflict of two values of one byte takes %d; larger ones take more", ErrTightLimits, m.limits.Fuel, used)
 }
 
-// smallest is a conflict of two values of one byte.
+// minimalConflict returns a conflict between two one-byte values.
 func smallest() Input {
 	return Input{Key: []byte("k"), Versions: []Version{{Value: []byte("a"), Time: 1, Origin: 1}, {Value: []byte("b"), Time: 2, Origin: 2}}}
 }

@@ -58,7 +58,8 @@ func BenchmarkPick(b *testing.B) {
 	}
 }
 
-// BenchmarkStop stops all threads, as a collection does when it begins and when it ends, while handlers run for ever.
+// BenchmarkStop measures stopping the world, as the garbage collector does, while handlers loop
+// endlessly.
 func BenchmarkStop(b *testing.B) {
 	for name, module := range map[string][]byte{
 		"alone": nil, "beside endless loops": examples.Loop(), "beside fills of 16 MiB": hostileModule(b, "all memory, written to for ever"),
@@ -79,7 +80,7 @@ func BenchmarkStop(b *testing.B) {
 			}
 			var took []time.Duration
 			var stats runtime.MemStats
-			tick := time.NewTicker(2 * time.Millisecond) // within which a call begins
+			tick := time.NewTicker(2 * time.Millisecond) // long enough for a call to begin
 			defer tick.Stop()
 			for b.Loop() {
 				<-tick.C

@@ -19,14 +19,16 @@ import (
 )
 
 const (
-	// maxCacheBytes bounds the cache directory when a host starts. What is removed is compiled again when it is needed.
+	// maxCacheBytes is the size to which the cache directory is trimmed when a host starts. Evicted
+	// modules are compiled again on demand.
 	maxCacheBytes = 256 << 20
 
-	cacheFolder = "wazero-modules" // in the cache directory; it has a folder for each module
-	sealName    = "seal"           // the file in such a folder that was written last
+	cacheFolder = "wazero-modules" // in the cache directory; has one folder per module
+	sealName    = "seal"           // the checksum file in a module's folder, written last
 )
 
-// compileCached takes compiled code from the cache, or puts it there. A cache that fails is done without: it must not decide what runs.
+// compileCached loads compiled code from the cache, or compiles and stores it. If the cache fails,
+// it compiles without it: the cache must never decide whether a module runs.
 func (h *Host) compileCached(ctx context.Context, m *Module, code []byte) error {
 	cached := cachedCodeOf(h.config.CacheDir, code)
 	if cached.intact() {
@@ -53,7 +55,8 @@ func (h *Host) compileCached(ctx context.Context, m *Module, code []byte) error 
 	return nil
 }
 
-// compileInto compiles and keeps the code. m is compiled also when only the latter fails.
+// compileInto compiles m and stores the code in the cache. If only storing fails, m is still
+// compiled.
 func (h *Host) compileInto(ctx context.Context, m *Module, code []byte, cached cachedCode) (err error) {
 	fresh, err := cached.begin()
 	if err != nil {
@@ -66,9 +69,10 @@ func (h *Host) compileInto(ctx context.Context, m *Module, code []byte, cached c
 	return cached.replace(fresh)
 }
 
-// cachedCode is the folder in which the compiled code of one module lies. wazero writes the code, and finds some damages of it, but not those that would
-// have it jump somewhere else. So the folder is sealed with the sum of its files, and used only while that is right. The time at which the folder was changed is
-// that of its last use.
+// cachedCode is the folder that holds one module's compiled code. wazero writes the code and
+// detects some corruption, but not the kind that would change a jump target. The folder therefore
+// includes a checksum of its files, and is used only if that matches. Its modification time is the
+// time of its last use.
 type cachedCode struct{ dir string }
 
 func cachedCodeOf(cacheDir string, module []byte) cachedCode {
@@ -76,7 +80,7 @@ func cachedCodeOf(cacheDir string, module []byte) cachedCode {
 	return cachedCode{filepath.Join(cacheDir, cacheFolder, hex.EncodeToString(sum[:]))}
 }
 
-// intact reports whether the folder is there and is what was sealed.
+// intact reports whether the folder exists and matches its checksum.
 func (c cachedCode) intact() bool {
 	seal, err := os.ReadFile(filepath.Join(c.dir, sealName))
 	if err != nil {
@@ -86,13 +90,14 @@ func (c cachedCode) intact() bool {
 	return err == nil && string(seal) == string(sum)
 }
 
-// touch notes a use. Where it may not be noted nothing is removed either.
+// touch records a use. The error is ignored: in a read-only cache, nothing is evicted either.
 func (c cachedCode) touch() {
 	now := time.Now()
 	_ = os.Chtimes(c.dir, now, now)
 }
 
-// begin makes a folder for new code, beside the final one: other processes see that only once it is whole.
+// begin creates a temporary folder next to the final one, so that other processes never see
+// incomplete code.
 func (c cachedCode) begin() (fresh string, err error) {
 	parent := filepath.Dir(c.dir)
 	if err := os.MkdirAll(parent, 0o700); err != nil {
@@ -101,7 +106,7 @@ func (c cachedCode) begin() (fresh string, err error) {
 	return os.MkdirTemp(parent, "new-")
 }
 
-// replace seals what begin and wazero have made, and puts it in its place, also when something damaged is there.
+// replace writes the checksum into fresh and renames it into place, replacing a corrupt folder.
 func (c cachedCode) replace(fresh string) error {
 	sum, err := sumFiles(fresh)
 	if err != nil {
@@ -110,13 +115,13 @@ func (c cachedCode) replace(fresh string) error {
 	if err := os.WriteFile(filepath.Join(fresh, sealName), sum, 0o600); err != nil {
 		return err
 	}
-	if os.Rename(fresh, c.dir) == nil || c.intact() { // another process was quicker
+	if os.Rename(fresh, c.dir) == nil || c.intact() { // or another process got there first
 		return nil
 	}
 	return cmp.Or(os.RemoveAll(c.dir), os.Rename(fresh, c.dir))
 }
 
-// sumFiles sums up names and contents of all files but the seal.
+// sumFiles hashes the names and contents of all files except the checksum file.
 func sumFiles(dir string) ([]byte, error) {
 	h := xxh3.New()
 	err := fs.WalkDir(os.DirFS(dir), ".", func(path string, d fs.DirEntry, err error) error {
@@ -133,15 +138,15 @@ func sumFiles(dir string) ([]byte, error) {
 	return binary.BigEndian.AppendUint64(nil, h.Sum64()), err
 }
 
-// cached is what is removed from the cache as a whole.
+// cacheEntry is the unit of eviction.
 type cached struct {
 	path string
 	size int64
 	used time.Time
 }
 
-// trimCache removes what was not used for longest until the rest is within the bound: nothing else takes the code of modules
-// away that are not installed any more, or that another version of the compiler has made.
+// trimCache evicts the least recently used entries until the rest fit in maxCacheBytes. Nothing
+// else removes the code of uninstalled modules or of other compiler versions.
 func trimCache(dir string) error {
 	all, err := listCache(dir, os.ReadDir)
 	if err != nil {
@@ -160,8 +165,8 @@ func trimCache(dir string) error {
 	return nil
 }
 
-// listCache lists the folders of modules, and single files as the first release has left them in folders of wazero's. What goes meanwhile, since another host uses
-// the directory too, is left out.
+// listCache lists the modules' folders, and the loose files that the first release left in wazero's
+// own folders. It skips entries that another host removes concurrently.
 func listCache(dir string, readDir func(string) ([]os.DirEntry, error)) (all []cached, err error) {
 	folders, err := readDir(dir)
 	for _, f := range folders {

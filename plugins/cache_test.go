@@ -15,7 +15,8 @@ import (
 	"github.com/kvnode/kvnode/plugins/examples"
 )
 
-// cacheOf is a cache directory in which the code of a module lies, and the file that wazero has written there.
+// cacheOf returns a cache directory that holds the module's code, and the file that wazero wrote
+// there.
 func cacheOf(t *testing.T, module []byte) (dir, code string) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "cache")
@@ -37,7 +38,7 @@ func walk(t *testing.T, dir string, visit func(path string, info fs.FileInfo)) {
 	}))
 }
 
-// loadFrom loads a module in a host of its own, as a start does, and returns what the host had to say.
+// loadFrom loads a module in a new host, as after a restart, and returns the host's log.
 func loadFrom(t *testing.T, dir string, module []byte) []record {
 	t.Helper()
 	log := newRecorder()
@@ -59,7 +60,7 @@ func writtenAt(t *testing.T, dir string) (at time.Time) {
 	return at
 }
 
-// anHourPasses makes all that is below a folder an hour older.
+// ageByAnHour makes everything in a folder an hour older.
 func anHourPasses(t *testing.T, dir string) {
 	t.Helper()
 	walk(t, dir, func(path string, info fs.FileInfo) {

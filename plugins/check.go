@@ -9,8 +9,8 @@ import (
 	"github.com/kvnode/kvnode/plugins/meter"
 )
 
-// prepare checks everything about a module that can be told without running it, and rewrites it. Its errors are
-// ErrModule and tell the author what to change.
+// prepare runs the static checks on a module and rewrites it. Its errors wrap ErrModule and tell
+// the author what to change.
 func prepare(module []byte, l Limits) (*meter.Result, error) {
 	if uint64(len(module)) > l.ModuleBytes {
 		return nil, fmt.Errorf("%w: %d bytes, at most %d are allowed: strip it of symbols and debug information",
@@ -32,7 +32,7 @@ func prepare(module []byte, l Limits) (*meter.Result, error) {
 	return r, nil
 }
 
-// moduleError translates what the rewriter says of a module.
+// moduleError translates an error of package meter into one of this package.
 func moduleError(err error) error {
 	for _, kind := range []struct{ meter, ours error }{
 		{meter.ErrNotWasm, ErrNotModule},
@@ -47,19 +47,20 @@ func moduleError(err error) error {
 	return fmt.Errorf("%w: %w", ErrModule, err)
 }
 
-// rewriteError is what the rewriter says of a module, under the name that it has here and not under both.
+// rewriteError matches both an error of package meter and its equivalent here, but its text names
+// only the latter.
 type rewriteError struct {
 	kind, meter error
 	text        string
 }
 
-// Error says the fault.
+// Error implements error.
 func (f *rewriteError) Error() string { return f.text }
 
-// Unwrap makes it both errors.
+// Unwrap returns both errors.
 func (f *rewriteError) Unwrap() []error { return []error{f.kind, f.meter} }
 
-// checkContract compares imports, exports and memory with the contract.
+// checkContract checks imports, exports and memory against the ABI.
 func checkContract(info *meter.Info, l Limits) error {
 	_, program := info.Export(abi.ExportStart)
 	if _, reactor := info.Export(abi.ExportInitialize); program && !reactor {
@@ -77,7 +78,7 @@ func checkContract(info *meter.Info, l Limits) error {
 	return checkExports(info)
 }
 
-// checkImports refuses every import that the host does not answer.
+// checkImports refuses every import that the host does not provide.
 func checkImports(imports []meter.Import) error {
 	allowed := allowedImports()
 	for _, i := range imports {
@@ -93,7 +94,7 @@ func checkImports(imports []meter.Import) error {
 	return nil
 }
 
-// importAdvice says where an import comes from that toolchains add, or nothing.
+// importAdvice suggests how to remove an import that a toolchain added. It may return "".
 func importAdvice(i meter.Import) string {
 	switch {
 	case i.Module != abi.ImportWASI:
@@ -106,7 +107,7 @@ func importAdvice(i meter.Import) string {
 	return ""
 }
 
-// checkExports asks for the functions of the contract.
+// checkExports checks that the module exports the functions of the ABI.
 func checkExports(info *meter.Info) error {
 	for _, want := range []struct {
 		name, signature string
@@ -129,7 +130,7 @@ func checkExports(info *meter.Info) error {
 	return nil
 }
 
-// typesOf writes a hostFunc's signature for people: "(i32 i64) -> (i32)".
+// typesOf formats a hostFunc signature for messages: "(i32 i64) -> (i32)".
 func typesOf(signature string) string {
 	words := func(letters string) string {
 		names := make([]string, len(letters))

@@ -16,7 +16,7 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the golden file of what generated handlers do anew, by interpreting them")
 
-// Nodes of all releases and architectures have to come to the same verdicts with the same fuel.
+// Nodes of all releases and architectures must reach the same verdicts with the same fuel.
 func TestGeneratedHandlersDoWhatTheyAlwaysDid(t *testing.T) {
 	const golden = "testdata/generated.golden"
 	run := func(c plugins.Config) string {
@@ -32,7 +32,7 @@ func TestGeneratedHandlersDoWhatTheyAlwaysDid(t *testing.T) {
 	require.Equal(t, string(want), run(plugins.Config{}))
 }
 
-// The function that calls itself has remainders, which the rewriter makes longer.
+// The recursive function contains remainders, which the rewriter expands.
 func TestStackLastsForAsManyCallsAsEver(t *testing.T) {
 	const deepest = 18_806
 	m := load(t, generated.Deep(), plugins.Limits{Fuel: 1e9})

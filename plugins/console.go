@@ -22,26 +22,26 @@ type Line struct {
 	Text   string
 }
 
-// throttle passes the log lines of one module on, so many in a second. It is safe for concurrent use.
+// throttle rate-limits the log lines of one module. It is safe for concurrent use.
 type throttle struct {
 	logger *slog.Logger
 	listen func(level slog.Level, text string)
 	now    func() time.Time
-	most   int // in a second; below zero, all
+	most   int // lines per second; negative is unlimited
 
 	mu      sync.Mutex
-	second  time.Time // when the running second began
+	second  time.Time // when the current second began
 	lines   int       // in this second
 	dropped int       // not yet reported
 }
 
-// muted returns a throttle that passes nothing on.
+// muted returns a throttle that discards everything.
 func muted() *throttle {
 	return &throttle{logger: slog.New(slog.DiscardHandler), listen: func(slog.Level, string) {}, now: time.Now}
 }
 
-// say logs one line of a handler, or counts it: a line that is not logged is not looked at, so that a million of them make
-// no garbage.
+// logLine logs one line of a handler, or only counts it if it is over the rate. A dropped line is
+// not converted to a string, so a flood of them causes no allocations.
 func (t *throttle) say(level slog.Level, line []byte) {
 	pass, dropped := t.admit()
 	if dropped > 0 {
@@ -57,7 +57,8 @@ func (t *throttle) say(level slog.Level, line []byte) {
 	}
 }
 
-// admit counts one line. It returns whether to log it, and how many were dropped before it and are to be reported now.
+// admit counts one line. It returns whether to log it, and the number of dropped lines to report
+// now.
 func (t *throttle) admit() (pass bool, dropped int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -73,16 +74,18 @@ func (t *throttle) admit() (pass bool, dropped int) {
 	return true, dropped
 }
 
-// console is where the text of one instance goes: whole lines to the log, and one complaint of each call, a line of
-// standard error or a message of level error, to the reason of a trap: that by which a runtime says why it ends, or the last.
+// console collects the output of one instance. It logs complete lines, and keeps one error line per
+// call to include in the reason of a trap. Error lines are those on standard error or at level
+// error. The one kept is the guest runtime's panic message if there is one, and otherwise the last.
 type console struct {
 	out *throttle
-	// lines is what went to standard output and error since the last end of line, at most maxLogBytes each.
+	// lines holds the unfinished line of standard output and of standard error, at most maxLogBytes
+	// each.
 	lines [2][]byte
-	// last is the last complaint in this call that was not blank, cause the first that says why the runtime ends: what
-	// follows on it comes of it.
+	// last is the call's last error line that is not blank. cause is its first panic message; later
+	// lines are usually consequences of that.
 	last, cause []byte
-	// more says that the next complaint goes on with the cause.
+	// more means that the next error line continues cause.
 	more bool
 }
 
@@ -92,7 +95,7 @@ const (
 	stderr
 )
 
-// print takes text as it comes, and logs whole lines.
+// print buffers text and logs each complete line.
 func (c *console) print(file int, text []byte) {
 	for len(text) > 0 {
 		line, rest, whole := bytes.Cut(text, []byte("\n"))
@@ -105,7 +108,7 @@ func (c *console) print(file int, text []byte) {
 	}
 }
 
-// flush ends the line.
+// flush logs the unfinished line.
 func (c *console) flush(file int) {
 	if len(c.lines[file]) == 0 {
 		return
@@ -117,7 +120,8 @@ func (c *console) flush(file int) {
 	c.lines[file] = c.lines[file][:0]
 }
 
-// complain keeps a complaint, if it counts. Only what a trap quotes becomes text, so that a million of them make no garbage.
+// recordError records an error line unless it is blank. It reuses its buffers, so a flood of lines
+// causes no allocations.
 func (c *console) complain(line []byte) {
 	if len(bytes.TrimSpace(line)) == 0 {
 		return
@@ -133,12 +137,12 @@ func (c *console) complain(line []byte) {
 	}
 }
 
-// endsRuntime says whether a runtime writes such a line when it gives up: that of Go and its kin.
+// isPanicLine reports whether line starts a panic message of Go or a similar runtime.
 func endsRuntime(line []byte) bool {
 	return bytes.HasPrefix(line, []byte("panic:")) || bytes.HasPrefix(line, []byte("fatal error:")) || bytes.HasPrefix(line, []byte("runtime error"))
 }
 
-// complaint returns the call's complaint after ": ", or nothing.
+// errorSuffix returns ": " followed by the call's error line, or "" if there is none.
 func (c *console) complaint() string {
 	c.flush(stderr)
 	text := printable(c.last)
@@ -151,14 +155,14 @@ func (c *console) complaint() string {
 	return ": " + text
 }
 
-// reset forgets the call.
+// reset flushes the output and clears the state of the call.
 func (c *console) reset() {
 	c.flush(stdout)
 	c.flush(stderr)
 	c.last, c.cause, c.more = c.last[:0], c.cause[:0], false
 }
 
-// log takes one message with a level of the contract.
+// log handles a message from the log import, with a level of the ABI.
 func (c *console) log(level int32, text []byte) {
 	if level >= abi.LogError {
 		c.complain(text)
@@ -166,7 +170,7 @@ func (c *console) log(level int32, text []byte) {
 	c.out.say(logLevel(level), text)
 }
 
-// logLevel translates a level; what is beyond the known ones is an error.
+// logLevel translates an ABI level. Levels above the known ones count as errors.
 func logLevel(level int32) slog.Level {
 	switch {
 	case level <= abi.LogDebug:

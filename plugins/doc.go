@@ -1,9 +1,34 @@
-// Package plugins runs the conflict handlers of strangers: WebAssembly modules, in a sandbox that reaches nothing.
+// Package plugins runs untrusted conflict handlers, which are WebAssembly modules, in a sandbox
+// without access to files, the network or a clock.
 //
-// A Host checks and compiles modules, a Module resolves conflicts. Before a module is compiled it is rewritten, so that
-// its fuel, its stack and its NaN bits are counted and the same on every node: the same input gives the same verdict and
-// the same fuel everywhere, and time is bounded by fuel alone, never by a clock. After each call the instance that ran it
-// is put back into the state that it had after initialisation, so that nothing leaks from one call into the next.
+// Every node must reach the same verdict on the same conflict, so a call has to be deterministic,
+// and that includes its failures. A timeout would not be. Execution is bounded by fuel instead, a
+// count of the work that the code does.
 //
-// The byte contract between host and module is package abi; what a handler written in Go links is package sdk.
+// # Loading
+//
+// [Host.Load] checks a module's imports and exports, and has package meter rewrite it to count fuel
+// and stack depth and to make NaN bits canonical. It compiles the result with wazero, initialises
+// one instance, and takes a snapshot of that instance's memory.
+//
+// # Calls
+//
+// [Module.Resolve] takes an instance from a pool, writes the conflict into its memory (see package
+// abi), and calls the handler. Afterwards it restores the instance's memory and globals from the
+// snapshot, so that nothing leaks into the next call. An instance that trapped or grew is discarded
+// instead. [ResetNone] skips the restore for speed, and checks a sample of calls against a fresh
+// instance.
+//
+// A call has one of three results. A [Verdict] or a [Trap] depends only on the module, its limits
+// and the input, and is the same on every node. [ErrHost] means that this node could not run the
+// call, and says nothing about the handler.
+//
+// # Files
+//
+//   - host.go, check.go, cache.go: loading, validation, and the on-disk cache of compiled code.
+//   - module.go, pool.go, instance.go: the path of a call. verdict.go has its input and result.
+//   - image_linux.go, memory*.go: guest memory and its snapshot. reset.go implements ResetNone.
+//   - imports.go, console.go: the host functions that a module may import, and its log output.
+//
+// Handlers written in Go link package sdk.
 package plugins

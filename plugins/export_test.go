@@ -13,7 +13,7 @@ type Call struct {
 	ended    chan error
 }
 
-// Begin begins a call that Wait must end.
+// Begin starts a call. The caller must call Wait.
 func Begin(ctx context.Context, m *Module, in Input) (*Call, error) {
 	i, err := m.take(ctx, m.pool)
 	if err != nil {
@@ -29,7 +29,8 @@ func Begin(ctx context.Context, m *Module, in Input) (*Call, error) {
 	return c, nil
 }
 
-// Left is the fuel that the call has, below zero when it has used up all. It may be asked for while the call runs.
+// Left returns the call's remaining fuel, negative once it is exhausted. It may be called while the
+// call runs.
 func (c *Call) Left() int64 { return c.instance.left() }
 
 // Wait waits for the end of the call and returns its error.
@@ -39,7 +40,7 @@ func (c *Call) Wait() error {
 	return err
 }
 
-// Guard makes a panic over a module an error about it.
+// Guard exposes catchPanic.
 func Guard(work func() error) error { return guard("the test", work) }
 
 // Imports returns the signatures of everything that a module may import, by "module.name".
@@ -51,7 +52,7 @@ func Imports() map[string]string {
 	return signatures
 }
 
-// NumReused counts the idle instances of a module that calls have left as they are.
+// NumReused counts the module's idle instances that have not been reset.
 func NumReused(m *Module) int {
 	m.reused.pool.mu.Lock()
 	defer m.reused.pool.mu.Unlock()

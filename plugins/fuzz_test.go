@@ -10,10 +10,10 @@ import (
 	"github.com/kvnode/kvnode/plugins"
 )
 
-// small is the size of modules of which many are tried.
+// small is the size up to which modules are cheap enough to try in large numbers.
 const small = 32 << 10
 
-// committed returns the modules of this repository whose size is right, by their paths.
+// committed returns this repository's modules whose size satisfies right, by path.
 func committed(tb testing.TB, right func(int) bool) map[string][]byte {
 	tb.Helper()
 	modules := map[string][]byte{}
@@ -32,12 +32,13 @@ func committed(tb testing.TB, right func(int) bool) map[string][]byte {
 	return modules
 }
 
-// tight are limits under which nothing takes long.
+// tight returns limits under which every call is short.
 func tight() plugins.Limits {
 	return plugins.Limits{MemoryBytes: 1 << 20, Fuel: 200_000, InitFuel: 200_000, StackBytes: 256 << 10, TableEntries: 1000}
 }
 
-// FuzzLoad checks that whatever is loaded is refused with a reason, or judges: the same each time, and within its fuel.
+// FuzzLoad checks that any input is either refused with a reason, or runs deterministically and
+// within its fuel.
 func FuzzLoad(f *testing.F) {
 	for _, module := range committed(f, func(n int) bool { return n <= small }) {
 		f.Add(module)
@@ -48,7 +49,7 @@ func FuzzLoad(f *testing.F) {
 	})
 }
 
-// survives loads a module and lets it judge. It returns what became of it.
+// survives loads and runs a module, and returns the result.
 func survives(t *testing.T, h *plugins.Host, module []byte) fate {
 	t.Helper()
 	m, err := h.Load(t.Context(), module, tight())
@@ -72,7 +73,7 @@ func survives(t *testing.T, h *plugins.Host, module []byte) fate {
 	return trapped
 }
 
-// fate is what became of a module.
+// loadResult is the result of loading and running a module.
 type fate int
 
 const (

@@ -12,7 +12,7 @@ import (
 	"github.com/kvnode/kvnode/plugins/meter"
 )
 
-// The numbers that WASI functions return.
+// WASI error numbers.
 const (
 	wasiSuccess = 0
 	wasiBadFile = 8
@@ -23,17 +23,19 @@ const (
 // maxLogBytes is how much of one line reaches the log.
 const maxLogBytes = 1 << 10
 
-// guestTime is the time on every clock that a module asks for, in nanoseconds. Some runtimes take 0 for broken.
+// guestTime is the constant time, in nanoseconds, on all of a module's clocks. It is not 0, which
+// some runtimes treat as a broken clock.
 const guestTime = 1
 
-// guest is what a module sees of its host: the receiver of its imports during one call of one of them. Only the lower
-// half of a parameter that is an i32 means anything; the upper half differs from call to call.
+// guest is the receiver of the host functions, valid for one call of an import. Only the low 32
+// bits of an i32 parameter are meaningful; the high bits vary from call to call.
 type guest struct {
 	instance *instance
 	module   api.Module
 }
 
-// violation is the panic of a host function; the engine turns it into the error of the call.
+// violation is the value with which a host function panics to abort a call. wazero turns it into
+// the call's error.
 type violation struct{ reason string }
 
 func (v *violation) Error() string { return v.reason }
@@ -52,7 +54,8 @@ func (g guest) charge(units uint64) {
 	}
 }
 
-// bytes returns the guest's memory at ptr, charged for, and false when it is not there.
+// bytes returns n bytes of guest memory at ptr and charges fuel for them. It returns false if they
+// are out of bounds.
 func (g guest) bytes(ptr, n uint64) ([]byte, bool) {
 	b, ok := g.module.Memory().Read(uint32(ptr), uint32(n))
 	if ok {
@@ -78,7 +81,7 @@ func (guest) succeed(stack []uint64)      { stack[0] = wasiSuccess }
 func (guest) badFile(stack []uint64)      { stack[0] = wasiBadFile }
 func (guest) notSupported(stack []uint64) { stack[0] = wasiNoSys }
 
-// nothingToGet says that there are no arguments and no environment: a count of 0 and a size of 0.
+// emptySizes reports a count and size of 0, for the arguments and the environment.
 func (g guest) nothingToGet(stack []uint64) {
 	stack[0] = status(g.put32(stack[0], 0) && g.put32(stack[1], 0))
 }
@@ -91,8 +94,8 @@ func (g guest) clockTime(stack []uint64) {
 	stack[0] = status(g.module.Memory().WriteUint64Le(uint32(stack[2]), guestTime))
 }
 
-// random fills the buffer from a fixed stream (SplitMix64: Steele, Lea, Flood, OOPSLA 2014), which goes on from where
-// initialisation left it in each call.
+// random fills the buffer from a fixed stream (SplitMix64: Steele, Lea, Flood, OOPSLA 2014). Every
+// call resumes the stream at the position that it had after initialisation.
 func (g guest) random(stack []uint64) {
 	buf, ok := g.bytes(stack[0], stack[1])
 	for i := 0; i < len(buf); i += 8 {
@@ -103,7 +106,7 @@ func (g guest) random(stack []uint64) {
 	stack[0] = status(ok)
 }
 
-// write sends what goes to standard output and error to the log, and knows no other file.
+// write logs standard output and standard error. There are no other files.
 func (g guest) write(stack []uint64) {
 	fd, vectors, n, written := uint32(stack[0]), uint64(uint32(stack[1])), uint64(uint32(stack[2])), stack[3]
 	if fd != 1 && fd != 2 {
@@ -123,7 +126,7 @@ func (g guest) write(stack []uint64) {
 	stack[0] = status(ok && g.put32(written, total))
 }
 
-// exit is what a panic of Go or an abort of C ends in.
+// exit is proc_exit, in which a Go panic or a C abort ends.
 func (guest) exit(stack []uint64) {
 	panic(&violation{"exit status " + strconv.FormatInt(int64(int32(stack[0])), 10)})
 }
@@ -137,8 +140,8 @@ func (g guest) log(stack []uint64) {
 	g.instance.console.log(int32(stack[0]), text)
 }
 
-// abort is AssemblyScript's abort(message, file, line, column). The strings are UTF-16, with their size in bytes before
-// them.
+// abort is AssemblyScript's abort(message, file, line, column). Its strings are UTF-16, preceded by
+// their size in bytes.
 func (g guest) abort(stack []uint64) {
 	reason := fmt.Sprintf("abort at line %d column %d", uint32(stack[2]), uint32(stack[3]))
 	if said := g.utf16(uint32(stack[0])); said != "" {
@@ -147,7 +150,7 @@ func (g guest) abort(stack []uint64) {
 	panic(&violation{reason})
 }
 
-// utf16 reads an AssemblyScript string, or its beginning; a bad pointer is the empty string.
+// utf16 reads an AssemblyScript string, truncated to maxLogBytes. A bad pointer gives "".
 func (g guest) utf16(ptr uint32) string {
 	size, ok := g.module.Memory().ReadUint32Le(ptr - 4)
 	if !ok || ptr < 4 {
@@ -164,7 +167,7 @@ func (g guest) utf16(ptr uint32) string {
 	return printable([]byte(string(utf16.Decode(units))))
 }
 
-// printable makes one line of valid text of what a guest said.
+// printable returns the first line of a guest's output as valid UTF-8.
 func printable(b []byte) string {
 	b, _, _ = bytes.Cut(b[:min(len(b), maxLogBytes)], []byte("\n"))
 	return string(bytes.ToValidUTF8(bytes.TrimSpace(b), []byte("?")))

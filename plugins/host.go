@@ -26,53 +26,60 @@ const Rewriter = meter.Version
 
 // Config configures a Host. The zero Config is usable.
 type Config struct {
-	// CacheDir keeps compiled modules between runs of the process, which makes loading one some ten times faster. It is
-	// created with mode 0700, and refused when others can write to it: what lies in it is executed. What exceeds 256 MiB when
-	// a host begins is removed, first what was not used for longest. Empty: no cache.
+	// CacheDir keeps compiled modules across restarts, which makes loading about ten times faster.
+	// It is created with mode 0700, and is refused if others can write to it, because its contents
+	// are executed. When a host starts, it trims the cache to 256 MiB, least recently used first.
+	// Empty disables the cache.
 	CacheDir string
-	// Logger gets what handlers print, and what the host has to say; nil discards both.
+	// Logger receives the handlers' output and the host's own messages. Nil discards both.
 	Logger *slog.Logger
-	// Listen gets what handlers print too, at most as much as the Logger; it is called from several goroutines, and must not block. Nil discards.
+	// Listen also receives the handlers' output, under the same rate limit. It is called
+	// concurrently and must not block. It may be nil.
 	Listen func(Line)
-	// LinesPerSecond is how many lines of one module reach Logger and Listen in a second; the others are counted. Default 20; below zero, all.
+	// LinesPerSecond limits the lines per module that reach Logger and Listen. Further lines are
+	// only counted. Default 20; negative is unlimited.
 	LinesPerSecond int
-	// Workers is how many instances of one module run at once; default GOMAXPROCS. Each takes the memory that its module
-	// touches. One module is compiled at a time, by one goroutine.
+	// Workers is how many instances of one module may run at once; default GOMAXPROCS. Each uses
+	// the memory that its module touches. It does not affect compilation, which handles one module
+	// at a time on one goroutine.
 	Workers int
 	// Now is the clock of the log's rate limit; default time.Now. Handlers see no clock.
 	Now func() time.Time
 	// Random draws a number below n, to choose which calls of modules with ResetNone are repeated; it must be safe for
 	// concurrent use. Default math/rand/v2.Uint64N.
 	Random func(n uint64) uint64
-	// Interpret runs modules without compiling them, some 50 times slower, for comparing the two. An interpreter runs out
-	// of stack earlier; all else is the same.
+	// Interpret runs modules in the interpreter, about 50 times slower, in order to compare it with
+	// the compiler. The only other difference is that the interpreter runs out of stack earlier.
 	Interpret bool
 }
 
 // Host checks and loads modules. It is safe for concurrent use.
 type Host struct {
 	config Config
-	// compiling has an entry while a module is compiled: one at a time, so that many cost no more memory than one does.
+	// compiling is a semaphore that admits one compilation at a time, to bound their memory.
 	compiling chan struct{}
 
 	// mu guards all below.
 	mu      sync.Mutex
 	modules map[*Module]struct{}
 	closed  bool
-	// impure are the modules, by SHA-256, that are reset strictly whatever their limits say.
+	// impure holds, by SHA-256, the modules found to depend on earlier calls. They get ResetStrict
+	// whatever their limits say.
 	impure map[string]*ImpureError
 }
 
-// Info is what is known about a module.
+// Info describes a module.
 type Info struct {
 	// SHA256 identifies the module, in hex; Size is its length in bytes.
 	SHA256 string
 	Size   int
 	// Imports are the host functions that it uses, as "module.name", in the module's order.
 	Imports []string
-	// MemoryBytes is the memory of an instance after initialisation, InitFuel what that took.
+	// MemoryBytes is the memory of an instance after initialisation. InitFuel is the fuel that
+	// initialisation used.
 	MemoryBytes, InitFuel uint64
-	// SingleUse says that the module changes its tables or drops segments: each call gets a new instance, which is slow.
+	// SingleUse means that the module changes its tables or drops segments. That cannot be undone,
+	// so each call needs a new instance, which is slow.
 	SingleUse bool
 }
 
@@ -121,10 +128,12 @@ func prepareCacheDir(dir string) error {
 	return errors.Join(probe.Close(), os.Remove(probe.Name()), trimCache(dir))
 }
 
-// Load checks, rewrites and compiles a module, and initialises one instance of it. ctx bounds the wait for other
-// compilations; that of a module of 2 MB takes about a second, and none more than some ten. It returns an ErrModule that
-// says what to change, ErrConfig for the limits, ErrClosed, or ErrHost when this node cannot load it now. The module's
-// bytes are not kept.
+// Load checks, rewrites and compiles a module, and initialises one instance. ctx bounds the wait
+// for other compilations. Compiling takes about a second for 2 MB, and about ten seconds at most.
+// Load does not retain module.
+//
+// Errors: an ErrModule that says what to change, ErrConfig for invalid limits, ErrClosed, or
+// ErrHost if this node cannot load the module now.
 func (h *Host) Load(ctx context.Context, module []byte, l Limits) (*Module, error) {
 	if err := l.Validate(); err != nil {
 		return nil, err
@@ -155,7 +164,7 @@ func (h *Host) Load(ctx context.Context, module []byte, l Limits) (*Module, erro
 	return m, nil
 }
 
-// infoOf is what is known before an instance exists.
+// infoOf returns the part of Info that needs no instance.
 func infoOf(module []byte, prepared *meter.Result) Info {
 	sum := sha256.Sum256(module)
 	info := Info{SHA256: hex.EncodeToString(sum[:]), Size: len(module), SingleUse: prepared.Unrestorable}
@@ -165,7 +174,7 @@ func infoOf(module []byte, prepared *meter.Result) Info {
 	return info
 }
 
-// adopt makes the host responsible for closing m.
+// register makes the host responsible for closing m.
 func (h *Host) adopt(m *Module) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -184,7 +193,7 @@ func (h *Host) adopt(m *Module) error {
 	return nil
 }
 
-// reuseLocked lets m's instances be used again as calls leave them, unless it is known to depend on that.
+// reuseLocked enables ResetNone for m, unless the module is already known to be impure.
 func (h *Host) reuseLocked(m *Module) {
 	if d, ok := h.impure[m.info.SHA256]; ok {
 		m.doubt.Store(d)
@@ -193,7 +202,7 @@ func (h *Host) reuseLocked(m *Module) {
 	m.reused = &reused{pool: newPool(h.config.Workers), random: h.config.Random, distrust: func(d *ImpureError) { h.distrust(m.info.SHA256, d) }}
 }
 
-// distrust has all that is loaded of a module reset from now on. The first finding stays.
+// markImpure switches every loaded copy of a module to ResetStrict. Only the first finding is kept.
 func (h *Host) distrust(sha256 string, d *ImpureError) {
 	h.mu.Lock()
 	var same []*Module
@@ -223,8 +232,8 @@ func (h *Host) build(ctx context.Context, m *Module, prepared *meter.Result) err
 	return m.first()
 }
 
-// compileInTurn compiles when no other module is being compiled, and in this goroutine alone: the other processors serve, and
-// a panic of the compiler can be recovered from.
+// compileExclusively waits until no other module is being compiled, and compiles on this goroutine
+// only. That leaves the other cores free for requests, and lets a compiler panic be recovered.
 func (h *Host) compileInTurn(ctx context.Context, m *Module, code []byte) error {
 	select {
 	case h.compiling <- struct{}{}:
@@ -240,7 +249,7 @@ func (h *Host) compileInTurn(ctx context.Context, m *Module, code []byte) error 
 	})
 }
 
-// guard makes a panic over a module an error about it.
+// catchPanic runs work, and turns a panic into an error about the module.
 func guard(who string, work func() error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {

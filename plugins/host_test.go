@@ -117,7 +117,7 @@ func TestNewHostRefusesNegativeWorkers(t *testing.T) {
 	require.ErrorIs(t, err, plugins.ErrConfig)
 }
 
-// held is a module of one worker of which a call is in the middle, until release is called.
+// busyModule returns a module whose only worker is blocked in a call until release is called.
 func held(t *testing.T) (m *plugins.Module, release func()) {
 	t.Helper()
 	entered, leave := make(chan struct{}), make(chan struct{})

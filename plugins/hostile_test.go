@@ -31,8 +31,9 @@ var (
 // peakBytes is what loading one hostile module and running it may add to the memory of the process.
 const peakBytes = 384 << 20
 
-// What may be left of all of them: in the heap, in the memory of the process, and of its address space beside what the Go runtime has. A memory of
-// one instance reserves 16 MiB of that, and there are more than a hundred instances.
+// Bounds on what all the modules together may leave behind: in the heap, in resident memory, and in
+// address space outside the Go runtime. Each instance reserves 16 MiB of address space, and there
+// are over a hundred instances.
 const (
 	leftBytes     = 16 << 20
 	leftResident  = 64 << 20
@@ -61,8 +62,8 @@ func TestHostileModulesAreRefusedOrSurvivedInBoundedMemory(t *testing.T) {
 	require.Less(t, after.addresses-before.addresses, leftAddresses)
 }
 
-// footprint is what the process has, in bytes: reachable in the heap, in memory, and of addresses beside those of the Go runtime. Where the kernel does
-// not say, the latter two are always the same.
+// footprint is the process's live heap, resident memory, and address space outside the Go runtime,
+// in bytes. The last two are constant where the kernel does not report them.
 type footprint struct{ heap, resident, addresses int }
 
 func whatIsHeld(t *testing.T) footprint {
@@ -74,7 +75,8 @@ func whatIsHeld(t *testing.T) footprint {
 	return footprint{heap: int(m.HeapAlloc), resident: status(t, "VmRSS"), addresses: status(t, "VmSize") - int(m.Sys)}
 }
 
-// befalls loads a module under the default limits and lets it judge a few times, the same each time.
+// outcomeOf loads a module with the default limits, runs it a few times, and checks that the
+// results agree.
 func befalls(t *testing.T, h *plugins.Host, module []byte) hostile.Outcome {
 	t.Helper()
 	m, err := h.Load(t.Context(), module, plugins.Limits{})
@@ -99,7 +101,7 @@ func befalls(t *testing.T, h *plugins.Host, module []byte) hostile.Outcome {
 	return hostile.Trapped
 }
 
-// resetPeak makes the peak of resident memory what is resident now, where the kernel can.
+// resetPeak resets the peak of resident memory, where the kernel supports that.
 func resetPeak(t *testing.T) {
 	t.Helper()
 	if err := os.WriteFile("/proc/self/clear_refs", []byte("5"), 0); err != nil {
@@ -107,7 +109,7 @@ func resetPeak(t *testing.T) {
 	}
 }
 
-// status is what the kernel says of the process's memory, in bytes, and 0 where it says nothing.
+// status returns a memory figure of the process in bytes, or 0 if the kernel does not report it.
 func status(t *testing.T, field string) int {
 	t.Helper()
 	text, err := os.ReadFile("/proc/self/status")

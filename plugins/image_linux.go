@@ -12,33 +12,35 @@ import (
 )
 
 const (
-	// copyOnWriteFrom is the size in bytes from which looking for changed pages is cheaper than copying
-	// all of them. In a loop copying keeps up for longer, but beside other work it misses the caches.
+	// copyOnWriteFrom is the memory size, in bytes, above which finding the dirty pages is cheaper
+	// than copying all pages. In a tight benchmark copying wins for longer, but under a real load
+	// it misses the CPU caches.
 	copyOnWriteFrom = 128 << 10
-	// discardFrom is that size where the kernel does not show which pages have changed.
+	// discardFrom is the same threshold for kernels that do not expose the page table.
 	discardFrom = 384 << 10
 )
 
-// image is what a memory contained after initialisation. A small one is a copy. A larger one is a file that instances
-// map privately: what they write to becomes a page of their own, the page table tells those pages from the file's, and
-// only those are copied back.
+// image is a snapshot of guest memory after initialisation. A small one is a plain copy. A large
+// one is an anonymous file that instances map copy-on-write. The page table then shows which pages
+// an instance has written, and only those are restored.
 type image struct {
 	// bytes are the contents: on the heap, or the file's mapping.
 	bytes []byte
 	// fd is the file, -1 when there is none.
 	fd int
-	// pagemap is the process's page table, -1 where the kernel does not show it: then all pages are given up instead.
+	// pagemap is /proc/self/pagemap, or -1 if it is unavailable. In that case restore discards all
+	// pages.
 	pagemap int
 }
 
 // The bits of an entry of /proc/PID/pagemap (Documentation/admin-guide/mm/pagemap.rst in the kernel's sources).
 const (
 	entryBytes  = 8
-	entryFile   = 1 << 61 // the page is the file's
+	entryFile   = 1 << 61 // the page is still backed by the file
 	entryExists = 3 << 62 // the page is present or swapped out
 )
 
-// newImage keeps the contents of memory.
+// newImage takes a snapshot of memory.
 func newImage(memory []byte) (*image, error) {
 	if len(memory) >= discardFrom {
 		return sharedImage(memory)
@@ -48,7 +50,7 @@ func newImage(memory []byte) (*image, error) {
 			if i.pagemap >= 0 {
 				return i, nil
 			}
-			_ = i.close() // a copy does without it
+			_ = i.close() // fall back to a copy
 		}
 	}
 	return &image{bytes: bytes.Clone(memory), fd: -1, pagemap: -1}, nil
@@ -63,7 +65,7 @@ func sharedImage(memory []byte) (*image, error) {
 	return i, nil
 }
 
-// share writes the contents to a file without a name.
+// share writes the contents to an anonymous file and maps it.
 func (i *image) share(memory []byte) error {
 	fd, err := unix.MemfdCreate("kvnode-handler", unix.MFD_CLOEXEC)
 	if err != nil {
@@ -81,7 +83,8 @@ func (i *image) share(memory []byte) error {
 	return err
 }
 
-// openPagemap opens the page table if it tells the truth about a memory of which one page was written to.
+// openPagemap opens the page table, and keeps it only if it correctly reports a test write to one
+// page.
 func (i *image) openPagemap() {
 	fd, err := unix.Open("/proc/self/pagemap", unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -101,7 +104,8 @@ func (i *image) openPagemap() {
 	_ = unix.Close(fd) // it was only read
 }
 
-// adopt gives l the image's contents, and ties it to the image for restore. l has the size that the image was made of.
+// attach gives l the image's contents, so that restore can reset it later. l must have the image's
+// size.
 func (i *image) adopt(l *linear) error {
 	if i.fd < 0 {
 		return i.restore(l)
@@ -114,7 +118,7 @@ func (i *image) adopt(l *linear) error {
 	return nil
 }
 
-// restore undoes everything that was written to l since adopt.
+// restore undoes all writes to l since attach.
 func (i *image) restore(l *linear) error {
 	switch {
 	case i.fd < 0:
@@ -134,8 +138,8 @@ func (i *image) restore(l *linear) error {
 	return err
 }
 
-// dirty returns the offsets of the pages that are l's own: those that were written to since adopt. They stay its own
-// when they are restored, so that the next call writes to them without a fault.
+// dirty returns the offsets of l's private pages, which are those written since attach. A restored
+// page stays private, so the next call can write to it without a page fault.
 func (i *image) dirty(l *linear) ([]int, error) {
 	page := os.Getpagesize()
 	pages := int(l.size) / page
@@ -160,7 +164,7 @@ func (i *image) dirty(l *linear) ([]int, error) {
 	return l.dirty, nil
 }
 
-// close frees the image. Memories that adopted it must not be restored any more.
+// close frees the image. Attached memories must not be restored afterwards.
 func (i *image) close() error {
 	var errs []error
 	for _, fd := range []int{i.fd, i.pagemap} {

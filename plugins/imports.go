@@ -11,15 +11,15 @@ import (
 	"github.com/kvnode/kvnode/plugins/meter"
 )
 
-// hostFunc answers one import. signature lists the parameters, a colon and the results, each as one letter: i is an
-// i32, I an i64. stack holds the parameters, and takes the result.
+// hostFunc implements one import. signature lists the parameters, a colon and the results, one
+// letter each: i is i32 and I is i64. stack holds the parameters and receives the result.
 type hostFunc struct {
 	signature string
 	call      func(g guest, stack []uint64)
 }
 
-// allowedImports returns everything that a module may import, by "module.name". What toolchains insist on is answered
-// with fixed values; nothing here tells one call from another, or one node from another.
+// allowedImports returns everything that a module may import, by "module.name". The functions that
+// toolchains require return fixed values, so that none can distinguish calls or nodes.
 func allowedImports() map[string]hostFunc {
 	funcs := map[string]hostFunc{
 		abi.ImportLog + ".log":   {"iii:", guest.log},
@@ -31,8 +31,8 @@ func allowedImports() map[string]hostFunc {
 	return funcs
 }
 
-// wasiFuncs returns the functions of WASI preview 1 that do not reach for anything. path_ and sock_ functions are not
-// among them: a module that imports one wants a file system or a network.
+// wasiFuncs returns stubs for the harmless functions of WASI preview 1. The path_ and sock_
+// functions are left out, because a module that imports one needs a file system or a network.
 func wasiFuncs() map[string]hostFunc {
 	funcs := map[string]hostFunc{
 		"args_get":          {"ii:i", guest.succeed},
@@ -59,7 +59,7 @@ func wasiFuncs() map[string]hostFunc {
 	return funcs
 }
 
-// signatureOf writes a function's type the way hostFunc does.
+// signatureOf formats a function type as a hostFunc signature.
 func signatureOf(t meter.FuncType) string {
 	letters := func(types []meter.ValType) string {
 		var b strings.Builder

@@ -16,13 +16,14 @@ import (
 	"github.com/kvnode/kvnode/plugins/meter"
 )
 
-// instance is one instance of a module. One call at a time uses it.
+// instance is one instance of a module. It serves one call at a time.
 type instance struct {
 	module api.Module
 	memory *linear
-	// alloc and handle are the exports of the contract.
+	// alloc and handle are the exports kv_alloc and handle_conflict.
 	alloc, handle api.Function
-	// fuel is what is left until the next pause, rest what is left behind it.
+	// fuel is the fuel left until the next yield, rest is the fuel beyond that, and depth is the
+	// stack budget left.
 	fuel, rest, depth api.MutableGlobal
 	// budget is the fuel that the running call began with.
 	budget uint64
@@ -30,18 +31,19 @@ type instance struct {
 	initFuel uint64
 	// frame is the address of the input buffer of abi.InitialFrameBytes.
 	frame uint32
-	// ctx carries the instance to the host functions. It is the engine's argument, not the caller's: a running call
-	// cannot be cancelled.
+	// ctx carries the instance to the host functions. It is passed to wazero instead of the
+	// caller's context, because a running call cannot be cancelled.
 	ctx     context.Context //nolint:containedctx // see above
 	stack   [1]uint64
 	console console
 	random  uint64
-	// broken says that a call of an export trapped: the instance is not used again.
+	// broken means that a call trapped, so the instance must be discarded.
 	broken bool
-	// calls counts those of an instance that is not restored, sample is the next one to be repeated.
+	// Under ResetNone, calls counts the instance's calls and sample is the number of the next one
+	// to verify.
 	calls, sample uint64
 
-	// pristine is what the state besides the memory was after initialisation.
+	// pristine is the state after initialisation, apart from memory.
 	pristine struct {
 		globals []savedGlobal
 		random  uint64
@@ -65,8 +67,8 @@ func instanceOf(ctx context.Context) *instance {
 	return i
 }
 
-// newInstance instantiates and initialises. A *Trap says that the module itself failed; ErrABIVersion and ErrInitialise
-// say that it answered wrongly; everything else is ErrHost.
+// newInstance creates and initialises an instance. A *Trap means that the module trapped, and
+// ErrABIVersion or ErrInitialise that it returned a wrong value. All other errors are ErrHost.
 func (m *Module) newInstance() (*instance, error) {
 	i := &instance{sample: firstSample, memory: reserve(m.limits.MemoryBytes / pageBytes * pageBytes), budget: m.limits.InitFuel}
 	if i.memory.reserved == nil {
@@ -80,7 +82,7 @@ func (m *Module) newInstance() (*instance, error) {
 	return i, nil
 }
 
-// start brings a new instance to the state in which it takes calls.
+// start instantiates and initialises the module, and saves the resulting state.
 func (i *instance) start(m *Module) error {
 	ctx := experimental.WithMemoryAllocator(i.ctx, experimental.MemoryAllocatorFunc(func(_, _ uint64) experimental.LinearMemory {
 		return i.memory
@@ -100,7 +102,7 @@ func (i *instance) start(m *Module) error {
 	return nil
 }
 
-// bind looks up what calls need.
+// bind looks up the exported functions and globals.
 func (i *instance) bind(globals []string) error {
 	i.alloc = i.module.ExportedFunction(abi.ExportAlloc)
 	i.handle = i.module.ExportedFunction(abi.ExportConflict)
@@ -115,7 +117,8 @@ func (i *instance) bind(globals []string) error {
 	return nil
 }
 
-// initialise runs the start function and _initialize, asks for the version and for the input buffer.
+// initialise runs the start function and _initialize, checks the ABI version, and allocates the
+// input buffer.
 func (i *instance) initialise() error {
 	for _, name := range []string{meter.StartExport, abi.ExportInitialize} {
 		if f := i.module.ExportedFunction(name); f != nil {
@@ -141,7 +144,7 @@ func (i *instance) initialise() error {
 	return nil
 }
 
-// save keeps the state besides the memory for restore.
+// save records the state, apart from memory, for restore.
 func (i *instance) save() {
 	for n := range i.pristine.globals {
 		g := &i.pristine.globals[n]
@@ -161,21 +164,21 @@ func (i *instance) restore(image *image) error {
 	return image.restore(i.memory)
 }
 
-// forget puts back what the host itself keeps for a call.
+// resetHostState resets the per-call state that the host keeps.
 func (i *instance) forget() {
 	i.random = i.pristine.random
 	i.console.reset()
 }
 
-// holds says whether the n bytes at addr are an aligned buffer within memory.
+// validBuffer reports whether the n bytes at addr are aligned and within memory.
 func (i *instance) holds(addr uint32, n uint64) bool {
 	return addr != 0 && addr%abi.Align == 0 && uint64(addr)+n <= i.memory.size
 }
 
-// bytes is the memory as it is now; growing changes it.
+// bytes returns the current memory. The slice does not cover later growth.
 func (i *instance) bytes() []byte { return i.memory.reserved[:i.memory.size] }
 
-// refuel gives a call its budget: the first slice at once, the others at its pauses.
+// refuel sets a call's budget. The first slice is available at once, and the rest at its yields.
 func (i *instance) refuel(budget uint64) {
 	i.budget = budget
 	i.memory.refused = false
@@ -184,7 +187,7 @@ func (i *instance) refuel(budget uint64) {
 	i.rest.Set(budget - slice)
 }
 
-// left is the fuel that the running call has, below zero when it has used more.
+// left returns the call's remaining fuel, which is negative if it has exceeded its budget.
 func (i *instance) left() int64 { return int64(i.fuel.Get()) + int64(i.rest.Get()) }
 
 // used is the fuel of the running call so far.
@@ -192,7 +195,8 @@ func (i *instance) used() uint64 {
 	return min(i.budget, i.budget-uint64(max(i.left(), 0)))
 }
 
-// resolve runs the handler on one frame of a size, and fills v. Its value is a copy. After an error v means nothing.
+// resolve runs the handler on a frame of the given size and fills v, which does not alias guest
+// memory. After an error v is undefined.
 func (i *instance) resolve(f *abi.Frame, size uint64, limits *Limits, v *Verdict) error {
 	i.refuel(limits.Fuel)
 	addr, err := i.place(size)
@@ -217,8 +221,9 @@ func (i *instance) resolve(f *abi.Frame, size uint64, limits *Limits, v *Verdict
 	return nil
 }
 
-// place returns the address for a frame of a size, or 0 when the handler refuses one. A trap in kv_alloc refuses, too:
-// runtimes that manage memory themselves know no other way.
+// frameBuffer returns the address of a buffer for a frame of the given size, or 0 if the handler
+// refuses to allocate one. A trap in kv_alloc counts as a refusal, because managed runtimes have no
+// other way to refuse.
 func (i *instance) place(size uint64) (uint32, error) {
 	if size <= abi.InitialFrameBytes {
 		return i.frame, nil
@@ -246,7 +251,8 @@ func (i *instance) call(f api.Function, arg uint32) (uint32, error) {
 	return uint32(i.stack[0]), nil
 }
 
-// trap explains the error of a call. The counters come first: a call that ran out of them ends in "unreachable".
+// trap converts the error of a call. The counters take precedence, because running out of fuel or
+// stack also shows as "unreachable".
 func (i *instance) trap(err error) *Trap {
 	i.broken = true
 	t := &Trap{Reason: reasonOf(err) + i.console.complaint() + i.memory.refusal(), Fuel: i.used()}
@@ -259,7 +265,7 @@ func (i *instance) trap(err error) *Trap {
 	return t
 }
 
-// reasonOf returns what the engine says of a failed call, without the stack trace.
+// reasonOf returns wazero's message for a failed call, without the stack trace.
 func reasonOf(err error) string {
 	if v, ok := errors.AsType[*violation](err); ok {
 		return v.reason
@@ -275,10 +281,10 @@ func (i *instance) nextRandom() uint64 {
 	return z
 }
 
-// splitMixStep is what the state of SplitMix64 grows by.
+// splitMixStep is the increment of SplitMix64.
 const splitMixStep = 0x9e3779b97f4a7c15
 
-// splitMix is the number that SplitMix64 (Steele, Lea, Flood, OOPSLA 2014) makes of a state.
+// splitMix is the output function of SplitMix64 (Steele, Lea, Flood, OOPSLA 2014).
 func splitMix(state uint64) uint64 {
 	z := state + splitMixStep
 	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9
@@ -286,7 +292,7 @@ func splitMix(state uint64) uint64 {
 	return z ^ z>>31
 }
 
-// close frees the instance. It may be half made.
+// close frees the instance, which may be partly constructed.
 func (i *instance) close(ctx context.Context) error {
 	defer i.memory.Free()
 	if i.module == nil {
@@ -295,7 +301,7 @@ func (i *instance) close(ctx context.Context) error {
 	return i.module.Close(ctx)
 }
 
-// decide makes v the verdict, without its fuel, that a decoded output means.
+// setFromOutput sets v, apart from its fuel, from a decoded output.
 func (v *Verdict) decide(out *abi.Output, f *abi.Frame, limits *Limits) {
 	switch out.Status {
 	case abi.StatusKeep:
@@ -319,7 +325,7 @@ func (v *Verdict) decide(out *abi.Output, f *abi.Frame, limits *Limits) {
 // maxMessageBytes is how much of a handler's own error is kept.
 const maxMessageBytes = 4 << 10
 
-// message makes valid text of a handler's own error.
+// message truncates a handler's error message and makes it valid UTF-8.
 func message(b []byte) string {
 	b = b[:min(len(b), maxMessageBytes)]
 	return string(bytes.ToValidUTF8(bytes.TrimSpace(b), []byte("?")))

@@ -8,7 +8,7 @@ type Limits struct {
 	// MemoryBytes is the most memory of one instance, rounded down to pages of 64 KiB; default 16 MiB. A Go handler needs
 	// 4 MiB. Growing beyond it fails inside the handler.
 	MemoryBytes uint64
-	// Fuel is what one call may use; default 20 million, some 10 milliseconds.
+	// Fuel is the budget of one call; default 20 million, about 10 milliseconds.
 	Fuel uint64
 	// InitFuel is what initialisation may use, once for each instance; default 80 million, several times what a Go
 	// handler needs.
@@ -17,20 +17,21 @@ type Limits struct {
 	OutputBytes uint64
 	// ModuleBytes is the largest module; default 16 MiB.
 	ModuleBytes uint64
-	// FrameBytes is the largest input; default 64 MiB. MemoryBytes usually ends it earlier.
+	// FrameBytes is the largest input; default 64 MiB. MemoryBytes is usually reached first.
 	FrameBytes uint64
 	// Versions is the most versions that one conflict may have; default 256.
 	Versions int
 	// TableEntries is the most entries of each function table; default 65536.
 	TableEntries uint32
-	// StackBytes is what the frames of nested calls may take together; default 4 MiB. The rewriter weighs frames, so
-	// that calls nest equally deep everywhere; a compiled frame may take up to four times its weight.
+	// StackBytes is the total size of nested stack frames; default 4 MiB. The rewriter estimates
+	// each frame's size, so that the maximum depth is the same everywhere. A compiled frame may be
+	// up to four times its estimate.
 	StackBytes uint32
-	// Reset says what a call may find of the calls before it; default ResetStrict: nothing.
+	// Reset says whether an instance is restored between calls; default ResetStrict.
 	Reset Reset
 }
 
-// DefaultLimits returns the limits that hold where nothing else is said.
+// DefaultLimits returns the default limits.
 func DefaultLimits() Limits {
 	return Limits{
 		MemoryBytes:  16 << 20,
@@ -46,7 +47,7 @@ func DefaultLimits() Limits {
 	}
 }
 
-// Bounds of the limits themselves: what this host can honour.
+// Upper bounds of the limits.
 const (
 	pageBytes      = 64 << 10
 	maxMemoryBytes = 1 << 30
@@ -56,7 +57,8 @@ const (
 	maxStackBytes  = 8 << 20
 )
 
-// Validate returns ErrConfig, naming the field, for limits that no handler could live with or no host could honour.
+// Validate returns ErrConfig, naming the field, if a limit is too low for any handler or too high
+// for a host.
 func (l Limits) Validate() error {
 	l = l.withDefaults()
 	switch {
@@ -104,7 +106,8 @@ func orElse[T comparable](field *T, value T) {
 	}
 }
 
-// refusal is what a trap says of memory that the call did not get, or nothing.
+// limitSuffix returns a note for a trap's reason if the call hit the memory limit, and otherwise
+// "".
 func (l *linear) refusal() string {
 	if !l.refused {
 		return ""

@@ -8,7 +8,7 @@ import "bytes"
 type linear struct {
 	reserved []byte
 	size     uint64
-	// refused says that the running call asked for more than the limit.
+	// refused means that the running call tried to grow beyond the limit.
 	refused bool
 }
 
@@ -18,16 +18,16 @@ func reserve(limit uint64) *linear { return &linear{reserved: make([]byte, limit
 // Free implements experimental.LinearMemory.
 func (l *linear) Free() { l.reserved = nil }
 
-// image is a copy of what a memory contained after initialisation.
+// image is a snapshot of guest memory after initialisation.
 type image struct{ bytes []byte }
 
-// newImage keeps the contents of memory.
+// newImage takes a snapshot of memory.
 func newImage(memory []byte) (*image, error) { return &image{bytes: bytes.Clone(memory)}, nil }
 
-// adopt gives l the image's contents. l has the size that the image was made of.
+// attach gives l the image's contents. l must have the image's size.
 func (i *image) adopt(l *linear) error { return i.restore(l) }
 
-// restore undoes everything that was written to l since adopt.
+// restore undoes all writes to l since attach.
 func (i *image) restore(l *linear) error {
 	copy(l.reserved[:l.size], i.bytes)
 	return nil

@@ -18,9 +18,11 @@ type Module struct {
 	limits   Limits
 	globals  []string
 	throttle *throttle
-	// singleUse says that a call may change what cannot be restored, so that each needs a new instance.
+	// singleUse means that a call may change state that cannot be restored, so each call needs a
+	// new instance.
 	singleUse bool
-	// reused is nil with ResetStrict, and for a module of which the host knows better.
+	// reused is nil with ResetStrict, and if the module was already known to be impure when it was
+	// loaded.
 	reused *reused
 	doubt  atomic.Pointer[ImpureError]
 
@@ -35,17 +37,18 @@ type Module struct {
 	forget   func()
 }
 
-// Info returns what is known about the module.
+// Info describes the module.
 func (m *Module) Info() Info { return m.info }
 
-// Limits returns the limits that hold for the module, defaults filled.
+// Limits returns the module's limits, with defaults filled in.
 func (m *Module) Limits() Limits { return m.limits }
 
-// Resolve runs the handler on one conflict. ctx counts only while it waits for a free instance: a running call ends by
-// fuel alone, so that it ends the same way everywhere.
+// Resolve runs the handler on one conflict. ctx applies only to the wait for a free instance. A
+// running call is bounded by fuel alone, so that it ends the same way on every node.
 //
-// It returns a *Trap for a call that violated the contract, ErrHost when this node cannot run it now, and ErrInput for
-// versions that are no conflict. Everything else, the handler's own error included, is a Verdict.
+// It returns a *Trap if the call was aborted, ErrHost if this node cannot run it now, and ErrInput
+// if the versions are not a valid conflict. Everything else is a Verdict, including an error
+// reported by the handler.
 func (m *Module) Resolve(ctx context.Context, in Input) (Verdict, error) {
 	if err := in.validate(); err != nil {
 		return Verdict{}, err
@@ -79,7 +82,8 @@ func (m *Module) resolvePristine(ctx context.Context, f *abi.Frame, size uint64,
 	return err
 }
 
-// first makes the first instance, whose state after initialisation is what every call begins with.
+// createFirstInstance creates the first instance and takes the memory snapshot from which every
+// call starts.
 func (m *Module) first() error {
 	i, err := m.newInstance()
 	if err != nil {
@@ -99,7 +103,7 @@ func (m *Module) first() error {
 	return nil
 }
 
-// take returns an instance of a pool; a new one is pristine.
+// take returns an idle instance from p, or a new one.
 func (m *Module) take(ctx context.Context, p *pool) (*instance, error) {
 	i, err := p.acquire(ctx)
 	if err != nil || i != nil {
@@ -112,7 +116,8 @@ func (m *Module) take(ctx context.Context, p *pool) (*instance, error) {
 	return i, nil
 }
 
-// spawn makes one more instance. The first one was initialised without fault, so a fault now is this node's.
+// spawn creates another instance. The first one initialised successfully, so a failure now is this
+// node's fault.
 func (m *Module) spawn() (*instance, error) {
 	i, err := m.newInstance()
 	if err != nil {
@@ -124,8 +129,8 @@ func (m *Module) spawn() (*instance, error) {
 	return i, nil
 }
 
-// giveBack ends the use of an instance after a call that returned callErr: it is restored, or closed when it trapped, has
-// grown, or cannot be restored.
+// release restores an instance and returns it to the pool, after a call that returned callErr. It
+// discards an instance that trapped, grew or cannot be restored.
 func (m *Module) giveBack(i *instance, callErr error) {
 	if callErr == nil && !i.broken && !m.singleUse && i.memory.size == m.info.MemoryBytes {
 		err := i.restore(m.image)
@@ -138,7 +143,7 @@ func (m *Module) giveBack(i *instance, callErr error) {
 	m.discard(i, m.pool)
 }
 
-// discard closes an instance and ends its use.
+// discard closes an instance and frees its slot in p.
 func (m *Module) discard(i *instance, p *pool) {
 	if err := i.close(i.ctx); err != nil {
 		m.throttle.logger.Warn("instance not closed", "error", err)
@@ -146,8 +151,8 @@ func (m *Module) discard(i *instance, p *pool) {
 	p.release(nil)
 }
 
-// Close waits for the calls that run, and frees the module. Calls that wait for an instance, and later ones, return
-// ErrClosed. Closing again does nothing.
+// Close waits for running calls and frees the module. Waiting and later calls return ErrClosed.
+// Closing again has no effect.
 func (m *Module) Close(ctx context.Context) error {
 	m.closing.Do(func() {
 		m.closeErr = m.close(context.WithoutCancel(ctx))
@@ -156,7 +161,7 @@ func (m *Module) Close(ctx context.Context) error {
 	return m.closeErr
 }
 
-// close frees what there is of a module that may be half made.
+// close frees the module, which may be partly constructed.
 func (m *Module) close(ctx context.Context) error {
 	var errs []error
 	if m.reused != nil {

@@ -9,20 +9,21 @@ import (
 	"sync/atomic"
 )
 
-// pool keeps the idle instances of one module, last in first out, and bounds how many are at work.
+// pool keeps the idle instances of one module, last in first out, and limits how many are in use.
 type pool struct {
 	size int
-	// hot is an idle instance that keeps its slot: the next call takes it without the lock. Whoever waits, or closes the pool,
-	// sets slow first and looks for a hot one then; whoever leaves one looks at slow afterwards. So one of the two sees the other.
+	// hot is an idle instance that keeps its slot, so that the next call can take it without the
+	// lock. A goroutine that waits or closes the pool sets slow and then checks hot. One that
+	// stores into hot then checks slow. So at least one of them sees the other.
 	hot  atomic.Pointer[instance]
 	slow atomic.Bool
 
 	// mu guards all below.
 	mu   sync.Mutex
 	idle []*instance
-	busy int // slots taken, at most size; that of hot counts
-	// turns are of those who wait for a slot, first come first served: each is sent true with a slot, or false when the
-	// pool has closed.
+	busy int // slots in use, including hot's; at most size
+	// waiters is the queue for a slot. Each is sent true when it gets one, or false when the pool
+	// closes.
 	turns  []chan bool
 	closed bool
 	// drained is closed when the pool has closed and no slot is taken.
@@ -33,8 +34,8 @@ func newPool(size int) *pool {
 	return &pool{size: size, drained: make(chan struct{})}
 }
 
-// acquire waits for leave to run, and returns an idle instance, or nil when the caller has to make one. It returns
-// ErrClosed, or ctx's error wrapped in ErrHost.
+// acquire waits for a slot. It returns an idle instance, or nil if the caller must create one.
+// Errors: ErrClosed, or ctx's error wrapped in ErrHost.
 func (p *pool) acquire(ctx context.Context) (*instance, error) {
 	if i := p.hot.Swap(nil); i != nil {
 		return i, nil
@@ -73,7 +74,8 @@ func (p *pool) wait(ctx context.Context, turn chan bool) (*instance, error) {
 	}
 }
 
-// withdraw stops waiting. It returns false when the turn has come already.
+// withdraw removes a waiter from the queue. It returns false if the waiter has already been
+// answered.
 func (p *pool) withdraw(turn chan bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -86,7 +88,7 @@ func (p *pool) withdraw(turn chan bool) bool {
 	return true
 }
 
-// coolLocked makes everybody take the lock, and gives the slot of the hot instance to who waits.
+// disableFastPathLocked forces callers to take the lock, and releases the hot instance's slot.
 func (p *pool) coolLocked() {
 	p.slow.Store(true)
 	if i := p.hot.Swap(nil); i != nil {
@@ -100,7 +102,7 @@ func (p *pool) pop() *instance {
 	return p.popLocked()
 }
 
-// popAny is pop, and takes the hot instance too.
+// popAny is like pop, but also considers the hot instance.
 func (p *pool) popAny() *instance {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -121,14 +123,14 @@ func (p *pool) popLocked() *instance {
 	return i
 }
 
-// release ends what acquire began. i goes back to the pool; nil means that there is nothing to keep.
+// release frees a slot and returns i, which may be nil, to the pool.
 func (p *pool) release(i *instance) {
 	if i != nil && p.hot.CompareAndSwap(nil, i) {
 		if !p.slow.Load() {
 			return
 		}
 		if i = p.hot.Swap(nil); i == nil {
-			return // another took it, with its slot
+			return // another goroutine took it, with its slot
 		}
 	}
 	p.mu.Lock()
@@ -158,7 +160,8 @@ func (p *pool) put(i *instance) {
 	p.idle = append(p.idle, i)
 }
 
-// close waits for the calls that run, refuses others, and closes every instance. It is called once.
+// close refuses new calls, waits for running ones, and closes every instance. It must be called
+// only once.
 func (p *pool) close(ctx context.Context) error {
 	p.shut()
 	<-p.drained
@@ -169,7 +172,7 @@ func (p *pool) close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// shut refuses everybody who waits or comes.
+// shut fails all current and future waiters.
 func (p *pool) shut() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

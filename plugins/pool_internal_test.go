@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// use takes an instance, or makes one, and gives it back while others want it too. It returns the most that were in use at once.
+// use acquires and releases an instance under contention. It returns the number in use at the time.
 func use(ctx context.Context, p *pool, inUse *atomic.Int32) (most int32, err error) {
 	i, err := p.acquire(ctx)
 	if err != nil {
@@ -20,7 +20,7 @@ func use(ctx context.Context, p *pool, inUse *atomic.Int32) (most int32, err err
 	if i == nil {
 		i = &instance{memory: reserve(pageBytes)}
 	}
-	runtime.Gosched() // the others come and wait
+	runtime.Gosched() // let the others queue up
 	inUse.Add(-1)
 	p.release(i)
 	return most, nil

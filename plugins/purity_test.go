@@ -10,8 +10,9 @@ import (
 	"github.com/kvnode/kvnode/plugins/plugintest"
 )
 
-// stateful are handlers that would answer differently if anything of an earlier call were left: counters in memory, in
-// a global and in a table, and runtimes with random iteration order. All of them but the table's trap on the key "trap".
+// stateful returns handlers that would answer differently if any state survived a call: counters in
+// memory, a global and a table, and runtimes with random iteration order. All but the table's trap
+// on the key "trap".
 func stateful(tb testing.TB) map[string][]byte {
 	tb.Helper()
 	return map[string][]byte{

@@ -10,26 +10,29 @@ import (
 	"github.com/kvnode/kvnode/plugins/abi"
 )
 
-// Reset says what a call may find of the calls before it.
+// Reset says whether an instance is restored between calls.
 type Reset string
 
 const (
-	// ResetStrict puts an instance back into the state after initialisation when a call is over. It is the default.
+	// ResetStrict restores an instance to its state after initialisation following each call. It is
+	// the default.
 	ResetStrict Reset = "strict"
-	// ResetNone leaves the instance as the call left it, which takes microseconds off each call. It is for handlers whose
-	// verdicts, and whose fuel, do not depend on earlier calls. They are watched: the second call of an instance and one
-	// in 1,024 later ones, drawn at random, are repeated in the state after initialisation, and so is every call that
-	// traps or fails. The repetition counts. When it differs, Doubt says so, and the module is reset strictly at this
-	// host from then on. An instance is replaced after 10,000 calls.
+	// ResetNone leaves the instance as the call left it, which saves microseconds per call. It is
+	// for pure handlers, whose verdicts and fuel do not depend on earlier calls.
+	//
+	// The host verifies this by repeating some calls on a pristine instance: each instance's second
+	// call, a random one in every 1,024 after that, and every call that traps or fails. The
+	// repeated call's result is the one returned. If the two differ, Doubt reports it and the host
+	// uses ResetStrict for the module from then on. An instance is replaced after 10,000 calls.
 	ResetNone Reset = "none"
 )
 
 const (
-	// instanceCalls is how many calls an instance serves that is not restored.
+	// instanceCalls is how many calls an instance serves under ResetNone.
 	instanceCalls = 10_000
-	// sampleCalls is the number of calls of which one is repeated.
+	// sampleCalls is the sampling interval: one call in this many is verified.
 	sampleCalls = 1024
-	// firstSample is the first call that finds what another left.
+	// firstSample is the first call that can see state left by another.
 	firstSample = 2
 )
 
@@ -38,20 +41,21 @@ type reused struct {
 	pool *pool
 	// random draws a number below n.
 	random func(n uint64) uint64
-	// distrust tells the host that the module is not pure.
+	// markImpure tells the host that the module is impure.
 	distrust func(*ImpureError)
 }
 
-// ImpureError is what ErrImpure is about: a conflict on which a reused instance came to something else than a pristine one.
+// ImpureError gives the details of ErrImpure: a conflict on which a reused instance and a pristine
+// one disagreed.
 type ImpureError struct {
 	Key []byte
-	// Reused and Pristine are the two outcomes, in words, with the fuel that they took.
+	// Reused and Pristine describe the two outcomes, including their fuel.
 	Reused, Pristine string
-	// FuelOnly says that they are the same but for the fuel.
+	// FuelOnly means that the outcomes differ only in fuel.
 	FuelOnly bool
 }
 
-// Error says both.
+// Error describes both outcomes.
 func (i *ImpureError) Error() string {
 	if i.FuelOnly {
 		return fmt.Sprintf("handler takes other fuel after earlier calls: install it without reset=none: on key %q same verdict, other fuel: "+
@@ -60,11 +64,11 @@ func (i *ImpureError) Error() string {
 	return fmt.Sprintf("%s: on key %q a reused instance came to %s, a pristine one to %s", ErrImpure.Error(), i.Key, i.Reused, i.Pristine)
 }
 
-// Unwrap makes it an ErrImpure.
+// Unwrap returns ErrImpure.
 func (*ImpureError) Unwrap() error { return ErrImpure }
 
-// Doubt returns the *ImpureError, an ErrImpure, for which a module with ResetNone is reset strictly after all, and nil while
-// there is none. Verdicts that were returned before may depend on earlier calls.
+// Doubt returns an *ImpureError if a module with ResetNone has been found impure and switched to
+// ResetStrict, and otherwise nil. Verdicts returned before that may have depended on earlier calls.
 func (m *Module) Doubt() error {
 	if d := m.doubt.Load(); d != nil {
 		return d
@@ -72,14 +76,15 @@ func (m *Module) Doubt() error {
 	return nil
 }
 
-// reuses says whether a frame of a size is for an instance that is not restored. One that needs a buffer of its own is
-// not: the buffer would stay, and the next such call would take less fuel.
+// reuses reports whether a frame of this size runs without a reset. A frame that needs a larger
+// buffer never does: the buffer would persist, and the next such call would use less fuel.
 func (m *Module) reuses(size uint64) bool {
 	return m.reused != nil && size <= abi.InitialFrameBytes && m.doubt.Load() == nil
 }
 
-// resolveReused runs the handler in the state that an earlier call has left, and makes sure now and then that this makes no
-// difference. What the pristine instance says counts, so that it does not show which calls were looked at.
+// resolveReused runs the handler on an instance that has not been reset, and verifies some calls on
+// a pristine instance. It then returns the pristine result, so that the result does not reveal
+// which calls were sampled.
 func (m *Module) resolveReused(ctx context.Context, f *abi.Frame, size uint64, v *Verdict) error {
 	i, err := m.take(ctx, m.reused.pool)
 	if err != nil {
@@ -97,7 +102,7 @@ func (m *Module) resolveReused(ctx context.Context, f *abi.Frame, size uint64, v
 	return err
 }
 
-// keep ends the use of a reused instance, and says whether its call is a sample.
+// releaseReused releases a reused instance, and reports whether its call is to be verified.
 func (m *Module) keep(i *instance, callErr error) (sample bool) {
 	i.calls++
 	if sample = i.calls == i.sample; sample {
@@ -107,7 +112,7 @@ func (m *Module) keep(i *instance, callErr error) (sample bool) {
 		i.forget()
 		m.reused.pool.release(i)
 		if m.doubt.Load() != nil {
-			m.dropReused() // found out while this call ran
+			m.dropReused() // found impure while this call ran
 		}
 		return sample
 	}
@@ -115,11 +120,11 @@ func (m *Module) keep(i *instance, callErr error) (sample bool) {
 	return sample
 }
 
-// dropReused closes the idle instances that calls have left behind.
+// dropReused closes the idle reused instances.
 func (m *Module) dropReused() {
 	slot, err := m.pool.acquire(context.Background()) // so that Close waits for it
 	if err != nil {
-		return // closing closes them
+		return // Close will close them
 	}
 	defer m.pool.release(slot)
 	for i := m.reused.pool.popAny(); i != nil; i = m.reused.pool.popAny() {
@@ -129,7 +134,7 @@ func (m *Module) dropReused() {
 	}
 }
 
-// compare doubts the module when the outcomes differ.
+// compare marks the module impure if the outcomes differ.
 func (m *Module) compare(key []byte, got, want outcome) {
 	if got.equal(want) {
 		return
@@ -137,13 +142,13 @@ func (m *Module) compare(key []byte, got, want outcome) {
 	m.reused.distrust(&ImpureError{Key: bytes.Clone(key), Reused: got.String(), Pristine: want.String(), FuelOnly: got.refuelled(0).equal(want.refuelled(0))})
 }
 
-// outcome is all that a call shows.
+// outcome is the observable result of a call.
 type outcome struct {
 	verdict Verdict
 	err     error
 }
 
-// equal compares fuel too: it decides between a verdict and a trap.
+// equal compares fuel too, since fuel can make the difference between a verdict and a trap.
 func (o outcome) equal(p outcome) bool {
 	a, b := o.verdict, p.verdict
 	trapA, isTrapA := errors.AsType[*Trap](o.err)
@@ -154,7 +159,7 @@ func (o outcome) equal(p outcome) bool {
 	return a.Kind == b.Kind && a.Index == b.Index && a.Message == b.Message && a.Fuel == b.Fuel && bytes.Equal(a.Value, b.Value)
 }
 
-// refuelled is the outcome with other fuel.
+// withFuel returns o with its fuel replaced.
 func (o outcome) refuelled(fuel uint64) outcome {
 	o.verdict.Fuel = fuel
 	if trap, ok := errors.AsType[*Trap](o.err); ok {

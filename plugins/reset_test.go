@@ -27,7 +27,7 @@ func unreset(tb testing.TB, module []byte) (*plugins.Module, recorder) {
 	return m, log
 }
 
-// everySecond is a clock that is asked once a second, so that no log line is dropped.
+// everySecond returns a clock that advances a second per reading, so that no log line is dropped.
 func everySecond() func() time.Time {
 	var mu sync.Mutex
 	now := time.Unix(0, 0)

@@ -12,17 +12,19 @@ import (
 // Version is one of the concurrent versions of a key. The host reads its Value during Resolve only.
 type Version = abi.Sibling
 
-// MaxExpires is the latest moment at which a Version can expire.
+// MaxExpires is the latest expiry time of a Version.
 const MaxExpires = abi.MaxExpires
 
 // Input is one conflict.
 type Input struct {
 	Key []byte
-	// Versions are two or more, ascending by (Time, Origin), none twice. The last one's time is the handler's clock.
+	// Versions holds two or more versions, strictly ascending by (Time, Origin). The handler gets
+	// the last one's time as the current time.
 	Versions []Version
 	// Base is the version that all of them overwrote; nil when it is not known or there is none.
 	Base *Version
-	// New says that there never was a base: every side has made the key anew. It counts where Base is nil.
+	// New means that there never was a base, because every side created the key independently. It
+	// is ignored if Base is set.
 	New bool
 }
 
@@ -31,15 +33,16 @@ type Kind int
 
 // The verdicts of a handler.
 const (
-	// Keep: it decides nothing.
+	// Keep: the handler leaves the conflict unresolved.
 	Keep Kind = iota
 	// Set: Value is what readers see.
 	Set
 	// Delete: readers see no value.
 	Delete
-	// Pick: version number Index is what readers see; that may be one that is a delete.
+	// Pick: readers see the version at Index, which may be a delete.
 	Pick
-	// Failed: it cannot decide, and Message says why. The limits on frame and output count as this, too.
+	// Failed: the handler cannot decide, or the frame or output exceeds its limit. Message says
+	// why.
 	Failed
 )
 
@@ -64,7 +67,7 @@ func (k Kind) String() string {
 // Verdict is the outcome of a call: a function of module, limits and input, the same at every node.
 type Verdict struct {
 	Kind Kind
-	// Value is the caller's own for Set, and aliases the input for Pick.
+	// Value is owned by the caller for Set, and aliases the input for Pick.
 	Value []byte
 	// Index is the version that Pick names.
 	Index int
@@ -74,7 +77,7 @@ type Verdict struct {
 	Fuel uint64
 }
 
-// String says the verdict and its content: `set "plum"`, "pick 1", `failed "not a cart"`.
+// String formats the verdict: `set "plum"`, "pick 1", `failed "not a cart"`.
 func (v Verdict) String() string {
 	switch v.Kind {
 	case Set:
@@ -88,7 +91,7 @@ func (v Verdict) String() string {
 	return v.Kind.String()
 }
 
-// validate returns ErrInput unless the versions are what the contract promises the handler.
+// validate returns ErrInput unless there are at least two versions in strictly ascending order.
 func (in *Input) validate() error {
 	if len(in.Versions) < 2 {
 		return fmt.Errorf("%w: it has %d", ErrInput, len(in.Versions))
@@ -102,13 +105,13 @@ func (in *Input) validate() error {
 	return nil
 }
 
-// fill makes f the input as the handler gets it.
+// fill sets f to the frame for this input.
 func (in *Input) fill(f *abi.Frame) {
 	f.Key, f.Versions, f.Base, f.New = in.Key, in.Versions, in.Base, in.New
 	f.Now, f.Seed = in.Versions[len(in.Versions)-1].Time, in.seed()
 }
 
-// seed hashes the key, the versions and the base, so that it is the same wherever the conflict is.
+// seed hashes the key, the versions and the base, so that it is the same on every node.
 func (in *Input) seed() uint64 {
 	seed := xxh3.Hash(in.Key)
 	for i := range in.Versions {
@@ -123,8 +126,8 @@ func (in *Input) seed() uint64 {
 	return seed
 }
 
-// mix adds a version to a seed, by folded multiplications as in wyhash (Wang Yi, 2019); the values are hashed apart, so that the
-// processor can do that at once.
+// mix adds a version to a seed by folded multiplication, as in wyhash (Wang Yi, 2019). The values
+// are hashed independently of the seed, so that the processor can overlap the work.
 func mix(seed uint64, v *Version) uint64 {
 	origin := v.Origin
 	if v.Deleted {
@@ -142,7 +145,7 @@ func fold(a, b uint64) uint64 {
 	return high ^ low
 }
 
-// refuse says why a frame of a size is over the limits, or nothing.
+// frameViolation says why a frame of this size exceeds the limits, or returns "".
 func (l *Limits) refuse(f *abi.Frame, size uint64) string {
 	if len(f.Versions) > l.Versions {
 		return fmt.Sprintf("%d versions, at most %d are allowed", len(f.Versions), l.Versions)

@@ -1,8 +1,10 @@
-// Package abi is the byte contract between a kvnode host and the WebAssembly modules that judge its conflicts.
+// Package abi defines the binary interface between a kvnode host and the WebAssembly modules that
+// resolve its conflicts.
 //
-// A host writes one call frame into the guest's memory, calls one function and reads back at most two pointers. The
-// package encodes and decodes that frame for both sides and knows nothing else; it needs the standard library only,
-// so that a guest can link it too. All numbers are little-endian, all pointers are absolute guest addresses.
+// The host writes one call frame into the guest's memory, calls one function, and reads back at
+// most two pointers. This package encodes and decodes that frame for both sides. It depends only on
+// the standard library, so that a guest can link it too. All numbers are little-endian, and all
+// pointers are absolute guest addresses.
 //
 // The frame, by offset:
 //
@@ -19,35 +21,39 @@
 //	64 version[n], 32 bytes each:
 //	    0 u64 time  8 u64 origin  16 u32 value  20 u32 value_len  24 u32 flags (bit 0: delete)  28 u32 expires
 //
-// With the base flag one more version stands right after version[n-1], at index n: the base, which is the version that all
-// others overwrote. A module that does not know the flag reads n versions and never sees it. Bit 1 is never set beside it: every side has made
-// the key anew. With neither of them the base is not known, and what one side lacks may have been removed there.
+// If bit 0 of flags is set, one more version record follows at index n. It is the base: the common
+// ancestor that all the versions overwrote. A module that does not know the flag reads n versions
+// and never sees it. Bit 1, which excludes bit 0, means that every side created the key
+// independently. If neither is set, the base is unknown, so an element that one side lacks may have
+// been removed there.
 //
-// The key and the values follow, each starting at a multiple of 8.
+// The key and the values come next, each aligned to 8 bytes.
 //
-// A version's expires is 0 when it never expires, as with every delete and base. Otherwise it points to a u64 behind the
-// values: the moment of expiry in Unix milliseconds, from 1 to MaxExpires. No bit of the version's flags announces it,
-// because there are modules that take any bit there for a delete.
+// A version's expires field is 0 if it never expires, which includes every delete and base.
+// Otherwise it points to a u64 after the values: the expiry time in Unix milliseconds, from 1 to
+// MaxExpires. There is no bit for it in the version's flags, because some existing modules treat
+// any bit there as a delete.
 //
-// # Versions of the contract
+// # ABI versions
 //
-// A module says with kv_abi_version which contract it was built for. What a module may ignore is added without a new
-// number and announced by a bit of the frame's flags, or by a reserved field that is not 0, so that a module of version 1
-// runs on every later host. Only what an old module would misread makes a version 2, which a host then speaks beside
-// version 1.
+// A module's kv_abi_version returns the ABI version that it was built for. Additions that a module
+// can ignore keep the version number, and are signalled by a bit in the frame's flags or a nonzero
+// reserved field. A version 1 module therefore runs on every later host. Only a change that old
+// modules would misread requires a version 2, which hosts would then support alongside version 1.
 package abi
 
-// Version is the version of the contract, the number that a module's kv_abi_version returns.
+// Version is the ABI version, which a module's kv_abi_version must return.
 const Version = 1
 
-// The names of what a module exports. Every other export is ignored.
+// The names of a module's exports. All other exports are ignored.
 const (
 	// ExportMemory is the module's only memory.
 	ExportMemory = "memory"
 	// ExportVersion is a function () -> i32 that returns Version.
 	ExportVersion = "kv_abi_version"
-	// ExportAlloc is a function (n i32) -> i32: the address of a buffer of at least n bytes that belongs to the host
-	// until the next call of it, a multiple of Align; 0 refuses.
+	// ExportAlloc is a function (n i32) -> i32. It returns the address, a multiple of Align, of a
+	// buffer of at least n bytes, or 0 to refuse. The host owns the buffer until it calls the
+	// function again.
 	ExportAlloc = "kv_alloc"
 	// ExportConflict is a function (frame i32) -> i32: it takes the frame's address and returns a Status.
 	ExportConflict = "handle_conflict"
@@ -57,13 +63,14 @@ const (
 	ExportStart = "_start"
 )
 
-// The import modules that a host answers, and the levels of ImportLog's log(level, pointer, length).
+// The import modules that a host provides, and the levels of ImportLog's log function.
 const (
 	// ImportLog is the module of log(level, pointer, length i32), the only function that is kvnode's own.
 	ImportLog = "kvnode"
 	// ImportEnv is the module of abort(message, file, line, column i32).
 	ImportEnv = "env"
-	// ImportWASI is the module of those WASI functions that toolchains insist on; they are answered with fixed values.
+	// ImportWASI is the module of the WASI functions that toolchains require. They return fixed
+	// values.
 	ImportWASI = "wasi_snapshot_preview1"
 
 	LogDebug = 0
@@ -79,8 +86,8 @@ const (
 	ExpiresBytes = 8
 	// Align divides the address of the frame and of everything in it.
 	Align = 8
-	// InitialFrameBytes is what a host asks of kv_alloc when it loads a module. It asks again, for the next power of
-	// two, only when a frame is larger.
+	// InitialFrameBytes is the buffer size that a host requests from kv_alloc when it loads a
+	// module. For a larger frame it calls kv_alloc again, with the next power of two.
 	InitialFrameBytes = 64 << 10
 )
 
@@ -107,21 +114,22 @@ const (
 	OffVersionExpires  = 28
 )
 
-// MaxExpires is the latest moment of expiry. It has 48 bits, so a float64 holds every moment exactly.
+// MaxExpires is the latest expiry time. It has 48 bits, so a float64 represents every expiry time
+// exactly.
 const MaxExpires uint64 = 1<<48 - 1
 
 // FlagDelete marks a version that is a delete: it has no value.
 const FlagDelete = 1
 
-// FlagBase says, in the frame's flags, that the base follows the versions.
+// FlagBase, in the frame's flags, means that the base follows the versions.
 const FlagBase = 1
 
-// FlagNew says, in the frame's flags, that there is no base because there never was one: every side has made the key anew. Without either flag
-// the base is not known.
+// FlagNew, in the frame's flags, means that there never was a base, because every side created the
+// key independently. Without this flag or FlagBase, the base is unknown.
 const FlagNew = 2
 
-// Status is what handle_conflict returns. Every number below zero is the handler's own error; a positive one that is
-// not listed here violates the contract.
+// Status is the result of handle_conflict. Any negative number is an error reported by the handler.
+// A positive number that is not listed here violates the ABI.
 type Status int32
 
 // The statuses of handle_conflict.
@@ -132,8 +140,8 @@ const (
 	StatusKeep Status = 0
 	// StatusSet: out is the new value.
 	StatusSet Status = 1
-	// StatusDelete: the key goes.
+	// StatusDelete: the key is deleted.
 	StatusDelete Status = 2
-	// StatusPick: the version number aux wins.
+	// StatusPick: the version at index aux wins.
 	StatusPick Status = 3
 )

@@ -5,20 +5,20 @@ import (
 	"strconv"
 )
 
-// ErrFrame refuses bytes that are no frame: too short, or with a pointer to somewhere outside.
+// ErrFrame means that a frame is too short or contains a pointer outside itself.
 var ErrFrame = errors.New("malformed frame")
 
-// Errors about what a handler answered. Each is a violation of the contract.
+// Errors in a handler's output. Each is a violation of the ABI.
 var (
-	// ErrStatus refuses a status that the contract does not have.
+	// ErrStatus means that the status is not defined by the ABI.
 	ErrStatus = errors.New("unknown status")
-	// ErrPointer refuses an output that does not lie within the guest's memory.
+	// ErrPointer means that an output lies outside the guest's memory.
 	ErrPointer = errors.New("output outside memory")
-	// ErrIndex refuses a picked version that does not exist.
+	// ErrIndex means that the picked version does not exist.
 	ErrIndex = errors.New("picked version does not exist")
 )
 
-// detailed is a named error with a number that explains it. Package fmt would do the same, and add 700 KiB to a guest.
+// detailed wraps an error with a number. It avoids package fmt, which would add 700 KiB to a guest.
 type detailed struct {
 	err    error
 	what   string

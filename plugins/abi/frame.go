@@ -2,15 +2,16 @@ package abi
 
 import "encoding/binary"
 
-// Sibling is one version of the key in conflict. Its value belongs to whoever made the frame.
+// Sibling is one version of the key in conflict. Its value is owned by the creator of the frame.
 type Sibling struct {
 	Value []byte
-	// Time is the version's hybrid time, Origin the first 8 bytes of the actor that wrote it.
+	// Time is the version's hybrid logical timestamp. Origin is the first 8 bytes of the actor that
+	// wrote it.
 	Time, Origin uint64
-	// Deleted says that this version is a delete; Value is empty then.
+	// Deleted marks a delete, whose Value is empty.
 	Deleted bool
-	// Expires is when this version expires, in Unix milliseconds up to MaxExpires; 0 for never, as with every delete and
-	// base. It may have passed.
+	// Expires is the expiry time in Unix milliseconds, at most MaxExpires. It may be in the past.
+	// It is 0 if the version never expires, which includes every delete and base.
 	Expires uint64
 }
 
@@ -21,9 +22,10 @@ type Frame struct {
 	Versions []Sibling
 	// Base is the version that all of Versions overwrote, nil when it is not known or there is none.
 	Base *Sibling
-	// New says that there never was a base: every side has made the key anew. It is never set beside a Base.
+	// New means that there never was a base, because every side created the key independently. It
+	// is never set together with Base.
 	New bool
-	// Now is the time of the newest version, never a clock's.
+	// Now is the time of the newest version. It does not come from a clock.
 	Now uint64
 	// Seed is the same on every node for the same input.
 	Seed uint64
@@ -52,8 +54,9 @@ func (f *Frame) records() int {
 	return len(f.Versions)
 }
 
-// Encode writes the frame into buf, which begins at the guest address addr. Every byte of the frame is written, the
-// outputs and the gaps with zeros. It panics when buf is shorter than Size or addr+Size exceeds 32 bits.
+// Encode writes the frame into buf, which begins at the guest address addr. It writes every byte of
+// the frame, and zeroes the outputs and padding. It panics if buf is shorter than Size or addr+Size
+// exceeds 32 bits.
 func (f *Frame) Encode(buf []byte, addr uint32) {
 	header, w := (*[HeaderBytes]byte)(buf), writer{buf: buf, addr: addr}
 	*header = [HeaderBytes]byte{}
@@ -85,7 +88,8 @@ type writer struct {
 	addr uint32
 }
 
-// blob writes b at an offset, pads it, and writes its pointer and length at the start of field. It returns the offset behind it.
+// blob writes b at offset at, pads it, and stores its pointer and length at the start of field. It
+// returns the next offset.
 func (w writer) blob(field, b []byte, at int) int {
 	binary.LittleEndian.PutUint64(field, uint64(w.addr+uint32(at))|uint64(len(b))<<32)
 	end := at + len(b)
@@ -110,7 +114,8 @@ func (w writer) version(off int, v *Sibling, at int) int {
 	return w.blob(record[OffVersionValue:], v.Value, at)
 }
 
-// moments writes the moments of the versions that expire at an offset, and points their records to them. It returns the offset behind them.
+// expiries writes the versions' expiry times at offset at, and points their records to them. It
+// returns the next offset.
 func (w writer) moments(versions []Sibling, at int) int {
 	for i := range versions {
 		if moment := versions[i].Expires; moment != 0 {
@@ -122,8 +127,9 @@ func (w writer) moments(versions []Sibling, at int) int {
 	return at
 }
 
-// Decode reads the frame at the start of buf, which begins at the guest address addr. The result aliases buf. It
-// returns ErrFrame for bytes that no host writes: pointers outside the frame, or more versions than there is room for.
+// Decode reads the frame at the start of buf, which begins at the guest address addr. The result
+// aliases buf. It returns ErrFrame if a pointer leads outside the frame or the versions do not fit
+// in it.
 func Decode(buf []byte, addr uint32) (Frame, error) {
 	if len(buf) < HeaderBytes {
 		return Frame{}, explain(ErrFrame, "bytes", uint64(len(buf)))
@@ -153,7 +159,7 @@ func Decode(buf []byte, addr uint32) (Frame, error) {
 	return f, nil
 }
 
-// reader reads a frame by offset; err is the first pointer that led outside.
+// reader reads a frame by offset. err is set if a pointer led outside the frame.
 type reader struct {
 	buf  []byte
 	addr uint32

@@ -2,7 +2,7 @@ package abi
 
 import "encoding/binary"
 
-// Output is what a handler answered.
+// Output is a handler's result.
 type Output struct {
 	Status Status
 	// Value is StatusSet's value, or StatusError's text; it aliases the guest's memory.
@@ -11,9 +11,10 @@ type Output struct {
 	Index int
 }
 
-// Decode makes o the answer of a call from the guest's memory: status is what handle_conflict returned for the frame at
-// address frame, versions is how many versions that frame had. Only the fields that the status uses are looked at. It
-// returns ErrStatus, ErrPointer or ErrIndex for an answer that violates the contract.
+// Decode reads the result of a call from the guest's memory into o. status is what handle_conflict
+// returned, frame is the frame's address, and versions is its number of versions. Only the fields
+// that the status uses are read. It returns ErrStatus, ErrPointer or ErrIndex if the result
+// violates the ABI.
 func (o *Output) Decode(memory []byte, frame uint32, status int32, versions int) (err error) {
 	if uint64(frame)+HeaderBytes > uint64(len(memory)) {
 		return explain(ErrPointer, "frame at", uint64(frame))

@@ -4,7 +4,8 @@ package abi
 
 import "embed"
 
-// Sources are the files of this package that the Go SDK is built from, for whoever copies it. No module has them.
+// Sources holds the files of this package that the Go SDK needs, so that they can be copied into a
+// new project. It is not built into WebAssembly modules.
 //
 //go:embed abi.go errors.go frame.go output.go
 var Sources embed.FS

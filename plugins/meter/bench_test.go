@@ -11,7 +11,7 @@ import (
 	"github.com/kvnode/kvnode/plugins/meter"
 )
 
-// BenchmarkTimePerUnit shows how evenly fuel stands for time.
+// BenchmarkTimePerUnit shows how closely fuel tracks time.
 func BenchmarkTimePerUnit(b *testing.B) {
 	module := testdata(b, "weights")
 	info, err := meter.Inspect(module)

@@ -1,6 +1,6 @@
 package meter
 
-// prefixed handles the opcodes behind 0xfc: saturating truncations, bulk memory and tables.
+// prefixed handles the opcodes with prefix 0xfc: saturating truncations, bulk memory and tables.
 func (f *function) prefixed(at int) error {
 	r := &f.reader
 	op, err := r.u32("opcode")
@@ -28,7 +28,7 @@ func refusedPrefixed(at int, op uint32) error {
 	return malformed(at, "unknown opcode")
 }
 
-// changes notes operations whose effect no host can undo.
+// noteUnrestorable records operations whose effects a host cannot undo.
 func (f *function) changes(op uint32) {
 	switch op {
 	case opDataDrop, opElemDrop, opTableInit, opTableCopy, opTableGrow, opTableFill:
@@ -102,14 +102,14 @@ func (f *function) segmentIndex(what string, n uint32) error {
 	return err
 }
 
-// chargeLength charges for the length on top of the stack before the instruction at an offset sees it. A length has 32
-// bits and the fuel 64, so the charge cannot wrap around.
+// chargeLength emits code, before the instruction at offset at, that charges for the length on top
+// of the stack. The length has 32 bits and the fuel 64, so the charge cannot wrap around.
 func (f *function) chargeLength(at int, shift byte) {
 	if f.dead {
 		return
 	}
 	f.flush(at)
-	f.pieces++ // for a compiler it is a branch
+	f.pieces++ // the check is a branch for the compiler
 	count, fuel := f.local(scratchCount), f.local(scratchFuel)
 	b := appendIndexed(f.piece, opLocalTee, count)
 	b = appendIndexed(b, opGlobalGet, f.fuelGlobal)
@@ -121,21 +121,23 @@ func (f *function) chargeLength(at int, shift byte) {
 	f.piece = f.appendStore(b, fuel)
 }
 
-// appendCharge takes a constant from the fuel.
+// appendCharge emits code that subtracts a constant from the fuel.
 func (f *function) appendCharge(b []byte, cost int64) []byte {
 	b = appendIndexed(b, opGlobalGet, f.fuelGlobal)
 	b = append(appendConst64(b, cost), opI64Sub)
 	return appendIndexed(b, opGlobalSet, f.fuelGlobal)
 }
 
-// appendChecked takes a constant from the fuel and pauses when it is gone.
+// appendChecked emits code that subtracts a constant from the fuel, and yields if the result is
+// negative.
 func (f *function) appendChecked(b []byte, cost int64) []byte {
 	b = appendIndexed(b, opGlobalGet, f.fuelGlobal)
 	b = append(appendConst64(b, cost), opI64Sub)
 	return f.appendStore(b, f.local(scratchFuel))
 }
 
-// appendStore sets the fuel to the top of the stack and pauses when that is below zero.
+// appendStore emits code that sets the fuel to the top of the stack, and yields if that is
+// negative.
 func (f *function) appendStore(b []byte, fuel uint32) []byte {
 	b = appendIndexed(b, opLocalTee, fuel)
 	b = appendIndexed(b, opGlobalSet, f.fuelGlobal)

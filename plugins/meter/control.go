@@ -1,6 +1,6 @@
 package meter
 
-// special handles the instructions that are more than an opcode and bytes to copy.
+// special handles the instructions that cannot simply be copied.
 func (f *function) special(at int, op byte) error {
 	switch op {
 	case opUnreachable:
@@ -31,7 +31,7 @@ func (f *function) special(at int, op byte) error {
 	}
 }
 
-// plain handles instructions of which only the immediate is special.
+// plain handles the instructions that are special only in their immediates.
 func (f *function) plain(at int, op byte) error {
 	r := &f.reader
 	var err error
@@ -123,8 +123,8 @@ func (f *function) orElse(at int) error {
 	return nil
 }
 
-// closeFrame handles end. Where paths meet a new piece begins; code behind a block that is left by branches alone, and
-// to which none leads, is dead.
+// closeFrame handles end. A new basic block begins where control paths join. The code after a block
+// is dead if the block's end is reached neither by falling through nor by a branch.
 func (f *function) closeFrame(at int) {
 	top := f.frames[len(f.frames)-1]
 	f.frames = f.frames[:len(f.frames)-1]
@@ -148,7 +148,7 @@ func (f *function) closeFrame(at int) {
 	}
 }
 
-// target marks the block at a depth as branched to and returns how many values go there.
+// target reads a label, marks its block as a branch target, and returns the block's arity.
 func (f *function) target() (uint32, error) {
 	depth, err := f.reader.index("label", len(f.frames))
 	if err != nil {
@@ -192,11 +192,12 @@ func (f *function) branchTable() error {
 	f.charge(costPiece + int64(arity))
 	f.dead = true
 	f.labels += uint64(n) + 1
-	// A compiler may make moves for each label, of which one set is carried out.
+	// A compiler may emit moves for every label, although only one set is executed.
 	return f.account(uint64(arity) * uint64(n))
 }
 
-// leave turns return into a branch to the end of the function, where the stack is given back.
+// rewriteReturn turns return into a branch to the end of the function, where the epilogue releases
+// its stack budget.
 func (f *function) leave(at int) {
 	f.flush(at)
 	f.piece = appendIndexed(f.piece, opBr, uint32(len(f.frames)-1))
@@ -231,14 +232,14 @@ func (f *function) callIndirect() error {
 	return f.hand(f.m.types[index])
 }
 
-// hand takes the parameters of a call from the stack, and puts the results there.
+// applySignature pops a call's parameters and pushes its results.
 func (f *function) hand(signature FuncType) error {
 	f.pop(len(signature.Params))
 	f.push(signature.Results...)
 	return f.move(signature.values())
 }
 
-// called charges for a call. The host is not entered once the fuel is gone.
+// chargeCall charges for a call. A call to the host also checks the fuel first.
 func (f *function) called(host bool) {
 	if !host {
 		f.charge(costCall)

@@ -5,9 +5,9 @@ import (
 	"fmt"
 )
 
-// Errors of [Inspect] and [Rewrite] that say what kind of file this is.
+// Errors from [Inspect] and [Rewrite] for input that is not a well-formed core module.
 var (
-	// ErrNotWasm means that the bytes are no WebAssembly binary at all.
+	// ErrNotWasm means that the bytes are not a WebAssembly binary.
 	ErrNotWasm = errors.New("not a WebAssembly module")
 	// ErrComponent means a WebAssembly component (layer 1) where a core module is needed.
 	ErrComponent = errors.New("a WebAssembly component, not a core module; build a core module (wasm32, reactor)")

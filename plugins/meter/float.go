@@ -1,12 +1,12 @@
 package meter
 
-// canonicalise replaces a NaN on top of the stack by the canonical one:
+// canonicalise emits code that replaces a NaN on top of the stack with the canonical NaN:
 //
-//	x is the top; if x >= x, then nothing, else x is the canonical NaN; push x
+//	x = pop; if !(x >= x) { x = canonical NaN }; push x
 //
-// A compiler turns this into a comparison and a branch that is always predicted right, which is cheaper than a select; and
-// the order needs one processor flag where equality needs two. It is left out where the value is consumed by an
-// operation that cannot show its bits.
+// This compiles to a comparison and a well-predicted branch, which is cheaper than a select. It
+// uses >= because that tests one processor flag where == tests two. The code is omitted if the
+// value's consumer cannot expose its bits.
 func (f *function) canonicalise(t ValType) {
 	if f.dead {
 		return

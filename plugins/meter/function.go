@@ -1,6 +1,6 @@
 package meter
 
-// Scratch locals that a function may need, appended behind its own.
+// Scratch locals that a function may need, appended after its own.
 const (
 	scratchFuel  = iota // i64: the fuel that is left
 	scratchCount        // i32: a length, or the stack that is left
@@ -18,26 +18,27 @@ type frame struct {
 	target    bool   // live code branches to its end
 	dead      bool   // its start cannot be reached
 	thenEnd   bool   // the end of the first arm of an if can be reached
-	operands  int    // on the stack below what it takes
+	operands  int    // stack height below the block's parameters
 	signature FuncType
 }
 
-// function rewrites one function body after the other; its buffers are reused.
+// function rewrites function bodies one at a time, reusing its buffers.
 //
-// Code is cut into pieces that run from front to back when they run at all. While a piece is read its text gathers in
-// piece and its price in cost; cut then writes the charge followed by the text.
+// Code is split into basic blocks: runs of instructions that execute from first to last once
+// entered. While a basic block is read, its bytes accumulate in basicBlock and its cost in cost.
+// endBasicBlock then emits the charge followed by the bytes.
 type function struct {
 	m      *module
 	ops    *opTable
 	reader reader
 
 	fuelGlobal, stackGlobal uint32
-	pause                   uint32 // the function that is called when a counter is below zero
+	pause                   uint32 // index of the function that is called when a counter is negative
 	moved                   uint64 // values that calls and branches moved, over all functions
 	allLocals               uint64
-	allBranches             uint64 // the sum of the squares over all functions
+	allBranches             uint64 // sum of each function's squared number of branches
 	mutable                 uint64 // mutable globals, the counters included
-	allReloads              uint64 // of them behind calls, over all functions
+	allReloads              uint64 // reloads of mutable globals after calls, over all functions
 	unrestorable            bool
 
 	signature FuncType
@@ -49,27 +50,28 @@ type function struct {
 
 	localTypes []ValType // of parameters and declared locals
 	operands   []ValType // on the stack
-	named      uint32    // the local or global that was named last
+	named      uint32    // the local or global that the current instruction refers to
 
 	frames  []frame
-	loops   int // open ones
+	loops   int // currently open
 	pieces  uint64
 	blocks  uint64
-	labels  uint64 // of tables of branches
-	code    []byte // finished pieces
+	labels  uint64 // labels in br_table instructions
+	code    []byte // finished basic blocks
 	piece   []byte
-	copied  int // first byte of the body that is not in piece yet
+	copied  int // offset of the first byte not yet copied to basicBlock
 	cost    int64
-	entry   int64 // cost of the first piece, which the prologue charges
+	entry   int64 // cost of the first basic block, which the prologue charges
 	first   bool
-	checked bool // the piece traps when the fuel is gone
+	checked bool // the basic block checks the fuel as well as charging it
 	dead    bool // the code being read cannot be reached
 	calls   uint64
 	pauses  uint64
 	weight  uint64
 }
 
-// read takes a body apart; the parts are then put together by assemble.
+// read rewrites the instructions of one body. rewriter.function then adds the prologue and
+// epilogue.
 func (f *function) read(body span, signature FuncType) error {
 	f.reader = reader{data: f.m.data, pos: body.from, end: body.to}
 	f.signature = signature
@@ -152,7 +154,7 @@ func (f *function) readCode() error {
 	return f.checkSize()
 }
 
-// checkSize refuses functions on which a compiler would spend time out of proportion.
+// checkSize refuses functions that would take disproportionately long to compile.
 func (f *function) checkSize() error {
 	branches := f.pieces + f.blocks + f.labels
 	if branches > maxBranches {
@@ -167,9 +169,9 @@ func (f *function) checkSize() error {
 	return f.checkReloads()
 }
 
-// checkReloads refuses functions in which a compiler would read globals again and again.
+// checkReloads refuses functions for which a compiler would emit too many reloads of globals.
 func (f *function) checkReloads() error {
-	n := (f.calls + f.pauses + 2) * f.mutable // a pause is a call; two are in prologue and epilogue
+	n := (f.calls + f.pauses + 2) * f.mutable // a yield is a call; the prologue and epilogue add two
 	if n > maxReloads {
 		return overLimit("calls times mutable globals in one function", n, maxReloads)
 	}
@@ -220,14 +222,15 @@ func (f *function) memArg(at int) error {
 	return f.reader.skipLEB(5, "offset")
 }
 
-// charge adds to the price of the piece being read. Code that cannot be reached is free.
+// charge adds to the cost of the current basic block. Dead code is free.
 func (f *function) charge(cost int64) {
 	if !f.dead {
 		f.cost += cost
 	}
 }
 
-// move accounts for values that one instruction moves: in fuel, in weight and in the module's total.
+// move accounts for the values that one instruction moves: in fuel, in frame weight and in the
+// module's total.
 func (f *function) move(values uint64) error {
 	f.charge(int64(values))
 	f.weight += weightValue * values
@@ -241,13 +244,13 @@ func (f *function) account(values uint64) error {
 	return nil
 }
 
-// flush copies the body up to an offset into the piece.
+// flush copies the body up to offset to into the current basic block.
 func (f *function) flush(to int) {
 	f.piece = append(f.piece, f.reader.data[f.copied:to]...)
 	f.copied = to
 }
 
-// cut ends the piece at the reader's position.
+// endBasicBlock ends the current basic block at the reader's position.
 func (f *function) cut() {
 	f.flush(f.reader.pos)
 	switch {

@@ -69,7 +69,8 @@ func FuzzRewrite(f *testing.F) {
 	})
 }
 
-// withoutCustomSections keeps the runtime from reading names that lie: it allocates by the counts in them.
+// withoutCustomSections keeps the runtime from reading invalid name sections, whose counts it
+// allocates for.
 func withoutCustomSections(module []byte) []byte {
 	out := module[:8:8]
 	for rest := module[8:]; len(rest) > 0; {

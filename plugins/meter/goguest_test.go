@@ -49,7 +49,7 @@ func apiTypes(types []meter.ValType) []api.ValueType {
 	return out
 }
 
-// wasiStub answers a clock that stands still, no arguments, no environment, no files, and zeros for random bytes.
+// wasiStub provides a stopped clock, no arguments, environment or files, and zeros as random bytes.
 func wasiStub(name string) api.GoModuleFunction {
 	const badFile, notSupported = 8, 52
 	return api.GoModuleFunc(func(_ context.Context, mod api.Module, stack []uint64) {

@@ -75,7 +75,7 @@ func (g guest) stack() int32 { return int32(g.ExportedGlobal(meter.StackGlobal).
 
 func (g guest) refill(fuel int64) { g.refillSplit(fuel, 0) }
 
-// refillSplit gives fuel of which the rest comes at the first pause.
+// refillSplit sets the fuel in two parts. The second becomes available at the first yield.
 func (g guest) refillSplit(first, rest int64) {
 	g.set(meter.FuelGlobal, uint64(first))
 	g.set(meter.RestGlobal, uint64(rest))
@@ -86,7 +86,7 @@ func (g guest) set(global string, v uint64) {
 	g.ExportedGlobal(global).(api.MutableGlobal).Set(v)
 }
 
-// outcome is all that a call shows.
+// outcome is the observable result of a call.
 type outcome struct {
 	Results []uint64
 	Trap    bool
@@ -100,7 +100,7 @@ func (g guest) call(tb testing.TB, fuel int64, name string, args ...uint64) outc
 	return g.callSplit(tb, fuel, 0, name, args...)
 }
 
-// callSplit runs an export with an amount of fuel of which the rest comes at the first pause.
+// callSplit runs an export with its fuel split as in refillSplit.
 func (g guest) callSplit(tb testing.TB, first, rest int64, name string, args ...uint64) outcome {
 	tb.Helper()
 	f := g.ExportedFunction(name)

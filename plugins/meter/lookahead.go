@@ -1,10 +1,10 @@
 package meter
 
-// lookahead is how many instructions may lie between a result and what consumes it for consumer to see that.
+// lookahead is how many instructions consumer scans.
 const lookahead = 8
 
-// consumer returns what consumes the value on top of the stack, or nil where that is not to be seen. It follows the
-// height of the stack over a few instructions of the kind that expressions are made of.
+// consumer returns the instruction that consumes the value on top of the stack, or nil if it cannot
+// tell. It tracks the stack height over the next few simple instructions.
 func (f *function) consumer() *opInfo {
 	r := f.reader
 	above := 0 // values on top of the one in question
@@ -36,7 +36,8 @@ func (f *function) consumer() *opInfo {
 	return nil
 }
 
-// skip passes over the immediate of an instruction of which only the height of the stack matters.
+// skip skips an instruction's immediate. It returns false for instructions that consumer cannot
+// follow.
 func (i *opInfo) skip(r *reader) bool {
 	switch i.imm {
 	case immRefused, immSpecial:

@@ -2,10 +2,10 @@ package meter
 
 import "math"
 
-// wazero's compilers get some instructions wrong in some places. The rewriter says these in other words: what they give,
-// where they trap and what they cost in fuel and stack stays.
+// wazero's compilers miscompile some instructions in some contexts. The rewriter replaces them with
+// equivalent sequences that have the same result, traps, fuel cost and stack weight.
 
-// mend does that for the instruction that was just read, at an offset.
+// workAround applies the workaround for the instruction just read, which starts at offset at.
 func (f *function) mend(at int, op byte) {
 	switch op {
 	case opI32RemS, opI32RemU, opI64RemS, opI64RemU:
@@ -22,10 +22,10 @@ func (f *function) mend(at int, op byte) {
 			f.replace(at)
 			f.chooseIntegers(wordsOf(t))
 		}
-	case opI32Popcnt: // on arm64 it counts what a load of 64 bits, or with a sign, has left in the upper half of the register
+	case opI32Popcnt: // on arm64 it also counts the high bits left by a 64-bit or sign-extending load
 		f.flush(at)
 		f.addNothing(wordsOf(I32))
-	case opF32FromU64, opF64FromU64: // on amd64 the number may be lost to what uses it later, so it is given another one
+	case opF32FromU64, opF64FromU64: // on amd64 the operand may be clobbered before a later use, so convert a copy
 		f.flush(at)
 		f.addNothing(wordsOf(I64))
 	case opI32And:
@@ -35,18 +35,18 @@ func (f *function) mend(at int, op byte) {
 	}
 }
 
-// replace leaves out the instruction that was just read: what is appended to the piece takes its place.
+// replace drops the instruction just read. The code appended next takes its place.
 func (f *function) replace(at int) {
 	f.flush(at)
 	f.copied = f.reader.pos
 }
 
-// remainder writes a rem b as a - a/b*b. The compiler for arm64 does so too, but gives the quotient and the result one
-// name: where many values are alive, and a register is needed between the two, the quotient is lost and the result is
-// wrong. Said apart, each is a value like any other.
+// remainder emits a rem b as a - a/b*b. The arm64 compiler does the same, but uses one virtual
+// register for the quotient and the result, so under register pressure the quotient is lost.
+// Separate instructions give each its own value.
 //
-// The division is what traps on a divisor of 0. It would trap on the smallest number by -1 too, so a divisor of -1
-// becomes 1: both leave 0.
+// The division traps on a zero divisor, as the remainder must. It would also trap on the minimum
+// integer divided by -1, so a divisor of -1 is replaced by 1; both give a remainder of 0.
 func (f *function) remainder(op byte) {
 	w := wordsOf(I64)
 	if op == opI32RemS || op == opI32RemU {
@@ -66,8 +66,8 @@ func (f *function) remainder(op byte) {
 	f.piece = append(appendIndexed(b, opLocalGet, divisor), w.multiply, w.subtract)
 }
 
-// copysign puts the bits of both floats together as integers. The compiler for amd64 keeps the sign in a register that it
-// may lose, as above.
+// copysign combines the bits of both floats as integers. The amd64 compiler keeps the sign in a
+// register that it may lose under register pressure.
 func (f *function) copysign(w words, sign int64) {
 	bit := f.local(w.first)
 	b := append(appendS64(append(f.piece, w.toInteger, w.constant), sign), w.and)
@@ -76,7 +76,8 @@ func (f *function) copysign(w words, sign int64) {
 	f.piece = append(appendIndexed(b, opLocalGet, bit), w.or, w.toFloat)
 }
 
-// chooseIntegers chooses from integers of the same bits as the floats. The compiler for amd64 may lose the second float, as above.
+// selectAsIntegers selects between two floats by reinterpreting them as integers. The amd64
+// compiler may lose the second float under register pressure.
 func (f *function) chooseIntegers(w words) {
 	condition, second := f.local(scratchCount), f.local(w.second)
 	b := append(appendIndexed(f.piece, opLocalSet, condition), w.toInteger)
@@ -85,9 +86,9 @@ func (f *function) chooseIntegers(w words) {
 	f.piece = append(b, opSelect, w.toFloat)
 }
 
-// maskApart separates an "and" from a comparison with 0 that may follow. A branch on both together looks at the flags
-// that the "and" leaves: they tell whether it is 0, but the compilers take 0 < x for x < 0, and on arm64 the flags do
-// not order numbers without signs.
+// separateAnd keeps an "and" from being fused with a following comparison with 0. A fused branch
+// uses the flags of the "and". These tell whether the result is 0, but the compilers mistake 0 < x
+// for x < 0, and on arm64 the flags do not give an unsigned order.
 func (f *function) maskApart(w words) {
 	if by := f.consumer(); by == nil || by.orders {
 		f.flush(f.reader.pos)
@@ -95,15 +96,15 @@ func (f *function) maskApart(w words) {
 	}
 }
 
-// addNothing adds 0 to the integer on top of the stack. To a compiler the sum is another value, with nothing in the upper
-// half of its register when it has 32 bits.
+// addZero adds 0 to the integer on top of the stack. The compiler treats the sum as a new value,
+// and clears the high half of the register if it has 32 bits.
 func (f *function) addNothing(w words) { f.piece = append(f.piece, w.constant, 0, w.add) }
 
-// words are scratch locals for two integers of one width, and opcodes for these and for floats of the same.
+// widthOps holds the scratch locals and opcodes for integers and floats of one width.
 type words struct {
 	first, second                                     int
 	constant, equal, add, subtract, multiply, and, or byte
-	toInteger, toFloat                                byte // with the same bits
+	toInteger, toFloat                                byte // reinterpretations
 }
 
 func wordsOf(t ValType) words {

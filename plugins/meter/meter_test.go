@@ -268,7 +268,7 @@ func TestInspectTellsWhatTheHostHasToCheck(t *testing.T) {
 }
 
 func TestTheHostIsNotCalledWithoutFuel(t *testing.T) {
-	// A piece behind a branch only subtracts, unless it calls the host.
+	// A basic block after a branch only subtracts, unless it calls the host.
 	code := wasm.Body(0x20, 0, 0x04, 0x40, 0x10, 0, 0x0b)
 	m := wasm.Module(
 		wasm.Section(1, wasm.Vec(wasm.FuncType(nil, nil), wasm.FuncType([]byte{0x7f}, nil))),

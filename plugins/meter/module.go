@@ -24,7 +24,8 @@ const (
 	numSections
 )
 
-// module is a parsed module: what the rewriter has to know, and where in data the rest lies.
+// module is a parsed module: what the rewriter needs to know, and the offsets in data of everything
+// else.
 type module struct {
 	data []byte
 	Info
@@ -43,16 +44,16 @@ type module struct {
 
 	importedFuncs   uint32
 	importedGlobals uint32
-	// hostInTables says that an imported function may be called indirectly.
+	// hostInTables means that an imported function may be called indirectly.
 	hostInTables bool
 	seen         [numSections]bool
 	raw          [numSections]span // contents of the sections, for vectors without their count
 	counts       [numSections]uint32
 	start        uint32          // the index of the start function, with HasStart
-	escaping     map[uint32]bool // functions that the host enters: exported, or the start function
+	escaping     map[uint32]bool // functions that the host calls: the exported ones and the start function
 }
 
-// table is a table's limits and where they lie.
+// table holds a table's limits and their position in the module.
 type table struct {
 	limits   span
 	elem     ValType
@@ -62,7 +63,7 @@ type table struct {
 	imported bool
 }
 
-// parse reads every section but leaves the functions' bodies closed.
+// parse reads every section, but not the code in function bodies.
 func parse(data []byte) (*module, error) {
 	if err := checkHeader(data); err != nil {
 		return nil, err
@@ -130,7 +131,7 @@ func nextRank(at int, id byte, last int) (int, error) {
 	return rank, nil
 }
 
-// section reads one section and insists that nothing of it is left over.
+// section reads one section and checks that no bytes are left over.
 func (m *module) section(id int, r reader) error {
 	if id == sectionCustom {
 		return m.custom(&r)
@@ -225,7 +226,7 @@ func (m *module) custom(r *reader) error {
 	return nil
 }
 
-// checkWhole holds sections against each other.
+// checkWhole checks that the sections are consistent with each other.
 func (m *module) checkWhole() error {
 	end := len(m.data)
 	switch {

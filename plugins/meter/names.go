@@ -7,8 +7,8 @@ const (
 	namesOfLocals
 )
 
-// checkNames reads a whole name section. A runtime may allocate by the counts in it, so one that lies is dropped; names
-// are for people and never worth an error.
+// checkNames validates a name section. A runtime may allocate according to its counts, so the
+// caller drops an invalid one. Names only aid debugging, so that is not an error.
 func checkNames(content []byte) error {
 	r := &reader{data: content, end: len(content)}
 	for r.left() > 0 {

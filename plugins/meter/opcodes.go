@@ -1,6 +1,6 @@
 package meter
 
-// Opcodes that the rewriter handles by themselves, or writes.
+// Opcodes that the rewriter handles specially or emits.
 const (
 	opUnreachable  = 0x00
 	opBlock        = 0x02
@@ -65,7 +65,7 @@ const (
 	opI64ExtendU   = 0xad
 	opF32FromU64   = 0xb5
 	opF64FromU64   = 0xba
-	opI32FromF32   = 0xbc // the same bits, here and below
+	opI32FromF32   = 0xbc // reinterpretations, here and below
 	opI64FromF64   = 0xbd
 	opF32FromI32   = 0xbe
 	opF64FromI64   = 0xbf
@@ -75,7 +75,7 @@ const (
 	opPrefix       = 0xfc
 )
 
-// Opcodes behind opPrefix.
+// Opcodes that follow opPrefix.
 const (
 	opMemoryInit = 8 + iota
 	opDataDrop
@@ -103,23 +103,25 @@ const (
 	immLong    // LEB128 of at most 64 bits
 	immFour    // 4 bytes
 	immEight   // 8 bytes
-	immSpecial // control, calls and all that is not just copied
+	immSpecial // control, calls and anything else that is not simply copied
 )
 
 // opInfo is what the rewriter knows of an opcode.
 type opInfo struct {
 	imm  immediate
 	cost uint16
-	// nan is the type of the result when the bits of a NaN result are left open by the specification, otherwise 0.
+	// nan is the result type if the specification leaves the bits of a NaN result unspecified, and
+	// otherwise 0.
 	nan ValType
-	// blind says that no bit of a NaN among the operands can be seen afterwards.
+	// hidesNaN means that the result does not expose the bits of a NaN operand.
 	blind bool
-	// mended says that compilers get it wrong, see mend.
+	// miscompiled means that the instruction needs workAround.
 	mended bool
-	// orders says that an integer among the operands is compared with another one, or may be later: it is kept, or shifted by 0.
+	// orders means that an integer operand is used in an ordered comparison, or may be later
+	// because it is stored or shifted by 0.
 	orders bool
-	// pops is how many values it takes from the stack, gives the type of the one that it puts there, or 0. Both are 0 where
-	// that depends on more than the opcode.
+	// pops is the number of operands, and pushes is the result type or 0. Both are 0 if they depend
+	// on more than the opcode.
 	pops  uint8
 	gives ValType
 }
@@ -134,8 +136,9 @@ func (t *opTable) set(imm immediate, cost uint16, from, to int) {
 	}
 }
 
-// newOpTable lists the supported one-byte opcodes with their prices in fuel. A unit is a fraction of a nanosecond
-// of compiled code (BenchmarkTimePerUnit); what compiles to nothing (constants, reads of locals, the brackets of blocks) is free.
+// newOpTable lists the supported one-byte opcodes with their fuel costs. One unit is a fraction of
+// a nanosecond of compiled code (BenchmarkTimePerUnit). Instructions that compile to nothing, such
+// as constants, reads of locals and block delimiters, are free.
 func newOpTable() *opTable {
 	t := &opTable{}
 	t.set(immSpecial, 0, opUnreachable, opUnreachable)
@@ -171,12 +174,12 @@ func newOpTable() *opTable {
 	return t
 }
 
-// setOperands says what the instructions take and give.
+// setOperands records each instruction's stack effect.
 func (t *opTable) setOperands() {
 	t.operands(1, 0, opIf, opIf)
 	t.operands(1, 0, opBrIf, opBrIf)
 	t.operands(1, 0, opDrop, opDrop)
-	t.operands(2, 0, opSelect, opSelectTyped) // the first value stays, or another in its place
+	t.operands(2, 0, opSelect, opSelectTyped) // the result has the type of the first operand, which stays on the stack
 	t.operands(0, typeOfLocal, opLocalGet, opLocalGet)
 	t.operands(1, 0, opLocalSet, opLocalSet)
 	t.operands(1, typeOfLocal, opLocalTee, opLocalTee)
@@ -235,12 +238,13 @@ func (t *opTable) operands(pops uint8, gives ValType, from, to int) {
 	}
 }
 
-// setFloats marks what has to do with NaN.
+// setFloats records how each instruction treats NaNs.
 //
-// The specification leaves the sign and payload of a NaN result open for arithmetic, min and max, square root, rounding
-// to an integral value, demotion and promotion. All other operations fix their bits: abs, neg and copysign touch the
-// sign alone; loads, constants, reinterpretations, locals, select and calls copy; conversions from integers make no NaN.
-// A NaN that is read from memory keeps its bits until it meets an operation of the first kind.
+// The specification leaves the sign and payload of a NaN result unspecified for arithmetic, min and
+// max, square root, rounding, demotion and promotion. All other operations are exact: abs, neg and
+// copysign touch only the sign; loads, constants, reinterpretations, locals, select and calls copy;
+// and conversions from integers produce no NaN. A NaN read from memory keeps its bits until an
+// operation of the first kind uses it.
 func (t *opTable) setFloats() {
 	for op := 0x8e; op <= 0x97; op++ { // f32: ceil floor trunc nearest sqrt add sub mul div min max
 		t.setNaN(op, F32)
@@ -269,7 +273,7 @@ func (t *opTable) setNaN(op int, result ValType) {
 	t[op].cost, t[op].nan, t[op].blind = costFloat, result, true
 }
 
-// setMended marks what has to do with the mistakes of compilers.
+// setWorkarounds marks the instructions involved in compiler bugs.
 func (t *opTable) setMended() {
 	for _, op := range []int{
 		opSelect, opSelectTyped, opI32Popcnt, opI32RemS, opI32RemU, opI32And, opI64RemS, opI64RemU, opI64And, opF32Copysign, opF64Copysign, opF32FromU64, opF64FromU64,

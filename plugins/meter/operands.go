@@ -1,15 +1,16 @@
 package meter
 
-// The types of the values on the stack are followed for select, whose opcode does not say what it chooses from. Invalid code may end in other types than it
-// says, or in none; the runtime refuses it.
+// The types on the operand stack are tracked for the sake of select, whose opcode does not give its
+// operand type. For invalid code the tracked types may be wrong or missing, but the runtime refuses
+// such code.
 
-// Types of what the instruction names.
+// Placeholders in opInfo.pushes for the type of the local or global that an instruction refers to.
 const (
 	typeOfLocal  = 1
 	typeOfGlobal = 2
 )
 
-// operate does with the operands what an instruction does that neither calls nor branches.
+// operate applies the stack effect of an instruction that neither calls nor branches.
 func (f *function) operate(info *opInfo) {
 	f.pop(int(info.pops))
 	switch info.gives { //nolint:exhaustive // the others are types
@@ -35,7 +36,8 @@ func (f *function) pop(n int) {
 	}
 }
 
-// operand returns the type of the value below n others, or 0 when there is none, as in code that cannot be reached.
+// operand returns the type of the value n places below the top, or 0 if there is none, as in dead
+// code.
 func (f *function) operand(n int) ValType {
 	if f.dead || n >= len(f.operands) {
 		return 0
@@ -51,8 +53,8 @@ func (f *function) below(op byte, block FuncType) int {
 	return max(len(f.operands)-len(block.Params)-int(f.ops[op].pops), 0)
 }
 
-// restart leaves those operands that a block found, and the values with which its code or what follows it begins. In a block
-// that cannot be reached none have changed.
+// resetOperands truncates the stack to its height at the block's entry, and pushes types. It does
+// nothing for a dead block, in which the stack did not change.
 func (f *function) restart(block *frame, types []ValType) {
 	if block.dead {
 		return

@@ -1,26 +1,27 @@
 package meter
 
-// Slice is the fuel between two pauses, some hundred microseconds of it. A pause does nothing but to enter the runtime for a moment, where
-// the thread can be taken away: compiled code cannot be interrupted anywhere else.
+// Slice is the fuel between two yields, a few hundred microseconds' worth. A yield briefly enters
+// the runtime, which is the only place where compiled code can be preempted.
 const Slice = 1 << 18
 
-// numCounters are the globals that are appended: kv_fuel, kv_stack and kv_fuel_rest.
+// numCounters is the number of appended globals: kv_fuel, kv_stack and kv_fuel_rest.
 const numCounters = 3
 
 func (f *function) restGlobal() uint32 { return f.fuelGlobal + 2 }
 
-// appendPause pauses when the i64 on top of the stack is below zero.
+// appendYield emits code that yields if the i64 on top of the stack is negative.
 func (f *function) appendPause(b []byte) []byte {
 	f.pauses++
 	b = append(b, opI64Const, 0, opI64LtS, opIf, emptyBlock)
 	return append(appendIndexed(b, opCall, f.pause), opEnd)
 }
 
-// pauseFunction appends the function that pauses to the code, and returns its entry for the section of functions; a module without code needs none.
+// yieldFunction appends the yield function to the code, and returns its entry for the function
+// section. A module without code needs none. The function does this:
 //
-//	put all fuel together; trap if it, or the stack, is below zero
-//	keep one slice in kv_fuel, the others in kv_fuel_rest
-//	enter the runtime: grow the memory by nothing
+//	combine all fuel; trap if the fuel or the stack is negative
+//	keep one slice in kv_fuel, and the remainder in kv_fuel_rest
+//	enter the runtime, by growing the memory by 0 pages
 func (w *rewriter) pauseFunction() (entry []byte, n uint32) {
 	if len(w.m.bodies) == 0 {
 		return nil, 0
@@ -34,8 +35,9 @@ func (w *rewriter) pauseFunction() (entry []byte, n uint32) {
 	return appendU32(nil, w.typeOf(nil)), 1
 }
 
-// startFunction appends a function that calls the start function to the code, and returns its entry for the section of functions. An export of
-// the start function itself would let code refer to it that may not.
+// startFunction appends a wrapper that calls the start function, and returns its entry for the
+// function section. Exporting the start function itself would make references to it valid that were
+// invalid in the input.
 func (w *rewriter) startFunction() (entry []byte, n uint32) {
 	if !w.m.HasStart {
 		return nil, 0
@@ -45,7 +47,7 @@ func (w *rewriter) startFunction() (entry []byte, n uint32) {
 	return appendU32(nil, w.typeOf(nil)), 1
 }
 
-// gather moves all fuel to kv_fuel, and traps if that or the stack is below zero.
+// gather emits code that moves all fuel to kv_fuel, and traps if the fuel or the stack is negative.
 func (f *function) gather(b []byte) []byte {
 	b = appendIndexed(b, opGlobalGet, f.fuelGlobal)
 	b = append(appendIndexed(b, opGlobalGet, f.restGlobal()), opI64Add)
@@ -56,7 +58,7 @@ func (f *function) gather(b []byte) []byte {
 	return append(b, opI32Or, opIf, emptyBlock, opUnreachable, opEnd)
 }
 
-// takeSlice leaves no more than one slice in kv_fuel.
+// takeSlice emits code that leaves at most one slice in kv_fuel.
 func (f *function) takeSlice(b []byte) []byte {
 	b = append(appendConst64(appendIndexed(b, opGlobalGet, f.fuelGlobal), Slice), opI64GtS, opIf, emptyBlock)
 	b = append(appendConst64(appendIndexed(b, opGlobalGet, f.fuelGlobal), Slice), opI64Sub)

@@ -211,7 +211,7 @@ func (p *program) loop(inner func() []byte) []byte {
 	return wasm.Cat([]byte{0x41, 4, 0x21, c, 0x03, 0x40}, text, []byte{0x20, c, 0x41, 1, 0x6b, 0x22, c, 0x0d, 0, 0x0b})
 }
 
-// leave branches out of enclosing blocks: conditionally, by a table, or for good.
+// leave branches out of enclosing blocks: conditionally, by a table, or unconditionally.
 func (p *program) leave(depth int) []byte {
 	var forward []byte
 	for i, ok := range p.labels {
@@ -283,7 +283,8 @@ func spawn(t *testing.T, rt *rapid.T, r wazero.Runtime, module []byte) guest {
 	return guest{mod}
 }
 
-// comparePrograms calls the same function raw, metered and interpreted, and looks at all that shows.
+// comparePrograms calls the same function raw, metered and interpreted, and compares everything
+// observable.
 func comparePrograms(t *testing.T, rt *rapid.T, worlds []guest, name string, args []uint64) {
 	t.Helper()
 	want, rawErr := worlds[0].ExportedFunction(name).Call(t.Context(), args...)

@@ -77,7 +77,7 @@ func (r *reader) s33(what string) (int64, error) {
 	return 0, malformed(start, what+" does not fit 33 bits")
 }
 
-// skipLEB passes over a LEB128 number of at most n bytes; its value is the runtime's affair.
+// skipLEB skips a LEB128 number of at most n bytes. The runtime validates its value.
 func (r *reader) skipLEB(n int, what string) error {
 	start := r.pos
 	for range n {
@@ -110,8 +110,8 @@ func (r *reader) sub(n uint32, what string) (reader, error) {
 	return s, nil
 }
 
-// count reads the length of a vector whose entries take at least a byte each: a length that cannot be true never
-// becomes an allocation, here or in a runtime.
+// count reads the length of a vector whose entries take at least one byte each. It refuses a length
+// that exceeds the remaining bytes, so that neither this package nor a runtime allocates for it.
 func (r *reader) count(what string, limit uint32) (uint32, error) {
 	at := r.pos
 	n, err := r.u32("number of " + what)

@@ -2,14 +2,14 @@ package meter
 
 import "strconv"
 
-// Version is the version of the rewriting. It is part of a rewritten module's identity: two nodes agree on what a module
-// does, and on the fuel that it takes, only when they rewrite it by the same rules.
+// Version is the version of the rewriting rules. It is part of a rewritten module's identity: two
+// nodes agree on a module's behaviour and fuel only if they rewrite it by the same rules.
 const Version = 3
 
-// Names of what a rewritten module exports in addition: its globals, and its start function.
+// The exports that rewriting adds: globals, and the start function.
 const (
-	FuelGlobal   = "kv_fuel"      // mutable i64: the fuel that is left until the next pause
-	RestGlobal   = "kv_fuel_rest" // mutable i64: the fuel that is left behind that; both together start at Config.InitFuel
+	FuelGlobal   = "kv_fuel"      // mutable i64: the fuel left until the next yield
+	RestGlobal   = "kv_fuel_rest" // mutable i64: the fuel beyond that; the two add up to Config.InitFuel at first
 	StackGlobal  = "kv_stack"     // mutable i32: the stack weight that is left, starts at Config.StackBudget
 	StartExport  = "kv_g_start"   // not a global: the module's start function, if it has one; the host calls it first
 	globalPrefix = "kv_g"         // kv_g3 is the module's mutable global 3
@@ -20,10 +20,11 @@ type Config struct {
 	// MaxTableEntries is the size to which each table may grow; 65,536 by default, at most 10,000,000. An entry takes
 	// 8 bytes of the host's heap, which no memory limit covers.
 	MaxTableEntries uint32
-	// StackBudget is the weight, in bytes, of all frames that may be open at once; 4 MiB by default, at most 1 GiB.
-	// Compiled frames may take up to four times their weight.
+	// StackBudget is the total weight, in bytes, of the frames that may be active at once; 4 MiB by
+	// default, at most 1 GiB. Compiled frames may take up to four times their weight.
 	StackBudget uint32
-	// InitFuel is what the counters start with, for what the host calls before it sets them; 100,000,000 by default.
+	// InitFuel is the initial fuel, for calls made before the host sets the counters; 100,000,000
+	// by default.
 	InitFuel int64
 }
 
@@ -62,13 +63,13 @@ func (c Config) withDefaults() Config {
 
 // Result is a rewritten module.
 type Result struct {
-	Info // of the module as it came
+	Info // of the original module
 
 	// Module is the rewritten module; the caller owns it.
 	Module []byte
-	// Globals are the exported names of all mutable globals of the module itself, in the order of their indices. They and
-	// the memory are what a host saves and restores between calls, see Info.Unrestorable; the counters, which
-	// it sets before each call, are not among them.
+	// Globals are the exported names of the module's own mutable globals, in index order. A host
+	// saves and restores these and the memory between calls; see also Info.Unrestorable. The
+	// counters are not included.
 	Globals []string
 }
 

@@ -1,6 +1,6 @@
 package meter
 
-// rewriter puts a rewritten module together.
+// rewriter assembles a rewritten module.
 type rewriter struct {
 	m      *module
 	config Config
@@ -42,11 +42,11 @@ func (w *rewriter) functions() error {
 
 // function appends the function that was just read:
 //
-//	take fuel and stack, pause if either is below zero
-//	block: the pieces; return is a branch to its end
-//	give the stack back; pause if the host would get control without fuel
+//	charge fuel and stack; yield if either is negative
+//	block: the basic blocks, in which return is a branch to the block's end
+//	release the stack; yield if the host would regain control with negative fuel
 //
-// A light function that calls nothing takes no stack and needs no block, unless the host calls it.
+// A small leaf function is not charged for stack, and needs no block unless the host calls it.
 func (w *rewriter) function(b []byte, index uint32) []byte {
 	f := &w.f
 	weighed := f.calls > 0 || f.weight > weightLeaf
@@ -95,7 +95,7 @@ func (w *rewriter) prologue(b []byte, weighed bool) []byte {
 	b = appendIndexed(b, opGlobalGet, f.stackGlobal)
 	b = append(appendConst32(b, f.frameWeight()), opI32Sub)
 	b = appendIndexed(appendIndexed(b, opLocalTee, left), opGlobalSet, f.stackGlobal)
-	// Either is below zero when their union has the sign bit set.
+	// The bitwise or is negative if either counter is.
 	b = appendIndexed(b, opLocalGet, fuel)
 	b = append(appendIndexed(b, opLocalGet, left), opI64ExtendS, opI64Or)
 	return f.appendPause(b)
@@ -107,11 +107,11 @@ func (w *rewriter) giveBack(b []byte) []byte {
 	return appendIndexed(b, opGlobalSet, w.f.stackGlobal)
 }
 
-// frameWeight is at most weightMax, so that the counter, which was not below zero before, cannot wrap around.
+// frameWeight is capped at weightMax, so that a non-negative counter cannot wrap around.
 func (f *function) frameWeight() int32 { return int32(min(f.weight, weightMax)) }
 
-// blockType writes the type of a block with the function's results. Several need a type without parameters, which is
-// appended unless it was needed before.
+// blockType emits the type of a block with the function's results. Multiple results need a function
+// type without parameters, which is appended on first use.
 func (w *rewriter) blockType(b []byte) []byte {
 	results := w.f.signature.Results
 	switch len(results) {
@@ -241,7 +241,8 @@ func (w *rewriter) newGlobals() []byte {
 	return append(appendConst64(b, w.config.InitFuel-slice), opEnd)
 }
 
-// newExports exports the globals and, of the functions that were added, the last if it is the start.
+// newExports exports the globals and, if there is a start function, its wrapper, which is the last
+// function added.
 func (w *rewriter) newExports(numAdded uint32) (b []byte, n uint32) {
 	export := func(name string, index uint32) {
 		b = appendU32(append(appendName(b, name), byte(KindGlobal)), index)

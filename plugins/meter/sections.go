@@ -94,7 +94,7 @@ func (m *module) importType(at int, i *Import, r *reader) (err error) {
 	return err
 }
 
-// refusedKind names what an unknown kind of import or export stands for.
+// refusedKind returns the error for an unsupported kind of import or export.
 func refusedKind(at int, kind byte) error {
 	if kind == 4 {
 		return unsupported(at, featureExceptions)

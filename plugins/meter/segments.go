@@ -147,7 +147,8 @@ func (m *module) constOp(at int, op byte, r *reader) error {
 	}
 }
 
-// Indices are checked against what the module itself declares, so that none can mean what the rewriter appends.
+// Indices are checked against the module's own declarations, so that none can refer to something
+// that the rewriter appends.
 
 func (m *module) funcIndex(r *reader) (uint32, error) {
 	return r.index("function", len(m.funcs))

@@ -139,7 +139,8 @@ func (w *world) invoke(t *testing.T, a action) ([]uint64, error) {
 	return m.ExportedFunction(a.Field).Call(t.Context(), args...)
 }
 
-// refill gives every module of the world fuel and stack: they call each other. Each call begins with a pause.
+// refill resets the fuel and stack of every module, since they call each other. Each call begins
+// with a yield.
 func (w *world) refill(m api.Module) {
 	for _, m := range append(slices.Collect(maps.Values(w.named)), m) {
 		if m != nil && m.ExportedGlobal(meter.FuelGlobal) != nil {
@@ -194,7 +195,7 @@ func TestRewrittenModulesPassTheCoreTests(t *testing.T) {
 	require.Less(t, refused, 70)
 }
 
-// isAgainIn says whether a folder has the same script with the same modules.
+// isDuplicateIn reports whether a folder has the same script with the same modules.
 func isAgainIn(t *testing.T, folder, path string) bool {
 	t.Helper()
 	text, err := os.ReadFile(path)

@@ -109,7 +109,7 @@ type Export struct {
 	Table  ValType    // of KindTable: the type of its entries
 }
 
-// Info is what a module says of itself. Its strings and slices are copies; the module's bytes may be reused.
+// Info describes a module's declarations. It does not alias the module's bytes.
 type Info struct {
 	Imports []Import // in the module's order
 	Exports []Export // in the module's order; without what Rewrite adds
@@ -121,9 +121,9 @@ type Info struct {
 
 	HasStart  bool // there is a start function: rewritten, the module exports it as StartExport
 	Functions int  // defined by the module, imports not counted
-	// Unrestorable says that the code changes tables or drops segments. Such state is neither memory nor a global, so
-	// no host can put it back between calls: it has to take a new instance instead. Only Rewrite, which reads the code,
-	// sets it.
+	// Unrestorable means that the code changes tables or drops segments. That state is in neither
+	// memory nor a global, so a host cannot restore it and must use a new instance for each call.
+	// Only Rewrite sets it, because Inspect does not read the code.
 	Unrestorable bool
 }
 

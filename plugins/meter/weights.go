@@ -1,6 +1,6 @@
 package meter
 
-// Prices in fuel that are not in the table of opcodes.
+// Fuel costs that are not in the opcode table.
 const (
 	costDivide = 8   // division, remainder, square root
 	costFloat  = 3   // float arithmetic together with making its NaN canonical
@@ -10,26 +10,27 @@ const (
 	costCall   = 4   // calls, besides the values that they move
 	costTable  = 8   // the look-up and type check of call_indirect
 
-	costPiece   = 1 // charging for a straight piece of code
+	costPiece   = 1 // the charge at the start of a basic block
 	costChecked = 2 // charging and checking, at entries and loop heads
-	costFrame   = 2 // taking and giving back stack weight
+	costFrame   = 2 // charging and releasing stack weight
 
-	// Bytes of memory that bulk operations move for one unit, as a shift; entries of tables and pages cost a unit each.
+	// A bulk operation costs its length shifted right by these: one unit per 8 bytes, and one per
+	// table entry or page.
 	shiftBytes   = 3
 	shiftEntries = 0
 
-	// localsPerUnit declared locals are set to zero for one unit.
+	// localsPerUnit is the number of locals that are zeroed for one unit.
 	localsPerUnit = 8
 )
 
-// The weight of a frame, in bytes, follows the compiled frame from above to within a factor of about four: a compiler
-// may keep a slot for each local and for each value that the code makes, and one opcode makes more than a few values
-// only when it names a type that says so.
+// A frame's weight, in bytes, estimates the size of the compiled frame to within a factor of about
+// four. A compiler may keep a slot for each local and for each value that the code produces, and an
+// opcode produces more than a few values only if it refers to a type that says so.
 const (
 	weightFrame = 64
 	weightValue = 8
 	weightMax   = 1 << 29
 
-	// A function that calls nothing stands on top of the stack alone; while it is light it goes unweighed.
+	// A leaf function can only be on top of the stack, so it is not charged up to this weight.
 	weightLeaf = 1 << 10
 )
