@@ -14,9 +14,9 @@ import (
 func (h *Host) Check(ctx context.Context, module []byte, l Limits) (Info, error) {
 	m, err := h.Load(ctx, module, l)
 	if err != nil {
-		return Info{}, h.blameMemory(ctx, module, l, err)
+		return Info{}, h.explainLoadError(ctx, module, l, err)
 	}
-	if err := errors.Join(m.affords(ctx), m.Close(ctx)); err != nil {
+	if err := errors.Join(m.checkFuel(ctx), m.Close(ctx)); err != nil {
 		return Info{}, err
 	}
 	return m.info, nil
@@ -24,7 +24,7 @@ func (h *Host) Check(ctx context.Context, module []byte, l Limits) (Info, error)
 
 // explainLoadError returns ErrTightLimits if the module failed to load only because its memory
 // limit is below the default. Otherwise it returns err.
-func (h *Host) blameMemory(ctx context.Context, module []byte, l Limits, err error) error {
+func (h *Host) explainLoadError(ctx context.Context, module []byte, l Limits, err error) error {
 	given := l.withDefaults().MemoryBytes
 	if given >= DefaultLimits().MemoryBytes || !errors.Is(err, ErrMemory) && !errors.Is(err, ErrInitialise) {
 		return err
@@ -41,7 +41,7 @@ func (h *Host) blameMemory(ctx context.Context, module []byte, l Limits, err err
 // checkFuel returns ErrTightLimits if a minimal conflict needs more fuel than the module's limit
 // but less than the default. A handler that exhausts the default too is accepted, because the limit
 // is not its problem.
-func (m *Module) affords(ctx context.Context) error {
+func (m *Module) checkFuel(ctx context.Context) error {
 	generous := m.limits
 	generous.Fuel = DefaultLimits().Fuel
 	if m.limits.Fuel >= generous.Fuel {
@@ -52,7 +52,7 @@ func (m *Module) affords(ctx context.Context) error {
 		return err
 	}
 	i.console.out = muted() // the conflict is synthetic, so keep it out of the log
-	in := smallest()
+	in := minimalConflict()
 	var f abi.Frame
 	in.fill(&f)
 	var v Verdict
@@ -66,6 +66,6 @@ func (m *Module) affords(ctx context.Context) error {
 }
 
 // minimalConflict returns a conflict between two one-byte values.
-func smallest() Input {
+func minimalConflict() Input {
 	return Input{Key: []byte("k"), Versions: []Version{{Value: []byte("a"), Time: 1, Origin: 1}, {Value: []byte("b"), Time: 2, Origin: 2}}}
 }

@@ -41,7 +41,7 @@ func TestAHandlerThatUsesUpAnyFuelOrTrapsIsNotTheLimitsFault(t *testing.T) {
 	}
 }
 
-func TestWhatAHandlerPrintsOnTheConflictThatIsMadeUpForItIsNotHeard(t *testing.T) {
+func TestOutputOnTheSyntheticConflictIsNotLogged(t *testing.T) {
 	said := 0
 	h := newHost(t, plugins.Config{Listen: func(plugins.Line) { said++ }})
 	_, err := h.Check(t.Context(), hostileModule(t, "a log line, and an endless loop"), plugins.Limits{Fuel: 1000})

@@ -23,8 +23,8 @@ const (
 	// modules are compiled again on demand.
 	maxCacheBytes = 256 << 20
 
-	cacheFolder = "wazero-modules" // in the cache directory; has one folder per module
-	sealName    = "seal"           // the checksum file in a module's folder, written last
+	cacheFolder  = "wazero-modules" // in the cache directory; has one folder per module
+	checksumFile = "seal"           // the checksum file in a module's folder, written last
 )
 
 // compileCached loads compiled code from the cache, or compiles and stores it. If the cache fails,
@@ -82,12 +82,12 @@ func cachedCodeOf(cacheDir string, module []byte) cachedCode {
 
 // intact reports whether the folder exists and matches its checksum.
 func (c cachedCode) intact() bool {
-	seal, err := os.ReadFile(filepath.Join(c.dir, sealName))
+	stored, err := os.ReadFile(filepath.Join(c.dir, checksumFile))
 	if err != nil {
 		return false
 	}
 	sum, err := sumFiles(c.dir)
-	return err == nil && string(seal) == string(sum)
+	return err == nil && string(stored) == string(sum)
 }
 
 // touch records a use. The error is ignored: in a read-only cache, nothing is evicted either.
@@ -112,7 +112,7 @@ func (c cachedCode) replace(fresh string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(filepath.Join(fresh, sealName), sum, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(fresh, checksumFile), sum, 0o600); err != nil {
 		return err
 	}
 	if os.Rename(fresh, c.dir) == nil || c.intact() { // or another process got there first
@@ -125,7 +125,7 @@ func (c cachedCode) replace(fresh string) error {
 func sumFiles(dir string) ([]byte, error) {
 	h := xxh3.New()
 	err := fs.WalkDir(os.DirFS(dir), ".", func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() || path == sealName {
+		if err != nil || d.IsDir() || path == checksumFile {
 			return err
 		}
 		content, err := os.ReadFile(filepath.Join(dir, path))
@@ -139,7 +139,7 @@ func sumFiles(dir string) ([]byte, error) {
 }
 
 // cacheEntry is the unit of eviction.
-type cached struct {
+type cacheEntry struct {
 	path string
 	size int64
 	used time.Time
@@ -152,7 +152,7 @@ func trimCache(dir string) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrCacheDir, err)
 	}
-	slices.SortFunc(all, func(a, b cached) int { return cmp.Or(b.used.Compare(a.used), cmp.Compare(a.path, b.path)) })
+	slices.SortFunc(all, func(a, b cacheEntry) int { return cmp.Or(b.used.Compare(a.used), cmp.Compare(a.path, b.path)) })
 	total := int64(0)
 	for _, c := range all {
 		if total += c.size; total <= maxCacheBytes {
@@ -167,7 +167,7 @@ func trimCache(dir string) error {
 
 // listCache lists the modules' folders, and the loose files that the first release left in wazero's
 // own folders. It skips entries that another host removes concurrently.
-func listCache(dir string, readDir func(string) ([]os.DirEntry, error)) (all []cached, err error) {
+func listCache(dir string, readDir func(string) ([]os.DirEntry, error)) (all []cacheEntry, err error) {
 	folders, err := readDir(dir)
 	for _, f := range folders {
 		if !f.IsDir() || !strings.HasPrefix(f.Name(), "wazero-") {
@@ -181,7 +181,7 @@ func listCache(dir string, readDir func(string) ([]os.DirEntry, error)) (all []c
 		for _, e := range entries {
 			if info, failed := e.Info(); failed == nil {
 				path := filepath.Join(folder, e.Name())
-				all = append(all, cached{path: path, size: sizeOf(path), used: info.ModTime()})
+				all = append(all, cacheEntry{path: path, size: sizeOf(path), used: info.ModTime()})
 			}
 		}
 	}
@@ -192,7 +192,7 @@ func listCache(dir string, readDir func(string) ([]os.DirEntry, error)) (all []c
 func sizeOf(path string) (size int64) {
 	_ = filepath.WalkDir(path, func(_ string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
-			return nil //nolint:nilerr // what is gone has no size
+			return nil //nolint:nilerr // a file that has vanished has no size
 		}
 		if info, err := d.Info(); err == nil {
 			size += info.Size()

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAFolderOfTheCacheThatGoesMeanwhileIsLeftOut(t *testing.T) {
+func TestCacheListingSkipsAFolderRemovedConcurrently(t *testing.T) {
 	dir := t.TempDir()
 	for _, folder := range []string{"wazero-1", "wazero-2"} {
 		require.NoError(t, os.Mkdir(filepath.Join(dir, folder), 0o700))

@@ -61,7 +61,7 @@ func writtenAt(t *testing.T, dir string) (at time.Time) {
 }
 
 // ageByAnHour makes everything in a folder an hour older.
-func anHourPasses(t *testing.T, dir string) {
+func ageByAnHour(t *testing.T, dir string) {
 	t.Helper()
 	walk(t, dir, func(path string, info fs.FileInfo) {
 		at := info.ModTime().Add(-time.Hour)
@@ -124,11 +124,11 @@ func TestWhatIsDamagedInTheCacheIsReplaced(t *testing.T) {
 	}
 }
 
-func TestTheCacheRemovesWhatWasNotUsedForLongest(t *testing.T) {
+func TestTheCacheEvictsTheLeastRecentlyUsed(t *testing.T) {
 	dir, needed := cacheOf(t, examples.Union())
-	anHourPasses(t, dir)
+	ageByAnHour(t, dir)
 	loadFrom(t, dir, examples.Trap())
-	anHourPasses(t, dir)
+	ageByAnHour(t, dir)
 	loadFrom(t, dir, examples.Union())
 	stat, err := os.Stat(needed)
 	require.NoError(t, err)
@@ -147,7 +147,7 @@ func TestTheCacheRemovesWhatWasNotUsedForLongest(t *testing.T) {
 	require.Equal(t, 2, files, "the other module's code is gone")
 }
 
-func TestACacheThatCannotBeWrittenIsDoneWithout(t *testing.T) {
+func TestAnUnwritableCacheIsBypassed(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "cache")
 	log := newRecorder()
 	h := newHost(t, plugins.Config{CacheDir: dir, Logger: slog.New(log)})

@@ -43,7 +43,7 @@ func TestCheckSaysWhatIsWrongWithAModule(t *testing.T) {
 	}
 }
 
-func TestCheckRefusesWhatIsNoModule(t *testing.T) {
+func TestCheckRefusesWhatIsNotAModule(t *testing.T) {
 	h := newHost(t, plugins.Config{})
 	_, err := h.Check(t.Context(), []byte("#!/bin/sh\n"), plugins.Limits{})
 	require.ErrorIs(t, err, plugins.ErrNotModule)

@@ -33,7 +33,7 @@ func TestGeneratedHandlersDoWhatTheyAlwaysDid(t *testing.T) {
 }
 
 // The recursive function contains remainders, which the rewriter expands.
-func TestStackLastsForAsManyCallsAsEver(t *testing.T) {
+func TestMaximumCallDepthIsUnchanged(t *testing.T) {
 	const deepest = 18_806
 	m := load(t, generated.Deep(), plugins.Limits{Fuel: 1e9})
 	calls := sort.Search(1<<20, func(n int) bool {

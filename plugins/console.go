@@ -27,7 +27,7 @@ type throttle struct {
 	logger *slog.Logger
 	listen func(level slog.Level, text string)
 	now    func() time.Time
-	most   int // lines per second; negative is unlimited
+	limit  int // lines per second; negative is unlimited
 
 	mu      sync.Mutex
 	second  time.Time // when the current second began
@@ -42,7 +42,7 @@ func muted() *throttle {
 
 // logLine logs one line of a handler, or only counts it if it is over the rate. A dropped line is
 // not converted to a string, so a flood of them causes no allocations.
-func (t *throttle) say(level slog.Level, line []byte) {
+func (t *throttle) logLine(level slog.Level, line []byte) {
 	pass, dropped := t.admit()
 	if dropped > 0 {
 		t.logger.Warn("handler log lines dropped", "lines", dropped)
@@ -67,7 +67,7 @@ func (t *throttle) admit() (pass bool, dropped int) {
 		dropped, t.dropped = t.dropped, 0
 	}
 	t.lines++
-	if t.most >= 0 && t.lines > t.most {
+	if t.limit >= 0 && t.lines > t.limit {
 		t.dropped++
 		return false, dropped
 	}
@@ -114,15 +114,15 @@ func (c *console) flush(file int) {
 		return
 	}
 	if file == stderr {
-		c.complain(c.lines[file])
+		c.recordError(c.lines[file])
 	}
-	c.out.say(slog.LevelInfo, c.lines[file])
+	c.out.logLine(slog.LevelInfo, c.lines[file])
 	c.lines[file] = c.lines[file][:0]
 }
 
 // recordError records an error line unless it is blank. It reuses its buffers, so a flood of lines
 // causes no allocations.
-func (c *console) complain(line []byte) {
+func (c *console) recordError(line []byte) {
 	if len(bytes.TrimSpace(line)) == 0 {
 		return
 	}
@@ -131,19 +131,19 @@ func (c *console) complain(line []byte) {
 	case c.more:
 		c.cause, c.more = append(append(c.cause, ' '), line...), false
 	case len(c.cause) > 0:
-	case thread, endsRuntime(line):
+	case thread, isPanicLine(line):
 		c.cause = append(c.cause[:0], line...)
 		c.more = thread && bytes.HasSuffix(line, []byte(":"))
 	}
 }
 
 // isPanicLine reports whether line starts a panic message of Go or a similar runtime.
-func endsRuntime(line []byte) bool {
+func isPanicLine(line []byte) bool {
 	return bytes.HasPrefix(line, []byte("panic:")) || bytes.HasPrefix(line, []byte("fatal error:")) || bytes.HasPrefix(line, []byte("runtime error"))
 }
 
 // errorSuffix returns ": " followed by the call's error line, or "" if there is none.
-func (c *console) complaint() string {
+func (c *console) errorSuffix() string {
 	c.flush(stderr)
 	text := printable(c.last)
 	if len(c.cause) > 0 {
@@ -165,9 +165,9 @@ func (c *console) reset() {
 // log handles a message from the log import, with a level of the ABI.
 func (c *console) log(level int32, text []byte) {
 	if level >= abi.LogError {
-		c.complain(text)
+		c.recordError(text)
 	}
-	c.out.say(logLevel(level), text)
+	c.out.logLine(logLevel(level), text)
 }
 
 // logLevel translates an ABI level. Levels above the known ones count as errors.

@@ -36,12 +36,12 @@ func (c *Call) Left() int64 { return c.instance.left() }
 // Wait waits for the end of the call and returns its error.
 func (c *Call) Wait() error {
 	err := <-c.ended
-	c.module.giveBack(c.instance, err)
+	c.module.release(c.instance, err)
 	return err
 }
 
 // Guard exposes catchPanic.
-func Guard(work func() error) error { return guard("the test", work) }
+func Guard(work func() error) error { return catchPanic("the test", work) }
 
 // Imports returns the signatures of everything that a module may import, by "module.name".
 func Imports() map[string]string {

@@ -50,7 +50,7 @@ func FuzzLoad(f *testing.F) {
 }
 
 // survives loads and runs a module, and returns the result.
-func survives(t *testing.T, h *plugins.Host, module []byte) fate {
+func survives(t *testing.T, h *plugins.Host, module []byte) loadResult {
 	t.Helper()
 	m, err := h.Load(t.Context(), module, tight())
 	if err != nil {
@@ -66,7 +66,7 @@ func survives(t *testing.T, h *plugins.Host, module []byte) fate {
 	require.NoError(t, m.Close(t.Context()))
 	if err == nil {
 		require.LessOrEqual(t, v.Fuel, tight().Fuel)
-		return judged
+		return resolved
 	}
 	var trap *plugins.Trap
 	require.ErrorAs(t, err, &trap)
@@ -74,10 +74,10 @@ func survives(t *testing.T, h *plugins.Host, module []byte) fate {
 }
 
 // loadResult is the result of loading and running a module.
-type fate int
+type loadResult int
 
 const (
-	refused fate = iota
-	judged
+	refused loadResult = iota
+	resolved
 	trapped
 )

@@ -82,7 +82,7 @@ func (guest) badFile(stack []uint64)      { stack[0] = wasiBadFile }
 func (guest) notSupported(stack []uint64) { stack[0] = wasiNoSys }
 
 // emptySizes reports a count and size of 0, for the arguments and the environment.
-func (g guest) nothingToGet(stack []uint64) {
+func (g guest) emptySizes(stack []uint64) {
 	stack[0] = status(g.put32(stack[0], 0) && g.put32(stack[1], 0))
 }
 

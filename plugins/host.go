@@ -140,7 +140,7 @@ func (h *Host) Load(ctx context.Context, module []byte, l Limits) (*Module, erro
 	}
 	l = l.withDefaults()
 	var prepared *meter.Result
-	err := guard("the rewriter", func() (err error) {
+	err := catchPanic("the rewriter", func() (err error) {
 		prepared, err = prepare(module, l)
 		return err
 	})
@@ -149,13 +149,13 @@ func (h *Host) Load(ctx context.Context, module []byte, l Limits) (*Module, erro
 	}
 	m := &Module{
 		limits: l, globals: prepared.Globals, singleUse: prepared.Unrestorable, pool: newPool(h.config.Workers),
-		throttle: &throttle{logger: h.config.Logger, now: h.config.Now, most: h.config.LinesPerSecond}, info: infoOf(module, prepared),
+		throttle: &throttle{logger: h.config.Logger, now: h.config.Now, limit: h.config.LinesPerSecond}, info: infoOf(module, prepared),
 	}
 	m.throttle.logger = h.config.Logger.With("module", m.info.SHA256[:12])
 	m.throttle.listen = func(level slog.Level, text string) {
 		h.config.Listen(Line{SHA256: m.info.SHA256, Level: level, Text: text})
 	}
-	if err := h.adopt(m); err != nil {
+	if err := h.register(m); err != nil {
 		return nil, err
 	}
 	if err := h.build(ctx, m, prepared); err != nil {
@@ -175,14 +175,14 @@ func infoOf(module []byte, prepared *meter.Result) Info {
 }
 
 // register makes the host responsible for closing m.
-func (h *Host) adopt(m *Module) error {
+func (h *Host) register(m *Module) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.closed {
 		return ErrClosed
 	}
 	h.modules[m] = struct{}{}
-	m.forget = func() {
+	m.unregister = func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		delete(h.modules, m)
@@ -196,21 +196,21 @@ func (h *Host) adopt(m *Module) error {
 // reuseLocked enables ResetNone for m, unless the module is already known to be impure.
 func (h *Host) reuseLocked(m *Module) {
 	if d, ok := h.impure[m.info.SHA256]; ok {
-		m.doubt.Store(d)
+		m.impure.Store(d)
 		return
 	}
-	m.reused = &reused{pool: newPool(h.config.Workers), random: h.config.Random, distrust: func(d *ImpureError) { h.distrust(m.info.SHA256, d) }}
+	m.reused = &reused{pool: newPool(h.config.Workers), random: h.config.Random, markImpure: func(d *ImpureError) { h.markImpure(m.info.SHA256, d) }}
 }
 
 // markImpure switches every loaded copy of a module to ResetStrict. Only the first finding is kept.
-func (h *Host) distrust(sha256 string, d *ImpureError) {
+func (h *Host) markImpure(sha256 string, d *ImpureError) {
 	h.mu.Lock()
 	var same []*Module
 	if _, known := h.impure[sha256]; !known {
 		h.impure[sha256] = d
 		for m := range h.modules {
 			if m.info.SHA256 == sha256 && m.reused != nil {
-				m.doubt.Store(d)
+				m.impure.Store(d)
 				same = append(same, m)
 			}
 		}
@@ -223,18 +223,18 @@ func (h *Host) distrust(sha256 string, d *ImpureError) {
 
 // build compiles m and makes its first instance.
 func (h *Host) build(ctx context.Context, m *Module, prepared *meter.Result) error {
-	if err := h.compileInTurn(ctx, m, prepared.Module); err != nil {
+	if err := h.compileExclusively(ctx, m, prepared.Module); err != nil {
 		return err
 	}
 	if err := instantiateImports(ctx, m.runtime, prepared.Imports); err != nil {
 		return fmt.Errorf("%w: instantiate imports: %w", ErrHost, err)
 	}
-	return m.first()
+	return m.createFirstInstance()
 }
 
 // compileExclusively waits until no other module is being compiled, and compiles on this goroutine
 // only. That leaves the other cores free for requests, and lets a compiler panic be recovered.
-func (h *Host) compileInTurn(ctx context.Context, m *Module, code []byte) error {
+func (h *Host) compileExclusively(ctx context.Context, m *Module, code []byte) error {
 	select {
 	case h.compiling <- struct{}{}:
 	case <-ctx.Done():
@@ -244,13 +244,13 @@ func (h *Host) compileInTurn(ctx context.Context, m *Module, code []byte) error 
 	if ctx.Err() != nil {
 		return fmt.Errorf("%w: compile: %w", ErrHost, ctx.Err())
 	}
-	return guard("the compiler", func() error {
+	return catchPanic("the compiler", func() error {
 		return h.compile(experimental.WithCompilationWorkers(ctx, 1), m, code)
 	})
 }
 
 // catchPanic runs work, and turns a panic into an error about the module.
-func guard(who string, work func() error) (err error) {
+func catchPanic(who string, work func() error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%w: %s gives up: %v", ErrMalformed, who, p)
@@ -277,14 +277,14 @@ func (h *Host) compile(ctx context.Context, m *Module, code []byte) error {
 	}
 }
 
-// compileWith compiles with a folder for the compiled code, or without one. Each module has a runtime and a cache of its own: closing one of two
-// that share them would take the other's code away.
+// compileWith compiles code, caching the result in folder unless that is empty. Each module has its
+// own runtime and cache, because closing a shared one would free the other modules' code.
 func (h *Host) compileWith(ctx context.Context, m *Module, code []byte, folder string) error {
 	c := wazero.NewRuntimeConfig()
 	if h.config.Interpret {
 		c = wazero.NewRuntimeConfigInterpreter()
 	}
-	// The memory itself keeps its limit, see linear: so it knows when it was asked for more.
+	// The memory limit is enforced by linear rather than here, so that a trap can report it.
 	c = c.WithCoreFeatures(api.CoreFeaturesV2 &^ api.CoreFeatureSIMD).WithDebugInfoEnabled(false)
 	if folder != "" {
 		cache, err := wazero.NewCompilationCacheWithDir(folder)
@@ -300,7 +300,8 @@ func (h *Host) compileWith(ctx context.Context, m *Module, code []byte, folder s
 	return err
 }
 
-// Close closes every module, waiting for the calls that run. Later loads return ErrClosed. Closing again does nothing.
+// Close closes every module, waiting for running calls. Later loads return ErrClosed. Closing again
+// has no effect.
 func (h *Host) Close(ctx context.Context) error {
 	h.mu.Lock()
 	h.closed = true

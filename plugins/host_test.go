@@ -53,7 +53,7 @@ func TestTheCacheServesModulesThatAreOpenTwice(t *testing.T) {
 	require.Equal(t, "a\nb", string(resolve(t, two, conflict("k", "a", "b")).Value), "closing one leaves the other")
 }
 
-func TestADamagedCacheIsDoneWithout(t *testing.T) {
+func TestADamagedCacheIsBypassed(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.Chmod(dir, 0o700))
 	log := newRecorder()
@@ -118,7 +118,7 @@ func TestNewHostRefusesNegativeWorkers(t *testing.T) {
 }
 
 // busyModule returns a module whose only worker is blocked in a call until release is called.
-func held(t *testing.T) (m *plugins.Module, release func()) {
+func busyModule(t *testing.T) (m *plugins.Module, release func()) {
 	t.Helper()
 	entered, leave := make(chan struct{}), make(chan struct{})
 	log := newRecorder()
@@ -143,7 +143,7 @@ func held(t *testing.T) (m *plugins.Module, release func()) {
 }
 
 func TestTheContextEndsTheWaitForAnInstance(t *testing.T) {
-	m, release := held(t)
+	m, release := busyModule(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_, err := m.Resolve(ctx, conflict("n", "a", "b"))
@@ -155,7 +155,7 @@ func TestTheContextEndsTheWaitForAnInstance(t *testing.T) {
 }
 
 func TestCloseWaitsForCallsAndRefusesOthers(t *testing.T) {
-	m, release := held(t)
+	m, release := busyModule(t)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		if _, err := m.Resolve(t.Context(), conflict("n", "a", "b")); err == nil {

@@ -42,19 +42,19 @@ const (
 
 func TestHostileModulesAreRefusedOrSurvivedInBoundedMemory(t *testing.T) {
 	h := newHost(t, plugins.Config{})
-	before := whatIsHeld(t)
+	before := currentFootprint(t)
 	for _, m := range hostile.Modules() {
 		t.Run(m.Name, func(t *testing.T) {
 			resetPeak(t)
 			from, began := status(t, "VmHWM"), time.Now()
-			got := befalls(t, h, m.Code)
+			got := outcomeOf(t, h, m.Code)
 			grown := status(t, "VmHWM") - from
 			t.Logf("%s: %d bytes, at most %d MiB more, %v", got, len(m.Code), grown>>20, time.Since(began).Round(time.Millisecond))
 			require.Equal(t, m.Want, got)
 			require.Less(t, grown, peakBytes)
 		})
 	}
-	after := whatIsHeld(t)
+	after := currentFootprint(t)
 	t.Logf("left: %d KiB in the heap, %d KiB resident, %d KiB of addresses",
 		(after.heap-before.heap)>>10, (after.resident-before.resident)>>10, (after.addresses-before.addresses)>>10)
 	require.Less(t, after.heap-before.heap, leftBytes)
@@ -66,7 +66,7 @@ func TestHostileModulesAreRefusedOrSurvivedInBoundedMemory(t *testing.T) {
 // in bytes. The last two are constant where the kernel does not report them.
 type footprint struct{ heap, resident, addresses int }
 
-func whatIsHeld(t *testing.T) footprint {
+func currentFootprint(t *testing.T) footprint {
 	t.Helper()
 	runtime.GC()         // runs finalizers, which unmap code
 	debug.FreeOSMemory() // collects again
@@ -77,7 +77,7 @@ func whatIsHeld(t *testing.T) footprint {
 
 // outcomeOf loads a module with the default limits, runs it a few times, and checks that the
 // results agree.
-func befalls(t *testing.T, h *plugins.Host, module []byte) hostile.Outcome {
+func outcomeOf(t *testing.T, h *plugins.Host, module []byte) hostile.Outcome {
 	t.Helper()
 	m, err := h.Load(t.Context(), module, plugins.Limits{})
 	if err != nil {
@@ -136,39 +136,39 @@ func TestEveryImportIsCalledWithPointersThatLeadNowhere(t *testing.T) {
 	importers := hostile.Importers(plugins.Imports())
 	require.Greater(t, len(importers), 30)
 	for name, module := range importers {
-		require.NotEqual(t, hostile.Refused, befalls(t, h, module), name)
+		require.NotEqual(t, hostile.Refused, outcomeOf(t, h, module), name)
 	}
 }
 
 func TestDamagedCopiesOfModulesAreRefusedOrSurvived(t *testing.T) {
 	h := newHost(t, plugins.Config{})
 	modules := committed(t, func(n int) bool { return n <= small })
-	fates, seed := map[fate]int{}, uint64(0)
+	outcomes, seed := map[loadResult]int{}, uint64(0)
 	for _, path := range slices.Sorted(maps.Keys(modules)) {
 		seed++
 		for m := range hostile.Mutants(modules[path], seed, *mutants/len(modules)+1) {
-			fates[survives(t, h, m)]++
+			outcomes[survives(t, h, m)]++
 		}
 	}
-	t.Logf("of %d modules: refused %d, judged %d, trapped %d", len(modules), fates[refused], fates[judged], fates[trapped])
-	require.GreaterOrEqual(t, fates[refused]+fates[judged]+fates[trapped], *mutants)
-	require.Greater(t, fates[judged], *mutants/50)
-	require.Greater(t, fates[trapped], *mutants/250)
+	t.Logf("of %d modules: refused %d, judged %d, trapped %d", len(modules), outcomes[refused], outcomes[resolved], outcomes[trapped])
+	require.GreaterOrEqual(t, outcomes[refused]+outcomes[resolved]+outcomes[trapped], *mutants)
+	require.Greater(t, outcomes[resolved], *mutants/50)
+	require.Greater(t, outcomes[trapped], *mutants/250)
 }
 
 func TestDamagedCopiesOfLargeModulesAreRefusedOrSurvived(t *testing.T) {
 	h := newHost(t, plugins.Config{})
 	modules := committed(t, func(n int) bool { return n > small })
 	modules["go cart"] = examples.Cart()
-	fates, seed := map[hostile.Outcome]int{}, uint64(0)
+	outcomes, seed := map[hostile.Outcome]int{}, uint64(0)
 	for _, name := range slices.Sorted(maps.Keys(modules)) {
 		seed++
 		for m := range hostile.Mutants(modules[name], seed, *largeMutants/len(modules)+1) {
-			fates[befalls(t, h, m)]++
+			outcomes[outcomeOf(t, h, m)]++
 		}
 	}
-	t.Logf("of %d modules: %v", len(modules), fates)
+	t.Logf("of %d modules: %v", len(modules), outcomes)
 	require.Greater(t, len(modules), 2)
-	require.Positive(t, fates[hostile.Refused])
-	require.Positive(t, fates[hostile.Resolved])
+	require.Positive(t, outcomes[hostile.Refused])
+	require.Positive(t, outcomes[hostile.Resolved])
 }

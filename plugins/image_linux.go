@@ -93,7 +93,7 @@ func (i *image) openPagemap() {
 	i.pagemap = fd
 	probe := reserve(uint64(len(i.bytes)))
 	defer probe.Free()
-	if probe.Reallocate(uint64(len(i.bytes))) != nil && i.adopt(probe) == nil {
+	if probe.Reallocate(uint64(len(i.bytes))) != nil && i.attach(probe) == nil {
 		seen := probe.reserved[0] ^ probe.reserved[len(i.bytes)-1]
 		copy(probe.reserved[os.Getpagesize():], []byte{seen})
 		if dirty, err := i.dirty(probe); err == nil && len(dirty) == 1 && dirty[0] == os.Getpagesize() {
@@ -106,7 +106,7 @@ func (i *image) openPagemap() {
 
 // attach gives l the image's contents, so that restore can reset it later. l must have the image's
 // size.
-func (i *image) adopt(l *linear) error {
+func (i *image) attach(l *linear) error {
 	if i.fd < 0 {
 		return i.restore(l)
 	}

@@ -36,9 +36,9 @@ func allowedImports() map[string]hostFunc {
 func wasiFuncs() map[string]hostFunc {
 	funcs := map[string]hostFunc{
 		"args_get":          {"ii:i", guest.succeed},
-		"args_sizes_get":    {"ii:i", guest.nothingToGet},
+		"args_sizes_get":    {"ii:i", guest.emptySizes},
 		"environ_get":       {"ii:i", guest.succeed},
-		"environ_sizes_get": {"ii:i", guest.nothingToGet},
+		"environ_sizes_get": {"ii:i", guest.emptySizes},
 		"clock_res_get":     {"ii:i", guest.clockRes},
 		"clock_time_get":    {"iIi:i", guest.clockTime},
 		"random_get":        {"ii:i", guest.random},

@@ -11,7 +11,7 @@ import (
 	"github.com/kvnode/kvnode/plugins/plugintest"
 )
 
-func TestTheSurroundingsAreFixedValues(t *testing.T) {
+func TestWASIReturnsFixedValues(t *testing.T) {
 	m := load(t, plugintest.Module(t, "imports"), plugins.Limits{})
 	value := func(key string) string { return string(resolve(t, m, conflict(key, "a", "b")).Value) }
 	const zero8 = "\x00\x00\x00\x00\x00\x00\x00\x00"

@@ -90,7 +90,7 @@ func (i *instance) start(m *Module) error {
 	var err error
 	i.module, err = m.runtime.InstantiateModule(ctx, m.compiled, wazero.NewModuleConfig().WithName("").WithStartFunctions())
 	if err != nil {
-		return &Trap{Reason: reasonOf(err) + i.console.complaint()}
+		return &Trap{Reason: reasonOf(err) + i.console.errorSuffix()}
 	}
 	if err := i.bind(m.globals); err != nil {
 		return err
@@ -138,7 +138,7 @@ func (i *instance) initialise() error {
 	if err != nil {
 		return err
 	}
-	if !i.holds(i.frame, abi.InitialFrameBytes) {
+	if !i.validBuffer(i.frame, abi.InitialFrameBytes) {
 		return fmt.Errorf("%w: kv_alloc(%d) returned %#x, which is no such buffer", ErrInitialise, abi.InitialFrameBytes, i.frame)
 	}
 	return nil
@@ -160,18 +160,18 @@ func (i *instance) restore(image *image) error {
 	for n := range i.pristine.globals {
 		i.pristine.globals[n].global.Set(i.pristine.globals[n].value)
 	}
-	i.forget()
+	i.resetHostState()
 	return image.restore(i.memory)
 }
 
 // resetHostState resets the per-call state that the host keeps.
-func (i *instance) forget() {
+func (i *instance) resetHostState() {
 	i.random = i.pristine.random
 	i.console.reset()
 }
 
 // validBuffer reports whether the n bytes at addr are aligned and within memory.
-func (i *instance) holds(addr uint32, n uint64) bool {
+func (i *instance) validBuffer(addr uint32, n uint64) bool {
 	return addr != 0 && addr%abi.Align == 0 && uint64(addr)+n <= i.memory.size
 }
 
@@ -199,7 +199,7 @@ func (i *instance) used() uint64 {
 // memory. After an error v is undefined.
 func (i *instance) resolve(f *abi.Frame, size uint64, limits *Limits, v *Verdict) error {
 	i.refuel(limits.Fuel)
-	addr, err := i.place(size)
+	addr, err := i.frameBuffer(size)
 	if err != nil {
 		return err
 	}
@@ -216,7 +216,7 @@ func (i *instance) resolve(f *abi.Frame, size uint64, limits *Limits, v *Verdict
 	if err := out.Decode(i.bytes(), addr, int32(status), len(f.Versions)); err != nil {
 		return &Trap{Reason: "malformed verdict: " + err.Error(), Fuel: i.used()}
 	}
-	v.decide(&out, f, limits)
+	v.setFromOutput(&out, f, limits)
 	v.Fuel = i.used()
 	return nil
 }
@@ -224,7 +224,7 @@ func (i *instance) resolve(f *abi.Frame, size uint64, limits *Limits, v *Verdict
 // frameBuffer returns the address of a buffer for a frame of the given size, or 0 if the handler
 // refuses to allocate one. A trap in kv_alloc counts as a refusal, because managed runtimes have no
 // other way to refuse.
-func (i *instance) place(size uint64) (uint32, error) {
+func (i *instance) frameBuffer(size uint64) (uint32, error) {
 	if size <= abi.InitialFrameBytes {
 		return i.frame, nil
 	}
@@ -236,7 +236,7 @@ func (i *instance) place(size uint64) (uint32, error) {
 	if err != nil || addr == 0 {
 		return 0, nil //nolint:nilerr // see above
 	}
-	if !i.holds(addr, size) {
+	if !i.validBuffer(addr, size) {
 		return 0, &Trap{Reason: fmt.Sprintf("malformed buffer: kv_alloc(%d) returned %#x", size, addr), Fuel: i.used()}
 	}
 	return addr, nil
@@ -255,7 +255,7 @@ func (i *instance) call(f api.Function, arg uint32) (uint32, error) {
 // stack also shows as "unreachable".
 func (i *instance) trap(err error) *Trap {
 	i.broken = true
-	t := &Trap{Reason: reasonOf(err) + i.console.complaint() + i.memory.refusal(), Fuel: i.used()}
+	t := &Trap{Reason: reasonOf(err) + i.console.errorSuffix() + i.memory.limitSuffix(), Fuel: i.used()}
 	switch {
 	case i.left() < 0:
 		t.Reason = fmt.Sprintf("out of fuel: more than %d units", i.budget)
@@ -302,7 +302,7 @@ func (i *instance) close(ctx context.Context) error {
 }
 
 // setFromOutput sets v, apart from its fuel, from a decoded output.
-func (v *Verdict) decide(out *abi.Output, f *abi.Frame, limits *Limits) {
+func (v *Verdict) setFromOutput(out *abi.Output, f *abi.Frame, limits *Limits) {
 	switch out.Status {
 	case abi.StatusKeep:
 		*v = Verdict{Kind: Keep}

@@ -108,7 +108,7 @@ func orElse[T comparable](field *T, value T) {
 
 // limitSuffix returns a note for a trap's reason if the call hit the memory limit, and otherwise
 // "".
-func (l *linear) refusal() string {
+func (l *linear) limitSuffix() string {
 	if !l.refused {
 		return ""
 	}

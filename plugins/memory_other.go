@@ -25,7 +25,7 @@ type image struct{ bytes []byte }
 func newImage(memory []byte) (*image, error) { return &image{bytes: bytes.Clone(memory)}, nil }
 
 // attach gives l the image's contents. l must have the image's size.
-func (i *image) adopt(l *linear) error { return i.restore(l) }
+func (i *image) attach(l *linear) error { return i.restore(l) }
 
 // restore undoes all writes to l since attach.
 func (i *image) restore(l *linear) error {

@@ -24,7 +24,7 @@ type Module struct {
 	// reused is nil with ResetStrict, and if the module was already known to be impure when it was
 	// loaded.
 	reused *reused
-	doubt  atomic.Pointer[ImpureError]
+	impure atomic.Pointer[ImpureError]
 
 	runtime  wazero.Runtime
 	compiled wazero.CompiledModule
@@ -32,9 +32,9 @@ type Module struct {
 	image    *image
 	pool     *pool
 
-	closing  sync.Once
-	closeErr error
-	forget   func()
+	closing    sync.Once
+	closeErr   error
+	unregister func()
 }
 
 // Info describes the module.
@@ -56,7 +56,7 @@ func (m *Module) Resolve(ctx context.Context, in Input) (Verdict, error) {
 	var frame abi.Frame
 	in.fill(&frame)
 	size := frame.Size()
-	if reason := m.limits.refuse(&frame, size); reason != "" {
+	if reason := m.limits.frameViolation(&frame, size); reason != "" {
 		return Verdict{Kind: Failed, Message: reason}, nil
 	}
 	var v Verdict
@@ -78,13 +78,13 @@ func (m *Module) resolvePristine(ctx context.Context, f *abi.Frame, size uint64,
 		return err
 	}
 	err = i.resolve(f, size, &m.limits, v)
-	m.giveBack(i, err)
+	m.release(i, err)
 	return err
 }
 
 // createFirstInstance creates the first instance and takes the memory snapshot from which every
 // call starts.
-func (m *Module) first() error {
+func (m *Module) createFirstInstance() error {
 	i, err := m.newInstance()
 	if err != nil {
 		if trap, ok := errors.AsType[*Trap](err); ok {
@@ -94,7 +94,7 @@ func (m *Module) first() error {
 	}
 	m.info.MemoryBytes, m.info.InitFuel = i.memory.size, i.initFuel
 	if m.image, err = newImage(i.bytes()); err == nil {
-		err = m.image.adopt(i.memory)
+		err = m.image.attach(i.memory)
 	}
 	if err != nil {
 		return errors.Join(err, i.close(i.ctx))
@@ -123,7 +123,7 @@ func (m *Module) spawn() (*instance, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: make an instance: %s", ErrHost, err.Error())
 	}
-	if err = m.image.adopt(i.memory); err != nil {
+	if err = m.image.attach(i.memory); err != nil {
 		return nil, errors.Join(err, i.close(i.ctx))
 	}
 	return i, nil
@@ -131,7 +131,7 @@ func (m *Module) spawn() (*instance, error) {
 
 // release restores an instance and returns it to the pool, after a call that returned callErr. It
 // discards an instance that trapped, grew or cannot be restored.
-func (m *Module) giveBack(i *instance, callErr error) {
+func (m *Module) release(i *instance, callErr error) {
 	if callErr == nil && !i.broken && !m.singleUse && i.memory.size == m.info.MemoryBytes {
 		err := i.restore(m.image)
 		if err == nil {
@@ -156,7 +156,7 @@ func (m *Module) discard(i *instance, p *pool) {
 func (m *Module) Close(ctx context.Context) error {
 	m.closing.Do(func() {
 		m.closeErr = m.close(context.WithoutCancel(ctx))
-		m.forget()
+		m.unregister()
 	})
 	return m.closeErr
 }

@@ -24,8 +24,8 @@ type pool struct {
 	busy int // slots in use, including hot's; at most size
 	// waiters is the queue for a slot. Each is sent true when it gets one, or false when the pool
 	// closes.
-	turns  []chan bool
-	closed bool
+	waiters []chan bool
+	closed  bool
 	// drained is closed when the pool has closed and no slot is taken.
 	drained chan struct{}
 }
@@ -51,23 +51,23 @@ func (p *pool) acquire(ctx context.Context) (*instance, error) {
 		p.mu.Unlock()
 		return i, nil
 	}
-	turn := make(chan bool, 1)
-	p.turns = append(p.turns, turn)
-	p.coolLocked()
+	waiter := make(chan bool, 1)
+	p.waiters = append(p.waiters, waiter)
+	p.disableFastPathLocked()
 	p.mu.Unlock()
-	return p.wait(ctx, turn)
+	return p.wait(ctx, waiter)
 }
 
 // wait is the slow path of acquire.
-func (p *pool) wait(ctx context.Context, turn chan bool) (*instance, error) {
+func (p *pool) wait(ctx context.Context, waiter chan bool) (*instance, error) {
 	select {
-	case granted := <-turn:
+	case granted := <-waiter:
 		if !granted {
 			return nil, ErrClosed
 		}
 		return p.pop(), nil
 	case <-ctx.Done():
-		if !p.withdraw(turn) && <-turn {
+		if !p.withdraw(waiter) && <-waiter {
 			p.release(nil)
 		}
 		return nil, fmt.Errorf("%w: wait for an instance: %w", ErrHost, ctx.Err())
@@ -76,20 +76,20 @@ func (p *pool) wait(ctx context.Context, turn chan bool) (*instance, error) {
 
 // withdraw removes a waiter from the queue. It returns false if the waiter has already been
 // answered.
-func (p *pool) withdraw(turn chan bool) bool {
+func (p *pool) withdraw(waiter chan bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	at := slices.Index(p.turns, turn)
+	at := slices.Index(p.waiters, waiter)
 	if at < 0 {
 		return false
 	}
-	p.turns = slices.Delete(p.turns, at, at+1)
-	p.slow.Store(p.closed || len(p.turns) > 0)
+	p.waiters = slices.Delete(p.waiters, at, at+1)
+	p.slow.Store(p.closed || len(p.waiters) > 0)
 	return true
 }
 
 // disableFastPathLocked forces callers to take the lock, and releases the hot instance's slot.
-func (p *pool) coolLocked() {
+func (p *pool) disableFastPathLocked() {
 	p.slow.Store(true)
 	if i := p.hot.Swap(nil); i != nil {
 		p.releaseLocked(i)
@@ -142,10 +142,10 @@ func (p *pool) releaseLocked(i *instance) {
 	if i != nil {
 		p.idle = append(p.idle, i)
 	}
-	if len(p.turns) > 0 {
-		p.turns[0] <- true
-		p.turns[0], p.turns = nil, p.turns[1:]
-		p.slow.Store(p.closed || len(p.turns) > 0)
+	if len(p.waiters) > 0 {
+		p.waiters[0] <- true
+		p.waiters[0], p.waiters = nil, p.waiters[1:]
+		p.slow.Store(p.closed || len(p.waiters) > 0)
 		return
 	}
 	p.busy--
@@ -177,12 +177,12 @@ func (p *pool) shut() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closed = true
-	for _, turn := range p.turns {
-		turn <- false
+	for _, waiter := range p.waiters {
+		waiter <- false
 	}
-	p.turns = nil
+	p.waiters = nil
 	if p.busy == 0 {
 		close(p.drained)
 	}
-	p.coolLocked()
+	p.disableFastPathLocked()
 }

@@ -26,7 +26,7 @@ func use(ctx context.Context, p *pool, inUse *atomic.Int32) (most int32, err err
 	return most, nil
 }
 
-func TestPoolServesAllWhoWaitAndNoMoreAtOnceThanItHasSlots(t *testing.T) {
+func TestPoolServesAllWaitersWithinItsSize(t *testing.T) {
 	for size := 1; size <= 3; size++ {
 		p := newPool(size)
 		var inUse atomic.Int32
@@ -47,7 +47,7 @@ func TestPoolServesAllWhoWaitAndNoMoreAtOnceThanItHasSlots(t *testing.T) {
 	}
 }
 
-func TestPoolThatClosesEndsAllWhoWaitOrCome(t *testing.T) {
+func TestClosedPoolFailsAllWaiters(t *testing.T) {
 	for range 200 {
 		p := newPool(2)
 		var inUse atomic.Int32
@@ -72,7 +72,7 @@ func TestPoolThatClosesEndsAllWhoWaitOrCome(t *testing.T) {
 	}
 }
 
-func TestPoolGivesAnotherTheSlotOfWhoGaveUpWaiting(t *testing.T) {
+func TestPoolPassesOnTheSlotOfACancelledWaiter(t *testing.T) {
 	p := newPool(1)
 	var inUse atomic.Int32
 	var group sync.WaitGroup

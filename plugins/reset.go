@@ -42,7 +42,7 @@ type reused struct {
 	// random draws a number below n.
 	random func(n uint64) uint64
 	// markImpure tells the host that the module is impure.
-	distrust func(*ImpureError)
+	markImpure func(*ImpureError)
 }
 
 // ImpureError gives the details of ErrImpure: a conflict on which a reused instance and a pristine
@@ -70,7 +70,7 @@ func (*ImpureError) Unwrap() error { return ErrImpure }
 // Doubt returns an *ImpureError if a module with ResetNone has been found impure and switched to
 // ResetStrict, and otherwise nil. Verdicts returned before that may have depended on earlier calls.
 func (m *Module) Doubt() error {
-	if d := m.doubt.Load(); d != nil {
+	if d := m.impure.Load(); d != nil {
 		return d
 	}
 	return nil
@@ -79,7 +79,7 @@ func (m *Module) Doubt() error {
 // reuses reports whether a frame of this size runs without a reset. A frame that needs a larger
 // buffer never does: the buffer would persist, and the next such call would use less fuel.
 func (m *Module) reuses(size uint64) bool {
-	return m.reused != nil && size <= abi.InitialFrameBytes && m.doubt.Load() == nil
+	return m.reused != nil && size <= abi.InitialFrameBytes && m.impure.Load() == nil
 }
 
 // resolveReused runs the handler on an instance that has not been reset, and verifies some calls on
@@ -91,7 +91,7 @@ func (m *Module) resolveReused(ctx context.Context, f *abi.Frame, size uint64, v
 		return err
 	}
 	err = i.resolve(f, size, &m.limits, v)
-	if sample := m.keep(i, err); !sample && err == nil && v.Kind != Failed {
+	if sample := m.releaseReused(i, err); !sample && err == nil && v.Kind != Failed {
 		return nil
 	}
 	got := outcome{*v, err}
@@ -103,15 +103,15 @@ func (m *Module) resolveReused(ctx context.Context, f *abi.Frame, size uint64, v
 }
 
 // releaseReused releases a reused instance, and reports whether its call is to be verified.
-func (m *Module) keep(i *instance, callErr error) (sample bool) {
+func (m *Module) releaseReused(i *instance, callErr error) (sample bool) {
 	i.calls++
 	if sample = i.calls == i.sample; sample {
 		i.sample = (i.calls/sampleCalls+1)*sampleCalls + m.reused.random(sampleCalls)
 	}
 	if callErr == nil && !i.broken && i.calls < instanceCalls {
-		i.forget()
+		i.resetHostState()
 		m.reused.pool.release(i)
-		if m.doubt.Load() != nil {
+		if m.impure.Load() != nil {
 			m.dropReused() // found impure while this call ran
 		}
 		return sample
@@ -139,7 +139,7 @@ func (m *Module) compare(key []byte, got, want outcome) {
 	if got.equal(want) {
 		return
 	}
-	m.reused.distrust(&ImpureError{Key: bytes.Clone(key), Reused: got.String(), Pristine: want.String(), FuelOnly: got.refuelled(0).equal(want.refuelled(0))})
+	m.reused.markImpure(&ImpureError{Key: bytes.Clone(key), Reused: got.String(), Pristine: want.String(), FuelOnly: got.withFuel(0).equal(want.withFuel(0))})
 }
 
 // outcome is the observable result of a call.
@@ -160,7 +160,7 @@ func (o outcome) equal(p outcome) bool {
 }
 
 // withFuel returns o with its fuel replaced.
-func (o outcome) refuelled(fuel uint64) outcome {
+func (o outcome) withFuel(fuel uint64) outcome {
 	o.verdict.Fuel = fuel
 	if trap, ok := errors.AsType[*Trap](o.err); ok {
 		o.err = &Trap{Reason: trap.Reason, Fuel: fuel}

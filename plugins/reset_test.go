@@ -69,7 +69,7 @@ func TestHandlersThatDependOnEarlierCallsAreFoundAtTheSecondCall(t *testing.T) {
 	}
 }
 
-func TestASampleFindsAHandlerThatTurnsLate(t *testing.T) {
+func TestSamplingFindsAHandlerThatBecomesImpureLate(t *testing.T) {
 	m, _ := unreset(t, plugintest.Module(t, "moods"))
 	pick := resolve(t, load(t, plugintest.Module(t, "moods"), plugins.Limits{}), conflict("late", "a", "b"))
 	require.Equal(t, plugins.Pick, pick.Kind)

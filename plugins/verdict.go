@@ -116,8 +116,8 @@ func (in *Input) seed() uint64 {
 	seed := xxh3.Hash(in.Key)
 	for i := range in.Versions {
 		seed = mix(seed, &in.Versions[i])
-		if moment := in.Versions[i].Expires; moment != 0 {
-			seed = fold(seed^moment, foldStep)
+		if expiry := in.Versions[i].Expires; expiry != 0 {
+			seed = fold(seed^expiry, foldStep)
 		}
 	}
 	if in.Base != nil {
@@ -146,7 +146,7 @@ func fold(a, b uint64) uint64 {
 }
 
 // frameViolation says why a frame of this size exceeds the limits, or returns "".
-func (l *Limits) refuse(f *abi.Frame, size uint64) string {
+func (l *Limits) frameViolation(f *abi.Frame, size uint64) string {
 	if len(f.Versions) > l.Versions {
 		return fmt.Sprintf("%d versions, at most %d are allowed", len(f.Versions), l.Versions)
 	}

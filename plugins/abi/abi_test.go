@@ -128,7 +128,7 @@ func TestTheBaseChangesNothingThatAnOldModuleReads(t *testing.T) {
 	require.Equal(t, with.Versions, old.Versions)
 }
 
-func TestAMomentChangesNothingThatAnOldModuleReadsButTheSize(t *testing.T) {
+func TestAnExpiryChangesNothingThatAnOldModuleReadsButTheSize(t *testing.T) {
 	plain, expiring := frames()["base"], frames()["expires"]
 	want, got := encode(&plain, address), encode(&expiring, address)
 	binary.LittleEndian.PutUint32(got[abi.HeaderBytes+abi.VersionBytes+abi.OffVersionExpires:], 0)

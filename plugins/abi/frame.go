@@ -72,7 +72,7 @@ func (f *Frame) Encode(buf []byte, addr uint32) {
 	} else if f.New {
 		binary.LittleEndian.PutUint32(header[OffFlags:], FlagNew)
 	}
-	at = w.moments(f.Versions, at)
+	at = w.expiries(f.Versions, at)
 	if at > len(buf) || uint64(addr)+uint64(at) > 1<<32 {
 		panic("abi: frame does not fit its buffer")
 	}
@@ -116,11 +116,11 @@ func (w writer) version(off int, v *Sibling, at int) int {
 
 // expiries writes the versions' expiry times at offset at, and points their records to them. It
 // returns the next offset.
-func (w writer) moments(versions []Sibling, at int) int {
+func (w writer) expiries(versions []Sibling, at int) int {
 	for i := range versions {
-		if moment := versions[i].Expires; moment != 0 {
+		if expiry := versions[i].Expires; expiry != 0 {
 			binary.LittleEndian.PutUint32(w.buf[HeaderBytes+VersionBytes*i+OffVersionExpires:], w.addr+uint32(at))
-			binary.LittleEndian.PutUint64(w.buf[at:], moment)
+			binary.LittleEndian.PutUint64(w.buf[at:], expiry)
 			at += ExpiresBytes
 		}
 	}
@@ -171,7 +171,7 @@ func (r *reader) u64(off int) uint64 { return binary.LittleEndian.Uint64(r.buf[o
 
 func (r *reader) bytes(off int) []byte { return r.span(uint64(r.u32(off)), uint64(r.u32(off+4))) }
 
-func (r *reader) moment(off int) uint64 {
+func (r *reader) expiry(off int) uint64 {
 	ptr := r.u32(off)
 	if ptr == 0 {
 		return 0
@@ -199,7 +199,7 @@ func (r *reader) version(off int) Sibling {
 		Origin:  r.u64(off + OffVersionOrigin),
 		Value:   r.bytes(off + OffVersionValue),
 		Deleted: r.u32(off+OffVersionFlags)&FlagDelete != 0,
-		Expires: r.moment(off + OffVersionExpires),
+		Expires: r.expiry(off + OffVersionExpires),
 	}
 }
 

@@ -15,7 +15,7 @@ func (f *function) prefixed(at int) error {
 	case op > opTableFill:
 		return refusedPrefixed(at, op)
 	}
-	f.changes(op)
+	f.noteUnrestorable(op)
 	f.chargeBulk(at, op)
 	f.operateBulk(op)
 	return f.bulkIndices(op)
@@ -29,7 +29,7 @@ func refusedPrefixed(at int, op uint32) error {
 }
 
 // noteUnrestorable records operations whose effects a host cannot undo.
-func (f *function) changes(op uint32) {
+func (f *function) noteUnrestorable(op uint32) {
 	switch op {
 	case opDataDrop, opElemDrop, opTableInit, opTableCopy, opTableGrow, opTableFill:
 		f.unrestorable = true
@@ -109,16 +109,16 @@ func (f *function) chargeLength(at int, shift byte) {
 		return
 	}
 	f.flush(at)
-	f.pieces++ // the check is a branch for the compiler
+	f.basicBlocks++ // the check is a branch for the compiler
 	count, fuel := f.local(scratchCount), f.local(scratchFuel)
-	b := appendIndexed(f.piece, opLocalTee, count)
+	b := appendIndexed(f.basicBlock, opLocalTee, count)
 	b = appendIndexed(b, opGlobalGet, f.fuelGlobal)
 	b = append(appendIndexed(b, opLocalGet, count), opI64ExtendU)
 	if shift > 0 {
 		b = append(appendConst64(b, int64(shift)), opI64ShrU)
 	}
 	b = append(b, opI64Sub)
-	f.piece = f.appendStore(b, fuel)
+	f.basicBlock = f.appendStore(b, fuel)
 }
 
 // appendCharge emits code that subtracts a constant from the fuel.
@@ -141,5 +141,5 @@ func (f *function) appendChecked(b []byte, cost int64) []byte {
 func (f *function) appendStore(b []byte, fuel uint32) []byte {
 	b = appendIndexed(b, opLocalTee, fuel)
 	b = appendIndexed(b, opGlobalSet, f.fuelGlobal)
-	return f.appendPause(appendIndexed(b, opLocalGet, fuel))
+	return f.appendYield(appendIndexed(b, opLocalGet, fuel))
 }

@@ -18,7 +18,7 @@ func (f *function) special(at int, op byte) error {
 	case opBrTable:
 		return f.branchTable()
 	case opReturn:
-		f.leave(at)
+		f.rewriteReturn(at)
 		return nil
 	case opCall:
 		return f.call()
@@ -78,7 +78,7 @@ func (f *function) open(op byte) error {
 	}
 	f.weight += weightValue * uint64(params+results)
 	if op != opBlock {
-		f.cut()
+		f.endBasicBlock()
 	}
 	if op == opLoop {
 		f.loops++
@@ -117,9 +117,9 @@ func (f *function) orElse(at int) error {
 		return malformed(at, "else without if")
 	}
 	top.op, top.thenEnd = opElse, !f.dead
-	f.cut()
+	f.endBasicBlock()
 	f.dead = top.dead
-	f.restart(top, top.signature.Params)
+	f.resetOperands(top, top.signature.Params)
 	return nil
 }
 
@@ -130,20 +130,20 @@ func (f *function) closeFrame(at int) {
 	f.frames = f.frames[:len(f.frames)-1]
 	if len(f.frames) == 0 {
 		f.reader.pos = at
-		f.cut()
+		f.endBasicBlock()
 		f.reader.pos = at + 1
 		return
 	}
 	if top.op == opLoop {
 		f.loops--
 	}
-	f.restart(&top, top.signature.Results)
+	f.resetOperands(&top, top.signature.Results)
 	meets := top.target || top.op == opIf || top.thenEnd
 	switch {
 	case top.dead:
 		f.dead = true
 	case meets:
-		f.cut()
+		f.endBasicBlock()
 		f.dead = false
 	}
 }
@@ -174,7 +174,7 @@ func (f *function) branch(op byte) error {
 		f.dead = true
 		return nil
 	}
-	f.cut()
+	f.endBasicBlock()
 	return nil
 }
 
@@ -189,7 +189,7 @@ func (f *function) branchTable() error {
 			return err
 		}
 	}
-	f.charge(costPiece + int64(arity))
+	f.charge(costBasicBlock + int64(arity))
 	f.dead = true
 	f.labels += uint64(n) + 1
 	// A compiler may emit moves for every label, although only one set is executed.
@@ -198,9 +198,9 @@ func (f *function) branchTable() error {
 
 // rewriteReturn turns return into a branch to the end of the function, where the epilogue releases
 // its stack budget.
-func (f *function) leave(at int) {
+func (f *function) rewriteReturn(at int) {
 	f.flush(at)
-	f.piece = appendIndexed(f.piece, opBr, uint32(len(f.frames)-1))
+	f.basicBlock = appendIndexed(f.basicBlock, opBr, uint32(len(f.frames)-1))
 	f.copied = f.reader.pos
 	f.charge(1 + int64(f.frames[0].arity))
 	f.dead = true
@@ -212,8 +212,8 @@ func (f *function) call() error {
 		return err
 	}
 	f.calls++
-	f.called(index < f.m.importedFuncs)
-	return f.hand(f.m.funcTypeOf(index))
+	f.chargeCall(index < f.m.importedFuncs)
+	return f.applySignature(f.m.funcTypeOf(index))
 }
 
 func (f *function) callIndirect() error {
@@ -227,20 +227,20 @@ func (f *function) callIndirect() error {
 	}
 	f.calls++
 	f.charge(costTable)
-	f.called(f.m.hostInTables)
+	f.chargeCall(f.m.hostInTables)
 	f.pop(1)
-	return f.hand(f.m.types[index])
+	return f.applySignature(f.m.types[index])
 }
 
 // applySignature pops a call's parameters and pushes its results.
-func (f *function) hand(signature FuncType) error {
+func (f *function) applySignature(signature FuncType) error {
 	f.pop(len(signature.Params))
 	f.push(signature.Results...)
 	return f.move(signature.values())
 }
 
 // chargeCall charges for a call. A call to the host also checks the fuel first.
-func (f *function) called(host bool) {
+func (f *function) chargeCall(host bool) {
 	if !host {
 		f.charge(costCall)
 		return

@@ -18,7 +18,7 @@ func withCode(code ...byte) []byte {
 		wasm.Section(5, wasm.Vec([]byte{0, 1})), wasm.Section(10, wasm.Vec(wasm.Body(code...))))
 }
 
-func TestFilesThatAreNoCoreModuleAreNamed(t *testing.T) {
+func TestFilesThatAreNotCoreModulesAreIdentified(t *testing.T) {
 	for _, c := range []struct {
 		file []byte
 		err  error

@@ -11,7 +11,7 @@ func (f *function) canonicalise(t ValType) {
 	if f.dead {
 		return
 	}
-	if by := f.consumer(); by != nil && by.blind {
+	if by := f.consumer(); by != nil && by.hidesNaN {
 		return
 	}
 	f.flush(f.reader.pos)
@@ -23,9 +23,9 @@ func (f *function) canonicalise(t ValType) {
 }
 
 func (f *function) replaceNaN(x uint32, ge byte, nan ...byte) {
-	b := appendIndexed(appendIndexed(f.piece, opLocalTee, x), opLocalGet, x)
+	b := appendIndexed(appendIndexed(f.basicBlock, opLocalTee, x), opLocalGet, x)
 	b = append(b, ge, opIf, emptyBlock, opElse)
 	b = append(b, nan...)
 	b = append(appendIndexed(b, opLocalSet, x), opEnd)
-	f.piece = appendIndexed(b, opLocalGet, x)
+	f.basicBlock = appendIndexed(b, opLocalGet, x)
 }

@@ -33,7 +33,7 @@ type function struct {
 	reader reader
 
 	fuelGlobal, stackGlobal uint32
-	pause                   uint32 // index of the function that is called when a counter is negative
+	yieldFunc               uint32 // index of the function that is called when a counter is negative
 	moved                   uint64 // values that calls and branches moved, over all functions
 	allLocals               uint64
 	allBranches             uint64 // sum of each function's squared number of branches
@@ -52,22 +52,22 @@ type function struct {
 	operands   []ValType // on the stack
 	named      uint32    // the local or global that the current instruction refers to
 
-	frames  []frame
-	loops   int // currently open
-	pieces  uint64
-	blocks  uint64
-	labels  uint64 // labels in br_table instructions
-	code    []byte // finished basic blocks
-	piece   []byte
-	copied  int // offset of the first byte not yet copied to basicBlock
-	cost    int64
-	entry   int64 // cost of the first basic block, which the prologue charges
-	first   bool
-	checked bool // the basic block checks the fuel as well as charging it
-	dead    bool // the code being read cannot be reached
-	calls   uint64
-	pauses  uint64
-	weight  uint64
+	frames      []frame
+	loops       int // currently open
+	basicBlocks uint64
+	blocks      uint64
+	labels      uint64 // labels in br_table instructions
+	code        []byte // finished basic blocks
+	basicBlock  []byte
+	copied      int // offset of the first byte not yet copied to basicBlock
+	cost        int64
+	entry       int64 // cost of the first basic block, which the prologue charges
+	first       bool
+	checked     bool // the basic block checks the fuel as well as charging it
+	dead        bool // the code being read cannot be reached
+	calls       uint64
+	yields      uint64
+	weight      uint64
 }
 
 // read rewrites the instructions of one body. rewriter.function then adds the prologue and
@@ -76,9 +76,9 @@ func (f *function) read(body span, signature FuncType) error {
 	f.reader = reader{data: f.m.data, pos: body.from, end: body.to}
 	f.signature = signature
 	f.scratch, f.added = [numScratch]uint32{}, f.added[:0]
-	f.frames, f.code, f.piece = f.frames[:0], f.code[:0], f.piece[:0]
-	f.first, f.checked, f.dead, f.calls, f.pauses = true, true, false, 0, 0
-	f.loops, f.pieces, f.blocks, f.labels = 0, 0, 0, 0
+	f.frames, f.code, f.basicBlock = f.frames[:0], f.code[:0], f.basicBlock[:0]
+	f.first, f.checked, f.dead, f.calls, f.yields = true, true, false, 0, 0
+	f.loops, f.basicBlocks, f.blocks, f.labels = 0, 0, 0, 0
 	f.operands = f.operands[:0]
 	if err := f.readLocals(); err != nil {
 		return err
@@ -143,8 +143,8 @@ func (f *function) readCode() error {
 		switch {
 		case info.nan != 0:
 			f.canonicalise(info.nan)
-		case info.mended:
-			f.mend(at, op)
+		case info.miscompiled:
+			f.workAround(at, op)
 		}
 		f.operate(info)
 	}
@@ -156,7 +156,7 @@ func (f *function) readCode() error {
 
 // checkSize refuses functions that would take disproportionately long to compile.
 func (f *function) checkSize() error {
-	branches := f.pieces + f.blocks + f.labels
+	branches := f.basicBlocks + f.blocks + f.labels
 	if branches > maxBranches {
 		return overLimit("branches in one function", branches, maxBranches)
 	}
@@ -171,7 +171,7 @@ func (f *function) checkSize() error {
 
 // checkReloads refuses functions for which a compiler would emit too many reloads of globals.
 func (f *function) checkReloads() error {
-	n := (f.calls + f.pauses + 2) * f.mutable // a yield is a call; the prologue and epilogue add two
+	n := (f.calls + f.yields + 2) * f.mutable // a yield is a call; the prologue and epilogue add two
 	if n > maxReloads {
 		return overLimit("calls times mutable globals in one function", n, maxReloads)
 	}
@@ -246,12 +246,12 @@ func (f *function) account(values uint64) error {
 
 // flush copies the body up to offset to into the current basic block.
 func (f *function) flush(to int) {
-	f.piece = append(f.piece, f.reader.data[f.copied:to]...)
+	f.basicBlock = append(f.basicBlock, f.reader.data[f.copied:to]...)
 	f.copied = to
 }
 
 // endBasicBlock ends the current basic block at the reader's position.
-func (f *function) cut() {
+func (f *function) endBasicBlock() {
 	f.flush(f.reader.pos)
 	switch {
 	case f.first:
@@ -259,11 +259,11 @@ func (f *function) cut() {
 	case f.cost > 0 && f.checked:
 		f.code = f.appendChecked(f.code, f.cost+costChecked)
 	case f.cost > 0:
-		f.code = f.appendCharge(f.code, f.cost+costPiece)
+		f.code = f.appendCharge(f.code, f.cost+costBasicBlock)
 	}
-	f.code = append(f.code, f.piece...)
-	f.piece, f.cost, f.checked = f.piece[:0], 0, false
-	f.pieces++
+	f.code = append(f.code, f.basicBlock...)
+	f.basicBlock, f.cost, f.checked = f.basicBlock[:0], 0, false
+	f.basicBlocks++
 }
 
 // local returns the index of a scratch local, which it declares at its first use.

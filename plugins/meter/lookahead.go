@@ -19,17 +19,17 @@ func (f *function) consumer() *opInfo {
 			if r.left() == 0 || r.data[r.pos] >= opMemoryInit {
 				return nil
 			}
-			info = &opInfo{imm: immNone, pops: 1, gives: I64, blind: true}
+			info = &opInfo{imm: immNone, pops: 1, pushes: I64, hidesNaN: true}
 			r.pos++
 		}
 		pops := int(info.pops)
 		switch {
 		case pops > above:
 			return info
-		case pops == 0 && info.gives == 0 || !info.skip(&r):
+		case pops == 0 && info.pushes == 0 || !info.skip(&r):
 			return nil
 		}
-		if above -= pops; info.gives != 0 {
+		if above -= pops; info.pushes != 0 {
 			above++
 		}
 	}

@@ -114,16 +114,16 @@ type opInfo struct {
 	// otherwise 0.
 	nan ValType
 	// hidesNaN means that the result does not expose the bits of a NaN operand.
-	blind bool
+	hidesNaN bool
 	// miscompiled means that the instruction needs workAround.
-	mended bool
+	miscompiled bool
 	// orders means that an integer operand is used in an ordered comparison, or may be later
 	// because it is stored or shifted by 0.
 	orders bool
 	// pops is the number of operands, and pushes is the result type or 0. Both are 0 if they depend
 	// on more than the opcode.
-	pops  uint8
-	gives ValType
+	pops   uint8
+	pushes ValType
 }
 
 // opTable is indexed by opcode.
@@ -170,7 +170,7 @@ func newOpTable() *opTable {
 	t.set(immSpecial, 0, opPrefix, opPrefix)
 	t.setOperands()
 	t.setFloats()
-	t.setMended()
+	t.setWorkarounds()
 	return t
 }
 
@@ -232,9 +232,9 @@ func (t *opTable) setNumeric() {
 }
 
 // operands describes the opcodes from..to.
-func (t *opTable) operands(pops uint8, gives ValType, from, to int) {
+func (t *opTable) operands(pops uint8, pushes ValType, from, to int) {
 	for op := from; op <= to; op++ {
-		t[op].pops, t[op].gives = pops, gives
+		t[op].pops, t[op].pushes = pops, pushes
 	}
 }
 
@@ -260,25 +260,25 @@ func (t *opTable) setFloats() {
 		t[op].cost = costDivide
 	}
 	for op := opF32Eq; op <= opF64Ge; op++ {
-		t[op].blind = true
+		t[op].hidesNaN = true
 	}
 	for _, op := range []int{0xa8, 0xa9, 0xaa, 0xab, 0xae, 0xaf, 0xb0, 0xb1} { // truncations, which trap on any NaN
-		t[op].blind = true
+		t[op].hidesNaN = true
 		t[op].cost = costFloat
 	}
-	t[opDrop].blind = true
+	t[opDrop].hidesNaN = true
 }
 
 func (t *opTable) setNaN(op int, result ValType) {
-	t[op].cost, t[op].nan, t[op].blind = costFloat, result, true
+	t[op].cost, t[op].nan, t[op].hidesNaN = costFloat, result, true
 }
 
 // setWorkarounds marks the instructions involved in compiler bugs.
-func (t *opTable) setMended() {
+func (t *opTable) setWorkarounds() {
 	for _, op := range []int{
 		opSelect, opSelectTyped, opI32Popcnt, opI32RemS, opI32RemU, opI32And, opI64RemS, opI64RemU, opI64And, opF32Copysign, opF64Copysign, opF32FromU64, opF64FromU64,
 	} {
-		t[op].mended = true
+		t[op].miscompiled = true
 	}
 	for _, ops := range [][2]int{{opLocalSet, opLocalTee}, {opGlobalSet, opGlobalSet}, {opI32LtS, opI32GeU}, {opI64LtS, opI64GeU}, {opI32Shl, opI32ShrU}, {opI64Shl, opI64ShrU}} {
 		for op := ops[0]; op <= ops[1]; op++ {

@@ -13,14 +13,14 @@ const (
 // operate applies the stack effect of an instruction that neither calls nor branches.
 func (f *function) operate(info *opInfo) {
 	f.pop(int(info.pops))
-	switch info.gives { //nolint:exhaustive // the others are types
+	switch info.pushes { //nolint:exhaustive // the others are types
 	case 0:
 	case typeOfLocal:
 		f.push(f.localTypes[f.named])
 	case typeOfGlobal:
 		f.push(f.m.globals[f.named].Type)
 	default:
-		f.push(info.gives)
+		f.push(info.pushes)
 	}
 }
 
@@ -55,7 +55,7 @@ func (f *function) below(op byte, block FuncType) int {
 
 // resetOperands truncates the stack to its height at the block's entry, and pushes types. It does
 // nothing for a dead block, in which the stack did not change.
-func (f *function) restart(block *frame, types []ValType) {
+func (f *function) resetOperands(block *frame, types []ValType) {
 	if block.dead {
 		return
 	}

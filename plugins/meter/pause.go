@@ -10,10 +10,10 @@ const numCounters = 3
 func (f *function) restGlobal() uint32 { return f.fuelGlobal + 2 }
 
 // appendYield emits code that yields if the i64 on top of the stack is negative.
-func (f *function) appendPause(b []byte) []byte {
-	f.pauses++
+func (f *function) appendYield(b []byte) []byte {
+	f.yields++
 	b = append(b, opI64Const, 0, opI64LtS, opIf, emptyBlock)
-	return append(appendIndexed(b, opCall, f.pause), opEnd)
+	return append(appendIndexed(b, opCall, f.yieldFunc), opEnd)
 }
 
 // yieldFunction appends the yield function to the code, and returns its entry for the function
@@ -22,7 +22,7 @@ func (f *function) appendPause(b []byte) []byte {
 //	combine all fuel; trap if the fuel or the stack is negative
 //	keep one slice in kv_fuel, and the remainder in kv_fuel_rest
 //	enter the runtime, by growing the memory by 0 pages
-func (w *rewriter) pauseFunction() (entry []byte, n uint32) {
+func (w *rewriter) yieldFunction() (entry []byte, n uint32) {
 	if len(w.m.bodies) == 0 {
 		return nil, 0
 	}

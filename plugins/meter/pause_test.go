@@ -25,7 +25,7 @@ func TestFuelIsWorthTheSameWholeAndInSlices(t *testing.T) {
 	}
 }
 
-func TestNoMoreThanASliceIsUsedWithoutAPause(t *testing.T) {
+func TestNoMoreThanASliceIsUsedWithoutAYield(t *testing.T) {
 	g := start(t, compiler(), "traps")
 	require.False(t, g.callSplit(t, 0, plenty, "nothing").Trap)
 	require.LessOrEqual(t, g.ExportedGlobal(meter.FuelGlobal).Get(), uint64(meter.Slice))
@@ -36,7 +36,7 @@ func TestNoMoreThanASliceIsUsedWithoutAPause(t *testing.T) {
 	require.Equal(t, uint64(4*meter.Slice), g.ExportedGlobal(meter.RestGlobal).Get())
 }
 
-func TestAStackThatIsGoneEndsTheCallWhereverItsFuelIs(t *testing.T) {
+func TestExhaustedStackTrapsHoweverFuelIsSliced(t *testing.T) {
 	g := start(t, compiler(), "traps")
 	for _, name := range []string{"recurse", "around"} {
 		want := g.call(t, plenty, name)

@@ -291,8 +291,8 @@ func comparePrograms(t *testing.T, rt *rapid.T, worlds []guest, name string, arg
 	compiled := worlds[1].call(t, plenty, name, args...)
 	require.Equal(rt, rawErr != nil, compiled.Trap)
 	require.Equal(rt, append([]uint64{}, want...), compiled.Results)
-	pause := rapid.Int64Range(0, 2*compiled.Used).Draw(rt, "pause")
-	require.Equal(rt, compiled, worlds[2].callSplit(t, pause, plenty-pause, name, args...))
+	yieldFunc := rapid.Int64Range(0, 2*compiled.Used).Draw(rt, "pause")
+	require.Equal(rt, compiled, worlds[2].callSplit(t, yieldFunc, plenty-yieldFunc, name, args...))
 	require.Equal(rt, memoryOf(worlds[0]), memoryOf(worlds[1]))
 	require.Equal(rt, memoryOf(worlds[0]), memoryOf(worlds[2]))
 	if compiled.Trap {

@@ -18,7 +18,7 @@ func newRewriter(m *module, c Config) *rewriter {
 		m:      m,
 		config: c,
 		f: function{
-			m: m, ops: newOpTable(), fuelGlobal: fuel, stackGlobal: fuel + 1, pause: uint32(len(m.funcs)),
+			m: m, ops: newOpTable(), fuelGlobal: fuel, stackGlobal: fuel + 1, yieldFunc: uint32(len(m.funcs)),
 			mutable: uint64(len(m.mutableGlobals())) + numCounters,
 		},
 		code:     make([]byte, 0, m.raw[sectionCode].len()*2),
@@ -54,10 +54,10 @@ func (w *rewriter) function(b []byte, index uint32) []byte {
 	prologue := w.prologue(nil, weighed)
 	var epilogue []byte
 	if weighed {
-		epilogue = w.giveBack(epilogue)
+		epilogue = w.releaseStack(epilogue)
 	}
 	if escapes {
-		epilogue = f.appendPause(appendIndexed(epilogue, opGlobalGet, f.fuelGlobal))
+		epilogue = f.appendYield(appendIndexed(epilogue, opGlobalGet, f.fuelGlobal))
 	}
 	var open []byte
 	if weighed || escapes {
@@ -98,10 +98,10 @@ func (w *rewriter) prologue(b []byte, weighed bool) []byte {
 	// The bitwise or is negative if either counter is.
 	b = appendIndexed(b, opLocalGet, fuel)
 	b = append(appendIndexed(b, opLocalGet, left), opI64ExtendS, opI64Or)
-	return f.appendPause(b)
+	return f.appendYield(b)
 }
 
-func (w *rewriter) giveBack(b []byte) []byte {
+func (w *rewriter) releaseStack(b []byte) []byte {
 	b = appendIndexed(b, opGlobalGet, w.f.stackGlobal)
 	b = append(appendConst32(b, w.f.frameWeight()), opI32Add)
 	return appendIndexed(b, opGlobalSet, w.f.stackGlobal)
@@ -146,7 +146,7 @@ func typeText(results []ValType) []byte {
 
 // assemble writes the sections in their order.
 func (w *rewriter) assemble() ([]byte, error) {
-	entries, numAdded := w.pauseFunction()
+	entries, numAdded := w.yieldFunction()
 	start, numStarts := w.startFunction()
 	entries, numAdded = append(entries, start...), numAdded+numStarts
 	out := make([]byte, 0, len(w.m.data)+len(w.code)+len(w.code)/8)

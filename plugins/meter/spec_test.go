@@ -176,7 +176,7 @@ func TestRewrittenModulesPassTheCoreTests(t *testing.T) {
 		scripts, err := filepath.Glob(filepath.Join(folder, "*.json"))
 		require.NoError(t, err)
 		for _, path := range scripts {
-			if strings.HasPrefix(filepath.Base(path), "simd") || version == "v1" && isAgainIn(t, specFolder(t, "v2"), path) {
+			if strings.HasPrefix(filepath.Base(path), "simd") || version == "v1" && isDuplicateIn(t, specFolder(t, "v2"), path) {
 				continue
 			}
 			t.Run(version+"/"+filepath.Base(path), func(t *testing.T) {
@@ -196,7 +196,7 @@ func TestRewrittenModulesPassTheCoreTests(t *testing.T) {
 }
 
 // isDuplicateIn reports whether a folder has the same script with the same modules.
-func isAgainIn(t *testing.T, folder, path string) bool {
+func isDuplicateIn(t *testing.T, folder, path string) bool {
 	t.Helper()
 	text, err := os.ReadFile(path)
 	require.NoError(t, err)

@@ -10,9 +10,9 @@ const (
 	costCall   = 4   // calls, besides the values that they move
 	costTable  = 8   // the look-up and type check of call_indirect
 
-	costPiece   = 1 // the charge at the start of a basic block
-	costChecked = 2 // charging and checking, at entries and loop heads
-	costFrame   = 2 // charging and releasing stack weight
+	costBasicBlock = 1 // the charge at the start of a basic block
+	costChecked    = 2 // charging and checking, at entries and loop heads
+	costFrame      = 2 // charging and releasing stack weight
 
 	// A bulk operation costs its length shifted right by these: one unit per 8 bytes, and one per
 	// table entry or page.
