@@ -1,7 +1,6 @@
 package plugins
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -299,34 +298,4 @@ func (i *instance) close(ctx context.Context) error {
 		return nil
 	}
 	return i.module.Close(ctx)
-}
-
-// setFromOutput sets v, apart from its fuel, from a decoded output.
-func (v *Verdict) setFromOutput(out *abi.Output, f *abi.Frame, limits *Limits) {
-	switch out.Status {
-	case abi.StatusKeep:
-		*v = Verdict{Kind: Keep}
-	case abi.StatusDelete:
-		*v = Verdict{Kind: Delete}
-	case abi.StatusPick:
-		*v = Verdict{Kind: Pick, Index: out.Index, Value: f.Versions[out.Index].Value}
-	case abi.StatusError:
-		*v = Verdict{Kind: Failed, Message: message(out.Value)}
-	case abi.StatusSet:
-		if uint64(len(out.Value)) > limits.OutputBytes {
-			*v = Verdict{Kind: Failed}
-			v.Message = fmt.Sprintf("the handler's value has %d bytes, at most %d are allowed", len(out.Value), limits.OutputBytes)
-			return
-		}
-		*v = Verdict{Kind: Set, Value: append([]byte{}, out.Value...)}
-	}
-}
-
-// maxMessageBytes is how much of a handler's own error is kept.
-const maxMessageBytes = 4 << 10
-
-// message truncates a handler's error message and makes it valid UTF-8.
-func message(b []byte) string {
-	b = b[:min(len(b), maxMessageBytes)]
-	return string(bytes.ToValidUTF8(bytes.TrimSpace(b), []byte("?")))
 }

@@ -105,16 +105,3 @@ func orElse[T comparable](field *T, value T) {
 		*field = value
 	}
 }
-
-// limitSuffix returns a note for a trap's reason if the call hit the memory limit, and otherwise
-// "".
-func (l *linear) limitSuffix() string {
-	if !l.refused {
-		return ""
-	}
-	limit, unit := len(l.reserved)>>10, "KiB"
-	if limit%1024 == 0 {
-		limit, unit = limit>>10, "MiB"
-	}
-	return fmt.Sprintf(" (the memory limit of %d %s was reached)", limit, unit)
-}

@@ -1,6 +1,10 @@
 package plugins
 
-import "github.com/tetratelabs/wazero/experimental"
+import (
+	"fmt"
+
+	"github.com/tetratelabs/wazero/experimental"
+)
 
 var _ experimental.LinearMemory = (*linear)(nil)
 
@@ -12,4 +16,17 @@ func (l *linear) Reallocate(size uint64) []byte {
 	}
 	l.size = size
 	return l.reserved[:size:size]
+}
+
+// limitSuffix returns a note for a trap's reason if the call hit the memory limit, and otherwise
+// "".
+func (l *linear) limitSuffix() string {
+	if !l.refused {
+		return ""
+	}
+	limit, unit := len(l.reserved)>>10, "KiB"
+	if limit%1024 == 0 {
+		limit, unit = limit>>10, "MiB"
+	}
+	return fmt.Sprintf(" (the memory limit of %d %s was reached)", limit, unit)
 }

@@ -1,6 +1,7 @@
 package plugins
 
 import (
+	"bytes"
 	"fmt"
 	"math/bits"
 
@@ -154,4 +155,34 @@ func (l *Limits) frameViolation(f *abi.Frame, size uint64) string {
 		return fmt.Sprintf("a frame of %d bytes, at most %d are allowed", size, l.FrameBytes)
 	}
 	return ""
+}
+
+// setFromOutput sets v, apart from its fuel, from a decoded output.
+func (v *Verdict) setFromOutput(out *abi.Output, f *abi.Frame, limits *Limits) {
+	switch out.Status {
+	case abi.StatusKeep:
+		*v = Verdict{Kind: Keep}
+	case abi.StatusDelete:
+		*v = Verdict{Kind: Delete}
+	case abi.StatusPick:
+		*v = Verdict{Kind: Pick, Index: out.Index, Value: f.Versions[out.Index].Value}
+	case abi.StatusError:
+		*v = Verdict{Kind: Failed, Message: message(out.Value)}
+	case abi.StatusSet:
+		if uint64(len(out.Value)) > limits.OutputBytes {
+			*v = Verdict{Kind: Failed}
+			v.Message = fmt.Sprintf("the handler's value has %d bytes, at most %d are allowed", len(out.Value), limits.OutputBytes)
+			return
+		}
+		*v = Verdict{Kind: Set, Value: append([]byte{}, out.Value...)}
+	}
+}
+
+// maxMessageBytes is how much of a handler's own error is kept.
+const maxMessageBytes = 4 << 10
+
+// message truncates a handler's error message and makes it valid UTF-8.
+func message(b []byte) string {
+	b = b[:min(len(b), maxMessageBytes)]
+	return string(bytes.ToValidUTF8(bytes.TrimSpace(b), []byte("?")))
 }
