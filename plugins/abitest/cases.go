@@ -10,24 +10,25 @@ import (
 	"github.com/kvnode/kvnode/plugins/abi"
 )
 
-// testCase is one conflict for the probe, and what it has to answer.
+// testCase is one conflict for the probe, and the expected answer.
 type testCase struct {
 	name string
 	in   plugins.Input
 	want plugins.Verdict
-	// like says whether a verdict will do that is not want; nil: none.
+	// like, if set, accepts verdicts other than want.
 	like func(plugins.Verdict) bool
-	// mayTrap says that a trap will do, too; mustTrap that nothing else does.
+	// mayTrap also accepts a trap, and mustTrap accepts only a trap.
 	mayTrap, mustTrap bool
 	// echo says that want is the dump of in.
 	echo bool
-	// without is what a probe answers whose SDK does not have what the case is about, and need not have it; nil: there is no such thing.
+	// without is the answer of a probe whose SDK omits the optional feature under test. It is nil
+	// if the feature is required.
 	without []byte
 	// logs is what has to arrive in the log.
 	logs string
 }
 
-// The text of an error by which a probe says that it cannot do what is asked.
+// The error text with which a probe says that it cannot do what is asked.
 const unsupported = "unsupported"
 
 // everyByte holds each byte once, from 255 down.
@@ -133,7 +134,7 @@ func contentCases() []testCase {
 	}
 }
 
-// numberCases have times and origins that do not fit everywhere.
+// numberCases have times and origins that overflow smaller number types.
 func numberCases() []testCase {
 	var all []testCase
 	for _, number := range []struct {
@@ -149,7 +150,7 @@ func numberCases() []testCase {
 	return all
 }
 
-// baseCases have bases of all kinds, or a key that never had one; of most other cases the base is not known.
+// baseCases have bases of all kinds, or a new key. Most other cases have an unknown base.
 func baseCases() []testCase {
 	base := func(b plugins.Version) plugins.Input {
 		in := two("echo")
@@ -172,7 +173,7 @@ func baseCases() []testCase {
 	}
 }
 
-// expiryCases have versions that differ only in when they expire, beside a delete.
+// expiryCases have a delete, and versions that differ only in their expiry time.
 func expiryCases() []testCase {
 	in := plugins.Input{Key: []byte("echo"), Versions: []plugins.Version{{Time: 1, Deleted: true}}}
 	for i, moment := range []uint64{1, 0, 1 << 31, 1 << 32, 1_790_000_000_123, abi.MaxExpires} {

@@ -1,4 +1,4 @@
-// Package abitest tells the author of an SDK whether modules built with it speak the whole contract of package abi. It
-// drives one module, the probe, through the host that a node has, and compares every answer; README.md says what a probe
-// does.
+// Package abitest is a conformance suite for SDK authors. It checks that modules built with an SDK
+// implement all of package abi, by running a special handler, the probe, in a real host and
+// comparing every answer. README.md specifies the probe.
 package abitest

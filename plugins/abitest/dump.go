@@ -28,7 +28,8 @@ func dump(in plugins.Input, seed uint64) []byte {
 	}
 }
 
-// required is a conflict without what an SDK need not tell: that the key is new, and when versions expire.
+// required returns the conflict without the features that an SDK may omit: the New flag and expiry
+// times.
 func required(in plugins.Input) plugins.Input {
 	in.New, in.Versions = false, slices.Clone(in.Versions)
 	for i := range in.Versions {

@@ -2,10 +2,10 @@ package abitest
 
 import "context"
 
-// Resolver is what the kit asks.
+// Resolver exposes resolver.
 type Resolver = resolver
 
-// RunThrough is Run with something between the kit and the probe, so that the kit's tests can spoil what comes and goes.
+// RunThrough is Run with a wrapper around the probe, with which tests corrupt its input or output.
 func RunThrough(ctx context.Context, module []byte, between func(Resolver) Resolver) (Report, error) {
 	return run(ctx, module, between)
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/kvnode/kvnode/plugins/abitest"
 )
 
-// fault is a probe with one fault: what it sees, or what it answers, is not what it should be.
+// fault is a probe with one injected fault in its input or output.
 type fault struct {
 	probe abitest.Resolver
 	in    func(*plugins.Input)
@@ -33,7 +33,7 @@ func (f fault) Resolve(ctx context.Context, in plugins.Input) (plugins.Verdict, 
 	return v, err
 }
 
-// answer makes a fault of the answer of some calls.
+// answer returns a fault that replaces the verdict of some calls.
 func answer(when func(plugins.Input, plugins.Verdict) bool, v plugins.Verdict) fault {
 	return fault{out: func(in plugins.Input, got plugins.Verdict, err error) (plugins.Verdict, error) {
 		if when(in, got) {
@@ -107,7 +107,7 @@ func TestEveryFaultIsFound(t *testing.T) {
 			}
 		}},
 		"echo: a key that is new on every side": {in: func(in *plugins.Input) {
-			if in.New { // whoever takes every flag for that of a base
+			if in.New { // like an SDK that mistakes any flag for FlagBase
 				in.Base = &plugins.Version{}
 			}
 		}},

@@ -19,7 +19,7 @@ import (
 	"github.com/kvnode/kvnode/plugins/fixture"
 )
 
-// never is why: testdata/golden/README.md says more.
+// never is the failure message. See also testdata/golden/README.md.
 const never = "golden files stand for the modules that people have installed: they are never rebuilt or edited, only added to"
 
 func TestGoldenFilesNeverChange(t *testing.T) {
@@ -74,7 +74,8 @@ func decidesAsItDid(t *testing.T, name string) {
 	require.NoError(t, err)
 	require.NotEmpty(t, cases)
 	m := loadModule(t, readGolden(t, name))
-	// The seed is the same on nodes with the same rewriter, and others do not judge for each other: it is not pinned.
+	// The seed is not pinned: it must match only between nodes with the same rewriter, and other
+	// nodes do not resolve conflicts for each other.
 	seed := regexp.MustCompile(`(?m)^seed \d+$`)
 	for _, c := range cases {
 		in := c.Input()

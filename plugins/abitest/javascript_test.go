@@ -70,7 +70,8 @@ func TestJavaScriptSeesNothingThatDiffersFromCallToCall(t *testing.T) {
 	}
 }
 
-// javaScript returns the committed probe, which is packed: the engine is in it.
+// javaScript returns the committed probe, which is compressed because it contains the JavaScript
+// engine.
 func javaScript(tb testing.TB) []byte {
 	tb.Helper()
 	packed, err := os.ReadFile("probe/javascript/probe.wasm.gz")

@@ -27,7 +27,7 @@ func (l *logLines) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// WithAttrs returns l: whose lines they are is known.
+// WithAttrs returns l: all lines come from the one probe.
 func (l *logLines) WithAttrs([]slog.Attr) slog.Handler { return l }
 
 // WithGroup returns l.

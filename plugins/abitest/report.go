@@ -5,13 +5,13 @@ import (
 	"strings"
 )
 
-// Check is what came of one check.
+// Check is the result of one check.
 type Check struct {
-	// Name is the check's, for people: "echo: 256 versions".
+	// Name describes the check: "echo: 256 versions".
 	Name string
-	// Failure says what the probe did instead; empty: the check holds.
+	// Failure says what the probe did wrong. It is empty if the check passed.
 	Failure string
-	// Unsupported says that the probe has no way to do it, and that the contract does not ask for one.
+	// Unsupported means that the probe lacks an optional feature.
 	Unsupported bool
 }
 
@@ -22,7 +22,7 @@ type Report struct {
 	Checks []Check
 }
 
-// Failed returns the checks that do not hold.
+// Failed returns the checks that failed.
 func (r Report) Failed() []Check {
 	var failed []Check
 	for _, c := range r.Checks {

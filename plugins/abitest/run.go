@@ -18,17 +18,17 @@ import (
 //go:embed seed.wasm
 var seedModule string
 
-// repeats is how often each call is made; every time has to be as the first.
+// repeats is how often each call is made. All results must be equal.
 const repeats = 3
 
-// Run drives the probe in module, with the limits that a node has by default. It returns an error when the host refuses
-// the module (plugins.ErrModule, which says what to change) or cannot run it now; what the probe does wrong is in the
-// Report.
+// Run checks the probe in module, with a node's default limits. It returns an error if the host
+// refuses the module (plugins.ErrModule, which says what to change) or cannot run it now. The
+// probe's own faults are in the Report.
 func Run(ctx context.Context, module []byte) (Report, error) {
 	return run(ctx, module, func(probe resolver) resolver { return probe })
 }
 
-// run is Run with something between the kit and the probe.
+// run is Run with a wrapper around the probe.
 func run(ctx context.Context, module []byte, between func(resolver) resolver) (report Report, err error) {
 	lines := &logLines{}
 	h, err := plugins.NewHost(plugins.Config{Logger: slog.New(lines), Workers: 1})
@@ -50,7 +50,7 @@ func run(ctx context.Context, module []byte, between func(resolver) resolver) (r
 	return report, err
 }
 
-// resolver is what the kit asks: a plugins.Module.
+// resolver is the part of plugins.Module that the suite uses.
 type resolver interface {
 	Resolve(ctx context.Context, in plugins.Input) (plugins.Verdict, error)
 }
@@ -96,7 +96,7 @@ func (s *suite) seed(ctx context.Context, in plugins.Input) (uint64, error) {
 // maxText is how many bytes of an outcome a report shows.
 const maxText = 300
 
-// outcome is what came of a call: a verdict, or a trap.
+// outcome is the result of a call: a verdict or a trap.
 type outcome struct {
 	verdict plugins.Verdict
 	trap    *plugins.Trap
@@ -110,7 +110,7 @@ func (o outcome) fuel() uint64 {
 	return o.verdict.Fuel
 }
 
-// String says the outcome, shortened.
+// String formats the outcome, truncated.
 func (o outcome) String() string {
 	text := o.verdict.String()
 	if o.trap != nil {
@@ -171,7 +171,7 @@ func (s *suite) call(ctx context.Context, in plugins.Input) (outcome, error) {
 	return outcome{verdict: v}, err
 }
 
-// compare says what is wrong with an outcome, or nothing.
+// compare says what is wrong with an outcome, or returns "".
 func (c *testCase) compare(got outcome) string {
 	v := got.verdict
 	switch {
@@ -189,7 +189,8 @@ func (c *testCase) compare(got outcome) string {
 	return difference(got, outcome{verdict: c.want})
 }
 
-// difference says what came and what was wanted; of long values, where they part.
+// difference describes the actual and expected outcomes. For long values it shows where they first
+// differ.
 func difference(got, want outcome) string {
 	a, b := got.verdict.Value, want.verdict.Value
 	if got.verdict.Kind != want.verdict.Kind || len(a)+len(b) < 500 {
@@ -203,5 +204,5 @@ func difference(got, want outcome) string {
 		len(a), len(b), at, around(a, at), around(b, at))
 }
 
-// around is a piece of b about the place at.
+// around returns the bytes of b near offset at.
 func around(b []byte, at int) []byte { return b[max(0, at-20):min(len(b), at+20)] }

@@ -1,5 +1,6 @@
-// Package builtin names the handlers that every node brings along. They are modules like any other, from plugins/examples and the SDKs there: they
-// run through the same contract, with the same metering, and are installed, replicated and replaced like any other.
+// Package builtin lists the handlers that ship with every node. They are ordinary modules from
+// plugins/examples: they use the same ABI and metering as any other, and are installed, replicated
+// and replaced in the same way.
 package builtin
 
 import (
@@ -9,16 +10,17 @@ import (
 	"github.com/kvnode/kvnode/plugins/examples"
 )
 
-// reports has a check report for each of them, which the test of this package makes: go test ./plugins/builtin -rewrite.
+// reports holds a check report for each handler. Regenerate them with go test ./plugins/builtin
+// -rewrite.
 //
 //go:embed reports/*.check.json
 var reports embed.FS
 
-// Handler is one of them.
+// Handler is a built-in handler.
 type Handler struct {
 	// Name is what tables call it.
 	Name string
-	// About says what it decides, and of what values, in one line.
+	// About describes in one line which values it merges, and how.
 	About string
 	// Example is the folder of plugins/examples that has its source.
 	Example string
@@ -31,8 +33,8 @@ type Handler struct {
 // Module returns its WebAssembly module. The caller owns the bytes.
 func (h Handler) Module() []byte { return h.module() }
 
-// Report returns what `kvnode plugin check` has found of the module with its Fuel and the fixtures of its example: a check.Report in JSON. The
-// caller owns the bytes.
+// Report returns the result of `kvnode plugin check` for the module, with its Fuel and its
+// example's fixtures, as a check.Report in JSON. The caller owns the bytes.
 func (h Handler) Report() []byte {
 	report, err := reports.ReadFile("reports/" + h.Name + ".check.json")
 	if err != nil {

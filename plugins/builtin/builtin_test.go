@@ -112,7 +112,8 @@ func nested(side, size int) []byte {
 	return []byte(out)
 }
 
-// turned is an object of at most size bytes and nothing but small fields, whose order follows from side.
+// reordered returns an object of at most size bytes with only small fields, in an order that
+// depends on side.
 func turned(side, size int) []byte {
 	fields := strings.Split(strings.Trim(string(smallFields(0, size)), "{}"), ",")
 	if side%2 == 1 {

@@ -19,7 +19,8 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the check reports anew")
 
-// TestTheReportsOfTheBuiltinsAreWhatACheckFinds makes each report again; all but its time must be the same. -rewrite writes it anew.
+// TestTheReportsOfTheBuiltinsAreWhatACheckFinds regenerates each report, which must be unchanged
+// apart from its time. -rewrite updates the files.
 func TestTheReportsOfTheBuiltinsAreWhatACheckFinds(t *testing.T) {
 	for _, h := range builtin.All() {
 		t.Run(h.Name, func(t *testing.T) {

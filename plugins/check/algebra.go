@@ -11,19 +11,20 @@ import (
 	"github.com/kvnode/kvnode/plugins/fixture"
 )
 
-// gap is what lies between the times of the versions that the laws of algebra make, so that a merged value finds its place after
-// what it covers and before what it has not seen.
+// gap is the spacing of the timestamps in the algebraic tests. It leaves room to order a merged
+// value after the versions that it covers and before those that it does not.
 const gap = 16
 
 // view is what readers see of a conflict.
 type view struct {
 	outcome outcome
-	// decided says that there is one version to be seen: version, with the stamp of a client that writes it back.
+	// decided means that readers see a single version. That is version, with the timestamp that it
+	// would get if a client wrote it back.
 	decided bool
 	version plugins.Version
 }
 
-// String says the view in a line.
+// String formats the view on one line.
 func (v view) String() string {
 	switch {
 	case !v.decided:
@@ -35,15 +36,15 @@ func (v view) String() string {
 	}
 }
 
-// same says whether readers see the same: equal bytes, equal JSON, or nothing.
+// same reports whether readers see the same thing: equal bytes, equal JSON, or nothing.
 func (v view) same(w view) bool {
 	return v.decided == w.decided && v.version.Deleted == w.version.Deleted && fixture.Equal(v.version.Value, w.version.Value)
 }
 
-// is says whether readers see this version.
+// is reports whether readers see this version.
 func (v view) is(w plugins.Version) bool { return v.same(view{decided: true, version: w}) }
 
-// expected is the expectation of a handler by which readers see this view.
+// expected returns the fixture expectation that corresponds to this view.
 func (v view) expected() *fixture.Want {
 	if v.version.Deleted {
 		return &fixture.Want{Kind: plugins.Delete}
@@ -52,12 +53,12 @@ func (v view) expected() *fixture.Want {
 	return &fixture.Want{Kind: plugins.Set, Value: v.version.Value, JSON: isDocument}
 }
 
-// refused says that the handler wants none of these values: it answered with an error, or trapped.
+// refused reports whether the handler rejected the values, with an error or a trap.
 func (v view) refused() bool {
 	return v.outcome.trap != "" || v.outcome.verdict.Kind == plugins.Failed
 }
 
-// view merges versions in any order. A trap is noted.
+// view sorts the versions and merges them. It records any trap.
 func (k *checker) view(ctx context.Context, in plugins.Input) (view, error) {
 	in.Versions = slices.Clone(in.Versions)
 	slices.SortFunc(in.Versions, func(a, b plugins.Version) int {
@@ -88,12 +89,12 @@ func (k *checker) view(ctx context.Context, in plugins.Input) (view, error) {
 	return v, nil
 }
 
-// conflict is a conflict of these versions under in's key, without a base. The key is new on every side if in's is.
+// conflict returns a conflict of these versions, with the Key and New of in and no base.
 func conflict(in plugins.Input, versions ...plugins.Version) plugins.Input {
 	return plugins.Input{Key: in.Key, Versions: versions, New: in.New}
 }
 
-// spaced gives the values of in stamps of their own, far apart, in order.
+// spaced returns in with new, widely spaced timestamps, in the same order.
 func spaced(in plugins.Input) plugins.Input {
 	out := conflict(in, slices.Clone(in.Versions)...)
 	for i := range out.Versions {
@@ -102,7 +103,8 @@ func spaced(in plugins.Input) plugins.Input {
 	return out
 }
 
-// compareViews compares views that should be the same. It says nothing about conflicts on which the handler trapped or never decided.
+// compareViews compares two views that should be equal. The property does not apply if the handler
+// trapped, or decided neither.
 func compareViews(names [2]string, a, b view) finding {
 	switch {
 	case a.outcome.trap != "" || b.outcome.trap != "" || !a.decided && !b.decided:
@@ -184,7 +186,8 @@ func testAbsorption(ctx context.Context, k *checker, in plugins.Input) (finding,
 	return judged(""), nil
 }
 
-// The rounds of testGrowth: in each, all values are merged in once more. The last ones must not grow.
+// In each round of testGrowth, all values are merged in again. The test fails if the value grows in
+// every one of the last growthTail rounds.
 const (
 	growthRounds = 6
 	growthCalm   = 3
@@ -212,7 +215,7 @@ func testGrowth(ctx context.Context, k *checker, in plugins.Input) (finding, err
 	return judged(fmt.Sprintf("merged in again and again, three values of %d bytes become %d", total(v), sizes)), nil
 }
 
-// total is the length of all values.
+// total returns the combined length of the values.
 func total(versions []plugins.Version) int {
 	n := 0
 	for i := range versions {
@@ -221,7 +224,7 @@ func total(versions []plugins.Version) int {
 	return n
 }
 
-// testThreeWay says something only where the base makes a difference, other than that it is refused.
+// testThreeWay applies only if the base changes the result, other than by causing a refusal.
 func testThreeWay(ctx context.Context, k *checker, in plugins.Input) (finding, error) {
 	if in.Base == nil || in.Base.Deleted {
 		return finding{}, nil
@@ -230,7 +233,7 @@ func testThreeWay(ctx context.Context, k *checker, in plugins.Input) (finding, e
 	if err != nil {
 		return finding{}, err
 	}
-	in.New = true // where there is no base: handlers refuse what they do not know
+	in.New = true // for the calls without a base: handlers may refuse an unknown one
 	without, err := k.view(ctx, conflict(in, in.Versions...))
 	if err != nil || with.refused() || without.refused() || with.String() == without.String() {
 		return finding{}, err
@@ -245,7 +248,8 @@ func testThreeWay(ctx context.Context, k *checker, in plugins.Input) (finding, e
 	return judged(""), nil
 }
 
-// unchanged merges a version with one that has the base's value, written before or after it.
+// testUnchangedSide merges a changed version with one that still has the base's value, written
+// before or after it.
 func (k *checker) unchanged(ctx context.Context, in plugins.Input, changed plugins.Version, first bool) (finding, error) {
 	side := *in.Base
 	pair := []plugins.Version{side, changed}
@@ -260,7 +264,7 @@ func (k *checker) unchanged(ctx context.Context, in plugins.Input, changed plugi
 	}
 	normal, err := k.view(ctx, spaced(conflict(in, changed, changed)))
 	if err != nil || normal.decided && v.same(normal) {
-		return judged(""), err // it is what the handler writes for that value
+		return judged(""), err // the handler's normalised form of that value
 	}
 	want := view{decided: true, version: changed}
 	return judged(fmt.Sprintf("one side still is the base, the other %s: together they are %s", want, v)).wanting(one, want), nil

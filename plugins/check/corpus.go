@@ -9,21 +9,23 @@ import (
 	"github.com/kvnode/kvnode/plugins/fixture"
 )
 
-// separators are what may divide a text into words, the strongest first.
+// separators are the bytes that may split a text into words, in order of preference.
 const separators = "\n,;| "
 
-// corpus is what conflicts are made of: what was given, or else values of no meaning.
+// corpus is the material for generated conflicts: the given cases, or else arbitrary default
+// values.
 type corpus struct {
-	// conflicts are the given ones, fixtures first; some are spread over them, at most as many as there are runs.
+	// conflicts are the given conflicts, fixtures first. sample is an even selection of at most
+	// Config.Runs of them.
 	conflicts, some []plugins.Input
 	keys            [][]byte
 	values          [][]byte
 	known           map[string]struct{}
-	// moments are those at which the given versions expire.
+	// expiries are the expiry times of the given versions.
 	moments []uint64
-	// words are the parts of texts, by what divides them.
+	// words holds the words of text values, by separator.
 	words map[byte][]string
-	// parts are the parts of JSON values, by their place: that of all elements of one array is the same.
+	// parts holds the parts of JSON values, by path. All elements of an array share one path.
 	parts map[string][]any
 }
 
@@ -51,7 +53,7 @@ func newCorpus(fixtures, recorded []fixture.Case, runs int) *corpus {
 	return c
 }
 
-// add takes in a given case.
+// add adds a given case.
 func (c *corpus) add(one fixture.Case) {
 	c.conflicts = append(c.conflicts, one.Input())
 	c.keys = append(c.keys, one.Key)
@@ -71,7 +73,7 @@ func (c *corpus) add(one fixture.Case) {
 	}
 }
 
-// learn takes in a value.
+// learn adds a value and its parts.
 func (c *corpus) learn(value []byte) {
 	if _, known := c.known[string(value)]; known {
 		return
@@ -114,7 +116,7 @@ func documentOf(value []byte) (any, bool) {
 	return v, err == nil
 }
 
-// separatorOf is what divides a text into words.
+// separatorOf returns the separator that a text uses, if any.
 func separatorOf(value []byte) (byte, bool) {
 	for i := range len(separators) {
 		if bytes.IndexByte(value, separators[i]) >= 0 {

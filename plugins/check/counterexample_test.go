@@ -59,7 +59,8 @@ func againstItsFixture(t *testing.T, d double, c *fixture.Case) fixture.Result {
 	return results[0]
 }
 
-// TestACounterexampleSaysWhatTheLawWants: as a fixture it fails for the handler that breaks the law, and passes for one that holds it.
+// As a fixture, a counterexample must fail for a handler that violates the property, and pass for
+// one that satisfies it.
 func TestACounterexampleSaysWhatTheLawWants(t *testing.T) {
 	sum, maximum := number(func(a, b int) int { return a + b }), number(func(a, b int) int { return max(a, b) })
 	for _, c := range []struct {

@@ -10,7 +10,7 @@ import (
 	"github.com/kvnode/kvnode/plugins"
 )
 
-// generator makes the conflicts of one law.
+// generator generates the conflicts for one property.
 type generator struct {
 	*rand.Rand
 
@@ -19,10 +19,11 @@ type generator struct {
 	limits plugins.Limits
 }
 
-// newGenerator makes the generator of the law of that name, independent of those of all others.
+// newGenerator returns the generator for the named property. Each property has its own random
+// stream.
 func newGenerator(k *checker, name string, runs int) *generator {
 	h := fnv.New64a()
-	_, _ = h.Write([]byte(name)) // it has no errors
+	_, _ = h.Write([]byte(name)) // never fails
 	return &generator{Rand: rand.New(rand.NewPCG(k.config.Seed, h.Sum64())), corpus: k.corpus, runs: runs, limits: k.subject.Limits}
 }
 
@@ -32,7 +33,8 @@ func pick[T any](r *rand.Rand, from []T) T { return from[r.IntN(len(from))] }
 // oneIn is true once in n times.
 func (g *generator) oneIn(n int) bool { return g.IntN(n) == 0 }
 
-// usual makes conflicts of between least and most versions: given ones first, then what is made of them.
+// usual yields ordinary conflicts of least to most versions: the given ones first, then generated
+// ones.
 func usual(least, most int) func(*checker, *generator) iter.Seq[plugins.Input] {
 	return func(_ *checker, g *generator) iter.Seq[plugins.Input] {
 		var given []plugins.Input
@@ -45,8 +47,8 @@ func usual(least, most int) func(*checker, *generator) iter.Seq[plugins.Input] {
 	}
 }
 
-// plainly is a given conflict without deletes and base, of the right number of versions, if it has enough of them. In place of a base that is left
-// out, the key is new on every side.
+// stripped returns a given conflict without its deletes and base, cut to at most most versions. It
+// returns false if fewer than least remain. If it removes a base, it marks the key as new.
 func plainly(in plugins.Input, least, most int) (plugins.Input, bool) {
 	versions := slices.DeleteFunc(slices.Clone(in.Versions), func(v plugins.Version) bool { return v.Deleted })
 	if len(versions) < least {
@@ -56,7 +58,8 @@ func plainly(in plugins.Input, least, most int) (plugins.Input, bool) {
 	return conflict(in, versions[:min(most, len(versions))]...), true
 }
 
-// usualKinds are given conflicts as they are, and conflicts of two to five usual versions, some of them with a base.
+// usualKinds yields the given conflicts unchanged, then conflicts of two to five ordinary versions,
+// some with a base.
 func usualKinds(_ *checker, g *generator) iter.Seq[plugins.Input] {
 	return g.after(g.corpus.conflicts, func() plugins.Input {
 		in := g.conflict(2 + g.IntN(4))
@@ -67,7 +70,7 @@ func usualKinds(_ *checker, g *generator) iter.Seq[plugins.Input] {
 	})
 }
 
-// after yields what is given, and then as many conflicts as there are runs.
+// after yields given, and then g.runs generated conflicts.
 func (g *generator) after(given []plugins.Input, next func() plugins.Input) iter.Seq[plugins.Input] {
 	return chain(slices.Values(given), func(yield func(plugins.Input) bool) {
 		for range g.runs {
@@ -78,7 +81,7 @@ func (g *generator) after(given []plugins.Input, next func() plugins.Input) iter
 	})
 }
 
-// withDeletes are conflicts in which one version or more are deletes.
+// withDeletes yields conflicts in which at least one version is a delete.
 func withDeletes(_ *checker, g *generator) iter.Seq[plugins.Input] {
 	return g.after(nil, func() plugins.Input {
 		in := g.conflict(2 + g.IntN(3))
@@ -95,7 +98,8 @@ func withDeletes(_ *checker, g *generator) iter.Seq[plugins.Input] {
 	})
 }
 
-// withBase are conflicts with a base: usual, equal to a version, a delete, empty, or hostile.
+// withBase yields conflicts whose base is ordinary, equal to a version, a delete, empty, or
+// hostile.
 func withBase(_ *checker, g *generator) iter.Seq[plugins.Input] {
 	return g.after(nil, func() plugins.Input {
 		in := g.conflict(2 + g.IntN(3))
@@ -114,7 +118,7 @@ func withBase(_ *checker, g *generator) iter.Seq[plugins.Input] {
 	})
 }
 
-// threeWay are two versions and a base, all different.
+// threeWay yields conflicts of two versions and a base, all different.
 func threeWay(_ *checker, g *generator) iter.Seq[plugins.Input] {
 	var given []plugins.Input
 	for _, in := range g.corpus.some {
@@ -131,7 +135,7 @@ func threeWay(_ *checker, g *generator) iter.Seq[plugins.Input] {
 	})
 }
 
-// fixtures are the conflicts of the fixtures.
+// fixtures yields the conflicts of the fixtures.
 func fixtures(k *checker, _ *generator) iter.Seq[plugins.Input] {
 	return func(yield func(plugins.Input) bool) {
 		for _, c := range k.config.Fixtures {
@@ -142,7 +146,8 @@ func fixtures(k *checker, _ *generator) iter.Seq[plugins.Input] {
 	}
 }
 
-// hostileKinds are all hostile values beside usual ones, and conflicts of nothing but hostile values.
+// hostileKinds yields each edge-case value paired with an ordinary one, then conflicts with random
+// hostile values and keys.
 func hostileKinds(_ *checker, g *generator) iter.Seq[plugins.Input] {
 	var given []plugins.Input
 	for _, value := range g.nasty() {
@@ -167,15 +172,16 @@ func hostileKinds(_ *checker, g *generator) iter.Seq[plugins.Input] {
 	})
 }
 
-// everyKind are some of every kind: those that were given, usual ones, with deletes, with base, and hostile ones.
+// everyKind yields some conflicts of each kind: given, ordinary, with deletes, with a base, and
+// hostile.
 func everyKind(k *checker, g *generator) iter.Seq[plugins.Input] {
 	quarter := *g
 	quarter.runs = max(1, g.runs/4)
 	return chain(slices.Values(g.corpus.some), usual(2, 5)(k, &quarter), withDeletes(k, &quarter), withBase(k, &quarter), hostileKinds(k, &quarter))
 }
 
-// conflict makes a conflict of n usual versions, their values all different where that is possible. Of half of them the key is new on every side, of
-// the others the base is not known.
+// conflict generates a conflict of n ordinary versions, with distinct values if possible. Half of
+// the conflicts have a new key, and the others an unknown base.
 func (g *generator) conflict(n int) plugins.Input {
 	in := plugins.Input{Key: pick(g.Rand, g.corpus.keys), Versions: make([]plugins.Version, n), New: g.oneIn(2)}
 	time := 1 + g.Uint64N(1<<g.IntN(60))
@@ -186,7 +192,7 @@ func (g *generator) conflict(n int) plugins.Input {
 	return in
 }
 
-// moment is when a version expires: never, unless a given version does.
+// expiry returns an expiry time. It is always 0 unless a given version expires.
 func (g *generator) moment() uint64 {
 	if len(g.corpus.moments) == 0 || g.oneIn(3) {
 		return 0
@@ -194,7 +200,7 @@ func (g *generator) moment() uint64 {
 	return pick(g.Rand, []uint64{pick(g.Rand, g.corpus.moments), 1, plugins.MaxExpires, 1 + g.Uint64N(plugins.MaxExpires)})
 }
 
-// another is a value that none of the versions has, unless that is hard to find.
+// distinctValue returns a value that none of the versions has, giving up after a few attempts.
 func (g *generator) another(versions []plugins.Version) []byte {
 	const attempts = 8
 	value := g.value()
@@ -207,5 +213,5 @@ func (g *generator) another(versions []plugins.Version) []byte {
 	return value
 }
 
-// many is a conflict of as many versions as there may be.
+// many returns a conflict with the maximum number of versions.
 func (g *generator) many() plugins.Input { return g.conflict(g.limits.Versions) }

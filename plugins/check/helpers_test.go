@@ -14,7 +14,7 @@ import (
 	"github.com/kvnode/kvnode/plugins/fixture"
 )
 
-// double is a handler written in Go.
+// double is a test double for a handler, written in Go.
 type double func(in plugins.Input) (plugins.Verdict, error)
 
 func (d double) Resolve(_ context.Context, in plugins.Input) (plugins.Verdict, error) { return d(in) }
@@ -27,7 +27,8 @@ func subject(d double) check.Subject {
 	}
 }
 
-// set answers with a value that f makes of the values of the versions that are no deletes.
+// set returns a double that sets the result of f on the values of the versions that are not
+// deletes.
 func set(f func(values []string) string) double {
 	return func(in plugins.Input) (plugins.Verdict, error) {
 		var values []string
@@ -40,14 +41,14 @@ func set(f func(values []string) string) double {
 	}
 }
 
-// union is the set of all lines: it holds all laws.
+// union returns the set of all lines. It satisfies all properties.
 func union(values []string) string {
 	all := slices.DeleteFunc(strings.Split(strings.Join(values, "\n"), "\n"), func(s string) bool { return s == "" })
 	slices.Sort(all)
 	return strings.Join(slices.Compact(all), "\n")
 }
 
-// number makes a handler of an operation on two numbers; what is no number counts as 0.
+// number makes a handler from an operation on two numbers. Other values count as 0.
 func number(op func(a, b int) int) double {
 	return set(func(values []string) string {
 		n := 0
@@ -87,7 +88,7 @@ func run(t *testing.T, s check.Subject, c check.Config) check.Report {
 	return r
 }
 
-// law returns one law of a report.
+// property returns one property of a report.
 func law(t *testing.T, r check.Report, name string) check.Property {
 	t.Helper()
 	i := slices.IndexFunc(r.Laws, func(l check.Property) bool { return l.Name == name })
@@ -95,7 +96,7 @@ func law(t *testing.T, r check.Report, name string) check.Property {
 	return r.Laws[i]
 }
 
-// broken are the names of the broken laws.
+// broken returns the names of the violated properties.
 func broken(r check.Report) string { return strings.Join(r.Broken(), " ") }
 
 // cases are fixtures of these values without expectations.

@@ -12,10 +12,11 @@ import (
 	"github.com/kvnode/kvnode/plugins"
 )
 
-// maxHostile is the longest of the hostile values in bytes. Anybody may write values of this size.
+// maxHostile is the size of the largest hostile values, in bytes. Any client can write values this
+// large.
 const maxHostile = 16 << 10
 
-// nasty are values that have broken programs before: each is tried.
+// edgeCases returns values that are known to break parsers. Each of them is tried.
 func (g *generator) nasty() [][]byte {
 	texts := []string{
 		"", "\x00", "\xff\xfe", "\ufeff{}", "null", "true", "[]", "{}", `""`, `"`, "-", "-0", "NaN", "1e999999", "-1e-999999",
@@ -32,7 +33,7 @@ func (g *generator) nasty() [][]byte {
 	return append(values, g.bytes(maxHostile))
 }
 
-// bytes are n random bytes.
+// bytes returns n random bytes.
 func (g *generator) bytes(n int) []byte {
 	b := make([]byte, n)
 	for i := range b {
@@ -41,7 +42,7 @@ func (g *generator) bytes(n int) []byte {
 	return b
 }
 
-// hostile is noise, or a usual value that was damaged.
+// hostile returns noise, or a corrupted ordinary value.
 func (g *generator) hostile() []byte {
 	value := g.value()
 	if document, ok := documentOf(value); ok && g.oneIn(2) {
@@ -65,7 +66,7 @@ func (g *generator) hostile() []byte {
 	}
 }
 
-// confuse puts something of another type somewhere into a document.
+// confuseType replaces a random part of a document with a value of an unexpected type.
 func (g *generator) confuse(part any) any {
 	strange := []any{
 		nil, true, "", "x",
@@ -94,8 +95,8 @@ func (g *generator) confuse(part any) any {
 	return pick(g.Rand, strange)
 }
 
-// large are conflicts of two values of 1 KiB, and of four times as much, and so on, up to 1 MiB. The key is new on every side, so that handlers which
-// refuse what they do not know the base of merge them all the same.
+// large yields conflicts of two values, from 1 KiB to 1 MiB in steps of four. The key is marked as
+// new, so that handlers which refuse an unknown base still merge them.
 func large(_ *checker, g *generator) iter.Seq[plugins.Input] {
 	return func(yield func(plugins.Input) bool) {
 		for size := 1 << 10; size <= 1<<20; size *= 4 {
@@ -109,8 +110,9 @@ func large(_ *checker, g *generator) iter.Seq[plugins.Input] {
 	}
 }
 
-// grown is a value like those of the corpus with about so many bytes: a long array where there is one, else an object of many fields,
-// else a long list, else a long word. Its parts are distinct; half of them are the same for every side.
+// grown returns a value of about size bytes that resembles the corpus. It is the first possible of:
+// a long array, an object with many fields, a long list, a long word. Its parts are distinct, and
+// half of them are shared by both sides.
 func (g *generator) grown(size, side int) []byte {
 	for _, grow := range []func(part any, size, side int) (any, bool){lengthen, widen} {
 		for _, value := range g.corpus.values {
@@ -128,7 +130,7 @@ func (g *generator) grown(size, side int) []byte {
 	return bytes.Repeat([]byte{'a' + byte(side)}, size)
 }
 
-// numbered are words of about so many bytes in all.
+// numbered returns distinct words of about size bytes in total.
 func numbered(word string, size, side int) []string {
 	var words []string
 	for n := 0; n < size; n += len(words[len(words)-1]) + 1 {
@@ -137,12 +139,12 @@ func numbered(word string, size, side int) []string {
 	return words
 }
 
-// serial numbers part i of one side: the even ones are on both.
+// serial returns the label of part i of one side. Even parts have the same label on both sides.
 func serial(i, side int) string {
 	return strconv.Itoa(10*i + side*(i%2))
 }
 
-// lengthen fills the first array of a document that has an element.
+// lengthen extends the first non-empty array in a document.
 func lengthen(part any, size, side int) (any, bool) {
 	switch part := part.(type) {
 	case map[string]any:
@@ -165,7 +167,7 @@ func lengthen(part any, size, side int) (any, bool) {
 	return nil, false
 }
 
-// widen adds fields to an object that has one.
+// widen adds fields to a non-empty object.
 func widen(part any, size, side int) (any, bool) {
 	object, ok := part.(map[string]any)
 	names := sortedNames(object)
@@ -181,7 +183,7 @@ func widen(part any, size, side int) (any, bool) {
 	return object, true
 }
 
-// labelled is a copy of a part whose strings end in the label.
+// labelled returns a copy of part with label appended to its strings.
 func labelled(part any, label string) any {
 	switch part := part.(type) {
 	case string:

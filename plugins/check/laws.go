@@ -10,36 +10,39 @@ import (
 	"github.com/kvnode/kvnode/plugins/fixture"
 )
 
-// law is a rule, and how to look for a conflict that breaks it.
+// propertySpec defines a property and how to search for a violation.
 type law struct {
 	name, rule string
 	needed     bool
-	// versions is how many versions a counterexample must have, 0 for any number.
+	// versions is the number of versions that a counterexample needs, or 0 for any number.
 	versions int
-	// whole says that a counterexample is as large as it must be: it is neither shrunk nor shown.
+	// noShrink means that counterexamples are neither shrunk nor shown.
 	whole bool
-	// right says for which handlers it is right to break the law.
+	// exception says for which handlers a violation is expected.
 	right string
-	// inputs makes the conflicts to try.
+	// inputs generates the conflicts to try.
 	inputs func(k *checker, g *generator) iter.Seq[plugins.Input]
-	// test holds the law against one conflict.
+	// test tests the property on one conflict.
 	test func(ctx context.Context, k *checker, in plugins.Input) (finding, error)
 }
 
-// finding is what became of a law on one conflict. The zero finding is that it says nothing about it.
+// finding is the result of testing a property on one conflict. The zero value means that the
+// property does not apply to it.
 type finding struct {
-	// problem says how the law is broken, or nothing.
+	// problem describes the violation, and is empty if there is none.
 	problem string
 	applies bool
-	// shown is a conflict that shows the problem, with the verdict that the law wants for it. It is nil where that is the conflict itself, and
-	// any verdict will do that is no trap, or the law only says that two of them are the same; then the problem says both.
+	// shown is a conflict that demonstrates the problem, with the verdict that the property
+	// expects. It is nil if the tested conflict demonstrates it and there is no single expected
+	// verdict: either any verdict but a trap would do, or two results had to be equal, and problem
+	// gives both.
 	shown *fixture.Case
 }
 
-// judged is the finding of a law that says something about the conflict.
+// tested returns the finding for a property that applies to the conflict.
 func judged(problem string) finding { return finding{problem: problem, applies: true} }
 
-// wanting is the finding with this conflict for which the law wants that view.
+// expecting attaches a conflict and its expected view to a violation.
 func (f finding) wanting(in plugins.Input, want view) finding {
 	if f.problem != "" {
 		f.shown = new(fixture.New("", in))
@@ -48,7 +51,7 @@ func (f finding) wanting(in plugins.Input, want view) finding {
 	return f
 }
 
-// The names of the laws that others add to.
+// The names of the properties whose results conclude amends.
 const (
 	lawTraps  = "traps"
 	lawFuel   = "fuel"
@@ -56,7 +59,7 @@ const (
 	lawGrowth = "growth"
 )
 
-// laws are all laws for a handler with these limits, in the order of the report.
+// properties returns the properties for a handler with these limits, in the order of the report.
 func laws(l plugins.Limits) []law {
 	if l.Reset != plugins.ResetNone {
 		return slices.Concat(neededLaws(), goodLaws())
@@ -141,7 +144,8 @@ func goodLaws() []law {
 	}
 }
 
-// conclude adds what only all laws together know: fuel, and traps that laws of other things met.
+// conclude adds the results that span all properties: fuel statistics, and traps seen while testing
+// other properties.
 func (k *checker) conclude(ctx context.Context, r *Report) error {
 	all := laws(k.config.Limits)
 	for i := range r.Laws {
@@ -174,7 +178,7 @@ func (k *checker) conclude(ctx context.Context, r *Report) error {
 	return nil
 }
 
-// blame breaks a law that held for what another law met.
+// blame marks a property as violated by a trap that was seen while testing another.
 func (k *checker) blame(ctx context.Context, l law, examined *Property, s *sighting) error {
 	if s == nil || examined.State == Broken {
 		return nil
@@ -182,7 +186,7 @@ func (k *checker) blame(ctx context.Context, l law, examined *Property, s *sight
 	return k.minimise(ctx, l, s.in, judged(s.reason), examined)
 }
 
-// fuelNote is about how close to the limit calls came.
+// fuelNote says how close the calls came to the fuel limit.
 func (k *checker) fuelNote(f Fuel) string {
 	limit := k.subject.Limits.Fuel
 	text := fmt.Sprintf("at most %d, for 99 of 100 calls %d, of %d units", f.Max, f.P99, limit)
@@ -192,7 +196,7 @@ func (k *checker) fuelNote(f Fuel) string {
 	return text
 }
 
-// growthNote is about the size of merged values.
+// growthNote describes the size of merged values.
 func (k *checker) growthNote() string {
 	if k.ratio == 0 {
 		return ""

@@ -70,7 +70,7 @@ func TestEveryLawFindsTheHandlerThatBreaksIt(t *testing.T) {
 	}
 }
 
-// exhaust runs out of fuel on more than so many bytes.
+// exhaust runs out of fuel on more than most bytes.
 func exhaust(most int) double {
 	return func(in plugins.Input) (plugins.Verdict, error) {
 		n := 0

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// value is a value like those of the corpus: one of them, or one with up to three changes.
+// value returns a value from the corpus with up to three mutations.
 func (g *generator) value() []byte {
 	seed := pick(g.Rand, g.corpus.values)
 	document, isDocument := documentOf(seed)
@@ -45,8 +45,8 @@ func encode(document any) []byte {
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
 }
 
-// alter makes one change somewhere in a document: of its parts it takes over what stood at the same place elsewhere, so that
-// fields keep their types.
+// alter makes one mutation in a document. It substitutes only parts that the corpus has at the same
+// path, so that fields keep their types.
 func (g *generator) alter(place string, part any) any {
 	if place != "" && g.oneIn(4) {
 		return pick(g.Rand, g.corpus.parts[place])
@@ -124,7 +124,7 @@ func (g *generator) alterWords(separator byte, words []string) []string {
 	}
 }
 
-// alterWord changes a number in a word, if there is one, or else its end.
+// alterWord changes a number in the word if there is one, and otherwise the word's end.
 func (g *generator) alterWord(word string) string {
 	if from, to := digits(word); from < to {
 		return word[:from] + g.alterNumber(word[from:to]) + word[to:]
@@ -151,7 +151,7 @@ func digits(word string) (from, to int) {
 	return from, to
 }
 
-// alterNumber is a number near this one, or far away. What is no small integer is left alone.
+// alterNumber returns a mutated integer. Text that is not a 32-bit integer is returned unchanged.
 func (g *generator) alterNumber(text string) string {
 	n, err := strconv.ParseInt(text, 10, 32)
 	if err != nil {

@@ -13,28 +13,31 @@ import (
 	"github.com/kvnode/kvnode/plugins/fixture"
 )
 
-// State is what was found of a law.
+// State is the result of testing a property.
 type State = kv.PropertyState
 
-// The states of a law.
+// The states of a property.
 const (
 	Held          = kv.PropertyHeld
 	Broken        = kv.PropertyBroken
 	NotApplicable = kv.PropertyNotApplicable
 )
 
-// Report is what a check found. In JSON it is what is kept beside a module and with it, and a kv.CheckReport for the programs that read it.
+// Report is the result of a check. Its JSON form is saved next to the module and installed with it,
+// and programs read it as a kv.CheckReport.
 type Report struct {
 	// SHA256 identifies the module, in hex.
 	SHA256 string `json:"sha256"`
-	// Rewriter is the version of the host's rewriter: with another one the report says nothing about fuel.
+	// Rewriter is the version of the host's rewriter. The fuel figures are valid only for that
+	// version.
 	Rewriter int `json:"rewriter"`
-	// Limits are those that it was made for: with others a node may see another behaviour.
+	// Limits are the limits of the check. With other limits the handler may behave differently.
 	Limits Limits `json:"limits"`
 	// Time is when the check was made, in UTC.
 	Time time.Time `json:"time"`
 	Seed uint64    `json:"seed"`
-	// Runs is how many conflicts were made for each law, Calls how often the handler was run in all.
+	// Runs is the number of conflicts generated per property. Calls is the total number of handler
+	// calls.
 	Runs  int `json:"runs"`
 	Calls int `json:"calls"`
 	// Fixtures and Recorded are how many cases were given.
@@ -49,42 +52,44 @@ type Limits struct {
 	MemoryBytes uint64 `json:"memory_bytes"`
 	Fuel        uint64 `json:"fuel"`
 	OutputBytes uint64 `json:"output_bytes"`
-	// Reset is plugins.ResetNone for a handler that is to be installed so.
+	// Reset is plugins.ResetNone if the handler is to be installed that way.
 	Reset plugins.Reset `json:"reset"`
 }
 
-// Fuel is what calls that did not trap used.
+// Fuel summarises the fuel of the calls that did not trap.
 type Fuel struct {
-	// P99 is what 99 of 100 calls stayed within, Max the most.
+	// P99 is the 99th percentile, and Max the maximum.
 	P99 uint64 `json:"p99"`
 	Max uint64 `json:"max"`
 }
 
-// Property is one law and what was found.
+// Property is one property and its result.
 type Property struct {
 	Name string `json:"name"`
-	// Needed says that a node relies on it; the others are merely good.
+	// Needed marks a required property, which nodes rely on. The others are recommended.
 	Needed bool `json:"needed"`
-	// Rule says the law in one sentence.
+	// Rule states the property in one sentence.
 	Rule  string `json:"rule"`
 	State State  `json:"state"`
-	// Count is how many conflicts the law was held against.
+	// Count is the number of conflicts on which the property was tested.
 	Count int `json:"count"`
-	// Problem says how the law is broken, Note what else is worth knowing.
+	// Problem describes the violation, and Note adds other information.
 	Problem string `json:"problem,omitempty"`
 	Note    string `json:"note,omitempty"`
-	// Counterexample is a small conflict that breaks the law, to be pasted into a fixture file. Where it traps, or has an expectation, it fails as
-	// a fixture until the handler is mended; else the law says that two outcomes are the same, and Problem what they are: f(a, b) is the
-	// handler's value for a and b. It is nil where the module is at fault on every conflict, or a size is the point.
+	// Counterexample is a small conflict that violates the property, for pasting into a fixture
+	// file. If it traps or has an expectation, it fails as a fixture until the handler is fixed.
+	// Otherwise the property requires two results to be equal, and Problem gives both, where f(a,
+	// b) is the handler's result for a and b. It is nil if the violation does not depend on one
+	// conflict, or if it is about size.
 	Counterexample *fixture.Case `json:"counterexample,omitempty"`
 }
 
-// OK says that no needed law is broken.
+// OK reports whether all required properties hold.
 func (r *Report) OK() bool {
 	return !slices.ContainsFunc(r.Laws, func(l Property) bool { return l.Needed && l.State == Broken })
 }
 
-// Broken are the names of the broken laws, in the order of the report.
+// Broken returns the names of the violated properties, in the order of the report.
 func (r *Report) Broken() []string {
 	var names []string
 	for _, l := range r.Laws {
@@ -95,8 +100,8 @@ func (r *Report) Broken() []string {
 	return names
 }
 
-// Summary says the report in one line: "ok: 7 of 7 needed laws held, 8 of 9 good ones (broken: associativity)". Laws that do not
-// apply are not counted.
+// Summary returns a one-line summary: "ok: 7 of 7 required properties held, 8 of 9 recommended
+// (broken: associativity)". Properties that do not apply are not counted.
 func (r *Report) Summary() string {
 	var applied, held [2]int
 	for _, l := range r.Laws {
@@ -123,8 +128,9 @@ func (r *Report) Summary() string {
 	return fmt.Sprintf("%s: %d of %d needed laws held, %d of %d good ones%s", word, held[1], applied[1], held[0], applied[0], list)
 }
 
-// Fit is the report without the largest of its counterexamples, as many as it takes to encode the rest in at most n bytes of JSON, and
-// with short problems if that is not enough. Laws and states stay.
+// Fit returns a copy of the report that is reduced to fit in n bytes of JSON. It drops
+// counterexamples, largest first, and then shortens the problems. It keeps all properties and their
+// states.
 func (r Report) Fit(n int) Report {
 	r.Laws = slices.Clone(r.Laws)
 	for encodedSize(r) > n {
@@ -136,14 +142,14 @@ func (r Report) Fit(n int) Report {
 	return r
 }
 
-// shorten cuts all problems.
+// shorten truncates all problems.
 func shorten(laws []Property) {
 	for i := range laws {
 		laws[i].Problem = cut(laws[i].Problem, shortProblem)
 	}
 }
 
-// dropLargest takes the largest counterexample away, and says whether there was one.
+// dropLargest removes the largest counterexample, and reports whether there was one.
 func dropLargest(laws []Property) bool {
 	largest, size := -1, 0
 	for i, l := range laws {
@@ -166,7 +172,7 @@ const (
 	shortProblem = 100
 )
 
-// cut is at most n bytes of a text, and three more that say so.
+// truncate shortens text to n bytes and an ellipsis, if it is longer.
 func cut(text string, n int) string {
 	if len(text) <= n {
 		return text
@@ -183,7 +189,7 @@ func encodedSize(v any) int {
 	return len(raw)
 }
 
-// limitsOf are the limits that hold, with the reset that is asked for.
+// limitsOf returns the effective limits, with the requested reset mode.
 func limitsOf(l plugins.Limits, reset plugins.Reset) Limits {
 	return Limits{MemoryBytes: l.MemoryBytes, Fuel: l.Fuel, OutputBytes: l.OutputBytes, Reset: cmp.Or(reset, plugins.ResetStrict)}
 }

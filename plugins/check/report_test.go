@@ -68,7 +68,7 @@ func counterexample(size int) *fixture.Case {
 	return &c
 }
 
-// TestReportsStayReadable: reports lie beside modules and at nodes, so their fields keep their names.
+// Reports are stored next to modules and on nodes, so their fields must keep their names.
 func TestReportsStayReadable(t *testing.T) {
 	golden, err := os.ReadFile(filepath.Join("testdata", "report.json"))
 	require.NoError(t, err)

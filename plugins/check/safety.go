@@ -10,13 +10,15 @@ import (
 	"github.com/kvnode/kvnode/plugins/fixture"
 )
 
-// numFresh is how many modules are loaded anew: a second for a large one.
+// numFresh is how many fresh copies of the module are loaded. Each takes a second if the module is
+// large.
 const numFresh = 3
 
-// maxInterpreted is how much fuel the interpreter may use in all: it takes some 50 times as long as compiled code.
+// maxInterpreted is the interpreter's total fuel budget. It is about 50 times slower than compiled
+// code.
 const maxInterpreted = 30_000_000
 
-// testDeterminism runs the conflict twice, and once where little was run before.
+// testDeterminism runs the conflict twice on the main resolver and once on a fresh one.
 func testDeterminism(ctx context.Context, k *checker, in plugins.Input) (finding, error) {
 	first, err := k.call(ctx, in)
 	if err != nil {
@@ -37,7 +39,7 @@ func testDeterminism(ctx context.Context, k *checker, in plugins.Input) (finding
 	return judged(differ("in a used instance", first, "in a fresh one", other)), err
 }
 
-// freshOne returns one of the modules that have run little, each in its turn.
+// nextFresh returns the fresh resolvers in rotation.
 func (k *checker) freshOne(ctx context.Context) (fixture.Resolver, error) {
 	if len(k.fresh) < numFresh {
 		r, err := k.subject.Fresh(ctx)
@@ -49,7 +51,7 @@ func (k *checker) freshOne(ctx context.Context) (fixture.Resolver, error) {
 	return k.fresh[k.calls%numFresh], nil
 }
 
-// differ compares two outcomes of one conflict, and says what is different, or nothing.
+// differ describes how two outcomes of one conflict differ, or returns "".
 func differ(where string, a outcome, elsewhere string, b outcome) string {
 	switch {
 	case a.String() != b.String() || string(a.verdict.Value) != string(b.verdict.Value):
@@ -61,8 +63,8 @@ func differ(where string, a outcome, elsewhere string, b outcome) string {
 	}
 }
 
-// testInterpreter runs the conflict compiled and interpreted, while there is fuel. A call that nests too deep says nothing: the
-// interpreter's own stack ends earlier.
+// testInterpreter compares compiled and interpreted runs, until the interpreter's budget is spent.
+// It ignores stack overflows, because the interpreter's own stack is smaller.
 func testInterpreter(ctx context.Context, k *checker, in plugins.Input) (finding, error) {
 	if k.interpreted >= maxInterpreted {
 		return finding{}, nil
@@ -79,8 +81,8 @@ func testInterpreter(ctx context.Context, k *checker, in plugins.Input) (finding
 	return judged(differ("compiled", compiled, "interpreted", interpreted)), nil
 }
 
-// testPurity runs the conflict after whatever was run before, in the state that this has left. What that depends on is the history, so
-// there is no small counterexample.
+// testPurity compares a run after a reset with one in the state left by all earlier calls. The
+// result depends on that history, so there is no small counterexample.
 func testPurity(ctx context.Context, k *checker, in plugins.Input) (finding, error) {
 	reset, err := k.call(ctx, in)
 	if err != nil {
@@ -96,7 +98,7 @@ func testPurity(ctx context.Context, k *checker, in plugins.Input) (finding, err
 	return judged(differ("after a reset", reset, "without one", unreset)), nil
 }
 
-// testTraps wants any verdict. Running out of fuel is another law.
+// testTraps requires that the call does not trap. Running out of fuel is a separate property.
 func testTraps(ctx context.Context, k *checker, in plugins.Input) (finding, error) {
 	o, err := k.call(ctx, in)
 	if err != nil || o.trap == "" || o.exhausted {
@@ -105,8 +107,8 @@ func testTraps(ctx context.Context, k *checker, in plugins.Input) (finding, erro
 	return judged(o.trap), nil
 }
 
-// testTrapsUnlike wants what testTraps wants, of conflicts for which another one, that plain makes of it, does not trap. When that one
-// traps as well, it breaks the law of traps.
+// testTrapsUnlike is like testTraps, but counts a trap only if the simplified conflict plain(in)
+// does not trap. If that traps too, it counts against the traps property instead.
 func testTrapsUnlike(plain func(plugins.Input) plugins.Input) func(context.Context, *checker, plugins.Input) (finding, error) {
 	return func(ctx context.Context, k *checker, in plugins.Input) (finding, error) {
 		trap, err := testTraps(ctx, k, in)
@@ -123,7 +125,7 @@ func testTrapsUnlike(plain func(plugins.Input) plugins.Input) func(context.Conte
 	}
 }
 
-// withoutDeletes has empty values where in has deletes.
+// withoutDeletes replaces deletes with empty values.
 func withoutDeletes(in plugins.Input) plugins.Input {
 	in.Versions = slices.Clone(in.Versions)
 	for i := range in.Versions {
@@ -137,7 +139,7 @@ func withoutBase(in plugins.Input) plugins.Input {
 	return in
 }
 
-// testFuel wants the call to end.
+// testFuel requires that the call does not run out of fuel.
 func testFuel(ctx context.Context, k *checker, in plugins.Input) (finding, error) {
 	o, err := k.call(ctx, in)
 	if err != nil || !o.exhausted {
@@ -146,7 +148,7 @@ func testFuel(ctx context.Context, k *checker, in plugins.Input) (finding, error
 	return judged(o.trap), nil
 }
 
-// testFixture holds a verdict against what the case of this conflict expects.
+// testFixture compares the verdict with the expectation of the conflict's fixture.
 func testFixture(ctx context.Context, k *checker, in plugins.Input) (finding, error) {
 	for i, c := range k.config.Fixtures {
 		if c.Want == nil || !sameInput(c.Input(), in) {
@@ -164,7 +166,7 @@ func testFixture(ctx context.Context, k *checker, in plugins.Input) (finding, er
 	return finding{}, nil
 }
 
-// sameInput says whether both are one conflict of one case: they share its versions.
+// sameInput reports whether a and b come from the same case, by the identity of their versions.
 func sameInput(a, b plugins.Input) bool {
 	return &a.Versions[0] == &b.Versions[0]
 }

@@ -9,10 +9,10 @@ import (
 	"github.com/kvnode/kvnode/plugins"
 )
 
-// maxScaled is how large values may be at least without a trap, in bytes.
+// maxScaled is the value size, in bytes, up to which a handler must not trap.
 const maxScaled = maxHostile
 
-// scaled is what became of a conflict of two large values.
+// measurement is the result for a conflict of two large values.
 type scaled struct {
 	bytes int
 	fuel  uint64
@@ -23,8 +23,8 @@ type scaled struct {
 
 func (s scaled) answered() bool { return s.trap == "" && !s.refused }
 
-// testScale wants two values of up to maxScaled not to trap, and the fuel of values that are answered to grow with their size; it finds out
-// what becomes of larger ones. Its calls do not count among the others.
+// testScale requires that values of up to maxScaled do not trap, and that fuel does not grow much
+// faster than size. It also measures larger values. Its calls are left out of the fuel statistics.
 func testScale(ctx context.Context, k *checker, in plugins.Input) (finding, error) {
 	if n := len(k.scale); n > 0 && k.scale[n-1].trap != "" {
 		return finding{}, nil
@@ -48,11 +48,13 @@ func testScale(ctx context.Context, k *checker, in plugins.Input) (finding, erro
 	}
 }
 
-// maxSteepness is the power of the size with which fuel may grow: sorting is below it, two nested loops are above.
+// maxExponent bounds the growth of fuel as a power of the size. Sorting passes, and a quadratic
+// loop does not.
 const maxSteepness = 1.5
 
-// steepness says that fuel grows too fast, or nothing. It compares the largest values that were answered with those two steps smaller, so that
-// what is paid once, such as for a heap that grows, does not count for much.
+// checkGrowthRate returns a problem if fuel grows too fast, and otherwise "". It compares the
+// largest answered values with those two steps smaller, so that one-off costs such as heap growth
+// matter little.
 func (k *checker) steepness() string {
 	var sizes []scaled
 	for _, s := range k.scale {
@@ -73,8 +75,8 @@ func (k *checker) steepness() string {
 		kib(small.bytes), small.fuel, kib(large.bytes), large.fuel)
 }
 
-// scaleNote is how far the handler goes: the largest values that it answers, from where on it refuses them, and where it traps beyond
-// what the law asks for.
+// scaleNote describes the handler's range: the largest values that it merges, the size from which
+// it refuses them, and any trap beyond maxScaled.
 func (k *checker) scaleNote() string {
 	var texts []string
 	refused := ""
@@ -92,5 +94,5 @@ func (k *checker) scaleNote() string {
 	return strings.Join(texts, ", ")
 }
 
-// kib is a size for people.
+// kib formats a size in KiB.
 func kib(bytes int) string { return fmt.Sprintf("%d KiB", bytes>>10) }

@@ -22,7 +22,8 @@ func TestTheScaleLawSaysHowFarItGoes(t *testing.T) {
 	require.Equal(t, "two values of 4 KiB use 0 % of the fuel", within(5<<10).Note)
 }
 
-// sized is a union whose fuel follows from the bytes of a conflict. It refuses more than so many bytes, and uses fuel for that as well.
+// sized is a union whose fuel is a function of the conflict's size. It refuses more than most
+// bytes, and uses fuel for that too.
 func sized(most int, fuel func(bytes float64) float64) double {
 	return func(in plugins.Input) (plugins.Verdict, error) {
 		bytes := 0

@@ -9,8 +9,9 @@ import (
 	"github.com/kvnode/kvnode/plugins"
 )
 
-// shrink returns the smallest conflict that it finds on which fails still is true: fewer versions, down to least, shorter values,
-// simpler bytes, plain stamps. It tries the large steps first, and ends where no step is left.
+// shrink returns the simplest conflict that it can find for which fails is still true: fewer
+// versions, down to least, shorter values, simpler bytes and plain timestamps. It tries large steps
+// first, and stops at a local minimum.
 func shrink(in plugins.Input, least int, fails func(plugins.Input) (bool, error)) (plugins.Input, error) {
 	for {
 		smaller, found, err := step(in, least, fails)
@@ -31,12 +32,12 @@ func step(in plugins.Input, least int, fails func(plugins.Input) (bool, error)) 
 	return in, false, nil
 }
 
-// smaller are the conflicts that are one step simpler.
+// smaller yields the conflicts that are one step simpler.
 func smaller(in plugins.Input, least int) iter.Seq[plugins.Input] {
 	return chain(fewer(in, least), plainer(in), lasting(in), shorter(in))
 }
 
-// chain is one sequence after the other.
+// chain concatenates sequences.
 func chain[T any](seqs ...iter.Seq[T]) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		for _, seq := range seqs {
@@ -49,7 +50,7 @@ func chain[T any](seqs ...iter.Seq[T]) iter.Seq[T] {
 	}
 }
 
-// fewer leaves out versions, the base, and that the key is new: halves first where there are many.
+// fewer removes versions, in large groups first, and then the base or the New flag.
 func fewer(in plugins.Input, least int) iter.Seq[plugins.Input] {
 	return func(yield func(plugins.Input) bool) {
 		for n := (len(in.Versions) - least + 1) / 2; n > 0; n /= 2 {
@@ -72,7 +73,7 @@ func with(in plugins.Input, versions []plugins.Version) plugins.Input {
 	return in
 }
 
-// plainer has the stamps that a fixture would have, or a shorter key.
+// plainer gives the versions a fixture's default timestamps, or shortens the key.
 func plainer(in plugins.Input) iter.Seq[plugins.Input] {
 	plain := with(in, slices.Clone(in.Versions))
 	for i := range plain.Versions {
@@ -91,7 +92,7 @@ func plainer(in plugins.Input) iter.Seq[plugins.Input] {
 
 func sameStamp(a, b plugins.Version) bool { return a.Time == b.Time && a.Origin == b.Origin }
 
-// lasting has one version fewer that expires.
+// withoutExpiry removes the expiry from one version at a time.
 func lasting(in plugins.Input) iter.Seq[plugins.Input] {
 	return func(yield func(plugins.Input) bool) {
 		for i, v := range in.Versions {
@@ -107,7 +108,7 @@ func lasting(in plugins.Input) iter.Seq[plugins.Input] {
 	}
 }
 
-// shorter has one value that is shorter or simpler.
+// shorter simplifies one value at a time.
 func shorter(in plugins.Input) iter.Seq[plugins.Input] {
 	seqs := make([]iter.Seq[plugins.Input], 0, len(in.Versions)+1)
 	for i, v := range in.Versions {
@@ -127,7 +128,7 @@ func shorter(in plugins.Input) iter.Seq[plugins.Input] {
 	return chain(seqs...)
 }
 
-// changed is what put makes of all values that are simpler than value.
+// changed applies put to each simplification of value.
 func changed(value []byte, put func([]byte) plugins.Input) iter.Seq[plugins.Input] {
 	return func(yield func(plugins.Input) bool) {
 		for simpler := range shorterValues(value) {
@@ -138,12 +139,12 @@ func changed(value []byte, put func([]byte) plugins.Input) iter.Seq[plugins.Inpu
 	}
 }
 
-// shorterValues are values that are one step simpler.
+// shorterValues yields the values that are one step simpler.
 func shorterValues(value []byte) iter.Seq[[]byte] {
 	return chain(shorterDocuments(value), shorterBytes(value), simplerBytes(value))
 }
 
-// shorterDocuments leave out a part of a document.
+// shorterDocuments removes one part of a JSON document at a time.
 func shorterDocuments(value []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		document, ok := documentOf(value)
@@ -158,7 +159,7 @@ func shorterDocuments(value []byte) iter.Seq[[]byte] {
 	}
 }
 
-// shorterBytes leave out a span of bytes: all, a half, and so on down to a byte.
+// shorterBytes removes a span of bytes: all of them, then halves, and so on down to single bytes.
 func shorterBytes(value []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for n := len(value); n > 0; n /= 2 {
@@ -171,7 +172,7 @@ func shorterBytes(value []byte) iter.Seq[[]byte] {
 	}
 }
 
-// simplerBytes have one of the first bytes replaced by the first of its kind.
+// simplerBytes replaces one of the leading bytes at a time with the simplest of its class.
 func simplerBytes(value []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for at := range min(len(value), maxSimplified) {
@@ -191,7 +192,7 @@ func simplerBytes(value []byte) iter.Seq[[]byte] {
 // maxSimplified is how many bytes of a value are replaced one by one.
 const maxSimplified = 64
 
-// simplest is the byte that stands for all of its kind.
+// simplest returns the first byte of b's class: 'a', 'A' or '0'.
 func simplest(b byte) byte {
 	switch {
 	case 'a' <= b && b <= 'z':
@@ -205,7 +206,7 @@ func simplest(b byte) byte {
 	}
 }
 
-// simplerParts are documents with one part left out or replaced by one of its own parts.
+// simplerParts yields the document with one part removed, at any depth.
 func simplerParts(part any) iter.Seq[any] {
 	return func(yield func(any) bool) {
 		switch part := part.(type) {

@@ -1,4 +1,5 @@
-// Package examples has the handlers of this folder as built modules, so that a demonstration needs no toolchain.
+// Package examples embeds the example handlers as built modules, so that using them needs no
+// toolchain.
 package examples
 
 import (

@@ -35,8 +35,8 @@ func TestCommittedModulesDoWhatTheirFixturesExpect(t *testing.T) {
 	}
 }
 
-// reusesItsInstance holds SDKs to a heap that is there from the beginning: a module whose memory has grown in a call needs a new instance for the
-// next one, which costs a hundred allocations and half a millisecond.
+// reusesItsInstance checks that an SDK preallocates its heap. If memory grows during a call, the
+// next call needs a new instance, which costs a hundred allocations and half a millisecond.
 func reusesItsInstance(t *testing.T, m *plugins.Module, c fixture.Case) {
 	t.Helper()
 	allocs := testing.AllocsPerRun(20, func() {

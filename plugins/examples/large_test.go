@@ -82,7 +82,7 @@ func TestCartHasFuelForTheLargestThatItTakes(t *testing.T) {
 	}
 }
 
-// TestErrorsAboutLongForeignLinesAreCheap: to write such a line for people takes thousands of units of fuel for each character.
+// Quoting such a line in an error message takes thousands of units of fuel per character.
 func TestErrorsAboutLongForeignLinesAreCheap(t *testing.T) {
 	in := conflict("k", strings.Repeat("é", 2000), strings.Repeat("\U0001f9c0", 2000))
 	for _, name := range []string{"pncounter", "maxmin", "bounded", "addremove"} {

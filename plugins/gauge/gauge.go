@@ -1,5 +1,5 @@
-// Package gauge measures a conflict handler in the configuration in which a node runs it: calls per second, how long calls take, fuel,
-// memory, and the time to compile.
+// Package gauge benchmarks a conflict handler as a node runs it: throughput, latency, fuel, memory
+// and compile time.
 package gauge
 
 import (
@@ -16,19 +16,20 @@ import (
 	"github.com/kvnode/kvnode/plugins/fixture"
 )
 
-// DefaultTime is how long calls are made where nothing else is said.
+// DefaultTime is the default duration of a benchmark.
 const DefaultTime = 3 * time.Second
 
-// ErrConfig refuses a Config, naming the field.
+// ErrConfig means that a field of Config is invalid. The message names it.
 var ErrConfig = errors.New("bad gauge configuration")
 
 // Config says what to measure. The zero Config is usable.
 type Config struct {
 	// Limits are those that the handler will be installed with.
 	Limits plugins.Limits
-	// Cases are the conflicts that calls are made of, by turns; default one of two values of 64 bytes. Expectations do not count.
+	// Cases are the conflicts to run, in rotation; default one with two values of 64 bytes.
+	// Expectations are ignored.
 	Cases []fixture.Case
-	// Time is how long calls are made, at least one for each case; default DefaultTime.
+	// Time is the duration of the benchmark; default DefaultTime. Each case runs at least once.
 	Time time.Duration
 	// Workers is how many goroutines call at once, each with an instance of its own; default GOMAXPROCS, as at a node.
 	Workers int
@@ -36,15 +37,17 @@ type Config struct {
 	Now func() time.Time
 }
 
-// Figures are what was measured. Times are in nanoseconds in JSON.
+// Figures are the results. In JSON, times are in nanoseconds.
 type Figures struct {
 	// SHA256 identifies the module, in hex; Size is its length in bytes.
 	SHA256 string `json:"sha256"`
 	Size   int    `json:"size"`
-	// Cold is the time to check, rewrite, compile and initialise the module, Cached the same with what was compiled on disk.
+	// Cold is the time to check, rewrite, compile and initialise the module. Cached is the same
+	// with the compiled code in the disk cache.
 	Cold   time.Duration `json:"compile_cold_ns"`
 	Cached time.Duration `json:"compile_cached_ns"`
-	// MemoryBytes is the memory of an instance after initialisation, InitFuel what that took.
+	// MemoryBytes is the memory of an instance after initialisation. InitFuel is the fuel that
+	// initialisation used.
 	MemoryBytes uint64 `json:"memory_bytes"`
 	InitFuel    uint64 `json:"init_fuel"`
 	// SingleUse says that each call needs a new instance, which is slow.
@@ -62,7 +65,7 @@ type Figures struct {
 	Fuel      Fuel    `json:"fuel"`
 }
 
-// Latency is how long calls took, to the thirtieth part of it: half, nine tenths and so on took at most that.
+// Latency holds percentiles of the duration of a call, accurate to about 3%.
 type Latency struct {
 	P50 time.Duration `json:"p50_ns"`
 	P90 time.Duration `json:"p90_ns"`
@@ -70,7 +73,7 @@ type Latency struct {
 	Max time.Duration `json:"max_ns"`
 }
 
-// Fuel is what calls used, to the thirtieth part of it, and what they may use.
+// Fuel holds percentiles of the fuel of a call, accurate to about 3%, and the limit.
 type Fuel struct {
 	P50   uint64 `json:"p50"`
 	P99   uint64 `json:"p99"`
@@ -146,7 +149,7 @@ func (c *Config) load(ctx context.Context, module []byte, dir string, do func(*p
 	return took, errors.Join(err, host.Close(context.WithoutCancel(ctx)))
 }
 
-// call lets all workers call until the time is over.
+// call runs all workers until the time is up.
 func (c *Config) call(ctx context.Context, m *plugins.Module) (Figures, error) {
 	workers := make([]worker, c.Workers)
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -185,7 +188,8 @@ type worker struct {
 	traps         uint64
 }
 
-// run calls until the end, and at least once for each case. It begins with the case number first, so that the workers do not all run the same.
+// run calls the handler until end, and at least once for each case. It starts at case first, so
+// that the workers are staggered.
 func (w *worker) run(ctx context.Context, c *Config, m *plugins.Module, first int, end time.Time) error {
 	for n, now := first, c.Now(); ; n++ {
 		v, err := m.Resolve(ctx, c.Cases[n%len(c.Cases)].Input())

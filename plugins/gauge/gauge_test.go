@@ -15,7 +15,7 @@ import (
 	"github.com/kvnode/kvnode/plugins/plugintest"
 )
 
-// ticking is a clock that goes on by a step whenever somebody looks at it.
+// ticking returns a clock that advances by step at every reading.
 func ticking(step time.Duration) func() time.Time {
 	var ticks atomic.Int64
 	return func() time.Time { return time.Unix(0, ticks.Add(1)*int64(step)) }

@@ -5,13 +5,13 @@ import (
 	"math/bits"
 )
 
-// Each power of two has 1<<precision buckets of equal width, so that a bucket is at most a 32nd of its numbers wide.
+// Each power of two has 1<<precision buckets of equal width, so the relative error is at most 1/32.
 const (
 	precision  = 5
 	numBuckets = (64 - precision + 1) << precision
 )
 
-// Histogram counts numbers in buckets, so that quantiles of any count of them take the same room. Its zero value is empty.
+// Histogram estimates quantiles in constant space. Its zero value is empty.
 type Histogram struct {
 	buckets [numBuckets]uint64
 	count   uint64
@@ -21,7 +21,7 @@ type Histogram struct {
 // Add counts a number. Not safe for concurrent use.
 func (h *Histogram) Add(v uint64) { h.AddMany(v, 1) }
 
-// AddMany counts a number so many times.
+// AddMany counts v the given number of times.
 func (h *Histogram) AddMany(v, times uint64) {
 	if times > 0 {
 		h.buckets[bucketOf(v)] += times
@@ -38,7 +38,7 @@ func (h *Histogram) merge(other *Histogram) {
 	h.highest = max(h.highest, other.highest)
 }
 
-// Quantile is the number that so many percent of all do not exceed, rounded up to the end of its bucket.
+// Quantile returns the given percentile, rounded up to the end of its bucket.
 func (h *Histogram) Quantile(percent float64) uint64 {
 	want := uint64(math.Ceil(float64(h.count) * percent / 100))
 	seen := uint64(0)

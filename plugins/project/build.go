@@ -11,14 +11,15 @@ import (
 )
 
 const (
-	// exitMissing is how a shell says that a command does not exist; the SDKs' scripts say it likewise.
+	// exitMissing is the shell's exit code for a missing command. The SDKs' scripts use it too.
 	exitMissing = 127
-	// grace is how long tools may go on writing after a build was cancelled.
+	// grace is how long tools may keep writing after a build is cancelled.
 	grace = 2 * time.Second
 )
 
-// Build makes the module of the project, with the tools of its language: it runs the script build.sh of the project's copy of the SDK. What the
-// tools say goes to output, as they say it. It returns ErrTool, saying what to install, or ErrBuild; ctx ends the build.
+// Build builds the project's module by running build.sh from the project's copy of the SDK, and
+// streams the tools' output to output. It returns ErrTool, saying what to install, or ErrBuild.
+// Cancelling ctx stops the build.
 func (p Project) Build(ctx context.Context, output io.Writer) error {
 	l, err := languageOf(p.Lang, p.Name)
 	if err != nil {

@@ -21,13 +21,13 @@ import (
 //go:embed all:templates
 var templates embed.FS
 
-// sdkFolder is where a project has its copy of the SDK, laid out as the folder plugins/sdk of this repository. Handlers in Go have the whole
-// module there, as far as they need it.
+// sdkFolder is the project's copy of the SDK, laid out like plugins/sdk in this repository. For Go
+// it holds the parts of the kvnode module that a handler needs.
 const sdkFolder = "kvnode"
 
-// Create writes a new project into a folder, which it makes, and returns it with the files that are the author's, relative to the folder and in
-// order; the SDK's are not among them. It returns ErrName, ErrLanguage, ErrNotEmpty, or an error of the file system. When it fails midway, what
-// it wrote stays.
+// Create creates dir and writes a new project into it. It also returns the sorted relative paths of
+// the author's files, which exclude the SDK. Errors: ErrName, ErrLanguage, ErrNotEmpty, or a file
+// system error. After a failure, files already written remain.
 func Create(dir, name, lang string) (Project, []string, error) {
 	if err := checkName(name); err != nil {
 		return Project{}, nil, err
@@ -57,7 +57,7 @@ func Create(dir, name, lang string) (Project, []string, error) {
 	return p, authors, nil
 }
 
-// makeEmpty makes the folder, or refuses it when there is something in it.
+// makeEmpty creates the folder, or checks that an existing one is empty.
 func makeEmpty(dir string) error {
 	entries, err := os.ReadDir(dir)
 	switch {
@@ -98,7 +98,7 @@ func (p Project) files(l language) (map[string][]byte, error) {
 	return files, copySDK(l, files)
 }
 
-// page is what the templates can speak of.
+// templateData is the input of the templates.
 type page struct {
 	Name, Title, What, Source, Module, Test, Guide, Needs, Breaks string
 	Ignore                                                        []string

@@ -6,23 +6,23 @@ import (
 	"strings"
 )
 
-// language is what differs from language to language. "NAME" stands for the name of the project.
+// language holds the settings for one language. "NAME" is replaced by the project's name.
 type language struct {
 	// name is the language on the command line, title the one for people.
 	name, title string
-	// templates are the folders of templates beside the one that all languages share.
+	// templates are the template folders to use in addition to the common one.
 	templates []string
 	// what says what the handler does.
 	what string
 	// source is the file that is built, test the command of the language's own test runner.
 	source, test string
-	// sdk are the files and folders of sdk.Sources that the project takes along.
+	// sdk lists the files and folders of sdk.Sources to copy into the project.
 	sdk []string
 	// guide is the page in the project that tells what a handler can do.
 	guide string
 	// needs says what has to be installed.
 	needs string
-	// breaks is the good law that the handler breaks, and why that is right.
+	// breaks names the recommended property that the handler violates by design.
 	breaks string
 	// ignore are lines for .gitignore: what builds and tests leave behind.
 	ignore []string
@@ -33,7 +33,7 @@ const (
 	toolchains = "${KVNODE_TOOLCHAINS:-~/.cache/kvnode-toolchains}"
 )
 
-// languages are those that there is an SDK for, in the order in which people see them.
+// languages returns the languages that have an SDK, in display order.
 func languages() []language {
 	return []language{
 		{

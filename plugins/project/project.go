@@ -1,5 +1,6 @@
-// Package project makes new handlers: a folder with a handler that works, its tests, and a copy of the SDK, so that nothing has to be downloaded.
-// It builds them with the tools of their language, by the script that the SDK brings along.
+// Package project scaffolds and builds handler projects. A new project is a folder with a working
+// handler, its tests and a copy of the SDK, so that nothing has to be downloaded. The SDK's script
+// builds it with the language's own tools.
 package project
 
 import (
@@ -18,11 +19,12 @@ const manifestFile = "kvnode.json"
 // maxName is how long a name may be.
 const maxName = 128
 
-// Project is a folder in which a handler is written. Its fields, but for Dir, are what kvnode.json says.
+// Project is a folder with a handler's source. All fields except Dir come from kvnode.json.
 type Project struct {
 	// Dir is the folder.
 	Dir string `json:"-"`
-	// Name is the name of the handler, of its module and of the table that finds it unasked.
+	// Name is the name of the handler and its module. A table of the same name uses the handler by
+	// default.
 	Name string `json:"name"`
 	// Lang is one of Languages.
 	Lang string `json:"lang"`
@@ -61,7 +63,7 @@ func (p Project) Module() string { return filepath.Join(p.Dir, p.module()) }
 
 func (p Project) module() string { return p.Name + ".wasm" }
 
-// checkName accepts what a node accepts, but for the name of the SDK's folder and package.
+// checkName accepts the names that a node accepts, except that of the SDK's folder and package.
 func checkName(name string) error {
 	const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 	rest := strings.Trim(name, letters+"-_.")

@@ -8,8 +8,8 @@ import (
 	"github.com/kvnode/kvnode/plugins/abi"
 )
 
-// guest is the state of the one module that this package is linked into: a module is single-threaded, and its exports
-// are functions, so there is no value that could own it.
+// guest is the state of the module that this package is linked into. It is global because a module
+// is single-threaded and its exports are plain functions.
 //
 //nolint:gochecknoglobals // see above
 var guest struct {
@@ -45,8 +45,8 @@ func handleConflict(frame uint32) int32 {
 	return int32(v.output.Status)
 }
 
-// trapOnPanic says what the handler panicked with, where the node looks for a trap's reason, and ends the module. The
-// runtime's own way to do that needs a clock.
+// trapOnPanic prints the panic value to standard error, where the node looks for a trap's reason,
+// and exits. The runtime's own panic handling needs a clock.
 func trapOnPanic() {
 	if p := recover(); p != nil {
 		println("panic: " + panicText(p))
@@ -54,7 +54,7 @@ func trapOnPanic() {
 	}
 }
 
-// panicText says what a handler panicked with, without package fmt, which would add 700 KiB to every module.
+// panicText formats a panic value without package fmt, which would add 700 KiB to every module.
 func panicText(p any) string {
 	switch p := p.(type) {
 	case error:

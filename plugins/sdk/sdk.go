@@ -1,4 +1,4 @@
-// Package sdk is what a conflict handler written in Go links. A whole handler:
+// Package sdk is the library for conflict handlers written in Go. A complete handler:
 //
 //	package main
 //
@@ -10,16 +10,17 @@
 //
 //	func main() {}
 //
-// It is built into a module with the plain Go toolchain:
+// Build it with the standard Go toolchain:
 //
 //	GOOS=wasip1 GOARCH=wasm go build -buildmode=c-shared -ldflags="-s -w" -o newest.wasm .
 //
-// A handler is a pure function of the Conflict: it reaches no file, network, environment, clock or randomness, and
-// nothing that it stores survives the call. What it prints appears in the node's log. A panic is a trap: it restarts
-// the node that merges, so a handler that merely cannot decide answers with Fail.
+// A handler is a pure function of the Conflict. It has no access to files, the network, the
+// environment, a clock or randomness, and nothing that it stores survives the call. What it prints
+// appears in the node's log. A panic is a trap, which restarts the merging node, so a handler that
+// simply cannot decide should return Fail.
 //
-// The package compiles on every platform, so that a handler is tested with plain "go test": call it with NewConflict,
-// or through Run.
+// The package compiles on every platform, so a handler can be tested with plain "go test": call it
+// with NewConflict, or through Run.
 package sdk
 
 import (
@@ -32,18 +33,21 @@ import (
 // Version is one of the concurrent versions of a key. Its Value is valid during the call and must not be written to.
 type Version = abi.Sibling
 
-// Conflict is what a handler decides about.
+// Conflict is a handler's input.
 type Conflict struct {
 	// Key is the key of all versions; valid during the call.
 	Key []byte
 	// Versions are two or more, ascending by (Time, Origin) on every node: the last is the newest.
 	Versions []Version
-	// Base is the version that all of Versions overwrote, for three-way merges; nil when the node does not know it or, as New says, there
-	// never was one.
+	// Base is the version that all of Versions overwrote, for three-way merges. It is nil if the
+	// node does not know it, or if there never was one (see New).
 	Base *Version
-	// New says that every side has made the key anew: all that they have are additions. With neither Base nor New, what one side lacks may
-	// have been removed there, and nobody can tell: a handler that merges three ways decides where that makes no difference, and else
-	// answers with Fail. It is false on nodes that cannot tell.
+	// New means that every side created the key independently, so everything in the versions is an
+	// addition. It is false on nodes that cannot tell.
+	//
+	// With neither Base nor New, an element that one side lacks may or may not have been removed
+	// there. A three-way merge should then decide only if that makes no difference, and otherwise
+	// return Fail.
 	New bool
 	// Now is the time of the newest version. There is no other clock.
 	Now uint64
@@ -51,8 +55,8 @@ type Conflict struct {
 	Seed uint64
 }
 
-// Size is how many bytes the values of the versions and of the base have together. What a handler needs of its fuel grows with them: refuse what
-// is too much with Fail, since running out of fuel is a trap.
+// Size returns the combined size of the versions' values and the base, in bytes. A handler's fuel
+// use grows with it, and running out of fuel is a trap, so refuse oversized conflicts with Fail.
 func (c Conflict) Size() int {
 	size := 0
 	for _, v := range c.Versions {
@@ -70,7 +74,8 @@ type Handler func(Conflict) Verdict
 // Verdict is a handler's decision. Make one with Keep, Set, Delete, Pick or Fail; the zero Verdict is Keep.
 type Verdict struct{ output abi.Output }
 
-// Keep decides nothing: all versions stay, and readers see the newest and that there are others.
+// Keep leaves the conflict unresolved. All versions stay, and readers see the newest and learn that
+// there are others.
 func Keep() Verdict { return Verdict{} }
 
 // Set makes value what readers see. The node copies it when the handler returns.
@@ -86,13 +91,13 @@ func Pick(index int) Verdict {
 	return Verdict{abi.Output{Status: abi.StatusPick, Index: index}}
 }
 
-// Fail says that the handler cannot decide, and why: all versions stay, people see the text. It is no trap. Texts
-// are cut at 4 KiB.
+// Fail reports that the handler cannot decide. All versions stay, and users see the reason,
+// truncated to 4 KiB. It is not a trap.
 func Fail(reason string) Verdict {
 	return Verdict{abi.Output{Status: abi.StatusError, Value: []byte(reason)}}
 }
 
-// String says the verdict the way tests and people read it: "keep", "set "...", "delete", "pick 1", "fail "...".
+// String formats the verdict: keep, set "...", delete, pick 1, fail "...".
 func (v Verdict) String() string {
 	switch v.output.Status {
 	case abi.StatusKeep:
@@ -118,13 +123,13 @@ func NewConflict(key string, values ...string) Conflict {
 	return c
 }
 
-// WithBase is c with the value that all versions overwrote, older than all of them, for a test.
+// WithBase returns c with a base that is older than all its versions. It is for tests.
 func (c Conflict) WithBase(value string) Conflict {
 	c.Base, c.New = &Version{Value: []byte(value)}, false
 	return c
 }
 
-// AsNew is c of a key that every side has made anew, for a test.
+// AsNew returns c with New set and no base. It is for tests.
 func (c Conflict) AsNew() Conflict {
 	c.Base, c.New = nil, true
 	return c
@@ -151,7 +156,7 @@ func Run(h Handler, c Conflict) (Verdict, error) {
 	return Verdict{out}, nil
 }
 
-// serve decodes the frame in buf, which lies at addr, and asks h.
+// serve decodes the frame in buf, whose address is addr, and calls h.
 func serve(h Handler, buf []byte, addr uint32) (Verdict, error) {
 	f, err := abi.Decode(buf, addr)
 	if err != nil {

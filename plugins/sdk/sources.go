@@ -4,8 +4,8 @@ package sdk
 
 import "embed"
 
-// Sources are the files of the SDKs in all languages, and of this package, that a handler is built from: what a new project takes along. No
-// module has them.
+// Sources holds the files of the SDKs in all languages, including this package, so that they can be
+// copied into a new project. It is not built into WebAssembly modules.
 //
 //go:embed LICENSE build.sh guest.go native.go sdk.go
 //go:embed assemblyscript/README.md assemblyscript/*.sh assemblyscript/*.ts

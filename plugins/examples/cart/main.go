@@ -19,12 +19,14 @@ type cart struct {
 	Lines []line `json:"lines"`
 }
 
-// maxBytes is what the fuel of a call lasts for: carts of nothing but empty lines take 2,800 units a byte.
+// maxBytes is the most that one call's fuel can merge: in the worst case, a cart of empty lines,
+// each byte takes 2,800 units.
 const maxBytes = 5 << 10
 
 func init() {
 	sdk.Handle(merge)
-	// Every call starts from what initialisation leaves: with the JSON codecs of these types made, it is ten times faster.
+	// Every call starts from the state after initialisation. Building the JSON codecs now makes
+	// calls ten times faster.
 	merge(sdk.NewConflict("", `{"lines":[{"sku":"","qty":1}]}`, `{}`))
 }
 

@@ -6,11 +6,11 @@ import (
 	"slices"
 )
 
-// A node is the text of a JSON value without white space, or nil for the absence of one. Texts are compared and cut; to decode and encode the
-// values would take ten times the fuel.
+// A node is the text of a JSON value without white space, or nil for an absent value. The handler
+// compares and slices text, because decoding and encoding would take ten times the fuel.
 type node []byte
 
-// endOfString returns the place behind the string that begins at i, or the end of the text.
+// endOfString returns the offset after the string that begins at i, or the end of the text.
 func endOfString(text []byte, i int) int {
 	for i++; i < len(text); i++ {
 		switch text[i] {
@@ -23,7 +23,7 @@ func endOfString(text []byte, i int) int {
 	return len(text)
 }
 
-// endOfValue returns the place behind the value that begins at i.
+// endOfValue returns the offset after the value that begins at i.
 func (n node) endOfValue(i int) int {
 	open := 0
 	for ; i < len(n); i++ {
@@ -49,7 +49,7 @@ func (n node) equal(other node) bool {
 	return bytes.Equal(n, other) && n.isAbsent() == other.isAbsent()
 }
 
-// same says whether both are one value, whatever the order of their fields.
+// same reports whether both are the same value, ignoring the order of fields.
 func (n node) same(other node) bool {
 	if !n.isObject() || !other.isObject() {
 		return n.equal(other)
@@ -69,7 +69,8 @@ type field struct {
 	value        node
 }
 
-// fields lists the fields of an object by name; of two of one name, the last. There are none in what is no object.
+// fields returns an object's fields sorted by name, keeping the last of duplicates. It returns nil
+// for other values.
 func (n node) fields() []field {
 	if !n.isObject() {
 		return nil

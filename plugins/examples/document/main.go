@@ -11,18 +11,20 @@ import (
 
 func init() {
 	sdk.Handle(mergeDocuments)
-	// Every call starts from what initialisation leaves: with the heap grown, it is faster.
+	// Every call starts from the state after initialisation. Growing the heap now makes calls
+	// faster.
 	mergeDocuments(sdk.NewConflict("", `{"a":[1,"b"]}`, `{"c":null}`).WithBase(`{"d":true}`))
 }
 
 func main() {}
 
-// unknownBase is for people: they see it beside the versions.
+// unknownBase is the error message that users see with the unresolved versions.
 const unknownBase = "the version that all sides had before is not known, so nobody can tell what each side has changed or removed: " +
 	"choose a version, or write the merged document"
 
-// mergeDocuments keeps what each side has changed. Where two changed the same field, objects are merged, an edit stands above a removal, and of
-// other values the newest holds. When the base is not known, it decides only where all sides are the same.
+// mergeDocuments keeps each side's changes. If two sides changed the same field, objects are
+// merged, an edit wins over a removal, and otherwise the newest value wins. If the base is unknown,
+// it decides only if all sides are equal.
 func mergeDocuments(c sdk.Conflict) sdk.Verdict {
 	if c.Size() > maxBytes || len(c.Versions) > maxVersions {
 		return sdk.Fail("more than 16 KiB, or 32 versions, are too much to merge")
@@ -48,7 +50,7 @@ func mergeDocuments(c sdk.Conflict) sdk.Verdict {
 	return sdk.Set(merged)
 }
 
-// newestOfSame picks the newest version when all are the same, and else leaves it to people.
+// newestOfSame picks the newest version if all are equal, and otherwise fails.
 func newestOfSame(versions []node) sdk.Verdict {
 	newest := len(versions) - 1
 	if slices.ContainsFunc(versions, func(n node) bool { return !n.same(versions[newest]) }) {
@@ -57,7 +59,8 @@ func newestOfSame(versions []node) sdk.Verdict {
 	return sdk.Pick(newest)
 }
 
-// before is what all sides had, and whether that is known. There were no fields in what is new, was deleted, or was no document.
+// before returns the common base, and whether it is known. A base that is new, deleted or not JSON
+// has no fields.
 func before(c sdk.Conflict) (base node, isKnown bool) {
 	if c.Base == nil || c.Base.Deleted {
 		return nil, c.Base != nil || c.New

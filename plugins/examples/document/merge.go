@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// merge is the three-way merge of versions, oldest first, against what they have in common. It is the same for any order of versions, but where the
-// newest one holds.
+// merge is the three-way merge of versions, oldest first, against base. Their order matters only
+// where the newest wins.
 func merge(base node, versions []node) node {
 	var edit node // the newest
 	changes, edits, objects := 0, 0, 0
@@ -34,7 +34,7 @@ func merge(base node, versions []node) node {
 	}
 }
 
-// mergeFields merges objects that have each changed: it walks the fields of all, sorted by name, side by side.
+// mergeFields merges changed objects by walking their sorted fields in parallel.
 func mergeFields(base node, changed []node) node {
 	before := walk{base.fields()}
 	sides := make([]walk, len(changed))
@@ -73,7 +73,7 @@ func first(sides []walk) (least field, ok bool) {
 	return least, ok
 }
 
-// take passes the field of that name, and those before it, and returns its value if there is one.
+// take advances past the named field and returns its value, or nil if there is none.
 func (w *walk) take(name []byte) node {
 	for len(w.left) > 0 {
 		switch order := bytes.Compare(w.left[0].name, name); {

@@ -2,7 +2,7 @@ package main
 
 import "errors"
 
-// Bounds of what is merged: a text beyond them would use up the stack or the fuel, which is a trap, where a refusal is none.
+// Limits on the input. Larger input would exhaust the stack or the fuel and trap, so it is refused.
 const (
 	maxDepth = 100
 	// maxBytes is the size of all versions and their base together. Objects of the smallest fields take 2,300 units of fuel a byte.
@@ -15,8 +15,8 @@ var (
 	errSyntax = errors.New("it is not well formed")
 )
 
-// parse reads one JSON text (RFC 8259). The text is read once, and taken over without its white space: package encoding/json would take ten times
-// the fuel.
+// parse validates one JSON text (RFC 8259) and copies it without white space, in a single pass.
+// Package encoding/json would take ten times the fuel.
 func parse(text []byte) (node, error) {
 	p := parser{text: text, out: make([]byte, 0, len(text))}
 	p.value(0)
@@ -30,7 +30,7 @@ func parse(text []byte) (node, error) {
 	return p.out, nil
 }
 
-// parser reads text from at on. Once it is bad, it stays there.
+// parser reads text from offset at. After an error it stays at the end.
 type parser struct {
 	text, out []byte
 	at        int
@@ -53,7 +53,7 @@ func (p *parser) space() {
 
 func (p *parser) fail() { p.bad, p.at = true, len(p.text) }
 
-// take takes over one byte, which must be c.
+// take copies one byte, which must be c.
 func (p *parser) take(c byte) {
 	if p.peek() != c {
 		p.fail()
@@ -83,7 +83,7 @@ func (p *parser) value(depth int) {
 	}
 }
 
-// list reads what stands in brackets, item by item.
+// list reads the items between brackets.
 func (p *parser) list(depth int, end byte, item func(depth int)) {
 	if depth >= maxDepth {
 		p.deep = true
@@ -134,7 +134,7 @@ func (p *parser) quoted() {
 	p.fail()
 }
 
-// escape passes what stands behind a backslash.
+// escape skips an escape sequence.
 func (p *parser) escape() {
 	p.at++
 	switch p.peek() {
@@ -162,7 +162,7 @@ func (p *parser) word(w string) {
 
 func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 
-// number reads a number; it stays as it is spelt.
+// number copies a number as it is spelt.
 func (p *parser) number() {
 	begin := p.at
 	p.skip('-')
@@ -179,7 +179,7 @@ func (p *parser) number() {
 	p.out = append(p.out, p.text[begin:p.at]...)
 }
 
-// skip passes a byte if it is c.
+// skip consumes the next byte if it is c.
 func (p *parser) skip(c byte) bool {
 	if p.peek() != c {
 		return false
@@ -188,7 +188,7 @@ func (p *parser) skip(c byte) bool {
 	return true
 }
 
-// digits passes one digit or more.
+// digits consumes one or more digits.
 func (p *parser) digits() {
 	begin := p.at
 	for p.at < len(p.text) && isDigit(p.text[p.at]) {

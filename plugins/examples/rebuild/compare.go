@@ -11,7 +11,7 @@ import (
 	"github.com/kvnode/kvnode/plugins/fixture"
 )
 
-// errDiffers says that two modules decide one conflict differently.
+// errDiffers means that two modules resolve a conflict differently.
 var errDiffers = errors.New("the rebuilt module decides otherwise")
 
 // compare returns errDiffers with the first conflict on which the two decide differently.
@@ -43,7 +43,7 @@ type outcome struct {
 	trap    string
 }
 
-// resolve returns what becomes of a call; its error says nothing about the module.
+// resolve returns the outcome of a call. An error means that the module could not be run.
 func resolve(ctx context.Context, m fixture.Resolver, in plugins.Input) (outcome, error) {
 	v, err := m.Resolve(ctx, in)
 	if trap, ok := errors.AsType[*plugins.Trap](err); ok {
@@ -52,7 +52,8 @@ func resolve(ctx context.Context, m fixture.Resolver, in plugins.Input) (outcome
 	return outcome{verdict: v}, err
 }
 
-// same says that readers see the same. The texts of errors and the reasons of traps may come from a compiler's library.
+// same reports whether readers see the same result. It ignores the texts of errors and traps, which
+// may come from a compiler's library.
 func (o outcome) same(p outcome) bool {
 	v, w := o.verdict, p.verdict
 	return (o.trap == "") == (p.trap == "") && v.Kind == w.Kind && v.Index == w.Index && bytes.Equal(v.Value, w.Value)

@@ -1,10 +1,12 @@
-// Command rebuild builds the example handlers from their sources, and compares what the results do with what the committed modules
-// do: on their fixtures, and on conflicts made of these. The bytes of a module depend on the version of its compiler; its verdicts must not.
+// Command rebuild builds the example handlers from source, and compares their verdicts with those
+// of the committed modules, on their fixtures and on conflicts generated from these. A module's
+// bytes depend on the compiler's version, but its verdicts must not.
 //
 //	go run ./plugins/examples/rebuild [-runs 300] [-seed 1] [NAME...]
 //
-// It runs in the root of the repository and needs the toolchains that scripts/toolchains.sh installs. The exit code is 1 when a module cannot be
-// built or decides otherwise than the committed one; the conflict is printed as a fixture.
+// It runs in the root of the repository and needs the toolchains that scripts/toolchains.sh
+// installs. The exit code is 1 if a module cannot be built or gives a different verdict, in which
+// case the conflict is printed as a fixture.
 package main
 
 import (
@@ -24,7 +26,7 @@ import (
 	"github.com/kvnode/kvnode/plugins/fixture"
 )
 
-// options are what the command line says.
+// options holds the command-line flags.
 type options struct {
 	// folder has the examples and their build.sh.
 	folder string

@@ -9,16 +9,17 @@ import (
 
 const (
 	statements = 120 // of a handler of Crowded: each local is set a few times
-	choice     = 2   // operations of each type, and as many greedy ones
+	choice     = 2   // operations of each type, plus as many that need temporary registers
 )
 
-// crowds are more values than any processor has registers for.
+// localSets returns sets of locals that exceed any processor's registers.
 func crowds() []locals {
 	return []locals{{32, 0, 0, 0}, {0, 32, 0, 0}, {8, 0, 32, 0}, {8, 0, 0, 32}, {12, 12, 12, 12}}
 }
 
-// Crowded returns a handler with more values alive than any processor has registers: a compiler has to move them to the stack and back. It is a
-// function of the seed. Each handler works with a few instructions, so that what goes wrong with one of them shows.
+// Crowded returns a handler, determined by seed, with more live values than any processor has
+// registers, which forces the compiler to spill. Each handler uses only a few instructions, so that
+// a miscompiled one is easy to identify.
 func Crowded(seed uint64) []byte {
 	l := crowds()[seed%uint64(len(crowds()))]
 	p := &program{Rand: rand.New(rand.NewPCG(seed, 0)), ops: newOperations(), locals: l}
@@ -45,7 +46,8 @@ func (p *program) straight(n int) []byte {
 	return code
 }
 
-// forked is code of which only some runs. Where its ways meet, values have to be where either way expects them.
+// forked generates code with branches. Where paths join, the compiler has to reconcile their
+// register assignments.
 func (p *program) forked(n int) []byte {
 	condition := i32
 	if p.count(i32) == 0 {
@@ -70,7 +72,8 @@ type program struct {
 	locals locals
 }
 
-// choose leaves a few operations of each type, half of them greedy, and none that cuts: in one long piece of code a register stays taken.
+// choose keeps a few operations of each type, half of which need temporary registers. It excludes
+// those that end a basic block, so that registers stay occupied.
 func (p *program) choose() {
 	for _, t := range valueTypes() {
 		fit := slices.DeleteFunc(p.ops[t], func(o operation) bool {

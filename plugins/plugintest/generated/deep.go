@@ -6,7 +6,8 @@ import (
 	"github.com/kvnode/kvnode/plugins/plugintest/wasm"
 )
 
-// Deep returns a handler that calls itself as often as DeepInput says, and divides on its way back.
+// Deep returns a handler that recurses to the depth given by DeepInput, and computes remainders as
+// it returns.
 func Deep() []byte {
 	const i32Or, i64Or, i64Xor = 0x72, 0x84, 0x85
 	load := []byte{localGet, 0, i32Load, 2, 0}

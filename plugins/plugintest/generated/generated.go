@@ -1,5 +1,5 @@
-// Package generated makes up handlers that find out what a compiler of WebAssembly gets wrong: by registers that run out, and by instructions that
-// are compiled together. What they set is a function of the handler and of its input on every machine.
+// Package generated generates handlers that expose bugs in WebAssembly compilers, through register
+// pressure and instruction fusion. Their output must be the same on every machine.
 package generated
 
 import (
@@ -10,7 +10,7 @@ import (
 	"github.com/kvnode/kvnode/plugins/plugintest/wasm"
 )
 
-// Where things lie in a handler's memory, and the indices of its functions.
+// The layout of a handler's memory, and the indices of its functions.
 const (
 	scratchBytes = 1 << 10 // for loads and stores, from address 0
 	frame        = 1 << 16
@@ -22,7 +22,7 @@ const (
 	work   = 3
 )
 
-// Input returns the value that a handler wants as the first version: numbers at random, and many of those at which instructions behave specially.
+// Input returns the value for a handler's first version: random numbers, with many edge cases.
 func Input(seed uint64) []byte {
 	r := rand.New(rand.NewPCG(seed, 1))
 	var b []byte
@@ -65,7 +65,7 @@ func assemble(body []byte, size int) []byte {
 		wasm.Section(wasm.Code, wasm.Vec(bodies...)))
 }
 
-// judge is the code of handle_conflict.
+// handlerCode returns the code of handle_conflict.
 func judge(size int) []byte {
 	store := func(offset int, v int32) []byte {
 		return wasm.Cat([]byte{localGet, 0}, wasm.Const(v), []byte{0x36, 2}, wasm.Number(offset))

@@ -37,16 +37,16 @@ const (
 	void       = 0x40
 )
 
-// operation is code that takes values from the stack and gives one.
+// operation is code that pops some values and pushes one.
 type operation struct {
 	code  []byte
 	takes []byte
 	gives byte
 	traps bool // with operands that are rare
-	cuts  bool // the rewriter puts a branch behind it, in case it makes a NaN
+	cuts  bool // the rewriter follows it with a branch, in case it produces a NaN
 }
 
-// operations are all of them, by the type that they give.
+// operations holds all operations, by result type.
 type operations map[byte][]operation
 
 func newOperations() operations {
@@ -64,11 +64,11 @@ func newOperations() operations {
 	return o
 }
 
-// greedy says that compilers need registers for it besides those of what it takes and gives.
+// needsTemps reports whether compilers need registers for it beyond its operands and result.
 func (o operation) greedy() bool {
 	switch op := o.code[len(o.code)-1]; op {
-	case choose, 0x69, 0x6d, 0x6e, 0x6f, 0x70, 0x7b, 0x7f, 0x80, 0x81, 0x82, // choices, populations, divisions and remainders
-		0x96, 0x97, 0x98, 0xa4, 0xa5, 0xa6, 0xb5, 0xba: // minimum, maximum, sign, and from numbers of 64 bits without one
+	case choose, 0x69, 0x6d, 0x6e, 0x6f, 0x70, 0x7b, 0x7f, 0x80, 0x81, 0x82, // select, popcnt, division and remainder
+		0x96, 0x97, 0x98, 0xa4, 0xa5, 0xa6, 0xb5, 0xba: // min, max, copysign, and conversion from u64
 		return true
 	default:
 		return o.code[0] == prefix || op >= 0xa8 && op <= 0xb1 // truncations
@@ -86,7 +86,8 @@ func (o operations) each(from, to int, gives byte, takes ...byte) {
 	}
 }
 
-// integers adds the arithmetic of a type, of which clz is the first instruction. What divides gets an odd divisor: few handlers trap.
+// integers adds the arithmetic of a type, whose opcodes start at clz. Divisors are made odd, so
+// that few handlers trap.
 func (o operations) integers(t byte, clz int, one []byte, or byte) {
 	o.each(clz, clz+2, t, t)
 	o.each(clz+3, clz+5, t, t, t)
@@ -118,7 +119,7 @@ func (o operations) comparisons() {
 	o.each(0x61, 0x66, i32, f64, f64)
 }
 
-// conversions adds those that trap with an argument that fits.
+// conversions adds the conversions. Those that can trap get an argument that is in range.
 func (o operations) conversions() {
 	o.each(0xa7, 0xa7, i32, i64)
 	o.each(0xac, 0xad, i64, i32)
@@ -158,7 +159,7 @@ func (o operations) load(t byte, ops ...byte) {
 	}
 }
 
-// within makes an address within the scratch memory of any.
+// within returns code that masks an address into the scratch memory.
 func within() []byte { return wasm.Cat(wasm.Const(scratchBytes-1), []byte{i32And}) }
 
 // constant is the instruction that pushes a value of a type, of which the bits are given.

@@ -10,8 +10,9 @@ import (
 // pairsPerHandler is how many results one handler of Pairs sets.
 const pairsPerHandler = 2000
 
-// Pairs returns handlers that together do to the result of each operation what each other one does, first with variables and then with a constant beside it,
-// mostly 0. A compiler makes one instruction of some pairs, and of a comparison and the branch that depends on it.
+// Pairs returns handlers that together apply every operation to the result of every other, with the
+// remaining operands first variables and then constants, mostly 0. Compilers fuse some pairs into
+// one instruction, and also fuse a comparison with a branch on it.
 func Pairs() [][]byte {
 	p := &pairs{Rand: rand.New(rand.NewPCG(0, 2)), locals: locals{4, 4, 4, 4}}
 	var all []operation
@@ -46,7 +47,8 @@ func (p *pairs) pair(inner, outer operation) {
 	}
 }
 
-// nest stores what outer makes of the result of inner as operand number at, and of others beside it.
+// nest stores the result of outer, with inner's result as operand at and the other operands from
+// beside.
 func (p *pairs) nest(inner, outer operation, at int, beside func(t byte) []byte) {
 	var code []byte
 	for i, t := range outer.takes {

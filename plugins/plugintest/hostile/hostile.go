@@ -9,19 +9,19 @@ import (
 	"github.com/kvnode/kvnode/plugins/plugintest/wasm"
 )
 
-// Outcome is what a host has to do with a module.
+// Outcome is how a host must handle a module.
 type Outcome string
 
 const (
-	// Refused is a module that not loaded.
+	// Refused means that the module is not loaded.
 	Refused Outcome = "refused"
-	// Trapped is one that is loaded, and whose call is a trap.
+	// Trapped means that the module loads and its call traps.
 	Trapped Outcome = "trapped"
-	// Resolved is one that is loaded, and whose call ends with a verdict.
+	// Resolved means that the module loads and its call returns a verdict.
 	Resolved Outcome = "judged"
 )
 
-// Module is a module that means harm.
+// Module is a hostile module and its expected outcome.
 type Module struct {
 	Name string
 	Want Outcome
@@ -61,7 +61,7 @@ func forever(code ...byte) []byte {
 	return wasm.Cat([]byte{loop, void}, code, []byte{br, 0, end, unreachable})
 }
 
-// Modules returns one module of each kind of harm, with the same bytes every time.
+// Modules returns one module for each kind of misbehaviour. The bytes are the same every time.
 func Modules() []Module {
 	return slices.Concat(endless(), hungry(), compilers(), crowds(), liars(), callers())
 }
@@ -69,7 +69,7 @@ func Modules() []Module {
 // handling is a recipe with another handler.
 func handling(code ...byte) *recipe { return &recipe{handle: wasm.Body(code...)} }
 
-// endless run for ever, at all places where code runs.
+// endless returns modules that never terminate, one for each place where code runs.
 func endless() []Module {
 	explode := handling(wasm.Cat(wasm.Const(60), []byte{call, numFuncs})...)
 	explode.add(typeMap, wasm.Body(wasm.Cat(
@@ -107,7 +107,7 @@ func fill(at, n int32) []byte {
 	return wasm.Cat(wasm.Const(at), wasm.Const(7), wasm.Const(n), []byte{prefix, memoryFill, 0})
 }
 
-// hungry want memory, tables, globals and segments without end.
+// resourceHogs returns modules that demand excessive memory, tables, globals or segments.
 func hungry() []Module {
 	grow := func(pages int32) []byte { return wasm.Cat(wasm.Const(pages), []byte{memoryGrow, 0, drop}) }
 	all := wasm.Cat(grow(254), fill(0, 256*64<<10), wasm.Const(0)) // of the 16 MiB that are the default
@@ -137,7 +137,7 @@ func hungry() []Module {
 	}
 }
 
-// compilers are made to keep a compiler busy.
+// slowToCompile returns modules that are expensive to compile.
 func compilers() []Module {
 	many := func(n int, body []byte) []byte {
 		r := &recipe{}
@@ -176,7 +176,8 @@ func compilers() []Module {
 	}
 }
 
-// crowds declare much, and have a compiler look at all of it again and again.
+// manyDeclarations returns modules with many declarations, which a compiler has to revisit
+// repeatedly.
 func crowds() []Module {
 	global := []byte{wasm.I64, 1, 0x42, 0, end}
 	among := func(globals, functions, calls int) []byte {
@@ -196,7 +197,7 @@ func crowds() []Module {
 	}
 }
 
-// liars answer with what is not there.
+// invalidOutputs returns modules that answer with bad pointers, indices or statuses.
 func liars() []Module {
 	var all []Module
 	wild := []int32{-1, -8, -1 << 31, 128 << 10, 128<<10 - 1, 1}
@@ -241,7 +242,7 @@ func overwriteFrame() []byte {
 	return wasm.Cat([]byte{localGet, 0}, wasm.Const(-1), wasm.Const(frameAt), []byte{prefix, memoryFill, 0})
 }
 
-// callers use imports and exports as nobody should.
+// importAbusers returns modules that misuse imports and exports.
 func callers() []Module {
 	log := wasm.FuncType([]byte{wasm.I32, wasm.I32, wasm.I32}, nil)
 	imported := func(module, name string, of int) []byte {

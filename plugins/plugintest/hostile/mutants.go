@@ -27,7 +27,8 @@ func Mutants(module []byte, seed uint64, n int) iter.Seq[[]byte] {
 	}
 }
 
-// header is what mutations leave alone: a file that does not begin like a module is refused at once.
+// header is the prefix that mutations leave alone, since a file with a bad header is refused at
+// once.
 const header = 8
 
 // mutate damages a module at one place.
@@ -73,8 +74,9 @@ func resize(r *rand.Rand, m []byte, at int) []byte {
 	}
 }
 
-// Importers returns, by name, a module for each function that hosts offer, which calls it with pointers and lengths that lead
-// nowhere. The signatures list the parameters, a colon and the results, an i for each i32 and an I for each i64.
+// Importers returns, by name, a module for each host function, which calls it with invalid pointers
+// and lengths. A signature lists the parameters, a colon and the results, with i for i32 and I for
+// i64.
 func Importers(signatures map[string]string) map[string][]byte {
 	types := func(letters string) []byte {
 		return []byte(strings.NewReplacer("i", string(rune(wasm.I32)), "I", string(rune(wasm.I64))).Replace(letters))

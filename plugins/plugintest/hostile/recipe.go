@@ -1,5 +1,5 @@
-// Package hostile writes handlers that mean harm: that run for ever, fill memory, overload a compiler, answer nonsense or are
-// no modules at all.
+// Package hostile builds misbehaving handlers for tests: ones that never terminate, fill memory,
+// overload the compiler, return invalid output or are malformed.
 package hostile
 
 import (
@@ -15,7 +15,7 @@ const (
 	numTypes
 )
 
-// The functions of the contract, behind the imported ones. Those of a recipe follow.
+// The functions of the ABI, which follow the imported ones and precede a recipe's own.
 const (
 	funcVersion = iota
 	funcAlloc
@@ -26,8 +26,8 @@ const (
 // frameAt is where the contract's buffer is.
 const frameAt = 64 << 10
 
-// recipe is a handler that keeps all versions, but for what its fields replace. Memory has two pages, and everything is
-// exported that the contract wants.
+// recipe describes a handler. The zero value has two pages of memory, exports everything that the
+// ABI requires, and answers keep. Its fields replace or add parts.
 type recipe struct {
 	types, imports, tables, globals, exports, elements, data [][]byte
 	// memory are the limits, alloc and handle whole bodies.
@@ -47,7 +47,7 @@ func (r *recipe) add(of int, body []byte) {
 	r.functions, r.funcTypes = append(r.functions, body), append(r.funcTypes, of)
 }
 
-// module writes it down.
+// module encodes the recipe.
 func (r *recipe) module() []byte {
 	sections := [][]byte{wasm.Section(wasm.Types, wasm.Vec(append([][]byte{
 		wasm.FuncType(nil, nil), wasm.FuncType(nil, []byte{wasm.I32}), wasm.FuncType([]byte{wasm.I32}, []byte{wasm.I32}),

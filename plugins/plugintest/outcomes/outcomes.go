@@ -1,4 +1,5 @@
-// Package outcomes tells all that calls of handlers show: the verdict or trap, and the fuel. Hosts of all architectures and releases have to agree on it.
+// Package outcomes prints the observable results of handler calls: the verdict or trap, and the
+// fuel. Hosts of all architectures and releases must agree on them.
 package outcomes
 
 import (
@@ -21,7 +22,8 @@ const (
 	inputs  = 3  // for each generated handler
 )
 
-// rare are seeds of further ones. wazero's compiler for amd64 gets a copysign of the first wrong, and a conversion of the second.
+// rare returns the seeds of two more handlers. wazero's amd64 compiler miscompiles a copysign in
+// the first and a conversion in the second.
 func rare() []uint64 { return []uint64{118, 949} }
 
 // Printer writes a line for each call.
@@ -30,7 +32,7 @@ type Printer struct {
 	Out  io.Writer
 }
 
-// Generated runs handlers that were made up for what compilers get wrong.
+// Generated runs the handlers that are generated to expose compiler bugs.
 func (p Printer) Generated(ctx context.Context) error {
 	for i, code := range generated.Pairs() {
 		if err := p.generated(ctx, fmt.Sprint("pairs ", i), code); err != nil {
@@ -59,7 +61,7 @@ func (p Printer) generated(ctx context.Context, name string, module []byte) erro
 	return p.run(ctx, name, module, cases)
 }
 
-// Examples runs the committed examples of a folder, but those in Go, on their fixtures.
+// Examples runs the committed examples in a folder on their fixtures, except those written in Go.
 func (p Printer) Examples(ctx context.Context, folder string) error {
 	files, err := filepath.Glob(filepath.Join(folder, "*", "fixtures.json"))
 	if err != nil || len(files) == 0 {

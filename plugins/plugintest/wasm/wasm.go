@@ -1,4 +1,5 @@
-// Package wasm writes WebAssembly modules byte by byte, also such as no compiler would write, for tests.
+// Package wasm assembles WebAssembly modules byte by byte for tests, including ones that no
+// compiler would produce.
 package wasm
 
 import (

@@ -1,4 +1,5 @@
-// The command abitest drives the probe in a WebAssembly file and prints what holds. See plugins/abitest/README.md.
+// Command abitest runs the conformance checks on a probe module and prints the results. See
+// plugins/abitest/README.md.
 package main
 
 import (
@@ -18,7 +19,7 @@ const (
 	exitUsage
 )
 
-// errUsage refuses other arguments than one file.
+// errUsage is returned unless there is exactly one argument.
 var errUsage = errors.New("usage: abitest PROBE.wasm, the probe of plugins/abitest/README.md, built with the SDK to be tested")
 
 func main() {
@@ -29,7 +30,7 @@ func main() {
 	os.Exit(code)
 }
 
-// run is main with what it touches as arguments. It returns the exit code.
+// run is main with its dependencies as arguments. It returns the exit code.
 func run(ctx context.Context, args []string, out io.Writer) (int, error) {
 	if len(args) != 1 {
 		return exitUsage, errUsage
