@@ -159,13 +159,13 @@ func baseCases() []testCase {
 	}
 	pick := base(plugins.Version{Value: []byte("o")})
 	pick.Key = []byte("pick:2")
-	anew := two("echo")
-	anew.New = true
+	created := two("echo")
+	created.New = true
 	return []testCase{
 		echo("a base", base(plugins.Version{Value: []byte("trunk"), Time: 1, Origin: 3})),
 		echo("an empty base", base(plugins.Version{})),
 		echo("a base that is a delete", base(plugins.Version{Time: 1, Origin: 3, Deleted: true})),
-		echo("a key that is new on every side", anew),
+		echo("a key that is new on every side", created),
 		{
 			name: "pick: the base, which is no version", in: pick, want: plugins.Verdict{Kind: plugins.Failed}, mayTrap: true,
 			like: func(v plugins.Verdict) bool { return v.Kind == plugins.Failed },
@@ -176,8 +176,8 @@ func baseCases() []testCase {
 // expiryCases have a delete, and versions that differ only in their expiry time.
 func expiryCases() []testCase {
 	in := plugins.Input{Key: []byte("echo"), Versions: []plugins.Version{{Time: 1, Deleted: true}}}
-	for i, moment := range []uint64{1, 0, 1 << 31, 1 << 32, 1_790_000_000_123, abi.MaxExpires} {
-		in.Versions = append(in.Versions, plugins.Version{Value: []byte("a"), Time: 2, Origin: uint64(i), Expires: moment})
+	for i, expiry := range []uint64{1, 0, 1 << 31, 1 << 32, 1_790_000_000_123, abi.MaxExpires} {
+		in.Versions = append(in.Versions, plugins.Version{Value: []byte("a"), Time: 2, Origin: uint64(i), Expires: expiry})
 	}
 	withBase := in
 	withBase.Base = &plugins.Version{Value: []byte("trunk")}

@@ -14,8 +14,8 @@ func dump(in plugins.Input, seed uint64) []byte {
 	out = fmt.Appendf(out, "\nnow %d\nseed %d\n", in.Versions[len(in.Versions)-1].Time, seed)
 	for i := range in.Versions {
 		out = version(out, "version", &in.Versions[i])
-		if moment := in.Versions[i].Expires; moment != 0 {
-			out = fmt.Appendf(out, "expires %d\n", moment)
+		if expiry := in.Versions[i].Expires; expiry != 0 {
+			out = fmt.Appendf(out, "expires %d\n", expiry)
 		}
 	}
 	switch {

@@ -82,9 +82,9 @@ func decidesAsItDid(t *testing.T, name string) {
 		v, err := m.Resolve(t.Context(), in)
 		require.NoError(t, err, c.Name)
 		in.New = in.Base == nil
-		anew, err := m.Resolve(t.Context(), in)
+		created, err := m.Resolve(t.Context(), in)
 		require.NoError(t, err, c.Name)
-		require.Equal(t, v, anew, "%s: the contract of this module has no new keys, and it sees nothing of them", c.Name)
+		require.Equal(t, v, created, "%s: the contract of this module has no new keys, and it sees nothing of them", c.Name)
 		c.Want.Value, v.Value = seed.ReplaceAll(c.Want.Value, nil), seed.ReplaceAll(v.Value, nil)
 		require.NoError(t, c.Compare(v), c.Name)
 		v, err = m.Resolve(t.Context(), expiring(in))

@@ -83,7 +83,7 @@ func TestJSONMergeHasFuelForTheLargestThatItTakes(t *testing.T) {
 // TestJSONMergeHasFuelToFindThatAllSidesAreTheSame has documents that differ in nothing but the order of their fields, and whose base is not known.
 func TestJSONMergeHasFuelToFindThatAllSidesAreTheSame(t *testing.T) {
 	m, fuel := jsonMerge(t)
-	for name, document := range map[string]func(side, size int) []byte{"deep": nested, "wide": turned} {
+	for name, document := range map[string]func(side, size int) []byte{"deep": nested, "wide": reordered} {
 		for _, versions := range []int{2, 8, 32} {
 			in := plugins.Input{Key: []byte("k")}
 			for i := range versions {
@@ -114,7 +114,7 @@ func nested(side, size int) []byte {
 
 // reordered returns an object of at most size bytes with only small fields, in an order that
 // depends on side.
-func turned(side, size int) []byte {
+func reordered(side, size int) []byte {
 	fields := strings.Split(strings.Trim(string(smallFields(0, size)), "{}"), ",")
 	if side%2 == 1 {
 		slices.Reverse(fields)

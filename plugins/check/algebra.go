@@ -110,9 +110,9 @@ func compareViews(names [2]string, a, b view) finding {
 	case a.outcome.trap != "" || b.outcome.trap != "" || !a.decided && !b.decided:
 		return finding{}
 	case a.same(b):
-		return judged("")
+		return tested("")
 	default:
-		return judged(fmt.Sprintf("%s is %s, %s is %s", names[0], a, names[1], b))
+		return tested(fmt.Sprintf("%s is %s, %s is %s", names[0], a, names[1], b))
 	}
 }
 
@@ -130,9 +130,9 @@ func testCommutativity(ctx context.Context, k *checker, in plugins.Input) (findi
 	if err != nil {
 		return finding{}, err
 	}
-	turned := conflict(in, slices.Clone(in.Versions)...)
-	slices.Reverse(turned.Versions)
-	b, err := k.view(ctx, spaced(turned))
+	reversed := conflict(in, slices.Clone(in.Versions)...)
+	slices.Reverse(reversed.Versions)
+	b, err := k.view(ctx, spaced(reversed))
 	return compareViews([2]string{"the value", "in the opposite order it"}, a, b), err
 }
 
@@ -164,7 +164,7 @@ func testIdempotence(ctx context.Context, k *checker, in plugins.Input) (finding
 	twin.Time++
 	twins := conflict(in, x.version, twin)
 	xx, err := k.view(ctx, twins)
-	return compareViews([2]string{"x = f(a, b)", "f(x, x)"}, x, xx).wanting(twins, x), err
+	return compareViews([2]string{"x = f(a, b)", "f(x, x)"}, x, xx).expecting(twins, x), err
 }
 
 func testAbsorption(ctx context.Context, k *checker, in plugins.Input) (finding, error) {
@@ -180,17 +180,17 @@ func testAbsorption(ctx context.Context, k *checker, in plugins.Input) (finding,
 			return finding{}, err
 		}
 		if f := compareViews([2]string{"x = f(a, b)", name}, x, again); f.problem != "" || !f.applies {
-			return f.wanting(absorbed, x), nil
+			return f.expecting(absorbed, x), nil
 		}
 	}
-	return judged(""), nil
+	return tested(""), nil
 }
 
 // In each round of testGrowth, all values are merged in again. The test fails if the value grows in
 // every one of the last growthTail rounds.
 const (
 	growthRounds = 6
-	growthCalm   = 3
+	growthTail   = 3
 )
 
 func testGrowth(ctx context.Context, k *checker, in plugins.Input) (finding, error) {
@@ -207,12 +207,12 @@ func testGrowth(ctx context.Context, k *checker, in plugins.Input) (finding, err
 		}
 		sizes[round] = len(x.version.Value)
 	}
-	for round := growthRounds - growthCalm; round < growthRounds; round++ {
+	for round := growthRounds - growthTail; round < growthRounds; round++ {
 		if sizes[round] <= sizes[round-1] {
-			return judged(""), nil
+			return tested(""), nil
 		}
 	}
-	return judged(fmt.Sprintf("merged in again and again, three values of %d bytes become %d", total(v), sizes)), nil
+	return tested(fmt.Sprintf("merged in again and again, three values of %d bytes become %d", total(v), sizes)), nil
 }
 
 // total returns the combined length of the values.
@@ -240,17 +240,17 @@ func testThreeWay(ctx context.Context, k *checker, in plugins.Input) (finding, e
 	}
 	for _, changed := range in.Versions[:2] {
 		for first := range 2 {
-			if f, err := k.unchanged(ctx, in, changed, first == 0); f.problem != "" || err != nil {
+			if f, err := k.testUnchangedSide(ctx, in, changed, first == 0); f.problem != "" || err != nil {
 				return f, err
 			}
 		}
 	}
-	return judged(""), nil
+	return tested(""), nil
 }
 
 // testUnchangedSide merges a changed version with one that still has the base's value, written
 // before or after it.
-func (k *checker) unchanged(ctx context.Context, in plugins.Input, changed plugins.Version, first bool) (finding, error) {
+func (k *checker) testUnchangedSide(ctx context.Context, in plugins.Input, changed plugins.Version, first bool) (finding, error) {
 	side := *in.Base
 	pair := []plugins.Version{side, changed}
 	if !first {
@@ -260,12 +260,12 @@ func (k *checker) unchanged(ctx context.Context, in plugins.Input, changed plugi
 	one.Base = &plugins.Version{Value: in.Base.Value}
 	v, err := k.view(ctx, one)
 	if err != nil || v.refused() || v.is(changed) || bytes.Equal(changed.Value, side.Value) {
-		return judged(""), err
+		return tested(""), err
 	}
 	normal, err := k.view(ctx, spaced(conflict(in, changed, changed)))
 	if err != nil || normal.decided && v.same(normal) {
-		return judged(""), err // the handler's normalised form of that value
+		return tested(""), err // the handler's normalised form of that value
 	}
 	want := view{decided: true, version: changed}
-	return judged(fmt.Sprintf("one side still is the base, the other %s: together they are %s", want, v)).wanting(one, want), nil
+	return tested(fmt.Sprintf("one side still is the base, the other %s: together they are %s", want, v)).expecting(one, want), nil
 }

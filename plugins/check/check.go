@@ -34,7 +34,7 @@ const DefaultRuns = 300
 
 // maxPropertyFuel bounds the search for one property to about a quarter of a second. It is measured
 // in fuel so that the search stops at the same point on every machine.
-const maxLawFuel = 500_000_000
+const maxPropertyFuel = 500_000_000
 
 // Bounds on shrinking one counterexample: its total fuel, and its number of calls.
 const (
@@ -163,7 +163,7 @@ func Examine(ctx context.Context, s Subject, c Config) (Report, error) {
 		SHA256: s.Info.SHA256, Rewriter: plugins.Rewriter, Limits: limitsOf(s.Limits, c.Limits.Reset), Time: c.Now().UTC(), Seed: c.Seed, Runs: c.Runs,
 		Fixtures: len(c.Fixtures), Recorded: len(c.Recorded),
 	}
-	for _, l := range laws(c.Limits) {
+	for _, l := range properties(c.Limits) {
 		examined, err := k.examine(ctx, l)
 		if err != nil {
 			return Report{}, err
@@ -189,14 +189,14 @@ type checker struct {
 	// ratio is the largest ratio of a merged value's size to the size of its inputs.
 	ratio float64
 	// scale holds the measurements on large values.
-	scale []scaled
+	scale []measurement
 	// trap is the first trap seen while testing another property. exhausted is the first call that
 	// ran out of fuel.
-	trap, exhausted *sighting
+	trap, exhausted *trapCase
 }
 
 // trapCase is a conflict on which the handler trapped.
-type sighting struct {
+type trapCase struct {
 	in     plugins.Input
 	reason string
 }
@@ -226,7 +226,7 @@ func (k *checker) call(ctx context.Context, in plugins.Input) (outcome, error) {
 		k.fuel = append(k.fuel, o.verdict.Fuel)
 		k.ratio = max(k.ratio, ratioOf(in, o.verdict))
 	case o.exhausted && k.exhausted == nil:
-		k.exhausted = &sighting{in, o.trap}
+		k.exhausted = &trapCase{in, o.trap}
 	}
 	return o, err
 }
@@ -248,7 +248,7 @@ func ratioOf(in plugins.Input, v plugins.Verdict) float64 {
 // noteTrap records the first trap seen while testing another property.
 func (k *checker) noteTrap(in plugins.Input, reason string) {
 	if k.trap == nil {
-		k.trap = &sighting{in, reason}
+		k.trap = &trapCase{in, reason}
 	}
 }
 
@@ -268,9 +268,9 @@ func (k *checker) callOn(ctx context.Context, r fixture.Resolver, in plugins.Inp
 }
 
 // examine searches for a conflict that violates the property.
-func (k *checker) examine(ctx context.Context, l law) (Property, error) {
-	examined := Property{Name: l.name, Rule: l.rule, Needed: l.needed, State: Held}
-	limit := k.spent + maxLawFuel
+func (k *checker) examine(ctx context.Context, l propertySpec) (Property, error) {
+	examined := Property{Name: l.name, Rule: l.rule, Needed: l.required, State: Held}
+	limit := k.spent + maxPropertyFuel
 	for in := range l.inputs(k, newGenerator(k, l.name, k.config.Runs)) {
 		if k.spent > limit {
 			break
@@ -293,9 +293,9 @@ func (k *checker) examine(ctx context.Context, l law) (Property, error) {
 }
 
 // minimise marks the property as violated and shrinks the counterexample.
-func (k *checker) minimise(ctx context.Context, l law, in plugins.Input, f finding, examined *Property) error {
-	examined.State, examined.Problem, examined.Note = Broken, cut(f.problem, maxProblem), l.right
-	if l.whole {
+func (k *checker) minimise(ctx context.Context, l propertySpec, in plugins.Input, f finding, examined *Property) error {
+	examined.State, examined.Problem, examined.Note = Broken, truncate(f.problem, maxProblem), l.exception
+	if l.noShrink {
 		return nil
 	}
 	calls, spent := k.calls+maxShrinkCalls, k.spent+maxShrinkFuel
@@ -309,7 +309,7 @@ func (k *checker) minimise(ctx context.Context, l law, in plugins.Input, f findi
 		}
 		return smaller.problem != "", err
 	})
-	examined.Problem = cut(f.problem, maxProblem)
+	examined.Problem = truncate(f.problem, maxProblem)
 	examined.Counterexample = new(fixture.New("", small))
 	if f.shown != nil {
 		examined.Counterexample = f.shown

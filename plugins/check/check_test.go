@@ -93,7 +93,7 @@ func TestRunFindsATrapThatOnlyAFixtureMeets(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, broken(r), "traps")
 	require.False(t, r.OK())
-	require.Equal(t, "poison", string(law(t, r, "traps").Counterexample.Key))
+	require.Equal(t, "poison", string(property(t, r, "traps").Counterexample.Key))
 }
 
 func TestRunRefusesWhatIsNoHandler(t *testing.T) {

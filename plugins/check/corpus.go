@@ -17,12 +17,12 @@ const separators = "\n,;| "
 type corpus struct {
 	// conflicts are the given conflicts, fixtures first. sample is an even selection of at most
 	// Config.Runs of them.
-	conflicts, some []plugins.Input
-	keys            [][]byte
-	values          [][]byte
-	known           map[string]struct{}
+	conflicts, sample []plugins.Input
+	keys              [][]byte
+	values            [][]byte
+	known             map[string]struct{}
 	// expiries are the expiry times of the given versions.
-	moments []uint64
+	expiries []uint64
 	// words holds the words of text values, by separator.
 	words map[byte][]string
 	// parts holds the parts of JSON values, by path. All elements of an array share one path.
@@ -37,7 +37,7 @@ func newCorpus(fixtures, recorded []fixture.Case, runs int) *corpus {
 		}
 	}
 	for i := range min(runs, len(c.conflicts)) {
-		c.some = append(c.some, c.conflicts[i*len(c.conflicts)/min(runs, len(c.conflicts))])
+		c.sample = append(c.sample, c.conflicts[i*len(c.conflicts)/min(runs, len(c.conflicts))])
 	}
 	if len(c.values) == 0 {
 		for _, value := range []string{
@@ -62,7 +62,7 @@ func (c *corpus) add(one fixture.Case) {
 			c.learn(v.Value)
 		}
 		if v.Expires != 0 {
-			c.moments = append(c.moments, v.Expires)
+			c.expiries = append(c.expiries, v.Expires)
 		}
 	}
 	if one.Base != nil && !one.Base.Deleted {

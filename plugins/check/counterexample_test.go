@@ -19,12 +19,12 @@ func TestACounterexampleIsSmall(t *testing.T) {
 	want := fixture.Case{Name: "traps", Key: []byte{}, Versions: []plugins.Version{
 		{Value: []byte{}, Time: 1, Origin: 1}, {Value: []byte("plum"), Time: 2, Origin: 2},
 	}}
-	got := law(t, r, "traps").Counterexample
+	got := property(t, r, "traps").Counterexample
 	slices.SortFunc(got.Versions, func(a, b plugins.Version) int { return len(a.Value) - len(b.Value) })
 	got.Versions[0].Time, got.Versions[0].Origin, got.Versions[1].Time, got.Versions[1].Origin = 1, 1, 2, 2
 	require.Equal(t, want, *got)
 
-	l := law(t, run(t, subject(newest), check.Config{}), "commutativity")
+	l := property(t, run(t, subject(newest), check.Config{}), "commutativity")
 	require.Equal(t, `the value is "a", in the opposite order it is ""`, l.Problem)
 	require.Len(t, l.Counterexample.Versions, 2)
 }
@@ -36,14 +36,14 @@ func TestACounterexampleInJSONKeepsItsShape(t *testing.T) {
 		return json.Unmarshal(v.Value, &cart) == nil && slices.Contains(cart.Lines, line{"plum"})
 	}
 	fixtures := cases(`{"owner":"anna","lines":[{"sku":"apple","qty":3},{"sku":"plum","qty":1}]}`, `{"lines":[{"sku":"plum"}]}`)
-	got := law(t, run(t, subject(trapIf(anyVersion(bad))), check.Config{Fixtures: fixtures}), "traps").Counterexample
+	got := property(t, run(t, subject(trapIf(anyVersion(bad))), check.Config{Fixtures: fixtures}), "traps").Counterexample
 	longest := slices.MaxFunc(got.Versions, func(a, b plugins.Version) int { return len(a.Value) - len(b.Value) })
 	require.JSONEq(t, `{"lines":[{"sku":"plum"}]}`, string(longest.Value))
 }
 
-func TestACounterexampleBreaksTheLawAgainAsAFixture(t *testing.T) {
+func TestACounterexampleBreaksThePropertyAgainAsAFixture(t *testing.T) {
 	deleted := trapIf(anyVersion(func(v plugins.Version) bool { return v.Deleted }))
-	c := law(t, run(t, subject(deleted), check.Config{}), "deletes").Counterexample
+	c := property(t, run(t, subject(deleted), check.Config{}), "deletes").Counterexample
 	require.Equal(t, "unreachable", againstItsFixture(t, deleted, c).Trap)
 }
 
@@ -61,10 +61,10 @@ func againstItsFixture(t *testing.T, d double, c *fixture.Case) fixture.Result {
 
 // As a fixture, a counterexample must fail for a handler that violates the property, and pass for
 // one that satisfies it.
-func TestACounterexampleSaysWhatTheLawWants(t *testing.T) {
+func TestACounterexampleSaysWhatThePropertyWants(t *testing.T) {
 	sum, maximum := number(func(a, b int) int { return a + b }), number(func(a, b int) int { return max(a, b) })
 	for _, c := range []struct {
-		law          string
+		property     string
 		broken, held double
 		fixtures     []fixture.Case
 	}{
@@ -74,37 +74,37 @@ func TestACounterexampleSaysWhatTheLawWants(t *testing.T) {
 		{"traps", trapIf(func(plugins.Input) bool { return true }), set(union), nil},
 		{"deletes", trapIf(anyVersion(func(v plugins.Version) bool { return v.Deleted })), set(union), nil},
 	} {
-		l := law(t, run(t, subject(c.broken), check.Config{Fixtures: c.fixtures}), c.law)
-		require.Equal(t, c.law, l.Counterexample.Name)
-		require.False(t, againstItsFixture(t, c.broken, l.Counterexample).Passed, "%s: %+v", c.law, l)
+		l := property(t, run(t, subject(c.broken), check.Config{Fixtures: c.fixtures}), c.property)
+		require.Equal(t, c.property, l.Counterexample.Name)
+		require.False(t, againstItsFixture(t, c.broken, l.Counterexample).Passed, "%s: %+v", c.property, l)
 		result := againstItsFixture(t, c.held, l.Counterexample)
-		require.True(t, result.Passed, "%s: %+v", c.law, result)
+		require.True(t, result.Passed, "%s: %+v", c.property, result)
 	}
 }
 
 func TestACounterexampleSaysThatTheKeyIsNewWhereThatMatters(t *testing.T) {
 	anew := trapIf(func(in plugins.Input) bool { return in.New && in.Base == nil })
-	c := law(t, run(t, subject(anew), check.Config{}), "traps").Counterexample
+	c := property(t, run(t, subject(anew), check.Config{}), "traps").Counterexample
 	require.True(t, c.New)
 	require.Equal(t, "unreachable", againstItsFixture(t, anew, c).Trap)
 	always := trapIf(func(plugins.Input) bool { return true })
-	require.False(t, law(t, run(t, subject(always), check.Config{}), "traps").Counterexample.New)
+	require.False(t, property(t, run(t, subject(always), check.Config{}), "traps").Counterexample.New)
 	for _, name := range []string{"idempotence", "absorption"} {
 		sum := subject(number(func(a, b int) int { return a + b }))
-		require.False(t, law(t, run(t, sum, check.Config{Fixtures: cases("3", "4", "11", "5")}), name).Counterexample.New, name)
+		require.False(t, property(t, run(t, sum, check.Config{Fixtures: cases("3", "4", "11", "5")}), name).Counterexample.New, name)
 	}
 }
 
-func TestACounterexampleOfALawOfTwoOutcomesNamesBoth(t *testing.T) {
+func TestACounterexampleOfAPropertyOfTwoOutcomesNamesBoth(t *testing.T) {
 	mean := number(func(a, b int) int { return (a + b) / 2 })
 	r := run(t, subject(mean), check.Config{Fixtures: cases("3", "4", "11", "5")})
 	for _, name := range []string{"commutativity", "associativity"} {
-		l := law(t, r, name)
+		l := property(t, r, name)
 		require.Nil(t, l.Counterexample.Want)
 		require.Equal(t, name == "commutativity", l.Note != "", "the law says where it is right to break it")
 		require.Regexp(t, `^.* is "-?\d+", .* is "-?\d+"$`, l.Problem)
 	}
-	absorption := law(t, r, "absorption")
+	absorption := property(t, r, "absorption")
 	require.Equal(t, plugins.Set, absorption.Counterexample.Want.Kind)
 	require.Contains(t, absorption.Problem, `x = f(a, b) is "`+string(absorption.Counterexample.Want.Value)+`", `)
 }

@@ -38,8 +38,8 @@ func (g *generator) oneIn(n int) bool { return g.IntN(n) == 0 }
 func usual(least, most int) func(*checker, *generator) iter.Seq[plugins.Input] {
 	return func(_ *checker, g *generator) iter.Seq[plugins.Input] {
 		var given []plugins.Input
-		for _, in := range g.corpus.some {
-			if plain, ok := plainly(in, least, most); ok {
+		for _, in := range g.corpus.sample {
+			if plain, ok := stripped(in, least, most); ok {
 				given = append(given, plain)
 			}
 		}
@@ -49,7 +49,7 @@ func usual(least, most int) func(*checker, *generator) iter.Seq[plugins.Input] {
 
 // stripped returns a given conflict without its deletes and base, cut to at most most versions. It
 // returns false if fewer than least remain. If it removes a base, it marks the key as new.
-func plainly(in plugins.Input, least, most int) (plugins.Input, bool) {
+func stripped(in plugins.Input, least, most int) (plugins.Input, bool) {
 	versions := slices.DeleteFunc(slices.Clone(in.Versions), func(v plugins.Version) bool { return v.Deleted })
 	if len(versions) < least {
 		return plugins.Input{}, false
@@ -121,8 +121,8 @@ func withBase(_ *checker, g *generator) iter.Seq[plugins.Input] {
 // threeWay yields conflicts of two versions and a base, all different.
 func threeWay(_ *checker, g *generator) iter.Seq[plugins.Input] {
 	var given []plugins.Input
-	for _, in := range g.corpus.some {
-		if plain, ok := plainly(in, 2, 2); ok && in.Base != nil && !in.Base.Deleted {
+	for _, in := range g.corpus.sample {
+		if plain, ok := stripped(in, 2, 2); ok && in.Base != nil && !in.Base.Deleted {
 			plain.Base = in.Base
 			given = append(given, plain)
 		}
@@ -150,7 +150,7 @@ func fixtures(k *checker, _ *generator) iter.Seq[plugins.Input] {
 // hostile values and keys.
 func hostileKinds(_ *checker, g *generator) iter.Seq[plugins.Input] {
 	var given []plugins.Input
-	for _, value := range g.nasty() {
+	for _, value := range g.edgeCases() {
 		for _, at := range []int{0, 1} {
 			in := g.conflict(2)
 			in.Versions[at].Value = value
@@ -177,7 +177,7 @@ func hostileKinds(_ *checker, g *generator) iter.Seq[plugins.Input] {
 func everyKind(k *checker, g *generator) iter.Seq[plugins.Input] {
 	quarter := *g
 	quarter.runs = max(1, g.runs/4)
-	return chain(slices.Values(g.corpus.some), usual(2, 5)(k, &quarter), withDeletes(k, &quarter), withBase(k, &quarter), hostileKinds(k, &quarter))
+	return chain(slices.Values(g.corpus.sample), usual(2, 5)(k, &quarter), withDeletes(k, &quarter), withBase(k, &quarter), hostileKinds(k, &quarter))
 }
 
 // conflict generates a conflict of n ordinary versions, with distinct values if possible. Half of
@@ -186,22 +186,22 @@ func (g *generator) conflict(n int) plugins.Input {
 	in := plugins.Input{Key: pick(g.Rand, g.corpus.keys), Versions: make([]plugins.Version, n), New: g.oneIn(2)}
 	time := 1 + g.Uint64N(1<<g.IntN(60))
 	for i := range in.Versions {
-		in.Versions[i] = plugins.Version{Value: g.another(in.Versions[:i]), Time: time, Origin: g.Uint64(), Expires: g.moment()}
+		in.Versions[i] = plugins.Version{Value: g.distinctValue(in.Versions[:i]), Time: time, Origin: g.Uint64(), Expires: g.expiry()}
 		time += 1 + g.Uint64N(1<<g.IntN(40))
 	}
 	return in
 }
 
 // expiry returns an expiry time. It is always 0 unless a given version expires.
-func (g *generator) moment() uint64 {
-	if len(g.corpus.moments) == 0 || g.oneIn(3) {
+func (g *generator) expiry() uint64 {
+	if len(g.corpus.expiries) == 0 || g.oneIn(3) {
 		return 0
 	}
-	return pick(g.Rand, []uint64{pick(g.Rand, g.corpus.moments), 1, plugins.MaxExpires, 1 + g.Uint64N(plugins.MaxExpires)})
+	return pick(g.Rand, []uint64{pick(g.Rand, g.corpus.expiries), 1, plugins.MaxExpires, 1 + g.Uint64N(plugins.MaxExpires)})
 }
 
 // distinctValue returns a value that none of the versions has, giving up after a few attempts.
-func (g *generator) another(versions []plugins.Version) []byte {
+func (g *generator) distinctValue(versions []plugins.Version) []byte {
 	const attempts = 8
 	value := g.value()
 	for range attempts {

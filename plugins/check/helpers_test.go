@@ -89,7 +89,7 @@ func run(t *testing.T, s check.Subject, c check.Config) check.Report {
 }
 
 // property returns one property of a report.
-func law(t *testing.T, r check.Report, name string) check.Property {
+func property(t *testing.T, r check.Report, name string) check.Property {
 	t.Helper()
 	i := slices.IndexFunc(r.Laws, func(l check.Property) bool { return l.Name == name })
 	require.GreaterOrEqual(t, i, 0, name)

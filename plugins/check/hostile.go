@@ -17,7 +17,7 @@ import (
 const maxHostile = 16 << 10
 
 // edgeCases returns values that are known to break parsers. Each of them is tried.
-func (g *generator) nasty() [][]byte {
+func (g *generator) edgeCases() [][]byte {
 	texts := []string{
 		"", "\x00", "\xff\xfe", "\ufeff{}", "null", "true", "[]", "{}", `""`, `"`, "-", "-0", "NaN", "1e999999", "-1e-999999",
 		"9223372036854775808", "-9223372036854775809", "18446744073709551616", strings.Repeat("9", 400), "0." + strings.Repeat("3", 400),
@@ -46,7 +46,7 @@ func (g *generator) bytes(n int) []byte {
 func (g *generator) hostile() []byte {
 	value := g.value()
 	if document, ok := documentOf(value); ok && g.oneIn(2) {
-		return encode(g.confuse(document))
+		return encode(g.confuseType(document))
 	}
 	switch g.IntN(5) {
 	case 0:
@@ -67,7 +67,7 @@ func (g *generator) hostile() []byte {
 }
 
 // confuseType replaces a random part of a document with a value of an unexpected type.
-func (g *generator) confuse(part any) any {
+func (g *generator) confuseType(part any) any {
 	strange := []any{
 		nil, true, "", "x",
 		[]any{},
@@ -81,14 +81,14 @@ func (g *generator) confuse(part any) any {
 		if names := sortedNames(part); len(names) > 0 && !g.oneIn(4) {
 			name := pick(g.Rand, names)
 			part = maps.Clone(part)
-			part[name] = g.confuse(part[name])
+			part[name] = g.confuseType(part[name])
 			return part
 		}
 	case []any:
 		if len(part) > 0 && !g.oneIn(4) {
 			at := g.IntN(len(part))
 			part = slices.Clone(part)
-			part[at] = g.confuse(part[at])
+			part[at] = g.confuseType(part[at])
 			return part
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/kvnode/kvnode/plugins/plugintest"
 )
 
-func TestPurityIsALawWhereCallsAreNotReset(t *testing.T) {
+func TestPurityIsAPropertyWhereCallsAreNotReset(t *testing.T) {
 	unreset := check.Config{Runs: 1, Limits: plugins.Limits{Reset: plugins.ResetNone}}
 	impure, doubted := subject(set(union)), subject(set(union))
 	impure.Unreset = set(func([]string) string { return "left over" })
@@ -28,8 +28,8 @@ func TestModulesThatKeepSomethingAreNotPure(t *testing.T) {
 	for module, state := range map[string]check.State{"counter": check.Broken, "verdicts": check.Held} {
 		r, err := check.Run(t.Context(), plugintest.Module(t, module), check.Config{Runs: 1, Limits: plugins.Limits{Reset: plugins.ResetNone}})
 		require.NoError(t, err)
-		require.Equal(t, state, law(t, r, "purity").State, "%s: %s", module, law(t, r, "purity").Problem)
-		require.Equal(t, check.Held, law(t, r, "determinism").State)
+		require.Equal(t, state, property(t, r, "purity").State, "%s: %s", module, property(t, r, "purity").Problem)
+		require.Equal(t, check.Held, property(t, r, "determinism").State)
 		require.Equal(t, plugins.ResetNone, r.Limits.Reset)
 	}
 }

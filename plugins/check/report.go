@@ -143,16 +143,16 @@ func (r Report) Fit(n int) Report {
 }
 
 // shorten truncates all problems.
-func shorten(laws []Property) {
-	for i := range laws {
-		laws[i].Problem = cut(laws[i].Problem, shortProblem)
+func shorten(props []Property) {
+	for i := range props {
+		props[i].Problem = truncate(props[i].Problem, shortProblem)
 	}
 }
 
 // dropLargest removes the largest counterexample, and reports whether there was one.
-func dropLargest(laws []Property) bool {
+func dropLargest(props []Property) bool {
 	largest, size := -1, 0
-	for i, l := range laws {
+	for i, l := range props {
 		if l.Counterexample == nil {
 			continue
 		}
@@ -161,7 +161,7 @@ func dropLargest(laws []Property) bool {
 		}
 	}
 	if largest >= 0 {
-		laws[largest].Counterexample = nil
+		props[largest].Counterexample = nil
 	}
 	return largest >= 0
 }
@@ -173,7 +173,7 @@ const (
 )
 
 // truncate shortens text to n bytes and an ellipsis, if it is longer.
-func cut(text string, n int) string {
+func truncate(text string, n int) string {
 	if len(text) <= n {
 		return text
 	}

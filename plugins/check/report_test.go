@@ -17,9 +17,9 @@ import (
 	"github.com/kvnode/kvnode/plugins/fixture"
 )
 
-func reportOf(laws ...check.Property) check.Report { return check.Report{SHA256: "ab", Laws: laws} }
+func reportOf(props ...check.Property) check.Report { return check.Report{SHA256: "ab", Laws: props} }
 
-func TestSummarySaysHowManyLawsHeldAndWhichDidNot(t *testing.T) {
+func TestSummarySaysHowManyPropertiesHeldAndWhichDidNot(t *testing.T) {
 	held := check.Property{Name: "h", Needed: true, State: check.Held}
 	good := check.Property{Name: "g", State: check.Broken}
 	none := check.Property{Name: "n", Needed: true, State: check.NotApplicable}
@@ -56,7 +56,7 @@ func TestFitShortensProblemsWhenThatIsNotEnough(t *testing.T) {
 func TestProblemsAreShort(t *testing.T) {
 	fixtures := cases(strings.Repeat("ä\n", 5000), "b")
 	fixtures[0].Want = &fixture.Want{Kind: plugins.Set}
-	problem := law(t, run(t, subject(set(union)), check.Config{Runs: 1, Fixtures: fixtures}), "fixtures").Problem
+	problem := property(t, run(t, subject(set(union)), check.Config{Runs: 1, Fixtures: fixtures}), "fixtures").Problem
 	require.LessOrEqual(t, len(problem), 510)
 	require.True(t, utf8.ValidString(problem))
 }

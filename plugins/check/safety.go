@@ -29,18 +29,18 @@ func testDeterminism(ctx context.Context, k *checker, in plugins.Input) (finding
 		return finding{}, err
 	}
 	if problem := differ("first", first, "again", again); problem != "" {
-		return judged(problem), nil
+		return tested(problem), nil
 	}
-	fresh, err := k.freshOne(ctx)
+	fresh, err := k.nextFresh(ctx)
 	if err != nil {
 		return finding{}, err
 	}
 	other, err := k.callOn(ctx, fresh, in)
-	return judged(differ("in a used instance", first, "in a fresh one", other)), err
+	return tested(differ("in a used instance", first, "in a fresh one", other)), err
 }
 
 // nextFresh returns the fresh resolvers in rotation.
-func (k *checker) freshOne(ctx context.Context) (fixture.Resolver, error) {
+func (k *checker) nextFresh(ctx context.Context) (fixture.Resolver, error) {
 	if len(k.fresh) < numFresh {
 		r, err := k.subject.Fresh(ctx)
 		if err == nil {
@@ -78,7 +78,7 @@ func testInterpreter(ctx context.Context, k *checker, in plugins.Input) (finding
 	if err != nil || strings.Contains(compiled.trap+interpreted.trap, "stack") {
 		return finding{}, err
 	}
-	return judged(differ("compiled", compiled, "interpreted", interpreted)), nil
+	return tested(differ("compiled", compiled, "interpreted", interpreted)), nil
 }
 
 // testPurity compares a run after a reset with one in the state left by all earlier calls. The
@@ -92,19 +92,19 @@ func testPurity(ctx context.Context, k *checker, in plugins.Input) (finding, err
 	if err != nil {
 		return finding{}, err
 	}
-	if doubt := k.subject.Doubt(); doubt != nil {
-		return judged(doubt.Error()), nil
+	if impurity := k.subject.Doubt(); impurity != nil {
+		return tested(impurity.Error()), nil
 	}
-	return judged(differ("after a reset", reset, "without one", unreset)), nil
+	return tested(differ("after a reset", reset, "without one", unreset)), nil
 }
 
 // testTraps requires that the call does not trap. Running out of fuel is a separate property.
 func testTraps(ctx context.Context, k *checker, in plugins.Input) (finding, error) {
 	o, err := k.call(ctx, in)
 	if err != nil || o.trap == "" || o.exhausted {
-		return judged(""), err
+		return tested(""), err
 	}
-	return judged(o.trap), nil
+	return tested(o.trap), nil
 }
 
 // testTrapsUnlike is like testTraps, but counts a trap only if the simplified conflict plain(in)
@@ -143,9 +143,9 @@ func withoutBase(in plugins.Input) plugins.Input {
 func testFuel(ctx context.Context, k *checker, in plugins.Input) (finding, error) {
 	o, err := k.call(ctx, in)
 	if err != nil || !o.exhausted {
-		return judged(""), err
+		return tested(""), err
 	}
-	return judged(o.trap), nil
+	return tested(o.trap), nil
 }
 
 // testFixture compares the verdict with the expectation of the conflict's fixture.
@@ -159,9 +159,9 @@ func testFixture(ctx context.Context, k *checker, in plugins.Input) (finding, er
 			return finding{}, err
 		}
 		if r := results[0]; !r.Passed {
-			return judged(fmt.Sprintf("%s: %s%s", c.Label(i), r.Trap, r.Difference)), nil
+			return tested(fmt.Sprintf("%s: %s%s", c.Label(i), r.Trap, r.Difference)), nil
 		}
-		return judged(""), nil
+		return tested(""), nil
 	}
 	return finding{}, nil
 }

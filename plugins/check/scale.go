@@ -13,7 +13,7 @@ import (
 const maxScaled = maxHostile
 
 // measurement is the result for a conflict of two large values.
-type scaled struct {
+type measurement struct {
 	bytes int
 	fuel  uint64
 	// trap is the reason of a trap, refusal the text of an error.
@@ -21,7 +21,7 @@ type scaled struct {
 	refused       bool
 }
 
-func (s scaled) answered() bool { return s.trap == "" && !s.refused }
+func (s measurement) answered() bool { return s.trap == "" && !s.refused }
 
 // testScale requires that values of up to maxScaled do not trap, and that fuel does not grow much
 // faster than size. It also measures larger values. Its calls are left out of the fuel statistics.
@@ -33,16 +33,16 @@ func testScale(ctx context.Context, k *checker, in plugins.Input) (finding, erro
 	if err != nil {
 		return finding{}, err
 	}
-	s := scaled{bytes: min(len(in.Versions[0].Value), len(in.Versions[1].Value)), fuel: o.verdict.Fuel, trap: o.trap}
+	s := measurement{bytes: min(len(in.Versions[0].Value), len(in.Versions[1].Value)), fuel: o.verdict.Fuel, trap: o.trap}
 	if s.refused = o.trap == "" && o.verdict.Kind == plugins.Failed; s.refused {
 		s.refusal = o.verdict.Message
 	}
 	k.scale = append(k.scale, s)
 	switch {
 	case s.answered():
-		return judged(k.steepness()), nil
+		return tested(k.checkGrowthRate()), nil
 	case s.trap != "" && s.bytes < 2*maxScaled:
-		return judged(fmt.Sprintf("two values of %s: %s", kib(s.bytes), s.trap)), nil
+		return tested(fmt.Sprintf("two values of %s: %s", kib(s.bytes), s.trap)), nil
 	default:
 		return finding{}, nil
 	}
@@ -50,13 +50,13 @@ func testScale(ctx context.Context, k *checker, in plugins.Input) (finding, erro
 
 // maxExponent bounds the growth of fuel as a power of the size. Sorting passes, and a quadratic
 // loop does not.
-const maxSteepness = 1.5
+const maxExponent = 1.5
 
 // checkGrowthRate returns a problem if fuel grows too fast, and otherwise "". It compares the
 // largest answered values with those two steps smaller, so that one-off costs such as heap growth
 // matter little.
-func (k *checker) steepness() string {
-	var sizes []scaled
+func (k *checker) checkGrowthRate() string {
+	var sizes []measurement
 	for _, s := range k.scale {
 		if s.answered() {
 			sizes = append(sizes, s)
@@ -68,7 +68,7 @@ func (k *checker) steepness() string {
 	}
 	small, large := sizes[len(sizes)-1-steps], sizes[len(sizes)-1]
 	times := float64(large.bytes) / float64(small.bytes)
-	if float64(large.fuel) <= float64(small.fuel)*math.Pow(times, maxSteepness) {
+	if float64(large.fuel) <= float64(small.fuel)*math.Pow(times, maxExponent) {
 		return ""
 	}
 	return fmt.Sprintf("fuel grows much faster than values: two of %s take %d units, two of %s take %d",
@@ -85,7 +85,7 @@ func (k *checker) scaleNote() string {
 		case s.answered():
 			texts, refused = []string{fmt.Sprintf("two values of %s use %d %% of the fuel", kib(s.bytes), 100*s.fuel/k.subject.Limits.Fuel)}, ""
 		case s.refused && refused == "":
-			refused = fmt.Sprintf("refused from %s on: %q", kib(s.bytes), cut(s.refusal, shortProblem))
+			refused = fmt.Sprintf("refused from %s on: %q", kib(s.bytes), truncate(s.refusal, shortProblem))
 			texts = append(texts, refused)
 		case s.trap != "" && s.bytes >= 2*maxScaled:
 			texts = append(texts, fmt.Sprintf("with two values of %s it traps", kib(s.bytes)))

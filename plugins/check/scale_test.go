@@ -10,10 +10,10 @@ import (
 	"github.com/kvnode/kvnode/plugins/check"
 )
 
-func TestTheScaleLawSaysHowFarItGoes(t *testing.T) {
+func TestTheScalePropertySaysHowFarItGoes(t *testing.T) {
 	within := func(most int) check.Property {
 		r := run(t, subject(trapIf(anyVersion(func(v plugins.Version) bool { return len(v.Value) > most }))), check.Config{Runs: 1})
-		return law(t, r, "scale")
+		return property(t, r, "scale")
 	}
 	require.Equal(t, check.Held, within(20<<10).State)
 	require.Equal(t, "two values of 16 KiB use 0 % of the fuel, with two values of 64 KiB it traps", within(20<<10).Note)
@@ -39,10 +39,10 @@ func sized(most int, fuel func(bytes float64) float64) double {
 	}
 }
 
-func TestARefusalIsNoAnswerToTheScaleLaw(t *testing.T) {
+func TestARefusalIsNoAnswerToTheScaleProperty(t *testing.T) {
 	linear := func(n float64) float64 { return 100 * n }
 	scale := func(most int) check.Property {
-		return law(t, run(t, subject(sized(most, linear)), check.Config{Runs: 1}), "scale")
+		return property(t, run(t, subject(sized(most, linear)), check.Config{Runs: 1}), "scale")
 	}
 	require.Equal(t, `two values of 4 KiB use 4 % of the fuel, refused from 16 KiB on: "too large"`, scale(10<<10).Note)
 	require.Equal(t, 2, scale(10<<10).Count)
@@ -50,7 +50,7 @@ func TestARefusalIsNoAnswerToTheScaleLaw(t *testing.T) {
 	require.Equal(t, check.NotApplicable, scale(100).State)
 }
 
-func TestTheScaleLawWantsFuelToGrowAsSortingDoes(t *testing.T) {
+func TestTheScalePropertyWantsFuelToGrowAsSortingDoes(t *testing.T) {
 	for name, c := range map[string]struct {
 		most  int
 		fuel  func(n float64) float64
@@ -63,11 +63,11 @@ func TestTheScaleLawWantsFuelToGrowAsSortingDoes(t *testing.T) {
 		"a nested loop over a few":   {10 << 10, func(n float64) float64 { return n * n / 100 }, check.Held},
 		"a refusal after a long try": {40 << 10, func(n float64) float64 { return n * math.Max(1, math.Floor(n/50_000)*1000) }, check.Held},
 	} {
-		l := law(t, run(t, subject(sized(c.most, c.fuel)), check.Config{Runs: 1}), "scale")
+		l := property(t, run(t, subject(sized(c.most, c.fuel)), check.Config{Runs: 1}), "scale")
 		require.Equal(t, c.state, l.State, "%s: %s", name, l.Problem)
 		require.Nil(t, l.Counterexample, name)
 	}
 	quadratic := func(n float64) float64 { return n * n }
-	l := law(t, run(t, subject(sized(4<<20, quadratic)), check.Config{Runs: 1}), "scale")
+	l := property(t, run(t, subject(sized(4<<20, quadratic)), check.Config{Runs: 1}), "scale")
 	require.Contains(t, l.Problem, "fuel grows much faster than values: two of 1 KiB take ")
 }

@@ -34,7 +34,7 @@ func step(in plugins.Input, least int, fails func(plugins.Input) (bool, error)) 
 
 // smaller yields the conflicts that are one step simpler.
 func smaller(in plugins.Input, least int) iter.Seq[plugins.Input] {
-	return chain(fewer(in, least), plainer(in), lasting(in), shorter(in))
+	return chain(fewer(in, least), plainer(in), withoutExpiry(in), shorter(in))
 }
 
 // chain concatenates sequences.
@@ -93,7 +93,7 @@ func plainer(in plugins.Input) iter.Seq[plugins.Input] {
 func sameStamp(a, b plugins.Version) bool { return a.Time == b.Time && a.Origin == b.Origin }
 
 // withoutExpiry removes the expiry from one version at a time.
-func lasting(in plugins.Input) iter.Seq[plugins.Input] {
+func withoutExpiry(in plugins.Input) iter.Seq[plugins.Input] {
 	return func(yield func(plugins.Input) bool) {
 		for i, v := range in.Versions {
 			if v.Expires == 0 {

@@ -58,7 +58,7 @@ func TestShrinkEndsInAConflictThatFailsAndHasNoSmallerNeighbour(t *testing.T) {
 	})
 }
 
-func TestShrinkKeepsAsManyVersionsAsTheLawNeeds(t *testing.T) {
+func TestShrinkKeepsAsManyVersionsAsThePropertyNeeds(t *testing.T) {
 	in := plugins.Input{Key: []byte("k"), Versions: make([]plugins.Version, 256)}
 	for i := range in.Versions {
 		in.Versions[i].Time = uint64(i)
@@ -83,7 +83,7 @@ func TestShrinkEndsWithAnError(t *testing.T) {
 }
 
 func TestGeneratedConflictsAreConflicts(t *testing.T) {
-	for _, l := range laws(plugins.Limits{}) {
+	for _, l := range properties(plugins.Limits{}) {
 		k := &checker{corpus: newCorpus(nil, nil, 1), subject: Subject{Limits: plugins.DefaultLimits()}}
 		n := 0
 		for in := range l.inputs(k, newGenerator(k, l.name, 50)) {
@@ -140,7 +140,7 @@ func TestGivenConflictsAreTakenFromAllOverWhenThereAreMany(t *testing.T) {
 	}
 	c := newCorpus(nil, recorded, 10)
 	require.Len(t, c.conflicts, 1000)
-	require.Len(t, c.some, 10)
-	require.Equal(t, uint64(900), c.some[9].Versions[0].Time)
-	require.Len(t, newCorpus(nil, recorded, 5000).some, 1000)
+	require.Len(t, c.sample, 10)
+	require.Equal(t, uint64(900), c.sample[9].Versions[0].Time)
+	require.Len(t, newCorpus(nil, recorded, 5000).sample, 1000)
 }

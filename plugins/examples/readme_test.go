@@ -59,7 +59,7 @@ func TestTheReadmeListsEveryExampleAndItsBuiltinName(t *testing.T) {
 	}
 }
 
-func TestExamplesBreakTheLawsThatTheReadmeNamesAndNoOther(t *testing.T) {
+func TestExamplesBreakThePropertiesThatTheReadmeNamesAndNoOther(t *testing.T) {
 	for name, r := range readmeRows(t) {
 		if name == "loop" || name == "trap" {
 			continue // they are there to trap

@@ -129,7 +129,7 @@ func TestCreateWritesOnlyWhereNothingIs(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestOpenRefusesWhatIsNoManifest(t *testing.T) {
+func TestOpenRefusesAnInvalidManifest(t *testing.T) {
 	for _, manifest := range []string{
 		``, `{"name":"fruit","lang":"c","source":"fruit.c","compiler":"tcc"}`, `{"name":"../fruit","lang":"c","source":"fruit.c"}`,
 		`{"name":"fruit","lang":"cobol","source":"fruit.c"}`, `{"name":"fruit","lang":"c","source":"../fruit.c"}`, `{"name":"fruit","lang":"c"}`,
@@ -156,7 +156,7 @@ func TestManifestMayHaveBeenSavedAgainByAnEditor(t *testing.T) {
 	require.ErrorContains(t, err, "kvnode.json: line 2: ")
 }
 
-func TestBuildMakesAModuleThatDecidesAsTheFixturesSayAndBreaksNoLaw(t *testing.T) {
+func TestBuildMakesAModuleThatDecidesAsTheFixturesSayAndBreaksNoProperty(t *testing.T) {
 	p := create(t, "go")
 	var said bytes.Buffer
 	require.NoError(t, p.Build(t.Context(), &said))

@@ -13,7 +13,7 @@ const (
 )
 
 // localSets returns sets of locals that exceed any processor's registers.
-func crowds() []locals {
+func localSets() []locals {
 	return []locals{{32, 0, 0, 0}, {0, 32, 0, 0}, {8, 0, 32, 0}, {8, 0, 0, 32}, {12, 12, 12, 12}}
 }
 
@@ -21,7 +21,7 @@ func crowds() []locals {
 // registers, which forces the compiler to spill. Each handler uses only a few instructions, so that
 // a miscompiled one is easy to identify.
 func Crowded(seed uint64) []byte {
-	l := crowds()[seed%uint64(len(crowds()))]
+	l := localSets()[seed%uint64(len(localSets()))]
 	p := &program{Rand: rand.New(rand.NewPCG(seed, 0)), ops: newOperations(), locals: l}
 	if seed%8 == 7 { // a divisor may be 0
 		p.ops.each(0x6d, 0x70, i32, i32, i32)
@@ -29,7 +29,7 @@ func Crowded(seed uint64) []byte {
 	}
 	p.choose()
 	code := wasm.Cat(l.declare(), l.load())
-	if seed/uint64(len(crowds()))%2 == 0 {
+	if seed/uint64(len(localSets()))%2 == 0 {
 		code = append(code, p.straight(statements)...)
 	} else {
 		code = append(code, p.forked(statements)...)
@@ -79,10 +79,10 @@ func (p *program) choose() {
 		fit := slices.DeleteFunc(p.ops[t], func(o operation) bool {
 			return o.cuts || slices.ContainsFunc(o.takes, func(t byte) bool { return p.count(t) == 0 })
 		})
-		greedy := slices.DeleteFunc(slices.Clone(fit), func(o operation) bool { return !o.greedy() })
+		withTemps := slices.DeleteFunc(slices.Clone(fit), func(o operation) bool { return !o.needsTemps() })
 		p.ops[t] = nil
 		for range min(choice, p.count(t)) {
-			p.ops[t] = append(p.ops[t], fit[p.IntN(len(fit))], greedy[p.IntN(len(greedy))])
+			p.ops[t] = append(p.ops[t], fit[p.IntN(len(fit))], withTemps[p.IntN(len(withTemps))])
 		}
 	}
 }

@@ -54,7 +54,7 @@ func number(r *rand.Rand) uint64 {
 func assemble(body []byte, size int) []byte {
 	types := [][]byte{wasm.FuncType(nil, []byte{i32}), wasm.FuncType([]byte{i32}, []byte{i32}), wasm.FuncType([]byte{i32, i32}, nil)}
 	bodies := [][]byte{
-		wasm.Body(wasm.Const(abi.Version)...), wasm.Body(wasm.Const(frame)...), wasm.Body(judge(size)...), wasm.Cat(wasm.Number(len(body)), body),
+		wasm.Body(wasm.Const(abi.Version)...), wasm.Body(wasm.Const(frame)...), wasm.Body(handlerCode(size)...), wasm.Cat(wasm.Number(len(body)), body),
 	}
 	return wasm.Module(
 		wasm.Section(wasm.Types, wasm.Vec(types...)), wasm.Section(wasm.Functions, wasm.Vec([]byte{0}, []byte{1}, []byte{1}, []byte{2})),
@@ -66,7 +66,7 @@ func assemble(body []byte, size int) []byte {
 }
 
 // handlerCode returns the code of handle_conflict.
-func judge(size int) []byte {
+func handlerCode(size int) []byte {
 	store := func(offset int, v int32) []byte {
 		return wasm.Cat([]byte{localGet, 0}, wasm.Const(v), []byte{0x36, 2}, wasm.Number(offset))
 	}

@@ -65,7 +65,7 @@ func newOperations() operations {
 }
 
 // needsTemps reports whether compilers need registers for it beyond its operands and result.
-func (o operation) greedy() bool {
+func (o operation) needsTemps() bool {
 	switch op := o.code[len(o.code)-1]; op {
 	case choose, 0x69, 0x6d, 0x6e, 0x6f, 0x70, 0x7b, 0x7f, 0x80, 0x81, 0x82, // select, popcnt, division and remainder
 		0x96, 0x97, 0x98, 0xa4, 0xa5, 0xa6, 0xb5, 0xba: // min, max, copysign, and conversion from u64

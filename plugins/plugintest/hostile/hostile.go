@@ -63,7 +63,7 @@ func forever(code ...byte) []byte {
 
 // Modules returns one module for each kind of misbehaviour. The bytes are the same every time.
 func Modules() []Module {
-	return slices.Concat(endless(), hungry(), compilers(), crowds(), liars(), callers())
+	return slices.Concat(endless(), resourceHogs(), slowToCompile(), manyDeclarations(), invalidOutputs(), importAbusers())
 }
 
 // handling is a recipe with another handler.
@@ -108,7 +108,7 @@ func fill(at, n int32) []byte {
 }
 
 // resourceHogs returns modules that demand excessive memory, tables, globals or segments.
-func hungry() []Module {
+func resourceHogs() []Module {
 	grow := func(pages int32) []byte { return wasm.Cat(wasm.Const(pages), []byte{memoryGrow, 0, drop}) }
 	all := wasm.Cat(grow(254), fill(0, 256*64<<10), wasm.Const(0)) // of the 16 MiB that are the default
 	table := wasm.Cat([]byte{wasm.FuncRef, 0}, wasm.Number(1))
@@ -138,7 +138,7 @@ func hungry() []Module {
 }
 
 // slowToCompile returns modules that are expensive to compile.
-func compilers() []Module {
+func slowToCompile() []Module {
 	many := func(n int, body []byte) []byte {
 		r := &recipe{}
 		for range n {
@@ -178,7 +178,7 @@ func compilers() []Module {
 
 // manyDeclarations returns modules with many declarations, which a compiler has to revisit
 // repeatedly.
-func crowds() []Module {
+func manyDeclarations() []Module {
 	global := []byte{wasm.I64, 1, 0x42, 0, end}
 	among := func(globals, functions, calls int) []byte {
 		r := &recipe{globals: slices.Repeat([][]byte{global}, globals)}
@@ -198,7 +198,7 @@ func crowds() []Module {
 }
 
 // invalidOutputs returns modules that answer with bad pointers, indices or statuses.
-func liars() []Module {
+func invalidOutputs() []Module {
 	var all []Module
 	wild := []int32{-1, -8, -1 << 31, 128 << 10, 128<<10 - 1, 1}
 	for _, field := range []struct {
@@ -243,7 +243,7 @@ func overwriteFrame() []byte {
 }
 
 // importAbusers returns modules that misuse imports and exports.
-func callers() []Module {
+func importAbusers() []Module {
 	log := wasm.FuncType([]byte{wasm.I32, wasm.I32, wasm.I32}, nil)
 	imported := func(module, name string, of int) []byte {
 		return wasm.Cat(wasm.Text(module), wasm.Text(name), []byte{0}, wasm.Number(of))

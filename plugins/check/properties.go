@@ -11,15 +11,15 @@ import (
 )
 
 // propertySpec defines a property and how to search for a violation.
-type law struct {
+type propertySpec struct {
 	name, rule string
-	needed     bool
+	required   bool
 	// versions is the number of versions that a counterexample needs, or 0 for any number.
 	versions int
 	// noShrink means that counterexamples are neither shrunk nor shown.
-	whole bool
+	noShrink bool
 	// exception says for which handlers a violation is expected.
-	right string
+	exception string
 	// inputs generates the conflicts to try.
 	inputs func(k *checker, g *generator) iter.Seq[plugins.Input]
 	// test tests the property on one conflict.
@@ -40,10 +40,10 @@ type finding struct {
 }
 
 // tested returns the finding for a property that applies to the conflict.
-func judged(problem string) finding { return finding{problem: problem, applies: true} }
+func tested(problem string) finding { return finding{problem: problem, applies: true} }
 
 // expecting attaches a conflict and its expected view to a violation.
-func (f finding) wanting(in plugins.Input, want view) finding {
+func (f finding) expecting(in plugins.Input, want view) finding {
 	if f.problem != "" {
 		f.shown = new(fixture.New("", in))
 		f.shown.Want = want.expected()
@@ -53,68 +53,68 @@ func (f finding) wanting(in plugins.Input, want view) finding {
 
 // The names of the properties whose results conclude amends.
 const (
-	lawTraps  = "traps"
-	lawFuel   = "fuel"
-	lawScale  = "scale"
-	lawGrowth = "growth"
+	propTraps  = "traps"
+	propFuel   = "fuel"
+	propScale  = "scale"
+	propGrowth = "growth"
 )
 
 // properties returns the properties for a handler with these limits, in the order of the report.
-func laws(l plugins.Limits) []law {
+func properties(l plugins.Limits) []propertySpec {
 	if l.Reset != plugins.ResetNone {
-		return slices.Concat(neededLaws(), goodLaws())
+		return slices.Concat(requiredProperties(), recommendedProperties())
 	}
-	return slices.Concat(neededLaws(), []law{{
-		name: "purity", needed: true, inputs: everyKind, test: testPurity, whole: true,
+	return slices.Concat(requiredProperties(), []propertySpec{{
+		name: "purity", required: true, inputs: everyKind, test: testPurity, noShrink: true,
 		rule: "without a reset between calls, verdict and fuel are the same",
-	}}, goodLaws())
+	}}, recommendedProperties())
 }
 
-func neededLaws() []law {
-	return []law{
+func requiredProperties() []propertySpec {
+	return []propertySpec{
 		{
-			name: "determinism", needed: true, inputs: everyKind, test: testDeterminism,
+			name: "determinism", required: true, inputs: everyKind, test: testDeterminism,
 			rule: "the same conflict gives the same verdict and fuel, again and in a fresh instance",
 		},
 		{
-			name: "interpreter", needed: true, inputs: everyKind, test: testInterpreter,
+			name: "interpreter", required: true, inputs: everyKind, test: testInterpreter,
 			rule: "compiled and interpreted, the handler gives the same verdict and fuel",
 		},
 		{
-			name: lawTraps, needed: true, inputs: usualKinds, test: testTraps,
+			name: propTraps, required: true, inputs: usualKinds, test: testTraps,
 			rule: "no conflict of the usual kind traps: fixtures, recorded ones, and what is made of them",
 		},
 		{
-			name: "deletes", needed: true, inputs: withDeletes, test: testTrapsUnlike(withoutDeletes),
+			name: "deletes", required: true, inputs: withDeletes, test: testTrapsUnlike(withoutDeletes),
 			rule: "a version that is a delete does not trap where an empty value does not",
 		},
 		{
-			name: "base", needed: true, inputs: withBase, test: testTrapsUnlike(withoutBase),
+			name: "base", required: true, inputs: withBase, test: testTrapsUnlike(withoutBase),
 			rule: "a base, be it a delete, does not trap where none does not",
 		},
 		{
-			name: "hostile", needed: true, inputs: hostileKinds, test: testTraps,
+			name: "hostile", required: true, inputs: hostileKinds, test: testTraps,
 			rule: "no value, key or number of versions traps: any bytes, up to 16 KiB",
 		},
 		{
-			name: lawFuel, needed: true, inputs: everyKind, test: testFuel,
+			name: propFuel, required: true, inputs: everyKind, test: testFuel,
 			rule: "no call runs out of fuel",
 		},
 	}
 }
 
-func goodLaws() []law {
-	return []law{
+func recommendedProperties() []propertySpec {
+	return []propertySpec{
 		{
-			name: "fixtures", inputs: fixtures, test: testFixture, whole: true,
+			name: "fixtures", inputs: fixtures, test: testFixture, noShrink: true,
 			rule: "the fixtures get the verdicts that they expect",
 		},
 		{
-			name: "stamps", inputs: usual(2, 4), test: testStamps, right: "that is right for a handler that prefers a time or an origin",
+			name: "stamps", inputs: usual(2, 4), test: testStamps, exception: "that is right for a handler that prefers a time or an origin",
 			rule: "times and origins do not matter while the order of the versions is the same",
 		},
 		{
-			name: "commutativity", inputs: usual(2, 4), test: testCommutativity, right: "that is right for a handler that lets the newest win",
+			name: "commutativity", inputs: usual(2, 4), test: testCommutativity, exception: "that is right for a handler that lets the newest win",
 			rule: "it does not matter which value was written first: f(a, b) = f(b, a)",
 		},
 		{
@@ -130,15 +130,15 @@ func goodLaws() []law {
 			rule: "what is merged already adds nothing: with x = f(a, b), f(a, x) = x and f(b, x) = x",
 		},
 		{
-			name: lawGrowth, inputs: usual(3, 3), versions: 3, test: testGrowth,
+			name: propGrowth, inputs: usual(3, 3), versions: 3, test: testGrowth,
 			rule: "merging the same values over and over does not grow without bound",
 		},
 		{
-			name: "three-way", inputs: threeWay, test: testThreeWay, right: "that is right for a handler that removes nothing",
+			name: "three-way", inputs: threeWay, test: testThreeWay, exception: "that is right for a handler that removes nothing",
 			rule: "a side that still is the base gives way to the side that has changed",
 		},
 		{
-			name: lawScale, inputs: large, test: testScale, whole: true,
+			name: propScale, inputs: large, test: testScale, noShrink: true,
 			rule: "two values of 16 KiB each do not trap, and sixteen times the bytes take at most 64 times the fuel",
 		},
 	}
@@ -147,13 +147,13 @@ func goodLaws() []law {
 // conclude adds the results that span all properties: fuel statistics, and traps seen while testing
 // other properties.
 func (k *checker) conclude(ctx context.Context, r *Report) error {
-	all := laws(k.config.Limits)
+	all := properties(k.config.Limits)
 	for i := range r.Laws {
 		l, err := &r.Laws[i], error(nil)
 		switch l.Name {
-		case lawTraps:
+		case propTraps:
 			err = k.blame(ctx, all[i], l, k.trap)
-		case lawFuel:
+		case propFuel:
 			err = k.blame(ctx, all[i], l, k.exhausted)
 		}
 		if err != nil {
@@ -166,11 +166,11 @@ func (k *checker) conclude(ctx context.Context, r *Report) error {
 	}
 	for i := range r.Laws {
 		switch l := &r.Laws[i]; l.Name {
-		case lawFuel:
+		case propFuel:
 			l.Note = k.fuelNote(r.Fuel)
-		case lawGrowth:
+		case propGrowth:
 			l.Note = k.growthNote()
-		case lawScale:
+		case propScale:
 			l.Note = k.scaleNote()
 		}
 	}
@@ -179,11 +179,11 @@ func (k *checker) conclude(ctx context.Context, r *Report) error {
 }
 
 // blame marks a property as violated by a trap that was seen while testing another.
-func (k *checker) blame(ctx context.Context, l law, examined *Property, s *sighting) error {
+func (k *checker) blame(ctx context.Context, l propertySpec, examined *Property, s *trapCase) error {
 	if s == nil || examined.State == Broken {
 		return nil
 	}
-	return k.minimise(ctx, l, s.in, judged(s.reason), examined)
+	return k.minimise(ctx, l, s.in, tested(s.reason), examined)
 }
 
 // fuelNote says how close the calls came to the fuel limit.

@@ -18,7 +18,7 @@ import (
 	"github.com/kvnode/kvnode/plugins/fixture"
 )
 
-func TestEveryLawFindsTheHandlerThatBreaksIt(t *testing.T) {
+func TestEveryPropertyFindsTheHandlerThatBreaksIt(t *testing.T) {
 	calls := 0
 	numbers := cases("3", "4", "11", "5")
 	stateful := set(func([]string) string { calls++; return strconv.Itoa(calls) })
@@ -136,9 +136,9 @@ func normalThreeWay(in plugins.Input) (plugins.Verdict, error) {
 	return v, err
 }
 
-func TestTheThreeWayLawIsAboutHandlersThatLookAtTheBase(t *testing.T) {
-	require.Equal(t, check.NotApplicable, law(t, run(t, subject(set(union)), check.Config{}), "three-way").State)
-	l := law(t, run(t, subject(threeWay), check.Config{}), "three-way")
+func TestTheThreeWayPropertyIsAboutHandlersThatLookAtTheBase(t *testing.T) {
+	require.Equal(t, check.NotApplicable, property(t, run(t, subject(set(union)), check.Config{}), "three-way").State)
+	l := property(t, run(t, subject(threeWay), check.Config{}), "three-way")
 	require.Equal(t, check.Held, l.State)
 	require.Positive(t, l.Count)
 }
@@ -151,19 +151,19 @@ func refuseUnknown(in plugins.Input) (plugins.Verdict, error) {
 	return threeWay(in)
 }
 
-func TestTheLawsFindWorkForAHandlerThatRefusesWhereTheBaseIsNotKnown(t *testing.T) {
+func TestThePropertiesFindWorkForAHandlerThatRefusesWhereTheBaseIsNotKnown(t *testing.T) {
 	for _, c := range []check.Config{{}, {Fixtures: cases("a\nb", "b\nc", "c\nd"), Runs: 50}} {
 		r := run(t, subject(refuseUnknown), c)
 		require.Empty(t, broken(r))
 		for _, name := range []string{"stamps", "commutativity", "associativity", "idempotence", "absorption", "growth", "three-way", "scale"} {
-			l := law(t, r, name)
+			l := property(t, r, name)
 			require.Equal(t, check.Held, l.State, name)
 			require.Positive(t, l.Count, name)
 		}
 	}
 }
 
-func TestTheHandbookExplainsEveryLaw(t *testing.T) {
+func TestTheHandbookExplainsEveryProperty(t *testing.T) {
 	raw, err := os.ReadFile(filepath.FromSlash("../../docs/HANDLERS.md"))
 	require.NoError(t, err)
 	all := check.Config{Runs: 1, Limits: plugins.Limits{Reset: plugins.ResetNone}}
@@ -179,25 +179,25 @@ func TestTheHandbookExplainsEveryLaw(t *testing.T) {
 func TestRecordedConflictsAreTried(t *testing.T) {
 	odd := trapIf(func(in plugins.Input) bool { return string(in.Key) == "poison" && len(in.Versions) == 3 })
 	recorded := fixture.Case{Key: []byte("poison"), Versions: []plugins.Version{{Time: 1}, {Value: []byte("x"), Time: 2}, {Time: 3}}}
-	require.Equal(t, check.Held, law(t, run(t, subject(odd), check.Config{Runs: 10}), "traps").State)
+	require.Equal(t, check.Held, property(t, run(t, subject(odd), check.Config{Runs: 10}), "traps").State)
 	r := run(t, subject(odd), check.Config{Runs: 10, Recorded: []fixture.Case{recorded}})
 	require.Equal(t, 1, r.Recorded)
-	require.Equal(t, check.Broken, law(t, r, "traps").State)
+	require.Equal(t, check.Broken, property(t, r, "traps").State)
 }
 
-func TestTheFixturesLawNamesTheCase(t *testing.T) {
+func TestTheFixturesPropertyNamesTheCase(t *testing.T) {
 	fixtures := cases("a", "b", "c")
 	fixtures[0].Want = &fixture.Want{Kind: plugins.Set, Value: []byte("a\nb")}
 	fixtures[1].Name, fixtures[1].Want = "second", &fixture.Want{Kind: plugins.Keep}
 	r := run(t, subject(set(union)), check.Config{Fixtures: fixtures})
-	l := law(t, r, "fixtures")
+	l := property(t, r, "fixtures")
 	require.Equal(t, check.Broken, l.State)
 	require.Equal(t, `second: another verdict: want keep, got set "b\nc"`, l.Problem)
 	require.True(t, r.OK(), "a fixture is what its author wants, no node relies on it")
-	require.Equal(t, check.NotApplicable, law(t, run(t, subject(set(union)), check.Config{Fixtures: cases("a", "b")}), "fixtures").State)
+	require.Equal(t, check.NotApplicable, property(t, run(t, subject(set(union)), check.Config{Fixtures: cases("a", "b")}), "fixtures").State)
 }
 
-func TestTrapsOfMergedValuesBreakTheLawOfTraps(t *testing.T) {
+func TestTrapsOfMergedValuesBreakThePropertyOfTraps(t *testing.T) {
 	const mark = "merged:"
 	d := func(in plugins.Input) (plugins.Verdict, error) {
 		if anyVersion(func(v plugins.Version) bool { return bytes.HasPrefix(v.Value, []byte(mark)) })(in) {
@@ -205,14 +205,14 @@ func TestTrapsOfMergedValuesBreakTheLawOfTraps(t *testing.T) {
 		}
 		return plugins.Verdict{Kind: plugins.Set, Value: []byte(mark)}, nil
 	}
-	l := law(t, run(t, subject(d), check.Config{}), "traps")
+	l := property(t, run(t, subject(d), check.Config{}), "traps")
 	require.Equal(t, check.Broken, l.State)
 	require.Equal(t, "own value", l.Problem)
 	require.Contains(t, []string{mark, ""}, string(l.Counterexample.Versions[0].Value))
 }
 
-func TestTheGrowthLawSaysHowLargeMergedValuesAre(t *testing.T) {
+func TestTheGrowthPropertySaysHowLargeMergedValuesAre(t *testing.T) {
 	twice := set(func(values []string) string { return strings.Repeat(strings.Join(values, ""), 2) })
-	require.Equal(t, "a merged value has at most 2 times the bytes of its versions", law(t, run(t, subject(twice), check.Config{Runs: 1}), "growth").Note)
-	require.Empty(t, law(t, run(t, subject(newest), check.Config{Runs: 1}), "growth").Note, "it makes none")
+	require.Equal(t, "a merged value has at most 2 times the bytes of its versions", property(t, run(t, subject(twice), check.Config{Runs: 1}), "growth").Note)
+	require.Empty(t, property(t, run(t, subject(newest), check.Config{Runs: 1}), "growth").Note, "it makes none")
 }
