@@ -265,3 +265,27 @@ func (c *Core) noteMoved() {
 		}
 	}
 }
+
+// tablesNotCoveredBy returns the names of the tables to which a retirement record must not be applied
+// yet: a member has them in a later epoch, and the record does not mention their epoch here.
+//
+// Retirement records travel ahead of the catalogue, so a returning node can get them before it learns
+// that a table has moved. A record that was written after the move has no entries for the old epoch.
+// Applying it would declare all of the actor's mutations there lost, and reissue values that the
+// others have overwritten or deleted since.
+func (rt *retirement) tablesNotCoveredBy(s catalogue.Retirement) (names map[string]bool) {
+	for _, p := range rt.members.sorted {
+		for _, theirs := range p.hello.digests() {
+			t, err := rt.store.table(theirs.Table)
+			if err != nil || t.epoch >= theirs.Epoch {
+				continue
+			}
+			isOfTable := func(e catalogue.RetirementEntry) bool { return e.ID.Table == t.name && e.ID.Epoch == t.epoch }
+			if names == nil {
+				names = map[string]bool{}
+			}
+			names[t.name] = !slices.ContainsFunc(s.Entries, isOfTable)
+		}
+	}
+	return names
+}

@@ -248,3 +248,35 @@ func TestRestoredNodesKeepTheirDataWhenAnOldNodeHasForgottenMoreThanTheyKnow(t *
 		hasKeys(t, c, "k", "old")
 	})
 }
+
+// The others retire actors after the move, so their records do not mention the table's earlier epoch.
+func TestForgottenNodeThatMissedAMoveBringsNoOldValuesBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		quickly := func(cfg *engine.Config) { cfg.CloseAfter = 10 * time.Second }
+		c, disks := rebuilt(t, func(c *enginetest.Cluster) { drop(t, c.Node("a")) }, quickly)
+		put(t, c.Node("a"), "carts", "deleted", "1")
+		put(t, c.Node("a"), "carts", "deleted at b", "1")
+		isolate(c)
+		put(t, c.Node("b"), "carts", "only at b", "1")
+		_, err := c.Node("b").Delete(t.Context(), "carts", []string{"deleted at b"})
+		require.NoError(t, err)
+		c.Pass(time.Second)
+		c.Crash("a")
+		c.Crash("b")
+		c.Net().Heal()
+		startOn(t, c, "a", disks["a"], quickly)
+		startOn(t, c, "c", disks["c"], quickly)
+		c.Converge()
+		put(t, c.Node("c"), "carts", "k", "newer")
+		_, err = c.Node("c").Delete(t.Context(), "carts", []string{"deleted"})
+		require.NoError(t, err)
+		require.NoError(t, c.Node("a").Forget(t.Context(), "b"))
+		c.Pass(2 * time.Minute)
+
+		c.Start("b", quickly, disks["b"].Use)
+		c.Pass(time.Minute)
+		c.Converge()
+		hasKeys(t, c, "k", "only at b")
+		everywhere(t, c, "k", "newer")
+	})
+}

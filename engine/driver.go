@@ -275,7 +275,8 @@ func (d *Driver) Held(table, key string) (Held, error) {
 	p := t.partition(key)
 	lost := func(dot clock.Dot) bool {
 		rec, isRecorded := d.engine.core.store.retirement(dot.Actor)
-		return isRecorded && !t.options.Local && !rec.Of(p.id).Has(dot.Counter)
+		return isRecorded && !t.options.Local && !rec.Of(p.id).Has(dot.Counter) &&
+			!d.engine.core.retirement.tablesNotCoveredBy(rec)[table]
 	}
 	held := Held{Epoch: t.epoch, retired: d.engine.core.store.isRetired, lost: lost}
 	p.view(func(r *replica.Replica) {

@@ -186,8 +186,11 @@ func (rt *retirement) reincarnate(reason string) {
 // finalize closes the entries of a dead incarnation, also in tables that have come since.
 func (rt *retirement) finalize(s catalogue.Retirement) {
 	keys := 0
-	entries := s.ByPartition()
+	entries, skipped := s.ByPartition(), rt.tablesNotCoveredBy(s)
 	for _, p := range rt.everyPartition() {
+		if skipped[p.id.Table] {
+			continue
+		}
 		var again []replica.Reissued
 		var err error
 		p.update(func(r *replica.Replica) {
@@ -271,8 +274,10 @@ func (rt *retirement) missesAnyOf(s catalogue.Retirement) bool {
 	if misses(rt.store.catalogue, s.Of(rt.store.catalogue.id)) {
 		return true // the usual case: every incarnation has written there
 	}
-	entries := s.ByPartition()
-	return slices.ContainsFunc(rt.everyPartition(), func(p *partition) bool { return misses(p, entries[p.id]) })
+	entries, skipped := s.ByPartition(), rt.tablesNotCoveredBy(s)
+	return slices.ContainsFunc(rt.everyPartition(), func(p *partition) bool {
+		return misses(p, entries[p.id]) || skipped[p.id.Table] && !p.entry(s.Actor).IsEmpty()
+	})
 }
 
 // noteRecords notes which incarnations have a record, and drops what is remembered of those whose record is gone.
