@@ -20,18 +20,45 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// processorTimeOf returns what the process spends on something, its background work included.
+// processorTimeUsed returns what the process has spent so far, in all its threads.
+func processorTimeUsed(b *testing.B) time.Duration {
+	b.Helper()
+	var u syscall.Rusage
+	require.NoError(b, syscall.Getrusage(syscall.RUSAGE_SELF, &u))
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+}
+
+// processorTimeOf returns what the process spends while do runs, background work included.
 func processorTimeOf(b *testing.B, do func()) time.Duration {
 	b.Helper()
-	used := func() time.Duration {
-		var u syscall.Rusage
-		require.NoError(b, syscall.Getrusage(syscall.RUSAGE_SELF, &u))
-		return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-	}
 	runtime.GC()
-	before := used()
+	before := processorTimeUsed(b)
 	do()
-	return used() - before
+	return processorTimeUsed(b) - before
+}
+
+// processorTimeOfWait returns what the process spends in a period that is long enough for the store
+// to begin its next round of compactions.
+func processorTimeOfWait(b *testing.B) time.Duration {
+	b.Helper()
+	before := processorTimeUsed(b)
+	<-time.After(6 * time.Second)
+	return processorTimeUsed(b) - before
+}
+
+// processorTimeUntilIdle waits for the flushes and compactions that a job has left behind, and
+// returns what they cost beyond the idle rate. Otherwise the next job would be charged for them.
+func processorTimeUntilIdle(b *testing.B, idle time.Duration) (total time.Duration) {
+	b.Helper()
+	for numIdle := 0; numIdle < 2; {
+		used := processorTimeOfWait(b)
+		if total += max(0, used-idle); used < 2*idle+20*time.Millisecond {
+			numIdle++
+		} else {
+			numIdle = 0
+		}
+	}
+	return total
 }
 
 func openStrong(b *testing.B) (context.Context, *kvnode.Node) {
@@ -85,8 +112,9 @@ func BenchmarkStrongScale(b *testing.B) {
 		b.Run(strconv.Itoa(keys), func(b *testing.B) {
 			ctx, n := openStrong(b)
 			must(n.CreateTable(ctx, "other", kvnode.TableOptions{Consistency: kvnode.Strong}))
+			idle := min(processorTimeOfWait(b), processorTimeOfWait(b))
 			job := func(name string, do func()) {
-				took := processorTimeOf(b, do)
+				took := processorTimeOf(b, do) + processorTimeUntilIdle(b, idle)
 				b.ReportMetric(took.Seconds(), name+"-cpu-s")
 				if before[name] > 0 {
 					b.ReportMetric(float64(took)/float64(before[name]), name+"-times")
