@@ -417,12 +417,69 @@ linters:
           allow:
             - $gostd
             - github.com/kvnode/kvnode/plugins/sdk
+        router:
+          files: ["${config-path}/internal/router/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/kvnode/kvnode/clock$
+            - github.com/kvnode/kvnode/engine$
+            - github.com/kvnode/kvnode/kv$
+            - github.com/kvnode/kvnode/kv/archive$
+        strongkind:
+          files: ["${config-path}/internal/router/strongkind/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/kvnode/kvnode/bus$
+            - github.com/kvnode/kvnode/clock$
+            - github.com/kvnode/kvnode/engine$
+            - github.com/kvnode/kvnode/internal/router$
+            - github.com/kvnode/kvnode/kv$
+            - github.com/kvnode/kvnode/kv/archive$
+            - github.com/kvnode/kvnode/kv/backend$
+            - github.com/kvnode/kvnode/strong$
+            - github.com/kvnode/kvnode/strong/member$
+            - github.com/kvnode/kvnode/strong/tables$
+        datadir:
+          files: ["${config-path}/internal/datadir/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/google/renameio/v2/maybe$
+            - github.com/kvnode/kvnode/disk$
+            - github.com/kvnode/kvnode/engine$
+            - github.com/kvnode/kvnode/input$
+            - github.com/kvnode/kvnode/kv$
+        security:
+          files: ["${config-path}/internal/security/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/kvnode/kvnode/access$
+            - github.com/kvnode/kvnode/bus$
+            - github.com/kvnode/kvnode/certs$
+            - github.com/kvnode/kvnode/engine$
+            - github.com/kvnode/kvnode/input$
+            - github.com/kvnode/kvnode/kv$
+        handlers:
+          files: ["${config-path}/internal/handlers/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/kvnode/kvnode/engine$
+            - github.com/kvnode/kvnode/engine/replica$
+            - github.com/kvnode/kvnode/kv$
+            - github.com/kvnode/kvnode/plugins$
+            - github.com/kvnode/kvnode/plugins/builtin$
         root:
           files: ["${config-path}/*.go", "!$test"]
           list-mode: lax
           deny:
             - {pkg: github.com/kvnode/kvnode/cli, desc: "the library does not know its command line"}
             - {pkg: github.com/kvnode/kvnode/cmd, desc: "nobody imports main"}
+            - {pkg: github.com/kvnode/kvnode/disk, desc: "internal/datadir manages the store"}
+            - {pkg: github.com/kvnode/kvnode/strong/member, desc: "internal/router/strongkind runs the strong tables"}
             - {pkg: github.com/nats-io, desc: "only bus speaks NATS"}
             - {pkg: github.com/tetratelabs, desc: "only plugins runs WebAssembly"}
         cli:

@@ -29,6 +29,10 @@ func TestHotPathsStayWithinTheirAllocations(t *testing.T) {
 		require.NoError(t, err, verb)
 		require.LessOrEqual(t, allocations, limit, verb)
 	}
-	requireAtMost(6, "Set", func() { err = n.Set(ctx, "t", "k", value, kvnode.WithAck(kvnode.AckLocal)) })
-	requireAtMost(1, "Value", func() { _, _, err = n.Value(ctx, "t", "k") })
+	requireAtMost(4, "Set", func() { err = n.Set(ctx, "t", "k", value, kvnode.WithAck(kvnode.AckLocal)) })
+	requireAtMost(0, "Value", func() { _, _, err = n.Value(ctx, "t", "k") })
+	requireAtMost(16, "Put", func() {
+		_, err = n.Put(ctx, "t", []kvnode.KV{{Key: "k", Value: value}}, kvnode.WithAck(kvnode.AckLocal))
+	})
+	requireAtMost(7, "Get", func() { _, err = n.Get(ctx, "t", "k") })
 }

@@ -3,12 +3,11 @@ package kvnode
 import (
 	"time"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/input"
 	"github.com/kvnode/kvnode/kv"
 )
 
-// The words of package kv, named here so that programs which embed a node need one import.
+// Aliases of the types in package kv, so that a program that embeds a node needs only one import.
 type (
 	// Entry is what a reader sees of a key.
 	Entry = kv.Entry
@@ -20,103 +19,95 @@ type (
 	KV = kv.KV
 	// Written is the outcome of a write.
 	Written = kv.Written
-	// WriteOption changes one write.
+	// WriteOption is an option of a write.
 	WriteOption = kv.WriteOption
 	// Pattern selects entries.
 	Pattern = kv.Pattern
-	// Change is one step of a watched key.
+	// Change is the new state of a watched key.
 	Change = kv.Change
-	// WatchMark is what a watch says of itself.
+	// WatchMark reports the progress of a watch.
 	WatchMark = kv.WatchMark
 	// Query selects entries by pattern, prefix and range, a page at a time; see [kv.Query].
 	Query = kv.Query
-	// Page is some of the entries that a Query selects.
+	// Page is one page of the entries that a Query selects.
 	Page = kv.Page
-	// Explanation is how a key stands in the cluster.
+	// Explanation describes the versions of a key across the cluster.
 	Explanation = kv.Explanation
-	// Holding is what one member has of a key.
-	Holding = kv.MemberVersions
+	// MemberVersions lists the versions of a key that one member has.
+	MemberVersions = kv.MemberVersions
 	// Counted is the outcome of Incr.
 	Counted = kv.Counted
-	// UpdateFunc returns the next value of a key, given what is there.
+	// UpdateFunc returns the next value of a key, given its current entry.
 	UpdateFunc = kv.UpdateFunc
-	// RefusedKeysError names the keys of a batch that their homes have not written.
+	// RefusedKeysError names the keys of a batch that their home nodes did not write.
 	RefusedKeysError = kv.RefusedKeysError
 
-	// TableOptions say what a table is like.
+	// TableOptions are the settings of a table.
 	TableOptions = kv.TableOptions
 	// TableType says how a table's keys are indexed.
 	TableType = kv.TableType
 	// AckLevel says how many nodes have applied a write when it returns.
 	AckLevel = kv.AckLevel
-	// Policy says what a reader sees of a conflict that no handler decides.
+	// Policy says what readers see of a conflict that no handler resolves.
 	Policy = kv.Policy
-	// Sync says whether writes to a table on disc wait until they are there.
+	// Sync says whether writes to a table on disk wait for the sync.
 	Sync = kv.Sync
-	// Storage says where a table is kept.
+	// Storage says whether a table is kept in memory or on disk.
 	Storage = kv.Storage
-	// Deletes says what becomes of a delete that a concurrent put has not seen, nor it the put.
+	// Deletes says how a delete that is concurrent with a put is treated.
 	Deletes = kv.Deletes
-	// Order says where the writes of a table are decided.
+	// Order says whether a table's writes go through the home node of their key.
 	Order = kv.Order
-	// TTL is a table's time to live, as people write it.
+	// TTL is a time to live as text, such as "90" or "1h30m".
 	TTL = kv.TTL
 	// TableInfo describes one table at this node.
 	TableInfo = kv.TableInfo
 
-	// Handler is what runs for a table's conflicts.
+	// Handler identifies the module that resolves a table's conflicts.
 	Handler = kv.Handler
-	// Limits bound a handler.
+	// Limits bound a handler's memory, fuel and output.
 	Limits = kv.Limits
-	// Reset says what a handler's call may find of the calls before it.
+	// Reset says whether a handler's memory is reset between calls.
 	Reset = kv.Reset
 	// PluginInfo describes one installed module.
 	PluginInfo = kv.PluginInfo
-	// InstallOption changes one installation.
+	// InstallOption is an option of [Node.InstallPlugin].
 	InstallOption = kv.InstallOption
-	// CheckSummary counts the laws of a check report.
+	// CheckSummary counts the properties in a check report.
 	CheckSummary = kv.CheckSummary
-	// RunStats counts what came of the runs of a module at one node.
+	// RunStats counts the runs of a module at one node, by outcome.
 	RunStats = kv.RunStats
-	// LogLine is something that a handler has printed, or why it trapped.
+	// LogLine is a line that a handler has printed, or the reason for a trap.
 	LogLine = kv.LogLine
-	// ShadowReport says what a table's shadow has been found to change.
+	// ShadowReport compares a table's shadow handler with its active one.
 	ShadowReport = kv.ShadowReport
-	// Difference is a conflict that would end differently under the shadow.
+	// Difference is a conflict that the shadow handler resolves differently.
 	Difference = kv.Difference
 
 	// Conflict is one entry of the journal.
 	Conflict = kv.Conflict
-	// Outcome is how a conflict ends under one handler.
+	// Outcome is the result of one handler for a conflict.
 	Outcome = kv.Outcome
-	// JournalOption chooses among the entries of the journal.
+	// JournalOption filters the journal of conflicts.
 	JournalOption = kv.JournalOption
-	// Resolution is how somebody ends a conflict by hand.
+	// Resolution says how to resolve a conflict by hand.
 	Resolution = kv.Resolution
-	// Settlement counts what became of keys that were to be settled.
+	// Settlement is the result of [Node.Settle].
 	Settlement = kv.Settlement
-	// ReplayQuery chooses recorded conflicts, and what is to judge them.
+	// ReplayQuery selects recorded conflicts, and the module to run on them.
 	ReplayQuery = kv.ReplayQuery
-	// Replayed is what a module makes of a recorded conflict.
+	// Replayed is the result of a module for one recorded conflict.
 	Replayed = kv.Replayed
 
 	// Member is one known node of the cluster.
 	Member = kv.Member
 	// Status describes one node.
 	Status = kv.Status
-	// Release numbers what a node understands of what others write and send.
+	// Release is a node's level of wire and disk formats.
 	Release = kv.Release
 )
 
-// What happens in a node, for Config.Events.
-type (
-	// Event is something that an operator may want to know.
-	Event = engine.Event
-	// EventKind names what happened.
-	EventKind = engine.EventKind
-)
-
-// Limits of what a client may send.
+// Size limits for requests.
 const (
 	MaxKeyBytes    = kv.MaxKeyBytes
 	MaxValueBytes  = kv.MaxValueBytes
@@ -147,31 +138,31 @@ const (
 	RestartNode = kv.RestartNode
 )
 
-// What becomes of deletes.
+// How a delete that is concurrent with a put is treated; see [kv.Deletes].
 const (
 	HiddenDeletes  = kv.HiddenDeletes
 	VisibleDeletes = kv.VisibleDeletes
 )
 
-// Where tables are kept; see package kv.
+// Where a table is stored; see [kv.Storage].
 const (
 	InMemory = kv.InMemory
-	OnDisc   = kv.OnDisk
+	OnDisk   = kv.OnDisk
 )
 
-// When a table on disc is written there; see package kv. Times are such as "100ms".
+// When writes to a table on disk are synced; see [kv.Sync]. A duration such as "100ms" also works.
 const (
 	SyncAlways = kv.SyncAlways
 	SyncNever  = kv.SyncNever
 )
 
-// Where writes are decided.
+// Where the writes of an eventual table are ordered; see [kv.Order].
 const (
 	AnyOrder  = kv.AnyOrder
 	HomeOrder = kv.HomeOrder
 )
 
-// Times to live: none for a table, none for a write, and the bounds of others.
+// Times to live. NoTTL is for a table and Forever for a write; MinTTL and MaxTTL bound all others.
 const (
 	NoTTL   = kv.NoTTL
 	Forever = kv.Forever
@@ -179,7 +170,7 @@ const (
 	MaxTTL  = kv.MaxTTL
 )
 
-// What a handler's call may find of the calls before it.
+// Whether a handler's memory is reset between calls; see [kv.Reset].
 const (
 	ResetStrict = kv.ResetStrict
 	ResetNone   = kv.ResetNone
@@ -200,44 +191,10 @@ const (
 	Overwritten = kv.Overwritten
 )
 
-// LevelTrap is the level of a line that says why a handler trapped.
+// LevelTrap is the level of a LogLine that gives the reason for a trap.
 const LevelTrap = kv.LevelTrap
 
-// The kinds of events; see [engine.EventKind].
-const (
-	EventMemberUp        = engine.EventMemberUp
-	EventMemberDown      = engine.EventMemberDown
-	EventForgotten       = engine.EventForgotten
-	EventReady           = engine.EventReady
-	EventRelease         = engine.EventRelease
-	EventOptionsDiffer   = engine.EventOptionsDiffer
-	EventTableDropped    = engine.EventTableDropped
-	EventConflict        = engine.EventConflict
-	EventJudged          = engine.EventResolved
-	EventTrap            = engine.EventTrap
-	EventRestart         = engine.EventRestart
-	EventHandlerActive   = engine.EventHandlerActive
-	EventImpure          = engine.EventImpure
-	EventHandlerDisabled = engine.EventHandlerDisabled
-	EventShadowed        = engine.EventShadowed
-	EventHandlerStopped  = engine.EventHandlerStopped
-	EventBehind          = engine.EventBehind
-	EventRepaired        = engine.EventRepaired
-	EventAlarm           = engine.EventAlarm
-	EventNameTaken       = engine.EventNameTaken
-	EventClosed          = engine.EventClosed
-	EventRetired         = engine.EventRetired
-	EventRestored        = engine.EventRestored
-	EventBrought         = engine.EventWritesReplayed
-	EventError           = engine.EventError
-	EventCorrupt         = engine.EventCorrupt
-	EventDiverged        = engine.EventDiverged
-	EventMended          = engine.EventCorruptionRepaired
-	EventDisputed        = engine.EventDisputed
-	EventUnmended        = engine.EventCorruptionUnrepaired
-)
-
-// Errors about what was asked. The caller must change the request.
+// Errors for invalid requests. Retrying does not help.
 var (
 	ErrBadTableName   = kv.ErrBadTableName
 	ErrBadOption      = kv.ErrBadOption
@@ -258,7 +215,7 @@ var (
 	ErrBadToken       = kv.ErrBadToken
 )
 
-// Errors about what is there.
+// Errors for requests that do not fit the current tables, keys, plugins or members.
 var (
 	ErrNotFound        = kv.ErrNotFound
 	ErrNoTable         = kv.ErrNoTable
@@ -277,21 +234,21 @@ var (
 	ErrOldMembers      = kv.ErrOldMembers
 )
 
-// What an UpdateFunc returns in place of a value.
+// Errors that an UpdateFunc returns to delete the key, or to leave it unchanged.
 var (
 	ErrDeleteKey = kv.ErrDeleteKey
 	ErrLeaveKey  = kv.ErrLeaveKey
 )
 
-// Errors about other versions. The caller reads again and decides anew.
+// Errors caused by concurrent writes. Read again before retrying.
 var (
 	ErrConflict        = kv.ErrConflict
 	ErrNotOpen         = kv.ErrNotOpen
 	ErrTooManySiblings = kv.ErrTooManySiblings
 )
 
-// Errors about the cluster's state. Nothing was applied unless the comment says so; trying again
-// may help.
+// Errors about the cluster's state. Retrying may help. Nothing was applied, unless the error's
+// comment in package kv says otherwise.
 var (
 	ErrNotReady        = kv.ErrNotReady
 	ErrClosed          = kv.ErrClosed
@@ -303,12 +260,12 @@ var (
 	ErrOldRelease      = kv.ErrOldRelease
 )
 
-// The words of consistent tables.
+// Types for the choice and use of strong tables.
 type (
 	// Consistency is the kind of a table.
 	Consistency = kv.Consistency
-	// Terms say how a consistent table is asked; see [kv.WithTerms].
-	Terms = kv.CallOptions
+	// CallOptions are the per-call options of strong tables; see [kv.WithCallOptions].
+	CallOptions = kv.CallOptions
 )
 
 // The kinds of table.
@@ -317,7 +274,7 @@ const (
 	Strong   = kv.Strong
 )
 
-// Errors of consistent tables; see package kv.
+// Errors of strong tables, and ErrUnsupported for a verb that a kind of table lacks; see package kv.
 var (
 	ErrOutcomeUnknown = kv.ErrOutcomeUnknown
 	ErrLocked         = kv.ErrLocked
@@ -328,56 +285,61 @@ var (
 	ErrUnsupported    = kv.ErrUnsupported
 )
 
-// WithContext makes a write replace only what the read that returned the token has seen; see [kv.WithContext].
+// WithContext makes a write replace only the versions that an earlier read has seen. token is the
+// Context of that read; see [kv.WithContext].
 func WithContext(token string) WriteOption { return kv.WithContext(token) }
 
-// IfUnchanged makes a write conditional; see [kv.IfUnchanged].
+// IfUnchanged makes a write fail with ErrConflict if the key has changed since the read that
+// returned token; see [kv.IfUnchanged].
 func IfUnchanged(token string) WriteOption { return kv.IfUnchanged(token) }
 
-// IfAbsent makes a write conditional: ErrConflict when the key has a value.
+// IfAbsent makes a write fail with ErrConflict if the key has a value.
 func IfAbsent() WriteOption { return kv.IfAbsent() }
 
-// IfPresent makes a write conditional: ErrConflict when the key has no value.
+// IfPresent makes a write fail with ErrConflict if the key has no value.
 func IfPresent() WriteOption { return kv.IfPresent() }
 
-// WithTTL lets what is written end after a time, or stay Forever, whatever the table says.
+// WithTTL sets the time to live of the written keys, overriding the table's. Forever means no expiry.
 func WithTTL(ttl time.Duration) WriteOption { return kv.WithTTL(ttl) }
 
 // WithAck overrides the table's acknowledgement level; see [kv.WithAck].
 func WithAck(level AckLevel) WriteOption { return kv.WithAck(level) }
 
-// OfTable chooses the conflicts of one table; see [kv.OfTable].
+// OfTable selects the conflicts of one table.
 func OfTable(name string) JournalOption { return kv.OfTable(name) }
 
-// OfKey chooses the conflicts of one key; see [kv.OfKey].
+// OfKey selects the conflicts of one key.
 func OfKey(key string) JournalOption { return kv.OfKey(key) }
 
-// OnlyOpen chooses the conflicts that are not over; see [kv.OnlyOpen].
+// OnlyOpen selects the conflicts whose keys still have the same siblings.
 func OnlyOpen() JournalOption { return kv.OnlyOpen() }
 
-// AtMost chooses the newest n conflicts; see [kv.AtMost].
+// AtMost selects the newest n conflicts, or all if n is 0.
 func AtMost(n int) JournalOption { return kv.AtMost(n) }
 
-// WithCheck lets a check report come along with a module; see [kv.WithCheck].
-func WithCheck(report []byte) InstallOption { return kv.WithCheck(plain(report)) }
+// WithCheck installs a check report along with a module; see [kv.WithCheck].
+func WithCheck(report []byte) InstallOption { return kv.WithCheck(cleanReport(report)) }
 
-// ReadCheck reads the summary of a check report, or says what is wrong with it; see [kv.ReadCheck].
+// ReadCheck validates a check report and returns its summary; see [kv.ReadCheck].
 func ReadCheck(report []byte, sha256 string) (CheckSummary, error) {
-	return kv.ReadCheck(plain(report), sha256)
+	return kv.ReadCheck(cleanReport(report), sha256)
 }
 
-// plain is a report without what an editor has added to it; one that is no text is for the engine to refuse.
-func plain(report []byte) []byte {
+// cleanReport removes what an editor may have added, such as a byte order mark. A report that is
+// not text is returned unchanged, for the engine to refuse.
+func cleanReport(report []byte) []byte {
 	if text, err := input.Document(report); err == nil {
 		return text
 	}
 	return report
 }
 
-// Tag returns what of a context names the versions that stand at the key; see [kv.Tag].
+// Tag returns the part of a causal context that identifies the current versions of the key; see
+// [kv.Tag].
 func Tag(context string) string { return kv.Tag(context) }
 
-// What WatchSince takes in place of a token, and the marks that it yields; see [kv.Resumer].
+// Starting points that WatchSince accepts in place of a resume token, and the marks that it yields;
+// see [kv.Resumer].
 const (
 	SinceNow   = kv.SinceNow
 	SinceStart = kv.SinceStart

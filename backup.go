@@ -2,29 +2,25 @@ package kvnode
 
 import (
 	"context"
-	"errors"
 	"io"
 	"time"
 
 	"github.com/kvnode/kvnode/kv"
 )
 
-var (
-	_ kv.BackupRestorer = (*Node)(nil)
-	_ kv.PluginExporter = (*Node)(nil)
-)
+var _ kv.BackupRestorer = (*Node)(nil)
 
-// The words of backups.
+// Types for backup and restore.
 type (
-	// BackupOption changes one backup.
+	// BackupOption is an option of [Node.Backup].
 	BackupOption = kv.BackupOption
-	// RestoreOption changes one restore.
+	// RestoreOption is an option of [Node.Restore].
 	RestoreOption = kv.RestoreOption
-	// RestoreMode says what becomes of tables that have data when they are restored.
+	// RestoreMode says what a restore does with tables that already have data.
 	RestoreMode = kv.RestoreMode
-	// Restored says what a restore has written.
+	// Restored is the result of a restore.
 	Restored = kv.Restored
-	// RestoredTable says what a restore has written of one table.
+	// RestoredTable is the result of a restore for one table.
 	RestoredTable = kv.RestoredTable
 )
 
@@ -35,56 +31,31 @@ const (
 	RestoreReplace = kv.RestoreReplace
 )
 
-// BackupTables leaves out all tables but these; see [kv.BackupTables].
+// BackupTables limits a backup to the named tables; see [kv.BackupTables].
 func BackupTables(names ...string) BackupOption { return kv.BackupTables(names...) }
 
-// BackupWait says how long the node may take until it has what the others have; see [kv.BackupWait].
+// BackupWait bounds how long the node may take to catch up with the other members before the backup.
 func BackupWait(d time.Duration) BackupOption { return kv.BackupWait(d) }
 
-// RestoreTables leaves out all tables but these; see [kv.RestoreTables].
+// RestoreTables limits a restore to the named tables; see [kv.RestoreTables].
 func RestoreTables(names ...string) RestoreOption { return kv.RestoreTables(names...) }
 
-// RestoreAs says what becomes of tables that have data; see [kv.RestoreAs].
+// RestoreAs says what a restore does with tables that already have data.
 func RestoreAs(mode RestoreMode) RestoreOption { return kv.RestoreAs(mode) }
 
-// RestoreStorage says where tables are kept that the restore makes; see [kv.RestoreStorage].
+// RestoreStorage sets the storage of the tables that a restore creates; see [kv.RestoreStorage].
 func RestoreStorage(where Storage) RestoreOption { return kv.RestoreStorage(where) }
 
-// Backup writes tables and handlers, with all that ready, connected members had confirmed when it began; see [engine.Engine.Backup]. What was written is a backup only if the
+// Backup writes the tables of all kinds and the plugins to w. It includes every write that the
+// ready, connected members had acknowledged when it began. The output is a valid backup only if the
 // error is nil.
 func (n *Node) Backup(ctx context.Context, w io.Writer, opts ...BackupOption) error {
-	e, err := n.engine(ctx)
-	if err != nil {
-		return err
-	}
-	annex, done, err := n.consistentAnnex(ctx, kv.GatherBackupOptions(opts...).Tables)
-	if err != nil {
-		return err
-	}
-	defer done()
-	return e.BackupWith(ctx, w, annex, opts...)
+	return n.router.Backup(ctx, w, opts...)
 }
 
-// Restore writes what a backup has, once all of it has been read and found whole; see [engine.Engine.Restore]. ErrClosed when the node restarts meanwhile: then restore
-// again, with RestoreMerge unless it was to replace.
+// Restore verifies a whole backup and then writes its contents; see [engine.Engine.Restore]. It
+// fails with ErrClosed if the node restarts meanwhile. In that case restore again, with
+// RestoreMerge unless the mode was RestoreReplace.
 func (n *Node) Restore(ctx context.Context, r io.ReadSeeker, opts ...RestoreOption) (Restored, error) {
-	e, err := n.readyEngine(ctx)
-	if err != nil {
-		return Restored{}, err
-	}
-	if !n.hasConsistent(e) { // most backups have no such table, and are read once less
-		if out, err := e.Restore(ctx, r, opts...); !errors.Is(err, ErrUnsupported) {
-			return out, err
-		}
-	}
-	return n.restoreBothKinds(kv.WithCallOptions(ctx, Terms{}), e, r, opts)
-}
-
-// ExportPlugin returns the bytes of an installed module, as they were installed; see [engine.Engine.ExportPlugin].
-func (n *Node) ExportPlugin(ctx context.Context, plugin string) ([]byte, error) {
-	e, err := n.engine(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return e.ExportPlugin(ctx, plugin)
+	return n.router.Restore(ctx, r, opts...)
 }

@@ -2,11 +2,10 @@ package kvnode
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
@@ -14,8 +13,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/kvnode/kvnode/bus"
+	"github.com/kvnode/kvnode/certs"
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/security"
 	"github.com/kvnode/kvnode/rest"
 )
 
@@ -26,102 +27,126 @@ const (
 	DefaultCluster = "kvnode"
 )
 
-// What follows a trap at the merging node.
+// Values of Config.OnTrap: what a node does when a handler traps while the node is merging a conflict.
 const (
-	// OnTrapRestart restarts the node within the process; it keeps its replicas. The default.
+	// OnTrapRestart restarts the node within the process, keeping its data. This is the default.
 	OnTrapRestart = string(engine.RestartInPlace)
-	// OnTrapExit ends the node with ErrExitOnTrap once a ready peer has confirmed everything that it holds, so that a supervisor starts it again.
+	// OnTrapExit stops the node with ErrExitOnTrap, so that a supervisor can start it again. It
+	// first waits until a ready peer has confirmed all of its data.
 	OnTrapExit = string(engine.ExitProcess)
 )
 
-// Config is everything that Open needs to know. Zero fields mean the defaults.
+// Config configures a node. A zero field means its default.
 type Config struct {
-	// Name is the node's name for people, unique among the live members. Default: the host's name.
+	// Name identifies the node to people, and must be unique among the live members. Default: the
+	// host name.
 	Name string
-	// HTTP is the address (host:port) of the HTTP API; port 0 takes a free one. "-" serves no HTTP. Default 127.0.0.1:7070.
+	// HTTP is the address (host:port) of the HTTP API. Port 0 picks a free port, and "-" turns HTTP
+	// off. Default: 127.0.0.1:7070.
 	HTTP string
-	// Route is the address on which other nodes connect; port 0 takes a free one. Default 127.0.0.1:6222.
+	// Route is the address on which the node accepts connections from other nodes. Port 0 picks a
+	// free port. Default: 127.0.0.1:6222.
 	Route string
-	// Advertise is what other nodes are told instead of Route, behind NAT for example. Default: Route.
+	// Advertise is the address that other nodes are told to dial instead of Route, for example
+	// behind NAT. Default: Route.
 	Advertise string
-	// Join are route addresses of other nodes; one is enough, gossip does the rest. Default: none, the node starts alone.
+	// Join lists route addresses of other nodes. One is enough, since the rest are found by gossip.
+	// Default: none, and the node starts alone.
 	Join []string
-	// Dial maps addresses of other nodes, from Join or from what they tell of themselves, to those that are dialled in their place: proxies or tunnels.
-	// Default: none.
+	// Dial maps the address of another node, whether from Join or advertised by that node, to the
+	// address to dial instead, such as a proxy or a tunnel. Default: none.
 	Dial map[string]string
-	// Cluster is the cluster's name; nodes of other clusters are refused. Default "kvnode".
+	// Cluster is the name of the cluster. Nodes of other clusters are refused. Default: "kvnode".
 	Cluster string
-	// DataDir keeps tables on disc, what the cluster knows, the addresses of known members, and compiled handlers. Default: none, nothing is written to disk.
+	// DataDir holds the tables on disk, the cluster's metadata, the addresses of known members, and
+	// compiled handlers. Default: none, and nothing is written to disk.
 	DataDir string
-	// Storage is where tables are kept that are created at this node and do not say: InMemory or OnDisc, which needs a DataDir. Default InMemory.
+	// Storage is the default storage for tables created at this node: InMemory, or OnDisk, which
+	// needs a DataDir. Default: InMemory.
 	Storage Storage
-	// CacheDir keeps compiled handlers; nodes of one user may share it. It holds executable code. Default: cache in DataDir, if there is one.
+	// CacheDir holds compiled handlers. This is executable code, so only nodes of the same system
+	// user may share it. Default: the folder cache in DataDir, if there is one.
 	CacheDir string
-	// NATSURL names an external NATS cluster to use instead of an embedded server. Default: none.
+	// NATSURL names an external NATS cluster to use instead of the embedded server. Default: none.
 	NATSURL string
-	// OnTrap is OnTrapRestart or OnTrapExit.
+	// OnTrap is OnTrapRestart or OnTrapExit. Default: OnTrapRestart.
 	OnTrap string
-	// ReadyWait is how long a joining node waits for a first peer before it serves alone. Default 3 s.
+	// ReadyWait is how long a joining node waits for its first peer before it serves alone.
+	// Default: 3 s.
 	ReadyWait time.Duration
-	// AwaitOthers lets a node wait as a joining one does, though it has no Join: it may have been a member before, and the others find it when it is back.
-	// Default false: a node that knows nobody serves at once, with empty tables.
+	// AwaitOthers makes a node without Join wait for ReadyWait too. Use it for a node that may have
+	// been a member before, and that the others will reconnect to. Default: false, and a node that
+	// knows no members serves at once, with empty tables.
 	AwaitOthers bool
-	// ForgetAfter is how long a member may be away before nothing waits for it any more. Default 24 h.
+	// ForgetAfter is how long a member may be unreachable before the cluster stops waiting for it.
+	// Default: 24 h.
 	ForgetAfter time.Duration
-	// LateBytes bounds the memory for overwritten values, which are kept for ten minutes: a write that builds on an old read is merged with what was read.
-	// Default 64 MiB.
+	// LateBytes bounds the memory for overwritten values. They are kept for ten minutes, so that a
+	// write based on an old read can be merged with the value that was read as its base. Default:
+	// 64 MiB.
 	LateBytes int64
-	// ForgetOnLeave takes the node out of the members when it is closed, for nodes that others with new names replace: quorums are right at once, and
-	// nothing waits for it. First it hands over its vote for strong tables, and a ready member gets everything that it has.
-	// A restart, or an exit, after a trap takes nothing out. Default: it stays a member until
-	// it is forgotten.
+	// ForgetOnLeave makes Close remove the node from the cluster, so that quorums shrink at once
+	// and nothing waits for it. Use it where nodes are replaced by others with new names. The node
+	// first hands over its vote for strong tables, and makes sure that a ready member has all of
+	// its data. A restart or an exit after a trap does not remove the node. Default: false, and the
+	// node stays a member until it is forgotten.
 	ForgetOnLeave bool
-	// StaleAfter is how long nothing may come from another node before the connections to it are closed and dialled anew. Parts of what is large count, each
-	// of 256 KiB, and a node counts as gone after three tenths of this, 1.2 s at least: that asks for links of 2 Mbit/s. With a longer time slower ones do,
-	// and cuts are noticed later. Default 4 s.
+	// StaleAfter is how long another node may be silent before the connections to it are closed and
+	// dialled again. A node counts as down after three tenths of this time, but at least 1.2 s.
+	// Each 256 KiB part of a large message counts as a sign of life, so the default needs links of
+	// 2 Mbit/s. A longer time allows slower links, but failures are noticed later. Default: 4 s.
 	StaleAfter time.Duration
-	// ClusterSecretFile holds secrets, one a line. Routes then have TLS, and lead only to nodes that
-	// share one of them. Default: none, routes are open to whoever reaches them.
+	// ClusterSecretFile holds shared secrets, one on each line. With it routes use TLS, and connect
+	// only nodes that have a secret in common. Default: none, and routes are open to anyone who can
+	// reach them.
 	ClusterSecretFile string
-	// RouteTLS protects routes by certificates instead; all three files are needed. Default: none.
+	// RouteTLS protects routes with certificates instead of a secret. All three files are required.
+	// Default: none.
 	RouteTLS TLSFiles
-	// NATSTLS has the authority of an external NATS, and the certificate that it is shown. Default:
-	// the system's authorities, and no certificate.
+	// NATSTLS has the CA of an external NATS, and the client certificate to present to it. Default:
+	// the system's CAs, and no certificate.
 	NATSTLS TLSFiles
 	// NATSCredentialsFile holds the JWT and the seed of a user of an external NATS. Default: none.
 	NATSCredentialsFile string
-	// TLS makes the HTTP API speak HTTPS. Its CA verifies clients, and the peers that requests are
-	// passed on to. The files are read again when they change. Default: plain HTTP.
+	// TLS makes the HTTP API use HTTPS. Its CA verifies clients, and the peers to which requests
+	// are forwarded. The files are reloaded when they change. Default: plain HTTP.
 	TLS TLSFiles
-	// RequireClientCert answers requests without a certificate from TLS.CA with 401, except those for
-	// /healthz, /readyz and, with OpenMetrics, /metrics. Default false.
+	// RequireClientCert rejects requests without a certificate from TLS.CA with status 401, except
+	// those for /healthz, /readyz and, with OpenMetrics, /metrics. Default: false.
 	RequireClientCert bool
-	// UsersFile says who may do what over HTTP; the methods of Node ask for no login. Routes beyond
-	// loopback then need ClusterSecretFile or RouteTLS. Default: none, everybody may do everything.
+	// UsersFile defines the users of the HTTP API and their rights. It does not apply to the
+	// methods of Node. With it, routes beyond loopback need ClusterSecretFile or RouteTLS. Default:
+	// none, and everyone may do everything.
 	UsersFile string
-	// OpenMetrics serves GET /metrics without a login although there are users. Default false.
+	// OpenMetrics serves GET /metrics without a login even if there are users. Default: false.
 	OpenMetrics bool
-	// AllowOrigins are web pages, such as https://app.example, that may send any request and read its
-	// answer (CORS), at any address; with users they log in like other clients. Default: none, so
-	// pages of another origin neither write nor read answers.
+	// AllowOrigins lists web origins, such as https://app.example, whose pages may send any request
+	// and read the response (CORS), at any address of the node. If there are users, such pages log
+	// in like other clients. Default: none, and pages of other origins can neither write nor read.
 	AllowOrigins []string
-	// MaxConnections bounds the open connections of the HTTP API; each costs a file descriptor.
-	// Default 32768.
+	// MaxConnections bounds the open connections of the HTTP API, each of which costs a file
+	// descriptor. Default: 32768.
 	MaxConnections int
-	// Logger gets what an operator should know, in order and from a goroutine of its own, so it may
-	// block. Open and Close wait a second at most for it. Lines beyond a backlog of 4 MiB are dropped
-	// and counted. Default: nothing is logged.
+	// Logger receives the node's log. It is called in order from a separate goroutine, so it may
+	// block; Open and Close wait at most a second for it. Lines beyond a backlog of 4 MiB are
+	// dropped and counted. Default: nothing is logged.
 	Logger *slog.Logger
-	// Events receives what happens in the engine, on its own goroutines; it must not block nor call the node. Default: nowhere.
+	// Events is called for each event, on the engine's goroutines. It must not block or call the
+	// node. Default: none.
 	Events func(Event)
-	// Metrics is where the node registers its metrics, besides GET /metrics of its HTTP API; they are taken out again when the node ends. Several
-	// nodes of one process need a Registerer each, by prometheus.WrapRegistererWith for example. Default: nowhere else.
+	// Metrics is an additional registry for the node's metrics, which are always served at GET
+	// /metrics. They are unregistered when the node stops. Each node of a process needs its own
+	// Registerer, for example from prometheus.WrapRegistererWith. Default: none.
 	Metrics prometheus.Registerer
-	// WrapBus may change the network's configuration before it opens, for tests and demonstrations that cut links. Default: none.
+	// WrapBus may change the configuration of the network before it opens. It is meant for tests
+	// and demonstrations that cut links. Default: none.
 	WrapBus func(bus.Config) bus.Config
 }
 
-// DefaultConfig returns the defaults; the name is the host's.
+// TLSFiles names three PEM files: a certificate, its key, and the trusted CAs.
+type TLSFiles = certs.Files
+
+// DefaultConfig returns the defaults, with the host name as Name.
 func DefaultConfig() Config {
 	name, err := os.Hostname()
 	if err != nil {
@@ -134,30 +159,20 @@ func DefaultConfig() Config {
 	}
 }
 
-// withDefaults fills the zero fields.
+// withDefaults fills in the zero fields.
 func (c Config) withDefaults() Config {
 	d := DefaultConfig()
-	for _, f := range []struct{ field, value *string }{
-		{&c.Name, &d.Name}, {&c.HTTP, &d.HTTP}, {&c.Route, &d.Route}, {&c.Cluster, &d.Cluster}, {&c.OnTrap, &d.OnTrap},
-	} {
-		if *f.field == "" {
-			*f.field = *f.value
-		}
-	}
-	c.Storage = cmp.Or(c.Storage, d.Storage)
+	c.Name = cmp.Or(c.Name, d.Name)
+	c.HTTP = cmp.Or(c.HTTP, d.HTTP)
+	c.Route = cmp.Or(c.Route, d.Route)
+	c.Cluster = cmp.Or(c.Cluster, d.Cluster)
+	c.OnTrap = cmp.Or(c.OnTrap, d.OnTrap)
+	c.Storage = cmp.Or(c.Storage.Canonical(), d.Storage)
 	c.MaxConnections = cmp.Or(c.MaxConnections, d.MaxConnections)
-	if c.ReadyWait == 0 {
-		c.ReadyWait = d.ReadyWait
-	}
-	if c.ForgetAfter == 0 {
-		c.ForgetAfter = d.ForgetAfter
-	}
-	if c.LateBytes == 0 {
-		c.LateBytes = d.LateBytes
-	}
-	if c.StaleAfter == 0 {
-		c.StaleAfter = d.StaleAfter
-	}
+	c.ReadyWait = cmp.Or(c.ReadyWait, d.ReadyWait)
+	c.ForgetAfter = cmp.Or(c.ForgetAfter, d.ForgetAfter)
+	c.LateBytes = cmp.Or(c.LateBytes, d.LateBytes)
+	c.StaleAfter = cmp.Or(c.StaleAfter, d.StaleAfter)
 	if c.Logger == nil {
 		c.Logger = d.Logger
 	}
@@ -170,28 +185,28 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// noHTTP is the HTTP address that means: no HTTP API.
+// noHTTP is the value of Config.HTTP that turns the HTTP API off.
 const noHTTP = "-"
 
-// ConfigError is a field of Config that holds nonsense.
+// ConfigError reports an invalid field of Config.
 type ConfigError struct {
-	// Field is the name of the field, Given what it holds, Want what is right.
+	// Field is the name of the field, Given its value, and Want a description of valid values.
 	Field, Given, Want string
 }
 
-// Error names the field, what it holds and what is right.
+// Error names the field, its value, and what would be valid.
 func (e *ConfigError) Error() string {
 	return fmt.Sprintf("config: %s %q: use %s", e.Field, e.Given, e.Want)
 }
 
-// configCheck is one rule for a field, and the ConfigError if it is broken.
+// configCheck is the result of one validation rule, with the parts of its ConfigError.
 type configCheck struct {
 	ok                 bool
 	field, given, want string
 }
 
-// Validate refuses nonsense with a *ConfigError about the first field that is wrong. Zero fields that have a default are right. It looks at the values
-// alone: whether an address is free shows when the node opens.
+// Validate returns a *ConfigError for the first invalid field. Zero fields that have a default are
+// valid. It checks only the values; whether an address is free, for example, shows in Open.
 func (c Config) Validate() error {
 	c = c.withDefaults()
 	const dialled = "host:port that others can dial, such as " + DefaultRoute
@@ -204,8 +219,8 @@ func (c Config) Validate() error {
 		{c.OnTrap == OnTrapRestart || c.OnTrap == OnTrapExit, "OnTrap", c.OnTrap, OnTrapRestart + " or " + OnTrapExit},
 		{c.ReadyWait > 0, "ReadyWait", c.ReadyWait.String(), "a positive time such as 3s"},
 		{c.ForgetAfter > 0, "ForgetAfter", c.ForgetAfter.String(), "a positive time such as 24h"},
-		{c.Storage == InMemory || c.Storage == OnDisc, "Storage", string(c.Storage), string(InMemory) + " or " + string(OnDisc)},
-		{c.Storage != OnDisc || c.DataDir != "", "Storage", string(c.Storage), "it with a data directory, --data (Config.DataDir)"},
+		{c.Storage == InMemory || c.Storage == OnDisk, "Storage", string(c.Storage), string(InMemory) + " or " + string(OnDisk)},
+		{c.Storage != OnDisk || c.DataDir != "", "Storage", string(c.Storage), "it with a data directory, --data (Config.DataDir)"},
 		{c.LateBytes > 0, "LateBytes", strconv.FormatInt(c.LateBytes, 10), "a positive number of bytes such as 67108864"},
 		{c.StaleAfter > 0, "StaleAfter", c.StaleAfter.String(), "a positive time such as 4s"},
 	}
@@ -223,27 +238,28 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// dial returns the address to dial for a node at addr.
-func (c Config) dial(addr string) string {
+// dialAddr returns the address to dial for a node at addr.
+func (c Config) dialAddr(addr string) string {
 	if instead, ok := c.Dial[addr]; ok {
 		return instead
 	}
 	return addr
 }
 
-// suspectAfter is how long a member may be silent before it counts as gone.
+// suspectAfter is how long a member may be silent before it counts as down.
 func (c Config) suspectAfter() time.Duration {
 	return max(engine.DefaultConfig().SuspectAfter, c.StaleAfter*3/10)
 }
 
-// validName asks the engine, which has the rule.
+// validName uses the engine's rule.
 func validName(name string) bool {
 	c := engine.DefaultConfig()
 	c.Name, c.Actor = name, clock.ActorFrom([clock.ActorSize]byte{1})
 	return c.Validate() == nil
 }
 
-// validListen, validDial and validCluster ask the bus, which has the rules. It takes an empty address for none, hence the first condition.
+// validListen, validDial and validCluster use the rules of the bus. The bus accepts an empty
+// address, meaning none, so that is excluded here.
 func validListen(addr string) bool { return addr != "" && validBus(bus.Config{Route: addr}) }
 func validDial(addr string) bool   { return addr != "" && validBus(bus.Config{Advertise: addr}) }
 func validCluster(n string) bool   { return validBus(bus.Config{Cluster: n}) }
@@ -253,38 +269,98 @@ func validBus(c bus.Config) bool {
 	return c.Validate() == nil
 }
 
-// ErrDataDir says that the data directory cannot be used.
-var ErrDataDir = errors.New("data directory cannot be written: choose another with --data, or mend its permissions, or make room on its disk")
-
-// ErrStore is returned when what is on disc cannot be used; the chain says why, and what to do.
-var ErrStore = errors.New("what is in the data directory cannot be used")
-
-// probeBytes is what is written to find out whether there is room.
-const probeBytes = 64 << 10
-
-// prepareDataDir makes sure that the data directory is there and can be written. It returns the folder for compiled handlers.
-func (c Config) prepareDataDir() (cache string, err error) {
-	if c.DataDir == "" {
-		return c.CacheDir, nil
+// clientChecks validates the fields that control access by clients.
+func (c Config) clientChecks() []configCheck {
+	checks := append(pairChecks(c.TLS, "TLS", "--tls"), []configCheck{
+		{c.TLS.CA == "" || c.TLS.Cert != "", "TLS.CA", c.TLS.CA, "it with --tls-cert and --tls-key (Config.TLS)"},
+		{!c.RequireClientCert || c.TLS.CA != "", "RequireClientCert", "true", "it with the authority of these certificates, --tls-ca (Config.TLS.CA)"},
+		{c.MaxConnections > 0, "MaxConnections", strconv.Itoa(c.MaxConnections), "a positive number"},
+	}...)
+	for _, origin := range c.AllowOrigins {
+		checks = append(checks, configCheck{rest.CheckOrigin(origin) == nil, "AllowOrigins", origin, "a scheme and a host, such as https://app.example"})
 	}
-	if err := os.MkdirAll(c.DataDir, 0o700); err != nil {
-		return "", fmt.Errorf("%w: %w", ErrDataDir, err)
-	}
-	if err := probe(c.DataDir); err != nil {
-		return "", fmt.Errorf("%w: %w", ErrDataDir, err)
-	}
-	if c.CacheDir != "" {
-		return c.CacheDir, nil
-	}
-	return filepath.Join(c.DataDir, "cache"), nil
+	return checks
 }
 
-// probe writes a file and removes it.
-func probe(dir string) error {
-	f, err := os.CreateTemp(dir, ".probe-*")
-	if err != nil {
-		return err
+// routeChecks validates the fields that control which nodes may join.
+func (c Config) routeChecks() []configCheck {
+	const (
+		external = "it with an external NATS, --nats-url (Config.NATSURL)"
+		embedded = "it without --nats-url (Config.NATSURL): with an external NATS a node has no routes"
+	)
+	own, secret, hasRoutes := c.RouteTLS, c.ClusterSecretFile, c.NATSURL == ""
+	return slices.Concat(pairChecks(own, "RouteTLS", "--route"), pairChecks(c.NATSTLS, "NATSTLS", "--nats"), []configCheck{
+		{own.Cert == "" || own.CA != "", "RouteTLS.Cert", own.Cert, "it with the authority of all nodes, --route-ca (Config.RouteTLS.CA)"},
+		{own.CA == "" || own.Cert != "", "RouteTLS.CA", own.CA, "it with --route-cert and --route-key (Config.RouteTLS)"},
+		{own.Cert == "" || secret == "", "RouteTLS.Cert", own.Cert, "either it or --cluster-secret-file (Config.ClusterSecretFile)"},
+		{own.Cert == "" || hasRoutes, "RouteTLS.Cert", own.Cert, embedded},
+		{secret == "" || hasRoutes, "ClusterSecretFile", "xxxxx", embedded}, // masked, in case the secret itself was given instead of a path
+		{c.NATSTLS.Cert == "" || !hasRoutes, "NATSTLS.Cert", c.NATSTLS.Cert, external},
+		{c.NATSTLS.CA == "" || !hasRoutes, "NATSTLS.CA", c.NATSTLS.CA, external},
+		{c.NATSCredentialsFile == "" || !hasRoutes, "NATSCredentialsFile", c.NATSCredentialsFile, external},
+		{
+			c.UsersFile == "" || !hasRoutes || cmp.Or(secret, own.Cert) != "" || !c.routesBeyondLoopback(), "UsersFile", c.UsersFile,
+			"it with --cluster-secret-file (Config.ClusterSecretFile) or --route-cert: " +
+				"the routes go beyond loopback, and whoever reaches them would read and write without logging in",
+		},
+	})
+}
+
+// pairChecks requires that a certificate and its key are given together.
+func pairChecks(f TLSFiles, field, flag string) []configCheck {
+	return []configCheck{
+		{f.Cert == "" || f.Key != "", field + ".Cert", f.Cert, "it with its key, " + flag + "-key (Config." + field + ".Key)"},
+		{f.Key == "" || f.Cert != "", field + ".Key", f.Key, "it with its certificate, " + flag + "-cert (Config." + field + ".Cert)"},
 	}
-	_, err = f.Write(make([]byte, probeBytes))
-	return errors.Join(err, f.Sync(), f.Close(), os.Remove(f.Name()))
+}
+
+// routesBeyondLoopback reports whether routes may come from, or lead to, other machines.
+func (c Config) routesBeyondLoopback() bool {
+	return security.BeyondLoopback(c.Route) || security.BeyondLoopback(c.Advertise) ||
+		slices.ContainsFunc(c.Join, func(addr string) bool { return security.BeyondLoopback(c.dialAddr(addr)) })
+}
+
+func (c Config) securityFiles() security.Files {
+	return security.Files{
+		Users: c.UsersFile, ClusterSecret: c.ClusterSecretFile, NATSCredentials: c.NATSCredentialsFile,
+		HTTP: c.TLS, Route: c.RouteTLS, NATS: c.NATSTLS,
+	}
+}
+
+// changesNeedingRestart names the fields that differ in next and that Reload cannot change.
+func (c Config) changesNeedingRestart(next Config) []string {
+	same := map[string]bool{
+		"Name":                c.Name == next.Name,
+		"HTTP":                c.HTTP == next.HTTP,
+		"Route":               c.Route == next.Route,
+		"Advertise":           c.Advertise == next.Advertise,
+		"Join":                slices.Equal(c.Join, next.Join),
+		"Dial":                maps.Equal(c.Dial, next.Dial),
+		"Cluster":             c.Cluster == next.Cluster,
+		"DataDir":             c.DataDir == next.DataDir,
+		"Storage":             c.Storage == next.Storage,
+		"CacheDir":            c.CacheDir == next.CacheDir,
+		"NATSURL":             c.NATSURL == next.NATSURL,
+		"OnTrap":              c.OnTrap == next.OnTrap,
+		"ReadyWait":           c.ReadyWait == next.ReadyWait,
+		"AwaitOthers":         c.AwaitOthers == next.AwaitOthers,
+		"ForgetAfter":         c.ForgetAfter == next.ForgetAfter,
+		"LateBytes":           c.LateBytes == next.LateBytes,
+		"ForgetOnLeave":       c.ForgetOnLeave == next.ForgetOnLeave,
+		"StaleAfter":          c.StaleAfter == next.StaleAfter,
+		"NATSTLS.Cert":        c.NATSTLS.Cert == next.NATSTLS.Cert,
+		"NATSTLS.Key":         c.NATSTLS.Key == next.NATSTLS.Key,
+		"NATSTLS.CA":          c.NATSTLS.CA == next.NATSTLS.CA,
+		"NATSCredentialsFile": c.NATSCredentialsFile == next.NATSCredentialsFile,
+		"TLS.Cert":            c.TLS.Cert == next.TLS.Cert,
+		"TLS.Key":             c.TLS.Key == next.TLS.Key,
+		"TLS.CA":              c.TLS.CA == next.TLS.CA,
+		"RequireClientCert":   c.RequireClientCert == next.RequireClientCert,
+		"UsersFile":           c.UsersFile == next.UsersFile,
+		"OpenMetrics":         c.OpenMetrics == next.OpenMetrics,
+		"AllowOrigins":        slices.Equal(c.AllowOrigins, next.AllowOrigins),
+		"MaxConnections":      c.MaxConnections == next.MaxConnections,
+	}
+	maps.DeleteFunc(same, func(_ string, is bool) bool { return is })
+	return slices.Sorted(maps.Keys(same))
 }

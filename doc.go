@@ -34,23 +34,46 @@
 //		fmt.Printf("anna has %s\n", entry.Value)
 //	}
 //
-// A second node joins by [Config].Join, with the first one's [Node.RouteAddr]. Every node holds all
-// tables. An eventual table, the default, accepts writes also during a network split: versions of a key
-// that have not seen each other all stay, and the table's handler, a WebAssembly module, decides what
-// readers see of them. A strong table needs a majority, and has transactions: see [Node.Transact].
+// A second node joins through [Config].Join, with the first one's [Node.RouteAddr]. Every node
+// holds all tables, and any node accepts any call.
+//
+// # Two kinds of table
+//
+// An eventual (eventually consistent) table is the default. It accepts writes at every node, even
+// during a network split. Concurrent writes to a key are kept as siblings, and the table's conflict
+// handler, a WebAssembly module, merges them into the value that readers see. Choose it to stay
+// writable, for data that can be merged: carts, counters, sessions, documents.
+//
+// A strong (strongly consistent) table is created with TableOptions{Consistency: Strong}. It is
+// replicated by Raft, so reads and writes are linearizable and there are no conflicts, but it is
+// available only while a majority of its voters is reachable. Choose it for transactions
+// ([Node.Transact]), balances and unique names.
+//
+// Both kinds share one namespace and one set of verbs. A verb that a kind lacks returns
+// [ErrUnsupported]; docs/VERBS.md in the repository has the full table.
 //
 // # Verbs
 //
 // Each has an example.
 //
 //   - Tables: [Node.CreateTable], [Node.AlterTable], [Node.Tables], [Node.ClearTable], [Node.DropTable]
-//   - Writing: [Node.Put], [Node.Delete], [Node.DeleteMatching]
-//   - Changing what is there: [Node.Update], [Node.Incr], [Node.Expire], [Node.Persist]
-//   - Reading: [Node.Get], [Node.GetMany], [Node.Match], [Node.Scan], [Node.ScanPage], [Node.Count]
+//   - Writing: [Node.Put], [Node.Set], [Node.Delete], [Node.DeleteMatching]
+//   - Updating: [Node.Update], [Node.Incr], [Node.Expire], [Node.Persist]
+//   - Reading: [Node.Get], [Node.Value], [Node.GetMany], [Node.Match], [Node.Scan], [Node.Count]
 //   - Watching: [Node.Watch], [Node.WatchSince]
-//   - Conflicts: [Node.Explain], [Node.Conflicts], [Node.Resolve], [Node.Settle]
-//   - Handlers: [Node.InstallPlugin], [Node.Activate], [Node.Rollback], [Node.Replay]
-//   - The cluster: [Node.Members], [Node.Status], [Node.Backup], [Node.Restore]
+//   - Transactions, on strong tables: [Node.Transact], [Node.Txn]
+//   - Conflicts, in eventual tables: [Node.Explain], [Node.Conflicts], [Node.Resolve], [Node.Settle]
+//   - Handlers, of eventual tables: [Node.InstallPlugin], [Node.Activate], [Node.Rollback]
+//   - The cluster: [Node.Members], [Node.Status], [Node.Voters], [Node.Backup], [Node.Restore]
 //
-// To ask a node in another process, use [github.com/kvnode/kvnode/rest.Client].
+// # Packages for programs
+//
+//   - This package runs a node. [Lab] runs a whole cluster in one process, for your tests.
+//   - [github.com/kvnode/kvnode/rest] has the Client for a node in another process.
+//   - [github.com/kvnode/kvnode/kv] has the types, errors and interfaces that Node and Client
+//     share. The common ones have aliases here.
+//   - [github.com/kvnode/kvnode/plugins/sdk] is for writing conflict handlers in Go.
+//
+// The module's other packages are the implementation. Their exported names keep working from
+// release to release, but they are not designed for use by programs.
 package kvnode

@@ -5,20 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"time"
 
 	"github.com/kvnode/kvnode/bus"
 )
 
-// Lab is a whole cluster in one process on loopback, with real NATS routes between the nodes that can be cut and healed at run time: for
-// demonstrations, and for the tests of programs that embed a node. All methods are safe for concurrent use.
+// pollInterval is the time between two checks of a node's status.
+const pollInterval = 20 * time.Millisecond
+
+// Lab is a whole cluster in one process, for demonstrations and for testing programs that embed a
+// node. Its nodes are connected by real NATS routes on loopback, which can be cut and healed. All
+// methods are safe for concurrent use.
 type Lab struct {
 	links *bus.Links
 	nodes map[string]*Node
 	cache string
 }
 
-// OpenLab starts nodes of these names and waits until all are ready and know each other. The others join the first. configure, when not nil, may
-// change each node's configuration before it starts.
+// OpenLab starts nodes with these names, all joining the first, and waits until they are ready and
+// connected. configure, if not nil, may change each node's configuration before it starts.
 func OpenLab(ctx context.Context, names []string, configure func(*Config)) (*Lab, error) {
 	cache, err := os.MkdirTemp("", "kvnode-lab-")
 	if err != nil {
@@ -48,18 +53,17 @@ func OpenLab(ctx context.Context, names []string, configure func(*Config)) (*Lab
 	return lab, nil
 }
 
-// Node returns a node by name, nil when there is none.
+// Node returns a node by name, or nil if there is none.
 func (l *Lab) Node(name string) *Node { return l.nodes[name] }
 
-// Cut drops everything between nodes of different groups, silently, in both directions.
+// Cut silently drops all traffic between nodes of different groups, in both directions.
 func (l *Lab) Cut(groups ...[]string) { l.links.Cut(groups...) }
 
 // Heal undoes every Cut.
 func (l *Lab) Heal() { l.links.Heal() }
 
-// AwaitWhole waits until every node is ready and connected to all others. What they wrote while they
-// were apart may still be on its way: it is everywhere once Status has the same Digest at all of
-// them.
+// AwaitWhole waits until every node is ready and connected to all others. Writes made during a
+// split may still be in transit; they have arrived once all nodes report the same Status.Digest.
 func (l *Lab) AwaitWhole(ctx context.Context) error {
 	for name := range l.nodes {
 		if err := l.AwaitPeers(ctx, name, len(l.nodes)-1); err != nil {
@@ -71,10 +75,34 @@ func (l *Lab) AwaitWhole(ctx context.Context) error {
 
 // AwaitPeers waits until a node is ready and connected to exactly this many ready peers.
 func (l *Lab) AwaitPeers(ctx context.Context, name string, peers int) error {
-	return l.nodes[name].await(ctx, func(s status) bool { return s.Ready && s.readyPeers() == peers })
+	n := l.nodes[name]
+	tick := time.NewTicker(pollInterval)
+	defer tick.Stop()
+	for {
+		if s, err := n.Status(ctx); err == nil && s.Ready && numReadyPeers(s) == peers {
+			return nil
+		}
+		select {
+		case <-tick.C:
+		case <-n.done:
+			return fmt.Errorf("node %s has ended: %w", n.cfg.Name, ErrClosed)
+		case <-ctx.Done():
+			return fmt.Errorf("node %s: %w", n.cfg.Name, ctx.Err())
+		}
+	}
 }
 
-// Close ends all nodes and the links between them.
+// numReadyPeers counts the other members that are connected and ready.
+func numReadyPeers(s Status) (n int) {
+	for _, m := range s.Members {
+		if !m.Self && m.Connected && m.Ready {
+			n++
+		}
+	}
+	return n
+}
+
+// Close stops all nodes and the links between them.
 func (l *Lab) Close(ctx context.Context) error {
 	var errs []error
 	for _, n := range l.nodes {

@@ -14,14 +14,16 @@ import (
 
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/datadir"
 	"github.com/kvnode/kvnode/kv"
 )
 
-// ErrMetrics says that the metrics cannot be registered at Config.Metrics.
+// ErrMetrics means that the metrics cannot be registered with Config.Metrics.
 var ErrMetrics = errors.New("metrics cannot be registered: give each node of a process a Registerer of its own, by prometheus.WrapRegistererWith for example")
 
-// metrics shows one node to Prometheus. Events are counted as they come, everything else is asked for when it is collected. No label takes values that
-// clients choose, but the names of tables.
+// metrics is the Prometheus collector of one node. Events are counted as they happen, and
+// everything else is read during a scrape. Table names are the only label values that clients can
+// choose.
 type metrics struct {
 	node          *Node
 	registry      *prometheus.Registry // the node's own
@@ -33,7 +35,7 @@ type metrics struct {
 
 var _ prometheus.Collector = (*metrics)(nil)
 
-// family is a metric that is computed when it is asked for.
+// family describes a metric whose values are read during a scrape.
 type family struct {
 	*prometheus.Desc
 
@@ -91,7 +93,7 @@ func defineDisk(define func(kind prometheus.ValueType, name, help string, labels
 	define(gauge, "kvnode_disc_free_bytes", "Bytes that are free on that disc.")
 }
 
-// defineAccess defines the metrics of who asks the node, and who can.
+// defineAccess defines the metrics of the HTTP API and of security.
 func defineAccess(define func(kind prometheus.ValueType, name, help string, labels ...string)) {
 	const gauge, counter = prometheus.GaugeValue, prometheus.CounterValue
 	define(gauge, "kvnode_exposed", "Whether the node lets in everybody at an address beyond loopback.")
@@ -121,7 +123,7 @@ func newMetrics(n *Node) (*metrics, error) {
 	return m, nil
 }
 
-// unregister takes the metrics out of the embedder's registry.
+// unregister removes the metrics from Config.Metrics.
 func (m *metrics) unregister() {
 	if m.shared != nil {
 		m.shared.Unregister(m)
@@ -133,7 +135,7 @@ func (m *metrics) handler() http.Handler {
 	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{})
 }
 
-// count notes an event.
+// count counts an event.
 func (m *metrics) count(e engine.Event) {
 	m.events.WithLabelValues(kindLabel(e.Kind)).Inc()
 	switch e.Kind { //nolint:exhaustive // the others have no metric of their own
@@ -144,7 +146,8 @@ func (m *metrics) count(e engine.Event) {
 	}
 }
 
-// kindLabel is what comes before the colon of a kind, in snake case; the findings of the audit have names of their own.
+// kindLabel returns the part of a kind before its colon, in snake case. The findings of the
+// self-audit have labels of their own.
 func kindLabel(k engine.EventKind) string {
 	switch k { //nolint:exhaustive // the others follow the rule
 	case engine.EventCorrupt:
@@ -170,38 +173,44 @@ func (m *metrics) Describe(ch chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect implements prometheus.Collector. Between two incarnations it shows only what outlives them.
+// Collect implements prometheus.Collector. During a restart in place it emits only the metrics that
+// outlive incarnations.
 func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	m.events.Collect(ch)
-	show := func(name string, value float64, labels ...string) {
+	emit := func(name string, value float64, labels ...string) {
 		f := m.families["kvnode_"+name]
 		ch <- prometheus.MustNewConstMetric(f.Desc, f.kind, value, labels...)
 	}
-	restarts, past, now := m.node.tally()
-	show("restarts_total", float64(restarts))
-	show("log_dropped_lines_total", float64(m.node.logQueue.Dropped()))
-	show("traps_total", float64(m.traps.Load()))
-	show("alarms_total", float64(m.alarms.Load()))
-	m.node.credentials.show(show)
-	if h := m.node.consistent.Health(kv.WithCallOptions(context.Background(), kv.CallOptions{Local: true})); h != nil { // a scrape waits for no quorum
-		show("consistent_up", oneIf(h.Problem == ""))
-		show("consistent_version", float64(h.Version))
+	n := m.node
+	n.mu.Lock()
+	restarts, past, now := n.restarts, n.past, n.current.Load()
+	n.mu.Unlock()
+	emit("restarts_total", float64(restarts))
+	emit("log_dropped_lines_total", float64(n.logQueue.Dropped()))
+	emit("traps_total", float64(m.traps.Load()))
+	emit("alarms_total", float64(m.alarms.Load()))
+	for use, expiry := range n.credentials.Expiries() {
+		emit("certificate_expiry_timestamp_seconds", float64(expiry.Unix()), use)
+	}
+	if h := n.strong.Health(kv.WithCallOptions(context.Background(), kv.CallOptions{Local: true})); h != nil { // a scrape must not wait for a quorum
+		emit("consistent_up", oneIf(h.Problem == ""))
+		emit("consistent_version", float64(h.Version))
 	}
 	if now == nil {
-		show("ready", 0)
+		emit("ready", 0)
 		return
 	}
-	counted := past.plus(now.totals())
-	showBus(show, counted, now.bus)
-	showHTTP(show, counted, now)
-	show("exposed", oneIf(len(m.node.exposed(now)) > 0))
-	showEngine(show, now.engine.Stats())
-	showMembers(show, now)
-	m.node.storage.show(show)
+	counted := past.plus(now.counters())
+	emitBus(emit, counted, now.bus)
+	emitHTTP(emit, counted, now)
+	emit("exposed", oneIf(len(n.exposedAddrs(now)) > 0))
+	emitEngine(emit, now.engine.Stats())
+	emitMembers(emit, now)
+	emitDisk(emit, n.dir)
 }
 
-// shower takes one value of a metric.
-type shower func(name string, value float64, labels ...string)
+// emitFunc emits one value of a metric. The name is without the prefix kvnode_.
+type emitFunc func(name string, value float64, labels ...string)
 
 func oneIf(is bool) float64 {
 	if is {
@@ -210,69 +219,80 @@ func oneIf(is bool) float64 {
 	return 0
 }
 
-func showBus(show shower, t totals, b *bus.NATS) {
-	show("network_up", oneIf(b.Health() == nil))
-	show("routes_encrypted", oneIf(b.Security() == bus.SecurityTLS))
+func emitBus(emit emitFunc, t counters, b *bus.NATS) {
+	emit("network_up", oneIf(b.Health() == nil))
+	emit("routes_encrypted", oneIf(b.Security() == bus.SecurityTLS))
 	for lane, name := range [bus.NumLanes]string{bus.LaneControl: "control", bus.LaneBulk: "bulk"} {
 		s := t.bus[lane]
-		show("bus_sent_frames_total", float64(s.Sent), name)
-		show("bus_sent_bytes_total", float64(s.SentBytes), name)
-		show("bus_received_frames_total", float64(s.Received), name)
-		show("bus_received_bytes_total", float64(s.ReceivedBytes), name)
-		show("bus_dropped_frames_total", float64(s.Dropped), name)
+		emit("bus_sent_frames_total", float64(s.Sent), name)
+		emit("bus_sent_bytes_total", float64(s.SentBytes), name)
+		emit("bus_received_frames_total", float64(s.Received), name)
+		emit("bus_received_bytes_total", float64(s.ReceivedBytes), name)
+		emit("bus_dropped_frames_total", float64(s.Dropped), name)
 	}
-	show("bus_held_bytes", float64(b.Held()))
-	show("overloaded_total", float64(t.refused), "request")
+	emit("bus_held_bytes", float64(b.Held()))
+	emit("overloaded_total", float64(t.refused), "request")
 }
 
-func showHTTP(show shower, t totals, i *incarnation) {
+func emitHTTP(emit emitFunc, t counters, i *incarnation) {
 	if i.server == nil {
 		return
 	}
 	l := i.server.Load()
-	show("http_denied_total", float64(t.unauthenticated), "unauthenticated")
-	show("http_denied_total", float64(t.forbidden), "forbidden")
-	show("http_denied_total", float64(t.throttled), "too_many_requests")
-	show("http_connections", float64(l.Connections))
-	show("http_requests", float64(l.Requests))
-	show("http_body_bytes", float64(l.BodyBytes))
-	show("http_stream_bytes", float64(l.StreamBytes))
+	emit("http_denied_total", float64(t.unauthenticated), "unauthenticated")
+	emit("http_denied_total", float64(t.forbidden), "forbidden")
+	emit("http_denied_total", float64(t.throttled), "too_many_requests")
+	emit("http_connections", float64(l.Connections))
+	emit("http_requests", float64(l.Requests))
+	emit("http_body_bytes", float64(l.BodyBytes))
+	emit("http_stream_bytes", float64(l.StreamBytes))
 }
 
-func showEngine(show shower, s engine.Stats) {
+func emitEngine(emit emitFunc, s engine.Stats) {
 	for _, t := range s.Tables {
-		show("table_keys", float64(t.Keys), t.Name)
-		show("table_bytes", float64(t.Bytes), t.Name)
-		show("table_conflicts", float64(t.Conflicts), t.Name)
-		show("table_unstable_mutations", float64(t.Unstable), t.Name)
+		emit("table_keys", float64(t.Keys), t.Name)
+		emit("table_bytes", float64(t.Bytes), t.Name)
+		emit("table_conflicts", float64(t.Conflicts), t.Name)
+		emit("table_unstable_mutations", float64(t.Unstable), t.Name)
 	}
-	show("quarantines", float64(s.Quarantines))
-	showRuns(show, s.Runs)
-	show("shadow_runs_total", float64(s.ShadowEqual), "equal")
-	show("shadow_runs_total", float64(s.ShadowDifferent), "different")
-	show("repairs_total", float64(s.RepairsByLog), "log")
-	show("repairs_total", float64(s.RepairsByFull), "full")
-	show("repair_bytes_total", float64(s.RepairBytes))
-	show("window_bytes", float64(s.Unconfirmed))
-	show("members_behind", float64(s.Behind))
-	show("queue_bytes", float64(s.Waiting))
-	show("late_bytes", float64(s.LateBytes))
-	show("watchers", float64(s.Watchers))
-	show("overloaded_total", float64(s.Refused), "write")
-	show("overloaded_total", float64(s.WatchersOverloaded), "watch")
+	emit("quarantines", float64(s.Quarantines))
+	emitRuns(emit, s.Runs)
+	emit("shadow_runs_total", float64(s.ShadowEqual), "equal")
+	emit("shadow_runs_total", float64(s.ShadowDifferent), "different")
+	emit("repairs_total", float64(s.RepairsByLog), "log")
+	emit("repairs_total", float64(s.RepairsByFull), "full")
+	emit("repair_bytes_total", float64(s.RepairBytes))
+	emit("window_bytes", float64(s.Unconfirmed))
+	emit("members_behind", float64(s.Behind))
+	emit("queue_bytes", float64(s.Waiting))
+	emit("late_bytes", float64(s.LateBytes))
+	emit("watchers", float64(s.Watchers))
+	emit("overloaded_total", float64(s.Refused), "write")
+	emit("overloaded_total", float64(s.WatchersOverloaded), "watch")
 }
 
-func showRuns(show shower, r engine.RunStats) {
+func emitDisk(emit emitFunc, dir *datadir.Dir) {
+	s, hasStore := dir.Stats()
+	if hasStore {
+		emit("disc_works", oneIf(s.IsUpToDate))
+	}
+	if s.IsOpen {
+		emit("disc_bytes", float64(s.Bytes))
+		emit("disc_free_bytes", float64(s.FreeBytes))
+	}
+}
+
+func emitRuns(emit emitFunc, r engine.RunStats) {
 	for outcome, n := range map[string]uint64{
 		"value": r.Values, "delete": r.Deletes, "keep": r.Keeps, "error": r.Errors, "trap": r.Traps, "failure": r.Failures,
 	} {
-		show("handler_runs_total", float64(n), outcome)
+		emit("handler_runs_total", float64(n), outcome)
 	}
-	show("handler_fuel_total", float64(r.Fuel))
-	show("handler_seconds_total", r.Took.Seconds())
+	emit("handler_fuel_total", float64(r.Fuel))
+	emit("handler_seconds_total", r.Took.Seconds())
 }
 
-func showMembers(show shower, i *incarnation) {
+func emitMembers(emit emitFunc, i *incarnation) {
 	members, err := i.engine.Members(context.Background())
 	if err != nil {
 		return
@@ -283,20 +303,21 @@ func showMembers(show shower, i *incarnation) {
 			connected++
 		}
 	}
-	show("members", float64(len(members)), "known")
-	show("members", float64(connected), "connected")
-	show("members_with_other_users", float64(len(i.fingerprints.mismatches(members))))
-	show("ready", oneIf(i.engine.Ready()))
+	emit("members", float64(len(members)), "known")
+	emit("members", float64(connected), "connected")
+	emit("members_with_other_users", float64(len(i.userCheck.Mismatches(members))))
+	emit("ready", oneIf(i.engine.Ready()))
 }
 
-// totals are counts that begin anew with every incarnation.
-type totals struct {
+// counters are the counts that start at zero in each incarnation. The node adds them up, so that
+// its Prometheus counters never go down.
+type counters struct {
 	bus bus.Stats
 
 	refused, unauthenticated, forbidden, throttled uint64 // requests
 }
 
-func (t totals) plus(u totals) totals {
+func (t counters) plus(u counters) counters {
 	for lane := range t.bus {
 		t.bus[lane] = t.bus[lane].Plus(u.bus[lane])
 	}
@@ -307,9 +328,9 @@ func (t totals) plus(u totals) totals {
 	return t
 }
 
-// totals is what this incarnation has counted.
-func (i *incarnation) totals() totals {
-	t := totals{bus: i.bus.Stats()}
+// counters returns the counts of this incarnation.
+func (i *incarnation) counters() counters {
+	t := counters{bus: i.bus.Stats()}
 	if i.server != nil {
 		l := i.server.Load()
 		t.refused, t.unauthenticated, t.forbidden, t.throttled = l.Refused, l.Unauthenticated, l.Forbidden, l.Throttled

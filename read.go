@@ -10,53 +10,83 @@ import (
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
+// Every verb on a table asks the router, which returns either the engine, for an eventual table, or the
+// backend of another kind. A backend is an interface, so whatever is passed to it escapes to the heap,
+// even in calls that go to the engine. The verbs on keys therefore pass it copies of their arguments.
+
 var (
-	_ kv.Scanner   = (*Node)(nil)
-	_ kv.Resumer   = (*Node)(nil)
-	_ kv.Explainer = (*Node)(nil)
+	_ kv.Scanner = (*Node)(nil)
+	_ kv.Resumer = (*Node)(nil)
 )
 
-// Value is Get without an entry and its token, and faster for it. The bytes belong to the node and
-// must not be changed. The version names the write that has put them there, alike at all nodes; it is
-// zero while the key has siblings, and has no actor in a consistent table.
-func (n *Node) Value(ctx context.Context, table, key string) (value []byte, version clock.Dot, err error) {
-	c, e, err := n.keeper(ctx, table)
-	if c != nil {
-		value, v, err := c.Value(ctx, strings.Clone(table), key)
-		return value, clock.Dot{Counter: uint64(v)}, err
+// Get reads one key. With ErrNotFound it still returns an entry, whose Context can make a later
+// write conditional on the key being absent.
+func (n *Node) Get(ctx context.Context, table, key string) (Entry, error) {
+	b, e, err := n.router.Route(ctx, table)
+	switch {
+	case err != nil:
+		return Entry{}, err
+	case b != nil:
+		return b.Get(ctx, strings.Clone(table), key)
 	}
-	if err != nil {
+	return e.Get(ctx, table, key)
+}
+
+// Value is a faster Get that returns only the value and its version. The bytes belong to the node
+// and must not be changed.
+//
+// The version identifies the write that stored the value, and is the same at all nodes. It is zero
+// while the key has siblings, and has no actor in a strong table.
+func (n *Node) Value(ctx context.Context, table, key string) (value []byte, version clock.Dot, err error) {
+	b, e, err := n.router.Route(ctx, table)
+	switch {
+	case err != nil:
 		return nil, version, err
+	case b != nil:
+		return b.Value(ctx, strings.Clone(table), key)
 	}
 	return e.Value(ctx, table, key)
 }
 
-// GetMany returns an entry for each key, in their order. An absent key is no error: its entry's
-// Exists is false.
+// GetMany returns one entry for each key, in the order of the keys. An absent key is not an error:
+// Exists is false for its entry.
 func (n *Node) GetMany(ctx context.Context, table string, keys []string) ([]Entry, error) {
-	c, e, err := n.keeper(ctx, table)
-	if c != nil {
-		return c.GetMany(ctx, strings.Clone(table), keys)
-	}
-	if err != nil {
+	b, e, err := n.router.Route(ctx, table)
+	switch {
+	case err != nil:
 		return nil, err
+	case b != nil:
+		return b.GetMany(ctx, strings.Clone(table), keys)
 	}
 	return e.GetMany(ctx, table, keys)
 }
 
-// Scan yields the entries that a query selects, in the order of their keys; see [kv.Scanner].
-func (n *Node) Scan(ctx context.Context, table string, q Query) iter.Seq2[Entry, error] {
-	c, e, err := n.keeper(ctx, table)
-	if c != nil {
-		return c.Scan(ctx, table, q)
+// Match yields the entries that a pattern selects.
+func (n *Node) Match(ctx context.Context, table string, p Pattern) iter.Seq2[Entry, error] {
+	b, e, err := n.router.Route(ctx, table)
+	switch {
+	case err != nil:
+		return failedSeq[Entry](err)
+	case b != nil:
+		return b.Scan(ctx, table, Query{Pattern: p})
 	}
-	if err != nil {
-		return func(yield func(Entry, error) bool) { yield(Entry{}, err) }
+	return e.Match(ctx, table, p)
+}
+
+// Scan yields the entries that a query selects, in key order; see [kv.Scanner].
+func (n *Node) Scan(ctx context.Context, table string, q Query) iter.Seq2[Entry, error] {
+	b, e, err := n.router.Route(ctx, table)
+	switch {
+	case err != nil:
+		return failedSeq[Entry](err)
+	case b != nil:
+		return b.Scan(ctx, table, q)
 	}
 	return e.Scan(ctx, table, q)
 }
 
-// ScanPage returns what Scan yields, and the token with which any node goes on behind the query's Limit.
+// ScanPage returns the entries that Scan yields, and a cursor with which any node can continue
+// after the query's Limit.
 func (n *Node) ScanPage(ctx context.Context, table string, q Query) (page Page, err error) {
 	page.Next, err = backend.EachOfPage(ctx, n, table, q, func(e Entry) error {
 		page.Entries = append(page.Entries, e)
@@ -65,48 +95,45 @@ func (n *Node) ScanPage(ctx context.Context, table string, q Query) (page Page, 
 	return page, err
 }
 
-// Count says how many entries Scan would yield.
+// Count returns the number of entries that Scan would yield.
 func (n *Node) Count(ctx context.Context, table string, q Query) (int, error) {
-	c, e, err := n.keeper(ctx, table)
-	if c != nil {
-		return c.Count(ctx, table, q)
-	}
-	if err != nil {
+	b, e, err := n.router.Route(ctx, table)
+	switch {
+	case err != nil:
 		return 0, err
+	case b != nil:
+		return b.Count(ctx, table, q)
 	}
 	return e.Count(ctx, table, q)
 }
 
-// DeleteMatching deletes the keys that a pattern selects, and says how many; see [kv.Scanner].
-func (n *Node) DeleteMatching(ctx context.Context, table string, p Pattern, opts ...WriteOption) (int, error) {
-	c, e, err := n.keeper(ctx, table)
-	if c != nil {
-		return c.DeleteMatching(ctx, table, p, opts...)
+// Watch yields the keys that a pattern selects as they change; see [engine.Engine.Watch]. If the
+// node restarts in place, the watch may stop with ErrClosed, and has to be started again.
+func (n *Node) Watch(ctx context.Context, table string, p Pattern) iter.Seq2[Change, error] {
+	b, e, err := n.router.Route(ctx, table)
+	switch {
+	case err != nil:
+		return failedSeq[Change](err)
+	case b != nil:
+		return b.Watch(ctx, table, p)
 	}
-	if err != nil {
-		return 0, err
-	}
-	return e.DeleteMatching(ctx, table, p, opts...)
+	return e.Watch(ctx, table, p)
 }
 
-// WatchSince is Watch from the token of a change on, whichever node has yielded it, or from
-// [SinceNow] or [SinceStart]; see [kv.Resumer].
+// WatchSince is a Watch that can be resumed. since is the resume token of a change, from any node,
+// or [SinceNow] or [SinceStart]; see [kv.Resumer].
 func (n *Node) WatchSince(ctx context.Context, table string, p Pattern, since string) (iter.Seq2[Change, error], error) {
-	c, e, err := n.keeper(ctx, table)
-	if c != nil {
-		return c.WatchSince(ctx, table, p, since)
-	}
-	if err != nil {
+	b, e, err := n.router.Route(ctx, table)
+	switch {
+	case err != nil:
 		return nil, err
+	case b != nil:
+		return b.WatchSince(ctx, table, p, since)
 	}
 	return e.WatchSince(ctx, table, p, since)
 }
 
-// Explain tells which versions of a key the members have and lack; see [kv.Explainer].
-func (n *Node) Explain(ctx context.Context, table, key string) (Explanation, error) {
-	e, err := n.engineFor(ctx, table, "has one version of each key, and nothing to explain")
-	if err != nil {
-		return Explanation{}, err
-	}
-	return e.Explain(ctx, table, key)
+// failedSeq returns a sequence whose only element is an error.
+func failedSeq[T any](err error) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) { yield(*new(T), err) }
 }

@@ -16,69 +16,70 @@ var (
 	_ kv.InteractiveTransactor = (*Node)(nil)
 )
 
-var errNoConsistent = fmt.Errorf("%w: a transaction needs tables that were created with --consistency strong, and there are none", ErrUnsupported)
+var errNoStrongTables = fmt.Errorf("%w: a transaction needs tables that were created with --consistency strong, and there are none", ErrUnsupported)
 
-// Tx is one run of a transaction's function; see [tables.Tx].
+// Tx is one attempt of a transaction; see [tables.Tx].
 type Tx = tables.Tx
 
-// TxOption changes one transaction.
+// TxOption is an option of [Node.Transact].
 type TxOption func(*strong.TxOptions)
 
-// Attempts lets a transaction's function run so often at most; after the last run the error is
-// ErrConflict or ErrLocked. Less than 1 is no limit.
+// Attempts limits how often a transaction's function is run. If the last attempt fails too, the
+// error is ErrConflict or ErrLocked. A number below 1 means no limit.
 func Attempts(n int) TxOption { return func(o *strong.TxOptions) { o.Attempts = max(n, 0) } }
 
-// Transact runs a function on consistent tables, and applies its writes as if nothing else had
-// happened meanwhile. The function runs again after a conflict, until ctx ends, or for 5 s if that
-// has no deadline. When it returns an error or panics nothing is written, and the caller gets that
-// error or panic. Of all errors only ErrOutcomeUnknown leaves open whether it was applied.
+// Transact runs a function as a serializable transaction on strong tables. After a conflict the
+// function is run again, until ctx is done, or for 5 s if ctx has no deadline. If the function
+// returns an error or panics, nothing is written, and the caller gets that error or panic.
+// ErrOutcomeUnknown is the only error after which the transaction may have been applied.
 //
-// Functions cannot be compared: once one is applied under an idempotency key, any other under that key
-// succeeds without running.
+// Functions cannot be compared. So once a transaction has been applied under an idempotency key,
+// any other with that key succeeds without being run.
 func (n *Node) Transact(ctx context.Context, do func(*Tx) error, opts ...TxOption) error {
-	m, err := n.member(ctx)
+	m, err := n.strong.Member(ctx)
 	if m == nil {
-		return cmp.Or(err, errNoConsistent)
+		return cmp.Or(err, errNoStrongTables)
 	}
 	var o strong.TxOptions
 	for _, opt := range opts {
 		opt(&o)
 	}
-	return n.nameMissing(ctx, m.Transact(ctx, o, do))
+	return n.explainMissingTable(ctx, m.Transact(ctx, o, do))
 }
 
-// Txn is a transaction as one request of conditions and steps; see [kv.Txn].
+// Txn runs a transaction that is given as one request of conditions and steps; see [kv.Txn].
 func (n *Node) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
-	m, err := n.member(ctx)
+	m, err := n.strong.Member(ctx)
 	if m == nil {
-		return kv.TxnResult{}, cmp.Or(err, errNoConsistent)
+		return kv.TxnResult{}, cmp.Or(err, errNoStrongTables)
 	}
 	result, err := m.Txn(ctx, t)
-	return result, n.nameMissing(ctx, err)
+	return result, n.explainMissingTable(ctx, err)
 }
 
-// Converse is a transaction of several such requests, as a session over HTTP is; see [kv.Converser].
-// Programs with a node of their own have Transact.
-func (n *Node) Converse(ctx context.Context, talk func(kv.TxnPart) error) (version uint64, err error) {
-	m, err := n.member(ctx)
+// Converse runs an interactive transaction made of several such requests, as a session over HTTP
+// does; see [kv.InteractiveTransactor]. Programs that embed a node should use Transact.
+func (n *Node) Converse(ctx context.Context, run func(kv.TxnPart) error) (version uint64, err error) {
+	m, err := n.strong.Member(ctx)
 	if m == nil {
-		return 0, cmp.Or(err, errNoConsistent)
+		return 0, cmp.Or(err, errNoStrongTables)
 	}
 	return m.Converse(ctx, func(part kv.TxnPart) error {
-		return talk(func(t kv.Txn) (kv.TxnResult, error) {
+		return run(func(t kv.Txn) (kv.TxnResult, error) {
 			result, err := part(t)
-			return result, n.nameMissing(ctx, err)
+			return result, n.explainMissingTable(ctx, err)
 		})
 	})
 }
 
-// nameMissing says which table a transaction has not found, and why.
-func (n *Node) nameMissing(ctx context.Context, err error) error {
+// explainMissingTable adds the name of a table that a transaction did not find. If that is an
+// eventual table, the error becomes ErrUnsupported.
+func (n *Node) explainMissingTable(ctx context.Context, err error) error {
 	missing, ok := errors.AsType[*tables.NoTableError](err)
 	if !ok {
 		return err
 	}
-	if isEventual, _ := n.isEventual(ctx, missing.Table); isEventual {
+	if n.router.IsEventual(ctx, missing.Table) {
 		return fmt.Errorf("%w: %s is always writable: a transaction needs tables with --consistency strong", ErrUnsupported, missing.Table)
 	}
 	return fmt.Errorf("table %.128q: %w", missing.Table, err)

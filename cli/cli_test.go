@@ -121,7 +121,7 @@ func realNode(ts *testscript.TestScript, _ bool, args []string) {
 	config := kvnode.Config{HTTP: "127.0.0.1:0", Route: "127.0.0.1:0", Cluster: ts.Name()}
 	if args[0] == "--disc" {
 		args = args[1:]
-		config.DataDir, config.Storage = ts.MkAbs("data of "+args[0]), kvnode.OnDisc
+		config.DataDir, config.Storage = ts.MkAbs("data of "+args[0]), kvnode.OnDisk
 	}
 	config.Name = args[0]
 	for _, other := range args[1:] {

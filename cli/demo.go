@@ -133,7 +133,7 @@ func (d *demo) heal(ctx context.Context) error {
 		return err
 	}
 	d.say("All nodes are connected again (%.1f s). Neither cart is newer than the other: a conflict, and one node runs the handler.", d.elapsed().Seconds())
-	judged, err := d.events.await(ctx, kvnode.EventJudged, demoKey)
+	judged, err := d.events.await(ctx, kvnode.EventResolved, demoKey)
 	if err != nil {
 		return fmt.Errorf("wait for the merging node: %w", err)
 	}

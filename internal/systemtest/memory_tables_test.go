@@ -14,7 +14,7 @@ func TestStartWarnsOfTablesInMemoryThatCameBackEmpty(t *testing.T) {
 	t.Parallel()
 	cfg := onDisc("a", t.TempDir())
 	n := open(t, cfg)
-	for name, where := range map[string]kvnode.Storage{"cache": kvnode.InMemory, "orders": kvnode.OnDisc} {
+	for name, where := range map[string]kvnode.Storage{"cache": kvnode.InMemory, "orders": kvnode.OnDisk} {
 		_, err := n.CreateTable(patient(t), name, kvnode.TableOptions{Storage: where})
 		require.NoError(t, err)
 	}

@@ -85,7 +85,7 @@ func TestAReloadNamesEveryFieldThatNeedsARestart(t *testing.T) {
 	files := kvnode.TLSFiles{Cert: "x", Key: "x", CA: "x"}
 	waiting, err := open(t, local("a")).Reload(patient(t), kvnode.Config{
 		Name: "x", HTTP: addr, Route: addr, Advertise: addr, Join: []string{addr}, Dial: map[string]string{addr: addr}, Cluster: "x",
-		DataDir: "x", Storage: kvnode.OnDisc, CacheDir: "x", NATSURL: addr, OnTrap: kvnode.OnTrapExit, ReadyWait: 1, AwaitOthers: true,
+		DataDir: "x", Storage: kvnode.OnDisk, CacheDir: "x", NATSURL: addr, OnTrap: kvnode.OnTrapExit, ReadyWait: 1, AwaitOthers: true,
 		ForgetAfter: 1, LateBytes: 1, ForgetOnLeave: true, StaleAfter: 1, NATSTLS: files, NATSCredentialsFile: "x", TLS: files,
 		RequireClientCert: true, UsersFile: "x", OpenMetrics: true, AllowOrigins: []string{"https://app.example"}, MaxConnections: 1,
 	})

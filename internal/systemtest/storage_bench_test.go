@@ -19,7 +19,7 @@ import (
 func BenchmarkPutOnDisc(b *testing.B) {
 	dir := b.TempDir()
 	lab, err := kvnode.OpenLab(b.Context(), []string{"a", "b", "c"}, func(c *kvnode.Config) {
-		c.DataDir, c.Storage = filepath.Join(dir, c.Name), kvnode.OnDisc
+		c.DataDir, c.Storage = filepath.Join(dir, c.Name), kvnode.OnDisk
 	})
 	require.NoError(b, err)
 	defer func() { _ = lab.Close(b.Context()) }()
@@ -60,7 +60,7 @@ func BenchmarkStartWithAMillionKeys(b *testing.B) {
 	start := func() *kvnode.Node {
 		cfg := kvnode.DefaultConfig()
 		cfg.Name, cfg.HTTP, cfg.Route = "a", "-", "127.0.0.1:0"
-		cfg.DataDir, cfg.Storage = dir, kvnode.OnDisc
+		cfg.DataDir, cfg.Storage = dir, kvnode.OnDisk
 		n, err := kvnode.Open(b.Context(), cfg)
 		require.NoError(b, err)
 		require.NoError(b, n.AwaitReady(b.Context()))

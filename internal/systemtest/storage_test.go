@@ -19,7 +19,7 @@ import (
 // onDisc is a node that keeps its tables in a directory.
 func onDisc(name, dir string) kvnode.Config {
 	cfg := local(name)
-	cfg.DataDir, cfg.Storage = dir, kvnode.OnDisc
+	cfg.DataDir, cfg.Storage = dir, kvnode.OnDisk
 	return cfg
 }
 

@@ -5,7 +5,6 @@ import (
 	"log"
 	"log/slog"
 	"path/filepath"
-	"reflect"
 	"sync"
 	"testing"
 	"time"
@@ -14,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/logqueue"
+	"github.com/kvnode/kvnode/internal/nodetest"
 )
 
 // captureLog returns a logger and what it has said.
@@ -77,12 +76,11 @@ func must[T any](result T, err error) T {
 
 // recalledVoters returns the size of the largest Raft group in the catalogue of a ready node.
 func recalledVoters(n *kvnode.Node) (most int) {
-	field := reflect.ValueOf(n).Elem().FieldByName("current")
-	current := reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).MethodByName("Load").Call(nil)[0]
-	if current.IsNil() || !n.Ready() {
+	e := nodetest.Engine(n)
+	if e == nil || !e.Ready() {
 		return 0
 	}
-	for _, c := range (*engine.Engine)(current.Elem().FieldByName("engine").UnsafePointer()).Censuses() {
+	for _, c := range e.Censuses() {
 		most = max(most, c.Voters)
 	}
 	return most

@@ -1,0 +1,83 @@
+package kvnode
+
+import (
+	"context"
+	"errors"
+
+	"github.com/kvnode/kvnode/internal/handlers"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// hasNoConflicts explains why the verbs on conflicts and handlers work only on eventual tables.
+const hasNoConflicts = "has no conflicts and no handler"
+
+var _ kv.Explainer = (*Node)(nil)
+
+// Explain reports which versions of a key in an eventual table each member has or lacks; see
+// [kv.Explainer].
+func (n *Node) Explain(ctx context.Context, table, key string) (Explanation, error) {
+	e, err := n.router.EngineFor(ctx, table, "has one version of each key, and nothing to explain")
+	if err != nil {
+		return Explanation{}, err
+	}
+	return e.Explain(ctx, table, key)
+}
+
+// Conflicts lists the journal of conflicts, newest first. The list for a strong table is always empty.
+func (n *Node) Conflicts(ctx context.Context, opts ...JournalOption) ([]Conflict, error) {
+	e, err := n.engine(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all, err := e.Conflicts(ctx, opts...)
+	if errors.Is(err, ErrNoTable) && n.router.IsOutsideEngine(ctx, kv.GatherJournalOptions(opts...).Table) {
+		return []Conflict{}, nil
+	}
+	return all, err
+}
+
+// Conflict returns one conflict of the journal; see [engine.Engine.Conflict].
+func (n *Node) Conflict(ctx context.Context, id string) (Conflict, error) {
+	e, err := n.engine(ctx)
+	if err != nil {
+		return Conflict{}, err
+	}
+	return e.Conflict(ctx, id)
+}
+
+// Resolve resolves a conflict by hand, with a write that replaces exactly its siblings; see
+// [engine.Engine.Resolve].
+func (n *Node) Resolve(ctx context.Context, id string, r Resolution) (Written, error) {
+	e, err := n.engine(ctx)
+	if err != nil {
+		return Written{}, err
+	}
+	return e.Resolve(ctx, id, r)
+}
+
+// Settle writes back the value that readers currently see of keys with conflicts, which removes
+// their siblings. Without keys it settles the whole table; see [engine.Engine.Settle].
+func (n *Node) Settle(ctx context.Context, table string, keys ...string) (Settlement, error) {
+	e, err := n.router.EngineFor(ctx, table, hasNoConflicts)
+	if err != nil {
+		return Settlement{}, err
+	}
+	return e.Settle(ctx, table, keys...)
+}
+
+// Replay runs a module on recorded conflicts, and reports what it would decide; see
+// [engine.Engine.Replay].
+func (n *Node) Replay(ctx context.Context, q ReplayQuery) ([]Replayed, error) {
+	e, err := n.engine(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return e.Replay(ctx, q)
+}
+
+// ReplayOffline is [Node.Replay] without a node: it runs a module, which need not be installed
+// anywhere, in this process and exactly as a node would. The error wraps ErrBadModule if the module
+// is not a valid handler.
+func ReplayOffline(ctx context.Context, module []byte, l Limits, conflicts []Conflict) (replayed []Replayed, err error) {
+	return handlers.Replay(ctx, module, l, conflicts)
+}

@@ -1,0 +1,428 @@
+package datadir
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/kvnode/kvnode/disk"
+	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/kv"
+)
+
+var (
+	// ErrUnwritable is kvnode.ErrDataDir.
+	ErrUnwritable = errors.New("data directory cannot be written: choose another with --data, or mend its permissions, or make room on its disk")
+	// ErrStore is kvnode.ErrStore.
+	ErrStore = errors.New("what is in the data directory cannot be used")
+)
+
+const (
+	storeFolder = "store"
+	cacheFolder = "cache"
+	// probeBytes is the size of the file that Prepare writes.
+	probeBytes = 64 << 10
+
+	// lockTimeout is how long Open waits for another process to release the store. A supervisor may
+	// start the new process before the old one has exited.
+	lockTimeout       = 15 * time.Second
+	lockRetryInterval = 250 * time.Millisecond
+	// minBackoff and maxBackoff bound the time between a failure of the disk and the next rebuild.
+	minBackoff = 5 * time.Second
+	maxBackoff = 5 * time.Minute
+	// watchInterval is the time between two checks of the disk.
+	watchInterval = time.Second
+)
+
+// Config is what the data directory needs of the node's configuration.
+type Config struct {
+	// Path is the directory. If it is empty the node keeps everything in memory.
+	Path string
+	// Node and Cluster are the names of the node and of its cluster.
+	Node, Cluster string
+	// HasPeers says that the node is configured to connect to others, which may have its data too.
+	HasPeers bool
+	// IsRequired makes Open fail if another process has the store. Otherwise the node runs without it.
+	IsRequired bool
+	Logger     *slog.Logger
+	// Alarm reports a problem to the operator.
+	Alarm func(error)
+}
+
+// Dir is a node's data directory. It outlives restarts in place, and is safe for concurrent use.
+type Dir struct {
+	cfg Config
+	// storePath is empty if the node has no store. It does not change after Open.
+	storePath string
+	// free is the free space in bytes at the last measurement, or nil. Tests set fakeFree to
+	// override it.
+	free, fakeFree atomic.Pointer[uint64]
+
+	// mu guards the fields below. Release it with unlock, which delivers the queued alarms.
+	mu sync.Mutex
+	// current is the store that a later process would find, or nil. next is its replacement while
+	// that is being written.
+	current, next *store
+	// isUpToDate says that current has not missed any write of the engine.
+	isUpToDate bool
+	// damage is what is wrong with a closed store that has not been set aside yet.
+	damage error
+	// No rebuild is tried until backoff has passed since failedAt, the time of the last failed write.
+	failedAt time.Time
+	backoff  time.Duration
+	loss     loss
+	// alarms are delivered when mu is released, because the callback may call back.
+	alarms []error
+	// refusal is the latest reason why the disk accepts no writes.
+	refusal error
+	// wasLow says that the alarm about low space has been raised.
+	wasLow bool
+	// liveBytes is the estimated size of a new store, or 0 if it is not known.
+	liveBytes uint64
+}
+
+// New returns a data directory that is not open yet.
+func New(cfg Config) *Dir { return &Dir{cfg: cfg, backoff: minBackoff} }
+
+// Prepare creates the directory if necessary, and checks that a file can be written there.
+func (d *Dir) Prepare() error {
+	if d.cfg.Path == "" {
+		return nil
+	}
+	if err := os.MkdirAll(d.cfg.Path, 0o700); err != nil {
+		return fmt.Errorf("%w: %w", ErrUnwritable, err)
+	}
+	if err := probe(d.cfg.Path); err != nil {
+		return fmt.Errorf("%w: %w", ErrUnwritable, err)
+	}
+	return nil
+}
+
+// probe writes and syncs a temporary file, and removes it.
+func probe(dir string) error {
+	f, err := os.CreateTemp(dir, ".probe-*")
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(make([]byte, probeBytes))
+	return errors.Join(err, f.Sync(), f.Close(), os.Remove(f.Name()))
+}
+
+// CacheDir returns the folder for compiled handlers, or "" if there is no data directory.
+func (d *Dir) CacheDir() string {
+	if d.cfg.Path == "" {
+		return ""
+	}
+	return filepath.Join(d.cfg.Path, cacheFolder)
+}
+
+// Open opens the store and returns what an earlier process has left in it, or nil if there is nothing.
+func (d *Dir) Open(ctx context.Context) (*engine.CarriedState, error) {
+	if d.cfg.Path == "" {
+		return nil, nil
+	}
+	if err := d.Prepare(); err != nil {
+		return nil, err
+	}
+	known, err := d.LoadMembers()
+	if err != nil {
+		return nil, err
+	}
+	d.storePath = filepath.Join(d.cfg.Path, storeFolder)
+	isNew := d.isNew()
+	state, err := d.load(ctx, len(known) > 0 || d.cfg.HasPeers)
+	if errors.Is(err, disk.ErrInUse) && !d.cfg.IsRequired {
+		d.cfg.Alarm(fmt.Errorf("this node has nothing on disc: %w", err))
+		d.storePath = ""
+		return nil, nil
+	}
+	if cluster := state.Cluster(); err == nil && cluster != "" && cluster != d.cfg.Cluster {
+		err = fmt.Errorf("the data are of cluster %q, and this node is to be of cluster %q: choose another directory, or that cluster", cluster, d.cfg.Cluster)
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("%w: %w", ErrStore, err), d.Close())
+	}
+	if isNew { // worth a line, because a mistyped path looks like data loss
+		d.cfg.Logger.Info("data directory has no store yet: the node begins a new one", "node", d.cfg.Node, "directory", absolute(d.cfg.Path))
+	}
+	return state, nil
+}
+
+func absolute(path string) string {
+	if full, err := filepath.Abs(path); err == nil {
+		return full
+	}
+	return path
+}
+
+// isNew reports whether there is neither a store nor a complete replacement.
+func (d *Dir) isNew() bool {
+	current, _, complete := d.paths()
+	for _, dir := range []string{current, complete} {
+		if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
+			return false
+		}
+	}
+	return true
+}
+
+// load opens the store and reads it. A store that cannot be read at all is set aside, provided that
+// there are peers to fetch the data from.
+func (d *Dir) load(ctx context.Context, hasPeers bool) (*engine.CarriedState, error) {
+	d.mu.Lock()
+	defer d.unlock()
+	if err := d.finishRenameLocked(); err != nil {
+		return nil, err
+	}
+	err := d.awaitStoreLocked(ctx)
+	if damage, is := errors.AsType[*disk.Damage](err); is {
+		return nil, d.replaceUnreadableLocked(damage, hasPeers)
+	}
+	if err != nil {
+		return nil, err
+	}
+	_ = d.removeNext() // left by a process that stopped during a rebuild
+	state, lost, err := engine.Reopen(d.current)
+	switch {
+	case errors.Is(err, engine.ErrLaterFormat):
+		return nil, err
+	case err != nil:
+		return nil, d.replaceUnreadableLocked(err, hasPeers)
+	}
+	// A partly readable store is rebuilt as soon as the engine runs. Without room for that it stays
+	// in use.
+	d.current.damage = lost
+	d.isUpToDate = d.acceptsWritesLocked() && (lost == nil || d.checkRoomLocked() != nil)
+	d.loss.err = lost
+	return state, nil
+}
+
+// awaitStoreLocked opens the store, waiting up to lockTimeout for another process to release it.
+func (d *Dir) awaitStoreLocked(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
+	defer cancel()
+	tick := time.NewTicker(lockRetryInterval)
+	defer tick.Stop()
+	for isFirst := true; ; isFirst = false {
+		err := d.openCurrentLocked()
+		if !errors.Is(err, disk.ErrInUse) {
+			return err
+		}
+		if isFirst { // not queued, so that the operator sees it during the wait
+			d.cfg.Alarm(fmt.Errorf("the node waits up to %v for another one to leave its directory: %w", lockTimeout, err))
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// replaceUnreadableLocked sets an unreadable store aside and creates an empty one. Without peers it
+// fails instead, since the node would silently come up without its data.
+func (d *Dir) replaceUnreadableLocked(damage error, hasPeers bool) error {
+	if !hasPeers {
+		return fmt.Errorf("%w; no other member is known that may have the data: move %s away to begin without them, and restore a backup if you have one", damage, d.storePath)
+	}
+	d.loss.err = damage
+	moved, err := d.setAsideLocked()
+	if err != nil {
+		return errors.Join(damage, err)
+	}
+	d.reportSetAsideLocked(moved, damage)
+	if err := d.openCurrentLocked(); err != nil {
+		return err
+	}
+	d.isUpToDate = d.acceptsWritesLocked()
+	return nil
+}
+
+// EngineDisk returns the disk for the engine of a new incarnation, or nil if the node has no store.
+// isFailed says that the disk lacks some of the node's data, so the engine must not rely on it.
+func (d *Dir) EngineDisk() (_ engine.Disk, isFailed bool) {
+	if d.storePath == "" {
+		return nil, false
+	}
+	d.mu.Lock()
+	defer d.unlock()
+	d.abortRebuildLocked() // the previous engine was writing it
+	if d.current == nil {
+		return &store{dir: d}, true
+	}
+	return d.current, !d.isUpToDate
+}
+
+// StartEmpty sets the store aside and creates an empty one, for an incarnation that discards its data.
+func (d *Dir) StartEmpty(reason string) {
+	d.mu.Lock()
+	defer d.unlock()
+	if d.storePath == "" {
+		return
+	}
+	moved, err := d.setAsideLocked()
+	if err == nil {
+		d.alarmLocked(fmt.Errorf("the store is in %s now: %s", moved, reason))
+		err = d.openCurrentLocked()
+	}
+	if d.isUpToDate = err == nil; !d.isUpToDate {
+		d.alarmLocked(err)
+		d.backOffLocked()
+	}
+}
+
+// Watch checks the disk every second until the engine stops, and starts a rebuild when one is due. It
+// also passes the names of all members with a full disk to noteFull, even if this node has no store.
+func (d *Dir) Watch(e *engine.Engine, noteFull func(members []string)) {
+	ctx := context.Background() // calls to the engine return when it stops
+	tick := time.NewTicker(watchInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-e.Done():
+			return
+		}
+		if members, err := e.Members(ctx); err == nil {
+			noteFull(fullDisks(members))
+		}
+		if d.storePath == "" {
+			continue
+		}
+		d.checkSpace()
+		d.makeRoom(ctx, e)
+		if next := d.maybeStartRebuild(); next != nil {
+			e.MoveTo(next)
+		}
+	}
+}
+
+func fullDisks(members []kv.Member) (names []string) {
+	for _, m := range members {
+		if m.DiskFull {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+// Stats describes the store, for metrics.
+type Stats struct {
+	// IsUpToDate says that the store has missed no write.
+	IsUpToDate bool
+	// IsOpen says that the two sizes are known.
+	IsOpen           bool
+	Bytes, FreeBytes uint64
+}
+
+// Stats returns false if the node has no store.
+func (d *Dir) Stats() (Stats, bool) {
+	if d.storePath == "" {
+		return Stats{}, false
+	}
+	d.mu.Lock()
+	defer d.unlock()
+	stats := Stats{IsUpToDate: d.isUpToDate, IsOpen: d.current != nil}
+	if stats.IsOpen {
+		s := d.current.Stats()
+		stats.Bytes, stats.FreeBytes = s.Bytes, s.FreeBytes
+	}
+	return stats, true
+}
+
+// Close closes the store.
+func (d *Dir) Close() error {
+	d.mu.Lock()
+	defer d.unlock()
+	d.loss.clearIfRecovered()
+	d.abortRebuildLocked()
+	if err := d.closeCurrentLocked(); d.isUpToDate {
+		return err
+	}
+	return nil // the store's failure has been reported already
+}
+
+func (d *Dir) openCurrentLocked() error {
+	s := &store{dir: d}
+	err := s.open(d.storePath)
+	if err == nil {
+		d.current = s
+	}
+	return err
+}
+
+func (d *Dir) closeCurrentLocked() error {
+	if d.current == nil {
+		return nil
+	}
+	s := d.current
+	d.current = nil
+	return s.Close()
+}
+
+// setAsideLocked closes the store and renames it to store.aside-N.
+func (d *Dir) setAsideLocked() (moved string, err error) {
+	d.abortRebuildLocked()
+	_ = d.closeCurrentLocked() // its data is in memory, or not wanted
+	return disk.SetAside(d.storePath)
+}
+
+// acceptsWritesLocked reports whether the current store accepts writes, and raises an alarm if not.
+func (d *Dir) acceptsWritesLocked() bool {
+	refusal := d.current.Stats().Refusal
+	if refusal != nil {
+		d.reportRefusalLocked(refusal)
+	}
+	return refusal == nil
+}
+
+// reportRefusalLocked raises an alarm about why the node runs without its disk, unless the reason is the
+// same as last time.
+func (d *Dir) reportRefusalLocked(err error) {
+	before := d.refusal
+	d.refusal = err
+	isStillFull := errors.Is(before, disk.ErrFull) && errors.Is(err, disk.ErrFull) // only the figures differ
+	if before == nil || !isStillFull && before.Error() != err.Error() {
+		d.alarmLocked(fmt.Errorf("the node serves without its disc, and looks for it again and again: %w", err))
+	}
+}
+
+// writeFailed records that the current store, or its replacement, has refused a write.
+func (d *Dir) writeFailed(s *store) {
+	d.mu.Lock()
+	defer d.unlock()
+	if s == d.next {
+		d.abortRebuildLocked()
+	}
+	d.isUpToDate = false
+	d.backOffLocked()
+}
+
+// backOffLocked doubles the time until the next rebuild, or resets it if the last failure was long ago.
+func (d *Dir) backOffLocked() {
+	if time.Since(d.failedAt) > 2*maxBackoff {
+		d.backoff = minBackoff
+	} else {
+		d.backoff = min(2*d.backoff, maxBackoff)
+	}
+	d.failedAt = time.Now()
+}
+
+func (d *Dir) alarmLocked(err error) { d.alarms = append(d.alarms, err) }
+
+// unlock releases mu, and then delivers the alarms that were raised while it was held.
+func (d *Dir) unlock() {
+	alarms := d.alarms
+	d.alarms = nil
+	d.mu.Unlock()
+	for _, err := range alarms {
+		d.cfg.Alarm(err)
+	}
+}

@@ -1,0 +1,118 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/kvnode/kvnode/engine"
+)
+
+// lossFile marks a store that was set aside with unreadable data which no other member has supplied, so
+// keys may be lost permanently. Only the operator can decide when that no longer matters. The node
+// therefore reports it, across restarts, until the folder is removed.
+const lossFile = "LOST"
+
+// loss tracks the data that could not be read when the node started. Dir.mu guards err and file.
+type loss struct {
+	err  error
+	file string // the path of the lossFile, once the store has been set aside
+	// isRecovered says that the node caught up from other members when it first became ready. Only the
+	// first time counts: later, the peers may have got all their data from this node.
+	isRecovered atomic.Bool
+	firstReady  sync.Once
+}
+
+// clearIfRecovered forgets the loss once other members have supplied the data.
+func (l *loss) clearIfRecovered() {
+	if l.err == nil || !l.isRecovered.Load() {
+		return
+	}
+	if l.file != "" {
+		_ = os.Remove(l.file) // at worst the node reports a loss that did not happen
+	}
+	l.err = nil
+}
+
+// record writes the lossFile into a store that was set aside.
+func (l *loss) record(aside string) error {
+	if l.err == nil || l.file != "" {
+		return nil
+	}
+	l.file = filepath.Join(aside, lossFile)
+	if err := os.WriteFile(l.file, []byte(l.err.Error()+"\n"), 0o600); err != nil {
+		return fmt.Errorf("note what may be lost: %w", err)
+	}
+	return nil
+}
+
+// NoteEvent watches the engine's events for how the node becomes ready: alone, or with the data of
+// other members. It takes no lock, so the engine never waits for the disk here.
+func (d *Dir) NoteEvent(e engine.Event) {
+	if e.Kind == engine.EventReady {
+		isAlone := slices.ContainsFunc(e.Attrs, func(a slog.Attr) bool { return a.Equal(slog.String("how", "alone")) })
+		d.loss.firstReady.Do(func() { d.loss.isRecovered.Store(!isAlone) })
+	}
+}
+
+// reportSetAsideLocked tells the operator where a damaged store has been moved, and records any
+// loss in it.
+func (d *Dir) reportSetAsideLocked(moved string, damage error) {
+	d.loss.clearIfRecovered()
+	if err := d.loss.record(moved); err != nil {
+		d.alarmLocked(err)
+	}
+	d.alarmLocked(fmt.Errorf("what can be read is written anew, and other members are asked for the rest; the damaged store is in %s: %w", moved, damage))
+}
+
+// Problems describes what is wrong with the disk, and what may have been lost. It is empty if all
+// is well.
+func (d *Dir) Problems() string {
+	if d.storePath == "" {
+		return ""
+	}
+	d.mu.Lock()
+	defer d.unlock()
+	d.loss.clearIfRecovered()
+	var all []string
+	switch {
+	case d.isUpToDate:
+		if err := d.spaceProblem(); err != nil {
+			all = append(all, err.Error())
+		}
+	case d.refusal != nil:
+		all = append(all, "the node serves without its disc: "+d.refusal.Error())
+	default:
+		all = append(all, "the node serves without its disc until everything is written there anew")
+	}
+	if d.loss.err != nil && d.loss.file == "" {
+		all = append(all, "some of the data could not be read: "+d.loss.err.Error())
+	}
+	for _, dir := range d.storesWithLoss() {
+		all = append(all, "some of the data could not be read when the node started alone, and may be lost: restore a backup with --merge if you have one, then remove "+dir)
+	}
+	return strings.Join(all, "; ")
+}
+
+// storesWithLoss lists the stores that were set aside and have a lossFile.
+func (d *Dir) storesWithLoss() []string {
+	current, _, _ := d.paths()
+	entries, _ := os.ReadDir(filepath.Dir(current)) // an unreadable disk is reported elsewhere
+	var dirs []string
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), filepath.Base(current)+".aside-") {
+			dirs = append(dirs, filepath.Join(filepath.Dir(current), e.Name()))
+		}
+	}
+	return slices.DeleteFunc(dirs, func(dir string) bool {
+		_, err := os.Lstat(filepath.Join(dir, lossFile))
+		return errors.Is(err, fs.ErrNotExist)
+	})
+}

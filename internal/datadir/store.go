@@ -1,0 +1,94 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/kvnode/kvnode/disk"
+	"github.com/kvnode/kvnode/engine"
+)
+
+// errStopScan makes disk.Store.Scan return early.
+var errStopScan = errors.New("scan stopped")
+
+// store adapts a disk.Store to the engine, and reports its failures to the Dir.
+type store struct {
+	*disk.Store
+
+	dir *Dir
+	// damage is what was found since the store was opened. Dir.mu guards it.
+	damage error
+}
+
+var _ engine.Spare = (*store)(nil)
+
+func (s *store) open(path string) error {
+	opened, err := disk.Open(path, disk.Options{Report: s.report, ReserveBytes: minFreeBytes, GraceBytes: graceBytes})
+	if err == nil {
+		s.Store = opened
+		s.measureSpace()
+	}
+	return err
+}
+
+// report receives the disk's notices. It uses a goroutine because the disk calls it with locks held.
+func (s *store) report(n disk.Notice) {
+	go func() {
+		s.dir.mu.Lock()
+		defer s.dir.unlock()
+		if damage, is := errors.AsType[*disk.Damage](n.Err); is {
+			s.damage = damage
+		} else {
+			s.dir.alarmLocked(fmt.Errorf("%s: %w", n.Text, n.Err))
+		}
+	}()
+}
+
+// Write implements engine.Disk.
+func (s *store) Write(changes []engine.DiskChange) error {
+	var b disk.Batch
+	for _, c := range changes {
+		switch {
+		case c.Until != nil:
+			b.DeleteRange(c.Key, c.Until)
+		case c.Value == nil:
+			b.Delete(c.Key)
+		default:
+			b.Set(c.Key, c.Value)
+		}
+	}
+	err := s.Commit(&b, true)
+	if s.measureSpace(); err != nil {
+		s.dir.writeFailed(s)
+	}
+	return err
+}
+
+// Scan implements engine.Disk.
+func (s *store) Scan(from, until []byte, yield func(key, value []byte) bool) error {
+	err := s.Store.Scan(from, until, func(key, value []byte) error {
+		if !yield(key, value) {
+			return errStopScan
+		}
+		return nil
+	})
+	if errors.Is(err, errStopScan) {
+		return nil
+	}
+	return err
+}
+
+// Install implements engine.Spare.
+func (s *store) Install() error { return s.dir.finishRebuild(s) }
+
+// Space tells the engine how full the disk was at the last measurement.
+func (s *store) Space() (isLow, isExhausted bool) { return s.dir.space() }
+
+func (s *store) measureSpace() { s.dir.free.Store(new(s.freeBytes())) }
+
+func (s *store) freeBytes() uint64 {
+	if fake := s.dir.fakeFree.Load(); fake != nil {
+		return *fake
+	}
+	return s.FreeBytes()
+}

@@ -1,0 +1,170 @@
+// Package handlers adapts the WebAssembly host (package plugins) to the engine, which runs conflict
+// handlers through the interface engine.Resolver. Neither of the two packages imports the other, so
+// their types for limits, versions, verdicts and errors are translated here.
+package handlers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/plugins"
+	"github.com/kvnode/kvnode/plugins/builtin"
+)
+
+// Resolver implements engine.Resolver on a WebAssembly host.
+type Resolver struct{ Host *plugins.Host }
+
+var _ engine.Resolver = Resolver{}
+
+// Check implements engine.Resolver.
+func (r Resolver) Check(ctx context.Context, module []byte, l engine.Limits) (engine.ModuleInfo, error) {
+	info, err := r.Host.Check(ctx, module, hostLimits(l))
+	switch {
+	case errors.Is(err, plugins.ErrModule):
+		return engine.ModuleInfo{}, hostError{error: err, kind: engine.ErrBadModule}
+	case errors.Is(err, plugins.ErrConfig):
+		return engine.ModuleInfo{}, hostError{error: err, kind: engine.ErrBadLimits}
+	}
+	return engine.ModuleInfo{Imports: info.Imports}, err
+}
+
+// Load implements engine.Resolver.
+func (r Resolver) Load(ctx context.Context, module []byte, l engine.Limits) (engine.LoadedHandler, error) {
+	m, err := r.Host.Load(ctx, module, hostLimits(l))
+	if err != nil {
+		return nil, err
+	}
+	return handler{m}, nil
+}
+
+// Defaults implements engine.Resolver.
+func (Resolver) Defaults() engine.Limits {
+	d := plugins.DefaultLimits()
+	return engine.Limits{MemoryBytes: d.MemoryBytes, Fuel: d.Fuel, OutputBytes: d.OutputBytes, Reset: engine.Reset(d.Reset)}
+}
+
+// Rewriter implements engine.Resolver.
+func (Resolver) Rewriter() int { return plugins.Rewriter }
+
+func hostLimits(l engine.Limits) plugins.Limits {
+	return plugins.Limits{MemoryBytes: l.MemoryBytes, Fuel: l.Fuel, OutputBytes: l.OutputBytes, Reset: plugins.Reset(l.Reset)}
+}
+
+// hostError has the message of the host's error, and also matches one of the engine's errors.
+type hostError struct {
+	error
+
+	kind error
+}
+
+func (h hostError) Unwrap() []error { return []error{h.kind, h.error} }
+
+// handler adapts one loaded module to the engine.
+type handler struct{ module *plugins.Module }
+
+var (
+	_ engine.NewKeyHandler  = handler{}
+	_ engine.PurityReporter = handler{}
+)
+
+// Judge implements engine.LoadedHandler.
+func (h handler) Judge(ctx context.Context, key string, versions []replica.Version, base *replica.Version) (engine.Verdict, error) {
+	in := inputOf(key, versions)
+	if base != nil {
+		b := inputVersion(*base)
+		in.Base = &b
+	}
+	return h.resolve(ctx, in)
+}
+
+// JudgeNew implements engine.NewKeyHandler.
+func (h handler) JudgeNew(ctx context.Context, key string, versions []replica.Version) (engine.Verdict, error) {
+	in := inputOf(key, versions)
+	in.New = true
+	return h.resolve(ctx, in)
+}
+
+// Doubt implements engine.PurityReporter.
+func (h handler) Doubt() error { return h.module.Doubt() }
+
+// Close implements engine.LoadedHandler.
+func (h handler) Close() error { return h.module.Close(context.Background()) }
+
+func (h handler) resolve(ctx context.Context, in plugins.Input) (engine.Verdict, error) {
+	v, err := h.module.Resolve(ctx, in)
+	if trap, ok := errors.AsType[*plugins.Trap](err); ok {
+		return engine.Verdict{}, &engine.Trap{Reason: trap.Reason, Fuel: trap.Fuel}
+	}
+	if err != nil {
+		return engine.Verdict{}, err
+	}
+	if v.Kind == plugins.Pick && in.Versions[v.Index].Deleted {
+		return engine.Verdict{Kind: engine.VerdictDelete, Fuel: v.Fuel}, nil
+	}
+	return engine.Verdict{Kind: verdictKind(v.Kind), Value: v.Value, Reason: v.Message, Fuel: v.Fuel}, nil
+}
+
+func inputOf(key string, versions []replica.Version) plugins.Input {
+	in := plugins.Input{Key: []byte(key), Versions: make([]plugins.Version, len(versions))}
+	for i, v := range versions {
+		in.Versions[i] = inputVersion(v)
+	}
+	return in
+}
+
+func inputVersion(v replica.Version) plugins.Version {
+	return plugins.Version{Value: v.Value, Time: uint64(v.Stamp), Origin: v.Dot.Actor.Origin(), Deleted: v.Deleted, Expires: uint64(v.Ends.UnixMilli())}
+}
+
+func verdictKind(k plugins.Kind) engine.VerdictKind {
+	switch k {
+	case plugins.Set, plugins.Pick:
+		return engine.VerdictValue
+	case plugins.Delete:
+		return engine.VerdictDelete
+	case plugins.Failed:
+		return engine.VerdictError
+	case plugins.Keep:
+	}
+	return engine.VerdictKeep
+}
+
+// Builtin looks up a built-in handler by name, for engine.Config.
+func Builtin(name string) (engine.Builtin, bool) {
+	h, ok := builtin.Find(name)
+	if !ok {
+		return engine.Builtin{}, false
+	}
+	return engine.Builtin{Module: h.Module(), Limits: engine.Limits{Fuel: h.Fuel}, Check: h.Report()}, true
+}
+
+// BuiltinNames lists the built-in handlers.
+func BuiltinNames() []string {
+	var names []string
+	for _, h := range builtin.All() {
+		names = append(names, h.Name)
+	}
+	return names
+}
+
+// Replay runs a module on recorded conflicts, in a temporary host.
+func Replay(ctx context.Context, module []byte, l engine.Limits, conflicts []engine.Conflict) (replayed []engine.Replayed, err error) {
+	host, err := plugins.NewHost(plugins.Config{})
+	if err != nil {
+		return nil, fmt.Errorf("handlers: %w", err)
+	}
+	defer func() { err = errors.Join(err, host.Close(context.WithoutCancel(ctx))) }()
+	r := Resolver{Host: host}
+	if _, err := r.Check(ctx, module, l); err != nil {
+		return nil, err
+	}
+	loaded, err := r.Load(ctx, module, l)
+	if err != nil {
+		return nil, err
+	}
+	return engine.ReplayOn(ctx, loaded, conflicts, time.Now)
+}

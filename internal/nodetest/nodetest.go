@@ -1,0 +1,36 @@
+// Package nodetest gives tests of internal packages access to the parts of a running node.
+//
+// It reads the node's unexported fields by reflection, because an accessor on kvnode.Node would become
+// part of the public API.
+package nodetest
+
+import (
+	"reflect"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/datadir"
+	"github.com/kvnode/kvnode/internal/router"
+	"github.com/kvnode/kvnode/internal/router/strongkind"
+)
+
+// DataDir returns the node's data directory.
+func DataDir(n *kvnode.Node) *datadir.Dir { return field[*datadir.Dir](n) }
+
+// Strong returns the node's strong tables.
+func Strong(n *kvnode.Node) *strongkind.Kind { return field[*strongkind.Kind](n) }
+
+// Engine returns the node's current engine, or nil during a restart.
+func Engine(n *kvnode.Node) *engine.Engine {
+	return field[router.Host](field[*router.Router](n)).Engine()
+}
+
+// field returns the first field of type T in the struct that owner points to.
+func field[T any](owner any) T {
+	for _, f := range reflect.ValueOf(owner).Elem().Fields() {
+		if f.Type() == reflect.TypeFor[T]() {
+			return *(*T)(f.Addr().UnsafePointer())
+		}
+	}
+	panic("nodetest: no field of type " + reflect.TypeFor[T]().String())
+}

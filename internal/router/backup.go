@@ -1,0 +1,157 @@
+package router
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/archive"
+)
+
+// Backup writes one archive with the tables of all kinds. The engine writes the header, the plugins and
+// the eventual tables, and each other kind appends a section.
+func (r *Router) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption) error {
+	e, err := r.host.AwaitEngine(ctx)
+	if err != nil {
+		return err
+	}
+	named := kv.GatherBackupOptions(opts...).Tables
+	var snapshots []Snapshot
+	var tables []string
+	for _, k := range r.kinds {
+		if len(named) > 0 && !r.routesAnyTo(ctx, k, named) {
+			continue // a backup of other tables must work while this kind is unavailable
+		}
+		s, err := k.Backup(ctx, named)
+		if err != nil {
+			return err
+		}
+		if s != nil {
+			defer s.Close()
+			snapshots, tables = append(snapshots, s), append(tables, s.Names()...)
+		}
+	}
+	write := func(to *archive.Writer) error { return writeSnapshots(ctx, to, snapshots) }
+	return e.BackupWith(ctx, w, engine.BackupSection{Tables: tables, Write: write}, opts...)
+}
+
+func (r *Router) routesAnyTo(ctx context.Context, k Kind, tables []string) bool {
+	return slices.ContainsFunc(tables, func(table string) bool {
+		kind, b, _, _ := r.route(ctx, table) // the backup itself runs into any error
+		return b != nil && kind == k
+	})
+}
+
+func writeSnapshots(ctx context.Context, to *archive.Writer, snapshots []Snapshot) error {
+	for _, s := range snapshots {
+		if len(s.Names()) == 0 {
+			continue
+		}
+		if err := s.Write(ctx, to); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Restore writes the tables of a backup, each to its own kind. Nothing is written until every kind has
+// made its checks. The writes are not atomic: an interrupted restore has to be repeated.
+func (r *Router) Restore(ctx context.Context, backup io.ReadSeeker, opts ...kv.RestoreOption) (kv.Restored, error) {
+	e, err := ReadyEngine(ctx, r.host)
+	if err != nil {
+		return kv.Restored{}, err
+	}
+	// Most backups have only eventual tables, and trying the engine alone saves one pass over them. The
+	// engine refuses a table of another kind before it writes anything.
+	if !slices.ContainsFunc(r.kinds, func(k Kind) bool { return k.InUse(e) }) {
+		if out, err := e.Restore(ctx, backup, opts...); !errors.Is(err, kv.ErrUnsupported) {
+			return out, err
+		}
+	}
+	return r.restoreAllKinds(kv.WithCallOptions(ctx, kv.CallOptions{}), e, backup, opts)
+}
+
+func (r *Router) restoreAllKinds(ctx context.Context, e *engine.Engine, backup io.ReadSeeker, opts []kv.RestoreOption) (kv.Restored, error) {
+	o := kv.GatherRestoreOptions(opts...)
+	plan, err := r.planRestore(ctx, backup, o)
+	if err != nil {
+		return kv.Restored{}, err
+	}
+	out, err := e.RestoreWithout(ctx, backup, engine.RestoreSection{Tables: plan.tables, Prepare: plan.prepare}, opts...)
+	if err != nil {
+		return out, err
+	}
+	for _, k := range plan.kinds {
+		var restored []kv.RestoredTable
+		if err = rewind(backup); err == nil {
+			restored, err = k.Restore(ctx, backup, o)
+		}
+		if out.Tables = append(out.Tables, restored...); err != nil {
+			// The cause is not wrapped, because it might promise that nothing was written.
+			return out, fmt.Errorf("%w: the restore broke off: repeat it with --merge, or with --replace (%s)", kv.ErrOutcomeUnknown, err.Error())
+		}
+	}
+	return out, nil
+}
+
+// restorePlan is the part of a restore that falls to kinds outside the engine.
+type restorePlan struct {
+	kinds  []Kind
+	tables []string
+}
+
+func (p restorePlan) prepare(ctx context.Context) error {
+	for _, k := range p.kinds {
+		if err := k.PrepareRestore(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// planRestore reads the whole backup, and checks that no wanted name belongs to another kind and that
+// the kinds outside the engine accept their tables.
+func (r *Router) planRestore(ctx context.Context, backup io.ReadSeeker, o kv.RestoreOptions) (plan restorePlan, err error) {
+	if err := rewind(backup); err != nil {
+		return plan, err
+	}
+	contents, err := archive.Check(backup)
+	if err != nil {
+		return plan, err
+	}
+	tables := slices.DeleteFunc(contents.Tables, func(t archive.TableContents) bool { return !o.Wants(t.Name) })
+	wanted := map[string]Namespace{}
+	for _, t := range tables {
+		wanted[t.Name] = r.kindOf(t.Options)
+	}
+	switch taken, err := r.checkNames(ctx, wanted); {
+	case taken != "":
+		return plan, fmt.Errorf("table %.128s: %w; drop it, or name the other tables", taken, err)
+	case err != nil:
+		return plan, err
+	}
+	for _, t := range tables {
+		k, isOutsideEngine := wanted[t.Name].(Kind)
+		if !isOutsideEngine {
+			continue
+		}
+		if err := k.CheckRestore(ctx, t, o.Mode); err != nil {
+			return plan, fmt.Errorf("table %.128s: %w", t.Name, err)
+		}
+		if plan.tables = append(plan.tables, t.Name); !slices.Contains(plan.kinds, k) {
+			plan.kinds = append(plan.kinds, k)
+		}
+	}
+	return plan, nil
+}
+
+func rewind(backup io.Seeker) error {
+	if _, err := backup.Seek(0, io.SeekStart); err != nil {
+		return fmt.Errorf("read the backup from its beginning: %w", err)
+	}
+	return nil
+}

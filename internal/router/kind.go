@@ -1,0 +1,120 @@
+package router
+
+import (
+	"context"
+	"io"
+	"iter"
+	"time"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/archive"
+)
+
+// Host is the node, as the router and the kinds see it. A node replaces its engine whenever it restarts
+// in place, so do not keep an engine from one call to the next.
+type Host interface {
+	// Engine returns the current engine, or nil during a restart.
+	Engine() *engine.Engine
+	// AwaitEngine returns the current engine. During a restart it waits for the next one.
+	AwaitEngine(ctx context.Context) (*engine.Engine, error)
+}
+
+// ReadyEngine returns the host's engine once it has caught up with its peers.
+func ReadyEngine(ctx context.Context, host Host) (*engine.Engine, error) {
+	e, err := host.AwaitEngine(ctx)
+	if err == nil && !e.Ready() {
+		err = e.AwaitReady(ctx)
+	}
+	return e, err
+}
+
+// Namespace is the part of a kind that manages table names. Unlike the rest of [Kind], it is also
+// implemented for eventual tables.
+type Namespace interface {
+	// Name is the kind's name in messages, such as "strong".
+	Name() string
+	// Option is the table option that selects the kind, such as "consistency=strong".
+	Option() string
+	// Matches reports whether a table with these options is of this kind.
+	Matches(o kv.TableOptions) bool
+	// Owned returns those of the names that belong to tables of this kind.
+	Owned(ctx context.Context, names []string) ([]string, error)
+	// Tables describes the kind's tables.
+	Tables(ctx context.Context) ([]kv.TableInfo, error)
+	// CheckCreate returns the error that CreateTable is sure to fail with, if any. If it reports
+	// that the kind already holds the name, the other kinds are not asked whether they own it.
+	CheckCreate(ctx context.Context, name string, o kv.TableOptions) (holdsName bool, err error)
+	// CreateTable creates a table under a name that no other kind owns.
+	CreateTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error)
+}
+
+// Kind is a kind of table that is kept outside the engine. Its methods must be safe for concurrent use.
+type Kind interface {
+	Namespace
+
+	// InUse reports whether the cluster may have tables of this kind. It runs on every call to the node,
+	// so it must not block or allocate.
+	InUse(e *engine.Engine) bool
+	// Claim says whether this kind has a table; see the package overview. e is nil while the engine is
+	// not ready, and then only a certain claim counts.
+	Claim(ctx context.Context, e *engine.Engine, table string) Claim
+
+	// Backup takes a snapshot of the named tables of this kind, or of all if none is named. It returns
+	// nil if there is nothing to back up.
+	Backup(ctx context.Context, named []string) (Snapshot, error)
+	// CheckRestore returns the reason why a table of a backup cannot be restored. It changes nothing.
+	CheckRestore(ctx context.Context, t archive.TableContents, mode kv.RestoreMode) error
+	// PrepareRestore is called after all kinds have made their checks, and before the first write.
+	PrepareRestore(ctx context.Context) error
+	// Restore reads a whole backup and writes the wanted tables of this kind.
+	Restore(ctx context.Context, backup io.Reader, o kv.RestoreOptions) ([]kv.RestoredTable, error)
+}
+
+// Claim is a kind's answer to the question whether it has a table. The zero value means no.
+type Claim struct {
+	// Backend serves the table. If the kind cannot serve it right now, Err says why instead.
+	Backend Backend
+	Err     error
+	// IsCertain is false if the kind merely cannot rule the table out.
+	IsCertain bool
+}
+
+func (c Claim) isZero() bool { return c.Backend == nil && c.Err == nil }
+
+// Snapshot is one kind's section of a backup.
+type Snapshot interface {
+	// Names lists the tables in the snapshot.
+	Names() []string
+	// Write appends their records to the backup.
+	Write(ctx context.Context, to *archive.Writer) error
+	// Close releases the snapshot.
+	Close()
+}
+
+// Backend serves the verbs on existing tables of one kind. Each method has the meaning of the method of
+// kvnode.Node with the same name. A verb that the kind lacks returns kv.ErrUnsupported.
+type Backend interface {
+	Table(ctx context.Context, table string) (kv.TableInfo, error)
+	AlterTable(ctx context.Context, table string, o kv.TableOptions) (kv.TableInfo, error)
+	ClearTable(ctx context.Context, table string) error
+	DropTable(ctx context.Context, table string) error
+
+	Get(ctx context.Context, table, key string) (kv.Entry, error)
+	Value(ctx context.Context, table, key string) ([]byte, clock.Dot, error)
+	GetMany(ctx context.Context, table string, keys []string) ([]kv.Entry, error)
+	Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[kv.Entry, error]
+	Count(ctx context.Context, table string, q kv.Query) (int, error)
+	Watch(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Change, error]
+	WatchSince(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error)
+
+	Put(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error)
+	Set(ctx context.Context, table, key string, value []byte, o kv.WriteOptions) error
+	Delete(ctx context.Context, table string, keys []string, o kv.WriteOptions) (kv.Written, error)
+	DeleteMatching(ctx context.Context, table string, p kv.Pattern, opts ...kv.WriteOption) (int, error)
+	Update(ctx context.Context, table, key string, fn kv.UpdateFunc, o kv.WriteOptions) (kv.Written, error)
+	UpdateAll(ctx context.Context, table string, fn kv.UpdateFunc, o kv.WriteOptions) (int, error)
+	Incr(ctx context.Context, table, key string, by int64, o kv.WriteOptions) (kv.Counted, error)
+	Expire(ctx context.Context, table, key string, ttl time.Duration, o kv.WriteOptions) (kv.Written, error)
+}

@@ -1,0 +1,216 @@
+package strongkind
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/router"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/archive"
+	"github.com/kvnode/kvnode/strong/member"
+	"github.com/kvnode/kvnode/strong/tables"
+)
+
+// storeFolder is the folder of the strong tables in the data directory. They do not share the engine's
+// store, because that may be set aside or rebuilt from memory, and a voter must never forget anything.
+const storeFolder = "consistent"
+
+// Host is the node that the strong tables run in.
+type Host interface {
+	router.Host
+
+	// Identify returns the incarnation of the node that listens at a route address.
+	Identify(ctx context.Context, addr string) (string, error)
+	// Alarm reports a problem to the operator.
+	Alarm(err error)
+}
+
+// Config is what the strong tables need of the node's configuration.
+type Config struct {
+	// Name is the node's name.
+	Name string
+	// DataDir is the node's data directory, or empty if it has none.
+	DataDir string
+	// Join lists the addresses that the node was told to join.
+	Join   []string
+	Logger *slog.Logger
+}
+
+// Kind is the strong tables of one node. It is safe for concurrent use.
+type Kind struct {
+	cfg  Config
+	host Host
+	slot *member.Slot
+	// backend caches the adapter of the current member, so that routing a call does not allocate.
+	backend atomic.Pointer[memberBackend]
+	// waived is the set of Config.Join addresses whose promise a bootstrap does not need.
+	waived sync.Map
+}
+
+var _ router.Kind = (*Kind)(nil)
+
+// New returns the strong tables of a node. It starts nothing.
+func New(cfg Config, host Host) *Kind {
+	k := &Kind{cfg: cfg, host: host}
+	slot := member.Config{Name: cfg.Name, Logger: cfg.Logger.With("node", cfg.Name), Alarm: k.alarm}
+	if cfg.DataDir != "" {
+		slot.Dir = filepath.Join(cfg.DataDir, storeFolder)
+	}
+	k.slot = member.NewSlot(slot)
+	return k
+}
+
+func (k *Kind) alarm(err error) { k.host.Alarm(fmt.Errorf("consistent tables: %w", err)) }
+
+// Resume starts the member if an earlier process has left a store.
+func (k *Kind) Resume() { k.slot.Resume() }
+
+// Close hands over any leadership and stops the member. It may be called more than once.
+func (k *Kind) Close() error { return k.slot.Close() }
+
+// Greet sends the member's status to the other nodes now, ahead of the periodic greeting.
+func (k *Kind) Greet() { k.slot.Greet() }
+
+// NoteFullDisks tells the member which nodes have reached the reserve of their disk.
+func (k *Kind) NoteFullDisks(nodes []string) { k.slot.NoteFullDisks(nodes) }
+
+// Health describes this node's replica. It is nil in a cluster without strong tables.
+func (k *Kind) Health(ctx context.Context) *kv.ReplicaStatus { return k.slot.Health(ctx) }
+
+// Name implements router.Kind.
+func (*Kind) Name() string { return string(kv.Strong) }
+
+// Option implements router.Kind.
+func (*Kind) Option() string { return "consistency=" + string(kv.Strong) }
+
+// Matches implements router.Kind.
+func (*Kind) Matches(o kv.TableOptions) bool { return o.Consistency == kv.Strong }
+
+// InUse implements router.Kind.
+func (k *Kind) InUse(e *engine.Engine) bool {
+	return isClosed(e.Invited()) || isClosed(k.slot.Wanted())
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// Claim implements router.Kind. It waits for a majority only if the name is known as that of a strong
+// table, and the engine has it too or cannot be asked yet.
+func (k *Kind) Claim(ctx context.Context, e *engine.Engine, table string) router.Claim {
+	m := k.slot.Member()
+	inReplica := m != nil && m.Knows(table)
+	if e == nil {
+		if inReplica && majorityConfirms(ctx, m, table) {
+			return router.Claim{Backend: k.backendOf(m), IsCertain: true}
+		}
+		return router.Claim{}
+	}
+	inEngine, inDirectory := e.Whose(table)
+	switch {
+	case inEngine && inDirectory && !slices.Contains(k.names(ctx), table):
+		return router.Claim{} // the directory is out of date
+	case inEngine && !inDirectory && (!inReplica || !m.HasLeader() || !majorityConfirms(ctx, m, table)):
+		return router.Claim{} // an ordinary eventual table, or the local replica is out of date
+	case inReplica:
+		return router.Claim{Backend: k.backendOf(m), IsCertain: true}
+	}
+	// The local replica lacks the table, but only the voters can say that it does not exist.
+	m, err := k.start(e)
+	if err != nil {
+		return router.Claim{Err: err, IsCertain: inDirectory}
+	}
+	return router.Claim{Backend: k.backendOf(m), IsCertain: inDirectory}
+}
+
+// Owned implements router.Kind.
+func (k *Kind) Owned(ctx context.Context, names []string) ([]string, error) {
+	return slices.DeleteFunc(k.names(ctx), func(name string) bool { return !slices.Contains(names, name) }), nil
+}
+
+// Tables implements router.Kind. A node without a replica knows only the names.
+func (k *Kind) Tables(ctx context.Context) (all []kv.TableInfo, _ error) {
+	for _, name := range k.names(ctx) {
+		info := kv.TableInfo{Name: name, Options: kv.TableOptions{Consistency: kv.Strong}}
+		if m := k.slot.Member(); m != nil {
+			switch described, err := describe(locally(ctx), m, name); {
+			case err == nil:
+				info = described
+			case errors.Is(err, kv.ErrNoTable):
+				continue
+			}
+		}
+		all = append(all, info)
+	}
+	return all, nil
+}
+
+// CheckCreate implements router.Kind.
+func (*Kind) CheckCreate(_ context.Context, name string, o kv.TableOptions) (holdsName bool, err error) {
+	return false, tables.Check(name, o)
+}
+
+// CreateTable implements router.Kind. The first table bootstraps the Raft groups.
+func (k *Kind) CreateTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
+	m, err := k.bootstrap(ctx)
+	if err == nil {
+		err = m.CreateTable(ctx, name, o)
+	}
+	if err != nil {
+		return kv.TableInfo{}, err
+	}
+	k.publishDirectory(ctx, m)
+	return describe(locally(ctx), m, name)
+}
+
+// Backup implements router.Kind. All tables of the snapshot are at the same version.
+func (k *Kind) Backup(ctx context.Context, named []string) (router.Snapshot, error) {
+	m, err := k.Member(ctx)
+	if m == nil {
+		return nil, err
+	}
+	b, err := m.Backup(ctx, named)
+	switch {
+	case errors.Is(err, kv.ErrNoTable): // the groups have not been bootstrapped
+		return nil, nil
+	case err != nil:
+		return nil, fmt.Errorf("consistent tables (name the others, or take this node's copy with --read local): %w", err)
+	}
+	return b, nil
+}
+
+// CheckRestore implements router.Kind.
+func (k *Kind) CheckRestore(ctx context.Context, t archive.TableContents, mode kv.RestoreMode) error {
+	m, err := k.Member(ctx)
+	if m == nil {
+		return cmp.Or(err, tables.CheckArchived(t.Name, t.Options))
+	}
+	return m.CheckRestore(ctx, t.Name, t.Options, mode)
+}
+
+// PrepareRestore implements router.Kind.
+func (k *Kind) PrepareRestore(ctx context.Context) error {
+	_, err := k.bootstrap(ctx)
+	return err
+}
+
+// Restore implements router.Kind.
+func (k *Kind) Restore(ctx context.Context, backup io.Reader, o kv.RestoreOptions) ([]kv.RestoredTable, error) {
+	m := k.slot.Member()
+	defer k.publishDirectory(ctx, m)
+	return m.Restore(ctx, backup, o)
+}

@@ -1,0 +1,134 @@
+package strongkind
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/kvnode/kvnode/bus"
+	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/router"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong/member"
+)
+
+const (
+	// framesPort and greetingsPort name the two ports of the bus that strong tables use.
+	framesPort    = "strong"
+	greetingsPort = "strong-hello"
+
+	// syncInterval is the time between two comparisons of the table directory with the strong tables.
+	syncInterval = 250 * time.Millisecond
+	// startRetryInterval is the time between two attempts to open the store or the ports.
+	startRetryInterval = time.Second
+)
+
+// Member returns the running member, and starts it if necessary. Both results are nil in a cluster
+// where nobody has asked for a strong table.
+func (k *Kind) Member(ctx context.Context) (*member.Member, error) {
+	if m := k.slot.Member(); m != nil && m.IsFounded() {
+		return m, nil
+	}
+	e, err := router.ReadyEngine(ctx, k.host)
+	if err != nil || !k.InUse(e) {
+		return nil, err
+	}
+	return k.start(e)
+}
+
+// start gives the member the catalogue's table directories, and starts it unless it is running.
+func (k *Kind) start(e *engine.Engine) (*member.Member, error) {
+	k.LoadDirectories(e)
+	m, err := k.slot.Wake()
+	if err != nil && !errors.Is(err, kv.ErrClosed) {
+		return nil, &member.ExplainedError{Text: err.Error(), As: []error{kv.ErrNotReady}}
+	}
+	return m, err
+}
+
+// Link connects the strong tables to the bus and the engine of one incarnation of the node.
+type Link struct {
+	kind              *Kind
+	bus               *bus.NATS
+	frames, greetings member.Port
+}
+
+// Connect returns a link to a new bus. If the member is already running, it moves to that bus at once.
+func (k *Kind) Connect(b *bus.NATS) (*Link, error) {
+	l := &Link{kind: k, bus: b}
+	return l, l.attach()
+}
+
+// attach opens the ports that are not open yet and hands them to the member, if that is running.
+func (l *Link) attach() error {
+	if l.kind.slot.Member() == nil || l.greetings != nil {
+		return nil
+	}
+	open := func(port *member.Port, name string) error {
+		opened, err := l.bus.Port(name)
+		if err != nil {
+			return fmt.Errorf("network of consistent tables: %w", err)
+		}
+		*port = directPort{opened}
+		return nil
+	}
+	if l.frames == nil {
+		if err := open(&l.frames, framesPort); err != nil {
+			return err
+		}
+	}
+	if err := open(&l.greetings, greetingsPort); err != nil {
+		return err
+	}
+	l.kind.slot.Attach(l.frames, l.greetings)
+	return nil
+}
+
+// Run starts the member once it is needed, and from then on keeps the engine's catalogue in step with
+// it. It returns when the engine stops.
+func (l *Link) Run(e *engine.Engine) {
+	k := l.kind
+	select {
+	case <-e.Invited():
+	case <-k.slot.Wanted():
+	case <-e.Done():
+		return
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var canceller sync.WaitGroup
+	defer canceller.Wait()
+	canceller.Go(func() {
+		defer cancel()
+		<-e.Done()
+	})
+	var lastAlarm string
+	for pause := time.Duration(0); ; {
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return
+		}
+		m, err := k.start(e)
+		if err == nil {
+			err = l.attach()
+		}
+		switch pause = startRetryInterval; {
+		case err == nil:
+			pause = syncInterval
+			k.syncDirectory(ctx, e, m)
+		case err.Error() != lastAlarm && !errors.Is(err, kv.ErrClosed):
+			lastAlarm = err.Error()
+			k.alarm(err)
+		}
+	}
+}
+
+// directPort delivers frames on the goroutine that read them, which saves a goroutine switch. While the
+// member is busy, further frames wait in the NATS server.
+type directPort struct{ *bus.Port }
+
+func (p directPort) Listen(receive bus.Receiver) {
+	p.ListenDirect(func(from string, lane int, payload []byte, _ bool) { receive(from, lane, payload) })
+}

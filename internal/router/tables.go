@@ -1,0 +1,83 @@
+package router
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// Tables describes the tables of all kinds, sorted by name. Of two tables with the same name it lists
+// the one whose kind takes precedence.
+func (r *Router) Tables(ctx context.Context) ([]kv.TableInfo, error) {
+	byName := map[string]kv.TableInfo{}
+	for _, kind := range slices.Backward(r.namespaces) {
+		tables, err := kind.Tables(ctx)
+		if err != nil {
+			return nil, err
+		}
+		for _, t := range tables {
+			byName[t.Name] = t
+		}
+	}
+	all := make([]kv.TableInfo, 0, len(byName))
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		all = append(all, byName[name])
+	}
+	return all, nil
+}
+
+// CreateTable creates a table of the kind that its options select, unless another kind owns the name.
+func (r *Router) CreateTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
+	kind := r.kindOf(o)
+	if kind == nil {
+		return kv.TableInfo{}, fmt.Errorf("%w: consistency %.40q: use %s or %s", kv.ErrBadOption, o.Consistency, kv.Eventual, kv.Strong)
+	}
+	holdsName, err := kind.CheckCreate(ctx, name, o)
+	if err == nil && !holdsName {
+		_, err = r.checkNames(ctx, map[string]Namespace{name: kind})
+	}
+	if err != nil {
+		return kv.TableInfo{}, err
+	}
+	return kind.CreateTable(ctx, name, o)
+}
+
+// checkNames takes table names with the kinds that want them. If one of the names belongs to another
+// kind, it returns that name and ErrTableExists.
+func (r *Router) checkNames(ctx context.Context, wanted map[string]Namespace) (taken string, err error) {
+	for _, kind := range r.namespaces {
+		foreign := slices.DeleteFunc(slices.Sorted(maps.Keys(wanted)), func(name string) bool { return wanted[name] == kind })
+		if len(foreign) == 0 {
+			continue
+		}
+		switch owned, err := kind.Owned(ctx, foreign); {
+		case err != nil:
+			return "", err
+		case len(owned) > 0:
+			return owned[0], fmt.Errorf("%w: it has %s", kv.ErrTableExists, kind.Option())
+		}
+	}
+	return "", nil
+}
+
+// AlterTable changes a table's options. It cannot change the table's kind.
+func (r *Router) AlterTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
+	k, b, e, err := r.route(ctx, name)
+	if err != nil {
+		return kv.TableInfo{}, err
+	}
+	kind := r.eventual
+	if b != nil {
+		kind = k
+	}
+	switch {
+	case o.Consistency != "" && r.kindOf(o) != kind:
+		return kv.TableInfo{}, fmt.Errorf("%w: consistency: it stays what it was created with: create another table", kv.ErrBadOption)
+	case b != nil:
+		return b.AlterTable(ctx, name, o)
+	}
+	return e.AlterTable(ctx, name, o)
+}

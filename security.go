@@ -1,0 +1,104 @@
+package kvnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/kvnode/kvnode/bus"
+	"github.com/kvnode/kvnode/internal/security"
+)
+
+// Reload reads the node's users, certificates and cluster secrets again. It takes ClusterSecretFile
+// and RouteTLS from cfg, which may be the Config that was given to Open. The new credentials also
+// apply after a restart in place.
+//
+// It returns the names of the other fields that differ from those given to Open; changing these
+// needs a new node. Logger, Events, Metrics and WrapBus are ignored.
+//
+// An invalid cfg changes nothing. If a file is broken, its previous contents stay in effect and the
+// error names it. The other files take effect regardless, so that a bad certificate cannot preserve
+// the access of a user who has been removed.
+func (n *Node) Reload(ctx context.Context, cfg Config) (needRestart []string, err error) {
+	cfg = cfg.withDefaults()
+	if err := cfg.Validate(); err != nil {
+		return nil, err
+	}
+	n.reloadMu.Lock()
+	defer n.reloadMu.Unlock()
+	err = errors.Join(n.credentials.Reload(), security.ReloadError("routes", n.reloadRoutes(ctx, cfg)))
+	n.compareUsers()
+	return n.initialCfg.changesNeedingRestart(cfg), err
+}
+
+// reloadRoutes tries again if the node restarts in place while the bus is being switched.
+func (n *Node) reloadRoutes(ctx context.Context, cfg Config) error {
+	next, err := security.ReadRoutes(cfg.securityFiles(), n.cfg.Logger)
+	if err != nil {
+		return err
+	}
+	for {
+		i, err := n.incarnation(ctx)
+		if err != nil {
+			return err
+		}
+		if err := n.credentials.SetRoutes(i.bus, next); !errors.Is(err, bus.ErrClosed) || n.current.Load() == i {
+			return err
+		}
+	}
+}
+
+// openUserCheck lets the node compare its users with those of the other members. A node without
+// users skips this at an external NATS, where its account may not allow further subjects or
+// connections.
+func (i *incarnation) openUserCheck(n *Node) (err error) {
+	if n.cfg.NATSURL != "" && n.credentials.Users == nil {
+		return nil
+	}
+	if i.userCheck, err = security.NewUserCheck(i.bus, n.credentials, n.cfg.Logger.With("node", n.cfg.Name)); err != nil {
+		return fmt.Errorf("network: %w", err)
+	}
+	return nil
+}
+
+// compareUsers triggers a comparison of users ahead of its schedule. It does not block.
+func (n *Node) compareUsers() {
+	if i := n.current.Load(); i != nil {
+		i.userCheck.Trigger()
+	}
+}
+
+// exposedAddrs returns the addresses beyond loopback at which the node requires no authentication.
+func (n *Node) exposedAddrs(i *incarnation) (addrs []string) {
+	if n.credentials.Users == nil && !n.cfg.RequireClientCert && security.BeyondLoopback(i.httpAddr) {
+		addrs = append(addrs, i.httpAddr)
+	}
+	if route := i.bus.ListenAddr(); security.BeyondLoopback(route) && i.bus.Security() == bus.SecurityPlain {
+		addrs = append(addrs, route)
+	}
+	return addrs
+}
+
+// warnOfExposure logs what others on the network can do or read.
+func (n *Node) warnOfExposure(i *incarnation) {
+	log := n.cfg.Logger.With("node", n.cfg.Name)
+	for _, addr := range n.exposedAddrs(i) {
+		log.Warn("whoever reaches this address may read, write and install code: see --users and --cluster-secret-file", "address", addr)
+	}
+	if n.credentials.Users == nil {
+		return
+	}
+	if n.credentials.HTTP == nil && security.BeyondLoopback(i.httpAddr) {
+		log.Warn("passwords and tokens travel in the clear: see --tls-cert", "address", i.httpAddr)
+	}
+	if n.cfg.NATSURL != "" && i.bus.Security() == bus.SecurityPlain {
+		log.Warn("all data travel through the external NATS in the clear, and --users does not guard them there: see --nats-ca")
+	}
+}
+
+// addSecurityStatus fills in the fields of a status that say who can reach the node's data.
+func (n *Node) addSecurityStatus(i *incarnation, s *Status) {
+	s.Routes, s.Exposed = string(i.bus.Security()), len(n.exposedAddrs(i)) > 0
+	s.CertificatesEnding = n.credentials.Expiring()
+	s.Users, s.OtherUsers = n.credentials.Users.Fingerprint(), i.userCheck.Mismatches(s.Members)
+}

@@ -1,0 +1,173 @@
+package kvnode
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// See read.go for why arguments are copied before they go to a backend.
+
+var _ kv.Updater = (*Node)(nil)
+
+// Put writes values and returns the entries that they replaced; see [engine.Engine.Put] for the
+// errors. If a key occurs more than once, its last value wins. An empty batch writes nothing.
+func (n *Node) Put(ctx context.Context, table string, kvs []KV, opts ...WriteOption) (Written, error) {
+	b, e, err := n.router.Route(ctx, table)
+	switch {
+	case err != nil:
+		return Written{}, err
+	case b != nil:
+		return b.Put(ctx, strings.Clone(table), slices.Clone(kvs), kv.GatherOptions(opts...))
+	}
+	unique, indexes := deduplicate(kvs, func(item KV) string { return item.Key })
+	return writeBatch(ctx, e, table, len(unique), indexes, func() (Written, error) { return e.Put(ctx, table, unique, opts...) })
+}
+
+// Set is a faster Put for one key that returns no result.
+func (n *Node) Set(ctx context.Context, table, key string, value []byte, opts ...WriteOption) error {
+	b, e, err := n.router.Route(ctx, table)
+	switch {
+	case err != nil:
+		return err
+	case b != nil:
+		return b.Set(ctx, strings.Clone(table), key, value, kv.GatherOptions(opts...))
+	}
+	return e.Set(ctx, table, key, value, opts...)
+}
+
+// Delete removes keys and returns the entries that they had. A key may occur more than once, and
+// the list may be empty.
+func (n *Node) Delete(ctx context.Context, table string, keys []string, opts ...WriteOption) (Written, error) {
+	b, e, err := n.router.Route(ctx, table)
+	switch {
+	case err != nil:
+		return Written{}, err
+	case b != nil:
+		return b.Delete(ctx, strings.Clone(table), keys, kv.GatherOptions(opts...))
+	}
+	unique, indexes := deduplicate(keys, func(key string) string { return key })
+	return writeBatch(ctx, e, table, len(unique), indexes, func() (Written, error) { return e.Delete(ctx, table, unique, opts...) })
+}
+
+// DeleteMatching deletes the keys that a pattern selects, and returns their number; see [kv.Scanner].
+func (n *Node) DeleteMatching(ctx context.Context, table string, p Pattern, opts ...WriteOption) (int, error) {
+	b, e, err := n.router.Route(ctx, table)
+	switch {
+	case err != nil:
+		return 0, err
+	case b != nil:
+		return b.DeleteMatching(ctx, table, p, opts...)
+	}
+	return e.DeleteMatching(ctx, table, p, opts...)
+}
+
+// Update replaces the value of a key with the result of fn, which may be called more than once. In
+// a strong table this is always atomic. In an eventual table it is atomic as long as the members
+// are connected; see [engine.Engine.Update].
+func (n *Node) Update(ctx context.Context, table, key string, fn UpdateFunc, opts ...WriteOption) (Written, error) {
+	b, e, err := n.router.Route(ctx, table)
+	switch {
+	case err != nil:
+		return Written{}, err
+	case b != nil:
+		return b.Update(ctx, strings.Clone(table), key, fn, kv.GatherOptions(opts...))
+	}
+	return e.Update(ctx, table, key, fn, opts...)
+}
+
+// UpdateAll calls Update for each key of a table, and returns the number of keys that were written
+// or deleted. It is not a transaction: updates before an error remain.
+func (n *Node) UpdateAll(ctx context.Context, table string, fn UpdateFunc, opts ...WriteOption) (updated int, err error) {
+	b, e, err := n.router.Route(ctx, table)
+	switch {
+	case err != nil:
+		return 0, err
+	case b != nil:
+		return b.UpdateAll(ctx, table, fn, kv.GatherOptions(opts...))
+	}
+	return e.UpdateAll(ctx, table, fn, opts...)
+}
+
+// Incr adds to the number at a key and returns the sum; see [engine.Engine.Incr].
+func (n *Node) Incr(ctx context.Context, table, key string, by int64, opts ...WriteOption) (Counted, error) {
+	b, e, err := n.router.Route(ctx, table)
+	switch {
+	case err != nil:
+		return Counted{}, err
+	case b != nil:
+		return b.Incr(ctx, strings.Clone(table), key, by, kv.GatherOptions(opts...))
+	}
+	return e.Incr(ctx, table, key, by, opts...)
+}
+
+// Expire sets a key's time to live, counted from now; see [kv.Updater].
+func (n *Node) Expire(ctx context.Context, table, key string, ttl time.Duration, opts ...WriteOption) (Written, error) {
+	b, e, err := n.router.Route(ctx, table)
+	switch {
+	case err != nil:
+		return Written{}, err
+	case b != nil:
+		return b.Expire(ctx, strings.Clone(table), key, ttl, kv.GatherOptions(opts...))
+	}
+	return e.Expire(ctx, table, key, ttl, opts...)
+}
+
+// Persist removes a key's time to live.
+func (n *Node) Persist(ctx context.Context, table, key string, opts ...WriteOption) (Written, error) {
+	return n.Expire(ctx, table, key, Forever, opts...)
+}
+
+// deduplicate keeps the last item for each key, in the order in which the keys first occur. indexes
+// maps each of the given items to its key's position in the result; it is nil if there were no
+// duplicates.
+func deduplicate[T any](items []T, key func(T) string) (unique []T, indexes []int) {
+	if len(items) < 2 {
+		return items, nil
+	}
+	indexOf := make(map[string]int, len(items))
+	for _, item := range items {
+		if i, isDuplicate := indexOf[key(item)]; isDuplicate {
+			unique[i] = item
+			continue
+		}
+		indexOf[key(item)] = len(unique)
+		unique = append(unique, item)
+	}
+	if len(unique) == len(items) {
+		return items, nil
+	}
+	for _, item := range items {
+		indexes = append(indexes, indexOf[key(item)])
+	}
+	return unique, indexes
+}
+
+// writeBatch runs the write of a deduplicated batch, and expands its result to one element for each
+// item that the caller gave. For an empty batch it only checks that the table exists.
+func writeBatch(ctx context.Context, e *engine.Engine, table string, numKeys int, indexes []int, write func() (Written, error)) (Written, error) {
+	if numKeys == 0 {
+		_, err := e.Table(ctx, table)
+		return Written{Acked: 1}, err
+	}
+	w, err := write()
+	if indexes == nil || len(w.Contexts) == 0 {
+		return w, err
+	}
+	return Written{Previous: expand(w.Previous, indexes), Contexts: expand(w.Contexts, indexes), Acked: w.Acked, Replaced: expand(w.Replaced, indexes)}, err
+}
+
+// expand returns the results at the indexes, or nil if results is nil.
+func expand[T any](results []T, indexes []int) (out []T) {
+	if results == nil {
+		return nil
+	}
+	for _, i := range indexes {
+		out = append(out, results[i])
+	}
+	return out
+}
