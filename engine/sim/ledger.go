@@ -136,7 +136,7 @@ func (l *ledger) recent(n *node, r trapRestart) int {
 func (l *ledger) knewOf(n *node, r trapRestart) bool {
 	v := n.w.weather
 	remembers := func(h holder) bool { return n.w.node(h.name).memory == h.memory }
-	if v.crashes > 0 || v.rebuilds > 0 || v.upgrade > 0 || !slices.ContainsFunc(r.island, remembers) {
+	if v.crashes > 0 || n.w.counts[CountRebuild] > 0 || v.upgrade > 0 || !slices.ContainsFunc(r.island, remembers) {
 		return false
 	}
 	hasMemory := slices.Contains(r.island, holder{name: n.name, memory: n.memory})

@@ -23,8 +23,11 @@ func (h *history) runLow() {
 	for _, n := range h.nodes {
 		if d := n.disc; d != nil && !d.isLow && h.chance(0.8) {
 			h.note("the disk of %s has only its reserve left", n.name)
-			d.isLow, h.hasRunLow = true, true
-			h.after(h.about(2*time.Second), func() { d.isLow = false })
+			lasts := h.about(2 * time.Second)
+			if d.isLow = true; h.now.Add(lasts).After(h.lowUntil) {
+				h.lowUntil = h.now.Add(lasts)
+			}
+			h.after(lasts, func() { d.isLow = false })
 			if h.chance(0.3) {
 				h.fillDiscOf(n)
 			}

@@ -9,12 +9,31 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 
+// creations sums up how the tables of one name were created.
+type creations struct {
+	// nextEpoch is above the epochs of all creations so far.
+	nextEpoch uint64
+	// areIndependent says that one of them was made without knowledge of another. Only then can a
+	// drop miss a creation, and a table move to a later epoch.
+	areIndependent bool
+}
+
+// noteCreation records that some node has created a table in an epoch.
+func (w *world) noteCreation(table string, epoch uint64) {
+	if w.creations == nil {
+		w.creations = map[string]creations{}
+	}
+	c := w.creations[table]
+	w.creations[table] = creations{max(c.nextEpoch, epoch+1), c.areIndependent || epoch < c.nextEpoch}
+}
+
 // noteCreated remembers that the node has created a table that no drop so far can have known.
 func (n *node) noteCreated(table string) {
 	if n.created == nil {
 		n.created = map[string]uint64{}
 	}
 	n.created[table], _ = n.driver.TableEpoch(table)
+	n.w.noteCreation(table, n.created[table])
 }
 
 // noteDrop notes a drop, which may know every table that was created before.
@@ -51,6 +70,9 @@ func (n *node) moved(moves []engine.Moved) {
 	for _, m := range moves {
 		n.w.counts[CountMoved]++
 		n.w.note("%s moves %s from epoch %d to %d", n.name, m.Table, m.From, m.To)
+		if !n.w.creations[m.Table].areIndependent {
+			n.w.fail("%s keeps table %s after a drop that must have known it", n.name, m.Table)
+		}
 		if n.movedTo == nil {
 			n.movedTo = map[string]uint64{}
 		}

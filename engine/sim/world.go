@@ -27,8 +27,10 @@ type world struct {
 	weather weather
 	calmed  bool
 	wrong   wrong
-	// hasRunLow says that some disk has been down to its reserve.
-	hasRunLow bool
+	// lowUntil is when the last disk that was down to its reserve gets room again; zero if none ever was.
+	lowUntil time.Time
+	// creations says for each table name how it was created.
+	creations map[string]creations
 	net       network
 	nodes     []*node // by name; also those that are down
 	stories   ghost.Histories[storyID]

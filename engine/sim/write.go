@@ -318,8 +318,13 @@ func (n *node) checkRefusal(a *asked, err error) {
 	n.w.fail("%s refuses write %v: %w", n.name, a, err)
 }
 
-// mayLackRoom reports whether a write needs room that some disk may not have.
-func (n *node) mayLackRoom(a *asked) bool { return a.there && !a.isDelete && n.w.hasRunLow }
+// mayLackRoom reports whether a write needs room that some disk may not have, as far as the node can
+// know. Where no message is lost or held up, it must learn within seconds that there is room again.
+func (n *node) mayLackRoom(a *asked) bool {
+	w, v := n.w, n.w.weather
+	mayBeUninformed := v.loss > 0 || v.slows > 0 || v.hidesMembers()
+	return a.there && !a.isDelete && !w.lowUntil.IsZero() && (mayBeUninformed || w.now.Sub(w.lowUntil) < 3*time.Second)
+}
 
 // isLeftBehind reports whether a token comes from a node that did not count this one among the members, and went on to a release that it does not understand.
 func (n *node) isLeftBehind(a *asked) bool {
