@@ -217,12 +217,12 @@ func (c Config) Validate() error {
 		{c.Advertise == "" || validDial(c.Advertise), "Advertise", c.Advertise, dialled},
 		{validCluster(c.Cluster), "Cluster", c.Cluster, "1 to 128 printable bytes without spaces"},
 		{c.OnTrap == OnTrapRestart || c.OnTrap == OnTrapExit, "OnTrap", c.OnTrap, OnTrapRestart + " or " + OnTrapExit},
-		{c.ReadyWait > 0, "ReadyWait", c.ReadyWait.String(), "a positive time such as 3s"},
-		{c.ForgetAfter > 0, "ForgetAfter", c.ForgetAfter.String(), "a positive time such as 24h"},
-		{c.Storage == InMemory || c.Storage == OnDisk, "Storage", string(c.Storage), string(InMemory) + " or " + string(OnDisk)},
+		{c.ReadyWait > 0, "ReadyWait", c.ReadyWait.String(), "a positive duration such as 3s"},
+		{c.ForgetAfter > 0, "ForgetAfter", c.ForgetAfter.String(), "a positive duration such as 24h"},
+		{c.Storage == InMemory || c.Storage == OnDisk, "Storage", string(c.Storage), "memory or disk"},
 		{c.Storage != OnDisk || c.DataDir != "", "Storage", string(c.Storage), "it with a data directory, --data (Config.DataDir)"},
 		{c.LateBytes > 0, "LateBytes", strconv.FormatInt(c.LateBytes, 10), "a positive number of bytes such as 67108864"},
-		{c.StaleAfter > 0, "StaleAfter", c.StaleAfter.String(), "a positive time such as 4s"},
+		{c.StaleAfter > 0, "StaleAfter", c.StaleAfter.String(), "a positive duration such as 4s"},
 	}
 	for _, addr := range c.Join {
 		checks = append(checks, configCheck{validDial(addr), "Join", addr, dialled})
@@ -273,7 +273,7 @@ func validBus(c bus.Config) bool {
 func (c Config) clientChecks() []configCheck {
 	checks := append(pairChecks(c.TLS, "TLS", "--tls"), []configCheck{
 		{c.TLS.CA == "" || c.TLS.Cert != "", "TLS.CA", c.TLS.CA, "it with --tls-cert and --tls-key (Config.TLS)"},
-		{!c.RequireClientCert || c.TLS.CA != "", "RequireClientCert", "true", "it with the authority of these certificates, --tls-ca (Config.TLS.CA)"},
+		{!c.RequireClientCert || c.TLS.CA != "", "RequireClientCert", "true", "it with the CA of these certificates, --tls-ca (Config.TLS.CA)"},
 		{c.MaxConnections > 0, "MaxConnections", strconv.Itoa(c.MaxConnections), "a positive number"},
 	}...)
 	for _, origin := range c.AllowOrigins {
@@ -290,7 +290,7 @@ func (c Config) routeChecks() []configCheck {
 	)
 	own, secret, hasRoutes := c.RouteTLS, c.ClusterSecretFile, c.NATSURL == ""
 	return slices.Concat(pairChecks(own, "RouteTLS", "--route"), pairChecks(c.NATSTLS, "NATSTLS", "--nats"), []configCheck{
-		{own.Cert == "" || own.CA != "", "RouteTLS.Cert", own.Cert, "it with the authority of all nodes, --route-ca (Config.RouteTLS.CA)"},
+		{own.Cert == "" || own.CA != "", "RouteTLS.Cert", own.Cert, "it with the CA of all nodes, --route-ca (Config.RouteTLS.CA)"},
 		{own.CA == "" || own.Cert != "", "RouteTLS.CA", own.CA, "it with --route-cert and --route-key (Config.RouteTLS)"},
 		{own.Cert == "" || secret == "", "RouteTLS.Cert", own.Cert, "either it or --cluster-secret-file (Config.ClusterSecretFile)"},
 		{own.Cert == "" || hasRoutes, "RouteTLS.Cert", own.Cert, embedded},

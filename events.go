@@ -114,6 +114,6 @@ func (n *Node) warnOfEmptyTables(e *engine.Engine) {
 	}
 	if len(empty) > 0 {
 		n.cfg.Logger.Warn("tables came back empty because they are kept in memory only", "node", n.cfg.Name, "count", len(empty),
-			"tables", empty[:min(len(empty), maxTablesInWarning)], "next", "to keep the keys of a table: kvnode table alter TABLE --storage disc")
+			"tables", empty[:min(len(empty), maxTablesInWarning)], "next", "to keep the keys of a table: kvnode table alter TABLE --storage disk")
 	}
 }

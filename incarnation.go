@@ -73,7 +73,7 @@ func boot(ctx context.Context, n *Node, state *engine.CarriedState) (*incarnatio
 func (i *incarnation) open(ctx context.Context, n *Node, state *engine.CarriedState) error {
 	actor, err := clock.NewActor(rand.Reader)
 	if err != nil {
-		return fmt.Errorf("mint an actor: %w", err)
+		return fmt.Errorf("generate an actor ID: %w", err)
 	}
 	if err := i.openHost(n); err != nil {
 		return err
@@ -117,7 +117,7 @@ func (i *incarnation) openHost(n *Node) error {
 }
 
 func (n *Node) reportDataDirFailure(err error) {
-	n.handleEvent(engine.Event{Kind: engine.EventError, Err: fmt.Errorf("the node goes on without its data directory: %w", err)})
+	n.handleEvent(engine.Event{Kind: engine.EventError, Err: fmt.Errorf("the node continues without its data directory: %w", err)})
 }
 
 // listenHTTP runs before the node joins the cluster, so that a start that fails on a busy port has
@@ -129,7 +129,7 @@ func (n *Node) listenHTTP() (net.Listener, error) {
 	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", n.cfg.HTTP)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
-		return nil, fmt.Errorf("HTTP address %s is in use: end what listens there, or choose another with --http (Config.HTTP): %w", n.cfg.HTTP, err)
+		return nil, fmt.Errorf("HTTP address %s is in use: stop the process that listens there, or choose another with --http (Config.HTTP): %w", n.cfg.HTTP, err)
 	case err != nil:
 		return nil, fmt.Errorf("listen for HTTP on %s: %w", n.cfg.HTTP, err)
 	}
@@ -151,7 +151,7 @@ func (i *incarnation) openEngine(ctx context.Context, n *Node, state *engine.Car
 	}
 	secret := make([]byte, secretBytes)
 	if _, err := rand.Read(secret); err != nil {
-		return fmt.Errorf("mint a secret: %w", err)
+		return fmt.Errorf("generate a secret: %w", err)
 	}
 	cfg := engine.Config{
 		Name: n.cfg.Name, Cluster: n.cfg.Cluster, Actor: actor, Secret: secret, Legacy: state, Restarts: n.numRestarts(),

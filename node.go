@@ -232,7 +232,7 @@ func (n *Node) supervise(i *incarnation) {
 // restart stops an incarnation at its engine's request and boots the next. If the node has to stop
 // instead, it returns the reason.
 func (n *Node) restart(i *incarnation, why engine.Ending) (*incarnation, error) {
-	n.cfg.Logger.Warn("node goes down", "node", n.cfg.Name, "reason", why.Reason, "restart", why.Restart, "error", why.Err)
+	n.cfg.Logger.Warn("node is shutting down", "node", n.cfg.Name, "reason", why.Reason, "restart", why.Restart, "error", why.Err)
 	state, err := n.stop(i, why.Err != nil || why.Exit, false)
 	switch {
 	case why.Err != nil:
@@ -240,7 +240,7 @@ func (n *Node) restart(i *incarnation, why engine.Ending) (*incarnation, error) 
 	case why.Exit:
 		return nil, errors.Join(ErrExitOnTrap, err)
 	case err != nil:
-		n.cfg.Logger.Error("closing before a restart", "error", err)
+		n.cfg.Logger.Error("closing before a restart failed", "error", err)
 	}
 	if why.Empty {
 		state = nil
@@ -264,14 +264,14 @@ func (n *Node) reboot(state *engine.CarriedState) (*incarnation, error) {
 		if i, state, err = boot(context.Background(), n, state); err == nil {
 			return i, nil
 		}
-		n.cfg.Logger.Error("booting again", "error", err)
+		n.cfg.Logger.Error("restart failed; retrying", "error", err)
 		select {
 		case <-n.closing:
-			return nil, fmt.Errorf("closed while booting again: %w", err)
+			return nil, fmt.Errorf("closed while restarting: %w", err)
 		case <-time.After(bootRetryInterval):
 		}
 	}
-	return nil, fmt.Errorf("boot again: %w", err)
+	return nil, fmt.Errorf("restart: %w", err)
 }
 
 // stop takes an incarnation out of service and closes it. isLast says that no other will follow,
@@ -298,10 +298,10 @@ func (n *Node) resign(e *engine.Engine) {
 	ctx, cancel := context.WithTimeout(context.Background(), resignTimeout)
 	defer cancel()
 	if err := e.Resign(ctx); err != nil {
-		n.handleEvent(engine.Event{Kind: engine.EventError, Err: fmt.Errorf("leave the members: %w; see 'kvnode cluster members' at another node, and 'kvnode cluster forget %s' there", err, n.cfg.Name)})
+		n.handleEvent(engine.Event{Kind: engine.EventError, Err: fmt.Errorf("leave the cluster: %w; see 'kvnode cluster members' at another node, and 'kvnode cluster forget %s' there", err, n.cfg.Name)})
 		return
 	}
-	n.cfg.Logger.Info("node has left the members", "node", n.cfg.Name)
+	n.cfg.Logger.Info("node has left the cluster", "node", n.cfg.Name)
 }
 
 func (n *Node) numRestarts() int {

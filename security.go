@@ -92,7 +92,7 @@ func (n *Node) warnOfExposure(i *incarnation) {
 		log.Warn("passwords and tokens travel in the clear: see --tls-cert", "address", i.httpAddr)
 	}
 	if n.cfg.NATSURL != "" && i.bus.Security() == bus.SecurityPlain {
-		log.Warn("all data travel through the external NATS in the clear, and --users does not guard them there: see --nats-ca")
+		log.Warn("all data travels through the external NATS in the clear, and --users does not protect it there: see --nats-ca")
 	}
 }
 

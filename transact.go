@@ -80,7 +80,7 @@ func (n *Node) explainMissingTable(ctx context.Context, err error) error {
 		return err
 	}
 	if n.router.IsEventual(ctx, missing.Table) {
-		return fmt.Errorf("%w: %s is always writable: a transaction needs tables with --consistency strong", ErrUnsupported, missing.Table)
+		return fmt.Errorf("%w: %s is an eventual table: a transaction needs tables with --consistency strong", ErrUnsupported, missing.Table)
 	}
 	return fmt.Errorf("table %.128q: %w", missing.Table, err)
 }

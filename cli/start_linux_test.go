@@ -103,6 +103,6 @@ echo '{cluster-secret-file: missing, forget-after: 1h}' >a.yaml
 kill -HUP %1
 kill $! && wait $!
 `+"```")
-	require.Regexp(t, "configuration partly reloaded: the routes stay as they were.*need a restart: forget-after", log)
-	require.Contains(t, log, "certificate ends within a week")
+	require.Regexp(t, "configuration partly reloaded: the routes were not reloaded.*need a restart: forget-after", log)
+	require.Contains(t, log, "certificate expires within a week")
 }

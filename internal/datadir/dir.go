@@ -19,9 +19,9 @@ import (
 
 var (
 	// ErrUnwritable is kvnode.ErrDataDir.
-	ErrUnwritable = errors.New("data directory cannot be written: choose another with --data, or mend its permissions, or make room on its disk")
+	ErrUnwritable = errors.New("data directory cannot be written: choose another with --data, fix its permissions, or free space on its disk")
 	// ErrStore is kvnode.ErrStore.
-	ErrStore = errors.New("what is in the data directory cannot be used")
+	ErrStore = errors.New("the contents of the data directory cannot be used")
 )
 
 const (
@@ -139,18 +139,18 @@ func (d *Dir) Open(ctx context.Context) (*engine.CarriedState, error) {
 	isNew := d.isNew()
 	state, err := d.load(ctx, len(known) > 0 || d.cfg.HasPeers)
 	if errors.Is(err, disk.ErrInUse) && !d.cfg.IsRequired {
-		d.cfg.Alarm(fmt.Errorf("this node has nothing on disc: %w", err))
+		d.cfg.Alarm(fmt.Errorf("this node runs without a store on disk: %w", err))
 		d.storePath = ""
 		return nil, nil
 	}
 	if cluster := state.Cluster(); err == nil && cluster != "" && cluster != d.cfg.Cluster {
-		err = fmt.Errorf("the data are of cluster %q, and this node is to be of cluster %q: choose another directory, or that cluster", cluster, d.cfg.Cluster)
+		err = fmt.Errorf("the data belongs to cluster %q, but this node is configured for cluster %q: choose another directory, or that cluster", cluster, d.cfg.Cluster)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: %w", ErrStore, err), d.Close())
 	}
 	if isNew { // worth a line, because a mistyped path looks like data loss
-		d.cfg.Logger.Info("data directory has no store yet: the node begins a new one", "node", d.cfg.Node, "directory", absolute(d.cfg.Path))
+		d.cfg.Logger.Info("data directory has no store yet: creating a new one", "node", d.cfg.Node, "directory", absolute(d.cfg.Path))
 	}
 	return state, nil
 }
@@ -216,7 +216,7 @@ func (d *Dir) awaitStoreLocked(ctx context.Context) error {
 			return err
 		}
 		if isFirst { // not queued, so that the operator sees it during the wait
-			d.cfg.Alarm(fmt.Errorf("the node waits up to %v for another one to leave its directory: %w", lockTimeout, err))
+			d.cfg.Alarm(fmt.Errorf("waiting up to %v for another node to release the data directory: %w", lockTimeout, err))
 		}
 		select {
 		case <-tick.C:
@@ -230,7 +230,7 @@ func (d *Dir) awaitStoreLocked(ctx context.Context) error {
 // fails instead, since the node would silently come up without its data.
 func (d *Dir) replaceUnreadableLocked(damage error, hasPeers bool) error {
 	if !hasPeers {
-		return fmt.Errorf("%w; no other member is known that may have the data: move %s away to begin without them, and restore a backup if you have one", damage, d.storePath)
+		return fmt.Errorf("%w; no other member is known that may have the data: move %s away to start without it, and restore a backup if you have one", damage, d.storePath)
 	}
 	d.loss.err = damage
 	moved, err := d.setAsideLocked()
@@ -390,7 +390,7 @@ func (d *Dir) reportRefusalLocked(err error) {
 	d.refusal = err
 	isStillFull := errors.Is(before, disk.ErrFull) && errors.Is(err, disk.ErrFull) // only the figures differ
 	if before == nil || !isStillFull && before.Error() != err.Error() {
-		d.alarmLocked(fmt.Errorf("the node serves without its disc, and looks for it again and again: %w", err))
+		d.alarmLocked(fmt.Errorf("the node serves without its disk, and keeps retrying: %w", err))
 	}
 }
 

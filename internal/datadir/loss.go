@@ -48,7 +48,7 @@ func (l *loss) record(aside string) error {
 	}
 	l.file = filepath.Join(aside, lossFile)
 	if err := os.WriteFile(l.file, []byte(l.err.Error()+"\n"), 0o600); err != nil {
-		return fmt.Errorf("note what may be lost: %w", err)
+		return fmt.Errorf("record what may be lost: %w", err)
 	}
 	return nil
 }
@@ -69,7 +69,7 @@ func (d *Dir) reportSetAsideLocked(moved string, damage error) {
 	if err := d.loss.record(moved); err != nil {
 		d.alarmLocked(err)
 	}
-	d.alarmLocked(fmt.Errorf("what can be read is written anew, and other members are asked for the rest; the damaged store is in %s: %w", moved, damage))
+	d.alarmLocked(fmt.Errorf("the readable data is written to a new store, and the rest is fetched from other members; the damaged store is in %s: %w", moved, damage))
 }
 
 // Problems describes what is wrong with the disk, and what may have been lost. It is empty if all
@@ -88,9 +88,9 @@ func (d *Dir) Problems() string {
 			all = append(all, err.Error())
 		}
 	case d.refusal != nil:
-		all = append(all, "the node serves without its disc: "+d.refusal.Error())
+		all = append(all, "the node serves without its disk: "+d.refusal.Error())
 	default:
-		all = append(all, "the node serves without its disc until everything is written there anew")
+		all = append(all, "the node serves without its disk until the store has been rebuilt")
 	}
 	if d.loss.err != nil && d.loss.file == "" {
 		all = append(all, "some of the data could not be read: "+d.loss.err.Error())

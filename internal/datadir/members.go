@@ -42,7 +42,7 @@ func (d *Dir) LoadMembers() ([]string, error) {
 		err = json.Unmarshal(list, &addrs)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s is no list of addresses; delete it if you do not need it: %w", d.membersFile(), err)
+		return nil, fmt.Errorf("%s is not a list of addresses; delete it if you do not need it: %w", d.membersFile(), err)
 	}
 	return addrs, nil
 }
@@ -102,6 +102,6 @@ func (s *MemberSaver) saveIfDirty() {
 	defer s.mu.Unlock()
 	if s.isDirty && s.dir.saveMembers(s.addrs) == nil {
 		s.isDirty = false
-		s.dir.cfg.Logger.Info("the known members are written again", "file", s.dir.membersFile())
+		s.dir.cfg.Logger.Info("the addresses of the known members were saved after an earlier failure", "file", s.dir.membersFile())
 	}
 }

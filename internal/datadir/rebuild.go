@@ -24,7 +24,7 @@ import (
 const maxSymlinks = 40
 
 // errRebuildAborted is returned to an engine that has completed a replacement which is no longer wanted.
-var errRebuildAborted = errors.New("the disc is not there")
+var errRebuildAborted = errors.New("the disk is not available")
 
 // paths returns the folders of the store, of a replacement that is being written, and of a complete
 // one. It follows symbolic links, so that all three are on one file system and can be renamed.
@@ -100,7 +100,7 @@ func (d *Dir) finishRebuild(next *store) (err error) {
 	}()
 	d.next = nil
 	if err := next.Close(); err != nil {
-		return fmt.Errorf("close the store that was written anew: %w", err)
+		return fmt.Errorf("close the rebuilt store: %w", err)
 	}
 	current, written, complete := d.paths()
 	if err := disk.Rename(written, complete); err != nil {
@@ -145,7 +145,7 @@ func (d *Dir) finishRenameLocked() error {
 		return nil
 	}
 	if err := disk.Rename(complete, current); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("take the store that was written anew: %w", err)
+		return fmt.Errorf("rename the rebuilt store: %w", err)
 	}
 	return nil
 }

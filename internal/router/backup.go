@@ -92,7 +92,7 @@ func (r *Router) restoreAllKinds(ctx context.Context, e *engine.Engine, backup i
 		}
 		if out.Tables = append(out.Tables, restored...); err != nil {
 			// The cause is not wrapped, because it might promise that nothing was written.
-			return out, fmt.Errorf("%w: the restore broke off: repeat it with --merge, or with --replace (%s)", kv.ErrOutcomeUnknown, err.Error())
+			return out, fmt.Errorf("%w: the restore was interrupted: repeat it with --merge, or with --replace (%s)", kv.ErrOutcomeUnknown, err.Error())
 		}
 	}
 	return out, nil

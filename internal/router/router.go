@@ -55,7 +55,7 @@ func (r *Router) route(ctx context.Context, table string) (Kind, Backend, *engin
 		return k, claim.Backend, nil, claim.Err
 	}
 	if kv.CallOptionsOf(ctx).AtLeast > 0 {
-		return nil, nil, nil, fmt.Errorf("%w: at-least: only a consistent table has a version: leave it out", kv.ErrUnsupported)
+		return nil, nil, nil, fmt.Errorf("%w: at-least: only a strong table has a version: leave it out", kv.ErrUnsupported)
 	}
 	return nil, nil, e, nil
 }

@@ -75,7 +75,7 @@ func (r *Router) AlterTable(ctx context.Context, name string, o kv.TableOptions)
 	}
 	switch {
 	case o.Consistency != "" && r.kindOf(o) != kind:
-		return kv.TableInfo{}, fmt.Errorf("%w: consistency: it stays what it was created with: create another table", kv.ErrBadOption)
+		return kv.TableInfo{}, fmt.Errorf("%w: consistency cannot be changed: create another table", kv.ErrBadOption)
 	case b != nil:
 		return b.AlterTable(ctx, name, o)
 	}

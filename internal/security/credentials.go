@@ -111,7 +111,7 @@ func ReloadError(part string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("the %s stay as they were: %w", part, err)
+	return fmt.Errorf("the %s were not reloaded: %w", part, err)
 }
 
 // RouteTLS returns the current credentials for routes, for a new bus.
@@ -159,7 +159,7 @@ func (c *Credentials) Expiring() map[string]time.Time {
 func (c *Credentials) WarnOfExpiry(done <-chan struct{}, log *slog.Logger) {
 	for {
 		for use, at := range c.Expiring() {
-			log.Warn("certificate ends within a week, or has ended: renew it", "use", use, "end", at)
+			log.Warn("certificate expires within a week, or has expired: renew it", "use", use, "end", at)
 		}
 		select {
 		case <-time.After(expiryWarningInterval):

@@ -181,7 +181,7 @@ func (u *UserCheck) report(found map[string]kv.UsersMismatch) {
 	for member, how := range found {
 		m := mismatch{member, how}
 		if intervals[m] = u.intervals[m] + 1; intervals[m] == usersGrace {
-			u.log.Warn("a member does not have the users of this node, and holds the same data: give all members the same --users",
+			u.log.Warn("a member holds the same data but has different users than this node: give all members the same --users",
 				"peer", member, "users", string(how))
 		}
 	}

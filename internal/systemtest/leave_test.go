@@ -63,7 +63,7 @@ func TestNodeThatRestartsForATrapStaysAMember(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, members, 2)
 	}
-	require.NotContains(t, said(), "left the members")
+	require.NotContains(t, said(), "left the cluster")
 	require.NoError(t, a.Close(context.WithoutCancel(ctx)))
-	require.Contains(t, said(), "left the members")
+	require.Contains(t, said(), "left the cluster")
 }

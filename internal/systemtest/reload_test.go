@@ -34,7 +34,7 @@ func TestAReloadEndsTheWatchOfAUserWhoIsGone(t *testing.T) {
 	overwrite(t, cfg.UsersFile, usersText(root))
 	overwrite(t, cfg.TLS.Cert, "broken, which must not keep the reader in")
 	_, err = n.Reload(ctx, cfg)
-	require.ErrorContains(t, err, "the certificates for HTTP stay as they were")
+	require.ErrorContains(t, err, "the certificates for HTTP were not reloaded")
 	_, err = root.at(t, n, cfg.TLS.CA).Put(ctx, "t", []kvnode.KV{{Key: "k"}})
 	require.NoError(t, err)
 

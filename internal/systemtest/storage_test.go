@@ -59,7 +59,7 @@ func TestNewDataDirectoryIsSaid(t *testing.T) {
 		cfg.Logger = logger
 		closed(t, open(t, cfg))
 		if isNew {
-			require.Contains(t, said(), `level=INFO msg="data directory has no store yet: the node begins a new one" node=a directory=`+dir)
+			require.Contains(t, said(), `level=INFO msg="data directory has no store yet: creating a new one" node=a directory=`+dir)
 		} else {
 			require.NotContains(t, said(), "no store yet")
 		}
@@ -93,7 +93,7 @@ func TestSecondNodeInADirectoryWaitsForTheFirstAndThenDoesWithoutADisc(t *testin
 	cfg.DataDir, cfg.Logger = dir, logger
 	_, err = open(t, cfg).CreateTable(patient(t), "u", kvnode.TableOptions{})
 	require.NoError(t, err)
-	require.Contains(t, log(), "this node has nothing on disc")
+	require.Contains(t, log(), "this node runs without a store on disk")
 }
 
 func TestDataOfAnotherClusterAreRefused(t *testing.T) {
@@ -103,7 +103,7 @@ func TestDataOfAnotherClusterAreRefused(t *testing.T) {
 	cfg.Cluster = "other"
 	_, err := kvnode.Open(t.Context(), cfg)
 	require.ErrorIs(t, err, kvnode.ErrStore)
-	require.ErrorContains(t, err, `and this node is to be of cluster "other"`)
+	require.ErrorContains(t, err, `but this node is configured for cluster "other"`)
 }
 
 // damage overwrites the middle of every table and log of a store.

@@ -71,7 +71,7 @@ func (k *Kind) participants(ctx context.Context) ([]kv.Member, error) {
 	lookups.Wait()
 	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
 		err := fmt.Errorf("%w: no promise from --join %s (%s)", strong.ErrNotBootstrapped, k.cfg.Join[i], errs[i].Error())
-		return nil, bootstrapError(err, "start that node, or go on without it after 'kvnode cluster forget "+k.cfg.Join[i]+"'")
+		return nil, bootstrapError(err, "start that node, or continue without it after 'kvnode cluster forget "+k.cfg.Join[i]+"'")
 	}
 	return members, nil
 }
@@ -80,7 +80,7 @@ func (k *Kind) participants(ctx context.Context) ([]kv.Member, error) {
 func (k *Kind) checkIsMember(ctx context.Context, addr string, members []kv.Member) error {
 	id, err := k.host.Identify(ctx, addr)
 	if err == nil && !slices.ContainsFunc(members, func(m kv.Member) bool { return m.Incarnation.String() == id }) {
-		return errors.New("the node there is no member yet")
+		return errors.New("the node there is not a member yet")
 	}
 	return err
 }
@@ -88,8 +88,8 @@ func (k *Kind) checkIsMember(ctx context.Context, addr string, members []kv.Memb
 // checkParticipants refuses a bootstrap that is sure to fail, before any member opens a store for it.
 func (k *Kind) checkParticipants(members []kv.Member) error {
 	if i := slices.IndexFunc(members, func(m kv.Member) bool { return !m.Connected }); i >= 0 {
-		err := fmt.Errorf("%w: no promise from %s, which is away", strong.ErrNotBootstrapped, members[i].Name)
-		return bootstrapError(err, "start it, or go on without it after 'kvnode cluster forget "+members[i].Name+"'")
+		err := fmt.Errorf("%w: no promise from %s, which is unreachable", strong.ErrNotBootstrapped, members[i].Name)
+		return bootstrapError(err, "start it, or continue without it after 'kvnode cluster forget "+members[i].Name+"'")
 	}
 	if len(members) > 1 && k.cfg.DataDir == "" && !slices.ContainsFunc(members, func(m kv.Member) bool { return m.Disc }) {
 		return &member.ExplainedError{Text: strong.ErrNoDisk.Error(), As: []error{kv.ErrUnsupported, strong.ErrNoDisk}}

@@ -37,7 +37,7 @@ func (k *Kind) syncDirectory(ctx context.Context, e *engine.Engine, m *member.Me
 		errs = append(errs, e.Displace(ctx, name, func() bool { return majorityConfirms(ctx, m, name) }))
 	}
 	if err := errors.Join(append(errs, e.MoveDisplaced(ctx))...); err != nil {
-		k.cfg.Logger.Debug("chore of consistent tables put off", "chore", "census", "error", err)
+		k.cfg.Logger.Debug("background task of strong tables postponed", "task", "table directory", "error", err)
 	}
 }
 
@@ -70,7 +70,7 @@ func (k *Kind) dropExtinctGroups(ctx context.Context, e *engine.Engine, members 
 	}
 	for _, d := range extinct {
 		if lost := slices.DeleteFunc(d.Names, func(name string) bool { return slices.Contains(surviving, name) }); d.Voters > 0 && len(lost) > 0 {
-			k.cfg.Logger.Warn("no member has a copy of these consistent tables any more", "node", k.cfg.Name, "tables", lost)
+			k.cfg.Logger.Warn("no member has a replica of these strong tables any more", "node", k.cfg.Name, "tables", lost)
 		}
 		err = errors.Join(err, e.DropCensus(ctx, d.Group))
 	}

@@ -188,7 +188,7 @@ func (k *Kind) Backup(ctx context.Context, named []string) (router.Snapshot, err
 	case errors.Is(err, kv.ErrNoTable): // the groups have not been bootstrapped
 		return nil, nil
 	case err != nil:
-		return nil, fmt.Errorf("consistent tables (name the others, or take this node's copy with --read local): %w", err)
+		return nil, fmt.Errorf("strong tables (name only the other tables, or back up this node's replica with --read local): %w", err)
 	}
 	return b, nil
 }

@@ -69,7 +69,7 @@ func (l *Link) attach() error {
 	open := func(port *member.Port, name string) error {
 		opened, err := l.bus.Port(name)
 		if err != nil {
-			return fmt.Errorf("network of consistent tables: %w", err)
+			return fmt.Errorf("network of strong tables: %w", err)
 		}
 		*port = directPort{opened}
 		return nil
