@@ -49,7 +49,7 @@ func TestActorsAreOrderedByTheirBytes(t *testing.T) {
 	require.Equal(t, -1, clock.Actor{}.Compare(low))
 }
 
-func TestActorNamesItselfShortly(t *testing.T) {
+func TestActorShortForms(t *testing.T) {
 	a, err := clock.ParseActor("a1b2c3d4e5f60718293a4b5c6d7e8f90")
 	require.NoError(t, err)
 	require.Equal(t, "a1b2c3d4", a.Short())

@@ -179,8 +179,8 @@ func (c Clock) All() iter.Seq2[Actor, Entry] {
 
 // Hash returns 64 bits of the SHA-256 of the clock's encoding: equal on every node for equal clocks.
 func (c Clock) Hash() uint64 {
-	var room [256]byte
-	sum := sha256.Sum256(c.AppendBinary(room[:0]))
+	var buf [256]byte
+	sum := sha256.Sum256(c.AppendBinary(buf[:0]))
 	return binary.BigEndian.Uint64(sum[:])
 }
 

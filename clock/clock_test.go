@@ -157,7 +157,7 @@ func TestBasesAreWhatIsKnownWithoutGaps(t *testing.T) {
 	require.Equal(t, 2, c.Len())
 }
 
-func TestSealClosesTheEntry(t *testing.T) {
+func TestSealClosesGapsAndDropsTheRest(t *testing.T) {
 	c := clockOf([]clock.Dot{{Actor: actor(1), Counter: 1}, {Actor: actor(1), Counter: 4}})
 	require.False(t, c.Contiguous(actor(1)))
 	c.Seal(actor(1), 4)

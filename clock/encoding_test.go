@@ -23,9 +23,9 @@ func TestClockSurvivesItsEncoding(t *testing.T) {
 	})
 }
 
-// TestEncodingOfAClockStaysAsItIs holds the encoding against testdata/encoding; -rewrite writes it anew. A line of the input is the byte that all
+// TestClockEncodingMatchesGoldenFile holds the encoding against testdata/encoding; -rewrite writes it anew. A line of the input is the byte that all
 // of an actor are, and the intervals that the clock has of it.
-func TestEncodingOfAClockStaysAsItIs(t *testing.T) {
+func TestClockEncodingMatchesGoldenFile(t *testing.T) {
 	datadriven.RunTest(t, "testdata/encoding", func(t *testing.T, d *datadriven.TestData) string {
 		t.Helper()
 		var c clock.Clock

@@ -36,15 +36,15 @@ func (h *Hybrid) Next(now, floor Timestamp) Timestamp {
 		near = floor.next()
 	}
 	if h.last = near; len(h.far) > 0 {
-		h.last = h.jump(near)
-		h.forget()
+		h.last = h.skipFar(near)
+		h.dropPassed()
 	}
 	return h.last
 }
 
 // nextFar returns and remembers the first free far stamp after floor.
 func (h *Hybrid) nextFar(floor Timestamp) Timestamp {
-	t := h.jump(floor.next())
+	t := h.skipFar(floor.next())
 	i, _ := h.find(t)
 	touchesLeft := i > 0 && h.far[i-1].hi.next() == t
 	touchesRight := i < len(h.far) && t.next() == h.far[i].lo
@@ -58,13 +58,13 @@ func (h *Hybrid) nextFar(floor Timestamp) Timestamp {
 		h.far[i].lo = t
 	case t < MaxTimestamp:
 		h.far = slices.Insert(h.far, i, span{t, t})
-		h.bound()
+		h.limitSpans()
 	}
 	return t
 }
 
-// jump returns t, or the first stamp after the remembered span that t lies in.
-func (h *Hybrid) jump(t Timestamp) Timestamp {
+// skipFar returns t, or the first stamp after the remembered span that t lies in.
+func (h *Hybrid) skipFar(t Timestamp) Timestamp {
 	if i, in := h.find(t); in {
 		return h.far[i].hi.next()
 	}
@@ -82,14 +82,14 @@ func (h *Hybrid) find(t Timestamp) (int, bool) {
 	return i, i < len(h.far) && h.far[i].lo <= t
 }
 
-// forget drops the spans that near stamps have passed.
-func (h *Hybrid) forget() {
+// dropPassed drops the spans that near stamps have passed.
+func (h *Hybrid) dropPassed() {
 	i, _ := h.find(h.last)
 	h.far = slices.Delete(h.far, 0, i)
 }
 
-// bound joins the two neighbours with the smallest gap when there are too many spans. The stamps of the gap are given up: unique, not dense.
-func (h *Hybrid) bound() {
+// limitSpans joins the two neighbours with the smallest gap when there are too many spans. The stamps of the gap are given up: unique, not dense.
+func (h *Hybrid) limitSpans() {
 	if len(h.far) <= maxFar {
 		return
 	}

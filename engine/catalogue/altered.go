@@ -59,7 +59,7 @@ func (f *Facts) AlteredKeys(table string) (keys []string) {
 			keys = append(keys, KeyOfAltered(table, o.name))
 		}
 	}
-	if _, shifted := f.shifts[table]; shifted {
+	if _, changed := f.storageChanges[table]; changed {
 		keys = append(keys, KeyOfStorageChange(table))
 	}
 	return keys
@@ -81,11 +81,11 @@ func (f *Facts) learnAltered(key string, versions []replica.Version) (table stri
 	name, table, _ := strings.Cut(key, "/")
 	switch {
 	case name != storageOption:
-		put(f.altered, key, versions, f.codec, func(held, than Altered) bool { return held.Epoch > than.Epoch })
+		put(f.altered, key, versions, f.codec, func(winner, other Altered) bool { return winner.Epoch > other.Epoch })
 	case len(versions) == 0:
-		delete(f.shifts, table)
+		delete(f.storageChanges, table)
 	default:
-		f.shifts[table] = StorageChangeOf(f.codec, versions)
+		f.storageChanges[table] = StorageChangeOf(f.codec, versions)
 	}
 	f.alter(table)
 	return table
@@ -103,5 +103,5 @@ func (f *Facts) alter(table string) {
 			o.set(&fact.Options, a.Value)
 		}
 	}
-	f.Tables[table] = fact.shifted(f.shifts[table])
+	f.Tables[table] = fact.withStorageChange(f.storageChanges[table])
 }

@@ -29,8 +29,8 @@ type Renamed struct {
 	To    string
 }
 
-func (f *Facts) learnCensus(key string, versions []replica.Version) {
-	put(f.Censuses, key, versions, f.codec, func(held, than TableDirectory) bool { return held.Version > than.Version })
+func (f *Facts) learnTableDirectory(key string, versions []replica.Version) {
+	put(f.Censuses, key, versions, f.codec, func(winner, other TableDirectory) bool { return winner.Version > other.Version })
 	clear(f.Taken)
 	for _, c := range f.Censuses {
 		for _, name := range f.InForce(c).Names {
@@ -49,13 +49,13 @@ func (f *Facts) InForce(c TableDirectory) TableDirectory {
 	return c
 }
 
-// learnDisplaced keeps the earliest record of the highest epoch.
-func (f *Facts) learnDisplaced(table string, versions []replica.Version) {
-	put(f.displaced, table, versions, f.codec, func(held, than Renamed) bool { return held.Epoch >= than.Epoch })
+// learnRenamed keeps the earliest record of the highest epoch.
+func (f *Facts) learnRenamed(table string, versions []replica.Version) {
+	put(f.renamed, table, versions, f.codec, func(winner, other Renamed) bool { return winner.Epoch >= other.Epoch })
 }
 
 // Successor returns the name under which a table goes on, if it is displaced.
-func (f *Facts) Successor(table string, epoch uint64) (name string, isDisplaced bool) {
-	d, ok := f.displaced[table]
+func (f *Facts) Successor(table string, epoch uint64) (name string, isRenamed bool) {
+	d, ok := f.renamed[table]
 	return d.To, ok && d.Epoch == epoch
 }

@@ -14,24 +14,24 @@ import (
 
 // Facts is what the catalogue says. Whoever shares it guards it.
 type Facts struct {
-	codec       record.Codec
-	Tables      map[string]TableFact
-	created     map[string]TableFact     // what Tables would say if nothing was altered
-	altered     map[string]Altered       // by option and table
-	shifts      map[string]StorageChange // by table
-	Handlers    map[string]Handlers
-	Shadows     map[string]Handler
-	Plugins     map[string]Plugin // by catalogue key
-	Quarantines map[string]Quarantine
-	Members     map[string]Member
-	Releases    map[string]Release // by the member's name
-	Discs       map[string]Disk    // by the member's name
-	Seals       map[clock.Actor]Retirement
-	Dropped     uint64 // see [Dropped]
+	codec          record.Codec
+	Tables         map[string]TableFact
+	created        map[string]TableFact     // what Tables would say if nothing was altered
+	altered        map[string]Altered       // by option and table
+	storageChanges map[string]StorageChange // by table
+	Handlers       map[string]Handlers
+	Shadows        map[string]Handler
+	Plugins        map[string]Plugin // by catalogue key
+	Quarantines    map[string]Quarantine
+	Members        map[string]Member
+	Releases       map[string]Release // by the member's name
+	Discs          map[string]Disk    // by the member's name
+	Seals          map[clock.Actor]Retirement
+	Dropped        uint64 // see [Dropped]
 	// Censuses are by catalogue key, and Taken has the names that are in any of them.
-	Censuses  map[string]TableDirectory
-	Taken     map[string]bool
-	displaced map[string]Renamed // by table
+	Censuses map[string]TableDirectory
+	Taken    map[string]bool
+	renamed  map[string]Renamed // by table
 	// Told are seals that a member has told of and the catalogue here does not know yet.
 	Told map[clock.Actor]ReportedRetirement
 	// Secrets authenticate tokens; the first makes them.
@@ -47,24 +47,24 @@ type Facts struct {
 // NewFacts is what an empty catalogue says.
 func NewFacts() *Facts {
 	return &Facts{
-		codec:       record.NewCodec(),
-		Tables:      map[string]TableFact{},
-		created:     map[string]TableFact{},
-		altered:     map[string]Altered{},
-		shifts:      map[string]StorageChange{},
-		Handlers:    map[string]Handlers{},
-		Shadows:     map[string]Handler{},
-		Plugins:     map[string]Plugin{},
-		Quarantines: map[string]Quarantine{},
-		Members:     map[string]Member{},
-		Releases:    map[string]Release{},
-		Discs:       map[string]Disk{},
-		Seals:       map[clock.Actor]Retirement{},
-		Censuses:    map[string]TableDirectory{},
-		Taken:       map[string]bool{},
-		displaced:   map[string]Renamed{},
-		Told:        map[clock.Actor]ReportedRetirement{},
-		Complete:    map[string]bool{},
+		codec:          record.NewCodec(),
+		Tables:         map[string]TableFact{},
+		created:        map[string]TableFact{},
+		altered:        map[string]Altered{},
+		storageChanges: map[string]StorageChange{},
+		Handlers:       map[string]Handlers{},
+		Shadows:        map[string]Handler{},
+		Plugins:        map[string]Plugin{},
+		Quarantines:    map[string]Quarantine{},
+		Members:        map[string]Member{},
+		Releases:       map[string]Release{},
+		Discs:          map[string]Disk{},
+		Seals:          map[clock.Actor]Retirement{},
+		Censuses:       map[string]TableDirectory{},
+		Taken:          map[string]bool{},
+		renamed:        map[string]Renamed{},
+		Told:           map[clock.Actor]ReportedRetirement{},
+		Complete:       map[string]bool{},
 	}
 }
 
@@ -95,7 +95,7 @@ func (f *Facts) Learn(key string, versions []replica.Version) (table string, dif
 			f.Secrets = append(f.Secrets, v.Value)
 		}
 	case KeyRetirement:
-		f.learnSeal(rest, versions)
+		f.learnRetirement(rest, versions)
 	case KeyMember:
 		put(f.Members, rest, versions, f.codec, latest)
 	case KeyRetirementHorizon:
@@ -105,9 +105,9 @@ func (f *Facts) Learn(key string, versions []replica.Version) (table string, dif
 	case KeyDisk:
 		put(f.Discs, rest, versions, f.codec, latest)
 	case KeyTableDirectory:
-		f.learnCensus(key, versions)
+		f.learnTableDirectory(key, versions)
 	case KeyRenamed:
-		f.learnDisplaced(rest, versions)
+		f.learnRenamed(rest, versions)
 	}
 	return "", false
 }
@@ -128,9 +128,9 @@ func (f *Facts) count(key string) {
 // latest prefers no record to a later one, see put.
 func latest[T any](T, T) bool { return false }
 
-// learnSeal keeps what holds of a dead incarnation. One that cannot be read was written by a newer
+// learnRetirement keeps what holds of a dead incarnation. One that cannot be read was written by a newer
 // node.
-func (f *Facts) learnSeal(actor string, versions []replica.Version) {
+func (f *Facts) learnRetirement(actor string, versions []replica.Version) {
 	a, err := clock.ParseActor(actor)
 	if err != nil {
 		return
@@ -143,14 +143,14 @@ func (f *Facts) learnSeal(actor string, versions []replica.Version) {
 
 // put stores the best of the records, or nothing when there is none. Versions ascend by stamp: of
 // equals the latest stays.
-func put[K comparable, T any](to map[K]T, key K, versions []replica.Version, c record.Codec, better func(held, than T) bool) {
+func put[K comparable, T any](to map[K]T, key K, versions []replica.Version, c record.Codec, better func(winner, other T) bool) {
 	delete(to, key)
 	for _, v := range versions {
 		r, err := record.Decode[T](c, v.Value)
 		if err != nil {
 			continue // written by a newer node; its meaning is unknown here
 		}
-		if held, ok := to[key]; ok && better(held, r) {
+		if winner, ok := to[key]; ok && better(winner, r) {
 			continue
 		}
 		to[key] = r
@@ -160,7 +160,7 @@ func put[K comparable, T any](to map[K]T, key K, versions []replica.Version, c r
 // TableOf picks the record that holds: the highest epoch (a drop wins over what it did not see); in
 // it, existing wins over dropped; of two creations the earliest stamp. The versions ascend by
 // stamp.
-func TableOf(c record.Codec, versions []replica.Version) (held TableFact, found bool) {
+func TableOf(c record.Codec, versions []replica.Version) (winner TableFact, found bool) {
 	for _, v := range versions {
 		r, err := record.Decode[Table](c, v.Value)
 		if err != nil {
@@ -168,25 +168,25 @@ func TableOf(c record.Codec, versions []replica.Version) (held TableFact, found 
 		}
 		r.Options.Deletes = cmp.Or(r.Options.Deletes, kv.HiddenDeletes) // written by an older node
 		switch {
-		case !found || r.Epoch > held.Epoch || r.Epoch == held.Epoch && r.Live && !held.Live:
-			held, found = TableFact{Table: r}, true
-		case r.Epoch == held.Epoch && r.Live && r.Options != held.Options && !slices.Contains(held.Rejected, r.Options):
-			held.Rejected = append(held.Rejected, r.Options)
+		case !found || r.Epoch > winner.Epoch || r.Epoch == winner.Epoch && r.Live && !winner.Live:
+			winner, found = TableFact{Table: r}, true
+		case r.Epoch == winner.Epoch && r.Live && r.Options != winner.Options && !slices.Contains(winner.Rejected, r.Options):
+			winner.Rejected = append(winner.Rejected, r.Options)
 		}
 	}
-	return held, found
+	return winner, found
 }
 
 // learnTable keeps what holds of a table, and says whether it turns out now that two sides of a
 // split wanted different options.
 func (f *Facts) learnTable(name string, versions []replica.Version) (differ bool) {
-	held, found := TableOf(f.codec, versions)
+	winner, found := TableOf(f.codec, versions)
 	before := f.created[name]
-	if f.created[name] = held; !found {
+	if f.created[name] = winner; !found {
 		delete(f.created, name)
 	}
 	f.alter(name)
-	return len(held.Rejected) > len(before.Rejected)
+	return len(winner.Rejected) > len(before.Rejected)
 }
 
 // SortedPlugins returns the installed modules, earliest first; those of one name in the order of

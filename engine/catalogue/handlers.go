@@ -24,25 +24,25 @@ type Handlers struct {
 
 // HandlersOf reads the handlers of a table of this epoch. Of records that two sides of a split have
 // activated one is in force, and the other is one of the earlier ones.
-func HandlersOf(c record.Codec, versions []replica.Version, tableEpoch uint64) (held Handlers, found bool) {
+func HandlersOf(c record.Codec, versions []replica.Version, tableEpoch uint64) (winner Handlers, found bool) {
 	for _, v := range versions {
 		e, err := record.Decode[Handlers](c, v.Value)
 		switch {
 		case err != nil || e.Active.TableEpoch != tableEpoch: // written by a newer node, or of a table that was dropped
 		case !found:
-			held, found = e, true
-		case laterHandler(e.Active, held.Active):
-			held = e.after(held.Active)
+			winner, found = e, true
+		case laterHandler(e.Active, winner.Active):
+			winner = e.withEarlier(winner.Active)
 		default:
-			held = held.after(e.Active)
+			winner = winner.withEarlier(e.Active)
 		}
 	}
-	return held, found
+	return winner, found
 }
 
-// after adds a record to the earlier ones. One that would bring nothing else than what is in force
+// withEarlier adds a record to the earlier ones. One that would bring nothing else than what is in force
 // is none.
-func (e Handlers) after(r Handler) Handlers {
+func (e Handlers) withEarlier(r Handler) Handlers {
 	if r.SameModule(e.Active) || slices.Contains(e.Earlier, r) {
 		return e
 	}
@@ -90,8 +90,8 @@ func (f *Facts) learnHandler(table string, versions []replica.Version) {
 			latest = max(latest, e.Active.TableEpoch)
 		}
 	}
-	if held, found := HandlersOf(f.codec, versions, latest); found {
-		f.Handlers[table] = held
+	if winner, found := HandlersOf(f.codec, versions, latest); found {
+		f.Handlers[table] = winner
 	}
 }
 
@@ -145,7 +145,7 @@ func (f *Facts) Earlier(table string, epoch uint64) (out []Handler) {
 // Reasons for which a handler is disabled.
 const (
 	reasonTrapped = "the handler is disabled: it trapped too often; activate another module"
-	reasonByHand  = "the handler is disabled by hand; activate a module to have conflicts judged again"
+	reasonManual  = "the handler is disabled by hand; activate a module to have conflicts judged again"
 )
 
 // WhyDisabled is what readers of a table see whose handler is disabled.
@@ -154,7 +154,7 @@ func (r Handler) WhyDisabled() string {
 	case !r.Disabled:
 		return ""
 	case r.ByHand:
-		return reasonByHand
+		return reasonManual
 	}
 	return reasonTrapped
 }
@@ -180,14 +180,14 @@ func (e Handlers) Then(next Handler) Handlers {
 	if e.Active.SHA256 == "" {
 		return out
 	}
-	return out.after(e.Active)
+	return out.withEarlier(e.Active)
 }
 
 // Back puts the latest of the earlier records in force whose module is installed; what came after
 // it is forgotten. What was disabled by hand is itself the latest of them.
 func (e Handlers) Back(now uint64, installed []Plugin) (Handlers, error) {
 	if e.Active.Disabled && e.Active.ByHand {
-		if r, ok := e.again(e.Active, now, installed); ok {
+		if r, ok := e.reactivate(e.Active, now, installed); ok {
 			return Handlers{Active: r, Earlier: e.Earlier}, nil
 		}
 	}
@@ -195,15 +195,15 @@ func (e Handlers) Back(now uint64, installed []Plugin) (Handlers, error) {
 		if r.SameModule(e.Active) {
 			continue
 		}
-		if r, ok := e.again(r, now, installed); ok {
+		if r, ok := e.reactivate(r, now, installed); ok {
 			return Handlers{Active: r, Earlier: slices.Clone(e.Earlier[:i])}, nil
 		}
 	}
 	return e, kv.ErrNoEarlier
 }
 
-// again is the record that puts an earlier one's module in force once more.
-func (e Handlers) again(r Handler, now uint64, installed []Plugin) (_ Handler, ok bool) {
+// reactivate is the record that puts an earlier one's module in force once more.
+func (e Handlers) reactivate(r Handler, now uint64, installed []Plugin) (_ Handler, ok bool) {
 	if !slices.ContainsFunc(installed, r.Runs) {
 		return r, false
 	}
@@ -228,14 +228,14 @@ func (e Handlers) At(epoch uint64) Handlers {
 }
 
 // ShadowOf reads the shadow of a table of this epoch: the module that runs beside its handler.
-func ShadowOf(c record.Codec, versions []replica.Version, tableEpoch uint64) (held Handler, found bool) {
+func ShadowOf(c record.Codec, versions []replica.Version, tableEpoch uint64) (winner Handler, found bool) {
 	for _, v := range versions {
 		r, err := record.Decode[Handler](c, v.Value)
-		if err == nil && r.TableEpoch == tableEpoch && (!found || laterHandler(r, held)) {
-			held, found = r, true
+		if err == nil && r.TableEpoch == tableEpoch && (!found || laterHandler(r, winner)) {
+			winner, found = r, true
 		}
 	}
-	return held, found
+	return winner, found
 }
 
 // Shadow returns the record of the module that runs beside a table's handler.

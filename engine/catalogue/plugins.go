@@ -23,23 +23,23 @@ func compareInstalled(a, b Plugin) int {
 }
 
 // PluginOf joins the records that two sides of a split have written of one module.
-func PluginOf(c record.Codec, versions []replica.Version) (held Plugin, found bool) {
+func PluginOf(c record.Codec, versions []replica.Version) (winner Plugin, found bool) {
 	for _, v := range versions {
 		r, err := record.Decode[Plugin](c, v.Value)
 		switch {
 		case err != nil: // written by a newer node
 		case !found:
-			held, found = r, true
+			winner, found = r, true
 		default:
-			held = r.joined(held)
+			winner = r.merged(winner)
 		}
 	}
-	return held, found
+	return winner, found
 }
 
-// joined is a record beside one that was written before it: with the limits that were given last,
+// merged is a record beside one that was written before it: with the limits that were given last,
 // and with a report if either has one.
-func (r Plugin) joined(before Plugin) Plugin {
+func (r Plugin) merged(before Plugin) Plugin {
 	if before.Given > r.Given {
 		r.Limits, r.Given = before.Limits, before.Given
 	}

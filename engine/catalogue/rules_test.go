@@ -21,7 +21,7 @@ func written[T any](records ...T) (out []replica.Version) {
 	return out
 }
 
-func TestTableThatHolds(t *testing.T) {
+func TestWinningTableRecord(t *testing.T) {
 	one, all := kv.TableOptions{Deletes: kv.HiddenDeletes, Ack: kv.AckOne}, kv.TableOptions{Deletes: kv.HiddenDeletes, Ack: kv.AckAll}
 	first := catalogue.Table{Epoch: 1, Live: true, Options: all}
 	for name, tt := range map[string]struct {
@@ -33,19 +33,19 @@ func TestTableThatHolds(t *testing.T) {
 		"what exists over what is dropped": {[]catalogue.Table{{Epoch: 1}, first}, catalogue.TableFact{Table: first}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			held, found := catalogue.TableOf(record.NewCodec(), written(tt.records...))
+			winner, found := catalogue.TableOf(record.NewCodec(), written(tt.records...))
 			require.True(t, found)
-			require.Equal(t, tt.want.Epoch, held.Epoch)
-			require.Equal(t, tt.want.Live, held.Live)
-			require.Equal(t, tt.want.Rejected, held.Rejected)
-			if held.Live {
-				require.Equal(t, tt.want.Options, held.Options)
+			require.Equal(t, tt.want.Epoch, winner.Epoch)
+			require.Equal(t, tt.want.Live, winner.Live)
+			require.Equal(t, tt.want.Rejected, winner.Rejected)
+			if winner.Live {
+				require.Equal(t, tt.want.Options, winner.Options)
 			}
 		})
 	}
 }
 
-func TestRecordsOfNewerNodesArePassedOver(t *testing.T) {
+func TestRecordsOfNewerNodesAreIgnored(t *testing.T) {
 	type newer struct {
 		_                  struct{} `cbor:",toarray"`
 		Actor, Name, Extra string
@@ -55,7 +55,7 @@ func TestRecordsOfNewerNodesArePassedOver(t *testing.T) {
 	require.Empty(t, f.Members)
 }
 
-func TestHandlerInForceIsTheSameInWhateverOrderTwoSidesAreSeen(t *testing.T) {
+func TestActiveHandlerDoesNotDependOnSiblingOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		side := rapid.Custom(func(t *rapid.T) catalogue.Handlers {
 			sha := rapid.SampledFrom([]string{"aa", "bb", "cc"}).Draw(t, "module")
@@ -64,16 +64,16 @@ func TestHandlerInForceIsTheSameInWhateverOrderTwoSidesAreSeen(t *testing.T) {
 			}}
 		})
 		a, b := side.Draw(t, "one side"), side.Draw(t, "other side")
-		held, _ := catalogue.HandlersOf(record.NewCodec(), written(a, b), 1)
+		winner, _ := catalogue.HandlersOf(record.NewCodec(), written(a, b), 1)
 		again, _ := catalogue.HandlersOf(record.NewCodec(), written(b, a), 1)
-		require.Equal(t, again.Active, held.Active)
+		require.Equal(t, again.Active, winner.Active)
 		if !a.Active.SameModule(b.Active) {
-			require.Len(t, held.Earlier, 1, "the other side's is the way back")
+			require.Len(t, winner.Earlier, 1, "the other side's is the way back")
 		}
 	})
 }
 
-func TestOfAClosedIncarnationCountsWhatBothSidesHaveAgreedTo(t *testing.T) {
+func TestConcurrentRetirementsAcceptOnlyTheirIntersection(t *testing.T) {
 	gone := clock.Actor{}
 	seal := func(lo, hi uint64, table string) catalogue.Retirement {
 		return catalogue.Retirement{Actor: gone, Entries: []catalogue.RetirementEntry{{ID: catalogue.PartitionID{Table: table}, Known: []uint64{lo, hi}}}}

@@ -64,14 +64,14 @@ func (e RetirementEntry) of(a clock.Actor) clock.Entry {
 
 // Seal returns the record of a dead incarnation: the catalogue's, and what was told besides.
 func (f *Facts) Seal(a clock.Actor) (Retirement, bool) {
-	held, known := f.Seals[a]
+	winner, known := f.Seals[a]
 	switch told, saysMore := f.ToldMore(a); {
 	case saysMore && known:
-		return held.And(told.Seal), true
+		return winner.And(told.Seal), true
 	case saysMore:
 		return told.Seal, true
 	}
-	return held, known
+	return winner, known
 }
 
 // ToldMore returns what was told of a dead incarnation, if it says more than the catalogue.
@@ -85,23 +85,23 @@ func (f *Facts) ToldMore(a clock.Actor) (ReportedRetirement, bool) {
 
 // HasSeal says whether the catalogue has a record that says as much.
 func (f *Facts) HasSeal(rec Retirement) bool {
-	held, known := f.Seals[rec.Actor]
-	return known && held.Says(rec)
+	winner, known := f.Seals[rec.Actor]
+	return known && winner.Says(rec)
 }
 
 // RetirementOf reads the record that holds out of the versions of one.
-func RetirementOf(c record.Codec, versions []replica.Version) (held Retirement, found bool) {
+func RetirementOf(c record.Codec, versions []replica.Version) (winner Retirement, found bool) {
 	for _, v := range versions {
 		rec, err := record.Decode[Retirement](c, v.Value)
 		switch {
 		case err != nil: // written by a newer node
 		case found:
-			held = held.And(rec)
+			winner = winner.And(rec)
 		default:
-			held, found = rec, true
+			winner, found = rec, true
 		}
 	}
-	return held, found
+	return winner, found
 }
 
 // Two sides of a split that have forgotten each other may close the same incarnation, each by what

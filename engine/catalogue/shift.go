@@ -37,21 +37,21 @@ func KeyOfStorageChange(table string) string { return KeyOfAltered(table, storag
 
 // StorageChangeOf picks the record that holds: the latest shift, as far as it has come. It is the zero Shift
 // when there is none.
-func StorageChangeOf(c record.Codec, versions []replica.Version) (held StorageChange) {
+func StorageChangeOf(c record.Codec, versions []replica.Version) (winner StorageChange) {
 	for _, v := range versions {
 		r, err := record.Decode[StorageChange](c, v.Value)
-		if err == nil && cmp.Or(cmp.Compare(r.Epoch, held.Epoch), cmp.Compare(r.Stamp, held.Stamp), cmp.Compare(r.Stage, held.Stage)) > 0 {
-			held = r
+		if err == nil && cmp.Or(cmp.Compare(r.Epoch, winner.Epoch), cmp.Compare(r.Stamp, winner.Stamp), cmp.Compare(r.Stage, winner.Stage)) > 0 {
+			winner = r
 		}
 	}
-	return held
+	return winner
 }
 
 // IsKept says whether members with a disc write the table there.
 func (f TableFact) IsKept() bool { return f.Options.Storage == kv.OnDisk || f.Shift.Stage == ToDisk }
 
-// shifted is the table after a shift. In memory it has no sync, whatever the other side of a split set.
-func (f TableFact) shifted(t StorageChange) TableFact {
+// withStorageChange is the table after a shift. In memory it has no sync, whatever the other side of a split set.
+func (f TableFact) withStorageChange(t StorageChange) TableFact {
 	if t.Stamp != 0 && t.Epoch == f.Epoch {
 		if f.Shift, f.Options.Storage = t, ""; t.Stage == OnDisk {
 			f.Options.Storage = kv.OnDisk

@@ -36,11 +36,11 @@ func (b *Budget) Used() int64 { return b.used.Load() }
 // Add makes a log count against the budget whenever it is open. Call it once, before the log is used.
 func (b *Budget) Add(l *Log) {
 	l.budget = b
-	b.follow(l)
+	b.track(l)
 }
 
-// follow counts a log if it is open, and else stops counting it. Like trim it does nothing without a budget.
-func (b *Budget) follow(l *Log) {
+// track counts a log if it is open, and else stops counting it. Like trim it does nothing without a budget.
+func (b *Budget) track(l *Log) {
 	if b == nil {
 		return
 	}
@@ -77,7 +77,7 @@ func (l *Log) shrink(bytes int64) {
 	for goal := l.bytes - bytes; l.bytes > goal && len(l.slots) > 0; {
 		l.dropFirstLocked()
 	}
-	l.tightenLocked()
+	l.compactLocked()
 	l.chargeLocked()
 }
 

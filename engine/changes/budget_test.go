@@ -24,7 +24,7 @@ func heapBytes() int64 {
 	return int64(m.HeapAlloc)
 }
 
-func TestLogsOfANodeShareOneBoundInBytesAndTheLargestGivesWay(t *testing.T) {
+func TestLogsShareOneBudgetAndTheLargestIsTrimmed(t *testing.T) {
 	const limit = 4 << 20
 	before, budget := heapBytes(), changes.NewBudget(limit)
 	quiet := writtenWithin(budget)

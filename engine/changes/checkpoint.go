@@ -11,13 +11,13 @@ const checkpointSlots = 1024
 // checkpoint says which mutations the records before a place can have. A reader that was given all of these
 // begins there, so resuming costs what has changed since its position, and not what the log has.
 type checkpoint struct {
-	place uint64
-	tops  []lineTop
+	offset uint64
+	tops   []actorTop
 }
 
-type lineTop struct {
-	line *line
-	top  counters
+type actorTop struct {
+	state *actorState
+	top   counters
 }
 
 // checkpointLocked adds a checkpoint at the end of the log, if one is due.
@@ -26,9 +26,9 @@ func (l *Log) checkpointLocked() {
 		return
 	}
 	l.checkpointDue = l.next + checkpointSlots
-	c := checkpoint{place: l.next, tops: make([]lineTop, len(l.lines))}
-	for i, by := range l.lines {
-		c.tops[i] = lineTop{by, by.top}
+	c := checkpoint{offset: l.next, tops: make([]actorTop, len(l.actors))}
+	for i, state := range l.actors {
+		c.tops[i] = actorTop{state, state.top}
 	}
 	l.checkpoints = append(l.checkpoints, c)
 }
@@ -37,7 +37,7 @@ func (l *Log) checkpointLocked() {
 func (l *Log) thinCheckpointsLocked() {
 	behindLast := len(l.slots)
 	l.checkpoints = slices.DeleteFunc(l.checkpoints, func(c checkpoint) bool {
-		behind := len(l.fromLocked(c.place))
+		behind := len(l.fromLocked(c.offset))
 		if behindLast-behind < checkpointSlots/2 {
 			return true
 		}
@@ -51,18 +51,18 @@ func (r *Reader) candidatesLocked() []slot {
 	l := r.log
 	// Tops only grow, so a reader that lacks something before one checkpoint does so before all later ones.
 	i := sort.Search(len(l.checkpoints), func(i int) bool {
-		return slices.ContainsFunc(l.checkpoints[i].tops, func(t lineTop) bool {
-			return !t.line.isOverIn(r.fromEra) && !r.from.of(t.line.actor).given.covers(&t.top)
+		return slices.ContainsFunc(l.checkpoints[i].tops, func(t actorTop) bool {
+			return !t.state.isFinalIn(r.fromEra) && !r.from.of(t.state.actor).delivered.covers(&t.top)
 		})
 	})
 	if i == 0 {
 		return l.slots
 	}
-	place := l.checkpoints[i-1].place
+	offset := l.checkpoints[i-1].offset
 	if len(l.unexplained) > 0 {
-		place = min(place, l.unexplained[0])
+		offset = min(offset, l.unexplained[0])
 	}
-	return l.fromLocked(place)
+	return l.fromLocked(offset)
 }
 
 // seekLocked puts a new reader at the first record that it lacks, or, if that is far, at least away from the
@@ -70,9 +70,9 @@ func (r *Reader) candidatesLocked() []slot {
 func (r *Reader) seekLocked() {
 	for i, s := range r.candidatesLocked() {
 		if i == 2*checkpointSlots || !s.isOutdated() && r.lacks(s.record) {
-			r.place = s.place
+			r.offset = s.offset
 			break
 		}
 	}
-	r.passed = r.place
+	r.passed = r.offset
 }

@@ -12,28 +12,28 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// scribe fills a log with the mutations of three actors in all partitions.
-type scribe struct {
+// logFiller fills a log with the mutations of three actors in all partitions.
+type logFiller struct {
 	Log
 
 	rand     *rand.Rand
 	counters [3]counters
 }
 
-func newScribe(seed uint64) *scribe {
-	s := &scribe{rand: rand.New(rand.NewPCG(seed, 0))}
+func newScribe(seed uint64) *logFiller {
+	s := &logFiller{rand: rand.New(rand.NewPCG(seed, 0))}
 	s.Turn(1, func(clock.Actor) bool { return false })
 	return s
 }
 
-func (s *scribe) write(key int) {
+func (s *logFiller) write(key int) {
 	actor, partition := key%len(s.counters), key%Partitions
 	s.counters[actor][partition]++
 	dot := clock.Dot{Actor: clock.ActorFrom([clock.ActorSize]byte{byte(actor + 1)}), Counter: s.counters[actor][partition]}
 	s.Listener(partition).Changed(strconv.Itoa(key), replica.KeyChange{Learnt: []replica.Learnt{{Dot: dot, Base: dot.Counter}}, IsShown: true})
 }
 
-func (s *scribe) position() Position {
+func (s *logFiller) position() Position {
 	r := s.Follow()
 	defer r.Close()
 	return r.Position()
@@ -74,14 +74,14 @@ func TestResumingFromACheckpointMissesNoKey(t *testing.T) {
 		for i, from := range positions {
 			r, err := s.Resume(from)
 			require.NoError(t, err)
-			var given []string
-			for key, news, err := r.Next(); news == nil && err == nil; key, news, err = r.Next() {
-				given = append(given, key)
+			var delivered []string
+			for key, wakeup, err := r.Next(); wakeup == nil && err == nil; key, wakeup, err = r.Next() {
+				delivered = append(delivered, key)
 			}
 			want := slices.Concat(written[i*3000:], []string{"unexplained"}[:seed%2])
 			slices.Sort(want)
-			slices.Sort(given)
-			require.Equal(t, slices.Compact(want), given, "seed %d, position %d", seed, i)
+			slices.Sort(delivered)
+			require.Equal(t, slices.Compact(want), delivered, "seed %d, position %d", seed, i)
 		}
 	}
 }

@@ -11,10 +11,10 @@ import (
 // era is a time in which the same actors are dead, and the node has exactly what counts of them. A
 // position names its era in place of these actors, so that it does not grow with every restart.
 type era struct {
-	name   uint64 // the same at all nodes; never 0
-	number int    // counts the eras of this log from 1
-	place  uint64 // at which it began
-	isOwn  bool   // no other log has its name
+	id        uint64 // the same at all nodes; never 0
+	number    int    // counts the eras of this log from 1
+	offset    uint64 // at which it began
+	isPrivate bool   // no other log has its name
 }
 
 // Turn begins an era, unless it is the current one. Its name stands for the dead actors and what
@@ -22,13 +22,13 @@ type era struct {
 func (l *Log) Turn(name uint64, isDead func(clock.Actor) bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if n := len(l.eras); n > 0 && l.eras[n-1].name == name {
+	if n := len(l.eras); n > 0 && l.eras[n-1].id == name {
 		return
 	}
-	l.beginLocked(era{name: name})
-	for _, by := range l.lines {
-		if by.ended == 0 && isDead(by.actor) {
-			by.ended = l.numEras
+	l.beginLocked(era{id: name})
+	for _, state := range l.actors {
+		if state.finalizedIn == 0 && isDead(state.actor) {
+			state.finalizedIn = l.numEras
 		}
 	}
 }
@@ -38,38 +38,38 @@ func (l *Log) Turn(name uint64, isDead func(clock.Actor) bool) {
 func (l *Log) Withdraw(self clock.Actor) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if n := len(l.eras); n > 0 && l.eras[n-1].isOwn {
+	if n := len(l.eras); n > 0 && l.eras[n-1].isPrivate {
 		return
 	}
 	id, name := self.Bytes(), fnv.New64a()
 	_, _ = name.Write(binary.BigEndian.AppendUint64(id[:], l.next)) // it never fails
 	l.eras = nil
-	l.beginLocked(era{name: name.Sum64() | 1, isOwn: true})
+	l.beginLocked(era{id: name.Sum64() | 1, isPrivate: true})
 }
 
 func (l *Log) beginLocked(e era) {
 	l.numEras++
 	l.next++ // an era ages as a change does
-	e.number, e.place = l.numEras, l.next
+	e.number, e.offset = l.numEras, l.next
 	l.eras = append(l.eras, e)
 	l.wakeLocked()
 }
 
 // forgetErasLocked forgets the eras that were over at a place, and the actors that only these knew.
-func (l *Log) forgetErasLocked(place uint64) {
-	for len(l.eras) > 1 && l.eras[1].place <= place {
+func (l *Log) forgetErasLocked(offset uint64) {
+	for len(l.eras) > 1 && l.eras[1].offset <= offset {
 		l.eras = l.eras[1:]
 	}
 	if len(l.eras) > 0 {
-		l.lines = slices.DeleteFunc(l.lines, func(by *line) bool { return by.isOverIn(l.eras[0].number) })
+		l.actors = slices.DeleteFunc(l.actors, func(state *actorState) bool { return state.isFinalIn(l.eras[0].number) })
 	}
 }
 
 // eraLocked returns the latest era that had begun at a place, or has at least a number. It is the
 // zero era when that one is forgotten.
-func (l *Log) eraLocked(place uint64, number int) era {
+func (l *Log) eraLocked(offset uint64, number int) era {
 	for _, e := range slices.Backward(l.eras) {
-		if e.place <= place || e.number == number {
+		if e.offset <= offset || e.number == number {
 			return e
 		}
 	}

@@ -27,33 +27,33 @@ func (c *counters) covers(other *counters) bool {
 	return true
 }
 
-// line is what a log knows of one actor. The node has all its mutations up to base and none beyond
+// actorState is what a log knows of one actor. The node has all its mutations up to base and none beyond
 // top. The log has the keys of those beyond floor.
-type line struct {
+type actorState struct {
 	actor            clock.Actor
 	base, top, floor counters
 	gaps             gaps
-	// ended is the number of the first era in which the actor is dead; 0 while it is not.
-	ended int
+	// finalizedIn is the number of the first era in which the actor is dead; 0 while it is not.
+	finalizedIn int
 }
 
-// isOverIn says whether everybody of an era has all that the actor did.
-func (l *line) isOverIn(era int) bool { return l.ended != 0 && l.ended <= era }
+// isFinalIn says whether everybody of an era has all that the actor did.
+func (l *actorState) isFinalIn(era int) bool { return l.finalizedIn != 0 && l.finalizedIn <= era }
 
-func (l *Log) findLocked(a clock.Actor) *line {
-	for _, by := range slices.Backward(l.lines) {
-		if by.actor == a {
-			return by
+func (l *Log) findLocked(a clock.Actor) *actorState {
+	for _, state := range slices.Backward(l.actors) {
+		if state.actor == a {
+			return state
 		}
 	}
 	return nil
 }
 
-func (l *Log) lineLocked(a clock.Actor) *line {
+func (l *Log) actorLocked(a clock.Actor) *actorState {
 	found := l.findLocked(a)
 	if found == nil {
-		found = &line{actor: a}
-		l.lines = append(l.lines, found)
+		found = &actorState{actor: a}
+		l.actors = append(l.actors, found)
 	}
 	return found
 }
@@ -77,17 +77,17 @@ func (l listener) Changed(key string, n replica.KeyChange) {
 		l.appendLocked(key, k, nil)
 	}
 	for _, m := range n.Learnt {
-		by := l.lineLocked(m.Dot.Actor)
-		by.base.raise(l.partition, m.Base)
-		by.top.raise(l.partition, m.Dot.Counter)
-		r := l.appendLocked(key, k, by)
+		state := l.actorLocked(m.Dot.Actor)
+		state.base.raise(l.partition, m.Base)
+		state.top.raise(l.partition, m.Dot.Counter)
+		r := l.appendLocked(key, k, state)
 		r.partition, r.counter, r.base = l.partition, max(r.counter, m.Dot.Counter), m.Base
 		// Only an actor with mutations beyond its base has gaps.
-		hasGaps = hasGaps || len(by.gaps) > 0 || by.top[l.partition] > m.Base
+		hasGaps = hasGaps || len(state.gaps) > 0 || state.top[l.partition] > m.Base
 	}
 	if hasGaps {
 		for _, m := range n.Learnt {
-			l.lineLocked(m.Dot.Actor).gaps.note(l.partition, n.Known.Entry(m.Dot.Actor), l.next)
+			l.actorLocked(m.Dot.Actor).gaps.note(l.partition, n.Known.Entry(m.Dot.Actor), l.next)
 		}
 	}
 	l.boundLocked()
@@ -97,9 +97,9 @@ func (l listener) Changed(key string, n replica.KeyChange) {
 func kindOf(n replica.KeyChange) kind {
 	switch {
 	case !n.IsShown:
-		return unseen
+		return invisible
 	case len(n.Learnt) > 0:
-		return shown
+		return visible
 	case n.IsSkipped:
 		return skipped
 	}
@@ -110,11 +110,11 @@ func kindOf(n replica.KeyChange) kind {
 func (l listener) Skipped(a clock.Actor, last uint64, known clock.Entry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	by := l.lineLocked(a)
-	by.base.raise(l.partition, known.Base)
-	by.top.raise(l.partition, known.Max())
-	by.floor.raise(l.partition, last)
-	by.gaps.note(l.partition, known, l.next)
+	state := l.actorLocked(a)
+	state.base.raise(l.partition, known.Base)
+	state.top.raise(l.partition, known.Max())
+	state.floor.raise(l.partition, last)
+	state.gaps.note(l.partition, known, l.next)
 	l.wakeLocked()
 }
 

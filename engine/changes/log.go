@@ -29,8 +29,8 @@ const (
 	maxRecords = 8 * MaxKeys
 	// minSlots is the length below which outdated slots are not worth removing.
 	minSlots = 1024
-	// loose is how many times larger than its content a log may have been before its room is given back.
-	loose = 4
+	// shrinkFactor is how many times larger than its content a log may have been before its room is given back.
+	shrinkFactor = 4
 )
 
 // Log is the changed keys of a table, each at the place of its latest change. A reader is little
@@ -56,24 +56,24 @@ type Log struct {
 	checkpointDue uint64       // the place of the next
 	unexplained   []uint64     // the places of the records of that kind, in order
 
-	lines   []*line
+	actors  []*actorState
 	eras    []era
 	numEras int
 
 	readers map[*Reader]struct{}
-	news    chan struct{} // closed when something happens; nil while nobody waits
+	wakeup  chan struct{} // closed when something happens; nil while nobody waits
 	closed  bool
-	// life counts how often the log was reopened: readers of an earlier one have ended.
-	life int
+	// generation counts how often the log was reopened: readers of an earlier one have ended.
+	generation int
 }
 
 // slot is a place in the log. It is outdated when its record has moved on.
 type slot struct {
-	place uint64
+	offset uint64
 	*record
 }
 
-func (s slot) isOutdated() bool { return s.place != s.last }
+func (s slot) isOutdated() bool { return s.offset != s.last }
 
 // record is the changes of one key that are of one kind and one actor.
 type record struct {
@@ -81,9 +81,9 @@ type record struct {
 	other *record // of the same key
 	// first and last are the places of the earliest and the latest of these changes.
 	first, last uint64
-	// line is the actor's, counter the greatest of the mutations, and base that of the line after
+	// state is the actor's, counter the greatest of the mutations, and base that of the line after
 	// the latest. Only records of mutations have them.
-	line          *line
+	state         *actorState
 	counter, base uint64
 	hash          keyed.Hash
 	partition     uint8
@@ -94,22 +94,22 @@ type record struct {
 type kind uint8
 
 const (
-	// shown: a mutation has changed what readers see.
-	shown kind = iota
-	// unseen: a mutation has changed nothing here. At a node that learnt it earlier it may have.
-	unseen
+	// visible: a mutation has changed what readers see.
+	visible kind = iota
+	// invisible: a mutation has changed nothing here. At a node that learnt it earlier it may have.
+	invisible
 	// skipped: versions have gone by mutations below the floor of some line.
 	skipped
 	// unexplained: versions have changed by no mutation that was learnt with it.
 	unexplained
-	// judged: the same versions may be shown as something else.
-	judged
+	// reresolved: the same versions may be shown as something else.
+	reresolved
 )
 
 // age says that all changes before a place are older than a time.
 type age struct {
-	at    time.Duration
-	place uint64
+	at     time.Duration
+	offset uint64
 }
 
 // Rejudge tells the readers that keys may show something else, though their versions are the same.
@@ -121,7 +121,7 @@ func (l *Log) Rejudge(keys ...string) {
 		return
 	}
 	for _, key := range keys {
-		l.appendLocked(key, judged, nil)
+		l.appendLocked(key, reresolved, nil)
 		l.boundLocked()
 	}
 	l.wakeLocked()
@@ -136,7 +136,7 @@ func (l *Log) Wake() {
 
 // Close ends all readers once they have seen what is in the log.
 func (l *Log) Close() {
-	defer l.budget.follow(l)
+	defer l.budget.track(l)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closed = true
@@ -145,11 +145,11 @@ func (l *Log) Close() {
 
 // Reopen lets new readers in again.
 func (l *Log) Reopen() {
-	defer l.budget.follow(l)
+	defer l.budget.track(l)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closed = false
-	l.life++
+	l.generation++
 	l.wakeLocked()
 }
 
@@ -165,8 +165,8 @@ func (l *Log) Len() int {
 func (l *Log) Age(now time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if n := len(l.ages); n == 0 || l.ages[n-1].place < l.next {
-		l.ages = append(l.ages, age{at: now, place: l.next})
+	if n := len(l.ages); n == 0 || l.ages[n-1].offset < l.next {
+		l.ages = append(l.ages, age{at: now, offset: l.next})
 	}
 	for len(l.ages) > 1 && now-l.ages[1].at >= Retention {
 		l.ages = l.ages[1:]
@@ -174,27 +174,27 @@ func (l *Log) Age(now time.Duration) {
 	if now-l.ages[0].at < Retention {
 		return
 	}
-	before := l.ages[0].place
+	before := l.ages[0].offset
 	l.forgetErasLocked(before)
 	for r := range l.readers {
-		if r.place >= l.dropped && r.life == l.life {
-			before = min(before, r.place)
+		if r.offset >= l.dropped && r.generation == l.generation {
+			before = min(before, r.offset)
 		}
 	}
-	for len(l.slots) > 0 && l.slots[0].place < before {
+	for len(l.slots) > 0 && l.slots[0].offset < before {
 		l.dropFirstLocked()
 	}
-	l.tightenLocked()
+	l.compactLocked()
 	l.chargeLocked()
 }
 
 // appendLocked moves the key's record to the end of the log, or makes one there. Changes without a
 // mutation keep their places: behind these a reader takes for known what has caused them.
-func (l *Log) appendLocked(key string, k kind, by *line) *record {
+func (l *Log) appendLocked(key string, k kind, state *actorState) *record {
 	first, hash := l.keys.Enter(key, func(r *record) bool { return r.key == key })
 	head := *first
 	r := head
-	for r != nil && (r.kind != k || r.line != by) {
+	for r != nil && (r.kind != k || r.state != state) {
 		r = r.other
 	}
 	if r == nil || k == skipped || k == unexplained {
@@ -210,7 +210,7 @@ func (l *Log) appendLocked(key string, k kind, by *line) *record {
 			l.unexplained = append(l.unexplained, l.next)
 		}
 		l.bytes += recordBytes
-		*r = record{key: key, hash: hash, other: head, first: l.next, line: by, kind: k}
+		*r = record{key: key, hash: hash, other: head, first: l.next, state: state, kind: k}
 		*first = r
 		l.records++
 		l.peak = max(l.peak, l.records)
@@ -219,7 +219,7 @@ func (l *Log) appendLocked(key string, k kind, by *line) *record {
 	if len(l.slots) == cap(l.slots) { // a full log moves through its room, and append would add little
 		l.slots = slices.Grow(l.slots, len(l.slots)/2+1)
 	}
-	l.slots = append(l.slots, slot{place: l.next, record: r})
+	l.slots = append(l.slots, slot{offset: l.next, record: r})
 	l.next++
 	return r
 }
@@ -240,16 +240,16 @@ func (l *Log) dropFirstLocked() {
 	s := l.slots[0]
 	l.slots[0] = slot{}
 	l.slots = l.slots[1:]
-	for len(l.checkpoints) > 0 && l.checkpoints[0].place <= s.place {
+	for len(l.checkpoints) > 0 && l.checkpoints[0].offset <= s.offset {
 		l.checkpoints[0] = checkpoint{}
 		l.checkpoints = l.checkpoints[1:]
 	}
 	if s.isOutdated() {
 		return
 	}
-	l.dropped = s.place + 1
-	if s.line != nil {
-		s.line.floor.raise(s.partition, s.counter)
+	l.dropped = s.offset + 1
+	if s.state != nil {
+		s.state.floor.raise(s.partition, s.counter)
 	}
 	if s.kind == unexplained {
 		l.unexplained = l.unexplained[1:]
@@ -278,9 +278,9 @@ func (l *Log) firstLocked(key string) *record {
 	return l.keys.Find(key, func(r *record) bool { return r.key == key })
 }
 
-// tightenLocked gives room back, which slices keep.
-func (l *Log) tightenLocked() {
-	if l.records*loose >= l.peak {
+// compactLocked gives room back, which slices keep.
+func (l *Log) compactLocked() {
+	if l.records*shrinkFactor >= l.peak {
 		return
 	}
 	l.slots, l.ages = append([]slot(nil), l.slots...), slices.Clone(l.ages)
@@ -289,14 +289,14 @@ func (l *Log) tightenLocked() {
 }
 
 // fromLocked returns the slots from a place on.
-func (l *Log) fromLocked(place uint64) []slot {
-	i, _ := slices.BinarySearchFunc(l.slots, place, func(s slot, p uint64) int { return cmp.Compare(s.place, p) })
+func (l *Log) fromLocked(offset uint64) []slot {
+	i, _ := slices.BinarySearchFunc(l.slots, offset, func(s slot, p uint64) int { return cmp.Compare(s.offset, p) })
 	return l.slots[i:]
 }
 
 func (l *Log) wakeLocked() {
-	if l.news != nil {
-		close(l.news)
-		l.news = nil
+	if l.wakeup != nil {
+		close(l.wakeup)
+		l.wakeup = nil
 	}
 }

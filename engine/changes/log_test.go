@@ -39,8 +39,8 @@ func (w *written) position() changes.Position {
 func keysOf(t *testing.T, r *changes.Reader) (keys []string) {
 	t.Helper()
 	for {
-		key, news, err := r.Next()
-		if news != nil || err != nil {
+		key, wakeup, err := r.Next()
+		if wakeup != nil || err != nil {
 			require.NoError(t, err)
 			return keys
 		}
@@ -48,7 +48,7 @@ func keysOf(t *testing.T, r *changes.Reader) (keys []string) {
 	}
 }
 
-func TestAKeyThatChangesAllTheTimeDrivesNoOtherOut(t *testing.T) {
+func TestHotKeyEvictsNoOtherKey(t *testing.T) {
 	w := newWritten()
 	from := w.position()
 	w.write("cold")
@@ -113,7 +113,7 @@ func FuzzParsePosition(f *testing.F) {
 	})
 }
 
-func TestAReaderHasNotCaughtUpWhileAKeyIsOwedThatHasChangedAgain(t *testing.T) {
+func TestReaderIsNotCaughtUpWhileAMissedKeyHasChangedAgain(t *testing.T) {
 	w := newWritten()
 	from := w.position()
 	w.write("hot")
@@ -130,7 +130,7 @@ func TestAReaderHasNotCaughtUpWhileAKeyIsOwedThatHasChangedAgain(t *testing.T) {
 	require.Contains(t, keys, "hot")
 }
 
-func TestALogThatHasWithdrawnGoesOnFromItsOwnLaterPositionsAlone(t *testing.T) {
+func TestWithdrawnLogResumesOnlyFromItsOwnLaterPositions(t *testing.T) {
 	self := clock.ActorFrom([clock.ActorSize]byte{2})
 	w, other := newWritten(), newWritten()
 	before := w.position()

@@ -15,16 +15,16 @@ var ErrBadPosition = errors.New("no position")
 // Position.
 type Position struct {
 	era    uint64
-	actors []reach
+	actors []progress
 }
 
-// reach is how far a watcher is with one actor. It was given the keys of all mutations up to given,
+// progress is how far a watcher is with one actor. It was given the keys of all mutations up to given,
 // unless a later mutation up to seen has the same key. It has seen the effect of none beyond seen.
 // Invariant: given <= seen.
-type reach struct {
-	actor       clock.Actor
-	given, seen counters
-	gaps        gaps
+type progress struct {
+	actor           clock.Actor
+	delivered, seen counters
+	gaps            gaps
 }
 
 // IsZero reports whether the position says nothing.
@@ -40,19 +40,19 @@ func (p Position) Seeing(q Position) Position {
 	for _, r := range q.actors {
 		to := p.of(r.actor)
 		to.seen, to.gaps = r.seen, r.gaps.passed(0)
-		to.seen.join(&to.given)
+		to.seen.join(&to.delivered)
 	}
 	return p
 }
 
 // of returns the reach of an actor, which it adds if need be.
-func (p *Position) of(a clock.Actor) *reach {
+func (p *Position) of(a clock.Actor) *progress {
 	for i := range p.actors {
 		if p.actors[i].actor == a {
 			return &p.actors[i]
 		}
 	}
-	p.actors = append(p.actors, reach{actor: a})
+	p.actors = append(p.actors, progress{actor: a})
 	return &p.actors[len(p.actors)-1]
 }
 
@@ -61,10 +61,10 @@ func (p Position) AppendBinary(b []byte) []byte {
 	b = binary.BigEndian.AppendUint64(b, p.era)
 	for _, r := range p.actors {
 		id := r.actor.Bytes()
-		for i, n := range r.given {
+		for i, n := range r.delivered {
 			r.seen[i] -= n
 		}
-		b = r.gaps.append(r.seen.append(r.given.append(append(b, id[:]...))))
+		b = r.gaps.append(r.seen.append(r.delivered.append(append(b, id[:]...))))
 	}
 	return b
 }
@@ -91,11 +91,11 @@ func ParsePosition(b []byte) (Position, error) {
 	p := Position{era: binary.BigEndian.Uint64(in.bytes(8))}
 	for len(in.left) > 0 && !in.isBad {
 		actor := clock.ActorFrom([clock.ActorSize]byte(in.bytes(clock.ActorSize)))
-		r := reach{actor: actor, given: in.counters(), seen: in.counters(), gaps: in.gaps()}
-		for i, n := range r.given {
+		r := progress{actor: actor, delivered: in.counters(), seen: in.counters(), gaps: in.gaps()}
+		for i, n := range r.delivered {
 			r.seen[i] += n
 		}
-		in.need(r.seen.covers(&r.given) && len(p.actors) < maxActors)
+		in.need(r.seen.covers(&r.delivered) && len(p.actors) < maxActors)
 		p.actors = append(p.actors, r)
 	}
 	if in.isBad {
@@ -110,7 +110,7 @@ type parser struct {
 	isBad bool
 }
 
-func (p *parser) need(so bool) { p.isBad = p.isBad || !so }
+func (p *parser) need(ok bool) { p.isBad = p.isBad || !ok }
 
 func (p *parser) bytes(n int) (b []byte) {
 	if p.need(len(p.left) >= n); p.isBad {

@@ -24,8 +24,8 @@ const pageSteps = 64
 
 // Reader follows a log. It is for one goroutine, but any may close it.
 type Reader struct {
-	log  *Log
-	life int
+	log        *Log
+	generation int
 	// began is the end of the log when the reader came. Before that it is given what from lacks, a
 	// position in the era with the number fromEra.
 	began   uint64
@@ -34,9 +34,9 @@ type Reader struct {
 	// isReplaying says that the last page of that is not made yet.
 	isReplaying, isCaughtUp bool
 
-	place uint64 // of the next page; guarded by the log's lock
-	page  []step
-	taken int // steps of the page
+	offset uint64 // of the next page; guarded by the log's lock
+	page   []step
+	taken  int // steps of the page
 
 	// passed is the place before which all keys were given, and at says so by mutations.
 	passed uint64
@@ -45,11 +45,11 @@ type Reader struct {
 
 // step is what a reader needs of a record.
 type step struct {
-	key         string
-	line        *line
-	place, base uint64
-	partition   uint8
-	isDue       bool
+	key          string
+	state        *actorState
+	offset, base uint64
+	partition    uint8
+	isDue        bool
 }
 
 // Follow returns a reader of what changes from now on.
@@ -68,7 +68,7 @@ func (l *Log) Resume(from Position) (*Reader, error) {
 	from.actors = slices.Clone(from.actors)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	i := slices.IndexFunc(l.eras, func(e era) bool { return e.name == from.era })
+	i := slices.IndexFunc(l.eras, func(e era) bool { return e.id == from.era })
 	if i < 0 {
 		return nil, ErrForgotten
 	}
@@ -84,17 +84,17 @@ func (l *Log) Resume(from Position) (*Reader, error) {
 
 // checkLocked bridges the gaps of a position, and says whether the log goes on from it.
 func (l *Log) checkLocked(from *Position, era int) error {
-	for _, by := range l.lines {
-		if by.isOverIn(era) {
+	for _, state := range l.actors {
+		if state.isFinalIn(era) {
 			continue
 		}
-		r := from.of(by.actor)
-		if *r = by.bridge(*r); !r.given.covers(&by.floor) {
+		r := from.of(state.actor)
+		if *r = state.bridge(*r); !r.delivered.covers(&state.floor) {
 			return ErrForgotten
 		}
 	}
 	for _, r := range from.actors {
-		if by := l.findLocked(r.actor); by == nil || !by.base.covers(&r.seen) {
+		if state := l.findLocked(r.actor); state == nil || !state.base.covers(&r.seen) {
 			return ErrAhead
 		}
 	}
@@ -105,7 +105,7 @@ func (l *Log) addLocked() *Reader {
 	if l.readers == nil {
 		l.readers = map[*Reader]struct{}{}
 	}
-	r := &Reader{log: l, life: l.life, began: l.next, place: l.next}
+	r := &Reader{log: l, generation: l.generation, began: l.next, offset: l.next}
 	l.readers[r] = struct{}{}
 	return r
 }
@@ -119,20 +119,20 @@ func (r *Reader) Close() {
 
 // Next returns a key that has changed, or else a channel that is closed when there is news. Errors:
 // ErrOverrun, ErrClosed.
-func (r *Reader) Next() (key string, news <-chan struct{}, err error) {
-	for news == nil && err == nil {
+func (r *Reader) Next() (key string, wakeup <-chan struct{}, err error) {
+	for wakeup == nil && err == nil {
 		for _, s := range r.page[r.taken:] {
-			r.taken, r.passed = r.taken+1, s.place+1
-			if s.line != nil {
-				r.at.of(s.line.actor).given.raise(s.partition, s.base)
+			r.taken, r.passed = r.taken+1, s.offset+1
+			if s.state != nil {
+				r.at.of(s.state.actor).delivered.raise(s.partition, s.base)
 			}
 			if s.isDue {
 				return s.key, nil, nil
 			}
 		}
-		news, err = r.turnPage()
+		wakeup, err = r.nextPage()
 	}
-	return "", news, err
+	return "", wakeup, err
 }
 
 // IsCaughtUp reports whether the reader was given every key that had changed when it came.
@@ -145,21 +145,21 @@ func (r *Reader) Position() Position {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	e := l.eraLocked(r.passed, r.fromEra)
-	p := Position{era: e.name}
-	for _, by := range l.lines {
-		if !p.IsZero() && !by.isOverIn(e.number) {
-			given := r.at.of(by.actor).given
-			p.actors = append(p.actors, reach{actor: by.actor, given: given, seen: by.top, gaps: by.gaps.passed(r.passed)})
+	p := Position{era: e.id}
+	for _, state := range l.actors {
+		if !p.IsZero() && !state.isFinalIn(e.number) {
+			delivered := r.at.of(state.actor).delivered
+			p.actors = append(p.actors, progress{actor: state.actor, delivered: delivered, seen: state.top, gaps: state.gaps.passed(r.passed)})
 		}
 	}
 	return p
 }
 
-func (r *Reader) turnPage() (news <-chan struct{}, err error) {
+func (r *Reader) nextPage() (wakeup <-chan struct{}, err error) {
 	l := r.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if r.place < l.dropped {
+	if r.offset < l.dropped {
 		return nil, ErrOverrun
 	}
 	clear(r.page)
@@ -175,25 +175,25 @@ func (r *Reader) turnPage() (news <-chan struct{}, err error) {
 	switch {
 	case len(r.page) > 0:
 		return nil, nil
-	case l.closed || r.life != l.life:
+	case l.closed || r.generation != l.generation:
 		return nil, ErrClosed
-	case l.news == nil:
-		l.news = make(chan struct{})
+	case l.wakeup == nil:
+		l.wakeup = make(chan struct{})
 	}
 	r.catchUpLocked()
-	return l.news, nil
+	return l.wakeup, nil
 }
 
 // fillLocked makes a page of the next records before a place.
 func (r *Reader) fillLocked(end uint64) {
-	for i, s := range r.log.fromLocked(r.place) {
-		if s.place >= end || len(r.page) == pageSteps {
+	for i, s := range r.log.fromLocked(r.offset) {
+		if s.offset >= end || len(r.page) == pageSteps {
 			return
 		}
-		if r.place = s.place + 1; !s.isOutdated() {
-			r.page = append(r.page, step{key: s.key, line: s.line, place: s.place, base: s.base, partition: s.partition, isDue: r.isDueLocked(s.record)})
+		if r.offset = s.offset + 1; !s.isOutdated() {
+			r.page = append(r.page, step{key: s.key, state: s.state, offset: s.offset, base: s.base, partition: s.partition, isDue: r.isDueLocked(s.record)})
 		} else if i >= checkpointSlots { // an empty page would mean the end
-			r.page = append(r.page, step{place: s.place})
+			r.page = append(r.page, step{offset: s.offset})
 			return
 		}
 	}
@@ -208,7 +208,7 @@ func (r *Reader) replayLocked() {
 	r.isReplaying = false
 	for _, s := range r.log.fromLocked(r.began) {
 		if !s.isOutdated() && r.isDueLocked(s.record) && r.wasOwedLocked(s.key) {
-			r.page = append(r.page, step{key: s.key, place: r.began - 1, isDue: true})
+			r.page = append(r.page, step{key: s.key, offset: r.began - 1, isDue: true})
 		}
 	}
 }
@@ -224,10 +224,10 @@ func (r *Reader) wasOwedLocked(key string) bool {
 
 // catchUpLocked puts the reader at the end of the log.
 func (r *Reader) catchUpLocked() {
-	r.place, r.passed, r.isCaughtUp = r.log.next, r.log.next, true
+	r.offset, r.passed, r.isCaughtUp = r.log.next, r.log.next, true
 	r.from, r.at.actors = Position{}, r.at.actors[:0]
-	for _, by := range r.log.lines {
-		r.at.actors = append(r.at.actors, reach{actor: by.actor, given: by.base})
+	for _, state := range r.log.actors {
+		r.at.actors = append(r.at.actors, progress{actor: state.actor, delivered: state.base})
 	}
 }
 
@@ -238,7 +238,7 @@ func (r *Reader) isDueLocked(at *record) bool {
 		return false
 	}
 	for other := r.log.firstLocked(at.key); other != nil; other = other.other {
-		if other.last > at.last && other.line != nil && r.lacks(other) {
+		if other.last > at.last && other.state != nil && r.lacks(other) {
 			return false
 		}
 	}
@@ -248,12 +248,12 @@ func (r *Reader) isDueLocked(at *record) bool {
 // lacks says whether the record tells of something that the watcher may not know.
 func (r *Reader) lacks(c *record) bool {
 	switch {
-	case c.last >= r.began && c.kind != unseen:
+	case c.last >= r.began && c.kind != invisible:
 		return true
 	case c.first >= r.began || r.from.IsZero():
 		return false
-	case c.line == nil:
+	case c.state == nil:
 		return c.kind == unexplained
 	}
-	return !c.line.isOverIn(r.fromEra) && c.counter > r.from.of(c.line.actor).given[c.partition]
+	return !c.state.isFinalIn(r.fromEra) && c.counter > r.from.of(c.state.actor).delivered[c.partition]
 }

@@ -25,12 +25,12 @@ import (
 // Cluster is a set of engines on one in-process network. Use it inside a testing/synctest bubble: then its time is virtual. Not safe for concurrent use,
 // except for Events.
 type Cluster struct {
-	tb    testing.TB
-	net   *bus.Memory
-	nodes map[string]*Node
-	mint  uint64
-	// found are the incarnations that have served alone and go down to join others.
-	found chan *Node
+	tb        testing.TB
+	net       *bus.Memory
+	nodes     map[string]*Node
+	lastActor uint64
+	// rejoining are the incarnations that have served alone and go down to join others.
+	rejoining chan *Node
 
 	mu     sync.Mutex
 	events []NodeEvent
@@ -71,8 +71,8 @@ func settle() { <-time.After(time.Nanosecond) }
 func NewCluster(tb testing.TB, seed uint64) *Cluster {
 	tb.Helper()
 	c := &Cluster{
-		tb: tb, net: bus.NewMemory(bus.MemoryConfig{Rand: rand.New(rand.NewPCG(seed, 0))}), nodes: map[string]*Node{}, mint: seed << 32,
-		found: make(chan *Node, maxFound),
+		tb: tb, net: bus.NewMemory(bus.MemoryConfig{Rand: rand.New(rand.NewPCG(seed, 0))}), nodes: map[string]*Node{}, lastActor: seed << 32,
+		rejoining: make(chan *Node, maxRejoining),
 	}
 	tb.Cleanup(c.close)
 	return c
@@ -108,15 +108,15 @@ func (c *Cluster) Node(name string) *Node {
 // Names lists the running nodes, in order.
 func (c *Cluster) Names() []string { return slices.Sorted(maps.Keys(c.nodes)) }
 
-// maxFound is more than any test has nodes that join others after they were alone.
-const maxFound = 64
+// maxRejoining is more than any test has nodes that join others after they were alone.
+const maxRejoining = 64
 
 // Pass lets time go by.
 func (c *Cluster) Pass(d time.Duration) {
 	c.tb.Helper()
 	for end := time.After(d); ; {
 		select {
-		case n := <-c.found:
+		case n := <-c.rejoining:
 			c.rejoin(n)
 		case <-end:
 			settle()
@@ -141,7 +141,7 @@ func (c *Cluster) watch(n Node) {
 	select {
 	case why := <-n.Engine.Ended():
 		if strings.HasPrefix(why.Reason, "found ") {
-			c.found <- &n
+			c.rejoining <- &n
 		} else {
 			n.ended <- why
 		}
@@ -153,10 +153,10 @@ func (c *Cluster) watch(n Node) {
 const awaitLimit = 30 * time.Second
 
 // Await waits until something is so, and returns how long that took.
-func (c *Cluster) Await(what string, so func() bool) time.Duration {
+func (c *Cluster) Await(what string, cond func() bool) time.Duration {
 	c.tb.Helper()
 	begin := time.Now()
-	for !so() {
+	for !cond() {
 		require.Less(c.tb, time.Since(begin), awaitLimit, "waited for: %s", what)
 		c.Pass(10 * time.Millisecond)
 	}
@@ -224,10 +224,10 @@ func (c *Cluster) Count(kind engine.EventKind) int {
 	return n
 }
 
-func (c *Cluster) boot(name string, restarts int, legacy *engine.CarriedState, change []func(*engine.Config)) *Node {
+func (c *Cluster) boot(name string, restarts int, carried *engine.CarriedState, change []func(*engine.Config)) *Node {
 	c.tb.Helper()
 	cfg := engine.DefaultConfig()
-	cfg.Name, cfg.Actor, cfg.Restarts, cfg.Legacy = name, c.actor(), restarts, legacy
+	cfg.Name, cfg.Actor, cfg.Restarts, cfg.Legacy = name, c.actor(), restarts, carried
 	cfg.ExpectPeers = len(c.nodes) > 0
 	cfg.Events = func(e engine.Event) { c.record(name, e) }
 	for _, f := range change {
@@ -263,7 +263,7 @@ type Stopped struct {
 	Exit bool
 
 	restarts int
-	legacy   *engine.CarriedState
+	carried  *engine.CarriedState
 	change   []func(*engine.Config)
 }
 
@@ -283,11 +283,11 @@ func (c *Cluster) Stop(name string) Stopped {
 func (c *Cluster) end(name string) Stopped {
 	c.tb.Helper()
 	n := c.Node(name)
-	legacy, err := n.Close()
+	carried, err := n.Close()
 	require.NoError(c.tb, err)
 	require.NoError(c.tb, n.bus.Close())
 	delete(c.nodes, name)
-	return Stopped{Name: name, restarts: n.Restarts + 1, legacy: legacy, change: n.change}
+	return Stopped{Name: name, restarts: n.Restarts + 1, carried: carried, change: n.change}
 }
 
 // Resume boots the next incarnation of a stopped node, with the replicas that it kept, and with its configuration unless another is given.
@@ -296,7 +296,7 @@ func (c *Cluster) Resume(s Stopped, change ...func(*engine.Config)) *Node {
 	if change == nil {
 		change = s.change
 	}
-	return c.boot(s.Name, s.restarts, s.legacy, change)
+	return c.boot(s.Name, s.restarts, s.carried, change)
 }
 
 func (c *Cluster) record(node string, e engine.Event) {
@@ -307,10 +307,10 @@ func (c *Cluster) record(node string, e engine.Event) {
 
 // actor mints identities in order, so that a run repeats.
 func (c *Cluster) actor() clock.Actor {
-	c.mint++
+	c.lastActor++
 	var id [16]byte
-	binary.BigEndian.PutUint64(id[:], c.mint*0x9e3779b97f4a7c15)
-	binary.BigEndian.PutUint64(id[8:], c.mint)
+	binary.BigEndian.PutUint64(id[:], c.lastActor*0x9e3779b97f4a7c15)
+	binary.BigEndian.PutUint64(id[8:], c.lastActor)
 	return clock.ActorFrom(id)
 }
 

@@ -15,12 +15,12 @@ type Disk struct {
 	mu      sync.Mutex
 	records engine.Records
 	full    bool
-	slow    time.Duration
+	delay   time.Duration
 }
 
 var _ engine.Disk = (*Disk)(nil)
 
-var errNotWhole = errors.New("what was written on the disc is not whole")
+var errIncomplete = errors.New("what was written on the disc is not whole")
 
 // ErrDiskFull is what a Disc answers while it is full.
 var ErrDiskFull = errors.New("disc is full")
@@ -33,10 +33,10 @@ func (d *Disk) SetFull(full bool) {
 }
 
 // SetSlow makes each batch take so long.
-func (d *Disk) SetSlow(slow time.Duration) {
+func (d *Disk) SetSlow(delay time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.slow = slow
+	d.delay = delay
 }
 
 // Len is the number of its records.
@@ -72,10 +72,10 @@ func (d *Disk) Write(changes []engine.DiskChange) error {
 
 func (d *Disk) write(on engine.Records, changes []engine.DiskChange) error {
 	d.mu.Lock()
-	slow := d.slow
+	delay := d.delay
 	d.mu.Unlock()
-	if slow > 0 { // timers that are due at once share one context of the race detector in a bubble, and crash it
-		<-time.After(slow)
+	if delay > 0 { // timers that are due at once share one context of the race detector in a bubble, and crash it
+		<-time.After(delay)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -110,8 +110,8 @@ func (s *spare) Write(changes []engine.DiskChange) error { return s.write(s.reco
 func (s *spare) Install() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if legacy, damage, err := engine.Reopen(s.records); legacy == nil || damage != nil || err != nil {
-		return fmt.Errorf("%w: it has %v of the node: %w", errNotWhole, legacy, errors.Join(damage, err))
+	if carried, damage, err := engine.Reopen(s.records); carried == nil || damage != nil || err != nil {
+		return fmt.Errorf("%w: it has %v of the node: %w", errIncomplete, carried, errors.Join(damage, err))
 	}
 	s.Disk.records = s.records
 	return nil

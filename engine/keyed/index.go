@@ -8,8 +8,8 @@ import "hash/maphash"
 const (
 	// minSlots is the size at which an index begins, and below which it does not shrink.
 	minSlots = 8
-	// loose is how many slots an index may have for each value.
-	loose = 16
+	// maxSlotsPerKey is how many slots an index may have for each value.
+	maxSlotsPerKey = 16
 )
 
 // Hash is what one Index makes of a key; never 0. It differs from run to run, as with a map, so that
@@ -104,7 +104,7 @@ func (x *Index[V]) remove(free int) {
 		}
 	}
 	x.slots[free] = slot[V]{}
-	if x.count--; len(x.slots) > max(minSlots, loose*x.count) {
+	if x.count--; len(x.slots) > max(minSlots, maxSlotsPerKey*x.count) {
 		x.resize(max(minSlots, len(x.slots)/8))
 	}
 }

@@ -15,7 +15,7 @@ type item struct {
 
 func (it *item) hasKeyOf(other *item) bool { return it.key == other.key }
 
-func TestIndexIsAMapThatGivesRoomBack(t *testing.T) {
+func TestIndexBehavesLikeAMapAndShrinks(t *testing.T) {
 	t.Parallel()
 	var x Index[*item]
 	want, rnd := map[string]*item{}, rand.New(rand.NewPCG(1, 2))
@@ -38,6 +38,6 @@ func TestIndexIsAMapThatGivesRoomBack(t *testing.T) {
 			delete(want, it.key)
 		}
 		require.Equal(t, len(want), x.Len())
-		require.LessOrEqual(t, len(x.slots), max(minSlots, loose*len(want)))
+		require.LessOrEqual(t, len(x.slots), max(minSlots, maxSlotsPerKey*len(want)))
 	}
 }

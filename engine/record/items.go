@@ -93,8 +93,8 @@ func (r *Items) Null() {
 }
 
 // Expect ends the reading unless something holds, and reports whether it goes on.
-func (r *Items) Expect(holds bool) bool {
-	r.failed = r.failed || !holds
+func (r *Items) Expect(ok bool) bool {
+	r.failed = r.failed || !ok
 	return !r.failed
 }
 

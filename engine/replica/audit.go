@@ -26,7 +26,7 @@ func (r *Replica) Fingerprint(key string) (stored, actual Fingerprint) {
 func (r *Replica) Pack(keys []string, maxBytes int) Delta {
 	out := r.packer(&Buffer{}, maxBytes)
 	for _, key := range keys {
-		if !out.add(pack(r.objects.load(placedOf(key), out.version()), r.dots.latest(key))) {
+		if !out.add(pack(r.objects.load(hashed(key), out.version()), r.log.latest(key))) {
 			break
 		}
 	}
@@ -41,10 +41,10 @@ func (r *Replica) Mend(key string, theirs []Version) bool {
 	if actual == e.sum {
 		return false
 	}
-	for _, vs := range [][]Version{corrected(e.Versions, theirs), taken(theirs, e.Versions)} {
+	for _, vs := range [][]Version{corrected(e.Versions, theirs), copyFromPeer(theirs, e.Versions)} {
 		if fingerprint(key, vs) == e.sum {
 			r.swap(e, Object{Versions: vs, Context: e.Context})
-			r.telling.mended(key)
+			r.notifier.repaired(key)
 			return true
 		}
 	}
@@ -65,7 +65,7 @@ func (r *Replica) Correct(key string, right []Version) bool {
 	next.sum = fingerprint(key, next.Versions)
 	r.store(&old, &next)
 	if next.sum != old.sum {
-		r.telling.mended(key)
+		r.notifier.repaired(key)
 	}
 	return next.sum != old.sum
 }
@@ -76,33 +76,33 @@ func (r *Replica) Correct(key string, right []Version) bool {
 func (r *Replica) Reissue(key string, vs []Version, now clock.Timestamp) []clock.Dot {
 	old, _ := r.objects.get(key)
 	next := Object{Context: r.stripped(old.Context)}
-	floor := max(latest(old.Versions), latest(vs))
+	floor := max(latestTimestamp(old.Versions), latestTimestamp(vs))
 	var dots []clock.Dot
 	for _, v := range vs {
-		dot := r.mint(key)
+		dot := r.newDot(key)
 		next.Versions = withVersion(next.Versions, Version{Dot: dot, Stamp: r.hybrid.Next(now, floor), Value: bytes.Clone(v.Value), Deleted: v.Deleted, Ends: v.Ends})
-		r.outbox.wrote(old.at, dot, false)
+		r.outbox.add(old.at, dot, false)
 		dots = append(dots, dot)
 	}
 	r.swap(old, next)
 	return dots
 }
 
-// latest returns the greatest stamp of the versions.
-func latest(vs []Version) (t clock.Timestamp) {
+// latestTimestamp returns the greatest stamp of the versions.
+func latestTimestamp(vs []Version) (t clock.Timestamp) {
 	for _, v := range vs {
 		t = max(t, v.Stamp)
 	}
 	return t
 }
 
-// taken returns a copy of what a peer holds. Its versions have the pasts that are remembered of them here, or else there: an author fixes them.
-func taken(theirs, here []Version) []Version {
+// copyFromPeer returns a copy of what a peer holds. Its versions have the pasts that are remembered of them here, or else there: an author fixes them.
+func copyFromPeer(theirs, here []Version) []Version {
 	out := corrected(theirs, theirs)
 	for i, v := range out {
-		out[i].Past = pastOfDot(here, v.Dot)
+		out[i].Past = ancestryOfDot(here, v.Dot)
 	}
-	recall(out, here, theirs)
+	mergeAncestries(out, here, theirs)
 	return out
 }
 

@@ -10,7 +10,7 @@ const (
 )
 
 // SurveyFan is the number of parts of a span.
-const SurveyFan = placeFan
+const SurveyFan = trieFanout
 
 // Span is a part of the places by which replicas order their keys: those whose first Bits bits are the first bits of First. The zero Span is all.
 type Span struct {
@@ -20,7 +20,7 @@ type Span struct {
 
 // IsValid reports whether there is such a span. The methods of Replica take valid ones only.
 func (s Span) IsValid() bool {
-	return s.Bits >= 0 && s.Bits <= 64 && s.Bits%placeBits == 0 && s.First&^s.mask() == 0
+	return s.Bits >= 0 && s.Bits <= 64 && s.Bits%trieBits == 0 && s.First&^s.mask() == 0
 }
 
 // mask has the bits that all places of the span share.
@@ -48,18 +48,18 @@ type SurveyedKey struct {
 // Survey looks at a span. It only reads.
 func (r *Replica) Survey(s Span) Survey {
 	var out Survey
-	if count, _ := r.objects.places.total(s.span()); count > surveyKeys && s.Bits < 64 {
-		sums := r.objects.places.parts(s.span())
+	if count, _ := r.objects.trie.total(s.span()); count > surveyKeys && s.Bits < 64 {
+		sums := r.objects.trie.parts(s.span())
 		out.Sums = sums[:]
 		return out
 	}
-	out.Keys = r.listed(s)
+	out.Keys = r.listSpan(s)
 	return out
 }
 
-// listed returns the first keys of the span.
-func (r *Replica) listed(s Span) (keys []SurveyedKey) {
-	for k := range r.objects.places.within(s.span()) {
+// listSpan returns the first keys of the span.
+func (r *Replica) listSpan(s Span) (keys []SurveyedKey) {
+	for k := range r.objects.trie.within(s.span()) {
 		if keys = append(keys, SurveyedKey{k.key(), k.sum[1]}); len(keys) == maxListed {
 			break
 		}
@@ -71,7 +71,7 @@ func (r *Replica) listed(s Span) (keys []SurveyedKey) {
 // there, sorted. Replicas that know different mutations may differ rightly. It only reads; a peer's survey that is none gives nothing.
 func (r *Replica) Differences(s Span, theirs Survey) (parts []Span, keys []string) {
 	if len(theirs.Sums) == SurveyFan && s.Bits < 64 {
-		for i, sum := range r.objects.places.parts(s.span()) {
+		for i, sum := range r.objects.trie.parts(s.span()) {
 			if part := s.span().part(i); sum != theirs.Sums[i] {
 				parts = append(parts, Span{First: part.lo, Bits: part.bits})
 			}
@@ -82,7 +82,7 @@ func (r *Replica) Differences(s Span, theirs Survey) (parts []Span, keys []strin
 	for _, k := range theirs.Keys {
 		held[k.Key] = k.Sum
 	}
-	for _, k := range r.listed(s) {
+	for _, k := range r.listSpan(s) {
 		sum, there := held[k.Key]
 		delete(held, k.Key)
 		if !there || sum != k.Sum {

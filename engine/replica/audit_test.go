@@ -43,7 +43,7 @@ func twins(t *testing.T, keys int) (a, b *replica.Replica) {
 	return a, b
 }
 
-func TestScrubFindsExactlyWhatBrokeWhateverTheTurns(t *testing.T) {
+func TestScrubFindsExactlyTheCorruptKeysAtAnyBatchSize(t *testing.T) {
 	a, _ := twins(t, 500)
 	for _, limits := range [][2]int{{1, 1 << 20}, {7, 1 << 20}, {1000, 1}, {1000, 100}, {1000, 1 << 20}} {
 		broken, _ := scrub(a, limits[0], int64(limits[1]))
@@ -71,7 +71,7 @@ func TestScrubKeepsToItsBudget(t *testing.T) {
 	require.GreaterOrEqual(t, done.Bytes, int64(60))
 }
 
-func TestMendGivesBackExactlyWhatWasStored(t *testing.T) {
+func TestMendRestoresExactlyWhatWasStored(t *testing.T) {
 	a, b := twins(t, 100)
 	before := a.Sum()
 	held := a.Get("7")[0].Value
@@ -112,7 +112,7 @@ func TestMendTakesVersionsOneByOneWhenThePeerHasOthersToo(t *testing.T) {
 	requireSame(t, a, b)
 }
 
-func TestMendKeepsWhatVersionsHaveOverwritten(t *testing.T) {
+func TestMendKeepsAncestry(t *testing.T) {
 	for what, harm := range map[string]func(v *replica.Version){
 		"value": func(v *replica.Version) { v.Value[0] ^= 1 },
 		"stamp": func(v *replica.Version) { v.Stamp ^= 1 << 40 },
@@ -129,7 +129,7 @@ func TestMendKeepsWhatVersionsHaveOverwritten(t *testing.T) {
 	}
 }
 
-func TestDataThatAPeerHoldsTooStandAndAreSummedAnew(t *testing.T) {
+func TestMendRecomputesFingerprintWhenPeerHasTheSameData(t *testing.T) {
 	a, b := open(1), open(2)
 	put(t, a, "k", "apple")
 	flip(a, "k", 0) // before it leaves
@@ -142,7 +142,7 @@ func TestDataThatAPeerHoldsTooStandAndAreSummedAnew(t *testing.T) {
 	require.Equal(t, b.Survey(replica.Span{}), a.Survey(replica.Span{}))
 }
 
-func TestBrokenFingerprintIsStoredAnewAndTheSumsStay(t *testing.T) {
+func TestCorruptFingerprintIsRepairedWithoutChangingTheSums(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
 		a, b := replica.New(actor(1), replica.Options{Ordered: ordered}), open(2)
 		for i := range 100 {
@@ -163,9 +163,9 @@ func TestBrokenFingerprintIsStoredAnewAndTheSumsStay(t *testing.T) {
 	}
 }
 
-// TestWritesGetOverABrokenFingerprint breaks what is stored beside the data, and changes the key before the audit has found it. The sums must be those
+// TestWritesTolerateACorruptFingerprint breaks what is stored beside the data, and changes the key before the audit has found it. The sums must be those
 // of a replica on which nothing broke.
-func TestWritesGetOverABrokenFingerprint(t *testing.T) {
+func TestWritesTolerateACorruptFingerprint(t *testing.T) {
 	breaks := map[string]func(r *replica.Replica, key string){
 		"high half": func(r *replica.Replica, key string) { replica.BreakFingerprint(r, key, 0) },
 		"low half":  func(r *replica.Replica, key string) { replica.BreakFingerprint(r, key, 1) },
@@ -187,15 +187,15 @@ func TestWritesGetOverABrokenFingerprint(t *testing.T) {
 					send(t, a, b)
 					send(t, b, a)
 					requireSame(t, a, b)
-					requireWhole(t, a, b)
+					requireIntact(t, a, b)
 				})
 			}
 		}
 	}
 }
 
-// requireWhole expects that nothing is broken in a, and that its index by place has what that of b has.
-func requireWhole(t *testing.T, a, b *replica.Replica) {
+// requireIntact expects that nothing is broken in a, and that its index by place has what that of b has.
+func requireIntact(t *testing.T, a, b *replica.Replica) {
 	t.Helper()
 	broken, _ := scrub(a, 1000, 1<<20)
 	require.Empty(t, broken)
@@ -221,7 +221,7 @@ func TestCorrectReplacesValuesUnderTheSameDotsOnly(t *testing.T) {
 	requireSame(t, a, b)
 }
 
-func TestReissueReplacesWhatAllHoldByAllValues(t *testing.T) {
+func TestReissueReplacesEveryVariantWithSiblings(t *testing.T) {
 	a, b := twins(t, 1)
 	c := open(3)
 	pull(t, a, c, true)
@@ -288,7 +288,7 @@ func TestPackHoldsWhatFitsButAtLeastOne(t *testing.T) {
 	require.Empty(t, wire(t, a.Pack(nil, 1)).Objects)
 }
 
-func TestSpansThatAreNoneAreKnown(t *testing.T) {
+func TestInvalidSpansAreDetected(t *testing.T) {
 	for _, s := range []replica.Span{{}, {First: 0xf << 60, Bits: 4}, {First: 1, Bits: 64}} {
 		require.True(t, s.IsValid(), "%+v", s)
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // The mutation that deleted the key may be nowhere else, and the log that would name it is gone.
-func TestDeleteThatFindsNothingAfterAStartIsANewMutation(t *testing.T) {
+func TestDeleteOfAbsentKeyAfterRestoreIsAMutation(t *testing.T) {
 	a, b := open(1), open(2)
 	put(t, a, "k", "v")
 	send(t, a, b)
@@ -32,7 +32,7 @@ func TestDeleteThatFindsNothingAfterAStartIsANewMutation(t *testing.T) {
 	}
 }
 
-func TestDeleteThatFindsNothingIsNoMutationOnceAllHaveWhatWasThereAtTheStart(t *testing.T) {
+func TestDeleteOfAbsentKeyIsANoOpOnceRestoredStateIsReplicated(t *testing.T) {
 	a, b, known := open(1), open(2), []clock.Actor{actor(2)}
 	put(t, a, "k", "v")
 	put(t, a, "dead", "x")
@@ -49,7 +49,7 @@ func TestDeleteThatFindsNothingIsNoMutationOnceAllHaveWhatWasThereAtTheStart(t *
 }
 
 // What is said of dead incarnations at the start may count no more.
-func TestDeadIncarnationsDoNotKeepDeletesUnsure(t *testing.T) {
+func TestDeadActorsDoNotKeepRestoredStateUnreplicated(t *testing.T) {
 	for name, end := range map[string]func(r *replica.Replica){
 		"closed without it": func(r *replica.Replica) { seal(t, r, actor(9), clock.Entry{}) },
 		"retired":           func(r *replica.Replica) { r.Retire(actor(9)) },

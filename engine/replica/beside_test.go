@@ -19,8 +19,8 @@ func save(t *testing.T, r *replica.Replica, value string, read replica.Precondit
 
 // readAt is what a client has read of k.
 func readAt(r *replica.Replica) replica.Precondition {
-	standing := replica.VersionTagOf(r.Get("k"))
-	return replica.Precondition{Context: r.Context("k"), Standing: &standing}
+	tag := replica.VersionTagOf(r.Get("k"))
+	return replica.Precondition{Context: r.Context("k"), Standing: &tag}
 }
 
 // origin is what siblings of k come from: the value of their base, "none" or "unknown".
@@ -44,7 +44,7 @@ func requireOrigin(t *testing.T, want string, replicas ...*replica.Replica) {
 	}
 }
 
-func TestLateWriteHasTheBaseThatItsAuthorReadWhateverOthersHaveWrittenSince(t *testing.T) {
+func TestBaseOfLateWriteIsTheVersionThatWasRead(t *testing.T) {
 	for _, saves := range []int{1, 2, 9, 500} {
 		t.Run(fmt.Sprintf("%d writes", saves), func(t *testing.T) {
 			a, b := open(1), open(2)
@@ -66,10 +66,10 @@ func TestLateWriteHasTheBaseThatItsAuthorReadWhateverOthersHaveWrittenSince(t *t
 
 // agreeButRemember tells all replicas what the others have. They forget what is of no use for who writes at once.
 func agreeButRemember(replicas ...*replica.Replica) {
-	meet(replicas...)
+	exchangeClocks(replicas...)
 	for _, r := range replicas {
-		r.Collect(selves(replicas...))
-		r.CollectAged(selves(replicas...))
+		r.Collect(actorsOf(replicas...))
+		r.CollectAged(actorsOf(replicas...))
 	}
 }
 
@@ -146,8 +146,8 @@ func TestWriteOverOneSiblingKeepsTheBaseWithTheOther(t *testing.T) {
 func withDot(read replica.Precondition, d clock.Dot) replica.Precondition {
 	ctx := read.Context.Clone()
 	ctx[d.Actor] = d.Counter
-	standing := replica.VersionTagOf([]replica.Version{{Dot: d}})
-	return replica.Precondition{Context: ctx, Standing: &standing}
+	tag := replica.VersionTagOf([]replica.Version{{Dot: d}})
+	return replica.Precondition{Context: ctx, Standing: &tag}
 }
 
 // without returns what was read as a node takes it once the incarnation is over.
@@ -170,7 +170,7 @@ func TestWriteOverOneSiblingHasItForBaseWithOneOverBoth(t *testing.T) {
 	requireOrigin(t, "left", a, b)
 }
 
-func TestAuthorWhoReadTwoSiblingsHasNoBaseThatIsKnown(t *testing.T) {
+func TestBaseIsUnknownIfClientReadTwoSiblings(t *testing.T) {
 	a, b := forked(t)
 	gather(t, a, b)
 	read := readAt(a)
@@ -181,20 +181,20 @@ func TestAuthorWhoReadTwoSiblingsHasNoBaseThatIsKnown(t *testing.T) {
 }
 
 // So who has forgotten what the other version has overwritten need not ask for it.
-func TestBaseThatIsUnknownForEverIsSoWhateverIsForgotten(t *testing.T) {
+func TestUnknowableBaseStaysUnknownWhenAncestryIsForgotten(t *testing.T) {
 	a, b := open(1), open(2)
 	puts(t, a, "before", 1, b)
 	read := readAt(a)
 	puts(t, a, "on", 20, b)
-	meet(a, b)
-	require.NotZero(t, a.CollectPasts(selves(a, b)))
+	exchangeClocks(a, b)
+	require.NotZero(t, a.CollectPasts(actorsOf(a, b)))
 	save(t, a, "late", read)
 	send(t, a, b)
 	requireOrigin(t, "unknown", a, b)
 }
 
 // An author may have read what the replica lacks at which it writes. Then the stamps say nothing of which version came first.
-func TestAuthorWhoReadMoreThanIsHereLeavesNoOlderBase(t *testing.T) {
+func TestClientAheadOfReplicaDoesNotYieldAnOlderBase(t *testing.T) {
 	a, b := open(1), open(2)
 	puts(t, a, "shared", 3, b)
 	agreeButRemember(a, b)
@@ -211,7 +211,7 @@ func TestAuthorWhoReadMoreThanIsHereLeavesNoOlderBase(t *testing.T) {
 }
 
 // Who has read something did not begin the key, though nothing stands where it writes.
-func TestWriteOfWhoHasReadWhatNeverCameIsNotTheFirst(t *testing.T) {
+func TestWriteOverAVersionThatNeverArrivedIsNotARoot(t *testing.T) {
 	a, b := open(1), open(2)
 	put(t, a, "k", "read")
 	read := readAt(a)
@@ -221,7 +221,7 @@ func TestWriteOfWhoHasReadWhatNeverCameIsNotTheFirst(t *testing.T) {
 	requireOrigin(t, "unknown", b)
 }
 
-func TestKeyThatWasMadeAnewOnBothSidesHasNoBaseForSure(t *testing.T) {
+func TestKeyCreatedOnBothSidesCertainlyHasNoBase(t *testing.T) {
 	for _, more := range [][2]int{{0, 0}, {1, 0}, {3, 2}, {20, 20}} {
 		a, b := open(1), open(2)
 		for i, r := range []*replica.Replica{a, b} {
@@ -235,7 +235,7 @@ func TestKeyThatWasMadeAnewOnBothSidesHasNoBaseForSure(t *testing.T) {
 	}
 }
 
-func TestAuthorWhoFoundNothingHasNoBaseForSure(t *testing.T) {
+func TestClientThatReadNothingCertainlyHasNoBase(t *testing.T) {
 	a, b := open(1), open(2)
 	put(t, a, "other", "1")
 	send(t, a, b)
@@ -248,7 +248,7 @@ func TestAuthorWhoFoundNothingHasNoBaseForSure(t *testing.T) {
 	requireOrigin(t, "none", a, b)
 }
 
-func TestLateWriteHasABaseOfAnIncarnationThatIsOver(t *testing.T) {
+func TestLateWriteFindsBaseWrittenByRetiredActor(t *testing.T) {
 	a, b := open(1), open(2)
 	puts(t, b, "before", 1, a)
 	read := readAt(a)
@@ -259,7 +259,7 @@ func TestLateWriteHasABaseOfAnIncarnationThatIsOver(t *testing.T) {
 }
 
 // A context names no incarnation that was over when the key was read: what it had written may have been seen.
-func TestAuthorMayHaveSeenWhatAnIncarnationWroteThatIsOver(t *testing.T) {
+func TestClientMayHaveSeenVersionsOfRetiredActor(t *testing.T) {
 	a, b := open(1), open(2)
 	puts(t, a, "root", 1, b)
 	puts(t, b, "mid", 1, a)
@@ -274,7 +274,7 @@ func TestAuthorMayHaveSeenWhatAnIncarnationWroteThatIsOver(t *testing.T) {
 	requireOrigin(t, "unknown", a)
 }
 
-func TestVersionThatWasReplacedBeforeItCameIsNotTakenForUnread(t *testing.T) {
+func TestVersionOverwrittenBeforeArrivalMayHaveBeenRead(t *testing.T) {
 	a, b := open(1), open(2)
 	puts(t, a, "before", 1, b)
 	put(t, b, "k", "hidden")
@@ -287,7 +287,7 @@ func TestVersionThatWasReplacedBeforeItCameIsNotTakenForUnread(t *testing.T) {
 	requireOrigin(t, "unknown", a)
 }
 
-func TestMergerOfWhatHasNotComeLeavesNoOlderBase(t *testing.T) {
+func TestMergeOfUnseenVersionsDoesNotYieldAnOlderBase(t *testing.T) {
 	a, b, c := open(1), open(2), open(3)
 	puts(t, a, "before", 1, b, c)
 	put(t, b, "k", "right")
@@ -302,7 +302,7 @@ func TestMergerOfWhatHasNotComeLeavesNoOlderBase(t *testing.T) {
 	requireOrigin(t, "unknown", c)
 }
 
-func TestTrailsAreForgottenByTimeAndForRoom(t *testing.T) {
+func TestHistoriesAreEvictedByAgeAndSize(t *testing.T) {
 	a := open(1)
 	put(t, a, "other", "1")
 	put(t, a, "other", "2")
@@ -325,7 +325,7 @@ func TestTrailsAreForgottenByTimeAndForRoom(t *testing.T) {
 }
 
 // What replaced a version may have an older stamp: its author had read that elsewhere.
-func TestWhatTwoAuthorsHaveReadThatIsNotHereLeavesNoOlderBase(t *testing.T) {
+func TestTwoClientsAheadOfReplicaDoNotYieldAnOlderBase(t *testing.T) {
 	a, b, c := open(3), open(2), open(1)
 	puts(t, a, "before", 1, b, c)
 	put(t, c, "k", "right")
@@ -342,7 +342,7 @@ func TestWhatTwoAuthorsHaveReadThatIsNotHereLeavesNoOlderBase(t *testing.T) {
 	requireOrigin(t, "unknown", c)
 }
 
-func TestBaseOfThreeIsTheFirstOnTheirWayWhateverItsStamp(t *testing.T) {
+func TestBaseOfThreeIsTheCausallyFirstBranchPoint(t *testing.T) {
 	a, b, c := open(1), open(2), open(3)
 	puts(t, a, "before", 1, b, c)
 	write(t, a, replica.Write{Key: "k", Value: []byte("read"), Now: 1_000_000, Origin: true})
@@ -358,7 +358,7 @@ func TestBaseOfThreeIsTheFirstOnTheirWayWhateverItsStamp(t *testing.T) {
 	requireOrigin(t, "read", b)
 }
 
-func TestLateWriteIsYoungerThanWhatItsAuthorRead(t *testing.T) {
+func TestLateWriteIsNewerThanTheVersionThatWasRead(t *testing.T) {
 	a, b, c := open(1), open(2), open(3)
 	puts(t, a, "before", 1, b, c)
 	write(t, a, replica.Write{Key: "k", Value: []byte("early"), Now: 1_000_000, Origin: true})
@@ -372,7 +372,7 @@ func TestLateWriteIsYoungerThanWhatItsAuthorRead(t *testing.T) {
 }
 
 // The past of a merger names one side from the beginning, and of the other the end alone.
-func TestWhatAMergerDoesNotNameIsNotTakenForTheOldest(t *testing.T) {
+func TestAncestorUnlistedByAMergeIsNotAssumedOldest(t *testing.T) {
 	a, b := open(1), open(2)
 	puts(t, a, "root", 1, b)
 	agreeButRemember(a, b)

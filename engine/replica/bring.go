@@ -23,7 +23,7 @@ func (r *Replica) bring(key string, vs []Version, skipsEqual bool) []clock.Dot {
 		if skipsEqual && slices.ContainsFunc(next.Versions, v.Equals) {
 			continue
 		}
-		v.Dot, v.Past = r.mint(key), nil
+		v.Dot, v.Past = r.newDot(key), nil
 		next.Versions = withVersion(next.Versions, v)
 		dots = append(dots, v.Dot)
 	}
@@ -32,7 +32,7 @@ func (r *Replica) bring(key string, vs []Version, skipsEqual bool) []clock.Dot {
 	}
 	r.swap(old, next)
 	for _, d := range dots {
-		r.outbox.wrote(old.at, d, false)
+		r.outbox.add(old.at, d, false)
 	}
 	return dots
 }

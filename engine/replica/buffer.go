@@ -10,11 +10,11 @@ type Buffer struct {
 	actors  []clock.Actor
 	objects []Packed
 
-	versions  slab[Version]
-	dots      slab[clock.Dot]
-	pasts     slab[Ancestry]
-	elders    slab[elder]
-	ancestors slab[Ancestor]
+	versions     slab[Version]
+	dots         slab[clock.Dot]
+	ancestries   slab[Ancestry]
+	ancestorRefs slab[ancestorRef]
+	ancestors    slab[Ancestor]
 }
 
 // reuse ends the last delta. The actors stay: the next one most likely names the same.
@@ -26,8 +26,8 @@ func (b *Buffer) reuse() {
 	b.objects = b.objects[:0]
 	b.versions.reuse()
 	b.dots.reuse()
-	b.pasts.reuse()
-	b.elders.reuse()
+	b.ancestries.reuse()
+	b.ancestorRefs.reuse()
 	b.ancestors.reuse()
 }
 
@@ -37,13 +37,13 @@ func (b *Buffer) delta() Delta { return Delta{Base: b.base, Objects: b.objects} 
 type packer struct {
 	*Buffer
 
-	room int
+	remaining int
 }
 
 func (r *Replica) packer(b *Buffer, maxBytes int) packer {
 	b.reuse()
 	r.clock.CopyBases(b.base)
-	return packer{Buffer: b, room: maxBytes - b.delta().sizeOfHead()}
+	return packer{Buffer: b, remaining: maxBytes - b.delta().sizeOfHead()}
 }
 
 // version returns room for the sole version of an object.
@@ -51,8 +51,8 @@ func (k *packer) version() *[1]Version { return (*[1]Version)(k.versions.take(1)
 
 // add adds p unless there is no room for it; the first always fits.
 func (k *packer) add(p Packed) bool {
-	k.room -= k.delta().sizeOf(p)
-	if k.room < 0 && len(k.objects) > 0 {
+	k.remaining -= k.delta().sizeOf(p)
+	if k.remaining < 0 && len(k.objects) > 0 {
 		return false
 	}
 	k.objects = append(doubled(k.objects), p)

@@ -34,19 +34,19 @@ type flatCell struct {
 type wideCell struct {
 	cell
 
-	parity  uint64 // of the sum, as it was computed last by a swap
-	name    string
-	known   clock.Context
-	several *[]Version // nil when there is just the one
-	one     Version
+	parity        uint64 // of the sum, as it was computed last by a swap
+	name          string
+	storedContext clock.Context
+	several       *[]Version // nil when there is just the one
+	one           Version
 }
 
 // Flags of a cell.
 const (
 	cellDeleted uint8 = 1 << iota
 	cellNilValue
-	cellEnds
-	cellNewborn
+	cellExpires
+	cellRoot
 	cellForgotten
 	// cellWide is several bits, so that no flipped one has a value taken for pointers.
 	cellWide uint8 = 0b111 << 5
@@ -69,8 +69,8 @@ func (c *cell) wide() *wideCell {
 
 func (c *cell) flat() *flatCell { return (*flatCell)(unsafe.Pointer(c)) }
 
-// isSumSure reports whether the stored fingerprint is known to be whole without a look at the versions.
-func (c *cell) isSumSure() bool {
+// isSumVerified reports whether the stored fingerprint is known to be whole without a look at the versions.
+func (c *cell) isSumVerified() bool {
 	w := c.wide()
 	return w != nil && w.parity == w.sum[0]^w.sum[1]
 }
@@ -80,8 +80,8 @@ func (c *cell) tail(from, n int) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(c)), flatSize+from+n)[flatSize+from:]
 }
 
-func (c *cell) value() []byte { return c.tail(int(c.keyLen), int(c.valueLen)) }
-func (c *cell) ends() []byte  { return c.tail(int(c.keyLen)+int(c.valueLen), len(Instant{})) }
+func (c *cell) value() []byte  { return c.tail(int(c.keyLen), int(c.valueLen)) }
+func (c *cell) expiry() []byte { return c.tail(int(c.keyLen)+int(c.valueLen), len(Instant{})) }
 
 // key returns the key. Whoever keeps that of a flat cell keeps the value in memory too.
 func (c *cell) key() string {
@@ -91,9 +91,9 @@ func (c *cell) key() string {
 	return unsafe.String(unsafe.SliceData(c.tail(0, int(c.keyLen))), c.keyLen)
 }
 
-// keyToKeep returns the cell's key, which is given, in memory that holds nothing else. The cell may
+// ownedKey returns the cell's key, which is given, in memory that holds nothing else. The cell may
 // be nil.
-func (c *cell) keyToKeep(key string) string {
+func (c *cell) ownedKey(key string) string {
 	if w := c.wide(); w != nil {
 		return w.name
 	}
@@ -102,10 +102,10 @@ func (c *cell) keyToKeep(key string) string {
 
 // cells makes and reads the cells of a replica, and holds what flat ones cannot point to.
 type cells struct {
-	authors  numbered[clock.Actor]
-	contexts numbered[clock.Context]
+	authors  internTable[clock.Actor]
+	contexts internTable[clock.Context]
 	// forgotten and newborn are those of the replica.
-	forgotten, newborn *Ancestry
+	forgotten, rootAncestry *Ancestry
 }
 
 // sole reads the version of a cell into v, if there is exactly one.
@@ -119,12 +119,12 @@ func (cs *cells) sole(c *cell, v *Version) bool {
 	if c.flags&cellNilValue == 0 {
 		v.Value = c.value()
 	}
-	if c.flags&cellEnds != 0 {
-		v.Ends = Instant(c.ends())
+	if c.flags&cellExpires != 0 {
+		v.Ends = Instant(c.expiry())
 	}
 	switch {
-	case c.flags&cellNewborn != 0:
-		v.Past = cs.newborn
+	case c.flags&cellRoot != 0:
+		v.Past = cs.rootAncestry
 	case c.flags&cellForgotten != 0:
 		v.Past = cs.forgotten
 	}
@@ -132,15 +132,15 @@ func (cs *cells) sole(c *cell, v *Version) bool {
 }
 
 // versions returns the versions of a cell. A sole one is copied to room, or to a new slice for nil.
-func (cs *cells) versions(c *cell, room *[1]Version) []Version {
+func (cs *cells) versions(c *cell, buf *[1]Version) []Version {
 	if w := c.wide(); w != nil && w.several != nil {
 		return *w.several
 	}
-	if room == nil {
-		room = new([1]Version)
+	if buf == nil {
+		buf = new([1]Version)
 	}
-	cs.sole(c, &room[0])
-	return room[:]
+	cs.sole(c, &buf[0])
+	return buf[:]
 }
 
 // context returns the stored context of a cell, which may be nil.
@@ -149,7 +149,7 @@ func (cs *cells) context(c *cell) clock.Context {
 		return nil
 	}
 	if w := c.wide(); w != nil {
-		return w.known
+		return w.storedContext
 	}
 	return cs.contexts.at(c.context)
 }
@@ -161,7 +161,7 @@ func (cs *cells) clearContext(c *cell) bool {
 		cs.contexts.release(c.context)
 		c.context = 0
 	case w.several == nil:
-		w.known = nil
+		w.storedContext = nil
 	default:
 		return false
 	}
@@ -182,12 +182,12 @@ func (cs *cells) replace(old *cell, e *entry) *cell {
 	if e.isSummed {
 		w.parity = e.sum[0] ^ e.sum[1]
 	}
-	w.sum, w.known = e.sum, e.Context
+	w.sum, w.storedContext = e.sum, e.Context
 	switch len(e.Versions) {
 	case 0:
 		w.several, w.one = new([]Version), Version{}
 	case 1:
-		if e.isLent {
+		if e.isBorrowed {
 			e.Versions[0].Value = bytes.Clone(e.Versions[0].Value)
 		}
 		w.several, w.one = nil, e.Versions[0]
@@ -217,23 +217,23 @@ func (cs *cells) flatten(c *cell, e *entry) *cell {
 	if c == nil || c.flags != flags || !bytes.Equal(c.value(), v.Value) {
 		c = newFlat(e.at.key, v.Value, flags)
 	}
-	if flags&cellEnds != 0 {
-		copy(c.ends(), v.Ends[:])
+	if flags&cellExpires != 0 {
+		copy(c.expiry(), v.Ends[:])
 	}
-	if e.isLent && v.Value != nil {
+	if e.isBorrowed && v.Value != nil {
 		v.Value = c.value()
 	}
 	c.sum, c.flat().counter, c.flat().stamp = e.sum, v.Dot.Counter, v.Stamp
 	c.author, c.context = cs.authors.share(v.Dot.Actor, func(a clock.Actor) bool { return a == v.Dot.Actor }), 0
 	if len(e.Context) > 0 {
-		c.context = cs.contexts.shareLast(e.Context, func(last clock.Context) bool { return isSame(last, e.Context) })
+		c.context = cs.contexts.shareLast(e.Context, func(last clock.Context) bool { return isSameMap(last, e.Context) })
 	}
 	return c
 }
 
 func newFlat(key string, value []byte, flags uint8) *cell {
 	size := flatSize + len(key) + len(value)
-	if flags&cellEnds != 0 {
+	if flags&cellExpires != 0 {
 		size += len(Instant{})
 	}
 	c := (*cell)(unsafe.Pointer(unsafe.SliceData(make([]uint64, (size+7)/8))))
@@ -250,6 +250,6 @@ func flagsOf(v *Version) uint8 {
 		}
 		return 0
 	}
-	return flag(v.Deleted, cellDeleted) | flag(v.Value == nil, cellNilValue) | flag(!v.Ends.IsNever(), cellEnds) |
-		flag(v.Past.isNewborn(), cellNewborn) | flag(v.Past.isForgotten(), cellForgotten)
+	return flag(v.Deleted, cellDeleted) | flag(v.Value == nil, cellNilValue) | flag(!v.Ends.IsNever(), cellExpires) |
+		flag(v.Past.isRoot(), cellRoot) | flag(v.Past.isForgotten(), cellForgotten)
 }

@@ -45,7 +45,7 @@ func TestValuesOfEveryShapeAreCopiedAndStayAsTheyWereRead(t *testing.T) {
 				}
 			}
 			require.True(t, slices.EqualFunc(read, want, replica.Version.Equals), "key of %d, value of %d", keyLen, valueLen)
-			requireWhole(t, a, b)
+			requireIntact(t, a, b)
 		}
 	}
 }
@@ -61,7 +61,7 @@ func TestWrittenSharesNothingWithTheWrite(t *testing.T) {
 	}
 }
 
-func TestIndexThatGrowsAroundABrokenFingerprintKeepsItsSums(t *testing.T) {
+func TestTrieSplitAroundCorruptFingerprintKeepsItsSums(t *testing.T) {
 	t.Parallel()
 	a, b := twins(t, 10)
 	replica.BreakFingerprint(a, "7", 1)
@@ -71,10 +71,10 @@ func TestIndexThatGrowsAroundABrokenFingerprintKeepsItsSums(t *testing.T) {
 	send(t, a, b)
 	require.True(t, a.Mend("7", b.Get("7")))
 	requireSame(t, a, b)
-	requireWhole(t, a, b)
+	requireIntact(t, a, b)
 }
 
-func TestWriteGetsOverTheBrokenFingerprintOfAKeyWithAPast(t *testing.T) {
+func TestWriteToleratesCorruptFingerprintOfKeyWithAncestry(t *testing.T) {
 	t.Parallel()
 	a, b := twins(t, 10)
 	put(t, a, "7", "pear")
@@ -82,7 +82,7 @@ func TestWriteGetsOverTheBrokenFingerprintOfAKeyWithAPast(t *testing.T) {
 	put(t, a, "7", "plum")
 	send(t, a, b)
 	requireSame(t, a, b)
-	requireWhole(t, a, b)
+	requireIntact(t, a, b)
 }
 
 func TestWhatWasWrittenAloneReachesOthersByAFullTransfer(t *testing.T) {
@@ -99,7 +99,7 @@ func TestWhatWasWrittenAloneReachesOthersByAFullTransfer(t *testing.T) {
 	requireSame(t, a, b)
 }
 
-func TestKeyThatChangesBehindAGapWaitsOnlyAFewTimes(t *testing.T) {
+func TestKeyChangingBehindAGapIsQueuedOnlyAFewTimes(t *testing.T) {
 	t.Parallel()
 	a, b := open(1), open(2)
 	put(t, a, "lost", "1")
@@ -117,7 +117,7 @@ func TestKeyThatChangesBehindAGapWaitsOnlyAFewTimes(t *testing.T) {
 	require.Nil(t, b.Pack([]string{"hot"}, 1).Objects[0].Object.Context)
 }
 
-func TestMutationsThatCameInNoOrderAreHandedOnFromTheLog(t *testing.T) {
+func TestMutationsReceivedOutOfOrderAreRepairedFromTheLog(t *testing.T) {
 	t.Parallel()
 	a, b, c := open(1), open(2), open(3)
 	for i := range 2000 {
@@ -147,7 +147,7 @@ func TestDeltaOfManyActorsArrivesAsItWas(t *testing.T) {
 	requireSame(t, a, b)
 }
 
-func TestBrokenVersionOfAUsualKeyIsMendedAndHarmsNoOther(t *testing.T) {
+func TestCorruptFlatCellIsRepairedAndAffectsNoOtherKey(t *testing.T) {
 	for _, flips := range [][3]uint64{{1, 0, 0}, {2, 0, 0}, {4, 0, 0}, {0, 1 << 40, 0}, {0, 0, 1 << 40}} {
 		a, b := open(1), open(2)
 		put(t, a, "k", "apple")

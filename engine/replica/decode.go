@@ -11,11 +11,11 @@ import (
 
 // Least encoded sizes in bytes; they bound what is allocated for a number that a message claims.
 const (
-	minActorSize   = clock.ActorSize + 1
-	minObjectSize  = 5
-	minVersionSize = 11
-	minPairSize    = 2
-	minElderSize   = 11
+	minActorSize    = clock.ActorSize + 1
+	minObjectSize   = 5
+	minVersionSize  = 11
+	minPairSize     = 2
+	minAncestorSize = 11
 )
 
 // ParseDelta reads what Delta.AppendBinary wrote; anything else is ErrMalformed. The values of the delta are parts of b; keys are copies. What is
@@ -23,8 +23,8 @@ const (
 func ParseDelta(b []byte) (Delta, error) { return ParseDeltaTo(&Buffer{}, b) }
 
 // ParseDeltaTo is ParseDelta with the delta in a buffer.
-func ParseDeltaTo(room *Buffer, b []byte) (Delta, error) {
-	d := decoder{rest: b, room: room}
+func ParseDeltaTo(buf *Buffer, b []byte) (Delta, error) {
+	d := decoder{rest: b, buf: buf}
 	out, err := d.delta()
 	if err == nil && len(d.rest) > 0 {
 		err = d.malformed("bytes after the end")
@@ -42,7 +42,7 @@ type decoder struct {
 	err    error
 	actors []clock.Actor
 	base   clock.Context
-	room   *Buffer
+	buf    *Buffer
 }
 
 func (d *decoder) malformed(what string) error {
@@ -126,23 +126,23 @@ func (d *decoder) delta() (Delta, error) {
 	d.version()
 	d.header()
 	n := d.count(minObjectSize)
-	d.room.objects = slices.Grow(d.room.objects, n)
+	d.buf.objects = slices.Grow(d.buf.objects, n)
 	for range n {
 		p := d.object()
 		if d.err != nil {
 			break
 		}
-		d.room.objects = append(d.room.objects, p)
+		d.buf.objects = append(d.buf.objects, p)
 	}
-	return d.room.delta(), d.err
+	return d.buf.delta(), d.err
 }
 
 // header reads the list of actors and their bases.
 func (d *decoder) header() {
-	d.room.reuse()
+	d.buf.reuse()
 	n := d.count(minActorSize)
-	d.room.actors = slices.Grow(d.room.actors[:0], n)[:n]
-	d.actors, d.base = d.room.actors, d.room.base
+	d.buf.actors = slices.Grow(d.buf.actors[:0], n)[:n]
+	d.actors, d.base = d.buf.actors, d.buf.base
 	var last clock.Actor
 	for i, likely := range d.actors {
 		last = d.nextActor(last, likely)
@@ -160,7 +160,7 @@ func (d *decoder) object() Packed {
 	p.Object.Versions = d.versions()
 	p.Object.Context = d.context()
 	p.Dots = d.dots()
-	d.pasts(p.Object.Versions)
+	d.ancestries(p.Object.Versions)
 	for _, v := range p.Object.Versions {
 		if d.err == nil && !p.Object.Context.Covers(v.Dot) && !d.base.Covers(v.Dot) {
 			d.fail("version that its context does not cover")
@@ -169,8 +169,8 @@ func (d *decoder) object() Packed {
 	return p
 }
 
-// place reads a place in the list of actors.
-func (d *decoder) place() int {
+// actorIndex reads a place in the list of actors.
+func (d *decoder) actorIndex() int {
 	i := d.uvarint()
 	if d.err == nil && i >= uint64(len(d.actors)) {
 		d.fail("actor that is not in the list")
@@ -186,7 +186,7 @@ func (d *decoder) versions() []Version {
 	if n == 0 {
 		return nil
 	}
-	out := d.room.versions.take(n)
+	out := d.buf.versions.take(n)
 	var last clock.Dot
 	for i := range out {
 		v := d.oneVersion()
@@ -202,7 +202,7 @@ func (d *decoder) versions() []Version {
 }
 
 func (d *decoder) oneVersion() Version {
-	place, counter := d.place(), d.uvarint()
+	index, counter := d.actorIndex(), d.uvarint()
 	isDelete := counter == 0
 	if isDelete {
 		counter = d.uvarint()
@@ -223,7 +223,7 @@ func (d *decoder) oneVersion() Version {
 		return Version{}
 	}
 	return Version{
-		Dot:     clock.Dot{Actor: d.actors[place], Counter: counter},
+		Dot:     clock.Dot{Actor: d.actors[index], Counter: counter},
 		Stamp:   clock.Timestamp(binary.BigEndian.Uint64(stamp)),
 		Value:   value,
 		Deleted: isDelete,
@@ -239,16 +239,16 @@ func (d *decoder) context() clock.Context {
 	ctx := make(clock.Context, n)
 	last := -1
 	for range n {
-		place, ahead := d.place(), d.uvarint()
-		if d.err == nil && (place <= last || ahead == 0 || ahead > math.MaxUint64-d.base[d.actors[place]]) {
+		index, ahead := d.actorIndex(), d.uvarint()
+		if d.err == nil && (index <= last || ahead == 0 || ahead > math.MaxUint64-d.base[d.actors[index]]) {
 			d.fail("context out of order")
 		}
 		if d.err != nil {
 			return nil
 		}
-		a := d.actors[place]
+		a := d.actors[index]
 		ctx[a] = d.base[a] + ahead
-		last = place
+		last = index
 	}
 	return ctx
 }
@@ -258,22 +258,22 @@ func (d *decoder) dots() []clock.Dot {
 	if n == 0 {
 		return nil
 	}
-	out := d.room.dots.take(n)
+	out := d.buf.dots.take(n)
 	last, counter := -1, uint64(0)
 	for i := range out {
-		place := d.place()
-		if place != last {
+		index := d.actorIndex()
+		if index != last {
 			counter = 0
 		}
 		counter = d.counterAfter(counter)
-		if d.err == nil && place < last {
+		if d.err == nil && index < last {
 			d.fail("dots out of order")
 		}
 		if d.err != nil {
 			return nil
 		}
-		out[i] = clock.Dot{Actor: d.actors[place], Counter: counter}
-		last = place
+		out[i] = clock.Dot{Actor: d.actors[index], Counter: counter}
+		last = index
 	}
 	return out
 }

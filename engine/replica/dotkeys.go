@@ -9,29 +9,29 @@ import (
 	"github.com/kvnode/kvnode/engine/keyed"
 )
 
-// dotKeys is the log of mutations that are not yet known to be everywhere: for each actor the dots in counter order with their keys, and for
+// dotLog is the log of mutations that are not yet known to be everywhere: for each actor the dots in counter order with their keys, and for
 // each key its dots. It never holds more than limit dots.
-type dotKeys struct {
+type dotLog struct {
 	limit int
 	count int
 	runs  []run                // one for each actor with records, in no order
 	keys  keyed.Index[*record] // the newest of each key
-	room  slab[record]
+	alloc slab[record]
 	// spare is the room of the last run, if that was short: a log that is emptied after each write
 	// allocates nothing.
-	spare []counted
-	// strays belong far back in their runs, where settle puts them all at once.
-	strays []*record
+	spare []indexedRecord
+	// deferred belong far back in their runs, where settle puts them all at once.
+	deferred []*record
 }
 
 // run is the records of one actor, by counter.
 type run struct {
 	actor   clock.Actor
-	records []counted
+	records []indexedRecord
 }
 
-// counted is a record with its counter at hand.
-type counted struct {
+// indexedRecord is a record with its counter at hand.
+type indexedRecord struct {
 	counter uint64
 	*record
 }
@@ -42,22 +42,22 @@ type record struct {
 	key          string
 	hash         keyed.Hash
 	newer, older *record
-	// tops has, in the newest record, for every actor the greatest counter that was logged since the key
+	// maxDots has, in the newest record, for every actor the greatest counter that was logged since the key
 	// was last without a record: an upper bound that makes covered cheap for a hot key. It is nil while
 	// that is just dot.
-	tops *[]clock.Dot
+	maxDots *[]clock.Dot
 }
 
-func newDotKeys(limit int) *dotKeys {
-	return &dotKeys{limit: limit}
+func newDotLog(limit int) *dotLog {
+	return &dotLog{limit: limit}
 }
 
-func (l *dotKeys) len() int {
+func (l *dotLog) len() int {
 	return l.count
 }
 
 // runOf returns the run of an actor, nil for none.
-func (l *dotKeys) runOf(a clock.Actor) *run {
+func (l *dotLog) runOf(a clock.Actor) *run {
 	for i := range l.runs {
 		if l.runs[i].actor == a {
 			return &l.runs[i]
@@ -68,7 +68,7 @@ func (l *dotKeys) runOf(a clock.Actor) *run {
 
 // add logs that the mutation d was of the key. A mutation that is logged already changes nothing. Unless
 // it is the latest of its actor, settle must follow before it is added again or looked for by counter.
-func (l *dotKeys) add(d clock.Dot, key string) {
+func (l *dotLog) add(d clock.Dot, key string) {
 	run := l.runOf(d.Actor)
 	if run == nil {
 		run = l.begin(d.Actor)
@@ -77,44 +77,44 @@ func (l *dotKeys) add(d clock.Dot, key string) {
 	if found {
 		return
 	}
-	rec := l.room.one()
+	rec := l.alloc.one()
 	rec.dot, rec.key = d, key
-	if len(run.records)-i > farBack {
-		l.strays = append(l.strays, rec)
+	if len(run.records)-i > maxShift {
+		l.deferred = append(l.deferred, rec)
 	} else {
-		run.records = slices.Insert(doubled(run.records), i, counted{d.Counter, rec})
+		run.records = slices.Insert(doubled(run.records), i, indexedRecord{d.Counter, rec})
 	}
 	l.link(rec)
-	if l.count++; l.count > l.limit && len(l.strays) == 0 {
+	if l.count++; l.count > l.limit && len(l.deferred) == 0 {
 		l.evict()
 	}
 }
 
-func (l *dotKeys) begin(a clock.Actor) *run {
+func (l *dotLog) begin(a clock.Actor) *run {
 	l.runs, l.spare = append(l.runs, run{actor: a, records: l.spare}), nil
 	return &l.runs[len(l.runs)-1]
 }
 
-// settle puts the strays into their runs.
-func (l *dotKeys) settle() {
-	if len(l.strays) == 0 {
+// flushDeferred puts the strays into their runs.
+func (l *dotLog) flushDeferred() {
+	if len(l.deferred) == 0 {
 		return
 	}
-	byActor := map[clock.Actor][]counted{}
-	for _, rec := range l.strays {
-		byActor[rec.dot.Actor] = append(byActor[rec.dot.Actor], counted{rec.dot.Counter, rec})
+	byActor := map[clock.Actor][]indexedRecord{}
+	for _, rec := range l.deferred {
+		byActor[rec.dot.Actor] = append(byActor[rec.dot.Actor], indexedRecord{rec.dot.Counter, rec})
 	}
-	for a, strays := range byActor {
-		l.runOf(a).merge(strays)
+	for a, deferred := range byActor {
+		l.runOf(a).merge(deferred)
 	}
-	for l.strays = nil; l.count > l.limit; {
+	for l.deferred = nil; l.count > l.limit; {
 		l.evict()
 	}
 }
 
 // merge adds records, and moves each of the others once at most.
-func (r *run) merge(more []counted) {
-	slices.SortFunc(more, func(a, b counted) int { return cmp.Compare(a.counter, b.counter) })
+func (r *run) merge(more []indexedRecord) {
+	slices.SortFunc(more, func(a, b indexedRecord) int { return cmp.Compare(a.counter, b.counter) })
 	end := len(r.records)
 	r.records = append(r.records, more...)
 	for i, rec := range slices.Backward(more) {
@@ -125,7 +125,7 @@ func (r *run) merge(more []counted) {
 }
 
 // within returns the records of a with counters in iv. The slice belongs to the log.
-func (l *dotKeys) within(a clock.Actor, iv clock.Interval) []counted {
+func (l *dotLog) within(a clock.Actor, iv clock.Interval) []indexedRecord {
 	run := l.runOf(a)
 	if run == nil {
 		return nil
@@ -135,12 +135,12 @@ func (l *dotKeys) within(a clock.Actor, iv clock.Interval) []counted {
 }
 
 // last returns the record of the key that was logged last, nil for none.
-func (l *dotKeys) last(key string) *record {
+func (l *dotLog) last(key string) *record {
 	return l.keys.Find(key, func(rec *record) bool { return rec.key == key })
 }
 
 // of returns a new slice with the dots of the key.
-func (l *dotKeys) of(key string) (dots []clock.Dot) {
+func (l *dotLog) of(key string) (dots []clock.Dot) {
 	for rec := l.last(key); rec != nil; rec = rec.older {
 		dots = append(dots, rec.dot)
 	}
@@ -148,7 +148,7 @@ func (l *dotKeys) of(key string) (dots []clock.Dot) {
 }
 
 // newest returns the dot of the key that was logged last, the zero Dot for none.
-func (l *dotKeys) newest(key string) clock.Dot {
+func (l *dotLog) newest(key string) clock.Dot {
 	if rec := l.last(key); rec != nil {
 		return rec.dot
 	}
@@ -156,16 +156,16 @@ func (l *dotKeys) newest(key string) clock.Dot {
 }
 
 // latest returns the dots of the key that were logged last, one for each actor.
-func (l *dotKeys) latest(key string) []clock.Dot { return l.last(key).appendTops(nil) }
+func (l *dotLog) latest(key string) []clock.Dot { return l.last(key).appendMaxDots(nil) }
 
 // covered reports whether ctx covers every dot of the key. It may say no when what is not covered has left the log.
-func (l *dotKeys) covered(key string, ctx clock.Context) bool {
-	var room [looseKeys]clock.Dot
-	return !slices.ContainsFunc(l.last(key).appendTops(room[:0]), func(d clock.Dot) bool { return !ctx.Covers(d) })
+func (l *dotLog) covered(key string, ctx clock.Context) bool {
+	var buf [smallCap]clock.Dot
+	return !slices.ContainsFunc(l.last(key).appendMaxDots(buf[:0]), func(d clock.Dot) bool { return !ctx.Covers(d) })
 }
 
 // drop removes the records of a with counters in iv and returns their number. From the front of the log, the usual case, it costs that number.
-func (l *dotKeys) drop(a clock.Actor, iv clock.Interval) int {
+func (l *dotLog) drop(a clock.Actor, iv clock.Interval) int {
 	of := l.runOf(a)
 	if of == nil {
 		return 0
@@ -173,7 +173,7 @@ func (l *dotKeys) drop(a clock.Actor, iv clock.Interval) int {
 	lo, hi := bounds(of.records, iv)
 	if l.count -= hi - lo; l.count == 0 {
 		l.spare = emptied(of.records)
-		l.runs, l.room.block = emptied(l.runs), emptied(l.room.block)
+		l.runs, l.alloc.block = emptied(l.runs), emptied(l.alloc.block)
 		l.keys.Clear()
 		return hi - lo
 	}
@@ -199,7 +199,7 @@ func (r *run) remove(lo, hi int) {
 }
 
 // evict drops the oldest record of the actor that has the most.
-func (l *dotKeys) evict() {
+func (l *dotLog) evict() {
 	most := slices.MaxFunc(l.runs, func(a, b run) int {
 		return cmp.Or(cmp.Compare(len(a.records), len(b.records)), b.actor.Compare(a.actor))
 	})
@@ -208,7 +208,7 @@ func (l *dotKeys) evict() {
 }
 
 // link puts rec at the head of the list of its key.
-func (l *dotKeys) link(rec *record) {
+func (l *dotLog) link(rec *record) {
 	head, hash := l.keys.Enter(rec.key, func(other *record) bool { return other.key == rec.key })
 	rec.hash, rec.older, *head = hash, *head, rec
 	if rec.older != nil {
@@ -218,7 +218,7 @@ func (l *dotKeys) link(rec *record) {
 }
 
 // unlink takes rec out of the list of its key.
-func (l *dotKeys) unlink(rec *record) {
+func (l *dotLog) unlink(rec *record) {
 	if rec.older != nil {
 		rec.older.newer = rec.newer
 	}
@@ -232,34 +232,34 @@ func (l *dotKeys) unlink(rec *record) {
 
 // inherit takes the tops over from the record that was the newest of the key.
 func (rec *record) inherit(from *record) {
-	rec.tops, from.tops = from.tops, nil
-	if rec.tops == nil {
+	rec.maxDots, from.maxDots = from.maxDots, nil
+	if rec.maxDots == nil {
 		if from.dot.Actor == rec.dot.Actor && from.dot.Counter < rec.dot.Counter {
 			return
 		}
-		rec.tops = new(append(make([]clock.Dot, 0, 3), from.dot))
+		rec.maxDots = new(append(make([]clock.Dot, 0, 3), from.dot))
 	}
-	tops := *rec.tops
-	if i := slices.IndexFunc(tops, func(d clock.Dot) bool { return d.Actor == rec.dot.Actor }); i >= 0 {
-		tops[i].Counter = max(tops[i].Counter, rec.dot.Counter)
+	maxDots := *rec.maxDots
+	if i := slices.IndexFunc(maxDots, func(d clock.Dot) bool { return d.Actor == rec.dot.Actor }); i >= 0 {
+		maxDots[i].Counter = max(maxDots[i].Counter, rec.dot.Counter)
 	} else {
-		*rec.tops = append(tops, rec.dot)
+		*rec.maxDots = append(maxDots, rec.dot)
 	}
 }
 
-// appendTops appends the tops of the newest record of a key, which may be nil.
-func (rec *record) appendTops(dots []clock.Dot) []clock.Dot {
+// appendMaxDots appends the tops of the newest record of a key, which may be nil.
+func (rec *record) appendMaxDots(dots []clock.Dot) []clock.Dot {
 	switch {
 	case rec == nil:
 		return dots
-	case rec.tops == nil:
+	case rec.maxDots == nil:
 		return append(dots, rec.dot)
 	}
-	return append(dots, *rec.tops...)
+	return append(dots, *rec.maxDots...)
 }
 
 // find returns the index of the record with the given counter, or where it would be.
-func find(records []counted, counter uint64) (int, bool) {
+func find(records []indexedRecord, counter uint64) (int, bool) {
 	if n := len(records); n == 0 || records[n-1].counter < counter {
 		return n, false
 	}
@@ -268,7 +268,7 @@ func find(records []counted, counter uint64) (int, bool) {
 }
 
 // bounds returns the range of the records with counters in iv.
-func bounds(records []counted, iv clock.Interval) (lo, hi int) {
+func bounds(records []indexedRecord, iv clock.Interval) (lo, hi int) {
 	lo, _ = find(records, iv.Lo)
 	hi, found := find(records, iv.Hi)
 	if found {

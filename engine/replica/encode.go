@@ -12,14 +12,14 @@ const wireVersion = 1
 
 // Upper bounds of encoded sizes in bytes, without the bytes of keys and values.
 const (
-	lenSize     = binary.MaxVarintLen32
-	headSize    = 1 + 2*lenSize
-	actorSize   = clock.ActorSize + binary.MaxVarintLen64
-	dotSize     = lenSize + binary.MaxVarintLen64
-	versionSize = dotSize + 8 + lenSize // of a delete one byte and no length
-	objectSize  = 5 * lenSize
-	elderSize   = dotSize + 8 + 1 + lenSize
-	placeSize   = 1
+	lenSize      = binary.MaxVarintLen32
+	headSize     = 1 + 2*lenSize
+	actorSize    = clock.ActorSize + binary.MaxVarintLen64
+	dotSize      = lenSize + binary.MaxVarintLen64
+	versionSize  = dotSize + 8 + lenSize // of a delete one byte and no length
+	objectSize   = 5 * lenSize
+	ancestorSize = dotSize + 8 + 1 + lenSize
+	indexSize    = 1
 )
 
 // AppendBinary appends the encoding of the delta to b:
@@ -52,7 +52,7 @@ func (d Delta) likelySize() int {
 	for i := range d.Objects {
 		n += len(d.Objects[i].Key) + minObjectSize
 		for _, v := range d.Objects[i].Object.Versions {
-			n += versionSize + len(v.Value) + elderSize*len(v.Past.list())
+			n += versionSize + len(v.Value) + ancestorSize*len(v.Past.list())
 		}
 	}
 	return n
@@ -76,15 +76,15 @@ func (d Delta) sizeOf(p Packed) int {
 		n += dotSize + d.sizeOfActor(a)
 	}
 	for _, a := range ancestorsOf(p.Object.Versions) {
-		n += elderSize + d.sizeOfActor(a.Dot.Actor)
-		if !p.told {
+		n += ancestorSize + d.sizeOfActor(a.Dot.Actor)
+		if !p.omitValues {
 			n += len(a.Value)
 		}
 	}
 	for _, v := range p.Object.Versions {
-		n += placeSize * (2 + len(v.Past.list()))
-		if v.Past != nil && v.Past.first {
-			n += elderSize + d.sizeOfActor(v.Dot.Actor)
+		n += indexSize * (2 + len(v.Past.list()))
+		if v.Past != nil && v.Past.fromRoot {
+			n += ancestorSize + d.sizeOfActor(v.Dot.Actor)
 		}
 	}
 	for _, dot := range p.Dots {
@@ -129,8 +129,8 @@ func (e *encoder) list() {
 	}
 }
 
-// name appends the place of an actor in the list.
-func (e *encoder) name(a clock.Actor) {
+// actorIndex appends the place of an actor in the list.
+func (e *encoder) actorIndex(a clock.Actor) {
 	i, _ := e.index.search(a)
 	e.uvarint(uint64(i))
 }
@@ -143,8 +143,8 @@ func (e *encoder) actors(d Delta) {
 	for _, p := range d.Objects {
 		for _, v := range p.Object.Versions {
 			e.index.add(v.Dot.Actor)
-			for _, elder := range v.Past.list() {
-				e.index.add(elder.Dot.Actor)
+			for _, ref := range v.Past.list() {
+				e.index.add(ref.Dot.Actor)
 			}
 		}
 		for a := range p.Object.Context {
@@ -168,11 +168,11 @@ func (e *encoder) object(p Packed, base clock.Context) {
 	}
 	e.context(p.Object.Context, base)
 	e.dots(p.Dots)
-	e.pasts(p)
+	e.ancestries(p)
 }
 
 func (e *encoder) version(v Version) {
-	e.name(v.Dot.Actor)
+	e.actorIndex(v.Dot.Actor)
 	if v.Deleted {
 		e.uvarint(0)
 	} else if !v.Ends.IsNever() {
@@ -201,7 +201,7 @@ func (e *encoder) context(ctx, base clock.Context) {
 	slices.SortFunc(ahead, clock.Actor.Compare)
 	e.uvarint(uint64(len(ahead)))
 	for _, a := range ahead {
-		e.name(a)
+		e.actorIndex(a)
 		e.uvarint(ctx[a] - base[a])
 	}
 }
@@ -211,7 +211,7 @@ func (e *encoder) dots(dots []clock.Dot) {
 	e.uvarint(uint64(len(dots)))
 	var last clock.Dot
 	for _, d := range dots {
-		e.name(d.Actor)
+		e.actorIndex(d.Actor)
 		e.uvarint(distance(last, d))
 		last = d
 	}

@@ -58,48 +58,48 @@ func Unexpired(vs []Version, now Instant) []Version {
 	return vs
 }
 
-// endings are the keys that expire, the first to end first.
-type endings struct {
-	queue *btree.BTreeG[ending] // nil when there are none
-	fresh int                   // how many have come since somebody asked
+// expiryQueue are the keys that expire, the first to end first.
+type expiryQueue struct {
+	queue *btree.BTreeG[expiryItem] // nil when there are none
+	fresh int                       // how many have come since somebody asked
 }
 
-type ending struct {
+type expiryItem struct {
 	at  int64
 	key string
 }
 
-func (e ending) isBefore(other ending) bool {
+func (e expiryItem) isBefore(other expiryItem) bool {
 	return e.at < other.at || e.at == other.at && e.key < other.key
 }
 
 // move notes that a key ends at another moment.
-func (s *endings) move(key string, from, to Instant) {
+func (s *expiryQueue) move(key string, from, to Instant) {
 	if from == to {
 		return
 	}
 	if s.queue == nil {
-		s.queue = btree.NewBTreeGOptions(ending.isBefore, btree.Options{NoLocks: true})
+		s.queue = btree.NewBTreeGOptions(expiryItem.isBefore, btree.Options{NoLocks: true})
 	}
 	if from.IsNever() {
 		s.fresh++
 	} else {
-		s.queue.Delete(ending{from.UnixMilli(), key})
+		s.queue.Delete(expiryItem{from.UnixMilli(), key})
 	}
 	if !to.IsNever() {
-		s.queue.Set(ending{to.UnixMilli(), key})
+		s.queue.Set(expiryItem{to.UnixMilli(), key})
 	}
 	if s.queue.Len() == 0 {
-		*s = endings{} // it would keep the room of what it once had
+		*s = expiryQueue{} // it would keep the room of what it once had
 	}
 }
 
 // HasEndings reports whether any key expires.
-func (r *Replica) HasEndings() bool { return r.endings.queue != nil }
+func (r *Replica) HasEndings() bool { return r.expiries.queue != nil }
 
 // TakeFreshEndings returns how many keys have begun to expire since the last call.
 func (r *Replica) TakeFreshEndings() (n int) {
-	n, r.endings.fresh = r.endings.fresh, 0
+	n, r.expiries.fresh = r.expiries.fresh, 0
 	return n
 }
 
@@ -108,8 +108,8 @@ func (r *Replica) NumEnded(now Instant) int {
 	if !r.HasEndings() {
 		return 0
 	}
-	return sort.Search(r.endings.queue.Len(), func(i int) bool {
-		e, _ := r.endings.queue.GetAt(i)
+	return sort.Search(r.expiries.queue.Len(), func(i int) bool {
+		e, _ := r.expiries.queue.GetAt(i)
 		return e.at > now.UnixMilli()
 	})
 }
@@ -123,9 +123,9 @@ func (r *Replica) Expire(now Instant, limit int) (keys []string) {
 	}
 	bases := r.clock.Bases()
 	for ; n > 0 && r.HasEndings(); n-- {
-		next, _ := r.endings.queue.Min()
+		next, _ := r.expiries.queue.Min()
 		if e, _ := r.objects.get(next.key); ExpiryOf(e.Versions).UnixMilli() != next.at {
-			r.endings.move(next.key, InstantOf(next.at), Instant{}) // memory has broken: see Mend
+			r.expiries.move(next.key, InstantOf(next.at), Instant{}) // memory has broken: see Mend
 			continue
 		}
 		keys = append(keys, r.reap(next.key, bases).Key)

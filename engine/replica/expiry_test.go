@@ -12,17 +12,17 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-func ending(t *testing.T, r *replica.Replica, key string, at int64) {
+func expiring(t *testing.T, r *replica.Replica, key string, at int64) {
 	t.Helper()
 	_, err := r.Write(replica.Write{Key: key, Value: []byte("v"), Ends: replica.InstantOf(at)})
 	require.NoError(t, err)
 }
 
-func TestMomentTravelsAndBelongsToTheFingerprint(t *testing.T) {
+func TestExpiryTimeIsReplicatedAndFingerprinted(t *testing.T) {
 	author, reader := clock.ActorFrom([16]byte{1}), replica.New(clock.ActorFrom([16]byte{2}), replica.Options{})
 	one, other := replica.New(author, replica.Options{}), replica.New(author, replica.Options{})
-	ending(t, one, "k", 0x0a0b0c0d0e0f)
-	ending(t, other, "k", 5)
+	expiring(t, one, "k", 0x0a0b0c0d0e0f)
+	expiring(t, other, "k", 5)
 	require.NotEqual(t, one.Sum(), other.Sum())
 
 	sent, _ := one.Drain(math.MaxInt)
@@ -36,12 +36,12 @@ func TestMomentTravelsAndBelongsToTheFingerprint(t *testing.T) {
 	require.EqualValues(t, 0x0a0b0c0d0e0f, replica.ExpiryOf(reader.Get("k")).UnixMilli())
 }
 
-func TestKeysExpireInTheOrderOfTheirLastMoments(t *testing.T) {
+func TestKeysExpireInOrderOfTheirLatestExpiryTime(t *testing.T) {
 	r := replica.New(clock.ActorFrom([16]byte{1}), replica.Options{})
-	ending(t, r, "prolonged", 1)
-	ending(t, r, "second", 3)
-	ending(t, r, "first", 2)
-	ending(t, r, "prolonged", 4)
+	expiring(t, r, "prolonged", 1)
+	expiring(t, r, "second", 3)
+	expiring(t, r, "first", 2)
+	expiring(t, r, "prolonged", 4)
 	require.Equal(t, 2, r.NumEnded(replica.InstantOf(3)))
 	require.Equal(t, []string{"first"}, r.Expire(replica.InstantOf(3), 1))
 	require.Equal(t, []string{"second"}, r.Expire(replica.InstantOf(3), 9))
@@ -50,6 +50,6 @@ func TestKeysExpireInTheOrderOfTheirLastMoments(t *testing.T) {
 	require.Zero(t, r.Len())
 }
 
-func TestMomentTakesNoRoomInAVersion(t *testing.T) {
+func TestExpiryTimeDoesNotEnlargeVersion(t *testing.T) {
 	require.LessOrEqual(t, unsafe.Sizeof(replica.Version{}), uintptr(64))
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestVersionThatTheSenderHeardOfInAContextAloneGoes is a delete that the sender knows and has forgotten, of a version that reached the sender only
+// TestVersionKnownToSenderOnlyByContextIsRemoved is a delete that the sender knows and has forgotten, of a version that reached the sender only
 // after the transfer began: nothing but the context, which goes with it, said before that the sender had removed it.
-func TestVersionThatTheSenderHeardOfInAContextAloneGoes(t *testing.T) {
+func TestVersionKnownToSenderOnlyByContextIsRemoved(t *testing.T) {
 	a, b, c, d := open(1), open(2), open(3), open(4)
 	put(t, c, "k", "old")
 	late := drain(t, c)
@@ -30,8 +30,8 @@ func TestVersionThatTheSenderHeardOfInAContextAloneGoes(t *testing.T) {
 	requireSame(t, a, b)
 }
 
-// TestTransferEndsWhileMoreIsUnderWayThanAnAnswerHolds has more mutations between sender and receiver at any time than fit into one answer.
-func TestTransferEndsWhileMoreIsUnderWayThanAnAnswerHolds(t *testing.T) {
+// TestTransferEndsWithMoreInFlightThanFitsAnAnswer has more mutations between sender and receiver at any time than fit into one answer.
+func TestTransferEndsWithMoreInFlightThanFitsAnAnswer(t *testing.T) {
 	a, b := diverged(t, 500)
 	for i := range 20 {
 		del(t, a, fmt.Sprint("key", i))
@@ -55,7 +55,7 @@ func TestTransferEndsWhileMoreIsUnderWayThanAnAnswerHolds(t *testing.T) {
 	requireSame(t, a, b)
 }
 
-func TestTransferDoesNotEndBeforeWhatItsSumsTellOfIsThere(t *testing.T) {
+func TestTransferWaitsForMutationsReflectedInItsSums(t *testing.T) {
 	a, b := diverged(t, 50)
 	x := begin(a, b, true)
 	for i := range 50 {
@@ -104,8 +104,8 @@ func TestKeysThatShareAHashEndTheirTransfer(t *testing.T) {
 	requireSame(t, a, b)
 }
 
-// TestNewsThatClosesAGapDoesNotStripAllKeysAtOnce bounds how long a frame holds the lock. Ten thousand keys wait for one mutation.
-func TestNewsThatClosesAGapDoesNotStripAllKeysAtOnce(t *testing.T) {
+// TestDeltaThatClosesAGapDoesNotStripAllKeysAtOnce bounds how long a frame holds the lock. Ten thousand keys wait for one mutation.
+func TestDeltaThatClosesAGapDoesNotStripAllKeysAtOnce(t *testing.T) {
 	a, b := open(1), open(2)
 	put(t, a, "first", "v")
 	gap := drain(t, a)
@@ -124,8 +124,8 @@ func TestNewsThatClosesAGapDoesNotStripAllKeysAtOnce(t *testing.T) {
 	requireSame(t, a, b)
 }
 
-// TestTransferWhoseSenderOwesForEverIsGivenUp has a sender whose mutations are taken out of its answers on their way.
-func TestTransferWhoseSenderOwesForEverIsGivenUp(t *testing.T) {
+// TestTransferWithoutProgressIsAbandoned has a sender whose mutations are taken out of its answers on their way.
+func TestTransferWithoutProgressIsAbandoned(t *testing.T) {
 	a, b := diverged(t, 50)
 	x := begin(a, b, true)
 	for i := range 50 {

@@ -198,12 +198,12 @@ func requireSame(t *testing.T, a, b *replica.Replica) {
 func contents(r *replica.Replica) map[string][]replica.Version {
 	out := maps.Collect(r.All())
 	for key, versions := range out {
-		out[key] = withoutPasts(versions)
+		out[key] = withoutAncestries(versions)
 	}
 	return out
 }
 
-func withoutPasts(vs []replica.Version) []replica.Version {
+func withoutAncestries(vs []replica.Version) []replica.Version {
 	out := slices.Clone(vs)
 	for i := range out {
 		out[i].Past = nil

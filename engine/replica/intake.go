@@ -22,14 +22,14 @@ type IncomingTransfer struct {
 	gone     clock.Clock
 	// everything says that the sender was asked for all its keys, and again what was made again because of them.
 	everything bool
-	again      []Reissued
-	// isTaking says that an answer is being taken; late are objects of which only the end may be taken, see postpones.
-	isTaking bool
-	late     []lateObject
+	reissued   []Reissued
+	// isApplying says that an answer is being taken; late are objects of which only the end may be taken, see postpones.
+	isApplying bool
+	postponed  []postponedObject
 }
 
-// lateObject is an object with the context that fills it.
-type lateObject struct {
+// postponedObject is an object with the context that fills it.
+type postponedObject struct {
 	Packed
 
 	base clock.Context
@@ -43,21 +43,21 @@ const (
 
 // Begin begins a transfer to this replica. An earlier one that is still under way is forgotten.
 func (r *Replica) Begin() *IncomingTransfer {
-	r.intake = &IncomingTransfer{everything: r.vague}
-	return r.intake
+	r.incoming = &IncomingTransfer{everything: r.unknownLosses}
+	return r.incoming
 }
 
 // MadeAgain returns what the transfer has made this replica make again, see Replica.IsVague, since the last call.
 func (in *IncomingTransfer) MadeAgain() []Reissued {
-	again := in.again
-	in.again = nil
-	return again
+	reissued := in.reissued
+	in.reissued = nil
+	return reissued
 }
 
 // Abandon forgets a transfer that broke off. What it brought stays.
 func (r *Replica) Abandon(in *IncomingTransfer) {
-	if r.intake == in {
-		r.intake = nil
+	if r.incoming == in {
+		r.incoming = nil
 	}
 }
 
@@ -122,32 +122,32 @@ func (in *IncomingTransfer) touch(key string, old []Version) {
 // should call Tidy until that is done. Errors are those of Receive, and ErrStale when the transfer is no longer the replica's or comes to nothing; keys may have
 // changed nevertheless.
 func (r *Replica) Take(in *IncomingTransfer, a *Answer) (changed []string, done bool, err error) {
-	if r.intake != in {
+	if r.incoming != in {
 		return nil, false, fmt.Errorf("take: %w", ErrStale)
 	}
-	if err := r.admitStep(in, a); err != nil {
+	if err := r.validateAnswer(in, a); err != nil {
 		return nil, false, fmt.Errorf("take: %w", err)
 	}
-	in.isTaking = true
+	in.isApplying = true
 	changed, err = r.Receive(a.Delta)
-	if in.isTaking = false; err != nil {
+	if in.isApplying = false; err != nil {
 		return nil, false, err
 	}
-	if a.Owes && r.hearsNothing(in) {
+	if a.Owes && r.madeNoProgress(in) {
 		return sorted(changed), false, fmt.Errorf("take: the sender owes mutations and brings none: %w", ErrStale)
 	}
 	switch {
 	case a.Clock != nil:
 		r.beginComparing(in, a)
 	case in.next.Stage == StageCompare:
-		r.hear(in, a)
+		r.applyComparison(in, a)
 	}
 	in.next = Question{Stage: a.Stage, Dot: a.Dot, Place: a.Place}
 	in.full = in.full || a.Stage == StageWalk || a.Stage == StageCompare
 	switch {
 	case a.Stage == StageDone:
-		r.intake, done = nil, true
-		changed = append(changed, r.takeLate(in)...)
+		r.incoming, done = nil, true
+		changed = append(changed, r.applyPostponed(in)...)
 	case a.Stage == StageCompare && !a.Owes && len(in.spans)+len(in.keys) == 0:
 		changed, done = append(changed, r.finish(in)...), true
 	}
@@ -159,8 +159,8 @@ func sorted(keys []string) []string {
 	return slices.Compact(keys)
 }
 
-// admitStep checks that the answer takes the transfer a step further.
-func (r *Replica) admitStep(in *IncomingTransfer, a *Answer) error {
+// validateAnswer checks that the answer takes the transfer a step further.
+func (r *Replica) validateAnswer(in *IncomingTransfer, a *Answer) error {
 	from := in.next.Stage
 	switch {
 	case a.Stage < from || a.Stage > StageDone || (a.Stage == StageDone && from != StageLog):
@@ -169,16 +169,16 @@ func (r *Replica) admitStep(in *IncomingTransfer, a *Answer) error {
 		return fmt.Errorf("clock of stage %d: %w", a.Stage, ErrMalformed)
 	case a.Clock != nil && a.Clock.Entry(r.self).Max() > r.clock.Base(r.self):
 		return ErrOwnActor
-	case slices.ContainsFunc(a.Delta.Objects, r.isFromTheDead):
+	case slices.ContainsFunc(a.Delta.Objects, r.carriesLost):
 		return fmt.Errorf("a lost mutation of a dead actor: %w", ErrStale) // else C0 would claim to be complete
-	case !in.fits(a):
+	case !in.matchesQuestion(a):
 		return fmt.Errorf("%d sums and %d verdicts, not those that were asked for: %w", len(a.Sums), len(a.Gone), ErrMalformed)
 	}
 	return nil
 }
 
-// hearsNothing reports whether a question for nothing but what is owed has left the receiver as it was: to ask again would be of no use.
-func (r *Replica) hearsNothing(in *IncomingTransfer) bool {
+// madeNoProgress reports whether a question for nothing but what is owed has left the receiver as it was: to ask again would be of no use.
+func (r *Replica) madeNoProgress(in *IncomingTransfer) bool {
 	if in.next.Stage != StageCompare || len(in.asked.spans)+len(in.asked.held) > 0 {
 		return false
 	}
@@ -187,8 +187,8 @@ func (r *Replica) hearsNothing(in *IncomingTransfer) bool {
 	return had.Covers(r.clock)
 }
 
-// fits reports whether the answer has the sums and verdicts that it should have.
-func (in *IncomingTransfer) fits(a *Answer) bool {
+// matchesQuestion reports whether the answer has the sums and verdicts that it should have.
+func (in *IncomingTransfer) matchesQuestion(a *Answer) bool {
 	if a.Clock != nil {
 		return len(a.Sums) <= 1 && len(a.Gone) == 0
 	}
@@ -196,7 +196,7 @@ func (in *IncomingTransfer) fits(a *Answer) bool {
 	for _, h := range in.asked.held {
 		dots += len(h.dots)
 	}
-	return len(a.Sums) == placeFan*len(in.asked.spans) && len(a.Gone) == dots
+	return len(a.Sums) == trieFanout*len(in.asked.spans) && len(a.Gone) == dots
 }
 
 // beginComparing takes note of C0, and of whether anything differs.
@@ -209,17 +209,17 @@ func (r *Replica) beginComparing(in *IncomingTransfer, a *Answer) {
 	r.compare(in, span{}, a.Sums[0])
 }
 
-// hear takes what the sender says of the last question: parts that differ are asked about next, versions that are gone there must go.
-func (r *Replica) hear(in *IncomingTransfer, a *Answer) {
+// applyComparison takes what the sender says of the last question: parts that differ are asked about next, versions that are gone there must go.
+func (r *Replica) applyComparison(in *IncomingTransfer, a *Answer) {
 	later := in.spans
 	in.spans = nil
 	for i, sum := range a.Sums {
-		r.compare(in, in.asked.spans[i/placeFan].part(i%placeFan), sum)
+		r.compare(in, in.asked.spans[i/trieFanout].part(i%trieFanout), sum)
 	}
 	in.spans = append(in.spans, later...)
 	gone := a.Gone
 	for _, h := range in.asked.held {
-		in.keep(h, gone[:len(h.dots)])
+		in.recordSurvivors(h, gone[:len(h.dots)])
 		gone = gone[len(h.dots):]
 	}
 }
@@ -227,12 +227,12 @@ func (r *Replica) hear(in *IncomingTransfer, a *Answer) {
 // compare asks about the span if its sum differs from the sender's: about the one key that makes just this difference, about all if they are few, or
 // about its parts.
 func (r *Replica) compare(in *IncomingTransfer, s span, theirs uint64) {
-	count, ours := r.objects.places.total(s)
+	count, ours := r.objects.trie.total(s)
 	if count == 0 || ours == theirs {
 		return
 	}
 	if count <= maxSearch {
-		if key, found := r.objects.places.withSum(s, ours-theirs); found {
+		if key, found := r.objects.trie.withSum(s, ours-theirs); found {
 			in.keys = append(in.keys, key)
 			return
 		}
@@ -241,13 +241,13 @@ func (r *Replica) compare(in *IncomingTransfer, s span, theirs uint64) {
 		in.spans = append(in.spans, s)
 		return
 	}
-	for k := range r.objects.places.within(s) {
-		in.keys = append(in.keys, k.keyToKeep(k.key()))
+	for k := range r.objects.trie.within(s) {
+		in.keys = append(in.keys, k.ownedKey(k.key()))
 	}
 }
 
-// keep notes which of the listed versions stay, if the key loses any.
-func (in *IncomingTransfer) keep(h heldDots, gone []bool) {
+// recordSurvivors notes which of the listed versions stay, if the key loses any.
+func (in *IncomingTransfer) recordSurvivors(h heldDots, gone []bool) {
 	if !slices.Contains(gone, true) {
 		return
 	}
@@ -263,23 +263,23 @@ func (in *IncomingTransfer) keep(h heldDots, gone []bool) {
 	in.compared[h.key] = stay
 }
 
-// takeLate takes the objects that had to wait for the end, and returns the keys that changed.
-func (r *Replica) takeLate(in *IncomingTransfer) (changed []string) {
-	for _, o := range in.late {
-		if r.take(o.Packed, o.base, r.stripped(o.base)) {
+// applyPostponed takes the objects that had to wait for the end, and returns the keys that changed.
+func (r *Replica) applyPostponed(in *IncomingTransfer) (changed []string) {
+	for _, o := range in.postponed {
+		if r.mergeObject(o.Packed, o.base, r.stripped(o.base)) {
 			changed = append(changed, o.Key)
 		}
 	}
-	r.settle()
+	r.flushDeferred()
 	return changed
 }
 
 // finish removes the versions that are gone, and joins C0 into the clock. Later versions stay.
 func (r *Replica) finish(in *IncomingTransfer) []string {
-	r.intake = nil
+	r.incoming = nil
 	isExplained := !r.clock.Covers(in.clock)
-	r.telling.next.IsSkipped = isExplained
-	changed := r.takeLate(in)
+	r.notifier.next.IsSkipped = isExplained
+	changed := r.applyPostponed(in)
 	for _, key := range slices.Sorted(maps.Keys(in.compared)) {
 		e, _ := r.objects.get(key)
 		goes := func(v Version) bool {
@@ -294,22 +294,22 @@ func (r *Replica) finish(in *IncomingTransfer) []string {
 		// Versions are gone though the sender had no mutation more. The cause may be lost, with its key: then no
 		// log would tell a watcher who has seen them here, and goes on elsewhere.
 		for _, key := range sorted(slices.Clone(changed)) {
-			r.answerFor(in, key)
+			r.reissueRemoval(in, key)
 		}
 	}
 	before := r.Clock()
 	r.clock.Join(in.clock)
-	r.vague = r.vague && !in.everything
-	r.cutRumours()
-	r.tellSkipped(before)
+	r.unknownLosses = r.unknownLosses && !in.everything
+	r.trimLostClaims()
+	r.notifySkipped(before)
 	r.clockChanged()
 	r.outbox.touchAll()
-	r.closeSealed()
+	r.completeFinalizing()
 	return changed
 }
 
-// answerFor makes a mutation that stands for lost ones which have removed versions of a key.
-func (r *Replica) answerFor(in *IncomingTransfer, key string) {
+// reissueRemoval makes a mutation that stands for lost ones which have removed versions of a key.
+func (r *Replica) reissueRemoval(in *IncomingTransfer, key string) {
 	none := func(clock.Dot) bool { return false }
-	in.again = append(in.again, Reissued{Key: key, Dots: r.mutateAgain(key, none)})
+	in.reissued = append(in.reissued, Reissued{Key: key, Dots: r.reissueKey(key, none)})
 }

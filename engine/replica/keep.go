@@ -14,11 +14,11 @@ import (
 // moment: a clock that is ahead of the objects says of a key that is missing "seen and removed", and the next repair would delete it everywhere. The log, the
 // outbox and what peers are known to have are not kept. Without them the replica is as one that was away.
 
-// keptVersion is the first byte of a kept state, and of each kept object.
-const keptVersion = 1
+// persistVersion is the first byte of a kept state, and of each kept object.
+const persistVersion = 1
 
-// isVague is a flag of a kept state.
-const isVague = 1
+// flagUnknownLosses is a flag of a kept state.
+const flagUnknownLosses = 1
 
 // PersistBatch is what has changed of a replica since it was kept last.
 type PersistBatch struct {
@@ -38,20 +38,20 @@ type PersistedObject struct {
 func (r *Replica) BeginKeeping() {
 	r.NoteChanges()
 	for key := range r.objects.all() {
-		r.unkept[key] = struct{}{}
+		r.dirty[key] = struct{}{}
 	}
 }
 
 // NoteChanges notes from now on what changes. Whoever keeps the replica takes the keys that are here by itself, with ToKeep and KeepKey.
-func (r *Replica) NoteChanges() { r.unkept, r.isUnkept = map[string]struct{}{}, true }
+func (r *Replica) NoteChanges() { r.dirty, r.isStateDirty = map[string]struct{}{}, true }
 
 // NoteState has the next Keep return the state, even if nothing changes until then.
-func (r *Replica) NoteState() { r.isUnkept = r.unkept != nil }
+func (r *Replica) NoteState() { r.isStateDirty = r.dirty != nil }
 
 // ToKeep lists all keys, in no order.
 func (r *Replica) ToKeep() []string {
 	keys := make([]string, 0, r.objects.len())
-	for k := range r.objects.places.within(span{}) {
+	for k := range r.objects.trie.within(span{}) {
 		keys = append(keys, k.key())
 	}
 	return keys
@@ -67,44 +67,44 @@ func (r *Replica) KeepKey(key string) PersistedObject {
 }
 
 // StopKeeping forgets what has changed.
-func (r *Replica) StopKeeping() { r.unkept, r.isUnkept = nil, false }
+func (r *Replica) StopKeeping() { r.dirty, r.isStateDirty = nil, false }
 
 // IsUnkept says whether anything has changed since the last Keep. It is never so for a replica that is not kept.
-func (r *Replica) IsUnkept() bool { return r.isUnkept || len(r.unkept) > 0 }
+func (r *Replica) IsUnkept() bool { return r.isStateDirty || len(r.dirty) > 0 }
 
 // Keep returns what has changed since the last call, and whether there is anything.
 func (r *Replica) Keep() (out PersistBatch, changed bool) {
 	if !r.IsUnkept() {
 		return PersistBatch{}, false
 	}
-	out = PersistBatch{State: r.appendState(nil), Objects: make([]PersistedObject, 0, len(r.unkept))}
-	for _, key := range slices.Sorted(maps.Keys(r.unkept)) {
+	out = PersistBatch{State: r.appendState(nil), Objects: make([]PersistedObject, 0, len(r.dirty))}
+	for _, key := range slices.Sorted(maps.Keys(r.dirty)) {
 		out.Objects = append(out.Objects, r.KeepKey(key))
 	}
-	r.unkept, r.isUnkept = map[string]struct{}{}, false // a map keeps the room of what it once had
+	r.dirty, r.isStateDirty = map[string]struct{}{}, false // a map keeps the room of what it once had
 	return out, true
 }
 
 // appendState appends the audit sum, the clock, and what is known of dead actors.
 func (r *Replica) appendState(b []byte) []byte {
 	var flags byte
-	if r.vague {
-		flags |= isVague
+	if r.unknownLosses {
+		flags |= flagUnknownLosses
 	}
-	b = append(b, keptVersion, flags)
+	b = append(b, persistVersion, flags)
 	b = r.sum.append(b)
 	b = r.clock.AppendBinary(b)
-	b = binary.AppendUvarint(b, uint64(len(r.sealed)))
-	for _, a := range clock.SortedActors(r.sealed) {
-		var counts clock.Clock
-		for _, iv := range r.sealed[a].Intervals() {
-			counts.AddRange(a, iv.Lo, iv.Hi)
+	b = binary.AppendUvarint(b, uint64(len(r.final)))
+	for _, a := range clock.SortedActors(r.final) {
+		var accepted clock.Clock
+		for _, iv := range r.final[a].Intervals() {
+			accepted.AddRange(a, iv.Lo, iv.Hi)
 		}
 		id, open := a.Bytes(), byte(0)
-		if _, is := r.sealing[a]; is {
+		if _, is := r.finalizing[a]; is {
 			open = 1
 		}
-		b = counts.AppendBinary(append(append(b, id[:]...), open))
+		b = accepted.AppendBinary(append(append(b, id[:]...), open))
 	}
 	return b
 }
@@ -117,7 +117,7 @@ func (r *Replica) appendObject(b []byte, e entry) []byte {
 			base[v.Dot.Actor] = max(base[v.Dot.Actor], v.Dot.Counter)
 		}
 	}
-	b = e.sum.append(append(b, keptVersion))
+	b = e.sum.append(append(b, persistVersion))
 	return Delta{Base: base, Objects: []Packed{{Object: e.Object}}}.AppendBinary(b)
 }
 
@@ -140,17 +140,17 @@ func Restore(self clock.Actor, o Options, state []byte, objects iter.Seq2[string
 		damage = fmt.Errorf("kept keys: %w: their sum is another", ErrMalformed)
 	}
 	if damage != nil {
-		r = r.humbled()
+		r = r.withMinimalClock()
 	} else {
-		r.unkept = map[string]struct{}{}
+		r.dirty = map[string]struct{}{}
 	}
 	began := r.Clock()
-	r.began = &began
+	r.restoredClock = &began
 	return r, damage
 }
 
-// humbled returns a replica with the same objects that claims to know nothing but their versions. What the old clock said of each key is in its context.
-func (r *Replica) humbled() *Replica {
+// withMinimalClock returns a replica with the same objects that claims to know nothing but their versions. What the old clock said of each key is in its context.
+func (r *Replica) withMinimalClock() *Replica {
 	out := New(r.self, r.options)
 	for _, e := range r.objects.all() {
 		for _, v := range e.Versions {
@@ -163,27 +163,27 @@ func (r *Replica) humbled() *Replica {
 		}
 		next := Object{Versions: slices.Clone(e.Versions), Context: out.stripped(r.filled(e.Object))}
 		for i, v := range next.Versions {
-			next.Versions[i].Past = v.Past.untrailed()
+			next.Versions[i].Past = v.Past.withoutHistory()
 		}
-		out.swap(entry{at: placed{e.at.place, e.cell.keyToKeep(key)}}, next)
+		out.swap(entry{at: hashedKey{e.at.keyHash, e.cell.ownedKey(key)}}, next)
 	}
 	return out
 }
 
-// untrailed returns a copy of the past for another replica.
-func (p *Ancestry) untrailed() *Ancestry {
+// withoutHistory returns a copy of the past for another replica.
+func (p *Ancestry) withoutHistory() *Ancestry {
 	if p == nil {
 		return nil
 	}
-	return &Ancestry{elders: p.elders, gap: p.gap, first: p.first}
+	return &Ancestry{ancestors: p.ancestors, gap: p.gap, fromRoot: p.fromRoot}
 }
 
 // readState takes what appendState has written, and returns the sum of what was kept with it.
 func (r *Replica) readState(b []byte) (sum sum128, err error) {
-	if len(b) < 2 || b[0] != keptVersion {
+	if len(b) < 2 || b[0] != persistVersion {
 		return sum, fmt.Errorf("kept state: %w", ErrMalformed)
 	}
-	vague := b[1]&isVague != 0
+	unknownLosses := b[1]&flagUnknownLosses != 0
 	sum, b, ok := cutSum(b[2:])
 	if !ok {
 		return sum, fmt.Errorf("kept state: %w", ErrMalformed)
@@ -192,16 +192,16 @@ func (r *Replica) readState(b []byte) (sum sum128, err error) {
 	if err != nil {
 		return sum, fmt.Errorf("kept state: %w", err)
 	}
-	sealed, sealing, err := readSeals(b)
+	final, finalizing, err := readFinalEntries(b)
 	if err != nil {
 		return sum, fmt.Errorf("kept state: %w", err)
 	}
-	r.clock, r.vague, r.sealed, r.sealing = known, vague, sealed, sealing
+	r.clock, r.unknownLosses, r.final, r.finalizing = known, unknownLosses, final, finalizing
 	return sum, nil
 }
 
-func readSeals(b []byte) (sealed map[clock.Actor]clock.Entry, sealing map[clock.Actor]struct{}, err error) {
-	sealed, sealing = map[clock.Actor]clock.Entry{}, map[clock.Actor]struct{}{}
+func readFinalEntries(b []byte) (final map[clock.Actor]clock.Entry, finalizing map[clock.Actor]struct{}, err error) {
+	final, finalizing = map[clock.Actor]clock.Entry{}, map[clock.Actor]struct{}{}
 	n, size := binary.Uvarint(b)
 	if size <= 0 {
 		return nil, nil, ErrMalformed
@@ -212,23 +212,23 @@ func readSeals(b []byte) (sealed map[clock.Actor]clock.Entry, sealing map[clock.
 		}
 		a := clock.ActorFrom([clock.ActorSize]byte(b))
 		if b[clock.ActorSize] != 0 {
-			sealing[a] = struct{}{}
+			finalizing[a] = struct{}{}
 		}
-		var counts clock.Clock
-		if counts, b, err = clock.ParseClock(b[clock.ActorSize+1:]); err != nil {
+		var accepted clock.Clock
+		if accepted, b, err = clock.ParseClock(b[clock.ActorSize+1:]); err != nil {
 			return nil, nil, fmt.Errorf("seal: %w", err)
 		}
-		sealed[a] = counts.Entry(a)
+		final[a] = accepted.Entry(a)
 	}
 	if len(b) > 0 {
 		return nil, nil, ErrMalformed
 	}
-	return sealed, sealing, nil
+	return final, finalizing, nil
 }
 
 // readObject takes what appendObject has written. It keeps no part of b.
 func readObject(key string, b []byte) (e entry, err error) {
-	if len(b) == 0 || b[0] != keptVersion {
+	if len(b) == 0 || b[0] != persistVersion {
 		return e, ErrMalformed
 	}
 	sum, b, ok := cutSum(b[1:])

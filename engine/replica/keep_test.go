@@ -46,7 +46,7 @@ func kept(r *replica.Replica) *store {
 	return s
 }
 
-func TestOnlyWhatHasChangedIsKeptAgain(t *testing.T) {
+func TestOnlyDirtyKeysArePersistedAgain(t *testing.T) {
 	r := open(1)
 	put(t, r, "a", "1")
 	put(t, r, "b", "1")
@@ -63,7 +63,7 @@ func TestOnlyWhatHasChangedIsKeptAgain(t *testing.T) {
 	require.Zero(t, s.keep(r))
 }
 
-func TestRestoredReplicaHasAllThatWasKept(t *testing.T) {
+func TestRestoredReplicaHasEverythingThatWasPersisted(t *testing.T) {
 	a, b := open(1), open(2)
 	put(t, a, "k", "old")
 	send(t, a, b)
@@ -81,7 +81,7 @@ func TestRestoredReplicaHasAllThatWasKept(t *testing.T) {
 	require.Equal(t, a.Len(), again.Len())
 }
 
-func TestKeyThatCannotBeReadIsNotTakenForDeleted(t *testing.T) {
+func TestUnreadableKeyIsNotTreatedAsDeleted(t *testing.T) {
 	a, b := open(1), open(2)
 	put(t, a, "lost", "precious")
 	put(t, a, "other", "x")
@@ -98,7 +98,7 @@ func TestKeyThatCannotBeReadIsNotTakenForDeleted(t *testing.T) {
 	require.Equal(t, []string{"precious"}, values(b, "lost"))
 }
 
-func TestStoreOfTwoMomentsIsFound(t *testing.T) {
+func TestTornSnapshotIsDetected(t *testing.T) {
 	r := open(1)
 	put(t, r, "k", "1")
 	s := kept(r)
@@ -108,7 +108,7 @@ func TestStoreOfTwoMomentsIsFound(t *testing.T) {
 	require.ErrorContains(t, err, "sum")
 }
 
-func TestRestoredReplicaKnowsThatItIsVague(t *testing.T) {
+func TestUnknownLossesSurviveRestore(t *testing.T) {
 	dead, r := open(9), replica.New(actor(1), replica.Options{MaxDotKeys: 1})
 	for _, key := range []string{"a", "b", "c"} {
 		put(t, dead, key, "x")

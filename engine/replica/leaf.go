@@ -7,12 +7,12 @@ import (
 
 // slot is a cell at its place. A free one has no cell, and a place that keeps its leaf sorted.
 type slot struct {
-	place uint64
+	keyHash uint64
 	*cell
 }
 
-func (k slot) isFree() bool   { return k.cell == nil }
-func (k slot) placed() placed { return placed{k.place, k.key()} }
+func (k slot) isFree() bool         { return k.cell == nil }
+func (k slot) hashedKey() hashedKey { return hashedKey{k.keyHash, k.key()} }
 
 // leaf is the keys of a span, by place and then by key, with free slots between them. Places are spread
 // evenly, so a key is close to where its place points, and a new one moves only a few others. The methods
@@ -34,13 +34,13 @@ func spread(keys []slot, n, bits int) leaf {
 		if k.isFree() {
 			continue
 		}
-		for at := min(l.guess(k.place, bits), len(l)-n); next < at; next++ {
-			l[next].place = k.place
+		for at := min(l.estimate(k.keyHash, bits), len(l)-n); next < at; next++ {
+			l[next].keyHash = k.keyHash
 		}
 		l[next], next, n = k, next+1, n-1
 	}
 	for ; next < len(l); next++ {
-		l[next].place = 1<<64 - 1
+		l[next].keyHash = 1<<64 - 1
 	}
 	return l
 }
@@ -48,13 +48,13 @@ func spread(keys []slot, n, bits int) leaf {
 // isTight reports whether so many keys leave too few slots free.
 func (l leaf) isTight(n int) bool { return n > len(l)-len(l)/10 }
 
-func (l leaf) guess(place uint64, bits int) int {
-	return int((place << bits >> 32) * uint64(len(l)) >> 32)
+func (l leaf) estimate(keyHash uint64, bits int) int {
+	return int((keyHash << bits >> 32) * uint64(len(l)) >> 32)
 }
 
 // search returns where a key is, or before which slot it would be.
-func (l leaf) search(k placed, bits int) (i int, found bool) {
-	for i = l.seek(k.place, bits); i < len(l) && l[i].place == k.place; i++ {
+func (l leaf) search(k hashedKey, bits int) (i int, found bool) {
+	for i = l.seek(k.keyHash, bits); i < len(l) && l[i].keyHash == k.keyHash; i++ {
 		if l[i].isFree() {
 			continue
 		}
@@ -66,14 +66,14 @@ func (l leaf) search(k placed, bits int) (i int, found bool) {
 }
 
 // seek returns the first slot that is not before a place.
-func (l leaf) seek(place uint64, bits int) int {
-	i := l.guess(place, bits)
-	for far := i + stride; i < len(l) && l[i].place < place; {
+func (l leaf) seek(keyHash uint64, bits int) int {
+	i := l.estimate(keyHash, bits)
+	for far := i + stride; i < len(l) && l[i].keyHash < keyHash; {
 		if i++; i > far {
 			i = min(i+stride, len(l))
 		}
 	}
-	for i > 0 && l[i-1].place >= place {
+	for i > 0 && l[i-1].keyHash >= keyHash {
 		i--
 	}
 	return i
@@ -81,7 +81,7 @@ func (l leaf) seek(place uint64, bits int) int {
 
 // insert adds a key that is not there, and moves its neighbours towards the nearest free slot.
 func (l leaf) insert(k slot, bits int) {
-	i, _ := l.search(k.placed(), bits)
+	i, _ := l.search(k.hashedKey(), bits)
 	for n := range len(l) {
 		if free := i + n; free < len(l) && l[free].isFree() {
 			copy(l[i+1:], l[i:free])

@@ -2,22 +2,22 @@ package replica
 
 import "github.com/kvnode/kvnode/clock"
 
-// farBack is how many intervals of the clock, or records of the log, may be moved to make room for one.
-const farBack = 128
+// maxShift is how many intervals of the clock, or records of the log, may be moved to make room for one.
+const maxShift = 128
 
-// strays is mutations of the delta being taken that are not in the clock yet. A full transfer brings
+// deferredDots is mutations of the delta being taken that are not in the clock yet. A full transfer brings
 // them in no order, and to put each between thousands of gaps takes time in the square of their number.
 // They wait only while the clock's bases are the same without them, and its gaps many with them.
-type strays struct {
+type deferredDots struct {
 	clock.Clock
 
 	count int
 }
 
-// mint returns the next dot of this replica, for a mutation of the key.
-func (r *Replica) mint(key string) clock.Dot {
+// newDot returns the next dot of this replica, for a mutation of the key.
+func (r *Replica) newDot(key string) clock.Dot {
 	d := r.nextDot()
-	r.dots.add(d, key)
+	r.log.add(d, key)
 	return d
 }
 
@@ -25,13 +25,13 @@ func (r *Replica) mint(key string) clock.Dot {
 func (r *Replica) nextDot() clock.Dot {
 	d := clock.Dot{Actor: r.self, Counter: r.clock.Base(r.self) + 1}
 	r.clock.Add(d)
-	r.learnt(d)
+	r.noteLearned(d)
 	return d
 }
 
 // has reports whether a mutation is known, also while a delta is being taken.
 func (r *Replica) has(d clock.Dot) bool {
-	return r.clock.Has(d) || r.strays.count > 0 && r.strays.Has(d)
+	return r.clock.Has(d) || r.deferred.count > 0 && r.deferred.Has(d)
 }
 
 // learn puts the mutation d of the key into the clock and the log, unless the clock has it already: then it is in the log, or was and is
@@ -41,29 +41,29 @@ func (r *Replica) learn(d clock.Dot, key string) {
 		return
 	}
 	e := r.clock.Entry(d.Actor)
-	if d.Counter > e.Base+1 && len(e.Ext) > farBack+r.strays.count {
-		r.strays.Add(d)
-		r.strays.count++
+	if d.Counter > e.Base+1 && len(e.Ext) > maxShift+r.deferred.count {
+		r.deferred.Add(d)
+		r.deferred.count++
 	} else {
-		if r.strays.count > 0 && !r.strays.Entry(d.Actor).IsEmpty() {
-			r.settle()
+		if r.deferred.count > 0 && !r.deferred.Entry(d.Actor).IsEmpty() {
+			r.flushDeferred()
 		}
 		r.clock.Add(d)
 	}
-	r.dots.add(d, key)
-	r.learnt(d)
+	r.log.add(d, key)
+	r.noteLearned(d)
 }
 
-func (r *Replica) learnt(d clock.Dot) {
+func (r *Replica) noteLearned(d clock.Dot) {
 	r.clockChanged()
-	r.telling.learn(d, r.clock)
+	r.notifier.learn(d, r.clock)
 }
 
-// settle puts what was learnt out of order in its place.
-func (r *Replica) settle() {
-	if r.strays.count > 0 {
-		r.clock.Join(r.strays.Clock)
-		r.strays = strays{}
+// flushDeferred puts what was learnt out of order in its place.
+func (r *Replica) flushDeferred() {
+	if r.deferred.count > 0 {
+		r.clock.Join(r.deferred.Clock)
+		r.deferred = deferredDots{}
 	}
-	r.dots.settle()
+	r.log.flushDeferred()
 }

@@ -32,62 +32,62 @@ type Learnt struct {
 	Base uint64
 }
 
-// telling is what a replica has yet to tell its listener.
-type telling struct {
-	to   Listener // nil for nobody
-	next KeyChange
+// notifier is what a replica has yet to tell its listener.
+type notifier struct {
+	listener Listener // nil for nobody
+	next     KeyChange
 }
 
 // Listen makes l the listener. What the replica knows already is told as skipped.
 func (r *Replica) Listen(l Listener) {
-	r.telling.to = l
-	r.tellSkipped(clock.Clock{})
+	r.notifier.listener = l
+	r.notifySkipped(clock.Clock{})
 }
 
 // learn notes a mutation of the key that is swapped next.
-func (t *telling) learn(d clock.Dot, known clock.Clock) {
-	if t.to != nil {
+func (t *notifier) learn(d clock.Dot, known clock.Clock) {
+	if t.listener != nil {
 		t.next.Known = known
 		t.next.Learnt = append(t.next.Learnt, Learnt{Dot: d, Base: known.Base(d.Actor)})
 	}
 }
 
 // swapped tells of a key that was stored anew.
-func (t *telling) swapped(key string, isShown bool) {
+func (t *notifier) swapped(key string, isShown bool) {
 	n := t.next
-	if t.to == nil || !isShown && len(n.Learnt) == 0 {
+	if t.listener == nil || !isShown && len(n.Learnt) == 0 {
 		return
 	}
 	n.IsShown = isShown
-	t.to.Changed(key, n)
-	if t.next.Learnt = n.Learnt[:0]; cap(n.Learnt) > looseKeys {
+	t.listener.Changed(key, n)
+	if t.next.Learnt = n.Learnt[:0]; cap(n.Learnt) > smallCap {
 		t.next.Learnt = nil
 	}
 }
 
-// mended tells of a key that shows something else under the same dots.
-func (t *telling) mended(key string) { t.swapped(key, true) }
+// repaired tells of a key that shows something else under the same dots.
+func (t *notifier) repaired(key string) { t.swapped(key, true) }
 
-func (t *telling) missed() {
-	if t.to != nil {
-		t.to.Missed()
+func (t *notifier) missed() {
+	if t.listener != nil {
+		t.listener.Missed()
 	}
 }
 
-// tellSkipped tells what the clock has beyond an earlier one. Of a dead actor it may have been
+// notifySkipped tells what the clock has beyond an earlier one. Of a dead actor it may have been
 // given mutations that nobody has: a closed entry has no gaps.
-func (r *Replica) tellSkipped(before clock.Clock) {
-	r.telling.next.IsSkipped = false
-	if r.telling.to == nil {
+func (r *Replica) notifySkipped(before clock.Clock) {
+	r.notifier.next.IsSkipped = false
+	if r.notifier.listener == nil {
 		return
 	}
 	for a, skipped := range r.clock.Missing(before) {
-		r.telling.to.Skipped(a, skipped.Hi, r.clock.Entry(a))
-		if _, dead := r.sealed[a]; dead {
-			r.telling.missed()
+		r.notifier.listener.Skipped(a, skipped.Hi, r.clock.Entry(a))
+		if _, dead := r.final[a]; dead {
+			r.notifier.missed()
 		}
 	}
 }
 
 // HasAllOfTheDead reports whether the replica has exactly those mutations of dead actors that count.
-func (r *Replica) HasAllOfTheDead() bool { return len(r.sealing) == 0 && !r.vague }
+func (r *Replica) HasAllOfTheDead() bool { return len(r.finalizing) == 0 && !r.unknownLosses }

@@ -139,7 +139,7 @@ func receiveByDefinition(t *rapid.T, n *replica.Replica, d replica.Delta) {
 	want := replica.Sync(local, replica.Fill(p.Object, d.Base))
 	_, err := n.Receive(d)
 	require.NoError(t, err)
-	require.Equal(t, withoutPasts(want.Versions), withoutPasts(n.Get(p.Key)))
+	require.Equal(t, withoutAncestries(want.Versions), withoutAncestries(n.Get(p.Key)))
 	require.True(t, n.Context(p.Key).CoversAll(want.Context))
 }
 

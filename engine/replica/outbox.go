@@ -17,26 +17,26 @@ type outbox struct {
 
 // pending is one key of the outbox.
 type pending struct {
-	placed
+	hashedKey
 
 	hash  keyed.Hash
 	first clock.Dot // the first mutation that was made since the key was last sent
 	more  []clock.Dot
-	// lean is true while the last thing that touched the key was a local write which covers every mutation of the key that is not known to
+	// covering is true while the last thing that touched the key was a local write which covers every mutation of the key that is not known to
 	// be everywhere. Only then may its object travel without the dots of those: the write's own dot stands for what they did.
-	lean bool
+	covering bool
 }
 
-// wrote records the mutation d of the key.
-func (o *outbox) wrote(k placed, d clock.Dot, lean bool) {
+// add records the mutation d of the key.
+func (o *outbox) add(k hashedKey, d clock.Dot, covering bool) {
 	at, hash := o.at.Enter(k.key, func(at int) bool { return o.pending(at).key == k.key })
 	if *at > 0 {
 		p := o.pending(*at)
 		p.more = append(p.more, d)
-		p.lean = lean
+		p.covering = covering
 		return
 	}
-	o.queue = append(o.queue, pending{placed: k, hash: hash, first: d, lean: lean})
+	o.queue = append(o.queue, pending{hashedKey: k, hash: hash, first: d, covering: covering})
 	*at = o.drained + len(o.queue)
 }
 
@@ -45,7 +45,7 @@ func (o *outbox) pending(at int) *pending { return &o.queue[at-1-o.drained] }
 // touch records that something else than a local write changed what is known of the key.
 func (o *outbox) touch(key string) {
 	if p := o.find(key); p != nil {
-		p.lean = false
+		p.covering = false
 	}
 }
 
@@ -60,7 +60,7 @@ func (o *outbox) find(key string) *pending {
 // touchAll is touch for every key.
 func (o *outbox) touchAll() {
 	for i := range o.queue {
-		o.queue[i].lean = false
+		o.queue[i].covering = false
 	}
 }
 
@@ -104,11 +104,11 @@ func (r *Replica) DrainTo(b *Buffer, maxBytes int) (Delta, []clock.Dot) {
 	own := make([]clock.Dot, 0, min(len(r.outbox.queue), slabSize))
 	for _, p := range r.outbox.queue {
 		dots := append(append(b.dots.take(1 + len(p.more))[:0], p.first), p.more...)
-		if !p.lean {
-			dots = append(dots, r.dots.of(p.key)...)
+		if !p.covering {
+			dots = append(dots, r.log.of(p.key)...)
 		}
-		packed := pack(r.objects.load(p.placed, out.version()), dots)
-		packed.told = r.isTold(packed.Object.Versions, p.lean && len(p.more) == 0)
+		packed := pack(r.objects.load(p.hashedKey, out.version()), dots)
+		packed.omitValues = r.canOmitValues(packed.Object.Versions, p.covering && len(p.more) == 0)
 		if !out.add(packed) {
 			break
 		}

@@ -66,7 +66,7 @@ func TestPendingKeyThatAPeerChangedTravelsWithAllThatIsNotStable(t *testing.T) {
 	require.Equal(t, []clock.Dot{dot(2, 1), dot(2, 2)}, drain(t, a).Objects[0].Dots)
 }
 
-func TestLaterCoveringWriteMakesAPendingKeyLeanAgain(t *testing.T) {
+func TestLaterCoveringWriteLetsPendingKeyOmitDotsAgain(t *testing.T) {
 	a, b := open(1), open(2)
 	put(t, b, "k", "v")
 	put(t, a, "k", "pending")

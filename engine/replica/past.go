@@ -13,7 +13,7 @@ import (
 // What overwrites a version adds it to the past that it takes over; older ones are left out as follows.
 //
 //   - Once a version is known to be everywhere, what came before it is no base of anything that is written from then on.
-//   - Of more than maxPast the oldest and the newest are kept: where a split began, and what just happened. Between them is a gap.
+//   - Of more than maxAncestors the oldest and the newest are kept: where a split began, and what just happened. Between them is a gap.
 //   - A past goes altogether once its version stands alone and nothing concurrent can be under way any more, see CollectPasts. Replicas do that at
 //     different times. Until then no concurrent version can arrive that they would judge differently; a write with an old context is made where both are
 //     known, and its object brings the other version with its past.
@@ -24,12 +24,12 @@ import (
 // What an author needs to know beyond that, who has read a version long ago, each replica remembers for itself: see trail.
 
 const (
-	// maxPast is how many versions a past names at most.
-	maxPast = 8
-	// oldPast is how many of these are the oldest, before a gap.
-	oldPast = 5
-	// maxPastBytes bounds the values of a past: an object travels whole, in one message.
-	maxPastBytes = 2 << 20
+	// maxAncestors is how many versions a past names at most.
+	maxAncestors = 8
+	// oldestAncestors is how many of these are the oldest, before a gap.
+	oldestAncestors = 5
+	// maxAncestryBytes bounds the values of a past: an object travels whole, in one message.
+	maxAncestryBytes = 2 << 20
 )
 
 // Ancestor is a version that was overwritten.
@@ -43,21 +43,21 @@ type Ancestor struct {
 // Ancestry is what a version has overwritten, as far as that is remembered: in the order of stamps, then dots. It is never changed. One without elders was
 // forgotten here, unless it is first.
 type Ancestry struct {
-	elders []elder
+	ancestors []ancestorRef
 	// gap is 0, or the number of elders before which nothing is left out; what is left out after them has succeeded all of these.
 	gap int
-	// first says that nothing came before the elders: the key began with them, or with the version itself.
-	first bool
-	// isAged and trail belong to the replica, and are looked at under its lock alone. isAged says that no trail is left: the past waits to be forgotten.
-	isAged bool
-	trail  *trail
+	// fromRoot says that nothing came before the elders: the key began with them, or with the version itself.
+	fromRoot bool
+	// isCandidate and trail belong to the replica, and are looked at under its lock alone. isCandidate says that no trail is left: the past waits to be forgotten.
+	isCandidate bool
+	history     *history
 }
 
-// elder is one version of a past. It is sole when each earlier one in the past precedes it, and each later one succeeds it.
-type elder struct {
+// ancestorRef is one version of a past. It is sole when each earlier one in the past precedes it, and each later one succeeds it.
+type ancestorRef struct {
 	*Ancestor
 
-	sole bool
+	linear bool
 }
 
 func (v Version) compareAge(w Version) int {
@@ -66,157 +66,157 @@ func (v Version) compareAge(w Version) int {
 
 // isForgotten reports whether there was a past, which is not remembered here.
 func (p *Ancestry) isForgotten() bool {
-	return p != nil && len(p.elders) == 0 && !p.first
+	return p != nil && len(p.ancestors) == 0 && !p.fromRoot
 }
 
-// isNewborn reports whether there was nothing to overwrite.
-func (p *Ancestry) isNewborn() bool {
-	return p != nil && len(p.elders) == 0 && p.first
+// isRoot reports whether there was nothing to overwrite.
+func (p *Ancestry) isRoot() bool {
+	return p != nil && len(p.ancestors) == 0 && p.fromRoot
 }
 
-func (v Version) withoutPast() Version {
+func (v Version) withoutAncestry() Version {
 	v.Past, v.Ends = nil, Instant{}
 	return v
 }
 
 // list returns the elders, also of no past.
-func (p *Ancestry) list() []elder {
+func (p *Ancestry) list() []ancestorRef {
 	if p == nil {
 		return nil
 	}
-	return p.elders
+	return p.ancestors
 }
 
 // search returns the place of the version in the past, or where it would be.
 func (p *Ancestry) search(v Version) (int, bool) {
-	elders := p.list()
-	i := sort.Search(len(elders), func(i int) bool {
-		e := elders[i]
+	refs := p.list()
+	i := sort.Search(len(refs), func(i int) bool {
+		e := refs[i]
 		return e.Stamp > v.Stamp || e.Stamp == v.Stamp && e.Dot.Compare(v.Dot) >= 0
 	})
-	return i, i < len(elders) && elders[i].Stamp == v.Stamp && elders[i].Dot == v.Dot
+	return i, i < len(refs) && refs[i].Stamp == v.Stamp && refs[i].Dot == v.Dot
 }
 
-func (p *Ancestry) isSole(v Version) bool {
+func (p *Ancestry) isLinear(v Version) bool {
 	i, found := p.search(v)
-	return found && p.elders[i].sole
+	return found && p.ancestors[i].linear
 }
 
-// pastOf returns the past of a local write over old that leaves some versions.
-func (r *Replica) pastOf(w *Write, old *entry, kept []Version) *Ancestry {
-	isAhead := r.bringsNews(w, old) // the writer may have seen, and overwritten, what is not known here
+// ancestryOf returns the past of a local write over old that leaves some versions.
+func (r *Replica) ancestryOf(w *Write, old *entry, kept []Version) *Ancestry {
+	isAhead := r.isAheadOfReplica(w, old) // the writer may have seen, and overwritten, what is not known here
 	switch {
 	case len(kept) > 0 && len(w.Context)+len(w.Over) == 0:
-		return r.newborn
+		return r.rootAncestry
 	case len(kept) > 0:
-		return r.readerOf(*w, *old).past(old.Versions, kept, isAhead)
+		return r.lateWriterOf(*w, *old).ancestry(old.Versions, kept, isAhead)
 	case len(old.Versions) == 0 && !isAhead && len(w.Over) == 0 && (w.Read == nil || *w.Read == ""):
-		return r.newborn
+		return r.rootAncestry
 	case len(old.Versions) == 0, isAhead && len(old.Versions) > 1:
 		return nil
 	}
-	out := r.pastOver(old.Versions)
+	out := r.ancestryOver(old.Versions)
 	out.limit()
 	switch {
-	case len(out.elders) == 0:
+	case len(out.ancestors) == 0:
 		return nil
-	case isAhead && !out.isGlimpse():
-		out.cut(len(out.elders) - 1)
-		out.gap, out.first = 1, false
+	case isAhead && !out.endsInGap():
+		out.cut(len(out.ancestors) - 1)
+		out.gap, out.fromRoot = 1, false
 	}
 	return out
 }
 
-// pastOver returns the past of what overwrites all these versions, without what is of no use.
-func (r *Replica) pastOver(vs []Version) *Ancestry {
+// ancestryOver returns the past of what overwrites all these versions, without what is of no use.
+func (r *Replica) ancestryOver(vs []Version) *Ancestry {
 	if len(vs) > 1 {
-		out := union(linesOf(vs))
-		out.cut(r.needless(out.elders))
+		out := union(successorAncestries(vs))
+		out.cut(r.numObsolete(out.ancestors))
 		return &out
 	}
-	if v := &vs[0]; r.isEverywhere(v.Dot) { // as below, without a look at its elders
-		out := newPast(1)
-		out.first, out.elders[0] = v.Past.isNewborn(), elder{&Ancestor{Version: v.withoutPast()}, true}
+	if v := &vs[0]; r.isFullyReplicated(v.Dot) { // as below, without a look at its elders
+		out := newAncestry(1)
+		out.fromRoot, out.ancestors[0] = v.Past.isRoot(), ancestorRef{&Ancestor{Version: v.withoutAncestry()}, true}
 		return out
 	}
-	var room [maxPast + 1]elder
-	line := lineOf(vs[0], room[:0])
-	return line.from(r.needless(line.elders))
+	var buf [maxAncestors + 1]ancestorRef
+	line := successorAncestry(vs[0], buf[:0])
+	return line.from(r.numObsolete(line.ancestors))
 }
 
-// linesOf returns the pasts of what overwrites one of the versions each.
-func linesOf(vs []Version) []Ancestry {
+// successorAncestries returns the pasts of what overwrites one of the versions each.
+func successorAncestries(vs []Version) []Ancestry {
 	lines := make([]Ancestry, len(vs))
 	for i, v := range vs {
-		lines[i] = lineOf(v, nil)
+		lines[i] = successorAncestry(v, nil)
 	}
 	return lines
 }
 
-// lineOf returns the past of what overwrites v, with the elders appended to room.
-func lineOf(v Version, room []elder) (p Ancestry) {
-	elders := v.Past.list()
-	if n := len(elders); v.Past.isGlimpse() || n > 0 && elders[n-1].compareAge(v) >= 0 {
-		elders = nil // of a stamp that the audit has corrected nothing is known
+// successorAncestry returns the past of what overwrites v, with the elders appended to room.
+func successorAncestry(v Version, buf []ancestorRef) (p Ancestry) {
+	refs := v.Past.list()
+	if n := len(refs); v.Past.endsInGap() || n > 0 && refs[n-1].compareAge(v) >= 0 {
+		refs = nil // of a stamp that the audit has corrected nothing is known
 	}
-	if len(elders) > 0 {
-		p.gap, p.first = v.Past.gap, v.Past.first
+	if len(refs) > 0 {
+		p.gap, p.fromRoot = v.Past.gap, v.Past.fromRoot
 	} else {
-		p.first = v.Past.isNewborn()
+		p.fromRoot = v.Past.isRoot()
 	}
-	p.elders = append(append(room, elders...), elder{&Ancestor{Version: v.withoutPast()}, true})
+	p.ancestors = append(append(buf, refs...), ancestorRef{&Ancestor{Version: v.withoutAncestry()}, true})
 	return p
 }
 
 // from returns a copy of the past without the oldest n.
 func (p *Ancestry) from(n int) *Ancestry {
-	out := newPast(len(p.elders) - n)
-	out.gap, out.first = max(p.gap-n, 0), p.first && n == 0
-	copy(out.elders, p.elders[n:])
+	out := newAncestry(len(p.ancestors) - n)
+	out.gap, out.fromRoot = max(p.gap-n, 0), p.fromRoot && n == 0
+	copy(out.ancestors, p.ancestors[n:])
 	return out
 }
 
-// newPast returns a past with room for n elders, in one allocation.
-func newPast(n int) *Ancestry {
+// newAncestry returns a past with room for n elders, in one allocation.
+func newAncestry(n int) *Ancestry {
 	switch {
 	case n <= 1:
-		p := &pastWith[[1]elder]{}
-		return p.in(p.room[:n])
+		p := &ancestryWith[[1]ancestorRef]{}
+		return p.in(p.buf[:n])
 	case n <= 3:
-		p := &pastWith[[3]elder]{}
-		return p.in(p.room[:n])
+		p := &ancestryWith[[3]ancestorRef]{}
+		return p.in(p.buf[:n])
 	default:
-		p := &pastWith[[maxPast + 1]elder]{}
-		return p.in(slices.Grow(p.room[:0], n)[:n])
+		p := &ancestryWith[[maxAncestors + 1]ancestorRef]{}
+		return p.in(slices.Grow(p.buf[:0], n)[:n])
 	}
 }
 
-type pastWith[Room any] struct {
+type ancestryWith[Buf any] struct {
 	Ancestry
 
-	room Room
+	buf Buf
 }
 
-func (p *Ancestry) in(room []elder) *Ancestry {
-	p.elders = room
+func (p *Ancestry) in(buf []ancestorRef) *Ancestry {
+	p.ancestors = buf
 	return p
 }
 
-// isGlimpse reports whether nothing is known of what came after the elders.
-func (p *Ancestry) isGlimpse() bool {
-	return p != nil && p.gap > 0 && p.gap == len(p.elders)
+// endsInGap reports whether nothing is known of what came after the elders.
+func (p *Ancestry) endsInGap() bool {
+	return p != nil && p.gap > 0 && p.gap == len(p.ancestors)
 }
 
 // union joins the lines of siblings.
 func union(lines []Ancestry) Ancestry {
-	out := Ancestry{first: !slices.ContainsFunc(lines, func(line Ancestry) bool { return !line.first })}
-	end, gaps := commonEnd(lines)
+	out := Ancestry{fromRoot: !slices.ContainsFunc(lines, func(line Ancestry) bool { return !line.fromRoot })}
+	end, gaps := commonGapStart(lines)
 	for _, line := range lines {
-		elders := line.elders
+		refs := line.ancestors
 		if gaps && end == nil {
-			elders, out.first = elders[max(len(elders)-1, 0):], false
+			refs, out.fromRoot = refs[max(len(refs)-1, 0):], false
 		}
-		for _, e := range elders {
+		for _, e := range refs {
 			out.insert(e, lines)
 		}
 	}
@@ -227,37 +227,37 @@ func union(lines []Ancestry) Ancestry {
 	return out
 }
 
-// commonEnd returns the last elder before the first gap, if it is sole in all lines: then what is left out of any has succeeded it. gaps says whether
+// commonGapStart returns the last elder before the first gap, if it is sole in all lines: then what is left out of any has succeeded it. gaps says whether
 // there are any.
-func commonEnd(lines []Ancestry) (end *Ancestor, gaps bool) {
+func commonGapStart(lines []Ancestry) (end *Ancestor, gaps bool) {
 	for _, line := range lines {
-		if line.gap > 0 && (end == nil || line.elders[line.gap-1].compareAge(end.Version) < 0) {
-			end = line.elders[line.gap-1].Ancestor
+		if line.gap > 0 && (end == nil || line.ancestors[line.gap-1].compareAge(end.Version) < 0) {
+			end = line.ancestors[line.gap-1].Ancestor
 		}
 	}
 	if end == nil {
 		return nil, false
 	}
-	if slices.ContainsFunc(lines, func(line Ancestry) bool { return !line.isSole(end.Version) }) {
+	if slices.ContainsFunc(lines, func(line Ancestry) bool { return !line.isLinear(end.Version) }) {
 		return nil, true
 	}
 	return end, true
 }
 
 // insert adds an elder of one of the lines.
-func (p *Ancestry) insert(e elder, lines []Ancestry) {
+func (p *Ancestry) insert(e ancestorRef, lines []Ancestry) {
 	i, found := p.search(e.Version)
 	if found {
 		return
 	}
-	e.sole = !slices.ContainsFunc(lines, func(line Ancestry) bool { return !line.isSole(e.Version) })
-	p.elders = slices.Insert(p.elders, i, e)
+	e.linear = !slices.ContainsFunc(lines, func(line Ancestry) bool { return !line.isLinear(e.Version) })
+	p.ancestors = slices.Insert(p.ancestors, i, e)
 }
 
-// needless returns how many of the elders are older than a version that is everywhere.
-func (r *Replica) needless(elders []elder) int {
-	for i := len(elders) - 1; i > 0; i-- {
-		if elders[i].sole && r.isEverywhere(elders[i].Dot) {
+// numObsolete returns how many of the elders are older than a version that is everywhere.
+func (r *Replica) numObsolete(refs []ancestorRef) int {
+	for i := len(refs) - 1; i > 0; i-- {
+		if refs[i].linear && r.isFullyReplicated(refs[i].Dot) {
 			return i
 		}
 	}
@@ -266,101 +266,101 @@ func (r *Replica) needless(elders []elder) int {
 
 // cut leaves out the oldest n.
 func (p *Ancestry) cut(n int) {
-	p.first = p.first && n == 0
-	p.elders = p.elders[n:]
+	p.fromRoot = p.fromRoot && n == 0
+	p.ancestors = p.ancestors[n:]
 	p.gap = max(p.gap-n, 0)
 }
 
-// limit leaves out what a past has beyond maxPast and maxPastBytes: what follows the oldest, as far as it succeeds these, or the oldest.
+// limit leaves out what a past has beyond maxAncestors and maxAncestryBytes: what follows the oldest, as far as it succeeds these, or the oldest.
 func (p *Ancestry) limit() {
-	for len(p.elders) > maxPast || p.size() > maxPastBytes {
-		for k := min(oldPast, len(p.elders)-1); k > 0 && p.gap == 0; k-- {
-			if p.elders[k-1].sole {
+	for len(p.ancestors) > maxAncestors || p.size() > maxAncestryBytes {
+		for k := min(oldestAncestors, len(p.ancestors)-1); k > 0 && p.gap == 0; k-- {
+			if p.ancestors[k-1].linear {
 				p.gap = k
 			}
 		}
 		switch p.gap {
 		case 0:
 			p.cut(1)
-		case len(p.elders):
-			p.end()
+		case len(p.ancestors):
+			p.dropLast()
 		default:
-			p.elders = slices.Delete(p.elders, p.gap, p.gap+1)
+			p.ancestors = slices.Delete(p.ancestors, p.gap, p.gap+1)
 		}
 	}
 }
 
-// end leaves out the last elder before a gap that ends the past, and those before it that did not stand alone.
-func (p *Ancestry) end() {
-	p.elders = p.elders[:len(p.elders)-1]
-	for len(p.elders) > 0 && !p.elders[len(p.elders)-1].sole {
-		p.elders = p.elders[:len(p.elders)-1]
+// dropLast leaves out the last elder before a gap that ends the past, and those before it that did not stand alone.
+func (p *Ancestry) dropLast() {
+	p.ancestors = p.ancestors[:len(p.ancestors)-1]
+	for len(p.ancestors) > 0 && !p.ancestors[len(p.ancestors)-1].linear {
+		p.ancestors = p.ancestors[:len(p.ancestors)-1]
 	}
-	p.gap = len(p.elders)
+	p.gap = len(p.ancestors)
 }
 
 // size is how many bytes the values have.
 func (p *Ancestry) size() (bytes int) {
-	for _, e := range p.elders {
+	for _, e := range p.ancestors {
 		bytes += len(e.Value)
 	}
 	return bytes
 }
 
-// isEverywhere reports whether all members that were known at the last collection are known to have the mutation. That it has left the log says nothing:
+// isFullyReplicated reports whether all members that were known at the last collection are known to have the mutation. That it has left the log says nothing:
 // the log is bounded.
-func (r *Replica) isEverywhere(d clock.Dot) bool {
-	return r.known != nil && !slices.ContainsFunc(r.known, func(member clock.Actor) bool { return !r.Knows(member, d) })
+func (r *Replica) isFullyReplicated(d clock.Dot) bool {
+	return r.members != nil && !slices.ContainsFunc(r.members, func(member clock.Actor) bool { return !r.Knows(member, d) })
 }
 
-// isTold reports whether a mutation that leaves these versions may travel without the values of their pasts. Who lacks the value of something that a lean
+// canOmitValues reports whether a mutation that leaves these versions may travel without the values of their pasts. Who lacks the value of something that a lean
 // mutation has overwritten lacks the mutation which wrote that, does not take it for known now if this one travels alone, and gets it by repair, with the
 // value: see packFor. What siblings have overwritten is needed at once, and always travels.
-func (r *Replica) isTold(vs []Version, leanAlone bool) bool {
-	return len(vs) == 1 && (leanAlone || !slices.ContainsFunc(vs[0].Past.list(), func(e elder) bool { return !r.isEverywhere(e.Dot) }))
+func (r *Replica) canOmitValues(vs []Version, isSingleCovering bool) bool {
+	return len(vs) == 1 && (isSingleCovering || !slices.ContainsFunc(vs[0].Past.list(), func(e ancestorRef) bool { return !r.isFullyReplicated(e.Dot) }))
 }
 
-// recall gives versions, which were merged out of old and of what has arrived, their pasts: also those of a conflict that the other replica still has,
+// mergeAncestries gives versions, which were merged out of old and of what has arrived, their pasts: also those of a conflict that the other replica still has,
 // and all values that are known here or have come. The values that arrived are copied.
-func recall(merged, old, arrived []Version) {
+func mergeAncestries(merged, old, arrived []Version) {
 	for i, v := range merged {
-		mine, theirs := pastOfDot(old, v.Dot), pastOfDot(arrived, v.Dot)
+		mine, theirs := ancestryOfDot(old, v.Dot), ancestryOfDot(arrived, v.Dot)
 		switch {
-		case mine != nil && mine.lacks():
-			p := mine.filled(old, arrived)
-			p.trail, p.isAged = mine.trail, mine.isAged
+		case mine != nil && mine.lacksValues():
+			p := mine.withValues(old, arrived)
+			p.history, p.isCandidate = mine.history, mine.isCandidate
 			merged[i].Past = p
-		case mine == nil && (theirs.isForgotten() || theirs.isNewborn()):
+		case mine == nil && (theirs.isForgotten() || theirs.isRoot()):
 			merged[i].Past = theirs
 		case len(mine.list()) == 0 && len(theirs.list()) > 0 && (len(merged) > 1 || !hasDot(old, v.Dot)):
-			merged[i].Past = theirs.filled(old, arrived)
+			merged[i].Past = theirs.withValues(old, arrived)
 		}
 	}
 }
 
-func pastOfDot(vs []Version, d clock.Dot) *Ancestry {
+func ancestryOfDot(vs []Version, d clock.Dot) *Ancestry {
 	if i := slices.IndexFunc(vs, func(v Version) bool { return v.Dot == d }); i >= 0 {
 		return vs[i].Past
 	}
 	return nil
 }
 
-func (p *Ancestry) lacks() bool {
-	return slices.ContainsFunc(p.overwritten(), func(e elder) bool { return e.Lacks })
+func (p *Ancestry) lacksValues() bool {
+	return slices.ContainsFunc(p.overwritten(), func(e ancestorRef) bool { return e.Lacks })
 }
 
-// filled returns a copy of the past, with the values that old has, and copies of those that have arrived.
-func (p *Ancestry) filled(old, arrived []Version) *Ancestry {
+// withValues returns a copy of the past, with the values that old has, and copies of those that have arrived.
+func (p *Ancestry) withValues(old, arrived []Version) *Ancestry {
 	out := p.from(0)
-	for i, e := range out.elders {
+	for i, e := range out.ancestors {
 		if held := ancestorIn(old, e.Version); held != nil {
-			out.elders[i].Ancestor = held
+			out.ancestors[i].Ancestor = held
 		} else if came := ancestorIn(arrived, e.Version); came != nil {
-			v := came.withoutPast()
+			v := came.withoutAncestry()
 			v.Value = slices.Clone(v.Value)
-			out.elders[i].Ancestor = &Ancestor{Version: v}
+			out.ancestors[i].Ancestor = &Ancestor{Version: v}
 		} else {
-			out.elders[i].Ancestor = &Ancestor{Version: e.Version, Lacks: true} // e may share its memory with values that have arrived
+			out.ancestors[i].Ancestor = &Ancestor{Version: e.Version, Lacks: true} // e may share its memory with values that have arrived
 		}
 	}
 	return out
@@ -370,10 +370,10 @@ func (p *Ancestry) filled(old, arrived []Version) *Ancestry {
 func ancestorIn(vs []Version, v Version) *Ancestor {
 	for _, held := range vs {
 		if held.Dot == v.Dot && held.Stamp == v.Stamp {
-			return &Ancestor{Version: held.withoutPast()}
+			return &Ancestor{Version: held.withoutAncestry()}
 		}
-		if i, found := held.Past.search(v); found && !held.Past.elders[i].Lacks {
-			return held.Past.elders[i].Ancestor
+		if i, found := held.Past.search(v); found && !held.Past.ancestors[i].Lacks {
+			return held.Past.ancestors[i].Ancestor
 		}
 	}
 	return nil

@@ -63,10 +63,10 @@ func gather(t *testing.T, replicas ...*replica.Replica) {
 
 // agree tells all replicas what the others have, and lets them forget what is of no use any more.
 func agree(replicas ...*replica.Replica) {
-	meet(replicas...)
+	exchangeClocks(replicas...)
 	for _, r := range replicas {
-		r.Collect(selves(replicas...))
-		r.CollectPasts(selves(replicas...))
+		r.Collect(actorsOf(replicas...))
+		r.CollectPasts(actorsOf(replicas...))
 	}
 }
 
@@ -113,7 +113,7 @@ func TestBaseOfALongSplitOutlivesTheLog(t *testing.T) {
 			put(t, a, "other"+strconv.Itoa(j), strconv.Itoa(i))
 		}
 		drain(t, a)
-		a.Collect(selves(a, b))
+		a.Collect(actorsOf(a, b))
 	}
 	puts(t, b, "b", 1)
 	gather(t, a, b)
@@ -184,7 +184,7 @@ func TestWriteWithAContextThatIsNotKnownHereHasNoBase(t *testing.T) {
 	requireNoBase(t, a)
 }
 
-func TestPastGoesOnceNothingConcurrentCanBeUnderWay(t *testing.T) {
+func TestAncestryIsForgottenOnceCausallyStable(t *testing.T) {
 	a, b, c := open(1), open(2), open(3)
 	known := []clock.Actor{actor(1), actor(2), actor(3)}
 	puts(t, a, "before", 1, b, c)
@@ -206,7 +206,7 @@ func TestPastGoesOnceNothingConcurrentCanBeUnderWay(t *testing.T) {
 	require.Equal(t, &replica.Ancestry{}, a.Get("k")[0].Past)
 }
 
-func TestPastsOfAConflictStayUntilItIsOver(t *testing.T) {
+func TestSiblingsKeepAncestryUntilResolved(t *testing.T) {
 	a, b := forked(t)
 	gather(t, a, b)
 	agree(a, b)
@@ -216,7 +216,7 @@ func TestPastsOfAConflictStayUntilItIsOver(t *testing.T) {
 	require.Zero(t, a.NumPasts()+b.NumPasts())
 }
 
-func TestPastOfAForgottenMemberIsNotWaitedFor(t *testing.T) {
+func TestAncestryDoesNotWaitForForgottenMember(t *testing.T) {
 	a, b := open(1), open(2)
 	puts(t, a, "before", 2, b)
 	a.Witness(actor(2), b.Clock())
@@ -225,7 +225,7 @@ func TestPastOfAForgottenMemberIsNotWaitedFor(t *testing.T) {
 	require.Equal(t, 1, a.CollectPasts(nil))
 }
 
-func TestManyPastsGoInTurns(t *testing.T) {
+func TestAncestriesAreCollectedInBatches(t *testing.T) {
 	a := open(1)
 	for round := range 2 {
 		for i := range 3000 {
@@ -240,7 +240,7 @@ func TestManyPastsGoInTurns(t *testing.T) {
 	require.Zero(t, a.NumPasts())
 }
 
-func TestConflictWhosePastOneReplicaHasForgottenIsJudgedAlike(t *testing.T) {
+func TestBaseAgreesThoughOneReplicaForgotTheAncestry(t *testing.T) {
 	a, b := open(1), open(2)
 	puts(t, a, "before", 1, b)
 	read := b.Context("k")
@@ -252,9 +252,9 @@ func TestConflictWhosePastOneReplicaHasForgottenIsJudgedAlike(t *testing.T) {
 	requireBase(t, "before1", a, b)
 }
 
-// reunited returns two replicas that have written k, each for itself, after both had the value before1 and took each other for gone: they have forgotten
+// afterForgottenMemberReturns returns two replicas that have written k, each for itself, after both had the value before1 and took each other for gone: they have forgotten
 // what their versions have overwritten, and are, like the replicas that are with one of them and have not, about to hear of the other's version.
-func reunited(t *testing.T, withA, withB *replica.Replica) (a, b *replica.Replica) {
+func afterForgottenMemberReturns(t *testing.T, withA, withB *replica.Replica) (a, b *replica.Replica) {
 	t.Helper()
 	a, b = open(1), open(2)
 	puts(t, a, "before", 1, b, withA, withB)
@@ -266,9 +266,9 @@ func reunited(t *testing.T, withA, withB *replica.Replica) (a, b *replica.Replic
 	return a, b
 }
 
-func TestWhoHasForgottenAPastGetsTheBaseFromWhoHasNot(t *testing.T) {
+func TestForgottenAncestryIsRecoveredFromAPeer(t *testing.T) {
 	withA, withB := open(3), open(4)
-	a, b := reunited(t, withA, withB)
+	a, b := afterForgottenMemberReturns(t, withA, withB)
 	gather(t, a, b)
 	for _, r := range []*replica.Replica{a, b} {
 		require.Equal(t, &replica.Ancestor{Lacks: true}, replica.Base(r.Get("k")))
@@ -281,9 +281,9 @@ func TestWhoHasForgottenAPastGetsTheBaseFromWhoHasNot(t *testing.T) {
 	requireBase(t, "before1", a, b)
 }
 
-func TestWhoHearsOfAForgottenPastDoesNotTakeItForNone(t *testing.T) {
+func TestReceivedForgottenAncestryIsNotTreatedAsEmpty(t *testing.T) {
 	withA, withB, late := open(3), open(4), open(5)
-	a, b := reunited(t, withA, withB)
+	a, b := afterForgottenMemberReturns(t, withA, withB)
 	for _, r := range []*replica.Replica{a, b} {
 		receive(t, late, wire(t, r.Pack([]string{"k"}, 1<<20)))
 	}
@@ -301,7 +301,7 @@ func TestAVersionThatHasOverwrittenNothingHasNoBaseToAskFor(t *testing.T) {
 	requireNoBase(t, a, b)
 }
 
-func TestMutationsThatAreMadeAgainHaveNoPast(t *testing.T) {
+func TestReissuedVersionsHaveNoAncestry(t *testing.T) {
 	a := open(1)
 	puts(t, a, "v", 2)
 	a.Adopt(actor(2))
@@ -310,7 +310,7 @@ func TestMutationsThatAreMadeAgainHaveNoPast(t *testing.T) {
 	require.Zero(t, a.NumPasts())
 }
 
-func TestPastsSurviveTheirEncoding(t *testing.T) {
+func TestAncestriesSurviveTheirEncoding(t *testing.T) {
 	a, b := open(1), open(2)
 	puts(t, a, "before", 3, b)
 	puts(t, a, "a", 20)

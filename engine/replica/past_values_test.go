@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestValuesThatTheReceiversHaveStayAtHome(t *testing.T) {
+func TestAncestorValuesThatReceiversHaveAreNotSent(t *testing.T) {
 	a, b := open(1), open(2)
 	large := bytes.Repeat([]byte("x"), 1000)
 	write(t, a, replica.Write{Key: "k", Value: large})
@@ -45,9 +45,9 @@ func TestWritersThatTakeTurnsSendNoOldValuesWhileAMemberIsAway(t *testing.T) {
 			}
 		}
 		if i%10 == 0 {
-			meet(present...)
+			exchangeClocks(present...)
 		}
-		r.Collect(selves(a, b, c, away))
+		r.Collect(actorsOf(a, b, c, away))
 	}
 	t.Logf("%d bytes for each of %d", sent/rounds, large)
 	require.Less(t, sent, rounds*(large+300))
@@ -56,7 +56,7 @@ func TestWritersThatTakeTurnsSendNoOldValuesWhileAMemberIsAway(t *testing.T) {
 	requireBase(t, "before1", a, b, c, away)
 }
 
-func TestWhoWasAwayGetsTheValuesOfBasesByRepair(t *testing.T) {
+func TestReturningMemberGetsBaseValuesByRepair(t *testing.T) {
 	for _, full := range []bool{false, true} {
 		t.Run(fmt.Sprintf("full %v", full), func(t *testing.T) {
 			a, b, away := open(1), open(2), open(3)

@@ -15,7 +15,7 @@ const (
 )
 
 // ancestorsOf returns the versions in the pasts, once each, by their age.
-func ancestorsOf(vs []Version) []elder {
+func ancestorsOf(vs []Version) []ancestorRef {
 	if len(vs) == 1 {
 		return vs[0].Past.list()
 	}
@@ -23,26 +23,26 @@ func ancestorsOf(vs []Version) []elder {
 	for _, v := range vs {
 		for _, e := range v.Past.list() {
 			if i, found := all.search(e.Version); !found {
-				all.elders = slices.Insert(all.elders, i, e)
-			} else if all.elders[i].Lacks {
-				all.elders[i] = e
+				all.ancestors = slices.Insert(all.ancestors, i, e)
+			} else if all.ancestors[i].Lacks {
+				all.ancestors[i] = e
 			}
 		}
 	}
-	return all.elders
+	return all.ancestors
 }
 
 // That nothing came before a past is said in a way that the first release passes over: by an ancestor that is in no past, a delete at the beginning of time with
 // the dot of the version. Where all versions have overwritten nothing, a list without ancestors says so.
 
-// markFirst says of which versions the pasts are first.
-func markFirst(ancestors []elder, vs []Version) []elder {
+// markFromRoot says of which versions the pasts are first.
+func markFromRoot(ancestors []ancestorRef, vs []Version) []ancestorRef {
 	for _, v := range vs {
-		if v.Past == nil || !v.Past.first {
+		if v.Past == nil || !v.Past.fromRoot {
 			continue
 		}
-		mark := elder{Ancestor: &Ancestor{Version: Version{Dot: v.Dot, Deleted: true}}}
-		all := Ancestry{elders: ancestors}
+		mark := ancestorRef{Ancestor: &Ancestor{Version: Version{Dot: v.Dot, Deleted: true}}}
+		all := Ancestry{ancestors: ancestors}
 		if i, found := all.search(mark.Version); found {
 			ancestors[i] = mark
 		} else {
@@ -52,29 +52,29 @@ func markFirst(ancestors []elder, vs []Version) []elder {
 	return ancestors
 }
 
-func areNewborn(vs []Version) bool {
-	return !slices.ContainsFunc(vs, func(v Version) bool { return !v.Past.isNewborn() })
+func areRoots(vs []Version) bool {
+	return !slices.ContainsFunc(vs, func(v Version) bool { return !v.Past.isRoot() })
 }
 
-// pasts appends what the versions of an object have overwritten.
-func (e *encoder) pasts(p Packed) {
+// ancestries appends what the versions of an object have overwritten.
+func (e *encoder) ancestries(p Packed) {
 	if !slices.ContainsFunc(p.Object.Versions, func(v Version) bool { return v.Past != nil }) {
 		e.uvarint(0)
 		return
 	}
 	ancestors := ancestorsOf(p.Object.Versions)
-	if !areNewborn(p.Object.Versions) {
-		ancestors = markFirst(ancestors, p.Object.Versions)
+	if !areRoots(p.Object.Versions) {
+		ancestors = markFromRoot(ancestors, p.Object.Versions)
 	}
 	e.uvarint(uint64(len(ancestors)) + 1)
 	for _, a := range ancestors {
-		e.name(a.Dot.Actor)
+		e.actorIndex(a.Dot.Actor)
 		e.uvarint(a.Dot.Counter)
 		e.b = binary.BigEndian.AppendUint64(e.b, uint64(a.Stamp))
 		switch {
 		case a.Deleted:
 			e.b = append(e.b, ancestorDeleted)
-		case a.Lacks || p.told:
+		case a.Lacks || p.omitValues:
 			e.b = append(e.b, ancestorNamed)
 		default:
 			e.b = append(e.b, ancestorValue)
@@ -83,30 +83,30 @@ func (e *encoder) pasts(p Packed) {
 		}
 	}
 	for _, v := range p.Object.Versions {
-		e.past(v.Past, ancestors)
+		e.ancestry(v.Past, ancestors)
 	}
 }
 
-// pastForgotten stands where the number of elders does.
-const pastForgotten = maxPast + 1
+// ancestryForgotten stands where the number of elders does.
+const ancestryForgotten = maxAncestors + 1
 
-// past appends which of the ancestors a version has in its past.
-func (e *encoder) past(p *Ancestry, ancestors []elder) {
+// ancestry appends which of the ancestors a version has in its past.
+func (e *encoder) ancestry(p *Ancestry, ancestors []ancestorRef) {
 	switch {
-	case p == nil, p.isNewborn():
+	case p == nil, p.isRoot():
 		e.uvarint(0)
 		return
 	case p.isForgotten():
-		e.uvarint(pastForgotten)
+		e.uvarint(ancestryForgotten)
 		return
 	}
-	e.uvarint(uint64(len(p.elders)))
+	e.uvarint(uint64(len(p.ancestors)))
 	e.uvarint(uint64(p.gap))
-	last, all := -1, Ancestry{elders: ancestors}
-	for _, elder := range p.elders {
-		i, _ := all.search(elder.Version)
+	last, all := -1, Ancestry{ancestors: ancestors}
+	for _, ref := range p.ancestors {
+		i, _ := all.search(ref.Version)
 		n := uint64(i-last-1) << 1
-		if elder.sole {
+		if ref.linear {
 			n |= 1
 		}
 		e.uvarint(n)
@@ -114,8 +114,8 @@ func (e *encoder) past(p *Ancestry, ancestors []elder) {
 	}
 }
 
-// pasts reads what the versions of an object have overwritten.
-func (d *decoder) pasts(vs []Version) {
+// ancestries reads what the versions of an object have overwritten.
+func (d *decoder) ancestries(vs []Version) {
 	n := d.uvarint()
 	if n == 0 {
 		return
@@ -123,35 +123,35 @@ func (d *decoder) pasts(vs []Version) {
 	ancestors := d.ancestors(n - 1)
 	hasNone := true
 	for i := range vs {
-		vs[i].Past = d.past(ancestors)
-		if p := vs[i].Past; len(p.list()) > 0 && p.elders[len(p.elders)-1].compareAge(vs[i]) >= 0 {
+		vs[i].Past = d.ancestry(ancestors)
+		if p := vs[i].Past; len(p.list()) > 0 && p.ancestors[len(p.ancestors)-1].compareAge(vs[i]) >= 0 {
 			d.fail("ancestor that is not older")
 		}
 		hasNone = hasNone && vs[i].Past == nil
 	}
-	isFirst := func(v Version) bool {
+	isFromRoot := func(v Version) bool {
 		return slices.ContainsFunc(ancestors, func(a Ancestor) bool { return a.Stamp == 0 && a.Deleted && a.Dot == v.Dot })
 	}
 	for i, v := range vs {
-		if len(ancestors) == 0 && hasNone || isFirst(v) {
-			vs[i].Past = d.asFirst(v.Past)
+		if len(ancestors) == 0 && hasNone || isFromRoot(v) {
+			vs[i].Past = d.asFromRoot(v.Past)
 		}
 	}
 }
 
-// asFirst returns the past as one before which nothing came.
-func (d *decoder) asFirst(p *Ancestry) *Ancestry {
+// asFromRoot returns the past as one before which nothing came.
+func (d *decoder) asFromRoot(p *Ancestry) *Ancestry {
 	if p == nil {
-		p = d.room.pasts.one()
-		p.first = true
+		p = d.buf.ancestries.one()
+		p.fromRoot = true
 		return p
 	}
-	p.first = len(p.elders) > 0
+	p.fromRoot = len(p.ancestors) > 0
 	return p
 }
 
 func (d *decoder) ancestors(n uint64) []Ancestor {
-	out := d.room.ancestors.take(d.fitting(n, minElderSize))
+	out := d.buf.ancestors.take(d.fitting(n, minAncestorSize))
 	for i := range out {
 		out[i] = d.ancestor()
 		if d.err == nil && i > 0 && out[i-1].compareAge(out[i].Version) >= 0 {
@@ -165,7 +165,7 @@ func (d *decoder) ancestors(n uint64) []Ancestor {
 }
 
 func (d *decoder) ancestor() (a Ancestor) {
-	place, counter := d.place(), d.uvarint()
+	index, counter := d.actorIndex(), d.uvarint()
 	stamp := d.uint64()
 	switch d.byte() {
 	case ancestorNamed:
@@ -183,35 +183,35 @@ func (d *decoder) ancestor() (a Ancestor) {
 	if d.err != nil {
 		return a
 	}
-	a.Dot, a.Stamp = clock.Dot{Actor: d.actors[place], Counter: counter}, clock.Timestamp(stamp)
+	a.Dot, a.Stamp = clock.Dot{Actor: d.actors[index], Counter: counter}, clock.Timestamp(stamp)
 	return a
 }
 
-func (d *decoder) past(ancestors []Ancestor) *Ancestry {
+func (d *decoder) ancestry(ancestors []Ancestor) *Ancestry {
 	n := d.uvarint()
 	switch {
 	case d.err != nil || n == 0:
 		return nil
-	case n == pastForgotten:
-		return d.room.pasts.one()
+	case n == ancestryForgotten:
+		return d.buf.ancestries.one()
 	}
-	if n > maxPast || n > uint64(len(ancestors)) {
+	if n > maxAncestors || n > uint64(len(ancestors)) {
 		d.fail("past that is too long")
 		return nil
 	}
-	p := d.room.pasts.one()
-	p.gap, p.elders = int(min(d.uvarint(), maxPast+1)), d.room.elders.take(int(n))
+	p := d.buf.ancestries.one()
+	p.gap, p.ancestors = int(min(d.uvarint(), maxAncestors+1)), d.buf.ancestorRefs.take(int(n))
 	last := -1
-	for i := range p.elders {
+	for i := range p.ancestors {
 		step := d.uvarint()
 		if d.err != nil || step>>1 >= uint64(len(ancestors)-last-1) {
 			d.fail("ancestor that is not in the list")
 			return nil
 		}
 		last += int(step>>1) + 1
-		p.elders[i] = elder{&ancestors[last], step&1 == 1}
+		p.ancestors[i] = ancestorRef{&ancestors[last], step&1 == 1}
 	}
-	if p.gap > len(p.elders) {
+	if p.gap > len(p.ancestors) {
 		d.fail("gap after the end of a past")
 		return nil
 	}

@@ -150,7 +150,7 @@ func TestWatermarkDoesNotOutliveAnIncarnation(t *testing.T) {
 	require.False(t, a.Knows(actor(2), dot(1, 1)))
 }
 
-func TestFramesOfTheDeadAreNotTakenAfterTheirEntryIsClosed(t *testing.T) {
+func TestLostMutationsAreRejectedAfterFinalization(t *testing.T) {
 	for name, mutate := range map[string]func(*testing.T, *replica.Replica, string){
 		"put":    func(t *testing.T, r *replica.Replica, key string) { t.Helper(); put(t, r, key, "late") },
 		"delete": func(t *testing.T, r *replica.Replica, key string) { t.Helper(); del(t, r, key) },
@@ -168,7 +168,7 @@ func TestFramesOfTheDeadAreNotTakenAfterTheirEntryIsClosed(t *testing.T) {
 	}
 }
 
-func TestFramesOfTheDeadAreNotTakenInsideAClosedGap(t *testing.T) {
+func TestLostMutationsInsideAClosedGapAreRejected(t *testing.T) {
 	a, b := open(1), open(2)
 	put(t, a, "k", "v")
 	send(t, a, b)
@@ -215,7 +215,7 @@ func TestEntryIsClosedOnceTheClockCoversIt(t *testing.T) {
 	require.True(t, a.Context("three").Equal(a.Clock().Bases()), "nothing waits for the lost mutation any more")
 }
 
-func TestRumoursOfTheDeadAreDropped(t *testing.T) {
+func TestClaimsBeyondAFinalEntryAreDropped(t *testing.T) {
 	dead, a, b := open(1), open(2), open(3)
 	read := put(t, dead, "k", "lost with its node").Context
 	write(t, a, replica.Write{Key: "k", Value: []byte("v"), Context: read})
@@ -228,7 +228,7 @@ func TestRumoursOfTheDeadAreDropped(t *testing.T) {
 	requireSame(t, a, b)
 }
 
-func TestRumourOfTheDeadStillCoversTheirMutationsThatCount(t *testing.T) {
+func TestClaimBeyondAFinalEntryStillCoversAcceptedMutations(t *testing.T) {
 	dead, a, b, joiner := open(1), open(2), open(3), open(4)
 	put(t, dead, "k", "v")
 	send(t, dead, a, b)

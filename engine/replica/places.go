@@ -9,22 +9,22 @@ import (
 )
 
 const (
-	placeFan  = 16  // branches of a node, and parts of a span
-	placeBits = 4   // bits of a place that choose the branch
-	leafKeys  = 512 // a leaf that grows beyond this becomes a node
-	fewKeys   = 128 // a node with fewer becomes a leaf
+	trieFanout = 16  // branches of a node, and parts of a span
+	trieBits   = 4   // bits of a place that choose the branch
+	leafKeys   = 512 // a leaf that grows beyond this becomes a node
+	fewKeys    = 128 // a node with fewer becomes a leaf
 )
 
-// placeOf returns the key's place: the hash by which repair orders the keys, the same at every node. The order of the keys themselves would need an
+// hashKey returns the key's place: the hash by which repair orders the keys, the same at every node. The order of the keys themselves would need an
 // ordered index in every table, and ranges of it would fill unevenly. The hash is one of which nobody can make many keys of one place: each of
 // those would cost a look at all others.
-func placeOf(key string) uint64 {
-	var room [128]byte
-	sum := sha256.Sum256(append(room[:0], key...))
+func hashKey(key string) uint64 {
+	var buf [128]byte
+	sum := sha256.Sum256(append(buf[:0], key...))
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// span is a range of places: those whose first bits are the first bits of lo. bits is a multiple of placeBits.
+// span is a range of places: those whose first bits are the first bits of lo. bits is a multiple of trieBits.
 type span struct {
 	lo   uint64
 	bits int
@@ -38,68 +38,68 @@ func (s span) hi() uint64 {
 	return s.lo | (1<<(64-s.bits) - 1)
 }
 
-func (s span) has(place uint64) bool {
-	return s.lo <= place && place <= s.hi()
+func (s span) has(keyHash uint64) bool {
+	return s.lo <= keyHash && keyHash <= s.hi()
 }
 
 // part returns the i-th of the spans that s consists of.
 func (s span) part(i int) span {
-	return span{lo: s.lo | uint64(i)<<(64-s.bits-placeBits), bits: s.bits + placeBits}
+	return span{lo: s.lo | uint64(i)<<(64-s.bits-trieBits), bits: s.bits + trieBits}
 }
 
 // branch returns which part of a span of so many bits has the place.
-func branch(place uint64, bits int) int {
-	return int(place >> (64 - placeBits - bits) % placeFan)
+func branch(keyHash uint64, bits int) int {
+	return int(keyHash >> (64 - trieBits - bits) % trieFanout)
 }
 
-// placed is a key with its place.
-type placed struct {
-	place uint64
-	key   string
+// hashedKey is a key with its place.
+type hashedKey struct {
+	keyHash uint64
+	key     string
 }
 
-func placedOf(key string) placed { return placed{placeOf(key), key} }
+func hashed(key string) hashedKey { return hashedKey{hashKey(key), key} }
 
-func (k placed) isBefore(other placed) bool {
-	return k.place < other.place || k.place == other.place && k.key < other.key
+func (k hashedKey) isBefore(other hashedKey) bool {
+	return k.keyHash < other.keyHash || k.keyHash == other.keyHash && k.key < other.key
 }
 
-// places is all keys of which something is stored, by place: a trie that knows the number of keys and
+// hashTrie is all keys of which something is stored, by place: a trie that knows the number of keys and
 // the sum of the low halves of their fingerprints of every span. Its leaves are large, so that the nodes
 // are few and stay in the processor's cache. Repair compares and walks spans with it.
-type places struct {
+type hashTrie struct {
 	count int
 	sum   uint64
 	keys  leaf // unless there are nodes
-	nodes *[placeFan]places
+	nodes *[trieFanout]hashTrie
 }
 
 // leaf returns the leaf of a place, and how many bits lead there.
-func (p *places) leaf(place uint64) (leaf *places, bits int) {
-	for ; p.nodes != nil; bits += placeBits {
-		p = &p.nodes[branch(place, bits)]
+func (p *hashTrie) leaf(keyHash uint64) (leaf *hashTrie, bits int) {
+	for ; p.nodes != nil; bits += trieBits {
+		p = &p.nodes[branch(keyHash, bits)]
 	}
 	return p, bits
 }
 
-// tally is leaf, and adds to the counts and sums on its way.
-func (p *places) tally(place uint64, count int, sum uint64) (leaf *places, bits int) {
-	for ; ; bits += placeBits {
+// updatePath is leaf, and adds to the counts and sums on its way.
+func (p *hashTrie) updatePath(keyHash uint64, count int, sum uint64) (leaf *hashTrie, bits int) {
+	for ; ; bits += trieBits {
 		p.count += count
 		p.sum += sum
 		if p.nodes != nil && p.count < fewKeys {
-			p.join(bits)
+			p.collapse(bits)
 		}
 		if p.nodes == nil {
 			return p, bits
 		}
-		p = &p.nodes[branch(place, bits)]
+		p = &p.nodes[branch(keyHash, bits)]
 	}
 }
 
 // find returns the cell of a key, nil for none.
-func (p *places) find(k placed) *cell {
-	leaf, bits := p.leaf(k.place)
+func (p *hashTrie) find(k hashedKey) *cell {
+	leaf, bits := p.leaf(k.keyHash)
 	if i, found := leaf.keys.search(k, bits); found {
 		return leaf.keys[i].cell
 	}
@@ -107,9 +107,9 @@ func (p *places) find(k placed) *cell {
 }
 
 // findWhere returns the first cell at a place for which is is true, nil for none.
-func (p *places) findWhere(place uint64, is func(*cell) bool) *cell {
-	leaf, bits := p.leaf(place)
-	for i := leaf.keys.seek(place, bits); i < len(leaf.keys) && leaf.keys[i].place == place; i++ {
+func (p *hashTrie) findWhere(keyHash uint64, is func(*cell) bool) *cell {
+	leaf, bits := p.leaf(keyHash)
+	for i := leaf.keys.seek(keyHash, bits); i < len(leaf.keys) && leaf.keys[i].keyHash == keyHash; i++ {
 		if c := leaf.keys[i].cell; c != nil && is(c) {
 			return c
 		}
@@ -118,8 +118,8 @@ func (p *places) findWhere(place uint64, is func(*cell) bool) *cell {
 }
 
 // put adds a key that is not there. For actual see split.
-func (p *places) put(k slot, actual func(*cell) uint64) {
-	leaf, bits := p.tally(k.place, 1, k.sum[1])
+func (p *hashTrie) put(k slot, actual func(*cell) uint64) {
+	leaf, bits := p.updatePath(k.keyHash, 1, k.sum[1])
 	if leaf.keys.isTight(leaf.count) {
 		leaf.keys = spread(leaf.keys, leaf.count, bits)
 	}
@@ -131,13 +131,13 @@ func (p *places) put(k slot, actual func(*cell) uint64) {
 
 // split turns a leaf into a node. If a stored fingerprint has broken, the parts get their sums from
 // actual, which computes them anew.
-func (p *places) split(bits int, actual func(*cell) uint64) {
-	isWhole := p.excess() == 0
+func (p *hashTrie) split(bits int, actual func(*cell) uint64) {
+	isIntact := p.sumError() == 0
 	keys := slices.DeleteFunc(p.keys, slot.isFree)
-	p.keys, p.nodes = nil, &[placeFan]places{}
+	p.keys, p.nodes = nil, &[trieFanout]hashTrie{}
 	for _, k := range keys {
-		part, sum := &p.nodes[branch(k.place, bits)], k.sum[1]
-		if !isWhole {
+		part, sum := &p.nodes[branch(k.keyHash, bits)], k.sum[1]
+		if !isIntact {
 			sum = actual(k.cell)
 		}
 		part.count++
@@ -145,12 +145,12 @@ func (p *places) split(bits int, actual func(*cell) uint64) {
 	}
 	for i := range p.nodes {
 		part := &p.nodes[i]
-		part.keys, keys = spread(keys[:part.count], part.count, bits+placeBits), keys[part.count:]
+		part.keys, keys = spread(keys[:part.count], part.count, bits+trieBits), keys[part.count:]
 	}
 }
 
-// excess returns what the sum of a leaf has beyond the stored fingerprints: 0 unless memory broke.
-func (p *places) excess() uint64 {
+// sumError returns what the sum of a leaf has beyond the stored fingerprints: 0 unless memory broke.
+func (p *hashTrie) sumError() uint64 {
 	sum := p.sum
 	for _, k := range p.keys {
 		if !k.isFree() {
@@ -161,23 +161,23 @@ func (p *places) excess() uint64 {
 }
 
 // change gives a key that is there another cell, whose fingerprint is greater by so much.
-func (p *places) change(k placed, c *cell, by uint64) {
-	leaf, bits := p.tally(k.place, 0, by)
+func (p *hashTrie) change(k hashedKey, c *cell, by uint64) {
+	leaf, bits := p.updatePath(k.keyHash, 0, by)
 	i, _ := leaf.keys.search(k, bits)
 	leaf.keys[i].cell = c
 }
 
 // remove takes out a key that is there, with its fingerprint.
-func (p *places) remove(k placed, sum uint64) {
-	leaf, bits := p.tally(k.place, -1, -sum)
+func (p *hashTrie) remove(k hashedKey, sum uint64) {
+	leaf, bits := p.updatePath(k.keyHash, -1, -sum)
 	i, _ := leaf.keys.search(k, bits)
 	if leaf.keys[i].cell = nil; leaf.count < len(leaf.keys)/3 {
 		leaf.keys = spread(leaf.keys, leaf.count, bits)
 	}
 }
 
-// join turns a node with few keys into a leaf.
-func (p *places) join(bits int) {
+// collapse turns a node with few keys into a leaf.
+func (p *hashTrie) collapse(bits int) {
 	keys := make([]slot, 0, fewKeys)
 	p.each(func(k slot) bool {
 		keys = append(keys, k)
@@ -186,25 +186,25 @@ func (p *places) join(bits int) {
 	p.keys, p.nodes = spread(keys, len(keys), bits), nil
 }
 
-// down returns the node of the span, or the leaf that has its keys among others, and which of the two.
-func (p *places) down(s span) (node *places, isExact bool) {
+// descend returns the node of the span, or the leaf that has its keys among others, and which of the two.
+func (p *hashTrie) descend(s span) (node *hashTrie, isExact bool) {
 	bits := 0
-	for ; bits < s.bits && p.nodes != nil; bits += placeBits {
+	for ; bits < s.bits && p.nodes != nil; bits += trieBits {
 		p = &p.nodes[branch(s.lo, bits)]
 	}
 	return p, bits == s.bits
 }
 
 // within yields the keys of the span, in order.
-func (p *places) within(s span) iter.Seq[slot] {
+func (p *hashTrie) within(s span) iter.Seq[slot] {
 	return func(yield func(slot) bool) {
-		p.ascend(s.lo, func(k slot) bool { return s.has(k.place) && yield(k) })
+		p.ascend(s.lo, func(k slot) bool { return s.has(k.keyHash) && yield(k) })
 	}
 }
 
 // total returns the number of the span's keys and the sum of their fingerprints.
-func (p *places) total(s span) (count int, sum uint64) {
-	if node, isExact := p.down(s); isExact {
+func (p *hashTrie) total(s span) (count int, sum uint64) {
+	if node, isExact := p.descend(s); isExact {
 		return node.count, node.sum
 	}
 	for k := range p.within(s) {
@@ -214,21 +214,21 @@ func (p *places) total(s span) (count int, sum uint64) {
 }
 
 // parts returns the sums of the span's parts.
-func (p *places) parts(s span) (sums [placeFan]uint64) {
-	if node, _ := p.down(s); node.nodes != nil {
+func (p *hashTrie) parts(s span) (sums [trieFanout]uint64) {
+	if node, _ := p.descend(s); node.nodes != nil {
 		for i := range sums {
 			sums[i] = node.nodes[i].sum
 		}
 		return sums
 	}
 	for k := range p.within(s) {
-		sums[branch(k.place, s.bits)] += k.sum[1]
+		sums[branch(k.keyHash, s.bits)] += k.sum[1]
 	}
 	return sums
 }
 
 // withSum returns the key of the span that has the fingerprint, if there is one.
-func (p *places) withSum(s span, sum uint64) (key string, found bool) {
+func (p *hashTrie) withSum(s span, sum uint64) (key string, found bool) {
 	for k := range p.within(s) {
 		if k.sum[1] == sum {
 			return strings.Clone(k.key()), true
@@ -238,18 +238,18 @@ func (p *places) withSum(s span, sum uint64) (key string, found bool) {
 }
 
 // each yields all keys, in order.
-func (p *places) each(yield func(slot) bool) { p.ascend(0, yield) }
+func (p *hashTrie) each(yield func(slot) bool) { p.ascend(0, yield) }
 
 // ascend yields the keys from a place on, in order, and reports whether it has come to the end.
-func (p *places) ascend(from uint64, yield func(slot) bool) bool { return p.ascendAt(0, from, yield) }
+func (p *hashTrie) ascend(from uint64, yield func(slot) bool) bool { return p.ascendAt(0, from, yield) }
 
-func (p *places) ascendAt(bits int, from uint64, yield func(slot) bool) bool {
+func (p *hashTrie) ascendAt(bits int, from uint64, yield func(slot) bool) bool {
 	if p.nodes == nil {
 		i := p.keys.seek(from, bits)
 		return !slices.ContainsFunc(p.keys[i:], func(k slot) bool { return !k.isFree() && !yield(k) })
 	}
-	for i := branch(from, bits); i < placeFan; i, from = i+1, 0 {
-		if !p.nodes[i].ascendAt(bits+placeBits, from, yield) {
+	for i := branch(from, bits); i < trieFanout; i, from = i+1, 0 {
+		if !p.nodes[i].ascendAt(bits+trieBits, from, yield) {
 			return false
 		}
 	}

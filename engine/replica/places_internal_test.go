@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestPlacesHoldTheirKeysInOrderHoweverTheyAreSpread(t *testing.T) {
+func TestTrieKeepsKeysInOrderForAnyDistribution(t *testing.T) {
 	t.Parallel()
 	for name, placeAt := range map[string]func(i uint64) uint64{
 		"even":      func(i uint64) uint64 { return i * 0x9e3779b97f4a7c15 },
@@ -17,7 +17,7 @@ func TestPlacesHoldTheirKeysInOrderHoweverTheyAreSpread(t *testing.T) {
 		"colliding": func(i uint64) uint64 { return -(i % 2) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			var p places
+			var p hashTrie
 			held := make([]slot, 2*leafKeys+100)
 			for i := range held {
 				held[i] = slot{placeAt(uint64(i)), newFlat(strconv.Itoa(i), nil, 0)}
@@ -29,23 +29,23 @@ func TestPlacesHoldTheirKeysInOrderHoweverTheyAreSpread(t *testing.T) {
 				if i%100 == 0 {
 					requireHolds(t, &p, held[i:])
 				}
-				require.Same(t, k.cell, p.find(k.placed()))
-				p.remove(k.placed(), k.sum[1])
-				require.Nil(t, p.find(k.placed()))
+				require.Same(t, k.cell, p.find(k.hashedKey()))
+				p.remove(k.hashedKey(), k.sum[1])
+				require.Nil(t, p.find(k.hashedKey()))
 			}
 			require.Zero(t, p)
 		})
 	}
 }
 
-func requireHolds(t *testing.T, p *places, want []slot) {
+func requireHolds(t *testing.T, p *hashTrie, want []slot) {
 	t.Helper()
 	all := slices.Collect(p.within(span{}))
 	require.Len(t, all, len(want))
-	var sums [placeFan]uint64
+	var sums [trieFanout]uint64
 	for i, k := range want {
-		sums[branch(k.place, 0)] += k.sum[1]
-		require.True(t, i == 0 || all[i-1].placed().isBefore(all[i].placed()))
+		sums[branch(k.keyHash, 0)] += k.sum[1]
+		require.True(t, i == 0 || all[i-1].hashedKey().isBefore(all[i].hashedKey()))
 	}
 	require.Equal(t, sums, p.parts(span{}))
 }

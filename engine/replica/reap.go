@@ -15,67 +15,67 @@ import (
 // They go by a mutation, which covers them as any other write would. To drop them where they are found stable would need nothing to be sent, but is
 // wrong: a member may show a value beside a delete that another has dropped already, under equal clocks.
 
-// sight is what a member is known to have seen, as of moments of which this replica has all that the member had then.
-type sight struct {
-	clock clock.Clock
-	due   *clock.Clock // a clock of the member of which something is missing here, or nil
+// stableClock is what a member is known to have seen, as of moments of which this replica has all that the member had then.
+type stableClock struct {
+	clock   clock.Clock
+	pending *clock.Clock // a clock of the member of which something is missing here, or nil
 }
 
-// see takes note of the whole clock of a member, if there are deletes, or pasts, that wait for that.
-func (r *Replica) see(member clock.Actor, c clock.Clock) {
-	if len(r.lone) == 0 && r.pasts == 0 {
+// observe takes note of the whole clock of a member, if there are deletes, or pasts, that wait for that.
+func (r *Replica) observe(member clock.Actor, c clock.Clock) {
+	if len(r.tombstones) == 0 && r.numAncestries == 0 {
 		return
 	}
-	s := r.sights[member]
+	s := r.stable[member]
 	if s == nil {
-		s = &sight{}
-		r.sights[member] = s
+		s = &stableClock{}
+		r.stable[member] = s
 	}
 	switch {
 	case r.clock.Covers(c):
 		if !s.clock.Covers(c) {
 			s.clock.Join(c)
-			r.sweep.renew()
+			r.sweep.invalidate()
 		}
-	case s.due == nil:
+	case s.pending == nil:
 		due := c.Clone()
-		s.due = &due
+		s.pending = &due
 	}
 }
 
-// isRipe reports whether the mutation d is stable: all members had it at moments of which this replica has everything.
-func (r *Replica) isRipe(d clock.Dot, members []clock.Actor) bool {
+// isStable reports whether the mutation d is stable: all members had it at moments of which this replica has everything.
+func (r *Replica) isStable(d clock.Dot, members []clock.Actor) bool {
 	return !slices.ContainsFunc(members, func(m clock.Actor) bool {
-		s := r.sights[m]
+		s := r.stable[m]
 		return m != r.self && (s == nil || !s.clock.Has(d))
 	})
 }
 
-// catchUp looks whether this replica has by now what members had.
-func (r *Replica) catchUp() {
-	for _, s := range r.sights {
-		if s.due != nil && r.clock.Covers(*s.due) {
-			s.clock.Join(*s.due)
-			s.due = nil
-			r.sweep.renew()
+// promoteReports looks whether this replica has by now what members had.
+func (r *Replica) promoteReports() {
+	for _, s := range r.stable {
+		if s.pending != nil && r.clock.Covers(*s.pending) {
+			s.clock.Join(*s.pending)
+			s.pending = nil
+			r.sweep.invalidate()
 		}
 	}
 }
 
 // dropReports forgets the clocks of members that this replica has not caught up with: they may name mutations that count no more.
 func (r *Replica) dropReports() {
-	for _, s := range r.sights {
-		s.due = nil
+	for _, s := range r.stable {
+		s.pending = nil
 	}
 }
 
-// wait is a key of which deletes are left alone, with the counter of the first.
-type wait struct {
+// tombstoneKey is a key of which deletes are left alone, with the counter of the first.
+type tombstoneKey struct {
 	counter uint64
 	key     string
 }
 
-func waitsBefore(a, b wait) bool {
+func tombstoneBefore(a, b tombstoneKey) bool {
 	return a.counter < b.counter || (a.counter == b.counter && a.key < b.key)
 }
 
@@ -92,10 +92,10 @@ type Reaped struct {
 
 // NumLone returns the number of keys of which deletes are left alone.
 func (r *Replica) NumLone() (n int) {
-	if len(r.lone) == 0 { // every tick asks, and to begin a walk costs more
+	if len(r.tombstones) == 0 { // every tick asks, and to begin a walk costs more
 		return 0
 	}
-	for _, list := range r.lone {
+	for _, list := range r.tombstones {
 		n += list.Len()
 	}
 	return n
@@ -105,31 +105,31 @@ func (r *Replica) NumLone() (n int) {
 // replica counts whether it is named or not. Of the connected members the one that deleted does it, the least one where that is gone, so that they need
 // not all do it; no harm is done where their views differ.
 func (r *Replica) Reap(known, connected []clock.Actor) []Reaped {
-	if len(r.lone) == 0 {
+	if len(r.tombstones) == 0 {
 		return nil
 	}
-	r.catchUp()
+	r.promoteReports()
 	var out []Reaped
 	bases := r.clock.Bases()
-	for _, key := range r.ripe(known, connected) {
+	for _, key := range r.reapableKeys(known, connected) {
 		out = append(out, r.reap(key, bases))
 	}
 	return out
 }
 
-// ripe lists keys whose deletes can go and are for this replica to end.
-func (r *Replica) ripe(known, connected []clock.Actor) []string {
+// reapableKeys lists keys whose deletes can go and are for this replica to end.
+func (r *Replica) reapableKeys(known, connected []clock.Actor) []string {
 	var keys []string
-	for _, a := range clock.SortedActors(r.lone) {
+	for _, a := range clock.SortedActors(r.tombstones) {
 		if len(keys) >= reapKeys || r.reaperOf(a, connected) != r.self {
 			continue
 		}
-		r.lone[a].Scan(func(w wait) bool {
-			if !r.isRipe(clock.Dot{Actor: a, Counter: w.counter}, known) {
+		r.tombstones[a].Scan(func(w tombstoneKey) bool {
+			if !r.isStable(clock.Dot{Actor: a, Counter: w.counter}, known) {
 				return false
 			}
 			e, _ := r.objects.get(w.key)
-			if !slices.ContainsFunc(e.Versions, func(v Version) bool { return !r.isRipe(v.Dot, known) }) {
+			if !slices.ContainsFunc(e.Versions, func(v Version) bool { return !r.isStable(v.Dot, known) }) {
 				keys = append(keys, w.key)
 			}
 			return len(keys) < reapKeys
@@ -151,51 +151,51 @@ func (r *Replica) reap(key string, bases clock.Context) Reaped {
 	if len(old.Context) > 0 {
 		bases = r.filled(old.Object)
 	}
-	d := r.mint(key)
+	d := r.newDot(key)
 	r.swap(old, Object{Context: r.stripped(old.Context)})
-	r.outbox.wrote(old.at, d, true)
+	r.outbox.add(old.at, d, true)
 	return Reaped{Key: key, Dot: d, Context: bases}
 }
 
-// countLone keeps the index of the keys of which deletes are left alone.
-func (r *Replica) countLone(key string, old, next []Version) {
-	was, is := isLone(old), isLone(next)
+// indexTombstones keeps the index of the keys of which deletes are left alone.
+func (r *Replica) indexTombstones(key string, old, next []Version) {
+	was, is := hasOnlyTombstones(old), hasOnlyTombstones(next)
 	if was {
-		r.dropLone(old[0].Dot, key)
+		r.dropTombstone(old[0].Dot, key)
 	}
 	if is {
-		list := r.lone[next[0].Dot.Actor]
+		list := r.tombstones[next[0].Dot.Actor]
 		if list == nil {
-			list = btree.NewBTreeGOptions(waitsBefore, btree.Options{NoLocks: true})
-			r.lone[next[0].Dot.Actor] = list
+			list = btree.NewBTreeGOptions(tombstoneBefore, btree.Options{NoLocks: true})
+			r.tombstones[next[0].Dot.Actor] = list
 		}
-		list.Set(wait{next[0].Dot.Counter, key})
+		list.Set(tombstoneKey{next[0].Dot.Counter, key})
 	}
 }
 
-// dropLone removes a key from the index. What is remembered for it goes with the last one, with the room.
-func (r *Replica) dropLone(first clock.Dot, key string) {
-	list := r.lone[first.Actor]
+// dropTombstone removes a key from the index. What is remembered for it goes with the last one, with the room.
+func (r *Replica) dropTombstone(first clock.Dot, key string) {
+	list := r.tombstones[first.Actor]
 	if list == nil {
 		return
 	}
-	list.Delete(wait{first.Counter, key})
+	list.Delete(tombstoneKey{first.Counter, key})
 	if list.Len() == 0 {
-		delete(r.lone, first.Actor)
+		delete(r.tombstones, first.Actor)
 	}
-	if len(r.lone) == 0 {
-		r.lone = map[clock.Actor]*btree.BTreeG[wait]{}
-		r.dropSights()
-	}
-}
-
-// dropSights forgets what the members have seen once nothing waits for that.
-func (r *Replica) dropSights() {
-	if len(r.lone) == 0 && r.pasts == 0 {
-		r.sights = map[clock.Actor]*sight{}
+	if len(r.tombstones) == 0 {
+		r.tombstones = map[clock.Actor]*btree.BTreeG[tombstoneKey]{}
+		r.dropStableClocks()
 	}
 }
 
-func isLone(vs []Version) bool {
+// dropStableClocks forgets what the members have seen once nothing waits for that.
+func (r *Replica) dropStableClocks() {
+	if len(r.tombstones) == 0 && r.numAncestries == 0 {
+		r.stable = map[clock.Actor]*stableClock{}
+	}
+}
+
+func hasOnlyTombstones(vs []Version) bool {
 	return len(vs) > 0 && IsAbsent(vs)
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// bury deletes everything that r knows of the key, visibly.
-func bury(t *testing.T, r *replica.Replica, key string) replica.Written {
+// deleteVisibly deletes everything that r knows of the key, visibly.
+func deleteVisibly(t *testing.T, r *replica.Replica, key string) replica.Written {
 	t.Helper()
 	return write(t, r, replica.Write{Key: key, Delete: true, Visible: true})
 }
@@ -29,8 +29,8 @@ func shown(r *replica.Replica) []string {
 	return out
 }
 
-// meet tells each of the replicas what the others have.
-func meet(rs ...*replica.Replica) {
+// exchangeClocks tells each of the replicas what the others have.
+func exchangeClocks(rs ...*replica.Replica) {
 	for _, a := range rs {
 		for _, b := range rs {
 			a.Witness(b.Self(), b.Clock())
@@ -38,7 +38,7 @@ func meet(rs ...*replica.Replica) {
 	}
 }
 
-func selves(rs ...*replica.Replica) []clock.Actor {
+func actorsOf(rs ...*replica.Replica) []clock.Actor {
 	var out []clock.Actor
 	for _, r := range rs {
 		out = append(out, r.Self())
@@ -52,12 +52,12 @@ func contested(t *testing.T) (a, b *replica.Replica) {
 	a, b = open(1), open(2)
 	put(t, a, "k", "v")
 	send(t, a, b)
-	bury(t, a, "k")
+	deleteVisibly(t, a, "k")
 	put(t, b, "k", "w")
 	return a, b
 }
 
-func TestVisibleDeleteStandsBesideAPutThatItHasNotSeen(t *testing.T) {
+func TestTombstoneConflictsWithConcurrentPut(t *testing.T) {
 	a, b := contested(t)
 	fromA, fromB := drain(t, a), drain(t, b)
 	require.Equal(t, []string{"k"}, receive(t, b, fromA))
@@ -81,14 +81,14 @@ func TestVisibleDeleteTravelsInTransfers(t *testing.T) {
 	}
 }
 
-func TestReadersSeeNothingOfDeletesThatAreAlone(t *testing.T) {
+func TestKeyWithOnlyTombstonesIsAbsent(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
 		a, b := replica.New(actor(1), replica.Options{Ordered: ordered}), open(2)
 		put(t, a, "k", "v")
 		put(t, a, "other", "v")
 		send(t, a, b)
-		bury(t, a, "k")
-		bury(t, b, "k")
+		deleteVisibly(t, a, "k")
+		deleteVisibly(t, b, "k")
 		send(t, b, a)
 		require.Equal(t, []string{"x", "x"}, shown(a))
 		require.True(t, replica.IsAbsent(a.Get("k")))
@@ -103,9 +103,9 @@ func TestReadersSeeNothingOfDeletesThatAreAlone(t *testing.T) {
 
 func TestDeleteOfAnAbsentKeyMakesNoMutation(t *testing.T) {
 	a := open(1)
-	require.False(t, bury(t, a, "never there").New)
+	require.False(t, deleteVisibly(t, a, "never there").New)
 	put(t, a, "k", "v")
-	first := bury(t, a, "k")
+	first := deleteVisibly(t, a, "k")
 	for _, w := range []replica.Write{
 		{Key: "k", Delete: true, Visible: true}, {Key: "k", Delete: true, Visible: true, Context: clock.Context{}}, {Key: "k", Delete: true},
 	} {
@@ -116,7 +116,7 @@ func TestDeleteOfAnAbsentKeyMakesNoMutation(t *testing.T) {
 	require.Equal(t, []string{"x"}, shown(a))
 }
 
-func TestVisibleDeleteOfWhatHasChangedMeanwhileStandsBesideTheChange(t *testing.T) {
+func TestLateVisibleDeleteConflictsWithTheChange(t *testing.T) {
 	a := open(1)
 	put(t, a, "k", "v")
 	read := a.Context("k")
@@ -130,7 +130,7 @@ func TestVisibleDeleteOfWhatHasChangedMeanwhileStandsBesideTheChange(t *testing.
 func TestPutOfNoBytesIsNotADelete(t *testing.T) {
 	a, b := open(1), open(2)
 	put(t, a, "k", "v")
-	bury(t, a, "k")
+	deleteVisibly(t, a, "k")
 	require.True(t, put(t, a, "k", "").New)
 	require.Equal(t, []string{""}, shown(a))
 	put(t, b, "k", "v")
@@ -159,20 +159,20 @@ func TestVisibleDeleteIsRefusedWhereSiblingsAreTooMany(t *testing.T) {
 	put(t, a, "k", "v")
 	_, err := a.Write(replica.Write{Key: "k", Delete: true, Visible: true, Context: clock.Context{}})
 	require.ErrorIs(t, err, replica.ErrTooManySiblings)
-	require.True(t, bury(t, a, "k").New, "one that covers what is there is not")
+	require.True(t, deleteVisibly(t, a, "k").New, "one that covers what is there is not")
 }
 
-func TestDeleteThatIsAloneGoesOnceAllMembersHaveIt(t *testing.T) {
+func TestTombstoneIsReapedOnceAllMembersHaveIt(t *testing.T) {
 	a, b, c := open(1), open(2), open(3)
-	members := selves(a, b, c)
+	members := actorsOf(a, b, c)
 	put(t, a, "k", "v")
 	send(t, a, b, c)
-	bury(t, a, "k")
+	deleteVisibly(t, a, "k")
 	send(t, a, b)
-	meet(a, b)
+	exchangeClocks(a, b)
 	require.Empty(t, a.Reap(members, members), "one member is not known to have it")
 	pull(t, b, c, false)
-	meet(a, c)
+	exchangeClocks(a, c)
 	reaped := a.Reap(members, members)
 	require.Len(t, reaped, 1)
 	require.Equal(t, "k", reaped[0].Key)
@@ -184,7 +184,7 @@ func TestDeleteThatIsAloneGoesOnceAllMembersHaveIt(t *testing.T) {
 	receive(t, c, d)
 	requireSame(t, a, b)
 	requireSame(t, a, c)
-	meet(a, b, c)
+	exchangeClocks(a, b, c)
 	for _, r := range []*replica.Replica{a, b, c} {
 		r.Collect(members)
 		require.Zero(t, r.NumUnstable())
@@ -193,47 +193,47 @@ func TestDeleteThatIsAloneGoesOnceAllMembersHaveIt(t *testing.T) {
 	}
 }
 
-func TestDeleteBesideAPutStays(t *testing.T) {
+func TestTombstoneInConflictIsNotReaped(t *testing.T) {
 	a, b := contested(t)
-	members := selves(a, b)
+	members := actorsOf(a, b)
 	send(t, a, b)
 	send(t, b, a)
-	meet(a, b)
+	exchangeClocks(a, b)
 	require.Empty(t, a.Reap(members, members))
 	require.Empty(t, b.Reap(members, members))
 	require.Equal(t, []string{"x", "w"}, shown(b))
 }
 
-func TestDeletesOfAKeyGoTogether(t *testing.T) {
+func TestTombstonesOfAKeyAreReapedTogether(t *testing.T) {
 	a, b, c := open(1), open(2), open(3)
-	members := selves(a, b, c)
+	members := actorsOf(a, b, c)
 	put(t, a, "k", "v")
 	send(t, a, b, c)
-	bury(t, a, "k")
+	deleteVisibly(t, a, "k")
 	send(t, a, c)
-	bury(t, b, "k")
+	deleteVisibly(t, b, "k")
 	send(t, b, a)
 	b.Witness(actor(3), c.Clock())
 	pull(t, a, b, false)
-	meet(a, b)
-	meet(a, c)
+	exchangeClocks(a, b)
+	exchangeClocks(a, c)
 	require.Equal(t, []string{"x", "x"}, shown(a))
 	require.Empty(t, a.Reap(members, members), "c lacks one of them")
 	pull(t, a, c, false)
-	meet(a, c)
+	exchangeClocks(a, c)
 	require.Len(t, a.Reap(members, members), 1)
 	require.Empty(t, a.Get("k"))
 }
 
-// TestDeleteIsNotOverWhileAValueWrittenBesideItIsUnderWay: that a member has the delete, and says so, is not enough.
-func TestDeleteIsNotOverWhileAValueWrittenBesideItIsUnderWay(t *testing.T) {
+// TestTombstoneIsNotReapedWhileAConcurrentPutIsInFlight: that a member has the delete, and says so, is not enough.
+func TestTombstoneIsNotReapedWhileAConcurrentPutIsInFlight(t *testing.T) {
 	a, b := open(1), open(2)
-	members := selves(a, b)
+	members := actorsOf(a, b)
 	put(t, a, "k", "v")
 	send(t, a, b)
 	put(t, b, "k", "w")
 	late := drain(t, b)
-	bury(t, a, "k")
+	deleteVisibly(t, a, "k")
 	send(t, a, b)
 	a.WitnessDots(actor(2), []clock.Dot{dot(1, 2)})
 	require.NotZero(t, a.Collect(members), "the delete is stable")
@@ -247,12 +247,12 @@ func TestDeleteIsNotOverWhileAValueWrittenBesideItIsUnderWay(t *testing.T) {
 
 func TestReportIsTakenOnceTheReplicaHasCaughtUpWithIt(t *testing.T) {
 	a, b := open(1), open(2)
-	members := selves(a, b)
+	members := actorsOf(a, b)
 	put(t, a, "k", "v")
 	send(t, a, b)
 	put(t, b, "other", "w")
 	late := drain(t, b)
-	bury(t, a, "k")
+	deleteVisibly(t, a, "k")
 	send(t, a, b)
 	a.Witness(actor(2), b.Clock())
 	put(t, b, "still another", "w") // there is always something under way
@@ -262,12 +262,12 @@ func TestReportIsTakenOnceTheReplicaHasCaughtUpWithIt(t *testing.T) {
 	require.Len(t, a.Reap(members, members), 1)
 }
 
-// TestReportOfMutationsThatCountNoMoreHoldsNothingUp: a member has named mutations of the dead that all agreed to give up.
-func TestReportOfMutationsThatCountNoMoreHoldsNothingUp(t *testing.T) {
+// TestReportOfLostMutationsDoesNotBlockReaping: a member has named mutations of the dead that all agreed to give up.
+func TestReportOfLostMutationsDoesNotBlockReaping(t *testing.T) {
 	a, b := open(1), open(2)
-	members := selves(a, b)
+	members := actorsOf(a, b)
 	put(t, a, "k", "v")
-	bury(t, a, "k")
+	deleteVisibly(t, a, "k")
 	send(t, a, b)
 	rumour := b.Clock()
 	rumour.Add(dot(9, 1))
@@ -280,15 +280,15 @@ func TestReportOfMutationsThatCountNoMoreHoldsNothingUp(t *testing.T) {
 	require.Len(t, a.Reap(members, members), 1)
 }
 
-func TestWriteOfOneWhoHasNotSeenADeleteThatIsOverStandsAlone(t *testing.T) {
+func TestLateWriteDoesNotConflictWithReapedTombstone(t *testing.T) {
 	a, b := open(1), open(2)
-	members := selves(a, b)
+	members := actorsOf(a, b)
 	put(t, a, "k", "v")
 	send(t, a, b)
 	read := b.Context("k")
-	bury(t, a, "k")
+	deleteVisibly(t, a, "k")
 	send(t, a, b)
-	meet(a, b)
+	exchangeClocks(a, b)
 	require.Len(t, a.Reap(members, members), 1)
 	write(t, b, replica.Write{Key: "k", Value: []byte("w"), Context: read})
 	require.Equal(t, []string{"x", "w"}, shown(b), "b has not heard that the delete is over")
@@ -298,13 +298,13 @@ func TestWriteOfOneWhoHasNotSeenADeleteThatIsOverStandsAlone(t *testing.T) {
 	requireSame(t, a, b)
 }
 
-func TestWhoDeletedEndsTheDelete(t *testing.T) {
+func TestTombstoneIsReapedByItsWriter(t *testing.T) {
 	a, b, c := open(1), open(2), open(3)
-	members := selves(a, b, c)
+	members := actorsOf(a, b, c)
 	put(t, b, "k", "v")
-	bury(t, b, "k")
+	deleteVisibly(t, b, "k")
 	send(t, b, a, c)
-	meet(a, b, c)
+	exchangeClocks(a, b, c)
 	require.Empty(t, a.Reap(members, members))
 	require.Empty(t, c.Reap(members, []clock.Actor{actor(1)}), "the least does it where who deleted is away")
 	require.Len(t, b.Reap(members, members), 1)
@@ -316,11 +316,11 @@ func TestWhoDeletedEndsTheDelete(t *testing.T) {
 	require.Empty(t, c.Get("k"))
 }
 
-func TestManyDeletesGoSomeThousandAtATime(t *testing.T) {
+func TestTombstonesAreReapedInBatches(t *testing.T) {
 	a := open(1)
 	for i := range 3000 {
 		put(t, a, strconv.Itoa(i), "v")
-		bury(t, a, strconv.Itoa(i))
+		deleteVisibly(t, a, strconv.Itoa(i))
 	}
 	turns := 0
 	for a.NumLone() > 0 {
@@ -330,12 +330,12 @@ func TestManyDeletesGoSomeThousandAtATime(t *testing.T) {
 	require.Equal(t, 3, turns)
 }
 
-func TestLostDeleteOfTheDeadIsMadeAgainAsADelete(t *testing.T) {
+func TestLostTombstoneIsReissuedAsATombstone(t *testing.T) {
 	dead, a, back := open(1), open(2), open(3)
 	put(t, dead, "k", "v")
 	send(t, dead, a, back)
 	agreed := a.Clock().Entry(actor(1)).Clone()
-	bury(t, dead, "k")
+	deleteVisibly(t, dead, "k")
 	send(t, dead, back)
 	seal(t, a, actor(1), agreed)
 	put(t, a, "k", "w")
@@ -347,10 +347,10 @@ func TestLostDeleteOfTheDeadIsMadeAgainAsADelete(t *testing.T) {
 	requireSame(t, a, back)
 }
 
-func TestDeleteThatIsAloneHoldsItsDeadAuthor(t *testing.T) {
+func TestTombstoneBlocksRetirementOfItsActor(t *testing.T) {
 	dead, a := open(1), open(2)
 	put(t, dead, "k", "v")
-	bury(t, dead, "k")
+	deleteVisibly(t, dead, "k")
 	send(t, dead, a)
 	seal(t, a, actor(1), a.Clock().Entry(actor(1)).Clone())
 	require.False(t, a.IsOver(actor(1)))
@@ -372,10 +372,10 @@ func TestAuditMendsADeleteAsADelete(t *testing.T) {
 	require.Equal(t, []string{"x", "w"}, shown(b))
 }
 
-func TestNextIncarnationEndsDeletes(t *testing.T) {
+func TestNextIncarnationReapsTombstones(t *testing.T) {
 	a := open(1)
 	put(t, a, "k", "v")
-	bury(t, a, "k")
+	deleteVisibly(t, a, "k")
 	a.Adopt(actor(2))
 	require.Equal(t, []string{"x"}, shown(a))
 	require.Equal(t, dot(2, 1), a.Reap(nil, nil)[0].Dot)

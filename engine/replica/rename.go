@@ -16,10 +16,10 @@ func (r *Replica) Renamed(o Options, rename func(clock.Actor) clock.Actor) *Repl
 		}
 	}
 	for key, e := range r.objects.all() {
-		out.swap(entry{at: placed{e.at.place, e.cell.keyToKeep(key)}}, e.renamed(rename))
+		out.swap(entry{at: hashedKey{e.at.keyHash, e.cell.ownedKey(key)}}, e.renamed(rename))
 	}
 	began := out.Clock()
-	out.began = &began
+	out.restoredClock = &began
 	return out
 }
 

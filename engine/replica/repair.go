@@ -41,11 +41,11 @@ type Plan struct {
 	// Clock is C0, the sender's clock when the transfer began.
 	Clock clock.Clock
 
-	to     clock.Actor
-	deaf   bool        // the receiver asks for everything, whatever it is known to have
-	theirs clock.Clock // what the receiver has, as far as the sender knows
-	sent   clock.Clock // what the first stage has sent
-	told   clock.Clock // what the sums and verdicts that were given tell of
+	to       clock.Actor
+	wantsAll bool        // the receiver asks for everything, whatever it is known to have
+	theirs   clock.Clock // what the receiver has, as far as the sender knows
+	sent     clock.Clock // what the first stage has sent
+	reported clock.Clock // what the sums and verdicts that were given tell of
 }
 
 // walkKeys bounds what is looked at under one lock.
@@ -56,13 +56,13 @@ func (r *Replica) Plan(to clock.Actor, theirs clock.Clock, full bool) *Plan {
 	if !full && theirs.Covers(r.clock) {
 		return nil
 	}
-	return &Plan{Full: full || !r.isLogged(r.clock, theirs), Clock: r.Clock(), to: to, deaf: full && theirs.Len() == 0, theirs: theirs.Clone()}
+	return &Plan{Full: full || !r.isLogged(r.clock, theirs), Clock: r.Clock(), to: to, wantsAll: full && theirs.Len() == 0, theirs: theirs.Clone()}
 }
 
 // isLogged reports whether every mutation of c that theirs lacks is in the log.
 func (r *Replica) isLogged(c, theirs clock.Clock) bool {
 	for a, iv := range r.missing(c, theirs) {
-		if uint64(len(r.dots.within(a, iv))) <= iv.Hi-iv.Lo {
+		if uint64(len(r.log.within(a, iv))) <= iv.Hi-iv.Lo {
 			return false
 		}
 	}
@@ -74,7 +74,7 @@ func (r *Replica) missing(c, theirs clock.Clock) iter.Seq2[clock.Actor, clock.In
 	return func(yield func(clock.Actor, clock.Interval) bool) {
 		for a, iv := range c.Missing(theirs) {
 			parts := []clock.Interval{iv}
-			if e, dead := r.sealed[a]; dead {
+			if e, dead := r.final[a]; dead {
 				parts = e.Within(iv)
 			}
 			for _, part := range parts {
@@ -98,7 +98,7 @@ func (r *Replica) Answer(p *Plan, q Question, a *Answer, maxBytes int) (more boo
 	if !r.open(a, maxBytes) {
 		return false, nil
 	}
-	p.hear(r.marks[p.to])
+	p.addWatermark(r.watermarks[p.to])
 	left := walkKeys
 	switch {
 	case a.Stage == StageLog:
@@ -116,9 +116,9 @@ func (r *Replica) Answer(p *Plan, q Question, a *Answer, maxBytes int) (more boo
 	return more, err
 }
 
-// hear takes note of what else the receiver is known to have: it need not travel, and may have left the log.
-func (p *Plan) hear(mark *clock.Clock) {
-	if mark != nil && !p.deaf {
+// addWatermark takes note of what else the receiver is known to have: it need not travel, and may have left the log.
+func (p *Plan) addWatermark(mark *clock.Clock) {
+	if mark != nil && !p.wantsAll {
 		p.theirs.Join(*mark)
 	}
 }
@@ -144,7 +144,7 @@ func (r *Replica) answerLog(p *Plan, began clock.Dot, a *Answer, left *int) (mor
 		if iv.Lo = startOf(actor, iv, a.Dot); iv.Lo > iv.Hi {
 			continue
 		}
-		records := r.dots.within(actor, iv)
+		records := r.log.within(actor, iv)
 		p.Full = p.Full || uint64(len(records)) <= iv.Hi-iv.Lo
 		for _, rec := range records {
 			a.Dot = rec.dot
@@ -181,15 +181,15 @@ func (r *Replica) sendLogged(p *Plan, rec *record, began clock.Dot, a *Answer) b
 		_, seen := a.seen[rec.key]
 		return seen || r.add(p, rec.key, a)
 	}
-	return !r.isDue(p, rec, began, a) || r.send(p, rec.key, a)
+	return !r.isFirstOfKey(p, rec, began, a) || r.send(p, rec.key, a)
 }
 
-// isDue reports whether the record is the first of its key: neither this answer nor one before has sent the key.
-func (r *Replica) isDue(p *Plan, rec *record, began clock.Dot, a *Answer) bool {
+// isFirstOfKey reports whether the record is the first of its key: neither this answer nor one before has sent the key.
+func (r *Replica) isFirstOfKey(p *Plan, rec *record, began clock.Dot, a *Answer) bool {
 	if _, seen := a.seen[rec.key]; seen {
 		return false
 	}
-	for other := r.dots.last(rec.key); other != nil; other = other.older {
+	for other := r.log.last(rec.key); other != nil; other = other.older {
 		if other.dot.Compare(began) < 0 && p.Clock.Has(other.dot) && !p.theirs.Has(other.dot) {
 			a.seen[rec.key] = struct{}{}
 			return false
@@ -209,44 +209,44 @@ func (r *Replica) send(p *Plan, key string, a *Answer) bool {
 
 // add is send without a note of the key.
 func (r *Replica) add(p *Plan, key string, a *Answer) bool {
-	return a.out.add(r.packFor(p, r.objects.load(placedOf(key), a.out.version())))
+	return a.out.add(r.packFor(p, r.objects.load(hashed(key), a.out.version())))
 }
 
 // packFor packs the key. A receiver that has heard of all that a lone version has overwritten has the values, or no use for them: mutations that make
 // others known travel with the values, unless all members have these.
 func (r *Replica) packFor(p *Plan, e entry) Packed {
-	out := pack(e, r.dots.of(e.at.key))
+	out := pack(e, r.log.of(e.at.key))
 	vs := out.Object.Versions
-	out.told = len(vs) == 1 && !slices.ContainsFunc(vs[0].Past.list(), func(e elder) bool { return !p.theirs.Has(e.Dot) })
+	out.omitValues = len(vs) == 1 && !slices.ContainsFunc(vs[0].Past.list(), func(e ancestorRef) bool { return !p.theirs.Has(e.Dot) })
 	return out
 }
 
 // answerWalk packs the keys from a.Place on that have something which the receiver may lack.
 func (r *Replica) answerWalk(p *Plan, a *Answer, left *int) (more bool) {
-	room, sole := true, a.out.version()
-	ended := r.objects.places.ascend(a.Place, func(k slot) bool {
-		a.Place = k.place
+	fits, sole := true, a.out.version()
+	ended := r.objects.trie.ascend(a.Place, func(k slot) bool {
+		a.Place = k.keyHash
 		if *left--; *left < 0 {
 			return false
 		}
-		if e := r.objects.read(k.placed(), k.cell, sole); p.isNews(e) || r.isAhead(e.Context) {
-			room, sole = a.out.add(r.packFor(p, e)), a.out.version()
+		if e := r.objects.read(k.hashedKey(), k.cell, sole); p.mayLack(e) || r.isAhead(e.Context) {
+			fits, sole = a.out.add(r.packFor(p, e)), a.out.version()
 		}
-		return room
+		return fits
 	})
 	if !ended {
-		return room
+		return fits
 	}
 	c0 := p.Clock
 	a.Stage, a.Place, a.Clock = StageCompare, 0, &c0
 	return true
 }
 
-// isNews reports whether the receiver may lack a version of the entry, or the value of one that it has overwritten.
-func (p *Plan) isNews(e entry) bool {
+// mayLack reports whether the receiver may lack a version of the entry, or the value of one that it has overwritten.
+func (p *Plan) mayLack(e entry) bool {
 	mayLack := func(d clock.Dot) bool { return !p.theirs.Has(d) && !p.sent.Has(d) }
 	return slices.ContainsFunc(e.Versions, func(v Version) bool {
-		return mayLack(v.Dot) || slices.ContainsFunc(v.Past.list(), func(a elder) bool { return mayLack(a.Dot) })
+		return mayLack(v.Dot) || slices.ContainsFunc(v.Past.list(), func(a ancestorRef) bool { return mayLack(a.Dot) })
 	})
 }
 
@@ -262,9 +262,9 @@ func (r *Replica) isAhead(ctx clock.Context) bool {
 
 // answerFirst tells the sum of everything, unless the receiver must first say what else it has.
 func (r *Replica) answerFirst(p *Plan, a *Answer) {
-	p.told = r.Clock()
-	if r.owe(p, p.Clock.Clone(), a) {
-		a.Sums = []uint64{r.objects.places.sum}
+	p.reported = r.Clock()
+	if r.sendOwed(p, p.Clock.Clone(), a) {
+		a.Sums = []uint64{r.objects.trie.sum}
 	}
 }
 
@@ -274,28 +274,28 @@ func (r *Replica) answerCompare(p *Plan, q Question, a *Answer) error {
 	has := p.Clock.Clone()
 	has.Join(q.Beyond)
 	if len(q.spans)+len(q.held) > 0 {
-		p.told = r.Clock()
+		p.reported = r.Clock()
 	}
-	if !r.owe(p, has, a) {
+	if !r.sendOwed(p, has, a) {
 		return fmt.Errorf("compare: %w", ErrStale)
 	}
 	for _, s := range q.spans {
-		sums := r.objects.places.parts(s)
+		sums := r.objects.trie.parts(s)
 		a.Sums = append(a.Sums, sums[:]...)
 	}
 	for _, h := range q.held {
 		from := len(a.Gone)
 		a.Gone = r.appendGone(a.Gone, h)
-		if slices.Contains(a.Gone[from:], true) && !r.explain(p, h.key, a) {
+		if slices.Contains(a.Gone[from:], true) && !r.sendContext(p, h.key, a) {
 			return fmt.Errorf("compare: no room for what has taken versions of a key: %w", ErrStale)
 		}
 	}
 	return nil
 }
 
-// explain packs a key of which versions are gone, if its context tells more than the clock: they are gone because of mutations that have not come here, and with whose
+// sendContext packs a key of which versions are gone, if its context tells more than the clock: they are gone because of mutations that have not come here, and with whose
 // keys no log is. The receiver would otherwise lack the versions, and know nothing that has replaced them.
-func (r *Replica) explain(p *Plan, key string, a *Answer) bool {
+func (r *Replica) sendContext(p *Plan, key string, a *Answer) bool {
 	e, _ := r.objects.get(key)
 	if _, sent := a.seen[key]; sent || !r.isAhead(e.Context) {
 		return true
@@ -303,16 +303,16 @@ func (r *Replica) explain(p *Plan, key string, a *Answer) bool {
 	return r.send(p, key, a)
 }
 
-// owe packs the keys of the mutations that p.told has and the receiver lacks, which has the given ones besides, as far as there is room, and notes
+// sendOwed packs the keys of the mutations that p.told has and the receiver lacks, which has the given ones besides, as far as there is room, and notes
 // whether more are due. It returns false when the log does not tell all these keys.
-func (r *Replica) owe(p *Plan, has clock.Clock, a *Answer) bool {
+func (r *Replica) sendOwed(p *Plan, has clock.Clock, a *Answer) bool {
 	has.Join(p.theirs)
-	if !r.isLogged(p.told, has) {
+	if !r.isLogged(p.reported, has) {
 		return false
 	}
 	clear(a.seen) // a key that went with this answer before may have changed since
-	for actor, iv := range r.missing(p.told, has) {
-		for _, rec := range r.dots.within(actor, iv) {
+	for actor, iv := range r.missing(p.reported, has) {
+		for _, rec := range r.log.within(actor, iv) {
 			if _, seen := a.seen[rec.key]; !seen && !r.send(p, rec.key, a) {
 				a.Owes = true
 				return true

@@ -107,7 +107,7 @@ func TestKeyWithoutVersionsButWithAContextTravelsInFull(t *testing.T) {
 	requireSame(t, a, c)
 }
 
-func TestWhoLacksAKeyLearnsWhatIsKnownOfItBeyondTheClock(t *testing.T) {
+func TestReceiverThatLacksAKeyGetsItsContext(t *testing.T) {
 	a, _ := deletedUnheard(t)
 	d := open(7)
 	pull(t, a, d, true)
@@ -125,7 +125,7 @@ func TestTransferThatBreaksOffRemovesNothingWithoutTheMutationThatDidSo(t *testi
 }
 
 // A restored replica has no log that would name the delete, and its transfer to b is under way when b is compared with c.
-func TestVersionThatIsGoneBecauseOfAnUnfinishedTransferGoesWithWhatIsKnownOfThat(t *testing.T) {
+func TestRemovalFromUnfinishedTransferIsSentWithItsContext(t *testing.T) {
 	z, a, b, c := open(9), open(1), open(2), open(3)
 	put(t, z, "lost", "v")
 	drain(t, z)
@@ -178,7 +178,7 @@ func TestFullTransferIntoDataMergesBothWays(t *testing.T) {
 	requireSame(t, a, b)
 }
 
-func TestPendingWriteIsNotLeanAfterATransferBroughtNewsOfItsKey(t *testing.T) {
+func TestPendingWriteCarriesAllDotsAfterTransferChangedItsKey(t *testing.T) {
 	a, b := open(1), open(2)
 	put(t, b, "k", "v")
 	del(t, b, "k")
@@ -399,7 +399,7 @@ func TestAnswersThatDoNotFitTheirQuestionAreRefused(t *testing.T) {
 	require.True(t, x.done)
 }
 
-func TestEmptyNodeSharesWhatItsKeysWaitFor(t *testing.T) {
+func TestKeysOfATransferShareTheirContext(t *testing.T) {
 	const keys, actors = 2000, 20
 	from := open(1)
 	heard := replica.Packed{Key: "heard"}

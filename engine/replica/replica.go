@@ -46,45 +46,45 @@ type Replica struct {
 	self    clock.Actor
 	options Options
 
-	clock  clock.Clock
-	strays strays
-	hybrid clock.Hybrid
-	hash   *uint64 // the clock's hash; nil when the clock changed since
+	clock    clock.Clock
+	deferred deferredDots
+	hybrid   clock.Hybrid
+	hash     *uint64 // the clock's hash; nil when the clock changed since
 
-	objects   store
-	intake    *IncomingTransfer // the transfer that is under way here, or nil
-	live      int               // keys with a value
-	bytes     int64             // size of those keys and their values
-	sum       sum128
-	conflicts btree.Set[string]
-	contested int // keys with two or more values
-	endings   endings
-	scratch   scratch
-	aged      *btree.BTreeG[placed] // the keys with pasts to which no trail leads any more; nil for none
-	sweep     sweep
-	forgotten *Ancestry // stands for all pasts that are not remembered
-	newborn   *Ancestry // stands for those of versions that have overwritten nothing
-	pasts     int       // keys with versions that have pasts
-	trails    trails
-	known     []clock.Actor // the known members, as of the last collection; nil before the first
+	objects       store
+	incoming      *IncomingTransfer // the transfer that is under way here, or nil
+	live          int               // keys with a value
+	bytes         int64             // size of those keys and their values
+	sum           sum128
+	conflicts     btree.Set[string]
+	contested     int // keys with two or more values
+	expiries      expiryQueue
+	scratch       scratch
+	candidates    *btree.BTreeG[hashedKey] // the keys with pasts to which no trail leads any more; nil for none
+	sweep         ancestrySweep
+	forgotten     *Ancestry // stands for all pasts that are not remembered
+	rootAncestry  *Ancestry // stands for those of versions that have overwritten nothing
+	numAncestries int       // keys with versions that have pasts
+	histories     histories
+	members       []clock.Actor // the known members, as of the last collection; nil before the first
 
-	waits   waits
-	writers map[clock.Actor]int                 // how many versions are here of each actor
-	sealed  map[clock.Actor]clock.Entry         // dead actors and those of their mutations that count
-	sealing map[clock.Actor]struct{}            // those of sealed whose entries are not closed yet
-	vague   bool                                // some lost mutations of the dead are known here without their keys
-	lone    map[clock.Actor]*btree.BTreeG[wait] // keys of which deletes are left alone, by the first of these
-	sights  map[clock.Actor]*sight              // what the members have seen, while there are such keys, or pasts
+	stripQueue    stripQueue
+	writers       map[clock.Actor]int                         // how many versions are here of each actor
+	final         map[clock.Actor]clock.Entry                 // dead actors and those of their mutations that count
+	finalizing    map[clock.Actor]struct{}                    // those of sealed whose entries are not closed yet
+	unknownLosses bool                                        // some lost mutations of the dead are known here without their keys
+	tombstones    map[clock.Actor]*btree.BTreeG[tombstoneKey] // keys of which deletes are left alone, by the first of these
+	stable        map[clock.Actor]*stableClock                // what the members have seen, while there are such keys, or pasts
 
-	telling telling
+	notifier notifier
 
-	dots   *dotKeys
-	outbox outbox
-	marks  map[clock.Actor]*clock.Clock // what each other member is known to have
+	log        *dotLog
+	outbox     outbox
+	watermarks map[clock.Actor]*clock.Clock // what each other member is known to have
 
-	unkept   map[string]struct{} // the keys that have changed since Keep, or nil where nothing is kept
-	isUnkept bool                // so has the clock, or what belongs to it
-	began    *clock.Clock        // what was known when the replica was restored, until all members have that
+	dirty         map[string]struct{} // the keys that have changed since Keep, or nil where nothing is kept
+	isStateDirty  bool                // so has the clock, or what belongs to it
+	restoredClock *clock.Clock        // what was known when the replica was restored, until all members have that
 }
 
 // scratch is room for the sole versions of a key before and after one change.
@@ -99,19 +99,19 @@ func New(self clock.Actor, o Options) *Replica {
 	}
 	o = o.withDefaults()
 	r := &Replica{
-		self:      self,
-		options:   o,
-		forgotten: &Ancestry{},
-		newborn:   &Ancestry{first: true},
-		writers:   map[clock.Actor]int{},
-		sealed:    map[clock.Actor]clock.Entry{},
-		sealing:   map[clock.Actor]struct{}{},
-		lone:      map[clock.Actor]*btree.BTreeG[wait]{},
-		sights:    map[clock.Actor]*sight{},
-		dots:      newDotKeys(o.MaxDotKeys),
-		marks:     map[clock.Actor]*clock.Clock{},
+		self:         self,
+		options:      o,
+		forgotten:    &Ancestry{},
+		rootAncestry: &Ancestry{fromRoot: true},
+		writers:      map[clock.Actor]int{},
+		final:        map[clock.Actor]clock.Entry{},
+		finalizing:   map[clock.Actor]struct{}{},
+		tombstones:   map[clock.Actor]*btree.BTreeG[tombstoneKey]{},
+		stable:       map[clock.Actor]*stableClock{},
+		log:          newDotLog(o.MaxDotKeys),
+		watermarks:   map[clock.Actor]*clock.Clock{},
 	}
-	r.objects.forgotten, r.objects.newborn = r.forgotten, r.newborn
+	r.objects.forgotten, r.objects.rootAncestry = r.forgotten, r.rootAncestry
 	if o.Ordered {
 		r.objects.order = &order{}
 	}
@@ -141,7 +141,7 @@ func (r *Replica) Adopt(self clock.Actor) {
 		panic("replica: self is the zero actor")
 	}
 	r.self = self
-	r.intake = nil
+	r.incoming = nil
 	r.outbox.touchAll()
 	r.ForgetMember(self)
 }
@@ -178,7 +178,7 @@ func (r *Replica) ClockHash() uint64 {
 // clockChanged follows each change of the clock, and of what is known of dead actors.
 func (r *Replica) clockChanged() {
 	r.hash = nil
-	r.isUnkept = r.unkept != nil
+	r.isStateDirty = r.dirty != nil
 }
 
 // Len returns the number of keys with a value.
@@ -203,7 +203,7 @@ func (r *Replica) NumContested() int {
 
 // NumUnstable returns the number of mutations in the log: those that some known member may still lack.
 func (r *Replica) NumUnstable() int {
-	return r.dots.len()
+	return r.log.len()
 }
 
 // Sum returns the audit sum: the sum over all keys of a hash of the key, its dots, stamps and values, modulo 2^128, high word first. Replicas
@@ -221,7 +221,7 @@ func (r *Replica) Get(key string) []Version {
 // Sole returns the version of a key that has exactly one, which may be a delete or have expired.
 // Unlike Get it allocates nothing.
 func (r *Replica) Sole(key string) (v Version, ok bool) {
-	c := r.objects.places.find(placedOf(key))
+	c := r.objects.trie.find(hashed(key))
 	ok = c != nil && r.objects.sole(c, &v)
 	return v, ok
 }
@@ -249,10 +249,10 @@ func (r *Replica) AppendContext(dst []clock.Dot, key string) []clock.Dot {
 }
 
 func (r *Replica) storedContext(key string) clock.Context {
-	if r.waits.keys == 0 {
+	if r.stripQueue.keys == 0 {
 		return nil
 	}
-	return r.objects.context(r.objects.places.find(placedOf(key)))
+	return r.objects.context(r.objects.trie.find(hashed(key)))
 }
 
 // All yields every key that has a value, with its versions: in key order when the replica is ordered, in no order otherwise. The replica must not be changed
@@ -261,12 +261,12 @@ func (r *Replica) All() iter.Seq2[string, []Version] {
 	if r.options.Ordered {
 		return r.Ascend("")
 	}
-	return living(r.objects.all())
+	return skipTombstones(r.objects.all())
 }
 
 // Ascend yields the keys with a value from the given key on, in key order. A replica that is not ordered sorts all its keys first.
 func (r *Replica) Ascend(from string) iter.Seq2[string, []Version] {
-	return living(r.objects.ascend(from))
+	return skipTombstones(r.objects.ascend(from))
 }
 
 // Prefix yields the keys that have a value and begin with prefix, in key order. A replica that is not ordered sorts all its keys first.
@@ -308,8 +308,8 @@ func (r *Replica) filled(o Object) clock.Context {
 	return ctx
 }
 
-// living leaves out the entries that have no value.
-func living(entries iter.Seq2[string, entry]) iter.Seq2[string, []Version] {
+// skipTombstones leaves out the entries that have no value.
+func skipTombstones(entries iter.Seq2[string, entry]) iter.Seq2[string, []Version] {
 	return func(yield func(string, []Version) bool) {
 		for key, e := range entries {
 			if !IsAbsent(e.Versions) && !yield(key, e.Versions) {
@@ -319,8 +319,8 @@ func living(entries iter.Seq2[string, entry]) iter.Seq2[string, []Version] {
 	}
 }
 
-// having returns the keys that have a version for which is is true, deletes included, sorted.
-func (r *Replica) having(is func(Version) bool) []string {
-	var room [1]Version
-	return r.objects.keysWhere(func(c *cell) bool { return slices.ContainsFunc(r.objects.versions(c, &room), is) })
+// keysWithVersion returns the keys that have a version for which is is true, deletes included, sorted.
+func (r *Replica) keysWithVersion(is func(Version) bool) []string {
+	var buf [1]Version
+	return r.objects.keysWhere(func(c *cell) bool { return slices.ContainsFunc(r.objects.versions(c, &buf), is) })
 }

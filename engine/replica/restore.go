@@ -12,38 +12,38 @@ func (r *Replica) Restore(w Write) (Written, error) {
 	old, _ := r.objects.get(w.Key)
 	isThere := func(v Version) bool { return slices.ContainsFunc(old.Versions, v.Equals) }
 	kept, missing := old.Versions, slices.DeleteFunc(slices.Clone(w.Fork.Siblings), isThere)
-	var past *Ancestry
+	var ancestry *Ancestry
 	switch isEmpty := IsAbsent(Unexpired(old.Versions, w.Time)); {
 	case !isEmpty && len(missing) == 0:
-		return Written{Dot: r.dots.newest(w.Key), Previous: old.Versions, Versions: old.Versions}, nil
-	case r.isTooWide(&Fork{Siblings: missing}, w.Key, old.Versions):
+		return Written{Dot: r.log.newest(w.Key), Previous: old.Versions, Versions: old.Versions}, nil
+	case r.forkExceedsLimits(&Fork{Siblings: missing}, w.Key, old.Versions):
 		return Written{}, fmt.Errorf("restore %q: %w", w.Key, ErrTooManySiblings)
 	case isEmpty:
 		kept, missing = nil, w.Fork.Siblings
-		past = r.pastOfRestored(w)
+		ancestry = r.ancestryOfRestored(w)
 	}
 	done := Written{New: true, Previous: old.Versions}
 	next := Object{Versions: kept, Context: old.Context}
 	for _, v := range missing {
-		done.Dot = r.mint(w.Key)
-		next.Versions = withVersion(next.Versions, Version{Dot: done.Dot, Stamp: v.Stamp, Value: v.Value, Deleted: v.Deleted, Ends: v.Ends, Past: past})
-		r.outbox.wrote(old.at, done.Dot, false)
+		done.Dot = r.newDot(w.Key)
+		next.Versions = withVersion(next.Versions, Version{Dot: done.Dot, Stamp: v.Stamp, Value: v.Value, Deleted: v.Deleted, Ends: v.Ends, Past: ancestry})
+		r.outbox.add(old.at, done.Dot, false)
 	}
 	r.swap(old, next)
 	done.Versions = next.Versions
 	return done, nil
 }
 
-// pastOfRestored returns what the siblings have overwritten. An ancestor that is not older than its successors is none: other replicas would refuse it.
-func (r *Replica) pastOfRestored(w Write) *Ancestry {
+// ancestryOfRestored returns what the siblings have overwritten. An ancestor that is not older than its successors is none: other replicas would refuse it.
+func (r *Replica) ancestryOfRestored(w Write) *Ancestry {
 	base := w.Fork.Base
 	switch {
 	case len(w.Fork.Siblings) < 2:
 		return nil
 	case base == nil:
-		return r.pastOfFork(w, 0)
+		return r.ancestryOfFork(w, 0)
 	case slices.ContainsFunc(w.Fork.Siblings, func(v Version) bool { return v.Stamp < base.Stamp }):
 		return nil
 	}
-	return r.pastOfFork(w, base.Stamp)
+	return r.ancestryOfFork(w, base.Stamp)
 }

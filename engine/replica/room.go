@@ -3,15 +3,15 @@ package replica
 import "slices"
 
 const (
-	// looseKeys is the number of things up to which the room of a list is not worth giving back.
-	looseKeys = 8
+	// smallCap is the number of things up to which the room of a list is not worth giving back.
+	smallCap = 8
 	// slabSize bounds how many things a slab allocates at once.
 	slabSize = 256
 )
 
 // emptied returns an empty list, in the room of s if that is small.
 func emptied[T any](s []T) []T {
-	if cap(s) > looseKeys {
+	if cap(s) > smallCap {
 		return nil
 	}
 	clear(s)

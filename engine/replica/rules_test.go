@@ -32,7 +32,7 @@ func TestSumTellsDifferentBytesOfOneMutationApart(t *testing.T) {
 	require.Len(t, sums, 3)
 }
 
-func TestTransferOfAnEarlierIncarnationIsNotGoneOnWith(t *testing.T) {
+func TestTransferOfAnEarlierIncarnationIsNotResumed(t *testing.T) {
 	a, b := open(1), open(2)
 	put(t, a, "k", "v")
 	x := begin(a, b, true)

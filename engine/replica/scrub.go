@@ -23,13 +23,13 @@ type Scrubbed struct {
 // side, each with its own Scrub. Keys that are written during the pass are looked at, or not.
 func (r *Replica) Scrub(s *Scrub, maxKeys int, maxBytes int64) Scrubbed {
 	var out Scrubbed
-	var room [1]Version
-	out.Done = r.objects.places.ascend(s.next, func(k slot) bool {
-		s.next = k.place
+	var buf [1]Version
+	out.Done = r.objects.trie.ascend(s.next, func(k slot) bool {
+		s.next = k.keyHash
 		if out.Keys > 0 && (out.Keys >= maxKeys || out.Bytes >= maxBytes) {
 			return false
 		}
-		key, vs := k.key(), r.objects.versions(k.cell, &room)
+		key, vs := k.key(), r.objects.versions(k.cell, &buf)
 		if fingerprint(key, vs) != k.sum {
 			out.Broken = append(out.Broken, strings.Clone(key))
 		}

@@ -23,41 +23,41 @@ import (
 // would make the replica claim to have seen, and removed, versions that are still on their way to it.
 //
 // ErrOwnActor when the actor is the one that writes here: it must be replaced first, see Adopt.
-func (r *Replica) Seal(a clock.Actor, e clock.Entry) (again []Reissued, err error) {
+func (r *Replica) Seal(a clock.Actor, e clock.Entry) (reissued []Reissued, err error) {
 	if a == r.self {
 		return nil, fmt.Errorf("seal: %w", ErrOwnActor)
 	}
-	if _, known := r.sealed[a]; known {
+	if _, known := r.final[a]; known {
 		return nil, nil
 	}
-	return r.close(a, r.clock.Entry(a), e), nil
+	return r.finalize(a, r.clock.Entry(a), e), nil
 }
 
 // Narrow takes mutations of a dead actor for lost although its entry is closed: those that e lacks. It is for what members have closed who did not know of each
 // other, and differently. Otherwise it is as Seal; a replica that has not closed the entry, or with no more than e, changes nothing.
 func (r *Replica) Narrow(a clock.Actor, e clock.Entry) []Reissued {
-	agreed, known := r.sealed[a]
+	agreed, known := r.final[a]
 	if !known || e.Covers(agreed) {
 		return nil
 	}
 	had := agreed
-	if _, open := r.sealing[a]; open {
+	if _, open := r.finalizing[a]; open {
 		had = agreed.Intersect(r.clock.Entry(a))
 	}
-	return r.close(a, had, agreed.Intersect(e))
+	return r.finalize(a, had, agreed.Intersect(e))
 }
 
-// close closes the entry of a dead actor, of which the replica had some mutations, and makes those again that do not count.
-func (r *Replica) close(a clock.Actor, had, counts clock.Entry) []Reissued {
-	r.sealed[a] = counts.Clone()
-	r.sealing[a] = struct{}{}
-	again := r.putAgain(a, had.Minus(counts))
-	r.clock.Cut(a, counts.Max())
+// finalize closes the entry of a dead actor, of which the replica had some mutations, and makes those again that do not count.
+func (r *Replica) finalize(a clock.Actor, had, accepted clock.Entry) []Reissued {
+	r.final[a] = accepted.Clone()
+	r.finalizing[a] = struct{}{}
+	reissued := r.reissueLost(a, had.Minus(accepted))
+	r.clock.Cut(a, accepted.Max())
 	r.clockChanged()
 	r.dropReports()
-	r.closeCovered(a) // the clock has no more of the others than before
-	r.tidy(tidyKeys)
-	return again
+	r.completeIfCovered(a) // the clock has no more of the others than before
+	r.stripContexts(maxStripKeys)
+	return reissued
 }
 
 // Reissued is the mutations of one key that a replica has made again: they stand for those of a dead actor.
@@ -66,57 +66,57 @@ type Reissued struct {
 	Dots []clock.Dot
 }
 
-// putAgain makes the lost mutations of a dead actor again.
-func (r *Replica) putAgain(a clock.Actor, lost []clock.Interval) []Reissued {
+// reissueLost makes the lost mutations of a dead actor again.
+func (r *Replica) reissueLost(a clock.Actor, lost []clock.Interval) []Reissued {
 	if len(lost) == 0 {
 		return nil
 	}
 	keys := map[string]struct{}{}
 	for _, iv := range lost {
-		records := r.dots.within(a, iv)
-		r.vague = r.vague || uint64(len(records)) <= iv.Hi-iv.Lo
+		records := r.log.within(a, iv)
+		r.unknownLosses = r.unknownLosses || uint64(len(records)) <= iv.Hi-iv.Lo
 		for _, rec := range records {
 			keys[rec.key] = struct{}{}
 		}
-		r.dots.drop(a, iv)
+		r.log.drop(a, iv)
 	}
-	for _, key := range r.having(func(v Version) bool { return r.IsLost(v.Dot) }) {
+	for _, key := range r.keysWithVersion(func(v Version) bool { return r.IsLost(v.Dot) }) {
 		keys[key] = struct{}{}
 	}
-	if r.vague {
-		r.intake = nil // it may not bring everything
+	if r.unknownLosses {
+		r.incoming = nil // it may not bring everything
 	}
-	return r.allAgain(slices.Sorted(maps.Keys(keys)), r.IsLost)
+	return r.reissueKeys(slices.Sorted(maps.Keys(keys)), r.IsLost)
 }
 
-func (r *Replica) allAgain(keys []string, givenUp func(clock.Dot) bool) []Reissued {
+func (r *Replica) reissueKeys(keys []string, isAbandoned func(clock.Dot) bool) []Reissued {
 	out := make([]Reissued, 0, len(keys))
 	for _, key := range keys {
-		out = append(out, Reissued{Key: key, Dots: r.mutateAgain(key, givenUp)})
+		out = append(out, Reissued{Key: key, Dots: r.reissueKey(key, isAbandoned)})
 	}
 	return out
 }
 
-// mutateAgain gives the versions whose dots are given up new dots, of this replica. If there are none, a dot without a version stands for what lost
+// reissueKey gives the versions whose dots are given up new dots, of this replica. If there are none, a dot without a version stands for what lost
 // mutations have removed.
-func (r *Replica) mutateAgain(key string, givenUp func(clock.Dot) bool) []clock.Dot {
+func (r *Replica) reissueKey(key string, isAbandoned func(clock.Dot) bool) []clock.Dot {
 	old, _ := r.objects.get(key)
 	next := Object{Context: old.Context}
 	var dots []clock.Dot
 	for _, v := range old.Versions {
-		if givenUp(v.Dot) {
-			v.Dot = r.mint(key)
+		if isAbandoned(v.Dot) {
+			v.Dot = r.newDot(key)
 			v.Past = nil
 			dots = append(dots, v.Dot)
 		}
 		next.Versions = withVersion(next.Versions, v)
 	}
 	if len(dots) == 0 {
-		dots = append(dots, r.mint(key))
+		dots = append(dots, r.newDot(key))
 	}
 	r.swap(old, next)
 	for _, d := range dots {
-		r.outbox.wrote(old.at, d, false)
+		r.outbox.add(old.at, d, false)
 	}
 	return dots
 }
@@ -124,64 +124,64 @@ func (r *Replica) mutateAgain(key string, givenUp func(clock.Dot) bool) []clock.
 // IsVague reports whether this replica knows of lost mutations of dead actors without their keys. A transfer that begins then must be full, and is to
 // be asked for with an empty clock: where its objects have versions that are gone here, the replica makes mutations that remove them.
 func (r *Replica) IsVague() bool {
-	return r.vague
+	return r.unknownLosses
 }
 
-// removeAgain answers for a key if lost mutations have removed some of these versions of a peer.
-func (r *Replica) removeAgain(key string, theirs []Version) {
-	if r.intake == nil || !r.intake.everything {
+// reissueIfRemoved answers for a key if lost mutations have removed some of these versions of a peer.
+func (r *Replica) reissueIfRemoved(key string, theirs []Version) {
+	if r.incoming == nil || !r.incoming.everything {
 		return
 	}
 	e, _ := r.objects.get(key)
 	if slices.ContainsFunc(theirs, func(v Version) bool { return !hasDot(e.Versions, v.Dot) }) {
-		r.answerFor(r.intake, key)
+		r.reissueRemoval(r.incoming, key)
 	}
 }
 
-// closeSealed closes the entries of dead actors that the clock covers by now.
-func (r *Replica) closeSealed() {
-	if len(r.sealing) == 0 { // every delta asks, and to begin a walk costs more
+// completeFinalizing closes the entries of dead actors that the clock covers by now.
+func (r *Replica) completeFinalizing() {
+	if len(r.finalizing) == 0 { // every delta asks, and to begin a walk costs more
 		return
 	}
-	for a := range r.sealing {
-		r.closeCovered(a)
+	for a := range r.finalizing {
+		r.completeIfCovered(a)
 	}
 }
 
-func (r *Replica) closeCovered(a clock.Actor) {
-	agreed := r.sealed[a]
+func (r *Replica) completeIfCovered(a clock.Actor) {
+	agreed := r.final[a]
 	if !r.clock.Entry(a).Covers(agreed) {
 		return
 	}
 	r.clock.Seal(a, agreed.Max())
 	r.clockChanged()
-	if delete(r.sealing, a); len(r.sealing) == 0 {
-		r.sealing = map[clock.Actor]struct{}{} // a map keeps the room of what it once had
+	if delete(r.finalizing, a); len(r.finalizing) == 0 {
+		r.finalizing = map[clock.Actor]struct{}{} // a map keeps the room of what it once had
 	}
-	r.dropWaits(a)
+	r.stripFinalized(a)
 }
 
-// cutRumours removes from the clock what another's clock has claimed of dead actors beyond what counts.
-func (r *Replica) cutRumours() {
-	for a, e := range r.sealed {
+// trimLostClaims removes from the clock what another's clock has claimed of dead actors beyond what counts.
+func (r *Replica) trimLostClaims() {
+	for a, e := range r.final {
 		r.clock.Cut(a, e.Max())
 	}
 }
 
-// credible returns n, or for a dead actor at most its last counter that counts: what a context says beyond that is a rumour of lost mutations.
+// clampToFinal returns n, or for a dead actor at most its last counter that counts: what a context says beyond that is a rumour of lost mutations.
 // The rest of what it says stays true, which matters while the entry is not closed here.
-func (r *Replica) credible(a clock.Actor, n uint64) uint64 {
-	if e, dead := r.sealed[a]; dead {
+func (r *Replica) clampToFinal(a clock.Actor, n uint64) uint64 {
+	if e, dead := r.final[a]; dead {
 		return min(n, e.Max())
 	}
 	return n
 }
 
-// isFromTheDead reports whether the object brings a mutation of a dead actor that is lost: every member agreed that nobody has it. Such an object
+// carriesLost reports whether the object brings a mutation of a dead actor that is lost: every member agreed that nobody has it. Such an object
 // left its sender before that, or comes from a member that was forgotten and will make its mutations again. What it replaced still stands everywhere, so
 // that no part of it may be taken.
-func (r *Replica) isFromTheDead(p Packed) bool {
-	return len(r.sealed) > 0 && p.Brings(r.IsLost)
+func (r *Replica) carriesLost(p Packed) bool {
+	return len(r.final) > 0 && p.Brings(r.IsLost)
 }
 
 // Brings reports whether the object comes with a mutation of some kind.
@@ -196,7 +196,7 @@ func (p Packed) Brings(is func(clock.Dot) bool) bool {
 
 // IsLost reports whether d is a mutation of a dead actor that its closed entry does not count: the clock may say that it is known, and nobody has it.
 func (r *Replica) IsLost(d clock.Dot) bool {
-	e, dead := r.sealed[d.Actor]
+	e, dead := r.final[d.Actor]
 	return dead && !e.Has(d.Counter)
 }
 
@@ -207,8 +207,8 @@ func (r *Replica) Reassign(a clock.Actor, match func(key string) bool) []Reissue
 		return nil
 	}
 	isOf := func(d clock.Dot) bool { return d.Actor == a }
-	keys := r.having(func(v Version) bool { return isOf(v.Dot) })
-	return r.allAgain(slices.DeleteFunc(keys, func(key string) bool { return !match(key) }), isOf)
+	keys := r.keysWithVersion(func(v Version) bool { return isOf(v.Dot) })
+	return r.reissueKeys(slices.DeleteFunc(keys, func(key string) bool { return !match(key) }), isOf)
 }
 
 // IsOver reports whether nothing is left of a dead actor here but its closed entry: no version that it wrote, and nothing that may still arrive. Once
@@ -217,9 +217,9 @@ func (r *Replica) IsOver(a clock.Actor) bool { return r.IsClosed(a) && r.writers
 
 // IsClosed reports whether an actor is dead, and all its mutations that count are here.
 func (r *Replica) IsClosed(a clock.Actor) bool {
-	_, sealed := r.sealed[a]
-	_, open := r.sealing[a]
-	return sealed && !open
+	_, final := r.final[a]
+	_, open := r.finalizing[a]
+	return final && !open
 }
 
 // NumVersions returns the number of versions here that the actor wrote.
@@ -235,22 +235,22 @@ func (r *Replica) Retire(a clock.Actor) (changed []string) {
 		return nil
 	}
 	if !r.IsOver(a) {
-		r.telling.missed()
+		r.notifier.missed()
 	}
-	r.intake = nil
-	r.dots.drop(a, clock.Interval{Lo: 1, Hi: math.MaxUint64})
+	r.incoming = nil
+	r.log.drop(a, clock.Interval{Lo: 1, Hi: math.MaxUint64})
 	if r.writers[a] > 0 {
 		changed = r.purge(a)
 	}
 	r.clock.Drop(a)
-	for _, mark := range r.marks {
+	for _, mark := range r.watermarks {
 		mark.Drop(a)
 	}
 	r.dropReports()
-	if delete(r.sealed, a); len(r.sealed) == 0 {
-		r.sealed = map[clock.Actor]clock.Entry{}
+	if delete(r.final, a); len(r.final) == 0 {
+		r.final = map[clock.Actor]clock.Entry{}
 	}
-	delete(r.sealing, a)
+	delete(r.finalizing, a)
 	r.clockChanged()
 	r.dropFromContexts(a)
 	return changed
@@ -259,7 +259,7 @@ func (r *Replica) Retire(a clock.Actor) (changed []string) {
 // purge removes the versions that the actor wrote.
 func (r *Replica) purge(a clock.Actor) []string {
 	isOf := func(v Version) bool { return v.Dot.Actor == a }
-	keys := r.having(isOf)
+	keys := r.keysWithVersion(isOf)
 	for _, key := range keys {
 		e, _ := r.objects.get(key)
 		r.swap(e, Object{Versions: slices.DeleteFunc(slices.Clone(e.Versions), isOf), Context: e.Context})
@@ -269,14 +269,14 @@ func (r *Replica) purge(a clock.Actor) []string {
 
 // dropFromContexts removes the actor from all stored contexts. Each of these waits for one of its actors.
 func (r *Replica) dropFromContexts(a clock.Actor) {
-	for _, p := range r.waits.takeAll() {
+	for _, p := range r.stripQueue.takeAll() {
 		switch _, has := p.context[a]; {
 		case !has:
-			r.waits.list(p)
+			r.stripQueue.list(p)
 		case len(p.context) == 1:
-			r.giveContext(p, nil)
+			r.setContext(p, nil)
 		default:
-			r.giveContext(p, without(p.context, func(other clock.Actor) bool { return other == a }))
+			r.setContext(p, without(p.context, func(other clock.Actor) bool { return other == a }))
 		}
 	}
 }

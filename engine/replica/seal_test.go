@@ -29,7 +29,7 @@ func away(t *testing.T) (agreed clock.Entry, a, b, back *replica.Replica, dead *
 	return agreed, a, b, back, dead
 }
 
-func TestWhoHasLostMutationsOfTheDeadMakesThemAgain(t *testing.T) {
+func TestHolderOfLostMutationsReissuesThem(t *testing.T) {
 	agreed, a, b, back, _ := away(t)
 	put(t, a, "k", "written meanwhile")
 	send(t, a, b)
@@ -45,7 +45,7 @@ func TestWhoHasLostMutationsOfTheDeadMakesThemAgain(t *testing.T) {
 	requireSame(t, a, back)
 }
 
-func TestMutationsAreMadeAgainAlsoWithoutTheirLog(t *testing.T) {
+func TestMutationsAreReissuedEvenIfNotLogged(t *testing.T) {
 	agreed, a, b, back, _ := away(t)
 	back.Witness(actor(1), back.Clock())
 	require.NotZero(t, back.Collect([]clock.Actor{actor(1)}))
@@ -55,7 +55,7 @@ func TestMutationsAreMadeAgainAlsoWithoutTheirLog(t *testing.T) {
 	require.Equal(t, []string{"seen by one"}, values(b, "k"))
 }
 
-func TestMutationInsideAClosedGapIsMadeAgain(t *testing.T) {
+func TestMutationInsideAClosedGapIsReissued(t *testing.T) {
 	dead, a, back := open(1), open(2), open(3)
 	put(t, dead, "gap", "v")
 	send(t, dead, back)
@@ -70,7 +70,7 @@ func TestMutationInsideAClosedGapIsMadeAgain(t *testing.T) {
 	requireSame(t, a, back)
 }
 
-func TestMutationOfTheDeadThatTwoHaveMadeAgainIsThereTwiceWithOneValue(t *testing.T) {
+func TestMutationReissuedTwiceYieldsEqualSiblings(t *testing.T) {
 	agreed, a, b, back, dead := away(t)
 	other := open(5)
 	pull(t, dead, other, true)
@@ -86,7 +86,7 @@ func TestMutationOfTheDeadThatTwoHaveMadeAgainIsThereTwiceWithOneValue(t *testin
 	}
 }
 
-func TestTransferFromWhoHasLostMutationsIsNotComplete(t *testing.T) {
+func TestTransferFromHolderOfLostMutationsDoesNotComplete(t *testing.T) {
 	_, a, _, back, _ := away(t)
 	put(t, back, "k", "on top of what is lost")
 	x := begin(back, a, true)
@@ -97,7 +97,7 @@ func TestTransferFromWhoHasLostMutationsIsNotComplete(t *testing.T) {
 	require.Equal(t, uint64(2), a.Clock().Base(actor(1)))
 }
 
-func TestSecondSealChangesNothing(t *testing.T) {
+func TestFinalizingTwiceChangesNothing(t *testing.T) {
 	agreed, a, _, _, _ := away(t)
 	before := a.Clock()
 	require.Empty(t, seal(t, a, actor(1), clock.Entry{Base: 1}))
@@ -105,7 +105,7 @@ func TestSecondSealChangesNothing(t *testing.T) {
 	require.True(t, a.Clock().Equal(before))
 }
 
-func TestOwnEntryIsNotClosed(t *testing.T) {
+func TestOwnActorCannotBeFinalized(t *testing.T) {
 	a := open(1)
 	put(t, a, "k", "v")
 	_, err := a.Seal(actor(1), clock.Entry{})
@@ -128,7 +128,7 @@ func TestPeerThatHasNotClosedAGapIsSentNothingForIt(t *testing.T) {
 	require.Zero(t, b.Clock().Base(actor(1)))
 }
 
-func TestActorIsOverWhenItsEntryIsClosedAndNoVersionOfItIsLeft(t *testing.T) {
+func TestActorIsRetirableOnceFinalAndWithoutVersions(t *testing.T) {
 	dead, a := open(1), open(2)
 	put(t, dead, "k", "v")
 	put(t, dead, "k2", "v")
@@ -224,7 +224,7 @@ func TestDeltaWithoutNobodyIsTheDeltaItself(t *testing.T) {
 
 // Whatever a node wrote before it died, and whoever had it: once its entry is closed, and all have met, all hold the same, and no value is lost that
 // nobody replaced.
-func TestNothingIsLostWhenTheDeadAreClosedInTheAbsenceOfAMember(t *testing.T) {
+func TestNoWriteIsLostWhenActorIsFinalizedWithoutAMember(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		dead, a, b, back := open(1), open(2), open(3), open(4)
 		all := []*replica.Replica{a, b, back}
@@ -285,7 +285,7 @@ func TestTransferThatBeganBeforeLostDeletesBecameKnownIsStale(t *testing.T) {
 }
 
 // A member that knew of no other has forgotten the keys of what it deleted. It finds them when it sees the values again.
-func TestLostDeletesWhoseKeysAreForgottenAreMadeAgainFromWhatAPeerHas(t *testing.T) {
+func TestUnloggedLostDeletesAreReissuedDuringFullTransfer(t *testing.T) {
 	agreed, a, b, back, _ := away(t)
 	back.Witness(actor(1), back.Clock())
 	require.NotZero(t, back.Collect([]clock.Actor{actor(1)}))
@@ -296,8 +296,8 @@ func TestLostDeletesWhoseKeysAreForgottenAreMadeAgainFromWhatAPeerHas(t *testing
 	x := &transfer{from: a, to: back, plan: a.Plan(actor(4), clock.Clock{}, true), intake: in}
 	x.end(t, 1<<10)
 	require.False(t, back.IsVague())
-	again := in.MadeAgain()
-	require.True(t, slices.ContainsFunc(again, func(m replica.Reissued) bool { return m.Key == "old" && len(m.Dots) == 1 }), "%v", again)
+	reissued := in.MadeAgain()
+	require.True(t, slices.ContainsFunc(reissued, func(m replica.Reissued) bool { return m.Key == "old" && len(m.Dots) == 1 }), "%v", reissued)
 	require.Empty(t, in.MadeAgain())
 	pull(t, back, a, false)
 	pull(t, back, b, false)
@@ -307,7 +307,7 @@ func TestLostDeletesWhoseKeysAreForgottenAreMadeAgainFromWhatAPeerHas(t *testing
 }
 
 // Two sides of a split have closed the entry by what each of them had: what counts is what both had, and nothing is lost.
-func TestWhatOneSideLacksOfADifferentlyClosedEntryIsMadeAgainByTheOther(t *testing.T) {
+func TestNarrowingReissuesWhatTheOtherSideLacks(t *testing.T) {
 	dead, a, b := open(1), open(2), open(3)
 	put(t, dead, "k", "both")
 	send(t, dead, a, b)
@@ -320,9 +320,9 @@ func TestWhatOneSideLacksOfADifferentlyClosedEntryIsMadeAgainByTheOther(t *testi
 	seal(t, b, actor(1), ofB)
 	both := ofA.Intersect(ofB)
 	for r, key := range map[*replica.Replica]string{a: "of a", b: "of b"} {
-		again := r.Narrow(actor(1), both)
-		require.Len(t, again, 1)
-		require.Equal(t, key, again[0].Key)
+		reissued := r.Narrow(actor(1), both)
+		require.Len(t, reissued, 1)
+		require.Equal(t, key, reissued[0].Key)
 		require.Equal(t, both, r.Clock().Entry(actor(1)))
 		require.Empty(t, r.Narrow(actor(1), both))
 	}
@@ -335,7 +335,7 @@ func TestWhatOneSideLacksOfADifferentlyClosedEntryIsMadeAgainByTheOther(t *testi
 	requireSame(t, a, b)
 }
 
-func TestEntryThatIsNotClosedIsNotNarrowed(t *testing.T) {
+func TestEntryThatIsNotFinalIsNotNarrowed(t *testing.T) {
 	_, _, _, back, _ := away(t)
 	require.Empty(t, back.Narrow(actor(1), clock.Entry{}))
 	require.Equal(t, uint64(4), back.Clock().Base(actor(1)))

@@ -87,7 +87,7 @@ func TestForkHasTheGivenVersionsAndTheirBaseEverywhere(t *testing.T) {
 	}
 }
 
-func TestForkLeavesWhatItHasNotSeenStanding(t *testing.T) {
+func TestForkKeepsVersionsThatItHasNotSeen(t *testing.T) {
 	a, b := open(1), open(2)
 	read := put(t, a, "k", "seen").Context
 	put(t, b, "k", "concurrent")

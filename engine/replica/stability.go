@@ -10,8 +10,8 @@ import (
 // next of the same node. It must be the whole clock that the member had at some moment.
 func (r *Replica) Witness(member clock.Actor, c clock.Clock) {
 	if member != r.self {
-		r.mark(member).Join(c)
-		r.see(member, c)
+		r.watermark(member).Join(c)
+		r.observe(member, c)
 	}
 }
 
@@ -23,7 +23,7 @@ func (r *Replica) WitnessDots(member clock.Actor, dots []clock.Dot) {
 	if member == r.self {
 		return
 	}
-	mark := r.mark(member)
+	mark := r.watermark(member)
 	for len(dots) > 0 {
 		first, n := dots[0], 1
 		for n < len(dots) && dots[n] == (clock.Dot{Actor: first.Actor, Counter: first.Counter + uint64(n)}) {
@@ -36,7 +36,7 @@ func (r *Replica) WitnessDots(member clock.Actor, dots []clock.Dot) {
 
 // Knows reports whether the member is known to have the mutation d. Every member has the zero Dot; this replica has what its clock says.
 func (r *Replica) Knows(member clock.Actor, d clock.Dot) bool {
-	switch mark := r.marks[member]; {
+	switch mark := r.watermarks[member]; {
 	case d.IsZero():
 		return true
 	case member == r.self:
@@ -48,7 +48,7 @@ func (r *Replica) Knows(member clock.Actor, d clock.Dot) bool {
 
 // KnowsKey reports whether the member is known to have the versions of a key, and all its mutations that the log has. Of a key without either nothing is known.
 func (r *Replica) KnowsKey(member clock.Actor, key string) bool {
-	dots := r.dots.latest(key)
+	dots := r.log.latest(key)
 	for _, v := range r.Get(key) {
 		dots = append(dots, v.Dot)
 	}
@@ -60,7 +60,7 @@ func (r *Replica) Covers(member clock.Actor, c clock.Clock) bool {
 	if member == r.self {
 		return r.clock.Covers(c)
 	}
-	mark := r.marks[member]
+	mark := r.watermarks[member]
 	if mark == nil {
 		mark = &clock.Clock{}
 	}
@@ -69,7 +69,7 @@ func (r *Replica) Covers(member clock.Actor, c clock.Clock) bool {
 
 // Named returns the actors of which the member is known to have mutations.
 func (r *Replica) Named(member clock.Actor) []clock.Actor {
-	if mark := r.marks[member]; mark != nil {
+	if mark := r.watermarks[member]; mark != nil {
 		return mark.Actors()
 	}
 	return nil
@@ -77,45 +77,45 @@ func (r *Replica) Named(member clock.Actor) []clock.Actor {
 
 // ForgetMember forgets what the member is known to have.
 func (r *Replica) ForgetMember(member clock.Actor) {
-	delete(r.marks, member)
-	delete(r.sights, member)
+	delete(r.watermarks, member)
+	delete(r.stable, member)
 }
 
 // ForgetMembers forgets what all members are known to have.
 func (r *Replica) ForgetMembers() {
-	clear(r.marks)
-	clear(r.sights)
+	clear(r.watermarks)
+	clear(r.stable)
 }
 
 // Collect drops from the log the mutations that all known members have, this one included whether it is named or not, and returns their number.
 // While nothing is known of one member, nothing is dropped. It costs the number of actors and of what is dropped.
 func (r *Replica) Collect(known []clock.Actor) int {
-	r.know(known)
-	marks := make([]*clock.Clock, 0, looseKeys)
+	r.setMembers(known)
+	marks := make([]*clock.Clock, 0, smallCap)
 	for _, member := range known {
 		if member == r.self {
 			continue
 		}
-		mark := r.marks[member]
+		mark := r.watermarks[member]
 		if mark == nil {
 			return 0
 		}
 		marks = append(marks, mark)
 	}
 	dropped := 0
-	for _, run := range slices.Backward(r.dots.runs) { // from the end, since a run goes with its last record
+	for _, run := range slices.Backward(r.log.runs) { // from the end, since a run goes with its last record
 		a := run.actor
-		stable := r.everywhere(a, marks)
-		dropped += r.dots.drop(a, clock.Interval{Lo: 1, Hi: stable.Base})
+		stable := r.fullyReplicated(a, marks)
+		dropped += r.log.drop(a, clock.Interval{Lo: 1, Hi: stable.Base})
 		for _, iv := range stable.Ext {
-			dropped += r.dots.drop(a, iv)
+			dropped += r.log.drop(a, iv)
 		}
 	}
 	return dropped
 }
 
-// everywhere returns the mutations of a that this replica and all marks have.
-func (r *Replica) everywhere(a clock.Actor, marks []*clock.Clock) clock.Entry {
+// fullyReplicated returns the mutations of a that this replica and all marks have.
+func (r *Replica) fullyReplicated(a clock.Actor, marks []*clock.Clock) clock.Entry {
 	e := r.clock.Entry(a)
 	for _, mark := range marks {
 		e = e.Intersect(mark.Entry(a))
@@ -123,9 +123,9 @@ func (r *Replica) everywhere(a clock.Actor, marks []*clock.Clock) clock.Entry {
 	return e
 }
 
-func (r *Replica) mark(member clock.Actor) *clock.Clock {
-	if r.marks[member] == nil {
-		r.marks[member] = &clock.Clock{}
+func (r *Replica) watermark(member clock.Actor) *clock.Clock {
+	if r.watermarks[member] == nil {
+		r.watermarks[member] = &clock.Clock{}
 	}
-	return r.marks[member]
+	return r.watermarks[member]
 }

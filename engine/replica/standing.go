@@ -15,13 +15,13 @@ import (
 // some 200 bytes long. It may travel and be kept: equal versions have equal names at all replicas and for ever.
 type VersionTag string
 
-// maxNamed is how many versions a Standing lists by their dots. Of more it has a hash.
-const maxNamed = 8
+// maxTagDots is how many versions a Standing lists by their dots. Of more it has a hash.
+const maxTagDots = 8
 
 // Kinds of a Standing, which its first byte tells; the empty one has none.
 const (
-	standingDots = iota + 1
-	standingHash
+	tagDots = iota + 1
+	tagHash
 )
 
 // VersionTagOf names versions, which are sorted by dot.
@@ -29,14 +29,14 @@ func VersionTagOf(vs []Version) VersionTag {
 	if IsAbsent(vs) {
 		return ""
 	}
-	b := append(make([]byte, 0, 64), standingDots)
+	b := append(make([]byte, 0, 64), tagDots)
 	for _, v := range vs {
 		id := v.Dot.Actor.Bytes()
 		b = binary.AppendUvarint(append(b, id[:]...), v.Dot.Counter)
 	}
-	if len(vs) > maxNamed {
+	if len(vs) > maxTagDots {
 		sum := xxh3.Hash128(b).Bytes()
-		b = append([]byte{standingHash}, sum[:]...)
+		b = append([]byte{tagHash}, sum[:]...)
 	}
 	return VersionTag(b)
 }
@@ -45,7 +45,7 @@ func VersionTagOf(vs []Version) VersionTag {
 func ParseVersionTag(b []byte) (VersionTag, error) {
 	s := VersionTag(b)
 	named := len(s.dots())
-	if s == "" || s[0] == standingHash && len(s) == 1+16 || named > 0 && named <= maxNamed {
+	if s == "" || s[0] == tagHash && len(s) == 1+16 || named > 0 && named <= maxTagDots {
 		return s, nil
 	}
 	return "", fmt.Errorf("name of versions: %w", ErrMalformed)
@@ -53,7 +53,7 @@ func ParseVersionTag(b []byte) (VersionTag, error) {
 
 // dots returns the versions that are listed; nil when there are none, or s is no list.
 func (s VersionTag) dots() (dots []clock.Dot) {
-	if s == "" || s[0] != standingDots {
+	if s == "" || s[0] != tagDots {
 		return nil
 	}
 	for b := []byte(s[1:]); len(b) > 0; {
@@ -83,21 +83,21 @@ type Precondition struct {
 	Whole bool
 }
 
-// expect finds that among w.If which still is so, and gives the write its context.
-func (r *Replica) expect(w *Write, old entry) error {
+// checkPreconditions finds that among w.If which still is so, and gives the write its context.
+func (r *Replica) checkPreconditions(w *Write, old entry) error {
 	if w.If == nil {
 		return nil
 	}
-	hasEnded := HasExpired(old.Versions, w.Time)
-	if hasEnded {
+	expired := HasExpired(old.Versions, w.Time)
+	if expired {
 		old.Versions = nil
 	}
-	standing, refusal := VersionTagOf(old.Versions), ErrConflict
+	tag, refusal := VersionTagOf(old.Versions), ErrConflict
 	for _, seen := range w.If {
 		switch {
-		case seen.Standing == nil && r.isCovered(seen, old), seen.Standing != nil && *seen.Standing == standing:
+		case seen.Standing == nil && r.isCovered(seen, old), seen.Standing != nil && *seen.Standing == tag:
 			w.Context, w.Over, w.Read = seen.Context, seen.Over, seen.Standing
-			if hasEnded { // it goes, whether the author has seen it or not
+			if expired { // it goes, whether the author has seen it or not
 				w.Context, w.Over, w.Read = nil, nil, nil
 			}
 			return nil

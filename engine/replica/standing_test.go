@@ -12,8 +12,8 @@ import (
 
 // read returns what a reader of k sees at r.
 func read(r *replica.Replica) replica.Precondition {
-	standing := replica.VersionTagOf(r.Get("k"))
-	return replica.Precondition{Context: r.Context("k"), Standing: &standing}
+	tag := replica.VersionTagOf(r.Get("k"))
+	return replica.Precondition{Context: r.Context("k"), Standing: &tag}
 }
 
 // try writes a value of k if that is as it was read, or deletes it when the value is empty.
@@ -37,7 +37,7 @@ func TestDeletedKeyRefusesAnOldCondition(t *testing.T) {
 	require.Equal(t, []string{"w"}, values(a, "k"))
 }
 
-func TestConditionHoldsOnlyWhileExactlyTheVersionsStandThatWereRead(t *testing.T) {
+func TestPreconditionRequiresExactlyTheVersionsThatWereRead(t *testing.T) {
 	a, b := open(1), open(2)
 	put(t, a, "k", "1")
 	put(t, b, "k", "2")
@@ -55,12 +55,12 @@ func TestConditionHoldsOnlyWhileExactlyTheVersionsStandThatWereRead(t *testing.T
 func TestConditionWithoutAContextReplacesAllThatIsKnown(t *testing.T) {
 	a := open(1)
 	put(t, a, "k", "1")
-	standing := *read(a).Standing
-	require.NoError(t, try(a, "2", replica.Precondition{Standing: &standing}))
+	tag := *read(a).Standing
+	require.NoError(t, try(a, "2", replica.Precondition{Standing: &tag}))
 	require.Equal(t, []string{"2"}, values(a, "k"))
 }
 
-func TestWriteOfWhoHasReadMoreThanIsHereIsToldSo(t *testing.T) {
+func TestClientAheadOfReplicaGetsErrBehind(t *testing.T) {
 	a, b := open(1), open(2)
 	put(t, a, "k", "1")
 	send(t, a, b)
@@ -78,7 +78,7 @@ func TestWriteOfWhoHasReadMoreThanIsHereIsToldSo(t *testing.T) {
 	require.NotErrorIs(t, try(a, "4", changed), replica.ErrBehind)
 }
 
-func TestContextAloneHoldsOnAnAbsentKeyIfItCoversEverything(t *testing.T) {
+func TestBareContextMatchesAbsentKeyIfItCoversEverything(t *testing.T) {
 	a := open(1)
 	absent := replica.Precondition{Context: a.Context("k"), Whole: true}
 	require.NoError(t, try(a, "1", absent))
@@ -92,7 +92,7 @@ func TestContextAloneHoldsOnAnAbsentKeyIfItCoversEverything(t *testing.T) {
 	require.NoError(t, try(a, "3", seen), "what the version is worth that is gone a context cannot tell")
 }
 
-func TestContextAloneDoesNotHoldOnAnAbsentKeyIfItCoversMoreThanIsKnown(t *testing.T) {
+func TestBareContextAheadOfClockDoesNotMatchAbsentKey(t *testing.T) {
 	a, b := open(1), open(2)
 	put(t, a, "k", "gone with the node that had it")
 	require.ErrorIs(t, try(b, "new", replica.Precondition{Context: a.Context("k"), Whole: true}), replica.ErrConflict)
@@ -100,7 +100,7 @@ func TestContextAloneDoesNotHoldOnAnAbsentKeyIfItCoversMoreThanIsKnown(t *testin
 	require.ErrorIs(t, try(b, "new", over), replica.ErrConflict, "also when that node is over")
 }
 
-func TestStandingIsEqualWhereTheVersionsAre(t *testing.T) {
+func TestVersionTagsAreEqualExactlyIfVersionsAre(t *testing.T) {
 	a, b := open(1), open(2)
 	require.Empty(t, replica.VersionTagOf(nil))
 	for i := range 12 {
@@ -118,7 +118,7 @@ func TestStandingIsEqualWhereTheVersionsAre(t *testing.T) {
 	}
 }
 
-func TestDeletesThatAreAloneStandForNothing(t *testing.T) {
+func TestTombstonesAloneHaveTheEmptyTag(t *testing.T) {
 	a := open(1)
 	put(t, a, "k", "v")
 	write(t, a, replica.Write{Key: "k", Delete: true, Visible: true})
@@ -129,7 +129,7 @@ func TestDeletesThatAreAloneStandForNothing(t *testing.T) {
 	require.NoError(t, try(a, "w", seen), "readers see nothing before and after")
 }
 
-func FuzzStandingIsReadOrRefused(f *testing.F) {
+func FuzzParseVersionTag(f *testing.F) {
 	a := open(1)
 	f.Add([]byte(nil))
 	for range 10 {

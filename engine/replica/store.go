@@ -14,10 +14,10 @@ type entry struct {
 	Object
 
 	sum  sum128 // the key's share of the audit sum
-	at   placed
+	at   hashedKey
 	cell *cell // that it was read from; nil for none
-	// isLent says that the value of the sole version is somebody else's, and must be copied.
-	isLent bool
+	// isBorrowed says that the value of the sole version is somebody else's, and must be copied.
+	isBorrowed bool
 	// isSummed says that sum was computed just now.
 	isSummed bool
 }
@@ -31,27 +31,27 @@ func (e *entry) isEmpty() bool {
 type store struct {
 	cells
 
-	places places
-	order  *order // nil unless the replica is ordered
+	trie  hashTrie
+	order *order // nil unless the replica is ordered
 }
 
-func (s *store) len() int { return s.places.count }
+func (s *store) len() int { return s.trie.count }
 
 // get returns the entry of a key, and whether there is one. Its versions may be kept.
 func (s *store) get(key string) (entry, bool) {
-	e := s.load(placedOf(key), nil)
+	e := s.load(hashed(key), nil)
 	return e, e.cell != nil
 }
 
 // load is get with room for a sole version.
-func (s *store) load(at placed, room *[1]Version) entry { return s.read(at, s.places.find(at), room) }
+func (s *store) load(at hashedKey, buf *[1]Version) entry { return s.read(at, s.trie.find(at), buf) }
 
 // read returns the entry in a cell, which may be nil.
-func (s *store) read(at placed, c *cell, room *[1]Version) entry {
+func (s *store) read(at hashedKey, c *cell, buf *[1]Version) entry {
 	if c == nil {
 		return entry{at: at}
 	}
-	return entry{Object: Object{Versions: s.versions(c, room), Context: s.context(c)}, sum: c.sum, at: at, cell: c}
+	return entry{Object: Object{Versions: s.versions(c, buf), Context: s.context(c)}, sum: c.sum, at: at, cell: c}
 }
 
 // put stores e in place of old, whose sum is the one that the index has counted. It keeps no slice
@@ -60,14 +60,14 @@ func (s *store) put(old, e *entry) {
 	switch {
 	case old.cell == nil && e.isEmpty():
 	case old.cell == nil:
-		s.places.put(slot{e.at.place, s.replace(nil, e)}, s.actual)
+		s.trie.put(slot{e.at.keyHash, s.replace(nil, e)}, s.actual)
 		s.order.add(e.at.key)
 	case e.isEmpty():
-		s.places.remove(old.at, old.sum[1])
+		s.trie.remove(old.at, old.sum[1])
 		s.release(old.cell)
 		s.order.remove(old.at.key)
 	default:
-		s.places.change(old.at, s.replace(old.cell, e), e.sum[1]-old.sum[1])
+		s.trie.change(old.at, s.replace(old.cell, e), e.sum[1]-old.sum[1])
 	}
 }
 
@@ -78,7 +78,7 @@ func (s *store) actual(c *cell) uint64 { return fingerprint(c.key(), s.versions(
 func (s *store) all() iter.Seq2[string, entry] {
 	return func(yield func(string, entry) bool) {
 		var rooms slab[[1]Version]
-		s.places.each(func(k slot) bool { return yield(k.key(), s.read(k.placed(), k.cell, rooms.one())) })
+		s.trie.each(func(k slot) bool { return yield(k.key(), s.read(k.hashedKey(), k.cell, rooms.one())) })
 	}
 }
 
@@ -86,7 +86,7 @@ func (s *store) all() iter.Seq2[string, entry] {
 func (s *store) ascend(from string) iter.Seq2[string, entry] {
 	return func(yield func(string, entry) bool) {
 		var rooms slab[[1]Version]
-		s.ascendKeys(from, func(key string) bool { return yield(key, s.load(placedOf(key), rooms.one())) })
+		s.ascendKeys(from, func(key string) bool { return yield(key, s.load(hashed(key), rooms.one())) })
 	}
 }
 
@@ -101,7 +101,7 @@ func (s *store) ascendKeys(from string, yield func(string) bool) {
 
 // keysWhere returns copies of the keys of some cells, sorted.
 func (s *store) keysWhere(is func(*cell) bool) (keys []string) {
-	s.places.each(func(k slot) bool {
+	s.trie.each(func(k slot) bool {
 		if is(k.cell) {
 			keys = append(keys, strings.Clone(k.key()))
 		}

@@ -15,8 +15,8 @@ func fingerprint(key string, vs []Version) sum128 {
 	if len(vs) == 0 {
 		return sum128{}
 	}
-	var room [256]byte
-	b := binary.AppendUvarint(room[:0], uint64(len(key)))
+	var buf [256]byte
+	b := binary.AppendUvarint(buf[:0], uint64(len(key)))
 	b = append(b, key...)
 	for _, v := range vs {
 		id, value := v.Dot.Actor.Bytes(), xxh3.Hash128(v.Value)

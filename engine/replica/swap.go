@@ -9,12 +9,12 @@ func (r *Replica) swap(old entry, next Object) { r.swapEntry(&old, &entry{Object
 func (r *Replica) swapEntry(old, e *entry) bool {
 	changed := !sameDots(old.Versions, e.Versions)
 	if e.sum = old.sum; changed {
-		r.follow(old.at, old.Versions, e.Versions)
+		r.updateHistories(old.at, old.Versions, e.Versions)
 		e.sum, e.isSummed = fingerprint(old.at.key, e.Versions), true
 	}
 	r.store(old, e)
 	isShown := changed && (!IsAbsent(old.Versions) || !IsAbsent(e.Versions))
-	r.telling.swapped(old.at.key, isShown)
+	r.notifier.swapped(old.at.key, isShown)
 	return isShown
 }
 
@@ -23,37 +23,37 @@ func (r *Replica) swapEntry(old, e *entry) bool {
 func (r *Replica) store(was, e *entry) {
 	old, key := *was, was.at.key
 	if e.at = old.at; old.sum != e.sum {
-		old.sum = r.summed(was)
+		old.sum = r.countedSum(was)
 		r.sum = r.sum.minus(old.sum).plus(e.sum)
 		r.count(key, old.Versions, e.Versions)
 	}
-	r.age(old.at, old.Versions, e.Versions)
-	if r.intake != nil && old.sum != e.sum {
-		r.intake.touch(key, old.Versions)
+	r.trackAncestry(old.at, old.Versions, e.Versions)
+	if r.incoming != nil && old.sum != e.sum {
+		r.incoming.touch(key, old.Versions)
 	}
-	if r.unkept != nil {
-		r.unkept[key] = struct{}{}
+	if r.dirty != nil {
+		r.dirty[key] = struct{}{}
 	}
 	r.objects.put(&old, e)
-	r.waits.move(old.at.place, old.Context, e.Context)
+	r.stripQueue.move(old.at.keyHash, old.Context, e.Context)
 }
 
-// summed returns the fingerprint of a key that is in the sums. It is the one that is stored with it, unless memory broke: of the versions, the stored
+// countedSum returns the fingerprint of a key that is in the sums. It is the one that is stored with it, unless memory broke: of the versions, the stored
 // fingerprint and the sum of its leaf in the index by place, two agree.
-func (r *Replica) summed(e *entry) sum128 {
-	if e.cell.isSumSure() {
+func (r *Replica) countedSum(e *entry) sum128 {
+	if e.cell.isSumVerified() {
 		return e.sum
 	}
-	if actual := fingerprint(e.at.key, e.Versions); actual != e.sum && actual[1] == r.share(e) {
+	if actual := fingerprint(e.at.key, e.Versions); actual != e.sum && actual[1] == r.trieShare(e) {
 		return actual
 	}
 	return e.sum
 }
 
-// share returns what the index by place has counted for a key: the low half of its fingerprint.
-func (r *Replica) share(e *entry) uint64 {
-	leaf, _ := r.objects.places.leaf(e.at.place)
-	return e.sum[1] + leaf.excess()
+// trieShare returns what the index by place has counted for a key: the low half of its fingerprint.
+func (r *Replica) trieShare(e *entry) uint64 {
+	leaf, _ := r.objects.trie.leaf(e.at.keyHash)
+	return e.sum[1] + leaf.sumError()
 }
 
 func sameDots(a, b []Version) bool {
@@ -75,8 +75,8 @@ func (r *Replica) count(key string, old, next []Version) {
 	if isPlain(old) && isPlain(next) {
 		return
 	}
-	r.countLone(key, old, next)
-	r.endings.move(key, ExpiryOf(old), ExpiryOf(next))
+	r.indexTombstones(key, old, next)
+	r.expiries.move(key, ExpiryOf(old), ExpiryOf(next))
 	switch was, is := IsAbsent(old), IsAbsent(next); {
 	case was && !is:
 		r.live++

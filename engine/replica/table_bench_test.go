@@ -52,9 +52,9 @@ func keysUpTo(n int) numberedKeys {
 func (k numberedKeys) at(i int) string { return string(k[i*keyBytes%len(k):][:keyBytes]) }
 
 // set makes the i-th write.
-func (t *benchTable) set(keys numberedKeys, i int, isAlone bool) {
+func (t *benchTable) set(keys numberedKeys, i int, isLinear bool) {
 	binary.BigEndian.PutUint64(t.value, uint64(i))
-	if _, err := t.parts[i%len(t.parts)].Set(replica.Write{Key: keys.at(i), Value: t.value, Origin: true, Alone: isAlone}); err != nil {
+	if _, err := t.parts[i%len(t.parts)].Set(replica.Write{Key: keys.at(i), Value: t.value, Origin: true, Alone: isLinear}); err != nil {
 		panic(err)
 	}
 }
@@ -152,14 +152,14 @@ func BenchmarkTableReplicate(b *testing.B) {
 			for self := range byte(3) {
 				nodes = append(nodes, newBenchTable(1+self, 100, replica.Options{}))
 			}
-			var room replica.Buffer
+			var buf replica.Buffer
 			var frame []byte
 			send := func(part int) {
 				from := nodes[0].parts[part]
-				d, own := from.DrainTo(&room, 1<<20)
+				d, own := from.DrainTo(&buf, 1<<20)
 				frame = d.AppendBinary(frame[:0])
 				for _, to := range nodes[1:] {
-					d, _ := replica.ParseDeltaTo(&room, frame)
+					d, _ := replica.ParseDeltaTo(&buf, frame)
 					if changed, err := to.parts[part].Receive(d); len(changed) != each {
 						b.Fatal(changed, err)
 					}

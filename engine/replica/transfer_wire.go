@@ -101,7 +101,7 @@ func (a *Answer) AppendBinary(b []byte) []byte {
 		}
 	}
 	if len(a.Gone) > 0 {
-		e.verdicts(a.Gone)
+		e.bitmap(a.Gone)
 	}
 	return a.Delta.AppendBinary(e.b)
 }
@@ -123,10 +123,10 @@ func (a *Answer) flags() byte {
 	return flags
 }
 
-func (e *encoder) verdicts(verdicts []bool) {
-	e.uvarint(uint64(len(verdicts)))
-	bits := make([]byte, (len(verdicts)+7)/8)
-	for i, v := range verdicts {
+func (e *encoder) bitmap(flags []bool) {
+	e.uvarint(uint64(len(flags)))
+	bits := make([]byte, (len(flags)+7)/8)
+	for i, v := range flags {
 		if v {
 			bits[i/8] |= 1 << (i % 8)
 		}
@@ -137,7 +137,7 @@ func (e *encoder) verdicts(verdicts []bool) {
 // ParseQuestion reads what Question.AppendBinary wrote; anything else is ErrMalformed. Nothing of b is kept. What is allocated is bounded by the length
 // of b.
 func ParseQuestion(b []byte) (Question, error) {
-	d := decoder{rest: b, room: &Buffer{}}
+	d := decoder{rest: b, buf: &Buffer{}}
 	q := d.question()
 	if d.err == nil && len(d.rest) > 0 {
 		d.fail("bytes after the end")
@@ -237,7 +237,7 @@ func (d *decoder) span() span {
 	bits, first := int(d.byte()), d.uvarint()
 	switch {
 	case d.err != nil:
-	case bits >= 64 || bits%placeBits != 0:
+	case bits >= 64 || bits%trieBits != 0:
 		d.fail("size of a span")
 	case first>>bits > 0:
 		d.fail("bits outside a span")
@@ -274,7 +274,7 @@ func (d *decoder) held() []heldDots {
 // ParseAnswer reads what Answer.AppendBinary wrote; anything else is ErrMalformed. The values of the delta are parts of b. What is allocated is
 // bounded by the length of b.
 func ParseAnswer(b []byte) (*Answer, error) {
-	d := decoder{rest: b, room: &Buffer{}}
+	d := decoder{rest: b, buf: &Buffer{}}
 	a := d.answer()
 	if d.err != nil {
 		return nil, fmt.Errorf("parse answer at byte %d of %d: %w", len(b)-len(d.rest), len(b), d.err)
@@ -306,7 +306,7 @@ func (d *decoder) answer() *Answer {
 		a.Sums = d.sums()
 	}
 	if flags&answerHasGone != 0 {
-		a.Gone = d.verdicts()
+		a.Gone = d.bitmap()
 	}
 	return a
 }
@@ -322,7 +322,7 @@ func (d *decoder) sums() []uint64 {
 	return out
 }
 
-func (d *decoder) verdicts() []bool {
+func (d *decoder) bitmap() []bool {
 	n := d.uvarint()
 	if d.err != nil || n == 0 || n > math.MaxInt32 {
 		d.fail("number of verdicts")

@@ -37,8 +37,8 @@ func conversation(tb testing.TB, maxBytes int) [][]byte {
 	return frames
 }
 
-// TestTransferStaysAsItIs holds every message of one transfer against testdata/transfer; -rewrite writes it anew.
-func TestTransferStaysAsItIs(t *testing.T) {
+// TestTransferMatchesGoldenFile holds every message of one transfer against testdata/transfer; -rewrite writes it anew.
+func TestTransferMatchesGoldenFile(t *testing.T) {
 	datadriven.RunTest(t, "testdata/transfer", func(t *testing.T, _ *datadriven.TestData) string {
 		t.Helper()
 		var b strings.Builder

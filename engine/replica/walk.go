@@ -25,11 +25,11 @@ func (r *Replica) Between(from, to string, reverse bool) iter.Seq[string] {
 // Behind yields the keys that follow one, which need not be there, in an order that all replicas
 // share; all keys for the empty one. Keys without a value are among them.
 func (r *Replica) Behind(last string) iter.Seq[string] {
-	var from placed
+	var from hashedKey
 	if last != "" {
-		from = placedOf(last)
+		from = hashed(last)
 	}
 	return func(yield func(string) bool) {
-		r.objects.places.ascend(from.place, func(k slot) bool { return !from.isBefore(k.placed()) || yield(k.key()) })
+		r.objects.trie.ascend(from.keyHash, func(k slot) bool { return !from.isBefore(k.hashedKey()) || yield(k.key()) })
 	}
 }

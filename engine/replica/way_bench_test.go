@@ -14,7 +14,7 @@ func BenchmarkMergeOfLateWriters(b *testing.B) {
 		b.Run(fmt.Sprint("writes=", writes), func(b *testing.B) {
 			for b.Loop() {
 				b.StopTimer()
-				r, now := besideABusyKey(b, writes)
+				r, now := lateWriteToBusyKey(b, writes)
 				b.StartTimer()
 				if _, err := r.Write(replica.Write{Key: "k", Value: []byte("merged"), Now: now, Origin: true}); err != nil {
 					b.Fatal(err)
@@ -29,13 +29,13 @@ func BenchmarkLateWriters(b *testing.B) {
 	for _, writes := range []int{1024, 4096} {
 		b.Run(fmt.Sprint("writes=", writes), func(b *testing.B) {
 			for b.Loop() {
-				besideABusyKey(b, writes)
+				lateWriteToBusyKey(b, writes)
 			}
 		})
 	}
 }
 
-func besideABusyKey(b *testing.B, writes int) (*replica.Replica, clock.Timestamp) {
+func lateWriteToBusyKey(b *testing.B, writes int) (*replica.Replica, clock.Timestamp) {
 	b.Helper()
 	const late = 250
 	r, now := open(1), clock.Timestamp(1<<40)

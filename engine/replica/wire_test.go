@@ -106,8 +106,8 @@ func TestObjectsThatContradictThemselvesAreRefused(t *testing.T) {
 	}
 }
 
-// TestMessagesStayAsTheyAre holds the encodings against testdata/wire; -rewrite writes it anew. The input is read by parseMessage.
-func TestMessagesStayAsTheyAre(t *testing.T) {
+// TestDeltasMatchGoldenFile holds the encodings against testdata/wire; -rewrite writes it anew. The input is read by parseMessage.
+func TestDeltasMatchGoldenFile(t *testing.T) {
 	datadriven.RunTest(t, "testdata/wire", func(t *testing.T, d *datadriven.TestData) string {
 		t.Helper()
 		delta := parseMessage(t, d.Input)

@@ -73,8 +73,8 @@ type Done struct {
 
 // Check returns the error that Write would return, and changes nothing.
 func (r *Replica) Check(w Write) error {
-	var room [1]Version
-	old := r.objects.load(placedOf(w.Key), &room)
+	var buf [1]Version
+	old := r.objects.load(hashed(w.Key), &buf)
 	_, err := r.check(&w, &old)
 	return err
 }
@@ -82,21 +82,21 @@ func (r *Replica) Check(w Write) error {
 // Write applies a local mutation and puts it into the outbox. Errors are ErrContextAhead, ErrConflict, ErrBehind and ErrTooManySiblings; nothing is
 // changed then.
 func (r *Replica) Write(w Write) (Written, error) {
-	room := &scratch{}
-	old := r.objects.load(placedOf(w.Key), &room.old)
+	buf := &scratch{}
+	old := r.objects.load(hashed(w.Key), &buf.old)
 	kept, err := r.check(&w, &old)
 	if err != nil {
 		return Written{}, fmt.Errorf("write %q: %w", w.Key, err)
 	}
-	w.Key = old.cell.keyToKeep(w.Key) // it may have been listed, and be a part of the old value's memory
+	w.Key = old.cell.ownedKey(w.Key) // it may have been listed, and be a part of the old value's memory
 	if old.at.key = w.Key; w.Fork != nil {
 		return r.fork(w, old, kept), nil
 	}
-	if dot, ok := r.alreadySo(&w, &old, kept); ok {
+	if dot, ok := r.isNoOp(&w, &old, kept); ok {
 		return Written{Dot: dot, Previous: old.Versions, Versions: old.Versions, Context: r.filled(old.Object)}, nil
 	}
 	next := entry{Object: Object{Versions: kept}}
-	dot := r.mutate(&w, &old, &next, &room.next)
+	dot := r.mutate(&w, &old, &next, &buf.next)
 	return Written{Dot: dot, New: true, Previous: old.Versions, Versions: next.Versions, Context: r.filled(next.Object)}, nil
 }
 
@@ -104,52 +104,52 @@ func (r *Replica) Write(w Write) (Written, error) {
 // write must not be a Fork.
 func (r *Replica) Set(w Write) (Done, error) {
 	defer func() { r.scratch = scratch{} }()
-	old := r.objects.load(placedOf(w.Key), &r.scratch.old)
+	old := r.objects.load(hashed(w.Key), &r.scratch.old)
 	kept, err := r.check(&w, &old)
 	if err != nil {
 		return Done{}, fmt.Errorf("write %q: %w", w.Key, err)
 	}
-	if dot, ok := r.alreadySo(&w, &old, kept); ok {
+	if dot, ok := r.isNoOp(&w, &old, kept); ok {
 		return Done{Dot: dot, NumPrevious: len(old.Versions)}, nil
 	}
-	old.at.key = old.cell.keyToKeep(w.Key)
+	old.at.key = old.cell.ownedKey(w.Key)
 	next := entry{Object: Object{Versions: kept}}
 	return Done{Dot: r.mutate(&w, &old, &next, &r.scratch.next), New: true, NumPrevious: len(old.Versions)}, nil
 }
 
 // mutate makes the mutation of a write. next has the versions that stay, and becomes what is stored.
-func (r *Replica) mutate(w *Write, old, next *entry, room *[1]Version) clock.Dot {
+func (r *Replica) mutate(w *Write, old, next *entry, buf *[1]Version) clock.Dot {
 	kept := next.Versions
-	if next.isLent = len(kept) == 0; !next.isLent {
+	if next.isBorrowed = len(kept) == 0; !next.isBorrowed {
 		w.Value = bytes.Clone(w.Value)
 	}
-	past := r.pastOf(w, old, kept)
-	if past.isNewborn() && !w.Origin {
-		past = nil
+	ancestry := r.ancestryOf(w, old, kept)
+	if ancestry.isRoot() && !w.Origin {
+		ancestry = nil
 	}
-	lean := w.Context == nil || r.dots.covered(w.Key, w.Context)
+	covering := w.Context == nil || r.log.covered(w.Key, w.Context)
 	dot := r.nextDot()
-	if !w.Alone || r.dots.last(w.Key) != nil || r.outbox.find(w.Key) != nil {
-		r.dots.add(dot, old.at.key)
-		r.outbox.wrote(old.at, dot, lean)
+	if !w.Alone || r.log.last(w.Key) != nil || r.outbox.find(w.Key) != nil {
+		r.log.add(dot, old.at.key)
+		r.outbox.add(old.at, dot, covering)
 	}
 	next.Context = r.stripped(old.Context, w.Context)
 	switch {
 	case !w.Delete:
-		room[0] = Version{Dot: dot, Stamp: r.stamp(w, old, past), Value: w.Value, Ends: w.Ends, Past: past}
-		next.Versions = withSole(kept, room)
+		buf[0] = Version{Dot: dot, Stamp: r.stamp(w, old, ancestry), Value: w.Value, Ends: w.Ends, Past: ancestry}
+		next.Versions = withSole(kept, buf)
 	case w.Visible:
-		room[0] = Version{Dot: dot, Stamp: r.stamp(w, old, past), Deleted: true, Past: past}
-		next.Versions = withSole(kept, room)
+		buf[0] = Version{Dot: dot, Stamp: r.stamp(w, old, ancestry), Deleted: true, Past: ancestry}
+		next.Versions = withSole(kept, buf)
 	}
 	r.swapEntry(old, next)
-	r.weed()
+	r.compactGroups()
 	return dot
 }
 
 // check returns the versions that the write leaves standing, or why it is refused. It gives the write the context of what its author has read.
 func (r *Replica) check(w *Write, old *entry) ([]Version, error) {
-	if err := r.expect(w, *old); err != nil {
+	if err := r.checkPreconditions(w, *old); err != nil {
 		return nil, err
 	}
 	if w.Context[r.self] > r.clock.Base(r.self) {
@@ -160,9 +160,9 @@ func (r *Replica) check(w *Write, old *entry) ([]Version, error) {
 	switch {
 	case w.IfCovered && len(kept) > 0:
 		return nil, ErrConflict
-	case w.Fork != nil && r.isTooWide(w.Fork, w.Key, kept):
+	case w.Fork != nil && r.forkExceedsLimits(w.Fork, w.Key, kept):
 		return nil, ErrTooManySiblings
-	case w.Fork == nil && (!w.Delete || w.Visible) && replacesNone && r.isCrowded(w.Key, kept):
+	case w.Fork == nil && (!w.Delete || w.Visible) && replacesNone && r.isAtSiblingLimit(w.Key, kept):
 		return nil, ErrTooManySiblings
 	}
 	return kept, nil
@@ -181,19 +181,19 @@ func uncovered(vs []Version, ctx clock.Context) []Version {
 	}
 }
 
-func (r *Replica) isCrowded(key string, vs []Version) bool {
+func (r *Replica) isAtSiblingLimit(key string, vs []Version) bool {
 	return len(vs) >= r.options.MaxSiblings || size(key, vs)-int64(len(key)) >= int64(r.options.MaxSiblingBytes)
 }
 
-// alreadySo reports whether the write would change nothing, here or anywhere, and the dot to wait for then. The context must bring no news: one
+// isNoOp reports whether the write would change nothing, here or anywhere, and the dot to wait for then. The context must bring no news: one
 // that covers versions which have not arrived yet removes them by its dot, also when what it writes is here already.
 //
 // A put changes nothing when its value is the only version, is covered, and neither expires. A delete changes nothing when no value here is covered: whatever
 // the context covers is known here, hence was removed by a mutation that travels by itself. A visible one changes nothing where there is no value:
 // beside one that it has not seen it has to stand. See lastRemoval for what a replica does not know that has just started.
-func (r *Replica) alreadySo(w *Write, old *entry, kept []Version) (clock.Dot, bool) {
+func (r *Replica) isNoOp(w *Write, old *entry, kept []Version) (clock.Dot, bool) {
 	switch {
-	case r.bringsNews(w, old):
+	case r.isAheadOfReplica(w, old):
 		return clock.Dot{}, false
 	case w.Delete && w.Visible && !IsAbsent(old.Versions), w.Delete && countPuts(kept) < countPuts(old.Versions):
 		return clock.Dot{}, false
@@ -208,8 +208,8 @@ func (r *Replica) alreadySo(w *Write, old *entry, kept []Version) (clock.Dot, bo
 	}
 }
 
-// bringsNews reports whether the writer has seen mutations of the key that may not be known here.
-func (r *Replica) bringsNews(w *Write, old *entry) bool {
+// isAheadOfReplica reports whether the writer has seen mutations of the key that may not be known here.
+func (r *Replica) isAheadOfReplica(w *Write, old *entry) bool {
 	return len(w.Context) > 0 && !old.Context.CoversAll(r.stripped(w.Context))
 }
 
@@ -224,10 +224,10 @@ func countPuts(vs []Version) (n int) {
 }
 
 // stamp returns the stamp of the write: beyond those of all versions that are here, and of the last one that its author had seen, which may have gone.
-func (r *Replica) stamp(w *Write, old *entry, past *Ancestry) clock.Timestamp {
+func (r *Replica) stamp(w *Write, old *entry, ancestry *Ancestry) clock.Timestamp {
 	var floor clock.Timestamp
-	if elders := past.list(); len(elders) > 0 {
-		floor = elders[len(elders)-1].Stamp
+	if refs := ancestry.list(); len(refs) > 0 {
+		floor = refs[len(refs)-1].Stamp
 	}
 	for _, v := range old.Versions {
 		floor = max(floor, v.Stamp)

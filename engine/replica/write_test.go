@@ -102,7 +102,7 @@ func TestDeleteThatCoversNothingHereMakesNoMutation(t *testing.T) {
 	require.Equal(t, gone.Dot, again.Dot, "whoever deletes again waits for the delete that is on its way")
 }
 
-func TestDeleteWithNewsMakesAMutationThoughNothingIsHere(t *testing.T) {
+func TestDeleteWithContextAheadIsAMutationEvenIfKeyIsAbsent(t *testing.T) {
 	a, b := open(1), open(2)
 	read := put(t, b, "k", "read at b").Context
 	require.True(t, write(t, a, replica.Write{Key: "k", Delete: true, Context: read}).New)
