@@ -16,16 +16,16 @@ import (
 )
 
 const (
-	// fireRate is how many keys a second are written, over all nodes and levels.
-	fireRate = 2500
-	// fireBatch is how many keys a call writes.
-	fireBatch = 100
+	// writeRate is how many keys a second are written, over all nodes and levels.
+	writeRate = 2500
+	// writeBatch is how many keys a call writes.
+	writeBatch = 100
 	// downtime is how long a node takes between its end and its next boot.
 	downtime = 1500 * time.Millisecond
 )
 
-// blaze is a cluster under fire. The test's own goroutine boots again what goes down.
-type blaze struct {
+// loadTest is a cluster under fire. The test's own goroutine boots again what goes down.
+type loadTest struct {
 	t       *testing.T
 	cluster *enginetest.Cluster
 	crew    *fire.Crew
@@ -49,16 +49,16 @@ type outage struct {
 	from, to time.Time
 }
 
-// ignite opens a cluster whose table has this handler, and starts to write to it.
-func ignite(t *testing.T, handler string, names ...string) *blaze {
+// startLoad opens a cluster whose table has this handler, and starts to write to it.
+func startLoad(t *testing.T, handler string, names ...string) *loadTest {
 	t.Helper()
-	return igniteWith(t, handler, engine.RestartInPlace, names...)
+	return startLoadWith(t, handler, engine.RestartInPlace, names...)
 }
 
-func igniteWith(t *testing.T, handler string, onTrap engine.TrapAction, names ...string) *blaze {
+func startLoadWith(t *testing.T, handler string, onTrap engine.TrapAction, names ...string) *loadTest {
 	t.Helper()
 	c := enginetest.NewCluster(t, 1)
-	b := &blaze{
+	b := &loadTest{
 		t: t, cluster: c, nodes: map[string]fire.Store{},
 		stopped: map[string]enginetest.Stopped{}, resumeAt: map[string]time.Time{},
 	}
@@ -75,31 +75,31 @@ func igniteWith(t *testing.T, handler string, onTrap engine.TrapAction, names ..
 	levels := []engine.AckLevel{engine.AckLocal, engine.AckOne, engine.AckQuorum, engine.AckAll}
 	b.began = time.Now()
 	b.crew = fire.Start(t.Context(), fire.Config{
-		Seed: 1, Table: "carts", Nodes: names, Levels: levels, Rate: fireRate, Batch: fireBatch,
+		Seed: 1, Table: "carts", Nodes: names, Levels: levels, Rate: writeRate, Batch: writeBatch,
 		Plain: 3000, Forked: 200, ForkEvery: 4, ReadEvery: 3, Exits: onTrap == engine.ExitProcess, Node: b.node,
 	})
 	return b
 }
 
-func (b *blaze) node(name string) fire.Store {
+func (b *loadTest) node(name string) fire.Store {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.nodes[name]
 }
 
-// burn lets time pass and boots what goes down.
-func (b *blaze) burn(d time.Duration) {
+// run lets time pass and boots what goes down.
+func (b *loadTest) run(d time.Duration) {
 	b.t.Helper()
 	for end := time.Now().Add(d); time.Now().Before(end); b.cluster.Pass(10 * time.Millisecond) {
 		for _, name := range b.cluster.Names() {
-			b.tend(name)
+			b.supervise(name)
 		}
 		b.resume()
 	}
 }
 
-// tend stops a node that wants to go down, and notes when one is ready again.
-func (b *blaze) tend(name string) {
+// supervise stops a node that wants to go down, and notes when one is ready again.
+func (b *loadTest) supervise(name string) {
 	b.t.Helper()
 	n := b.cluster.Node(name)
 	if len(n.Ended()) > 0 {
@@ -118,7 +118,7 @@ func (b *blaze) tend(name string) {
 }
 
 // resume boots the nodes whose downtime is over.
-func (b *blaze) resume() {
+func (b *loadTest) resume() {
 	b.t.Helper()
 	for name, s := range b.stopped {
 		if time.Now().Before(b.resumeAt[name]) {
@@ -132,20 +132,20 @@ func (b *blaze) resume() {
 	}
 }
 
-// whole waits until all nodes are ready.
-func (b *blaze) whole() {
+// awaitAllReady waits until all nodes are ready.
+func (b *loadTest) awaitAllReady() {
 	b.t.Helper()
 	down := func(o outage) bool { return o.to.IsZero() }
 	for end := time.Now().Add(10 * time.Second); slices.ContainsFunc(b.outages, down); {
 		require.True(b.t, time.Now().Before(end), "not ready again: %v", b.outages)
-		b.burn(100 * time.Millisecond)
+		b.run(100 * time.Millisecond)
 	}
 }
 
 // replaceModule activates another module that traps on every conflict.
-func (b *blaze) replaceModule() {
+func (b *loadTest) replaceModule() {
 	b.t.Helper()
-	b.whole()
+	b.awaitAllReady()
 	b.modules++
 	n := b.cluster.Node("a")
 	name := fmt.Sprint("module", b.modules)
@@ -155,22 +155,22 @@ func (b *blaze) replaceModule() {
 	require.NoError(b.t, err)
 }
 
-// quench ends the writing, waits until all nodes are equal, and compares them with the ledger.
-func (b *blaze) quench() {
+// stopAndVerify ends the writing, waits until all nodes are equal, and compares them with the ledger.
+func (b *loadTest) stopAndVerify() {
 	b.t.Helper()
 	b.crew.Stop()
-	b.burn(10 * time.Second)
-	b.whole()
+	b.run(10 * time.Second)
+	b.awaitAllReady()
 	b.cluster.Converge()
 	for name := range b.nodes {
-		require.Empty(b.t, b.crew.Verify(held(b.t, b.cluster.Node(name))), name)
+		require.Empty(b.t, b.crew.Verify(contents(b.t, b.cluster.Node(name))), name)
 	}
 	require.Zero(b.t, b.cluster.Count(engine.EventAlarm))
 	require.Zero(b.t, b.cluster.Count(engine.EventDiverged))
 }
 
-// held is all that a node holds: the values of each key's siblings.
-func held(t *testing.T, n *enginetest.Node) map[string][]string {
+// contents is all that a node holds: the values of each key's siblings.
+func contents(t *testing.T, n *enginetest.Node) map[string][]string {
 	t.Helper()
 	out := map[string][]string{}
 	for e, err := range n.Match(t.Context(), "carts", engine.Pattern{}) {
@@ -182,8 +182,8 @@ func held(t *testing.T, n *enginetest.Node) map[string][]string {
 	return out
 }
 
-// wasHot expects that writes rained at every level, that nodes restarted, and that the refused calls were told why.
-func (b *blaze) wasHot() {
+// requireLoadAndRestarts expects that writes rained at every level, that nodes restarted, and that the refused calls were told why.
+func (b *loadTest) requireLoadAndRestarts() {
 	b.t.Helper()
 	l, total := b.crew.Ledger(), 0
 	for _, level := range []engine.AckLevel{engine.AckLocal, engine.AckOne, engine.AckQuorum, engine.AckAll} {
@@ -195,8 +195,8 @@ func (b *blaze) wasHot() {
 	require.NotEmpty(b.t, b.outages)
 }
 
-// intensity expects that no two nodes were down at a time, and at most three within a minute for one module.
-func (b *blaze) intensity() {
+// requireRestartLimits expects that no two nodes were down at a time, and at most three within a minute for one module.
+func (b *loadTest) requireRestartLimits() {
 	b.t.Helper()
 	byModule := map[int][]time.Time{}
 	for i, o := range b.outages {
@@ -212,8 +212,8 @@ func (b *blaze) intensity() {
 	}
 }
 
-// disabled expects that the module was given up after three restarts, with an alarm, on all nodes, and that its conflicts are kept.
-func (b *blaze) disabled() {
+// requireDisabled expects that the module was given up after three restarts, with an alarm, on all nodes, and that its conflicts are kept.
+func (b *loadTest) requireDisabled() {
 	b.t.Helper()
 	require.Len(b.t, b.outages, 3)
 	require.Positive(b.t, b.cluster.Count(engine.EventHandlerDisabled))

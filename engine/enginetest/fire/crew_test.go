@@ -15,19 +15,19 @@ import (
 	"github.com/kvnode/kvnode/engine/enginetest/fire"
 )
 
-// shelf is a store that keeps one value of each key, and may be told to lie.
-type shelf struct {
+// fakeStore is a store that keeps one value of each key, and may be told to lie.
+type fakeStore struct {
 	mu   sync.Mutex
 	held map[string]string
 	old  map[string]string
 	puts int
-	lie  func(s *shelf, key, value string)
+	lie  func(s *fakeStore, key, value string)
 }
 
 // lieAt is the call from which on a shelf lies.
 const lieAt = 400
 
-func (s *shelf) Put(_ context.Context, _ string, kvs []engine.KV, _ ...engine.WriteOption) (engine.Written, error) {
+func (s *fakeStore) Put(_ context.Context, _ string, kvs []engine.KV, _ ...engine.WriteOption) (engine.Written, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.puts++
@@ -42,7 +42,7 @@ func (s *shelf) Put(_ context.Context, _ string, kvs []engine.KV, _ ...engine.Wr
 	return out, nil
 }
 
-func (s *shelf) Delete(_ context.Context, _ string, keys []string, _ ...engine.WriteOption) (engine.Written, error) {
+func (s *fakeStore) Delete(_ context.Context, _ string, keys []string, _ ...engine.WriteOption) (engine.Written, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := engine.Written{Acked: 1}
@@ -53,13 +53,13 @@ func (s *shelf) Delete(_ context.Context, _ string, keys []string, _ ...engine.W
 	return out, nil
 }
 
-func (s *shelf) Get(_ context.Context, _, key string) (engine.Entry, error) {
+func (s *fakeStore) Get(_ context.Context, _, key string) (engine.Entry, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.entry(key), nil
 }
 
-func (s *shelf) entry(key string) engine.Entry {
+func (s *fakeStore) entry(key string) engine.Entry {
 	e := engine.Entry{Key: key}
 	if v, ok := s.held[key]; ok {
 		e.Siblings = []engine.Version{{Value: []byte(v)}}
@@ -67,7 +67,7 @@ func (s *shelf) entry(key string) engine.Entry {
 	return e
 }
 
-func (s *shelf) siblings() map[string][]string {
+func (s *fakeStore) siblings() map[string][]string {
 	out := map[string][]string{}
 	for key, v := range s.held {
 		out[key] = []string{v}
@@ -75,8 +75,8 @@ func (s *shelf) siblings() map[string][]string {
 	return out
 }
 
-// burn writes to a shelf for ten seconds and returns what is wrong then.
-func burn(t *testing.T, s *shelf) []string {
+// runLoad writes to a shelf for ten seconds and returns what is wrong then.
+func runLoad(t *testing.T, s *fakeStore) []string {
 	t.Helper()
 	s.held, s.old = map[string]string{}, map[string]string{}
 	crew := fire.Start(t.Context(), fire.Config{
@@ -89,19 +89,19 @@ func burn(t *testing.T, s *shelf) []string {
 }
 
 func TestCrewFindsNothingWrongWithAnHonestStore(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { require.Empty(t, burn(t, &shelf{})) })
+	synctest.Test(t, func(t *testing.T) { require.Empty(t, runLoad(t, &fakeStore{})) })
 }
 
 func TestCrewNoticesLies(t *testing.T) {
-	for what, lie := range map[string]func(s *shelf, key, value string){
-		"is lost":                      func(s *shelf, key, _ string) { delete(s.held, key) },
-		"has replaced or deleted":      func(s *shelf, key, _ string) { s.held[key] = s.old[key] },
-		"which nobody wrote there":     func(s *shelf, key, value string) { s.held[key] = value + "?" },
-		"which was acknowledged there": func(s *shelf, key, _ string) { delete(s.held, key) },
+	for what, lie := range map[string]func(s *fakeStore, key, value string){
+		"is lost":                      func(s *fakeStore, key, _ string) { delete(s.held, key) },
+		"has replaced or deleted":      func(s *fakeStore, key, _ string) { s.held[key] = s.old[key] },
+		"which nobody wrote there":     func(s *fakeStore, key, value string) { s.held[key] = value + "?" },
+		"which was acknowledged there": func(s *fakeStore, key, _ string) { delete(s.held, key) },
 	} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				wrong := burn(t, &shelf{lie: lie})
+				wrong := runLoad(t, &fakeStore{lie: lie})
 				require.True(t, slices.ContainsFunc(wrong, func(s string) bool { return strings.Contains(s, what) }), "%q", wrong)
 			})
 		})

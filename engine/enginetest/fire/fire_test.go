@@ -10,70 +10,70 @@ import (
 	"github.com/kvnode/kvnode/engine"
 )
 
-// burnThroughSplits writes for some 18 s, in which one part of the cluster is cut off twice for as long as it takes to notice.
-func burnThroughSplits(b *blaze, parts ...[]string) {
+// runThroughSplits writes for some 18 s, in which one part of the cluster is cut off twice for as long as it takes to notice.
+func runThroughSplits(b *loadTest, parts ...[]string) {
 	b.t.Helper()
 	for range 2 {
-		b.burn(4 * time.Second)
+		b.run(4 * time.Second)
 		b.cluster.Net().Cut(parts...)
-		b.burn(3 * time.Second)
+		b.run(3 * time.Second)
 		b.cluster.Net().Heal()
 	}
-	b.burn(4 * time.Second)
+	b.run(4 * time.Second)
 }
 
-func TestFireOfOnePercentTrapsLosesNoWriteAtAnyLevel(t *testing.T) {
+func TestOnePercentTrapsLoseNoWriteAtAnyLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := ignite(t, "some 1", "a", "b", "c")
-		burnThroughSplits(b, []string{"a"}, []string{"b", "c"})
-		b.quench()
-		b.wasHot()
-		b.intensity()
+		b := startLoad(t, "some 1", "a", "b", "c")
+		runThroughSplits(b, []string{"a"}, []string{"b", "c"})
+		b.stopAndVerify()
+		b.requireLoadAndRestarts()
+		b.requireRestartLimits()
 	})
 }
 
-func TestFireOfFiftyPercentTrapsDisablesTheModuleAndLosesNoWrite(t *testing.T) {
+func TestFiftyPercentTrapsDisableTheModuleAndLoseNoWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := ignite(t, "some 50", "a", "b", "c", "d", "e")
-		burnThroughSplits(b, []string{"a", "b"}, []string{"c", "d", "e"})
-		b.quench()
-		b.wasHot()
-		b.intensity()
-		b.disabled()
+		b := startLoad(t, "some 50", "a", "b", "c", "d", "e")
+		runThroughSplits(b, []string{"a", "b"}, []string{"c", "d", "e"})
+		b.stopAndVerify()
+		b.requireLoadAndRestarts()
+		b.requireRestartLimits()
+		b.requireDisabled()
 	})
 }
 
-func TestFireInWhichEveryConflictTrapsOnAllNodesLosesNoWrite(t *testing.T) {
+func TestTrapsOnEveryConflictAndNodeLoseNoWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := ignite(t, "some 100", "a", "b", "c")
-		burnThroughSplits(b, []string{"a"}, []string{"b"}, []string{"c"})
-		b.quench()
-		b.wasHot()
-		b.intensity()
-		b.disabled()
+		b := startLoad(t, "some 100", "a", "b", "c")
+		runThroughSplits(b, []string{"a"}, []string{"b"}, []string{"c"})
+		b.stopAndVerify()
+		b.requireLoadAndRestarts()
+		b.requireRestartLimits()
+		b.requireDisabled()
 	})
 }
 
-func TestFireOfProcessesThatExitLosesNoAcknowledgedWrite(t *testing.T) {
+func TestExitOnTrapLosesNoAcknowledgedWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := igniteWith(t, "some 100", engine.ExitProcess, "a", "b", "c")
-		b.burn(20 * time.Second)
-		b.quench()
-		b.wasHot()
-		b.intensity()
+		b := startLoadWith(t, "some 100", engine.ExitProcess, "a", "b", "c")
+		b.run(20 * time.Second)
+		b.stopAndVerify()
+		b.requireLoadAndRestarts()
+		b.requireRestartLimits()
 		require.Equal(t, len(b.outages), b.exits, "a node that cannot exit restarts with its data")
 	})
 }
 
-func TestFireOfManyModulesRestartsThreeTimesAMinuteForEach(t *testing.T) {
+func TestEachModuleCausesAtMostThreeRestartsAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := ignite(t, "some 100", "a", "b", "c")
+		b := startLoad(t, "some 100", "a", "b", "c")
 		for range 4 {
-			b.burn(10 * time.Second)
+			b.run(10 * time.Second)
 			b.replaceModule()
 		}
-		b.quench()
-		b.intensity()
+		b.stopAndVerify()
+		b.requireRestartLimits()
 		require.Greater(t, len(b.outages), 6)
 	})
 }

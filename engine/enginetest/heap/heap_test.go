@@ -23,8 +23,8 @@ import (
 const (
 	// maxLeft bounds what all members together may keep of a table whose entries were deleted, in bytes.
 	maxLeft = 64 << 10
-	// patience is how long after the ten minutes for which watches may ask it is measured.
-	patience = 20 * time.Second
+	// grace is how long after the ten minutes for which watches may ask it is measured.
+	grace = 20 * time.Second
 	// fewKeys is how many keys a test puts and deletes, unless it is told.
 	fewKeys = 6_000
 	// stay is the number of keys that are never deleted.
@@ -113,15 +113,15 @@ func (p profile) growth(before profile) string {
 	return b.String()
 }
 
-// scene is a cluster of three nodes with the table carts.
-type scene struct {
+// fixture is a cluster of three nodes with the table carts.
+type fixture struct {
 	*enginetest.Cluster
 	tb testing.TB
 }
 
-func open(tb testing.TB, options engine.TableOptions) scene {
+func open(tb testing.TB, options engine.TableOptions) fixture {
 	tb.Helper()
-	s := scene{enginetest.NewCluster(tb, 1), tb}
+	s := fixture{enginetest.NewCluster(tb, 1), tb}
 	quiet := func(cfg *engine.Config) { cfg.Events = func(engine.Event) {} }
 	for _, name := range []string{"a", "b", "c"} {
 		s.Start(name, quiet)
@@ -135,7 +135,7 @@ func open(tb testing.TB, options engine.TableOptions) scene {
 }
 
 // put writes keys at all nodes in turn; all acknowledge.
-func (s scene) put(prefix string, count int) {
+func (s fixture) put(prefix string, count int) {
 	s.tb.Helper()
 	for i, keys := range s.batches(prefix, count) {
 		kvs := make([]engine.KV, len(keys))
@@ -148,7 +148,7 @@ func (s scene) put(prefix string, count int) {
 }
 
 // remove deletes keys at all nodes in turn; all acknowledge.
-func (s scene) remove(prefix string, count int) {
+func (s fixture) remove(prefix string, count int) {
 	s.tb.Helper()
 	for i, keys := range s.batches(prefix, count) {
 		_, err := s.Node(s.Names()[(i+1)%3]).Delete(s.tb.Context(), "carts", keys)
@@ -156,7 +156,7 @@ func (s scene) remove(prefix string, count int) {
 	}
 }
 
-func (s scene) batches(prefix string, count int) func(func(int, []string) bool) {
+func (s fixture) batches(prefix string, count int) func(func(int, []string) bool) {
 	return func(yield func(int, []string) bool) {
 		for i := 0; i*engine.MaxBatch < count; i++ {
 			keys := make([]string, min(engine.MaxBatch, count-i*engine.MaxBatch))
@@ -170,7 +170,7 @@ func (s scene) batches(prefix string, count int) func(func(int, []string) bool) 
 	}
 }
 
-func (s scene) info(name string) engine.TableInfo {
+func (s fixture) info(name string) engine.TableInfo {
 	s.tb.Helper()
 	info, err := s.Node(name).Table(s.tb.Context(), "carts")
 	require.NoError(s.tb, err)
@@ -178,17 +178,17 @@ func (s scene) info(name string) engine.TableInfo {
 }
 
 // cycle measures before keys are put, with them, and ten minutes after all members have acknowledged their delete.
-func (s scene) cycle(keys int) (before, with, after profile) {
+func (s fixture) cycle(keys int) (before, with, after profile) {
 	s.tb.Helper()
 	s.put("stay", stay)
 	s.put("warm", 100)
 	s.remove("warm", 100)
-	s.outwait()
+	s.awaitRetention()
 	before = measure()
 	s.put("gone", keys)
 	with = measure()
 	s.remove("gone", keys)
-	s.outwait()
+	s.awaitRetention()
 	after = measure()
 	for _, name := range s.Names() {
 		require.Equal(s.tb, stay, s.info(name).Keys)
@@ -197,18 +197,18 @@ func (s scene) cycle(keys int) (before, with, after profile) {
 	return before, with, after
 }
 
-// outwait lets the log of changes grow old. The profile rests until just before anything is forgotten: it would take minutes.
-func (s scene) outwait() {
-	s.Pass(patience / 2)
+// awaitRetention lets the log of changes grow old. The profile rests until just before anything is forgotten: it would take minutes.
+func (s fixture) awaitRetention() {
+	s.Pass(grace / 2)
 	rate := runtime.MemProfileRate
 	runtime.MemProfileRate = 0
-	s.Pass(changes.Retention - patience/2)
+	s.Pass(changes.Retention - grace/2)
 	runtime.MemProfileRate = rate
-	s.Pass(patience)
+	s.Pass(grace)
 }
 
 // watch reads all changes of carts at all nodes until the test ends.
-func (s scene) watch() {
+func (s fixture) watch() {
 	for _, name := range s.Names() {
 		news := s.Node(name).Watch(s.tb.Context(), "carts", engine.Pattern{})
 		go func() {

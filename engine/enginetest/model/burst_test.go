@@ -13,8 +13,8 @@ import (
 func TestHistoriesWithBursts(t *testing.T) {
 	early := 0
 	for seed := *seedFirst; seed < *seedFirst+*seeds/8; seed++ {
-		s := newSim(seed, wrong{})
-		s.weather.bursts, s.weather.deletes = 0.02, float64(seed%4/3)*0.05
+		s := newSim(seed, bug{})
+		s.rates.bursts, s.rates.deletes = 0.02, float64(seed%4/3)*0.05
 		require.NoError(t, s.run(), "replay with -run TestHistoriesWithBursts -first %d -histories 8", seed)
 		early += s.stats["base before a burst"]
 	}
@@ -58,5 +58,5 @@ func (s *sim) burst() {
 
 // save writes over what was read. An equal value would be no write.
 func (s *sim) save(n *node, t token) {
-	s.apply(n, t, replica.Write{Key: t.key, Value: []byte(strconv.Itoa(s.rand.Int())), Context: t.ctx, Read: t.standing, Origin: true, Now: s.now()})
+	s.apply(n, t, replica.Write{Key: t.key, Value: []byte(strconv.Itoa(s.rand.Int())), Context: t.ctx, Read: t.tag, Origin: true, Now: s.now()})
 }

@@ -24,9 +24,9 @@ func (s *sim) writeAt(n *node, t token) {
 		s.forkAt(n, t)
 		return
 	}
-	isDelete := s.chance(s.weather.deletes)
-	if isDelete && s.wrong.deleting != nil {
-		s.wrong.deleting(s, n, t)
+	isDelete := s.chance(s.rates.deletes)
+	if isDelete && s.bug.deleting != nil {
+		s.bug.deleting(s, n, t)
 		return
 	}
 	w := replica.Write{
@@ -34,10 +34,10 @@ func (s *sim) writeAt(n *node, t token) {
 		IfCovered: s.chance(0.15), Origin: true, Now: s.now(),
 	}
 	if s.steps%5 > 0 { // else it is a client of the first release
-		w.Read = t.standing
+		w.Read = t.tag
 	}
-	if t.standing != nil && s.chance(0.2) {
-		w.Context, w.If = nil, []replica.Precondition{{Context: t.ctx, Standing: t.standing}}
+	if t.tag != nil && s.chance(0.2) {
+		w.Context, w.If = nil, []replica.Precondition{{Context: t.ctx, Standing: t.tag}}
 	}
 	s.apply(n, t, w)
 }
@@ -118,7 +118,7 @@ func (s *sim) reap() {
 
 func (s *sim) reapAt(n *node, connected []clock.Actor) {
 	known := n.knownMembers()
-	if s.wrong.hasty {
+	if s.bug.reapEarly {
 		known = nil
 	}
 	for _, m := range n.rep.Reap(known, connected) {

@@ -13,15 +13,15 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 
-// discs gives every node a store that outlives it. The zero value is that without faults.
-type discs struct {
+// diskFaults gives every node a store that outlives it. The zero value is that without faults.
+type diskFaults struct {
 	rand *rand.Rand
 	// damage is the chance that a record of a store cannot be read.
 	damage float64
 }
 
-// disc is what is written of a node, all of it of one moment.
-type disc struct {
+// disk is what is written of a node, all of it of one moment.
+type disk struct {
 	state    []byte
 	objects  map[string][]byte
 	known    map[string]ghost.Set
@@ -32,37 +32,37 @@ type disc struct {
 
 // write brings the node's store up to date.
 func (n *node) write() {
-	if n.disc == nil {
-		n.disc = &disc{objects: map[string][]byte{}}
+	if n.disk == nil {
+		n.disk = &disk{objects: map[string][]byte{}}
 		n.rep.BeginKeeping()
 	}
-	n.disc.known, n.disc.position = maps.Clone(n.known), n.position
-	n.disc.members, n.disc.gone = maps.Clone(n.members), maps.Clone(n.gone)
+	n.disk.known, n.disk.position = maps.Clone(n.known), n.position
+	n.disk.members, n.disk.gone = maps.Clone(n.members), maps.Clone(n.gone)
 	kept, changed := n.rep.Keep()
 	if !changed {
 		return
 	}
-	n.disc.state = kept.State
+	n.disk.state = kept.State
 	for _, o := range kept.Objects {
-		if n.disc.objects[o.Key] = o.Object; o.Object == nil {
-			delete(n.disc.objects, o.Key)
+		if n.disk.objects[o.Key] = o.Object; o.Object == nil {
+			delete(n.disk.objects, o.Key)
 		}
 	}
 }
 
 // sync has the node write before it tells others what it has.
 func (s *sim) sync(n *node) {
-	if s.discs.rand != nil {
+	if s.disks.rand != nil {
 		n.write()
 	}
 }
 
-// tryDiscs has a node write now and then, or lose its memory, and sometimes all nodes at once.
-func (s *sim) tryDiscs() {
-	if s.discs.rand == nil {
+// stepDisks has a node write now and then, or lose its memory, and sometimes all nodes at once.
+func (s *sim) stepDisks() {
+	if s.disks.rand == nil {
 		return
 	}
-	x, n := s.discs.rand.Float64(), s.nodes[s.discs.rand.IntN(len(s.nodes))]
+	x, n := s.disks.rand.Float64(), s.nodes[s.disks.rand.IntN(len(s.nodes))]
 	switch {
 	case x < 0.05:
 		n.write()
@@ -78,14 +78,14 @@ func (s *sim) tryDiscs() {
 
 // powerCut ends a node and its memory; it comes back with what was written.
 func (s *sim) powerCut(n *node) {
-	if n.disc == nil {
+	if n.disk == nil {
 		return
 	}
 	s.stats["power cut"]++
-	old, d := *n, n.disc
+	old, d := *n, n.disk
 	damaged := map[string][]byte{}
 	for _, key := range s.keys {
-		if b, ok := d.objects[key]; ok && s.discs.rand.Float64() < s.discs.damage {
+		if b, ok := d.objects[key]; ok && s.disks.rand.Float64() < s.disks.damage {
 			s.stats["damaged record"]++
 			damaged[key] = b
 			d.objects[key] = b[:len(b)-1]
@@ -106,17 +106,17 @@ func (s *sim) powerCut(n *node) {
 			}
 		}
 	}
-	n.id, n.pull, n.disc = s.actor(), nil, nil
+	n.id, n.pull, n.disk = s.actor(), nil, nil
 	s.replace(&old, n)
 	n.rep.Adopt(n.id)
 	s.follow(n, len(s.log))
-	n.ready = len(s.others(n)) == 0 || s.discs.rand.IntN(2) == 0
+	n.ready = len(s.others(n)) == 0 || s.disks.rand.IntN(2) == 0
 	s.checkAll(n, "start from a disc")
 }
 
 // narrow closes entries of dead actors again of which the members have lost, all of them, what they had agreed to.
 func (s *sim) narrow() {
-	if s.discs.rand == nil {
+	if s.disks.rand == nil {
 		return
 	}
 	agreed := map[clock.Actor]clock.Entry{}
@@ -134,16 +134,16 @@ func (s *sim) narrow() {
 	}
 }
 
-func withDiscs(seed uint64, d discs) *sim {
-	s := newSim(seed, wrong{})
-	s.discs, s.discs.rand = d, rand.New(rand.NewPCG(seed, 0x64697363))
+func withDisks(seed uint64, d diskFaults) *sim {
+	s := newSim(seed, bug{})
+	s.disks, s.disks.rand = d, rand.New(rand.NewPCG(seed, 0x64697363))
 	return s
 }
 
-func TestHistoriesOfNodesThatComeBackWithTheirDiscs(t *testing.T) {
+func TestHistoriesWithPowerCuts(t *testing.T) {
 	stats := map[string]int{}
 	for seed := range uint64(300) {
-		s := withDiscs(seed+1, discs{damage: 0.1 * float64(seed%2)})
+		s := withDisks(seed+1, diskFaults{damage: 0.1 * float64(seed%2)})
 		require.NoError(t, s.run(), "seed %d", seed+1)
 		for what, n := range s.stats {
 			stats[what] += n

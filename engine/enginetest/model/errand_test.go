@@ -25,38 +25,38 @@ func (s *sim) trio() []*node {
 	return out
 }
 
-// courier lets a node do something of which only a part reaches one peer before the node is gone: that part must be enough for everybody.
-func (s *sim) courier() {
+// partialTransfer lets a node do something of which only a part reaches one peer before the node is gone: that part must be enough for everybody.
+func (s *sim) partialTransfer() {
 	trio := s.trio()
 	if trio == nil {
 		return
 	}
 	s.stats["courier"]++
-	gone, heir, other := trio[0], trio[1], trio[len(trio)-1]
+	gone, successor, other := trio[0], trio[1], trio[len(trio)-1]
 	key := pick(s, s.keys)
-	s.putHeard(pick(s, trio), key, trio)
+	s.putDelivered(pick(s, trio), key, trio)
 	s.put(other, pick(s, s.keys))
-	s.writeUnheard(gone, key, other)
-	heir.pull = nil
-	s.askPeer(heir, gone, s.chance(0.3))
+	s.writeUndelivered(gone, key, other)
+	successor.pull = nil
+	s.askPeer(successor, gone, s.chance(0.3))
 	for range 4 + s.rand.IntN(12) {
-		if heir.pull != nil {
-			s.pullStep(heir)
+		if successor.pull != nil {
+			s.pullStep(successor)
 		}
 		if s.chance(0.3) {
-			s.writeUnheard(gone, key, other)
+			s.writeUndelivered(gone, key, other)
 		}
 	}
 	s.boot(gone.name, gone)
 	for _, n := range trio[1:] {
-		s.pullAll(n, heir)
-		s.pullAll(heir, n)
-		s.audit(n, heir)
+		s.pullAll(n, successor)
+		s.pullAll(successor, n)
+		s.audit(n, successor)
 	}
 }
 
-// writeUnheard writes a key some times, after reads here and at another node; no frame of it arrives anywhere.
-func (s *sim) writeUnheard(n *node, key string, other *node) {
+// writeUndelivered writes a key some times, after reads here and at another node; no frame of it arrives anywhere.
+func (s *sim) writeUndelivered(n *node, key string, other *node) {
 	for range 1 + s.rand.IntN(2) {
 		if s.chance(0.5) {
 			s.writeAt(n, other.read(key))
@@ -75,8 +75,8 @@ func (s *sim) drainAll(n *node, loss float64) {
 	}
 }
 
-// putHeard puts a key so that some nodes know of it.
-func (s *sim) putHeard(n *node, key string, by []*node) {
+// putDelivered puts a key so that some nodes know of it.
+func (s *sim) putDelivered(n *node, key string, by []*node) {
 	s.put(n, key)
 	s.drainAll(n, 0)
 	for _, m := range by {
@@ -84,8 +84,8 @@ func (s *sim) putHeard(n *node, key string, by []*node) {
 	}
 }
 
-// straggler lets a version arrive late at a node that takes everything from a peer which has deleted that version, and may have forgotten how.
-func (s *sim) straggler() {
+// delayedVersion lets a version arrive late at a node that takes everything from a peer which has deleted that version, and may have forgotten how.
+func (s *sim) delayedVersion() {
 	trio := s.trio()
 	if trio == nil {
 		return
@@ -93,9 +93,9 @@ func (s *sim) straggler() {
 	s.stats["straggler"]++
 	late, deleter := trio[0], trio[1]
 	author, key := pick(s, trio[1:]), pick(s, s.keys)
-	s.putHeard(author, key, []*node{deleter})
+	s.putDelivered(author, key, []*node{deleter})
 	s.apply(deleter, deleter.read(key), replica.Write{Key: key, Delete: true, Visible: s.chance(s.visible), Now: s.now()})
-	s.forget(deleter, key)
+	s.flushLog(deleter, key)
 	late.pull = nil
 	s.askPeer(late, deleter, s.chance(0.3))
 	for late.pull != nil && s.err == nil {
@@ -112,8 +112,8 @@ func (s *sim) put(n *node, key string) {
 	s.apply(n, n.read(key), replica.Write{Key: key, Value: []byte(strconv.Itoa(s.stats["put"])), Now: s.now()})
 }
 
-// forget fills the log of a node with mutations of other keys than the given one, so that a short log has no room for that any more.
-func (s *sim) forget(n *node, key string) {
+// flushLog fills the log of a node with mutations of other keys than the given one, so that a short log has no room for that any more.
+func (s *sim) flushLog(n *node, key string) {
 	for range 6 {
 		if other := pick(s, s.keys); other != key {
 			s.put(n, other)
@@ -123,18 +123,18 @@ func (s *sim) forget(n *node, key string) {
 	n.rep.Collect(n.knownMembers())
 }
 
-// burial lets a delete reach all members, while what one of them wrote before, and perhaps another delete, did not leave it. Who has deleted hears that
+// tombstoneRace lets a delete reach all members, while what one of them wrote before, and perhaps another delete, did not leave it. Who has deleted hears that
 // they have it, in one way or another, and may end it.
-func (s *sim) burial() {
+func (s *sim) tombstoneRace() {
 	if len(s.split) > 0 || len(s.others(s.nodes[0])) < len(s.nodes)-1 {
 		return
 	}
 	s.stats["burial"]++
 	deleter, author, key := pick(s, s.nodes), pick(s, s.nodes), pick(s, s.keys)
-	s.putHeard(deleter, key, s.nodes)
-	isUnheard := s.chance(0.7) && author != deleter
-	if isUnheard {
-		s.writeUnheard(author, key, deleter)
+	s.putDelivered(deleter, key, s.nodes)
+	isUndelivered := s.chance(0.7) && author != deleter
+	if isUndelivered {
+		s.writeUndelivered(author, key, deleter)
 	}
 	s.apply(deleter, deleter.read(key), replica.Write{Key: key, Delete: true, Visible: s.chance(s.visible), Now: s.now()})
 	dots := deleter.rep.Clock()
@@ -148,14 +148,14 @@ func (s *sim) burial() {
 			deleter.rep.Witness(m.id, m.rep.Clock())
 		}
 	}
-	if isUnheard && s.chance(0.5) {
+	if isUndelivered && s.chance(0.5) {
 		s.pullAll(deleter, author)
 	}
 	s.reapAt(deleter, deleter.knownMembers())
 }
 
-// funeral lets a node die, the others close its entry, and another one join after that.
-func (s *sim) funeral() {
+// crashAndRetire lets a node die, the others close its entry, and another one join after that.
+func (s *sim) crashAndRetire() {
 	if len(s.split) > 0 || len(s.others(s.nodes[0])) < 2 {
 		return
 	}

@@ -10,7 +10,7 @@ import (
 // boot starts a node without memory, in place of old if that is not nil.
 func (s *sim) boot(name string, old *node) {
 	id := s.actor()
-	if old != nil && s.wrong.reuseActor {
+	if old != nil && s.bug.reuseActor {
 		id = old.id
 	}
 	n := newNode(name, id, s.options)
@@ -21,17 +21,17 @@ func (s *sim) boot(name string, old *node) {
 		s.nodes = append(s.nodes, n)
 	} else {
 		s.nodes[indexOf(s.nodes, old)] = n
-		s.forgetful = true
+		s.hadAmnesia = true
 	}
-	if s.wrong.sealBeforeFull {
-		s.closeEarly(n)
+	if s.bug.finalizeEarly {
+		s.finalizeEarly(n)
 	}
 	s.follow(n, len(s.log))
 	n.ready = len(s.others(n)) == 0
 }
 
-// closeEarly makes the node adopt the closed entries of dead actors before it has their values.
-func (s *sim) closeEarly(n *node) {
+// finalizeEarly makes the node adopt the closed entries of dead actors before it has their values.
+func (s *sim) finalizeEarly(n *node) {
 	early := replica.Packed{Key: "closed"}
 	for _, rec := range s.log {
 		for i := range rec.entry.Max() {
@@ -123,10 +123,10 @@ func (s *sim) lastChange() int {
 	return last
 }
 
-// seal closes the entry of a dead actor if every member, reachable or not, has applied all changes of the membership, takes no transfer and reports
+// finalize closes the entry of a dead actor if every member, reachable or not, has applied all changes of the membership, takes no transfer and reports
 // the same entry.
-func (s *sim) seal() {
-	dead := s.unsealed()
+func (s *sim) finalize() {
+	dead := s.unfinalized()
 	if len(dead) == 0 {
 		return
 	}
@@ -167,17 +167,17 @@ func (s *sim) noteLost(a clock.Actor, closed clock.Entry) {
 	}
 }
 
-// unsealed returns the dead actors whose entries are not closed.
-func (s *sim) unsealed() []clock.Actor {
-	sealed := map[clock.Actor]bool{}
+// unfinalized returns the dead actors whose entries are not closed.
+func (s *sim) unfinalized() []clock.Actor {
+	finalized := map[clock.Actor]bool{}
 	for _, rec := range s.log {
 		if rec.kind == "seal" {
-			sealed[rec.actor] = true
+			finalized[rec.actor] = true
 		}
 	}
 	var out []clock.Actor
 	for _, rec := range s.log {
-		if rec.kind == "evict" && !sealed[rec.actor] {
+		if rec.kind == "evict" && !finalized[rec.actor] {
 			out = append(out, rec.actor)
 		}
 	}

@@ -19,7 +19,7 @@ var (
 
 func TestHistories(t *testing.T) {
 	if *seed != 0 {
-		require.NoError(t, newSim(*seed, wrong{}).run())
+		require.NoError(t, newSim(*seed, bug{}).run())
 		return
 	}
 	lanes := uint64(runtime.GOMAXPROCS(0))
@@ -27,7 +27,7 @@ func TestHistories(t *testing.T) {
 		t.Run(fmt.Sprintf("lane %d", lane), func(t *testing.T) {
 			t.Parallel()
 			for seed := *seedFirst + lane; seed < *seedFirst+*seeds; seed += lanes {
-				require.NoError(t, newSim(seed, wrong{}).run(), "replay with -run TestHistories -seed %d", seed)
+				require.NoError(t, newSim(seed, bug{}).run(), "replay with -run TestHistories -seed %d", seed)
 			}
 		})
 	}
@@ -36,6 +36,6 @@ func TestHistories(t *testing.T) {
 // TestRareHistories plays what thousands of others do not show: authors who had read what came later than what had replaced it, or never.
 func TestRareHistories(t *testing.T) {
 	for _, seed := range []uint64{5007011, 5010667, 5019831, 5053828, 77003249, 77003700} {
-		require.NoError(t, newSim(seed, wrong{}).run(), "replay with -run TestHistories -seed %d", seed)
+		require.NoError(t, newSim(seed, bug{}).run(), "replay with -run TestHistories -seed %d", seed)
 	}
 }

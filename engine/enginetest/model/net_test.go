@@ -11,7 +11,7 @@ import (
 
 // drain broadcasts what a node has to say, or a part of it.
 func (s *sim) drain() {
-	s.drainNode(pick(s, s.nodes), s.weather.loss)
+	s.drainNode(pick(s, s.nodes), s.rates.loss)
 }
 
 // drainNode broadcasts one frame; loss is the chance that a peer does not get it.
@@ -70,8 +70,8 @@ func (s *sim) deliverAt(i int) {
 
 func (s *sim) receive(n *node, msg message) {
 	d := s.parse(msg.bytes)
-	if s.wrong.sent != nil {
-		d = s.wrong.sent(n, d)
+	if s.bug.sent != nil {
+		d = s.bug.sent(n, d)
 	}
 	_, err := n.rep.Receive(d)
 	if err != nil {
@@ -140,7 +140,7 @@ func (s *sim) transfer() {
 		return
 	}
 	n := pick(s, busy)
-	if s.chance(s.weather.abort) {
+	if s.chance(s.rates.abort) {
 		s.stats["aborted"]++
 		n.pull = nil
 		return
@@ -175,7 +175,7 @@ func (s *sim) plan(n, peer *node) {
 	if p.plan.Full && !p.full {
 		s.stats["fell back to full"]++
 	}
-	p.intake = n.rep.Begin()
+	p.incoming = n.rep.Begin()
 	p.known = map[string]ghost.Set{}
 	for _, key := range s.keys {
 		p.known[key] = peer.known[key]
@@ -185,7 +185,7 @@ func (s *sim) plan(n, peer *node) {
 // question brings the receiver's next question to the sender.
 func (s *sim) question(n *node) {
 	p := n.pull
-	q, err := replica.ParseQuestion(n.rep.Ask(p.intake, 1+s.rand.IntN(60)).AppendBinary(nil))
+	q, err := replica.ParseQuestion(n.rep.Ask(p.incoming, 1+s.rand.IntN(60)).AppendBinary(nil))
 	if err != nil {
 		s.fail("parse question: %w", err)
 	}
@@ -230,11 +230,11 @@ func (s *sim) take(n, peer *node) {
 		s.fail("parse answer: %w", err)
 		return
 	}
-	if s.wrong.chunk != nil {
-		a.Delta = s.wrong.chunk(n, a.Delta)
+	if s.bug.chunk != nil {
+		a.Delta = s.bug.chunk(n, a.Delta)
 	}
-	if s.wrong.answer != nil {
-		s.wrong.answer(peer, p.plan, *p.asked, a)
+	if s.bug.answer != nil {
+		s.bug.answer(peer, p.plan, *p.asked, a)
 	}
 	p.asked = nil
 	postponed := s.postponed(n, a.Delta)
@@ -245,7 +245,7 @@ func (s *sim) take(n, peer *node) {
 		}
 	}
 	s.countStage(a)
-	_, done, err := n.rep.Take(p.intake, a)
+	_, done, err := n.rep.Take(p.incoming, a)
 	switch {
 	case errors.Is(err, replica.ErrStale) && n.rep.IsVague():
 		s.stats["stale"]++
@@ -307,7 +307,7 @@ func (s *sim) countStage(a *replica.Answer) {
 func (s *sim) finish(n, peer *node) {
 	p := n.pull
 	n.pull = nil
-	if p.intake.IsFull() {
+	if p.incoming.IsFull() {
 		s.stats["full"]++
 		n.learn(p.known)
 		n.ready = true

@@ -22,22 +22,22 @@ type node struct {
 	members  map[clock.Actor]bool
 	gone     map[clock.Actor]bool
 	pull     *pull
-	disc     *disc // what is written of it; nil before it writes
+	disk     *disk // what is written of it; nil before it writes
 }
 
 // pull is a transfer in progress at its receiver.
 type pull struct {
-	peer   clock.Actor
-	theirs clock.Clock // the receiver's clock when it asked
-	full   bool
-	plan   *replica.Plan
-	known  map[string]ghost.Set // what the sender knew when it planned, of keys that have not travelled
-	intake *replica.IncomingTransfer
-	asked  *replica.Question // as it arrived at the sender; nil when the receiver must ask
-	answer *replica.Answer   // what the sender has of its answer; nil before it begins
-	more   bool              // the sender may add to the answer
-	packed map[string]ghost.Set
-	late   map[string]ghost.Set // what is learnt at the end
+	peer     clock.Actor
+	theirs   clock.Clock // the receiver's clock when it asked
+	full     bool
+	plan     *replica.Plan
+	known    map[string]ghost.Set // what the sender knew when it planned, of keys that have not travelled
+	incoming *replica.IncomingTransfer
+	asked    *replica.Question // as it arrived at the sender; nil when the receiver must ask
+	answer   *replica.Answer   // what the sender has of its answer; nil before it begins
+	more     bool              // the sender may add to the answer
+	packed   map[string]ghost.Set
+	late     map[string]ghost.Set // what is learnt at the end
 }
 
 // record is one entry of the membership log, which every node applies in order, at its own pace.
@@ -52,8 +52,8 @@ type token struct {
 	key   string
 	ctx   clock.Context
 	known ghost.Set
-	// standing names the versions that were read; nil when none were.
-	standing *replica.VersionTag
+	// tag names the versions that were read; nil when none were.
+	tag *replica.VersionTag
 }
 
 // message is a frame on the network.
@@ -72,8 +72,8 @@ func newNode(name string, id clock.Actor, o replica.Options) *node {
 
 // read returns a token for the key.
 func (n *node) read(key string) token {
-	standing := replica.VersionTagOf(n.rep.Get(key))
-	return token{key: key, ctx: n.rep.Context(key), known: n.known[key], standing: &standing}
+	tag := replica.VersionTagOf(n.rep.Get(key))
+	return token{key: key, ctx: n.rep.Context(key), known: n.known[key], tag: &tag}
 }
 
 // apply applies the log up to the given position. It fails when the node has more of a dead actor than all members had agreed.
@@ -90,12 +90,12 @@ func (n *node) apply(log []record, upto int) error {
 				n.pull = nil
 			}
 		case "seal":
-			if again, err := n.rep.Seal(rec.actor, rec.entry); err != nil || len(again) > 0 {
-				return fmt.Errorf("closing the entry of %v at %s: %v were made again, error %w", rec.actor, n.name, again, err)
+			if reissued, err := n.rep.Seal(rec.actor, rec.entry); err != nil || len(reissued) > 0 {
+				return fmt.Errorf("closing the entry of %v at %s: %v were made again, error %w", rec.actor, n.name, reissued, err)
 			}
 		case "narrow":
-			if again := n.rep.Narrow(rec.actor, rec.entry); len(again) > 0 {
-				return fmt.Errorf("closing the entry of %v again at %s: %v were made again", rec.actor, n.name, again)
+			if reissued := n.rep.Narrow(rec.actor, rec.entry); len(reissued) > 0 {
+				return fmt.Errorf("closing the entry of %v again at %s: %v were made again", rec.actor, n.name, reissued)
 			}
 		}
 	}

@@ -17,7 +17,7 @@ func (s *sim) quiesce() {
 		if s.err != nil {
 			return
 		}
-		if s.isAtRest() {
+		if s.isQuiescent() {
 			s.checkEnd()
 			return
 		}
@@ -40,8 +40,8 @@ func (s *sim) round() {
 			s.pullAll(n, peer)
 		}
 	}
-	for range s.unsealed() {
-		s.seal()
+	for range s.unfinalized() {
+		s.finalize()
 	}
 	s.narrow()
 	for _, n := range s.nodes {
@@ -70,14 +70,14 @@ func (s *sim) pullAll(n, peer *node) {
 	}
 }
 
-// isAtRest reports whether nothing waits to be sent, closed, applied or collected, and all clocks are equal.
-func (s *sim) isAtRest() bool {
-	if len(s.unsealed()) > 0 || len(s.net) > 0 {
+// isQuiescent reports whether nothing waits to be sent, closed, applied or collected, and all clocks are equal.
+func (s *sim) isQuiescent() bool {
+	if len(s.unfinalized()) > 0 || len(s.net) > 0 {
 		return false
 	}
 	c := s.nodes[0].rep.Clock()
 	return !slices.ContainsFunc(s.nodes, func(n *node) bool {
-		return hasStalePasts(n) || !n.ready || n.position < len(s.log) || n.rep.Pending() > 0 || n.rep.NumUnstable() > 0 || n.rep.NumLone() > 0 || !n.rep.Clock().Equal(c)
+		return hasStaleAncestries(n) || !n.ready || n.position < len(s.log) || n.rep.Pending() > 0 || n.rep.NumUnstable() > 0 || n.rep.NumLone() > 0 || !n.rep.Clock().Equal(c)
 	})
 }
 
@@ -108,7 +108,7 @@ func (s *sim) checkValues(n *node) {
 			return base != nil && !base.Lacks
 		}
 		base := replica.Base(n.rep.Get(key))
-		if base != nil && !base.Dot.IsZero() && !s.forgetful && !slices.ContainsFunc(s.nodes, hasValue) {
+		if base != nil && !base.Dot.IsZero() && !s.hadAmnesia && !slices.ContainsFunc(s.nodes, hasValue) {
 			s.fail("end: nobody has the value of the base of %s, %v", key, base.Dot)
 		}
 	}
@@ -150,7 +150,7 @@ func (s *sim) checkClean(n *node) {
 	}
 }
 
-// hasStalePasts reports whether the node remembers what versions without siblings have overwritten.
-func hasStalePasts(n *node) bool {
+// hasStaleAncestries reports whether the node remembers what versions without siblings have overwritten.
+func hasStaleAncestries(n *node) bool {
 	return n.rep.NumPasts() > n.rep.NumConflicts()
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 
-// wrong alters the protocol, to prove that the oracle would notice. The zero value is the protocol as it is.
-type wrong struct {
+// bug alters the protocol, to prove that the oracle would notice. The zero value is the protocol as it is.
+type bug struct {
 	// sent alters a decoded delta of a mutation before the receiver takes it.
 	sent func(to *node, d replica.Delta) replica.Delta
 	// chunk alters a decoded chunk before the receiver takes it.
@@ -22,26 +22,26 @@ type wrong struct {
 	answer func(from *node, p *replica.Plan, q replica.Question, a *replica.Answer)
 	// deleting replaces a delete by a client.
 	deleting func(s *sim, n *node, t token)
-	// weather replaces the random weather when it is set; the cluster is then three nodes with many keys.
-	weather        weather
-	sealBeforeFull bool // a node that starts closes the entries of dead actors at once
-	hasty          bool // deletes are reaped without asking the members
-	reuseActor     bool // a node that starts without memory goes on with its old actor
+	// rates replaces the random weather when it is set; the cluster is then three nodes with many keys.
+	rates         rates
+	finalizeEarly bool // a node that starts closes the entries of dead actors at once
+	reapEarly     bool // deletes are reaped without asking the members
+	reuseActor    bool // a node that starts without memory goes on with its old actor
 }
 
-// weather is how rough a history is: chances for each frame, transfer step or step.
-type weather struct {
+// rates is how rough a history is: chances for each frame, transfer step or step.
+type rates struct {
 	loss, abort, crash, restart, calm float64
-	deletes, errands, bursts          float64
+	deletes, scenarios, bursts        float64
 }
 
 // sim is one random history of one small cluster, in one goroutine; everything in it follows from the seed.
 type sim struct {
 	rand    *rand.Rand
 	options replica.Options
-	weather weather
-	wrong   wrong
-	discs   discs
+	rates   rates
+	bug     bug
+	disks   diskFaults
 	visible float64 // how many of the deletes are visible: tables of which two sides of a split want different things have both
 	err     error   // the first violation
 
@@ -57,27 +57,27 @@ type sim struct {
 	lost    map[clock.Dot]bool // mutations that a closed entry left out
 	steps   int
 	actors  uint64
-	// forgetful says that a node has lost its memory.
-	forgetful bool
-	stats     map[string]int
+	// hadAmnesia says that a node has lost its memory.
+	hadAmnesia bool
+	stats      map[string]int
 }
 
-func newSim(seed uint64, w wrong) *sim {
+func newSim(seed uint64, w bug) *sim {
 	r := rand.New(rand.NewPCG(seed, 0x6b766e6f6465))
 	s := &sim{
-		rand: r, wrong: w, split: map[string]bool{}, lost: map[clock.Dot]bool{}, bases: map[string]clock.Dot{}, origins: map[string]origin{}, stats: map[string]int{},
+		rand: r, bug: w, split: map[string]bool{}, lost: map[clock.Dot]bool{}, bases: map[string]clock.Dot{}, origins: map[string]origin{}, stats: map[string]int{},
 		stories: ghost.Histories[string]{},
 		options: replica.Options{Ordered: r.IntN(2) == 0, MaxDotKeys: []int{0, 0, 1, 4}[r.IntN(4)], ListKeys: 1 + r.IntN(2)},
 	}
-	s.weather = weather{
+	s.rates = rates{
 		loss: pick(s, []float64{0.02, 0.15, 0.6}), abort: pick(s, []float64{0.01, 0.05, 0.3}),
 		crash: pick(s, []float64{0.002, 0.008, 0.02}), restart: pick(s, []float64{0.001, 0.005}), calm: pick(s, []float64{0, 0.005, 0.02}),
-		deletes: pick(s, []float64{0.25, 0.5}), errands: pick(s, []float64{0, 0.005, 0.01}),
+		deletes: pick(s, []float64{0.25, 0.5}), scenarios: pick(s, []float64{0, 0.005, 0.01}),
 	}
 	s.visible = pick(s, []float64{0, 1, 1, 0.5})
 	numKeys, numNodes := 1+r.IntN(4), 3+r.IntN(3)
-	if w.weather != (weather{}) {
-		s.weather, numKeys, numNodes = w.weather, 24, 3
+	if w.rates != (rates{}) {
+		s.rates, numKeys, numNodes = w.rates, 24, 3
 	}
 	for i := range numKeys {
 		s.keys = append(s.keys, "k"+strconv.Itoa(i))
@@ -96,7 +96,7 @@ func (s *sim) run() error {
 		}
 		s.steps++
 		s.step()
-		s.tryDiscs()
+		s.stepDisks()
 	}
 	s.quiesce()
 	return s.err
@@ -110,16 +110,16 @@ func (s *sim) fail(format string, args ...any) {
 
 func (s *sim) check(n *node, key, when string) {
 	story := s.stories.Story(key)
-	excused := func(e *ghost.Event) bool { return s.options.MaxDotKeys > 0 && s.isTakenByTheUnheard(story, e) }
+	excused := func(e *ghost.Event) bool { return s.options.MaxDotKeys > 0 && s.isReplacedByLostWrite(story, e) }
 	if err := n.check(story, excused); err != nil {
 		s.fail("%s: %w", when, err)
 	}
 	s.checkBase(n, key)
 }
 
-// isTakenByTheUnheard reports whether a write was replaced by another of which nobody knows: its author is gone, and had more mutations that nobody knew
+// isReplacedByLostWrite reports whether a write was replaced by another of which nobody knows: its author is gone, and had more mutations that nobody knew
 // than its log has room for. A transfer from there that broke off has then told what they did, but not that there were such mutations.
-func (s *sim) isTakenByTheUnheard(story *ghost.Story[string], old *ghost.Event) bool {
+func (s *sim) isReplacedByLostWrite(story *ghost.Story[string], old *ghost.Event) bool {
 	return slices.ContainsFunc(story.Events, func(e *ghost.Event) bool {
 		return e.Past.Has(old.Index) && s.byID(e.Dot.Actor) == nil &&
 			!slices.ContainsFunc(s.nodes, func(n *node) bool { return n.rep.Clock().Has(e.Dot) })
@@ -190,17 +190,17 @@ func (s *sim) step() {
 		{0.06, s.applyLog},
 		{0.02, s.collect},
 		{0.02, s.reap},
-		{0.03, s.seal},
+		{0.03, s.finalize},
 		{0.015, s.partition},
 		{0.02, s.gossip},
-		{s.weather.crash, s.crash},
-		{s.weather.restart, s.restart},
-		{s.weather.calm, s.calm},
-		{s.weather.errands, s.courier},
-		{s.weather.errands, s.straggler},
-		{s.weather.errands, s.funeral},
-		{s.weather.errands, s.burial},
-		{s.weather.bursts, s.burst},
+		{s.rates.crash, s.crash},
+		{s.rates.restart, s.restart},
+		{s.rates.calm, s.calm},
+		{s.rates.scenarios, s.partialTransfer},
+		{s.rates.scenarios, s.delayedVersion},
+		{s.rates.scenarios, s.crashAndRetire},
+		{s.rates.scenarios, s.tombstoneRace},
+		{s.rates.bursts, s.burst},
 	}
 	total := 0.0
 	for _, a := range actions {

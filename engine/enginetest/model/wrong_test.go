@@ -10,34 +10,34 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// enough is the number of histories within which a mistake has to show.
-const enough = 6000
+// maxHistories is the number of histories within which a mistake has to show.
+const maxHistories = 6000
 
-// TestOracleNoticesWrongProtocols proves that the histories can tell right from wrong: each of these is a mistake that is easily made, and that
+// TestOracleDetectsInjectedBugs proves that the histories can tell right from wrong: each of these is a mistake that is easily made, and that
 // most histories forgive.
-func TestOracleNoticesWrongProtocols(t *testing.T) {
-	storm := weather{loss: 1, abort: 0.3, crash: 0.003, deletes: 0.25}
+func TestOracleDetectsInjectedBugs(t *testing.T) {
+	storm := rates{loss: 1, abort: 0.3, crash: 0.003, deletes: 0.25}
 	for _, c := range []struct {
-		name  string
-		wrong wrong
+		name string
+		bug  bug
 	}{
-		{"a node without memory keeps its actor", wrong{reuseActor: true}},
-		{"a remote object is filled with the local clock", wrong{sent: fillFromReceiver, chunk: fillFromReceiver}},
-		{"the local object is filled after the new dots are added", wrong{sent: dotsFirst, chunk: dotsFirst}},
-		{"the sender's clock is adopted without its objects", wrong{answer: skipWalk}},
-		{"spans are compared, and the clock adopted, as of a later time", wrong{answer: adoptLater}},
-		{"spans are compared without the keys that have changed", wrong{answer: withoutChanges}},
-		{"objects travel without the dots of what they have seen", wrong{sent: withoutDots, chunk: withoutDots}},
-		{"only chunks travel without the dots of what they have seen", wrong{chunk: withoutDots, weather: storm}},
-		{"a delete makes no dot", wrong{deleting: deleteWithoutDot}},
-		{"a version stays though the sender has removed it", wrong{answer: keepVersions}},
-		{"deletes are reaped without asking the members", wrong{hasty: true}},
-		{"entries of dead actors are closed before their values are here", wrong{sealBeforeFull: true}},
+		{"a node without memory keeps its actor", bug{reuseActor: true}},
+		{"a remote object is filled with the local clock", bug{sent: fillFromReceiver, chunk: fillFromReceiver}},
+		{"the local object is filled after the new dots are added", bug{sent: dotsFirst, chunk: dotsFirst}},
+		{"the sender's clock is adopted without its objects", bug{answer: skipWalk}},
+		{"spans are compared, and the clock adopted, as of a later time", bug{answer: adoptLater}},
+		{"spans are compared without the keys that have changed", bug{answer: withoutChanges}},
+		{"objects travel without the dots of what they have seen", bug{sent: withoutDots, chunk: withoutDots}},
+		{"only chunks travel without the dots of what they have seen", bug{chunk: withoutDots, rates: storm}},
+		{"a delete makes no dot", bug{deleting: deleteWithoutDot}},
+		{"a version stays though the sender has removed it", bug{answer: keepVersions}},
+		{"deletes are reaped without asking the members", bug{reapEarly: true}},
+		{"entries of dead actors are closed before their values are here", bug{finalizeEarly: true}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			for seed := range uint64(enough) {
-				if err := newSim(seed+1, c.wrong).run(); err != nil {
+			for seed := range uint64(maxHistories) {
+				if err := newSim(seed+1, c.bug).run(); err != nil {
 					t.Logf("seed %d: %v", seed+1, err)
 					return
 				}

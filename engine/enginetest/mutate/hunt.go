@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// errRed says that a test fails without any mutant, so that it proves nothing.
-var errRed = errors.New("fails on the source as it is")
+// errBaseline says that a test fails without any mutant, so that it proves nothing.
+var errBaseline = errors.New("fails on the source as it is")
 
-// hunt looks for every mutant with the tests that it names.
-type hunt struct {
-	lab     *lab
-	workers int
+// runner looks for every mutant with the tests that it names.
+type runner struct {
+	workspace *workspace
+	workers   int
 	// all asks every test that a mutant names. Otherwise the first one that notices is enough, and stands first in the table because it is the
 	// cheapest.
 	all    bool
@@ -35,19 +35,19 @@ type outcome struct {
 }
 
 // isCaught reports whether the mutant was noticed: by every test if all were asked, else by one.
-func (h *hunt) isCaught(o outcome) bool {
-	noticed := 0
+func (h *runner) isCaught(o outcome) bool {
+	detected := 0
 	for _, f := range o.findings {
-		if f.noticed {
-			noticed++
+		if f.detected {
+			detected++
 		}
 	}
-	return o.err == nil && noticed > 0 && (!h.all || noticed == len(o.mutant.tests))
+	return o.err == nil && detected > 0 && (!h.all || detected == len(o.mutant.tests))
 }
 
-// run tries the tests on the source as it is, then on every mutant. The error is errRed, or says why the hunt could not go on.
-func (h *hunt) run(ctx context.Context, mutants []mutant) error {
-	if err := h.gather(ctx, mutants); err != nil {
+// run tries the tests on the source as it is, then on every mutant. The error is errBaseline, or says why the hunt could not go on.
+func (h *runner) run(ctx context.Context, mutants []mutant) error {
+	if err := h.buildShared(ctx, mutants); err != nil {
 		return err
 	}
 	defer h.shared.close()
@@ -58,32 +58,32 @@ func (h *hunt) run(ctx context.Context, mutants []mutant) error {
 	for i := range results {
 		results[i] = make(chan outcome, 1)
 	}
-	var chasing sync.WaitGroup
-	chasing.Go(func() {
-		h.share(len(mutants), func(i int) { results[i] <- h.chase(ctx, mutants[i]) })
+	var running sync.WaitGroup
+	running.Go(func() {
+		h.parallel(len(mutants), func(i int) { results[i] <- h.runMutant(ctx, mutants[i]) })
 	})
 	for _, r := range results {
 		h.report.add(<-r)
 	}
-	chasing.Wait()
+	running.Wait()
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("hunt: %w", err)
 	}
 	return nil
 }
 
-// gather builds the tests of all mutants once, with as many mutants asleep in the source as it can
+// buildShared builds the tests of all mutants once, with as many mutants asleep in the source as it can
 // hold. One whose code the compiler refuses there is left out, and built alone in its turn.
-func (h *hunt) gather(ctx context.Context, mutants []mutant) error {
+func (h *runner) buildShared(ctx context.Context, mutants []mutant) error {
 	refused := map[int]bool{}
 	for {
-		s, numbers := newSchema(h.lab.root), map[string]int{}
+		s, numbers := newSchema(h.workspace.root), map[string]int{}
 		for i, m := range mutants {
 			if number := i + 1; !refused[number] && s.add(number, m) {
 				numbers[m.name] = number
 			}
 		}
-		v, err := h.lab.variant(s.files())
+		v, err := h.workspace.variant(s.files())
 		if err != nil {
 			return err
 		}
@@ -104,25 +104,25 @@ func (h *hunt) gather(ctx context.Context, mutants []mutant) error {
 }
 
 // checkTests runs every test that some mutant names while all mutants sleep.
-func (h *hunt) checkTests(ctx context.Context, mutants []mutant) error {
+func (h *runner) checkTests(ctx context.Context, mutants []mutant) error {
 	tests := testsOf(mutants)
-	red := make([]error, len(tests))
-	h.share(len(tests), func(i int) { red[i] = checkTest(ctx, h.shared, tests[i]) })
-	return errors.Join(red...)
+	failures := make([]error, len(tests))
+	h.parallel(len(tests), func(i int) { failures[i] = checkTest(ctx, h.shared, tests[i]) })
+	return errors.Join(failures...)
 }
 
 func checkTest(ctx context.Context, v *variant, t test) error {
-	patient := *v
-	patient.limit = checkLimit
-	f, err := patient.try(ctx, t)
-	if err == nil && f.noticed {
-		err = fmt.Errorf("%s %s %w:\n%s", t.pkg, t, errRed, f.said)
+	relaxed := *v
+	relaxed.limit = checkLimit
+	f, err := relaxed.try(ctx, t)
+	if err == nil && f.detected {
+		err = fmt.Errorf("%s %s %w:\n%s", t.pkg, t, errBaseline, f.output)
 	}
 	return err
 }
 
-// share does n things, as many at a time as there are workers.
-func (h *hunt) share(n int, do func(i int)) {
+// parallel does n things, as many at a time as there are workers.
+func (h *runner) parallel(n int, do func(i int)) {
 	todo := make(chan int)
 	var workers sync.WaitGroup
 	for range max(h.workers, 1) {
@@ -155,8 +155,8 @@ func testsOf(mutants []mutant) []test {
 	return out
 }
 
-// chase tries all tests of one mutant.
-func (h *hunt) chase(ctx context.Context, m mutant) outcome {
+// runMutant tries all tests of one mutant.
+func (h *runner) runMutant(ctx context.Context, m mutant) outcome {
 	began := time.Now()
 	o := outcome{mutant: m}
 	o.findings, o.err = h.findings(ctx, m)
@@ -165,24 +165,24 @@ func (h *hunt) chase(ctx context.Context, m mutant) outcome {
 	return o
 }
 
-func (h *hunt) findings(ctx context.Context, m mutant) ([]finding, error) {
+func (h *runner) findings(ctx context.Context, m mutant) ([]finding, error) {
 	if number, ok := h.numbers[m.name]; ok {
-		return h.ask(ctx, h.shared.wake(number), m.tests)
+		return h.runTests(ctx, h.shared.activate(number), m.tests)
 	}
-	files, err := m.mutate(h.lab.root)
+	files, err := m.mutate(h.workspace.root)
 	if err != nil {
 		return nil, err
 	}
-	v, err := h.lab.variant(files)
+	v, err := h.workspace.variant(files)
 	if err != nil {
 		return nil, err
 	}
 	defer v.close()
-	return h.ask(ctx, v, m.tests)
+	return h.runTests(ctx, v, m.tests)
 }
 
-// ask tries the tests on a variant until one notices, or all of them.
-func (h *hunt) ask(ctx context.Context, v *variant, tests []test) ([]finding, error) {
+// runTests tries the tests on a variant until one notices, or all of them.
+func (h *runner) runTests(ctx context.Context, v *variant, tests []test) ([]finding, error) {
 	var out []finding
 	for _, t := range tests {
 		f, err := v.try(ctx, t)
@@ -190,7 +190,7 @@ func (h *hunt) ask(ctx context.Context, v *variant, tests []test) ([]finding, er
 			return out, err
 		}
 		out = append(out, f)
-		if f.noticed && !h.all {
+		if f.detected && !h.all {
 			break
 		}
 	}

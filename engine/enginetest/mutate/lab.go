@@ -20,9 +20,9 @@ import (
 var errBuild = errors.New("does not compile")
 
 const (
-	// plainCode compiles this module without inlining, which takes a third less. The compiler names all
+	// compilerFlags compiles this module without inlining, which takes a third less. The compiler names all
 	// mistakes, not ten: one build then finds every mutant that cannot share the program.
-	plainCode = "-gcflags=./...=-l -e"
+	compilerFlags = "-gcflags=./...=-l -e"
 	// runLimit bounds one run of a test: a mutant may make it run for ever, which is a way to notice it.
 	runLimit = "60s"
 	// checkLimit bounds a run on the source as it is, where a slow machine must not pass for a failure.
@@ -32,57 +32,57 @@ const (
 	simBatch = 2
 )
 
-// lab builds and runs tests of the module at root with some of its files replaced. Safe for concurrent use.
-type lab struct {
-	root, folder string
-	made         atomic.Int64
+// workspace builds and runs tests of the module at root with some of its files replaced. Safe for concurrent use.
+type workspace struct {
+	root, dir string
+	made      atomic.Int64
 }
 
-// newLab makes room for what is built. The caller calls close.
-func newLab(root string) (*lab, error) {
+// newWorkspace makes room for what is built. The caller calls close.
+func newWorkspace(root string) (*workspace, error) {
 	root, err := filepath.Abs(root)
 	if err != nil {
 		return nil, fmt.Errorf("find module: %w", err)
 	}
-	folder, err := os.MkdirTemp("", "mutate")
+	dir, err := os.MkdirTemp("", "mutate")
 	if err != nil {
 		return nil, fmt.Errorf("make folder: %w", err)
 	}
-	return &lab{root: root, folder: folder}, nil
+	return &workspace{root: root, dir: dir}, nil
 }
 
 // close removes everything that was built. What cannot be removed lies in the folder for temporary files.
-func (l *lab) close() { _ = os.RemoveAll(l.folder) }
+func (l *workspace) close() { _ = os.RemoveAll(l.dir) }
 
 // variant is the module with some files replaced, and the test programs that were built of it, by package.
 type variant struct {
-	lab      *lab
-	folder   string
-	replace  map[string]string
-	programs map[string]program
-	// awake is the number of the mutant that wakes in the programs, 0 for none.
-	awake int
+	workspace *workspace
+	dir       string
+	replace   map[string]string
+	programs  map[string]program
+	// active is the number of the mutant that wakes in the programs, 0 for none.
+	active int
 	// limit bounds one run of a test.
 	limit string
 }
 
-// program is a test program. With drawsValues it has tests of package rapid, and knows a flag of that.
+// program is a test program. With usesRapid it has tests of package rapid, and knows a flag of that.
 type program struct {
-	path        string
-	drawsValues bool
+	path      string
+	usesRapid bool
 }
 
 // variant prepares the module with the files replaced by these contents. The caller calls close.
-func (l *lab) variant(files map[string]string) (*variant, error) {
+func (l *workspace) variant(files map[string]string) (*variant, error) {
 	v := &variant{
-		lab: l, folder: filepath.Join(l.folder, strconv.FormatInt(l.made.Add(1), 10)),
+		workspace: l, dir: filepath.Join(l.dir, strconv.FormatInt(l.made.Add(1), 10)),
 		replace: map[string]string{}, programs: map[string]program{}, limit: runLimit,
 	}
-	if err := os.Mkdir(v.folder, 0o700); err != nil {
+	if err := os.Mkdir(v.dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make folder: %w", err)
 	}
 	for file, text := range files {
-		copied := filepath.Join(v.folder, strconv.Itoa(len(v.replace))+".go")
+		copied := filepath.Join(v.dir, strconv.Itoa(len(v.replace))+".go")
 		if err := os.WriteFile(copied, []byte(text), 0o600); err != nil {
 			return nil, fmt.Errorf("write source: %w", err)
 		}
@@ -91,13 +91,13 @@ func (l *lab) variant(files map[string]string) (*variant, error) {
 	return v, nil
 }
 
-func (v *variant) close() { _ = os.RemoveAll(v.folder) }
+func (v *variant) close() { _ = os.RemoveAll(v.dir) }
 
-// wake returns the variant with a mutant awake. It shares the programs, which are built before.
-func (v *variant) wake(number int) *variant {
-	woken := *v
-	woken.awake = number
-	return &woken
+// activate returns the variant with a mutant awake. It shares the programs, which are built before.
+func (v *variant) activate(number int) *variant {
+	activated := *v
+	activated.active = number
+	return &activated
 }
 
 // program returns the program with all tests of a package, and builds it unless there is one. errBuild when that does not compile.
@@ -109,14 +109,14 @@ func (v *variant) program(ctx context.Context, pkg string) (program, error) {
 	if err != nil {
 		return program{}, err
 	}
-	out := filepath.Join(v.folder, strconv.Itoa(len(v.programs))+".test")
-	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-overlay", overlay, plainCode, "-ldflags=-s -w", "-o", out, pkg)
-	cmd.Dir = v.lab.root
+	out := filepath.Join(v.dir, strconv.Itoa(len(v.programs))+".test")
+	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-overlay", overlay, compilerFlags, "-ldflags=-s -w", "-o", out, pkg)
+	cmd.Dir = v.workspace.root
 	cmd.Env = append(os.Environ(), "GOGC=off") // a compiler lives for seconds and needs less than 400 MB: collecting takes longer
-	if said, err := cmd.CombinedOutput(); err != nil {
-		return program{}, fmt.Errorf("%s %w: %w\n%s", pkg, errBuild, err, said)
+	if output, err := cmd.CombinedOutput(); err != nil {
+		return program{}, fmt.Errorf("%s %w: %w\n%s", pkg, errBuild, err, output)
 	}
-	built := program{out, drawsValues(filepath.Join(v.lab.root, pkg))}
+	built := program{out, usesRapid(filepath.Join(v.workspace.root, pkg))}
 	v.programs[pkg] = built
 	return built, nil
 }
@@ -137,7 +137,7 @@ func (v *variant) overlay() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("encode overlay: %w", err)
 	}
-	path := filepath.Join(v.folder, "overlay.json")
+	path := filepath.Join(v.dir, "overlay.json")
 	if err := os.WriteFile(path, b, 0o600); err != nil {
 		return "", fmt.Errorf("write overlay: %w", err)
 	}
@@ -146,11 +146,11 @@ func (v *variant) overlay() (string, error) {
 
 // finding is what one test says of a variant.
 type finding struct {
-	test    test
-	noticed bool
+	test     test
+	detected bool
 	// history is the seed of the history that failed; 0 for a test that plays none.
 	history int
-	said    string
+	output  string
 }
 
 // try runs a test until it fails or has played all its histories.
@@ -169,7 +169,7 @@ func (v *variant) try(ctx context.Context, t test) (finding, error) {
 	}
 	for first := 1; first <= t.histories; first, batch = first+batch, 2*batch {
 		count := min(batch, t.histories-first+1)
-		if f, err = v.runOnce(ctx, t, p, seedFlags(t.pkg, first, count)); err != nil || f.noticed {
+		if f, err = v.runOnce(ctx, t, p, seedFlags(t.pkg, first, count)); err != nil || f.detected {
 			return f, err
 		}
 	}
@@ -179,32 +179,32 @@ func (v *variant) try(ctx context.Context, t test) (finding, error) {
 // runOnce runs a test program once. On one processor, the histories follow one another.
 func (v *variant) runOnce(ctx context.Context, t test, p program, flags []string) (finding, error) {
 	args := append([]string{"-test.run=^" + t.name + "$", "-test.failfast", "-test.timeout=" + v.limit}, flags...)
-	if p.drawsValues {
+	if p.usesRapid {
 		args = append(args, "-rapid.nofailfile") // what a mutant fails with is of no use later
 	}
 	cmd := exec.CommandContext(ctx, p.path, args...)
-	cmd.Dir = filepath.Join(v.lab.root, t.pkg)
-	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", wakes+"="+strconv.Itoa(v.awake))
-	var said bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &said, &said
+	cmd.Dir = filepath.Join(v.workspace.root, t.pkg)
+	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", activeEnv+"="+strconv.Itoa(v.active))
+	var output bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &output, &output
 	err := cmd.Run()
-	f := finding{test: t, noticed: err != nil, said: said.String()}
+	f := finding{test: t, detected: err != nil, output: output.String()}
 	switch _, failed := errors.AsType[*exec.ExitError](err); {
 	case ctx.Err() != nil:
 		return f, fmt.Errorf("run %s: %w", t, ctx.Err())
 	case err != nil && !failed:
 		return f, fmt.Errorf("run %s: %w", t, err)
-	case strings.Contains(f.said, "no tests to run"), strings.Contains(f.said, "flag provided but not defined"):
+	case strings.Contains(f.output, "no tests to run"), strings.Contains(f.output, "flag provided but not defined"):
 		return f, fmt.Errorf("run %s: %w", t, errNoTest)
-	case f.noticed && t.histories > 0:
-		f.history = seedOf(f.said)
+	case f.detected && t.histories > 0:
+		f.history = seedOf(f.output)
 	}
 	return f, nil
 }
 
-// drawsValues reports whether the folder has tests of package rapid.
-func drawsValues(folder string) bool {
-	files, err := filepath.Glob(filepath.Join(folder, "*_test.go"))
+// usesRapid reports whether the folder has tests of package rapid.
+func usesRapid(dir string) bool {
+	files, err := filepath.Glob(filepath.Join(dir, "*_test.go"))
 	return err == nil && slices.ContainsFunc(files, func(file string) bool {
 		text, err := os.ReadFile(file)
 		return err == nil && bytes.Contains(text, []byte(`"pgregory.net/rapid"`))
@@ -234,8 +234,8 @@ func seedFlags(pkg string, first, count int) []string {
 }
 
 // seedOf finds the seed in what a failed test says, 0 when there is none.
-func seedOf(said string) int {
-	found := regexp.MustCompile(`seed[ =](\d+)`).FindStringSubmatch(said)
+func seedOf(output string) int {
+	found := regexp.MustCompile(`seed[ =](\d+)`).FindStringSubmatch(output)
 	if found == nil {
 		return 0
 	}

@@ -56,12 +56,12 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return fail(stderr, err)
 	}
 	began := time.Now()
-	l, err := newLab(".")
+	l, err := newWorkspace(".")
 	if err != nil {
 		return fail(stderr, err)
 	}
 	defer l.close()
-	h := hunt{lab: l, workers: max(*workers, 1), all: *everyTest, report: report{out: stdout, verbose: *verbose}}
+	h := runner{workspace: l, workers: max(*workers, 1), all: *everyTest, report: report{out: stdout, verbose: *verbose}}
 	if err := h.run(ctx, chosen(all, match)); err != nil {
 		return fail(stderr, err)
 	}

@@ -87,13 +87,13 @@ func TestHuntTellsMutantsApart(t *testing.T) {
 	} {
 		require.NoError(t, os.WriteFile(filepath.Join(root, file), []byte(text), 0o600))
 	}
-	l, err := newLab(root)
+	l, err := newWorkspace(root)
 	require.NoError(t, err)
 	defer l.close()
-	h := hunt{lab: l}
+	h := runner{workspace: l}
 	two := test{pkg: ".", name: "TestTwo"}
 	stale := []mutant{{name: "stale", tests: []test{two}, edits: []edit{{file: "a.go", old: "\treturn 4"}}}}
-	require.NoError(t, h.gather(t.Context(), stale), "a mutant that does not fit fails alone")
+	require.NoError(t, h.buildShared(t.Context(), stale), "a mutant that does not fit fails alone")
 	require.NoError(t, h.checkTests(t.Context(), stale))
 	require.ErrorIs(t, h.checkTests(t.Context(), []mutant{{tests: []test{{pkg: ".", name: "TestThree"}}}}), errNoTest)
 
@@ -101,14 +101,14 @@ func TestHuntTellsMutantsApart(t *testing.T) {
 	blind := test{pkg: ".", name: "TestAny"}
 	for _, tests := range [][]test{{two, blind}, {blind, two}} {
 		m := mutant{tests: tests, edits: becomesThree}
-		require.True(t, h.chase(t.Context(), m).caught, "by one of them")
-		strict := hunt{lab: l, all: true}
-		require.False(t, strict.chase(t.Context(), m).caught, "not by all of them")
+		require.True(t, h.runMutant(t.Context(), m).caught, "by one of them")
+		strict := runner{workspace: l, all: true}
+		require.False(t, strict.runMutant(t.Context(), m).caught, "not by all of them")
 	}
-	require.Len(t, h.chase(t.Context(), mutant{tests: []test{two, blind}, edits: becomesThree}).findings, 1, "the first that notices is enough")
+	require.Len(t, h.runMutant(t.Context(), mutant{tests: []test{two, blind}, edits: becomesThree}).findings, 1, "the first that notices is enough")
 
 	chase := func(old, becomes string) outcome {
-		return h.chase(t.Context(), mutant{tests: []test{two}, edits: []edit{{file: "a.go", old: old, new: becomes}}})
+		return h.runMutant(t.Context(), mutant{tests: []test{two}, edits: []edit{{file: "a.go", old: old, new: becomes}}})
 	}
 	require.True(t, chase("\treturn 2", "\treturn 3").caught)
 	survivor := chase("\treturn 2", "\treturn 1 + 1")

@@ -33,7 +33,7 @@ func (r *report) add(o outcome) {
 	for _, f := range o.findings {
 		r.printf("%-7s %-58s %-8s %-14s %s\n", verdict, name, took, f.how(), f.test)
 		if r.verbose {
-			r.printf("%s\n", f.said)
+			r.printf("%s\n", f.output)
 		}
 		verdict, name, took = "", "", ""
 	}
@@ -45,9 +45,9 @@ func (r *report) add(o outcome) {
 // how says what it took to notice the mutant.
 func (f finding) how() string {
 	switch {
-	case !f.noticed:
+	case !f.detected:
 		return "NOT NOTICED BY"
-	case strings.Contains(f.said, "panic: test timed out"):
+	case strings.Contains(f.output, "panic: test timed out"):
 		return "never ends"
 	case f.history > 0:
 		return "history " + strconv.Itoa(f.history)

@@ -22,19 +22,19 @@ type schema struct {
 	detours map[*ast.FuncDecl]string
 }
 
-// wakes is the variable of the environment that says which mutant wakes.
-const wakes = "MUTANT_AWAKE"
+// activeEnv is the variable of the environment that says which mutant wakes.
+const activeEnv = "MUTANT_AWAKE"
 
-// alarm is the file that tells a package which mutant is awake. It has to be the first of the package
+// activeFile is the file that tells a package which mutant is awake. It has to be the first of the package
 // by name: then its variable is there before anything else of the package runs.
-const alarm = `package %s
+const activeFile = `package %s
 
 import (
 	"os"
 	"strconv"
 )
 
-var mutantAwake, _ = strconv.Atoi(os.Getenv("` + wakes + `"))
+var mutantAwake, _ = strconv.Atoi(os.Getenv("` + activeEnv + `"))
 `
 
 func newSchema(root string) *schema {
@@ -95,25 +95,25 @@ func (s *source) detour(number int, f *ast.FuncDecl, body string) string {
 	}
 	declared, passed := s.parameters(f)
 	return fmt.Sprintf("/*line mutant%d/%s*/if mutantAwake == %d { %sfunc(%s) %s {%s}(%s)%s };",
-		number, s.place(f), number, before, declared, results, body, passed, after)
+		number, s.position(f), number, before, declared, results, body, passed, after)
 }
 
 // files are the contents of all files that have a mutant, and of those that say which is awake.
 func (s *schema) files() map[string]string {
 	out := map[string]string{}
 	for file, src := range s.sources {
-		out[path.Join(path.Dir(file), "0_awake.go")] = fmt.Sprintf(alarm, src.pkg)
+		out[path.Join(path.Dir(file), "0_awake.go")] = fmt.Sprintf(activeFile, src.pkg)
 		out[file] = src.with(func(f *ast.FuncDecl) string {
-			return s.detours[f] + "/*line " + src.place(f) + "*/" + src.body(f)
+			return s.detours[f] + "/*line " + src.position(f) + "*/" + src.body(f)
 		})
 	}
 	return out
 }
 
 // blamed lists the numbers of the mutants in whose bodies a compiler finds mistakes.
-func blamed(said string) []int {
+func blamed(output string) []int {
 	var out []int
-	for _, found := range regexp.MustCompile(`mutant(\d+)/`).FindAllStringSubmatch(said, -1) {
+	for _, found := range regexp.MustCompile(`mutant(\d+)/`).FindAllStringSubmatch(output, -1) {
 		if number, err := strconv.Atoi(found[1]); err == nil {
 			out = append(out, number)
 		}

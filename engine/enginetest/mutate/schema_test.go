@@ -19,16 +19,16 @@ func TestMutantsShareAProgramUnlessTheirCodeForbidsIt(t *testing.T) {
 	require.NoError(t, err)
 	mutants, err := parseTable(string(table))
 	require.NoError(t, err)
-	l, err := newLab(root)
+	l, err := newWorkspace(root)
 	require.NoError(t, err)
 	defer l.close()
 
-	h := hunt{lab: l}
-	require.NoError(t, h.gather(t.Context(), mutants))
+	h := runner{workspace: l}
+	require.NoError(t, h.buildShared(t.Context(), mutants))
 	require.NoError(t, h.checkTests(t.Context(), mutants), "all mutants sleep")
 	for _, m := range mutants {
 		want, _, _ := strings.Cut(m.name, ":")
-		require.Equal(t, want, fate(h.chase(t.Context(), m))+", "+h.place(m), m.name)
+		require.Equal(t, want, fate(h.runMutant(t.Context(), m))+", "+h.place(m), m.name)
 	}
 }
 
@@ -43,7 +43,7 @@ func fate(o outcome) string {
 }
 
 // place says which program a mutant is in.
-func (h *hunt) place(m mutant) string {
+func (h *runner) place(m mutant) string {
 	if _, ok := h.numbers[m.name]; ok {
 		return "shared"
 	}

@@ -37,8 +37,8 @@ func (s *source) cut(from, to token.Pos) string { return s.text[from-s.start : t
 // body is what stands between the braces of a function.
 func (s *source) body(f *ast.FuncDecl) string { return s.cut(f.Body.Lbrace+1, f.Body.Rbrace) }
 
-// place says where the body of a function begins, as a compiler reads and writes it.
-func (s *source) place(f *ast.FuncDecl) string {
+// position says where the body of a function begins, as a compiler reads and writes it.
+func (s *source) position(f *ast.FuncDecl) string {
 	return path.Base(s.path) + ":" + strconv.Itoa(1+strings.Count(s.cut(s.start, f.Body.Lbrace), "\n"))
 }
 
@@ -63,14 +63,14 @@ func (s *source) changed(text string) (map[*ast.FuncDecl]string, bool) {
 	}
 	out := map[*ast.FuncDecl]string{}
 	for i, f := range s.funcs {
-		twin := other.funcs[i]
-		if s.body(f) == other.body(twin) {
+		mutated := other.funcs[i]
+		if s.body(f) == other.body(mutated) {
 			continue
 		}
-		if recovers(twin) {
+		if recovers(mutated) {
 			return nil, false
 		}
-		out[f] = other.body(twin)
+		out[f] = other.body(mutated)
 	}
 	return out, true
 }

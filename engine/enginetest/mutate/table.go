@@ -49,10 +49,10 @@ func (t test) String() string {
 }
 
 // readTables reads all tables of a folder, in the order of their names. Names of mutants are unique.
-func readTables(folder string) ([]mutant, error) {
-	files, err := filepath.Glob(filepath.Join(folder, "*.txt"))
+func readTables(dir string) ([]mutant, error) {
+	files, err := filepath.Glob(filepath.Join(dir, "*.txt"))
 	if err != nil || len(files) == 0 {
-		return nil, fmt.Errorf("no tables in %s: %w", folder, errors.Join(err, os.ErrNotExist))
+		return nil, fmt.Errorf("no tables in %s: %w", dir, errors.Join(err, os.ErrNotExist))
 	}
 	var all []mutant
 	for _, file := range files {
