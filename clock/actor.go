@@ -9,11 +9,14 @@ import (
 	"unique"
 )
 
-// ActorSize is the number of bytes of an actor on the wire.
+// ActorSize is the encoded size of an actor in bytes.
 const ActorSize = 16
 
-// Actor is one incarnation of one node: 128 random bits, minted at every start and never used again. It is interned, so that a copy costs
-// one word and comparing two is comparing two pointers. Actors may be compared with == and may be keys of maps. The zero Actor is no actor.
+// Actor identifies one incarnation of a node: 128 random bits, generated at every start and never
+// reused. A node that has lost its memory therefore cannot issue the same dot twice.
+//
+// Actors are interned, so an Actor is one word long and compares as a pointer. It can be compared
+// with == and used as a map key. The zero Actor means none.
 type Actor struct {
 	h unique.Handle[[ActorSize]byte]
 }
@@ -26,7 +29,8 @@ func ActorFrom(b [ActorSize]byte) Actor {
 	return Actor{h: unique.Make(b)}
 }
 
-// NewActor mints an actor from 16 bytes of rand, which must be a source of good randomness outside of tests.
+// NewActor creates an actor from 16 bytes of rand, which must be a good source of randomness except
+// in tests.
 func NewActor(rand io.Reader) (Actor, error) {
 	var b [ActorSize]byte
 	for b == ([ActorSize]byte{}) {
@@ -37,7 +41,8 @@ func NewActor(rand io.Reader) (Actor, error) {
 	return ActorFrom(b), nil
 }
 
-// ParseActor reads what String wrote: 32 hexadecimal digits. Anything else is ErrBadActor.
+// ParseActor parses the 32 hexadecimal digits that String returns. It returns ErrBadActor for
+// anything else.
 func ParseActor(s string) (Actor, error) {
 	var b [ActorSize]byte
 	if len(s) != hex.EncodedLen(ActorSize) {
@@ -57,12 +62,13 @@ func (a Actor) Bytes() [ActorSize]byte {
 	return a.h.Value()
 }
 
-// IsZero reports whether a is no actor.
+// IsZero reports whether a is the zero Actor.
 func (a Actor) IsZero() bool {
 	return a == Actor{}
 }
 
-// Origin returns the first eight bytes as a big-endian number: a short name that is almost surely unique in a cluster.
+// Origin returns the first eight bytes as a big-endian number, a short ID that is almost certainly
+// unique within a cluster.
 func (a Actor) Origin() uint64 {
 	b := a.Bytes()
 	return binary.BigEndian.Uint64(b[:])
@@ -74,13 +80,13 @@ func (a Actor) String() string {
 	return hex.EncodeToString(b[:])
 }
 
-// Short returns the first 8 hexadecimal digits, for people.
+// Short returns the first 8 hexadecimal digits, for display.
 func (a Actor) Short() string {
 	b := a.Bytes()
 	return hex.EncodeToString(b[:4])
 }
 
-// Compare orders actors by their bytes: -1 when a is before b, 0 when they are the same, +1 otherwise.
+// Compare orders actors by their bytes and returns -1, 0 or +1.
 func (a Actor) Compare(b Actor) int {
 	if a == b {
 		return 0
@@ -95,7 +101,7 @@ func (a Actor) MarshalBinary() ([]byte, error) {
 	return b[:], nil
 }
 
-// UnmarshalBinary reads the 16 bytes of an actor. Another length is ErrBadActor.
+// UnmarshalBinary decodes the 16 bytes of an actor. It returns ErrBadActor for any other length.
 func (a *Actor) UnmarshalBinary(data []byte) error {
 	if len(data) != ActorSize {
 		return fmt.Errorf("read actor of %d bytes: %w", len(data), ErrBadActor)
@@ -104,12 +110,12 @@ func (a *Actor) UnmarshalBinary(data []byte) error {
 	return nil
 }
 
-// MarshalText returns what String returns.
+// MarshalText returns the same text as String.
 func (a Actor) MarshalText() ([]byte, error) {
 	return []byte(a.String()), nil
 }
 
-// UnmarshalText reads what MarshalText wrote, or ErrBadActor.
+// UnmarshalText parses the text as ParseActor does.
 func (a *Actor) UnmarshalText(text []byte) error {
 	parsed, err := ParseActor(string(text))
 	if err != nil {

@@ -10,8 +10,11 @@ import (
 	"strings"
 )
 
-// Clock is a node-wide dotted clock: the set of mutations that one replica has. The zero Clock is empty and ready. Copying a Clock by
-// assignment shares its entries; Clone makes an independent one. Not safe for concurrent use while one of the users changes it.
+// Clock is a node-wide dotted clock: the set of mutations that one replica has seen. Unlike a
+// version vector, it can represent gaps.
+//
+// The zero Clock is empty and ready to use. Assigning a Clock shares its entries; use Clone for an
+// independent copy.
 type Clock struct {
 	entries map[Actor]Entry
 }
@@ -21,18 +24,19 @@ func (c Clock) Has(d Dot) bool {
 	return c.entries[d.Actor].Has(d.Counter)
 }
 
-// Base returns the counter up to which every mutation of a is in the clock.
+// Base returns the counter up to which the clock has every mutation of a.
 func (c Clock) Base(a Actor) uint64 {
 	return c.entries[a].Base
 }
 
-// Entry returns what the clock knows of a. The entry shares its intervals with the clock: read it at once, or clone it.
+// Entry returns the clock's entry for a. It shares memory with the clock, so clone it to keep it
+// across a change.
 func (c Clock) Entry(a Actor) Entry {
 	return c.entries[a]
 }
 
-// Contiguous reports whether nothing is missing below the greatest known counter of a. A node's own entry always is contiguous: were it not,
-// the node would have forgotten mutations that it made.
+// Contiguous reports whether the entry of a has no gaps. A node's own entry is always contiguous,
+// or the node would have forgotten mutations that it made.
 func (c Clock) Contiguous(a Actor) bool {
 	return len(c.entries[a].Ext) == 0
 }
@@ -42,12 +46,12 @@ func (c Clock) Len() int {
 	return len(c.entries)
 }
 
-// Actors returns the actors of the clock in the order of their bytes.
+// Actors returns the actors in the clock, sorted.
 func (c Clock) Actors() []Actor {
 	return SortedActors(c.entries)
 }
 
-// SortedActors returns the keys of a map in the order of their bytes; nil when it has none.
+// SortedActors returns the keys of m in sorted order, or nil if it is empty.
 func SortedActors[T any](m map[Actor]T) []Actor {
 	if len(m) == 0 {
 		return nil
@@ -60,12 +64,12 @@ func SortedActors[T any](m map[Actor]T) []Actor {
 	return out
 }
 
-// Add puts the mutation d into the clock.
+// Add adds the mutation d to the clock.
 func (c *Clock) Add(d Dot) {
 	c.AddRange(d.Actor, d.Counter, d.Counter)
 }
 
-// AddRange puts the mutations lo to hi of a into the clock. An empty range changes nothing.
+// AddRange adds the mutations of a from lo to hi inclusive. An empty range changes nothing.
 func (c *Clock) AddRange(a Actor, lo, hi uint64) {
 	if lo > hi || hi == 0 {
 		return
@@ -75,7 +79,7 @@ func (c *Clock) AddRange(a Actor, lo, hi uint64) {
 	c.set(a, e)
 }
 
-// Join puts every mutation of other into the clock. The clocks share nothing afterwards.
+// Join adds every mutation of other to the clock, without sharing memory with it.
 func (c *Clock) Join(other Clock) {
 	for a, f := range other.entries {
 		e := c.entries[a]
@@ -91,7 +95,8 @@ func (c *Clock) Join(other Clock) {
 	}
 }
 
-// Seal closes the entry of a: its base becomes at least top, and what lies above the base is dropped.
+// Seal finalizes the entry of a dead actor: it raises the base to at least top, closing any gaps
+// below it, and drops the intervals above the base.
 func (c *Clock) Seal(a Actor, top uint64) {
 	base := max(c.entries[a].Base, top)
 	if base > 0 {
@@ -112,7 +117,7 @@ func (c *Clock) Cut(a Actor, top uint64) {
 	c.set(a, e)
 }
 
-// Drop removes everything about a.
+// Drop removes the entry of a.
 func (c *Clock) Drop(a Actor) {
 	delete(c.entries, a)
 }
@@ -128,7 +133,7 @@ func (c Clock) Clone() Clock {
 	return out
 }
 
-// Equal reports whether both clocks hold the same mutations.
+// Equal reports whether both clocks contain the same mutations.
 func (c Clock) Equal(other Clock) bool {
 	return maps.EqualFunc(c.entries, other.entries, Entry.Equal)
 }
@@ -143,7 +148,8 @@ func (c Clock) Covers(other Clock) bool {
 	return true
 }
 
-// Missing yields the mutations of c that other lacks, as intervals, by the order of the actors' bytes and ascending for each.
+// Missing yields the mutations that c has and other lacks, as intervals, sorted by actor and then
+// by counter.
 func (c Clock) Missing(other Clock) iter.Seq2[Actor, Interval] {
 	return func(yield func(Actor, Interval) bool) {
 		for _, a := range c.Actors() {
@@ -156,14 +162,14 @@ func (c Clock) Missing(other Clock) iter.Seq2[Actor, Interval] {
 	}
 }
 
-// Bases returns a new context with the base of every actor that has one.
+// Bases returns a new context that holds the non-zero base of every actor.
 func (c Clock) Bases() Context {
 	out := make(Context, len(c.entries))
 	c.CopyBases(out)
 	return out
 }
 
-// CopyBases is Bases into a context that is empty, and not nil.
+// CopyBases is like Bases but fills in an existing context, which must be empty and not nil.
 func (c Clock) CopyBases(to Context) {
 	for a, e := range c.entries {
 		if e.Base > 0 {
@@ -172,19 +178,21 @@ func (c Clock) CopyBases(to Context) {
 	}
 }
 
-// All yields the actors and their entries in no particular order. The entries share their intervals with the clock.
+// All yields the actors and their entries in no particular order. The entries share memory with the
+// clock.
 func (c Clock) All() iter.Seq2[Actor, Entry] {
 	return maps.All(c.entries)
 }
 
-// Hash returns 64 bits of the SHA-256 of the clock's encoding: equal on every node for equal clocks.
+// Hash returns 64 bits of the SHA-256 of the clock's encoding. Equal clocks have the same hash on
+// every node.
 func (c Clock) Hash() uint64 {
 	var buf [256]byte
 	sum := sha256.Sum256(c.AppendBinary(buf[:0]))
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// String returns the clock as people read it, "a1b2c3d4:17 b1b2b3b4:3,5-9", in the order of the actors' bytes.
+// String formats the clock for display, sorted by actor: "a1b2c3d4:17 b1b2b3b4:3,5-9".
 func (c Clock) String() string {
 	var b strings.Builder
 	for i, a := range c.Actors() {
@@ -201,7 +209,7 @@ func (c Clock) String() string {
 	return b.String()
 }
 
-// String returns the interval as "5-9", or "5" when it holds one counter.
+// String formats the interval as "5-9", or as "5" if it has a single counter.
 func (i Interval) String() string {
 	if i.Lo == i.Hi {
 		return strconv.FormatUint(i.Lo, 10)

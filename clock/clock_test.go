@@ -9,7 +9,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// genDots draws a few dots of a few actors with small counters, so that they collide and touch.
+// genDots generates a few dots with few actors and small counters, so that duplicates and
+// neighbours are common.
 func genDots() *rapid.Generator[[]clock.Dot] {
 	return rapid.SliceOfN(rapid.Custom(func(t *rapid.T) clock.Dot {
 		return clock.Dot{Actor: actor(rapid.ByteRange(1, 3).Draw(t, "actor")), Counter: rapid.Uint64Range(1, 12).Draw(t, "counter")}
@@ -28,7 +29,7 @@ func clockOf(dots []clock.Dot) clock.Clock {
 	return c
 }
 
-// dotsIn returns the set of all dots of c that genDots could have drawn.
+// dotsIn returns the dots of c within the range of genDots.
 func dotsIn(c clock.Clock) map[clock.Dot]bool {
 	out := map[clock.Dot]bool{}
 	for b := byte(1); b <= 3; b++ {

@@ -1,8 +1,19 @@
-// Package clock holds the values that say what happened before what: actors, dots, causal contexts, node-wide clocks and hybrid time.
-// They are plain values, built on the standard library alone, and know nothing of tables, networks or nodes.
+// Package clock provides the values with which kvnode tracks causality.
 //
-// The clocks are node-wide dotted clocks after Gonçalves, Almeida, Baquero and Fonte, "DottedDB: Anti-Entropy without Merkle Trees,
-// Deletes without Tombstones" (SRDS 2017) and "Concise Server-Wide Causality Management for Eventually Consistent Data Stores" (DAIS 2015).
+//   - An [Actor] is one incarnation of a node, from a start until it stops.
+//   - A [Dot] identifies one mutation by its actor and a counter.
+//   - A [Clock] is the set of dots that a replica has seen. For each actor it has an [Entry]: a
+//     base up to which nothing is missing, and intervals above the base.
+//   - A [Context] is a version vector that says which mutations of one key a reader or a replica
+//     has seen.
+//   - A [Timestamp] is hybrid logical time, issued by a [Hybrid]. It is information for people and
+//     handlers, and never decides whether one version supersedes another.
 //
-// Nothing here locks: a value that one goroutine changes must not be read by another meanwhile.
+// Keeping one clock per replica instead of a version vector per key follows Gonçalves, Almeida,
+// Baquero and Fonte, "DottedDB: Anti-Entropy without Merkle Trees, Deletes without Tombstones"
+// (SRDS 2017) and "Concise Server-Wide Causality Management for Eventually Consistent Data Stores"
+// (DAIS 2015). Package engine/replica shows how the types are used.
+//
+// These are plain values that depend only on the standard library. None of them has a lock, so a
+// value must not be read while another goroutine modifies it.
 package clock

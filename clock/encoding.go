@@ -6,12 +6,13 @@ import (
 	"math"
 )
 
-// minEntrySize is the least number of bytes of an entry: actor, base, number of intervals.
+// minEntrySize is the minimum encoded size of an entry: actor, base and interval count.
 const minEntrySize = ActorSize + 2
 
-// AppendBinary appends the canonical encoding of the clock to b: the number of actors, then for each, in the order of their bytes, the
-// actor, its base, the number of intervals above it, and for each interval its distance from what lies below and its length. Numbers are
-// unsigned varints. The encoding has no version of its own: it is a part of messages that have one.
+// AppendBinary appends the canonical encoding of the clock to b: the number of actors and then, for
+// each in sorted order, the actor, its base, the number of intervals, and each interval's distance
+// from the previous one and its length. Numbers are unsigned varints. There is no version byte,
+// because the enclosing message has one.
 func (c Clock) AppendBinary(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(len(c.entries)))
 	for _, a := range c.Actors() {
@@ -29,8 +30,9 @@ func (c Clock) AppendBinary(b []byte) []byte {
 	return b
 }
 
-// ParseClock reads the encoding of a clock at the start of b and returns it with the bytes that follow. The clock does not alias b. Bytes
-// that are not canonical are ErrBadClock. What is allocated is bounded by the length of b.
+// ParseClock decodes a clock from the start of b and returns it with the remaining bytes. The clock
+// does not alias b. A non-canonical encoding yields ErrBadClock. Allocation is bounded by the
+// length of b.
 func ParseClock(b []byte) (Clock, []byte, error) {
 	r := reader{rest: b}
 	n := r.count(minEntrySize)
@@ -53,7 +55,8 @@ func ParseClock(b []byte) (Clock, []byte, error) {
 	return c, r.rest, nil
 }
 
-// reader takes values off the front of rest; after the first one that is not there, bad stays set and every value is zero.
+// reader consumes values from the front of rest. After the first failure, bad stays set and every
+// read returns zero.
 type reader struct {
 	rest []byte
 	bad  bool
@@ -61,7 +64,7 @@ type reader struct {
 
 func (r *reader) uvarint() uint64 {
 	n, size := binary.Uvarint(r.rest)
-	// A last byte of zero is a longer way to write the same number.
+	// A trailing zero byte would be a non-canonical encoding.
 	if r.bad || size <= 0 || (size > 1 && r.rest[size-1] == 0) {
 		r.bad = true
 		return 0
@@ -70,7 +73,8 @@ func (r *reader) uvarint() uint64 {
 	return n
 }
 
-// count reads a number of things of at least size bytes each, all of which must fit into the rest.
+// count reads an item count, and fails unless the remaining input can hold that many items of at
+// least size bytes.
 func (r *reader) count(size int) int {
 	n := r.uvarint()
 	if n > uint64(len(r.rest)/size) {

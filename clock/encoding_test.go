@@ -23,8 +23,9 @@ func TestClockSurvivesItsEncoding(t *testing.T) {
 	})
 }
 
-// TestClockEncodingMatchesGoldenFile holds the encoding against testdata/encoding; -rewrite writes it anew. A line of the input is the byte that all
-// of an actor are, and the intervals that the clock has of it.
+// TestClockEncodingMatchesGoldenFile compares the encoding with testdata/encoding; -rewrite
+// regenerates it. Each input line has an actor, given as the byte that it repeats, and its
+// intervals.
 func TestClockEncodingMatchesGoldenFile(t *testing.T) {
 	datadriven.RunTest(t, "testdata/encoding", func(t *testing.T, d *datadriven.TestData) string {
 		t.Helper()

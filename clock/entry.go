@@ -5,19 +5,21 @@ import (
 	"sort"
 )
 
-// Interval is the counters from Lo to Hi, both included.
+// Interval is the range of counters from Lo to Hi inclusive.
 type Interval struct {
 	Lo, Hi uint64
 }
 
-// Entry is what a clock knows of one actor: the counters 1 to Base, and those in Ext.
-// Invariant: Ext is sorted, disjoint, not adjacent, and begins above Base+1.
+// Entry is the set of one actor's counters in a clock: 1 to Base, and the intervals in Ext.
+//
+// Invariant: the intervals are sorted, disjoint and not adjacent, and start above Base+1.
 type Entry struct {
 	Base uint64
 	Ext  []Interval
 }
 
-// Has reports whether the counter n is known. No counter is 0, so 0 always is.
+// Has reports whether the entry contains the counter n. It is always true for 0, which no mutation
+// has.
 func (e Entry) Has(n uint64) bool {
 	if n <= e.Base {
 		return true
@@ -26,7 +28,7 @@ func (e Entry) Has(n uint64) bool {
 	return i < len(e.Ext) && e.Ext[i].Lo <= n
 }
 
-// Max returns the greatest counter that is known, 0 for none.
+// Max returns the greatest counter, or 0 if the entry is empty.
 func (e Entry) Max() uint64 {
 	if len(e.Ext) == 0 {
 		return e.Base
@@ -34,17 +36,17 @@ func (e Entry) Max() uint64 {
 	return e.Ext[len(e.Ext)-1].Hi
 }
 
-// IsEmpty reports whether nothing is known.
+// IsEmpty reports whether the entry has no counters.
 func (e Entry) IsEmpty() bool {
 	return e.Base == 0 && len(e.Ext) == 0
 }
 
-// Equal reports whether both entries know the same counters.
+// Equal reports whether both entries have the same counters.
 func (e Entry) Equal(f Entry) bool {
 	return e.Base == f.Base && slices.Equal(e.Ext, f.Ext)
 }
 
-// Covers reports whether e knows every counter that f knows.
+// Covers reports whether e has every counter of f.
 func (e Entry) Covers(f Entry) bool {
 	if len(f.Ext) == 0 {
 		return f.Base <= e.Base
@@ -57,7 +59,7 @@ func (e Entry) Clone() Entry {
 	return Entry{Base: e.Base, Ext: slices.Clone(e.Ext)}
 }
 
-// Intervals returns all known counters as intervals, ascending: 1 to Base first, then Ext. The slice is new.
+// Intervals returns all counters as a new slice of ascending intervals.
 func (e Entry) Intervals() []Interval {
 	out := make([]Interval, 0, len(e.Ext)+1)
 	if e.Base > 0 {
@@ -66,7 +68,7 @@ func (e Entry) Intervals() []Interval {
 	return append(out, e.Ext...)
 }
 
-// Intersect returns the counters that both entries know.
+// Intersect returns the counters that are in both entries.
 func (e Entry) Intersect(f Entry) Entry {
 	if len(e.Ext)+len(f.Ext) == 0 {
 		return Entry{Base: min(e.Base, f.Base)}
@@ -86,7 +88,7 @@ func (e Entry) Intersect(f Entry) Entry {
 	return entryOf(out)
 }
 
-// Within returns the counters of iv that are known, ascending. The slice is new.
+// Within returns the entry's counters that lie in iv, as a new slice of ascending intervals.
 func (e Entry) Within(iv Interval) []Interval {
 	var out []Interval
 	for _, known := range e.Intervals() {
@@ -102,7 +104,7 @@ func (e Entry) search(n uint64) int {
 	return sort.Search(len(e.Ext), func(i int) bool { return e.Ext[i].Hi >= n })
 }
 
-// add makes the counters of iv known. It may change Ext in place. Invariant kept: see Entry.
+// add adds the counters of iv, preserving the invariant of Entry. It may modify Ext in place.
 func (e *Entry) add(iv Interval) {
 	switch {
 	case iv.Hi <= e.Base:
@@ -117,7 +119,7 @@ func (e *Entry) add(iv Interval) {
 
 // insert merges iv, which begins above Base+1, into Ext.
 func (e *Entry) insert(iv Interval) {
-	i := e.search(iv.Lo - 1) // the first interval that touches iv from the left, overlaps it or lies behind it
+	i := e.search(iv.Lo - 1) // the first interval that does not end before iv.Lo-1
 	j := i
 	for j < len(e.Ext) && e.Ext[j].Lo-1 <= iv.Hi {
 		iv.Lo, iv.Hi = min(iv.Lo, e.Ext[j].Lo), max(iv.Hi, e.Ext[j].Hi)
@@ -126,7 +128,7 @@ func (e *Entry) insert(iv Interval) {
 	e.Ext = slices.Replace(e.Ext, i, j, iv)
 }
 
-// absorb moves the intervals that Base has reached into it.
+// absorb merges into Base the intervals that it has reached.
 func (e *Entry) absorb() {
 	i := 0
 	for i < len(e.Ext) && e.Ext[i].Lo-1 <= e.Base {
@@ -140,7 +142,7 @@ func (e *Entry) absorb() {
 	e.Ext = e.Ext[i:]
 }
 
-// union returns the counters that e or f knows, as an entry that shares nothing with either.
+// union returns the counters that are in e or f. The result shares no memory with either.
 func (e Entry) union(f Entry) Entry {
 	out := Entry{Base: max(e.Base, f.Base), Ext: make([]Interval, 0, len(e.Ext)+len(f.Ext))}
 	for a, b := e.Ext, f.Ext; len(a)+len(b) > 0; a = a[1:] {
@@ -155,7 +157,7 @@ func (e Entry) union(f Entry) Entry {
 	return out
 }
 
-// Minus returns the counters that e knows and f does not, ascending. The slice is new.
+// Minus returns the counters that are in e but not in f, as a new slice of ascending intervals.
 func (e Entry) Minus(f Entry) []Interval {
 	var out []Interval
 	known := f.Intervals()
@@ -168,7 +170,8 @@ func (e Entry) Minus(f Entry) []Interval {
 	return out
 }
 
-// appendRest appends the parts of iv that lie outside of known, whose first interval does not end before iv.
+// appendRest appends the parts of iv that are not in known. The first interval of known must not
+// end before iv starts.
 func appendRest(out []Interval, iv Interval, known []Interval) []Interval {
 	lo := iv.Lo
 	for _, k := range known {
@@ -186,7 +189,7 @@ func appendRest(out []Interval, iv Interval, known []Interval) []Interval {
 	return append(out, Interval{lo, iv.Hi})
 }
 
-// entryOf returns the entry of the counters in sorted intervals, which may touch or overlap.
+// entryOf builds an entry from sorted intervals, which may touch or overlap.
 func entryOf(sorted []Interval) Entry {
 	var e Entry
 	for _, iv := range sorted {

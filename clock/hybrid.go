@@ -6,27 +6,30 @@ import (
 )
 
 const (
-	// MaxDrift is how far ahead of the local clock a stamp that is seen may be and still move the local stamps along.
+	// MaxDrift is how far ahead of the local time a peer's timestamp may be and still advance the
+	// local hybrid clock.
 	MaxDrift = time.Minute
-	// maxFar bounds the memory of a Hybrid: the number of separate ranges of far-ahead stamps that it remembers exactly.
+	// maxFar limits the number of ranges of far timestamps that a Hybrid remembers exactly.
 	maxFar = 1024
 )
 
-// Hybrid gives out stamps of hybrid time. The zero Hybrid is ready. It reads no clock: the caller brings the time.
+// Hybrid is a hybrid logical clock that issues unique timestamps. The zero Hybrid is ready to use.
+// The caller supplies the physical time.
 //
-// Stamps come in two kinds. Near ones grow without end and stay close to the time. A far one answers a floor that lies more than MaxDrift
-// ahead, as a peer with a wrong clock causes it; it exceeds that floor and leaves the near ones where they were. The far ones given out are
-// remembered until the near ones reach them, and are then jumped over, so that no stamp is given twice.
+// Normally timestamps increase monotonically and stay close to the physical time; these are called
+// near. If the caller needs to exceed a floor that is more than MaxDrift ahead, because a peer's
+// clock is wrong, it gets a far timestamp, which does not advance the near ones. Far timestamps are
+// remembered until the near ones catch up and skip them, so that none is issued twice.
 type Hybrid struct {
-	last Timestamp // the greatest near stamp given
-	far  []span    // far stamps given and not yet passed: sorted, disjoint, not adjacent, all > last
+	last Timestamp // the greatest near timestamp issued
+	far  []span    // far timestamps issued: sorted, disjoint, not adjacent, all > last
 }
 
-// span is the stamps from lo to hi, both included.
+// span is the range of timestamps from lo to hi inclusive.
 type span struct{ lo, hi Timestamp }
 
-// Next returns a stamp that was not given before and exceeds floor. It also exceeds every stamp given before, unless that one was far ahead
-// (see Hybrid). At the very end of the scale, in the year 10889, it stays at MaxTimestamp.
+// Next returns a new timestamp that is greater than floor and than every near timestamp issued
+// before (see Hybrid). It saturates at MaxTimestamp, in the year 10889.
 func (h *Hybrid) Next(now, floor Timestamp) Timestamp {
 	near := max(now, h.last.next())
 	if floor >= near {
@@ -42,7 +45,7 @@ func (h *Hybrid) Next(now, floor Timestamp) Timestamp {
 	return h.last
 }
 
-// nextFar returns and remembers the first free far stamp after floor.
+// nextFar issues the first unused far timestamp after floor.
 func (h *Hybrid) nextFar(floor Timestamp) Timestamp {
 	t := h.skipFar(floor.next())
 	i, _ := h.find(t)
@@ -63,7 +66,7 @@ func (h *Hybrid) nextFar(floor Timestamp) Timestamp {
 	return t
 }
 
-// skipFar returns t, or the first stamp after the remembered span that t lies in.
+// skipFar returns t, or the first timestamp after the far span that contains t.
 func (h *Hybrid) skipFar(t Timestamp) Timestamp {
 	if i, in := h.find(t); in {
 		return h.far[i].hi.next()
@@ -71,7 +74,7 @@ func (h *Hybrid) skipFar(t Timestamp) Timestamp {
 	return t
 }
 
-// find returns the index of the first span that does not end before t, and whether t lies in it.
+// find returns the index of the first span that does not end before t, and whether it contains t.
 func (h *Hybrid) find(t Timestamp) (int, bool) {
 	i, _ := slices.BinarySearchFunc(h.far, t, func(s span, t Timestamp) int {
 		if s.hi < t {
@@ -82,13 +85,14 @@ func (h *Hybrid) find(t Timestamp) (int, bool) {
 	return i, i < len(h.far) && h.far[i].lo <= t
 }
 
-// dropPassed drops the spans that near stamps have passed.
+// dropPassed drops the spans that the near timestamps have passed.
 func (h *Hybrid) dropPassed() {
 	i, _ := h.find(h.last)
 	h.far = slices.Delete(h.far, 0, i)
 }
 
-// limitSpans joins the two neighbours with the smallest gap when there are too many spans. The stamps of the gap are given up: unique, not dense.
+// limitSpans merges the two closest spans if there are too many. The timestamps between them are
+// never issued, which preserves uniqueness.
 func (h *Hybrid) limitSpans() {
 	if len(h.far) <= maxFar {
 		return

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// at returns the stamp of a time after the epoch.
+// at returns the timestamp d after the Unix epoch.
 func at(d time.Duration) clock.Timestamp {
 	return clock.TimestampOf(time.UnixMilli(0).Add(d))
 }

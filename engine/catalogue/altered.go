@@ -8,19 +8,19 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// Altered says that an option of a table has another value than the table was created with. Each
-// option has a record of its own: when both sides of a split have altered a table all that they
-// changed holds, and of one option the later value.
+// Altered records the new value of one table option. Each option has its own record, so if both
+// sides of a network split alter a table, all their changes apply; for the same option, the later
+// value wins.
 type Altered struct {
 	_     struct{} `cbor:",toarray"`
 	Epoch uint64   // of the table
 	Value string
 }
 
-// KeyOfAltered is the key of that record.
+// KeyOfAltered returns the catalogue key of a table's Altered record for an option.
 func KeyOfAltered(table, option string) string { return KeyAltered + option + "/" + table }
 
-// option is an option of tables that can change.
+// option is a table option that can be altered.
 type option struct {
 	name string
 	get  func(o kv.TableOptions) string
@@ -39,9 +39,9 @@ func options() []option {
 	}
 }
 
-// Differences are the options that can change in which a table is to differ from what it is, by
-// name. The storage is not among them: see Shift. What goes to disc is always given its sync, or one
-// of an earlier time there would hold again.
+// Differences returns, by name, the alterable options in which wanted differs from is. Storage is
+// not included; see StorageChange. A table that moves to disk always gets its sync option, because
+// otherwise a value from an earlier period on disk would apply again.
 func Differences(is, wanted kv.TableOptions) map[string]string {
 	out := map[string]string{}
 	for _, o := range options() {
@@ -52,7 +52,7 @@ func Differences(is, wanted kv.TableOptions) map[string]string {
 	return out
 }
 
-// AlteredKeys are the records of what was altered of a table.
+// AlteredKeys returns the keys of a table's Altered and StorageChange records.
 func (f *Facts) AlteredKeys(table string) (keys []string) {
 	for _, o := range options() {
 		if _, altered := f.altered[o.name+"/"+table]; altered {
@@ -65,7 +65,8 @@ func (f *Facts) AlteredKeys(table string) (keys []string) {
 	return keys
 }
 
-// AlteredEpoch is the latest epoch of a table that the versions of one of these records name.
+// AlteredEpoch returns the highest table epoch among the versions of an Altered or StorageChange
+// record.
 func AlteredEpoch(c record.Codec, versions []replica.Version) uint64 {
 	epoch := StorageChangeOf(c, versions).Epoch
 	for _, v := range versions {
@@ -76,7 +77,7 @@ func AlteredEpoch(c record.Codec, versions []replica.Version) uint64 {
 	return epoch
 }
 
-// learnAltered keeps what an option of a table has become, and names the table.
+// learnAltered applies an Altered or StorageChange record and returns the name of its table.
 func (f *Facts) learnAltered(key string, versions []replica.Version) (table string) {
 	name, table, _ := strings.Cut(key, "/")
 	switch {
@@ -91,7 +92,7 @@ func (f *Facts) learnAltered(key string, versions []replica.Version) (table stri
 	return table
 }
 
-// alter derives what a table is from how it was created, and what was altered since.
+// alter recomputes a table's entry in Tables from its creation record and its alterations.
 func (f *Facts) alter(table string) {
 	fact, created := f.created[table]
 	if !created {

@@ -6,9 +6,10 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// TableDirectory is a copy of which consistent tables a group of voters has. The group alone decides that, so
-// no rule here weighs one name against another: the copy of the highest version holds as a whole. That
-// of origin 0 has no names, and asks all members to get ready for a group.
+// TableDirectory is a copy of the list of strong tables that a group of voters has, for nodes that
+// cannot reach a voter. Only the group decides that list, so records are never merged: the highest
+// version wins as a whole. A record with origin 0 has no names, and asks all members to prepare for
+// a group.
 type TableDirectory struct {
 	_                  struct{} `cbor:",toarray"`
 	Origin, Generation uint64
@@ -17,12 +18,13 @@ type TableDirectory struct {
 	Names              []string
 }
 
-// Key is where the census of this group is.
+// Key returns the catalogue key of the group's directory.
 func (c TableDirectory) Key() string {
 	return fmt.Sprintf("%s%x.%x", KeyTableDirectory, c.Origin, c.Generation)
 }
 
-// Renamed says that a consistent table has the name of the table of this epoch, whose keys go on in another.
+// Renamed records that a strong table has taken the name of the eventual table in this epoch, whose
+// keys move to the table To.
 type Renamed struct {
 	_     struct{} `cbor:",toarray"`
 	Epoch uint64
@@ -39,7 +41,8 @@ func (f *Facts) learnTableDirectory(key string, versions []replica.Version) {
 	}
 }
 
-// InForce returns a census without voters and names if its group has been recovered since.
+// InForce returns c, without its voters and names if a recovery has since given its group a later
+// generation.
 func (f *Facts) InForce(c TableDirectory) TableDirectory {
 	for _, other := range f.Censuses {
 		if other.Origin == c.Origin && other.Generation > c.Generation {
@@ -49,12 +52,12 @@ func (f *Facts) InForce(c TableDirectory) TableDirectory {
 	return c
 }
 
-// learnRenamed keeps the earliest record of the highest epoch.
+// learnRenamed applies the earliest record of the highest epoch.
 func (f *Facts) learnRenamed(table string, versions []replica.Version) {
 	put(f.renamed, table, versions, f.codec, func(winner, other Renamed) bool { return winner.Epoch >= other.Epoch })
 }
 
-// Successor returns the name under which a table goes on, if it is displaced.
+// Successor returns the new name of a table that was renamed because of a name clash.
 func (f *Facts) Successor(table string, epoch uint64) (name string, isRenamed bool) {
 	d, ok := f.renamed[table]
 	return d.To, ok && d.Epoch == epoch

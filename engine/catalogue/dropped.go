@@ -5,14 +5,15 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// RetirementHorizon says that records of incarnations which are over have been dropped: a node whose catalogue knows of none that is as young may have missed an end of which
-// nothing will tell it.
+// RetirementHorizon records that old Retirement records have been deleted. A node whose catalogue
+// knows no retirement at least this recent may have missed one, and can no longer learn of it.
 type RetirementHorizon struct {
 	_    struct{} `cbor:",toarray"`
-	Time uint64   // of the youngest of these, in unix milliseconds
+	Time uint64   // of the newest deleted record, in Unix milliseconds
 }
 
-// RetirementHorizonOf reads the date that holds out of the versions of the record: the latest. It is 0 when there is none.
+// RetirementHorizonOf returns the latest time among the versions of the record, or 0 if there are
+// none.
 func RetirementHorizonOf(c record.Codec, versions []replica.Version) (at uint64) {
 	for _, v := range versions {
 		if d, err := record.Decode[RetirementHorizon](c, v.Value); err == nil {
@@ -22,7 +23,8 @@ func RetirementHorizonOf(c record.Codec, versions []replica.Version) (at uint64)
 	return at
 }
 
-// Youngest is the date of the last end of an incarnation of which the catalogue knows, in unix milliseconds; 0 for none.
+// Youngest returns the time of the most recent completed retirement that the catalogue knows of, in
+// Unix milliseconds, or 0 if there is none.
 func (f *Facts) Youngest() uint64 {
 	at := f.Dropped
 	for _, s := range f.Seals {

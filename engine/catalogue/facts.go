@@ -12,11 +12,12 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// Facts is what the catalogue says. Whoever shares it guards it.
+// Facts is the current state of the cluster as derived from the catalogue's records. It is not safe
+// for concurrent use.
 type Facts struct {
 	codec          record.Codec
 	Tables         map[string]TableFact
-	created        map[string]TableFact     // what Tables would say if nothing was altered
+	created        map[string]TableFact     // Tables without alterations
 	altered        map[string]Altered       // by option and table
 	storageChanges map[string]StorageChange // by table
 	Handlers       map[string]Handlers
@@ -24,27 +25,30 @@ type Facts struct {
 	Plugins        map[string]Plugin // by catalogue key
 	Quarantines    map[string]Quarantine
 	Members        map[string]Member
-	Releases       map[string]Release // by the member's name
-	Discs          map[string]Disk    // by the member's name
+	Releases       map[string]Release // by member name
+	Discs          map[string]Disk    // by member name
 	Seals          map[clock.Actor]Retirement
-	Dropped        uint64 // see [Dropped]
-	// Censuses are by catalogue key, and Taken has the names that are in any of them.
+	Dropped        uint64 // see [RetirementHorizon]
+	// Censuses holds the table directories by catalogue key, and Taken the names of all strong
+	// tables in them.
 	Censuses map[string]TableDirectory
 	Taken    map[string]bool
 	renamed  map[string]Renamed // by table
-	// Told are seals that a member has told of and the catalogue here does not know yet.
+	// Told holds retirements that a member has reported ahead of their replication to this
+	// catalogue.
 	Told map[clock.Actor]ReportedRetirement
-	// Secrets authenticate tokens; the first makes them.
+	// Secrets are the keys that authenticate causal contexts and other tokens. New tokens use the
+	// first.
 	Secrets [][]byte
-	// Complete says whether all bytes of a module are here, by SHA-256, of those that were asked
-	// for since their bytes have changed.
+	// Complete caches, by SHA-256, whether all chunks of a module are present. An entry is dropped
+	// when a chunk changes.
 	Complete map[string]bool
-	// Version counts the changes; Judging those that may change what becomes of conflicts; Modules
-	// those of modules' bytes.
+	// Version counts all changes, Judging those that may affect conflict resolution, and Modules
+	// those to module chunks.
 	Version, Judging, Modules uint64
 }
 
-// NewFacts is what an empty catalogue says.
+// NewFacts returns the facts of an empty catalogue.
 func NewFacts() *Facts {
 	return &Facts{
 		codec:          record.NewCodec(),
@@ -68,8 +72,9 @@ func NewFacts() *Facts {
 	}
 }
 
-// Learn derives what the siblings of one catalogue key say. Of a table it returns the name, and
-// whether it turns out now that two sides of a split wanted different options.
+// Learn updates the facts from the siblings of one catalogue key, which must be sorted by
+// timestamp. If the key describes a table, it returns the table's name, and whether it has just
+// turned out that two sides of a network split created it with different options.
 func (f *Facts) Learn(key string, versions []replica.Version) (table string, differ bool) {
 	f.count(key)
 	rest := key[min(2, len(key)):]
@@ -112,7 +117,7 @@ func (f *Facts) Learn(key string, versions []replica.Version) (table string, dif
 	return "", false
 }
 
-// count notes that a record has changed.
+// count advances the change counters for a key.
 func (f *Facts) count(key string) {
 	f.Version++
 	if key != "" && strings.Contains("thwpqa", key[:1]) {
@@ -125,11 +130,11 @@ func (f *Facts) count(key string) {
 	}
 }
 
-// latest prefers no record to a later one, see put.
+// latest is the rule for put under which the latest record always wins.
 func latest[T any](T, T) bool { return false }
 
-// learnRetirement keeps what holds of a dead incarnation. One that cannot be read was written by a newer
-// node.
+// learnRetirement applies the retirement record of a dead actor. A record that cannot be decoded
+// was written by a newer node and is ignored.
 func (f *Facts) learnRetirement(actor string, versions []replica.Version) {
 	a, err := clock.ParseActor(actor)
 	if err != nil {
@@ -141,14 +146,14 @@ func (f *Facts) learnRetirement(actor string, versions []replica.Version) {
 	}
 }
 
-// put stores the best of the records, or nothing when there is none. Versions ascend by stamp: of
-// equals the latest stays.
+// put stores the winner among the versions under key, or deletes the key if there is none. The
+// versions are sorted by timestamp, and a later one wins unless better prefers the earlier.
 func put[K comparable, T any](to map[K]T, key K, versions []replica.Version, c record.Codec, better func(winner, other T) bool) {
 	delete(to, key)
 	for _, v := range versions {
 		r, err := record.Decode[T](c, v.Value)
 		if err != nil {
-			continue // written by a newer node; its meaning is unknown here
+			continue // written by a newer node
 		}
 		if winner, ok := to[key]; ok && better(winner, r) {
 			continue
@@ -157,9 +162,9 @@ func put[K comparable, T any](to map[K]T, key K, versions []replica.Version, c r
 	}
 }
 
-// TableOf picks the record that holds: the highest epoch (a drop wins over what it did not see); in
-// it, existing wins over dropped; of two creations the earliest stamp. The versions ascend by
-// stamp.
+// TableOf picks the winning table record from versions sorted by timestamp. The highest epoch wins,
+// so a drop beats a creation that it has not seen. Within an epoch, a live table beats a dropped
+// one, and the earliest creation beats later ones.
 func TableOf(c record.Codec, versions []replica.Version) (winner TableFact, found bool) {
 	for _, v := range versions {
 		r, err := record.Decode[Table](c, v.Value)
@@ -177,8 +182,8 @@ func TableOf(c record.Codec, versions []replica.Version) (winner TableFact, foun
 	return winner, found
 }
 
-// learnTable keeps what holds of a table, and says whether it turns out now that two sides of a
-// split wanted different options.
+// learnTable applies a table record and reports whether it reveals a new concurrent creation with
+// different options.
 func (f *Facts) learnTable(name string, versions []replica.Version) (differ bool) {
 	winner, found := TableOf(f.codec, versions)
 	before := f.created[name]
@@ -189,8 +194,8 @@ func (f *Facts) learnTable(name string, versions []replica.Version) (differ bool
 	return len(winner.Rejected) > len(before.Rejected)
 }
 
-// SortedPlugins returns the installed modules, earliest first; those of one name in the order of
-// their installation.
+// SortedPlugins returns the installed modules grouped by name. The groups, and the modules in each,
+// are in order of installation.
 func (f *Facts) SortedPlugins() []Plugin {
 	first := map[string]uint64{}
 	for _, p := range f.Plugins {
@@ -203,7 +208,7 @@ func (f *Facts) SortedPlugins() []Plugin {
 	})
 }
 
-// ReleaseOf is what a known member understands, as the catalogue says.
+// ReleaseOf returns the release that a known member runs.
 func (f *Facts) ReleaseOf(m Member) kv.Release {
 	if r, ok := f.Releases[m.Name]; ok && r.Actor == m.Actor {
 		return r.Release
@@ -211,7 +216,7 @@ func (f *Facts) ReleaseOf(m Member) kv.Release {
 	return FirstRelease
 }
 
-// HasDisc says whether a known member keeps tables on a disc, as the catalogue says.
+// HasDisc reports whether a known member stores tables on disk.
 func (f *Facts) HasDisc(m Member) bool {
 	d, ok := f.Discs[m.Name]
 	return ok && d.Actor == m.Actor

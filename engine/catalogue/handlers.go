@@ -11,24 +11,23 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// maxEarlier bounds the handler records of a table that are kept for the way back.
+// maxEarlier limits the earlier handler records that a table keeps for rollback.
 const maxEarlier = 16
 
-// Handlers is what the catalogue has of a table's handlers: the record in force, and those before
-// it, the latest last.
+// Handlers is a table's handler record: the active handler and its predecessors, oldest first.
 type Handlers struct {
 	_       struct{} `cbor:",toarray"`
 	Active  Handler
 	Earlier []Handler
 }
 
-// HandlersOf reads the handlers of a table of this epoch. Of records that two sides of a split have
-// activated one is in force, and the other is one of the earlier ones.
+// HandlersOf merges the handler records of a table in the given epoch. If both sides of a network
+// split activated a handler, one becomes active and the other is added to Earlier.
 func HandlersOf(c record.Codec, versions []replica.Version, tableEpoch uint64) (winner Handlers, found bool) {
 	for _, v := range versions {
 		e, err := record.Decode[Handlers](c, v.Value)
 		switch {
-		case err != nil || e.Active.TableEpoch != tableEpoch: // written by a newer node, or of a table that was dropped
+		case err != nil || e.Active.TableEpoch != tableEpoch: // written by a newer node, or for a dropped table
 		case !found:
 			winner, found = e, true
 		case laterHandler(e.Active, winner.Active):
@@ -40,8 +39,7 @@ func HandlersOf(c record.Codec, versions []replica.Version, tableEpoch uint64) (
 	return winner, found
 }
 
-// withEarlier adds a record to the earlier ones. One that would bring nothing else than what is in force
-// is none.
+// withEarlier appends r to Earlier, unless it is already there or runs the active module.
 func (e Handlers) withEarlier(r Handler) Handlers {
 	if r.SameModule(e.Active) || slices.Contains(e.Earlier, r) {
 		return e
@@ -50,23 +48,23 @@ func (e Handlers) withEarlier(r Handler) Handlers {
 	return Handlers{Active: e.Active, Earlier: earlier[max(0, len(earlier)-maxEarlier):]}
 }
 
-// SameModule says whether two records run the same module.
+// SameModule reports whether two records run the same module.
 func (r Handler) SameModule(as Handler) bool {
 	return r.Plugin == as.Plugin && r.SHA256 == as.SHA256
 }
 
-// SameActivation says whether two records are of one activation, whatever limits the module has had
-// since.
+// SameActivation reports whether two records describe the same activation, ignoring later changes
+// to the module's limits and metering.
 func (r Handler) SameActivation(as Handler) bool {
 	r.Limits, r.Rewriter = as.Limits, as.Rewriter
 	return r == as
 }
 
-// Runs says whether it is this module that a record runs.
+// Runs reports whether the record runs the module p.
 func (r Handler) Runs(p Plugin) bool { return r.Plugin == p.Name && r.SHA256 == p.SHA256 }
 
-// laterHandler orders handler records by (table's epoch, epoch, time, SHA-256); a disabled one wins
-// over its twin.
+// laterHandler reports whether a wins over b. It compares table epoch, epoch, time and SHA-256, in
+// that order; if all are equal, a disabled record wins.
 func laterHandler(a, b Handler) bool {
 	switch {
 	case a.TableEpoch != b.TableEpoch:
@@ -81,7 +79,7 @@ func laterHandler(a, b Handler) bool {
 	return a.Disabled && !b.Disabled
 }
 
-// learnHandler keeps the handlers of the latest epoch of a table.
+// learnHandler applies the handler records of a table's latest epoch.
 func (f *Facts) learnHandler(table string, versions []replica.Version) {
 	delete(f.Handlers, table)
 	var latest uint64
@@ -95,8 +93,8 @@ func (f *Facts) learnHandler(table string, versions []replica.Version) {
 	}
 }
 
-// Handler returns the record in force for a table: the activated one, or else the first module that
-// was installed under the handler name that its options have.
+// Handler returns a table's active handler: the one that was explicitly activated, or else the
+// first module installed under name, the handler name in the table's options.
 func (f *Facts) Handler(table string, epoch uint64, name string) (Handler, bool) {
 	if e, ok := f.Handlers[table]; ok && e.Active.TableEpoch == epoch {
 		return f.AsInstalled(e.Active), true
@@ -113,9 +111,9 @@ func (f *Facts) Handler(table string, epoch uint64, name string) (Handler, bool)
 	return first.Handler(epoch, first.Time), true
 }
 
-// AsInstalled is a record with the limits and the metering with which its module is installed: they
-// belong to the module, and nobody writes the record anew when they change. What is told apart by
-// the record, as views and quarantines are, is told apart by them too.
+// AsInstalled returns r with the current limits and metering of its module. These belong to the
+// module, and handler records are not rewritten when they change. Cached views and quarantines are
+// keyed by the result, so a change invalidates them.
 func (f *Facts) AsInstalled(r Handler) Handler {
 	if p, ok := f.Plugins[PluginKey(r.Plugin, r.SHA256)]; ok {
 		r.Limits, r.Rewriter = p.Limits, p.Rewriter
@@ -123,12 +121,12 @@ func (f *Facts) AsInstalled(r Handler) Handler {
 	return r
 }
 
-// Handler is the record that puts a module in force for a table of this epoch.
+// Handler returns a record that activates the module for a table in the given epoch.
 func (r Plugin) Handler(epoch, now uint64) Handler {
 	return Handler{TableEpoch: epoch, Plugin: r.Name, SHA256: r.SHA256, Time: now, Limits: r.Limits, Rewriter: r.Rewriter}
 }
 
-// Earlier returns the records before the one in force whose modules are installed, the latest last.
+// Earlier returns the table's previous handlers whose modules are still installed, oldest first.
 func (f *Facts) Earlier(table string, epoch uint64) (out []Handler) {
 	e, ok := f.Handlers[table]
 	if !ok || e.Active.TableEpoch != epoch {
@@ -142,13 +140,14 @@ func (f *Facts) Earlier(table string, epoch uint64) (out []Handler) {
 	return out
 }
 
-// Reasons for which a handler is disabled.
+// The reasons why a handler can be disabled.
 const (
 	reasonTrapped = "the handler is disabled: it trapped too often; activate another module"
 	reasonManual  = "the handler is disabled by hand; activate a module to have conflicts judged again"
 )
 
-// WhyDisabled is what readers of a table see whose handler is disabled.
+// WhyDisabled returns the reason that readers are given for a disabled handler, or "" if it is
+// enabled.
 func (r Handler) WhyDisabled() string {
 	switch {
 	case !r.Disabled:
@@ -159,7 +158,7 @@ func (r Handler) WhyDisabled() string {
 	return reasonTrapped
 }
 
-// Public is the record as people see it.
+// Public converts the record to its API form.
 func (f *Facts) Public(r Handler) kv.Handler {
 	return kv.Handler{
 		Plugin: r.Plugin, SHA256: r.SHA256, Number: f.Plugins[PluginKey(r.Plugin, r.SHA256)].Number, Epoch: r.Epoch,
@@ -167,13 +166,13 @@ func (f *Facts) Public(r Handler) kv.Handler {
 	}
 }
 
-// ID names exactly this record: code, limits, rewriter and activation.
+// ID returns a hash that identifies exactly this record: module, limits, rewriter and activation.
 func (r Handler) ID(c record.Codec) string {
 	sum := xxh3.Hash128(c.Encode(r)).Bytes()
 	return hex.EncodeToString(sum[:])
 }
 
-// Then puts a record in force, after the one that is.
+// Then returns the record with next as the active handler and the current one added to Earlier.
 func (e Handlers) Then(next Handler) Handlers {
 	next.Epoch = e.Active.Epoch + 1
 	out := Handlers{Active: next, Earlier: e.Earlier}
@@ -183,8 +182,9 @@ func (e Handlers) Then(next Handler) Handlers {
 	return out.withEarlier(e.Active)
 }
 
-// Back puts the latest of the earlier records in force whose module is installed; what came after
-// it is forgotten. What was disabled by hand is itself the latest of them.
+// Back rolls back to the latest earlier handler whose module is still installed, and discards the
+// ones after it. If the active handler was disabled manually, Back enables it again instead. It
+// returns kv.ErrNoEarlier if there is nothing to roll back to.
 func (e Handlers) Back(now uint64, installed []Plugin) (Handlers, error) {
 	if e.Active.Disabled && e.Active.ByHand {
 		if r, ok := e.reactivate(e.Active, now, installed); ok {
@@ -202,7 +202,7 @@ func (e Handlers) Back(now uint64, installed []Plugin) (Handlers, error) {
 	return e, kv.ErrNoEarlier
 }
 
-// reactivate is the record that puts an earlier one's module in force once more.
+// reactivate returns a record that activates r's module again, if that is still installed.
 func (e Handlers) reactivate(r Handler, now uint64, installed []Plugin) (_ Handler, ok bool) {
 	if !slices.ContainsFunc(installed, r.Runs) {
 		return r, false
@@ -211,13 +211,13 @@ func (e Handlers) reactivate(r Handler, now uint64, installed []Plugin) (_ Handl
 	return r, true
 }
 
-// Disable is the record that takes a handler out of service.
+// Disable returns the record that disables the handler.
 func (r Handler) Disable(now uint64) Handler {
 	r.Disabled, r.Epoch, r.Time = true, r.Epoch+1, now
 	return r
 }
 
-// At is an entry for the table's other epoch.
+// At returns a copy of the records for another epoch of the table.
 func (e Handlers) At(epoch uint64) Handlers {
 	e.Active.TableEpoch = epoch
 	e.Earlier = slices.Clone(e.Earlier)
@@ -227,7 +227,8 @@ func (e Handlers) At(epoch uint64) Handlers {
 	return e
 }
 
-// ShadowOf reads the shadow of a table of this epoch: the module that runs beside its handler.
+// ShadowOf picks the winning shadow record of a table in the given epoch. A shadow is a module that
+// runs alongside the handler, for comparison.
 func ShadowOf(c record.Codec, versions []replica.Version, tableEpoch uint64) (winner Handler, found bool) {
 	for _, v := range versions {
 		r, err := record.Decode[Handler](c, v.Value)
@@ -238,7 +239,7 @@ func ShadowOf(c record.Codec, versions []replica.Version, tableEpoch uint64) (wi
 	return winner, found
 }
 
-// Shadow returns the record of the module that runs beside a table's handler.
+// Shadow returns the table's shadow record, if it has one.
 func (f *Facts) Shadow(table string, epoch uint64) (Handler, bool) {
 	r, ok := f.Shadows[table]
 	return f.AsInstalled(r), ok && r.TableEpoch == epoch

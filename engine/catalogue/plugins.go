@@ -10,19 +10,19 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// PluginKey is the catalogue key of a module.
+// PluginKey returns the catalogue key of a module.
 func PluginKey(name, sha256 string) string { return KeyPlugin + name + "/" + sha256 }
 
-// Key is the catalogue key of the record.
+// Key returns the catalogue key of the record.
 func (r Plugin) Key() string { return PluginKey(r.Name, r.SHA256) }
 
-// compareInstalled orders modules of one name by their installation: numbers count on from what was
-// seen, whatever the clocks said.
+// compareInstalled orders modules with the same name by installation. Numbers come first because
+// they follow causality even if the nodes' clocks are wrong.
 func compareInstalled(a, b Plugin) int {
 	return cmp.Or(cmp.Compare(a.Number, b.Number), cmp.Compare(a.Time, b.Time), strings.Compare(a.SHA256, b.SHA256))
 }
 
-// PluginOf joins the records that two sides of a split have written of one module.
+// PluginOf merges the concurrent records of one module.
 func PluginOf(c record.Codec, versions []replica.Version) (winner Plugin, found bool) {
 	for _, v := range versions {
 		r, err := record.Decode[Plugin](c, v.Value)
@@ -37,8 +37,8 @@ func PluginOf(c record.Codec, versions []replica.Version) (winner Plugin, found 
 	return winner, found
 }
 
-// merged is a record beside one that was written before it: with the limits that were given last,
-// and with a report if either has one.
+// merged combines r with an earlier concurrent record. It keeps the limits that were set last, and
+// a check report if either has one.
 func (r Plugin) merged(before Plugin) Plugin {
 	if before.Given > r.Given {
 		r.Limits, r.Given = before.Limits, before.Given
@@ -49,8 +49,8 @@ func (r Plugin) merged(before Plugin) Plugin {
 	return r
 }
 
-// Renewed is the record of a module that is installed again: with the report, and the limits, that
-// come with that if any do, and the metering of this node.
+// Renewed returns the record after the same module has been installed again. It takes the new
+// installation's check report and limits, if it has any, and its metering version.
 func (r Plugin) Renewed(again Plugin) (_ Plugin, changed bool) {
 	before := r
 	if len(again.Check) > 0 {
@@ -63,11 +63,11 @@ func (r Plugin) Renewed(again Plugin) (_ Plugin, changed bool) {
 	return r, r.Limits != before.Limits || r.Rewriter != before.Rewriter || !bytes.Equal(r.Check, before.Check)
 }
 
-// minHashPrefix is the shortest beginning of a SHA-256 that names a module.
+// minHashPrefix is the shortest SHA-256 prefix that can identify a module.
 const minHashPrefix = 4
 
-// Is says whether a number, or a beginning of a SHA-256, names the module. Numbers count only
-// behind a name.
+// Is reports whether version identifies the module, either as a prefix of its SHA-256 or, if the
+// caller has also matched its name (named), as its number.
 func (r Plugin) Is(version string, named bool) bool {
 	if named && version == strconv.Itoa(r.Number) {
 		return true

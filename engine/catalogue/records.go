@@ -1,7 +1,19 @@
-// Package catalogue says what holds in a cluster: tables, handlers, modules, members and closed
-// incarnations. Its records are kept in a replica like any other, so there are siblings when both
-// sides of a split wrote one. Every node derives from these the same facts, whatever it has seen
-// before.
+// Package catalogue defines the metadata of a cluster: its tables, conflict handlers, plugins,
+// members and retired actors.
+//
+// The metadata is not agreed by consensus. It lives in a built-in eventual table, the catalogue,
+// which every node replicates like any other, so both sides of a network split can write the same
+// record and produce siblings. Each kind of record therefore has a fixed rule that picks or merges
+// one answer from its siblings: [TableOf], [HandlersOf], [PluginOf], [RetirementOf] and so on. The
+// rules depend only on the siblings, so nodes with the same records reach the same result in
+// whatever order they received them.
+//
+// Package engine passes each changed key to [Facts.Learn] and reads the outcome from [Facts]. This
+// package never writes a record, takes a lock or reads the time.
+//
+// Records are CBOR arrays (see package record), so their fields cannot be added, removed or
+// reordered: a node ignores a record that it cannot decode, assuming that a newer release wrote it.
+// New information gets a new key prefix.
 package catalogue
 
 import (
@@ -9,7 +21,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// The first letters of a key say what its record is.
+// The prefix of a catalogue key gives the kind of record. The comments show the rest of the key.
 const (
 	KeyTable             = "t/" // name
 	KeyHandler           = "h/" // table
@@ -18,18 +30,19 @@ const (
 	KeyModule            = "m/" // sha256/chunk
 	KeyQuarantine        = "q/" // hash of table, epoch, key, siblings and handler
 	KeyMember            = "n/" // name
-	KeySecret            = "k/" // what tokens are authenticated with
-	KeyRetirement        = "s/" // incarnation
-	KeyRelease           = "r/" // name; nodes of the first release pass over these
-	KeyDisk              = "d/" // name; nodes before the third release pass over these
-	KeyRetirementHorizon = "o/" // and over this one
-	KeyAltered           = "a/" // option/table; nodes before the fourth release pass over these
-	KeyTableDirectory    = "c/" // group of voters; nodes before the sixth release pass over these
-	KeyRenamed           = "g/" // table; and over these
-	KeyRemoved           = "e/" // table; the timestamps of its creations that were dropped. Nodes before the seventh release ignore these
+	KeySecret            = "k/" // nothing; the secret that authenticates tokens
+	KeyRetirement        = "s/" // actor
+	KeyRelease           = "r/" // name; ignored by the first release
+	KeyDisk              = "d/" // name; ignored before the third release
+	KeyRetirementHorizon = "o/" // nothing; ignored before the third release
+	KeyAltered           = "a/" // option/table; ignored before the fourth release
+	KeyTableDirectory    = "c/" // group of voters; ignored before the sixth release
+	KeyRenamed           = "g/" // table; ignored before the sixth release
+	// Table; holds the timestamps of its dropped creations; ignored before the seventh release.
+	KeyRemoved = "e/"
 )
 
-// Table says that a table exists (Live) or was dropped. Epoch counts the drops.
+// Table records that a table exists (Live) or has been dropped. Epoch counts the drops.
 type Table struct {
 	_       struct{} `cbor:",toarray"`
 	Epoch   uint64
@@ -37,16 +50,16 @@ type Table struct {
 	Options kv.TableOptions
 }
 
-// TableFact is the record that holds, and the options that lost when both sides of a split created
-// the table.
+// TableFact is the winning Table record, with the options that lost if both sides of a network
+// split created the table.
 type TableFact struct {
 	Table
 	Rejected []kv.TableOptions
-	Shift    StorageChange // zero for a table whose storage was never altered
+	Shift    StorageChange // zero if the storage was never altered
 }
 
-// Handler says what runs for a table of this epoch. Its limits and metering are those that the
-// module once had: as long as the module is installed, those of its Plugin are in force; see
+// Handler records which module resolves conflicts for a table in one epoch. Limits and Rewriter are
+// those at activation; while the module is installed, the ones in its Plugin record apply. See
 // [Facts.AsInstalled].
 type Handler struct {
 	_          struct{} `cbor:",toarray"`
@@ -54,45 +67,45 @@ type Handler struct {
 	Plugin     string
 	SHA256     string
 	Epoch      uint64
-	Time       uint64 // unix milliseconds
+	Time       uint64 // Unix milliseconds
 	Limits     kv.Limits
 	Rewriter   int
 	Disabled   bool
-	ByHand     bool // somebody has disabled it, not the restart intensity
+	ByHand     bool // disabled by an operator, not for causing too many restarts
 }
 
-// Plugin names an installed module; its bytes are in the KeyModule records.
+// Plugin describes an installed module. Its bytes are in the KeyModule records.
 type Plugin struct {
 	_        struct{} `cbor:",toarray"`
 	Name     string
 	SHA256   string
-	Number   int // for people: counts the modules of this name
+	Number   int // version number shown to users; counts the modules with this name
 	Size     int
 	Chunks   int
-	Time     uint64 // unix milliseconds
+	Time     uint64 // Unix milliseconds
 	Limits   kv.Limits
-	Given    uint64 // when these limits were given: unix milliseconds, or later than those that they replace; 0 when none were
+	Given    uint64 // when Limits were set, in Unix milliseconds but always increasing; 0 if never
 	Rewriter int
 	Imports  []string
-	Check    []byte // a report in JSON, or nothing
+	Check    []byte // check report in JSON, or empty
 }
 
-// Quarantine forbids one handler on exactly these siblings of a key.
+// Quarantine forbids running one handler on one exact set of siblings, because it trapped on them.
 type Quarantine struct {
 	_        struct{} `cbor:",toarray"`
 	Table    string
 	Epoch    uint64
-	Key      []byte // any bytes, hence no text
+	Key      []byte // arbitrary bytes, so not a CBOR text string
 	Siblings string
 	Handler  Handler
 	Reason   string
 	Restart  bool
 	Who      string
 	Actor    clock.Actor
-	Time     uint64 // unix milliseconds
+	Time     uint64 // Unix milliseconds
 }
 
-// Member is a known member with its current incarnation.
+// Member is a known member and its current actor.
 type Member struct {
 	_     struct{} `cbor:",toarray"`
 	Name  string
@@ -101,20 +114,20 @@ type Member struct {
 	Route string
 }
 
-// FirstRelease is the one whose nodes do not say which they are. They refuse frames and records
-// with one field more as a whole, and pass over records of the catalogue and digests of tables
-// whose names they do not know.
+// FirstRelease is the release whose nodes do not announce their version. They reject any frame or
+// record that has an extra field, and ignore catalogue records and table digests whose names they
+// do not know.
 const FirstRelease kv.Release = 1
 
-// Release says what an incarnation of a member understands. A member without one, or with that of
-// another incarnation, is of the first release.
+// Release records which release an incarnation of a member runs. A member without a record for its
+// current actor runs the first release.
 type Release struct {
 	_       struct{} `cbor:",toarray"`
 	Actor   clock.Actor
 	Release kv.Release
 }
 
-// Disk says that an incarnation of a member keeps its tables on a disc.
+// Disk records that an incarnation of a member stores its tables on disk.
 type Disk struct {
 	_     struct{} `cbor:",toarray"`
 	Actor clock.Actor

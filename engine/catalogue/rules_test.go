@@ -13,7 +13,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// written are records that nobody has seen when writing another, the earliest first.
+// written encodes the records as concurrent versions, oldest first.
 func written[T any](records ...T) (out []replica.Version) {
 	for i, r := range records {
 		out = append(out, replica.Version{Stamp: clock.Timestamp(i + 1), Value: record.NewCodec().Encode(r)})

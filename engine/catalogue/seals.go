@@ -11,32 +11,36 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// Retirement says which mutations of a dead incarnation count. Retired says that nothing of it is left.
+// Retirement records the final clock entries of a dead actor, that is, which of its mutations the
+// cluster has accepted. Retired is set in the second phase, when none of its versions is left and
+// it is removed from the clocks. See retire.go in package replica.
 type Retirement struct {
 	_       struct{} `cbor:",toarray"`
 	Actor   clock.Actor
-	Time    uint64 // unix milliseconds
+	Time    uint64 // Unix milliseconds
 	Retired bool
-	Entries []RetirementEntry // those that are not empty, in the order of the partitions
+	Entries []RetirementEntry // the non-empty ones, sorted by partition
 }
 
-// RetirementEntry is what counts in one partition: intervals of counters, as pairs of their ends.
+// RetirementEntry is the final entry in one partition. Known holds the bounds of its intervals, in
+// pairs.
 type RetirementEntry struct {
 	_     struct{} `cbor:",toarray"`
 	ID    PartitionID
 	Known []uint64
 }
 
-// ReportedRetirement is a record with the mutations of the catalogue that made it. Whoever knows these knows
-// from the catalogue what has become of the record, and that the record may be no more.
+// ReportedRetirement is a retirement record that a member sends directly, with the dots of the
+// catalogue mutations that wrote it. A node that has those dots relies on its own catalogue
+// instead, where the record may have changed or been deleted since.
 type ReportedRetirement struct {
 	_    struct{} `cbor:",toarray"`
 	Seal Retirement
 	Dots []clock.Dot
 }
 
-// ByPartition returns what counts of the incarnation in each partition; in those that are not named
-// nothing does.
+// ByPartition returns the actor's final entry in each partition. It has no accepted mutations in
+// the partitions that are not listed.
 func (s Retirement) ByPartition() map[PartitionID]clock.Entry {
 	out := make(map[PartitionID]clock.Entry, len(s.Entries))
 	for _, e := range s.Entries {
@@ -45,7 +49,7 @@ func (s Retirement) ByPartition() map[PartitionID]clock.Entry {
 	return out
 }
 
-// Of returns what counts of the incarnation in one partition.
+// Of returns the actor's final entry in one partition.
 func (s Retirement) Of(id PartitionID) clock.Entry {
 	at := slices.IndexFunc(s.Entries, func(e RetirementEntry) bool { return e.ID == id })
 	if at < 0 {
@@ -62,7 +66,8 @@ func (e RetirementEntry) of(a clock.Actor) clock.Entry {
 	return known.Entry(a)
 }
 
-// Seal returns the record of a dead incarnation: the catalogue's, and what was told besides.
+// Seal returns the retirement record of a dead actor, combining the catalogue's with any that was
+// reported directly.
 func (f *Facts) Seal(a clock.Actor) (Retirement, bool) {
 	winner, known := f.Seals[a]
 	switch told, saysMore := f.ToldMore(a); {
@@ -74,7 +79,7 @@ func (f *Facts) Seal(a clock.Actor) (Retirement, bool) {
 	return winner, known
 }
 
-// ToldMore returns what was told of a dead incarnation, if it says more than the catalogue.
+// ToldMore returns the reported retirement of an actor, if it goes beyond the catalogue's record.
 func (f *Facts) ToldMore(a clock.Actor) (ReportedRetirement, bool) {
 	told, ok := f.Told[a]
 	if !ok || f.HasSeal(told.Seal) {
@@ -83,13 +88,13 @@ func (f *Facts) ToldMore(a clock.Actor) (ReportedRetirement, bool) {
 	return told, true
 }
 
-// HasSeal says whether the catalogue has a record that says as much.
+// HasSeal reports whether the catalogue has a record that implies rec.
 func (f *Facts) HasSeal(rec Retirement) bool {
 	winner, known := f.Seals[rec.Actor]
 	return known && winner.Says(rec)
 }
 
-// RetirementOf reads the record that holds out of the versions of one.
+// RetirementOf merges the concurrent versions of a retirement record.
 func RetirementOf(c record.Codec, versions []replica.Version) (winner Retirement, found bool) {
 	for _, v := range versions {
 		rec, err := record.Decode[Retirement](c, v.Value)
@@ -104,11 +109,10 @@ func RetirementOf(c record.Codec, versions []replica.Version) (winner Retirement
 	return winner, found
 }
 
-// Two sides of a split that have forgotten each other may close the same incarnation, each by what
-// its own members have. Then nothing counts but what both have agreed to: whoever has more makes
-// that again, as if it had come back to members who closed the incarnation without it.
-
-// And returns the record that says what both say.
+// And merges two records for the same actor. Two sides of a network split that have forgotten each
+// other may finalize it differently, each by what its own members have. Only the mutations that
+// both accepted remain accepted. A member that has others reissues them, just as if the actor had
+// been finalized in its absence.
 func (s Retirement) And(other Retirement) Retirement {
 	out := Retirement{Actor: s.Actor, Time: max(s.Time, other.Time), Retired: s.Retired || other.Retired}
 	ours, theirs := s.ByPartition(), other.ByPartition()
@@ -120,7 +124,8 @@ func (s Retirement) And(other Retirement) Retirement {
 	return out
 }
 
-// Says reports whether the record says all that another one says.
+// Says reports whether s implies other: it accepts no mutation that other does not, and is retired
+// if other is.
 func (s Retirement) Says(other Retirement) bool {
 	theirs := other.ByPartition()
 	for id, e := range s.ByPartition() {
@@ -131,7 +136,7 @@ func (s Retirement) Says(other Retirement) bool {
 	return s.Retired || !other.Retired
 }
 
-// NewRetirementEntry says what counts in a partition.
+// NewRetirementEntry encodes the final entry e of a partition.
 func NewRetirementEntry(id PartitionID, e clock.Entry) RetirementEntry {
 	out := RetirementEntry{ID: id}
 	for _, iv := range e.Intervals() {
@@ -140,7 +145,8 @@ func NewRetirementEntry(id PartitionID, e clock.Entry) RetirementEntry {
 	return out
 }
 
-// PartitionID names one replica of the cluster. The catalogue is the zero PartitionID.
+// PartitionID identifies one partition of a table in one epoch. The zero PartitionID is the
+// catalogue.
 type PartitionID struct {
 	_     struct{} `cbor:",toarray"`
 	Table string
@@ -148,7 +154,7 @@ type PartitionID struct {
 	Index int
 }
 
-// ComparePartitions orders them by table, epoch and index.
+// ComparePartitions orders partitions by table, epoch and index.
 func ComparePartitions(a, b PartitionID) int {
 	return cmp.Or(strings.Compare(a.Table, b.Table), cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Index, b.Index))
 }

@@ -8,35 +8,35 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// storageOption is the option whose record is a Shift.
+// storageOption is the option whose record is a StorageChange instead of an Altered.
 const storageOption = "storage"
 
-// StorageChange is the last change of where a table is kept.
+// StorageChange records the latest move of a table between memory and disk.
 type StorageChange struct {
 	_     struct{} `cbor:",toarray"`
 	Epoch uint64   // of the table
-	// Stamp is the date of the change, and later than that of the shift before. It is never 0.
+	// Stamp is the time of the change. It is greater than that of the previous change, and never 0.
 	Stamp uint64
 	Stage Stage
 }
 
-// Stage is how far a table is on its way from memory to disc.
+// Stage is the progress of a table's move from memory to disk.
 type Stage int
 
 const (
-	// InMemory is a table that nobody keeps on disc.
+	// InMemory means that no member stores the table on disk.
 	InMemory Stage = iota
-	// ToDisk is one that members write to their discs, while its options still say memory.
+	// ToDisk means that members are writing the table to disk, while its options still say memory.
 	ToDisk
-	// OnDisk is one that the connected members have written.
+	// OnDisk means that all connected members have written it.
 	OnDisk
 )
 
-// KeyOfStorageChange is the key of that record.
+// KeyOfStorageChange returns the catalogue key of a table's StorageChange record.
 func KeyOfStorageChange(table string) string { return KeyOfAltered(table, storageOption) }
 
-// StorageChangeOf picks the record that holds: the latest shift, as far as it has come. It is the zero Shift
-// when there is none.
+// StorageChangeOf picks the winning record: the latest change at its furthest stage. It returns the
+// zero value if there is none.
 func StorageChangeOf(c record.Codec, versions []replica.Version) (winner StorageChange) {
 	for _, v := range versions {
 		r, err := record.Decode[StorageChange](c, v.Value)
@@ -47,10 +47,11 @@ func StorageChangeOf(c record.Codec, versions []replica.Version) (winner Storage
 	return winner
 }
 
-// IsKept says whether members with a disc write the table there.
+// IsKept reports whether members that have a disk write the table to it.
 func (f TableFact) IsKept() bool { return f.Options.Storage == kv.OnDisk || f.Shift.Stage == ToDisk }
 
-// withStorageChange is the table after a shift. In memory it has no sync, whatever the other side of a split set.
+// withStorageChange returns the table with the change applied. A table in memory has no sync
+// option, even if the other side of a network split set one.
 func (f TableFact) withStorageChange(t StorageChange) TableFact {
 	if t.Stamp != 0 && t.Epoch == f.Epoch {
 		if f.Shift, f.Options.Storage = t, ""; t.Stage == OnDisk {

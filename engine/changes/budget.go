@@ -8,17 +8,19 @@ import (
 )
 
 const (
-	// MaxBytes bounds all logs of a node together. It has room for one log of MaxKeys of the longest keys.
+	// MaxBytes limits the total size of a node's logs. It is enough for one log with MaxKeys keys
+	// of the maximum length.
 	MaxBytes = 128 << 20
 
-	// recordBytes is what a record takes beside its key, with its share of the slots and of the index.
+	// recordBytes is the size of a record without its key, including its share of the slots and the
+	// index.
 	recordBytes = 128
-	// trimShare is the part of a budget that one trim frees, so that it is seldom needed and never takes long.
+	// One trim frees 1/trimShare of the budget, so that trims are both infrequent and short.
 	trimShare = 512
 )
 
-// Budget bounds the memory of several logs together. Beyond it the largest log forgets its oldest
-// changes, so a busy table does not drive out those of a quiet one. Safe for concurrent use.
+// Budget limits the total memory of several logs. Beyond the limit, the largest log drops its
+// oldest changes, so a busy table cannot evict those of a quiet one. It is safe for concurrent use.
 type Budget struct {
 	limit int64
 	used  atomic.Int64
@@ -27,10 +29,10 @@ type Budget struct {
 	logs []*Log
 }
 
-// NewBudget returns a budget of so many bytes.
+// NewBudget returns a budget of the given size.
 func NewBudget(bytes int64) *Budget { return &Budget{limit: bytes} }
 
-// Used returns the bytes that the open logs take.
+// Used returns the number of bytes that the open logs use.
 func (b *Budget) Used() int64 { return b.used.Load() }
 
 // Add makes a log count against the budget whenever it is open. Call it once, before the log is used.
@@ -39,7 +41,8 @@ func (b *Budget) Add(l *Log) {
 	b.track(l)
 }
 
-// track counts a log if it is open, and else stops counting it. Like trim it does nothing without a budget.
+// track starts counting a log if it is open, and stops counting it otherwise. Like trim, it does
+// nothing on a nil budget.
 func (b *Budget) track(l *Log) {
 	if b == nil {
 		return
@@ -54,7 +57,7 @@ func (b *Budget) track(l *Log) {
 	l.chargeLocked()
 }
 
-// trim brings the logs back within the budget. The caller holds the lock of none.
+// trim brings the logs back within the budget. The caller must not hold any log's lock.
 func (b *Budget) trim() {
 	if b == nil || b.Used() <= b.limit {
 		return
@@ -63,14 +66,14 @@ func (b *Budget) trim() {
 	defer b.mu.Unlock()
 	for b.Used() > b.limit && len(b.logs) > 0 {
 		largest := slices.MaxFunc(b.logs, func(l, m *Log) int { return cmp.Compare(l.charged.Load(), m.charged.Load()) })
-		if largest.charged.Load() == 0 { // the rest belongs to a log that is being reopened
+		if largest.charged.Load() == 0 { // the excess belongs to a log that is being reopened
 			return
 		}
 		largest.shrink(max(b.limit/trimShare, 1))
 	}
 }
 
-// shrink forgets the oldest changes, for at least so many bytes.
+// shrink drops the oldest changes until the given number of bytes has been freed.
 func (l *Log) shrink(bytes int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -81,7 +84,8 @@ func (l *Log) shrink(bytes int64) {
 	l.chargeLocked()
 }
 
-// chargeLocked tells the budget what the log takes now. A closed log is about to be freed, and counts for nothing.
+// chargeLocked reports the log's current size to the budget. A closed log is about to be freed and
+// counts as empty.
 func (l *Log) chargeLocked() {
 	bytes := l.bytes
 	if l.closed {

@@ -5,11 +5,13 @@ import (
 	"sort"
 )
 
-// checkpointSlots is about how many slots lie between two checkpoints, and how many a reader passes under one lock.
+// checkpointSlots is the approximate number of slots between checkpoints, and the most that a
+// reader skips during one hold of the lock.
 const checkpointSlots = 1024
 
-// checkpoint says which mutations the records before a place can have. A reader that was given all of these
-// begins there, so resuming costs what has changed since its position, and not what the log has.
+// checkpoint is an upper bound on the mutations recorded before an offset. A reader that has been
+// delivered all of them can start there, so the cost of resuming depends on what has changed since
+// its position and not on the length of the log.
 type checkpoint struct {
 	offset uint64
 	tops   []actorTop
@@ -33,7 +35,8 @@ func (l *Log) checkpointLocked() {
 	l.checkpoints = append(l.checkpoints, c)
 }
 
-// thinCheckpointsLocked drops the checkpoints that have few slots left since the one before.
+// thinCheckpointsLocked drops each checkpoint that has few slots left between it and the previous
+// one.
 func (l *Log) thinCheckpointsLocked() {
 	behindLast := len(l.slots)
 	l.checkpoints = slices.DeleteFunc(l.checkpoints, func(c checkpoint) bool {
@@ -46,10 +49,10 @@ func (l *Log) thinCheckpointsLocked() {
 	})
 }
 
-// candidatesLocked returns the slots from which on the reader may lack a record.
+// candidatesLocked returns the suffix of the log that may have records which the reader lacks.
 func (r *Reader) candidatesLocked() []slot {
 	l := r.log
-	// Tops only grow, so a reader that lacks something before one checkpoint does so before all later ones.
+	// Tops only grow, so the predicate is monotonic and binary search applies.
 	i := sort.Search(len(l.checkpoints), func(i int) bool {
 		return slices.ContainsFunc(l.checkpoints[i].tops, func(t actorTop) bool {
 			return !t.state.isFinalIn(r.fromEra) && !r.from.of(t.state.actor).delivered.covers(&t.top)
@@ -65,8 +68,8 @@ func (r *Reader) candidatesLocked() []slot {
 	return l.fromLocked(offset)
 }
 
-// seekLocked puts a new reader at the first record that it lacks, or, if that is far, at least away from the
-// oldest ones, which may go at any moment.
+// seekLocked moves a new reader to the first record that it lacks. If that is far away, it at least
+// moves it past the oldest records, which may be dropped at any time.
 func (r *Reader) seekLocked() {
 	for i, s := range r.candidatesLocked() {
 		if i == 2*checkpointSlots || !s.isOutdated() && r.lacks(s.record) {

@@ -12,7 +12,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// logFiller fills a log with the mutations of three actors in all partitions.
+// logFiller fills a log with mutations by three actors in all partitions.
 type logFiller struct {
 	Log
 
@@ -67,7 +67,7 @@ func TestResumingFromACheckpointMissesNoKey(t *testing.T) {
 			key := s.rand.IntN([]int{10, 3000, 50_000}[(i/5000+int(seed))%3])
 			s.write(key)
 			written = append(written, strconv.Itoa(key))
-			if i == 4000 && seed%2 == 1 { // no position names it, so every reader gets it
+			if i == 4000 && seed%2 == 1 { // no position covers it, so every reader gets it
 				s.Listener(0).Changed("unexplained", replica.KeyChange{IsShown: true})
 			}
 		}
@@ -86,7 +86,7 @@ func TestResumingFromACheckpointMissesNoKey(t *testing.T) {
 	}
 }
 
-// BenchmarkResumeAtTheEndOfAFullLog measures how long a watcher that reconnects keeps the writers out.
+// BenchmarkResumeAtTheEndOfAFullLog measures how long a reconnecting watcher blocks writers.
 func BenchmarkResumeAtTheEndOfAFullLog(b *testing.B) {
 	s := newScribe(1)
 	for key := range MaxKeys {

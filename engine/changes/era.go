@@ -8,17 +8,19 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// era is a time in which the same actors are dead, and the node has exactly what counts of them. A
-// position names its era in place of these actors, so that it does not grow with every restart.
+// era is a period during which the set of finalized actors is constant and the node has exactly
+// their accepted mutations. A position names its era instead of listing those actors, so that it
+// does not grow with every restart.
 type era struct {
-	id        uint64 // the same at all nodes; never 0
-	number    int    // counts the eras of this log from 1
-	offset    uint64 // at which it began
-	isPrivate bool   // no other log has its name
+	id        uint64 // the same on all nodes; never 0
+	number    int    // sequence number within this log, from 1
+	offset    uint64 // where it began
+	isPrivate bool   // no other log has this ID
 }
 
-// Turn begins an era, unless it is the current one. Its name stands for the dead actors and what
-// counts of them, and is not 0. All replicas must have exactly that.
+// Turn starts a new era, unless it is already the current one. name is a non-zero ID derived from
+// the dead actors and their accepted mutations. Every partition of the table must have exactly
+// those mutations.
 func (l *Log) Turn(name uint64, isDead func(clock.Actor) bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -33,8 +35,9 @@ func (l *Log) Turn(name uint64, isDead func(clock.Actor) bool) {
 	}
 }
 
-// Withdraw forgets all eras and begins one that no other log has, unless the current one is such. It is for a node that
-// may show other versions than others do with the same mutations. Self is its actor.
+// Withdraw discards all eras and starts a private one, unless the current one is private already.
+// Positions then cannot move between this node and others. It is for a node whose data may differ
+// from that of peers with the same mutations. self is the node's actor.
 func (l *Log) Withdraw(self clock.Actor) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -42,20 +45,21 @@ func (l *Log) Withdraw(self clock.Actor) {
 		return
 	}
 	id, name := self.Bytes(), fnv.New64a()
-	_, _ = name.Write(binary.BigEndian.AppendUint64(id[:], l.next)) // it never fails
+	_, _ = name.Write(binary.BigEndian.AppendUint64(id[:], l.next)) // never fails
 	l.eras = nil
 	l.beginLocked(era{id: name.Sum64() | 1, isPrivate: true})
 }
 
 func (l *Log) beginLocked(e era) {
 	l.numEras++
-	l.next++ // an era ages as a change does
+	l.next++ // an era takes an offset, so that it ages like a change
 	e.number, e.offset = l.numEras, l.next
 	l.eras = append(l.eras, e)
 	l.wakeLocked()
 }
 
-// forgetErasLocked forgets the eras that were over at a place, and the actors that only these knew.
+// forgetErasLocked drops the eras that had ended by offset, and the actors that only those eras
+// needed.
 func (l *Log) forgetErasLocked(offset uint64) {
 	for len(l.eras) > 1 && l.eras[1].offset <= offset {
 		l.eras = l.eras[1:]
@@ -65,8 +69,8 @@ func (l *Log) forgetErasLocked(offset uint64) {
 	}
 }
 
-// eraLocked returns the latest era that had begun at a place, or has at least a number. It is the
-// zero era when that one is forgotten.
+// eraLocked returns the latest era that had begun by offset, but none older than the era with the
+// given number. It returns the zero era if that has been dropped.
 func (l *Log) eraLocked(offset uint64, number int) era {
 	for _, e := range slices.Backward(l.eras) {
 		if e.offset <= offset || e.number == number {

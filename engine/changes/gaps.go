@@ -8,24 +8,26 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// maxGaps bounds the gaps of one entry that are named. Of an entry with more, only the counters count.
+// maxGaps limits the gaps that are tracked for one clock entry. An entry with more is described by
+// its counters alone.
 const maxGaps = 8
 
-// gaps has, by partition, the entries of an actor that two counters do not describe. Most gaps close
-// within moments, but one that a crash has left stays until its actor is sealed, a day perhaps.
+// gaps holds, by partition, those clock entries of an actor that have gaps, which a pair of
+// counters cannot describe. Most gaps close quickly, but one left by a crash remains until the
+// actor is finalized, which can take a day.
 type gaps map[uint8]gappedEntry
 
-// gappedEntry is exactly which mutations of an actor a node has in one partition.
+// gappedEntry is the exact set of an actor's mutations that a node has in one partition.
 type gappedEntry struct {
 	clock.Entry
 
-	// until is, in a line, the place behind the last of them. isDelivered says, in a position, that the
-	// watcher has come so far.
+	// In an actorState, until is the offset after the last of those mutations. In a position,
+	// isDelivered means that the watcher has reached that offset.
 	until       uint64
 	isDelivered bool
 }
 
-// note takes the actor's entry in a partition, as it is at a place.
+// note records the actor's entry in a partition as of an offset.
 func (g *gaps) note(partition uint8, e clock.Entry, offset uint64) {
 	if len(e.Ext) == 0 || len(e.Ext) > maxGaps {
 		delete(*g, partition)
@@ -37,7 +39,7 @@ func (g *gaps) note(partition uint8, e clock.Entry, offset uint64) {
 	(*g)[partition] = gappedEntry{Entry: e.Clone(), until: offset}
 }
 
-// passed returns a line's gaps for the position of a reader at a place.
+// passed converts an actorState's gaps for the position of a reader at offset.
 func (g gaps) passed(offset uint64) gaps {
 	if len(g) == 0 {
 		return nil
@@ -49,8 +51,8 @@ func (g gaps) passed(offset uint64) gaps {
 	return out
 }
 
-// bridge returns the reach in counters alone, as they hold at a node with this line: what both lack
-// need not be there, and need not have been given.
+// bridge adjusts the counters of r for gaps that this node shares: a mutation that both nodes lack
+// need not be present here, and need not have been delivered.
 func (l *actorState) bridge(r progress) progress {
 	for partition, theirs := range r.gaps {
 		ours, ok := l.gaps[partition]
@@ -65,8 +67,8 @@ func (l *actorState) bridge(r progress) progress {
 	return r
 }
 
-// append appends their number and, for each, the partition with isDelivered in its top bit, the number of
-// intervals above the base, the base, and the intervals.
+// append appends the number of entries and, for each, the partition with isDelivered in its top
+// bit, the number of intervals, the base, and the intervals.
 func (g gaps) append(b []byte) []byte {
 	if b = append(b, byte(len(g))); len(g) == 0 {
 		return b

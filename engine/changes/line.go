@@ -7,7 +7,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// counters has one counter of an actor for each partition.
+// counters holds an actor's counter for each partition.
 type counters [Partitions]uint64
 
 func (c *counters) raise(partition uint8, to uint64) { c[partition] = max(c[partition], to) }
@@ -27,17 +27,18 @@ func (c *counters) covers(other *counters) bool {
 	return true
 }
 
-// actorState is what a log knows of one actor. The node has all its mutations up to base and none beyond
-// top. The log has the keys of those beyond floor.
+// actorState is what a log knows about one actor. The node has all of its mutations up to base and
+// none above top. The log has the keys of those above floor.
 type actorState struct {
 	actor            clock.Actor
 	base, top, floor counters
 	gaps             gaps
-	// finalizedIn is the number of the first era in which the actor is dead; 0 while it is not.
+	// finalizedIn is the number of the first era in which the actor is dead, or 0 while it is
+	// alive.
 	finalizedIn int
 }
 
-// isFinalIn says whether everybody of an era has all that the actor did.
+// isFinalIn reports whether the era already accounts for all of the actor's mutations.
 func (l *actorState) isFinalIn(era int) bool { return l.finalizedIn != 0 && l.finalizedIn <= era }
 
 func (l *Log) findLocked(a clock.Actor) *actorState {
@@ -58,7 +59,7 @@ func (l *Log) actorLocked(a clock.Actor) *actorState {
 	return found
 }
 
-// Listener returns what fills the log from the replica of a partition.
+// Listener returns the listener through which a partition's replica feeds the log.
 func (l *Log) Listener(partition int) replica.Listener { return listener{l, uint8(partition)} }
 
 type listener struct {
@@ -82,7 +83,7 @@ func (l listener) Changed(key string, n replica.KeyChange) {
 		state.top.raise(l.partition, m.Dot.Counter)
 		r := l.appendLocked(key, k, state)
 		r.partition, r.counter, r.base = l.partition, max(r.counter, m.Dot.Counter), m.Base
-		// Only an actor with mutations beyond its base has gaps.
+		// Only an actor with mutations above its base has gaps.
 		hasGaps = hasGaps || len(state.gaps) > 0 || state.top[l.partition] > m.Base
 	}
 	if hasGaps {
@@ -118,7 +119,8 @@ func (l listener) Skipped(a clock.Actor, last uint64, known clock.Entry) {
 	l.wakeLocked()
 }
 
-// Missed implements replica.Listener. No position of the eras so far can be trusted here.
+// Missed implements replica.Listener. It discards all eras, so that no earlier position can be
+// resumed here.
 func (l listener) Missed() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

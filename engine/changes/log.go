@@ -1,10 +1,28 @@
-// Package changes remembers which keys of a table have changed at one node, by which mutations, so
-// that a watcher can follow them there and go on at another node.
+// Package changes is the change log behind watches. It records which keys of a table have changed
+// on one node, and by which mutations, so that a watcher can follow them and later resume on any
+// node. It stores keys only; the watcher reads the current value.
 //
-// Nodes learn mutations in different orders, so a place in one node's log means nothing to another.
-// A [Position] names mutations instead: those whose keys a watcher has been given, and those that it
-// may have seen. A log goes on from it when it has all of the second kind, and still knows the keys
-// of all that it has beyond the first. The package reads no clock and starts no goroutine.
+// Each partition's replica feeds the [Log] through a listener (actor.go). A key that changes again
+// moves to the end of the log, so a hot key does not evict others. A [Reader] is little more than
+// an offset, so a slow one never blocks writers; if it falls off the end, it gets ErrOverrun
+// (reader.go).
+//
+// Nodes receive mutations in different orders, so an offset in one node's log means nothing to
+// another. A [Position] is expressed in mutations instead, with two counters for each actor and
+// partition (position.go):
+//
+//   - delivered: the watcher has been given the keys of all mutations up to here.
+//   - seen: the values that it has read reflect no mutation beyond here.
+//
+// A log can resume from a position if the node has everything up to seen, so that the watcher never
+// goes back in time (otherwise ErrAhead), and the log still has the keys of everything above
+// delivered, so that it misses nothing (otherwise ErrForgotten).
+//
+// Dead actors are summarized in a single ID, the era, to keep positions small. Gaps in a clock are
+// listed explicitly. Checkpoints make resuming cheap, and a [Budget] limits the memory of all logs
+// on a node.
+//
+// The package reads no clock and starts no goroutines.
 package changes
 
 import (
@@ -18,56 +36,55 @@ import (
 )
 
 const (
-	// Partitions is the number of a table's replicas, in each of which an actor counts by itself.
+	// Partitions is the number of partitions of a table. An actor has a separate counter in each.
 	Partitions = 16
-	// MaxKeys bounds the keys of a log. Those that changed longest ago go first.
+	// MaxKeys limits the keys in a log. The least recently changed are dropped first.
 	MaxKeys = 110_000
-	// Retention is how long a change is remembered that no reader waits for.
+	// Retention is how long a change is kept if no reader is waiting for it.
 	Retention = 10 * time.Minute
 
-	// maxRecords bounds a log in which many actors change the same keys.
+	// maxRecords limits a log in which many actors change the same keys.
 	maxRecords = 8 * MaxKeys
 	// minSlots is the length below which outdated slots are not worth removing.
 	minSlots = 1024
-	// shrinkFactor is how many times larger than its content a log may have been before its room is given back.
+	// A log frees its spare capacity once it has shrunk to 1/shrinkFactor of its peak size.
 	shrinkFactor = 4
 )
 
-// Log is the changed keys of a table, each at the place of its latest change. A reader is little
-// more than a place in it, so one that never reads costs nothing. The zero Log is empty and ready.
-// Safe for concurrent use; it never waits for a reader.
+// Log holds the changed keys of a table, each at the offset of its latest change. The zero Log is
+// empty and ready to use. It is safe for concurrent use and never waits for a reader.
 type Log struct {
-	// budget is nil unless the log shares one, and charged is what that knows of bytes.
+	// budget is nil unless the log shares one. charged is the size last reported to it.
 	budget  *Budget
 	charged atomic.Int64
 
-	mu      sync.Mutex           // guards what follows; taken after the lock of a partition
-	slots   []slot               // by place, outdated ones included
+	mu      sync.Mutex           // guards the fields below; taken after a partition's lock
+	slots   []slot               // sorted by offset, including outdated ones
 	keys    keyed.Index[*record] // the first record of each key
-	spare   *record              // the one that was dropped last, to be used again
+	spare   *record              // the last record dropped, kept for reuse
 	records int
-	peak    int    // the most records since room was given back
-	next    uint64 // the place of the next change
-	dropped uint64 // no record before this place is left
+	peak    int    // the most records since the last compaction
+	next    uint64 // the offset of the next change
+	dropped uint64 // all records before this offset are gone
 	ages    []age
-	bytes   int64 // of the records and their keys
+	bytes   int64 // size of the records and their keys
 
-	checkpoints   []checkpoint // by place
-	checkpointDue uint64       // the place of the next
-	unexplained   []uint64     // the places of the records of that kind, in order
+	checkpoints   []checkpoint // sorted by offset
+	checkpointDue uint64       // the offset of the next checkpoint
+	unexplained   []uint64     // the offsets of the records of that kind, sorted
 
 	actors  []*actorState
 	eras    []era
 	numEras int
 
 	readers map[*Reader]struct{}
-	wakeup  chan struct{} // closed when something happens; nil while nobody waits
+	wakeup  chan struct{} // closed on the next change; nil while no reader waits
 	closed  bool
-	// generation counts how often the log was reopened: readers of an earlier one have ended.
+	// generation counts calls of Reopen. Readers of an earlier generation are closed.
 	generation int
 }
 
-// slot is a place in the log. It is outdated when its record has moved on.
+// slot is one offset in the log. It is outdated once its record has moved to a later offset.
 type slot struct {
 	offset uint64
 	*record
@@ -75,14 +92,14 @@ type slot struct {
 
 func (s slot) isOutdated() bool { return s.offset != s.last }
 
-// record is the changes of one key that are of one kind and one actor.
+// record summarizes the changes of one key that have the same kind and actor.
 type record struct {
 	key   string
-	other *record // of the same key
-	// first and last are the places of the earliest and the latest of these changes.
+	other *record // the next record of the same key
+	// first and last are the offsets of the earliest and the latest of the changes.
 	first, last uint64
-	// state is the actor's, counter the greatest of the mutations, and base that of the line after
-	// the latest. Only records of mutations have them.
+	// state is the actor's, counter is the greatest among the mutations, and base is the actor's
+	// base after the latest one. They are set only for changes caused by a mutation.
 	state         *actorState
 	counter, base uint64
 	hash          keyed.Hash
@@ -90,29 +107,30 @@ type record struct {
 	kind          kind
 }
 
-// kind says why a key is in the log.
+// kind is the reason why a key is in the log.
 type kind uint8
 
 const (
-	// visible: a mutation has changed what readers see.
+	// visible: a mutation changed what readers see.
 	visible kind = iota
-	// invisible: a mutation has changed nothing here. At a node that learnt it earlier it may have.
+	// invisible: a mutation changed nothing here, but may have on a node that received it earlier.
 	invisible
-	// skipped: versions have gone by mutations below the floor of some line.
+	// skipped: versions were removed by mutations below some actor's floor.
 	skipped
-	// unexplained: versions have changed by no mutation that was learnt with it.
+	// unexplained: the versions changed, but no new mutation came with the change.
 	unexplained
-	// reresolved: the same versions may be shown as something else.
+	// reresolved: the versions are the same, but may now resolve to a different value.
 	reresolved
 )
 
-// age says that all changes before a place are older than a time.
+// age records that all changes before an offset happened before a time.
 type age struct {
 	at     time.Duration
 	offset uint64
 }
 
-// Rejudge tells the readers that keys may show something else, though their versions are the same.
+// Rejudge tells readers that the keys may resolve to different values although their versions are
+// unchanged.
 func (l *Log) Rejudge(keys ...string) {
 	defer l.budget.trim()
 	l.mu.Lock()
@@ -127,14 +145,14 @@ func (l *Log) Rejudge(keys ...string) {
 	l.wakeLocked()
 }
 
-// Wake tells the readers that wait that there is news, though no key has changed.
+// Wake wakes the waiting readers without recording a change.
 func (l *Log) Wake() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.wakeLocked()
 }
 
-// Close ends all readers once they have seen what is in the log.
+// Close makes every reader return ErrClosed once it has read the rest of the log.
 func (l *Log) Close() {
 	defer l.budget.track(l)
 	l.mu.Lock()
@@ -143,7 +161,7 @@ func (l *Log) Close() {
 	l.wakeLocked()
 }
 
-// Reopen lets new readers in again.
+// Reopen accepts new readers again after Close.
 func (l *Log) Reopen() {
 	defer l.budget.track(l)
 	l.mu.Lock()
@@ -153,15 +171,15 @@ func (l *Log) Reopen() {
 	l.wakeLocked()
 }
 
-// Len returns the number of places that take memory.
+// Len returns the number of slots, including outdated ones.
 func (l *Log) Len() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.slots)
 }
 
-// Age forgets what is older than Lasts and all readers have seen. A change is as old as the first
-// call after it; now must not go back.
+// Age drops the changes that are older than Retention and that all readers have passed. A change is
+// dated by the first call after it. now must never decrease.
 func (l *Log) Age(now time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -188,8 +206,9 @@ func (l *Log) Age(now time.Duration) {
 	l.chargeLocked()
 }
 
-// appendLocked moves the key's record to the end of the log, or makes one there. Changes without a
-// mutation keep their places: behind these a reader takes for known what has caused them.
+// appendLocked moves the key's record to the end of the log, or creates one there. Skipped and
+// unexplained changes always get a new record and never move, because a reader that has passed them
+// treats their cause as delivered.
 func (l *Log) appendLocked(key string, k kind, state *actorState) *record {
 	first, hash := l.keys.Enter(key, func(r *record) bool { return r.key == key })
 	head := *first
@@ -202,7 +221,7 @@ func (l *Log) appendLocked(key string, k kind, state *actorState) *record {
 			r = &record{}
 		}
 		if head != nil {
-			key = head.key // one copy of its bytes
+			key = head.key // share one copy of the key
 		} else {
 			l.bytes += int64(len(key))
 		}
@@ -216,7 +235,7 @@ func (l *Log) appendLocked(key string, k kind, state *actorState) *record {
 		l.peak = max(l.peak, l.records)
 	}
 	r.last = l.next
-	if len(l.slots) == cap(l.slots) { // a full log moves through its room, and append would add little
+	if len(l.slots) == cap(l.slots) { // a full log slides through its array, and append would add too little
 		l.slots = slices.Grow(l.slots, len(l.slots)/2+1)
 	}
 	l.slots = append(l.slots, slot{offset: l.next, record: r})
@@ -257,7 +276,7 @@ func (l *Log) dropFirstLocked() {
 	l.unlinkLocked(s.record)
 }
 
-// unlinkLocked takes out a record that no slot has any more.
+// unlinkLocked removes a record that no slot refers to any more.
 func (l *Log) unlinkLocked(r *record) {
 	l.records--
 	l.bytes -= recordBytes
@@ -273,12 +292,12 @@ func (l *Log) unlinkLocked(r *record) {
 	*r, l.spare = record{}, r
 }
 
-// firstLocked returns the first record of a key, nil for none.
+// firstLocked returns the key's first record, or nil.
 func (l *Log) firstLocked(key string) *record {
 	return l.keys.Find(key, func(r *record) bool { return r.key == key })
 }
 
-// compactLocked gives room back, which slices keep.
+// compactLocked frees the spare capacity of the slices after the log has shrunk.
 func (l *Log) compactLocked() {
 	if l.records*shrinkFactor >= l.peak {
 		return
@@ -288,7 +307,7 @@ func (l *Log) compactLocked() {
 	l.peak = l.records
 }
 
-// fromLocked returns the slots from a place on.
+// fromLocked returns the slots at or after offset.
 func (l *Log) fromLocked(offset uint64) []slot {
 	i, _ := slices.BinarySearchFunc(l.slots, offset, func(s slot, p uint64) int { return cmp.Compare(s.offset, p) })
 	return l.slots[i:]

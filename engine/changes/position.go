@@ -8,30 +8,32 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// ErrBadPosition says that bytes are not what AppendBinary writes.
+// ErrBadPosition is returned for bytes that are not an encoded Position.
 var ErrBadPosition = errors.New("no position")
 
-// Position is how far a watcher is, in words that all nodes share. No log goes on from the zero
-// Position.
+// Position is a watcher's progress in a form that any node can interpret. No log can resume from
+// the zero Position.
 type Position struct {
 	era    uint64
 	actors []progress
 }
 
-// progress is how far a watcher is with one actor. It was given the keys of all mutations up to given,
-// unless a later mutation up to seen has the same key. It has seen the effect of none beyond seen.
-// Invariant: given <= seen.
+// progress is a watcher's position with respect to one actor. The watcher has been given the keys
+// of all mutations up to delivered, except where a later mutation up to seen has the same key. It
+// has seen the effect of no mutation above seen.
+//
+// Invariant: delivered <= seen.
 type progress struct {
 	actor           clock.Actor
 	delivered, seen counters
 	gaps            gaps
 }
 
-// IsZero reports whether the position says nothing.
+// IsZero reports whether p is the zero Position.
 func (p Position) IsZero() bool { return p.era == 0 }
 
-// Seeing returns the position of who is at p, and may have seen what one at q has, whose node has
-// gone on from p.
+// Seeing returns a position with the delivered counters of p and the seen counters of q. q must
+// come from a log that has resumed from p.
 func (p Position) Seeing(q Position) Position {
 	if q.IsZero() {
 		return q
@@ -45,7 +47,7 @@ func (p Position) Seeing(q Position) Position {
 	return p
 }
 
-// of returns the reach of an actor, which it adds if need be.
+// of returns the progress for an actor, adding it if necessary.
 func (p *Position) of(a clock.Actor) *progress {
 	for i := range p.actors {
 		if p.actors[i].actor == a {
@@ -56,7 +58,8 @@ func (p *Position) of(a clock.Actor) *progress {
 	return &p.actors[len(p.actors)-1]
 }
 
-// AppendBinary appends the era and, for each actor, its bytes, given, how far seen is beyond, and gaps.
+// AppendBinary appends the era and, for each actor, its bytes, delivered, seen minus delivered, and
+// the gaps.
 func (p Position) AppendBinary(b []byte) []byte {
 	b = binary.BigEndian.AppendUint64(b, p.era)
 	for _, r := range p.actors {
@@ -69,7 +72,7 @@ func (p Position) AppendBinary(b []byte) []byte {
 	return b
 }
 
-// append appends 16 bits that say which counters are not 0, and these as varints.
+// append appends a 16-bit mask of the non-zero counters, followed by those counters as varints.
 func (c *counters) append(b []byte) []byte {
 	at := len(b)
 	b = append(b, 0, 0)
@@ -82,10 +85,10 @@ func (c *counters) append(b []byte) []byte {
 	return b
 }
 
-// maxActors bounds the actors of a position that is read.
+// maxActors limits the actors in a parsed position.
 const maxActors = 4096
 
-// ParsePosition reads what AppendBinary wrote.
+// ParsePosition decodes the output of [Position.AppendBinary].
 func ParsePosition(b []byte) (Position, error) {
 	in := &parser{left: b}
 	p := Position{era: binary.BigEndian.Uint64(in.bytes(8))}
@@ -104,7 +107,7 @@ func ParsePosition(b []byte) (Position, error) {
 	return p, nil
 }
 
-// parser reads zeros for what is missing, and remembers that it did.
+// parser decodes a position. After an error it returns zeros, and isBad stays set.
 type parser struct {
 	left  []byte
 	isBad bool

@@ -5,45 +5,47 @@ import (
 	"slices"
 )
 
-// Why a log does not go on from a position.
+// Errors returned by Resume.
 var (
-	// ErrAhead says that the watcher may have seen mutations that the node lacks. They may still come.
+	// ErrAhead means that the watcher may have seen mutations that this node lacks. They may still
+	// arrive.
 	ErrAhead = errors.New("the position is ahead of this log")
-	// ErrForgotten says that the log does not know all keys that have changed since.
+	// ErrForgotten means that the log does not have all the keys that changed since the position.
 	ErrForgotten = errors.New("the changes since the position are not known here")
 )
 
-// Why a reader ends.
+// Errors that end a reader.
 var (
 	ErrOverrun = errors.New("the reader has fallen out of the log")
 	ErrClosed  = errors.New("the log is closed")
 )
 
-// pageSteps is how many records a reader takes under one lock.
+// pageSteps is the number of records that a reader copies during one hold of the lock.
 const pageSteps = 64
 
-// Reader follows a log. It is for one goroutine, but any may close it.
+// Reader follows a log. It must be used by one goroutine, although any goroutine may close it.
 type Reader struct {
 	log        *Log
 	generation int
-	// began is the end of the log when the reader came. Before that it is given what from lacks, a
-	// position in the era with the number fromEra.
+	// began is the end of the log when the reader was created. Of the earlier records, it is given
+	// those that the position from lacks. fromEra is the number of that position's era.
 	began   uint64
 	from    Position
 	fromEra int
-	// isReplaying says that the last page of that is not made yet.
+	// isReplaying is set until the last page of those earlier records has been built.
 	isReplaying, isCaughtUp bool
 
 	offset uint64 // of the next page; guarded by the log's lock
 	page   []step
-	taken  int // steps of the page
+	taken  int // steps of the page already consumed
 
-	// passed is the place before which all keys were given, and at says so by mutations.
+	// All keys before the offset passed have been delivered. at says the same in terms of
+	// mutations.
 	passed uint64
 	at     Position
 }
 
-// step is what a reader needs of a record.
+// step is a reader's copy of a record.
 type step struct {
 	key          string
 	state        *actorState
@@ -52,7 +54,7 @@ type step struct {
 	isDue        bool
 }
 
-// Follow returns a reader of what changes from now on.
+// Follow returns a reader for the changes from now on.
 func (l *Log) Follow() *Reader {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -61,8 +63,8 @@ func (l *Log) Follow() *Reader {
 	return r
 }
 
-// Resume returns a reader of what has changed since a position, and of what changes from now on.
-// Errors: ErrAhead, ErrForgotten.
+// Resume returns a reader for the changes since a position, and all later ones. It fails with
+// ErrAhead or ErrForgotten.
 func (l *Log) Resume(from Position) (*Reader, error) {
 	at := Position{actors: slices.Clone(from.actors)}
 	from.actors = slices.Clone(from.actors)
@@ -82,7 +84,7 @@ func (l *Log) Resume(from Position) (*Reader, error) {
 	return r, nil
 }
 
-// checkLocked bridges the gaps of a position, and says whether the log goes on from it.
+// checkLocked bridges the gaps of a position and checks that the log can resume from it.
 func (l *Log) checkLocked(from *Position, era int) error {
 	for _, state := range l.actors {
 		if state.isFinalIn(era) {
@@ -110,15 +112,15 @@ func (l *Log) addLocked() *Reader {
 	return r
 }
 
-// Close lets the log forget what the reader has not seen.
+// Close unregisters the reader, so that the log no longer keeps changes for it.
 func (r *Reader) Close() {
 	r.log.mu.Lock()
 	defer r.log.mu.Unlock()
 	delete(r.log.readers, r)
 }
 
-// Next returns a key that has changed, or else a channel that is closed when there is news. Errors:
-// ErrOverrun, ErrClosed.
+// Next returns the next changed key. If there is none, it returns a channel that is closed when it
+// is worth calling again. It fails with ErrOverrun or ErrClosed.
 func (r *Reader) Next() (key string, wakeup <-chan struct{}, err error) {
 	for wakeup == nil && err == nil {
 		for _, s := range r.page[r.taken:] {
@@ -135,11 +137,12 @@ func (r *Reader) Next() (key string, wakeup <-chan struct{}, err error) {
 	return "", wakeup, err
 }
 
-// IsCaughtUp reports whether the reader was given every key that had changed when it came.
+// IsCaughtUp reports whether the reader has returned every key that had changed before it was
+// created.
 func (r *Reader) IsCaughtUp() bool { return r.isCaughtUp }
 
-// Position says how far the reader is. Ask after reading the key that Next has returned: the
-// position has to name all that may have been seen there.
+// Position returns the reader's position. Call it after reading the value of the key that Next
+// returned, because the position must cover everything that this read may have seen.
 func (r *Reader) Position() Position {
 	l := r.log
 	l.mu.Lock()
@@ -184,7 +187,7 @@ func (r *Reader) nextPage() (wakeup <-chan struct{}, err error) {
 	return l.wakeup, nil
 }
 
-// fillLocked makes a page of the next records before a place.
+// fillLocked builds a page from the next records before the offset end.
 func (r *Reader) fillLocked(end uint64) {
 	for i, s := range r.log.fromLocked(r.offset) {
 		if s.offset >= end || len(r.page) == pageSteps {
@@ -199,8 +202,9 @@ func (r *Reader) fillLocked(end uint64) {
 	}
 }
 
-// replayLocked makes a page of what had changed when the reader came. The last one has the keys that
-// have changed again since, out of turn: their records may move on for ever.
+// replayLocked builds a page of the changes that precede the reader. The last page has, out of
+// order, the keys that have changed again since then; waiting for their records could take forever,
+// as they may keep moving.
 func (r *Reader) replayLocked() {
 	if r.fillLocked(r.began); len(r.page) > 0 {
 		return
@@ -222,7 +226,7 @@ func (r *Reader) wasOwedLocked(key string) bool {
 	return false
 }
 
-// catchUpLocked puts the reader at the end of the log.
+// catchUpLocked moves the reader to the end of the log.
 func (r *Reader) catchUpLocked() {
 	r.offset, r.passed, r.isCaughtUp = r.log.next, r.log.next, true
 	r.from, r.at.actors = Position{}, r.at.actors[:0]
@@ -231,8 +235,9 @@ func (r *Reader) catchUpLocked() {
 	}
 }
 
-// isDueLocked says whether the key is to be given at this record. It waits for a later mutation,
-// which no position names as given before that: another node then gives the key too.
+// isDueLocked reports whether the key is to be delivered at this record. If a later mutation of the
+// key is still to come, delivery waits for that. This is safe because no position counts that
+// mutation as delivered until then, so another node would deliver the key too.
 func (r *Reader) isDueLocked(at *record) bool {
 	if !r.lacks(at) {
 		return false
@@ -245,7 +250,7 @@ func (r *Reader) isDueLocked(at *record) bool {
 	return true
 }
 
-// lacks says whether the record tells of something that the watcher may not know.
+// lacks reports whether the record describes a change that the watcher may not have seen.
 func (r *Reader) lacks(c *record) bool {
 	switch {
 	case c.last >= r.began && c.kind != invisible:

@@ -1,5 +1,10 @@
-// Package enginetest runs many engines on a simulated network, for tests: clusters whose links can be cut, whose nodes crash with amnesia or restart with
-// their replicas, and whose handlers are Go functions.
+// Package enginetest runs clusters of engines on an in-memory network, for tests. Links can be cut,
+// nodes can crash and lose their memory or restart with their data, and conflict handlers are Go
+// functions.
+//
+// Its subdirectories are test suites: model checks package replica against an oracle, fire writes
+// to a cluster while handlers trap, heap looks for leaked memory, and mutate checks that the tests
+// catch injected bugs.
 package enginetest
 
 import (
@@ -22,14 +27,14 @@ import (
 	"github.com/kvnode/kvnode/engine"
 )
 
-// Cluster is a set of engines on one in-process network. Use it inside a testing/synctest bubble: then its time is virtual. Not safe for concurrent use,
-// except for Events.
+// Cluster is a set of engines on one in-memory network. Use it inside a testing/synctest bubble,
+// where time is virtual. It is not safe for concurrent use, except for Events.
 type Cluster struct {
 	tb        testing.TB
 	net       *bus.Memory
 	nodes     map[string]*Node
 	lastActor uint64
-	// rejoining are the incarnations that have served alone and go down to join others.
+	// rejoining receives standalone nodes that have found a cluster and must restart to join it.
 	rejoining chan *Node
 
 	mu     sync.Mutex
@@ -42,7 +47,8 @@ type NodeEvent struct {
 	engine.Event
 }
 
-// Node is one running incarnation. When it was alone and is found by others, it goes on as the next one by itself.
+// Node is one running incarnation of a node. If a standalone node restarts to join others, the
+// cluster updates the Node in place.
 type Node struct {
 	*engine.Engine
 	Name     string
@@ -53,21 +59,22 @@ type Node struct {
 	ended  chan engine.Ending
 }
 
-// Ended is that of the engine, but for restarts that the cluster sees to.
+// Ended is like the engine's Ended, but omits the restarts that the cluster handles itself.
 func (n *Node) Ended() <-chan engine.Ending { return n.ended }
 
-// AwaitReady is that of the engine, and lets the greetings arrive that are under way: a node is ready once it has
-// everything of one member, and its writes wait only for those that it has heard.
+// AwaitReady is like the engine's AwaitReady, but also lets the greetings in flight arrive. A node
+// is ready once it has one member's data, and its writes wait only for the members that it has
+// heard from.
 func (n *Node) AwaitReady(ctx context.Context) error {
 	err := n.Engine.AwaitReady(ctx)
 	settle()
 	return err
 }
 
-// settle lets the nodes finish what they do at this moment: virtual time passes only when nothing else can happen.
+// settle waits until all goroutines are blocked, which is when virtual time advances.
 func settle() { <-time.After(time.Nanosecond) }
 
-// NewCluster returns a cluster without nodes; it is closed when the test ends.
+// NewCluster returns an empty cluster, which is closed when the test ends.
 func NewCluster(tb testing.TB, seed uint64) *Cluster {
 	tb.Helper()
 	c := &Cluster{
@@ -78,16 +85,16 @@ func NewCluster(tb testing.TB, seed uint64) *Cluster {
 	return c
 }
 
-// Net is the network, for faults.
+// Net returns the network, for injecting faults.
 func (c *Cluster) Net() *bus.Memory { return c.net }
 
-// Start boots a node with empty memory.
+// Start starts a node with empty memory.
 func (c *Cluster) Start(name string, change ...func(*engine.Config)) *Node {
 	c.tb.Helper()
 	return c.boot(name, 0, nil, change)
 }
 
-// StartAll boots nodes and waits until they are ready.
+// StartAll starts the nodes and waits until they are ready.
 func (c *Cluster) StartAll(names ...string) {
 	c.tb.Helper()
 	for _, name := range names {
@@ -98,20 +105,20 @@ func (c *Cluster) StartAll(names ...string) {
 	}
 }
 
-// Node returns the running incarnation of a name.
+// Node returns the running incarnation of the named node.
 func (c *Cluster) Node(name string) *Node {
 	c.tb.Helper()
 	require.Contains(c.tb, c.nodes, name)
 	return c.nodes[name]
 }
 
-// Names lists the running nodes, in order.
+// Names returns the names of the running nodes, sorted.
 func (c *Cluster) Names() []string { return slices.Sorted(maps.Keys(c.nodes)) }
 
-// maxRejoining is more than any test has nodes that join others after they were alone.
+// maxRejoining exceeds the number of standalone nodes that rejoin in any test.
 const maxRejoining = 64
 
-// Pass lets time go by.
+// Pass advances time by d, restarting standalone nodes that find a cluster meanwhile.
 func (c *Cluster) Pass(d time.Duration) {
 	c.tb.Helper()
 	for end := time.After(d); ; {
@@ -125,7 +132,8 @@ func (c *Cluster) Pass(d time.Duration) {
 	}
 }
 
-// rejoin boots the next incarnation of a node that goes down to join others. Whoever holds the Node has the next one.
+// rejoin restarts a standalone node so that it joins the others. Existing pointers to the Node then
+// refer to the new incarnation.
 func (c *Cluster) rejoin(was *Node) {
 	c.tb.Helper()
 	n, ok := c.nodes[was.Name]
@@ -136,7 +144,7 @@ func (c *Cluster) rejoin(was *Node) {
 	c.nodes[n.Name] = n
 }
 
-// watch passes on why an incarnation has ended.
+// watch forwards the reason why an incarnation stopped.
 func (c *Cluster) watch(n Node) {
 	select {
 	case why := <-n.Engine.Ended():
@@ -152,7 +160,7 @@ func (c *Cluster) watch(n Node) {
 // awaitLimit is how long Await and Converge wait before the test fails.
 const awaitLimit = 30 * time.Second
 
-// Await waits until something is so, and returns how long that took.
+// Await waits until cond is true, and returns how long that took.
 func (c *Cluster) Await(what string, cond func() bool) time.Duration {
 	c.tb.Helper()
 	begin := time.Now()
@@ -163,7 +171,7 @@ func (c *Cluster) Await(what string, cond func() bool) time.Duration {
 	return time.Since(begin)
 }
 
-// Converge heals the network and waits until all nodes see each other and know the same mutations.
+// Converge heals the network and waits until all nodes are connected and have the same mutations.
 func (c *Cluster) Converge() {
 	c.tb.Helper()
 	c.net.Heal()
@@ -189,7 +197,7 @@ func (c *Cluster) equal() bool {
 	return len(digests) <= 1
 }
 
-// Crash ends a node without a word, and its memory is gone.
+// Crash stops a node without notifying its peers, and discards its memory.
 func (c *Cluster) Crash(name string) {
 	c.tb.Helper()
 	n := c.Node(name)
@@ -199,21 +207,21 @@ func (c *Cluster) Crash(name string) {
 	require.NoError(c.tb, err)
 }
 
-// Retire ends a node in order that does not come back, after it has taken itself out of the members.
+// Retire removes a node from the membership and stops it gracefully and permanently.
 func (c *Cluster) Retire(name string) {
 	c.tb.Helper()
 	require.NoError(c.tb, c.Node(name).Resign(c.tb.Context()))
 	c.end(name)
 }
 
-// Events returns what the nodes have reported.
+// Events returns the events that the nodes have reported.
 func (c *Cluster) Events() []NodeEvent {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.events)
 }
 
-// Count counts the events of a kind.
+// Count returns the number of events of a kind.
 func (c *Cluster) Count(kind engine.EventKind) int {
 	n := 0
 	for _, e := range c.Events() {
@@ -242,7 +250,8 @@ func (c *Cluster) boot(name string, restarts int, carried *engine.CarriedState, 
 	return n
 }
 
-// Restarted waits for a node to go down for a restart and boots its next incarnation with the replicas that it kept.
+// Restarted waits for a node to request a restart, and starts its next incarnation with the same
+// data.
 func (c *Cluster) Restarted(name string) *Node {
 	c.tb.Helper()
 	s := c.Stop(name)
@@ -250,7 +259,7 @@ func (c *Cluster) Restarted(name string) *Node {
 	return c.Resume(s)
 }
 
-// Restart ends a node in order, without a reason of its own, and boots its next incarnation with the replicas that it kept.
+// Restart stops a node gracefully and starts its next incarnation with the same data.
 func (c *Cluster) Restart(name string) *Node {
 	c.tb.Helper()
 	return c.Resume(c.end(name))
@@ -259,7 +268,7 @@ func (c *Cluster) Restart(name string) *Node {
 // Stopped is a node between two incarnations.
 type Stopped struct {
 	Name string
-	// Exit says that its process has ended, and its memory is gone.
+	// Exit is set if the process exited, so that its memory is gone.
 	Exit bool
 
 	restarts int
@@ -267,7 +276,7 @@ type Stopped struct {
 	change   []func(*engine.Config)
 }
 
-// Stop waits for a node to go down because of a trap, and closes it.
+// Stop waits for a node to shut down because of a trap, and closes it.
 func (c *Cluster) Stop(name string) Stopped {
 	c.tb.Helper()
 	why := <-c.Node(name).Ended()
@@ -290,7 +299,8 @@ func (c *Cluster) end(name string) Stopped {
 	return Stopped{Name: name, restarts: n.Restarts + 1, carried: carried, change: n.change}
 }
 
-// Resume boots the next incarnation of a stopped node, with the replicas that it kept, and with its configuration unless another is given.
+// Resume starts the next incarnation of a stopped node with the data that it carried over. It uses
+// the previous configuration unless another is given.
 func (c *Cluster) Resume(s Stopped, change ...func(*engine.Config)) *Node {
 	c.tb.Helper()
 	if change == nil {
@@ -305,7 +315,7 @@ func (c *Cluster) record(node string, e engine.Event) {
 	c.events = append(c.events, NodeEvent{Node: node, Event: e})
 }
 
-// actor mints identities in order, so that a run repeats.
+// actor returns the next actor of a deterministic sequence, so that runs are reproducible.
 func (c *Cluster) actor() clock.Actor {
 	c.lastActor++
 	var id [16]byte
@@ -321,7 +331,7 @@ func (c *Cluster) close() {
 	}
 }
 
-// Value reads a key's value; "" with the error's text when there is none.
+// Value returns a key's value, or the error text in parentheses if the read fails.
 func (n *Node) Value(ctx context.Context, table, key string) string {
 	e, err := n.Get(ctx, table, key)
 	if err != nil {

@@ -10,7 +10,8 @@ import (
 	"github.com/kvnode/kvnode/engine"
 )
 
-// Disk is what outlives a node in memory, in place of a disc. It implements engine.Disk. The zero value is empty and works. Safe for concurrent use.
+// Disk is an in-memory engine.Disk that survives restarts of its node. The zero value is empty and
+// ready to use. It is safe for concurrent use.
 type Disk struct {
 	mu      sync.Mutex
 	records engine.Records
@@ -22,31 +23,32 @@ var _ engine.Disk = (*Disk)(nil)
 
 var errIncomplete = errors.New("what was written on the disc is not whole")
 
-// ErrDiskFull is what a Disc answers while it is full.
+// ErrDiskFull is returned by writes to a full Disk.
 var ErrDiskFull = errors.New("disc is full")
 
-// SetFull lets the disc refuse everything, or take it again.
+// SetFull sets whether writes fail with ErrDiskFull.
 func (d *Disk) SetFull(full bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.full = full
 }
 
-// SetSlow makes each batch take so long.
+// SetSlow sets how long each write takes.
 func (d *Disk) SetSlow(delay time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.delay = delay
 }
 
-// Len is the number of its records.
+// Len returns the number of records.
 func (d *Disk) Len() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return len(d.records)
 }
 
-// Use gives a node this disc, and what is on it unless the node has its data.
+// Use configures a node to use this disk, and to load its contents unless the node has carried its
+// data over in memory.
 func (d *Disk) Use(cfg *engine.Config) {
 	d.mu.Lock()
 	cfg.Disk, cfg.DiskFails = d, d.full
@@ -54,7 +56,7 @@ func (d *Disk) Use(cfg *engine.Config) {
 	if cfg.Legacy == nil {
 		var damage, err error
 		if cfg.Legacy, damage, err = engine.Reopen(d); errors.Join(damage, err) != nil {
-			panic(errors.Join(damage, err)) // nothing damages it
+			panic(errors.Join(damage, err)) // this disk is never corrupted
 		}
 	}
 }
@@ -74,7 +76,7 @@ func (d *Disk) write(on engine.Records, changes []engine.DiskChange) error {
 	d.mu.Lock()
 	delay := d.delay
 	d.mu.Unlock()
-	if delay > 0 { // timers that are due at once share one context of the race detector in a bubble, and crash it
+	if delay > 0 { // in a bubble, timers that fire immediately share one race detector context and crash it
 		<-time.After(delay)
 	}
 	d.mu.Lock()
@@ -93,20 +95,20 @@ func (d *Disk) Scan(from, until []byte, yield func(key, value []byte) bool) erro
 	return records.Scan(from, until, yield)
 }
 
-// spare is what takes the place of what is on a Disc.
+// spare is a replacement for the contents of a Disk.
 type spare struct {
 	*Disk
 
 	records engine.Records
 }
 
-// Spare returns an empty disc that takes the place of this one. It is full, or slow, when this one is.
+// Spare returns an empty disk that can replace this one. It is full or slow whenever this one is.
 func (d *Disk) Spare() engine.Spare { return &spare{Disk: d, records: engine.Records{}} }
 
 // Write implements engine.Disk.
 func (s *spare) Write(changes []engine.DiskChange) error { return s.write(s.records, changes) }
 
-// Install implements engine.Spare. What is installed must be of one moment.
+// Install implements engine.Spare. It fails unless the contents are a consistent snapshot.
 func (s *spare) Install() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -1,28 +1,29 @@
-// Package keyed finds by key what a log or a queue holds. Such content comes and goes with every
-// write. Unlike a map, an Index finds and replaces in one look, removes without reading the key, and
-// gives back the room of what has gone.
+// Package keyed provides a hash index over the entries of a log or a queue, whose contents change
+// with every write. Unlike a Go map, an [Index] does a lookup and an update in one probe, removes
+// an entry without hashing its key again, and shrinks when entries are removed.
 package keyed
 
 import "hash/maphash"
 
 const (
-	// minSlots is the size at which an index begins, and below which it does not shrink.
+	// minSlots is the initial and minimum size of an index.
 	minSlots = 8
-	// maxSlotsPerKey is how many slots an index may have for each value.
+	// maxSlotsPerKey is the ratio of slots to keys above which an index shrinks.
 	maxSlotsPerKey = 16
 )
 
-// Hash is what one Index makes of a key; never 0. It differs from run to run, as with a map, so that
-// nobody can choose keys that collide.
+// Hash is the hash of a key in one Index. It is never 0. As in a Go map it is randomly seeded, so
+// that nobody can choose colliding keys.
 type Hash uint32
 
-// Index has at most one value for each key. It keeps no keys: the caller tells with a function
-// whether a value is that of the key. The zero Index is empty and ready; calls of Find may run side
-// by side. It is a table with linear probing (Knuth, TAOCP 6.4, algorithms L and R).
+// Index maps each key to one value. It does not store the keys: the caller passes a function that
+// reports whether a value belongs to the key. The zero Index is empty and ready to use, and calls
+// of Find may run concurrently. It is a hash table with linear probing (Knuth, TAOCP 6.4,
+// algorithms L and R).
 type Index[V comparable] struct {
-	slots []slot[V] // a power of two, of which a quarter or more is free
+	slots []slot[V] // the length is a power of two; at least a quarter are free
 	count int
-	peak  int // the most slots that it has had
+	peak  int // the greatest length of slots so far
 	seed  maphash.Seed
 }
 
@@ -42,8 +43,8 @@ func (x *Index[V]) Find(key string, is func(V) bool) (v V) {
 	return x.slots[x.seek(x.hash(key), is)].value
 }
 
-// Enter returns where the value of a key is, until the next change of the index. A key that is new
-// has the zero value, which the caller must replace.
+// Enter returns a pointer to the key's value, which is valid until the index next changes, and the
+// key's hash. For a new key the value is zero, and the caller must set it.
 func (x *Index[V]) Enter(key string, is func(V) bool) (*V, Hash) {
 	switch {
 	case x.slots == nil:
@@ -60,8 +61,8 @@ func (x *Index[V]) Enter(key string, is func(V) bool) (*V, Hash) {
 	return &s.value, h
 }
 
-// Replace puts next in the place of a value, whose hash Enter has told, and reports whether that was
-// there. The zero value as next removes the key.
+// Replace replaces the value old with next and reports whether old was found. h is the hash that
+// Enter returned. If next is the zero value, the key is removed.
 func (x *Index[V]) Replace(h Hash, old, next V) bool {
 	var none V
 	switch i := x.seek(h, func(v V) bool { return v == old }); {
@@ -85,7 +86,7 @@ func (x *Index[V]) Clear() {
 
 func (x *Index[V]) hash(key string) Hash { return Hash(maphash.String(x.seed, key)) | 1<<31 }
 
-// seek returns the slot of a value, or the free one at which the search ends.
+// seek returns the index of the matching slot, or of the free slot that ends the probe.
 func (x *Index[V]) seek(h Hash, is func(V) bool) int {
 	mask := len(x.slots) - 1
 	for i := int(h) & mask; ; i = (i + 1) & mask {
@@ -95,7 +96,7 @@ func (x *Index[V]) seek(h Hash, is func(V) bool) int {
 	}
 }
 
-// remove frees a slot, and moves up the values whose search would end there too early.
+// remove frees a slot and shifts back the entries whose probes would otherwise stop there.
 func (x *Index[V]) remove(free int) {
 	mask := len(x.slots) - 1
 	for i := (free + 1) & mask; x.slots[i].hash != 0; i = (i + 1) & mask {
@@ -109,7 +110,8 @@ func (x *Index[V]) remove(free int) {
 	}
 }
 
-// grow doubles the slots. An index that fills and empties in waves takes longer steps.
+// grow doubles the table, or grows it up to eightfold towards its earlier peak, for an index that
+// fills and empties in waves.
 func (x *Index[V]) grow() {
 	x.resize(min(max(x.peak, 2*len(x.slots)), 8*len(x.slots)))
 	x.peak = max(x.peak, len(x.slots))

@@ -1,18 +1,22 @@
-// Package record writes structs as deterministic CBOR (RFC 8949, section 4.2): what nodes send to
-// each other, and what they keep. Equal values have equal bytes.
+// Package record encodes structs as deterministic CBOR (RFC 8949, section 4.2), so that equal
+// values have equal bytes. The engine uses it for the messages between nodes and for stored
+// records.
+//
+// [Codec] works by reflection. [Kind] and [Items] write and read the same format by hand, for hot
+// paths.
 package record
 
 import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// Codec holds the CBOR modes: deterministic encoding, decoding with bounds.
+// Codec encodes deterministically, and decodes with limits on size and nesting.
 type Codec struct {
 	enc cbor.EncMode
 	dec cbor.DecMode
 }
 
-// NewCodec returns a codec. All are alike.
+// NewCodec returns a codec. All codecs are equivalent.
 func NewCodec() Codec {
 	enc, err := cbor.CoreDetEncOptions().EncMode()
 	if err != nil {
@@ -32,7 +36,7 @@ func NewCodec() Codec {
 	return Codec{enc: enc, dec: dec}
 }
 
-// Encode encodes a value that cannot fail to encode: plain structs.
+// Encode encodes a plain struct. It panics if v cannot be encoded.
 func (c Codec) Encode(v any) []byte {
 	b, err := c.enc.Marshal(v)
 	if err != nil {
@@ -41,7 +45,7 @@ func (c Codec) Encode(v any) []byte {
 	return b
 }
 
-// Decode reads what Encode has written, from wherever it comes.
+// Decode decodes the output of Encode. It is safe for untrusted input.
 func Decode[T any](c Codec, b []byte) (v T, err error) {
 	err = c.dec.Unmarshal(b, &v)
 	return v, err

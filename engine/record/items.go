@@ -5,8 +5,7 @@ import (
 	"math"
 )
 
-// Kind is the major type of an item (RFC 8949, section 3.1). Items are written and read one by one
-// where reflection costs too much.
+// Kind is the major type of a CBOR data item (RFC 8949, section 3.1).
 type Kind byte
 
 // The kinds of items.
@@ -18,15 +17,16 @@ const (
 )
 
 const (
-	// Null is what a nil slice is written as.
+	// Null is the encoding of a nil slice.
 	Null = 0xf6
-	// MaxHead is the size of the longest head.
+	// MaxHead is the maximum size of an item's head in bytes.
 	MaxHead = 9
-	// oneByte says that an argument of one byte follows; the next three say 2, 4 and 8.
+	// oneByte means that a one-byte argument follows. The next three values mean 2, 4 and 8 bytes.
 	oneByte = 24
 )
 
-// AppendHead appends a number, or the length of what follows, in its shortest form.
+// AppendHead appends an item's head in its shortest form. n is the number itself, or the length of
+// the content that follows.
 func (k Kind) AppendHead(b []byte, n uint64) []byte {
 	switch {
 	case n < oneByte:
@@ -41,7 +41,7 @@ func (k Kind) AppendHead(b []byte, n uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(b, byte(k)|(oneByte+3)), n)
 }
 
-// AppendLength appends the head of a slice.
+// AppendLength appends the head of a slice, or Null if it is nil.
 func AppendLength[T any](b []byte, k Kind, s []T) []byte {
 	if s == nil {
 		return append(b, Null)
@@ -49,16 +49,17 @@ func AppendLength[T any](b []byte, k Kind, s []T) []byte {
 	return k.AppendHead(b, uint64(len(s)))
 }
 
-// Items reads items that are expected. After one that is not, it returns zeros.
+// Items reads a sequence of items whose types the caller knows. After the first mismatch, every
+// read returns zero and Done reports false.
 type Items struct {
 	rest   []byte
 	failed bool
 }
 
-// ItemsOf begins to read b.
+// ItemsOf returns a reader for b.
 func ItemsOf(b []byte) Items { return Items{rest: b} }
 
-// Head reads a number, or a length, that is at most limit.
+// Head reads a head of kind k and returns its number or length, which must not exceed limit.
 func (r *Items) Head(k Kind, limit uint64) uint64 {
 	if !r.Expect(len(r.rest) > 0 && r.rest[0]^byte(k) <= oneByte+3) {
 		return 0
@@ -77,13 +78,13 @@ func (r *Items) Head(k Kind, limit uint64) uint64 {
 	return n
 }
 
-// Number reads any number that is not negative.
+// Number reads an unsigned integer.
 func (r *Items) Number() uint64 { return r.Head(Number, math.MaxUint64) }
 
-// Fields reads the head of a struct with so many fields.
+// Fields reads the head of a struct that has n fields.
 func (r *Items) Fields(n uint64) { r.Expect(r.Head(Array, n) == n) }
 
-// Content reads Bytes or a Text. It is a part of what is read, not a copy.
+// Content reads a byte string or a text string. The result aliases the input.
 func (r *Items) Content(k Kind) []byte { return r.take(int(r.Head(k, uint64(len(r.rest))))) }
 
 // Null reads a nil slice.
@@ -92,13 +93,13 @@ func (r *Items) Null() {
 	r.Expect(len(b) == 1 && b[0] == Null)
 }
 
-// Expect ends the reading unless something holds, and reports whether it goes on.
+// Expect marks the input as invalid unless ok is true, and reports whether it is still valid.
 func (r *Items) Expect(ok bool) bool {
 	r.failed = r.failed || !ok
 	return !r.failed
 }
 
-// Done reports whether all was as expected, and nothing is left.
+// Done reports whether the input was valid and has been consumed completely.
 func (r *Items) Done() bool { return r.Expect(len(r.rest) == 0) }
 
 func (r *Items) take(n int) (b []byte) {

@@ -7,22 +7,38 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// A dot names one mutation, hence one stamp and one value, at every replica and for ever. So versions with one dot can be compared whatever else the
-// replicas know, and where they differ one of them is wrong.
+// The self-audit finds and repairs data that has been corrupted in memory. This file has the
+// replica's part; package engine schedules it and talks to the peers.
+//
+// Every key is stored with a fingerprint of its versions, and the replica keeps the sum of all
+// fingerprints. That allows two checks:
+//
+//   - Scrub recomputes the fingerprints locally. A key whose fingerprint has changed is corrupt,
+//     and Mend repairs it from a peer's copy.
+//   - Replicas with equal clocks must have equal sums. If they do not, Survey and Differences
+//     narrow the difference down to single keys, as with a Merkle tree. Correct then adopts the
+//     majority's version, or Reissue keeps all variants as siblings if there is no majority.
+//
+// The second check relies on one invariant: a dot identifies one mutation, and therefore one
+// timestamp and one value, on every replica and forever. Two versions with the same dot can be
+// compared regardless of what else their replicas know, and if they differ, one of them is wrong.
 
-// Fingerprint is a hash of a key with the dots, stamps and values of its versions: the key's share of Sum, high word first. It is zero for a key without
-// versions.
+// Fingerprint is a hash of a key and the dots, timestamps and values of its versions, high word
+// first. It is the key's contribution to [Replica.Sum], and zero for a key without versions.
 type Fingerprint [2]uint64
 
-// Fingerprint returns the fingerprint that was stored with the versions of the key, and the one that they have. They differ only when memory broke.
+// Fingerprint returns the fingerprint that was stored with the key and the one computed from its
+// versions now. They differ only if memory is corrupt.
 func (r *Replica) Fingerprint(key string) (stored, actual Fingerprint) {
 	e, _ := r.objects.get(key)
 	sum := fingerprint(key, e.Versions)
 	return Fingerprint(e.sum), Fingerprint(sum)
 }
 
-// Pack returns the objects of the keys, as Receive and Mend take them, as far as about maxBytes go, but at least one. Keys without an object have an
-// empty one. With them go the latest mutations of each key, or the receiver would have what these have done, and a clock that lacks them. It only reads.
+// Pack returns the objects of the keys in the form that Receive and Mend accept. It stops at about
+// maxBytes but always includes the first key. An unknown key gets an empty object. Each object
+// carries the latest dots of its key; otherwise the receiver would see the effect of mutations that
+// its clock lacks. Pack is read-only.
 func (r *Replica) Pack(keys []string, maxBytes int) Delta {
 	out := r.packer(&Buffer{}, maxBytes)
 	for _, key := range keys {
@@ -33,8 +49,9 @@ func (r *Replica) Pack(keys []string, maxBytes int) Delta {
 	return out.delta()
 }
 
-// Mend gives a broken key back what was stored, out of the versions that a peer holds, and reports whether the key is whole now. What comes of it has
-// exactly the fingerprint that was stored. When the peer holds what is here, the data stand, and their fingerprint is stored anew.
+// Mend repairs a corrupt key from a peer's versions and reports whether it succeeded. It accepts a
+// result only if that has exactly the stored fingerprint. If the peer has the same data as this
+// replica, the fingerprint itself was corrupted and is recomputed.
 func (r *Replica) Mend(key string, theirs []Version) bool {
 	e, _ := r.objects.get(key)
 	actual := fingerprint(key, e.Versions)
@@ -57,8 +74,9 @@ func (r *Replica) Mend(key string, theirs []Version) bool {
 	return true
 }
 
-// Correct replaces the stamps and values of versions of the key by those that the given versions have under the same dots, and reports whether
-// anything changed. It is no mutation: whoever calls it knows that the given versions are the right ones. The values are copied.
+// Correct overwrites the timestamps and values of the key's versions with those that right has
+// under the same dots, and reports whether anything changed. This is not a mutation and is not
+// replicated, so the caller must be sure that right is correct. The values are copied.
 func (r *Replica) Correct(key string, right []Version) bool {
 	old, _ := r.objects.get(key)
 	next := entry{Object: Object{Versions: corrected(old.Versions, right), Context: old.Context}}
@@ -70,9 +88,10 @@ func (r *Replica) Correct(key string, right []Version) bool {
 	return next.sum != old.sum
 }
 
-// Reissue writes the values of versions anew, each as a sibling under a dot of its own, in the given order; together they cover everything that is known
-// of the key. It ends a dispute about what a dot stands for: whatever other replicas hold under the covered dots, all will have these. The values are
-// copied.
+// Reissue writes the values of vs again, in order, as siblings with new dots that together
+// supersede everything known about the key. It settles a disagreement about the value behind a dot:
+// whatever other replicas hold under the old dots, all of them converge on the new siblings. The
+// values are copied.
 func (r *Replica) Reissue(key string, vs []Version, now clock.Timestamp) []clock.Dot {
 	old, _ := r.objects.get(key)
 	next := Object{Context: r.stripped(old.Context)}
@@ -88,7 +107,7 @@ func (r *Replica) Reissue(key string, vs []Version, now clock.Timestamp) []clock
 	return dots
 }
 
-// latestTimestamp returns the greatest stamp of the versions.
+// latestTimestamp returns the greatest timestamp among the versions.
 func latestTimestamp(vs []Version) (t clock.Timestamp) {
 	for _, v := range vs {
 		t = max(t, v.Stamp)
@@ -96,7 +115,8 @@ func latestTimestamp(vs []Version) (t clock.Timestamp) {
 	return t
 }
 
-// copyFromPeer returns a copy of what a peer holds. Its versions have the pasts that are remembered of them here, or else there: an author fixes them.
+// copyFromPeer returns a copy of a peer's versions. Each gets the ancestry that is known locally,
+// or else the peer's; ancestry is fixed by the writer, so either is valid.
 func copyFromPeer(theirs, here []Version) []Version {
 	out := corrected(theirs, theirs)
 	for i, v := range out {
@@ -106,7 +126,8 @@ func copyFromPeer(theirs, here []Version) []Version {
 	return out
 }
 
-// corrected returns a copy of vs in which versions that right has too are those of right.
+// corrected returns a copy of vs in which each version that also occurs in right is replaced by
+// that one, keeping its ancestry.
 func corrected(vs, right []Version) []Version {
 	out := slices.Clone(vs)
 	for i, v := range out {

@@ -3,27 +3,29 @@ package replica
 import "slices"
 
 const (
-	// surveyKeys is how many keys a span may have to be listed; of more the sums of its parts are compared.
+	// surveyKeys is the largest number of keys that a survey lists. For a larger span it reports
+	// the sums of the subspans instead.
 	surveyKeys = 16
-	// maxListed bounds the keys of a span that cannot be divided further.
+	// maxListed limits the keys listed for a span that cannot be divided further.
 	maxListed = 64
 )
 
-// SurveyFan is the number of parts of a span.
+// SurveyFan is the number of subspans into which a span is divided.
 const SurveyFan = trieFanout
 
-// Span is a part of the places by which replicas order their keys: those whose first Bits bits are the first bits of First. The zero Span is all.
+// Span is a range of key hashes: those that share their first Bits bits with First. The zero Span
+// covers all keys.
 type Span struct {
 	First uint64
 	Bits  int
 }
 
-// IsValid reports whether there is such a span. The methods of Replica take valid ones only.
+// IsValid reports whether the span is well formed. The methods of Replica accept only valid spans.
 func (s Span) IsValid() bool {
 	return s.Bits >= 0 && s.Bits <= 64 && s.Bits%trieBits == 0 && s.First&^s.mask() == 0
 }
 
-// mask has the bits that all places of the span share.
+// mask selects the bits that all hashes in the span share.
 func (s Span) mask() uint64 {
 	return ^uint64(0) << (64 - s.Bits)
 }
@@ -32,20 +34,20 @@ func (s Span) span() span {
 	return span{lo: s.First, bits: s.Bits}
 }
 
-// Survey is what a replica has in a span: the low halves of the sums of its parts, SurveyFan of them, or when its keys are few these with the low
-// halves of their fingerprints.
+// Survey summarizes the keys of a span: either the sums of its SurveyFan subspans or, if there are
+// few keys, the keys themselves. Sums and fingerprints are truncated to their low 64 bits.
 type Survey struct {
 	Sums []uint64
 	Keys []SurveyedKey
 }
 
-// SurveyedKey is a key with the low half of its fingerprint.
+// SurveyedKey is a key with the low 64 bits of its fingerprint.
 type SurveyedKey struct {
 	Key string
 	Sum uint64
 }
 
-// Survey looks at a span. It only reads.
+// Survey summarizes a span for comparison with a peer. It is read-only.
 func (r *Replica) Survey(s Span) Survey {
 	var out Survey
 	if count, _ := r.objects.trie.total(s.span()); count > surveyKeys && s.Bits < 64 {
@@ -57,7 +59,7 @@ func (r *Replica) Survey(s Span) Survey {
 	return out
 }
 
-// listSpan returns the first keys of the span.
+// listSpan returns up to maxListed keys of the span.
 func (r *Replica) listSpan(s Span) (keys []SurveyedKey) {
 	for k := range r.objects.trie.within(s.span()) {
 		if keys = append(keys, SurveyedKey{k.key(), k.sum[1]}); len(keys) == maxListed {
@@ -67,8 +69,9 @@ func (r *Replica) listSpan(s Span) (keys []SurveyedKey) {
 	return keys
 }
 
-// Differences compares what a peer has in a span with what is here: the parts whose sums differ, or some of the keys of which other versions are held
-// there, sorted. Replicas that know different mutations may differ rightly. It only reads; a peer's survey that is none gives nothing.
+// Differences compares a peer's survey of a span with the local data. It returns either the
+// subspans whose sums differ or, sorted, some of the keys whose versions differ. Replicas with
+// different clocks may differ legitimately. It is read-only and tolerates a malformed survey.
 func (r *Replica) Differences(s Span, theirs Survey) (parts []Span, keys []string) {
 	if len(theirs.Sums) == SurveyFan && s.Bits < 64 {
 		for i, sum := range r.objects.trie.parts(s.span()) {

@@ -14,7 +14,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// scrub runs a whole pass and returns what is broken.
+// scrub runs a whole pass and returns the corrupt keys.
 func scrub(r *replica.Replica, maxKeys int, maxBytes int64) (broken []string, turns int) {
 	var s replica.Scrub
 	for {
@@ -26,12 +26,12 @@ func scrub(r *replica.Replica, maxKeys int, maxBytes int64) (broken []string, tu
 	}
 }
 
-// flip breaks a bit of a version's value.
+// flip flips a bit in a version's value.
 func flip(r *replica.Replica, key string, sibling int) {
 	r.Get(key)[sibling].Value[0] ^= 1
 }
 
-// twins returns two replicas with the same keys, each with a version that an actor of its own wrote.
+// twins returns two replicas with the same keys and versions, written by different actors.
 func twins(t *testing.T, keys int) (a, b *replica.Replica) {
 	t.Helper()
 	a, b = open(1), open(2)
@@ -90,7 +90,7 @@ func TestMendRestoresExactlyWhatWasStored(t *testing.T) {
 	flip(b, "7", 0)
 	require.Equal(t, []string{"apple"}, values(a, "7"), "the bytes are copies")
 
-	large := strings.Repeat("x", 4096) // a cell points to such a value, and copies a small one anyway
+	large := strings.Repeat("x", 4096) // a cell points to a large value, but would copy a small one
 	put(t, a, "large", large)
 	send(t, a, b)
 	flip(a, "large", 0)
@@ -132,7 +132,7 @@ func TestMendKeepsAncestry(t *testing.T) {
 func TestMendRecomputesFingerprintWhenPeerHasTheSameData(t *testing.T) {
 	a, b := open(1), open(2)
 	put(t, a, "k", "apple")
-	flip(a, "k", 0) // before it leaves
+	flip(a, "k", 0) // before it is sent
 	send(t, a, b)
 	require.NotEqual(t, a.Sum(), b.Sum())
 	require.True(t, a.Mend("k", b.Get("k")))
@@ -163,8 +163,8 @@ func TestCorruptFingerprintIsRepairedWithoutChangingTheSums(t *testing.T) {
 	}
 }
 
-// TestWritesTolerateACorruptFingerprint breaks what is stored beside the data, and changes the key before the audit has found it. The sums must be those
-// of a replica on which nothing broke.
+// TestWritesTolerateACorruptFingerprint corrupts a stored fingerprint and changes the key before
+// the audit finds it. The sums must match those of an intact replica.
 func TestWritesTolerateACorruptFingerprint(t *testing.T) {
 	breaks := map[string]func(r *replica.Replica, key string){
 		"high half": func(r *replica.Replica, key string) { replica.BreakFingerprint(r, key, 0) },
@@ -194,7 +194,7 @@ func TestWritesTolerateACorruptFingerprint(t *testing.T) {
 	}
 }
 
-// requireIntact expects that nothing is broken in a, and that its index by place has what that of b has.
+// requireIntact checks that a has no corrupt keys and that its hash trie matches that of b.
 func requireIntact(t *testing.T, a, b *replica.Replica) {
 	t.Helper()
 	broken, _ := scrub(a, 1000, 1<<20)
@@ -241,7 +241,7 @@ func TestReissueReplacesEveryVariantWithSiblings(t *testing.T) {
 	require.Equal(t, 1, a.NumConflicts())
 }
 
-// divergent descends from all places to the keys of which the two hold different versions.
+// divergent narrows surveys down to the keys whose versions differ.
 func divergent(a, b *replica.Replica) (keys []string, steps int) {
 	queue := []replica.Span{{}}
 	for ; len(queue) > 0; steps++ {
@@ -297,7 +297,7 @@ func TestInvalidSpansAreDetected(t *testing.T) {
 	}
 }
 
-// BenchmarkScrub looks at the keys of a partition whose data do not fit into the processor's caches.
+// BenchmarkScrub scrubs a partition that does not fit into the CPU caches.
 func BenchmarkScrub(b *testing.B) {
 	for _, size := range []int{16, 256, 4096} {
 		b.Run(fmt.Sprintf("value=%d", size), func(b *testing.B) {

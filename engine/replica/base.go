@@ -2,11 +2,13 @@ package replica
 
 import "slices"
 
-// Base returns the version that all siblings have overwritten, and overwrote last: their nearest common ancestor. It is nil when there is none, when there
-// are several, or when it is not remembered. It depends on nothing but the siblings, so that all replicas agree on it, but for Lacks: an Ancestor that Lacks,
-// and has no Dot, stands for one that others may remember, where the past of a sibling was forgotten here.
+// Base returns the nearest common ancestor of the siblings, which is where a three-way merge starts
+// (Mens, "A State-of-the-Art Survey on Software Merging", IEEE TSE 28(5), 2002). It returns nil if
+// there is none, if there are several, or if the ancestries do not reach it.
 //
-// The nearest common ancestor is what three-way merges start from: Mens, "A State-of-the-Art Survey on Software Merging" (IEEE TSE 28(5), 2002).
+// The result depends only on the siblings, so all replicas agree on it, except for
+// [Ancestor.Lacks]. If this replica has forgotten a sibling's ancestry, the result has Lacks set
+// and no Dot: another replica may still know the base.
 func Base(siblings []Version) *Ancestor {
 	switch {
 	case len(siblings) < 2 || slices.ContainsFunc(siblings, func(s Version) bool { return s.Past == nil || s.Past.isRoot() }):
@@ -26,7 +28,8 @@ func Base(siblings []Version) *Ancestor {
 	return nil
 }
 
-// commonAncestor returns the ancestor, with its value if any sibling has it, if all siblings have overwritten it.
+// commonAncestor returns e if it is an ancestor of every sibling, and nil otherwise. The result has
+// its value if any sibling carries it.
 func commonAncestor(siblings []Version, e ancestorRef) *Ancestor {
 	out := e.Ancestor
 	for _, s := range siblings {
@@ -41,13 +44,15 @@ func commonAncestor(siblings []Version, e ancestorRef) *Ancestor {
 	return out
 }
 
-// isLinearInAll reports whether a common ancestor succeeds the older ones, and was the only version once, for all siblings.
+// isLinearInAll reports whether a is a linear ancestor of every sibling, so that it descends from
+// all older common ancestors.
 func isLinearInAll(siblings []Version, a *Ancestor) bool {
 	return !slices.ContainsFunc(siblings, func(s Version) bool { return !s.Past.isLinear(a.Version) })
 }
 
-// isNearest reports whether no common ancestor succeeds a: one of the siblings names all that came after a in its past, or what all of that succeeds,
-// and each of these some other sibling has not overwritten.
+// isNearest reports whether no common ancestor descends from a. That is certain if one sibling
+// lists everything that followed a (at least up to its gap, since the gap descends from what
+// precedes it), and some other sibling excludes each of those versions.
 func isNearest(siblings []Version, a *Ancestor) bool {
 	isCommon := func(e ancestorRef) bool {
 		return !slices.ContainsFunc(siblings, func(s Version) bool { return s.Past.excludes(e.Version) })
@@ -62,7 +67,8 @@ func isNearest(siblings []Version, a *Ancestor) bool {
 	})
 }
 
-// excludes reports whether a version was certainly not overwritten. It must be later than some elder.
+// excludes reports whether v is certainly not an ancestor. v must be newer than at least one listed
+// ancestor.
 func (p *Ancestry) excludes(v Version) bool {
 	i, found := p.search(v)
 	return !found && (p.gap == 0 || i != p.gap)

@@ -6,24 +6,29 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// lastRemoval returns the mutation that a delete waits for which finds nothing: the last one of the key that some member may lack, the zero Dot for none. known is
-// false when that cannot be told. A replica that was restored has no log: who deleted the key may be gone, and nobody else have heard of it. Until all known
-// members have what was there at the start, such a delete has to be a mutation of its own.
+// lastRemoval returns the dot that a delete of an absent key must wait for: the key's last mutation
+// that some member may lack, or the zero Dot if there is none.
+//
+// known is false if that cannot be determined. A restored replica has an empty dot log, so it may
+// be the only one that knows of an earlier delete without being able to name it. Until every member
+// has the restored state, such a delete must be a new mutation.
 func (r *Replica) lastRemoval(key string) (d clock.Dot, known bool) {
 	d = r.log.newest(key)
 	return d, d.Actor == r.self || r.isRestoredStateReplicated()
 }
 
-// Newest returns the last mutation of a key that some member may lack, as far as the log knows; the zero Dot for none.
+// Newest returns the key's last mutation in the dot log, which some member may still lack, or the
+// zero Dot if there is none.
 func (r *Replica) Newest(key string) clock.Dot { return r.log.newest(key) }
 
-// Logs reports whether the log still knows the key of a mutation.
+// Logs reports whether the dot log still has the mutation d.
 func (r *Replica) Logs(d clock.Dot) bool {
 	return len(r.log.within(d.Actor, clock.Interval{Lo: d.Counter, Hi: d.Counter})) > 0
 }
 
-// isRestoredStateReplicated reports whether the members that were known at the last collection have all that this replica had when it was restored. Once that is so it stays
-// so: whoever joins later takes that with everything else.
+// isRestoredStateReplicated reports whether all members, as of the last collection, have everything
+// that this replica had when it was restored. Once true it stays true, because a member that joins
+// later receives that state with everything else.
 func (r *Replica) isRestoredStateReplicated() bool {
 	switch {
 	case r.restoredClock == nil:
@@ -35,7 +40,8 @@ func (r *Replica) isRestoredStateReplicated() bool {
 	return true
 }
 
-// lacksRestoredState reports whether a member is not known to have all that this replica had when it was restored, and that still counts.
+// lacksRestoredState reports whether the member may lack some of the restored mutations that are
+// still in the clock.
 func (r *Replica) lacksRestoredState(member clock.Actor) bool {
 	mark := r.watermarks[member]
 	if member == r.self || mark == nil {

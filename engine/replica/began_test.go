@@ -9,7 +9,8 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// The mutation that deleted the key may be nowhere else, and the log that would name it is gone.
+// The mutation that deleted the key may exist nowhere else, and the dot log that would identify it
+// is gone.
 func TestDeleteOfAbsentKeyAfterRestoreIsAMutation(t *testing.T) {
 	a, b := open(1), open(2)
 	put(t, a, "k", "v")
@@ -48,7 +49,7 @@ func TestDeleteOfAbsentKeyIsANoOpOnceRestoredStateIsReplicated(t *testing.T) {
 	require.False(t, del(t, again, "k").New, "a member that comes later takes it with everything else")
 }
 
-// What is said of dead incarnations at the start may count no more.
+// The restored clock may include mutations of dead actors that are later declared lost.
 func TestDeadActorsDoNotKeepRestoredStateUnreplicated(t *testing.T) {
 	for name, end := range map[string]func(r *replica.Replica){
 		"closed without it": func(r *replica.Replica) { seal(t, r, actor(9), clock.Entry{}) },

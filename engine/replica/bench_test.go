@@ -13,7 +13,8 @@ const (
 	benchActors = 10
 )
 
-// loaded returns a replica with benchKeys keys of 100 bytes, that has heard of benchActors actors and whose log is empty.
+// loaded returns a replica with benchKeys values of 100 bytes, benchActors actors in its clock, and
+// an empty log.
 func loaded(b *testing.B, self byte, ordered bool) (*replica.Replica, []string) {
 	b.Helper()
 	r := replica.New(actor(self), replica.Options{Ordered: ordered})
@@ -42,7 +43,8 @@ func mustWrite(b *testing.B, r *replica.Replica, w replica.Write) {
 	}
 }
 
-// settle empties outbox and log, and lets time pass: what was overwritten is remembered for the last 100,000 calls.
+// settle empties the outbox and the log, and advances time so that histories cover the last 100,000
+// calls.
 func settle(r *replica.Replica) {
 	for r.Pending() > 0 {
 		r.Drain(1 << 20)
@@ -74,7 +76,7 @@ func BenchmarkContext(b *testing.B) {
 	}
 }
 
-// BenchmarkWrite is a put without a context, with what it takes to send and to collect it.
+// BenchmarkWrite measures a put without a context, including draining and collecting it.
 func BenchmarkWrite(b *testing.B) {
 	for _, ordered := range []bool{false, true} {
 		b.Run(fmt.Sprintf("ordered=%v", ordered), func(b *testing.B) {
@@ -93,7 +95,8 @@ func BenchmarkWrite(b *testing.B) {
 	}
 }
 
-// BenchmarkWriteHotKey is a compare-and-set loop on one key while a member is away, so that nothing leaves the log.
+// BenchmarkWriteHotKey measures compare-and-set on one key while a member is down, so that nothing
+// leaves the log.
 func BenchmarkWriteHotKey(b *testing.B) {
 	r, keys := loaded(b, 1, false)
 	ctx := r.Context(keys[0])
@@ -111,7 +114,7 @@ func BenchmarkWriteHotKey(b *testing.B) {
 	}
 }
 
-// BenchmarkDrain is the packing and encoding of one frame of 256 keys.
+// BenchmarkDrain measures packing and encoding one frame of 256 keys.
 func BenchmarkDrain(b *testing.B) {
 	r, keys := loaded(b, 1, false)
 	var frame []byte
@@ -131,7 +134,7 @@ func BenchmarkDrain(b *testing.B) {
 	b.ReportMetric(float64(len(frame))/256, "B/key")
 }
 
-// BenchmarkReceive is the decoding and merging of one frame of 256 keys that are there already; the figures are for the frame.
+// BenchmarkReceive measures decoding and merging one frame of 256 existing keys.
 func BenchmarkReceive(b *testing.B) {
 	from, keys := loaded(b, 1, false)
 	to, _ := loaded(b, 2, false)

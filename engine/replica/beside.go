@@ -6,16 +6,26 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// A write that leaves versions standing says in its past what its author had seen: the name of a version beside which it stands, with a stamp of zero, which no
-// version has, and the last one on the way there that the author had seen, or the last ones that stood beside each other. It is first when the author had seen
-// nothing but these and what they come from. To the first release this is a past of which the end is not known.
+// A late write is a write whose context does not cover all current versions of the key, typically
+// because its client read the key some time ago. It becomes a sibling of the versions that it has
+// not seen. To give that conflict a base, the write works out from the local history (see
+// ancestry_history.go) which version its client read, and records the answer in its ancestry:
+//
+//   - The first entry is a marker: the dot of one surviving sibling, with timestamp zero, which no
+//     real version has.
+//   - It is followed by the last version in that sibling's lineage that the client had seen, or by
+//     several if they were concurrent.
+//   - fromRoot is set if the client had seen nothing but these versions and their ancestors.
+//
+// The list ends in a gap. Nodes of the first release therefore read it as an ancestry whose end is
+// unknown, and find no base.
 
-// isLateWrite reports whether the first elder names a version beside which the write stood.
+// isLateWrite reports whether the ancestry starts with the marker of a late write.
 func (p *Ancestry) isLateWrite() bool {
 	return len(p.list()) > 0 && p.ancestors[0].Stamp == 0
 }
 
-// overwritten returns the elders without that name.
+// overwritten returns the ancestors without the late-write marker.
 func (p *Ancestry) overwritten() []ancestorRef {
 	if p.isLateWrite() {
 		return p.ancestors[1:]
@@ -23,29 +33,34 @@ func (p *Ancestry) overwritten() []ancestorRef {
 	return p.list()
 }
 
-// lateWriter is an author who writes what leaves versions standing.
+// lateWriter is what is known about the client of a late write.
 type lateWriter struct {
 	seen clock.Context
-	// read is nil where nobody says what was read. While there are members of the first release nobody does: then isReadInferred, from seen alone.
+	// read lists the versions that the client read, or is nil if it did not say. Clients never say
+	// while the cluster has members of the first release; isReadInferred is set then, and seen
+	// alone decides.
 	read           []readVersion
 	isReadInferred bool
-	// mayHaveSeenMore says that the author may have seen what these come from and what has not come here yet.
+	// mayHaveSeenMore is set if the client may have seen ancestors of the current versions that
+	// have not arrived here yet.
 	mayHaveSeenMore bool
-	// hasRetired says of which incarnations no clock names anything any more. A context that was read since does not say whether the author had seen them.
+	// hasRetired reports whether an actor has been removed from the clocks. A context obtained
+	// since then does not show whether the client saw that actor's versions.
 	hasRetired func(clock.Actor) bool
 }
 
-// readVersion is a version that an author has read, with what is it here, or comes from it.
+// readVersion is a version that the client read, with the current versions that are that version or
+// descend from it.
 type readVersion struct {
 	clock.Dot
 
 	descendants []Version
 }
 
-// lateWriterOf returns the author of a write over old.
+// lateWriterOf describes the client of a write over old.
 func (r *Replica) lateWriterOf(w Write, old entry) lateWriter {
 	a := lateWriter{seen: w.seen(), isReadInferred: w.Read == nil && !w.Origin, mayHaveSeenMore: r.mayHideAncestors(old.Context, w.Context), hasRetired: r.hasRetired}
-	if w.Read == nil || *w.Read != "" && w.Read.dots() == nil { // of too many there are no names
+	if w.Read == nil || *w.Read != "" && w.Read.dots() == nil { // a hashed tag does not list its dots
 		return a
 	}
 	a.read = []readVersion{}
@@ -55,7 +70,9 @@ func (r *Replica) lateWriterOf(w Write, old entry) lateWriter {
 	return a
 }
 
-// descendantsOf returns the versions that are the one with this name, or come from it. Ways are long, and in the order of stamps: the first that has it tells its stamp.
+// descendantsOf returns the versions in vs that have the dot d or descend from it. Lineages are
+// long and sorted by timestamp, so the first one that contains d supplies the timestamp for a
+// binary search in the others.
 func descendantsOf(d clock.Dot, vs []Version) (descendants []Version) {
 	var it *Ancestor
 	for _, v := range vs {
@@ -72,7 +89,8 @@ func descendantsOf(d clock.Dot, vs []Version) (descendants []Version) {
 	return descendants
 }
 
-// mayHideAncestors reports whether a version with the stored context may come from versions that are not known here and that the context of an author covers.
+// mayHideAncestors reports whether a version with the given stored context may descend from
+// versions that have not arrived here but that the client's context covers.
 func (r *Replica) mayHideAncestors(stored, ctx clock.Context) bool {
 	for a := range stored {
 		if ctx[a] > r.clock.Base(a) {
@@ -84,7 +102,7 @@ func (r *Replica) mayHideAncestors(stored, ctx clock.Context) bool {
 
 func (r *Replica) hasRetired(a clock.Actor) bool { return r.clock.Entry(a).Max() == 0 }
 
-// seen returns all that the author has seen.
+// seen returns everything that the writer has seen, including mutations of retired actors.
 func (w Write) seen() clock.Context {
 	if len(w.Over) == 0 {
 		return w.Context
@@ -94,7 +112,8 @@ func (w Write) seen() clock.Context {
 	return all
 }
 
-// ancestry returns the past of the author's write over some of the old versions, which leaves the others. isAhead says that the author has seen what is not known here.
+// ancestry returns the ancestry of a write that leaves the versions kept, out of old, in place.
+// isAhead means that the client has seen mutations that are unknown here.
 func (a lateWriter) ancestry(old, kept []Version, isAhead bool) *Ancestry {
 	if p := a.ancestryOverOne(old, kept); p != nil && !isAhead {
 		return p
@@ -114,7 +133,8 @@ func (a lateWriter) ancestry(old, kept []Version, isAhead bool) *Ancestry {
 	return &Ancestry{ancestors: append([]ancestorRef{name}, last...), gap: 1 + len(last), fromRoot: isAll}
 }
 
-// hasSeenOutside returns whether the author may have seen something on the way to a version that is not on the way to the given one.
+// hasSeenOutside returns a predicate that reports whether the client may have seen a part of a
+// version's lineage that is not also in the lineage of survivor.
 func (a lateWriter) hasSeenOutside(survivor Version) func(Version) bool {
 	w := survivor.lineageThrough()
 	return func(v Version) bool {
@@ -123,7 +143,8 @@ func (a lateWriter) hasSeenOutside(survivor Version) func(Version) bool {
 	}
 }
 
-// ancestryOverOne returns the past of a write whose author has seen just one of the versions, and what that comes from; nil for others.
+// ancestryOverOne returns an ordinary ancestry if the client has seen exactly one of the old
+// versions and nothing outside its lineage. Otherwise it returns nil.
 func (a lateWriter) ancestryOverOne(old, kept []Version) *Ancestry {
 	if len(kept)+1 != len(old) {
 		return nil
@@ -140,8 +161,9 @@ func (a lateWriter) ancestryOverOne(old, kept []Version) *Ancestry {
 	return &out
 }
 
-// lastSeen returns the versions that the author had seen last of those that v comes from, in the order of their age. isSure says that it had seen nothing else of
-// these but what they come from. Of several only the names are given.
+// lastSeen returns the latest ancestors of v that the client had seen, oldest first. isSure means
+// that any other ancestor of v that it had seen precedes these. If there are several, they are
+// returned without values.
 func (a lateWriter) lastSeen(v Version) (last []ancestorRef, isSure bool) {
 	line := v.lineage()
 	mayHaveSeenMore := a.mayHaveSeenMore && line.isIncomplete
@@ -173,8 +195,10 @@ func (a lateWriter) lastSeen(v Version) (last []ancestorRef, isSure bool) {
 	return a.confirm(v, last, !mayHaveSeenMore)
 }
 
-// confirm returns what the author seems to have seen last of those that v comes from, if that agrees with what it has read: these, or what other versions here come from.
-// Else what it has read came in between, and may be named nowhere.
+// confirm checks the result of lastSeen against the versions that the client says it read. Each of
+// those must be in last or lead to another current version, and each entry of last must be
+// explained by one of them. Otherwise the client read an intermediate version that may not be
+// recorded anywhere, and the result is unknown.
 func (a lateWriter) confirm(v Version, last []ancestorRef, isSure bool) ([]ancestorRef, bool) {
 	switch {
 	case a.isReadInferred:
@@ -200,7 +224,8 @@ func (a lateWriter) confirm(v Version, last []ancestorRef, isSure bool) ([]ances
 	return oldestFirst(last), isSure
 }
 
-// oldestFirst returns elders, given from the last to the first, in their order, and takes the values of several away: none of them is a base.
+// oldestFirst reverses a list that is ordered newest first. If it has several entries, none of them
+// can be a base, so their values are dropped.
 func oldestFirst(refs []ancestorRef) []ancestorRef {
 	slices.Reverse(refs)
 	if len(refs) > 1 {

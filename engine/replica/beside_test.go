@@ -17,13 +17,13 @@ func save(t *testing.T, r *replica.Replica, value string, read replica.Precondit
 	return write(t, r, replica.Write{Key: "k", Value: []byte(value), Context: read.Context, Over: read.Over, Read: read.Standing, Origin: true})
 }
 
-// readAt is what a client has read of k.
+// readAt returns the result of reading k.
 func readAt(r *replica.Replica) replica.Precondition {
 	tag := replica.VersionTagOf(r.Get("k"))
 	return replica.Precondition{Context: r.Context("k"), Standing: &tag}
 }
 
-// origin is what siblings of k come from: the value of their base, "none" or "unknown".
+// origin returns the value of the base of k's siblings, or "none" or "unknown".
 func origin(r *replica.Replica) string {
 	switch base, isSure := replica.Origin(r.Get("k")); {
 	case base != nil && base.Lacks:
@@ -64,7 +64,7 @@ func TestBaseOfLateWriteIsTheVersionThatWasRead(t *testing.T) {
 	}
 }
 
-// agreeButRemember tells all replicas what the others have. They forget what is of no use for who writes at once.
+// agreeButRemember exchanges the replicas' clocks and collects metadata, but keeps the histories.
 func agreeButRemember(replicas ...*replica.Replica) {
 	exchangeClocks(replicas...)
 	for _, r := range replicas {
@@ -142,7 +142,7 @@ func TestWriteOverOneSiblingKeepsTheBaseWithTheOther(t *testing.T) {
 	}
 }
 
-// withDot returns what an author has seen who goes on from a write.
+// withDot returns the read extended by the client's own write d.
 func withDot(read replica.Precondition, d clock.Dot) replica.Precondition {
 	ctx := read.Context.Clone()
 	ctx[d.Actor] = d.Counter
@@ -150,7 +150,7 @@ func withDot(read replica.Precondition, d clock.Dot) replica.Precondition {
 	return replica.Precondition{Context: ctx, Standing: &tag}
 }
 
-// without returns what was read as a node takes it once the incarnation is over.
+// without returns the read as a node interprets it after the actor has been retired.
 func without(read replica.Precondition, a clock.Actor) replica.Precondition {
 	read.Over = clock.Context{a: read.Context[a]}
 	delete(read.Context, a)
@@ -180,7 +180,7 @@ func TestBaseIsUnknownIfClientReadTwoSiblings(t *testing.T) {
 	requireOrigin(t, "unknown", a, b)
 }
 
-// So who has forgotten what the other version has overwritten need not ask for it.
+// A replica that has forgotten the other version's ancestry therefore need not ask for it.
 func TestUnknowableBaseStaysUnknownWhenAncestryIsForgotten(t *testing.T) {
 	a, b := open(1), open(2)
 	puts(t, a, "before", 1, b)
@@ -193,7 +193,8 @@ func TestUnknowableBaseStaysUnknownWhenAncestryIsForgotten(t *testing.T) {
 	requireOrigin(t, "unknown", a, b)
 }
 
-// An author may have read what the replica lacks at which it writes. Then the stamps say nothing of which version came first.
+// A client may have read a version that the node it writes to lacks. Timestamps then do not show
+// which version came first.
 func TestClientAheadOfReplicaDoesNotYieldAnOlderBase(t *testing.T) {
 	a, b := open(1), open(2)
 	puts(t, a, "shared", 3, b)
@@ -210,7 +211,8 @@ func TestClientAheadOfReplicaDoesNotYieldAnOlderBase(t *testing.T) {
 	requireOrigin(t, "unknown", b)
 }
 
-// Who has read something did not begin the key, though nothing stands where it writes.
+// A client that has read a version did not create the key, even if the key is absent on the node it
+// writes to.
 func TestWriteOverAVersionThatNeverArrivedIsNotARoot(t *testing.T) {
 	a, b := open(1), open(2)
 	put(t, a, "k", "read")
@@ -258,7 +260,8 @@ func TestLateWriteFindsBaseWrittenByRetiredActor(t *testing.T) {
 	requireOrigin(t, "before1", a)
 }
 
-// A context names no incarnation that was over when the key was read: what it had written may have been seen.
+// A context omits actors that were retired before the read, but the client may still have seen
+// their versions.
 func TestClientMayHaveSeenVersionsOfRetiredActor(t *testing.T) {
 	a, b := open(1), open(2)
 	puts(t, a, "root", 1, b)
@@ -280,7 +283,7 @@ func TestVersionOverwrittenBeforeArrivalMayHaveBeenRead(t *testing.T) {
 	put(t, b, "k", "hidden")
 	read := readAt(b)
 	hidden := drain(t, b)
-	save(t, a, "over the hidden one", read) // a has not heard of it
+	save(t, a, "over the hidden one", read) // a has not received it
 	receive(t, a, hidden)
 	require.Len(t, a.Get("k"), 1)
 	save(t, a, "late", read)
@@ -324,7 +327,7 @@ func TestHistoriesAreEvictedByAgeAndSize(t *testing.T) {
 	require.Zero(t, a.NumPasts())
 }
 
-// What replaced a version may have an older stamp: its author had read that elsewhere.
+// A version's successor may have an older timestamp if its client read the version on another node.
 func TestTwoClientsAheadOfReplicaDoNotYieldAnOlderBase(t *testing.T) {
 	a, b, c := open(3), open(2), open(1)
 	puts(t, a, "before", 1, b, c)
@@ -348,7 +351,7 @@ func TestBaseOfThreeIsTheCausallyFirstBranchPoint(t *testing.T) {
 	write(t, a, replica.Write{Key: "k", Value: []byte("read"), Now: 1_000_000, Origin: true})
 	send(t, a, b)
 	read := readAt(a)
-	save(t, c, "ahead", read) // by who has read it at a, and with an earlier stamp: c lacks what was read
+	save(t, c, "ahead", read) // read on a, and given an earlier timestamp because c lacks what was read
 	send(t, c, a, b)
 	puts(t, a, "on", 2, b)
 	put(t, c, "k", "left")
@@ -367,11 +370,11 @@ func TestLateWriteIsNewerThanTheVersionThatWasRead(t *testing.T) {
 	save(t, c, "ahead", read)
 	send(t, c, b)
 	save(t, b, "late", read)
-	send(t, b, c) // in an encoding that has versions in order
+	send(t, b, c) // the encoding requires ancestors to be in order
 	require.Equal(t, []string{"late", "ahead"}, values(c, "k"))
 }
 
-// The past of a merger names one side from the beginning, and of the other the end alone.
+// The ancestry of a merging write lists one side from its start, but only the end of the other.
 func TestAncestorUnlistedByAMergeIsNotAssumedOldest(t *testing.T) {
 	a, b := open(1), open(2)
 	puts(t, a, "root", 1, b)

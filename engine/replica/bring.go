@@ -6,11 +6,13 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// Bring adds versions of a key that another replica had, of which nobody else knows: as new ones of this replica, with the stamps that they had, beside those
-// that stand here. One that readers could not tell from a version that stands is left out. It returns the dots of the others.
+// Bring imports versions of a key from a replica that no other member knows, such as that of a
+// standalone node. They get new dots, keep their timestamps and become siblings of the current
+// versions. A version that readers could not tell from a current one is skipped. Bring returns the
+// new dots.
 func (r *Replica) Bring(key string, vs []Version) []clock.Dot { return r.bring(key, vs, true) }
 
-// AddSibling is Bring for one version, which it adds even if an equal one exists.
+// AddSibling is like Bring for one version, but adds it even if an equal one exists.
 func (r *Replica) AddSibling(key string, v Version) clock.Dot {
 	return r.bring(key, []Version{v}, false)[0]
 }

@@ -2,9 +2,10 @@ package replica
 
 import "github.com/kvnode/kvnode/clock"
 
-// Buffer is room for one delta at a time, so that a stream of them allocates little. A delta that it
-// returns is valid until its next call; the keys may be kept. The zero Buffer is ready, and serves any
-// replicas. It holds on to the values of the last delta, so replace it by a new one from time to time.
+// Buffer is reusable memory for one delta at a time, so that a stream of deltas allocates little. A
+// delta is valid until the buffer's next use, although its keys may be retained. The zero Buffer is
+// ready to use and may be shared by several replicas in turn. It keeps the values of the last delta
+// alive, so replace it from time to time.
 type Buffer struct {
 	base    clock.Context
 	actors  []clock.Actor
@@ -17,7 +18,8 @@ type Buffer struct {
 	ancestors    slab[Ancestor]
 }
 
-// reuse ends the last delta. The actors stay: the next one most likely names the same.
+// reuse invalidates the last delta. The actor list is kept, since the next delta probably has the
+// same one.
 func (b *Buffer) reuse() {
 	if clear(b.base); b.base == nil {
 		b.base = clock.Context{}
@@ -33,7 +35,8 @@ func (b *Buffer) reuse() {
 
 func (b *Buffer) delta() Delta { return Delta{Base: b.base, Objects: b.objects} }
 
-// packer gathers objects up to a number of encoded bytes. Base and all objects must be read under one lock.
+// packer collects objects into a delta up to a limit on the encoded size. The delta's Base and all
+// its objects must be read under one hold of the lock.
 type packer struct {
 	*Buffer
 
@@ -46,10 +49,10 @@ func (r *Replica) packer(b *Buffer, maxBytes int) packer {
 	return packer{Buffer: b, remaining: maxBytes - b.delta().sizeOfHead()}
 }
 
-// version returns room for the sole version of an object.
+// version allocates space for an object's only version.
 func (k *packer) version() *[1]Version { return (*[1]Version)(k.versions.take(1)) }
 
-// add adds p unless there is no room for it; the first always fits.
+// add appends p and reports whether it fitted. The first object always fits.
 func (k *packer) add(p Packed) bool {
 	k.remaining -= k.delta().sizeOf(p)
 	if k.remaining < 0 && len(k.objects) > 0 {

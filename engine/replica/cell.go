@@ -9,20 +9,22 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// cell is the memory of one key: the beginning of a flatCell or of a wideCell, as its flags say.
-// This file alone knows the difference. Cells are read and changed under the caller's lock; the bytes
-// of keys and values in them are handed out, and never change.
+// cell is the in-memory form of one key. It is the header of either a flatCell or a wideCell, as
+// its flags say; only this file knows the difference. Cells are read and modified under the
+// caller's lock. The key and value bytes in a cell are handed out to callers and never change.
 type cell struct {
-	sum   sum128 // the key's share of the audit sum
+	sum   sum128 // the key's fingerprint
 	flags uint8
-	// The rest is of a flat cell. Its author and its context are numbers: see cells.
+	// The remaining fields are used by flat cells only. author and context are IDs in the intern
+	// tables of cells.
 	keyLen          uint8
 	valueLen        uint16
 	author, context uint16
 }
 
-// flatCell is the usual key: one version, which remembers nothing that it has overwritten. Key, value
-// and moment of expiry follow it in one allocation, in which the garbage collector has nothing to read.
+// flatCell is the common case: a single version without ancestors. The key, the value and the
+// expiry time follow it in the same allocation, which has no pointers for the garbage collector to
+// scan.
 type flatCell struct {
 	cell
 
@@ -30,36 +32,37 @@ type flatCell struct {
 	stamp   clock.Timestamp
 }
 
-// wideCell is any other key.
+// wideCell holds any key that does not fit a flatCell.
 type wideCell struct {
 	cell
 
-	parity        uint64 // of the sum, as it was computed last by a swap
+	parity        uint64 // XOR of the halves of sum when it was last computed; detects a corrupt sum
 	name          string
 	storedContext clock.Context
-	several       *[]Version // nil when there is just the one
+	several       *[]Version // nil if the only version is in one
 	one           Version
 }
 
-// Flags of a cell.
+// Cell flags.
 const (
 	cellDeleted uint8 = 1 << iota
 	cellNilValue
 	cellExpires
 	cellRoot
 	cellForgotten
-	// cellWide is several bits, so that no flipped one has a value taken for pointers.
+	// cellWide uses three bits, so that a single bit flip cannot cause a flat cell's value to be
+	// read as pointers.
 	cellWide uint8 = 0b111 << 5
 )
 
 const (
 	flatSize = int(unsafe.Sizeof(flatCell{}))
-	// maxFlatValue bounds the value of a flat cell. Above it the allocator's rounding costs more than
-	// a wide cell does.
+	// maxFlatValue is the largest value in a flat cell. Above it, rounding up to the allocator's
+	// size class wastes more than a wide cell costs.
 	maxFlatValue = 1536
 )
 
-// wide returns the cell as a wide one, nil when it is flat or there is none.
+// wide returns c as a wide cell, or nil if c is flat or nil.
 func (c *cell) wide() *wideCell {
 	if c == nil || c.flags&cellWide != cellWide {
 		return nil
@@ -69,13 +72,14 @@ func (c *cell) wide() *wideCell {
 
 func (c *cell) flat() *flatCell { return (*flatCell)(unsafe.Pointer(c)) }
 
-// isSumVerified reports whether the stored fingerprint is known to be whole without a look at the versions.
+// isSumVerified reports whether the stored fingerprint is known to be intact without hashing the
+// versions again.
 func (c *cell) isSumVerified() bool {
 	w := c.wide()
 	return w != nil && w.parity == w.sum[0]^w.sum[1]
 }
 
-// tail returns n bytes of those that follow a flat cell.
+// tail returns n of the bytes that follow a flat cell, starting at offset from.
 func (c *cell) tail(from, n int) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(c)), flatSize+from+n)[flatSize+from:]
 }
@@ -83,7 +87,7 @@ func (c *cell) tail(from, n int) []byte {
 func (c *cell) value() []byte  { return c.tail(int(c.keyLen), int(c.valueLen)) }
 func (c *cell) expiry() []byte { return c.tail(int(c.keyLen)+int(c.valueLen), len(Instant{})) }
 
-// key returns the key. Whoever keeps that of a flat cell keeps the value in memory too.
+// key returns the key without copying it. Retaining a flat cell's key also keeps its value alive.
 func (c *cell) key() string {
 	if w := c.wide(); w != nil {
 		return w.name
@@ -91,8 +95,8 @@ func (c *cell) key() string {
 	return unsafe.String(unsafe.SliceData(c.tail(0, int(c.keyLen))), c.keyLen)
 }
 
-// ownedKey returns the cell's key, which is given, in memory that holds nothing else. The cell may
-// be nil.
+// ownedKey returns key, which must be the cell's key, as a string that can be retained without
+// keeping a value alive. c may be nil.
 func (c *cell) ownedKey(key string) string {
 	if w := c.wide(); w != nil {
 		return w.name
@@ -100,15 +104,16 @@ func (c *cell) ownedKey(key string) string {
 	return strings.Clone(key)
 }
 
-// cells makes and reads the cells of a replica, and holds what flat ones cannot point to.
+// cells creates and decodes the cells of one replica. It holds the data that flat cells refer to by
+// ID or flag, since they cannot contain pointers.
 type cells struct {
 	authors  internTable[clock.Actor]
 	contexts internTable[clock.Context]
-	// forgotten and newborn are those of the replica.
+	// forgotten and rootAncestry are the replica's shared empty ancestries.
 	forgotten, rootAncestry *Ancestry
 }
 
-// sole reads the version of a cell into v, if there is exactly one.
+// sole reads the cell's version into v and reports whether it is the only one.
 func (cs *cells) sole(c *cell, v *Version) bool {
 	if w := c.wide(); w != nil {
 		*v = w.one
@@ -131,7 +136,8 @@ func (cs *cells) sole(c *cell, v *Version) bool {
 	return true
 }
 
-// versions returns the versions of a cell. A sole one is copied to room, or to a new slice for nil.
+// versions returns the versions of a cell. A single version is copied into buf, which is allocated
+// if nil.
 func (cs *cells) versions(c *cell, buf *[1]Version) []Version {
 	if w := c.wide(); w != nil && w.several != nil {
 		return *w.several
@@ -143,7 +149,7 @@ func (cs *cells) versions(c *cell, buf *[1]Version) []Version {
 	return buf[:]
 }
 
-// context returns the stored context of a cell, which may be nil.
+// context returns the stored context of a cell. c may be nil.
 func (cs *cells) context(c *cell) clock.Context {
 	if c == nil {
 		return nil
@@ -154,7 +160,8 @@ func (cs *cells) context(c *cell) clock.Context {
 	return cs.contexts.at(c.context)
 }
 
-// clearContext takes the context of a cell with a sole version away, and reports whether it is such.
+// clearContext removes the context of a cell that has a single version. It returns false, and
+// changes nothing, for any other cell.
 func (cs *cells) clearContext(c *cell) bool {
 	switch w := c.wide(); {
 	case w == nil:
@@ -168,8 +175,8 @@ func (cs *cells) clearContext(c *cell) bool {
 	return true
 }
 
-// replace returns a cell with e in place of old, which may be nil, or be used again. A sole
-// version of e that was lent gets the value of the cell.
+// replace returns a cell that holds e, reusing old if possible. old may be nil. If e's value is
+// borrowed, e is updated to point to the cell's own copy.
 func (cs *cells) replace(old *cell, e *entry) *cell {
 	cs.release(old)
 	if len(e.Versions) == 1 && cs.isFlat(e.at.key, &e.Versions[0]) {
@@ -197,7 +204,7 @@ func (cs *cells) replace(old *cell, e *entry) *cell {
 	return &w.cell
 }
 
-// release gives back the numbers of a cell, which may be nil.
+// release drops the cell's references to the intern tables. c may be nil.
 func (cs *cells) release(c *cell) {
 	if c != nil && c.wide() == nil {
 		cs.authors.release(c.author)
@@ -210,7 +217,7 @@ func (cs *cells) isFlat(key string, v *Version) bool {
 		!cs.authors.isFull() && !cs.contexts.isFull()
 }
 
-// flatten returns a flat cell with e: c itself, if it has the right bytes.
+// flatten returns a flat cell that holds e. It reuses c if the flags and the value are unchanged.
 func (cs *cells) flatten(c *cell, e *entry) *cell {
 	v := &e.Versions[0]
 	flags := flagsOf(v)

@@ -22,7 +22,7 @@ func TestValuesOfEveryShapeAreCopiedAndStayAsTheyWereRead(t *testing.T) {
 		for _, valueLen := range []int{0, 8, 1536, 1537, 1 << 16} {
 			a, b, key := open(1), open(2), strings.Repeat("k", keyLen)
 			var read, want []replica.Version
-			// A new key, an overwrite, a sibling, and the end of the conflict.
+			// A new key, an overwrite, a sibling, and a write that resolves the conflict.
 			for i, w := range []replica.Write{{}, {Ends: replica.InstantOf(7)}, {Context: clock.Context{}}, {}} {
 				value := bytes.Repeat([]byte{byte(i + 1)}, valueLen)
 				w.Key, w.Value = key, bytes.Clone(value)

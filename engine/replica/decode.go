@@ -9,7 +9,8 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// Least encoded sizes in bytes; they bound what is allocated for a number that a message claims.
+// Minimum encoded sizes in bytes. They limit how much is allocated for a count that a message
+// claims.
 const (
 	minActorSize    = clock.ActorSize + 1
 	minObjectSize   = 5
@@ -18,11 +19,11 @@ const (
 	minAncestorSize = 11
 )
 
-// ParseDelta reads what Delta.AppendBinary wrote; anything else is ErrMalformed. The values of the delta are parts of b; keys are copies. What is
-// allocated is bounded by the length of b.
+// ParseDelta decodes the output of [Delta.AppendBinary] and returns ErrMalformed for anything else.
+// The delta's values alias b; its keys are copies. Allocation is bounded by the length of b.
 func ParseDelta(b []byte) (Delta, error) { return ParseDeltaTo(&Buffer{}, b) }
 
-// ParseDeltaTo is ParseDelta with the delta in a buffer.
+// ParseDeltaTo is like ParseDelta but builds the delta in a buffer.
 func ParseDeltaTo(buf *Buffer, b []byte) (Delta, error) {
 	d := decoder{rest: b, buf: buf}
 	out, err := d.delta()
@@ -35,8 +36,8 @@ func ParseDeltaTo(buf *Buffer, b []byte) (Delta, error) {
 	return out, nil
 }
 
-// decoder takes values off the front of rest. After the first that is not there, err stays set and every value is zero. actors and base are
-// the message's list.
+// decoder consumes values from the front of rest. Errors are sticky: after the first one, every
+// read returns zero. actors and base come from the message's header.
 type decoder struct {
 	rest   []byte
 	err    error
@@ -49,7 +50,7 @@ func (d *decoder) malformed(what string) error {
 	return fmt.Errorf("%s: %w", what, ErrMalformed)
 }
 
-// fail keeps the first error.
+// fail records the first error.
 func (d *decoder) fail(what string) {
 	if d.err == nil {
 		d.err = d.malformed(what)
@@ -61,7 +62,7 @@ func (d *decoder) uvarint() uint64 {
 		return 0
 	}
 	n, size := binary.Uvarint(d.rest)
-	// A last byte of zero is a longer way to write the same number.
+	// A trailing zero byte would be a non-canonical encoding.
 	if size <= 0 || (size > 1 && d.rest[size-1] == 0) {
 		d.fail("number")
 		return 0
@@ -70,12 +71,13 @@ func (d *decoder) uvarint() uint64 {
 	return n
 }
 
-// count reads a number of things of at least size bytes each, all of which must fit into the rest.
+// count reads an item count and checks it with fitting.
 func (d *decoder) count(size int) int {
 	return d.fitting(d.uvarint(), size)
 }
 
-// fitting returns n, a number of things of at least size bytes each, if they fit into the rest.
+// fitting returns n if the remaining input can hold n items of at least size bytes each, and fails
+// otherwise.
 func (d *decoder) fitting(n uint64, size int) int {
 	if n > uint64(len(d.rest)/size) {
 		d.fail("more things than bytes")
@@ -84,7 +86,7 @@ func (d *decoder) fitting(n uint64, size int) int {
 	return int(n)
 }
 
-// bytes reads n bytes, which are a part of the input.
+// bytes reads n bytes. The result aliases the input.
 func (d *decoder) bytes(n int) []byte {
 	if d.err != nil || n > len(d.rest) {
 		d.fail("too short")
@@ -105,8 +107,8 @@ func (d *decoder) version() {
 	}
 }
 
-// nextActor reads an actor that comes after last in the order of the bytes. If it is the likely one, it
-// need not be looked up.
+// nextActor reads an actor, which must sort after last. If it equals likely, the cost of interning
+// it is saved.
 func (d *decoder) nextActor(last, likely clock.Actor) clock.Actor {
 	b := d.bytes(clock.ActorSize)
 	if d.err != nil {
@@ -169,7 +171,7 @@ func (d *decoder) object() Packed {
 	return p
 }
 
-// actorIndex reads a place in the list of actors.
+// actorIndex reads an index into the list of actors. It returns -1 on error.
 func (d *decoder) actorIndex() int {
 	i := d.uvarint()
 	if d.err == nil && i >= uint64(len(d.actors)) {
@@ -278,7 +280,7 @@ func (d *decoder) dots() []clock.Dot {
 	return out
 }
 
-// counterAfter reads the distance of a counter from the one before it.
+// counterAfter reads a counter that is encoded as its distance from last.
 func (d *decoder) counterAfter(last uint64) uint64 {
 	n := d.uvarint()
 	if d.err == nil && (n == 0 || n > math.MaxUint64-last) {

@@ -9,42 +9,44 @@ import (
 	"github.com/kvnode/kvnode/engine/keyed"
 )
 
-// dotLog is the log of mutations that are not yet known to be everywhere: for each actor the dots in counter order with their keys, and for
-// each key its dots. It never holds more than limit dots.
+// dotLog maps the dots that some member may still lack to their keys, so that repair can send
+// exactly the keys that a peer has missed. It is DottedDB's dot-key map. Records are indexed both
+// by actor, in counter order, and by key. The log holds at most limit records.
 type dotLog struct {
 	limit int
 	count int
-	runs  []run                // one for each actor with records, in no order
-	keys  keyed.Index[*record] // the newest of each key
+	runs  []run                // one per actor that has records, unordered
+	keys  keyed.Index[*record] // the newest record of each key
 	alloc slab[record]
-	// spare is the room of the last run, if that was short: a log that is emptied after each write
-	// allocates nothing.
+	// spare is the last run's slice, if it was small, so that a log that is emptied after every
+	// write does not allocate.
 	spare []indexedRecord
-	// deferred belong far back in their runs, where settle puts them all at once.
+	// deferred holds records that belong far from the end of their runs. flushDeferred inserts them
+	// in one pass.
 	deferred []*record
 }
 
-// run is the records of one actor, by counter.
+// run is the records of one actor, sorted by counter.
 type run struct {
 	actor   clock.Actor
 	records []indexedRecord
 }
 
-// indexedRecord is a record with its counter at hand.
+// indexedRecord keeps a copy of the counter next to the pointer, for fast searches.
 type indexedRecord struct {
 	counter uint64
 	*record
 }
 
-// record is one mutation in the log, linked with the others of its key, newest first.
+// record is one mutation in the log. The records of a key form a doubly linked list, newest first.
 type record struct {
 	dot          clock.Dot
 	key          string
 	hash         keyed.Hash
 	newer, older *record
-	// maxDots has, in the newest record, for every actor the greatest counter that was logged since the key
-	// was last without a record: an upper bound that makes covered cheap for a hot key. It is nil while
-	// that is just dot.
+	// maxDots is set only in a key's newest record. It has each actor's greatest counter logged
+	// since the key last had no records: an upper bound that keeps covered cheap for a hot key. It
+	// is nil while it would contain only dot.
 	maxDots *[]clock.Dot
 }
 
@@ -56,7 +58,7 @@ func (l *dotLog) len() int {
 	return l.count
 }
 
-// runOf returns the run of an actor, nil for none.
+// runOf returns the actor's run, or nil.
 func (l *dotLog) runOf(a clock.Actor) *run {
 	for i := range l.runs {
 		if l.runs[i].actor == a {
@@ -66,8 +68,9 @@ func (l *dotLog) runOf(a clock.Actor) *run {
 	return nil
 }
 
-// add logs that the mutation d was of the key. A mutation that is logged already changes nothing. Unless
-// it is the latest of its actor, settle must follow before it is added again or looked for by counter.
+// add records that the mutation d changed key. Adding a dot that is already in its run does
+// nothing. Unless d is its actor's latest dot, flushDeferred must be called before d is added again
+// or looked up by counter.
 func (l *dotLog) add(d clock.Dot, key string) {
 	run := l.runOf(d.Actor)
 	if run == nil {
@@ -95,7 +98,7 @@ func (l *dotLog) begin(a clock.Actor) *run {
 	return &l.runs[len(l.runs)-1]
 }
 
-// flushDeferred puts the strays into their runs.
+// flushDeferred merges the deferred records into their runs.
 func (l *dotLog) flushDeferred() {
 	if len(l.deferred) == 0 {
 		return
@@ -112,7 +115,7 @@ func (l *dotLog) flushDeferred() {
 	}
 }
 
-// merge adds records, and moves each of the others once at most.
+// merge inserts more, moving each existing record at most once.
 func (r *run) merge(more []indexedRecord) {
 	slices.SortFunc(more, func(a, b indexedRecord) int { return cmp.Compare(a.counter, b.counter) })
 	end := len(r.records)
@@ -124,7 +127,7 @@ func (r *run) merge(more []indexedRecord) {
 	}
 }
 
-// within returns the records of a with counters in iv. The slice belongs to the log.
+// within returns the records of a whose counters are in iv. The slice aliases the log.
 func (l *dotLog) within(a clock.Actor, iv clock.Interval) []indexedRecord {
 	run := l.runOf(a)
 	if run == nil {
@@ -134,12 +137,12 @@ func (l *dotLog) within(a clock.Actor, iv clock.Interval) []indexedRecord {
 	return run.records[lo:hi]
 }
 
-// last returns the record of the key that was logged last, nil for none.
+// last returns the key's most recently added record, or nil.
 func (l *dotLog) last(key string) *record {
 	return l.keys.Find(key, func(rec *record) bool { return rec.key == key })
 }
 
-// of returns a new slice with the dots of the key.
+// of returns the key's dots in a new slice.
 func (l *dotLog) of(key string) (dots []clock.Dot) {
 	for rec := l.last(key); rec != nil; rec = rec.older {
 		dots = append(dots, rec.dot)
@@ -147,7 +150,7 @@ func (l *dotLog) of(key string) (dots []clock.Dot) {
 	return dots
 }
 
-// newest returns the dot of the key that was logged last, the zero Dot for none.
+// newest returns the key's most recently added dot, or the zero Dot.
 func (l *dotLog) newest(key string) clock.Dot {
 	if rec := l.last(key); rec != nil {
 		return rec.dot
@@ -155,16 +158,18 @@ func (l *dotLog) newest(key string) clock.Dot {
 	return clock.Dot{}
 }
 
-// latest returns the dots of the key that were logged last, one for each actor.
+// latest returns each actor's greatest logged dot for the key.
 func (l *dotLog) latest(key string) []clock.Dot { return l.last(key).appendMaxDots(nil) }
 
-// covered reports whether ctx covers every dot of the key. It may say no when what is not covered has left the log.
+// covered reports whether ctx covers every logged dot of the key. It may return false because of a
+// dot that has already left the log.
 func (l *dotLog) covered(key string, ctx clock.Context) bool {
 	var buf [smallCap]clock.Dot
 	return !slices.ContainsFunc(l.last(key).appendMaxDots(buf[:0]), func(d clock.Dot) bool { return !ctx.Covers(d) })
 }
 
-// drop removes the records of a with counters in iv and returns their number. From the front of the log, the usual case, it costs that number.
+// drop removes the records of a whose counters are in iv and returns their number. In the usual
+// case, dropping from the front, the cost is proportional to that number.
 func (l *dotLog) drop(a clock.Actor, iv clock.Interval) int {
 	of := l.runOf(a)
 	if of == nil {
@@ -191,14 +196,14 @@ func (r *run) remove(lo, hi int) {
 	case lo > 0:
 		r.records = slices.Delete(r.records, lo, hi)
 	case hi >= len(r.records)-hi:
-		r.records = slices.Clone(r.records[hi:]) // the room of the others goes
+		r.records = slices.Clone(r.records[hi:]) // free the larger part of the array
 	default:
 		clear(r.records[:hi])
 		r.records = r.records[hi:]
 	}
 }
 
-// evict drops the oldest record of the actor that has the most.
+// evict drops the oldest record of the actor that has the most records.
 func (l *dotLog) evict() {
 	most := slices.MaxFunc(l.runs, func(a, b run) int {
 		return cmp.Or(cmp.Compare(len(a.records), len(b.records)), b.actor.Compare(a.actor))
@@ -207,7 +212,7 @@ func (l *dotLog) evict() {
 	l.drop(most.actor, clock.Interval{Lo: oldest, Hi: oldest})
 }
 
-// link puts rec at the head of the list of its key.
+// link makes rec the head of its key's list.
 func (l *dotLog) link(rec *record) {
 	head, hash := l.keys.Enter(rec.key, func(other *record) bool { return other.key == rec.key })
 	rec.hash, rec.older, *head = hash, *head, rec
@@ -217,7 +222,7 @@ func (l *dotLog) link(rec *record) {
 	}
 }
 
-// unlink takes rec out of the list of its key.
+// unlink removes rec from its key's list.
 func (l *dotLog) unlink(rec *record) {
 	if rec.older != nil {
 		rec.older.newer = rec.newer
@@ -227,10 +232,10 @@ func (l *dotLog) unlink(rec *record) {
 	} else if l.keys.Replace(rec.hash, rec, rec.older); rec.older != nil {
 		rec.older.inherit(rec)
 	}
-	*rec = record{} // its slab may stay
+	*rec = record{} // the slab may outlive the record
 }
 
-// inherit takes the tops over from the record that was the newest of the key.
+// inherit takes maxDots over from the key's previous head.
 func (rec *record) inherit(from *record) {
 	rec.maxDots, from.maxDots = from.maxDots, nil
 	if rec.maxDots == nil {
@@ -247,7 +252,7 @@ func (rec *record) inherit(from *record) {
 	}
 }
 
-// appendMaxDots appends the tops of the newest record of a key, which may be nil.
+// appendMaxDots appends the greatest dot of each actor. rec is a key's newest record, or nil.
 func (rec *record) appendMaxDots(dots []clock.Dot) []clock.Dot {
 	switch {
 	case rec == nil:
@@ -258,7 +263,7 @@ func (rec *record) appendMaxDots(dots []clock.Dot) []clock.Dot {
 	return append(dots, *rec.maxDots...)
 }
 
-// find returns the index of the record with the given counter, or where it would be.
+// find returns the index of the record with the given counter, or its insertion point.
 func find(records []indexedRecord, counter uint64) (int, bool) {
 	if n := len(records); n == 0 || records[n-1].counter < counter {
 		return n, false
@@ -267,7 +272,7 @@ func find(records []indexedRecord, counter uint64) (int, bool) {
 	return i, records[i].counter == counter
 }
 
-// bounds returns the range of the records with counters in iv.
+// bounds returns the index range of the records whose counters are in iv.
 func bounds(records []indexedRecord, iv clock.Interval) (lo, hi int) {
 	lo, _ = find(records, iv.Lo)
 	hi, found := find(records, iv.Hi)

@@ -7,16 +7,16 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// wireVersion is the first byte of every message of this package.
+// wireVersion is the first byte of every message that this package encodes.
 const wireVersion = 1
 
-// Upper bounds of encoded sizes in bytes, without the bytes of keys and values.
+// Maximum encoded sizes in bytes, not counting keys and values.
 const (
 	lenSize      = binary.MaxVarintLen32
 	headSize     = 1 + 2*lenSize
 	actorSize    = clock.ActorSize + binary.MaxVarintLen64
 	dotSize      = lenSize + binary.MaxVarintLen64
-	versionSize  = dotSize + 8 + lenSize // of a delete one byte and no length
+	versionSize  = dotSize + 8 + lenSize // a delete has one more byte but no length
 	objectSize   = 5 * lenSize
 	ancestorSize = dotSize + 8 + 1 + lenSize
 	indexSize    = 1
@@ -24,18 +24,22 @@ const (
 
 // AppendBinary appends the encoding of the delta to b:
 //
-//	version byte, the actors in the order of their bytes, for each its base (0 for none), then the objects:
-//	key, versions (dot, stamp, value), context (actor, distance from its base), dots, the ancestors of the versions in the order of their age
-//	(dot, stamp, a byte for what follows, value), and for each version the number of those in its past, of those before its gap, and twice the distance
-//	of each from the one before it, plus one when it is sole
+//	delta      version byte, sorted actors, each actor's base (0 if none), objects
+//	object     key, versions, context, dots, ancestors, one ancestry per version
+//	version    dot, timestamp, value
+//	context    pairs of actor and distance from its base
+//	ancestor   dot, timestamp, kind byte, value; sorted oldest first
+//	ancestry   length, gap position, then per entry: twice the number of
+//	           ancestors skipped since the previous entry, plus one if linear
 //
-// The number of ancestors is sent plus one; a zero stands for versions none of which has a past. A past that was forgotten has one elder more than there
-// can be, and nothing else.
+// The ancestor count is sent plus one; zero means that no version has an ancestry. A forgotten
+// ancestry is encoded as the impossible length maxAncestors+1.
 //
-// A version that is a delete has a zero before its counter, and no value. One that expires has two zeros there, and its moment.
+// A delete has one zero before its counter, and no value. A version that expires has two zeros
+// there, followed by its expiry time.
 //
-// Actors are named by their place in the list, counters of successive dots of one actor by their distance, numbers are unsigned varints,
-// stamps eight bytes big-endian.
+// Actors are encoded as indexes into the actor list, and successive dots of one actor as
+// differences. Numbers are unsigned varints; timestamps are eight bytes, big-endian.
 func (d Delta) AppendBinary(b []byte) []byte {
 	e := encoder{b: append(slices.Grow(b, d.likelySize()), wireVersion)}
 	e.actors(d)
@@ -46,7 +50,7 @@ func (d Delta) AppendBinary(b []byte) []byte {
 	return e.b
 }
 
-// likelySize is a quick guess of the encoded size, so that the bytes need not be moved as they grow.
+// likelySize estimates the encoded size cheaply, to avoid growing the output repeatedly.
 func (d Delta) likelySize() int {
 	n := d.sizeOfHead()
 	for i := range d.Objects {
@@ -58,12 +62,12 @@ func (d Delta) likelySize() int {
 	return n
 }
 
-// sizeOfHead returns an upper bound of the encoded size of a delta without objects.
+// sizeOfHead returns an upper bound on the encoded size of the delta without its objects.
 func (d Delta) sizeOfHead() int {
 	return headSize + len(d.Base)*actorSize
 }
 
-// sizeOf returns an upper bound of what p adds to the encoded size of the delta.
+// sizeOf returns an upper bound on what p adds to the encoded size of the delta.
 func (d Delta) sizeOf(p Packed) int {
 	n := objectSize + len(p.Key)
 	for _, v := range p.Object.Versions {
@@ -93,7 +97,7 @@ func (d Delta) sizeOf(p Packed) int {
 	return n
 }
 
-// sizeOfActor returns the size of a in the list of actors unless the head has it.
+// sizeOfActor returns what a adds to the actor list, or 0 if sizeOfHead has counted it.
 func (d Delta) sizeOfActor(a clock.Actor) int {
 	if _, ok := d.Base[a]; ok {
 		return 0
@@ -129,7 +133,7 @@ func (e *encoder) list() {
 	}
 }
 
-// actorIndex appends the place of an actor in the list.
+// actorIndex appends the actor's index in the list.
 func (e *encoder) actorIndex(a clock.Actor) {
 	i, _ := e.index.search(a)
 	e.uvarint(uint64(i))
@@ -186,7 +190,7 @@ func (e *encoder) version(v Version) {
 	}
 }
 
-// context appends what ctx has beyond base.
+// context appends the entries of ctx that exceed base.
 func (e *encoder) context(ctx, base clock.Context) {
 	if len(ctx) == 0 {
 		e.uvarint(0)
@@ -217,7 +221,8 @@ func (e *encoder) dots(dots []clock.Dot) {
 	}
 }
 
-// distance returns how far the counter of d is from that of the dot before it, when both are of one actor.
+// distance returns d's counter relative to last if both have the same actor, and the counter itself
+// otherwise.
 func distance(last, d clock.Dot) uint64 {
 	if last.Actor == d.Actor {
 		return d.Counter - last.Counter
@@ -225,10 +230,10 @@ func distance(last, d clock.Dot) uint64 {
 	return d.Counter
 }
 
-// actorList is actors in the order of their bytes. It allocates nothing while they are few.
+// actorList is a sorted set of actors that does not allocate while it is small.
 type actorList struct {
 	few  [16]clock.Actor
-	n    int // of few
+	n    int // used length of few
 	many []clock.Actor
 }
 

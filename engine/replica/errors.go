@@ -7,26 +7,32 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// Errors of writes. Nothing was changed.
+// Errors returned by writes. The replica is unchanged.
 var (
-	// ErrConflict refuses a conditional write: other versions stand at the key than those that its author has read.
+	// ErrConflict rejects a conditional write because the key's versions are not the ones that the
+	// client read.
 	ErrConflict = kv.ErrConflict
-	// ErrBehind is the ErrConflict of an author who has read more of the key than has arrived here: when it has, the write may be taken.
+	// ErrBehind wraps ErrConflict for a client that has read changes which have not arrived here
+	// yet. The write may succeed once they have.
 	ErrBehind = fmt.Errorf("%w, or what was read has not arrived here yet", ErrConflict)
-	// ErrTooManySiblings refuses a write that would only add to a key that has too many siblings already.
+	// ErrTooManySiblings rejects a write that would add a sibling, and replace none, to a key that
+	// is at its limit.
 	ErrTooManySiblings = kv.ErrTooManySiblings
-	// ErrContextAhead refuses a context that names mutations of this very replica which it never made.
+	// ErrContextAhead rejects a context that includes mutations of this replica's actor which it
+	// never made.
 	ErrContextAhead = errors.New("context is ahead of the replica that it names")
 )
 
-// Errors of what arrives. Nothing was changed.
+// Errors returned for messages from peers. The replica is unchanged.
 var (
-	// ErrOwnActor says that a peer knows mutations of this replica's actor that this replica never made. That cannot be while actors are
-	// unique: the caller must mint a new actor and raise an alarm.
+	// ErrOwnActor means that a peer knows mutations of this replica's actor which this replica
+	// never made. That is impossible while actors are unique, so the caller must switch to a new
+	// actor and raise an alarm.
 	ErrOwnActor = errors.New("peer knows mutations of this actor that were never made here")
-	// ErrStale says that a transfer cannot go on: the sender no longer knows which keys changed since it began, or the receiver has begun another.
-	// What it brought stays; a new one continues from there.
+	// ErrStale means that a transfer cannot continue: the sender no longer knows which keys have
+	// changed since it began, or the receiver has started another. The data received so far is
+	// kept, and a new transfer picks up from there.
 	ErrStale = errors.New("transfer is out of date: begin again")
-	// ErrMalformed says that bytes are not the encoding of a message, or that a message contradicts itself.
+	// ErrMalformed means that a message cannot be decoded or contradicts itself.
 	ErrMalformed = errors.New("malformed replica message")
 )

@@ -7,7 +7,8 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// Two nodes write the same key without having heard of each other. Both versions stand until somebody who has seen both writes again.
+// Two nodes write the same key concurrently. Both versions are kept until a client that has seen
+// both writes again.
 func Example() {
 	left := replica.New(clock.ActorFrom([clock.ActorSize]byte{0xaa}), replica.Options{})
 	right := replica.New(clock.ActorFrom([clock.ActorSize]byte{0xbb}), replica.Options{})

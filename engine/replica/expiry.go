@@ -8,29 +8,29 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// Instant is a time in milliseconds since 1970, high byte first; the zero Moment never comes. With
-// six bytes it takes no room of its own in a Version.
+// Instant is a point in time in Unix milliseconds, big-endian. As an expiry time, the zero Instant
+// means never. Its six bytes fit into the padding of a Version.
 type Instant [6]byte
 
-// InstantOf returns the moment of a millisecond, or the nearest that there is.
+// InstantOf converts Unix milliseconds, clamping them to the range of non-zero instants.
 func InstantOf(unixMilli int64) Instant {
 	var b [8]byte
 	binary.BigEndian.PutUint64(b[:], uint64(min(max(unixMilli, 1), 1<<48-1)))
 	return Instant(b[2:])
 }
 
-// UnixMilli returns the milliseconds since 1970, 0 for never.
+// UnixMilli returns the instant in Unix milliseconds, or 0 for never.
 func (m Instant) UnixMilli() int64 {
 	return int64(binary.BigEndian.Uint16(m[:]))<<32 | int64(binary.BigEndian.Uint32(m[2:]))
 }
 
-// IsNever reports whether this is the zero Moment.
+// IsNever reports whether m is the zero Instant.
 func (m Instant) IsNever() bool { return m == Instant{} }
 
 func (m Instant) isAfter(other Instant) bool { return bytes.Compare(m[:], other[:]) > 0 }
 
-// ExpiryOf returns when a key with these versions ends: with the last of its values, and never if one
-// of them stays.
+// ExpiryOf returns the expiry time of a key with these versions: the latest among its values, or
+// never if any value has none.
 func ExpiryOf(vs []Version) (end Instant) {
 	for _, v := range vs {
 		switch {
@@ -50,7 +50,7 @@ func HasExpired(vs []Version, now Instant) bool {
 	return !end.IsNever() && !end.isAfter(now)
 }
 
-// Unexpired returns the versions, or none when they have ended.
+// Unexpired returns vs, or nil if the key has expired by now.
 func Unexpired(vs []Version, now Instant) []Version {
 	if HasExpired(vs, now) {
 		return nil
@@ -58,10 +58,10 @@ func Unexpired(vs []Version, now Instant) []Version {
 	return vs
 }
 
-// expiryQueue are the keys that expire, the first to end first.
+// expiryQueue holds the keys that have an expiry time, earliest first.
 type expiryQueue struct {
-	queue *btree.BTreeG[expiryItem] // nil when there are none
-	fresh int                       // how many have come since somebody asked
+	queue *btree.BTreeG[expiryItem] // nil when empty
+	fresh int                       // keys added since the last TakeFreshEndings
 }
 
 type expiryItem struct {
@@ -73,7 +73,7 @@ func (e expiryItem) isBefore(other expiryItem) bool {
 	return e.at < other.at || e.at == other.at && e.key < other.key
 }
 
-// move notes that a key ends at another moment.
+// move records that a key's expiry time has changed.
 func (s *expiryQueue) move(key string, from, to Instant) {
 	if from == to {
 		return
@@ -90,20 +90,20 @@ func (s *expiryQueue) move(key string, from, to Instant) {
 		s.queue.Set(expiryItem{to.UnixMilli(), key})
 	}
 	if s.queue.Len() == 0 {
-		*s = expiryQueue{} // it would keep the room of what it once had
+		*s = expiryQueue{} // an empty tree would keep its memory
 	}
 }
 
-// HasEndings reports whether any key expires.
+// HasEndings reports whether any key has an expiry time.
 func (r *Replica) HasEndings() bool { return r.expiries.queue != nil }
 
-// TakeFreshEndings returns how many keys have begun to expire since the last call.
+// TakeFreshEndings returns how many keys have been given an expiry time since the last call.
 func (r *Replica) TakeFreshEndings() (n int) {
 	n, r.expiries.fresh = r.expiries.fresh, 0
 	return n
 }
 
-// NumEnded returns the number of keys that have expired by now and are still here.
+// NumEnded returns the number of keys that have expired by now but are still stored.
 func (r *Replica) NumEnded(now Instant) int {
 	if !r.HasEndings() {
 		return 0
@@ -114,8 +114,8 @@ func (r *Replica) NumEnded(now Instant) int {
 	})
 }
 
-// Expire deletes up to limit keys that have ended by now, and returns them. Each mutation
-// removes exactly what is known here, and is no version, so that no handler ever sees it.
+// Expire deletes up to limit keys that have expired by now, and returns them. Each delete removes
+// exactly the versions known here and leaves no tombstone, so a conflict handler never sees it.
 func (r *Replica) Expire(now Instant, limit int) (keys []string) {
 	n := min(limit, r.NumEnded(now))
 	if n <= 0 {
@@ -125,7 +125,7 @@ func (r *Replica) Expire(now Instant, limit int) (keys []string) {
 	for ; n > 0 && r.HasEndings(); n-- {
 		next, _ := r.expiries.queue.Min()
 		if e, _ := r.objects.get(next.key); ExpiryOf(e.Versions).UnixMilli() != next.at {
-			r.expiries.move(next.key, InstantOf(next.at), Instant{}) // memory has broken: see Mend
+			r.expiries.move(next.key, InstantOf(next.at), Instant{}) // memory is corrupt; see Mend
 			continue
 		}
 		keys = append(keys, r.reap(next.key, bases).Key)

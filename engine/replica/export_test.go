@@ -2,15 +2,16 @@ package replica
 
 import "github.com/kvnode/kvnode/clock"
 
-// BreakFingerprint flips a bit in the high or low half of a key's stored fingerprint, as bad memory does.
+// BreakFingerprint flips a bit in the high or low half of a key's stored fingerprint, as faulty
+// memory would.
 func BreakFingerprint(r *Replica, key string, half int) {
 	r.objects.trie.find(hashed(key)).sum[half] ^= 1
 }
 
-// NumWaiting returns how often keys are listed as waiting for their contexts to be stripped.
+// NumWaiting returns the number of entries in the strip queue.
 func NumWaiting(r *Replica) int { return r.stripQueue.listed + len(r.stripQueue.open.keyHashes) }
 
-// BreakVersion flips bits in the author, the counter and the stamp of a key in a flat cell.
+// BreakVersion flips bits in the author, the counter and the timestamp of a flat cell.
 func BreakVersion(r *Replica, key string, author uint16, counter, stamp uint64) {
 	c := r.objects.trie.find(hashed(key)).flat()
 	c.author ^= author

@@ -8,33 +8,34 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// ancestrySweep is how far a round of CollectPasts is.
+// ancestrySweep is the state of the incremental pass that CollectAged makes over the candidates.
 type ancestrySweep struct {
-	next       hashedKey // the first key that was not looked at
-	needsRerun bool      // more is known to be everywhere than when the round began
-	done       bool      // there is nothing new since the last round
+	next       hashedKey // the first key not yet visited
+	needsRerun bool      // more has become stable since the pass began
+	done       bool      // nothing has changed since the last complete pass
 }
 
 func (s *ancestrySweep) invalidate() {
 	s.needsRerun, s.done = true, false
 }
 
-// maxSweepKeys bounds the keys that CollectPasts looks at, and the trails that ForgetTrails does.
+// maxSweepKeys limits the keys visited by one call of CollectAged or ForgetTrails.
 const maxSweepKeys = 1024
 
-// NumPasts returns the number of keys with a version that remembers what it has overwritten.
+// NumPasts returns the number of keys that have a version with ancestors.
 func (r *Replica) NumPasts() int {
 	return r.numAncestries
 }
 
-// TrailBytes returns about what the overwritten versions take that are remembered for writes which take long.
+// TrailBytes returns the approximate memory used by the histories that are kept for late writes.
 func (r *Replica) TrailBytes() int64 {
 	return r.histories.bytes
 }
 
-// ForgetTrails forgets the versions that were overwritten before a moment; now is what those that are overwritten from now on are dated with. Both are times of
-// a clock of the caller, which must never be set back. If there are more than room bytes of the others, the oldest go too. It looks at some keys and goes on
-// with the next call.
+// ForgetTrails drops from the histories the versions that were overwritten before the given time,
+// and then the oldest of the rest while they take more than maxBytes. Versions overwritten from
+// here on are dated now. Both times come from the caller's clock, which must never go backwards.
+// Each call does a bounded amount of work, and the next one continues it.
 func (r *Replica) ForgetTrails(now, before clock.Timestamp, maxBytes int64) {
 	ts := &r.histories
 	ts.now = now
@@ -51,8 +52,9 @@ func (r *Replica) ForgetTrails(now, before clock.Timestamp, maxBytes int64) {
 	}
 }
 
-// evictionCutoff returns before which moment versions must have been overwritten to go, for the others to have room: as if they had come evenly since the oldest.
-// A trail loses a quarter of that time at least, so that a full replica need not visit one for each write.
+// evictionCutoff estimates the time before which history must be dropped to get down to maxBytes,
+// assuming that it accumulated evenly since oldest. It drops at least a quarter of that period, so
+// that a replica at its limit does not trim a history on every write.
 func (ts *histories) evictionCutoff(oldest clock.Timestamp, maxBytes int64) clock.Timestamp {
 	if ts.bytes <= maxBytes {
 		return 0
@@ -60,7 +62,8 @@ func (ts *histories) evictionCutoff(oldest clock.Timestamp, maxBytes int64) cloc
 	return oldest + 1 + clock.Timestamp(float64(ts.now-oldest)*max(float64(ts.bytes-maxBytes)/float64(ts.bytes), 0.25))
 }
 
-// trimHistory forgets what a trail has from before a moment. Once nothing is left, the past of the version can go as soon as it is of no use, see CollectPasts.
+// trimHistory drops the steps of t that were overwritten before the given time. Once none are left,
+// the version's ancestry becomes a candidate for CollectAged.
 func (r *Replica) trimHistory(t *history, before clock.Timestamp) {
 	if left := slices.IndexFunc(t.steps, func(s step) bool { return s.replacedAt >= before }); left >= 0 {
 		r.histories.dequeue(t)
@@ -76,15 +79,20 @@ func (r *Replica) trimHistory(t *history, before clock.Timestamp) {
 	r.sweep.invalidate()
 }
 
-// CollectPasts forgets, but for that there were any, the pasts of versions that stand alone, when nothing concurrent to them can be under way any more: every
-// known member is known to have had the version at a moment of which this replica has everything that the member had. The members need not name this replica. It
-// forgets trails for that, looks at some keys, and goes on from there with the next call. It returns how many pasts it has forgotten.
+// CollectPasts drops histories regardless of their age, as far as one call of ForgetTrails does,
+// and then calls CollectAged.
 func (r *Replica) CollectPasts(known []clock.Actor) int {
 	r.ForgetTrails(r.histories.now, clock.MaxTimestamp, 0)
 	return r.CollectAged(known)
 }
 
-// CollectAged is CollectPasts for the keys of which no trail is left.
+// CollectAged forgets ancestries that are no longer needed and returns their number. An ancestry
+// can go when its version has no siblings, has no history left, and is causally stable among the
+// known members, so that no concurrent version can still arrive. Only the fact that there was an
+// ancestry is remembered.
+//
+// known need not include this replica. Each call visits a bounded number of keys, and the next one
+// continues from there.
 func (r *Replica) CollectAged(known []clock.Actor) int {
 	r.setMembers(known)
 	if r.candidates == nil {
@@ -104,7 +112,7 @@ func (r *Replica) CollectAged(known []clock.Actor) int {
 	return len(due)
 }
 
-// collectableKeys goes on with the round, and returns the keys whose pasts can go.
+// collectableKeys advances the sweep and returns the keys whose ancestries can be forgotten.
 func (r *Replica) collectableKeys() (due []hashedKey) {
 	left, s := maxSweepKeys, &r.sweep
 	s.needsRerun = s.needsRerun && s.next != hashedKey{}
@@ -126,7 +134,7 @@ func (r *Replica) collectableKeys() (due []hashedKey) {
 	return due
 }
 
-// setMembers takes note of the known members.
+// setMembers records the known members.
 func (r *Replica) setMembers(known []clock.Actor) {
 	if r.members == nil || !slices.Equal(r.members, known) {
 		r.members = append([]clock.Actor{}, known...)
@@ -134,7 +142,8 @@ func (r *Replica) setMembers(known []clock.Actor) {
 	}
 }
 
-// trackAncestry keeps the number of the keys with pasts, and the set of those to which no trail leads.
+// trackAncestry updates the count of keys with ancestors, and the set of candidates, when a key's
+// versions change from old to next.
 func (r *Replica) trackAncestry(key hashedKey, old, next []Version) {
 	had, has := slices.ContainsFunc(old, Version.hasAncestors), slices.ContainsFunc(next, Version.hasAncestors)
 	if !had && !has {

@@ -9,8 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestVersionKnownToSenderOnlyByContextIsRemoved is a delete that the sender knows and has forgotten, of a version that reached the sender only
-// after the transfer began: nothing but the context, which goes with it, said before that the sender had removed it.
+// The sender has a delete that is no longer in its log, and the deleted version reaches it only
+// after the transfer has begun. Until then only the key's context, which is now stripped, showed
+// that the sender had removed it.
 func TestVersionKnownToSenderOnlyByContextIsRemoved(t *testing.T) {
 	a, b, c, d := open(1), open(2), open(3), open(4)
 	put(t, c, "k", "old")
@@ -24,13 +25,13 @@ func TestVersionKnownToSenderOnlyByContextIsRemoved(t *testing.T) {
 
 	x := begin(a, b, false)
 	require.True(t, x.plan.Full)
-	receive(t, a, late) // the context of k goes
+	receive(t, a, late) // strips the context of k
 	x.end(t, 1<<10)
 	require.Nil(t, b.Get("k"))
 	requireSame(t, a, b)
 }
 
-// TestTransferEndsWithMoreInFlightThanFitsAnAnswer has more mutations between sender and receiver at any time than fit into one answer.
+// More mutations are always in flight between sender and receiver than fit into one answer.
 func TestTransferEndsWithMoreInFlightThanFitsAnAnswer(t *testing.T) {
 	a, b := diverged(t, 500)
 	for i := range 20 {
@@ -67,8 +68,8 @@ func TestTransferWaitsForMutationsReflectedInItsSums(t *testing.T) {
 	requireSame(t, a, b)
 }
 
-// TestMutationsThatReachTheReceiverAnotherWayAreNotMissed is a transfer of what is in the log, of which the rest arrives in frames and is collected
-// before the transfer gets there.
+// During an incremental transfer, the remaining mutations arrive by broadcast and leave the log
+// before the transfer reaches them.
 func TestMutationsThatReachTheReceiverAnotherWayAreNotMissed(t *testing.T) {
 	a, b := open(1), open(2)
 	for i := range 10 {
@@ -86,8 +87,8 @@ func TestMutationsThatReachTheReceiverAnotherWayAreNotMissed(t *testing.T) {
 	requireSame(t, a, b)
 }
 
-// TestKeysThatShareAHashEndTheirTransfer has keys of one XXH3 sum, which anybody can make: where its first eight bytes are those of the sum's own
-// secret, the eight that follow do not count.
+// These keys have the same XXH3 hash, which anybody can arrange: if the first eight bytes equal the
+// hash's secret, the next eight are ignored.
 func TestKeysThatShareAHashEndTheirTransfer(t *testing.T) {
 	a, b := open(1), open(2)
 	const keys = 200
@@ -104,7 +105,7 @@ func TestKeysThatShareAHashEndTheirTransfer(t *testing.T) {
 	requireSame(t, a, b)
 }
 
-// TestDeltaThatClosesAGapDoesNotStripAllKeysAtOnce bounds how long a frame holds the lock. Ten thousand keys wait for one mutation.
+// Ten thousand keys are waiting for one mutation. Its arrival must not hold the lock for long.
 func TestDeltaThatClosesAGapDoesNotStripAllKeysAtOnce(t *testing.T) {
 	a, b := open(1), open(2)
 	put(t, a, "first", "v")
@@ -124,7 +125,7 @@ func TestDeltaThatClosesAGapDoesNotStripAllKeysAtOnce(t *testing.T) {
 	requireSame(t, a, b)
 }
 
-// TestTransferWithoutProgressIsAbandoned has a sender whose mutations are taken out of its answers on their way.
+// The sender's mutations are removed from its answers in transit, so it owes them forever.
 func TestTransferWithoutProgressIsAbandoned(t *testing.T) {
 	a, b := diverged(t, 50)
 	x := begin(a, b, true)

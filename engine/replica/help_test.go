@@ -20,7 +20,7 @@ func dot(b byte, counter uint64) clock.Dot {
 	return clock.Dot{Actor: actor(b), Counter: counter}
 }
 
-// open returns an empty replica whose actor is all b.
+// open returns an empty replica that writes as actor(b).
 func open(b byte) *replica.Replica {
 	return replica.New(actor(b), replica.Options{})
 }
@@ -53,7 +53,7 @@ func values(r *replica.Replica, key string) []string {
 	return out
 }
 
-// drain takes the whole outbox and returns it as it arrives at a peer.
+// drain empties the outbox and returns the delta as a peer would decode it.
 func drain(t *testing.T, r *replica.Replica) replica.Delta {
 	t.Helper()
 	d, _ := r.Drain(1 << 20)
@@ -61,7 +61,7 @@ func drain(t *testing.T, r *replica.Replica) replica.Delta {
 	return wire(t, d)
 }
 
-// wire sends d through its encoding.
+// wire encodes and decodes d.
 func wire(t *testing.T, d replica.Delta) replica.Delta {
 	t.Helper()
 	parsed, err := replica.ParseDelta(d.AppendBinary(nil))
@@ -76,7 +76,7 @@ func receive(t *testing.T, r *replica.Replica, d replica.Delta) []string {
 	return changed
 }
 
-// send drains from into every one of to.
+// send drains from and delivers the delta to each of to.
 func send(t *testing.T, from *replica.Replica, to ...*replica.Replica) {
 	t.Helper()
 	d := drain(t, from)
@@ -85,7 +85,7 @@ func send(t *testing.T, from *replica.Replica, to ...*replica.Replica) {
 	}
 }
 
-// seal closes the entry of a dead actor at a replica, and returns the keys whose mutations were made again.
+// seal finalizes a dead actor on r and returns the keys whose mutations were reissued.
 func seal(t *testing.T, r *replica.Replica, a clock.Actor, e clock.Entry) []string {
 	t.Helper()
 	again, err := r.Seal(a, e)
@@ -98,19 +98,19 @@ func seal(t *testing.T, r *replica.Replica, a clock.Actor, e clock.Entry) []stri
 	return keys
 }
 
-// transfer is one transfer that a test takes step by step.
+// transfer is a transfer that a test drives step by step.
 type transfer struct {
 	from, to *replica.Replica
 	plan     *replica.Plan
 	intake   *replica.IncomingTransfer
 	done     bool
 	asked    replica.Question
-	keys     []string // that travelled
+	keys     []string // the keys sent
 	bytes    int      // of all questions and answers
 	steps    int
 }
 
-// begin plans what to lacks of from.
+// begin starts a transfer between two replicas.
 func begin(from, to *replica.Replica, full bool) *transfer {
 	plan := from.Plan(to.Self(), to.Clock(), full)
 	if plan == nil {
@@ -119,7 +119,7 @@ func begin(from, to *replica.Replica, full bool) *transfer {
 	return &transfer{from: from, to: to, plan: plan, intake: to.Begin()}
 }
 
-// answer asks the next question and returns its answer of up to maxBytes, as it arrives.
+// answer asks the next question and returns its decoded answer of up to maxBytes.
 func (x *transfer) answer(tb testing.TB, maxBytes int) *replica.Answer {
 	tb.Helper()
 	frame := x.to.Ask(x.intake, maxBytes).AppendBinary(nil)
@@ -139,7 +139,7 @@ func (x *transfer) answer(tb testing.TB, maxBytes int) *replica.Answer {
 	return a
 }
 
-// take gives the answer to the receiver, and returns what changed.
+// take applies the answer on the receiver and returns the changed keys.
 func (x *transfer) take(tb testing.TB, a *replica.Answer) []string {
 	tb.Helper()
 	changed, done, err := x.to.Take(x.intake, a)
@@ -155,7 +155,7 @@ func (x *transfer) take(tb testing.TB, a *replica.Answer) []string {
 	return changed
 }
 
-// walk takes steps until the transfer compares.
+// walk advances the transfer to StageCompare.
 func (x *transfer) walk(tb testing.TB) {
 	tb.Helper()
 	for x.to.Ask(x.intake, 0).Stage < replica.StageCompare {
@@ -163,7 +163,7 @@ func (x *transfer) walk(tb testing.TB) {
 	}
 }
 
-// end takes all steps that are left.
+// end runs the transfer to completion.
 func (x *transfer) end(tb testing.TB, maxBytes int) (changed []string) {
 	tb.Helper()
 	for !x.done {
@@ -172,7 +172,7 @@ func (x *transfer) end(tb testing.TB, maxBytes int) (changed []string) {
 	return changed
 }
 
-// pull brings to everything that it lacks of from.
+// pull runs a whole transfer.
 func pull(tb testing.TB, from, to *replica.Replica, full bool) *transfer {
 	tb.Helper()
 	x := begin(from, to, full)
@@ -182,7 +182,7 @@ func pull(tb testing.TB, from, to *replica.Replica, full bool) *transfer {
 	return x
 }
 
-// requireSame checks that the replicas know and hold the same.
+// requireSame checks that the replicas have the same clocks and data.
 func requireSame(t *testing.T, a, b *replica.Replica) {
 	t.Helper()
 	require.True(t, a.Clock().Equal(b.Clock()), "%v and %v", a.Clock(), b.Clock())
@@ -194,7 +194,7 @@ func requireSame(t *testing.T, a, b *replica.Replica) {
 	}
 }
 
-// contents returns what r holds, without what its versions remember: replicas forget at different times.
+// contents returns r's versions without their ancestries, which replicas forget at different times.
 func contents(r *replica.Replica) map[string][]replica.Version {
 	out := maps.Collect(r.All())
 	for key, versions := range out {
@@ -211,7 +211,7 @@ func withoutAncestries(vs []replica.Version) []replica.Version {
 	return out
 }
 
-// baseDot names the base of the key's siblings, the zero Dot for none.
+// baseDot returns the dot of the base of the key's siblings, or the zero Dot.
 func baseDot(r *replica.Replica, key string) clock.Dot {
 	if base := replica.Base(r.Get(key)); base != nil {
 		return base.Dot

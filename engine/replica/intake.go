@@ -8,70 +8,77 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// IncomingTransfer is the receiver's side of one transfer. A replica takes one at a time. What it remembers beside one question is the spans and keys that it
-// will ask about, the keys of which versions must go at the end, and those that changed here after the comparison began.
+// IncomingTransfer is the receiver's side of one transfer; see repair.go for the protocol. A
+// replica receives one transfer at a time.
 type IncomingTransfer struct {
 	next  Question
 	full  bool
-	clock clock.Clock // C0, known from StageCompare on
-	spans []span      // that differ, whose parts are to be compared
-	keys  []string    // whose versions the sender may have removed
-	asked Question    // the last one
-	// compared has of some keys the versions that stay; of the others those of C0, and those in gone, go at the end. Nil before StageCompare.
+	clock clock.Clock // C0; known from StageCompare on
+	spans []span      // spans that differ, whose subspans are still to be compared
+	keys  []string    // keys of which the sender may have removed versions
+	asked Question    // the last question
+	// compared maps keys to the versions that must survive. At the end, their other versions are
+	// removed if they are in C0 or in gone. It is nil before StageCompare.
 	compared map[string][]clock.Dot
 	gone     clock.Clock
-	// everything says that the sender was asked for all its keys, and again what was made again because of them.
+	// everything is set if the sender was asked for all its keys (see Replica.IsVague). reissued
+	// collects the mutations that the transfer has caused here.
 	everything bool
 	reissued   []Reissued
-	// isApplying says that an answer is being taken; late are objects of which only the end may be taken, see postpones.
+	// isApplying is set while Take merges an answer. postponed holds the objects that must wait for
+	// the end of the transfer; see mustPostpone.
 	isApplying bool
 	postponed  []postponedObject
 }
 
-// postponedObject is an object with the context that fills it.
+// postponedObject is an object with the Base of the delta in which it came.
 type postponedObject struct {
 	Packed
 
 	base clock.Context
 }
 
-// Bounds of one question, and of the keys among which the one that makes a difference is looked for.
+// maxSpans limits the spans in one question. maxSearch limits the size of a span that is scanned
+// for a single key that explains a difference.
 const (
 	maxSpans  = 256
 	maxSearch = 1 << 16
 )
 
-// Begin begins a transfer to this replica. An earlier one that is still under way is forgotten.
+// Begin starts a transfer to this replica, abandoning any that is in progress.
 func (r *Replica) Begin() *IncomingTransfer {
 	r.incoming = &IncomingTransfer{everything: r.unknownLosses}
 	return r.incoming
 }
 
-// MadeAgain returns what the transfer has made this replica make again, see Replica.IsVague, since the last call.
+// MadeAgain returns the mutations that the transfer has caused this replica to reissue since the
+// last call. See [Replica.IsVague].
 func (in *IncomingTransfer) MadeAgain() []Reissued {
 	reissued := in.reissued
 	in.reissued = nil
 	return reissued
 }
 
-// Abandon forgets a transfer that broke off. What it brought stays.
+// Abandon cancels a transfer. The data received so far is kept.
 func (r *Replica) Abandon(in *IncomingTransfer) {
 	if r.incoming == in {
 		r.incoming = nil
 	}
 }
 
-// IsFull reports whether the transfer went beyond the sender's log.
+// IsFull reports whether the transfer has needed more than the sender's dot log.
 func (in *IncomingTransfer) IsFull() bool {
 	return in.full
 }
 
-// Clock returns C0 once a full transfer compares, and an empty clock before. It must not be changed.
+// Clock returns the sender's clock at the start of the transfer (C0) once StageCompare has begun,
+// and an empty clock before that. The caller must not modify it.
 func (in *IncomingTransfer) Clock() clock.Clock {
 	return in.clock
 }
 
-// Ask returns the next question of about maxBytes at most. It is asked once: either its answer is taken, or the transfer is abandoned.
+// Ask returns the next question, of at most about maxBytes. A question cannot be repeated: either
+// its answer is passed to Take or the transfer is abandoned.
 func (r *Replica) Ask(in *IncomingTransfer, maxBytes int) Question {
 	q := in.next
 	if q.Stage == StageCompare {
@@ -93,7 +100,7 @@ func (r *Replica) Ask(in *IncomingTransfer, maxBytes int) Question {
 	return q
 }
 
-// held names the versions of a key.
+// held returns the dots of the key's current versions.
 func (r *Replica) held(key string) heldDots {
 	e, _ := r.objects.get(key)
 	return heldDots{key, dotsOf(e.Versions)}
@@ -107,8 +114,9 @@ func dotsOf(vs []Version) []clock.Dot {
 	return dots
 }
 
-// touch remembers the versions of a key before they change for the first time since the comparison began. What C0 has beyond these is late: if the
-// sender had it, the receiver would have had it by then.
+// touch records a key's versions before their first change during the comparison. Any other version
+// of C0 that the key acquires is a delayed message and must be removed at the end: had the sender
+// still held it, the transfer would have delivered it by now.
 func (in *IncomingTransfer) touch(key string, old []Version) {
 	if in.compared == nil {
 		return
@@ -118,9 +126,12 @@ func (in *IncomingTransfer) touch(key string, old []Version) {
 	}
 }
 
-// Take takes the answer to the last question. It returns the keys whose versions changed, sorted, and whether the transfer is complete: then the caller
-// should call Tidy until that is done. Errors are those of Receive, and ErrStale when the transfer is no longer the replica's or comes to nothing; keys may have
-// changed nevertheless.
+// Take applies the answer to the last question. It returns the keys whose versions changed, sorted,
+// and whether the transfer is complete. After a complete transfer the caller should call Tidy until
+// that returns false.
+//
+// It returns the errors of Receive, or ErrStale if the transfer has been superseded or makes no
+// progress. Keys may have changed even then.
 func (r *Replica) Take(in *IncomingTransfer, a *Answer) (changed []string, done bool, err error) {
 	if r.incoming != in {
 		return nil, false, fmt.Errorf("take: %w", ErrStale)
@@ -159,7 +170,7 @@ func sorted(keys []string) []string {
 	return slices.Compact(keys)
 }
 
-// validateAnswer checks that the answer takes the transfer a step further.
+// validateAnswer checks that the answer is a legal next step of the transfer.
 func (r *Replica) validateAnswer(in *IncomingTransfer, a *Answer) error {
 	from := in.next.Stage
 	switch {
@@ -170,14 +181,15 @@ func (r *Replica) validateAnswer(in *IncomingTransfer, a *Answer) error {
 	case a.Clock != nil && a.Clock.Entry(r.self).Max() > r.clock.Base(r.self):
 		return ErrOwnActor
 	case slices.ContainsFunc(a.Delta.Objects, r.carriesLost):
-		return fmt.Errorf("a lost mutation of a dead actor: %w", ErrStale) // else C0 would claim to be complete
+		return fmt.Errorf("a lost mutation of a dead actor: %w", ErrStale) // skipping it would make adopting C0 unsound
 	case !in.matchesQuestion(a):
 		return fmt.Errorf("%d sums and %d verdicts, not those that were asked for: %w", len(a.Sums), len(a.Gone), ErrMalformed)
 	}
 	return nil
 }
 
-// madeNoProgress reports whether a question for nothing but what is owed has left the receiver as it was: to ask again would be of no use.
+// madeNoProgress reports whether a question that asked only for owed mutations brought none, so
+// that asking again would be pointless.
 func (r *Replica) madeNoProgress(in *IncomingTransfer) bool {
 	if in.next.Stage != StageCompare || len(in.asked.spans)+len(in.asked.held) > 0 {
 		return false
@@ -187,7 +199,8 @@ func (r *Replica) madeNoProgress(in *IncomingTransfer) bool {
 	return had.Covers(r.clock)
 }
 
-// matchesQuestion reports whether the answer has the sums and verdicts that it should have.
+// matchesQuestion reports whether the answer has as many sums and removal flags as the question
+// asked for.
 func (in *IncomingTransfer) matchesQuestion(a *Answer) bool {
 	if a.Clock != nil {
 		return len(a.Sums) <= 1 && len(a.Gone) == 0
@@ -199,7 +212,7 @@ func (in *IncomingTransfer) matchesQuestion(a *Answer) bool {
 	return len(a.Sums) == trieFanout*len(in.asked.spans) && len(a.Gone) == dots
 }
 
-// beginComparing takes note of C0, and of whether anything differs.
+// beginComparing records C0 and compares the sum of all keys.
 func (r *Replica) beginComparing(in *IncomingTransfer, a *Answer) {
 	in.clock, in.compared = a.Clock.Clone(), map[string][]clock.Dot{}
 	if len(a.Sums) == 0 {
@@ -209,7 +222,8 @@ func (r *Replica) beginComparing(in *IncomingTransfer, a *Answer) {
 	r.compare(in, span{}, a.Sums[0])
 }
 
-// applyComparison takes what the sender says of the last question: parts that differ are asked about next, versions that are gone there must go.
+// applyComparison processes the sums and removal flags of an answer: it queues the subspans that
+// differ and marks the versions that the sender has removed.
 func (r *Replica) applyComparison(in *IncomingTransfer, a *Answer) {
 	later := in.spans
 	in.spans = nil
@@ -224,8 +238,8 @@ func (r *Replica) applyComparison(in *IncomingTransfer, a *Answer) {
 	}
 }
 
-// compare asks about the span if its sum differs from the sender's: about the one key that makes just this difference, about all if they are few, or
-// about its parts.
+// compare decides what to ask about a span whose sum differs from the sender's: the one key whose
+// fingerprint equals the difference, or else all its keys if they are few, or else its subspans.
 func (r *Replica) compare(in *IncomingTransfer, s span, theirs uint64) {
 	count, ours := r.objects.trie.total(s)
 	if count == 0 || ours == theirs {
@@ -246,7 +260,7 @@ func (r *Replica) compare(in *IncomingTransfer, s span, theirs uint64) {
 	}
 }
 
-// recordSurvivors notes which of the listed versions stay, if the key loses any.
+// recordSurvivors records which of the listed versions remain, if the key loses any.
 func (in *IncomingTransfer) recordSurvivors(h heldDots, gone []bool) {
 	if !slices.Contains(gone, true) {
 		return
@@ -263,7 +277,8 @@ func (in *IncomingTransfer) recordSurvivors(h heldDots, gone []bool) {
 	in.compared[h.key] = stay
 }
 
-// applyPostponed takes the objects that had to wait for the end, and returns the keys that changed.
+// applyPostponed merges the objects that had to wait for the end, and returns the keys that
+// changed.
 func (r *Replica) applyPostponed(in *IncomingTransfer) (changed []string) {
 	for _, o := range in.postponed {
 		if r.mergeObject(o.Packed, o.base, r.stripped(o.base)) {
@@ -274,7 +289,8 @@ func (r *Replica) applyPostponed(in *IncomingTransfer) (changed []string) {
 	return changed
 }
 
-// finish removes the versions that are gone, and joins C0 into the clock. Later versions stay.
+// finish removes the versions that the sender has removed, and joins C0 into the clock. Newer
+// versions are kept.
 func (r *Replica) finish(in *IncomingTransfer) []string {
 	r.incoming = nil
 	isExplained := !r.clock.Covers(in.clock)
@@ -291,8 +307,9 @@ func (r *Replica) finish(in *IncomingTransfer) []string {
 		}
 	}
 	if !isExplained {
-		// Versions are gone though the sender had no mutation more. The cause may be lost, with its key: then no
-		// log would tell a watcher who has seen them here, and goes on elsewhere.
+		// Versions were removed although the sender had no mutation that this replica lacked. The
+		// mutation responsible may have been lost, along with its key. Without a new one, no change
+		// log would tell a watcher that saw those versions here and resumes on another node.
 		for _, key := range sorted(slices.Clone(changed)) {
 			r.reissueRemoval(in, key)
 		}
@@ -308,7 +325,8 @@ func (r *Replica) finish(in *IncomingTransfer) []string {
 	return changed
 }
 
-// reissueRemoval makes a mutation that stands for lost ones which have removed versions of a key.
+// reissueRemoval makes a new mutation that stands in for lost ones which removed versions of the
+// key.
 func (r *Replica) reissueRemoval(in *IncomingTransfer, key string) {
 	none := func(clock.Dot) bool { return false }
 	in.reissued = append(in.reissued, Reissued{Key: key, Dots: r.reissueKey(key, none)})

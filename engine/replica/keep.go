@@ -10,31 +10,36 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// A replica that is kept outlives its process: whoever keeps it is told which keys have changed, and gives all that was kept to Restore. What is kept is of one
-// moment: a clock that is ahead of the objects says of a key that is missing "seen and removed", and the next repair would delete it everywhere. The log, the
-// outbox and what peers are known to have are not kept. Without them the replica is as one that was away.
+// Persistence. The replica does no I/O. It tracks which keys are dirty, hands their encoding to the
+// caller through Keep, and is rebuilt from those bytes by Restore.
+//
+// The caller must write each batch atomically. A clock that is ahead of the objects claims that a
+// missing key was seen and deleted, and the next repair would then delete it everywhere.
+//
+// The dot log, the outbox and the watermarks are not persisted. Without them, a restored replica
+// behaves like one that has been unreachable for a while.
 
-// persistVersion is the first byte of a kept state, and of each kept object.
+// persistVersion is the first byte of the persisted state and of each persisted object.
 const persistVersion = 1
 
-// flagUnknownLosses is a flag of a kept state.
+// flagUnknownLosses is the bit of the persisted state that holds Replica.unknownLosses.
 const flagUnknownLosses = 1
 
-// PersistBatch is what has changed of a replica since it was kept last.
+// PersistBatch is everything that has changed since the previous call of [Replica.Keep].
 type PersistBatch struct {
-	// State is the clock, and what belongs to it. It replaces the state before.
+	// State is the encoded clock and related metadata. It replaces the previous state.
 	State []byte
 	// Objects are the keys that have changed, sorted.
 	Objects []PersistedObject
 }
 
-// PersistedObject is one key. Nothing is left of it when Object is nil.
+// PersistedObject is the encoding of one key. Object is nil if the key is to be deleted.
 type PersistedObject struct {
 	Key    string
 	Object []byte
 }
 
-// BeginKeeping notes from now on what changes. All that is here counts as changed.
+// BeginKeeping starts tracking changes and marks every existing key as dirty.
 func (r *Replica) BeginKeeping() {
 	r.NoteChanges()
 	for key := range r.objects.all() {
@@ -42,13 +47,14 @@ func (r *Replica) BeginKeeping() {
 	}
 }
 
-// NoteChanges notes from now on what changes. Whoever keeps the replica takes the keys that are here by itself, with ToKeep and KeepKey.
+// NoteChanges starts tracking changes without marking existing keys as dirty. The caller persists
+// those itself, using ToKeep and KeepKey.
 func (r *Replica) NoteChanges() { r.dirty, r.isStateDirty = map[string]struct{}{}, true }
 
-// NoteState has the next Keep return the state, even if nothing changes until then.
+// NoteState makes the next Keep return the state even if nothing changes before then.
 func (r *Replica) NoteState() { r.isStateDirty = r.dirty != nil }
 
-// ToKeep lists all keys, in no order.
+// ToKeep returns all keys, in no particular order.
 func (r *Replica) ToKeep() []string {
 	keys := make([]string, 0, r.objects.len())
 	for k := range r.objects.trie.within(span{}) {
@@ -57,7 +63,7 @@ func (r *Replica) ToKeep() []string {
 	return keys
 }
 
-// KeepKey returns a key as it is now.
+// KeepKey encodes the current state of a key.
 func (r *Replica) KeepKey(key string) PersistedObject {
 	o := PersistedObject{Key: key}
 	if e, ok := r.objects.get(key); ok {
@@ -66,13 +72,14 @@ func (r *Replica) KeepKey(key string) PersistedObject {
 	return o
 }
 
-// StopKeeping forgets what has changed.
+// StopKeeping stops tracking changes and clears the dirty set.
 func (r *Replica) StopKeeping() { r.dirty, r.isStateDirty = nil, false }
 
-// IsUnkept says whether anything has changed since the last Keep. It is never so for a replica that is not kept.
+// IsUnkept reports whether anything is dirty. It is always false while changes are not tracked.
 func (r *Replica) IsUnkept() bool { return r.isStateDirty || len(r.dirty) > 0 }
 
-// Keep returns what has changed since the last call, and whether there is anything.
+// Keep returns what has changed since the last call and clears the dirty set. changed is false if
+// nothing has.
 func (r *Replica) Keep() (out PersistBatch, changed bool) {
 	if !r.IsUnkept() {
 		return PersistBatch{}, false
@@ -81,11 +88,11 @@ func (r *Replica) Keep() (out PersistBatch, changed bool) {
 	for _, key := range slices.Sorted(maps.Keys(r.dirty)) {
 		out.Objects = append(out.Objects, r.KeepKey(key))
 	}
-	r.dirty, r.isStateDirty = map[string]struct{}{}, false // a map keeps the room of what it once had
+	r.dirty, r.isStateDirty = map[string]struct{}{}, false // a cleared map would keep its memory
 	return out, true
 }
 
-// appendState appends the audit sum, the clock, and what is known of dead actors.
+// appendState appends the audit sum, the clock and the final entries of dead actors.
 func (r *Replica) appendState(b []byte) []byte {
 	var flags byte
 	if r.unknownLosses {
@@ -109,7 +116,8 @@ func (r *Replica) appendState(b []byte) []byte {
 	return b
 }
 
-// appendObject appends the stored fingerprint of a key, and its object as peers get it, without the key.
+// appendObject appends the key's stored fingerprint and its object in the wire format, without the
+// key.
 func (r *Replica) appendObject(b []byte, e entry) []byte {
 	base := clock.Context{}
 	for _, v := range e.Versions {
@@ -121,9 +129,12 @@ func (r *Replica) appendObject(b []byte, e entry) []byte {
 	return Delta{Base: base, Objects: []Packed{{Object: e.Object}}}.AppendBinary(b)
 }
 
-// Restore returns a replica as it was kept, at the incarnation that kept it; the next one adopts it. It goes on to note what changes. What cannot be read of it is
-// lost here, and damage names it: then the replica claims to know the versions that it has, and no others, so that repair brings the rest. A state that cannot be
-// read is such damage too.
+// Restore rebuilds a persisted replica. self is the actor that persisted it; the caller then calls
+// Adopt with a new one. An undamaged replica continues to track changes.
+//
+// If the state or an object cannot be decoded, or the sums do not match, Restore still returns a
+// usable replica, along with an error that describes the damage. That replica's clock claims only
+// the versions that it holds, so that repair fetches the rest.
 func Restore(self clock.Actor, o Options, state []byte, objects iter.Seq2[string, []byte]) (r *Replica, damage error) {
 	r = New(self, o)
 	sum, damage := r.readState(state)
@@ -149,7 +160,8 @@ func Restore(self clock.Actor, o Options, state []byte, objects iter.Seq2[string
 	return r, damage
 }
 
-// withMinimalClock returns a replica with the same objects that claims to know nothing but their versions. What the old clock said of each key is in its context.
+// withMinimalClock returns a replica with the same versions whose clock contains only their dots.
+// What the old clock implied about each key moves into that key's context.
 func (r *Replica) withMinimalClock() *Replica {
 	out := New(r.self, r.options)
 	for _, e := range r.objects.all() {
@@ -170,7 +182,7 @@ func (r *Replica) withMinimalClock() *Replica {
 	return out
 }
 
-// withoutHistory returns a copy of the past for another replica.
+// withoutHistory copies the ancestry for use in another replica.
 func (p *Ancestry) withoutHistory() *Ancestry {
 	if p == nil {
 		return nil
@@ -178,7 +190,7 @@ func (p *Ancestry) withoutHistory() *Ancestry {
 	return &Ancestry{ancestors: p.ancestors, gap: p.gap, fromRoot: p.fromRoot}
 }
 
-// readState takes what appendState has written, and returns the sum of what was kept with it.
+// readState decodes the output of appendState into r and returns the audit sum stored in it.
 func (r *Replica) readState(b []byte) (sum sum128, err error) {
 	if len(b) < 2 || b[0] != persistVersion {
 		return sum, fmt.Errorf("kept state: %w", ErrMalformed)
@@ -226,7 +238,7 @@ func readFinalEntries(b []byte) (final map[clock.Actor]clock.Entry, finalizing m
 	return final, finalizing, nil
 }
 
-// readObject takes what appendObject has written. It keeps no part of b.
+// readObject decodes the output of appendObject. The result does not alias b.
 func readObject(key string, b []byte) (e entry, err error) {
 	if len(b) == 0 || b[0] != persistVersion {
 		return e, ErrMalformed

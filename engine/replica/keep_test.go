@@ -9,13 +9,13 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// store is what outlives a replica.
+// store stands in for a disk.
 type store struct {
 	state   []byte
 	objects map[string][]byte
 }
 
-// keep brings the store up to date, and returns how many keys it was told of.
+// keep persists r's changes and returns the number of keys written.
 func (s *store) keep(r *replica.Replica) int {
 	kept, changed := r.Keep()
 	if !changed {
@@ -30,7 +30,7 @@ func (s *store) keep(r *replica.Replica) int {
 	return len(kept.Objects)
 }
 
-// restart returns what the store makes of a replica, at incarnation 3.
+// restart restores a replica from the store and hands it to actor 3.
 func (s *store) restart(t *testing.T, was *replica.Replica) *replica.Replica {
 	t.Helper()
 	r, err := replica.Restore(was.Self(), replica.Options{}, s.state, maps.All(s.objects))

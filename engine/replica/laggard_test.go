@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestLaggardFarBeyondTheLogConvergesUnderWrites has a receiver that lacks half of 200,000 keys, a log of 1,000 mutations, and between any two messages
-// some writes and deletes at the sender, of which one frame in ten is lost.
+// The receiver lacks half of 200,000 keys, and the log holds 1,000 mutations. The sender writes and
+// deletes between any two messages, and one in ten of those frames is lost.
 func TestLaggardFarBeyondTheLogConvergesUnderWrites(t *testing.T) {
 	const keys, limit = 200_000, 64 << 10
 	random := rand.New(rand.NewPCG(1, 1))
@@ -46,14 +46,14 @@ func TestLaggardFarBeyondTheLogConvergesUnderWrites(t *testing.T) {
 		}
 		steps += x.endWhile(t, limit, busy)
 		if transfers > 5 {
-			busy = func() {} // now nothing is lost any more
+			busy = func() {} // no more frames are lost from here on
 		}
 	}
 	require.Less(t, steps, 1000)
 	requireSame(t, a, b)
 }
 
-// endWhile takes all steps that are left, with something else before each; a transfer that is out of date ends there.
+// endWhile runs the transfer until it completes or becomes stale, calling busy before each step.
 func (x *transfer) endWhile(t *testing.T, maxBytes int, busy func()) (steps int) {
 	t.Helper()
 	for ; !x.done; steps++ {
@@ -73,8 +73,8 @@ func (x *transfer) endWhile(t *testing.T, maxBytes int, busy func()) (steps int)
 	return steps
 }
 
-// BenchmarkFullTransferMemory brings a million keys to an empty replica. What is measured is live memory beyond the data: the most that the sender needs
-// besides its replica, and the most that the receiver needs besides what its replica is when the transfer is over.
+// BenchmarkFullTransferMemory transfers a million keys to an empty replica and reports the peak
+// live memory that each side needs beyond its data.
 func BenchmarkFullTransferMemory(b *testing.B) {
 	from := open(1)
 	for i := range tableKeys {
@@ -90,7 +90,7 @@ func BenchmarkFullTransferMemory(b *testing.B) {
 
 const peakSamples = 10
 
-// senderPeak walks to the end with answers that nobody takes.
+// senderPeak runs the sender's walk to the end and discards the answers.
 func senderPeak(b *testing.B, from *replica.Replica) (peak int64) {
 	b.Helper()
 	base := live()
@@ -108,7 +108,8 @@ func senderPeak(b *testing.B, from *replica.Replica) (peak int64) {
 	return peak
 }
 
-// receiverPeak takes everything, and looks again when all keys are there and the room that they took meanwhile is not given back yet.
+// receiverPeak runs a whole transfer, and also samples the heap when all keys have arrived but
+// their temporary state has not been freed.
 func receiverPeak(b *testing.B, from *replica.Replica) (peak int64) {
 	b.Helper()
 	to := open(2)

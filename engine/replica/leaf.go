@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// slot is a cell at its place. A free one has no cell, and a place that keeps its leaf sorted.
+// slot is a cell with its key hash. A free slot has no cell, and a hash that keeps the leaf sorted.
 type slot struct {
 	keyHash uint64
 	*cell
@@ -14,15 +14,16 @@ type slot struct {
 func (k slot) isFree() bool         { return k.cell == nil }
 func (k slot) hashedKey() hashedKey { return hashedKey{k.keyHash, k.key()} }
 
-// leaf is the keys of a span, by place and then by key, with free slots between them. Places are spread
-// evenly, so a key is close to where its place points, and a new one moves only a few others. The methods
-// take the bits of the span.
+// leaf holds the keys of a span in a sorted array with gaps, ordered by hash and then by key.
+// Hashes are uniform, so interpolation lands close to a key and an insertion moves only a few
+// neighbours. The bits parameter of each method is the length of the span's prefix.
 type leaf []slot
 
-// stride is how many slots a search passes at once where keys are not spread evenly, as during a transfer.
+// stride is the step size with which seek crosses slots when keys are unevenly distributed, as they
+// are during a transfer.
 const stride = 16
 
-// spread returns a leaf with the keys, which are sorted and n at most, and room for a third more.
+// spread builds a leaf from at most n sorted keys, with a third as many slots again left free.
 func spread(keys []slot, n, bits int) leaf {
 	if n == 0 {
 		return nil
@@ -45,14 +46,14 @@ func spread(keys []slot, n, bits int) leaf {
 	return l
 }
 
-// isTight reports whether so many keys leave too few slots free.
+// isTight reports whether n keys would leave too few free slots.
 func (l leaf) isTight(n int) bool { return n > len(l)-len(l)/10 }
 
 func (l leaf) estimate(keyHash uint64, bits int) int {
 	return int((keyHash << bits >> 32) * uint64(len(l)) >> 32)
 }
 
-// search returns where a key is, or before which slot it would be.
+// search returns the index of a key, or its insertion point.
 func (l leaf) search(k hashedKey, bits int) (i int, found bool) {
 	for i = l.seek(k.keyHash, bits); i < len(l) && l[i].keyHash == k.keyHash; i++ {
 		if l[i].isFree() {
@@ -65,7 +66,7 @@ func (l leaf) search(k hashedKey, bits int) (i int, found bool) {
 	return i, false
 }
 
-// seek returns the first slot that is not before a place.
+// seek returns the index of the first slot whose hash is at least keyHash.
 func (l leaf) seek(keyHash uint64, bits int) int {
 	i := l.estimate(keyHash, bits)
 	for far := i + stride; i < len(l) && l[i].keyHash < keyHash; {
@@ -79,7 +80,7 @@ func (l leaf) seek(keyHash uint64, bits int) int {
 	return i
 }
 
-// insert adds a key that is not there, and moves its neighbours towards the nearest free slot.
+// insert adds a new key, shifting its neighbours towards the nearest free slot.
 func (l leaf) insert(k slot, bits int) {
 	i, _ := l.search(k.hashedKey(), bits)
 	for n := range len(l) {

@@ -2,26 +2,28 @@ package replica
 
 import "github.com/kvnode/kvnode/clock"
 
-// maxShift is how many intervals of the clock, or records of the log, may be moved to make room for one.
+// maxShift is the number of clock intervals or log records that may be shifted to insert a single
+// one. Beyond it, insertions are deferred and done in bulk.
 const maxShift = 128
 
-// deferredDots is mutations of the delta being taken that are not in the clock yet. A full transfer brings
-// them in no order, and to put each between thousands of gaps takes time in the square of their number.
-// They wait only while the clock's bases are the same without them, and its gaps many with them.
+// deferredDots holds dots of the delta being merged that have not been added to the clock yet. A
+// full transfer delivers dots in random order, and inserting each among thousands of gaps would
+// take quadratic time. A dot is deferred only if it does not advance a base and its entry has many
+// gaps.
 type deferredDots struct {
 	clock.Clock
 
 	count int
 }
 
-// newDot returns the next dot of this replica, for a mutation of the key.
+// newDot issues this replica's next dot and logs it for the key.
 func (r *Replica) newDot(key string) clock.Dot {
 	d := r.nextDot()
 	r.log.add(d, key)
 	return d
 }
 
-// nextDot is mint without the log.
+// nextDot issues this replica's next dot without logging it.
 func (r *Replica) nextDot() clock.Dot {
 	d := clock.Dot{Actor: r.self, Counter: r.clock.Base(r.self) + 1}
 	r.clock.Add(d)
@@ -29,13 +31,14 @@ func (r *Replica) nextDot() clock.Dot {
 	return d
 }
 
-// has reports whether a mutation is known, also while a delta is being taken.
+// has reports whether a mutation is known, including deferred dots.
 func (r *Replica) has(d clock.Dot) bool {
 	return r.clock.Has(d) || r.deferred.count > 0 && r.deferred.Has(d)
 }
 
-// learn puts the mutation d of the key into the clock and the log, unless the clock has it already: then it is in the log, or was and is
-// known to be everywhere. settle must follow the last one.
+// learn adds a peer's mutation of the key to the clock and the dot log. A dot that the clock
+// already has is skipped: it is in the log, or has left it. The caller must call flushDeferred
+// after the last one.
 func (r *Replica) learn(d clock.Dot, key string) {
 	if r.has(d) {
 		return
@@ -59,7 +62,7 @@ func (r *Replica) noteLearned(d clock.Dot) {
 	r.notifier.learn(d, r.clock)
 }
 
-// flushDeferred puts what was learnt out of order in its place.
+// flushDeferred adds the deferred dots to the clock and the dot log.
 func (r *Replica) flushDeferred() {
 	if r.deferred.count > 0 {
 		r.clock.Join(r.deferred.Clock)

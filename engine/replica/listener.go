@@ -2,49 +2,52 @@ package replica
 
 import "github.com/kvnode/kvnode/clock"
 
-// Listener hears of everything that a replica learns, in order, within the call that brings it. It
-// must not call the replica.
+// Listener is notified of everything that a replica learns, in order and synchronously. Its methods
+// must not call back into the replica.
 type Listener interface {
-	// Changed tells of one key. Nothing in the news is the listener's to keep.
+	// Changed reports a change of one key. The listener must not retain any part of n.
 	Changed(key string, n KeyChange)
-	// Skipped tells of mutations of an actor that are known from now on, though their keys are not.
-	// The last one has the counter last; known is the actor's entry with them.
+	// Skipped reports mutations of an actor that have entered the clock without their keys being
+	// known. last is the greatest of their counters, and known is the actor's clock entry including
+	// them.
 	Skipped(a clock.Actor, last uint64, known clock.Entry)
-	// Missed tells that a dead actor has done more than the listener has heard or can be told.
+	// Missed reports that a dead actor made changes of which the listener was not, and cannot be,
+	// notified.
 	Missed()
 }
 
-// KeyChange is what has happened to a key.
+// KeyChange describes what has happened to a key.
 type KeyChange struct {
-	// Learnt are the mutations of the key that the replica did not have before.
+	// Learnt lists the mutations of the key that are new to the replica.
 	Learnt []Learnt
-	// Known is the replica's clock with these, if there are any.
+	// Known is the replica's clock including those mutations. It is valid only if Learnt is not
+	// empty.
 	Known clock.Clock
-	// IsShown says that readers see other versions than before.
+	// IsShown is set if readers now see different versions.
 	IsShown bool
-	// IsSkipped says that the cause is among the mutations of which Skipped will tell next.
+	// IsSkipped is set if the cause is among the mutations that Skipped will report next.
 	IsSkipped bool
 }
 
-// Learnt is a mutation, with the counter up to which all of its actor's are known once it is.
+// Learnt is a new mutation, with its actor's base in the clock after it was added.
 type Learnt struct {
 	Dot  clock.Dot
 	Base uint64
 }
 
-// notifier is what a replica has yet to tell its listener.
+// notifier accumulates the next notification for the listener.
 type notifier struct {
-	listener Listener // nil for nobody
+	listener Listener // nil if there is none
 	next     KeyChange
 }
 
-// Listen makes l the listener. What the replica knows already is told as skipped.
+// Listen sets the listener. Everything that the replica already knows is reported as skipped.
 func (r *Replica) Listen(l Listener) {
 	r.notifier.listener = l
 	r.notifySkipped(clock.Clock{})
 }
 
-// learn notes a mutation of the key that is swapped next.
+// learn records a mutation of the key that is about to be swapped.
 func (t *notifier) learn(d clock.Dot, known clock.Clock) {
 	if t.listener != nil {
 		t.next.Known = known
@@ -52,7 +55,7 @@ func (t *notifier) learn(d clock.Dot, known clock.Clock) {
 	}
 }
 
-// swapped tells of a key that was stored anew.
+// swapped notifies the listener that a key has been stored.
 func (t *notifier) swapped(key string, isShown bool) {
 	n := t.next
 	if t.listener == nil || !isShown && len(n.Learnt) == 0 {
@@ -65,7 +68,7 @@ func (t *notifier) swapped(key string, isShown bool) {
 	}
 }
 
-// repaired tells of a key that shows something else under the same dots.
+// repaired notifies the listener that a key has different contents under the same dots.
 func (t *notifier) repaired(key string) { t.swapped(key, true) }
 
 func (t *notifier) missed() {
@@ -74,8 +77,8 @@ func (t *notifier) missed() {
 	}
 }
 
-// notifySkipped tells what the clock has beyond an earlier one. Of a dead actor it may have been
-// given mutations that nobody has: a closed entry has no gaps.
+// notifySkipped reports what the clock has gained since before. For a dead actor that may include
+// lost mutations, because a finalized entry has no gaps.
 func (r *Replica) notifySkipped(before clock.Clock) {
 	r.notifier.next.IsSkipped = false
 	if r.notifier.listener == nil {
@@ -89,5 +92,6 @@ func (r *Replica) notifySkipped(before clock.Clock) {
 	}
 }
 
-// HasAllOfTheDead reports whether the replica has exactly those mutations of dead actors that count.
+// HasAllOfTheDead reports whether the replica has exactly the accepted mutations of every finalized
+// actor.
 func (r *Replica) HasAllOfTheDead() bool { return len(r.finalizing) == 0 && !r.unknownLosses }

@@ -9,7 +9,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// unseen counts for each key the mutations that have changed nothing for readers.
+// unseen counts, by key, the mutations that made no visible change.
 type unseen map[string]int
 
 func (u unseen) Changed(key string, n replica.KeyChange) {

@@ -14,21 +14,23 @@ const (
 	tableParts     = 16
 	partitionKeys  = tableKeys / tableParts
 	movedValueSize = 256
-	// frameBytes is what the engine's frames add to each question and answer, for a table with a name of eight letters.
+	// frameBytes is the engine's overhead per question and answer, for a table name of eight
+	// letters.
 	frameBytes = 26
 )
 
-// divergence is how a partition of one node has changed while the other was away: of ten changed keys seven were written again, two are new and one
-// was deleted.
+// divergence is a partition that changed on one node while the other was down. Of every ten
+// changes, seven are overwrites, two are new keys and one is a delete.
 type divergence struct {
 	a, b    *replica.Replica
-	changes replica.Delta // what b lacks, and nothing else
+	changes replica.Delta // exactly what b lacks
 	moved   int
 	steps   int
 	keys    int
 }
 
-// diverge makes partition number part of two nodes, of three that have written to the table, and changes one of ratio keys at one of them.
+// diverge builds one partition on two of the three nodes that have written to a table, and changes
+// one in ratio keys on one of them.
 func diverge(tb testing.TB, part, ratio int, logged bool) *divergence {
 	tb.Helper()
 	d := &divergence{a: open(1), b: open(2)}
@@ -81,7 +83,7 @@ func (d *divergence) change(tb testing.TB, part, i, kind int) {
 	d.write(tb, d.a, w)
 }
 
-// repair brings b what it lacks, and counts what moves.
+// repair brings b up to date and counts the traffic.
 func (d *divergence) repair(tb testing.TB) {
 	tb.Helper()
 	theirs := d.b.Clock()
@@ -105,8 +107,8 @@ func movedValue(part, i int) []byte {
 	return binary.BigEndian.AppendUint64(make([]byte, movedValueSize-8), uint64(part)<<32|uint64(i))
 }
 
-// TestRepairMovesLittleMoreThanWhatIsMissing bounds what BenchmarkRepair measures, for one partition of such a table. Of its seven changes of one in ten
-// thousand one is a delete.
+// TestRepairMovesLittleMoreThanWhatIsMissing puts a limit on what BenchmarkRepair measures, for one
+// partition. At one in ten thousand there are seven changes, one of them a delete.
 func TestRepairMovesLittleMoreThanWhatIsMissing(t *testing.T) {
 	for _, ratio := range []int{10_000, 100, 10} {
 		for _, logged := range []bool{true, false} {
@@ -118,9 +120,10 @@ func TestRepairMovesLittleMoreThanWhatIsMissing(t *testing.T) {
 	}
 }
 
-// BenchmarkRepair repairs all partitions of a table of a million keys one after the other, of which one in so many was changed at a peer. moved/missing
-// is the bytes of all questions and answers, with their frames and clocks, in relation to the encoding of the changed objects alone: key, dot, stamp and value
-// of a version, key and dot of a delete.
+// BenchmarkRepair repairs each partition of a table with a million keys, a given fraction of which
+// has changed on a peer. moved/missing is the size of all questions and answers, including frames
+// and clocks, relative to the changed objects alone: key, dot, timestamp and value for a version,
+// or key and dot for a delete.
 func BenchmarkRepair(b *testing.B) {
 	for _, ratio := range []int{10_000, 100, 10} {
 		for _, logged := range []bool{true, false} {

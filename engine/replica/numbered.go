@@ -5,11 +5,12 @@ import (
 	"math/bits"
 )
 
-// internTable gives small numbers, from 1, to values that many cells share, for as long as any does.
+// internTable assigns small IDs, starting at 1, to values that many cells share. IDs are reference
+// counted and reused.
 type internTable[T any] struct {
 	values []interned[T]
 	free   []uint16
-	last   uint16 // the number that was given last
+	last   uint16 // the most recently returned ID
 }
 
 type interned[T any] struct {
@@ -19,10 +20,11 @@ type interned[T any] struct {
 
 func (t *internTable[T]) isFull() bool { return len(t.values) == math.MaxInt16 && len(t.free) == 0 }
 
-// withParity is a number as cells have it, so that no flipped bit makes another one of it.
+// withParity adds a parity bit to an ID, so that a single bit flip in a cell cannot turn it into
+// another valid ID.
 func withParity(n uint16) uint16 { return n<<1 | uint16(bits.OnesCount16(n)&1) }
 
-// withoutParity is the reverse; 0 for what has broken.
+// withoutParity is the inverse of withParity. It returns 0 if the parity is wrong.
 func withoutParity(stored uint16) uint16 {
 	if bits.OnesCount16(stored)&1 != 0 {
 		return 0
@@ -30,12 +32,13 @@ func withoutParity(stored uint16) uint16 {
 	return stored >> 1
 }
 
-// has reports whether a number is in use. Cells name others only for none, or when memory broke.
+// has reports whether an ID is in use. A cell holds an unused ID only if that is 0 or memory is
+// corrupt.
 func (t *internTable[T]) has(n uint16) bool {
 	return n > 0 && int(n) <= len(t.values) && t.values[n-1].users > 0
 }
 
-// at returns the value with a number, or the zero value.
+// at returns the value for an ID as stored in a cell, or the zero value.
 func (t *internTable[T]) at(stored uint16) (v T) {
 	if n := withoutParity(stored); t.has(n) {
 		v = t.values[n-1].value
@@ -43,7 +46,7 @@ func (t *internTable[T]) at(stored uint16) (v T) {
 	return v
 }
 
-// share returns the number of v for one more user. The function tells whether a value is v.
+// share adds a reference to v and returns its ID. is reports whether a value equals v.
 func (t *internTable[T]) share(v T, is func(T) bool) uint16 {
 	for n := len(t.values); n > 0 && !is(t.at(withParity(t.last))); n-- {
 		t.last = uint16(n)
@@ -51,7 +54,8 @@ func (t *internTable[T]) share(v T, is func(T) bool) uint16 {
 	return t.shareLast(v, is)
 }
 
-// shareLast is share without a search: v gets another number unless it was the last to get one.
+// shareLast is like share without the search: v gets a new ID unless it is the most recently shared
+// value.
 func (t *internTable[T]) shareLast(v T, is func(T) bool) uint16 {
 	switch n := len(t.free); {
 	case t.has(t.last) && is(t.at(withParity(t.last))):
@@ -66,7 +70,7 @@ func (t *internTable[T]) shareLast(v T, is func(T) bool) uint16 {
 	return withParity(t.last)
 }
 
-// release takes one user from a number.
+// release drops one reference to an ID.
 func (t *internTable[T]) release(stored uint16) {
 	n := withoutParity(stored)
 	if !t.has(n) {

@@ -8,21 +8,22 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// Version is one value of a key, as one put stored it, or a delete that stays beside what it has not seen. Value is never changed after it was
-// stored: whoever gets a Version must not change it either, and may keep it.
+// Version is one value of a key, or a tombstone. Value is immutable once stored: callers may retain
+// it but must not modify it.
 type Version struct {
 	Dot   clock.Dot
 	Stamp clock.Timestamp
 	Value []byte
-	// Deleted says that this version is a delete; Value is nil then.
+	// Deleted marks a tombstone, which is left by a visible delete. Value is nil.
 	Deleted bool
-	// Ends is when a value expires. What has been overwritten has no such moment any more.
+	// Ends is the value's expiry time. It is cleared when the version becomes an ancestor.
 	Ends Instant
-	// Past is what the version has overwritten; nil when nothing, or when its author did not know. One that is of no use any more is forgotten. See Base.
+	// Past is the version's ancestry: the versions that it overwrote. It is nil if there were none
+	// or the writer did not know them. See [Base].
 	Past *Ancestry
 }
 
-// IsAbsent reports whether readers see nothing in these versions: there are none, or deletes alone.
+// IsAbsent reports whether readers see no value: vs is empty or contains only tombstones.
 func IsAbsent(vs []Version) bool {
 	for i := range vs {
 		if !vs[i].Deleted {
@@ -32,7 +33,8 @@ func IsAbsent(vs []Version) bool {
 	return true
 }
 
-// Equals reports whether readers see the same in both versions: the same bytes until the same moment, or a delete.
+// Equals reports whether readers cannot tell the versions apart: both are tombstones, or have the
+// same value and expiry time.
 func (v Version) Equals(w Version) bool {
 	return v.Deleted == w.Deleted && v.Ends == w.Ends && bytes.Equal(v.Value, w.Value)
 }
@@ -41,16 +43,23 @@ func (v Version) isPut() bool {
 	return !v.Deleted
 }
 
-// Object is what is known of one key: its siblings, sorted by Dot, and the context of mutations of the key that are known. A stored context is
-// stripped of what the replica's clock says anyway; in the steady state there is one version and a nil context. An object's slice and map are
-// never changed once the object was stored or has travelled.
+// Object is the state of one key: its siblings, sorted by dot, and its causal context. A stored
+// context is stripped of whatever the replica's clock implies, so in the steady state there is one
+// version and a nil context. The slice and the map are immutable once the object has been stored or
+// sent.
 type Object struct {
 	Versions []Version
 	Context  clock.Context
 }
 
-// Sync merges two filled objects: the versions that both have, and those of each that the other has not heard of. It is commutative,
-// associative and idempotent for objects whose contexts cover their versions. It is sync of DottedDB (Gonçalves et al., SRDS 2017).
+// Sync merges two objects with filled contexts. It keeps the versions that both have, and those
+// that one has and the other has not seen. It is commutative, associative and idempotent as long as
+// each context covers its object's versions. This is "sync" in DottedDB (Gonçalves et al., SRDS
+// 2017).
+//
+// Sync, [Fill] and [Strip] are the reference definition of a merge, and only tests call them. The
+// real path is [Replica.Receive], which computes Strip(Sync(Fill(local), Fill(remote))) without
+// building the filled contexts; a property test checks that the two agree.
 func Sync(a, b Object) Object {
 	ctx := make(clock.Context, len(a.Context)+len(b.Context))
 	ctx.Join(a.Context)
@@ -58,7 +67,9 @@ func Sync(a, b Object) Object {
 	return Object{Versions: merge(nil, a.Versions, b.Versions, a.Context.Covers, b.Context.Covers), Context: ctx}
 }
 
-// Fill returns the object with its context joined with bases, the bases of the clock of the replica that the object comes from.
+// Fill returns the object with its full context: the stored one joined with bases, the bases of the
+// clock of the replica that the object came from. It is part of the reference definition (see
+// [Sync]); [Replica.Context] is how a stored key's context is really filled.
 func Fill(o Object, bases clock.Context) Object {
 	ctx := make(clock.Context, len(bases)+len(o.Context))
 	ctx.Join(bases)
@@ -66,7 +77,9 @@ func Fill(o Object, bases clock.Context) Object {
 	return Object{Versions: o.Versions, Context: ctx}
 }
 
-// Strip returns the object without the parts of its context that the clock says anyway. A context of which nothing is left becomes nil.
+// Strip returns the object without the context entries that the clock implies. An empty context
+// becomes nil. It is part of the reference definition (see [Sync]); the replica really strips
+// contexts as it stores them, and later in [Replica.Tidy].
 func Strip(o Object, c clock.Clock) Object {
 	ctx := o.Context.Clone()
 	maps.DeleteFunc(ctx, func(a clock.Actor, n uint64) bool { return n <= c.Base(a) })
@@ -76,14 +89,16 @@ func Strip(o Object, c clock.Clock) Object {
 	return Object{Versions: o.Versions, Context: ctx}
 }
 
-// Canonical returns a copy of the versions in the order that handlers and readers see: by stamp, then the actor's bytes, then the counter.
+// Canonical returns a copy of the versions in the order in which handlers and readers see them: by
+// timestamp, then actor, then counter.
 func Canonical(vs []Version) []Version {
 	out := slices.Clone(vs)
 	slices.SortFunc(out, Version.compareAge)
 	return out
 }
 
-// merge appends to out, sorted by dot, the versions in both lists and those in one that the other side has not seen.
+// merge appends to out, sorted by dot, the versions that are in both lists and those that are in
+// one list and unseen by the other side.
 func merge(out, a, b []Version, seenA, seenB func(clock.Dot) bool) []Version {
 	for len(a) > 0 || len(b) > 0 {
 		order := compareHeads(a, b)
@@ -105,7 +120,7 @@ func merge(out, a, b []Version, seenA, seenB func(clock.Dot) bool) []Version {
 	return out
 }
 
-// compareHeads says which list's first version comes first; an empty list comes last.
+// compareHeads orders two lists by their first dots. An empty list sorts last.
 func compareHeads(a, b []Version) int {
 	switch {
 	case len(a) == 0:

@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// genObject draws an object whose context covers its versions.
+// genObject generates an object whose context covers its versions.
 func genObject() *rapid.Generator[replica.Object] {
 	return rapid.Custom(func(t *rapid.T) replica.Object {
 		o := replica.Object{Context: clock.Context{}}
@@ -29,7 +29,7 @@ func genObject() *rapid.Generator[replica.Object] {
 	})
 }
 
-// version returns the one version that a dot has everywhere.
+// version returns the version for a dot, which is the same on every call.
 func version(b byte, n uint64) replica.Version {
 	v := replica.Version{Dot: dot(b, n), Stamp: clock.Timestamp(n * uint64(b)), Deleted: n == 3}
 	if !v.Deleted {
@@ -106,7 +106,8 @@ func TestCanonicalOrderIsStampThenActorThenCounter(t *testing.T) {
 	require.Equal(t, given, vs, "the argument is not reordered")
 }
 
-// TestReceiveIsSyncOfFilledObjects compares what Receive does, without ever filling an object, with its definition.
+// TestReceiveIsSyncOfFilledObjects compares Receive, which never fills an object, with the
+// reference definition.
 func TestReceiveIsSyncOfFilledObjects(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		nodes := []*replica.Replica{open(1), open(2), open(3)}
@@ -166,7 +167,7 @@ func TestCountsAreThoseOfTheVersionsThatAreThere(t *testing.T) {
 	})
 }
 
-// requireCounted requires that the counts of a replica are those of its versions.
+// requireCounted checks that a replica's counts match its versions.
 func requireCounted(t *rapid.T, r *replica.Replica) {
 	keys, conflicts, contested := 0, 0, 0
 	for _, versions := range r.All() {

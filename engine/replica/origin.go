@@ -6,11 +6,15 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// maxTrunks bounds the siblings of which it is tried whether the others have left their way.
+// maxTrunks limits how many siblings trunkOf tries.
 const maxTrunks = 8
 
-// Origin is Base as far as the second release knows it: also where authors took their time. isSure says, when there is none, that there never was: each of the
-// siblings began the key anew, or comes from one that did. Otherwise nobody knows what they have overwritten last. Like Base it depends on nothing but the siblings.
+// Origin is [Base] extended to late writes, which clusters record from the second release on. Like
+// Base, it depends only on the siblings.
+//
+// If base is nil, isSure distinguishes two cases. True means that there never was a common
+// ancestor, because the siblings descend from independent creations of the key. False means that it
+// is unknown.
 func Origin(siblings []Version) (base *Ancestor, isSure bool) {
 	if base := nearestCommon(siblings); base != nil {
 		return base, true
@@ -28,15 +32,18 @@ func Origin(siblings []Version) (base *Ancestor, isSure bool) {
 	return nil, false
 }
 
-// hasUnknownRead reports whether nobody will ever know what the author of a version had read last: what the others come from does not matter then.
+// hasUnknownRead reports whether v is a late write that could not determine what its client had
+// read. No replica can find a base then, whatever the other siblings' ancestries are.
 func (v Version) hasUnknownRead() bool {
 	return v.Past.isLateWrite() && len(v.Past.overwritten()) == 0 && !v.Past.fromRoot
 }
 
-// isForgotten reports whether the ancestor stands for one that others may remember.
+// isForgotten reports whether a is the placeholder for a base that only other replicas may still
+// know.
 func (a *Ancestor) isForgotten() bool { return a.Lacks && a.Dot.IsZero() }
 
-// nearestCommon returns the last version that all siblings have overwritten, nil where the pasts do not say it: also one beside which others stood for some of them.
+// nearestCommon returns the nearest common ancestor of the siblings, or nil if their ancestries do
+// not determine it. Unlike Base, it accepts an ancestor that is linear for only some of them.
 func nearestCommon(siblings []Version) *Ancestor {
 	if base := Base(siblings); base != nil && !base.isForgotten() {
 		return base
@@ -52,7 +59,8 @@ func nearestCommon(siblings []Version) *Ancestor {
 	return nil
 }
 
-// lastShared returns the version that v, and all siblings, have overwritten last if it stood alone for v: then all else that they share came before it.
+// lastShared returns v's latest ancestor that all siblings share, provided that it is linear for v,
+// so that every other shared ancestor precedes it.
 func (v Version) lastShared(siblings []Version) *Ancestor {
 	for _, e := range slices.Backward(v.Past.ancestors[v.Past.gap:]) {
 		switch common := commonAncestor(siblings, e); {
@@ -65,14 +73,16 @@ func (v Version) lastShared(siblings []Version) *Ancestor {
 	return nil
 }
 
-// provablyLacks reports whether a version of another past was not overwritten here: this past names all since one that stood alone in both. The stamp of what else
-// stood alone says nothing, since authors may have seen what the node lacked at which they wrote.
+// provablyLacks reports whether v, an entry of the other ancestry, is certainly not an ancestor
+// here. That requires a complete list since a version that is linear in both. The timestamps of
+// other linear ancestors prove nothing, because a client may have seen versions that the node it
+// wrote to lacked.
 func (p *Ancestry) provablyLacks(v Version, other *Ancestry) bool {
 	i, found := p.search(v)
 	return !found && i > p.gap && slices.ContainsFunc(p.ancestors[p.gap:i], func(e ancestorRef) bool { return e.linear && other.isLinear(e.Version) })
 }
 
-// haveDisjointRoots reports whether no two of the siblings have overwritten the same version.
+// haveDisjointRoots reports whether it is certain that no two siblings share an ancestor.
 func haveDisjointRoots(siblings []Version) bool {
 	old := slices.DeleteFunc(slices.Clone(siblings), func(v Version) bool { return v.Past.isRoot() })
 	for i, v := range old {
@@ -83,7 +93,8 @@ func haveDisjointRoots(siblings []Version) bool {
 	return true
 }
 
-// areUnrelated reports whether the author of one of two siblings had seen nothing of what the other comes from.
+// areUnrelated reports whether there are two siblings, and one is a late write whose client had
+// seen none of the other's lineage.
 func areUnrelated(siblings []Version) bool {
 	if len(siblings) != 2 {
 		return false
@@ -94,18 +105,20 @@ func areUnrelated(siblings []Version) bool {
 	return hasSeenNothing(siblings[0], siblings[1]) || hasSeenNothing(siblings[1], siblings[0])
 }
 
-// descendsLinearly reports whether v is the other version, or has succeeded it and nothing beside it.
+// descendsLinearly reports whether v is the other version or has it as a linear ancestor.
 func (v Version) descendsLinearly(other clock.Dot) bool {
 	isOther := func(e ancestorRef) bool { return e.Dot == other && e.linear }
 	return v.Dot == other || slices.ContainsFunc(v.Past.overwritten(), isOther) && !v.Past.isLateWrite()
 }
 
-// hasSingleRoot reports whether all that was overwritten comes from one version, which had overwritten nothing.
+// hasSingleRoot reports whether all ancestors descend from one version that itself overwrote
+// nothing.
 func (p *Ancestry) hasSingleRoot() bool {
 	return len(p.list()) > 0 && p.fromRoot && p.ancestors[0].linear
 }
 
-// trunkOf returns the place of a version on whose way it is known of all others what they have seen last, -1 for none.
+// trunkOf returns the index of a trunk: a sibling for which it is known where every other sibling
+// branched off its lineage. It returns -1 if it finds none.
 func trunkOf(vs []Version) int {
 	tried := 0
 	for _, late := range []bool{false, true} {
@@ -121,7 +134,8 @@ func trunkOf(vs []Version) int {
 	return -1
 }
 
-// baseOn returns the base of versions that have all left the way to one of them: the oldest at which one did. It is nil where that is not known of all.
+// baseOn returns the earliest point at which a sibling branched off the trunk, or nil if that is
+// not known for all of them.
 func baseOn(vs []Version, trunk int) *Ancestor {
 	var ends []ancestorRef
 	for i, v := range vs {
@@ -148,8 +162,10 @@ func baseOn(vs []Version, trunk int) *Ancestor {
 	return withValue(first.Ancestor, vs)
 }
 
-// compareOrder orders versions that were all overwritten on the way to this one. What the past does not name is taken to have come before what it names, as long as it has no
-// gap (but see isCompleteSince); else the stamps tell, which are in another order where authors had read what their nodes lacked.
+// compareOrder orders two ancestors of the version that has the ancestry p. Without a gap, an
+// unlisted ancestor is taken to precede the listed ones (but see isCompleteSince). Otherwise
+// timestamps decide, although they can be out of causal order if a client had read versions that
+// its node lacked.
 func (p *Ancestry) compareOrder(a, b ancestorRef) int {
 	_, hasA := p.search(a.Version)
 	_, hasB := p.search(b.Version)
@@ -162,14 +178,16 @@ func (p *Ancestry) compareOrder(a, b ancestorRef) int {
 	return 1
 }
 
-// isCompleteSince reports whether a past without a gap surely names all that came after one of its versions. Before the first that stood alone it may not: it
-// joins the pasts of siblings, of which one may reach further back than the other.
+// isCompleteSince reports whether an ancestry without a gap certainly lists everything after v.
+// Before its first linear entry it may not, because that part is the union of several siblings'
+// ancestries, which can reach back unequally far.
 func (p *Ancestry) isCompleteSince(v Version) bool {
 	i, found := p.search(v)
 	return found && slices.ContainsFunc(p.ancestors[:i+1], func(e ancestorRef) bool { return e.linear })
 }
 
-// branchPoint returns the version that v has seen last on the way to trunk.
+// branchPoint returns the last version in trunk's lineage that v had seen, or the zero value if
+// that is unknown.
 func (v Version) branchPoint(trunk Version) ancestorRef {
 	if !v.Past.isLateWrite() {
 		if base := nearestCommon([]Version{v, trunk}); base != nil {
@@ -181,13 +199,13 @@ func (v Version) branchPoint(trunk Version) ancestorRef {
 	switch {
 	case len(seen) != 1 || !trunk.descendsLinearly(v.Past.ancestors[0].Dot):
 		return ancestorRef{}
-	case trunk.Past.endsInGap() && !seen[0].linear: // both authors may have seen what is not on this way
+	case trunk.Past.endsInGap() && !seen[0].linear: // both clients may have seen versions outside this lineage
 		return ancestorRef{}
 	}
 	return seen[0]
 }
 
-// withValue returns the ancestor with its value, if any of the versions has that.
+// withValue returns the ancestor with its value if any of the versions carries that.
 func withValue(a *Ancestor, vs []Version) *Ancestor {
 	if a.Lacks {
 		if held := ancestorIn(vs, a.Version); held != nil {

@@ -7,27 +7,29 @@ import (
 	"github.com/kvnode/kvnode/engine/keyed"
 )
 
-// outbox is the keys that were written here and have not been sent since, in the order of their first write. A key stands in it once: what
-// travels is the state of the key, not the writes.
+// outbox queues the keys that have been written locally and not yet sent, in the order of their
+// first write. A key appears only once, because replication sends the key's state rather than the
+// individual writes.
 type outbox struct {
 	queue   []pending
-	at      keyed.Index[int] // key -> index in queue plus drained, from 1
-	drained int              // how many keys have left the queue's front
+	at      keyed.Index[int] // key -> 1 + drained + index in queue
+	drained int              // number of keys removed from the front of queue
 }
 
-// pending is one key of the outbox.
+// pending is one key in the outbox.
 type pending struct {
 	hashedKey
 
 	hash  keyed.Hash
-	first clock.Dot // the first mutation that was made since the key was last sent
+	first clock.Dot // the first mutation since the key was last sent
 	more  []clock.Dot
-	// covering is true while the last thing that touched the key was a local write which covers every mutation of the key that is not known to
-	// be everywhere. Only then may its object travel without the dots of those: the write's own dot stands for what they did.
+	// covering is true if the key was last changed by a local write whose context covered all of
+	// the key's dots in the log. Only then may the object be sent without those dots, because the
+	// write's own dot subsumes their effect.
 	covering bool
 }
 
-// add records the mutation d of the key.
+// add queues the local mutation d of the key.
 func (o *outbox) add(k hashedKey, d clock.Dot, covering bool) {
 	at, hash := o.at.Enter(k.key, func(at int) bool { return o.pending(at).key == k.key })
 	if *at > 0 {
@@ -42,14 +44,14 @@ func (o *outbox) add(k hashedKey, d clock.Dot, covering bool) {
 
 func (o *outbox) pending(at int) *pending { return &o.queue[at-1-o.drained] }
 
-// touch records that something else than a local write changed what is known of the key.
+// touch records that something other than a local write has changed the key.
 func (o *outbox) touch(key string) {
 	if p := o.find(key); p != nil {
 		p.covering = false
 	}
 }
 
-// find returns what is pending of the key, nil for nothing.
+// find returns the key's entry, or nil.
 func (o *outbox) find(key string) *pending {
 	if at := o.at.Find(key, func(at int) bool { return o.pending(at).key == key }); at > 0 {
 		return o.pending(at)
@@ -57,14 +59,14 @@ func (o *outbox) find(key string) *pending {
 	return nil
 }
 
-// touchAll is touch for every key.
+// touchAll calls touch for every key.
 func (o *outbox) touchAll() {
 	for i := range o.queue {
 		o.queue[i].covering = false
 	}
 }
 
-// pop takes the first n keys out.
+// pop removes the first n keys.
 func (o *outbox) pop(n int) {
 	if n < len(o.queue) {
 		for _, p := range o.queue[:n] {
@@ -76,13 +78,13 @@ func (o *outbox) pop(n int) {
 		return
 	}
 	if o.drained > 0 {
-		o.queue = nil // it may be the end of a long one
+		o.queue = nil // it may be the tail of a large array
 	}
 	o.queue, o.drained = emptied(o.queue), 0
 	o.at.Clear()
 }
 
-// Discard empties the outbox, for when there is nobody to send to.
+// Discard empties the outbox. It is for a node without peers to send to.
 func (r *Replica) Discard() { r.outbox.pop(len(r.outbox.queue)) }
 
 // Pending returns the number of keys that wait to be sent.
@@ -90,12 +92,13 @@ func (r *Replica) Pending() int {
 	return len(r.outbox.queue)
 }
 
-// Drain takes keys out of the outbox, in the order in which they were first written, until their encoding would exceed maxBytes, but at least
-// one if there is any. It returns their objects as they are now, and the mutations made here that travel with them, which the caller may track
-// for acknowledgements; after Adopt some may be of the earlier incarnation. The delta shares the replica's values, which never change.
+// Drain removes keys from the outbox, oldest first, until their encoding would exceed maxBytes; it
+// always takes at least one if there is any. It returns their current objects and the local dots
+// that these carry, which the caller may track for acknowledgements. After Adopt, some dots may
+// belong to the previous actor. The delta shares the replica's immutable values.
 func (r *Replica) Drain(maxBytes int) (Delta, []clock.Dot) { return r.DrainTo(&Buffer{}, maxBytes) }
 
-// DrainTo is Drain with the delta in a buffer. The dots may be kept.
+// DrainTo is like Drain but builds the delta in a buffer. The returned dots may be retained.
 func (r *Replica) DrainTo(b *Buffer, maxBytes int) (Delta, []clock.Dot) {
 	if len(r.outbox.queue) == 0 {
 		return Delta{}, nil
@@ -118,7 +121,8 @@ func (r *Replica) DrainTo(b *Buffer, maxBytes int) (Delta, []clock.Dot) {
 	return out.delta(), own
 }
 
-// pack returns the object of a key for travelling, with those of the dots that are not versions of it. It may reorder dots.
+// pack prepares a key's object for sending, with those of dots that do not belong to its versions.
+// It may reorder dots.
 func pack(e entry, dots []clock.Dot) Packed {
 	dots = slices.DeleteFunc(dots, func(d clock.Dot) bool { return hasDot(e.Versions, d) })
 	if len(dots) == 0 {

@@ -8,52 +8,68 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// A version remembers which versions its author overwrote, so that whoever judges a conflict can tell what each side has changed: its past. A past is
-// fixed at birth, by the author, and travels with the version. So the base of siblings is a function of the siblings alone, and the same everywhere.
-// What overwrites a version adds it to the past that it takes over; older ones are left out as follows.
+// A three-way merge needs the base of a conflict: the nearest common ancestor of its siblings. Dots
+// and contexts show that versions are concurrent but not what they replaced, so each version also
+// carries its ancestry, a short list of the versions that it overwrote.
 //
-//   - Once a version is known to be everywhere, what came before it is no base of anything that is written from then on.
-//   - Of more than maxAncestors the oldest and the newest are kept: where a split began, and what just happened. Between them is a gap.
-//   - A past goes altogether once its version stands alone and nothing concurrent can be under way any more, see CollectPasts. Replicas do that at
-//     different times. Until then no concurrent version can arrive that they would judge differently; a write with an old context is made where both are
-//     known, and its object brings the other version with its past.
-//   - Members that are forgotten are not waited for. When one comes back with a concurrent version, some replicas have forgotten the past of the other,
-//     and some have not. So a replica remembers that it has forgotten a past, which no version without a past has: then it does not know whether there is
-//     a base, and asks for it as for a value that it lacks.
+// The writing node fixes the ancestry, and it is replicated with the version. The base is therefore
+// a function of the siblings alone, and every replica computes the same one (see ancestry_base.go).
+// A write takes over the ancestry of the version that it overwrites and appends that version. These
+// rules keep the list short:
 //
-// What an author needs to know beyond that, who has read a version long ago, each replica remembers for itself: see trail.
+//   - Once a version is fully replicated, nothing older can be the base of a later write, so older
+//     entries are dropped.
+//   - Beyond maxAncestors entries, the oldest and the newest are kept, with a gap between them.
+//     They show where a network split began and what has just happened.
+//   - The whole ancestry is forgotten once its version has no siblings and is causally stable (see
+//     CollectAged). Replicas do this at different times, which is safe because no concurrent
+//     version can still be in flight. A later write with an old context is made on a node that has
+//     both versions, and its object carries the other version's ancestry too.
+//   - Stability ignores members that the cluster has forgotten. If one returns with a concurrent
+//     version, only some replicas may still have the other version's ancestry. A forgotten ancestry
+//     is therefore distinct from an empty one: the replica knows that a base may exist, and asks
+//     its peers for it as it would for a missing value.
+//
+// A client that writes long after it read needs more than this; see ancestry_late_write.go and
+// ancestry_history.go.
 
 const (
-	// maxAncestors is how many versions a past names at most.
+	// maxAncestors is the maximum length of an ancestry.
 	maxAncestors = 8
-	// oldestAncestors is how many of these are the oldest, before a gap.
+	// oldestAncestors is how many entries are kept before the gap.
 	oldestAncestors = 5
-	// maxAncestryBytes bounds the values of a past: an object travels whole, in one message.
+	// maxAncestryBytes limits the values in an ancestry, since an object must fit into one message.
 	maxAncestryBytes = 2 << 20
 )
 
-// Ancestor is a version that was overwritten.
+// Ancestor is a version that has been overwritten.
 type Ancestor struct {
 	Version
 
-	// Lacks says that the value is not known here.
+	// Lacks is set if this replica does not have the value.
 	Lacks bool
 }
 
-// Ancestry is what a version has overwritten, as far as that is remembered: in the order of stamps, then dots. It is never changed. One without elders was
-// forgotten here, unless it is first.
+// Ancestry lists the versions that a version overwrote, directly or indirectly, as far as they are
+// remembered. The list is sorted by timestamp and then by dot, and is immutable. An empty list
+// means that the version overwrote nothing if fromRoot is set, and that the ancestry has been
+// forgotten otherwise.
 type Ancestry struct {
 	ancestors []ancestorRef
-	// gap is 0, or the number of elders before which nothing is left out; what is left out after them has succeeded all of these.
+	// gap, unless 0, is the index at which entries were left out. The omitted versions descend from
+	// all entries before that index.
 	gap int
-	// fromRoot says that nothing came before the elders: the key began with them, or with the version itself.
+	// fromRoot is set if nothing precedes the list: the key was created by these ancestors or, if
+	// there are none, by the version itself.
 	fromRoot bool
-	// isCandidate and trail belong to the replica, and are looked at under its lock alone. isCandidate says that no trail is left: the past waits to be forgotten.
+	// isCandidate and history are local to the replica and guarded by its lock. isCandidate is set
+	// once the history is gone and the ancestry is waiting to be forgotten.
 	isCandidate bool
 	history     *history
 }
 
-// ancestorRef is one version of a past. It is sole when each earlier one in the past precedes it, and each later one succeeds it.
+// ancestorRef is one entry of an ancestry. It is linear if it was not concurrent with any other
+// entry: it descends from all earlier ones, and all later ones descend from it.
 type ancestorRef struct {
 	*Ancestor
 
@@ -64,12 +80,12 @@ func (v Version) compareAge(w Version) int {
 	return cmp.Or(cmp.Compare(v.Stamp, w.Stamp), v.Dot.Compare(w.Dot))
 }
 
-// isForgotten reports whether there was a past, which is not remembered here.
+// isForgotten reports whether the version had an ancestry that this replica no longer has.
 func (p *Ancestry) isForgotten() bool {
 	return p != nil && len(p.ancestors) == 0 && !p.fromRoot
 }
 
-// isRoot reports whether there was nothing to overwrite.
+// isRoot reports whether the version is known to have overwritten nothing.
 func (p *Ancestry) isRoot() bool {
 	return p != nil && len(p.ancestors) == 0 && p.fromRoot
 }
@@ -79,7 +95,7 @@ func (v Version) withoutAncestry() Version {
 	return v
 }
 
-// list returns the elders, also of no past.
+// list returns the entries. p may be nil.
 func (p *Ancestry) list() []ancestorRef {
 	if p == nil {
 		return nil
@@ -87,7 +103,7 @@ func (p *Ancestry) list() []ancestorRef {
 	return p.ancestors
 }
 
-// search returns the place of the version in the past, or where it would be.
+// search returns the index of v in the list, or its insertion point.
 func (p *Ancestry) search(v Version) (int, bool) {
 	refs := p.list()
 	i := sort.Search(len(refs), func(i int) bool {
@@ -102,9 +118,9 @@ func (p *Ancestry) isLinear(v Version) bool {
 	return found && p.ancestors[i].linear
 }
 
-// ancestryOf returns the past of a local write over old that leaves some versions.
+// ancestryOf returns the ancestry of a local write over old that leaves the versions kept in place.
 func (r *Replica) ancestryOf(w *Write, old *entry, kept []Version) *Ancestry {
-	isAhead := r.isAheadOfReplica(w, old) // the writer may have seen, and overwritten, what is not known here
+	isAhead := r.isAheadOfReplica(w, old) // the client may have seen, and overwritten, versions unknown here
 	switch {
 	case len(kept) > 0 && len(w.Context)+len(w.Over) == 0:
 		return r.rootAncestry
@@ -127,14 +143,14 @@ func (r *Replica) ancestryOf(w *Write, old *entry, kept []Version) *Ancestry {
 	return out
 }
 
-// ancestryOver returns the past of what overwrites all these versions, without what is of no use.
+// ancestryOver returns the ancestry of a write that overwrites all of vs, without obsolete entries.
 func (r *Replica) ancestryOver(vs []Version) *Ancestry {
 	if len(vs) > 1 {
 		out := union(successorAncestries(vs))
 		out.cut(r.numObsolete(out.ancestors))
 		return &out
 	}
-	if v := &vs[0]; r.isFullyReplicated(v.Dot) { // as below, without a look at its elders
+	if v := &vs[0]; r.isFullyReplicated(v.Dot) { // fast path: all of v's own ancestors are obsolete
 		out := newAncestry(1)
 		out.fromRoot, out.ancestors[0] = v.Past.isRoot(), ancestorRef{&Ancestor{Version: v.withoutAncestry()}, true}
 		return out
@@ -144,7 +160,7 @@ func (r *Replica) ancestryOver(vs []Version) *Ancestry {
 	return line.from(r.numObsolete(line.ancestors))
 }
 
-// successorAncestries returns the pasts of what overwrites one of the versions each.
+// successorAncestries returns the successorAncestry of each version.
 func successorAncestries(vs []Version) []Ancestry {
 	lines := make([]Ancestry, len(vs))
 	for i, v := range vs {
@@ -153,11 +169,12 @@ func successorAncestries(vs []Version) []Ancestry {
 	return lines
 }
 
-// successorAncestry returns the past of what overwrites v, with the elders appended to room.
+// successorAncestry returns the ancestry of a write that overwrites only v. The entries are
+// appended to buf.
 func successorAncestry(v Version, buf []ancestorRef) (p Ancestry) {
 	refs := v.Past.list()
 	if n := len(refs); v.Past.endsInGap() || n > 0 && refs[n-1].compareAge(v) >= 0 {
-		refs = nil // of a stamp that the audit has corrected nothing is known
+		refs = nil // the list ends in a gap, or the audit has corrected v's timestamp
 	}
 	if len(refs) > 0 {
 		p.gap, p.fromRoot = v.Past.gap, v.Past.fromRoot
@@ -168,7 +185,7 @@ func successorAncestry(v Version, buf []ancestorRef) (p Ancestry) {
 	return p
 }
 
-// from returns a copy of the past without the oldest n.
+// from returns a copy of the ancestry without its n oldest entries.
 func (p *Ancestry) from(n int) *Ancestry {
 	out := newAncestry(len(p.ancestors) - n)
 	out.gap, out.fromRoot = max(p.gap-n, 0), p.fromRoot && n == 0
@@ -176,7 +193,7 @@ func (p *Ancestry) from(n int) *Ancestry {
 	return out
 }
 
-// newAncestry returns a past with room for n elders, in one allocation.
+// newAncestry returns an ancestry with n zero entries, normally in a single allocation.
 func newAncestry(n int) *Ancestry {
 	switch {
 	case n <= 1:
@@ -202,12 +219,12 @@ func (p *Ancestry) in(buf []ancestorRef) *Ancestry {
 	return p
 }
 
-// endsInGap reports whether nothing is known of what came after the elders.
+// endsInGap reports whether it is unknown what came between the last entry and the version itself.
 func (p *Ancestry) endsInGap() bool {
 	return p != nil && p.gap > 0 && p.gap == len(p.ancestors)
 }
 
-// union joins the lines of siblings.
+// union merges the successor ancestries of several siblings.
 func union(lines []Ancestry) Ancestry {
 	out := Ancestry{fromRoot: !slices.ContainsFunc(lines, func(line Ancestry) bool { return !line.fromRoot })}
 	end, gaps := commonGapStart(lines)
@@ -227,8 +244,9 @@ func union(lines []Ancestry) Ancestry {
 	return out
 }
 
-// commonGapStart returns the last elder before the first gap, if it is sole in all lines: then what is left out of any has succeeded it. gaps says whether
-// there are any.
+// commonGapStart returns the entry just before the earliest gap, provided that it is linear in all
+// the ancestries, so that everything omitted from any of them descends from it. gaps reports
+// whether any of them has a gap.
 func commonGapStart(lines []Ancestry) (end *Ancestor, gaps bool) {
 	for _, line := range lines {
 		if line.gap > 0 && (end == nil || line.ancestors[line.gap-1].compareAge(end.Version) < 0) {
@@ -244,7 +262,7 @@ func commonGapStart(lines []Ancestry) (end *Ancestor, gaps bool) {
 	return end, true
 }
 
-// insert adds an elder of one of the lines.
+// insert adds an entry from one of lines. It remains linear only if it is linear in all of them.
 func (p *Ancestry) insert(e ancestorRef, lines []Ancestry) {
 	i, found := p.search(e.Version)
 	if found {
@@ -254,7 +272,7 @@ func (p *Ancestry) insert(e ancestorRef, lines []Ancestry) {
 	p.ancestors = slices.Insert(p.ancestors, i, e)
 }
 
-// numObsolete returns how many of the elders are older than a version that is everywhere.
+// numObsolete returns how many entries precede the newest linear one that is fully replicated.
 func (r *Replica) numObsolete(refs []ancestorRef) int {
 	for i := len(refs) - 1; i > 0; i-- {
 		if refs[i].linear && r.isFullyReplicated(refs[i].Dot) {
@@ -264,14 +282,15 @@ func (r *Replica) numObsolete(refs []ancestorRef) int {
 	return 0
 }
 
-// cut leaves out the oldest n.
+// cut drops the n oldest entries.
 func (p *Ancestry) cut(n int) {
 	p.fromRoot = p.fromRoot && n == 0
 	p.ancestors = p.ancestors[n:]
 	p.gap = max(p.gap-n, 0)
 }
 
-// limit leaves out what a past has beyond maxAncestors and maxAncestryBytes: what follows the oldest, as far as it succeeds these, or the oldest.
+// limit shrinks the ancestry to maxAncestors and maxAncestryBytes. It opens a gap after a linear
+// entry among the oldest if there is one, and drops the oldest entries otherwise.
 func (p *Ancestry) limit() {
 	for len(p.ancestors) > maxAncestors || p.size() > maxAncestryBytes {
 		for k := min(oldestAncestors, len(p.ancestors)-1); k > 0 && p.gap == 0; k-- {
@@ -290,7 +309,7 @@ func (p *Ancestry) limit() {
 	}
 }
 
-// dropLast leaves out the last elder before a gap that ends the past, and those before it that did not stand alone.
+// dropLast shortens an ancestry that ends in a gap, back to its previous linear entry.
 func (p *Ancestry) dropLast() {
 	p.ancestors = p.ancestors[:len(p.ancestors)-1]
 	for len(p.ancestors) > 0 && !p.ancestors[len(p.ancestors)-1].linear {
@@ -299,7 +318,7 @@ func (p *Ancestry) dropLast() {
 	p.gap = len(p.ancestors)
 }
 
-// size is how many bytes the values have.
+// size returns the total size of the values in bytes.
 func (p *Ancestry) size() (bytes int) {
 	for _, e := range p.ancestors {
 		bytes += len(e.Value)
@@ -307,21 +326,24 @@ func (p *Ancestry) size() (bytes int) {
 	return bytes
 }
 
-// isFullyReplicated reports whether all members that were known at the last collection are known to have the mutation. That it has left the log says nothing:
-// the log is bounded.
+// isFullyReplicated reports whether all members, as of the last collection, are known to have d.
+// Absence from the dot log does not prove that, because the log is bounded.
 func (r *Replica) isFullyReplicated(d clock.Dot) bool {
 	return r.members != nil && !slices.ContainsFunc(r.members, func(member clock.Actor) bool { return !r.Knows(member, d) })
 }
 
-// canOmitValues reports whether a mutation that leaves these versions may travel without the values of their pasts. Who lacks the value of something that a lean
-// mutation has overwritten lacks the mutation which wrote that, does not take it for known now if this one travels alone, and gets it by repair, with the
-// value: see packFor. What siblings have overwritten is needed at once, and always travels.
+// canOmitValues reports whether an object with these versions may be sent without its ancestors'
+// values. That is so if all ancestors are fully replicated, or if the object carries a single
+// covering write. In the second case a receiver that lacks an ancestor's value also lacks its dot,
+// does not learn that dot from this object, and later gets both through repair (see packFor).
+// Siblings always carry the values, because the conflict needs its base at once.
 func (r *Replica) canOmitValues(vs []Version, isSingleCovering bool) bool {
 	return len(vs) == 1 && (isSingleCovering || !slices.ContainsFunc(vs[0].Past.list(), func(e ancestorRef) bool { return !r.isFullyReplicated(e.Dot) }))
 }
 
-// mergeAncestries gives versions, which were merged out of old and of what has arrived, their pasts: also those of a conflict that the other replica still has,
-// and all values that are known here or have come. The values that arrived are copied.
+// mergeAncestries sets the ancestries of merged, the result of merging the local versions old with
+// those that arrived. It restores a forgotten ancestry from the peer's copy if there is a conflict,
+// and fills in every ancestor's value that either side has. Values from the peer are copied.
 func mergeAncestries(merged, old, arrived []Version) {
 	for i, v := range merged {
 		mine, theirs := ancestryOfDot(old, v.Dot), ancestryOfDot(arrived, v.Dot)
@@ -349,7 +371,8 @@ func (p *Ancestry) lacksValues() bool {
 	return slices.ContainsFunc(p.overwritten(), func(e ancestorRef) bool { return e.Lacks })
 }
 
-// withValues returns a copy of the past, with the values that old has, and copies of those that have arrived.
+// withValues returns a copy of the ancestry that shares the values found in old and copies those
+// found in arrived.
 func (p *Ancestry) withValues(old, arrived []Version) *Ancestry {
 	out := p.from(0)
 	for i, e := range out.ancestors {
@@ -360,13 +383,15 @@ func (p *Ancestry) withValues(old, arrived []Version) *Ancestry {
 			v.Value = slices.Clone(v.Value)
 			out.ancestors[i].Ancestor = &Ancestor{Version: v}
 		} else {
-			out.ancestors[i].Ancestor = &Ancestor{Version: e.Version, Lacks: true} // e may share its memory with values that have arrived
+			// The entry may share memory with the incoming message.
+			out.ancestors[i].Ancestor = &Ancestor{Version: e.Version, Lacks: true}
 		}
 	}
 	return out
 }
 
-// ancestorIn returns what versions have of v, themselves or in their pasts, with its value; nil for none.
+// ancestorIn looks for v, with its value, among vs and their ancestors. It returns nil if there is
+// none.
 func ancestorIn(vs []Version, v Version) *Ancestor {
 	for _, held := range vs {
 		if held.Dot == v.Dot && held.Stamp == v.Stamp {

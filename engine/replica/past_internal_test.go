@@ -8,7 +8,8 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// ancestryOfTen has one version each of ten stamps, of which those at the given places stood beside others.
+// ancestryOfTen returns an ancestry with ten entries, of which those at the given indexes are not
+// linear.
 func ancestryOfTen(size int, beside ...int) Ancestry {
 	var p Ancestry
 	for i := range 10 {

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// puts writes values over each other, and lets the others hear of each.
+// puts overwrites k n times and sends each write to the others.
 func puts(t *testing.T, r *replica.Replica, name string, n int, others ...*replica.Replica) {
 	t.Helper()
 	for i := range n {
@@ -19,7 +19,8 @@ func puts(t *testing.T, r *replica.Replica, name string, n int, others ...*repli
 	}
 }
 
-// forked returns two replicas that have written k, each for itself, after both had the value before1. Neither has heard of the other's.
+// forked returns two replicas that both had the value before1 and then wrote k concurrently.
+// Neither has the other's write.
 func forked(t *testing.T) (a, b *replica.Replica) {
 	t.Helper()
 	a, b = open(1), open(2)
@@ -29,7 +30,7 @@ func forked(t *testing.T) (a, b *replica.Replica) {
 	return a, b
 }
 
-// requireBase expects the value of the base of k, at all replicas.
+// requireBase checks the value of the base of k on all the replicas.
 func requireBase(t *testing.T, want string, replicas ...*replica.Replica) {
 	t.Helper()
 	for _, r := range replicas {
@@ -49,7 +50,7 @@ func requireNoBase(t *testing.T, replicas ...*replica.Replica) {
 	}
 }
 
-// gather lets replicas take all that they lack of each other.
+// gather repairs every replica from every other.
 func gather(t *testing.T, replicas ...*replica.Replica) {
 	t.Helper()
 	for _, a := range replicas {
@@ -61,7 +62,7 @@ func gather(t *testing.T, replicas ...*replica.Replica) {
 	}
 }
 
-// agree tells all replicas what the others have, and lets them forget what is of no use any more.
+// agree exchanges the replicas' clocks and collects all metadata that is no longer needed.
 func agree(replicas ...*replica.Replica) {
 	exchangeClocks(replicas...)
 	for _, r := range replicas {
@@ -252,8 +253,9 @@ func TestBaseAgreesThoughOneReplicaForgotTheAncestry(t *testing.T) {
 	requireBase(t, "before1", a, b)
 }
 
-// afterForgottenMemberReturns returns two replicas that have written k, each for itself, after both had the value before1 and took each other for gone: they have forgotten
-// what their versions have overwritten, and are, like the replicas that are with one of them and have not, about to hear of the other's version.
+// afterForgottenMemberReturns returns two replicas that both had the value before1, forgot each
+// other, wrote k concurrently and then dropped their ancestries. withA and withB are replicas on
+// the same sides that still have them. No replica has the other side's version yet.
 func afterForgottenMemberReturns(t *testing.T, withA, withB *replica.Replica) (a, b *replica.Replica) {
 	t.Helper()
 	a, b = open(1), open(2)

@@ -69,7 +69,7 @@ func TestReturningMemberGetsBaseValuesByRepair(t *testing.T) {
 			}
 			read := b.Context("k")
 			puts(t, a, "last", 1, away)
-			for i := range 5 { // a short log has no room for k any more
+			for i := range 5 { // pushes k out of a short log
 				put(t, a, "of a"+strconv.Itoa(i), "v")
 				put(t, b, "of b"+strconv.Itoa(i), "v")
 				send(t, b, a)

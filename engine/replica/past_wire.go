@@ -7,14 +7,15 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// What follows of an ancestor: nothing, nothing since it is a delete, or its value.
+// The kind byte of an encoded ancestor: its value is omitted, its value follows, or it is a
+// tombstone.
 const (
 	ancestorNamed byte = iota
 	ancestorValue
 	ancestorDeleted
 )
 
-// ancestorsOf returns the versions in the pasts, once each, by their age.
+// ancestorsOf returns the distinct ancestors of all the versions, oldest first.
 func ancestorsOf(vs []Version) []ancestorRef {
 	if len(vs) == 1 {
 		return vs[0].Past.list()
@@ -32,10 +33,11 @@ func ancestorsOf(vs []Version) []ancestorRef {
 	return all.ancestors
 }
 
-// That nothing came before a past is said in a way that the first release passes over: by an ancestor that is in no past, a delete at the beginning of time with
-// the dot of the version. Where all versions have overwritten nothing, a list without ancestors says so.
+// The fromRoot flag is encoded so that nodes of the first release ignore it: as an extra ancestor
+// that no ancestry refers to, a tombstone with timestamp zero and the version's own dot. If every
+// version is a root, an empty list of ancestors says so instead.
 
-// markFromRoot says of which versions the pasts are first.
+// markFromRoot adds that extra ancestor for each version whose ancestry has fromRoot set.
 func markFromRoot(ancestors []ancestorRef, vs []Version) []ancestorRef {
 	for _, v := range vs {
 		if v.Past == nil || !v.Past.fromRoot {
@@ -56,7 +58,7 @@ func areRoots(vs []Version) bool {
 	return !slices.ContainsFunc(vs, func(v Version) bool { return !v.Past.isRoot() })
 }
 
-// ancestries appends what the versions of an object have overwritten.
+// ancestries appends the ancestors of an object and the ancestry of each version.
 func (e *encoder) ancestries(p Packed) {
 	if !slices.ContainsFunc(p.Object.Versions, func(v Version) bool { return v.Past != nil }) {
 		e.uvarint(0)
@@ -87,10 +89,10 @@ func (e *encoder) ancestries(p Packed) {
 	}
 }
 
-// ancestryForgotten stands where the number of elders does.
+// ancestryForgotten is sent in place of the length of a forgotten ancestry.
 const ancestryForgotten = maxAncestors + 1
 
-// ancestry appends which of the ancestors a version has in its past.
+// ancestry appends one version's ancestry as indexes into ancestors.
 func (e *encoder) ancestry(p *Ancestry, ancestors []ancestorRef) {
 	switch {
 	case p == nil, p.isRoot():
@@ -114,7 +116,7 @@ func (e *encoder) ancestry(p *Ancestry, ancestors []ancestorRef) {
 	}
 }
 
-// ancestries reads what the versions of an object have overwritten.
+// ancestries reads the ancestors of an object and sets the ancestry of each version.
 func (d *decoder) ancestries(vs []Version) {
 	n := d.uvarint()
 	if n == 0 {
@@ -139,7 +141,7 @@ func (d *decoder) ancestries(vs []Version) {
 	}
 }
 
-// asFromRoot returns the past as one before which nothing came.
+// asFromRoot sets fromRoot on p, allocating it if it is nil. A forgotten ancestry stays forgotten.
 func (d *decoder) asFromRoot(p *Ancestry) *Ancestry {
 	if p == nil {
 		p = d.buf.ancestries.one()

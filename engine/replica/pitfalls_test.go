@@ -8,7 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Each of these is a mistake that protocols of this kind have been known for. Package model checks them against random histories too.
+// Each of these tests covers a known mistake in protocols of this kind. Package model also checks
+// them with random histories.
 
 func TestActorIsNotReusedAfterAmnesia(t *testing.T) {
 	a, b := open(1), open(2)
@@ -52,7 +53,8 @@ func TestRemoteObjectIsFilledWithItsSendersClock(t *testing.T) {
 	del(t, a, "k")
 	lateDelete := drain(t, a)
 	put(t, c, "k2", "v")
-	// c has not heard of the delete; what it sends of k says nothing against v, whatever b's clock says.
+	// c has not received the delete. Its object for k does not supersede v, whatever b's clock
+	// says.
 	write(t, c, replica.Write{Key: "k", Value: []byte("w"), Context: clock.Context{}})
 	fromC := drain(t, c)
 	receive(t, b, lateDelete)
@@ -97,7 +99,8 @@ func TestDeletesEffectTravelsWithItsDot(t *testing.T) {
 
 	x := begin(a, b, false)
 	x.take(t, x.answer(t, 1<<10))
-	// The transfer breaks off after the chunk, and a is gone. b must know the delete, or c would never hear of it.
+	// The transfer breaks off after this chunk, and a is gone. b must have the delete's dot, or c
+	// would never learn of it.
 	require.Nil(t, b.Get("k"))
 	require.True(t, b.Clock().Has(dot(1, 2)))
 	pull(t, b, c, false)
@@ -236,7 +239,8 @@ func TestClaimBeyondAFinalEntryStillCoversAcceptedMutations(t *testing.T) {
 	write(t, a, replica.Write{Key: "k", Value: []byte("w"), Context: read})
 	require.Equal(t, uint64(2), a.Context("k")[actor(1)])
 
-	// The joiner knows that only the first mutation counts, but has nothing of the actor yet.
+	// The joining node knows that only the first mutation is accepted, but has none of the actor's
+	// mutations yet.
 	seal(t, joiner, actor(1), clock.Entry{Base: 1})
 	receive(t, joiner, drain(t, a))
 	pull(t, b, joiner, true)

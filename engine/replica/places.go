@@ -9,28 +9,30 @@ import (
 )
 
 const (
-	trieFanout = 16  // branches of a node, and parts of a span
-	trieBits   = 4   // bits of a place that choose the branch
-	leafKeys   = 512 // a leaf that grows beyond this becomes a node
-	fewKeys    = 128 // a node with fewer becomes a leaf
+	trieFanout = 16  // children of an inner node, and subspans of a span
+	trieBits   = 4   // hash bits consumed per level
+	leafKeys   = 512 // a leaf with more keys is split
+	fewKeys    = 128 // an inner node with fewer keys becomes a leaf
 )
 
-// hashKey returns the key's place: the hash by which repair orders the keys, the same at every node. The order of the keys themselves would need an
-// ordered index in every table, and ranges of it would fill unevenly. The hash is one of which nobody can make many keys of one place: each of
-// those would cost a look at all others.
+// hashKey returns the hash by which all nodes order keys for repair. Ordering by the keys
+// themselves would need a sorted index in every table, and its ranges would fill unevenly. The hash
+// is cryptographic so that nobody can construct many colliding keys, each of which would cost a
+// scan of the others.
 func hashKey(key string) uint64 {
 	var buf [128]byte
 	sum := sha256.Sum256(append(buf[:0], key...))
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// span is a range of places: those whose first bits are the first bits of lo. bits is a multiple of trieBits.
+// span is the range of key hashes that share their first bits bits with lo. bits is a multiple of
+// trieBits.
 type span struct {
 	lo   uint64
 	bits int
 }
 
-// hi returns the last place of the span.
+// hi returns the last hash in the span.
 func (s span) hi() uint64 {
 	if s.bits == 0 {
 		return 1<<64 - 1
@@ -42,17 +44,18 @@ func (s span) has(keyHash uint64) bool {
 	return s.lo <= keyHash && keyHash <= s.hi()
 }
 
-// part returns the i-th of the spans that s consists of.
+// part returns the i-th subspan.
 func (s span) part(i int) span {
 	return span{lo: s.lo | uint64(i)<<(64-s.bits-trieBits), bits: s.bits + trieBits}
 }
 
-// branch returns which part of a span of so many bits has the place.
+// branch returns the index of the subspan that contains keyHash, in a span with the given prefix
+// length.
 func branch(keyHash uint64, bits int) int {
 	return int(keyHash >> (64 - trieBits - bits) % trieFanout)
 }
 
-// hashedKey is a key with its place.
+// hashedKey is a key with its hash.
 type hashedKey struct {
 	keyHash uint64
 	key     string
@@ -64,17 +67,17 @@ func (k hashedKey) isBefore(other hashedKey) bool {
 	return k.keyHash < other.keyHash || k.keyHash == other.keyHash && k.key < other.key
 }
 
-// hashTrie is all keys of which something is stored, by place: a trie that knows the number of keys and
-// the sum of the low halves of their fingerprints of every span. Its leaves are large, so that the nodes
-// are few and stay in the processor's cache. Repair compares and walks spans with it.
+// hashTrie indexes all stored keys by hash. Each node keeps the number of keys below it and the sum
+// of the low 64 bits of their fingerprints, so the trie also serves as the Merkle tree for repair
+// and the audit. Leaves are large, so that the inner nodes are few and stay in the CPU cache.
 type hashTrie struct {
 	count int
 	sum   uint64
-	keys  leaf // unless there are nodes
+	keys  leaf // used only if nodes is nil
 	nodes *[trieFanout]hashTrie
 }
 
-// leaf returns the leaf of a place, and how many bits lead there.
+// leaf returns the leaf for a hash and the length of its prefix in bits.
 func (p *hashTrie) leaf(keyHash uint64) (leaf *hashTrie, bits int) {
 	for ; p.nodes != nil; bits += trieBits {
 		p = &p.nodes[branch(keyHash, bits)]
@@ -82,7 +85,7 @@ func (p *hashTrie) leaf(keyHash uint64) (leaf *hashTrie, bits int) {
 	return p, bits
 }
 
-// updatePath is leaf, and adds to the counts and sums on its way.
+// updatePath is like leaf, but also adds count and sum to every node on the path.
 func (p *hashTrie) updatePath(keyHash uint64, count int, sum uint64) (leaf *hashTrie, bits int) {
 	for ; ; bits += trieBits {
 		p.count += count
@@ -97,7 +100,7 @@ func (p *hashTrie) updatePath(keyHash uint64, count int, sum uint64) (leaf *hash
 	}
 }
 
-// find returns the cell of a key, nil for none.
+// find returns the key's cell, or nil.
 func (p *hashTrie) find(k hashedKey) *cell {
 	leaf, bits := p.leaf(k.keyHash)
 	if i, found := leaf.keys.search(k, bits); found {
@@ -106,7 +109,7 @@ func (p *hashTrie) find(k hashedKey) *cell {
 	return nil
 }
 
-// findWhere returns the first cell at a place for which is is true, nil for none.
+// findWhere returns the first cell with the given hash that satisfies is, or nil.
 func (p *hashTrie) findWhere(keyHash uint64, is func(*cell) bool) *cell {
 	leaf, bits := p.leaf(keyHash)
 	for i := leaf.keys.seek(keyHash, bits); i < len(leaf.keys) && leaf.keys[i].keyHash == keyHash; i++ {
@@ -117,7 +120,7 @@ func (p *hashTrie) findWhere(keyHash uint64, is func(*cell) bool) *cell {
 	return nil
 }
 
-// put adds a key that is not there. For actual see split.
+// put adds a new key. See split for actual.
 func (p *hashTrie) put(k slot, actual func(*cell) uint64) {
 	leaf, bits := p.updatePath(k.keyHash, 1, k.sum[1])
 	if leaf.keys.isTight(leaf.count) {
@@ -129,8 +132,8 @@ func (p *hashTrie) put(k slot, actual func(*cell) uint64) {
 	}
 }
 
-// split turns a leaf into a node. If a stored fingerprint has broken, the parts get their sums from
-// actual, which computes them anew.
+// split turns a leaf into an inner node. If a stored fingerprint is corrupt, the children's sums
+// are computed with actual, which hashes a cell again.
 func (p *hashTrie) split(bits int, actual func(*cell) uint64) {
 	isIntact := p.sumError() == 0
 	keys := slices.DeleteFunc(p.keys, slot.isFree)
@@ -149,7 +152,8 @@ func (p *hashTrie) split(bits int, actual func(*cell) uint64) {
 	}
 }
 
-// sumError returns what the sum of a leaf has beyond the stored fingerprints: 0 unless memory broke.
+// sumError returns the difference between a leaf's sum and the sum of its stored fingerprints. It
+// is 0 unless memory is corrupt.
 func (p *hashTrie) sumError() uint64 {
 	sum := p.sum
 	for _, k := range p.keys {
@@ -160,14 +164,15 @@ func (p *hashTrie) sumError() uint64 {
 	return sum
 }
 
-// change gives a key that is there another cell, whose fingerprint is greater by so much.
+// change replaces the cell of an existing key. by is the difference between the new and the old
+// fingerprint.
 func (p *hashTrie) change(k hashedKey, c *cell, by uint64) {
 	leaf, bits := p.updatePath(k.keyHash, 0, by)
 	i, _ := leaf.keys.search(k, bits)
 	leaf.keys[i].cell = c
 }
 
-// remove takes out a key that is there, with its fingerprint.
+// remove deletes an existing key whose fingerprint was counted as sum.
 func (p *hashTrie) remove(k hashedKey, sum uint64) {
 	leaf, bits := p.updatePath(k.keyHash, -1, -sum)
 	i, _ := leaf.keys.search(k, bits)
@@ -176,7 +181,7 @@ func (p *hashTrie) remove(k hashedKey, sum uint64) {
 	}
 }
 
-// collapse turns a node with few keys into a leaf.
+// collapse turns an inner node with few keys into a leaf.
 func (p *hashTrie) collapse(bits int) {
 	keys := make([]slot, 0, fewKeys)
 	p.each(func(k slot) bool {
@@ -186,7 +191,7 @@ func (p *hashTrie) collapse(bits int) {
 	p.keys, p.nodes = spread(keys, len(keys), bits), nil
 }
 
-// descend returns the node of the span, or the leaf that has its keys among others, and which of the two.
+// descend returns the span's own node (isExact), or else the leaf that contains the span.
 func (p *hashTrie) descend(s span) (node *hashTrie, isExact bool) {
 	bits := 0
 	for ; bits < s.bits && p.nodes != nil; bits += trieBits {
@@ -202,7 +207,7 @@ func (p *hashTrie) within(s span) iter.Seq[slot] {
 	}
 }
 
-// total returns the number of the span's keys and the sum of their fingerprints.
+// total returns the number of keys in the span and the sum of their fingerprints.
 func (p *hashTrie) total(s span) (count int, sum uint64) {
 	if node, isExact := p.descend(s); isExact {
 		return node.count, node.sum
@@ -213,7 +218,7 @@ func (p *hashTrie) total(s span) (count int, sum uint64) {
 	return count, sum
 }
 
-// parts returns the sums of the span's parts.
+// parts returns the sums of the subspans.
 func (p *hashTrie) parts(s span) (sums [trieFanout]uint64) {
 	if node, _ := p.descend(s); node.nodes != nil {
 		for i := range sums {
@@ -227,7 +232,7 @@ func (p *hashTrie) parts(s span) (sums [trieFanout]uint64) {
 	return sums
 }
 
-// withSum returns the key of the span that has the fingerprint, if there is one.
+// withSum returns the key in the span that has the given fingerprint, if there is one.
 func (p *hashTrie) withSum(s span, sum uint64) (key string, found bool) {
 	for k := range p.within(s) {
 		if k.sum[1] == sum {
@@ -240,7 +245,8 @@ func (p *hashTrie) withSum(s span, sum uint64) (key string, found bool) {
 // each yields all keys, in order.
 func (p *hashTrie) each(yield func(slot) bool) { p.ascend(0, yield) }
 
-// ascend yields the keys from a place on, in order, and reports whether it has come to the end.
+// ascend yields the keys in order, starting at the hash from, and reports whether it reached the
+// end.
 func (p *hashTrie) ascend(from uint64, yield func(slot) bool) bool { return p.ascendAt(0, from, yield) }
 
 func (p *hashTrie) ascendAt(bits int, from uint64, yield func(slot) bool) bool {

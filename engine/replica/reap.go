@@ -8,20 +8,27 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// A delete that is visible stands beside what it has not seen, as a value does. When deletes are all that is left of a key, they go as soon as they are
-// causally stable: every known member has them, and whatever any of these wrote without having seen them is here. A put that comes later has seen
-// them, or its author has read the key before and took long.
+// An ordinary delete leaves nothing behind: the clock alone shows that the removed versions were
+// seen. A visible delete leaves a tombstone, which becomes a sibling of concurrent writes, so that
+// a handler can decide between them.
 //
-// They go by a mutation, which covers them as any other write would. To drop them where they are found stable would need nothing to be sent, but is
-// wrong: a member may show a value beside a delete that another has dropped already, under equal clocks.
+// When a key has only tombstones left, they are reaped as soon as they are causally stable: every
+// known member has them, and everything that those members wrote before seeing them has arrived
+// here. Any later put has either seen them or is a late write.
+//
+// Reaping is itself a mutation that supersedes the tombstones. Dropping them locally would save a
+// message but be wrong: one member could show a value in conflict with a tombstone that another has
+// already dropped, although their clocks are equal.
 
-// stableClock is what a member is known to have seen, as of moments of which this replica has all that the member had then.
+// stableClock is what a member is known to have seen, counting only reported clocks that this
+// replica's own clock covers.
 type stableClock struct {
 	clock   clock.Clock
-	pending *clock.Clock // a clock of the member of which something is missing here, or nil
+	pending *clock.Clock // a reported clock that this replica has not caught up with, or nil
 }
 
-// observe takes note of the whole clock of a member, if there are deletes, or pasts, that wait for that.
+// observe records a member's complete clock, but only while tombstones or ancestries are waiting
+// for stability.
 func (r *Replica) observe(member clock.Actor, c clock.Clock) {
 	if len(r.tombstones) == 0 && r.numAncestries == 0 {
 		return
@@ -43,7 +50,8 @@ func (r *Replica) observe(member clock.Actor, c clock.Clock) {
 	}
 }
 
-// isStable reports whether the mutation d is stable: all members had it at moments of which this replica has everything.
+// isStable reports whether d is causally stable: every member has reported a clock that contains d
+// and that this replica's clock covers.
 func (r *Replica) isStable(d clock.Dot, members []clock.Actor) bool {
 	return !slices.ContainsFunc(members, func(m clock.Actor) bool {
 		s := r.stable[m]
@@ -51,7 +59,7 @@ func (r *Replica) isStable(d clock.Dot, members []clock.Actor) bool {
 	})
 }
 
-// promoteReports looks whether this replica has by now what members had.
+// promoteReports applies the pending clocks that this replica has caught up with.
 func (r *Replica) promoteReports() {
 	for _, s := range r.stable {
 		if s.pending != nil && r.clock.Covers(*s.pending) {
@@ -62,14 +70,15 @@ func (r *Replica) promoteReports() {
 	}
 }
 
-// dropReports forgets the clocks of members that this replica has not caught up with: they may name mutations that count no more.
+// dropReports discards the pending clocks. They may include lost mutations, which this replica
+// would never catch up with.
 func (r *Replica) dropReports() {
 	for _, s := range r.stable {
 		s.pending = nil
 	}
 }
 
-// tombstoneKey is a key of which deletes are left alone, with the counter of the first.
+// tombstoneKey is a key that has only tombstones, with the counter of the first.
 type tombstoneKey struct {
 	counter uint64
 	key     string
@@ -79,20 +88,20 @@ func tombstoneBefore(a, b tombstoneKey) bool {
 	return a.counter < b.counter || (a.counter == b.counter && a.key < b.key)
 }
 
-// reapKeys bounds the keys of one call of Reap.
+// reapKeys limits the keys handled by one call of Reap.
 const reapKeys = 1024
 
-// Reaped is a mutation that has ended the deletes of a key.
+// Reaped describes the mutation that removed a key's tombstones.
 type Reaped struct {
 	Key string
 	Dot clock.Dot
-	// Context is what was known of the key before. Several may share it.
+	// Context is the key's context before the mutation. Several results may share one map.
 	Context clock.Context
 }
 
-// NumLone returns the number of keys of which deletes are left alone.
+// NumLone returns the number of keys that have only tombstones.
 func (r *Replica) NumLone() (n int) {
-	if len(r.tombstones) == 0 { // every tick asks, and to begin a walk costs more
+	if len(r.tombstones) == 0 { // called on every tick, and cheaper than starting a map iteration
 		return 0
 	}
 	for _, list := range r.tombstones {
@@ -101,9 +110,12 @@ func (r *Replica) NumLone() (n int) {
 	return n
 }
 
-// Reap ends deletes that are alone at their keys and that all known members have, by mutations of this replica, some thousand at a time; this
-// replica counts whether it is named or not. Of the connected members the one that deleted does it, the least one where that is gone, so that they need
-// not all do it; no harm is done where their views differ.
+// Reap removes causally stable tombstones from up to reapKeys keys that have nothing else, with one
+// new mutation per key. known need not include this replica.
+//
+// To avoid duplicate work, a tombstone is reaped by the member that wrote it or, if that is not
+// connected, by the connected member with the smallest actor. It is harmless if members disagree
+// about who is connected.
 func (r *Replica) Reap(known, connected []clock.Actor) []Reaped {
 	if len(r.tombstones) == 0 {
 		return nil
@@ -117,7 +129,8 @@ func (r *Replica) Reap(known, connected []clock.Actor) []Reaped {
 	return out
 }
 
-// reapableKeys lists keys whose deletes can go and are for this replica to end.
+// reapableKeys returns the keys whose tombstones are stable and that this replica is responsible
+// for.
 func (r *Replica) reapableKeys(known, connected []clock.Actor) []string {
 	var keys []string
 	for _, a := range clock.SortedActors(r.tombstones) {
@@ -138,7 +151,7 @@ func (r *Replica) reapableKeys(known, connected []clock.Actor) []string {
 	return keys
 }
 
-// reaperOf returns who ends the deletes of an actor.
+// reaperOf returns the member that reaps the tombstones written by a.
 func (r *Replica) reaperOf(a clock.Actor, connected []clock.Actor) clock.Actor {
 	if a == r.self || slices.Contains(connected, a) {
 		return a
@@ -157,7 +170,7 @@ func (r *Replica) reap(key string, bases clock.Context) Reaped {
 	return Reaped{Key: key, Dot: d, Context: bases}
 }
 
-// indexTombstones keeps the index of the keys of which deletes are left alone.
+// indexTombstones maintains the index of keys that have only tombstones.
 func (r *Replica) indexTombstones(key string, old, next []Version) {
 	was, is := hasOnlyTombstones(old), hasOnlyTombstones(next)
 	if was {
@@ -173,7 +186,7 @@ func (r *Replica) indexTombstones(key string, old, next []Version) {
 	}
 }
 
-// dropTombstone removes a key from the index. What is remembered for it goes with the last one, with the room.
+// dropTombstone removes a key from the index, and frees the index with the last key.
 func (r *Replica) dropTombstone(first clock.Dot, key string) {
 	list := r.tombstones[first.Actor]
 	if list == nil {
@@ -189,7 +202,7 @@ func (r *Replica) dropTombstone(first clock.Dot, key string) {
 	}
 }
 
-// dropStableClocks forgets what the members have seen once nothing waits for that.
+// dropStableClocks frees the members' stable clocks once nothing is waiting for stability.
 func (r *Replica) dropStableClocks() {
 	if len(r.tombstones) == 0 && r.numAncestries == 0 {
 		r.stable = map[clock.Actor]*stableClock{}

@@ -10,13 +10,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// deleteVisibly deletes everything that r knows of the key, visibly.
+// deleteVisibly replaces everything that r knows of the key with a tombstone.
 func deleteVisibly(t *testing.T, r *replica.Replica, key string) replica.Written {
 	t.Helper()
 	return write(t, r, replica.Write{Key: key, Delete: true, Visible: true})
 }
 
-// shown returns the values of key k in the order of their dots, and x for a delete.
+// shown returns the values of k in dot order, with x for a tombstone.
 func shown(r *replica.Replica) []string {
 	out := []string{}
 	for _, v := range r.Get("k") {
@@ -29,7 +29,7 @@ func shown(r *replica.Replica) []string {
 	return out
 }
 
-// exchangeClocks tells each of the replicas what the others have.
+// exchangeClocks tells each replica the clocks of the others.
 func exchangeClocks(rs ...*replica.Replica) {
 	for _, a := range rs {
 		for _, b := range rs {
@@ -46,7 +46,8 @@ func actorsOf(rs ...*replica.Replica) []clock.Actor {
 	return out
 }
 
-// contested returns two replicas, of which one has deleted the value of k that both had, and the other changed it. Neither has heard of the other's.
+// contested returns two replicas of which one has deleted k and the other has concurrently changed
+// it. Neither has the other's write.
 func contested(t *testing.T) (a, b *replica.Replica) {
 	t.Helper()
 	a, b = open(1), open(2)
@@ -225,7 +226,7 @@ func TestTombstonesOfAKeyAreReapedTogether(t *testing.T) {
 	require.Empty(t, a.Get("k"))
 }
 
-// TestTombstoneIsNotReapedWhileAConcurrentPutIsInFlight: that a member has the delete, and says so, is not enough.
+// It is not enough that a member has the tombstone and says so.
 func TestTombstoneIsNotReapedWhileAConcurrentPutIsInFlight(t *testing.T) {
 	a, b := open(1), open(2)
 	members := actorsOf(a, b)
@@ -255,14 +256,14 @@ func TestReportIsTakenOnceTheReplicaHasCaughtUpWithIt(t *testing.T) {
 	deleteVisibly(t, a, "k")
 	send(t, a, b)
 	a.Witness(actor(2), b.Clock())
-	put(t, b, "still another", "w") // there is always something under way
+	put(t, b, "still another", "w") // something is always in flight
 	a.Witness(actor(2), b.Clock())
 	require.Empty(t, a.Reap(members, members))
 	receive(t, a, late)
 	require.Len(t, a.Reap(members, members), 1)
 }
 
-// TestReportOfLostMutationsDoesNotBlockReaping: a member has named mutations of the dead that all agreed to give up.
+// A member has reported mutations of a dead actor that were later declared lost.
 func TestReportOfLostMutationsDoesNotBlockReaping(t *testing.T) {
 	a, b := open(1), open(2)
 	members := actorsOf(a, b)

@@ -8,26 +8,31 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// Delta is objects on their way to a peer. Base is the bases of the sender's clock when the objects were read: it fills their contexts, and says
-// nothing about which mutations the receiver may take for known.
+// Delta is a batch of objects sent to a peer. Base holds the bases of the sender's clock at the
+// time when the objects were read. It serves only to fill their contexts: the receiver must not add
+// it to its own clock.
 type Delta struct {
 	Base    clock.Context
 	Objects []Packed
 }
 
-// Packed is the object of one key, stripped by the clock whose bases are Delta.Base.
+// Packed is one key's object, with its context stripped against Delta.Base.
 type Packed struct {
 	Key    string
 	Object Object
-	// Dots is the mutations, besides those of the versions, that the receiver has once it has taken the object; sorted.
+	// Dots lists, sorted, the mutations that the receiver learns from the object in addition to
+	// those of its versions.
 	Dots []clock.Dot
 
-	omitValues bool // the values of the past need not travel
+	omitValues bool // encode the ancestors without their values
 }
 
-// Receive merges what a peer sent and returns the keys whose versions changed. Loss, repetition and disorder of deltas do no harm. It fails
-// before anything is changed: ErrOwnActor when the peer knows mutations that were never made here, ErrMalformed when a version is not covered by
-// its object's context. The replica keeps no part of the delta's values.
+// Receive merges a peer's delta and returns the keys whose versions changed. Deltas may be lost,
+// duplicated or reordered. The replica does not retain the delta's values.
+//
+// Receive validates the whole delta before it changes anything. It returns ErrOwnActor if the peer
+// knows mutations of this actor that were never made, and ErrMalformed if versions are out of order
+// or not covered by their context.
 func (r *Replica) Receive(d Delta) ([]string, error) {
 	if err := r.validate(d); err != nil {
 		return nil, fmt.Errorf("receive: %w", err)
@@ -44,8 +49,9 @@ func (r *Replica) Receive(d Delta) ([]string, error) {
 	return changed, nil
 }
 
-// aheadOf returns what the base of a delta says beyond the clock. What the delta brings itself is left
-// out, or its keys would get a context only to be stripped of it within the same call.
+// aheadOf returns the part of the delta's Base that is ahead of the clock. It leaves out what the
+// delta itself delivers, so that keys are not given a context only to have it stripped in the same
+// call.
 func (r *Replica) aheadOf(d Delta) (ahead clock.Context) {
 	for a, n := range d.Base {
 		if n = r.clampToFinal(a, n); n <= r.clock.Base(a) || r.incoming == nil && n <= r.baseAfter(d, a) {
@@ -59,8 +65,8 @@ func (r *Replica) aheadOf(d Delta) (ahead clock.Context) {
 	return ahead
 }
 
-// baseAfter returns how far the base of an actor comes at least with a delta: over the mutations that
-// follow each other in it, up to the first object that brings none of them.
+// baseAfter returns a lower bound on the actor's base after merging d. It counts the leading
+// objects that carry the actor's next consecutive dots.
 func (r *Replica) baseAfter(d Delta, a clock.Actor) uint64 {
 	next := clock.Dot{Actor: a, Counter: r.clock.Base(a) + 1}
 	for _, p := range d.Objects {
@@ -72,7 +78,7 @@ func (r *Replica) baseAfter(d Delta, a clock.Actor) uint64 {
 	return next.Counter - 1
 }
 
-// validate checks the whole delta before any of it is taken.
+// validate checks the whole delta before any of it is merged.
 func (r *Replica) validate(d Delta) error {
 	if err := r.validateContext(d.Base); err != nil {
 		return err
@@ -112,14 +118,16 @@ func (r *Replica) validateContext(ctx clock.Context) error {
 	return nil
 }
 
-// isNeverIssued reports whether d is a mutation of this incarnation that was never made.
+// isNeverIssued reports whether d is a dot of this replica's actor that it has not issued.
 func (r *Replica) isNeverIssued(d clock.Dot) bool {
 	return d.Actor == r.self && d.Counter > r.clock.Base(r.self)
 }
 
-// mergeObject merges one object of a peer and returns whether the versions changed. base fills the object; ahead is the part of base that is ahead of
-// this replica's clock. The local object is filled with the clock as it is before the object's dots are added to it: afterwards that clock would
-// claim that the new versions were seen, and removed, here.
+// mergeObject merges one object from a peer and reports whether the key's visible versions changed.
+// base fills the object's context, and ahead is the part of base that is ahead of the local clock.
+//
+// The versions must be merged before the object's dots are added to the clock. Otherwise the clock
+// would claim that the new versions had already been seen and removed here.
 func (r *Replica) mergeObject(p Packed, base, ahead clock.Context) bool {
 	if r.carriesLost(p) {
 		return false
@@ -153,8 +161,10 @@ func (r *Replica) mergeObject(p Packed, base, ahead clock.Context) bool {
 	return changed
 }
 
-// mustPostpone reports whether an object comes with a transfer, removes a version, and does not bring the mutation that did so. It is taken at the end, with the sender's
-// clock: if the transfer broke off before that, a key would be gone here that stands elsewhere, under the same clock.
+// mustPostpone reports whether an object in a transfer removes a version without delivering the dot
+// that removed it. Such an object is merged at the end, together with the sender's clock. If it
+// were merged now and the transfer broke off, two replicas with equal clocks would have different
+// data.
 func (r *Replica) mustPostpone(p Packed, old []Version, seenThere func(clock.Dot) bool) bool {
 	if r.incoming == nil || !r.incoming.isApplying {
 		return false
@@ -167,7 +177,7 @@ func (r *Replica) mustPostpone(p Packed, old []Version, seenThere func(clock.Dot
 	return slices.ContainsFunc(old, func(v Version) bool { return seenThere(v.Dot) && !hasDot(p.Object.Versions, v.Dot) })
 }
 
-// copied returns the object with values of its own.
+// copied returns the object with its own copies of the values, and without ancestries.
 func (p Packed) copied() Packed {
 	p.Object.Versions = slices.Clone(p.Object.Versions)
 	for i, v := range p.Object.Versions {
@@ -176,7 +186,8 @@ func (p Packed) copied() Packed {
 	return p
 }
 
-// joined returns the stripped join of the contexts. ahead is stripped, and shared by all keys of a delta to which the other contexts add nothing.
+// joined returns the stripped join of the contexts. ahead is already stripped, and is shared by all
+// keys of a delta that have no other context.
 func (r *Replica) joined(old, incoming, ahead clock.Context) clock.Context {
 	if len(old) == 0 && len(incoming) == 0 {
 		return ahead
@@ -184,8 +195,9 @@ func (r *Replica) joined(old, incoming, ahead clock.Context) clock.Context {
 	return r.stripped(old, incoming, ahead)
 }
 
-// copyNewValues replaces the values of versions that are not in old by copies of their own, and takes their pasts
-// away: see recall. The value of a sole version stays lent, until it is copied into its cell.
+// copyNewValues copies the values of the versions that are not in old, and clears their ancestries
+// for mergeAncestries to set. A single version's value stays borrowed, since it is about to be
+// copied into its cell.
 func copyNewValues(versions, old []Version) (isBorrowed bool) {
 	for i, v := range versions {
 		if hasDot(old, v.Dot) {
@@ -199,7 +211,7 @@ func copyNewValues(versions, old []Version) (isBorrowed bool) {
 	return false
 }
 
-// internAncestry lets all pasts that have no elders be one of two.
+// internAncestry replaces an empty ancestry with one of the replica's two shared instances.
 func (r *Replica) internAncestry(p *Ancestry) *Ancestry {
 	switch {
 	case p.isForgotten():

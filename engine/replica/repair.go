@@ -8,50 +8,70 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// A transfer brings to a receiver what it lacks of a sender, in steps that the receiver asks for. Between the steps both go on with everything
-// else. Each object travels with the clock that fills it, read together with it, and with all dots of its key that may be unknown elsewhere, so that
-// a transfer may break off at any time and leave nothing wrong behind.
+// Repair (anti-entropy) brings a receiver up to date with a sender. One session is called a
+// transfer. The receiver drives it with a sequence of questions, and both sides keep serving in
+// between:
 //
-// If every missing mutation is in the sender's log, the keys of these are all. Otherwise (FULL) three things follow:
+//	receiver                  sender
+//	Begin                     Plan    (given the receiver's clock)
+//	Ask     -- Question -->   Answer
+//	Take    <-- Answer ---            (repeated until Take reports done)
 //
-//   - The sender goes through all its keys and sends those with a version that the receiver's clock lacks, or with a stored context.
-//   - What remains is versions that the receiver has and the sender has removed, by mutations whose keys are forgotten. The sender tells sums of
-//     spans of places. Where a sum differs by just the fingerprint of one key of the receiver, the sender most likely lacks that key; else the
-//     parts of the span are compared next, down to some keys. Of these the receiver names its versions, and the sender says which are gone: it
-//     knows of them, and does not have them.
-//   - At the end the receiver joins every key of which versions are gone with (those that stay, filled with C0, the sender's clock when the transfer
-//     began), and C0 into its clock.
+// Each object is sent with the clock that fills its context, read at the same time, and with all of
+// its key's dots in the log. A transfer can therefore break off at any point and leave a correct
+// state.
 //
-// Why a span with equal sums needs nothing else. Let H be what the receiver knows of a key, G0 what the sender knew at the moment of C0, and G what
-// it knew when it told the sum. If both show the same, max(H) = max(G), this is also max(H ∪ G): a version that neither side has superseded stays, and
-// each other one is superseded on the side where it is known. So the receiver may keep its object and claim C0, provided that it gets what G has
-// beyond G0: something of G0 may be gone because of it. So may what closed a gap of C0 at the sender, without which the receiver would need the
-// contexts that were stripped there. Hence:
+// StageLog sends the keys of the logged mutations that the receiver lacks. If the sender's dot log
+// has all the missing mutations, that is all. Otherwise the transfer is full, and three steps
+// follow. C0 is the sender's clock at the start.
 //
-//   - The sender compares only while its log tells the key of every mutation beyond C0 that the receiver lacks (else ErrStale), and the receiver does
-//     not end before it has all of them up to the last sum (Answer.Owes). Later ones may be under way for ever: nothing waits for these.
-//   - The receiver remembers the versions of keys that change while spans are compared: what a late frame brings of C0 goes at the end.
+//   - StageWalk visits all keys and sends those that have a version the receiver lacks, or a
+//     context that is ahead of the clock.
+//   - StageCompare finds the versions that the receiver still has but the sender has removed, by
+//     mutations that are no longer logged. The sender reports fingerprint sums for spans of key
+//     hashes. If a sum differs by exactly the fingerprint of one of the receiver's keys, the sender
+//     probably lacks that key; otherwise the subspans are compared, down to a few keys. The
+//     receiver lists its versions of those keys, and the sender flags the ones that it has seen but
+//     no longer has.
+//   - Finally the receiver removes the flagged versions and joins C0 into its clock.
 //
-// The same reason lets a version go that is beyond C0: what the sender knows of it by then reaches the receiver before the end.
+// Why a span with equal sums needs no more work: let H be the mutations of a key that the receiver
+// knows, G0 those that the sender knew at C0, and G those that it knew when it reported the sum.
+// Equal versions mean max(H) = max(G), and this is also max(H ∪ G): a version that neither side has
+// superseded remains, and every other one is superseded on a side that knows it. So the receiver
+// may keep its object and adopt C0, provided that it also gets what G has beyond G0. Those
+// mutations may have removed something in G0, or closed a gap in C0 and so let the sender strip
+// contexts that the receiver would otherwise need. Two rules follow:
+//
+//   - The sender compares only while its log has every mutation beyond C0 that the receiver lacks,
+//     and fails with ErrStale otherwise. The receiver does not finish until it has all of them up
+//     to the last sum (Answer.Owes). It does not wait for later ones, which may never stop coming.
+//   - The receiver remembers the versions of keys that change during the comparison, so that a
+//     version in C0 that a delayed message delivers is removed at the end.
+//
+// For the same reason a version beyond C0 can be removed: whatever the sender knows about it by
+// then reaches the receiver before the end.
 
 // Plan is the sender's side of one transfer.
 type Plan struct {
-	// Full is true when everything is compared, because the peer asked for it or lacks a mutation whose key is no longer in the log.
+	// Full is true if all keys are compared, because the receiver asked for that or lacks a
+	// mutation that has left the dot log.
 	Full bool
 	// Clock is C0, the sender's clock when the transfer began.
 	Clock clock.Clock
 
 	to       clock.Actor
-	wantsAll bool        // the receiver asks for everything, whatever it is known to have
-	theirs   clock.Clock // what the receiver has, as far as the sender knows
-	sent     clock.Clock // what the first stage has sent
-	reported clock.Clock // what the sums and verdicts that were given tell of
+	wantsAll bool        // the receiver wants every key, whatever its watermark says
+	theirs   clock.Clock // what the receiver is known to have
+	sent     clock.Clock // the dots sent in StageLog
+	reported clock.Clock // the clock at the time of the latest sums and removal flags
 }
 
-// walkKeys bounds what is looked at under one lock.
+// walkKeys limits the keys visited during one hold of the lock.
 const walkKeys = 4096
 
-// Plan begins a transfer to the member to, whose clock is theirs. It returns nil when that lacks nothing and full is false. It changes nothing.
+// Plan starts a transfer to the member to, whose clock is theirs. It returns nil if the member
+// lacks nothing and full is false. It is read-only.
 func (r *Replica) Plan(to clock.Actor, theirs clock.Clock, full bool) *Plan {
 	if !full && theirs.Covers(r.clock) {
 		return nil
@@ -59,7 +79,7 @@ func (r *Replica) Plan(to clock.Actor, theirs clock.Clock, full bool) *Plan {
 	return &Plan{Full: full || !r.isLogged(r.clock, theirs), Clock: r.Clock(), to: to, wantsAll: full && theirs.Len() == 0, theirs: theirs.Clone()}
 }
 
-// isLogged reports whether every mutation of c that theirs lacks is in the log.
+// isLogged reports whether the dot log has every mutation that is in c but not in theirs.
 func (r *Replica) isLogged(c, theirs clock.Clock) bool {
 	for a, iv := range r.missing(c, theirs) {
 		if uint64(len(r.log.within(a, iv))) <= iv.Hi-iv.Lo {
@@ -69,7 +89,8 @@ func (r *Replica) isLogged(c, theirs clock.Clock) bool {
 	return true
 }
 
-// missing yields the mutations of c that theirs lacks, without those of dead actors that do not count: there is nothing to send of these.
+// missing yields the mutations that are in c but not in theirs. It skips the lost mutations of dead
+// actors, for which there is nothing to send.
 func (r *Replica) missing(c, theirs clock.Clock) iter.Seq2[clock.Actor, clock.Interval] {
 	return func(yield func(clock.Actor, clock.Interval) bool) {
 		for a, iv := range c.Missing(theirs) {
@@ -86,14 +107,15 @@ func (r *Replica) missing(c, theirs clock.Clock) iter.Seq2[clock.Actor, clock.In
 	}
 }
 
-// NewAnswer begins the answer to a question.
+// NewAnswer returns an empty answer to q, for [Replica.Answer] to fill.
 func NewAnswer(q Question) *Answer {
 	return &Answer{Stage: q.Stage, Dot: q.Dot, Place: q.Place}
 }
 
-// Answer adds to the answer until it has about maxBytes (one object more if that is larger), or some thousand keys were looked at; it returns true
-// when the caller may go on with the same answer, after others had their turn at the lock. It only reads, except that it keeps notes in p and a.
-// ErrStale ends the transfer.
+// Answer adds to a until it holds about maxBytes (but at least one object) or walkKeys keys have
+// been visited. If more is true, the caller may release the lock to let others run and then call
+// Answer again with the same a. It modifies only p and a, not the replica. ErrStale ends the
+// transfer.
 func (r *Replica) Answer(p *Plan, q Question, a *Answer, maxBytes int) (more bool, err error) {
 	if !r.open(a, maxBytes) {
 		return false, nil
@@ -116,14 +138,16 @@ func (r *Replica) Answer(p *Plan, q Question, a *Answer, maxBytes int) (more boo
 	return more, err
 }
 
-// addWatermark takes note of what else the receiver is known to have: it need not travel, and may have left the log.
+// addWatermark records what else the receiver is known to have. Those mutations need not be sent,
+// and may have left the log.
 func (p *Plan) addWatermark(mark *clock.Clock) {
 	if mark != nil && !p.wantsAll {
 		p.theirs.Join(*mark)
 	}
 }
 
-// open prepares the answer for more objects. All objects of an answer are filled by one context: when that has changed since, the answer ends.
+// open prepares the answer for more objects. All objects in an answer share one Base, so it returns
+// false, ending the answer, if the clock's bases have changed since objects were added.
 func (r *Replica) open(a *Answer, maxBytes int) bool {
 	switch {
 	case a.out != nil && a.out.base.Equal(r.clock.Bases()):
@@ -138,7 +162,8 @@ func (r *Replica) open(a *Answer, maxBytes int) bool {
 	return true
 }
 
-// answerLog packs the keys of logged mutations of C0 that the receiver lacks, from a.Dot on. began is where this answer did.
+// answerLog packs the keys of the logged mutations in C0 that the receiver lacks, starting at
+// a.Dot. began is the dot at which this answer started.
 func (r *Replica) answerLog(p *Plan, began clock.Dot, a *Answer, left *int) (more bool) {
 	for actor, iv := range r.missing(p.Clock, p.theirs) {
 		if iv.Lo = startOf(actor, iv, a.Dot); iv.Lo > iv.Hi {
@@ -163,7 +188,7 @@ func (r *Replica) answerLog(p *Plan, began clock.Dot, a *Answer, left *int) (mor
 	return p.Full
 }
 
-// startOf returns the first counter of the actor's interval that is not before from.
+// startOf returns the first counter in the actor's interval whose dot is not before from.
 func startOf(a clock.Actor, iv clock.Interval, from clock.Dot) uint64 {
 	switch order := a.Compare(from.Actor); {
 	case order < 0:
@@ -175,16 +200,17 @@ func startOf(a clock.Actor, iv clock.Interval, from clock.Dot) uint64 {
 	}
 }
 
-// sendLogged packs the key of a record unless that has been done, and reports whether there was room.
+// sendLogged packs the record's key unless it has already been sent. It returns false if the answer
+// is full.
 func (r *Replica) sendLogged(p *Plan, rec *record, began clock.Dot, a *Answer) bool {
-	if rec.newer == nil && rec.older == nil { // no other record will ask for the key
+	if rec.newer == nil && rec.older == nil { // the key has no other record, so there is no need to remember it
 		_, seen := a.seen[rec.key]
 		return seen || r.add(p, rec.key, a)
 	}
 	return !r.isFirstOfKey(p, rec, began, a) || r.send(p, rec.key, a)
 }
 
-// isFirstOfKey reports whether the record is the first of its key: neither this answer nor one before has sent the key.
+// isFirstOfKey reports whether neither this answer nor an earlier one has sent the record's key.
 func (r *Replica) isFirstOfKey(p *Plan, rec *record, began clock.Dot, a *Answer) bool {
 	if _, seen := a.seen[rec.key]; seen {
 		return false
@@ -198,7 +224,7 @@ func (r *Replica) isFirstOfKey(p *Plan, rec *record, began clock.Dot, a *Answer)
 	return true
 }
 
-// send packs the key if there is room.
+// send packs the key and remembers that it did. It returns false if the answer is full.
 func (r *Replica) send(p *Plan, key string, a *Answer) bool {
 	if !r.add(p, key, a) {
 		return false
@@ -207,13 +233,15 @@ func (r *Replica) send(p *Plan, key string, a *Answer) bool {
 	return true
 }
 
-// add is send without a note of the key.
+// add is like send but does not remember the key.
 func (r *Replica) add(p *Plan, key string, a *Answer) bool {
 	return a.out.add(r.packFor(p, r.objects.load(hashed(key), a.out.version())))
 }
 
-// packFor packs the key. A receiver that has heard of all that a lone version has overwritten has the values, or no use for them: mutations that make
-// others known travel with the values, unless all members have these.
+// packFor packs a key for the receiver. It omits the ancestors' values if there is a single version
+// and the receiver has the dots of all its ancestors. The receiver then has those values or does
+// not need them, because an object that delivers a dot also delivers its value unless that is fully
+// replicated.
 func (r *Replica) packFor(p *Plan, e entry) Packed {
 	out := pack(e, r.log.of(e.at.key))
 	vs := out.Object.Versions
@@ -221,7 +249,7 @@ func (r *Replica) packFor(p *Plan, e entry) Packed {
 	return out
 }
 
-// answerWalk packs the keys from a.Place on that have something which the receiver may lack.
+// answerWalk packs the keys that the receiver may need, starting at the hash a.Place.
 func (r *Replica) answerWalk(p *Plan, a *Answer, left *int) (more bool) {
 	fits, sole := true, a.out.version()
 	ended := r.objects.trie.ascend(a.Place, func(k slot) bool {
@@ -242,7 +270,7 @@ func (r *Replica) answerWalk(p *Plan, a *Answer, left *int) (more bool) {
 	return true
 }
 
-// mayLack reports whether the receiver may lack a version of the entry, or the value of one that it has overwritten.
+// mayLack reports whether the receiver may lack one of the entry's versions or an ancestor's value.
 func (p *Plan) mayLack(e entry) bool {
 	mayLack := func(d clock.Dot) bool { return !p.theirs.Has(d) && !p.sent.Has(d) }
 	return slices.ContainsFunc(e.Versions, func(v Version) bool {
@@ -250,7 +278,8 @@ func (p *Plan) mayLack(e entry) bool {
 	})
 }
 
-// isAhead reports whether a stored context says more than the clock: then the receiver needs it. Others are only not stripped yet.
+// isAhead reports whether a stored context exceeds the clock, in which case the receiver needs it.
+// Any other stored context is just waiting to be stripped.
 func (r *Replica) isAhead(ctx clock.Context) bool {
 	for a, n := range ctx {
 		if n > r.clock.Base(a) {
@@ -260,7 +289,8 @@ func (r *Replica) isAhead(ctx clock.Context) bool {
 	return false
 }
 
-// answerFirst tells the sum of everything, unless the receiver must first say what else it has.
+// answerFirst reports the sum of all keys, unless the log lacks mutations beyond C0; the receiver
+// must then first say which of those it has.
 func (r *Replica) answerFirst(p *Plan, a *Answer) {
 	p.reported = r.Clock()
 	if r.sendOwed(p, p.Clock.Clone(), a) {
@@ -268,8 +298,9 @@ func (r *Replica) answerFirst(p *Plan, a *Answer) {
 	}
 }
 
-// answerCompare tells the sums of the question's spans and what is gone of its versions, with as many keys that have changed since C0 as there is room
-// for. ErrStale means that the log does not tell all of these.
+// answerCompare reports the sums of the question's spans and which of its versions have been
+// removed, and adds as many of the keys changed since C0 as fit. It returns ErrStale if the log
+// does not have all of those changes.
 func (r *Replica) answerCompare(p *Plan, q Question, a *Answer) error {
 	has := p.Clock.Clone()
 	has.Join(q.Beyond)
@@ -293,8 +324,9 @@ func (r *Replica) answerCompare(p *Plan, q Question, a *Answer) error {
 	return nil
 }
 
-// sendContext packs a key of which versions are gone, if its context tells more than the clock: they are gone because of mutations that have not come here, and with whose
-// keys no log is. The receiver would otherwise lack the versions, and know nothing that has replaced them.
+// sendContext packs a key that has lost versions, if its context is ahead of the clock. The
+// versions were then removed by mutations that have not arrived here and so are not in the log.
+// Without the context, the receiver would drop the versions with no record of what replaced them.
 func (r *Replica) sendContext(p *Plan, key string, a *Answer) bool {
 	e, _ := r.objects.get(key)
 	if _, sent := a.seen[key]; sent || !r.isAhead(e.Context) {
@@ -303,14 +335,14 @@ func (r *Replica) sendContext(p *Plan, key string, a *Answer) bool {
 	return r.send(p, key, a)
 }
 
-// sendOwed packs the keys of the mutations that p.told has and the receiver lacks, which has the given ones besides, as far as there is room, and notes
-// whether more are due. It returns false when the log does not tell all these keys.
+// sendOwed packs the keys of the mutations in p.reported that are in neither has nor p.theirs, and
+// sets a.Owes if they do not all fit. It returns false if the log does not have all of them.
 func (r *Replica) sendOwed(p *Plan, has clock.Clock, a *Answer) bool {
 	has.Join(p.theirs)
 	if !r.isLogged(p.reported, has) {
 		return false
 	}
-	clear(a.seen) // a key that went with this answer before may have changed since
+	clear(a.seen) // a key that is already in this answer may have changed since
 	for actor, iv := range r.missing(p.reported, has) {
 		for _, rec := range r.log.within(actor, iv) {
 			if _, seen := a.seen[rec.key]; !seen && !r.send(p, rec.key, a) {
@@ -322,7 +354,8 @@ func (r *Replica) sendOwed(p *Plan, has clock.Clock, a *Answer) bool {
 	return true
 }
 
-// appendGone appends for each of the versions whether it is known here that it was superseded.
+// appendGone appends, for each listed version, whether this replica knows that it has been
+// superseded.
 func (r *Replica) appendGone(gone []bool, h heldDots) []bool {
 	e, _ := r.objects.get(h.key)
 	for _, d := range h.dots {

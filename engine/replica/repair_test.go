@@ -85,7 +85,8 @@ func TestKeyThatIsDeletedWhileItsChunkIsAwaitedIsDeletedThere(t *testing.T) {
 	}
 }
 
-// deletedUnheard returns two replicas that had k: a has deleted it, and knows no other member, so that nobody hears of the delete by itself.
+// deletedUnheard returns two replicas that had k. a has deleted it while knowing no other member,
+// so the delete is neither sent nor logged.
 func deletedUnheard(t *testing.T) (a, c *replica.Replica) {
 	t.Helper()
 	a, b, c := open(1), open(2), open(3)
@@ -114,7 +115,7 @@ func TestReceiverThatLacksAKeyGetsItsContext(t *testing.T) {
 	require.Equal(t, a.Context("k"), d.Context("k"), "else an old version would come back here")
 }
 
-// Else the key would be gone here, under the same clock as where it stands.
+// Otherwise two replicas with equal clocks would disagree about the key.
 func TestTransferThatBreaksOffRemovesNothingWithoutTheMutationThatDidSo(t *testing.T) {
 	a, c := deletedUnheard(t)
 	x := begin(a, c, false)
@@ -124,7 +125,8 @@ func TestTransferThatBreaksOffRemovesNothingWithoutTheMutationThatDidSo(t *testi
 	require.Nil(t, c.Get("k"))
 }
 
-// A restored replica has no log that would name the delete, and its transfer to b is under way when b is compared with c.
+// A restored replica has no log entry for the delete, and its transfer to b is still in progress
+// when b is compared with c.
 func TestRemovalFromUnfinishedTransferIsSentWithItsContext(t *testing.T) {
 	z, a, b, c := open(9), open(1), open(2), open(3)
 	put(t, z, "lost", "v")
@@ -253,7 +255,7 @@ func TestLaggardBeyondTheLogConvergesWhileBothWrite(t *testing.T) {
 	})
 }
 
-// pullBoth pulls each way, with a write at each end between the steps.
+// pullBoth runs a transfer in each direction, with a write on each side between the steps.
 func pullBoth(t *rapid.T, a, b *replica.Replica, change func(*replica.Replica)) {
 	for range 2 {
 		for plan := a.Plan(b.Self(), b.Clock(), false); plan != nil; plan = nil {
@@ -281,7 +283,8 @@ func pullBoth(t *rapid.T, a, b *replica.Replica, change func(*replica.Replica)) 
 	}
 }
 
-// differing begins a full transfer to b, which has a key of its own: that has to be asked about after the walk.
+// differing starts a full transfer to b, which has an extra key that must be compared after the
+// walk.
 func differing(t *testing.T, a, b *replica.Replica) *transfer {
 	t.Helper()
 	put(t, b, "own", "v")
@@ -359,7 +362,7 @@ func TestContextThatIsStrippedDuringATransferIsNotMissed(t *testing.T) {
 	drain(t, a)
 	a.Collect(nil)
 	x := differing(t, a, b)
-	receive(t, a, gap) // the context of k at a goes
+	receive(t, a, gap) // strips the context of k on a
 	x.walk(t)
 	last := x.answer(t, 1<<10)
 	receive(t, b, late)

@@ -1,9 +1,50 @@
-// Package replica is one partition of a table at one node: which versions of its keys are known, which mutations are known, and what peers
-// still need. It is a pure state machine: it starts no goroutine, takes no lock, reads no clock, draws no random number and does no I/O. The
-// caller holds a lock around every call; calls that only read (Get, Context, Check, Len, the iterators) may run side by side.
+// Package replica is the causal core of eventual tables: one partition of one table on one node. It
+// decides which versions of a key survive, what peers still need, and when metadata can be
+// discarded.
 //
-// The algorithms are those of DottedDB (Gonçalves, Almeida, Baquero, Fonte, SRDS 2017) under full replication: a node-wide dotted clock, objects
-// whose contexts are stored stripped of what that clock says, deletes without tombstones, and anti-entropy by the mutations that a peer lacks.
+// A [Replica] is a pure state machine. It starts no goroutines, takes no locks, reads no clock,
+// draws no random numbers and does no I/O. Package engine holds a lock around every call; read-only
+// calls (Get, Context, Check, Len and the iterators) may run concurrently.
+//
+// # Causality
+//
+// Dynamo keeps a version vector with every key, and a tombstone for every delete. This package
+// follows DottedDB instead (Gonçalves, Almeida, Baquero and Fonte, SRDS 2017), with full
+// replication:
+//
+//   - Each incarnation of a node is an actor, and each mutation gets a dot: the actor and its next
+//     counter.
+//   - The replica has one clock, the set of all dots that it has seen. For each actor that is a
+//     base, up to which it has everything, and intervals above the base.
+//   - A key's [Object] is its concurrent versions (siblings) and a causal context. The context is
+//     stripped of whatever the clock's bases imply, which is usually all of it, and filled again
+//     when needed.
+//   - A version that the filled context covers but the object lacks has been overwritten or
+//     deleted. So deletes need no tombstones, and [Sync] can merge two objects in any order.
+//
+// The invariant behind all this is that a dot enters the clock only together with its effect on the
+// key. Replicas with equal clocks therefore hold equal data, and the difference between two clocks
+// is exactly what must be repaired.
+//
+// # Life of a write
+//
+// [Replica.Write] issues a dot, drops the versions that the client's context covers, and queues the
+// key in the outbox (write.go). [Replica.Drain] turns queued keys into a [Delta] of whole objects
+// (outbox.go), which peers merge with [Replica.Receive] (receive.go). The dot stays in the dot log
+// (dot_log.go) until the watermarks show that every member has it (stability.go). A peer that
+// missed the delta catches up by repair.
+//
+// # Other files
+//
+// Each protocol is described at the top of its first file.
+//
+//   - repair*.go: anti-entropy, incremental from the dot log or by comparing all keys.
+//   - retire.go: removing dead actors from the clocks.
+//   - ancestry*.go: finding the common ancestor of siblings, for three-way merges.
+//   - tombstones.go, expiry.go, version_tag.go: visible deletes, expiry and conditional writes.
+//   - audit.go, persist.go, listener.go: detecting corrupt memory, saving to disk, feeding
+//     watchers.
+//   - store*.go, wire*.go: the layout of keys in memory, and the encoding of messages.
 package replica
 
 import (
@@ -15,7 +56,7 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// Defaults of Options.
+// Defaults for Options.
 const (
 	DefaultMaxDotKeys      = 65536
 	DefaultMaxSiblings     = 256
@@ -23,25 +64,29 @@ const (
 	DefaultListKeys        = 6
 )
 
-// Options shape a replica. A field that is zero has its default.
+// Options configures a replica. A zero field selects the default.
 type Options struct {
-	// Ordered keeps the keys in a B-tree too, so that iteration in key order is cheap from any key.
-	// Default false. It costs a second copy of each key, and time when one comes or goes.
+	// Ordered also keeps the keys in a B-tree, which makes iteration in key order cheap. It costs a
+	// second copy of each key, and time whenever one is added or removed. The default is false.
 	Ordered bool
-	// MaxDotKeys bounds the log of mutations that are not yet known to be everywhere, in entries of about 130 bytes. Default 65536. Past it the
-	// oldest go, and a peer that lacks one of those must take everything. If the nodes that have such a mutation then die before any peer took
-	// everything, peers can differ under equal clocks; Sum shows it, and a full transfer each way mends it.
+	// MaxDotKeys limits the dot log, whose records take about 130 bytes each. The default is 65536.
+	// Beyond the limit the oldest records are dropped, and a peer that lacks one of them needs a
+	// full transfer. If all nodes that have such a mutation die before that, peers can differ
+	// although their clocks are equal; Sum reveals it, and a full transfer in each direction
+	// repairs it.
 	MaxDotKeys int
-	// MaxSiblings is the number of siblings of a key from which on a write that replaces none is refused. Default 256.
+	// MaxSiblings is the number of siblings at which a key rejects writes that replace none of
+	// them. The default is 256.
 	MaxSiblings int
-	// MaxSiblingBytes is the size in bytes of the siblings of a key from which on a write that replaces none is refused. Default 16 MiB.
+	// MaxSiblingBytes is the same limit for the total size of the siblings. The default is 16 MiB.
 	MaxSiblingBytes int
-	// ListKeys is the number of keys up to which a full transfer compares versions one by one, and above which it compares the sums of spans of
-	// keys. Default 6. Fewer cost more round trips, more cost bytes for a lone difference.
+	// ListKeys is the largest span, in keys, whose versions a full transfer compares directly
+	// instead of dividing it further. The default is 6. A smaller value costs more round trips, a
+	// larger one more bytes for each isolated difference.
 	ListKeys int
 }
 
-// Replica is one partition of a table at one node. Make it with New.
+// Replica is one partition of a table on one node. Create it with New or Restore.
 type Replica struct {
 	self    clock.Actor
 	options Options
@@ -49,32 +94,32 @@ type Replica struct {
 	clock    clock.Clock
 	deferred deferredDots
 	hybrid   clock.Hybrid
-	hash     *uint64 // the clock's hash; nil when the clock changed since
+	hash     *uint64 // cached hash of the clock, or nil
 
 	objects       store
-	incoming      *IncomingTransfer // the transfer that is under way here, or nil
-	live          int               // keys with a value
+	incoming      *IncomingTransfer // the transfer in progress, or nil
+	live          int               // number of keys with a value
 	bytes         int64             // size of those keys and their values
 	sum           sum128
 	conflicts     btree.Set[string]
-	contested     int // keys with two or more values
+	contested     int // number of keys with two or more values
 	expiries      expiryQueue
 	scratch       scratch
-	candidates    *btree.BTreeG[hashedKey] // the keys with pasts to which no trail leads any more; nil for none
+	candidates    *btree.BTreeG[hashedKey] // keys with ancestors but no history; nil if none
 	sweep         ancestrySweep
-	forgotten     *Ancestry // stands for all pasts that are not remembered
-	rootAncestry  *Ancestry // stands for those of versions that have overwritten nothing
-	numAncestries int       // keys with versions that have pasts
+	forgotten     *Ancestry // shared by all forgotten ancestries
+	rootAncestry  *Ancestry // shared by all versions that overwrote nothing
+	numAncestries int       // number of keys with ancestors
 	histories     histories
-	members       []clock.Actor // the known members, as of the last collection; nil before the first
+	members       []clock.Actor // as of the last collection; nil before the first
 
 	stripQueue    stripQueue
-	writers       map[clock.Actor]int                         // how many versions are here of each actor
-	final         map[clock.Actor]clock.Entry                 // dead actors and those of their mutations that count
-	finalizing    map[clock.Actor]struct{}                    // those of sealed whose entries are not closed yet
-	unknownLosses bool                                        // some lost mutations of the dead are known here without their keys
-	tombstones    map[clock.Actor]*btree.BTreeG[tombstoneKey] // keys of which deletes are left alone, by the first of these
-	stable        map[clock.Actor]*stableClock                // what the members have seen, while there are such keys, or pasts
+	writers       map[clock.Actor]int                         // number of stored versions by actor
+	final         map[clock.Actor]clock.Entry                 // accepted mutations of each dead actor
+	finalizing    map[clock.Actor]struct{}                    // actors in final whose mutations have not all arrived
+	unknownLosses bool                                        // see IsVague
+	tombstones    map[clock.Actor]*btree.BTreeG[tombstoneKey] // keys with only tombstones, by the first one's actor
+	stable        map[clock.Actor]*stableClock                // by member, while tombstones or ancestries exist
 
 	notifier notifier
 
@@ -82,17 +127,17 @@ type Replica struct {
 	outbox     outbox
 	watermarks map[clock.Actor]*clock.Clock // what each other member is known to have
 
-	dirty         map[string]struct{} // the keys that have changed since Keep, or nil where nothing is kept
-	isStateDirty  bool                // so has the clock, or what belongs to it
-	restoredClock *clock.Clock        // what was known when the replica was restored, until all members have that
+	dirty         map[string]struct{} // keys changed since Keep; nil if changes are not tracked
+	isStateDirty  bool                // the clock or its metadata has changed since Keep
+	restoredClock *clock.Clock        // the clock at Restore, until all members cover it
 }
 
-// scratch is room for the sole versions of a key before and after one change.
+// scratch holds a key's single version before and after a change, to avoid allocating.
 type scratch struct {
 	old, next [1]Version
 }
 
-// New returns an empty replica at the incarnation self, which must not be the zero Actor.
+// New returns an empty replica that writes as the actor self. It panics if self is zero.
 func New(self clock.Actor, o Options) *Replica {
 	if self.IsZero() {
 		panic("replica: self is the zero actor")
@@ -134,8 +179,9 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Adopt hands the replica to the next incarnation of its node. Data, clock and log stay; mutations that were not sent yet stay in the outbox,
-// and travel with everything that is not stable of their keys, as news of another actor do. self must never have written anywhere.
+// Adopt hands the replica over to the node's next incarnation, whose actor self must never have
+// written anywhere. The data, the clock and the dot log are kept. Unsent mutations stay in the
+// outbox and are sent with all logged dots of their keys, like mutations of any other actor.
 func (r *Replica) Adopt(self clock.Actor) {
 	if self.IsZero() {
 		panic("replica: self is the zero actor")
@@ -146,27 +192,27 @@ func (r *Replica) Adopt(self clock.Actor) {
 	r.ForgetMember(self)
 }
 
-// Self returns the incarnation that writes here.
+// Self returns the actor under which this replica writes.
 func (r *Replica) Self() clock.Actor {
 	return r.self
 }
 
-// Clock returns a copy of the clock: the mutations that this replica has.
+// Clock returns a copy of the clock: the set of mutations that this replica has.
 func (r *Replica) Clock() clock.Clock {
 	return r.clock.Clone()
 }
 
-// Entry returns what is known of an actor's mutations, as a copy.
+// Entry returns a copy of the clock's entry for an actor.
 func (r *Replica) Entry(a clock.Actor) clock.Entry {
 	return r.clock.Entry(a).Clone()
 }
 
-// Actors returns the actors of whose mutations any are known, in the order of their bytes.
+// Actors returns the actors in the clock, sorted.
 func (r *Replica) Actors() []clock.Actor {
 	return r.clock.Actors()
 }
 
-// ClockHash returns the hash of the clock. It remembers it until the clock changes, so that it counts as a call that writes.
+// ClockHash returns the hash of the clock. It caches the result, so it needs the write lock.
 func (r *Replica) ClockHash() uint64 {
 	if r.hash == nil {
 		h := r.clock.Hash()
@@ -175,63 +221,67 @@ func (r *Replica) ClockHash() uint64 {
 	return *r.hash
 }
 
-// clockChanged follows each change of the clock, and of what is known of dead actors.
+// clockChanged must be called after every change to the clock or to the final entries.
 func (r *Replica) clockChanged() {
 	r.hash = nil
 	r.isStateDirty = r.dirty != nil
 }
 
-// Len returns the number of keys with a value.
+// Len returns the number of keys that have a value.
 func (r *Replica) Len() int {
 	return r.live
 }
 
-// Bytes returns the size in bytes of the keys with a value and of their values.
+// Bytes returns the total size of the keys that have a value, and of their values.
 func (r *Replica) Bytes() int64 {
 	return r.bytes
 }
 
-// NumConflicts returns the number of keys with two or more versions, one of which is a value.
+// NumConflicts returns the number of keys that have two or more versions, at least one of which is
+// a value.
 func (r *Replica) NumConflicts() int {
 	return r.conflicts.Len()
 }
 
-// NumContested returns the number of keys with two or more versions that are values: NumConflicts without the keys at which a lone value meets deletes.
+// NumContested returns the number of keys that have two or more values. Unlike NumConflicts, it
+// excludes keys where a single value conflicts with tombstones.
 func (r *Replica) NumContested() int {
 	return r.contested
 }
 
-// NumUnstable returns the number of mutations in the log: those that some known member may still lack.
+// NumUnstable returns the number of mutations in the dot log, which some member may still lack.
 func (r *Replica) NumUnstable() int {
 	return r.log.len()
 }
 
-// Sum returns the audit sum: the sum over all keys of a hash of the key, its dots, stamps and values, modulo 2^128, high word first. Replicas
-// with equal clocks have equal sums; anything else is a bug or broken memory.
+// Sum returns the audit sum: the sum of all keys' fingerprints modulo 2^128, high word first.
+// Replicas with equal clocks have equal sums unless there is a bug or memory is corrupt.
 func (r *Replica) Sum() [2]uint64 {
 	return r.sum
 }
 
-// Get returns the versions of the key sorted by dot, deletes included, nil when it has none. The slice stays valid and is never changed.
+// Get returns the key's versions sorted by dot, including tombstones, or nil if there are none. The
+// slice is immutable and may be retained.
 func (r *Replica) Get(key string) []Version {
 	e, _ := r.objects.get(key)
 	return e.Versions
 }
 
-// Sole returns the version of a key that has exactly one, which may be a delete or have expired.
-// Unlike Get it allocates nothing.
+// Sole returns the key's version if it has exactly one, which may be a tombstone or have expired.
+// Unlike Get, it does not allocate.
 func (r *Replica) Sole(key string) (v Version, ok bool) {
 	c := r.objects.trie.find(hashed(key))
 	ok = c != nil && r.objects.sole(c, &v)
 	return v, ok
 }
 
-// Context returns everything that this replica knows of the key, as a new map: what a write must name to replace what Get returns.
+// Context returns the key's filled causal context in a new map. A write with this context replaces
+// the versions that Get returns.
 func (r *Replica) Context(key string) clock.Context {
 	return r.filled(Object{Context: r.storedContext(key)})
 }
 
-// AppendContext appends Context to dst, as the last dot of each actor, sorted.
+// AppendContext appends the key's filled context to dst as one dot per actor, sorted.
 func (r *Replica) AppendContext(dst []clock.Dot, key string) []clock.Dot {
 	from, stored := len(dst), r.storedContext(key)
 	for a, e := range r.clock.All() {
@@ -255,8 +305,8 @@ func (r *Replica) storedContext(key string) clock.Context {
 	return r.objects.context(r.objects.trie.find(hashed(key)))
 }
 
-// All yields every key that has a value, with its versions: in key order when the replica is ordered, in no order otherwise. The replica must not be changed
-// during the iteration.
+// All yields every key that has a value, with its versions. The keys are sorted only if the replica
+// is ordered. The replica must not be modified during the iteration.
 func (r *Replica) All() iter.Seq2[string, []Version] {
 	if r.options.Ordered {
 		return r.Ascend("")
@@ -264,12 +314,14 @@ func (r *Replica) All() iter.Seq2[string, []Version] {
 	return skipTombstones(r.objects.all())
 }
 
-// Ascend yields the keys with a value from the given key on, in key order. A replica that is not ordered sorts all its keys first.
+// Ascend yields the keys that have a value in key order, starting at from. An unordered replica has
+// to sort its keys first.
 func (r *Replica) Ascend(from string) iter.Seq2[string, []Version] {
 	return skipTombstones(r.objects.ascend(from))
 }
 
-// Prefix yields the keys that have a value and begin with prefix, in key order. A replica that is not ordered sorts all its keys first.
+// Prefix yields the keys that have a value and start with prefix, in key order. An unordered
+// replica has to sort its keys first.
 func (r *Replica) Prefix(prefix string) iter.Seq2[string, []Version] {
 	return func(yield func(string, []Version) bool) {
 		for key, versions := range r.Ascend(prefix) {
@@ -280,8 +332,8 @@ func (r *Replica) Prefix(prefix string) iter.Seq2[string, []Version] {
 	}
 }
 
-// Keys returns up to limit keys that have a value and come after the given key, in key order. A replica that is not ordered sorts all its
-// keys first.
+// Keys returns up to limit keys that have a value and sort after the given key, in key order. An
+// unordered replica has to sort its keys first.
 func (r *Replica) Keys(after string, limit int) []string {
 	var keys []string
 	if limit <= 0 {
@@ -296,7 +348,8 @@ func (r *Replica) Keys(after string, limit int) []string {
 	return keys
 }
 
-// Conflicts yields the keys with two or more versions, one of which is a value, in key order. It costs nothing for the keys that have one.
+// Conflicts yields the keys counted by NumConflicts, in key order. It uses an index and does not
+// visit other keys.
 func (r *Replica) Conflicts() iter.Seq[string] {
 	return r.conflicts.Scan
 }
@@ -308,7 +361,7 @@ func (r *Replica) filled(o Object) clock.Context {
 	return ctx
 }
 
-// skipTombstones leaves out the entries that have no value.
+// skipTombstones filters out the entries that have no value.
 func skipTombstones(entries iter.Seq2[string, entry]) iter.Seq2[string, []Version] {
 	return func(yield func(string, []Version) bool) {
 		for key, e := range entries {
@@ -319,7 +372,7 @@ func skipTombstones(entries iter.Seq2[string, entry]) iter.Seq2[string, []Versio
 	}
 }
 
-// keysWithVersion returns the keys that have a version for which is is true, deletes included, sorted.
+// keysWithVersion returns, sorted, the keys that have a version or tombstone that satisfies is.
 func (r *Replica) keysWithVersion(is func(Version) bool) []string {
 	var buf [1]Version
 	return r.objects.keysWhere(func(c *cell) bool { return slices.ContainsFunc(r.objects.versions(c, &buf), is) })

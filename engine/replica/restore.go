@@ -5,9 +5,12 @@ import (
 	"slices"
 )
 
-// Restore adds the siblings of a write's Fork that do not stand here, as new versions of this replica with the stamps that they had, beside those that do. Readers
-// cannot tell what is left out from what stands. Where they see nothing, the siblings come alone, all of them, and from the fork's base if that is older.
-// ErrTooManySiblings when there would be too many; nothing is changed then.
+// Restore adds the siblings in w.Fork, which come from a backup, as new local versions with their
+// original timestamps. If the key has a value, they become its siblings, and those that equal a
+// current version are skipped. If it has none, they all replace its versions and get the fork's
+// base as their ancestor, provided that it is not newer than they are.
+//
+// It returns ErrTooManySiblings, and changes nothing, if the result would exceed the limits.
 func (r *Replica) Restore(w Write) (Written, error) {
 	old, _ := r.objects.get(w.Key)
 	isThere := func(v Version) bool { return slices.ContainsFunc(old.Versions, v.Equals) }
@@ -34,7 +37,8 @@ func (r *Replica) Restore(w Write) (Written, error) {
 	return done, nil
 }
 
-// ancestryOfRestored returns what the siblings have overwritten. An ancestor that is not older than its successors is none: other replicas would refuse it.
+// ancestryOfRestored returns the ancestry of restored siblings. A base that is newer than one of
+// them is dropped, because other replicas would reject the object.
 func (r *Replica) ancestryOfRestored(w Write) *Ancestry {
 	base := w.Fork.Base
 	switch {

@@ -3,13 +3,13 @@ package replica
 import "slices"
 
 const (
-	// smallCap is the number of things up to which the room of a list is not worth giving back.
+	// smallCap is the capacity up to which a slice is not worth freeing.
 	smallCap = 8
-	// slabSize bounds how many things a slab allocates at once.
+	// slabSize limits how many items a slab allocates ahead.
 	slabSize = 256
 )
 
-// emptied returns an empty list, in the room of s if that is small.
+// emptied returns an empty slice, reusing the array of s if that is small.
 func emptied[T any](s []T) []T {
 	if cap(s) > smallCap {
 		return nil
@@ -18,7 +18,8 @@ func emptied[T any](s []T) []T {
 	return s[:0]
 }
 
-// doubled returns a list with room for one more. To a long one append adds only a quarter at a time.
+// doubled returns s with capacity for one more element. It doubles the capacity, whereas append
+// grows a large slice by only a quarter.
 func doubled[T any](s []T) []T {
 	if len(s) < cap(s) {
 		return s
@@ -26,9 +27,9 @@ func doubled[T any](s []T) []T {
 	return slices.Grow(s, len(s)+1)
 }
 
-// slab allocates things that go at about the same time together, the more at once the more it is asked.
+// slab allocates items with similar lifetimes in blocks, which grow with demand.
 type slab[T any] struct {
-	block []T // its length is what has been taken
+	block []T // its length is the number of items handed out
 }
 
 // take returns n zero values.
@@ -43,7 +44,7 @@ func (s *slab[T]) take(n int) []T {
 
 func (s *slab[T]) one() *T { return &s.take(1)[0] }
 
-// reuse lets the slab hand out again what nobody needs any more.
+// reuse recycles the current block. The items handed out so far must no longer be in use.
 func (s *slab[T]) reuse() {
 	clear(s.block)
 	s.block = s.block[:0]

@@ -11,7 +11,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// Each of these is a rule that other tests pass without.
+// Each of these tests covers a rule that no other test depends on.
 
 func TestWatermarkCountsThisReplicaItself(t *testing.T) {
 	a := open(1)

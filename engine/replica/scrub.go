@@ -2,25 +2,27 @@ package replica
 
 import "strings"
 
-// Scrub is one pass of a replica's audit of itself, some keys at a time. The zero Scrub is about to begin; it belongs to one replica.
+// Scrub is the cursor of one incremental pass over a replica's keys. The zero Scrub starts a new
+// pass. It must be used with only one replica.
 type Scrub struct {
-	next uint64 // place of the first key that was not looked at
+	next uint64 // hash of the first key not yet visited
 }
 
-// Scrubbed is what one turn of a Scrub has found.
+// Scrubbed is the result of one call of [Replica.Scrub].
 type Scrubbed struct {
-	// Broken is the keys whose versions are not those that were stored, in the order of their places.
+	// Broken lists the corrupt keys, in hash order.
 	Broken []string
-	// Keys and Bytes are how much was looked at.
+	// Keys and Bytes say how much was checked.
 	Keys  int
 	Bytes int64
-	// Done says that the pass is over.
+	// Done is set when the pass is complete.
 	Done bool
 }
 
-// Scrub computes the fingerprints of up to maxKeys keys anew, from where s is, and compares them with those that were stored with them; it ends earlier
-// after maxBytes bytes of keys and values. One key is always looked at. It only reads the replica: such calls, and others that read, may run side by
-// side, each with its own Scrub. Keys that are written during the pass are looked at, or not.
+// Scrub continues the pass s: it recomputes fingerprints and compares them with the stored ones. It
+// stops after maxKeys keys or maxBytes bytes of keys and values, but checks at least one key. Keys
+// written during the pass may or may not be checked. It is read-only, so it may run concurrently
+// with other read-only calls, each with its own Scrub.
 func (r *Replica) Scrub(s *Scrub, maxKeys int, maxBytes int64) Scrubbed {
 	var out Scrubbed
 	var buf [1]Version

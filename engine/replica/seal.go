@@ -9,20 +9,38 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// Seal closes the entry of a dead actor: e is the entry that every known member reported, while none was taking a transfer, and what e lacks of the
-// actor's mutations is lost for all of them. The clock then says that everything up to e's greatest counter is known, so that later mutations of the
-// actor stop waiting for lost ones, and rumours of lost ones are dropped. A second seal of an actor changes nothing.
+// Actor retirement. Every start of a node creates a new actor, so clocks would grow without bound.
+// Worse, a crash can lose mutations that no peer received, leaving gaps that never close and that
+// keep contexts from being stripped. Dead actors are therefore retired in two phases. Package
+// engine gets the members to agree on each phase; this file applies it to one replica.
 //
-// A replica that does hold lost mutations, as that of a member which was forgotten and has come back, makes them again under its own actor: a value as
-// a version beside those that stand, and what a mutation removed as a mutation that removes it. Seal returns these, sorted by key.
+// Finalize (Seal). The members agree on the dead actor's final entry: the mutations that all of
+// them have. These are the accepted mutations, and all others are lost. Once the replica has every
+// accepted mutation, it closes the gaps in its clock. It rejects objects that carry a lost
+// mutation, and ignores what peers' contexts claim beyond the final entry.
 //
-// Of lost mutations whose keys the log has forgotten, what they removed is not known: IsVague is true then, until a full transfer that brings everything
-// has shown it. A transfer that is under way here is stale afterwards.
+// Retire. When no member has a version written by the actor any more (IsOver), the actor is removed
+// from the clock and from all contexts. Reassign rewrites long-lived versions so that they do not
+// block this.
 //
-// A replica whose clock does not cover e yet, as that of a node which has just joined, closes the entry as soon as its clock does. Closing it earlier
-// would make the replica claim to have seen, and removed, versions that are still on their way to it.
+// A member that was forgotten took no part in the agreement, and may return with mutations that the
+// others declared lost. No write is dropped because of that: the member reissues those mutations
+// under its own actor.
+
+// Seal finalizes the dead actor a. e is the entry that every known member reported while none was
+// receiving a transfer. The clock then treats every counter up to e's greatest as seen. Finalizing
+// an actor a second time does nothing.
 //
-// ErrOwnActor when the actor is the one that writes here: it must be replaced first, see Adopt.
+// If the clock does not cover e yet, as on a node that has just joined, the gaps are closed only
+// when it does. Closing them earlier would claim that versions still in flight had been seen and
+// removed.
+//
+// If the replica has lost mutations, it reissues them and returns the new ones, sorted by key: a
+// version gets a new dot, and a removal becomes a new removal. If some have left the dot log, what
+// they removed is unknown. IsVague is then true until a full transfer has found out, and a transfer
+// in progress becomes stale.
+//
+// Seal returns ErrOwnActor if a is this replica's own actor; call Adopt first.
 func (r *Replica) Seal(a clock.Actor, e clock.Entry) (reissued []Reissued, err error) {
 	if a == r.self {
 		return nil, fmt.Errorf("seal: %w", ErrOwnActor)
@@ -33,8 +51,9 @@ func (r *Replica) Seal(a clock.Actor, e clock.Entry) (reissued []Reissued, err e
 	return r.finalize(a, r.clock.Entry(a), e), nil
 }
 
-// Narrow takes mutations of a dead actor for lost although its entry is closed: those that e lacks. It is for what members have closed who did not know of each
-// other, and differently. Otherwise it is as Seal; a replica that has not closed the entry, or with no more than e, changes nothing.
+// Narrow reduces the final entry of a to its intersection with e, and otherwise behaves like Seal.
+// It is needed when two groups of members finalized the same actor differently while unaware of
+// each other. It does nothing if a is not finalized here or e covers its final entry.
 func (r *Replica) Narrow(a clock.Actor, e clock.Entry) []Reissued {
 	agreed, known := r.final[a]
 	if !known || e.Covers(agreed) {
@@ -47,7 +66,8 @@ func (r *Replica) Narrow(a clock.Actor, e clock.Entry) []Reissued {
 	return r.finalize(a, had, agreed.Intersect(e))
 }
 
-// finalize closes the entry of a dead actor, of which the replica had some mutations, and makes those again that do not count.
+// finalize sets a dead actor's final entry to accepted, and reissues the mutations in had that are
+// not accepted.
 func (r *Replica) finalize(a clock.Actor, had, accepted clock.Entry) []Reissued {
 	r.final[a] = accepted.Clone()
 	r.finalizing[a] = struct{}{}
@@ -55,18 +75,18 @@ func (r *Replica) finalize(a clock.Actor, had, accepted clock.Entry) []Reissued 
 	r.clock.Cut(a, accepted.Max())
 	r.clockChanged()
 	r.dropReports()
-	r.completeIfCovered(a) // the clock has no more of the others than before
+	r.completeIfCovered(a) // no other actor's entry has changed
 	r.stripContexts(maxStripKeys)
 	return reissued
 }
 
-// Reissued is the mutations of one key that a replica has made again: they stand for those of a dead actor.
+// Reissued lists the new mutations of one key that stand in for those of a dead actor.
 type Reissued struct {
 	Key  string
 	Dots []clock.Dot
 }
 
-// reissueLost makes the lost mutations of a dead actor again.
+// reissueLost reissues the lost mutations of a dead actor.
 func (r *Replica) reissueLost(a clock.Actor, lost []clock.Interval) []Reissued {
 	if len(lost) == 0 {
 		return nil
@@ -84,7 +104,7 @@ func (r *Replica) reissueLost(a clock.Actor, lost []clock.Interval) []Reissued {
 		keys[key] = struct{}{}
 	}
 	if r.unknownLosses {
-		r.incoming = nil // it may not bring everything
+		r.incoming = nil // it may not have asked for everything
 	}
 	return r.reissueKeys(slices.Sorted(maps.Keys(keys)), r.IsLost)
 }
@@ -97,8 +117,8 @@ func (r *Replica) reissueKeys(keys []string, isAbandoned func(clock.Dot) bool) [
 	return out
 }
 
-// reissueKey gives the versions whose dots are given up new dots, of this replica. If there are none, a dot without a version stands for what lost
-// mutations have removed.
+// reissueKey gives a new local dot to each version of the key whose dot is abandoned. If there is
+// none, it issues one dot without a version, which stands in for a lost removal.
 func (r *Replica) reissueKey(key string, isAbandoned func(clock.Dot) bool) []clock.Dot {
 	old, _ := r.objects.get(key)
 	next := Object{Context: old.Context}
@@ -121,13 +141,15 @@ func (r *Replica) reissueKey(key string, isAbandoned func(clock.Dot) bool) []clo
 	return dots
 }
 
-// IsVague reports whether this replica knows of lost mutations of dead actors without their keys. A transfer that begins then must be full, and is to
-// be asked for with an empty clock: where its objects have versions that are gone here, the replica makes mutations that remove them.
+// IsVague reports whether this replica has applied lost mutations whose keys it no longer knows.
+// The next transfer must then be a full one, requested with an empty clock. Wherever the sender has
+// versions that were removed here, the replica reissues the removal.
 func (r *Replica) IsVague() bool {
 	return r.unknownLosses
 }
 
-// reissueIfRemoved answers for a key if lost mutations have removed some of these versions of a peer.
+// reissueIfRemoved reissues a removal if the key lacks some of a peer's versions, during the
+// transfer described at IsVague.
 func (r *Replica) reissueIfRemoved(key string, theirs []Version) {
 	if r.incoming == nil || !r.incoming.everything {
 		return
@@ -138,9 +160,9 @@ func (r *Replica) reissueIfRemoved(key string, theirs []Version) {
 	}
 }
 
-// completeFinalizing closes the entries of dead actors that the clock covers by now.
+// completeFinalizing closes the gaps of the dead actors whose accepted mutations have all arrived.
 func (r *Replica) completeFinalizing() {
-	if len(r.finalizing) == 0 { // every delta asks, and to begin a walk costs more
+	if len(r.finalizing) == 0 { // called for every delta, and cheaper than starting a map iteration
 		return
 	}
 	for a := range r.finalizing {
@@ -156,20 +178,22 @@ func (r *Replica) completeIfCovered(a clock.Actor) {
 	r.clock.Seal(a, agreed.Max())
 	r.clockChanged()
 	if delete(r.finalizing, a); len(r.finalizing) == 0 {
-		r.finalizing = map[clock.Actor]struct{}{} // a map keeps the room of what it once had
+		r.finalizing = map[clock.Actor]struct{}{} // an empty map would keep its memory
 	}
 	r.stripFinalized(a)
 }
 
-// trimLostClaims removes from the clock what another's clock has claimed of dead actors beyond what counts.
+// trimLostClaims removes from the clock any counters beyond the final entries, which joining a
+// peer's clock may have added.
 func (r *Replica) trimLostClaims() {
 	for a, e := range r.final {
 		r.clock.Cut(a, e.Max())
 	}
 }
 
-// clampToFinal returns n, or for a dead actor at most its last counter that counts: what a context says beyond that is a rumour of lost mutations.
-// The rest of what it says stays true, which matters while the entry is not closed here.
+// clampToFinal limits the counter n from a context to the actor's final entry, if it has one.
+// Anything beyond refers to lost mutations. The rest of the claim remains valid, which matters
+// until the gaps are closed here.
 func (r *Replica) clampToFinal(a clock.Actor, n uint64) uint64 {
 	if e, dead := r.final[a]; dead {
 		return min(n, e.Max())
@@ -177,14 +201,14 @@ func (r *Replica) clampToFinal(a clock.Actor, n uint64) uint64 {
 	return n
 }
 
-// carriesLost reports whether the object brings a mutation of a dead actor that is lost: every member agreed that nobody has it. Such an object
-// left its sender before that, or comes from a member that was forgotten and will make its mutations again. What it replaced still stands everywhere, so
-// that no part of it may be taken.
+// carriesLost reports whether the object carries a lost mutation. Such an object was sent before
+// the agreement, or by a forgotten member that will reissue the mutation. No part of it may be
+// merged, because the versions that it replaced are still current on every member.
 func (r *Replica) carriesLost(p Packed) bool {
 	return len(r.final) > 0 && p.Brings(r.IsLost)
 }
 
-// Brings reports whether the object comes with a mutation of some kind.
+// Brings reports whether the object carries a dot, in a version or in Dots, that satisfies is.
 func (p Packed) Brings(is func(clock.Dot) bool) bool {
 	for i := range p.Object.Versions {
 		if is(p.Object.Versions[i].Dot) {
@@ -194,14 +218,16 @@ func (p Packed) Brings(is func(clock.Dot) bool) bool {
 	return slices.ContainsFunc(p.Dots, is)
 }
 
-// IsLost reports whether d is a mutation of a dead actor that its closed entry does not count: the clock may say that it is known, and nobody has it.
+// IsLost reports whether d belongs to a finalized actor but is not in its final entry. The clock
+// may contain d although no member has the mutation.
 func (r *Replica) IsLost(d clock.Dot) bool {
 	e, dead := r.final[d.Actor]
 	return dead && !e.Has(d.Counter)
 }
 
-// Reassign makes the versions that a dead actor wrote again under the actor that writes here, for the keys that match, so that the dead one can be
-// retired though they stand. What another replica writes over them at the same time stands beside them. It returns them sorted by key.
+// Reassign reissues the versions written by the dead actor a under this replica's actor, for the
+// keys that match, so that they do not block its retirement. A concurrent write to such a key
+// becomes a sibling. The result is sorted by key.
 func (r *Replica) Reassign(a clock.Actor, match func(key string) bool) []Reissued {
 	if r.writers[a] == 0 {
 		return nil
@@ -211,25 +237,28 @@ func (r *Replica) Reassign(a clock.Actor, match func(key string) bool) []Reissue
 	return r.reissueKeys(slices.DeleteFunc(keys, func(key string) bool { return !match(key) }), isOf)
 }
 
-// IsOver reports whether nothing is left of a dead actor here but its closed entry: no version that it wrote, and nothing that may still arrive. Once
-// that is so it stays so.
+// IsOver reports whether the actor can be retired as far as this replica is concerned: it is
+// finalized, none of its versions is left, and none can still arrive. Once true, it stays true.
 func (r *Replica) IsOver(a clock.Actor) bool { return r.IsClosed(a) && r.writers[a] == 0 }
 
-// IsClosed reports whether an actor is dead, and all its mutations that count are here.
+// IsClosed reports whether the actor is finalized and all its accepted mutations have arrived.
 func (r *Replica) IsClosed(a clock.Actor) bool {
 	_, final := r.final[a]
 	_, open := r.finalizing[a]
 	return final && !open
 }
 
-// NumVersions returns the number of versions here that the actor wrote.
+// NumVersions returns the number of stored versions that the actor wrote.
 func (r *Replica) NumVersions(a clock.Actor) int {
 	return r.writers[a]
 }
 
-// Retire removes all that is known of a dead actor, when it is over at every known member (IsOver): its entry leaves the clock. The caller keeps what
-// peers send free of the actor from then on, see Delta.Without. A replica that has versions of it, as that of a member which was away, loses them: all
-// others know what replaced them. Retire returns the keys of these, sorted. A transfer that is under way here is stale afterwards.
+// Retire removes a dead actor from the clock, the dot log and all contexts. Call it once IsOver is
+// true on every known member, and from then on filter the actor out of incoming deltas with
+// [Delta.Without]. A transfer in progress becomes stale.
+//
+// A replica that was unreachable may still have versions by the actor. They are removed, since all
+// other members know what replaced them, and Retire returns their keys, sorted.
 func (r *Replica) Retire(a clock.Actor) (changed []string) {
 	if a == r.self {
 		return nil
@@ -267,7 +296,8 @@ func (r *Replica) purge(a clock.Actor) []string {
 	return keys
 }
 
-// dropFromContexts removes the actor from all stored contexts. Each of these waits for one of its actors.
+// dropFromContexts removes the actor from all stored contexts, which it finds through the strip
+// queue.
 func (r *Replica) dropFromContexts(a clock.Actor) {
 	for _, p := range r.stripQueue.takeAll() {
 		switch _, has := p.context[a]; {
@@ -281,8 +311,9 @@ func (r *Replica) dropFromContexts(a clock.Actor) {
 	}
 }
 
-// Without returns the delta without the actors for which gone is true: versions that they wrote count as replaced, what is said of their mutations as
-// known. It returns d itself when it does not name them; else what it returns shares the rest with d.
+// Without returns the delta without the retired actors, those for which gone is true. Their
+// versions count as replaced and their mutations as seen. It returns d itself if d mentions none of
+// them; otherwise the result shares the remaining data with d.
 func (d Delta) Without(gone func(clock.Actor) bool) Delta {
 	if !d.names(gone) {
 		return d
@@ -297,7 +328,7 @@ func (d Delta) Without(gone func(clock.Actor) bool) Delta {
 	return out
 }
 
-// names reports whether the delta names an actor for which gone is true.
+// names reports whether the delta mentions an actor for which gone is true.
 func (d Delta) names(gone func(clock.Actor) bool) bool {
 	isIn := func(ctx clock.Context) bool {
 		for a := range ctx {
@@ -314,7 +345,8 @@ func (d Delta) names(gone func(clock.Actor) bool) bool {
 	})
 }
 
-// without returns a copy of the context without the actors for which gone is true; nil stays nil.
+// without returns a copy of the context without the actors for which gone is true. A nil context
+// stays nil.
 func without(ctx clock.Context, gone func(clock.Actor) bool) clock.Context {
 	out := ctx.Clone()
 	maps.DeleteFunc(out, func(a clock.Actor, _ uint64) bool { return gone(a) })

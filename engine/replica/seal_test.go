@@ -13,7 +13,8 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// away returns what two members agreed of a dead actor, the members, and one that was away and has two more of its mutations.
+// away returns a dead actor's final entry, the two members that agreed on it, and a member that was
+// unreachable and has two more of its mutations.
 func away(t *testing.T) (agreed clock.Entry, a, b, back *replica.Replica, dead *replica.Replica) {
 	t.Helper()
 	dead, a, b, back = open(1), open(2), open(3), open(4)
@@ -222,8 +223,8 @@ func TestDeltaWithoutNobodyIsTheDeltaItself(t *testing.T) {
 	require.Len(t, d.Objects[0].Object.Versions, 1, "d is as it was")
 }
 
-// Whatever a node wrote before it died, and whoever had it: once its entry is closed, and all have met, all hold the same, and no value is lost that
-// nobody replaced.
+// Whatever a node wrote before it died, and whoever received it: after it is finalized and all
+// members have repaired each other, they are equal and have every value that was not overwritten.
 func TestNoWriteIsLostWhenActorIsFinalizedWithoutAMember(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		dead, a, b, back := open(1), open(2), open(3), open(4)
@@ -269,7 +270,8 @@ func TestNoWriteIsLostWhenActorIsFinalizedWithoutAMember(t *testing.T) {
 	})
 }
 
-// Such a transfer has not asked for everything, and would let the replica take for known what it has yet to make again.
+// Such a transfer has not asked for everything, so the replica would miss removals that it has yet
+// to reissue.
 func TestTransferThatBeganBeforeLostDeletesBecameKnownIsStale(t *testing.T) {
 	agreed, a, _, back, _ := away(t)
 	back.Witness(actor(1), back.Clock())
@@ -284,7 +286,8 @@ func TestTransferThatBeganBeforeLostDeletesBecameKnownIsStale(t *testing.T) {
 	require.ErrorIs(t, err, replica.ErrStale)
 }
 
-// A member that knew of no other has forgotten the keys of what it deleted. It finds them when it sees the values again.
+// A member that knew no others has not logged its deletes. It finds their keys when it sees the
+// deleted values again.
 func TestUnloggedLostDeletesAreReissuedDuringFullTransfer(t *testing.T) {
 	agreed, a, b, back, _ := away(t)
 	back.Witness(actor(1), back.Clock())
@@ -306,7 +309,8 @@ func TestUnloggedLostDeletesAreReissuedDuringFullTransfer(t *testing.T) {
 	requireSame(t, a, back)
 }
 
-// Two sides of a split have closed the entry by what each of them had: what counts is what both had, and nothing is lost.
+// Two sides of a split have finalized the actor differently. Only what both had is accepted, and
+// the rest is reissued.
 func TestNarrowingReissuesWhatTheOtherSideLacks(t *testing.T) {
 	dead, a, b := open(1), open(2), open(3)
 	put(t, dead, "k", "both")

@@ -6,19 +6,22 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// Fork is what a Write stores as versions that have not seen each other, as an export has kept them. Of a Version only Value, Deleted and Ends count, and
-// for Restore its Stamp.
+// Fork is a set of concurrent versions that one Write stores together, to recreate a conflict from
+// an export or a backup. Only Value, Deleted and Ends of each version are used, and Stamp by
+// [Replica.Restore].
 type Fork struct {
-	// Siblings are the versions in canonical order, one of them a value. Their values become the property of the replica.
+	// Siblings are the versions in canonical order; at least one is a value. The replica takes
+	// ownership of their values.
 	Siblings []Version
-	// Base is what all of them have overwritten; nil when there is none or it is not known.
+	// Base is their common ancestor, or nil if there is none or it is unknown.
 	Base *Version
-	// New says that there never was a Base. It counts where the Write's Origin is set.
+	// New means that there never was a common ancestor. It applies only if Write.Origin is set.
 	New bool
 }
 
-// fork stores siblings in place of what the context covers, in one step. What else they have overwritten they do not tell: it is not what their authors
-// saw.
+// fork atomically replaces the versions that the write's context covers with the fork's siblings.
+// The replaced versions do not become their ancestors, because the siblings' original writers never
+// saw them.
 func (r *Replica) fork(w Write, old entry, kept []Version) Written {
 	if r.isNoOpFork(w, old, kept) {
 		done := Written{Dot: old.Versions[0].Dot, Previous: old.Versions, Versions: old.Versions, Context: r.filled(old.Object)}
@@ -42,7 +45,8 @@ func (r *Replica) fork(w Write, old entry, kept []Version) Written {
 	return done
 }
 
-// ancestryOfFork returns what the siblings of a fork have overwritten: its base, which gets this stamp.
+// ancestryOfFork returns the ancestry of a fork's siblings: its base, with a new dot and the given
+// timestamp.
 func (r *Replica) ancestryOfFork(w Write, stamp clock.Timestamp) *Ancestry {
 	switch {
 	case w.Fork.New && w.Origin:
@@ -55,7 +59,8 @@ func (r *Replica) ancestryOfFork(w Write, stamp clock.Timestamp) *Ancestry {
 	return r.ancestryOf(&Write{Key: w.Key}, &entry{Object: Object{Versions: []Version{base}}}, nil)
 }
 
-// isNoOpFork reports whether the siblings are there, and nothing else. Where no base is given it may be any.
+// isNoOpFork reports whether the key already has exactly the fork's siblings and, if the fork has
+// one, its base.
 func (r *Replica) isNoOpFork(w Write, old entry, kept []Version) bool {
 	if len(kept) > 0 || r.isAheadOfReplica(&w, &old) || !slices.EqualFunc(Canonical(old.Versions), w.Fork.Siblings, Version.Equals) {
 		return false
@@ -64,7 +69,8 @@ func (r *Replica) isNoOpFork(w Write, old entry, kept []Version) bool {
 	return w.Fork.Base == nil || base != nil && !base.Lacks && base.Equals(*w.Fork.Base)
 }
 
-// forkExceedsLimits reports whether there would be more siblings than writes one after the other could make.
+// forkExceedsLimits reports whether adding the fork's siblings one by one would hit the sibling
+// limits.
 func (r *Replica) forkExceedsLimits(f *Fork, key string, kept []Version) bool {
 	all := slices.Clip(kept)
 	for _, s := range f.Siblings {

@@ -11,7 +11,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// together is a write of siblings of k: "-" is a delete.
+// together returns a write of several siblings of k. "-" is a tombstone.
 func together(base string, values ...string) replica.Write {
 	w := replica.Write{Key: "k", Fork: &replica.Fork{}}
 	version := func(value string) replica.Version {
@@ -30,7 +30,7 @@ func together(base string, values ...string) replica.Write {
 	return w
 }
 
-// given is what a handler gets of k: the base, and the versions in canonical order.
+// given returns a handler's input for k: the base and the versions in canonical order.
 func given(r *replica.Replica) string {
 	var out strings.Builder
 	if base := replica.Base(r.Get("k")); base != nil {

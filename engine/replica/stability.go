@@ -6,8 +6,10 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// Witness records that the member has every mutation of c. Member is an incarnation: nothing that one was known to have says anything of the
-// next of the same node. It must be the whole clock that the member had at some moment.
+// Witness raises the member's watermark, the set of mutations that it is known to have, by c. c
+// must be the member's complete clock at some point in time, because it is also used to decide
+// causal stability. Watermarks belong to actors, so one says nothing about the next incarnation of
+// the same node.
 func (r *Replica) Witness(member clock.Actor, c clock.Clock) {
 	if member != r.self {
 		r.watermark(member).Join(c)
@@ -18,7 +20,7 @@ func (r *Replica) Witness(member clock.Actor, c clock.Clock) {
 // WitnessEqual records that the member has the same clock as this replica.
 func (r *Replica) WitnessEqual(member clock.Actor) { r.Witness(member, r.clock) }
 
-// WitnessDots records that the member has the mutations.
+// WitnessDots adds individual mutations to the member's watermark.
 func (r *Replica) WitnessDots(member clock.Actor, dots []clock.Dot) {
 	if member == r.self {
 		return
@@ -34,7 +36,8 @@ func (r *Replica) WitnessDots(member clock.Actor, dots []clock.Dot) {
 	}
 }
 
-// Knows reports whether the member is known to have the mutation d. Every member has the zero Dot; this replica has what its clock says.
+// Knows reports whether the member is known to have the mutation d. Every member has the zero Dot.
+// For this replica, the clock decides.
 func (r *Replica) Knows(member clock.Actor, d clock.Dot) bool {
 	switch mark := r.watermarks[member]; {
 	case d.IsZero():
@@ -46,7 +49,8 @@ func (r *Replica) Knows(member clock.Actor, d clock.Dot) bool {
 	}
 }
 
-// KnowsKey reports whether the member is known to have the versions of a key, and all its mutations that the log has. Of a key without either nothing is known.
+// KnowsKey reports whether the member is known to have the key's versions and its latest logged
+// mutations. It returns false for a key that has neither.
 func (r *Replica) KnowsKey(member clock.Actor, key string) bool {
 	dots := r.log.latest(key)
 	for _, v := range r.Get(key) {
@@ -67,7 +71,7 @@ func (r *Replica) Covers(member clock.Actor, c clock.Clock) bool {
 	return mark.Covers(c)
 }
 
-// Named returns the actors of which the member is known to have mutations.
+// Named returns the actors in the member's watermark.
 func (r *Replica) Named(member clock.Actor) []clock.Actor {
 	if mark := r.watermarks[member]; mark != nil {
 		return mark.Actors()
@@ -75,20 +79,21 @@ func (r *Replica) Named(member clock.Actor) []clock.Actor {
 	return nil
 }
 
-// ForgetMember forgets what the member is known to have.
+// ForgetMember discards the member's watermark.
 func (r *Replica) ForgetMember(member clock.Actor) {
 	delete(r.watermarks, member)
 	delete(r.stable, member)
 }
 
-// ForgetMembers forgets what all members are known to have.
+// ForgetMembers discards all watermarks.
 func (r *Replica) ForgetMembers() {
 	clear(r.watermarks)
 	clear(r.stable)
 }
 
-// Collect drops from the log the mutations that all known members have, this one included whether it is named or not, and returns their number.
-// While nothing is known of one member, nothing is dropped. It costs the number of actors and of what is dropped.
+// Collect drops the mutations that all known members have from the dot log, and returns their
+// number. known need not include this replica. Nothing is dropped while any member has no
+// watermark. The cost is proportional to the number of actors and of dropped records.
 func (r *Replica) Collect(known []clock.Actor) int {
 	r.setMembers(known)
 	marks := make([]*clock.Clock, 0, smallCap)
@@ -103,7 +108,7 @@ func (r *Replica) Collect(known []clock.Actor) int {
 		marks = append(marks, mark)
 	}
 	dropped := 0
-	for _, run := range slices.Backward(r.log.runs) { // from the end, since a run goes with its last record
+	for _, run := range slices.Backward(r.log.runs) { // backwards, because dropping a run's last record deletes the run
 		a := run.actor
 		stable := r.fullyReplicated(a, marks)
 		dropped += r.log.drop(a, clock.Interval{Lo: 1, Hi: stable.Base})
@@ -114,7 +119,7 @@ func (r *Replica) Collect(known []clock.Actor) int {
 	return dropped
 }
 
-// fullyReplicated returns the mutations of a that this replica and all marks have.
+// fullyReplicated returns the mutations of a that are in the clock and in all the watermarks.
 func (r *Replica) fullyReplicated(a clock.Actor, marks []*clock.Clock) clock.Entry {
 	e := r.clock.Entry(a)
 	for _, mark := range marks {

@@ -90,7 +90,7 @@ func requireLog(t *rapid.T, a *replica.Replica, member map[clock.Dot]bool, writt
 	require.Empty(t, want, "every mutation in the log travels with its key")
 }
 
-// keyOf returns the key that the n-th write goes to.
+// keyOf returns the key of the n-th write.
 func keyOf(n uint64) string {
 	return strconv.FormatUint(n%5, 10)
 }

@@ -11,20 +11,21 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// VersionTag names the versions that stand at a key: two are equal if and only if the versions are the same. It is empty where readers see nothing, and at most
-// some 200 bytes long. It may travel and be kept: equal versions have equal names at all replicas and for ever.
+// VersionTag identifies the current versions of a key, like an ETag: two tags are equal exactly if
+// the sets of versions are. It is empty if the key has no value, and at most about 200 bytes long.
+// Tags are the same on all replicas and never change, so they can be sent and stored.
 type VersionTag string
 
-// maxTagDots is how many versions a Standing lists by their dots. Of more it has a hash.
+// maxTagDots is the most dots that a tag lists. A tag for more versions is a hash.
 const maxTagDots = 8
 
-// Kinds of a Standing, which its first byte tells; the empty one has none.
+// The first byte of a non-empty tag says which kind it is.
 const (
 	tagDots = iota + 1
 	tagHash
 )
 
-// VersionTagOf names versions, which are sorted by dot.
+// VersionTagOf returns the tag of the versions, which must be sorted by dot.
 func VersionTagOf(vs []Version) VersionTag {
 	if IsAbsent(vs) {
 		return ""
@@ -41,7 +42,8 @@ func VersionTagOf(vs []Version) VersionTag {
 	return VersionTag(b)
 }
 
-// ParseVersionTag reads a Standing that comes from outside. The error is ErrMalformed.
+// ParseVersionTag validates a tag from an untrusted source. It returns ErrMalformed for an invalid
+// one.
 func ParseVersionTag(b []byte) (VersionTag, error) {
 	s := VersionTag(b)
 	named := len(s.dots())
@@ -51,7 +53,7 @@ func ParseVersionTag(b []byte) (VersionTag, error) {
 	return "", fmt.Errorf("name of versions: %w", ErrMalformed)
 }
 
-// dots returns the versions that are listed; nil when there are none, or s is no list.
+// dots returns the dots that the tag lists, or nil if it is empty, a hash or malformed.
 func (s VersionTag) dots() (dots []clock.Dot) {
 	if s == "" || s[0] != tagDots {
 		return nil
@@ -70,20 +72,24 @@ func (s VersionTag) dots() (dots []clock.Dot) {
 	return dots
 }
 
-// Precondition is what somebody has read of a key, and expects to be there still.
+// Precondition describes what a client read of a key and expects to be unchanged.
 type Precondition struct {
-	// Context covers what was known where the key was read. Nil stands for everything known here.
+	// Context is the causal context that the client got with its read. Nil means everything known
+	// here.
 	Context clock.Context
-	// Over is what was known there of incarnations that no clock names any more.
+	// Over is the part of that context which belongs to actors that have since been retired.
 	Over clock.Context
-	// Standing names the versions that were read; nil when that is not known. Then no version may be here that Context does not cover.
+	// Standing is the tag of the versions that were read. If it is nil, the condition is weaker:
+	// Context must cover every current version.
 	Standing *VersionTag
-	// Whole is for those of which Standing is not known: where nothing stands, Context must cover all mutations that are known here, and no others. One that it
-	// does not cover may have removed what was read, and one that is not known here may be what was read.
+	// Whole tightens the weaker condition for an absent key: Context must then match the clock
+	// exactly. A mutation that Context lacks may have deleted what was read, and one that the clock
+	// lacks may be what was read.
 	Whole bool
 }
 
-// checkPreconditions finds that among w.If which still is so, and gives the write its context.
+// checkPreconditions looks for an entry of w.If that is satisfied, and gives the write that entry's
+// context.
 func (r *Replica) checkPreconditions(w *Write, old entry) error {
 	if w.If == nil {
 		return nil
@@ -97,7 +103,7 @@ func (r *Replica) checkPreconditions(w *Write, old entry) error {
 		switch {
 		case seen.Standing == nil && r.isCovered(seen, old), seen.Standing != nil && *seen.Standing == tag:
 			w.Context, w.Over, w.Read = seen.Context, seen.Over, seen.Standing
-			if expired { // it goes, whether the author has seen it or not
+			if expired { // expired versions are replaced whether or not the client saw them
 				w.Context, w.Over, w.Read = nil, nil, nil
 			}
 			return nil
@@ -108,7 +114,7 @@ func (r *Replica) checkPreconditions(w *Write, old entry) error {
 	return refusal
 }
 
-// isCovered reports whether nothing shows that the key has changed, as far as a context can tell.
+// isCovered reports whether the key is unchanged, as far as a context alone can tell.
 func (r *Replica) isCovered(seen Precondition, old entry) bool {
 	if seen.Whole && IsAbsent(old.Versions) {
 		differs := func(a clock.Actor) bool { return r.clock.Entry(a).Max() != seen.Context[a] }
@@ -117,7 +123,8 @@ func (r *Replica) isCovered(seen Precondition, old entry) bool {
 	return len(uncovered(old.Versions, seen.Context)) == 0
 }
 
-// isBehind reports whether something that was read, or what removed a version that stands here, may not have arrived yet.
+// isBehind reports whether this replica may still be missing a version that the client read, or the
+// removal of one that it no longer saw.
 func (r *Replica) isBehind(seen Precondition, old entry) bool {
 	dots := seen.Standing.dots()
 	isUnheard := func(d clock.Dot) bool { return !r.clock.Has(d) && !old.Context.Covers(d) && !r.IsLost(d) }

@@ -10,13 +10,13 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// read returns what a reader of k sees at r.
+// read returns the result of reading k on r.
 func read(r *replica.Replica) replica.Precondition {
 	tag := replica.VersionTagOf(r.Get("k"))
 	return replica.Precondition{Context: r.Context("k"), Standing: &tag}
 }
 
-// try writes a value of k if that is as it was read, or deletes it when the value is empty.
+// try writes k conditionally, or deletes it if value is empty.
 func try(r *replica.Replica, value string, seen ...replica.Precondition) error {
 	_, err := r.Write(replica.Write{Key: "k", Value: []byte(value), Delete: value == "", If: seen})
 	return err

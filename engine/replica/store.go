@@ -8,26 +8,27 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// entry is what is stored of one key, as it was read from its cell or is to be written there.
-// Invariant of a stored one: it has versions or a context, and the context is stripped.
+// entry is the decoded form of a key, read from its cell or about to be written to it. Invariant: a
+// stored entry has versions or a context, and its context is stripped.
 type entry struct {
 	Object
 
-	sum  sum128 // the key's share of the audit sum
+	sum  sum128 // the key's fingerprint
 	at   hashedKey
-	cell *cell // that it was read from; nil for none
-	// isBorrowed says that the value of the sole version is somebody else's, and must be copied.
+	cell *cell // the cell that it was read from, or nil
+	// isBorrowed is set if the single version's value belongs to the caller and must be copied.
 	isBorrowed bool
-	// isSummed says that sum was computed just now.
+	// isSummed is set if sum has just been computed from the versions.
 	isSummed bool
 }
 
-// isEmpty reports whether nothing is known of the key but what the clock says.
+// isEmpty reports whether the key has no state beyond what the clock implies.
 func (e *entry) isEmpty() bool {
 	return len(e.Versions) == 0 && len(e.Context) == 0
 }
 
-// store is the entries of a replica. One index, that by place, serves reads, repair and the audit.
+// store holds a replica's entries. A single index, the hash trie, serves reads, repair and the
+// audit.
 type store struct {
 	cells
 
@@ -37,16 +38,16 @@ type store struct {
 
 func (s *store) len() int { return s.trie.count }
 
-// get returns the entry of a key, and whether there is one. Its versions may be kept.
+// get returns the key's entry and whether it exists. The versions may be retained.
 func (s *store) get(key string) (entry, bool) {
 	e := s.load(hashed(key), nil)
 	return e, e.cell != nil
 }
 
-// load is get with room for a sole version.
+// load is like get but decodes a single version into buf.
 func (s *store) load(at hashedKey, buf *[1]Version) entry { return s.read(at, s.trie.find(at), buf) }
 
-// read returns the entry in a cell, which may be nil.
+// read decodes a cell, which may be nil.
 func (s *store) read(at hashedKey, c *cell, buf *[1]Version) entry {
 	if c == nil {
 		return entry{at: at}
@@ -54,8 +55,8 @@ func (s *store) read(at hashedKey, c *cell, buf *[1]Version) entry {
 	return entry{Object: Object{Versions: s.versions(c, buf), Context: s.context(c)}, sum: c.sum, at: at, cell: c}
 }
 
-// put stores e in place of old, whose sum is the one that the index has counted. It keeps no slice
-// of fewer than two versions.
+// put replaces old with e. old.sum must be the fingerprint that the trie has counted. e.Versions is
+// retained only if it has two or more versions.
 func (s *store) put(old, e *entry) {
 	switch {
 	case old.cell == nil && e.isEmpty():
@@ -71,10 +72,10 @@ func (s *store) put(old, e *entry) {
 	}
 }
 
-// actual computes the low half of a cell's fingerprint anew.
+// actual recomputes the low 64 bits of a cell's fingerprint.
 func (s *store) actual(c *cell) uint64 { return fingerprint(c.key(), s.versions(c, nil))[1] }
 
-// all yields the entries by place.
+// all yields the entries in hash order.
 func (s *store) all() iter.Seq2[string, entry] {
 	return func(yield func(string, entry) bool) {
 		var rooms slab[[1]Version]
@@ -82,7 +83,7 @@ func (s *store) all() iter.Seq2[string, entry] {
 	}
 }
 
-// ascend yields the entries from a key on, in key order.
+// ascend yields the entries in key order, starting at from.
 func (s *store) ascend(from string) iter.Seq2[string, entry] {
 	return func(yield func(string, entry) bool) {
 		var rooms slab[[1]Version]
@@ -99,7 +100,7 @@ func (s *store) ascendKeys(from string, yield func(string) bool) {
 	slices.Values(keys)(yield)
 }
 
-// keysWhere returns copies of the keys of some cells, sorted.
+// keysWhere returns sorted copies of the keys whose cells satisfy is.
 func (s *store) keysWhere(is func(*cell) bool) (keys []string) {
 	s.trie.each(func(k slot) bool {
 		if is(k.cell) {
@@ -111,14 +112,15 @@ func (s *store) keysWhere(is func(*cell) bool) (keys []string) {
 	return keys
 }
 
-// order is the keys of a replica in their own order. The nil order keeps nothing.
+// order is the sorted index of an ordered replica. Its methods do nothing on a nil receiver.
 type order struct {
 	keys btree.Set[string]
-	peak int // the most keys since the tree was made
+	peak int // the most keys since the tree was built
 }
 
 const (
-	// looseTree and tightTree are the sizes between which a tree must have shrunk to be made anew: its last node keeps the room of a full one.
+	// A tree that has shrunk from looseTree keys to tightTree is rebuilt, because its last node
+	// would keep the capacity of a full one.
 	looseTree = 64
 	tightTree = 16
 )

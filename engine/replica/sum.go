@@ -10,7 +10,7 @@ import (
 // sum128 is a number modulo 2^128, high word first.
 type sum128 [2]uint64
 
-// fingerprint returns the key's share of the audit sum, 0 for a key without versions.
+// fingerprint hashes a key and its versions. It returns 0 for a key without versions.
 func fingerprint(key string, vs []Version) sum128 {
 	if len(vs) == 0 {
 		return sum128{}

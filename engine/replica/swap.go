@@ -1,11 +1,11 @@
 package replica
 
-// swap stores next in place of old for the key: the only door through which what is known of a key changes, but for what the audit mends, which
-// shares store with it. next must be stripped.
+// swap replaces the key's object with next, whose context must be stripped. Every change to a key
+// goes through swap or swapEntry, except the audit's corrections, which call store directly.
 func (r *Replica) swap(old entry, next Object) { r.swapEntry(&old, &entry{Object: next}) }
 
-// swapEntry is swap for an object whose value may be lent. It returns whether the versions changed,
-// other than from deletes alone to none or to others.
+// swapEntry is like swap for an entry whose value may be borrowed. It reports whether the change is
+// visible: the versions differ, and the key had or has a value.
 func (r *Replica) swapEntry(old, e *entry) bool {
 	changed := !sameDots(old.Versions, e.Versions)
 	if e.sum = old.sum; changed {
@@ -18,8 +18,8 @@ func (r *Replica) swapEntry(old, e *entry) bool {
 	return isShown
 }
 
-// store puts e in place of old, and keeps the counts, the audit sum, the set of conflicts, the waiting
-// list, and what a transfer remembers of a key before it changes.
+// store writes e in place of was, and updates everything derived from it: the counts, the audit
+// sum, the indexes, the dirty set, the strip queue and the state of an incoming transfer.
 func (r *Replica) store(was, e *entry) {
 	old, key := *was, was.at.key
 	if e.at = old.at; old.sum != e.sum {
@@ -38,8 +38,9 @@ func (r *Replica) store(was, e *entry) {
 	r.stripQueue.move(old.at.keyHash, old.Context, e.Context)
 }
 
-// countedSum returns the fingerprint of a key that is in the sums. It is the one that is stored with it, unless memory broke: of the versions, the stored
-// fingerprint and the sum of its leaf in the index by place, two agree.
+// countedSum returns the fingerprint with which a key was counted in the sums. That is the stored
+// one unless memory is corrupt, in which case two out of three decide: the versions, the stored
+// fingerprint and the sum of the key's leaf.
 func (r *Replica) countedSum(e *entry) sum128 {
 	if e.cell.isSumVerified() {
 		return e.sum
@@ -50,7 +51,7 @@ func (r *Replica) countedSum(e *entry) sum128 {
 	return e.sum
 }
 
-// trieShare returns what the index by place has counted for a key: the low half of its fingerprint.
+// trieShare returns the low 64 bits of the fingerprint that the key's leaf has counted for it.
 func (r *Replica) trieShare(e *entry) uint64 {
 	leaf, _ := r.objects.trie.leaf(e.at.keyHash)
 	return e.sum[1] + leaf.sumError()
@@ -68,7 +69,7 @@ func sameDots(a, b []Version) bool {
 	return true
 }
 
-// count keeps the numbers and the set of conflicts.
+// count updates the counts and the indexes of conflicts, tombstones and expiry times.
 func (r *Replica) count(key string, old, next []Version) {
 	r.bytes += size(key, next) - size(key, old)
 	r.countWriters(old, next)
@@ -97,7 +98,7 @@ func (r *Replica) count(key string, old, next []Version) {
 	}
 }
 
-// isPlain reports whether there is just one value, which stays.
+// isPlain reports whether vs is a single value that never expires.
 func isPlain(vs []Version) bool { return len(vs) == 1 && !vs[0].Deleted && vs[0].Ends.IsNever() }
 
 // isContested reports whether two or more of the versions are values.
@@ -111,12 +112,12 @@ func isContested(vs []Version) bool {
 	return n > 1
 }
 
-// isConflict reports whether versions contradict each other; deletes do not.
+// isConflict reports whether there are several versions and at least one is a value.
 func isConflict(vs []Version) bool {
 	return len(vs) > 1 && !IsAbsent(vs)
 }
 
-// countWriters keeps how many versions there are of each actor.
+// countWriters updates the number of versions by actor.
 func (r *Replica) countWriters(old, next []Version) {
 	if len(old) == 1 && len(next) == 1 && old[0].Dot.Actor == next[0].Dot.Actor {
 		return
@@ -131,7 +132,7 @@ func (r *Replica) countWriters(old, next []Version) {
 	}
 }
 
-// size returns the bytes of a key and its values, 0 for a key at which readers see nothing.
+// size returns the size of a key and its values, or 0 if it has no value.
 func size(key string, vs []Version) int64 {
 	if IsAbsent(vs) {
 		return 0

@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	// tickWrites is how many writes come between two collections.
+	// tickWrites is the number of writes between two collections.
 	tickWrites = 4096
 	keyBytes   = 16
 )
 
-// benchTable is a table as a node has it: partitions that tell one log of changes.
+// benchTable is a table as on a node: partitions that feed one change log.
 type benchTable struct {
 	parts [changes.Partitions]*replica.Replica
 	now   clock.Timestamp
@@ -38,7 +38,7 @@ func newBenchTable(self byte, valueBytes int, o replica.Options) *benchTable {
 	return t
 }
 
-// numberedKeys is keys in one string, which costs the garbage collector nothing.
+// numberedKeys packs keys into one string, so that they cost the garbage collector nothing.
 type numberedKeys string
 
 func keysUpTo(n int) numberedKeys {
@@ -59,7 +59,7 @@ func (t *benchTable) set(keys numberedKeys, i int, isLinear bool) {
 	}
 }
 
-// fill makes writes at a node that is alone.
+// fill makes writes on a standalone node.
 func (t *benchTable) fill(keys numberedKeys, from, to int) {
 	for i := from; i < to; i++ {
 		t.set(keys, i, true)
@@ -79,7 +79,8 @@ func (t *benchTable) tick(known []clock.Actor) {
 	}
 }
 
-// measure times work of b.N operations, also by the processor: that counts the garbage collector, and no other program.
+// measure times b.N operations, also in CPU time, which includes the garbage collector and excludes
+// other programs.
 func measure(b *testing.B, work func()) {
 	b.Helper()
 	used := func() int64 {
@@ -102,7 +103,7 @@ func heapInUse() int {
 	return int(m.HeapAlloc)
 }
 
-// BenchmarkTableFill puts new keys, and tells what each takes beyond its own bytes and those of its value.
+// BenchmarkTableFill puts new keys and reports the memory overhead per key.
 func BenchmarkTableFill(b *testing.B) {
 	for _, c := range []struct {
 		value   int
@@ -118,7 +119,7 @@ func BenchmarkTableFill(b *testing.B) {
 	}
 }
 
-// BenchmarkTableOverwrite includes the forgetting of what was overwritten.
+// BenchmarkTableOverwrite includes collecting the overwritten versions.
 func BenchmarkTableOverwrite(b *testing.B) {
 	for _, n := range []int{10_000, 400_000} {
 		b.Run(fmt.Sprintf("keys=%d", n), func(b *testing.B) {
@@ -129,7 +130,7 @@ func BenchmarkTableOverwrite(b *testing.B) {
 	}
 }
 
-// BenchmarkTableRead reads each of b.N keys once, in no order.
+// BenchmarkTableRead reads each of b.N keys once, in random order.
 func BenchmarkTableRead(b *testing.B) {
 	keys, t := keysUpTo(b.N), newBenchTable(1, 100, replica.Options{})
 	t.fill(keys, 0, b.N)
@@ -143,7 +144,7 @@ func BenchmarkTableRead(b *testing.B) {
 	})
 }
 
-// BenchmarkTableReplicate is all that the replicas of three nodes do for a put on 10,000 keys.
+// BenchmarkTableReplicate measures the work of three nodes' replicas for one put, over 10,000 keys.
 func BenchmarkTableReplicate(b *testing.B) {
 	for _, each := range []int{1, 64} {
 		b.Run(fmt.Sprintf("delta=%d", each), func(b *testing.B) {
@@ -182,7 +183,8 @@ func BenchmarkTableReplicate(b *testing.B) {
 	}
 }
 
-// BenchmarkTableTransfer is what sender and receiver do for each of b.N keys that an empty node takes.
+// BenchmarkTableTransfer measures the work of sender and receiver per key transferred to an empty
+// node.
 func BenchmarkTableTransfer(b *testing.B) {
 	for _, isLogged := range []bool{true, false} {
 		b.Run(fmt.Sprintf("logged=%v", isLogged), func(b *testing.B) {

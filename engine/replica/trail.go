@@ -7,33 +7,38 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// A past names little: mostly the one version that was everywhere when its successor was written. That is enough for who writes at the same time, and not for a
-// person who reads a value, thinks for a minute, and writes over what others have replaced meanwhile. So a replica remembers for itself, and for some
-// minutes, which versions led to those that stand: their trails. With them the author of a late write finds what was read, and says so in its past, see beside.
-// Trails never travel, and no base depends on them once that is said. So each replica may forget them whenever it likes.
+// An ancestry is short: usually just the one version that was fully replicated when its successor
+// was written. That is enough for writes that race each other, but not for a person who reads a
+// value, thinks for a minute and saves after others have replaced it many times.
+//
+// Each replica therefore keeps, for some minutes, the history of every current version: the
+// versions that led to it. A late write looks up what its client read there and records that in its
+// own ancestry (see ancestry_late_write.go). Histories are never sent to peers, and no base depends
+// on them once the write is made, so a replica may drop them at any time.
 
-// history is the way to a version, as a replica remembers it.
+// history is the lineage of a version as this replica remembers it.
 type history struct {
 	lineage
 
-	// hole is how many steps lie before the last hole.
+	// hole is the number of steps before the last hole.
 	hole  int
 	key   hashedKey
 	bytes int64
 	id    uint64
-	since clock.Timestamp // its place in the queue
-	buf   [1]step         // of the steps, while there is one
+	since clock.Timestamp // its sort key in the queue
+	buf   [1]step         // backs steps while there is only one
 }
 
 const (
-	// historyBytes is about what a trail takes, and stepBytes what each version of it takes besides its value.
+	// historyBytes is the approximate overhead of a history, and stepBytes that of each step, not
+	// counting its value.
 	historyBytes = 256
 	stepBytes    = 200
-	// maxSteps bounds a trail. Past it the older half goes.
+	// maxSteps limits the length of a history. Beyond it, the older half is dropped.
 	maxSteps = 4096
 )
 
-// queued is a trail that waits to be forgotten.
+// queued is a history's entry in the eviction queue.
 type queued struct {
 	since   clock.Timestamp
 	id      uint64
@@ -44,15 +49,15 @@ func (q queued) isBefore(other queued) bool {
 	return q.since < other.since || q.since == other.since && q.id < other.id
 }
 
-// histories is what a replica keeps of all its trails.
+// histories tracks the age and total size of a replica's histories.
 type histories struct {
-	queue *btree.BTreeG[queued] // nil when there are none
-	now   clock.Timestamp       // when the caller last looked
+	queue *btree.BTreeG[queued] // oldest first; nil when empty
+	now   clock.Timestamp       // as of the last ForgetTrails
 	bytes int64
-	last  uint64 // id
+	last  uint64 // the last ID issued
 }
 
-// enqueue puts a trail of the key into the queue.
+// enqueue adds a history to the queue, registering it if it is new.
 func (ts *histories) enqueue(key hashedKey, t *history) {
 	if ts.queue == nil {
 		ts.queue = btree.NewBTreeGOptions(queued.isBefore, btree.Options{NoLocks: true})
@@ -66,7 +71,7 @@ func (ts *histories) enqueue(key hashedKey, t *history) {
 	ts.queue.Load(queued{t.since, t.id, t})
 }
 
-// remove takes the trail of a past out of the queue.
+// remove discards the history attached to p, if there is one.
 func (ts *histories) remove(p *Ancestry) {
 	if p == nil || p.history == nil {
 		return
@@ -78,16 +83,16 @@ func (ts *histories) remove(p *Ancestry) {
 
 func (ts *histories) dequeue(t *history) {
 	if oldest, _ := ts.queue.Min(); oldest.history == t {
-		ts.queue.PopMin() // without a search
+		ts.queue.PopMin() // avoids a search
 	} else {
 		ts.queue.Delete(queued{since: t.since, id: t.id})
 	}
 	if ts.queue.Len() == 0 {
-		ts.queue = nil // it would keep the room of what it once had
+		ts.queue = nil // an empty tree would keep its memory
 	}
 }
 
-// add appends versions that have been overwritten just now.
+// add appends versions that have just been overwritten.
 func (ts *histories) add(t *history, refs ...ancestorRef) {
 	for _, e := range refs {
 		s := step{ancestorRef: e, replacedAt: ts.now}
@@ -104,7 +109,7 @@ func (ts *histories) account(t *history, bytes int64) {
 	ts.bytes += bytes
 }
 
-// cut forgets the oldest n versions of a trail, and gives room back that is not used any more.
+// cut drops the n oldest steps of a history and frees excess capacity.
 func (ts *histories) cut(t *history, n int) {
 	for _, s := range t.steps[:n] {
 		ts.account(t, -s.size())
@@ -120,7 +125,8 @@ func (ts *histories) cut(t *history, n int) {
 	t.fromRoot, t.hole = t.fromRoot && n == 0, max(t.hole-n, 0)
 }
 
-// updateHistories lays the trails to the versions that have come in place of old, and ends those to the versions that have gone.
+// updateHistories builds the histories of a key's new versions and discards those of its removed
+// ones.
 func (r *Replica) updateHistories(key hashedKey, old, next []Version) {
 	for _, v := range next {
 		if len(v.Past.list()) > 0 && v.Past.history == nil && !hasDot(old, v.Dot) {
@@ -134,7 +140,7 @@ func (r *Replica) updateHistories(key hashedKey, old, next []Version) {
 	}
 }
 
-// buildHistory lays the trail to a version with the past p.
+// buildHistory builds the history of a new version with the ancestry p.
 func (r *Replica) buildHistory(key hashedKey, p *Ancestry, old, next []Version) {
 	gone := old
 	if len(next) > 1 {
@@ -150,7 +156,7 @@ func (r *Replica) buildHistory(key hashedKey, p *Ancestry, old, next []Version) 
 	r.histories.attach(key, p, p.stepsBeforeHole(w, old, r.histories.now), w)
 }
 
-// attach gives the past p a trail: the early steps, a hole, and the way.
+// attach gives p a history that consists of the early steps, a hole, and the lineage w.
 func (ts *histories) attach(key hashedKey, p *Ancestry, early []step, w lineage) {
 	if len(early) > 0 {
 		w.steps, w.fromRoot = append(early, w.steps...), false
@@ -166,7 +172,8 @@ func (ts *histories) attach(key hashedKey, p *Ancestry, early []step, w lineage)
 	ts.enqueue(key, t)
 }
 
-// since returns v, which has gone, with what the past names after it. There is none when that may not be all.
+// since returns the overwritten version v followed by the later entries of the ancestry. It returns
+// nil if those may be incomplete.
 func (p *Ancestry) since(v Version) []ancestorRef {
 	i, found := p.search(v)
 	switch {
@@ -178,7 +185,8 @@ func (p *Ancestry) since(v Version) []ancestorRef {
 	return nil
 }
 
-// extendHistory lets the trail to a version that has gone, whose past is given, lead on to its successor with the past p.
+// extendHistory moves the history of an overwritten version, whose ancestry is gone, to its
+// successor, whose ancestry is p, and appends rest.
 func (r *Replica) extendHistory(key hashedKey, p, gone *Ancestry, rest []ancestorRef) {
 	t := gone.takeHistory()
 	t.isIncomplete = t.isIncomplete || p.endsInGap()
@@ -188,7 +196,7 @@ func (r *Replica) extendHistory(key hashedKey, p, gone *Ancestry, rest []ancesto
 	}
 }
 
-// takeHistory returns the trail that led to a version with this past, for its successor.
+// takeHistory detaches and returns the history of p, or returns a new one if there is none.
 func (p *Ancestry) takeHistory() *history {
 	if p == nil || p.history == nil {
 		t := &history{}
@@ -200,7 +208,8 @@ func (p *Ancestry) takeHistory() *history {
 	return t
 }
 
-// branchLineage returns the way to a version with the past p that does not just replace another one.
+// branchLineage returns the lineage of a version with the ancestry p that is not simply the
+// successor of one local version.
 func (p *Ancestry) branchLineage(old, gone []Version, now clock.Timestamp) lineage {
 	if p.isLateWrite() {
 		return p.lateLineage(old)
@@ -216,7 +225,7 @@ func (p *Ancestry) branchLineage(old, gone []Version, now clock.Timestamp) linea
 	return p.listedLineage(now)
 }
 
-// lateLineage returns the way to a version that was written beside one of these.
+// lateLineage returns the lineage of a late write, taken from that of one of its siblings vs.
 func (p *Ancestry) lateLineage(vs []Version) lineage {
 	if !p.fromRoot || len(p.overwritten()) == 0 {
 		return lineage{}

@@ -6,18 +6,21 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// A replica that takes many versions of a key at once does not learn all of them, so its trail has a hole. Before the last hole it keeps the versions that
-// stood alone: all that an author who has read one of them, and nothing else, has seen comes before it, whatever is in the hole.
+// A delta carries only a key's latest state, so a receiver does not see every intermediate version,
+// and its history then has a hole. Before the last hole, only linear versions are kept. They remain
+// useful: a client that read just one of them has seen only its ancestors, whatever is in the hole.
 
-// maxPreHoleSteps bounds the steps that a trail takes over a hole. They are copied, and a busy key has a hole after each frame.
+// maxPreHoleSteps limits the steps carried across a hole. They have to be copied, and a busy key
+// gets a hole with every delta.
 const maxPreHoleSteps = 256
 
-// sinceHole returns the way since the last hole.
+// sinceHole returns the lineage after the last hole.
 func (t *history) sinceHole() lineage {
 	return lineage{steps: t.steps[t.hole:], fromRoot: t.fromRoot, isIncomplete: t.isIncomplete}
 }
 
-// readBeforeHole returns what an author has read, if that is one version which v comes from, and lies before a hole.
+// readBeforeHole returns the version that the client read, if it read exactly one and that lies
+// before the hole in v's history.
 func (a lateWriter) readBeforeHole(v Version) (last []ancestorRef, isSure bool) {
 	if len(a.read) != 1 || v.Past == nil || v.Past.history == nil || v.Past.history.isIncomplete {
 		return nil, false
@@ -29,8 +32,8 @@ func (a lateWriter) readBeforeHole(v Version) (last []ancestorRef, isSure bool) 
 	return nil, false
 }
 
-// stepsBeforeHole returns the versions older than the way w that stood alone on the way to the past p: those that it names, and those that they come from, as the trails to
-// the versions vs say.
+// stepsBeforeHole returns the linear ancestors that are older than the lineage w: those that p
+// lists, and their own ancestors as far as the histories of vs have them.
 func (p *Ancestry) stepsBeforeHole(w lineage, vs []Version, now clock.Timestamp) (out []step) {
 	if p.isLateWrite() || p.endsInGap() {
 		return nil
@@ -52,7 +55,8 @@ func (p *Ancestry) stepsBeforeHole(w lineage, vs []Version, now clock.Timestamp)
 	return out
 }
 
-// findJunction finds the last elder that stood alone and is one of the versions, or on the trail to one. It returns the steps that lead to it, and the elders from it on.
+// findJunction finds the last linear entry of p that is one of vs or in the history of one. It
+// returns the steps up to that point and the entries that follow them.
 func (p *Ancestry) findJunction(vs []Version) ([]step, []ancestorRef) {
 	for i, e := range slices.Backward(p.ancestors) {
 		for _, v := range vs {
@@ -75,7 +79,8 @@ func (w lineage) reachesBackTo(v Version) bool {
 	return len(w.steps) > 0 && w.steps[0].compareAge(v) <= 0
 }
 
-// unseenDots returns the mutations that come with an object, are not known yet, and are not among its versions that stay. Mostly there are none.
+// unseenDots returns the dots that an object carries, that are new here, and that are not among the
+// surviving versions. Usually there are none.
 func (r *Replica) unseenDots(p Packed, stay []Version) (out []clock.Dot) {
 	for _, v := range p.Object.Versions {
 		if !hasDot(stay, v.Dot) && !r.has(v.Dot) {
@@ -90,8 +95,9 @@ func (r *Replica) unseenDots(p Packed, stay []Version) (out []clock.Dot) {
 	return out
 }
 
-// insertHoles puts a hole into the trails of a key if mutations that were replaced before they came here are not on them: nobody here knows where they belong.
-// After the hole comes what the past itself names.
+// insertHoles puts a hole into each of the key's histories that lacks one of the unseen dots. Those
+// versions were overwritten before they arrived, so their position in the lineage is unknown. The
+// steps after the hole come from the ancestry itself.
 func (r *Replica) insertHoles(key hashedKey, unseen []clock.Dot) {
 	if len(unseen) == 0 {
 		return

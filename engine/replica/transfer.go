@@ -2,59 +2,66 @@ package replica
 
 import "github.com/kvnode/kvnode/clock"
 
-// Stage is how far a transfer is.
+// Stage is the phase that a transfer is in.
 type Stage byte
 
-// The stages of a transfer, in their order. One of what is missing ends after the first.
+// The stages of a transfer, in order. An incremental transfer goes straight from StageLog to
+// StageDone.
 const (
-	// StageLog brings the keys of the mutations in the sender's log that the receiver lacks.
+	// StageLog sends the keys of the logged mutations that the receiver lacks.
 	StageLog Stage = iota
-	// StageWalk goes through all keys by place and brings those that have a version which the receiver has not seen.
+	// StageWalk visits all keys in hash order and sends those with a version that the receiver has
+	// not seen.
 	StageWalk
-	// StageCompare finds, by spans of places whose sums differ, the versions of the receiver that the sender had and removed.
+	// StageCompare compares sums of spans to find versions that the receiver has and the sender has
+	// removed.
 	StageCompare
-	// StageDone says that there is nothing more to ask.
+	// StageDone means that there is nothing more to ask.
 	StageDone
 )
 
-// Question is the receiver's next step of a transfer.
+// Question is the receiver's request for the next step of a transfer.
 type Question struct {
 	Stage Stage
-	// Dot is where StageLog goes on: the first mutation that was not looked at; the zero Dot at the beginning.
+	// Dot is the cursor of StageLog: the first mutation not yet visited, or the zero Dot at the
+	// start.
 	Dot clock.Dot
-	// Place is where StageWalk goes on.
+	// Place is the cursor of StageWalk: a key hash.
 	Place uint64
-	// Beyond is, in StageCompare, the mutations that the receiver has and Plan.Clock lacks.
+	// Beyond is used in StageCompare. It holds the mutations that the receiver has and Plan.Clock
+	// lacks.
 	Beyond clock.Clock
 
-	spans []span     // whose parts are to be compared
-	held  []heldDots // what the receiver has of some keys
+	spans []span     // spans whose subspan sums are requested
+	held  []heldDots // versions that the sender may have removed
 }
 
-// heldDots is the versions of a key that the receiver has, sorted.
+// heldDots lists the receiver's versions of a key, sorted.
 type heldDots struct {
 	key  string
 	dots []clock.Dot
 }
 
-// Answer is the sender's part of a step. The receiver takes it with Replica.Take.
+// Answer is the sender's response to a Question. The receiver applies it with [Replica.Take].
 type Answer struct {
-	// Delta is the objects that travel.
+	// Delta holds the objects.
 	Delta Delta
-	// Stage, Dot and Place are where the transfer goes on.
+	// Stage, Dot and Place are the cursor for the next question.
 	Stage Stage
 	Dot   clock.Dot
 	Place uint64
-	// Clock is Plan.Clock, given once with the step to StageCompare.
+	// Clock is Plan.Clock. It is sent once, on entering StageCompare.
 	Clock *clock.Clock
 
-	// Sums are, in StageCompare, those of the parts of the question's spans in order; with Clock it is the one of everything, or none.
+	// Sums holds the subspan sums for the question's spans, in order. Together with Clock it holds
+	// the sum of all keys, or nothing.
 	Sums []uint64
-	// Gone says for each version that the question names, in order, whether the sender has removed it.
+	// Gone has one flag for each version listed in the question, which is set if the sender has
+	// removed it.
 	Gone []bool
-	// Owes is true when the sums or Gone tell of mutations that the receiver must still ask for.
+	// Owes is set if Sums or Gone reflect mutations that the receiver has yet to fetch.
 	Owes bool
 
 	out  *packer
-	seen map[string]struct{} // keys of the log that this answer has dealt with
+	seen map[string]struct{} // logged keys that this answer has already handled
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// Upper bounds of the encoded sizes in bytes of the parts of a question.
+// Maximum encoded sizes of the parts of a question, in bytes.
 const (
 	spanSize = 1 + binary.MaxVarintLen64
 	heldSize = 2 * lenSize
@@ -18,7 +18,7 @@ func (h heldDots) size() int {
 	return heldSize + len(h.key) + len(h.dots)*dotSize
 }
 
-// Bits of the first byte of an answer besides its stage.
+// Bits of an answer's flags byte.
 const (
 	answerHasClock = 1 << 4
 	answerHasSums  = 1 << 5
@@ -27,14 +27,15 @@ const (
 	answerStage    = 1<<4 - 1
 )
 
-// AppendBinary appends the encoding of the question to b:
+// AppendBinary appends the encoding of the question to b: a version byte, a stage byte, and then,
+// depending on the stage:
 //
-//	version byte, stage byte, then by stage
-//	log:     actor, counter
-//	walk:    place
-//	compare: the clock beyond C0, the spans, the actors of the named versions in the order of their bytes, the keys with their versions
+//	log      actor, counter
+//	walk     key hash
+//	compare  clock beyond C0, spans, sorted actors, keys with their dots
 //
-// A span is a byte for the number of its bits, and its first bits. A key is its bytes and the dots of its versions, as those of a Delta.
+// A span is one byte for the length of its prefix, followed by the prefix. Keys and dots are
+// encoded as in a Delta.
 func (q Question) AppendBinary(b []byte) []byte {
 	e := encoder{b: append(b, wireVersion, byte(q.Stage))}
 	switch q.Stage {
@@ -71,7 +72,7 @@ func (e *encoder) held(held []heldDots) {
 	}
 }
 
-// bitsOf returns the first bits of the span, which all its places share.
+// bitsOf returns the span's prefix as a number.
 func bitsOf(s span) uint64 {
 	if s.bits == 0 {
 		return 0
@@ -79,8 +80,9 @@ func bitsOf(s span) uint64 {
 	return s.lo >> (64 - s.bits)
 }
 
-// AppendBinary appends the encoding of the answer to b: a version byte, a byte with the stage and what else there is, where the stage goes on (as in a
-// Question), the clock, the number of sums and the sums of eight bytes, the number of verdicts and their bits, and the delta.
+// AppendBinary appends the encoding of the answer to b: a version byte, a byte with the stage and
+// flags, the cursor (as in a Question), the clock, the count and eight bytes for each sum, the
+// count and a bitmap for Gone, and the delta.
 func (a *Answer) AppendBinary(b []byte) []byte {
 	e := encoder{b: append(b, wireVersion, a.flags())}
 	switch a.Stage {
@@ -134,8 +136,8 @@ func (e *encoder) bitmap(flags []bool) {
 	e.b = append(e.b, bits...)
 }
 
-// ParseQuestion reads what Question.AppendBinary wrote; anything else is ErrMalformed. Nothing of b is kept. What is allocated is bounded by the length
-// of b.
+// ParseQuestion decodes the output of [Question.AppendBinary] and returns ErrMalformed for anything
+// else. The result does not alias b. Allocation is bounded by the length of b.
 func ParseQuestion(b []byte) (Question, error) {
 	d := decoder{rest: b, buf: &Buffer{}}
 	q := d.question()
@@ -211,7 +213,7 @@ func (d *decoder) clock() clock.Clock {
 	return c
 }
 
-// Least encoded sizes in bytes of a span and of a key with its versions.
+// Minimum encoded sizes, in bytes, of a span and of a key with its dots.
 const (
 	minSpanSize = 2
 	minHeldSize = 4
@@ -232,7 +234,7 @@ func (d *decoder) spans() []span {
 	return out
 }
 
-// span reads a span that has parts.
+// span reads a span, which must be large enough to have subspans.
 func (d *decoder) span() span {
 	bits, first := int(d.byte()), d.uvarint()
 	switch {
@@ -271,8 +273,8 @@ func (d *decoder) held() []heldDots {
 	return out
 }
 
-// ParseAnswer reads what Answer.AppendBinary wrote; anything else is ErrMalformed. The values of the delta are parts of b. What is allocated is
-// bounded by the length of b.
+// ParseAnswer decodes the output of [Answer.AppendBinary] and returns ErrMalformed for anything
+// else. The delta's values alias b. Allocation is bounded by the length of b.
 func ParseAnswer(b []byte) (*Answer, error) {
 	d := decoder{rest: b, buf: &Buffer{}}
 	a := d.answer()

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// conversation returns every message of a full transfer, questions before their answers, of about maxBytes each.
+// conversation returns the messages of a full transfer in order, each of about maxBytes.
 func conversation(tb testing.TB, maxBytes int) [][]byte {
 	tb.Helper()
 	a, b := diverged(tb, 20)
@@ -37,7 +37,8 @@ func conversation(tb testing.TB, maxBytes int) [][]byte {
 	return frames
 }
 
-// TestTransferMatchesGoldenFile holds every message of one transfer against testdata/transfer; -rewrite writes it anew.
+// TestTransferMatchesGoldenFile compares every message of one transfer with testdata/transfer;
+// -rewrite regenerates it.
 func TestTransferMatchesGoldenFile(t *testing.T) {
 	datadriven.RunTest(t, "testdata/transfer", func(t *testing.T, _ *datadriven.TestData) string {
 		t.Helper()

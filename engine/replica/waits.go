@@ -10,29 +10,35 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// contextGroup is keys that were stored with one and the same context, as those of a delta are. It waits for
-// one actor of the context: once that is as short as it can be for now, it is enough to look again when
-// the clock's base reaches the first actor's counter. A key that has another context by then is ignored.
+// A key stores a context only while that is ahead of the clock, for example after a delta overtook
+// an earlier one. When the clock catches up, the context is redundant and should be stripped. The
+// strip queue finds those keys without scanning the store: it groups keys that share a context, and
+// orders the groups by the counter that each is waiting for.
+
+// contextGroup is a set of keys that were stored with the same context map, as the keys of one
+// delta are. It waits for just one of the context's actors, and is examined again when the clock's
+// base reaches until. A key whose context has changed by then is ignored.
 type contextGroup struct {
 	context   clock.Context
 	until     clock.Dot
 	id        uint64
-	keyHashes []uint64 // of the keys
+	keyHashes []uint64 // of the keys in the group
 }
 
 func (p contextGroup) isBefore(other contextGroup) bool {
 	return p.until.Counter < other.until.Counter || p.until.Counter == other.until.Counter && p.id < other.id
 }
 
-// stripQueue is the keys with a stored context. Invariant: each is in a party with that very map.
+// stripQueue tracks the keys that have a stored context. Invariant: each of them is in a group that
+// has the identical map.
 type stripQueue struct {
-	open   contextGroup // the latest, which is on no list yet; mostly it ends with the delta that began it
+	open   contextGroup // the newest group, not listed yet; usually stripped by the delta that created it
 	lists  map[clock.Actor]*btree.BTreeG[contextGroup]
-	keys   int // that have a context
-	listed int // places on the lists
+	keys   int // number of keys with a context
+	listed int // number of hashes in the listed groups
 }
 
-// move notes that the key at a place has another context.
+// move records that the context of the key with the given hash has changed.
 func (w *stripQueue) move(keyHash uint64, old, next clock.Context) {
 	if isSameMap(old, next) {
 		return
@@ -58,13 +64,13 @@ func (w *stripQueue) join(keyHash uint64, ctx clock.Context) {
 	w.keys++
 }
 
-// takeOpen takes the open party out.
+// takeOpen removes and returns the open group.
 func (w *stripQueue) takeOpen() (p contextGroup) {
 	p, w.open = w.open, contextGroup{id: w.open.id + 1}
 	return p
 }
 
-// close puts the open party on its list.
+// close moves the open group to its list.
 func (w *stripQueue) close() {
 	if len(w.open.keyHashes) > 0 {
 		w.list(w.takeOpen())
@@ -85,7 +91,7 @@ func (w *stripQueue) list(p contextGroup) {
 	w.listed += len(p.keyHashes)
 }
 
-// next takes out the first party that waits for an actor, if a base is enough for it.
+// next removes and returns the first group that is waiting for a, if base satisfies it.
 func (w *stripQueue) next(a clock.Actor, base uint64) (p contextGroup, ok bool) {
 	list := w.lists[a]
 	if list == nil {
@@ -101,7 +107,7 @@ func (w *stripQueue) next(a clock.Actor, base uint64) (p contextGroup, ok bool) 
 	return p, true
 }
 
-// takeAll takes all parties out.
+// takeAll removes and returns all groups.
 func (w *stripQueue) takeAll() (all []contextGroup) {
 	w.close()
 	for _, a := range clock.SortedActors(w.lists) {
@@ -111,7 +117,7 @@ func (w *stripQueue) takeAll() (all []contextGroup) {
 	return all
 }
 
-// leastActor returns the least actor of the context.
+// leastActor returns the smallest actor in the context.
 func leastActor(ctx clock.Context) clock.Actor {
 	var least clock.Actor
 	for a := range ctx {
@@ -122,38 +128,39 @@ func leastActor(ctx clock.Context) clock.Actor {
 	return least
 }
 
-// maxStripKeys bounds how many contexts Tidy strips.
+// maxStripKeys limits the contexts stripped by one call.
 const maxStripKeys = 4096
 
-// Tidy strips contexts again that the clock has caught up with, some thousand at a time, and reports whether there may be more. It is for the end of
-// a transfer, when all keys that it brought can be stripped at once: what is not stripped yet is right, but takes room.
+// Tidy strips up to maxStripKeys contexts that the clock has caught up with, and reports whether
+// there may be more. Call it after a transfer, when the contexts of all received keys become
+// redundant at once. An unstripped context is still correct but wastes memory.
 func (r *Replica) Tidy() (more bool) {
 	return r.stripContexts(maxStripKeys) == 0
 }
 
-// advance follows a change of the clock that peers cause: it closes entries of dead actors, and strips some thousand of the contexts that the clock
-// has caught up with. The next news strips more.
+// advance does the work that follows when peers' mutations enter the clock: it completes the
+// finalization of dead actors and strips a bounded number of contexts. The next delta strips more.
 func (r *Replica) advance() {
 	r.completeFinalizing()
 	r.stripContexts(maxStripKeys)
 }
 
-// stripContexts strips up to limit contexts and returns how many more it might have stripped.
+// stripContexts strips up to limit contexts and returns the unused part of the limit.
 func (r *Replica) stripContexts(limit int) (left int) {
 	w := &r.stripQueue
 	left = limit
 	if until := w.open.until; len(w.open.keyHashes) > 0 && until.Counter <= r.clock.Base(until.Actor) {
 		left -= r.restrip(w.takeOpen(), left)
 	}
-	for _, a := range clock.SortedActors(w.lists) { // in a fixed order, since the limit may end it anywhere
+	for _, a := range clock.SortedActors(w.lists) { // in a fixed order, so that stopping at the limit is deterministic
 		left = r.restripUntil(a, r.clock.Base(a), left)
 	}
 	r.compactGroups()
 	return left
 }
 
-// compactGroups takes keys out of the parties that they have left, once these are most: behind a gap that stays
-// open, a key joins one with each change.
+// compactGroups removes stale entries from the groups once they are the majority. While a gap in
+// the clock stays open, every change of a key adds it to another group.
 func (r *Replica) compactGroups() {
 	if r.stripQueue.listed <= 2*r.stripQueue.keys+smallCap {
 		return
@@ -165,18 +172,19 @@ func (r *Replica) compactGroups() {
 	}
 }
 
-// cellWithContext returns a cell at a place that has this very context, nil for none.
+// cellWithContext returns a cell with the given hash whose context is the identical map, or nil.
 func (r *Replica) cellWithContext(ctx clock.Context, keyHash uint64) *cell {
 	return r.objects.trie.findWhere(keyHash, func(c *cell) bool { return isSameMap(ctx, r.objects.context(c)) })
 }
 
-// stripFinalized strips every context that waits for the actor, whose base has reached its end.
+// stripFinalized strips every context that is waiting for an actor whose entry is now final.
 func (r *Replica) stripFinalized(a clock.Actor) {
 	r.stripQueue.close()
 	r.restripUntil(a, math.MaxUint64, math.MaxInt)
 }
 
-// restripUntil is tidy for the parties that wait for an actor to reach a base.
+// restripUntil strips up to left contexts that are waiting for a and are satisfied by base. It
+// returns the unused part of left.
 func (r *Replica) restripUntil(a clock.Actor, base uint64, left int) int {
 	for left > 0 {
 		p, ok := r.stripQueue.next(a, base)
@@ -188,8 +196,8 @@ func (r *Replica) restripUntil(a clock.Actor, base uint64, left int) int {
 	return left
 }
 
-// restrip strips the context of up to limit keys of a party again, and returns their number. The others
-// go back on the list.
+// restrip strips the contexts of up to limit keys of a group and returns their number. The
+// remaining keys go back on the list.
 func (r *Replica) restrip(p contextGroup, limit int) int {
 	n, rest := min(limit, len(p.keyHashes)), p
 	p.keyHashes, rest.keyHashes = p.keyHashes[:n], p.keyHashes[n:]
@@ -198,7 +206,7 @@ func (r *Replica) restrip(p contextGroup, limit int) int {
 	return n
 }
 
-// setContext gives the keys of a party another context.
+// setContext replaces the context of the keys in a group.
 func (r *Replica) setContext(p contextGroup, ctx clock.Context) {
 	for _, keyHash := range p.keyHashes {
 		switch c := r.cellWithContext(p.context, keyHash); {
@@ -213,23 +221,24 @@ func (r *Replica) setContext(p contextGroup, ctx clock.Context) {
 	}
 }
 
-// isSameMap reports whether a and b are one and the same map.
+// isSameMap reports whether a and b are the identical map, not merely equal.
 func isSameMap(a, b clock.Context) bool {
 	return a != nil && reflect.ValueOf(a).Pointer() == reflect.ValueOf(b).Pointer()
 }
 
-// stripped returns the join of contexts without what the clock says anyway. It returns nil when nothing is left.
+// stripped returns the join of the contexts without what the clock implies, or nil if nothing is
+// left.
 func (r *Replica) stripped(contexts ...clock.Context) clock.Context {
 	var out clock.Context
 	for _, ctx := range contexts {
-		if len(ctx) > 0 { // to begin a walk costs more
+		if len(ctx) > 0 { // cheaper than starting a map iteration
 			out = r.joinStripped(out, ctx)
 		}
 	}
 	return out
 }
 
-// joinStripped adds to out, which may be nil, what ctx says beyond the clock.
+// joinStripped adds the entries of ctx that are ahead of the clock to out, which may be nil.
 func (r *Replica) joinStripped(out, ctx clock.Context) clock.Context {
 	for a, n := range ctx {
 		n = r.clampToFinal(a, n)

@@ -2,11 +2,11 @@ package replica
 
 import "iter"
 
-// IsOrdered reports whether the replica has its keys in order; see Options.
+// IsOrdered reports whether the replica keeps a sorted index; see [Options].
 func (r *Replica) IsOrdered() bool { return r.options.Ordered }
 
-// Between yields the keys from one on that are less than another, in key order or against it. An
-// empty to is no bound. Keys without a value are among them. The replica must be ordered.
+// Between yields the keys in the range [from, to), in ascending or descending order. An empty to
+// means no upper bound. Keys without a value are included. The replica must be ordered.
 func (r *Replica) Between(from, to string, reverse bool) iter.Seq[string] {
 	tree := &r.objects.order.keys
 	return func(yield func(string) bool) {
@@ -22,8 +22,8 @@ func (r *Replica) Between(from, to string, reverse bool) iter.Seq[string] {
 	}
 }
 
-// Behind yields the keys that follow one, which need not be there, in an order that all replicas
-// share; all keys for the empty one. Keys without a value are among them.
+// Behind yields the keys that follow last in hash order, which is the same on all replicas. last
+// need not exist; if it is empty, all keys are yielded. Keys without a value are included.
 func (r *Replica) Behind(last string) iter.Seq[string] {
 	var from hashedKey
 	if last != "" {

@@ -6,12 +6,13 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// step is a version that others come from, and when it was overwritten here.
+// step is one ancestor in a lineage, with the time at which it was overwritten here.
 type step struct {
 	ancestorRef
 
 	replacedAt clock.Timestamp
-	// parents names versions that this one comes from, where others stood beside it: with those that they come from these are all. It is empty when they are not known.
+	// parents is set for a step that was concurrent with others. These versions and their ancestors
+	// are all of the step's ancestors. It is empty if they are unknown.
 	parents []clock.Dot
 }
 
@@ -19,12 +20,14 @@ func (s step) size() int64 {
 	return stepBytes + int64(len(s.Value)) + int64(len(s.parents))*clock.ActorSize
 }
 
-// lineage is all versions since some moment that a version comes from, in the order of their age.
+// lineage is all ancestors of a version since some point in time, oldest first. Unlike an ancestry,
+// it has no gaps.
 type lineage struct {
 	steps []step
-	// fromRoot says that nothing came before these.
+	// fromRoot is set if nothing precedes the steps.
 	fromRoot bool
-	// isIncomplete says that one of these, or the version, was written by somebody who may have seen, and overwritten, more than its past says.
+	// isIncomplete is set if the writer of a step, or of the version itself, may have seen and
+	// overwritten more than its ancestry lists.
 	isIncomplete bool
 }
 
@@ -36,7 +39,7 @@ func stepsOf(refs []ancestorRef, left clock.Timestamp) []step {
 	return out
 }
 
-// lineage returns what is remembered of the way to the version. It must not be changed.
+// lineage returns the version's lineage as far as it is known. The caller must not modify it.
 func (v Version) lineage() lineage {
 	switch p := v.Past; {
 	case p == nil, p.isLateWrite() && p.history == nil:
@@ -50,7 +53,8 @@ func (v Version) lineage() lineage {
 	}
 }
 
-// listedLineage returns the way as far as the past names all of it: from a version on that had nothing beside it.
+// listedLineage returns the part of the lineage that the ancestry lists completely: from its first
+// linear entry after the gap.
 func (p *Ancestry) listedLineage(now clock.Timestamp) lineage {
 	from := slices.IndexFunc(p.ancestors[p.gap:], func(e ancestorRef) bool { return e.linear })
 	if from < 0 {
@@ -59,14 +63,14 @@ func (p *Ancestry) listedLineage(now clock.Timestamp) lineage {
 	return lineage{steps: stepsOf(p.ancestors[p.gap+from:], now), fromRoot: p.fromRoot && p.gap+from == 0}
 }
 
-// lineageThrough returns the way to what succeeds the version.
+// lineageThrough returns the version's lineage followed by the version itself.
 func (v Version) lineageThrough() lineage {
 	w := v.lineage()
 	w.steps = append(slices.Clip(w.steps), step{ancestorRef: ancestorRef{&Ancestor{Version: v.withoutAncestry()}, true}})
 	return w
 }
 
-// lineageTo returns the way to what succeeds a version beside which nothing ever stood: v itself, or one that it comes from.
+// lineageTo returns v's lineage up to and including e, if e is v itself or a linear ancestor.
 func (v Version) lineageTo(e Version) (w lineage, isOn bool) {
 	if e.Dot == v.Dot {
 		return v.lineageThrough(), true
@@ -89,13 +93,14 @@ func (w lineage) has(v Version) bool {
 	return found
 }
 
-// hasLinear reports whether the version is on the way, and nothing ever stood beside it there.
+// hasLinear reports whether v is a linear step of the lineage.
 func (w lineage) hasLinear(v Version) bool {
 	at, found := w.search(v)
 	return found && w.steps[at].linear
 }
 
-// hasAll reports whether all that came after the first step and that the past of its end names is there: the author may have overwritten what has not come here yet.
+// hasAll reports whether the lineage contains every entry of p that is newer than its first step.
+// It may not, if the writer overwrote versions that have not arrived here.
 func (w lineage) hasAll(p *Ancestry) bool {
 	later := p.ancestors[p.gap:]
 	isLinear := func(e ancestorRef) bool { return e.linear }
@@ -103,7 +108,8 @@ func (w lineage) hasAll(p *Ancestry) bool {
 	return (p.gap == 0 || slices.ContainsFunc(later, isLinear)) && !slices.ContainsFunc(later, isMissing)
 }
 
-// upTo returns the way to what comes from these versions, and nothing else. It is empty where that is not known.
+// upTo returns the part of the lineage that consists of last and their ancestors. The result is
+// empty if that cannot be determined.
 func (w lineage) upTo(last []ancestorRef) lineage {
 	out := lineage{fromRoot: w.fromRoot, isIncomplete: w.isIncomplete}
 	part := dotSet{}
@@ -128,7 +134,8 @@ func (w lineage) upTo(last []ancestorRef) lineage {
 	return out.inOrder(len(last) == 1)
 }
 
-// inOrder puts the steps, given from the last to the first, into their order.
+// inOrder reverses steps that were collected newest first. If isOne is set, the last step is marked
+// linear.
 func (w lineage) inOrder(isOne bool) lineage {
 	slices.Reverse(w.steps)
 	if isOne {
@@ -143,7 +150,8 @@ func reversed(steps []step) []step {
 	return out
 }
 
-// forkLineage returns the way that leaves that to one of the versions at the last of the elders which is there, and goes on with those that follow.
+// forkLineage finds the last linear entry of refs that is one of vs or in the lineage of one. It
+// returns the lineage up to that entry, followed by the remaining refs.
 func forkLineage(refs []ancestorRef, vs []Version, now clock.Timestamp) lineage {
 	for i, e := range slices.Backward(refs) {
 		for _, v := range vs {
@@ -156,11 +164,13 @@ func forkLineage(refs []ancestorRef, vs []Version, now clock.Timestamp) lineage 
 	return lineage{}
 }
 
-// maxJoined bounds the steps of all ways that are joined, and with them how long the write takes that ends a conflict.
+// maxJoined limits the total steps of the lineages to be joined, and thus the time taken by a write
+// that resolves a conflict.
 const maxJoined = 8192
 
-// joinLineages returns the way to what has replaced several versions: that which they have in common, and all that came after it. It is empty when there is none, and
-// when it would take too long to find.
+// joinLineages returns the lineage of a write that replaced several versions: their common part,
+// followed by all their branches. The result is empty if they have no common part or exceed
+// maxJoined.
 func joinLineages(gone []Version) lineage {
 	steps := 0
 	for _, v := range gone {
@@ -188,10 +198,10 @@ func joinLineages(gone []Version) lineage {
 	return lineage{}
 }
 
-// branch returns the steps after the root, with what each of them comes from.
+// branch returns the steps after the index root, with their parents set.
 func (w lineage) branch(root int) []step {
 	out := slices.Clone(w.steps[root+1:])
-	last := root // that stood alone
+	last := root // index of the last linear step
 	for i := range out {
 		if at := root + 1 + i; out[i].linear {
 			out[i].parents = heads(w.steps[last:at])
@@ -201,7 +211,7 @@ func (w lineage) branch(root int) []step {
 	return out
 }
 
-// heads names the steps from which none of the others comes, and maybe more.
+// heads returns the dots of the steps from which no other step descends, and possibly more.
 func heads(steps []step) (out []clock.Dot) {
 	if len(steps) == 1 {
 		return []clock.Dot{steps[0].Dot}
@@ -216,7 +226,7 @@ func heads(steps []step) (out []clock.Dot) {
 	return out
 }
 
-// dotSet is versions that others come from.
+// dotSet is a set of dots.
 type dotSet map[clock.Dot]struct{}
 
 func (l dotSet) has(d clock.Dot) bool {
@@ -230,7 +240,7 @@ func (l dotSet) add(dots []clock.Dot) {
 	}
 }
 
-// merge adds versions beside which others stood.
+// merge adds steps from a concurrent branch, none of which is linear any more.
 func (w *lineage) merge(steps []step) {
 	for _, s := range steps {
 		if at, found := w.search(s.Version); !found {

@@ -8,7 +8,8 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// BenchmarkMergeOfLateWriters writes over a key that has been overwritten often, and beside which many wrote with a token of minutes ago.
+// BenchmarkMergeOfLateWriters resolves a conflict on a busy key that has received many late writes
+// with contexts from minutes ago.
 func BenchmarkMergeOfLateWriters(b *testing.B) {
 	for _, writes := range []int{1024, 4096} {
 		b.Run(fmt.Sprint("writes=", writes), func(b *testing.B) {
@@ -24,7 +25,8 @@ func BenchmarkMergeOfLateWriters(b *testing.B) {
 	}
 }
 
-// BenchmarkLateWriters writes beside a key that has been overwritten often, with tokens of minutes ago: so many writes in all.
+// BenchmarkLateWriters makes a given number of late writes to a busy key, with contexts from
+// minutes ago.
 func BenchmarkLateWriters(b *testing.B) {
 	for _, writes := range []int{1024, 4096} {
 		b.Run(fmt.Sprint("writes=", writes), func(b *testing.B) {

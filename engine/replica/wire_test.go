@@ -16,7 +16,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// genDelta draws a delta as a replica could send it.
+// genDelta generates a delta that a replica could have sent.
 func genDelta() *rapid.Generator[replica.Delta] {
 	return rapid.Custom(func(t *rapid.T) replica.Delta {
 		c := genClock().Draw(t, "clock")
@@ -106,7 +106,8 @@ func TestObjectsThatContradictThemselvesAreRefused(t *testing.T) {
 	}
 }
 
-// TestDeltasMatchGoldenFile holds the encodings against testdata/wire; -rewrite writes it anew. The input is read by parseMessage.
+// TestDeltasMatchGoldenFile compares encodings with testdata/wire; -rewrite regenerates it.
+// parseMessage reads the input.
 func TestDeltasMatchGoldenFile(t *testing.T) {
 	datadriven.RunTest(t, "testdata/wire", func(t *testing.T, d *datadriven.TestData) string {
 		t.Helper()
@@ -119,9 +120,15 @@ func TestDeltasMatchGoldenFile(t *testing.T) {
 	})
 }
 
-// parseMessage reads a delta. A dot is the byte that all of its actor are, a colon and a counter. Lines are
+// parseMessage parses a delta from text. A dot is the byte that its actor repeats, a colon and a
+// counter. The lines are:
 //
-//	base DOT ...        key KEY        version DOT STAMP VALUE        delete DOT STAMP        context DOT ...        dots DOT ...
+//	base DOT ...
+//	key KEY
+//	version DOT STAMP VALUE
+//	delete DOT STAMP
+//	context DOT ...
+//	dots DOT ...
 func parseMessage(t *testing.T, input string) replica.Delta {
 	t.Helper()
 	d := replica.Delta{Base: clock.Context{}}
@@ -202,7 +209,7 @@ func FuzzParseDelta(f *testing.F) {
 	})
 }
 
-// receiveTwice checks that a hostile delta is either refused or taken once and for all.
+// receiveTwice checks that a hostile delta is either rejected or merged idempotently.
 func receiveTwice(t *testing.T, d replica.Delta) {
 	t.Helper()
 	r := replica.New(actor(0xee), replica.Options{MaxDotKeys: 8})
@@ -219,7 +226,7 @@ func receiveTwice(t *testing.T, d replica.Delta) {
 	for _, p := range d.Objects {
 		keys[p.Key] = true
 	}
-	if len(keys) == len(d.Objects) { // a key that stands in a message twice may say one thing, then another
+	if len(keys) == len(d.Objects) { // a key that occurs twice in a message may contradict itself
 		require.Equal(t, sum, r.Sum())
 	}
 }

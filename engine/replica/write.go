@@ -8,70 +8,77 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// Write is a local mutation of one key.
+// Write describes a local mutation of one key.
 type Write struct {
 	Key string
 	// Value is copied.
 	Value []byte
-	// Ends is when the value expires.
+	// Ends is the value's expiry time.
 	Ends Instant
-	// Anew makes a put a mutation also where its value stands already.
+	// Anew forces a new mutation even if the key already has this value.
 	Anew bool
-	// Delete makes the key lose what the context covers; Value is ignored.
+	// Delete removes the versions that the context covers. Value is ignored.
 	Delete bool
-	// Visible makes a delete a version without a value, which stands beside what it has not seen, until a write covers it or Reap ends it. Puts
-	// ignore it.
+	// Visible makes a delete leave a tombstone, which conflicts with concurrent writes until a
+	// later write covers it or Reap removes it. Puts ignore it.
 	Visible bool
-	// Fork makes the key have several versions at once; Value, Delete and Visible are ignored.
+	// Fork writes several siblings at once. Value, Delete and Visible are ignored.
 	Fork *Fork
-	// Context is what the writer has seen, from an earlier read here or at another node: those versions are replaced, the others stay as
-	// siblings. Nil stands for everything known here; an empty context covers nothing.
+	// Context is the causal context from the client's earlier read, on any node. The versions that
+	// it covers are replaced, and the others remain as siblings. Nil means everything known here;
+	// an empty context covers nothing.
 	Context clock.Context
-	// Over is what the writer has seen of incarnations that no clock names any more: nothing of it stands, but versions may come from it.
+	// Over is the part of the client's context that belongs to retired actors. No current version
+	// is theirs, but ancestors may be.
 	Over clock.Context
-	// Read names the versions that the writer has read; nil when that is not known. The base of a conflict is surer with it.
+	// Read is the tag of the versions that the client read, or nil if unknown. It helps to
+	// determine the base of a conflict.
 	Read *VersionTag
-	// IfCovered makes the write conditional: ErrConflict unless Context covers every version of the key. That a version is gone does not count; see If.
+	// IfCovered makes the write fail with ErrConflict unless Context covers every current version.
+	// It does not detect that a version has been deleted; If does.
 	IfCovered bool
-	// If makes the write conditional too: ErrConflict unless one of these still is what stands at the key. Its Context then is the write's.
+	// If makes the write fail with ErrConflict unless one of these preconditions is satisfied. The
+	// write then uses that precondition's context.
 	If []Precondition
-	// Origin lets the version say that it has overwritten nothing, where that is so, for Origin. It is for when all members are of the second release: the
-	// first does not hand it on.
+	// Origin lets the new version record that it overwrote nothing, which the function [Origin]
+	// uses. Set it only if no member runs the first release, which does not pass that on.
 	Origin bool
-	// Alone says that no other member is known. The mutation then leaves outbox and log at once, as with
-	// Discard and Collect, unless these have earlier ones of the key.
+	// Alone means that no other member is known. The mutation then bypasses the outbox and the dot
+	// log, unless they have earlier mutations of the key.
 	Alone bool
-	// Now is the time, for the stamp.
+	// Now is the current time, from which the timestamp is derived.
 	Now clock.Timestamp
-	// Time is the cluster's: for If a key that has ended by then is absent. With the zero Moment nothing has ended.
+	// Time is the cluster time. If treats a key that has expired by then as absent. With the zero
+	// Instant, no key has expired.
 	Time Instant
 }
 
 // Written is the outcome of a Write.
 type Written struct {
-	// Dot names the mutation. When New is false it is the one to wait for instead: that of the version which is there already, or for a
-	// delete that of the last mutation of the key which is not yet everywhere; the zero Dot when there is none.
+	// Dot identifies the mutation. If New is false, it is the dot whose acknowledgement the caller
+	// should wait for instead: that of the existing equal version or, for a delete, the key's last
+	// mutation that is not fully replicated. It is zero if there is none.
 	Dot clock.Dot
-	// Others are to be waited for too: the other siblings of a Fork that is there already.
+	// Others are further dots to wait for: the remaining siblings of a Fork that already exists.
 	Others []clock.Dot
-	// New is false when the write changed nothing, made no mutation and will not be sent.
+	// New is false if the write was a no-op, which makes no mutation and is not replicated.
 	New bool
-	// Previous is the versions before, Versions those after the write, sorted by dot.
+	// Previous and Versions are the key's versions before and after the write, sorted by dot.
 	Previous, Versions []Version
-	// Context is everything known of the key after the write, as a new map.
+	// Context is the key's filled context after the write, in a new map.
 	Context clock.Context
 }
 
 // Done is the outcome of Set.
 type Done struct {
-	// Dot and New are those of Written.
+	// Dot and New are as in Written.
 	Dot clock.Dot
 	New bool
 	// NumPrevious is the number of versions that the key had before.
 	NumPrevious int
 }
 
-// Check returns the error that Write would return, and changes nothing.
+// Check returns the error that Write would return, without changing anything.
 func (r *Replica) Check(w Write) error {
 	var buf [1]Version
 	old := r.objects.load(hashed(w.Key), &buf)
@@ -79,8 +86,8 @@ func (r *Replica) Check(w Write) error {
 	return err
 }
 
-// Write applies a local mutation and puts it into the outbox. Errors are ErrContextAhead, ErrConflict, ErrBehind and ErrTooManySiblings; nothing is
-// changed then.
+// Write applies a local mutation and queues it in the outbox. It fails, without changing anything,
+// with ErrContextAhead, ErrConflict, ErrBehind or ErrTooManySiblings.
 func (r *Replica) Write(w Write) (Written, error) {
 	buf := &scratch{}
 	old := r.objects.load(hashed(w.Key), &buf.old)
@@ -88,7 +95,7 @@ func (r *Replica) Write(w Write) (Written, error) {
 	if err != nil {
 		return Written{}, fmt.Errorf("write %q: %w", w.Key, err)
 	}
-	w.Key = old.cell.ownedKey(w.Key) // it may have been listed, and be a part of the old value's memory
+	w.Key = old.cell.ownedKey(w.Key) // a key from an iterator may alias the old value's memory
 	if old.at.key = w.Key; w.Fork != nil {
 		return r.fork(w, old, kept), nil
 	}
@@ -100,8 +107,8 @@ func (r *Replica) Write(w Write) (Written, error) {
 	return Written{Dot: dot, New: true, Previous: old.Versions, Versions: next.Versions, Context: r.filled(next.Object)}, nil
 }
 
-// Set is Write for a caller who needs neither versions nor a context. The
-// write must not be a Fork.
+// Set is a cheaper Write for callers that need neither the versions nor the context. w.Fork must be
+// nil.
 func (r *Replica) Set(w Write) (Done, error) {
 	defer func() { r.scratch = scratch{} }()
 	old := r.objects.load(hashed(w.Key), &r.scratch.old)
@@ -117,7 +124,8 @@ func (r *Replica) Set(w Write) (Done, error) {
 	return Done{Dot: r.mutate(&w, &old, &next, &r.scratch.next), New: true, NumPrevious: len(old.Versions)}, nil
 }
 
-// mutate makes the mutation of a write. next has the versions that stay, and becomes what is stored.
+// mutate applies a checked write and returns its dot. On entry next has the surviving versions; on
+// return it is what was stored.
 func (r *Replica) mutate(w *Write, old, next *entry, buf *[1]Version) clock.Dot {
 	kept := next.Versions
 	if next.isBorrowed = len(kept) == 0; !next.isBorrowed {
@@ -147,7 +155,8 @@ func (r *Replica) mutate(w *Write, old, next *entry, buf *[1]Version) clock.Dot 
 	return dot
 }
 
-// check returns the versions that the write leaves standing, or why it is refused. It gives the write the context of what its author has read.
+// check validates a write and returns the versions that survive it. If the write has preconditions,
+// it also sets the write's context.
 func (r *Replica) check(w *Write, old *entry) ([]Version, error) {
 	if err := r.checkPreconditions(w, *old); err != nil {
 		return nil, err
@@ -168,7 +177,8 @@ func (r *Replica) check(w *Write, old *entry) ([]Version, error) {
 	return kept, nil
 }
 
-// uncovered returns the versions that ctx does not cover, the slice itself when it covers none. A nil context covers all.
+// uncovered returns the versions that ctx does not cover, without copying if that is all of them. A
+// nil context covers everything.
 func uncovered(vs []Version, ctx clock.Context) []Version {
 	isCovered := func(v Version) bool { return ctx.Covers(v.Dot) }
 	switch {
@@ -185,12 +195,15 @@ func (r *Replica) isAtSiblingLimit(key string, vs []Version) bool {
 	return len(vs) >= r.options.MaxSiblings || size(key, vs)-int64(len(key)) >= int64(r.options.MaxSiblingBytes)
 }
 
-// isNoOp reports whether the write would change nothing, here or anywhere, and the dot to wait for then. The context must bring no news: one
-// that covers versions which have not arrived yet removes them by its dot, also when what it writes is here already.
+// isNoOp reports whether the write would change nothing on any replica, and returns the dot to wait
+// for in that case. A write whose context is ahead of the replica is never a no-op, because its dot
+// must remove versions that have not arrived yet.
 //
-// A put changes nothing when its value is the only version, is covered, and neither expires. A delete changes nothing when no value here is covered: whatever
-// the context covers is known here, hence was removed by a mutation that travels by itself. A visible one changes nothing where there is no value:
-// beside one that it has not seen it has to stand. See lastRemoval for what a replica does not know that has just started.
+// A put is a no-op if it covers the only version, has the same value, and neither has an expiry
+// time. A delete is a no-op if it covers no current value: everything that it covers has already
+// been removed by a mutation that is replicated on its own. A visible delete is a no-op only if the
+// key has no value at all, since it must conflict with one that it has not seen. See lastRemoval
+// for the case of a replica that has just been restored.
 func (r *Replica) isNoOp(w *Write, old *entry, kept []Version) (clock.Dot, bool) {
 	switch {
 	case r.isAheadOfReplica(w, old):
@@ -208,12 +221,13 @@ func (r *Replica) isNoOp(w *Write, old *entry, kept []Version) (clock.Dot, bool)
 	}
 }
 
-// isAheadOfReplica reports whether the writer has seen mutations of the key that may not be known here.
+// isAheadOfReplica reports whether the client may have seen mutations of the key that are unknown
+// here.
 func (r *Replica) isAheadOfReplica(w *Write, old *entry) bool {
 	return len(w.Context) > 0 && !old.Context.CoversAll(r.stripped(w.Context))
 }
 
-// countPuts returns the number of versions that are no deletes.
+// countPuts returns the number of versions that are not tombstones.
 func countPuts(vs []Version) (n int) {
 	for _, v := range vs {
 		if v.isPut() {
@@ -223,7 +237,8 @@ func countPuts(vs []Version) (n int) {
 	return n
 }
 
-// stamp returns the stamp of the write: beyond those of all versions that are here, and of the last one that its author had seen, which may have gone.
+// stamp returns a timestamp for the write. It exceeds those of all current versions and of the last
+// ancestor, which may no longer be current.
 func (r *Replica) stamp(w *Write, old *entry, ancestry *Ancestry) clock.Timestamp {
 	var floor clock.Timestamp
 	if refs := ancestry.list(); len(refs) > 0 {
@@ -235,7 +250,7 @@ func (r *Replica) stamp(w *Write, old *entry, ancestry *Ancestry) clock.Timestam
 	return r.hybrid.Next(w.Now, floor)
 }
 
-// withSole is withVersion that allocates nothing for a version which stands alone.
+// withSole is like withVersion but does not allocate if vs is empty.
 func withSole(vs []Version, v *[1]Version) []Version {
 	if len(vs) == 0 {
 		return v[:]
@@ -243,7 +258,7 @@ func withSole(vs []Version, v *[1]Version) []Version {
 	return withVersion(vs, v[0])
 }
 
-// withVersion returns a new slice with v in its place.
+// withVersion returns a new slice with v inserted in dot order.
 func withVersion(vs []Version, v Version) []Version {
 	out := make([]Version, 0, len(vs)+1)
 	i, _ := slices.BinarySearchFunc(vs, v.Dot, func(v Version, d clock.Dot) int { return v.Dot.Compare(d) })

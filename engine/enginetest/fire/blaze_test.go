@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	// writeRate is how many keys a second are written, over all nodes and levels.
+	// writeRate is the number of keys written per second, over all nodes and levels.
 	writeRate = 2500
-	// writeBatch is how many keys a call writes.
+	// writeBatch is the number of keys per call.
 	writeBatch = 100
-	// downtime is how long a node takes between its end and its next boot.
+	// downtime is how long a stopped node stays down.
 	downtime = 1500 * time.Millisecond
 )
 
-// loadTest is a cluster under fire. The test's own goroutine boots again what goes down.
+// loadTest is a cluster under write load. The test's own goroutine restarts nodes that stop.
 type loadTest struct {
 	t       *testing.T
 	cluster *enginetest.Cluster
@@ -42,14 +42,14 @@ type loadTest struct {
 	modules  int
 }
 
-// outage is one restart: from the moment in which the node is told to go down until it is ready again.
+// outage is one restart, from the node's request to stop until it is ready again.
 type outage struct {
 	node     string
 	module   int
 	from, to time.Time
 }
 
-// startLoad opens a cluster whose table has this handler, and starts to write to it.
+// startLoad opens a cluster whose table has the given handler, and starts writing to it.
 func startLoad(t *testing.T, handler string, names ...string) *loadTest {
 	t.Helper()
 	return startLoadWith(t, handler, engine.RestartInPlace, names...)
@@ -87,7 +87,7 @@ func (b *loadTest) node(name string) fire.Store {
 	return b.nodes[name]
 }
 
-// run lets time pass and boots what goes down.
+// run lets time pass, restarting nodes that stop.
 func (b *loadTest) run(d time.Duration) {
 	b.t.Helper()
 	for end := time.Now().Add(d); time.Now().Before(end); b.cluster.Pass(10 * time.Millisecond) {
@@ -98,7 +98,7 @@ func (b *loadTest) run(d time.Duration) {
 	}
 }
 
-// supervise stops a node that wants to go down, and notes when one is ready again.
+// supervise stops a node that has requested it, and records when a node is ready again.
 func (b *loadTest) supervise(name string) {
 	b.t.Helper()
 	n := b.cluster.Node(name)
@@ -117,7 +117,7 @@ func (b *loadTest) supervise(name string) {
 	}
 }
 
-// resume boots the nodes whose downtime is over.
+// resume starts the nodes whose downtime is over.
 func (b *loadTest) resume() {
 	b.t.Helper()
 	for name, s := range b.stopped {
@@ -155,7 +155,8 @@ func (b *loadTest) replaceModule() {
 	require.NoError(b.t, err)
 }
 
-// stopAndVerify ends the writing, waits until all nodes are equal, and compares them with the ledger.
+// stopAndVerify stops the load, waits until the nodes have converged, and checks them against the
+// ledger.
 func (b *loadTest) stopAndVerify() {
 	b.t.Helper()
 	b.crew.Stop()
@@ -169,7 +170,7 @@ func (b *loadTest) stopAndVerify() {
 	require.Zero(b.t, b.cluster.Count(engine.EventDiverged))
 }
 
-// contents is all that a node holds: the values of each key's siblings.
+// contents returns the sibling values of every key on a node.
 func contents(t *testing.T, n *enginetest.Node) map[string][]string {
 	t.Helper()
 	out := map[string][]string{}
@@ -182,7 +183,8 @@ func contents(t *testing.T, n *enginetest.Node) map[string][]string {
 	return out
 }
 
-// requireLoadAndRestarts expects that writes rained at every level, that nodes restarted, and that the refused calls were told why.
+// requireLoadAndRestarts checks that the test was meaningful: there were reads, acknowledged writes
+// at every level, and restarts.
 func (b *loadTest) requireLoadAndRestarts() {
 	b.t.Helper()
 	l, total := b.crew.Ledger(), 0
@@ -195,7 +197,8 @@ func (b *loadTest) requireLoadAndRestarts() {
 	require.NotEmpty(b.t, b.outages)
 }
 
-// requireRestartLimits expects that no two nodes were down at a time, and at most three within a minute for one module.
+// requireRestartLimits checks that no two nodes were down at once, and that no module caused more
+// than three restarts in a minute.
 func (b *loadTest) requireRestartLimits() {
 	b.t.Helper()
 	byModule := map[int][]time.Time{}
@@ -212,7 +215,8 @@ func (b *loadTest) requireRestartLimits() {
 	}
 }
 
-// requireDisabled expects that the module was given up after three restarts, with an alarm, on all nodes, and that its conflicts are kept.
+// requireDisabled checks that the module was disabled on all nodes after three restarts, that this
+// was reported, and that its conflicts remain.
 func (b *loadTest) requireDisabled() {
 	b.t.Helper()
 	require.Len(b.t, b.outages, 3)

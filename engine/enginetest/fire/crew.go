@@ -19,39 +19,40 @@ type Store interface {
 	Get(ctx context.Context, table, key string) (engine.Entry, error)
 }
 
-// Config says how hot the fire is.
+// Config describes the load.
 type Config struct {
 	Seed  uint64
 	Table string
 	// Nodes are the names of the nodes.
 	Nodes []string
-	// Levels are those that writers use; there is one writer for each node and level.
+	// Levels are the acknowledgement levels. There is one writer for each node and level.
 	Levels []engine.AckLevel
-	// Rate is how many keys a second all writers together mean to write, Batch how many a call
-	// writes.
+	// Rate is the target number of keys per second for all writers together. Batch is the number of
+	// keys per call.
 	Rate, Batch int
-	// Plain keys are overwritten, and in the end deleted, all the time; Forked keys get pairs of
-	// writes that have not seen each other.
+	// Plain is the number of keys that are continually overwritten and deleted. Forked is the
+	// number that get pairs of concurrent writes.
 	Plain, Forked int
-	// ForkEvery is how many calls of a writer lie between two forks, ReadEvery between two reads.
+	// A writer makes a pair of concurrent writes every ForkEvery calls, and reads every ReadEvery
+	// calls.
 	ForkEvery, ReadEvery int
-	// Exits says that nodes may end for good: they have passed on what they acknowledged, and may
-	// take with them what they only applied.
+	// Exits means that nodes may exit and lose their memory. They hand over the writes that they
+	// acknowledged, but may lose those that they only applied.
 	Exits bool
 	// Node returns the running incarnation of a node.
 	Node func(name string) Store
 }
 
-// pause is the time between the calls of a writer.
+// pause returns the interval between a writer's calls.
 func (c Config) pause() time.Duration {
 	whole := time.Duration(len(c.Nodes)*len(c.Levels)*c.Batch) * time.Second / time.Duration(c.Rate)
-	return whole * time.Duration(c.ForkEvery-1) / time.Duration(c.ForkEvery) // a fork writes two keys only
+	return whole * time.Duration(c.ForkEvery-1) / time.Duration(c.ForkEvery) // a fork writes only two keys
 }
 
-// deleteEvery is how many calls of a writer lie between two deletes.
+// deleteEvery is the number of calls between two deletes by a writer.
 const deleteEvery = 29
 
-// Crew writes and reads until it is stopped.
+// Crew is a set of clients that write and read until stopped.
 type Crew struct {
 	cfg    Config
 	ledger *ledger.Ledger
@@ -63,7 +64,7 @@ type Crew struct {
 	lastID int
 }
 
-// Start begins the fire. The caller stops it.
+// Start starts the clients. The caller must call Stop.
 func Start(ctx context.Context, cfg Config) *Crew {
 	ctx, end := context.WithCancel(ctx)
 	c := &Crew{cfg: cfg, ledger: ledger.New(cfg.Nodes...), end: end, acked: map[engine.AckLevel]int{}}
@@ -76,18 +77,18 @@ func Start(ctx context.Context, cfg Config) *Crew {
 	return c
 }
 
-// Ledger returns what was written and read so far.
+// Ledger returns the record of all writes and reads so far.
 func (c *Crew) Ledger() *ledger.Ledger { return c.ledger }
 
-// Acked counts the acknowledged writes of a level.
+// Acked returns the number of acknowledged writes at a level.
 func (c *Crew) Acked(level engine.AckLevel) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.acked[level]
 }
 
-// Verify compares what a node holds once the fire is over, the siblings of each key, with the
-// ledger, and says what is wrong. All nodes are to hold the same.
+// Verify checks a node's final contents, the siblings of each key, against the ledger and returns
+// the violations. All nodes must have the same contents.
 func (c *Crew) Verify(held map[string][]string) []string {
 	at := make(map[ledger.Place][]string, len(held))
 	for key, siblings := range held {
@@ -99,13 +100,13 @@ func (c *Crew) Verify(held map[string][]string) []string {
 
 func (c *Crew) place(key string) ledger.Place { return ledger.Place{Table: c.cfg.Table, Key: key} }
 
-// Stop ends the fire once the calls under way have returned.
+// Stop stops the clients and waits for the calls in progress.
 func (c *Crew) Stop() {
 	c.end()
 	c.work.Wait()
 }
 
-// writer calls one node at one level.
+// writer is a client of one node at one acknowledgement level.
 type writer struct {
 	crew  *Crew
 	node  string
@@ -151,7 +152,7 @@ func (w *writer) forkedKey() string { return fmt.Sprintf("fork%05d", w.rand.IntN
 
 func plainKey(i int) string { return fmt.Sprintf("plain%05d", i) }
 
-// batch picks keys in a row.
+// batch picks a run of consecutive keys.
 func (w *writer) batch() []string {
 	keys := make([]string, w.crew.cfg.Batch)
 	first := w.rand.IntN(w.crew.cfg.Plain)
@@ -174,7 +175,7 @@ func (w *writer) remove(ctx context.Context) {
 	w.note(writes, out, err)
 }
 
-// fork writes two values that have seen the same.
+// fork writes two values with the same causal context.
 func (w *writer) fork(ctx context.Context) {
 	key := w.forkedKey()
 	seen, token, ok := w.read(ctx, key)
@@ -188,7 +189,7 @@ func (w *writer) fork(ctx context.Context) {
 	}
 }
 
-// begin tells the ledger what the next call writes: to each key a value that nobody wrote before.
+// begin records the next call's writes in the ledger. Each key gets a unique value.
 func (w *writer) begin(keys []string, deleted bool, seen *ledger.Observation) []*ledger.Write {
 	out := make([]*ledger.Write, len(keys))
 	for i, key := range keys {
@@ -214,8 +215,8 @@ func kvs(writes []*ledger.Write) []engine.KV {
 	return out
 }
 
-// note tells the ledger how a call came out. Who was told nothing of what was there before has
-// written nothing.
+// note records a call's outcome in the ledger. A call that returned no previous entries wrote
+// nothing.
 func (w *writer) note(writes []*ledger.Write, out engine.Written, err error) {
 	a := ledger.Answer{Outcome: ledger.Written, Acked: out.Acked, Told: true, Why: err}
 	switch {
@@ -224,7 +225,7 @@ func (w *writer) note(writes []*ledger.Write, out engine.Written, err error) {
 	case err != nil && w.crew.cfg.Exits:
 		a.Acked = 0
 	case err != nil:
-		a.Acked = 1 // its own node has it
+		a.Acked = 1 // the receiving node has it
 	default:
 		w.crew.count(w.level, len(writes))
 	}
@@ -242,8 +243,8 @@ func (c *Crew) count(level engine.AckLevel, writes int) {
 	c.acked[level] += writes
 }
 
-// read looks at a key, tells the ledger what it was shown, and returns the token for writes that
-// replace it.
+// read reads a key, records the result in the ledger, and returns the causal context for
+// overwriting it.
 func (w *writer) read(ctx context.Context, key string) (seen *ledger.Observation, token string, ok bool) {
 	seen = w.crew.ledger.LookAt(w.node, w.crew.place(key))
 	e, err := w.store().Get(ctx, w.crew.cfg.Table, key)

@@ -15,7 +15,7 @@ import (
 	"github.com/kvnode/kvnode/engine/enginetest/fire"
 )
 
-// fakeStore is a store that keeps one value of each key, and may be told to lie.
+// fakeStore keeps one value per key and can be made to misbehave.
 type fakeStore struct {
 	mu   sync.Mutex
 	held map[string]string
@@ -24,7 +24,7 @@ type fakeStore struct {
 	lie  func(s *fakeStore, key, value string)
 }
 
-// lieAt is the call from which on a shelf lies.
+// lieAt is the call at which a fakeStore starts to misbehave.
 const lieAt = 400
 
 func (s *fakeStore) Put(_ context.Context, _ string, kvs []engine.KV, _ ...engine.WriteOption) (engine.Written, error) {
@@ -75,7 +75,7 @@ func (s *fakeStore) siblings() map[string][]string {
 	return out
 }
 
-// runLoad writes to a shelf for ten seconds and returns what is wrong then.
+// runLoad writes to a fakeStore for ten seconds and returns the violations.
 func runLoad(t *testing.T, s *fakeStore) []string {
 	t.Helper()
 	s.held, s.old = map[string]string{}, map[string]string{}

@@ -1,4 +1,4 @@
-// Package fire writes to a cluster without a pause while its nodes restart, and tells a ledger of
-// every write and read, which says what was lost, what came back, and which reader was shown less
-// than its node had acknowledged.
+// Package fire generates continuous load on a cluster while its nodes restart. It records every
+// write and read in a ledger, which detects lost writes, resurrected values, and reads that miss a
+// write which the same node had acknowledged.
 package fire

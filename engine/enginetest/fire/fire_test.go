@@ -10,7 +10,8 @@ import (
 	"github.com/kvnode/kvnode/engine"
 )
 
-// runThroughSplits writes for some 18 s, in which one part of the cluster is cut off twice for as long as it takes to notice.
+// runThroughSplits writes for about 18 s and splits the network twice, each time for long enough
+// that the nodes notice.
 func runThroughSplits(b *loadTest, parts ...[]string) {
 	b.t.Helper()
 	for range 2 {

@@ -1,3 +1,4 @@
-// Package heap measures, by heap profile, what the members of a cluster keep of entries that were deleted. It is a test binary of its own: the profile
-// records every allocation from the start.
+// Package heap uses heap profiles to check that the members of a cluster free the memory of deleted
+// entries. It is a separate test binary because the profile records every allocation from the
+// start.
 package heap

@@ -21,11 +21,11 @@ import (
 )
 
 const (
-	// maxLeft bounds what all members together may keep of a table whose entries were deleted, in bytes.
+	// maxLeft is the most bytes that all members together may retain for deleted entries.
 	maxLeft = 64 << 10
-	// grace is how long after the ten minutes for which watches may ask it is measured.
+	// grace is how long after the retention period of the change log the heap is measured.
 	grace = 20 * time.Second
-	// fewKeys is how many keys a test puts and deletes, unless it is told.
+	// fewKeys is the default number of keys to put and delete.
 	fewKeys = 6_000
 	// stay is the number of keys that are never deleted.
 	stay = 64
@@ -34,7 +34,8 @@ const (
 //nolint:gochecknoglobals // a flag of the test binary.
 var keys = flag.Int("keys", fewKeys, "how many keys are put and deleted")
 
-// TestMain sets the rate of the profile before anything is allocated that counts: exact for few keys, a sample every 512 bytes for more.
+// TestMain sets the profiling rate before any relevant allocation: exact for few keys, and one
+// sample per 512 bytes for more.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	runtime.MemProfileRate = 1
@@ -47,9 +48,9 @@ func TestMain(m *testing.M) {
 // profile is the bytes in use, by the function of this module that allocated them.
 type profile map[string]int64
 
-// measure takes a heap profile of what this module's code has allocated and still holds.
+// measure profiles the live memory that this module's code has allocated.
 func measure() profile {
-	for range 3 { // a profile shows the heap as the last but one collection left it
+	for range 3 { // a profile lags up to two collections behind
 		runtime.GC()
 	}
 	var records []runtime.MemProfileRecord
@@ -65,7 +66,8 @@ func measure() profile {
 	return p
 }
 
-// unsampled estimates the bytes in use that a record of the profile stands for: an allocation of n bytes is in it with probability 1-exp(-n/rate).
+// unsampled estimates the live bytes that a sampled record represents. An allocation of n bytes is
+// sampled with probability 1-exp(-n/rate).
 func unsampled(r runtime.MemProfileRecord) int64 {
 	if runtime.MemProfileRate == 1 {
 		return r.InUseBytes()
@@ -74,8 +76,8 @@ func unsampled(r runtime.MemProfileRecord) int64 {
 	return int64(float64(r.InUseBytes()) / (1 - math.Exp(-size/float64(runtime.MemProfileRate))))
 }
 
-// allocator names the function of this module that is innermost in the stack, if any is, with those that called it. What the network keeps is left out:
-// it has one buffer for each sender.
+// allocator returns the innermost frames of this module in the stack, if there are any. It skips
+// the network, which keeps one buffer per sender.
 func allocator(stack []uintptr) (string, bool) {
 	const module = "github.com/kvnode/kvnode/"
 	var names []string
@@ -100,7 +102,7 @@ func (p profile) total() (n int64) {
 	return n
 }
 
-// growth says where the most bytes came since before.
+// growth lists the allocation sites that have grown most since before.
 func (p profile) growth(before profile) string {
 	grown := maps.Clone(p)
 	for where, bytes := range before {
@@ -134,7 +136,7 @@ func open(tb testing.TB, options engine.TableOptions) fixture {
 	return s
 }
 
-// put writes keys at all nodes in turn; all acknowledge.
+// put writes keys through each node in turn, with acknowledgement by all.
 func (s fixture) put(prefix string, count int) {
 	s.tb.Helper()
 	for i, keys := range s.batches(prefix, count) {
@@ -147,7 +149,7 @@ func (s fixture) put(prefix string, count int) {
 	}
 }
 
-// remove deletes keys at all nodes in turn; all acknowledge.
+// remove deletes keys through each node in turn, with acknowledgement by all.
 func (s fixture) remove(prefix string, count int) {
 	s.tb.Helper()
 	for i, keys := range s.batches(prefix, count) {
@@ -177,7 +179,8 @@ func (s fixture) info(name string) engine.TableInfo {
 	return info
 }
 
-// cycle measures before keys are put, with them, and ten minutes after all members have acknowledged their delete.
+// cycle takes profiles before the keys are written, while they exist, and ten minutes after all
+// members have acknowledged their deletion.
 func (s fixture) cycle(keys int) (before, with, after profile) {
 	s.tb.Helper()
 	s.put("stay", stay)
@@ -197,7 +200,8 @@ func (s fixture) cycle(keys int) (before, with, after profile) {
 	return before, with, after
 }
 
-// awaitRetention lets the log of changes grow old. The profile rests until just before anything is forgotten: it would take minutes.
+// awaitRetention waits until the change log has expired. Profiling is paused until just before
+// that, or it would take minutes.
 func (s fixture) awaitRetention() {
 	s.Pass(grace / 2)
 	rate := runtime.MemProfileRate

@@ -9,7 +9,8 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// TestHistoriesWithBursts has nodes take more versions at once than a past names, and clients who have read before that, or in between.
+// TestHistoriesWithBursts makes nodes receive more versions at once than an ancestry can list, with
+// clients that read before or during the burst.
 func TestHistoriesWithBursts(t *testing.T) {
 	early := 0
 	for seed := *seedFirst; seed < *seedFirst+*seeds/8; seed++ {
@@ -21,20 +22,21 @@ func TestHistoriesWithBursts(t *testing.T) {
 	require.Positive(t, early)
 }
 
-// burst overwrites a key many times at one node, and lets another catch up. There somebody writes who has read at some time.
+// burst overwrites a key many times on one node and lets another catch up. A client that read at
+// some earlier point then writes there.
 func (s *sim) burst() {
 	from, to, key := pick(s, s.nodes), pick(s, s.nodes), pick(s, s.keys)
 	if from == to || !from.ready || !to.ready {
 		return
 	}
-	if s.chance(0.7) { // few versions stand alone otherwise
+	if s.chance(0.7) { // otherwise few versions would be linear
 		s.calm()
 		s.save(from, from.read(key))
 		s.calm()
 	}
 	reads := []token{pick(s, s.nodes).read(key), to.read(key)}
 	for range 9 + s.rand.IntN(4) {
-		if other := pick(s, s.nodes); other.ready && s.chance(0.05) { // a version beside these, which its author may read
+		if other := pick(s, s.nodes); other.ready && s.chance(0.05) { // a concurrent version, which its client may read
 			s.save(other, other.read(key))
 			reads = append(reads, other.read(key))
 			s.pullAll(from, other)
@@ -56,7 +58,7 @@ func (s *sim) burst() {
 	}
 }
 
-// save writes over what was read. An equal value would be no write.
+// save overwrites what was read with a random value, since an equal value would be a no-op.
 func (s *sim) save(n *node, t token) {
 	s.apply(n, t, replica.Write{Key: t.key, Value: []byte(strconv.Itoa(s.rand.Int())), Context: t.ctx, Read: t.tag, Origin: true, Now: s.now()})
 }

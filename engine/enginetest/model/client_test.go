@@ -9,7 +9,7 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 
-// write is one write of a client at a ready node.
+// write makes one client write on a ready node.
 func (s *sim) write() {
 	n := pick(s, s.nodes)
 	if !n.ready {
@@ -18,7 +18,7 @@ func (s *sim) write() {
 	s.writeAt(n, s.context(n, pick(s, s.keys)))
 }
 
-// writeAt is one write of a client that has read the token.
+// writeAt makes one write by a client that holds the token t.
 func (s *sim) writeAt(n *node, t token) {
 	if s.chance(0.05) {
 		s.forkAt(n, t)
@@ -33,7 +33,7 @@ func (s *sim) writeAt(n *node, t token) {
 		Key: t.key, Value: []byte(pick(s, []string{"a", "b", "c", ""})), Delete: isDelete, Visible: s.chance(s.visible), Context: t.ctx,
 		IfCovered: s.chance(0.15), Origin: true, Now: s.now(),
 	}
-	if s.steps%5 > 0 { // else it is a client of the first release
+	if s.steps%5 > 0 { // otherwise act as a client of the first release
 		w.Read = t.tag
 	}
 	if t.tag != nil && s.chance(0.2) {
@@ -42,10 +42,11 @@ func (s *sim) writeAt(n *node, t token) {
 	s.apply(n, t, w)
 }
 
-// now is the time at some node: clocks differ.
+// now returns the time with a random clock skew.
 func (s *sim) now() clock.Timestamp { return clock.Timestamp(s.steps + s.rand.IntN(100)) }
 
-// context returns what the client knows of the key: everything, nothing, what it just read here or at another node, or what it read some time.
+// context picks the client's context for the key: nil, empty, from a fresh read on this or another
+// node, or from an old read.
 func (s *sim) context(n *node, key string) token {
 	var t token
 	switch x := s.rand.Float64(); {
@@ -66,7 +67,7 @@ func (s *sim) context(n *node, key string) token {
 	return t
 }
 
-// apply does the write and holds its outcome against the oracle.
+// apply makes the write and checks its outcome against the oracle.
 func (s *sim) apply(n *node, t token, w replica.Write) {
 	before := n.rep.Get(w.Key)
 	refusal := n.rep.Check(w)
@@ -94,7 +95,7 @@ func (s *sim) apply(n *node, t token, w replica.Write) {
 	}
 }
 
-// wrote tells the oracle of a mutation.
+// wrote records a mutation in the oracle.
 func (s *sim) wrote(n *node, t token, w replica.Write, d clock.Dot) {
 	s.stats["write"]++
 	e := ghost.Event{Dot: d, Past: t.known, Had: n.known[w.Key], Deleted: w.Delete, Visible: w.Visible, Value: string(w.Value)}
@@ -104,7 +105,7 @@ func (s *sim) wrote(n *node, t token, w replica.Write, d clock.Dot) {
 	n.known[w.Key] = n.known[w.Key].And(t.known).With(s.stories.Story(w.Key).Add(e).Index)
 }
 
-// reap lets a node end deletes; of the members it takes some for connected.
+// reap lets a node reap tombstones, with a random view of which members are connected.
 func (s *sim) reap() {
 	n := pick(s, s.nodes)
 	var connected []clock.Actor
@@ -140,8 +141,9 @@ func (s *sim) reapAt(n *node, connected []clock.Actor) {
 	}
 }
 
-// checkNothingUnseen checks that a node which ends deletes has all that its members wrote before these had reached them: nobody will see such a value
-// without the delete beside it.
+// checkNothingUnseen checks that a node that reaps tombstones has every value that its members
+// wrote before seeing them, so that no such value can later appear without its conflicting
+// tombstone.
 func (s *sim) checkNothingUnseen(n *node, story *ghost.Story[string], ended []*ghost.Event) {
 	for _, m := range s.nodes {
 		for _, i := range m.known[story.ID].Events() {
@@ -159,22 +161,24 @@ func (s *sim) checkNothingUnseen(n *node, story *ghost.Story[string], ended []*g
 	}
 }
 
-// showsUnseen reports whether the node shows a version that the token has not seen.
+// showsUnseen reports whether the node has a version that the token has not seen.
 func (s *sim) showsUnseen(n *node, t token) bool {
 	return s.stories.Story(t.key).ShowsUnseen(n.known[t.key], t.known)
 }
 
-// showsOther reports whether the node shows other versions than those that the token has read.
+// showsOther reports whether the node's versions differ from those that the token read.
 func (s *sim) showsOther(n *node, t token) bool {
 	return !s.stories.Story(t.key).ShowsSame(n.known[t.key], t.known)
 }
 
-// checkBehind checks that who is refused is told if the node may lack what was read. Of many versions it cannot tell.
+// checkBehind checks that a rejected write gets ErrBehind if the node lacks what the client read. A
+// hashed tag does not allow the node to tell.
 func (s *sim) checkBehind(n *node, t token, w replica.Write, isBehind bool) {
 	s.stats["refused"]++
 	read := s.stories.Story(t.key).Shown(t.known)
 	lacks := slices.ContainsFunc(read, func(e *ghost.Event) bool { return !n.known[t.key].Has(e.Index) && !s.lost[e.Dot] })
-	// The oracle takes for known what another client's context has named. The node waits for it until it has heard that it is lost.
+	// The oracle treats a mutation in another client's context as known, but the node waits for it
+	// until it learns that it is lost.
 	waits := slices.ContainsFunc(read, func(e *ghost.Event) bool { return s.lost[e.Dot] && !n.rep.IsLost(e.Dot) })
 	switch {
 	case w.If == nil || ghost.IsAbsent(read) || len(read) > 8:
@@ -188,7 +192,7 @@ func (s *sim) checkBehind(n *node, t token, w replica.Write, isBehind bool) {
 	}
 }
 
-// checkStamp checks that the stamp of a version exceeds those of all versions that were there.
+// checkStamp checks that a new version's timestamp exceeds those of all previous versions.
 func (s *sim) checkStamp(n *node, w replica.Write, done replica.Written, before []replica.Version) {
 	if w.Delete && !w.Visible {
 		return
@@ -206,8 +210,9 @@ func (s *sim) checkStamp(n *node, w replica.Write, done replica.Written, before 
 	}
 }
 
-// checkNothingWritten checks that a write which made no mutation had no effect to spread: its author knew nothing that the node did not know
-// (mutations that are lost for ever aside), and the state was what the write asked for.
+// checkNothingWritten checks that a no-op write really had nothing to replicate: its client knew
+// nothing that the node did not, apart from lost mutations, and the key was already in the
+// requested state.
 func (s *sim) checkNothingWritten(n *node, t token, w replica.Write) {
 	s.stats["write without effect"]++
 	story := s.stories.Story(w.Key)

@@ -13,14 +13,14 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 
-// diskFaults gives every node a store that outlives it. The zero value is that without faults.
+// diskFaults configures persistence and power cuts. With the zero value, nodes have no disks.
 type diskFaults struct {
 	rand *rand.Rand
-	// damage is the chance that a record of a store cannot be read.
+	// damage is the probability that a stored record is unreadable.
 	damage float64
 }
 
-// disk is what is written of a node, all of it of one moment.
+// disk is a consistent snapshot of what a node has persisted.
 type disk struct {
 	state    []byte
 	objects  map[string][]byte
@@ -30,7 +30,7 @@ type disk struct {
 	gone     map[clock.Actor]bool
 }
 
-// write brings the node's store up to date.
+// write persists the node's changes.
 func (n *node) write() {
 	if n.disk == nil {
 		n.disk = &disk{objects: map[string][]byte{}}
@@ -50,14 +50,14 @@ func (n *node) write() {
 	}
 }
 
-// sync has the node write before it tells others what it has.
+// sync makes the node persist its state before it reports that to others.
 func (s *sim) sync(n *node) {
 	if s.disks.rand != nil {
 		n.write()
 	}
 }
 
-// stepDisks has a node write now and then, or lose its memory, and sometimes all nodes at once.
+// stepDisks occasionally makes a node persist, or cuts the power to one node or to all.
 func (s *sim) stepDisks() {
 	if s.disks.rand == nil {
 		return
@@ -76,7 +76,7 @@ func (s *sim) stepDisks() {
 	}
 }
 
-// powerCut ends a node and its memory; it comes back with what was written.
+// powerCut restarts a node from its disk, discarding its memory.
 func (s *sim) powerCut(n *node) {
 	if n.disk == nil {
 		return
@@ -98,7 +98,8 @@ func (s *sim) powerCut(n *node) {
 	n.rep, n.known = rep, d.known
 	n.position, n.members, n.gone = d.position, d.members, d.gone
 	if len(damaged) > 0 {
-		n.position, n.members, n.gone = 0, map[clock.Actor]bool{}, map[clock.Actor]bool{} // it knows of no closed entry
+		// It has lost its final entries.
+		n.position, n.members, n.gone = 0, map[clock.Actor]bool{}, map[clock.Actor]bool{}
 		n.known = map[string]ghost.Set{}
 		for _, key := range s.keys {
 			if len(rep.Get(key)) > 0 {
@@ -114,7 +115,7 @@ func (s *sim) powerCut(n *node) {
 	s.checkAll(n, "start from a disc")
 }
 
-// narrow closes entries of dead actors again of which the members have lost, all of them, what they had agreed to.
+// narrow finalizes a dead actor again if all members have lost mutations that they had accepted.
 func (s *sim) narrow() {
 	if s.disks.rand == nil {
 		return

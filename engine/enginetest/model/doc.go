@@ -1,10 +1,12 @@
-// Package model checks package replica against ghost histories: thousands of small random clusters of real replicas on a network that loses,
-// repeats and disorders, with nodes that lose their memory, and an oracle that knows for every write which other writes its author had seen.
-// After every step each node must show exactly the writes that no other write it has heard of succeeds.
+// Package model checks package replica against an oracle. It runs thousands of small random
+// clusters of real replicas on a network that loses, duplicates and reorders messages, with nodes
+// that lose their memory. The oracle (package ghost) records, for every write, which other writes
+// its client had seen. After every step, each node must hold exactly the writes that it knows of
+// and that no other write known to it supersedes.
 //
-// The package is its tests. One history is replayed with
+// The package consists only of tests. To replay one history:
 //
 //	go test ./engine/enginetest/model -run TestHistories -seed 1234
 //
-// and -histories 100000 plays more of them than usual.
+// Use -histories 100000 to run more than the default.
 package model

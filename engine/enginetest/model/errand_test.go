@@ -7,10 +7,12 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// Errands are short plots within a history. Each leads the cluster, with random parts, to where a mistake would show that random steps alone reach once in
-// thousands of histories. What holds of single steps has to hold of these too.
+// Scenarios are short scripted sequences within a history. Each steers the cluster, with some
+// randomness, into a corner that random steps alone would reach once in thousands of histories. The
+// same checks apply to them as to single steps.
 
-// trio returns up to three different ready nodes that talk to the first of them, in random order, or none when there are fewer than two.
+// trio returns up to three random ready nodes that are all connected to the first, or nil if there
+// are fewer than two.
 func (s *sim) trio() []*node {
 	var out []*node
 	for _, i := range s.rand.Perm(len(s.nodes)) {
@@ -25,7 +27,8 @@ func (s *sim) trio() []*node {
 	return out
 }
 
-// partialTransfer lets a node do something of which only a part reaches one peer before the node is gone: that part must be enough for everybody.
+// partialTransfer lets a node make writes of which only a part reaches one peer before the node
+// dies. That part must be enough for the cluster to converge.
 func (s *sim) partialTransfer() {
 	trio := s.trio()
 	if trio == nil {
@@ -55,7 +58,8 @@ func (s *sim) partialTransfer() {
 	}
 }
 
-// writeUndelivered writes a key some times, after reads here and at another node; no frame of it arrives anywhere.
+// writeUndelivered writes a key once or twice, with contexts from this or another node, and loses
+// all the resulting frames.
 func (s *sim) writeUndelivered(n *node, key string, other *node) {
 	for range 1 + s.rand.IntN(2) {
 		if s.chance(0.5) {
@@ -68,14 +72,14 @@ func (s *sim) writeUndelivered(n *node, key string, other *node) {
 	n.rep.Collect(n.knownMembers())
 }
 
-// drainAll broadcasts all that a node has to say.
+// drainAll broadcasts a node's whole outbox.
 func (s *sim) drainAll(n *node, loss float64) {
 	for n.rep.Pending() > 0 {
 		s.drainNode(n, loss)
 	}
 }
 
-// putDelivered puts a key so that some nodes know of it.
+// putDelivered writes a key and delivers the write to the given nodes.
 func (s *sim) putDelivered(n *node, key string, by []*node) {
 	s.put(n, key)
 	s.drainAll(n, 0)
@@ -84,7 +88,8 @@ func (s *sim) putDelivered(n *node, key string, by []*node) {
 	}
 }
 
-// delayedVersion lets a version arrive late at a node that takes everything from a peer which has deleted that version, and may have forgotten how.
+// delayedVersion delivers a version late, during a transfer from a peer that has deleted it and may
+// have dropped the delete from its log.
 func (s *sim) delayedVersion() {
 	trio := s.trio()
 	if trio == nil {
@@ -106,13 +111,13 @@ func (s *sim) delayedVersion() {
 	}
 }
 
-// put writes a value that no other write has over everything that the node knows of the key.
+// put overwrites everything that the node knows of the key with a unique value.
 func (s *sim) put(n *node, key string) {
 	s.stats["put"]++
 	s.apply(n, n.read(key), replica.Write{Key: key, Value: []byte(strconv.Itoa(s.stats["put"])), Now: s.now()})
 }
 
-// flushLog fills the log of a node with mutations of other keys than the given one, so that a short log has no room for that any more.
+// flushLog writes other keys until a short dot log has dropped the given one.
 func (s *sim) flushLog(n *node, key string) {
 	for range 6 {
 		if other := pick(s, s.keys); other != key {
@@ -123,8 +128,9 @@ func (s *sim) flushLog(n *node, key string) {
 	n.rep.Collect(n.knownMembers())
 }
 
-// tombstoneRace lets a delete reach all members, while what one of them wrote before, and perhaps another delete, did not leave it. Who has deleted hears that
-// they have it, in one way or another, and may end it.
+// tombstoneRace delivers a delete to all members while a concurrent write, possibly another delete,
+// is still stuck on one of them. The deleting node learns that they all have it, and tries to reap
+// it.
 func (s *sim) tombstoneRace() {
 	if len(s.split) > 0 || len(s.others(s.nodes[0])) < len(s.nodes)-1 {
 		return
@@ -154,7 +160,8 @@ func (s *sim) tombstoneRace() {
 	s.reapAt(deleter, deleter.knownMembers())
 }
 
-// crashAndRetire lets a node die, the others close its entry, and another one join after that.
+// crashAndRetire crashes a node, lets the others finalize its actor, and then lets another empty
+// node join.
 func (s *sim) crashAndRetire() {
 	if len(s.split) > 0 || len(s.others(s.nodes[0])) < 2 {
 		return

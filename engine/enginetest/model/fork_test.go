@@ -9,7 +9,8 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 
-// forkAt writes several versions of a key at once, as they come out of an export, and holds the outcome against the oracle.
+// forkAt writes several siblings at once, as an import does, and checks the outcome against the
+// oracle.
 func (s *sim) forkAt(n *node, t token) {
 	w := replica.Write{Key: t.key, Context: t.ctx, IfCovered: s.chance(0.15), Now: s.now(), Fork: &replica.Fork{Siblings: []replica.Version{s.version()}}}
 	for range 1 + s.rand.IntN(2) {
@@ -44,7 +45,7 @@ func (s *sim) forkAt(n *node, t token) {
 	}
 }
 
-// version draws a value, or a delete where there are visible ones.
+// version returns a random value or, if deletes are visible, sometimes a tombstone.
 func (s *sim) version() replica.Version {
 	if s.chance(s.visible * 0.3) {
 		return replica.Version{Deleted: true}
@@ -52,7 +53,8 @@ func (s *sim) version() replica.Version {
 	return replica.Version{Value: []byte(pick(s, []string{"a", "b", "c", ""}))}
 }
 
-// forked tells the oracle of the mutations of a fork, of which the last is given: the base, if there is one, and the siblings, none of which has seen another.
+// forked records a fork in the oracle: its base, if any, and its concurrent siblings. last is the
+// last dot that it used.
 func (s *sim) forked(n *node, t token, w replica.Write, last clock.Dot) {
 	s.stats["fork"]++
 	made := w.Fork.Siblings
@@ -72,7 +74,7 @@ func (s *sim) forked(n *node, t token, w replica.Write, last clock.Dot) {
 	}
 }
 
-// endsWith reports whether the newest versions are these, in their order.
+// endsWith reports whether versions ends with newest.
 func endsWith(versions, newest []replica.Version) bool {
 	return len(versions) >= len(newest) && slices.EqualFunc(versions[len(versions)-len(newest):], newest, replica.Version.Equals)
 }

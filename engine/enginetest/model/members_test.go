@@ -7,7 +7,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// boot starts a node without memory, in place of old if that is not nil.
+// boot starts an empty node, replacing old unless that is nil.
 func (s *sim) boot(name string, old *node) {
 	id := s.actor()
 	if old != nil && s.bug.reuseActor {
@@ -30,7 +30,8 @@ func (s *sim) boot(name string, old *node) {
 	n.ready = len(s.others(n)) == 0
 }
 
-// finalizeEarly makes the node adopt the closed entries of dead actors before it has their values.
+// finalizeEarly injects a bug: the node adopts the final entries of dead actors before it has their
+// versions.
 func (s *sim) finalizeEarly(n *node) {
 	early := replica.Packed{Key: "closed"}
 	for _, rec := range s.log {
@@ -52,7 +53,7 @@ func indexOf(nodes []*node, n *node) int {
 	panic("model: node is not in the cluster")
 }
 
-// replace writes into the log that n stands for a new incarnation; old, if any, is dead.
+// replace records in the membership log that n has joined and that old, if not nil, is dead.
 func (s *sim) replace(old, n *node) {
 	if old != nil {
 		s.log = append(s.log, record{kind: "evict", actor: old.id})
@@ -60,7 +61,7 @@ func (s *sim) replace(old, n *node) {
 	s.log = append(s.log, record{kind: "join", actor: n.id})
 }
 
-// crash ends a node and its memory; it comes back empty.
+// crash restarts a node with empty memory.
 func (s *sim) crash() {
 	n := pick(s, s.nodes)
 	if len(s.others(n)) == 0 {
@@ -70,7 +71,7 @@ func (s *sim) crash() {
 	s.boot(n.name, n)
 }
 
-// restart ends a node but hands its replica to the next incarnation.
+// restart restarts a node and hands its replica to the new incarnation.
 func (s *sim) restart() {
 	n := pick(s, s.nodes)
 	if !n.ready {
@@ -99,7 +100,7 @@ func (s *sim) partition() {
 	}
 }
 
-// follow makes a node apply the log up to the given position.
+// follow makes a node apply the membership log up to the given position.
 func (s *sim) follow(n *node, upto int) {
 	if err := n.apply(s.log, upto); err != nil {
 		s.fail("%w", err)
@@ -112,7 +113,7 @@ func (s *sim) applyLog() {
 	s.checkAll(n, "log")
 }
 
-// lastChange returns the position in the log after the last change of the membership.
+// lastChange returns the log position after the last membership change.
 func (s *sim) lastChange() int {
 	last := 0
 	for i, rec := range s.log {
@@ -123,8 +124,7 @@ func (s *sim) lastChange() int {
 	return last
 }
 
-// finalize closes the entry of a dead actor if every member, reachable or not, has applied all changes of the membership, takes no transfer and reports
-// the same entry.
+// finalize finalizes a dead actor if all members, reachable or not, agree on its entry.
 func (s *sim) finalize() {
 	dead := s.unfinalized()
 	if len(dead) == 0 {
@@ -149,14 +149,15 @@ func (s *sim) finalize() {
 	s.noteLost(a, e)
 }
 
-// isAgreed reports whether every member knows the others, takes no transfer, and has the same of an actor.
+// isAgreed reports whether every member is ready, has applied all membership changes, is not
+// receiving a transfer, and has the same entry for the actor.
 func (s *sim) isAgreed(a clock.Actor) bool {
 	return !slices.ContainsFunc(s.nodes, func(n *node) bool {
 		return !n.ready || n.pull != nil || n.position < s.lastChange() || !n.rep.Clock().Entry(a).Equal(s.nodes[0].rep.Clock().Entry(a))
 	})
 }
 
-// noteLost remembers the mutations of a dead actor that its closed entry leaves out.
+// noteLost records the mutations of a dead actor that its final entry excludes.
 func (s *sim) noteLost(a clock.Actor, closed clock.Entry) {
 	for _, story := range s.stories {
 		for _, e := range story.Events {
@@ -167,7 +168,7 @@ func (s *sim) noteLost(a clock.Actor, closed clock.Entry) {
 	}
 }
 
-// unfinalized returns the dead actors whose entries are not closed.
+// unfinalized returns the dead actors that have not been finalized.
 func (s *sim) unfinalized() []clock.Actor {
 	finalized := map[clock.Actor]bool{}
 	for _, rec := range s.log {

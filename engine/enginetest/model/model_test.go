@@ -33,7 +33,8 @@ func TestHistories(t *testing.T) {
 	}
 }
 
-// TestRareHistories plays what thousands of others do not show: authors who had read what came later than what had replaced it, or never.
+// TestRareHistories replays seeds with cases that thousands of others miss: a client read a version
+// that reached the node after its successor, or never.
 func TestRareHistories(t *testing.T) {
 	for _, seed := range []uint64{5007011, 5010667, 5019831, 5053828, 77003249, 77003700} {
 		require.NoError(t, newSim(seed, bug{}).run(), "replay with -run TestHistories -seed %d", seed)

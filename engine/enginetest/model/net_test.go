@@ -9,12 +9,12 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 
-// drain broadcasts what a node has to say, or a part of it.
+// drain broadcasts some or all of a random node's outbox.
 func (s *sim) drain() {
 	s.drainNode(pick(s, s.nodes), s.rates.loss)
 }
 
-// drainNode broadcasts one frame; loss is the chance that a peer does not get it.
+// drainNode broadcasts one frame. loss is the probability that a peer does not get it.
 func (s *sim) drainNode(n *node, loss float64) {
 	if n.rep.Pending() == 0 {
 		return
@@ -38,7 +38,7 @@ func (s *sim) drainNode(n *node, loss float64) {
 	}
 }
 
-// deliver takes any frame off the network and gives it to its receiver, unless that is gone or takes the sender for replaced.
+// deliver delivers a random frame, unless its receiver is gone or considers the sender replaced.
 func (s *sim) deliver() {
 	if len(s.net) == 0 {
 		return
@@ -46,7 +46,7 @@ func (s *sim) deliver() {
 	s.deliverAt(s.rand.IntN(len(s.net)))
 }
 
-// deliverTo gives a node all frames that are on their way to it, in any order.
+// deliverTo delivers all frames in flight to a node.
 func (s *sim) deliverTo(n *node) {
 	for {
 		i := slices.IndexFunc(s.net, func(m message) bool { return m.to == n.id })
@@ -98,7 +98,7 @@ func (s *sim) parse(frame []byte) replica.Delta {
 	return d
 }
 
-// dotsOf returns all mutations that a receiver has once it has taken d.
+// dotsOf returns all the mutations that d delivers.
 func dotsOf(d replica.Delta) []clock.Dot {
 	var dots []clock.Dot
 	for _, p := range d.Objects {
@@ -110,7 +110,7 @@ func dotsOf(d replica.Delta) []clock.Dot {
 	return dots
 }
 
-// ask lets a node ask another one for what it lacks.
+// ask makes a random node request a transfer from another.
 func (s *sim) ask() {
 	n, peer := pick(s, s.nodes), pick(s, s.nodes)
 	s.askPeer(n, peer, !n.ready || s.chance(0.03))
@@ -123,12 +123,12 @@ func (s *sim) askPeer(n, peer *node, full bool) {
 	n.pull = &pull{peer: peer.id, theirs: n.rep.Clock(), full: full}
 }
 
-// askFull makes n ask for everything at once, instead of what it asked for before.
+// askFull replaces n's current transfer with a full one.
 func (n *node) askFull(peer *node) {
 	n.pull = &pull{peer: peer.id, theirs: n.rep.Clock(), full: true}
 }
 
-// transfer takes one transfer a step further, or breaks it off.
+// transfer advances or aborts a random transfer.
 func (s *sim) transfer() {
 	var busy []*node
 	for _, n := range s.nodes {
@@ -182,7 +182,7 @@ func (s *sim) plan(n, peer *node) {
 	}
 }
 
-// question brings the receiver's next question to the sender.
+// question sends the receiver's next question to the sender.
 func (s *sim) question(n *node) {
 	p := n.pull
 	q, err := replica.ParseQuestion(n.rep.Ask(p.incoming, 1+s.rand.IntN(60)).AppendBinary(nil))
@@ -192,7 +192,7 @@ func (s *sim) question(n *node) {
 	p.asked, p.answer, p.packed = &q, nil, map[string]ghost.Set{}
 }
 
-// addToAnswer lets the sender work on its answer once.
+// addToAnswer lets the sender do one round of work on its answer.
 func (s *sim) addToAnswer(n, peer *node) {
 	p := n.pull
 	if p.answer == nil {
@@ -217,10 +217,10 @@ func (s *sim) addToAnswer(n, peer *node) {
 	}
 }
 
-// take brings the answer to the receiver.
+// take delivers the answer to the receiver.
 func (s *sim) take(n, peer *node) {
 	if p := n.pull; p.asked.Stage == replica.StageCompare {
-		for s.chance(0.6) && s.err == nil { // comparisons are short: make sure that something happens meanwhile
+		for s.chance(0.6) && s.err == nil { // comparisons are short, so force some concurrent activity
 			pick(s, []func(){s.write, s.deliver, s.deliver, s.drain})()
 		}
 	}
@@ -249,7 +249,7 @@ func (s *sim) take(n, peer *node) {
 	switch {
 	case errors.Is(err, replica.ErrStale) && n.rep.IsVague():
 		s.stats["stale"]++
-		n.pull = nil // it began before the replica found out that it knows of lost mutations
+		n.pull = nil // the transfer began before the replica learned of its lost mutations
 		return
 	case err != nil:
 		s.fail("take at %s: %w", n.name, err)
@@ -275,7 +275,8 @@ func (s *sim) take(n, peer *node) {
 	}
 }
 
-// postponed lists the keys that come without the mutation that removed something: it goes at the end of the transfer.
+// postponed returns the keys that lose a version without the responsible mutation arriving. The
+// removal happens at the end of the transfer.
 func (s *sim) postponed(n *node, d replica.Delta) (keys []string) {
 	has := n.rep.Clock()
 	for _, o := range d.Objects {

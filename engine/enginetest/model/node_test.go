@@ -15,14 +15,14 @@ type node struct {
 	name  string
 	id    clock.Actor
 	rep   *replica.Replica
-	known map[string]ghost.Set // what the oracle says that this node knows of each key
+	known map[string]ghost.Set // what this node knows of each key, according to the oracle
 	ready bool
 
 	position int // how much of the membership log the node has applied
 	members  map[clock.Actor]bool
 	gone     map[clock.Actor]bool
 	pull     *pull
-	disk     *disk // what is written of it; nil before it writes
+	disk     *disk // nil until the node first persists
 }
 
 // pull is a transfer in progress at its receiver.
@@ -31,13 +31,13 @@ type pull struct {
 	theirs   clock.Clock // the receiver's clock when it asked
 	full     bool
 	plan     *replica.Plan
-	known    map[string]ghost.Set // what the sender knew when it planned, of keys that have not travelled
+	known    map[string]ghost.Set // what the sender knew at the start, for keys not yet sent
 	incoming *replica.IncomingTransfer
 	asked    *replica.Question // as it arrived at the sender; nil when the receiver must ask
-	answer   *replica.Answer   // what the sender has of its answer; nil before it begins
+	answer   *replica.Answer   // the sender's answer so far; nil before it starts
 	more     bool              // the sender may add to the answer
 	packed   map[string]ghost.Set
-	late     map[string]ghost.Set // what is learnt at the end
+	late     map[string]ghost.Set // what the receiver learns at the end
 }
 
 // record is one entry of the membership log, which every node applies in order, at its own pace.
@@ -47,12 +47,12 @@ type record struct {
 	entry clock.Entry
 }
 
-// token is a context that a client read and may use anywhere, any time later.
+// token is the result of a read, which a client may use on any node at any later time.
 type token struct {
 	key   string
 	ctx   clock.Context
 	known ghost.Set
-	// tag names the versions that were read; nil when none were.
+	// tag identifies the versions that were read, or is nil if there was no read.
 	tag *replica.VersionTag
 }
 
@@ -76,7 +76,8 @@ func (n *node) read(key string) token {
 	return token{key: key, ctx: n.rep.Context(key), known: n.known[key], tag: &tag}
 }
 
-// apply applies the log up to the given position. It fails when the node has more of a dead actor than all members had agreed.
+// apply applies the membership log up to the given position. It fails if the node has mutations of
+// a dead actor that the members did not accept.
 func (n *node) apply(log []record, upto int) error {
 	for ; n.position < upto; n.position++ {
 		switch rec := log[n.position]; rec.kind {
@@ -102,12 +103,12 @@ func (n *node) apply(log []record, upto int) error {
 	return nil
 }
 
-// known members, in a fixed order.
+// knownMembers returns the node's members, sorted.
 func (n *node) knownMembers() []clock.Actor {
 	return slices.SortedFunc(maps.Keys(n.members), clock.Actor.Compare)
 }
 
-// snapshot returns what the node knows of the keys that travel in d.
+// snapshot returns what the node knows of the keys in d.
 func (n *node) snapshot(d replica.Delta) map[string]ghost.Set {
 	out := map[string]ghost.Set{}
 	for _, p := range d.Objects {
@@ -123,7 +124,7 @@ func (n *node) learn(known map[string]ghost.Set) {
 	}
 }
 
-// check compares what the node shows of the key with the oracle.
+// check compares the node's versions of a key with the oracle.
 func (n *node) check(story *ghost.Story[string], excused func(*ghost.Event) bool) error {
 	if err := story.CheckExcusing(n.known[story.ID], n.rep.Get(story.ID), excused); err != nil {
 		return fmt.Errorf("node %s/%s: %w", n.name, n.id.Short(), err)
@@ -131,7 +132,8 @@ func (n *node) check(story *ghost.Story[string], excused func(*ghost.Event) bool
 	return nil
 }
 
-// checkBase checks that the base of siblings is what they come from, and the same whenever and wherever they are siblings.
+// checkBase checks that the base of siblings is their true common ancestor, and that it is the same
+// on every node at all times.
 func (s *sim) checkBase(n *node, key string) {
 	siblings := n.rep.Get(key)
 	if len(siblings) < 2 {
@@ -171,7 +173,7 @@ func (s *sim) checkBase(n *node, key string) {
 	}
 }
 
-// checkOrigin is checkBase for what the second release knows of it.
+// checkOrigin is like checkBase for replica.Origin.
 func (s *sim) checkOrigin(n *node, story *ghost.Story[string], siblings []replica.Version) {
 	base, isSure := replica.Origin(siblings)
 	if err := story.CheckOrigin(siblings, base, isSure); err != nil {
@@ -204,7 +206,7 @@ func (s *sim) checkOrigin(n *node, story *ghost.Story[string], siblings []replic
 	}
 }
 
-// origin is what siblings come from.
+// origin is a result of replica.Origin.
 type origin struct {
 	dot  clock.Dot
 	sure bool

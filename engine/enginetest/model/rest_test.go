@@ -8,8 +8,8 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 
-// quiesce heals the network, loses nothing any more and lets every node talk to every other until nothing is left to say. Then all nodes must be the
-// same, and nothing but the versions may be left.
+// quiesce heals the network and lets all nodes exchange messages, without loss, until there is
+// nothing left to send. All nodes must then be equal, with no metadata left over.
 func (s *sim) quiesce() {
 	clear(s.split)
 	for range 40 {
@@ -59,7 +59,7 @@ func (s *sim) round() {
 	}
 }
 
-// pullAll does a whole transfer, after the one that is in progress.
+// pullAll finishes the transfer in progress and then runs a complete new one.
 func (s *sim) pullAll(n, peer *node) {
 	for n.pull != nil && s.err == nil {
 		s.pullStep(n)
@@ -70,7 +70,8 @@ func (s *sim) pullAll(n, peer *node) {
 	}
 }
 
-// isQuiescent reports whether nothing waits to be sent, closed, applied or collected, and all clocks are equal.
+// isQuiescent reports whether all clocks are equal and nothing is waiting to be sent, finalized,
+// applied or collected.
 func (s *sim) isQuiescent() bool {
 	if len(s.unfinalized()) > 0 || len(s.net) > 0 {
 		return false
@@ -100,7 +101,7 @@ func (s *sim) checkEnd() {
 	}
 }
 
-// checkValues checks that the value of every base is somewhere, if no node has lost its memory: who lacks it can ask.
+// checkValues checks that some node has the value of every base, unless a node has lost its memory.
 func (s *sim) checkValues(n *node) {
 	for key := range n.rep.Conflicts() {
 		hasValue := func(m *node) bool {
@@ -114,7 +115,8 @@ func (s *sim) checkValues(n *node) {
 	}
 }
 
-// checkClean checks that only versions are left: no context, no trace of deleted keys, counts that are right.
+// checkClean checks that only versions are left, with no contexts or traces of deleted keys, and
+// that the counts are right.
 func (s *sim) checkClean(n *node) {
 	plan := n.rep.Plan(clock.Actor{}, clock.Clock{}, true)
 	all := replica.NewAnswer(replica.Question{})
@@ -150,7 +152,7 @@ func (s *sim) checkClean(n *node) {
 	}
 }
 
-// hasStaleAncestries reports whether the node remembers what versions without siblings have overwritten.
+// hasStaleAncestries reports whether the node still has the ancestry of a version without siblings.
 func hasStaleAncestries(n *node) bool {
 	return n.rep.NumPasts() > n.rep.NumConflicts()
 }

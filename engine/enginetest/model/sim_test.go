@@ -12,37 +12,39 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 
-// bug alters the protocol, to prove that the oracle would notice. The zero value is the protocol as it is.
+// bug injects a protocol error, to prove that the oracle would detect it. The zero value injects
+// none.
 type bug struct {
-	// sent alters a decoded delta of a mutation before the receiver takes it.
+	// sent alters a broadcast delta before the receiver merges it.
 	sent func(to *node, d replica.Delta) replica.Delta
-	// chunk alters a decoded chunk before the receiver takes it.
+	// chunk alters a transfer's delta before the receiver merges it.
 	chunk func(to *node, d replica.Delta) replica.Delta
-	// answer alters a decoded answer, or the plan that it follows, before the receiver takes it.
+	// answer alters an answer, or its plan, before the receiver applies it.
 	answer func(from *node, p *replica.Plan, q replica.Question, a *replica.Answer)
-	// deleting replaces a delete by a client.
+	// deleting replaces a client's delete.
 	deleting func(s *sim, n *node, t token)
-	// rates replaces the random weather when it is set; the cluster is then three nodes with many keys.
+	// rates, if set, replaces the random rates. The cluster then has three nodes and many keys.
 	rates         rates
-	finalizeEarly bool // a node that starts closes the entries of dead actors at once
-	reapEarly     bool // deletes are reaped without asking the members
-	reuseActor    bool // a node that starts without memory goes on with its old actor
+	finalizeEarly bool // a starting node finalizes dead actors immediately
+	reapEarly     bool // tombstones are reaped without waiting for the members
+	reuseActor    bool // a node that has lost its memory keeps its actor
 }
 
-// rates is how rough a history is: chances for each frame, transfer step or step.
+// rates holds the probabilities of faults and other events, per frame, transfer step or step.
 type rates struct {
 	loss, abort, crash, restart, calm float64
 	deletes, scenarios, bursts        float64
 }
 
-// sim is one random history of one small cluster, in one goroutine; everything in it follows from the seed.
+// sim is one random history of a small cluster. It runs in one goroutine and is determined by its
+// seed.
 type sim struct {
 	rand    *rand.Rand
 	options replica.Options
 	rates   rates
 	bug     bug
 	disks   diskFaults
-	visible float64 // how many of the deletes are visible: tables of which two sides of a split want different things have both
+	visible float64 // share of visible deletes; a table has both kinds if two sides of a split disagree
 	err     error   // the first violation
 
 	stories ghost.Histories[string]
@@ -54,10 +56,10 @@ type sim struct {
 	keys    []string
 	bases   map[string]clock.Dot // of siblings
 	origins map[string]origin
-	lost    map[clock.Dot]bool // mutations that a closed entry left out
+	lost    map[clock.Dot]bool // mutations that a final entry excluded
 	steps   int
 	actors  uint64
-	// hadAmnesia says that a node has lost its memory.
+	// hadAmnesia is set once any node has lost its memory.
 	hadAmnesia bool
 	stats      map[string]int
 }
@@ -88,7 +90,7 @@ func newSim(seed uint64, w bug) *sim {
 	return s
 }
 
-// run plays random steps, lets the cluster come to rest, and returns the first violation.
+// run takes random steps, lets the cluster quiesce, and returns the first violation.
 func (s *sim) run() error {
 	for range stepsPerHistory {
 		if s.err != nil {
@@ -117,8 +119,9 @@ func (s *sim) check(n *node, key, when string) {
 	s.checkBase(n, key)
 }
 
-// isReplacedByLostWrite reports whether a write was replaced by another of which nobody knows: its author is gone, and had more mutations that nobody knew
-// than its log has room for. A transfer from there that broke off has then told what they did, but not that there were such mutations.
+// isReplacedByLostWrite reports whether a write was replaced by one that no node has. That happens
+// if the writer died with more unreplicated mutations than its log could hold, and an aborted
+// transfer delivered their effect without their dots.
 func (s *sim) isReplacedByLostWrite(story *ghost.Story[string], old *ghost.Event) bool {
 	return slices.ContainsFunc(story.Events, func(e *ghost.Event) bool {
 		return e.Past.Has(old.Index) && s.byID(e.Dot.Actor) == nil &&
@@ -140,7 +143,8 @@ func pick[T any](s *sim, from []T) T {
 	return from[s.rand.IntN(len(from))]
 }
 
-// actor mints the next actor. Its bytes are scattered, so that their order is not that of the births.
+// actor returns the next actor. Its bytes are scrambled, so that actors do not sort in order of
+// creation.
 func (s *sim) actor() clock.Actor {
 	s.actors++
 	var b [clock.ActorSize]byte
@@ -159,12 +163,13 @@ func (s *sim) byID(id clock.Actor) *node {
 	return nil
 }
 
-// connected reports whether the nodes can talk: they are on the same side, and none takes the other for replaced.
+// connected reports whether two nodes are on the same side of the split and neither considers the
+// other replaced.
 func (s *sim) connected(a, b *node) bool {
 	return s.split[a.name] == s.split[b.name] && !a.gone[b.id] && !b.gone[a.id]
 }
 
-// others returns the ready nodes besides n.
+// others returns the ready nodes other than n.
 func (s *sim) others(n *node) []*node {
 	var out []*node
 	for _, m := range s.nodes {
@@ -175,7 +180,7 @@ func (s *sim) others(n *node) []*node {
 	return out
 }
 
-// step does one random thing.
+// step takes one random action.
 func (s *sim) step() {
 	type action struct {
 		weight float64

@@ -1,6 +1,6 @@
 package model_test
 
-// calm lets the nodes talk until most of what happened is known to all, if they are not split.
+// calm runs one lossless round of messages, unless the network is split.
 func (s *sim) calm() {
 	if len(s.split) == 0 {
 		s.stats["calm"]++
@@ -26,8 +26,9 @@ func (s *sim) gossip() {
 	}
 }
 
-// audit compares the sums of two nodes with equal clocks. They are the same, unless a log is so short that it has dropped mutations which peers
-// still lacked: then a full transfer each way must make them so.
+// audit compares the sums of two nodes with equal clocks. They may differ only if a short log has
+// dropped mutations that peers still lacked, and a full transfer in each direction must then make
+// them equal.
 func (s *sim) audit(a, b *node) {
 	if a.rep.Sum() == b.rep.Sum() || !a.rep.Clock().Equal(b.rep.Clock()) {
 		return
@@ -48,7 +49,7 @@ func (s *sim) audit(a, b *node) {
 	}
 }
 
-// witness tells both nodes what the other has.
+// witness exchanges the clocks of two nodes.
 func (s *sim) witness(a, b *node) {
 	s.sync(a)
 	s.sync(b)

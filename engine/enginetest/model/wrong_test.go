@@ -10,11 +10,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// maxHistories is the number of histories within which a mistake has to show.
+// maxHistories is the number of histories within which an injected bug must be detected.
 const maxHistories = 6000
 
-// TestOracleDetectsInjectedBugs proves that the histories can tell right from wrong: each of these is a mistake that is easily made, and that
-// most histories forgive.
+// TestOracleDetectsInjectedBugs shows that the histories can tell a correct protocol from a broken
+// one. Each bug is easy to make and goes unnoticed in most histories.
 func TestOracleDetectsInjectedBugs(t *testing.T) {
 	storm := rates{loss: 1, abort: 0.3, crash: 0.003, deletes: 0.25}
 	for _, c := range []struct {
@@ -52,7 +52,7 @@ func fillFromReceiver(to *node, d replica.Delta) replica.Delta {
 	return covered(d)
 }
 
-// covered lets contexts cover their versions, which a replica insists on.
+// covered extends contexts to cover their versions, as a replica requires.
 func covered(d replica.Delta) replica.Delta {
 	for i, p := range d.Objects {
 		ctx := clock.Context{}
@@ -87,14 +87,15 @@ func withoutDots(_ *node, d replica.Delta) replica.Delta {
 	return d
 }
 
-// skipWalk goes from the log to the comparison.
+// skipWalk jumps from the log stage straight to the comparison.
 func skipWalk(_ *node, p *replica.Plan, _ replica.Question, a *replica.Answer) {
 	if a.Stage == replica.StageWalk {
 		a.Stage, a.Place, a.Clock = replica.StageCompare, 0, &p.Clock
 	}
 }
 
-// adoptLater takes the sender's clock at the end of its walk for the clock with which the transfer began.
+// adoptLater replaces the sender's clock at the start of the transfer with that at the end of its
+// walk.
 func adoptLater(from *node, p *replica.Plan, _ replica.Question, a *replica.Answer) {
 	if a.Clock != nil {
 		p.Clock = from.rep.Clock()
@@ -109,12 +110,13 @@ func withoutChanges(_ *node, _ *replica.Plan, q replica.Question, a *replica.Ans
 	}
 }
 
-// keepVersions hides what is gone.
+// keepVersions clears the removal flags.
 func keepVersions(_ *node, _ *replica.Plan, _ replica.Question, a *replica.Answer) {
 	clear(a.Gone)
 }
 
-// deleteWithoutDot removes what the token covers here and at all peers, and leaves no trace of having done so.
+// deleteWithoutDot removes the versions that the token covers, here and on all peers, without
+// issuing a dot.
 func deleteWithoutDot(s *sim, n *node, t token) {
 	ctx := t.ctx
 	if ctx == nil {

@@ -9,23 +9,24 @@ import (
 	"time"
 )
 
-// errBaseline says that a test fails without any mutant, so that it proves nothing.
+// errBaseline means that a test fails without any mutant, so its failure would prove nothing.
 var errBaseline = errors.New("fails on the source as it is")
 
-// runner looks for every mutant with the tests that it names.
+// runner runs each mutant against the tests that it names.
 type runner struct {
 	workspace *workspace
 	workers   int
-	// all asks every test that a mutant names. Otherwise the first one that notices is enough, and stands first in the table because it is the
-	// cheapest.
+	// all runs every test that a mutant names. Otherwise the first failure is enough; the tables
+	// list the cheapest test first.
 	all    bool
 	report report
-	// shared has the mutants asleep that need no build of their own, each under its number.
+	// shared is one build that contains all the mutants that need no build of their own. numbers
+	// has the number that activates each.
 	shared  *variant
 	numbers map[string]int
 }
 
-// outcome is what came of one mutant.
+// outcome is the result for one mutant.
 type outcome struct {
 	mutant   mutant
 	findings []finding
@@ -34,7 +35,7 @@ type outcome struct {
 	took     time.Duration
 }
 
-// isCaught reports whether the mutant was noticed: by every test if all were asked, else by one.
+// isCaught reports whether the mutant was detected: by every test with -all, and otherwise by any.
 func (h *runner) isCaught(o outcome) bool {
 	detected := 0
 	for _, f := range o.findings {
@@ -45,7 +46,8 @@ func (h *runner) isCaught(o outcome) bool {
 	return o.err == nil && detected > 0 && (!h.all || detected == len(o.mutant.tests))
 }
 
-// run tries the tests on the source as it is, then on every mutant. The error is errBaseline, or says why the hunt could not go on.
+// run runs the tests on the unmodified source and then on every mutant. It returns errBaseline, or
+// an error that prevented it from continuing.
 func (h *runner) run(ctx context.Context, mutants []mutant) error {
 	if err := h.buildShared(ctx, mutants); err != nil {
 		return err
@@ -72,8 +74,8 @@ func (h *runner) run(ctx context.Context, mutants []mutant) error {
 	return nil
 }
 
-// buildShared builds the tests of all mutants once, with as many mutants asleep in the source as it can
-// hold. One whose code the compiler refuses there is left out, and built alone in its turn.
+// buildShared builds the tests once, with as many mutants as possible compiled in but inactive. A
+// mutant that does not compile in that form is left out and built separately later.
 func (h *runner) buildShared(ctx context.Context, mutants []mutant) error {
 	refused := map[int]bool{}
 	for {
@@ -103,7 +105,7 @@ func (h *runner) buildShared(ctx context.Context, mutants []mutant) error {
 	}
 }
 
-// checkTests runs every test that some mutant names while all mutants sleep.
+// checkTests runs every test that any mutant names, with no mutant active.
 func (h *runner) checkTests(ctx context.Context, mutants []mutant) error {
 	tests := testsOf(mutants)
 	failures := make([]error, len(tests))
@@ -121,7 +123,7 @@ func checkTest(ctx context.Context, v *variant, t test) error {
 	return err
 }
 
-// parallel does n things, as many at a time as there are workers.
+// parallel calls do for 0 to n-1, on as many goroutines as there are workers.
 func (h *runner) parallel(n int, do func(i int)) {
 	todo := make(chan int)
 	var workers sync.WaitGroup
@@ -139,7 +141,7 @@ func (h *runner) parallel(n int, do func(i int)) {
 	workers.Wait()
 }
 
-// testsOf lists the tests of all mutants once, each with the greatest number of histories.
+// testsOf returns the distinct tests of all mutants, each with its greatest number of histories.
 func testsOf(mutants []mutant) []test {
 	var out []test
 	for _, m := range mutants {
@@ -155,7 +157,7 @@ func testsOf(mutants []mutant) []test {
 	return out
 }
 
-// runMutant tries all tests of one mutant.
+// runMutant runs the tests of one mutant.
 func (h *runner) runMutant(ctx context.Context, m mutant) outcome {
 	began := time.Now()
 	o := outcome{mutant: m}
@@ -181,7 +183,7 @@ func (h *runner) findings(ctx context.Context, m mutant) ([]finding, error) {
 	return h.runTests(ctx, v, m.tests)
 }
 
-// runTests tries the tests on a variant until one notices, or all of them.
+// runTests runs the tests on a variant until one fails or, with -all, to the end.
 func (h *runner) runTests(ctx context.Context, v *variant, tests []test) ([]finding, error) {
 	var out []finding
 	for _, t := range tests {

@@ -16,29 +16,32 @@ import (
 	"sync/atomic"
 )
 
-// errBuild says that a test does not compile.
+// errBuild means that a test does not compile.
 var errBuild = errors.New("does not compile")
 
 const (
-	// compilerFlags compiles this module without inlining, which takes a third less. The compiler names all
-	// mistakes, not ten: one build then finds every mutant that cannot share the program.
+	// compilerFlags turns off inlining in this module, which saves a third of the build time, and
+	// lifts the limit of ten errors, so that one build finds every mutant that cannot share the
+	// binary.
 	compilerFlags = "-gcflags=./...=-l -e"
-	// runLimit bounds one run of a test: a mutant may make it run for ever, which is a way to notice it.
+	// runLimit is the timeout of one test run. A mutant that makes a test hang counts as detected.
 	runLimit = "60s"
-	// checkLimit bounds a run on the source as it is, where a slow machine must not pass for a failure.
+	// checkLimit is the timeout on the unmodified source, where a slow machine must not look like a
+	// failure.
 	checkLimit = "10m"
-	// simBatch is how many histories package sim plays before the first look whether one has failed; each further batch is twice as long. Package
-	// model ends with the first history that fails.
+	// simBatch is the number of histories in the first run of package sim; each further batch is
+	// twice as large. Package model needs no batches, because it stops at its first failure.
 	simBatch = 2
 )
 
-// workspace builds and runs tests of the module at root with some of its files replaced. Safe for concurrent use.
+// workspace builds and runs tests of the module at root with some files replaced. It is safe for
+// concurrent use.
 type workspace struct {
 	root, dir string
 	made      atomic.Int64
 }
 
-// newWorkspace makes room for what is built. The caller calls close.
+// newWorkspace creates a temporary directory for builds. The caller must call close.
 func newWorkspace(root string) (*workspace, error) {
 	root, err := filepath.Abs(root)
 	if err != nil {
@@ -51,28 +54,29 @@ func newWorkspace(root string) (*workspace, error) {
 	return &workspace{root: root, dir: dir}, nil
 }
 
-// close removes everything that was built. What cannot be removed lies in the folder for temporary files.
+// close removes the builds. Errors are ignored, since they are in the temporary directory.
 func (l *workspace) close() { _ = os.RemoveAll(l.dir) }
 
-// variant is the module with some files replaced, and the test programs that were built of it, by package.
+// variant is the module with some files replaced, and its test binaries by package.
 type variant struct {
 	workspace *workspace
 	dir       string
 	replace   map[string]string
 	programs  map[string]program
-	// active is the number of the mutant that wakes in the programs, 0 for none.
+	// active is the number of the mutant to activate in the binaries, or 0 for none.
 	active int
-	// limit bounds one run of a test.
+	// limit is the timeout of one test run.
 	limit string
 }
 
-// program is a test program. With usesRapid it has tests of package rapid, and knows a flag of that.
+// program is a test binary. usesRapid is set if it has property tests, and so accepts the flags of
+// package rapid.
 type program struct {
 	path      string
 	usesRapid bool
 }
 
-// variant prepares the module with the files replaced by these contents. The caller calls close.
+// variant prepares the module with the given file contents substituted. The caller must call close.
 func (l *workspace) variant(files map[string]string) (*variant, error) {
 	v := &variant{
 		workspace: l, dir: filepath.Join(l.dir, strconv.FormatInt(l.made.Add(1), 10)),
@@ -93,14 +97,16 @@ func (l *workspace) variant(files map[string]string) (*variant, error) {
 
 func (v *variant) close() { _ = os.RemoveAll(v.dir) }
 
-// activate returns the variant with a mutant awake. It shares the programs, which are built before.
+// activate returns a copy of the variant with one mutant active. It shares the binaries, which must
+// be built already.
 func (v *variant) activate(number int) *variant {
 	activated := *v
 	activated.active = number
 	return &activated
 }
 
-// program returns the program with all tests of a package, and builds it unless there is one. errBuild when that does not compile.
+// program returns the test binary of a package, building it if necessary. It returns errBuild if
+// that fails.
 func (v *variant) program(ctx context.Context, pkg string) (program, error) {
 	if built, ok := v.programs[pkg]; ok {
 		return built, nil
@@ -112,7 +118,8 @@ func (v *variant) program(ctx context.Context, pkg string) (program, error) {
 	out := filepath.Join(v.dir, strconv.Itoa(len(v.programs))+".test")
 	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-overlay", overlay, compilerFlags, "-ldflags=-s -w", "-o", out, pkg)
 	cmd.Dir = v.workspace.root
-	cmd.Env = append(os.Environ(), "GOGC=off") // a compiler lives for seconds and needs less than 400 MB: collecting takes longer
+	// A compiler runs for seconds and needs under 400 MB, so collecting only wastes time.
+	cmd.Env = append(os.Environ(), "GOGC=off")
 	if output, err := cmd.CombinedOutput(); err != nil {
 		return program{}, fmt.Errorf("%s %w: %w\n%s", pkg, errBuild, err, output)
 	}
@@ -121,7 +128,7 @@ func (v *variant) program(ctx context.Context, pkg string) (program, error) {
 	return built, nil
 }
 
-// buildAll builds the programs of all tests.
+// buildAll builds the binaries for all the tests.
 func (v *variant) buildAll(ctx context.Context, tests []test) error {
 	for _, t := range tests {
 		if _, err := v.program(ctx, t.pkg); err != nil {
@@ -131,7 +138,7 @@ func (v *variant) buildAll(ctx context.Context, tests []test) error {
 	return nil
 }
 
-// overlay writes down for the go command which files are replaced.
+// overlay writes the overlay file that tells the go command which files are replaced.
 func (v *variant) overlay() (string, error) {
 	b, err := json.Marshal(map[string]any{"Replace": v.replace})
 	if err != nil {
@@ -144,16 +151,16 @@ func (v *variant) overlay() (string, error) {
 	return path, nil
 }
 
-// finding is what one test says of a variant.
+// finding is the result of one test on a variant.
 type finding struct {
 	test     test
 	detected bool
-	// history is the seed of the history that failed; 0 for a test that plays none.
+	// history is the seed of the failing history, or 0 if the test has no histories.
 	history int
 	output  string
 }
 
-// try runs a test until it fails or has played all its histories.
+// try runs a test until it fails or has run all its histories.
 func (v *variant) try(ctx context.Context, t test) (finding, error) {
 	p, err := v.program(ctx, t.pkg)
 	if err != nil {
@@ -176,11 +183,11 @@ func (v *variant) try(ctx context.Context, t test) (finding, error) {
 	return f, nil
 }
 
-// runOnce runs a test program once. On one processor, the histories follow one another.
+// runOnce runs a test binary once, on one processor so that histories run in order.
 func (v *variant) runOnce(ctx context.Context, t test, p program, flags []string) (finding, error) {
 	args := append([]string{"-test.run=^" + t.name + "$", "-test.failfast", "-test.timeout=" + v.limit}, flags...)
 	if p.usesRapid {
-		args = append(args, "-rapid.nofailfile") // what a mutant fails with is of no use later
+		args = append(args, "-rapid.nofailfile") // a mutant's failing input is not worth saving
 	}
 	cmd := exec.CommandContext(ctx, p.path, args...)
 	cmd.Dir = filepath.Join(v.workspace.root, t.pkg)
@@ -202,7 +209,7 @@ func (v *variant) runOnce(ctx context.Context, t test, p program, flags []string
 	return f, nil
 }
 
-// usesRapid reports whether the folder has tests of package rapid.
+// usesRapid reports whether the tests in a directory import package rapid.
 func usesRapid(dir string) bool {
 	files, err := filepath.Glob(filepath.Join(dir, "*_test.go"))
 	return err == nil && slices.ContainsFunc(files, func(file string) bool {
@@ -211,18 +218,18 @@ func usesRapid(dir string) bool {
 	})
 }
 
-// errNoTest says that a mutant names a test that is not there.
+// errNoTest means that a mutant names a test that does not exist.
 var errNoTest = errors.New("no such test")
 
-// The packages that play random histories.
+// The packages that run random histories.
 const (
 	modelPackage  = "./engine/enginetest/model"
 	simPackage    = "./engine/sim"
 	strongPackage = "./strong/sim"
 )
 
-// seedFlags are the flags with which a package plays count histories from the first seed on, nil for a package that plays none. Package model always
-// begins with the first.
+// seedFlags returns the flags that make a package run count histories starting at the seed first,
+// or nil if it has no histories. Package model always starts at 1.
 func seedFlags(pkg string, first, count int) []string {
 	switch pkg {
 	case modelPackage:
@@ -233,7 +240,7 @@ func seedFlags(pkg string, first, count int) []string {
 	return nil
 }
 
-// seedOf finds the seed in what a failed test says, 0 when there is none.
+// seedOf extracts the seed from a failed test's output, or returns 0.
 func seedOf(output string) int {
 	found := regexp.MustCompile(`seed[ =](\d+)`).FindStringSubmatch(output)
 	if found == nil {

@@ -1,17 +1,20 @@
-// Command mutate proves that the tests of the engine notice mistakes. Each mutant in testdata breaks
-// one rule by a small change of the source. The command builds the tests once with all mutants asleep
-// in the source, and wakes one at a time; a mutant that changes more than bodies of functions gets a
-// build of its own. The go command sees all this through an overlay, so that the files stay as they
-// are and the shipped program has no switch for it. The tests that a mutant names are tried in their
-// order, the cheapest first, until one fails; with -all, every one of them has to fail, the
-// simulations within the number of histories that the table gives.
+// Command mutate does mutation testing: it checks that the engine's tests catch bugs. Each mutant
+// in testdata breaks one rule with a small patch to the source, and names the tests that must fail.
 //
-// Usage, in the root of the module:
+// The command builds the tests once, with all mutants compiled in but inactive, and activates one
+// at a time (schema.go). A mutant that changes more than function bodies gets its own build. The
+// patches are applied through the go command's overlay, so the files on disk are untouched and the
+// shipped program has no switch for them.
+//
+// A mutant's tests run in order, cheapest first, until one fails. With -all, each of them must
+// fail, the simulations within the number of histories given in the table.
+//
+// Usage, from the root of the module:
 //
 //	go run ./engine/enginetest/mutate [-run REGEXP] [-all] [-workers N] [-v]
 //
-// The exit code is 0 when all mutants are caught. It is 1 when a mutant survives, does not compile or does not fit the source any more, and when a
-// test fails on the source as it is.
+// The exit code is 0 if all mutants are caught. It is 1 if a mutant survives, does not compile or
+// no longer applies, or if a test fails on the unmodified source.
 package main
 
 import (
@@ -26,7 +29,7 @@ import (
 	"time"
 )
 
-// tables is where the mutants are written down.
+// tables is the directory of the mutant tables.
 const tables = "engine/enginetest/mutate/testdata"
 
 func main() {
@@ -36,7 +39,7 @@ func main() {
 	os.Exit(code)
 }
 
-// run is main with its surroundings as arguments. It returns the exit code.
+// run is main with its environment passed in. It returns the exit code.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	flags := flag.NewFlagSet("mutate", flag.ContinueOnError)
 	flags.SetOutput(stderr)

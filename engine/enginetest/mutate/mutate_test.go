@@ -76,7 +76,7 @@ func TestOldTextMustBeThereExactlyOnce(t *testing.T) {
 	}
 }
 
-// TestHuntTellsMutantsApart hunts in a small module of its own.
+// The test runs the mutants of a small module of its own.
 func TestHuntTellsMutantsApart(t *testing.T) {
 	root := t.TempDir()
 	for file, text := range map[string]string{
@@ -118,7 +118,7 @@ func TestHuntTellsMutantsApart(t *testing.T) {
 	require.ErrorIs(t, chase("\treturn 4", "\treturn 2").err, errStale)
 }
 
-// TestTablesFitTheSource says at once when a change of the source leaves a mutant behind.
+// TestTablesFitTheSource fails quickly if a change to the source has made a mutant's patch stale.
 func TestTablesFitTheSource(t *testing.T) {
 	const root = "../../.."
 	all, err := readTables("testdata")

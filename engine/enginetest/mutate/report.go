@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// report prints what comes of the mutants, in the order of the tables, and counts them.
+// report prints and counts the outcomes, in table order.
 type report struct {
 	out     io.Writer
 	verbose bool
@@ -16,7 +16,7 @@ type report struct {
 	missed  []string
 }
 
-// add prints the outcome of one mutant: a line for each of its tests.
+// add prints the outcome of one mutant, with one line per test.
 func (r *report) add(o outcome) {
 	name, took := o.mutant.name, o.took.Round(100*time.Millisecond).String()
 	verdict := "caught"
@@ -42,7 +42,7 @@ func (r *report) add(o outcome) {
 	}
 }
 
-// how says what it took to notice the mutant.
+// how describes how the test detected the mutant.
 func (f finding) how() string {
 	switch {
 	case !f.detected:
@@ -55,7 +55,8 @@ func (f finding) how() string {
 	return "at once"
 }
 
-// total prints which mutants survived and the score, and reports whether all were caught. Who sees only the end of a long run sees what to mend.
+// total prints the surviving mutants again, so that they are visible at the end of a long run, and
+// the score. It reports whether all were caught.
 func (r *report) total(took time.Duration) bool {
 	for _, name := range r.missed {
 		r.printf("MISSED  %s\n", name)
@@ -64,5 +65,5 @@ func (r *report) total(took time.Duration) bool {
 	return len(r.missed) == 0
 }
 
-// printf prints; a report that cannot be printed has no reader.
+// printf ignores write errors, since there would be nowhere to report them.
 func (r *report) printf(format string, args ...any) { _, _ = fmt.Fprintf(r.out, format, args...) }

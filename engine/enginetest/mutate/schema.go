@@ -10,23 +10,23 @@ import (
 	"strconv"
 )
 
-// schema is the source with many mutants in it, so that one build serves them all. They sleep: a
-// process runs the source as it is, or wakes one mutant, whose number it finds in its environment.
+// schema is the source with many mutants compiled in, so that one build serves them all. A process
+// runs the original code unless an environment variable activates one mutant by number.
 //
-// It follows R. H. Untch, A. J. Offutt, M. J. Harrold, "Mutation Analysis Using Mutant Schemata",
-// ISSTA 1993.
+// See R. H. Untch, A. J. Offutt and M. J. Harrold, "Mutation Analysis Using Mutant Schemata", ISSTA 1993.
 type schema struct {
 	root    string
 	sources map[string]*source
-	// detours are what functions begin with: for each mutant of the function a body to run instead.
+	// detours holds the code inserted at the start of each function: one alternative body per
+	// mutant.
 	detours map[*ast.FuncDecl]string
 }
 
-// activeEnv is the variable of the environment that says which mutant wakes.
+// activeEnv is the environment variable that holds the number of the active mutant.
 const activeEnv = "MUTANT_AWAKE"
 
-// activeFile is the file that tells a package which mutant is awake. It has to be the first of the package
-// by name: then its variable is there before anything else of the package runs.
+// activeFile is the source file that reads activeEnv. Its name must sort first in the package, so
+// that its variable is initialized before any other.
 const activeFile = `package %s
 
 import (
@@ -41,8 +41,8 @@ func newSchema(root string) *schema {
 	return &schema{root: root, sources: map[string]*source{}, detours: map[*ast.FuncDecl]string{}}
 }
 
-// add takes a mutant in under a number above 0. It reports false, and changes nothing, when the mutant
-// has to be built alone: it changes more than bodies of functions, or does not fit the source.
+// add includes a mutant under a positive number. It returns false, and changes nothing, if the
+// mutant needs its own build because it changes more than function bodies or does not apply.
 func (s *schema) add(number int, m mutant) bool {
 	files, err := m.mutate(s.root)
 	if err != nil {
@@ -68,7 +68,7 @@ func (s *schema) add(number int, m mutant) bool {
 	return true
 }
 
-// source reads a file as it is, once.
+// source reads and parses an unmodified file, caching the result.
 func (s *schema) source(file string) (*source, error) {
 	if known, ok := s.sources[file]; ok {
 		return known, nil
@@ -84,10 +84,10 @@ func (s *schema) source(file string) (*source, error) {
 	return read, err
 }
 
-// detour runs the body of a mutant when that is awake. The body stands in a function literal with the
-// parameters and results of the function around it: there, names that it declares again, its labels
-// and a return that it lacks mean what they mean in its place. Only an import that the mutant alone
-// does not use is no mistake here. The position that the compiler is told names the mutant, see blamed.
+// detour returns code that runs the mutant's body if the mutant is active. The body goes into a
+// function literal with the same parameters and results, so that redeclared names, labels and a
+// missing return mean the same as in the real function. The only error that this hides is an import
+// left unused by the mutant. The line directive names the mutant, for blamed.
 func (s *source) detour(number int, f *ast.FuncDecl, body string) string {
 	results, before, after := "", "", "; return"
 	if r := f.Type.Results; r != nil {
@@ -98,7 +98,7 @@ func (s *source) detour(number int, f *ast.FuncDecl, body string) string {
 		number, s.position(f), number, before, declared, results, body, passed, after)
 }
 
-// files are the contents of all files that have a mutant, and of those that say which is awake.
+// files returns the contents of all files with mutants, and of each package's activeFile.
 func (s *schema) files() map[string]string {
 	out := map[string]string{}
 	for file, src := range s.sources {
@@ -110,7 +110,7 @@ func (s *schema) files() map[string]string {
 	return out
 }
 
-// blamed lists the numbers of the mutants in whose bodies a compiler finds mistakes.
+// blamed returns the numbers of the mutants in which the compiler's output reports errors.
 func blamed(output string) []int {
 	var out []int
 	for _, found := range regexp.MustCompile(`mutant(\d+)/`).FindAllStringSubmatch(output, -1) {

@@ -42,7 +42,7 @@ func fate(o outcome) string {
 	return "survives"
 }
 
-// place says which program a mutant is in.
+// place says which binary a mutant is built into.
 func (h *runner) place(m mutant) string {
 	if _, ok := h.numbers[m.name]; ok {
 		return "shared"

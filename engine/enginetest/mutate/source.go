@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// source is a file taken apart: the bodies of its functions, and the frame that they stand in.
+// source is a parsed file, split into its function bodies and the text around them.
 type source struct {
 	path, pkg, text string
 	start           token.Pos
@@ -34,15 +34,15 @@ func readSource(path, text string) (*source, error) {
 
 func (s *source) cut(from, to token.Pos) string { return s.text[from-s.start : to-s.start] }
 
-// body is what stands between the braces of a function.
+// body returns the text between a function's braces.
 func (s *source) body(f *ast.FuncDecl) string { return s.cut(f.Body.Lbrace+1, f.Body.Rbrace) }
 
-// position says where the body of a function begins, as a compiler reads and writes it.
+// position returns the file and line at which a function's body starts, in the compiler's format.
 func (s *source) position(f *ast.FuncDecl) string {
 	return path.Base(s.path) + ":" + strconv.Itoa(1+strings.Count(s.cut(s.start, f.Body.Lbrace), "\n"))
 }
 
-// with returns the text with other bodies.
+// with returns the text with the function bodies replaced.
 func (s *source) with(body func(f *ast.FuncDecl) string) string {
 	var out strings.Builder
 	at := s.start
@@ -53,8 +53,8 @@ func (s *source) with(body func(f *ast.FuncDecl) string) string {
 	return out.String() + s.text[at-s.start:]
 }
 
-// changed returns the functions that have another body in the text, with that. False when the text
-// differs in more than bodies, or one would not mean the same elsewhere.
+// changed returns the functions whose bodies differ in text, with the new bodies. It returns false
+// if anything else differs, or if a new body would behave differently inside a function literal.
 func (s *source) changed(text string) (map[*ast.FuncDecl]string, bool) {
 	other, err := readSource(s.path, text)
 	frame := func(*ast.FuncDecl) string { return "" }
@@ -75,8 +75,8 @@ func (s *source) changed(text string) (map[*ast.FuncDecl]string, bool) {
 	return out, true
 }
 
-// recovers reports whether the function itself calls recover, which stops a panic only when the very
-// function that was deferred calls it.
+// recovers reports whether the function calls recover directly. That stops a panic only in the
+// deferred function itself, not in a nested literal.
 func recovers(f *ast.FuncDecl) bool {
 	found := false
 	ast.Inspect(f.Body, func(n ast.Node) bool {
@@ -89,8 +89,8 @@ func recovers(f *ast.FuncDecl) bool {
 	return found
 }
 
-// parameters lists the named parameters of a function, its receiver among them: as they are declared,
-// and as they are passed on.
+// parameters returns a function's named parameters, including its receiver, as a declaration list
+// and as an argument list.
 func (s *source) parameters(f *ast.FuncDecl) (declared, passed string) {
 	fields := f.Type.Params.List
 	if f.Recv != nil {

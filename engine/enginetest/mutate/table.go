@@ -10,37 +10,38 @@ import (
 	"strings"
 )
 
-// Errors of a table.
+// Errors in a table.
 var (
 	errSyntax = errors.New("not a table of mutants")
 	errStale  = errors.New("the old text is not in the file exactly once")
 )
 
-// mutant is one wrong variant of the source.
+// mutant is one injected bug.
 type mutant struct {
 	name string
-	// rule is what the variant breaks.
+	// rule is the rule that the bug breaks.
 	rule  string
 	edits []edit
-	// tests must fail, each of them.
+	// tests are the tests that must fail.
 	tests []test
 }
 
-// edit replaces lines of a file. Old and new are whole lines, without the last line feed.
+// edit replaces lines of a file. old and new are whole lines, without the final newline.
 type edit struct {
 	file, old, new string
 }
 
-// test is what has to notice a mutant.
+// test is a test that must detect a mutant.
 type test struct {
 	pkg string
 	// name is the test function.
 	name string
-	// histories is how many random histories may be played until one notices; 0 for a test of behaviour, which plays none.
+	// histories is the number of random histories within which it must fail, or 0 for an ordinary
+	// test.
 	histories int
 }
 
-// String names the test for people.
+// String returns the test's name for display.
 func (t test) String() string {
 	if t.histories == 0 {
 		return t.name
@@ -48,7 +49,7 @@ func (t test) String() string {
 	return filepath.Base(t.pkg) + " " + t.name
 }
 
-// readTables reads all tables of a folder, in the order of their names. Names of mutants are unique.
+// readTables reads all tables in a directory, sorted by file name. Mutant names must be unique.
 func readTables(dir string) ([]mutant, error) {
 	files, err := filepath.Glob(filepath.Join(dir, "*.txt"))
 	if err != nil || len(files) == 0 {
@@ -76,15 +77,15 @@ func readTables(dir string) ([]mutant, error) {
 	return all, nil
 }
 
-// parseTable reads one table: comments (#), blank lines, and for each mutant
+// parseTable parses one table, which consists of comments (#), blank lines and, for each mutant:
 //
 //	mutant NAME
 //	rule   WHAT IT BREAKS
 //	test   PACKAGE TEST [HISTORIES]
 //	edit   FILE
 //
-// After an edit stand the lines that are replaced, as a patch has them: "-" before lines that go, "+" before lines that come, a space before lines
-// that stay and only say where.
+// Each edit is followed by lines as in a unified diff: "-" for removed lines, "+" for added lines
+// and a space for context.
 func parseTable(text string) ([]mutant, error) {
 	var p parser
 	for i, line := range strings.Split(text, "\n") {
@@ -98,7 +99,7 @@ func parseTable(text string) ([]mutant, error) {
 	return p.out, nil
 }
 
-// parser is a table that is being read.
+// parser holds the state of parseTable.
 type parser struct {
 	out      []mutant
 	m        *mutant
