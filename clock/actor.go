@@ -35,7 +35,7 @@ func NewActor(rand io.Reader) (Actor, error) {
 	var b [ActorSize]byte
 	for b == ([ActorSize]byte{}) {
 		if _, err := io.ReadFull(rand, b[:]); err != nil {
-			return Actor{}, fmt.Errorf("mint actor: %w", err)
+			return Actor{}, fmt.Errorf("create actor: %w", err)
 		}
 	}
 	return ActorFrom(b), nil

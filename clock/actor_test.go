@@ -68,7 +68,7 @@ func TestMintedActorsComeFromTheSourceOfRandomness(t *testing.T) {
 	zerosFirst := append(make([]byte, clock.ActorSize), bytes.Repeat([]byte{7}, clock.ActorSize)...)
 	a, err := clock.NewActor(bytes.NewReader(zerosFirst))
 	require.NoError(t, err)
-	require.Equal(t, actor(7), a, "sixteen zero bytes are no actor")
+	require.Equal(t, actor(7), a, "sixteen zero bytes are not an actor")
 
 	broken := errors.New("broken")
 	_, err = clock.NewActor(iotest.ErrReader(broken))

@@ -24,7 +24,7 @@ func TestHybridStampsAreUniqueAndExceedTheirFloor(t *testing.T) {
 			now := at(time.Duration(second.Draw(t, "now")) * time.Second)
 			floor := at(time.Duration(second.Draw(t, "floor"))*time.Second) + clock.Timestamp(rapid.IntRange(0, 3).Draw(t, "logical"))
 			stamp := h.Next(now, floor)
-			require.False(t, given[stamp], "given twice: %v", stamp)
+			require.False(t, given[stamp], "issued twice: %v", stamp)
 			require.Greater(t, stamp, floor)
 			given[stamp] = true
 			if isFar := floor > now+at(clock.MaxDrift) && floor > near; !isFar {

@@ -143,7 +143,7 @@ func (f *Facts) Earlier(table string, epoch uint64) (out []Handler) {
 // The reasons why a handler can be disabled.
 const (
 	reasonTrapped = "the handler is disabled: it trapped too often; activate another module"
-	reasonManual  = "the handler is disabled by hand; activate a module to have conflicts judged again"
+	reasonManual  = "the handler is disabled by hand; activate a module to resolve conflicts again"
 )
 
 // WhyDisabled returns the reason that readers are given for a disabled handler, or "" if it is

@@ -68,7 +68,7 @@ func TestActiveHandlerDoesNotDependOnSiblingOrder(t *testing.T) {
 		again, _ := catalogue.HandlersOf(record.NewCodec(), written(b, a), 1)
 		require.Equal(t, again.Active, winner.Active)
 		if !a.Active.SameModule(b.Active) {
-			require.Len(t, winner.Earlier, 1, "the other side's is the way back")
+			require.Len(t, winner.Earlier, 1, "the other side's handler is kept for rollback")
 		}
 	})
 }
@@ -80,7 +80,7 @@ func TestConcurrentRetirementsAcceptOnlyTheirIntersection(t *testing.T) {
 	}
 	both := seal(1, 5, "t").And(seal(3, 9, "t"))
 	require.Equal(t, []uint64{3, 5}, both.Entries[0].Known)
-	require.True(t, both.Says(seal(1, 5, "t")), "what does not count for a side does not count for both")
+	require.True(t, both.Says(seal(1, 5, "t")), "only what both sides accepted is accepted")
 	require.False(t, seal(1, 5, "t").Says(both))
 	require.Empty(t, seal(1, 5, "t").And(seal(1, 5, "other")).Entries, "one side had nothing of it there")
 }

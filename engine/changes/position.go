@@ -9,7 +9,7 @@ import (
 )
 
 // ErrBadPosition is returned for bytes that are not an encoded Position.
-var ErrBadPosition = errors.New("no position")
+var ErrBadPosition = errors.New("invalid position")
 
 // Position is a watcher's progress in a form that any node can interpret. No log can resume from
 // the zero Position.

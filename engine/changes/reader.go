@@ -16,7 +16,7 @@ var (
 
 // Errors that end a reader.
 var (
-	ErrOverrun = errors.New("the reader has fallen out of the log")
+	ErrOverrun = errors.New("the reader has fallen too far behind")
 	ErrClosed  = errors.New("the log is closed")
 )
 

@@ -21,10 +21,10 @@ type Disk struct {
 
 var _ engine.Disk = (*Disk)(nil)
 
-var errIncomplete = errors.New("what was written on the disc is not whole")
+var errIncomplete = errors.New("the data on the disk is incomplete")
 
 // ErrDiskFull is returned by writes to a full Disk.
-var ErrDiskFull = errors.New("disc is full")
+var ErrDiskFull = errors.New("disk is full")
 
 // SetFull sets whether writes fail with ErrDiskFull.
 func (d *Disk) SetFull(full bool) {
@@ -113,7 +113,7 @@ func (s *spare) Install() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if carried, damage, err := engine.Reopen(s.records); carried == nil || damage != nil || err != nil {
-		return fmt.Errorf("%w: it has %v of the node: %w", errIncomplete, carried, errors.Join(damage, err))
+		return fmt.Errorf("%w: read %v: %w", errIncomplete, carried, errors.Join(damage, err))
 	}
 	s.Disk.records = s.records
 	return nil

@@ -210,14 +210,14 @@ func TestCorrectReplacesValuesUnderTheSameDotsOnly(t *testing.T) {
 	require.True(t, a.Correct("7", []replica.Version{{Dot: v.Dot, Stamp: v.Stamp + 1, Value: []byte("poison")}}))
 	require.Equal(t, []string{"poison"}, values(a, "7"))
 	require.NotEqual(t, a.Sum(), b.Sum())
-	require.True(t, a.Clock().Equal(b.Clock()), "it is no mutation")
+	require.True(t, a.Clock().Equal(b.Clock()), "it is not a mutation")
 	require.Zero(t, a.Pending())
 	broken, _ := scrub(a, 1000, 1<<20)
 	require.Empty(t, broken)
 	require.False(t, a.Correct("7", b.Get("8")), "other dots")
 	require.Equal(t, []string{"poison"}, values(a, "7"))
 	require.True(t, a.Correct("7", b.Get("7")))
-	require.False(t, a.Correct("7", b.Get("7")), "it is so")
+	require.False(t, a.Correct("7", b.Get("7")), "it is already correct")
 	requireSame(t, a, b)
 }
 

@@ -18,7 +18,7 @@ func TestDeleteOfAbsentKeyAfterRestoreIsAMutation(t *testing.T) {
 	a.Witness(b.Self(), b.Clock())
 	a.Collect([]clock.Actor{b.Self()})
 	first := del(t, a, "k")
-	require.Equal(t, first.Dot, del(t, a, "k").Dot, "whoever deletes again waits for the same")
+	require.Equal(t, first.Dot, del(t, a, "k").Dot, "a repeated delete waits for the same dot")
 
 	for _, visible := range []bool{false, true} {
 		again := kept(a).restart(t, a)

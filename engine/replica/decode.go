@@ -80,7 +80,7 @@ func (d *decoder) count(size int) int {
 // otherwise.
 func (d *decoder) fitting(n uint64, size int) int {
 	if n > uint64(len(d.rest)/size) {
-		d.fail("more things than bytes")
+		d.fail("count exceeds the remaining bytes")
 		return 0
 	}
 	return int(n)
@@ -212,7 +212,7 @@ func (d *decoder) oneVersion() Version {
 	var ends Instant
 	if counter == 0 {
 		if copy(ends[:], d.bytes(len(ends))); ends.IsNever() {
-			d.fail("version that expires without a moment")
+			d.fail("expiring version without an expiry time")
 		}
 		isDelete, counter = false, d.uvarint()
 	}

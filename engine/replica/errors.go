@@ -32,7 +32,7 @@ var (
 	// ErrStale means that a transfer cannot continue: the sender no longer knows which keys have
 	// changed since it began, or the receiver has started another. The data received so far is
 	// kept, and a new transfer picks up from there.
-	ErrStale = errors.New("transfer is out of date: begin again")
+	ErrStale = errors.New("transfer is stale and must be restarted")
 	// ErrMalformed means that a message cannot be decoded or contradicts itself.
 	ErrMalformed = errors.New("malformed replica message")
 )

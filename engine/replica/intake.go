@@ -145,7 +145,7 @@ func (r *Replica) Take(in *IncomingTransfer, a *Answer) (changed []string, done 
 		return nil, false, err
 	}
 	if a.Owes && r.madeNoProgress(in) {
-		return sorted(changed), false, fmt.Errorf("take: the sender owes mutations and brings none: %w", ErrStale)
+		return sorted(changed), false, fmt.Errorf("take: the sender owes mutations but sent none: %w", ErrStale)
 	}
 	switch {
 	case a.Clock != nil:
@@ -183,7 +183,7 @@ func (r *Replica) validateAnswer(in *IncomingTransfer, a *Answer) error {
 	case slices.ContainsFunc(a.Delta.Objects, r.carriesLost):
 		return fmt.Errorf("a lost mutation of a dead actor: %w", ErrStale) // skipping it would make adopting C0 unsound
 	case !in.matchesQuestion(a):
-		return fmt.Errorf("%d sums and %d verdicts, not those that were asked for: %w", len(a.Sums), len(a.Gone), ErrMalformed)
+		return fmt.Errorf("%d sums and %d removal flags do not match the question: %w", len(a.Sums), len(a.Gone), ErrMalformed)
 	}
 	return nil
 }

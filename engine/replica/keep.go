@@ -141,14 +141,14 @@ func Restore(self clock.Actor, o Options, state []byte, objects iter.Seq2[string
 	for key, b := range objects {
 		e, err := readObject(key, b)
 		if err != nil {
-			damage = fmt.Errorf("kept key %.64q: %w", key, err)
+			damage = fmt.Errorf("persisted key %.64q: %w", key, err)
 			continue
 		}
 		old, _ := r.objects.get(key)
 		r.swap(old, e.Object)
 	}
 	if damage == nil && r.sum != sum {
-		damage = fmt.Errorf("kept keys: %w: their sum is another", ErrMalformed)
+		damage = fmt.Errorf("persisted keys: %w: their sum does not match", ErrMalformed)
 	}
 	if damage != nil {
 		r = r.withMinimalClock()
@@ -193,20 +193,20 @@ func (p *Ancestry) withoutHistory() *Ancestry {
 // readState decodes the output of appendState into r and returns the audit sum stored in it.
 func (r *Replica) readState(b []byte) (sum sum128, err error) {
 	if len(b) < 2 || b[0] != persistVersion {
-		return sum, fmt.Errorf("kept state: %w", ErrMalformed)
+		return sum, fmt.Errorf("persisted state: %w", ErrMalformed)
 	}
 	unknownLosses := b[1]&flagUnknownLosses != 0
 	sum, b, ok := cutSum(b[2:])
 	if !ok {
-		return sum, fmt.Errorf("kept state: %w", ErrMalformed)
+		return sum, fmt.Errorf("persisted state: %w", ErrMalformed)
 	}
 	known, b, err := clock.ParseClock(b)
 	if err != nil {
-		return sum, fmt.Errorf("kept state: %w", err)
+		return sum, fmt.Errorf("persisted state: %w", err)
 	}
 	final, finalizing, err := readFinalEntries(b)
 	if err != nil {
-		return sum, fmt.Errorf("kept state: %w", err)
+		return sum, fmt.Errorf("persisted state: %w", err)
 	}
 	r.clock, r.unknownLosses, r.final, r.finalizing = known, unknownLosses, final, finalizing
 	return sum, nil
@@ -252,7 +252,7 @@ func readObject(key string, b []byte) (e entry, err error) {
 		return e, err
 	}
 	if len(d.Objects) != 1 || fingerprint(key, d.Objects[0].Object.Versions) != sum {
-		return e, fmt.Errorf("%w: its fingerprint is another", ErrMalformed)
+		return e, fmt.Errorf("%w: its fingerprint does not match", ErrMalformed)
 	}
 	return entry{Object: d.Objects[0].Object, sum: sum}, nil
 }

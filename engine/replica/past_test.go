@@ -276,7 +276,7 @@ func TestForgottenAncestryIsRecoveredFromAPeer(t *testing.T) {
 		require.Equal(t, &replica.Ancestor{Lacks: true}, replica.Base(r.Get("k")))
 	}
 	receive(t, a, wire(t, withA.Pack([]string{"k"}, 1<<20)))
-	require.Equal(t, &replica.Ancestor{Lacks: true}, replica.Base(a.Get("k")), "it needs both pasts")
+	require.Equal(t, &replica.Ancestor{Lacks: true}, replica.Base(a.Get("k")), "it needs both ancestries")
 	receive(t, b, wire(t, withB.Pack([]string{"k"}, 1<<20)))
 	receive(t, a, wire(t, b.Pack([]string{"k"}, 1<<20)))
 	receive(t, b, wire(t, a.Pack([]string{"k"}, 1<<20)))

@@ -177,7 +177,7 @@ func (d *decoder) ancestor() (a Ancestor) {
 	case ancestorValue:
 		a.Value = d.bytes(d.count(1))
 	default:
-		d.fail("whether a value follows")
+		d.fail("unknown kind of ancestor")
 	}
 	if d.err == nil && counter == 0 {
 		d.fail("ancestor without a counter")
@@ -198,7 +198,7 @@ func (d *decoder) ancestry(ancestors []Ancestor) *Ancestry {
 		return d.buf.ancestries.one()
 	}
 	if n > maxAncestors || n > uint64(len(ancestors)) {
-		d.fail("past that is too long")
+		d.fail("ancestry that is too long")
 		return nil
 	}
 	p := d.buf.ancestries.one()
@@ -214,7 +214,7 @@ func (d *decoder) ancestry(ancestors []Ancestor) *Ancestry {
 		p.ancestors[i] = ancestorRef{&ancestors[last], step&1 == 1}
 	}
 	if p.gap > len(p.ancestors) {
-		d.fail("gap after the end of a past")
+		d.fail("gap after the end of an ancestry")
 		return nil
 	}
 	return p

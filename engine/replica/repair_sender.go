@@ -274,7 +274,7 @@ func (r *Replica) answerCompare(p *Plan, q Question, a *Answer) error {
 		from := len(a.Gone)
 		a.Gone = r.appendGone(a.Gone, h)
 		if slices.Contains(a.Gone[from:], true) && !r.sendContext(p, h.key, a) {
-			return fmt.Errorf("compare: no room for what has taken versions of a key: %w", ErrStale)
+			return fmt.Errorf("compare: no room for the context of a key with removed versions: %w", ErrStale)
 		}
 	}
 	return nil

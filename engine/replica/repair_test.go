@@ -18,7 +18,7 @@ func TestNothingIsPlannedForAPeerThatHasEverything(t *testing.T) {
 	put(t, a, "k", "v")
 	send(t, a, b)
 	put(t, b, "more", "v")
-	require.Nil(t, a.Plan(b.Self(), b.Clock(), false), "what the peer has more is its own affair")
+	require.Nil(t, a.Plan(b.Self(), b.Clock(), false), "extra mutations of the peer do not matter")
 	require.NotNil(t, a.Plan(b.Self(), b.Clock(), true))
 }
 

@@ -40,7 +40,7 @@ func TestThisReplicaNeedsNoWatermarkOfItself(t *testing.T) {
 	a.WitnessDots(actor(1), []clock.Dot{dot(1, 9)})
 	require.True(t, a.Knows(actor(1), dot(1, 1)))
 	require.False(t, a.Knows(actor(1), dot(1, 9)))
-	require.True(t, a.Knows(actor(7), clock.Dot{}), "everyone has the mutation that is none")
+	require.True(t, a.Knows(actor(7), clock.Dot{}), "every member has the zero dot")
 }
 
 // TestLogIsWhatSomeMemberLacks compares the log with its definition, through writes, collections and transfers in any order.

@@ -50,7 +50,7 @@ func ParseVersionTag(b []byte) (VersionTag, error) {
 	if s == "" || s[0] == tagHash && len(s) == 1+16 || named > 0 && named <= maxTagDots {
 		return s, nil
 	}
-	return "", fmt.Errorf("name of versions: %w", ErrMalformed)
+	return "", fmt.Errorf("version tag: %w", ErrMalformed)
 }
 
 // dots returns the dots that the tag lists, or nil if it is empty, a hash or malformed.

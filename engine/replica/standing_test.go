@@ -71,7 +71,7 @@ func TestClientAheadOfReplicaGetsErrBehind(t *testing.T) {
 	require.ErrorIs(t, try(a, "3", changed), replica.ErrConflict)
 	del(t, b, "k")
 	deleted := read(b)
-	require.ErrorIs(t, try(a, "3", deleted), replica.ErrBehind, "what removed the version that stands here")
+	require.ErrorIs(t, try(a, "3", deleted), replica.ErrBehind, "the removal of the current version is missing")
 	send(t, b, a)
 	require.NoError(t, try(a, "3", deleted))
 	require.ErrorIs(t, try(a, "4", changed), replica.ErrConflict)
@@ -84,12 +84,12 @@ func TestBareContextMatchesAbsentKeyIfItCoversEverything(t *testing.T) {
 	require.NoError(t, try(a, "1", absent))
 	seen := replica.Precondition{Context: a.Context("k"), Whole: true}
 	put(t, a, "other", "v")
-	require.NoError(t, try(a, "2", seen), "a key that is there tells by its version")
+	require.NoError(t, try(a, "2", seen), "an existing key is checked by its version")
 	seen.Context = a.Context("k")
 	del(t, a, "k")
 	require.ErrorIs(t, try(a, "3", seen), replica.ErrConflict)
 	seen.Whole = false
-	require.NoError(t, try(a, "3", seen), "what the version is worth that is gone a context cannot tell")
+	require.NoError(t, try(a, "3", seen), "a context cannot tell that a version was deleted")
 }
 
 func TestBareContextAheadOfClockDoesNotMatchAbsentKey(t *testing.T) {
@@ -97,7 +97,7 @@ func TestBareContextAheadOfClockDoesNotMatchAbsentKey(t *testing.T) {
 	put(t, a, "k", "gone with the node that had it")
 	require.ErrorIs(t, try(b, "new", replica.Precondition{Context: a.Context("k"), Whole: true}), replica.ErrConflict)
 	over := replica.Precondition{Context: clock.Context{}, Over: a.Context("k"), Whole: true}
-	require.ErrorIs(t, try(b, "new", over), replica.ErrConflict, "also when that node is over")
+	require.ErrorIs(t, try(b, "new", over), replica.ErrConflict, "also after that actor is retired")
 }
 
 func TestVersionTagsAreEqualExactlyIfVersionsAre(t *testing.T) {
@@ -109,7 +109,7 @@ func TestVersionTagsAreEqualExactlyIfVersionsAre(t *testing.T) {
 		here, there := replica.VersionTagOf(a.Get("k")), replica.VersionTagOf(b.Get("k"))
 		require.Equal(t, here, there)
 		put(t, b, "other", strconv.Itoa(i))
-		require.Equal(t, here, replica.VersionTagOf(b.Get("k")), "what happens elsewhere is nothing to it")
+		require.Equal(t, here, replica.VersionTagOf(b.Get("k")), "other keys do not affect it")
 		require.NotEqual(t, here, replica.VersionTagOf(a.Get("k")[:i]))
 		require.LessOrEqual(t, len(here), 200)
 		back, err := replica.ParseVersionTag([]byte(here))

@@ -327,7 +327,7 @@ func (d *decoder) sums() []uint64 {
 func (d *decoder) bitmap() []bool {
 	n := d.uvarint()
 	if d.err != nil || n == 0 || n > math.MaxInt32 {
-		d.fail("number of verdicts")
+		d.fail("number of removal flags")
 		return nil
 	}
 	bits := d.bytes(int(n+7) / 8)
@@ -339,7 +339,7 @@ func (d *decoder) bitmap() []bool {
 		out[i] = bits[i/8]&(1<<(i%8)) != 0
 	}
 	if n%8 != 0 && bits[n/8]>>(n%8) != 0 {
-		d.fail("bits after the last verdict")
+		d.fail("bits after the last removal flag")
 	}
 	return out
 }

@@ -87,7 +87,7 @@ func TestMessagesThatContradictThemselvesAreRefused(t *testing.T) {
 		"a past beyond the ancestors":         ofOne + "\x02\x00\x01" + stamp + "\x00" + "\x01\x00\x03",
 		"a past of more than the ancestors":   ofOne + "\x02\x00\x01" + stamp + "\x00" + "\x02\x00\x01\x01",
 		"an ancestor that is not older":       ofOne + "\x02\x00\x04" + stamp + "\x00" + "\x01\x00\x01",
-		"a gap after the end of a past":       ofOne + "\x02\x00\x01" + stamp + "\x00" + "\x01\x02\x01",
+		"a gap after the end of an ancestry":  ofOne + "\x02\x00\x01" + stamp + "\x00" + "\x01\x02\x01",
 		"dots of actors out of order":         "\x01\x02" + id(1) + id(2) + "\x01\x01\x01\x01k\x00\x00\x02\x01\x01\x00\x01",
 	} {
 		_, err := replica.ParseDelta([]byte(b + "\x00"))

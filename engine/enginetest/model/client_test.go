@@ -154,7 +154,7 @@ func (s *sim) checkNothingUnseen(n *node, story *ghost.Story[string], ended []*g
 			}
 			for _, d := range ended {
 				if !e.Had.Has(d.Index) {
-					s.fail("%s ends delete %v of %s, and lacks %v, whose writer did not have it", n.name, d.Dot, story.ID, e.Dot)
+					s.fail("%s reaps tombstone %v of %s, and lacks %v, whose writer did not have it", n.name, d.Dot, story.ID, e.Dot)
 				}
 			}
 		}
@@ -219,13 +219,13 @@ func (s *sim) checkNothingWritten(n *node, t token, w replica.Write) {
 	shown := story.Shown(n.known[w.Key])
 	for _, e := range t.known.Events() {
 		if !n.known[w.Key].Has(e) && !s.lost[story.Events[e].Dot] {
-			s.fail("write of %s at %s made no mutation, though its context has event %d, which is news", w.Key, n.name, e)
+			s.fail("write of %s at %s made no mutation, though its context has event %d, which is unknown here", w.Key, n.name, e)
 		}
 	}
 	for _, e := range shown {
 		switch {
 		case w.Delete && !e.Deleted && (w.Visible || t.known.Has(e.Index)):
-			s.fail("delete of %s at %s made no mutation, though it has to tell of version %v", w.Key, n.name, e.Dot)
+			s.fail("delete of %s at %s made no mutation, though it must affect version %v", w.Key, n.name, e.Dot)
 		case !w.Delete && (!t.known.Has(e.Index) || len(shown) != 1 || e.Deleted || e.Value != string(w.Value)):
 			s.fail("put of %s at %s made no mutation, though versions are %s", w.Key, n.name, ghost.Dots(shown))
 		}

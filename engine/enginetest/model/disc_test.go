@@ -112,7 +112,7 @@ func (s *sim) powerCut(n *node) {
 	n.rep.Adopt(n.id)
 	s.follow(n, len(s.log))
 	n.ready = len(s.others(n)) == 0 || s.disks.rand.IntN(2) == 0
-	s.checkAll(n, "start from a disc")
+	s.checkAll(n, "start from disk")
 }
 
 // narrow finalizes a dead actor again if all members have lost mutations that they had accepted.

@@ -92,11 +92,11 @@ func (n *node) apply(log []record, upto int) error {
 			}
 		case "seal":
 			if reissued, err := n.rep.Seal(rec.actor, rec.entry); err != nil || len(reissued) > 0 {
-				return fmt.Errorf("closing the entry of %v at %s: %v were made again, error %w", rec.actor, n.name, reissued, err)
+				return fmt.Errorf("finalizing %v at %s: %v were reissued, error %w", rec.actor, n.name, reissued, err)
 			}
 		case "narrow":
 			if reissued := n.rep.Narrow(rec.actor, rec.entry); len(reissued) > 0 {
-				return fmt.Errorf("closing the entry of %v again at %s: %v were made again", rec.actor, n.name, reissued)
+				return fmt.Errorf("narrowing %v at %s: %v were reissued", rec.actor, n.name, reissued)
 			}
 		}
 	}

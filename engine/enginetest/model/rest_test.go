@@ -22,7 +22,7 @@ func (s *sim) quiesce() {
 			return
 		}
 	}
-	s.fail("no rest after 40 rounds")
+	s.fail("not quiescent after 40 rounds")
 }
 
 func (s *sim) round() {

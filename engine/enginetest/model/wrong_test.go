@@ -32,7 +32,7 @@ func TestOracleDetectsInjectedBugs(t *testing.T) {
 		{"a delete makes no dot", bug{deleting: deleteWithoutDot}},
 		{"a version stays though the sender has removed it", bug{answer: keepVersions}},
 		{"deletes are reaped without asking the members", bug{reapEarly: true}},
-		{"entries of dead actors are closed before their values are here", bug{finalizeEarly: true}},
+		{"dead actors are finalized before their versions have arrived", bug{finalizeEarly: true}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -42,7 +42,7 @@ func TestOracleDetectsInjectedBugs(t *testing.T) {
 					return
 				}
 			}
-			require.Fail(t, "no history notices")
+			require.Fail(t, "no history detects the bug")
 		})
 	}
 }

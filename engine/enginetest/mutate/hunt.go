@@ -10,7 +10,7 @@ import (
 )
 
 // errBaseline means that a test fails without any mutant, so its failure would prove nothing.
-var errBaseline = errors.New("fails on the source as it is")
+var errBaseline = errors.New("fails on the unmodified source")
 
 // runner runs each mutant against the tests that it names.
 type runner struct {
@@ -69,7 +69,7 @@ func (h *runner) run(ctx context.Context, mutants []mutant) error {
 	}
 	running.Wait()
 	if err := ctx.Err(); err != nil {
-		return fmt.Errorf("hunt: %w", err)
+		return fmt.Errorf("run mutants: %w", err)
 	}
 	return nil
 }

@@ -49,7 +49,7 @@ func newWorkspace(root string) (*workspace, error) {
 	}
 	dir, err := os.MkdirTemp("", "mutate")
 	if err != nil {
-		return nil, fmt.Errorf("make folder: %w", err)
+		return nil, fmt.Errorf("create directory: %w", err)
 	}
 	return &workspace{root: root, dir: dir}, nil
 }
@@ -83,7 +83,7 @@ func (l *workspace) variant(files map[string]string) (*variant, error) {
 		replace: map[string]string{}, programs: map[string]program{}, limit: runLimit,
 	}
 	if err := os.Mkdir(v.dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make folder: %w", err)
+		return nil, fmt.Errorf("create directory: %w", err)
 	}
 	for file, text := range files {
 		copied := filepath.Join(v.dir, strconv.Itoa(len(v.replace))+".go")

@@ -44,9 +44,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	flags := flag.NewFlagSet("mutate", flag.ContinueOnError)
 	flags.SetOutput(stderr)
 	only := flags.String("run", "", "only the mutants whose names match this regular expression")
-	everyTest := flags.Bool("all", false, "ask every test of a mutant, not only until one notices")
-	workers := flags.Int("workers", runtime.NumCPU(), "mutants at a time")
-	verbose := flags.Bool("v", false, "show what the tests of each mutant say")
+	everyTest := flags.Bool("all", false, "run every test of a mutant instead of stopping at the first failure")
+	workers := flags.Int("workers", runtime.NumCPU(), "number of mutants to run in parallel")
+	verbose := flags.Bool("v", false, "show the output of each mutant's tests")
 	if err := flags.Parse(args); err != nil {
 		return 1
 	}

@@ -157,7 +157,7 @@ func (p *parser) field(keyword, rest string) (err error) {
 
 func parseTest(words []string) (test, error) {
 	if len(words) < 2 || len(words) > 3 {
-		return test{}, fmt.Errorf("%w: a test is a package, a name, and for histories their number", errSyntax)
+		return test{}, fmt.Errorf("%w: a test needs a package, a name and optionally a number of histories", errSyntax)
 	}
 	t := test{pkg: words[0], name: words[1]}
 	if len(words) == 2 {
