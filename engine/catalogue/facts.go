@@ -1,9 +1,6 @@
 package catalogue
 
 import (
-	"cmp"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/kvnode/kvnode/clock"
@@ -133,19 +130,6 @@ func (f *Facts) count(key string) {
 // latest is the rule for put under which the latest record always wins.
 func latest[T any](T, T) bool { return false }
 
-// learnRetirement applies the retirement record of a dead actor. A record that cannot be decoded
-// was written by a newer node and is ignored.
-func (f *Facts) learnRetirement(actor string, versions []replica.Version) {
-	a, err := clock.ParseActor(actor)
-	if err != nil {
-		return
-	}
-	delete(f.Seals, a)
-	if rec, found := RetirementOf(f.codec, versions); found {
-		f.Seals[a] = rec
-	}
-}
-
 // put stores the winner among the versions under key, or deletes the key if there is none. The
 // versions are sorted by timestamp, and a later one wins unless better prefers the earlier.
 func put[K comparable, T any](to map[K]T, key K, versions []replica.Version, c record.Codec, better func(winner, other T) bool) {
@@ -160,52 +144,6 @@ func put[K comparable, T any](to map[K]T, key K, versions []replica.Version, c r
 		}
 		to[key] = r
 	}
-}
-
-// TableOf picks the winning table record from versions sorted by timestamp. The highest epoch wins,
-// so a drop beats a creation that it has not seen. Within an epoch, a live table beats a dropped
-// one, and the earliest creation beats later ones.
-func TableOf(c record.Codec, versions []replica.Version) (winner TableFact, found bool) {
-	for _, v := range versions {
-		r, err := record.Decode[Table](c, v.Value)
-		if err != nil {
-			continue
-		}
-		r.Options.Deletes = cmp.Or(r.Options.Deletes, kv.HiddenDeletes) // written by an older node
-		switch {
-		case !found || r.Epoch > winner.Epoch || r.Epoch == winner.Epoch && r.Live && !winner.Live:
-			winner, found = TableFact{Table: r}, true
-		case r.Epoch == winner.Epoch && r.Live && r.Options != winner.Options && !slices.Contains(winner.Rejected, r.Options):
-			winner.Rejected = append(winner.Rejected, r.Options)
-		}
-	}
-	return winner, found
-}
-
-// learnTable applies a table record and reports whether it reveals a new concurrent creation with
-// different options.
-func (f *Facts) learnTable(name string, versions []replica.Version) (differ bool) {
-	winner, found := TableOf(f.codec, versions)
-	before := f.created[name]
-	if f.created[name] = winner; !found {
-		delete(f.created, name)
-	}
-	f.alter(name)
-	return len(winner.Rejected) > len(before.Rejected)
-}
-
-// SortedPlugins returns the installed modules grouped by name. The groups, and the modules in each,
-// are in order of installation.
-func (f *Facts) SortedPlugins() []Plugin {
-	first := map[string]uint64{}
-	for _, p := range f.Plugins {
-		if at, ok := first[p.Name]; !ok || p.Time < at {
-			first[p.Name] = p.Time
-		}
-	}
-	return slices.SortedFunc(maps.Values(f.Plugins), func(a, b Plugin) int {
-		return cmp.Or(cmp.Compare(first[a.Name], first[b.Name]), strings.Compare(a.Name, b.Name), compareInstalled(a, b))
-	})
 }
 
 // ReleaseOf returns the release that a known member runs.

@@ -3,6 +3,8 @@ package catalogue
 import (
 	"bytes"
 	"cmp"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -73,4 +75,18 @@ func (r Plugin) Is(version string, named bool) bool {
 		return true
 	}
 	return len(version) >= minHashPrefix && strings.HasPrefix(r.SHA256, strings.ToLower(version))
+}
+
+// SortedPlugins returns the installed modules grouped by name. The groups, and the modules in each,
+// are in order of installation.
+func (f *Facts) SortedPlugins() []Plugin {
+	first := map[string]uint64{}
+	for _, p := range f.Plugins {
+		if at, ok := first[p.Name]; !ok || p.Time < at {
+			first[p.Name] = p.Time
+		}
+	}
+	return slices.SortedFunc(maps.Values(f.Plugins), func(a, b Plugin) int {
+		return cmp.Or(cmp.Compare(first[a.Name], first[b.Name]), strings.Compare(a.Name, b.Name), compareInstalled(a, b))
+	})
 }

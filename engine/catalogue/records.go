@@ -26,22 +26,6 @@ const (
 	KeyRemoved = "e/"
 )
 
-// Table records that a table exists (Live) or has been dropped. Epoch counts the drops.
-type Table struct {
-	_       struct{} `cbor:",toarray"`
-	Epoch   uint64
-	Live    bool
-	Options kv.TableOptions
-}
-
-// TableFact is the winning Table record, with the options that lost if both sides of a network
-// split created the table.
-type TableFact struct {
-	Table
-	Rejected []kv.TableOptions
-	Shift    StorageChange // zero if the storage was never altered
-}
-
 // Handler records which module resolves conflicts for a table in one epoch. Limits and Rewriter are
 // those at activation; while the module is installed, the ones in its Plugin record apply. See
 // [Facts.AsInstalled].

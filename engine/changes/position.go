@@ -3,6 +3,8 @@ package changes
 import (
 	"encoding/binary"
 	"errors"
+	"hash/fnv"
+	"maps"
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
@@ -138,4 +140,172 @@ func (p *parser) counters() (c counters) {
 		}
 	}
 	return c
+}
+
+// era is a period during which the set of finalized actors is constant and the node has exactly
+// their accepted mutations. A position names its era instead of listing those actors, so that it
+// does not grow with every restart.
+type era struct {
+	id        uint64 // the same on all nodes; never 0
+	number    int    // sequence number within this log, from 1
+	offset    uint64 // where it began
+	isPrivate bool   // no other log has this ID
+}
+
+// Turn starts a new era, unless it is already the current one. name is a non-zero ID derived from
+// the dead actors and their accepted mutations. Every partition of the table must have exactly
+// those mutations.
+func (l *Log) Turn(name uint64, isDead func(clock.Actor) bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if n := len(l.eras); n > 0 && l.eras[n-1].id == name {
+		return
+	}
+	l.beginLocked(era{id: name})
+	for _, state := range l.actors {
+		if state.finalizedIn == 0 && isDead(state.actor) {
+			state.finalizedIn = l.numEras
+		}
+	}
+}
+
+// Withdraw discards all eras and starts a private one, unless the current one is private already.
+// Positions then cannot move between this node and others. It is for a node whose data may differ
+// from that of peers with the same mutations. self is the node's actor.
+func (l *Log) Withdraw(self clock.Actor) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if n := len(l.eras); n > 0 && l.eras[n-1].isPrivate {
+		return
+	}
+	id, name := self.Bytes(), fnv.New64a()
+	_, _ = name.Write(binary.BigEndian.AppendUint64(id[:], l.next)) // never fails
+	l.eras = nil
+	l.beginLocked(era{id: name.Sum64() | 1, isPrivate: true})
+}
+
+func (l *Log) beginLocked(e era) {
+	l.numEras++
+	l.next++ // an era takes an offset, so that it ages like a change
+	e.number, e.offset = l.numEras, l.next
+	l.eras = append(l.eras, e)
+	l.wakeLocked()
+}
+
+// forgetErasLocked drops the eras that had ended by offset, and the actors that only those eras
+// needed.
+func (l *Log) forgetErasLocked(offset uint64) {
+	for len(l.eras) > 1 && l.eras[1].offset <= offset {
+		l.eras = l.eras[1:]
+	}
+	if len(l.eras) > 0 {
+		l.actors = slices.DeleteFunc(l.actors, func(state *actorState) bool { return state.isFinalIn(l.eras[0].number) })
+	}
+}
+
+// eraLocked returns the latest era that had begun by offset, but none older than the era with the
+// given number. It returns the zero era if that has been dropped.
+func (l *Log) eraLocked(offset uint64, number int) era {
+	for _, e := range slices.Backward(l.eras) {
+		if e.offset <= offset || e.number == number {
+			return e
+		}
+	}
+	return era{}
+}
+
+// maxGaps limits the gaps that are tracked for one clock entry. An entry with more is described by
+// its counters alone.
+const maxGaps = 8
+
+// gaps holds, by partition, those clock entries of an actor that have gaps, which a pair of
+// counters cannot describe. Most gaps close quickly, but one left by a crash remains until the
+// actor is finalized, which can take a day.
+type gaps map[uint8]gappedEntry
+
+// gappedEntry is the exact set of an actor's mutations that a node has in one partition.
+type gappedEntry struct {
+	clock.Entry
+
+	// In an actorState, until is the offset after the last of those mutations. In a position,
+	// isDelivered means that the watcher has reached that offset.
+	until       uint64
+	isDelivered bool
+}
+
+// note records the actor's entry in a partition as of an offset.
+func (g *gaps) note(partition uint8, e clock.Entry, offset uint64) {
+	if len(e.Ext) == 0 || len(e.Ext) > maxGaps {
+		delete(*g, partition)
+		return
+	}
+	if *g == nil {
+		*g = gaps{}
+	}
+	(*g)[partition] = gappedEntry{Entry: e.Clone(), until: offset}
+}
+
+// passed converts an actorState's gaps for the position of a reader at offset.
+func (g gaps) passed(offset uint64) gaps {
+	if len(g) == 0 {
+		return nil
+	}
+	out := gaps{}
+	for partition, e := range g {
+		out[partition] = gappedEntry{Entry: e.Entry, isDelivered: offset > 0 && offset >= e.until}
+	}
+	return out
+}
+
+// bridge adjusts the counters of r for gaps that this node shares: a mutation that both nodes lack
+// need not be present here, and need not have been delivered.
+func (l *actorState) bridge(r progress) progress {
+	for partition, theirs := range r.gaps {
+		ours, ok := l.gaps[partition]
+		if !ok || !ours.Covers(theirs.Entry) {
+			continue
+		}
+		if theirs.isDelivered && theirs.Covers(ours.Intersect(clock.Entry{Base: theirs.Max()})) {
+			r.delivered[partition] = theirs.Max()
+		}
+		r.seen[partition] = ours.Base
+	}
+	return r
+}
+
+// append appends the number of entries and, for each, the partition with isDelivered in its top
+// bit, the number of intervals, the base, and the intervals.
+func (g gaps) append(b []byte) []byte {
+	if b = append(b, byte(len(g))); len(g) == 0 {
+		return b
+	}
+	for _, partition := range slices.Sorted(maps.Keys(g)) {
+		e := g[partition]
+		if e.isDelivered {
+			partition |= 0x80
+		}
+		b = binary.AppendUvarint(append(b, partition, byte(len(e.Ext))), e.Base)
+		for _, iv := range e.Ext {
+			b = binary.AppendUvarint(binary.AppendUvarint(b, iv.Lo), iv.Hi)
+		}
+	}
+	return b
+}
+
+func (p *parser) gaps() (g gaps) {
+	for n := p.bytes(1)[0]; n > 0 && !p.isBad; n-- {
+		head := p.bytes(2)
+		e := gappedEntry{Entry: clock.Entry{Base: p.uvarint()}, isDelivered: head[0]&0x80 != 0}
+		for range min(head[1], maxGaps) {
+			iv := clock.Interval{Lo: p.uvarint(), Hi: p.uvarint()}
+			p.need(iv.Lo > e.Max() && iv.Lo-e.Max() > 1 && iv.Lo <= iv.Hi)
+			e.Ext = append(e.Ext, iv)
+		}
+		p.need(head[0]&^0x80 < Partitions && head[1] <= maxGaps)
+		if g == nil {
+			g = gaps{}
+		}
+		g[head[0]&^0x80] = e
+	}
+	return g
 }

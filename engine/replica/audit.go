@@ -2,7 +2,12 @@ package replica
 
 import (
 	"bytes"
+	"encoding/binary"
+	"math/bits"
 	"slices"
+	"strings"
+
+	"github.com/zeebo/xxh3"
 
 	"github.com/kvnode/kvnode/clock"
 )
@@ -138,4 +143,182 @@ func corrected(vs, right []Version) []Version {
 		}
 	}
 	return out
+}
+
+// Scrub is the cursor of one incremental pass over a replica's keys. The zero Scrub starts a new
+// pass. It must be used with only one replica.
+type Scrub struct {
+	next uint64 // hash of the first key not yet visited
+}
+
+// Scrubbed is the result of one call of [Replica.Scrub].
+type Scrubbed struct {
+	// Broken lists the corrupt keys, in hash order.
+	Broken []string
+	// Keys and Bytes say how much was checked.
+	Keys  int
+	Bytes int64
+	// Done is set when the pass is complete.
+	Done bool
+}
+
+// Scrub continues the pass s: it recomputes fingerprints and compares them with the stored ones. It
+// stops after maxKeys keys or maxBytes bytes of keys and values, but checks at least one key. Keys
+// written during the pass may or may not be checked. It is read-only, so it may run concurrently
+// with other read-only calls, each with its own Scrub.
+func (r *Replica) Scrub(s *Scrub, maxKeys int, maxBytes int64) Scrubbed {
+	var out Scrubbed
+	var buf [1]Version
+	out.Done = r.objects.trie.ascend(s.next, func(k slot) bool {
+		s.next = k.keyHash
+		if out.Keys > 0 && (out.Keys >= maxKeys || out.Bytes >= maxBytes) {
+			return false
+		}
+		key, vs := k.key(), r.objects.versions(k.cell, &buf)
+		if fingerprint(key, vs) != k.sum {
+			out.Broken = append(out.Broken, strings.Clone(key))
+		}
+		out.Keys++
+		out.Bytes += size(key, vs)
+		return true
+	})
+	return out
+}
+
+const (
+	// surveyKeys is the largest number of keys that a survey lists. For a larger span it reports
+	// the sums of the subspans instead.
+	surveyKeys = 16
+	// maxListed limits the keys listed for a span that cannot be divided further.
+	maxListed = 64
+)
+
+// SurveyFan is the number of subspans into which a span is divided.
+const SurveyFan = trieFanout
+
+// Span is a range of key hashes: those that share their first Bits bits with First. The zero Span
+// covers all keys.
+type Span struct {
+	First uint64
+	Bits  int
+}
+
+// IsValid reports whether the span is well formed. The methods of Replica accept only valid spans.
+func (s Span) IsValid() bool {
+	return s.Bits >= 0 && s.Bits <= 64 && s.Bits%trieBits == 0 && s.First&^s.mask() == 0
+}
+
+// mask selects the bits that all hashes in the span share.
+func (s Span) mask() uint64 {
+	return ^uint64(0) << (64 - s.Bits)
+}
+
+func (s Span) span() span {
+	return span{lo: s.First, bits: s.Bits}
+}
+
+// Survey summarizes the keys of a span: either the sums of its SurveyFan subspans or, if there are
+// few keys, the keys themselves. Sums and fingerprints are truncated to their low 64 bits.
+type Survey struct {
+	Sums []uint64
+	Keys []SurveyedKey
+}
+
+// SurveyedKey is a key with the low 64 bits of its fingerprint.
+type SurveyedKey struct {
+	Key string
+	Sum uint64
+}
+
+// Survey summarizes a span for comparison with a peer. It is read-only.
+func (r *Replica) Survey(s Span) Survey {
+	var out Survey
+	if count, _ := r.objects.trie.total(s.span()); count > surveyKeys && s.Bits < 64 {
+		sums := r.objects.trie.parts(s.span())
+		out.Sums = sums[:]
+		return out
+	}
+	out.Keys = r.listSpan(s)
+	return out
+}
+
+// listSpan returns up to maxListed keys of the span.
+func (r *Replica) listSpan(s Span) (keys []SurveyedKey) {
+	for k := range r.objects.trie.within(s.span()) {
+		if keys = append(keys, SurveyedKey{k.key(), k.sum[1]}); len(keys) == maxListed {
+			break
+		}
+	}
+	return keys
+}
+
+// Differences compares a peer's survey of a span with the local data. It returns either the
+// subspans whose sums differ or, sorted, some of the keys whose versions differ. Replicas with
+// different clocks may differ legitimately. It is read-only and tolerates a malformed survey.
+func (r *Replica) Differences(s Span, theirs Survey) (parts []Span, keys []string) {
+	if len(theirs.Sums) == SurveyFan && s.Bits < 64 {
+		for i, sum := range r.objects.trie.parts(s.span()) {
+			if part := s.span().part(i); sum != theirs.Sums[i] {
+				parts = append(parts, Span{First: part.lo, Bits: part.bits})
+			}
+		}
+		return parts, nil
+	}
+	held := map[string]uint64{}
+	for _, k := range theirs.Keys {
+		held[k.Key] = k.Sum
+	}
+	for _, k := range r.listSpan(s) {
+		sum, there := held[k.Key]
+		delete(held, k.Key)
+		if !there || sum != k.Sum {
+			keys = append(keys, k.Key)
+		}
+	}
+	for key := range held {
+		keys = append(keys, key)
+	}
+	slices.Sort(keys)
+	return nil, keys
+}
+
+// sum128 is a number modulo 2^128, high word first.
+type sum128 [2]uint64
+
+// fingerprint hashes a key and its versions. It returns 0 for a key without versions.
+func fingerprint(key string, vs []Version) sum128 {
+	if len(vs) == 0 {
+		return sum128{}
+	}
+	var buf [256]byte
+	b := binary.AppendUvarint(buf[:0], uint64(len(key)))
+	b = append(b, key...)
+	for _, v := range vs {
+		id, value := v.Dot.Actor.Bytes(), xxh3.Hash128(v.Value)
+		b = append(b, id[:]...)
+		b = binary.BigEndian.AppendUint64(b, v.Dot.Counter)
+		b = binary.BigEndian.AppendUint64(b, uint64(v.Stamp))
+		b = binary.BigEndian.AppendUint64(b, value.Hi)
+		b = binary.BigEndian.AppendUint64(b, value.Lo)
+		if v.Deleted {
+			b = append(b, 1)
+		}
+		if !v.Ends.IsNever() {
+			b = append(append(b, 2), v.Ends[:]...)
+		}
+	}
+	h := xxh3.Hash128(b)
+	return sum128{h.Hi, h.Lo}
+}
+
+func (s sum128) plus(t sum128) sum128 {
+	lo, carry := bits.Add64(s[1], t[1], 0)
+	hi, _ := bits.Add64(s[0], t[0], carry)
+	return sum128{hi, lo}
+}
+
+func (s sum128) minus(t sum128) sum128 {
+	lo, borrow := bits.Sub64(s[1], t[1], 0)
+	hi, _ := bits.Sub64(s[0], t[0], borrow)
+	return sum128{hi, lo}
 }

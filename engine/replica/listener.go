@@ -91,7 +91,3 @@ func (r *Replica) notifySkipped(before clock.Clock) {
 		}
 	}
 }
-
-// HasAllOfTheDead reports whether the replica has exactly the accepted mutations of every finalized
-// actor.
-func (r *Replica) HasAllOfTheDead() bool { return len(r.finalizing) == 0 && !r.unknownLosses }

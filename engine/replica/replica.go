@@ -5,8 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kvnode/kvnode/clock"
 	"github.com/tidwall/btree"
+
+	"github.com/kvnode/kvnode/clock"
 )
 
 // Defaults for Options.
@@ -329,4 +330,36 @@ func skipTombstones(entries iter.Seq2[string, entry]) iter.Seq2[string, []Versio
 func (r *Replica) keysWithVersion(is func(Version) bool) []string {
 	var buf [1]Version
 	return r.objects.keysWhere(func(c *cell) bool { return slices.ContainsFunc(r.objects.versions(c, &buf), is) })
+}
+
+// IsOrdered reports whether the replica keeps a sorted index; see [Options].
+func (r *Replica) IsOrdered() bool { return r.options.Ordered }
+
+// Between yields the keys in the range [from, to), in ascending or descending order. An empty to
+// means no upper bound. Keys without a value are included. The replica must be ordered.
+func (r *Replica) Between(from, to string, reverse bool) iter.Seq[string] {
+	tree := &r.objects.order.keys
+	return func(yield func(string) bool) {
+		down := func(key string) bool { return key == to || key >= from && yield(key) }
+		switch {
+		case !reverse:
+			tree.Ascend(from, func(key string) bool { return (to == "" || key < to) && yield(key) })
+		case to == "":
+			tree.Reverse(down)
+		default:
+			tree.Descend(to, down)
+		}
+	}
+}
+
+// Behind yields the keys that follow last in hash order, which is the same on all replicas. last
+// need not exist; if it is empty, all keys are yielded. Keys without a value are included.
+func (r *Replica) Behind(last string) iter.Seq[string] {
+	var from hashedKey
+	if last != "" {
+		from = hashed(last)
+	}
+	return func(yield func(string) bool) {
+		r.objects.trie.ascend(from.keyHash, func(k slot) bool { return !from.isBefore(k.hashedKey()) || yield(k.key()) })
+	}
 }

@@ -6,6 +6,15 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
+// Metadata can be discarded only when no member needs it any more. The replica tracks two levels of
+// certainty about a mutation:
+//
+//   - It is fully replicated when every known member's watermark contains it. It can then leave the
+//     dot log, and ancestors older than it are obsolete.
+//   - It is causally stable when, in addition, everything that those members had written before
+//     they received it has arrived here, so that no concurrent version is still in flight. Only
+//     then can a tombstone be reaped or an ancestry be forgotten.
+
 // Witness raises the member's watermark, the set of mutations that it is known to have, by c. c
 // must be the member's complete clock at some point in time, because it is also used to decide
 // causal stability. Watermarks belong to actors, so one says nothing about the next incarnation of
@@ -133,4 +142,83 @@ func (r *Replica) watermark(member clock.Actor) *clock.Clock {
 		r.watermarks[member] = &clock.Clock{}
 	}
 	return r.watermarks[member]
+}
+
+// setMembers records the known members.
+func (r *Replica) setMembers(known []clock.Actor) {
+	if r.members == nil || !slices.Equal(r.members, known) {
+		r.members = append([]clock.Actor{}, known...)
+		r.sweep.invalidate()
+	}
+}
+
+// isFullyReplicated reports whether all members, as of the last collection, are known to have d.
+// Absence from the dot log does not prove that, because the log is bounded.
+func (r *Replica) isFullyReplicated(d clock.Dot) bool {
+	return r.members != nil && !slices.ContainsFunc(r.members, func(member clock.Actor) bool { return !r.Knows(member, d) })
+}
+
+// stableClock is what a member is known to have seen, counting only reported clocks that this
+// replica's own clock covers.
+type stableClock struct {
+	clock   clock.Clock
+	pending *clock.Clock // a reported clock that this replica has not caught up with, or nil
+}
+
+// observe records a member's complete clock, but only while tombstones or ancestries are waiting
+// for stability.
+func (r *Replica) observe(member clock.Actor, c clock.Clock) {
+	if len(r.tombstones) == 0 && r.numAncestries == 0 {
+		return
+	}
+	s := r.stable[member]
+	if s == nil {
+		s = &stableClock{}
+		r.stable[member] = s
+	}
+	switch {
+	case r.clock.Covers(c):
+		if !s.clock.Covers(c) {
+			s.clock.Join(c)
+			r.sweep.invalidate()
+		}
+	case s.pending == nil:
+		due := c.Clone()
+		s.pending = &due
+	}
+}
+
+// isStable reports whether d is causally stable: every member has reported a clock that contains d
+// and that this replica's clock covers.
+func (r *Replica) isStable(d clock.Dot, members []clock.Actor) bool {
+	return !slices.ContainsFunc(members, func(m clock.Actor) bool {
+		s := r.stable[m]
+		return m != r.self && (s == nil || !s.clock.Has(d))
+	})
+}
+
+// promoteReports applies the pending clocks that this replica has caught up with.
+func (r *Replica) promoteReports() {
+	for _, s := range r.stable {
+		if s.pending != nil && r.clock.Covers(*s.pending) {
+			s.clock.Join(*s.pending)
+			s.pending = nil
+			r.sweep.invalidate()
+		}
+	}
+}
+
+// dropReports discards the pending clocks. They may include lost mutations, which this replica
+// would never catch up with.
+func (r *Replica) dropReports() {
+	for _, s := range r.stable {
+		s.pending = nil
+	}
+}
+
+// dropStableClocks frees the members' stable clocks once nothing is waiting for stability.
+func (r *Replica) dropStableClocks() {
+	if len(r.tombstones) == 0 && r.numAncestries == 0 {
+		r.stable = map[clock.Actor]*stableClock{}
+	}
 }

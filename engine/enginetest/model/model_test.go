@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"runtime"
+	"runtime/debug"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -39,4 +40,9 @@ func TestRareHistories(t *testing.T) {
 	for _, seed := range []uint64{5007011, 5010667, 5019831, 5053828, 77003249, 77003700} {
 		require.NoError(t, newSim(seed, bug{}).run(), "replay with -run TestHistories -seed %d", seed)
 	}
+}
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // these tests have a small heap and make much garbage
+	m.Run()
 }

@@ -1,0 +1,399 @@
+package replica
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+
+	"github.com/kvnode/kvnode/clock"
+)
+
+// A three-way merge needs the base of a conflict: the nearest common ancestor of its siblings. Dots
+// and contexts show that versions are concurrent but not what they replaced, so each version also
+// carries its ancestry, a short list of the versions that it overwrote.
+//
+// The writing node fixes the ancestry, and it is replicated with the version. The base is therefore
+// a function of the siblings alone, and every replica computes the same one (see ancestry_base.go).
+// A write takes over the ancestry of the version that it overwrites and appends that version. These
+// rules keep the list short:
+//
+//   - Once a version is fully replicated, nothing older can be the base of a later write, so older
+//     entries are dropped.
+//   - Beyond maxAncestors entries, the oldest and the newest are kept, with a gap between them.
+//     They show where a network split began and what has just happened.
+//   - The whole ancestry is forgotten once its version has no siblings and is causally stable (see
+//     CollectAged). Replicas do this at different times, which is safe because no concurrent
+//     version can still be in flight. A later write with an old context is made on a node that has
+//     both versions, and its object carries the other version's ancestry too.
+//   - Stability ignores members that the cluster has forgotten. If one returns with a concurrent
+//     version, only some replicas may still have the other version's ancestry. A forgotten ancestry
+//     is therefore distinct from an empty one: the replica knows that a base may exist, and asks
+//     its peers for it as it would for a missing value.
+//
+// A client that writes long after it read needs more than this; see ancestry_late_write.go and
+// ancestry_history.go.
+
+const (
+	// maxAncestors is the maximum length of an ancestry.
+	maxAncestors = 8
+	// oldestAncestors is how many entries are kept before the gap.
+	oldestAncestors = 5
+	// maxAncestryBytes limits the values in an ancestry, since an object must fit into one message.
+	maxAncestryBytes = 2 << 20
+)
+
+// Ancestor is a version that has been overwritten.
+type Ancestor struct {
+	Version
+
+	// Lacks is set if this replica does not have the value.
+	Lacks bool
+}
+
+// Ancestry lists the versions that a version overwrote, directly or indirectly, as far as they are
+// remembered. The list is sorted by timestamp and then by dot, and is immutable. An empty list
+// means that the version overwrote nothing if fromRoot is set, and that the ancestry has been
+// forgotten otherwise.
+type Ancestry struct {
+	ancestors []ancestorRef
+	// gap, unless 0, is the index at which entries were left out. The omitted versions descend from
+	// all entries before that index.
+	gap int
+	// fromRoot is set if nothing precedes the list: the key was created by these ancestors or, if
+	// there are none, by the version itself.
+	fromRoot bool
+	// isCandidate and history are local to the replica and guarded by its lock. isCandidate is set
+	// once the history is gone and the ancestry is waiting to be forgotten.
+	isCandidate bool
+	history     *history
+}
+
+// ancestorRef is one entry of an ancestry. It is linear if it was not concurrent with any other
+// entry: it descends from all earlier ones, and all later ones descend from it.
+type ancestorRef struct {
+	*Ancestor
+
+	linear bool
+}
+
+func (v Version) compareAge(w Version) int {
+	return cmp.Or(cmp.Compare(v.Stamp, w.Stamp), v.Dot.Compare(w.Dot))
+}
+
+// isForgotten reports whether the version had an ancestry that this replica no longer has.
+func (p *Ancestry) isForgotten() bool {
+	return p != nil && len(p.ancestors) == 0 && !p.fromRoot
+}
+
+// isRoot reports whether the version is known to have overwritten nothing.
+func (p *Ancestry) isRoot() bool {
+	return p != nil && len(p.ancestors) == 0 && p.fromRoot
+}
+
+func (v Version) withoutAncestry() Version {
+	v.Past, v.Ends = nil, Instant{}
+	return v
+}
+
+// list returns the entries. p may be nil.
+func (p *Ancestry) list() []ancestorRef {
+	if p == nil {
+		return nil
+	}
+	return p.ancestors
+}
+
+// search returns the index of v in the list, or its insertion point.
+func (p *Ancestry) search(v Version) (int, bool) {
+	refs := p.list()
+	i := sort.Search(len(refs), func(i int) bool {
+		e := refs[i]
+		return e.Stamp > v.Stamp || e.Stamp == v.Stamp && e.Dot.Compare(v.Dot) >= 0
+	})
+	return i, i < len(refs) && refs[i].Stamp == v.Stamp && refs[i].Dot == v.Dot
+}
+
+func (p *Ancestry) isLinear(v Version) bool {
+	i, found := p.search(v)
+	return found && p.ancestors[i].linear
+}
+
+// ancestryOf returns the ancestry of a local write over old that leaves the versions kept in place.
+func (r *Replica) ancestryOf(w *Write, old *entry, kept []Version) *Ancestry {
+	isAhead := r.isAheadOfReplica(w, old) // the client may have seen, and overwritten, versions unknown here
+	switch {
+	case len(kept) > 0 && len(w.Context)+len(w.Over) == 0:
+		return r.rootAncestry
+	case len(kept) > 0:
+		return r.lateWriterOf(*w, *old).ancestry(old.Versions, kept, isAhead)
+	case len(old.Versions) == 0 && !isAhead && len(w.Over) == 0 && (w.Read == nil || *w.Read == ""):
+		return r.rootAncestry
+	case len(old.Versions) == 0, isAhead && len(old.Versions) > 1:
+		return nil
+	}
+	out := r.ancestryOver(old.Versions)
+	out.limit()
+	switch {
+	case len(out.ancestors) == 0:
+		return nil
+	case isAhead && !out.endsInGap():
+		out.cut(len(out.ancestors) - 1)
+		out.gap, out.fromRoot = 1, false
+	}
+	return out
+}
+
+// ancestryOver returns the ancestry of a write that overwrites all of vs, without obsolete entries.
+func (r *Replica) ancestryOver(vs []Version) *Ancestry {
+	if len(vs) > 1 {
+		out := union(successorAncestries(vs))
+		out.cut(r.numObsolete(out.ancestors))
+		return &out
+	}
+	if v := &vs[0]; r.isFullyReplicated(v.Dot) { // fast path: all of v's own ancestors are obsolete
+		out := newAncestry(1)
+		out.fromRoot, out.ancestors[0] = v.Past.isRoot(), ancestorRef{&Ancestor{Version: v.withoutAncestry()}, true}
+		return out
+	}
+	var buf [maxAncestors + 1]ancestorRef
+	line := successorAncestry(vs[0], buf[:0])
+	return line.from(r.numObsolete(line.ancestors))
+}
+
+// successorAncestries returns the successorAncestry of each version.
+func successorAncestries(vs []Version) []Ancestry {
+	lines := make([]Ancestry, len(vs))
+	for i, v := range vs {
+		lines[i] = successorAncestry(v, nil)
+	}
+	return lines
+}
+
+// successorAncestry returns the ancestry of a write that overwrites only v. The entries are
+// appended to buf.
+func successorAncestry(v Version, buf []ancestorRef) (p Ancestry) {
+	refs := v.Past.list()
+	if n := len(refs); v.Past.endsInGap() || n > 0 && refs[n-1].compareAge(v) >= 0 {
+		refs = nil // the list ends in a gap, or the audit has corrected v's timestamp
+	}
+	if len(refs) > 0 {
+		p.gap, p.fromRoot = v.Past.gap, v.Past.fromRoot
+	} else {
+		p.fromRoot = v.Past.isRoot()
+	}
+	p.ancestors = append(append(buf, refs...), ancestorRef{&Ancestor{Version: v.withoutAncestry()}, true})
+	return p
+}
+
+// from returns a copy of the ancestry without its n oldest entries.
+func (p *Ancestry) from(n int) *Ancestry {
+	out := newAncestry(len(p.ancestors) - n)
+	out.gap, out.fromRoot = max(p.gap-n, 0), p.fromRoot && n == 0
+	copy(out.ancestors, p.ancestors[n:])
+	return out
+}
+
+// newAncestry returns an ancestry with n zero entries, normally in a single allocation.
+func newAncestry(n int) *Ancestry {
+	switch {
+	case n <= 1:
+		p := &ancestryWith[[1]ancestorRef]{}
+		return p.in(p.buf[:n])
+	case n <= 3:
+		p := &ancestryWith[[3]ancestorRef]{}
+		return p.in(p.buf[:n])
+	default:
+		p := &ancestryWith[[maxAncestors + 1]ancestorRef]{}
+		return p.in(slices.Grow(p.buf[:0], n)[:n])
+	}
+}
+
+type ancestryWith[Buf any] struct {
+	Ancestry
+
+	buf Buf
+}
+
+func (p *Ancestry) in(buf []ancestorRef) *Ancestry {
+	p.ancestors = buf
+	return p
+}
+
+// endsInGap reports whether it is unknown what came between the last entry and the version itself.
+func (p *Ancestry) endsInGap() bool {
+	return p != nil && p.gap > 0 && p.gap == len(p.ancestors)
+}
+
+// union merges the successor ancestries of several siblings.
+func union(lines []Ancestry) Ancestry {
+	out := Ancestry{fromRoot: !slices.ContainsFunc(lines, func(line Ancestry) bool { return !line.fromRoot })}
+	end, gaps := commonGapStart(lines)
+	for _, line := range lines {
+		refs := line.ancestors
+		if gaps && end == nil {
+			refs, out.fromRoot = refs[max(len(refs)-1, 0):], false
+		}
+		for _, e := range refs {
+			out.insert(e, lines)
+		}
+	}
+	if end != nil {
+		i, _ := out.search(end.Version)
+		out.gap = i + 1
+	}
+	return out
+}
+
+// commonGapStart returns the entry just before the earliest gap, provided that it is linear in all
+// the ancestries, so that everything omitted from any of them descends from it. gaps reports
+// whether any of them has a gap.
+func commonGapStart(lines []Ancestry) (end *Ancestor, gaps bool) {
+	for _, line := range lines {
+		if line.gap > 0 && (end == nil || line.ancestors[line.gap-1].compareAge(end.Version) < 0) {
+			end = line.ancestors[line.gap-1].Ancestor
+		}
+	}
+	if end == nil {
+		return nil, false
+	}
+	if slices.ContainsFunc(lines, func(line Ancestry) bool { return !line.isLinear(end.Version) }) {
+		return nil, true
+	}
+	return end, true
+}
+
+// insert adds an entry from one of lines. It remains linear only if it is linear in all of them.
+func (p *Ancestry) insert(e ancestorRef, lines []Ancestry) {
+	i, found := p.search(e.Version)
+	if found {
+		return
+	}
+	e.linear = !slices.ContainsFunc(lines, func(line Ancestry) bool { return !line.isLinear(e.Version) })
+	p.ancestors = slices.Insert(p.ancestors, i, e)
+}
+
+// numObsolete returns how many entries precede the newest linear one that is fully replicated.
+func (r *Replica) numObsolete(refs []ancestorRef) int {
+	for i := len(refs) - 1; i > 0; i-- {
+		if refs[i].linear && r.isFullyReplicated(refs[i].Dot) {
+			return i
+		}
+	}
+	return 0
+}
+
+// cut drops the n oldest entries.
+func (p *Ancestry) cut(n int) {
+	p.fromRoot = p.fromRoot && n == 0
+	p.ancestors = p.ancestors[n:]
+	p.gap = max(p.gap-n, 0)
+}
+
+// limit shrinks the ancestry to maxAncestors and maxAncestryBytes. It opens a gap after a linear
+// entry among the oldest if there is one, and drops the oldest entries otherwise.
+func (p *Ancestry) limit() {
+	for len(p.ancestors) > maxAncestors || p.size() > maxAncestryBytes {
+		for k := min(oldestAncestors, len(p.ancestors)-1); k > 0 && p.gap == 0; k-- {
+			if p.ancestors[k-1].linear {
+				p.gap = k
+			}
+		}
+		switch p.gap {
+		case 0:
+			p.cut(1)
+		case len(p.ancestors):
+			p.dropLast()
+		default:
+			p.ancestors = slices.Delete(p.ancestors, p.gap, p.gap+1)
+		}
+	}
+}
+
+// dropLast shortens an ancestry that ends in a gap, back to its previous linear entry.
+func (p *Ancestry) dropLast() {
+	p.ancestors = p.ancestors[:len(p.ancestors)-1]
+	for len(p.ancestors) > 0 && !p.ancestors[len(p.ancestors)-1].linear {
+		p.ancestors = p.ancestors[:len(p.ancestors)-1]
+	}
+	p.gap = len(p.ancestors)
+}
+
+// size returns the total size of the values in bytes.
+func (p *Ancestry) size() (bytes int) {
+	for _, e := range p.ancestors {
+		bytes += len(e.Value)
+	}
+	return bytes
+}
+
+// canOmitValues reports whether an object with these versions may be sent without its ancestors'
+// values. That is so if all ancestors are fully replicated, or if the object carries a single
+// covering write. In the second case a receiver that lacks an ancestor's value also lacks its dot,
+// does not learn that dot from this object, and later gets both through repair (see packFor).
+// Siblings always carry the values, because the conflict needs its base at once.
+func (r *Replica) canOmitValues(vs []Version, isSingleCovering bool) bool {
+	return len(vs) == 1 && (isSingleCovering || !slices.ContainsFunc(vs[0].Past.list(), func(e ancestorRef) bool { return !r.isFullyReplicated(e.Dot) }))
+}
+
+// mergeAncestries sets the ancestries of merged, the result of merging the local versions old with
+// those that arrived. It restores a forgotten ancestry from the peer's copy if there is a conflict,
+// and fills in every ancestor's value that either side has. Values from the peer are copied.
+func mergeAncestries(merged, old, arrived []Version) {
+	for i, v := range merged {
+		mine, theirs := ancestryOfDot(old, v.Dot), ancestryOfDot(arrived, v.Dot)
+		switch {
+		case mine != nil && mine.lacksValues():
+			p := mine.withValues(old, arrived)
+			p.history, p.isCandidate = mine.history, mine.isCandidate
+			merged[i].Past = p
+		case mine == nil && (theirs.isForgotten() || theirs.isRoot()):
+			merged[i].Past = theirs
+		case len(mine.list()) == 0 && len(theirs.list()) > 0 && (len(merged) > 1 || !hasDot(old, v.Dot)):
+			merged[i].Past = theirs.withValues(old, arrived)
+		}
+	}
+}
+
+func ancestryOfDot(vs []Version, d clock.Dot) *Ancestry {
+	if i := slices.IndexFunc(vs, func(v Version) bool { return v.Dot == d }); i >= 0 {
+		return vs[i].Past
+	}
+	return nil
+}
+
+func (p *Ancestry) lacksValues() bool {
+	return slices.ContainsFunc(p.overwritten(), func(e ancestorRef) bool { return e.Lacks })
+}
+
+// withValues returns a copy of the ancestry that shares the values found in old and copies those
+// found in arrived.
+func (p *Ancestry) withValues(old, arrived []Version) *Ancestry {
+	out := p.from(0)
+	for i, e := range out.ancestors {
+		if held := ancestorIn(old, e.Version); held != nil {
+			out.ancestors[i].Ancestor = held
+		} else if came := ancestorIn(arrived, e.Version); came != nil {
+			v := came.withoutAncestry()
+			v.Value = slices.Clone(v.Value)
+			out.ancestors[i].Ancestor = &Ancestor{Version: v}
+		} else {
+			// The entry may share memory with the incoming message.
+			out.ancestors[i].Ancestor = &Ancestor{Version: e.Version, Lacks: true}
+		}
+	}
+	return out
+}
+
+// ancestorIn looks for v, with its value, among vs and their ancestors. It returns nil if there is
+// none.
+func ancestorIn(vs []Version, v Version) *Ancestor {
+	for _, held := range vs {
+		if held.Dot == v.Dot && held.Stamp == v.Stamp {
+			return &Ancestor{Version: held.withoutAncestry()}
+		}
+		if i, found := held.Past.search(v); found && !held.Past.ancestors[i].Lacks {
+			return held.Past.ancestors[i].Ancestor
+		}
+	}
+	return nil
+}

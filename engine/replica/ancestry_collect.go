@@ -1,0 +1,185 @@
+package replica
+
+import (
+	"slices"
+
+	"github.com/tidwall/btree"
+
+	"github.com/kvnode/kvnode/clock"
+)
+
+// ancestrySweep is the state of the incremental pass that CollectAged makes over the candidates.
+type ancestrySweep struct {
+	next       hashedKey // the first key not yet visited
+	needsRerun bool      // more has become stable since the pass began
+	done       bool      // nothing has changed since the last complete pass
+}
+
+func (s *ancestrySweep) invalidate() {
+	s.needsRerun, s.done = true, false
+}
+
+// maxSweepKeys limits the keys visited by one call of CollectAged or ForgetTrails.
+const maxSweepKeys = 1024
+
+// NumPasts returns the number of keys that have a version with ancestors.
+func (r *Replica) NumPasts() int {
+	return r.numAncestries
+}
+
+// TrailBytes returns the approximate memory used by the histories that are kept for late writes.
+func (r *Replica) TrailBytes() int64 {
+	return r.histories.bytes
+}
+
+// ForgetTrails drops from the histories the versions that were overwritten before the given time,
+// and then the oldest of the rest while they take more than maxBytes. Versions overwritten from
+// here on are dated now. Both times come from the caller's clock, which must never go backwards.
+// Each call does a bounded amount of work, and the next one continues it.
+func (r *Replica) ForgetTrails(now, before clock.Timestamp, maxBytes int64) {
+	ts := &r.histories
+	ts.now = now
+	for range maxSweepKeys {
+		if ts.queue == nil {
+			return
+		}
+		oldest, _ := ts.queue.Min()
+		until := max(before, ts.evictionCutoff(oldest.since, maxBytes))
+		if oldest.since >= until {
+			return
+		}
+		r.trimHistory(oldest.history, until)
+	}
+}
+
+// evictionCutoff estimates the time before which history must be dropped to get down to maxBytes,
+// assuming that it accumulated evenly since oldest. It drops at least a quarter of that period, so
+// that a replica at its limit does not trim a history on every write.
+func (ts *histories) evictionCutoff(oldest clock.Timestamp, maxBytes int64) clock.Timestamp {
+	if ts.bytes <= maxBytes {
+		return 0
+	}
+	return oldest + 1 + clock.Timestamp(float64(ts.now-oldest)*max(float64(ts.bytes-maxBytes)/float64(ts.bytes), 0.25))
+}
+
+// trimHistory drops the steps of t that were overwritten before the given time. Once none are left,
+// the version's ancestry becomes a candidate for CollectAged.
+func (r *Replica) trimHistory(t *history, before clock.Timestamp) {
+	if left := slices.IndexFunc(t.steps, func(s step) bool { return s.replacedAt >= before }); left >= 0 {
+		r.histories.dequeue(t)
+		r.histories.cut(t, left)
+		r.histories.enqueue(t.key, t)
+		return
+	}
+	var maxBytes [1]Version
+	vs := r.objects.load(t.key, &maxBytes).Versions
+	i := slices.IndexFunc(vs, func(v Version) bool { return v.Past != nil && v.Past.history == t })
+	r.histories.remove(vs[i].Past)
+	r.trackAncestry(t.key, vs, vs)
+	r.sweep.invalidate()
+}
+
+// CollectPasts drops histories regardless of their age, as far as one call of ForgetTrails does,
+// and then calls CollectAged.
+func (r *Replica) CollectPasts(known []clock.Actor) int {
+	r.ForgetTrails(r.histories.now, clock.MaxTimestamp, 0)
+	return r.CollectAged(known)
+}
+
+// CollectAged forgets ancestries that are no longer needed and returns their number. An ancestry
+// can go when its version has no siblings, has no history left, and is causally stable among the
+// known members, so that no concurrent version can still arrive. Only the fact that there was an
+// ancestry is remembered.
+//
+// known need not include this replica. Each call visits a bounded number of keys, and the next one
+// continues from there.
+func (r *Replica) CollectAged(known []clock.Actor) int {
+	r.setMembers(known)
+	if r.candidates == nil {
+		return 0
+	}
+	if r.promoteReports(); r.sweep.done {
+		return 0
+	}
+	due := r.collectableKeys()
+	for _, key := range due {
+		e := r.objects.load(key, &r.scratch.old)
+		r.scratch.next[0] = e.Versions[0]
+		r.scratch.next[0].Past = r.forgotten
+		r.swap(e, Object{Versions: r.scratch.next[:], Context: e.Context})
+	}
+	r.scratch = scratch{}
+	return len(due)
+}
+
+// collectableKeys advances the sweep and returns the keys whose ancestries can be forgotten.
+func (r *Replica) collectableKeys() (due []hashedKey) {
+	left, s := maxSweepKeys, &r.sweep
+	s.needsRerun = s.needsRerun && s.next != hashedKey{}
+	ended := true
+	r.candidates.Ascend(s.next, func(key hashedKey) bool {
+		if left--; left < 0 {
+			s.next, ended = key, false
+			return false
+		}
+		var maxBytes [1]Version
+		if e := r.objects.load(key, &maxBytes); len(e.Versions) == 1 && r.isStable(e.Versions[0].Dot, r.members) {
+			due = append(due, key)
+		}
+		return true
+	})
+	if ended {
+		s.next, s.done = hashedKey{}, !s.needsRerun
+	}
+	return due
+}
+
+// trackAncestry updates the count of keys with ancestors, and the set of candidates, when a key's
+// versions change from old to next.
+func (r *Replica) trackAncestry(key hashedKey, old, next []Version) {
+	had, has := slices.ContainsFunc(old, Version.hasAncestors), slices.ContainsFunc(next, Version.hasAncestors)
+	if !had && !has {
+		return
+	}
+	was := slices.ContainsFunc(old, func(v Version) bool { return v.Past != nil && v.Past.isCandidate })
+	is := false
+	for _, v := range next {
+		if v.hasAncestors() && v.Past.history == nil {
+			v.Past.isCandidate, is = true, true
+		}
+	}
+	switch {
+	case is && !was:
+		r.addCandidate(key)
+	case was && !is:
+		r.removeCandidate(key)
+	}
+	if is && len(next) == 1 && r.isStable(next[0].Dot, r.members) {
+		r.sweep.invalidate()
+	}
+	switch {
+	case has && !had:
+		r.numAncestries++
+	case had && !has:
+		r.numAncestries--
+		r.dropStableClocks()
+	}
+}
+
+func (r *Replica) addCandidate(key hashedKey) {
+	if r.candidates == nil {
+		r.candidates = btree.NewBTreeGOptions(hashedKey.isBefore, btree.Options{NoLocks: true})
+	}
+	r.candidates.Set(key)
+}
+
+func (r *Replica) removeCandidate(key hashedKey) {
+	if r.candidates == nil {
+		return
+	}
+	if r.candidates.Delete(key); r.candidates.Len() == 0 {
+		r.candidates = nil
+	}
+}
+
+func (v Version) hasAncestors() bool { return len(v.Past.list()) > 0 }

@@ -1,0 +1,304 @@
+package replica
+
+import (
+	"encoding/binary"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/kvnode/kvnode/clock"
+)
+
+// Persistence. The replica does no I/O. It tracks which keys are dirty, hands their encoding to the
+// caller through Keep, and is rebuilt from those bytes by Restore.
+//
+// The caller must write each batch atomically. A clock that is ahead of the objects claims that a
+// missing key was seen and deleted, and the next repair would then delete it everywhere.
+//
+// The dot log, the outbox and the watermarks are not persisted. Without them, a restored replica
+// behaves like one that has been unreachable for a while.
+
+// persistVersion is the first byte of the persisted state and of each persisted object.
+const persistVersion = 1
+
+// flagUnknownLosses is the bit of the persisted state that holds Replica.unknownLosses.
+const flagUnknownLosses = 1
+
+// PersistBatch is everything that has changed since the previous call of [Replica.Keep].
+type PersistBatch struct {
+	// State is the encoded clock and related metadata. It replaces the previous state.
+	State []byte
+	// Objects are the keys that have changed, sorted.
+	Objects []PersistedObject
+}
+
+// PersistedObject is the encoding of one key. Object is nil if the key is to be deleted.
+type PersistedObject struct {
+	Key    string
+	Object []byte
+}
+
+// BeginKeeping starts tracking changes and marks every existing key as dirty.
+func (r *Replica) BeginKeeping() {
+	r.NoteChanges()
+	for key := range r.objects.all() {
+		r.dirty[key] = struct{}{}
+	}
+}
+
+// NoteChanges starts tracking changes without marking existing keys as dirty. The caller persists
+// those itself, using ToKeep and KeepKey.
+func (r *Replica) NoteChanges() { r.dirty, r.isStateDirty = map[string]struct{}{}, true }
+
+// NoteState makes the next Keep return the state even if nothing changes before then.
+func (r *Replica) NoteState() { r.isStateDirty = r.dirty != nil }
+
+// ToKeep returns all keys, in no particular order.
+func (r *Replica) ToKeep() []string {
+	keys := make([]string, 0, r.objects.len())
+	for k := range r.objects.trie.within(span{}) {
+		keys = append(keys, k.key())
+	}
+	return keys
+}
+
+// KeepKey encodes the current state of a key.
+func (r *Replica) KeepKey(key string) PersistedObject {
+	o := PersistedObject{Key: key}
+	if e, ok := r.objects.get(key); ok {
+		o.Object = r.appendObject(nil, e)
+	}
+	return o
+}
+
+// StopKeeping stops tracking changes and clears the dirty set.
+func (r *Replica) StopKeeping() { r.dirty, r.isStateDirty = nil, false }
+
+// IsUnkept reports whether anything is dirty. It is always false while changes are not tracked.
+func (r *Replica) IsUnkept() bool { return r.isStateDirty || len(r.dirty) > 0 }
+
+// Keep returns what has changed since the last call and clears the dirty set. changed is false if
+// nothing has.
+func (r *Replica) Keep() (out PersistBatch, changed bool) {
+	if !r.IsUnkept() {
+		return PersistBatch{}, false
+	}
+	out = PersistBatch{State: r.appendState(nil), Objects: make([]PersistedObject, 0, len(r.dirty))}
+	for _, key := range slices.Sorted(maps.Keys(r.dirty)) {
+		out.Objects = append(out.Objects, r.KeepKey(key))
+	}
+	r.dirty, r.isStateDirty = map[string]struct{}{}, false // a cleared map would keep its memory
+	return out, true
+}
+
+// appendState appends the audit sum, the clock and the final entries of dead actors.
+func (r *Replica) appendState(b []byte) []byte {
+	var flags byte
+	if r.unknownLosses {
+		flags |= flagUnknownLosses
+	}
+	b = append(b, persistVersion, flags)
+	b = r.sum.append(b)
+	b = r.clock.AppendBinary(b)
+	b = binary.AppendUvarint(b, uint64(len(r.final)))
+	for _, a := range clock.SortedActors(r.final) {
+		var accepted clock.Clock
+		for _, iv := range r.final[a].Intervals() {
+			accepted.AddRange(a, iv.Lo, iv.Hi)
+		}
+		id, open := a.Bytes(), byte(0)
+		if _, is := r.finalizing[a]; is {
+			open = 1
+		}
+		b = accepted.AppendBinary(append(append(b, id[:]...), open))
+	}
+	return b
+}
+
+// appendObject appends the key's stored fingerprint and its object in the wire format, without the
+// key.
+func (r *Replica) appendObject(b []byte, e entry) []byte {
+	base := clock.Context{}
+	for _, v := range e.Versions {
+		if !e.Context.Covers(v.Dot) {
+			base[v.Dot.Actor] = max(base[v.Dot.Actor], v.Dot.Counter)
+		}
+	}
+	b = e.sum.append(append(b, persistVersion))
+	return Delta{Base: base, Objects: []Packed{{Object: e.Object}}}.AppendBinary(b)
+}
+
+// Restore rebuilds a persisted replica. self is the actor that persisted it; the caller then calls
+// Adopt with a new one. An undamaged replica continues to track changes.
+//
+// If the state or an object cannot be decoded, or the sums do not match, Restore still returns a
+// usable replica, along with an error that describes the damage. That replica's clock claims only
+// the versions that it holds, so that repair fetches the rest.
+func Restore(self clock.Actor, o Options, state []byte, objects iter.Seq2[string, []byte]) (r *Replica, damage error) {
+	r = New(self, o)
+	sum, damage := r.readState(state)
+	for key, b := range objects {
+		e, err := readObject(key, b)
+		if err != nil {
+			damage = fmt.Errorf("persisted key %.64q: %w", key, err)
+			continue
+		}
+		old, _ := r.objects.get(key)
+		r.swap(old, e.Object)
+	}
+	if damage == nil && r.sum != sum {
+		damage = fmt.Errorf("persisted keys: %w: their sum does not match", ErrMalformed)
+	}
+	if damage != nil {
+		r = r.withMinimalClock()
+	} else {
+		r.dirty = map[string]struct{}{}
+	}
+	began := r.Clock()
+	r.restoredClock = &began
+	return r, damage
+}
+
+// withMinimalClock returns a replica with the same versions whose clock contains only their dots.
+// What the old clock implied about each key moves into that key's context.
+func (r *Replica) withMinimalClock() *Replica {
+	out := New(r.self, r.options)
+	for _, e := range r.objects.all() {
+		for _, v := range e.Versions {
+			out.clock.Add(v.Dot)
+		}
+	}
+	for key, e := range r.objects.all() {
+		if len(e.Versions) == 0 {
+			continue
+		}
+		next := Object{Versions: slices.Clone(e.Versions), Context: out.stripped(r.filled(e.Object))}
+		for i, v := range next.Versions {
+			next.Versions[i].Past = v.Past.withoutHistory()
+		}
+		out.swap(entry{at: hashedKey{e.at.keyHash, e.cell.ownedKey(key)}}, next)
+	}
+	return out
+}
+
+// withoutHistory copies the ancestry for use in another replica.
+func (p *Ancestry) withoutHistory() *Ancestry {
+	if p == nil {
+		return nil
+	}
+	return &Ancestry{ancestors: p.ancestors, gap: p.gap, fromRoot: p.fromRoot}
+}
+
+// readState decodes the output of appendState into r and returns the audit sum stored in it.
+func (r *Replica) readState(b []byte) (sum sum128, err error) {
+	if len(b) < 2 || b[0] != persistVersion {
+		return sum, fmt.Errorf("persisted state: %w", ErrMalformed)
+	}
+	unknownLosses := b[1]&flagUnknownLosses != 0
+	sum, b, ok := cutSum(b[2:])
+	if !ok {
+		return sum, fmt.Errorf("persisted state: %w", ErrMalformed)
+	}
+	known, b, err := clock.ParseClock(b)
+	if err != nil {
+		return sum, fmt.Errorf("persisted state: %w", err)
+	}
+	final, finalizing, err := readFinalEntries(b)
+	if err != nil {
+		return sum, fmt.Errorf("persisted state: %w", err)
+	}
+	r.clock, r.unknownLosses, r.final, r.finalizing = known, unknownLosses, final, finalizing
+	return sum, nil
+}
+
+func readFinalEntries(b []byte) (final map[clock.Actor]clock.Entry, finalizing map[clock.Actor]struct{}, err error) {
+	final, finalizing = map[clock.Actor]clock.Entry{}, map[clock.Actor]struct{}{}
+	n, size := binary.Uvarint(b)
+	if size <= 0 {
+		return nil, nil, ErrMalformed
+	}
+	for b = b[size:]; n > 0; n-- {
+		if len(b) <= clock.ActorSize {
+			return nil, nil, ErrMalformed
+		}
+		a := clock.ActorFrom([clock.ActorSize]byte(b))
+		if b[clock.ActorSize] != 0 {
+			finalizing[a] = struct{}{}
+		}
+		var accepted clock.Clock
+		if accepted, b, err = clock.ParseClock(b[clock.ActorSize+1:]); err != nil {
+			return nil, nil, fmt.Errorf("seal: %w", err)
+		}
+		final[a] = accepted.Entry(a)
+	}
+	if len(b) > 0 {
+		return nil, nil, ErrMalformed
+	}
+	return final, finalizing, nil
+}
+
+// readObject decodes the output of appendObject. The result does not alias b.
+func readObject(key string, b []byte) (e entry, err error) {
+	if len(b) == 0 || b[0] != persistVersion {
+		return e, ErrMalformed
+	}
+	sum, b, ok := cutSum(b[1:])
+	if !ok {
+		return e, ErrMalformed
+	}
+	d, err := ParseDelta(slices.Clone(b))
+	if err != nil {
+		return e, err
+	}
+	if len(d.Objects) != 1 || fingerprint(key, d.Objects[0].Object.Versions) != sum {
+		return e, fmt.Errorf("%w: its fingerprint does not match", ErrMalformed)
+	}
+	return entry{Object: d.Objects[0].Object, sum: sum}, nil
+}
+
+func (s sum128) append(b []byte) []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, s[0]), s[1])
+}
+
+func cutSum(b []byte) (s sum128, rest []byte, ok bool) {
+	if len(b) < 16 {
+		return s, nil, false
+	}
+	return sum128{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])}, b[16:], true
+}
+
+// Renamed returns a copy of the replica in which every actor is replaced by rename(actor); self continues as a writer
+// without mutations. Replicas that are renamed by the same function still merge as the originals would have, and
+// their mutations are concurrent with those of any replica that has other actors. The function must be injective.
+//
+// Like a replica that was read from disk, the copy has no log and no outbox: peers get its contents by repair.
+// Versions lose their ancestry.
+func (r *Replica) Renamed(o Options, rename func(clock.Actor) clock.Actor) *Replica {
+	out := New(r.self, o)
+	for a, e := range r.clock.All() {
+		for _, iv := range e.Intervals() {
+			out.clock.AddRange(rename(a), iv.Lo, iv.Hi)
+		}
+	}
+	for key, e := range r.objects.all() {
+		out.swap(entry{at: hashedKey{e.at.keyHash, e.cell.ownedKey(key)}}, e.renamed(rename))
+	}
+	began := out.Clock()
+	out.restoredClock = &began
+	return out
+}
+
+func (o Object) renamed(rename func(clock.Actor) clock.Actor) (out Object) {
+	for _, v := range o.Versions {
+		v.Dot.Actor, v.Past = rename(v.Dot.Actor), nil
+		out.Versions = withVersion(out.Versions, v)
+	}
+	if len(o.Context) > 0 {
+		out.Context = make(clock.Context, len(o.Context))
+	}
+	for a, n := range o.Context {
+		out.Context[rename(a)] = n
+	}
+	return out
+}
