@@ -21,16 +21,13 @@ import (
 	"github.com/kvnode/kvnode/strong/tables"
 )
 
-// An adoption saves the node's tables to a file, gives the node an empty disc, and restores the file
-// to the group that it joins then. The file is named after the label, and stays until all is done.
-
 const (
 	savedSuffix = ".adopt"
-	// joinTime is how long an adoption waits for the node's copy of the others' tables.
+	// joinTime is how long an adoption waits for this node to get a replica of the other group.
 	joinTime = 10 * time.Minute
 )
 
-// Adopt is that of [kv.Rescuer], for a slot that is awake.
+// Adopt implements the method of [kv.Recoverer]. The slot must be awake.
 func (s *Slot) Adopt(ctx context.Context) ([]kv.RestoredTable, error) {
 	if !s.adopting.TryLock() {
 		return nil, fmt.Errorf("%w (an adoption is under way at this node)", kv.ErrLocked)
@@ -48,14 +45,16 @@ func (s *Slot) Adopt(ctx context.Context) ([]kv.RestoredTable, error) {
 	for _, label := range labels {
 		counts, err := s.restore(ctx, label)
 		if all = append(all, counts...); err != nil {
-			s.cfg.Alarm(fmt.Errorf("adoption broke off: %w", err)) // not told: it might say that nothing was written
+			// Logged, not returned: it may claim that nothing was written.
+			s.cfg.Alarm(fmt.Errorf("adoption broke off: %w", err))
 			return all, fmt.Errorf("%w: it broke off, see the log; this node keeps the tables in %s", kv.ErrTwoGroups, s.fileOf(label))
 		}
 	}
 	return all, nil
 }
 
-// maybeGiveWay saves the member's tables and replaces it, if there are others whom it could join.
+// maybeHandOver freezes and saves the member's tables and replaces it with an empty one, if there
+// is a group that it should yield to.
 func (s *Slot) maybeGiveWay(ctx context.Context) error {
 	m := s.Member()
 	m.look(ctx)
@@ -78,8 +77,9 @@ func (s *Slot) maybeGiveWay(ctx context.Context) error {
 	return s.renew(m, "this node's tables are being adopted")
 }
 
-// awaitMajorityOfOthers fails unless this node hears a group that it gives way to, and each such group has a
-// majority: without one it could neither admit this node nor take its tables. It allows for an election.
+// awaitMajorityOfOthers fails unless this node can hear a group that it yields to, and every such
+// group has a majority. Without one, the group could neither admit this node nor take its tables.
+// The wait allows for an election.
 func (s *Slot) awaitMajorityOfOthers(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, electionGrace)
 	defer cancel()
@@ -100,7 +100,7 @@ func (s *Slot) awaitMajorityOfOthers(ctx context.Context) (err error) {
 	return err
 }
 
-// save writes the member's own copy, which nothing changes any more.
+// save writes a backup of the member's replica, which no longer changes.
 func (s *Slot) save(ctx context.Context, m *Member) (err error) {
 	var status strong.Status
 	until(ctx, func() bool {
@@ -131,10 +131,10 @@ func (s *Slot) save(ctx context.Context, m *Member) (err error) {
 	if err := os.Rename(part, s.fileOf(label)); err != nil {
 		return err
 	}
-	return disk.SyncFolder(*s.saved.Load()) // before the store is put aside
+	return disk.SyncFolder(*s.saved.Load()) // before the store is moved aside
 }
 
-// writeBackup returns when the file is on disc, and can be read.
+// writeBackup writes and syncs a backup file, and verifies that it can be read.
 func writeBackup(ctx context.Context, name string, b *tables.Backup, head archive.Head) (err error) {
 	file, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600) //nolint:gosec // the name is the node's own
 	if err != nil {
@@ -178,7 +178,7 @@ func (s *Slot) restore(ctx context.Context, label string) ([]kv.RestoredTable, e
 
 func (s *Slot) fileOf(label string) string { return filepath.Join(*s.saved.Load(), label+savedSuffix) }
 
-// partSuffix follows the name of a file with saved tables until that is complete.
+// partSuffix is appended to the name of a backup file until it is complete.
 const partSuffix = ".part"
 
 // removeParts removes the incomplete files of a process that was killed during an adoption.
@@ -186,7 +186,7 @@ func (s *Slot) removeParts() {
 	if s.saved.Load() == nil {
 		return
 	}
-	files, _ := os.ReadDir(*s.saved.Load()) // a folder that cannot be read shows otherwise
+	files, _ := os.ReadDir(*s.saved.Load()) // an unreadable folder is reported elsewhere
 	for _, f := range files {
 		if strings.HasSuffix(f.Name(), savedSuffix+partSuffix) {
 			_ = os.Remove(filepath.Join(*s.saved.Load(), f.Name()))
@@ -207,8 +207,9 @@ func (s *Slot) savedLabels() (labels []string, err error) {
 	return labels, err
 }
 
-// labelOf names what a node would bring to an adoption. All copies of a group that has ceded its
-// tables bring the same; those that were left behind may each have got to another version.
+// labelOf returns the label under which a node's tables would be adopted. All replicas of a group
+// that has ceded its tables have the same label. Orphaned replicas may each have reached another
+// version, so their labels include it.
 func labelOf(status strong.Status) string {
 	data := status.Shards[strong.Data]
 	if status.Standing != strong.Orphaned {

@@ -9,23 +9,25 @@ import (
 	"github.com/kvnode/kvnode/strong"
 )
 
-// Hellos are heard only while their sender is there. Censuses say the same of whole groups, and are
-// carried by somebody who remembers them.
+// A hello is heard only while its sender is reachable. A table directory gives the same facts about
+// a whole group (its voters and its table names), and is stored in the cluster's catalogue, so it
+// remains known when the group is not reachable.
 
-// Census returns that of the copy here, and whether this node leads. Its origin is 0 if there is no copy.
+// Census returns the table directory of the local replica, and whether this node is the leader. The
+// origin is 0 if there is no replica.
 func (m *Member) Census(ctx context.Context) (c backend.TableDirectory, leads bool) {
 	names, err := m.Names(kv.WithCallOptions(ctx, kv.CallOptions{Local: true, Report: func(b kv.VersionInfo) { c.Version = b.Version }}))
 	if err != nil {
 		return backend.TableDirectory{}, false
 	}
-	status, _ := m.status(ctx) // without one there is no origin
+	status, _ := m.status(ctx) // on error the origin stays 0
 	data := status.Shards[strong.Data]
 	c.Origin, c.Generation = data.Group.Origin, uint64(data.Group.Generation)
 	c.Names, c.Voters = names, m.weight(status)
 	return c, data.Leads()
 }
 
-// Recall tells the slot all censuses that are known, in place of earlier ones.
+// Recall replaces the slot's list of known table directories.
 func (s *Slot) Recall(all []backend.TableDirectory) {
 	s.network.mu.Lock()
 	s.network.censuses = all
@@ -35,7 +37,8 @@ func (s *Slot) Recall(all []backend.TableDirectory) {
 	}
 }
 
-// IsExtinct reports whether all these nodes are there, and none has a copy of a group.
+// IsExtinct reports whether all the named nodes are present, and no present node has a replica of
+// the group.
 func (s *Slot) IsExtinct(g backend.Group, nodes []string) bool {
 	all := s.network.all()
 	return areAmong(nodes, all) && !slices.ContainsFunc(all, func(h hello) bool { return h.group() == g })

@@ -11,7 +11,8 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// choreInterval is the pause between two rounds of chores. What fails in one is tried in the next.
+// taskInterval is the period of the background tasks. Whatever fails in one round is retried in the
+// next.
 const choreInterval = 250 * time.Millisecond
 
 func repeat(ctx context.Context, chore func(context.Context)) {
@@ -27,7 +28,8 @@ func repeat(ctx context.Context, chore func(context.Context)) {
 	}
 }
 
-// look finds out where the member stands, and tells the others. It waits for no other node.
+// refresh updates the member's cached state from the local replica, and broadcasts a hello. It
+// waits for no other node.
 func (m *Member) look(ctx context.Context) {
 	if names, err := m.Names(kv.WithCallOptions(ctx, kv.CallOptions{Local: true})); err == nil {
 		m.names.Store(&names)
@@ -62,7 +64,7 @@ func (m *Member) announce(ctx context.Context) {
 	m.network.announce(own)
 }
 
-// weight is that of the member's hellos.
+// weight returns the weight for the member's hellos.
 func (m *Member) weight(status strong.Status) int {
 	data := status.Shards[strong.Data]
 	if m.lineage.Load().IsCeded || status.Standing != strong.Current || data.IsConcluding {
@@ -71,15 +73,15 @@ func (m *Member) weight(status strong.Status) int {
 	return len(data.Roster.Voters)
 }
 
-// tend keeps the seats of the groups that the member leads.
+// runAutopilot feeds the autopilot, and proposes its changes for the groups that this member leads.
 func (m *Member) tend(ctx context.Context, steward *seats.Autopilot) {
-	ctx, cancel := context.WithTimeout(ctx, presence) // the steward must not look away for long
+	ctx, cancel := context.WithTimeout(ctx, presence) // the autopilot must observe without long gaps
 	defer cancel()
 	steward.See(m.node.Now(), m.nodes())
 	if all := m.network.all(); all[0].weight == 0 || slices.ContainsFunc(all, func(h hello) bool { return h.outweighs(&all[0]) }) {
-		return // new discs are for the group that stays
+		return // leave new disks to the group that will survive
 	}
-	status, _ := m.status(ctx) // without one it leads nothing
+	status, _ := m.status(ctx) // on error it leads nothing
 	m.findRenamed(ctx, status.Shards[strong.Data].Roster)
 	for id, s := range status.Shards {
 		if next, ok := steward.Next(status, id); ok && !m.isLoneInMemory(s.Roster) {
@@ -88,7 +90,8 @@ func (m *Member) tend(ctx context.Context, steward *seats.Autopilot) {
 	}
 }
 
-// findRenamed greets the members that have come back under another name. They may not know this one's either.
+// findRenamed greets members that have come back under another node name. They may not know this
+// node's current name either.
 func (m *Member) findRenamed(ctx context.Context, r shard.Configuration) {
 	for _, h := range m.network.present() {
 		if h.Node != m.cfg.Name && slices.ContainsFunc(r.Members, func(m shard.Member) bool { return m.Disc == h.Disc && m.Node != h.Node }) {
@@ -97,7 +100,7 @@ func (m *Member) findRenamed(ctx context.Context, r shard.Configuration) {
 	}
 }
 
-// sweep tidies up if the member leads.
+// sweep calls Tidy if the member is the leader.
 func (m *Member) sweep(ctx context.Context) {
 	if status, err := m.status(ctx); err == nil && status.Shards[strong.Data].Leads() {
 		m.note("tidy", m.Tidy(ctx))

@@ -10,8 +10,9 @@ import (
 	"github.com/kvnode/kvnode/strong/tables"
 )
 
-// Raft tells nobody who has applied an entry. So a node whose writer waits for all copies names the
-// version in its hellos, and the others greet as soon as they have it.
+// Waiting for all replicas (kv.AckAll). Raft does not report who has applied an entry. So a node
+// whose client waits for all replicas puts the version in its hellos, and the other nodes send a
+// hello as soon as they have applied it.
 
 var _ tables.Copies = gate{}
 
@@ -19,7 +20,8 @@ func (g gate) AwaitCopies(ctx context.Context, v shard.Version) (int, error) {
 	return g.m.network.awaitCopies(ctx, v)
 }
 
-// confirm greets whenever the copy here has got to a version that somebody waits for.
+// reportVersions sends a hello whenever the local replica reaches a version that another node is
+// waiting for.
 func (m *Member) confirm(ctx context.Context) {
 	data := strong.Client{Node: m.node, Shard: strong.Data}
 	for {
@@ -28,14 +30,16 @@ func (m *Member) confirm(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if view, _, err := data.View(ctx, strong.Read{Local: true, AtLeast: m.network.owed()}); err == nil { // else it is asked again
+		// On error, the next hello asks again.
+		if view, _, err := data.View(ctx, strong.Read{Local: true, AtLeast: m.network.owed()}); err == nil {
 			view.Close()
 			m.announce(ctx)
 		}
 	}
 }
 
-// awaitCopies is about a version that the copy here has.
+// awaitCopies waits until all connected replicas have a version. The local one must already have
+// it.
 func (n *network) awaitCopies(ctx context.Context, v shard.Version) (int, error) {
 	ctx, cancel := limited(ctx)
 	defer cancel()
@@ -59,8 +63,8 @@ func (n *network) awaitCopies(ctx context.Context, v shard.Version) (int, error)
 	}
 }
 
-// copiesOf counts the connected copies that have a version, and names one that lacks it. The channel is
-// closed when that may have changed.
+// copiesOf counts the connected replicas that have a version, and names one that lacks it. The
+// channel is closed when the result may have changed.
 func (n *network) copiesOf(v shard.Version) (have int, lacking string, news <-chan struct{}) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -76,7 +80,7 @@ func (n *network) copiesOf(v shard.Version) (have int, lacking string, news <-ch
 	return have + 1, lacking, n.news
 }
 
-// owed returns the latest version that a connected copy waits for.
+// awaitedVersion returns the highest version that a connected replica is waiting for.
 func (n *network) owed() (v shard.Version) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -92,7 +96,7 @@ func (n *network) isCopyLocked(p *peer) bool {
 	return p.isThere() && p.Node != n.own.Node && p.origin != 0 && !p.isStrangerTo(&n.own)
 }
 
-// limited gives a context without a deadline the usual one.
+// withDefaultTimeout adds strong.DefaultTimeout to a context that has no deadline.
 func limited(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return context.WithCancel(ctx)

@@ -11,20 +11,22 @@ import (
 )
 
 const (
-	// prefix begins all keys on disc, so that others can share the store.
+	// prefix starts all keys on disk, so that the store could be shared.
 	prefix = "S"
-	// cacheBytes is the memory for blocks that were read, by scans and for keys that no replica has in memory.
+	// cacheBytes is the size of the block cache, which serves scans and keys that miss a replica's
+	// row cache.
 	cacheBytes = 32 << 20
 	// bufferBytes holds several of the batches in which the state is written.
 	bufferBytes = 32 << 20
 )
 
-// openDisc also returns what closes it, however often that is called.
+// openDisk opens the member's store. The returned function closes it, and may be called more than
+// once.
 func openDisc(cfg Config) (strong.Disk, func() error, error) {
 	if cfg.Dir == "" {
 		return &volatile{rows: store.NewMemory()}, func() error { return nil }, nil
 	}
-	from, to := strong.Data.Log() // alone: an entry of a quiet log would keep a whole file of this one
+	from, to := strong.Data.Log() // only this log: one entry of a quiet log would pin a whole file of the busy one
 	d, err := disk.Open(cfg.Dir, disk.Options{
 		Report:     func(n disk.Notice) { cfg.Alarm(fmt.Errorf("%s: %w", n.Text, n.Err)) },
 		CacheBytes: cacheBytes, BufferBytes: bufferBytes, ReserveBytes: minFreeBytes, GraceBytes: graceBytes,
@@ -36,12 +38,12 @@ func openDisc(cfg Config) (strong.Disk, func() error, error) {
 	return measuredDisk{ondisk.Store{Disk: d, Prefix: prefix}}, d.Close, nil
 }
 
-// measuredDisk is a store that knows how much room its disk has.
+// measuredDisk is a store that can report the free space on its disk.
 type measuredDisk struct{ ondisk.Store }
 
 func (d measuredDisk) FreeBytes() uint64 { return d.Disk.FreeBytes() }
 
-// volatile is a disc in memory.
+// volatile is an in-memory strong.Disk.
 type volatile struct {
 	mu   sync.Mutex // guards rows
 	rows *store.Memory

@@ -6,10 +6,10 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// ErrNoVoters refuses what needs a group before one is founded.
+// ErrNoVoters is returned by operations that need a group, before one has been bootstrapped.
 var ErrNoVoters = fmt.Errorf("%w: nobody votes before the first 'kvnode table create --consistency strong'", kv.ErrUnsupported)
 
-// ExplainedError is an error of package kv whose usual words would mislead.
+// ExplainedError matches the errors in As, but replaces their text, which would be misleading.
 type ExplainedError struct {
 	Text string
 	As   []error
@@ -18,7 +18,7 @@ type ExplainedError struct {
 // Error implements error.
 func (e *ExplainedError) Error() string { return e.Text }
 
-// Unwrap returns what it counts as.
+// Unwrap returns As.
 func (e *ExplainedError) Unwrap() []error { return e.As }
 
 func errNoCopies(cause error) error {

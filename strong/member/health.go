@@ -16,8 +16,9 @@ import (
 // probeTimeout bounds a health check. It allows for one election.
 const probeTimeout = 2 * time.Second
 
-// Health says how the copy here is; nil while nobody has founded any and nothing is wrong. It tries a
-// linearizable read as a client would, unless it knows of a problem already or the context's terms are local.
+// Health describes the local replica. It returns nil if no group has been bootstrapped and nothing
+// is wrong. It tries a linearizable read as a client would, unless it already knows of a problem or
+// the call options ask for a local read.
 func (s *Slot) Health(ctx context.Context) *kv.ReplicaStatus {
 	if failure := s.failure.Load(); failure != nil {
 		return &kv.ReplicaStatus{Problem: "they have stopped, and are tried again every few seconds: " + (*failure).Error()}
@@ -30,7 +31,7 @@ func (s *Slot) Health(ctx context.Context) *kv.ReplicaStatus {
 		return nil
 	}
 	h := m.health(ctx)
-	if labels, _ := s.savedLabels(); len(labels) > 0 { // a folder that cannot be read shows otherwise
+	if labels, _ := s.savedLabels(); len(labels) > 0 { // an unreadable folder is reported elsewhere
 		h = cmp.Or(h, &kv.ReplicaStatus{})
 		h.Problem = "an adoption is not over: unless it is under way, repeat 'kvnode cluster adopt' at this node"
 	}
@@ -65,7 +66,7 @@ func (m *Member) health(ctx context.Context) *kv.ReplicaStatus {
 	return h
 }
 
-// probe says why a linearizable read fails here, in either group.
+// probe tries a linearizable read in both groups, and describes the failure, if any.
 func (m *Member) probe(ctx context.Context, status strong.Status) string {
 	for _, id := range []shard.ID{strong.Data, strong.Meta} {
 		view, _, err := strong.Client{Node: m.node, Shard: id}.View(ctx, strong.Read{})

@@ -10,26 +10,32 @@ import (
 
 const helloFormat = 1
 
-// noLeader is among the adopted labels in the hello of a node that knows no leader. It is no group's label,
-// so nodes of release 6 pass over it, whereas they would drop a hello with another field. They never send it.
+// noLeader is added to the adopted labels in the hello of a node that knows no leader. It is not a
+// valid label, so nodes of release 6 ignore it, whereas they would drop a hello with a new field.
+// Those nodes never send it.
 const noLeader = "no leader"
 
-// hello says who has an ID, and of which groups it has a replica: origin is 0 for none.
+// hello is the status that every node broadcasts on each taskInterval. It maps the sender's bus ID
+// to its name and disk, and says which groups it has replicas of. origin is 0 if it has none.
 type hello struct {
 	shard.Address
 	origin uint64
-	// reach is how far the log of its copy of the data goes, and in which generation.
+	// logEnd is the generation and the end of the log of the sender's data replica.
 	reach shard.LogPosition
-	// version is that of this copy, and wanted the last that it has waited for all copies to have.
+	// version is the version of that replica, and wanted the latest version that the sender has
+	// asked all replicas to confirm.
 	version, wanted shard.Version
 	isVolatile      bool
-	// weight is the number of its group's voters, and 0 while that is not on disc, and once it has ceded its tables.
+	// weight is the number of voters in the sender's group. It is 0 while a recovery is not on disk
+	// yet, and once the group is superseded or has ceded its tables.
 	weight int
-	// isStranded says that a recovery has left it behind with more than the others have.
+	// isOrphaned says that a recovery has superseded the sender, which may hold writes that the
+	// others lack.
 	isStranded bool
-	// heir is who is asked to recover the groups from this generation.
+	// recoverer names the node that is asked to recover the groups from this generation.
 	heir string
-	// tables are its group's, while it hears a group of another origin, and adopted as in tables.Lineage.
+	// tables lists the group's tables, but only while the sender hears a group of another origin.
+	// adopted is as in tables.AdoptionState.
 	tables, adopted []string
 }
 
@@ -52,17 +58,18 @@ func (h *hello) code(c *codec.Coder) {
 
 func (h *hello) node() seats.Node { return seats.Node{Address: h.Address, IsVolatile: h.isVolatile} }
 
-// isRivalOf reports whether two nodes have replicas of groups that were founded apart.
+// isForeignTo reports whether two nodes have replicas of independently bootstrapped groups.
 func (h *hello) isRivalOf(other *hello) bool {
 	return h.origin != 0 && other.origin != 0 && h.origin != other.origin
 }
 
-// isStrangerTo also holds between generations.
+// isIncompatibleWith is like isForeignTo, but is also true for different generations of one origin.
 func (h *hello) isStrangerTo(other *hello) bool {
 	return h.isRivalOf(other) || h.origin != 0 && other.origin != 0 && h.reach.Generation != other.reach.Generation
 }
 
-// outweighs reports whether it is a rival to which the other gives way.
+// outweighs reports whether h belongs to a foreign group that wins against other's: the one with
+// more voters or, on a tie, the lower origin.
 func (h *hello) outweighs(other *hello) bool {
 	return h.isRivalOf(other) && h.weight > 0 && cmp.Or(cmp.Compare(h.weight, other.weight), cmp.Compare(other.origin, h.origin)) > 0
 }

@@ -13,8 +13,9 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// Leave gives up the node's vote and then its seat, before the node stops permanently. The vote goes to a
-// connected learner with a data directory; without one the group shrinks. Only Close may follow.
+// Leave gives up the node's vote and then its seat, before the node stops permanently. The vote
+// goes to a connected learner with a data directory; if there is none, the group shrinks. Only
+// Close may be called afterwards.
 func (s *Slot) Leave(ctx context.Context) error {
 	m := s.Member()
 	if m == nil {
@@ -24,13 +25,15 @@ func (s *Slot) Leave(ctx context.Context) error {
 	if err != nil || len(status.Shards[strong.Data].Roster.Members) < 2 {
 		return err
 	}
-	// The leader gives a seat to every node that it hears, so it must miss this one first.
+	// The leader gives a seat to every node that it hears, so go silent first, for long enough that
+	// it notices.
 	s.network.isLeaving.Store(true)
 	select {
 	case <-time.After(presence + choreInterval):
 	case <-ctx.Done():
 	}
-	// A node learns that its vote has gone only while it has a seat.
+	// Give up the vote first: a node can learn that this has succeeded only while it still has a
+	// seat.
 	err = m.reseat(ctx, func(r shard.Configuration) (shard.Seating, error) { return withoutVote(r, m.nodes(), status.Address) })
 	if err != nil {
 		return err
@@ -40,12 +43,12 @@ func (s *Slot) Leave(ctx context.Context) error {
 	for err = kv.ErrConflict; errors.Is(err, kv.ErrConflict); {
 		_, err = m.propose(ctx, func(r shard.Configuration) (shard.Seating, error) { return seats.Without(r, m.nodes(), m.cfg.Name) })
 	}
-	m.note("give up the seat", err) // the seat of a learner costs no availability
+	m.note("give up the seat", err) // a leftover learner does not affect availability
 	return nil
 }
 
-// withoutVote makes a voter a learner. If nobody can take its vote, a fixed number of voters cannot be
-// kept, and is allowed to grow again.
+// withoutVote turns a voter into a learner. If nobody can take over its vote, a fixed number of
+// voters cannot be maintained, so the number is unfixed.
 func withoutVote(r shard.Configuration, present []seats.Node, self shard.Address) (shard.Seating, error) {
 	if next, err := seats.Without(r, present, self.Node); err == nil {
 		next.Seats = append(next.Seats, shard.Seat{Address: self})

@@ -12,19 +12,22 @@ import (
 )
 
 const (
-	// electionGrace is how long a node may know no leader before it logs that. An ordinary election ends sooner.
+	// electionGrace is how long a node may be without a leader before it logs that. A normal
+	// election is quicker.
 	electionGrace = 3 * time.Second
-	// lagGrace is how long a copy may lack an entry before it counts as behind, and at most twice that.
+	// lagGrace is how long a replica may lack an entry before it counts as behind. Sampling can
+	// make that up to twice as long.
 	lagGrace = 2 * time.Second
 )
 
 // majorityWatch follows the status of the data group over time. One background task owns it.
 type majorityWatch struct {
 	leader string
-	// seen is when a leader was last known, or the watch began. isLost says that the loss has been logged.
+	// seen is when a leader was last known, or when the watch started. isLost says that the loss
+	// has been logged.
 	seen   time.Duration
 	isLost bool
-	// applied is how far the copy was at sampled, and due how far at the sample before.
+	// applied is the applied index at the time sampled, and due the one at the previous sample.
 	applied, due uint64
 	sampled      time.Duration
 }
@@ -38,7 +41,7 @@ func (m *Member) watchMajority(ctx context.Context) {
 	})
 }
 
-// observe logs when the majority is lost and regained, and returns the view with its Due.
+// observe logs when the majority is lost and regained, and returns the view with Due filled in.
 func (w *majorityWatch) observe(cfg Config, v voters.View, now time.Duration) voters.View {
 	data := v.Status.Shards[strong.Data]
 	if now-w.sampled >= lagGrace {
@@ -47,7 +50,8 @@ func (w *majorityWatch) observe(cfg Config, v voters.View, now time.Duration) vo
 	v.Due = min(w.due, data.Applied)
 	names := func() string { return strings.Join(v.Voters().Names(), ", ") }
 	switch leader := v.Leader(strong.Data); {
-	case data.Applied == 0 || v.Status.Err != nil || v.Status.Standing != strong.Current: // these have alarms of their own
+	// These raise their own alarms.
+	case data.Applied == 0 || v.Status.Err != nil || v.Status.Standing != strong.Current:
 		w.seen = now
 	case leader != "":
 		if w.isLost {
@@ -70,7 +74,8 @@ func (m *Member) viewOf(status strong.Status) voters.View {
 	return v
 }
 
-// errNoQuorum explains a timeout from the last view, because a busy or stalled node would be slow to give a new one.
+// errNoQuorum explains a timeout. It uses the last cached status, because a busy or stalled node
+// would be slow to provide a new one.
 func (m *Member) errNoQuorum(id shard.ID, cause error) error {
 	why := waitsForRoom
 	if !m.network.space.isWaiting.Load() {

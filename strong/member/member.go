@@ -1,6 +1,27 @@
-// Package member is one process's part in the consistent tables of a cluster: its store, its way to
-// the other nodes, and the chores that somebody has to do. It outlives the networks that it is
-// attached to.
+// Package member runs the strong tables inside a kvnode process. It gives a strong.Node its disk
+// and its network, and runs the background tasks around it.
+//
+// A [Member] is one node with one store, and serves the tables through the embedded tables.Store. A
+// [Slot] owns the current Member. It starts one only when strong tables are first needed, and
+// replaces it when its store has failed or its disk no longer counts. A slot outlives the bus
+// connections that it is attached to.
+//
+// Besides the frames of package strong, nodes broadcast a hello four times a second (network.go).
+// Hellos reach nodes that are not members of the groups, or are members of other groups, and so
+// drive everything that cannot go through Raft: discovering new nodes for the autopilot, waiting
+// for all replicas, requesting a recovery, and detecting independently bootstrapped groups.
+//
+// The files are:
+//
+//	slot.go      starting and replacing the member
+//	member.go    the member, and its background tasks
+//	disk.go      the store, and running out of disk space
+//	network.go   hellos, and routing frames by node name
+//	voters.go    changing the voters, and leaving the cluster
+//	health.go    health checks, and reporting a lost majority
+//	recovery.go  coordinating a recovery
+//	foreign.go   detecting other groups, and name clashes with them
+//	adoption.go  merging this node's tables into another group
 package member
 
 import (
@@ -23,23 +44,24 @@ import (
 	"github.com/kvnode/kvnode/strong/tables"
 )
 
-// closePatience is how long Close waits for a write before it closes the store under it.
+// closeTimeout is how long closing waits for a disk write before it closes the store underneath it.
 const closePatience = 5 * time.Second
 
-// Config says what a member is.
+// Config configures a member.
 type Config struct {
-	// Name stays the same from start to start.
+	// Name is the node's name. It must stay the same across restarts.
 	Name string
-	// Dir is the directory of its store; without one that is in memory.
+	// Dir is the directory of the store. If it is empty, the store is in memory.
 	Dir string
-	// Logger is told what happens, and Alarm what needs an operator. Both are required.
+	// Logger receives events, and Alarm those that need an operator. Both are required.
 	Logger *slog.Logger
 	Alarm  func(error)
 
-	openDisc func(Config) (strong.Disk, func() error, error) // nil but in tests
+	openDisc func(Config) (strong.Disk, func() error, error) // set only by tests
 }
 
-// Member serves consistent tables from one disc. Its Slot ends its goroutines. It is safe for concurrent use.
+// Member serves the strong tables from one store. Its Slot stops its goroutines. It is safe for
+// concurrent use.
 type Member struct {
 	*tables.Store
 
@@ -47,15 +69,17 @@ type Member struct {
 	node      *strong.Node
 	closeDisc func() error
 	network   *network
-	// names are the tables of the copy here, a moment ago.
+	// names caches the table names of the local replica. Like the other atomic fields, it is
+	// updated by a background task, and may be slightly stale.
 	names     atomic.Pointer[[]string]
 	isFounded atomic.Bool
 	hasLeader atomic.Bool
-	failure   atomic.Pointer[error] // of its store, once the slot has seen it
-	// lineage is that of the copy here, and rival the hello of a larger group or nil, a moment ago.
+	failure   atomic.Pointer[error] // the store's failure, once the slot has noticed it
+	// adoption is the local replica's adoption state, and dominant the hello of a foreign group
+	// that outweighs ours, or nil.
 	lineage atomic.Pointer[tables.Lineage]
 	rival   atomic.Pointer[hello]
-	// lastView is what the node knew of the voters a moment ago.
+	// lastView is the latest view of the voters.
 	lastView atomic.Pointer[voters.View]
 
 	stop   context.CancelFunc
@@ -92,38 +116,40 @@ func open(cfg Config, network *network) (*Member, error) {
 	return m, nil
 }
 
-// close hands the member's leaderships over, and ends it. It may be called more than once.
+// close transfers the member's leaderships and stops it. It may be called more than once.
 func (m *Member) close() error {
 	m.stop()
-	defer time.AfterFunc(closePatience, func() { _ = m.closeDisc() }).Stop() // the call below returns its error
+	defer time.AfterFunc(closePatience, func() { _ = m.closeDisc() }).Stop() // the call below returns the error
 	m.node.Close()
 	m.chores.Wait()
 	return m.closeDisc()
 }
 
-// Knows reports whether the copy here had a table a moment ago. It never waits.
+// Knows reports whether the local replica recently had a table. It never blocks.
 func (m *Member) Knows(table string) bool {
 	_, ok := slices.BinarySearch(*m.names.Load(), table)
 	return ok
 }
 
-// Known returns the tables that the copy here had when it last answered.
+// Known returns the names of the tables that the local replica had when it was last read.
 func (m *Member) Known() []string { return slices.Clone(*m.names.Load()) }
 
-// IsFounded reports whether this node, or one that it hears, has a replica.
+// IsFounded reports whether the groups have been bootstrapped: this node, or one that it can hear,
+// has a replica.
 func (m *Member) IsFounded() bool { return m.isFounded.Load() || m.network.hasHeardOfGroups() }
 
-// HasLeader reports whether this node knew of a leader a moment ago.
+// HasLeader reports whether this node recently knew of a leader.
 func (m *Member) HasLeader() bool { return m.hasLeader.Load() }
 
-// Found founds the groups with the promises of all these nodes.
+// Found bootstraps the groups. All the named nodes must take part.
 func (m *Member) Found(ctx context.Context, nodes []string) error {
 	err := m.node.Call(ctx, strong.Call{Birth: &strong.Bootstrap{Nodes: nodes}}).Err
 	m.look(ctx)
 	return err
 }
 
-// CreateTable creates a table where the voters keep theirs, and refuses another storage.
+// CreateTable creates a table. Its storage is determined by the voters (disk, or memory for a
+// single node without a data directory), and asking for the other kind is an error.
 func (m *Member) CreateTable(ctx context.Context, name string, o kv.TableOptions) error {
 	storage, err := m.storage(ctx)
 	if err != nil {
@@ -136,7 +162,8 @@ func (m *Member) CreateTable(ctx context.Context, name string, o kv.TableOptions
 	return m.Store.CreateTable(ctx, name, o)
 }
 
-// Restore makes its tables where the voters keep theirs, whatever the backup and the options say.
+// Restore restores a backup. The tables get the storage of the voters, whatever the backup and the
+// options say.
 func (m *Member) Restore(ctx context.Context, from io.Reader, o kv.RestoreOptions) (counts []kv.RestoredTable, err error) {
 	if o.Storage, err = m.storage(ctx); err != nil {
 		return nil, err
@@ -153,7 +180,8 @@ func (m *Member) storage(ctx context.Context) (kv.Storage, error) {
 	return kv.OnDisk, err
 }
 
-// status does not wait for ever for a step that hangs in a read.
+// status returns the node's status. It has a timeout, because the event loop may be blocked in a
+// disk read.
 func (m *Member) status(ctx context.Context) (strong.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, strong.DefaultTimeout)
 	defer cancel()
@@ -175,7 +203,9 @@ func (m *Member) report(e shard.Event) {
 
 func (m *Member) hasGroups() bool { return m.IsFounded() || m.network.recallsGroups() }
 
-// awaitBirth returns kv.ErrNoTable unless there are groups. A promise may end in some, or be taken back.
+// awaitBootstrap returns nil if the groups exist, and kv.ErrNoTable if they do not. While this node
+// has promised to join a bootstrap either is possible, so it waits for the outcome if mayWait is
+// set.
 func (m *Member) awaitBirth(ctx context.Context, mayWait bool) error {
 	ctx, cancel := limited(ctx)
 	defer cancel()
@@ -196,7 +226,8 @@ func (m *Member) awaitBirth(ctx context.Context, mayWait bool) error {
 	return err
 }
 
-// gate lets no call wait for groups that nobody has founded.
+// gate is the strong.Caller through which the tables reach the node. It fails calls early if there
+// are no groups, the store has failed or the disk is full, and adds explanations to errors.
 type gate struct{ m *Member }
 
 func (g gate) Now() time.Duration { return g.m.node.Now() }

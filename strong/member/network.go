@@ -13,10 +13,10 @@ import (
 	"github.com/kvnode/kvnode/strong/internal/codec"
 )
 
-// presence is how long a node counts as there after its hello.
+// presenceTimeout is how long a node counts as present after its last hello.
 const presence = 4 * choreInterval
 
-// Port is a port of a network on which a node has another ID after each start.
+// Port is a port of the bus, on which a node has a new ID after each start.
 type Port interface {
 	strong.Port
 	Broadcast(lane int, payload []byte) error
@@ -27,37 +27,39 @@ type peer struct {
 	id      string
 	heard   time.Time
 	isRival bool
-	// wasMember says that the cluster has listed it, so that its absence from the list means that it was forgotten.
+	// wasMember says that the cluster has listed the node as a member, so its absence from that
+	// list means that it was forgotten.
 	wasMember bool
 }
 
 func (p *peer) isThere() bool { return time.Since(p.heard) < presence }
 
-// network is a strong.Port: it carries frames between names, over ports that come and go. Frames to
-// and from a node whose hello has not come are lost.
+// network implements strong.Port on top of bus ports, which may be replaced. It translates between
+// node names and bus IDs, which it learns from hellos. Frames to or from a node whose hello has not
+// arrived are dropped.
 type network struct {
 	alarm func(error)
-	// asked says that somebody waits for a version which this node has not told.
+	// versionWanted is signalled when a peer waits for a version that this node has not announced.
 	asked chan struct{}
 	space diskSpace
-	// isLeaving stops the hellos of a node that gives up its seat.
+	// isLeaving suppresses the hellos of a node that is giving up its seat.
 	isLeaving atomic.Bool
 
-	mu             sync.RWMutex // guards what follows
+	mu             sync.RWMutex // guards the fields below
 	receive        func(from string, lane int, payload []byte)
 	frames, hellos Port
 	own            hello
 	peers          map[string]peer   // by name
-	names          map[string]string // by ID
+	names          map[string]string // by bus ID
 	censuses       []backend.TableDirectory
-	news           chan struct{} // closed with each hello, this node's own too
+	news           chan struct{} // closed and replaced on every hello, including our own
 }
 
 func newNetwork(alarm func(error)) *network {
 	return &network{alarm: alarm, asked: make(chan struct{}, 1), peers: map[string]peer{}, names: map[string]string{}, news: make(chan struct{})}
 }
 
-// Listen gives the network to a new member.
+// Listen connects the network to a new member.
 func (n *network) Listen(receive func(from string, lane int, payload []byte)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -95,7 +97,7 @@ func (n *network) deliver(id string, lane int, payload []byte) {
 func (n *network) announce(own hello) {
 	n.mu.Lock()
 	if own.wanted = n.own.wanted; own.origin == n.own.origin && own.reach.Generation == n.own.reach.Generation {
-		own.heir = n.own.heir // else it would be asked for one more recovery
+		own.heir = n.own.heir // only within a generation, or it would request a second recovery
 	}
 	n.own = own
 	n.wakeLocked()
@@ -103,7 +105,8 @@ func (n *network) announce(own hello) {
 	n.greet()
 }
 
-// nameHeir asks a node to recover the groups, until another or none is named.
+// requestRecovery makes our hellos ask a node to recover the groups. An empty name withdraws the
+// request.
 func (n *network) nameHeir(node string) {
 	n.mu.Lock()
 	n.own.heir = node
@@ -121,7 +124,8 @@ func (n *network) greet() {
 	port, own := n.hellos, n.own
 	n.mu.RUnlock()
 	if port != nil && !n.isLeaving.Load() {
-		_ = port.Broadcast(strong.LaneQuick, codec.Encode(own.code)) // repeated; the network reports its own trouble
+		// Hellos are repeated, and the bus reports its own errors.
+		_ = port.Broadcast(strong.LaneQuick, codec.Encode(own.code))
 	}
 }
 
@@ -136,7 +140,7 @@ func (n *network) hear(id string, _ int, payload []byte) {
 	delete(n.names, before.id)
 	n.peers[p.Node], n.names[id] = p, p.Node
 	if n.wakeLocked(); p.wanted > n.own.version && len(n.asked) == 0 {
-		n.asked <- struct{}{} // only who has the lock sends
+		n.asked <- struct{}{} // cannot block: only the holder of the lock sends
 	}
 	n.mu.Unlock()
 	if p.isRival && !before.isRival {
@@ -144,7 +148,7 @@ func (n *network) hear(id string, _ int, payload []byte) {
 	}
 }
 
-// all returns this node, and then those that are there.
+// all returns this node's hello, followed by those of the present nodes.
 func (n *network) all() []hello {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -157,7 +161,8 @@ func (n *network) all() []hello {
 	return all
 }
 
-// present returns this node and those that are there and belong to no other groups, by name.
+// present returns the hellos of this node and of the present nodes that do not belong to other
+// groups, sorted by name.
 func (n *network) present() []hello {
 	all := n.all()
 	own := all[0]

@@ -6,15 +6,20 @@ import (
 	"time"
 )
 
-// promisePatience is how long a promise may lead to nothing before it is taken for one to a disc that is lost.
+// promiseTimeout is how long a bootstrap promise may stay unresolved before its coordinator's disk
+// is presumed lost.
 const promisePatience = 15 * time.Second
 
-// MindPromise ends a promise that nobody is left to take back: no node that is there has its group, and
-// either all these nodes are there, or another group is. The disc is put aside for that, so that it counts
-// as lost wherever the promise may still be counted. One goroutine calls it, again and again.
+// MindPromise frees this node from a bootstrap promise that nobody is left to resolve. That is the
+// case if no present node has the promised group, and either all the named nodes are present or
+// another group exists.
+//
+// The store is then replaced by an empty one, so that the old disk counts as lost wherever the
+// promise may still have been used. MindPromise must be called periodically, from a single
+// goroutine.
 func (s *Slot) MindPromise(ctx context.Context, nodes []string) error {
 	m := s.Member()
-	status, _ := m.status(ctx) // without one nothing is known
+	status, _ := m.status(ctx) // on error the zero status does nothing
 	all := s.network.all()
 	isInVain := status.Origin != 0 && len(status.Shards) == 0 && status.Err == nil &&
 		!slices.ContainsFunc(all, func(h hello) bool { return h.origin == status.Origin }) &&

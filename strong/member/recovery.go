@@ -12,10 +12,14 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// recoveryTime is how long a recovery is waited for, unless the context ends sooner.
+// recoveryTime bounds the wait for a recovery.
 const recoveryTime = 30 * time.Second
 
-// Recover is that of [kv.Rescuer], for a slot that is awake.
+// Recover implements the method of [kv.Recoverer]. The slot must be awake.
+//
+// It picks the most advanced replica among the present nodes. If lost is empty it only returns that
+// plan. Otherwise it asks the chosen node, through hellos, to force a new generation, and waits
+// until that node's hellos show that it has.
 func (s *Slot) Recover(ctx context.Context, lost []string) (kv.Recovery, error) {
 	ctx, cancel := context.WithTimeout(ctx, recoveryTime)
 	defer cancel()
@@ -35,7 +39,7 @@ func (s *Slot) Recover(ctx context.Context, lost []string) (kv.Recovery, error) 
 	plan.Done = true
 	soon, stop := context.WithTimeout(ctx, strong.DefaultTimeout)
 	defer stop()
-	_ = s.awaitCopy(soon) // a large one takes longer, and meanwhile the heir serves
+	_ = s.awaitCopy(soon) // a large replica takes longer; the recovered node serves meanwhile
 	return plan, nil
 }
 
@@ -44,7 +48,7 @@ func (m *Member) planRecovery(ctx context.Context) (kv.Recovery, shard.Generatio
 	status, err := m.status(ctx)
 	meta, data := status.Shards[strong.Meta], status.Shards[strong.Data]
 	hasMajority := meta.Reign.Leader != 0 && data.Reign.Leader != 0 && m.reachesMajority(ctx)
-	var copies []seats.Copy // after that wait: those who have just gone are not among them
+	var copies []seats.Copy // after that wait, so that nodes which have just gone are excluded
 	for _, h := range m.network.present() {
 		if h.reach.Index > 0 {
 			copies = append(copies, seats.Copy{Node: h.node(), Reach: h.reach, Version: h.version})
@@ -68,7 +72,8 @@ func (m *Member) planRecovery(ctx context.Context) (kv.Recovery, shard.Generatio
 	return plan, data.Group.Generation, err
 }
 
-// reachesMajority tries it: a node may believe in a leader that is gone.
+// reachesMajority tries a linearizable read, because a node may still believe in a leader that is
+// gone.
 func (m *Member) reachesMajority(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(kv.WithCallOptions(ctx, kv.CallOptions{}), 2*presence)
 	defer cancel()
@@ -76,7 +81,8 @@ func (m *Member) reachesMajority(ctx context.Context) bool {
 	return err == nil
 }
 
-// mind recovers the groups if somebody has named the member for that, and greets those who have missed a recovery.
+// handleRecovery recovers the groups if a hello asks this member to, and greets nodes that have
+// missed a recovery.
 func (m *Member) mind(ctx context.Context) {
 	all := m.network.all()
 	own := all[0]
@@ -91,7 +97,7 @@ func (m *Member) mind(ctx context.Context) {
 	}
 }
 
-// awaitCopy returns when the node serves the tables.
+// awaitCopy waits until this node can serve a linearizable read.
 func (s *Slot) awaitCopy(ctx context.Context) (err error) {
 	until(ctx, func() bool {
 		_, err = s.Member().Names(kv.WithCallOptions(ctx, kv.CallOptions{}))
@@ -100,7 +106,7 @@ func (s *Slot) awaitCopy(ctx context.Context) (err error) {
 	return err
 }
 
-// until waits for something to hold, and reports whether it did before the context ended.
+// poll waits until cond is true, and reports whether that happened before the context was done.
 func until(ctx context.Context, holds func() bool) bool {
 	for !holds() {
 		select {

@@ -20,8 +20,8 @@ func (g gate) CheckName(table string) error {
 	return nil
 }
 
-// NoteMembers tells the slot the members of the cluster. A silent node of another group that is no longer
-// among them has been forgotten, and what it has said stops counting.
+// NoteMembers tells the slot which nodes are members of the cluster. A silent node of a foreign
+// group that is no longer listed has been forgotten, so its last hello is discarded.
 func (s *Slot) NoteMembers(names []string) {
 	n := s.network
 	n.mu.Lock()
@@ -38,8 +38,9 @@ func (s *Slot) NoteMembers(names []string) {
 	}
 }
 
-// hasMajority reports whether another group can take writes, as far as hellos show: enough of its nodes are
-// connected, and one of them knows a leader. The count alone would take learners for voters.
+// hasMajority reports whether another group can accept writes, judging by hellos: enough of its
+// nodes are connected, and one of them knows a leader. The count alone would mistake learners for
+// voters.
 func (n *network) hasMajority(other *hello) bool {
 	nodes := slices.DeleteFunc(n.all(), func(h hello) bool { return h.group() != other.group() })
 	return slices.ContainsFunc(nodes, func(h hello) bool {
@@ -47,7 +48,8 @@ func (n *network) hasMajority(other *hello) bool {
 	})
 }
 
-// adviceAbout says how to end the clash with a group to which this node gives way.
+// adviceAbout tells the operator how to resolve the clash with a group that this node must yield
+// to.
 func (n *network) adviceAbout(other *hello) string {
 	if n.hasMajority(other) {
 		return "run 'kvnode cluster adopt' at this node"
@@ -67,7 +69,8 @@ func (n *network) adviceWithoutMajority(other *hello) string {
 	return group + " has no majority: if it is obsolete, stop its nodes, 'kvnode cluster forget' them, and move the folder 'consistent' out of their data directories; otherwise " + join
 }
 
-// nodesOf names the nodes that were last heard with a copy of a group, silent ones too.
+// nodesOf names the nodes whose latest hello showed a replica of a group, including nodes that are
+// silent now.
 func (n *network) nodesOf(other *hello) (names []string) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -80,7 +83,7 @@ func (n *network) nodesOf(other *hello) (names []string) {
 	return names
 }
 
-// rivalNodes names the connected nodes of groups that were founded apart from this node's.
+// foreignNodes names the connected nodes that belong to independently bootstrapped groups.
 func (n *network) rivalNodes() (names []string) {
 	all := n.all()
 	for _, h := range all {
@@ -92,23 +95,24 @@ func (n *network) rivalNodes() (names []string) {
 	return names
 }
 
-// givesWayTo reports whether a node's tables are to be adopted by the group of another.
+// yieldsTo reports whether h's tables must be adopted by other's group.
 func (h *hello) givesWayTo(other *hello) bool {
 	return other.outweighs(h) || h.isStranded && other.succeeds(h)
 }
 
-// succeeds reports whether a node serves a later generation of another's groups.
+// succeeds reports whether h serves a later generation of other's groups.
 func (h *hello) succeeds(other *hello) bool {
 	return h.origin == other.origin && h.reach.Generation > other.reach.Generation && h.weight > 0
 }
 
-// hearsRecovered reports whether somebody is there who serves a recovered generation of an origin.
+// hearsRecovered reports whether a present node serves a recovered generation of an origin.
 func (n *network) hearsRecovered(origin uint64) bool {
 	return slices.ContainsFunc(n.all(), func(h hello) bool { return h.succeeds(&hello{origin: origin}) })
 }
 
-// rival returns what a node of a larger group says, or else the census of such a group: its names stay
-// taken while it is silent. It is nil if there is none.
+// dominant returns the latest hello from a foreign group that outweighs ours, or nil. Without a
+// hello it uses such a group's table directory, so that the group's table names stay reserved while
+// it is silent.
 func (n *network) rival() (latest *hello) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -134,7 +138,7 @@ func (n *network) hasHeardOfAdoption(of strong.Status) bool {
 	return slices.ContainsFunc(all, func(h hello) bool { return h.isStrangerTo(&all[0]) && slices.Contains(h.adopted, labelOf(of)) })
 }
 
-// whoIsToAdopt explains why this node has nothing to bring.
+// whoIsToAdopt explains why this node has nothing to hand over.
 func (n *network) whoIsToAdopt() error {
 	all := n.all()
 	for _, h := range all {

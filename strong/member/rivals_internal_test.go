@@ -23,7 +23,7 @@ import (
 
 type receiver = func(from string, lane int, payload []byte)
 
-// hubPort reaches all ports that share its map of receivers.
+// hubPort is connected to all ports that share its map of receivers.
 type hubPort struct {
 	receivers *sync.Map
 	id        string
@@ -82,7 +82,8 @@ func setBank(t *testing.T, s *Slot) error {
 	return s.Member().Set(t.Context(), "bank", "k", []byte(s.cfg.Name), kv.WriteOptions{})
 }
 
-// meetRemnant returns a lone voter that has met what is left of a group of three: a voter and a learner.
+// meetRemnant returns a single voter that has been connected to the remains of a group of three:
+// one voter and one learner.
 func meetRemnant(t *testing.T) (a, voter, learner *Slot) {
 	t.Helper()
 	var old, apart hub

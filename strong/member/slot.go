@@ -14,32 +14,37 @@ import (
 	"github.com/kvnode/kvnode/strong"
 )
 
-// reopenPause is how long a store that has failed is left alone before it is opened again.
+// reopenPause is how long to wait before reopening a store that has failed.
 const reopenPause = 5 * time.Second
 
-// Slot keeps a member running. It is empty, and costs nothing, until it is woken or finds a store. When
-// the member's store fails, the slot opens it again. When its disc does not count any more, the slot
-// puts that aside and goes on with an empty one. What was begun with the earlier member ends with
-// kv.ErrClosed. It is safe for concurrent use.
+// Slot keeps a Member running. It is empty, and uses no resources, until it is woken or finds an
+// existing store.
+//
+// If the member's store fails, the slot reopens it. If the member's disk no longer counts (it is a
+// copy, obsolete, or adopted), the slot moves the store aside and continues with an empty one.
+// Calls that were started on the previous member fail with kv.ErrClosed. A Slot is safe for
+// concurrent use.
 type Slot struct {
 	cfg     Config
 	network *network
 	member  atomic.Pointer[Member]
-	wanted  chan struct{} // closed once a member is first tried
+	wanted  chan struct{} // closed after the first attempt to start a member
 	want    sync.Once
 
-	// adopting lets one adoption run at a time; taken before mu.
+	// adopting serializes adoptions. It is locked before mu.
 	adopting sync.Mutex
-	// saved is the folder in which tables wait for their adoption. Without a data directory it is nil until some do.
+	// saved is the folder for backups that are awaiting adoption. Without a data directory it is
+	// nil until the first one is written.
 	saved atomic.Pointer[string]
 	// mu guards isClosed and tried, and is held while the member is replaced.
 	mu       sync.Mutex
 	isClosed bool
 	tried    time.Time // when Wake last failed
-	// failed is since when the member's store has been seen to fail, and failure why. The watch owns the first.
+	// failed is when the store's failure was first noticed, and failure is its cause. failed
+	// belongs to the watch goroutine.
 	failed  time.Time
 	failure atomic.Pointer[error]
-	// promised is a group for which the member waits in vain; MindPromise owns it.
+	// promised is the unresolved bootstrap promise. It belongs to MindPromise.
 	promised struct {
 		origin uint64
 		since  time.Time
@@ -49,7 +54,7 @@ type Slot struct {
 	watching sync.WaitGroup
 }
 
-// NewSlot returns an empty slot. It hears nobody before Attach.
+// NewSlot returns an empty slot. It receives nothing until Attach is called.
 func NewSlot(cfg Config) *Slot {
 	s := &Slot{cfg: cfg, network: newNetwork(cfg.Alarm), wanted: make(chan struct{}), stop: func() {}}
 	if cfg.Dir != "" {
@@ -58,10 +63,11 @@ func NewSlot(cfg Config) *Slot {
 	return s
 }
 
-// Resume wakes the slot if an earlier one has left a store. A later Wake says why that has failed.
+// Resume wakes the slot if a previous process has left a store. If that fails, a later Wake returns
+// the error.
 func (s *Slot) Resume() {
 	if found, err := os.Stat(s.cfg.Dir); err == nil && found.IsDir() {
-		if _, err := s.Wake(); err == nil { // then no other process uses the directory
+		if _, err := s.Wake(); err == nil { // success shows that no other process is using the directory
 			s.removeParts()
 		}
 	}
@@ -101,16 +107,16 @@ func (s *Slot) Wake() (*Member, error) {
 // Wanted is closed once the slot has a member, or has failed to start one.
 func (s *Slot) Wanted() <-chan struct{} { return s.wanted }
 
-// Member returns the member that runs now, or nil if the slot is empty.
+// Member returns the current member, or nil if the slot is empty.
 func (s *Slot) Member() *Member { return s.member.Load() }
 
-// Attach puts a slot that is awake on two ports of a network, in place of earlier ones.
+// Attach connects an awake slot to two bus ports, replacing any previous ones.
 func (s *Slot) Attach(frames, hellos Port) { s.network.attach(frames, hellos) }
 
-// Greet tells the others of the member now, and not with the next chores.
+// Greet broadcasts a hello now, without waiting for the background task.
 func (s *Slot) Greet() { s.network.greet() }
 
-// Close hands the member's leaderships over, and ends it. It may be called more than once.
+// Close transfers the member's leaderships and stops it. It may be called more than once.
 func (s *Slot) Close() error {
 	s.mu.Lock()
 	s.isClosed = true
@@ -125,7 +131,7 @@ func (s *Slot) Close() error {
 
 func (s *Slot) watch(ctx context.Context) {
 	m := s.Member()
-	status, err := m.status(ctx) // without one nothing is known
+	status, err := m.status(ctx) // on error the zero status does nothing
 	if why := m.whySpent(status); why != "" {
 		if err := s.renew(m, why); err != nil && ctx.Err() == nil {
 			s.cfg.Alarm(fmt.Errorf("stopped for now: %w", err))
@@ -135,8 +141,8 @@ func (s *Slot) watch(ctx context.Context) {
 	}
 }
 
-// maybeReopen starts the member anew from its store, as a restart of the process would: it has confirmed
-// nothing that is not there.
+// maybeReopen restarts the member from its store once reopenPause has passed. That is as safe as
+// restarting the process, because the member has acknowledged nothing that is not in the store.
 func (s *Slot) maybeReopen(m *Member, cause error) {
 	if cause != nil {
 		s.failure.Store(&cause)
@@ -156,7 +162,7 @@ func (s *Slot) maybeReopen(m *Member, cause error) {
 	s.cfg.Logger.Warn("the store of consistent tables is open again")
 }
 
-// renew replaces a member by one with an empty disc, unless that has happened.
+// reset replaces old with a member that has an empty store, unless old has already been replaced.
 func (s *Slot) renew(old *Member, why string) error {
 	return s.replace(old, func() (*Member, error) { return s.openEmpty(why) })
 }
@@ -170,7 +176,7 @@ func (s *Slot) replace(old *Member, next func() (*Member, error)) error {
 	case s.Member() != old:
 		return nil
 	}
-	closeErr := old.close() // a store that has failed says so again
+	closeErr := old.close() // a failed store reports its failure again
 	m, err := next()
 	if err != nil {
 		return errors.Join(err, closeErr)
@@ -206,12 +212,14 @@ func (s *Slot) openEmpty(why string) (*Member, error) {
 	return open(s.cfg, s.network)
 }
 
-// whySpent says why the member's disc does not count, if it has nothing that anybody could want.
+// whyObsolete returns the reason why the member's store can be replaced without losing anything of
+// value, or "".
 func (m *Member) whySpent(status strong.Status) string {
 	switch {
 	case errors.Is(status.Err, strong.ErrCopiedDisk):
 		return status.Err.Error()
-	case status.Standing == strong.Obsolete && m.network.hearsRecovered(status.Origin): // else its copy may be the last
+	// Otherwise this replica may be the last one.
+	case status.Standing == strong.Obsolete && m.network.hearsRecovered(status.Origin):
 		return "they were recovered from another copy"
 	case status.Origin != 0 && m.network.hasHeardOfAdoption(status):
 		return "the others have adopted this node's tables"

@@ -15,7 +15,7 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// filling is a disc that outlives its members, and takes no write while it is full.
+// fillableDisk outlives its members, and fails writes while it is full.
 type filling struct {
 	*volatile
 

@@ -17,34 +17,38 @@ import (
 	"github.com/kvnode/kvnode/strong/tables"
 )
 
-// A replica cannot refuse an entry of the log, so new values are refused before they are proposed:
-// once only the reserve is left at this node, or at so many voters that the others are no majority.
-// Everything else uses the reserve: deletes, drops, elections, and entries from other nodes. A node
-// that has used that up too waits for room, and keeps out of its groups as if its disk hung.
+// Running out of disk space. A replica cannot reject a log entry, so new values are rejected before
+// they are proposed: when only the reserve is left on this node, or on so many voters that the rest
+// are not a majority. Everything else may use the reserve: deletes, drops, elections, and entries
+// from other nodes. A node that has used up the reserve too waits for free space, and withdraws
+// from its groups as if its disk were hung.
 
 const (
-	// minFreeBytes is what the store needs to flush and to open again. It takes nothing below that.
+	// minFreeBytes is the space that the store needs to flush and to reopen. Below that it accepts
+	// no writes.
 	minFreeBytes = 2 * bufferBytes
-	// exhaustedBytes is the free space below which this node proposes no write at all.
+	// exhaustedBytes is the free space below which this node proposes no writes at all.
 	exhaustedBytes = minFreeBytes + 4<<20
-	// graceBytes lets sessions end and elections pass on a disk that others have filled.
+	// graceBytes lets sessions expire and elections complete on a disk that other programs have
+	// filled.
 	graceBytes = 256 << 10
 )
 
-// diskSpace is what a node knows about free space, over all its members. It is safe for concurrent use.
+// diskSpace is what a node knows about free space. It outlives individual members, and is safe for
+// concurrent use.
 type diskSpace struct {
-	// free measures this node's disk; nil without one.
+	// free measures this node's disk. It is nil if there is none.
 	free atomic.Pointer[func() uint64]
 	// full names the nodes that have only their reserve left.
 	full atomic.Pointer[[]string]
-	// isWaiting says that a write waits for room.
+	// isWaiting says that a write is waiting for free space.
 	isWaiting atomic.Bool
 }
 
 // NoteFullDisks tells the slot which nodes have only their reserve left on disk.
 func (s *Slot) NoteFullDisks(nodes []string) { s.network.space.full.Store(&nodes) }
 
-// checkSpace refuses a request for which there is no room.
+// checkSpace returns an error if there is not enough disk space for a request.
 func (m *Member) checkSpace(ctx context.Context, r *shard.Request) error {
 	if r == nil || len(r.Writes) == 0 {
 		return nil
@@ -69,7 +73,7 @@ func (m *Member) checkVotersSpace(ctx context.Context) error {
 	if full == nil || len(*full) == 0 {
 		return nil
 	}
-	status, _ := m.status(ctx) // without one the call fails anyway
+	status, _ := m.status(ctx) // on error the call fails anyway
 	roster := status.Shards[strong.Data].Roster
 	var voters []string
 	for _, member := range roster.Members {
@@ -87,10 +91,11 @@ func errNoRoom(nodes ...string) error {
 	return fmt.Errorf("%w (at %s): delete keys, drop a table, or free space there", kv.ErrDiskFull, strings.Join(nodes, ", "))
 }
 
-// waitsForRoom is what operators are told while a write waits.
+// diskFullMessage is shown to operators while a write is waiting for free space.
 const waitsForRoom = "the disk is full, including the reserve, so this node's replica waits: remove other files there, or enlarge the disk"
 
-// waitingDisk repeats a write that was refused for lack of room, until there is some or the store is closed.
+// waitingDisk retries a write that failed for lack of space, until it succeeds or the store is
+// closed.
 type waitingDisk struct {
 	strong.Disk
 
@@ -98,7 +103,7 @@ type waitingDisk struct {
 	alarm func(error)
 }
 
-// Write implements strong.Disc.
+// Write implements strong.Disk.
 func (d waitingDisk) Write(b store.Batch) error {
 	err := d.Disk.Write(b)
 	if !errors.Is(err, disk.ErrFull) {
@@ -116,7 +121,8 @@ func (d waitingDisk) Write(b store.Batch) error {
 	return err
 }
 
-// watchSpace lets the node measure the free space through its store, and makes writes wait for it.
+// watchSpace registers the store's free-space measurement, and wraps the store so that writes wait
+// for space.
 func watchSpace(d strong.Disk, space *diskSpace, alarm func(error)) strong.Disk {
 	if measured, ok := d.(interface{ FreeBytes() uint64 }); ok {
 		space.free.Store(new(measured.FreeBytes))

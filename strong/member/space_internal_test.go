@@ -18,7 +18,7 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// smallDisc has as much room as a test says, and refuses writes as a store does.
+// smallDisk has as much free space as the test says, and rejects writes as a real store would.
 type smallDisc struct {
 	*volatile
 

@@ -12,13 +12,13 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// Voters says who votes, as far as the copy here knows. It waits for no other node.
+// Voters returns the seats as the local replica knows them. It waits for no other node.
 func (m *Member) Voters(ctx context.Context) (kv.Voters, error) {
 	status, err := m.status(ctx)
 	return m.viewOf(status).Voters(), err
 }
 
-// SetVoters is that of [kv.Electorate].
+// SetVoters implements the method of [kv.VoterManager].
 func (m *Member) SetVoters(ctx context.Context, names []string) error {
 	if !m.IsFounded() {
 		return ErrNoVoters
@@ -31,12 +31,13 @@ func (m *Member) SetVoters(ctx context.Context, names []string) error {
 	})
 }
 
-// Unseat takes a node out of the groups, after another has taken its vote.
+// Unseat removes a node from the groups. If it is a voter, a learner takes over its vote.
 func (m *Member) Unseat(ctx context.Context, name string) error {
 	return m.reseat(ctx, func(r shard.Configuration) (shard.Seating, error) { return seats.Without(r, m.nodes(), name) })
 }
 
-// reseat returns when all groups have made a change.
+// reseat proposes a change of seats, retrying on conflict, and waits until both groups have the new
+// voters.
 func (m *Member) reseat(ctx context.Context, change func(shard.Configuration) (shard.Seating, error)) error {
 	ctx, cancel := limited(ctx)
 	defer cancel()
@@ -52,7 +53,7 @@ func (m *Member) reseat(ctx context.Context, change func(shard.Configuration) (s
 
 func (m *Member) propose(ctx context.Context, change func(shard.Configuration) (shard.Seating, error)) (shard.Seating, error) {
 	data := strong.Client{Node: gate{m}, Shard: strong.Data}
-	view, _, err := data.View(ctx, strong.Read{}) // brings the roster here up to date
+	view, _, err := data.View(ctx, strong.Read{}) // brings the local configuration up to date
 	if err != nil {
 		return shard.Seating{}, err
 	}
@@ -70,7 +71,7 @@ func (m *Member) propose(ctx context.Context, change func(shard.Configuration) (
 
 func (m *Member) awaitVoters(ctx context.Context, wish shard.Seating) error {
 	isSettled := func() bool {
-		status, _ := m.status(ctx) // without one nothing is settled
+		status, _ := m.status(ctx) // on error nothing is settled
 		return voters.Match(status.Shards[strong.Meta].Roster, wish) && voters.Match(status.Shards[strong.Data].Roster, wish)
 	}
 	if !until(ctx, isSettled) {
@@ -79,8 +80,8 @@ func (m *Member) awaitVoters(ctx context.Context, wish shard.Seating) error {
 	return nil
 }
 
-// isLoneInMemory reports whether the member votes without a disc. Then it stays alone: copies on other
-// discs would wait for it for ever.
+// isSingleInMemory reports whether this member is the only one, and has no data directory. It then
+// stays alone, because replicas on other nodes would wait for it forever once it has exited.
 func (m *Member) isLoneInMemory(r shard.Configuration) bool {
 	return m.cfg.Dir == "" && len(r.Members) == 1 && r.Members[0].Node == m.cfg.Name
 }

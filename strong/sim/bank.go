@@ -12,21 +12,22 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// numNames is how many keys a table of the bank can have.
+// numNames is the number of distinct keys in each of the bank's tables.
 const numNames = 16
 
 var errAborted = errors.New("the client has thought better of it")
 
 type run = check.Run[shard.Key]
 
-// bank runs transactions. Accounts begin absent, which is a balance of 0, so their sum is always 0.
-// Each value names the run that wrote it, and each key is read before it is written.
+// bank is the transactional workload. Accounts start out absent, which is a balance of 0, so their
+// sum must always be 0. To allow the serializability check, each value names the run that wrote it,
+// and each key is read before it is written.
 type bank struct {
 	w    *world
 	runs []*run
 }
 
-// teller is one run of a transaction. After the first error it does nothing.
+// txRun records one run of a transaction. After the first error it does nothing.
 type teller struct {
 	*run
 	w   *world
@@ -39,7 +40,8 @@ func nth(t shard.Table, i int) shard.Key { return t.Key(string(rune('a' + i))) }
 
 func (b *bank) anyOf(t shard.Table) shard.Key { return nth(t, b.w.rand.IntN(numNames)) }
 
-// transfer moves an amount that depends on a third account, which an inner transaction reads before it aborts.
+// transfer moves an amount that depends on a third account, which is read by a nested transaction
+// that then aborts.
 func (b *bank) transfer(ctx context.Context, c strong.Client) error {
 	from, to, third := b.anyOf(accountTable), b.anyOf(accountTable), b.anyOf(accountTable)
 	return b.transact(ctx, c, func(t *teller) {
@@ -55,7 +57,8 @@ func (b *bank) transfer(ctx context.Context, c strong.Client) error {
 	})
 }
 
-// transferLocked locks all that it reads, in any order. It may lose its locks, but cannot conflict.
+// transferLocked locks everything that it reads, in any order. It may lose its locks, but its reads
+// must never be stale.
 func (b *bank) transferLocked(ctx context.Context, c strong.Client) error {
 	from, to := b.anyOf(accountTable), b.anyOf(accountTable)
 	c.Node = unconflicted{c.Node, b.w}
@@ -84,7 +87,7 @@ func (u unconflicted) Call(ctx context.Context, call strong.Call) strong.Reply {
 	return reply
 }
 
-// audit reads everything, and writes nothing.
+// audit reads everything and writes nothing.
 func (b *bank) audit(ctx context.Context, c strong.Client) error {
 	return b.transact(ctx, c, func(t *teller) {
 		t.checkSum()
@@ -92,7 +95,7 @@ func (b *bank) audit(ctx context.Context, c strong.Client) error {
 	})
 }
 
-// levy is a long transaction: it reads all accounts, takes its time, and writes.
+// longTransfer is a long transaction: it reads all accounts, pauses, and then writes.
 func (b *bank) levy(ctx context.Context, c strong.Client) error {
 	from, to := b.anyOf(accountTable), b.anyOf(accountTable)
 	return b.transact(ctx, c, func(t *teller) {
@@ -103,7 +106,7 @@ func (b *bank) levy(ctx context.Context, c strong.Client) error {
 	})
 }
 
-// invite reads one end of a table with gaps, and writes anywhere in it.
+// scanAndWrite scans one end of a sparse table, and writes anywhere in it. This provokes phantoms.
 func (b *bank) invite(ctx context.Context, c strong.Client) error {
 	guest, limit := b.anyOf(guestTable), 1+b.w.rand.IntN(numNames/2)
 	return b.transact(ctx, c, func(t *teller) { t.add(guest, t.scan(guestTable, limit)&7) })
@@ -157,7 +160,7 @@ func (t *teller) get(k shard.Key) int64 {
 	return t.note(e)
 }
 
-// note writes down that an entry was read, unless it is the run's own, and returns its balance.
+// note records a read, unless it is of the run's own write, and returns the balance.
 func (t *teller) note(e shard.Entry) int64 {
 	author, size := binary.Varint(e.Value)
 	balance, _ := binary.Varint(e.Value[size:])
@@ -167,7 +170,8 @@ func (t *teller) note(e shard.Entry) int64 {
 	return balance
 }
 
-// scan adds up some entries from either end of a table. The keys that it passes were read as absent.
+// scan sums up to limit entries from either end of a table. The keys that it skips are recorded as
+// read while absent.
 func (t *teller) scan(table shard.Table, limit int) (sum int64) {
 	order, at, step := store.Ascending, 0, 1
 	if t.w.chance(0.5) {

@@ -6,19 +6,20 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// disc is a store that forgets, in a crash, some of the last batches that were not synced.
+// disk is a simulated store. A crash may lose the latest batches that were not synced.
 type disc struct {
 	*store.Memory
-	// past are the states to which a crash may go back, the last synced one first.
+	// past holds the states that a crash may revert to, starting with the last synced one.
 	past []*store.Memory
-	// Writes take up to latency, and none ends before hung.
+	// A write takes up to latency, and none completes before the time hung.
 	latency, hung time.Duration
 	// fullUntil is the time before which writes fail.
 	fullUntil time.Duration
-	// frozen counts the views that are not closed.
+	// frozen counts the open snapshots.
 	frozen int
 	isCopy bool
-	// mayBeAhead says that all nodes were started from snapshots, and this one may have writes that the others lack.
+	// mayBeAhead says that all nodes were restarted from volume snapshots, so this one may have
+	// writes that the others lack.
 	mayBeAhead bool
 }
 
@@ -31,7 +32,7 @@ func (d *disc) write(b store.Batch) {
 	d.Write(b)
 }
 
-// synced returns what any crash leaves.
+// synced returns the state that survives any crash.
 func (d *disc) synced() *store.Memory {
 	if len(d.past) > 0 {
 		return d.past[0].Clone()
@@ -55,7 +56,7 @@ func (d *disc) Freeze() store.Frozen {
 	return &frozen{d.Clone(), d}
 }
 
-// frozen panics when it is used after Close.
+// frozen is a snapshot that panics if it is used after Close.
 type frozen struct {
 	store.Reader
 	disc *disc

@@ -19,7 +19,7 @@ func TestSlowWatchOfADroppedTableEndsWhereItsValuesAreGone(t *testing.T) {
 		quick := s.follow(ctx, s.nodes[1], "*", kv.SinceNow, 0)
 		slow := s.follow(ctx, s.nodes[2], "*", kv.SinceNow, time.Minute)
 		s.fill("t", "a")
-		s.sleep(time.Second) // the slow one has a, and pauses
+		s.sleep(time.Second) // the slow watcher has read a, and pauses
 		s.fill("t", "b")
 		require.NoError(t, s.at(0).DropTable(ctx, "t"))
 		require.NoError(t, s.at(0).Tidy(ctx))

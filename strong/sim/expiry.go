@@ -12,13 +12,14 @@ import (
 )
 
 const (
-	// expiryTable has the keys of this file. The watcher does not mirror it.
+	// expiryTable holds the keys of the expiry checks. The watcher does not mirror it.
 	expiryTable shard.Table = countedTables
-	// burstKeys is more than one entry removes.
+	// burstKeys is more than one log entry removes.
 	burstKeys = 1010
 )
 
-// burst writes keys that expire together, and reads each version until they are gone. No view may show only some.
+// burst writes keys that expire together, and reads every version until they are gone. No view may
+// show only some of them.
 func (w *world) burst(ctx context.Context, c strong.Client) error {
 	writes, ttl := make([]shard.Write, burstKeys), ms+w.upTo(500*ms)
 	for i := range writes {
@@ -48,7 +49,7 @@ func (w *world) checkBurst(view *shard.View, first, last shard.Key) bool {
 	switch err = errors.Join(errA, errB, err); {
 	case err != nil:
 		w.fail("read the keys that expire together: %w", err)
-	case !view.HidesExpired(): // a member has not been heard since the bootstrap
+	case !view.HidesExpired(): // some member has not reported since the bootstrap
 		return false
 	case a.Version != b.Version || size.Keys != int64(min(a.Version, 1))*burstKeys:
 		w.fail("version %d shows %d of %d keys that expire together, the first with version %d and the last with %d",
@@ -66,14 +67,14 @@ func (w *world) writeExpired(ctx context.Context, c strong.Client, expired shard
 	return err
 }
 
-// stamp is the expiry time that a key got, and between which times it was written.
+// timeProbe is the expiry time that a key was given, and the interval in which it was written.
 type stamp struct {
 	ends         shard.Time
 	began, ended time.Duration
 }
 
-// restartInTurn restarts the members of a stopped cluster one after the other. The shard's time must keep up with
-// the real one, and a member that is cut off afterwards must let a key expire.
+// restartInTurn performs a rolling restart of an idle cluster. The shard's time must keep up with
+// real time, and a member that is cut off afterwards must still let a key expire.
 func (h *history) restartInTurn(ctx context.Context) {
 	w, o := h.w, &h.operator
 	for _, seat := range o.seats {
@@ -125,7 +126,7 @@ func (w *world) checkExpiredLocally(ctx context.Context, n *node) {
 	}
 }
 
-// getLocally is a local read as package tables makes it.
+// getLocally does a local read in the way that package tables does.
 func (n *node) getLocally(ctx context.Context, k shard.Key) (shard.Entry, error) {
 	reply := n.Call(ctx, strong.Call{Shard: strong.Data, Read: strong.Read{Local: true}})
 	if reply.Err != nil {

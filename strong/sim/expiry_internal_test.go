@@ -34,7 +34,7 @@ func (s *stage) putExpiring(ttl time.Duration, filler int, names ...string) shar
 	return s.nodes[0].status(strong.Data).Version
 }
 
-// awaitVersion returns as soon as the first node has a version.
+// awaitVersion waits until the first node has reached a version.
 func (s *stage) awaitVersion(v shard.Version) {
 	s.t.Helper()
 	view, _, err := s.nodes[0].client().View(s.t.Context(), strong.Read{Local: true, AtLeast: v})
@@ -44,7 +44,8 @@ func (s *stage) awaitVersion(v shard.Version) {
 
 func firstAttempt() strong.TxOptions { return strong.TxOptions{Attempts: 1} }
 
-// absenceChecks each use a key of their own, or none, of a table t in which all keys have expired.
+// absenceChecks returns checks that expired keys are treated as absent. They can run concurrently,
+// because no two of them write the same key.
 func absenceChecks(ctx context.Context, t *testing.T, at *tables.Store, old shard.Version) []func() {
 	t.Helper()
 	put := func(key string, o kv.WriteOptions) error {
@@ -84,7 +85,7 @@ func absenceChecks(ctx context.Context, t *testing.T, at *tables.Store, old shar
 				}
 			}
 		},
-		func() { // the removals that go on meanwhile are no conflict
+		func() { // concurrent removals of expired keys cause no conflict
 			require.NoError(t, at.Transact(ctx, firstAttempt(), func(tx *tables.Tx) error {
 				require.ErrorIs(t, errOf(tx.First("t")), kv.ErrNotFound)
 				return tx.Put("u", "scanned", nil)
@@ -131,7 +132,7 @@ func TestExpiredKeyIsAbsentBeforeItIsRemoved(t *testing.T) {
 	})
 }
 
-// historyOf returns the values that the change log has for a name.
+// historyOf returns the values in the change log for a key name.
 func (s *stage) historyOf(name string, after shard.Version) (values []string) {
 	s.t.Helper()
 	_, err := s.nodes[0].client().Changes(s.t.Context(), after, func(e shard.Entry) {

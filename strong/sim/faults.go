@@ -9,36 +9,36 @@ import (
 	"github.com/kvnode/kvnode/strong"
 )
 
-// Fault is a kind of trouble, and its name in a report's counts.
+// Fault is a kind of fault. It is also the name of its counter in a Report.
 type Fault string
 
 // The faults.
 const (
-	Loss       Fault = "loss"        // of a frame
-	Doubling   Fault = "doubling"    // a frame comes again, maybe seconds later
-	Delay      Fault = "delay"       // a frame comes seconds late
+	Loss       Fault = "loss"        // a frame is lost
+	Doubling   Fault = "doubling"    // a frame is duplicated, possibly seconds later
+	Delay      Fault = "delay"       // a frame arrives seconds late
 	Reordering Fault = "reordering"  // a frame is overtaken
-	Cut        Fault = "cut"         // links fail, some in one direction
-	Crash      Fault = "crash"       // a node ends, and forgets what was not synced
-	Power      Fault = "power"       // all do
-	Restart    Fault = "restart"     // a node hands over before it ends
-	Pause      Fault = "pause"       // a process stands still
-	Clocks     Fault = "clocks"      // they run apart, and jump
-	HungDisk   Fault = "hung-disc"   // it does not answer for a while
-	FullDisk   Fault = "full-disk"   // writes to it fail for a while, and the node opens it again
-	LostDisk   Fault = "lost-disc"   // a node comes back with an empty one
+	Cut        Fault = "cut"         // links fail, some in one direction only
+	Crash      Fault = "crash"       // a node crashes, and loses unsynced writes
+	Power      Fault = "power"       // all nodes crash
+	Restart    Fault = "restart"     // a node stops gracefully and starts again
+	Pause      Fault = "pause"       // a process is suspended
+	Clocks     Fault = "clocks"      // clocks drift and jump
+	HungDisk   Fault = "hung-disc"   // a disk stops responding for a while
+	FullDisk   Fault = "full-disk"   // writes fail for a while, and the node reopens its store
+	LostDisk   Fault = "lost-disc"   // a node comes back with an empty disk
 	CopiedDisk Fault = "copied-disc" // a node comes back with a copy from before its last start
 	Members    Fault = "members"     // voters and learners come and go
-	Rolling    Fault = "rolling"     // one voter after the other loses its disk, each as soon as health is green
-	Snapshots  Fault = "snapshots"   // all nodes come back with copies of their disks, taken a moment apart
+	Rolling    Fault = "rolling"     // the voters lose their disks in turn, each as soon as health is green
+	Snapshots  Fault = "snapshots"   // all nodes restart from disk snapshots taken at slightly different times
 )
 
-// AllFaults returns every kind.
+// AllFaults returns every kind of fault.
 func AllFaults() []Fault {
 	return []Fault{Loss, Doubling, Delay, Reordering, Cut, Crash, Power, Restart, Pause, Clocks, HungDisk, FullDisk, LostDisk, CopiedDisk, Members, Rolling, Snapshots, LargeWrites, InstallCrash}
 }
 
-// FormatFaults separates names by commas.
+// FormatFaults returns the names of the faults, separated by commas.
 func FormatFaults(faults []Fault) string {
 	var names []string
 	for _, f := range faults {
@@ -47,7 +47,7 @@ func FormatFaults(faults []Fault) string {
 	return strings.Join(names, ",")
 }
 
-// ParseFaults reads names that are separated by commas. Nothing, and "all", is every kind.
+// ParseFaults parses a comma-separated list of faults. An empty string and "all" mean every kind.
 func ParseFaults(text string) ([]Fault, error) {
 	if text == "" || text == "all" {
 		return AllFaults(), nil
@@ -63,20 +63,21 @@ func ParseFaults(text string) ([]Fault, error) {
 	return faults, nil
 }
 
-// Rare returns those of some faults that were met less than once in 20 histories, given the sum of
-// their counts. A run with such faults has shown too little. Fewer than 200 histories are not judged.
+// Rare returns the faults that occurred less than once per 20 histories, given the summed counts. A
+// run in which that happens has not tested enough. With fewer than 200 histories, Rare returns
+// nothing.
 func Rare(faults []Fault, counts map[string]int, histories int) []Fault {
 	return slices.DeleteFunc(slices.Clone(faults), func(f Fault) bool { return histories < 200 || 20*counts[string(f)] >= histories })
 }
 
 const (
-	// maxOutage is how long a fault lasts.
+	// maxOutage is the longest that a fault lasts.
 	maxOutage = 3 * time.Second
-	// The speed of clocks lies between these.
+	// These bound the speed of clocks, relative to virtual time.
 	minSpeed, maxSpeed = 0.4, 1.5
 )
 
-// troubles are the faults of a history that pass by themselves.
+// injector injects the transient faults of a history, which heal without an operator.
 type troubles struct {
 	w       *world
 	allowed []Fault
@@ -134,7 +135,8 @@ func (t *troubles) strike(f Fault, n *node, lasts time.Duration) {
 		t.fillDisk(n, lasts)
 	case HungDisk:
 		n.disc.hung = w.now + lasts + w.upTo(time.Second)
-	case Loss, Doubling, Delay, Reordering, LostDisk, CopiedDisk, Members, Rolling, Snapshots: // the network's, and the operator's
+	// Injected by the network or the operator.
+	case Loss, Doubling, Delay, Reordering, LostDisk, CopiedDisk, Members, Rolling, Snapshots:
 	case LargeWrites, InstallCrash: // see startSpaceFaults
 	}
 }
@@ -154,8 +156,8 @@ func (t *troubles) cut(n *node, lasts time.Duration) {
 	}
 }
 
-// cutPower ends all nodes. The discs of all but one fail a moment before, and that one comes back last:
-// so the others have to do with what they had really synced.
+// cutPower crashes all nodes. The disks of all but one stop shortly beforehand, and that one
+// restarts last, so the others must manage with what they had really synced.
 func (t *troubles) cutPower(last *node) {
 	w := t.w
 	for _, n := range w.nodes {
@@ -176,7 +178,7 @@ func (t *troubles) cutPower(last *node) {
 func (t *troubles) end() {
 	t.isOver, t.w.net.weather = true, weather{}
 	for _, n := range t.w.nodes {
-		n.skew = 2 * time.Hour // time stands still while most clocks are behind it
+		n.skew = 2 * time.Hour // the shard's time stands still while most clocks are behind it
 		t.w.net.isolate(n, 0)
 	}
 }

@@ -8,12 +8,13 @@ import (
 	"github.com/kvnode/kvnode/strong"
 )
 
-// errDiskFull is what a write fails with when the disk has run out of room without a warning.
-// To clients the node is closed until it has opened its store again.
+// errDiskFull is the error of a write to a disk that has filled up without warning. To clients, the
+// node is closed until it has reopened its store.
 var errDiskFull = fmt.Errorf("no space left: %w", kv.ErrClosed)
 
-// fillDisk makes the writes of one node fail for a while, or those of all. Clients keep writing and
-// deleting meanwhile. A node that sees the lack of room in time waits for it, which is HungDisk.
+// fillDisk makes the writes of one node, or of all, fail for a while. Clients keep writing and
+// deleting meanwhile. A node that notices the lack of space in time waits instead, which HungDisk
+// covers.
 func (t *troubles) fillDisk(victim *node, lasts time.Duration) {
 	isEverywhere := t.w.chance(0.3)
 	for _, n := range t.w.nodes {
@@ -23,8 +24,8 @@ func (t *troubles) fillDisk(victim *node, lasts time.Duration) {
 	}
 }
 
-// failWrite fails the write that is under way if the disk is full, and reports whether it has. The
-// node then opens its store again, which has all of the failed batch or none of it.
+// failWrite fails the write in flight if the disk is full, and reports whether it did. The node
+// then reopens its store, which has either all of the failed batch or none of it.
 func (p *process) failWrite() bool {
 	n, w := p.n, p.n.w
 	if w.now >= n.disc.fullUntil {

@@ -15,7 +15,8 @@ import (
 	"github.com/kvnode/kvnode/strong/tables"
 )
 
-// rounds notes the calls for which a node asks a majority: r is a read, c a commit, and s one that is stale.
+// rounds records the calls that need a majority: r for a read, c for a commit, and s for a stale
+// commit.
 type rounds struct {
 	strong.Caller
 	asked string
@@ -40,7 +41,7 @@ func roundsOf(n *node, do func(*tables.Store)) string {
 	return r.asked
 }
 
-// withGuesses plays a scene in which every node has heard from a majority lately.
+// withFreshReplicas runs a scenario in which every node has recently heard from a majority.
 func withGuesses(t *testing.T, seed uint64, scene func(context.Context, *stage)) {
 	t.Helper()
 	withTable(t, seed, shard.Rules{}, func(ctx context.Context, s *stage) {
@@ -51,7 +52,8 @@ func withGuesses(t *testing.T, seed uint64, scene func(context.Context, *stage))
 	})
 }
 
-// behind returns a node that lacks what the leader is told meanwhile, for too short to doubt that leader.
+// behind returns a follower that has missed the writes made by meanwhile. The outage is too short
+// for it to suspect the leader.
 func (s *stage) behind(meanwhile func(*tables.Store)) *node {
 	leader, n := s.leader(), s.follower(0)
 	s.get(n, "k")
@@ -98,7 +100,8 @@ func TestCopyThatIsBehindAnswersAsTheLeaderWould(t *testing.T) {
 			}
 		})
 	}
-	// A guess holds, or is refused and its second run commits, does not or only reads, or proposes nothing.
+	// An optimistic run commits; or is stale, and the second run commits, fails or only reads; or
+	// proposes nothing.
 	for _, asked := range []string{"c", "sc", "s", "sr", "rc", "r"} {
 		require.Positive(t, seen[asked], asked)
 		delete(seen, asked)
@@ -106,7 +109,7 @@ func TestCopyThatIsBehindAnswersAsTheLeaderWould(t *testing.T) {
 	require.Empty(t, seen, "no write asks more than twice")
 }
 
-// model is the table t and its key k, as one client leaves them who waits for each answer.
+// model tracks the expected state of table t and its key k, for one sequential client.
 type model struct {
 	s        *stage
 	hasTable bool
@@ -128,7 +131,7 @@ func (m *model) upset(ctx context.Context, at *tables.Store) {
 	}
 }
 
-// write checks the answer to any write, with an idempotency key or without.
+// write makes a random write, with or without an idempotency key, and checks the result.
 func (m *model) write(ctx context.Context, at *tables.Store) {
 	if m.serial++; m.s.chance(0.2) {
 		ctx = kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: strconv.Itoa(m.serial)})
@@ -145,7 +148,7 @@ func (m *model) put(ctx context.Context, at *tables.Store) {
 func (m *model) set(ctx context.Context, at *tables.Store) {
 	value := strconv.Itoa(m.serial)
 	err := at.Set(ctx, "t", "k", []byte(value), kv.WriteOptions{})
-	m.check([]kv.Entry{{Value: []byte(m.value)}}, err, nil, value) // the next write tells whether it is there
+	m.check([]kv.Entry{{Value: []byte(m.value)}}, err, nil, value) // the next write verifies the value
 }
 
 func (m *model) putIf(ctx context.Context, at *tables.Store) {
@@ -291,7 +294,7 @@ func TestPutThatReadsNothingIsNotSentAgainAfterAnUnknownOutcome(t *testing.T) {
 	})
 }
 
-// sluggish says after four seconds that the first commit is stale, and has no majority afterwards.
+// sluggish reports the first commit as stale after four seconds, and has no majority afterwards.
 type sluggish struct {
 	strong.Caller
 	s         *stage

@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	// Operations is how many operations get a definite answer in a history, at least.
+	// Operations is the minimum number of operations that get a definite answer in a history.
 	Operations = 400
-	// CountOperations is their name in a report's counts.
+	// CountOperations is the name of their counter in a Report.
 	CountOperations = "operations"
 
 	numClients = 16
-	// restTime is how long a cluster may take to come to rest when the faults have ended.
+	// convergeTimeout is how long a cluster may take to converge after the faults have stopped.
 	restTime = 30 * time.Second
 )
 
@@ -33,7 +33,7 @@ const (
 	endOfTables
 )
 
-// history is a cluster, its clients and its troubles.
+// history is one simulation run: a cluster, its workloads and its faults.
 type history struct {
 	w         *world
 	troubles  troubles
@@ -99,7 +99,7 @@ func (h *history) repeat(do func()) *actor {
 	})
 }
 
-// client asks a member, and now and then a node that may be none any more.
+// client returns a client of a member or, occasionally, of a node that may no longer be one.
 func (h *history) client() strong.Client {
 	n := h.operator.member()
 	if h.w.chance(0.05) {
@@ -120,7 +120,7 @@ func (h *history) operate(ctx context.Context) {
 	h.expect(err)
 }
 
-// expect counts an error that faults or other clients can cause. Any other is a violation.
+// expect counts an error that faults or other clients can cause. Any other error is a violation.
 func (h *history) expect(err error) {
 	is := func(known error) bool { return errors.Is(err, known) }
 	switch {
@@ -137,7 +137,7 @@ func (h *history) expect(err error) {
 	}
 }
 
-// conclude reads everything at every member, and judges the whole history.
+// conclude waits for convergence, reads everything on every member, and checks the whole history.
 func (h *history) conclude(ctx context.Context) {
 	w := h.w
 	if !w.within(restTime, h.operator.isAtRest) {

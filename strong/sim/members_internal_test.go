@@ -116,7 +116,9 @@ func TestCopiedDiscIsFoundOut(t *testing.T) {
 			for n.status(strong.Meta).Leads() {
 				n = s.follower(1)
 			}
-			s.sleep(time.Second) // the group raises its release; a copy without that entry would be found by its log
+			// Let the group raise its release: a copy without that entry would be detected by its
+			// log.
+			s.sleep(time.Second)
 			backup := n.disc.synced()
 			if restart(is.before); is.before == 0 {
 				s.put(n, "k", "confirmed")
@@ -137,7 +139,7 @@ func TestNewDiscDoesNotTakeTheSnapshotThatWasMeantForTheOldOne(t *testing.T) {
 		s.net.cut(leader, n, time.Second)
 		s.put(leader, "k", "v")
 		s.sleep(900 * ms)
-		n.disc.hung = s.now + time.Minute // so the snapshot is sent again
+		n.disc.hung = s.now + time.Minute // so that the snapshot is resent
 		s.sleep(500 * ms)
 		n.swapDisc(store.NewMemory(), false)
 		s.sleep(2 * time.Second)

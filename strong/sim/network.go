@@ -8,14 +8,14 @@ import (
 	"github.com/kvnode/kvnode/strong"
 )
 
-// maxDelay is how late a fault makes a frame at most.
+// maxDelay is the longest that a fault delays a frame.
 const maxDelay = 4 * time.Second
 
-// network carries frames, in order within each lane of a link unless a fault says otherwise.
+// network carries frames. Each lane of a link preserves order, unless a fault intervenes.
 type network struct {
 	w       *world
 	latency time.Duration
-	// bytesPerSecond is what each lane of a link carries; 0 is any amount.
+	// bytesPerSecond is the bandwidth of each lane of a link; 0 means unlimited.
 	bytesPerSecond int
 	weather        weather
 	links          [MaxNodes][MaxNodes]link
@@ -23,13 +23,13 @@ type network struct {
 	resets int
 }
 
-// weather is how likely each fault is to meet a frame.
+// faultRates holds the probability of each network fault, per frame.
 type weather struct{ loss, doubling, delay, reordering float64 }
 
 type link struct {
-	// The link loses all until cut, and keeps all back until held.
+	// The link drops all frames until the time cut, and delays all frames until held.
 	cut, held time.Duration
-	// busy is when the last frame of each lane arrives.
+	// busy is the arrival time of the latest frame on each lane.
 	busy   [2]time.Duration
 	bytes  int
 	frames [2]int
@@ -74,12 +74,12 @@ func (n *network) meets(f Fault, p float64) bool {
 	return true
 }
 
-// cut loses the frames from one node to another for a while; 0 heals.
+// cut drops the frames from one node to another for a duration; 0 heals the link.
 func (n *network) cut(from, to *node, d time.Duration) {
 	n.links[from.index][to.index].cut = n.w.now + d
 }
 
-// dropInFlight loses all frames that have been sent and have not arrived.
+// dropInFlight drops all frames that have been sent but have not arrived.
 func (n *network) dropInFlight() { n.resets++ }
 
 func (n *network) isolate(a *node, d time.Duration) {

@@ -12,31 +12,31 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// dawn is what right clocks show when a world begins.
+// startTime is what a correct clock shows when a simulation starts.
 const dawn shard.Time = 1_800_000_000e9
 
-// node is a machine.
+// node is a simulated machine.
 type node struct {
 	w      *world
 	index  int
 	name   string
 	config strong.Config
 	disc   *disc
-	// skew is by how much its wall clock is wrong, and speed how fast the clocks of its next process run.
+	// skew is the error of its wall clock, and speed the clock rate of its next process.
 	skew  time.Duration
 	speed float64
-	// process is the running one, or the last.
+	// process is the running process, or the most recent one.
 	*process
 }
 
-// process is one start of a node, and a strong.Caller.
+// process is one incarnation of a node. It implements strong.Caller.
 type process struct {
 	n     *node
 	core  *strong.Core
 	isUp  bool
 	began time.Duration
 	rate  float64
-	// inbox is for the next step, which is not before paused.
+	// inbox holds the inputs for the next step, which does not run before the time paused.
 	inbox      []strong.Input
 	paused     time.Duration
 	writing    *store.Batch
@@ -44,7 +44,7 @@ type process struct {
 	// wakeAt is the earliest wake-up that is scheduled, or 0.
 	wakeAt time.Duration
 	calls  map[uint64]func(strong.Reply)
-	// shown is the greatest version of each shard that it has answered with.
+	// shown is the highest version of each shard that this process has returned to a client.
 	shown [2]shard.Version
 }
 
@@ -58,7 +58,7 @@ func (w *world) addNode(config strong.Config) *node {
 
 func (w *world) named(name string) *node { return w.nodes[name[0]-'a'] }
 
-// leader returns the node that leads the data in the latest term, or nil.
+// leader returns the node that leads the data shard in the latest term, or nil.
 func (w *world) leader() (found *node) {
 	var term uint64
 	for _, n := range w.nodes {
@@ -94,14 +94,15 @@ func (n *node) crash() {
 	n.disc.crash(n.w, n.writing)
 }
 
-// swapDisc starts the node with other contents.
+// swapDisk restarts the node with different disk contents.
 func (n *node) swapDisc(contents *store.Memory, isCopy bool) {
 	n.crash()
 	n.disc.Memory, n.disc.isCopy = contents, isCopy
 	n.start()
 }
 
-// failed does what an operator would for a copied disc. No other failure is expected, except of a full disk.
+// failed handles a node's failure. A copied disk is replaced, as an operator would do. Any other
+// failure, except a full disk, is a violation.
 func (n *node) failed(err error) {
 	if errors.Is(err, errDiskFull) {
 		return // failWrite restarts it
@@ -113,7 +114,7 @@ func (n *node) failed(err error) {
 	n.swapDisc(store.NewMemory(), false)
 }
 
-// afterCrash returns where the node would stand if it had only what is synced.
+// afterCrash returns the status that the node would have with only its synced writes.
 func (n *node) afterCrash() strong.Status {
 	core, err := strong.NewCore(strong.Config{Name: n.name, Release: n.config.Release, Rand: rand.New(rand.NewPCG(0, 0))}, n.disc.synced())
 	if err != nil {
@@ -227,12 +228,13 @@ func (p *process) reply(replies []strong.Reply) {
 func (p *process) notice(e shard.Event) {
 	w := p.n.w
 	w.say("%s shard %d: %s", p.n.name, e.Shard, e.Kind)
-	if e.Kind == shard.Diverged && p.n.disc.mayBeAhead { // the hashes have shown the fork before a leader's message did
+	if e.Kind == shard.Diverged && p.n.disc.mayBeAhead { // the hashes revealed the fork before a leader's message did
 		e.Kind = shard.Forked
 	}
 	w.counts[string(e.Kind)]++
 	isTooOld := p.n.config.Release != 0 && errors.Is(e.Err, shard.ErrUnknownEntry)
-	if e.Err != nil && !isTooOld && !errors.Is(e.Err, shard.ErrLostEntries) { // the whole node is about to stop for that
+	// That error is about to stop the whole node.
+	if e.Err != nil && !isTooOld && !errors.Is(e.Err, shard.ErrLostEntries) {
 		p.n.failed(e.Err)
 	}
 	if s := p.status(e.Shard); e.Kind == shard.Elected && s.Leads() {

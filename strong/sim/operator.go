@@ -10,17 +10,18 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// operator founds a cluster, changes its members, and replaces discs, one thing after the other.
+// operator bootstraps a cluster, changes its members and replaces disks, one action at a time.
 type operator struct {
 	w *world
-	// seats are those that were last asked for, in the roster with this epoch.
+	// seats is the membership that was last requested, and epoch that of the resulting
+	// configuration.
 	seats []shard.Seat
 	epoch uint64
 }
 
 func shards() []shard.ID { return []shard.ID{strong.Meta, strong.Data} }
 
-// found asks some nodes at once to found the groups with all nodes.
+// bootstrap asks several nodes concurrently to bootstrap the groups with all nodes.
 func (o *operator) found(ctx context.Context, rules shard.Rules, askers ...*node) {
 	w, wish := o.w, &strong.Bootstrap{Rules: rules}
 	for _, n := range w.nodes {
@@ -44,7 +45,7 @@ func (o *operator) found(ctx context.Context, rules shard.Rules, askers ...*node
 	o.epoch, o.seats = first.Roster.Epoch, first.Roster.Seating().Seats
 }
 
-// member returns some node with a seat.
+// member returns a random node that has a seat.
 func (o *operator) member() *node { return o.w.named(pick(o.w, o.seats...).Node) }
 
 func (o *operator) work(ctx context.Context, t *troubles) {
@@ -82,7 +83,7 @@ func (o *operator) drawSeats() (seats []shard.Seat) {
 	return seats
 }
 
-// address waits until the ID of a node's disc would outlast a crash.
+// address returns a node's address, after waiting until its disk ID would survive a crash.
 func (o *operator) address(n *node) shard.Address {
 	o.w.within(doomsday, func() bool { return n.hasWritten })
 	return n.core.Status().Address
@@ -102,7 +103,7 @@ func (o *operator) reseat(ctx context.Context, seats []shard.Seat) {
 	o.epoch++
 }
 
-// canSpare reports whether a majority is left without a node's disc, whatever crashes follow.
+// canSpare reports whether a majority would remain without a node's disk, whatever crashes follow.
 func (o *operator) canSpare(victim *node) bool {
 	for _, seat := range o.seats {
 		status := o.w.named(seat.Node).afterCrash()
@@ -116,8 +117,8 @@ func (o *operator) canSpare(victim *node) bool {
 	return true
 }
 
-// restoreCopy copies a disc, lets the node go on until all members know of a later start, and puts the
-// copy back. It reports whether it got so far.
+// restoreCopy copies a disk, lets the node run until all members know of a later start, and then
+// puts the copy back. It reports whether it got that far.
 func (o *operator) restoreCopy(n *node) bool {
 	w := o.w
 	n.crash()
@@ -132,7 +133,7 @@ func (o *operator) restoreCopy(n *node) bool {
 	}
 	w.say("%s gets a copy of its disc", n.name)
 	n.swapDisc(backup, true)
-	if w.chance(0.5) { // its count of starts overtakes the one that the others know
+	if w.chance(0.5) { // let its start count overtake the one that the others know
 		w.net.isolate(n, 200*ms)
 		w.sleep(200 * ms)
 		n.crash()
@@ -144,14 +145,14 @@ func (o *operator) restoreCopy(n *node) bool {
 	return true
 }
 
-// replace gives a node's seat to its new disc.
+// replace gives a node's seat to its new disk.
 func (o *operator) replace(ctx context.Context, n *node) {
 	seats := slices.Clone(o.seats)
 	seats[slices.IndexFunc(seats, func(s shard.Seat) bool { return s.Node == n.name })].Address = o.address(n)
 	o.reseat(ctx, seats)
 }
 
-// isAtRest reports whether all have their seats, and the same state.
+// isConverged reports whether all members are up, have their seats, and have the same state.
 func (o *operator) isAtRest() bool {
 	for _, id := range shards() {
 		first := o.w.named(o.seats[0].Node).status(id)
@@ -166,7 +167,7 @@ func (o *operator) isAtRest() bool {
 	return true
 }
 
-// hurry is a caller with less patience.
+// timeoutCaller is a strong.Caller that caps the timeout of each call.
 type hurry struct {
 	strong.Caller
 	patience time.Duration

@@ -33,7 +33,7 @@ func (s *stage) awaitStanding(n *node, want strong.GenerationStatus) {
 	require.Equal(s.t, want, n.afterCrash().Standing)
 }
 
-// local returns the key k as a node's copy has it.
+// local reads the key k from a node's replica.
 func (s *stage) local(n *node) shard.Entry {
 	s.t.Helper()
 	view, _, err := n.client().View(s.t.Context(), strong.Read{Local: true})
@@ -53,7 +53,8 @@ func TestRecoveryIsRefusedBesideAMajority(t *testing.T) {
 	})
 }
 
-// confirmOnly has the leader answer a write that one follower has confirmed, and end before it tells that one.
+// confirmOnly makes the leader acknowledge a write that only one follower has stored, and crash
+// before it tells that follower of the commit.
 func (s *stage) confirmOnly(follower *node, id shard.ID, w shard.Write) {
 	s.t.Helper()
 	for s.nodes[0].status(id).Reign.Leader == follower.status(id).ID {
@@ -99,7 +100,8 @@ func TestNodeThatIsLeftBehindShowsAWriteThatItHasConfirmedAndNotApplied(t *testi
 	})
 }
 
-// A decision may have been overruled by a later leader, whose own is in effect.
+// An uncommitted decision may have been overruled by a later leader, whose own decision is
+// published.
 func TestRecoveryTakesNoDecisionOfTheMetaGroupThatIsNotCommitted(t *testing.T) {
 	t.Parallel()
 	trio(t, func(s *stage) {
@@ -220,7 +222,8 @@ func TestNobodyHearsOfARecoveryThatIsNotOnDisc(t *testing.T) {
 	})
 }
 
-// The log of the meta group may end sooner than that of the data at the node that recovers both.
+// On the node that recovers both groups, the meta group's log may end earlier than the data
+// group's.
 func TestTableThatTheMetaGroupHasForgottenSharesItsKeysWithNoNewOne(t *testing.T) {
 	t.Parallel()
 	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {

@@ -12,7 +12,7 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// registers are single keys that clients get, put, delete, and put under a condition. No value is
+// registers is the single-key workload: gets, puts, deletes and conditional puts. No value is
 // written twice.
 type registers struct {
 	w   *world
@@ -21,7 +21,7 @@ type registers struct {
 
 type register struct {
 	shard shard.ID
-	// seen is what somebody has read last.
+	// seen is the entry that any client read most recently.
 	seen shard.Entry
 	ops  []check.Access
 }

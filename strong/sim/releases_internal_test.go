@@ -12,7 +12,7 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// ofRelease plays a scene, with several seeds, with three nodes of the first release.
+// withFirstRelease runs a scenario with three nodes of the first release, for several seeds.
 func ofRelease(t *testing.T, keepLog time.Duration, scene func(*stage)) {
 	t.Helper()
 	for seed := range uint64(10) {
@@ -69,7 +69,7 @@ func TestReleaseIsRaisedOnlyWhenEveryMemberSaysThatItUnderstandsIt(t *testing.T)
 		b.crash()
 		s.sleep(2 * time.Second)
 		c.restartWith(2)
-		s.requireRelease(1, a, c) // what b has said may be true no longer
+		s.requireRelease(1, a, c) // b's last report may be out of date
 		b.start()
 		s.requireRelease(2, a, b, c)
 	})
@@ -109,7 +109,7 @@ func TestOldNodeThatReturnsStopsAndHarmsNobody(t *testing.T) {
 			b.restartWith(2)
 			s.rest()
 			old.restartWith(2)
-			if s.sleep(50 * ms); !is.hasApplied { // it is heard, and hears nothing
+			if s.sleep(50 * ms); !is.hasApplied { // its messages get out, but it receives none
 				s.hold(a, old, 3*time.Second)
 				s.hold(b, old, 3*time.Second)
 			}

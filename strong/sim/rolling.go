@@ -13,8 +13,9 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// replaceInTurn empties the disks of the voters one after the other, and waits for the health check in between.
-// Whenever that is green, every vote must be there. It reports whether it has emptied any.
+// replaceInTurn wipes the disks of the voters one after the other, and waits for the health check
+// in between. Whenever that is green, every voter must be present. It reports whether it wiped any
+// disk.
 func (o *operator) replaceInTurn(ctx context.Context, t *troubles) (hasBegun bool) {
 	w := o.w
 	isGreen := func() bool {
@@ -43,8 +44,8 @@ func (o *operator) replaceInTurn(ctx context.Context, t *troubles) (hasBegun boo
 	return hasBegun
 }
 
-// isHealthy runs the check of `kvnode cluster health` over the nodes that have seats. Only one of them is asked,
-// as when the others serve no HTTP: that leaves the check the least to go by.
+// isHealthy runs the check of `kvnode cluster health` over the nodes that have seats. It queries
+// only one of them, as if the others served no HTTP, which gives the check the least information.
 func (o *operator) isHealthy(ctx context.Context) bool {
 	n := o.member()
 	if !n.reads(ctx, strong.Data) || !n.reads(ctx, strong.Meta) {
@@ -61,7 +62,8 @@ func (o *operator) isHealthy(ctx context.Context) bool {
 	return health.Check(health.Report{Status: status, Voters: view.Voters()}, nil).Err() == nil
 }
 
-// missingVote names a voter whose disk is gone, by the latest roster of either group.
+// missingVote names a voter whose disk is gone, according to the latest configuration of either
+// group.
 func (o *operator) missingVote() string {
 	for _, id := range shards() {
 		var latest shard.Status

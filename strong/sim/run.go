@@ -1,14 +1,25 @@
-// Package sim plays random histories of whole clusters with consistent tables, in virtual time, and
-// checks what they promise. The nodes are real cores and the clients run real transactions; network,
-// discs and clocks are simulated. One seed gives one history.
+// Package sim is a deterministic simulation of clusters with strong tables. The nodes are real
+// strong.Cores and the clients run real transactions, while the network, the disks and the clocks
+// are simulated in virtual time. One seed gives one history.
 //
-// The checks see what clients see. Single keys must be linearizable (registers.go), also under calls that
-// share a commit (swaps.go). Transactions must form no cycle (package check), and no read may find another sum in the bank (bank.go). A watcher that
-// moves from node to node sees each change once and in order (watcher.go). When the faults end, all
-// members must come to the same state (history.go). Keys that expire together are absent together, and a rolling
-// restart loses no time (expiry.go). A new cluster repeats no version of its predecessor (successor.go).
+// A history (history.go) bootstraps a cluster and runs client workloads against it, while faults
+// are injected (faults.go) and an operator changes members and replaces disks (operator.go). The
+// machinery is in world.go, node.go and network.go.
 //
-// A history is replayed, with a trace, by
+// The checks use only what clients can see:
+//
+//   - Operations on single keys are linearizable, including those that share a commit
+//     (registers.go).
+//   - Transactions are strictly serializable, and every read finds the same total in the bank
+//     (bank.go).
+//   - A watcher that moves from node to node sees each change once, and in order (watcher.go).
+//   - Keys that expire together disappear together, and a rolling restart loses no time
+//     (expiry.go).
+//   - When the faults stop, all members converge on the same state, and a new cluster repeats no
+//     version of its predecessor (history.go).
+//
+// The tests of this package also script specific scenarios on the same machinery. To replay a
+// history with a trace, run
 //
 //	kvnode torture --consistency strong --seed 1234 --trace
 package sim
@@ -20,34 +31,34 @@ import (
 	"time"
 )
 
-// MaxNodes bounds a simulated cluster.
+// MaxNodes is the largest size of a simulated cluster.
 const MaxNodes = 9
 
-// Options say which history to play.
+// Options selects a history.
 type Options struct {
 	Seed uint64
-	// Nodes is the size of the cluster; 0: as the seed says.
+	// Nodes is the size of the cluster; 0 lets the seed decide.
 	Nodes int
-	// Faults may happen; nil: all.
+	// Faults lists the faults that may occur; nil means all.
 	Faults []Fault
-	// Trace receives a line for each fault, call and event; nil: nobody reads.
+	// Trace, if not nil, receives a line for each fault, call and event.
 	Trace io.Writer
 }
 
-// Report is what happened in one history.
+// Report summarizes one history.
 type Report struct {
-	// Virtual is the time that passed in the simulated world.
+	// Virtual is the virtual time that the history took.
 	Virtual time.Duration
-	// Trace is a hash of all frames and their times: equal options give equal hashes.
+	// Trace is a hash of all frames and their times. Equal options give equal hashes.
 	Trace uint64
-	// Counts say how often each fault was met, and other things happened.
+	// Counts says how often each fault, and various other events, occurred.
 	Counts map[string]int
 }
 
-// Violation is a promise that was broken.
+// Violation reports a guarantee that a history violated.
 type Violation struct {
 	Seed uint64
-	// At is when it showed, in virtual time.
+	// At is the virtual time at which it was detected.
 	At  time.Duration
 	Err error
 }
@@ -55,11 +66,11 @@ type Violation struct {
 // Error implements error.
 func (v *Violation) Error() string { return fmt.Sprintf("seed %d after %v: %v", v.Seed, v.At, v.Err) }
 
-// Unwrap returns what was broken.
+// Unwrap returns Err.
 func (v *Violation) Unwrap() error { return v.Err }
 
-// Run plays one history. The error is a *Violation when a promise was broken, and otherwise says that
-// the context has ended or that the options make no sense. Any number of histories may run at once.
+// Run simulates one history. The error is a *Violation if a guarantee was violated. Any other error
+// means that the context is done or the options are invalid. Run may be called concurrently.
 func Run(ctx context.Context, o Options) (Report, error) {
 	if o.Nodes < 0 || o.Nodes > MaxNodes {
 		return Report{}, fmt.Errorf("simulate %d nodes: give 0 to %d", o.Nodes, MaxNodes)
@@ -68,7 +79,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		return Report{}, fmt.Errorf("simulate: %w", err)
 	}
 	w := newWorld(o.Seed, o.Trace)
-	ctx = context.WithoutCancel(ctx) // a deadline in real time would change the history
+	ctx = context.WithoutCancel(ctx) // a real-time deadline would make the history nondeterministic
 	w.run(func() {
 		h := newHistory(w, o)
 		h.play(ctx)
@@ -81,7 +92,8 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	return report, nil
 }
 
-// playEpilogue follows some histories with procedures whose checks need a cluster without other faults.
+// playEpilogue extends some histories with procedures whose checks need a cluster that is free of
+// other faults.
 func (h *history) playEpilogue(ctx context.Context) {
 	w := h.w
 	hasTime := func() bool { return w.now < doomsday/2 }

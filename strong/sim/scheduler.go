@@ -12,7 +12,8 @@ var _ strong.Scheduler = (*process)(nil)
 // Go implements strong.Scheduler.
 func (p *process) Go(do func()) { p.n.w.spawn(do) }
 
-// Await implements strong.Scheduler. Nothing in a world notices that a channel is closed, so it looks each millisecond.
+// Await implements strong.Scheduler. The simulation cannot be woken by a channel, so it polls every
+// virtual millisecond.
 func (p *process) Await(ctx context.Context, done <-chan struct{}, timeout time.Duration) {
 	for deadline := p.Now() + timeout; p.Now() < deadline && ctx.Err() == nil; p.n.w.sleep(ms) {
 		select {

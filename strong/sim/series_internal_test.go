@@ -15,7 +15,7 @@ import (
 	"github.com/kvnode/kvnode/strong/tables"
 )
 
-// commits is a node that notes how many transactions each of its commits has.
+// commits wraps a node, and records the number of transactions in each commit.
 type commits struct {
 	*process
 	sizes []int
@@ -28,7 +28,7 @@ func (c *commits) Call(ctx context.Context, call strong.Call) strong.Reply {
 	return c.process.Call(ctx, call)
 }
 
-// withSeries plays a scene with the table t in a group that has series.
+// withSeries runs a scenario with the table t, in a group that supports series.
 func withSeries(t *testing.T, seed uint64, scene func(context.Context, *stage)) {
 	t.Helper()
 	withGuesses(t, seed, func(ctx context.Context, s *stage) {
@@ -136,7 +136,7 @@ func TestCallThatGivesUpIsUnknownOnlyIfItsSeriesIsInFlight(t *testing.T) {
 		defer cancel()
 		s.together(len(errs), func(i int) {
 			own := []context.Context{ctx, ctx, impatient, ctx, impatient}[i]
-			if i == 4 { // it comes when the series of the three before it has left
+			if i == 4 { // it arrives after the series of the previous three has been proposed
 				for len(node.sizes) < 2 {
 					s.sleep(ms / 10)
 				}

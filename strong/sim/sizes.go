@@ -9,10 +9,10 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// countedTables are more than any history uses.
+// countedTables exceeds the number of tables that any history uses.
 const countedTables = 32
 
-// checkSizes holds the sizes that a node's copy keeps against a scan.
+// checkSizes compares the table sizes that a replica maintains with the result of a scan.
 func checkSizes(ctx context.Context, c strong.Client) error {
 	view, _, err := c.View(ctx, strong.Read{Local: true})
 	if err != nil {

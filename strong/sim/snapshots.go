@@ -12,9 +12,9 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// restoreSnapshots copies the disk of one frozen node after the other, while a client writes, and then
-// starts all nodes from those copies. That loses acknowledged writes by design, so it comes before the
-// clients whose operations are checked.
+// restoreSnapshots pauses each node in turn and copies its disk, while a client writes, and then
+// restarts all nodes from those copies. That inevitably loses acknowledged writes, so it runs
+// before the workloads that are checked.
 func (o *operator) restoreSnapshots(ctx context.Context) {
 	w := o.w
 	if !w.within(5*time.Second, o.isAtRest) {
@@ -46,7 +46,8 @@ func (o *operator) writeUnchecked(ctx context.Context) {
 	_, _ = hurried(o.member(), id, 200*ms).Write(ctx, nil, write) // any outcome will do
 }
 
-// takeSnapshots reports false if a node restarted meanwhile. A copy from before a restart is another fault, CopiedDisk.
+// takeSnapshots copies all disks. It returns false if a node restarted meanwhile, because a copy
+// from before a restart is a different fault, CopiedDisk.
 func (o *operator) takeSnapshots() (copies []*store.Memory, ok bool) {
 	w, copies := o.w, make([]*store.Memory, len(o.w.nodes))
 	var processes []*process
@@ -62,7 +63,7 @@ func (o *operator) takeSnapshots() (copies []*store.Memory, ok bool) {
 	return copies, !slices.ContainsFunc(processes, func(p *process) bool { return !p.isUp })
 }
 
-// startFrom stops all nodes, and starts them from copies of their disks, one after the other.
+// startFrom stops all nodes, and restarts them at different times from copies of their disks.
 func (o *operator) startFrom(copies []*store.Memory) {
 	w := o.w
 	w.say("all nodes go back to their snapshots")

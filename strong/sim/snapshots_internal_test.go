@@ -17,7 +17,9 @@ import (
 
 func TestNodeWhoseSnapshotIsAheadOfTheNewLeaderRecovers(t *testing.T) {
 	t.Parallel()
-	for elections := range 3 { // between the snapshots, so that the last has the same or a later term than the next leader would
+	// Between the snapshots, so that the last one has at least the term that the next leader would
+	// get.
+	for elections := range 3 {
 		trio(t, func(s *stage) {
 			a, b, c := s.nodes[0], s.nodes[1], s.nodes[2]
 			copies := []*store.Memory{a.disc.Clone(), b.disc.Clone(), nil}
@@ -28,7 +30,7 @@ func TestNodeWhoseSnapshotIsAheadOfTheNewLeaderRecovers(t *testing.T) {
 			for range 5 {
 				s.put(c, "hello", "lost")
 			}
-			s.sleep(3 * time.Second) // the state is written
+			s.sleep(3 * time.Second) // until the state is written
 			copies[2] = c.disc.Clone()
 			s.net.isolate(c, 8*time.Second)
 			clear(s.reigns)
@@ -54,10 +56,10 @@ func TestNodeWhoseSnapshotIsAheadForgetsTheTablesThatTheOthersLack(t *testing.T)
 	t.Parallel()
 	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
 		a, b, c := s.nodes[0], s.nodes[1], s.nodes[2]
-		for i := range 40 { // so many that a node follows the change log instead of reading all records
+		for i := range 40 { // enough that a node follows the change log instead of reading all records
 			require.NoError(t, s.at(0).CreateTable(ctx, fmt.Sprint("t", i), kv.TableOptions{}))
 		}
-		s.sleep(3 * time.Second) // the state is written
+		s.sleep(3 * time.Second) // until the state is written
 		copies := []*store.Memory{a.disc.Clone(), b.disc.Clone(), nil}
 		require.NoError(t, s.at(2).CreateTable(ctx, "lost", kv.TableOptions{}))
 		require.Error(t, tables.New(metaOnly{c.process}).CreateTable(ctx, "unpublished", kv.TableOptions{}))

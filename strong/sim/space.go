@@ -12,7 +12,7 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// The faults about the size of logs and snapshots.
+// Faults that concern the size of logs and snapshots.
 const (
 	// LargeWrites overwrites one key with more bytes than a log may keep, while a node is cut off.
 	LargeWrites Fault = "large-writes"
@@ -22,11 +22,12 @@ const (
 
 const (
 	largeWrites, largeValueBytes = 12, 1000
-	// smallLogBytes is a bound that one round of large writes exceeds.
+	// smallLogBytes is a log limit that one round of large writes exceeds.
 	smallLogBytes = 8000
 )
 
-// startSpaceFaults returns the actors of those of the two faults that are allowed.
+// startSpaceFaults starts LargeWrites and InstallCrash, if they are allowed, and returns their
+// actors.
 func (h *history) startSpaceFaults(ctx context.Context) []*actor {
 	w, t := h.w, &h.troubles
 	if slices.Contains(t.allowed, InstallCrash) {
@@ -73,7 +74,7 @@ func (t *troubles) maybeCrashInstall(n *node) {
 	})
 }
 
-// isInstalling reports whether the head row of the data is staged, and not in its place.
+// isInstalling reports whether the data shard's head row is staged but not in place.
 func (d *disc) isInstalling() bool {
 	id := string(binary.BigEndian.AppendUint64(nil, uint64(strong.Data)))
 	staged, _ := d.Get("i" + id + "s" + id + "h")
@@ -81,16 +82,16 @@ func (d *disc) isInstalling() bool {
 	return staged != nil && head == nil
 }
 
-// bytes returns the size of the rows from one key, included, to another, excluded.
+// bytes returns the total size of the rows in [from, to).
 func (d *disc) bytes(from, to string) (size int) {
-	_ = d.Scan(from, to, store.Ascending, func(key string, value []byte) bool { // memory cannot fail
+	_ = d.Scan(from, to, store.Ascending, func(key string, value []byte) bool { // an in-memory scan cannot fail
 		size += len(key) + len(value)
 		return true
 	})
 	return size
 }
 
-// checkLogSize holds the log on a node's disk against its bound.
+// checkLogSize verifies that the log on a node's disk is within its limit.
 func (n *node) checkLogSize() error {
 	if size, limit := n.disc.bytes(strong.Data.Log()), n.config.Tuning.LogBytes; limit > 0 && size > limit {
 		return fmt.Errorf("the log takes %d bytes, and is bounded by %d", size, limit)

@@ -13,9 +13,10 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// leaveBehind crashes a follower, and writes some 70 kB of state that it can only get as a snapshot.
+// leaveBehind crashes a follower, and writes about 70 kB of state that it can only get from a
+// snapshot.
 func (s *stage) leaveBehind() *node {
-	s.sleep(time.Second) // until the groups have raised their release, after which only the data get entries
+	s.sleep(time.Second) // until the groups have raised their release, after which only the data group gets entries
 	leader, late := s.leader(), s.follower(0)
 	late.crash()
 	s.together(300, func(i int) { s.put(leader, strconv.Itoa(i), strings.Repeat("v", 100)) })

@@ -11,14 +11,14 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// stage is a world in which only that happens which a test says.
+// scenario is a simulation without random faults, in which a test scripts what happens.
 type stage struct {
 	*world
 	operator
 	t *testing.T
 }
 
-// unborn plays a scene with nodes that belong to no group.
+// withNodes runs a scenario with nodes that belong to no group yet.
 func unborn(t *testing.T, configs []strong.Config, scene func(*stage)) {
 	t.Helper()
 	w := newWorld(1, nil)
@@ -29,7 +29,7 @@ func unborn(t *testing.T, configs []strong.Config, scene func(*stage)) {
 	require.NoError(t, w.err)
 }
 
-// cluster plays a scene with a cluster in which every node has written.
+// cluster runs a scenario with a bootstrapped cluster in which every node has written a key.
 func cluster(t *testing.T, nodes int, config strong.Config, scene func(*stage)) {
 	t.Helper()
 	unborn(t, slices.Repeat([]strong.Config{config}, nodes), func(s *stage) {
@@ -93,14 +93,14 @@ func (s *stage) together(count int, do func(i int)) {
 	s.join(all...)
 }
 
-// takes returns the virtual time of something.
+// takes returns the virtual time that do takes.
 func (s *stage) takes(do func()) time.Duration {
 	began := s.now
 	do()
 	return s.now - began
 }
 
-// hold keeps back the frames from one node to another.
+// hold delays the frames from one node to another for a duration.
 func (s *stage) hold(from, to *node, d time.Duration) {
 	s.net.links[from.index][to.index].held = s.now + d
 }

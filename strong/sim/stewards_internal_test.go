@@ -18,13 +18,14 @@ import (
 //nolint:gochecknoglobals // a flag of the test binary.
 var stewardSeeds = flag.Uint64("stewards", 10, "number of histories in which stewards change the voters")
 
-// The patience of stewards.
+// The autopilot's timeouts.
 const (
 	long  = 20 * time.Second
 	short = 4 * time.Second
 )
 
-// tended plays a scene with nodes that have stewards, of which the first ones have founded the groups.
+// withAutopilots runs a scenario in which every node has an autopilot. The first few nodes
+// bootstrap the groups.
 func tended(t *testing.T, seed uint64, founders, nodes int, scene func(*stage)) {
 	t.Helper()
 	w := newWorld(seed, nil)
@@ -45,7 +46,7 @@ func tended(t *testing.T, seed uint64, founders, nodes int, scene func(*stage)) 
 	require.NoError(t, w.err, "seed %d", seed)
 }
 
-// tend gives each process of a node a new steward.
+// runAutopilot runs a new autopilot for each process of a node.
 func (s *stage) tend(n *node) {
 	for ; ; s.sleep(250 * ms) {
 		steward := seats.NewAutopilot(seats.Timeouts{Long: long, Short: short})
@@ -69,7 +70,8 @@ func (s *stage) presentAt(n *node) (all []seats.Node) {
 	return all
 }
 
-// vote reports whether each of these nodes knows that their present discs, and no others, vote in all groups.
+// vote reports whether each of the named nodes knows that exactly their current disks are the
+// voters of all groups.
 func (s *stage) vote(names string) bool {
 	for _, name := range names {
 		for _, id := range shards() {
@@ -187,7 +189,8 @@ func TestStewardsLoseNoWriteWhileDiscsAndNodesAreReplacedUnderFaults(t *testing.
 	}
 }
 
-// storm lets faults rage at about the time of a change, and returns which of some sets of voters comes of it.
+// storm injects faults around the time of a change, and returns which of the given sets of voters
+// results.
 func (s *stage) storm(outcomes ...string) string {
 	s.sleep(s.upTo(long))
 	trouble := &troubles{w: s.world, allowed: AllFaults()}

@@ -9,8 +9,8 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// startOver bootstraps a new cluster on empty disks, as before a restore. Its versions must lie above all that
-// its predecessor has handed out.
+// startOver bootstraps a new cluster on empty disks, as one would before a restore. Its versions
+// must be above all that its predecessor has assigned.
 func (h *history) startOver(ctx context.Context) {
 	w := h.w
 	var highest shard.Version
@@ -18,7 +18,7 @@ func (h *history) startOver(ctx context.Context) {
 		n.crash()
 		highest = max(highest, n.shown[strong.Data], n.status(strong.Data).Version)
 	}
-	w.sleep(maxDelay + time.Second) // until the last frames have been lost
+	w.sleep(maxDelay + time.Second) // until the last frames in flight are gone
 	w.say("all nodes get empty disks")
 	w.counts["new cluster"]++
 	for _, n := range w.nodes {

@@ -12,16 +12,16 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// swaps replace the value of a register through the queues of a node, in bursts, so that they share commits.
-// To the check of the register each is a put under the condition of the value that it has read, or a read if it
-// refuses.
+// swaps is the workload for strong.Queues. It replaces the value of a register in bursts of calls,
+// so that they share commits. For the linearizability check, each swap is a put that is conditional
+// on the value that it read, or just a read if it aborts.
 type swaps struct {
 	w         *world
 	registers *registers
 	queues    map[*process]*strong.Queues
 }
 
-// burst lets a few calls swap one register at one node.
+// burst runs a few concurrent swaps of one register on one node.
 func (s *swaps) burst(ctx context.Context, p *process, expect func(error)) {
 	if s.queues[p] == nil {
 		s.queues[p] = strong.NewQueues(strong.Client{Node: hurry{p, pick(s.w, 100*ms, 500*ms)}, Shard: strong.Data}, impatient{p})
@@ -54,7 +54,7 @@ func (s *swaps) swap(ctx context.Context, queues *strong.Queues, r *register) er
 	case errors.Is(err, strong.ErrOutcomeUnknown) && !refuses:
 		r.ops = append(r.ops, check.Access{Began: began, Writes: true, Value: value, IsUnknown: true})
 	case err == nil:
-		// The read shows the check which writes of unknown outcome were seen.
+		// The extra read tells the check which writes of unknown outcome were observed.
 		r.ops = append(r.ops, check.Access{Began: began, Ended: a.Ended, Value: a.Expects}, a)
 		r.seen = shard.Entry{Key: key, Value: []byte(value), Version: version} // for later conditions
 		if strong.AbsoluteVersion(read.Version, version) != read.Version {

@@ -17,7 +17,7 @@ import (
 	"github.com/kvnode/kvnode/strong/tables"
 )
 
-// withTable plays a scene with three nodes that have the table t.
+// withTable runs a scenario with three nodes that have the table t.
 func withTable(t *testing.T, seed uint64, rules shard.Rules, scene func(context.Context, *stage)) {
 	t.Helper()
 	w := newWorld(seed, nil)
@@ -46,7 +46,7 @@ func (s *stage) fill(table string, keys ...string) {
 	require.NoError(s.t, err)
 }
 
-// rows counts all that the shard of the data has.
+// rows counts all keys in the data shard.
 func (s *stage) rows() (n int) {
 	view, _, err := s.nodes[0].client().View(s.t.Context(), strong.Read{})
 	require.NoError(s.t, err)
@@ -58,7 +58,8 @@ func (s *stage) rows() (n int) {
 	return n
 }
 
-// troubled runs clients while links fail and nodes crash. They ask any node, with little patience.
+// underFaults runs clients while links fail and nodes crash. They call random nodes, with short
+// timeouts.
 func (s *stage) troubled(clients int, do func(client int, some func() *tables.Store)) {
 	faults := troubles{w: s.world, allowed: []Fault{Loss, Doubling, Delay, Reordering, Cut, Crash, Pause}}
 	faults.setWeather()
@@ -101,7 +102,7 @@ func TestTableIsCreatedAndDroppedOnceWhoeverAsks(t *testing.T) {
 	})
 }
 
-// metaOnly is a node that ends between a decision and its effect.
+// metaOnly is a node that stops between committing a decision and publishing it.
 type metaOnly struct{ strong.Caller }
 
 func (m metaOnly) Call(ctx context.Context, call strong.Call) strong.Reply {
@@ -137,7 +138,7 @@ func TestTablesComeAndGoDuringFaultsAndNoneComesBack(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(10) {
 		withTable(t, seed, shard.Rules{}, func(ctx context.Context, s *stage) {
-			var seen, dropped uint64 // the greatest epochs
+			var seen, dropped uint64 // the highest epochs
 			s.troubled(4, func(client int, some func() *tables.Store) {
 				for range 6 {
 					_ = some().CreateTable(ctx, "t", kv.TableOptions{})

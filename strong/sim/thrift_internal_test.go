@@ -12,7 +12,7 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// neighbours plays a scene with three nodes that are close to each other, and have quick discs.
+// withLowLatency runs a scenario with three nodes that have a fast network and fast disks.
 func neighbours(t *testing.T, scene func(*stage)) {
 	t.Helper()
 	trio(t, func(s *stage) {
@@ -24,7 +24,7 @@ func neighbours(t *testing.T, scene func(*stage)) {
 	})
 }
 
-// framesOf counts what the leader sends in a lane while something is done a hundred times.
+// framesOf counts the frames that the leader sends on a lane during a hundred calls of do.
 func (s *stage) framesOf(lane int, do func(leader *node)) (frames int) {
 	leader := s.leader()
 	before := s.net.links[leader.index]

@@ -24,7 +24,7 @@ func (s *stage) contextsOf(i int) (all []string) {
 	return all
 }
 
-// startOver empties all disks, and bootstraps a new group with the table t.
+// startOver wipes all disks, and bootstraps a new group with the table t.
 func (s *stage) startOver(ctx context.Context) {
 	s.t.Helper()
 	for _, n := range s.nodes {
@@ -75,7 +75,8 @@ func TestTwoRecoveriesFromEqualCopiesShareNoVersion(t *testing.T) {
 	})
 }
 
-// catchUp returns the marks and keys of a watch of t up to its first mark of being synced, and the token there.
+// catchUp returns the marks and keys of a watch of t up to the first Synced mark, and that mark's
+// token.
 func (s *stage) catchUp(ctx context.Context, since string) (seen []string, token string) {
 	s.t.Helper()
 	changes, err := s.at(0).WatchSince(ctx, "t", kv.Pattern{}, since)

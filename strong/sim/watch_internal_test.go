@@ -15,11 +15,12 @@ import (
 	"github.com/kvnode/kvnode/strong/tables"
 )
 
-// following is a watch of the table t that an actor reads, and the node that it asks.
+// following is a watch of the table t that an actor consumes. It wraps the node, to count calls.
 type following struct {
 	*process
 	calls int
-	// seen has the keys and the marks but progress, token is the last one, and err has ended the watch.
+	// seen lists the keys and marks, except progress marks. token is the latest token, and err the
+	// error that ended the watch.
 	seen  []string
 	token string
 	err   error
@@ -30,7 +31,7 @@ func (f *following) Call(ctx context.Context, call strong.Call) strong.Reply {
 	return f.process.Call(ctx, call)
 }
 
-// follow returns once the watch has caught up. It reads each change after a pause.
+// follow starts a watch, and returns once it has caught up. The watch pauses after each change.
 func (s *stage) follow(ctx context.Context, n *node, pattern, since string, pause time.Duration) *following {
 	f := &following{process: n.process}
 	changes, err := tables.New(f).WatchSince(ctx, "t", kv.Pattern{Key: pattern}, since)
@@ -50,7 +51,8 @@ func (s *stage) follow(ctx context.Context, n *node, pattern, since string, paus
 	return f
 }
 
-// withBusyTable plays a scene with a short change log, and a function that overruns it with writes to another table.
+// withBusyTable runs a scenario with a short change log. overrun overflows that log with writes to
+// another table.
 func withBusyTable(t *testing.T, scene func(ctx context.Context, s *stage, overrun func())) {
 	t.Helper()
 	withTable(t, 1, shard.Rules{ChangeLogBytes: 1000}, func(ctx context.Context, s *stage) {
@@ -107,7 +109,7 @@ func TestWatchSinceATokenThatABusyTableHasOverrunBeginsWithAReset(t *testing.T) 
 func TestSlowWatchMissesNothingOrEndsAsCompacted(t *testing.T) {
 	t.Parallel()
 	withBusyTable(t, func(ctx context.Context, s *stage, overrun func()) {
-		const pause = 12 * time.Second // the node has forgotten the watch by then
+		const pause = 12 * time.Second // the watch's registration has expired by then
 		f := s.follow(ctx, s.nodes[1], "", kv.SinceNow, pause)
 		s.fill("t", "a")
 		s.sleep(pause - time.Second)

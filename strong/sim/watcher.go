@@ -14,16 +14,17 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// watcher keeps a mirror of all tables from their changes, which it asks one node after the other for.
-// It also writes keys that expire, and sees that they do, and not too soon.
+// watcher maintains a mirror of all tables from their changes, which it fetches from varying nodes.
+// It also writes keys with a time to live, and checks that they expire, and not too early.
 type watcher struct {
 	w      *world
 	at     shard.Version
 	mirror map[shard.Key]mirrored
 	feed   check.Feed[shard.Key]
-	// leases say, by their values, before when keys must not end.
+	// leases maps the value of each such key to the earliest time at which it may expire.
 	leases map[string]time.Duration
-	// hasBurst says that many keys were to expire at once. Leases may then be absent before they are removed.
+	// hasBurst says that many keys were set to expire at once. Leases may then be absent before
+	// they are removed.
 	hasBurst bool
 }
 
@@ -72,7 +73,8 @@ func (wt *watcher) take(e shard.Entry) {
 		w.fail("%w", err)
 	case e.Fate == shard.Stored:
 		wt.mirror[e.Key] = mirrored{e.Version, string(e.Value)}
-	case !isThere && wt.hasBurst && e.Fate == shard.Expired && e.Key.Table() == leaseTable: // a scan had skipped it
+	// A scan had already skipped it.
+	case !isThere && wt.hasBurst && e.Fate == shard.Expired && e.Key.Table() == leaseTable:
 	case !isThere:
 		w.fail("a watcher sees %v go, and has not seen it come", e.Key)
 	case e.Fate == shard.Expired && (e.Key.Table() != leaseTable || w.now < wt.leases[old.value]):
@@ -83,7 +85,8 @@ func (wt *watcher) take(e shard.Entry) {
 	w.counts["changes watched"]++
 }
 
-// compare holds the mirror against a scan, or begins anew with that if the change log begins later.
+// compare checks the mirror against a scan. If the change log does not reach back far enough, it
+// resets the mirror from the scan.
 func (wt *watcher) compare(ctx context.Context, c strong.Client, read strong.Read) error {
 	view, _, err := c.View(ctx, read)
 	if err != nil {
@@ -113,7 +116,7 @@ func (wt *watcher) compare(ctx context.Context, c strong.Client, read strong.Rea
 	return nil
 }
 
-// addUnremoved adds to a scan the leases that may have expired and wait for their removal.
+// addUnremoved adds to a scan the leases that may have expired but are not removed yet.
 func (wt *watcher) addUnremoved(scanned map[shard.Key]mirrored) {
 	for k, m := range wt.mirror {
 		if _, isThere := scanned[k]; !isThere && wt.hasBurst && k.Table() == leaseTable && wt.w.now >= wt.leases[m.value] {
@@ -122,7 +125,7 @@ func (wt *watcher) addUnremoved(scanned map[shard.Key]mirrored) {
 	}
 }
 
-// finish compares once more. It fails while a key is there that has to expire.
+// finish does a final comparison. It fails as long as a key with a time to live remains.
 func (wt *watcher) finish(ctx context.Context, c strong.Client) error {
 	if err := wt.compare(ctx, c, strong.Read{}); err != nil {
 		return err

@@ -14,26 +14,26 @@ import (
 
 const (
 	ms = time.Millisecond
-	// doomsday ends a world that gets nowhere.
+	// timeLimit ends a simulation that makes no progress.
 	doomsday = 5 * time.Minute
 )
 
-// world is virtual time, and all that lives in it. Clients and faults are actors: functions that wait
-// as real ones do, of which one runs at a time.
+// world is a discrete-event simulator with a virtual clock. Clients and fault injectors are actors:
+// coroutines that block like real goroutines, but of which only one runs at a time.
 type world struct {
 	rand   *rand.Rand
 	now    time.Duration
 	agenda agenda
 	actors []*actor
 	acting *actor
-	// moments orders what happens at the same time.
+	// seq orders events that happen at the same virtual time.
 	moments int64
 
 	net   network
 	nodes []*node
-	// reigns are the terms in which somebody has led.
+	// ledTerms records the terms that have had a leader.
 	reigns map[reign]bool
-	// afterWrite, unless it is nil, is called when a node's disk has written a batch.
+	// afterWrite, if not nil, is called whenever a node's disk has written a batch.
 	afterWrite func(*node)
 
 	trace  io.Writer
@@ -54,7 +54,7 @@ type actor struct {
 	isDone bool
 }
 
-// worldEnded is the panic that unwinds an actor which still waits.
+// worldEnded is the panic value that unwinds an actor that is still blocked at the end.
 type worldEnded struct{}
 
 func newWorld(seed uint64, trace io.Writer) *world {
@@ -63,7 +63,7 @@ func newWorld(seed uint64, trace io.Writer) *world {
 	return w
 }
 
-// run lets time pass until main returns, or a promise is broken.
+// run processes events until main returns or a violation is found.
 func (w *world) run(main func()) {
 	defer func() {
 		for _, w.acting = range w.actors {
@@ -81,7 +81,7 @@ func (w *world) run(main func()) {
 	}
 }
 
-// rescue makes a panic a violation, so that it comes with its seed.
+// recoverPanic turns a panic into a violation, so that it is reported with its seed.
 func (w *world) rescue() {
 	if cause := recover(); cause != nil && cause != (worldEnded{}) {
 		w.fail("panic: %v\n%s", cause, debug.Stack())
@@ -108,7 +108,7 @@ func (w *world) wake(a *actor, after time.Duration) {
 	})
 }
 
-// wait suspends the actor that runs until it is woken.
+// wait suspends the current actor until it is woken.
 func (w *world) wait() {
 	if !w.acting.yield(struct{}{}) {
 		panic(worldEnded{})
@@ -120,7 +120,7 @@ func (w *world) sleep(d time.Duration) {
 	w.wait()
 }
 
-// within waits until something holds, and reports whether it did in time.
+// within waits until cond is true, and reports whether that happened within d.
 func (w *world) within(d time.Duration, holds func() bool) bool {
 	for end := w.now + d; !holds(); w.sleep(50 * ms) {
 		if w.now >= end {
@@ -171,7 +171,7 @@ type event struct {
 	do     func()
 }
 
-// agenda is a heap of events.
+// eventQueue is a min-heap of events.
 type agenda []*event
 
 func (a agenda) Len() int      { return len(a) }

@@ -14,28 +14,31 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// Of two groups that have met, one cedes its tables: from then on nothing changes them. They are
-// copied to the other under new names, and that notes the label of the first as adopted.
+// Adoption merges two groups that were bootstrapped independently; package member drives it. One
+// group cedes its tables, which freezes them permanently. They are then copied into the other group
+// under new names, and that group records the first one's label as adopted.
 
-// maxNameBytes bounds the name of a table.
+// maxNameBytes is the maximum length of a table name.
 const maxNameBytes = 128
 
 var errCeded = fmt.Errorf("%w: this node's tables are being handed over; if that has broken off, repeat it", kv.ErrTwoGroups)
 
-// Rivals is a node that may have met a larger group than its own.
+// NameChecker is optionally implemented by the node passed to [New]. It reports name clashes with a
+// larger, independently bootstrapped group.
 type Rivals interface {
-	// CheckName returns kv.ErrTwoGroups for a name that such a group has.
+	// CheckName returns kv.ErrTwoGroups if such a group has a table of this name.
 	CheckName(table string) error
 }
 
-// Lineage is what a copy knows of adoptions.
+// AdoptionState is what a replica knows about adoptions. IsCeded says that its own tables are
+// frozen, to be adopted by another group.
 type Lineage struct {
 	IsCeded bool
-	// Adopted are the labels of the groups whose tables are here.
+	// Adopted lists the labels of the groups whose tables have been copied into this one.
 	Adopted []string
 }
 
-// Lineage reads the copy here as it is.
+// Lineage reads the adoption state from the local replica.
 func (s *Store) Lineage(ctx context.Context) (l Lineage, err error) {
 	view, _, err := s.data.View(ctx, strong.Read{Local: true})
 	if err != nil {
@@ -53,7 +56,7 @@ func (s *Store) Lineage(ctx context.Context) (l Lineage, err error) {
 	return l, err
 }
 
-// Cede closes all tables, at one version and for good, to all but backups.
+// Cede freezes all tables, atomically and permanently. Afterwards they can only be backed up.
 func (s *Store) Cede(ctx context.Context) error {
 	_, err := s.data.Transact(ctx, strong.TxOptions{}, func(tx *strong.Tx) error {
 		for e, err := range tx.Scan(published.Span(), store.Ascending) {
@@ -61,7 +64,7 @@ func (s *Store) Cede(ctx context.Context) error {
 			if err := cmp.Or(err, decode(e, r.code)); err != nil {
 				return err
 			}
-			r.isCeded = true // whoever has read the record conflicts
+			r.isCeded = true // makes every running transaction on the table conflict
 			if err := tx.Put(e.Key, codec.Encode(r.code)); err != nil {
 				return err
 			}
@@ -71,13 +74,14 @@ func (s *Store) Cede(ctx context.Context) error {
 	return err
 }
 
-// NoteAdoption says that the tables of a group are all here.
+// NoteAdoption records that all tables of the group with this label have been copied here.
 func (s *Store) NoteAdoption(ctx context.Context, label string) error {
 	_, err := s.data.Write(ctx, nil, shard.Write{Key: adoptions.Key(label), Value: []byte{format}})
 	return err
 }
 
-// Label names the tables NAME.LABEL. A name that would be too long is cut, and ends in its hash.
+// Label renames the backup's tables to NAME.LABEL. A name that would be too long is truncated, and
+// a hash of it is appended to keep it unique.
 func (b *Backup) Label(label string) {
 	for i, t := range b.tables {
 		if room := maxNameBytes - len(label) - 1; len(t.name) > room {

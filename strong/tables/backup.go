@@ -10,14 +10,14 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// Backup is some tables at one version, whatever is written meanwhile. Whoever is given one closes it.
+// Backup is a snapshot of some tables, all at one version. The caller must close it.
 type Backup struct {
 	store  *Store
 	view   *shard.View
 	tables []record
 }
 
-// Backup returns those of the named tables that there are; all if none is named.
+// Backup takes a snapshot of the named tables that exist, or of all tables if none are named.
 func (s *Store) Backup(ctx context.Context, named []string) (*Backup, error) {
 	view, err := s.view(ctx)
 	if err != nil {
@@ -32,10 +32,10 @@ func (s *Store) Backup(ctx context.Context, named []string) (*Backup, error) {
 	return &Backup{store: s, view: view, tables: slices.DeleteFunc(all, isLeftOut)}, nil
 }
 
-// Names returns those of the tables, in order.
+// Names returns the sorted names of the tables.
 func (b *Backup) Names() []string { return namesOf(b.tables) }
 
-// Write adds the tables with their keys to an archive.
+// Write writes the tables and their keys to an archive.
 func (b *Backup) Write(ctx context.Context, to *archive.Writer) error {
 	for _, t := range b.tables {
 		if err := b.writeTable(ctx, to, t); err != nil {
@@ -45,7 +45,7 @@ func (b *Backup) Write(ctx context.Context, to *archive.Writer) error {
 	return nil
 }
 
-// Close gives the version back.
+// Close releases the snapshot.
 func (b *Backup) Close() { b.view.Close() }
 
 func (b *Backup) writeTable(ctx context.Context, to *archive.Writer, t record) error {

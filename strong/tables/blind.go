@@ -9,14 +9,14 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// Set is Put for one key, without a result. Unless its options or terms ask for that, it does not read the key: so it
-// is quicker, and never has to begin again because another write was quicker still.
+// Set is like Put for one key, but returns no previous value. Unless its options require it, it
+// does not read the key, so it is faster and never conflicts with another write to that key.
 func (s *Store) Set(ctx context.Context, table, key string, value []byte, o kv.WriteOptions) error {
 	_, err := s.putOne(ctx, table, kv.KV{Key: key, Value: value}, o)
 	return err
 }
 
-// putOne is Put for a caller who does not look at what was there.
+// putOne is Put for one key, for a caller that does not need the previous value.
 func (s *Store) putOne(ctx context.Context, table string, item kv.KV, o kv.WriteOptions) (kv.Written, error) {
 	began := s.clock.Now()
 	if written, isDone, err := s.putBlindly(ctx, table, item, o); isDone {
@@ -27,7 +27,9 @@ func (s *Store) putOne(ctx context.Context, table string, item kv.KV, o kv.Write
 	return s.putAll(kv.WithCallOptions(ctx, terms), s.alone(strong.TxOptions{Guess: true, Spent: s.clock.Now() - began}), table, []kv.KV{item}, o)
 }
 
-// putBlindly leaves all that is not plain to a transaction, also each refusal that rests on the copy here.
+// putBlindly is the fast path for a plain put: a write whose only condition is that the table's
+// record is unchanged. It returns isDone == false for anything else, including errors that were
+// derived from the local replica, and the caller then uses a transaction.
 func (s *Store) putBlindly(ctx context.Context, table string, item kv.KV, o kv.WriteOptions) (written kv.Written, isDone bool, err error) {
 	isPlain := !hasCondition(o) && item.Expires.IsZero() && !item.Persistent && len(item.Siblings) == 0
 	if !isPlain || kv.CallOptionsOf(ctx).IdempotencyKey != "" {
@@ -51,7 +53,7 @@ func (s *Store) putBlindly(ctx context.Context, table string, item kv.KV, o kv.W
 	return written, isDone, err
 }
 
-// noting is a getter that remembers what it has read last.
+// recordingGetter is a getter that remembers its latest read, for use as a condition.
 type noting struct {
 	view *shard.View
 	read shard.Read

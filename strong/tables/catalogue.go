@@ -14,7 +14,8 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// CreateTable creates a table, or finds it with the options that are given; else kv.ErrTableExists.
+// CreateTable creates a table. If it already exists, the call succeeds if the given options match,
+// and otherwise returns kv.ErrTableExists.
 func (s *Store) CreateTable(ctx context.Context, name string, o kv.TableOptions) error {
 	if err := Check(name, o); err != nil {
 		return err
@@ -23,7 +24,8 @@ func (s *Store) CreateTable(ctx context.Context, name string, o kv.TableOptions)
 	return cmp.Or(err, agree(r.options, o))
 }
 
-// AlterTable changes the time to live and the level of a table at one moment; zero fields stay as they are.
+// AlterTable atomically changes a table's time to live and acknowledgement level. Zero fields are
+// left unchanged.
 func (s *Store) AlterTable(ctx context.Context, name string, o kv.TableOptions) error {
 	if err := cmp.Or(Check(name, o), refuseKey(ctx, "a change of options")); err != nil {
 		return err
@@ -44,7 +46,7 @@ func (s *Store) AlterTable(ctx context.Context, name string, o kv.TableOptions) 
 	return err
 }
 
-// DropTable removes a table at one moment. Tidy frees the room of its keys.
+// DropTable atomically removes a table. Its keys are deleted later, by Tidy.
 func (s *Store) DropTable(ctx context.Context, name string) error {
 	if err := refuseKey(ctx, "a drop"); err != nil {
 		return err
@@ -56,7 +58,7 @@ func (s *Store) DropTable(ctx context.Context, name string) error {
 	return err
 }
 
-// Names returns the names of all tables, in order.
+// Names returns the sorted names of all tables.
 func (s *Store) Names(ctx context.Context) ([]string, error) {
 	view, err := s.view(ctx)
 	if err != nil {
@@ -67,7 +69,8 @@ func (s *Store) Names(ctx context.Context) ([]string, error) {
 	return namesOf(all), err
 }
 
-// Table describes a table, also one that another group contests.
+// Table describes a table. Unlike other reads, it works even if the name clashes with another
+// group's.
 func (s *Store) Table(ctx context.Context, name string) (info kv.TableInfo, err error) {
 	err = s.readFound(ctx, name, s.liveRecord, func(view *shard.View, t record) error {
 		size, err := view.Size(t.number)
@@ -78,10 +81,11 @@ func (s *Store) Table(ctx context.Context, name string) (info kv.TableInfo, err 
 	return info, err
 }
 
-// decision changes the record of a name, or leaves it.
+// decision modifies the record of a table name, or leaves it unchanged.
 type decision func(*strong.Tx, *record) error
 
-// becomes makes a name live or dropped, unless it is.
+// setLive returns a decision that creates or drops a table, unless the name is already in that
+// state.
 func (s *Store) becomes(wanted record) decision {
 	return func(tx *strong.Tx, r *record) (err error) {
 		if r.isLive != wanted.isLive {
@@ -92,7 +96,8 @@ func (s *Store) becomes(wanted record) decision {
 	}
 }
 
-// decide returns the record of a name once the decision is in effect.
+// decide commits a decision in the meta group and publishes it. It returns the resulting record,
+// and whether this call changed it.
 func (s *Store) decide(ctx context.Context, name string, change decision) (r record, isNew bool, err error) {
 	if err = cmp.Or(s.checkName(name), s.recallDecisions(ctx)); err != nil {
 		return r, false, err
@@ -115,17 +120,19 @@ func (s *Store) decide(ctx context.Context, name string, change decision) (r rec
 	if err != nil || r.number == 0 {
 		return r, false, err
 	}
-	// Also what somebody else has decided: an answer must not tell of it before readers see it.
+	// Publish even if the decision was someone else's: a reply must not reveal it before readers
+	// can see it.
 	if err = s.publish(ctx, r); err != nil && isNew {
 		err = fmt.Errorf("%w: it is decided, and takes effect when a majority answers again", kv.ErrOutcomeUnknown)
 	}
 	return r, isNew, err
 }
 
-// recallDecisions gives the meta group back what is in effect and not decided. After a recovery its
-// log may end sooner than that of the data, and it would give out a table's number again.
+// reconcileDecisions copies published records that the meta group lacks back into it. After a
+// recovery the meta group's log may end earlier than the data group's, and it would otherwise
+// assign a table number twice.
 func (s *Store) recallDecisions(ctx context.Context) error {
-	meta, _, err := s.meta.View(ctx, strong.Read{}) // first: if it follows a recovery, so must the data
+	meta, _, err := s.meta.View(ctx, strong.Read{}) // read first: if this is after a recovery, so is the data view
 	if err != nil {
 		return err
 	}
@@ -153,7 +160,7 @@ func (s *Store) recall(ctx context.Context, data *shard.View) error {
 	if err != nil {
 		return err
 	}
-	for batch := range slices.Chunk(inEffect, batchKeys/2) { // a transaction reads and writes a limited number of keys
+	for batch := range slices.Chunk(inEffect, batchKeys/2) { // a transaction may read and write only so many keys
 		if err := s.recallBatch(ctx, batch); err != nil {
 			return err
 		}
@@ -174,7 +181,8 @@ func (s *Store) recallBatch(ctx context.Context, inEffect []record) error {
 	return err
 }
 
-// nextNumber relies on records never being removed. The transaction conflicts with every other decision.
+// nextNumber returns an unused table number, and makes the transaction conflict with every other
+// decision. It relies on records never being deleted.
 func (s *Store) nextNumber(tx *strong.Tx) (shard.Table, error) {
 	view, err := tx.DependOn(decided.Span())
 	if err != nil {
@@ -183,7 +191,7 @@ func (s *Store) nextNumber(tx *strong.Tx) (shard.Table, error) {
 	return s.decisions.nextNumber(view)
 }
 
-// publish puts a decision into effect, unless it or a later one is.
+// publish copies a record to the data shard, unless that already has it or a later one.
 func (s *Store) publish(ctx context.Context, r record) error {
 	_, err := s.data.Transact(ctx, strong.TxOptions{}, func(tx *strong.Tx) error {
 		var old record

@@ -9,7 +9,8 @@ import (
 	"github.com/kvnode/kvnode/strong"
 )
 
-// DeleteMatching deletes the keys that a pattern selects, up to 5,000 in a transaction; see [kv.Scanner].
+// DeleteMatching deletes the keys that match a pattern, in transactions of up to 5,000 keys; see
+// [kv.Scanner].
 func (s *Store) DeleteMatching(ctx context.Context, table string, p kv.Pattern, opts ...kv.WriteOption) (n int, err error) {
 	if p.Key == "" && p.JSONKey == "" || p.Value != "" {
 		return 0, fmt.Errorf("%w: select by keys alone; '*' deletes all", kv.ErrBadPattern)
@@ -21,7 +22,7 @@ func (s *Store) DeleteMatching(ctx context.Context, table string, p kv.Pattern, 
 	for q := (kv.Query{Pattern: p}); ; {
 		size, last, out, err := s.deleteBatch(ctx, table, q, o.Ack)
 		switch {
-		case err != nil && n > 0: // its cause would say that nothing was written
+		case err != nil && n > 0: // not wrapped, because err would claim that nothing was written
 			return n, fmt.Errorf("%w: %d keys are deleted, ask again for the rest (%s)", kv.ErrOutcomeUnknown, n, err.Error())
 		case err != nil:
 			return 0, err

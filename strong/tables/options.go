@@ -11,7 +11,7 @@ import (
 
 var validName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,127}$`)
 
-// Check refuses a name or options that no consistent table can have.
+// Check returns an error if the name or the options are not valid for a strong table.
 func Check(name string, o kv.TableOptions) error {
 	if !validName.MatchString(name) {
 		return kv.ErrBadTableName
@@ -47,10 +47,11 @@ func checkAck(level kv.AckLevel) error {
 	return nil
 }
 
-// recorded returns checked options as a record has them. Those that are not given come from others.
+// normalize returns validated options in the form in which a record stores them. Unset options are
+// taken from others.
 func recorded(o, others kv.TableOptions) kv.TableOptions {
 	out := kv.TableOptions{Ack: kv.AckQuorum, Type: cmp.Or(o.Type, others.Type, kv.OrderedSet), Storage: cmp.Or(o.Storage, others.Storage, kv.OnDisk)}
-	if cmp.Or(o.Ack, others.Ack) == kv.AckAll { // a majority meets all other levels
+	if cmp.Or(o.Ack, others.Ack) == kv.AckAll { // a majority satisfies all other levels
 		out.Ack = kv.AckAll
 	}
 	if ttl, _ := cmp.Or(o.TTL, others.TTL).Duration(); ttl != kv.Forever {
@@ -59,7 +60,7 @@ func recorded(o, others kv.TableOptions) kv.TableOptions {
 	return out
 }
 
-// agree says in what a table differs from the one that was asked for.
+// checkSameOptions returns an error that says how an existing table differs from the requested one.
 func agree(there, asked kv.TableOptions) error {
 	switch asked = recorded(asked, there); {
 	case there.Type != asked.Type:

@@ -16,7 +16,7 @@ var _ kv.Scanner = (*Store)(nil)
 
 var errLargeAnswer = fmt.Errorf("%w (its answer, with the values that it reads or replaces, has at most 64 MiB)", kv.ErrTxnTooLarge)
 
-// Get reads one key. Its context is its version.
+// Get reads one key. The entry's Context is the key's version.
 func (s *Store) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 	r, err := s.get(ctx, table, key)
 	if err != nil {
@@ -25,7 +25,7 @@ func (s *Store) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 	return found(s.entry(r))
 }
 
-// Value is Get without an entry. The bytes must not be changed.
+// Value is like Get, but builds no entry. The returned bytes must not be modified.
 func (s *Store) Value(ctx context.Context, table, key string) (value []byte, version shard.Version, err error) {
 	r, err := s.get(ctx, table, key)
 	switch {
@@ -47,7 +47,7 @@ func (s *Store) get(ctx context.Context, table, key string) (r row, err error) {
 	return r, err
 }
 
-// read returns a key of the table.
+// read reads a key of the table from a view.
 func (r *record) read(view *shard.View, name string) (row, error) {
 	k, err := r.key(name)
 	if err != nil {
@@ -64,7 +64,7 @@ func found(e kv.Entry) (kv.Entry, error) {
 	return e, nil
 }
 
-// GetMany reads keys at one version.
+// GetMany reads several keys, all at one version.
 func (s *Store) GetMany(ctx context.Context, table string, keys []string) ([]kv.Entry, error) {
 	var out outcome
 	err := s.read(ctx, table, func(view *shard.View, t record) error {
@@ -90,7 +90,7 @@ func (s *Store) entries(rows []row) []kv.Entry {
 	return entries
 }
 
-// Scan yields what a query selects at one version, always in the order of the keys.
+// Scan yields the entries that match a query, all at one version and always in key order.
 func (s *Store) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[kv.Entry, error] {
 	return func(yield func(kv.Entry, error) bool) {
 		sc := scan{store: s, yield: yield}
@@ -104,7 +104,7 @@ func (s *Store) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[kv
 	}
 }
 
-// Count says how many entries Scan would yield.
+// Count returns the number of entries that Scan would yield.
 func (s *Store) Count(ctx context.Context, table string, q kv.Query) (n int, err error) {
 	if q.After != "" {
 		return 0, backend.ErrCountOfPage
@@ -119,7 +119,7 @@ func (s *Store) Count(ctx context.Context, table string, q kv.Query) (n int, err
 	return n, nil
 }
 
-// scan yields those of the entries that it is shown which a query selects.
+// scan filters the entries that it visits by a query, and yields those that match.
 type scan struct {
 	backend.Selection
 	store            *Store
@@ -128,7 +128,7 @@ type scan struct {
 	keysOnly, isOver bool
 }
 
-// begin returns what the scan is to be shown.
+// begin prepares the scan, and returns the span to visit and the direction.
 func (sc *scan) begin(t record, q kv.Query) (span shard.Span, order store.Order, err error) {
 	sc.table, sc.keysOnly = t, q.KeysOnly
 	sc.Selection, err = backend.Select(t.name, q)

@@ -14,11 +14,12 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// receiptLife is how long an idempotency key is remembered.
+// receiptTTL is how long an idempotency key is remembered.
 const receiptLife = time.Hour
 
-// request is a verb and its arguments, which tell two writes with one idempotency key apart. Keys
-// are in it as bytes: JSON would change a string that is not UTF-8.
+// request is a verb and its arguments. Its digest detects the reuse of an idempotency key for a
+// different write. Keys are included as bytes, because JSON would alter a string that is not valid
+// UTF-8.
 type request []any
 
 func (r request) digest() (string, error) {
@@ -29,16 +30,18 @@ func (r request) digest() (string, error) {
 	return string(hash.Sum(nil)), nil
 }
 
-// receipt is the answer to a write with an idempotency key. It is written in the same transaction,
-// which has read that there was none: of all tries one commits.
+// receipt is the stored result of a write with an idempotency key. It is written by the same
+// transaction as the write, after reading that no receipt exists, so at most one of all retries
+// commits. The others return the receipt.
 type receipt struct {
 	outcome
 	digest  string
 	refusal error
 }
 
-// refusals are the errors that depend on what is stored. They get a receipt too, or an earlier try
-// that is still under way could commit after a later one was refused. Their places are on disc.
+// refusals lists the errors that depend on the stored data. They get a receipt too, because
+// otherwise an earlier try that is still in flight could commit after a later one was refused.
+// Their indexes are stored on disk.
 func refusals() []error { return []error{nil, kv.ErrConflict, kv.ErrNotFound, kv.ErrNotNumber} }
 
 func placeOf(refusal error) int {
@@ -59,7 +62,8 @@ func (r *receipt) code(c *codec.Coder) {
 	}
 }
 
-// once fills the receipt by doing the work, or from what was kept under the key if there is one.
+// once fills in the receipt, either from the one stored under the idempotency key or by running do.
+// Without a key it just runs do.
 func (r *receipt) once(tx *Tx, key string, asked request, do work) error {
 	if key == "" {
 		return do(tx, &r.outcome)
@@ -87,7 +91,7 @@ func (r *receipt) once(tx *Tx, key string, asked request, do work) error {
 	return err
 }
 
-// refuseKey is for verbs that are several transactions.
+// refuseIdempotencyKey rejects an idempotency key, for verbs that consist of several transactions.
 func refuseKey(ctx context.Context, verb string) error {
 	if kv.CallOptionsOf(ctx).IdempotencyKey != "" {
 		return fmt.Errorf("%w: %s takes no idempotency key: leave it out", kv.ErrUnsupported, verb)

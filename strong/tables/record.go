@@ -13,10 +13,11 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// record is the last creation, change or drop of a name. The zero value stands for a name that was never used.
+// record is the state of a table name after its latest creation, change or drop. The zero value
+// stands for a name that was never used.
 type record struct {
 	name string
-	// number is greater than that of all earlier records. A live table's keys are filed under it.
+	// number is greater than those of all earlier records. It is the key prefix of a live table.
 	number  shard.Table
 	isLive  bool
 	options kv.TableOptions
@@ -26,6 +27,7 @@ type record struct {
 	isCeded bool
 }
 
+// isAfter reports whether r is a later state of the name than other.
 func (r *record) isAfter(other record) bool {
 	return cmp.Or(cmp.Compare(r.number, other.number), cmp.Compare(r.revision, other.revision)) > 0
 }
@@ -50,10 +52,10 @@ func (r *record) key(name string) (shard.Key, error) {
 	return r.number.Key(name), nil
 }
 
-// write returns the write of a value. It takes the table's time to live for nil.
+// write builds the write of a value. A nil ttl means the table's default.
 func (r *record) write(name string, value []byte, ttl *time.Duration) (shard.Write, error) {
 	k, err := r.key(name)
-	usual, _ := r.options.TTL.Duration() // it was checked at the creation
+	usual, _ := r.options.TTL.Duration() // validated when the table was created
 	w := shard.Write{Key: k, Value: value, TTL: *cmp.Or(ttl, &usual)}
 	if w.TTL == kv.Forever {
 		w.TTL = 0
@@ -66,7 +68,8 @@ type getter interface {
 	Get(k shard.Key) (shard.Entry, error)
 }
 
-// load reads one of this package's own rows. It leaves the fields as they are if that is absent.
+// load reads and decodes one of this package's internal rows. If the row is absent, it leaves the
+// fields unchanged and returns version 0.
 func load(from getter, k shard.Key, fields func(*codec.Coder)) (shard.Version, error) {
 	e, err := from.Get(k)
 	switch {
@@ -85,21 +88,22 @@ func decode(e shard.Entry, fields func(*codec.Coder)) error {
 	return nil
 }
 
-// decoded is a record beside its row.
+// decoded caches a record together with the bytes that it was decoded from.
 type decoded struct {
 	row []byte
 	record
 }
 
-// sighting is the record of a live table at a version of the data.
+// cachedRecord is the record of a live table at one version of the data shard.
 type sighting struct {
 	stateID uint64
 	at      shard.Version
 	record
 }
 
-// liveRecord spares a view the lookup if the last one was for the same, and nothing was written since. A
-// transaction is not spared: it depends on the record.
+// liveRecord returns the record of a table, or kv.ErrNoTable. For a view, it reuses the previous
+// result if the name and the version are the same. A transaction always reads the record, so that
+// its commit depends on it.
 func (s *Store) liveRecord(from getter, name string) (record, error) {
 	view, isView := from.(*shard.View)
 	if !isView {

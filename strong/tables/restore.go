@@ -17,7 +17,7 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// CheckArchived is Check for a table of a backup.
+// CheckArchived is like Check, for a table in a backup.
 func CheckArchived(name string, o kv.TableOptions) error {
 	if err := Check(name, o); err != nil {
 		return fmt.Errorf("%w: %w", kv.ErrBadBackup, err)
@@ -25,7 +25,7 @@ func CheckArchived(name string, o kv.TableOptions) error {
 	return nil
 }
 
-// CheckRestore returns what stands against restoring a table of a backup.
+// CheckRestore returns an error if a table of a backup cannot be restored in the given mode.
 func (s *Store) CheckRestore(ctx context.Context, name string, o kv.TableOptions, mode kv.RestoreMode) error {
 	if err := CheckArchived(name, o); err != nil {
 		return err
@@ -48,8 +48,9 @@ func (s *Store) CheckRestore(ctx context.Context, name string, o kv.TableOptions
 	return err
 }
 
-// Restore writes the wanted consistent tables of a backup that was found whole, in many transactions.
-// They are made with the storage of the options. A key that is there stays as it is.
+// Restore writes the selected strong tables of a backup, in many transactions. The caller must have
+// verified the backup. New tables get the storage from the options, and existing keys are left
+// unchanged.
 func (s *Store) Restore(ctx context.Context, from io.Reader, o kv.RestoreOptions) ([]kv.RestoredTable, error) {
 	r := restoration{store: s, asked: o}
 	for record, err := range archive.Read(from) {
@@ -64,11 +65,12 @@ func (s *Store) Restore(ctx context.Context, from io.Reader, o kv.RestoreOptions
 	return r.counts, err
 }
 
-// restoration is one restore under way.
+// restorer is the state of one restore.
 type restoration struct {
 	store *Store
 	asked kv.RestoreOptions
-	// The last of the counts is of the table whose rows are read, if isWanted.
+	// If isWanted is set, the last element of counts belongs to the table whose rows are being
+	// read.
 	counts   []kv.RestoredTable
 	isWanted bool
 	batch    []kv.KV
@@ -91,7 +93,7 @@ func (r *restoration) take(ctx context.Context, record archive.Record) error {
 	return nil
 }
 
-// begin makes a table, unless it is there and stays.
+// begin creates a table, unless it exists and is not to be replaced.
 func (r *restoration) begin(ctx context.Context, t archive.Table) error {
 	r.counts = append(r.counts, kv.RestoredTable{Name: t.Name})
 	if r.asked.Mode == kv.RestoreReplace {
@@ -106,7 +108,8 @@ func (r *restoration) begin(ctx context.Context, t archive.Table) error {
 	return nil
 }
 
-// add gives a value that is larger than a batch a transaction to itself.
+// add appends an item to the batch, after flushing that if it would be too large. An oversized
+// value thus gets a transaction of its own.
 func (r *restoration) add(ctx context.Context, item kv.KV) (err error) {
 	size := len(item.Key) + len(item.Value)
 	if len(r.batch) == backend.RestoreKeys || r.bytes+size > backend.RestoreBytes {

@@ -9,10 +9,11 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// absent is the context of a key that is not there.
+// absent is the context of a key that does not exist.
 const absent = "0"
 
-// row is a key as it was read. One that exists with version 0 is the transaction's own write.
+// row is the result of reading a key. If it exists with version 0, it is the transaction's own
+// write.
 type row struct {
 	shard.Entry
 	exists, isPersistent bool
@@ -51,7 +52,8 @@ func (s *Store) entry(r row) kv.Entry {
 	return e
 }
 
-// lifeOf translates a moment of the shard's time into the time left, and a moment of the clock here.
+// expiryOf converts an expiry time of the shard into the remaining time to live, and a time on the
+// local clock.
 func (s *Store) lifeOf(ends shard.Time) (time.Duration, time.Time) {
 	left := max(s.clock.until(ends), kv.MinTTL).Round(time.Millisecond)
 	return left, time.Now().Add(left).UTC().Round(time.Millisecond)

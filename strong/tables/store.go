@@ -1,9 +1,27 @@
-// Package tables gives the shards of package strong the verbs of package kv: tables with names and
-// options, entries, conditions, watches and transactions.
+// Package tables implements the verbs of package kv on top of package strong: named tables with
+// options, conditional writes, transactions, watches, backup and restore.
 //
-// The meta group decides which tables there are. A decision takes effect when its record is copied
-// to the shard of the data, where every transaction reads it like a key. So no verb asks two groups,
-// and nothing is written to a table after its drop.
+// Package strong knows only numbered tables and keys. This package maps each table name to a
+// record, which holds the table's number and options. A number is never reused, so a table that is
+// dropped and created again starts empty. The data shard has a copy of every record, and each
+// transaction reads its tables' records like any other key. Reading and writing keys therefore
+// involves only one Raft group, and a transaction on a table conflicts with that table's drop.
+//
+// A [Store] is the entry point. The files are:
+//
+//	store.go      the Store, and obtaining views
+//	catalogue.go  creating, altering and dropping tables
+//	record.go     table records, and their options
+//	summary.go    in-memory summaries of the records
+//	tidy.go       finishing interrupted changes, and deleting the keys of dropped tables
+//	read.go       reads and scans
+//	write.go      single-table writes
+//	transact.go   the path that all transactions share, and idempotency keys
+//	tx.go         Tx, for transactions written as Go functions
+//	txn.go        declarative and interactive transactions
+//	watch.go      watches
+//	backup.go     backup and restore
+//	adoption.go   handing the tables over to another group
 package tables
 
 import (
@@ -18,29 +36,29 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// format is the version of rows and tokens.
+// format is the version of the encoding of rows and tokens.
 const format = 1
 
-// The tables that have no name. Their numbers are on disc.
+// The internal tables, each with its key and value. Their numbers are stored on disk.
 const (
-	decided   shard.Table = iota // in the meta group, by name: record
-	published                    // by name: record
-	litter                       // by number: the record of a dropped table that may still have keys
-	receipts                     // by the hash of an idempotency key: receipt
-	adoptions                    // by the label of a group that was adopted, and "ceded" if this one has ceded its tables
+	decided   shard.Table = iota // in the meta group; name: record
+	published                    // name: record
+	litter                       // table number: the record of a dropped table that may still have keys
+	receipts                     // hash of an idempotency key: receipt
+	adoptions                    // label of an adopted group, or "ceded" if this group has ceded its tables
 
 	lastReserved shard.Table = 15
 )
 
-// Store is the consistent tables as one node serves them. Its verbs heed [kv.Terms]. It is safe for
-// concurrent use if the node is.
+// Store serves the strong tables through one node. Its methods honour the [kv.CallOptions] in their
+// context. It is safe for concurrent use if the node is.
 type Store struct {
 	meta, data strong.Client
 	clock      clock
 	queues     *strong.Queues
-	copies     Copies // nil where the node knows of no others
+	copies     Copies // nil if the node does not implement it
 	rivals     Rivals // likewise
-	// records were lately decoded: every verb needs one.
+	// records caches recently decoded records, because every verb needs one.
 	records [16]atomic.Pointer[decoded]
 	sighted atomic.Pointer[sighting]
 
@@ -49,14 +67,15 @@ type Store struct {
 	swept     atomic.Pointer[sweepProgress]
 }
 
-// Copies is a node that finds out how far the other copies are.
+// ReplicaWaiter is optionally implemented by the node passed to [New]. It is needed for kv.AckAll.
 type Copies interface {
-	// AwaitCopies returns when all connected copies have a version, or with kv.ErrNotAcknowledged. It
-	// says how many have it, the one here included.
+	// AwaitCopies waits until all connected replicas have applied a version, and otherwise returns
+	// kv.ErrNotAcknowledged. It returns how many have, including the local one.
 	AwaitCopies(ctx context.Context, v shard.Version) (int, error)
 }
 
-// New returns the tables of a node.
+// New returns a Store that uses node. The node may also implement [ReplicaWaiter], [NameChecker]
+// and [strong.Scheduler].
 func New(node strong.Caller) *Store {
 	s := &Store{meta: strong.Client{Node: node, Shard: strong.Meta}, clock: clock{Caller: node}}
 	s.decisions, s.directory = new(decisions), new(directory)
@@ -68,7 +87,7 @@ func New(node strong.Caller) *Store {
 	return s
 }
 
-// spread waits until a write has got as far as it was asked to.
+// awaitReplicas waits until a write has reached its acknowledgement level.
 func (s *Store) spread(ctx context.Context, out outcome) (acked int, err error) {
 	if !out.waitsForAll || s.copies == nil {
 		return 1, nil
@@ -76,7 +95,8 @@ func (s *Store) spread(ctx context.Context, out outcome) (acked int, err error) 
 	return s.copies.AwaitCopies(ctx, out.version)
 }
 
-// view returns the data as the terms ask for them, to be closed.
+// view returns a view of the data shard, as fresh as the call options require. The caller must
+// close it.
 func (s *Store) view(ctx context.Context) (*shard.View, error) {
 	terms := kv.CallOptionsOf(ctx)
 	view, staleness, err := s.data.View(ctx, strong.Read{Local: terms.Local, AtLeast: shard.Version(terms.AtLeast)})
@@ -94,7 +114,8 @@ func (s *Store) view(ctx context.Context) (*shard.View, error) {
 	return view, nil
 }
 
-// lateError is about a version that a read has waited for in vain. Whether a majority is there, nobody has found out.
+// versionTimeoutError reports that a read timed out waiting for a minimum version. It is not known
+// whether a majority is reachable.
 type lateError struct {
 	version uint64
 	err     error
@@ -106,12 +127,12 @@ func (e *lateError) Error() string {
 
 func (e *lateError) Unwrap() error { return e.err }
 
-// read calls a function with a table at one version.
+// read calls do with a view and the record of a table.
 func (s *Store) read(ctx context.Context, table string, do func(*shard.View, record) error) error {
 	return s.readFound(ctx, table, s.usable, do)
 }
 
-// readFound is read with another way to find the table.
+// readFound is like read, but looks up the record with find.
 func (s *Store) readFound(ctx context.Context, table string, find func(getter, string) (record, error), do func(*shard.View, record) error) error {
 	view, err := s.view(ctx)
 	if err != nil {
@@ -131,7 +152,7 @@ func report(ctx context.Context, v shard.Version, staleness time.Duration) {
 	}
 }
 
-// clock learns the shard's time from the replies that pass through it.
+// clock wraps a node, and tracks the shard's time from the replies that pass through.
 type clock struct {
 	strong.Caller
 	// began is the shard's time when the node started.
@@ -146,7 +167,7 @@ func (c *clock) Call(ctx context.Context, call strong.Call) strong.Reply {
 	return reply
 }
 
-// shardTime estimates the shard's time now.
+// shardTime estimates the shard's current time.
 func (c *clock) shardTime() shard.Time { return shard.Time(c.began.Load() + int64(c.Now())) }
 
 func (c *clock) until(t shard.Time) time.Duration { return time.Duration(t - c.shardTime()) }

@@ -1,8 +1,11 @@
 package tables
 
-// The record of a dropped name stays for ever, so no regular job may read all records. Each node keeps
-// what it needs of them in memory, and updates that from the change log. It reads all records only at its
-// start, after a snapshot, and when the change log cannot tell what has changed, or would take longer to.
+// Summaries of the table records.
+//
+// The record of a dropped table is kept forever, so no regular job can afford to read all records.
+// Each node keeps what it needs of them in memory, and updates that from the change log. It reads
+// all records only at startup, after a snapshot, and when the change log does not reach back far
+// enough or would take longer to read.
 
 import (
 	"cmp"
@@ -15,25 +18,26 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// fewRecords is up to how many records a scan is cheaper than a look at the change log.
+// fewRecords is the number of records up to which a scan is cheaper than reading the change log.
 const fewRecords = 32
 
 // decisions summarizes the records of the meta group. It is safe for concurrent use.
 type decisions struct {
-	mu sync.Mutex // guards what follows
-	// stateID and at are those of the last view.
+	mu sync.Mutex // guards the fields below
+	// stateID and at identify the view that the summary reflects.
 	stateID uint64
 	at      shard.Version
-	// last is the greatest number that a record has.
+	// last is the highest table number in any record.
 	last shard.Table
-	// unpublished are the records that have not been seen in effect, by name; nil before the first update.
+	// unpublished holds, by name, the records that have not been seen in the data shard yet. It is
+	// nil before the first update.
 	unpublished map[string]record
-	// scans counts how often all records were read, as they are after every recovery. recalled is that
-	// count when recallDecisions last succeeded.
+	// scans counts how often all records were read, which happens after every recovery. reconciled
+	// is the value that it had when reconcileDecisions last succeeded.
 	scans, recalled int
 }
 
-// updateLocked brings the summary up to a view, unless it is further.
+// updateLocked brings the summary up to date with a view, unless it is already ahead.
 func (d *decisions) updateLocked(view *shard.View) error {
 	take := func(r record) { d.last, d.unpublished[r.name] = max(d.last, r.number), r }
 	if cmp.Or(cmp.Compare(view.StateID(), d.stateID), cmp.Compare(view.Version(), d.at)) <= 0 {
@@ -65,7 +69,7 @@ func (d *decisions) nextNumber(view *shard.View) (shard.Table, error) {
 	return d.last + 1, err
 }
 
-// late returns the decisions that are not in effect in a view of the data, in the order of their names.
+// pending returns the decisions that are not published in the data view, sorted by name.
 func (d *decisions) late(meta, data *shard.View) ([]record, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -80,8 +84,8 @@ func (d *decisions) late(meta, data *shard.View) ([]record, error) {
 	return byName(d.unpublished), err
 }
 
-// needsRecall reports whether a recovery may have lost decisions since the last recall. The caller
-// calls done when it has recalled them.
+// needsReconcile reports whether a recovery may have lost decisions since they were last
+// reconciled. The caller calls done once it has reconciled them.
 func (d *decisions) needsRecall(meta *shard.View) (isNeeded bool, done func(), err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -94,9 +98,10 @@ func (d *decisions) needsRecall(meta *shard.View) (isNeeded bool, done func(), e
 	}, err
 }
 
-// directory has the records of the live tables at a version of the data. It is safe for concurrent use.
+// directory holds the records of the live tables at one version of the data shard. It is safe for
+// concurrent use.
 type directory struct {
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	stateID uint64
 	at      shard.Version
 	live    map[string]record
@@ -104,7 +109,7 @@ type directory struct {
 	rows int
 }
 
-// records returns those of the tables that are live in a view, in the order of their names.
+// records returns the records of the tables that are live in a view, sorted by name.
 func (d *directory) records(view *shard.View) ([]record, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -127,7 +132,7 @@ func (d *directory) records(view *shard.View) ([]record, error) {
 
 func (d *directory) takeLocked(r record) {
 	if _, wasLive := d.live[r.name]; !wasLive {
-		d.rows++ // too many if a name is used again, until the next scan
+		d.rows++ // overcounts reused names, until the next scan
 	}
 	if r.isLive {
 		d.live[r.name] = r
@@ -136,8 +141,9 @@ func (d *directory) takeLocked(r record) {
 	}
 }
 
-// changedRecords shows the records of a table that were written after a version, in the order in which
-// they were. It is not done if the change log begins later, or has more than limit changes of other tables.
+// changedRecords passes to take the records written to table t after a version, in order. isDone is
+// false if the change log does not reach back that far, or has more than limit changes of other
+// tables.
 func changedRecords(view *shard.View, t shard.Table, after shard.Version, limit int, take func(record)) (isDone bool, unreadable error) {
 	err := view.Changes(after, func(e shard.Entry) bool {
 		if e.Key.Table() != t {

@@ -17,9 +17,9 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// spyDisk is a disk in memory that notes where the scans of its views begin.
+// spyDisk is an in-memory disk that records the start key of each scan of its views.
 type spyDisk struct {
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	rows   *store.Memory
 	starts []string
 }
@@ -43,7 +43,7 @@ func (d *spyDisk) Write(b store.Batch) error {
 	return nil
 }
 
-// scansOf returns the names at which scans of a table have begun while a function ran.
+// scansOf runs do, and returns the key names at which it started scans of the given tables.
 func (d *spyDisk) scansOf(do func(), tables ...shard.Table) (names []string) {
 	d.mu.Lock()
 	d.starts = nil
@@ -76,7 +76,7 @@ type noPeers struct{}
 func (noPeers) Send(string, int, []byte) error   { return nil }
 func (noPeers) Listen(func(string, int, []byte)) {}
 
-// alone runs a test on the only node of a cluster, in virtual time.
+// singleNode runs a test against a cluster of one node, in virtual time.
 func alone(t *testing.T, test func(context.Context, *testing.T, *strong.Node, *spyDisk)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {

@@ -10,22 +10,23 @@ import (
 )
 
 const (
-	// batchKeys is how many keys one transaction deletes of many. The longest ones fit.
+	// batchKeys is the number of keys per transaction in a bulk delete. That many keys fit even at
+	// their maximum length.
 	batchKeys = 5000
-	// batchBytes ends such a transaction sooner: each replica reads the values that it deletes, and does
-	// nothing else meanwhile.
+	// batchBytes bounds the size of the values that such a transaction deletes. Each replica reads
+	// those values, and does nothing else meanwhile.
 	batchBytes = 32 << 20
 )
 
-// batchSize is what a transaction that deletes many keys has so far.
+// batchSize tracks the size of one transaction of a bulk delete.
 type batchSize struct{ keys, bytes int }
 
 func (b *batchSize) add(value []byte) { b.keys, b.bytes = b.keys+1, b.bytes+len(value) }
 func (b *batchSize) isFull() bool     { return b.keys >= batchKeys || b.bytes >= batchBytes }
 
-// Tidy puts the decisions into effect whose node did not get so far, and deletes a batch of the keys
-// of each dropped table. Some node has to call it now and then; several may. While there is nothing
-// to do it asks no other node.
+// Tidy publishes decisions that their node failed to publish, and deletes one batch of keys from
+// each dropped table. At least one node must call it regularly. When there is nothing to do, it
+// contacts no other node.
 func (s *Store) Tidy(ctx context.Context) error {
 	meta, _, err := s.meta.View(ctx, strong.Read{Local: true})
 	if err != nil {
@@ -45,8 +46,9 @@ func (s *Store) publishLate(ctx context.Context, meta, data *shard.View) error {
 	if err != nil || len(late) == 0 {
 		return err
 	}
-	// After a start from volume snapshots the local copy may have a decision that the group has lost, and
-	// whose number it gives to another table.
+	// Confirm with a linearizable read. After a restart from volume snapshots, the local replica
+	// may have a decision that the group has lost, and whose number the group assigns to another
+	// table.
 	confirmed, _, err := s.meta.View(ctx, strong.Read{})
 	if err != nil {
 		return err
@@ -59,18 +61,19 @@ func (s *Store) publishLate(ctx context.Context, meta, data *shard.View) error {
 	return err
 }
 
-// sweepProgress says for each dropped table where its remaining keys begin. It holds for one state only:
-// a snapshot or a recovery may bring deleted keys back.
+// sweepProgress records where the remaining keys of each dropped table begin. It is valid for one
+// StateID only, because a snapshot or a recovery may bring deleted keys back.
 type sweepProgress struct {
 	stateID uint64
 	rest    map[shard.Table]shard.Key
 }
 
-// sweep needs no conditions: a view that has a table's drop has all that was ever written to it.
+// sweep deletes one batch from each dropped table. The deletes need no conditions, because a view
+// that includes a table's drop includes everything ever written to it.
 func (s *Store) sweep(ctx context.Context, data *shard.View) error {
 	all, err := recordsIn(data, litter)
-	// Each table continues where it stopped: a scan from its start would step over the tombstones of all
-	// keys that are deleted so far.
+	// Each table resumes where it stopped, because a scan from its start would have to step over
+	// the tombstones of all keys deleted so far.
 	var last map[shard.Table]shard.Key
 	if p := s.swept.Load(); p != nil && p.stateID == data.StateID() {
 		last = p.rest
@@ -88,7 +91,8 @@ func (s *Store) sweep(ctx context.Context, data *shard.View) error {
 	return err
 }
 
-// sweepBatch deletes the first keys of what is left of a table, and returns where the rest begins.
+// sweepBatch deletes the first keys in left, and returns where the rest begins. The last batch also
+// deletes the table's row in droppedTables.
 func (s *Store) sweepBatch(ctx context.Context, data *shard.View, left shard.Span) (rest shard.Key, err error) {
 	var size batchSize
 	writes := []shard.Write{{Key: litterKey(left.From.Table()), Delete: true}}
@@ -98,7 +102,7 @@ func (s *Store) sweepBatch(ctx context.Context, data *shard.View, left shard.Spa
 		return !size.isFull()
 	})
 	if rest = left.From; size.isFull() {
-		writes, rest = writes[1:], writes[len(writes)-1].Key.Next() // more may be left
+		writes, rest = writes[1:], writes[len(writes)-1].Key.Next() // more keys may remain
 	}
 	if err == nil && !size.isFull() && data.AllowsDiscard() {
 		err = s.data.Discard(ctx, left.From.Table())

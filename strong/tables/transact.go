@@ -10,7 +10,8 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// NoTableError is the kv.ErrNoTable of a transaction, with the same text.
+// NoTableError wraps the kv.ErrNoTable of a transaction, and names the missing table. Its text is
+// that of Err.
 type NoTableError struct {
 	Table string
 	Err   error
@@ -22,35 +23,36 @@ func (e *NoTableError) Error() string { return e.Err.Error() }
 // Unwrap returns Err.
 func (e *NoTableError) Unwrap() error { return e.Err }
 
-// Transact is [strong.Client.Transact] for tables with names.
+// Transact is like [strong.Client.Transact], for named tables.
 func (s *Store) Transact(ctx context.Context, o strong.TxOptions, do func(*Tx) error) error {
 	_, err := s.transact(ctx, o, request{"transact"}, func(tx *Tx, _ *outcome) error { return do(tx) })
 	return err
 }
 
-// work is the function of a transaction. It notes what the answer is made of.
+// txFunc is the body of a transaction. It records its results in the outcome.
 type work func(*Tx, *outcome) error
 
-// outcome is all that an answer is made of.
+// outcome holds everything needed to build the reply to a write.
 type outcome struct {
 	version shard.Version
 	rows    []row
 	bytes   int
 	effect  effect
-	// waitsForAll says that a majority is not enough.
+	// waitsForAll says that the write must reach all connected replicas, not just a majority.
 	waitsForAll bool
 }
 
-// expect notes the level of a write: the one that is given, or else the table's.
+// expect records the acknowledgement level of a write: the given one, or else the table's default.
 func (o *outcome) expect(level kv.AckLevel, t record) error {
 	o.waitsForAll = cmp.Or(level, t.options.Ack) == kv.AckAll
 	return checkAck(level)
 }
 
-// effect is what a write has done to its keys, or a kv.Txn to those of its Then.
+// effect says what a write did to its keys. For a kv.Txn, stored means that Then was run, and
+// untouched that Else was.
 type effect uint8
 
-// The effects. Their numbers are on disc.
+// The effects. Their numbers are stored on disk.
 const (
 	stored effect = iota
 	deleted
@@ -68,17 +70,18 @@ func (o *outcome) add(r row) error {
 	return nil
 }
 
-// omitValues keeps what nobody looks at out of a receipt, where it would count against the transaction's size.
+// omitValues drops values that the caller does not need. In a receipt they would count against the
+// transaction's size limit.
 func (o *outcome) omitValues(omit bool) {
 	for i := 0; omit && i < len(o.rows); i++ {
 		o.rows[i].Value = nil
 	}
 }
 
-// runner runs a function as a transaction of the data, and returns its version.
+// runner runs a function as a transaction on the data shard, and returns its version.
 type runner func(ctx context.Context, do func(*strong.Tx) error) (shard.Version, error)
 
-// alone returns the runner of a transaction that has a commit of its own.
+// unqueued returns a runner for a transaction that has its own commit.
 func (s *Store) alone(o strong.TxOptions) runner {
 	return func(ctx context.Context, do func(*strong.Tx) error) (shard.Version, error) {
 		var aborted error
@@ -87,29 +90,30 @@ func (s *Store) alone(o strong.TxOptions) runner {
 			return aborted
 		})
 		if errors.Is(err, kv.ErrConflict) && aborted == nil && o.Attempts == 0 {
-			err = kv.ErrLocked // no condition has failed: others were quicker until the time was up
+			err = kv.ErrLocked // no condition failed: other transactions kept winning until the deadline
 		}
 		return version, err
 	}
 }
 
-// guessing is alone for the verbs that call no function of their caller, which must not be shown the past.
+// optimistic returns a runner whose first run may see stale data. It must not be used for verbs
+// that call a user's function.
 func (s *Store) guessing() runner { return s.alone(strong.TxOptions{Guess: true}) }
 
-// queued returns the runner of a transaction that shares its commit with others on the same key.
+// queued returns a runner for a transaction that shares its commit with others on the same key.
 func (s *Store) queued(table, key string) runner {
 	return func(ctx context.Context, do func(*strong.Tx) error) (shard.Version, error) {
-		// No table has a slash in its name.
+		// A table name cannot contain a slash, so the queue name is unambiguous.
 		return s.queues.Transact(ctx, strong.QueuedCall{Queue: table + "/" + key, Token: kv.CallOptionsOf(ctx).IdempotencyKey, Do: do})
 	}
 }
 
-// transact does some work in a transaction that has a commit of its own.
+// transact runs do in a transaction that has its own commit.
 func (s *Store) transact(ctx context.Context, o strong.TxOptions, asked request, do work) (outcome, error) {
 	return s.transactBy(ctx, s.alone(o), asked, do)
 }
 
-// transactBy is the one door of all writes to tables with names.
+// transactBy is the common path of all transactions on named tables. It handles idempotency keys.
 func (s *Store) transactBy(ctx context.Context, run runner, asked request, do work) (outcome, error) {
 	var (
 		tx *Tx
@@ -126,7 +130,7 @@ func (s *Store) transactBy(ctx context.Context, run runner, asked request, do wo
 		return outcome{}, err
 	}
 	r.version = cmp.Or(r.version, version)
-	for i := range r.rows { // a receipt keeps them as its call has read them
+	for i := range r.rows { // a receipt stores the versions as its call read them
 		r.rows[i].Version = strong.AbsoluteVersion(r.rows[i].Version, r.version)
 	}
 	report(ctx, r.version, 0)

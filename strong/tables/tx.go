@@ -14,13 +14,14 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// Tx is one run of a transaction's function. It shows all consistent tables at one version, with its
-// own writes on top; those show neither a context nor an end. It is not safe for concurrent use.
+// Tx is one run of a transaction's function. It reads all strong tables at one version, overlaid
+// with its own writes, whose entries have neither a context nor an expiry time. It is not safe for
+// concurrent use.
 type Tx struct {
 	store  *Store
 	raw    *strong.Tx
-	tables []record // by name
-	// missing is the last table that was not there.
+	tables []record // the records read so far, sorted by name
+	// missing is the latest table that was found not to exist.
 	missing string
 }
 
@@ -33,15 +34,15 @@ func (tx *Tx) Get(table, key string) (kv.Entry, error) {
 	return found(tx.store.entry(r))
 }
 
-// Put gives a key a copy of a value, with the table's time to live.
+// Put sets a key to a copy of value, with the table's default time to live.
 func (tx *Tx) Put(table, key string, value []byte) error { return tx.put(table, key, value, nil) }
 
-// PutFor is Put with a time to live, which may be kv.Forever.
+// PutFor is like Put, with a time to live, which may be kv.Forever.
 func (tx *Tx) PutFor(table, key string, value []byte, ttl time.Duration) error {
 	return tx.put(table, key, value, &ttl)
 }
 
-// Delete removes a key, if it is there.
+// Delete removes a key, if it exists.
 func (tx *Tx) Delete(table, key string) error {
 	_, k, err := tx.locate(table, key)
 	if err != nil {
@@ -50,11 +51,11 @@ func (tx *Tx) Delete(table, key string) error {
 	return tx.raw.Delete(k)
 }
 
-// Incr adds to the number at a key, of which an absent one has 0, and returns the sum.
+// Incr adds to the integer stored at a key, and returns the sum. An absent key counts as 0.
 func (tx *Tx) Incr(table, key string, by int64) (int64, error) { return tx.incr(table, key, by, nil) }
 
-// Scan yields what a query selects when the loop begins, in the order of the keys. The transaction
-// depends on as much of the query's range as the loop gets to, absent keys included.
+// Scan yields the entries that match a query as of the start of the loop, in key order. The part of
+// the query's range that the loop covers, including absent keys, is validated at commit.
 func (tx *Tx) Scan(table string, q kv.Query) iter.Seq2[kv.Entry, error] {
 	return func(yield func(kv.Entry, error) bool) {
 		sc := scan{store: tx.store, yield: yield}
@@ -62,44 +63,46 @@ func (tx *Tx) Scan(table string, q kv.Query) iter.Seq2[kv.Entry, error] {
 	}
 }
 
-// Match is Scan for a pattern.
+// Match is like Scan, for a pattern.
 func (tx *Tx) Match(table string, p kv.Pattern) iter.Seq2[kv.Entry, error] {
 	return tx.Scan(table, kv.Query{Pattern: p})
 }
 
-// First returns the first entry of a table. Like Last, Next and Prev it returns kv.ErrNotFound if there is none.
+// First returns the first entry of a table. Like Last, Next and Prev, it returns kv.ErrNotFound if
+// there is none.
 func (tx *Tx) First(table string) (kv.Entry, error) { return tx.nearest(table, kv.Query{}) }
 
 // Last returns the last entry of a table.
 func (tx *Tx) Last(table string) (kv.Entry, error) { return tx.nearest(table, kv.Query{Reverse: true}) }
 
-// Next returns the entry after a key, which need not be there.
+// Next returns the first entry after key, which need not exist.
 func (tx *Tx) Next(table, key string) (kv.Entry, error) {
 	return tx.nearest(table, kv.Query{From: key + "\x00"})
 }
 
-// Prev returns the entry before a key, which need not be there.
+// Prev returns the last entry before key, which need not exist.
 func (tx *Tx) Prev(table, key string) (kv.Entry, error) {
 	return tx.nearest(table, kv.Query{To: cmp.Or(key, "\x00"), Reverse: true})
 }
 
-// Nest runs a function as a part of the transaction. If it returns an error or panics its writes are
-// dropped; its reads and locks stay.
+// Nest runs do as a nested transaction. If do returns an error or panics, its writes are rolled
+// back. Its reads and locks are kept.
 func (tx *Tx) Nest(do func(*Tx) error) error {
 	return tx.raw.Nest(func(*strong.Tx) error { return do(tx) })
 }
 
-// Lock keeps others from writing and locking a key until the transaction ends. An older transaction
-// may take it away; then this one runs again. No lock is needed for a correct result.
+// Lock keeps other transactions from writing or locking a key until this one finishes. An older
+// transaction may preempt the lock, in which case this one runs again. Locks only avoid retries;
+// they are never needed for correctness.
 func (tx *Tx) Lock(table, key string) error { return tx.lockKey(tx.raw.Lock, table, key) }
 
-// RLock is like Lock, but lets others RLock.
+// RLock is like Lock, but takes a shared lock.
 func (tx *Tx) RLock(table, key string) error { return tx.lockKey(tx.raw.RLock, table, key) }
 
-// LockTable is Lock for all keys of a table.
+// LockTable is like Lock, for all keys of a table.
 func (tx *Tx) LockTable(table string) error { return tx.lockTable(tx.raw.Lock, table) }
 
-// RLockTable is RLock for all keys of a table.
+// RLockTable is like RLock, for all keys of a table.
 func (tx *Tx) RLockTable(table string) error { return tx.lockTable(tx.raw.RLock, table) }
 
 func (tx *Tx) lockKey(lock func(...shard.Span) error, table, key string) error {
@@ -151,7 +154,7 @@ func (tx *Tx) get(table, key string) (row, error) {
 	return t.row(e, true), err
 }
 
-// put takes the table's time to live for nil.
+// put writes a value. A nil ttl means the table's default.
 func (tx *Tx) put(table, key string, value []byte, ttl *time.Duration) error {
 	t, err := tx.table(table)
 	if err != nil {
@@ -171,7 +174,7 @@ func checkTTL(ttl *time.Duration) error {
 	return nil
 }
 
-// replace is put, but for nil a key that is there ends when it would have.
+// replace is like put, but with a nil ttl an existing key keeps its expiry time.
 func (tx *Tx) replace(table string, old row, value []byte, ttl *time.Duration) error {
 	if old.exists && ttl == nil {
 		return tx.raw.Write(shard.Write{Key: old.Key, Value: value, TTL: shard.KeepTTL})

@@ -25,7 +25,7 @@ func (s *Store) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
 		return kv.TxnResult{}, err
 	}
 	if terms := kv.CallOptionsOf(ctx); terms.IdempotencyKey != "" && !writes(t) {
-		terms.IdempotencyKey = "" // a receipt is a write, and the caller may lack the right to one
+		terms.IdempotencyKey = "" // a receipt is a write, which the caller may not be allowed
 		ctx = kv.WithCallOptions(ctx, terms)
 	}
 	out, err := s.transact(ctx, strong.TxOptions{Guess: writes(t)}, asked, func(tx *Tx, out *outcome) error { return tx.play(t, out) })
@@ -38,7 +38,7 @@ func (s *Store) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
 	return kv.TxnResult{Succeeded: out.effect == stored, Version: uint64(out.version), Entries: s.entries(out.rows)}, nil
 }
 
-// Converse implements kv.Converser.
+// Converse implements kv.InteractiveTransactor.
 func (s *Store) Converse(ctx context.Context, talk func(kv.TxnPart) error) (uint64, error) {
 	if err := refuseKey(ctx, "a transaction in parts"); err != nil {
 		return 0, err
@@ -66,7 +66,7 @@ func writes(t kv.Txn) bool {
 	return slices.ContainsFunc(slices.Concat(t.Then, t.Else), func(s kv.Step) bool { return s.Op != kv.OpGet })
 }
 
-// requestOf refuses a transaction that makes no sense.
+// requestOf validates a transaction, and returns the request that identifies it for idempotency.
 func requestOf(t kv.Txn) (request, error) {
 	switch most := max(len(t.If), len(t.Then), len(t.Else)); {
 	case most == 0:
@@ -102,7 +102,7 @@ func checkStep(s kv.Step) error {
 }
 
 func (tx *Tx) play(t kv.Txn, out *outcome) error {
-	for _, step := range slices.Concat(t.Then, t.Else) { // a mistake shows whichever branch is taken
+	for _, step := range slices.Concat(t.Then, t.Else) { // report a bad table or key whichever branch is taken
 		if _, _, err := tx.locate(step.Table, step.Key); err != nil {
 			return err
 		}
@@ -140,7 +140,7 @@ func (tx *Tx) holds(c kv.Condition) (bool, error) {
 
 func (tx *Tx) take(s kv.Step, out *outcome) error {
 	var ttl *time.Duration
-	if d, _ := s.TTL.Duration(); s.TTL != "" { // see checkStep
+	if d, _ := s.TTL.Duration(); s.TTL != "" { // validated by checkStep
 		ttl = &d
 	}
 	switch s.Op {

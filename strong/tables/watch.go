@@ -18,20 +18,21 @@ import (
 
 const (
 	watchToken backend.TokenKind = 'c'
-	// progressInterval is how often a watcher gets a newer token while only other keys change.
+	// progressInterval is how often a watcher is sent a newer token while only other keys change.
 	progressInterval = 5 * time.Second
-	// A watcher whose copy is staler than suspectStaleness asks the majority itself, and fails at maxStaleness.
-	// A copy that reaches the leader is confirmed every second, and an election takes two or three.
+	// When the local replica is staler than suspectStaleness, a watcher checks for a majority
+	// itself, and fails at maxStaleness. A replica that can reach the leader is confirmed every
+	// second, and an election takes two or three seconds.
 	suspectStaleness, maxStaleness = 2 * time.Second, strong.DefaultTimeout
 )
 
-// errLeft ends a watch whose reader has left the loop.
+// errReaderStopped ends a watch whose consumer has left the loop.
 var errLeft = errors.New("the watcher has left")
 
-// position is how far a watcher is. The zero value is before all entries.
+// position is how far a watcher has read. The zero value is before the initial scan.
 type position struct {
 	table shard.Table
-	// It has all changes up to version, and those of the next one up to key.
+	// The watcher has seen all changes up to version, and those of the next version up to key.
 	version shard.Version
 	key     string
 }
@@ -46,7 +47,8 @@ func (p *position) code(c *codec.Coder) {
 // resumeToken is a position in the history of one group.
 type resumeToken struct {
 	position
-	// origins has the group's origin, or nothing while a member of the first release may have to read the token.
+	// origins holds the group's origin. It is empty while a member of the first release might have
+	// to decode the token.
 	origins []uint64
 }
 
@@ -55,7 +57,7 @@ func (t *resumeToken) code(c *codec.Coder) {
 	codec.Rest(c, &t.origins, func(origin *uint64, c *codec.Coder) { c.Numbers(origin) })
 }
 
-// Watch is WatchSince from now on, without marks.
+// Watch is like WatchSince starting now, but omits the marks.
 func (s *Store) Watch(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Change, error] {
 	all, err := s.WatchSince(ctx, table, p, kv.SinceNow)
 	return func(yield func(kv.Change, error) bool) {
@@ -67,10 +69,13 @@ func (s *Store) Watch(ctx context.Context, table string, p kv.Pattern) iter.Seq2
 	}
 }
 
-// WatchSince yields every change after a token once, by version and then by key; see [kv.Resumer].
-// If the change log no longer reaches back to the token, or the token is another cluster's, it yields
-// [kv.Restarted] and all entries. It ends with kv.ErrCompacted when its reader later falls out of that log.
-// Unless it is local, it ends with kv.ErrNoQuorum when the node has not reached a majority for five seconds.
+// WatchSince yields every change after a resume token exactly once, ordered by version and then by
+// key; see [kv.Resumer].
+//
+// If the change log no longer reaches back to the token, or the token is from another cluster, it
+// yields [kv.Restarted] and then all entries. If the consumer later falls behind the change log,
+// the watch fails with kv.ErrCompacted. Unless it is local, it also fails, with kv.ErrNoQuorum,
+// when the node has not reached a majority for five seconds.
 func (s *Store) WatchSince(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error) {
 	selection, err := backend.Select(table, kv.Query{Pattern: p})
 	if err != nil {
@@ -104,18 +109,19 @@ type watcher struct {
 	table                        record
 	keys                         *strong.Watch
 	at                           position
-	origins                      []uint64 // as in its tokens
+	origins                      []uint64 // copied into its tokens
 	isLocal, isResumed, isSynced bool
-	// told is when it was last given a token, and toldVersion the version in that.
+	// tokenAt is when the latest token was emitted, and tokenVersion the version in it.
 	told        time.Duration
 	toldVersion shard.Version
 	yield       func(kv.Change, error) bool
 	err         error
 }
 
+// seek sets the watcher's starting position from a resume token.
 func (w *watcher) place(since string, view *shard.View) error {
 	now := view.Version()
-	if view.HidesExpired() { // the same release has brought both
+	if view.HidesExpired() { // tokens with an origin came with the same release
 		w.origins = []uint64{view.Origin()}
 	}
 	switch since {
@@ -134,7 +140,7 @@ func (w *watcher) place(since string, view *shard.View) error {
 	case err == nil && len(t.origins) > 0 && t.origins[0] != view.Origin():
 	case err != nil || t.version > now && !w.isLocal:
 		return fmt.Errorf("%w: it is not of this cluster; watch since %q", kv.ErrBadToken, kv.SinceStart)
-	case t.table > w.table.number && t.version > now: // the copy here lags
+	case t.table > w.table.number && t.version > now: // the local replica is behind
 		return kv.ErrNotReady
 	case t.table == w.table.number:
 		w.at = t.position
@@ -143,7 +149,7 @@ func (w *watcher) place(since string, view *shard.View) error {
 	return nil
 }
 
-// advance waits for news, and tells all that this node has.
+// advance waits for changes, and emits all that the local replica has.
 func (w *watcher) advance(ctx context.Context) error {
 	reply := w.store.clock.Call(ctx, w.nextCall())
 	if reply.Err != nil {
@@ -152,12 +158,12 @@ func (w *watcher) advance(ctx context.Context) error {
 	w.catchUp(reply.View, reply.Unchanged)
 	reply.View.Close()
 	if w.err != nil || w.isLocal || reply.Staleness <= suspectStaleness {
-		return nil //nolint:nilerr // the caller reports w.err after the changes before it
+		return nil //nolint:nilerr // the caller reports w.err after the earlier changes
 	}
 	return w.confirm(ctx, max(maxStaleness-reply.Staleness, suspectStaleness))
 }
 
-// nextCall returns the local read that waits for what the watcher needs next.
+// nextCall returns the local read that waits for whatever the watcher needs next.
 func (w *watcher) nextCall() strong.Call {
 	call := strong.Call{Shard: strong.Data, Timeout: strong.DefaultTimeout, Read: strong.Read{Local: true}}
 	switch {
@@ -171,7 +177,8 @@ func (w *watcher) nextCall() strong.Call {
 	return call
 }
 
-// catchUp tells what a view has for the watcher. Up to the version unchanged that is nothing.
+// catchUp emits the changes in a view that the watcher has not seen. Nothing relevant has changed
+// up to the version unchanged.
 func (w *watcher) catchUp(view *shard.View, unchanged shard.Version) {
 	var err error
 	if w.at.table != 0 {
@@ -191,8 +198,8 @@ func (w *watcher) catchUp(view *shard.View, unchanged shard.Version) {
 	}
 }
 
-// confirm fails unless a majority answers in time. Otherwise a watch at a node that is cut off would look
-// like one of keys that nobody writes.
+// confirm fails unless a majority answers in time. Without it, a watch on a node that is cut off
+// would look like a watch on keys that nobody writes.
 func (w *watcher) confirm(ctx context.Context, timeout time.Duration) error {
 	reply := w.store.clock.Call(ctx, strong.Call{Shard: strong.Data, Timeout: timeout})
 	if reply.Err != nil {
@@ -202,7 +209,8 @@ func (w *watcher) confirm(ctx context.Context, timeout time.Duration) error {
 	return nil
 }
 
-// restart tells all entries. Their tokens begin anew: no other view has just these.
+// restart emits all entries. Their tokens lead to another restart, because a scan cannot be resumed
+// on a different view.
 func (w *watcher) restart(view *shard.View) error {
 	if t, err := w.store.liveRecord(view, w.table.name); err != nil || t.number != w.table.number {
 		return cmp.Or(err, kv.ErrNoTable)
@@ -230,7 +238,8 @@ func (w *watcher) change(e shard.Entry) bool {
 	return w.show(e)
 }
 
-// follow takes a later record of the table's name, which is its drop unless only options have changed.
+// follow handles a change to the table's record. It returns an error unless only the options have
+// changed.
 func (w *watcher) follow(e shard.Entry) error {
 	var t record
 	if err := decode(e, t.code); err != nil || t.number != w.table.number {
@@ -251,7 +260,7 @@ func (w *watcher) show(e shard.Entry) bool {
 	return w.tell(kv.Change{Entry: w.store.entry(w.table.row(e, exists)), Deleted: !exists})
 }
 
-// tell yields unless the watch has ended, and reports whether it goes on.
+// emit yields a change unless the watch has ended, and reports whether it continues.
 func (w *watcher) tell(c kv.Change) bool {
 	c.Table, c.Token = w.table.name, watchToken.Wrap(w.table.name, codec.Encode((&resumeToken{w.at, w.origins}).code))
 	if w.told, w.toldVersion = w.store.clock.Now(), w.at.version; w.err == nil && !w.yield(c, nil) {

@@ -17,7 +17,8 @@ import (
 
 var errTakesNoCondition = fmt.Errorf("%w (contexts and conditions are for a put or delete of one key)", kv.ErrBadContext)
 
-// Put writes values in one transaction. A context is a condition.
+// Put writes values in one transaction. A context in the options is a condition on the key's
+// version.
 func (s *Store) Put(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
 	if len(kvs) == 1 && kv.CallOptionsOf(ctx).OmitPrevious {
 		return s.putOne(ctx, table, kvs[0], o)
@@ -67,8 +68,8 @@ func (s *Store) Delete(ctx context.Context, table string, keys []string, o kv.Wr
 	})
 }
 
-// Incr adds to the number at a key; see [kv.Updater]. Calls without a condition that wait for the same
-// key at this node share a commit.
+// Incr adds to the integer stored at a key; see [kv.Updater]. Concurrent unconditional calls for
+// the same key on this node share a commit.
 func (s *Store) Incr(ctx context.Context, table, key string, by int64, o kv.WriteOptions) (kv.Counted, error) {
 	run := s.queued(table, key)
 	if hasCondition(o) { // the versions inside a series are not known before its commit
@@ -88,7 +89,7 @@ func (s *Store) Incr(ctx context.Context, table, key string, by int64, o kv.Writ
 	return kv.Counted{Written: w, Number: n + by}, cmp.Or(err, unreadable)
 }
 
-// Expire lets a key end after a time from now; see [kv.Updater].
+// Expire sets a key's time to live; see [kv.Updater].
 func (s *Store) Expire(ctx context.Context, table, key string, ttl time.Duration, o kv.WriteOptions) (kv.Written, error) {
 	o.TTL = &ttl
 	return s.write(ctx, s.guessing(), table, []string{key}, o, request{"expire"}, func(tx *Tx, out *outcome) error {
@@ -99,7 +100,7 @@ func (s *Store) Expire(ctx context.Context, table, key string, ttl time.Duration
 	})
 }
 
-// Update replaces the value of a key by what fn makes of it.
+// Update replaces the value of a key with the result of fn.
 func (s *Store) Update(ctx context.Context, table, key string, fn kv.UpdateFunc, o kv.WriteOptions) (kv.Written, error) {
 	return s.write(ctx, s.alone(strong.TxOptions{}), table, []string{key}, o, request{"update"}, func(tx *Tx, out *outcome) error {
 		switch value, err := fn(s.entry(out.rows[0])); {
@@ -117,8 +118,8 @@ func (s *Store) Update(ctx context.Context, table, key string, fn kv.UpdateFunc,
 	})
 }
 
-// UpdateAll is Update for each key that is still there at its turn, a transaction for each. It returns
-// for how many fn has given a value or a delete.
+// UpdateAll calls Update for each key that still exists when its turn comes, each in its own
+// transaction. It returns the number of keys that fn changed or deleted.
 func (s *Store) UpdateAll(ctx context.Context, table string, fn kv.UpdateFunc, o kv.WriteOptions) (updated int, err error) {
 	if err := refuseKey(ctx, "an update of all keys"); err != nil {
 		return 0, err
@@ -137,9 +138,10 @@ func (s *Store) UpdateAll(ctx context.Context, table string, fn kv.UpdateFunc, o
 	return updated, cmp.Or(err, unread)
 }
 
-// write does some work whose outcome begins with the rows of the keys, if the options' condition holds.
+// write is the common path of single-table writes. It reads the keys into the outcome's rows,
+// checks the condition in the options, and then runs do.
 func (s *Store) write(ctx context.Context, run runner, table string, keys []string, o kv.WriteOptions, asked request, do work) (kv.Written, error) {
-	if kv.CallOptionsOf(ctx).IdempotencyKey != "" { // else nobody reads it
+	if kv.CallOptionsOf(ctx).IdempotencyKey != "" { // otherwise the request is not used
 		asked = append(asked, table, o)
 		for _, key := range keys {
 			asked = append(asked, []byte(key))
@@ -170,7 +172,7 @@ func (s *Store) write(ctx context.Context, run runner, table string, keys []stri
 	return w, err
 }
 
-// note adds a key to an outcome, as it is now.
+// appendRow reads a key and adds it to the outcome.
 func (tx *Tx) note(out *outcome, table, key string) error {
 	r, err := tx.get(table, key)
 	return cmp.Or(err, out.add(r))
