@@ -34,7 +34,7 @@ func (s *Slot) Adopt(ctx context.Context) ([]kv.RestoredTable, error) {
 	}
 	defer s.adopting.Unlock()
 	ctx = kv.WithCallOptions(ctx, kv.CallOptions{})
-	if err := s.maybeGiveWay(ctx); err != nil {
+	if err := s.maybeHandOver(ctx); err != nil {
 		return nil, err
 	}
 	labels, err := s.savedLabels()
@@ -55,18 +55,18 @@ func (s *Slot) Adopt(ctx context.Context) ([]kv.RestoredTable, error) {
 
 // maybeHandOver freezes and saves the member's tables and replaces it with an empty one, if there
 // is a group that it should yield to.
-func (s *Slot) maybeGiveWay(ctx context.Context) error {
+func (s *Slot) maybeHandOver(ctx context.Context) error {
 	m := s.Member()
-	m.look(ctx)
+	m.refresh(ctx)
 	all := s.network.all()
 	own := &all[0]
-	if !slices.ContainsFunc(all, func(h hello) bool { return own.givesWayTo(&h) }) {
+	if !slices.ContainsFunc(all, func(h hello) bool { return own.yieldsTo(&h) }) {
 		return nil
 	}
 	if err := s.awaitMajorityOfOthers(ctx); err != nil {
 		return err
 	}
-	if !own.isStranded {
+	if !own.isOrphaned {
 		if err := m.Cede(ctx); err != nil {
 			return fmt.Errorf("close the tables of this node's group, which takes a majority of its voters (or 'kvnode cluster recover'): %w", err)
 		}
@@ -74,7 +74,7 @@ func (s *Slot) maybeGiveWay(ctx context.Context) error {
 	if err := s.save(ctx, m); err != nil {
 		return fmt.Errorf("save this node's tables: %w", err)
 	}
-	return s.renew(m, "this node's tables are being adopted")
+	return s.reset(m, "this node's tables are being adopted")
 }
 
 // awaitMajorityOfOthers fails unless this node can hear a group that it yields to, and every such
@@ -83,11 +83,11 @@ func (s *Slot) maybeGiveWay(ctx context.Context) error {
 func (s *Slot) awaitMajorityOfOthers(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, electionGrace)
 	defer cancel()
-	until(ctx, func() bool {
+	poll(ctx, func() bool {
 		all := s.network.all()
 		err = fmt.Errorf("%w: the other group of voters has fallen silent: try again when it is connected", kv.ErrNoQuorum)
 		for _, h := range all {
-			if !all[0].givesWayTo(&h) {
+			if !all[0].yieldsTo(&h) {
 				continue
 			}
 			if err = nil; !s.network.hasMajority(&h) {
@@ -103,7 +103,7 @@ func (s *Slot) awaitMajorityOfOthers(ctx context.Context) (err error) {
 // save writes a backup of the member's replica, which no longer changes.
 func (s *Slot) save(ctx context.Context, m *Member) (err error) {
 	var status strong.Status
-	until(ctx, func() bool {
+	poll(ctx, func() bool {
 		status, err = m.status(ctx)
 		return err != nil || !status.Shards[strong.Data].IsConcluding
 	})
@@ -172,7 +172,7 @@ func (s *Slot) restore(ctx context.Context, label string) ([]kv.RestoredTable, e
 	if err := m.NoteAdoption(ctx, label); err != nil {
 		return counts, err
 	}
-	m.look(ctx)
+	m.refresh(ctx)
 	return counts, os.Remove(file.Name())
 }
 

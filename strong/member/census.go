@@ -30,10 +30,10 @@ func (m *Member) Census(ctx context.Context) (c backend.TableDirectory, leads bo
 // Recall replaces the slot's list of known table directories.
 func (s *Slot) Recall(all []backend.TableDirectory) {
 	s.network.mu.Lock()
-	s.network.censuses = all
+	s.network.directories = all
 	s.network.mu.Unlock()
 	if m := s.Member(); m != nil {
-		m.rival.Store(m.network.rival())
+		m.dominant.Store(m.network.dominant())
 	}
 }
 
@@ -45,11 +45,11 @@ func (s *Slot) IsExtinct(g backend.Group, nodes []string) bool {
 }
 
 func (h *hello) group() backend.Group {
-	return backend.Group{Origin: h.origin, Generation: uint64(h.reach.Generation)}
+	return backend.Group{Origin: h.origin, Generation: uint64(h.logEnd.Generation)}
 }
 
-func (n *network) recallsGroups() bool {
+func (n *network) hasDirectories() bool {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
-	return len(n.censuses) > 0
+	return len(n.directories) > 0
 }

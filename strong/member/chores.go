@@ -13,15 +13,15 @@ import (
 
 // taskInterval is the period of the background tasks. Whatever fails in one round is retried in the
 // next.
-const choreInterval = 250 * time.Millisecond
+const taskInterval = 250 * time.Millisecond
 
-func repeat(ctx context.Context, chore func(context.Context)) {
-	tick := time.NewTicker(choreInterval)
+func repeat(ctx context.Context, task func(context.Context)) {
+	tick := time.NewTicker(taskInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-			chore(ctx)
+			task(ctx)
 		case <-ctx.Done():
 			return
 		}
@@ -30,15 +30,15 @@ func repeat(ctx context.Context, chore func(context.Context)) {
 
 // refresh updates the member's cached state from the local replica, and broadcasts a hello. It
 // waits for no other node.
-func (m *Member) look(ctx context.Context) {
+func (m *Member) refresh(ctx context.Context) {
 	if names, err := m.Names(kv.WithCallOptions(ctx, kv.CallOptions{Local: true})); err == nil {
 		m.names.Store(&names)
 	}
-	if lineage, err := m.Lineage(ctx); err == nil {
-		m.lineage.Store(&lineage)
+	if adoption, err := m.Lineage(ctx); err == nil {
+		m.adoption.Store(&adoption)
 	}
 	m.announce(ctx)
-	m.rival.Store(m.network.rival())
+	m.dominant.Store(m.network.dominant())
 }
 
 func (m *Member) announce(ctx context.Context) {
@@ -49,16 +49,16 @@ func (m *Member) announce(ctx context.Context) {
 	data := status.Shards[strong.Data]
 	m.hasLeader.Store(data.Reign.Leader != 0)
 	if data.Group.Origin != 0 {
-		m.isFounded.Store(true)
+		m.isBootstrapped.Store(true)
 	}
 	own := hello{
-		Address: status.Address, origin: data.Group.Origin, reach: data.Reach, version: data.Version, isVolatile: m.cfg.Dir == "",
-		isStranded: status.Standing == strong.Orphaned, adopted: m.lineage.Load().Adopted, weight: m.weight(status),
+		Address: status.Address, origin: data.Group.Origin, logEnd: data.Reach, version: data.Version, isVolatile: m.cfg.Dir == "",
+		isOrphaned: status.Standing == strong.Orphaned, adopted: m.adoption.Load().Adopted, weight: m.weight(status),
 	}
 	if data.Reign.Leader == 0 {
 		own.adopted = append(slices.Clip(own.adopted), noLeader)
 	}
-	if slices.ContainsFunc(m.network.all(), func(h hello) bool { return h.isRivalOf(&own) }) {
+	if slices.ContainsFunc(m.network.all(), func(h hello) bool { return h.isForeignTo(&own) }) {
 		own.tables = *m.names.Load()
 	}
 	m.network.announce(own)
@@ -67,25 +67,25 @@ func (m *Member) announce(ctx context.Context) {
 // weight returns the weight for the member's hellos.
 func (m *Member) weight(status strong.Status) int {
 	data := status.Shards[strong.Data]
-	if m.lineage.Load().IsCeded || status.Standing != strong.Current || data.IsConcluding {
+	if m.adoption.Load().IsCeded || status.Standing != strong.Current || data.IsConcluding {
 		return 0
 	}
 	return len(data.Roster.Voters)
 }
 
 // runAutopilot feeds the autopilot, and proposes its changes for the groups that this member leads.
-func (m *Member) tend(ctx context.Context, steward *seats.Autopilot) {
-	ctx, cancel := context.WithTimeout(ctx, presence) // the autopilot must observe without long gaps
+func (m *Member) runAutopilot(ctx context.Context, autopilot *seats.Autopilot) {
+	ctx, cancel := context.WithTimeout(ctx, presenceTimeout) // the autopilot must observe without long gaps
 	defer cancel()
-	steward.See(m.node.Now(), m.nodes())
+	autopilot.See(m.node.Now(), m.nodes())
 	if all := m.network.all(); all[0].weight == 0 || slices.ContainsFunc(all, func(h hello) bool { return h.outweighs(&all[0]) }) {
 		return // leave new disks to the group that will survive
 	}
 	status, _ := m.status(ctx) // on error it leads nothing
 	m.findRenamed(ctx, status.Shards[strong.Data].Roster)
 	for id, s := range status.Shards {
-		if next, ok := steward.Next(status, id); ok && !m.isLoneInMemory(s.Roster) {
-			m.note("change seats", strong.Client{Node: m.node, Shard: id}.Reseat(ctx, next))
+		if next, ok := autopilot.Next(status, id); ok && !m.isSingleInMemory(s.Roster) {
+			m.logFailure("change seats", strong.Client{Node: m.node, Shard: id}.Reseat(ctx, next))
 		}
 	}
 }
@@ -103,12 +103,12 @@ func (m *Member) findRenamed(ctx context.Context, r shard.Configuration) {
 // sweep calls Tidy if the member is the leader.
 func (m *Member) sweep(ctx context.Context) {
 	if status, err := m.status(ctx); err == nil && status.Shards[strong.Data].Leads() {
-		m.note("tidy", m.Tidy(ctx))
+		m.logFailure("tidy", m.Tidy(ctx))
 	}
 }
 
-func (m *Member) note(chore string, err error) {
+func (m *Member) logFailure(task string, err error) {
 	if err != nil {
-		m.cfg.Logger.Debug("chore of consistent tables put off", "chore", chore, "error", err)
+		m.cfg.Logger.Debug("chore of consistent tables put off", "chore", task, "error", err)
 	}
 }

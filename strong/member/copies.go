@@ -14,7 +14,7 @@ import (
 // whose client waits for all replicas puts the version in its hellos, and the other nodes send a
 // hello as soon as they have applied it.
 
-var _ tables.Copies = gate{}
+var _ tables.ReplicaWaiter = gate{}
 
 func (g gate) AwaitCopies(ctx context.Context, v shard.Version) (int, error) {
 	return g.m.network.awaitCopies(ctx, v)
@@ -22,16 +22,16 @@ func (g gate) AwaitCopies(ctx context.Context, v shard.Version) (int, error) {
 
 // reportVersions sends a hello whenever the local replica reaches a version that another node is
 // waiting for.
-func (m *Member) confirm(ctx context.Context) {
+func (m *Member) reportVersions(ctx context.Context) {
 	data := strong.Client{Node: m.node, Shard: strong.Data}
 	for {
 		select {
-		case <-m.network.asked:
+		case <-m.network.versionWanted:
 		case <-ctx.Done():
 			return
 		}
 		// On error, the next hello asks again.
-		if view, _, err := data.View(ctx, strong.Read{Local: true, AtLeast: m.network.owed()}); err == nil {
+		if view, _, err := data.View(ctx, strong.Read{Local: true, AtLeast: m.network.awaitedVersion()}); err == nil {
 			view.Close()
 			m.announce(ctx)
 		}
@@ -41,22 +41,22 @@ func (m *Member) confirm(ctx context.Context) {
 // awaitCopies waits until all connected replicas have a version. The local one must already have
 // it.
 func (n *network) awaitCopies(ctx context.Context, v shard.Version) (int, error) {
-	ctx, cancel := limited(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	n.mu.Lock()
 	isNew := v > n.own.wanted
 	n.own.wanted = max(n.own.wanted, v)
 	n.mu.Unlock()
 	if isNew {
-		n.greet()
+		n.broadcastHello()
 	}
 	for {
-		have, lacking, news := n.copiesOf(v)
+		have, lacking, changed := n.copiesOf(v)
 		if lacking == "" {
 			return have, nil
 		}
 		select {
-		case <-news:
+		case <-changed:
 		case <-ctx.Done():
 			return have, fmt.Errorf("%w (a majority has it, and %s does not yet)", kv.ErrNotAcknowledged, lacking)
 		}
@@ -65,7 +65,7 @@ func (n *network) awaitCopies(ctx context.Context, v shard.Version) (int, error)
 
 // copiesOf counts the connected replicas that have a version, and names one that lacks it. The
 // channel is closed when the result may have changed.
-func (n *network) copiesOf(v shard.Version) (have int, lacking string, news <-chan struct{}) {
+func (n *network) copiesOf(v shard.Version) (have int, lacking string, changed <-chan struct{}) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	for _, p := range n.peers {
@@ -77,11 +77,11 @@ func (n *network) copiesOf(v shard.Version) (have int, lacking string, news <-ch
 			lacking = p.Node
 		}
 	}
-	return have + 1, lacking, n.news
+	return have + 1, lacking, n.changed
 }
 
 // awaitedVersion returns the highest version that a connected replica is waiting for.
-func (n *network) owed() (v shard.Version) {
+func (n *network) awaitedVersion() (v shard.Version) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	for _, p := range n.peers {
@@ -93,11 +93,11 @@ func (n *network) owed() (v shard.Version) {
 }
 
 func (n *network) isCopyLocked(p *peer) bool {
-	return p.isThere() && p.Node != n.own.Node && p.origin != 0 && !p.isStrangerTo(&n.own)
+	return p.isPresent() && p.Node != n.own.Node && p.origin != 0 && !p.isIncompatibleWith(&n.own)
 }
 
 // withDefaultTimeout adds strong.DefaultTimeout to a context that has no deadline.
-func limited(ctx context.Context) (context.Context, context.CancelFunc) {
+func withDefaultTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return context.WithCancel(ctx)
 	}

@@ -22,7 +22,7 @@ const (
 
 // openDisk opens the member's store. The returned function closes it, and may be called more than
 // once.
-func openDisc(cfg Config) (strong.Disk, func() error, error) {
+func openDisk(cfg Config) (strong.Disk, func() error, error) {
 	if cfg.Dir == "" {
 		return &volatile{rows: store.NewMemory()}, func() error { return nil }, nil
 	}

@@ -24,7 +24,7 @@ func (s *Slot) Health(ctx context.Context) *kv.ReplicaStatus {
 		return &kv.ReplicaStatus{Problem: "they have stopped, and are tried again every few seconds: " + (*failure).Error()}
 	}
 	if s.network.space.isWaiting.Load() {
-		return &kv.ReplicaStatus{Problem: waitsForRoom}
+		return &kv.ReplicaStatus{Problem: diskFullMessage}
 	}
 	m := s.Member()
 	if m == nil {
@@ -49,14 +49,14 @@ func (m *Member) health(ctx context.Context) *kv.ReplicaStatus {
 		return nil
 	}
 	h := healthOf(m.viewOf(status))
-	switch rival := m.rival.Load(); {
+	switch dominant := m.dominant.Load(); {
 	case h.Problem != "":
-		if nodes := m.network.rivalNodes(); len(nodes) > 0 && status.Err == nil && status.Standing == strong.Current {
+		if nodes := m.network.foreignNodes(); len(nodes) > 0 && status.Err == nil && status.Standing == strong.Current {
 			h.Problem += "; another group of voters runs at " + strings.Join(nodes, ", ") + ": if it replaces this one, stop this node and move the folder 'consistent' out of its data directory instead"
 		}
-	case rival != nil:
-		h.Problem = "another group of voters has others: " + m.network.adviceAbout(rival)
-	case m.lineage.Load().IsCeded:
+	case dominant != nil:
+		h.Problem = "another group of voters has others: " + m.network.adviceAbout(dominant)
+	case m.adoption.Load().IsCeded:
 		h.Problem = "another group of voters has others: run 'kvnode cluster adopt' at this node"
 	case !kv.CallOptionsOf(ctx).Local:
 		h.Problem = m.probe(ctx, status)

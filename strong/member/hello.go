@@ -21,7 +21,7 @@ type hello struct {
 	shard.Address
 	origin uint64
 	// logEnd is the generation and the end of the log of the sender's data replica.
-	reach shard.LogPosition
+	logEnd shard.LogPosition
 	// version is the version of that replica, and wanted the latest version that the sender has
 	// asked all replicas to confirm.
 	version, wanted shard.Version
@@ -31,9 +31,9 @@ type hello struct {
 	weight int
 	// isOrphaned says that a recovery has superseded the sender, which may hold writes that the
 	// others lack.
-	isStranded bool
+	isOrphaned bool
 	// recoverer names the node that is asked to recover the groups from this generation.
-	heir string
+	recoverer string
 	// tables lists the group's tables, but only while the sender hears a group of another origin.
 	// adopted is as in tables.AdoptionState.
 	tables, adopted []string
@@ -43,13 +43,13 @@ func (h *hello) code(c *codec.Coder) {
 	c.Format(helloFormat)
 	codec.Bytes(c, &h.Node)
 	c.Numbers(&h.Disc, &h.origin)
-	h.reach.Code(c)
+	h.logEnd.Code(c)
 	codec.Number(c, &h.version)
 	codec.Number(c, &h.wanted)
 	c.Bool(&h.isVolatile)
 	codec.Number(c, &h.weight)
-	c.Bool(&h.isStranded)
-	codec.Bytes(c, &h.heir)
+	c.Bool(&h.isOrphaned)
+	codec.Bytes(c, &h.recoverer)
 	for _, names := range []*[]string{&h.tables, &h.adopted} {
 		codec.List(c, names, func(name *string, c *codec.Coder) { codec.Bytes(c, name) })
 	}
@@ -59,17 +59,17 @@ func (h *hello) code(c *codec.Coder) {
 func (h *hello) node() seats.Node { return seats.Node{Address: h.Address, IsVolatile: h.isVolatile} }
 
 // isForeignTo reports whether two nodes have replicas of independently bootstrapped groups.
-func (h *hello) isRivalOf(other *hello) bool {
+func (h *hello) isForeignTo(other *hello) bool {
 	return h.origin != 0 && other.origin != 0 && h.origin != other.origin
 }
 
 // isIncompatibleWith is like isForeignTo, but is also true for different generations of one origin.
-func (h *hello) isStrangerTo(other *hello) bool {
-	return h.isRivalOf(other) || h.origin != 0 && other.origin != 0 && h.reach.Generation != other.reach.Generation
+func (h *hello) isIncompatibleWith(other *hello) bool {
+	return h.isForeignTo(other) || h.origin != 0 && other.origin != 0 && h.logEnd.Generation != other.logEnd.Generation
 }
 
 // outweighs reports whether h belongs to a foreign group that wins against other's: the one with
 // more voters or, on a tie, the lower origin.
 func (h *hello) outweighs(other *hello) bool {
-	return h.isRivalOf(other) && h.weight > 0 && cmp.Or(cmp.Compare(h.weight, other.weight), cmp.Compare(other.origin, h.origin)) > 0
+	return h.isForeignTo(other) && h.weight > 0 && cmp.Or(cmp.Compare(h.weight, other.weight), cmp.Compare(other.origin, h.origin)) > 0
 }

@@ -29,7 +29,7 @@ func (s *Slot) Leave(ctx context.Context) error {
 	// it notices.
 	s.network.isLeaving.Store(true)
 	select {
-	case <-time.After(presence + choreInterval):
+	case <-time.After(presenceTimeout + taskInterval):
 	case <-ctx.Done():
 	}
 	// Give up the vote first: a node can learn that this has succeeded only while it still has a
@@ -38,12 +38,12 @@ func (s *Slot) Leave(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, presence)
+	ctx, cancel := context.WithTimeout(ctx, presenceTimeout)
 	defer cancel()
 	for err = kv.ErrConflict; errors.Is(err, kv.ErrConflict); {
 		_, err = m.propose(ctx, func(r shard.Configuration) (shard.Seating, error) { return seats.Without(r, m.nodes(), m.cfg.Name) })
 	}
-	m.note("give up the seat", err) // a leftover learner does not affect availability
+	m.logFailure("give up the seat", err) // a leftover learner does not affect availability
 	return nil
 }
 

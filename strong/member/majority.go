@@ -69,7 +69,7 @@ func (w *majorityWatch) observe(cfg Config, v voters.View, now time.Duration) vo
 func (m *Member) viewOf(status strong.Status) voters.View {
 	v := voters.View{Status: status, Due: m.lastView.Load().Due}
 	for _, h := range m.network.present() {
-		v.Peers = append(v.Peers, voters.Peer{Address: h.Address, Version: h.version, LastIndex: h.reach.Index})
+		v.Peers = append(v.Peers, voters.Peer{Address: h.Address, Version: h.version, LastIndex: h.logEnd.Index})
 	}
 	return v
 }
@@ -77,7 +77,7 @@ func (m *Member) viewOf(status strong.Status) voters.View {
 // errNoQuorum explains a timeout. It uses the last cached status, because a busy or stalled node
 // would be slow to provide a new one.
 func (m *Member) errNoQuorum(id shard.ID, cause error) error {
-	why := waitsForRoom
+	why := diskFullMessage
 	if !m.network.space.isWaiting.Load() {
 		why = m.viewOf(m.lastView.Load().Status).WhyNoQuorum(id)
 	}

@@ -18,12 +18,12 @@ func TestLosingAndRegainingTheMajorityIsOneWarningEach(t *testing.T) {
 	var log strings.Builder
 	var w majorityWatch
 	cfg := Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}
-	roster := shard.Configuration{Voters: []uint64{1, 2}, Members: []shard.Member{
+	config := shard.Configuration{Voters: []uint64{1, 2}, Members: []shard.Member{
 		{ID: 1, Seat: shard.Seat{Address: shard.Address{Node: "a", Disc: 1}}}, {ID: 2, Seat: shard.Seat{Address: shard.Address{Node: "b", Disc: 2}}},
 	}}
 	for second, leader := range []uint64{0, 1, 0, 2, 0, 0, 0, 0, 0, 1, 1} { // the first two gaps are ordinary elections
-		data := shard.Status{Applied: 1, Roster: roster, Reign: shard.Leadership{Leader: leader}}
-		v := voters.View{Status: strong.Status{Shards: map[shard.ID]shard.Status{strong.Data: data}}, Peers: []voters.Peer{{Address: roster.Members[0].Address}}}
+		data := shard.Status{Applied: 1, Roster: config, Reign: shard.Leadership{Leader: leader}}
+		v := voters.View{Status: strong.Status{Shards: map[shard.ID]shard.Status{strong.Data: data}}, Peers: []voters.Peer{{Address: config.Members[0].Address}}}
 		w.observe(cfg, v, time.Duration(second)*time.Second)
 	}
 	lines := strings.Split(strings.TrimSpace(log.String()), "\n")

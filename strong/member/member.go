@@ -45,7 +45,7 @@ import (
 )
 
 // closeTimeout is how long closing waits for a disk write before it closes the store underneath it.
-const closePatience = 5 * time.Second
+const closeTimeout = 5 * time.Second
 
 // Config configures a member.
 type Config struct {
@@ -57,7 +57,7 @@ type Config struct {
 	Logger *slog.Logger
 	Alarm  func(error)
 
-	openDisc func(Config) (strong.Disk, func() error, error) // set only by tests
+	openDisk func(Config) (strong.Disk, func() error, error) // set only by tests
 }
 
 // Member serves the strong tables from one store. Its Slot stops its goroutines. It is safe for
@@ -67,62 +67,62 @@ type Member struct {
 
 	cfg       Config
 	node      *strong.Node
-	closeDisc func() error
+	closeDisk func() error
 	network   *network
 	// names caches the table names of the local replica. Like the other atomic fields, it is
 	// updated by a background task, and may be slightly stale.
-	names     atomic.Pointer[[]string]
-	isFounded atomic.Bool
-	hasLeader atomic.Bool
-	failure   atomic.Pointer[error] // the store's failure, once the slot has noticed it
+	names          atomic.Pointer[[]string]
+	isBootstrapped atomic.Bool
+	hasLeader      atomic.Bool
+	failure        atomic.Pointer[error] // the store's failure, once the slot has noticed it
 	// adoption is the local replica's adoption state, and dominant the hello of a foreign group
 	// that outweighs ours, or nil.
-	lineage atomic.Pointer[tables.Lineage]
-	rival   atomic.Pointer[hello]
+	adoption atomic.Pointer[tables.AdoptionState]
+	dominant atomic.Pointer[hello]
 	// lastView is the latest view of the voters.
 	lastView atomic.Pointer[voters.View]
 
-	stop   context.CancelFunc
-	chores sync.WaitGroup
+	stop  context.CancelFunc
+	tasks sync.WaitGroup
 }
 
 func open(cfg Config, network *network) (*Member, error) {
-	if cfg.openDisc == nil {
-		cfg.openDisc = openDisc
+	if cfg.openDisk == nil {
+		cfg.openDisk = openDisk
 	}
-	disc, closeDisc, err := cfg.openDisc(cfg)
+	backing, closeDisk, err := cfg.openDisk(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("open the store of consistent tables: %w", err)
 	}
-	disc = watchSpace(disc, &network.space, cfg.Alarm)
-	m := &Member{cfg: cfg, closeDisc: closeDisc, network: network}
-	if m.node, err = strong.Start(strong.Config{Name: cfg.Name, IsVolatile: cfg.Dir == ""}, disc, m.network, m.report); err != nil {
-		return nil, errors.Join(err, closeDisc())
+	backing = watchSpace(backing, &network.space, cfg.Alarm)
+	m := &Member{cfg: cfg, closeDisk: closeDisk, network: network}
+	if m.node, err = strong.Start(strong.Config{Name: cfg.Name, IsVolatile: cfg.Dir == ""}, backing, m.network, m.report); err != nil {
+		return nil, errors.Join(err, closeDisk())
 	}
 	m.Store = tables.New(gate{m})
 	m.names.Store(new([]string))
-	m.lineage.Store(new(tables.Lineage))
+	m.adoption.Store(new(tables.AdoptionState))
 	m.lastView.Store(new(voters.View))
 	ctx, stop := context.WithCancel(context.Background())
 	m.stop = stop
-	m.look(ctx)
-	m.chores.Go(func() { repeat(ctx, m.look) })
-	m.chores.Go(func() { repeat(ctx, m.sweep) })
-	m.chores.Go(func() { repeat(ctx, m.mind) })
-	m.chores.Go(func() { m.confirm(ctx) })
-	m.chores.Go(func() { m.watchMajority(ctx) })
-	steward := seats.NewAutopilot(seats.DefaultTimeouts())
-	m.chores.Go(func() { repeat(ctx, func(ctx context.Context) { m.tend(ctx, steward) }) })
+	m.refresh(ctx)
+	m.tasks.Go(func() { repeat(ctx, m.refresh) })
+	m.tasks.Go(func() { repeat(ctx, m.sweep) })
+	m.tasks.Go(func() { repeat(ctx, m.handleRecovery) })
+	m.tasks.Go(func() { m.reportVersions(ctx) })
+	m.tasks.Go(func() { m.watchMajority(ctx) })
+	autopilot := seats.NewAutopilot(seats.DefaultTimeouts())
+	m.tasks.Go(func() { repeat(ctx, func(ctx context.Context) { m.runAutopilot(ctx, autopilot) }) })
 	return m, nil
 }
 
 // close transfers the member's leaderships and stops it. It may be called more than once.
 func (m *Member) close() error {
 	m.stop()
-	defer time.AfterFunc(closePatience, func() { _ = m.closeDisc() }).Stop() // the call below returns the error
+	defer time.AfterFunc(closeTimeout, func() { _ = m.closeDisk() }).Stop() // the call below returns the error
 	m.node.Close()
-	m.chores.Wait()
-	return m.closeDisc()
+	m.tasks.Wait()
+	return m.closeDisk()
 }
 
 // Knows reports whether the local replica recently had a table. It never blocks.
@@ -136,7 +136,7 @@ func (m *Member) Known() []string { return slices.Clone(*m.names.Load()) }
 
 // IsFounded reports whether the groups have been bootstrapped: this node, or one that it can hear,
 // has a replica.
-func (m *Member) IsFounded() bool { return m.isFounded.Load() || m.network.hasHeardOfGroups() }
+func (m *Member) IsFounded() bool { return m.isBootstrapped.Load() || m.network.hasHeardOfGroups() }
 
 // HasLeader reports whether this node recently knew of a leader.
 func (m *Member) HasLeader() bool { return m.hasLeader.Load() }
@@ -144,7 +144,7 @@ func (m *Member) HasLeader() bool { return m.hasLeader.Load() }
 // Found bootstraps the groups. All the named nodes must take part.
 func (m *Member) Found(ctx context.Context, nodes []string) error {
 	err := m.node.Call(ctx, strong.Call{Birth: &strong.Bootstrap{Nodes: nodes}}).Err
-	m.look(ctx)
+	m.refresh(ctx)
 	return err
 }
 
@@ -158,7 +158,7 @@ func (m *Member) CreateTable(ctx context.Context, name string, o kv.TableOptions
 	if o.Storage = cmp.Or(o.Storage, storage); o.Storage != storage {
 		return fmt.Errorf("%w: storage: consistent tables are on disc if their voters have --data, and else in memory: leave it out", kv.ErrBadOption)
 	}
-	defer m.look(ctx)
+	defer m.refresh(ctx)
 	return m.Store.CreateTable(ctx, name, o)
 }
 
@@ -168,13 +168,13 @@ func (m *Member) Restore(ctx context.Context, from io.Reader, o kv.RestoreOption
 	if o.Storage, err = m.storage(ctx); err != nil {
 		return nil, err
 	}
-	defer m.look(ctx)
+	defer m.refresh(ctx)
 	return m.Store.Restore(ctx, from, o)
 }
 
 func (m *Member) storage(ctx context.Context) (kv.Storage, error) {
 	status, err := m.status(ctx)
-	if m.isLoneInMemory(status.Shards[strong.Data].Roster) {
+	if m.isSingleInMemory(status.Shards[strong.Data].Roster) {
 		return kv.InMemory, err
 	}
 	return kv.OnDisk, err
@@ -201,16 +201,16 @@ func (m *Member) report(e shard.Event) {
 	}
 }
 
-func (m *Member) hasGroups() bool { return m.IsFounded() || m.network.recallsGroups() }
+func (m *Member) hasGroups() bool { return m.IsFounded() || m.network.hasDirectories() }
 
 // awaitBootstrap returns nil if the groups exist, and kv.ErrNoTable if they do not. While this node
 // has promised to join a bootstrap either is possible, so it waits for the outcome if mayWait is
 // set.
-func (m *Member) awaitBirth(ctx context.Context, mayWait bool) error {
-	ctx, cancel := limited(ctx)
+func (m *Member) awaitBootstrap(ctx context.Context, mayWait bool) error {
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	err := fmt.Errorf("%w (this node has promised to wait for a group of voters that is being founded)", kv.ErrNotReady)
-	until(ctx, func() bool {
+	poll(ctx, func() bool {
 		switch status, failure := m.status(ctx); {
 		case failure != nil:
 			err = failure
@@ -237,7 +237,7 @@ func (g gate) Call(ctx context.Context, call strong.Call) strong.Reply {
 		return strong.Reply{Err: &ExplainedError{Text: "the consistent tables of this node have stopped: " + (*failure).Error(), As: []error{kv.ErrNotReady}}}
 	}
 	if !g.m.hasGroups() {
-		if err := g.m.awaitBirth(ctx, !call.Read.Local); err != nil {
+		if err := g.m.awaitBootstrap(ctx, !call.Read.Local); err != nil {
 			return strong.Reply{Err: err}
 		}
 	}

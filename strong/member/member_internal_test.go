@@ -25,10 +25,10 @@ func TestNodeOfOtherGroupsRaisesOneAlarm(t *testing.T) {
 	of := func(name string, origin uint64) []byte {
 		return codec.Encode((&hello{Address: shard.Address{Node: name, Disc: 2}, origin: origin}).code)
 	}
-	n.hear("1", 0, of("b", 7))
-	n.hear("2", 0, of("c", 8))
-	n.hear("3", 0, of("c", 8))
-	n.hear("4", 0, append([]byte{helloFormat + 1}, of("d", 9)[1:]...))
+	n.receiveHello("1", 0, of("b", 7))
+	n.receiveHello("2", 0, of("c", 8))
+	n.receiveHello("3", 0, of("c", 8))
+	n.receiveHello("4", 0, append([]byte{helloFormat + 1}, of("d", 9)[1:]...))
 	require.Len(t, alarms, 1)
 	require.ErrorContains(t, alarms[0], "node c ")
 	require.Equal(t, map[string]string{"1": "b", "3": "c"}, n.names)
@@ -44,7 +44,7 @@ func TestGroupIsExtinctWhenAllNodesSayThatTheyHaveNoCopy(t *testing.T) {
 	}
 	hear(7, -time.Hour)
 	require.False(t, s.IsExtinct(g, []string{"a"}))
-	hear(8, presence)
+	hear(8, presenceTimeout)
 	require.False(t, s.IsExtinct(g, []string{"a", "b"}))
 	require.True(t, s.IsExtinct(g, []string{"a"}))
 	hear(8, -time.Hour)
@@ -57,10 +57,10 @@ func TestWriterWaitsForTheCopiesThatAreConnectedAndForNoOthers(t *testing.T) {
 		n, own := newNetwork(func(error) {}), hello{Address: shard.Address{Node: "a", Disc: 1}, origin: 7}
 		hear := func(name string, origin uint64, version shard.Version) {
 			h := hello{Address: shard.Address{Node: name, Disc: 2}, origin: origin, version: version}
-			n.hear(name, 0, codec.Encode(h.code))
+			n.receiveHello(name, 0, codec.Encode(h.code))
 		}
-		await := func(patience time.Duration) (int, error) {
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+		await := func(timeout time.Duration) (int, error) {
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
 			defer cancel()
 			return n.awaitCopies(ctx, 5)
 		}
@@ -69,14 +69,14 @@ func TestWriterWaitsForTheCopiesThatAreConnectedAndForNoOthers(t *testing.T) {
 		hear("falls silent", 7, 4)
 		hear("stranger", 8, 0)
 		hear("without a copy", 0, 0)
-		time.AfterFunc(presence/4, func() { hear("late", 7, 5) })
-		have, err := await(presence / 2)
+		time.AfterFunc(presenceTimeout/4, func() { hear("late", 7, 5) })
+		have, err := await(presenceTimeout / 2)
 		require.ErrorIs(t, err, kv.ErrNotAcknowledged)
 		require.ErrorContains(t, err, "falls silent")
 		require.Equal(t, 2, have)
 
-		time.AfterFunc(presence/2, func() { n.announce(own) })
-		have, err = await(presence)
+		time.AfterFunc(presenceTimeout/2, func() { n.announce(own) })
+		have, err = await(presenceTimeout)
 		require.NoError(t, err)
 		require.Equal(t, 2, have)
 		require.EqualValues(t, 5, n.own.wanted)
@@ -96,14 +96,14 @@ func TestHealthNamesTheLeaderOrWhatIsWrong(t *testing.T) {
 	require.Equal(t, kv.ReplicaStatus{Problem: "they have stopped: full"}, of(1, 1, errors.New("full")))
 }
 
-func TestHeirIsNamedForOneGenerationOnly(t *testing.T) {
+func TestRecoveryRequestAppliesToOneGenerationOnly(t *testing.T) {
 	t.Parallel()
 	n, own := newNetwork(nil), hello{Address: shard.Address{Node: "a", Disc: 1}, origin: 7}
 	n.announce(own)
-	n.nameHeir("a")
+	n.requestRecovery("a")
 	n.announce(own)
-	require.Equal(t, "a", n.all()[0].heir)
-	own.reach.Generation++
+	require.Equal(t, "a", n.all()[0].recoverer)
+	own.logEnd.Generation++
 	n.announce(own)
-	require.Empty(t, n.all()[0].heir)
+	require.Empty(t, n.all()[0].recoverer)
 }

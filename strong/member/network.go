@@ -14,7 +14,7 @@ import (
 )
 
 // presenceTimeout is how long a node counts as present after its last hello.
-const presence = 4 * choreInterval
+const presenceTimeout = 4 * taskInterval
 
 // Port is a port of the bus, on which a node has a new ID after each start.
 type Port interface {
@@ -24,15 +24,15 @@ type Port interface {
 
 type peer struct {
 	hello
-	id      string
-	heard   time.Time
-	isRival bool
+	id        string
+	heard     time.Time
+	isForeign bool
 	// wasMember says that the cluster has listed the node as a member, so its absence from that
 	// list means that it was forgotten.
 	wasMember bool
 }
 
-func (p *peer) isThere() bool { return time.Since(p.heard) < presence }
+func (p *peer) isPresent() bool { return time.Since(p.heard) < presenceTimeout }
 
 // network implements strong.Port on top of bus ports, which may be replaced. It translates between
 // node names and bus IDs, which it learns from hellos. Frames to or from a node whose hello has not
@@ -40,8 +40,8 @@ func (p *peer) isThere() bool { return time.Since(p.heard) < presence }
 type network struct {
 	alarm func(error)
 	// versionWanted is signalled when a peer waits for a version that this node has not announced.
-	asked chan struct{}
-	space diskSpace
+	versionWanted chan struct{}
+	space         diskSpace
 	// isLeaving suppresses the hellos of a node that is giving up its seat.
 	isLeaving atomic.Bool
 
@@ -51,12 +51,12 @@ type network struct {
 	own            hello
 	peers          map[string]peer   // by name
 	names          map[string]string // by bus ID
-	censuses       []backend.TableDirectory
-	news           chan struct{} // closed and replaced on every hello, including our own
+	directories    []backend.TableDirectory
+	changed        chan struct{} // closed and replaced on every hello, including our own
 }
 
 func newNetwork(alarm func(error)) *network {
-	return &network{alarm: alarm, asked: make(chan struct{}, 1), peers: map[string]peer{}, names: map[string]string{}, news: make(chan struct{})}
+	return &network{alarm: alarm, versionWanted: make(chan struct{}, 1), peers: map[string]peer{}, names: map[string]string{}, changed: make(chan struct{})}
 }
 
 // Listen connects the network to a new member.
@@ -81,8 +81,8 @@ func (n *network) attach(frames, hellos Port) {
 	n.frames, n.hellos = frames, hellos
 	n.mu.Unlock()
 	frames.Listen(n.deliver)
-	hellos.Listen(n.hear)
-	n.greet()
+	hellos.Listen(n.receiveHello)
+	n.broadcastHello()
 }
 
 func (n *network) deliver(id string, lane int, payload []byte) {
@@ -96,30 +96,30 @@ func (n *network) deliver(id string, lane int, payload []byte) {
 
 func (n *network) announce(own hello) {
 	n.mu.Lock()
-	if own.wanted = n.own.wanted; own.origin == n.own.origin && own.reach.Generation == n.own.reach.Generation {
-		own.heir = n.own.heir // only within a generation, or it would request a second recovery
+	if own.wanted = n.own.wanted; own.origin == n.own.origin && own.logEnd.Generation == n.own.logEnd.Generation {
+		own.recoverer = n.own.recoverer // only within a generation, or it would request a second recovery
 	}
 	n.own = own
 	n.wakeLocked()
 	n.mu.Unlock()
-	n.greet()
+	n.broadcastHello()
 }
 
 // requestRecovery makes our hellos ask a node to recover the groups. An empty name withdraws the
 // request.
-func (n *network) nameHeir(node string) {
+func (n *network) requestRecovery(node string) {
 	n.mu.Lock()
-	n.own.heir = node
+	n.own.recoverer = node
 	n.mu.Unlock()
-	n.greet()
+	n.broadcastHello()
 }
 
 func (n *network) wakeLocked() {
-	close(n.news)
-	n.news = make(chan struct{})
+	close(n.changed)
+	n.changed = make(chan struct{})
 }
 
-func (n *network) greet() {
+func (n *network) broadcastHello() {
 	n.mu.RLock()
 	port, own := n.hellos, n.own
 	n.mu.RUnlock()
@@ -129,21 +129,21 @@ func (n *network) greet() {
 	}
 }
 
-func (n *network) hear(id string, _ int, payload []byte) {
+func (n *network) receiveHello(id string, _ int, payload []byte) {
 	p := peer{id: id, heard: time.Now()}
 	if codec.Decode(payload, p.code) != nil {
 		return
 	}
 	n.mu.Lock()
 	before := n.peers[p.Node]
-	p.isRival, p.wasMember = p.isRivalOf(&n.own), before.wasMember
+	p.isForeign, p.wasMember = p.isForeignTo(&n.own), before.wasMember
 	delete(n.names, before.id)
 	n.peers[p.Node], n.names[id] = p, p.Node
-	if n.wakeLocked(); p.wanted > n.own.version && len(n.asked) == 0 {
-		n.asked <- struct{}{} // cannot block: only the holder of the lock sends
+	if n.wakeLocked(); p.wanted > n.own.version && len(n.versionWanted) == 0 {
+		n.versionWanted <- struct{}{} // cannot block: only the holder of the lock sends
 	}
 	n.mu.Unlock()
-	if p.isRival && !before.isRival {
+	if p.isForeign && !before.isForeign {
 		n.alarm(fmt.Errorf("node %s has founded others than this node: see 'kvnode cluster health' for how to join the two groups", p.Node))
 	}
 }
@@ -154,7 +154,7 @@ func (n *network) all() []hello {
 	defer n.mu.RUnlock()
 	all := []hello{n.own}
 	for _, p := range n.peers {
-		if p.isThere() && p.Node != n.own.Node {
+		if p.isPresent() && p.Node != n.own.Node {
 			all = append(all, p.hello)
 		}
 	}
@@ -166,7 +166,7 @@ func (n *network) all() []hello {
 func (n *network) present() []hello {
 	all := n.all()
 	own := all[0]
-	all = slices.DeleteFunc(all, func(h hello) bool { return h.isStrangerTo(&own) })
+	all = slices.DeleteFunc(all, func(h hello) bool { return h.isIncompatibleWith(&own) })
 	slices.SortFunc(all, func(a, b hello) int { return cmp.Compare(a.Node, b.Node) })
 	return all
 }
@@ -175,7 +175,7 @@ func (n *network) hasHeardOfGroups() bool {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	for _, p := range n.peers {
-		if p.origin != 0 && p.isThere() {
+		if p.origin != 0 && p.isPresent() {
 			return true
 		}
 	}

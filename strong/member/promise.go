@@ -8,7 +8,7 @@ import (
 
 // promiseTimeout is how long a bootstrap promise may stay unresolved before its coordinator's disk
 // is presumed lost.
-const promisePatience = 15 * time.Second
+const promiseTimeout = 15 * time.Second
 
 // MindPromise frees this node from a bootstrap promise that nobody is left to resolve. That is the
 // case if no present node has the promised group, and either all the named nodes are present or
@@ -21,20 +21,20 @@ func (s *Slot) MindPromise(ctx context.Context, nodes []string) error {
 	m := s.Member()
 	status, _ := m.status(ctx) // on error the zero status does nothing
 	all := s.network.all()
-	isInVain := status.Origin != 0 && len(status.Shards) == 0 && status.Err == nil &&
+	isStuck := status.Origin != 0 && len(status.Shards) == 0 && status.Err == nil &&
 		!slices.ContainsFunc(all, func(h hello) bool { return h.origin == status.Origin }) &&
 		(areAmong(nodes, all) || s.network.hasHeardOfGroups())
 	switch {
-	case !isInVain || status.Origin != s.promised.origin:
+	case !isStuck || status.Origin != s.promised.origin:
 		s.promised.origin, s.promised.since = status.Origin, time.Now()
-	case time.Since(s.promised.since) >= promisePatience:
-		return s.renew(m, "this node has promised to wait for a group that nobody founds")
+	case time.Since(s.promised.since) >= promiseTimeout:
+		return s.reset(m, "this node has promised to wait for a group that nobody founds")
 	}
 	return nil
 }
 
-func areAmong(nodes []string, there []hello) bool {
+func areAmong(nodes []string, present []hello) bool {
 	return !slices.ContainsFunc(nodes, func(node string) bool {
-		return !slices.ContainsFunc(there, func(h hello) bool { return h.Node == node })
+		return !slices.ContainsFunc(present, func(h hello) bool { return h.Node == node })
 	})
 }

@@ -27,7 +27,7 @@ func slotOn(t *testing.T, net *bus.Memory, name, id string) *Slot {
 	return s
 }
 
-func TestPromiseToADiscThatIsLostEndsOnceAllNodesAreThereWithoutItsGroup(t *testing.T) {
+func TestPromiseToALostDiskEndsOnceAllNodesArePresentWithoutItsGroup(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		net := bus.NewMemory(bus.MemoryConfig{})
@@ -37,7 +37,7 @@ func TestPromiseToADiscThatIsLostEndsOnceAllNodesAreThereWithoutItsGroup(t *test
 		require.ErrorIs(t, a.Member().Found(t.Context(), []string{"b", "absent"}), strong.ErrNotBootstrapped)
 		require.NoError(t, a.Close())
 		isBoundAfterAWhile := func(ctx context.Context) bool {
-			for range 2 * promisePatience / time.Second {
+			for range 2 * promiseTimeout / time.Second {
 				<-time.After(time.Second)
 				require.NoError(t, b.MindPromise(ctx, []string{"a", "b"}))
 			}

@@ -30,10 +30,10 @@ func (s *Slot) Recover(ctx context.Context, lost []string) (kv.Recovery, error) 
 	if err := seats.CheckLost(plan, lost); err != nil {
 		return plan, err
 	}
-	s.network.nameHeir(plan.Node)
-	defer s.network.nameHeir("")
-	hasSucceeded := func(h hello) bool { return h.Node == plan.Node && h.reach.Generation > from && h.weight > 0 }
-	if !until(ctx, func() bool { return slices.ContainsFunc(s.network.all(), hasSucceeded) }) {
+	s.network.requestRecovery(plan.Node)
+	defer s.network.requestRecovery("")
+	hasSucceeded := func(h hello) bool { return h.Node == plan.Node && h.logEnd.Generation > from && h.weight > 0 }
+	if !poll(ctx, func() bool { return slices.ContainsFunc(s.network.all(), hasSucceeded) }) {
 		return plan, fmt.Errorf("%w: %s was asked to recover, and has not said that it has: see its log, and 'kvnode cluster voters' there", kv.ErrOutcomeUnknown, plan.Node)
 	}
 	plan.Done = true
@@ -44,14 +44,14 @@ func (s *Slot) Recover(ctx context.Context, lost []string) (kv.Recovery, error) 
 }
 
 func (m *Member) planRecovery(ctx context.Context) (kv.Recovery, shard.Generation, error) {
-	m.look(ctx)
+	m.refresh(ctx)
 	status, err := m.status(ctx)
 	meta, data := status.Shards[strong.Meta], status.Shards[strong.Data]
 	hasMajority := meta.Reign.Leader != 0 && data.Reign.Leader != 0 && m.reachesMajority(ctx)
 	var copies []seats.Copy // after that wait, so that nodes which have just gone are excluded
 	for _, h := range m.network.present() {
-		if h.reach.Index > 0 {
-			copies = append(copies, seats.Copy{Node: h.node(), Reach: h.reach, Version: h.version})
+		if h.logEnd.Index > 0 {
+			copies = append(copies, seats.Copy{Node: h.node(), Reach: h.logEnd, Version: h.version})
 		}
 	}
 	switch {
@@ -61,7 +61,7 @@ func (m *Member) planRecovery(ctx context.Context) (kv.Recovery, shard.Generatio
 		return kv.Recovery{}, 0, fmt.Errorf("%w: they were recovered from another copy, which this node joins once it hears it", kv.ErrNotReady)
 	case status.Standing != strong.Current:
 		return kv.Recovery{}, 0, strong.ErrSuperseded
-	case len(copies) == 0 && m.network.recallsGroups():
+	case len(copies) == 0 && m.network.hasDirectories():
 		return kv.Recovery{}, 0, errNoCopies(strong.ErrNoReplica)
 	case data.Applied == 0 || len(copies) == 0:
 		return kv.Recovery{}, 0, fmt.Errorf("%w: this node has no copy of consistent tables: ask one that has", kv.ErrUnsupported)
@@ -75,7 +75,7 @@ func (m *Member) planRecovery(ctx context.Context) (kv.Recovery, shard.Generatio
 // reachesMajority tries a linearizable read, because a node may still believe in a leader that is
 // gone.
 func (m *Member) reachesMajority(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(kv.WithCallOptions(ctx, kv.CallOptions{}), 2*presence)
+	ctx, cancel := context.WithTimeout(kv.WithCallOptions(ctx, kv.CallOptions{}), 2*presenceTimeout)
 	defer cancel()
 	_, err := m.Names(ctx)
 	return err == nil
@@ -83,23 +83,23 @@ func (m *Member) reachesMajority(ctx context.Context) bool {
 
 // handleRecovery recovers the groups if a hello asks this member to, and greets nodes that have
 // missed a recovery.
-func (m *Member) mind(ctx context.Context) {
+func (m *Member) handleRecovery(ctx context.Context) {
 	all := m.network.all()
 	own := all[0]
 	for _, h := range all {
 		switch {
 		case h.origin != own.origin:
-		case h.reach.Generation < own.reach.Generation:
+		case h.logEnd.Generation < own.logEnd.Generation:
 			m.node.Sight(ctx, h.Address)
-		case h.reach.Generation == own.reach.Generation && h.heir == own.Node:
-			m.note("recover", m.node.Call(ctx, strong.Call{Recovery: &strong.Recovery{From: h.reach.Generation}}).Err)
+		case h.logEnd.Generation == own.logEnd.Generation && h.recoverer == own.Node:
+			m.logFailure("recover", m.node.Call(ctx, strong.Call{Recovery: &strong.Recovery{From: h.logEnd.Generation}}).Err)
 		}
 	}
 }
 
 // awaitCopy waits until this node can serve a linearizable read.
 func (s *Slot) awaitCopy(ctx context.Context) (err error) {
-	until(ctx, func() bool {
+	poll(ctx, func() bool {
 		_, err = s.Member().Names(kv.WithCallOptions(ctx, kv.CallOptions{}))
 		return err == nil
 	})
@@ -107,8 +107,8 @@ func (s *Slot) awaitCopy(ctx context.Context) (err error) {
 }
 
 // poll waits until cond is true, and reports whether that happened before the context was done.
-func until(ctx context.Context, holds func() bool) bool {
-	for !holds() {
+func poll(ctx context.Context, cond func() bool) bool {
+	for !cond() {
 		select {
 		case <-time.After(shard.TickInterval):
 		case <-ctx.Done():

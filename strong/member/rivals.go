@@ -11,11 +11,11 @@ import (
 	"github.com/kvnode/kvnode/strong/tables"
 )
 
-var _ tables.Rivals = gate{}
+var _ tables.NameChecker = gate{}
 
 func (g gate) CheckName(table string) error {
-	if rival := g.m.rival.Load(); rival != nil && slices.Contains(rival.tables, table) {
-		return &ExplainedError{Text: "a larger group of voters has a table of this name: " + g.m.network.adviceAbout(rival), As: []error{kv.ErrTwoGroups}}
+	if dominant := g.m.dominant.Load(); dominant != nil && slices.Contains(dominant.tables, table) {
+		return &ExplainedError{Text: "a larger group of voters has a table of this name: " + g.m.network.adviceAbout(dominant), As: []error{kv.ErrTwoGroups}}
 	}
 	return nil
 }
@@ -31,7 +31,7 @@ func (s *Slot) NoteMembers(names []string) {
 		case slices.Contains(names, name):
 			p.wasMember = true
 			n.peers[name] = p
-		case p.wasMember && !p.isThere() && p.isRivalOf(&n.own):
+		case p.wasMember && !p.isPresent() && p.isForeignTo(&n.own):
 			delete(n.peers, name)
 			delete(n.names, p.id)
 		}
@@ -84,10 +84,10 @@ func (n *network) nodesOf(other *hello) (names []string) {
 }
 
 // foreignNodes names the connected nodes that belong to independently bootstrapped groups.
-func (n *network) rivalNodes() (names []string) {
+func (n *network) foreignNodes() (names []string) {
 	all := n.all()
 	for _, h := range all {
-		if h.isRivalOf(&all[0]) {
+		if h.isForeignTo(&all[0]) {
 			names = append(names, h.Node)
 		}
 	}
@@ -96,13 +96,13 @@ func (n *network) rivalNodes() (names []string) {
 }
 
 // yieldsTo reports whether h's tables must be adopted by other's group.
-func (h *hello) givesWayTo(other *hello) bool {
-	return other.outweighs(h) || h.isStranded && other.succeeds(h)
+func (h *hello) yieldsTo(other *hello) bool {
+	return other.outweighs(h) || h.isOrphaned && other.succeeds(h)
 }
 
 // succeeds reports whether h serves a later generation of other's groups.
 func (h *hello) succeeds(other *hello) bool {
-	return h.origin == other.origin && h.reach.Generation > other.reach.Generation && h.weight > 0
+	return h.origin == other.origin && h.logEnd.Generation > other.logEnd.Generation && h.weight > 0
 }
 
 // hearsRecovered reports whether a present node serves a recovered generation of an origin.
@@ -113,19 +113,19 @@ func (n *network) hearsRecovered(origin uint64) bool {
 // dominant returns the latest hello from a foreign group that outweighs ours, or nil. Without a
 // hello it uses such a group's table directory, so that the group's table names stay reserved while
 // it is silent.
-func (n *network) rival() (latest *hello) {
+func (n *network) dominant() (latest *hello) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	var found peer
 	heard := map[uint64]bool{}
 	for _, p := range n.peers {
-		heard[p.origin] = heard[p.origin] || p.isThere() && len(p.tables) > 0
+		heard[p.origin] = heard[p.origin] || p.isPresent() && len(p.tables) > 0
 		if p.outweighs(&n.own) && len(p.tables) > 0 && p.heard.After(found.heard) {
 			found, latest = p, &p.hello
 		}
 	}
-	for _, c := range n.censuses {
-		h := hello{origin: c.Origin, reach: shard.LogPosition{Generation: shard.Generation(c.Generation)}, weight: c.Voters, tables: c.Names}
+	for _, c := range n.directories {
+		h := hello{origin: c.Origin, logEnd: shard.LogPosition{Generation: shard.Generation(c.Generation)}, weight: c.Voters, tables: c.Names}
 		if latest == nil && !heard[c.Origin] && h.outweighs(&n.own) {
 			latest = &h
 		}
@@ -135,14 +135,14 @@ func (n *network) rival() (latest *hello) {
 
 func (n *network) hasHeardOfAdoption(of strong.Status) bool {
 	all := n.all()
-	return slices.ContainsFunc(all, func(h hello) bool { return h.isStrangerTo(&all[0]) && slices.Contains(h.adopted, labelOf(of)) })
+	return slices.ContainsFunc(all, func(h hello) bool { return h.isIncompatibleWith(&all[0]) && slices.Contains(h.adopted, labelOf(of)) })
 }
 
 // whoIsToAdopt explains why this node has nothing to hand over.
 func (n *network) whoIsToAdopt() error {
 	all := n.all()
 	for _, h := range all {
-		if h.givesWayTo(&all[0]) {
+		if h.yieldsTo(&all[0]) {
 			return fmt.Errorf("%w: this node's tables stay as they are: ask node %s, whose tables are to be adopted", kv.ErrUnsupported, h.Node)
 		}
 	}

@@ -49,17 +49,17 @@ type hub struct{ frames, hellos, disks sync.Map }
 
 func (h *hub) attach(s *Slot) {
 	s.Attach(hubPort{&h.frames, s.cfg.Name}, hubPort{&h.hellos, s.cfg.Name})
-	<-time.After(presence)
+	<-time.After(presenceTimeout)
 }
 
 func (h *hub) start(t *testing.T, name string) *Slot {
 	t.Helper()
-	d := &smallDisc{volatile: &volatile{rows: store.NewMemory()}}
+	d := &smallDisk{volatile: &volatile{rows: store.NewMemory()}}
 	d.free.Store(disk.DefaultReserve)
 	h.disks.Store(name, d)
 	s := NewSlot(Config{
 		Name: name, Dir: filepath.Join(t.TempDir(), "consistent"), Logger: slog.New(slog.DiscardHandler), Alarm: func(error) {},
-		openDisc: func(cfg Config) (strong.Disk, func() error, error) {
+		openDisk: func(cfg Config) (strong.Disk, func() error, error) {
 			return d, func() error { return nil }, os.MkdirAll(cfg.Dir, 0o700)
 		},
 	})
@@ -70,7 +70,7 @@ func (h *hub) start(t *testing.T, name string) *Slot {
 	return s
 }
 
-func foundBank(t *testing.T, s *Slot, voters ...string) {
+func bootstrapBank(t *testing.T, s *Slot, voters ...string) {
 	t.Helper()
 	require.NoError(t, s.Member().Found(t.Context(), voters))
 	require.NoError(t, s.Member().CreateTable(t.Context(), "bank", kv.TableOptions{}))
@@ -88,7 +88,7 @@ func meetRemnant(t *testing.T) (a, voter, learner *Slot) {
 	t.Helper()
 	var old, apart hub
 	p, q, voter := old.start(t, "p"), old.start(t, "q"), old.start(t, "c")
-	foundBank(t, voter, "c", "p", "q")
+	bootstrapBank(t, voter, "c", "p", "q")
 	learner = old.start(t, "l")
 	<-time.After(5 * time.Second)
 	require.True(t, learner.Member().Knows("bank"))
@@ -96,7 +96,7 @@ func meetRemnant(t *testing.T) (a, voter, learner *Slot) {
 	require.NoError(t, q.Close())
 	<-time.After(10 * time.Second)
 	a = apart.start(t, "a")
-	foundBank(t, a)
+	bootstrapBank(t, a)
 	old.attach(a)
 	require.ErrorIs(t, setBank(t, a), kv.ErrTwoGroups)
 	return a, voter, learner
@@ -112,9 +112,9 @@ func TestAdoptionByAGroupWithoutAMajorityIsRefusedAndChangesNothing(t *testing.T
 		_, err := a.Adopt(ctx)
 		require.ErrorIs(t, err, kv.ErrNoQuorum)
 		require.Same(t, before, a.Member())
-		lineage, lineageErr := before.Lineage(ctx)
-		require.NoError(t, lineageErr)
-		require.False(t, lineage.IsCeded)
+		adoption, adoptionErr := before.Lineage(ctx)
+		require.NoError(t, adoptionErr)
+		require.False(t, adoption.IsCeded)
 		for _, advice := range []string{err.Error(), a.Health(ctx).Problem, setBank(t, a).Error()} {
 			require.Regexp(t, `\(c, l\) has no majority.*cluster forget`, advice)
 		}
@@ -128,9 +128,9 @@ func TestClashEndsWhenAllNodesOfTheLargerGroupAreForgotten(t *testing.T) {
 		a, voter, learner := meetRemnant(t)
 		setAmong := func(members ...string) error {
 			a.NoteMembers(members)
-			<-time.After(2 * presence)
+			<-time.After(2 * presenceTimeout)
 			a.NoteMembers(members)
-			<-time.After(presence)
+			<-time.After(presenceTimeout)
 			return setBank(t, a)
 		}
 		require.NoError(t, voter.Close())
@@ -147,11 +147,11 @@ func TestNodesThatDoNotReportALostLeaderAreCounted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := new(hub).start(t, "a")
-		foundBank(t, s)
+		bootstrapBank(t, s)
 		hear := func(name string) {
 			h := hello{Address: shard.Address{Node: name, Disc: 2}, origin: 7, weight: 3, tables: []string{"bank"}}
-			s.network.hear(name, 0, codec.Encode(h.code))
-			s.Member().look(t.Context())
+			s.network.receiveHello(name, 0, codec.Encode(h.code))
+			s.Member().refresh(t.Context())
 		}
 		hear("c")
 		require.Contains(t, s.Health(t.Context()).Problem, "no majority")
@@ -166,14 +166,14 @@ func TestNodeWhoseDiskIsFullDoesNotBlameTheLeader(t *testing.T) {
 		var h hub
 		a, c := h.start(t, "a"), h.start(t, "c")
 		h.start(t, "b")
-		foundBank(t, a, "a", "b", "c")
+		bootstrapBank(t, a, "a", "b", "c")
 		d, _ := h.disks.Load("c")
-		d.(*smallDisc).free.Store(0)
-		defer d.(*smallDisc).free.Store(disk.DefaultReserve)
+		d.(*smallDisk).free.Store(0)
+		defer d.(*smallDisk).free.Store(disk.DefaultReserve)
 		require.Eventually(t, func() bool { return setBank(t, a) == nil }, time.Minute, time.Second)
 		<-time.After(10 * time.Second)
 		_, err := c.Member().Get(t.Context(), "bank", "k")
-		require.ErrorContains(t, err, waitsForRoom)
+		require.ErrorContains(t, err, diskFullMessage)
 		require.ErrorContains(t, setBank(t, c), "including the reserve")
 	})
 }
@@ -185,7 +185,7 @@ func TestLocalHealthWaitsForNoQuorum(t *testing.T) {
 		a := h.start(t, "a")
 		h.start(t, "b")
 		h.start(t, "c")
-		foundBank(t, a, "a", "b", "c")
+		bootstrapBank(t, a, "a", "b", "c")
 		local := kv.WithCallOptions(t.Context(), kv.CallOptions{Local: true})
 		<-time.After(5 * time.Second)
 		require.Empty(t, a.Health(local).Problem)

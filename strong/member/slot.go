@@ -89,7 +89,7 @@ func (s *Slot) Wake() (*Member, error) {
 		return nil, *s.failure.Load()
 	}
 	defer s.want.Do(func() { close(s.wanted) })
-	m, err := s.openAsItIs()
+	m, err := s.openExisting()
 	if err != nil {
 		err = fmt.Errorf("%w; if that lasts and others have a copy, remove the folder %s", err, s.cfg.Dir)
 		s.tried = time.Now()
@@ -114,7 +114,7 @@ func (s *Slot) Member() *Member { return s.member.Load() }
 func (s *Slot) Attach(frames, hellos Port) { s.network.attach(frames, hellos) }
 
 // Greet broadcasts a hello now, without waiting for the background task.
-func (s *Slot) Greet() { s.network.greet() }
+func (s *Slot) Greet() { s.network.broadcastHello() }
 
 // Close transfers the member's leaderships and stops it. It may be called more than once.
 func (s *Slot) Close() error {
@@ -132,8 +132,8 @@ func (s *Slot) Close() error {
 func (s *Slot) watch(ctx context.Context) {
 	m := s.Member()
 	status, err := m.status(ctx) // on error the zero status does nothing
-	if why := m.whySpent(status); why != "" {
-		if err := s.renew(m, why); err != nil && ctx.Err() == nil {
+	if why := m.whyObsolete(status); why != "" {
+		if err := s.reset(m, why); err != nil && ctx.Err() == nil {
 			s.cfg.Alarm(fmt.Errorf("stopped for now: %w", err))
 		}
 	} else if status.Err != nil || errors.Is(err, kv.ErrClosed) {
@@ -155,7 +155,7 @@ func (s *Slot) maybeReopen(m *Member, cause error) {
 		return
 	}
 	s.failed = time.Time{}
-	if err := s.replace(m, s.openAsItIs); err != nil {
+	if err := s.replace(m, s.openExisting); err != nil {
 		s.failure.Store(&err)
 		return
 	}
@@ -163,7 +163,7 @@ func (s *Slot) maybeReopen(m *Member, cause error) {
 }
 
 // reset replaces old with a member that has an empty store, unless old has already been replaced.
-func (s *Slot) renew(old *Member, why string) error {
+func (s *Slot) reset(old *Member, why string) error {
 	return s.replace(old, func() (*Member, error) { return s.openEmpty(why) })
 }
 
@@ -184,15 +184,15 @@ func (s *Slot) replace(old *Member, next func() (*Member, error)) error {
 	if len(m.Known()) == 0 {
 		m.names.Store(old.names.Load())
 	}
-	if old.isFounded.Load() {
-		m.isFounded.Store(true)
+	if old.isBootstrapped.Load() {
+		m.isBootstrapped.Store(true)
 	}
 	s.failure.Store(nil)
 	s.member.Store(m)
 	return nil
 }
 
-func (s *Slot) openAsItIs() (*Member, error) {
+func (s *Slot) openExisting() (*Member, error) {
 	m, err := open(s.cfg, s.network)
 	if errors.Is(err, strong.ErrCopiedDisk) {
 		return s.openEmpty(err.Error())
@@ -214,7 +214,7 @@ func (s *Slot) openEmpty(why string) (*Member, error) {
 
 // whyObsolete returns the reason why the member's store can be replaced without losing anything of
 // value, or "".
-func (m *Member) whySpent(status strong.Status) string {
+func (m *Member) whyObsolete(status strong.Status) string {
 	switch {
 	case errors.Is(status.Err, strong.ErrCopiedDisk):
 		return status.Err.Error()

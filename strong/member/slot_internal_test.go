@@ -16,13 +16,13 @@ import (
 )
 
 // fillableDisk outlives its members, and fails writes while it is full.
-type filling struct {
+type fillableDisk struct {
 	*volatile
 
 	isFull atomic.Bool
 }
 
-func (f *filling) Write(b store.Batch) error {
+func (f *fillableDisk) Write(b store.Batch) error {
 	if f.isFull.Load() {
 		return syscall.ENOSPC
 	}
@@ -33,10 +33,10 @@ func TestStoreThatHasFailedIsUsedAgainOnceItWorks(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		ctx, disc := t.Context(), &filling{volatile: &volatile{rows: store.NewMemory()}}
+		ctx, fake := t.Context(), &fillableDisk{volatile: &volatile{rows: store.NewMemory()}}
 		s := NewSlot(Config{
 			Name: "a", Dir: dir, Logger: slog.New(slog.DiscardHandler), Alarm: func(error) {},
-			openDisc: func(Config) (strong.Disk, func() error, error) { return disc, func() error { return nil }, nil },
+			openDisk: func(Config) (strong.Disk, func() error, error) { return fake, func() error { return nil }, nil },
 		})
 		s.Resume()
 		defer func() { require.NoError(t, s.Close()) }()
@@ -48,14 +48,14 @@ func TestStoreThatHasFailedIsUsedAgainOnceItWorks(t *testing.T) {
 		require.NoError(t, s.Member().CreateTable(ctx, "bank", kv.TableOptions{}))
 		require.NoError(t, put("answered"))
 
-		disc.isFull.Store(true)
+		fake.isFull.Store(true)
 		require.Error(t, put("refused"))
 		<-time.After(3*reopenPause + reopenPause/2)
 		require.Contains(t, s.Health(ctx).Problem, syscall.ENOSPC.Error())
 		require.True(t, s.Member().Knows("bank"))
 		require.ErrorIs(t, put("refused"), kv.ErrNotReady)
 
-		disc.isFull.Store(false)
+		fake.isFull.Store(false)
 		<-time.After(2 * reopenPause)
 		e, err := s.Member().Get(ctx, "bank", "k")
 		require.NoError(t, err)

@@ -63,7 +63,7 @@ func (m *Member) checkSpace(ctx context.Context, r *shard.Request) error {
 	case !tables.AddsValues(r):
 		return nil
 	case free < disk.DefaultReserve:
-		return errNoRoom(m.cfg.Name)
+		return errNoSpace(m.cfg.Name)
 	}
 	return m.checkVotersSpace(ctx)
 }
@@ -74,25 +74,25 @@ func (m *Member) checkVotersSpace(ctx context.Context) error {
 		return nil
 	}
 	status, _ := m.status(ctx) // on error the call fails anyway
-	roster := status.Shards[strong.Data].Roster
+	config := status.Shards[strong.Data].Roster
 	var voters []string
-	for _, member := range roster.Members {
-		if slices.Contains(roster.Voters, member.ID) && member.Node != m.cfg.Name && slices.Contains(*full, member.Node) {
+	for _, member := range config.Members {
+		if slices.Contains(config.Voters, member.ID) && member.Node != m.cfg.Name && slices.Contains(*full, member.Node) {
 			voters = append(voters, member.Node)
 		}
 	}
-	if len(voters) == 0 || len(roster.Voters)-len(voters) > len(roster.Voters)/2 {
+	if len(voters) == 0 || len(config.Voters)-len(voters) > len(config.Voters)/2 {
 		return nil
 	}
-	return errNoRoom(voters...)
+	return errNoSpace(voters...)
 }
 
-func errNoRoom(nodes ...string) error {
+func errNoSpace(nodes ...string) error {
 	return fmt.Errorf("%w (at %s): delete keys, drop a table, or free space there", kv.ErrDiskFull, strings.Join(nodes, ", "))
 }
 
 // diskFullMessage is shown to operators while a write is waiting for free space.
-const waitsForRoom = "the disk is full, including the reserve, so this node's replica waits: remove other files there, or enlarge the disk"
+const diskFullMessage = "the disk is full, including the reserve, so this node's replica waits: remove other files there, or enlarge the disk"
 
 // waitingDisk retries a write that failed for lack of space, until it succeeds or the store is
 // closed.
@@ -109,10 +109,10 @@ func (d waitingDisk) Write(b store.Batch) error {
 	if !errors.Is(err, disk.ErrFull) {
 		return err
 	}
-	d.alarm(fmt.Errorf("%s: %w", waitsForRoom, err))
+	d.alarm(fmt.Errorf("%s: %w", diskFullMessage, err))
 	d.space.isWaiting.Store(true)
 	defer d.space.isWaiting.Store(false)
-	tick := time.NewTicker(choreInterval)
+	tick := time.NewTicker(taskInterval)
 	defer tick.Stop()
 	for errors.Is(err, disk.ErrFull) {
 		<-tick.C

@@ -19,15 +19,15 @@ import (
 )
 
 // smallDisk has as much free space as the test says, and rejects writes as a real store would.
-type smallDisc struct {
+type smallDisk struct {
 	*volatile
 
 	free atomic.Uint64
 }
 
-func (d *smallDisc) FreeBytes() uint64 { return d.free.Load() }
+func (d *smallDisk) FreeBytes() uint64 { return d.free.Load() }
 
-func (d *smallDisc) Write(b store.Batch) error {
+func (d *smallDisk) Write(b store.Batch) error {
 	if d.FreeBytes() < minFreeBytes {
 		return disk.ErrFull
 	}
@@ -47,11 +47,11 @@ func TestStartRemovesWhatAKilledAdoptionHasLeft(t *testing.T) {
 func TestFullDiskRefusesValuesAndServesTheRest(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		ctx, disc := t.Context(), &smallDisc{volatile: &volatile{rows: store.NewMemory()}}
-		disc.free.Store(disk.DefaultReserve)
+		ctx, fake := t.Context(), &smallDisk{volatile: &volatile{rows: store.NewMemory()}}
+		fake.free.Store(disk.DefaultReserve)
 		s := NewSlot(Config{
 			Name: "a", Dir: dir, Logger: slog.New(slog.DiscardHandler), Alarm: func(error) {},
-			openDisc: func(Config) (strong.Disk, func() error, error) { return disc, func() error { return nil }, nil },
+			openDisk: func(Config) (strong.Disk, func() error, error) { return fake, func() error { return nil }, nil },
 		})
 		m, err := s.Wake()
 		require.NoError(t, err)
@@ -64,7 +64,7 @@ func TestFullDiskRefusesValuesAndServesTheRest(t *testing.T) {
 			require.NoError(t, put(table, "deleted"))
 		}
 
-		disc.free.Store(disk.DefaultReserve - 1)
+		fake.free.Store(disk.DefaultReserve - 1)
 		require.ErrorIs(t, put("kept", "refused"), kv.ErrDiskFull)
 		_, err = m.Incr(ctx, "kept", "refused", 1, kv.WriteOptions{})
 		require.ErrorIs(t, err, kv.ErrDiskFull)
@@ -76,14 +76,14 @@ func TestFullDiskRefusesValuesAndServesTheRest(t *testing.T) {
 		_, err = m.Get(ctx, "kept", "k")
 		require.NoError(t, err)
 
-		disc.free.Store(0)
+		fake.free.Store(0)
 		require.ErrorIs(t, m.DropTable(ctx, "kept"), kv.ErrDiskFull)
 		<-time.After(time.Minute)
-		require.Equal(t, waitsForRoom, s.Health(ctx).Problem)
+		require.Equal(t, diskFullMessage, s.Health(ctx).Problem)
 		_, err = m.Get(kv.WithCallOptions(ctx, kv.CallOptions{Local: true}), "kept", "k")
 		require.NoError(t, err)
 
-		disc.free.Store(disk.DefaultReserve)
+		fake.free.Store(disk.DefaultReserve)
 		require.NoError(t, put("kept", "later"))
 		require.Empty(t, s.Health(ctx).Problem)
 	})

@@ -24,7 +24,7 @@ func (m *Member) SetVoters(ctx context.Context, names []string) error {
 		return ErrNoVoters
 	}
 	return m.reseat(ctx, func(r shard.Configuration) (shard.Seating, error) {
-		if m.isLoneInMemory(r) {
+		if m.isSingleInMemory(r) {
 			return shard.Seating{}, fmt.Errorf("%w: consistent tables of a node without --data stay with it: export them", kv.ErrUnsupported)
 		}
 		return seats.Choose(r, m.nodes(), names)
@@ -39,12 +39,12 @@ func (m *Member) Unseat(ctx context.Context, name string) error {
 // reseat proposes a change of seats, retrying on conflict, and waits until both groups have the new
 // voters.
 func (m *Member) reseat(ctx context.Context, change func(shard.Configuration) (shard.Seating, error)) error {
-	ctx, cancel := limited(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	for {
-		switch wish, err := m.propose(ctx, change); {
+		switch desired, err := m.propose(ctx, change); {
 		case err == nil:
-			return m.awaitVoters(ctx, wish)
+			return m.awaitVoters(ctx, desired)
 		case !errors.Is(err, kv.ErrConflict):
 			return err
 		}
@@ -62,19 +62,19 @@ func (m *Member) propose(ctx context.Context, change func(shard.Configuration) (
 	if err != nil {
 		return shard.Seating{}, err
 	}
-	wish, err := change(status.Shards[strong.Data].Roster)
+	desired, err := change(status.Shards[strong.Data].Roster)
 	if err != nil {
-		return wish, err
+		return desired, err
 	}
-	return wish, data.Reseat(ctx, wish)
+	return desired, data.Reseat(ctx, desired)
 }
 
-func (m *Member) awaitVoters(ctx context.Context, wish shard.Seating) error {
+func (m *Member) awaitVoters(ctx context.Context, desired shard.Seating) error {
 	isSettled := func() bool {
 		status, _ := m.status(ctx) // on error nothing is settled
-		return voters.Match(status.Shards[strong.Meta].Roster, wish) && voters.Match(status.Shards[strong.Data].Roster, wish)
+		return voters.Match(status.Shards[strong.Meta].Roster, desired) && voters.Match(status.Shards[strong.Data].Roster, desired)
 	}
-	if !until(ctx, isSettled) {
+	if !poll(ctx, isSettled) {
 		return fmt.Errorf("%w: the change is agreed, and waits until the new voters have caught up: see 'kvnode cluster voters'", kv.ErrOutcomeUnknown)
 	}
 	return nil
@@ -82,7 +82,7 @@ func (m *Member) awaitVoters(ctx context.Context, wish shard.Seating) error {
 
 // isSingleInMemory reports whether this member is the only one, and has no data directory. It then
 // stays alone, because replicas on other nodes would wait for it forever once it has exited.
-func (m *Member) isLoneInMemory(r shard.Configuration) bool {
+func (m *Member) isSingleInMemory(r shard.Configuration) bool {
 	return m.cfg.Dir == "" && len(r.Members) == 1 && r.Members[0].Node == m.cfg.Name
 }
 

@@ -28,7 +28,7 @@ type bank struct {
 }
 
 // txRun records one run of a transaction. After the first error it does nothing.
-type teller struct {
+type txRun struct {
 	*run
 	w   *world
 	tx  *strong.Tx
@@ -44,7 +44,7 @@ func (b *bank) anyOf(t shard.Table) shard.Key { return nth(t, b.w.rand.IntN(numN
 // that then aborts.
 func (b *bank) transfer(ctx context.Context, c strong.Client) error {
 	from, to, third := b.anyOf(accountTable), b.anyOf(accountTable), b.anyOf(accountTable)
-	return b.transact(ctx, c, func(t *teller) {
+	return b.transact(ctx, c, func(t *txRun) {
 		var amount int64
 		_ = t.tx.Nest(func(tx *strong.Tx) error {
 			amount = 1 + t.get(third)&7
@@ -61,8 +61,8 @@ func (b *bank) transfer(ctx context.Context, c strong.Client) error {
 // must never be stale.
 func (b *bank) transferLocked(ctx context.Context, c strong.Client) error {
 	from, to := b.anyOf(accountTable), b.anyOf(accountTable)
-	c.Node = unconflicted{c.Node, b.w}
-	return b.transact(ctx, c, func(t *teller) {
+	c.Node = conflictChecker{c.Node, b.w}
+	return b.transact(ctx, c, func(t *txRun) {
 		t.err = t.tx.Lock(from.Span())
 		t.get(from)
 		t.err = t.tx.Lock(to.Span())
@@ -71,12 +71,12 @@ func (b *bank) transferLocked(ctx context.Context, c strong.Client) error {
 	})
 }
 
-type unconflicted struct {
+type conflictChecker struct {
 	strong.Caller
 	w *world
 }
 
-func (u unconflicted) Call(ctx context.Context, call strong.Call) strong.Reply {
+func (u conflictChecker) Call(ctx context.Context, call strong.Call) strong.Reply {
 	reply := u.Caller.Call(ctx, call)
 	if reply.Answer.Verdict == shard.Stale {
 		u.w.fail("one of %v has changed under a lock", call.Request.Reads)
@@ -89,16 +89,16 @@ func (u unconflicted) Call(ctx context.Context, call strong.Call) strong.Reply {
 
 // audit reads everything and writes nothing.
 func (b *bank) audit(ctx context.Context, c strong.Client) error {
-	return b.transact(ctx, c, func(t *teller) {
+	return b.transact(ctx, c, func(t *txRun) {
 		t.checkSum()
-		t.scan(guestTable, numNames)
+		t.scan(sparseTable, numNames)
 	})
 }
 
 // longTransfer is a long transaction: it reads all accounts, pauses, and then writes.
-func (b *bank) levy(ctx context.Context, c strong.Client) error {
+func (b *bank) longTransfer(ctx context.Context, c strong.Client) error {
 	from, to := b.anyOf(accountTable), b.anyOf(accountTable)
-	return b.transact(ctx, c, func(t *teller) {
+	return b.transact(ctx, c, func(t *txRun) {
 		t.checkSum()
 		b.w.sleep(b.w.upTo(100 * ms))
 		t.move(from, to, 3)
@@ -107,17 +107,17 @@ func (b *bank) levy(ctx context.Context, c strong.Client) error {
 }
 
 // scanAndWrite scans one end of a sparse table, and writes anywhere in it. This provokes phantoms.
-func (b *bank) invite(ctx context.Context, c strong.Client) error {
-	guest, limit := b.anyOf(guestTable), 1+b.w.rand.IntN(numNames/2)
-	return b.transact(ctx, c, func(t *teller) { t.add(guest, t.scan(guestTable, limit)&7) })
+func (b *bank) scanAndWrite(ctx context.Context, c strong.Client) error {
+	target, limit := b.anyOf(sparseTable), 1+b.w.rand.IntN(numNames/2)
+	return b.transact(ctx, c, func(t *txRun) { t.add(target, t.scan(sparseTable, limit)&7) })
 }
 
-func (b *bank) transact(ctx context.Context, c strong.Client, do func(*teller)) error {
+func (b *bank) transact(ctx context.Context, c strong.Client, do func(*txRun)) error {
 	var last *run
-	began, runs := b.w.moment(), 0
+	began, runs := b.w.nextSeq(), 0
 	version, err := c.Transact(ctx, strong.TxOptions{Attempts: pick(b.w, 0, 0, 1, 4)}, func(tx *strong.Tx) error {
 		last = &run{Began: began}
-		t := &teller{run: last, w: b.w, tx: tx, id: len(b.runs)}
+		t := &txRun{run: last, w: b.w, tx: tx, id: len(b.runs)}
 		b.runs = append(b.runs, last)
 		runs++
 		do(t)
@@ -125,7 +125,7 @@ func (b *bank) transact(ctx context.Context, c strong.Client, do func(*teller)) 
 	})
 	last.IsUnknown = errors.Is(err, strong.ErrOutcomeUnknown)
 	if err == nil {
-		last.Ended, last.Version = b.w.moment(), uint64(version)
+		last.Ended, last.Version = b.w.nextSeq(), uint64(version)
 		b.w.counts["transactions"]++
 		if runs > 3 {
 			b.w.counts["transactions of over three runs"]++
@@ -134,23 +134,23 @@ func (b *bank) transact(ctx context.Context, c strong.Client, do func(*teller)) 
 	return err
 }
 
-func (t *teller) move(from, to shard.Key, amount int64) {
+func (t *txRun) move(from, to shard.Key, amount int64) {
 	t.add(from, -amount)
 	t.add(to, amount)
 }
 
-func (t *teller) add(k shard.Key, amount int64) {
+func (t *txRun) add(k shard.Key, amount int64) {
 	if balance := t.get(k); t.err == nil {
 		t.err = t.tx.Put(k, t.value(balance+amount))
 		t.Writes = append(t.Writes, k)
 	}
 }
 
-func (t *teller) value(balance int64) []byte {
+func (t *txRun) value(balance int64) []byte {
 	return binary.AppendVarint(binary.AppendVarint(nil, int64(t.id)), balance)
 }
 
-func (t *teller) get(k shard.Key) int64 {
+func (t *txRun) get(k shard.Key) int64 {
 	e, err := t.tx.Get(k)
 	if err != nil && !errors.Is(err, kv.ErrNotFound) {
 		t.err = err
@@ -161,7 +161,7 @@ func (t *teller) get(k shard.Key) int64 {
 }
 
 // note records a read, unless it is of the run's own write, and returns the balance.
-func (t *teller) note(e shard.Entry) int64 {
+func (t *txRun) note(e shard.Entry) int64 {
 	author, size := binary.Varint(e.Value)
 	balance, _ := binary.Varint(e.Value[size:])
 	if e.Version != 0 || e.Value == nil {
@@ -172,7 +172,7 @@ func (t *teller) note(e shard.Entry) int64 {
 
 // scan sums up to limit entries from either end of a table. The keys that it skips are recorded as
 // read while absent.
-func (t *teller) scan(table shard.Table, limit int) (sum int64) {
+func (t *txRun) scan(table shard.Table, limit int) (sum int64) {
 	order, at, step := store.Ascending, 0, 1
 	if t.w.chance(0.5) {
 		order, at, step = store.Descending, numNames-1, -1
@@ -198,7 +198,7 @@ func (t *teller) scan(table shard.Table, limit int) (sum int64) {
 	return sum
 }
 
-func (t *teller) checkSum() {
+func (t *txRun) checkSum() {
 	if sum := t.scan(accountTable, numNames); sum != 0 {
 		t.w.fail("the accounts add up to %d instead of 0", sum)
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 // disk is a simulated store. A crash may lose the latest batches that were not synced.
-type disc struct {
+type disk struct {
 	*store.Memory
 	// past holds the states that a crash may revert to, starting with the last synced one.
 	past []*store.Memory
@@ -23,7 +23,7 @@ type disc struct {
 	mayBeAhead bool
 }
 
-func (d *disc) write(b store.Batch) {
+func (d *disk) write(b store.Batch) {
 	if b.Sync {
 		d.past = nil
 	} else {
@@ -33,16 +33,16 @@ func (d *disc) write(b store.Batch) {
 }
 
 // synced returns the state that survives any crash.
-func (d *disc) synced() *store.Memory {
+func (d *disk) synced() *store.Memory {
 	if len(d.past) > 0 {
 		return d.past[0].Clone()
 	}
 	return d.Clone()
 }
 
-func (d *disc) crash(w *world, underWay *store.Batch) {
-	if underWay != nil {
-		d.write(store.Batch{Ops: underWay.Ops})
+func (d *disk) crash(w *world, inFlight *store.Batch) {
+	if inFlight != nil {
+		d.write(store.Batch{Ops: inFlight.Ops})
 	}
 	if len(d.past) > 0 && w.chance(0.8) {
 		d.Memory = pick(w, d.past...)
@@ -51,7 +51,7 @@ func (d *disc) crash(w *world, underWay *store.Batch) {
 	d.past, d.hung = nil, 0
 }
 
-func (d *disc) Freeze() store.Frozen {
+func (d *disk) Freeze() store.Frozen {
 	d.frozen++
 	return &frozen{d.Clone(), d}
 }
@@ -59,10 +59,10 @@ func (d *disc) Freeze() store.Frozen {
 // frozen is a snapshot that panics if it is used after Close.
 type frozen struct {
 	store.Reader
-	disc *disc
+	disk *disk
 }
 
 func (f *frozen) Close() {
-	f.disc.frozen--
+	f.disk.frozen--
 	*f = frozen{}
 }

@@ -14,7 +14,7 @@ import (
 
 func TestSlowWatchOfADroppedTableEndsWhereItsValuesAreGone(t *testing.T) {
 	t.Parallel()
-	withSeries(t, 1, func(ctx context.Context, s *stage) {
+	withSeries(t, 1, func(ctx context.Context, s *scenario) {
 		began := s.nodes[0].status(strong.Data).Version
 		quick := s.follow(ctx, s.nodes[1], "*", kv.SinceNow, 0)
 		slow := s.follow(ctx, s.nodes[2], "*", kv.SinceNow, time.Minute)

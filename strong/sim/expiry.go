@@ -68,7 +68,7 @@ func (w *world) writeExpired(ctx context.Context, c strong.Client, expired shard
 }
 
 // timeProbe is the expiry time that a key was given, and the interval in which it was written.
-type stamp struct {
+type timeProbe struct {
 	ends         shard.Time
 	began, ended time.Duration
 }
@@ -83,19 +83,19 @@ func (h *history) restartInTurn(ctx context.Context) {
 		n.speed = 1
 		n.start()
 	}
-	if !w.within(restTime, o.isAtRest) || len(o.member().status(strong.Data).Roster.Voters) < 3 {
+	if !w.within(convergeTimeout, o.isConverged) || len(o.member().status(strong.Data).Roster.Voters) < 3 {
 		return
 	}
 	w.counts["rolling restart"]++
-	before := w.stamp(ctx, o.member(), time.Hour)
+	before := w.probeTime(ctx, o.member(), time.Hour)
 	w.sleep(w.upTo(3 * time.Second))
 	for _, seat := range o.seats {
-		h.troubles.strike(pick(w, Restart, Crash), w.named(seat.Node), w.upTo(500*ms))
-		w.within(restTime, o.isAtRest)
+		h.injector.inject(pick(w, Restart, Crash), w.named(seat.Node), w.upTo(500*ms))
+		w.within(convergeTimeout, o.isConverged)
 	}
 	const ttl = time.Second
 	n := o.member()
-	after := w.stamp(ctx, n, ttl)
+	after := w.probeTime(ctx, n, ttl)
 	passed := time.Duration(after.ends-before.ends) + time.Hour - ttl
 	if passed < after.began-before.ended-time.Second || passed > after.ended-before.began {
 		w.fail("%v of the shard's time have passed in a rolling restart of %v", passed, after.began-before.ended)
@@ -105,7 +105,7 @@ func (h *history) restartInTurn(ctx context.Context) {
 	w.checkExpiredLocally(ctx, n)
 }
 
-func (w *world) stamp(ctx context.Context, n *node, ttl time.Duration) (s stamp) {
+func (w *world) probeTime(ctx context.Context, n *node, ttl time.Duration) (s timeProbe) {
 	write := shard.Write{Key: expiryTable.Key("stamp"), TTL: ttl}
 	for s.ends == 0 {
 		s.began = w.now

@@ -20,7 +20,7 @@ import (
 )
 
 // putExpiring writes keys that expire together, and returns their version. They are removed in the order of their names.
-func (s *stage) putExpiring(ttl time.Duration, filler int, names ...string) shard.Version {
+func (s *scenario) putExpiring(ttl time.Duration, filler int, names ...string) shard.Version {
 	s.t.Helper()
 	var kvs []kv.KV
 	for i := range filler {
@@ -35,7 +35,7 @@ func (s *stage) putExpiring(ttl time.Duration, filler int, names ...string) shar
 }
 
 // awaitVersion waits until the first node has reached a version.
-func (s *stage) awaitVersion(v shard.Version) {
+func (s *scenario) awaitVersion(v shard.Version) {
 	s.t.Helper()
 	view, _, err := s.nodes[0].client().View(s.t.Context(), strong.Read{Local: true, AtLeast: v})
 	require.NoError(s.t, err)
@@ -113,7 +113,7 @@ func backedUpRows(ctx context.Context, t *testing.T, at *tables.Store) (rows int
 
 func TestExpiredKeyIsAbsentBeforeItIsRemoved(t *testing.T) {
 	t.Parallel()
-	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *scenario) {
 		require.NoError(t, s.at(0).CreateTable(ctx, "u", kv.TableOptions{}))
 		require.NoError(t, s.at(0).Transact(ctx, firstAttempt(), func(tx *tables.Tx) (err error) {
 			for i := range 8000 {
@@ -133,7 +133,7 @@ func TestExpiredKeyIsAbsentBeforeItIsRemoved(t *testing.T) {
 }
 
 // historyOf returns the values in the change log for a key name.
-func (s *stage) historyOf(name string, after shard.Version) (values []string) {
+func (s *scenario) historyOf(name string, after shard.Version) (values []string) {
 	s.t.Helper()
 	_, err := s.nodes[0].client().Changes(s.t.Context(), after, func(e shard.Entry) {
 		if e.Key.Name() == name {
@@ -146,7 +146,7 @@ func (s *stage) historyOf(name string, after shard.Version) (values []string) {
 
 func TestTransactionConflictsWhenAKeyThatItFoundExpiresBeforeTheCommit(t *testing.T) {
 	t.Parallel()
-	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *scenario) {
 		written := s.putExpiring(time.Second, 5000, "last")
 		reads := []func(*tables.Tx) (kv.Entry, error){
 			func(tx *tables.Tx) (kv.Entry, error) { return tx.Get("t", "last") },
@@ -165,7 +165,7 @@ func TestTransactionConflictsWhenAKeyThatItFoundExpiresBeforeTheCommit(t *testin
 func TestLocalReadWithoutAMajorityAddsTheTimeThatHasPassed(t *testing.T) {
 	t.Parallel()
 	for _, skew := range []time.Duration{0, -time.Hour, time.Hour} {
-		withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+		withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *scenario) {
 			s.putExpiring(3*time.Second, 0, "k")
 			s.net.isolate(s.nodes[0], time.Minute)
 			s.nodes[0].skew = skew
@@ -181,14 +181,14 @@ func TestLocalReadWithoutAMajorityAddsTheTimeThatHasPassed(t *testing.T) {
 			seen, _ := s.catchUp(local, kv.SinceStart)
 			require.Equal(t, []string{string(kv.Restarted)}, seen)
 			s.nodes[0].crash()
-			require.Zero(t, s.nodes[0].disc.frozen)
+			require.Zero(t, s.nodes[0].disk.frozen)
 		})
 	}
 }
 
 func TestKeyExpiresWithoutWaitingForATick(t *testing.T) {
 	t.Parallel()
-	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *scenario) {
 		for i := range 10 {
 			ttl := time.Second + time.Duration(i)*10*ms
 			s.putExpiring(ttl, 0, "k")
@@ -202,7 +202,7 @@ func TestRollingRestartsDoNotLengthenATimeToLive(t *testing.T) {
 	t.Parallel()
 	const ttl = time.Minute
 	for seed := range uint64(8) {
-		withTable(t, seed, shard.Rules{}, func(ctx context.Context, s *stage) {
+		withTable(t, seed, shard.Rules{}, func(ctx context.Context, s *scenario) {
 			how, isBusy := []Fault{Restart, Crash}[seed%2], seed%4 >= 2
 			s.putExpiring(ttl, 0, "k")
 			end := s.now + ttl
@@ -215,7 +215,7 @@ func TestRollingRestartsDoNotLengthenATimeToLive(t *testing.T) {
 			for range 2 {
 				s.sleep(6 * time.Second)
 				for _, n := range s.nodes {
-					(&troubles{w: s.world}).strike(how, n, 500*ms)
+					(&injector{w: s.world}).inject(how, n, 500*ms)
 					s.within(5*time.Second, func() bool { return n.isUp && n.status(strong.Data).Reign.Leader != 0 })
 				}
 			}
@@ -229,8 +229,8 @@ func TestRollingRestartsDoNotLengthenATimeToLive(t *testing.T) {
 
 func TestGroupOfTheFirstReleaseShowsAKeyUntilItIsRemoved(t *testing.T) {
 	t.Parallel()
-	unborn(t, []strong.Config{{}, {}, {Release: 1}}, func(s *stage) {
-		s.found(t.Context(), shard.Rules{}, s.nodes[0])
+	withNodes(t, []strong.Config{{}, {}, {Release: 1}}, func(s *scenario) {
+		s.bootstrap(t.Context(), shard.Rules{}, s.nodes[0])
 		require.NoError(t, s.at(0).CreateTable(t.Context(), "t", kv.TableOptions{}))
 		s.awaitVersion(s.putExpiring(time.Second, 5000, "last") + 1)
 		counted, err := s.at(0).Incr(t.Context(), "t", "last", 1, kv.WriteOptions{})

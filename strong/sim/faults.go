@@ -78,24 +78,24 @@ const (
 )
 
 // injector injects the transient faults of a history, which heal without an operator.
-type troubles struct {
+type injector struct {
 	w       *world
 	allowed []Fault
 	isOver  bool
 }
 
-func (t *troubles) among(faults ...Fault) []Fault {
+func (t *injector) among(faults ...Fault) []Fault {
 	return slices.DeleteFunc(faults, func(f Fault) bool { return !slices.Contains(t.allowed, f) })
 }
 
-func (t *troubles) setWeather() {
+func (t *injector) setFaultRates() {
 	odds := func(f Fault, most float64) float64 {
 		return float64(len(t.among(f))) * pick(t.w, 0, most/10, most)
 	}
-	t.w.net.weather = weather{odds(Loss, 0.05), odds(Doubling, 0.2), odds(Delay, 0.03), odds(Reordering, 0.2)}
+	t.w.net.faultRates = faultRates{odds(Loss, 0.05), odds(Doubling, 0.2), odds(Delay, 0.03), odds(Reordering, 0.2)}
 }
 
-func (t *troubles) rage() {
+func (t *injector) run() {
 	w := t.w
 	kinds := t.among(Cut, Cut, Crash, Crash, Power, Restart, Pause, Clocks, HungDisk, FullDisk)
 	gap := pick(w, 1500*ms, 3*time.Second)
@@ -105,52 +105,52 @@ func (t *troubles) rage() {
 			victim = pick(w, w.nodes...)
 		}
 		if victim.isUp {
-			lasts := w.upTo(pick(w, 200*ms, maxOutage))
-			w.say("fault %s at %s for %v", f, victim.name, lasts)
+			duration := w.upTo(pick(w, 200*ms, maxOutage))
+			w.tracef("fault %s at %s for %v", f, victim.name, duration)
 			w.counts[string(f)]++
-			t.strike(f, victim, lasts)
+			t.inject(f, victim, duration)
 		}
 	}
 }
 
-func (t *troubles) strike(f Fault, n *node, lasts time.Duration) {
+func (t *injector) inject(f Fault, n *node, duration time.Duration) {
 	w := t.w
 	switch f {
 	case Cut:
-		t.cut(n, lasts)
+		t.cut(n, duration)
 	case Restart:
-		n.tell(strong.Leave{})
+		n.enqueue(strong.Leave{})
 		w.within(time.Second, func() bool { return !n.core.IsNeeded() })
 		fallthrough
 	case Crash:
 		n.crash()
-		w.after(lasts, n.start)
+		w.after(duration, n.start)
 	case Power:
 		t.cutPower(n)
 	case Pause:
-		n.paused = w.now + lasts
+		n.paused = w.now + duration
 	case Clocks:
 		n.skew = w.upTo(2*time.Hour) - time.Hour
 	case FullDisk:
-		t.fillDisk(n, lasts)
+		t.fillDisk(n, duration)
 	case HungDisk:
-		n.disc.hung = w.now + lasts + w.upTo(time.Second)
+		n.disk.hung = w.now + duration + w.upTo(time.Second)
 	// Injected by the network or the operator.
 	case Loss, Doubling, Delay, Reordering, LostDisk, CopiedDisk, Members, Rolling, Snapshots:
 	case LargeWrites, InstallCrash: // see startSpaceFaults
 	}
 }
 
-func (t *troubles) cut(n *node, lasts time.Duration) {
+func (t *injector) cut(n *node, duration time.Duration) {
 	w := t.w
 	if w.chance(0.6) {
-		w.net.isolate(n, lasts)
+		w.net.isolate(n, duration)
 		return
 	}
 	for _, a := range w.nodes {
 		for _, b := range w.nodes {
 			if w.chance(0.4) {
-				w.net.cut(a, b, lasts)
+				w.net.cut(a, b, duration)
 			}
 		}
 	}
@@ -158,11 +158,11 @@ func (t *troubles) cut(n *node, lasts time.Duration) {
 
 // cutPower crashes all nodes. The disks of all but one stop shortly beforehand, and that one
 // restarts last, so the others must manage with what they had really synced.
-func (t *troubles) cutPower(last *node) {
+func (t *injector) cutPower(last *node) {
 	w := t.w
 	for _, n := range w.nodes {
 		if n != last {
-			n.disc.hung = w.now + time.Second
+			n.disk.hung = w.now + time.Second
 		}
 	}
 	w.sleep(w.upTo(200 * ms))
@@ -175,8 +175,8 @@ func (t *troubles) cutPower(last *node) {
 	w.after(w.upTo(maxOutage), last.start)
 }
 
-func (t *troubles) end() {
-	t.isOver, t.w.net.weather = true, weather{}
+func (t *injector) end() {
+	t.isOver, t.w.net.faultRates = true, faultRates{}
 	for _, n := range t.w.nodes {
 		n.skew = 2 * time.Hour // the shard's time stands still while most clocks are behind it
 		t.w.net.isolate(n, 0)

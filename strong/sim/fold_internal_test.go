@@ -14,10 +14,10 @@ import (
 	"github.com/kvnode/kvnode/strong/tables"
 )
 
-func TestFoldThatWritesCommitsWithinTenRunsBeside64Clients(t *testing.T) {
+func TestScanThatWritesCommitsWithinTenRunsAmong64Clients(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(2) {
-		withTable(t, seed, shard.Rules{}, func(ctx context.Context, s *stage) {
+		withTable(t, seed, shard.Rules{}, func(ctx context.Context, s *scenario) {
 			runs, isDone := 0, false
 			s.together(1+64, func(i int) {
 				for i > 0 && !isDone {

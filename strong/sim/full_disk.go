@@ -15,11 +15,11 @@ var errDiskFull = fmt.Errorf("no space left: %w", kv.ErrClosed)
 // fillDisk makes the writes of one node, or of all, fail for a while. Clients keep writing and
 // deleting meanwhile. A node that notices the lack of space in time waits instead, which HungDisk
 // covers.
-func (t *troubles) fillDisk(victim *node, lasts time.Duration) {
+func (t *injector) fillDisk(victim *node, duration time.Duration) {
 	isEverywhere := t.w.chance(0.3)
 	for _, n := range t.w.nodes {
 		if n == victim || isEverywhere {
-			n.disc.fullUntil = t.w.now + lasts
+			n.disk.fullUntil = t.w.now + duration
 		}
 	}
 }
@@ -28,11 +28,11 @@ func (t *troubles) fillDisk(victim *node, lasts time.Duration) {
 // then reopens its store, which has either all of the failed batch or none of it.
 func (p *process) failWrite() bool {
 	n, w := p.n, p.n.w
-	if w.now >= n.disc.fullUntil {
+	if w.now >= n.disk.fullUntil {
 		return false
 	}
 	w.counts["write to a full disk"]++
-	p.tell(strong.Written{Err: errDiskFull})
+	p.enqueue(strong.Written{Err: errDiskFull})
 	w.after(w.upTo(time.Second), func() {
 		if p.isUp {
 			n.crash()

@@ -42,19 +42,19 @@ func roundsOf(n *node, do func(*tables.Store)) string {
 }
 
 // withFreshReplicas runs a scenario in which every node has recently heard from a majority.
-func withGuesses(t *testing.T, seed uint64, scene func(context.Context, *stage)) {
+func withFreshReplicas(t *testing.T, seed uint64, script func(context.Context, *scenario)) {
 	t.Helper()
-	withTable(t, seed, shard.Rules{}, func(ctx context.Context, s *stage) {
+	withTable(t, seed, shard.Rules{}, func(ctx context.Context, s *scenario) {
 		for _, n := range s.nodes {
 			s.get(n, "k")
 		}
-		scene(ctx, s)
+		script(ctx, s)
 	})
 }
 
 // behind returns a follower that has missed the writes made by meanwhile. The outage is too short
 // for it to suspect the leader.
-func (s *stage) behind(meanwhile func(*tables.Store)) *node {
+func (s *scenario) behind(meanwhile func(*tables.Store)) *node {
 	leader, n := s.leader(), s.follower(0)
 	s.get(n, "k")
 	s.hold(leader, n, 200*ms)
@@ -68,9 +68,9 @@ func putOne(ctx context.Context, at *tables.Store, value string, opts ...kv.Writ
 	return at.Put(ctx, "t", []kv.KV{{Key: "k", Value: []byte(value)}}, kv.GatherOptions(opts...))
 }
 
-func TestWriteOfOneRequestAsksTheMajorityOnce(t *testing.T) {
+func TestSingleRequestWriteNeedsOneRoundTrip(t *testing.T) {
 	t.Parallel()
-	withGuesses(t, 1, func(ctx context.Context, s *stage) {
+	withFreshReplicas(t, 1, func(ctx context.Context, s *scenario) {
 		for _, n := range s.nodes {
 			s.get(n, "k")
 			once := kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: n.name})
@@ -88,14 +88,14 @@ func TestWriteOfOneRequestAsksTheMajorityOnce(t *testing.T) {
 	})
 }
 
-func TestCopyThatIsBehindAnswersAsTheLeaderWould(t *testing.T) {
+func TestStaleReplicaAnswersAsTheLeaderWould(t *testing.T) {
 	t.Parallel()
 	seen := map[string]int{}
 	for seed := range uint64(5) {
-		withGuesses(t, seed, func(ctx context.Context, s *stage) {
+		withFreshReplicas(t, seed, func(ctx context.Context, s *scenario) {
 			m := &model{s: s, hasTable: true}
 			for range 60 {
-				n := s.behind(func(leader *tables.Store) { m.upset(ctx, leader) })
+				n := s.behind(func(leader *tables.Store) { m.mutate(ctx, leader) })
 				seen[roundsOf(n, func(at *tables.Store) { m.write(ctx, at) })]++
 			}
 		})
@@ -111,14 +111,14 @@ func TestCopyThatIsBehindAnswersAsTheLeaderWould(t *testing.T) {
 
 // model tracks the expected state of table t and its key k, for one sequential client.
 type model struct {
-	s        *stage
+	s        *scenario
 	hasTable bool
 	// value is empty while the key is absent.
 	value  string
 	serial int
 }
 
-func (m *model) upset(ctx context.Context, at *tables.Store) {
+func (m *model) mutate(ctx context.Context, at *tables.Store) {
 	switch {
 	case !m.hasTable:
 		m.hasTable = true
@@ -202,16 +202,16 @@ func (m *model) check(previous []kv.Entry, err, want error, next string) {
 	}
 }
 
-func errorIf(holds bool, err error) error {
-	if holds {
+func errorIf(cond bool, err error) error {
+	if cond {
 		return err
 	}
 	return nil
 }
 
-func TestFunctionsOfCallersAreNotShownACopyThatIsBehind(t *testing.T) {
+func TestUserFunctionsNeverSeeAStaleReplica(t *testing.T) {
 	t.Parallel()
-	withGuesses(t, 1, func(ctx context.Context, s *stage) {
+	withFreshReplicas(t, 1, func(ctx context.Context, s *scenario) {
 		var shown []string
 		after := func(value string) *tables.Store {
 			return s.at(s.behind(func(leader *tables.Store) { require.NoError(t, errOf(putOne(ctx, leader, value))) }).index)
@@ -229,9 +229,9 @@ func TestFunctionsOfCallersAreNotShownACopyThatIsBehind(t *testing.T) {
 	})
 }
 
-func TestGuessThatIsTooLargeToCommitIsNoAnswerAndNoAttempt(t *testing.T) {
+func TestOptimisticRunThatIsTooLargeDoesNotCount(t *testing.T) {
 	t.Parallel()
-	trio(t, func(s *stage) {
+	trio(t, func(s *scenario) {
 		n := s.behind(func(*tables.Store) { s.put(s.leader(), "hello", "new") })
 		_, err := n.client().Transact(t.Context(), strong.TxOptions{Guess: true, Attempts: 1}, func(tx *strong.Tx) error {
 			if e, _ := tx.Get(key("hello")); string(e.Value) != "new" {
@@ -245,9 +245,9 @@ func TestGuessThatIsTooLargeToCommitIsNoAnswerAndNoAttempt(t *testing.T) {
 	})
 }
 
-func TestNodeThatHasLongReachedNoMajorityProposesNothing(t *testing.T) {
+func TestNodeLongWithoutAMajorityProposesNothing(t *testing.T) {
 	t.Parallel()
-	withGuesses(t, 1, func(ctx context.Context, s *stage) {
+	withFreshReplicas(t, 1, func(ctx context.Context, s *scenario) {
 		n := s.follower(0)
 		require.NoError(t, errOf(putOne(ctx, s.at(n.index), "1")))
 		s.net.cut(n, s.leader(), time.Minute) // it still hears the leader
@@ -257,9 +257,9 @@ func TestNodeThatHasLongReachedNoMajorityProposesNothing(t *testing.T) {
 	})
 }
 
-func TestPutThatReadsNothingConflictsOnlyWithAChangeOfItsTable(t *testing.T) {
+func TestBlindPutConflictsOnlyWithAChangeOfItsTable(t *testing.T) {
 	t.Parallel()
-	withGuesses(t, 1, func(ctx context.Context, s *stage) {
+	withFreshReplicas(t, 1, func(ctx context.Context, s *scenario) {
 		blind := kv.WithCallOptions(ctx, kv.CallOptions{OmitPrevious: true})
 		var written kv.Written
 		put := func(at *tables.Store) {
@@ -284,9 +284,9 @@ func TestPutThatReadsNothingConflictsOnlyWithAChangeOfItsTable(t *testing.T) {
 	})
 }
 
-func TestPutThatReadsNothingIsNotSentAgainAfterAnUnknownOutcome(t *testing.T) {
+func TestBlindPutIsNotRetriedAfterAnUnknownOutcome(t *testing.T) {
 	t.Parallel()
-	withGuesses(t, 1, func(ctx context.Context, s *stage) {
+	withFreshReplicas(t, 1, func(ctx context.Context, s *scenario) {
 		n := s.follower(0)
 		require.NoError(t, s.at(n.index).Set(ctx, "t", "k", nil, kv.WriteOptions{}))
 		s.net.cut(n, s.leader(), time.Minute)
@@ -297,7 +297,7 @@ func TestPutThatReadsNothingIsNotSentAgainAfterAnUnknownOutcome(t *testing.T) {
 // sluggish reports the first commit as stale after four seconds, and has no majority afterwards.
 type sluggish struct {
 	strong.Caller
-	s         *stage
+	s         *scenario
 	isRefused bool
 }
 
@@ -314,9 +314,9 @@ func (c *sluggish) Call(ctx context.Context, call strong.Call) strong.Reply {
 	return strong.Reply{Answer: shard.Answer{Verdict: shard.Stale}}
 }
 
-func TestPutThatBeginsAgainAsATransactionKeepsItsDeadline(t *testing.T) {
+func TestPutThatFallsBackToATransactionKeepsItsDeadline(t *testing.T) {
 	t.Parallel()
-	withGuesses(t, 1, func(ctx context.Context, s *stage) {
+	withFreshReplicas(t, 1, func(ctx context.Context, s *scenario) {
 		at := tables.New(&sluggish{Caller: s.leader().process, s: s})
 		took := s.takes(func() { require.ErrorIs(t, at.Set(ctx, "t", "k", nil, kv.WriteOptions{}), kv.ErrNoQuorum) })
 		require.InDelta(t, strong.DefaultTimeout, took, float64(shard.TickInterval))

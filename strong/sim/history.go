@@ -21,14 +21,14 @@ const (
 
 	numClients = 16
 	// convergeTimeout is how long a cluster may take to converge after the faults have stopped.
-	restTime = 30 * time.Second
+	convergeTimeout = 30 * time.Second
 )
 
 // The tables of a history.
 const (
 	registerTable shard.Table = iota + 1
 	accountTable
-	guestTable
+	sparseTable
 	leaseTable
 	endOfTables
 )
@@ -36,7 +36,7 @@ const (
 // history is one simulation run: a cluster, its workloads and its faults.
 type history struct {
 	w         *world
-	troubles  troubles
+	injector  injector
 	operator  operator
 	registers registers
 	swaps     swaps
@@ -46,20 +46,20 @@ type history struct {
 
 func newHistory(w *world, o Options) *history {
 	h := &history{
-		w: w, troubles: troubles{w: w, allowed: o.Faults}, operator: operator{w: w},
+		w: w, injector: injector{w: w, allowed: o.Faults}, operator: operator{w: w},
 		registers: newRegisters(w), bank: bank{w: w}, watcher: newWatcher(w),
 	}
 	h.swaps = swaps{w: w, registers: &h.registers, queues: map[*process]*strong.Queues{}}
 	if o.Faults == nil {
-		h.troubles.allowed = AllFaults()
+		h.injector.allowed = AllFaults()
 	}
 	w.net.latency = pick(w, ms, 4*ms, 8*ms)
 	tuning := shard.Tuning{KeepLog: pick(w, 300*ms, time.Second, 0), ChunkBytes: pick(w, 512, 4096, 0), CacheBytes: pick(w, 1, 1024, 4096, 0)}
 	tuning.LogBytes = pick(w, 1, smallLogBytes, smallLogBytes, 0)
 	for range cmp.Or(o.Nodes, pick(w, 1, 2, 3, 3, 3, 3, 3, 4, 4, 5)) {
 		n := w.addNode(strong.Config{Tuning: tuning})
-		n.disc.latency = pick(w, ms, 5*ms, 20*ms)
-		if slices.Contains(h.troubles.allowed, Clocks) {
+		n.disk.latency = pick(w, ms, 5*ms, 20*ms)
+		if slices.Contains(h.injector.allowed, Clocks) {
 			n.speed = pick(w, minSpeed, 1, 1, 1, 1, maxSpeed)
 		}
 		n.start()
@@ -69,11 +69,11 @@ func newHistory(w *world, o Options) *history {
 
 func (h *history) play(ctx context.Context) {
 	w := h.w
-	h.troubles.setWeather()
-	actors := []*actor{w.spawn(h.troubles.rage)}
+	h.injector.setFaultRates()
+	actors := []*actor{w.spawn(h.injector.run)}
 	rules := shard.Rules{ChangeLogBytes: pick(w, 300, 4000, 0), SessionLife: pick(w, 1500*ms, 0)}
-	h.operator.found(ctx, rules, pick(w, w.nodes...), pick(w, w.nodes...), pick(w, w.nodes...))
-	if slices.Contains(h.troubles.allowed, Snapshots) && w.chance(0.4) {
+	h.operator.bootstrap(ctx, rules, pick(w, w.nodes...), pick(w, w.nodes...), pick(w, w.nodes...))
+	if slices.Contains(h.injector.allowed, Snapshots) && w.chance(0.4) {
 		h.operator.restoreSnapshots(ctx)
 	}
 	actors = append(actors, h.repeat(func() { h.swaps.burst(ctx, h.operator.member().process, h.expect) }))
@@ -82,17 +82,17 @@ func (h *history) play(ctx context.Context) {
 		actors = append(actors, h.repeat(func() { h.operate(ctx) }))
 	}
 	h.operator.awaitLinearizableReads(ctx)
-	actors = append(actors, w.spawn(func() { h.operator.work(ctx, &h.troubles) }))
+	actors = append(actors, w.spawn(func() { h.operator.work(ctx, &h.injector) }))
 	actors = append(actors, h.repeat(func() { h.expect(h.watcher.follow(ctx, h.client())) }))
-	w.within(doomsday, func() bool { return w.counts[CountOperations] >= Operations })
-	h.troubles.end()
+	w.within(timeLimit, func() bool { return w.counts[CountOperations] >= Operations })
+	h.injector.end()
 	w.join(actors...)
 	h.conclude(ctx)
 }
 
 func (h *history) repeat(do func()) *actor {
 	return h.w.spawn(func() {
-		for !h.troubles.isOver {
+		for !h.injector.isOver {
 			do()
 			h.w.sleep(h.w.upTo(40 * ms))
 		}
@@ -105,13 +105,13 @@ func (h *history) client() strong.Client {
 	if h.w.chance(0.05) {
 		n = pick(h.w, h.w.nodes...)
 	}
-	return hurried(n, strong.Data, pick(h.w, 100*ms, 100*ms, 500*ms, strong.DefaultTimeout))
+	return clientWithTimeout(n, strong.Data, pick(h.w, 100*ms, 100*ms, 500*ms, strong.DefaultTimeout))
 }
 
 func (h *history) operate(ctx context.Context) {
 	do := pick(h.w,
 		h.registers.get, h.registers.get, h.registers.get, h.registers.write, h.registers.write, h.registers.write,
-		h.bank.transfer, h.bank.transfer, h.bank.audit, h.bank.invite, pick(h.w, h.bank.transferLocked, h.bank.levy, h.watcher.lease),
+		h.bank.transfer, h.bank.transfer, h.bank.audit, h.bank.scanAndWrite, pick(h.w, h.bank.transferLocked, h.bank.longTransfer, h.watcher.lease),
 	)
 	err := do(ctx, h.client())
 	if err == nil || errors.Is(err, kv.ErrConflict) {
@@ -140,12 +140,12 @@ func (h *history) expect(err error) {
 // conclude waits for convergence, reads everything on every member, and checks the whole history.
 func (h *history) conclude(ctx context.Context) {
 	w := h.w
-	if !w.within(restTime, h.operator.isAtRest) {
+	if !w.within(convergeTimeout, h.operator.isConverged) {
 		w.fail("the members do not come to the same state")
 	}
 	for _, seat := range h.operator.seats {
 		var err error
-		if !w.within(restTime, func() bool {
+		if !w.within(convergeTimeout, func() bool {
 			c := w.named(seat.Node).client()
 			err = errors.Join(h.bank.audit(ctx, c), h.registers.get(ctx, c), h.watcher.finish(ctx, c), checkSizes(ctx, c), w.named(seat.Node).checkLogSize())
 			return err == nil
@@ -157,8 +157,8 @@ func (h *history) conclude(ctx context.Context) {
 		w.fail("replicas have differed")
 	}
 	for _, n := range w.nodes {
-		if n.crash(); n.disc.frozen != 0 {
-			w.fail("%s has left %d views open", n.name, n.disc.frozen)
+		if n.crash(); n.disk.frozen != 0 {
+			w.fail("%s has left %d views open", n.name, n.disk.frozen)
 		}
 	}
 	if err := errors.Join(h.registers.check(), check.Serializable(h.bank.runs)); err != nil {

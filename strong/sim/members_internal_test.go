@@ -12,98 +12,98 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-func (s *stage) bear(asker string, with ...string) error {
-	return s.named(asker).Call(s.t.Context(), strong.Call{Birth: &strong.Bootstrap{Nodes: with}}).Err
+func (s *scenario) tryBootstrap(coordinator string, with ...string) error {
+	return s.named(coordinator).Call(s.t.Context(), strong.Call{Birth: &strong.Bootstrap{Nodes: with}}).Err
 }
 
-func TestOneThreeOrFiveFoundersWithDiscsVote(t *testing.T) {
+func TestBootstrapMakesOneThreeOrFiveDurableNodesVoters(t *testing.T) {
 	t.Parallel()
-	for discs, voters := range []int{1, 1, 1, 3, 3, 5, 5, 5} {
-		unborn(t, append([]strong.Config{{IsVolatile: true}}, make([]strong.Config, discs)...), func(s *stage) {
-			s.found(t.Context(), shard.Rules{}, s.nodes[0])
-			roster := s.nodes[0].status(strong.Meta).Roster
-			require.Len(t, roster.Members, discs+1)
-			require.Len(t, roster.Voters, voters)
-			require.Equal(t, discs == 0, slices.ContainsFunc(s.seats, func(seat shard.Seat) bool { return seat.Node == "a" && seat.Votes }))
+	for disks, voters := range []int{1, 1, 1, 3, 3, 5, 5, 5} {
+		withNodes(t, append([]strong.Config{{IsVolatile: true}}, make([]strong.Config, disks)...), func(s *scenario) {
+			s.bootstrap(t.Context(), shard.Rules{}, s.nodes[0])
+			cfg := s.nodes[0].status(strong.Meta).Roster
+			require.Len(t, cfg.Members, disks+1)
+			require.Len(t, cfg.Voters, voters)
+			require.Equal(t, disks == 0, slices.ContainsFunc(s.seats, func(seat shard.Seat) bool { return seat.Node == "a" && seat.Votes }))
 		})
 	}
-	unborn(t, []strong.Config{{IsVolatile: true}, {IsVolatile: true}}, func(s *stage) {
-		require.ErrorIs(t, s.bear("a", "b"), strong.ErrNoDisk)
+	withNodes(t, []strong.Config{{IsVolatile: true}, {IsVolatile: true}}, func(s *scenario) {
+		require.ErrorIs(t, s.tryBootstrap("a", "b"), strong.ErrNoDisk)
 	})
 }
 
-func TestBirthNamesWhoIsMissingAndTakesThePromisesBack(t *testing.T) {
+func TestFailedBootstrapNamesMissingNodesAndReleasesPromises(t *testing.T) {
 	t.Parallel()
-	unborn(t, make([]strong.Config, 3), func(s *stage) {
+	withNodes(t, make([]strong.Config, 3), func(s *scenario) {
 		s.named("c").crash()
-		err := s.bear("a", "b", "c")
+		err := s.tryBootstrap("a", "b", "c")
 		require.ErrorIs(t, err, strong.ErrNotBootstrapped)
 		require.ErrorContains(t, err, `no promise from ["c"]`)
-		require.NoError(t, s.bear("b", "a"))
+		require.NoError(t, s.tryBootstrap("b", "a"))
 		s.put(s.named("a"), "k", "v")
 		s.named("c").start()
-		require.ErrorContains(t, s.bear("c", "a"), "a belongs to other Raft groups")
+		require.ErrorContains(t, s.tryBootstrap("c", "a"), "a belongs to other Raft groups")
 		require.ErrorIs(t, s.tryPut(s.named("c"), "k", "v"), strong.ErrNoReplica)
 	})
 }
 
-func TestPromiseBindsThroughACrashUntilItsAskerIsBack(t *testing.T) {
+func TestPromiseSurvivesACrashUntilItsCoordinatorIsBack(t *testing.T) {
 	t.Parallel()
-	unborn(t, make([]strong.Config, 3), func(s *stage) {
+	withNodes(t, make([]strong.Config, 3), func(s *scenario) {
 		a, b, c := s.nodes[0], s.nodes[1], s.nodes[2]
 		c.crash()
 		s.after(time.Second, a.crash)
-		require.Error(t, s.bear("a", "b", "c"))
-		b.swapDisc(b.disc.synced(), false)
-		require.ErrorContains(t, s.bear("b"), "waiting for the bootstrap started by a")
+		require.Error(t, s.tryBootstrap("a", "b", "c"))
+		b.swapDisk(b.disk.synced(), false)
+		require.ErrorContains(t, s.tryBootstrap("b"), "waiting for the bootstrap started by a")
 		c.start()
-		require.ErrorIs(t, s.bear("c", "b"), strong.ErrNotBootstrapped)
+		require.ErrorIs(t, s.tryBootstrap("c", "b"), strong.ErrNotBootstrapped)
 		a.start()
-		require.NoError(t, s.bear("c", "b"))
+		require.NoError(t, s.tryBootstrap("c", "b"))
 	})
 }
 
 func TestNewMemberVotesOnlyWhenItHasCaughtUpAndGetsANewID(t *testing.T) {
 	t.Parallel()
-	trio(t, func(s *stage) {
+	trio(t, func(s *scenario) {
 		all := s.seats
 		stays, returns := s.named(all[0].Node), s.named(all[1].Node)
 		s.reseat(t.Context(), all[:1])
-		s.rest()
+		s.converge()
 		s.named(all[2].Node).crash()
 		s.reseat(t.Context(), all)
 		s.sleep(3 * time.Second)
 		require.Len(t, stays.status(strong.Data).Roster.Voters, 1)
 		s.named(all[2].Node).start()
-		s.rest()
+		s.converge()
 		require.Equal(t, []uint64{1, 4, 5}, returns.status(strong.Data).Roster.Voters)
 	})
 }
 
 func TestVoterThatHasForgottenAChangeLearnsItFromTheDemoted(t *testing.T) {
 	t.Parallel()
-	trio(t, func(s *stage) {
+	trio(t, func(s *scenario) {
 		leader, demoted, seats := s.leader(), s.follower(0), slices.Clone(s.seats)
 		for i := range seats {
 			seats[i].Votes = seats[i].Node == leader.name
 		}
 		s.reseat(t.Context(), seats)
-		s.rest()
-		leader.disc.hung = s.now + time.Second
+		s.converge()
+		leader.disk.hung = s.now + time.Second
 		s.spawn(func() { _ = s.tryPut(leader, "k", "only the learners have it") })
 		s.sleep(50 * ms)
 		require.NotEmpty(t, leader.afterCrash().Shards[strong.Data].Roster.Outgoing, "the scene needs the change unsynced")
-		leader.swapDisc(leader.disc.synced(), false)
+		leader.swapDisk(leader.disk.synced(), false)
 		s.put(demoted, "k", "v")
 	})
 }
 
-func TestCopiedDiscIsFoundOut(t *testing.T) {
+func TestCopiedDiskIsDetected(t *testing.T) {
 	t.Parallel()
 	for name, is := range map[string]struct{ before, after int }{
 		"lower count": {2, 0}, "same count": {1, 0}, "higher count": {1, 2}, "made while it ran": {0, 0},
 	} {
-		trio(t, func(s *stage) {
+		trio(t, func(s *scenario) {
 			n := s.follower(0)
 			restart := func(times int) {
 				for range times {
@@ -119,29 +119,29 @@ func TestCopiedDiscIsFoundOut(t *testing.T) {
 			// Let the group raise its release: a copy without that entry would be detected by its
 			// log.
 			s.sleep(time.Second)
-			backup := n.disc.synced()
+			backup := n.disk.synced()
 			if restart(is.before); is.before == 0 {
 				s.put(n, "k", "confirmed")
 				s.sleep(50 * ms)
 			}
 			s.net.isolate(n, time.Second)
-			n.swapDisc(backup, true)
+			n.swapDisk(backup, true)
 			restart(is.after)
-			require.True(t, s.within(3*time.Second, func() bool { return !n.disc.isCopy }), name)
+			require.True(t, s.within(3*time.Second, func() bool { return !n.disk.isCopy }), name)
 		})
 	}
 }
 
-func TestNewDiscDoesNotTakeTheSnapshotThatWasMeantForTheOldOne(t *testing.T) {
+func TestNewDiskRejectsASnapshotMeantForTheOldOne(t *testing.T) {
 	t.Parallel()
-	cluster(t, 3, strong.Config{Tuning: shard.Tuning{KeepLog: 300 * ms}}, func(s *stage) {
+	cluster(t, 3, strong.Config{Tuning: shard.Tuning{KeepLog: 300 * ms}}, func(s *scenario) {
 		leader, n := s.leader(), s.follower(0)
 		s.net.cut(leader, n, time.Second)
 		s.put(leader, "k", "v")
 		s.sleep(900 * ms)
-		n.disc.hung = s.now + time.Minute // so that the snapshot is resent
+		n.disk.hung = s.now + time.Minute // so that the snapshot is resent
 		s.sleep(500 * ms)
-		n.swapDisc(store.NewMemory(), false)
+		n.swapDisk(store.NewMemory(), false)
 		s.sleep(2 * time.Second)
 		require.Empty(t, n.core.Status().Shards, "it would vote under the old disc's ID")
 	})

@@ -17,14 +17,14 @@ type network struct {
 	latency time.Duration
 	// bytesPerSecond is the bandwidth of each lane of a link; 0 means unlimited.
 	bytesPerSecond int
-	weather        weather
+	faultRates     faultRates
 	links          [MaxNodes][MaxNodes]link
 	// resets counts the calls of dropInFlight.
 	resets int
 }
 
 // faultRates holds the probability of each network fault, per frame.
-type weather struct{ loss, doubling, delay, reordering float64 }
+type faultRates struct{ loss, doubling, delay, reordering float64 }
 
 type link struct {
 	// The link drops all frames until the time cut, and delays all frames until held.
@@ -41,7 +41,7 @@ func (n *network) send(from *node, f strong.Frame) {
 	l := &n.links[from.index][to.index]
 	l.bytes += len(f.Payload)
 	l.frames[f.Lane]++
-	if w.now < l.cut || n.meets(Loss, n.weather.loss) {
+	if w.now < l.cut || n.meets(Loss, n.faultRates.loss) {
 		return
 	}
 	l.busy[f.Lane] = max(l.busy[f.Lane], w.now+n.latency/2+w.upTo(n.latency))
@@ -52,15 +52,15 @@ func (n *network) send(from *node, f strong.Frame) {
 	resets := n.resets
 	arrive := func() {
 		if n.resets == resets {
-			to.tell(strong.Arrived{From: from.name, Payload: f.Payload})
+			to.enqueue(strong.Arrived{From: from.name, Payload: f.Payload})
 		}
 	}
 	switch {
-	case n.meets(Doubling, n.weather.doubling):
+	case n.meets(Doubling, n.faultRates.doubling):
 		w.after(takes+w.upTo(pick(w, 10*ms, maxDelay)), arrive)
-	case n.meets(Delay, n.weather.delay):
+	case n.meets(Delay, n.faultRates.delay):
 		takes += w.upTo(maxDelay)
-	case n.meets(Reordering, n.weather.reordering):
+	case n.meets(Reordering, n.faultRates.reordering):
 		takes += w.upTo(10 * n.latency)
 	}
 	w.after(takes, arrive)

@@ -13,7 +13,7 @@ import (
 )
 
 // startTime is what a correct clock shows when a simulation starts.
-const dawn shard.Time = 1_800_000_000e9
+const startTime shard.Time = 1_800_000_000e9
 
 // node is a simulated machine.
 type node struct {
@@ -21,7 +21,7 @@ type node struct {
 	index  int
 	name   string
 	config strong.Config
-	disc   *disc
+	disk   *disk
 	// skew is the error of its wall clock, and speed the clock rate of its next process.
 	skew  time.Duration
 	speed float64
@@ -50,7 +50,7 @@ type process struct {
 
 func (w *world) addNode(config strong.Config) *node {
 	n := &node{w: w, index: len(w.nodes), name: string(rune('a' + len(w.nodes))), config: config, speed: 1}
-	n.disc, n.process = &disc{Memory: store.NewMemory(), latency: ms}, &process{n: n}
+	n.disk, n.process = &disk{Memory: store.NewMemory(), latency: ms}, &process{n: n}
 	n.config.Name, n.config.Rand = n.name, w.rand
 	w.nodes = append(w.nodes, n)
 	return n
@@ -73,12 +73,12 @@ func (n *node) start() {
 	if n.isUp {
 		return
 	}
-	core, err := strong.NewCore(n.config, n.disc)
+	core, err := strong.NewCore(n.config, n.disk)
 	if err != nil {
 		n.failed(err)
 		return
 	}
-	n.w.say("%s starts", n.name)
+	n.w.tracef("%s starts", n.name)
 	n.process = &process{n: n, core: core, isUp: true, began: n.w.now, rate: n.speed, calls: map[uint64]func(strong.Reply){}}
 	n.w.after(n.w.upTo(shard.TickInterval), n.tick)
 }
@@ -87,17 +87,17 @@ func (n *node) crash() {
 	if !n.isUp {
 		return
 	}
-	n.w.say("%s ends", n.name)
+	n.w.tracef("%s ends", n.name)
 	n.isUp = false
 	n.reply(n.core.Close())
 	n.reply(n.core.Step(shard.Now{}, n.inbox...).Replies)
-	n.disc.crash(n.w, n.writing)
+	n.disk.crash(n.w, n.writing)
 }
 
 // swapDisk restarts the node with different disk contents.
-func (n *node) swapDisc(contents *store.Memory, isCopy bool) {
+func (n *node) swapDisk(contents *store.Memory, isCopy bool) {
 	n.crash()
-	n.disc.Memory, n.disc.isCopy = contents, isCopy
+	n.disk.Memory, n.disk.isCopy = contents, isCopy
 	n.start()
 }
 
@@ -107,16 +107,16 @@ func (n *node) failed(err error) {
 	if errors.Is(err, errDiskFull) {
 		return // failWrite restarts it
 	}
-	if !n.disc.isCopy || !errors.Is(err, strong.ErrCopiedDisk) {
+	if !n.disk.isCopy || !errors.Is(err, strong.ErrCopiedDisk) {
 		n.w.fail("%s has stopped: %w", n.name, err)
 		return
 	}
-	n.swapDisc(store.NewMemory(), false)
+	n.swapDisk(store.NewMemory(), false)
 }
 
 // afterCrash returns the status that the node would have with only its synced writes.
 func (n *node) afterCrash() strong.Status {
-	core, err := strong.NewCore(strong.Config{Name: n.name, Release: n.config.Release, Rand: rand.New(rand.NewPCG(0, 0))}, n.disc.synced())
+	core, err := strong.NewCore(strong.Config{Name: n.name, Release: n.config.Release, Rand: rand.New(rand.NewPCG(0, 0))}, n.disk.synced())
 	if err != nil {
 		return strong.Status{Err: err}
 	}
@@ -136,12 +136,12 @@ func (p *process) Call(_ context.Context, call strong.Call) (reply strong.Reply)
 		return strong.Reply{Err: kv.ErrClosed}
 	}
 	w, caller, shown := p.n.w, p.n.w.acting, p.shown[call.Shard]
-	call.ID = uint64(w.moment())
+	call.ID = uint64(w.nextSeq())
 	p.calls[call.ID] = func(r strong.Reply) {
 		reply = r
 		w.wake(caller, 0)
 	}
-	p.tell(call)
+	p.enqueue(call)
 	w.wait()
 	if reply.Answer.Verdict == shard.Done && len(call.Request.Writes) > 0 {
 		w.counts["write"]++
@@ -152,23 +152,23 @@ func (p *process) Call(_ context.Context, call strong.Call) (reply strong.Reply)
 			w.fail("%s shows version %d after %d, asked for %d", p.n.name, version, shown, call.Read.AtLeast)
 		}
 	}
-	if !call.Read.Local || !p.n.disc.mayBeAhead {
+	if !call.Read.Local || !p.n.disk.mayBeAhead {
 		p.shown[call.Shard] = max(p.shown[call.Shard], version)
 	}
 	if w.trace != nil {
-		w.say("%s shard %d: %v %v: version %d %+v, error %v", p.n.name, call.Shard, call.Request, call.Read, version, reply.Answer, reply.Err)
+		w.tracef("%s shard %d: %v %v: version %d %+v, error %v", p.n.name, call.Shard, call.Request, call.Read, version, reply.Answer, reply.Err)
 	}
 	return reply
 }
 
 func (p *process) tick() {
 	if w := p.n.w; p.isUp {
-		p.tell(strong.Tick{})
+		p.enqueue(strong.Tick{})
 		w.after(max(time.Duration(float64(shard.TickInterval)/p.rate), p.paused-w.now), p.tick)
 	}
 }
 
-func (p *process) tell(in strong.Input) {
+func (p *process) enqueue(in strong.Input) {
 	if !p.isUp {
 		return
 	}
@@ -183,14 +183,14 @@ func (p *process) step() {
 		return
 	}
 	n, w := p.n, p.n.w
-	e := p.core.Step(shard.Now{Wall: dawn + shard.Time(p.began+p.Now()+n.skew), Mono: p.Now()}, p.inbox...)
+	e := p.core.Step(shard.Now{Wall: startTime + shard.Time(p.began+p.Now()+n.skew), Mono: p.Now()}, p.inbox...)
 	p.inbox = p.inbox[:0]
 	for _, f := range e.Frames {
 		w.net.send(n, f)
 	}
 	if e.Write != nil {
 		p.writing = e.Write
-		w.after(max(w.upTo(n.disc.latency), n.disc.hung-w.now), p.written)
+		w.after(max(w.upTo(n.disk.latency), n.disk.hung-w.now), p.written)
 	}
 	if e.Wake != 0 && (p.wakeAt == 0 || e.Wake < p.wakeAt) {
 		p.wakeAt = e.Wake
@@ -198,23 +198,23 @@ func (p *process) step() {
 	}
 	p.reply(e.Replies)
 	for _, event := range e.Events {
-		p.notice(event)
+		p.handleEvent(event)
 	}
 }
 
 func (p *process) wake() {
 	p.wakeAt = 0
-	p.tell(strong.Woken{})
+	p.enqueue(strong.Woken{})
 }
 
 func (p *process) written() {
 	if p.isUp && !p.failWrite() {
-		p.n.disc.write(*p.writing)
+		p.n.disk.write(*p.writing)
 		if after := p.n.w.afterWrite; after != nil {
 			after(p.n)
 		}
 		p.writing, p.hasWritten = nil, true
-		p.tell(strong.Written{})
+		p.enqueue(strong.Written{})
 	}
 }
 
@@ -225,10 +225,10 @@ func (p *process) reply(replies []strong.Reply) {
 	}
 }
 
-func (p *process) notice(e shard.Event) {
+func (p *process) handleEvent(e shard.Event) {
 	w := p.n.w
-	w.say("%s shard %d: %s", p.n.name, e.Shard, e.Kind)
-	if e.Kind == shard.Diverged && p.n.disc.mayBeAhead { // the hashes revealed the fork before a leader's message did
+	w.tracef("%s shard %d: %s", p.n.name, e.Shard, e.Kind)
+	if e.Kind == shard.Diverged && p.n.disk.mayBeAhead { // the hashes revealed the fork before a leader's message did
 		e.Kind = shard.Forked
 	}
 	w.counts[string(e.Kind)]++
@@ -238,10 +238,10 @@ func (p *process) notice(e shard.Event) {
 		p.n.failed(e.Err)
 	}
 	if s := p.status(e.Shard); e.Kind == shard.Elected && s.Leads() {
-		r := reign{s.Group, s.Reign.Term}
-		if w.reigns[r] {
+		r := leaderTerm{s.Group, s.Reign.Term}
+		if w.ledTerms[r] {
 			w.fail("shard %d has had two leaders in term %d", e.Shard, r.term)
 		}
-		w.reigns[r] = true
+		w.ledTerms[r] = true
 	}
 }

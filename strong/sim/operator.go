@@ -22,24 +22,24 @@ type operator struct {
 func shards() []shard.ID { return []shard.ID{strong.Meta, strong.Data} }
 
 // bootstrap asks several nodes concurrently to bootstrap the groups with all nodes.
-func (o *operator) found(ctx context.Context, rules shard.Rules, askers ...*node) {
-	w, wish := o.w, &strong.Bootstrap{Rules: rules}
+func (o *operator) bootstrap(ctx context.Context, rules shard.Rules, coordinators ...*node) {
+	w, req := o.w, &strong.Bootstrap{Rules: rules}
 	for _, n := range w.nodes {
-		wish.Nodes = append(wish.Nodes, n.name)
+		req.Nodes = append(req.Nodes, n.name)
 	}
 	var asking []*actor
-	for _, n := range askers {
+	for _, n := range coordinators {
 		asking = append(asking, w.spawn(func() {
-			for n.Call(ctx, strong.Call{Birth: wish}).Err != nil {
+			for n.Call(ctx, strong.Call{Birth: req}).Err != nil {
 				w.sleep(100 * ms)
 			}
 		}))
 	}
 	w.join(asking...)
-	first := askers[0].status(strong.Data)
-	for _, n := range askers {
+	first := coordinators[0].status(strong.Data)
+	for _, n := range coordinators {
 		if n.status(strong.Data).Group != first.Group {
-			w.fail("%s and %s have founded two clusters", askers[0].name, n.name)
+			w.fail("%s and %s have founded two clusters", coordinators[0].name, n.name)
 		}
 	}
 	o.epoch, o.seats = first.Roster.Epoch, first.Roster.Seating().Seats
@@ -48,7 +48,7 @@ func (o *operator) found(ctx context.Context, rules shard.Rules, askers ...*node
 // member returns a random node that has a seat.
 func (o *operator) member() *node { return o.w.named(pick(o.w, o.seats...).Node) }
 
-func (o *operator) work(ctx context.Context, t *troubles) {
+func (o *operator) work(ctx context.Context, t *injector) {
 	w, kinds := o.w, t.among(Members, LostDisk, CopiedDisk, Rolling)
 	for w.sleep(w.upTo(3 * time.Second)); !t.isOver && len(kinds) > 0; w.sleep(w.upTo(3 * time.Second)) {
 		f, n := pick(w, kinds...), o.member()
@@ -62,7 +62,7 @@ func (o *operator) work(ctx context.Context, t *troubles) {
 		case !o.canSpare(n):
 			continue
 		case f == LostDisk:
-			n.swapDisc(store.NewMemory(), false)
+			n.swapDisk(store.NewMemory(), false)
 			o.replace(ctx, n)
 		case o.restoreCopy(n):
 			o.replace(ctx, n)
@@ -85,16 +85,16 @@ func (o *operator) drawSeats() (seats []shard.Seat) {
 
 // address returns a node's address, after waiting until its disk ID would survive a crash.
 func (o *operator) address(n *node) shard.Address {
-	o.w.within(doomsday, func() bool { return n.hasWritten })
+	o.w.within(timeLimit, func() bool { return n.hasWritten })
 	return n.core.Status().Address
 }
 
 func (o *operator) reseat(ctx context.Context, seats []shard.Seat) {
 	w := o.w
-	w.say("seats %v", seats)
+	w.tracef("seats %v", seats)
 	for _, id := range shards() {
 		for !slices.ContainsFunc(w.nodes, func(n *node) bool { return n.status(id).Roster.Epoch > o.epoch }) {
-			if hurried(o.member(), id, time.Second).Reseat(ctx, shard.Seating{Epoch: o.epoch, Seats: seats}) != nil {
+			if clientWithTimeout(o.member(), id, time.Second).Reseat(ctx, shard.Seating{Epoch: o.epoch, Seats: seats}) != nil {
 				w.sleep(50 * ms)
 			}
 		}
@@ -122,7 +122,7 @@ func (o *operator) canSpare(victim *node) bool {
 func (o *operator) restoreCopy(n *node) bool {
 	w := o.w
 	n.crash()
-	backup := n.disc.synced()
+	backup := n.disk.synced()
 	n.start()
 	status := n.core.Status()
 	isUnaware := func(s shard.Seat) bool {
@@ -131,15 +131,15 @@ func (o *operator) restoreCopy(n *node) bool {
 	if w.sleep(time.Second); slices.ContainsFunc(o.seats, isUnaware) {
 		return false
 	}
-	w.say("%s gets a copy of its disc", n.name)
-	n.swapDisc(backup, true)
+	w.tracef("%s gets a copy of its disc", n.name)
+	n.swapDisk(backup, true)
 	if w.chance(0.5) { // let its start count overtake the one that the others know
 		w.net.isolate(n, 200*ms)
 		w.sleep(200 * ms)
 		n.crash()
 		n.start()
 	}
-	if !w.within(time.Minute, func() bool { return !n.disc.isCopy }) {
+	if !w.within(time.Minute, func() bool { return !n.disk.isCopy }) {
 		w.fail("%s goes on with a copied disc", n.name)
 	}
 	return true
@@ -153,7 +153,7 @@ func (o *operator) replace(ctx context.Context, n *node) {
 }
 
 // isConverged reports whether all members are up, have their seats, and have the same state.
-func (o *operator) isAtRest() bool {
+func (o *operator) isConverged() bool {
 	for _, id := range shards() {
 		first := o.w.named(o.seats[0].Node).status(id)
 		for _, seat := range o.seats {
@@ -168,16 +168,16 @@ func (o *operator) isAtRest() bool {
 }
 
 // timeoutCaller is a strong.Caller that caps the timeout of each call.
-type hurry struct {
+type timeoutCaller struct {
 	strong.Caller
-	patience time.Duration
+	timeout time.Duration
 }
 
-func hurried(n *node, id shard.ID, patience time.Duration) strong.Client {
-	return strong.Client{Node: hurry{n.process, patience}, Shard: id}
+func clientWithTimeout(n *node, id shard.ID, timeout time.Duration) strong.Client {
+	return strong.Client{Node: timeoutCaller{n.process, timeout}, Shard: id}
 }
 
-func (h hurry) Call(ctx context.Context, call strong.Call) strong.Reply {
-	call.Timeout = min(call.Timeout, h.patience)
+func (h timeoutCaller) Call(ctx context.Context, call strong.Call) strong.Reply {
+	call.Timeout = min(call.Timeout, h.timeout)
 	return h.Caller.Call(ctx, call)
 }

@@ -16,25 +16,25 @@ import (
 	"github.com/kvnode/kvnode/strong/tables"
 )
 
-func (s *stage) tryRecover(n *node) error {
-	wish := &strong.Recovery{From: n.status(strong.Data).Group.Generation}
-	return n.Call(s.t.Context(), strong.Call{Recovery: wish}).Err
+func (s *scenario) tryRecover(n *node) error {
+	req := &strong.Recovery{From: n.status(strong.Data).Group.Generation}
+	return n.Call(s.t.Context(), strong.Call{Recovery: req}).Err
 }
 
-func (s *stage) recover(n *node) {
+func (s *scenario) recover(n *node) {
 	s.t.Helper()
 	require.True(s.t, s.within(10*time.Second, func() bool { return s.tryRecover(n) == nil }))
 	require.True(s.t, s.within(time.Second, func() bool { return n.status(strong.Data).Leads() }))
 }
 
-func (s *stage) awaitStanding(n *node, want strong.GenerationStatus) {
+func (s *scenario) awaitGenerationStatus(n *node, want strong.GenerationStatus) {
 	s.t.Helper()
 	s.within(5*time.Second, func() bool { return n.afterCrash().Standing != strong.Current })
 	require.Equal(s.t, want, n.afterCrash().Standing)
 }
 
 // local reads the key k from a node's replica.
-func (s *stage) local(n *node) shard.Entry {
+func (s *scenario) local(n *node) shard.Entry {
 	s.t.Helper()
 	view, _, err := n.client().View(s.t.Context(), strong.Read{Local: true})
 	require.NoError(s.t, err)
@@ -44,9 +44,9 @@ func (s *stage) local(n *node) shard.Entry {
 	return e
 }
 
-func TestRecoveryIsRefusedBesideAMajority(t *testing.T) {
+func TestRecoveryIsRefusedWhileAMajorityExists(t *testing.T) {
 	t.Parallel()
-	trio(t, func(s *stage) {
+	trio(t, func(s *scenario) {
 		s.follower(0).crash()
 		require.ErrorIs(t, s.tryRecover(s.follower(1)), strong.ErrHasMajority)
 		s.put(s.leader(), "k", "v")
@@ -55,23 +55,23 @@ func TestRecoveryIsRefusedBesideAMajority(t *testing.T) {
 
 // confirmOnly makes the leader acknowledge a write that only one follower has stored, and crash
 // before it tells that follower of the commit.
-func (s *stage) confirmOnly(follower *node, id shard.ID, w shard.Write) {
+func (s *scenario) confirmOnly(follower *node, id shard.ID, w shard.Write) {
 	s.t.Helper()
 	for s.nodes[0].status(id).Reign.Leader == follower.status(id).ID {
 		follower.crash()
 		s.sleep(5 * time.Second)
 		follower.start()
-		s.rest()
+		s.converge()
 	}
 	leader := s.nodes[slices.IndexFunc(s.nodes, func(n *node) bool { return n.status(id).Leads() })]
 	client := strong.Client{Node: leader.process, Shard: id}
 	_, err := client.Write(s.t.Context(), nil, shard.Write{Key: w.Key, Delete: true}) // opens its session
 	require.NoError(s.t, err)
-	s.rest()
+	s.converge()
 	s.nodes[3-leader.index-follower.index].crash()
-	reach := follower.status(id).Reach
+	logEnd := follower.status(id).Reach
 	s.spawn(func() {
-		for follower.status(id).Reach == reach {
+		for follower.status(id).Reach == logEnd {
 			s.sleep(ms / 10)
 		}
 		s.hold(leader, follower, time.Hour)
@@ -81,17 +81,17 @@ func (s *stage) confirmOnly(follower *node, id shard.ID, w shard.Write) {
 	leader.crash()
 }
 
-func TestNodeThatIsLeftBehindShowsAWriteThatItHasConfirmedAndNotApplied(t *testing.T) {
+func TestOrphanedNodeShowsAWriteThatItStoredButDidNotApply(t *testing.T) {
 	t.Parallel()
-	trio(t, func(s *stage) {
-		lost, heir := s.follower(0), s.follower(1)
+	trio(t, func(s *scenario) {
+		lost, recoverer := s.follower(0), s.follower(1)
 		s.confirmOnly(lost, strong.Data, shard.Write{Key: key("k"), Value: []byte("answered")})
 		lost.crash()
-		heir.start()
-		s.recover(heir)
+		recoverer.start()
+		s.recover(recoverer)
 		lost.start()
-		s.awaitStanding(lost, strong.Orphaned)
-		lost.swapDisc(lost.disc.synced(), false)
+		s.awaitGenerationStatus(lost, strong.Orphaned)
+		lost.swapDisk(lost.disk.synced(), false)
 		require.Equal(t, "answered", string(s.local(lost).Value))
 		var last shard.Entry
 		_, err := lost.client().Changes(t.Context(), s.local(lost).Version-1, func(e shard.Entry) { last = e })
@@ -104,11 +104,11 @@ func TestNodeThatIsLeftBehindShowsAWriteThatItHasConfirmedAndNotApplied(t *testi
 // published.
 func TestRecoveryTakesNoDecisionOfTheMetaGroupThatIsNotCommitted(t *testing.T) {
 	t.Parallel()
-	trio(t, func(s *stage) {
-		heir, decision := s.follower(0), shard.Table(0).Key("u")
-		s.confirmOnly(heir, strong.Meta, shard.Write{Key: decision, Value: []byte("17")})
-		s.recover(heir)
-		view, _, err := strong.Client{Node: heir.process, Shard: strong.Meta}.View(t.Context(), strong.Read{})
+	trio(t, func(s *scenario) {
+		recoverer, decision := s.follower(0), shard.Table(0).Key("u")
+		s.confirmOnly(recoverer, strong.Meta, shard.Write{Key: decision, Value: []byte("17")})
+		s.recover(recoverer)
+		view, _, err := strong.Client{Node: recoverer.process, Shard: strong.Meta}.View(t.Context(), strong.Read{})
 		require.NoError(t, err)
 		defer view.Close()
 		e, err := view.Get(decision)
@@ -119,38 +119,38 @@ func TestRecoveryTakesNoDecisionOfTheMetaGroupThatIsNotCommitted(t *testing.T) {
 
 func TestRecoveryKeepsAWriteThatTheSurvivorHasConfirmedAndNotApplied(t *testing.T) {
 	t.Parallel()
-	trio(t, func(s *stage) {
-		heir := s.follower(0)
-		s.confirmOnly(heir, strong.Data, shard.Write{Key: key("k"), Value: []byte("answered")})
-		require.Empty(t, s.local(heir).Value)
-		s.recover(heir)
-		require.Equal(t, "answered", s.get(heir, "k"))
-		heir.swapDisc(heir.disc.synced(), false)
-		s.put(heir, "other", "v")
-		require.Equal(t, "answered", s.get(heir, "k"))
+	trio(t, func(s *scenario) {
+		recoverer := s.follower(0)
+		s.confirmOnly(recoverer, strong.Data, shard.Write{Key: key("k"), Value: []byte("answered")})
+		require.Empty(t, s.local(recoverer).Value)
+		s.recover(recoverer)
+		require.Equal(t, "answered", s.get(recoverer, "k"))
+		recoverer.swapDisk(recoverer.disk.synced(), false)
+		s.put(recoverer, "other", "v")
+		require.Equal(t, "answered", s.get(recoverer, "k"))
 	})
 }
 
 func TestLostVotersThatLiveStopWhenTheyHearOfARecovery(t *testing.T) {
 	t.Parallel()
-	trio(t, func(s *stage) {
-		heir, lost := s.follower(0), []*node{s.leader(), s.follower(1)}
-		s.net.isolate(heir, 20*time.Second)
-		s.recover(heir)
+	trio(t, func(s *scenario) {
+		recoverer, lost := s.follower(0), []*node{s.leader(), s.follower(1)}
+		s.net.isolate(recoverer, 20*time.Second)
+		s.recover(recoverer)
 		for i := range 20 {
 			s.put(lost[i%2], "k", "lost "+strconv.Itoa(i))
 		}
-		s.put(heir, "k", "recovered")
+		s.put(recoverer, "k", "recovered")
 		theirs := s.local(lost[1])
-		require.Greater(t, s.local(heir).Version, theirs.Version)
-		_, err := heir.client().Changes(t.Context(), theirs.Version, func(shard.Entry) {})
+		require.Greater(t, s.local(recoverer).Version, theirs.Version)
+		_, err := recoverer.client().Changes(t.Context(), theirs.Version, func(shard.Entry) {})
 		require.ErrorIs(t, err, shard.ErrCompacted)
 
 		s.sleep(20 * time.Second)
 		for _, n := range lost {
-			s.awaitStanding(n, strong.Orphaned)
+			s.awaitGenerationStatus(n, strong.Orphaned)
 		}
-		heir.crash()
+		recoverer.crash()
 		for _, n := range lost {
 			n.crash()
 			n.start()
@@ -164,32 +164,32 @@ func TestLostVotersThatLiveStopWhenTheyHearOfARecovery(t *testing.T) {
 	})
 }
 
-func TestSurvivorWithNothingMoreJoinsAsANewDiscAndTellsTheLost(t *testing.T) {
+func TestObsoleteSurvivorJoinsAsANewDiskAndTellsTheLostVoters(t *testing.T) {
 	t.Parallel()
-	cluster(t, 5, strong.Config{}, func(s *stage) {
-		heir, survivor, lost := s.follower(0), s.follower(1), []*node{s.leader(), s.follower(2), s.follower(3)}
+	cluster(t, 5, strong.Config{}, func(s *scenario) {
+		recoverer, survivor, lost := s.follower(0), s.follower(1), []*node{s.leader(), s.follower(2), s.follower(3)}
 		for _, n := range lost {
 			n.crash()
 		}
-		s.recover(heir)
-		s.awaitStanding(survivor, strong.Obsolete)
-		survivor.swapDisc(store.NewMemory(), false)
-		s.seats, s.epoch = []shard.Seat{{Address: s.address(heir), Votes: true}}, 1
+		s.recover(recoverer)
+		s.awaitGenerationStatus(survivor, strong.Obsolete)
+		survivor.swapDisk(store.NewMemory(), false)
+		s.seats, s.epoch = []shard.Seat{{Address: s.address(recoverer), Votes: true}}, 1
 		s.reseat(t.Context(), append(s.seats, shard.Seat{Address: s.address(survivor)}))
-		s.rest()
+		s.converge()
 		require.NotEmpty(t, s.get(survivor, "hello"))
 
-		heir.crash()
+		recoverer.crash()
 		lost[1].start()
 		s.sleep(time.Second)
-		survivor.tell(strong.StalePeer{Address: s.address(lost[1])})
-		s.awaitStanding(lost[1], strong.Obsolete)
+		survivor.enqueue(strong.StalePeer{Address: s.address(lost[1])})
+		s.awaitGenerationStatus(lost[1], strong.Obsolete)
 	})
 }
 
-func TestOfTwoRecoveriesOneGoesOn(t *testing.T) {
+func TestOnlyOneOfTwoRecoveriesContinues(t *testing.T) {
 	t.Parallel()
-	trio(t, func(s *stage) {
+	trio(t, func(s *scenario) {
 		one, other := s.follower(0), s.follower(1)
 		s.leader().crash()
 		s.net.isolate(one, 10*time.Second)
@@ -199,25 +199,25 @@ func TestOfTwoRecoveriesOneGoesOn(t *testing.T) {
 			one, other = other, one
 		}
 		s.sleep(15 * time.Second)
-		other.tell(strong.StalePeer{Address: s.address(one)})
-		one.tell(strong.StalePeer{Address: s.address(other)})
-		s.awaitStanding(other, strong.Orphaned)
+		other.enqueue(strong.StalePeer{Address: s.address(one)})
+		one.enqueue(strong.StalePeer{Address: s.address(other)})
+		s.awaitGenerationStatus(other, strong.Orphaned)
 		s.put(one, "k", "v")
 	})
 }
 
-func TestNobodyHearsOfARecoveryThatIsNotOnDisc(t *testing.T) {
+func TestRecoveryIsNotAnnouncedBeforeItIsOnDisk(t *testing.T) {
 	t.Parallel()
-	cluster(t, 5, strong.Config{}, func(s *stage) {
-		heir, survivor := s.follower(0), s.follower(1)
+	cluster(t, 5, strong.Config{}, func(s *scenario) {
+		recoverer, survivor := s.follower(0), s.follower(1)
 		for _, n := range []*node{s.leader(), s.follower(2), s.follower(3)} {
 			n.crash()
 		}
 		s.sleep(5 * time.Second)
-		heir.disc.hung = s.now + time.Minute
-		require.NoError(t, s.tryRecover(heir))
+		recoverer.disk.hung = s.now + time.Minute
+		require.NoError(t, s.tryRecover(recoverer))
 		s.sleep(time.Second)
-		require.True(t, heir.status(strong.Data).IsConcluding)
+		require.True(t, recoverer.status(strong.Data).IsConcluding)
 		require.Equal(t, strong.Current, survivor.core.Status().Standing)
 	})
 }
@@ -226,7 +226,7 @@ func TestNobodyHearsOfARecoveryThatIsNotOnDisc(t *testing.T) {
 // group's.
 func TestTableThatTheMetaGroupHasForgottenSharesItsKeysWithNoNewOne(t *testing.T) {
 	t.Parallel()
-	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *scenario) {
 		s.fill("t", "k")
 		meta := strong.Client{Node: s.nodes[0].process, Shard: strong.Meta}
 		_, err := meta.Write(ctx, nil, shard.Write{Key: shard.Table(0).Key("t"), Delete: true})
@@ -240,7 +240,7 @@ func TestTableThatTheMetaGroupHasForgottenSharesItsKeysWithNoNewOne(t *testing.T
 
 func TestNothingChangesTablesThatWereCeded(t *testing.T) {
 	t.Parallel()
-	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *scenario) {
 		s.fill("t", "before")
 		changes, err := s.at(2).WatchSince(ctx, "t", kv.Pattern{}, kv.SinceNow)
 		require.NoError(t, err)

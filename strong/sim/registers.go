@@ -35,7 +35,7 @@ func newRegisters(w *world) registers {
 }
 
 func (rs *registers) get(ctx context.Context, c strong.Client) error {
-	r, began := pick(rs.w, rs.all...), rs.w.moment()
+	r, began := pick(rs.w, rs.all...), rs.w.nextSeq()
 	c.Shard = r.shard
 	view, _, err := c.View(ctx, strong.Read{})
 	if err != nil {
@@ -43,12 +43,12 @@ func (rs *registers) get(ctx context.Context, c strong.Client) error {
 	}
 	defer view.Close()
 	r.seen, err = view.Get(r.seen.Key)
-	r.ops = append(r.ops, check.Access{Began: began, Ended: rs.w.moment(), Value: string(r.seen.Value)})
+	r.ops = append(r.ops, check.Access{Began: began, Ended: rs.w.nextSeq(), Value: string(r.seen.Value)})
 	return err
 }
 
 func (rs *registers) write(ctx context.Context, c strong.Client) error {
-	r, began := pick(rs.w, rs.all...), rs.w.moment()
+	r, began := pick(rs.w, rs.all...), rs.w.nextSeq()
 	c.Shard = r.shard
 	a := check.Access{Began: began, Writes: true, Value: strconv.FormatInt(began, 10)}
 	var conditions []shard.Read
@@ -65,7 +65,7 @@ func (rs *registers) write(ctx context.Context, c strong.Client) error {
 	case a.IsUnknown:
 		r.ops = append(r.ops, a)
 	case err == nil || a.IsRefused:
-		a.Ended = rs.w.moment()
+		a.Ended = rs.w.nextSeq()
 		r.ops = append(r.ops, a)
 	}
 	return err

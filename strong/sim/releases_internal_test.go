@@ -13,7 +13,7 @@ import (
 )
 
 // withFirstRelease runs a scenario with three nodes of the first release, for several seeds.
-func ofRelease(t *testing.T, keepLog time.Duration, scene func(*stage)) {
+func withFirstRelease(t *testing.T, keepLog time.Duration, script func(*scenario)) {
 	t.Helper()
 	for seed := range uint64(10) {
 		w := newWorld(seed, nil)
@@ -21,9 +21,9 @@ func ofRelease(t *testing.T, keepLog time.Duration, scene func(*stage)) {
 			w.addNode(strong.Config{Release: 1, Tuning: shard.Tuning{KeepLog: keepLog}}).start()
 		}
 		w.run(func() {
-			s := &stage{w, operator{w: w}, t}
+			s := &scenario{w, operator{w: w}, t}
 			s.begin(shard.Rules{})
-			scene(s)
+			script(s)
 		})
 		require.NoError(t, w.err, "seed %d", seed)
 	}
@@ -35,7 +35,7 @@ func (n *node) restartWith(release uint64) {
 	n.start()
 }
 
-func (s *stage) upgradeAll() {
+func (s *scenario) upgradeAll() {
 	for _, n := range s.nodes {
 		n.restartWith(2)
 		s.sleep(s.upTo(time.Second))
@@ -43,7 +43,7 @@ func (s *stage) upgradeAll() {
 	s.requireRelease(2, s.nodes...)
 }
 
-func (s *stage) requireRelease(release uint64, nodes ...*node) {
+func (s *scenario) requireRelease(release uint64, nodes ...*node) {
 	s.t.Helper()
 	s.sleep(4 * time.Second)
 	for _, n := range nodes {
@@ -52,7 +52,7 @@ func (s *stage) requireRelease(release uint64, nodes ...*node) {
 	}
 }
 
-func (s *stage) requireTooOld(n *node) {
+func (s *scenario) requireTooOld(n *node) {
 	s.t.Helper()
 	require.True(s.t, s.within(5*time.Second, func() bool { return n.status(strong.Data).Err != nil }))
 	require.ErrorIs(s.t, n.status(strong.Data).Err, shard.ErrUnknownEntry)
@@ -61,7 +61,7 @@ func (s *stage) requireTooOld(n *node) {
 
 func TestReleaseIsRaisedOnlyWhenEveryMemberSaysThatItUnderstandsIt(t *testing.T) {
 	t.Parallel()
-	ofRelease(t, 0, func(s *stage) {
+	withFirstRelease(t, 0, func(s *scenario) {
 		a, b, c := s.leader(), s.follower(0), s.follower(1)
 		a.restartWith(2)
 		b.restartWith(3)
@@ -77,7 +77,7 @@ func TestReleaseIsRaisedOnlyWhenEveryMemberSaysThatItUnderstandsIt(t *testing.T)
 
 func TestReleaseOutlastsRestartsSnapshotsAndARecovery(t *testing.T) {
 	t.Parallel()
-	ofRelease(t, 0, func(s *stage) {
+	withFirstRelease(t, 0, func(s *scenario) {
 		s.upgradeAll()
 		s.put(s.leader(), "k", "v")
 		late := s.addNode(strong.Config{Release: 2})
@@ -103,11 +103,11 @@ func TestOldNodeThatReturnsStopsAndHarmsNobody(t *testing.T) {
 		keepLog    time.Duration
 		hasApplied bool
 	}{"its state": {0, true}, "the entry": {0, false}, "a snapshot": {300 * ms, false}} {
-		ofRelease(t, is.keepLog, func(s *stage) {
+		withFirstRelease(t, is.keepLog, func(s *scenario) {
 			a, b, old := s.leader(), s.follower(0), s.follower(1)
 			a.restartWith(2)
 			b.restartWith(2)
-			s.rest()
+			s.converge()
 			old.restartWith(2)
 			if s.sleep(50 * ms); !is.hasApplied { // its messages get out, but it receives none
 				s.hold(a, old, 3*time.Second)
@@ -128,9 +128,9 @@ func TestOldNodeThatReturnsStopsAndHarmsNobody(t *testing.T) {
 	}
 }
 
-func TestOldDiscThatIsGivenASeatStopsNeverVotesAndHoldsUpNoSnapshot(t *testing.T) {
+func TestOldNodeThatIsGivenASeatStopsNeverVotesAndDelaysNoSnapshot(t *testing.T) {
 	t.Parallel()
-	ofRelease(t, 0, func(s *stage) {
+	withFirstRelease(t, 0, func(s *scenario) {
 		s.upgradeAll()
 		old := s.addNode(strong.Config{Release: 1})
 		old.start()
@@ -138,7 +138,7 @@ func TestOldDiscThatIsGivenASeatStopsNeverVotesAndHoldsUpNoSnapshot(t *testing.T
 		s.requireTooOld(old)
 		s.sleep(3 * time.Second)
 		require.Len(t, s.leader().status(strong.Data).Roster.Voters, 3)
-		require.NoError(t, old.disc.Scan("d", "m", store.Ascending, func(key string, _ []byte) bool {
+		require.NoError(t, old.disk.Scan("d", "m", store.Ascending, func(key string, _ []byte) bool {
 			require.Failf(t, "it has taken a row", "%q", key)
 			return false
 		}))

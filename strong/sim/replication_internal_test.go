@@ -17,44 +17,44 @@ import (
 
 func TestOthersTakeOverFromALeaderThatIsKilledHangsOrLeaves(t *testing.T) {
 	t.Parallel()
-	trio(t, func(s *stage) {
+	trio(t, func(s *scenario) {
 		for range 5 {
 			leader, other := s.leader(), s.follower(0)
 			leader.crash()
 			require.Less(t, s.takes(func() { s.put(other, "k", "killed") }), 2*time.Second)
 			leader.start()
-			s.rest()
+			s.converge()
 
 			leader, other = s.leader(), s.follower(0)
-			leader.disc.hung = s.now + 4*time.Second
+			leader.disk.hung = s.now + 4*time.Second
 			s.put(other, "k", "the followers' discs are enough for one")
 			require.Less(t, s.takes(func() { s.put(other, "k", "hung") }), 3*time.Second)
 			require.False(t, leader.status(strong.Data).Leads())
-			s.rest()
+			s.converge()
 
 			leader, other = s.leader(), s.follower(0)
 			require.Less(t, s.takes(func() {
-				leader.tell(strong.Leave{})
+				leader.enqueue(strong.Leave{})
 				s.within(time.Second, func() bool { return !leader.core.IsNeeded() })
 				leader.crash()
 				s.put(other, "k", "left")
 			}), 300*ms)
 			leader.start()
-			s.rest()
+			s.converge()
 		}
 	})
 }
 
 func TestLargeValueOverASlowLinkCausesNoElectionAndTravelsOnce(t *testing.T) {
 	t.Parallel()
-	trio(t, func(s *stage) {
+	trio(t, func(s *scenario) {
 		s.net.bytesPerSecond = 48e6 / 8
 		leader, writer, late, elected := s.leader(), s.follower(0), s.follower(1), s.counts[string(shard.Elected)]
 		late.crash()
 		s.put(writer, "k", strings.Repeat("x", 8<<20))
 		s.put(writer, "small", "x")
 		late.start()
-		s.rest()
+		s.converge()
 		require.Equal(t, elected, s.counts[string(shard.Elected)])
 		require.Less(t, s.net.links[writer.index][leader.index].bytes, 9<<20)
 		require.Less(t, s.net.links[leader.index][late.index].bytes, 17<<20, "once while it was down, and once more")
@@ -63,7 +63,7 @@ func TestLargeValueOverASlowLinkCausesNoElectionAndTravelsOnce(t *testing.T) {
 
 func TestMinorityTellsWhatIsUnknownFromWhatIsNotApplied(t *testing.T) {
 	t.Parallel()
-	trio(t, func(s *stage) {
+	trio(t, func(s *scenario) {
 		alone, leader := s.follower(0), s.leader()
 		s.get(alone, "k")
 		s.net.cut(leader, alone, time.Minute)
@@ -84,7 +84,7 @@ func TestMinorityTellsWhatIsUnknownFromWhatIsNotApplied(t *testing.T) {
 
 func TestWaitingCallsShareEntriesAndRounds(t *testing.T) {
 	t.Parallel()
-	trio(t, func(s *stage) {
+	trio(t, func(s *scenario) {
 		n := s.follower(0)
 		before := n.status(strong.Data)
 		s.together(100, func(i int) { s.put(n, strconv.Itoa(i), "v") })
@@ -99,7 +99,7 @@ func TestWaitingCallsShareEntriesAndRounds(t *testing.T) {
 
 func TestCallsBeyondTheBoundAreRefusedAndNotApplied(t *testing.T) {
 	t.Parallel()
-	cluster(t, 1, strong.Config{MaxPendingBytes: 25_000}, func(s *stage) {
+	cluster(t, 1, strong.Config{MaxPendingBytes: 25_000}, func(s *scenario) {
 		n, errs := s.nodes[0], make([]error, 3)
 		s.together(3, func(i int) { errs[i] = s.tryPut(n, strconv.Itoa(i), strings.Repeat("x", 10_000)) })
 		require.Equal(t, []error{nil, nil, kv.ErrOverloaded}, errs)
@@ -108,12 +108,12 @@ func TestCallsBeyondTheBoundAreRefusedAndNotApplied(t *testing.T) {
 	})
 }
 
-func TestLoneVoterShowsAfterACrashAllThatItHasAnswered(t *testing.T) {
+func TestSingleVoterKeepsAcknowledgedWritesAcrossACrash(t *testing.T) {
 	t.Parallel()
-	cluster(t, 1, strong.Config{}, func(s *stage) {
+	cluster(t, 1, strong.Config{}, func(s *scenario) {
 		n := s.nodes[0]
 		s.put(n, "k", "answered")
-		n.swapDisc(n.disc.synced(), false)
+		n.swapDisk(n.disk.synced(), false)
 		require.Equal(t, "answered", s.get(n, "k"))
 	})
 }
@@ -121,7 +121,7 @@ func TestLoneVoterShowsAfterACrashAllThatItHasAnswered(t *testing.T) {
 func TestNewLeaderSendsTheSnapshotThatItsMajorityNeeds(t *testing.T) {
 	t.Parallel()
 	tuning := shard.Tuning{KeepLog: time.Second, ChunkBytes: 1000, SnapshotBytesPerSecond: 20_000}
-	cluster(t, 3, strong.Config{Tuning: tuning}, func(s *stage) {
+	cluster(t, 3, strong.Config{Tuning: tuning}, func(s *scenario) {
 		leader, late := s.leader(), s.follower(0)
 		before := late.status(strong.Data).Version
 		late.crash()
@@ -136,20 +136,20 @@ func TestNewLeaderSendsTheSnapshotThatItsMajorityNeeds(t *testing.T) {
 	})
 }
 
-func TestLogIsKeptForTwoMinutesAndForASnapshotUnderWay(t *testing.T) {
+func TestLogIsKeptForTwoMinutesAndForASnapshotInProgress(t *testing.T) {
 	t.Parallel()
 	for keep, is := range map[time.Duration]struct {
-		away      time.Duration
+		downtime  time.Duration
 		snapshots int
 	}{0: {119 * time.Second, 0}, 300 * ms: {time.Second, 1}} {
-		cluster(t, 3, strong.Config{Tuning: shard.Tuning{KeepLog: keep, ChunkBytes: 50, SnapshotBytesPerSecond: 200}}, func(s *stage) {
+		cluster(t, 3, strong.Config{Tuning: shard.Tuning{KeepLog: keep, ChunkBytes: 50, SnapshotBytesPerSecond: 200}}, func(s *scenario) {
 			s.sleep(time.Second) // until the groups have raised their release
 			leader, late := s.leader(), s.follower(0)
-			s.net.cut(leader, late, is.away)
+			s.net.cut(leader, late, is.downtime)
 			s.put(leader, "k", "before")
-			s.sleep(is.away + 500*ms)
+			s.sleep(is.downtime + 500*ms)
 			s.put(leader, "k", "meanwhile")
-			s.rest()
+			s.converge()
 			require.Equal(t, is.snapshots, s.counts[string(shard.Installed)])
 		})
 	}
@@ -157,27 +157,27 @@ func TestLogIsKeptForTwoMinutesAndForASnapshotUnderWay(t *testing.T) {
 
 func TestReplicaThatDiffersStopsAndTakesASnapshot(t *testing.T) {
 	t.Parallel()
-	cluster(t, 3, strong.Config{Tuning: shard.Tuning{CacheBytes: 1}}, func(s *stage) {
+	cluster(t, 3, strong.Config{Tuning: shard.Tuning{CacheBytes: 1}}, func(s *scenario) {
 		for i, victim := range []*node{s.follower(0), s.leader()} {
 			other := s.follower(1)
 			s.put(other, "k", "old")
 			s.put(other, "other", "takes its place in memory")
 			s.sleep(3 * time.Second) // until the state is written
-			victim.disc.Write(store.Batch{Ops: []store.Op{{Key: "d" + string(key("k"))}}})
+			victim.disk.Write(store.Batch{Ops: []store.Op{{Key: "d" + string(key("k"))}}})
 			require.NoError(t, s.transact(other, 1, func(tx *strong.Tx) error {
 				_, err := tx.Get(key("k"))
 				return errors.Join(err, tx.Put(key("k"), []byte("new")))
 			}))
-			s.rest()
+			s.converge()
 			require.Equal(t, i+1, s.counts[string(shard.Diverged)])
 			require.Equal(t, "new", s.get(victim, "k"))
 		}
 	})
 }
 
-func TestWriteWhoseSessionHasEndedIsUnknownAndNotAppliedAgain(t *testing.T) {
+func TestWriteWhoseSessionHasExpiredIsUnknownAndNotAppliedAgain(t *testing.T) {
 	t.Parallel()
-	unborn(t, make([]strong.Config, 3), func(s *stage) {
+	withNodes(t, make([]strong.Config, 3), func(s *scenario) {
 		s.begin(shard.Rules{SessionLife: time.Second})
 		n := s.follower(0)
 		s.hold(n, s.leader(), 3*time.Second)
@@ -187,9 +187,9 @@ func TestWriteWhoseSessionHasEndedIsUnknownAndNotAppliedAgain(t *testing.T) {
 	})
 }
 
-func TestKeyEndsOnTimeWhateverTheLeadersClockSays(t *testing.T) {
+func TestKeyExpiresOnTimeWhateverTheLeadersClockSays(t *testing.T) {
 	t.Parallel()
-	trio(t, func(s *stage) {
+	trio(t, func(s *scenario) {
 		for _, skews := range [][2]time.Duration{{-time.Hour, 0}, {time.Hour, 0}, {time.Hour, time.Hour}} {
 			n := s.leader()
 			_, err := n.client().Write(t.Context(), nil, shard.Write{Key: key("k"), Value: []byte("v"), TTL: time.Second})

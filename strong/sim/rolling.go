@@ -16,7 +16,7 @@ import (
 // replaceInTurn wipes the disks of the voters one after the other, and waits for the health check
 // in between. Whenever that is green, every voter must be present. It reports whether it wiped any
 // disk.
-func (o *operator) replaceInTurn(ctx context.Context, t *troubles) (hasBegun bool) {
+func (o *operator) replaceInTurn(ctx context.Context, t *injector) (hasBegun bool) {
 	w := o.w
 	isGreen := func() bool {
 		if !o.isHealthy(ctx) {
@@ -36,7 +36,7 @@ func (o *operator) replaceInTurn(ctx context.Context, t *troubles) (hasBegun boo
 		if t.isOver || !w.within(2*time.Second, isGreen) || !o.canSpare(n) {
 			break
 		}
-		n.swapDisc(store.NewMemory(), false)
+		n.swapDisk(store.NewMemory(), false)
 		hasBegun = true
 		w.within(w.upTo(time.Second), isGreen)
 		o.replace(ctx, n)

@@ -96,11 +96,11 @@ func Run(ctx context.Context, o Options) (Report, error) {
 // other faults.
 func (h *history) playEpilogue(ctx context.Context) {
 	w := h.w
-	hasTime := func() bool { return w.now < doomsday/2 }
-	if len(h.troubles.among(Restart, Crash)) == 2 && w.chance(0.25) && hasTime() {
+	hasTime := func() bool { return w.now < timeLimit/2 }
+	if len(h.injector.among(Restart, Crash)) == 2 && w.chance(0.25) && hasTime() {
 		h.restartInTurn(ctx)
 	}
-	if len(h.troubles.among(LostDisk)) == 1 && w.chance(0.1) && hasTime() {
+	if len(h.injector.among(LostDisk)) == 1 && w.chance(0.1) && hasTime() {
 		h.startOver(ctx)
 	}
 }

@@ -29,16 +29,16 @@ func (c *commits) Call(ctx context.Context, call strong.Call) strong.Reply {
 }
 
 // withSeries runs a scenario with the table t, in a group that supports series.
-func withSeries(t *testing.T, seed uint64, scene func(context.Context, *stage)) {
+func withSeries(t *testing.T, seed uint64, script func(context.Context, *scenario)) {
 	t.Helper()
-	withGuesses(t, seed, func(ctx context.Context, s *stage) {
+	withFreshReplicas(t, seed, func(ctx context.Context, s *scenario) {
 		require.True(t, s.within(5*time.Second, func() bool { return s.leader().status(strong.Data).Release >= 2 }))
-		s.rest()
-		scene(ctx, s)
+		s.converge()
+		script(ctx, s)
 	})
 }
 
-func (s *stage) count(name string) int64 {
+func (s *scenario) count(name string) int64 {
 	s.t.Helper()
 	e, err := s.at(s.leader().index).Get(s.t.Context(), "t", name)
 	require.NoError(s.t, err)
@@ -49,7 +49,7 @@ func (s *stage) count(name string) int64 {
 
 func TestHotKeyAtThreeNodesCountsExactlyWithFewCommits(t *testing.T) {
 	t.Parallel()
-	withSeries(t, 1, func(ctx context.Context, s *stage) {
+	withSeries(t, 1, func(ctx context.Context, s *scenario) {
 		const clients, rounds = 256, 4
 		var nodes []*commits
 		var stores []*tables.Store
@@ -79,7 +79,7 @@ func TestHotKeyAtThreeNodesCountsExactlyWithFewCommits(t *testing.T) {
 
 func TestCallsOfASeriesFailIndependentlyAndKeepTheFirstExpiry(t *testing.T) {
 	t.Parallel()
-	withSeries(t, 1, func(ctx context.Context, s *stage) {
+	withSeries(t, 1, func(ctx context.Context, s *scenario) {
 		node := &commits{process: s.leader().process}
 		at := tables.New(node)
 		by := []int64{1, 1, 1<<63 - 1, 0, 1}
@@ -100,7 +100,7 @@ func TestCallsOfASeriesFailIndependentlyAndKeepTheFirstExpiry(t *testing.T) {
 
 func TestIdempotencyKeyInASeriesCountsOnceAndRepeatsItsAnswer(t *testing.T) {
 	t.Parallel()
-	withSeries(t, 1, func(ctx context.Context, s *stage) {
+	withSeries(t, 1, func(ctx context.Context, s *scenario) {
 		incr := func(at *tables.Store, i int) kv.Counted {
 			counted, err := at.Incr(kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: strconv.Itoa(i / 2)}), "t", "k", 1, kv.WriteOptions{})
 			require.NoError(t, err)
@@ -118,9 +118,9 @@ func TestIdempotencyKeyInASeriesCountsOnceAndRepeatsItsAnswer(t *testing.T) {
 
 func TestRefusalInASeriesWaitsUntilItsInputIsConfirmed(t *testing.T) {
 	t.Parallel()
-	withSeries(t, 1, func(ctx context.Context, s *stage) {
+	withSeries(t, 1, func(ctx context.Context, s *scenario) {
 		require.NoError(t, errOf(putOne(ctx, s.at(0), "no number")))
-		s.rest()
+		s.converge()
 		at := tables.New(s.behind(func(leader *tables.Store) { require.NoError(t, errOf(putOne(ctx, leader, "10"))) }).process)
 		s.together(5, func(int) { require.NoError(t, errOf(at.Incr(ctx, "t", "k", 1, kv.WriteOptions{}))) })
 		require.EqualValues(t, 15, s.count("k"))
@@ -129,7 +129,7 @@ func TestRefusalInASeriesWaitsUntilItsInputIsConfirmed(t *testing.T) {
 
 func TestCallThatGivesUpIsUnknownOnlyIfItsSeriesIsInFlight(t *testing.T) {
 	t.Parallel()
-	withSeries(t, 1, func(ctx context.Context, s *stage) {
+	withSeries(t, 1, func(ctx context.Context, s *scenario) {
 		node := &commits{process: s.follower(0).process}
 		at, errs := tables.New(node), make([]error, 5)
 		impatient, cancel := context.WithCancel(ctx)
@@ -155,7 +155,7 @@ func TestCallThatGivesUpIsUnknownOnlyIfItsSeriesIsInFlight(t *testing.T) {
 
 func TestLockedKeyHoldsUpOnlyItsOwnQueue(t *testing.T) {
 	t.Parallel()
-	withSeries(t, 1, func(ctx context.Context, s *stage) {
+	withSeries(t, 1, func(ctx context.Context, s *scenario) {
 		at := s.at(0)
 		long, cancel := context.WithTimeout(ctx, time.Hour)
 		defer cancel()
@@ -173,7 +173,7 @@ func TestLockedKeyHoldsUpOnlyItsOwnQueue(t *testing.T) {
 
 func TestSeriesEndsAtItsLimitInBytes(t *testing.T) {
 	t.Parallel()
-	withSeries(t, 1, func(ctx context.Context, s *stage) {
+	withSeries(t, 1, func(ctx context.Context, s *scenario) {
 		node := &commits{process: s.leader().process}
 		queues := strong.NewQueues(strong.Client{Node: node, Shard: strong.Data}, node)
 		sizes := []int{1, 400 << 10, 400 << 10, 400 << 10, 2 << 20, 1}
@@ -188,8 +188,8 @@ func TestSeriesEndsAtItsLimitInBytes(t *testing.T) {
 
 func TestEachCallCommitsAloneUntilEveryMemberUnderstandsSeries(t *testing.T) {
 	t.Parallel()
-	unborn(t, []strong.Config{{}, {}, {Release: 1}}, func(s *stage) {
-		s.found(t.Context(), shard.Rules{}, s.nodes[0])
+	withNodes(t, []strong.Config{{}, {}, {Release: 1}}, func(s *scenario) {
+		s.bootstrap(t.Context(), shard.Rules{}, s.nodes[0])
 		require.NoError(t, s.at(0).CreateTable(t.Context(), "t", kv.TableOptions{}))
 		burst := func() []int {
 			s.sleep(4 * time.Second)
@@ -208,10 +208,10 @@ func TestEachCallCommitsAloneUntilEveryMemberUnderstandsSeries(t *testing.T) {
 func TestCountsWithIdempotencyKeysAreExactUnderFaults(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(3) {
-		withSeries(t, seed, func(ctx context.Context, s *stage) {
+		withSeries(t, seed, func(ctx context.Context, s *scenario) {
 			const clients, rounds = 24, 8
 			stores, numbers := map[*process]*tables.Store{}, map[int64]bool{}
-			s.troubled(clients, func(client int, _ func() *tables.Store) {
+			s.underFaults(clients, func(client int, _ func() *tables.Store) {
 				for i := 0; i < rounds; s.sleep(s.upTo(50 * ms)) {
 					p := pick(s.world, s.nodes...).process
 					if stores[p] == nil {

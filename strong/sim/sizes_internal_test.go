@@ -14,7 +14,7 @@ import (
 
 func TestSizeOfATableIsRightAfterExpiryADropASnapshotAndARecovery(t *testing.T) {
 	t.Parallel()
-	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *scenario) {
 		has := func(at, keys int, bytes int64) {
 			info, err := s.at(at).Table(ctx, "t")
 			require.NoError(t, err)
@@ -37,7 +37,7 @@ func TestSizeOfATableIsRightAfterExpiryADropASnapshotAndARecovery(t *testing.T) 
 		late := s.addNode(strong.Config{})
 		late.start()
 		s.reseat(ctx, append(s.seats, shard.Seat{Address: s.address(late)}))
-		s.rest()
+		s.converge()
 		has(late.index, 1, 4)
 
 		for _, n := range s.nodes[:late.index] {

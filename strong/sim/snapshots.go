@@ -17,7 +17,7 @@ import (
 // before the workloads that are checked.
 func (o *operator) restoreSnapshots(ctx context.Context) {
 	w := o.w
-	if !w.within(5*time.Second, o.isAtRest) {
+	if !w.within(5*time.Second, o.isConverged) {
 		return
 	}
 	isOver := false
@@ -27,12 +27,12 @@ func (o *operator) restoreSnapshots(ctx context.Context) {
 		}
 	})
 	copies, ok := o.takeSnapshots()
-	reigns := maps.Clone(w.reigns)
+	ledTerms := maps.Clone(w.ledTerms)
 	w.sleep(w.upTo(300 * ms))
 	isOver = true
 	if w.join(writer); ok {
 		w.counts[string(Snapshots)]++
-		w.reigns = reigns
+		w.ledTerms = ledTerms
 		o.startFrom(copies)
 	}
 }
@@ -42,8 +42,8 @@ func (o *operator) writeUnchecked(ctx context.Context) {
 	if o.w.chance(0.3) {
 		id, table = strong.Meta, 0
 	}
-	write := shard.Write{Key: table.Key("unchecked"), Value: []byte(strconv.FormatInt(o.w.moment(), 10))}
-	_, _ = hurried(o.member(), id, 200*ms).Write(ctx, nil, write) // any outcome will do
+	write := shard.Write{Key: table.Key("unchecked"), Value: []byte(strconv.FormatInt(o.w.nextSeq(), 10))}
+	_, _ = clientWithTimeout(o.member(), id, 200*ms).Write(ctx, nil, write) // any outcome will do
 }
 
 // takeSnapshots copies all disks. It returns false if a node restarted meanwhile, because a copy
@@ -56,8 +56,8 @@ func (o *operator) takeSnapshots() (copies []*store.Memory, ok bool) {
 	}
 	for _, i := range w.rand.Perm(len(w.nodes)) {
 		n, frozen := w.nodes[i], w.upTo(pick(w, 50*ms, 1500*ms))
-		w.say("%s is frozen for %v, and its disk is copied", n.name, frozen)
-		n.paused, copies[i] = max(n.paused, w.now+frozen), pick(w, n.disc.synced, n.disc.Clone)()
+		w.tracef("%s is frozen for %v, and its disk is copied", n.name, frozen)
+		n.paused, copies[i] = max(n.paused, w.now+frozen), pick(w, n.disk.synced, n.disk.Clone)()
 		w.sleep(frozen + w.upTo(200*ms))
 	}
 	return copies, !slices.ContainsFunc(processes, func(p *process) bool { return !p.isUp })
@@ -66,11 +66,11 @@ func (o *operator) takeSnapshots() (copies []*store.Memory, ok bool) {
 // startFrom stops all nodes, and restarts them at different times from copies of their disks.
 func (o *operator) startFrom(copies []*store.Memory) {
 	w := o.w
-	w.say("all nodes go back to their snapshots")
+	w.tracef("all nodes go back to their snapshots")
 	w.net.dropInFlight()
 	for i, n := range w.nodes {
 		n.crash()
-		n.disc.Memory, n.disc.mayBeAhead = copies[i], true
+		n.disk.Memory, n.disk.mayBeAhead = copies[i], true
 		w.after(w.upTo(pick(w, 10*ms, 3*time.Second)), n.start)
 	}
 }
@@ -80,16 +80,16 @@ func (o *operator) startFrom(copies []*store.Memory) {
 func (o *operator) awaitLinearizableReads(ctx context.Context) {
 	for _, n := range o.w.nodes {
 		fails := func(id shard.ID) bool { return !n.reads(ctx, id) }
-		if n.disc.mayBeAhead && !o.w.within(2*time.Minute, func() bool { return !slices.ContainsFunc(shards(), fails) }) {
+		if n.disk.mayBeAhead && !o.w.within(2*time.Minute, func() bool { return !slices.ContainsFunc(shards(), fails) }) {
 			o.w.fail("%s serves no linearizable read after the start from snapshots", n.name)
 		}
-		n.disc.mayBeAhead = false
+		n.disk.mayBeAhead = false
 	}
 }
 
 // reads reports whether the node answers a linearizable read within a second.
 func (n *node) reads(ctx context.Context, id shard.ID) bool {
-	view, _, err := hurried(n, id, time.Second).View(ctx, strong.Read{})
+	view, _, err := clientWithTimeout(n, id, time.Second).View(ctx, strong.Read{})
 	if err == nil {
 		view.Close()
 	}

@@ -20,9 +20,9 @@ func TestNodeWhoseSnapshotIsAheadOfTheNewLeaderRecovers(t *testing.T) {
 	// Between the snapshots, so that the last one has at least the term that the next leader would
 	// get.
 	for elections := range 3 {
-		trio(t, func(s *stage) {
+		trio(t, func(s *scenario) {
 			a, b, c := s.nodes[0], s.nodes[1], s.nodes[2]
-			copies := []*store.Memory{a.disc.Clone(), b.disc.Clone(), nil}
+			copies := []*store.Memory{a.disk.Clone(), b.disk.Clone(), nil}
 			for range elections {
 				s.leader().paused = s.now + 2*time.Second
 				s.sleep(3 * time.Second)
@@ -31,9 +31,9 @@ func TestNodeWhoseSnapshotIsAheadOfTheNewLeaderRecovers(t *testing.T) {
 				s.put(c, "hello", "lost")
 			}
 			s.sleep(3 * time.Second) // until the state is written
-			copies[2] = c.disc.Clone()
+			copies[2] = c.disk.Clone()
 			s.net.isolate(c, 8*time.Second)
-			clear(s.reigns)
+			clear(s.ledTerms)
 			s.startFrom(copies)
 			s.sleep(5 * time.Second)
 			s.put(a, "after", "kept")
@@ -41,7 +41,7 @@ func TestNodeWhoseSnapshotIsAheadOfTheNewLeaderRecovers(t *testing.T) {
 
 			require.Equal(t, "c", s.get(c, "hello"))
 			s.put(c, "at c", "v")
-			s.rest()
+			s.converge()
 			s.leader().crash()
 			survivor := s.nodes[0]
 			if !survivor.isUp {
@@ -54,19 +54,19 @@ func TestNodeWhoseSnapshotIsAheadOfTheNewLeaderRecovers(t *testing.T) {
 
 func TestNodeWhoseSnapshotIsAheadForgetsTheTablesThatTheOthersLack(t *testing.T) {
 	t.Parallel()
-	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *scenario) {
 		a, b, c := s.nodes[0], s.nodes[1], s.nodes[2]
 		for i := range 40 { // enough that a node follows the change log instead of reading all records
 			require.NoError(t, s.at(0).CreateTable(ctx, fmt.Sprint("t", i), kv.TableOptions{}))
 		}
 		s.sleep(3 * time.Second) // until the state is written
-		copies := []*store.Memory{a.disc.Clone(), b.disc.Clone(), nil}
+		copies := []*store.Memory{a.disk.Clone(), b.disk.Clone(), nil}
 		require.NoError(t, s.at(2).CreateTable(ctx, "lost", kv.TableOptions{}))
 		require.Error(t, tables.New(metaOnly{c.process}).CreateTable(ctx, "unpublished", kv.TableOptions{}))
 		s.sleep(3 * time.Second)
-		copies[2] = c.disc.Clone()
+		copies[2] = c.disk.Clone()
 		s.net.isolate(c, 20*time.Second)
-		clear(s.reigns)
+		clear(s.ledTerms)
 		s.startFrom(copies)
 		s.sleep(5 * time.Second)
 
@@ -91,18 +91,18 @@ func TestNodeWhoseSnapshotIsAheadForgetsTheTablesThatTheOthersLack(t *testing.T)
 	})
 }
 
-func TestPromiseToALostDiskGivesWayToAGroupThatExists(t *testing.T) {
+func TestPromiseToALostDiskYieldsToAnExistingGroup(t *testing.T) {
 	t.Parallel()
-	unborn(t, make([]strong.Config, 3), func(s *stage) {
+	withNodes(t, make([]strong.Config, 3), func(s *scenario) {
 		a, b, c := s.nodes[0], s.nodes[1], s.nodes[2]
 		c.crash()
 		s.after(time.Second, a.crash)
-		require.Error(t, s.bear("a", "b", "c"))
-		require.ErrorContains(t, s.bear("b"), "waiting for the bootstrap started by a")
-		a.swapDisc(store.NewMemory(), false)
-		require.NoError(t, s.bear("a"))
+		require.Error(t, s.tryBootstrap("a", "b", "c"))
+		require.ErrorContains(t, s.tryBootstrap("b"), "waiting for the bootstrap started by a")
+		a.swapDisk(store.NewMemory(), false)
+		require.NoError(t, s.tryBootstrap("a"))
 		s.seats, s.epoch = []shard.Seat{{Address: s.address(a), Votes: true}}, a.status(strong.Data).Roster.Epoch
 		s.reseat(t.Context(), append(s.seats, shard.Seat{Address: s.address(b)}))
-		s.rest()
+		s.converge()
 	})
 }

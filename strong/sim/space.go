@@ -29,7 +29,7 @@ const (
 // startSpaceFaults starts LargeWrites and InstallCrash, if they are allowed, and returns their
 // actors.
 func (h *history) startSpaceFaults(ctx context.Context) []*actor {
-	w, t := h.w, &h.troubles
+	w, t := h.w, &h.injector
 	if slices.Contains(t.allowed, InstallCrash) {
 		w.afterWrite = t.maybeCrashInstall
 	}
@@ -46,27 +46,27 @@ func (h *history) startSpaceFaults(ctx context.Context) []*actor {
 func (h *history) writeLargeValues(ctx context.Context) {
 	w := h.w
 	behind, writer := pick(w, w.nodes...), h.operator.member()
-	w.say("fault %s at %s, without %s", LargeWrites, writer.name, behind.name)
+	w.tracef("fault %s at %s, without %s", LargeWrites, writer.name, behind.name)
 	w.counts[string(LargeWrites)]++
 	if behind != writer {
 		w.net.isolate(behind, w.upTo(time.Second))
 	}
 	var err error
 	for i := 0; i < largeWrites && err == nil; i++ {
-		write := shard.Write{Key: registerTable.Key("large"), Value: fmt.Appendf(nil, "%0*d", largeValueBytes, w.moment())}
-		_, err = hurried(writer, strong.Data, time.Second).Write(ctx, nil, write)
+		write := shard.Write{Key: registerTable.Key("large"), Value: fmt.Appendf(nil, "%0*d", largeValueBytes, w.nextSeq())}
+		_, err = clientWithTimeout(writer, strong.Data, time.Second).Write(ctx, nil, write)
 	}
 	h.expect(err)
 }
 
-func (t *troubles) maybeCrashInstall(n *node) {
+func (t *injector) maybeCrashInstall(n *node) {
 	w, p := t.w, n.process
-	if t.isOver || !n.disc.isInstalling() || !w.chance(0.3) {
+	if t.isOver || !n.disk.isInstalling() || !w.chance(0.3) {
 		return
 	}
-	w.after(w.upTo(n.disc.latency), func() {
+	w.after(w.upTo(n.disk.latency), func() {
 		if p.isUp {
-			w.say("fault %s at %s", InstallCrash, n.name)
+			w.tracef("fault %s at %s", InstallCrash, n.name)
 			w.counts[string(InstallCrash)]++
 			n.crash()
 			w.after(w.upTo(300*ms), n.start)
@@ -75,7 +75,7 @@ func (t *troubles) maybeCrashInstall(n *node) {
 }
 
 // isInstalling reports whether the data shard's head row is staged but not in place.
-func (d *disc) isInstalling() bool {
+func (d *disk) isInstalling() bool {
 	id := string(binary.BigEndian.AppendUint64(nil, uint64(strong.Data)))
 	staged, _ := d.Get("i" + id + "s" + id + "h")
 	head, _ := d.Get("s" + id + "h")
@@ -83,7 +83,7 @@ func (d *disc) isInstalling() bool {
 }
 
 // bytes returns the total size of the rows in [from, to).
-func (d *disc) bytes(from, to string) (size int) {
+func (d *disk) bytes(from, to string) (size int) {
 	_ = d.Scan(from, to, store.Ascending, func(key string, value []byte) bool { // an in-memory scan cannot fail
 		size += len(key) + len(value)
 		return true
@@ -93,7 +93,7 @@ func (d *disc) bytes(from, to string) (size int) {
 
 // checkLogSize verifies that the log on a node's disk is within its limit.
 func (n *node) checkLogSize() error {
-	if size, limit := n.disc.bytes(strong.Data.Log()), n.config.Tuning.LogBytes; limit > 0 && size > limit {
+	if size, limit := n.disk.bytes(strong.Data.Log()), n.config.Tuning.LogBytes; limit > 0 && size > limit {
 		return fmt.Errorf("the log takes %d bytes, and is bounded by %d", size, limit)
 	}
 	return nil

@@ -15,7 +15,7 @@ import (
 
 // leaveBehind crashes a follower, and writes about 70 kB of state that it can only get from a
 // snapshot.
-func (s *stage) leaveBehind() *node {
+func (s *scenario) leaveBehind() *node {
 	s.sleep(time.Second) // until the groups have raised their release, after which only the data group gets entries
 	leader, late := s.leader(), s.follower(0)
 	late.crash()
@@ -26,38 +26,38 @@ func (s *stage) leaveBehind() *node {
 
 func TestSnapshotIsInstalledInBoundedBatches(t *testing.T) {
 	t.Parallel()
-	cluster(t, 3, strong.Config{Tuning: shard.Tuning{KeepLog: time.Second, ChunkBytes: 500}}, func(s *stage) {
+	cluster(t, 3, strong.Config{Tuning: shard.Tuning{KeepLog: time.Second, ChunkBytes: 500}}, func(s *scenario) {
 		late, had, largest := s.leaveBehind(), 0, 0
 		s.afterWrite = func(n *node) {
 			if n == late {
-				has := n.disc.bytes("d", "e")
+				has := n.disk.bytes("d", "e")
 				had, largest = has, max(largest, has-had)
 			}
 		}
 		late.start()
-		s.rest()
+		s.converge()
 		require.Greater(t, had, 30_000)
 		require.Less(t, largest, 5000)
-		require.Zero(t, late.disc.bytes("i", "j"), "staged rows")
+		require.Zero(t, late.disk.bytes("i", "j"), "staged rows")
 	})
 }
 
 func TestInstallResumesAfterACrashAtEveryBatchWithoutAnyOtherNode(t *testing.T) {
 	t.Parallel()
-	cluster(t, 3, strong.Config{Tuning: shard.Tuning{KeepLog: time.Second, ChunkBytes: 500}}, func(s *stage) {
+	cluster(t, 3, strong.Config{Tuning: shard.Tuning{KeepLog: time.Second, ChunkBytes: 500}}, func(s *scenario) {
 		late, crashes := s.leaveBehind(), 0
 		want := s.leader().status(strong.Data)
 		s.afterWrite = func(n *node) {
-			if n.disc.isInstalling() && len(n.writing.Ops) > 10 { // not the batch that only records a start
+			if n.disk.isInstalling() && len(n.writing.Ops) > 10 { // not the batch that only records a start
 				crashes++
 				s.net.isolate(n, time.Minute)
-				s.after(0, func() { n.swapDisc(n.disc.synced(), false) })
+				s.after(0, func() { n.swapDisk(n.disk.synced(), false) })
 			}
 		}
 		late.start()
 		require.True(t, s.within(10*time.Second, func() bool { return late.status(strong.Data).Hash == want.Hash }))
 		require.Greater(t, crashes, 5)
-		require.Equal(t, s.leader().disc.bytes("d", "e"), late.disc.bytes("d", "e"))
+		require.Equal(t, s.leader().disk.bytes("d", "e"), late.disk.bytes("d", "e"))
 		s.net.isolate(late, 0)
 		require.Len(t, s.get(late, "299"), 100)
 	})
@@ -65,12 +65,12 @@ func TestInstallResumesAfterACrashAtEveryBatchWithoutAnyOtherNode(t *testing.T) 
 
 func TestLeaderWaitsForALongInstallAndKeepsItsLog(t *testing.T) {
 	t.Parallel()
-	cluster(t, 3, strong.Config{Tuning: shard.Tuning{KeepLog: time.Second, ChunkBytes: 100}}, func(s *stage) {
+	cluster(t, 3, strong.Config{Tuning: shard.Tuning{KeepLog: time.Second, ChunkBytes: 100}}, func(s *scenario) {
 		late := s.leaveBehind()
 		late.start()
 		s.afterWrite = func(n *node) {
-			if n.disc.latency = ms; n.disc.isInstalling() {
-				n.disc.latency = 500 * ms
+			if n.disk.latency = ms; n.disk.isInstalling() {
+				n.disk.latency = 500 * ms
 			}
 		}
 		require.Greater(t, s.takes(func() {
@@ -79,7 +79,7 @@ func TestLeaderWaitsForALongInstallAndKeepsItsLog(t *testing.T) {
 				s.sleep(200 * ms)
 			}
 		}), 5*time.Second)
-		s.rest()
+		s.converge()
 		require.Equal(t, 1, s.counts[string(shard.Installed)])
 	})
 }
@@ -87,7 +87,7 @@ func TestLeaderWaitsForALongInstallAndKeepsItsLog(t *testing.T) {
 func TestMemberCatchesUpWhileMoreIsWrittenThanTheLogKeepsAndFasterThanSnapshotsAreSent(t *testing.T) {
 	t.Parallel()
 	tuning := shard.Tuning{LogBytes: 5000, ChunkBytes: 1000, SnapshotBytesPerSecond: 2000}
-	cluster(t, 3, strong.Config{Tuning: tuning}, func(s *stage) {
+	cluster(t, 3, strong.Config{Tuning: tuning}, func(s *scenario) {
 		late, leader := s.leaveBehind(), s.leader()
 		late.start()
 		for range 200 {
@@ -103,11 +103,11 @@ func TestMemberCatchesUpWhileMoreIsWrittenThanTheLogKeepsAndFasterThanSnapshotsA
 
 func TestSnapshotThatGetsNowhereDoesNotHoldTheLogBeyondItsBound(t *testing.T) {
 	t.Parallel()
-	cluster(t, 3, strong.Config{Tuning: shard.Tuning{LogBytes: 5000, ChunkBytes: 100}}, func(s *stage) {
+	cluster(t, 3, strong.Config{Tuning: shard.Tuning{LogBytes: 5000, ChunkBytes: 100}}, func(s *scenario) {
 		late, leader := s.leaveBehind(), s.leader()
 		late.start()
 		s.afterWrite = func(n *node) {
-			if n.disc.bytes("i", "j") > 0 {
+			if n.disk.bytes("i", "j") > 0 {
 				s.after(0, n.crash)
 			}
 		}
@@ -120,21 +120,21 @@ func TestSnapshotThatGetsNowhereDoesNotHoldTheLogBeyondItsBound(t *testing.T) {
 
 func TestRemovedMemberDeletesItsRowsAndCanReturn(t *testing.T) {
 	t.Parallel()
-	trio(t, func(s *stage) {
+	trio(t, func(s *scenario) {
 		all := s.seats
 		removed := s.named(all[2].Node)
 		s.reseat(t.Context(), all[:2])
-		s.rest()
+		s.converge()
 		for range 2 {
 			s.sleep(time.Second)
-			require.Zero(t, removed.disc.bytes("d", "m")+removed.disc.bytes("s", "t"), "data, logs and state")
+			require.Zero(t, removed.disk.bytes("d", "m")+removed.disk.bytes("s", "t"), "data, logs and state")
 			_, _, err := removed.client().View(t.Context(), strong.Read{Local: true})
 			require.ErrorIs(t, err, kv.ErrNotReady)
 			removed.crash()
 			removed.start()
 		}
 		s.reseat(t.Context(), all)
-		s.rest()
+		s.converge()
 		require.NotEmpty(t, s.get(removed, "hello"))
 	})
 }

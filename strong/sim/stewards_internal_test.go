@@ -16,7 +16,7 @@ import (
 )
 
 //nolint:gochecknoglobals // a flag of the test binary.
-var stewardSeeds = flag.Uint64("stewards", 10, "number of histories in which stewards change the voters")
+var autopilotSeeds = flag.Uint64("stewards", 10, "number of histories in which stewards change the voters")
 
 // The autopilot's timeouts.
 const (
@@ -26,42 +26,42 @@ const (
 
 // withAutopilots runs a scenario in which every node has an autopilot. The first few nodes
 // bootstrap the groups.
-func tended(t *testing.T, seed uint64, founders, nodes int, scene func(*stage)) {
+func withAutopilots(t *testing.T, seed uint64, initial, nodes int, script func(*scenario)) {
 	t.Helper()
 	w := newWorld(seed, nil)
-	s := &stage{w, operator{w: w}, t}
+	s := &scenario{w, operator{w: w}, t}
 	w.run(func() {
-		for range founders {
+		for range initial {
 			w.addNode(strong.Config{}).start()
 		}
 		s.begin(shard.Rules{})
-		for range nodes - founders {
+		for range nodes - initial {
 			w.addNode(strong.Config{}).start()
 		}
 		for _, n := range w.nodes {
-			w.spawn(func() { s.tend(n) })
+			w.spawn(func() { s.runAutopilot(n) })
 		}
-		scene(s)
+		script(s)
 	})
 	require.NoError(t, w.err, "seed %d", seed)
 }
 
 // runAutopilot runs a new autopilot for each process of a node.
-func (s *stage) tend(n *node) {
+func (s *scenario) runAutopilot(n *node) {
 	for ; ; s.sleep(250 * ms) {
-		steward := seats.NewAutopilot(seats.Timeouts{Long: long, Short: short})
+		autopilot := seats.NewAutopilot(seats.Timeouts{Long: long, Short: short})
 		for p := n.process; p.isUp; s.sleep(250 * ms) {
-			steward.See(p.Now(), s.presentAt(n))
+			autopilot.See(p.Now(), s.presentAt(n))
 			for _, id := range shards() {
-				if next, ok := steward.Next(p.core.Status(), id); ok {
-					_ = hurried(n, id, time.Second).Reseat(s.t.Context(), next) // the next round tries again
+				if next, ok := autopilot.Next(p.core.Status(), id); ok {
+					_ = clientWithTimeout(n, id, time.Second).Reseat(s.t.Context(), next) // the next round tries again
 				}
 			}
 		}
 	}
 }
 
-func (s *stage) presentAt(n *node) (all []seats.Node) {
+func (s *scenario) presentAt(n *node) (all []seats.Node) {
 	for _, m := range s.nodes {
 		if m.isUp && (m == n || s.net.links[m.index][n.index].cut <= s.now) {
 			all = append(all, seats.Node{Address: m.core.Status().Address, IsVolatile: m.config.IsVolatile})
@@ -72,7 +72,7 @@ func (s *stage) presentAt(n *node) (all []seats.Node) {
 
 // vote reports whether each of the named nodes knows that exactly their current disks are the
 // voters of all groups.
-func (s *stage) vote(names string) bool {
+func (s *scenario) vote(names string) bool {
 	for _, name := range names {
 		for _, id := range shards() {
 			at := s.named(string(name)).status(id)
@@ -84,27 +84,27 @@ func (s *stage) vote(names string) bool {
 	return true
 }
 
-func (s *stage) awaitVoters(names string, d time.Duration) {
+func (s *scenario) awaitVoters(names string, d time.Duration) {
 	if !s.within(d, func() bool { return s.vote(names) }) {
 		s.fail("%s do not vote: %+v", names, s.named(names).status(strong.Data).Roster)
 	}
 }
 
-func (s *stage) keepVoters(names string, d time.Duration) {
+func (s *scenario) keepVoters(names string, d time.Duration) {
 	if s.within(d, func() bool { return len(s.named(names).status(strong.Data).Roster.Outgoing) > 0 }) || !s.vote(names) {
 		s.fail("%s do not stay the voters", names)
 	}
 }
 
-func (s *stage) choose(present []seats.Node, names ...string) {
-	wish, err := seats.Choose(s.leader().status(strong.Data).Roster, present, names)
+func (s *scenario) choose(present []seats.Node, names ...string) {
+	req, err := seats.Choose(s.leader().status(strong.Data).Roster, present, names)
 	require.NoError(s.t, err)
-	require.NoError(s.t, s.leader().client().Reseat(s.t.Context(), wish))
+	require.NoError(s.t, s.leader().client().Reseat(s.t.Context(), req))
 }
 
-func TestGuestsGetNoVoteHoweverOftenTheyCome(t *testing.T) {
+func TestShortLivedNodesNeverBecomeVoters(t *testing.T) {
 	t.Parallel()
-	tended(t, 1, 1, 3, func(s *stage) {
+	withAutopilots(t, 1, 1, 3, func(s *scenario) {
 		for range 3 {
 			s.keepVoters("a", long/2)
 			require.Equal(t, "a", s.get(s.named("c"), "hello"))
@@ -116,9 +116,9 @@ func TestGuestsGetNoVoteHoweverOftenTheyCome(t *testing.T) {
 	})
 }
 
-func TestVotersGrowToAnOddNumberOfDiscs(t *testing.T) {
+func TestVotersGrowToAnOddNumberOfDisks(t *testing.T) {
 	t.Parallel()
-	tended(t, 1, 1, 5, func(s *stage) {
+	withAutopilots(t, 1, 1, 5, func(s *scenario) {
 		s.named("b").config.IsVolatile = true
 		s.awaitVoters("acd", long+short)
 		s.keepVoters("acd", long)
@@ -127,7 +127,7 @@ func TestVotersGrowToAnOddNumberOfDiscs(t *testing.T) {
 
 func TestChosenVotersAreReplacedLateAndDoNotGrow(t *testing.T) {
 	t.Parallel()
-	tended(t, 1, 1, 5, func(s *stage) {
+	withAutopilots(t, 1, 1, 5, func(s *scenario) {
 		s.choose(s.presentAt(s.leader()), "e", "d", "c", "c")
 		s.awaitVoters("cde", short)
 		s.keepVoters("cde", 2*long)
@@ -142,15 +142,15 @@ func TestChosenVotersAreReplacedLateAndDoNotGrow(t *testing.T) {
 
 func TestAbsentVoterKeepsItsSeatIfNobodyCanTakeIt(t *testing.T) {
 	t.Parallel()
-	tended(t, 1, 3, 3, func(s *stage) {
+	withAutopilots(t, 1, 3, 3, func(s *scenario) {
 		s.named("c").crash()
 		s.keepVoters("abc", 2*long)
 	})
 }
 
-func TestChangeThatWaitsForANodeThatIsGoneIsTakenBack(t *testing.T) {
+func TestChangeThatWaitsForAnAbsentNodeIsCancelled(t *testing.T) {
 	t.Parallel()
-	tended(t, 1, 3, 4, func(s *stage) {
+	withAutopilots(t, 1, 3, 4, func(s *scenario) {
 		present := s.presentAt(s.leader())
 		s.named("d").crash()
 		s.choose(present, "a", "b", "d")
@@ -159,27 +159,27 @@ func TestChangeThatWaitsForANodeThatIsGoneIsTakenBack(t *testing.T) {
 	})
 }
 
-func TestStewardsLoseNoWriteWhileDiscsAndNodesAreReplacedUnderFaults(t *testing.T) {
+func TestAutopilotLosesNoWriteWhileDisksAndNodesAreReplacedUnderFaults(t *testing.T) {
 	t.Parallel()
-	for seed := range *stewardSeeds {
-		tended(t, seed, 1, 4, func(s *stage) {
-			trouble := &troubles{w: s.world, allowed: AllFaults()}
-			trouble.setWeather()
+	for seed := range *autopilotSeeds {
+		withAutopilots(t, seed, 1, 4, func(s *scenario) {
+			faults := &injector{w: s.world, allowed: AllFaults()}
+			faults.setFaultRates()
 			var written []string
 			writer := s.spawn(func() {
-				for i := 0; !trouble.isOver; i++ {
+				for i := 0; !faults.isOver; i++ {
 					if s.sleep(100 * ms); s.tryPut(pick(s.world, s.nodes...), strconv.Itoa(i), "v") == nil {
 						written = append(written, strconv.Itoa(i))
 					}
 				}
 			})
 			voters := s.storm("abc", "abd", "acd")
-			s.named(voters).swapDisc(store.NewMemory(), false)
+			s.named(voters).swapDisk(store.NewMemory(), false)
 			voters = s.storm("abc", "abd", "acd", "bcd")
 			s.named(voters[1:]).crash()
 			others := string(slices.DeleteFunc([]byte("abcd"), func(name byte) bool { return name == voters[1] }))
 			s.awaitVoters(others, 2*long)
-			trouble.end()
+			faults.end()
 			s.join(writer)
 			require.Greater(t, len(written), 50, "seed %d", seed)
 			for _, name := range written {
@@ -191,11 +191,11 @@ func TestStewardsLoseNoWriteWhileDiscsAndNodesAreReplacedUnderFaults(t *testing.
 
 // storm injects faults around the time of a change, and returns which of the given sets of voters
 // results.
-func (s *stage) storm(outcomes ...string) string {
+func (s *scenario) storm(outcomes ...string) string {
 	s.sleep(s.upTo(long))
-	trouble := &troubles{w: s.world, allowed: AllFaults()}
-	s.after(long/2, func() { trouble.isOver = true })
-	trouble.rage()
+	faults := &injector{w: s.world, allowed: AllFaults()}
+	s.after(long/2, func() { faults.isOver = true })
+	faults.run()
 	s.sleep(2 * maxOutage)
 	if !s.within(2*long, func() bool { return slices.ContainsFunc(outcomes, s.vote) }) {
 		s.fail("none of %v vote", outcomes)

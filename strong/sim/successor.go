@@ -19,13 +19,13 @@ func (h *history) startOver(ctx context.Context) {
 		highest = max(highest, n.shown[strong.Data], n.status(strong.Data).Version)
 	}
 	w.sleep(maxDelay + time.Second) // until the last frames in flight are gone
-	w.say("all nodes get empty disks")
+	w.tracef("all nodes get empty disks")
 	w.counts["new cluster"]++
 	for _, n := range w.nodes {
-		n.swapDisc(store.NewMemory(), false)
+		n.swapDisk(store.NewMemory(), false)
 	}
 	n := pick(w, w.nodes...)
-	h.operator.found(ctx, shard.Rules{}, n)
+	h.operator.bootstrap(ctx, shard.Rules{}, n)
 	if first := n.status(strong.Data).Version; first <= highest || first >= 1<<53 {
 		w.fail("a new cluster starts at version %d, and its predecessor got to %d", first, highest)
 	}

@@ -24,7 +24,7 @@ type swaps struct {
 // burst runs a few concurrent swaps of one register on one node.
 func (s *swaps) burst(ctx context.Context, p *process, expect func(error)) {
 	if s.queues[p] == nil {
-		s.queues[p] = strong.NewQueues(strong.Client{Node: hurry{p, pick(s.w, 100*ms, 500*ms)}, Shard: strong.Data}, impatient{p})
+		s.queues[p] = strong.NewQueues(strong.Client{Node: timeoutCaller{p, pick(s.w, 100*ms, 500*ms)}, Shard: strong.Data}, impatient{p})
 	}
 	r := pick(s.w, s.registers.all[1:3]...)
 	var actors []*actor
@@ -36,7 +36,7 @@ func (s *swaps) burst(ctx context.Context, p *process, expect func(error)) {
 
 func (s *swaps) swap(ctx context.Context, queues *strong.Queues, r *register) error {
 	var read shard.Entry
-	began, key, refuses := s.w.moment(), r.seen.Key, s.w.chance(0.25)
+	began, key, refuses := s.w.nextSeq(), r.seen.Key, s.w.chance(0.25)
 	value := strconv.FormatInt(began, 10)
 	version, err := queues.Transact(ctx, strong.QueuedCall{Queue: string(key), Do: func(tx *strong.Tx) (err error) {
 		if read, err = tx.Get(key); err != nil && !errors.Is(err, kv.ErrNotFound) {
@@ -47,7 +47,7 @@ func (s *swaps) swap(ctx context.Context, queues *strong.Queues, r *register) er
 		}
 		return errAborted
 	}})
-	a := check.Access{Began: began, Ended: s.w.moment(), Writes: true, Value: value, IsConditional: true, Expects: string(read.Value)}
+	a := check.Access{Began: began, Ended: s.w.nextSeq(), Writes: true, Value: value, IsConditional: true, Expects: string(read.Value)}
 	switch {
 	case errors.Is(err, errAborted):
 		r.ops = append(r.ops, check.Access{Began: began, Ended: a.Ended, Value: a.Expects})

@@ -18,25 +18,25 @@ import (
 )
 
 // withTable runs a scenario with three nodes that have the table t.
-func withTable(t *testing.T, seed uint64, rules shard.Rules, scene func(context.Context, *stage)) {
+func withTable(t *testing.T, seed uint64, rules shard.Rules, script func(context.Context, *scenario)) {
 	t.Helper()
 	w := newWorld(seed, nil)
 	for range 3 {
 		w.addNode(strong.Config{}).start()
 	}
 	w.run(func() {
-		s := &stage{w, operator{w: w}, t}
-		s.found(t.Context(), rules, s.nodes[0])
+		s := &scenario{w, operator{w: w}, t}
+		s.bootstrap(t.Context(), rules, s.nodes[0])
 		require.NoError(t, s.at(0).CreateTable(t.Context(), "t", kv.TableOptions{}))
-		s.rest()
-		scene(t.Context(), s)
+		s.converge()
+		script(t.Context(), s)
 	})
 	require.NoError(t, w.err, "seed %d", seed)
 }
 
-func (s *stage) at(i int) *tables.Store { return tables.New(s.nodes[i%len(s.nodes)].process) }
+func (s *scenario) at(i int) *tables.Store { return tables.New(s.nodes[i%len(s.nodes)].process) }
 
-func (s *stage) fill(table string, keys ...string) {
+func (s *scenario) fill(table string, keys ...string) {
 	s.t.Helper()
 	var kvs []kv.KV
 	for _, key := range keys {
@@ -47,7 +47,7 @@ func (s *stage) fill(table string, keys ...string) {
 }
 
 // rows counts all keys in the data shard.
-func (s *stage) rows() (n int) {
+func (s *scenario) rows() (n int) {
 	view, _, err := s.nodes[0].client().View(s.t.Context(), strong.Read{})
 	require.NoError(s.t, err)
 	defer view.Close()
@@ -60,25 +60,25 @@ func (s *stage) rows() (n int) {
 
 // underFaults runs clients while links fail and nodes crash. They call random nodes, with short
 // timeouts.
-func (s *stage) troubled(clients int, do func(client int, some func() *tables.Store)) {
-	faults := troubles{w: s.world, allowed: []Fault{Loss, Doubling, Delay, Reordering, Cut, Crash, Pause}}
-	faults.setWeather()
-	raging := s.spawn(faults.rage)
+func (s *scenario) underFaults(clients int, do func(client int, some func() *tables.Store)) {
+	faults := injector{w: s.world, allowed: []Fault{Loss, Doubling, Delay, Reordering, Cut, Crash, Pause}}
+	faults.setFaultRates()
+	injecting := s.spawn(faults.run)
 	s.together(clients, func(i int) {
 		do(i, func() *tables.Store {
 			s.sleep(s.upTo(200 * ms))
-			return tables.New(hurry{pick(s.world, s.nodes...).process, pick(s.world, ms, 100*ms, time.Second)})
+			return tables.New(timeoutCaller{pick(s.world, s.nodes...).process, pick(s.world, ms, 100*ms, time.Second)})
 		})
 	})
 	faults.end()
-	s.join(raging)
+	s.join(injecting)
 	s.sleep(2 * maxOutage)
-	s.rest()
+	s.converge()
 }
 
 func TestTableIsCreatedAndDroppedOnceWhoeverAsks(t *testing.T) {
 	t.Parallel()
-	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *scenario) {
 		errs := make([]error, 3)
 		s.together(3, func(i int) {
 			errs[i] = s.at(i).CreateTable(ctx, "u", kv.TableOptions{TTL: []kv.TTL{"1h", "60m", "3600"}[i]})
@@ -112,9 +112,9 @@ func (m metaOnly) Call(ctx context.Context, call strong.Call) strong.Reply {
 	return m.Caller.Call(ctx, call)
 }
 
-func TestDropThatBreaksOffIsFinishedAndLeavesOneRecord(t *testing.T) {
+func TestInterruptedDropIsFinishedAndLeavesOneRecord(t *testing.T) {
 	t.Parallel()
-	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *scenario) {
 		keys := make([]string, kv.MaxBatch)
 		for i := range keys {
 			keys[i] = strconv.Itoa(i)
@@ -137,9 +137,9 @@ func TestDropThatBreaksOffIsFinishedAndLeavesOneRecord(t *testing.T) {
 func TestTablesComeAndGoDuringFaultsAndNoneComesBack(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(10) {
-		withTable(t, seed, shard.Rules{}, func(ctx context.Context, s *stage) {
+		withTable(t, seed, shard.Rules{}, func(ctx context.Context, s *scenario) {
 			var seen, dropped uint64 // the highest epochs
-			s.troubled(4, func(client int, some func() *tables.Store) {
+			s.underFaults(4, func(client int, some func() *tables.Store) {
 				for range 6 {
 					_ = some().CreateTable(ctx, "t", kv.TableOptions{})
 					_, _ = some().Incr(ctx, "t", strconv.Itoa(client), 1, kv.WriteOptions{})
@@ -165,9 +165,9 @@ func TestWriteWithAnIdempotencyKeyCountsOnceDuringFaults(t *testing.T) {
 	t.Parallel()
 	unknown := 0
 	for seed := range uint64(10) {
-		withTable(t, seed, shard.Rules{}, func(ctx context.Context, s *stage) {
+		withTable(t, seed, shard.Rules{}, func(ctx context.Context, s *scenario) {
 			var got, want []int64
-			s.troubled(4, func(client int, some func() *tables.Store) {
+			s.underFaults(4, func(client int, some func() *tables.Store) {
 				for i := 0; i < 20; {
 					once := kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: fmt.Sprint(client, i)})
 					if counted, err := some().Incr(once, "t", "n", 1, kv.WriteOptions{}); err == nil {
@@ -187,7 +187,7 @@ func TestWriteWithAnIdempotencyKeyCountsOnceDuringFaults(t *testing.T) {
 
 func TestRefusalIsKeptUnderItsIdempotencyKey(t *testing.T) {
 	t.Parallel()
-	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *scenario) {
 		remove := func(key string) error {
 			_, err := s.at(1).Delete(kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: "x"}), "t", []string{key}, kv.GatherOptions(kv.IfPresent()))
 			return err
@@ -201,7 +201,7 @@ func TestRefusalIsKeptUnderItsIdempotencyKey(t *testing.T) {
 
 func TestTransactionThatOnlyReadsLeavesNoReceipt(t *testing.T) {
 	t.Parallel()
-	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *scenario) {
 		read := kv.Txn{Then: []kv.Step{{Op: kv.OpGet, Table: "t", Key: "k"}}}
 		before, err := s.at(0).Txn(ctx, read)
 		require.NoError(t, err)
@@ -211,9 +211,9 @@ func TestTransactionThatOnlyReadsLeavesNoReceipt(t *testing.T) {
 	})
 }
 
-func TestCountingProlongsNoKeyAndTheTimeLeftIsTheShards(t *testing.T) {
+func TestIncrKeepsTheExpiryTimeAndTTLUsesTheShardsClock(t *testing.T) {
 	t.Parallel()
-	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *scenario) {
 		for _, n := range s.nodes {
 			n.skew = time.Hour
 		}
@@ -231,9 +231,9 @@ func TestCountingProlongsNoKeyAndTheTimeLeftIsTheShards(t *testing.T) {
 	})
 }
 
-func TestWatchGoesOnAtAnyNodeAlsoWithinATransaction(t *testing.T) {
+func TestWatchResumesOnAnyNodeEvenWithinATransaction(t *testing.T) {
 	t.Parallel()
-	withTable(t, 1, shard.Rules{ChangeLogBytes: 1000}, func(ctx context.Context, s *stage) {
+	withTable(t, 1, shard.Rules{ChangeLogBytes: 1000}, func(ctx context.Context, s *scenario) {
 		token := kv.SinceStart
 		next := func(n int) (seen string, _ error) {
 			changes, err := s.at(s.rand.IntN(3)).WatchSince(ctx, "t", kv.Pattern{Key: "?"}, token)
@@ -278,9 +278,9 @@ func TestWatchGoesOnAtAnyNodeAlsoWithinATransaction(t *testing.T) {
 	})
 }
 
-func TestChangeOfOptionsThatBreaksOffIsFinishedAndKeepsKeysAndWatchers(t *testing.T) {
+func TestInterruptedAlterIsFinishedAndKeepsKeysAndWatchers(t *testing.T) {
 	t.Parallel()
-	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *scenario) {
 		s.fill("t", "before")
 		changes, err := s.at(1).WatchSince(ctx, "t", kv.Pattern{}, kv.SinceNow)
 		require.NoError(t, err)

@@ -13,19 +13,19 @@ import (
 )
 
 // withLowLatency runs a scenario with three nodes that have a fast network and fast disks.
-func neighbours(t *testing.T, scene func(*stage)) {
+func withLowLatency(t *testing.T, script func(*scenario)) {
 	t.Helper()
-	trio(t, func(s *stage) {
+	trio(t, func(s *scenario) {
 		s.net.latency = ms / 20
 		for _, n := range s.nodes {
-			n.disc.latency = ms / 20
+			n.disk.latency = ms / 20
 		}
-		scene(s)
+		script(s)
 	})
 }
 
 // framesOf counts the frames that the leader sends on a lane during a hundred calls of do.
-func (s *stage) framesOf(lane int, do func(leader *node)) (frames int) {
+func (s *scenario) framesOf(lane int, do func(leader *node)) (frames int) {
 	leader := s.leader()
 	before := s.net.links[leader.index]
 	for range 100 {
@@ -39,7 +39,7 @@ func (s *stage) framesOf(lane int, do func(leader *node)) (frames int) {
 
 func TestNextEntryTellsOfACommitAndTheLastCommitIsToldSoon(t *testing.T) {
 	t.Parallel()
-	neighbours(t, func(s *stage) {
+	withLowLatency(t, func(s *scenario) {
 		require.Less(t, s.framesOf(strong.LaneBulk, func(leader *node) { s.put(leader, "k", "v") }), 220)
 		s.sleep(3 * ms)
 		for _, n := range s.nodes {
@@ -50,7 +50,7 @@ func TestNextEntryTellsOfACommitAndTheLastCommitIsToldSoon(t *testing.T) {
 
 func TestSmallEntryGoesToOneFollowerAtOnceAndSoonToTheOtherIfThatIsSilent(t *testing.T) {
 	t.Parallel()
-	neighbours(t, func(s *stage) {
+	withLowLatency(t, func(s *scenario) {
 		put := func(value string) func(*node) { return func(leader *node) { s.put(leader, "k", value) } }
 		require.Less(t, s.framesOf(strong.LaneBulk, put("v")), 140)
 		require.GreaterOrEqual(t, s.framesOf(strong.LaneBulk, put(strings.Repeat("v", 20<<10))), 200)
@@ -65,7 +65,7 @@ func TestSmallEntryGoesToOneFollowerAtOnceAndSoonToTheOtherIfThatIsSilent(t *tes
 
 func TestFollowerThatWritesOrReadsIsToldOfACommitAtOnce(t *testing.T) {
 	t.Parallel()
-	neighbours(t, func(s *stage) {
+	withLowLatency(t, func(s *scenario) {
 		require.Less(t, s.takes(func() { s.put(s.follower(0), "k", "1") }), ms)
 		s.sleep(time.Second)
 		s.put(s.leader(), "k", "2")
@@ -75,7 +75,7 @@ func TestFollowerThatWritesOrReadsIsToldOfACommitAtOnce(t *testing.T) {
 
 func TestReadAsksOneFollowerAndSoonTheOtherIfThatIsSilent(t *testing.T) {
 	t.Parallel()
-	neighbours(t, func(s *stage) {
+	withLowLatency(t, func(s *scenario) {
 		require.Less(t, s.framesOf(strong.LaneQuick, func(leader *node) { s.get(leader, "hello") }), 120)
 		for i := range 4 {
 			s.net.cut(s.follower(i%2), s.leader(), 10*ms)
@@ -86,9 +86,9 @@ func TestReadAsksOneFollowerAndSoonTheOtherIfThatIsSilent(t *testing.T) {
 	})
 }
 
-func TestWritersShareEntriesAndWaitLittleForOneThatIsUnderWay(t *testing.T) {
+func TestWritersShareEntriesAndWaitOnlyBrieflyForOneInFlight(t *testing.T) {
 	t.Parallel()
-	neighbours(t, func(s *stage) {
+	withLowLatency(t, func(s *scenario) {
 		leader := s.leader()
 		before := leader.status(strong.Data).Applied
 		s.together(64, func(i int) {

@@ -34,7 +34,7 @@ func increment(tx *strong.Tx, name string) error {
 
 func TestTransactionSeesItsOwnWritesAndOthersDoNot(t *testing.T) {
 	t.Parallel()
-	trio(t, func(s *stage) {
+	trio(t, func(s *scenario) {
 		n := s.follower(0)
 		s.put(n, "b", "1")
 		s.put(n, "d", "1")
@@ -86,7 +86,7 @@ func TestTransactionDependsOnWhatItHasReadAndNoMore(t *testing.T) {
 		{inner, "a", nil},
 	} {
 		for _, locks := range []bool{false, true} {
-			cluster(t, 1, strong.Config{}, func(s *stage) {
+			cluster(t, 1, strong.Config{}, func(s *scenario) {
 				n := s.nodes[0]
 				require.Equal(t, is.err, s.transact(n, 1, func(tx *strong.Tx) error {
 					is.reads(tx)
@@ -104,7 +104,7 @@ func TestTransactionDependsOnWhatItHasReadAndNoMore(t *testing.T) {
 
 func TestHundredClientsCountToHundred(t *testing.T) {
 	t.Parallel()
-	trio(t, func(s *stage) {
+	trio(t, func(s *scenario) {
 		s.together(100, func(i int) {
 			require.NoError(t, s.transact(s.nodes[i%3], 0, func(tx *strong.Tx) error { return increment(tx, "n") }))
 		})
@@ -112,9 +112,9 @@ func TestHundredClientsCountToHundred(t *testing.T) {
 	})
 }
 
-func TestLongTransactionCommitsInItsFourthRunBesideShortOnes(t *testing.T) {
+func TestLongTransactionCommitsInItsFourthRunAmongShortOnes(t *testing.T) {
 	t.Parallel()
-	trio(t, func(s *stage) {
+	trio(t, func(s *scenario) {
 		runs, isDone := 0, false
 		s.together(17, func(i int) {
 			for i > 0 && !isDone {
@@ -145,7 +145,7 @@ func TestLocksExcludeEachOther(t *testing.T) {
 		"far": func(tx *strong.Tx) error { return increment(tx, "k2") },
 	}
 	for held, allowed := range map[string]string{"r": "r R far", "w": "far", "R": "r R", "W": ""} {
-		trio(t, func(s *stage) {
+		trio(t, func(s *scenario) {
 			require.PanicsWithValue(t, "crash", func() {
 				_ = s.transact(s.nodes[0], 1, func(tx *strong.Tx) error {
 					require.NoError(t, takes[held](tx))
@@ -168,7 +168,7 @@ func TestLocksExcludeEachOther(t *testing.T) {
 
 func TestTransactionsThatLockInOppositeOrdersBothFinish(t *testing.T) {
 	t.Parallel()
-	trio(t, func(s *stage) {
+	trio(t, func(s *scenario) {
 		s.together(2, func(i int) {
 			require.NoError(t, s.transact(s.nodes[i], 3, func(tx *strong.Tx) error {
 				err := tx.Lock(nth(registerTable, i).Span())
@@ -180,9 +180,9 @@ func TestTransactionsThatLockInOppositeOrdersBothFinish(t *testing.T) {
 	})
 }
 
-func TestLockEndsASecondAfterItsNodeFellSilentAndItsCommitIsRefused(t *testing.T) {
+func TestLockIsReleasedASecondAfterItsNodeGoesSilentAndItsCommitFails(t *testing.T) {
 	t.Parallel()
-	trio(t, func(s *stage) {
+	trio(t, func(s *scenario) {
 		holder, other := s.follower(0), s.follower(1)
 		require.ErrorIs(t, s.transact(holder, 1, func(tx *strong.Tx) error {
 			require.NoError(t, tx.Lock(key("k").Span()))
@@ -195,9 +195,9 @@ func TestLockEndsASecondAfterItsNodeFellSilentAndItsCommitIsRefused(t *testing.T
 	})
 }
 
-func TestTransactionEndsAtTheStepThatPassesItsBytesOrItsTime(t *testing.T) {
+func TestTransactionFailsAsSoonAsItExceedsItsSizeOrDeadline(t *testing.T) {
 	t.Parallel()
-	trio(t, func(s *stage) {
+	trio(t, func(s *scenario) {
 		half, undone := make([]byte, shard.MaxBytes/2), errors.New("undone")
 		require.ErrorIs(t, s.transact(s.nodes[0], 0, func(tx *strong.Tx) error {
 			require.ErrorIs(t, tx.Nest(func(tx *strong.Tx) error { return errors.Join(tx.Put(key("inner"), half), undone) }), undone)

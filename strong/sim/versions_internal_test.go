@@ -14,7 +14,7 @@ import (
 )
 
 // contextsOf writes the key k of table t a few times at a node, and returns the contexts.
-func (s *stage) contextsOf(i int) (all []string) {
+func (s *scenario) contextsOf(i int) (all []string) {
 	s.t.Helper()
 	for range 5 {
 		written, err := s.at(i).Put(s.t.Context(), "t", []kv.KV{{Key: "k"}}, kv.WriteOptions{})
@@ -25,21 +25,21 @@ func (s *stage) contextsOf(i int) (all []string) {
 }
 
 // startOver wipes all disks, and bootstraps a new group with the table t.
-func (s *stage) startOver(ctx context.Context) {
+func (s *scenario) startOver(ctx context.Context) {
 	s.t.Helper()
 	for _, n := range s.nodes {
 		n.crash()
 	}
 	for _, n := range s.nodes {
-		n.swapDisc(store.NewMemory(), false)
+		n.swapDisk(store.NewMemory(), false)
 	}
-	s.found(ctx, shard.Rules{}, s.nodes[0])
+	s.bootstrap(ctx, shard.Rules{}, s.nodes[0])
 	require.NoError(s.t, s.at(0).CreateTable(ctx, "t", kv.TableOptions{}))
 }
 
 func TestNewGroupRepeatsNoVersionOfItsPredecessor(t *testing.T) {
 	t.Parallel()
-	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *scenario) {
 		before := s.contextsOf(0)
 		s.startOver(ctx)
 		for _, now := range s.contextsOf(0) {
@@ -50,7 +50,7 @@ func TestNewGroupRepeatsNoVersionOfItsPredecessor(t *testing.T) {
 
 func TestVersionsStayExactInJSONWhateverTheClockSays(t *testing.T) {
 	t.Parallel()
-	unborn(t, []strong.Config{{}}, func(s *stage) {
+	withNodes(t, []strong.Config{{}}, func(s *scenario) {
 		s.nodes[0].skew = 233 * 365 * 24 * time.Hour
 		s.begin(shard.Rules{})
 		require.Less(t, s.nodes[0].status(strong.Data).Version, shard.Version(1<<53-1<<49))
@@ -59,7 +59,7 @@ func TestVersionsStayExactInJSONWhateverTheClockSays(t *testing.T) {
 
 func TestTwoRecoveriesFromEqualCopiesShareNoVersion(t *testing.T) {
 	t.Parallel()
-	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+	withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *scenario) {
 		for _, n := range s.nodes {
 			s.net.isolate(n, time.Minute)
 		}
@@ -77,7 +77,7 @@ func TestTwoRecoveriesFromEqualCopiesShareNoVersion(t *testing.T) {
 
 // catchUp returns the marks and keys of a watch of t up to the first Synced mark, and that mark's
 // token.
-func (s *stage) catchUp(ctx context.Context, since string) (seen []string, token string) {
+func (s *scenario) catchUp(ctx context.Context, since string) (seen []string, token string) {
 	s.t.Helper()
 	changes, err := s.at(0).WatchSince(ctx, "t", kv.Pattern{}, since)
 	require.NoError(s.t, err)
@@ -94,7 +94,7 @@ func TestResumeTokenOfAnotherGroupBeginsWithAReset(t *testing.T) {
 	t.Parallel()
 	for _, skew := range []time.Duration{-time.Hour, 0, time.Hour} {
 		var token string
-		withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *stage) {
+		withTable(t, 1, shard.Rules{}, func(ctx context.Context, s *scenario) {
 			s.nodes[0].skew = skew
 			s.startOver(ctx)
 			s.contextsOf(0)
@@ -103,10 +103,10 @@ func TestResumeTokenOfAnotherGroupBeginsWithAReset(t *testing.T) {
 			seen, _ := s.catchUp(ctx, token)
 			require.Empty(t, seen)
 		})
-		withTable(t, 2, shard.Rules{}, func(ctx context.Context, s *stage) {
+		withTable(t, 2, shard.Rules{}, func(ctx context.Context, s *scenario) {
 			s.fill("t", "other")
-			for _, terms := range []kv.CallOptions{{}, {Local: true}} {
-				seen, _ := s.catchUp(kv.WithCallOptions(ctx, terms), token)
+			for _, callOpts := range []kv.CallOptions{{}, {Local: true}} {
+				seen, _ := s.catchUp(kv.WithCallOptions(ctx, callOpts), token)
 				require.Equal(t, []string{string(kv.Restarted), "other"}, seen)
 			}
 		})

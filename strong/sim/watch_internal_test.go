@@ -32,7 +32,7 @@ func (f *following) Call(ctx context.Context, call strong.Call) strong.Reply {
 }
 
 // follow starts a watch, and returns once it has caught up. The watch pauses after each change.
-func (s *stage) follow(ctx context.Context, n *node, pattern, since string, pause time.Duration) *following {
+func (s *scenario) follow(ctx context.Context, n *node, pattern, since string, pause time.Duration) *following {
 	f := &following{process: n.process}
 	changes, err := tables.New(f).WatchSince(ctx, "t", kv.Pattern{Key: pattern}, since)
 	require.NoError(s.t, err)
@@ -53,11 +53,11 @@ func (s *stage) follow(ctx context.Context, n *node, pattern, since string, paus
 
 // withBusyTable runs a scenario with a short change log. overrun overflows that log with writes to
 // another table.
-func withBusyTable(t *testing.T, scene func(ctx context.Context, s *stage, overrun func())) {
+func withBusyTable(t *testing.T, script func(ctx context.Context, s *scenario, overrun func())) {
 	t.Helper()
-	withTable(t, 1, shard.Rules{ChangeLogBytes: 1000}, func(ctx context.Context, s *stage) {
+	withTable(t, 1, shard.Rules{ChangeLogBytes: 1000}, func(ctx context.Context, s *scenario) {
 		require.NoError(t, s.at(0).CreateTable(ctx, "busy", kv.TableOptions{}))
-		scene(ctx, s, func() {
+		script(ctx, s, func() {
 			for i := range 100 {
 				s.fill("busy", strconv.Itoa(i))
 			}
@@ -67,7 +67,7 @@ func withBusyTable(t *testing.T, scene func(ctx context.Context, s *stage, overr
 
 func TestIdleWatchIsNeitherWokenNorOverrunByWritesToOtherKeys(t *testing.T) {
 	t.Parallel()
-	withBusyTable(t, func(ctx context.Context, s *stage, overrun func()) {
+	withBusyTable(t, func(ctx context.Context, s *scenario, overrun func()) {
 		f := s.follow(ctx, s.nodes[1], "a*", kv.SinceNow, 0)
 		before := f.calls
 		took := s.takes(func() {
@@ -88,14 +88,14 @@ func TestIdleWatchIsNeitherWokenNorOverrunByWritesToOtherKeys(t *testing.T) {
 		s.sleep(8 * time.Second)
 		token := f.token
 		s.fill("t", "a3")
-		s.rest()
+		s.converge()
 		require.Equal(t, []string{"a3", "synced"}, s.follow(ctx, s.nodes[2], "a*", token, 0).seen, "its token has kept up")
 	})
 }
 
 func TestWatchSinceATokenThatABusyTableHasOverrunBeginsWithAReset(t *testing.T) {
 	t.Parallel()
-	withBusyTable(t, func(ctx context.Context, s *stage, overrun func()) {
+	withBusyTable(t, func(ctx context.Context, s *scenario, overrun func()) {
 		s.fill("t", "a", "b")
 		token := s.follow(ctx, s.nodes[0], "", kv.SinceNow, 0).token
 		require.NoError(t, errOf(s.at(0).Delete(ctx, "t", []string{"a"}, kv.WriteOptions{})))
@@ -108,7 +108,7 @@ func TestWatchSinceATokenThatABusyTableHasOverrunBeginsWithAReset(t *testing.T) 
 
 func TestSlowWatchMissesNothingOrEndsAsCompacted(t *testing.T) {
 	t.Parallel()
-	withBusyTable(t, func(ctx context.Context, s *stage, overrun func()) {
+	withBusyTable(t, func(ctx context.Context, s *scenario, overrun func()) {
 		const pause = 12 * time.Second // the watch's registration has expired by then
 		f := s.follow(ctx, s.nodes[1], "", kv.SinceNow, pause)
 		s.fill("t", "a")
@@ -125,10 +125,10 @@ func TestSlowWatchMissesNothingOrEndsAsCompacted(t *testing.T) {
 
 func TestWatchSeesTheChangesThatASnapshotBrings(t *testing.T) {
 	t.Parallel()
-	unborn(t, slices.Repeat([]strong.Config{{Tuning: shard.Tuning{KeepLog: 300 * ms}}}, 3), func(s *stage) {
-		s.found(t.Context(), shard.Rules{}, s.nodes[0])
+	withNodes(t, slices.Repeat([]strong.Config{{Tuning: shard.Tuning{KeepLog: 300 * ms}}}, 3), func(s *scenario) {
+		s.bootstrap(t.Context(), shard.Rules{}, s.nodes[0])
 		require.NoError(t, s.at(0).CreateTable(t.Context(), "t", kv.TableOptions{}))
-		s.rest()
+		s.converge()
 		leader, n := s.leader(), s.follower(0)
 		f := s.follow(kv.WithCallOptions(t.Context(), kv.CallOptions{Local: true}), n, "", kv.SinceNow, 0)
 		installed := s.counts[string(shard.Installed)]
@@ -144,7 +144,7 @@ func TestWatchSeesTheChangesThatASnapshotBrings(t *testing.T) {
 func TestWatchFailsWithinSecondsAtANodeThatIsCutOffAndOutlastsAnElection(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(4) {
-		withTable(t, seed, shard.Rules{}, func(ctx context.Context, s *stage) {
+		withTable(t, seed, shard.Rules{}, func(ctx context.Context, s *scenario) {
 			lost := []*node{s.leader(), s.follower(0)}[seed%2]
 			cutOff, other := s.follow(ctx, lost, "", kv.SinceNow, 0), s.follow(ctx, s.follower(1), "", kv.SinceNow, 0)
 			s.sleep(s.upTo(3 * time.Second))

@@ -43,14 +43,14 @@ func (wt *watcher) lease(ctx context.Context, c strong.Client) error {
 		wt.hasBurst = true
 		return w.burst(ctx, c)
 	}
-	value, ttl := strconv.FormatInt(w.moment(), 10), ms+w.upTo(time.Second)
+	value, ttl := strconv.FormatInt(w.nextSeq(), 10), ms+w.upTo(time.Second)
 	wt.leases[value] = w.now + time.Duration(float64(ttl)/maxSpeed)
 	_, err := c.Write(ctx, nil, shard.Write{Key: nth(leaseTable, w.rand.IntN(2)), Value: []byte(value), TTL: ttl})
 	return err
 }
 
 func (wt *watcher) follow(ctx context.Context, c strong.Client) (err error) {
-	c.Node = hurry{c.Node, 200 * ms}
+	c.Node = timeoutCaller{c.Node, 200 * ms}
 	wt.at, err = c.Changes(ctx, wt.at, wt.take)
 	read := strong.Read{Local: true, AtLeast: wt.at}
 	if gap, ok := errors.AsType[*shard.CompactedError](err); ok {

@@ -15,7 +15,7 @@ import (
 const (
 	ms = time.Millisecond
 	// timeLimit ends a simulation that makes no progress.
-	doomsday = 5 * time.Minute
+	timeLimit = 5 * time.Minute
 )
 
 // world is a discrete-event simulator with a virtual clock. Clients and fault injectors are actors:
@@ -23,16 +23,16 @@ const (
 type world struct {
 	rand   *rand.Rand
 	now    time.Duration
-	agenda agenda
+	events eventQueue
 	actors []*actor
 	acting *actor
 	// seq orders events that happen at the same virtual time.
-	moments int64
+	seq int64
 
 	net   network
 	nodes []*node
 	// ledTerms records the terms that have had a leader.
-	reigns map[reign]bool
+	ledTerms map[leaderTerm]bool
 	// afterWrite, if not nil, is called whenever a node's disk has written a batch.
 	afterWrite func(*node)
 
@@ -42,7 +42,7 @@ type world struct {
 	err    error
 }
 
-type reign struct {
+type leaderTerm struct {
 	group shard.Group
 	term  uint64
 }
@@ -58,7 +58,7 @@ type actor struct {
 type worldEnded struct{}
 
 func newWorld(seed uint64, trace io.Writer) *world {
-	w := &world{rand: rand.New(rand.NewPCG(seed, 0)), trace: trace, counts: map[string]int{}, reigns: map[reign]bool{}}
+	w := &world{rand: rand.New(rand.NewPCG(seed, 0)), trace: trace, counts: map[string]int{}, ledTerms: map[leaderTerm]bool{}}
 	w.net = network{w: w, latency: ms}
 	return w
 }
@@ -70,19 +70,19 @@ func (w *world) run(main func()) {
 			w.acting.stop()
 		}
 	}()
-	defer w.rescue()
+	defer w.recoverPanic()
 	for a := w.spawn(main); !a.isDone && w.err == nil; {
-		e := heap.Pop(&w.agenda).(*event)
+		e := heap.Pop(&w.events).(*event)
 		w.now = e.at
 		e.do()
-		if w.now > doomsday {
+		if w.now > timeLimit {
 			w.fail("the cluster gets nowhere")
 		}
 	}
 }
 
 // recoverPanic turns a panic into a violation, so that it is reported with its seed.
-func (w *world) rescue() {
+func (w *world) recoverPanic() {
 	if cause := recover(); cause != nil && cause != (worldEnded{}) {
 		w.fail("panic: %v\n%s", cause, debug.Stack())
 	}
@@ -91,7 +91,7 @@ func (w *world) rescue() {
 func (w *world) spawn(do func()) *actor {
 	a := &actor{}
 	a.resume, a.stop = iter.Pull(func(yield func(struct{}) bool) {
-		defer w.rescue()
+		defer w.recoverPanic()
 		a.yield = yield
 		do()
 		a.isDone = true
@@ -121,8 +121,8 @@ func (w *world) sleep(d time.Duration) {
 }
 
 // within waits until cond is true, and reports whether that happened within d.
-func (w *world) within(d time.Duration, holds func() bool) bool {
-	for end := w.now + d; !holds(); w.sleep(50 * ms) {
+func (w *world) within(d time.Duration, cond func() bool) bool {
+	for end := w.now + d; !cond(); w.sleep(50 * ms) {
 		if w.now >= end {
 			return false
 		}
@@ -132,17 +132,17 @@ func (w *world) within(d time.Duration, holds func() bool) bool {
 
 func (w *world) join(actors ...*actor) {
 	for _, a := range actors {
-		w.within(doomsday, func() bool { return a.isDone })
+		w.within(timeLimit, func() bool { return a.isDone })
 	}
 }
 
 func (w *world) after(d time.Duration, do func()) {
-	heap.Push(&w.agenda, &event{w.now + d, w.moment(), do})
+	heap.Push(&w.events, &event{w.now + d, w.nextSeq(), do})
 }
 
-func (w *world) moment() int64 {
-	w.moments++
-	return w.moments
+func (w *world) nextSeq() int64 {
+	w.seq++
+	return w.seq
 }
 
 func (w *world) upTo(d time.Duration) time.Duration {
@@ -159,30 +159,30 @@ func (w *world) fail(format string, args ...any) {
 	}
 }
 
-func (w *world) say(format string, args ...any) {
+func (w *world) tracef(format string, args ...any) {
 	if w.trace != nil {
 		_, _ = fmt.Fprintf(w.trace, "%10.4f %s\n", w.now.Seconds(), fmt.Sprintf(format, args...))
 	}
 }
 
 type event struct {
-	at     time.Duration
-	moment int64
-	do     func()
+	at  time.Duration
+	seq int64
+	do  func()
 }
 
 // eventQueue is a min-heap of events.
-type agenda []*event
+type eventQueue []*event
 
-func (a agenda) Len() int      { return len(a) }
-func (a agenda) Swap(i, j int) { a[i], a[j] = a[j], a[i] }
-func (a *agenda) Push(e any)   { *a = append(*a, e.(*event)) }
+func (a eventQueue) Len() int      { return len(a) }
+func (a eventQueue) Swap(i, j int) { a[i], a[j] = a[j], a[i] }
+func (a *eventQueue) Push(e any)   { *a = append(*a, e.(*event)) }
 
-func (a agenda) Less(i, j int) bool {
-	return a[i].at < a[j].at || a[i].at == a[j].at && a[i].moment < a[j].moment
+func (a eventQueue) Less(i, j int) bool {
+	return a[i].at < a[j].at || a[i].at == a[j].at && a[i].seq < a[j].seq
 }
 
-func (a *agenda) Pop() any {
+func (a *eventQueue) Pop() any {
 	last := (*a)[len(*a)-1]
 	*a = (*a)[:len(*a)-1]
 	return last

@@ -25,21 +25,21 @@ var errCeded = fmt.Errorf("%w: this node's tables are being handed over; if that
 
 // NameChecker is optionally implemented by the node passed to [New]. It reports name clashes with a
 // larger, independently bootstrapped group.
-type Rivals interface {
+type NameChecker interface {
 	// CheckName returns kv.ErrTwoGroups if such a group has a table of this name.
 	CheckName(table string) error
 }
 
 // AdoptionState is what a replica knows about adoptions. IsCeded says that its own tables are
 // frozen, to be adopted by another group.
-type Lineage struct {
+type AdoptionState struct {
 	IsCeded bool
 	// Adopted lists the labels of the groups whose tables have been copied into this one.
 	Adopted []string
 }
 
 // Lineage reads the adoption state from the local replica.
-func (s *Store) Lineage(ctx context.Context) (l Lineage, err error) {
+func (s *Store) Lineage(ctx context.Context) (l AdoptionState, err error) {
 	view, _, err := s.data.View(ctx, strong.Read{Local: true})
 	if err != nil {
 		return l, err
@@ -102,10 +102,10 @@ func refuseCeded(tx *strong.Tx) error {
 }
 
 func (s *Store) checkName(table string) error {
-	if s.rivals == nil {
+	if s.names == nil {
 		return nil
 	}
-	return s.rivals.CheckName(table)
+	return s.names.CheckName(table)
 }
 
 // usable returns the record of a table whose keys may be read and written.

@@ -9,7 +9,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-func TestLabelledNamesStayValidAndApart(t *testing.T) {
+func TestLabelledNamesStayValidAndDistinct(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("x", maxNameBytes-1)
 	b := &Backup{tables: []record{{name: "bank"}, {name: long + "a"}, {name: long + "b"}}}

@@ -56,7 +56,7 @@ func (b *Backup) writeTable(ctx context.Context, to *archive.Writer, t record) e
 	unreadable := b.view.Scan(t.number.Span(), store.Ascending, func(e shard.Entry) bool {
 		v := archive.Version{Value: e.Value}
 		if e.Ends != 0 {
-			_, end := b.store.lifeOf(e.Ends)
+			_, end := b.store.expiryOf(e.Ends)
 			v.Expires = end.UnixMilli()
 		}
 		err = cmp.Or(ctx.Err(), to.Write(archive.Record{Row: &archive.Entry{Key: []byte(e.Key.Name()), Versions: []archive.Version{v}}}))

@@ -22,9 +22,9 @@ func (s *Store) putOne(ctx context.Context, table string, item kv.KV, o kv.Write
 	if written, isDone, err := s.putBlindly(ctx, table, item, o); isDone {
 		return written, err
 	}
-	terms := kv.CallOptionsOf(ctx)
-	terms.OmitPrevious = true
-	return s.putAll(kv.WithCallOptions(ctx, terms), s.alone(strong.TxOptions{Guess: true, Spent: s.clock.Now() - began}), table, []kv.KV{item}, o)
+	callOpts := kv.CallOptionsOf(ctx)
+	callOpts.OmitPrevious = true
+	return s.putAll(kv.WithCallOptions(ctx, callOpts), s.unqueued(strong.TxOptions{Guess: true, Spent: s.clock.Now() - began}), table, []kv.KV{item}, o)
 }
 
 // putBlindly is the fast path for a plain put: a write whose only condition is that the table's
@@ -37,7 +37,7 @@ func (s *Store) putBlindly(ctx context.Context, table string, item kv.KV, o kv.W
 	}
 	var out outcome
 	out.version, isDone, err = s.data.WriteByGuess(ctx, func(view *shard.View) (shard.Read, shard.Write, bool) {
-		from := noting{view: view}
+		from := recordingGetter{view: view}
 		t, err := s.usable(&from, table)
 		if err != nil || out.expect(o.Ack, t) != nil {
 			return shard.Read{}, shard.Write{}, false
@@ -48,18 +48,18 @@ func (s *Store) putBlindly(ctx context.Context, table string, item kv.KV, o kv.W
 	if isDone && err == nil {
 		report(ctx, out.version, 0)
 		written.Contexts = []string{contextOf(out.version)}
-		written.Acked, err = s.spread(ctx, out)
+		written.Acked, err = s.awaitReplicas(ctx, out)
 	}
 	return written, isDone, err
 }
 
 // recordingGetter is a getter that remembers its latest read, for use as a condition.
-type noting struct {
+type recordingGetter struct {
 	view *shard.View
 	read shard.Read
 }
 
-func (n *noting) Get(k shard.Key) (shard.Entry, error) {
+func (n *recordingGetter) Get(k shard.Key) (shard.Entry, error) {
 	e, err := n.view.Get(k)
 	n.read = shard.Read{Key: k, Version: e.Version}
 	return e, err

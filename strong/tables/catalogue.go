@@ -20,18 +20,18 @@ func (s *Store) CreateTable(ctx context.Context, name string, o kv.TableOptions)
 	if err := Check(name, o); err != nil {
 		return err
 	}
-	r, _, err := s.decide(ctx, name, s.becomes(record{name: name, isLive: true, options: recorded(o, kv.TableOptions{})}))
-	return cmp.Or(err, agree(r.options, o))
+	r, _, err := s.decide(ctx, name, s.setLive(record{name: name, isLive: true, options: normalize(o, kv.TableOptions{})}))
+	return cmp.Or(err, checkSameOptions(r.options, o))
 }
 
 // AlterTable atomically changes a table's time to live and acknowledgement level. Zero fields are
 // left unchanged.
 func (s *Store) AlterTable(ctx context.Context, name string, o kv.TableOptions) error {
-	if err := cmp.Or(Check(name, o), refuseKey(ctx, "a change of options")); err != nil {
+	if err := cmp.Or(Check(name, o), refuseIdempotencyKey(ctx, "a change of options")); err != nil {
 		return err
 	}
 	r, _, err := s.decide(ctx, name, func(_ *strong.Tx, r *record) error {
-		switch next := recorded(o, r.options); {
+		switch next := normalize(o, r.options); {
 		case !r.isLive || next == r.options:
 		case next.Type != r.options.Type || next.Storage != r.options.Storage:
 			return fmt.Errorf("%w: type and storage of a consistent table stay as they are, %s and %s", kv.ErrBadOption, r.options.Type, r.options.Storage)
@@ -48,10 +48,10 @@ func (s *Store) AlterTable(ctx context.Context, name string, o kv.TableOptions) 
 
 // DropTable atomically removes a table. Its keys are deleted later, by Tidy.
 func (s *Store) DropTable(ctx context.Context, name string) error {
-	if err := refuseKey(ctx, "a drop"); err != nil {
+	if err := refuseIdempotencyKey(ctx, "a drop"); err != nil {
 		return err
 	}
-	_, isNew, err := s.decide(ctx, name, s.becomes(record{name: name}))
+	_, isNew, err := s.decide(ctx, name, s.setLive(record{name: name}))
 	if err == nil && !isNew {
 		return kv.ErrNoTable
 	}
@@ -86,7 +86,7 @@ type decision func(*strong.Tx, *record) error
 
 // setLive returns a decision that creates or drops a table, unless the name is already in that
 // state.
-func (s *Store) becomes(wanted record) decision {
+func (s *Store) setLive(wanted record) decision {
 	return func(tx *strong.Tx, r *record) (err error) {
 		if r.isLive != wanted.isLive {
 			*r = wanted
@@ -99,7 +99,7 @@ func (s *Store) becomes(wanted record) decision {
 // decide commits a decision in the meta group and publishes it. It returns the resulting record,
 // and whether this call changed it.
 func (s *Store) decide(ctx context.Context, name string, change decision) (r record, isNew bool, err error) {
-	if err = cmp.Or(s.checkName(name), s.recallDecisions(ctx)); err != nil {
+	if err = cmp.Or(s.checkName(name), s.reconcileDecisions(ctx)); err != nil {
 		return r, false, err
 	}
 	_, err = s.meta.Transact(ctx, strong.TxOptions{}, func(tx *strong.Tx) (err error) {
@@ -131,7 +131,7 @@ func (s *Store) decide(ctx context.Context, name string, change decision) (r rec
 // reconcileDecisions copies published records that the meta group lacks back into it. After a
 // recovery the meta group's log may end earlier than the data group's, and it would otherwise
 // assign a table number twice.
-func (s *Store) recallDecisions(ctx context.Context) error {
+func (s *Store) reconcileDecisions(ctx context.Context) error {
 	meta, _, err := s.meta.View(ctx, strong.Read{}) // read first: if this is after a recovery, so is the data view
 	if err != nil {
 		return err
@@ -145,33 +145,33 @@ func (s *Store) recallDecisions(ctx context.Context) error {
 	if version, err := load(data, cededKey(), func(c *codec.Coder) { c.Format(format) }); version != 0 || err != nil {
 		return cmp.Or(err, errCeded)
 	}
-	isNeeded, done, err := s.decisions.needsRecall(meta)
+	isNeeded, done, err := s.decisions.needsReconcile(meta)
 	if err != nil || !isNeeded {
 		return err
 	}
-	if err = s.recall(ctx, data); err == nil {
+	if err = s.reconcile(ctx, data); err == nil {
 		done()
 	}
 	return err
 }
 
-func (s *Store) recall(ctx context.Context, data *shard.View) error {
-	inEffect, err := recordsIn(data, published)
+func (s *Store) reconcile(ctx context.Context, data *shard.View) error {
+	records, err := recordsIn(data, published)
 	if err != nil {
 		return err
 	}
-	for batch := range slices.Chunk(inEffect, batchKeys/2) { // a transaction may read and write only so many keys
-		if err := s.recallBatch(ctx, batch); err != nil {
+	for batch := range slices.Chunk(records, batchKeys/2) { // a transaction may read and write only so many keys
+		if err := s.reconcileBatch(ctx, batch); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *Store) recallBatch(ctx context.Context, inEffect []record) error {
+func (s *Store) reconcileBatch(ctx context.Context, records []record) error {
 	_, err := s.meta.Transact(ctx, strong.TxOptions{}, func(tx *strong.Tx) (err error) {
-		for i := 0; err == nil && i < len(inEffect); i++ {
-			r, old := inEffect[i], record{}
+		for i := 0; err == nil && i < len(records); i++ {
+			r, old := records[i], record{}
 			if _, err = load(tx, decided.Key(r.name), old.code); err == nil && r.isAfter(old) {
 				err = tx.Put(decided.Key(r.name), codec.Encode(r.code))
 			}
@@ -203,11 +203,11 @@ func (s *Store) publish(ctx context.Context, r record) error {
 			return err
 		}
 		if old.isLive && old.number != r.number {
-			err = tx.Put(litterKey(old.number), codec.Encode(old.code))
+			err = tx.Put(droppedKey(old.number), codec.Encode(old.code))
 		}
 		return cmp.Or(err, tx.Put(published.Key(r.name), codec.Encode(r.code)))
 	})
 	return err
 }
 
-func litterKey(t shard.Table) shard.Key { return litter.Key(strconv.FormatUint(uint64(t), 10)) }
+func droppedKey(t shard.Table) shard.Key { return droppedTables.Key(strconv.FormatUint(uint64(t), 10)) }

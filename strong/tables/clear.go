@@ -16,7 +16,7 @@ func (s *Store) DeleteMatching(ctx context.Context, table string, p kv.Pattern, 
 		return 0, fmt.Errorf("%w: select by keys alone; '*' deletes all", kv.ErrBadPattern)
 	}
 	o := kv.GatherOptions(opts...)
-	if err := cmp.Or(checkCondition(o, nil), refuseKey(ctx, "a delete of many batches")); err != nil {
+	if err := cmp.Or(checkCondition(o, nil), refuseIdempotencyKey(ctx, "a delete of many batches")); err != nil {
 		return 0, err
 	}
 	for q := (kv.Query{Pattern: p}); ; {
@@ -28,7 +28,7 @@ func (s *Store) DeleteMatching(ctx context.Context, table string, p kv.Pattern, 
 			return 0, err
 		}
 		if n += size.keys; !size.isFull() {
-			_, err = s.spread(ctx, out)
+			_, err = s.awaitReplicas(ctx, out)
 			return n, err
 		}
 		q.From = last + "\x00"

@@ -10,7 +10,7 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-func TestRowsAndTokensKeepTheirBytes(t *testing.T) {
+func TestEncodingOfRowsAndTokensIsStable(t *testing.T) {
 	t.Parallel()
 	rows := []row{{shard.Entry{Key: "k", Value: []byte("v"), Version: 7, Ends: 9}, true, false}}
 	for want, fields := range map[string]func(*codec.Coder){

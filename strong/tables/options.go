@@ -49,7 +49,7 @@ func checkAck(level kv.AckLevel) error {
 
 // normalize returns validated options in the form in which a record stores them. Unset options are
 // taken from others.
-func recorded(o, others kv.TableOptions) kv.TableOptions {
+func normalize(o, others kv.TableOptions) kv.TableOptions {
 	out := kv.TableOptions{Ack: kv.AckQuorum, Type: cmp.Or(o.Type, others.Type, kv.OrderedSet), Storage: cmp.Or(o.Storage, others.Storage, kv.OnDisk)}
 	if cmp.Or(o.Ack, others.Ack) == kv.AckAll { // a majority satisfies all other levels
 		out.Ack = kv.AckAll
@@ -61,16 +61,16 @@ func recorded(o, others kv.TableOptions) kv.TableOptions {
 }
 
 // checkSameOptions returns an error that says how an existing table differs from the requested one.
-func agree(there, asked kv.TableOptions) error {
-	switch asked = recorded(asked, there); {
-	case there.Type != asked.Type:
-		return fmt.Errorf("%w: it has type=%s", kv.ErrTableExists, there.Type)
-	case there.Storage != asked.Storage:
-		return fmt.Errorf("%w: it has storage=%s", kv.ErrTableExists, there.Storage)
-	case there.Ack != asked.Ack:
-		return fmt.Errorf("%w: it has ack=%s", kv.ErrTableExists, there.Ack)
-	case there.TTL != asked.TTL:
-		return fmt.Errorf("%w: it has ttl=%s", kv.ErrTableExists, cmp.Or(there.TTL, kv.NoTTL))
+func checkSameOptions(existing, req kv.TableOptions) error {
+	switch req = normalize(req, existing); {
+	case existing.Type != req.Type:
+		return fmt.Errorf("%w: it has type=%s", kv.ErrTableExists, existing.Type)
+	case existing.Storage != req.Storage:
+		return fmt.Errorf("%w: it has storage=%s", kv.ErrTableExists, existing.Storage)
+	case existing.Ack != req.Ack:
+		return fmt.Errorf("%w: it has ack=%s", kv.ErrTableExists, existing.Ack)
+	case existing.TTL != req.TTL:
+		return fmt.Errorf("%w: it has ttl=%s", kv.ErrTableExists, cmp.Or(existing.TTL, kv.NoTTL))
 	}
 	return nil
 }

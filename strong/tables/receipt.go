@@ -15,7 +15,7 @@ import (
 )
 
 // receiptTTL is how long an idempotency key is remembered.
-const receiptLife = time.Hour
+const receiptTTL = time.Hour
 
 // request is a verb and its arguments. Its digest detects the reuse of an idempotency key for a
 // different write. Keys are included as bytes, because JSON would alter a string that is not valid
@@ -44,7 +44,7 @@ type receipt struct {
 // Their indexes are stored on disk.
 func refusals() []error { return []error{nil, kv.ErrConflict, kv.ErrNotFound, kv.ErrNotNumber} }
 
-func placeOf(refusal error) int {
+func refusalCode(refusal error) int {
 	return slices.IndexFunc(refusals(), func(known error) bool { return errors.Is(refusal, known) })
 }
 
@@ -54,7 +54,7 @@ func (r *receipt) code(c *codec.Coder) {
 	codec.Number(c, &r.effect)
 	c.Bool(&r.waitsForAll)
 	codec.List(c, &r.rows, (*row).code)
-	place := uint8(placeOf(r.refusal))
+	place := uint8(refusalCode(r.refusal))
 	codec.Number(c, &place)
 	isKnown := int(place) < len(refusals())
 	if c.Require(isKnown); isKnown && c.Reads() {
@@ -64,11 +64,11 @@ func (r *receipt) code(c *codec.Coder) {
 
 // once fills in the receipt, either from the one stored under the idempotency key or by running do.
 // Without a key it just runs do.
-func (r *receipt) once(tx *Tx, key string, asked request, do work) error {
+func (r *receipt) once(tx *Tx, key string, req request, do txFunc) error {
 	if key == "" {
 		return do(tx, &r.outcome)
 	}
-	digest, err := asked.digest()
+	digest, err := req.digest()
 	if err != nil {
 		return err
 	}
@@ -81,10 +81,10 @@ func (r *receipt) once(tx *Tx, key string, asked request, do work) error {
 		return fmt.Errorf("%w: its idempotency key was used for another request: give each write a key of its own", kv.ErrBadTxn)
 	}
 	r.digest, r.refusal = digest, tx.Nest(func(tx *Tx) error { return do(tx, &r.outcome) })
-	if placeOf(r.refusal) < 0 {
+	if refusalCode(r.refusal) < 0 {
 		return r.refusal
 	}
-	err = tx.raw.Write(shard.Write{Key: place, Value: codec.Encode(r.code), TTL: receiptLife})
+	err = tx.raw.Write(shard.Write{Key: place, Value: codec.Encode(r.code), TTL: receiptTTL})
 	if errors.Is(err, kv.ErrValueTooLarge) {
 		return fmt.Errorf("%w (with an idempotency key the values that it reads or replaces count too)", kv.ErrTxnTooLarge)
 	}
@@ -92,7 +92,7 @@ func (r *receipt) once(tx *Tx, key string, asked request, do work) error {
 }
 
 // refuseIdempotencyKey rejects an idempotency key, for verbs that consist of several transactions.
-func refuseKey(ctx context.Context, verb string) error {
+func refuseIdempotencyKey(ctx context.Context, verb string) error {
 	if kv.CallOptionsOf(ctx).IdempotencyKey != "" {
 		return fmt.Errorf("%w: %s takes no idempotency key: leave it out", kv.ErrUnsupported, verb)
 	}

@@ -55,8 +55,8 @@ func (r *record) key(name string) (shard.Key, error) {
 // write builds the write of a value. A nil ttl means the table's default.
 func (r *record) write(name string, value []byte, ttl *time.Duration) (shard.Write, error) {
 	k, err := r.key(name)
-	usual, _ := r.options.TTL.Duration() // validated when the table was created
-	w := shard.Write{Key: k, Value: value, TTL: *cmp.Or(ttl, &usual)}
+	defaultTTL, _ := r.options.TTL.Duration() // validated when the table was created
+	w := shard.Write{Key: k, Value: value, TTL: *cmp.Or(ttl, &defaultTTL)}
 	if w.TTL == kv.Forever {
 		w.TTL = 0
 	}
@@ -95,7 +95,7 @@ type decoded struct {
 }
 
 // cachedRecord is the record of a live table at one version of the data shard.
-type sighting struct {
+type cachedRecord struct {
 	stateID uint64
 	at      shard.Version
 	record
@@ -109,12 +109,12 @@ func (s *Store) liveRecord(from getter, name string) (record, error) {
 	if !isView {
 		return s.lookUp(from, name)
 	}
-	if last := s.sighted.Load(); last != nil && last.stateID == view.StateID() && last.at == view.Version() && last.name == name {
+	if last := s.lastLookup.Load(); last != nil && last.stateID == view.StateID() && last.at == view.Version() && last.name == name {
 		return last.record, nil
 	}
 	r, err := s.lookUp(from, name)
 	if err == nil {
-		s.sighted.Store(&sighting{view.StateID(), view.Version(), r})
+		s.lastLookup.Store(&cachedRecord{view.StateID(), view.Version(), r})
 	}
 	return r, err
 }

@@ -40,7 +40,7 @@ func (s *Store) CheckRestore(ctx context.Context, name string, o kv.TableOptions
 			return false
 		})
 		o.Storage, o.TTL = "", cmp.Or(o.TTL, kv.NoTTL)
-		return cmp.Or(err, full, agree(t.options, o))
+		return cmp.Or(err, full, checkSameOptions(t.options, o))
 	})
 	if errors.Is(err, kv.ErrNoTable) {
 		return nil
@@ -52,7 +52,7 @@ func (s *Store) CheckRestore(ctx context.Context, name string, o kv.TableOptions
 // verified the backup. New tables get the storage from the options, and existing keys are left
 // unchanged.
 func (s *Store) Restore(ctx context.Context, from io.Reader, o kv.RestoreOptions) ([]kv.RestoredTable, error) {
-	r := restoration{store: s, asked: o}
+	r := restorer{store: s, options: o}
 	for record, err := range archive.Read(from) {
 		if err == nil {
 			err = r.take(ctx, record)
@@ -66,9 +66,9 @@ func (s *Store) Restore(ctx context.Context, from io.Reader, o kv.RestoreOptions
 }
 
 // restorer is the state of one restore.
-type restoration struct {
-	store *Store
-	asked kv.RestoreOptions
+type restorer struct {
+	store   *Store
+	options kv.RestoreOptions
 	// If isWanted is set, the last element of counts belongs to the table whose rows are being
 	// read.
 	counts   []kv.RestoredTable
@@ -77,13 +77,13 @@ type restoration struct {
 	bytes    int
 }
 
-func (r *restoration) take(ctx context.Context, record archive.Record) error {
+func (r *restorer) take(ctx context.Context, record archive.Record) error {
 	switch {
 	case record.Consistent != nil:
 		if err := r.flush(ctx); err != nil {
 			return err
 		}
-		if r.isWanted = r.asked.Wants(record.Consistent.Name); r.isWanted {
+		if r.isWanted = r.options.Wants(record.Consistent.Name); r.isWanted {
 			return r.begin(ctx, *record.Consistent)
 		}
 	case record.Row != nil && r.isWanted:
@@ -94,14 +94,14 @@ func (r *restoration) take(ctx context.Context, record archive.Record) error {
 }
 
 // begin creates a table, unless it exists and is not to be replaced.
-func (r *restoration) begin(ctx context.Context, t archive.Table) error {
+func (r *restorer) begin(ctx context.Context, t archive.Table) error {
 	r.counts = append(r.counts, kv.RestoredTable{Name: t.Name})
-	if r.asked.Mode == kv.RestoreReplace {
+	if r.options.Mode == kv.RestoreReplace {
 		if err := r.store.DropTable(ctx, t.Name); err != nil && !errors.Is(err, kv.ErrNoTable) {
 			return fmt.Errorf("drop table %s: %w", t.Name, err)
 		}
 	}
-	t.Options.Storage = r.asked.Storage
+	t.Options.Storage = r.options.Storage
 	if err := r.store.CreateTable(ctx, t.Name, t.Options); err != nil && !errors.Is(err, kv.ErrTableExists) {
 		return fmt.Errorf("create table %s: %w", t.Name, err)
 	}
@@ -110,7 +110,7 @@ func (r *restoration) begin(ctx context.Context, t archive.Table) error {
 
 // add appends an item to the batch, after flushing that if it would be too large. An oversized
 // value thus gets a transaction of its own.
-func (r *restoration) add(ctx context.Context, item kv.KV) (err error) {
+func (r *restorer) add(ctx context.Context, item kv.KV) (err error) {
 	size := len(item.Key) + len(item.Value)
 	if len(r.batch) == backend.RestoreKeys || r.bytes+size > backend.RestoreBytes {
 		err = r.flush(ctx)
@@ -119,7 +119,7 @@ func (r *restoration) add(ctx context.Context, item kv.KV) (err error) {
 	return err
 }
 
-func (r *restoration) flush(ctx context.Context) error {
+func (r *restorer) flush(ctx context.Context) error {
 	if len(r.batch) == 0 {
 		return nil
 	}
@@ -140,15 +140,15 @@ func (r *restoration) flush(ctx context.Context) error {
 }
 
 func (tx *Tx) restore(item kv.KV, count *kv.RestoredTable) error {
-	switch there, err := tx.get(count.Name, item.Key); {
+	switch existing, err := tx.get(count.Name, item.Key); {
 	case err != nil:
 		return err
 	case !item.Persistent && time.Until(item.Expires) < kv.MinTTL:
 		count.Expired++
-	case !there.exists:
+	case !existing.exists:
 		count.Written++
 		return tx.putKV(count.Name, item, nil)
-	case bytes.Equal(there.Value, item.Value):
+	case bytes.Equal(existing.Value, item.Value):
 		count.Equal++
 	default:
 		count.Kept++

@@ -46,7 +46,7 @@ func (s *Store) entry(r row) kv.Entry {
 		e.Context = contextOf(r.Version)
 	}
 	if r.Ends != 0 {
-		e.TTL, e.Expires = s.lifeOf(r.Ends)
+		e.TTL, e.Expires = s.expiryOf(r.Ends)
 	}
 	e.Siblings = []kv.Version{{Value: e.Value, Dot: e.Context, Expires: e.Expires}}
 	return e
@@ -54,8 +54,8 @@ func (s *Store) entry(r row) kv.Entry {
 
 // expiryOf converts an expiry time of the shard into the remaining time to live, and a time on the
 // local clock.
-func (s *Store) lifeOf(ends shard.Time) (time.Duration, time.Time) {
-	left := max(s.clock.until(ends), kv.MinTTL).Round(time.Millisecond)
+func (s *Store) expiryOf(expires shard.Time) (time.Duration, time.Time) {
+	left := max(s.clock.until(expires), kv.MinTTL).Round(time.Millisecond)
 	return left, time.Now().Add(left).UTC().Round(time.Millisecond)
 }
 

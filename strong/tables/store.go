@@ -41,11 +41,11 @@ const format = 1
 
 // The internal tables, each with its key and value. Their numbers are stored on disk.
 const (
-	decided   shard.Table = iota // in the meta group; name: record
-	published                    // name: record
-	litter                       // table number: the record of a dropped table that may still have keys
-	receipts                     // hash of an idempotency key: receipt
-	adoptions                    // label of an adopted group, or "ceded" if this group has ceded its tables
+	decided       shard.Table = iota // in the meta group; name: record
+	published                        // name: record
+	droppedTables                    // table number: the record of a dropped table that may still have keys
+	receipts                         // hash of an idempotency key: receipt
+	adoptions                        // label of an adopted group, or "ceded" if this group has ceded its tables
 
 	lastReserved shard.Table = 15
 )
@@ -56,11 +56,11 @@ type Store struct {
 	meta, data strong.Client
 	clock      clock
 	queues     *strong.Queues
-	copies     Copies // nil if the node does not implement it
-	rivals     Rivals // likewise
+	replicas   ReplicaWaiter // nil if the node does not implement it
+	names      NameChecker   // likewise
 	// records caches recently decoded records, because every verb needs one.
-	records [16]atomic.Pointer[decoded]
-	sighted atomic.Pointer[sighting]
+	records    [16]atomic.Pointer[decoded]
+	lastLookup atomic.Pointer[cachedRecord]
 
 	decisions *decisions
 	directory *directory
@@ -68,7 +68,7 @@ type Store struct {
 }
 
 // ReplicaWaiter is optionally implemented by the node passed to [New]. It is needed for kv.AckAll.
-type Copies interface {
+type ReplicaWaiter interface {
 	// AwaitCopies waits until all connected replicas have applied a version, and otherwise returns
 	// kv.ErrNotAcknowledged. It returns how many have, including the local one.
 	AwaitCopies(ctx context.Context, v shard.Version) (int, error)
@@ -82,30 +82,30 @@ func New(node strong.Caller) *Store {
 	s.data = strong.Client{Node: &s.clock, Shard: strong.Data}
 	scheduler, _ := node.(strong.Scheduler)
 	s.queues = strong.NewQueues(s.data, scheduler)
-	s.copies, _ = node.(Copies)
-	s.rivals, _ = node.(Rivals)
+	s.replicas, _ = node.(ReplicaWaiter)
+	s.names, _ = node.(NameChecker)
 	return s
 }
 
 // awaitReplicas waits until a write has reached its acknowledgement level.
-func (s *Store) spread(ctx context.Context, out outcome) (acked int, err error) {
-	if !out.waitsForAll || s.copies == nil {
+func (s *Store) awaitReplicas(ctx context.Context, out outcome) (acked int, err error) {
+	if !out.waitsForAll || s.replicas == nil {
 		return 1, nil
 	}
-	return s.copies.AwaitCopies(ctx, out.version)
+	return s.replicas.AwaitCopies(ctx, out.version)
 }
 
 // view returns a view of the data shard, as fresh as the call options require. The caller must
 // close it.
 func (s *Store) view(ctx context.Context) (*shard.View, error) {
-	terms := kv.CallOptionsOf(ctx)
-	view, staleness, err := s.data.View(ctx, strong.Read{Local: terms.Local, AtLeast: shard.Version(terms.AtLeast)})
+	callOpts := kv.CallOptionsOf(ctx)
+	view, staleness, err := s.data.View(ctx, strong.Read{Local: callOpts.Local, AtLeast: shard.Version(callOpts.AtLeast)})
 	switch {
-	case errors.Is(err, kv.ErrNoQuorum) && terms.AtLeast > 0:
-		return nil, &lateError{terms.AtLeast, err}
+	case errors.Is(err, kv.ErrNoQuorum) && callOpts.AtLeast > 0:
+		return nil, &versionTimeoutError{callOpts.AtLeast, err}
 	case err != nil:
 		return nil, err
-	case terms.Local:
+	case callOpts.Local:
 		view = view.AsOf(s.clock.shardTime())
 	default:
 		staleness = 0
@@ -116,16 +116,16 @@ func (s *Store) view(ctx context.Context) (*shard.View, error) {
 
 // versionTimeoutError reports that a read timed out waiting for a minimum version. It is not known
 // whether a majority is reachable.
-type lateError struct {
+type versionTimeoutError struct {
 	version uint64
 	err     error
 }
 
-func (e *lateError) Error() string {
+func (e *versionTimeoutError) Error() string {
 	return fmt.Sprintf("version %d has not reached this node: no answer has named so high a version yet, or the node reaches no majority", e.version)
 }
 
-func (e *lateError) Unwrap() error { return e.err }
+func (e *versionTimeoutError) Unwrap() error { return e.err }
 
 // read calls do with a view and the record of a table.
 func (s *Store) read(ctx context.Context, table string, do func(*shard.View, record) error) error {

@@ -34,7 +34,7 @@ type decisions struct {
 	unpublished map[string]record
 	// scans counts how often all records were read, which happens after every recovery. reconciled
 	// is the value that it had when reconcileDecisions last succeeded.
-	scans, recalled int
+	scans, reconciled int
 }
 
 // updateLocked brings the summary up to date with a view, unless it is already ahead.
@@ -70,7 +70,7 @@ func (d *decisions) nextNumber(view *shard.View) (shard.Table, error) {
 }
 
 // pending returns the decisions that are not published in the data view, sorted by name.
-func (d *decisions) late(meta, data *shard.View) ([]record, error) {
+func (d *decisions) pending(meta, data *shard.View) ([]record, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	err := d.updateLocked(meta)
@@ -86,15 +86,15 @@ func (d *decisions) late(meta, data *shard.View) ([]record, error) {
 
 // needsReconcile reports whether a recovery may have lost decisions since they were last
 // reconciled. The caller calls done once it has reconciled them.
-func (d *decisions) needsRecall(meta *shard.View) (isNeeded bool, done func(), err error) {
+func (d *decisions) needsReconcile(meta *shard.View) (isNeeded bool, done func(), err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	err = d.updateLocked(meta)
 	scans := d.scans
-	return d.recalled != scans, func() {
+	return d.reconciled != scans, func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		d.recalled = max(d.recalled, scans)
+		d.reconciled = max(d.reconciled, scans)
 	}, err
 }
 

@@ -77,7 +77,7 @@ func (noPeers) Send(string, int, []byte) error   { return nil }
 func (noPeers) Listen(func(string, int, []byte)) {}
 
 // singleNode runs a test against a cluster of one node, in virtual time.
-func alone(t *testing.T, test func(context.Context, *testing.T, *strong.Node, *spyDisk)) {
+func singleNode(t *testing.T, test func(context.Context, *testing.T, *strong.Node, *spyDisk)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		disk := &spyDisk{rows: store.NewMemory()}
@@ -91,7 +91,7 @@ func alone(t *testing.T, test func(context.Context, *testing.T, *strong.Node, *s
 
 func TestRecordsOfDroppedNamesAreNotReadAgain(t *testing.T) {
 	t.Parallel()
-	alone(t, func(ctx context.Context, t *testing.T, node *strong.Node, disk *spyDisk) {
+	singleNode(t, func(ctx context.Context, t *testing.T, node *strong.Node, disk *spyDisk) {
 		t.Helper()
 		stores, last := []*Store{New(node), New(node)}, uint64(0)
 		round := func(i int) {
@@ -116,7 +116,7 @@ func TestRecordsOfDroppedNamesAreNotReadAgain(t *testing.T) {
 
 func TestSweepContinuesWhereItStopped(t *testing.T) {
 	t.Parallel()
-	alone(t, func(ctx context.Context, t *testing.T, node *strong.Node, disk *spyDisk) {
+	singleNode(t, func(ctx context.Context, t *testing.T, node *strong.Node, disk *spyDisk) {
 		t.Helper()
 		s, items := New(node), make([]kv.KV, batchKeys+1)
 		for i := range items {
@@ -136,7 +136,7 @@ func TestSweepContinuesWhereItStopped(t *testing.T) {
 
 func TestSweepIgnoresItsProgressInAnotherState(t *testing.T) {
 	t.Parallel()
-	alone(t, func(ctx context.Context, t *testing.T, node *strong.Node, disk *spyDisk) {
+	singleNode(t, func(ctx context.Context, t *testing.T, node *strong.Node, disk *spyDisk) {
 		t.Helper()
 		s, table := New(node), lastReserved+1
 		require.NoError(t, s.CreateTable(ctx, "t", kv.TableOptions{}))
@@ -149,7 +149,7 @@ func TestSweepIgnoresItsProgressInAnotherState(t *testing.T) {
 
 func TestLargeValuesAreDeletedInSeveralTransactions(t *testing.T) {
 	t.Parallel()
-	alone(t, func(ctx context.Context, t *testing.T, node *strong.Node, disk *spyDisk) {
+	singleNode(t, func(ctx context.Context, t *testing.T, node *strong.Node, disk *spyDisk) {
 		t.Helper()
 		s, value := New(node), make([]byte, batchBytes/4)
 		require.NoError(t, s.CreateTable(ctx, "t", kv.TableOptions{}))

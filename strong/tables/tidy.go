@@ -38,12 +38,12 @@ func (s *Store) Tidy(ctx context.Context) error {
 		return err
 	}
 	defer data.Close()
-	return cmp.Or(s.publishLate(ctx, meta, data), s.sweep(ctx, data))
+	return cmp.Or(s.publishPending(ctx, meta, data), s.sweep(ctx, data))
 }
 
-func (s *Store) publishLate(ctx context.Context, meta, data *shard.View) error {
-	late, err := s.decisions.late(meta, data)
-	if err != nil || len(late) == 0 {
+func (s *Store) publishPending(ctx context.Context, meta, data *shard.View) error {
+	pending, err := s.decisions.pending(meta, data)
+	if err != nil || len(pending) == 0 {
 		return err
 	}
 	// Confirm with a linearizable read. After a restart from volume snapshots, the local replica
@@ -54,9 +54,9 @@ func (s *Store) publishLate(ctx context.Context, meta, data *shard.View) error {
 		return err
 	}
 	defer confirmed.Close()
-	late, err = s.decisions.late(confirmed, data)
-	for i := 0; err == nil && i < len(late); i++ {
-		err = s.publish(ctx, late[i])
+	pending, err = s.decisions.pending(confirmed, data)
+	for i := 0; err == nil && i < len(pending); i++ {
+		err = s.publish(ctx, pending[i])
 	}
 	return err
 }
@@ -71,7 +71,7 @@ type sweepProgress struct {
 // sweep deletes one batch from each dropped table. The deletes need no conditions, because a view
 // that includes a table's drop includes everything ever written to it.
 func (s *Store) sweep(ctx context.Context, data *shard.View) error {
-	all, err := recordsIn(data, litter)
+	all, err := recordsIn(data, droppedTables)
 	// Each table resumes where it stopped, because a scan from its start would have to step over
 	// the tombstones of all keys deleted so far.
 	var last map[shard.Table]shard.Key
@@ -95,7 +95,7 @@ func (s *Store) sweep(ctx context.Context, data *shard.View) error {
 // deletes the table's row in droppedTables.
 func (s *Store) sweepBatch(ctx context.Context, data *shard.View, left shard.Span) (rest shard.Key, err error) {
 	var size batchSize
-	writes := []shard.Write{{Key: litterKey(left.From.Table()), Delete: true}}
+	writes := []shard.Write{{Key: droppedKey(left.From.Table()), Delete: true}}
 	err = data.Scan(left, store.Ascending, func(e shard.Entry) bool {
 		writes = append(writes, shard.Write{Key: e.Key, Delete: true})
 		size.add(e.Value)

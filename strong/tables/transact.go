@@ -30,7 +30,7 @@ func (s *Store) Transact(ctx context.Context, o strong.TxOptions, do func(*Tx) e
 }
 
 // txFunc is the body of a transaction. It records its results in the outcome.
-type work func(*Tx, *outcome) error
+type txFunc func(*Tx, *outcome) error
 
 // outcome holds everything needed to build the reply to a write.
 type outcome struct {
@@ -82,7 +82,7 @@ func (o *outcome) omitValues(omit bool) {
 type runner func(ctx context.Context, do func(*strong.Tx) error) (shard.Version, error)
 
 // unqueued returns a runner for a transaction that has its own commit.
-func (s *Store) alone(o strong.TxOptions) runner {
+func (s *Store) unqueued(o strong.TxOptions) runner {
 	return func(ctx context.Context, do func(*strong.Tx) error) (shard.Version, error) {
 		var aborted error
 		version, err := s.data.Transact(ctx, o, func(raw *strong.Tx) error {
@@ -98,7 +98,7 @@ func (s *Store) alone(o strong.TxOptions) runner {
 
 // optimistic returns a runner whose first run may see stale data. It must not be used for verbs
 // that call a user's function.
-func (s *Store) guessing() runner { return s.alone(strong.TxOptions{Guess: true}) }
+func (s *Store) optimistic() runner { return s.unqueued(strong.TxOptions{Guess: true}) }
 
 // queued returns a runner for a transaction that shares its commit with others on the same key.
 func (s *Store) queued(table, key string) runner {
@@ -109,19 +109,19 @@ func (s *Store) queued(table, key string) runner {
 }
 
 // transact runs do in a transaction that has its own commit.
-func (s *Store) transact(ctx context.Context, o strong.TxOptions, asked request, do work) (outcome, error) {
-	return s.transactBy(ctx, s.alone(o), asked, do)
+func (s *Store) transact(ctx context.Context, o strong.TxOptions, req request, do txFunc) (outcome, error) {
+	return s.transactBy(ctx, s.unqueued(o), req, do)
 }
 
 // transactBy is the common path of all transactions on named tables. It handles idempotency keys.
-func (s *Store) transactBy(ctx context.Context, run runner, asked request, do work) (outcome, error) {
+func (s *Store) transactBy(ctx context.Context, run runner, req request, do txFunc) (outcome, error) {
 	var (
 		tx *Tx
 		r  receipt
 	)
 	version, err := run(ctx, func(raw *strong.Tx) error {
 		tx, r = &Tx{store: s, raw: raw}, receipt{}
-		return r.once(tx, kv.CallOptionsOf(ctx).IdempotencyKey, asked, do)
+		return r.once(tx, kv.CallOptionsOf(ctx).IdempotencyKey, req, do)
 	})
 	switch {
 	case errors.Is(err, kv.ErrNoTable) && tx.missing != "":

@@ -20,15 +20,15 @@ var (
 
 // Txn implements kv.Transactor.
 func (s *Store) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
-	asked, err := requestOf(t)
+	req, err := requestOf(t)
 	if err != nil {
 		return kv.TxnResult{}, err
 	}
-	if terms := kv.CallOptionsOf(ctx); terms.IdempotencyKey != "" && !writes(t) {
-		terms.IdempotencyKey = "" // a receipt is a write, which the caller may not be allowed
-		ctx = kv.WithCallOptions(ctx, terms)
+	if callOpts := kv.CallOptionsOf(ctx); callOpts.IdempotencyKey != "" && !writes(t) {
+		callOpts.IdempotencyKey = "" // a receipt is a write, which the caller may not be allowed
+		ctx = kv.WithCallOptions(ctx, callOpts)
 	}
-	out, err := s.transact(ctx, strong.TxOptions{Guess: writes(t)}, asked, func(tx *Tx, out *outcome) error { return tx.play(t, out) })
+	out, err := s.transact(ctx, strong.TxOptions{Guess: writes(t)}, req, func(tx *Tx, out *outcome) error { return tx.runTxn(t, out) })
 	if err != nil {
 		return kv.TxnResult{}, err
 	}
@@ -39,11 +39,11 @@ func (s *Store) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
 }
 
 // Converse implements kv.InteractiveTransactor.
-func (s *Store) Converse(ctx context.Context, talk func(kv.TxnPart) error) (uint64, error) {
-	if err := refuseKey(ctx, "a transaction in parts"); err != nil {
+func (s *Store) Converse(ctx context.Context, session func(kv.TxnPart) error) (uint64, error) {
+	if err := refuseIdempotencyKey(ctx, "a transaction in parts"); err != nil {
 		return 0, err
 	}
-	out, err := s.transact(ctx, strong.TxOptions{Attempts: 1}, nil, func(tx *Tx, _ *outcome) error { return talk(tx.part) })
+	out, err := s.transact(ctx, strong.TxOptions{Attempts: 1}, nil, func(tx *Tx, _ *outcome) error { return session(tx.part) })
 	return uint64(out.version), err
 }
 
@@ -51,7 +51,7 @@ func (tx *Tx) part(t kv.Txn) (kv.TxnResult, error) {
 	var out outcome
 	_, err := requestOf(t)
 	if err == nil {
-		err = tx.Nest(func(tx *Tx) error { return tx.play(t, &out) })
+		err = tx.Nest(func(tx *Tx) error { return tx.runTxn(t, &out) })
 	}
 	switch {
 	case errors.Is(err, kv.ErrNoTable):
@@ -74,20 +74,20 @@ func requestOf(t kv.Txn) (request, error) {
 	case most > kv.MaxBatch:
 		return nil, kv.ErrTxnTooLarge
 	}
-	asked := request{"txn", t}
+	req := request{"txn", t}
 	for i, c := range t.If {
 		if c.Version == nil && c.Exists == nil && c.Value == nil && c.Min == nil && c.Max == nil {
 			return nil, fmt.Errorf("%w: condition %d needs a version, exists, value, min or max", kv.ErrBadTxn, i+1)
 		}
-		asked = append(asked, []byte(c.Key))
+		req = append(req, []byte(c.Key))
 	}
 	for i, step := range slices.Concat(t.Then, t.Else) {
 		if err := checkStep(step); err != nil {
 			return nil, fmt.Errorf("step %d: %w", i+1, err)
 		}
-		asked = append(asked, []byte(step.Key))
+		req = append(req, []byte(step.Key))
 	}
-	return asked, nil
+	return req, nil
 }
 
 func checkStep(s kv.Step) error {
@@ -101,7 +101,7 @@ func checkStep(s kv.Step) error {
 	return err
 }
 
-func (tx *Tx) play(t kv.Txn, out *outcome) error {
+func (tx *Tx) runTxn(t kv.Txn, out *outcome) error {
 	for _, step := range slices.Concat(t.Then, t.Else) { // report a bad table or key whichever branch is taken
 		if _, _, err := tx.locate(step.Table, step.Key); err != nil {
 			return err
@@ -109,21 +109,21 @@ func (tx *Tx) play(t kv.Txn, out *outcome) error {
 	}
 	branch := t.Then
 	for _, c := range t.If {
-		if holds, err := tx.holds(c); err != nil {
+		if isMet, err := tx.evaluate(c); err != nil {
 			return err
-		} else if !holds {
+		} else if !isMet {
 			branch, out.effect = t.Else, untouched
 		}
 	}
 	for _, step := range branch {
-		if err := tx.take(step, out); err != nil {
+		if err := tx.applyStep(step, out); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (tx *Tx) holds(c kv.Condition) (bool, error) {
+func (tx *Tx) evaluate(c kv.Condition) (bool, error) {
 	r, err := tx.get(c.Table, c.Key)
 	switch {
 	case err != nil,
@@ -138,7 +138,7 @@ func (tx *Tx) holds(c kv.Condition) (bool, error) {
 	return *cmp.Or(c.Min, &n) <= n && n <= *cmp.Or(c.Max, &n), err
 }
 
-func (tx *Tx) take(s kv.Step, out *outcome) error {
+func (tx *Tx) applyStep(s kv.Step, out *outcome) error {
 	var ttl *time.Duration
 	if d, _ := s.TTL.Duration(); s.TTL != "" { // validated by checkStep
 		ttl = &d
@@ -154,5 +154,5 @@ func (tx *Tx) take(s kv.Step, out *outcome) error {
 		}
 	case kv.OpGet:
 	}
-	return tx.note(out, s.Table, s.Key)
+	return tx.appendRow(out, s.Table, s.Key)
 }

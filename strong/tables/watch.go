@@ -27,7 +27,7 @@ const (
 )
 
 // errReaderStopped ends a watch whose consumer has left the loop.
-var errLeft = errors.New("the watcher has left")
+var errReaderStopped = errors.New("the watcher has left")
 
 // position is how far a watcher has read. The zero value is before the initial scan.
 type position struct {
@@ -85,7 +85,7 @@ func (s *Store) WatchSince(ctx context.Context, table string, p kv.Pattern, sinc
 	err = s.read(ctx, table, func(view *shard.View, t record) error {
 		w.table = t
 		w.keys = strong.NewWatch(spanOf(t.number, w.Range), published.Key(t.name).Span())
-		return w.place(since, view)
+		return w.seek(since, view)
 	})
 	if err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func (s *Store) WatchSince(ctx context.Context, table string, p kv.Pattern, sinc
 		if errors.Is(w.err, kv.ErrCompacted) {
 			w.err = fmt.Errorf("%w; a watch since %q does both", w.err, kv.SinceStart)
 		}
-		if !errors.Is(w.err, errLeft) {
+		if !errors.Is(w.err, errReaderStopped) {
 			yield(kv.Change{}, w.err)
 		}
 	}, nil
@@ -112,14 +112,14 @@ type watcher struct {
 	origins                      []uint64 // copied into its tokens
 	isLocal, isResumed, isSynced bool
 	// tokenAt is when the latest token was emitted, and tokenVersion the version in it.
-	told        time.Duration
-	toldVersion shard.Version
-	yield       func(kv.Change, error) bool
-	err         error
+	tokenAt      time.Duration
+	tokenVersion shard.Version
+	yield        func(kv.Change, error) bool
+	err          error
 }
 
 // seek sets the watcher's starting position from a resume token.
-func (w *watcher) place(since string, view *shard.View) error {
+func (w *watcher) seek(since string, view *shard.View) error {
 	now := view.Version()
 	if view.HidesExpired() { // tokens with an origin came with the same release
 		w.origins = []uint64{view.Origin()}
@@ -192,9 +192,9 @@ func (w *watcher) catchUp(view *shard.View, unchanged shard.Version) {
 	w.fail(err)
 	switch w.at = (position{table: w.table.number, version: view.Version()}); {
 	case !w.isSynced:
-		w.isSynced = w.tell(kv.Change{Mark: kv.Synced})
-	case w.at.version > w.toldVersion && w.store.clock.Now()-w.told >= progressInterval:
-		w.tell(kv.Change{Mark: kv.Progressed})
+		w.isSynced = w.emit(kv.Change{Mark: kv.Synced})
+	case w.at.version > w.tokenVersion && w.store.clock.Now()-w.tokenAt >= progressInterval:
+		w.emit(kv.Change{Mark: kv.Progressed})
 	}
 }
 
@@ -215,12 +215,12 @@ func (w *watcher) restart(view *shard.View) error {
 	if t, err := w.store.liveRecord(view, w.table.name); err != nil || t.number != w.table.number {
 		return cmp.Or(err, kv.ErrNoTable)
 	}
-	w.tell(kv.Change{Mark: kv.Restarted})
+	w.emit(kv.Change{Mark: kv.Restarted})
 	if w.isLocal {
 		view = view.Share().AsOf(w.store.clock.shardTime())
 		defer view.Close()
 	}
-	return view.Scan(spanOf(w.table.number, w.Range), store.Ascending, w.show)
+	return view.Scan(spanOf(w.table.number, w.Range), store.Ascending, w.emitEntry)
 }
 
 func (w *watcher) change(e shard.Entry) bool {
@@ -235,7 +235,7 @@ func (w *watcher) change(e shard.Entry) bool {
 		return false
 	}
 	w.at.version, w.at.key = e.Version-1, e.Key.Name()
-	return w.show(e)
+	return w.emitEntry(e)
 }
 
 // follow handles a change to the table's record. It returns an error unless only the options have
@@ -252,19 +252,19 @@ func (w *watcher) follow(e shard.Entry) error {
 	return nil
 }
 
-func (w *watcher) show(e shard.Entry) bool {
+func (w *watcher) emitEntry(e shard.Entry) bool {
 	exists := e.Fate == shard.Stored
 	if !w.MatchKey(e.Key.Name()) || exists && !w.MatchValue(e.Value) {
 		return true
 	}
-	return w.tell(kv.Change{Entry: w.store.entry(w.table.row(e, exists)), Deleted: !exists})
+	return w.emit(kv.Change{Entry: w.store.entry(w.table.row(e, exists)), Deleted: !exists})
 }
 
 // emit yields a change unless the watch has ended, and reports whether it continues.
-func (w *watcher) tell(c kv.Change) bool {
+func (w *watcher) emit(c kv.Change) bool {
 	c.Table, c.Token = w.table.name, watchToken.Wrap(w.table.name, codec.Encode((&resumeToken{w.at, w.origins}).code))
-	if w.told, w.toldVersion = w.store.clock.Now(), w.at.version; w.err == nil && !w.yield(c, nil) {
-		w.err = errLeft
+	if w.tokenAt, w.tokenVersion = w.store.clock.Now(), w.at.version; w.err == nil && !w.yield(c, nil) {
+		w.err = errReaderStopped
 	}
 	return w.err == nil
 }

@@ -23,7 +23,7 @@ func (s *Store) Put(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOp
 	if len(kvs) == 1 && kv.CallOptionsOf(ctx).OmitPrevious {
 		return s.putOne(ctx, table, kvs[0], o)
 	}
-	return s.putAll(ctx, s.guessing(), table, kvs, o)
+	return s.putAll(ctx, s.optimistic(), table, kvs, o)
 }
 
 func (s *Store) putAll(ctx context.Context, run runner, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
@@ -58,7 +58,7 @@ func (tx *Tx) putKV(table string, item kv.KV, ttl *time.Duration) error {
 // Delete removes keys in one transaction.
 func (s *Store) Delete(ctx context.Context, table string, keys []string, o kv.WriteOptions) (kv.Written, error) {
 	omit := kv.CallOptionsOf(ctx).OmitPrevious
-	return s.write(ctx, s.guessing(), table, keys, o, request{"delete", omit}, func(tx *Tx, out *outcome) (err error) {
+	return s.write(ctx, s.optimistic(), table, keys, o, request{"delete", omit}, func(tx *Tx, out *outcome) (err error) {
 		out.omitValues(omit)
 		out.effect = deleted
 		for i := 0; err == nil && i < len(keys); i++ {
@@ -73,7 +73,7 @@ func (s *Store) Delete(ctx context.Context, table string, keys []string, o kv.Wr
 func (s *Store) Incr(ctx context.Context, table, key string, by int64, o kv.WriteOptions) (kv.Counted, error) {
 	run := s.queued(table, key)
 	if hasCondition(o) { // the versions inside a series are not known before its commit
-		run = s.guessing()
+		run = s.optimistic()
 	}
 	w, err := s.write(ctx, run, table, []string{key}, o, request{"incr", by}, func(tx *Tx, out *outcome) error {
 		if by == 0 {
@@ -92,7 +92,7 @@ func (s *Store) Incr(ctx context.Context, table, key string, by int64, o kv.Writ
 // Expire sets a key's time to live; see [kv.Updater].
 func (s *Store) Expire(ctx context.Context, table, key string, ttl time.Duration, o kv.WriteOptions) (kv.Written, error) {
 	o.TTL = &ttl
-	return s.write(ctx, s.guessing(), table, []string{key}, o, request{"expire"}, func(tx *Tx, out *outcome) error {
+	return s.write(ctx, s.optimistic(), table, []string{key}, o, request{"expire"}, func(tx *Tx, out *outcome) error {
 		if !out.rows[0].exists {
 			return kv.ErrNotFound
 		}
@@ -102,7 +102,7 @@ func (s *Store) Expire(ctx context.Context, table, key string, ttl time.Duration
 
 // Update replaces the value of a key with the result of fn.
 func (s *Store) Update(ctx context.Context, table, key string, fn kv.UpdateFunc, o kv.WriteOptions) (kv.Written, error) {
-	return s.write(ctx, s.alone(strong.TxOptions{}), table, []string{key}, o, request{"update"}, func(tx *Tx, out *outcome) error {
+	return s.write(ctx, s.unqueued(strong.TxOptions{}), table, []string{key}, o, request{"update"}, func(tx *Tx, out *outcome) error {
 		switch value, err := fn(s.entry(out.rows[0])); {
 		case errors.Is(err, kv.ErrLeaveKey):
 			out.effect = untouched
@@ -121,7 +121,7 @@ func (s *Store) Update(ctx context.Context, table, key string, fn kv.UpdateFunc,
 // UpdateAll calls Update for each key that still exists when its turn comes, each in its own
 // transaction. It returns the number of keys that fn changed or deleted.
 func (s *Store) UpdateAll(ctx context.Context, table string, fn kv.UpdateFunc, o kv.WriteOptions) (updated int, err error) {
-	if err := refuseKey(ctx, "an update of all keys"); err != nil {
+	if err := refuseIdempotencyKey(ctx, "an update of all keys"); err != nil {
 		return 0, err
 	}
 	var unread error
@@ -140,17 +140,17 @@ func (s *Store) UpdateAll(ctx context.Context, table string, fn kv.UpdateFunc, o
 
 // write is the common path of single-table writes. It reads the keys into the outcome's rows,
 // checks the condition in the options, and then runs do.
-func (s *Store) write(ctx context.Context, run runner, table string, keys []string, o kv.WriteOptions, asked request, do work) (kv.Written, error) {
+func (s *Store) write(ctx context.Context, run runner, table string, keys []string, o kv.WriteOptions, req request, do txFunc) (kv.Written, error) {
 	if kv.CallOptionsOf(ctx).IdempotencyKey != "" { // otherwise the request is not used
-		asked = append(asked, table, o)
+		req = append(req, table, o)
 		for _, key := range keys {
-			asked = append(asked, []byte(key))
+			req = append(req, []byte(key))
 		}
 	}
-	out, err := s.transactBy(ctx, run, asked, func(tx *Tx, out *outcome) error {
+	out, err := s.transactBy(ctx, run, req, func(tx *Tx, out *outcome) error {
 		t, err := tx.table(table)
 		for i := 0; err == nil && i < len(keys); i++ {
-			err = tx.note(out, table, keys[i])
+			err = tx.appendRow(out, table, keys[i])
 		}
 		if err := cmp.Or(err, out.expect(o.Ack, t), checkTTL(o.TTL), checkCondition(o, out.rows)); err != nil {
 			return err
@@ -168,12 +168,12 @@ func (s *Store) write(ctx context.Context, run runner, table string, keys []stri
 		w.Contexts = slices.Repeat([]string{absent}, len(keys))
 	case untouched:
 	}
-	w.Acked, err = s.spread(ctx, out)
+	w.Acked, err = s.awaitReplicas(ctx, out)
 	return w, err
 }
 
 // appendRow reads a key and adds it to the outcome.
-func (tx *Tx) note(out *outcome, table, key string) error {
+func (tx *Tx) appendRow(out *outcome, table, key string) error {
 	r, err := tx.get(table, key)
 	return cmp.Or(err, out.add(r))
 }
