@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/check"
 	"github.com/kvnode/kvnode/strong/shard"
+	"github.com/kvnode/kvnode/strong/store"
 )
 
 const (
@@ -164,4 +166,56 @@ func (h *history) conclude(ctx context.Context) {
 	if err := errors.Join(h.registers.check(), check.Serializable(h.bank.runs)); err != nil {
 		w.fail("%w", err)
 	}
+}
+
+// startOver bootstraps a new cluster on empty disks, as one would before a restore. Its versions
+// must be above all that its predecessor has assigned.
+func (h *history) startOver(ctx context.Context) {
+	w := h.w
+	var highest shard.Version
+	for _, n := range w.nodes {
+		n.crash()
+		highest = max(highest, n.shown[strong.Data], n.status(strong.Data).Version)
+	}
+	w.sleep(maxDelay + time.Second) // until the last frames in flight are gone
+	w.tracef("all nodes get empty disks")
+	w.counts["new cluster"]++
+	for _, n := range w.nodes {
+		n.swapDisk(store.NewMemory(), false)
+	}
+	n := pick(w, w.nodes...)
+	h.operator.bootstrap(ctx, shard.Rules{}, n)
+	if first := n.status(strong.Data).Version; first <= highest || first >= 1<<53 {
+		w.fail("a new cluster starts at version %d, and its predecessor got to %d", first, highest)
+	}
+}
+
+// countedTables exceeds the number of tables that any history uses.
+const countedTables = 32
+
+// checkSizes compares the table sizes that a replica maintains with the result of a scan.
+func checkSizes(ctx context.Context, c strong.Client) error {
+	view, _, err := c.View(ctx, strong.Read{Local: true})
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	for t := shard.Table(1); t <= countedTables; t++ {
+		var found shard.Size
+		err := view.Scan(t.Span(), store.Ascending, func(e shard.Entry) bool {
+			found.Keys++
+			found.Bytes += int64(len(e.Key.Name()) + len(e.Value))
+			return true
+		})
+		if err != nil {
+			return err
+		}
+		switch kept, err := view.Size(t); {
+		case err != nil:
+			return err
+		case kept != found:
+			return fmt.Errorf("table %d has %+v, and its size is kept as %+v", t, found, kept)
+		}
+	}
+	return nil
 }

@@ -1,11 +1,19 @@
 package tables
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"io"
 	"slices"
+	"time"
 
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
+	"github.com/kvnode/kvnode/kv/backend"
+	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/shard"
 	"github.com/kvnode/kvnode/strong/store"
 )
@@ -63,4 +71,143 @@ func (b *Backup) writeTable(ctx context.Context, to *archive.Writer, t record) e
 		return err == nil
 	})
 	return cmp.Or(unreadable, err)
+}
+
+// CheckArchived is like Check, for a table in a backup.
+func CheckArchived(name string, o kv.TableOptions) error {
+	if err := Check(name, o); err != nil {
+		return fmt.Errorf("%w: %w", kv.ErrBadBackup, err)
+	}
+	return nil
+}
+
+// CheckRestore returns an error if a table of a backup cannot be restored in the given mode.
+func (s *Store) CheckRestore(ctx context.Context, name string, o kv.TableOptions, mode kv.RestoreMode) error {
+	if err := CheckArchived(name, o); err != nil {
+		return err
+	}
+	err := s.read(ctx, name, func(view *shard.View, t record) error {
+		if mode != kv.RestoreEmpty {
+			return nil
+		}
+		var full error
+		err := view.Scan(t.number.Span(), store.Ascending, func(shard.Entry) bool {
+			full = kv.ErrNotEmpty
+			return false
+		})
+		o.Storage, o.TTL = "", cmp.Or(o.TTL, kv.NoTTL)
+		return cmp.Or(err, full, checkSameOptions(t.options, o))
+	})
+	if errors.Is(err, kv.ErrNoTable) {
+		return nil
+	}
+	return err
+}
+
+// Restore writes the selected strong tables of a backup, in many transactions. The caller must have
+// verified the backup. New tables get the storage from the options, and existing keys are left
+// unchanged.
+func (s *Store) Restore(ctx context.Context, from io.Reader, o kv.RestoreOptions) ([]kv.RestoredTable, error) {
+	r := restorer{store: s, options: o}
+	for record, err := range archive.Read(from) {
+		if err == nil {
+			err = r.take(ctx, record)
+		}
+		if err != nil {
+			return r.counts, err
+		}
+	}
+	err := r.flush(ctx)
+	return r.counts, err
+}
+
+// restorer is the state of one restore.
+type restorer struct {
+	store   *Store
+	options kv.RestoreOptions
+	// If isWanted is set, the last element of counts belongs to the table whose rows are being
+	// read.
+	counts   []kv.RestoredTable
+	isWanted bool
+	batch    []kv.KV
+	bytes    int
+}
+
+func (r *restorer) take(ctx context.Context, record archive.Record) error {
+	switch {
+	case record.Consistent != nil:
+		if err := r.flush(ctx); err != nil {
+			return err
+		}
+		if r.isWanted = r.options.Wants(record.Consistent.Name); r.isWanted {
+			return r.begin(ctx, *record.Consistent)
+		}
+	case record.Row != nil && r.isWanted:
+		v := record.Row.Versions[0]
+		return r.add(ctx, kv.KV{Key: string(record.Row.Key), Value: v.Value, Expires: v.End(), Persistent: v.Expires == 0})
+	}
+	return nil
+}
+
+// begin creates a table, unless it exists and is not to be replaced.
+func (r *restorer) begin(ctx context.Context, t archive.Table) error {
+	r.counts = append(r.counts, kv.RestoredTable{Name: t.Name})
+	if r.options.Mode == kv.RestoreReplace {
+		if err := r.store.DropTable(ctx, t.Name); err != nil && !errors.Is(err, kv.ErrNoTable) {
+			return fmt.Errorf("drop table %s: %w", t.Name, err)
+		}
+	}
+	t.Options.Storage = r.options.Storage
+	if err := r.store.CreateTable(ctx, t.Name, t.Options); err != nil && !errors.Is(err, kv.ErrTableExists) {
+		return fmt.Errorf("create table %s: %w", t.Name, err)
+	}
+	return nil
+}
+
+// add appends an item to the batch, after flushing that if it would be too large. An oversized
+// value thus gets a transaction of its own.
+func (r *restorer) add(ctx context.Context, item kv.KV) (err error) {
+	size := len(item.Key) + len(item.Value)
+	if len(r.batch) == backend.RestoreKeys || r.bytes+size > backend.RestoreBytes {
+		err = r.flush(ctx)
+	}
+	r.batch, r.bytes = append(r.batch, item), r.bytes+size
+	return err
+}
+
+func (r *restorer) flush(ctx context.Context) error {
+	if len(r.batch) == 0 {
+		return nil
+	}
+	before := &r.counts[len(r.counts)-1]
+	var count kv.RestoredTable
+	err := r.store.Transact(ctx, strong.TxOptions{}, func(tx *Tx) (err error) {
+		count = *before
+		for i := 0; err == nil && i < len(r.batch); i++ {
+			err = tx.restore(r.batch[i], &count)
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("write table %s: %w", before.Name, err)
+	}
+	*before, r.batch, r.bytes = count, nil, 0
+	return nil
+}
+
+func (tx *Tx) restore(item kv.KV, count *kv.RestoredTable) error {
+	switch existing, err := tx.get(count.Name, item.Key); {
+	case err != nil:
+		return err
+	case !item.Persistent && time.Until(item.Expires) < kv.MinTTL:
+		count.Expired++
+	case !existing.exists:
+		count.Written++
+		return tx.putKV(count.Name, item, nil)
+	case bytes.Equal(existing.Value, item.Value):
+		count.Equal++
+	default:
+		count.Kept++
+	}
+	return nil
 }

@@ -28,6 +28,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -171,3 +172,9 @@ func (c *clock) Call(ctx context.Context, call strong.Call) strong.Reply {
 func (c *clock) shardTime() shard.Time { return shard.Time(c.began.Load() + int64(c.Now())) }
 
 func (c *clock) until(t shard.Time) time.Duration { return time.Duration(t - c.shardTime()) }
+
+// AddsValues reports whether a request stores a value in a user's table. Other requests, such as
+// deletes and drops, take little space and must work on a full disk.
+func AddsValues(r *shard.Request) bool {
+	return slices.ContainsFunc(r.Writes, func(w shard.Write) bool { return !w.Delete && w.Key.Table() > lastReserved })
+}
