@@ -1,5 +1,21 @@
 package member
 
+// Adoption.
+//
+// Adoption moves the tables of a node that cannot continue into the group that does. It applies to
+// a group that is outweighed by a foreign one (foreign.go), and to a replica that a recovery has
+// orphaned. An operator starts it on one such node:
+//
+//  1. The node's group cedes its tables, which freezes them. An orphaned replica is frozen already.
+//  2. The node saves the tables to a backup file, renamed to NAME.LABEL, where the label identifies
+//     their source.
+//  3. It moves its store aside, and joins the other group as a new disk.
+//  4. It restores the file into that group, and records the label there as adopted.
+//
+// The file is named after the label and is kept until the last step is done, so an interrupted
+// adoption can simply be repeated. The other nodes of the ceded group see the label in the hellos
+// of the adopting group. They then move their own stores aside, and join too.
+
 import (
 	"bufio"
 	"cmp"

@@ -1,5 +1,16 @@
 package member
 
+// Foreign groups.
+//
+// Two sets of nodes that cannot see each other may each bootstrap their own groups, with different
+// origins. When they meet, Raft cannot merge them. Each keeps running, and the nodes notice the
+// other through its hellos.
+//
+// The group with more voters, or on a tie the lower origin, is dominant. On the nodes of the other
+// group, a table name that both have fails with kv.ErrTwoGroups, so that one name never has two
+// answers. The clash ends when an operator has the smaller group's tables adopted (adoption.go), or
+// forgets the nodes of the larger one.
+
 import (
 	"context"
 	"fmt"

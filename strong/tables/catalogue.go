@@ -1,5 +1,22 @@
 package tables
 
+// Creating, altering and dropping tables.
+//
+// The meta group alone decides which tables exist, but transactions run in the data group, and no
+// transaction spans both. A change therefore takes two steps:
+//
+//  1. Decide: a transaction in the meta group writes the name's new record. A creation or a drop
+//     gives it a number above all earlier ones, and an alteration raises its revision.
+//  2. Publish: a transaction in the data group copies the record, unless a later one is already
+//     there. The change takes effect at that version.
+//
+// Publishing is idempotent, so if a node fails between the steps, any other can finish the job
+// (Store.Tidy). The call that failed reports ErrOutcomeUnknown.
+//
+// A drop is a record like any other, and records are never deleted. So a delayed publication cannot
+// bring a table back, and numbers are never reused. Publishing a drop also adds the table to
+// droppedTables, from where Tidy deletes its keys in batches.
+
 import (
 	"cmp"
 	"context"

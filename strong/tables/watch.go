@@ -1,5 +1,19 @@
 package tables
 
+// Watches.
+//
+// A watch reads the data shard's change log on the local replica. All replicas have the same change
+// log, so a position in it (a version and a key) is valid on every node. That position, with the
+// table's number and the group's origin, is the resume token.
+//
+// A watcher first catches up: from its token if the change log still reaches back that far, and
+// otherwise by emitting kv.Restarted and all current entries. It then emits kv.Synced, and from
+// then on sleeps until the node reports a change to its keys (see watches.go in package strong). It
+// also watches its table's record, to notice a drop.
+//
+// Invariant: after kv.Synced, every change is emitted exactly once and in order. If that is no
+// longer possible, the watch fails rather than skipping anything.
+
 import (
 	"cmp"
 	"context"
