@@ -62,7 +62,8 @@ func (h *history) dropAndCrash(n *node, table string) {
 		})
 	})
 	n.observe()
-	if errors.Is(err, engine.ErrDiskFull) {
+	areAllWorking := !slices.ContainsFunc(h.nodes, func(m *node) bool { return !m.relies() })
+	if errors.Is(err, engine.ErrDiskFull) || areAllWorking && errors.Is(err, engine.ErrNoQuorum) {
 		h.fail("%s does not drop %s from the reserve: %w", n.name, table, err)
 	}
 }

@@ -9,15 +9,16 @@ import (
 )
 
 func TestHistoriesDropTablesWhileDisksAreFull(t *testing.T) {
-	drops, refusals := 0, 0
-	for seed := uint64(1); drops == 0 || refusals == 0; seed++ {
+	played, drops, refusals := 0, 0, 0
+	for seed := uint64(1); played < 20 || drops == 0 || refusals == 0; seed++ {
 		require.Less(t, seed, uint64(200), "no history reaches it")
-		o := Options{Seed: seed, Discs: true, Faults: Crash | Drop}
+		o := Options{Seed: seed, Discs: true, Faults: Crash | Drop, Nodes: 2}
 		if drawFull(o) == 0 {
 			continue
 		}
 		report, err := Run(t.Context(), o)
 		require.NoError(t, err, "seed %d", seed)
+		played++
 		drops += report.Counts[countDropOnFullDisk]
 		refusals += report.Counts["refused: "+engine.ErrDiskFull.Error()]
 	}
