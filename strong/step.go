@@ -121,7 +121,8 @@ const (
 	LaneBulk  = 1 // proposals, entries, snapshots
 )
 
-// Events that concern a whole node.
+// Events that concern a whole node. Their values name counters in the simulation's reports, so they
+// keep their wording.
 const (
 	Bootstrapped       shard.EventKind = "groups founded"
 	BootstrapAbandoned shard.EventKind = "birth given up for another"

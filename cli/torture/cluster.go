@@ -194,7 +194,7 @@ func (n *node) hear(line string, l *ledger.Ledger) {
 		l.Fail("the log of node %s cannot be written: %v", n.name, err)
 	}
 	// A kill may cut commits off, and on a busy machine a disc may take seconds.
-	isExcused := strings.Contains(line, "a crash has cut off the last commits") || strings.Contains(line, "consistent tables: disc does not answer")
+	isExcused := strings.Contains(line, "a crash has cut off the last commits") || strings.Contains(line, " tables: disk does not answer")
 	isAlarm := strings.Contains(line, "msg=alarm") && !isExcused
 	if isAlarm || strings.Contains(line, `msg="audit:`) || strings.HasPrefix(line, "panic:") {
 		l.Fail("node %s says: %s", n.name, line)

@@ -116,7 +116,7 @@ func TestSmallerOfTwoGroupsRefusesSharedNamesUntilItIsAdopted(t *testing.T) {
 	yCfg := consistentAt("y", t.TempDir(), x.RouteAddr())
 	y := open(t, yCfg)
 	awaitValue(t, y, "bank", "smaller")
-	require.ErrorContains(t, errOf(x.Adopt(ctx)), "nothing is to be adopted")
+	require.ErrorContains(t, errOf(x.Adopt(ctx)), "nothing to adopt")
 	require.NoError(t, errors.Join(y.Close(ctx), x.Close(ctx)))
 
 	cfg.Join, yCfg.Join = []string{a.RouteAddr()}, []string{a.RouteAddr()}
@@ -137,7 +137,7 @@ func TestSmallerOfTwoGroupsRefusesSharedNamesUntilItIsAdopted(t *testing.T) {
 	require.Empty(t, must(filepath.Glob(filepath.Join(yCfg.DataDir, "*.adopt*"))))
 
 	require.NoError(t, os.WriteFile(filepath.Join(yCfg.DataDir, "0123abcd.adopt"), nil, 0o600))
-	require.Contains(t, must(y.Status(ctx)).Consistent.Problem, "an adoption is not over")
+	require.Contains(t, must(y.Status(ctx)).Consistent.Problem, "an adoption is unfinished")
 }
 
 func TestNodeWithAnOldCopyOfItsDiscJoinsAsANewOne(t *testing.T) {

@@ -62,8 +62,8 @@ func (s *Slot) Adopt(ctx context.Context) ([]kv.RestoredTable, error) {
 		counts, err := s.restore(ctx, label)
 		if all = append(all, counts...); err != nil {
 			// Logged, not returned: it may claim that nothing was written.
-			s.cfg.Alarm(fmt.Errorf("adoption broke off: %w", err))
-			return all, fmt.Errorf("%w: it broke off, see the log; this node keeps the tables in %s", kv.ErrTwoGroups, s.fileOf(label))
+			s.cfg.Alarm(fmt.Errorf("adoption was interrupted: %w", err))
+			return all, fmt.Errorf("%w: the adoption was interrupted, see the log; this node keeps the tables in %s", kv.ErrTwoGroups, s.fileOf(label))
 		}
 	}
 	return all, nil
@@ -101,7 +101,7 @@ func (s *Slot) awaitMajorityOfOthers(ctx context.Context) (err error) {
 	defer cancel()
 	poll(ctx, func() bool {
 		all := s.network.all()
-		err = fmt.Errorf("%w: the other group of voters has fallen silent: try again when it is connected", kv.ErrNoQuorum)
+		err = fmt.Errorf("%w: the other group of voters is unreachable: try again when it is connected", kv.ErrNoQuorum)
 		for _, h := range all {
 			if !all[0].yieldsTo(&h) {
 				continue
@@ -174,7 +174,7 @@ func (s *Slot) restore(ctx context.Context, label string) ([]kv.RestoredTable, e
 	joining, cancel := context.WithTimeout(ctx, joinTime)
 	defer cancel()
 	if err := s.awaitCopy(joining); err != nil {
-		return nil, fmt.Errorf("join the others: %w", err)
+		return nil, fmt.Errorf("join the other group: %w", err)
 	}
 	file, err := os.Open(s.fileOf(label))
 	if err != nil {

@@ -156,10 +156,10 @@ func (n *network) whoIsToAdopt() error {
 	all := n.all()
 	for _, h := range all {
 		if h.yieldsTo(&all[0]) {
-			return fmt.Errorf("%w: this node's tables stay as they are: ask node %s, whose tables are to be adopted", kv.ErrUnsupported, h.Node)
+			return fmt.Errorf("%w: this node's tables stay as they are: run this at node %s, whose tables are to be adopted", kv.ErrUnsupported, h.Node)
 		}
 	}
-	return fmt.Errorf("%w: this node hears no other group of voters, so nothing is to be adopted", kv.ErrUnsupported)
+	return fmt.Errorf("%w: this node hears no other group of voters, so there is nothing to adopt", kv.ErrUnsupported)
 }
 
 // A hello is heard only while its sender is reachable. A table directory gives the same facts about

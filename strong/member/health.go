@@ -21,7 +21,7 @@ const probeTimeout = 2 * time.Second
 // the call options ask for a local read.
 func (s *Slot) Health(ctx context.Context) *kv.ReplicaStatus {
 	if failure := s.failure.Load(); failure != nil {
-		return &kv.ReplicaStatus{Problem: "they have stopped, and are tried again every few seconds: " + (*failure).Error()}
+		return &kv.ReplicaStatus{Problem: "they have stopped, and are retried every few seconds: " + (*failure).Error()}
 	}
 	if s.network.space.isWaiting.Load() {
 		return &kv.ReplicaStatus{Problem: diskFullMessage}
@@ -33,7 +33,7 @@ func (s *Slot) Health(ctx context.Context) *kv.ReplicaStatus {
 	h := m.health(ctx)
 	if labels, _ := s.savedLabels(); len(labels) > 0 { // an unreadable folder is reported elsewhere
 		h = cmp.Or(h, &kv.ReplicaStatus{})
-		h.Problem = "an adoption is not over: unless it is under way, repeat 'kvnode cluster adopt' at this node"
+		h.Problem = "an adoption is unfinished: unless it is still running, repeat 'kvnode cluster adopt' at this node"
 	}
 	return h
 }
@@ -55,9 +55,9 @@ func (m *Member) health(ctx context.Context) *kv.ReplicaStatus {
 			h.Problem += "; another group of voters runs at " + strings.Join(nodes, ", ") + ": if it replaces this one, stop this node and move the folder 'consistent' out of its data directory instead"
 		}
 	case dominant != nil:
-		h.Problem = "another group of voters has others: " + m.network.adviceAbout(dominant)
+		h.Problem = "another group of voters has its own strong tables: " + m.network.adviceAbout(dominant)
 	case m.adoption.Load().IsCeded:
-		h.Problem = "another group of voters has others: run 'kvnode cluster adopt' at this node"
+		h.Problem = "another group of voters has its own strong tables: run 'kvnode cluster adopt' at this node"
 	case !kv.CallOptionsOf(ctx).Local:
 		h.Problem = m.probe(ctx, status)
 	case status.Shards[strong.Meta].Reign.Leader == 0:

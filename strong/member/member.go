@@ -92,7 +92,7 @@ func open(cfg Config, network *network) (*Member, error) {
 	}
 	backing, closeDisk, err := cfg.openDisk(cfg)
 	if err != nil {
-		return nil, fmt.Errorf("open the store of consistent tables: %w", err)
+		return nil, fmt.Errorf("open the store of strong tables: %w", err)
 	}
 	backing = watchSpace(backing, &network.space, cfg.Alarm)
 	m := &Member{cfg: cfg, closeDisk: closeDisk, network: network}
@@ -156,7 +156,7 @@ func (m *Member) CreateTable(ctx context.Context, name string, o kv.TableOptions
 		return err
 	}
 	if o.Storage = cmp.Or(o.Storage, storage); o.Storage != storage {
-		return fmt.Errorf("%w: storage: consistent tables are on disc if their voters have --data, and else in memory: leave it out", kv.ErrBadOption)
+		return fmt.Errorf("%w: storage: strong tables are on disk if their voters have --data, and otherwise in memory: leave it out", kv.ErrBadOption)
 	}
 	defer m.refresh(ctx)
 	return m.Store.CreateTable(ctx, name, o)
@@ -192,12 +192,16 @@ func (m *Member) report(e shard.Event) {
 	switch {
 	case e.Kind == strong.LeftBehind:
 		m.cfg.Alarm(strong.ErrSuperseded)
+	case e.Kind == strong.Failed:
+		m.cfg.Alarm(fmt.Errorf("stopped: %w", e.Err))
 	case e.Err != nil:
 		m.cfg.Alarm(fmt.Errorf("%s: %w", e.Kind, e.Err))
-	case e.Kind == strong.Stalled || e.Kind == shard.Diverged || e.Kind == shard.Forked:
+	case e.Kind == strong.Stalled:
+		m.cfg.Alarm(errors.New("disk does not answer"))
+	case e.Kind == shard.Diverged || e.Kind == shard.Forked:
 		m.cfg.Alarm(errors.New(string(e.Kind)))
 	default:
-		m.cfg.Logger.Info("consistent tables", "event", string(e.Kind), "shard", uint64(e.Shard))
+		m.cfg.Logger.Info("strong tables", "event", string(e.Kind), "shard", uint64(e.Shard))
 	}
 }
 
@@ -209,7 +213,7 @@ func (m *Member) hasGroups() bool { return m.IsFounded() || m.network.hasDirecto
 func (m *Member) awaitBootstrap(ctx context.Context, mayWait bool) error {
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
-	err := fmt.Errorf("%w (this node has promised to wait for a group of voters that is being founded)", kv.ErrNotReady)
+	err := fmt.Errorf("%w (this node is waiting for a group of voters that is being bootstrapped)", kv.ErrNotReady)
 	poll(ctx, func() bool {
 		switch status, failure := m.status(ctx); {
 		case failure != nil:
@@ -234,7 +238,7 @@ func (g gate) Now() time.Duration { return g.m.node.Now() }
 
 func (g gate) Call(ctx context.Context, call strong.Call) strong.Reply {
 	if failure := g.m.failure.Load(); failure != nil {
-		return strong.Reply{Err: &ExplainedError{Text: "the consistent tables of this node have stopped: " + (*failure).Error(), As: []error{kv.ErrNotReady}}}
+		return strong.Reply{Err: &ExplainedError{Text: "the strong tables of this node have stopped: " + (*failure).Error(), As: []error{kv.ErrNotReady}}}
 	}
 	if !g.m.hasGroups() {
 		if err := g.m.awaitBootstrap(ctx, !call.Read.Local); err != nil {
@@ -355,12 +359,12 @@ func (m *Member) sweep(ctx context.Context) {
 
 func (m *Member) logFailure(task string, err error) {
 	if err != nil {
-		m.cfg.Logger.Debug("chore of consistent tables put off", "chore", task, "error", err)
+		m.cfg.Logger.Debug("background task of strong tables will be retried", "task", task, "error", err)
 	}
 }
 
 // ErrNoVoters is returned by operations that need a group, before one has been bootstrapped.
-var ErrNoVoters = fmt.Errorf("%w: nobody votes before the first 'kvnode table create --consistency strong'", kv.ErrUnsupported)
+var ErrNoVoters = fmt.Errorf("%w: there are no voters before the first 'kvnode table create --consistency strong'", kv.ErrUnsupported)
 
 // ExplainedError matches the errors in As, but replaces their text, which would be misleading.
 type ExplainedError struct {
@@ -376,7 +380,7 @@ func (e *ExplainedError) Unwrap() []error { return e.As }
 
 func errNoCopies(cause error) error {
 	return &ExplainedError{
-		Text: "no node that answers has a copy of the consistent tables: start those that have; if all copies are gone, 'kvnode cluster forget' the members that are away",
+		Text: "no reachable node has a copy of the strong tables: start the nodes that have one; if all copies are gone, 'kvnode cluster forget' the members that are down",
 		As:   []error{kv.ErrNotReady, cause},
 	}
 }

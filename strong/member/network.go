@@ -149,7 +149,7 @@ func (n *network) receiveHello(id string, _ int, payload []byte) {
 	}
 	n.mu.Unlock()
 	if p.isForeign && !before.isForeign {
-		n.alarm(fmt.Errorf("node %s has founded others than this node: see 'kvnode cluster health' for how to join the two groups", p.Node))
+		n.alarm(fmt.Errorf("node %s has bootstrapped its strong tables separately from this node: see 'kvnode cluster health' for how to join the two groups", p.Node))
 	}
 }
 

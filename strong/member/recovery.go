@@ -34,7 +34,7 @@ func (s *Slot) Recover(ctx context.Context, lost []string) (kv.Recovery, error) 
 	defer s.network.requestRecovery("")
 	hasSucceeded := func(h hello) bool { return h.Node == plan.Node && h.logEnd.Generation > from && h.weight > 0 }
 	if !poll(ctx, func() bool { return slices.ContainsFunc(s.network.all(), hasSucceeded) }) {
-		return plan, fmt.Errorf("%w: %s was asked to recover, and has not said that it has: see its log, and 'kvnode cluster voters' there", kv.ErrOutcomeUnknown, plan.Node)
+		return plan, fmt.Errorf("%w: %s was asked to recover, but has not confirmed it: see its log, and 'kvnode cluster voters' there", kv.ErrOutcomeUnknown, plan.Node)
 	}
 	plan.Done = true
 	soon, stop := context.WithTimeout(ctx, strong.DefaultTimeout)
@@ -58,13 +58,13 @@ func (m *Member) planRecovery(ctx context.Context) (kv.Recovery, shard.Generatio
 	case err != nil:
 		return kv.Recovery{}, 0, err
 	case status.Standing == strong.Obsolete:
-		return kv.Recovery{}, 0, fmt.Errorf("%w: they were recovered from another copy, which this node joins once it hears it", kv.ErrNotReady)
+		return kv.Recovery{}, 0, fmt.Errorf("%w: they were recovered from another copy, which this node will join once it is reachable", kv.ErrNotReady)
 	case status.Standing != strong.Current:
 		return kv.Recovery{}, 0, strong.ErrSuperseded
 	case len(copies) == 0 && m.network.hasDirectories():
 		return kv.Recovery{}, 0, errNoCopies(strong.ErrNoReplica)
 	case data.Applied == 0 || len(copies) == 0:
-		return kv.Recovery{}, 0, fmt.Errorf("%w: this node has no copy of consistent tables: ask one that has", kv.ErrUnsupported)
+		return kv.Recovery{}, 0, fmt.Errorf("%w: this node has no copy of the strong tables: connect to a node that has one", kv.ErrUnsupported)
 	case hasMajority:
 		return kv.Recovery{}, 0, strong.ErrHasMajority
 	}

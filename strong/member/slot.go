@@ -92,7 +92,7 @@ func (s *Slot) Wake() (*Member, error) {
 	defer s.want.Do(func() { close(s.wanted) })
 	m, err := s.openExisting()
 	if err != nil {
-		err = fmt.Errorf("%w; if that lasts and others have a copy, remove the folder %s", err, s.cfg.Dir)
+		err = fmt.Errorf("%w; if this persists and other nodes have a copy, remove the folder %s", err, s.cfg.Dir)
 		s.tried = time.Now()
 		s.failure.Store(&err)
 		return nil, err
@@ -160,7 +160,7 @@ func (s *Slot) maybeReopen(m *Member, cause error) {
 		s.failure.Store(&err)
 		return
 	}
-	s.cfg.Logger.Warn("the store of consistent tables is open again")
+	s.cfg.Logger.Warn("the store of strong tables is open again")
 }
 
 // reset replaces old with a member that has an empty store, unless old has already been replaced.
@@ -206,10 +206,10 @@ func (s *Slot) openEmpty(why string) (*Member, error) {
 	if s.cfg.Dir != "" {
 		aside = s.cfg.Dir + time.Now().UTC().Format(".until-20060102-150405.000")
 		if err := os.Rename(s.cfg.Dir, aside); err != nil {
-			return nil, fmt.Errorf("put the store aside: %w", err)
+			return nil, fmt.Errorf("move the store aside: %w", err)
 		}
 	}
-	s.cfg.Logger.Warn("consistent tables join the others with an empty store", "cause", why, "put_aside", aside)
+	s.cfg.Logger.Warn("strong tables are rejoining with an empty store", "cause", why, "put_aside", aside)
 	return open(s.cfg, s.network)
 }
 
@@ -223,7 +223,7 @@ func (m *Member) whyObsolete(status strong.Status) string {
 	case status.Standing == strong.Obsolete && m.network.hearsRecovered(status.Origin):
 		return "they were recovered from another copy"
 	case status.Origin != 0 && m.network.hasHeardOfAdoption(status):
-		return "the others have adopted this node's tables"
+		return "another group has adopted this node's tables"
 	}
 	return ""
 }
@@ -250,7 +250,7 @@ func (s *Slot) MindPromise(ctx context.Context, nodes []string) error {
 	case !isStuck || status.Origin != s.promised.origin:
 		s.promised.origin, s.promised.since = status.Origin, time.Now()
 	case time.Since(s.promised.since) >= promiseTimeout:
-		return s.reset(m, "this node has promised to wait for a group that nobody founds")
+		return s.reset(m, "this node was waiting for a bootstrap that nobody will finish")
 	}
 	return nil
 }

@@ -99,7 +99,7 @@ func TestPromiseToALostDiskEndsOnceAllNodesArePresentWithoutItsGroup(t *testing.
 			require.NoError(t, err)
 			return status.Origin != 0
 		}
-		require.True(t, isBoundAfterAWhile(t.Context()), "a may have founded the group")
+		require.True(t, isBoundAfterAWhile(t.Context()), "a may have bootstrapped the group")
 
 		net.Heal()
 		slotOn(t, net, "a", "a2")

@@ -27,7 +27,7 @@ func (m *Member) SetVoters(ctx context.Context, names []string) error {
 	}
 	return m.reseat(ctx, func(r shard.Configuration) (shard.Seating, error) {
 		if m.isSingleInMemory(r) {
-			return shard.Seating{}, fmt.Errorf("%w: consistent tables of a node without --data stay with it: export them", kv.ErrUnsupported)
+			return shard.Seating{}, fmt.Errorf("%w: the strong tables of a node without --data cannot move to other nodes: export them", kv.ErrUnsupported)
 		}
 		return seats.Choose(r, m.nodes(), names)
 	})

@@ -16,7 +16,7 @@ import (
 )
 
 //nolint:gochecknoglobals // a flag of the test binary.
-var autopilotSeeds = flag.Uint64("stewards", 10, "number of histories in which stewards change the voters")
+var autopilotSeeds = flag.Uint64("stewards", 10, "number of histories in which the autopilot changes the voters")
 
 // The autopilot's timeouts.
 const (

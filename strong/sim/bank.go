@@ -15,7 +15,7 @@ import (
 // numNames is the number of distinct keys in each of the bank's tables.
 const numNames = 16
 
-var errAborted = errors.New("the client has thought better of it")
+var errAborted = errors.New("aborted by the client")
 
 type run = check.Run[shard.Key]
 

@@ -62,7 +62,7 @@ func (w *world) writeExpired(ctx context.Context, c strong.Client, expired shard
 	w.counts["burst expired"]++
 	_, err := c.Write(ctx, []shard.Read{expired}, shard.Write{Key: expired.Key, Delete: true})
 	if err == nil {
-		w.fail("a condition holds on %v, which has expired", expired.Key)
+		w.fail("a condition is met on %v, which has expired", expired.Key)
 	}
 	return err
 }

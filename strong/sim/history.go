@@ -143,7 +143,7 @@ func (h *history) expect(err error) {
 func (h *history) conclude(ctx context.Context) {
 	w := h.w
 	if !w.within(convergeTimeout, h.operator.isConverged) {
-		w.fail("the members do not come to the same state")
+		w.fail("the members do not converge on the same state")
 	}
 	for _, seat := range h.operator.seats {
 		var err error
@@ -156,7 +156,7 @@ func (h *history) conclude(ctx context.Context) {
 		}
 	}
 	if w.counts[string(shard.Diverged)] > 0 {
-		w.fail("replicas have differed")
+		w.fail("replicas have diverged")
 	}
 	for _, n := range w.nodes {
 		if n.crash(); n.disk.frozen != 0 {

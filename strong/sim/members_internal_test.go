@@ -92,7 +92,7 @@ func TestVoterThatHasForgottenAChangeLearnsItFromTheDemoted(t *testing.T) {
 		leader.disk.hung = s.now + time.Second
 		s.spawn(func() { _ = s.tryPut(leader, "k", "only the learners have it") })
 		s.sleep(50 * ms)
-		require.NotEmpty(t, leader.afterCrash().Shards[strong.Data].Roster.Outgoing, "the scene needs the change unsynced")
+		require.NotEmpty(t, leader.afterCrash().Shards[strong.Data].Roster.Outgoing, "the scenario needs the change to be unsynced")
 		leader.swapDisk(leader.disk.synced(), false)
 		s.put(demoted, "k", "v")
 	})
@@ -143,6 +143,6 @@ func TestNewDiskRejectsASnapshotMeantForTheOldOne(t *testing.T) {
 		s.sleep(500 * ms)
 		n.swapDisk(store.NewMemory(), false)
 		s.sleep(2 * time.Second)
-		require.Empty(t, n.core.Status().Shards, "it would vote under the old disc's ID")
+		require.Empty(t, n.core.Status().Shards, "it would vote under the old disk's ID")
 	})
 }

@@ -87,7 +87,7 @@ func (n *node) crash() {
 	if !n.isUp {
 		return
 	}
-	n.w.tracef("%s ends", n.name)
+	n.w.tracef("%s stops", n.name)
 	n.isUp = false
 	n.reply(n.core.Close())
 	n.reply(n.core.Step(shard.Now{}, n.inbox...).Replies)

@@ -42,7 +42,7 @@ func (o *operator) bootstrap(ctx context.Context, rules shard.Rules, coordinator
 	first := coordinators[0].status(strong.Data)
 	for _, n := range coordinators {
 		if n.status(strong.Data).Group != first.Group {
-			w.fail("%s and %s have founded two clusters", coordinators[0].name, n.name)
+			w.fail("%s and %s have bootstrapped two clusters", coordinators[0].name, n.name)
 		}
 	}
 	o.epoch, o.seats = first.Roster.Epoch, first.Roster.Seating().Seats
@@ -134,7 +134,7 @@ func (o *operator) restoreCopy(n *node) bool {
 	if w.sleep(time.Second); slices.ContainsFunc(o.seats, isUnaware) {
 		return false
 	}
-	w.tracef("%s gets a copy of its disc", n.name)
+	w.tracef("%s gets a copy of its disk", n.name)
 	n.swapDisk(backup, true)
 	if w.chance(0.5) { // let its start count overtake the one that the others know
 		w.net.isolate(n, 200*ms)
@@ -143,7 +143,7 @@ func (o *operator) restoreCopy(n *node) bool {
 		n.start()
 	}
 	if !w.within(time.Minute, func() bool { return !n.disk.isCopy }) {
-		w.fail("%s goes on with a copied disc", n.name)
+		w.fail("%s keeps running with a copied disk", n.name)
 	}
 	return true
 }

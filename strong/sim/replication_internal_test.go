@@ -27,7 +27,7 @@ func TestOthersTakeOverFromALeaderThatIsKilledHangsOrLeaves(t *testing.T) {
 
 			leader, other = s.leader(), s.follower(0)
 			leader.disk.hung = s.now + 4*time.Second
-			s.put(other, "k", "the followers' discs are enough for one")
+			s.put(other, "k", "the followers' disks are enough for one")
 			require.Less(t, s.takes(func() { s.put(other, "k", "hung") }), 3*time.Second)
 			require.False(t, leader.status(strong.Data).Leads())
 			s.converge()

@@ -76,7 +76,7 @@ func (w *world) run(main func()) {
 		w.now = e.at
 		e.do()
 		if w.now > timeLimit {
-			w.fail("the cluster gets nowhere")
+			w.fail("the cluster makes no progress")
 		}
 	}
 }

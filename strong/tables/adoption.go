@@ -21,7 +21,7 @@ import (
 // maxNameBytes is the maximum length of a table name.
 const maxNameBytes = 128
 
-var errCeded = fmt.Errorf("%w: this node's tables are being handed over; if that has broken off, repeat it", kv.ErrTwoGroups)
+var errCeded = fmt.Errorf("%w: this node's tables are being handed over; if the adoption was interrupted, repeat it", kv.ErrTwoGroups)
 
 // NameChecker is optionally implemented by the node passed to [New]. It reports name clashes with a
 // larger, independently bootstrapped group.

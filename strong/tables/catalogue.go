@@ -51,7 +51,7 @@ func (s *Store) AlterTable(ctx context.Context, name string, o kv.TableOptions) 
 		switch next := normalize(o, r.options); {
 		case !r.isLive || next == r.options:
 		case next.Type != r.options.Type || next.Storage != r.options.Storage:
-			return fmt.Errorf("%w: type and storage of a consistent table stay as they are, %s and %s", kv.ErrBadOption, r.options.Type, r.options.Storage)
+			return fmt.Errorf("%w: the type and storage of a strong table cannot be changed; they are %s and %s", kv.ErrBadOption, r.options.Type, r.options.Storage)
 		default:
 			r.options, r.revision = next, r.revision+1
 		}
@@ -140,7 +140,7 @@ func (s *Store) decide(ctx context.Context, name string, change decision) (r rec
 	// Publish even if the decision was someone else's: a reply must not reveal it before readers
 	// can see it.
 	if err = s.publish(ctx, r); err != nil && isNew {
-		err = fmt.Errorf("%w: it is decided, and takes effect when a majority answers again", kv.ErrOutcomeUnknown)
+		err = fmt.Errorf("%w: the change is committed, and takes effect when a majority is reachable again", kv.ErrOutcomeUnknown)
 	}
 	return r, isNew, err
 }

@@ -168,19 +168,19 @@ func Check(name string, o kv.TableOptions) error {
 	if !validName.MatchString(name) {
 		return kv.ErrBadTableName
 	}
-	const noConflicts = "a consistent table has no conflicts: leave it out"
+	const noConflicts = "a strong table has no conflicts: leave it out"
 	for _, rule := range []struct {
 		isBroken    bool
 		option, why string
 	}{
 		{!slices.Contains([]kv.TableType{"", kv.Set, kv.OrderedSet}, o.Type), "type", "use set or ordered_set"},
-		{!slices.Contains([]kv.Storage{"", kv.InMemory, kv.OnDisk}, o.Storage), "storage", "use memory or disc"},
+		{!slices.Contains([]kv.Storage{"", kv.InMemory, kv.OnDisk}, o.Storage), "storage", "use memory or disk"},
 		{o.Unresolved != "", "unresolved", noConflicts},
 		{o.Deletes != "", "deletes", noConflicts},
 		{o.Handler != "", "handler", noConflicts},
-		{o.Order != "", "order", "a majority orders the writes of a consistent table: leave it out"},
-		{o.Local, "local", "a consistent table is replicated: leave it out"},
-		{o.Sync != "" && o.Sync != kv.SyncAlways, "sync", "a consistent table is always synced: leave it out"},
+		{o.Order != "", "order", "a majority orders the writes of a strong table: leave it out"},
+		{o.Local, "local", "a strong table is replicated: leave it out"},
+		{o.Sync != "" && o.Sync != kv.SyncAlways, "sync", "a strong table is always synced: leave it out"},
 	} {
 		if rule.isBroken {
 			return fmt.Errorf("%w: %s: %s", kv.ErrBadOption, rule.option, rule.why)

@@ -123,7 +123,7 @@ type versionTimeoutError struct {
 }
 
 func (e *versionTimeoutError) Error() string {
-	return fmt.Sprintf("version %d has not reached this node: no answer has named so high a version yet, or the node reaches no majority", e.version)
+	return fmt.Sprintf("version %d has not reached this node: no write has had such a high version yet, or the node cannot reach a majority", e.version)
 }
 
 func (e *versionTimeoutError) Unwrap() error { return e.err }

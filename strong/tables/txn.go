@@ -40,7 +40,7 @@ func (s *Store) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
 
 // Converse implements kv.InteractiveTransactor.
 func (s *Store) Converse(ctx context.Context, session func(kv.TxnPart) error) (uint64, error) {
-	if err := refuseIdempotencyKey(ctx, "a transaction in parts"); err != nil {
+	if err := refuseIdempotencyKey(ctx, "an interactive transaction"); err != nil {
 		return 0, err
 	}
 	out, err := s.transact(ctx, strong.TxOptions{Attempts: 1}, nil, func(tx *Tx, _ *outcome) error { return session(tx.part) })

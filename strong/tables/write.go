@@ -32,7 +32,7 @@ func (s *Store) putAll(ctx context.Context, run runner, table string, kvs []kv.K
 	keys := make([]string, len(kvs))
 	for i, item := range kvs {
 		if keys[i] = item.Key; len(item.Siblings) > 0 {
-			return kv.Written{}, fmt.Errorf("%w: key %.64q: a consistent table has one value for each key", kv.ErrBadSiblings, item.Key)
+			return kv.Written{}, fmt.Errorf("%w: key %.64q: a strong table has one value for each key", kv.ErrBadSiblings, item.Key)
 		}
 	}
 	omit := kv.CallOptionsOf(ctx).OmitPrevious
@@ -193,7 +193,7 @@ func checkCondition(o kv.WriteOptions, rows []row) error {
 	versions, is := strings.Fields(o.Context), contextOf(rows[0].Version)
 	switch {
 	case hasVersions && !slices.ContainsFunc(versions, isVersion):
-		return fmt.Errorf("%w (in a consistent table that is the key's version, a number)", kv.ErrBadContext)
+		return fmt.Errorf("%w (in a strong table that is the key's version, a number)", kv.ErrBadContext)
 	case (!hasVersions || slices.Contains(versions, is)) && (o.Exists == nil || *o.Exists == rows[0].exists):
 		return nil
 	case !rows[0].exists:
@@ -277,7 +277,7 @@ func (s *Store) DeleteMatching(ctx context.Context, table string, p kv.Pattern, 
 		size, last, out, err := s.deleteBatch(ctx, table, q, o.Ack)
 		switch {
 		case err != nil && n > 0: // not wrapped, because err would claim that nothing was written
-			return n, fmt.Errorf("%w: %d keys are deleted, ask again for the rest (%s)", kv.ErrOutcomeUnknown, n, err.Error())
+			return n, fmt.Errorf("%w: %d keys were deleted; repeat the call for the rest (%s)", kv.ErrOutcomeUnknown, n, err.Error())
 		case err != nil:
 			return 0, err
 		}
