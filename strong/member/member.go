@@ -155,7 +155,7 @@ func (m *Member) CreateTable(ctx context.Context, name string, o kv.TableOptions
 	if err != nil {
 		return err
 	}
-	if o.Storage = cmp.Or(o.Storage, storage); o.Storage != storage {
+	if o.Storage = cmp.Or(o.Storage.Canonical(), storage); o.Storage != storage {
 		return fmt.Errorf("%w: storage: strong tables are on disk if their voters have --data, and otherwise in memory: leave it out", kv.ErrBadOption)
 	}
 	defer m.refresh(ctx)

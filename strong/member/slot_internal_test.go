@@ -107,3 +107,18 @@ func TestPromiseToALostDiskEndsOnceAllNodesArePresentWithoutItsGroup(t *testing.
 		require.False(t, b.Member().IsFounded())
 	})
 }
+
+func TestStorageMaySpellDiskEitherWay(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ctx, m := t.Context(), new(hub).start(t, "a").Member()
+		require.NoError(t, m.Found(ctx, nil))
+		for _, storage := range []kv.Storage{"disk", "disc"} {
+			require.NoError(t, m.CreateTable(ctx, "t", kv.TableOptions{Storage: storage}))
+			require.NoError(t, m.AlterTable(ctx, "t", kv.TableOptions{Storage: storage}))
+			info, err := m.Table(ctx, "t")
+			require.NoError(t, err)
+			require.Equal(t, kv.OnDisk, info.Options.Storage)
+		}
+	})
+}

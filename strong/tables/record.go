@@ -174,7 +174,7 @@ func Check(name string, o kv.TableOptions) error {
 		option, why string
 	}{
 		{!slices.Contains([]kv.TableType{"", kv.Set, kv.OrderedSet}, o.Type), "type", "use set or ordered_set"},
-		{!slices.Contains([]kv.Storage{"", kv.InMemory, kv.OnDisk}, o.Storage), "storage", "use memory or disk"},
+		{!slices.Contains([]kv.Storage{"", kv.InMemory, kv.OnDisk}, o.Storage.Canonical()), "storage", "use memory or disk"},
 		{o.Unresolved != "", "unresolved", noConflicts},
 		{o.Deletes != "", "deletes", noConflicts},
 		{o.Handler != "", "handler", noConflicts},
@@ -202,7 +202,7 @@ func checkAck(level kv.AckLevel) error {
 // normalize returns validated options in the form in which a record stores them. Unset options are
 // taken from others.
 func normalize(o, others kv.TableOptions) kv.TableOptions {
-	out := kv.TableOptions{Ack: kv.AckQuorum, Type: cmp.Or(o.Type, others.Type, kv.OrderedSet), Storage: cmp.Or(o.Storage, others.Storage, kv.OnDisk)}
+	out := kv.TableOptions{Ack: kv.AckQuorum, Type: cmp.Or(o.Type, others.Type, kv.OrderedSet), Storage: cmp.Or(o.Storage.Canonical(), others.Storage, kv.OnDisk)}
 	if cmp.Or(o.Ack, others.Ack) == kv.AckAll { // a majority satisfies all other levels
 		out.Ack = kv.AckAll
 	}
