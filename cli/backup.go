@@ -24,7 +24,7 @@ func (sh *shell) backupCommand() *cli.Command {
 		Name: "backup", Usage: "write tables and handlers into a file, while the cluster goes on", ArgsUsage: "FILE [TABLE...]",
 		Description: "The FILE '-' is stdout. It has all that ready, connected members had confirmed when it began; --timeout is how long\n" +
 			"the node may take to get that.",
-		Flags:  withTermFlags(forceFlag()),
+		Flags:  withReadFlags(forceFlag()),
 		Action: sh.backup,
 		Subcommands: []*cli.Command{
 			withExamples(&cli.Command{
@@ -57,7 +57,7 @@ func (sh *shell) backup(c *cli.Context) error {
 		return err
 	}
 	return sh.stream(c, func(ctx context.Context, client *rest.Client) error {
-		if err := notATable(ctx, c, client, file, tables); err != nil {
+		if err := checkNotTableName(ctx, c, client, file, tables); err != nil {
 			return err
 		}
 		total, err := totalKeys(ctx, c, client, tables)
@@ -66,11 +66,11 @@ func (sh *shell) backup(c *cli.Context) error {
 		}
 		var contents archive.Contents
 		err = sh.writeFile(file, c.Bool("force"), func(to io.Writer) error {
-			bar := sh.newCount("backing up", total)
-			defer bar.end()
+			bar := sh.newCounter("backing up", total)
+			defer bar.stop()
 			var err error
-			contents, err = fetch(to, bar, func(into io.Writer) error {
-				return client.Backup(ctx, into, kv.BackupTables(tables...), kv.BackupWait(patienceOf(c)))
+			contents, err = downloadBackup(to, bar, func(into io.Writer) error {
+				return client.Backup(ctx, into, kv.BackupTables(tables...), kv.BackupWait(backupWait(c)))
 			})
 			return err
 		})
@@ -80,17 +80,17 @@ func (sh *shell) backup(c *cli.Context) error {
 		if file == "-" {
 			return nil
 		}
-		sh.say("%s written: a backup of %s", file, cmp.Or(joined(tables), "all tables"))
+		sh.notef("%s written: a backup of %s", file, cmp.Or(joinList(tables), "all tables"))
 		return sh.showContents(c, contents)
 	})
 }
 
-// notATable refuses to write a file that is called as a table is: whoever types that means the table. With --force, or a path, the name is that of a file.
-func notATable(ctx context.Context, c *cli.Context, client *rest.Client, file string, tables []string) error {
+// checkNotTableName refuses to write a file that is called as a table is: whoever types that means the table. With --force, or a path, the name is that of a file.
+func checkNotTableName(ctx context.Context, c *cli.Context, client *rest.Client, file string, tables []string) error {
 	if c.Bool("force") || !isWord(file) || strings.ContainsAny(file, "./") {
 		return nil
 	}
-	ctx, cancel := within(ctx, c)
+	ctx, cancel := withTimeout(ctx, c)
 	defer cancel()
 	all, err := client.Tables(ctx)
 	if errors.Is(err, rest.ErrNotResponding) {
@@ -103,12 +103,12 @@ func notATable(ctx context.Context, c *cli.Context, client *rest.Client, file st
 	return usagef("%s is a table, and the file comes first: 'kvnode backup %s.kvnode %s'; for a file of that name use ./%s", quoted(file), file, args, file)
 }
 
-// tellKeys is how many keys pass before somebody is told.
-const tellKeys = 1 << 12
+// progressInterval is how many keys pass before somebody is told.
+const progressInterval = 1 << 12
 
-// fetch writes what ask gets, and reads it on its way: what is kept is known to be whole.
-func fetch(to io.Writer, bar *count, ask func(into io.Writer) error) (archive.Contents, error) {
-	contents, kept := archive.NewContents(), &sink{Writer: to}
+// downloadBackup writes what ask gets, and reads it on its way: what is kept is known to be whole.
+func downloadBackup(to io.Writer, bar *counter, ask func(into io.Writer) error) (archive.Contents, error) {
+	contents, kept := archive.NewContents(), &errorRecorder{Writer: to}
 	from, into := io.Pipe()
 	asked := make(chan error, 1)
 	go func() {
@@ -128,24 +128,24 @@ func fetch(to io.Writer, bar *count, ask func(into io.Writer) error) (archive.Co
 			}
 			return contents, err
 		}
-		if contents.Add(r); r.Entry == nil && r.Row == nil || contents.Keys()%tellKeys == 0 {
-			bar.tell(contents.Keys())
+		if contents.Add(r); r.Entry == nil && r.Row == nil || contents.Keys()%progressInterval == 0 {
+			bar.set(contents.Keys())
 		}
 	}
 	return contents, <-asked
 }
 
-// sink remembers what kept it from being written to.
-type sink struct {
+// errorRecorder remembers what kept it from being written to.
+type errorRecorder struct {
 	io.Writer
 
 	err error
 }
 
-func (s *sink) Write(p []byte) (int, error) {
+func (s *errorRecorder) Write(p []byte) (int, error) {
 	n, err := s.Writer.Write(p)
 	if err != nil {
-		s.err = asOutput(err)
+		s.err = wrapOutputError(err)
 	}
 	return n, err
 }
@@ -165,8 +165,8 @@ func fileAndTables(c *cli.Context) (file string, tables []string, err error) {
 	return args[0], tables, nil
 }
 
-// patienceOf is --timeout, of which 0 means for ever.
-func patienceOf(c *cli.Context) time.Duration {
+// backupWait is --timeout, of which 0 means for ever.
+func backupWait(c *cli.Context) time.Duration {
 	if limit := c.Duration("timeout"); limit > 0 {
 		return limit
 	}
@@ -175,7 +175,7 @@ func patienceOf(c *cli.Context) time.Duration {
 
 // totalKeys is about how many keys there are to come, 0 when the node does not tell.
 func totalKeys(ctx context.Context, c *cli.Context, client *rest.Client, names []string) (total int, _ error) {
-	ctx, cancel := within(ctx, c)
+	ctx, cancel := withTimeout(ctx, c)
 	defer cancel()
 	tables, err := client.Tables(ctx)
 	for _, t := range tables {
@@ -196,9 +196,9 @@ func (sh *shell) verify(c *cli.Context) error {
 		return err
 	}
 	defer func() { _ = from.Close() }()
-	bar := sh.newByteCount("reading", size)
-	contents, err := archive.Check(&metered{Reader: from, bar: bar})
-	if bar.end(); err != nil {
+	bar := sh.newByteCounter("reading", size)
+	contents, err := archive.Check(&countingReader{Reader: from, bar: bar})
+	if bar.stop(); err != nil {
 		return fmt.Errorf("%s: %w", printable(args[0]), err)
 	}
 	return sh.showContents(c, contents)
@@ -218,7 +218,7 @@ func (sh *shell) openBackup(ctx context.Context, name string) (io.ReadCloser, in
 }
 
 func (sh *shell) showContents(c *cli.Context, contents archive.Contents) error {
-	return sh.show(c, contents, func(w *grid) {
+	return sh.show(c, contents, func(w *tableWriter) {
 		w.row("made", contents.Made.Format(time.RFC3339))
 		w.row("node", fmt.Sprintf("%s of %s, release %d", contents.Node, contents.Cluster, contents.Release))
 		w.row()
@@ -238,7 +238,7 @@ func (sh *shell) showContents(c *cli.Context, contents archive.Contents) error {
 			w.row("PLUGIN", "NUMBER", "SHA256", "BYTES")
 		}
 		for _, p := range contents.Plugins {
-			w.row(p.Name, p.Number, short(p.SHA256), p.Size)
+			w.row(p.Name, p.Number, shortHash(p.SHA256), p.Size)
 		}
 	})
 }
@@ -266,9 +266,9 @@ func (sh *shell) restore(c *cli.Context) error {
 	}
 	defer func() { _ = from.Close() }()
 	return sh.stream(c, func(ctx context.Context, client *rest.Client) error {
-		bar := sh.newByteCount("restoring", size)
-		out, err := client.Restore(ctx, &metered{Reader: from, bar: bar}, opts...)
-		bar.end()
+		bar := sh.newByteCounter("restoring", size)
+		out, err := client.Restore(ctx, &countingReader{Reader: from, bar: bar}, opts...)
+		bar.stop()
 		switch {
 		case errors.Is(err, kv.ErrNoTable):
 			return &notInBackupError{"restore: " + err.Error()}
@@ -282,15 +282,15 @@ func (sh *shell) restore(c *cli.Context) error {
 }
 
 func (sh *shell) showRestored(c *cli.Context, out kv.Restored) error {
-	return sh.show(c, out, func(w *grid) {
+	return sh.show(c, out, func(w *tableWriter) {
 		w.row("TABLE", "WRITTEN", "BESIDE", "EQUAL")
 		for _, t := range out.Tables {
 			w.row(t.Name, t.Written, t.Beside, t.Equal)
 			if t.Expired > 0 {
-				sh.say("left out of %s: %s whose time to live is over", t.Name, counted(t.Expired, "key"))
+				sh.notef("left out of %s: %s whose time to live is over", t.Name, plural(t.Expired, "key"))
 			}
 			if t.Kept > 0 {
-				sh.say("left out of %s: %s with another value, since a consistent table has no siblings", t.Name, counted(t.Kept, "key"))
+				sh.notef("left out of %s: %s with another value, since a consistent table has no siblings", t.Name, plural(t.Kept, "key"))
 			}
 		}
 	})
@@ -317,14 +317,14 @@ func (sh *shell) pluginExport(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		module, err := client.ExportPlugin(ctx, args[0])
 		if err != nil {
 			return fmt.Errorf("export plugin %s: %w", quoted(args[0]), err)
 		}
 		return sh.writeFile(args[1], c.Bool("force"), func(to io.Writer) error {
 			_, err := to.Write(module)
-			return asOutput(err)
+			return wrapOutputError(err)
 		})
 	})
 }

@@ -45,7 +45,7 @@ func (sh *shell) benchCommand() *cli.Command {
 // benchJSON is what was asked for, and what came of it.
 type benchJSON struct {
 	benchPlan
-	benchFigures
+	benchStats
 
 	Keys       int         `json:"keys"`
 	ValueBytes int         `json:"value_bytes"`
@@ -67,10 +67,10 @@ func (sh *shell) bench(c *cli.Context) error {
 		if err := table.create(ctx); err != nil {
 			return err
 		}
-		sh.say("working in table %s, which is dropped at the end", table.name)
+		sh.notef("working in table %s, which is dropped at the end", table.name)
 		figures, err := sh.loadTable(ctx, table, benchPlanOf(c))
 		if ctx.Err() != nil {
-			sh.say("dropping the table, for %s at most", benchDropTime)
+			sh.notef("dropping the table, for %s at most", benchDropTime)
 		}
 		// The drop comes before the output: a closed pipe ends the process.
 		dropErr := table.drop(ctx)
@@ -121,18 +121,18 @@ func benchPlanOf(c *cli.Context) benchPlan {
 	return benchPlan{Rate: c.Int("rate"), Time: c.Duration("time"), Reads: c.Int("reads"), Connections: c.Int("connections")}
 }
 
-func (sh *shell) loadTable(ctx context.Context, table *benchTable, plan benchPlan) (benchFigures, error) {
+func (sh *shell) loadTable(ctx context.Context, table *benchTable, plan benchPlan) (benchStats, error) {
 	p := sh.newProgress("bench")
-	defer p.end()
+	defer p.stop()
 	if err := table.fill(ctx, p); err != nil {
-		return benchFigures{}, fmt.Errorf("write the keys: %w", err)
+		return benchStats{}, fmt.Errorf("write the keys: %w", err)
 	}
 	table.connect(ctx, plan.Connections)
-	return plan.run(ctx, table.request, func(f benchFigures) { p.tell(f.Elapsed.Seconds()/plan.Time.Seconds(), plan.progress(f)) }), nil
+	return plan.run(ctx, table.request, func(f benchStats) { p.update(f.Elapsed.Seconds()/plan.Time.Seconds(), plan.progress(f)) }), nil
 }
 
 // progress tells the totals so far. Requests that are due and not done show a stall while it lasts.
-func (p benchPlan) progress(f benchFigures) string {
+func (p benchPlan) progress(f benchStats) string {
 	due := int64(min(f.Elapsed, p.Time).Seconds() * float64(p.Rate))
 	return fmt.Sprintf("%s: %d done, %d waiting, %d failed, p99 so far %s",
 		f.Elapsed.Round(time.Second), f.All.Requests, max(0, due-f.All.Requests), f.All.Failed, rounded(f.All.Latency.P99))
@@ -143,12 +143,12 @@ func (sh *shell) showBench(c *cli.Context, b benchJSON) error {
 	if err := sh.show(c, b, b.fill); err != nil {
 		return err
 	}
-	sh.say("%.0f requests a second succeeded, of %d planned, in %s; ack %s, storage %s", b.PerSecond, b.Rate, rounded(b.Elapsed), b.Ack, b.Storage)
+	sh.notef("%.0f requests a second succeeded, of %d planned, in %s; ack %s, storage %s", b.PerSecond, b.Rate, rounded(b.Elapsed), b.Ack, b.Storage)
 	switch {
 	case b.Interrupted:
-		sh.say("interrupted: the figures are of the requests that were due until then")
+		sh.notef("interrupted: the figures are of the requests that were due until then")
 	case b.All.Missed > 0:
-		sh.say("the rate was not kept up, and the true latency is higher than shown: use a lower --rate, or more --connections")
+		sh.notef("the rate was not kept up, and the true latency is higher than shown: use a lower --rate, or more --connections")
 	}
 	if b.firstError != nil {
 		return fmt.Errorf("%d of %d requests failed, the first with: %w", b.All.Failed, b.All.Requests, b.firstError)
@@ -156,9 +156,9 @@ func (sh *shell) showBench(c *cli.Context, b benchJSON) error {
 	return nil
 }
 
-func (f benchFigures) fill(w *grid) {
+func (f benchStats) fill(w *tableWriter) {
 	w.row("KIND", "TIME", "REQUESTS", "FAILED", "MISSED", "P50", "P90", "P99", "P99.9", "MAX")
-	rows := func(kind string, r requestFigures) {
+	rows := func(kind string, r requestStats) {
 		if r.Requests > 0 {
 			w.row(append([]any{kind, "latency", r.Requests, r.Failed, r.Missed}, r.Latency.cells()...)...)
 			w.row(append([]any{kind, "service", r.Requests - r.Missed, r.Failed, "-"}, r.Service.cells()...)...)

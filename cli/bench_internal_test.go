@@ -32,7 +32,7 @@ func TestBenchChargesAStallToEveryRequestThatItDelays(t *testing.T) {
 				<-time.After(2 * time.Second)
 			}
 			return nil
-		}, func(benchFigures) { told++ })
+		}, func(benchStats) { told++ })
 		require.Equal(t, 1000, calls)
 		// A fifth of the requests were due during the stall, and half of these waited over a second.
 		require.Zero(t, f.All.Latency.P50)
@@ -46,7 +46,7 @@ func TestBenchChargesAStallToEveryRequestThatItDelays(t *testing.T) {
 func TestBenchKeepsRateAndMixWhileAnswersAreSlow(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := benchPlan{Rate: 300, Time: time.Second, Reads: 95, Connections: 64}.run(t.Context(), answerAfter(200*time.Millisecond), func(benchFigures) {})
+		f := benchPlan{Rate: 300, Time: time.Second, Reads: 95, Connections: 64}.run(t.Context(), answerAfter(200*time.Millisecond), func(benchStats) {})
 		require.Equal(t, []int64{285, 15, 0}, []int64{f.Get.Requests, f.Put.Requests, f.All.Missed})
 		require.Equal(t, 200*time.Millisecond, f.All.Latency.Max)
 	})
@@ -55,7 +55,7 @@ func TestBenchKeepsRateAndMixWhileAnswersAreSlow(t *testing.T) {
 func TestBenchEndsUnderOverloadAndCountsWhatItCouldNotSend(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := benchPlan{Rate: 100, Time: 9 * time.Second, Connections: 1}.run(t.Context(), answerAfter(time.Second), func(benchFigures) {})
+		f := benchPlan{Rate: 100, Time: 9 * time.Second, Connections: 1}.run(t.Context(), answerAfter(time.Second), func(benchStats) {})
 		require.Equal(t, 10*time.Second, f.Elapsed)
 		require.Equal(t, []int64{900, 890}, []int64{f.All.Requests, f.All.Missed})
 		require.InEpsilon(t, 1, f.PerSecond, 0.001)
@@ -68,7 +68,7 @@ func TestBenchCountsBillionsOfMissedRequestsWithoutATurnForEach(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := benchLoad{benchPlan: benchPlan{Rate: 1_000_000, Time: 24 * time.Hour, Reads: 25}, began: time.Now()}
 		<-time.After(l.Time)
-		f := l.conclude(false)
+		f := l.finish(false)
 		require.Equal(t, []int64{21_600_000_000, 64_800_000_000}, []int64{f.Get.Missed, f.Put.Missed})
 		require.InEpsilon(t, 12*time.Hour, f.All.Latency.P50, 0.04)
 	})
@@ -79,7 +79,7 @@ func TestBenchInterruptedCountsWhatWasDueAndBlamesNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		f := benchPlan{Rate: 100, Time: time.Hour, Connections: 4}.run(ctx, answerAfter(time.Hour), func(benchFigures) {})
+		f := benchPlan{Rate: 100, Time: time.Hour, Connections: 4}.run(ctx, answerAfter(time.Hour), func(benchStats) {})
 		require.True(t, f.Interrupted)
 		require.Equal(t, []int64{100, 100, 0}, []int64{f.All.Requests, f.All.Missed, f.All.Failed})
 		require.Equal(t, time.Second, f.All.Latency.Max)
@@ -94,7 +94,7 @@ func TestBenchCountsFailuresAndGoesOn(t *testing.T) {
 				return nil
 			}
 			return kv.ErrOverloaded
-		}, func(benchFigures) {})
+		}, func(benchStats) {})
 		require.Equal(t, []int64{0, 30}, []int64{f.Get.Failed, f.Put.Failed})
 		require.InEpsilon(t, 70, f.PerSecond, 0.001)
 		require.ErrorIs(t, f.firstError, kv.ErrOverloaded)
@@ -115,5 +115,5 @@ func TestBenchPutsANewValueEachTime(t *testing.T) {
 func TestBenchProgressShowsAStallWhileItLasts(t *testing.T) {
 	t.Parallel()
 	plan := benchPlan{Rate: 500, Time: 5 * time.Second}
-	require.Contains(t, plan.progress(benchFigures{Elapsed: 3 * time.Second, All: requestFigures{Requests: 700}}), "700 done, 800 waiting")
+	require.Contains(t, plan.progress(benchStats{Elapsed: 3 * time.Second, All: requestStats{Requests: 700}}), "700 done, 800 waiting")
 }

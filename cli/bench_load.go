@@ -33,7 +33,7 @@ func (p benchPlan) due(i int64) time.Duration {
 func (p benchPlan) isGet(i int64) bool { return int(i%100)*p.Reads%100 < p.Reads }
 
 // run makes the requests until the plan or ctx ends, and tells the figures so far now and then.
-func (p benchPlan) run(ctx context.Context, request func(ctx context.Context, isGet bool) error, tell func(benchFigures)) benchFigures {
+func (p benchPlan) run(ctx context.Context, request func(ctx context.Context, isGet bool) error, report func(benchStats)) benchStats {
 	l := &benchLoad{benchPlan: p, request: request, began: time.Now()}
 	done := make(chan struct{})
 	go func() {
@@ -43,9 +43,9 @@ func (p benchPlan) run(ctx context.Context, request func(ctx context.Context, is
 	for tick := time.Tick(benchTick); ; {
 		select {
 		case <-tick:
-			tell(l.tally.figures(l.now()))
+			report(l.recorder.stats(l.now()))
 		case <-done:
-			return l.conclude(ctx.Err() != nil)
+			return l.finish(ctx.Err() != nil)
 		}
 	}
 }
@@ -54,10 +54,10 @@ func (p benchPlan) run(ctx context.Context, request func(ctx context.Context, is
 type benchLoad struct {
 	benchPlan
 
-	request func(ctx context.Context, isGet bool) error
-	began   time.Time
-	taken   atomic.Int64 // how many requests the connections have taken on
-	tally   benchTally
+	request  func(ctx context.Context, isGet bool) error
+	began    time.Time
+	taken    atomic.Int64 // how many requests the connections have taken on
+	recorder benchRecorder
 }
 
 func (l *benchLoad) now() time.Duration { return time.Since(l.began) }
@@ -82,16 +82,16 @@ func (l *benchLoad) work(ctx context.Context) {
 		sent := l.now()
 		err := l.request(ctx, l.isGet(i))
 		if now := l.now(); err != nil && ctx.Err() != nil {
-			l.tally.miss(l.isGet(i), 1, now-due)
+			l.recorder.miss(l.isGet(i), 1, now-due)
 		} else {
-			l.tally.add(l.isGet(i), now-due, now-sent, err)
+			l.recorder.add(l.isGet(i), now-due, now-sent, err)
 		}
 	}
 }
 
 // await reports whether the moment came before ctx ended.
-func (l *benchLoad) await(ctx context.Context, moment time.Duration) bool {
-	if wait := moment - l.now(); wait > 0 {
+func (l *benchLoad) await(ctx context.Context, deadline time.Duration) bool {
+	if wait := deadline - l.now(); wait > 0 {
 		select {
 		case <-time.After(wait):
 		case <-ctx.Done():
@@ -101,8 +101,8 @@ func (l *benchLoad) await(ctx context.Context, moment time.Duration) bool {
 	return true
 }
 
-// conclude counts the requests that were due and never sent, with the time that they have waited.
-func (l *benchLoad) conclude(interrupted bool) benchFigures {
+// finish counts the requests that were due and never sent, with the time that they have waited.
+func (l *benchLoad) finish(interrupted bool) benchStats {
 	end := l.now()
 	until, i := min(end, l.Time), l.taken.Load()
 	// There may be billions. Those that are due within a thousandth of their wait count as one block.
@@ -111,14 +111,14 @@ func (l *benchLoad) conclude(interrupted bool) benchFigures {
 		if hundreds <= 0 {
 			break
 		}
-		l.tally.miss(true, hundreds*int64(l.Reads), end-l.due(i))
-		l.tally.miss(false, hundreds*int64(100-l.Reads), end-l.due(i))
+		l.recorder.miss(true, hundreds*int64(l.Reads), end-l.due(i))
+		l.recorder.miss(false, hundreds*int64(100-l.Reads), end-l.due(i))
 		i += hundreds * 100
 	}
 	for ; l.due(i) < until; i++ {
-		l.tally.miss(l.isGet(i), 1, end-l.due(i))
+		l.recorder.miss(l.isGet(i), 1, end-l.due(i))
 	}
-	f := l.tally.figures(end)
+	f := l.recorder.stats(end)
 	f.Interrupted = interrupted
 	return f
 }

@@ -29,7 +29,7 @@ const serialBytes = 8
 // benchTable is the only table that bench touches. Its name has 64 random bits, so it is nobody else's.
 type benchTable struct {
 	client           *rest.Client
-	within           func(context.Context) (context.Context, context.CancelFunc)
+	withTimeout      func(context.Context) (context.Context, context.CancelFunc)
 	name             string
 	options          kv.TableOptions
 	keys, valueBytes int
@@ -41,8 +41,8 @@ type benchTable struct {
 func newBenchTable(c *cli.Context, client *rest.Client) *benchTable {
 	t := &benchTable{
 		client: client, name: fmt.Sprintf("bench-%016x", rand.Uint64()), keys: c.Int("keys"), valueBytes: c.Int("value-bytes"),
-		options: kv.TableOptions{Ack: kv.AckLevel(c.String("ack")), Storage: kv.Storage(c.String("storage"))},
-		within:  func(ctx context.Context) (context.Context, context.CancelFunc) { return within(ctx, c) },
+		options:     kv.TableOptions{Ack: kv.AckLevel(c.String("ack")), Storage: kv.Storage(c.String("storage"))},
+		withTimeout: func(ctx context.Context) (context.Context, context.CancelFunc) { return withTimeout(ctx, c) },
 	}
 	t.noise = make([]byte, t.keys+t.valueBytes)
 	_, _ = cryptorand.Read(t.noise) // it never fails
@@ -51,7 +51,7 @@ func newBenchTable(c *cli.Context, client *rest.Client) *benchTable {
 
 // checkDrop drops the table before it exists: the right to create one does not include that.
 func (t *benchTable) checkDrop(ctx context.Context) error {
-	ctx, cancel := t.within(ctx)
+	ctx, cancel := t.withTimeout(ctx)
 	defer cancel()
 	switch err := t.client.DropTable(ctx, t.name); {
 	case errors.Is(err, kv.ErrNoTable):
@@ -65,7 +65,7 @@ func (t *benchTable) checkDrop(ctx context.Context) error {
 
 // create is not interrupted: a table that came to be without an answer would stay.
 func (t *benchTable) create(ctx context.Context) error {
-	ctx, cancel := t.within(context.WithoutCancel(ctx))
+	ctx, cancel := t.withTimeout(context.WithoutCancel(ctx))
 	defer cancel()
 	info, err := t.client.CreateTable(ctx, t.name, t.options)
 	if err != nil {
@@ -78,20 +78,20 @@ func (t *benchTable) create(ctx context.Context) error {
 // undo drops the table if a create that failed may have made it. It returns that failure, with advice
 // unless the table is known to be gone.
 func (t *benchTable) undo(ctx context.Context, failure error) error {
-	if code := exitCode(failure); code == rest.ExitUsage || code == rest.ExitDenied || t.askToDrop(ctx) == nil {
+	if code := exitCode(failure); code == rest.ExitUsage || code == rest.ExitDenied || t.sendDrop(ctx) == nil {
 		return failure
 	}
 	return fmt.Errorf("%w; if the table appears, remove it with 'kvnode table drop %s'", failure, t.name)
 }
 
-func (t *benchTable) askToDrop(ctx context.Context) error {
+func (t *benchTable) sendDrop(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), benchDropTime)
 	defer cancel()
 	return t.client.DropTable(ctx, t.name)
 }
 
 func (t *benchTable) drop(ctx context.Context) error {
-	if err := t.askToDrop(ctx); err != nil && !errors.Is(err, kv.ErrNoTable) {
+	if err := t.sendDrop(ctx); err != nil && !errors.Is(err, kv.ErrNoTable) {
 		return fmt.Errorf("the table may be left, remove it with 'kvnode table drop %s': %w", t.name, err)
 	}
 	return nil
@@ -113,7 +113,7 @@ func (t *benchTable) isValueOf(i int, value []byte) bool {
 
 // connect opens so many connections, so that their handshakes are not measured.
 func (t *benchTable) connect(ctx context.Context, n int) {
-	ctx, cancel := t.within(ctx)
+	ctx, cancel := t.withTimeout(ctx)
 	defer cancel()
 	var all sync.WaitGroup
 	for range n {
@@ -133,7 +133,7 @@ func (t *benchTable) fill(ctx context.Context, p *progress) error {
 		if err := t.put(ctx, batch...); err != nil {
 			return err
 		}
-		p.tell(0, fmt.Sprintf("%d of %d keys written", from+len(batch), t.keys))
+		p.update(0, fmt.Sprintf("%d of %d keys written", from+len(batch), t.keys))
 	}
 	return nil
 }
@@ -148,14 +148,14 @@ func (t *benchTable) request(ctx context.Context, isGet bool) error {
 }
 
 func (t *benchTable) put(ctx context.Context, entries ...kv.KV) error {
-	ctx, cancel := t.within(ctx)
+	ctx, cancel := t.withTimeout(ctx)
 	defer cancel()
 	_, err := t.client.Put(ctx, t.name, entries)
 	return err
 }
 
 func (t *benchTable) get(ctx context.Context, i int) error {
-	ctx, cancel := t.within(ctx)
+	ctx, cancel := t.withTimeout(ctx)
 	defer cancel()
 	value, err := t.client.Value(ctx, t.name, benchKey(i))
 	if err == nil && !t.isValueOf(i, value) {

@@ -8,21 +8,21 @@ import (
 	"github.com/kvnode/kvnode/plugins/gauge"
 )
 
-// benchFigures is what a load has measured.
-type benchFigures struct {
+// benchStats is what a load has measured.
+type benchStats struct {
 	Elapsed     time.Duration `json:"elapsed_ns"`
 	Interrupted bool          `json:"interrupted"`
 	// PerSecond counts the requests that succeeded.
-	PerSecond float64        `json:"per_second"`
-	Get       requestFigures `json:"get"`
-	Put       requestFigures `json:"put"`
-	All       requestFigures `json:"all"`
+	PerSecond float64      `json:"per_second"`
+	Get       requestStats `json:"get"`
+	Put       requestStats `json:"put"`
+	All       requestStats `json:"all"`
 
 	firstError error
 }
 
-// requestFigures are those of one kind of request.
-type requestFigures struct {
+// requestStats are those of one kind of request.
+type requestStats struct {
 	// Requests counts all that were due. Missed ones were still waiting when the run ended.
 	Requests int64 `json:"requests"`
 	Failed   int64 `json:"failed"`
@@ -40,19 +40,19 @@ type percentiles struct {
 	Max  time.Duration `json:"max_ns"`
 }
 
-// benchTally counts requests in a fixed amount of memory. Safe for concurrent use.
-type benchTally struct {
+// benchRecorder counts requests in a fixed amount of memory. Safe for concurrent use.
+type benchRecorder struct {
 	mu            sync.Mutex // guards what follows
-	get, put, all requestTally
+	get, put, all requestRecorder
 	firstError    error
 }
 
-type requestTally struct {
+type requestRecorder struct {
 	requests, failed, missed int64
 	latency, service         gauge.Histogram
 }
 
-func (t *benchTally) add(isGet bool, latency, service time.Duration, err error) {
+func (t *benchRecorder) add(isGet bool, latency, service time.Duration, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.firstError = cmp.Or(t.firstError, err)
@@ -66,7 +66,7 @@ func (t *benchTally) add(isGet bool, latency, service time.Duration, err error) 
 	}
 }
 
-func (t *benchTally) miss(isGet bool, n int64, waited time.Duration) {
+func (t *benchRecorder) miss(isGet bool, n int64, waited time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, r := range t.kindsLocked(isGet) {
@@ -76,24 +76,24 @@ func (t *benchTally) miss(isGet bool, n int64, waited time.Duration) {
 	}
 }
 
-func (t *benchTally) kindsLocked(isGet bool) [2]*requestTally {
+func (t *benchRecorder) kindsLocked(isGet bool) [2]*requestRecorder {
 	if isGet {
-		return [2]*requestTally{&t.get, &t.all}
+		return [2]*requestRecorder{&t.get, &t.all}
 	}
-	return [2]*requestTally{&t.put, &t.all}
+	return [2]*requestRecorder{&t.put, &t.all}
 }
 
-func (t *benchTally) figures(elapsed time.Duration) benchFigures {
+func (t *benchRecorder) stats(elapsed time.Duration) benchStats {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return benchFigures{
+	return benchStats{
 		Elapsed: elapsed, PerSecond: float64(t.all.requests-t.all.failed-t.all.missed) / max(elapsed, 1).Seconds(),
-		Get: t.get.figures(), Put: t.put.figures(), All: t.all.figures(), firstError: t.firstError,
+		Get: t.get.stats(), Put: t.put.stats(), All: t.all.stats(), firstError: t.firstError,
 	}
 }
 
-func (r *requestTally) figures() requestFigures {
-	return requestFigures{r.requests, r.failed, r.missed, percentilesOf(&r.latency), percentilesOf(&r.service)}
+func (r *requestRecorder) stats() requestStats {
+	return requestStats{r.requests, r.failed, r.missed, percentilesOf(&r.latency), percentilesOf(&r.service)}
 }
 
 func percentilesOf(h *gauge.Histogram) percentiles {

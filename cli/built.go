@@ -12,23 +12,23 @@ import (
 	"github.com/kvnode/kvnode/plugins/project"
 )
 
-// builtHere ends the help of commands that take a module.
-const builtHere = "Without FILE, or where it is a folder, it is the module that 'kvnode plugin build' has made there."
+// builtModuleHelp ends the help of commands that take a module.
+const builtModuleHelp = "Without FILE, or where it is a folder, it is the module that 'kvnode plugin build' has made there."
 
 // moduleFile is the file that the operand FILE of a command stands for: without one, or for a folder, the module that was built of the handler there.
 func (sh *shell) moduleFile(c *cli.Context, file string) (string, error) {
-	if file != "" && !isFolder(file) {
+	if file != "" && !isDir(file) {
 		return file, nil
 	}
-	p, err := sh.built(file)
+	p, err := sh.builtProject(file)
 	if file == "" && errors.Is(err, fs.ErrNotExist) {
 		return "", usagef("FILE is missing: the usage is '%s %s'; it can be left out in the folder of a handler that 'kvnode plugin new' has made", c.Command.HelpName, c.Command.ArgsUsage)
 	}
 	return p.Module(), err
 }
 
-// built is the handler in a folder, the current one unless it is named, whose module is there.
-func (sh *shell) built(dir string) (project.Project, error) {
+// builtProject is the handler in a folder, the current one unless it is named, whose module is there.
+func (sh *shell) builtProject(dir string) (project.Project, error) {
 	if dir == "" {
 		dir = "."
 	}
@@ -45,12 +45,12 @@ func (sh *shell) built(dir string) (project.Project, error) {
 	}
 	source, err := os.Stat(filepath.Join(dir, p.Source))
 	if err == nil && source.ModTime().After(module.ModTime()) {
-		sh.say("kvnode: %s is newer than %s: run 'kvnode plugin build' again", p.Source, p.Module())
+		sh.notef("kvnode: %s is newer than %s: run 'kvnode plugin build' again", p.Source, p.Module())
 	}
 	return p, nil
 }
 
-func isFolder(path string) bool {
+func isDir(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.IsDir()
 }

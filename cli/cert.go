@@ -19,7 +19,7 @@ import (
 
 // For how many days certificates hold. Apple's systems refuse that of a server beyond 825.
 const (
-	authorityDays   = 3650
+	caDays          = 3650
 	certificateDays = 730
 	maxDays         = 36500
 )
@@ -30,7 +30,7 @@ func (sh *shell) certCommand() *cli.Command {
 		Usage: "make certificates for TLS",
 		Subcommands: []*cli.Command{
 			withExamples(&cli.Command{
-				Name: "create-ca", Usage: "make the authority that signs the others", Flags: certFlags(authorityDays), Action: sh.createAuthority,
+				Name: "create-ca", Usage: "make the authority that signs the others", Flags: certFlags(caDays), Action: sh.createCA,
 				Description: "Writes ca.crt, which all nodes and clients get, and ca.key, which none of them needs.",
 			}, "kvnode cert create-ca --dir staging", "kvnode cert create-ca --dir trial --days 30"),
 			withExamples(&cli.Command{
@@ -54,15 +54,15 @@ func certFlags(days int) []cli.Flag {
 	}
 }
 
-func (sh *shell) createAuthority(c *cli.Context) error {
+func (sh *shell) createCA(c *cli.Context) error {
 	if _, err := operands(c, ""); err != nil {
 		return err
 	}
-	end, err := certEnd(c)
+	end, err := certExpiry(c)
 	if err != nil {
 		return err
 	}
-	if err := sh.guardAuthority(c); err != nil {
+	if err := sh.checkOverwriteCA(c); err != nil {
 		return err
 	}
 	authority, err := certs.NewCA("kvnode CA of "+time.Now().UTC().Format(time.DateTime), end)
@@ -75,22 +75,22 @@ func (sh *shell) createAuthority(c *cli.Context) error {
 	return sh.writePair(c, "ca", authority.Pair, end)
 }
 
-// guardAuthority lets nobody replace an authority without hearing what that costs.
-func (sh *shell) guardAuthority(c *cli.Context) error {
+// checkOverwriteCA lets nobody replace an authority without hearing what that costs.
+func (sh *shell) checkOverwriteCA(c *cli.Context) error {
 	const cost = "--force destroys its key, and you have to make all certificates anew and give everybody the new ca.crt"
 	cert, key := pairPaths(c, "ca")
 	there := "there is an authority in " + quoted(c.String("dir")) + " already"
 	switch {
-	case !isThere(cert) && !isThere(key):
+	case !exists(cert) && !exists(key):
 	case c.Bool("force"):
-		sh.say("%s: %s", there, cost)
+		sh.notef("%s: %s", there, cost)
 	default:
 		return cli.Exit(there+": go on with 'kvnode cert create-node NODE'; "+cost, rest.ExitConflict)
 	}
 	return nil
 }
 
-func isThere(path string) bool {
+func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil
 }
@@ -131,7 +131,7 @@ func (sh *shell) createClientCert(c *cli.Context) error {
 	return sh.writePair(c, "client-"+name, pair, end)
 }
 
-func certEnd(c *cli.Context) (time.Time, error) {
+func certExpiry(c *cli.Context) (time.Time, error) {
 	days := c.Int("days")
 	if days < 1 || days > maxDays {
 		return time.Time{}, usagef("--days is a number from 1 to %d, not %d", maxDays, days)
@@ -141,7 +141,7 @@ func certEnd(c *cli.Context) (time.Time, error) {
 
 // signer returns the folder's authority, and when a new certificate ends: with the authority at the latest.
 func signer(c *cli.Context) (*certs.CA, time.Time, error) {
-	end, err := certEnd(c)
+	end, err := certExpiry(c)
 	if err != nil {
 		return nil, end, err
 	}
@@ -164,8 +164,8 @@ func pairPaths(c *cli.Context, name string) (cert, key string) {
 
 func (sh *shell) writePair(c *cli.Context, name string, pair certs.Pair, end time.Time) error {
 	cert, key := pairPaths(c, name)
-	if isThere(cert) && !c.Bool("force") { // before there is a key that does not fit it
-		return &thereError{cert}
+	if exists(cert) && !c.Bool("force") { // before there is a key that does not fit it
+		return &fileExistsError{cert}
 	}
 	if err := sh.writePEM(key, c.Bool("force"), pair.Key, 0o600); err != nil {
 		return err
@@ -173,10 +173,10 @@ func (sh *shell) writePair(c *cli.Context, name string, pair certs.Pair, end tim
 	if err := sh.writePEM(cert, c.Bool("force"), pair.Cert, 0o644); err != nil {
 		return err
 	}
-	return sh.show(c, map[string]any{"certificate": cert, "key": key, "expires": end}, func(w *grid) {
-		w.fact("certificate", printable(cert))
-		w.fact("key", printable(key))
-		w.fact("expires", end.Format(time.DateOnly))
+	return sh.show(c, map[string]any{"certificate": cert, "key": key, "expires": end}, func(w *tableWriter) {
+		w.optionalRow("certificate", printable(cert))
+		w.optionalRow("key", printable(key))
+		w.optionalRow("expires", end.Format(time.DateOnly))
 	})
 }
 
@@ -185,7 +185,7 @@ func (sh *shell) writePEM(path string, force bool, text []byte, mode fs.FileMode
 	return sh.writeFile(path, force, func(to io.Writer) error {
 		_, err := to.Write(text)
 		if file, ok := to.(*os.File); ok {
-			err = errors.Join(err, file.Chmod(mode), unlessGone(inheritAccess(file, path)))
+			err = errors.Join(err, file.Chmod(mode), ignoreNotExist(inheritAccess(file, path)))
 		}
 		return err
 	})

@@ -39,11 +39,11 @@ func (e *fileError) Error() string { return e.message }
 
 // shell is where one run of the program reads and writes.
 type shell struct {
-	// onlyReads says that the command writes nothing to the cluster.
-	onlyReads bool
+	// readOnly says that the command writes nothing to the cluster.
+	readOnly bool
 
-	stdin        io.Reader
-	stdout, talk io.Writer
+	stdin          io.Reader
+	stdout, stderr io.Writer
 	// screen is where progress is drawn: stderr if that is a terminal, else nil.
 	screen io.Writer
 	// json says that programs read the output, and the talk too.
@@ -56,7 +56,7 @@ type shell struct {
 // Run runs the command line args, whose first element is the program's name, and returns the exit code. When ctx ends, it ends what it does in
 // order: a node leaves its cluster, a watch stops.
 func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	sh := &shell{stdin: stdin, stdout: stdout, talk: stderr}
+	sh := &shell{stdin: stdin, stdout: stdout, stderr: stderr}
 	if isTerminal(stderr) {
 		sh.screen = stderr
 	}
@@ -64,26 +64,26 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	if len(args) > 2 && args[1] == completeWord {
 		return sh.report(sh.complete(ctx, app, args[2:]))
 	}
-	line, err := arrange(app, args)
-	sh.onlyReads = len(line.levels) > 1 && onlyReads(line.levels[len(line.levels)-1].command.Name)
+	line, err := parseCommandLine(app, args)
+	sh.readOnly = len(line.levels) > 1 && isReadOnly(line.levels[len(line.levels)-1].command.Name)
 	sh.login.typed = line.levels[0].values()
 	if len(line.levels) > 1 && line.levels[1].command.Name == "start" {
 		var flush func()
 		stderr, flush = sh.queueStderr(stderr)
 		defer flush()
-		sh.talk, app.ErrWriter = stderr, stderr
+		sh.stderr, app.ErrWriter = stderr, stderr
 	}
 	if line.asksForJSON() {
-		objects := &objectWriter{w: stderr}
-		defer objects.end()
-		sh.json, sh.talk, app.ErrWriter = true, objects, objects
+		objects := &jsonLineWriter{w: stderr}
+		defer objects.flush()
+		sh.json, sh.stderr, app.ErrWriter = true, objects, objects
 	}
 	switch {
 	case err != nil:
 	case line.help, len(line.levels) == 1 && len(line.operands) == 0:
 		err = sh.showHelp(app, line)
 	default:
-		err = app.RunContext(ctx, line.ordered())
+		err = app.RunContext(ctx, line.canonicalArgs())
 	}
 	return sh.report(err)
 }
@@ -107,10 +107,10 @@ func (sh *shell) app() *cli.App {
 		OnUsageError:   onUsageError,
 		Reader:         sh.stdin,
 		Writer:         sh.stdout,
-		ErrWriter:      sh.talk,
+		ErrWriter:      sh.stderr,
 	}
 	app.Flags = append(append(app.Flags, loginFlags()...), helpFlag())
-	prepare(app.Commands)
+	disableBuiltinHelp(app.Commands)
 	return app
 }
 
@@ -150,8 +150,8 @@ func helpFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "help", Aliases: []string{"h"}, Usage: "show help"}
 }
 
-// prepare switches off what urfave/cli would do on its own: a command "help" within every command would swallow a key of that name.
-func prepare(commands []*cli.Command) {
+// disableBuiltinHelp switches off what urfave/cli would do on its own: a command "help" within every command would swallow a key of that name.
+func disableBuiltinHelp(commands []*cli.Command) {
 	for _, c := range commands {
 		c.HideHelp, c.HideHelpCommand = true, true
 		c.Flags = append(c.Flags, helpFlag())
@@ -159,7 +159,7 @@ func prepare(commands []*cli.Command) {
 		if len(c.Subcommands) > 0 && c.Action == nil {
 			c.Action, c.ArgsUsage = needsVerb, verb
 		}
-		prepare(c.Subcommands)
+		disableBuiltinHelp(c.Subcommands)
 	}
 }
 
@@ -185,7 +185,7 @@ func needsVerb(c *cli.Context) error {
 	for i, sub := range c.Command.Subcommands {
 		names[i] = sub.Name
 	}
-	return usagef("%s needs a verb: %s", c.Command.HelpName, joined(names))
+	return usagef("%s needs a verb: %s", c.Command.HelpName, joinList(names))
 }
 
 func isTerminal(stream any) bool {

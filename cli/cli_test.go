@@ -63,7 +63,7 @@ func TestScripts(t *testing.T) {
 				}
 				env.Setenv(name, path)
 			}
-			env.Values[houseKey{}] = &house{addrs: map[string]string{}, routes: map[string]string{}}
+			env.Values[scriptStateKey{}] = &scriptState{addrs: map[string]string{}, routes: map[string]string{}}
 			cache, err := exec.CommandContext(context.Background(), "go", "env", "GOCACHE").Output()
 			if err != nil {
 				return err
@@ -77,16 +77,16 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// house is what a script has started.
-type house struct {
+// scriptState is what a script has started.
+type scriptState struct {
 	store         *resttest.Store
 	addrs, routes map[string]string
 }
 
-type houseKey struct{}
+type scriptStateKey struct{}
 
-func houseOf(ts *testscript.TestScript) *house {
-	h, ok := ts.Value(houseKey{}).(*house)
+func stateOf(ts *testscript.TestScript) *scriptState {
+	h, ok := ts.Value(scriptStateKey{}).(*scriptState)
 	if !ok {
 		ts.Fatalf("the script has no house")
 	}
@@ -99,7 +99,7 @@ type deferring struct{ *testscript.TestScript }
 func (d deferring) Cleanup(end func()) { d.Defer(end) }
 
 func fakeNode(ts *testscript.TestScript, _ bool, _ []string) {
-	h := houseOf(ts)
+	h := stateOf(ts)
 	h.store = resttest.New(deferring{ts})
 	server, err := rest.NewServer(rest.Config{Store: h.store})
 	ts.Check(err)
@@ -117,7 +117,7 @@ func fakeNode(ts *testscript.TestScript, _ bool, _ []string) {
 }
 
 func realNode(ts *testscript.TestScript, _ bool, args []string) {
-	h := houseOf(ts)
+	h := stateOf(ts)
 	config := kvnode.Config{HTTP: "127.0.0.1:0", Route: "127.0.0.1:0", Cluster: ts.Name()}
 	if args[0] == "--disc" {
 		args = args[1:]
@@ -142,7 +142,7 @@ func realNode(ts *testscript.TestScript, _ bool, args []string) {
 }
 
 func ask(ts *testscript.TestScript, _ bool, args []string) {
-	h := houseOf(ts)
+	h := stateOf(ts)
 	ts.Setenv("KVNODE_ADDR", h.addrs[args[0]])
 	ts.Setenv("ROUTE", h.routes[args[0]])
 }
@@ -166,7 +166,7 @@ func exits(ts *testscript.TestScript, _ bool, args []string) {
 func fake(ts *testscript.TestScript, _ bool, args []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), scriptTimeout)
 	defer cancel()
-	store := houseOf(ts).store
+	store := stateOf(ts).store
 	switch args[0] {
 	case "ready", "unready":
 		store.SetReady(args[0] == "ready", "")

@@ -43,34 +43,34 @@ func (sh *shell) members(c *cli.Context) error {
 	if _, err := operands(c, ""); err != nil {
 		return err
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		members, err := client.Members(ctx)
 		if err != nil {
 			return fmt.Errorf("list members: %w", err)
 		}
-		sh.sayLacking(members)
+		sh.noteOutdated(members)
 		if hasSeats(members) {
 			voters, _ := client.Voters(ctx) // for a warning alone; a voter may be no member any more
-			sh.warnOfFew(voters.Names())
+			sh.warnFewVoters(voters.Names())
 		}
-		return sh.show(c, members, func(w *grid) { fillMembers(w, members) })
+		return sh.show(c, members, func(w *tableWriter) { fillMembers(w, members) })
 	})
 }
 
-// sayLacking names the members that hold back what the latest release has brought.
-func (sh *shell) sayLacking(members []kv.Member) {
+// noteOutdated names the members that hold back what the latest release has brought.
+func (sh *shell) noteOutdated(members []kv.Member) {
 	var latest kv.Release
 	for _, m := range members {
 		latest = max(latest, m.Release)
 	}
-	var lacking []string
+	var outdated []string
 	for _, m := range members {
 		if m.Release > 0 && m.Release < latest { // the first release answers without
-			lacking = append(lacking, cut(m.Name))
+			outdated = append(outdated, truncate(m.Name))
 		}
 	}
-	if len(lacking) > 0 {
-		sh.say("what release %d has brought waits until these are upgraded, or forgotten: %s", latest, strings.Join(lacking, ", "))
+	if len(outdated) > 0 {
+		sh.notef("what release %d has brought waits until these are upgraded, or forgotten: %s", latest, strings.Join(outdated, ", "))
 	}
 }
 
@@ -79,7 +79,7 @@ func (sh *shell) forget(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		var unknown error // the first
 		for _, name := range names {
 			switch err := client.Forget(ctx, name); {
@@ -97,7 +97,7 @@ func (sh *shell) forget(c *cli.Context) error {
 	})
 }
 
-func fillMembers(w *grid, members []kv.Member) {
+func fillMembers(w *tableWriter, members []kv.Member) {
 	head := []any{"NODE", "INCARNATION", "HTTP", "ROUTE", "CONNECTED", "READY", "RESTARTS", "UPTIME", "RELEASE", "DISC"}
 	if hasSeats(members) {
 		head = append(head, "ROLE", "LAG")
@@ -109,7 +109,7 @@ func fillMembers(w *grid, members []kv.Member) {
 			name += " (asked)"
 		}
 		cells := []any{
-			name, short(m.Incarnation.String()), orDash(m.HTTP), orDash(m.Route), yesNo(m.Connected), yesNo(m.Ready),
+			name, shortHash(m.Incarnation.String()), orDash(m.HTTP), orDash(m.Route), yesNo(m.Connected), yesNo(m.Ready),
 			m.Restarts, orDash(m.Uptime), max(m.Release, 1), yesNo(m.Disc), roleOf(m.Seat), lagOf(m.Seat),
 		}
 		w.row(cells[:len(head)]...)
@@ -124,16 +124,16 @@ func (sh *shell) status(c *cli.Context) error {
 	if _, err := operands(c, ""); err != nil {
 		return err
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		status, err := client.Status(ctx)
 		if err != nil {
 			return fmt.Errorf("ask for the status: %w", err)
 		}
-		return sh.show(c, status, func(w *grid) { fillStatus(w, status) })
+		return sh.show(c, status, func(w *tableWriter) { fillStatus(w, status) })
 	})
 }
 
-func fillStatus(w *grid, s kv.Status) {
+func fillStatus(w *tableWriter, s kv.Status) {
 	connected := 0
 	for _, m := range s.Members {
 		if m.Connected {
@@ -148,11 +148,11 @@ func fillStatus(w *grid, s kv.Status) {
 	w.row("restarts", s.Restarts)
 	w.row("members", fmt.Sprintf("%d known, %d connected", len(s.Members), connected))
 	w.row("release", fmt.Sprintf("%d is understood by all known members", max(s.Release, 1)))
-	w.fact("routes", s.Routes)
-	w.fact("network", s.Network)
-	w.fact("disc", s.Disc)
-	w.fact("consistent", describeCopy(s.Consistent))
-	w.fact("users", s.Users)
+	w.optionalRow("routes", s.Routes)
+	w.optionalRow("network", s.Network)
+	w.optionalRow("disc", s.Disc)
+	w.optionalRow("consistent", describeReplica(s.Consistent))
+	w.optionalRow("users", s.Users)
 	if s.Exposed {
 		w.row("warning", health.ExposedWarning)
 	}
@@ -193,5 +193,5 @@ func (sh *shell) version(c *cli.Context) error {
 			}
 		}
 	}
-	return sh.show(c, v, func(w *grid) { w.row("kvnode", v.Version, orDash(short(v.Revision)), v.Go) })
+	return sh.show(c, v, func(w *tableWriter) { w.row("kvnode", v.Version, orDash(shortHash(v.Revision)), v.Go) })
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// healthPause is the time between two rounds of --wait.
-const healthPause = 200 * time.Millisecond
+// healthPollInterval is the time between two rounds of --wait.
+const healthPollInterval = 200 * time.Millisecond
 
 func (sh *shell) healthCommand() *cli.Command {
 	return withExamples(&cli.Command{
@@ -41,29 +41,29 @@ func (sh *shell) health(c *cli.Context) error {
 	if err := sh.show(c, members, members.fill); err != nil {
 		return err
 	}
-	return members.verdict()
+	return members.exitError()
 }
 
 // awaitHealth asks until all are well or --wait is over, and returns the last answers.
 func (sh *shell) awaitHealth(c *cli.Context) (clusterHealth, error) {
 	end := time.Now().Add(c.Duration("wait"))
 	for {
-		members, err := sh.askHealth(c)
-		well, hopeless := err == nil && members.verdict() == nil, err != nil && exitCode(err) != rest.ExitUnavailable
-		if well || hopeless || !time.Now().Before(end) {
+		members, err := sh.checkHealth(c)
+		healthy, permanent := err == nil && members.exitError() == nil, err != nil && exitCode(err) != rest.ExitUnavailable
+		if healthy || permanent || !time.Now().Before(end) {
 			return members, err
 		}
 		select {
 		case <-c.Done():
 			return members, err
-		case <-time.After(healthPause):
+		case <-time.After(healthPollInterval):
 		}
 	}
 }
 
-// askHealth asks the node of --addr, and then all members that it knows, side by side.
-func (sh *shell) askHealth(c *cli.Context) (clusterHealth, error) {
-	first, err := sh.reportAt(c, addrsOf(c)...)
+// checkHealth asks the node of --addr, and then all members that it knows, side by side.
+func (sh *shell) checkHealth(c *cli.Context) (clusterHealth, error) {
+	first, err := sh.healthReport(c, addrsOf(c)...)
 	if err != nil {
 		return nil, err
 	}
@@ -71,23 +71,23 @@ func (sh *shell) askHealth(c *cli.Context) (clusterHealth, error) {
 	return clusterHealth(health.Check(first, func(m kv.Member) (health.Report, error) {
 		switch {
 		case isHTTPS(m.HTTP):
-			return sh.reportAt(c, m.HTTP)
+			return sh.healthReport(c, m.HTTP)
 		case secure:
 			return health.Report{}, health.NotAskedError("it has no TLS, and credentials would travel in the clear")
 		}
-		return sh.reportAt(c, "http://"+m.HTTP)
+		return sh.healthReport(c, "http://"+m.HTTP)
 	})), nil
 }
 
 func isHTTPS(addr string) bool { return strings.HasPrefix(strings.ToLower(addr), "https://") }
 
-func (sh *shell) reportAt(c *cli.Context, addrs ...string) (health.Report, error) {
+func (sh *shell) healthReport(c *cli.Context, addrs ...string) (health.Report, error) {
 	client, err := sh.clientOf(c, addrs...)
 	if err != nil {
 		return health.Report{}, err
 	}
 	defer client.Close()
-	ctx, cancel := within(c.Context, c)
+	ctx, cancel := withTimeout(c.Context, c)
 	defer cancel()
 	if !c.IsSet("timeout") {
 		ctx, cancel = context.WithTimeout(ctx, health.Timeout)
@@ -99,7 +99,7 @@ func (sh *shell) reportAt(c *cli.Context, addrs ...string) (health.Report, error
 // clusterHealth prints what was found out about all members.
 type clusterHealth health.Cluster
 
-func (c clusterHealth) fill(w *grid) {
+func (c clusterHealth) fill(w *tableWriter) {
 	w.row("NODE", "HTTP", "HEALTH", "DETAILS")
 	for _, h := range c {
 		details := printable(strings.Join(slices.Concat(h.Problems, h.Notes), "; "))
@@ -107,8 +107,8 @@ func (c clusterHealth) fill(w *grid) {
 	}
 }
 
-// verdict returns the error that the command exits with, nil if all are healthy.
-func (c clusterHealth) verdict() error {
+// exitError returns the error that the command exits with, nil if all are healthy.
+func (c clusterHealth) exitError() error {
 	switch err := health.Cluster(c).Err(); {
 	case err == nil:
 		return nil

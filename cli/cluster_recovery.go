@@ -27,24 +27,24 @@ func (sh *shell) recover(c *cli.Context) error {
 		if err != nil {
 			return fmt.Errorf("recover: %w", err)
 		}
-		sh.sayOfRecovery(r)
-		return sh.show(c, r, func(w *grid) {
+		sh.noteRecovery(r)
+		return sh.show(c, r, func(w *tableWriter) {
 			w.row("LOST", "COPY", "VERSION", "DONE")
 			w.row(strings.Join(r.Lost, ","), r.Node, r.Version, yesNo(r.Done))
 		})
 	})
 }
 
-func (sh *shell) sayOfRecovery(r kv.Recovery) {
+func (sh *shell) noteRecovery(r kv.Recovery) {
 	lost := strings.Join(r.Lost, " ")
 	if !r.Done {
-		sh.say("nothing was changed. A recovery keeps all up to version %d; later writes may be gone, though they were answered. "+
+		sh.notef("nothing was changed. A recovery keeps all up to version %d; later writes may be gone, though they were answered. "+
 			"If these voters are gone for good, and not just cut off, run: kvnode cluster recover %s", r.Version, lost)
 		return
 	}
-	sh.say("all up to version %d is kept; later writes are gone if only the lost had them. Give votes to more nodes with 'kvnode cluster voters NODE...', "+
+	sh.notef("all up to version %d is kept; later writes are gone if only the lost had them. Give votes to more nodes with 'kvnode cluster voters NODE...', "+
 		"and take those that stay away off the list with 'kvnode cluster forget NODE...'", r.Version)
-	sh.warnOfFew([]string{r.Node})
+	sh.warnFewVoters([]string{r.Node})
 }
 
 func (sh *shell) adoptCommand() *cli.Command {
@@ -63,14 +63,14 @@ func (sh *shell) adopt(c *cli.Context) error {
 	return sh.stream(c, func(ctx context.Context, client *rest.Client) error {
 		tables, err := client.Adopt(ctx)
 		if err != nil {
-			return fmt.Errorf("adopt: %w%s", err, ifBrokenOff(err))
+			return fmt.Errorf("adopt: %w%s", err, resumeHint(err))
 		}
-		sh.say("these tables have new names now: compare them with the others, and drop what you do not need")
+		sh.notef("these tables have new names now: compare them with the others, and drop what you do not need")
 		return sh.showRestored(c, kv.Restored{Tables: tables, Plugins: []string{}})
 	})
 }
 
-func ifBrokenOff(err error) string {
+func resumeHint(err error) string {
 	if errors.Is(err, kv.ErrUnsupported) {
 		return ""
 	}

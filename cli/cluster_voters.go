@@ -35,7 +35,7 @@ func (sh *shell) voters(c *cli.Context) error {
 	if len(names) > 0 && c.Bool("grow") {
 		return usagef("naming voters fixes their number: give --grow in a command of its own")
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		if len(names) > 0 || c.Bool("grow") {
 			if err := client.SetVoters(ctx, names); err != nil {
 				return fmt.Errorf("choose the voters: %w", err)
@@ -45,8 +45,8 @@ func (sh *shell) voters(c *cli.Context) error {
 		if err != nil {
 			return fmt.Errorf("list the voters: %w", err)
 		}
-		sh.sayOfVoters(v)
-		return sh.show(c, v, func(w *grid) {
+		sh.noteVoters(v)
+		return sh.show(c, v, func(w *tableWriter) {
 			w.row("NODE", "CONNECTED", "ROLE", "LAG")
 			for _, s := range v.Seats {
 				w.row(s.Node, yesNo(s.Connected), roleOf(&s), lagOf(&s))
@@ -55,25 +55,25 @@ func (sh *shell) voters(c *cli.Context) error {
 	})
 }
 
-func (sh *shell) sayOfVoters(v kv.Voters) {
+func (sh *shell) noteVoters(v kv.Voters) {
 	switch {
 	case len(v.Seats) == 0:
-		sh.say("this node has no copy of consistent tables: the first 'kvnode table create --consistency strong' chooses the voters")
+		sh.notef("this node has no copy of consistent tables: the first 'kvnode table create --consistency strong' chooses the voters")
 	case v.Changing:
-		sh.say("a change is under way")
+		sh.notef("a change is under way")
 	case v.Fixed:
-		sh.say("the number of voters is fixed until 'kvnode cluster voters --grow'")
+		sh.notef("the number of voters is fixed until 'kvnode cluster voters --grow'")
 	}
-	sh.warnOfFew(v.Names())
+	sh.warnFewVoters(v.Names())
 }
 
-// warnOfFew says what consistent tables depend on if they cannot spare a voter.
-func (sh *shell) warnOfFew(voters []string) {
+// warnFewVoters says what consistent tables depend on if they cannot spare a voter.
+func (sh *shell) warnFewVoters(voters []string) {
 	switch len(voters) {
 	case 1:
-		sh.say("kvnode: warning: only %s votes: consistent tables stop with that node, and depend on its disc; 'kvnode cluster voters NODE...' names three", quoted(voters[0]))
+		sh.notef("kvnode: warning: only %s votes: consistent tables stop with that node, and depend on its disc; 'kvnode cluster voters NODE...' names three", quoted(voters[0]))
 	case 2:
-		sh.say("kvnode: warning: only %s and %s vote: consistent tables stop with either node, and depend on each disc", quoted(voters[0]), quoted(voters[1]))
+		sh.notef("kvnode: warning: only %s and %s vote: consistent tables stop with either node, and depend on each disc", quoted(voters[0]), quoted(voters[1]))
 	}
 }
 

@@ -28,8 +28,8 @@ func TestTheCommandsForUsersOfRedisAndEtcdWorkAsThePageHasThem(t *testing.T) {
 	typed := strings.NewReplacer("'", "", "all.kvnode", "-")
 	for _, command := range commands {
 		if !strings.HasPrefix(command[1], "watch ") { // it does not end; first.txtar has it
-			_, talk, code := run(t, withAddr(strings.Fields(typed.Replace(command[1])), node.HTTPAddr()))
-			require.Zero(t, code, "%s: %s", command[0], talk)
+			_, errOut, code := run(t, withAddr(strings.Fields(typed.Replace(command[1])), node.HTTPAddr()))
+			require.Zero(t, code, "%s: %s", command[0], errOut)
 		}
 	}
 }

@@ -16,8 +16,8 @@ import (
 const (
 	// completeWord is the first argument by which the scripts ask what may follow a command line.
 	completeWord = "__complete"
-	// completePatience is how long a press of the tab key waits for a node, unless --timeout is typed.
-	completePatience = time.Second
+	// completeTimeout is how long a press of the tab key waits for a node, unless --timeout is typed.
+	completeTimeout = time.Second
 )
 
 //go:embed completion
@@ -42,44 +42,44 @@ func (sh *shell) completion(c *cli.Context) error {
 	}
 	script, err := completionScripts.ReadFile("completion/kvnode." + args[0])
 	if err != nil {
-		return usagef("there is no completion for %s: use one of %s", quoted(args[0]), joined(shells()))
+		return usagef("there is no completion for %s: use one of %s", quoted(args[0]), joinList(shells()))
 	}
 	_, err = sh.stdout.Write(script)
-	return asOutput(err)
+	return wrapOutputError(err)
 }
 
 // complete prints what the last of some arguments may become. The first line says which paths the shell
 // is to add: "file", "directory" or none. Each further one has a word, and perhaps a tab and its meaning.
 func (sh *shell) complete(ctx context.Context, app *cli.App, args []string) error {
-	before, begun := args[:len(args)-1], args[len(args)-1]
-	line, _ := arrange(app, slices.Concat([]string{app.Name}, before)) // it is not finished, so it has mistakes
-	o, begun := line.offerFor(begun)
+	before, partial := args[:len(args)-1], args[len(args)-1]
+	line, _ := parseCommandLine(app, slices.Concat([]string{app.Name}, before)) // it is not finished, so it has mistakes
+	o, partial := line.completionsFor(partial)
 	if o.fromNode != nil {
 		o.add(sh.namesAtNode(ctx, app, line, o.fromNode)...)
 	}
 	lines := []string{o.paths}
 	seen := map[string]bool{}
 	for _, w := range o.words {
-		if strings.HasPrefix(w.term, begun) && !seen[w.term] {
+		if strings.HasPrefix(w.term, partial) && !seen[w.term] {
 			seen[w.term] = true
 			lines = append(lines, strings.TrimSuffix(w.term+"\t"+w.text, "\t"))
 		}
 	}
 	_, err := io.WriteString(sh.stdout, strings.Join(lines, "\n")+"\n")
-	return asOutput(err)
+	return wrapOutputError(err)
 }
 
 // namesAtNode asks the node that the line names so far. It returns only what a shell takes for one plain
 // word, and nothing when anything fails: a message would land in the line that somebody types.
-func (sh *shell) namesAtNode(ctx context.Context, app *cli.App, line *arranger, list lister) (names []string) {
+func (sh *shell) namesAtNode(ctx context.Context, app *cli.App, line *commandLine, list lister) (names []string) {
 	sh.stdin = nil // nobody is asked for a password
 	sh.login.typed = line.levels[0].values()
 	app.Action = func(c *cli.Context) error {
-		return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+		return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 			names = list(ctx, client)
 			return nil
 		})
 	}
-	_ = app.RunContext(ctx, append([]string{app.Name, "--timeout=" + completePatience.String()}, line.levels[0].given...))
+	_ = app.RunContext(ctx, append([]string{app.Name, "--timeout=" + completeTimeout.String()}, line.levels[0].given...))
 	return slices.DeleteFunc(names, func(name string) bool { return !isShellWord(name) })
 }

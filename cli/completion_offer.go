@@ -14,43 +14,43 @@ import (
 // lister asks a node for the names of one kind of thing.
 type lister func(context.Context, *rest.Client) []string
 
-// offer is what may stand at one place of a command line.
-type offer struct {
+// completions is what may stand at one place of a command line.
+type completions struct {
 	words    []listItem
 	fromNode lister
 	// paths is "file" or "directory" where the shell is to offer those.
 	paths string
 }
 
-// offerFor says what may follow the line, and which part of the word that is begun it replaces.
-func (a *arranger) offerFor(begun string) (o offer, part string) {
-	name, value, hasValue := strings.Cut(strings.TrimLeft(begun, "-"), "=")
+// completionsFor says what may follow the line, and which part of the word that is begun it replaces.
+func (a *commandLine) completionsFor(partial string) (o completions, part string) {
+	name, value, hasValue := strings.Cut(strings.TrimLeft(partial, "-"), "=")
 	switch {
-	case a.isLost:
-	case a.open != "":
-		o.addValues(a.flags(), a.open)
-	case a.literal || !strings.HasPrefix(begun, "-"):
-		a.offerOperand(&o)
+	case a.hasUnknownCommand:
+	case a.pendingFlag != "":
+		o.addValues(a.flags(), a.pendingFlag)
+	case a.literal || !strings.HasPrefix(partial, "-"):
+		a.completeOperand(&o)
 	case hasValue:
 		o.addValues(a.flags(), name)
 		return o, value
 	default:
 		for _, flag := range visible(a.flags()) {
-			o.words = append(o.words, listItem{dashed(flag.Names()[0]), meaningOf(flag)})
+			o.words = append(o.words, listItem{dashed(flag.Names()[0]), descriptionOf(flag)})
 		}
 	}
-	return o, begun
+	return o, partial
 }
 
 // flags are those that may be given here, the innermost first.
-func (a *arranger) flags() (flags []cli.Flag) {
+func (a *commandLine) flags() (flags []cli.Flag) {
 	for _, l := range slices.Backward(a.levels) {
 		flags = append(flags, l.flags...)
 	}
 	return flags
 }
 
-func (a *arranger) offerOperand(o *offer) {
+func (a *commandLine) completeOperand(o *completions) {
 	at := len(a.operands)
 	if at == 0 && !a.literal {
 		o.words = commandItems(a.last().commands)
@@ -71,21 +71,21 @@ func (a *arranger) offerOperand(o *offer) {
 	}
 }
 
-func (o *offer) add(words ...string) {
+func (o *completions) add(words ...string) {
 	for _, w := range words {
 		o.words = append(o.words, listItem{term: w})
 	}
 }
 
-func (o *offer) addValues(flags []cli.Flag, name string) {
-	if flag, ok := find(flags, name).(cli.DocGenerationFlag); ok && flag.TakesValue() {
+func (o *completions) addValues(flags []cli.Flag, name string) {
+	if flag, ok := findFlag(flags, name).(cli.DocGenerationFlag); ok && flag.TakesValue() {
 		o.add(choicesOf(name)...)
 		o.addKind(placeholderOf(flag))
 	}
 }
 
 // addKind offers what the help calls so.
-func (o *offer) addKind(placeholder string) {
+func (o *completions) addKind(placeholder string) {
 	switch placeholder {
 	case "TABLE":
 		o.fromNode = tableNames

@@ -16,15 +16,15 @@ import (
 // offered returns what completion prints for a line, without the meanings.
 func offered(t *testing.T, line string) string {
 	t.Helper()
-	out, talk, code := run(t, strings.Split("__complete "+line, " "))
+	out, errOut, code := run(t, strings.Split("__complete "+line, " "))
 	require.Zero(t, code)
-	require.Empty(t, talk)
+	require.Empty(t, errOut)
 	return strings.Join(strings.Fields(regexp.MustCompile(`\t.*`).ReplaceAllString(out, "")), " ")
 }
 
 func TestCompletionOffersWhatMayStandThere(t *testing.T) {
 	t.Parallel()
-	addr := filled(t)
+	addr := startExampleNode(t)
 	for line, want := range map[string]string{
 		"ta": "table", "help ta": "table", "table c": "create clear", "help get ": "", "nosuch ": "",
 		"get ": "carts sessions", "get carts ": "", "get --siblings s": "sessions", "get -- --s": "",

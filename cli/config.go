@@ -22,9 +22,9 @@ func (sh *shell) configCommand() *cli.Command {
 	}, examples...)
 }
 
-// checkNodeLine refuses what a node would pass over on its command line, and so be open to all.
+// checkNodeArgs refuses what a node would pass over on its command line, and so be open to all.
 // The variables of a client may well be set where a node starts.
-func (sh *shell) checkNodeLine(c *cli.Context) error {
+func (sh *shell) checkNodeArgs(c *cli.Context) error {
 	for _, flag := range loginFlags() {
 		name := flag.Names()[0]
 		if _, typed := sh.login.typed[name]; typed {
@@ -48,7 +48,7 @@ type settingJSON struct {
 }
 
 func (sh *shell) showConfig(c *cli.Context) error {
-	if err := sh.checkNodeLine(c); err != nil {
+	if err := sh.checkNodeArgs(c); err != nil {
 		return err
 	}
 	config, err := readConfiguration(c)
@@ -61,7 +61,7 @@ func (sh *shell) showConfig(c *cli.Context) error {
 			all = append(all, settingJSON{Name: s.name, Value: s.value(), Source: source, Where: where})
 		}
 	}
-	return sh.show(c, all, func(w *grid) {
+	return sh.show(c, all, func(w *tableWriter) {
 		w.row("SETTING", "VALUE", "FROM")
 		for _, s := range all {
 			text := fmt.Sprint(s.Value)

@@ -24,9 +24,9 @@ import (
 const (
 	// maxConfigBytes bounds a configuration file.
 	maxConfigBytes = 64 << 10
-	// maxConfigOpenings bounds what may open a list or a map: the parser's memory grows with the
+	// maxConfigNesting bounds what may open a list or a map: the parser's memory grows with the
 	// square of their depth.
-	maxConfigOpenings = 1000
+	maxConfigNesting = 1000
 )
 
 // configFile is a YAML file that maps the names of settings to values, or to lists of them. A value
@@ -34,12 +34,12 @@ const (
 type configFile struct {
 	path  string
 	lines []string
-	given map[string][]givenValue
+	given map[string][]sourcedValue
 }
 
 // readConfigFile returns the values of a file, by setting; an empty path is no file.
-func readConfigFile(path string) (map[string][]givenValue, error) {
-	f := &configFile{path: path, given: map[string][]givenValue{}}
+func readConfigFile(path string) (map[string][]sourcedValue, error) {
+	f := &configFile{path: path, given: map[string][]sourcedValue{}}
 	if path == "" {
 		return f.given, nil
 	}
@@ -67,8 +67,8 @@ func configText(path string) (string, error) {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}
 	text := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(raw))
-	if len(regexp.MustCompile(`[\[{]|[-?:]\s`).FindAllStringIndex(text, -1)) > maxConfigOpenings {
-		return "", fmt.Errorf("%s has more than %d keys, list items and brackets: is it the right file?", path, maxConfigOpenings)
+	if len(regexp.MustCompile(`[\[{]|[-?:]\s`).FindAllStringIndex(text, -1)) > maxConfigNesting {
+		return "", fmt.Errorf("%s has more than %d keys, list items and brackets: is it the right file?", path, maxConfigNesting)
 	}
 	return text, nil
 }
@@ -81,13 +81,13 @@ func (f *configFile) parse(text string) error {
 	tree, err := parser.ParseBytes([]byte(text), 0)
 	if wrong, ok := errors.AsType[yaml.Error](err); ok && wrong.GetToken() != nil {
 		at := f.at(wrong.GetToken())
-		return at.errorf("%s%s", withoutLogins(wrong.GetMessage()), syntaxHint(f.lines[at.line-1]))
+		return at.errorf("%s%s", redactCredentials(wrong.GetMessage()), syntaxHint(f.lines[at.line-1]))
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", f.path, err)
 	}
 	for _, document := range tree.Docs {
-		if err := f.takeDocument(document.Body); err != nil {
+		if err := f.parseDocument(document.Body); err != nil {
 			return err
 		}
 	}
@@ -112,7 +112,7 @@ func syntaxHint(line string) string {
 	return ""
 }
 
-func (f *configFile) takeDocument(body ast.Node) error {
+func (f *configFile) parseDocument(body ast.Node) error {
 	switch body := body.(type) {
 	case nil, *ast.NullNode, *ast.DirectiveNode:
 		return nil
@@ -121,7 +121,7 @@ func (f *configFile) takeDocument(body ast.Node) error {
 			return f.at(body.GetToken()).errorf("this is a second document: remove the '---' before it")
 		}
 		for _, pair := range body.Values {
-			if err := f.takePair(pair); err != nil {
+			if err := f.parsePair(pair); err != nil {
 				return err
 			}
 		}
@@ -131,7 +131,7 @@ func (f *configFile) takeDocument(body ast.Node) error {
 	}
 }
 
-func (f *configFile) takePair(pair *ast.MappingValueNode) error {
+func (f *configFile) parsePair(pair *ast.MappingValueNode) error {
 	s, err := f.settingAt(pair.Key.GetToken())
 	if err != nil {
 		return err
@@ -142,7 +142,7 @@ func (f *configFile) takePair(pair *ast.MappingValueNode) error {
 		nodes = list.Values
 	}
 	for _, node := range nodes {
-		if err := f.takeValue(s, node); err != nil {
+		if err := f.parseValue(s, node); err != nil {
 			return err
 		}
 	}
@@ -164,10 +164,10 @@ func (f *configFile) settingAt(key *token.Token) (setting, error) {
 	if guess := cmp.Or(nearest(names, plain), nearest(names, plain+"-file")); guess != "" {
 		hint = "did you mean " + guess + "?"
 	}
-	return setting{}, f.at(key).errorf("unknown setting %s: %s", quoted(withoutLogins(key.Value)), hint)
+	return setting{}, f.at(key).errorf("unknown setting %s: %s", quoted(redactCredentials(key.Value)), hint)
 }
 
-func (f *configFile) takeValue(s setting, node ast.Node) error {
+func (f *configFile) parseValue(s setting, node ast.Node) error {
 	at, text := f.at(node.GetToken()), node.GetToken().Value
 	switch node := node.(type) {
 	case *ast.StringNode, *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode:
@@ -193,32 +193,32 @@ func (f *configFile) takeValue(s setting, node ast.Node) error {
 		texts[0] = filepath.Join(filepath.Dir(f.path), text)
 	}
 	for _, text := range texts {
-		v := givenValue{text: text, source: fromFile, at: at}
+		v := sourcedValue{text: text, source: fromFile, at: at}
 		if err := s.set(text); err != nil { // a mistake also where a flag overrides it
-			return v.blame(s, err)
+			return v.locateError(s, err)
 		}
 		f.given[s.name] = append(f.given[s.name], v)
 	}
 	return nil
 }
 
-func (f *configFile) at(t *token.Token) filePlace {
-	return filePlace{file: f, line: min(max(t.Position.Line, 1), len(f.lines)), column: max(t.Position.Column, 1)}
+func (f *configFile) at(t *token.Token) filePosition {
+	return filePosition{file: f, line: min(max(t.Position.Line, 1), len(f.lines)), column: max(t.Position.Column, 1)}
 }
 
-// filePlace is a place in a configuration file, counted from 1.
-type filePlace struct {
+// filePosition is a place in a configuration file, counted from 1.
+type filePosition struct {
 	file         *configFile
 	line, column int
 }
 
 // errorf returns an error that shows the line, and a caret below the place. It shows no other line,
 // and of this one nothing that looks like a secret.
-func (p filePlace) errorf(format string, args ...any) error {
+func (p filePosition) errorf(format string, args ...any) error {
 	line := strings.ReplaceAll(p.file.lines[p.line-1], "\t", " ")
-	line = regexp.MustCompile(`(?i)((?:secret|pass|password|token|key)["']?\s*[:=]\s*)\S.*`).ReplaceAllString(line, "${1}"+hiddenLogin)
+	line = regexp.MustCompile(`(?i)((?:secret|pass|password|token|key)["']?\s*[:=]\s*)\S.*`).ReplaceAllString(line, "${1}"+redacted)
 	key := regexp.MustCompile(`^[\w -]+: `).FindString(line)
-	shown := []rune(key + withoutLogins(line[len(key):]))
+	shown := []rune(key + redactCredentials(line[len(key):]))
 	caret := min(p.column-1, len(shown))
 	from := max(0, caret-maxCell)
 	shown = shown[from:min(len(shown), caret+maxCell)]

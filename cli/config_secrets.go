@@ -13,12 +13,12 @@ const (
 	natsURLFile = "nats-url-file"
 )
 
-// hiddenLogin stands where a secret is left out.
-const hiddenLogin = "xxxxx"
+// redacted stands where a secret is left out.
+const redacted = "xxxxx"
 
-// logins returns where users and passwords, or tokens, begin and end in a list of URLs. They may
+// credentialRanges returns where users and passwords, or tokens, begin and end in a list of URLs. They may
 // hold any character, so in doubt it takes too much.
-func logins(urls string) [][2]int {
+func credentialRanges(urls string) [][2]int {
 	var found [][2]int
 	begin := 0
 	schemes := regexp.MustCompile(`\b(nats|tls|wss?|https?)://`).FindAllStringIndex(urls, -1)
@@ -31,21 +31,21 @@ func logins(urls string) [][2]int {
 	return found
 }
 
-// withoutLogins returns a list of URLs as anybody may see it.
-func withoutLogins(urls string) string {
+// redactCredentials returns a list of URLs as anybody may see it.
+func redactCredentials(urls string) string {
 	var b strings.Builder
 	done := 0
-	for _, login := range logins(urls) {
-		b.WriteString(urls[done:login[0]] + hiddenLogin)
+	for _, login := range credentialRanges(urls) {
+		b.WriteString(urls[done:login[0]] + redacted)
 		done = login[1]
 	}
 	return b.String() + urls[done:]
 }
 
-// concealArgs returns a copy of the arguments of the process, and overwrites the logins of
+// redactArgs returns a copy of the arguments of the process, and overwrites the logins of
 // --nats-url in the originals. On Unix these are the very bytes that lists of processes show; they
 // must be os.Args as the runtime has made them.
-func concealArgs(args []string) []string {
+func redactArgs(args []string) []string {
 	copied := make([]string, len(args))
 	for i, arg := range args {
 		copied[i] = strings.Clone(arg)
@@ -55,7 +55,7 @@ func concealArgs(args []string) []string {
 			continue
 		}
 		memory := unsafe.Slice(unsafe.StringData(urls), len(urls))
-		for _, login := range logins(urls) {
+		for _, login := range credentialRanges(urls) {
 			copy(memory[login[0]:], strings.Repeat("x", login[1]-login[0]))
 		}
 	}

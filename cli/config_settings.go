@@ -138,7 +138,7 @@ func (s setting) value() any {
 	switch into := s.into.(type) {
 	case *string:
 		if s.name == natsURL {
-			return withoutLogins(*into)
+			return redactCredentials(*into)
 		}
 		return *into
 	case *[]string:
@@ -171,7 +171,7 @@ func (s setting) set(text string) error {
 	case *[]string:
 		*into = append(*into, text)
 	case *map[string]string:
-		return s.addDetour(into, text)
+		return s.addDialOverride(into, text)
 	case *int:
 		if *into, err = strconv.Atoi(text); *into == 0 { // to a Config, zero is the default
 			return usagef("--%s 0: use a positive number", s.name)
@@ -222,15 +222,15 @@ func (s setting) setSwitch(on *bool, text string) error {
 	return nil
 }
 
-// addDetour reads an address, and the one that is dialled in its place.
-func (s setting) addDetour(detours *map[string]string, text string) error {
+// addDialOverride reads an address, and the one that is dialled in its place.
+func (s setting) addDialOverride(overrides *map[string]string, text string) error {
 	addr, instead, ok := strings.Cut(text, "=")
 	if !ok {
 		return usagef("--%s %s: use HOST:PORT=HOST:PORT", s.name, quoted(text))
 	}
-	if *detours == nil {
-		*detours = map[string]string{}
+	if *overrides == nil {
+		*overrides = map[string]string{}
 	}
-	(*detours)[addr] = instead
+	(*overrides)[addr] = instead
 	return nil
 }

@@ -20,15 +20,15 @@ const (
 	fromDefault     = "default"
 )
 
-// givenValue is the value of a setting, or an element of it, as somebody has written it.
-type givenValue struct {
+// sourcedValue is the value of a setting, or an element of it, as somebody has written it.
+type sourcedValue struct {
 	text   string
 	source string
-	at     filePlace // if the source is the file
+	at     filePosition // if the source is the file
 }
 
-// blame says a mistake in the value, which begins with its flag, in the words of its source.
-func (v givenValue) blame(s setting, err error) error {
+// locateError says a mistake in the value, which begins with its flag, in the words of its source.
+func (v sourcedValue) locateError(s setting, err error) error {
 	switch v.source {
 	case fromFile:
 		return v.at.errorf("%s", strings.TrimPrefix(err.Error(), "--"))
@@ -43,7 +43,7 @@ func (v givenValue) blame(s setting, err error) error {
 type configuration struct {
 	*nodeOptions
 
-	given map[string][]givenValue // by setting; nothing where the default holds
+	given map[string][]sourcedValue // by setting; nothing where the default holds
 }
 
 // readConfiguration puts flags, environment and file together. Each call reads the file anew.
@@ -59,7 +59,7 @@ func readConfiguration(c *cli.Context) (configuration, error) {
 		}
 		for _, v := range given[s.name] {
 			if err := s.set(v.text); err != nil {
-				return configuration{}, v.blame(s, err)
+				return configuration{}, v.locateError(s, err)
 			}
 		}
 	}
@@ -75,28 +75,28 @@ func (c configuration) readNATSURL() error {
 	if c.natsURLFile == "" {
 		return nil
 	}
-	switch url, file := c.strength(natsURL), c.strength(natsURLFile); {
+	switch url, file := c.precedence(natsURL), c.precedence(natsURLFile); {
 	case url > file:
 		c.natsURLFile = ""
 		delete(c.given, natsURLFile)
 		return nil
 	case url == file && c.NATSURL != "":
-		return c.given[natsURLFile][0].blame(setting{name: natsURLFile}, usagef("--%s and --%s are both set: keep one", natsURLFile, natsURL))
+		return c.given[natsURLFile][0].locateError(setting{name: natsURLFile}, usagef("--%s and --%s are both set: keep one", natsURLFile, natsURL))
 	}
 	url, err := readSecret(natsURLFile, c.natsURLFile)
 	c.NATSURL = strings.TrimSpace(url)
-	c.given[natsURL] = []givenValue{{source: fromFile, at: filePlace{file: &configFile{path: c.natsURLFile, lines: []string{url}}, line: 1, column: 1}}}
+	c.given[natsURL] = []sourcedValue{{source: fromFile, at: filePosition{file: &configFile{path: c.natsURLFile, lines: []string{url}}, line: 1, column: 1}}}
 	return err
 }
 
-// strength is the greater, the more sources that of a setting wins over.
-func (c configuration) strength(name string) int {
+// precedence is the greater, the more sources that of a setting wins over.
+func (c configuration) precedence(name string) int {
 	source, _ := c.sourceOf(setting{name: name})
 	return slices.Index([]string{fromDefault, fromFile, fromEnvironment, fromFlag}, source)
 }
 
 // flagValues returns what the command line says of a setting, or else the environment.
-func flagValues(c *cli.Context, s setting) []givenValue {
+func flagValues(c *cli.Context, s setting) []sourcedValue {
 	typed := *c
 	typed.Command = nil // with it, flags that the environment has set are listed too
 	source := fromFlag
@@ -106,11 +106,11 @@ func flagValues(c *cli.Context, s setting) []givenValue {
 		}
 	}
 	if !s.isList() {
-		return []givenValue{{text: fmt.Sprint(c.Value(s.name)), source: source}}
+		return []sourcedValue{{text: fmt.Sprint(c.Value(s.name)), source: source}}
 	}
-	var values []givenValue
+	var values []sourcedValue
 	for _, text := range c.StringSlice(s.name) {
-		values = append(values, givenValue{text: text, source: source})
+		values = append(values, sourcedValue{text: text, source: source})
 	}
 	return values
 }
@@ -123,13 +123,13 @@ func (c configuration) explain(err error) error {
 		return err
 	}
 	s := setting{name: settingOf(wrong.Field)}
-	err = usagef("--%s %s: use %s", s.name, quoted(withoutLogins(wrong.Given)), wrong.Want)
+	err = usagef("--%s %s: use %s", s.name, quoted(redactCredentials(wrong.Given)), wrong.Want)
 	values := c.given[s.name]
 	if len(values) == 0 {
 		return err
 	}
-	i := slices.IndexFunc(values, func(v givenValue) bool { return v.text == wrong.Given })
-	return values[max(i, 0)].blame(s, err)
+	i := slices.IndexFunc(values, func(v sourcedValue) bool { return v.text == wrong.Given })
+	return values[max(i, 0)].locateError(s, err)
 }
 
 // sourceOf says where the value of a setting comes from, and which variable or line it is.

@@ -63,8 +63,8 @@ func journalFlags() []cli.Flag {
 	}
 }
 
-// askConflicts fetches the conflicts that the journalFlags choose, for commands without arguments.
-func (sh *shell) askConflicts(c *cli.Context, tell func([]kv.Conflict) error) error {
+// fetchConflicts fetches the conflicts that the journalFlags choose, for commands without arguments.
+func (sh *shell) fetchConflicts(c *cli.Context, report func([]kv.Conflict) error) error {
 	if _, err := operands(c, ""); err != nil {
 		return err
 	}
@@ -72,12 +72,12 @@ func (sh *shell) askConflicts(c *cli.Context, tell func([]kv.Conflict) error) er
 	if c.Bool("open") {
 		opts = append(opts, kvnode.OnlyOpen())
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		conflicts, err := client.Conflicts(ctx, opts...)
 		if err != nil {
-			return onOneThere("list conflicts"+ofTable(c), err)
+			return stepError("list conflicts"+ofTable(c), err)
 		}
-		return tell(conflicts)
+		return report(conflicts)
 	})
 }
 
@@ -90,16 +90,16 @@ func ofTable(c *cli.Context) string {
 }
 
 func (sh *shell) conflictList(c *cli.Context) error {
-	return sh.askConflicts(c, func(conflicts []kv.Conflict) error {
-		sh.sayNone(c, len(conflicts), "no conflicts that this node knows of")
+	return sh.fetchConflicts(c, func(conflicts []kv.Conflict) error {
+		sh.noteIfEmpty(c, len(conflicts), "no conflicts that this node knows of")
 		values := make([]rest.ConflictJSON, len(conflicts))
 		for i, conflict := range conflicts {
 			values[i] = rest.NewConflictJSON(conflict)
 		}
-		return sh.show(c, values, func(w *grid) {
+		return sh.show(c, values, func(w *tableWriter) {
 			w.row("ID", "TABLE", "KEY", "VERSIONS", "STATE", "VERDICT", "PLUGIN", "MERGER", "OPEN", "TIME")
 			for _, f := range conflicts {
-				w.row(short(f.ID), f.Table, cell(f.Key), len(f.Versions), f.State, orDash(f.Verdict), orDash(f.Plugin), orDash(f.Merger),
+				w.row(shortHash(f.ID), f.Table, cell(f.Key), len(f.Versions), f.State, orDash(f.Verdict), orDash(f.Plugin), orDash(f.Merger),
 					yesNo(f.Open), f.Time.Format(time.RFC3339))
 			}
 		})
@@ -115,18 +115,18 @@ func (sh *shell) conflictShow(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		id := args[0]
 		if len(args) > 1 {
 			if id, err = conflictOf(ctx, client, args[0], args[1]); err != nil {
-				return onOneThere(fmt.Sprintf("show the conflict of %s in %s", quoted(args[1]), quoted(args[0])), err)
+				return stepError(fmt.Sprintf("show the conflict of %s in %s", quoted(args[1]), quoted(args[0])), err)
 			}
 		}
 		conflict, err := client.Conflict(ctx, id)
 		if err != nil {
 			return fmt.Errorf("show conflict %s: %w", quoted(id), err)
 		}
-		return sh.show(c, rest.NewConflictJSON(conflict), func(w *grid) { fillConflict(w, conflict) })
+		return sh.show(c, rest.NewConflictJSON(conflict), func(w *tableWriter) { fillConflict(w, conflict) })
 	})
 }
 
@@ -143,12 +143,12 @@ func conflictOf(ctx context.Context, client *rest.Client, table, key string) (id
 	return last.ID, nil
 }
 
-func fillConflict(w *grid, f kv.Conflict) {
+func fillConflict(w *tableWriter, f kv.Conflict) {
 	w.row("id", f.ID)
 	w.row("table", f.Table)
 	w.row("key", cell(f.Key))
 	w.row("state", f.State)
-	w.fact("verdict", f.Verdict)
+	w.optionalRow("verdict", f.Verdict)
 	if f.Value != nil {
 		w.row("value", cell(f.Value))
 	}
@@ -158,16 +158,16 @@ func fillConflict(w *grid, f kv.Conflict) {
 	if f.Recorded != nil {
 		w.row("recorded", outcome(*f.Recorded))
 	}
-	w.fact("plugin", f.Plugin)
-	w.fact("module", f.SHA256)
+	w.optionalRow("plugin", f.Plugin)
+	w.optionalRow("module", f.SHA256)
 	if f.Fuel > 0 {
 		w.row("fuel", f.Fuel)
 	}
 	if f.Took > 0 {
 		w.row("took", f.Took)
 	}
-	w.fact("merger", f.Merger)
-	w.fact("restarted", f.Restarted)
+	w.optionalRow("merger", f.Merger)
+	w.optionalRow("restarted", f.Restarted)
 	w.row("open", yesNo(f.Open))
 	w.row("time", f.Time.Format(time.RFC3339Nano))
 	if f.Base != nil {

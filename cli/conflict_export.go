@@ -16,34 +16,34 @@ import (
 )
 
 func (sh *shell) conflictExport(c *cli.Context) error {
-	return sh.askConflicts(c, func(conflicts []kv.Conflict) error {
-		e := exported{cases: []fixture.Case{}, without: map[string]int{}}
+	return sh.fetchConflicts(c, func(conflicts []kv.Conflict) error {
+		e := fixtureExport{cases: []fixture.Case{}, without: map[string]int{}}
 		for _, f := range conflicts {
 			e.add(f, c.Bool("want"))
 		}
 		if err := sh.writeCases(c.String("o"), e.cases); err != nil {
 			return err
 		}
-		sh.say("%s", e.summary(c.String("o")))
+		sh.notef("%s", e.summary(c.String("o")))
 		return nil
 	})
 }
 
-// exported are conflicts as fixtures.
-type exported struct {
+// fixtureExport are conflicts as fixtures.
+type fixtureExport struct {
 	cases []fixture.Case
 	// unknown counts the conflicts whose versions the node does not know, without those that have no verdict to expect, by the reason.
 	unknown int
 	without map[string]int
 }
 
-func (e *exported) add(f kv.Conflict, want bool) {
+func (e *fixtureExport) add(f kv.Conflict, want bool) {
 	in := inputOf(f)
 	if len(in.Versions) < 2 { // the journal knows of it by hearsay
 		e.unknown++
 		return
 	}
-	out := fixture.New(fmt.Sprintf("%s/%s %s", f.Table, cell(f.Key), short(f.ID)), in)
+	out := fixture.New(fmt.Sprintf("%s/%s %s", f.Table, cell(f.Key), shortHash(f.ID)), in)
 	if want {
 		var why string
 		if out.Want, why = wantOf(f); out.Want == nil {
@@ -54,8 +54,8 @@ func (e *exported) add(f kv.Conflict, want bool) {
 }
 
 // summary says what was written, and what was not.
-func (e *exported) summary(file string) string {
-	parts := []string{counted(len(e.cases), "conflict") + " written"}
+func (e *fixtureExport) summary(file string) string {
+	parts := []string{plural(len(e.cases), "conflict") + " written"}
 	if file != "" {
 		parts[0] += " to " + printable(file)
 	}
@@ -68,7 +68,7 @@ func (e *exported) summary(file string) string {
 	return strings.Join(parts, "; ")
 }
 
-func counted(n int, noun string) string {
+func plural(n int, noun string) string {
 	if n != 1 {
 		noun += "s"
 	}
@@ -78,14 +78,14 @@ func counted(n int, noun string) string {
 // writeCases writes fixtures to a file, or to stdout.
 func (sh *shell) writeCases(file string, cases []fixture.Case) error {
 	var out bytes.Buffer
-	if err := fixture.Write(escaping{&out}, cases); err != nil {
+	if err := fixture.Write(escapingWriter{&out}, cases); err != nil {
 		return fmt.Errorf("encode the conflicts: %w", err)
 	}
 	if file != "" {
-		return asOutput(os.WriteFile(file, out.Bytes(), 0o644))
+		return wrapOutputError(os.WriteFile(file, out.Bytes(), 0o644))
 	}
 	_, err := out.WriteTo(sh.stdout)
-	return asOutput(err)
+	return wrapOutputError(err)
 }
 
 // inputOf is what a handler is given of a recorded conflict.

@@ -36,12 +36,12 @@ func (sh *shell) conflictReplay(c *cli.Context) error {
 	case q.Plugin != "" && c.String("module") != "":
 		return usagef("give at most one of --plugin and --module")
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		replayed, err := sh.replay(ctx, client, q, c.String("module"))
 		if err != nil {
-			return onOneThere("replay"+ofTable(c), err)
+			return stepError("replay"+ofTable(c), err)
 		}
-		return sh.show(c, rest.NewReplaysJSON(replayed), func(w *grid) { fillReplayed(w, replayed, q.ID != "") })
+		return sh.show(c, rest.NewReplaysJSON(replayed), func(w *tableWriter) { fillReplayed(w, replayed, q.ID != "") })
 	})
 }
 
@@ -70,7 +70,7 @@ func recorded(ctx context.Context, client *rest.Client, q kv.ReplayQuery) ([]kv.
 }
 
 // fillReplayed shows the conflicts that would end otherwise; with whole, also those that would not.
-func fillReplayed(w *grid, all []kv.Replayed, whole bool) {
+func fillReplayed(w *tableWriter, all []kv.Replayed, whole bool) {
 	changed := 0
 	for _, r := range all {
 		if r.Changed {

@@ -13,8 +13,8 @@ import (
 
 func (sh *shell) conflictResolve(c *cli.Context) error {
 	if c.NArg() == 2 {
-		at := &placed{table: c.Args().Get(0), key: c.Args().Get(1)}
-		return usagef("name the conflict that you have looked at by its ID, which %s tells", at.fill("'kvnode conflict show TABLE KEY'"))
+		at := &keyError{table: c.Args().Get(0), key: c.Args().Get(1)}
+		return usagef("name the conflict that you have looked at by its ID, which %s tells", at.expandHint("'kvnode conflict show TABLE KEY'"))
 	}
 	args, err := operands(c, "ID")
 	if err != nil {
@@ -24,13 +24,13 @@ func (sh *shell) conflictResolve(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		written, err := client.Resolve(ctx, args[0], r)
 		if err != nil {
 			return fmt.Errorf("resolve conflict %s: %w", quoted(args[0]), err)
 		}
 		keys := []string{written.Previous[0].Key}
-		return sh.show(c, rest.NewWrittenJSON(keys, written, true), func(w *grid) {
+		return sh.show(c, rest.NewWrittenJSON(keys, written, true), func(w *tableWriter) {
 			w.row("key", cell(keys[0]))
 			w.row("replaced", fmt.Sprintf("%d versions", len(written.Previous[0].Siblings)))
 			w.row("acked", written.Acked)

@@ -22,32 +22,32 @@ func (sh *shell) conflictSettle(c *cli.Context) error {
 	if c.Bool("all") == (len(keys) > 0) {
 		return usagef("give either a key or --all")
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		s, err := client.Settle(ctx, args[0], keys...)
 		if err != nil {
-			return onOneThere("settle conflicts of "+quoted(args[0]), err)
+			return stepError("settle conflicts of "+quoted(args[0]), err)
 		}
-		if err := sh.show(c, s, func(w *grid) { fillSettlement(w, s) }); err != nil {
+		if err := sh.show(c, s, func(w *tableWriter) { fillSettlement(w, s) }); err != nil {
 			return err
 		}
 		if len(keys) > 0 && s.Settled == 0 {
 			return unsettled(args[0], args[1], s)
 		}
-		sh.sayLeft(args[0], s)
+		sh.noteUnsettled(args[0], s)
 		return nil
 	})
 }
 
-// left are conflicts that were not settled, and why.
-type left struct {
+// unsettledGroup are conflicts that were not settled, and why.
+type unsettledGroup struct {
 	what string
 	n    int
 	why  string
 }
 
 // undecided are the conflicts that were left alone because nobody has decided.
-func undecided(s kvnode.Settlement) []left {
-	return []left{
+func undecided(s kvnode.Settlement) []unsettledGroup {
+	return []unsettledGroup{
 		{"kept", s.Kept, "the handler, or the table's policy, keeps all versions"},
 		{"failed", s.Failed, "the handler answered with an error"},
 		{"quarantined", s.Quarantined, "the handler trapped"},
@@ -56,9 +56,9 @@ func undecided(s kvnode.Settlement) []left {
 	}
 }
 
-func fillSettlement(w *grid, s kvnode.Settlement) {
+func fillSettlement(w *tableWriter, s kvnode.Settlement) {
 	w.row("settled", s.Settled)
-	for _, l := range append(undecided(s), left{what: "no conflict", n: s.Single}, left{what: "changed meanwhile", n: s.Changed}) {
+	for _, l := range append(undecided(s), unsettledGroup{what: "no conflict", n: s.Single}, unsettledGroup{what: "changed meanwhile", n: s.Changed}) {
 		if l.n > 0 {
 			w.row(l.what, l.n)
 		}
@@ -70,7 +70,7 @@ func unsettled(table, key string, s kvnode.Settlement) error {
 	step := fmt.Sprintf("settle %s of %s", quoted(key), quoted(table))
 	for _, l := range undecided(s) {
 		if l.n > 0 {
-			return cli.Exit(fmt.Sprintf("%s: nobody has decided, %s: %s", step, l.why, byHand(table)), rest.ExitConflict)
+			return cli.Exit(fmt.Sprintf("%s: nobody has decided, %s: %s", step, l.why, resolveHint(table)), rest.ExitConflict)
 		}
 	}
 	if s.Changed > 0 {
@@ -79,22 +79,22 @@ func unsettled(table, key string, s kvnode.Settlement) error {
 	return cli.Exit(fmt.Sprintf("%s: the key has no conflict: %s lists those that are open", step, openConflicts(table)), rest.ExitNotFound)
 }
 
-// sayLeft says why conflicts were left alone, and what to do about them.
-func (sh *shell) sayLeft(table string, s kvnode.Settlement) {
+// noteUnsettled says why conflicts were left alone, and what to do about them.
+func (sh *shell) noteUnsettled(table string, s kvnode.Settlement) {
 	some := false
 	for _, l := range undecided(s) {
 		if l.n > 0 {
-			sh.say("%d left alone: %s", l.n, l.why)
+			sh.notef("%d left alone: %s", l.n, l.why)
 			some = true
 		}
 	}
 	if some {
-		sh.say("  next: %s", byHand(table))
+		sh.notef("  next: %s", resolveHint(table))
 	}
 }
 
-// byHand is what to do about a conflict that nobody has decided.
-func byHand(table string) string {
+// resolveHint is what to do about a conflict that nobody has decided.
+func resolveHint(table string) string {
 	return "decide by hand with 'kvnode conflict resolve ID', " + openConflicts(table) + " shows the ID"
 }
 

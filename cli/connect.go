@@ -51,33 +51,33 @@ func addrsOf(c *cli.Context) (addrs []string) {
 // clientOf returns a client of these addresses with the login and the certificates that the command
 // line names. The caller closes it. Safe for concurrent use.
 func (sh *shell) clientOf(c *cli.Context, addrs ...string) (*rest.Client, error) {
-	return sh.clientWithPatience(c, 0, addrs)
+	return sh.clientWithStallTimeout(c, 0, addrs)
 }
 
-func (sh *shell) clientWithPatience(c *cli.Context, patience time.Duration, addrs []string) (*rest.Client, error) {
+func (sh *shell) clientWithStallTimeout(c *cli.Context, stallTimeout time.Duration, addrs []string) (*rest.Client, error) {
 	if err := (rest.ClientConfig{Addrs: addrs}).Validate(); err != nil {
-		return nil, usagef("--addr: %s", complaint(err))
+		return nil, usagef("--addr: %s", trimBadRequest(err))
 	}
-	config, err := sh.login.config(globals(c), sh.askPassword, sh.say)
+	config, err := sh.login.config(globals(c), sh.askPassword, sh.notef)
 	if err != nil {
 		return nil, err
 	}
-	config.Addrs, config.Patience = addrs, patience
+	config.Addrs, config.Patience = addrs, stallTimeout
 	client, err := rest.NewClientWith(config)
 	if err != nil {
-		return nil, usagef("%s", complaint(err))
+		return nil, usagef("%s", trimBadRequest(err))
 	}
 	return client, nil
 }
 
-// complaint is what package rest has against a configuration.
-func complaint(err error) string {
+// trimBadRequest is what package rest has against a configuration.
+func trimBadRequest(err error) string {
 	return strings.TrimPrefix(err.Error(), rest.ErrBadRequest.Error()+": ")
 }
 
-// stepToConnect says what to do about a failure on the way to a node, if more is known of it than
+// connectionHint says what to do about a failure on the way to a node, if more is known of it than
 // that nobody answers.
-func stepToConnect(err error) string {
+func connectionHint(err error) string {
 	switch {
 	case errors.Is(err, rest.ErrWantsTLS):
 		return "write https:// before the address, and name the node's authority with --cacert FILE"
@@ -108,17 +108,17 @@ func stepToConnect(err error) string {
 	}
 }
 
-// ask calls do with a client of the node and a context that ends with --timeout.
-func (sh *shell) ask(c *cli.Context, do func(ctx context.Context, client *rest.Client) error) error {
-	return sh.connect(c, requestPatience(c), func(ctx context.Context, client *rest.Client) error {
-		ctx, cancel := within(ctx, c)
+// request calls do with a client of the node and a context that ends with --timeout.
+func (sh *shell) request(c *cli.Context, do func(ctx context.Context, client *rest.Client) error) error {
+	return sh.connect(c, requestStallTimeout(c), func(ctx context.Context, client *rest.Client) error {
+		ctx, cancel := withTimeout(ctx, c)
 		defer cancel()
 		return do(ctx, client)
 	})
 }
 
-// requestPatience lets a request wait for its only node, even a frozen one, for as long as an explicit --timeout says.
-func requestPatience(c *cli.Context) time.Duration {
+// requestStallTimeout lets a request wait for its only node, even a frozen one, for as long as an explicit --timeout says.
+func requestStallTimeout(c *cli.Context) time.Duration {
 	const forever = 100 * 24 * time.Hour
 	if !globals(c).IsSet("timeout") || len(addrsOf(c)) > 1 {
 		return 0
@@ -131,23 +131,23 @@ func (sh *shell) stream(c *cli.Context, do func(ctx context.Context, client *res
 	return sh.connect(c, 0, do)
 }
 
-func (sh *shell) connect(c *cli.Context, patience time.Duration, do func(ctx context.Context, client *rest.Client) error) error {
+func (sh *shell) connect(c *cli.Context, stallTimeout time.Duration, do func(ctx context.Context, client *rest.Client) error) error {
 	ctx, err := sh.withTerms(c)
 	if err != nil {
 		return err
 	}
-	client, err := sh.clientWithPatience(c, patience, addrsOf(c))
+	client, err := sh.clientWithStallTimeout(c, stallTimeout, addrsOf(c))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	return withNearest(c, client, orWantsTLS(c, client, sh.warningOfIgnoredKey(ctx, func(ctx context.Context) error { return do(ctx, client) })))
+	return withSuggestion(c, client, diagnoseTLS(c, client, sh.warnIfKeyIgnored(ctx, func(ctx context.Context) error { return do(ctx, client) })))
 }
 
-// orWantsTLS finds out whether the one node that was asked has hung up because it speaks TLS: net/http
+// diagnoseTLS finds out whether the one node that was asked has hung up because it speaks TLS: net/http
 // says so to a GET, and not to a DELETE or a PATCH.
-func orWantsTLS(c *cli.Context, client *rest.Client, err error) error {
-	if !errors.Is(err, rest.ErrUnreachable) || errors.As(err, new(*net.OpError)) || stepToConnect(err) != "" || len(addrsOf(c)) > 1 {
+func diagnoseTLS(c *cli.Context, client *rest.Client, err error) error {
+	if !errors.Is(err, rest.ErrUnreachable) || errors.As(err, new(*net.OpError)) || connectionHint(err) != "" || len(addrsOf(c)) > 1 {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(c.Context, time.Second)
@@ -174,8 +174,8 @@ func fullAddr(addr string) string {
 	}
 }
 
-// within limits one request.
-func within(ctx context.Context, c *cli.Context) (context.Context, context.CancelFunc) {
+// withTimeout limits one request.
+func withTimeout(ctx context.Context, c *cli.Context) (context.Context, context.CancelFunc) {
 	if limit := c.Duration("timeout"); limit > 0 {
 		return context.WithTimeout(ctx, limit)
 	}

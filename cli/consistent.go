@@ -12,18 +12,18 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// withTermFlags adds the flags that say how a consistent table is read.
-func withTermFlags(flags ...cli.Flag) []cli.Flag {
+// withReadFlags adds the flags that say how a consistent table is read.
+func withReadFlags(flags ...cli.Flag) []cli.Flag {
 	return append(flags,
 		&cli.StringFlag{Name: "read", Usage: "`HOW` a consistent table is read: majority, or local for the node's copy as it is", DefaultText: "majority"},
 		&cli.Uint64Flag{Name: "at-least", Usage: "wait for this `VERSION` of the consistent tables", DefaultText: "any"},
 	)
 }
 
-const onceName = "idempotency-key"
+const idempotencyKeyName = "idempotency-key"
 
-func onceFlag() cli.Flag {
-	return &cli.StringFlag{Name: onceName, Usage: "`NAME` under which a write to consistent tables is applied once, however often it is sent within an hour"}
+func idempotencyKeyFlag() cli.Flag {
+	return &cli.StringFlag{Name: idempotencyKeyName, Usage: "`NAME` under which a write to consistent tables is applied once, however often it is sent within an hour"}
 }
 
 // withTerms returns the command's context, with the terms that its flags name.
@@ -32,40 +32,40 @@ func (sh *shell) withTerms(c *cli.Context) (context.Context, error) {
 	if c.IsSet("read") && read != "majority" && read != "local" {
 		return nil, usagef("--read is majority or local, not %s", quoted(read))
 	}
-	terms := kv.CallOptions{Local: read == "local", AtLeast: c.Uint64("at-least"), IdempotencyKey: c.String(onceName)}
-	if c.IsSet(onceName) && (strings.TrimSpace(terms.IdempotencyKey) == "" || !isPlain(terms.IdempotencyKey)) {
+	terms := kv.CallOptions{Local: read == "local", AtLeast: c.Uint64("at-least"), IdempotencyKey: c.String(idempotencyKeyName)}
+	if c.IsSet(idempotencyKeyName) && (strings.TrimSpace(terms.IdempotencyKey) == "" || !isPlain(terms.IdempotencyKey)) {
 		return nil, usagef("--idempotency-key is empty or has control characters: give a name that no other write has")
 	}
 	if terms.Local {
-		terms.Report = sh.sayBasis
+		terms.Report = sh.noteStaleness
 	}
 	return kv.WithCallOptions(c.Context, terms), nil
 }
 
-// warningOfIgnoredKey does a write, and warns if it had an idempotency key and no consistent table has answered.
-func (sh *shell) warningOfIgnoredKey(ctx context.Context, write func(context.Context) error) error {
+// warnIfKeyIgnored does a write, and warns if it had an idempotency key and no consistent table has answered.
+func (sh *shell) warnIfKeyIgnored(ctx context.Context, write func(context.Context) error) error {
 	terms := kv.CallOptionsOf(ctx)
 	if terms.IdempotencyKey == "" {
 		return write(ctx)
 	}
-	isHeeded := false
-	terms.Report = func(kv.VersionInfo) { isHeeded = true }
+	isHonored := false
+	terms.Report = func(kv.VersionInfo) { isHonored = true }
 	err := write(kv.WithCallOptions(ctx, terms))
-	if err == nil && !isHeeded {
-		sh.say("kvnode: warning: only consistent tables heed --%s: this write is applied each time that it is sent", onceName)
+	if err == nil && !isHonored {
+		sh.notef("kvnode: warning: only consistent tables heed --%s: this write is applied each time that it is sent", idempotencyKeyName)
 	}
 	return err
 }
 
-func (sh *shell) sayBasis(b kv.VersionInfo) {
+func (sh *shell) noteStaleness(b kv.VersionInfo) {
 	if b.Staleness == kv.Forever {
-		sh.say("version %d, of unknown age: the node has reached no leader since it started", b.Version)
+		sh.notef("version %d, of unknown age: the node has reached no leader since it started", b.Version)
 		return
 	}
-	sh.say("version %d, up to date %v ago", b.Version, b.Staleness.Round(time.Millisecond))
+	sh.notef("version %d, up to date %v ago", b.Version, b.Staleness.Round(time.Millisecond))
 }
 
-func fillConsistentTable(w *grid, t kv.TableInfo) {
+func fillStrongTable(w *tableWriter, t kv.TableInfo) {
 	w.row("consistency", t.Options.Consistency)
 	w.row("voters", cell(strings.Join(t.Voters, ", ")))
 	w.row("ack", t.Options.Ack)
@@ -75,8 +75,8 @@ func fillConsistentTable(w *grid, t kv.TableInfo) {
 	w.row("bytes", t.Bytes)
 }
 
-// describeCopy is empty for a node without consistent tables.
-func describeCopy(c *kv.ReplicaStatus) string {
+// describeReplica is empty for a node without consistent tables.
+func describeReplica(c *kv.ReplicaStatus) string {
 	switch {
 	case c == nil:
 		return ""
@@ -86,11 +86,11 @@ func describeCopy(c *kv.ReplicaStatus) string {
 	return fmt.Sprintf("version %d, led by %s", c.Version, c.Leader)
 }
 
-// warnOfVoters says what a consistent table hangs on.
-func (sh *shell) warnOfVoters(t kv.TableInfo) {
+// warnDurability says what a consistent table hangs on.
+func (sh *shell) warnDurability(t kv.TableInfo) {
 	if len(t.Voters) == 1 && t.Options.Storage == kv.InMemory {
-		sh.say("kvnode: warning: the table ends with the node's process: start the node with --data to keep it")
+		sh.notef("kvnode: warning: the table ends with the node's process: start the node with --data to keep it")
 	} else {
-		sh.warnOfFew(t.Voters)
+		sh.warnFewVoters(t.Voters)
 	}
 }

@@ -14,40 +14,40 @@ import (
 // redrawEvery is how often a count is drawn. What ends sooner shows none.
 const redrawEvery = 500 * time.Millisecond
 
-// count is how much of something is done, shown on a terminal alone. Safe for concurrent use.
-type count struct {
+// counter is how much of something is done, shown on a terminal alone. Safe for concurrent use.
+type counter struct {
 	done atomic.Int64
-	// end takes it off the screen, and waits for the goroutine that draws it.
-	end func()
+	// stop takes it off the screen, and waits for the goroutine that draws it.
+	stop func()
 }
 
-// newCount begins to count entries up to a total, 0 when that is not known.
-func (sh *shell) newCount(what string, total int) *count {
-	return startCount(sh.screen, int64(total), func(done int64) string { return what + ": " + counted(int(done), "key") })
+// newCounter begins to count entries up to a total, 0 when that is not known.
+func (sh *shell) newCounter(what string, total int) *counter {
+	return startCounter(sh.screen, int64(total), func(done int64) string { return what + ": " + plural(int(done), "key") })
 }
 
-// newByteCount is newCount for bytes.
-func (sh *shell) newByteCount(what string, total int64) *count {
-	return startCount(sh.screen, total, func(done int64) string { return fmt.Sprintf("%s: %.1f MiB", what, float64(done)/(1<<20)) })
+// newByteCounter is newCounter for bytes.
+func (sh *shell) newByteCounter(what string, total int64) *counter {
+	return startCounter(sh.screen, total, func(done int64) string { return fmt.Sprintf("%s: %.1f MiB", what, float64(done)/(1<<20)) })
 }
 
-// newExportCount counts entries that go to stdout. It is shown only if that is a file: behind a pipe
+// newExportCounter counts entries that go to stdout. It is shown only if that is a file: behind a pipe
 // may be a program that writes to the same terminal.
-func (sh *shell) newExportCount() *count {
+func (sh *shell) newExportCounter() *counter {
 	if _, isFile := sizeOf(sh.stdout); !isFile {
-		return startCount(nil, 0, nil)
+		return startCounter(nil, 0, nil)
 	}
-	return sh.newCount("exporting", 0)
+	return sh.newCounter("exporting", 0)
 }
 
-// startCount draws on a screen, if there is one, also while nothing moves: the time shows that it lives.
-func startCount(screen io.Writer, total int64, describe func(done int64) string) *count {
+// startCounter draws on a screen, if there is one, also while nothing moves: the time shows that it lives.
+func startCounter(screen io.Writer, total int64, describe func(done int64) string) *counter {
 	if screen == nil {
-		return &count{end: func() {}}
+		return &counter{stop: func() {}}
 	}
 	var drawing sync.WaitGroup
 	ended := make(chan struct{})
-	b := &count{end: sync.OnceFunc(func() {
+	b := &counter{stop: sync.OnceFunc(func() {
 		close(ended)
 		drawing.Wait()
 	})}
@@ -55,7 +55,7 @@ func startCount(screen io.Writer, total int64, describe func(done int64) string)
 	return b
 }
 
-func (b *count) draw(bar *progressbar.ProgressBar, total int64, describe func(int64) string, ended <-chan struct{}) {
+func (b *counter) draw(bar *progressbar.ProgressBar, total int64, describe func(int64) string, ended <-chan struct{}) {
 	for began := time.Now(); ; {
 		select {
 		case <-ended:
@@ -82,16 +82,16 @@ func newBar(screen io.Writer, total int64) *progressbar.ProgressBar {
 	)
 }
 
-func (b *count) tell(done int) { b.done.Store(int64(done)) }
+func (b *counter) set(done int) { b.done.Store(int64(done)) }
 
-// metered counts what is read.
-type metered struct {
+// countingReader counts what is read.
+type countingReader struct {
 	io.Reader
 
-	bar *count
+	bar *counter
 }
 
-func (r *metered) Read(p []byte) (int, error) {
+func (r *countingReader) Read(p []byte) (int, error) {
 	n, err := r.Reader.Read(p)
 	r.bar.done.Add(int64(n))
 	return n, err

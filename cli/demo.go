@@ -46,16 +46,16 @@ const (
 
 // demo is one run: the cluster, what is printed, and what happened at the nodes.
 type demo struct {
-	*stage
+	*narrator
 	lab    *kvnode.Lab
 	events *demoEvents
 }
 
 // runDemo plays all acts. Its error says which claim did not hold.
 func runDemo(ctx context.Context, out io.Writer) (err error) {
-	d := &demo{stage: newStage(out), events: newDemoEvents()}
+	d := &demo{narrator: newNarrator(out), events: newDemoEvents()}
 	d.title("kvnode: the user decides what a conflict means")
-	d.say("Three nodes start in this process and meet over real NATS routes on loopback.")
+	d.printf("Three nodes start in this process and meet over real NATS routes on loopback.")
 	d.lab, err = kvnode.OpenLab(ctx, demoNames(), func(c *kvnode.Config) {
 		name := c.Name
 		c.Events = func(e kvnode.Event) { d.events.add(name, e) }
@@ -69,12 +69,12 @@ func runDemo(ctx context.Context, out io.Writer) (err error) {
 			return err
 		}
 	}
-	d.title(fmt.Sprintf("Done: %d claims checked in %.1f s.", d.claims, d.elapsed().Seconds()))
+	d.title(fmt.Sprintf("Done: %d claims checked in %.1f s.", d.checks, d.elapsed().Seconds()))
 	return nil
 }
 
 func (d *demo) write(ctx context.Context) error {
-	d.act("1", "A table, a handler, a first cart")
+	d.step("1", "A table, a handler, a first cart")
 	ada := d.lab.Node("ada")
 	if _, err := ada.CreateTable(ctx, demoTable, kvnode.TableOptions{}); err != nil {
 		return fmt.Errorf("create table: %w", err)
@@ -83,7 +83,7 @@ func (d *demo) write(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("install handler: %w", err)
 	}
-	d.say("Table %s exists everywhere. Its handler %s, written in Go, merges carts: all lines, the larger quantity of each.",
+	d.printf("Table %s exists everywhere. Its handler %s, written in Go, merges carts: all lines, the larger quantity of each.",
 		d.bold(demoTable), d.bold(plugin.Name+"@"+plugin.SHA256[:8]))
 	if err := d.put(ctx, "ada", demoKey, `{"lines":[{"sku":"apple","qty":1}]}`); err != nil {
 		return err
@@ -93,7 +93,7 @@ func (d *demo) write(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := d.claim(value == `{"lines":[{"sku":"apple","qty":1}]}`, "%s reads the cart: %s", name, value); err != nil {
+		if err := d.check(value == `{"lines":[{"sku":"apple","qty":1}]}`, "%s reads the cart: %s", name, value); err != nil {
 			return err
 		}
 	}
@@ -101,14 +101,14 @@ func (d *demo) write(ctx context.Context) error {
 }
 
 func (d *demo) split(ctx context.Context) error {
-	d.act("2", "The network splits: {ada} | {bob, cyd}; both sides go on writing")
+	d.step("2", "The network splits: {ada} | {bob, cyd}; both sides go on writing")
 	d.lab.Cut([]string{"ada"}, []string{"bob", "cyd"})
 	for name, peers := range map[string]int{"ada": 0, "bob": 1, "cyd": 1} {
 		if err := d.lab.AwaitPeers(ctx, name, peers); err != nil {
 			return err
 		}
 	}
-	d.say("The routes are cut: ada sees nobody, bob and cyd see each other.")
+	d.printf("The routes are cut: ada sees nobody, bob and cyd see each other.")
 	if err := d.put(ctx, "ada", demoKey, `{"lines":[{"sku":"apple","qty":3}]}`); err != nil {
 		return err
 	}
@@ -123,36 +123,36 @@ func (d *demo) split(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return d.claim(ada != cyd, "the islands disagree: ada has %s, cyd has %s", ada, cyd)
+	return d.check(ada != cyd, "the islands disagree: ada has %s, cyd has %s", ada, cyd)
 }
 
 func (d *demo) heal(ctx context.Context) error {
-	d.act("3", "The network heals; concurrent versions meet")
+	d.step("3", "The network heals; concurrent versions meet")
 	d.lab.Heal()
 	if err := d.lab.AwaitWhole(ctx); err != nil {
 		return err
 	}
-	d.say("All nodes are connected again (%.1f s). Neither cart is newer than the other: a conflict, and one node runs the handler.", d.elapsed().Seconds())
-	judged, err := d.events.await(ctx, kvnode.EventResolved, demoKey)
+	d.printf("All nodes are connected again (%.1f s). Neither cart is newer than the other: a conflict, and one node runs the handler.", d.elapsed().Seconds())
+	resolved, err := d.events.await(ctx, kvnode.EventJudged, demoKey)
 	if err != nil {
 		return fmt.Errorf("wait for the merging node: %w", err)
 	}
-	entry, err := d.conflict(ctx, judged.node, demoKey)
+	entry, err := d.conflict(ctx, resolved.node, demoKey)
 	if err != nil {
 		return err
 	}
 	d.showConflict(entry)
-	return d.claim(entry.State == kvnode.Resolved && len(entry.Versions) == 2, "%s ran the handler: verdict %s", judged.node, entry.Verdict)
+	return d.check(entry.State == kvnode.Resolved && len(entry.Versions) == 2, "%s ran the handler: verdict %s", resolved.node, entry.Verdict)
 }
 
 func (d *demo) agree(ctx context.Context) error {
-	d.act("4", "All three nodes agree")
+	d.step("4", "All three nodes agree")
 	const want = `{"lines":[{"sku":"apple","qty":3},{"sku":"pear","qty":2}]}`
 	for _, name := range demoNames() {
 		if err := d.awaitValue(ctx, name, demoKey, want); err != nil {
 			return err
 		}
-		if err := d.claim(true, "%s reads %s", name, want); err != nil {
+		if err := d.check(true, "%s reads %s", name, want); err != nil {
 			return err
 		}
 	}
@@ -160,7 +160,7 @@ func (d *demo) agree(ctx context.Context) error {
 }
 
 func (d *demo) trap(ctx context.Context) error {
-	d.act("5", "A handler that traps")
+	d.step("5", "A handler that traps")
 	bob := d.lab.Node("bob")
 	bad, err := bob.InstallPlugin(ctx, "faulty", examples.Trap(), kvnode.Limits{})
 	if err != nil {
@@ -169,7 +169,7 @@ func (d *demo) trap(ctx context.Context) error {
 	if _, err := bob.Activate(ctx, demoTable, bad.SHA256); err != nil {
 		return fmt.Errorf("activate the trapping handler: %w", err)
 	}
-	d.say("%s is active now; it traps on the key %s. Two clients read that cart and both write it back.",
+	d.printf("%s is active now; it traps on the key %s. Two clients read that cart and both write it back.",
 		d.bold("faulty@"+bad.SHA256[:8]), d.bold(demoPoison))
 	if err := d.writeConcurrently(ctx); err != nil {
 		return err
@@ -178,7 +178,7 @@ func (d *demo) trap(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("wait for the restart: %w", err)
 	}
-	d.say("The handler trapped at %s, the merging node. It quarantines the conflict and restarts itself.", d.bold(restart.node))
+	d.printf("The handler trapped at %s, the merging node. It quarantines the conflict and restarts itself.", d.bold(restart.node))
 	if err := d.awaitRestarted(ctx, restart.node); err != nil {
 		return err
 	}
@@ -192,7 +192,7 @@ func (d *demo) trap(ctx context.Context) error {
 }
 
 func (d *demo) recover(ctx context.Context) error {
-	d.act("6", "The good handler again")
+	d.step("6", "The good handler again")
 	if _, err := d.lab.Node("cyd").Activate(ctx, demoTable, demoTable); err != nil {
 		return fmt.Errorf("activate the good handler: %w", err)
 	}
@@ -201,7 +201,7 @@ func (d *demo) recover(ctx context.Context) error {
 		if err := d.awaitValue(ctx, name, demoPoison, want); err != nil {
 			return err
 		}
-		if err := d.claim(true, "%s reads the quarantined cart, resolved: %s", name, want); err != nil {
+		if err := d.check(true, "%s reads the quarantined cart, resolved: %s", name, want); err != nil {
 			return err
 		}
 	}

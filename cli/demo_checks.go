@@ -18,7 +18,7 @@ func (d *demo) put(ctx context.Context, node, key, value string, opts ...kvnode.
 	if _, err := d.lab.Node(node).Put(ctx, demoTable, []kvnode.KV{{Key: key, Value: []byte(value)}}, opts...); err != nil {
 		return fmt.Errorf("put at %s: %w", node, err)
 	}
-	d.say("  %s %s %s %s", d.dim("put at"), node, key, d.bold(value))
+	d.printf("  %s %s %s %s", d.dim("put at"), node, key, d.bold(value))
 	return nil
 }
 
@@ -76,15 +76,15 @@ func (d *demo) conflict(ctx context.Context, node, key string) (kvnode.Conflict,
 }
 
 func (d *demo) showConflict(entry kvnode.Conflict) {
-	d.say("  conflict %s on %s", d.bold(entry.ID), d.bold(entry.Key))
+	d.printf("  conflict %s on %s", d.bold(entry.ID), d.bold(entry.Key))
 	for _, v := range entry.Versions {
-		d.say("    %s %s %s", d.dim("version "+v.Dot), d.dim(v.Time.Format("15:04:05.000")), v.Value)
+		d.printf("    %s %s %s", d.dim("version "+v.Dot), d.dim(v.Time.Format("15:04:05.000")), v.Value)
 	}
 	if entry.State == kvnode.Resolved {
-		d.say("    %s %s", d.green("verdict "+entry.Verdict), d.bold(string(entry.Value)))
+		d.printf("    %s %s", d.green("verdict "+entry.Verdict), d.bold(string(entry.Value)))
 		return
 	}
-	d.say("    %s %s", d.red(string(entry.State)), entry.Reason)
+	d.printf("    %s %s", d.red(string(entry.State)), entry.Reason)
 }
 
 // writeConcurrently makes a conflict without a split: two clients that have read the same state both write.
@@ -123,7 +123,7 @@ func (d *demo) checkRestarts(ctx context.Context, restarted string) error {
 		if name == restarted {
 			want = 1
 		}
-		if err := d.claim(s.Restarts == want, "%s restarted %d times (incarnation %s)", name, s.Restarts, s.Actor.Short()); err != nil {
+		if err := d.check(s.Restarts == want, "%s restarted %d times (incarnation %s)", name, s.Restarts, s.Actor.Short()); err != nil {
 			return err
 		}
 	}
@@ -138,7 +138,7 @@ func (d *demo) checkNothingLost(ctx context.Context) error {
 			return fmt.Errorf("read the quarantined cart at %s: %w", name, err)
 		}
 		ok := e.State == kvnode.Quarantined && len(e.Siblings) == 2
-		if err := d.claim(ok, "%s still has both versions of %s, %s (%s)", name, demoPoison, e.State, e.Reason); err != nil {
+		if err := d.check(ok, "%s still has both versions of %s, %s (%s)", name, demoPoison, e.State, e.Reason); err != nil {
 			return err
 		}
 		if _, err := d.value(ctx, name, demoKey); err != nil {
@@ -154,7 +154,7 @@ func (d *demo) checkNothingLost(ctx context.Context) error {
 }
 
 func (d *demo) checkRestartCount(context.Context) error {
-	return d.claim(d.events.count(kvnode.EventRestart) == 1, "one trap cost one restart in the whole cluster")
+	return d.check(d.events.count(kvnode.EventRestart) == 1, "one trap cost one restart in the whole cluster")
 }
 
 // demoEvents collects what the nodes report. Safe for concurrent use.

@@ -14,7 +14,7 @@ import (
 // isLayered reports whether the level's flags override variables or a configuration file. For those, wrappers
 // and unit files rely on the usual conventions: the last flag wins, and an empty one clears a setting.
 func (l *level) isLayered() bool {
-	return l.command == nil || find(l.flags, "config") != nil
+	return l.command == nil || findFlag(l.flags, "config") != nil
 }
 
 func (l *level) checkRepeated(flag cli.Flag, name, value string) error {

@@ -31,8 +31,8 @@ func newEntryJSON(e kv.Entry) entryJSON {
 	return j
 }
 
-// kv is what the entry stores: its value or, where that is only what readers saw of a conflict, the siblings.
-func (j entryJSON) kv() (kv.KV, error) {
+// toKV is what the entry stores: its value or, where that is only what readers saw of a conflict, the siblings.
+func (j entryJSON) toKV() (kv.KV, error) {
 	e, err := j.Entry()
 	if err != nil {
 		return kv.KV{}, err

@@ -9,7 +9,7 @@ import (
 )
 
 // checkEnvironment refuses what the environment sets flags to in the same words as what the command line does.
-func (a *arranger) checkEnvironment() error {
+func (a *commandLine) checkEnvironment() error {
 	for _, l := range a.levels {
 		for _, flag := range l.flags {
 			if err := checkVariable(flag); err != nil {
@@ -21,7 +21,7 @@ func (a *arranger) checkEnvironment() error {
 }
 
 func checkVariable(flag cli.Flag) error {
-	passOverEmpty(flag)
+	ignoreEmptyVariables(flag)
 	documented, ok := flag.(cli.DocGenerationFlag)
 	if !ok {
 		return nil
@@ -44,8 +44,8 @@ func checkVariable(flag cli.Flag) error {
 	return nil
 }
 
-// passOverEmpty takes an empty variable for none: that is what a line like KVNODE_NAME= in a file of variables means.
-func passOverEmpty(flag cli.Flag) {
+// ignoreEmptyVariables takes an empty variable for none: that is what a line like KVNODE_NAME= in a file of variables means.
+func ignoreEmptyVariables(flag cli.Flag) {
 	isEmpty := func(variable string) bool {
 		value, set := os.LookupEnv(variable)
 		return set && value == ""

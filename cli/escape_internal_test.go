@@ -11,7 +11,7 @@ func TestCounterexampleThatIsPrintedCanBePasted(t *testing.T) {
 	for _, value := range []string{"plain é 日本 😀", "\ufeff\u200b\x7f\u202e\u00a0", "\U000e0001"} {
 		raw, err := json.Marshal(value)
 		require.NoError(t, err)
-		shown := escaped(string(raw))
+		shown := escapeJSON(string(raw))
 		require.Equal(t, shown, printable(shown), "a terminal shows all of it")
 		var pasted string
 		require.NoError(t, json.Unmarshal([]byte(shown), &pasted))

@@ -27,10 +27,10 @@ func (sh *shell) explain(c *cli.Context) error {
 		return err
 	}
 	table, key := args[0], args[1]
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		x, err := client.Explain(ctx, table, key)
 		if err != nil {
-			return &placed{step: fmt.Sprintf("explain %s of %s", quoted(key), quoted(table)), table: table, key: key, err: err}
+			return &keyError{step: fmt.Sprintf("explain %s of %s", quoted(key), quoted(table)), table: table, key: key, err: err}
 		}
 		return sh.show(c, rest.NewExplanationJSON(x), explanation(x).fill)
 	})
@@ -39,7 +39,7 @@ func (sh *shell) explain(c *cli.Context) error {
 // explanation puts a kv.Explanation into words.
 type explanation kv.Explanation
 
-func (x explanation) fill(w *grid) {
+func (x explanation) fill(w *tableWriter) {
 	e := x.Entry
 	w.row("key", cell(e.Key))
 	if e.Exists() {
@@ -51,7 +51,7 @@ func (x explanation) fill(w *grid) {
 	if e.Reason != "" {
 		w.row("reason", cell(e.Reason))
 	}
-	w.row("handler", x.judge())
+	w.row("handler", x.resolver())
 	if e.Conflict != "" {
 		w.row("conflict", e.Conflict+", until a write replaces these versions")
 	}
@@ -66,7 +66,7 @@ func (x explanation) fill(w *grid) {
 		fillVersion(w, fmt.Sprintf("version %d", i+1), v)
 	}
 	for _, m := range x.Members {
-		w.row("node "+cell(m.Name), x.holding(m))
+		w.row("node "+cell(m.Name), x.memberState(m))
 	}
 }
 
@@ -94,7 +94,7 @@ func (x explanation) why() string {
 	}[x.Entry.State]
 }
 
-func (x explanation) judge() string {
+func (x explanation) resolver() string {
 	switch h := x.Handler; {
 	case h == nil:
 		return fmt.Sprintf("none; the policy for conflicts is %s", x.Options.Unresolved)
@@ -105,7 +105,7 @@ func (x explanation) judge() string {
 	}
 }
 
-func (x explanation) holding(m kv.MemberVersions) string {
+func (x explanation) memberState(m kv.MemberVersions) string {
 	has, lacks := "has ", "lacks "
 	var parts []string
 	switch {
@@ -145,7 +145,7 @@ func (x explanation) named(dots []string) string {
 	for _, dot := range dots {
 		names = append(names, dot+x.author(dot))
 	}
-	return joined(names)
+	return joinList(names)
 }
 
 // author names the node that has written a version, unless it has restarted since.

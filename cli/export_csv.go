@@ -28,7 +28,7 @@ func newCSVPrinter(c *cli.Context, w io.Writer) *csvPrinter {
 }
 
 // checkCSV refuses --output csv where it cannot be honoured.
-func checkCSV(line *arranger) error {
+func checkCSV(line *commandLine) error {
 	isCSV, flags := line.output() == "csv", line.last().values()
 	_, hasBOM := flags["bom"]
 	_, hasDeleted := flags["deleted"]
@@ -37,7 +37,7 @@ func checkCSV(line *arranger) error {
 		return nil
 	case hasBOM && !isCSV:
 		return usagef("--bom is for --output csv")
-	case isCSV && find(line.last().flags, "bom") == nil:
+	case isCSV && findFlag(line.last().flags, "bom") == nil:
 		return usagef("only 'kvnode match' and 'kvnode scan' write CSV: use --output table or --output json")
 	case isCSV && hasDeleted:
 		return usagef("CSV has no place for deleted keys: use --output json with --deleted")
@@ -77,13 +77,13 @@ func (p *csvPrinter) add(e kv.Entry) error {
 
 func (p *csvPrinter) row(cells ...string) error {
 	_, err := p.out.WriteString(csvfile.Line(cells...))
-	return asOutput(err)
+	return wrapOutputError(err)
 }
 
 // cellsOf fills one of two cells. The second is for bytes that would not survive a spreadsheet or would disturb a
 // terminal, and for a blank text, which could not be told from an empty row.
 func cellsOf(text string) (plain, encoded string) {
-	if utf8.ValidString(text) && hasText(text) && !strings.ContainsFunc(text, func(r rune) bool { return !isHarmless(r) }) {
+	if utf8.ValidString(text) && hasText(text) && !strings.ContainsFunc(text, func(r rune) bool { return !isTerminalSafe(r) }) {
 		return csvfile.Guard(text), ""
 	}
 	return "", csvfile.Guard(base64.StdEncoding.EncodeToString([]byte(text)))

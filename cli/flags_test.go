@@ -7,7 +7,7 @@ import (
 )
 
 func TestEmptyAndRepeatedFlagsAreNotIgnored(t *testing.T) {
-	t.Setenv("KVNODE_ADDR", filled(t))
+	t.Setenv("KVNODE_ADDR", startExampleNode(t))
 	amongFiles(t, map[string]string{"twice": "users: a\nusers: b", "quoted": "users: a\n'users': b"})
 	for _, a := range []attempt{
 		{"put carts k 1", 0, ""},
@@ -38,7 +38,7 @@ func TestEmptyAndRepeatedFlagsAreNotIgnored(t *testing.T) {
 }
 
 func TestDurationsAndSizesHaveUnitsEverywhere(t *testing.T) {
-	t.Setenv("KVNODE_ADDR", filled(t))
+	t.Setenv("KVNODE_ADDR", startExampleNode(t))
 	amongFiles(t, map[string]string{"units": "forget-after: 2w\nlate-bytes: 1.5 GiB"})
 	for _, a := range []attempt{
 		{"table ls --timeout 7d", 0, "carts"},

@@ -10,16 +10,16 @@ import (
 	"unicode/utf8"
 )
 
-// isHarmless says that a terminal shows a character, and does nothing else: lines, tabs, all kinds of
+// isTerminalSafe says that a terminal shows a character, and does nothing else: lines, tabs, all kinds of
 // spaces and what joins characters are.
-func isHarmless(r rune) bool {
+func isTerminalSafe(r rune) bool {
 	return unicode.IsPrint(r) || unicode.Is(unicode.Zs, r) || strings.ContainsRune("\n\t\u200c\u200d", r)
 }
 
 // printable makes text that came from elsewhere harmless for a terminal.
 func printable(s string) string {
 	return strings.Map(func(r rune) rune {
-		if isHarmless(r) {
+		if isTerminalSafe(r) {
 			return r
 		}
 		return utf8.RuneError
@@ -31,17 +31,17 @@ func indented(s string) string {
 	return strings.ReplaceAll(printable(s), "\n", "\n    ")
 }
 
-// inOneCell is printable for a table, in which a tab would begin a column and a line feed a row.
-func inOneCell(s string) string {
+// escapeCell is printable for a table, in which a tab would begin a column and a line feed a row.
+func escapeCell(s string) string {
 	return strings.ReplaceAll(strings.ReplaceAll(printable(s), "\n", `\n`), "\t", "  ")
 }
 
-// escaped is JSON in which what a terminal would not show stands as \u escapes. It means the same.
-func escaped(text string) string {
+// escapeJSON is JSON in which what a terminal would not show stands as \u escapes. It means the same.
+func escapeJSON(text string) string {
 	var b strings.Builder
 	b.Grow(len(text))
 	for _, r := range text {
-		if isHarmless(r) {
+		if isTerminalSafe(r) {
 			b.WriteRune(r)
 			continue
 		}
@@ -52,22 +52,22 @@ func escaped(text string) string {
 	return b.String()
 }
 
-// escaping writes whole values of JSON as escaped does. Package json escapes the controls below the
+// escapingWriter writes whole values of JSON as escaped does. Package json escapes the controls below the
 // space, but not those from DEL on, nor the marks that turn the direction of text.
-type escaping struct{ w io.Writer }
+type escapingWriter struct{ w io.Writer }
 
-func (e escaping) Write(p []byte) (int, error) {
+func (e escapingWriter) Write(p []byte) (int, error) {
 	if !slices.ContainsFunc(p, func(b byte) bool { return b > '~' }) {
 		return e.w.Write(p)
 	}
-	if _, err := io.WriteString(e.w, escaped(string(p))); err != nil {
+	if _, err := io.WriteString(e.w, escapeJSON(string(p))); err != nil {
 		return 0, err
 	}
 	return len(p), nil
 }
 
-// forShell is a text as one word of a command that people may paste.
-func forShell(s string) string {
+// shellQuote is a text as one word of a command that people may paste.
+func shellQuote(s string) string {
 	if isShellWord(s) {
 		return s
 	}

@@ -32,7 +32,7 @@ func requireHarmless(t *testing.T, text, where string) {
 func unrulyNode(t *testing.T) string {
 	t.Helper()
 	texts := regexp.MustCompile(`("(?:name|key|value|table|plugin|handler|node|cluster|http|reason|message|dot|context|state|merger)": ?"(?:[^"\\]|\\.)*)"`)
-	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: filled(t)})
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: startExampleNode(t)})
 	proxy.ModifyResponse = func(r *http.Response) error {
 		body, err := io.ReadAll(r.Body)
 		r.Header.Del("Content-Length")
@@ -68,9 +68,9 @@ func TestWhatANodeSaysStaysTextInEveryCommand(t *testing.T) {
 			t.Parallel()
 			addr, all := unrulyNode(t), new(strings.Builder)
 			for _, format := range []string{"json", "table"} {
-				out, talk, _ := run(t, append(strings.Fields(command), "--addr", addr, "--output", format))
-				requireHarmless(t, out+talk, format)
-				all.WriteString(out + talk)
+				out, errOut, _ := run(t, append(strings.Fields(command), "--addr", addr, "--output", format))
+				requireHarmless(t, out+errOut, format)
+				all.WriteString(out + errOut)
 			}
 			require.Contains(t, all.String(), "FORGED")
 		})
@@ -79,14 +79,14 @@ func TestWhatANodeSaysStaysTextInEveryCommand(t *testing.T) {
 
 func TestWhatIsTypedStaysTextInMessages(t *testing.T) {
 	t.Parallel()
-	addr := filled(t)
+	addr := startExampleNode(t)
 	for _, args := range [][]string{{unruly}, {"--" + unruly}, {"put", unruly, "--from", "-"}, {"restore", unruly}, {"get", "carts", unruly}} {
-		out, talk, _ := run(t, append(args, "--addr", addr))
-		requireHarmless(t, out+talk, args[0])
-		require.Contains(t, talk, "FORGED")
+		out, errOut, _ := run(t, append(args, "--addr", addr))
+		requireHarmless(t, out+errOut, args[0])
+		require.Contains(t, errOut, "FORGED")
 	}
-	_, talk, _ := run(t, []string{"put", "t\n" + `{"code":"forged"}`, "--from", "-", "--output", "json", "--addr", addr})
-	for line := range strings.Lines(talk) {
+	_, errOut, _ := run(t, []string{"put", "t\n" + `{"code":"forged"}`, "--from", "-", "--output", "json", "--addr", addr})
+	for line := range strings.Lines(errOut) {
 		require.Regexp(t, `^{"note":`, line)
 	}
 }
@@ -103,9 +103,9 @@ func TestOthersTextStaysTextInCommandsThatAskNoNode(t *testing.T) {
 		{"cert", "create-node", "a", "--dir", unruly},
 	} {
 		for _, format := range []string{"json", "table"} {
-			out, talk, _ := run(t, append(args, "--output", format))
-			requireHarmless(t, out+talk, args[0])
-			require.Contains(t, out+talk, "FORGED")
+			out, errOut, _ := run(t, append(args, "--output", format))
+			requireHarmless(t, out+errOut, args[0])
+			require.Contains(t, out+errOut, "FORGED")
 		}
 	}
 }
@@ -113,8 +113,8 @@ func TestOthersTextStaysTextInCommandsThatAskNoNode(t *testing.T) {
 func TestExportsAreHarmlessAndLoseNothing(t *testing.T) {
 	t.Parallel()
 	addr, file := unrulyNode(t), filepath.Join(t.TempDir(), "conflicts.json")
-	_, talk, code := run(t, []string{"conflict", "export", "-o", file, "--addr", addr})
-	require.Zero(t, code, talk)
+	_, errOut, code := run(t, []string{"conflict", "export", "-o", file, "--addr", addr})
+	require.Zero(t, code, errOut)
 	written, err := os.ReadFile(file)
 	require.NoError(t, err)
 	matched, _, _ := run(t, []string{"match", "carts", "--output", "json", "--addr", addr})
@@ -129,7 +129,7 @@ func TestExportsAreHarmlessAndLoseNothing(t *testing.T) {
 func TestACommandThatIsSuggestedHasAFolderAsOneWord(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	_, talk, code := run(t, []string{"plugin", "new", "h", filepath.Join(dir, "it's $HOME"), "--lang", "wat"})
-	require.Zero(t, code, talk)
-	require.Contains(t, talk, "cd '"+filepath.Join(dir, "it")+`'\''s $HOME' && `)
+	_, errOut, code := run(t, []string{"plugin", "new", "h", filepath.Join(dir, "it's $HOME"), "--lang", "wat"})
+	require.Zero(t, code, errOut)
+	require.Contains(t, errOut, "cd '"+filepath.Join(dir, "it")+`'\''s $HOME' && `)
 }

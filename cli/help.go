@@ -37,21 +37,21 @@ const badModule = "a handler is a WebAssembly module that exports what docs/HAND
 // writeCaveat ends the next step after a failure that leaves the outcome of a write open.
 const writeCaveat = "; a write may have been applied: read it back before you repeat it"
 
-// onlyReads reports whether the commands of this name, at any level, never write.
-func onlyReads(command string) bool {
+// isReadOnly reports whether the commands of this name, at any level, never write.
+func isReadOnly(command string) bool {
 	return slices.Contains([]string{"get", "match", "scan", "count", "watch", "explain", "ls", "info", "show", "logs", "status", "members", "health", "backup"}, command)
 }
 
-// nextStep is the function of this name, fitted to the command that runs.
-func (sh *shell) nextStep(err error) string {
-	if sh.onlyReads {
-		return strings.TrimSuffix(nextStep(err), writeCaveat)
+// hint is the function of this name, fitted to the command that runs.
+func (sh *shell) hint(err error) string {
+	if sh.readOnly {
+		return strings.TrimSuffix(hintFor(err), writeCaveat)
 	}
-	return nextStep(err)
+	return hintFor(err)
 }
 
-// nextStep says what to do about an error whose own text does not say it already.
-func nextStep(err error) string {
+// hintFor says what to do about an error whose own text does not say it already.
+func hintFor(err error) string {
 	switch {
 	case errors.Is(err, errUsage):
 		return ""
@@ -61,30 +61,30 @@ func nextStep(err error) string {
 	if errors.Is(err, plugins.ErrModule) {
 		return badModule
 	}
-	if wrong, ok := errors.AsType[*misnamed](err); ok {
-		return wrong.next()
+	if wrong, ok := errors.AsType[*misnamedError](err); ok {
+		return wrong.hint()
 	}
 	if _, ok := errors.AsType[*noTableError](err); ok {
 		return "list the tables with 'kvnode table ls'"
 	}
-	if lacksCauseOfNoQuorum(err) {
+	if isBareNoQuorum(err) {
 		return "see who is down with 'kvnode cluster health'"
 	}
-	step := cmp.Or(stepToConnect(err), stepAfter(rest.ProblemOf(err).Code))
-	if at, ok := errors.AsType[*placed](err); ok {
-		return at.fill(cmp.Or(at.next, step))
+	step := cmp.Or(connectionHint(err), hintForCode(rest.ProblemOf(err).Code))
+	if at, ok := errors.AsType[*keyError](err); ok {
+		return at.expandHint(cmp.Or(at.hint, step))
 	}
 	return step
 }
 
-// lacksCauseOfNoQuorum recognises a no_quorum that names no next step itself, as those of release 6 do not.
-func lacksCauseOfNoQuorum(err error) bool {
+// isBareNoQuorum recognises a no_quorum that names no next step itself, as those of release 6 do not.
+func isBareNoQuorum(err error) bool {
 	return rest.ProblemOf(err).Code == "no_quorum" &&
 		(strings.HasSuffix(err.Error(), "nothing was written") || strings.Contains(err.Error(), "too few members are reachable"))
 }
 
-// stepAfter says what to do about an error of the table of package rest.
-func stepAfter(code string) string {
+// hintForCode says what to do about an error of the table of package rest.
+func hintForCode(code string) string {
 	switch code {
 	case "not_found":
 		return "list the keys with 'kvnode match TABLE \"*\"'"

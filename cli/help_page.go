@@ -19,15 +19,15 @@ func withExamples(c *cli.Command, lines ...string) *cli.Command {
 }
 
 // showHelp prints the page of the command that a line names.
-func (sh *shell) showHelp(app *cli.App, line *arranger) error {
+func (sh *shell) showHelp(app *cli.App, line *commandLine) error {
 	var p page
 	if c := line.last().command; c != nil {
 		commandPage(&p, line.path(), c)
 	} else {
-		firstPage(&p, app)
+		mainPage(&p, app)
 	}
 	_, err := io.WriteString(sh.stdout, p.String())
-	return asOutput(err)
+	return wrapOutputError(err)
 }
 
 // topic is a group of commands on the first page.
@@ -45,7 +45,7 @@ func topics() []topic {
 	}
 }
 
-func firstPage(p *page, app *cli.App) {
+func mainPage(p *page, app *cli.App) {
 	p.section("NAME", app.Name+" - "+app.Usage)
 	p.section("USAGE", app.UsageText)
 	p.heading("COMMANDS")
@@ -109,14 +109,14 @@ func flagItems(flags []cli.Flag) (items []listItem) {
 		for _, name := range flag.Names() {
 			names = append(names, dashed(name))
 		}
-		text := meaningOf(flag)
+		text := descriptionOf(flag)
 		if value := defaultOf(flag); value != "" {
-			text += fmt.Sprintf(" (default:%s%s)", glue, value)
+			text += fmt.Sprintf(" (default:%s%s)", nonBreakingSpace, value)
 		}
 		if variables := flag.GetEnvVars(); len(variables) > 0 {
 			text += " [$" + strings.Join(variables, ", $") + "]"
 		}
-		items = append(items, listItem{strings.TrimSpace(joined(names) + " " + placeholderOf(flag)), text})
+		items = append(items, listItem{strings.TrimSpace(joinList(names) + " " + placeholderOf(flag)), text})
 	}
 	return items
 }
@@ -138,7 +138,7 @@ func dashed(name string) string {
 	return "--" + name
 }
 
-func meaningOf(flag cli.DocGenerationFlag) string {
+func descriptionOf(flag cli.DocGenerationFlag) string {
 	return strings.ReplaceAll(flag.GetUsage(), "`", "")
 }
 

@@ -76,8 +76,8 @@ func TestTheHelpOfEveryCommandEndsInTwoWorkingExamples(t *testing.T) {
 						words[i] = filepath.Join(dir, word)
 					}
 				}
-				_, talk, code := run(t, withAddr(words[1:], filled(t)))
-				require.Zero(t, code, "%s: %s", example, talk)
+				_, errOut, code := run(t, withAddr(words[1:], startExampleNode(t)))
+				require.Zero(t, code, "%s: %s", example, errOut)
 			}
 		})
 	}
@@ -101,26 +101,26 @@ func withAddr(words []string, addr string) []string {
 }
 
 // run runs the command line in this process.
-func run(t *testing.T, args []string) (out, talk string, code int) {
+func run(t *testing.T, args []string) (out, errOut string, code int) {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
 	code = cli.Run(t.Context(), append([]string{"kvnode"}, args...), strings.NewReader(""), &stdout, &stderr)
 	return stdout.String(), stderr.String(), code
 }
 
-// obliging writes as if all levels could be reached, though it is alone.
-type obliging struct{ *resttest.Store }
+// localAckStore writes as if all levels could be reached, though it is alone.
+type localAckStore struct{ *resttest.Store }
 
-func (o obliging) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
+func (o localAckStore) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
 	return o.Store.Put(ctx, table, kvs, append(opts, kv.WithAck(kv.AckLocal))...)
 }
 
-func (o obliging) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
+func (o localAckStore) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
 	return o.Store.Delete(ctx, table, keys, append(opts, kv.WithAck(kv.AckLocal))...)
 }
 
-// filled returns the address of a node that has what the examples ask for.
-func filled(t *testing.T) string {
+// startExampleNode returns the address of a node that has what the examples ask for.
+func startExampleNode(t *testing.T) string {
 	t.Helper()
 	store := resttest.New(t)
 	for _, table := range []string{"carts", "sessions"} {
@@ -147,7 +147,7 @@ func filled(t *testing.T) string {
 			ID: id, Table: "carts", Key: "alice", State: kv.Kept, Open: true, Versions: []kv.Version{{Value: []byte("1"), Stamp: 1}, {Value: []byte("2"), Stamp: 2}},
 		})
 	}
-	server, err := rest.NewServer(rest.Config{Store: obliging{store}})
+	server, err := rest.NewServer(rest.Config{Store: localAckStore{store}})
 	require.NoError(t, err)
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -206,9 +206,9 @@ func TestABombIsNotUnpacked(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "bomb.wasm.gz")
 	require.NoError(t, os.WriteFile(file, packed.Bytes(), 0o600))
 	for _, command := range []string{"plugin install h", "plugin test", "plugin check", "plugin bench", "conflict replay 3f --module"} {
-		_, talk, code := run(t, append(strings.Fields(command), file, "--addr", filled(t)))
+		_, errOut, code := run(t, append(strings.Fields(command), file, "--addr", startExampleNode(t)))
 		require.Equal(t, 1, code, command)
-		require.Contains(t, talk, "a module has at most 16 MiB", command)
+		require.Contains(t, errOut, "a module has at most 16 MiB", command)
 	}
 }
 
@@ -219,39 +219,39 @@ func TestAKeyThatTheHandlerDeletesIsShownByItsSiblings(t *testing.T) {
 		_, _ = io.WriteString(w, `{"key":"k","deleted":true,"state":"resolved"}`) // else the command fails
 	}))
 	defer node.Close()
-	_, talk, code := run(t, []string{"get", "carts", "k", "--addr", node.URL})
+	_, errOut, code := run(t, []string{"get", "carts", "k", "--addr", node.URL})
 	require.Equal(t, rest.ExitNotFound, code)
-	require.Contains(t, talk, "the handler decided to delete it\n  next: see its versions with 'kvnode get carts k --siblings'\n")
+	require.Contains(t, errOut, "the handler decided to delete it\n  next: see its versions with 'kvnode get carts k --siblings'\n")
 }
 
 func TestWhatIsDoneIsAnObjectForPrograms(t *testing.T) {
 	t.Parallel()
-	addr := filled(t)
+	addr := startExampleNode(t)
 	for command, want := range map[string]string{
 		"table clear sessions": `{"table": "sessions", "cleared": true}`,
 		"plugin rm old@1":      `{"plugin": "old@1", "removed": true}`,
 		"cluster forget b":     `{"member": "b", "forgotten": true}`,
 		"table drop carts":     `{"table": "carts", "dropped": true}`,
 	} {
-		out, talk, code := run(t, append(strings.Fields(command), "--output", "json", "--addr", addr))
-		require.Zero(t, code, talk)
+		out, errOut, code := run(t, append(strings.Fields(command), "--output", "json", "--addr", addr))
+		require.Zero(t, code, errOut)
 		require.JSONEq(t, want, out)
-		require.Empty(t, talk, "it is said once")
+		require.Empty(t, errOut, "it is said once")
 	}
 }
 
 func TestSeveralMembersAreForgottenByOneCommand(t *testing.T) {
 	t.Parallel()
-	addr := filled(t)
-	_, talk, code := run(t, []string{"cluster", "forget", "b", "c", "--addr", addr})
-	require.Zero(t, code, talk)
-	require.Equal(t, "member b forgotten\nmember c forgotten\n", talk)
-	_, talk, code = run(t, []string{"cluster", "forget", "c", "--addr", addr})
+	addr := startExampleNode(t)
+	_, errOut, code := run(t, []string{"cluster", "forget", "b", "c", "--addr", addr})
+	require.Zero(t, code, errOut)
+	require.Equal(t, "member b forgotten\nmember c forgotten\n", errOut)
+	_, errOut, code = run(t, []string{"cluster", "forget", "c", "--addr", addr})
 	require.Equal(t, rest.ExitNotFound, code)
-	require.Contains(t, talk, `forget "c": no such member`)
-	_, talk, code = run(t, []string{"cluster", "forget", "", "--addr", addr})
+	require.Contains(t, errOut, `forget "c": no such member`)
+	_, errOut, code = run(t, []string{"cluster", "forget", "", "--addr", addr})
 	require.Equal(t, rest.ExitUsage, code)
-	require.Contains(t, talk, "bad node name")
+	require.Contains(t, errOut, "bad node name")
 }
 
 func TestTheHelpOfListsSaysWhatProgramsGet(t *testing.T) {
@@ -288,7 +288,7 @@ func TestEveryFlagThatTheDocsNameExists(t *testing.T) {
 
 func TestAFileThatIsNotThereIsAFailureWhereverItIsNamed(t *testing.T) {
 	t.Parallel()
-	addr := filled(t)
+	addr := startExampleNode(t)
 	module := filepath.Join(t.TempDir(), "union.wasm")
 	require.NoError(t, os.WriteFile(module, examples.Union(), 0o600))
 	for _, command := range []string{
@@ -296,9 +296,9 @@ func TestAFileThatIsNotThereIsAFailureWhereverItIsNamed(t *testing.T) {
 		"conflict resolve 3f --file nosuch", "conflict replay --table carts --module nosuch", "conflict export -o nosuch/file",
 		"plugin test " + module + " --fixtures nosuch", "plugin check " + module + " --recorded nosuch", "plugin install h " + module + " --check nosuch",
 	} {
-		_, talk, code := run(t, append(strings.Fields(command), "--addr", addr))
+		_, errOut, code := run(t, append(strings.Fields(command), "--addr", addr))
 		require.Equal(t, rest.ExitError, code, command)
-		require.Contains(t, talk, "nosuch", command)
+		require.Contains(t, errOut, "nosuch", command)
 	}
 }
 
@@ -308,7 +308,7 @@ func TestARestoreTellsOfKeysThatHaveEnded(t *testing.T) {
 		_, _ = io.WriteString(w, `{"tables":[{"name":"carts"},{"name":"sessions","expired":2}]}`) // else the command fails
 	}))
 	defer node.Close()
-	_, talk, code := run(t, []string{"restore", "-", "--addr", node.URL})
-	require.Zero(t, code, talk)
-	require.Equal(t, "left out of sessions: 2 keys whose time to live is over\n", talk)
+	_, errOut, code := run(t, []string{"restore", "-", "--addr", node.URL})
+	require.Zero(t, code, errOut)
+	require.Equal(t, "left out of sessions: 2 keys whose time to live is over\n", errOut)
 }

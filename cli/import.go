@@ -30,7 +30,7 @@ const (
 
 // putFrom stores the entries of a file, in batches.
 func (sh *shell) putFrom(c *cli.Context, opts []rest.WriteOption) error {
-	args, err := operandsBeside(c, "TABLE", "--from FILE")
+	args, err := operandsWithFlag(c, "TABLE", "--from FILE")
 	if err != nil {
 		return err
 	}
@@ -44,48 +44,48 @@ func (sh *shell) putFrom(c *cli.Context, opts []rest.WriteOption) error {
 	}
 	return sh.stream(c, func(ctx context.Context, client *rest.Client) error {
 		sender := &batchSender{command: c, client: client, table: args[0], opts: opts}
-		b := &batches{
+		b := &batcher{
 			at: map[string]int{}, stored: newStoredKeys(maxRememberedKeys),
 			store:  func(batch []kv.KV, ttl time.Duration) error { return sender.put(ctx, batch, ttl) },
 			remove: func(keys []string) error { return sender.remove(ctx, keys) },
 		}
-		bar := sh.newImportCount(c, source)
-		err := errors.Join(b.read(layout.entries(&metered{Reader: source, bar: bar})), source.Close())
-		bar.end()
-		sh.say("put %d entries into %s", b.done, args[0])
-		sh.sayOfExpired(b)
+		bar := sh.newImportCounter(c, source)
+		err := errors.Join(b.read(layout.entries(&countingReader{Reader: source, bar: bar})), source.Close())
+		bar.stop()
+		sh.notef("put %d entries into %s", b.done, args[0])
+		sh.noteExpiredRows(b)
 		if b.isPage {
-			sh.say("the file ends before the next page of a scan: without --limit an export has all entries")
+			sh.notef("the file ends before the next page of a scan: without --limit an export has all entries")
 		}
 		if replaced := sender.replaced.Load(); replaced > 0 {
-			sh.say("replaced %d siblings: 'kvnode conflict ls --table %s' lists the conflicts that they were", replaced, args[0])
+			sh.notef("replaced %d siblings: 'kvnode conflict ls --table %s' lists the conflicts that they were", replaced, args[0])
 		}
 		return err
 	})
 }
 
-func (sh *shell) sayOfExpired(b *batches) {
+func (sh *shell) noteExpiredRows(b *batcher) {
 	if b.expired > 0 {
-		sh.say("left out %d whose time to live is over by the clock of this machine", b.expired)
+		sh.notef("left out %d whose time to live is over by the clock of this machine", b.expired)
 	}
 	if b.cancelling > 0 {
-		sh.say("%d of those repeated the key of an earlier row, which is not kept either", b.cancelling)
+		sh.notef("%d of those repeated the key of an earlier row, which is not kept either", b.cancelling)
 	}
 	if b.unchecked > 0 {
-		sh.say("%d of those came after more than %d keys: if one repeats a key beyond these, the earlier row stays", b.unchecked, b.stored.limit)
+		sh.notef("%d of those came after more than %d keys: if one repeats a key beyond these, the earlier row stays", b.unchecked, b.stored.limit)
 	}
 }
 
-// newImportCount counts the bytes of an import, unless somebody types them.
-func (sh *shell) newImportCount(c *cli.Context, source io.Reader) *count {
+// newImportCounter counts the bytes of an import, unless somebody types them.
+func (sh *shell) newImportCounter(c *cli.Context, source io.Reader) *counter {
 	if c.String("from") == "-" {
 		source = sh.stdin
 	}
 	if isTerminal(source) {
-		return startCount(nil, 0, nil)
+		return startCounter(nil, 0, nil)
 	}
 	size, _ := sizeOf(source)
-	return sh.newByteCount("importing", size)
+	return sh.newByteCounter("importing", size)
 }
 
 // open opens the file of --from.
@@ -101,8 +101,8 @@ func (sh *shell) open(c *cli.Context) (io.ReadCloser, error) {
 	return file, nil
 }
 
-// batches gathers entries and stores many at once.
-type batches struct {
+// batcher gathers entries and stores many at once.
+type batcher struct {
 	// store gets a ttl of zero for entries without their own. It is called concurrently.
 	store func(batch []kv.KV, ttl time.Duration) error
 	// remove deletes keys among stored whose last row has expired.
@@ -110,7 +110,7 @@ type batches struct {
 	stored storedKeys
 	// batch are the entries to store, and at their places by key: of those with one key the last counts. They are gathered from so many entries, of size
 	// bytes, that begin in the lines first to last.
-	batch                       []imported
+	batch                       []importEntry
 	at                          map[string]int
 	gathered, size, first, last int
 	// live counts the gathered entries that have not expired, and done those that are stored.
@@ -122,7 +122,7 @@ type batches struct {
 }
 
 // read stores entries. A mistake in the file ends it; the entries before it are stored.
-func (b *batches) read(entries iter.Seq2[imported, error]) error {
+func (b *batcher) read(entries iter.Seq2[importEntry, error]) error {
 	for item, err := range entries {
 		switch {
 		case errors.Is(err, context.Canceled):
@@ -148,7 +148,7 @@ func badImport(err error) error {
 	return &fileError{err.Error()}
 }
 
-func (b *batches) add(item imported) error {
+func (b *batcher) add(item importEntry) error {
 	if b.isPage = item.endsPage; item.endsPage || item.isAbsent {
 		return nil
 	}
@@ -167,7 +167,7 @@ func (b *batches) add(item imported) error {
 }
 
 // gather puts a row into the batch, in place of an earlier one of its key, and sends a batch that is full.
-func (b *batches) gather(item imported) error {
+func (b *batcher) gather(item importEntry) error {
 	if !item.isExpired {
 		b.live++
 	}
@@ -188,7 +188,7 @@ func (b *batches) gather(item imported) error {
 }
 
 // noteExpired counts an expired row, and reports whether it cancels an earlier one. It never touches a key that only others have written.
-func (b *batches) noteExpired(key string) bool {
+func (b *batcher) noteExpired(key string) bool {
 	_, isGathered := b.at[key]
 	isStored := b.stored.has(key)
 	b.expired++
@@ -201,7 +201,7 @@ func (b *batches) noteExpired(key string) bool {
 	return isGathered || isStored
 }
 
-func (b *batches) flush() error {
+func (b *batcher) flush() error {
 	if b.gathered == 0 {
 		return nil
 	}
@@ -219,7 +219,7 @@ func (b *batches) flush() error {
 }
 
 // removeCancelled deletes what earlier batches have stored for the expired keys of this one, and remembers its other keys.
-func (b *batches) removeCancelled() error {
+func (b *batcher) removeCancelled() error {
 	var cancelled []string
 	for _, item := range b.batch {
 		if !item.isExpired {
@@ -236,7 +236,7 @@ func (b *batches) removeCancelled() error {
 
 // storeByTTL sends a request for each time to live in the batch, since a request has only one. Turning them into
 // expiry times instead would make them depend on the clock of this machine.
-func (b *batches) storeByTTL() error {
+func (b *batcher) storeByTTL() error {
 	groups := map[time.Duration][]kv.KV{}
 	for _, item := range b.batch {
 		if !item.isExpired {
@@ -264,7 +264,7 @@ func (b *batches) storeByTTL() error {
 }
 
 // lines says where the entries of the batch begin.
-func (b *batches) lines() string {
+func (b *batcher) lines() string {
 	if b.first == b.last {
 		return fmt.Sprintf("line %d", b.first)
 	}

@@ -13,7 +13,7 @@ import (
 func TestALargeEntryIsImportedAlone(t *testing.T) {
 	t.Parallel()
 	var sizes []int
-	b := &batches{at: map[string]int{}, store: func(batch []kv.KV, _ time.Duration) error {
+	b := &batcher{at: map[string]int{}, store: func(batch []kv.KV, _ time.Duration) error {
 		sizes = append(sizes, len(batch))
 		return nil
 	}}
@@ -25,7 +25,7 @@ func TestALargeEntryIsImportedAlone(t *testing.T) {
 func TestAnExpiredRowCancelsOnlyEarlierRowsOfItsImport(t *testing.T) {
 	t.Parallel()
 	table := map[string]string{"foreign": "kept", "near": "kept"}
-	b := &batches{at: map[string]int{}, stored: newStoredKeys(2)}
+	b := &batcher{at: map[string]int{}, stored: newStoredKeys(2)}
 	b.store = func(batch []kv.KV, _ time.Duration) error {
 		for _, item := range batch {
 			table[item.Key] = string(item.Value)

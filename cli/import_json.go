@@ -25,11 +25,11 @@ const (
 )
 
 // jsonEntries yields the entries of a file that has an object for each.
-func (l *layout) jsonEntries(file io.Reader) iter.Seq2[imported, error] {
-	return func(yield func(imported, error) bool) {
+func (l *layout) jsonEntries(file io.Reader) iter.Seq2[importEntry, error] {
+	return func(yield func(importEntry, error) bool) {
 		isFirst, seen := true, map[role]bool{}
 		for v, err := range input.Values(file, entriesField, maxEntryBytes) {
-			var item imported
+			var item importEntry
 			if err == nil {
 				item, err = l.parseEntry(v, seen)
 			}
@@ -41,7 +41,7 @@ func (l *layout) jsonEntries(file io.Reader) iter.Seq2[imported, error] {
 			}
 		}
 		if err := l.checkChosenFields(seen); err != nil && !isFirst {
-			yield(imported{}, err)
+			yield(importEntry{}, err)
 		}
 	}
 }
@@ -65,15 +65,15 @@ func (l *layout) checkChosenFields(seen map[role]bool) error {
 }
 
 // parseEntry decodes an entry, and adds the roles of its fields to seen. Its error is an *input.Error.
-func (l *layout) parseEntry(v input.Value, seen map[role]bool) (imported, error) {
+func (l *layout) parseEntry(v input.Value, seen map[role]bool) (importEntry, error) {
 	if v.Raw[0] != '{' {
-		return imported{}, &input.Error{Line: v.Line, Err: fmt.Errorf("%s is not an entry", cut(string(v.Raw)))}
+		return importEntry{}, &input.Error{Line: v.Line, Err: fmt.Errorf("%s is not an entry", truncate(string(v.Raw)))}
 	}
 	row := jsonRow{importRow: importRow{layout: l}}
 	err := row.setFields(v.Raw, seen)
-	item := imported{isAbsent: row.entry.Absent, endsPage: row.endsPage && !row.entry.Absent}
+	item := importEntry{isAbsent: row.entry.Absent, endsPage: row.endsPage && !row.entry.Absent}
 	if hasValue := row.entry.ValueBase64 != nil || len(row.entry.Siblings) > 0; err == nil && (hasValue || !item.isAbsent && !item.endsPage) {
-		item, err = row.imported()
+		item, err = row.toEntry()
 	}
 	if err != nil {
 		return item, &input.Error{Line: v.Line, Err: err}
@@ -130,11 +130,11 @@ func (r *jsonRow) setField(name string, as role, raw []byte) error {
 	case as == roleType:
 		r.endsPage = string(raw) == `"next"`
 	case raw[0] != '"' && (as == roleKeyBase64 || as == roleValueBase64):
-		return fmt.Errorf("%s: want a string in base64, not %s", name, cut(string(raw)))
+		return fmt.Errorf("%s: want a string in base64, not %s", name, truncate(string(raw)))
 	default:
 		text, err := textOf(raw)
 		if err != nil {
-			return fmt.Errorf("%s: %w", cut(name), err)
+			return fmt.Errorf("%s: %w", truncate(name), err)
 		}
 		return r.set(name, as, text)
 	}
@@ -149,7 +149,7 @@ func decodeField(name string, raw []byte, into any) error {
 	if wrong.Path != "" && wrong.Path[0] != '[' {
 		name += "."
 	}
-	return fmt.Errorf("%s%s: %s", name, wrong.Path, complaint(wrong.Err))
+	return fmt.Errorf("%s%s: %s", name, wrong.Path, trimBadRequest(wrong.Err))
 }
 
 // textOf returns a copy of what a JSON value stands for as a key or a value: the content of a string, and
@@ -165,16 +165,16 @@ func textOf(raw []byte) ([]byte, error) {
 	}
 	var j rest.ValueJSON // it refuses a string that decoding would change
 	if err := json.Unmarshal(raw, &j.Value); err != nil {
-		return nil, errors.New(complaint(err))
+		return nil, errors.New(trimBadRequest(err))
 	}
 	return []byte(*j.Value), nil
 }
 
 // objectEntries yields the members of a JSON object as entries.
-func objectEntries(file io.Reader) iter.Seq2[imported, error] {
-	return func(yield func(imported, error) bool) {
+func objectEntries(file io.Reader) iter.Seq2[importEntry, error] {
+	return func(yield func(importEntry, error) bool) {
 		for m, err := range input.Members(file, maxEntryBytes) {
-			var item imported
+			var item importEntry
 			if err == nil {
 				item, err = parseMember(m)
 			}
@@ -185,13 +185,13 @@ func objectEntries(file io.Reader) iter.Seq2[imported, error] {
 	}
 }
 
-func parseMember(m input.Member) (imported, error) {
+func parseMember(m input.Member) (importEntry, error) {
 	value, err := textOf(m.Raw)
 	if string(m.Raw) == "null" {
 		err = errors.New(`null may mean no value or the text "null": leave the key out, or write a string`)
 	}
 	if err != nil {
-		return imported{}, &input.Error{Line: m.Line, Err: fmt.Errorf("key %s: %w", quoted(m.Name), err)}
+		return importEntry{}, &input.Error{Line: m.Line, Err: fmt.Errorf("key %s: %w", quoted(m.Name), err)}
 	}
-	return imported{KV: kv.KV{Key: m.Name, Value: value}, line: m.Line, size: len(m.Name) + len(value)}, nil
+	return importEntry{KV: kv.KV{Key: m.Name, Value: value}, line: m.Line, size: len(m.Name) + len(value)}, nil
 }

@@ -59,7 +59,7 @@ type layout struct {
 	dates  dates.Parser
 	// notesZone says that a date without a time zone is still to be pointed out.
 	notesZone bool
-	say       func(format string, args ...any)
+	notef     func(format string, args ...any)
 }
 
 func importFlags() []cli.Flag {
@@ -87,8 +87,8 @@ func refuseImportFlags(c *cli.Context) error {
 	return nil
 }
 
-func defaultLayout(say func(string, ...any)) *layout {
-	l := &layout{separators: ",;\t|", roles: map[string]role{}, chosen: map[role]string{}, notesZone: true, say: say}
+func defaultLayout(notef func(string, ...any)) *layout {
+	l := &layout{separators: ",;\t|", roles: map[string]role{}, chosen: map[role]string{}, notesZone: true, notef: notef}
 	for _, r := range []role{
 		roleKey, roleKeyBase64, roleValue, roleValueBase64, roleTTL, roleTTLMillis, roleExpires, rolePersistent,
 		roleSiblings, roleBase, roleNew, roleDeleted, roleAbsent, roleType, roleHash,
@@ -106,7 +106,7 @@ func defaultLayout(say func(string, ...any)) *layout {
 
 // layoutOf reads the flags of an import.
 func (sh *shell) layoutOf(c *cli.Context) (*layout, error) {
-	l := defaultLayout(sh.say)
+	l := defaultLayout(sh.notef)
 	return l, cmp.Or(l.setFormat(c), l.setColumns(c), l.setDates(c))
 }
 
@@ -181,7 +181,7 @@ func foldName(name string) string {
 func (l *layout) columnOf(r role) string { return cmp.Or(l.chosen[r], string(r)) }
 
 // entries yields the entries of a file. After an error it ends.
-func (l *layout) entries(source io.Reader) iter.Seq2[imported, error] {
+func (l *layout) entries(source io.Reader) iter.Seq2[importEntry, error] {
 	const sniffedBytes = 512
 	file := bufio.NewReader(source)
 	if l.format == "" {

@@ -13,8 +13,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// imported is what one row of a file stores.
-type imported struct {
+// importEntry is what one row of a file stores.
+type importEntry struct {
 	kv.KV
 
 	// ttl is the row's own time to live; zero when it has none.
@@ -28,7 +28,7 @@ type imported struct {
 }
 
 // hasExpired reports whether all values of the entry have.
-func (i imported) hasExpired(now time.Time) bool {
+func (i importEntry) hasExpired(now time.Time) bool {
 	lasts := func(v kv.Version) bool { return !v.Deleted && (v.Expires.IsZero() || v.Expires.After(now)) }
 	if len(i.Siblings) == 0 {
 		return !lasts(kv.Version{Expires: i.Expires})
@@ -37,7 +37,7 @@ func (i imported) hasExpired(now time.Time) bool {
 }
 
 // checkSizes refuses what a node would, without sending it, and without failing the rest of its batch.
-func (i imported) checkSizes() error {
+func (i importEntry) checkSizes() error {
 	switch {
 	case i.isAbsent || i.endsPage:
 		return nil
@@ -74,7 +74,7 @@ func (r *importRow) set(name string, as role, text []byte) (err error) {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w", cut(name), err)
+		return fmt.Errorf("%s: %w", truncate(name), err)
 	}
 	return nil
 }
@@ -107,7 +107,7 @@ func (r *importRow) setOption(name string, as role, text string) (err error) {
 		r.maybeExpiry = name
 	case roleCondition:
 		if text != "false" {
-			err = fmt.Errorf("an import writes unconditionally: use 'kvnode txn' for conditions, or add --skip-column %s", forShell(name))
+			err = fmt.Errorf("an import writes unconditionally: use 'kvnode txn' for conditions, or add --skip-column %s", shellQuote(name))
 		}
 	}
 	return err
@@ -120,22 +120,22 @@ func (l *layout) parseTTL(name, text string) (time.Duration, error) {
 	case err == nil && seconds == -1:
 		return 0, nil
 	case err == nil && seconds >= earliestUnixTime:
-		return 0, fmt.Errorf("%s looks like a Unix time, not like seconds to live: if so, %s", cut(text), l.stepToReread(name, roleTTL, "expires"))
+		return 0, fmt.Errorf("%s looks like a Unix time, not like seconds to live: if so, %s", truncate(text), l.columnFlagHint(name, roleTTL, "expires"))
 	}
 	ttl, err := kv.TTL(text).Duration()
 	switch {
 	case err == nil:
 		return ttl, nil
 	case isDate(text, dates.DayFirst), isDate(text, dates.MonthFirst):
-		return 0, fmt.Errorf("%s is a date, not a time to live: %s", quoted(text), l.stepToReread(name, roleTTL, "expires"))
+		return 0, fmt.Errorf("%s is a date, not a time to live: %s", quoted(text), l.columnFlagHint(name, roleTTL, "expires"))
 	default:
-		return 0, fmt.Errorf("%s; if the column is your own, %s", err.Error(), l.stepToReread(name, roleTTL, "skip"))
+		return 0, fmt.Errorf("%s; if the column is your own, %s", err.Error(), l.columnFlagHint(name, roleTTL, "skip"))
 	}
 }
 
-// stepToReread says how to give a column another meaning. Two flags cannot name one column.
-func (l *layout) stepToReread(name string, now role, meaning string) string {
-	flag := fmt.Sprintf("--%s-column %s", meaning, forShell(name))
+// columnFlagHint says how to give a column another meaning. Two flags cannot name one column.
+func (l *layout) columnFlagHint(name string, now role, meaning string) string {
+	flag := fmt.Sprintf("--%s-column %s", meaning, shellQuote(name))
 	if l.chosen[now] != "" {
 		return fmt.Sprintf("use %s instead of --%s-column", flag, now)
 	}
@@ -158,7 +158,7 @@ func (l *layout) explainDate(name, text string, err error) error {
 		}
 	}
 	if _, notTTL := kv.TTL(text).Duration(); notTTL == nil {
-		return fmt.Errorf("%s %w; if it is a time to live, %s", quoted(text), err, l.stepToReread(name, roleExpires, "ttl"))
+		return fmt.Errorf("%s %w; if it is a time to live, %s", quoted(text), err, l.columnFlagHint(name, roleExpires, "ttl"))
 	}
 	return fmt.Errorf("%s %w", quoted(text), err)
 }
@@ -170,7 +170,7 @@ func (l *layout) parseDate(name, text string) (time.Time, error) {
 		return t, l.explainDate(name, text, err)
 	case lacksZone && l.notesZone:
 		l.notesZone = false
-		l.say("dates without a time zone, such as %s, are read as UTC: --time-zone names another", quoted(text))
+		l.notef("dates without a time zone, such as %s, are read as UTC: --time-zone names another", quoted(text))
 	}
 	return t, nil
 }
@@ -186,8 +186,8 @@ func parseYesNo(text string) (bool, error) {
 	}
 }
 
-// imported checks the row as a whole.
-func (r *importRow) imported() (item imported, err error) {
+// toEntry checks the row as a whole.
+func (r *importRow) toEntry() (item importEntry, err error) {
 	e := &r.entry
 	hasOwnExpiry := !e.Expires.IsZero() || e.Persistent
 	switch {
@@ -199,10 +199,10 @@ func (r *importRow) imported() (item imported, err error) {
 		return item, fmt.Errorf("%s and expires or persistent both say when the key expires: drop one with --skip-column", r.columnOf(roleTTL))
 	case r.maybeExpiry != "" && r.ttl == 0 && !hasOwnExpiry:
 		return item, fmt.Errorf("%s may say when the key expires: add --expires-column %[2]s, --ttl-column %[2]s or --skip-column %[2]s",
-			quoted(r.maybeExpiry), forShell(r.maybeExpiry))
+			quoted(r.maybeExpiry), shellQuote(r.maybeExpiry))
 	}
-	if item.KV, err = e.kv(); err != nil {
-		return item, errors.New(complaint(err))
+	if item.KV, err = e.toKV(); err != nil {
+		return item, errors.New(trimBadRequest(err))
 	}
 	item.ttl = r.ttl
 	return item, nil

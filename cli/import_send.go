@@ -57,7 +57,7 @@ func (s *batchSender) remove(ctx context.Context, keys []string) error {
 func (s *batchSender) send(ctx context.Context, write func(context.Context) (kv.Written, error)) error {
 	terms := kv.CallOptions{IdempotencyKey: rand.Text(), Report: func(kv.VersionInfo) { s.isStrong.Store(true) }}
 	attempt := func(ctx context.Context) error {
-		ctx, cancel := within(kv.WithCallOptions(ctx, terms), s.command)
+		ctx, cancel := withTimeout(kv.WithCallOptions(ctx, terms), s.command)
 		defer cancel()
 		written, err := write(ctx)
 		for _, n := range written.Replaced {
@@ -66,16 +66,16 @@ func (s *batchSender) send(ctx context.Context, write func(context.Context) (kv.
 		return err
 	}
 	if err := attempt(ctx); err != nil {
-		return s.repeat(ctx, attempt, err)
+		return s.retry(ctx, attempt, err)
 	}
 	return nil
 }
 
-// repeat makes further attempts after one has failed with err.
-func (s *batchSender) repeat(ctx context.Context, attempt func(context.Context) error, err error) error {
-	retries, cancel := within(ctx, s.command)
+// retry makes further attempts after one has failed with err.
+func (s *batchSender) retry(ctx context.Context, attempt func(context.Context) error, err error) error {
+	retries, cancel := withTimeout(ctx, s.command)
 	defer cancel()
-	for pause := firstRetryPause; err != nil && s.mayRepeat(retries, err); pause = min(2*pause, longestRetryPause) {
+	for pause := firstRetryPause; err != nil && s.mayRetry(retries, err); pause = min(2*pause, longestRetryPause) {
 		select {
 		case <-retries.Done():
 			return err
@@ -91,8 +91,8 @@ func (s *batchSender) repeat(ctx context.Context, attempt func(context.Context) 
 	return err
 }
 
-// mayRepeat reports whether the error may pass, and the table is strong.
-func (s *batchSender) mayRepeat(ctx context.Context, err error) bool {
+// mayRetry reports whether the error may pass, and the table is strong.
+func (s *batchSender) mayRetry(ctx context.Context, err error) bool {
 	if errors.Is(err, kv.ErrDiskFull) {
 		return false
 	}

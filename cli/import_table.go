@@ -44,17 +44,17 @@ type csvTable struct {
 }
 
 // tableEntries yields the entries of a CSV or TSV file.
-func (l *layout) tableEntries(file io.Reader) iter.Seq2[imported, error] {
-	return func(yield func(imported, error) bool) {
+func (l *layout) tableEntries(file io.Reader) iter.Seq2[importEntry, error] {
+	return func(yield func(importEntry, error) bool) {
 		t, err := l.openTable(bufio.NewReaderSize(input.NewReader(file), headerBytes))
 		for err == nil {
-			var item imported
+			var item importEntry
 			if item, err = t.next(); err == nil && !yield(item, nil) {
 				return
 			}
 		}
 		if !errors.Is(err, io.EOF) {
-			yield(imported{}, err)
+			yield(importEntry{}, err)
 		}
 	}
 }
@@ -73,7 +73,7 @@ func (l *layout) openTable(text *bufio.Reader) (*csvTable, error) {
 		return nil, l.noHeader(h)
 	}
 	if len(bytes.Trim(head[:h.offset], " \r\n"+string(h.separator))) > 0 {
-		l.say("skipped %s above the header", counted(h.linesAbove, "line"))
+		l.notef("skipped %s above the header", plural(h.linesAbove, "line"))
 	}
 	isPadded := isPadded(head[h.offset:], h.separator)
 	_, _ = text.Discard(h.offset) // it is buffered
@@ -171,7 +171,7 @@ func (l *layout) noHeader(likeliest header) error {
 		next = "add the missing column, or name the --separator, or the --format if this is not a table"
 	}
 	return fmt.Errorf("no header has the columns %s and %s; line %d has %s: %s",
-		quoted(l.columnOf(roleKey)), quoted(l.columnOf(roleValue)), likeliest.linesAbove+1, orDash(joined(names)), next)
+		quoted(l.columnOf(roleKey)), quoted(l.columnOf(roleValue)), likeliest.linesAbove+1, orDash(joinList(names)), next)
 }
 
 func (t *csvTable) checkHeader() error {
@@ -202,7 +202,7 @@ func (h header) firstOf(plain, base64 role) int {
 }
 
 // next returns the entry of the next row that is not empty, or io.EOF.
-func (t *csvTable) next() (item imported, err error) {
+func (t *csvTable) next() (item importEntry, err error) {
 	cells, line, err := t.rows.Read()
 	for err == nil && !slices.ContainsFunc(cells, hasText) {
 		cells, line, err = t.rows.Read()
@@ -221,7 +221,7 @@ func (t *csvTable) next() (item imported, err error) {
 	}
 	if !t.isExport && !t.hasNotedSpaces && strings.TrimSpace(item.Key) != item.Key {
 		t.hasNotedSpaces = true
-		t.say("line %d: spaces are part of a cell, as in the key %s", line, quoted(item.Key))
+		t.notef("line %d: spaces are part of a cell, as in the key %s", line, quoted(item.Key))
 	}
 	item.line, item.size = line, len(item.Key)+len(item.Value)
 	return item, nil
@@ -240,7 +240,7 @@ func (t *csvTable) checkCells(cells []string) error {
 	case len(cells) > t.width, slices.ContainsFunc(cells[min(len(cells), len(t.names)):], hasText):
 		return fmt.Errorf("this row has %d cells and the header %d: put a cell that contains %q in quotes", len(cells), len(t.names), t.separator)
 	case len(cells) < t.needed:
-		return fmt.Errorf("this row has %s and the header %d: complete it, or remove it if it is a note", counted(len(cells), "cell"), len(t.names))
+		return fmt.Errorf("this row has %s and the header %d: complete it, or remove it if it is a note", plural(len(cells), "cell"), len(t.names))
 	case slices.Equal(cells, t.names):
 		return errors.New("this row repeats the header, as where files are joined: remove it")
 	default:
@@ -248,7 +248,7 @@ func (t *csvTable) checkCells(cells []string) error {
 	}
 }
 
-func (t *csvTable) parseRow(cells []string) (imported, error) {
+func (t *csvTable) parseRow(cells []string) (importEntry, error) {
 	row := importRow{layout: t.layout}
 	for i, cell := range cells[:min(len(cells), len(t.names))] {
 		if t.isExport {
@@ -256,15 +256,15 @@ func (t *csvTable) parseRow(cells []string) (imported, error) {
 		}
 		if as := t.header.roles[i]; as != roleSkipped && cell != "" {
 			if err := row.set(t.names[i], as, []byte(cell)); err != nil {
-				return imported{}, err
+				return importEntry{}, err
 			}
 		}
 	}
 	if row.entry.KeyBase64 == nil {
-		return imported{}, fmt.Errorf("the cell in the column %s is empty: give the row a key, or remove it", quoted(t.columnOf(roleKey)))
+		return importEntry{}, fmt.Errorf("the cell in the column %s is empty: give the row a key, or remove it", quoted(t.columnOf(roleKey)))
 	}
 	if row.entry.ValueBase64 == nil {
 		row.entry.ValueBase64 = []byte{}
 	}
-	return row.imported()
+	return row.toEntry()
 }

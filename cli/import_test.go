@@ -20,7 +20,7 @@ import (
 
 func TestAPageAndTheAnswerForSeveralKeysCanBeImported(t *testing.T) {
 	t.Parallel()
-	addr, file := filled(t), filepath.Join(t.TempDir(), "entries")
+	addr, file := startExampleNode(t), filepath.Join(t.TempDir(), "entries")
 	attempt{line: "put carts bob 3 --addr " + addr}.check(t)
 	for command, want := range map[string]string{
 		"get carts bob nosuch":           `^put 1 entries into sessions\n$`,
@@ -29,9 +29,9 @@ func TestAPageAndTheAnswerForSeveralKeysCanBeImported(t *testing.T) {
 		out, _, _ := run(t, append(strings.Fields(command), "--output", "json", "--addr", addr))
 		require.Equal(t, 2, strings.Count(out, "\n"), out)
 		require.NoError(t, os.WriteFile(file, []byte(out), 0o600))
-		_, talk, code := run(t, []string{"put", "sessions", "--from", file, "--addr", addr})
-		require.Zero(t, code, talk)
-		require.Regexp(t, want, talk)
+		_, errOut, code := run(t, []string{"put", "sessions", "--from", file, "--addr", addr})
+		require.Zero(t, code, errOut)
+		require.Regexp(t, want, errOut)
 	}
 }
 
@@ -79,8 +79,8 @@ func TestAnImportRidesOutALeaderChange(t *testing.T) {
 		{"", []string{"peer_failed"}, rest.ExitUnavailable, 1},
 	} {
 		addr, keys := electing(t, c.consistency, c.codes...)
-		_, talk, code := run(t, []string{"put", "t", "--from", file, "--addr", addr})
-		require.Equal(t, c.exit, code, talk)
+		_, errOut, code := run(t, []string{"put", "t", "--from", file, "--addr", addr})
+		require.Equal(t, c.exit, code, errOut)
 		require.NotEmpty(t, keys()[0])
 		require.Equal(t, slices.Repeat(keys()[:1], c.attempts), keys(), "all attempts have one idempotency key")
 	}
@@ -90,14 +90,14 @@ func TestAnOversizedValueIsRefusedWithItsLine(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "entries.csv")
 	require.NoError(t, os.WriteFile(file, []byte("key,value\na,1\nb,"+strings.Repeat("x", kv.MaxValueBytes+1)), 0o600))
-	_, talk, code := run(t, []string{"put", "carts", "--from", file, "--addr", filled(t)})
+	_, errOut, code := run(t, []string{"put", "carts", "--from", file, "--addr", startExampleNode(t)})
 	require.Equal(t, rest.ExitUsage, code)
-	require.Regexp(t, `^put 1 entries into carts\nkvnode: line 3: value too large`, talk)
+	require.Regexp(t, `^put 1 entries into carts\nkvnode: line 3: value too large`, errOut)
 }
 
 func TestAnExpiredRowDeletesWhatAnEarlierBatchStored(t *testing.T) {
 	t.Parallel()
-	addr, file := filled(t), filepath.Join(t.TempDir(), "entries.csv")
+	addr, file := startExampleNode(t), filepath.Join(t.TempDir(), "entries.csv")
 	rows := "key,value,expires\na,old,\nb,old,\n" + strings.Repeat("other,v,\n", 1000) + "a,new,2020-01-01\nb,new,2020-01-01\n"
 	require.NoError(t, os.WriteFile(file, []byte(rows), 0o600))
 	attempt{"put carts --ttl 1h --ack local --from " + file + " --addr " + addr, 0, "2 of those repeated the key"}.check(t)

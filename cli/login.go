@@ -48,11 +48,11 @@ type login struct {
 type prompter func(ctx context.Context, prompt string) (string, error)
 
 // config returns all that a client needs but its addresses.
-func (l *login) config(c *cli.Context, ask prompter, say func(string, ...any)) (rest.ClientConfig, error) {
+func (l *login) config(c *cli.Context, ask prompter, notef func(string, ...any)) (rest.ClientConfig, error) {
 	l.once.Do(func() {
 		if l.client.TLS, l.err = clientTLS(c); l.err == nil {
 			if variable := l.variableOverCertificate(); variable != "" {
-				say("%s says who you are, not --cert: unset it to log in by the certificate", variable)
+				notef("%s says who you are, not --cert: unset it to log in by the certificate", variable)
 			}
 			l.err = l.identify(c, ask)
 		}

@@ -49,10 +49,10 @@ func (a attempt) check(t *testing.T) {
 		name, value, _ := strings.Cut(args[0], "=")
 		t.Setenv(name, value)
 	}
-	out, talk, code := run(t, args)
-	require.Equal(t, a.code, code, talk)
-	require.Contains(t, out+talk, a.want)
-	require.NotContains(t, strings.Replace(out, a.want, "", 1)+talk, "sesame")
+	out, errOut, code := run(t, args)
+	require.Equal(t, a.code, code, errOut)
+	require.Contains(t, out+errOut, a.want)
+	require.NotContains(t, strings.Replace(out, a.want, "", 1)+errOut, "sesame")
 }
 
 // amongFiles lets a test work in a folder with these files.
@@ -111,7 +111,7 @@ func TestARefusedLoginSaysWhatToDo(t *testing.T) {
 func TestOfSeveralAddressesTheFirstThatAnswersIsAsked(t *testing.T) {
 	dying := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
 	defer dying.Close()
-	bad, good := dying.URL, filled(t)
+	bad, good := dying.URL, startExampleNode(t)
 	for _, a := range []attempt{
 		{"incr carts n --addr " + bad + "," + good, 0, "1"},
 		{"--addr " + good + " incr carts n --addr " + bad, 0, "2"},
@@ -167,7 +167,7 @@ func TestCertificatesAreUsedAndMistakesWithThemSayWhatToDo(t *testing.T) {
 		{"table ls", rest.ExitError, "next: write https://"},
 		{"table drop carts", rest.ExitError, "next: write https://"},
 		{"bench", rest.ExitError, "next: write https://"},
-		{"table ls --cacert ca --addr " + filled(t), rest.ExitUnavailable, "next: the node speaks no TLS"},
+		{"table ls --cacert ca --addr " + startExampleNode(t), rest.ExitUnavailable, "next: the node speaks no TLS"},
 		{"table ls --cacert other", rest.ExitUnavailable, "next: name the authority"},
 		{"table ls --cacert ca --addr " + behindTLS(t, "app"), rest.ExitUnavailable, "next: give --addr a name"},
 		{"table ls --cacert ca --addr " + behindTLS(t, "expired"), rest.ExitUnavailable, "next: check this machine's clock"},

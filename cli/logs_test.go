@@ -47,28 +47,28 @@ func TestALogIsFollowedAcrossRestartsAndNoLineIsPrintedTwice(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
 	out, stdout := io.Pipe()
-	talk, stderr := io.Pipe()
+	errOut, stderr := io.Pipe()
 	ended := make(chan int, 1)
 	go func() {
 		code := cli.Run(ctx, []string{"kvnode", "plugin", "logs", "-f", "--addr", addr}, strings.NewReader(""), stdout, stderr)
 		_, _ = stdout.Close(), stderr.Close()
 		ended <- code
 	}()
-	lines, said := bufio.NewReader(out), bufio.NewReader(talk)
-	say := func(text string) {
+	lines, said := bufio.NewReader(out), bufio.NewReader(errOut)
+	notef := func(text string) {
 		store.Say(kv.LogLine{Time: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), SHA256: "ab", Level: "info", Text: text})
 	}
 	for _, text := range []string{"before", "before"} { // also equal lines are lines
-		say(text)
+		notef(text)
 		require.Contains(t, lineIn(t, lines), text)
 	}
 	for _, text := range []string{"once", "twice"} {
 		end()
 		require.Equal(t, "kvnode: the log broke off (closed); it goes on when the node answers again, interrupt to end\n", lineIn(t, said))
-		say("while it was away")
+		notef("while it was away")
 		_, end = serveAt(t, store, addr)
 		require.Contains(t, lineIn(t, lines), "while it was away")
-		say(text)
+		notef(text)
 		require.Contains(t, lineIn(t, lines), text)
 	}
 	interrupt()
@@ -98,7 +98,7 @@ func TestFollowingALogEndsWithAnErrorThatDoesNotPass(t *testing.T) {
 	_, err := store.InstallPlugin(t.Context(), "h", []byte("\x00asm"), kv.Limits{})
 	require.NoError(t, err)
 	addr, end := serveAt(t, store, "127.0.0.1:0")
-	talk, stderr := io.Pipe()
+	errOut, stderr := io.Pipe()
 	ended := make(chan int, 1)
 	out, stdout := io.Pipe()
 	go func() {
@@ -110,7 +110,7 @@ func TestFollowingALogEndsWithAnErrorThatDoesNotPass(t *testing.T) {
 	require.NoError(t, err)
 	store.Say(kv.LogLine{SHA256: all[0].SHA256, Level: "info", Text: "here"})
 	require.Contains(t, lineIn(t, bufio.NewReader(out)), "here")
-	said := bufio.NewReader(talk)
+	said := bufio.NewReader(errOut)
 	end()
 	require.Contains(t, lineIn(t, said), "the log broke off (closed)")
 	_, end = serveAt(t, resttest.New(t), addr) // another node: the plugin is not there

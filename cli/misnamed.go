@@ -14,22 +14,22 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// misnamed is an error about something that is not there, where something has nearly the same name.
-type misnamed struct {
+// misnamedError is an error about something that is not there, where something has nearly the same name.
+type misnamedError struct {
 	err error
 	// guess is the name that may have been meant, list the command that shows all.
 	guess, list string
 }
 
-func (e *misnamed) Error() string { return e.err.Error() }
-func (e *misnamed) Unwrap() error { return e.err }
+func (e *misnamedError) Error() string { return e.err.Error() }
+func (e *misnamedError) Unwrap() error { return e.err }
 
-func (e *misnamed) next() string {
+func (e *misnamedError) hint() string {
 	return fmt.Sprintf("did you mean %s? 'kvnode %s' shows what there is", quoted(e.guess), e.list)
 }
 
-// withNearest looks up, when a command fails on a table, plugin or member that is not there, whether there is one with nearly this name.
-func withNearest(c *cli.Context, client *rest.Client, err error) error {
+// withSuggestion looks up, when a command fails on a table, plugin or member that is not there, whether there is one with nearly this name.
+func withSuggestion(c *cli.Context, client *rest.Client, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -37,15 +37,15 @@ func withNearest(c *cli.Context, client *rest.Client, err error) error {
 	var names func(context.Context, *rest.Client) []string
 	switch rest.ProblemOf(err).Code {
 	case "no_table":
-		given, names, list = named(c, "TABLE"), tableNames, "table ls"
+		given, names, list = operandValue(c, "TABLE"), tableNames, "table ls"
 	case "no_plugin":
-		given, names, list = named(c, "PLUGIN"), pluginNames, "plugin ls"
+		given, names, list = operandValue(c, "PLUGIN"), pluginNames, "plugin ls"
 	case "no_member":
-		given, names, list = named(c, "NODE"), memberNames, "cluster members"
+		given, names, list = operandValue(c, "NODE"), memberNames, "cluster members"
 	default:
 		return err
 	}
-	ctx, cancel := within(c.Context, c)
+	ctx, cancel := withTimeout(c.Context, c)
 	defer cancel()
 	given, _, _ = strings.Cut(given, "@")
 	candidates, known := []string{given}, names(ctx, client)
@@ -54,7 +54,7 @@ func withNearest(c *cli.Context, client *rest.Client, err error) error {
 	}
 	for _, name := range candidates {
 		if guess := nearest(known, name); guess != "" && !slices.Contains(known, name) {
-			return &misnamed{err: err, guess: guess, list: list}
+			return &misnamedError{err: err, guess: guess, list: list}
 		}
 	}
 	return err
@@ -81,8 +81,8 @@ func tablesOf(t kv.Txn) (tables []string) {
 	return slices.Compact(tables)
 }
 
-// named is what the command line gives as this operand, or as the flag that is called so.
-func named(c *cli.Context, operand string) string {
+// operandValue is what the command line gives as this operand, or as the flag that is called so.
+func operandValue(c *cli.Context, operand string) string {
 	for usage := range strings.SplitSeq(c.Command.ArgsUsage, " | ") {
 		words := strings.Fields(usage)
 		i := slices.IndexFunc(words, func(word string) bool { return strings.Trim(word, "[].") == operand })

@@ -28,14 +28,14 @@ const maxCell = 100
 func isFormat(s string) bool { return s == "table" || s == "json" || s == "csv" }
 
 // show prints a value: in JSON, or as the table that fill writes, cells separated by tabs.
-func (sh *shell) show(c *cli.Context, value any, fill func(w *grid)) error {
+func (sh *shell) show(c *cli.Context, value any, fill func(w *tableWriter)) error {
 	if c.String("output") == "json" {
-		encoder := json.NewEncoder(escaping{sh.stdout})
+		encoder := json.NewEncoder(escapingWriter{sh.stdout})
 		encoder.SetEscapeHTML(false)
 		encoder.SetIndent("", "  ")
-		return asOutput(encoder.Encode(value))
+		return wrapOutputError(encoder.Encode(value))
 	}
-	w := newGrid(sh.stdout)
+	w := newTableWriter(sh.stdout)
 	fill(w)
 	return w.flush()
 }
@@ -43,70 +43,70 @@ func (sh *shell) show(c *cli.Context, value any, fill func(w *grid)) error {
 // showDone says that something is done to the thing of this kind and name: to people on stderr, in JSON as an object.
 func (sh *shell) showDone(c *cli.Context, kind, name, done string) error {
 	if c.String("output") == "json" {
-		return sh.show(c, map[string]any{kind: name, done: true}, func(*grid) {})
+		return sh.show(c, map[string]any{kind: name, done: true}, func(*tableWriter) {})
 	}
-	sh.say("%s %s %s", kind, name, done)
+	sh.notef("%s %s %s", kind, name, done)
 	return nil
 }
 
-// sayNone says what it means that a list is empty, to people.
-func (sh *shell) sayNone(c *cli.Context, length int, format string, args ...any) {
+// noteIfEmpty says what it means that a list is empty, to people.
+func (sh *shell) noteIfEmpty(c *cli.Context, length int, format string, args ...any) {
 	if length == 0 && c.String("output") != "json" {
-		sh.say(format, args...)
+		sh.notef(format, args...)
 	}
 }
 
 // showLine prints one of many values in JSON, on one line.
-func (sh *shell) showLine(value any) error { return asOutput(writeLine(sh.stdout, value)) }
+func (sh *shell) showLine(value any) error { return wrapOutputError(writeLine(sh.stdout, value)) }
 
 // writeLine writes a value in JSON, on one line.
 func writeLine(w io.Writer, value any) error {
-	encoder := json.NewEncoder(escaping{w})
+	encoder := json.NewEncoder(escapingWriter{w})
 	encoder.SetEscapeHTML(false)
 	return encoder.Encode(value)
 }
 
-func asOutput(err error) error {
+func wrapOutputError(err error) error {
 	if err != nil {
 		return fmt.Errorf("write output: %w", err)
 	}
 	return nil
 }
 
-// grid is a table that aligns its columns. It keeps its first error for flush.
-type grid struct {
+// tableWriter is a table that aligns its columns. It keeps its first error for flush.
+type tableWriter struct {
 	w *tabwriter.Writer
 	// out gathers the cells, so that the lines of processes which share a pipe stay whole.
 	out *bufio.Writer
 	err error
 }
 
-func newGrid(w io.Writer) *grid {
+func newTableWriter(w io.Writer) *tableWriter {
 	out := bufio.NewWriter(w)
-	return &grid{w: tabwriter.NewWriter(out, 0, 0, 2, ' ', 0), out: out}
+	return &tableWriter{w: tabwriter.NewWriter(out, 0, 0, 2, ' ', 0), out: out}
 }
 
 // row writes the cells of one line.
-func (g *grid) row(cells ...any) {
+func (g *tableWriter) row(cells ...any) {
 	texts := make([]string, len(cells))
 	for i, cell := range cells {
-		texts[i] = inOneCell(fmt.Sprint(cell))
+		texts[i] = escapeCell(fmt.Sprint(cell))
 	}
 	if _, err := fmt.Fprintln(g.w, strings.Join(texts, "	")); g.err == nil {
 		g.err = err
 	}
 }
 
-// fact writes a row with one cell, unless there is nothing to say.
-func (g *grid) fact(name, value string) {
+// optionalRow writes a row with one cell, unless there is nothing to say.
+func (g *tableWriter) optionalRow(name, value string) {
 	if value != "" {
 		g.row(name, value)
 	}
 }
 
 // flush aligns what was written and prints it.
-func (g *grid) flush() error {
-	return asOutput(cmp.Or(g.err, g.w.Flush(), g.out.Flush()))
+func (g *tableWriter) flush() error {
+	return wrapOutputError(cmp.Or(g.err, g.w.Flush(), g.out.Flush()))
 }
 
 // maxQuoted is how many bytes of a name or key a message shows.
@@ -117,19 +117,19 @@ func quoted(s string) string {
 	if len(s) <= maxQuoted {
 		return strconv.Quote(s)
 	}
-	return strconv.Quote(beginning(s)) + "…"
+	return strconv.Quote(truncatedPrefix(s)) + "…"
 }
 
-// cut is quoted without the quotes.
-func cut(s string) string {
+// truncate is quoted without the quotes.
+func truncate(s string) string {
 	if len(s) <= maxQuoted {
 		return s
 	}
-	return beginning(s) + "…"
+	return truncatedPrefix(s) + "…"
 }
 
-// beginning is at most maxQuoted bytes of a longer text; it does not end within a character.
-func beginning(s string) string {
+// truncatedPrefix is at most maxQuoted bytes of a longer text; it does not end within a character.
+func truncatedPrefix(s string) string {
 	for end := maxQuoted; end > maxQuoted-utf8.UTFMax; end-- {
 		if utf8.RuneStart(s[end]) {
 			return s[:end]
@@ -139,15 +139,15 @@ func beginning(s string) string {
 }
 
 // cell is a key or a value as a table shows it: quoted when it would disturb the table or the terminal, cut when it is long.
-func cell[T ~string | ~[]byte](raw T) string { return shown(raw, isTidy) }
+func cell[T ~string | ~[]byte](raw T) string { return displayText(raw, isUnambiguous) }
 
-// word is cell for a key that a space ends: one with spaces is quoted.
-func word(key string) string {
-	return shown(key, func(s string) bool { return isTidy(s) && !strings.Contains(s, " ") })
+// keyWord is cell for a key that a space ends: one with spaces is quoted.
+func keyWord(key string) string {
+	return displayText(key, func(s string) bool { return isUnambiguous(s) && !strings.Contains(s, " ") })
 }
 
-// shown is a text of at most maxCell characters, in quotes unless it may stand as it is.
-func shown[T ~string | ~[]byte](raw T, bare func(string) bool) string {
+// displayText is a text of at most maxCell characters, in quotes unless it may stand as it is.
+func displayText[T ~string | ~[]byte](raw T, bare func(string) bool) string {
 	s := string(raw)
 	cut := ""
 	if utf8.RuneCountInString(s) > maxCell {
@@ -162,8 +162,8 @@ func shown[T ~string | ~[]byte](raw T, bare func(string) bool) string {
 	return s + cut
 }
 
-// isTidy says that a text is seen as it is, and where it begins and ends: no space is at an end of it or beside another.
-func isTidy(s string) bool {
+// isUnambiguous says that a text is seen as it is, and where it begins and ends: no space is at an end of it or beside another.
+func isUnambiguous(s string) bool {
 	return isPlain(s) && strings.TrimSpace(s) == s && !strings.Contains(s, "  ")
 }
 

@@ -15,7 +15,7 @@ func (w *writes) Write(b []byte) (int, error) {
 
 func TestLineIsWrittenAtOnce(t *testing.T) {
 	var got writes
-	g := newGrid(&got)
+	g := newTableWriter(&got)
 	g.row(41)
 	require.NoError(t, g.flush())
 	require.Equal(t, writes{"41\n"}, got)

@@ -12,8 +12,8 @@ const (
 	margin    = "   "
 	// maxTerm is the width of the longest term that has its text beside it.
 	maxTerm = 22
-	// glue is a space at which no line ends.
-	glue = "\x00"
+	// nonBreakingSpace is a space at which no line ends.
+	nonBreakingSpace = "\x00"
 )
 
 // page lays text out for a terminal of pageWidth columns.
@@ -33,19 +33,19 @@ func (p *page) heading(title string) {
 func (p *page) section(title, text string) {
 	p.heading(title)
 	var paragraphs []string
-	goesOn := false
+	continues := false
 	for line := range strings.SplitSeq(text, "\n") {
 		isProse := line != "" && line[0] != ' '
-		if isProse && goesOn {
+		if isProse && continues {
 			paragraphs[len(paragraphs)-1] += " " + line
 		} else {
 			paragraphs = append(paragraphs, line)
 		}
-		goesOn = isProse
+		continues = isProse
 	}
 	for _, paragraph := range paragraphs {
 		words := strings.TrimLeft(paragraph, " ")
-		p.hang(margin+strings.TrimSuffix(paragraph, words), words)
+		p.hangingIndent(margin+strings.TrimSuffix(paragraph, words), words)
 	}
 }
 
@@ -65,12 +65,12 @@ func (p *page) list(items []listItem) {
 			p.WriteString(margin + item.term + "\n")
 			item.term = ""
 		}
-		p.hang(fmt.Sprintf("%s%-*s  ", margin, width, item.term), item.text)
+		p.hangingIndent(fmt.Sprintf("%s%-*s  ", margin, width, item.term), item.text)
 	}
 }
 
-// hang writes a text behind a lead, and its further lines below its beginning.
-func (p *page) hang(lead, text string) {
+// hangingIndent writes a text behind a lead, and its further lines below its beginning.
+func (p *page) hangingIndent(lead, text string) {
 	lines := wrapped(text, pageWidth-len(lead))
 	p.WriteString(strings.TrimRight(lead+strings.Join(lines, "\n"+strings.Repeat(" ", len(lead))), " ") + "\n")
 }
@@ -83,7 +83,7 @@ func (p *page) commandLines(title string, lines ...string) {
 	p.heading(title)
 	for _, line := range lines {
 		if len(margin+line) > pageWidth {
-			line = together.ReplaceAllStringFunc(line, func(s string) string { return strings.ReplaceAll(s, " ", glue) })
+			line = together.ReplaceAllStringFunc(line, func(s string) string { return strings.ReplaceAll(s, " ", nonBreakingSpace) })
 			line = strings.Join(wrapped(line, pageWidth-len(indent+more)), more+"\n"+indent)
 		}
 		p.WriteString(margin + strings.TrimSpace(line) + "\n")
@@ -100,7 +100,7 @@ func wrapped(text string, width int) (lines []string) {
 		if end <= 0 {
 			break
 		}
-		lines, text = append(lines, strings.ReplaceAll(text[:end], glue, " ")), strings.TrimLeft(text[end:], " ")
+		lines, text = append(lines, strings.ReplaceAll(text[:end], nonBreakingSpace, " ")), strings.TrimLeft(text[end:], " ")
 	}
-	return append(lines, strings.ReplaceAll(text, glue, " "))
+	return append(lines, strings.ReplaceAll(text, nonBreakingSpace, " "))
 }

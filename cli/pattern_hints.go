@@ -7,26 +7,26 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// classNotJSON is for those who write a JSON array where a glob belongs.
-const classNotJSON = `in a pattern of keys, [...] stands for one of these characters: select JSON keys with --json-key, or write \[ for a bracket`
+// jsonKeyHint is for those who write a JSON array where a glob belongs.
+const jsonKeyHint = `in a pattern of keys, [...] stands for one of these characters: select JSON keys with --json-key, or write \[ for a bracket`
 
 func looksLikeJSONArray(glob string) bool {
 	inner, ok := strings.CutPrefix(glob, "[")
 	return ok && strings.HasPrefix(strings.TrimSpace(inner), `"`)
 }
 
-// hintAtSelection says what may have been meant, where a selection of n keys looks like a habit from
+// noteSelectionMistake says what may have been meant, where a selection of n keys looks like a habit from
 // another tool.
-func (sh *shell) hintAtSelection(c *cli.Context, n int) {
+func (sh *shell) noteSelectionMistake(c *cli.Context, n int) {
 	glob := c.Args().Get(1)
 	_, notNumber := strconv.ParseUint(glob, 10, 64)
 	switch {
 	case notNumber == nil && c.Bool("count"):
-		sh.say("--count takes no number, so %s is the pattern of keys: --limit %s prints that many", glob, glob)
+		sh.notef("--count takes no number, so %s is the pattern of keys: --limit %s prints that many", glob, glob)
 	case n > 0:
 	case notNumber == nil && c.Command.Name == "scan":
-		sh.say("%s is the pattern of keys: a scan begins with no cursor, and pages by --limit and --after", glob)
+		sh.notef("%s is the pattern of keys: a scan begins with no cursor, and pages by --limit and --after", glob)
 	case strings.ContainsAny(c.String("prefix"), "*?"):
-		sh.say("--prefix is plain text, in which * and ? stand for themselves")
+		sh.notef("--prefix is plain text, in which * and ? stand for themselves")
 	}
 }

@@ -5,28 +5,28 @@ import (
 	"strings"
 )
 
-// placed is a failure at a table, and at a key if it is given, which the hint at what to do names.
-type placed struct {
+// keyError is a failure at a table, and at a key if it is given, which the hint at what to do names.
+type keyError struct {
 	step, table, key string
-	// next is what to do, unless the error's code says it.
-	next string
+	// hint is what to do, unless the error's code says it.
+	hint string
 	err  error
 }
 
-func (e *placed) Error() string { return fmt.Sprintf("%s: %s", e.step, e.err) }
-func (e *placed) Unwrap() error { return e.err }
+func (e *keyError) Error() string { return fmt.Sprintf("%s: %s", e.step, e.err) }
+func (e *keyError) Unwrap() error { return e.err }
 
-// reworded is an error in words that fit what was asked.
-type reworded struct {
+// rewordedError is an error in words that fit what was asked.
+type rewordedError struct {
 	message string
 	err     error
 }
 
-func (e *reworded) Error() string { return e.message }
-func (e *reworded) Unwrap() error { return e.err }
+func (e *rewordedError) Error() string { return e.message }
+func (e *rewordedError) Unwrap() error { return e.err }
 
-// fill puts the names where a hint speaks of TABLE and KEY, unless a shell would read them as something else.
-func (e *placed) fill(hint string) string {
+// expandHint puts the names where a hint speaks of TABLE and KEY, unless a shell would read them as something else.
+func (e *keyError) expandHint(hint string) string {
 	for _, place := range [][2]string{{"TABLE", e.table}, {"KEY", e.key}} {
 		if isWord(place[1]) {
 			hint = strings.ReplaceAll(hint, place[0], place[1])

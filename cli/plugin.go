@@ -34,7 +34,7 @@ func (sh *shell) pluginCommand() *cli.Command {
 			withExamples(&cli.Command{
 				Name: "install", Usage: "install a WebAssembly module on all nodes", ArgsUsage: "[NAME] [FILE]",
 				Description: "The FILE '-' is stdin; it may be packed with gzip. A table finds the handler that is named like it; 'kvnode plugin activate'\n" +
-					"chooses another. " + builtHere + "\nWithout NAME it is called like the project there.",
+					"chooses another. " + builtModuleHelp + "\nWithout NAME it is called like the project there.",
 				Flags: limitFlags(
 					&cli.StringFlag{Name: "check", Usage: "`REPORT` of 'kvnode plugin check' to send along", DefaultText: "what it has left beside the module"},
 				),
@@ -72,17 +72,17 @@ func (sh *shell) pluginInstall(c *cli.Context) error {
 	if c.IsSet("reset") {
 		limits.Reset = kv.Reset(c.String("reset"))
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		info, err := client.InstallPlugin(ctx, name, module, limits, kvnode.WithCheck(check))
 		if err != nil {
 			return fmt.Errorf("install plugin %s: %w", quoted(name), err)
 		}
 		installed := rest.NewInstalledJSON(info, check)
-		if err := sh.show(c, installed, func(w *grid) { fillPlugins(w, []kv.PluginInfo{info}) }); err != nil {
+		if err := sh.show(c, installed, func(w *tableWriter) { fillPlugins(w, []kv.PluginInfo{info}) }); err != nil {
 			return err
 		}
-		sh.sayChecked(installed, file, outdated)
-		sh.sayNotActive(ctx, client, info)
+		sh.noteCheckResult(installed, file, outdated)
+		sh.noteNotActive(ctx, client, info)
 		return nil
 	})
 }
@@ -94,17 +94,17 @@ func (sh *shell) toInstall(c *cli.Context) (name, file string, err error) {
 		return "", "", err
 	}
 	if module := strings.TrimSuffix(args[0], ".gz"); c.NArg() == 1 && strings.HasSuffix(module, ".wasm") {
-		return "", "", usagef("NAME is missing: the usage is 'kvnode plugin install NAME %s'", cut(args[0]))
+		return "", "", usagef("NAME is missing: the usage is 'kvnode plugin install NAME %s'", truncate(args[0]))
 	}
 	if file, err = sh.moduleFile(c, args[1]); err != nil || args[0] != "" {
 		return args[0], file, err
 	}
-	p, err := sh.built("")
+	p, err := sh.builtProject("")
 	return p.Name, file, err
 }
 
-// sayNotActive says which tables go on with another module of the name, and how to change that.
-func (sh *shell) sayNotActive(ctx context.Context, client *rest.Client, info kv.PluginInfo) {
+// noteNotActive says which tables go on with another module of the name, and how to change that.
+func (sh *shell) noteNotActive(ctx context.Context, client *rest.Client, info kv.PluginInfo) {
 	if len(info.CandidateFor) == 0 {
 		return
 	}
@@ -120,22 +120,22 @@ func (sh *shell) sayNotActive(ctx context.Context, client *rest.Client, info kv.
 		if t.Active.Disabled {
 			judges = fmt.Sprintf("the handler of the table %s is disabled still", t.Name)
 		}
-		sh.say("%s\n  next: kvnode plugin activate %s %s@%d", judges, t.Name, info.Name, info.Number)
+		sh.notef("%s\n  next: kvnode plugin activate %s %s@%d", judges, t.Name, info.Name, info.Number)
 	}
 }
 
-// sayChecked says what a check has to say against an installed module, or that it was not checked.
-func (sh *shell) sayChecked(p rest.InstalledJSON, moduleFile string, outdated bool) {
+// noteCheckResult says what a check has to say against an installed module, or that it was not checked.
+func (sh *shell) noteCheckResult(p rest.InstalledJSON, moduleFile string, outdated bool) {
 	switch {
 	case outdated:
-		sh.say("kvnode: %s is outdated: run 'kvnode plugin check' again", reportBeside(moduleFile))
+		sh.notef("kvnode: %s is outdated: run 'kvnode plugin check' again", reportPath(moduleFile))
 	case p.Checked == nil && moduleFile == "-":
-		sh.say("not checked: kvnode plugin check FILE")
+		sh.notef("not checked: kvnode plugin check FILE")
 	case p.Checked == nil:
-		sh.say("not checked: kvnode plugin check %s", forShell(moduleFile))
+		sh.notef("not checked: kvnode plugin check %s", shellQuote(moduleFile))
 	}
 	if p.Warning != "" {
-		sh.say("kvnode: warning: %s", p.Warning)
+		sh.notef("kvnode: warning: %s", p.Warning)
 	}
 }
 
@@ -144,7 +144,7 @@ func readCheck(file, moduleFile string, module []byte) (check []byte, outdated b
 	if file != "" {
 		check, err = os.ReadFile(file)
 	} else if moduleFile != "-" {
-		check, err = os.ReadFile(reportBeside(moduleFile))
+		check, err = os.ReadFile(reportPath(moduleFile))
 	}
 	if file == "" && errors.Is(err, fs.ErrNotExist) {
 		return nil, false, nil
@@ -188,8 +188,8 @@ func (sh *shell) readModule(ctx context.Context, file string) ([]byte, error) {
 	return module, nil
 }
 
-// reportBeside is where the check report of a module lies.
-func reportBeside(module string) string {
+// reportPath is where the check report of a module lies.
+func reportPath(module string) string {
 	return strings.TrimSuffix(strings.TrimSuffix(module, ".gz"), ".wasm") + ".check.json"
 }
 
@@ -197,7 +197,7 @@ func (sh *shell) pluginList(c *cli.Context) error {
 	if _, err := operands(c, ""); err != nil {
 		return err
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		plugins, err := client.Plugins(ctx)
 		if err != nil {
 			return fmt.Errorf("list plugins: %w", err)
@@ -206,8 +206,8 @@ func (sh *shell) pluginList(c *cli.Context) error {
 		if err != nil {
 			return fmt.Errorf("list tables: %w", err)
 		}
-		sh.sayNone(c, len(plugins), "no modules: install one with 'kvnode plugin install', or activate a built-in one: %s", joined(kvnode.Builtins()))
-		return sh.show(c, plugins, func(w *grid) { fillPlugins(w, markDisabled(plugins, tables)) })
+		sh.noteIfEmpty(c, len(plugins), "no modules: install one with 'kvnode plugin install', or activate a built-in one: %s", joinList(kvnode.Builtins()))
+		return sh.show(c, plugins, func(w *tableWriter) { fillPlugins(w, markDisabled(plugins, tables)) })
 	})
 }
 
@@ -229,10 +229,10 @@ func markDisabled(plugins []kv.PluginInfo, tables []kv.TableInfo) []kv.PluginInf
 	return marked
 }
 
-func fillPlugins(w *grid, plugins []kv.PluginInfo) {
+func fillPlugins(w *tableWriter, plugins []kv.PluginInfo) {
 	w.row("PLUGIN", "NUMBER", "SHA256", "BYTES", "CHECK", "HERE", "INSTALLED", "TABLES")
 	for _, p := range plugins {
-		w.row(nameOf(p), p.Number, short(p.SHA256), p.Size, checkOf(p), yesNo(p.Here), p.Installed.Format(time.RFC3339), orDash(joined(usesOf(p))))
+		w.row(nameOf(p), p.Number, shortHash(p.SHA256), p.Size, checkOf(p), yesNo(p.Here), p.Installed.Format(time.RFC3339), orDash(joinList(usesOf(p))))
 	}
 }
 
@@ -261,5 +261,5 @@ func checkOf(p kv.PluginInfo) string {
 	return p.Checked.String()
 }
 
-// short is the beginning of a hash, enough to name it.
-func short(hash string) string { return hash[:min(len(hash), 12)] }
+// shortHash is the beginning of a hash, enough to name it.
+func shortHash(hash string) string { return hash[:min(len(hash), 12)] }

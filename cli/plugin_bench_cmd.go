@@ -13,7 +13,7 @@ func (sh *shell) pluginBenchCommand() *cli.Command {
 	return withExamples(&cli.Command{
 		Name: "bench", Usage: "measure a module, without a node", ArgsUsage: "[FILE]",
 		Description: "The fixtures are its conflicts, by turns; without any, one of two values of 64 bytes. A node runs as many calls at once as it has processors.\n" +
-			builtHere,
+			builtModuleHelp,
 		Flags: offlineFlags(
 			&cli.DurationFlag{Name: "time", Value: gauge.DefaultTime, Usage: "`TIME` to go on calling"},
 			&cli.IntFlag{Name: "workers", Usage: "`NUMBER` of calls at once", DefaultText: "as many as processors"},
@@ -23,7 +23,7 @@ func (sh *shell) pluginBenchCommand() *cli.Command {
 }
 
 func (sh *shell) pluginBench(c *cli.Context) error {
-	w, err := sh.workpiece(c)
+	w, err := sh.offlineModule(c)
 	if err != nil {
 		return err
 	}
@@ -36,10 +36,10 @@ func (sh *shell) pluginBench(c *cli.Context) error {
 	if err != nil {
 		return fmt.Errorf("measure %s: %w", quoted(w.file), err)
 	}
-	return sh.show(c, f, func(w *grid) { fillFigures(w, f) })
+	return sh.show(c, f, func(w *tableWriter) { fillMeasurements(w, f) })
 }
 
-func fillFigures(w *grid, f gauge.Figures) {
+func fillMeasurements(w *tableWriter, f gauge.Figures) {
 	w.row("module", f.SHA256)
 	w.row("bytes", f.Size)
 	w.row("compile, cold", rounded(f.Cold))

@@ -41,20 +41,20 @@ func (sh *shell) pluginBuild(c *cli.Context) error {
 	if err != nil {
 		return fmt.Errorf("build: %w", err)
 	}
-	if err := p.Build(c.Context, sh.talk); err != nil {
+	if err := p.Build(c.Context, sh.stderr); err != nil {
 		return fmt.Errorf("build %s: %w", quoted(p.Name), err)
 	}
 	module, err := os.ReadFile(p.Module())
 	if err != nil {
 		return fmt.Errorf("read the module: %w", err)
 	}
-	w := workpiece{file: p.Module(), module: module}
+	w := offlineModule{file: p.Module(), module: module}
 	return sh.load(c.Context, w, false, func(m *plugins.Module) error { return sh.showBuilt(c, w.file, m.Info()) })
 }
 
 func (sh *shell) showBuilt(c *cli.Context, file string, info plugins.Info) error {
 	built := buildJSON{file, info.SHA256, info.Size, info.MemoryBytes, info.InitFuel, info.Imports}
-	return sh.show(c, built, func(w *grid) {
+	return sh.show(c, built, func(w *tableWriter) {
 		w.row("module", built.Module)
 		w.row("sha256", built.SHA256)
 		w.row("bytes", built.Size)

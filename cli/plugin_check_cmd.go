@@ -18,7 +18,7 @@ func (sh *shell) pluginCheckCommand() *cli.Command {
 		Name: "check", Usage: "hold a module against the laws of handlers, without a node", ArgsUsage: "[FILE]",
 		Description: "Conflicts are made of the fixtures' and the recorded values. A law that breaks comes with a small conflict that breaks it, as a fixture.\n" +
 			"The report is written beside the module, as FILE.check.json without the .wasm, and 'kvnode plugin install' sends it along. The exit code\n" +
-			"is 1 when a law is broken that nodes rely on. docs/HANDLERS.md explains the laws.\n" + builtHere,
+			"is 1 when a law is broken that nodes rely on. docs/HANDLERS.md explains the laws.\n" + builtModuleHelp,
 		Flags: offlineFlags(
 			&cli.StringFlag{Name: "recorded", Usage: "`FILE` of recorded conflicts, from 'kvnode conflict export'"},
 			&cli.IntFlag{Name: "runs", Value: check.DefaultRuns, Usage: "`NUMBER` of conflicts to make for each law"},
@@ -30,7 +30,7 @@ func (sh *shell) pluginCheckCommand() *cli.Command {
 }
 
 func (sh *shell) pluginCheck(c *cli.Context) error {
-	w, err := sh.workpiece(c)
+	w, err := sh.offlineModule(c)
 	if err != nil {
 		return err
 	}
@@ -44,13 +44,13 @@ func (sh *shell) pluginCheck(c *cli.Context) error {
 		}
 	}
 	if len(config.Fixtures)+len(config.Recorded) == 0 {
-		sh.say("kvnode: there are no fixtures, so values of no meaning are tried: write fixtures.json beside the module")
+		sh.notef("kvnode: there are no fixtures, so values of no meaning are tried: write fixtures.json beside the module")
 	}
 	report, err := check.Run(c.Context, w.module, config)
 	if err != nil {
 		return fmt.Errorf("check %s: %w", quoted(w.file), err)
 	}
-	if err := sh.show(c, report, func(g *grid) { fillReport(g, report) }); err != nil {
+	if err := sh.show(c, report, func(g *tableWriter) { fillReport(g, report) }); err != nil {
 		return err
 	}
 	if err := sh.writeReport(c, w.file, report); err != nil {
@@ -59,7 +59,7 @@ func (sh *shell) pluginCheck(c *cli.Context) error {
 	if !report.OK() {
 		return fmt.Errorf("%s: %s", w.file, report.Summary())
 	}
-	sh.say("%s", report.Summary())
+	sh.notef("%s", report.Summary())
 	return nil
 }
 
@@ -72,10 +72,10 @@ func (sh *shell) writeReport(c *cli.Context, module string, report check.Report)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(reportBeside(module), []byte(escaped(string(raw))+"\n"), 0o644)
+	return os.WriteFile(reportPath(module), []byte(escapeJSON(string(raw))+"\n"), 0o644)
 }
 
-func fillReport(w *grid, report check.Report) {
+func fillReport(w *tableWriter, report check.Report) {
 	w.row("LAW", "", "STATE", "CONFLICTS", "RULE")
 	for _, l := range report.Laws {
 		kind, state := "good", string(l.State)
@@ -111,5 +111,5 @@ func example(c *fixture.Case) string {
 	if b.Len() > maxExample {
 		return fmt.Sprintf("(a conflict of %d bytes: see --output json)", b.Len())
 	}
-	return escaped(b.String())
+	return escapeJSON(b.String())
 }

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// logPause is how long to wait before a node whose log broke off is asked again.
-	logPause = 250 * time.Millisecond
+	// logRetryInterval is how long to wait before a node whose log broke off is asked again.
+	logRetryInterval = 250 * time.Millisecond
 	// maxPrinted is how many lines are remembered, so that none is printed twice: more than a node keeps.
 	maxPrinted = 4000
 )
@@ -28,7 +28,7 @@ func (sh *shell) pluginLogs(c *cli.Context) error {
 	}
 	p := &logPrinter{sh: sh, c: c, plugin: args[0]}
 	if !c.Bool("follow") {
-		return sh.ask(c, p.printAll)
+		return sh.request(c, p.printAll)
 	}
 	return sh.stream(c, func(ctx context.Context, client *rest.Client) error {
 		err := p.follow(ctx, client)
@@ -56,9 +56,9 @@ func (p *logPrinter) printAll(ctx context.Context, client *rest.Client) error {
 		err = p.print(lines)
 	}
 	if err == nil {
-		p.sh.sayNone(p.c, len(p.printed), "no handler has printed anything at this node, and none has trapped")
+		p.sh.noteIfEmpty(p.c, len(p.printed), "no handler has printed anything at this node, and none has trapped")
 	}
-	return asLog(err)
+	return wrapLogError(err)
 }
 
 // follow prints what the node has and what comes, until ctx ends; also across restarts of the node, whose log outlives those in place.
@@ -66,12 +66,12 @@ func (p *logPrinter) follow(ctx context.Context, client *rest.Client) error {
 	lines, err := client.HandlerLog(ctx, p.plugin, true)
 	for err == nil {
 		err = p.print(lines)
-		if code := rest.ProblemOf(err).Code; err != nil && passes(code) {
-			p.sh.say("kvnode: the log broke off (%s); it goes on when the node answers again, interrupt to end", code)
+		if code := rest.ProblemOf(err).Code; err != nil && isTransient(code) {
+			p.sh.notef("kvnode: the log broke off (%s); it goes on when the node answers again, interrupt to end", code)
 			lines, err = p.resume(ctx, client)
 		}
 	}
-	return asLog(err)
+	return wrapLogError(err)
 }
 
 // resume asks until the node answers, or an error comes that will not pass.
@@ -84,17 +84,17 @@ func (p *logPrinter) resume(ctx context.Context, client *rest.Client) (iter.Seq2
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
-		case <-time.After(logPause):
+		case <-time.After(logRetryInterval):
 		}
 		lines, err := client.HandlerLog(ctx, p.plugin, true)
-		if err == nil || !passes(rest.ProblemOf(err).Code) {
+		if err == nil || !isTransient(rest.ProblemOf(err).Code) {
 			return lines, err
 		}
 	}
 }
 
-// passes says whether an error is one of a node that restarts.
-func passes(code string) bool {
+// isTransient says whether an error is one of a node that restarts.
+func isTransient(code string) bool {
 	return slices.Contains([]string{"closed", "not_ready", "unreachable", "overloaded", "peer_failed"}, code)
 }
 
@@ -102,7 +102,7 @@ func (p *logPrinter) print(lines iter.Seq2[kv.LogLine, error]) error {
 	for line, err := range lines {
 		switch {
 		case err != nil && rest.ProblemOf(err).Code == "overloaded":
-			p.sh.say("kvnode: %s", err.Error())
+			p.sh.notef("kvnode: %s", err.Error())
 			continue
 		case err != nil:
 			return err
@@ -120,7 +120,7 @@ func (p *logPrinter) print(lines iter.Seq2[kv.LogLine, error]) error {
 	return nil
 }
 
-func asLog(err error) error {
+func wrapLogError(err error) error {
 	if err != nil {
 		return fmt.Errorf("read the log of handlers: %w", err)
 	}
@@ -139,10 +139,10 @@ func (sh *shell) showLogLine(c *cli.Context, line kv.LogLine) error {
 	if c.String("output") == "json" {
 		return sh.showLine(rest.NewLogLineJSON(line))
 	}
-	text := fmt.Sprintf("%s %s %-5s %s", line.Time.Format(time.RFC3339Nano), short(line.SHA256), line.Level, line.Text)
+	text := fmt.Sprintf("%s %s %-5s %s", line.Time.Format(time.RFC3339Nano), shortHash(line.SHA256), line.Level, line.Text)
 	if line.Table != "" {
 		text += fmt.Sprintf(" (table %s, key %s%s)", line.Table, cell(line.Key), atNode(line.Node))
 	}
 	_, err := fmt.Fprintln(sh.stdout, indented(text))
-	return asOutput(err)
+	return wrapOutputError(err)
 }

@@ -15,7 +15,7 @@ func (sh *shell) pluginNewCommand() *cli.Command {
 		Name: "new", Usage: "begin a handler that already works, with its tests and a copy of the SDK", ArgsUsage: "NAME [DIR]",
 		Description: "DIR is NAME, unless said otherwise; it must be empty or not there. Nothing is downloaded.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "lang", Value: "go", Usage: "`LANGUAGE` of the handler: " + joined(project.Languages())},
+			&cli.StringFlag{Name: "lang", Value: "go", Usage: "`LANGUAGE` of the handler: " + joinList(project.Languages())},
 		},
 		Action: sh.pluginNew,
 	}, "kvnode plugin new carts", "kvnode plugin new carts handlers/carts --lang rust")
@@ -44,11 +44,11 @@ func (sh *shell) pluginNew(c *cli.Context) error {
 	case err != nil:
 		return fmt.Errorf("begin %s: %w", quoted(args[0]), err)
 	}
-	err = sh.show(c, newJSON{dir, p, files}, func(w *grid) {
+	err = sh.show(c, newJSON{dir, p, files}, func(w *tableWriter) {
 		for _, file := range files {
 			w.row(filepath.Join(dir, file))
 		}
 	})
-	sh.say("the handler is in %s; next: cd %s && kvnode plugin build", filepath.Join(dir, p.Source), forShell(dir))
+	sh.notef("the handler is in %s; next: cd %s && kvnode plugin build", filepath.Join(dir, p.Source), shellQuote(dir))
 	return err
 }

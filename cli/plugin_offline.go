@@ -36,25 +36,25 @@ func limitFlags(more ...cli.Flag) []cli.Flag {
 	}, more...)
 }
 
-// workpiece is a module and its cases.
-type workpiece struct {
+// offlineModule is a module and its cases.
+type offlineModule struct {
 	file   string
 	module []byte
 	limits plugins.Limits
 	cases  []fixture.Case
 }
 
-// workpiece reads what the command line names.
-func (sh *shell) workpiece(c *cli.Context) (workpiece, error) {
+// offlineModule reads what the command line names.
+func (sh *shell) offlineModule(c *cli.Context) (offlineModule, error) {
 	args, err := operands(c, "[FILE]")
 	if err != nil {
-		return workpiece{}, err
+		return offlineModule{}, err
 	}
 	file, err := sh.moduleFile(c, args[0])
 	if err != nil {
-		return workpiece{}, err
+		return offlineModule{}, err
 	}
-	w := workpiece{file: file, limits: plugins.Limits{
+	w := offlineModule{file: file, limits: plugins.Limits{
 		MemoryBytes: c.Uint64("memory-bytes"), Fuel: c.Uint64("fuel"), OutputBytes: c.Uint64("output-bytes"),
 		Reset: plugins.Reset(c.String("reset")),
 	}}
@@ -99,7 +99,7 @@ func withoutTime(_ []string, a slog.Attr) slog.Attr {
 }
 
 // load calls do with the loaded module.
-func (sh *shell) load(ctx context.Context, w workpiece, printed bool, do func(*plugins.Module) error) error {
+func (sh *shell) load(ctx context.Context, w offlineModule, printed bool, do func(*plugins.Module) error) error {
 	host, err := sh.host(printed)
 	if err != nil {
 		return err
@@ -111,8 +111,8 @@ func (sh *shell) load(ctx context.Context, w workpiece, printed bool, do func(*p
 	return errors.Join(do(module), host.Close(context.WithoutCancel(ctx)))
 }
 
-// block writes text of several lines into a column of a table, below what stands there.
-func block(w *grid, text string) {
+// writeBlock writes text of several lines into a column of a table, below what stands there.
+func writeBlock(w *tableWriter, text string) {
 	for line := range strings.Lines(text) {
 		w.row("", strings.TrimSuffix(line, "\n"))
 	}

@@ -21,7 +21,7 @@ func (sh *shell) pluginRunCommands() []*cli.Command {
 		withExamples(&cli.Command{
 			Name: "activate", Usage: "make a module judge a table's conflicts", ArgsUsage: "TABLE [PLUGIN]",
 			Description: "PLUGIN is a name, which means its latest module, NAME@NUMBER, or a SHA-256 or the beginning of one. Every node brings along\n" +
-				joined(kvnode.Builtins()) + ". With --shadow the module runs beside the one in force, without effect;\n" +
+				joinList(kvnode.Builtins()) + ". With --shadow the module runs beside the one in force, without effect;\n" +
 				"'kvnode plugin shadow TABLE' tells what would end differently.",
 			Flags: []cli.Flag{
 				&cli.BoolFlag{Name: "shadow", Usage: "run it beside the module in force and only compare"},
@@ -54,7 +54,7 @@ func (sh *shell) pluginRemove(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		if err := client.RemovePlugin(ctx, args[0]); err != nil {
 			return fmt.Errorf("remove plugin %s: %w", quoted(args[0]), err)
 		}
@@ -67,7 +67,7 @@ func (sh *shell) pluginShow(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		plugins, err := client.Plugin(ctx, args[0])
 		if err != nil {
 			return fmt.Errorf("show plugin %s: %w", quoted(args[0]), err)
@@ -76,7 +76,7 @@ func (sh *shell) pluginShow(c *cli.Context) error {
 		if err != nil {
 			return fmt.Errorf("list tables: %w", err)
 		}
-		return sh.show(c, plugins, func(w *grid) {
+		return sh.show(c, plugins, func(w *tableWriter) {
 			for i, p := range markDisabled(plugins, tables) {
 				if i > 0 {
 					w.row("")
@@ -87,16 +87,16 @@ func (sh *shell) pluginShow(c *cli.Context) error {
 	})
 }
 
-func fillPlugin(w *grid, p kv.PluginInfo) {
+func fillPlugin(w *tableWriter, p kv.PluginInfo) {
 	w.row("plugin", nameOf(p))
 	w.row("number", p.Number)
 	w.row("module", p.SHA256)
 	w.row("bytes", p.Size)
 	w.row("installed", p.Installed.Format(time.RFC3339))
 	w.row("here", yesNo(p.Here))
-	w.row("tables", orDash(joined(p.Tables)))
-	w.fact("shadow in", joined(p.Shadows))
-	w.row("imports", orDash(joined(p.Imports)))
+	w.row("tables", orDash(joinList(p.Tables)))
+	w.optionalRow("shadow in", joinList(p.Shadows))
+	w.row("imports", orDash(joinList(p.Imports)))
 	w.row("metering", p.Rewriter)
 	w.row("memory", orDefault(p.Limits.MemoryBytes))
 	w.row("fuel", orDefault(p.Limits.Fuel))
@@ -108,7 +108,7 @@ func fillPlugin(w *grid, p kv.PluginInfo) {
 		w.row("used", fmt.Sprintf("%d fuel, %s", r.Fuel, r.Took))
 	}
 	w.row("check", checkOf(p))
-	for _, line := range append(brokenLaws(p.Check), checkLines(p.Check)...) {
+	for _, line := range append(brokenProperties(p.Check), checkLines(p.Check)...) {
 		w.row("  "+line[0], line[1])
 	}
 }
@@ -137,8 +137,8 @@ func checkLines(report json.RawMessage) [][2]string {
 	return lines
 }
 
-// brokenLaws names the laws that a check report says are broken, those that nodes rely on first, and says how.
-func brokenLaws(report json.RawMessage) [][2]string {
+// brokenProperties names the laws that a check report says are broken, those that nodes rely on first, and says how.
+func brokenProperties(report json.RawMessage) [][2]string {
 	var r kv.CheckReport
 	if json.Unmarshal(report, &r) != nil {
 		return nil // there is none
@@ -148,15 +148,15 @@ func brokenLaws(report json.RawMessage) [][2]string {
 		switch {
 		case l.State != kv.PropertyBroken:
 		case l.Needed:
-			needed = append(needed, [2]string{"BROKEN", lawLine(l, "needed")})
+			needed = append(needed, [2]string{"BROKEN", propertyLine(l, "needed")})
 		default:
-			good = append(good, [2]string{"broken", lawLine(l, "good")})
+			good = append(good, [2]string{"broken", propertyLine(l, "good")})
 		}
 	}
 	return append(needed, good...)
 }
 
-func lawLine(l kv.CheckedProperty, kind string) string {
+func propertyLine(l kv.CheckedProperty, kind string) string {
 	line := fmt.Sprintf("%s (%s)", cell(l.Name), kind)
 	if l.Problem != "" {
 		line += ": " + cell(l.Problem)
@@ -182,7 +182,7 @@ func (sh *shell) pluginActivate(c *cli.Context) error {
 	if c.Bool("shadow") {
 		activate = (*rest.Client).ActivateShadow
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		record, err := activate(client, ctx, args[0], args[1])
 		if err != nil {
 			return fmt.Errorf("activate %s for %s: %w", quoted(args[1]), quoted(args[0]), err)
@@ -200,18 +200,18 @@ func (sh *shell) pluginShadow(c *cli.Context) error {
 }
 
 func (sh *shell) shadowReport(c *cli.Context, what, table string, report func(*rest.Client, context.Context, string) (kv.ShadowReport, error)) error {
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		r, err := report(client, ctx, table)
 		if err != nil {
-			return onOneThere(what+" "+quoted(table), err)
+			return stepError(what+" "+quoted(table), err)
 		}
-		return sh.show(c, rest.NewShadowJSON(r), func(w *grid) { fillShadow(w, r) })
+		return sh.show(c, rest.NewShadowJSON(r), func(w *tableWriter) { fillShadow(w, r) })
 	})
 }
 
-func fillShadow(w *grid, r kv.ShadowReport) {
+func fillShadow(w *tableWriter, r kv.ShadowReport) {
 	w.row("table", r.Table)
-	w.row("shadow", fmt.Sprintf("%s@%d %s", r.Handler.Plugin, r.Handler.Number, short(r.Handler.SHA256)))
+	w.row("shadow", fmt.Sprintf("%s@%d %s", r.Handler.Plugin, r.Handler.Number, shortHash(r.Handler.SHA256)))
 	w.row("compared", r.Compared)
 	w.row("equal", r.Equal)
 	w.row("different", r.Different)
@@ -255,17 +255,17 @@ func (sh *shell) handlerOfTable(c *cli.Context, what string, change func(*rest.C
 	if err != nil {
 		return err
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		record, err := change(client, ctx, args[0])
 		if err != nil {
-			return onOneThere(what+" "+quoted(args[0]), err)
+			return stepError(what+" "+quoted(args[0]), err)
 		}
 		return sh.showHandler(c, args[0], record)
 	})
 }
 
 func (sh *shell) showHandler(c *cli.Context, table string, record kv.Handler) error {
-	return sh.show(c, record, func(w *grid) {
+	return sh.show(c, record, func(w *tableWriter) {
 		w.row("table", table)
 		w.row("plugin", record.Plugin)
 		w.row("number", record.Number)

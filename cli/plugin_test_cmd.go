@@ -14,7 +14,7 @@ func (sh *shell) pluginTestCommand() *cli.Command {
 	return withExamples(&cli.Command{
 		Name: "test", Usage: "run a module on conflicts with expected verdicts, without a node", ArgsUsage: "[FILE]",
 		Description: "The exit code is 1 when a verdict is another one, or the module traps. docs/HANDLERS.md shows what a file of fixtures looks like;\n" +
-			"'kvnode conflict export' writes one of recorded conflicts.\n" + builtHere,
+			"'kvnode conflict export' writes one of recorded conflicts.\n" + builtModuleHelp,
 		Flags: offlineFlags(), Action: sh.pluginTest,
 	}, "kvnode plugin test carts.wasm", "kvnode plugin test carts.wasm --fixtures carts.json --output json")
 }
@@ -28,7 +28,7 @@ type testJSON struct {
 }
 
 func (sh *shell) pluginTest(c *cli.Context) error {
-	w, err := sh.workpiece(c)
+	w, err := sh.offlineModule(c)
 	if err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func (sh *shell) pluginTest(c *cli.Context) error {
 	case w.cases == nil:
 		return errors.New("there are no fixtures: write fixtures.json beside the module, or name a file with --fixtures")
 	case len(w.cases) == 0:
-		sh.say("kvnode: the fixtures are an empty list: nothing is tested")
+		sh.notef("kvnode: the fixtures are an empty list: nothing is tested")
 	}
 	return sh.load(c.Context, w, true, func(m *plugins.Module) error {
 		results, err := fixture.Run(c.Context, m, w.cases)
@@ -51,7 +51,7 @@ func (sh *shell) pluginTest(c *cli.Context) error {
 				tested.Failed++
 			}
 		}
-		if err := sh.show(c, tested, func(w *grid) { fillResults(w, results) }); err != nil {
+		if err := sh.show(c, tested, func(w *tableWriter) { fillResults(w, results) }); err != nil {
 			return err
 		}
 		if tested.Failed > 0 {
@@ -61,17 +61,17 @@ func (sh *shell) pluginTest(c *cli.Context) error {
 	})
 }
 
-func fillResults(w *grid, results []fixture.Result) {
+func fillResults(w *tableWriter, results []fixture.Result) {
 	for _, r := range results {
 		switch {
 		case r.Passed:
 			w.row("ok", r.Case, fmt.Sprintf("fuel %d", r.Fuel))
 		case r.Trap != "":
 			w.row("TRAP", r.Case, fmt.Sprintf("fuel %d", r.Fuel))
-			block(w, r.Trap)
+			writeBlock(w, r.Trap)
 		default:
 			w.row("FAIL", r.Case, fmt.Sprintf("fuel %d", r.Fuel))
-			block(w, r.Difference)
+			writeBlock(w, r.Difference)
 		}
 	}
 }

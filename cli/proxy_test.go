@@ -14,9 +14,9 @@ func TestErrorPageOfAProxyHasANextStepThatFitsTheCommand(t *testing.T) {
 	said := func(status int, command string) string {
 		proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "<html>", status) }))
 		defer proxy.Close()
-		_, talk, code := run(t, append(strings.Fields(command), "--addr", proxy.URL))
+		_, errOut, code := run(t, append(strings.Fields(command), "--addr", proxy.URL))
 		require.NotZero(t, code)
-		return talk
+		return errOut
 	}
 	require.Contains(t, said(http.StatusNotFound, "get t k"), "behind a proxy, the path")
 	for _, status := range []int{http.StatusBadGateway, http.StatusGatewayTimeout} {

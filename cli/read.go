@@ -20,7 +20,7 @@ func (sh *shell) getCommand() *cli.Command {
 		Name: "get", Usage: "print the value of a key, or the entries of several", ArgsUsage: "TABLE KEY...",
 		Description: "Without a terminal the value is printed byte for byte, with nothing added. " +
 			"Several keys are printed as 'kvnode match' does, in the order given; if one is absent the exit code is 3.",
-		Flags: withTermFlags(
+		Flags: withReadFlags(
 			&cli.BoolFlag{Name: "siblings", Usage: "print all its versions, and the time that it has left"},
 			&cli.BoolFlag{Name: "number", Usage: "print the number that 'kvnode incr' has counted"},
 		),
@@ -40,12 +40,12 @@ func (sh *shell) get(c *cli.Context) error {
 		return sh.getMany(c, args[0], args[1:])
 	}
 	table, key := args[0], args[1]
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		e, err := client.Get(ctx, table, key)
 		if err != nil && (len(e.Siblings) == 0 || !c.Bool("siblings")) {
-			failed := &placed{step: fmt.Sprintf("get %s from %s", quoted(key), quoted(table)), table: table, key: key, err: err}
+			failed := &keyError{step: fmt.Sprintf("get %s from %s", quoted(key), quoted(table)), table: table, key: key, err: err}
 			if e.Deleted {
-				failed.next = "see its versions with 'kvnode get TABLE KEY --siblings'"
+				failed.hint = "see its versions with 'kvnode get TABLE KEY --siblings'"
 			}
 			return failed
 		}
@@ -58,18 +58,18 @@ func (sh *shell) getMany(c *cli.Context, table string, keys []string) error {
 	if c.Bool("number") || c.Bool("siblings") {
 		return usagef("--number and --siblings are for one key; with --output json several come with their siblings")
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		entries, err := client.GetMany(ctx, table, keys)
 		printer := sh.newEntryPrinter(c)
 		for i := 0; err == nil && i < len(entries); i++ {
 			err = printer.add(entries[i])
 		}
 		if err = errors.Join(err, printer.table.flush()); err != nil {
-			return &placed{step: "get from " + quoted(table), table: table, err: err}
+			return &keyError{step: "get from " + quoted(table), table: table, err: err}
 		}
 		if absent := slices.DeleteFunc(entries, kv.Entry.Exists); len(absent) > 0 {
 			step := fmt.Sprintf("get from %s: %d of %d keys, the first of them %s", quoted(table), len(absent), len(keys), quoted(absent[0].Key))
-			return &placed{step: step, table: table, key: absent[0].Key, err: kv.ErrNotFound}
+			return &keyError{step: step, table: table, key: absent[0].Key, err: kv.ErrNotFound}
 		}
 		return nil
 	})
@@ -79,17 +79,17 @@ func (sh *shell) getMany(c *cli.Context, table string, keys []string) error {
 func (sh *shell) showEntry(c *cli.Context, e kv.Entry) error {
 	isWhole := c.Bool("siblings") || c.String("output") == "json"
 	if len(e.Siblings) > 1 && !isWhole {
-		sh.say("%d siblings (%s): see them with --siblings", len(e.Siblings), e.State)
+		sh.notef("%d siblings (%s): see them with --siblings", len(e.Siblings), e.State)
 	}
 	switch {
 	case c.Bool("number"):
 		n, err := e.Number()
 		if err != nil {
-			return &placed{step: "get a number from " + quoted(c.Args().First()), table: c.Args().First(), key: e.Key, err: err}
+			return &keyError{step: "get a number from " + quoted(c.Args().First()), table: c.Args().First(), key: e.Key, err: err}
 		}
-		return sh.show(c, numberJSON{entryJSON: newEntryJSON(e), Number: n}, func(w *grid) { w.row(n) })
+		return sh.show(c, numberJSON{entryJSON: newEntryJSON(e), Number: n}, func(w *tableWriter) { w.row(n) })
 	case isWhole:
-		return sh.show(c, newEntryJSON(e), func(w *grid) { fillEntry(w, e) })
+		return sh.show(c, newEntryJSON(e), func(w *tableWriter) { fillEntry(w, e) })
 	default:
 		return sh.showValue(e.Value)
 	}
@@ -105,10 +105,10 @@ func (sh *shell) showValue(value []byte) error {
 		value = append(bytes.Clone(text), '\n')
 	}
 	_, err := sh.stdout.Write(value)
-	return asOutput(err)
+	return wrapOutputError(err)
 }
 
-func fillEntry(w *grid, e kv.Entry) {
+func fillEntry(w *tableWriter, e kv.Entry) {
 	w.row("key", cell(e.Key))
 	w.row("state", orDash(string(e.State)))
 	w.row("value", shownValue(e))
@@ -123,7 +123,7 @@ func fillEntry(w *grid, e kv.Entry) {
 		w.row("ttl", kv.NoTTL)
 	}
 	w.row("context", e.Context)
-	w.fact("conflict", e.Conflict)
+	w.optionalRow("conflict", e.Conflict)
 	if e.Base != nil {
 		fillVersion(w, "base", *e.Base)
 	}
@@ -138,13 +138,13 @@ func shownValue(e kv.Entry) string {
 	return cell(e.Value)
 }
 
-func fillVersions(w *grid, versions []kv.Version) {
+func fillVersions(w *tableWriter, versions []kv.Version) {
 	for i, v := range versions {
 		fillVersion(w, fmt.Sprintf("version %d", i+1), v)
 	}
 }
 
-func fillVersion(w *grid, name string, v kv.Version) {
+func fillVersion(w *tableWriter, name string, v kv.Version) {
 	value := cell(v.Value)
 	if v.Deleted {
 		value = "(deleted)"

@@ -25,16 +25,16 @@ func (sh *shell) report(err error) int {
 	}
 	if sh.json {
 		body := rest.ErrorJSON{Code: codeOf(err), Message: err.Error(), Refused: rest.NewRefusedJSON(err)}
-		_ = writeLine(sh.talk, errorJSON{ErrorJSON: body, Next: sh.nextStep(err), Exit: exitCode(err)}) // when that fails there is nobody left to tell
+		_ = writeLine(sh.stderr, errorJSON{ErrorJSON: body, Next: sh.hint(err), Exit: exitCode(err)}) // when that fails there is nobody left to tell
 		return exitCode(err)
 	}
 	prefix := "kvnode:"
-	if isTerminal(sh.talk) && os.Getenv("NO_COLOR") == "" {
+	if isTerminal(sh.stderr) && os.Getenv("NO_COLOR") == "" {
 		prefix = "\x1b[31mkvnode:\x1b[0m"
 	}
-	_, _ = fmt.Fprintln(sh.talk, prefix, indented(err.Error()))
-	if next := sh.nextStep(err); next != "" {
-		sh.say("  next: %s", next)
+	_, _ = fmt.Fprintln(sh.stderr, prefix, indented(err.Error()))
+	if next := sh.hint(err); next != "" {
+		sh.notef("  next: %s", next)
 	}
 	return exitCode(err)
 }
@@ -53,27 +53,27 @@ type noteJSON struct {
 	Note string `json:"note"`
 }
 
-// say writes a message for people, harmless whatever is in it. When that fails there is nobody left to tell.
-func (sh *shell) say(format string, args ...any) {
+// notef writes a message for people, harmless whatever is in it. When that fails there is nobody left to tell.
+func (sh *shell) notef(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	if sh.json {
 		for line := range strings.Lines(text) {
-			_ = writeLine(sh.talk, noteJSON{strings.TrimSpace(line)})
+			_ = writeLine(sh.stderr, noteJSON{strings.TrimSpace(line)})
 		}
 		return
 	}
 	if strings.Count(text, "\n") > strings.Count(format, "\n") {
 		text = indented(text)
 	}
-	_, _ = fmt.Fprintln(sh.talk, printable(text))
+	_, _ = fmt.Fprintln(sh.stderr, printable(text))
 }
 
 // logger logs where the talk goes.
 func (sh *shell) logger(o *slog.HandlerOptions) *slog.Logger {
 	if sh.json {
-		return slog.New(slog.NewJSONHandler(sh.talk, o))
+		return slog.New(slog.NewJSONHandler(sh.stderr, o))
 	}
-	return slog.New(slog.NewTextHandler(sh.talk, o))
+	return slog.New(slog.NewTextHandler(sh.stderr, o))
 }
 
 // codeOf is the error's code in the table of package rest, or one that says as much as the exit code.
@@ -111,8 +111,8 @@ func exitCode(err error) int {
 	}
 }
 
-// objectWriter makes an object of each line that is written to it, unless it is one, so that programs can read all of stderr. Safe for concurrent use.
-type objectWriter struct {
+// jsonLineWriter makes an object of each line that is written to it, unless it is one, so that programs can read all of stderr. Safe for concurrent use.
+type jsonLineWriter struct {
 	w io.Writer
 
 	mu   sync.Mutex // guards what follows, and the order of the lines
@@ -120,7 +120,7 @@ type objectWriter struct {
 }
 
 // Write implements io.Writer.
-func (o *objectWriter) Write(p []byte) (int, error) {
+func (o *jsonLineWriter) Write(p []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.rest = append(o.rest, p...)
@@ -136,19 +136,19 @@ func (o *objectWriter) Write(p []byte) (int, error) {
 	}
 }
 
-func (o *objectWriter) line(line []byte) error {
+func (o *jsonLineWriter) line(line []byte) error {
 	line = bytes.TrimSpace(line)
 	if len(line) == 0 {
 		return nil
 	}
 	if line[0] == '{' && json.Valid(line) {
-		_, err := escaping{o.w}.Write(append(line, '\n'))
+		_, err := escapingWriter{o.w}.Write(append(line, '\n'))
 		return err
 	}
 	return writeLine(o.w, noteJSON{string(line)})
 }
 
-// end writes a last line that has no end.
-func (o *objectWriter) end() {
+// flush writes a last line that has no end.
+func (o *jsonLineWriter) flush() {
 	_, _ = o.Write([]byte("\n")) // there is nobody left to tell
 }

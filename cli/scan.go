@@ -12,8 +12,8 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// rowsTogether is how many rows of a match are aligned with each other; more would have to wait in memory.
-const rowsTogether = 1000
+// alignedRows is how many rows of a match are aligned with each other; more would have to wait in memory.
+const alignedRows = 1000
 
 func (sh *shell) matchCommand() *cli.Command {
 	return withExamples(&cli.Command{
@@ -23,7 +23,7 @@ func (sh *shell) matchCommand() *cli.Command {
 			"With --output json each line is an entry, as 'kvnode put --from' takes it, conflicts with their siblings. " +
 			"--output csv is for spreadsheets, and 'kvnode put --from' reads that too. " +
 			"Only an ordered_set comes in the order of its keys; 'kvnode scan' sorts any table.",
-		Flags:  withTermFlags(queryFlags()...),
+		Flags:  withReadFlags(queryFlags()...),
 		Action: sh.scan,
 	}, "kvnode match carts 'a*'", "kvnode match carts '*' --deleted --output json")
 }
@@ -34,7 +34,7 @@ func (sh *shell) scanCommand() *cli.Command {
 		Description: "Keys are ordered by their bytes. In an ordered_set a page costs what it returns; a set looks at all its keys for each. " +
 			"When --limit leaves entries out, the token of the next page is told on stderr, or with --output json in a last line " +
 			"{\"type\":\"next\",\"next\":TOKEN}. Any node takes it. Patterns are those of 'kvnode match'.",
-		Flags:  withTermFlags(queryFlags()...),
+		Flags:  withReadFlags(queryFlags()...),
 		Action: sh.scan,
 	}, "kvnode scan carts --prefix a --limit 10", "kvnode scan carts --from a --to n --count")
 }
@@ -72,7 +72,7 @@ func (sh *shell) tableAndPattern(c *cli.Context) (string, kv.Pattern, error) {
 		return "", kv.Pattern{}, err
 	}
 	if looksLikeJSONArray(args[1]) {
-		sh.say(classNotJSON)
+		sh.notef(jsonKeyHint)
 	}
 	return args[0], kv.Pattern{Key: args[1], Value: args[2], JSONKey: c.String("json-key"), Deleted: c.Bool("deleted")}, nil
 }
@@ -98,7 +98,7 @@ func (sh *shell) scan(c *cli.Context) error {
 		if err != nil {
 			return fmt.Errorf("%s in %s: %w", c.Command.Name, quoted(table), err)
 		}
-		sh.hintAtSelection(c, n)
+		sh.noteSelectionMistake(c, n)
 		return nil
 	})
 }
@@ -108,14 +108,14 @@ func (sh *shell) printCount(ctx context.Context, c *cli.Context, client *rest.Cl
 	if err != nil {
 		return 0, err
 	}
-	return n, sh.show(c, rest.CountJSON{Count: n}, func(w *grid) { w.row(n) })
+	return n, sh.show(c, rest.CountJSON{Count: n}, func(w *tableWriter) { w.row(n) })
 }
 
 // entryPrinter prints entries as they come.
 type entryPrinter struct {
 	sh             *shell
 	json, keysOnly bool
-	table          *grid
+	table          *tableWriter
 	csv            *csvPrinter // nil unless CSV is asked for
 	rows           int
 	// deleted says to print also conflicts that were decided to be deletes; left counts those that are not printed.
@@ -124,7 +124,7 @@ type entryPrinter struct {
 }
 
 func (sh *shell) newEntryPrinter(c *cli.Context) *entryPrinter {
-	p := &entryPrinter{sh: sh, json: c.String("output") == "json", keysOnly: c.Bool("keys-only"), deleted: c.Bool("deleted"), table: newGrid(sh.stdout)}
+	p := &entryPrinter{sh: sh, json: c.String("output") == "json", keysOnly: c.Bool("keys-only"), deleted: c.Bool("deleted"), table: newTableWriter(sh.stdout)}
 	if c.String("output") == "csv" {
 		p.csv = newCSVPrinter(c, sh.stdout)
 	}
@@ -145,18 +145,18 @@ func (p *entryPrinter) printPage(ctx context.Context, client *rest.Client, table
 	switch err = errors.Join(err, p.flush()); {
 	case err != nil:
 	case p.left > 0:
-		p.sh.say("left out: %s of which it was decided that the key goes; --deleted prints them too", counted(p.left, "conflict"))
+		p.sh.notef("left out: %s of which it was decided that the key goes; --deleted prints them too", plural(p.left, "conflict"))
 	case next != "" && p.json:
 		return p.sh.showLine(rest.NextJSON{Type: "next", Next: next})
 	case next != "":
-		p.sh.say("there is more: go on with --after %s", next)
+		p.sh.notef("there is more: go on with --after %s", next)
 	}
 	return err
 }
 
 func (p *entryPrinter) addAll(ctx context.Context, client *rest.Client, table string, q kv.Query) (next string, err error) {
-	bar := p.sh.newExportCount()
-	defer bar.end()
+	bar := p.sh.newExportCounter()
+	defer bar.stop()
 	var unprinted error
 	next, err = client.ScanEach(ctx, table, q, func(e kv.Entry) bool {
 		if e.Deleted && !p.deleted {
@@ -164,7 +164,7 @@ func (p *entryPrinter) addAll(ctx context.Context, client *rest.Client, table st
 			return true
 		}
 		unprinted = p.add(e)
-		bar.tell(p.rows)
+		bar.set(p.rows)
 		return unprinted == nil
 	})
 	return next, cmp.Or(unprinted, err)
@@ -184,7 +184,7 @@ func (p *entryPrinter) add(e kv.Entry) error {
 	default:
 		p.table.row(cell(e.Key), shownValue(e), e.State)
 	}
-	if p.rows%rowsTogether == 0 {
+	if p.rows%alignedRows == 0 {
 		return p.table.flush()
 	}
 	return nil
@@ -207,7 +207,7 @@ func (p *entryPrinter) flush() error {
 		return p.table.flush()
 	}
 	if p.csv.conflicts > 0 {
-		p.sh.say("CSV has only the value that readers see of %s: --output json has the siblings", counted(p.csv.conflicts, "conflict"))
+		p.sh.notef("CSV has only the value that readers see of %s: --output json has the siblings", plural(p.csv.conflicts, "conflict"))
 	}
-	return asOutput(p.csv.out.Flush())
+	return wrapOutputError(p.csv.out.Flush())
 }

@@ -76,12 +76,12 @@ func (sh *shell) askPassword(ctx context.Context, prompt string) (string, error)
 	}
 	if tty, err := os.OpenFile("/dev/tty", os.O_RDWR, 0); err == nil {
 		defer func() { _ = tty.Close() }() // nothing is buffered
-		return readUnseen(ctx, tty, tty, prompt)
+		return readHidden(ctx, tty, tty, prompt)
 	}
-	return readUnseen(ctx, in, sh.talk, prompt)
+	return readHidden(ctx, in, sh.stderr, prompt)
 }
 
-func readUnseen(ctx context.Context, in *os.File, out io.Writer, prompt string) (string, error) {
+func readHidden(ctx context.Context, in *os.File, out io.Writer, prompt string) (string, error) {
 	fd := int(in.Fd())
 	before, err := term.MakeRaw(fd)
 	if err != nil {

@@ -38,10 +38,10 @@ func forked(t *testing.T) string {
 func TestSiblingsLeadToTheirConflictAndAreNotReplacedInSilence(t *testing.T) {
 	t.Parallel()
 	addr := forked(t)
-	ask := func(words ...string) (out, talk string) {
-		out, talk, code := run(t, append(words, "--addr", addr))
-		require.Zero(t, code, talk)
-		return out, talk
+	ask := func(words ...string) (out, errOut string) {
+		out, errOut, code := run(t, append(words, "--addr", addr))
+		require.Zero(t, code, errOut)
+		return out, errOut
 	}
 	out, _ := ask("get", "carts", "k", "--siblings")
 	_, tail, ok := strings.Cut(out, "conflict   ")
@@ -55,18 +55,18 @@ func TestSiblingsLeadToTheirConflictAndAreNotReplacedInSilence(t *testing.T) {
 
 	file := filepath.Join(t.TempDir(), "carts.jsonl")
 	require.NoError(t, os.WriteFile(file, []byte(`{"key":"two","value":"1"}{"key":"new","value":"1"}`), 0o600))
-	_, talk := ask("put", "carts", "--from", file)
-	require.Contains(t, talk, "replaced 2 siblings: 'kvnode conflict ls --table carts' lists")
+	_, errOut := ask("put", "carts", "--from", file)
+	require.Contains(t, errOut, "replaced 2 siblings: 'kvnode conflict ls --table carts' lists")
 
-	_, talk = ask("put", "carts", "k", "three")
-	require.Equal(t, "replaced 2 siblings of \"k\": 'kvnode conflict show carts k' shows them\n", talk)
+	_, errOut = ask("put", "carts", "k", "three")
+	require.Equal(t, "replaced 2 siblings of \"k\": 'kvnode conflict show carts k' shows them\n", errOut)
 	out, _ = ask("conflict", "show", "carts", "k")
 	require.Contains(t, out, "version 2  two")
-	_, talk = ask("put", "carts", "k", "four")
-	require.Empty(t, talk)
-	_, talk, code := run(t, []string{"conflict", "show", "carts", "never", "--addr", addr})
+	_, errOut = ask("put", "carts", "k", "four")
+	require.Empty(t, errOut)
+	_, errOut, code := run(t, []string{"conflict", "show", "carts", "never", "--addr", addr})
 	require.Equal(t, rest.ExitNotFound, code)
-	require.Contains(t, talk, `show the conflict of "never" in "carts": this node knows of none`)
+	require.Contains(t, errOut, `show the conflict of "never" in "carts": this node knows of none`)
 }
 
 // TestTokensAreTakenAsTheyAreFound gives tokens as scripts do: with the quotes of an ETag, and empty where a read has failed.
@@ -78,17 +78,17 @@ func TestTokensAreTakenAsTheyAreFound(t *testing.T) {
 	var seen struct{ Context string }
 	require.NoError(t, json.Unmarshal([]byte(out), &seen))
 	quoted := `"` + seen.Context + `"`
-	_, talk, code := run(t, []string{"put", "carts", "k", "three", "--if-unchanged", quoted, "--addr", addr})
-	require.Zero(t, code, talk)
-	_, talk, code = run(t, []string{"put", "carts", "k", "four", "--if-unchanged", quoted, "--addr", addr})
-	require.Equal(t, rest.ExitConflict, code, talk)
-	_, talk, code = run(t, []string{"put", "carts", "k", "four", "--context", quoted, "--addr", addr})
-	require.Zero(t, code, talk)
+	_, errOut, code := run(t, []string{"put", "carts", "k", "three", "--if-unchanged", quoted, "--addr", addr})
+	require.Zero(t, code, errOut)
+	_, errOut, code = run(t, []string{"put", "carts", "k", "four", "--if-unchanged", quoted, "--addr", addr})
+	require.Equal(t, rest.ExitConflict, code, errOut)
+	_, errOut, code = run(t, []string{"put", "carts", "k", "four", "--context", quoted, "--addr", addr})
+	require.Zero(t, code, errOut)
 
-	_, talk, code = run(t, []string{"put", "carts", "two", "three", "--context", "", "--addr", addr})
-	require.Equal(t, rest.ExitUsage, code, talk)
-	require.Contains(t, talk, "--context is empty")
-	_, talk, code = run(t, []string{"put", "carts", "two", "three", "--addr", addr})
-	require.Zero(t, code, talk)
-	require.Contains(t, talk, `replaced 2 siblings of "two"`)
+	_, errOut, code = run(t, []string{"put", "carts", "two", "three", "--context", "", "--addr", addr})
+	require.Equal(t, rest.ExitUsage, code, errOut)
+	require.Contains(t, errOut, "--context is empty")
+	_, errOut, code = run(t, []string{"put", "carts", "two", "three", "--addr", addr})
+	require.Zero(t, code, errOut)
+	require.Contains(t, errOut, `replaced 2 siblings of "two"`)
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestSlipsInSelectingKeysAreRefusedOrPointedOut(t *testing.T) {
-	t.Setenv("KVNODE_ADDR", filled(t))
+	t.Setenv("KVNODE_ADDR", startExampleNode(t))
 	for _, a := range []attempt{
 		{"put carts e 1", 0, ""},
 		{`match carts ["user","_"]`, 0, "--json-key"},
@@ -36,8 +36,8 @@ func TestSlipsInSelectingKeysAreRefusedOrPointedOut(t *testing.T) {
 	} {
 		t.Run(a.line, a.check)
 	}
-	_, talk, _ := run(t, []string{"scan", "carts", "x*", "--prefix", "x"})
-	require.Empty(t, talk)
+	_, errOut, _ := run(t, []string{"scan", "carts", "x*", "--prefix", "x"})
+	require.Empty(t, errOut)
 }
 
 func TestSlipsInSettingsLeaveNoNodeOpen(t *testing.T) {

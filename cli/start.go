@@ -30,7 +30,7 @@ func (sh *shell) startCommand() *cli.Command {
 }
 
 func (sh *shell) start(c *cli.Context) error {
-	if err := sh.checkNodeLine(c); err != nil {
+	if err := sh.checkNodeArgs(c); err != nil {
 		return err
 	}
 	hangups := make(chan os.Signal, 1)
@@ -40,23 +40,23 @@ func (sh *shell) start(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	defer paceCollector()()
+	defer tuneGC()()
 	s, err := sh.openService(c.Context, config)
 	if err != nil {
 		return err
 	}
 	running, ended := context.WithCancel(c.Context)
-	var chores sync.WaitGroup
-	chores.Go(func() { s.announceReady(running) })
-	chores.Go(func() { s.reloadOn(running, hangups, c) })
-	defer context.AfterFunc(c.Context, s.leave)()
+	var tasks sync.WaitGroup
+	tasks.Go(func() { s.announceReady(running) })
+	tasks.Go(func() { s.reloadOn(running, hangups, c) })
+	defer context.AfterFunc(c.Context, s.shutdown)()
 	err = s.node.Wait()
 	ended()
-	chores.Wait()
+	tasks.Wait()
 	if err != nil && !errors.Is(err, kvnode.ErrClosed) {
 		return fmt.Errorf("node %s ended: %w", config.Name, err)
 	}
-	sh.say("node %s ended", config.Name)
+	sh.notef("node %s ended", config.Name)
 	return nil
 }
 
@@ -65,7 +65,7 @@ func (sh *shell) openService(ctx context.Context, config configuration) (*servic
 	level := new(slog.LevelVar)
 	level.Set(config.logLevel)
 	config.Logger = sh.nodeLogger(level)
-	if source, _ := config.sourceOf(setting{name: natsURL}); source == fromFlag && len(logins(config.NATSURL)) > 0 {
+	if source, _ := config.sourceOf(setting{name: natsURL}); source == fromFlag && len(credentialRanges(config.NATSURL)) > 0 {
 		config.Logger.Warn("other users of this machine may see a password on the command line: use --nats-url-file or KVNODE_NATS_URL")
 	}
 	node, err := kvnode.Open(ctx, config.Config)
@@ -76,8 +76,8 @@ func (sh *shell) openService(ctx context.Context, config configuration) (*servic
 	if config.TLS.Cert != "" && node.HTTPAddr() != "" {
 		http = "https://" + http
 	}
-	sh.say("node %s of cluster %s: HTTP on %s, routes on %s", config.Name, config.Cluster, http, routesOf(node))
-	return &service{node: node, level: level, say: sh.say}, nil
+	sh.notef("node %s of cluster %s: HTTP on %s, routes on %s", config.Name, config.Cluster, http, routesOf(node))
+	return &service{node: node, level: level, notef: sh.notef}, nil
 }
 
 // routesOf says where the node takes routes, and where it sends others for them.

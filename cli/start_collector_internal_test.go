@@ -11,7 +11,7 @@ import (
 
 func TestCollectorHasRoomByWhatACollectionCosts(t *testing.T) {
 	t.Parallel()
-	for h, want := range map[heapFigures]int{
+	for h, want := range map[heapStats]int{
 		{}:                                  400,
 		{live: 16 << 20, scanned: 8 << 20}:  200,
 		{live: 200 << 20, scanned: 8 << 20}: 16,
@@ -24,11 +24,11 @@ func TestCollectorHasRoomByWhatACollectionCosts(t *testing.T) {
 
 func TestCollectorGivesMemoryBackOnceAfterWork(t *testing.T) {
 	t.Parallel()
-	var p collectorPace
-	var h heapFigures
+	var p gcTuner
+	var h heapStats
 	var released []int
 	for second, bytes := range []uint64{1000, 50 << 20, 50 << 20, 1000, 1000, 2 << 20, 1000, 20 << 20, 1000} {
-		if h.allocated += bytes; p.hasComeToRest(h) {
+		if h.allocated += bytes; p.hasBecomeIdle(h) {
 			released = append(released, second)
 		}
 	}
@@ -38,10 +38,10 @@ func TestCollectorGivesMemoryBackOnceAfterWork(t *testing.T) {
 func TestCollectorReturnsALargeHeapThoughNothingIsAllocated(t *testing.T) {
 	t.Parallel()
 	for held, want := range map[uint64]int{10 << 20: 0, 350 << 20: 2} {
-		var p collectorPace
+		var p gcTuner
 		releases := 0
 		for range 2 * time.Minute / idleInterval {
-			if p.isOverdue(heapFigures{held: held}) {
+			if p.isOverdue(heapStats{held: held}) {
 				releases++
 			}
 		}
@@ -51,19 +51,19 @@ func TestCollectorReturnsALargeHeapThoughNothingIsAllocated(t *testing.T) {
 
 func TestCollectorFollowsTheHeapUnlessItsPaceIsChosen(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(defaultPercent))
-	percent := func() int { return int(runtimeFigure("/gc/gogc:percent")) }
+	percent := func() int { return int(runtimeMetric("/gc/gogc:percent")) }
 	for name, value := range map[string]string{"GOGC": "100", "GOMEMLIMIT": "1GiB"} {
 		t.Setenv(name, value)
-		stop := paceCollector()
+		stop := tuneGC()
 		require.Equal(t, defaultPercent, percent())
 		stop()
 		t.Setenv(name, "")
 	}
-	if isPaceChosen() {
+	if isGCConfigured() {
 		t.Skip("the tests were started with GOMEMLIMIT")
 	}
-	stop := paceCollector()
-	values := make([]byte, 4*leastRoom)
+	stop := tuneGC()
+	values := make([]byte, 4*minHeadroom)
 	require.Eventually(t, func() bool {
 		runtime.GC()
 		return percent() < 30

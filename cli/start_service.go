@@ -16,7 +16,7 @@ import (
 type service struct {
 	node  *kvnode.Node
 	level *slog.LevelVar
-	say   func(format string, args ...any)
+	notef func(format string, args ...any)
 }
 
 // announceReady tells systemd when the node has caught up. It does so once, since a restart in
@@ -30,7 +30,7 @@ func (s *service) announceReady(ctx context.Context) {
 // notify does nothing unless systemd has asked for it.
 func (s *service) notify(state string) {
 	if _, err := daemon.SdNotify(false, state); err != nil {
-		s.say("systemd cannot be told %s: %s", state, err)
+		s.notef("systemd cannot be told %s: %s", state, err)
 	}
 }
 
@@ -43,9 +43,9 @@ func (s *service) reloadOn(ctx context.Context, signals <-chan os.Signal, c *cli
 		case <-signals:
 		}
 		if outcome, err := s.reload(ctx, c); err != nil {
-			s.say("configuration not reloaded: %s", err)
+			s.notef("configuration not reloaded: %s", err)
 		} else {
-			s.say("configuration %s", outcome)
+			s.notef("configuration %s", outcome)
 		}
 	}
 }
@@ -69,18 +69,18 @@ func (s *service) reload(ctx context.Context, c *cli.Context) (string, error) {
 		waiting[i] = settingOf(field)
 	}
 	if len(waiting) > 0 {
-		outcome += "; these changes need a restart: " + joined(waiting)
+		outcome += "; these changes need a restart: " + joinList(waiting)
 	}
 	return outcome, nil
 }
 
-// leave ends the node in order; its Wait then returns. A close that does not end in time is said,
+// shutdown ends the node in order; its Wait then returns. A close that does not end in time is said,
 // and left to the next signal.
-func (s *service) leave() {
+func (s *service) shutdown() {
 	s.notify(daemon.SdNotifyStopping)
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	if err := s.node.Close(ctx); err != nil && ctx.Err() != nil {
-		s.say("still leaving after %s; interrupt again to stop at once", closeTimeout)
+		s.notef("still leaving after %s; interrupt again to stop at once", closeTimeout)
 	}
 }

@@ -20,7 +20,7 @@ func TestStartSaysWhereItListensAndLeavesInOrder(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	talk, in := io.Pipe()
+	errOut, in := io.Pipe()
 	ended := make(chan int, 1)
 	go func() {
 		args := []string{"kvnode", "start", "--name", "solo", "--http", "127.0.0.1:0", "--route", "127.0.0.1:0", "--log-level", "error"}
@@ -28,7 +28,7 @@ func TestStartSaysWhereItListensAndLeavesInOrder(t *testing.T) {
 		_ = in.Close()
 		ended <- code
 	}()
-	lines := bufio.NewReader(talk)
+	lines := bufio.NewReader(errOut)
 	first, err := lines.ReadString('\n')
 	require.NoError(t, err)
 	listens := regexp.MustCompile(`^node solo of cluster kvnode: HTTP on (127\.0\.0\.1:\d+), routes on 127\.0\.0\.1:\d+\n$`).FindStringSubmatch(first)
@@ -53,7 +53,7 @@ func TestStartSaysWhereItListensAndLeavesInOrder(t *testing.T) {
 
 func TestWhatIsWrongIsFoundBeforeAnAddressInUse(t *testing.T) {
 	t.Parallel()
-	addr := filled(t)
+	addr := startExampleNode(t)
 	for _, bad := range []string{"--join", "--route", "--advertise"} {
 		_, said, code := run(t, []string{"start", "--http", addr, bad, "nonsense"})
 		require.Equal(t, 2, code, said)
@@ -63,7 +63,7 @@ func TestWhatIsWrongIsFoundBeforeAnAddressInUse(t *testing.T) {
 
 func TestAnAddressInUseIsAnErrorThatNamesIt(t *testing.T) {
 	t.Parallel()
-	addr := filled(t)
+	addr := startExampleNode(t)
 	var said bytes.Buffer
 	code := cli.Run(t.Context(), []string{"kvnode", "start", "--http", addr, "--route", "127.0.0.1:0"}, strings.NewReader(""), io.Discard, &said)
 	require.Equal(t, 1, code)

@@ -13,15 +13,15 @@ const (
 	lettersPerTypo = 3
 )
 
-// didYouMean names what a word that is no command here may mean, in a sentence and a space: what other tools call so, why there is no such thing, the command
+// commandHint names what a word that is no command here may mean, in a sentence and a space: what other tools call so, why there is no such thing, the command
 // that is closest, or one that stands elsewhere. It is empty when there is none.
-func (a *arranger) didYouMean(given string) string {
+func (a *commandLine) commandHint(given string) string {
 	word := strings.ToLower(given)
 	if a.shortHelp {
 		return "-h asks for help, and --addr names a node. "
 	}
-	guesses := here(a.path(), word)
-	if why := absent(word); len(guesses) == 0 && why != "" {
+	guesses := commandsFor(a.path(), word)
+	if why := alternativeFor(word); len(guesses) == 0 && why != "" {
 		return why
 	}
 	if len(guesses) == 0 {
@@ -37,11 +37,11 @@ func (a *arranger) didYouMean(given string) string {
 }
 
 // elsewhere finds a word that is no command at this place but stands below another one, or above.
-func (a *arranger) elsewhere(word string) []string {
+func (a *commandLine) elsewhere(word string) []string {
 	if len(a.levels) == 1 {
 		return below(a.last().commands, word)
 	}
-	guesses := here(a.levels[0].name, word)
+	guesses := commandsFor(a.levels[0].name, word)
 	if slices.ContainsFunc(a.levels[0].commands, func(c *cli.Command) bool { return c.Name == word }) {
 		guesses = []string{word}
 	}

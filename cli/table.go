@@ -25,7 +25,7 @@ func (sh *shell) tableCommand() *cli.Command {
 					&cli.StringFlag{Name: "ack", Usage: "`LEVEL` of its writes: " + ackLevels, DefaultText: "all; strong: quorum"},
 					&cli.StringFlag{Name: "unresolved", Usage: "`POLICY` for conflicts without a handler: keep, lww, restart", DefaultText: "keep"},
 					&cli.StringFlag{Name: "deletes", Usage: "`WHAT` becomes of deletes: hidden, or visible: one that meets a value which it has not seen stays beside it, and the handler decides", DefaultText: "hidden"},
-					&cli.StringFlag{Name: "handler", Usage: "`PLUGIN` that judges its conflicts: an installed one, or " + joined(kvnode.Builtins()), DefaultText: "the one named like the table"},
+					&cli.StringFlag{Name: "handler", Usage: "`PLUGIN` that judges its conflicts: an installed one, or " + joinList(kvnode.Builtins()), DefaultText: "the one named like the table"},
 					&cli.BoolFlag{Name: "local", Usage: "do not replicate it"},
 					&cli.StringFlag{Name: "storage", Usage: "`WHERE` it is kept: memory, or disc, so that it outlives the processes", DefaultText: "as the node was started"},
 					syncFlag(string(kv.SyncAlways)),
@@ -53,7 +53,7 @@ func orderFlag(byDefault string) cli.Flag {
 }
 
 func tableTTLFlag(byDefault string) cli.Flag {
-	return &cli.StringFlag{Name: "ttl", Usage: "`TIME` after which keys end that are written without one: " + times, DefaultText: byDefault}
+	return &cli.StringFlag{Name: "ttl", Usage: "`TIME` after which keys end that are written without one: " + ttlValues, DefaultText: byDefault}
 }
 
 // tableOptions are those that the flags name; a command has some of these flags.
@@ -71,52 +71,52 @@ func (sh *shell) tableCreate(c *cli.Context) error {
 		return err
 	}
 	options := tableOptions(c)
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		info, err := client.CreateTable(ctx, args[0], options)
 		if err != nil {
-			return &placed{step: "create table " + quoted(args[0]), table: args[0], err: err}
+			return &keyError{step: "create table " + quoted(args[0]), table: args[0], err: err}
 		}
 		if err := sh.showTable(c, info); err != nil {
 			return err
 		}
-		sh.warnOfVoters(info)
+		sh.warnDurability(info)
 		if options.Storage == "" {
-			sh.warnOfMemory(ctx, client, info)
+			sh.warnMemoryOnly(ctx, client, info)
 		}
 		if rest.LacksHandler(info) {
-			sh.warnOfHandler(ctx, client, info)
+			sh.warnMissingHandler(ctx, client, info)
 		}
 		return nil
 	})
 }
 
-// warnOfMemory tells somebody who has started the node with --data that this does not keep the keys.
-func (sh *shell) warnOfMemory(ctx context.Context, client *rest.Client, t kv.TableInfo) {
+// warnMemoryOnly tells somebody who has started the node with --data that this does not keep the keys.
+func (sh *shell) warnMemoryOnly(ctx context.Context, client *rest.Client, t kv.TableInfo) {
 	if t.Options.Consistency == kv.Strong || storageOf(t.Options) != kv.InMemory {
 		return
 	}
 	members, _ := client.Members(ctx) // the table exists whether or not this can be found out
 	if slices.ContainsFunc(members, func(m kv.Member) bool { return m.Self && m.Disc }) {
-		sh.say("kvnode: note: the table is kept in memory only, and loses its keys when all nodes that have it stop")
-		sh.say("  next: to keep them: kvnode table alter %s --storage disc", t.Name)
+		sh.notef("kvnode: note: the table is kept in memory only, and loses its keys when all nodes that have it stop")
+		sh.notef("  next: to keep them: kvnode table alter %s --storage disc", t.Name)
 	}
 }
 
-// warnOfHandler says that a table's handler is not installed, and what was meant if that can be guessed.
-func (sh *shell) warnOfHandler(ctx context.Context, client *rest.Client, t kv.TableInfo) {
-	sh.say("kvnode: warning: the handler %s is not installed; until it is, the policy %q decides", quoted(t.Options.Handler), t.Options.Unresolved)
+// warnMissingHandler says that a table's handler is not installed, and what was meant if that can be guessed.
+func (sh *shell) warnMissingHandler(ctx context.Context, client *rest.Client, t kv.TableInfo) {
+	sh.notef("kvnode: warning: the handler %s is not installed; until it is, the policy %q decides", quoted(t.Options.Handler), t.Options.Unresolved)
 	if guess := nearest(pluginNames(ctx, client), t.Options.Handler); guess != "" {
-		sh.say("  next: if you meant %q: kvnode plugin activate %s %s", guess, t.Name, guess)
+		sh.notef("  next: if you meant %q: kvnode plugin activate %s %s", guess, t.Name, guess)
 		return
 	}
-	sh.say("  next: kvnode plugin install %s FILE", t.Options.Handler)
+	sh.notef("  next: kvnode plugin install %s FILE", t.Options.Handler)
 }
 
 func (sh *shell) tableList(c *cli.Context) error {
 	if _, err := operands(c, ""); err != nil {
 		return err
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		tables, err := client.Tables(ctx)
 		if err != nil {
 			return fmt.Errorf("list tables: %w", err)
@@ -125,8 +125,8 @@ func (sh *shell) tableList(c *cli.Context) error {
 		for i, t := range tables {
 			values[i] = rest.NewTableJSON(t)
 		}
-		sh.sayNone(c, len(tables), "no tables: make one with 'kvnode table create'")
-		return sh.show(c, values, func(w *grid) {
+		sh.noteIfEmpty(c, len(tables), "no tables: make one with 'kvnode table create'")
+		return sh.show(c, values, func(w *tableWriter) {
 			w.row("TABLE", "TYPE", "ACK", "UNRESOLVED", "HANDLER", "KEYS", "BYTES", "CONFLICTS", "UNSTABLE", "STORAGE")
 			for _, t := range tables {
 				if t.Options.Consistency == kv.Strong && t.Options.Type == "" { // the node has no copy
@@ -161,25 +161,25 @@ func (sh *shell) tableInfo(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		info, err := client.Table(ctx, args[0])
 		if err != nil {
-			return onTable("describe", args[0], err)
+			return tableError("describe", args[0], err)
 		}
 		return sh.showTable(c, info)
 	})
 }
 
 func (sh *shell) showTable(c *cli.Context, t kv.TableInfo) error {
-	return sh.show(c, rest.NewTableJSON(t), func(w *grid) { fillTable(w, t) })
+	return sh.show(c, rest.NewTableJSON(t), func(w *tableWriter) { fillTable(w, t) })
 }
 
-func fillTable(w *grid, t kv.TableInfo) {
+func fillTable(w *tableWriter, t kv.TableInfo) {
 	w.row("table", t.Name)
 	w.row("epoch", t.Epoch)
 	w.row("type", t.Options.Type)
 	if t.Options.Consistency == kv.Strong {
-		fillConsistentTable(w, t)
+		fillStrongTable(w, t)
 		return
 	}
 	w.row("ack", t.Options.Ack)
@@ -195,13 +195,13 @@ func fillTable(w *grid, t kv.TableInfo) {
 	w.row("handler", handlerName(t))
 	if t.Active != nil {
 		w.row("module", t.Active.SHA256)
-		w.fact("disabled", t.Active.Reason)
+		w.optionalRow("disabled", t.Active.Reason)
 	}
 	if r := t.Shadow; r != nil {
-		w.row("shadow", fmt.Sprintf("%s@%d %s", r.Plugin, r.Number, short(r.SHA256)))
+		w.row("shadow", fmt.Sprintf("%s@%d %s", r.Plugin, r.Number, shortHash(r.SHA256)))
 	}
 	for _, r := range slices.Backward(t.Earlier) {
-		w.row("before", fmt.Sprintf("%s@%d %s", r.Plugin, r.Number, short(r.SHA256)))
+		w.row("before", fmt.Sprintf("%s@%d %s", r.Plugin, r.Number, shortHash(r.SHA256)))
 	}
 	w.row("keys", t.Keys)
 	w.row("bytes", t.Bytes)
@@ -222,13 +222,13 @@ type noTableError struct {
 func (e *noTableError) Error() string { return e.message }
 func (e *noTableError) Unwrap() error { return e.err }
 
-// onTable is the failure of a verb on a table that had to be there.
-func onTable(verb, table string, err error) error {
-	return onOneThere(verb+" table "+quoted(table), err)
+// tableError is the failure of a verb on a table that had to be there.
+func tableError(verb, table string, err error) error {
+	return stepError(verb+" table "+quoted(table), err)
 }
 
-// onOneThere is the failure of a step that needs a table.
-func onOneThere(step string, err error) error {
+// stepError is the failure of a step that needs a table.
+func stepError(step string, err error) error {
 	if rest.ProblemOf(err).Code == "no_table" {
 		return &noTableError{message: step + ": no such table", err: err}
 	}
@@ -242,9 +242,9 @@ func (sh *shell) tableDo(verb func(*rest.Client, context.Context, string) error,
 		if err != nil {
 			return err
 		}
-		return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+		return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 			if err := verb(client, ctx, args[0]); err != nil {
-				return onTable(c.Command.Name, args[0], err)
+				return tableError(c.Command.Name, args[0], err)
 			}
 			return sh.showDone(c, "table", args[0], done)
 		})

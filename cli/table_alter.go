@@ -21,7 +21,7 @@ func (sh *shell) tableAlterCommand() *cli.Command {
 			&cli.StringFlag{Name: "ack", Usage: "`LEVEL` of its writes: " + ackLevels, DefaultText: asItIs},
 			&cli.StringFlag{Name: "unresolved", Usage: "`POLICY` for conflicts without a handler: keep, lww, restart", DefaultText: asItIs},
 			&cli.StringFlag{Name: "deletes", Usage: "`WHAT` becomes of deletes: hidden or visible", DefaultText: asItIs},
-			&cli.StringFlag{Name: "handler", Usage: "`PLUGIN` that judges its conflicts: an installed one, or " + joined(kvnode.Builtins()), DefaultText: asItIs},
+			&cli.StringFlag{Name: "handler", Usage: "`PLUGIN` that judges its conflicts: an installed one, or " + joinList(kvnode.Builtins()), DefaultText: asItIs},
 			&cli.StringFlag{Name: "storage", Usage: "`WHERE` it is kept: memory or disc", DefaultText: asItIs},
 			syncFlag(asItIs),
 			&cli.StringFlag{Name: "type", Hidden: true}, // the node says why these cannot change
@@ -42,20 +42,20 @@ func (sh *shell) tableAlter(c *cli.Context) error {
 	if options == (kv.TableOptions{}) {
 		return usagef("say what is to change, such as --ack quorum")
 	}
-	ask := sh.ask
+	ask := sh.request
 	if options.Storage == kv.OnDisk && !c.IsSet("timeout") {
 		ask = sh.stream
 	}
 	return ask(c, func(ctx context.Context, client *rest.Client) error {
 		info, err := client.AlterTable(ctx, args[0], options)
 		if err != nil {
-			return onTable("alter", args[0], err)
+			return tableError("alter", args[0], err)
 		}
 		if err := sh.showTable(c, info); err != nil {
 			return err
 		}
 		if options.Handler != "" && rest.LacksHandler(info) {
-			sh.warnOfHandler(ctx, client, info)
+			sh.warnMissingHandler(ctx, client, info)
 		}
 		return nil
 	})

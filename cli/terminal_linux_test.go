@@ -77,7 +77,7 @@ func TestTheTabKeyCompletesInRealShells(t *testing.T) {
 			if _, err := exec.LookPath(name); err != nil {
 				t.Skip(err)
 			}
-			dir, addr := t.TempDir(), filled(t)
+			dir, addr := t.TempDir(), startExampleNode(t)
 			for _, folder := range []string{".config/fish", ".local/share/fish/generated_completions"} { // else fish reads all manuals
 				require.NoError(t, os.MkdirAll(filepath.Join(dir, folder), 0o700))
 			}

@@ -18,11 +18,11 @@ import (
 	strongsim "github.com/kvnode/kvnode/strong/sim"
 )
 
-// errBroken says that a promise was broken.
-var errBroken = errors.New("a promise was broken: please report it, with the command that replays it")
+// errViolation says that a promise was broken.
+var errViolation = errors.New("a promise was broken: please report it, with the command that replays it")
 
-// maxTold is how many violations are told, each in a line; --output json has all, with their stories, and so have the logs.
-const maxTold = 10
+// maxPrintedViolations is how many violations are told, each in a line; --output json has all, with their stories, and so have the logs.
+const maxPrintedViolations = 10
 
 func (sh *shell) tortureCommand() *cli.Command {
 	return withExamples(&cli.Command{
@@ -95,43 +95,43 @@ func (sh *shell) torture(c *cli.Context) error {
 	case c.IsSet("consistency"):
 		return usagef("--consistency %q: use strong, or leave it out", c.String("consistency"))
 	case c.Bool("real"):
-		return sh.tortureReally(c)
+		return sh.tortureReal(c)
 	default:
 		return sh.tortureSimulated(c)
 	}
 }
 
-// tortureVerdict is what came of a torture.
-type tortureVerdict struct {
-	Kind       string              `json:"kind"`
-	Seed       uint64              `json:"seed"`
-	Seconds    float64             `json:"seconds"`
-	Counts     map[string]int      `json:"counts"`
-	Violations []tortureViolation  `json:"violations"`
-	Logs       string              `json:"logs,omitempty"`
-	rows       []tortureVerdictRow // of the table, in their order
+// runResult is what came of a torture.
+type runResult struct {
+	Kind       string          `json:"kind"`
+	Seed       uint64          `json:"seed"`
+	Seconds    float64         `json:"seconds"`
+	Counts     map[string]int  `json:"counts"`
+	Violations []violationJSON `json:"violations"`
+	Logs       string          `json:"logs,omitempty"`
+	rows       []resultRow     // of the table, in their order
 }
 
-// tortureViolation is one broken promise.
-type tortureViolation struct {
+// violationJSON is one broken promise.
+type violationJSON struct {
 	Text   string `json:"text"`
 	Replay string `json:"replay"`
 }
 
-type tortureVerdictRow struct {
+type resultRow struct {
 	what  string
 	count int
 }
 
 // add adds a count, in its place.
-func (v *tortureVerdict) add(what string, count int) {
+func (v *runResult) add(what string, count int) {
 	v.Counts[what] = count
-	v.rows = append(v.rows, tortureVerdictRow{what, count})
+	v.rows = append(v.rows, resultRow{what, count})
 }
 
-// conclude prints the verdict, and returns errBroken if a promise was broken.
-func (sh *shell) conclude(c *cli.Context, v tortureVerdict) error {
-	err := sh.show(c, v, func(w *grid) {
+// showResult prints the verdict, and returns errViolation if a promise was broken.
+func (sh *shell) showResult(c *cli.Context, v runResult) error {
+	err := sh.show(c, v, func(w *tableWriter) {
 		w.row("torture", v.Kind)
 		w.row("seed", v.Seed)
 		w.row("time", time.Duration(v.Seconds*float64(time.Second)).Round(time.Second))
@@ -139,20 +139,20 @@ func (sh *shell) conclude(c *cli.Context, v tortureVerdict) error {
 			w.row(r.what, r.count)
 		}
 		w.row("violations", len(v.Violations))
-		w.fact("logs", v.Logs)
+		w.optionalRow("logs", v.Logs)
 	})
-	for _, violation := range v.Violations[:min(len(v.Violations), maxTold)] {
+	for _, violation := range v.Violations[:min(len(v.Violations), maxPrintedViolations)] {
 		first, _, _ := strings.Cut(violation.Text, "\n")
-		sh.say("%s\n  replay: %s", printable(first), violation.Replay)
+		sh.notef("%s\n  replay: %s", printable(first), violation.Replay)
 	}
 	if len(v.Violations) > 0 {
-		err = errors.Join(errBroken, err)
+		err = errors.Join(errViolation, err)
 	}
 	return err
 }
 
-// sameAgain is the command that does the same again.
-func sameAgain(c *cli.Context, seed uint64, flags ...string) string {
+// replayCommand is the command that does the same again.
+func replayCommand(c *cli.Context, seed uint64, flags ...string) string {
 	words := []string{"kvnode", "torture"}
 	words = append(words, flags...)
 	if isStrong(c) {
@@ -192,7 +192,7 @@ func interrupted(ctx context.Context) error {
 }
 
 // addAll adds counts in the order of their names.
-func (v *tortureVerdict) addAll(counts map[string]int) {
+func (v *runResult) addAll(counts map[string]int) {
 	for _, what := range slices.Sorted(maps.Keys(counts)) {
 		v.add(what, counts[what])
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/kvnode/kvnode/engine/sim"
 )
 
-// asked is the context of a command with these flags.
-func asked(t *testing.T, sh *shell, args ...string) *cli.Context {
+// contextFor is the context of a command with these flags.
+func contextFor(t *testing.T, sh *shell, args ...string) *cli.Context {
 	t.Helper()
 	flags := flag.NewFlagSet("torture", flag.ContinueOnError)
 	for _, f := range sh.tortureCommand().Flags {
@@ -26,21 +26,21 @@ func asked(t *testing.T, sh *shell, args ...string) *cli.Context {
 	return cli.NewContext(sh.app(), flags, nil)
 }
 
-func captured() (sh *shell, out, talk *bytes.Buffer) {
-	out, talk = new(bytes.Buffer), new(bytes.Buffer)
-	return &shell{stdout: out, talk: talk}, out, talk
+func captured() (sh *shell, out, errOut *bytes.Buffer) {
+	out, errOut = new(bytes.Buffer), new(bytes.Buffer)
+	return &shell{stdout: out, stderr: errOut}, out, errOut
 }
 
 func TestBrokenPromiseIsExitCodeOneWithTheCommandThatReplaysIt(t *testing.T) {
 	t.Parallel()
-	sh, out, talk := captured()
-	c := asked(t, sh, "--nodes", "4", "--faults", "loss, crash")
-	violation := tortureViolation{Text: "x is lost", Replay: sameAgain(c, 12)}
-	err := sh.conclude(c, tortureVerdict{Kind: "simulated", Violations: []tortureViolation{violation}})
-	require.ErrorIs(t, err, errBroken)
+	sh, out, errOut := captured()
+	c := contextFor(t, sh, "--nodes", "4", "--faults", "loss, crash")
+	violation := violationJSON{Text: "x is lost", Replay: replayCommand(c, 12)}
+	err := sh.showResult(c, runResult{Kind: "simulated", Violations: []violationJSON{violation}})
+	require.ErrorIs(t, err, errViolation)
 	require.Equal(t, 1, sh.report(err))
 	require.Regexp(t, `violations +1\n`, out.String())
-	require.Contains(t, talk.String(), "x is lost\n  replay: kvnode torture --nodes 4 --faults loss,crash --seed 12\n")
+	require.Contains(t, errOut.String(), "x is lost\n  replay: kvnode torture --nodes 4 --faults loss,crash --seed 12\n")
 }
 
 func TestLogsOfRealNodesStayOnlyWhenTheyMaySayMore(t *testing.T) {
@@ -57,9 +57,9 @@ func TestLogsOfRealNodesStayOnlyWhenTheyMaySayMore(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			sh, out, talk := captured()
+			sh, out, errOut := captured()
 			logs := t.TempDir()
-			err := sh.judgeReal(asked(t, sh, "--minutes", "2.5"), is.report, logs, is.err)
+			err := sh.showRealResult(contextFor(t, sh, "--minutes", "2.5"), is.report, logs, is.err)
 			if !is.kept {
 				require.NoError(t, err)
 				require.NoDirExists(t, logs)
@@ -69,7 +69,7 @@ func TestLogsOfRealNodesStayOnlyWhenTheyMaySayMore(t *testing.T) {
 			require.DirExists(t, logs)
 			require.Contains(t, out.String(), logs)
 			if is.err == nil {
-				require.Contains(t, talk.String(), "replay: kvnode torture --real --minutes 2.5 --seed 3\n")
+				require.Contains(t, errOut.String(), "replay: kvnode torture --real --minutes 2.5 --seed 3\n")
 			}
 		})
 	}
@@ -86,7 +86,7 @@ func TestSimulationEndsAfterItsHistoriesItsTimeOrEnoughThatAreBroken(t *testing.
 	_, ok := s.begin()
 	require.False(t, ok)
 
-	s = &simulation{lasts: time.Minute, began: time.Now()}
+	s = &simulation{duration: time.Minute, began: time.Now()}
 	_, ok = s.begin()
 	require.True(t, ok)
 	s.began = s.began.Add(-time.Hour)
@@ -94,7 +94,7 @@ func TestSimulationEndsAfterItsHistoriesItsTimeOrEnoughThatAreBroken(t *testing.
 	require.False(t, ok)
 
 	s = &simulation{count: 100, counts: sim.Counts{}}
-	for range enoughBroken {
+	for range maxViolations {
 		_, ok = s.begin()
 		require.True(t, ok)
 		s.end(sim.Report{}, &sim.Violation{})

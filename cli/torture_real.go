@@ -16,7 +16,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-func (sh *shell) tortureReally(c *cli.Context) error {
+func (sh *shell) tortureReal(c *cli.Context) error {
 	faults, err := faultsOf(c)
 	if err != nil {
 		return err
@@ -35,7 +35,7 @@ func (sh *shell) tortureReally(c *cli.Context) error {
 	bar := sh.newProgress("time")
 	o := torture.Options{
 		Program: program, Logs: logs, Nodes: c.Int("nodes"), Seed: seedOf(c), Faults: faults, Duration: realDuration(c),
-		Episodes: c.Int("episodes"), OnDisc: isOnDisc(c), Consistent: isStrong(c),
+		Episodes: c.Int("episodes"), OnDisc: isOnDisk(c), Consistent: isStrong(c),
 		Progress: func(p torture.Progress) {
 			part := float64(p.Elapsed) / float64(p.Of)
 			if episodes := c.Int("episodes"); episodes > 0 {
@@ -45,16 +45,16 @@ func (sh *shell) tortureReally(c *cli.Context) error {
 			if isStrong(c) {
 				done = fmt.Sprintf("%d episodes", p.Episodes)
 			}
-			bar.tell(part, fmt.Sprintf("%s, %d violations; %s", done, p.Violations, p.Doing))
+			bar.update(part, fmt.Sprintf("%s, %d violations; %s", done, p.Violations, p.Doing))
 		},
 	}
 	report, err := torture.Run(c.Context, o)
-	bar.end()
-	return sh.judgeReal(c, report, logs, err)
+	bar.stop()
+	return sh.showRealResult(c, report, logs, err)
 }
 
-// isOnDisc says whether the nodes are to keep their tables on disc.
-func isOnDisc(c *cli.Context) bool { return c.String("storage") == string(kv.OnDisk) }
+// isOnDisk says whether the nodes are to keep their tables on disc.
+func isOnDisk(c *cli.Context) bool { return c.String("storage") == string(kv.OnDisk) }
 
 // faultsOf are the faults asked for, or all.
 func faultsOf(c *cli.Context) ([]torture.Fault, error) {
@@ -67,40 +67,40 @@ func faultsOf(c *cli.Context) ([]torture.Fault, error) {
 	case err != nil:
 		return nil, usagef("--faults: %s", err)
 	case isStrong(c):
-	case isOnDisc(c) && c.String("faults") == "":
+	case isOnDisk(c) && c.String("faults") == "":
 		return torture.FaultsOnDisk(), nil
-	case !isOnDisc(c) && slices.Contains(faults, torture.Power):
+	case !isOnDisk(c) && slices.Contains(faults, torture.Power):
 		return nil, usagef("--faults %s: nothing in memory outlives that: add --storage disc", torture.Power)
 	}
 	return faults, nil
 }
 
-// judgeReal prints the verdict. The logs go when there is nothing to find in them.
-func (sh *shell) judgeReal(c *cli.Context, r torture.Report, logs string, failed error) error {
-	v := tortureVerdict{Kind: "real", Seed: r.Seed, Seconds: r.Elapsed.Seconds(), Counts: map[string]int{}, Violations: []tortureViolation{}, Logs: logs}
+// showRealResult prints the verdict. The logs go when there is nothing to find in them.
+func (sh *shell) showRealResult(c *cli.Context, r torture.Report, logs string, failed error) error {
+	v := runResult{Kind: "real", Seed: r.Seed, Seconds: r.Elapsed.Seconds(), Counts: map[string]int{}, Violations: []violationJSON{}, Logs: logs}
 	lasts := []string{"--real", "--minutes", strconv.FormatFloat(realDuration(c).Minutes(), 'f', -1, 64)}
 	if c.Int("episodes") > 0 {
 		lasts = []string{"--real", "--episodes", strconv.Itoa(c.Int("episodes"))}
 	}
 	for _, text := range r.Violations {
-		v.Violations = append(v.Violations, tortureViolation{Text: text, Replay: sameAgain(c, r.Seed, lasts...)})
+		v.Violations = append(v.Violations, violationJSON{Text: text, Replay: replayCommand(c, r.Seed, lasts...)})
 	}
 	if len(r.Violations) == 0 && (failed == nil || errors.Is(failed, context.Canceled)) {
 		v.Logs = ""
 		failed = errors.Join(failed, os.RemoveAll(logs))
 	}
 	if v.add("episodes", r.Episodes); isStrong(c) {
-		v.addConsistent(r)
+		v.addStrong(r)
 	} else {
-		v.addWritable(r, isOnDisc(c))
+		v.addEventual(r, isOnDisk(c))
 	}
-	return errors.Join(sh.conclude(c, v), failed)
+	return errors.Join(sh.showResult(c, v), failed)
 }
 
-// addWritable adds the counts of a run on always writable tables.
-func (v *tortureVerdict) addWritable(r torture.Report, onDisc bool) {
+// addEventual adds the counts of a run on always writable tables.
+func (v *runResult) addEventual(r torture.Report, onDisk bool) {
 	for _, f := range torture.FaultsOnDisk() {
-		if f != torture.Power || onDisc {
+		if f != torture.Power || onDisk {
 			v.add(string(f), r.Faults[f])
 		}
 	}
@@ -119,8 +119,8 @@ func (v *tortureVerdict) addWritable(r torture.Report, onDisc bool) {
 	v.add("watches compared", r.Watches)
 }
 
-// addConsistent adds the counts of a run on consistent tables.
-func (v *tortureVerdict) addConsistent(r torture.Report) {
+// addStrong adds the counts of a run on consistent tables.
+func (v *runResult) addStrong(r torture.Report) {
 	for _, f := range torture.StrongTableFaults() {
 		if v.add(string(f), r.Faults[f]); f != torture.Power {
 			v.add(string(f)+", aimed at the leader", r.AtLeader[f])
@@ -131,7 +131,7 @@ func (v *tortureVerdict) addConsistent(r torture.Report) {
 	v.addTakeovers("takeovers without other faults", r.LoneTakeovers)
 }
 
-func (v *tortureVerdict) addTakeovers(what string, t torture.Takeovers) {
+func (v *runResult) addTakeovers(what string, t torture.Takeovers) {
 	if v.add(what, t.Count); t.Count > 0 {
 		v.add(what+", longest in ms", int(t.Longest.Milliseconds()))
 	}

@@ -18,23 +18,23 @@ import (
 const (
 	// defaultSeeds is how many histories are played when nobody says how many.
 	defaultSeeds = 1000
-	// enoughBroken is after how many broken histories no more begin.
-	enoughBroken = 5
+	// maxViolations is after how many broken histories no more begin.
+	maxViolations = 5
 )
 
 // simulation plays histories, each on one core, and adds up what happens. The methods are safe for concurrent use.
 type simulation struct {
-	o     sim.Options
-	play  func(context.Context, sim.Options) (sim.Report, error)
-	began time.Time
-	count int           // of histories; 0 for as many as there is time for
-	lasts time.Duration // 0 for no limit
+	o        sim.Options
+	run      func(context.Context, sim.Options) (sim.Report, error)
+	began    time.Time
+	count    int           // of histories; 0 for as many as there is time for
+	duration time.Duration // 0 for no limit
 
 	mu         sync.Mutex // guards what follows
 	next, done int
 	counts     sim.Counts
 	virtual    time.Duration
-	broken     []*sim.Violation
+	violations []*sim.Violation
 	err        error
 }
 
@@ -43,15 +43,15 @@ func (sh *shell) tortureSimulated(c *cli.Context) error {
 	if err != nil {
 		return usagef("--faults: %s", err)
 	}
-	return sh.simulate(c, &simulation{o: sim.Options{Faults: faults, Discs: c.String("storage") == "disc"}, play: sim.Run})
+	return sh.simulate(c, &simulation{o: sim.Options{Faults: faults, Discs: c.String("storage") == "disc"}, run: sim.Run})
 }
 
 // simulate plays the histories that the flags ask for.
 func (sh *shell) simulate(c *cli.Context, s *simulation) error {
 	s.o.Seed, s.o.Nodes = seedOf(c), c.Int("nodes")
-	s.began, s.count, s.lasts, s.counts = time.Now(), c.Int("seeds"), minutesOf(c), sim.Counts{}
+	s.began, s.count, s.duration, s.counts = time.Now(), c.Int("seeds"), minutesOf(c), sim.Counts{}
 	switch {
-	case s.lasts > 0:
+	case s.duration > 0:
 	case s.count == 0 && c.IsSet("seed"):
 		s.count = 1
 	case s.count == 0:
@@ -66,11 +66,11 @@ func (sh *shell) simulate(c *cli.Context, s *simulation) error {
 		}
 		s.o.Trace = sh.stdout
 	}
-	return sh.playAll(c, s)
+	return sh.runAll(c, s)
 }
 
-// playAll plays on all cores, and says what came of it.
-func (sh *shell) playAll(c *cli.Context, s *simulation) error {
+// runAll plays on all cores, and says what came of it.
+func (sh *shell) runAll(c *cli.Context, s *simulation) error {
 	defer debug.SetGCPercent(debug.SetGCPercent(800)) // they use little memory, and a fifth of the time goes to its collection
 	bar := sh.newProgress("histories")
 	var cores sync.WaitGroup
@@ -78,18 +78,18 @@ func (sh *shell) playAll(c *cli.Context, s *simulation) error {
 		cores.Go(func() { s.work(c.Context, bar) })
 	}
 	cores.Wait()
-	bar.end()
-	v := tortureVerdict{Kind: "simulated", Seed: s.o.Seed, Seconds: time.Since(s.began).Seconds(), Counts: map[string]int{}, Violations: []tortureViolation{}}
+	bar.stop()
+	v := runResult{Kind: "simulated", Seed: s.o.Seed, Seconds: time.Since(s.began).Seconds(), Counts: map[string]int{}, Violations: []violationJSON{}}
 	v.add("histories", s.done)
 	v.add("simulated minutes", int(s.virtual/time.Minute))
 	v.addAll(s.counts)
-	for _, b := range s.broken {
-		v.Violations = append(v.Violations, tortureViolation{Text: b.Error(), Replay: sameAgain(c, b.Options.Seed)})
+	for _, b := range s.violations {
+		v.Violations = append(v.Violations, violationJSON{Text: b.Error(), Replay: replayCommand(c, b.Options.Seed)})
 	}
 	if err := s.counts.CheckUnfinished(s.done); err != nil {
-		v.Violations = append(v.Violations, tortureViolation{Text: err.Error(), Replay: sameAgain(c, s.o.Seed, "--seeds", strconv.Itoa(s.done))})
+		v.Violations = append(v.Violations, violationJSON{Text: err.Error(), Replay: replayCommand(c, s.o.Seed, "--seeds", strconv.Itoa(s.done))})
 	}
-	return errors.Join(sh.conclude(c, v), s.err, interrupted(c.Context))
+	return errors.Join(sh.showResult(c, v), s.err, interrupted(c.Context))
 }
 
 // work plays one history after the other.
@@ -99,12 +99,12 @@ func (s *simulation) work(ctx context.Context, bar *progress) {
 		if !ok {
 			return
 		}
-		report, err := s.play(ctx, o)
+		report, err := s.run(ctx, o)
 		if ctx.Err() != nil {
 			return
 		}
 		s.end(report, err)
-		s.tell(bar)
+		s.reportProgress(bar)
 	}
 }
 
@@ -112,8 +112,8 @@ func (s *simulation) work(ctx context.Context, bar *progress) {
 func (s *simulation) begin() (sim.Options, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	isOver := s.count > 0 && s.next >= s.count || s.lasts > 0 && time.Since(s.began) >= s.lasts
-	if isOver || s.err != nil || len(s.broken) >= enoughBroken {
+	isOver := s.count > 0 && s.next >= s.count || s.duration > 0 && time.Since(s.began) >= s.duration
+	if isOver || s.err != nil || len(s.violations) >= maxViolations {
 		return s.o, false
 	}
 	o := s.o
@@ -131,18 +131,18 @@ func (s *simulation) end(report sim.Report, err error) {
 	violation, isBroken := errors.AsType[*sim.Violation](err)
 	switch {
 	case isBroken:
-		s.broken = append(s.broken, violation)
+		s.violations = append(s.violations, violation)
 	case err != nil:
 		s.err = errors.Join(s.err, err)
 	}
 }
 
-func (s *simulation) tell(bar *progress) {
+func (s *simulation) reportProgress(bar *progress) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	part := float64(s.done) / float64(max(1, s.count))
-	if s.lasts > 0 {
-		part = float64(time.Since(s.began)) / float64(s.lasts)
+	if s.duration > 0 {
+		part = float64(time.Since(s.began)) / float64(s.duration)
 	}
-	bar.tell(part, fmt.Sprintf("%d histories, %d writes, %d crashes, %d violations", s.done, s.counts["write"], s.counts["crash"], len(s.broken)))
+	bar.update(part, fmt.Sprintf("%d histories, %d writes, %d crashes, %d violations", s.done, s.counts["write"], s.counts["crash"], len(s.violations)))
 }

@@ -22,11 +22,11 @@ func (sh *shell) tortureStrong(c *cli.Context) error {
 	case c.Bool("real") && c.Int("nodes") == 2:
 		return usagef("--nodes 2: consistent tables need 3 or more to outlive the loss of one")
 	case c.Bool("real"):
-		return sh.tortureReally(c)
+		return sh.tortureReal(c)
 	case err != nil:
 		return usagef("--faults: %s", err)
 	}
-	s := &simulation{play: func(ctx context.Context, o sim.Options) (sim.Report, error) {
+	s := &simulation{run: func(ctx context.Context, o sim.Options) (sim.Report, error) {
 		report, err := strongsim.Run(ctx, strongsim.Options{Seed: o.Seed, Nodes: o.Nodes, Faults: faults, Trace: o.Trace})
 		if v, ok := errors.AsType[*strongsim.Violation](err); ok {
 			err = &sim.Violation{Options: o, At: v.At, Err: v.Err}

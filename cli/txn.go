@@ -12,18 +12,18 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// txnWords are the operands of txn.
-const txnWords = "WORD..."
+// txnOperands are the operands of txn.
+const txnOperands = "WORD..."
 
 func (sh *shell) txnCommand() *cli.Command {
 	return withExamples(&cli.Command{
-		Name: "txn", Usage: "run a transaction on strong tables", ArgsUsage: txnWords + " | --from FILE",
+		Name: "txn", Usage: "run a transaction on strong tables", ArgsUsage: txnOperands + " | --from FILE",
 		Description: "Conditions come first, each 'if TABLE KEY' and one of: version N, exists true, exists false, value TEXT, min N, max N. " +
 			"If all hold, the steps are taken: 'get TABLE KEY', 'put TABLE KEY VALUE', 'del TABLE KEY', 'incr TABLE KEY N'. " +
 			"Otherwise those after 'else' are, and the exit code is 4. Each get and incr prints its entry.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "from", Usage: "`FILE` with the JSON that POST /v1/txn takes, '-' for stdin"},
-			onceFlag(),
+			idempotencyKeyFlag(),
 		},
 		Action: sh.txn,
 	}, "kvnode txn if bank anna min 30 incr bank anna -30 incr bank bob 30", "kvnode txn if seats 7a exists false put seats 7a anna else get seats 7a")
@@ -34,7 +34,7 @@ func (sh *shell) txn(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		result, err := client.Txn(ctx, t)
 		if err != nil {
 			return &inTablesError{tables: tablesOf(t), err: fmt.Errorf("transaction: %w", err)}
@@ -62,7 +62,7 @@ func (sh *shell) txnOf(c *cli.Context) (kv.Txn, error) {
 	case c.IsSet("from") == c.Args().Present():
 		return kv.Txn{}, usagef("give either the words of a transaction or --from FILE: see 'kvnode txn --help'")
 	case c.NArg() == 1 && looksLikeFile(c.Args().First()):
-		return kv.Txn{}, usagef("to read the transaction from the file, run 'kvnode txn --from %s'", forShell(c.Args().First()))
+		return kv.Txn{}, usagef("to read the transaction from the file, run 'kvnode txn --from %s'", shellQuote(c.Args().First()))
 	case c.Args().Present():
 		return parseTxn(c.Args().Slice())
 	}
@@ -73,7 +73,7 @@ func (sh *shell) txnOf(c *cli.Context) (kv.Txn, error) {
 	defer func() { _ = source.Close() }() // it was only read
 	t, err := readTxn(source)
 	if err != nil {
-		return t, &fileError{fmt.Sprintf("read %s: %s", quoted(c.String("from")), complaint(err))}
+		return t, &fileError{fmt.Sprintf("read %s: %s", quoted(c.String("from")), trimBadRequest(err))}
 	}
 	return t, nil
 }

@@ -32,7 +32,7 @@ func readTxn(source io.Reader) (kv.Txn, error) {
 	text, _ := input.Text(raw) // Document has decoded it
 	var j rest.TxnJSON
 	if wrong, ok := errors.AsType[*strictjson.Error](strictjson.Decode(text, &j)); ok {
-		return kv.Txn{}, mistakeAt(text, wrong.Offset, wrong)
+		return kv.Txn{}, errorAt(text, wrong.Offset, wrong)
 	}
 	if err := checkTxnParts(text); err != nil {
 		return kv.Txn{}, err
@@ -50,7 +50,7 @@ func checkTxnParts(text []byte) error {
 		for part := range strictjson.Elements(list) {
 			if err := checkTxnPart(name, part); err != nil {
 				offset := cap(text) - cap(part) // part is a slice of text
-				return mistakeAt(text, offset, fmt.Errorf("%s[%d]: %s", name, i, strings.TrimPrefix(err.Error(), name+"[0]: ")))
+				return errorAt(text, offset, fmt.Errorf("%s[%d]: %s", name, i, strings.TrimPrefix(err.Error(), name+"[0]: ")))
 			}
 			i++
 		}
@@ -81,7 +81,7 @@ func checkTxnPart(list string, part []byte) error {
 	return nil
 }
 
-func mistakeAt(text []byte, offset int, err error) error {
+func errorAt(text []byte, offset int, err error) error {
 	before := text[:offset]
 	line := 1 + bytes.Count(before, []byte("\n")) + bytes.Count(before, []byte("\r")) - bytes.Count(before, []byte("\r\n"))
 	return &input.Error{Line: line, Err: errors.New(strings.Replace(err.Error(), rest.ErrBadRequest.Error()+": ", "", 1))}

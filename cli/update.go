@@ -12,8 +12,8 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// times are the values of a time to live, in words.
-const times = "seconds, a time such as 30m, 12h or 7d, or none"
+// ttlValues are the values of a time to live, in words.
+const ttlValues = "seconds, a time such as 30m, 12h or 7d, or none"
 
 func (sh *shell) incrCommand() *cli.Command {
 	return withExamples(&cli.Command{
@@ -21,8 +21,8 @@ func (sh *shell) incrCommand() *cli.Command {
 		Description: "N is 1 unless it is given; a negative one counts down, and 0 only reads. An absent key has 0. The count is exact over the cluster while its\n" +
 			"members see each other; in a table with --handler counter what both sides of a split have counted adds up, too.",
 		Flags: []cli.Flag{
-			ackFlag(), onceFlag(),
-			&cli.StringFlag{Name: "ttl", Usage: "`TIME` after which the key ends, unless it has an end already: " + times, DefaultText: "the table's, for a new key"},
+			ackFlag(), idempotencyKeyFlag(),
+			&cli.StringFlag{Name: "ttl", Usage: "`TIME` after which the key ends, unless it has an end already: " + ttlValues, DefaultText: "the table's, for a new key"},
 		},
 		Action: sh.incr,
 	}, "kvnode incr carts visits --ttl 1h", "kvnode incr carts stock -5")
@@ -31,7 +31,7 @@ func (sh *shell) incrCommand() *cli.Command {
 func (sh *shell) expireCommand() *cli.Command {
 	return withExamples(&cli.Command{
 		Name: "expire", Usage: "let a key end after a time from now", ArgsUsage: "TABLE KEY TIME",
-		Description: "TIME is " + times + ". 'kvnode get TABLE KEY --siblings' shows what is left of it.",
+		Description: "TIME is " + ttlValues + ". 'kvnode get TABLE KEY --siblings' shows what is left of it.",
 		Flags:       []cli.Flag{ackFlag()}, Action: sh.expire,
 	}, "kvnode expire carts alice 30m", "kvnode expire carts alice 7d --ack quorum")
 }
@@ -62,23 +62,23 @@ func (sh *shell) incr(c *cli.Context) error {
 	if by == 0 && c.IsSet("ttl") {
 		return usagef("adding 0 only reads: 'kvnode expire TABLE KEY TIME' lets the key end")
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		sum, err := client.Incr(ctx, table, key, by, opts...)
 		if err != nil {
-			return &placed{step: fmt.Sprintf("incr %s in %s", quoted(key), quoted(table)), table: table, key: key, next: stepAfterIncr(err), err: err}
+			return &keyError{step: fmt.Sprintf("incr %s in %s", quoted(key), quoted(table)), table: table, key: key, hint: incrHint(err), err: err}
 		}
-		return sh.show(c, rest.NewCountedJSON(key, sum), func(w *grid) { w.row(sum.Number) })
+		return sh.show(c, rest.NewCountedJSON(key, sum), func(w *tableWriter) { w.row(sum.Number) })
 	})
 }
 
-// stepAfterIncr says what to do where the advice for other writes would mislead.
-func stepAfterIncr(err error) string {
-	const look = "read the number with 'kvnode incr TABLE KEY 0' before you count again"
+// incrHint says what to do where the advice for other writes would mislead.
+func incrHint(err error) string {
+	const sample = "read the number with 'kvnode incr TABLE KEY 0' before you count again"
 	switch code := rest.ProblemOf(err).Code; code {
 	case "not_acknowledged", "peer_failed", "deadline_exceeded":
-		return "it may have counted, or do so when a member that is away comes back: " + look
+		return "it may have counted, or do so when a member that is away comes back: " + sample
 	case "unreachable":
-		return stepAfter(code) + "; if the connection broke it may have counted: " + look
+		return hintForCode(code) + "; if the connection broke it may have counted: " + sample
 	case "conflict":
 		return "see its versions with 'kvnode get TABLE KEY --siblings'"
 	default:
@@ -95,7 +95,7 @@ func (sh *shell) expire(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return sh.endAfter(c, args[0], args[1], ttl)
+	return sh.setTTL(c, args[0], args[1], ttl)
 }
 
 func (sh *shell) persist(c *cli.Context) error {
@@ -103,21 +103,21 @@ func (sh *shell) persist(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return sh.endAfter(c, args[0], args[1], kv.Forever)
+	return sh.setTTL(c, args[0], args[1], kv.Forever)
 }
 
-// endAfter gives a key another time to live.
-func (sh *shell) endAfter(c *cli.Context, table, key string, ttl time.Duration) error {
+// setTTL gives a key another time to live.
+func (sh *shell) setTTL(c *cli.Context, table, key string, ttl time.Duration) error {
 	opts, err := sh.writeOptions(c)
 	if err != nil {
 		return err
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		written, err := client.Expire(ctx, table, key, ttl, opts...)
 		if err != nil {
-			return &placed{step: fmt.Sprintf("%s %s in %s", c.Command.Name, quoted(key), quoted(table)), table: table, key: key, err: err}
+			return &keyError{step: fmt.Sprintf("%s %s in %s", c.Command.Name, quoted(key), quoted(table)), table: table, key: key, err: err}
 		}
-		return sh.show(c, rest.NewWrittenJSON([]string{key}, written, false), func(*grid) {})
+		return sh.show(c, rest.NewWrittenJSON([]string{key}, written, false), func(*tableWriter) {})
 	})
 }
 

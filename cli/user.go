@@ -86,7 +86,7 @@ func (sh *shell) addUser(c *cli.Context) error {
 	}
 	err = changeUsers(c, true, func(f *access.File) error {
 		if f.User(name) != nil {
-			return userIsThere(name)
+			return userExistsError(name)
 		}
 		f.Users = append(f.Users, u)
 		return nil
@@ -105,7 +105,7 @@ func checkNewUser(c *cli.Context, u *access.User) error {
 	}
 	switch f, err := access.ReadFile(path); {
 	case err == nil && f.User(u.Name) != nil:
-		return userIsThere(u.Name)
+		return userExistsError(u.Name)
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	case !slices.Contains(u.Admin, "*"):
@@ -115,7 +115,7 @@ func checkNewUser(c *cli.Context, u *access.User) error {
 	}
 }
 
-func userIsThere(name string) error {
+func userExistsError(name string) error {
 	return cli.Exit(fmt.Sprintf("the user %s is there already: change it with 'kvnode user grant', 'passwd' or 'token'", name), rest.ExitConflict)
 }
 
@@ -212,10 +212,10 @@ func (sh *shell) changeUser(c *cli.Context, done, token string, change func(*acc
 
 func (sh *shell) showUserDone(c *cli.Context, name, done, token string) error {
 	if !sh.json {
-		sh.say("user %s %s: nodes that run read their file again on SIGHUP", name, done)
+		sh.notef("user %s %s: nodes that run read their file again on SIGHUP", name, done)
 	}
 	if token == "" {
-		return sh.show(c, map[string]any{"user": name, done: true}, func(*grid) {})
+		return sh.show(c, map[string]any{"user": name, done: true}, func(*tableWriter) {})
 	}
-	return sh.show(c, map[string]any{"user": name, done: true, "token": token}, func(w *grid) { w.row(token) })
+	return sh.show(c, map[string]any{"user": name, done: true, "token": token}, func(w *tableWriter) { w.row(token) })
 }

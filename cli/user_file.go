@@ -14,8 +14,8 @@ import (
 	"github.com/kvnode/kvnode/access"
 )
 
-// lockPatience is how long a change of users waits for others.
-const lockPatience = 10 * time.Second
+// lockTimeout is how long a change of users waits for others.
+const lockTimeout = 10 * time.Second
 
 func usersFileFlag() cli.Flag {
 	return &cli.StringFlag{Name: "users", EnvVars: []string{"KVNODE_USERS"}, Usage: "the `FILE` of users"}
@@ -48,11 +48,11 @@ func changeUsers(c *cli.Context, mayCreate bool, change func(*access.File) error
 	if err != nil {
 		return errors.Join(err, os.Remove(next.Name()))
 	}
-	return syncFolder(path)
+	return syncDir(path)
 }
 
 func createLock(ctx context.Context, path string) (*os.File, error) {
-	ctx, cancel := context.WithTimeout(ctx, lockPatience)
+	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
 	for {
 		file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)

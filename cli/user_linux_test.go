@@ -65,8 +65,8 @@ func TestANewKeyIsPrivateAndARenewedOneKeepsItsMode(t *testing.T) {
 	require.EqualValues(t, 0o644, modeOf(t, dir, "ca.crt"))
 	require.EqualValues(t, 0o600, modeOf(t, dir, "ca.key"))
 	require.NoError(t, os.Chmod(filepath.Join(dir, "ca.key"), 0o640))
-	_, talk, code := run(t, []string{"cert", "create-ca", "--dir", dir, "--force"})
-	require.Zero(t, code, talk)
+	_, errOut, code := run(t, []string{"cert", "create-ca", "--dir", dir, "--force"})
+	require.Zero(t, code, errOut)
 	require.EqualValues(t, 0o640, modeOf(t, dir, "ca.key"))
 }
 

@@ -41,11 +41,11 @@ func (sh *shell) listUsers(c *cli.Context) error {
 			Password: u.Password != "", Certificate: u.Certificate, TokenIDs: tokenIDs(u),
 		}
 	}
-	sh.say("fingerprint %s", f.Fingerprint())
-	return sh.show(c, users, func(w *grid) { fillUsers(w, users) })
+	sh.notef("fingerprint %s", f.Fingerprint())
+	return sh.show(c, users, func(w *tableWriter) { fillUsers(w, users) })
 }
 
-func fillUsers(w *grid, users []userJSON) {
+func fillUsers(w *tableWriter, users []userJSON) {
 	list := func(words []string) string { return orDash(strings.Join(words, ",")) }
 	w.row("USER", "READ", "WRITE", "ADMIN", "METRICS", "RATE", "PASSWORD", "CERTIFICATE", "TOKENS")
 	for _, u := range users {

@@ -193,8 +193,8 @@ func (forgetful) Txn(context.Context, kv.Txn) (kv.TxnResult, error) {
 	return kv.TxnResult{Succeeded: true}, nil
 }
 
-func (f forgetful) Converse(ctx context.Context, talk func(kv.TxnPart) error) (uint64, error) {
-	return 0, talk(func(t kv.Txn) (kv.TxnResult, error) { return f.Txn(ctx, t) })
+func (f forgetful) Converse(ctx context.Context, errOut func(kv.TxnPart) error) (uint64, error) {
+	return 0, errOut(func(t kv.Txn) (kv.TxnResult, error) { return f.Txn(ctx, t) })
 }
 
 // serveTo answers a request of a candidate.
@@ -236,8 +236,8 @@ func TestATransactionTakesTheRightsForAllItsTables(t *testing.T) {
 		"del carts k get payroll k":                       rest.ExitDenied,
 		"if carts k min 1 del carts k else del payroll k": rest.ExitDenied,
 	} {
-		_, talk, code := run(t, append(strings.Fields("txn "+words), "--addr", node.URL, "--token-file", who.tokenFile))
-		require.Equal(t, want, code, "%s: %s", words, talk)
+		_, errOut, code := run(t, append(strings.Fields("txn "+words), "--addr", node.URL, "--token-file", who.tokenFile))
+		require.Equal(t, want, code, "%s: %s", words, errOut)
 	}
 }
 
@@ -268,9 +268,9 @@ func commandTries(t *testing.T, tr *trial) map[string]try {
 			if who.token != "" {
 				args = append(args, "--token-file", who.tokenFile)
 			}
-			var out, talk bytes.Buffer
-			code := cli.Run(ctx, args, strings.NewReader(""), &out, &talk)
-			return code, out.String() + talk.String()
+			var out, errOut bytes.Buffer
+			code := cli.Run(ctx, args, strings.NewReader(""), &out, &errOut)
+			return code, out.String() + errOut.String()
 		}
 	}
 	return tries
@@ -322,8 +322,8 @@ func TestAMisspeltNameIsNotCorrectedToOneThatTheUserMayNotRead(t *testing.T) {
 	_, err := store.CreateTable(t.Context(), "others", kv.TableOptions{})
 	require.NoError(t, err)
 	for who, isTold := range map[candidate]bool{tr.candidates[2]: false, tr.candidates[len(tr.candidates)-1]: true} {
-		_, talk, code := run(t, []string{"get", "other", "k", "--addr", node.URL, "--token-file", who.tokenFile})
-		require.Equal(t, rest.ExitNotFound, code, talk)
-		require.Equal(t, isTold, strings.Contains(talk, "others"), talk)
+		_, errOut, code := run(t, []string{"get", "other", "k", "--addr", node.URL, "--token-file", who.tokenFile})
+		require.Equal(t, rest.ExitNotFound, code, errOut)
+		require.Equal(t, isTold, strings.Contains(errOut, "others"), errOut)
 	}
 }

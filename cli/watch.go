@@ -21,7 +21,7 @@ func (sh *shell) watchCommand() *cli.Command {
 			"With --since, or several --addr, a watch that breaks off goes on by itself, if a node answers within --timeout. " +
 			"The line 'synced' then says that it has caught up. Where the changes cannot be told any more, 'reset' and all entries come before that. " +
 			"If you poll with --since and --count, only a token from 'synced' on is sure to get you further.",
-		Flags: withTermFlags(
+		Flags: withReadFlags(
 			&cli.StringFlag{Name: "since", Usage: "begin with what has changed since this `TOKEN` of any node, since now, or since start: with all entries"},
 			prefixFlag(),
 			jsonKeyFlag(),
@@ -45,7 +45,7 @@ func (sh *shell) watch(c *cli.Context) error {
 	return sh.stream(c, func(ctx context.Context, client *rest.Client) error {
 		changes, err := subscribe(ctx, c, client, table, pattern)
 		if err == nil {
-			sh.say("watching %s: interrupt to end", table)
+			sh.notef("watching %s: interrupt to end", table)
 			err = sh.showChanges(c, changes)
 		}
 		if err == nil || errors.Is(ctx.Err(), context.Canceled) {
@@ -81,7 +81,7 @@ func (sh *shell) showChanges(c *cli.Context, changes iter.Seq2[kv.Change, error]
 	seen, token := 0, ""
 	defer func() {
 		if token != "" && c.String("output") != "json" {
-			sh.say("go on with --since %s", token)
+			sh.notef("go on with --since %s", token)
 		}
 	}()
 	for change, err := range changes {
@@ -115,13 +115,13 @@ func (sh *shell) showChange(c *cli.Context, change kv.Change) error {
 	case change.Mark != "":
 		line = cell(change.Mark)
 	case change.Deleted:
-		line = "delete " + word(change.Entry.Key)
+		line = "delete " + keyWord(change.Entry.Key)
 	default:
-		line = "put " + word(change.Entry.Key) + " " + shown(change.Entry.Value, func(s string) bool { return isTidy(s) && !strings.HasSuffix(s, siblingsEnd) })
+		line = "put " + keyWord(change.Entry.Key) + " " + displayText(change.Entry.Value, func(s string) bool { return isUnambiguous(s) && !strings.HasSuffix(s, siblingsEnd) })
 	}
 	if len(change.Entry.Siblings) > 1 {
 		line += fmt.Sprintf(" (%s, %d%s", cell(change.Entry.State), len(change.Entry.Siblings), siblingsEnd)
 	}
 	_, err := fmt.Fprintln(sh.stdout, line)
-	return asOutput(err)
+	return wrapOutputError(err)
 }

@@ -13,15 +13,15 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// thereError refuses to write over a file.
-type thereError struct{ name string }
+// fileExistsError refuses to write over a file.
+type fileExistsError struct{ name string }
 
-func (e *thereError) Error() string {
+func (e *fileExistsError) Error() string {
 	return quoted(e.name) + " is there already: take another name, or --force"
 }
 
 // ExitCode implements cli.ExitCoder.
-func (e *thereError) ExitCode() int { return rest.ExitConflict }
+func (e *fileExistsError) ExitCode() int { return rest.ExitConflict }
 
 // writeFile makes a file out of what do writes, stdout for "-". The file has its name only once it is whole and on disc. One that is there is replaced with force alone.
 func (sh *shell) writeFile(name string, force bool, do func(to io.Writer) error) error {
@@ -35,7 +35,7 @@ func (sh *shell) writeFile(name string, force bool, do func(to io.Writer) error)
 		return usagef("%s is no file that can be replaced: use '-' for stdout, and pipe that there", quoted(name))
 	}
 	if _, err := os.Lstat(name); err == nil && !force {
-		return &thereError{name}
+		return &fileExistsError{name}
 	}
 	hidden := filepath.Join(filepath.Dir(name), "."+filepath.Base(name)+"."+rand.Text()[:10])
 	file, link, err := createUnnamed(filepath.Dir(name))
@@ -50,35 +50,35 @@ func (sh *shell) writeFile(name string, force bool, do func(to io.Writer) error)
 		err = errors.Join(file.Sync(), link(hidden))
 	}
 	if err = errors.Join(err, file.Close()); err == nil {
-		err = giveName(hidden, name, force)
+		err = publishFile(hidden, name, force)
 	}
 	if err != nil {
-		return errors.Join(err, unlessGone(os.Remove(hidden)))
+		return errors.Join(err, ignoreNotExist(os.Remove(hidden)))
 	}
 	return nil
 }
 
-// giveName lets a file appear under its name. Somebody may have made one of that name meanwhile.
-func giveName(file, name string, force bool) error {
+// publishFile lets a file appear under its name. Somebody may have made one of that name meanwhile.
+func publishFile(file, name string, force bool) error {
 	if !force {
 		switch err := os.Link(file, name); {
 		case errors.Is(err, fs.ErrExist):
-			return &thereError{name}
+			return &fileExistsError{name}
 		case err == nil:
-			return errors.Join(os.Remove(file), syncFolder(name))
+			return errors.Join(os.Remove(file), syncDir(name))
 		}
 		if _, err := os.Lstat(name); err == nil { // a file system without links
-			return &thereError{name}
+			return &fileExistsError{name}
 		}
 	}
 	if err := os.Rename(file, name); err != nil {
 		return fmt.Errorf("write %s: %w", quoted(name), err)
 	}
-	return syncFolder(name)
+	return syncDir(name)
 }
 
-// syncFolder makes the name of a file last.
-func syncFolder(name string) error {
+// syncDir makes the name of a file last.
+func syncDir(name string) error {
 	if runtime.GOOS == "windows" {
 		return nil // it refuses to sync a folder
 	}
@@ -89,7 +89,7 @@ func syncFolder(name string) error {
 	return errors.Join(folder.Sync(), folder.Close())
 }
 
-func unlessGone(err error) error {
+func ignoreNotExist(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

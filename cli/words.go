@@ -5,16 +5,16 @@ import (
 	"strings"
 )
 
-// synonyms are words of other tools for a command of this one. They are hints, never aliases: whatever is done here has one name.
-type synonyms struct{ here, elsewhere string }
+// synonym are words of other tools for a command of this one. They are hints, never aliases: whatever is done here has one name.
+type synonym struct{ ours, theirs string }
 
-// wordsOf are what redis-cli, etcdctl, nats and kubectl call the commands at a path, and what people guess. Several commands are separated by '|'.
-func wordsOf(path string) []synonyms {
+// commandSynonyms are what redis-cli, etcdctl, nats and kubectl call the commands at a path, and what people guess. Several commands are separated by '|'.
+func commandSynonyms(path string) []synonym {
 	switch path {
 	case "kvnode":
-		return firstWords()
+		return topLevelSynonyms()
 	case "kvnode table":
-		return []synonyms{
+		return []synonym{
 			{"ls", "list all"},
 			{"info", "show describe status stat stats inspect view"},
 			{"create", "add new make mk init"},
@@ -23,7 +23,7 @@ func wordsOf(path string) []synonyms {
 			{"clear", "truncate empty flush purge wipe reset"},
 		}
 	case "kvnode plugin":
-		return []synonyms{
+		return []synonym{
 			{"ls", "list all"},
 			{"show", "info describe get inspect view status"},
 			{"install", "add load upload push deploy put apply update upgrade"},
@@ -41,7 +41,7 @@ func wordsOf(path string) []synonyms {
 			{"shadow", "compare canary diff"},
 		}
 	case "kvnode conflict":
-		return []synonyms{
+		return []synonym{
 			{"ls", "list all"},
 			{"show", "info describe get inspect view"},
 			{"resolve", "fix merge solve choose pick decide"},
@@ -50,15 +50,15 @@ func wordsOf(path string) []synonyms {
 			{"export", "dump save"},
 		}
 	default:
-		return operatorWords(path)
+		return adminSynonyms(path)
 	}
 }
 
-// operatorWords is wordsOf for the commands that set a cluster up and look after it.
-func operatorWords(path string) []synonyms {
+// adminSynonyms is commandSynonyms for the commands that set a cluster up and look after it.
+func adminSynonyms(path string) []synonym {
 	switch path {
 	case "kvnode cluster":
-		return []synonyms{
+		return []synonym{
 			{"members", "list ls all nodes node member peers peer servers"},
 			{"status", "info show describe get stats"},
 			{"health", "ping check healthz alive ready"},
@@ -66,12 +66,12 @@ func operatorWords(path string) []synonyms {
 			{"kvnode start --join", "join add meet"},
 		}
 	case "kvnode config":
-		return []synonyms{
+		return []synonym{
 			{"show", "get view print dump list ls check validate"},
 			{"kvnode start --config", "set edit rewrite"},
 		}
 	case "kvnode user":
-		return []synonyms{
+		return []synonym{
 			{"add", "create new setuser"},
 			{"ls", "get show info getuser"},
 			{"rm", "del remove deluser"},
@@ -80,15 +80,15 @@ func operatorWords(path string) []synonyms {
 			{"passwd", "password"},
 		}
 	case "kvnode cert":
-		return []synonyms{{"create-ca|create-node|create-client", "create new generate init issue"}}
+		return []synonym{{"create-ca|create-node|create-client", "create new generate init issue"}}
 	default:
 		return nil
 	}
 }
 
-// firstWords are what stands right behind the program's name elsewhere.
-func firstWords() []synonyms {
-	return []synonyms{
+// topLevelSynonyms are what stands right behind the program's name elsewhere.
+func topLevelSynonyms() []synonym {
+	return []synonym{
 		{"put", "set hset write store insert add update upsert replace edit apply assign publish pub"},
 		{"put|get|del|match|watch", "kv"},
 		{"put --from|restore", "import load"},
@@ -132,18 +132,18 @@ func firstWords() []synonyms {
 	}
 }
 
-// here names what another tool's word means at a path, if anything.
-func here(path, word string) []string {
-	for _, s := range wordsOf(path) {
-		if slices.Contains(strings.Fields(s.elsewhere), word) {
-			return strings.Split(s.here, "|")
+// commandsFor names what another tool's word means at a path, if anything.
+func commandsFor(path, word string) []string {
+	for _, s := range commandSynonyms(path) {
+		if slices.Contains(strings.Fields(s.theirs), word) {
+			return strings.Split(s.ours, "|")
 		}
 	}
 	return nil
 }
 
-// absent says what to do instead of something that other tools have and this one has not, in words that end with a space.
-func absent(word string) string {
+// alternativeFor says what to do instead of something that other tools have and this one has not, in words that end with a space.
+func alternativeFor(word string) string {
 	switch word {
 	case "stop", "shutdown", "quit", "exit", "down", "kill", "restart":
 		return "A node ends in order when its process is interrupted. "
@@ -177,9 +177,9 @@ func absent(word string) string {
 	}
 }
 
-// flagWords are the flags of other tools for those of this one. The first of several that the command has is meant.
-func flagWords() []synonyms {
-	return []synonyms{
+// flagSynonyms are the flags of other tools for those of this one. The first of several that the command has is meant.
+func flagSynonyms() []synonym {
+	return []synonym{
 		{"output json", "json"},
 		{"output", "o format w write-out"},
 		{"http|addr", "host p port address url u server s"},
@@ -221,13 +221,13 @@ func isFileFlag(name string) bool {
 	return slices.Contains([]string{"o", "out", "output-file", "to", "f", "file", "i", "in", "input", "from"}, name)
 }
 
-// foreignFlag names the flag of this tool, out of those that a command has, for one of another, if there is any.
-func foreignFlag(flags []string, word string) string {
-	for _, s := range flagWords() {
-		if !slices.Contains(strings.Fields(s.elsewhere), word) {
+// flagFor names the flag of this tool, out of those that a command has, for one of another, if there is any.
+func flagFor(flags []string, word string) string {
+	for _, s := range flagSynonyms() {
+		if !slices.Contains(strings.Fields(s.theirs), word) {
 			continue
 		}
-		for flag := range strings.SplitSeq(s.here, "|") {
+		for flag := range strings.SplitSeq(s.ours, "|") {
 			if name, _, _ := strings.Cut(flag, " "); slices.Contains(flags, name) {
 				return flag
 			}

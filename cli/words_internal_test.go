@@ -15,26 +15,26 @@ func TestHintsNameCommandsThatThereAre(t *testing.T) {
 	sh, _, _ := captured()
 	app := sh.app()
 	tops := app.Commands
-	holds := func(commands []*cli.Command, name string) bool {
+	ok := func(commands []*cli.Command, name string) bool {
 		return name == "help" || slices.ContainsFunc(commands, func(c *cli.Command) bool { return c.Name == name })
 	}
 	levels := map[string][]*cli.Command{"kvnode": tops}
 	for _, c := range tops {
 		if c.ArgsUsage == verb { // another takes every other word for its own
 			levels["kvnode "+c.Name] = c.Subcommands
-			require.NotEmpty(t, wordsOf("kvnode "+c.Name), c.Name)
+			require.NotEmpty(t, commandSynonyms("kvnode "+c.Name), c.Name)
 		}
 	}
 	for path, commands := range levels {
 		seen := map[string]string{}
-		for _, s := range wordsOf(path) {
-			for word := range strings.FieldsSeq(s.elsewhere) {
-				require.False(t, holds(commands, word), "%s %s is a command", path, word)
+		for _, s := range commandSynonyms(path) {
+			for word := range strings.FieldsSeq(s.theirs) {
+				require.False(t, ok(commands, word), "%s %s is a command", path, word)
 				require.Empty(t, seen[word], "%s %s means two things", path, word)
-				seen[word] = s.here
+				seen[word] = s.ours
 			}
-			for hint := range strings.SplitSeq(s.here, "|") {
-				_, err := arrange(app, asTyped(path, hint))
+			for hint := range strings.SplitSeq(s.ours, "|") {
+				_, err := parseCommandLine(app, asTyped(path, hint))
 				require.NoError(t, err)
 			}
 		}
@@ -60,12 +60,12 @@ func TestHintsNameFlagsThatThereAre(t *testing.T) {
 		}
 	}
 	seen := map[string]bool{}
-	for _, s := range flagWords() {
-		for flag := range strings.SplitSeq(s.here, "|") {
+	for _, s := range flagSynonyms() {
+		for flag := range strings.SplitSeq(s.ours, "|") {
 			name, _, _ := strings.Cut(flag, " ")
 			require.Contains(t, flags, name)
 		}
-		for word := range strings.FieldsSeq(s.elsewhere) {
+		for word := range strings.FieldsSeq(s.theirs) {
 			require.False(t, seen[word], "--%s means two things", word)
 			seen[word] = true
 		}

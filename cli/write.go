@@ -25,7 +25,7 @@ func ackFlag() cli.Flag {
 
 func writeFlags(more ...cli.Flag) []cli.Flag {
 	return append([]cli.Flag{
-		ackFlag(), onceFlag(),
+		ackFlag(), idempotencyKeyFlag(),
 		&cli.StringFlag{Name: "context", Usage: "replace only what the read with this `TOKEN` has seen"},
 		&cli.StringFlag{Name: "if-unchanged", Usage: "write only when nothing was written since the read with this `TOKEN`"},
 	}, more...)
@@ -39,7 +39,7 @@ func (sh *shell) putCommand() *cli.Command {
 			"An entry expires as its \"ttl\", \"expires\" or \"persistent\" says; --ttl is for the others. Other columns are skipped.",
 		Flags: append(writeFlags(
 			&cli.BoolFlag{Name: "if-absent", Usage: "write only when the key is absent"},
-			&cli.StringFlag{Name: "ttl", Usage: "`TIME` after which the key ends: " + times, DefaultText: "the table's"},
+			&cli.StringFlag{Name: "ttl", Usage: "`TIME` after which the key ends: " + ttlValues, DefaultText: "the table's"},
 		), importFlags()...),
 		Action: sh.put,
 	}, "kvnode put carts alice 2 --ack one", "kvnode put carts --from carts.jsonl")
@@ -64,14 +64,14 @@ func (sh *shell) put(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	if c.IsSet("from") && c.IsSet(onceName) {
-		return usagef("--from sends many writes, and --%s names one: leave it out, or use 'kvnode txn --from'", onceName)
+	if c.IsSet("from") && c.IsSet(idempotencyKeyName) {
+		return usagef("--from sends many writes, and --%s names one: leave it out, or use 'kvnode txn --from'", idempotencyKeyName)
 	}
 	if c.IsSet("from") {
 		return sh.putFrom(c, opts)
 	}
 	if c.NArg() == 2 && looksLikeFile(c.Args().Get(1)) {
-		return usagef("VALUE is missing: to import the file, run 'kvnode put %s --from %s'", forShell(c.Args().First()), forShell(c.Args().Get(1)))
+		return usagef("VALUE is missing: to import the file, run 'kvnode put %s --from %s'", shellQuote(c.Args().First()), shellQuote(c.Args().Get(1)))
 	}
 	args, err := operands(c, "TABLE KEY VALUE")
 	if err := cmp.Or(refuseImportFlags(c), err); err != nil {
@@ -83,13 +83,13 @@ func (sh *shell) put(c *cli.Context) error {
 			return fmt.Errorf("read value from stdin: %w", err)
 		}
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		written, err := client.Put(ctx, table, []kv.KV{{Key: key, Value: value}}, opts...)
 		if c.Bool("if-absent") && rest.ProblemOf(err).Code == "conflict" {
-			err = &reworded{message: "conflict: the key exists already", err: err}
+			err = &rewordedError{message: "conflict: the key exists already", err: err}
 		}
 		if err != nil {
-			return &placed{step: fmt.Sprintf("put %s into %s", quoted(key), quoted(table)), table: table, key: key, err: err}
+			return &keyError{step: fmt.Sprintf("put %s into %s", quoted(key), quoted(table)), table: table, key: key, err: err}
 		}
 		return sh.showWritten(c, "replaced", []string{key}, written)
 	})
@@ -110,8 +110,8 @@ func (sh *shell) del(c *cli.Context) error {
 		return err
 	}
 	if slices.ContainsFunc(selectingFlags(), c.IsSet) {
-		if c.IsSet(onceName) {
-			return usagef("a delete by a pattern is many writes, and --%s names one: leave it out, or name the keys", onceName)
+		if c.IsSet(idempotencyKeyName) {
+			return usagef("a delete by a pattern is many writes, and --%s names one: leave it out, or name the keys", idempotencyKeyName)
 		}
 		return sh.delMatching(c, opts)
 	}
@@ -119,17 +119,17 @@ func (sh *shell) del(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return sh.ask(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.request(c, func(ctx context.Context, client *rest.Client) error {
 		written, err := client.Delete(ctx, args[0], args[1:], opts...)
 		if err != nil {
-			failed := &placed{step: "delete from " + quoted(args[0]), table: args[0], err: err}
+			failed := &keyError{step: "delete from " + quoted(args[0]), table: args[0], err: err}
 			if len(args) == 2 {
 				failed.key = args[1]
 			}
 			return failed
 		}
 		if len(args) == 2 && strings.Contains(args[1], "*") {
-			sh.say("%s was taken as one key: --match deletes by a pattern", quoted(args[1]))
+			sh.notef("%s was taken as one key: --match deletes by a pattern", quoted(args[1]))
 		}
 		return sh.showWritten(c, "deleted", args[1:], written)
 	})
@@ -140,13 +140,13 @@ func (sh *shell) showWritten(c *cli.Context, done string, keys []string, written
 	if c.String("output") != "json" {
 		for i, n := range written.Replaced {
 			if n > 1 && tokenOf(c, "context") == "" && tokenOf(c, "if-unchanged") == "" {
-				gone := &placed{table: c.Args().First(), key: keys[i]}
-				sh.say("%s %d siblings of %s: %s", done, n, quoted(keys[i]), gone.fill("'kvnode conflict show TABLE KEY' shows them"))
+				gone := &keyError{table: c.Args().First(), key: keys[i]}
+				sh.notef("%s %d siblings of %s: %s", done, n, quoted(keys[i]), gone.expandHint("'kvnode conflict show TABLE KEY' shows them"))
 			}
 		}
 		return nil
 	}
-	return sh.show(c, rest.NewWrittenJSON(keys, written, false), func(*grid) {})
+	return sh.show(c, rest.NewWrittenJSON(keys, written, false), func(*tableWriter) {})
 }
 
 func (*shell) writeOptions(c *cli.Context) ([]rest.WriteOption, error) {
