@@ -483,12 +483,13 @@ linters:
             - {pkg: github.com/nats-io, desc: "only bus speaks NATS"}
             - {pkg: github.com/tetratelabs, desc: "only plugins runs WebAssembly"}
         cli:
-          files: ["**/cli/*.go", "!$test"]
+          files: ["**/cli/*.go", "**/cli/internal/**/*.go", "!$test"]
           list-mode: lax
           allow:
             - github.com/kvnode/kvnode$
             - github.com/kvnode/kvnode/access$
             - github.com/kvnode/kvnode/certs$
+            - github.com/kvnode/kvnode/cli/internal/
             - github.com/kvnode/kvnode/cli/torture$
             - github.com/kvnode/kvnode/engine/sim$
             - github.com/kvnode/kvnode/input$
@@ -512,6 +513,13 @@ linters:
             - {pkg: github.com/kvnode/kvnode, desc: "the command line talks to a node through kvnode and rest, and to handlers without a node through plugins"}
             - {pkg: github.com/nats-io, desc: "only bus speaks NATS"}
             - {pkg: github.com/tetratelabs, desc: "only plugins runs WebAssembly"}
+        cli-commands:
+          files: ["**/cli/internal/**/*.go", "!$test"]
+          list-mode: lax
+          allow:
+            - github.com/kvnode/kvnode/cli/internal/shell$
+          deny:
+            - {pkg: github.com/kvnode/kvnode/cli/internal, desc: "command packages do not import each other: what they share belongs in shell"}
         torture:
           files: ["**/cli/torture/*.go", "!$test"]
           list-mode: lax
@@ -545,7 +553,7 @@ linters:
             - $gostd
             - github.com/kvnode/kvnode/cli$
         urfave:
-          files: ["$all", "!**/cli/*.go"]
+          files: ["$all", "!**/cli/*.go", "!**/cli/internal/**/*.go"]
           list-mode: lax
           deny:
             - {pkg: github.com/urfave/cli, desc: "the command line library stays inside cli"}
@@ -566,7 +574,7 @@ linters:
             - {pkg: github.com/stretchr/testify, desc: "the command line runs the simulation"}
             - {pkg: pgregory.net/rapid, desc: "the command line runs the simulation"}
         embedder:
-          files: ["$all", "!$test", "!**/enginetest/*.go", "!**/enginetest/**/*.go", "!**/engine/sim/*.go", "!**/engine/sim/**/*.go", "!**/cli/*.go"]
+          files: ["$all", "!$test", "!**/enginetest/*.go", "!**/enginetest/**/*.go", "!**/engine/sim/*.go", "!**/engine/sim/**/*.go", "!**/cli/*.go", "!**/cli/internal/**/*.go"]
           list-mode: lax
           deny:
             - {pkg: github.com/kvnode/kvnode/engine/enginetest, desc: "only tests use what is for tests"}

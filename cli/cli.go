@@ -4,79 +4,69 @@ package cli
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"io"
 	"os"
+	"os/signal"
+	"slices"
+	"syscall"
 	"time"
 
 	"github.com/urfave/cli/v2"
-	"golang.org/x/term"
 
-	"github.com/kvnode/kvnode/internal/logqueue"
+	"github.com/kvnode/kvnode/cli/internal/backup"
+	"github.com/kvnode/kvnode/cli/internal/bench"
+	"github.com/kvnode/kvnode/cli/internal/cluster"
+	"github.com/kvnode/kvnode/cli/internal/conflict"
+	"github.com/kvnode/kvnode/cli/internal/data"
+	"github.com/kvnode/kvnode/cli/internal/demo"
+	"github.com/kvnode/kvnode/cli/internal/node"
+	"github.com/kvnode/kvnode/cli/internal/plugin"
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/cli/internal/table"
+	"github.com/kvnode/kvnode/cli/internal/torturecmd"
+	"github.com/kvnode/kvnode/cli/internal/user"
 )
 
 // ExitTrap is the exit code of `kvnode start --on-trap exit` after a trap: a supervisor should start the node again.
-const ExitTrap = 70
+const ExitTrap = shell.ExitTrap
 
-// errUsage is what all mistakes in the command line are; the user must change it.
-var errUsage = errors.New("usage")
+// program is one run of the command line. Its methods are the commands of this package.
+type program struct{ *shell.Shell }
 
-// usageError is a mistake in the command line; it reads without the word "usage".
-type usageError struct{ message string }
-
-func (e *usageError) Error() string { return e.message }
-func (e *usageError) Unwrap() error { return errUsage }
-
-func usagef(format string, args ...any) error {
-	return &usageError{message: fmt.Sprintf(format, args...)}
-}
-
-// fileError is a mistake in a file that the command line names, which is right itself.
-type fileError struct{ message string }
-
-func (e *fileError) Error() string { return e.message }
-
-// shell is where one run of the program reads and writes.
-type shell struct {
-	// readOnly says that the command writes nothing to the cluster.
-	readOnly bool
-
-	stdin          io.Reader
-	stdout, stderr io.Writer
-	// screen is where progress is drawn: stderr if that is a terminal, else nil.
-	screen io.Writer
-	// json says that programs read the output, and the talk too.
-	json  bool
-	login login
-	// logQueue has what a node has yet to write to stderr; nil in all other commands.
-	logQueue *logqueue.Queue
+// Main is the whole program: [Run] with the arguments, streams and signals of the process, which it
+// ends. It takes passwords out of os.Args, which the caller must not have replaced.
+func Main() {
+	args := node.RedactArgs(os.Args)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	// The first signal ends the work in order; the second one ends the process.
+	context.AfterFunc(ctx, stop)
+	os.Exit(Run(ctx, args, os.Stdin, os.Stdout, os.Stderr))
 }
 
 // Run runs the command line args, whose first element is the program's name, and returns the exit code. When ctx ends, it ends what it does in
 // order: a node leaves its cluster, a watch stops.
 func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	sh := &shell{stdin: stdin, stdout: stdout, stderr: stderr}
-	if isTerminal(stderr) {
-		sh.screen = stderr
+	sh := &program{&shell.Shell{Stdin: stdin, Stdout: stdout, Stderr: stderr}}
+	if shell.IsTerminal(stderr) {
+		sh.Screen = stderr
 	}
 	app := sh.app()
 	if len(args) > 2 && args[1] == completeWord {
-		return sh.report(sh.complete(ctx, app, args[2:]))
+		return sh.Report(sh.complete(ctx, app, args[2:]))
 	}
 	line, err := parseCommandLine(app, args)
-	sh.readOnly = len(line.levels) > 1 && isReadOnly(line.levels[len(line.levels)-1].command.Name)
-	sh.login.typed = line.levels[0].values()
+	sh.ReadOnly = len(line.levels) > 1 && shell.IsReadOnly(line.levels[len(line.levels)-1].command.Name)
+	sh.Login.Typed = line.levels[0].values()
 	if len(line.levels) > 1 && line.levels[1].command.Name == "start" {
 		var flush func()
-		stderr, flush = sh.queueStderr(stderr)
+		stderr, flush = sh.QueueStderr(stderr)
 		defer flush()
-		sh.stderr, app.ErrWriter = stderr, stderr
+		sh.Stderr, app.ErrWriter = stderr, stderr
 	}
 	if line.asksForJSON() {
-		objects := &jsonLineWriter{w: stderr}
-		defer objects.flush()
-		sh.json, sh.stderr, app.ErrWriter = true, objects, objects
+		objects := &shell.JSONLineWriter{W: stderr}
+		defer objects.Flush()
+		sh.JSON, sh.Stderr, app.ErrWriter = true, objects, objects
 	}
 	switch {
 	case err != nil:
@@ -85,10 +75,10 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	default:
 		err = app.RunContext(ctx, line.canonicalArgs())
 	}
-	return sh.report(err)
+	return sh.Report(err)
 }
 
-func (sh *shell) app() *cli.App {
+func (sh *program) app() *cli.App {
 	app := &cli.App{
 		Name:            "kvnode",
 		Usage:           "a distributed key-value store in which you decide what a conflict means",
@@ -97,7 +87,7 @@ func (sh *shell) app() *cli.App {
 		HideHelpCommand: true,
 		HideVersion:     true,
 		Flags: []cli.Flag{
-			addrFlag(),
+			shell.AddrFlag(),
 			&cli.StringFlag{Name: "output", Value: "table", EnvVars: []string{"KVNODE_OUTPUT"}, Usage: "`FORMAT` of the data: table for people; json for programs, with errors as lines of JSON too; csv for match and scan"},
 			&cli.DurationFlag{Name: "timeout", Value: 30 * time.Second, EnvVars: []string{"KVNODE_TIMEOUT"}, Usage: "`TIME` to wait for an answer, 0 for ever; does not end match, scan and watch"},
 		},
@@ -105,44 +95,30 @@ func (sh *shell) app() *cli.App {
 		Before:         checkGlobals,
 		ExitErrHandler: func(*cli.Context, error) {},
 		OnUsageError:   onUsageError,
-		Reader:         sh.stdin,
-		Writer:         sh.stdout,
-		ErrWriter:      sh.stderr,
+		Reader:         sh.Stdin,
+		Writer:         sh.Stdout,
+		ErrWriter:      sh.Stderr,
 	}
-	app.Flags = append(append(app.Flags, loginFlags()...), helpFlag())
+	app.Flags = append(append(app.Flags, shell.LoginFlags()...), helpFlag())
 	disableBuiltinHelp(app.Commands)
 	return app
 }
 
-func (sh *shell) commands() []*cli.Command {
-	return []*cli.Command{
-		sh.startCommand(),
-		sh.configCommand(),
-		demoCommand(),
-		sh.tortureCommand(),
-		sh.benchCommand(),
-		sh.tableCommand(),
-		sh.putCommand(),
-		sh.getCommand(),
-		sh.delCommand(),
-		sh.incrCommand(),
-		sh.expireCommand(),
-		sh.persistCommand(),
-		sh.matchCommand(),
-		sh.scanCommand(),
-		sh.watchCommand(),
-		sh.txnCommand(),
-		sh.explainCommand(),
-		sh.pluginCommand(),
-		sh.conflictCommand(),
-		sh.clusterCommand(),
-		sh.userCommand(),
-		sh.certCommand(),
-		sh.backupCommand(),
-		sh.restoreCommand(),
-		sh.completionCommand(),
-		sh.versionCommand(),
-	}
+func (sh *program) commands() []*cli.Command {
+	return slices.Concat(
+		node.Commands(sh.Shell),
+		[]*cli.Command{demo.Command()},
+		torturecmd.Commands(sh.Shell),
+		bench.Commands(sh.Shell),
+		table.Commands(sh.Shell),
+		data.Commands(sh.Shell),
+		plugin.Commands(sh.Shell),
+		conflict.Commands(sh.Shell),
+		cluster.Commands(sh.Shell),
+		user.Commands(sh.Shell),
+		backup.Commands(sh.Shell),
+		[]*cli.Command{sh.completionCommand(), sh.versionCommand()},
+	)
 }
 
 // helpFlag is --help. That of urfave/cli is a variable of the package, which every run of a program would write to.
@@ -164,15 +140,15 @@ func disableBuiltinHelp(commands []*cli.Command) {
 }
 
 func onUsageError(_ *cli.Context, err error, _ bool) error {
-	return usagef("%s", err)
+	return shell.Usagef("%s", err)
 }
 
 func checkGlobals(c *cli.Context) error {
-	if format := c.String("output"); !isFormat(format) {
-		return usagef("--output is table, json or csv, not %q: it says how to print, not where", format)
+	if format := c.String("output"); !shell.IsFormat(format) {
+		return shell.Usagef("--output is table, json or csv, not %q: it says how to print, not where", format)
 	}
 	if c.Duration("timeout") < 0 {
-		return usagef("--timeout is negative: %s", c.Duration("timeout"))
+		return shell.Usagef("--timeout is negative: %s", c.Duration("timeout"))
 	}
 	return nil
 }
@@ -185,10 +161,5 @@ func needsVerb(c *cli.Context) error {
 	for i, sub := range c.Command.Subcommands {
 		names[i] = sub.Name
 	}
-	return usagef("%s needs a verb: %s", c.Command.HelpName, joinList(names))
-}
-
-func isTerminal(stream any) bool {
-	file, ok := stream.(*os.File)
-	return ok && term.IsTerminal(int(file.Fd()))
+	return shell.Usagef("%s needs a verb: %s", c.Command.HelpName, shell.JoinList(names))
 }

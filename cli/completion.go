@@ -10,6 +10,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/plugins/project"
 	"github.com/kvnode/kvnode/rest"
 )
 
@@ -25,8 +27,8 @@ var completionScripts embed.FS
 
 func shells() []string { return []string{"bash", "zsh", "fish"} }
 
-func (sh *shell) completionCommand() *cli.Command {
-	return withExamples(&cli.Command{
+func (sh *program) completionCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
 		Name: "completion", Usage: "print the script for tab completion in bash, zsh or fish", ArgsUsage: "SHELL",
 		Description: "It completes commands, flags and their values, and asks the node for tables, handlers and members.\n" +
 			"Put its line into ~/.bashrc, ~/.zshrc (after compinit) or ~/.config/fish/config.fish:\n\n" +
@@ -35,22 +37,22 @@ func (sh *shell) completionCommand() *cli.Command {
 	}, "kvnode completion bash", "kvnode completion fish")
 }
 
-func (sh *shell) completion(c *cli.Context) error {
-	args, err := operands(c, "SHELL")
+func (sh *program) completion(c *cli.Context) error {
+	args, err := shell.Operands(c, "SHELL")
 	if err != nil {
 		return err
 	}
 	script, err := completionScripts.ReadFile("completion/kvnode." + args[0])
 	if err != nil {
-		return usagef("there is no completion for %s: use one of %s", quoted(args[0]), joinList(shells()))
+		return shell.Usagef("there is no completion for %s: use one of %s", shell.Quoted(args[0]), shell.JoinList(shells()))
 	}
-	_, err = sh.stdout.Write(script)
-	return wrapOutputError(err)
+	_, err = sh.Stdout.Write(script)
+	return shell.WrapOutputError(err)
 }
 
 // complete prints what the last of some arguments may become. The first line says which paths the shell
 // is to add: "file", "directory" or none. Each further one has a word, and perhaps a tab and its meaning.
-func (sh *shell) complete(ctx context.Context, app *cli.App, args []string) error {
+func (sh *program) complete(ctx context.Context, app *cli.App, args []string) error {
 	before, partial := args[:len(args)-1], args[len(args)-1]
 	line, _ := parseCommandLine(app, slices.Concat([]string{app.Name}, before)) // it is not finished, so it has mistakes
 	o, partial := line.completionsFor(partial)
@@ -65,21 +67,133 @@ func (sh *shell) complete(ctx context.Context, app *cli.App, args []string) erro
 			lines = append(lines, strings.TrimSuffix(w.term+"\t"+w.text, "\t"))
 		}
 	}
-	_, err := io.WriteString(sh.stdout, strings.Join(lines, "\n")+"\n")
-	return wrapOutputError(err)
+	_, err := io.WriteString(sh.Stdout, strings.Join(lines, "\n")+"\n")
+	return shell.WrapOutputError(err)
 }
 
 // namesAtNode asks the node that the line names so far. It returns only what a shell takes for one plain
 // word, and nothing when anything fails: a message would land in the line that somebody types.
-func (sh *shell) namesAtNode(ctx context.Context, app *cli.App, line *commandLine, list lister) (names []string) {
-	sh.stdin = nil // nobody is asked for a password
-	sh.login.typed = line.levels[0].values()
+func (sh *program) namesAtNode(ctx context.Context, app *cli.App, line *commandLine, list lister) (names []string) {
+	sh.Stdin = nil // nobody is asked for a password
+	sh.Login.Typed = line.levels[0].values()
 	app.Action = func(c *cli.Context) error {
-		return sh.request(c, func(ctx context.Context, client *rest.Client) error {
+		return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
 			names = list(ctx, client)
 			return nil
 		})
 	}
 	_ = app.RunContext(ctx, append([]string{app.Name, "--timeout=" + completeTimeout.String()}, line.levels[0].given...))
-	return slices.DeleteFunc(names, func(name string) bool { return !isShellWord(name) })
+	return slices.DeleteFunc(names, func(name string) bool { return !shell.IsShellWord(name) })
+}
+
+// lister asks a node for the names of one kind of thing.
+type lister func(context.Context, *rest.Client) []string
+
+// completions is what may stand at one place of a command line.
+type completions struct {
+	words    []listItem
+	fromNode lister
+	// paths is "file" or "directory" where the shell is to offer those.
+	paths string
+}
+
+// completionsFor says what may follow the line, and which part of the word that is begun it replaces.
+func (a *commandLine) completionsFor(partial string) (o completions, part string) {
+	name, value, hasValue := strings.Cut(strings.TrimLeft(partial, "-"), "=")
+	switch {
+	case a.hasUnknownCommand:
+	case a.pendingFlag != "":
+		o.addValues(a.flags(), a.pendingFlag)
+	case a.literal || !strings.HasPrefix(partial, "-"):
+		a.completeOperand(&o)
+	case hasValue:
+		o.addValues(a.flags(), name)
+		return o, value
+	default:
+		for _, flag := range shell.Visible(a.flags()) {
+			o.words = append(o.words, listItem{dashed(flag.Names()[0]), descriptionOf(flag)})
+		}
+	}
+	return o, partial
+}
+
+// flags are those that may be given here, the innermost first.
+func (a *commandLine) flags() (flags []cli.Flag) {
+	for _, l := range slices.Backward(a.levels) {
+		flags = append(flags, l.flags...)
+	}
+	return flags
+}
+
+func (a *commandLine) completeOperand(o *completions) {
+	at := len(a.operands)
+	if at == 0 && !a.literal {
+		o.words = commandItems(a.last().commands)
+	}
+	if a.help {
+		return
+	}
+	if len(a.levels) == 1 {
+		o.words = append(o.words, listItem{"help", "show the help of a command"})
+	}
+	for form := range strings.SplitSeq(a.last().usage, " | ") {
+		form, _, _ = strings.Cut(form, " --")
+		for i, operand := range strings.Fields(form) {
+			if i == at || i < at && strings.Contains(operand, "...") {
+				o.addKind(strings.Trim(operand, "[]."))
+			}
+		}
+	}
+}
+
+func (o *completions) add(words ...string) {
+	for _, w := range words {
+		o.words = append(o.words, listItem{term: w})
+	}
+}
+
+func (o *completions) addValues(flags []cli.Flag, name string) {
+	if flag, ok := findFlag(flags, name).(cli.DocGenerationFlag); ok && flag.TakesValue() {
+		o.add(choicesOf(name)...)
+		o.addKind(shell.PlaceholderOf(flag))
+	}
+}
+
+// addKind offers what the help calls so.
+func (o *completions) addKind(placeholder string) {
+	switch placeholder {
+	case "TABLE":
+		o.fromNode = shell.TableNames
+	case "PLUGIN":
+		o.fromNode = shell.PluginNames
+	case "NODE":
+		o.fromNode = shell.MemberNames
+	case "FILE", "REPORT":
+		o.paths = "file"
+	case "DIR", "DIRECTORY":
+		o.paths = "directory"
+	case "SHELL":
+		o.add(shells()...)
+	case "LANGUAGE":
+		o.add(project.Languages()...)
+	}
+}
+
+// choicesOf lists the values of a flag that has only a few.
+func choicesOf(flag string) []string {
+	return strings.Fields(map[string]string{
+		"output":     "table json csv",
+		"format":     "json jsonl ndjson csv tsv object",
+		"date-order": "dmy mdy",
+		"ack":        "local one quorum all",
+		"type":       "set ordered_set",
+		"unresolved": "keep lww restart",
+		"deletes":    "hidden visible",
+		"storage":    "memory disc",
+		"order":      "any home",
+		"since":      "now start",
+		"reset":      "strict none",
+		"on-trap":    "restart exit",
+		"log-level":  "debug info warn error",
+	}[flag])
 }

@@ -180,22 +180,6 @@ func TestHelpSaysADefaultOnceAndNeverAZeroThatMeansAnother(t *testing.T) {
 	}
 }
 
-func TestTheExitCodesOfTheHelpAreThoseOfTheReadme(t *testing.T) {
-	t.Parallel()
-	out, _, _ := run(t, []string{"--help"})
-	_, tail, ok := strings.Cut(unwrapped(out), "EXIT CODES:\n")
-	require.True(t, ok, out)
-	table, _, _ := strings.Cut(tail, "\n\n")
-	readme, err := os.ReadFile(filepath.Join("..", "README.md"))
-	require.NoError(t, err)
-	lines := strings.Split(strings.TrimSpace(table), "\n")
-	require.Len(t, lines, 8)
-	for _, line := range lines {
-		code, means, _ := strings.Cut(strings.TrimSpace(line), " ")
-		require.Contains(t, string(readme), "| "+code+" | "+strings.TrimSpace(means)+" |\n")
-	}
-}
-
 func TestABombIsNotUnpacked(t *testing.T) {
 	t.Parallel()
 	var packed bytes.Buffer
@@ -265,24 +249,6 @@ func TestTheHelpOfListsSaysWhatProgramsGet(t *testing.T) {
 		out = strings.Join(strings.Fields(out), " ")
 		require.Contains(t, out, want, command)
 		require.Equal(t, 1, strings.Count(out, "With --output json"), command)
-	}
-}
-
-func TestEveryFlagThatTheDocsNameExists(t *testing.T) {
-	t.Parallel()
-	var help strings.Builder
-	for _, command := range cli.Commands() {
-		out, _, _ := run(t, append(strings.Fields(command), "--help"))
-		help.WriteString(out)
-	}
-	pages, err := filepath.Glob(filepath.Join("..", "docs", "*.md"))
-	require.NoError(t, err)
-	for _, page := range append(pages, filepath.Join("..", "README.md"), filepath.Join("..", "CHANGELOG.md")) {
-		text, err := os.ReadFile(page)
-		require.NoError(t, err)
-		for _, flag := range regexp.MustCompile("`(--[a-z-]+)").FindAllStringSubmatch(string(text), -1) {
-			require.Regexp(t, flag[1]+`\b`, help.String(), page)
-		}
 	}
 }
 

@@ -5,12 +5,8 @@ import (
 	"strings"
 
 	"github.com/urfave/cli/v2"
-)
 
-// maxTypos is how many letters a misspelt name may have wrong to be guessed, and lettersPerTypo how many it needs for each, more or less.
-const (
-	maxTypos       = 2
-	lettersPerTypo = 3
+	"github.com/kvnode/kvnode/cli/internal/shell"
 )
 
 // commandHint names what a word that is no command here may mean, in a sentence and a space: what other tools call so, why there is no such thing, the command
@@ -57,22 +53,10 @@ func closest(commands []*cli.Command, given string) []string {
 	for i, c := range commands {
 		names[i] = c.Name
 	}
-	if guess := nearest(names, given); guess != "" {
+	if guess := shell.Nearest(names, given); guess != "" {
 		return []string{guess}
 	}
 	return nil
-}
-
-// nearest is the name that is closest to a misspelt one, if one is close enough. Capital letters make no difference.
-func nearest(names []string, given string) string {
-	best, guess := maxTypos+1, ""
-	for _, name := range names {
-		allowed := (max(len(given), len(name)) + 1) / lettersPerTypo
-		if d := distance(strings.ToLower(given), strings.ToLower(name)); d < best && d <= allowed {
-			best, guess = d, name
-		}
-	}
-	return guess
 }
 
 // below finds a subcommand by its name.
@@ -87,29 +71,39 @@ func below(commands []*cli.Command, name string) []string {
 	return nil
 }
 
-// distance counts the bytes to insert, delete, replace, or exchange with the next one, that make b of a (optimal string alignment). A long a is far from
-// everything.
-func distance(a, b string) int {
-	if len(a) > len(b)+maxTypos {
-		return len(a)
+func (a *commandLine) unknownFlag(arg, name, value string) error {
+	arg, _, _ = strings.Cut(arg, "=") // the value may be a password
+	return shell.Usagef("unknown flag %s: %ssee '%s --help'; put keys and values that begin with '-' behind '--'", shell.Truncate(arg), a.flagHint(name, value), a.path())
+}
+
+// flagHint names the flag that an unknown one may stand for, in a question and a space, or says why there is none, if that is known here.
+func (a *commandLine) flagHint(name, value string) string {
+	if a.last().takesFile() && isFileFlag(name) && !shell.IsFormat(value) {
+		return "FILE is an argument of its own, as in '" + a.path() + " " + a.last().usage + "'. "
 	}
-	beforeLast, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
+	if strings.Contains(a.last().usage, "KEYPATTERN") && slices.Contains([]string{"match", "pattern", "glob"}, name) {
+		return "The pattern is an argument, as in \"" + a.path() + " TABLE 'a*'\". "
 	}
-	for i := range len(a) {
-		beforeLast, last, row = last, row, beforeLast
-		row[0] = i + 1
-		for j := range len(b) {
-			cost := last[j]
-			if a[i] != b[j] {
-				cost++
-			}
-			row[j+1] = min(cost, last[j+1]+1, row[j]+1)
-			if i > 0 && j > 0 && a[i] == b[j-1] && a[i-1] == b[j] {
-				row[j+1] = min(row[j+1], beforeLast[j-1]+1)
-			}
+	var names []string
+	for _, l := range a.levels {
+		for _, flag := range l.flags {
+			names = append(names, flag.Names()[0])
 		}
 	}
-	return row[len(b)]
+	guess := shell.FlagFor(names, name)
+	if why := alternativeFor(name); guess == "" && why != "" {
+		return why
+	}
+	if guess == "" {
+		guess = shell.Nearest(names, name)
+	}
+	if guess == "" {
+		return ""
+	}
+	return "did you mean --" + guess + "? "
+}
+
+// isFileFlag says whether other tools have a flag of this name for a file that is read or written.
+func isFileFlag(name string) bool {
+	return slices.Contains([]string{"o", "out", "output-file", "to", "f", "file", "i", "in", "input", "from"}, name)
 }

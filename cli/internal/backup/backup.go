@@ -1,0 +1,287 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/archive"
+	"github.com/kvnode/kvnode/rest"
+)
+
+func (sh *commands) backupCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name: "backup", Usage: "write tables and handlers into a file, while the cluster goes on", ArgsUsage: "FILE [TABLE...]",
+		Description: "The FILE '-' is stdout. It has all that ready, connected members had confirmed when it began; --timeout is how long\n" +
+			"the node may take to get that.",
+		Flags:  shell.WithReadFlags(shell.ForceFlag()),
+		Action: sh.backup,
+		Subcommands: []*cli.Command{
+			shell.WithExamples(&cli.Command{
+				Name: "verify", Usage: "tell what is in a backup, or what is wrong with it, without a node", ArgsUsage: "FILE", Action: sh.verify,
+			}, "kvnode backup verify carts.kvnode", "kvnode backup verify carts.kvnode --output json"),
+		},
+	}, "kvnode backup carts.kvnode --force", "kvnode backup - carts sessions")
+}
+
+func (sh *commands) restoreCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name: "restore", Usage: "bring the tables and handlers of a backup back", ArgsUsage: "FILE [TABLE...]",
+		Description: "The FILE '-' is stdin. Nothing is written before the node has all of it, and has found it whole.",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "merge", Usage: "where a table has data, add what is missing; what differs stands beside it, as a conflict, or is left out of a consistent table"},
+			&cli.BoolFlag{Name: "replace", Usage: "where a table is there, drop it and make it anew"},
+			&cli.StringFlag{Name: "storage", Usage: "`WHERE` tables are kept that are made: memory, or disc", DefaultText: "as in the backup"},
+		},
+		Action: sh.restore,
+	}, "kvnode restore carts.kvnode --merge", "kvnode restore carts.kvnode carts --replace")
+}
+
+func (sh *commands) backup(c *cli.Context) error {
+	file, tables, err := fileAndTables(c)
+	if err != nil {
+		return err
+	}
+	return sh.Stream(c, func(ctx context.Context, client *rest.Client) error {
+		if err := checkNotTableName(ctx, c, client, file, tables); err != nil {
+			return err
+		}
+		total, err := totalKeys(ctx, c, client, tables)
+		if errors.Is(err, rest.ErrNotResponding) { // the backup itself will meet other errors, without waiting again
+			return fmt.Errorf("back up: %w", err)
+		}
+		var contents archive.Contents
+		err = sh.WriteFile(file, c.Bool("force"), func(to io.Writer) error {
+			bar := sh.NewCounter("backing up", total)
+			defer bar.Stop()
+			var err error
+			contents, err = downloadBackup(to, bar, func(into io.Writer) error {
+				return client.Backup(ctx, into, kv.BackupTables(tables...), kv.BackupWait(backupWait(c)))
+			})
+			return err
+		})
+		if err != nil {
+			return fmt.Errorf("back up: %w", err)
+		}
+		if file == "-" {
+			return nil
+		}
+		sh.Notef("%s written: a backup of %s", file, cmp.Or(shell.JoinList(tables), "all tables"))
+		return sh.showContents(c, contents)
+	})
+}
+
+// checkNotTableName refuses to write a file that is called as a table is: whoever types that means the table. With --force, or a path, the name is that of a file.
+func checkNotTableName(ctx context.Context, c *cli.Context, client *rest.Client, file string, tables []string) error {
+	if c.Bool("force") || !shell.IsWord(file) || strings.ContainsAny(file, "./") {
+		return nil
+	}
+	ctx, cancel := shell.WithTimeout(ctx, c)
+	defer cancel()
+	all, err := client.Tables(ctx)
+	if errors.Is(err, rest.ErrNotResponding) {
+		return fmt.Errorf("back up: %w", err)
+	}
+	if !slices.ContainsFunc(all, func(t kv.TableInfo) bool { return t.Name == file }) {
+		return nil // there is no such table, or the backup itself will meet the error; the list needs no majority
+	}
+	args := strings.Join(append([]string{file}, tables...), " ")
+	return shell.Usagef("%s is a table, and the file comes first: 'kvnode backup %s.kvnode %s'; for a file of that name use ./%s", shell.Quoted(file), file, args, file)
+}
+
+// progressInterval is how many keys pass before somebody is told.
+const progressInterval = 1 << 12
+
+// downloadBackup writes what ask gets, and reads it on its way: what is kept is known to be whole.
+func downloadBackup(to io.Writer, bar *shell.Counter, ask func(into io.Writer) error) (archive.Contents, error) {
+	contents, kept := archive.NewContents(), &errorRecorder{Writer: to}
+	from, into := io.Pipe()
+	asked := make(chan error, 1)
+	go func() {
+		err := ask(into)
+		_ = into.CloseWithError(err) // it returns nil always
+		asked <- err
+	}()
+	for r, err := range archive.Read(io.TeeReader(from, kept)) {
+		if err != nil {
+			_ = from.CloseWithError(err)
+			failed := <-asked
+			switch {
+			case kept.err != nil:
+				return contents, kept.err
+			case failed != nil && !errors.Is(failed, err):
+				return contents, failed
+			}
+			return contents, err
+		}
+		if contents.Add(r); r.Entry == nil && r.Row == nil || contents.Keys()%progressInterval == 0 {
+			bar.Set(contents.Keys())
+		}
+	}
+	return contents, <-asked
+}
+
+// errorRecorder remembers what kept it from being written to.
+type errorRecorder struct {
+	io.Writer
+
+	err error
+}
+
+func (s *errorRecorder) Write(p []byte) (int, error) {
+	n, err := s.Writer.Write(p)
+	if err != nil {
+		s.err = shell.WrapOutputError(err)
+	}
+	return n, err
+}
+
+// fileAndTables are the operands FILE [TABLE...].
+func fileAndTables(c *cli.Context) (file string, tables []string, err error) {
+	args, err := shell.Operands(c, c.Command.ArgsUsage)
+	if err != nil {
+		return "", nil, err
+	}
+	tables = c.Args().Tail()
+	for _, name := range tables {
+		if name == "" || strings.Contains(name, ",") {
+			return "", nil, shell.Usagef("bad table name: %s", shell.Quoted(name))
+		}
+	}
+	return args[0], tables, nil
+}
+
+// backupWait is --timeout, of which 0 means for ever.
+func backupWait(c *cli.Context) time.Duration {
+	if limit := c.Duration("timeout"); limit > 0 {
+		return limit
+	}
+	return 365 * 24 * time.Hour
+}
+
+// totalKeys is about how many keys there are to come, 0 when the node does not tell.
+func totalKeys(ctx context.Context, c *cli.Context, client *rest.Client, names []string) (total int, _ error) {
+	ctx, cancel := shell.WithTimeout(ctx, c)
+	defer cancel()
+	tables, err := client.Tables(ctx)
+	for _, t := range tables {
+		if len(names) == 0 || slices.Contains(names, t.Name) {
+			total += t.Keys
+		}
+	}
+	return total, err
+}
+
+func (sh *commands) verify(c *cli.Context) error {
+	args, err := shell.Operands(c, "FILE")
+	if err != nil {
+		return err
+	}
+	from, size, err := sh.openBackup(c.Context, args[0])
+	if err != nil {
+		return err
+	}
+	defer func() { _ = from.Close() }()
+	bar := sh.NewByteCounter("reading", size)
+	contents, err := archive.Check(&shell.CountingReader{Reader: from, Bar: bar})
+	if bar.Stop(); err != nil {
+		return fmt.Errorf("%s: %w", shell.Printable(args[0]), err)
+	}
+	return sh.showContents(c, contents)
+}
+
+// openBackup opens a file, stdin for "-", and says how many bytes it has, if that is known.
+func (sh *commands) openBackup(ctx context.Context, name string) (io.ReadCloser, int64, error) {
+	if name == "-" {
+		return io.NopCloser(shell.Interruptible(ctx, sh.Stdin)), 0, nil
+	}
+	file, err := os.Open(name)
+	if err != nil {
+		return nil, 0, fmt.Errorf("read the backup: %w", err)
+	}
+	size, _ := shell.SizeOf(file)
+	return file, size, nil
+}
+
+func (sh *commands) showContents(c *cli.Context, contents archive.Contents) error {
+	return sh.Show(c, contents, func(w *shell.TableWriter) {
+		w.Row("made", contents.Made.Format(time.RFC3339))
+		w.Row("node", fmt.Sprintf("%s of %s, release %d", contents.Node, contents.Cluster, contents.Release))
+		w.Row()
+		w.Row("TABLE", "KEYS", "SIBLINGS", "BYTES", "HANDLER", "STORAGE")
+		for _, t := range contents.Tables {
+			handler := shell.OrDash(t.Handler)
+			if t.Disabled {
+				handler += " (disabled)"
+			}
+			if t.Options.Consistency == kv.Strong {
+				handler = "(strong)"
+			}
+			w.Row(t.Name, t.Keys, t.Siblings, t.Bytes, handler, shell.StorageOf(t.Options))
+		}
+		if len(contents.Plugins) > 0 {
+			w.Row()
+			w.Row("PLUGIN", "NUMBER", "SHA256", "BYTES")
+		}
+		for _, p := range contents.Plugins {
+			w.Row(p.Name, p.Number, shell.ShortHash(p.SHA256), p.Size)
+		}
+	})
+}
+
+func (sh *commands) restore(c *cli.Context) error {
+	name, tables, err := fileAndTables(c)
+	if err != nil {
+		return err
+	}
+	opts := []kv.RestoreOption{kv.RestoreTables(tables...), kv.RestoreStorage(kv.Storage(c.String("storage")))}
+	switch {
+	case c.Bool("merge") && c.Bool("replace"):
+		return shell.Usagef("--merge and --replace exclude each other")
+	case c.Bool("merge"):
+		opts = append(opts, kv.RestoreAs(kv.RestoreMerge))
+	case c.Bool("replace"):
+		opts = append(opts, kv.RestoreAs(kv.RestoreReplace))
+	}
+	from, size, err := sh.openBackup(c.Context, name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w; the file comes first, and then the tables", err)
+	}
+	if err != nil {
+		return err
+	}
+	defer func() { _ = from.Close() }()
+	return sh.Stream(c, func(ctx context.Context, client *rest.Client) error {
+		bar := sh.NewByteCounter("restoring", size)
+		out, err := client.Restore(ctx, &shell.CountingReader{Reader: from, Bar: bar}, opts...)
+		bar.Stop()
+		switch {
+		case errors.Is(err, kv.ErrNoTable):
+			return &notInBackupError{"restore: " + err.Error()}
+		case errors.Is(err, rest.ErrUnreachable), errors.Is(err, kv.ErrClosed), errors.Is(err, kv.ErrNotAcknowledged):
+			return fmt.Errorf("restore: %w; some of it may be written: repeat it with --merge, or with --replace", err)
+		case err != nil:
+			return fmt.Errorf("restore: %w", err)
+		}
+		return sh.ShowRestored(c, out)
+	})
+}
+
+// notInBackupError is about a table that the backup lacks, whatever tables the cluster has.
+type notInBackupError struct{ message string }
+
+func (e *notInBackupError) Error() string { return e.message }
+
+// ExitCode implements cli.ExitCoder.
+func (e *notInBackupError) ExitCode() int { return rest.ExitNotFound }

@@ -1,0 +1,177 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+// Limits of bench. Every node holds the whole table, beside its users' data.
+const (
+	maxBenchRate        = 1_000_000
+	maxBenchKeys        = 1_000_000
+	maxBenchBytes       = 256 << 20
+	maxBenchConnections = 256 // as many as a rest.Client keeps open
+)
+
+func (sh *commands) benchCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name: "bench", Usage: "put load on a cluster, and measure its latency",
+		Description: "Gets and puts are due at a fixed rate, however slowly they are answered. Latency counts from when a request was due, " +
+			"service time from when it was sent.\n" +
+			"It works in a new table, bench-RANDOM, and drops that at the end, also after Ctrl-C. Other clients will feel the load.",
+		Flags: []cli.Flag{
+			&cli.IntFlag{Name: "rate", Value: 1000, Usage: "`NUMBER` of requests a second"},
+			&cli.DurationFlag{Name: "time", Value: 10 * time.Second, Usage: "`TIME` to go on"},
+			&cli.IntFlag{Name: "reads", Value: 50, Usage: "`PERCENT` of the requests that are gets; the others are puts"},
+			&cli.IntFlag{Name: "keys", Value: 1000, Usage: "`NUMBER` of keys, which are written first and then picked at random"},
+			&cli.IntFlag{Name: "value-bytes", Value: 100, Usage: "`BYTES` of each value"},
+			&cli.IntFlag{Name: "connections", Value: 64, Usage: "`NUMBER` of requests that may be under way at once"},
+			&cli.StringFlag{Name: "ack", Value: string(kv.AckAll), Usage: "`LEVEL` that puts wait for: " + shell.AckLevels},
+			&cli.StringFlag{Name: "storage", Usage: "`WHERE` the table is kept: memory or disc", DefaultText: "as the node was started"},
+		},
+		Action: sh.bench,
+	}, "kvnode bench --rate 200 --time 1s", "kvnode bench --reads 95 --ack local --time 200ms --output json")
+}
+
+// benchJSON is what was asked for, and what came of it.
+type benchJSON struct {
+	benchPlan
+	benchStats
+
+	Keys       int         `json:"keys"`
+	ValueBytes int         `json:"value_bytes"`
+	Ack        kv.AckLevel `json:"ack"`
+	Storage    kv.Storage  `json:"storage"`
+}
+
+func (sh *commands) bench(c *cli.Context) error {
+	if err := checkBench(c); err != nil {
+		return err
+	}
+	return sh.Stream(c, func(ctx context.Context, client *rest.Client) error {
+		ctx, stop := untilHangup(ctx)
+		defer stop()
+		table := newBenchTable(c, client)
+		if err := table.checkDrop(ctx); err != nil {
+			return err
+		}
+		if err := table.create(ctx); err != nil {
+			return err
+		}
+		sh.Notef("working in table %s, which is dropped at the end", table.name)
+		figures, err := sh.loadTable(ctx, table, benchPlanOf(c))
+		if ctx.Err() != nil {
+			sh.Notef("dropping the table, for %s at most", benchDropTime)
+		}
+		// The drop comes before the output: a closed pipe ends the process.
+		dropErr := table.drop(ctx)
+		if err == nil {
+			err = sh.showBench(c, benchJSON{benchPlanOf(c), figures, table.keys, table.valueBytes, table.options.Ack, shell.StorageOf(table.options)})
+		}
+		return errors.Join(err, dropErr)
+	})
+}
+
+// untilHangup ends when the terminal is closed, unless that is ignored, as under nohup.
+func untilHangup(ctx context.Context) (context.Context, context.CancelFunc) {
+	if signal.Ignored(syscall.SIGHUP) {
+		return context.WithCancel(ctx)
+	}
+	return signal.NotifyContext(ctx, syscall.SIGHUP)
+}
+
+func checkBench(c *cli.Context) error {
+	if _, err := shell.Operands(c, ""); err != nil {
+		return err
+	}
+	for _, flag := range []struct {
+		name        string
+		least, most int
+	}{
+		{"rate", 1, maxBenchRate},
+		{"reads", 0, 100},
+		{"keys", 1, maxBenchKeys},
+		{"value-bytes", 1, kv.MaxValueBytes},
+		{"connections", 1, maxBenchConnections},
+	} {
+		if n := c.Int(flag.name); n < flag.least || n > flag.most {
+			return shell.Usagef("--%s is from %d to %d, not %d", flag.name, flag.least, flag.most, n)
+		}
+	}
+	if c.Duration("time") <= 0 {
+		return shell.Usagef("--time %s: use a positive time, such as 10s", c.Duration("time"))
+	}
+	if c.Int("value-bytes") > maxBenchBytes/c.Int("keys") {
+		return shell.Usagef("%d values of %d bytes would take more than %d MiB at every node: use fewer --keys",
+			c.Int("keys"), c.Int("value-bytes"), maxBenchBytes>>20)
+	}
+	return nil
+}
+
+func benchPlanOf(c *cli.Context) benchPlan {
+	return benchPlan{Rate: c.Int("rate"), Time: c.Duration("time"), Reads: c.Int("reads"), Connections: c.Int("connections")}
+}
+
+func (sh *commands) loadTable(ctx context.Context, table *benchTable, plan benchPlan) (benchStats, error) {
+	p := sh.NewProgress("bench")
+	defer p.Stop()
+	if err := table.fill(ctx, p); err != nil {
+		return benchStats{}, fmt.Errorf("write the keys: %w", err)
+	}
+	table.connect(ctx, plan.Connections)
+	return plan.run(ctx, table.request, func(f benchStats) { p.Update(f.Elapsed.Seconds()/plan.Time.Seconds(), plan.progress(f)) }), nil
+}
+
+// progress tells the totals so far. Requests that are due and not done show a stall while it lasts.
+func (p benchPlan) progress(f benchStats) string {
+	due := int64(min(f.Elapsed, p.Time).Seconds() * float64(p.Rate))
+	return fmt.Sprintf("%s: %d done, %d waiting, %d failed, p99 so far %s",
+		f.Elapsed.Round(time.Second), f.All.Requests, max(0, due-f.All.Requests), f.All.Failed, shell.Rounded(f.All.Latency.P99))
+}
+
+// showBench returns an error if requests have failed.
+func (sh *commands) showBench(c *cli.Context, b benchJSON) error {
+	if err := sh.Show(c, b, b.fill); err != nil {
+		return err
+	}
+	sh.Notef("%.0f requests a second succeeded, of %d planned, in %s; ack %s, storage %s", b.PerSecond, b.Rate, shell.Rounded(b.Elapsed), b.Ack, b.Storage)
+	switch {
+	case b.Interrupted:
+		sh.Notef("interrupted: the figures are of the requests that were due until then")
+	case b.All.Missed > 0:
+		sh.Notef("the rate was not kept up, and the true latency is higher than shown: use a lower --rate, or more --connections")
+	}
+	if b.firstError != nil {
+		return fmt.Errorf("%d of %d requests failed, the first with: %w", b.All.Failed, b.All.Requests, b.firstError)
+	}
+	return nil
+}
+
+func (f benchStats) fill(w *shell.TableWriter) {
+	w.Row("KIND", "TIME", "REQUESTS", "FAILED", "MISSED", "P50", "P90", "P99", "P99.9", "MAX")
+	rows := func(kind string, r requestStats) {
+		if r.Requests > 0 {
+			w.Row(append([]any{kind, "latency", r.Requests, r.Failed, r.Missed}, r.Latency.cells()...)...)
+			w.Row(append([]any{kind, "service", r.Requests - r.Missed, r.Failed, "-"}, r.Service.cells()...)...)
+		}
+	}
+	rows("get", f.Get)
+	rows("put", f.Put)
+	if f.Get.Requests > 0 && f.Put.Requests > 0 {
+		rows("all", f.All)
+	}
+}
+
+func (p percentiles) cells() []any {
+	return []any{shell.Rounded(p.P50), shell.Rounded(p.P90), shell.Rounded(p.P99), shell.Rounded(p.P999), shell.Rounded(p.Max)}
+}

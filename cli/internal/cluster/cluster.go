@@ -1,0 +1,177 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/health"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+func (sh *commands) clusterCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name:  "cluster",
+		Usage: "show the nodes, check their health, and forget those that are gone for good",
+		Subcommands: []*cli.Command{
+			shell.WithExamples(&cli.Command{Name: "members", Usage: "list the nodes that the asked one knows", Description: shell.JSONArray, Action: sh.members},
+				"kvnode cluster members", "kvnode cluster members --output json"),
+			shell.WithExamples(&cli.Command{Name: "status", Usage: "describe the asked node", Action: sh.status},
+				"kvnode cluster status", "kvnode cluster status --addr 127.0.0.1:7070"),
+			sh.healthCommand(),
+			sh.votersCommand(),
+			sh.recoverCommand(),
+			sh.adoptCommand(),
+			shell.WithExamples(&cli.Command{
+				Name: "forget", Usage: "forget members that are gone for good: nothing waits for them any more", ArgsUsage: "NODE...", Action: sh.forget,
+				Description: "An address of the asked node's --join may stand for NODE: then that node creates the first consistent table without it.",
+			}, "kvnode cluster forget b", "kvnode cluster forget b c --addr 127.0.0.1:7070"),
+		},
+	}, "kvnode cluster members", "kvnode cluster status")
+}
+
+func (sh *commands) members(c *cli.Context) error {
+	if _, err := shell.Operands(c, ""); err != nil {
+		return err
+	}
+	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		members, err := client.Members(ctx)
+		if err != nil {
+			return fmt.Errorf("list members: %w", err)
+		}
+		sh.noteOutdated(members)
+		if hasSeats(members) {
+			voters, _ := client.Voters(ctx) // for a warning alone; a voter may be no member any more
+			sh.WarnFewVoters(voters.Names())
+		}
+		return sh.Show(c, members, func(w *shell.TableWriter) { fillMembers(w, members) })
+	})
+}
+
+// noteOutdated names the members that hold back what the latest release has brought.
+func (sh *commands) noteOutdated(members []kv.Member) {
+	var latest kv.Release
+	for _, m := range members {
+		latest = max(latest, m.Release)
+	}
+	var outdated []string
+	for _, m := range members {
+		if m.Release > 0 && m.Release < latest { // the first release answers without
+			outdated = append(outdated, shell.Truncate(m.Name))
+		}
+	}
+	if len(outdated) > 0 {
+		sh.Notef("what release %d has brought waits until these are upgraded, or forgotten: %s", latest, strings.Join(outdated, ", "))
+	}
+}
+
+func (sh *commands) forget(c *cli.Context) error {
+	names, err := shell.Operands(c, "NODE...")
+	if err != nil {
+		return err
+	}
+	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		var unknown error // the first
+		for _, name := range names {
+			switch err := client.Forget(ctx, name); {
+			case errors.Is(err, kv.ErrNoMember):
+				unknown = cmp.Or(unknown, fmt.Errorf("forget %s: %w", shell.Quoted(name), err))
+			case err != nil:
+				return fmt.Errorf("forget %s: %w", shell.Quoted(name), err)
+			default:
+				if err := sh.ShowDone(c, "member", name, "forgotten"); err != nil {
+					return err
+				}
+			}
+		}
+		return unknown
+	})
+}
+
+func fillMembers(w *shell.TableWriter, members []kv.Member) {
+	head := []any{"NODE", "INCARNATION", "HTTP", "ROUTE", "CONNECTED", "READY", "RESTARTS", "UPTIME", "RELEASE", "DISC"}
+	if hasSeats(members) {
+		head = append(head, "ROLE", "LAG")
+	}
+	w.Row(head...)
+	for _, m := range members {
+		name := m.Name
+		if m.Self {
+			name += " (asked)"
+		}
+		cells := []any{
+			name, shell.ShortHash(m.Incarnation.String()), shell.OrDash(m.HTTP), shell.OrDash(m.Route), shell.YesNo(m.Connected), shell.YesNo(m.Ready),
+			m.Restarts, shell.OrDash(m.Uptime), max(m.Release, 1), shell.YesNo(m.Disc), roleOf(m.Seat), lagOf(m.Seat),
+		}
+		w.Row(cells[:len(head)]...)
+	}
+}
+
+func hasSeats(members []kv.Member) bool {
+	return slices.ContainsFunc(members, func(m kv.Member) bool { return m.Seat != nil })
+}
+
+func (sh *commands) status(c *cli.Context) error {
+	if _, err := shell.Operands(c, ""); err != nil {
+		return err
+	}
+	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		status, err := client.Status(ctx)
+		if err != nil {
+			return fmt.Errorf("ask for the status: %w", err)
+		}
+		return sh.Show(c, status, func(w *shell.TableWriter) { fillStatus(w, status) })
+	})
+}
+
+func fillStatus(w *shell.TableWriter, s kv.Status) {
+	connected := 0
+	for _, m := range s.Members {
+		if m.Connected {
+			connected++
+		}
+	}
+	w.Row("node", s.Name)
+	w.Row("cluster", s.Cluster)
+	w.Row("actor", s.Actor)
+	w.Row("ready", shell.YesNo(s.Ready))
+	w.Row("uptime", s.Uptime.Round(time.Second))
+	w.Row("restarts", s.Restarts)
+	w.Row("members", fmt.Sprintf("%d known, %d connected", len(s.Members), connected))
+	w.Row("release", fmt.Sprintf("%d is understood by all known members", max(s.Release, 1)))
+	w.OptionalRow("routes", s.Routes)
+	w.OptionalRow("network", s.Network)
+	w.OptionalRow("disc", s.Disc)
+	w.OptionalRow("consistent", describeReplica(s.Consistent))
+	w.OptionalRow("users", s.Users)
+	if s.Exposed {
+		w.Row("warning", health.ExposedWarning)
+	}
+	for _, mismatch := range health.UsersMismatches(s) {
+		w.Row("warning", shell.Printable(mismatch))
+	}
+	w.Row("tables", s.Tables)
+	w.Row("keys", s.Keys)
+	w.Row("conflicts", s.Conflicts)
+	w.Row("findings", s.Findings)
+	w.Row("digest", s.Digest)
+}
+
+// describeReplica is empty for a node without consistent tables.
+func describeReplica(c *kv.ReplicaStatus) string {
+	switch {
+	case c == nil:
+		return ""
+	case c.Problem != "":
+		return fmt.Sprintf("version %d; %s", c.Version, c.Problem)
+	}
+	return fmt.Sprintf("version %d, led by %s", c.Version, c.Leader)
+}

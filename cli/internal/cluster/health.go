@@ -1,0 +1,121 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/health"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+// healthPollInterval is the time between two rounds of --wait.
+const healthPollInterval = 200 * time.Millisecond
+
+func (sh *commands) healthCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name:  "health",
+		Usage: "ask every member whether any one node may be taken down",
+		Description: "It exits with 0 if all are healthy; with 5 if one does not answer, is not ready or is cut off, or if strong tables wait for a voter; " +
+			"and with 1 if all serve but something needs repair: a disk, or users that differ. " + shell.JSONArray,
+		Flags: []cli.Flag{
+			&cli.DurationFlag{Name: "wait", DefaultText: "ask once", Usage: "`TIME` to go on asking until all are well"},
+		},
+		Action: sh.health,
+	}, "kvnode cluster health", "kvnode cluster health --wait 1m --output json")
+}
+
+func (sh *commands) health(c *cli.Context) error {
+	if _, err := shell.Operands(c, ""); err != nil {
+		return err
+	}
+	members, err := sh.awaitHealth(c)
+	if err != nil {
+		return fmt.Errorf("ask for the members: %w", err)
+	}
+	if err := sh.Show(c, members, members.fill); err != nil {
+		return err
+	}
+	return members.exitError()
+}
+
+// awaitHealth asks until all are well or --wait is over, and returns the last answers.
+func (sh *commands) awaitHealth(c *cli.Context) (clusterHealth, error) {
+	end := time.Now().Add(c.Duration("wait"))
+	for {
+		members, err := sh.checkHealth(c)
+		healthy, permanent := err == nil && members.exitError() == nil, err != nil && shell.ExitCode(err) != rest.ExitUnavailable
+		if healthy || permanent || !time.Now().Before(end) {
+			return members, err
+		}
+		select {
+		case <-c.Done():
+			return members, err
+		case <-time.After(healthPollInterval):
+		}
+	}
+}
+
+// checkHealth asks the node of --addr, and then all members that it knows, side by side.
+func (sh *commands) checkHealth(c *cli.Context) (clusterHealth, error) {
+	first, err := sh.healthReport(c, shell.AddrsOf(c)...)
+	if err != nil {
+		return nil, err
+	}
+	secure := slices.ContainsFunc(shell.AddrsOf(c), isHTTPS) || c.String("cacert") != "" || c.String("cert") != ""
+	return clusterHealth(health.Check(first, func(m kv.Member) (health.Report, error) {
+		switch {
+		case isHTTPS(m.HTTP):
+			return sh.healthReport(c, m.HTTP)
+		case secure:
+			return health.Report{}, health.NotAskedError("it has no TLS, and credentials would travel in the clear")
+		}
+		return sh.healthReport(c, "http://"+m.HTTP)
+	})), nil
+}
+
+func isHTTPS(addr string) bool { return strings.HasPrefix(strings.ToLower(addr), "https://") }
+
+func (sh *commands) healthReport(c *cli.Context, addrs ...string) (health.Report, error) {
+	client, err := sh.ClientOf(c, addrs...)
+	if err != nil {
+		return health.Report{}, err
+	}
+	defer client.Close()
+	ctx, cancel := shell.WithTimeout(c.Context, c)
+	defer cancel()
+	if !c.IsSet("timeout") {
+		ctx, cancel = context.WithTimeout(ctx, health.Timeout)
+		defer cancel()
+	}
+	return health.Ask(ctx, client)
+}
+
+// clusterHealth prints what was found out about all members.
+type clusterHealth health.Cluster
+
+func (c clusterHealth) fill(w *shell.TableWriter) {
+	w.Row("NODE", "HTTP", "HEALTH", "DETAILS")
+	for _, h := range c {
+		details := shell.Printable(strings.Join(slices.Concat(h.Problems, h.Notes), "; "))
+		w.Row(shell.Cell(h.Name), shell.Cell(shell.OrDash(h.HTTP)), h.Health, shell.OrDash(strings.Join(strings.Fields(details), " ")))
+	}
+}
+
+// exitError returns the error that the command exits with, nil if all are healthy.
+func (c clusterHealth) exitError() error {
+	switch err := health.Cluster(c).Err(); {
+	case err == nil:
+		return nil
+	case health.Cluster(c).MayPass():
+		return cli.Exit(shell.Printable(err.Error()), rest.ExitUnavailable)
+	default:
+		return cli.Exit(shell.Printable(err.Error()), rest.ExitError)
+	}
+}

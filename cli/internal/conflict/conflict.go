@@ -1,0 +1,178 @@
+package conflict
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+func (sh *commands) conflictCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name:  "conflict",
+		Usage: "show the journal of conflicts and what was decided, and decide by hand",
+		Subcommands: []*cli.Command{
+			shell.WithExamples(&cli.Command{
+				Name: "ls", Usage: "list the conflicts, newest first", Description: shell.JSONArray,
+				Flags:  journalFlags(),
+				Action: sh.conflictList,
+			}, "kvnode conflict ls --open", "kvnode conflict ls --table carts --limit 10 --output json"),
+			shell.WithExamples(&cli.Command{Name: "show", Usage: "show one conflict with all its versions", ArgsUsage: "ID | TABLE KEY", Action: sh.conflictShow},
+				"kvnode conflict show 3f2a", "kvnode conflict show carts alice --output json"),
+			shell.WithExamples(&cli.Command{
+				Name: "resolve", Usage: "end a conflict by hand, with a write that replaces exactly its versions", ArgsUsage: "ID",
+				Flags: []cli.Flag{
+					&cli.StringFlag{Name: "value", Usage: "`VALUE` that the key gets"},
+					&cli.StringFlag{Name: "file", Usage: "`FILE` with the value; '-' is stdin"},
+					&cli.StringFlag{Name: "pick", Usage: "`NUMBER` of the version, as 'kvnode conflict show' counts them, whose value the key gets"},
+					&cli.BoolFlag{Name: "delete", Usage: "the key goes"},
+				},
+				Action: sh.conflictResolve,
+			}, "kvnode conflict resolve 3f2a --value 2", "kvnode conflict resolve 7b10 --pick 1"),
+			shell.WithExamples(&cli.Command{
+				Name: "settle", Usage: "write what readers see of keys with conflicts, so that the conflicts are over", ArgsUsage: "TABLE [KEY]",
+				Description: "Conflicts that nobody has decided are left as they are, and counted. When the KEY is left so, the exit code is 4; without a conflict, 3.",
+				Flags:       []cli.Flag{&cli.BoolFlag{Name: "all", Usage: "all keys of the table that have conflicts"}},
+				Action:      sh.conflictSettle,
+			}, "kvnode conflict settle carts alice", "kvnode conflict settle carts --all"),
+			sh.conflictReplayCommand(),
+			shell.WithExamples(&cli.Command{
+				Name: "export", Usage: "write conflicts as fixtures, for 'kvnode plugin test' and 'kvnode plugin check --recorded'",
+				Flags: append(journalFlags(),
+					&cli.StringFlag{Name: "o", Usage: "`FILE` to write", DefaultText: "stdout"},
+					&cli.BoolFlag{Name: "want", Usage: "expect the recorded verdicts: what they judge must not judge otherwise"}),
+				Action: sh.conflictExport,
+			}, "kvnode conflict export --table carts --open", "kvnode conflict export -o carts.json --want"),
+		},
+	}, "kvnode conflict ls", "kvnode conflict show 3f2a")
+}
+
+// journalFlags choose conflicts.
+func journalFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{Name: "table", Usage: "only those of this `TABLE`"},
+		&cli.StringFlag{Name: "key", Usage: "only those of this `KEY`"},
+		&cli.BoolFlag{Name: "open", Usage: "only those whose key still has these versions"},
+		&cli.IntFlag{Name: "limit", Usage: "at most `N`, the newest", DefaultText: "all"},
+	}
+}
+
+// fetchConflicts fetches the conflicts that the journalFlags choose, for commands without arguments.
+func (sh *commands) fetchConflicts(c *cli.Context, report func([]kv.Conflict) error) error {
+	if _, err := shell.Operands(c, ""); err != nil {
+		return err
+	}
+	opts := []kv.JournalOption{kvnode.OfTable(c.String("table")), kvnode.OfKey(c.String("key")), kvnode.AtMost(c.Int("limit"))}
+	if c.Bool("open") {
+		opts = append(opts, kvnode.OnlyOpen())
+	}
+	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		conflicts, err := client.Conflicts(ctx, opts...)
+		if err != nil {
+			return shell.StepError("list conflicts"+ofTable(c), err)
+		}
+		return report(conflicts)
+	})
+}
+
+// ofTable names the table of --table for the end of a phrase; it is empty without one.
+func ofTable(c *cli.Context) string {
+	if table := c.String("table"); table != "" {
+		return " of " + shell.Quoted(table)
+	}
+	return ""
+}
+
+func (sh *commands) conflictList(c *cli.Context) error {
+	return sh.fetchConflicts(c, func(conflicts []kv.Conflict) error {
+		sh.NoteIfEmpty(c, len(conflicts), "no conflicts that this node knows of")
+		values := make([]rest.ConflictJSON, len(conflicts))
+		for i, conflict := range conflicts {
+			values[i] = rest.NewConflictJSON(conflict)
+		}
+		return sh.Show(c, values, func(w *shell.TableWriter) {
+			w.Row("ID", "TABLE", "KEY", "VERSIONS", "STATE", "VERDICT", "PLUGIN", "MERGER", "OPEN", "TIME")
+			for _, f := range conflicts {
+				w.Row(shell.ShortHash(f.ID), f.Table, shell.Cell(f.Key), len(f.Versions), f.State, shell.OrDash(f.Verdict), shell.OrDash(f.Plugin), shell.OrDash(f.Merger),
+					shell.YesNo(f.Open), f.Time.Format(time.RFC3339))
+			}
+		})
+	})
+}
+
+func (sh *commands) conflictShow(c *cli.Context) error {
+	usage := "ID"
+	if c.NArg() > 1 {
+		usage = "TABLE KEY"
+	}
+	args, err := shell.Operands(c, usage)
+	if err != nil {
+		return err
+	}
+	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		id := args[0]
+		if len(args) > 1 {
+			if id, err = conflictOf(ctx, client, args[0], args[1]); err != nil {
+				return shell.StepError(fmt.Sprintf("show the conflict of %s in %s", shell.Quoted(args[1]), shell.Quoted(args[0])), err)
+			}
+		}
+		conflict, err := client.Conflict(ctx, id)
+		if err != nil {
+			return fmt.Errorf("show conflict %s: %w", shell.Quoted(id), err)
+		}
+		return sh.Show(c, rest.NewConflictJSON(conflict), func(w *shell.TableWriter) { fillConflict(w, conflict) })
+	})
+}
+
+// conflictOf finds the conflict that a key has, or else the last one that it had.
+func conflictOf(ctx context.Context, client *rest.Client, table, key string) (id string, err error) {
+	conflicts, err := client.Conflicts(ctx, kvnode.OfTable(table), kvnode.OfKey(key))
+	if err != nil {
+		return "", err
+	}
+	if len(conflicts) == 0 {
+		return "", cli.Exit("this node knows of none: 'kvnode conflict ls' lists what it knows of", rest.ExitNotFound)
+	}
+	last := conflicts[max(0, slices.IndexFunc(conflicts, func(f kv.Conflict) bool { return f.Open }))]
+	return last.ID, nil
+}
+
+func fillConflict(w *shell.TableWriter, f kv.Conflict) {
+	w.Row("id", f.ID)
+	w.Row("table", f.Table)
+	w.Row("key", shell.Cell(f.Key))
+	w.Row("state", f.State)
+	w.OptionalRow("verdict", f.Verdict)
+	if f.Value != nil {
+		w.Row("value", shell.Cell(f.Value))
+	}
+	if f.Reason != "" {
+		w.Row("reason", shell.Cell(f.Reason))
+	}
+	if f.Recorded != nil {
+		w.Row("recorded", shell.Outcome(*f.Recorded))
+	}
+	w.OptionalRow("plugin", f.Plugin)
+	w.OptionalRow("module", f.SHA256)
+	if f.Fuel > 0 {
+		w.Row("fuel", f.Fuel)
+	}
+	if f.Took > 0 {
+		w.Row("took", f.Took)
+	}
+	w.OptionalRow("merger", f.Merger)
+	w.OptionalRow("restarted", f.Restarted)
+	w.Row("open", shell.YesNo(f.Open))
+	w.Row("time", f.Time.Format(time.RFC3339Nano))
+	if f.Base != nil {
+		shell.FillVersion(w, "base", *f.Base)
+	}
+	shell.FillVersions(w, f.Versions)
+}

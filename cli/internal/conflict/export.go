@@ -1,0 +1,128 @@
+package conflict
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/plugins"
+	"github.com/kvnode/kvnode/plugins/fixture"
+)
+
+func (sh *commands) conflictExport(c *cli.Context) error {
+	return sh.fetchConflicts(c, func(conflicts []kv.Conflict) error {
+		e := fixtureExport{cases: []fixture.Case{}, without: map[string]int{}}
+		for _, f := range conflicts {
+			e.add(f, c.Bool("want"))
+		}
+		if err := sh.writeCases(c.String("o"), e.cases); err != nil {
+			return err
+		}
+		sh.Notef("%s", e.summary(c.String("o")))
+		return nil
+	})
+}
+
+// fixtureExport are conflicts as fixtures.
+type fixtureExport struct {
+	cases []fixture.Case
+	// unknown counts the conflicts whose versions the node does not know, without those that have no verdict to expect, by the reason.
+	unknown int
+	without map[string]int
+}
+
+func (e *fixtureExport) add(f kv.Conflict, want bool) {
+	in := inputOf(f)
+	if len(in.Versions) < 2 { // the journal knows of it by hearsay
+		e.unknown++
+		return
+	}
+	out := fixture.New(fmt.Sprintf("%s/%s %s", f.Table, shell.Cell(f.Key), shell.ShortHash(f.ID)), in)
+	if want {
+		var why string
+		if out.Want, why = wantOf(f); out.Want == nil {
+			e.without[why]++
+		}
+	}
+	e.cases = append(e.cases, out)
+}
+
+// summary says what was written, and what was not.
+func (e *fixtureExport) summary(file string) string {
+	parts := []string{shell.Plural(len(e.cases), "conflict") + " written"}
+	if file != "" {
+		parts[0] += " to " + shell.Printable(file)
+	}
+	if e.unknown > 0 {
+		parts = append(parts, fmt.Sprintf("%d left out, because this node does not know the versions", e.unknown))
+	}
+	for _, why := range slices.Sorted(maps.Keys(e.without)) {
+		parts = append(parts, fmt.Sprintf("%d without an expected verdict, because %s", e.without[why], why))
+	}
+	return strings.Join(parts, "; ")
+}
+
+// writeCases writes fixtures to a file, or to stdout.
+func (sh *commands) writeCases(file string, cases []fixture.Case) error {
+	var out bytes.Buffer
+	if err := fixture.Write(shell.EscapingWriter{W: &out}, cases); err != nil {
+		return fmt.Errorf("encode the conflicts: %w", err)
+	}
+	if file != "" {
+		return shell.WrapOutputError(os.WriteFile(file, out.Bytes(), 0o644))
+	}
+	_, err := out.WriteTo(sh.Stdout)
+	return shell.WrapOutputError(err)
+}
+
+// inputOf is what a handler is given of a recorded conflict.
+func inputOf(f kv.Conflict) plugins.Input {
+	in := plugins.Input{Key: []byte(f.Key), New: f.New}
+	for _, v := range f.Inputs() {
+		in.Versions = append(in.Versions, inputVersion(v))
+	}
+	if f.Base != nil {
+		base := inputVersion(*f.Base)
+		in.Base = &base
+	}
+	return in
+}
+
+func inputVersion(v kv.Version) plugins.Version {
+	out := plugins.Version{Value: v.Value, Time: uint64(v.Stamp), Origin: v.Actor.Origin(), Deleted: v.Deleted}
+	if !v.Expires.IsZero() {
+		out.Expires = uint64(v.Expires.UnixMilli())
+	}
+	return out
+}
+
+// wantOf is the recorded verdict as an expectation; nil, and why, where there is none that a handler could be held to.
+func wantOf(f kv.Conflict) (want *fixture.Want, why string) {
+	o := f.Outcome()
+	switch o.Verdict {
+	case "value":
+		if o.Value == nil {
+			return nil, "its value is too long for this node to have been told"
+		}
+		return fixture.Expect(plugins.Verdict{Kind: plugins.Set, Value: o.Value}), ""
+	case "delete":
+		return fixture.Expect(plugins.Verdict{Kind: plugins.Delete}), ""
+	case "keep":
+		return fixture.Expect(plugins.Verdict{Kind: plugins.Keep}), ""
+	case "error":
+		return fixture.Expect(plugins.Verdict{Kind: plugins.Failed, Message: o.Reason}), ""
+	case "trap":
+		return nil, "the handler trapped"
+	case "policy":
+		return nil, "the policy of the table decided"
+	default:
+		return nil, "nobody has judged"
+	}
+}

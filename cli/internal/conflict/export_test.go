@@ -1,0 +1,24 @@
+package conflict
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/plugins/fixture"
+)
+
+func TestExportedConflictOfANewKeySaysSo(t *testing.T) {
+	of := func(f kv.Conflict) bool { return fixture.New("", inputOf(f)).New }
+	require.True(t, of(kv.Conflict{Key: "k", New: true}))
+	require.False(t, of(kv.Conflict{Key: "k"}))
+}
+
+func TestExportKeepsVersionsThatDifferOnlyInTheirExpiry(t *testing.T) {
+	in := inputOf(kv.Conflict{Versions: []kv.Version{{Value: []byte("a")}, {Value: []byte("a"), Expires: time.UnixMilli(1790000000123)}}})
+	require.Len(t, in.Versions, 2)
+	require.Zero(t, in.Versions[0].Expires)
+	require.Equal(t, uint64(1790000000123), in.Versions[1].Expires)
+}

@@ -1,0 +1,92 @@
+package conflict
+
+import (
+	"context"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+func (sh *commands) conflictReplayCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name: "replay", Usage: "run a module again on recorded conflicts, without effect, and tell what would change", ArgsUsage: "[ID]",
+		Description: "Without --module and --plugin it is the handler in force. The node runs installed modules; a FILE is run here, as the node would.",
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "table", Usage: "without an ID: all conflicts of this `TABLE`"},
+			&cli.IntFlag{Name: "limit", Usage: "at most `N`, the newest", DefaultText: "all"},
+			&cli.StringFlag{Name: "plugin", Usage: "installed module to run: `PLUGIN` as for 'kvnode plugin activate'"},
+			&cli.StringFlag{Name: "module", Usage: "`FILE` of a module that need not be installed"},
+		},
+		Action: sh.conflictReplay,
+	}, "kvnode conflict replay --table carts --plugin carts", "kvnode conflict replay 3f2a")
+}
+
+func (sh *commands) conflictReplay(c *cli.Context) error {
+	args, err := shell.Operands(c, "[ID]")
+	if err != nil {
+		return err
+	}
+	q := kv.ReplayQuery{ID: args[0], Table: c.String("table"), Limit: c.Int("limit"), Plugin: c.String("plugin")}
+	switch {
+	case (q.ID == "") == (q.Table == ""):
+		return shell.Usagef("give either a conflict's id or --table")
+	case q.Plugin != "" && c.String("module") != "":
+		return shell.Usagef("give at most one of --plugin and --module")
+	}
+	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		replayed, err := sh.replay(ctx, client, q, c.String("module"))
+		if err != nil {
+			return shell.StepError("replay"+ofTable(c), err)
+		}
+		return sh.Show(c, rest.NewReplaysJSON(replayed), func(w *shell.TableWriter) { fillReplayed(w, replayed, q.ID != "") })
+	})
+}
+
+func (sh *commands) replay(ctx context.Context, client *rest.Client, q kv.ReplayQuery, file string) ([]kv.Replayed, error) {
+	if file == "" {
+		return client.Replay(ctx, q)
+	}
+	module, err := sh.ReadModule(ctx, file)
+	if err != nil {
+		return nil, err
+	}
+	conflicts, err := recorded(ctx, client, q)
+	if err != nil {
+		return nil, err
+	}
+	return kvnode.ReplayOffline(ctx, module, kv.Limits{}, conflicts)
+}
+
+// recorded fetches the conflicts that a query means.
+func recorded(ctx context.Context, client *rest.Client, q kv.ReplayQuery) ([]kv.Conflict, error) {
+	if q.ID == "" {
+		return client.Conflicts(ctx, kvnode.OfTable(q.Table), kvnode.AtMost(q.Limit))
+	}
+	one, err := client.Conflict(ctx, q.ID)
+	return []kv.Conflict{one}, err
+}
+
+// fillReplayed shows the conflicts that would end otherwise; with whole, also those that would not.
+func fillReplayed(w *shell.TableWriter, all []kv.Replayed, whole bool) {
+	changed := 0
+	for _, r := range all {
+		if r.Changed {
+			changed++
+		}
+		if !r.Changed && !whole {
+			continue
+		}
+		w.Row("conflict", r.ID)
+		w.Row("table", r.Table)
+		w.Row("key", shell.Cell(r.Key))
+		w.Row("  before", shell.Outcome(r.Before))
+		w.Row("  after", shell.Outcome(r.After))
+		w.Row("")
+	}
+	w.Row("replayed", len(all))
+	w.Row("changed", changed)
+}

@@ -1,0 +1,163 @@
+package conflict
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+func (sh *commands) conflictResolve(c *cli.Context) error {
+	if c.NArg() == 2 {
+		at := &shell.KeyError{Table: c.Args().Get(0), Key: c.Args().Get(1)}
+		return shell.Usagef("name the conflict that you have looked at by its ID, which %s tells", at.ExpandHint("'kvnode conflict show TABLE KEY'"))
+	}
+	args, err := shell.Operands(c, "ID")
+	if err != nil {
+		return err
+	}
+	r, err := sh.resolution(c)
+	if err != nil {
+		return err
+	}
+	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		written, err := client.Resolve(ctx, args[0], r)
+		if err != nil {
+			return fmt.Errorf("resolve conflict %s: %w", shell.Quoted(args[0]), err)
+		}
+		keys := []string{written.Previous[0].Key}
+		return sh.Show(c, rest.NewWrittenJSON(keys, written, true), func(w *shell.TableWriter) {
+			w.Row("key", shell.Cell(keys[0]))
+			w.Row("replaced", fmt.Sprintf("%d versions", len(written.Previous[0].Siblings)))
+			w.Row("acked", written.Acked)
+		})
+	})
+}
+
+// resolution is what the flags say, exactly one of them.
+func (sh *commands) resolution(c *cli.Context) (kv.Resolution, error) {
+	given := 0
+	for _, name := range []string{"value", "file", "pick", "delete"} {
+		if c.IsSet(name) {
+			given++
+		}
+	}
+	r := kv.Resolution{Delete: c.Bool("delete")}
+	switch {
+	case given != 1 || c.IsSet("delete") && !r.Delete:
+		return r, shell.Usagef("give exactly one of --value, --file, --pick and --delete")
+	case c.IsSet("pick"):
+		number, err := strconv.Atoi(c.String("pick"))
+		if err != nil || number < 1 {
+			return r, shell.Usagef("--pick %s: give the number of a version, from 1, as 'kvnode conflict show' counts them", shell.Quoted(c.String("pick")))
+		}
+		r.Pick = number
+	case c.IsSet("value"):
+		r.Value = []byte(c.String("value"))
+	case c.IsSet("file"):
+		value, err := sh.ReadFile(c.Context, c.String("file"))
+		if err != nil {
+			return r, fmt.Errorf("read the value: %w", err)
+		}
+		r.Value = append([]byte{}, value...) // an empty value is one
+	}
+	return r, nil
+}
+
+func (sh *commands) conflictSettle(c *cli.Context) error {
+	args, err := shell.Operands(c, "TABLE [KEY]")
+	if err != nil {
+		return err
+	}
+	var keys []string
+	if c.NArg() > 1 {
+		keys = args[1:]
+	}
+	if c.Bool("all") == (len(keys) > 0) {
+		return shell.Usagef("give either a key or --all")
+	}
+	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		s, err := client.Settle(ctx, args[0], keys...)
+		if err != nil {
+			return shell.StepError("settle conflicts of "+shell.Quoted(args[0]), err)
+		}
+		if err := sh.Show(c, s, func(w *shell.TableWriter) { fillSettlement(w, s) }); err != nil {
+			return err
+		}
+		if len(keys) > 0 && s.Settled == 0 {
+			return unsettled(args[0], args[1], s)
+		}
+		sh.noteUnsettled(args[0], s)
+		return nil
+	})
+}
+
+// unsettledGroup are conflicts that were not settled, and why.
+type unsettledGroup struct {
+	what string
+	n    int
+	why  string
+}
+
+// undecided are the conflicts that were left alone because nobody has decided.
+func undecided(s kvnode.Settlement) []unsettledGroup {
+	return []unsettledGroup{
+		{"kept", s.Kept, "the handler, or the table's policy, keeps all versions"},
+		{"failed", s.Failed, "the handler answered with an error"},
+		{"quarantined", s.Quarantined, "the handler trapped"},
+		{"disabled", s.Disabled, "the handler is disabled"},
+		{"unavailable", s.Unavailable, "the handler could not run here"},
+	}
+}
+
+func fillSettlement(w *shell.TableWriter, s kvnode.Settlement) {
+	w.Row("settled", s.Settled)
+	for _, l := range append(undecided(s), unsettledGroup{what: "no conflict", n: s.Single}, unsettledGroup{what: "changed meanwhile", n: s.Changed}) {
+		if l.n > 0 {
+			w.Row(l.what, l.n)
+		}
+	}
+}
+
+// unsettled is the failure to settle one key.
+func unsettled(table, key string, s kvnode.Settlement) error {
+	step := fmt.Sprintf("settle %s of %s", shell.Quoted(key), shell.Quoted(table))
+	for _, l := range undecided(s) {
+		if l.n > 0 {
+			return cli.Exit(fmt.Sprintf("%s: nobody has decided, %s: %s", step, l.why, resolveHint(table)), rest.ExitConflict)
+		}
+	}
+	if s.Changed > 0 {
+		return cli.Exit(step+": it got another version meanwhile: settle it again", rest.ExitConflict)
+	}
+	return cli.Exit(fmt.Sprintf("%s: the key has no conflict: %s lists those that are open", step, openConflicts(table)), rest.ExitNotFound)
+}
+
+// noteUnsettled says why conflicts were left alone, and what to do about them.
+func (sh *commands) noteUnsettled(table string, s kvnode.Settlement) {
+	some := false
+	for _, l := range undecided(s) {
+		if l.n > 0 {
+			sh.Notef("%d left alone: %s", l.n, l.why)
+			some = true
+		}
+	}
+	if some {
+		sh.Notef("  next: %s", resolveHint(table))
+	}
+}
+
+// resolveHint is what to do about a conflict that nobody has decided.
+func resolveHint(table string) string {
+	return "decide by hand with 'kvnode conflict resolve ID', " + openConflicts(table) + " shows the ID"
+}
+
+func openConflicts(table string) string {
+	return fmt.Sprintf("'kvnode conflict ls --open --table %s'", shell.Printable(table))
+}

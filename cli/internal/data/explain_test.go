@@ -1,0 +1,17 @@
+package data
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+func TestAMemberThatIsAwayDoesNotAgreeThatAKeyIsAbsent(t *testing.T) {
+	t.Parallel()
+	var m kv.MemberVersions
+	require.Equal(t, "is away; may still hold a version", explanation{}.memberState(m))
+	m.Connected, m.Answered = true, true
+	require.Equal(t, "has no version", explanation{}.memberState(m))
+}

@@ -1,0 +1,183 @@
+package data
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+func (sh *commands) getCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name: "get", Usage: "print the value of a key, or the entries of several", ArgsUsage: "TABLE KEY...",
+		Description: "Without a terminal the value is printed byte for byte, with nothing added. " +
+			"Several keys are printed as 'kvnode match' does, in the order given; if one is absent the exit code is 3.",
+		Flags: shell.WithReadFlags(
+			&cli.BoolFlag{Name: "siblings", Usage: "print all its versions, and the time that it has left"},
+			&cli.BoolFlag{Name: "number", Usage: "print the number that 'kvnode incr' has counted"},
+		),
+		Action: sh.get,
+	}, "kvnode get carts alice", "kvnode get carts alice --siblings")
+}
+
+func (sh *commands) get(c *cli.Context) error {
+	args, err := shell.Operands(c, "TABLE KEY...")
+	if err != nil {
+		return err
+	}
+	if c.Bool("number") && c.Bool("siblings") {
+		return shell.Usagef("--number and --siblings exclude each other")
+	}
+	if len(args) > 2 {
+		return sh.getMany(c, args[0], args[1:])
+	}
+	table, key := args[0], args[1]
+	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		e, err := client.Get(ctx, table, key)
+		if err != nil && (len(e.Siblings) == 0 || !c.Bool("siblings")) {
+			failed := &shell.KeyError{Step: fmt.Sprintf("get %s from %s", shell.Quoted(key), shell.Quoted(table)), Table: table, Key: key, Err: err}
+			if e.Deleted {
+				failed.Hint = "see its versions with 'kvnode get TABLE KEY --siblings'"
+			}
+			return failed
+		}
+		return sh.showEntry(c, e)
+	})
+}
+
+// getMany prints a row for each key.
+func (sh *commands) getMany(c *cli.Context, table string, keys []string) error {
+	if c.Bool("number") || c.Bool("siblings") {
+		return shell.Usagef("--number and --siblings are for one key; with --output json several come with their siblings")
+	}
+	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		entries, err := client.GetMany(ctx, table, keys)
+		printer := sh.newEntryPrinter(c)
+		for i := 0; err == nil && i < len(entries); i++ {
+			err = printer.add(entries[i])
+		}
+		if err = errors.Join(err, printer.table.Flush()); err != nil {
+			return &shell.KeyError{Step: "get from " + shell.Quoted(table), Table: table, Err: err}
+		}
+		if absent := slices.DeleteFunc(entries, kv.Entry.Exists); len(absent) > 0 {
+			step := fmt.Sprintf("get from %s: %d of %d keys, the first of them %s", shell.Quoted(table), len(absent), len(keys), shell.Quoted(absent[0].Key))
+			return &shell.KeyError{Step: step, Table: table, Key: absent[0].Key, Err: kv.ErrNotFound}
+		}
+		return nil
+	})
+}
+
+// showEntry prints as much of an entry as the flags ask for.
+func (sh *commands) showEntry(c *cli.Context, e kv.Entry) error {
+	isWhole := c.Bool("siblings") || c.String("output") == "json"
+	if len(e.Siblings) > 1 && !isWhole {
+		sh.Notef("%d siblings (%s): see them with --siblings", len(e.Siblings), e.State)
+	}
+	switch {
+	case c.Bool("number"):
+		n, err := e.Number()
+		if err != nil {
+			return &shell.KeyError{Step: "get a number from " + shell.Quoted(c.Args().First()), Table: c.Args().First(), Key: e.Key, Err: err}
+		}
+		return sh.Show(c, numberJSON{entryJSON: newEntryJSON(e), Number: n}, func(w *shell.TableWriter) { w.Row(n) })
+	case isWhole:
+		return sh.Show(c, newEntryJSON(e), func(w *shell.TableWriter) { fillEntry(w, e) })
+	default:
+		return sh.showValue(e.Value)
+	}
+}
+
+// showValue prints the bytes as they are; a terminal gets a line of its own, and control characters quoted.
+func (sh *commands) showValue(value []byte) error {
+	if shell.IsTerminal(sh.Stdout) {
+		text := bytes.TrimSuffix(value, []byte("\n"))
+		if !shell.IsPlain(strings.NewReplacer("\n", "", "\t", "").Replace(string(text))) {
+			text = fmt.Appendf(nil, "%q", value)
+		}
+		value = append(bytes.Clone(text), '\n')
+	}
+	_, err := sh.Stdout.Write(value)
+	return shell.WrapOutputError(err)
+}
+
+func fillEntry(w *shell.TableWriter, e kv.Entry) {
+	w.Row("key", shell.Cell(e.Key))
+	w.Row("state", shell.OrDash(string(e.State)))
+	w.Row("value", shownValue(e))
+	if e.Reason != "" {
+		w.Row("reason", shell.Cell(e.Reason))
+	}
+	switch {
+	case !e.Expires.IsZero():
+		w.Row("expires", e.Expires.Format(time.RFC3339Nano))
+		w.Row("ttl", kv.TTLOf(e.TTL))
+	case e.Persistent:
+		w.Row("ttl", kv.NoTTL)
+	}
+	w.Row("context", e.Context)
+	w.OptionalRow("conflict", e.Conflict)
+	if e.Base != nil {
+		shell.FillVersion(w, "base", *e.Base)
+	}
+	shell.FillVersions(w, e.Siblings)
+}
+
+// shownValue is what readers see of an entry, in a table.
+func shownValue(e kv.Entry) string {
+	if e.Deleted {
+		return "(deleted)"
+	}
+	return shell.Cell(e.Value)
+}
+
+// entryJSON is an entry as 'get' and 'match' print it for programs, and as 'put --from' takes it back.
+type entryJSON struct {
+	rest.EntryJSON
+
+	// ValueSHA256 tells of a conflict which value readers saw. The siblings are what comes back, but who has changed the value since means that.
+	ValueSHA256 string `json:"value_sha256,omitempty"`
+}
+
+// numberJSON is an entry with its number, which is a string as in rest.CountedJSON.
+type numberJSON struct {
+	entryJSON
+
+	Number int64 `json:"number,string"`
+}
+
+func newEntryJSON(e kv.Entry) entryJSON {
+	j := entryJSON{EntryJSON: rest.NewEntryJSON(e).OrAbsent()}
+	if len(e.Siblings) > 1 && !e.Deleted {
+		j.ValueSHA256 = hashOf(e.Value)
+	}
+	return j
+}
+
+// toKV is what the entry stores: its value or, where that is only what readers saw of a conflict, the siblings.
+func (j entryJSON) toKV() (kv.KV, error) {
+	e, err := j.Entry()
+	if err != nil {
+		return kv.KV{}, err
+	}
+	isChanged := j.Deleted || j.ValueSHA256 != "" && j.ValueSHA256 != hashOf(e.Value)
+	if len(e.Siblings) > 1 && !isChanged {
+		j.ValueJSON = rest.ValueJSON{}
+	}
+	return j.KV()
+}
+
+func hashOf(value []byte) string {
+	sum := sha256.Sum256(value)
+	return hex.EncodeToString(sum[:])
+}

@@ -1,0 +1,271 @@
+package data
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/input"
+	"github.com/kvnode/kvnode/internal/csvfile"
+)
+
+const (
+	// maxRowBytes bounds a row of a table. The largest value fits, also if it is all quotes, which are doubled.
+	maxRowBytes = 17 << 20
+	// headerBytes and headerLines are how far into a file the header is looked for.
+	headerBytes = 64 << 10
+	headerLines = 100
+)
+
+// header is the row that names the columns of a table.
+type header struct {
+	names []string
+	roles []role
+	// offset is the byte at which it begins, after so many lines.
+	offset, linesAbove int
+	separator          byte
+}
+
+// csvTable reads the rows below a header.
+type csvTable struct {
+	*layout
+	header
+
+	rows *csvfile.Reader
+	// width is how many cells a row may have, and needed how many it must have.
+	width, needed int
+	// isExport says that the header is that of --output csv, so cells may be guarded by an apostrophe.
+	isExport, hasNotedSpaces bool
+}
+
+// tableEntries yields the entries of a CSV or TSV file.
+func (l *layout) tableEntries(file io.Reader) iter.Seq2[importEntry, error] {
+	return func(yield func(importEntry, error) bool) {
+		t, err := l.openTable(bufio.NewReaderSize(input.NewReader(file), headerBytes))
+		for err == nil {
+			var item importEntry
+			if item, err = t.next(); err == nil && !yield(item, nil) {
+				return
+			}
+		}
+		if !errors.Is(err, io.EOF) {
+			yield(importEntry{}, err)
+		}
+	}
+}
+
+// openTable reads up to the end of the header. It returns io.EOF for a file without any text.
+func (l *layout) openTable(text *bufio.Reader) (*csvTable, error) {
+	head, err := text.Peek(headerBytes) // an error comes again
+	h, isFound := l.findHeader(head)
+	switch {
+	case isFound:
+	case err != nil && !errors.Is(err, io.EOF):
+		return nil, &input.Error{Line: 1 + bytes.Count(head, []byte("\n")), Err: err}
+	case err != nil && len(bytes.TrimSpace(head)) == 0:
+		return nil, io.EOF
+	default:
+		return nil, l.noHeader(h)
+	}
+	if len(bytes.Trim(head[:h.offset], " \r\n"+string(h.separator))) > 0 {
+		l.notef("skipped %s above the header", shell.Plural(h.linesAbove, "line"))
+	}
+	isPadded := isPadded(head[h.offset:], h.separator)
+	_, _ = text.Discard(h.offset) // it is buffered
+	t := &csvTable{layout: l, header: h, rows: csvfile.NewReader(text, h.separator, maxRowBytes)}
+	t.rows.TrimsPadding = true
+	if _, _, err = t.rows.Read(); err == nil {
+		err = t.checkHeader()
+	}
+	if t.rows.TrimsPadding = isPadded; err != nil {
+		return nil, &input.Error{Line: h.linesAbove + 1, Err: err}
+	}
+	return t, nil
+}
+
+// findHeader returns the first row that has a column of keys and one of values, with any of the separators.
+// If there is none, it returns the first of the rows that look most like a header.
+func (l *layout) findHeader(head []byte) (likeliest header, isFound bool) {
+	var best []int
+	for offset, line := 0, 0; offset < len(head) && line < headerLines; line++ {
+		for _, separator := range []byte(l.separators) {
+			h := l.headerAt(head[offset:], separator)
+			h.offset, h.linesAbove = offset, line
+			if h.has(roleKey, roleKeyBase64) && h.has(roleValue, roleValueBase64) {
+				return h, true
+			}
+			if rank := l.rank(h); slices.Compare(rank, best) > 0 {
+				likeliest, best = h, rank
+			}
+		}
+		offset += len(firstLine(head[offset:])) + 1
+		if offset < len(head) && string(head[offset-1:offset+1]) == "\r\n" {
+			offset++
+		}
+	}
+	return likeliest, false
+}
+
+// rank orders rows by how much they look like the header: by the wanted columns that they have, perhaps misspelt; then by
+// whether most cells have text, unlike those of a title; then by their width.
+func (l *layout) rank(h header) []int {
+	var wanted, filled, mostlyFilled int
+	for _, r := range []role{roleKey, roleValue} {
+		if len(h.names) > 1 && (h.has(r) || l.chosen[r] != "" && shell.Nearest(h.names, l.chosen[r]) != "") {
+			wanted++
+		}
+	}
+	for _, name := range h.names {
+		if hasText(name) {
+			filled++
+		}
+	}
+	if filled > max(1, len(h.names)/2) {
+		mostlyFilled = 1
+	}
+	return []int{wanted, mostlyFilled, len(h.names)}
+}
+
+func (l *layout) headerAt(text []byte, separator byte) header {
+	rows := csvfile.NewReader(bytes.NewReader(text), separator, headerBytes)
+	rows.TrimsPadding = true
+	names, _, _ := rows.Read() // a line that is not a row is not the header
+	h := header{names: names, separator: separator}
+	for _, name := range names {
+		h.roles = append(h.roles, l.roles[foldName(name)])
+	}
+	return h
+}
+
+func (h header) has(roles ...role) bool {
+	return slices.ContainsFunc(h.roles, func(r role) bool { return slices.Contains(roles, r) })
+}
+
+func firstLine(text []byte) []byte {
+	if end := bytes.IndexAny(text, "\r\n"); end >= 0 {
+		return text[:end]
+	}
+	return text
+}
+
+// isPadded reports whether the header has a space beside every separator, as in a table that was typed or aligned.
+func isPadded(text []byte, separator byte) bool {
+	line, s := string(firstLine(text)), string(separator)
+	n := strings.Count(line, s)
+	return strings.Count(line, s+" ") == n || strings.Count(line, " "+s) == n
+}
+
+func (l *layout) noHeader(likeliest header) error {
+	const few = 8
+	var names []string
+	for _, name := range likeliest.names[:min(few, len(likeliest.names))] {
+		names = append(names, shell.Quoted(name))
+	}
+	next := "name two columns with --key-column and --value-column, or add a header"
+	if len(names) < 2 {
+		next = "add the missing column, or name the --separator, or the --format if this is not a table"
+	}
+	return fmt.Errorf("no header has the columns %s and %s; line %d has %s: %s",
+		shell.Quoted(l.columnOf(roleKey)), shell.Quoted(l.columnOf(roleValue)), likeliest.linesAbove+1, shell.OrDash(shell.JoinList(names)), next)
+}
+
+func (t *csvTable) checkHeader() error {
+	read := []role{roleKey, roleKeyBase64, roleValue, roleValueBase64, roleTTL, roleExpires, rolePersistent}
+	for i, r := range t.header.roles {
+		if slices.Contains(read, r) && slices.Index(t.header.roles, r) < i {
+			return fmt.Errorf("the header has the column %s more than once: rename one", shell.Quoted(t.names[i]))
+		}
+	}
+	for _, r := range []role{roleTTL, roleExpires} {
+		if t.chosen[r] != "" && !t.has(r) {
+			return fmt.Errorf("the header has no column %s, which --%s-column names", shell.Quoted(t.chosen[r]), r)
+		}
+	}
+	if t.has(roleKey) && t.has(roleKeyBase64) && !t.has(roleValue) { // its values would all be empty
+		return fmt.Errorf("the header is that of an export, but lacks the column %q", roleValue)
+	}
+	t.needed = 1 + max(t.firstOf(roleKey, roleKeyBase64), t.firstOf(roleValue, roleValueBase64))
+	t.isExport = t.has(roleKeyBase64) && t.has(roleValueBase64)
+	return nil
+}
+
+func (h header) firstOf(plain, base64 role) int {
+	if i := slices.Index(h.roles, plain); i >= 0 {
+		return i
+	}
+	return slices.Index(h.roles, base64)
+}
+
+// next returns the entry of the next row that is not empty, or io.EOF.
+func (t *csvTable) next() (item importEntry, err error) {
+	cells, line, err := t.rows.Read()
+	for err == nil && !slices.ContainsFunc(cells, hasText) {
+		cells, line, err = t.rows.Read()
+	}
+	if line += t.linesAbove; errors.Is(err, io.EOF) {
+		return item, err
+	}
+	if err == nil {
+		err = t.checkCells(cells)
+	}
+	if err == nil {
+		item, err = t.parseRow(cells)
+	}
+	if err != nil {
+		return item, &input.Error{Line: line, Err: err}
+	}
+	if !t.isExport && !t.hasNotedSpaces && strings.TrimSpace(item.Key) != item.Key {
+		t.hasNotedSpaces = true
+		t.notef("line %d: spaces are part of a cell, as in the key %s", line, shell.Quoted(item.Key))
+	}
+	item.line, item.size = line, len(item.Key)+len(item.Value)
+	return item, nil
+}
+
+// hasText ignores the Ctrl-Z with which old programs end a file.
+func hasText(cell string) bool { return strings.Trim(cell, " \t\x1a") != "" }
+
+// checkCells refuses a row whose cells may have slipped into other columns. Empty cells may follow the last
+// column if the first row has as many.
+func (t *csvTable) checkCells(cells []string) error {
+	if t.width == 0 {
+		t.width = max(len(t.names), len(cells))
+	}
+	switch {
+	case len(cells) > t.width, slices.ContainsFunc(cells[min(len(cells), len(t.names)):], hasText):
+		return fmt.Errorf("this row has %d cells and the header %d: put a cell that contains %q in quotes", len(cells), len(t.names), t.separator)
+	case len(cells) < t.needed:
+		return fmt.Errorf("this row has %s and the header %d: complete it, or remove it if it is a note", shell.Plural(len(cells), "cell"), len(t.names))
+	case slices.Equal(cells, t.names):
+		return errors.New("this row repeats the header, as where files are joined: remove it")
+	default:
+		return nil
+	}
+}
+
+func (t *csvTable) parseRow(cells []string) (importEntry, error) {
+	row := importRow{layout: t.layout}
+	for i, cell := range cells[:min(len(cells), len(t.names))] {
+		if t.isExport {
+			cell = csvfile.Unguard(cell)
+		}
+		if as := t.header.roles[i]; as != roleSkipped && cell != "" {
+			if err := row.set(t.names[i], as, []byte(cell)); err != nil {
+				return importEntry{}, err
+			}
+		}
+	}
+	if row.entry.KeyBase64 == nil {
+		return importEntry{}, fmt.Errorf("the cell in the column %s is empty: give the row a key, or remove it", shell.Quoted(t.columnOf(roleKey)))
+	}
+	if row.entry.ValueBase64 == nil {
+		row.entry.ValueBase64 = []byte{}
+	}
+	return row.toEntry()
+}

@@ -1,0 +1,198 @@
+package data
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"slices"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/input"
+	"github.com/kvnode/kvnode/internal/strictjson"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+const (
+	// maxEntryBytes bounds the JSON of one entry: no node takes more in one request.
+	maxEntryBytes = 64 << 20
+	// entriesField is where the document that GET /v1/tables/TABLE/entries answers has its entries.
+	entriesField = "entries"
+	// jsonFormats follows a mistake that may mean that the whole file has another format.
+	jsonFormats = `--from reads entries like {"key":"k","value":"v"}, one after the other or in an array; for {"KEY":VALUE,...} add --format object`
+)
+
+// jsonEntries yields the entries of a file that has an object for each.
+func (l *layout) jsonEntries(file io.Reader) iter.Seq2[importEntry, error] {
+	return func(yield func(importEntry, error) bool) {
+		isFirst, seen := true, map[role]bool{}
+		for v, err := range input.Values(file, entriesField, maxEntryBytes) {
+			var item importEntry
+			if err == nil {
+				item, err = l.parseEntry(v, seen)
+			}
+			if isFirst {
+				err = withFormatHint(err, seen)
+			}
+			if isFirst = false; !yield(item, err) || err != nil {
+				return
+			}
+		}
+		if err := l.checkChosenFields(seen); err != nil && !isFirst {
+			yield(importEntry{}, err)
+		}
+	}
+}
+
+// withFormatHint names the formats in the error of a first entry that has no key.
+func withFormatHint(err error, seen map[role]bool) error {
+	if err == nil || seen[roleKey] || seen[roleKeyBase64] {
+		return err
+	}
+	return fmt.Errorf("%w; %s", err, jsonFormats)
+}
+
+// checkChosenFields reports a field for expiry that a flag names and no entry had.
+func (l *layout) checkChosenFields(seen map[role]bool) error {
+	for _, r := range []role{roleTTL, roleExpires} {
+		if l.chosen[r] != "" && !seen[r] {
+			return fmt.Errorf("no entry has the field %s that --%s-column names, so all are stored without it", shell.Quoted(l.chosen[r]), r)
+		}
+	}
+	return nil
+}
+
+// parseEntry decodes an entry, and adds the roles of its fields to seen. Its error is an *input.Error.
+func (l *layout) parseEntry(v input.Value, seen map[role]bool) (importEntry, error) {
+	if v.Raw[0] != '{' {
+		return importEntry{}, &input.Error{Line: v.Line, Err: fmt.Errorf("%s is not an entry", shell.Truncate(string(v.Raw)))}
+	}
+	row := jsonRow{importRow: importRow{layout: l}}
+	err := row.setFields(v.Raw, seen)
+	item := importEntry{isAbsent: row.entry.Absent, endsPage: row.endsPage && !row.entry.Absent}
+	if hasValue := row.entry.ValueBase64 != nil || len(row.entry.Siblings) > 0; err == nil && (hasValue || !item.isAbsent && !item.endsPage) {
+		item, err = row.toEntry()
+	}
+	if err != nil {
+		return item, &input.Error{Line: v.Line, Err: err}
+	}
+	item.line, item.size = v.Line, len(v.Raw)
+	return item, nil
+}
+
+// jsonRow is an importRow with the fields that only JSON has.
+type jsonRow struct {
+	importRow
+
+	endsPage bool
+	// base is decoded only beside siblings: otherwise it is a field of the user's.
+	base []byte
+}
+
+func (r *jsonRow) setFields(object []byte, seen map[role]bool) error {
+	given := make([]role, 0, 8)
+	for name, raw := range strictjson.Members(object) {
+		as := r.roles[foldName(string(name))]
+		switch {
+		case as == roleSkipped:
+			continue
+		case slices.Contains(given, as) && as != roleMaybeExpiry && as != roleType:
+			return fmt.Errorf("field %s is given more than once", shell.Quoted(string(name)))
+		}
+		given, seen[as] = append(given, as), true
+		if err := r.setField(string(name), as, raw); err != nil {
+			return err
+		}
+	}
+	if r.base == nil || len(r.entry.Siblings) == 0 {
+		return nil
+	}
+	return decodeField(string(roleBase), r.base, &r.entry.Base)
+}
+
+func (r *jsonRow) setField(name string, as role, raw []byte) error {
+	switch isTrue := string(raw) == "true"; {
+	case string(raw) == "null":
+	case as == roleSiblings:
+		return decodeField(name, raw, &r.entry.Siblings)
+	case as == roleHash:
+		return decodeField(name, raw, &r.entry.ValueSHA256)
+	case as == roleBase:
+		r.base = raw
+	case as == roleNew:
+		r.entry.New = isTrue
+	case as == roleDeleted:
+		r.entry.Deleted = isTrue
+	case as == roleAbsent:
+		r.entry.Absent = isTrue
+	case as == roleType:
+		r.endsPage = string(raw) == `"next"`
+	case raw[0] != '"' && (as == roleKeyBase64 || as == roleValueBase64):
+		return fmt.Errorf("%s: want a string in base64, not %s", name, shell.Truncate(string(raw)))
+	default:
+		text, err := textOf(raw)
+		if err != nil {
+			return fmt.Errorf("%s: %w", shell.Truncate(name), err)
+		}
+		return r.set(name, as, text)
+	}
+	return nil
+}
+
+func decodeField(name string, raw []byte, into any) error {
+	wrong, ok := errors.AsType[*strictjson.Error](strictjson.Decode(raw, into))
+	if !ok {
+		return nil
+	}
+	if wrong.Path != "" && wrong.Path[0] != '[' {
+		name += "."
+	}
+	return fmt.Errorf("%s%s: %s", name, wrong.Path, shell.TrimBadRequest(wrong.Err))
+}
+
+// textOf returns a copy of what a JSON value stands for as a key or a value: the content of a string, and
+// otherwise the JSON itself without white space. Numbers keep their digits, and objects their order.
+func textOf(raw []byte) ([]byte, error) {
+	switch {
+	case raw[0] != '"':
+		var compact bytes.Buffer
+		err := json.Compact(&compact, raw)
+		return compact.Bytes(), err
+	case !bytes.ContainsRune(raw, '\\'):
+		return bytes.Clone(raw[1 : len(raw)-1]), nil
+	}
+	var j rest.ValueJSON // it refuses a string that decoding would change
+	if err := json.Unmarshal(raw, &j.Value); err != nil {
+		return nil, errors.New(shell.TrimBadRequest(err))
+	}
+	return []byte(*j.Value), nil
+}
+
+// objectEntries yields the members of a JSON object as entries.
+func objectEntries(file io.Reader) iter.Seq2[importEntry, error] {
+	return func(yield func(importEntry, error) bool) {
+		for m, err := range input.Members(file, maxEntryBytes) {
+			var item importEntry
+			if err == nil {
+				item, err = parseMember(m)
+			}
+			if !yield(item, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+func parseMember(m input.Member) (importEntry, error) {
+	value, err := textOf(m.Raw)
+	if string(m.Raw) == "null" {
+		err = errors.New(`null may mean no value or the text "null": leave the key out, or write a string`)
+	}
+	if err != nil {
+		return importEntry{}, &input.Error{Line: m.Line, Err: fmt.Errorf("key %s: %w", shell.Quoted(m.Name), err)}
+	}
+	return importEntry{KV: kv.KV{Key: m.Name, Value: value}, line: m.Line, size: len(m.Name) + len(value)}, nil
+}

@@ -1,0 +1,203 @@
+package data
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"io"
+	"iter"
+	"maps"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/input"
+	"github.com/kvnode/kvnode/internal/dates"
+)
+
+// role is what a column of a table, or a field of a JSON object, means to an import. Most roles are the
+// names of fields of an export.
+type role string
+
+const (
+	roleSkipped     role = ""
+	roleKey         role = "key"
+	roleKeyBase64   role = "key_base64"
+	roleValue       role = "value"
+	roleValueBase64 role = "value_base64"
+	roleTTL         role = "ttl"
+	roleTTLMillis   role = "ttl_ms"
+	roleExpires     role = "expires"
+	rolePersistent  role = "persistent"
+	// roleMaybeExpiry and roleCondition are refused: skipping them would drop what the file's author meant.
+	roleMaybeExpiry role = "expiry"
+	roleCondition   role = "condition"
+	// The remaining roles exist only in JSON.
+	roleSiblings role = "siblings"
+	roleBase     role = "base"
+	roleNew      role = "new"
+	roleDeleted  role = "deleted"
+	roleAbsent   role = "absent"
+	roleType     role = "type"
+	roleHash     role = "value_sha256"
+)
+
+// layout says how to read the file of an import.
+type layout struct {
+	// format is empty when the file's content decides.
+	format string
+	// separators are the candidates for a table.
+	separators string
+	// roles maps folded names to their roles, and chosen maps roles to the columns that flags have named.
+	roles  map[string]role
+	chosen map[role]string
+	dates  dates.Parser
+	// notesZone says that a date without a time zone is still to be pointed out.
+	notesZone bool
+	notef     func(format string, args ...any)
+}
+
+func importFlags() []cli.Flag {
+	column := func(r role, meaning string) cli.Flag {
+		return &cli.StringFlag{Name: string(r) + "-column", Usage: "`NAME` of the column or field with " + meaning, DefaultText: string(r)}
+	}
+	return []cli.Flag{
+		&cli.StringFlag{Name: "from", Usage: "`FILE` with entries in JSON, CSV or TSV, '-' for stdin"},
+		&cli.StringFlag{Name: "format", Usage: "`FORMAT` of the file: json (also jsonl, ndjson), csv, tsv, or object for {\"KEY\":VALUE,...}", DefaultText: "json or csv, by its content"},
+		&cli.StringFlag{Name: "separator", Usage: "`CHARACTER` between the cells of a row, or tab", DefaultText: "the header's , ; | or tab"},
+		column(roleKey, "the keys"), column(roleValue, "the values"), column(roleTTL, "each key's time to live"), column(roleExpires, "each key's expiry time"),
+		&cli.StringSliceFlag{Name: "skip-column", Usage: "`NAME` of a column or field of your own that has a name like ttl or expiry"},
+		&cli.StringFlag{Name: "date-order", Usage: "`ORDER` of a date such as 01/02/2030: dmy or mdy"},
+		&cli.StringFlag{Name: "time-zone", Usage: "`ZONE` of dates that have none, such as Europe/Paris or Local", DefaultText: "UTC"},
+	}
+}
+
+// refuseImportFlags is for a put without --from.
+func refuseImportFlags(c *cli.Context) error {
+	for _, flag := range importFlags() {
+		if name := flag.Names()[0]; c.IsSet(name) {
+			return shell.Usagef("--%s describes a file: add --from FILE, or leave the flag out", name)
+		}
+	}
+	return nil
+}
+
+func defaultLayout(notef func(string, ...any)) *layout {
+	l := &layout{separators: ",;\t|", roles: map[string]role{}, chosen: map[role]string{}, notesZone: true, notef: notef}
+	for _, r := range []role{
+		roleKey, roleKeyBase64, roleValue, roleValueBase64, roleTTL, roleTTLMillis, roleExpires, rolePersistent,
+		roleSiblings, roleBase, roleNew, roleDeleted, roleAbsent, roleType, roleHash,
+	} {
+		l.roles[foldName(string(r))] = r
+	}
+	for name := range strings.FieldsSeq("expire expiry expiration expireat expiresat expireson expiresin ttls ttlsec ttlseconds timetolive") {
+		l.roles[name] = roleMaybeExpiry
+	}
+	for name := range strings.FieldsSeq("ifabsent ifunchanged ifmatch ifnonematch") {
+		l.roles[name] = roleCondition
+	}
+	return l
+}
+
+// layoutOf reads the flags of an import.
+func (sh *commands) layoutOf(c *cli.Context) (*layout, error) {
+	l := defaultLayout(sh.Notef)
+	return l, cmp.Or(l.setFormat(c), l.setColumns(c), l.setDates(c))
+}
+
+func (l *layout) setFormat(c *cli.Context) error {
+	if l.format = c.String("format"); l.format == "jsonl" || l.format == "ndjson" {
+		l.format = "json"
+	}
+	isJSON := l.format == "json" || l.format == "object"
+	switch separator := c.String("separator"); {
+	case !isJSON && !slices.Contains([]string{"", "csv", "tsv"}, l.format):
+		return shell.Usagef("--format is json, jsonl, ndjson, csv, tsv or object, not %s", shell.Quoted(l.format))
+	case isJSON && separator != "":
+		return shell.Usagef("--separator is for csv, not for --format %s", c.String("format"))
+	case separator == "tab", separator == `\t`, separator == "" && l.format == "tsv":
+		l.format, l.separators = "csv", "\t"
+	case len(separator) == 1 && separator[0] < utf8.RuneSelf && !strings.Contains("\"\r\n", separator):
+		l.format, l.separators = "csv", separator
+	case separator != "":
+		return shell.Usagef("--separator is one ASCII character other than a quote, or tab, not %s", shell.Quoted(separator))
+	case l.format == "" && slices.Contains([]string{".json", ".jsonl", ".ndjson"}, strings.ToLower(filepath.Ext(c.String("from")))):
+		l.format = "json"
+	}
+	return nil
+}
+
+func (l *layout) setColumns(c *cli.Context) error {
+	named := map[string]role{}
+	for _, name := range c.StringSlice("skip-column") {
+		named[foldName(name)] = roleSkipped
+	}
+	for _, r := range []role{roleKey, roleValue, roleTTL, roleExpires} {
+		name := c.String(string(r) + "-column")
+		if name == "" {
+			continue
+		}
+		if _, isTaken := named[foldName(name)]; isTaken {
+			return shell.Usagef("two flags name the column %s: a column has one meaning", shell.Quoted(name))
+		}
+		named[foldName(name)], l.chosen[r] = r, name
+		delete(l.roles, string(r))
+		delete(l.roles, string(r)+"base64")
+	}
+	if len(named) > 0 && l.format == "object" {
+		return shell.Usagef("--format object has no columns: each name is a key, and what follows it is its value")
+	}
+	maps.Copy(l.roles, named)
+	return nil
+}
+
+func (l *layout) setDates(c *cli.Context) (err error) {
+	l.dates.Order = dates.Order(c.String("date-order"))
+	if !slices.Contains([]dates.Order{"", dates.DayFirst, dates.MonthFirst}, l.dates.Order) {
+		return shell.Usagef("--date-order is dmy or mdy, not %s", shell.Quoted(c.String("date-order")))
+	}
+	l.notesZone = !c.IsSet("time-zone")
+	if l.dates.Location, err = time.LoadLocation(c.String("time-zone")); err != nil {
+		return shell.Usagef("--time-zone %s is not known on this machine: use a name such as Europe/Paris, UTC or Local", shell.Quoted(c.String("time-zone")))
+	}
+	return nil
+}
+
+// foldName makes "Key Base64", "keyBase64" and "key_base64" the same name. A leading underscore counts.
+func foldName(name string) string {
+	name = strings.ToLower(strings.TrimSpace(name))
+	if len(name) < 2 || !strings.ContainsAny(name, "_- ") {
+		return name
+	}
+	return name[:1] + strings.Join(strings.FieldsFunc(name[1:], func(r rune) bool { return r == '_' || r == '-' || r == ' ' }), "")
+}
+
+// columnOf is the name of the column with a role.
+func (l *layout) columnOf(r role) string { return cmp.Or(l.chosen[r], string(r)) }
+
+// entries yields the entries of a file. After an error it ends.
+func (l *layout) entries(source io.Reader) iter.Seq2[importEntry, error] {
+	const sniffedBytes = 512
+	file := bufio.NewReader(source)
+	if l.format == "" {
+		head, _ := file.Peek(sniffedBytes) // an error comes again
+		text, _ := io.ReadAll(input.NewReader(bytes.NewReader(head)))
+		if regexp.MustCompile(`^\s*($|\{|\[\s*($|[][{])|null\s*($|[[{n]))`).Match(text) {
+			l.format = "json"
+		}
+	}
+	switch l.format {
+	case "json":
+		return l.jsonEntries(file)
+	case "object":
+		return objectEntries(file)
+	default:
+		return l.tableEntries(file)
+	}
+}

@@ -1,0 +1,210 @@
+package data
+
+import (
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/dates"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// importEntry is what one row of a file stores.
+type importEntry struct {
+	kv.KV
+
+	// ttl is the row's own time to live; zero when it has none.
+	ttl time.Duration
+	// line is where the row begins, and size about how many bytes it has.
+	line, size int
+	// isAbsent and endsPage mark the lines of 'get' and 'scan' that store nothing.
+	isAbsent, endsPage bool
+	// isExpired marks a row that only cancels the earlier ones of its key.
+	isExpired bool
+}
+
+// hasExpired reports whether all values of the entry have.
+func (i importEntry) hasExpired(now time.Time) bool {
+	lasts := func(v kv.Version) bool { return !v.Deleted && (v.Expires.IsZero() || v.Expires.After(now)) }
+	if len(i.Siblings) == 0 {
+		return !lasts(kv.Version{Expires: i.Expires})
+	}
+	return !slices.ContainsFunc(i.Siblings, lasts) && slices.ContainsFunc(i.Siblings, func(v kv.Version) bool { return !v.Deleted })
+}
+
+// checkSizes refuses what a node would, without sending it, and without failing the rest of its batch.
+func (i importEntry) checkSizes() error {
+	switch {
+	case i.isAbsent || i.endsPage:
+		return nil
+	case i.Key == "" || len(i.Key) > kv.MaxKeyBytes:
+		return kv.ErrBadKey
+	case len(i.Value) > kv.MaxValueBytes:
+		return kv.ErrValueTooLarge
+	default:
+		return nil
+	}
+}
+
+// importRow collects the cells of a row, or the fields of a JSON object.
+type importRow struct {
+	*layout
+
+	// entry has its key and value in the fields for base64, which hold plain bytes.
+	entry entryJSON
+	ttl   time.Duration
+	// maybeExpiry names a column that is refused unless another one says when the key expires.
+	maybeExpiry string
+}
+
+// set takes the text of a cell, and keeps the slice. An empty cell is absent, unless it is a key or a value.
+func (r *importRow) set(name string, as role, text []byte) (err error) {
+	switch as { //nolint:exhaustive // the others are short texts
+	case roleKey, roleKeyBase64:
+		err = setBytes(&r.entry.KeyBase64, roleKey, text, as == roleKeyBase64)
+	case roleValue, roleValueBase64:
+		err = setBytes(&r.entry.ValueBase64, roleValue, text, as == roleValueBase64)
+	default:
+		if short := strings.TrimSpace(string(text)); short != "" {
+			err = r.setOption(name, as, short)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", shell.Truncate(name), err)
+	}
+	return nil
+}
+
+func setBytes(into *[]byte, what role, text []byte, isBase64 bool) (err error) {
+	if *into != nil {
+		return fmt.Errorf("give %s or %s_base64, not both", what, what)
+	}
+	if *into = text; isBase64 {
+		if *into, err = base64.StdEncoding.DecodeString(string(text)); err != nil {
+			return fmt.Errorf("%s is not base64", shell.Quoted(string(text)))
+		}
+	}
+	return nil
+}
+
+func (r *importRow) setOption(name string, as role, text string) (err error) {
+	switch as { //nolint:exhaustive // the others mean nothing in a cell
+	case roleTTL:
+		r.ttl, err = r.parseTTL(name, text)
+	case roleExpires:
+		r.entry.Expires, err = r.parseDate(name, text)
+	case rolePersistent:
+		r.entry.Persistent, err = parseYesNo(text)
+	case roleTTLMillis: // it matters only that there is one: the entry is refused without expires
+		if text != "0" {
+			r.entry.TTLMillis = 1
+		}
+	case roleMaybeExpiry:
+		r.maybeExpiry = name
+	case roleCondition:
+		if text != "false" {
+			err = fmt.Errorf("an import writes unconditionally: use 'kvnode txn' for conditions, or add --skip-column %s", shell.QuoteArg(name))
+		}
+	}
+	return err
+}
+
+// parseTTL reads -1, which Redis reports for a key without a time to live, as none given.
+func (l *layout) parseTTL(name, text string) (time.Duration, error) {
+	const earliestUnixTime = 1e9
+	switch seconds, err := strconv.ParseFloat(text, 64); {
+	case err == nil && seconds == -1:
+		return 0, nil
+	case err == nil && seconds >= earliestUnixTime:
+		return 0, fmt.Errorf("%s looks like a Unix time, not like seconds to live: if so, %s", shell.Truncate(text), l.columnFlagHint(name, roleTTL, "expires"))
+	}
+	ttl, err := kv.TTL(text).Duration()
+	switch {
+	case err == nil:
+		return ttl, nil
+	case isDate(text, dates.DayFirst), isDate(text, dates.MonthFirst):
+		return 0, fmt.Errorf("%s is a date, not a time to live: %s", shell.Quoted(text), l.columnFlagHint(name, roleTTL, "expires"))
+	default:
+		return 0, fmt.Errorf("%s; if the column is your own, %s", err.Error(), l.columnFlagHint(name, roleTTL, "skip"))
+	}
+}
+
+// columnFlagHint says how to give a column another meaning. Two flags cannot name one column.
+func (l *layout) columnFlagHint(name string, now role, meaning string) string {
+	flag := fmt.Sprintf("--%s-column %s", meaning, shell.QuoteArg(name))
+	if l.chosen[now] != "" {
+		return fmt.Sprintf("use %s instead of --%s-column", flag, now)
+	}
+	return "add " + flag
+}
+
+func isDate(text string, order dates.Order) bool {
+	_, _, err := dates.Parser{Order: order}.Parse(text)
+	return err == nil
+}
+
+// explainDate adds the flag that would let a refused date be read, if there is one.
+func (l *layout) explainDate(name, text string, err error) error {
+	if errors.Is(err, dates.ErrOrder) {
+		return fmt.Errorf("%s %w; add --date-order dmy or --date-order mdy", shell.Quoted(text), err)
+	}
+	for _, order := range []dates.Order{dates.DayFirst, dates.MonthFirst} {
+		if l.dates.Order != "" && isDate(text, order) {
+			return fmt.Errorf("%s does not fit --date-order %s: correct the date, or use --date-order %s", shell.Quoted(text), l.dates.Order, order)
+		}
+	}
+	if _, notTTL := kv.TTL(text).Duration(); notTTL == nil {
+		return fmt.Errorf("%s %w; if it is a time to live, %s", shell.Quoted(text), err, l.columnFlagHint(name, roleExpires, "ttl"))
+	}
+	return fmt.Errorf("%s %w", shell.Quoted(text), err)
+}
+
+func (l *layout) parseDate(name, text string) (time.Time, error) {
+	t, lacksZone, err := l.dates.Parse(text)
+	switch {
+	case err != nil:
+		return t, l.explainDate(name, text, err)
+	case lacksZone && l.notesZone:
+		l.notesZone = false
+		l.notef("dates without a time zone, such as %s, are read as UTC: --time-zone names another", shell.Quoted(text))
+	}
+	return t, nil
+}
+
+func parseYesNo(text string) (bool, error) {
+	switch strings.ToLower(text) {
+	case "true", "yes", "on", "1":
+		return true, nil
+	case "false", "no", "off", "0":
+		return false, nil
+	default:
+		return false, fmt.Errorf("%s is neither true nor false", shell.Quoted(text))
+	}
+}
+
+// toEntry checks the row as a whole.
+func (r *importRow) toEntry() (item importEntry, err error) {
+	e := &r.entry
+	hasOwnExpiry := !e.Expires.IsZero() || e.Persistent
+	switch {
+	case e.KeyBase64 == nil:
+		return item, fmt.Errorf("%s is missing: --key-column names another field", shell.Quoted(r.columnOf(roleKey)))
+	case e.ValueBase64 == nil && len(e.Siblings) == 0:
+		return item, fmt.Errorf("key %s: %s is missing or null: --value-column names another field", shell.Quoted(string(e.KeyBase64)), shell.Quoted(r.columnOf(roleValue)))
+	case r.ttl != 0 && hasOwnExpiry:
+		return item, fmt.Errorf("%s and expires or persistent both say when the key expires: drop one with --skip-column", r.columnOf(roleTTL))
+	case r.maybeExpiry != "" && r.ttl == 0 && !hasOwnExpiry:
+		return item, fmt.Errorf("%s may say when the key expires: add --expires-column %[2]s, --ttl-column %[2]s or --skip-column %[2]s",
+			shell.Quoted(r.maybeExpiry), shell.QuoteArg(r.maybeExpiry))
+	}
+	if item.KV, err = e.toKV(); err != nil {
+		return item, errors.New(shell.TrimBadRequest(err))
+	}
+	item.ttl = r.ttl
+	return item, nil
+}

@@ -1,0 +1,115 @@
+package data
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+// The pause before a batch is sent again doubles from the first to the longest.
+const (
+	firstRetryPause   = 50 * time.Millisecond
+	longestRetryPause = time.Second
+)
+
+// batchSender writes the batches of an import. It repeats a batch for a strong table through a leader change, or
+// at another node: an idempotency key makes sure that only one of the attempts is applied, also if an earlier one
+// arrives late. An eventual table has no such keys, so its batches are sent once. Safe for concurrent use.
+type batchSender struct {
+	command *cli.Context
+	client  *rest.Client
+	table   string
+	opts    []rest.WriteOption
+
+	isStrong atomic.Bool
+	// replaced counts the siblings that the batches have replaced.
+	replaced atomic.Int64
+}
+
+// put stores a batch, with the time to live of the command if ttl is zero.
+func (s *batchSender) put(ctx context.Context, batch []kv.KV, ttl time.Duration) error {
+	opts := s.opts
+	if ttl != 0 {
+		opts = append(slices.Clip(opts), rest.WithTTL(ttl))
+	}
+	return s.send(ctx, func(ctx context.Context) (kv.Written, error) { return s.client.Put(ctx, s.table, batch, opts...) })
+}
+
+// remove deletes keys. Of the options of the command, only --ack applies.
+func (s *batchSender) remove(ctx context.Context, keys []string) error {
+	var opts []rest.WriteOption
+	if s.command.IsSet("ack") {
+		opts = append(opts, rest.WithAck(kv.AckLevel(s.command.String("ack"))))
+	}
+	return s.send(ctx, func(ctx context.Context) (kv.Written, error) { return s.client.Delete(ctx, s.table, keys, opts...) })
+}
+
+// send makes a write. After the first attempt has failed, all further ones together get --timeout.
+func (s *batchSender) send(ctx context.Context, write func(context.Context) (kv.Written, error)) error {
+	terms := kv.CallOptions{IdempotencyKey: rand.Text(), Report: func(kv.VersionInfo) { s.isStrong.Store(true) }}
+	attempt := func(ctx context.Context) error {
+		ctx, cancel := shell.WithTimeout(kv.WithCallOptions(ctx, terms), s.command)
+		defer cancel()
+		written, err := write(ctx)
+		for _, n := range written.Replaced {
+			s.replaced.Add(int64(n))
+		}
+		return err
+	}
+	if err := attempt(ctx); err != nil {
+		return s.retry(ctx, attempt, err)
+	}
+	return nil
+}
+
+// retry makes further attempts after one has failed with err.
+func (s *batchSender) retry(ctx context.Context, attempt func(context.Context) error, err error) error {
+	retries, cancel := shell.WithTimeout(ctx, s.command)
+	defer cancel()
+	for pause := firstRetryPause; err != nil && s.mayRetry(retries, err); pause = min(2*pause, longestRetryPause) {
+		select {
+		case <-retries.Done():
+			return err
+		case <-time.After(pause):
+		}
+		switch again := attempt(retries); {
+		case again == nil:
+			return nil
+		case retries.Err() == nil: // else the earlier error names the cause
+			err = fmt.Errorf("%w; an earlier attempt may have been applied", again)
+		}
+	}
+	return err
+}
+
+// mayRetry reports whether the error may pass, and the table is strong.
+func (s *batchSender) mayRetry(ctx context.Context, err error) bool {
+	if errors.Is(err, kv.ErrDiskFull) {
+		return false
+	}
+	switch rest.ProblemOf(err).Code {
+	case "outcome_unknown", "locked": // only strong tables answer these
+		return true
+	case "no_quorum", "not_ready", "closed", "overloaded", "not_acknowledged", "peer_failed", "unreachable", "deadline_exceeded":
+	default:
+		return false
+	}
+	if !s.isStrong.Load() && rest.ProblemOf(err).Code != "deadline_exceeded" {
+		info, err := s.client.Table(ctx, s.table)
+		if err != nil {
+			return rest.ProblemOf(err).Code == "no_quorum" // a node answers this for a table that is not one of its eventual ones
+		}
+		s.isStrong.Store(info.Options.Consistency == kv.Strong)
+	}
+	return s.isStrong.Load()
+}

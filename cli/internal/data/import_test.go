@@ -1,0 +1,46 @@
+package data
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+func TestALargeEntryIsImportedAlone(t *testing.T) {
+	t.Parallel()
+	var sizes []int
+	b := &batcher{at: map[string]int{}, store: func(batch []kv.KV, _ time.Duration) error {
+		sizes = append(sizes, len(batch))
+		return nil
+	}}
+	const small = `{"key":"a","value":""} {"key":"b","value":""}`
+	require.NoError(t, b.read(defaultLayout(t.Logf).entries(strings.NewReader(small+`{"key":"c","value":"`+strings.Repeat("x", batchBytes)+`"}`+small))))
+	require.Equal(t, []int{2, 1, 2}, sizes)
+}
+
+func TestAnExpiredRowCancelsOnlyEarlierRowsOfItsImport(t *testing.T) {
+	t.Parallel()
+	table := map[string]string{"foreign": "kept", "near": "kept"}
+	b := &batcher{at: map[string]int{}, stored: newStoredKeys(2)}
+	b.store = func(batch []kv.KV, _ time.Duration) error {
+		for _, item := range batch {
+			table[item.Key] = string(item.Value)
+		}
+		return nil
+	}
+	b.remove = func(keys []string) error {
+		for _, key := range keys {
+			delete(table, key)
+		}
+		return nil
+	}
+	file := "key,value,expires\nnear,old,\nnear,,PAST\nfar,old,\nback,old,\n" + strings.Repeat("beyond,old,\n", batchEntries) +
+		"far,newer,\nfar,,PAST\nback,,PAST\nback,new,\nforeign,,PAST\n"
+	require.NoError(t, b.read(defaultLayout(t.Logf).entries(strings.NewReader(strings.ReplaceAll(file, "PAST", "2020-01-01")))))
+	require.Equal(t, map[string]string{"foreign": "kept", "near": "kept", "back": "new", "beyond": "old"}, table)
+	require.Equal(t, []int{4, 3, 1}, []int{b.expired, b.cancelling, b.unchecked})
+}

@@ -1,0 +1,180 @@
+package data
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"io"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/csvfile"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+// alignedRows is how many rows of a match are aligned with each other; more would have to wait in memory.
+const alignedRows = 1000
+
+// entryPrinter prints entries as they come.
+type entryPrinter struct {
+	sh             *commands
+	json, keysOnly bool
+	table          *shell.TableWriter
+	csv            *csvPrinter // nil unless CSV is asked for
+	rows           int
+	// deleted says to print also conflicts that were decided to be deletes; left counts those that are not printed.
+	deleted bool
+	left    int
+}
+
+func (sh *commands) newEntryPrinter(c *cli.Context) *entryPrinter {
+	p := &entryPrinter{sh: sh, json: c.String("output") == "json", keysOnly: c.Bool("keys-only"), deleted: c.Bool("deleted"), table: shell.NewTableWriter(sh.Stdout)}
+	if c.String("output") == "csv" {
+		p.csv = newCSVPrinter(c, sh.Stdout)
+	}
+	return p
+}
+
+func (p *entryPrinter) printPage(ctx context.Context, client *rest.Client, table string, q kv.Query) error {
+	isExport := p.json && q.Limit == 0 && !q.KeysOnly // which says what it leaves out
+	q.Deleted = p.deleted || isExport
+	next, err := p.addAll(ctx, client, table, q)
+	if errors.Is(err, rest.ErrOlderNode) && q.Deleted != p.deleted {
+		q.Deleted = false
+		next, err = p.addAll(ctx, client, table, q)
+	}
+	if err == nil {
+		p.header()
+	}
+	switch err = errors.Join(err, p.flush()); {
+	case err != nil:
+	case p.left > 0:
+		p.sh.Notef("left out: %s of which it was decided that the key goes; --deleted prints them too", shell.Plural(p.left, "conflict"))
+	case next != "" && p.json:
+		return p.sh.ShowLine(rest.NextJSON{Type: "next", Next: next})
+	case next != "":
+		p.sh.Notef("there is more: go on with --after %s", next)
+	}
+	return err
+}
+
+func (p *entryPrinter) addAll(ctx context.Context, client *rest.Client, table string, q kv.Query) (next string, err error) {
+	bar := p.sh.NewExportCounter()
+	defer bar.Stop()
+	var unprinted error
+	next, err = client.ScanEach(ctx, table, q, func(e kv.Entry) bool {
+		if e.Deleted && !p.deleted {
+			p.left++
+			return true
+		}
+		unprinted = p.add(e)
+		bar.Set(p.rows)
+		return unprinted == nil
+	})
+	return next, cmp.Or(unprinted, err)
+}
+
+func (p *entryPrinter) add(e kv.Entry) error {
+	p.header()
+	switch p.rows++; {
+	case p.json:
+		return p.sh.ShowLine(newEntryJSON(e))
+	case p.csv != nil:
+		return p.csv.add(e)
+	case p.keysOnly:
+		p.table.Row(shell.Cell(e.Key))
+	case e.Deleted && len(e.Siblings) == 0:
+		p.table.Row(shell.Cell(e.Key), "-", "absent")
+	default:
+		p.table.Row(shell.Cell(e.Key), shownValue(e), e.State)
+	}
+	if p.rows%alignedRows == 0 {
+		return p.table.Flush()
+	}
+	return nil
+}
+
+// header comes before the first row, and alone where there is none.
+func (p *entryPrinter) header() {
+	switch {
+	case p.rows > 0 || p.json:
+	case p.csv != nil:
+		p.csv.header()
+	case !p.keysOnly:
+		p.table.Row("KEY", "VALUE", "STATE")
+	}
+}
+
+// flush ends the output.
+func (p *entryPrinter) flush() error {
+	if p.csv == nil {
+		return p.table.Flush()
+	}
+	if p.csv.conflicts > 0 {
+		p.sh.Notef("CSV has only the value that readers see of %s: --output json has the siblings", shell.Plural(p.csv.conflicts, "conflict"))
+	}
+	return shell.WrapOutputError(p.csv.out.Flush())
+}
+
+// csvPrinter writes entries as CSV that is safe to open in a spreadsheet, and that 'put --from' reads back exactly.
+type csvPrinter struct {
+	out      *bufio.Writer // it keeps its first error
+	keysOnly bool
+	withBOM  bool
+	// conflicts counts the entries whose siblings are left out.
+	conflicts int
+}
+
+func newCSVPrinter(c *cli.Context, w io.Writer) *csvPrinter {
+	return &csvPrinter{out: bufio.NewWriter(w), keysOnly: c.Bool("keys-only"), withBOM: c.Bool("bom")}
+}
+
+func (p *csvPrinter) header() {
+	if p.withBOM {
+		_, _ = p.out.WriteRune('\ufeff')
+	}
+	if p.keysOnly {
+		_ = p.row(string(roleKey), string(roleKeyBase64))
+		return
+	}
+	_ = p.row(string(roleKey), string(roleValue), string(roleExpires), string(rolePersistent), string(roleKeyBase64), string(roleValueBase64))
+}
+
+func (p *csvPrinter) add(e kv.Entry) error {
+	key, keyBase64 := cellsOf(e.Key)
+	if p.keysOnly {
+		return p.row(key, keyBase64)
+	}
+	if len(e.Siblings) > 1 {
+		p.conflicts++
+	}
+	var expires, persistent string
+	if !e.Expires.IsZero() {
+		expires = e.Expires.UTC().Format(time.RFC3339Nano)
+	} else if e.Persistent {
+		persistent = "true"
+	}
+	value, valueBase64 := cellsOf(string(e.Value))
+	return p.row(key, value, expires, persistent, keyBase64, valueBase64)
+}
+
+func (p *csvPrinter) row(cells ...string) error {
+	_, err := p.out.WriteString(csvfile.Line(cells...))
+	return shell.WrapOutputError(err)
+}
+
+// cellsOf fills one of two cells. The second is for bytes that would not survive a spreadsheet or would disturb a
+// terminal, and for a blank text, which could not be told from an empty row.
+func cellsOf(text string) (plain, encoded string) {
+	if utf8.ValidString(text) && hasText(text) && !strings.ContainsFunc(text, func(r rune) bool { return !shell.IsTerminalSafe(r) }) {
+		return csvfile.Guard(text), ""
+	}
+	return "", csvfile.Guard(base64.StdEncoding.EncodeToString([]byte(text)))
+}

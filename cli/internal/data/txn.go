@@ -1,0 +1,215 @@
+package data
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/input"
+	"github.com/kvnode/kvnode/internal/strictjson"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+// TxnOperands are the operands of txn.
+const TxnOperands = "WORD..."
+
+func (sh *commands) txnCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name: "txn", Usage: "run a transaction on strong tables", ArgsUsage: TxnOperands + " | --from FILE",
+		Description: "Conditions come first, each 'if TABLE KEY' and one of: version N, exists true, exists false, value TEXT, min N, max N. " +
+			"If all hold, the steps are taken: 'get TABLE KEY', 'put TABLE KEY VALUE', 'del TABLE KEY', 'incr TABLE KEY N'. " +
+			"Otherwise those after 'else' are, and the exit code is 4. Each get and incr prints its entry.",
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "from", Usage: "`FILE` with the JSON that POST /v1/txn takes, '-' for stdin"},
+			shell.IdempotencyKeyFlag(),
+		},
+		Action: sh.txn,
+	}, "kvnode txn if bank anna min 30 incr bank anna -30 incr bank bob 30", "kvnode txn if seats 7a exists false put seats 7a anna else get seats 7a")
+}
+
+func (sh *commands) txn(c *cli.Context) error {
+	t, err := sh.txnOf(c)
+	if err != nil {
+		return err
+	}
+	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		result, err := client.Txn(ctx, t)
+		if err != nil {
+			return &shell.InTablesError{Tables: shell.TablesOf(t), Err: fmt.Errorf("transaction: %w", err)}
+		}
+		if err := sh.showTxn(c, result); err != nil || result.Succeeded {
+			return err
+		}
+		return cli.Exit("a condition does not hold", rest.ExitConflict)
+	})
+}
+
+func (sh *commands) showTxn(c *cli.Context, result kv.TxnResult) (err error) {
+	if c.String("output") == "json" {
+		return sh.ShowLine(rest.NewTxnResultJSON(result))
+	}
+	printer := sh.newEntryPrinter(c)
+	for i := 0; err == nil && i < len(result.Entries); i++ {
+		err = printer.add(result.Entries[i])
+	}
+	return errors.Join(err, printer.table.Flush())
+}
+
+func (sh *commands) txnOf(c *cli.Context) (kv.Txn, error) {
+	switch {
+	case c.IsSet("from") == c.Args().Present():
+		return kv.Txn{}, shell.Usagef("give either the words of a transaction or --from FILE: see 'kvnode txn --help'")
+	case c.NArg() == 1 && looksLikeFile(c.Args().First()):
+		return kv.Txn{}, shell.Usagef("to read the transaction from the file, run 'kvnode txn --from %s'", shell.QuoteArg(c.Args().First()))
+	case c.Args().Present():
+		return parseTxn(c.Args().Slice())
+	}
+	source, err := sh.open(c)
+	if err != nil {
+		return kv.Txn{}, err
+	}
+	defer func() { _ = source.Close() }() // it was only read
+	t, err := readTxn(source)
+	if err != nil {
+		return t, &shell.FileError{Message: fmt.Sprintf("read %s: %s", shell.Quoted(c.String("from")), shell.TrimBadRequest(err))}
+	}
+	return t, nil
+}
+
+func parseTxn(words []string) (t kv.Txn, err error) {
+	lengths := map[string]int{"if": 5, "then": 1, "else": 1, "get": 3, "del": 3, "put": 4, "incr": 4}
+	for branch := &t.Then; err == nil && len(words) > 0; words = words[lengths[words[0]]:] {
+		switch first, isBegun := words[0], len(t.Then) > 0 || branch == &t.Else; {
+		case lengths[first] == 0:
+			return t, shell.Usagef("%s begins no part of a transaction: use if, get, put, del, incr or else", shell.Quoted(first))
+		case len(words) < lengths[first]:
+			return t, shell.Usagef("%s takes %d words, and has %d: see 'kvnode txn --help'", first, lengths[first]-1, len(words)-1)
+		case (first == "if" || first == "then") && isBegun, first == "else" && (len(t.If) == 0 || branch == &t.Else):
+			return t, shell.Usagef("%s is out of place: conditions come first, then steps, then one else with its steps", first)
+		case first == "if":
+			t.If = append(t.If, kv.Condition{Table: words[1], Key: words[2]})
+			err = parseTest(&t.If[len(t.If)-1], words[3], words[4])
+		case first == "else":
+			branch = &t.Else
+		case first != "then":
+			var step kv.Step
+			step, err = parseStep(words)
+			*branch = append(*branch, step)
+		}
+	}
+	return t, err
+}
+
+func parseTest(c *kv.Condition, test, operand string) error {
+	switch n, err := strconv.ParseInt(operand, 10, 64); {
+	case test == "value":
+		c.Value = []byte(operand)
+	case test == "exists" && (operand == "true" || operand == "false"):
+		c.Exists = new(operand == "true")
+	case test == "version" && err == nil && n >= 0:
+		c.Version = new(uint64(n))
+	case test == "min" && err == nil:
+		c.Min = &n
+	case test == "max" && err == nil:
+		c.Max = &n
+	default:
+		return shell.Usagef("%s is no condition: use version N, exists true, exists false, value TEXT, min N or max N", shell.Quoted(test+" "+operand))
+	}
+	return nil
+}
+
+func parseStep(words []string) (s kv.Step, err error) {
+	s = kv.Step{Op: kv.Op(words[0]), Table: words[1], Key: words[2]}
+	switch s.Op {
+	case kv.OpPut:
+		s.Value = []byte(words[3])
+	case kv.OpIncr:
+		if s.By, err = strconv.ParseInt(words[3], 10, 64); err != nil {
+			return s, shell.Usagef("incr adds a whole number of 64 bits, not %s", shell.Quoted(words[3]))
+		}
+	case kv.OpGet, kv.OpDelete:
+	}
+	return s, nil
+}
+
+// readTxn decodes the file of 'txn --from'. A mistake in it is an *input.Error that names the field.
+func readTxn(source io.Reader) (kv.Txn, error) {
+	raw, err := io.ReadAll(io.LimitReader(source, maxEntryBytes+1))
+	if err != nil {
+		return kv.Txn{}, err
+	}
+	if len(raw) > maxEntryBytes {
+		return kv.Txn{}, kv.ErrTxnTooLarge
+	}
+	switch document, err := input.Document(raw); {
+	case err != nil:
+		return kv.Txn{}, err
+	case document == nil || document[0] != '{':
+		return kv.Txn{}, errors.New(`a transaction is an object like {"if":[...],"then":[...],"else":[...]}`)
+	}
+	text, _ := input.Text(raw) // Document has decoded it
+	var j rest.TxnJSON
+	if wrong, ok := errors.AsType[*strictjson.Error](strictjson.Decode(text, &j)); ok {
+		return kv.Txn{}, errorAt(text, wrong.Offset, wrong)
+	}
+	if err := checkTxnParts(text); err != nil {
+		return kv.Txn{}, err
+	}
+	return j.Txn()
+}
+
+// checkTxnParts checks each condition and step by itself, so that a mistake gets its line.
+func checkTxnParts(text []byte) error {
+	for name, list := range strictjson.Members(text) {
+		if list[0] != '[' {
+			continue
+		}
+		i, name := 0, strings.ToLower(string(name))
+		for part := range strictjson.Elements(list) {
+			if err := checkTxnPart(name, part); err != nil {
+				offset := cap(text) - cap(part) // part is a slice of text
+				return errorAt(text, offset, fmt.Errorf("%s[%d]: %s", name, i, strings.TrimPrefix(err.Error(), name+"[0]: ")))
+			}
+			i++
+		}
+	}
+	return nil
+}
+
+func checkTxnPart(list string, part []byte) error {
+	var j rest.TxnJSON
+	if err := strictjson.Decode(fmt.Appendf(nil, "{%q:[%s]}", list, part), &j); err != nil {
+		return err
+	}
+	t, err := j.Txn()
+	if err != nil {
+		return err
+	}
+	if slices.Contains(shell.TablesOf(t), "") {
+		return errors.New(`"table" is missing`)
+	}
+	for _, s := range slices.Concat(t.Then, t.Else) {
+		if !slices.Contains([]kv.Op{kv.OpGet, kv.OpPut, kv.OpDelete, kv.OpIncr}, s.Op) {
+			return fmt.Errorf(`"op" is get, put, del or incr, not %s`, shell.Quoted(string(s.Op)))
+		}
+		if _, err := s.TTL.Duration(); err != nil {
+			return fmt.Errorf("ttl: %w", err)
+		}
+	}
+	return nil
+}
+
+func errorAt(text []byte, offset int, err error) error {
+	before := text[:offset]
+	line := 1 + bytes.Count(before, []byte("\n")) + bytes.Count(before, []byte("\r")) - bytes.Count(before, []byte("\r\n"))
+	return &input.Error{Line: line, Err: errors.New(strings.Replace(err.Error(), rest.ErrBadRequest.Error()+": ", "", 1))}
+}

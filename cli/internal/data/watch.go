@@ -1,0 +1,128 @@
+package data
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+func (sh *commands) watchCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name: "watch", Usage: "print the changes of keys as they happen", ArgsUsage: "TABLE [KEYPATTERN [VALUEPATTERN]]",
+		Description: shell.JSONLines + " Each has a token; otherwise the last token is told at the end. " +
+			"With --since, or several --addr, a watch that breaks off goes on by itself, if a node answers within --timeout. " +
+			"The line 'synced' then says that it has caught up. Where the changes cannot be told any more, 'reset' and all entries come before that. " +
+			"If you poll with --since and --count, only a token from 'synced' on is sure to get you further.",
+		Flags: shell.WithReadFlags(
+			&cli.StringFlag{Name: "since", Usage: "begin with what has changed since this `TOKEN` of any node, since now, or since start: with all entries"},
+			prefixFlag(),
+			jsonKeyFlag(),
+			&cli.IntFlag{Name: "count", Usage: "end after this many `CHANGES`", DefaultText: "never"},
+		),
+		Action: sh.watch,
+	}, "kvnode watch carts 'a*'", "kvnode watch carts --count 1 --output json")
+}
+
+func (sh *commands) watch(c *cli.Context) error {
+	table, pattern, err := sh.tableAndPattern(c)
+	if err == nil {
+		pattern.Key, err = orPrefix(c, pattern.Key)
+	}
+	switch pattern.Key = cmp.Or(pattern.Key, "*"); {
+	case err != nil:
+		return err
+	case c.IsSet("since") && strings.TrimSpace(c.String("since")) == "":
+		return shell.Usagef("--since is empty: give the token of a change, now or start")
+	}
+	return sh.Stream(c, func(ctx context.Context, client *rest.Client) error {
+		changes, err := subscribe(ctx, c, client, table, pattern)
+		if err == nil {
+			sh.Notef("watching %s: interrupt to end", table)
+			err = sh.showChanges(c, changes)
+		}
+		if err == nil || errors.Is(ctx.Err(), context.Canceled) {
+			return nil // an interrupt is how a watch ends
+		}
+		return fmt.Errorf("watch %s: %w", shell.Quoted(table), err)
+	})
+}
+
+// orPrefix returns a glob, or the one for --prefix.
+func orPrefix(c *cli.Context, glob string) (string, error) {
+	switch prefix := c.String("prefix"); {
+	case prefix == "":
+		return glob, nil
+	case glob != "":
+		return "", shell.Usagef("give --prefix or a pattern of keys, not both")
+	default:
+		return rest.PrefixGlob(prefix), nil
+	}
+}
+
+func subscribe(ctx context.Context, c *cli.Context, client *rest.Client, table string, p kv.Pattern) (iter.Seq2[kv.Change, error], error) {
+	if c.IsSet("since") || len(shell.AddrsOf(c)) > 1 {
+		changes, err := client.Follow(ctx, table, p, c.String("since"), c.Duration("timeout"))
+		if c.IsSet("since") || !errors.Is(err, rest.ErrOlderNode) {
+			return changes, err
+		}
+	}
+	return client.Watch(ctx, table, p)
+}
+
+func (sh *commands) showChanges(c *cli.Context, changes iter.Seq2[kv.Change, error]) error {
+	seen, token := 0, ""
+	defer func() {
+		if token != "" && c.String("output") != "json" {
+			sh.Notef("go on with --since %s", token)
+		}
+	}()
+	for change, err := range changes {
+		if err == nil {
+			err = sh.showChange(c, change)
+		}
+		if err != nil {
+			return err
+		}
+		if token = change.Token; change.Mark != "" {
+			continue
+		}
+		if seen++; seen == c.Int("count") {
+			break
+		}
+	}
+	return nil
+}
+
+// siblingsEnd ends the line of a key with siblings. A value that ends so is quoted.
+const siblingsEnd = " siblings)"
+
+// showChange prints a change: for people so that the key ends at the first space, unless it is quoted, and the value with the line.
+func (sh *commands) showChange(c *cli.Context, change kv.Change) error {
+	var line string
+	switch {
+	case c.String("output") == "json":
+		return sh.ShowLine(rest.NewChangeJSON(change))
+	case change.Mark == kv.Progressed:
+		return nil
+	case change.Mark != "":
+		line = shell.Cell(change.Mark)
+	case change.Deleted:
+		line = "delete " + shell.KeyWord(change.Entry.Key)
+	default:
+		line = "put " + shell.KeyWord(change.Entry.Key) + " " + shell.DisplayText(change.Entry.Value, func(s string) bool { return shell.IsUnambiguous(s) && !strings.HasSuffix(s, siblingsEnd) })
+	}
+	if len(change.Entry.Siblings) > 1 {
+		line += fmt.Sprintf(" (%s, %d%s", shell.Cell(change.Entry.State), len(change.Entry.Siblings), siblingsEnd)
+	}
+	_, err := fmt.Fprintln(sh.Stdout, line)
+	return shell.WrapOutputError(err)
+}

@@ -1,0 +1,272 @@
+package data
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+func ackFlag() cli.Flag {
+	return &cli.StringFlag{Name: "ack", Usage: "`LEVEL` to wait for: " + shell.AckLevels, DefaultText: "the table's"}
+}
+
+func writeFlags(more ...cli.Flag) []cli.Flag {
+	return append([]cli.Flag{
+		ackFlag(), shell.IdempotencyKeyFlag(),
+		&cli.StringFlag{Name: "context", Usage: "replace only what the read with this `TOKEN` has seen"},
+		&cli.StringFlag{Name: "if-unchanged", Usage: "write only when nothing was written since the read with this `TOKEN`"},
+	}, more...)
+}
+
+func (sh *commands) putCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name: "put", Usage: "store a value, or many from a file", ArgsUsage: "TABLE KEY VALUE | TABLE --from FILE",
+		Description: "The value '-' is read from stdin. --from reads CSV or TSV with a header, or JSON like {\"key\":\"k\",\"value\":\"v\"}, one after the other or in an\n" +
+			"array, as 'kvnode match' prints them; bytes that are not text are in \"key_base64\" and \"value_base64\". Of a key that comes twice the last entry counts.\n" +
+			"An entry expires as its \"ttl\", \"expires\" or \"persistent\" says; --ttl is for the others. Other columns are skipped.",
+		Flags: append(writeFlags(
+			&cli.BoolFlag{Name: "if-absent", Usage: "write only when the key is absent"},
+			&cli.StringFlag{Name: "ttl", Usage: "`TIME` after which the key ends: " + shell.TTLValues, DefaultText: "the table's"},
+		), importFlags()...),
+		Action: sh.put,
+	}, "kvnode put carts alice 2 --ack one", "kvnode put carts --from carts.jsonl")
+}
+
+func (sh *commands) delCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name: "del", Usage: "delete keys; an absent one is no error", ArgsUsage: "TABLE KEY... | TABLE --match PATTERN",
+		Description: "With --match, --prefix or --json-key it first says how many keys that is, shows a few, and asks. Without a terminal it needs --yes.",
+		Flags: writeFlags(
+			&cli.StringFlag{Name: "match", Usage: "the keys that this `PATTERN` selects, as in 'kvnode match'"},
+			prefixFlag(),
+			jsonKeyFlag(),
+			&cli.BoolFlag{Name: "yes", Usage: "do not ask"},
+		),
+		Action: sh.del,
+	}, "kvnode del carts alice bob", "kvnode del carts -- -alice")
+}
+
+func (sh *commands) put(c *cli.Context) error {
+	opts, err := sh.writeOptions(c)
+	if err != nil {
+		return err
+	}
+	if c.IsSet("from") && c.IsSet(shell.IdempotencyKeyName) {
+		return shell.Usagef("--from sends many writes, and --%s names one: leave it out, or use 'kvnode txn --from'", shell.IdempotencyKeyName)
+	}
+	if c.IsSet("from") {
+		return sh.putFrom(c, opts)
+	}
+	if c.NArg() == 2 && looksLikeFile(c.Args().Get(1)) {
+		return shell.Usagef("VALUE is missing: to import the file, run 'kvnode put %s --from %s'", shell.QuoteArg(c.Args().First()), shell.QuoteArg(c.Args().Get(1)))
+	}
+	args, err := shell.Operands(c, "TABLE KEY VALUE")
+	if err := cmp.Or(refuseImportFlags(c), err); err != nil {
+		return err
+	}
+	table, key, value := args[0], args[1], []byte(args[2])
+	if args[2] == "-" {
+		if value, err = io.ReadAll(shell.Interruptible(c.Context, sh.Stdin)); err != nil {
+			return fmt.Errorf("read value from stdin: %w", err)
+		}
+	}
+	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		written, err := client.Put(ctx, table, []kv.KV{{Key: key, Value: value}}, opts...)
+		if c.Bool("if-absent") && rest.ProblemOf(err).Code == "conflict" {
+			err = &shell.RewordedError{Message: "conflict: the key exists already", Err: err}
+		}
+		if err != nil {
+			return &shell.KeyError{Step: fmt.Sprintf("put %s into %s", shell.Quoted(key), shell.Quoted(table)), Table: table, Key: key, Err: err}
+		}
+		return sh.showWritten(c, "replaced", []string{key}, written)
+	})
+}
+
+// looksLikeFile reports whether an argument may have been meant for --from.
+func looksLikeFile(arg string) bool {
+	if slices.Contains([]string{".csv", ".tsv", ".json", ".jsonl", ".ndjson"}, strings.ToLower(filepath.Ext(arg))) {
+		return true
+	}
+	info, err := os.Stat(arg)
+	return err == nil && !info.IsDir()
+}
+
+func (sh *commands) del(c *cli.Context) error {
+	opts, err := sh.writeOptions(c)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(SelectingFlags(), c.IsSet) {
+		if c.IsSet(shell.IdempotencyKeyName) {
+			return shell.Usagef("a delete by a pattern is many writes, and --%s names one: leave it out, or name the keys", shell.IdempotencyKeyName)
+		}
+		return sh.delMatching(c, opts)
+	}
+	args, err := shell.Operands(c, "TABLE KEY...")
+	if err != nil {
+		return err
+	}
+	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		written, err := client.Delete(ctx, args[0], args[1:], opts...)
+		if err != nil {
+			failed := &shell.KeyError{Step: "delete from " + shell.Quoted(args[0]), Table: args[0], Err: err}
+			if len(args) == 2 {
+				failed.Key = args[1]
+			}
+			return failed
+		}
+		if len(args) == 2 && strings.Contains(args[1], "*") {
+			sh.Notef("%s was taken as one key: --match deletes by a pattern", shell.Quoted(args[1]))
+		}
+		return sh.showWritten(c, "deleted", args[1:], written)
+	})
+}
+
+// showWritten prints the outcome of a write for programs; people see that there is no error, and which siblings are gone by it that nobody has named.
+func (sh *commands) showWritten(c *cli.Context, done string, keys []string, written kv.Written) error {
+	if c.String("output") != "json" {
+		for i, n := range written.Replaced {
+			if n > 1 && tokenOf(c, "context") == "" && tokenOf(c, "if-unchanged") == "" {
+				gone := &shell.KeyError{Table: c.Args().First(), Key: keys[i]}
+				sh.Notef("%s %d siblings of %s: %s", done, n, shell.Quoted(keys[i]), gone.ExpandHint("'kvnode conflict show TABLE KEY' shows them"))
+			}
+		}
+		return nil
+	}
+	return sh.Show(c, rest.NewWrittenJSON(keys, written, false), func(*shell.TableWriter) {})
+}
+
+func (*commands) writeOptions(c *cli.Context) ([]rest.WriteOption, error) {
+	var opts []rest.WriteOption
+	for _, flag := range []string{"context", "if-unchanged"} {
+		if c.IsSet(flag) && strings.TrimSpace(tokenOf(c, flag)) == "" {
+			return nil, shell.EmptyFlag(flag)
+		}
+	}
+	if c.IsSet("context") {
+		opts = append(opts, rest.WithContext(tokenOf(c, "context")))
+	}
+	if c.IsSet("if-unchanged") {
+		opts = append(opts, rest.IfUnchanged(tokenOf(c, "if-unchanged")))
+	}
+	if c.Bool("if-absent") {
+		opts = append(opts, rest.IfAbsent())
+	}
+	if len(opts) > 1 || len(opts) == 1 && c.IsSet("from") {
+		return nil, shell.Usagef("give one of --context, --if-unchanged and --if-absent, and none with --from")
+	}
+	if c.IsSet("ack") {
+		opts = append(opts, rest.WithAck(kv.AckLevel(c.String("ack"))))
+	}
+	if c.IsSet("ttl") {
+		ttl, err := parseTTL(c.String("ttl"))
+		if err != nil {
+			return nil, fmt.Errorf("--ttl: %w", err)
+		}
+		opts = append(opts, rest.WithTTL(ttl))
+	}
+	return opts, nil
+}
+
+// tokenOf is what a flag names a read by, also in the quotes in which an ETag comes.
+func tokenOf(c *cli.Context, flag string) string { return strings.Trim(c.String(flag), `"`) }
+
+// delMatching says how many keys a pattern selects, and deletes them if that is wanted.
+func (sh *commands) delMatching(c *cli.Context, opts []rest.WriteOption) error {
+	args, err := shell.OperandsWithFlag(c, "TABLE", "--match PATTERN")
+	if err != nil {
+		return err
+	}
+	table := args[0]
+	pattern, err := deletePattern(c)
+	if err != nil {
+		return err
+	}
+	return sh.Stream(c, func(ctx context.Context, client *rest.Client) error {
+		n, err := client.Count(ctx, table, kv.Query{Pattern: pattern})
+		if err == nil && n > 0 && !c.Bool("yes") {
+			err = sh.noteSample(ctx, client, table, pattern)
+		}
+		if err != nil {
+			return &shell.KeyError{Step: "count in " + shell.Quoted(table), Table: table, Err: err}
+		}
+		sh.noteSelectionMistake(c, n)
+		if err := sh.confirm(c, fmt.Sprintf("delete %s of %s", shell.Plural(n, "key"), shell.Quoted(table)), n > 0); err != nil {
+			return err
+		}
+		if n > 0 {
+			if n, err = client.DeleteMatching(ctx, table, pattern, opts...); err != nil {
+				return &shell.KeyError{Step: "delete from " + shell.Quoted(table), Table: table, Err: err}
+			}
+		}
+		return sh.Show(c, rest.CountJSON{Count: n}, func(w *shell.TableWriter) { w.Row("deleted " + shell.Plural(n, "key")) })
+	})
+}
+
+// noteSample names the first few keys that a pattern selects.
+func (sh *commands) noteSample(ctx context.Context, client *rest.Client, table string, p kv.Pattern) error {
+	const few = 5
+	page, err := client.ScanPage(ctx, table, kv.Query{Pattern: p, Limit: few, KeysOnly: true})
+	if err != nil {
+		return err
+	}
+	var keys []string
+	for _, e := range page.Entries {
+		keys = append(keys, shell.Quoted(e.Key))
+	}
+	if page.Next != "" {
+		keys = append(keys, "…")
+	}
+	sh.Notef("selected: %s", shell.JoinList(keys))
+	return nil
+}
+
+// deletePattern reads which keys are to go. An empty flag is most likely a variable that is not set.
+func deletePattern(c *cli.Context) (kv.Pattern, error) {
+	for _, flag := range SelectingFlags() {
+		if c.IsSet(flag) && c.String(flag) == "" {
+			return kv.Pattern{}, shell.Usagef("--%s is empty: --match '*' deletes all keys", flag)
+		}
+	}
+	if c.IsSet("context") || c.IsSet("if-unchanged") {
+		return kv.Pattern{}, shell.Usagef("--context and --if-unchanged are for one key, not for a pattern")
+	}
+	if looksLikeJSONArray(c.String("match")) {
+		return kv.Pattern{}, shell.Usagef("--match: %s", jsonKeyHint)
+	}
+	glob, err := orPrefix(c, c.String("match"))
+	return kv.Pattern{Key: glob, JSONKey: c.String("json-key")}, err
+}
+
+// confirm returns nil when --yes is given, or a person at the terminal agrees or need not be asked.
+// A script needs --yes in any case: it should not begin to fail on the day that a key matches.
+func (sh *commands) confirm(c *cli.Context, what string, matters bool) error {
+	switch in, isFile := sh.Stdin.(*os.File); {
+	case c.Bool("yes"):
+		sh.Notef("going to %s", what)
+		return nil
+	case !isFile || !shell.IsTerminal(in) || !shell.IsTerminal(sh.Stderr):
+		return shell.Usagef("this would %s, and there is no terminal to ask at: add --yes", what)
+	case !matters:
+		return nil
+	}
+	_, _ = fmt.Fprintf(sh.Stderr, "%s? [y/N] ", what)
+	answer, _ := bufio.NewReader(shell.Interruptible(c.Context, sh.Stdin)).ReadString('\n') // no answer is a no
+	if answer = strings.ToLower(strings.TrimSpace(answer)); answer != "y" && answer != "yes" {
+		return errors.New("nothing was deleted")
+	}
+	return nil
+}

@@ -1,0 +1,228 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/goccy/go-yaml"
+	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/parser"
+	"github.com/goccy/go-yaml/token"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/input"
+)
+
+const (
+	// maxConfigBytes bounds a configuration file.
+	maxConfigBytes = 64 << 10
+	// maxConfigNesting bounds what may open a list or a map: the parser's memory grows with the
+	// square of their depth.
+	maxConfigNesting = 1000
+)
+
+// configFile is a YAML file that maps the names of settings to values, or to lists of them. A value
+// is the text that stands there, as on a command line: a node may be called 007, or no.
+type configFile struct {
+	path  string
+	lines []string
+	given map[string][]sourcedValue
+}
+
+// readConfigFile returns the values of a file, by setting; an empty path is no file.
+func readConfigFile(path string) (map[string][]sourcedValue, error) {
+	f := &configFile{path: path, given: map[string][]sourcedValue{}}
+	if path == "" {
+		return f.given, nil
+	}
+	text, err := configText(path)
+	if err != nil {
+		return nil, fmt.Errorf("read the configuration: %w", err)
+	}
+	return f.given, f.parse(text)
+}
+
+// configText returns the text of a file in UTF-8, with lines that end in LF.
+func configText(path string) (string, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	raw, err := io.ReadAll(io.LimitReader(file, maxConfigBytes+1))
+	if err := errors.Join(err, file.Close()); err != nil {
+		return "", err
+	}
+	if len(raw) > maxConfigBytes {
+		return "", fmt.Errorf("%s has more than %d KiB: is it the right file?", path, maxConfigBytes>>10)
+	}
+	if raw, err = input.Text(raw); err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
+	}
+	text := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(raw))
+	if len(regexp.MustCompile(`[\[{]|[-?:]\s`).FindAllStringIndex(text, -1)) > maxConfigNesting {
+		return "", fmt.Errorf("%s has more than %d keys, list items and brackets: is it the right file?", path, maxConfigNesting)
+	}
+	return text, nil
+}
+
+func (f *configFile) parse(text string) error {
+	f.lines = strings.Split(text, "\n")
+	if i := slices.IndexFunc(f.lines, func(line string) bool { return !utf8.ValidString(line) }); i >= 0 {
+		return fmt.Errorf("%s:%d: this is not UTF-8: save the file as UTF-8", f.path, i+1)
+	}
+	tree, err := parser.ParseBytes([]byte(text), 0)
+	if wrong, ok := errors.AsType[yaml.Error](err); ok && wrong.GetToken() != nil {
+		at := f.at(wrong.GetToken())
+		return at.errorf("%s%s", redactCredentials(wrong.GetMessage()), syntaxHint(f.lines[at.line-1]))
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", f.path, err)
+	}
+	for _, document := range tree.Docs {
+		if err := f.parseDocument(document.Body); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+const backslashHint = "a backslash begins an escape within double quotes, so put the path in single ones"
+
+// syntaxHint says how to mend a line that is no YAML, if its mistake is a common one.
+func syntaxHint(line string) string {
+	for _, common := range [][2]string{
+		{`\x{a0}`, "replace the no-break space in this line by a plain one"},
+		{`: +"[^"]*\\`, backslashHint},
+		{`^ *\t`, "indent with spaces, not with tabs"},
+		{`^[\w-]+(:\S| *=)`, "write a colon and a space behind the key"},
+		{`: +-\s*(#|$)|\]:\d`, "put the value in quotes"},
+	} {
+		if regexp.MustCompile(common[0]).MatchString(line) {
+			return ": " + common[1]
+		}
+	}
+	return ""
+}
+
+func (f *configFile) parseDocument(body ast.Node) error {
+	switch body := body.(type) {
+	case nil, *ast.NullNode, *ast.DirectiveNode:
+		return nil
+	case *ast.MappingNode:
+		if len(f.given) > 0 {
+			return f.at(body.GetToken()).errorf("this is a second document: remove the '---' before it")
+		}
+		for _, pair := range body.Values {
+			if err := f.parsePair(pair); err != nil {
+				return err
+			}
+		}
+		return nil
+	default: // it may be a file with a secret, so the line is not shown
+		return fmt.Errorf("%s:%d: write one setting a line, with a colon and a space, as in 'name: a'", f.path, f.at(body.GetToken()).line)
+	}
+}
+
+func (f *configFile) parsePair(pair *ast.MappingValueNode) error {
+	s, err := f.settingAt(pair.Key.GetToken())
+	if err != nil {
+		return err
+	}
+	f.given[s.name] = nil
+	nodes := []ast.Node{pair.Value}
+	if list, ok := pair.Value.(*ast.SequenceNode); ok && s.isList() {
+		nodes = list.Values
+	}
+	for _, node := range nodes {
+		if err := f.parseValue(s, node); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// settingAt returns the setting that a key names.
+func (f *configFile) settingAt(key *token.Token) (setting, error) {
+	var names []string
+	for _, s := range defaultOptions().settings() {
+		if s.name == key.Value {
+			return s, nil
+		}
+		names = append(names, s.name)
+	}
+	hint := "the keys are the flags of 'kvnode start --help'"
+	plain := strings.TrimPrefix(strings.ToLower(strings.TrimLeft(key.Value, "-")), "kvnode_")
+	plain = strings.ReplaceAll(plain, "_", "-")
+	if guess := cmp.Or(shell.Nearest(names, plain), shell.Nearest(names, plain+"-file")); guess != "" {
+		hint = "did you mean " + guess + "?"
+	}
+	return setting{}, f.at(key).errorf("unknown setting %s: %s", shell.Quoted(redactCredentials(key.Value)), hint)
+}
+
+func (f *configFile) parseValue(s setting, node ast.Node) error {
+	at, text := f.at(node.GetToken()), node.GetToken().Value
+	switch node := node.(type) {
+	case *ast.StringNode, *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode:
+	case *ast.LiteralNode:
+		text = strings.TrimSpace(node.Value.Value)
+	case *ast.NullNode:
+		text = ""
+	default:
+		return at.errorf("%s takes a plain value: put it in quotes if it begins with one of - [ { & * !", s.name)
+	}
+	texts := []string{text}
+	switch {
+	case s.isList():
+		texts = strings.Fields(strings.ReplaceAll(text, ",", " "))
+	case text == "": // a template that leaves users empty must not start a node that is open to all
+		return at.errorf("%s has no value: give one, or remove the line", s.name)
+	case !s.isPath():
+	case strings.ContainsFunc(text, unicode.IsControl):
+		return at.errorf("%s has a control character: %s", s.name, backslashHint)
+	case strings.HasPrefix(text, "~/"):
+		return at.errorf("%s begins with ~, which only a shell understands: write the whole path", s.name)
+	case !filepath.IsAbs(text):
+		texts[0] = filepath.Join(filepath.Dir(f.path), text)
+	}
+	for _, text := range texts {
+		v := sourcedValue{text: text, source: fromFile, at: at}
+		if err := s.set(text); err != nil { // a mistake also where a flag overrides it
+			return v.locateError(s, err)
+		}
+		f.given[s.name] = append(f.given[s.name], v)
+	}
+	return nil
+}
+
+func (f *configFile) at(t *token.Token) filePosition {
+	return filePosition{file: f, line: min(max(t.Position.Line, 1), len(f.lines)), column: max(t.Position.Column, 1)}
+}
+
+// filePosition is a place in a configuration file, counted from 1.
+type filePosition struct {
+	file         *configFile
+	line, column int
+}
+
+// errorf returns an error that shows the line, and a caret below the place. It shows no other line,
+// and of this one nothing that looks like a secret.
+func (p filePosition) errorf(format string, args ...any) error {
+	line := strings.ReplaceAll(p.file.lines[p.line-1], "\t", " ")
+	line = regexp.MustCompile(`(?i)((?:secret|pass|password|token|key)["']?\s*[:=]\s*)\S.*`).ReplaceAllString(line, "${1}"+redacted)
+	key := regexp.MustCompile(`^[\w -]+: `).FindString(line)
+	shown := []rune(key + redactCredentials(line[len(key):]))
+	caret := min(p.column-1, len(shown))
+	from := max(0, caret-shell.MaxCell)
+	shown = shown[from:min(len(shown), caret+shell.MaxCell)]
+	return &shell.FileError{Message: fmt.Sprintf("%s:%d:%d: %s\n%5d | %s\n      | %*s",
+		p.file.path, p.line, p.column, fmt.Sprintf(format, args...), p.line, string(shown), caret-from+1, "^")}
+}

@@ -1,0 +1,74 @@
+package node
+
+import (
+	"runtime"
+	"runtime/debug"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestCollectorHasRoomByWhatACollectionCosts(t *testing.T) {
+	t.Parallel()
+	for h, want := range map[heapStats]int{
+		{}:                                  400,
+		{live: 16 << 20, scanned: 8 << 20}:  200,
+		{live: 200 << 20, scanned: 8 << 20}: 16,
+		{live: 8 << 30, scanned: 100 << 20}: 12,
+		{live: 8 << 30, scanned: 9 << 30}:   50,
+	} {
+		require.Equal(t, want, h.percent(), "%+v", h)
+	}
+}
+
+func TestCollectorGivesMemoryBackOnceAfterWork(t *testing.T) {
+	t.Parallel()
+	var p gcTuner
+	var h heapStats
+	var released []int
+	for second, bytes := range []uint64{1000, 50 << 20, 50 << 20, 1000, 1000, 2 << 20, 1000, 20 << 20, 1000} {
+		if h.allocated += bytes; p.hasBecomeIdle(h) {
+			released = append(released, second)
+		}
+	}
+	require.Equal(t, []int{3, 8}, released)
+}
+
+func TestCollectorReturnsALargeHeapThoughNothingIsAllocated(t *testing.T) {
+	t.Parallel()
+	for held, want := range map[uint64]int{10 << 20: 0, 350 << 20: 2} {
+		var p gcTuner
+		releases := 0
+		for range 2 * time.Minute / idleInterval {
+			if p.isOverdue(heapStats{held: held}) {
+				releases++
+			}
+		}
+		require.Equal(t, want, releases)
+	}
+}
+
+func TestCollectorFollowsTheHeapUnlessItsPaceIsChosen(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(defaultPercent))
+	percent := func() int { return int(runtimeMetric("/gc/gogc:percent")) }
+	for name, value := range map[string]string{"GOGC": "100", "GOMEMLIMIT": "1GiB"} {
+		t.Setenv(name, value)
+		stop := tuneGC()
+		require.Equal(t, defaultPercent, percent())
+		stop()
+		t.Setenv(name, "")
+	}
+	if isGCConfigured() {
+		t.Skip("the tests were started with GOMEMLIMIT")
+	}
+	stop := tuneGC()
+	values := make([]byte, 4*minHeadroom)
+	require.Eventually(t, func() bool {
+		runtime.GC()
+		return percent() < 30
+	}, time.Minute, time.Millisecond)
+	runtime.KeepAlive(values)
+	stop()
+	require.Equal(t, defaultPercent, percent())
+}

@@ -1,0 +1,63 @@
+package node
+
+import (
+	"regexp"
+	"runtime"
+	"strings"
+	"unsafe"
+)
+
+// natsURL is the only setting whose value may be a secret; the others name files.
+const (
+	natsURL     = "nats-url"
+	natsURLFile = "nats-url-file"
+)
+
+// redacted stands where a secret is left out.
+const redacted = "xxxxx"
+
+// credentialRanges returns where users and passwords, or tokens, begin and end in a list of URLs. They may
+// hold any character, so in doubt it takes too much.
+func credentialRanges(urls string) [][2]int {
+	var found [][2]int
+	begin := 0
+	schemes := regexp.MustCompile(`\b(nats|tls|wss?|https?)://`).FindAllStringIndex(urls, -1)
+	for _, next := range append(schemes, []int{len(urls), len(urls)}) {
+		if length := strings.LastIndex(urls[begin:next[0]], "@"); length > 0 {
+			found = append(found, [2]int{begin, begin + length})
+		}
+		begin = next[1]
+	}
+	return found
+}
+
+// redactCredentials returns a list of URLs as anybody may see it.
+func redactCredentials(urls string) string {
+	var b strings.Builder
+	done := 0
+	for _, login := range credentialRanges(urls) {
+		b.WriteString(urls[done:login[0]] + redacted)
+		done = login[1]
+	}
+	return b.String() + urls[done:]
+}
+
+// RedactArgs returns a copy of the arguments of the process, and overwrites the logins of
+// --nats-url in the originals. On Unix these are the very bytes that lists of processes show; they
+// must be os.Args as the runtime has made them.
+func RedactArgs(args []string) []string {
+	copied := make([]string, len(args))
+	for i, arg := range args {
+		copied[i] = strings.Clone(arg)
+		urls, joined := strings.CutPrefix(strings.TrimLeft(arg, "-"), natsURL+"=")
+		follows := i > 0 && strings.TrimLeft(args[i-1], "-") == natsURL
+		if !joined && !follows || runtime.GOOS == "windows" {
+			continue
+		}
+		memory := unsafe.Slice(unsafe.StringData(urls), len(urls))
+		for _, login := range credentialRanges(urls) {
+			copy(memory[login[0]:], strings.Repeat("x", login[1]-login[0]))
+		}
+	}
+	return copied
+}

@@ -1,0 +1,237 @@
+package node
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/units"
+)
+
+// nodeOptions are what the settings of a node set.
+type nodeOptions struct {
+	kvnode.Config
+
+	logLevel    slog.Level
+	natsURLFile string
+}
+
+func defaultOptions() *nodeOptions {
+	o := &nodeOptions{Config: kvnode.DefaultConfig()}
+	o.AwaitOthers = true
+	return o
+}
+
+// setting is one flag of start, which is a variable and a key of the configuration file too.
+type setting struct {
+	name  string
+	field string // of kvnode.Config, by which errors and reloads name it
+	into  any    // points to the value
+	usage string // empty: the help does not show it, and it has no variable
+}
+
+// settings returns the settings that write to o.
+func (o *nodeOptions) settings() []setting {
+	return []setting{
+		{"name", "Name", &o.Name, "`NAME` of this node, unique in the cluster"},
+		{"http", "HTTP", &o.HTTP, "`HOST:PORT` of the HTTP API, '-' for none; port 0 takes a free one"},
+		{"route", "Route", &o.Route, "`HOST:PORT` where other nodes connect; port 0 takes a free one"},
+		{"advertise", "Advertise", &o.Advertise, "`HOST:PORT` that other nodes are told instead of --route"},
+		{"join", "Join", &o.Join, "`HOST:PORT` of another node's route; repeat it or separate by commas"},
+		{"dial", "Dial", &o.Dial, ""},
+		{"cluster", "Cluster", &o.Cluster, "`NAME` of the cluster; others are refused"},
+		{"data", "DataDir", &o.DataDir, "`DIRECTORY` for tables on disc, handlers and known members; see --storage"},
+		{"storage", "Storage", (*string)(&o.Storage), "`WHERE` tables are kept that are created here and do not say: memory, or disc, which is in --data"},
+		{natsURL, "NATSURL", &o.NATSURL, "`URL` of an external NATS cluster to use instead of the embedded one; one with a password belongs in --nats-url-file"},
+		{"on-trap", "OnTrap", &o.OnTrap, "`WHAT` follows a handler's trap: restart within the process, or exit with code 70 once a ready peer has everything that this node holds, else restart"},
+		{"ready-wait", "ReadyWait", &o.ReadyWait, "`TIME` to wait for other nodes before this one serves alone"},
+		{"late-bytes", "LateBytes", &o.LateBytes, "`BYTES` of overwritten values to remember, for ten minutes, so that a write is merged with what its author read"},
+		{"forget-after", "ForgetAfter", &o.ForgetAfter, "`TIME` after which a member that is away is forgotten"},
+		{"forget-on-leave", "ForgetOnLeave", &o.ForgetOnLeave, "take this node out of the members when it is interrupted, but not when it restarts for a trap; for nodes that others with new names replace"},
+		{"stale-after", "StaleAfter", &o.StaleAfter, "`TIME` after which connections on which nothing comes are dialled anew; links slower than 2 Mbit/s need more"},
+		{"log-level", "", &o.logLevel, "least `LEVEL` to log: debug, info, warn, error"},
+		{"users", "UsersFile", &o.UsersFile, "`FILE` that says who may do what, made by 'kvnode user add'; without it everybody may do everything"},
+		{"open-metrics", "OpenMetrics", &o.OpenMetrics, "serve /metrics without a login"},
+		{"allow-origin", "AllowOrigins", &o.AllowOrigins, "`ORIGIN` of a web page that may read from and write to a node on loopback without users; repeat it or separate by commas"},
+		{"max-connections", "MaxConnections", &o.MaxConnections, "`NUMBER` of connections that the HTTP API keeps open at most"},
+		{"tls-cert", "TLS.Cert", &o.TLS.Cert, "`FILE` with the certificate of the HTTP API, which then speaks HTTPS"},
+		{"tls-key", "TLS.Key", &o.TLS.Key, "`FILE` with the key of --tls-cert"},
+		{"tls-ca", "TLS.CA", &o.TLS.CA, "`FILE` with the authority of clients' certificates, and of the other nodes' --tls-cert"},
+		{"tls-require-client-cert", "RequireClientCert", &o.RequireClientCert, "refuse clients without a certificate from --tls-ca"},
+		{"cluster-secret-file", "ClusterSecretFile", &o.ClusterSecretFile, "`FILE` with a secret that all nodes share: routes get TLS, and strangers stay out"},
+		{"route-cert", "RouteTLS.Cert", &o.RouteTLS.Cert, "`FILE` with this node's certificate for routes, instead of a cluster secret"},
+		{"route-key", "RouteTLS.Key", &o.RouteTLS.Key, "`FILE` with the key of --route-cert"},
+		{"route-ca", "RouteTLS.CA", &o.RouteTLS.CA, "`FILE` with the authority of all nodes' --route-cert"},
+		{natsURLFile, "", &o.natsURLFile, "`FILE` that holds the value of --nats-url"},
+		{"nats-creds", "NATSCredentialsFile", &o.NATSCredentialsFile, "`FILE` with the credentials of a user of the external NATS"},
+		{"nats-cert", "NATSTLS.Cert", &o.NATSTLS.Cert, "`FILE` with the certificate that the external NATS is shown"},
+		{"nats-key", "NATSTLS.Key", &o.NATSTLS.Key, "`FILE` with the key of --nats-cert"},
+		{"nats-ca", "NATSTLS.CA", &o.NATSTLS.CA, "`FILE` with the authority of the external NATS's certificate"},
+	}
+}
+
+// nodeFlags are the flags of the commands that read a node's configuration.
+func nodeFlags() []cli.Flag {
+	flags := []cli.Flag{&cli.StringFlag{
+		Name: "config", EnvVars: []string{"KVNODE_CONFIG"},
+		Usage: "YAML `FILE` whose keys are the names of these flags; flags win over variables, variables over the file",
+	}}
+	for _, s := range defaultOptions().settings() {
+		flags = append(flags, s.flag())
+	}
+	return flags
+}
+
+// settingOf names the setting for a field of kvnode.Config.
+func settingOf(field string) string {
+	for _, s := range new(nodeOptions).settings() {
+		if s.field == field {
+			return s.name
+		}
+	}
+	return field
+}
+
+func (s setting) variable() string {
+	return "KVNODE_" + strings.ToUpper(strings.ReplaceAll(s.name, "-", "_"))
+}
+
+func (s setting) isPath() bool {
+	return strings.Contains(s.usage, "`FILE`") || strings.Contains(s.usage, "`DIRECTORY`")
+}
+
+func (s setting) isList() bool {
+	_, ok := s.flag().(*cli.StringSliceFlag)
+	return ok
+}
+
+// flag declares the setting, with its present value as the default.
+func (s setting) flag() cli.Flag {
+	variables := []string{s.variable()}
+	switch into := s.into.(type) {
+	case *[]string:
+		return &cli.StringSliceFlag{Name: s.name, EnvVars: variables, Usage: s.usage}
+	case *map[string]string:
+		return &cli.StringSliceFlag{Name: s.name, Hidden: true}
+	case *bool:
+		return &cli.BoolFlag{Name: s.name, EnvVars: variables, Usage: s.usage}
+	case *time.Duration:
+		return &cli.DurationFlag{Name: s.name, EnvVars: variables, Usage: s.usage, Value: *into}
+	case *int64:
+		return &cli.Uint64Flag{Name: s.name, EnvVars: variables, Usage: s.usage, Value: uint64(*into), DefaultText: fmt.Sprintf("%d MiB", *into>>20)}
+	case *int:
+		return &cli.IntFlag{Name: s.name, EnvVars: variables, Usage: s.usage, Value: *into}
+	default:
+		return &cli.StringFlag{Name: s.name, EnvVars: variables, Usage: s.usage, Value: fmt.Sprint(s.value())}
+	}
+}
+
+// value returns what the setting holds, as a file would say it, and without secrets.
+func (s setting) value() any {
+	switch into := s.into.(type) {
+	case *string:
+		if s.name == natsURL {
+			return redactCredentials(*into)
+		}
+		return *into
+	case *[]string:
+		return append([]string{}, *into...)
+	case *map[string]string:
+		return *into
+	case *bool:
+		return *into
+	case *int64:
+		return *into
+	case *int:
+		return *into
+	default:
+		return strings.ToLower(fmt.Sprint(into))
+	}
+}
+
+// set takes a value, or one more element of a list. Its errors begin with the flag.
+func (s setting) set(text string) error {
+	if on, ok := s.into.(*bool); ok {
+		return s.setSwitch(on, text)
+	}
+	err := cmp.Or(shell.CheckValue(shell.WithUnits(s.flag()), s.name, text), s.checkFileName(text))
+	if err != nil {
+		return err
+	}
+	switch into := s.into.(type) {
+	case *string:
+		*into = text
+	case *[]string:
+		*into = append(*into, text)
+	case *map[string]string:
+		return s.addDialOverride(into, text)
+	case *int:
+		if *into, err = strconv.Atoi(text); *into == 0 { // to a Config, zero is the default
+			return shell.Usagef("--%s 0: use a positive number", s.name)
+		}
+	case *int64:
+		if *into, err = units.ParseBytes(text); *into == 0 {
+			return shell.Usagef("--%s 0: use a positive number of bytes", s.name)
+		}
+	case *time.Duration:
+		usual := strings.TrimSuffix(into.String(), "0m0s")
+		if *into, err = units.ParseDuration(text); *into == 0 {
+			return shell.Usagef("--%s 0s: use a positive time such as %s", s.name, usual)
+		}
+	case *slog.Level:
+		if into.UnmarshalText([]byte(text)) != nil {
+			return shell.Usagef("--%s is debug, info, warn or error, not %s", s.name, shell.Quoted(text))
+		}
+	}
+	return err
+}
+
+// checkFileName refuses what names no file. An empty flag is most likely a variable that is not set,
+// and would switch off what the configuration file asks for.
+func (s setting) checkFileName(text string) error {
+	switch {
+	case !strings.Contains(s.usage, "`FILE`"):
+	case text == "":
+		return emptyFileFlag(s.name)
+	case strings.ContainsFunc(text, unicode.IsControl):
+		return shell.Usagef("--%s has a control character: give the name of a file", s.name)
+	}
+	return nil
+}
+
+func emptyFileFlag(name string) error {
+	return shell.Usagef("--%s is empty: name a file, or leave the flag out", name)
+}
+
+func (s setting) setSwitch(on *bool, text string) error {
+	switch strings.ToLower(text) {
+	case "true", "yes", "on", "1":
+		*on = true
+	case "false", "no", "off", "0":
+		*on = false
+	default:
+		return shell.Usagef("--%s is true or false, not %s", s.name, shell.Quoted(text))
+	}
+	return nil
+}
+
+// addDialOverride reads an address, and the one that is dialled in its place.
+func (s setting) addDialOverride(overrides *map[string]string, text string) error {
+	addr, instead, ok := strings.Cut(text, "=")
+	if !ok {
+		return shell.Usagef("--%s %s: use HOST:PORT=HOST:PORT", s.name, shell.Quoted(text))
+	}
+	if *overrides == nil {
+		*overrides = map[string]string{}
+	}
+	(*overrides)[addr] = instead
+	return nil
+}

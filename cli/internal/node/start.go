@@ -1,0 +1,165 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/signal"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/coreos/go-systemd/v22/daemon"
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/cli/internal/shell"
+)
+
+// closeTimeout bounds the leaving of a cluster.
+const closeTimeout = 15 * time.Second
+
+func (sh *commands) startCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name:        "start",
+		Usage:       "run a node until it is interrupted",
+		Description: "SIGHUP makes the node read its configuration, users, certificates and cluster secret again.",
+		Flags:       nodeFlags(),
+		Action:      sh.start,
+	}, "kvnode start --name a", "kvnode start --name b --http 127.0.0.1:7071 --route 127.0.0.1:6223 --join 127.0.0.1:6222")
+}
+
+func (sh *commands) start(c *cli.Context) error {
+	if err := sh.checkNodeArgs(c); err != nil {
+		return err
+	}
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP) // one that comes during the start waits; Windows has the name, and sends none
+	defer signal.Stop(hangups)
+	config, err := readConfiguration(c)
+	if err != nil {
+		return err
+	}
+	defer tuneGC()()
+	s, err := sh.openService(c.Context, config)
+	if err != nil {
+		return err
+	}
+	running, ended := context.WithCancel(c.Context)
+	var tasks sync.WaitGroup
+	tasks.Go(func() { s.announceReady(running) })
+	tasks.Go(func() { s.reloadOn(running, hangups, c) })
+	defer context.AfterFunc(c.Context, s.shutdown)()
+	err = s.node.Wait()
+	ended()
+	tasks.Wait()
+	if err != nil && !errors.Is(err, kvnode.ErrClosed) {
+		return fmt.Errorf("node %s ended: %w", config.Name, err)
+	}
+	sh.Notef("node %s ended", config.Name)
+	return nil
+}
+
+// openService opens a node and says where it listens.
+func (sh *commands) openService(ctx context.Context, config configuration) (*service, error) {
+	level := new(slog.LevelVar)
+	level.Set(config.logLevel)
+	config.Logger = sh.NodeLogger(level)
+	if source, _ := config.sourceOf(setting{name: natsURL}); source == fromFlag && len(credentialRanges(config.NATSURL)) > 0 {
+		config.Logger.Warn("other users of this machine may see a password on the command line: use --nats-url-file or KVNODE_NATS_URL")
+	}
+	node, err := kvnode.Open(ctx, config.Config)
+	if err != nil {
+		return nil, fmt.Errorf("start node %s: %w", config.Name, config.explain(err))
+	}
+	http := shell.OrDash(node.HTTPAddr())
+	if config.TLS.Cert != "" && node.HTTPAddr() != "" {
+		http = "https://" + http
+	}
+	sh.Notef("node %s of cluster %s: HTTP on %s, routes on %s", config.Name, config.Cluster, http, routesOf(node))
+	return &service{node: node, level: level, notef: sh.Notef}, nil
+}
+
+// routesOf says where the node takes routes, and where it sends others for them.
+func routesOf(node *kvnode.Node) string {
+	listens, known := shell.OrDash(node.ListenAddr()), shell.OrDash(node.RouteAddr())
+	if listens == known {
+		return listens
+	}
+	return listens + ", known to others as " + known
+}
+
+// service is a node as its operator and systemd see it: it gets ready, reloads and leaves.
+type service struct {
+	node  *kvnode.Node
+	level *slog.LevelVar
+	notef func(format string, args ...any)
+}
+
+// announceReady tells systemd when the node has caught up. It does so once, since a restart in
+// place keeps the process.
+func (s *service) announceReady(ctx context.Context) {
+	if s.node.AwaitReady(ctx) == nil {
+		s.notify(daemon.SdNotifyReady)
+	}
+}
+
+// notify does nothing unless systemd has asked for it.
+func (s *service) notify(state string) {
+	if _, err := daemon.SdNotify(false, state); err != nil {
+		s.notef("systemd cannot be told %s: %s", state, err)
+	}
+}
+
+// reloadOn reloads at each signal until ctx ends, and answers it whatever the level of the log is.
+func (s *service) reloadOn(ctx context.Context, signals <-chan os.Signal, c *cli.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-signals:
+		}
+		if outcome, err := s.reload(ctx, c); err != nil {
+			s.notef("configuration not reloaded: %s", err)
+		} else {
+			s.notef("configuration %s", outcome)
+		}
+	}
+}
+
+// reload says how far it got, and what needs a restart. After an error nothing has changed.
+func (s *service) reload(ctx context.Context, c *cli.Context) (string, error) {
+	config, err := readConfiguration(c)
+	if err != nil {
+		return "", err
+	}
+	waiting, err := s.node.Reload(ctx, config.Config)
+	if _, invalid := errors.AsType[*kvnode.ConfigError](err); invalid {
+		return "", config.explain(err)
+	}
+	s.level.Set(config.logLevel)
+	outcome := "reloaded"
+	if err != nil {
+		outcome = "partly reloaded: " + err.Error()
+	}
+	for i, field := range waiting {
+		waiting[i] = settingOf(field)
+	}
+	if len(waiting) > 0 {
+		outcome += "; these changes need a restart: " + shell.JoinList(waiting)
+	}
+	return outcome, nil
+}
+
+// shutdown ends the node in order; its Wait then returns. A close that does not end in time is said,
+// and left to the next signal.
+func (s *service) shutdown() {
+	s.notify(daemon.SdNotifyStopping)
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	if err := s.node.Close(ctx); err != nil && ctx.Err() != nil {
+		s.notef("still leaving after %s; interrupt again to stop at once", closeTimeout)
+	}
+}

@@ -1,0 +1,145 @@
+package plugin
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+// pluginRunCommands choose what judges, and tell of it.
+func (sh *commands) pluginRunCommands() []*cli.Command {
+	return []*cli.Command{
+		shell.WithExamples(&cli.Command{
+			Name: "activate", Usage: "make a module judge a table's conflicts", ArgsUsage: "TABLE [PLUGIN]",
+			Description: "PLUGIN is a name, which means its latest module, NAME@NUMBER, or a SHA-256 or the beginning of one. Every node brings along\n" +
+				shell.JoinList(kvnode.Builtins()) + ". With --shadow the module runs beside the one in force, without effect;\n" +
+				"'kvnode plugin shadow TABLE' tells what would end differently.",
+			Flags: []cli.Flag{
+				&cli.BoolFlag{Name: "shadow", Usage: "run it beside the module in force and only compare"},
+				&cli.BoolFlag{Name: "off", Usage: "with --shadow and without PLUGIN: end that"},
+			},
+			Action: sh.pluginActivate,
+		}, "kvnode plugin activate carts carts", "kvnode plugin activate sessions carts@1 --shadow"),
+		shell.WithExamples(&cli.Command{
+			Name: "shadow", Usage: "tell on which conflicts the shadow of a table would decide otherwise", ArgsUsage: "TABLE", Action: sh.pluginShadow,
+		}, "kvnode plugin shadow carts", "kvnode plugin shadow carts --output json"),
+		shell.WithExamples(&cli.Command{
+			Name: "logs", Usage: "print what the handlers of the node have printed, and why they trapped", ArgsUsage: "[PLUGIN]",
+			Description: "The node keeps some thousand lines. " + shell.JSONLines,
+			Flags:       []cli.Flag{&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "go on with what comes, also when the node restarts, until you interrupt it"}},
+			Action:      sh.pluginLogs,
+		}, "kvnode plugin logs", "kvnode plugin logs carts --output json"),
+		shell.WithExamples(&cli.Command{
+			Name: "rollback", Usage: "go back to the module that judged a table's conflicts before", ArgsUsage: "TABLE", Action: sh.pluginRollback,
+			Description: "Again and again, it goes further back; a module that was disabled by hand comes first. 'kvnode table info TABLE' lists the earlier modules.",
+		}, "kvnode plugin rollback carts", "kvnode plugin rollback carts --output json"),
+		shell.WithExamples(&cli.Command{
+			Name: "disable", Usage: "let no module judge a table's conflicts", ArgsUsage: "TABLE", Action: sh.pluginDisable,
+			Description: "Readers see the latest version and that there are siblings, until a module is activated.",
+		}, "kvnode plugin disable carts", "kvnode plugin disable carts --output json"),
+	}
+}
+
+func (sh *commands) pluginActivate(c *cli.Context) error {
+	usage := "TABLE PLUGIN"
+	if c.Bool("off") {
+		usage = "TABLE"
+	}
+	args, err := shell.Operands(c, usage)
+	switch {
+	case err != nil:
+		return err
+	case c.Bool("off") && !c.Bool("shadow"):
+		return shell.Usagef("--off goes with --shadow; 'kvnode plugin disable' ends the judging itself")
+	case c.Bool("off"):
+		return sh.shadowReport(c, "end the shadow of", args[0], (*rest.Client).EndShadow)
+	}
+	activate := (*rest.Client).Activate
+	if c.Bool("shadow") {
+		activate = (*rest.Client).ActivateShadow
+	}
+	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		record, err := activate(client, ctx, args[0], args[1])
+		if err != nil {
+			return fmt.Errorf("activate %s for %s: %w", shell.Quoted(args[1]), shell.Quoted(args[0]), err)
+		}
+		return sh.showHandler(c, args[0], record)
+	})
+}
+
+func (sh *commands) pluginShadow(c *cli.Context) error {
+	args, err := shell.Operands(c, "TABLE")
+	if err != nil {
+		return err
+	}
+	return sh.shadowReport(c, "report on the shadow of", args[0], (*rest.Client).Shadow)
+}
+
+func (sh *commands) shadowReport(c *cli.Context, what, table string, report func(*rest.Client, context.Context, string) (kv.ShadowReport, error)) error {
+	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		r, err := report(client, ctx, table)
+		if err != nil {
+			return shell.StepError(what+" "+shell.Quoted(table), err)
+		}
+		return sh.Show(c, rest.NewShadowJSON(r), func(w *shell.TableWriter) { fillShadow(w, r) })
+	})
+}
+
+func fillShadow(w *shell.TableWriter, r kv.ShadowReport) {
+	w.Row("table", r.Table)
+	w.Row("shadow", fmt.Sprintf("%s@%d %s", r.Handler.Plugin, r.Handler.Number, shell.ShortHash(r.Handler.SHA256)))
+	w.Row("compared", r.Compared)
+	w.Row("equal", r.Equal)
+	w.Row("different", r.Different)
+	w.Row("errors", r.Errors)
+	w.Row("traps", r.Traps)
+	for _, d := range r.Differences {
+		w.Row("")
+		w.Row("conflict", d.ID)
+		w.Row("key", shell.Cell(d.Key))
+		w.Row("  live", shell.Outcome(d.Live))
+		w.Row("  shadow", shell.Outcome(d.Shadow))
+	}
+}
+
+func (sh *commands) pluginRollback(c *cli.Context) error {
+	return sh.handlerOfTable(c, "roll back the handler of", (*rest.Client).Rollback)
+}
+
+func (sh *commands) pluginDisable(c *cli.Context) error {
+	return sh.handlerOfTable(c, "disable the handler of", (*rest.Client).Disable)
+}
+
+// handlerOfTable makes a change that is answered with the table's handler.
+func (sh *commands) handlerOfTable(c *cli.Context, what string, change func(*rest.Client, context.Context, string) (kv.Handler, error)) error {
+	args, err := shell.Operands(c, "TABLE")
+	if err != nil {
+		return err
+	}
+	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		record, err := change(client, ctx, args[0])
+		if err != nil {
+			return shell.StepError(what+" "+shell.Quoted(args[0]), err)
+		}
+		return sh.showHandler(c, args[0], record)
+	})
+}
+
+func (sh *commands) showHandler(c *cli.Context, table string, record kv.Handler) error {
+	return sh.Show(c, record, func(w *shell.TableWriter) {
+		w.Row("table", table)
+		w.Row("plugin", record.Plugin)
+		w.Row("number", record.Number)
+		w.Row("module", record.SHA256)
+		w.Row("epoch", record.Epoch)
+		if record.Disabled {
+			w.Row("disabled", record.Reason)
+		}
+	})
+}

@@ -1,0 +1,341 @@
+package plugin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/plugins"
+	"github.com/kvnode/kvnode/plugins/check"
+	"github.com/kvnode/kvnode/plugins/fixture"
+	"github.com/kvnode/kvnode/plugins/gauge"
+	"github.com/kvnode/kvnode/rest"
+)
+
+// What test, check and bench have in common: they run a module in this process, with the host that a node has, and ask no node.
+
+// offlineFlags are the flags of a command that runs a module here.
+func offlineFlags(more ...cli.Flag) []cli.Flag {
+	return append([]cli.Flag{
+		&cli.StringFlag{Name: "fixtures", Usage: "`FILE` of conflicts with expected verdicts", DefaultText: "fixtures.json beside the module"},
+	}, limitFlags(more...)...)
+}
+
+// limitFlags are the flags that say what a handler may use.
+func limitFlags(more ...cli.Flag) []cli.Flag {
+	d := plugins.DefaultLimits()
+	return append([]cli.Flag{
+		&cli.Uint64Flag{Name: "memory-bytes", Usage: "`BYTES` of memory of one instance", DefaultText: fmt.Sprintf("%d MiB", d.MemoryBytes>>20)},
+		&cli.Uint64Flag{Name: "fuel", Usage: "`UNITS` of fuel, an instruction or so each, of one call", DefaultText: strconv.FormatUint(d.Fuel, 10)},
+		&cli.Uint64Flag{Name: "output-bytes", Usage: "`BYTES` of a value that it sets", DefaultText: fmt.Sprintf("%d MiB", d.OutputBytes>>20)},
+		&cli.StringFlag{Name: "reset", Value: string(d.Reset), Usage: "`MODE`: what a call finds of those before it, nothing (strict) or what they left (none, faster)"},
+	}, more...)
+}
+
+// offlineModule is a module and its cases.
+type offlineModule struct {
+	file   string
+	module []byte
+	limits plugins.Limits
+	cases  []fixture.Case
+}
+
+// offlineModule reads what the command line names.
+func (sh *commands) offlineModule(c *cli.Context) (offlineModule, error) {
+	args, err := shell.Operands(c, "[FILE]")
+	if err != nil {
+		return offlineModule{}, err
+	}
+	file, err := sh.moduleFile(c, args[0])
+	if err != nil {
+		return offlineModule{}, err
+	}
+	w := offlineModule{file: file, limits: plugins.Limits{
+		MemoryBytes: c.Uint64("memory-bytes"), Fuel: c.Uint64("fuel"), OutputBytes: c.Uint64("output-bytes"),
+		Reset: plugins.Reset(c.String("reset")),
+	}}
+	if w.module, err = sh.ReadModule(c.Context, w.file); err != nil {
+		return w, err
+	}
+	if w.cases, err = readFixtures(c.String("fixtures"), w.file); err != nil {
+		return w, fmt.Errorf("read the fixtures: %w", err)
+	}
+	return w, nil
+}
+
+// readFixtures reads the named file, or the one beside the module if there is one.
+func readFixtures(file, module string) ([]fixture.Case, error) {
+	if file != "" {
+		return fixture.ReadFile(file)
+	}
+	if module == "-" {
+		return nil, nil
+	}
+	cases, err := fixture.ReadFile(filepath.Join(filepath.Dir(module), "fixtures.json"))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return cases, err
+}
+
+// host makes a host like a node's; all that handlers print goes to the talk.
+func (sh *commands) host(printed bool) (*plugins.Host, error) {
+	logger := slog.New(slog.DiscardHandler)
+	if printed {
+		logger = sh.Logger(&slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: withoutTime})
+	}
+	return plugins.NewHost(plugins.Config{Logger: logger, LinesPerSecond: -1})
+}
+
+func withoutTime(_ []string, a slog.Attr) slog.Attr {
+	if a.Key == slog.TimeKey {
+		return slog.Attr{}
+	}
+	return a
+}
+
+// load calls do with the loaded module.
+func (sh *commands) load(ctx context.Context, w offlineModule, printed bool, do func(*plugins.Module) error) error {
+	host, err := sh.host(printed)
+	if err != nil {
+		return err
+	}
+	module, err := host.Load(ctx, w.module, w.limits)
+	if err != nil {
+		return errors.Join(fmt.Errorf("load %s: %w", shell.Quoted(w.file), err), host.Close(context.WithoutCancel(ctx)))
+	}
+	return errors.Join(do(module), host.Close(context.WithoutCancel(ctx)))
+}
+
+// writeBlock writes text of several lines into a column of a table, below what stands there.
+func writeBlock(w *shell.TableWriter, text string) {
+	for line := range strings.Lines(text) {
+		w.Row("", strings.TrimSuffix(line, "\n"))
+	}
+}
+
+func (sh *commands) pluginTestCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name: "test", Usage: "run a module on conflicts with expected verdicts, without a node", ArgsUsage: "[FILE]",
+		Description: "The exit code is 1 when a verdict is another one, or the module traps. docs/HANDLERS.md shows what a file of fixtures looks like;\n" +
+			"'kvnode conflict export' writes one of recorded conflicts.\n" + builtModuleHelp,
+		Flags: offlineFlags(), Action: sh.pluginTest,
+	}, "kvnode plugin test carts.wasm", "kvnode plugin test carts.wasm --fixtures carts.json --output json")
+}
+
+// testJSON is what `plugin test --output json` prints.
+type testJSON struct {
+	SHA256 string           `json:"sha256"`
+	Passed int              `json:"passed"`
+	Failed int              `json:"failed"`
+	Cases  []fixture.Result `json:"cases"`
+}
+
+func (sh *commands) pluginTest(c *cli.Context) error {
+	w, err := sh.offlineModule(c)
+	if err != nil {
+		return err
+	}
+	switch {
+	case w.cases == nil:
+		return errors.New("there are no fixtures: write fixtures.json beside the module, or name a file with --fixtures")
+	case len(w.cases) == 0:
+		sh.Notef("kvnode: the fixtures are an empty list: nothing is tested")
+	}
+	return sh.load(c.Context, w, true, func(m *plugins.Module) error {
+		results, err := fixture.Run(c.Context, m, w.cases)
+		if err != nil {
+			return fmt.Errorf("run the fixtures: %w", err)
+		}
+		tested := testJSON{SHA256: m.Info().SHA256, Cases: results}
+		for _, r := range results {
+			if r.Passed {
+				tested.Passed++
+			} else {
+				tested.Failed++
+			}
+		}
+		if err := sh.Show(c, tested, func(w *shell.TableWriter) { fillResults(w, results) }); err != nil {
+			return err
+		}
+		if tested.Failed > 0 {
+			return fmt.Errorf("%d of %d cases failed", tested.Failed, len(results))
+		}
+		return nil
+	})
+}
+
+func fillResults(w *shell.TableWriter, results []fixture.Result) {
+	for _, r := range results {
+		switch {
+		case r.Passed:
+			w.Row("ok", r.Case, fmt.Sprintf("fuel %d", r.Fuel))
+		case r.Trap != "":
+			w.Row("TRAP", r.Case, fmt.Sprintf("fuel %d", r.Fuel))
+			writeBlock(w, r.Trap)
+		default:
+			w.Row("FAIL", r.Case, fmt.Sprintf("fuel %d", r.Fuel))
+			writeBlock(w, r.Difference)
+		}
+	}
+}
+
+func (sh *commands) pluginCheckCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name: "check", Usage: "hold a module against the laws of handlers, without a node", ArgsUsage: "[FILE]",
+		Description: "Conflicts are made of the fixtures' and the recorded values. A law that breaks comes with a small conflict that breaks it, as a fixture.\n" +
+			"The report is written beside the module, as FILE.check.json without the .wasm, and 'kvnode plugin install' sends it along. The exit code\n" +
+			"is 1 when a law is broken that nodes rely on. docs/HANDLERS.md explains the laws.\n" + builtModuleHelp,
+		Flags: offlineFlags(
+			&cli.StringFlag{Name: "recorded", Usage: "`FILE` of recorded conflicts, from 'kvnode conflict export'"},
+			&cli.IntFlag{Name: "runs", Value: check.DefaultRuns, Usage: "`NUMBER` of conflicts to make for each law"},
+			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "`SEED` of the conflicts: another makes others"},
+			&cli.BoolFlag{Name: "no-write", Usage: "leave no report beside the module"},
+		),
+		Action: sh.pluginCheck,
+	}, "kvnode plugin check carts.wasm", "kvnode plugin check carts.wasm --runs 50 --seed 7 --no-write")
+}
+
+func (sh *commands) pluginCheck(c *cli.Context) error {
+	w, err := sh.offlineModule(c)
+	if err != nil {
+		return err
+	}
+	if c.Int("runs") < 1 {
+		return shell.Usagef("--runs %d: use at least 1", c.Int("runs"))
+	}
+	config := check.Config{Limits: w.limits, Fixtures: w.cases, Runs: c.Int("runs"), Seed: c.Uint64("seed")}
+	if file := c.String("recorded"); file != "" {
+		if config.Recorded, err = fixture.ReadFile(file); err != nil {
+			return fmt.Errorf("read the recorded conflicts: %w", err)
+		}
+	}
+	if len(config.Fixtures)+len(config.Recorded) == 0 {
+		sh.Notef("kvnode: there are no fixtures, so values of no meaning are tried: write fixtures.json beside the module")
+	}
+	report, err := check.Run(c.Context, w.module, config)
+	if err != nil {
+		return fmt.Errorf("check %s: %w", shell.Quoted(w.file), err)
+	}
+	if err := sh.Show(c, report, func(g *shell.TableWriter) { fillReport(g, report) }); err != nil {
+		return err
+	}
+	if err := sh.writeReport(c, w.file, report); err != nil {
+		return fmt.Errorf("write the report: %w", err)
+	}
+	if !report.OK() {
+		return fmt.Errorf("%s: %s", w.file, report.Summary())
+	}
+	sh.Notef("%s", report.Summary())
+	return nil
+}
+
+// writeReport leaves the report beside the module, cut to what a node keeps.
+func (sh *commands) writeReport(c *cli.Context, module string, report check.Report) error {
+	if c.Bool("no-write") || module == "-" {
+		return nil
+	}
+	raw, err := json.MarshalIndent(report.Fit(rest.MaxCheckBytes), "", "  ")
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(reportPath(module), []byte(shell.EscapeJSON(string(raw))+"\n"), 0o644)
+}
+
+func fillReport(w *shell.TableWriter, report check.Report) {
+	w.Row("LAW", "", "STATE", "CONFLICTS", "RULE")
+	for _, l := range report.Laws {
+		kind, state := "good", string(l.State)
+		if l.Needed {
+			kind = "needed"
+		}
+		if l.State == check.Broken {
+			state = "BROKEN"
+		}
+		w.Row(l.Name, kind, state, l.Count, l.Rule)
+		for _, text := range []string{l.Problem, l.Note, example(l.Counterexample)} {
+			for line := range strings.Lines(text) {
+				w.Row("", "", "", "", "  "+strings.TrimSuffix(line, "\n"))
+			}
+		}
+	}
+}
+
+// maxExample is how long a counterexample may be that a table shows; JSON shows all.
+const maxExample = 2000
+
+// example is a counterexample as a fixture, on one line.
+func example(c *fixture.Case) string {
+	if c == nil {
+		return ""
+	}
+	var b strings.Builder
+	e := json.NewEncoder(&b)
+	e.SetEscapeHTML(false)
+	if err := e.Encode(c); err != nil {
+		return ""
+	}
+	if b.Len() > maxExample {
+		return fmt.Sprintf("(a conflict of %d bytes: see --output json)", b.Len())
+	}
+	return shell.EscapeJSON(b.String())
+}
+
+func (sh *commands) pluginBenchCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name: "bench", Usage: "measure a module, without a node", ArgsUsage: "[FILE]",
+		Description: "The fixtures are its conflicts, by turns; without any, one of two values of 64 bytes. A node runs as many calls at once as it has processors.\n" +
+			builtModuleHelp,
+		Flags: offlineFlags(
+			&cli.DurationFlag{Name: "time", Value: gauge.DefaultTime, Usage: "`TIME` to go on calling"},
+			&cli.IntFlag{Name: "workers", Usage: "`NUMBER` of calls at once", DefaultText: "as many as processors"},
+		),
+		Action: sh.pluginBench,
+	}, "kvnode plugin bench carts.wasm", "kvnode plugin bench carts.wasm --time 100ms --workers 1")
+}
+
+func (sh *commands) pluginBench(c *cli.Context) error {
+	w, err := sh.offlineModule(c)
+	if err != nil {
+		return err
+	}
+	if c.Duration("time") <= 0 || c.Int("workers") < 0 {
+		return shell.Usagef("--time %s --workers %d: use a positive time, and 0 or more workers", c.Duration("time"), c.Int("workers"))
+	}
+	f, err := gauge.Measure(c.Context, w.module, gauge.Config{
+		Limits: w.limits, Cases: w.cases, Time: c.Duration("time"), Workers: c.Int("workers"),
+	})
+	if err != nil {
+		return fmt.Errorf("measure %s: %w", shell.Quoted(w.file), err)
+	}
+	return sh.Show(c, f, func(w *shell.TableWriter) { fillMeasurements(w, f) })
+}
+
+func fillMeasurements(w *shell.TableWriter, f gauge.Figures) {
+	w.Row("module", f.SHA256)
+	w.Row("bytes", f.Size)
+	w.Row("compile, cold", shell.Rounded(f.Cold))
+	w.Row("compile, cached", shell.Rounded(f.Cached))
+	w.Row("memory", fmt.Sprintf("%d KiB an instance", f.MemoryBytes>>10))
+	w.Row("initialisation", fmt.Sprintf("%d units of fuel", f.InitFuel))
+	if f.SingleUse {
+		w.Row("instances", "a new one for each call: the module changes its tables or drops segments")
+	}
+	w.Row("calls", fmt.Sprintf("%d of %d conflicts in %s by %d workers", f.Calls, f.Cases, shell.Rounded(f.Elapsed), f.Workers))
+	if f.Traps > 0 {
+		w.Row("traps", f.Traps)
+	}
+	w.Row("calls a second", fmt.Sprintf("%.0f", f.PerSecond))
+	w.Row("latency", fmt.Sprintf("p50 %s, p90 %s, p99 %s, max %s", shell.Rounded(f.Latency.P50), shell.Rounded(f.Latency.P90), shell.Rounded(f.Latency.P99), shell.Rounded(f.Latency.Max)))
+	w.Row("fuel", fmt.Sprintf("p50 %d, p99 %d, max %d, limit %d", f.Fuel.P50, f.Fuel.P99, f.Fuel.Max, f.Fuel.Limit))
+}

@@ -1,0 +1,385 @@
+package plugin
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/input"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+func (sh *commands) pluginCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name:  "plugin",
+		Usage: "install conflict handlers and choose which table they judge",
+		Subcommands: append([]*cli.Command{
+			sh.pluginNewCommand(),
+			sh.pluginBuildCommand(),
+			sh.pluginTestCommand(),
+			sh.pluginCheckCommand(),
+			sh.pluginBenchCommand(),
+			shell.WithExamples(&cli.Command{
+				Name: "install", Usage: "install a WebAssembly module on all nodes", ArgsUsage: "[NAME] [FILE]",
+				Description: "The FILE '-' is stdin; it may be packed with gzip. A table finds the handler that is named like it; 'kvnode plugin activate'\n" +
+					"chooses another. " + builtModuleHelp + "\nWithout NAME it is called like the project there.",
+				Flags: limitFlags(
+					&cli.StringFlag{Name: "check", Usage: "`REPORT` of 'kvnode plugin check' to send along", DefaultText: "what it has left beside the module"},
+				),
+				Action: sh.pluginInstall,
+			}, "kvnode plugin install carts carts.wasm", "kvnode plugin install carts carts.wasm --fuel 5000000"),
+			shell.WithExamples(&cli.Command{Name: "ls", Usage: "list the installed modules", Description: shell.JSONArray, Action: sh.pluginList},
+				"kvnode plugin ls", "kvnode plugin ls --output json"),
+			shell.WithExamples(&cli.Command{
+				Name: "show", Usage: "tell all about the modules of a name, or about one module", ArgsUsage: "PLUGIN",
+				Description: "PLUGIN is a name, which means all its modules, NAME@NUMBER, or a SHA-256 or the beginning of one.\n" + shell.JSONArray, Action: sh.pluginShow,
+			}, "kvnode plugin show carts", "kvnode plugin show carts@1 --output json"),
+			shell.WithExamples(&cli.Command{
+				Name: "rm", Usage: "remove a module from all nodes, unless it judges a table, and is not disabled there, or is a table's shadow", ArgsUsage: "PLUGIN", Action: sh.pluginRemove,
+				Description: "PLUGIN is a name with one module, NAME@NUMBER, or a SHA-256 or the beginning of one.",
+			}, "kvnode plugin rm old", "kvnode plugin rm old@1"),
+			sh.pluginExportCommand(),
+		}, sh.pluginRunCommands()...),
+	}, "kvnode plugin install carts carts.wasm", "kvnode plugin ls")
+}
+
+func (sh *commands) pluginInstall(c *cli.Context) error {
+	name, file, err := sh.toInstall(c)
+	if err != nil {
+		return err
+	}
+	module, err := sh.ReadModule(c.Context, file)
+	if err != nil {
+		return err
+	}
+	check, outdated, err := readCheck(c.String("check"), file, module)
+	if err != nil {
+		return err
+	}
+	limits := kv.Limits{MemoryBytes: c.Uint64("memory-bytes"), Fuel: c.Uint64("fuel"), OutputBytes: c.Uint64("output-bytes")}
+	if c.IsSet("reset") {
+		limits.Reset = kv.Reset(c.String("reset"))
+	}
+	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		info, err := client.InstallPlugin(ctx, name, module, limits, kvnode.WithCheck(check))
+		if err != nil {
+			return fmt.Errorf("install plugin %s: %w", shell.Quoted(name), err)
+		}
+		installed := rest.NewInstalledJSON(info, check)
+		if err := sh.Show(c, installed, func(w *shell.TableWriter) { fillPlugins(w, []kv.PluginInfo{info}) }); err != nil {
+			return err
+		}
+		sh.noteCheckResult(installed, file, outdated)
+		sh.noteNotActive(ctx, client, info)
+		return nil
+	})
+}
+
+// toInstall is the name and the file of the module to install. In the folder of a handler both can be left out.
+func (sh *commands) toInstall(c *cli.Context) (name, file string, err error) {
+	args, err := shell.Operands(c, "[NAME] [FILE]")
+	if err != nil {
+		return "", "", err
+	}
+	if module := strings.TrimSuffix(args[0], ".gz"); c.NArg() == 1 && strings.HasSuffix(module, ".wasm") {
+		return "", "", shell.Usagef("NAME is missing: the usage is 'kvnode plugin install NAME %s'", shell.Truncate(args[0]))
+	}
+	if file, err = sh.moduleFile(c, args[1]); err != nil || args[0] != "" {
+		return args[0], file, err
+	}
+	p, err := sh.builtProject("")
+	return p.Name, file, err
+}
+
+// noteNotActive says which tables go on with another module of the name, and how to change that.
+func (sh *commands) noteNotActive(ctx context.Context, client *rest.Client, info kv.PluginInfo) {
+	if len(info.CandidateFor) == 0 {
+		return
+	}
+	tables, err := client.Tables(ctx)
+	if err != nil {
+		return // it is installed; 'kvnode plugin ls' tells the rest
+	}
+	for _, t := range tables {
+		if !slices.Contains(info.CandidateFor, t.Name) || t.Active == nil {
+			continue
+		}
+		judges := fmt.Sprintf("%s@%d still judges the table %s", t.Active.Plugin, t.Active.Number, t.Name)
+		if t.Active.Disabled {
+			judges = fmt.Sprintf("the handler of the table %s is disabled still", t.Name)
+		}
+		sh.Notef("%s\n  next: kvnode plugin activate %s %s@%d", judges, t.Name, info.Name, info.Number)
+	}
+}
+
+// noteCheckResult says what a check has to say against an installed module, or that it was not checked.
+func (sh *commands) noteCheckResult(p rest.InstalledJSON, moduleFile string, outdated bool) {
+	switch {
+	case outdated:
+		sh.Notef("kvnode: %s is outdated: run 'kvnode plugin check' again", reportPath(moduleFile))
+	case p.Checked == nil && moduleFile == "-":
+		sh.Notef("not checked: kvnode plugin check FILE")
+	case p.Checked == nil:
+		sh.Notef("not checked: kvnode plugin check %s", shell.QuoteArg(moduleFile))
+	}
+	if p.Warning != "" {
+		sh.Notef("kvnode: warning: %s", p.Warning)
+	}
+}
+
+// readCheck reads the check report to send along with a module: the named file, or the one beside the module unless that is outdated.
+func readCheck(file, moduleFile string, module []byte) (check []byte, outdated bool, err error) {
+	if file != "" {
+		check, err = os.ReadFile(file)
+	} else if moduleFile != "-" {
+		check, err = os.ReadFile(reportPath(moduleFile))
+	}
+	if file == "" && errors.Is(err, fs.ErrNotExist) {
+		return nil, false, nil
+	}
+	if err == nil {
+		check, err = input.Document(check)
+	}
+	_, broken := errors.AsType[*input.Error](err)
+	switch {
+	case file == "" && broken:
+		return nil, true, nil
+	case err != nil:
+		return nil, false, fmt.Errorf("read the check report: %w", err)
+	case file != "" || check == nil:
+		return check, false, nil
+	}
+	sum := sha256.Sum256(module)
+	if _, err := kvnode.ReadCheck(check, hex.EncodeToString(sum[:])); err != nil {
+		return nil, true, nil //nolint:nilerr // it is about another module, or an older report
+	}
+	return check, false, nil
+}
+
+// reportPath is where the check report of a module lies.
+func reportPath(module string) string {
+	return strings.TrimSuffix(strings.TrimSuffix(module, ".gz"), ".wasm") + ".check.json"
+}
+
+func (sh *commands) pluginList(c *cli.Context) error {
+	if _, err := shell.Operands(c, ""); err != nil {
+		return err
+	}
+	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		plugins, err := client.Plugins(ctx)
+		if err != nil {
+			return fmt.Errorf("list plugins: %w", err)
+		}
+		tables, err := client.Tables(ctx)
+		if err != nil {
+			return fmt.Errorf("list tables: %w", err)
+		}
+		sh.NoteIfEmpty(c, len(plugins), "no modules: install one with 'kvnode plugin install', or activate a built-in one: %s", shell.JoinList(kvnode.Builtins()))
+		return sh.Show(c, plugins, func(w *shell.TableWriter) { fillPlugins(w, markDisabled(plugins, tables)) })
+	})
+}
+
+// markDisabled adds to each plugin, marked, the tables for which its restart intensity was exceeded; it still is what would judge them.
+func markDisabled(plugins []kv.PluginInfo, tables []kv.TableInfo) []kv.PluginInfo {
+	marked := slices.Clone(plugins)
+	for i := range marked {
+		p := &marked[i]
+		p.Tables = slices.Clone(p.Tables)
+		for _, t := range tables {
+			if t.Active == nil || !t.Active.Disabled || t.Active.Plugin != p.Name || t.Active.SHA256 != p.SHA256 {
+				continue
+			}
+			p.Tables = slices.DeleteFunc(p.Tables, func(name string) bool { return name == t.Name })
+			p.Tables = append(p.Tables, t.Name+" (disabled)")
+		}
+		slices.Sort(p.Tables)
+	}
+	return marked
+}
+
+func fillPlugins(w *shell.TableWriter, plugins []kv.PluginInfo) {
+	w.Row("PLUGIN", "NUMBER", "SHA256", "BYTES", "CHECK", "HERE", "INSTALLED", "TABLES")
+	for _, p := range plugins {
+		w.Row(nameOf(p), p.Number, shell.ShortHash(p.SHA256), p.Size, checkOf(p), shell.YesNo(p.Here), p.Installed.Format(time.RFC3339), shell.OrDash(shell.JoinList(usesOf(p))))
+	}
+}
+
+// nameOf is a plugin's name, with a word beside it when every node brings it along.
+func nameOf(p kv.PluginInfo) string {
+	if p.Builtin {
+		return p.Name + " (built-in)"
+	}
+	return p.Name
+}
+
+// usesOf are the tables that a module judges, and those in which it only compares.
+func usesOf(p kv.PluginInfo) []string {
+	uses := slices.Clone(p.Tables)
+	for _, table := range p.Shadows {
+		uses = append(uses, table+" (shadow)")
+	}
+	return uses
+}
+
+// checkOf says in a few words what a module's check report says.
+func checkOf(p kv.PluginInfo) string {
+	if p.Checked == nil {
+		return "unchecked"
+	}
+	return p.Checked.String()
+}
+
+func (sh *commands) pluginRemove(c *cli.Context) error {
+	args, err := shell.Operands(c, "PLUGIN")
+	if err != nil {
+		return err
+	}
+	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		if err := client.RemovePlugin(ctx, args[0]); err != nil {
+			return fmt.Errorf("remove plugin %s: %w", shell.Quoted(args[0]), err)
+		}
+		return sh.ShowDone(c, "plugin", args[0], "removed")
+	})
+}
+
+func (sh *commands) pluginShow(c *cli.Context) error {
+	args, err := shell.Operands(c, "PLUGIN")
+	if err != nil {
+		return err
+	}
+	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		plugins, err := client.Plugin(ctx, args[0])
+		if err != nil {
+			return fmt.Errorf("show plugin %s: %w", shell.Quoted(args[0]), err)
+		}
+		tables, err := client.Tables(ctx)
+		if err != nil {
+			return fmt.Errorf("list tables: %w", err)
+		}
+		return sh.Show(c, plugins, func(w *shell.TableWriter) {
+			for i, p := range markDisabled(plugins, tables) {
+				if i > 0 {
+					w.Row("")
+				}
+				fillPlugin(w, p)
+			}
+		})
+	})
+}
+
+func fillPlugin(w *shell.TableWriter, p kv.PluginInfo) {
+	w.Row("plugin", nameOf(p))
+	w.Row("number", p.Number)
+	w.Row("module", p.SHA256)
+	w.Row("bytes", p.Size)
+	w.Row("installed", p.Installed.Format(time.RFC3339))
+	w.Row("here", shell.YesNo(p.Here))
+	w.Row("tables", shell.OrDash(shell.JoinList(p.Tables)))
+	w.OptionalRow("shadow in", shell.JoinList(p.Shadows))
+	w.Row("imports", shell.OrDash(shell.JoinList(p.Imports)))
+	w.Row("metering", p.Rewriter)
+	w.Row("memory", orDefault(p.Limits.MemoryBytes))
+	w.Row("fuel", orDefault(p.Limits.Fuel))
+	w.Row("output", orDefault(p.Limits.OutputBytes))
+	w.Row("reset", cmp.Or(string(p.Limits.Reset), "strict"))
+	if r := p.Runs; r != nil {
+		w.Row("runs", fmt.Sprintf("%d here: %d values, %d deletes, %d keeps, %d errors, %d traps, %d failures of the node",
+			r.Runs, r.Values, r.Deletes, r.Keeps, r.Errors, r.Traps, r.Failures))
+		w.Row("used", fmt.Sprintf("%d fuel, %s", r.Fuel, r.Took))
+	}
+	w.Row("check", checkOf(p))
+	for _, line := range append(brokenProperties(p.Check), checkLines(p.Check)...) {
+		w.Row("  "+line[0], line[1])
+	}
+}
+
+func orDefault(limit uint64) any {
+	if limit == 0 {
+		return "default"
+	}
+	return limit
+}
+
+// checkLines are the facts of a check report that are no lists or objects, by name.
+func checkLines(report json.RawMessage) [][2]string {
+	var fields map[string]any
+	if json.Unmarshal(report, &fields) != nil {
+		return nil // there is none
+	}
+	var lines [][2]string
+	for name, value := range fields {
+		switch value.(type) {
+		case string, float64, bool:
+			lines = append(lines, [2]string{shell.Cell(name), shell.Cell(fmt.Sprint(value))})
+		}
+	}
+	slices.SortFunc(lines, func(a, b [2]string) int { return slices.Compare(a[:], b[:]) })
+	return lines
+}
+
+// brokenProperties names the laws that a check report says are broken, those that nodes rely on first, and says how.
+func brokenProperties(report json.RawMessage) [][2]string {
+	var r kv.CheckReport
+	if json.Unmarshal(report, &r) != nil {
+		return nil // there is none
+	}
+	var needed, good [][2]string
+	for _, l := range r.Laws {
+		switch {
+		case l.State != kv.PropertyBroken:
+		case l.Needed:
+			needed = append(needed, [2]string{"BROKEN", propertyLine(l, "needed")})
+		default:
+			good = append(good, [2]string{"broken", propertyLine(l, "good")})
+		}
+	}
+	return append(needed, good...)
+}
+
+func propertyLine(l kv.CheckedProperty, kind string) string {
+	line := fmt.Sprintf("%s (%s)", shell.Cell(l.Name), kind)
+	if l.Problem != "" {
+		line += ": " + shell.Cell(l.Problem)
+	}
+	return line
+}
+
+func (sh *commands) pluginExportCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name: "export", Usage: "write the bytes of an installed module into a file", ArgsUsage: "PLUGIN FILE",
+		Description: "PLUGIN is a name, which means its newest module, NAME@NUMBER, or a SHA-256 or the beginning of one. The FILE '-' is stdout.",
+		Flags:       []cli.Flag{shell.ForceFlag()}, Action: sh.pluginExport,
+	}, "kvnode plugin export carts carts.old.wasm", "kvnode plugin export carts@1 -")
+}
+
+func (sh *commands) pluginExport(c *cli.Context) error {
+	args, err := shell.Operands(c, "PLUGIN FILE")
+	if err != nil {
+		return err
+	}
+	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		module, err := client.ExportPlugin(ctx, args[0])
+		if err != nil {
+			return fmt.Errorf("export plugin %s: %w", shell.Quoted(args[0]), err)
+		}
+		return sh.WriteFile(args[1], c.Bool("force"), func(to io.Writer) error {
+			_, err := to.Write(module)
+			return shell.WrapOutputError(err)
+		})
+	})
+}

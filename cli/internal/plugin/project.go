@@ -1,0 +1,154 @@
+package plugin
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/plugins"
+	"github.com/kvnode/kvnode/plugins/project"
+)
+
+func (sh *commands) pluginNewCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name: "new", Usage: "begin a handler that already works, with its tests and a copy of the SDK", ArgsUsage: "NAME [DIR]",
+		Description: "DIR is NAME, unless said otherwise; it must be empty or not there. Nothing is downloaded.",
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "lang", Value: "go", Usage: "`LANGUAGE` of the handler: " + shell.JoinList(project.Languages())},
+		},
+		Action: sh.pluginNew,
+	}, "kvnode plugin new carts", "kvnode plugin new carts handlers/carts --lang rust")
+}
+
+// newJSON is what `plugin new --output json` prints.
+type newJSON struct {
+	Dir string `json:"dir"`
+	project.Project
+	Files []string `json:"files"`
+}
+
+func (sh *commands) pluginNew(c *cli.Context) error {
+	args, err := shell.Operands(c, "NAME [DIR]")
+	if err != nil {
+		return err
+	}
+	dir := args[1]
+	if dir == "" {
+		dir = args[0]
+	}
+	p, files, err := project.Create(dir, args[0], c.String("lang"))
+	switch {
+	case errors.Is(err, project.ErrName), errors.Is(err, project.ErrLanguage):
+		return shell.Usagef("%s", err)
+	case err != nil:
+		return fmt.Errorf("begin %s: %w", shell.Quoted(args[0]), err)
+	}
+	err = sh.Show(c, newJSON{dir, p, files}, func(w *shell.TableWriter) {
+		for _, file := range files {
+			w.Row(filepath.Join(dir, file))
+		}
+	})
+	sh.Notef("the handler is in %s; next: cd %s && kvnode plugin build", filepath.Join(dir, p.Source), shell.QuoteArg(dir))
+	return err
+}
+
+func (sh *commands) pluginBuildCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name: "build", Usage: "build a handler that 'kvnode plugin new' began, and see whether nodes would take it", ArgsUsage: "[DIR]",
+		Description: "It needs the tools of the handler's language, as the README in DIR says, and no node. DIR is the current one, unless said otherwise.",
+		Action:      sh.pluginBuild,
+	}, "kvnode plugin build", "kvnode plugin build handlers/carts --output json")
+}
+
+// buildJSON is what `plugin build --output json` prints.
+type buildJSON struct {
+	Module      string   `json:"module"`
+	SHA256      string   `json:"sha256"`
+	Size        int      `json:"size"`
+	MemoryBytes uint64   `json:"memory_bytes"`
+	InitFuel    uint64   `json:"init_fuel"`
+	Imports     []string `json:"imports"`
+}
+
+func (sh *commands) pluginBuild(c *cli.Context) error {
+	args, err := shell.Operands(c, "[DIR]")
+	if err != nil {
+		return err
+	}
+	dir := args[0]
+	if dir == "" {
+		dir = "."
+	}
+	p, err := project.Open(dir)
+	if err != nil {
+		return fmt.Errorf("build: %w", err)
+	}
+	if err := p.Build(c.Context, sh.Stderr); err != nil {
+		return fmt.Errorf("build %s: %w", shell.Quoted(p.Name), err)
+	}
+	module, err := os.ReadFile(p.Module())
+	if err != nil {
+		return fmt.Errorf("read the module: %w", err)
+	}
+	w := offlineModule{file: p.Module(), module: module}
+	return sh.load(c.Context, w, false, func(m *plugins.Module) error { return sh.showBuilt(c, w.file, m.Info()) })
+}
+
+func (sh *commands) showBuilt(c *cli.Context, file string, info plugins.Info) error {
+	built := buildJSON{file, info.SHA256, info.Size, info.MemoryBytes, info.InitFuel, info.Imports}
+	return sh.Show(c, built, func(w *shell.TableWriter) {
+		w.Row("module", built.Module)
+		w.Row("sha256", built.SHA256)
+		w.Row("bytes", built.Size)
+		w.Row("memory", built.MemoryBytes)
+		w.Row("init fuel", built.InitFuel)
+	})
+}
+
+// builtModuleHelp ends the help of commands that take a module.
+const builtModuleHelp = "Without FILE, or where it is a folder, it is the module that 'kvnode plugin build' has made there."
+
+// moduleFile is the file that the operand FILE of a command stands for: without one, or for a folder, the module that was built of the handler there.
+func (sh *commands) moduleFile(c *cli.Context, file string) (string, error) {
+	if file != "" && !isDir(file) {
+		return file, nil
+	}
+	p, err := sh.builtProject(file)
+	if file == "" && errors.Is(err, fs.ErrNotExist) {
+		return "", shell.Usagef("FILE is missing: the usage is '%s %s'; it can be left out in the folder of a handler that 'kvnode plugin new' has made", c.Command.HelpName, c.Command.ArgsUsage)
+	}
+	return p.Module(), err
+}
+
+// builtProject is the handler in a folder, the current one unless it is named, whose module is there.
+func (sh *commands) builtProject(dir string) (project.Project, error) {
+	if dir == "" {
+		dir = "."
+	}
+	p, err := project.Open(dir)
+	if err != nil {
+		return p, err
+	}
+	module, err := os.Stat(p.Module())
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return p, &shell.FileError{Message: shell.Printable(p.Module()) + " is not built yet: run 'kvnode plugin build'"}
+	case err != nil:
+		return p, fmt.Errorf("look for the module: %w", err)
+	}
+	source, err := os.Stat(filepath.Join(dir, p.Source))
+	if err == nil && source.ModTime().After(module.ModTime()) {
+		sh.Notef("kvnode: %s is newer than %s: run 'kvnode plugin build' again", p.Source, p.Module())
+	}
+	return p, nil
+}
+
+func isDir(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
+}

@@ -1,0 +1,205 @@
+package shell
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/internal/units"
+)
+
+// WithExamples ends the help of a command in examples. They are kept in the place of its template, as
+// pages are laid out here: urfave/cli wraps lines only for who changes the variables of its package.
+func WithExamples(c *cli.Command, lines ...string) *cli.Command {
+	c.CustomHelpTemplate = strings.Join(lines, "\n")
+	return c
+}
+
+// What commands that list things print for programs, for their help.
+const (
+	JSONArray = "With --output json it prints one array."
+	JSONLines = "With --output json it prints one object a line."
+)
+
+// AckLevels are the values of --ack, in words.
+const AckLevels = "local, one (another node), quorum (a majority of the known members), all (those that are connected, if any)"
+
+// TTLValues are the values of a time to live, in words.
+const TTLValues = "seconds, a time such as 30m, 12h or 7d, or none"
+
+func ForceFlag() cli.Flag {
+	return &cli.BoolFlag{Name: "force", Usage: "overwrite a file that is there"}
+}
+
+// WithReadFlags adds the flags that say how a consistent table is read.
+func WithReadFlags(flags ...cli.Flag) []cli.Flag {
+	return append(flags,
+		&cli.StringFlag{Name: "read", Usage: "`HOW` a consistent table is read: majority, or local for the node's copy as it is", DefaultText: "majority"},
+		&cli.Uint64Flag{Name: "at-least", Usage: "wait for this `VERSION` of the consistent tables", DefaultText: "any"},
+	)
+}
+
+const IdempotencyKeyName = "idempotency-key"
+
+func IdempotencyKeyFlag() cli.Flag {
+	return &cli.StringFlag{Name: IdempotencyKeyName, Usage: "`NAME` under which a write to consistent tables is applied once, however often it is sent within an hour"}
+}
+
+// Visible leaves out the hidden flags.
+func Visible(flags []cli.Flag) (shown []cli.DocGenerationFlag) {
+	for _, flag := range (&cli.Command{Flags: flags}).VisibleFlags() {
+		if documented, ok := flag.(cli.DocGenerationFlag); ok {
+			shown = append(shown, documented)
+		}
+	}
+	return shown
+}
+
+// PlaceholderOf is what a flag's usage calls its value, in backquotes; nothing for a switch.
+func PlaceholderOf(flag cli.DocGenerationFlag) string {
+	if !flag.TakesValue() {
+		return ""
+	}
+	_, after, _ := strings.Cut(flag.GetUsage(), "`")
+	name, _, _ := strings.Cut(after, "`")
+	return cmp.Or(name, "VALUE")
+}
+
+// CheckValue refuses what cannot be a flag's value, in better words than those of package flag.
+func CheckValue(flag cli.Flag, name, value string) error {
+	switch flag := flag.(type) {
+	case *cli.StringFlag:
+		if value == "" && flag.Value != "" {
+			return Usagef("--%s is empty: leave it out for %q", name, flag.Value)
+		}
+	case *cli.BoolFlag:
+		if _, err := strconv.ParseBool(value); err != nil && value != "" {
+			return Usagef("--%s is a switch: leave out %s", name, Quoted("="+value))
+		}
+	case *cli.Float64Flag:
+		if _, err := strconv.ParseFloat(value, 64); err != nil {
+			return Usagef("--%s %s is no number", name, Quoted(value))
+		}
+	case *cli.GenericFlag:
+		return checkQuantity(flag, name, value)
+	case *cli.IntFlag, *cli.Uint64Flag:
+		if _, err := strconv.ParseUint(value, 10, 63); err != nil {
+			return Usagef("--%s %s is no whole number from 0", name, Quoted(value))
+		}
+	}
+	return nil
+}
+
+func EmptyFlag(name string) error {
+	return Usagef("--%s is empty, perhaps because a shell variable is not set: give a value, or leave the flag out", name)
+}
+
+// quantity is the value of a flag that accepts a unit. Its String is a plain number, or a duration as
+// Go writes it, so the getters of cli.Context read it like the value of a built-in flag.
+type quantity struct {
+	value any
+	// parse returns an error that continues a sentence which begins with the text.
+	parse func(text string) (any, error)
+}
+
+func (q *quantity) Get() any { return q.value }
+
+func (q *quantity) String() string { return fmt.Sprint(q.value) }
+
+func (q *quantity) Set(text string) (err error) {
+	q.value, err = q.parse(text)
+	return err
+}
+
+// AcceptUnits replaces each flag by withUnits of it, in place, and returns the slice.
+func AcceptUnits(flags []cli.Flag) []cli.Flag {
+	for i, flag := range flags {
+		flags[i] = WithUnits(flag)
+	}
+	return flags
+}
+
+// WithUnits lets a flag for a duration or a size accept 7d or 64MB. It returns other flags unchanged.
+// A flag is for a size if its usage calls the value BYTES.
+func WithUnits(flag cli.Flag) cli.Flag {
+	var q quantity
+	switch f := flag.(type) {
+	case *cli.DurationFlag:
+		q = quantity{f.Value, parseDurationFlag}
+	case *cli.Uint64Flag:
+		if PlaceholderOf(f) == "BYTES" {
+			q = quantity{f.Value, parseSizeFlag}
+		}
+	case *cli.IntFlag:
+		if PlaceholderOf(f) == "BYTES" {
+			q = quantity{f.Value, parseSizeFlag}
+		} else if f.Name == "days" {
+			q = quantity{f.Value, parseDaysFlag}
+		}
+	case *cli.Float64Flag:
+		if f.Name == "minutes" {
+			q = quantity{f.Value, parseMinutesFlag}
+		}
+	}
+	plain, ok := flag.(cli.DocGenerationFlag)
+	if !ok || q.parse == nil {
+		return flag
+	}
+	return &cli.GenericFlag{
+		Name: flag.Names()[0], Aliases: flag.Names()[1:], Usage: plain.GetUsage(), EnvVars: plain.GetEnvVars(),
+		DefaultText: plain.GetDefaultText(), Hidden: len(Visible([]cli.Flag{flag})) == 0, Value: &q,
+	}
+}
+
+func checkQuantity(flag *cli.GenericFlag, name, text string) error {
+	if q, ok := flag.Value.(*quantity); ok {
+		if _, err := q.parse(text); err != nil {
+			return Usagef("--%s %s %s", name, Quoted(text), err)
+		}
+	}
+	return nil
+}
+
+func parseDurationFlag(text string) (any, error) {
+	d, err := units.ParseDuration(text)
+	if _, notNumber := strconv.ParseFloat(text, 64); err != nil && notNumber == nil {
+		return d, fmt.Errorf("lacks a unit: write \"%ss\" for seconds", text)
+	}
+	return d, err
+}
+
+// parseSizeFlag reads a bare number as package flag does.
+func parseSizeFlag(text string) (any, error) {
+	n, err := units.ParseBytes(text)
+	if bare, notBare := strconv.ParseInt(text, 0, 64); err == nil && notBare == nil {
+		return bare, nil
+	}
+	return n, err
+}
+
+func parseDaysFlag(text string) (any, error) {
+	if n, err := strconv.ParseUint(text, 0, 31); err == nil {
+		return n, nil
+	}
+	d, err := units.ParseDuration(text)
+	if err != nil || d%units.Day != 0 {
+		return 0, errors.New("is not a whole number of days, such as 90 or 90d")
+	}
+	return int64(d / units.Day), nil
+}
+
+func parseMinutesFlag(text string) (any, error) {
+	if n, err := strconv.ParseFloat(text, 64); err == nil {
+		return n, nil
+	}
+	d, err := units.ParseDuration(text)
+	if err != nil {
+		return 0, errors.New("is neither a number of minutes nor a duration such as 90s")
+	}
+	return float64(d) / float64(time.Minute), nil
+}

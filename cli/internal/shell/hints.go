@@ -1,0 +1,142 @@
+package shell
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/plugins"
+	"github.com/kvnode/kvnode/rest"
+)
+
+// badModule is what to do about a module that no node takes.
+const badModule = "a handler is a WebAssembly module that exports what docs/HANDLERS.md describes, and imports nothing else; the SDK sees to the exports"
+
+// writeCaveat ends the next step after a failure that leaves the outcome of a write open.
+const writeCaveat = "; a write may have been applied: read it back before you repeat it"
+
+// IsReadOnly reports whether the commands of this name, at any level, never write.
+func IsReadOnly(command string) bool {
+	return slices.Contains([]string{"get", "match", "scan", "count", "watch", "explain", "ls", "info", "show", "logs", "status", "members", "health", "backup"}, command)
+}
+
+// hint is the function of this name, fitted to the command that runs.
+func (sh *Shell) hint(err error) string {
+	if sh.ReadOnly {
+		return strings.TrimSuffix(hintFor(err), writeCaveat)
+	}
+	return hintFor(err)
+}
+
+// hintFor says what to do about an error whose own text does not say it already.
+func hintFor(err error) string {
+	switch {
+	case errors.Is(err, errUsage):
+		return ""
+	case errors.Is(err, kvnode.ErrExitOnTrap):
+		return "start it again with the same --name, or let a supervisor do so"
+	}
+	if errors.Is(err, plugins.ErrModule) {
+		return badModule
+	}
+	if wrong, ok := errors.AsType[*misnamedError](err); ok {
+		return wrong.hint()
+	}
+	if _, ok := errors.AsType[*noTableError](err); ok {
+		return "list the tables with 'kvnode table ls'"
+	}
+	if isBareNoQuorum(err) {
+		return "see who is down with 'kvnode cluster health'"
+	}
+	step := cmp.Or(connectionHint(err), HintForCode(rest.ProblemOf(err).Code))
+	if at, ok := errors.AsType[*KeyError](err); ok {
+		return at.ExpandHint(cmp.Or(at.Hint, step))
+	}
+	return step
+}
+
+// isBareNoQuorum recognises a no_quorum that names no next step itself, as those of release 6 do not.
+func isBareNoQuorum(err error) bool {
+	return rest.ProblemOf(err).Code == "no_quorum" &&
+		(strings.HasSuffix(err.Error(), "nothing was written") || strings.Contains(err.Error(), "too few members are reachable"))
+}
+
+// HintForCode says what to do about an error of the table of package rest.
+func HintForCode(code string) string {
+	switch code {
+	case "not_found":
+		return "list the keys with 'kvnode match TABLE \"*\"'"
+	case "table_exists":
+		return "see the options with 'kvnode table info TABLE' and 'kvnode table create --help'"
+	case "bad_pattern":
+		return "see 'kvnode match --help'; a backslash quotes the next character"
+	case "bad_module":
+		return badModule
+	case "not_open":
+		return "see what the key has now with 'kvnode get TABLE KEY --siblings'"
+	case "conflict":
+		return "read the key again with 'kvnode get TABLE KEY --output json' and write with its context, or with --if-absent if it is gone"
+	case "not_number":
+		return "see the value with 'kvnode get TABLE KEY', and its number with --number; 'kvnode put TABLE KEY N' sets one"
+	case "too_many_siblings":
+		return "read the key and write it without --context: that replaces all of them"
+	case "not_ready", "closed", "overloaded":
+		return "try again, or ask another node with --addr; 'kvnode cluster members' lists them"
+	case "not_acknowledged":
+		return "it may have been applied: read it back before you repeat it; see who is connected with 'kvnode cluster members', or choose a lower level where the command has --ack"
+	case "outcome_unknown":
+		return "repeat it with its --idempotency-key, at any node; if it had none, read back what you wrote first"
+	case "peer_failed":
+		return "ask another node with --addr" + writeCaveat
+	case "unreachable":
+		return "start a node with 'kvnode start', or name a running one with --addr or KVNODE_ADDR"
+	case "unauthenticated":
+		return "log in with --user NAME, with --token-file FILE or KVNODE_TOKEN, or with --cert FILE --key FILE"
+	case "forbidden":
+		return "ask an admin for the right, or log in as another user with --user or --token-file"
+	case "bad_answer":
+		return "check the port in --addr and, behind a proxy, the path, as in http://HOST:PORT/PATH"
+	case "deadline_exceeded":
+		return "wait longer with --timeout, or ask another node with --addr" + writeCaveat
+	default:
+		return ""
+	}
+}
+
+// connectionHint says what to do about a failure on the way to a node, if more is known of it than
+// that nobody answers.
+func connectionHint(err error) string {
+	switch {
+	case errors.Is(err, rest.ErrWantsTLS):
+		return "write https:// before the address, and name the node's authority with --cacert FILE"
+	case errors.Is(err, http.ErrSchemeMismatch):
+		return "the node speaks no TLS: write http:// before the address"
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		return "name the authority that signed the node's certificate with --cacert FILE or KVNODE_CACERT"
+	case errors.As(err, new(x509.HostnameError)):
+		return "give --addr a name that the node's certificate has, or make the node one for this name"
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		return "check this machine's clock, or give the node a new certificate"
+	case errors.Is(err, rest.ErrCertificateRefused):
+		return "name a valid certificate of an authority that the node trusts with --cert FILE --key FILE"
+	case errors.Is(err, rest.ErrRedirected):
+		return "if you trust that address, name it with --addr"
+	case errors.Is(err, rest.ErrFromProxy) && errors.Is(err, rest.ErrRequestTooLarge):
+		return "raise the proxy's limit (client_max_body_size in nginx), or send less at once"
+	case errors.Is(err, rest.ErrFromProxy):
+		return "check that the node behind the proxy is running, and the proxy's timeouts" + writeCaveat
+	case errors.Is(err, rest.ErrNotResponding):
+		return "the node is frozen or cut off: ask another one with --addr" + writeCaveat
+	case errors.Is(err, rest.ErrNotRepeated):
+		return "read back what you wrote before you repeat it"
+	case errors.Is(err, rest.ErrBadAnswer) && strings.Contains(err.Error(), "does not speak HTTP"):
+		return "give the node's HTTP address with --addr, not its route address"
+	default:
+		return ""
+	}
+}

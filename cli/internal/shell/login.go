@@ -1,0 +1,237 @@
+package shell
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/urfave/cli/v2"
+	"golang.org/x/term"
+
+	"github.com/kvnode/kvnode/certs"
+	"github.com/kvnode/kvnode/input"
+	"github.com/kvnode/kvnode/rest"
+)
+
+// LoginFlags name files, never a secret itself: all users of a machine can read a command line.
+func LoginFlags() []cli.Flag {
+	flag := func(name, usage string) cli.Flag {
+		return &cli.StringFlag{Name: name, EnvVars: []string{loginVariable(name)}, Usage: usage}
+	}
+	return []cli.Flag{
+		flag("user", "`USER` to log in as; the password is asked for, unless --password-file or KVNODE_PASSWORD has it"),
+		flag("password-file", "`FILE` with the user's password"),
+		flag("token-file", "`FILE` with a token to log in with; KVNODE_TOKEN takes the token itself"),
+		flag("cacert", "`FILE` with the authorities that sign the certificates of nodes; with it or --cert, HOST:PORT means https"),
+		flag("cert", "`FILE` with the certificate of this client"),
+		flag("key", "`FILE` with the key of that certificate; put it before a command that has a --key of its own"),
+	}
+}
+
+func loginVariable(flag string) string {
+	return "KVNODE_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+}
+
+// login is who asks. It is read once, however many clients a command makes: it may come from a person
+// or from a pipe.
+type login struct {
+	// Typed are the flags of kvnode itself that stand on the command line, with their values.
+	Typed map[string]string
+
+	once   sync.Once
+	client rest.ClientConfig
+	err    error
+}
+
+// prompter asks a person for a password.
+type prompter func(ctx context.Context, prompt string) (string, error)
+
+// config returns all that a client needs but its addresses.
+func (l *login) config(c *cli.Context, ask prompter, notef func(string, ...any)) (rest.ClientConfig, error) {
+	l.once.Do(func() {
+		if l.client.TLS, l.err = clientTLS(c); l.err == nil {
+			if variable := l.variableOverCertificate(); variable != "" {
+				notef("%s says who you are, not --cert: unset it to log in by the certificate", variable)
+			}
+			l.err = l.identify(c, ask)
+		}
+	})
+	return l.client, l.err
+}
+
+// variableOverCertificate names the variable that logs in although --cert is typed, if there is one.
+// Both are sent, since a node may want a certificate and a login.
+func (l *login) variableOverCertificate() string {
+	if l.Typed["cert"] == "" || l.Typed["user"]+l.Typed["password-file"]+l.Typed["token-file"] != "" {
+		return ""
+	}
+	for _, flag := range []string{"user", "token-file", "token"} {
+		if _, emptied := l.Typed[flag]; !emptied && os.Getenv(loginVariable(flag)) != "" {
+			return loginVariable(flag)
+		}
+	}
+	return ""
+}
+
+// identify reads the user or the token. What the command line names wins over the environment.
+func (l *login) identify(c *cli.Context, ask prompter) (err error) {
+	user, tokenFile, token := c.String("user"), c.String("token-file"), strings.TrimSpace(os.Getenv("KVNODE_TOKEN"))
+	byUser, byToken := l.Typed["user"] != "" || l.Typed["password-file"] != "", l.Typed["token-file"] != ""
+	if !byUser && !byToken {
+		byUser, byToken = user != "", tokenFile != "" || token != ""
+	}
+	switch {
+	case byUser && byToken:
+		return Usagef("there is both a user and a token to log in with: choose one with --user or --token-file")
+	case byUser:
+		l.client.User = user
+		l.client.Password, err = passwordFor(c, user, ask)
+	case tokenFile != "":
+		token, err = readOnlyLine("token-file", tokenFile)
+		l.client.Token = strings.TrimSpace(token)
+	default:
+		l.client.Token = token
+	}
+	return err
+}
+
+func passwordFor(c *cli.Context, user string, ask prompter) (string, error) {
+	const elsewhere = "put it into KVNODE_PASSWORD, or name a file with --password-file"
+	switch {
+	case user == "":
+		return "", Usagef("--password-file needs --user")
+	case strings.Contains(user, ":"):
+		return "", Usagef("--user takes the name alone, since others can read a command line: type the password when asked, %s", elsewhere)
+	case c.String("password-file") != "":
+		return ReadSecret("password-file", c.String("password-file"))
+	case os.Getenv("KVNODE_PASSWORD") != "":
+		return os.Getenv("KVNODE_PASSWORD"), nil
+	}
+	password, err := ask(c.Context, "Password of "+Cell(user)+": ")
+	if errors.Is(err, errNoTerminal) {
+		return "", Usagef("there is no terminal to ask for the password of %s: %s", Quoted(user), elsewhere)
+	}
+	return password, err
+}
+
+// clientTLS returns nil when the command line names no certificates.
+func clientTLS(c *cli.Context) (*tls.Config, error) {
+	files := certs.Files{CA: c.String("cacert"), Cert: c.String("cert"), Key: c.String("key")}
+	switch {
+	case files == certs.Files{}:
+		return nil, nil
+	case strings.Contains(files.CA+files.Cert+files.Key, "-----BEGIN"):
+		return nil, Usagef("--cacert, --cert, --key and their variables take the name of a file, not what is in it")
+	case files.Cert == "" && files.Key != "":
+		return nil, Usagef("--key is the file with the key of a certificate, and needs --cert; the key of an entry is an argument")
+	case files.Cert != "" && files.Key == "":
+		return nil, Usagef("--cert needs its key, which may be in the same file: put --key FILE before the command, or set KVNODE_KEY")
+	}
+	source, err := certs.Open(files, nil)
+	if err != nil {
+		return nil, err
+	}
+	return source.Client(), nil
+}
+
+// errNoTerminal says that nobody can be asked.
+var errNoTerminal = errors.New("there is no terminal")
+
+// MaxCredentialBytes bounds a file with a password or a token.
+const MaxCredentialBytes = 64 << 10
+
+// readCredential returns the text of the file that a flag names, with LF at the ends of its lines. Errors
+// leave the path out, since people put the secret itself there by mistake.
+func readCredential(flag, path string) (string, error) {
+	if path == "-" {
+		return "", Usagef("--%s takes no '-' here, since stdin is kept for data: name a file, which may be /dev/stdin", flag)
+	}
+	file, err := os.Open(path)
+	if failed, ok := errors.AsType[*fs.PathError](err); ok {
+		return "", fmt.Errorf("open the file that --%s names: %w", flag, failed.Err)
+	}
+	defer func() { _ = file.Close() }() // it was only read
+	text, err := io.ReadAll(io.LimitReader(input.NewReader(file), MaxCredentialBytes+1))
+	switch {
+	case err != nil:
+		return "", fmt.Errorf("--%s: %w", flag, err)
+	case len(text) > MaxCredentialBytes:
+		return "", fmt.Errorf("--%s: the file has more than %d KiB: name another one", flag, MaxCredentialBytes>>10)
+	default:
+		return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)), nil
+	}
+}
+
+// readOnlyLine returns the one line of the file that a flag names, apart from blank ones.
+func readOnlyLine(flag, path string) (string, error) {
+	text, err := readCredential(flag, path)
+	lines := slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool { return strings.TrimSpace(line) == "" })
+	switch {
+	case err != nil:
+		return "", err
+	case len(lines) == 0:
+		return "", fmt.Errorf("--%s: %s is empty", flag, path)
+	case len(lines) > 1:
+		return "", fmt.Errorf("--%s: %s has several lines: keep only the one with the secret", flag, path)
+	default:
+		return lines[0], nil
+	}
+}
+
+// ReadSecret reads a password. It does not guess whether a space at one of its ends belongs to it.
+func ReadSecret(flag, path string) (string, error) {
+	secret, err := readOnlyLine(flag, path)
+	if secret != strings.TrimSpace(secret) {
+		return "", fmt.Errorf("--%s: the line in %s begins or ends with a space: remove that", flag, path)
+	}
+	return secret, err
+}
+
+// AskPassword reads a line from the terminal without showing it, also while data is piped in.
+func (sh *Shell) AskPassword(ctx context.Context, prompt string) (string, error) {
+	in, ok := sh.Stdin.(*os.File)
+	if !ok {
+		return "", errNoTerminal
+	}
+	if tty, err := os.OpenFile("/dev/tty", os.O_RDWR, 0); err == nil {
+		defer func() { _ = tty.Close() }() // nothing is buffered
+		return readHidden(ctx, tty, tty, prompt)
+	}
+	return readHidden(ctx, in, sh.Stderr, prompt)
+}
+
+func readHidden(ctx context.Context, in *os.File, out io.Writer, prompt string) (string, error) {
+	fd := int(in.Fd())
+	before, err := term.MakeRaw(fd)
+	if err != nil {
+		return "", errNoTerminal
+	}
+	defer func() { _ = term.Restore(fd, before) }() // fails when the terminal is gone
+	terminal := term.NewTerminal(struct {
+		io.Reader
+		io.Writer
+	}{in, out}, "")
+	typed := make(chan string, 1)
+	go func() { // a read of a terminal cannot be ended: after a signal it ends with the process
+		defer close(typed)
+		if line, err := terminal.ReadPassword(prompt); err == nil {
+			typed <- line
+		}
+	}()
+	select {
+	case line, ok := <-typed:
+		if ok {
+			return line, nil
+		}
+	case <-ctx.Done():
+	}
+	_, _ = io.WriteString(out, "\r\n")
+	return "", errors.New("no password was typed")
+}

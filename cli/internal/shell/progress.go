@@ -1,0 +1,159 @@
+package shell
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/schollz/progressbar/v3"
+)
+
+// redrawEvery is how often a count is drawn. What ends sooner shows none.
+const redrawEvery = 500 * time.Millisecond
+
+// Counter is how much of something is done, shown on a terminal alone. Safe for concurrent use.
+type Counter struct {
+	done atomic.Int64
+	// Stop takes it off the screen, and waits for the goroutine that draws it.
+	Stop func()
+}
+
+// NewCounter begins to count entries up to a total, 0 when that is not known.
+func (sh *Shell) NewCounter(what string, total int) *Counter {
+	return StartCounter(sh.Screen, int64(total), func(done int64) string { return what + ": " + Plural(int(done), "key") })
+}
+
+// NewByteCounter is newCounter for bytes.
+func (sh *Shell) NewByteCounter(what string, total int64) *Counter {
+	return StartCounter(sh.Screen, total, func(done int64) string { return fmt.Sprintf("%s: %.1f MiB", what, float64(done)/(1<<20)) })
+}
+
+// NewExportCounter counts entries that go to stdout. It is shown only if that is a file: behind a pipe
+// may be a program that writes to the same terminal.
+func (sh *Shell) NewExportCounter() *Counter {
+	if _, isFile := SizeOf(sh.Stdout); !isFile {
+		return StartCounter(nil, 0, nil)
+	}
+	return sh.NewCounter("exporting", 0)
+}
+
+// StartCounter draws on a screen, if there is one, also while nothing moves: the time shows that it lives.
+func StartCounter(screen io.Writer, total int64, describe func(done int64) string) *Counter {
+	if screen == nil {
+		return &Counter{Stop: func() {}}
+	}
+	var drawing sync.WaitGroup
+	ended := make(chan struct{})
+	b := &Counter{Stop: sync.OnceFunc(func() {
+		close(ended)
+		drawing.Wait()
+	})}
+	drawing.Go(func() { b.draw(newBar(screen, total), total, describe, ended) })
+	return b
+}
+
+func (b *Counter) draw(bar *progressbar.ProgressBar, total int64, describe func(int64) string, ended <-chan struct{}) {
+	for began := time.Now(); ; {
+		select {
+		case <-ended:
+			_ = bar.Clear() // a bar that cannot be drawn stops nothing
+			return
+		case <-time.After(redrawEvery):
+		}
+		done := b.done.Load()
+		bar.Describe(fmt.Sprintf("%s, %s", describe(done), time.Since(began).Truncate(time.Second)))
+		if total > 0 {
+			_ = bar.Set64(min(done, total-1)) // a full bar is not drawn again
+		}
+	}
+}
+
+// newBar returns a spinner where the total is not known.
+func newBar(screen io.Writer, total int64) *progressbar.ProgressBar {
+	if total <= 0 {
+		total = -1
+	}
+	return progressbar.NewOptions64(
+		total, progressbar.OptionSetWriter(screen), progressbar.OptionSetWidth(20), progressbar.OptionSetPredictTime(false),
+		progressbar.OptionSetElapsedTime(false), progressbar.OptionSetSpinnerChangeInterval(0),
+	)
+}
+
+func (b *Counter) Set(done int) { b.done.Store(int64(done)) }
+
+// CountingReader counts what is read.
+type CountingReader struct {
+	io.Reader
+
+	Bar *Counter
+}
+
+func (r *CountingReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	r.Bar.done.Add(int64(n))
+	return n, err
+}
+
+// SizeOf returns the bytes of a stream that is a regular file.
+func SizeOf(stream any) (size int64, isFile bool) {
+	if file, ok := stream.(*os.File); ok {
+		if about, err := file.Stat(); err == nil && about.Mode().IsRegular() {
+			return about.Size(), true
+		}
+	}
+	return 0, false
+}
+
+// progressLineInterval is the pause between two lines where there is no terminal.
+const progressLineInterval = time.Second
+
+// Progress says how far something is: as a bar on a terminal, and otherwise as a line a second. Safe for concurrent use.
+type Progress struct {
+	sh *Shell
+
+	mu   sync.Mutex // guards what follows
+	bar  *progressbar.ProgressBar
+	last time.Time
+}
+
+// barSteps is the resolution of the bar.
+const barSteps = 1000
+
+// NewProgress begins to count what is named.
+func (sh *Shell) NewProgress(what string) *Progress {
+	p := &Progress{sh: sh, last: time.Now()}
+	if IsTerminal(sh.Stderr) {
+		p.bar = progressbar.NewOptions(
+			barSteps, progressbar.OptionSetWriter(sh.Stderr), progressbar.OptionSetDescription(what), progressbar.OptionSetWidth(20),
+			progressbar.OptionThrottle(100*time.Millisecond), progressbar.OptionClearOnFinish(), progressbar.OptionSetPredictTime(false),
+		)
+	}
+	return p
+}
+
+// Update says which part is done, from 0 to 1, and what happens.
+func (p *Progress) Update(part float64, what string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Now()
+	switch {
+	case p.bar != nil:
+		p.bar.Describe(Truncate(what))
+		_ = p.bar.Set(int(min(part, 1) * (barSteps - 1))) // a bar that cannot be drawn stops nothing
+	case now.Sub(p.last) >= progressLineInterval:
+		p.last = now
+		p.sh.Notef("%s", what)
+	}
+}
+
+// Stop takes the bar away.
+func (p *Progress) Stop() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.bar != nil {
+		_ = p.bar.Finish()
+	}
+}

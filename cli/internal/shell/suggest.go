@@ -1,0 +1,225 @@
+package shell
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+// misnamedError is an error about something that is not there, where something has nearly the same name.
+type misnamedError struct {
+	err error
+	// guess is the name that may have been meant, list the command that shows all.
+	guess, list string
+}
+
+func (e *misnamedError) Error() string { return e.err.Error() }
+
+func (e *misnamedError) Unwrap() error { return e.err }
+
+func (e *misnamedError) hint() string {
+	return fmt.Sprintf("did you mean %s? 'kvnode %s' shows what there is", Quoted(e.guess), e.list)
+}
+
+// withSuggestion looks up, when a command fails on a table, plugin or member that is not there, whether there is one with nearly this name.
+func withSuggestion(c *cli.Context, client *rest.Client, err error) error {
+	if err == nil {
+		return nil
+	}
+	var given, list string
+	var names func(context.Context, *rest.Client) []string
+	switch rest.ProblemOf(err).Code {
+	case "no_table":
+		given, names, list = operandValue(c, "TABLE"), TableNames, "table ls"
+	case "no_plugin":
+		given, names, list = operandValue(c, "PLUGIN"), PluginNames, "plugin ls"
+	case "no_member":
+		given, names, list = operandValue(c, "NODE"), MemberNames, "cluster members"
+	default:
+		return err
+	}
+	ctx, cancel := WithTimeout(c.Context, c)
+	defer cancel()
+	given, _, _ = strings.Cut(given, "@")
+	candidates, known := []string{given}, names(ctx, client)
+	if several, ok := errors.AsType[*InTablesError](err); ok {
+		candidates = several.Tables
+	}
+	for _, name := range candidates {
+		if guess := Nearest(known, name); guess != "" && !slices.Contains(known, name) {
+			return &misnamedError{err: err, guess: guess, list: list}
+		}
+	}
+	return err
+}
+
+// InTablesError is the error of a command whose tables are not among its operands.
+type InTablesError struct {
+	Tables []string
+	Err    error
+}
+
+func (e *InTablesError) Error() string { return e.Err.Error() }
+
+func (e *InTablesError) Unwrap() error { return e.Err }
+
+// TablesOf lists each table of a transaction once.
+func TablesOf(t kv.Txn) (tables []string) {
+	for _, c := range t.If {
+		tables = append(tables, c.Table)
+	}
+	for _, s := range slices.Concat(t.Then, t.Else) {
+		tables = append(tables, s.Table)
+	}
+	slices.Sort(tables)
+	return slices.Compact(tables)
+}
+
+// operandValue is what the command line gives as this operand, or as the flag that is called so.
+func operandValue(c *cli.Context, operand string) string {
+	for usage := range strings.SplitSeq(c.Command.ArgsUsage, " | ") {
+		words := strings.Fields(usage)
+		i := slices.IndexFunc(words, func(word string) bool { return strings.Trim(word, "[].") == operand })
+		if i >= 0 && i < c.NArg() && c.NArg() <= len(words) {
+			return c.Args().Get(i)
+		}
+	}
+	return c.String(strings.ToLower(operand))
+}
+
+// TableNames are the names of the tables; none when the node does not tell, as nobody can guess then.
+func TableNames(ctx context.Context, client *rest.Client) (names []string) {
+	tables, _ := client.Tables(ctx)
+	for _, t := range tables {
+		names = append(names, t.Name)
+	}
+	return names
+}
+
+// PluginNames are the names of the handlers that a table can have; the built-in ones alone when the node does not tell.
+func PluginNames(ctx context.Context, client *rest.Client) []string {
+	names := kvnode.Builtins()
+	plugins, _ := client.Plugins(ctx)
+	for _, p := range plugins {
+		names = append(names, p.Name)
+	}
+	return names
+}
+
+func MemberNames(ctx context.Context, client *rest.Client) (names []string) {
+	members, _ := client.Members(ctx)
+	for _, m := range members {
+		names = append(names, m.Name)
+	}
+	return names
+}
+
+// maxTypos is how many letters a misspelt name may have wrong to be guessed, and lettersPerTypo how many it needs for each, more or less.
+const (
+	maxTypos       = 2
+	lettersPerTypo = 3
+)
+
+// Nearest is the name that is closest to a misspelt one, if one is close enough. Capital letters make no difference.
+func Nearest(names []string, given string) string {
+	best, guess := maxTypos+1, ""
+	for _, name := range names {
+		allowed := (max(len(given), len(name)) + 1) / lettersPerTypo
+		if d := distance(strings.ToLower(given), strings.ToLower(name)); d < best && d <= allowed {
+			best, guess = d, name
+		}
+	}
+	return guess
+}
+
+// distance counts the bytes to insert, delete, replace, or exchange with the next one, that make b of a (optimal string alignment). A long a is far from
+// everything.
+func distance(a, b string) int {
+	if len(a) > len(b)+maxTypos {
+		return len(a)
+	}
+	beforeLast, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
+	for j := range row {
+		row[j] = j
+	}
+	for i := range len(a) {
+		beforeLast, last, row = last, row, beforeLast
+		row[0] = i + 1
+		for j := range len(b) {
+			cost := last[j]
+			if a[i] != b[j] {
+				cost++
+			}
+			row[j+1] = min(cost, last[j+1]+1, row[j]+1)
+			if i > 0 && j > 0 && a[i] == b[j-1] && a[i-1] == b[j] {
+				row[j+1] = min(row[j+1], beforeLast[j-1]+1)
+			}
+		}
+	}
+	return row[len(b)]
+}
+
+// Synonym are words of other tools for a command of this one. They are hints, never aliases: whatever is done here has one name.
+type Synonym struct{ Ours, Theirs string }
+
+// FlagSynonyms are the flags of other tools for those of this one. The first of several that the command has is meant.
+func FlagSynonyms() []Synonym {
+	return []Synonym{
+		{"output json", "json"},
+		{"output", "o format w write-out"},
+		{"http|addr", "host p port address url u server s"},
+		{"http", "listen bind listen-client-urls"},
+		{"addr", "endpoints endpoint node"},
+		{"password-file", "password pass a"},
+		{"token-file", "token bearer"},
+		{"user", "username login askpass"},
+		{"tls-ca|cacert", "ca ca-cert ca-file cafile tlsca trusted-ca-file certificate-authority"},
+		{"tls-cert|cacert", "tls ssl"},
+		{"tls-cert|cert", "cert-file tlscert client-certificate"},
+		{"tls-key|key", "key-file tlskey client-key"},
+		{"timeout", "command-timeout dial-timeout request-timeout wait"},
+		{"join", "peers peer seed seeds initial-cluster retry-join routes"},
+		{"advertise", "advertise-address advertise-addr initial-advertise-peer-urls"},
+		{"data", "dir data-dir datadir"},
+		{"cluster", "cluster-name cluster_name"},
+		{"from", "f file input"},
+		{"count", "count-only"},
+		{"keys-only", "keys"},
+		{"reverse", "order desc descend"},
+		{"after", "cursor continue page"},
+		{"since", "rev revision resume"},
+		{"match", "pattern glob"},
+		{"yes", "y force"},
+		{"if-absent", "nx if-not-exists"},
+		{"if-unchanged", "cas if-match prev-value"},
+		{"limit|count", "n max"},
+		{"ttl", "ex px expire expires expiry expiration lease max-age"},
+		{"storage disc|ttl none", "persist persistent"},
+		{"storage disc", "persistence durable durability disc disk on-disc on-disk"},
+		{"storage memory", "memory in-memory ram"},
+		{"sync", "fsync appendfsync"},
+	}
+}
+
+// FlagFor names the flag of this tool, out of those that a command has, for one of another, if there is any.
+func FlagFor(flags []string, word string) string {
+	for _, s := range FlagSynonyms() {
+		if !slices.Contains(strings.Fields(s.Theirs), word) {
+			continue
+		}
+		for flag := range strings.SplitSeq(s.Ours, "|") {
+			if name, _, _ := strings.Cut(flag, " "); slices.Contains(flags, name) {
+				return flag
+			}
+		}
+	}
+	return ""
+}

@@ -1,0 +1,17 @@
+// Package table implements 'kvnode table', which creates, describes, alters and drops tables.
+package table
+
+import (
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+)
+
+// commands has the actions of this package as its methods.
+type commands struct{ *shell.Shell }
+
+// Commands returns the top-level commands of this package, which use s for input and output.
+func Commands(s *shell.Shell) []*cli.Command {
+	sh := &commands{s}
+	return []*cli.Command{sh.tableCommand()}
+}

@@ -1,0 +1,147 @@
+package torturecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/cli/torture"
+	"github.com/kvnode/kvnode/kv"
+)
+
+func (sh *commands) tortureReal(c *cli.Context) error {
+	faults, err := faultsOf(c)
+	if err != nil {
+		return err
+	}
+	if c.Bool("trace") {
+		return shell.Usagef("--trace is of a simulated history: leave out --real; the logs of real nodes are kept when a promise is broken")
+	}
+	program, err := os.Executable()
+	if err != nil {
+		return fmt.Errorf("find this program: %w", err)
+	}
+	logs, err := os.MkdirTemp("", "kvnode-torture-")
+	if err != nil {
+		return fmt.Errorf("a directory for logs: %w", err)
+	}
+	bar := sh.NewProgress("time")
+	o := torture.Options{
+		Program: program, Logs: logs, Nodes: c.Int("nodes"), Seed: seedOf(c), Faults: faults, Duration: realDuration(c),
+		Episodes: c.Int("episodes"), OnDisc: isOnDisk(c), Consistent: isStrong(c),
+		Progress: func(p torture.Progress) {
+			part := float64(p.Elapsed) / float64(p.Of)
+			if episodes := c.Int("episodes"); episodes > 0 {
+				part = float64(p.Episodes) / float64(episodes)
+			}
+			done := fmt.Sprintf("%d writes, %d checkpoints", p.Counts.Writes, p.Counts.Checkpoints)
+			if isStrong(c) {
+				done = fmt.Sprintf("%d episodes", p.Episodes)
+			}
+			bar.Update(part, fmt.Sprintf("%s, %d violations; %s", done, p.Violations, p.Doing))
+		},
+	}
+	report, err := torture.Run(c.Context, o)
+	bar.Stop()
+	return sh.showRealResult(c, report, logs, err)
+}
+
+// isOnDisk says whether the nodes are to keep their tables on disc.
+func isOnDisk(c *cli.Context) bool { return c.String("storage") == string(kv.OnDisk) }
+
+// faultsOf are the faults asked for, or all.
+func faultsOf(c *cli.Context) ([]torture.Fault, error) {
+	parse := torture.ParseFaults
+	if isStrong(c) {
+		parse = torture.ParseStrongTableFaults
+	}
+	faults, err := parse(c.String("faults"))
+	switch {
+	case err != nil:
+		return nil, shell.Usagef("--faults: %s", err)
+	case isStrong(c):
+	case isOnDisk(c) && c.String("faults") == "":
+		return torture.FaultsOnDisk(), nil
+	case !isOnDisk(c) && slices.Contains(faults, torture.Power):
+		return nil, shell.Usagef("--faults %s: nothing in memory outlives that: add --storage disc", torture.Power)
+	}
+	return faults, nil
+}
+
+// showRealResult prints the verdict. The logs go when there is nothing to find in them.
+func (sh *commands) showRealResult(c *cli.Context, r torture.Report, logs string, failed error) error {
+	v := runResult{Kind: "real", Seed: r.Seed, Seconds: r.Elapsed.Seconds(), Counts: map[string]int{}, Violations: []violationJSON{}, Logs: logs}
+	lasts := []string{"--real", "--minutes", strconv.FormatFloat(realDuration(c).Minutes(), 'f', -1, 64)}
+	if c.Int("episodes") > 0 {
+		lasts = []string{"--real", "--episodes", strconv.Itoa(c.Int("episodes"))}
+	}
+	for _, text := range r.Violations {
+		v.Violations = append(v.Violations, violationJSON{Text: text, Replay: replayCommand(c, r.Seed, lasts...)})
+	}
+	if len(r.Violations) == 0 && (failed == nil || errors.Is(failed, context.Canceled)) {
+		v.Logs = ""
+		failed = errors.Join(failed, os.RemoveAll(logs))
+	}
+	if v.add("episodes", r.Episodes); isStrong(c) {
+		v.addStrong(r)
+	} else {
+		v.addEventual(r, isOnDisk(c))
+	}
+	return errors.Join(sh.showResult(c, v), failed)
+}
+
+// addEventual adds the counts of a run on always writable tables.
+func (v *runResult) addEventual(r torture.Report, onDisk bool) {
+	for _, f := range torture.FaultsOnDisk() {
+		if f != torture.Power || onDisk {
+			v.add(string(f), r.Faults[f])
+		}
+	}
+	v.add("restarts after traps", r.Restarts)
+	v.add("writes", r.Writes)
+	v.add("writes acknowledged by others", r.Acknowledged)
+	v.add("writes refused", r.Refused)
+	for _, reason := range slices.Sorted(maps.Keys(r.Refusals)) {
+		v.add("refused: "+reason, r.Refusals[reason])
+	}
+	v.add("writes without an answer", r.Unknown)
+	v.add("reads", r.Reads)
+	v.add("reads that saw siblings", r.Conflicts)
+	v.add("checkpoints", r.Checkpoints)
+	v.add("keys compared", r.Keys)
+	v.add("watches compared", r.Watches)
+}
+
+// addStrong adds the counts of a run on consistent tables.
+func (v *runResult) addStrong(r torture.Report) {
+	for _, f := range torture.StrongTableFaults() {
+		if v.add(string(f), r.Faults[f]); f != torture.Power {
+			v.add(string(f)+", aimed at the leader", r.AtLeader[f])
+		}
+	}
+	v.addAll(r.Operations)
+	v.addTakeovers("takeovers", r.Takeovers)
+	v.addTakeovers("takeovers without other faults", r.LoneTakeovers)
+}
+
+func (v *runResult) addTakeovers(what string, t torture.Takeovers) {
+	if v.add(what, t.Count); t.Count > 0 {
+		v.add(what+", longest in ms", int(t.Longest.Milliseconds()))
+	}
+}
+
+// realDuration is how long to go on.
+func realDuration(c *cli.Context) time.Duration {
+	if !c.IsSet("minutes") {
+		return time.Minute
+	}
+	return minutesOf(c)
+}

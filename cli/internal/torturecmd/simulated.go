@@ -1,0 +1,181 @@
+package torturecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"runtime/debug"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/engine/sim"
+	strongsim "github.com/kvnode/kvnode/strong/sim"
+)
+
+const (
+	// defaultSeeds is how many histories are played when nobody says how many.
+	defaultSeeds = 1000
+	// maxViolations is after how many broken histories no more begin.
+	maxViolations = 5
+)
+
+// simulation plays histories, each on one core, and adds up what happens. The methods are safe for concurrent use.
+type simulation struct {
+	o        sim.Options
+	run      func(context.Context, sim.Options) (sim.Report, error)
+	began    time.Time
+	count    int           // of histories; 0 for as many as there is time for
+	duration time.Duration // 0 for no limit
+
+	mu         sync.Mutex // guards what follows
+	next, done int
+	counts     sim.Counts
+	virtual    time.Duration
+	violations []*sim.Violation
+	err        error
+}
+
+func (sh *commands) tortureSimulated(c *cli.Context) error {
+	faults, err := sim.ParseFaults(c.String("faults"))
+	if err != nil {
+		return shell.Usagef("--faults: %s", err)
+	}
+	return sh.simulate(c, &simulation{o: sim.Options{Faults: faults, Discs: c.String("storage") == "disc"}, run: sim.Run})
+}
+
+// simulate plays the histories that the flags ask for.
+func (sh *commands) simulate(c *cli.Context, s *simulation) error {
+	s.o.Seed, s.o.Nodes = seedOf(c), c.Int("nodes")
+	s.began, s.count, s.duration, s.counts = time.Now(), c.Int("seeds"), minutesOf(c), sim.Counts{}
+	switch {
+	case s.duration > 0:
+	case s.count == 0 && c.IsSet("seed"):
+		s.count = 1
+	case s.count == 0:
+		s.count = defaultSeeds
+	}
+	if c.Bool("trace") {
+		if s.count != 1 {
+			return shell.Usagef("--trace is of one history: say which with --seed")
+		}
+		if c.String("output") == "json" {
+			return shell.Usagef("--trace is text: use --output table")
+		}
+		s.o.Trace = sh.Stdout
+	}
+	return sh.runAll(c, s)
+}
+
+// runAll plays on all cores, and says what came of it.
+func (sh *commands) runAll(c *cli.Context, s *simulation) error {
+	defer debug.SetGCPercent(debug.SetGCPercent(800)) // they use little memory, and a fifth of the time goes to its collection
+	bar := sh.NewProgress("histories")
+	var cores sync.WaitGroup
+	for range runtime.GOMAXPROCS(0) {
+		cores.Go(func() { s.work(c.Context, bar) })
+	}
+	cores.Wait()
+	bar.Stop()
+	v := runResult{Kind: "simulated", Seed: s.o.Seed, Seconds: time.Since(s.began).Seconds(), Counts: map[string]int{}, Violations: []violationJSON{}}
+	v.add("histories", s.done)
+	v.add("simulated minutes", int(s.virtual/time.Minute))
+	v.addAll(s.counts)
+	for _, b := range s.violations {
+		v.Violations = append(v.Violations, violationJSON{Text: b.Error(), Replay: replayCommand(c, b.Options.Seed)})
+	}
+	if err := s.counts.CheckUnfinished(s.done); err != nil {
+		v.Violations = append(v.Violations, violationJSON{Text: err.Error(), Replay: replayCommand(c, s.o.Seed, "--seeds", strconv.Itoa(s.done))})
+	}
+	return errors.Join(sh.showResult(c, v), s.err, interrupted(c.Context))
+}
+
+// work plays one history after the other.
+func (s *simulation) work(ctx context.Context, bar *shell.Progress) {
+	for {
+		o, ok := s.begin()
+		if !ok {
+			return
+		}
+		report, err := s.run(ctx, o)
+		if ctx.Err() != nil {
+			return
+		}
+		s.end(report, err)
+		s.reportProgress(bar)
+	}
+}
+
+// begin takes the next seed, if there is one.
+func (s *simulation) begin() (sim.Options, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	isOver := s.count > 0 && s.next >= s.count || s.duration > 0 && time.Since(s.began) >= s.duration
+	if isOver || s.err != nil || len(s.violations) >= maxViolations {
+		return s.o, false
+	}
+	o := s.o
+	o.Seed += uint64(s.next)
+	s.next++
+	return o, true
+}
+
+func (s *simulation) end(report sim.Report, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.done++
+	s.counts.Add(report.Counts)
+	s.virtual += report.Virtual
+	violation, isBroken := errors.AsType[*sim.Violation](err)
+	switch {
+	case isBroken:
+		s.violations = append(s.violations, violation)
+	case err != nil:
+		s.err = errors.Join(s.err, err)
+	}
+}
+
+func (s *simulation) reportProgress(bar *shell.Progress) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	part := float64(s.done) / float64(max(1, s.count))
+	if s.duration > 0 {
+		part = float64(time.Since(s.began)) / float64(s.duration)
+	}
+	bar.Update(part, fmt.Sprintf("%d histories, %d writes, %d crashes, %d violations", s.done, s.counts["write"], s.counts["crash"], len(s.violations)))
+}
+
+func isStrong(c *cli.Context) bool { return c.String("consistency") == "strong" }
+
+// tortureStrong troubles clusters with consistent tables.
+func (sh *commands) tortureStrong(c *cli.Context) error {
+	faults, err := strongsim.ParseFaults(c.String("faults"))
+	switch {
+	case c.String("storage") == "memory":
+		return shell.Usagef("--consistency strong keeps its tables on disc: leave out --storage")
+	case c.Bool("real") && c.Int("nodes") == 2:
+		return shell.Usagef("--nodes 2: consistent tables need 3 or more to outlive the loss of one")
+	case c.Bool("real"):
+		return sh.tortureReal(c)
+	case err != nil:
+		return shell.Usagef("--faults: %s", err)
+	}
+	s := &simulation{run: func(ctx context.Context, o sim.Options) (sim.Report, error) {
+		report, err := strongsim.Run(ctx, strongsim.Options{Seed: o.Seed, Nodes: o.Nodes, Faults: faults, Trace: o.Trace})
+		if v, ok := errors.AsType[*strongsim.Violation](err); ok {
+			err = &sim.Violation{Options: o, At: v.At, Err: v.Err}
+		}
+		return sim.Report{Virtual: report.Virtual, Counts: report.Counts}, err
+	}}
+	if err := sh.simulate(c, s); err != nil {
+		return err
+	}
+	if rare := strongsim.Rare(faults, s.counts, s.done); len(rare) > 0 {
+		return fmt.Errorf("met too seldom to show anything: %s; give more --nodes, or other --faults", strongsim.FormatFaults(rare))
+	}
+	return nil
+}

@@ -1,0 +1,193 @@
+package user
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/certs"
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/rest"
+)
+
+// For how many days certificates hold. Apple's systems refuse that of a server beyond 825.
+const (
+	caDays          = 3650
+	certificateDays = 730
+	maxDays         = 36500
+)
+
+func (sh *commands) certCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name:  "cert",
+		Usage: "make certificates for TLS",
+		Subcommands: []*cli.Command{
+			shell.WithExamples(&cli.Command{
+				Name: "create-ca", Usage: "make the authority that signs the others", Flags: certFlags(caDays), Action: sh.createCA,
+				Description: "Writes ca.crt, which all nodes and clients get, and ca.key, which none of them needs.",
+			}, "kvnode cert create-ca --dir staging", "kvnode cert create-ca --dir trial --days 30"),
+			shell.WithExamples(&cli.Command{
+				Name: "create-node", Usage: "make the certificate of a node", ArgsUsage: "NODE [HOST...]", Flags: certFlags(certificateDays), Action: sh.createNodeCert,
+				Description: "Writes node-NODE.crt and node-NODE.key, for HTTP and for routes. Give all names and IP addresses by which clients and other nodes " +
+					"reach the node; NODE itself and loopback are always among them.",
+			}, "kvnode cert create-node a a.example.com 192.0.2.1", "kvnode cert create-node a --days 90 --force"),
+			shell.WithExamples(&cli.Command{
+				Name: "create-client", Usage: "make the certificate of a user", ArgsUsage: "USER", Flags: certFlags(certificateDays), Action: sh.createClientCert,
+				Description: "Writes client-USER.crt and client-USER.key. They log in a user who was given --certificate by 'kvnode user add' or 'grant'.",
+			}, "kvnode cert create-client anna", "kvnode cert create-client shop --days 90"),
+		},
+	}, "kvnode cert create-ca --dir staging", "kvnode cert create-node a a.example.com")
+}
+
+func certFlags(days int) []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{Name: "dir", Value: "certs", Usage: "`DIR` of the authority, and of what is made"},
+		&cli.IntFlag{Name: "days", Value: days, Usage: "the certificate holds for `N` days"},
+		&cli.BoolFlag{Name: "force", Usage: "replace files that are there"},
+	}
+}
+
+func (sh *commands) createCA(c *cli.Context) error {
+	if _, err := shell.Operands(c, ""); err != nil {
+		return err
+	}
+	end, err := certExpiry(c)
+	if err != nil {
+		return err
+	}
+	if err := sh.checkOverwriteCA(c); err != nil {
+		return err
+	}
+	authority, err := certs.NewCA("kvnode CA of "+time.Now().UTC().Format(time.DateTime), end)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Clean(c.String("dir")), 0o755); err != nil {
+		return fmt.Errorf("make the folder for certificates: %w", err)
+	}
+	return sh.writePair(c, "ca", authority.Pair, end)
+}
+
+// checkOverwriteCA lets nobody replace an authority without hearing what that costs.
+func (sh *commands) checkOverwriteCA(c *cli.Context) error {
+	const cost = "--force destroys its key, and you have to make all certificates anew and give everybody the new ca.crt"
+	cert, key := pairPaths(c, "ca")
+	there := "there is an authority in " + shell.Quoted(c.String("dir")) + " already"
+	switch {
+	case !exists(cert) && !exists(key):
+	case c.Bool("force"):
+		sh.Notef("%s: %s", there, cost)
+	default:
+		return cli.Exit(there+": go on with 'kvnode cert create-node NODE'; "+cost, rest.ExitConflict)
+	}
+	return nil
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+func (sh *commands) createNodeCert(c *cli.Context) error {
+	args, err := shell.Operands(c, "NODE [HOST...]")
+	if err != nil {
+		return err
+	}
+	name, hosts := args[0], strings.Fields(strings.ReplaceAll(strings.Join(args[1:], " "), ",", " "))
+	if !shell.IsPlain(name) || strings.ContainsAny(name, `/\:*, `) {
+		return shell.Usagef("bad node name %s: give the node's name first, and its hosts behind that", shell.Quoted(name))
+	}
+	authority, end, err := signer(c)
+	if err != nil {
+		return err
+	}
+	pair, err := authority.Node(name, hosts, end)
+	if err != nil {
+		return shell.Usagef("%s", err)
+	}
+	return sh.writePair(c, "node-"+name, pair, end)
+}
+
+func (sh *commands) createClientCert(c *cli.Context) error {
+	name, err := userOperand(c)
+	if err != nil {
+		return err
+	}
+	authority, end, err := signer(c)
+	if err != nil {
+		return err
+	}
+	pair, err := authority.Client(name, end)
+	if err != nil {
+		return err
+	}
+	return sh.writePair(c, "client-"+name, pair, end)
+}
+
+func certExpiry(c *cli.Context) (time.Time, error) {
+	days := c.Int("days")
+	if days < 1 || days > maxDays {
+		return time.Time{}, shell.Usagef("--days is a number from 1 to %d, not %d", maxDays, days)
+	}
+	return time.Now().UTC().Truncate(time.Second).AddDate(0, 0, days), nil
+}
+
+// signer returns the folder's authority, and when a new certificate ends: with the authority at the latest.
+func signer(c *cli.Context) (*certs.CA, time.Time, error) {
+	end, err := certExpiry(c)
+	if err != nil {
+		return nil, end, err
+	}
+	authority, err := certs.ReadCA(pairPaths(c, "ca"))
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, end, fmt.Errorf("%w: make an authority with 'kvnode cert create-ca', or name its folder with --dir", err)
+	case err != nil:
+		return nil, end, err
+	case authority.Expires().Before(time.Now()):
+		return nil, end, fmt.Errorf("the authority expired on %s: make a new one with 'kvnode cert create-ca --force'", authority.Expires().Format(time.DateOnly))
+	}
+	return authority, slices.MinFunc([]time.Time{end, authority.Expires()}, time.Time.Compare), nil
+}
+
+func pairPaths(c *cli.Context, name string) (cert, key string) {
+	base := filepath.Join(c.String("dir"), name)
+	return base + ".crt", base + ".key"
+}
+
+func (sh *commands) writePair(c *cli.Context, name string, pair certs.Pair, end time.Time) error {
+	cert, key := pairPaths(c, name)
+	if exists(cert) && !c.Bool("force") { // before there is a key that does not fit it
+		return &shell.FileExistsError{Name: cert}
+	}
+	if err := sh.writePEM(key, c.Bool("force"), pair.Key, 0o600); err != nil {
+		return err
+	}
+	if err := sh.writePEM(cert, c.Bool("force"), pair.Cert, 0o644); err != nil {
+		return err
+	}
+	return sh.Show(c, map[string]any{"certificate": cert, "key": key, "expires": end}, func(w *shell.TableWriter) {
+		w.OptionalRow("certificate", shell.Printable(cert))
+		w.OptionalRow("key", shell.Printable(key))
+		w.OptionalRow("expires", end.Format(time.DateOnly))
+	})
+}
+
+// writePEM gives a new file the mode; a renewed one stays readable for the node that uses it.
+func (sh *commands) writePEM(path string, force bool, text []byte, mode fs.FileMode) error {
+	return sh.WriteFile(path, force, func(to io.Writer) error {
+		_, err := to.Write(text)
+		if file, ok := to.(*os.File); ok {
+			err = errors.Join(err, file.Chmod(mode), shell.IgnoreNotExist(shell.InheritAccess(file, path)))
+		}
+		return err
+	})
+}

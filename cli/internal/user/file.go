@@ -1,0 +1,91 @@
+package user
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/cli/internal/shell"
+)
+
+// lockTimeout is how long a change of users waits for others.
+const lockTimeout = 10 * time.Second
+
+func usersFileFlag() cli.Flag {
+	return &cli.StringFlag{Name: "users", EnvVars: []string{"KVNODE_USERS"}, Usage: "the `FILE` of users"}
+}
+
+func usersPath(c *cli.Context) (string, error) {
+	if path := c.String("users"); path != "" {
+		return path, nil
+	}
+	return "", shell.Usagef("name the file of users with --users FILE, or in KVNODE_USERS")
+}
+
+// changeUsers replaces the file as a whole. Its successor is written as FILE.lock, which only one command
+// can make, so that of two at once neither undoes what the other has done.
+func changeUsers(c *cli.Context, mayCreate bool, change func(*access.File) error) error {
+	path, err := usersPath(c)
+	if err != nil {
+		return err
+	}
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		path = target
+	}
+	next, err := createLock(c.Context, path+".lock")
+	if err != nil {
+		return fmt.Errorf("change users: %w", err)
+	}
+	if err = errors.Join(writeUsers(next, path, mayCreate, change), next.Close()); err == nil {
+		err = os.Rename(next.Name(), path)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(next.Name()))
+	}
+	return shell.SyncDir(path)
+}
+
+func createLock(ctx context.Context, path string) (*os.File, error) {
+	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
+	defer cancel()
+	for {
+		file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+		if !errors.Is(err, fs.ErrExist) {
+			return file, err
+		}
+		select {
+		case <-time.After(10 * time.Millisecond):
+		case <-ctx.Done():
+			return nil, fmt.Errorf("another 'kvnode user' is at work; if none is, remove %s", path)
+		}
+	}
+}
+
+func writeUsers(next *os.File, path string, mayCreate bool, change func(*access.File) error) error {
+	f, err := access.ReadFile(path)
+	switch {
+	case err == nil:
+		err = shell.InheritAccess(next, path)
+	case mayCreate && errors.Is(err, fs.ErrNotExist):
+		f, err = &access.File{}, nil
+	}
+	if err != nil {
+		return err
+	}
+	if err := change(f); err != nil {
+		return err
+	}
+	raw, err := f.Encode()
+	if err != nil {
+		return err
+	}
+	_, err = next.Write(raw)
+	return errors.Join(err, next.Sync())
+}

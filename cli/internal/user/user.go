@@ -1,0 +1,278 @@
+package user
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/rest"
+)
+
+func (sh *commands) userCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name:        "user",
+		Usage:       "keep the file that says who may do what",
+		Description: "These commands ask no node. Give the same file to all nodes with 'kvnode start --users FILE'; they read it again on SIGHUP.",
+		Subcommands: []*cli.Command{
+			shell.WithExamples(&cli.Command{
+				Name: "add", Usage: "add a user; the first one makes the file, and must be admin of '*'", ArgsUsage: "USER", Action: sh.addUser,
+				Description: "Asks for a password, unless --password-file, --token or --certificate says how the user logs in.",
+				Flags: append(rightFlags(), rateFlag(), newPasswordFlag(),
+					&cli.BoolFlag{Name: "token", Usage: "make a token and print it, this once"}),
+			}, "kvnode user add ops --admin '*' --token --users users.yaml", "kvnode user add shop --write 'carts*' --token --users users.yaml"),
+			shell.WithExamples(&cli.Command{
+				Name: "ls", Aliases: []string{"list"}, Usage: "list the users", Description: shell.JSONArray, Flags: []cli.Flag{usersFileFlag()}, Action: sh.listUsers,
+			}, "kvnode user ls --users users.yaml", "kvnode user ls --users users.yaml --output json"),
+			shell.WithExamples(&cli.Command{
+				Name: "grant", Usage: "give a user more rights", ArgsUsage: "USER", Flags: append(rightFlags(), rateFlag()), Action: sh.grant,
+			}, "kvnode user grant anna --read prices --users users.yaml", "kvnode user grant anna --requests-per-second 500 --users users.yaml"),
+			shell.WithExamples(&cli.Command{
+				Name: "revoke", Usage: "take rights, a token or the password from a user", ArgsUsage: "USER", Action: sh.revoke,
+				Flags: append(rightFlags(), &cli.BoolFlag{Name: "password", Usage: "the login by password"},
+					&cli.StringSliceFlag{Name: "token-id", Usage: "the token with this `ID`, as 'kvnode user ls' shows it"}),
+			}, "kvnode user revoke anna --write carts --users users.yaml", "kvnode user revoke anna --certificate --users users.yaml"),
+			shell.WithExamples(&cli.Command{
+				Name: "passwd", Usage: "set a user's password", ArgsUsage: "USER", Flags: []cli.Flag{usersFileFlag(), newPasswordFlag()}, Action: sh.setPassword,
+				Description: "Asks for it, unless --password-file is given.",
+			}, "kvnode user passwd anna --password-file new.txt --users users.yaml", "kvnode user passwd anna --password-file - --users users.yaml < new.txt"),
+			shell.WithExamples(&cli.Command{
+				Name: "token", Usage: "make another token for a user and print it, this once", ArgsUsage: "USER", Action: sh.addToken,
+				Flags: []cli.Flag{usersFileFlag(), &cli.BoolFlag{Name: "replace", Usage: "end the user's other tokens"}},
+			}, "kvnode user token anna --users users.yaml > anna.token", "kvnode user token anna --replace --users users.yaml"),
+			shell.WithExamples(&cli.Command{
+				Name: "rm", Aliases: []string{"delete"}, Usage: "remove a user", ArgsUsage: "USER", Flags: []cli.Flag{usersFileFlag()}, Action: sh.removeUser,
+			}, "kvnode user rm anna --users users.yaml", "kvnode user rm anna --users users.yaml --output json"),
+		},
+	}, "kvnode user add ops --admin '*' --token --users users.yaml", "kvnode user ls --users users.yaml")
+}
+
+// rightFlags name the file, and what is given or taken in it.
+func rightFlags() []cli.Flag {
+	return []cli.Flag{
+		usersFileFlag(),
+		&cli.StringSliceFlag{Name: "read", Usage: "the role that reads and watches the tables of this `PATTERN`"},
+		&cli.StringSliceFlag{Name: "write", Usage: "the role that also creates and writes the tables of this `PATTERN`"},
+		&cli.StringSliceFlag{Name: "admin", Usage: "the role that also alters and drops the tables of this `PATTERN`; with '*' it may do everything"},
+		&cli.BoolFlag{Name: "metrics", Usage: "the right to read /metrics"},
+		&cli.BoolFlag{Name: "certificate", Usage: "the login by a client certificate in the user's name"},
+	}
+}
+
+func rateFlag() cli.Flag {
+	return &cli.IntFlag{Name: "requests-per-second", DefaultText: "the file's", Usage: "at most `N` at each node"}
+}
+
+func (sh *commands) addUser(c *cli.Context) error {
+	name, err := userOperand(c)
+	if err != nil {
+		return err
+	}
+	u := &access.User{Name: name}
+	if err := grantTo(c, u); err != nil {
+		return err
+	}
+	if err := checkNewUser(c, u); err != nil {
+		return err
+	}
+	token, err := sh.giveLogin(c, u)
+	if err != nil {
+		return err
+	}
+	err = changeUsers(c, true, func(f *access.File) error {
+		if f.User(name) != nil {
+			return userExistsError(name)
+		}
+		f.Users = append(f.Users, u)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return sh.showUserDone(c, name, "added", token)
+}
+
+// checkNewUser says what speaks against a user before anybody types a password.
+func checkNewUser(c *cli.Context, u *access.User) error {
+	path, err := usersPath(c)
+	if err != nil {
+		return err
+	}
+	switch f, err := access.ReadFile(path); {
+	case err == nil && f.User(u.Name) != nil:
+		return userExistsError(u.Name)
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
+	case !slices.Contains(u.Admin, "*"):
+		return fmt.Errorf("%s is not there: check its name; in a new file there has to be an admin, so give the first user --admin '*'", path)
+	default:
+		return nil
+	}
+}
+
+func userExistsError(name string) error {
+	return cli.Exit(fmt.Sprintf("the user %s is there already: change it with 'kvnode user grant', 'passwd' or 'token'", name), rest.ExitConflict)
+}
+
+func (sh *commands) removeUser(c *cli.Context) error {
+	return sh.changeUser(c, "removed", "", func(f *access.File, u *access.User) error {
+		f.Users = slices.DeleteFunc(f.Users, func(other *access.User) bool { return other == u })
+		return nil
+	})
+}
+
+func (sh *commands) grant(c *cli.Context) error {
+	if !namesRights(c, "requests-per-second") {
+		return shell.Usagef("say what to grant, as in --read 'carts*'")
+	}
+	return sh.changeUser(c, "changed", "", func(_ *access.File, u *access.User) error { return grantTo(c, u) })
+}
+
+func (sh *commands) revoke(c *cli.Context) error {
+	if !namesRights(c, "password", "token-id") {
+		return shell.Usagef("say what to revoke, as in --write carts; 'kvnode user rm' removes the user")
+	}
+	return sh.changeUser(c, "changed", "", func(_ *access.File, u *access.User) error {
+		for _, role := range access.Roles() {
+			has := u.Patterns(role)
+			for _, pattern := range c.StringSlice(role.String()) {
+				if !slices.Contains(*has, pattern) {
+					return cli.Exit(fmt.Sprintf("the user %s has the role %s on %q: name one of these patterns, not %s", u.Name, role, *has, shell.Quoted(pattern)), rest.ExitNotFound)
+				}
+				*has = slices.DeleteFunc(*has, func(other string) bool { return other == pattern })
+			}
+		}
+		u.Metrics = u.Metrics && !c.Bool("metrics")
+		return revokeLogins(c, u)
+	})
+}
+
+func namesRights(c *cli.Context, more ...string) bool {
+	return slices.ContainsFunc(append(more, "read", "write", "admin", "metrics", "certificate"), c.IsSet)
+}
+
+func grantTo(c *cli.Context, u *access.User) error {
+	for _, role := range access.Roles() {
+		for _, pattern := range c.StringSlice(role.String()) {
+			if err := access.CheckPattern(pattern); err != nil {
+				return shell.Usagef("--%s: %s", role, err)
+			}
+			if has := u.Patterns(role); !slices.Contains(*has, pattern) {
+				*has = append(*has, pattern)
+			}
+		}
+	}
+	u.Metrics, u.Certificate = u.Metrics || c.Bool("metrics"), u.Certificate || c.Bool("certificate")
+	switch n := c.Int("requests-per-second"); {
+	case n < 0 || n > math.MaxInt32:
+		return shell.Usagef("--requests-per-second is a number from 0 to two billion, not %d", n)
+	case c.IsSet("requests-per-second"):
+		u.RequestsPerSecond = uint32(n)
+	}
+	return nil
+}
+
+// userOperand does not repeat what is wrong, which may be a password.
+func userOperand(c *cli.Context) (string, error) {
+	if c.NArg() > 1 || strings.Contains(c.Args().First(), ":") {
+		return "", shell.Usagef("%s takes one name: put patterns in quotes, as in '*', and no password on the command line", c.Command.HelpName)
+	}
+	args, err := shell.Operands(c, "USER")
+	if err != nil {
+		return "", err
+	}
+	if err := access.CheckName(args[0]); err != nil {
+		return "", shell.Usagef("%s", err)
+	}
+	return args[0], nil
+}
+
+// changeUser changes the user whom the operand names; token is a new one to print, if any.
+func (sh *commands) changeUser(c *cli.Context, done, token string, change func(*access.File, *access.User) error) error {
+	name, err := userOperand(c)
+	if err != nil {
+		return err
+	}
+	err = changeUsers(c, false, func(f *access.File) error {
+		if u := f.User(name); u != nil {
+			return change(f, u)
+		}
+		return cli.Exit(fmt.Sprintf("no such user: %s; 'kvnode user ls' lists them", name), rest.ExitNotFound)
+	})
+	if err != nil {
+		return err
+	}
+	return sh.showUserDone(c, name, done, token)
+}
+
+func (sh *commands) showUserDone(c *cli.Context, name, done, token string) error {
+	if !sh.JSON {
+		sh.Notef("user %s %s: nodes that run read their file again on SIGHUP", name, done)
+	}
+	if token == "" {
+		return sh.Show(c, map[string]any{"user": name, done: true}, func(*shell.TableWriter) {})
+	}
+	return sh.Show(c, map[string]any{"user": name, done: true, "token": token}, func(w *shell.TableWriter) { w.Row(token) })
+}
+
+// userJSON is a user without the hashes.
+type userJSON struct {
+	Name              string   `json:"name"`
+	Read              []string `json:"read,omitempty"`
+	Write             []string `json:"write,omitempty"`
+	Admin             []string `json:"admin,omitempty"`
+	Metrics           bool     `json:"metrics"`
+	RequestsPerSecond uint32   `json:"requests_per_second,omitempty"`
+	Password          bool     `json:"password"`
+	Certificate       bool     `json:"certificate"`
+	TokenIDs          []string `json:"token_ids,omitempty"`
+}
+
+func (sh *commands) listUsers(c *cli.Context) error {
+	if _, err := shell.Operands(c, ""); err != nil {
+		return err
+	}
+	path, err := usersPath(c)
+	if err != nil {
+		return err
+	}
+	f, err := access.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	users := make([]userJSON, len(f.Users))
+	for i, u := range f.Users {
+		users[i] = userJSON{
+			Name: u.Name, Read: u.Read, Write: u.Write, Admin: u.Admin, Metrics: u.Metrics, RequestsPerSecond: f.RateOf(u),
+			Password: u.Password != "", Certificate: u.Certificate, TokenIDs: tokenIDs(u),
+		}
+	}
+	sh.Notef("fingerprint %s", f.Fingerprint())
+	return sh.Show(c, users, func(w *shell.TableWriter) { fillUsers(w, users) })
+}
+
+func fillUsers(w *shell.TableWriter, users []userJSON) {
+	list := func(words []string) string { return shell.OrDash(strings.Join(words, ",")) }
+	w.Row("USER", "READ", "WRITE", "ADMIN", "METRICS", "RATE", "PASSWORD", "CERTIFICATE", "TOKENS")
+	for _, u := range users {
+		rate := "-"
+		if u.RequestsPerSecond > 0 {
+			rate = strconv.Itoa(int(u.RequestsPerSecond)) + "/s"
+		}
+		w.Row(u.Name, list(u.Read), list(u.Write), list(u.Admin), shell.YesNo(u.Metrics), rate, shell.YesNo(u.Password), shell.YesNo(u.Certificate), list(u.TokenIDs))
+	}
+}
+
+func tokenIDs(u *access.User) (ids []string) {
+	for _, hash := range u.Tokens {
+		ids = append(ids, access.TokenID(hash))
+	}
+	return ids
+}

@@ -1,6 +1,0 @@
-//go:build !unix
-
-package cli
-
-// ignoreTerminalStop does nothing: only Unix suspends a process for writing to its terminal.
-func ignoreTerminalStop() {}

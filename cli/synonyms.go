@@ -1,0 +1,177 @@
+package cli
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+)
+
+// commandSynonyms are what redis-cli, etcdctl, nats and kubectl call the commands at a path, and what people guess. Several commands are separated by '|'.
+func commandSynonyms(path string) []shell.Synonym {
+	switch path {
+	case "kvnode":
+		return topLevelSynonyms()
+	case "kvnode table":
+		return []shell.Synonym{
+			{"ls", "list all"},
+			{"info", "show describe status stat stats inspect view"},
+			{"create", "add new make mk init"},
+			{"alter", "edit update change modify"},
+			{"drop", "delete del rm remove destroy"},
+			{"clear", "truncate empty flush purge wipe reset"},
+		}
+	case "kvnode plugin":
+		return []shell.Synonym{
+			{"ls", "list all"},
+			{"show", "info describe get inspect view status"},
+			{"install", "add load upload push deploy put apply update upgrade"},
+			{"rm", "delete del remove uninstall drop erase"},
+			{"activate", "enable use set start attach switch"},
+			{"disable", "stop off deactivate detach"},
+			{"rollback", "undo revert back previous"},
+			{"export", "download pull save"},
+			{"new", "create init scaffold generate"},
+			{"build", "compile make"},
+			{"test", "run exec"},
+			{"check", "verify lint validate"},
+			{"bench", "measure perf"},
+			{"logs", "output tail print"},
+			{"shadow", "compare canary diff"},
+		}
+	case "kvnode conflict":
+		return []shell.Synonym{
+			{"ls", "list all"},
+			{"show", "info describe get inspect view"},
+			{"resolve", "fix merge solve choose pick decide"},
+			{"settle", "accept close finish commit"},
+			{"replay", "rerun retry simulate"},
+			{"export", "dump save"},
+		}
+	default:
+		return adminSynonyms(path)
+	}
+}
+
+// adminSynonyms is commandSynonyms for the commands that set a cluster up and look after it.
+func adminSynonyms(path string) []shell.Synonym {
+	switch path {
+	case "kvnode cluster":
+		return []shell.Synonym{
+			{"members", "list ls all nodes node member peers peer servers"},
+			{"status", "info show describe get stats"},
+			{"health", "ping check healthz alive ready"},
+			{"forget", "remove rm delete del leave evict decommission"},
+			{"kvnode start --join", "join add meet"},
+		}
+	case "kvnode config":
+		return []shell.Synonym{
+			{"show", "get view print dump list ls check validate"},
+			{"kvnode start --config", "set edit rewrite"},
+		}
+	case "kvnode user":
+		return []shell.Synonym{
+			{"add", "create new setuser"},
+			{"ls", "get show info getuser"},
+			{"rm", "del remove deluser"},
+			{"grant", "grant-role grant-permission allow"},
+			{"revoke", "revoke-role revoke-permission deny"},
+			{"passwd", "password"},
+		}
+	case "kvnode cert":
+		return []shell.Synonym{{"create-ca|create-node|create-client", "create new generate init issue"}}
+	default:
+		return nil
+	}
+}
+
+// topLevelSynonyms are what stands right behind the program's name elsewhere.
+func topLevelSynonyms() []shell.Synonym {
+	return []shell.Synonym{
+		{"put", "set hset write store insert add update upsert replace edit apply assign publish pub"},
+		{"put|get|del|match|watch", "kv"},
+		{"put --from|restore", "import load"},
+		{"put --from", "mset hmset"},
+		{"put --if-absent", "setnx hsetnx"},
+		{"put --ttl", "setex psetex ex px"},
+		{"put --ttl|expire", "lease"},
+		{"expire", "pexpire expireat pexpireat expiry getex touch keep-alive renew"},
+		{"incr", "incrby hincrby increment counter sequence"},
+		{"restore", "recover"},
+		{"match --output json|backup", "export"},
+		{"get", "read fetch cat hget value exists"},
+		{"get TABLE KEY KEY...", "mget hmget"},
+		{"explain", "why debug object history"},
+		{"del", "delete rm remove unset unlink erase hdel"},
+		{"table ls|match", "ls list"},
+		{"match", "search find query filter grep"},
+		{"match --keys-only", "keys key hkeys"},
+		{"scan", "entries getall hgetall hscan range zrange zrangebylex"},
+		{"scan --count", "dbsize count hlen"},
+		{"backup", "dump snapshot save bgsave"},
+		{"watch", "subscribe sub psubscribe monitor tail follow observe listen stream changes events"},
+		{"table", "tables bucket buckets collection collections database databases db keyspace namespace namespaces"},
+		{"table info", "describe stat"},
+		{"table clear", "flushall flushdb truncate purge empty"},
+		{"start", "run serve server daemon up launch boot"},
+		{"start --join", "join meet"},
+		{"cluster status", "info status stats"},
+		{"cluster health", "health healthz ping alive ready"},
+		{"cluster health|cluster status", "endpoint"},
+		{"user", "users acl role roles"},
+		{"cert", "certs certificate tls"},
+		{"completion", "completions complete autocomplete"},
+		{"cluster members", "members member nodes node peers peer servers"},
+		{"cluster forget", "leave evict decommission"},
+		{"plugin", "plugins handler handlers module modules function functions script eval wasm"},
+		{"plugin install", "upload deploy push"},
+		{"conflict", "conflicts sibling siblings"},
+		{"conflict resolve", "merge fix"},
+		{"help", "man usage doc docs commands ?"},
+	}
+}
+
+// commandsFor names what another tool's word means at a path, if anything.
+func commandsFor(path, word string) []string {
+	for _, s := range commandSynonyms(path) {
+		if slices.Contains(strings.Fields(s.Theirs), word) {
+			return strings.Split(s.Ours, "|")
+		}
+	}
+	return nil
+}
+
+// alternativeFor says what to do instead of something that other tools have and this one has not, in words that end with a space.
+func alternativeFor(word string) string {
+	switch word {
+	case "stop", "shutdown", "quit", "exit", "down", "kill", "restart":
+		return "A node ends in order when its process is interrupted. "
+	case "ttl", "pttl", "expiretime", "timetolive":
+		return "'kvnode get TABLE KEY --siblings' shows the time that a key has left; 'kvnode expire TABLE KEY TIME' and 'kvnode put --ttl' set it. "
+	case "decr", "decrby", "decrement", "by":
+		return "'kvnode incr TABLE KEY N' adds N, and 'kvnode incr TABLE KEY -1' counts down. "
+	case "append":
+		return "Read the key, and put it with --if-unchanged and the context that you have read. "
+	case "multi", "exec", "begin", "commit", "transaction", "txn":
+		return "'kvnode txn' runs a transaction on strong tables, which 'kvnode table create TABLE --consistency strong' creates. "
+	case "lock", "unlock", "elect":
+		return "In a strong table, 'kvnode put TABLE KEY OWNER --if-absent --ttl 30s' takes a lock, and " +
+			"'kvnode txn if TABLE KEY value OWNER del TABLE KEY' releases it. "
+	case "prefix", "from-key", "keys-only", "count-only":
+		return "'kvnode scan TABLE' reads ranges, with --prefix, --from, --to, --limit, --keys-only and --count. "
+	case "pattern", "scan":
+		return "'kvnode match' takes patterns such as 'a*'. "
+	case "select", "use":
+		return "Each command names its table, and 'kvnode table ls' lists them. "
+	case "auth", "login":
+		return "Each command logs in, by --user or --token-file; 'kvnode start --users FILE' makes a node ask for that. "
+	case "print-value-only", "raw":
+		return "'kvnode get TABLE KEY' prints the value alone. "
+	case "rev", "revision", "compact", "compaction":
+		return "No history of keys is kept; 'kvnode watch --since TOKEN' tells what has changed. "
+	case "insecure", "insecure-skip-tls-verify":
+		return "Certificates are always verified: name their authority with --cacert. "
+	default:
+		return ""
+	}
+}

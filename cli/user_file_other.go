@@ -1,8 +1,0 @@
-//go:build !unix
-
-package cli
-
-import "os"
-
-// inheritOwner has nothing to do where a file takes its rights from its folder.
-func inheritOwner(*os.File, os.FileInfo) error { return nil }

@@ -1,0 +1,129 @@
+package cli
+
+import (
+	"cmp"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/cli/internal/data"
+	"github.com/kvnode/kvnode/cli/internal/shell"
+)
+
+// The checks in this file refuse flags that a command would otherwise ignore: an empty one, which is
+// usually a shell variable that is not set, and the first of two.
+
+// isLayered reports whether the level's flags override variables or a configuration file. For those, wrappers
+// and unit files rely on the usual conventions: the last flag wins, and an empty one clears a setting.
+func (l *level) isLayered() bool {
+	return l.command == nil || findFlag(l.flags, "config") != nil
+}
+
+func (l *level) checkRepeated(flag cli.Flag, name, value string) error {
+	earlier, isRepeated := l.values()[name]
+	switch flag.(type) {
+	case *cli.StringSliceFlag:
+		return nil
+	case *cli.BoolFlag:
+		earlier, value = cmp.Or(earlier, "true"), cmp.Or(value, "true")
+	}
+	switch {
+	case isRepeated && slices.Contains(data.SelectingFlags(), name):
+		return shell.Usagef("--%s is given twice: run the command once for each", name)
+	case isRepeated && earlier != value && !l.isLayered():
+		return shell.Usagef("--%s is given twice, with different values: keep one", name)
+	}
+	return nil
+}
+
+func (l *level) checkEmpty(flag cli.Flag, name, value string) error {
+	if _, isSwitch := flag.(*cli.BoolFlag); isSwitch || value != "" || l.isLayered() || l.allowsEmpty(name) {
+		return nil
+	}
+	return shell.EmptyFlag(name)
+}
+
+// allowsEmpty names the flags for which the empty string is a value like any other: a prefix that all keys
+// have, a range without a bound, the first page. A delete checks its own selection.
+func (l *level) allowsEmpty(name string) bool {
+	const ofScans = "prefix from to after"
+	return slices.Contains(strings.Fields(map[string]string{
+		"match":   ofScans,
+		"scan":    ofScans,
+		"watch":   "prefix since",
+		"del":     strings.Join(data.SelectingFlags(), " "),
+		"resolve": "value",
+	}[l.name]), name)
+}
+
+// checkEnvironment refuses what the environment sets flags to in the same words as what the command line does.
+func (a *commandLine) checkEnvironment() error {
+	for _, l := range a.levels {
+		for _, flag := range l.flags {
+			if err := checkVariable(flag); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func checkVariable(flag cli.Flag) error {
+	ignoreEmptyVariables(flag)
+	documented, ok := flag.(cli.DocGenerationFlag)
+	if !ok {
+		return nil
+	}
+	for _, variable := range documented.GetEnvVars() {
+		value := os.Getenv(variable)
+		if value == "" {
+			continue
+		}
+		if _, isSwitch := flag.(*cli.BoolFlag); isSwitch {
+			if _, err := strconv.ParseBool(value); err != nil {
+				return shell.Usagef("%s is true or false, not %s", variable, shell.Quoted(value))
+			}
+			continue
+		}
+		if err := shell.CheckValue(flag, flag.Names()[0], value); err != nil {
+			return shell.Usagef("%s: %s", variable, err)
+		}
+	}
+	return nil
+}
+
+// ignoreEmptyVariables takes an empty variable for none: that is what a line like KVNODE_NAME= in a file of variables means.
+func ignoreEmptyVariables(flag cli.Flag) {
+	isEmpty := func(variable string) bool {
+		value, set := os.LookupEnv(variable)
+		return set && value == ""
+	}
+	switch flag := flag.(type) {
+	case *cli.StringFlag:
+		flag.EnvVars = slices.DeleteFunc(flag.EnvVars, isEmpty)
+	case *cli.StringSliceFlag:
+		flag.EnvVars = slices.DeleteFunc(flag.EnvVars, isEmpty)
+	}
+}
+
+// checkCSV refuses --output csv where it cannot be honoured.
+func checkCSV(line *commandLine) error {
+	isCSV, flags := line.output() == "csv", line.last().values()
+	_, hasBOM := flags["bom"]
+	_, hasDeleted := flags["deleted"]
+	switch {
+	case line.help, line.last().command == nil:
+		return nil
+	case hasBOM && !isCSV:
+		return shell.Usagef("--bom is for --output csv")
+	case isCSV && findFlag(line.last().flags, "bom") == nil:
+		return shell.Usagef("only 'kvnode match' and 'kvnode scan' write CSV: use --output table or --output json")
+	case isCSV && hasDeleted:
+		return shell.Usagef("CSV has no place for deleted keys: use --output json with --deleted")
+	default:
+		return nil
+	}
+}
