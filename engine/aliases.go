@@ -2,7 +2,8 @@ package engine
 
 import "github.com/kvnode/kvnode/kv"
 
-// What a node is asked, and what it answers, is described in package kv. The engine speaks the same words.
+// The types of requests and results are defined in package kv. These aliases let the engine use
+// them unqualified.
 type (
 	// Entry is a kv.Entry.
 	Entry = kv.Entry
@@ -124,7 +125,7 @@ const (
 	InMemory   = kv.InMemory
 )
 
-// What a handler's call may find of the calls before it, what it may decide, and what it says when it traps.
+// Reset modes, verdicts, and the log level of traps.
 const (
 	ResetStrict = kv.ResetStrict
 	ResetNone   = kv.ResetNone
@@ -152,7 +153,7 @@ const (
 	Overwritten = kv.Overwritten
 )
 
-// Errors about what was asked. The caller must change the request.
+// Errors about invalid requests. The caller must change the request.
 var (
 	ErrBadTableName   = kv.ErrBadTableName
 	ErrBadOption      = kv.ErrBadOption
@@ -171,7 +172,7 @@ var (
 	ErrBadBackup      = kv.ErrBadBackup
 )
 
-// Errors about what is there.
+// Errors about what exists or is missing.
 var (
 	ErrNotFound        = kv.ErrNotFound
 	ErrNoTable         = kv.ErrNoTable
@@ -188,14 +189,15 @@ var (
 	ErrMemberConnected = kv.ErrMemberConnected
 )
 
-// Errors about other versions. The caller reads again and decides anew.
+// Errors about concurrent versions. The caller should read again and retry.
 var (
 	ErrConflict        = kv.ErrConflict
 	ErrNotOpen         = kv.ErrNotOpen
 	ErrTooManySiblings = kv.ErrTooManySiblings
 )
 
-// Errors about the cluster's state. Nothing was applied unless the comment says so; trying again may help.
+// Errors about the cluster's state. Except for ErrNotAcknowledged, nothing was applied. Retrying
+// may help.
 var (
 	ErrNotReady        = kv.ErrNotReady
 	ErrClosed          = kv.ErrClosed
@@ -216,27 +218,27 @@ func IfUnchanged(token string) WriteOption { return kv.IfUnchanged(token) }
 // WithAck overrides the table's acknowledgement level; see [kv.WithAck].
 func WithAck(level AckLevel) WriteOption { return kv.WithAck(level) }
 
-// GatherOptions applies options, the later ones over the earlier ones; see [kv.GatherOptions].
+// GatherOptions applies options in order; see [kv.GatherOptions].
 func GatherOptions(opts ...WriteOption) WriteOptions { return kv.GatherOptions(opts...) }
 
-// OfTable chooses the conflicts of one table; see [kv.OfTable].
+// OfTable selects the conflicts of one table; see [kv.OfTable].
 func OfTable(name string) JournalOption { return kv.OfTable(name) }
 
-// OfKey chooses the conflicts of one key; see [kv.OfKey].
+// OfKey selects the conflicts of one key; see [kv.OfKey].
 func OfKey(key string) JournalOption { return kv.OfKey(key) }
 
-// OnlyOpen chooses the conflicts that are not over; see [kv.OnlyOpen].
+// OnlyOpen selects the open conflicts; see [kv.OnlyOpen].
 func OnlyOpen() JournalOption { return kv.OnlyOpen() }
 
-// AtMost chooses the newest n conflicts; see [kv.AtMost].
+// AtMost selects the newest n conflicts; see [kv.AtMost].
 func AtMost(n int) JournalOption { return kv.AtMost(n) }
 
-// GatherJournalOptions applies options, the later ones over the earlier ones; see [kv.GatherJournalOptions].
+// GatherJournalOptions applies options in order; see [kv.GatherJournalOptions].
 func GatherJournalOptions(opts ...JournalOption) JournalOptions {
 	return kv.GatherJournalOptions(opts...)
 }
 
-// WithCheck lets a check report come along with a module; see [kv.WithCheck].
+// WithCheck attaches a check report to a module; see [kv.WithCheck].
 func WithCheck(report []byte) InstallOption { return kv.WithCheck(report) }
 
 // GatherInstallOptions applies options in order; see [kv.GatherInstallOptions].
@@ -249,5 +251,5 @@ func ReadCheck(report []byte, sha256 string) (CheckSummary, error) {
 	return kv.ReadCheck(report, sha256)
 }
 
-// Tag returns what of a context names the versions that stand at the key; see [kv.Tag].
+// Tag returns the part of a context that identifies the key's current versions; see [kv.Tag].
 func Tag(context string) string { return kv.Tag(context) }

@@ -19,22 +19,26 @@ var (
 	_ kv.PluginExporter = (*Engine)(nil)
 )
 
-// Backup writes all tables, or some, with their options and siblings, and the handlers, in the format of package archive. What any ready, connected member had
-// confirmed when Backup was called is in it; of what is written meanwhile each key is there as it was at some moment. Nobody waits for a backup. Of a table that is not
-// replicated it has the keys of this node. Errors: ErrNoTable, and ErrNotReady when this node cannot get what others have; then nothing was written.
+// Backup writes all tables, or the chosen ones, with their options, siblings and handlers, in the
+// format of package archive. It includes every write that a ready, connected member had
+// acknowledged before the call. It blocks no writer and is not a snapshot: each key is saved as it
+// was at some time during the call. For a local table it has this node's keys.
+//
+// It fails without writing anything with ErrNoTable, or with ErrNotReady if this node cannot catch
+// up with the others.
 func (e *Engine) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption) error {
 	return e.BackupWith(ctx, w, BackupSection{}, opts...)
 }
 
-// BackupSection is the tables of a backup that somebody else keeps.
+// BackupSection describes the tables of a backup that are stored outside the engine.
 type BackupSection struct {
-	// Tables hide those of the engine that have their names.
+	// Tables names them. They hide the engine's tables of the same names.
 	Tables []string
-	// Write adds their records. It is called only if there are any.
+	// Write appends their records. It is not called if Tables is empty.
 	Write func(*archive.Writer) error
 }
 
-// BackupWith is Backup with an annex.
+// BackupWith is Backup with an additional section.
 func (e *Engine) BackupWith(ctx context.Context, w io.Writer, section BackupSection, opts ...kv.BackupOption) error {
 	o := kv.GatherBackupOptions(opts...)
 	if err := e.AwaitReady(ctx); err != nil {
@@ -69,7 +73,8 @@ func (e *Engine) BackupWith(ctx context.Context, w io.Writer, section BackupSect
 	return to.Close()
 }
 
-// chosen returns the open tables with these names, or all when there are none, by name. It leaves out the annexed ones.
+// chosen returns the named tables, or all tables if names is empty, sorted by name and without the
+// external ones.
 func (s *store) chosen(names, external []string) ([]*table, error) {
 	all := slices.DeleteFunc(s.servedTables(), func(t *table) bool { return slices.Contains(external, t.name) })
 	if len(names) == 0 {
@@ -88,7 +93,7 @@ func isOf(p catalogue.Plugin) func(archive.Handler) bool {
 	return func(h archive.Handler) bool { return h.Plugin == p.Name && h.SHA256 == p.SHA256 }
 }
 
-// usedBy lists the handlers of tables, the earlier ones too.
+// usedBy lists the current and earlier handlers of the tables.
 func (c *Core) usedBy(tables []*table) (out []archive.Handler) {
 	for _, t := range tables {
 		out = append(out, handlersIn(c.archived(t))...)
@@ -103,10 +108,10 @@ func handlersIn(t archive.Table) []archive.Handler {
 	return append(slices.Clone(t.Earlier), *t.Handler)
 }
 
-// archived describes a table as a backup has it.
+// archived returns the backup record of a table.
 func (c *Core) archived(t *table) archive.Table {
 	out := archive.Table{Name: t.name, Options: t.options}
-	out.Options.Storage = orDefault(out.Options.Storage, InMemory) // else the node that restores it would decide
+	out.Options.Storage = orDefault(out.Options.Storage, InMemory) // or the restoring node's default would apply
 	c.store.mu.RLock()
 	defer c.store.mu.RUnlock()
 	if h, ok := c.store.facts.Handler(t.name, t.epoch, t.options.Handler); ok {
@@ -123,7 +128,8 @@ func archivedHandler(h catalogue.Handler) archive.Handler {
 	return archive.Handler{Plugin: h.Plugin, SHA256: h.SHA256, Disabled: h.Disabled, ByHand: h.ByHand}
 }
 
-// backUpPlugins writes the wanted modules in the order of their installation. One whose bytes no member has is left out.
+// backUpPlugins writes the wanted modules in order of installation. It skips a module whose bytes
+// are missing.
 func (c *Core) backUpPlugins(to *archive.Writer, wanted func(catalogue.Plugin) bool) error {
 	for _, p := range c.store.plugins() {
 		if !wanted(p) {
@@ -141,7 +147,8 @@ func (c *Core) backUpPlugins(to *archive.Writer, wanted func(catalogue.Plugin) b
 	return nil
 }
 
-// backUpTable writes a table with its entries. No lock is held meanwhile but for reading one key, or the keys of a partition.
+// backUpTable writes a table and its entries. It holds a lock only while it reads one key, or lists
+// the keys of a partition.
 func (c *Core) backUpTable(ctx context.Context, to *archive.Writer, t *table) error {
 	about := c.archived(t)
 	if err := to.Write(archive.Record{Table: &about}); err != nil {
@@ -181,8 +188,9 @@ func archivedVersion(v replica.Version) archive.Version {
 	return archive.Version{Value: v.Value, Stamp: v.Stamp, Deleted: v.Deleted, Expires: v.Ends.UnixMilli()}
 }
 
-// ExportPlugin returns the bytes of an installed module, as they were installed: of the newest one of a name, or of the one that NAME@NUMBER, NAME@SHA-256, a SHA-256, or
-// an unambiguous beginning of one names. Errors: ErrNoPlugin, ErrAmbiguous, and ErrNotReady when its bytes have not all arrived here.
+// ExportPlugin returns the bytes of an installed module. plugin is a name (meaning its newest
+// module), NAME@NUMBER, NAME@SHA-256, a SHA-256, or an unambiguous prefix of one. Errors:
+// ErrNoPlugin, ErrAmbiguous, and ErrNotReady if not all of the bytes have reached this node.
 func (e *Engine) ExportPlugin(ctx context.Context, plugin string) ([]byte, error) {
 	if err := e.AwaitReady(ctx); err != nil {
 		return nil, err
@@ -198,11 +206,11 @@ func (e *Engine) ExportPlugin(ctx context.Context, plugin string) ([]byte, error
 	return module, nil
 }
 
-// missingTablesError is ErrNoTable for somebody who has chosen among the tables that there are.
+// missingTablesError is an ErrNoTable that names the requested tables that do not exist.
 type missingTablesError struct {
 	who   string
 	names []string
-	list  string // the command that lists what there is
+	list  string // the command that lists the existing tables
 }
 
 func (e *missingTablesError) Error() string {
@@ -211,7 +219,8 @@ func (e *missingTablesError) Error() string {
 
 func (e *missingTablesError) Unwrap() error { return ErrNoTable }
 
-// readBackup calls do with the records of a backup, from its beginning, until one is the last that it wants.
+// readBackup calls do for each record of a backup, from the start. do may return errStopReading to
+// stop without an error.
 func readBackup(ctx context.Context, r io.ReadSeeker, do func(archive.Record) error) error {
 	if _, err := r.Seek(0, io.SeekStart); err != nil {
 		return fmt.Errorf("read the backup from its beginning: %w", err)

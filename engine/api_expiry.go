@@ -9,7 +9,7 @@ import (
 	"github.com/kvnode/kvnode/kv/counter"
 )
 
-// Expire lets a key end after a time from now, as an update at its home; see [kv.Updater].
+// Expire sets a key's time to live, as an update at its home node; see [kv.Updater].
 func (e *Engine) Expire(ctx context.Context, table, key string, ttl time.Duration, opts ...WriteOption) (Written, error) {
 	o := GatherOptions(opts...)
 	o.TTL = &ttl
@@ -28,14 +28,14 @@ func (e *Engine) Expire(ctx context.Context, table, key string, ttl time.Duratio
 	})
 }
 
-// Persist lets a key stay for good; see Expire.
+// Persist removes a key's time to live; see Expire.
 func (e *Engine) Persist(ctx context.Context, table, key string, opts ...WriteOption) (Written, error) {
 	return e.Expire(ctx, table, key, kv.Forever, opts...)
 }
 
-// rewriteOf is what has to be written for a key to stay as readers see it. Siblings that nobody has
-// decided stay siblings. The plain number of a counter becomes its line: written anew it would set
-// aside what others count meanwhile.
+// rewriteOf returns the write that leaves a key as readers see it now. Unresolved siblings remain
+// siblings. In a counter table a plain number is converted to the counter format, because writing a
+// plain number would reset the counter and discard concurrent increments.
 func (s *store) rewriteOf(t *table, there Entry) KV {
 	if !isDecided(there) {
 		return there.KV()
@@ -48,7 +48,8 @@ func (s *store) rewriteOf(t *table, there Entry) KV {
 	return KV{Key: there.Key, Value: there.Value}
 }
 
-// applyTTL gives the values that have no end that of the write or the table.
+// applyTTL gives each value without an expiry time the TTL of the write options, or else that of
+// the table.
 func (en *env) applyTTL(t *table, ws []replica.Write, kvs []KV, o WriteOptions) error {
 	end, expires := en.expiryAfter(ttlOf(t, o)), false
 	for i := range kvs {
@@ -65,8 +66,8 @@ func (en *env) applyTTL(t *table, ws []replica.Write, kvs []KV, o WriteOptions) 
 	return en.requireReleaseFour("expiry")
 }
 
-// withTTL lets the value of a task end after the time to live of the write, counted from when its home
-// decides: it may have to wait there.
+// withTTL sets the TTL of the operation's value. It is counted from when the home node decides,
+// since the request may be queued there.
 func (op operation) withTTL(ttl time.Duration) operation {
 	if ttl != kv.Forever {
 		op.TTL = ttl
@@ -74,12 +75,12 @@ func (op operation) withTTL(ttl time.Duration) operation {
 	return op
 }
 
-// isPlain says whether there is just one value, which says nothing of its end.
+// isPlain reports whether kvs is a single value with no expiry setting of its own.
 func isPlain(kvs []KV) bool {
 	return len(kvs) == 1 && len(kvs[0].Siblings) == 0 && kvs[0].Expires.IsZero() && !kvs[0].Persistent
 }
 
-// eachExpiry visits the moments of the values of a write.
+// eachExpiry calls visit with the expiry time of each value of a write.
 func eachExpiry(w *replica.Write, visit func(*replica.Instant)) {
 	if w.Fork == nil {
 		visit(&w.Ends)
@@ -92,7 +93,7 @@ func eachExpiry(w *replica.Write, visit func(*replica.Instant)) {
 	}
 }
 
-// ttlOf is the time to live of a write.
+// ttlOf returns the time to live of a write.
 func ttlOf(t *table, o WriteOptions) time.Duration {
 	if o.TTL != nil {
 		return *o.TTL
@@ -100,14 +101,14 @@ func ttlOf(t *table, o WriteOptions) time.Duration {
 	if ttl, err := t.options.TTL.Duration(); err == nil {
 		return ttl
 	}
-	return kv.Forever // of a later release
+	return kv.Forever // a TTL format of a later release
 }
 
 func validTTL(ttl time.Duration) bool {
 	return ttl == kv.Forever || ttl >= kv.MinTTL && ttl <= kv.MaxTTL
 }
 
-// expiryAfter is the moment at which a time from now is over.
+// expiryAfter returns the cluster time at which ttl will have passed.
 func (en *env) expiryAfter(ttl time.Duration) replica.Instant {
 	if ttl == kv.Forever {
 		return replica.Instant{}
@@ -115,7 +116,8 @@ func (en *env) expiryAfter(ttl time.Duration) replica.Instant {
 	return replica.InstantOf(en.time().UnixMilli() + ttl.Milliseconds())
 }
 
-// unexpired returns the versions of a key, or none when it has ended. Most keys need no clock for that.
+// unexpired returns versions, or nil if the key has expired. It reads the clock only for keys with
+// an expiry time.
 func (en *env) unexpired(versions []replica.Version) []replica.Version {
 	if replica.ExpiryOf(versions).IsNever() {
 		return versions
@@ -123,7 +125,7 @@ func (en *env) unexpired(versions []replica.Version) []replica.Version {
 	return replica.Unexpired(versions, en.time())
 }
 
-// showExpiry tells in an entry when its versions end.
+// showExpiry fills in the expiry fields of an entry.
 func (en *env) showExpiry(e *Entry, t *table, versions []replica.Version) {
 	end := replica.ExpiryOf(versions)
 	if end.IsNever() {
@@ -134,10 +136,10 @@ func (en *env) showExpiry(e *Entry, t *table, versions []replica.Version) {
 	e.TTL = max(e.Expires.Sub(timeOf(en.time())), kv.MinTTL)
 }
 
-// maxInstant is the last one that JSON can name, at the end of the year 9999.
+// maxInstant is the last millisecond of the year 9999, the latest time that JSON can represent.
 const maxInstant = 253402300799999
 
-// instantAt is the moment of a time; the zero time never comes.
+// instantAt converts a time to an expiry time. The zero time means never.
 func instantAt(t time.Time) replica.Instant {
 	if t.IsZero() {
 		return replica.Instant{}
@@ -145,7 +147,7 @@ func instantAt(t time.Time) replica.Instant {
 	return replica.InstantOf(min(t.UnixMilli(), maxInstant))
 }
 
-// timeOf is the reverse of instantAt.
+// timeOf is the inverse of instantAt.
 func timeOf(m replica.Instant) time.Time {
 	if m.IsNever() {
 		return time.Time{}
@@ -154,27 +156,30 @@ func timeOf(m replica.Instant) time.Time {
 }
 
 const (
-	// expireKeys is how many keys that have ended a tick deletes, besides as many as have come while
-	// some were left: so it keeps up with their writers, and takes little from others.
+	// expireKeys is the base number of expired keys that one tick deletes. While there is a
+	// backlog, the tick also deletes as many as writers have added, so the sweep keeps up without
+	// taking much time from other work.
 	expireKeys = 128
-	// maxExpireKeys bounds both together, so that heartbeats go on.
+	// maxExpireKeys bounds the total for one tick, so that heartbeats are not delayed.
 	maxExpireKeys = 8192
 )
 
-// sweeper deletes keys that have ended. Readers do not see them before that either.
+// sweeper deletes expired keys. Readers do not see an expired key even before it is deleted.
 type sweeper struct {
 	*env
 
 	members  *membership
 	outgoing *outgoing
 
-	// sweeps counts them, so that each partition is the first now and then.
+	// sweeps counts the sweeps, to rotate the partition that is swept first.
 	sweeps int
-	// carryOver is how many keys have come while others were left, and were not made up for.
+	// carryOver is the number of expiring keys that were added during a backlog and have not been
+	// made up for yet.
 	carryOver int
 }
 
-// sweep deletes some. Of replicated tables one member does that; no harm is done where several do.
+// sweep deletes a batch of expired keys. One member sweeps each replicated table, though it is
+// harmless if several do.
 func (s *sweeper) sweep() {
 	parts := s.expiring()
 	if len(parts) == 0 || !s.members.mayBeHome() || s.outgoing.isWindowFull() {
@@ -192,7 +197,7 @@ func (s *sweeper) sweep() {
 		budget -= s.expire(at.t, at.p, now, budget)
 	}
 	if budget > 0 {
-		s.carryOver = 0 // none is left
+		s.carryOver = 0 // the backlog is gone
 	} else {
 		s.noteActivity()
 	}
@@ -203,7 +208,7 @@ type tablePart struct {
 	p *partition
 }
 
-// expiring lists the partitions with keys that end and are this node's to delete.
+// expiring lists the partitions that have keys with an expiry time and that this node must sweep.
 func (s *sweeper) expiring() (parts []tablePart) {
 	for _, t := range s.store.sortedTables() {
 		for _, p := range t.parts {
@@ -216,7 +221,7 @@ func (s *sweeper) expiring() (parts []tablePart) {
 	return parts
 }
 
-// expire deletes up to limit keys of a partition, and returns how many.
+// expire deletes up to limit expired keys of a partition, and returns their number.
 func (s *sweeper) expire(t *table, p *partition, now replica.Instant, limit int) int {
 	var keys []string
 	p.update(func(r *replica.Replica) {

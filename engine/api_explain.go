@@ -13,7 +13,7 @@ import (
 
 var _ kv.Explainer = (*Engine)(nil)
 
-// Explain tells how a key stands at all members; see [kv.Explainer].
+// Explain reports which versions of a key each member has; see [kv.Explainer].
 func (e *Engine) Explain(ctx context.Context, table, key string) (kv.Explanation, error) {
 	if err := validKey(key); err != nil {
 		return kv.Explanation{}, err
@@ -43,7 +43,8 @@ func (e *Engine) Explain(ctx context.Context, table, key string) (kv.Explanation
 	return out, nil
 }
 
-// queryMembers returns the reply of each member.
+// queryMembers asks the connected members for their versions of a key, and returns a reply for each
+// of members.
 func (e *Engine) queryMembers(ctx context.Context, t *table, key string, members []Member) []replyFrame {
 	replies := make([]replyFrame, len(members))
 	var asking sync.WaitGroup
@@ -60,7 +61,7 @@ func (e *Engine) queryMembers(ctx context.Context, t *table, key string, members
 	return replies
 }
 
-// newestOf returns the versions that some member has and none has removed.
+// newestOf returns the versions that some member has and no member has superseded.
 func newestOf(replies []replyFrame) (newest []clock.Dot) {
 	for _, r := range replies {
 		newest = append(newest, r.Versions...)
@@ -75,7 +76,7 @@ func newestOf(replies []replyFrame) (newest []clock.Dot) {
 	return slices.Compact(newest)
 }
 
-// dotsBut names the dots that are not among others.
+// dotsBut formats the dots that are not in others.
 func dotsBut(dots, others []clock.Dot) []string {
 	names := []string{}
 	for _, d := range dots {
@@ -89,11 +90,11 @@ func dotsBut(dots, others []clock.Dot) []string {
 // queryTimeout bounds how long a reader waits for one member.
 const queryTimeout = time.Second
 
-// stepKeys is how many changed keys one step gathers for another member: acknowledgements wait for it.
+// stepKeys bounds the changed keys that one step lists for a peer, so that acks are not delayed.
 const stepKeys = 1024
 
-// queryFrame asks on behalf of a reader what a member has of a Key, or else which keys have changed
-// Since a position. Neither it nor the reply changes anything.
+// queryFrame is a read-only request on behalf of a client. It asks for a member's versions of Key
+// (for Explain) or, if Key is empty, for the keys changed Since a position (to resume a watch).
 type queryFrame struct {
 	_      struct{} `cbor:",toarray"`
 	Number uint64
@@ -103,7 +104,8 @@ type queryFrame struct {
 	Since  []byte
 }
 
-// replyFrame has Versions and Seen of a key, or Keys and a Position; nothing unless the member Knows.
+// replyFrame answers a queryFrame with Versions and Seen, or with Keys and Position. These are
+// empty unless Knows is set.
 type replyFrame struct {
 	_        struct{} `cbor:",toarray"`
 	Number   uint64
@@ -114,7 +116,7 @@ type replyFrame struct {
 	Position []byte
 }
 
-// peerQuery is a reader who waits for a member.
+// peerQuery is a query that awaits its reply.
 type peerQuery struct {
 	to       clock.Actor
 	frame    queryFrame
@@ -122,18 +124,19 @@ type peerQuery struct {
 	reply    chan replyFrame
 }
 
-// peerQueries is the part of the step that asks for readers, and replies to other members.
+// peerQueries sends queries to peers, and answers theirs.
 type peerQueries struct {
 	*env
 
 	last uint64
 	open map[uint64]*peerQuery
-	// due are other members' questions about changes, in their turn; retelling is of the first.
+	// due queues the peers' queries for changed keys. changeListing is the progress of the first.
 	due           []peerQuery
 	changeListing *changeListing
 }
 
-// queryPeer asks a member. Who does not understand that, or is silent, knows nothing.
+// queryPeer sends a query and waits for the reply. The reply is empty if the member's release is
+// too old or it does not answer.
 func (e *Engine) queryPeer(ctx context.Context, p peerView, f queryFrame) (reply replyFrame) {
 	if p.release < releaseFive {
 		return reply
@@ -172,8 +175,8 @@ func (qs *peerQueries) onQuery(from clock.Actor, f queryFrame) error {
 	return nil
 }
 
-// serveDue works on the first question about changes, unless its reader has given up, and reports
-// whether there is more to do.
+// serveDue works on the first queued query, unless its deadline has passed, and reports whether
+// more work remains.
 func (qs *peerQueries) serveDue() (more bool) {
 	if len(qs.due) == 0 {
 		return false
@@ -202,7 +205,7 @@ func (qs *peerQueries) onReply(from clock.Actor, f replyFrame) error {
 	return nil
 }
 
-// expire forgets the readers who have given up.
+// expire drops queries whose deadline has passed.
 func (qs *peerQueries) expire() {
 	maps.DeleteFunc(qs.open, func(_ uint64, q *peerQuery) bool { return qs.now.After(q.deadline) })
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
-// Get reads one key. ErrNotFound comes with an entry whose Context is of use: it stands for "known to be absent".
+// Get reads one key. With ErrNotFound it still returns an entry, whose Context records that the key
+// was seen to be absent.
 func (e *Engine) Get(ctx context.Context, table, key string) (Entry, error) {
 	if err := validKey(key); err != nil {
 		return Entry{}, err
@@ -27,9 +28,9 @@ func (e *Engine) Get(ctx context.Context, table, key string) (Entry, error) {
 	return entry, nil
 }
 
-// Value is Get for callers that need no token: it returns what readers see at the key, which must
-// not be changed, and the write that has put it there. No single write has made what is seen of
-// siblings: their version is the zero Dot.
+// Value is a faster Get for callers that need no causal context. It returns the visible value,
+// which the caller must not modify, and the dot of the write that stored it. If the value was
+// resolved from siblings, the dot is zero.
 func (e *Engine) Value(ctx context.Context, table, key string) (value []byte, version clock.Dot, err error) {
 	if err := validKey(key); err != nil {
 		return nil, version, err
@@ -52,7 +53,7 @@ func (e *Engine) Value(ctx context.Context, table, key string) (value []byte, ve
 	return nil, clock.Dot{}, ErrNotFound
 }
 
-// GetMany reads several keys, there or not; see kv.Scanner.
+// GetMany returns an entry for each key, including absent ones; see kv.Scanner.
 func (e *Engine) GetMany(ctx context.Context, table string, keys []string) ([]Entry, error) {
 	if len(keys) > MaxBatch {
 		return nil, &backend.BatchTooLargeError{Size: len(keys), Limit: MaxBatch, Unit: "keys"}
@@ -71,7 +72,7 @@ func (e *Engine) GetMany(ctx context.Context, table string, keys []string) ([]En
 	return entries, nil
 }
 
-// readable returns a table once the node serves.
+// readable waits until the node is ready, and returns the named table.
 func (e *Engine) readable(ctx context.Context, name string) (*table, error) {
 	if err := e.AwaitReady(ctx); err != nil {
 		return nil, err
@@ -87,7 +88,8 @@ func (e *Engine) read(ctx context.Context, t *table, key string) Entry {
 	return entry
 }
 
-// entry shows versions, given in canonical order, as a reader sees them. It may change them.
+// entry builds the Entry that a reader sees of versions, which must be in canonical order. It may
+// modify the slice.
 func (e *Engine) entry(ctx context.Context, t *table, key string, versions []replica.Version) Entry {
 	versions = t.visible(versions)
 	v := e.visibleView(ctx, t, key, versions)
@@ -100,7 +102,7 @@ func (e *Engine) entry(ctx context.Context, t *table, key string, versions []rep
 	return out
 }
 
-// visibleView is what a reader sees of versions that the table shows.
+// visibleView resolves the visible versions of a key, with a fast path for a single version.
 func (e *Engine) visibleView(ctx context.Context, t *table, key string, versions []replica.Version) view {
 	if len(versions) == 1 {
 		return view{state: Single, value: versions[0].Value}
@@ -108,7 +110,8 @@ func (e *Engine) visibleView(ctx context.Context, t *table, key string, versions
 	return e.core.viewOfSiblings(ctx, t, key, versions)
 }
 
-// canonical is replica.Canonical without the copy of a single version, which entry never changes.
+// canonical is replica.Canonical, except that it does not copy a single version, which entry never
+// modifies.
 func canonical(versions []replica.Version) []replica.Version {
 	if len(versions) < 2 {
 		return versions
@@ -116,14 +119,14 @@ func canonical(versions []replica.Version) []replica.Version {
 	return replica.Canonical(versions)
 }
 
-// isAbsent says whether readers see nothing at the key.
+// isAbsent reports whether readers see no value at the key.
 func isAbsent(e Entry) bool { return !e.Exists() }
 
 var _ kv.Scanner = (*Engine)(nil)
 
-// Match yields the entries that a pattern selects: in key order within a table of type ordered_set,
-// in no order otherwise. It sees each key that is there during the whole call; writes meanwhile may
-// be seen or not. ErrBadPattern, ErrNoTable and ErrNotReady come as the only element.
+// Match yields the entries that a pattern selects, in key order for a table of type ordered_set and
+// unordered otherwise. It yields every key that exists throughout the call; concurrent writes may
+// or may not be seen. ErrBadPattern, ErrNoTable and ErrNotReady are yielded as the only element.
 func (e *Engine) Match(ctx context.Context, table string, p Pattern) iter.Seq2[Entry, error] {
 	return e.Scan(ctx, table, kv.Query{Pattern: p, AnyOrder: true})
 }
@@ -137,7 +140,7 @@ func (e *Engine) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[E
 	}
 }
 
-// Count says how many entries a query selects; see [kv.Scanner].
+// Count returns the number of entries that a query selects; see [kv.Scanner].
 func (e *Engine) Count(ctx context.Context, table string, q kv.Query) (n int, err error) {
 	if q.After != "" {
 		return 0, backend.ErrCountOfPage
@@ -203,7 +206,8 @@ func (e *Engine) scan(ctx context.Context, table string, q kv.Query, yield func(
 	return nil
 }
 
-// pick reads a key if it is selected. Most keys have one version, which tells that cheaply.
+// pick reads a key if it matches the selection. A key with one version is filtered without building
+// an entry.
 func (e *Engine) pick(ctx context.Context, t *table, m *backend.Selection, key string, keyOnly bool) (Entry, bool) {
 	if !m.Range.Has(key) || !m.MatchKey(key) {
 		return Entry{}, false

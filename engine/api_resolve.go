@@ -11,9 +11,10 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// Resolve ends a conflict, named by its ID or an unambiguous beginning of it, by an ordinary write that replaces exactly the siblings of that conflict; it is
-// acknowledged at the table's level. Errors: ErrNoConflict; ErrNotOpen when the key has other versions by now, whereupon nothing was written;
-// ErrBadResolution; and those of Put.
+// Resolve ends a conflict by hand, with an ordinary write that replaces exactly its siblings and is
+// acknowledged at the table's level. id is the conflict's ID or an unambiguous prefix of it.
+// Errors: ErrNoConflict; ErrNotOpen if the key's versions have changed, in which case nothing was
+// written; ErrBadResolution; and those of Put.
 func (e *Engine) Resolve(ctx context.Context, id string, r Resolution) (Written, error) {
 	if err := e.AwaitReady(ctx); err != nil {
 		return Written{}, err
@@ -49,7 +50,7 @@ func (e *Engine) Resolve(ctx context.Context, id string, r Resolution) (Written,
 	return out, err
 }
 
-// endConflicts records how conflicts have ended, and tells the other members.
+// endConflicts records in the journal how conflicts ended, and notifies the other members.
 func (e *Engine) endConflicts(t *table, how State, ids ...string) {
 	for _, id := range ids {
 		e.core.journal.end(id, how)
@@ -59,7 +60,7 @@ func (e *Engine) endConflicts(t *table, how State, ids ...string) {
 	}
 }
 
-// resolving is the write that resolves an entry.
+// resolving returns the write that applies a resolution to a conflict.
 func resolving(r Resolution, entry *Conflict) (replica.Write, error) {
 	w := replica.Write{Key: entry.Key}
 	switch {
@@ -82,7 +83,7 @@ func resolving(r Resolution, entry *Conflict) (replica.Write, error) {
 	return w, nil
 }
 
-// numChoices counts the fields that are set.
+// numChoices counts the fields of r that are set.
 func numChoices(r Resolution) int {
 	n := 0
 	for _, set := range []bool{r.Value != nil, r.Pick != 0, r.Delete} {
@@ -96,9 +97,10 @@ func numChoices(r Resolution) int {
 // settleBatch is how many keys are written before their acknowledgements are awaited.
 const settleBatch = 256
 
-// Settle writes what readers see of keys with conflicts, each as an ordinary write that replaces exactly the versions that the view was computed from, so
-// that the conflicts are over at all nodes. Without keys it settles all conflicts of the table that this node knows of. The errors are those of Put; what
-// the Settlement counts was written nonetheless.
+// Settle ends conflicts by writing their resolved values back. Each is an ordinary write that
+// replaces exactly the versions that the value was computed from. Without keys, it settles all
+// conflicts of the table that this node knows of. The errors are those of Put; the writes counted
+// in the Settlement were made even if there is an error.
 func (e *Engine) Settle(ctx context.Context, table string, keys ...string) (Settlement, error) {
 	var out Settlement
 	for _, key := range keys {
@@ -137,7 +139,7 @@ func (e *Engine) settleBatch(ctx context.Context, t *table, keys []string, out *
 	return errors.Join(refused, err)
 }
 
-// settleAtHome lets the homes of the keys write, as much at a time as they take.
+// settleAtHome sends the writes to the keys' home nodes, in batches of about one send window.
 func (e *Engine) settleAtHome(ctx context.Context, t *table, keys []string, out *Settlement) error {
 	var ws []replica.Write
 	var ids []string
@@ -158,7 +160,7 @@ func (e *Engine) settleAtHome(ctx context.Context, t *table, keys []string, out 
 	return nil
 }
 
-// writeSettlements sends each write to its home, and ends the conflicts of those that hold.
+// writeSettlements sends each write to its home node, and ends the conflicts of those that succeed.
 func (e *Engine) writeSettlements(ctx context.Context, t *table, ws []replica.Write, ids []string, out *Settlement) (failed error) {
 	r := newForwardedCall(t, operation{Level: t.options.Ack}, ws...)
 	r.independent = true
@@ -181,7 +183,8 @@ func (e *Engine) writeSettlements(ctx context.Context, t *table, ws []replica.Wr
 	return failed
 }
 
-// settleKeys writes one key after the other, and returns what was written, and the conflicts that are over, also when the error ends it.
+// settleKeys applies the writes locally, one by one. It returns what was written and the IDs of the
+// ended conflicts, even with an error.
 func (e *Engine) settleKeys(
 	ctx context.Context, t *table, keys []string, out *Settlement,
 ) (ws []replica.Write, done []replica.Written, over []string, err error) {
@@ -207,7 +210,8 @@ func (e *Engine) settleKeys(
 	return ws, done, over, nil
 }
 
-// settlement is the write of what readers see of a key, and the conflict that it ends, if somebody has decided that; else it is counted why not.
+// settlement returns the write that settles a key, and the ID of its conflict. If the key has no
+// resolved conflict, it counts the reason in out instead.
 func (e *Engine) settlement(ctx context.Context, t *table, key string, out *Settlement) (w replica.Write, id string, decided bool) {
 	versions, seen := t.state(key, e.core.time())
 	if len(versions) < 2 {
@@ -233,22 +237,24 @@ func (e *Engine) settlement(ctx context.Context, t *table, key string, out *Sett
 	return w, "", false
 }
 
-// settling is the keys whose conflicts this node has asked their homes to end. The write of a home
-// would stand beside a delete that is made here meanwhile, and bring back a value that nobody has
-// written anew. So such a delete waits for the answer. Safe for concurrent use.
+// settling tracks the keys whose conflicts this node has asked their home nodes to settle. A local
+// delete made meanwhile would be concurrent with the home's write, which would then resurrect a
+// value that no client has rewritten. Such a delete therefore waits for the home's answer. Safe for
+// concurrent use.
 type settling struct {
 	mu   sync.Mutex // guards open; taken after the lock of a partition
 	open []*settlement
 }
 
-// settlement is one such request.
+// settlement is one such request in flight.
 type settlement struct {
 	table string
 	keys  map[string]bool
 	over  chan struct{}
 }
 
-// begin is called before the request is made, which carries the deletes that came earlier.
+// begin registers a request. It must be called before the request is sent, since the request
+// carries all earlier deletes to the home.
 func (s *settling) begin(table string, ws ...replica.Write) (end func()) {
 	one := &settlement{table: table, keys: map[string]bool{}, over: make(chan struct{})}
 	for _, w := range ws {
@@ -265,7 +271,8 @@ func (s *settling) begin(table string, ws ...replica.Write) (end func()) {
 	}
 }
 
-// before returns what writes have to wait for, or nil. Those with a condition go to the home themselves.
+// before returns the settlement that the writes must wait for, or nil. Conditional deletes need not
+// wait, since the home decides them too.
 func (s *settling) before(table string, ws []replica.Write) *settlement {
 	if len(ws) == 0 || !ws[0].Delete || ws[0].If != nil {
 		return nil

@@ -18,26 +18,30 @@ import (
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
-// restoreTimeout is how long the members may take to confirm what is restored under one lock.
+// restoreTimeout is how long the members may take to acknowledge one restored batch.
 const restoreTimeout = time.Minute
 
-// Restore writes the tables and handlers of a backup, or some of the tables, as new mutations with the stamps that they had, and returns when all connected members have
-// them. Nothing is written before all of the backup has been read and found whole. See [kv.RestoreMode] for tables that have data. A restore that broke off can be
-// repeated with kv.RestoreMerge. Errors: ErrBadBackup, ErrNotEmpty, ErrTableExists for an empty table with other options, ErrNoTable for one that is not in the backup;
-// with these nothing was written; and those of CreateTable, InstallPlugin and Put.
+// Restore writes the tables and handlers of a backup, or the chosen tables, as new mutations with
+// their original timestamps. It returns when all connected members have them. It reads and verifies
+// the whole backup before it writes anything. [kv.RestoreMode] says what happens to tables that
+// have data. An interrupted restore can be repeated with kv.RestoreMerge.
+//
+// Nothing was written after ErrBadBackup, ErrNotEmpty, ErrTableExists (an empty table has other
+// options) and ErrNoTable (a chosen table is not in the backup). Other errors are those of
+// CreateTable, InstallPlugin and Put.
 func (e *Engine) Restore(ctx context.Context, r io.ReadSeeker, opts ...kv.RestoreOption) (kv.Restored, error) {
 	return e.RestoreWithout(ctx, r, RestoreSection{}, opts...)
 }
 
-// RestoreSection are the tables of a backup, consistent ones, that somebody else restores.
+// RestoreSection describes the strong tables of a backup, which the caller restores.
 type RestoreSection struct {
 	Tables []string
-	// Prepare is called if there are any, after all checks and before the first write.
+	// Prepare is called after all checks and before the first write, unless Tables is empty.
 	Prepare func(context.Context) error
 }
 
-// RestoreWithout is Restore for a backup with annexed tables. It refuses any other consistent table
-// that is wanted.
+// RestoreWithout is Restore for a backup of which the caller restores a section. It refuses any
+// other strong table that was chosen.
 func (e *Engine) RestoreWithout(ctx context.Context, r io.ReadSeeker, external RestoreSection, opts ...kv.RestoreOption) (kv.Restored, error) {
 	o := &restoration{
 		Engine: e, asked: kv.GatherRestoreOptions(opts...), external: external.Tables, from: r, tables: map[string]*restored{}, modules: map[string]error{},
@@ -71,34 +75,37 @@ func (e *Engine) RestoreWithout(ctx context.Context, r io.ReadSeeker, external R
 	return o.out, o.write(ctx)
 }
 
-// restoration is one restore under way.
+// restoration is the state of one restore.
 type restoration struct {
 	*Engine
 
 	asked    kv.RestoreOptions
 	external []string
 	from     io.ReadSeeker
-	// tables are those to restore, by name, and modules what is wrong with each module of the backup.
+	// tables holds the tables to restore, by name. modules holds the result of checking each module
+	// of the backup, by SHA-256.
 	tables  map[string]*restored
 	modules map[string]error
 	out     kv.Restored
 
-	// current is the table whose entries are read, nil for one that is left out; batch are those that are not written yet.
+	// current is the table whose entries are being read, or nil if it is skipped. batch holds its
+	// entries that are not written yet.
 	current *restored
 	batch   []replica.Write
 	size    int
 }
 
-// restored is a table that is restored.
+// restored is one table being restored.
 type restored struct {
 	archive.Table
 
-	// hasHandler says that one was in force when the restore began, in a table that stays.
+	// hasHandler is set if the table exists, is not being replaced, and already had an active
+	// handler.
 	hasHandler bool
 	count      kv.RestoredTable
 }
 
-// inspect looks at a record before anything is written.
+// inspect validates one record during the first pass, before anything is written.
 func (o *restoration) inspect(ctx context.Context, r archive.Record) error {
 	switch {
 	case r.Plugin != nil:
@@ -126,21 +133,22 @@ func (o *restoration) inspect(ctx context.Context, r archive.Record) error {
 	return nil
 }
 
-// optionsFor are the options with which a table is made: as they are in the backup, but for where it is to be kept.
+// optionsFor returns the options with which a table is created: those in the backup, with the
+// requested storage.
 func (o *restoration) optionsFor(t TableOptions) TableOptions {
 	t.Storage, t.Order, t.TTL = cmp.Or(o.asked.Storage, t.Storage), cmp.Or(t.Order, kv.AnyOrder), cmp.Or(t.TTL, kv.NoTTL)
 	switch {
 	case t.Storage == InMemory:
 		t.Sync = ""
-	case exceedsMaxSync(t.Sync): // of a table that is as old
+	case exceedsMaxSync(t.Sync): // accepted by earlier releases
 		t.Sync = Sync(kv.MaxSync.String())
 	case t.Storage == OnDisk:
-		t.Sync = cmp.Or(t.Sync, SyncAlways) // without one any would do that is there
+		t.Sync = cmp.Or(t.Sync, SyncAlways) // an empty value would match any existing table
 	}
 	return t
 }
 
-// checkOptions refuses a table that could not be created.
+// checkOptions fails if the table could not be created.
 func (o *restoration) checkOptions(t *archive.Table) error {
 	options, err := normalise(t.Options, t.Name)
 	if _, absent := o.core.store.table(t.Name); err == nil && (absent != nil || o.asked.Mode == kv.RestoreReplace) {
@@ -149,7 +157,7 @@ func (o *restoration) checkOptions(t *archive.Table) error {
 	return err
 }
 
-// checkComplete says what of the wanted is not in the backup, or cannot be used.
+// checkComplete fails if a chosen table is not in the backup, or a needed module is invalid.
 func (o *restoration) checkComplete() error {
 	absent := slices.DeleteFunc(slices.Clone(o.asked.Tables), func(name string) bool { return o.tables[name] != nil || slices.Contains(o.external, name) })
 	if len(absent) > 0 {
@@ -163,7 +171,7 @@ func (o *restoration) checkComplete() error {
 	return nil
 }
 
-// wants says whether a module is to be restored.
+// wants reports whether a module is to be restored.
 func (o *restoration) wants(sha string) bool {
 	uses := func(t *restored) bool {
 		return slices.ContainsFunc(handlersIn(t.Table), func(h archive.Handler) bool { return h.SHA256 == sha })
@@ -171,7 +179,7 @@ func (o *restoration) wants(sha string) bool {
 	return len(o.asked.Tables) == 0 || slices.ContainsFunc(slices.Collect(maps.Values(o.tables)), uses)
 }
 
-// checkExisting says which of the tables that are there stand against the restore.
+// checkExisting fails if an existing table prevents the restore.
 func (o *restoration) checkExisting() error {
 	var full []string
 	for _, name := range o.names() {
@@ -197,8 +205,9 @@ func (o *restoration) checkExisting() error {
 
 func (o *restoration) names() []string { return slices.Sorted(maps.Keys(o.tables)) }
 
-// write writes what is wanted: the handlers last, so that no conflict is judged, and no node restarts, before all entries are there. Where a policy would have nodes
-// restart for conflicts without a handler, they come first.
+// write performs the restore. Handlers are written last, so that no conflict is resolved and no
+// node restarts before all entries are present. They are written first if a table's policy restarts
+// the node for conflicts without a handler.
 func (o *restoration) write(ctx context.Context) error {
 	isAlarmed := false
 	for _, name := range o.names() {
@@ -220,7 +229,7 @@ func (o *restoration) write(ctx context.Context) error {
 	return nil
 }
 
-// makeTable creates a table, unless it is there and stays.
+// makeTable creates a table, unless it exists and is not to be replaced.
 func (o *restoration) makeTable(ctx context.Context, t *restored) error {
 	_, err := o.core.store.table(t.Name)
 	switch isThere := err == nil; {
@@ -233,13 +242,13 @@ func (o *restoration) makeTable(ctx context.Context, t *restored) error {
 	}
 	options := t.Options
 	if t.Handler == nil && options.Handler == t.Name {
-		options.Handler = "" // a built-in handler of that name did not judge it, and is not to be installed
+		options.Handler = "" // do not install a built-in handler that merely shares the name
 	}
 	_, err = o.CreateTable(ctx, t.Name, options)
 	return err
 }
 
-// writeEntries writes the entries of all wanted tables.
+// writeEntries writes the entries of all chosen tables.
 func (o *restoration) writeEntries(ctx context.Context) error {
 	err := readBackup(ctx, o.from, func(r archive.Record) error {
 		switch {
@@ -262,7 +271,7 @@ func (o *restoration) writeEntries(ctx context.Context) error {
 	return err
 }
 
-// add puts a key into the batch, unless it has ended.
+// add appends a key to the batch, unless it has expired.
 func (o *restoration) add(ctx context.Context, w replica.Write) error {
 	if o.core.unexpired(w.Fork.Siblings) == nil {
 		o.current.count.Expired++
@@ -292,7 +301,7 @@ func restoredVersion(v archive.Version) replica.Version {
 		return replica.Version{Stamp: v.Stamp, Deleted: true}
 	}
 	if v.Value == nil {
-		v.Value = []byte{} // an empty value is one
+		v.Value = []byte{} // an empty value is still a value
 	}
 	return replica.Version{Stamp: v.Stamp, Value: v.Value, Ends: instantAt(v.End())}
 }
@@ -318,7 +327,7 @@ func (o *restoration) flush(ctx context.Context) error {
 	w := &waiter{level: AckAll, timeout: restoreTimeout}
 	for i, d := range done {
 		if ws[i].Fork = nil; len(d.Versions) > 1 {
-			ws[i].Fork = &replica.Fork{} // it made siblings, which somebody has to look at
+			ws[i].Fork = &replica.Fork{} // makes announce report the new siblings
 		}
 		switch {
 		case !d.New:
@@ -342,7 +351,7 @@ func (o *restoration) flush(ctx context.Context) error {
 	return err
 }
 
-// hideDeletes leaves out what a table without visible deletes does not show.
+// hideDeletes removes deleted siblings and bases, for a table that hides deletes.
 func hideDeletes(ws []replica.Write) {
 	for _, w := range ws {
 		w.Fork.Siblings = slices.DeleteFunc(w.Fork.Siblings, func(v replica.Version) bool { return v.Deleted })
@@ -350,7 +359,7 @@ func hideDeletes(ws []replica.Write) {
 	}
 }
 
-// apply writes a batch once there is room for it in the queue to the other nodes, however long that takes.
+// apply applies a batch, waiting as long as necessary for room in the send backlog.
 func (o *restoration) apply(ctx context.Context, t *table, ws []replica.Write) ([]replica.Written, error) {
 	if err := o.core.checkSpace(t, ws, t.options.Ack); err != nil {
 		return nil, err
@@ -375,7 +384,7 @@ func (o *restoration) apply(ctx context.Context, t *table, ws []replica.Write) (
 	return done, err
 }
 
-// restoreLocked writes what can be written, and says why something cannot.
+// restoreLocked applies every write that it can, and returns the error of one that it cannot.
 func (c *Core) restoreLocked(t *table, ws []replica.Write, parts []*partition) ([]replica.Written, error) {
 	if err := c.checkWritableLocked(parts); err != nil {
 		return nil, err
@@ -394,12 +403,12 @@ func (c *Core) restoreLocked(t *table, ws []replica.Write, parts []*partition) (
 	return done, refused
 }
 
-// writeHandlers installs the modules that are not there, and lets them judge the tables that had no handler.
+// writeHandlers installs the missing modules, and activates handlers for the tables that had none.
 func (o *restoration) writeHandlers(ctx context.Context) error {
 	err := readBackup(ctx, o.from, func(r archive.Record) error {
 		switch {
 		case r.Table != nil:
-			return errStopReading // all modules come before
+			return errStopReading // all modules precede the first table
 		case r.Plugin != nil && o.wants(r.Plugin.SHA256):
 			return o.writePlugin(ctx, r.Plugin)
 		}
@@ -418,7 +427,8 @@ func (o *restoration) writeHandlers(ctx context.Context) error {
 	return nil
 }
 
-// writePlugin installs a module, unless it is there. In place of a built-in handler of another release comes that of this one.
+// writePlugin installs a module unless it is installed. A built-in handler of another release is
+// replaced by this release's.
 func (o *restoration) writePlugin(ctx context.Context, p *archive.Plugin) error {
 	s := o.core.store
 	if _, known := s.plugin(catalogue.PluginKey(p.Name, p.SHA256)); known && s.hasModule(p.SHA256) {
@@ -435,7 +445,7 @@ func (o *restoration) writePlugin(ctx context.Context, p *archive.Plugin) error 
 	return nil
 }
 
-// writeHandler puts in force what was in force, with what was before it.
+// writeHandler restores a table's active handler and its rollback history.
 func (o *restoration) writeHandler(ctx context.Context, was *restored) error {
 	t, err := o.core.store.table(was.Name)
 	if err != nil {
@@ -468,7 +478,7 @@ func (o *restoration) writeHandler(ctx context.Context, was *restored) error {
 	return err
 }
 
-// restoredHandler is the record of a handler whose module is installed.
+// restoredHandler returns the record for a handler of the backup, if its module is installed.
 func (c *Core) restoredHandler(t *table, h archive.Handler) (catalogue.Handler, bool) {
 	if own, ok := c.cfg.Builtin(h.Plugin); ok {
 		h.SHA256 = hashOf(own.Module)

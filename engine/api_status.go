@@ -9,10 +9,11 @@ import (
 	"time"
 )
 
-// Ready says whether the node has caught up with its peers and serves.
+// Ready reports whether the node has caught up with its peers and serves requests.
 func (e *Engine) Ready() bool { return e.core.published.Load().ready }
 
-// ReadyPeer names a ready member's HTTP address, for requests that come before this node is ready.
+// ReadyPeer returns the HTTP address of a ready member, for requests that arrive before this node
+// is ready.
 func (e *Engine) ReadyPeer() (string, bool) {
 	for _, p := range e.core.published.Load().peers {
 		if p.ready && !p.leaving && p.http != "" {
@@ -22,7 +23,7 @@ func (e *Engine) ReadyPeer() (string, bool) {
 	return "", false
 }
 
-// Members lists the known and the connected members, this one included, by name.
+// Members lists the known and the connected members, including this one, sorted by name.
 func (e *Engine) Members(context.Context) ([]Member, error) {
 	cfg := e.core.cfg
 	v := e.core.published.Load()
@@ -80,37 +81,41 @@ func (e *Engine) Status(ctx context.Context) (Status, error) {
 	return out, nil
 }
 
-// Stats counts what a node has done since its first incarnation in this process, and what it holds now.
+// Stats holds a node's gauges, and its counters since the first incarnation in this process.
 type Stats struct {
-	// Tables are all open tables, by name.
+	// Tables describes all open tables, sorted by name.
 	Tables []TableInfo
-	// Quarantines is the number of conflicts that must not be judged again by the handler that trapped on them.
+	// Quarantines is the number of conflicts on which a handler has trapped and must not run again.
 	Quarantines int
-	// Runs adds up what came of the runs of all modules.
+	// Runs totals the outcomes of all handler runs.
 	Runs RunStats
-	// ShadowEqual and ShadowDifferent count the conflicts that this node has compared, by whether they would end differently under the shadow.
+	// ShadowEqual and ShadowDifferent count the conflicts on which this node ran a shadow, by
+	// whether its result equalled the active handler's.
 	ShadowEqual     uint64
 	ShadowDifferent uint64
-	// Watchers are open now; WatchersOverloaded have ended because they did not keep up.
+	// Watchers is the number of open watches. WatchersOverloaded counts those that were ended
+	// because they did not keep up.
 	Watchers           int
 	WatchersOverloaded uint64
-	// Unconfirmed is, of the member that owes most, the number of bytes that were sent to it and are not confirmed. Behind counts the members that
-	// do not keep up and take by repair what they miss.
+	// Unconfirmed is the largest number of unacknowledged bytes sent to any one member. Behind is
+	// the number of members that cannot keep up with the mutations and rely on repair.
 	Unconfirmed int
 	Behind      int
-	// Waiting is the number of bytes that were written here and wait to be sent. Refused counts the writes that found no room there.
+	// Waiting is the number of locally written bytes that wait to be sent. Refused counts the
+	// writes that failed because that backlog was full.
 	Waiting int
 	Refused uint64
-	// LateBytes is about what the overwritten values take that are remembered for writes which come late.
+	// LateBytes estimates the memory used by overwritten values that are kept as merge bases for
+	// late writes.
 	LateBytes int64
-	// RepairsByLog and RepairsByFull count the partitions that this node has brought up to date by a transfer, RepairBytes the encoded bytes that it
-	// took by transfers.
+	// RepairsByLog and RepairsByFull count the incremental and the full transfers that this node
+	// has completed. RepairBytes counts the encoded bytes that it received in transfers.
 	RepairsByLog  uint64
 	RepairsByFull uint64
 	RepairBytes   uint64
 }
 
-// counters are the counts that the step keeps for Stats.
+// counters holds the values that the step maintains for Stats.
 type counters struct {
 	unconfirmed, behind     atomic.Int64
 	lateBytes               atomic.Int64
@@ -119,7 +124,8 @@ type counters struct {
 	shadowEqual, shadowDifferent atomic.Uint64
 }
 
-// Stats counts. It never blocks for long, and answers also while the node is not ready. Safe for concurrent use.
+// Stats returns the node's statistics. It never blocks for long, and works while the node is not
+// ready. Safe for concurrent use.
 func (e *Engine) Stats() Stats {
 	s := e.core.store
 	waiting, refused := s.backlog.counts()

@@ -17,9 +17,10 @@ import (
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
-// CreateTable creates a table in the whole cluster, or finds it there with the same options: creating is idempotent. When the table exists with other
-// options the error is ErrTableExists and nothing changes. Both sides of a split may create a table; when they meet, the options that were given
-// first hold, and TableInfo names the others.
+// CreateTable creates a table in the whole cluster. It is idempotent: if the table exists with the
+// same options it is returned, and with other options the error is ErrTableExists. If both sides of
+// a network split create a table, the earlier options win when they reconnect, and TableInfo lists
+// the rejected ones.
 func (e *Engine) CreateTable(ctx context.Context, name string, o TableOptions) (TableInfo, error) {
 	if !validName(name) {
 		return TableInfo{}, ErrBadTableName
@@ -50,7 +51,8 @@ func (e *Engine) CreateTable(ctx context.Context, name string, o TableOptions) (
 	return e.Table(ctx, name)
 }
 
-// creationAsked is the record of a table that somebody wants with these options. What is there may have been altered since it was created.
+// creationAsked returns the record for CreateTable, or errUnchanged if an equal table exists. there
+// holds that table's current options, which may have been altered since it was created.
 func (en *env) creationAsked(held []replica.Version, there catalogue.TableFact, o TableOptions) ([]byte, error) {
 	fact, known := catalogue.TableOf(en.codec.Codec, held)
 	if there.Live && there.Epoch == fact.Epoch {
@@ -69,7 +71,8 @@ func (en *env) creationAsked(held []replica.Version, there catalogue.TableFact, 
 	return nil, errUnchanged
 }
 
-// creatable are the options of a new table as its record has them, unless the cluster cannot have such a table; see stored.
+// creatable returns the options of a new table as the catalogue stores them, or an error if the
+// cluster cannot support them; see resolveStorage.
 func (en *env) creatable(o TableOptions, instead string) (TableOptions, error) {
 	o, err := en.resolveStorage(o, instead)
 	if o = withoutDefaults(o); err == nil && (o.Order != "" || o.TTL != "") {
@@ -78,7 +81,7 @@ func (en *env) creatable(o TableOptions, instead string) (TableOptions, error) {
 	return o, err
 }
 
-// creation is the record of a table that is created, where there is none.
+// creation returns the record of a new table, or errUnchanged if the table exists.
 func (en *env) creation(held []replica.Version, o TableOptions) ([]byte, error) {
 	fact, known := catalogue.TableOf(en.codec.Codec, held)
 	if known && fact.Live {
@@ -87,8 +90,9 @@ func (en *env) creation(held []replica.Version, o TableOptions) ([]byte, error) 
 	return en.codec.Encode(catalogue.Table{Epoch: max(fact.Epoch, 1), Live: true, Options: o}), nil
 }
 
-// DropTable removes a table with all its entries, at all nodes. A drop wins over writes that it has not seen, but
-// it leaves a table of the same name that was created elsewhere and is not known at this node yet.
+// DropTable removes a table and all its entries from all nodes. A drop wins over concurrent writes.
+// It does not remove a table of the same name that was created elsewhere and that this node does
+// not know of yet.
 func (e *Engine) DropTable(ctx context.Context, name string) error {
 	if err := e.AwaitReady(ctx); err != nil {
 		return err
@@ -107,8 +111,9 @@ func (e *Engine) DropTable(ctx context.Context, name string) error {
 	return err
 }
 
-// dropHandlers deletes the handler and the shadow of a table that is gone, which would else apply to a table of the
-// same name and epoch that was created elsewhere. Records of a later table stay.
+// dropHandlers deletes the handler and shadow records of a dropped table. They would otherwise
+// apply to a table with the same name and epoch that was created elsewhere. Records of a later
+// table are kept.
 func (en *env) dropHandlers(table string) {
 	var keys []string
 	en.store.mu.RLock()
@@ -140,7 +145,7 @@ func (e *Engine) drop(ctx context.Context, name string, decide decision) error {
 	return e.writeRecord(ctx, func() (clock.Dot, []Event, error) { return e.core.dropRecord(name, decide) })
 }
 
-// ClearTable deletes all entries that this node knows of; what it has not seen stays.
+// ClearTable deletes all entries that this node knows of. Writes that it has not seen survive.
 func (e *Engine) ClearTable(ctx context.Context, name string) error {
 	t, err := e.readable(ctx, name)
 	if err != nil {
@@ -154,7 +159,7 @@ func (e *Engine) ClearTable(ctx context.Context, name string) error {
 	return nil
 }
 
-// Tables describes all tables, by name.
+// Tables describes all tables, sorted by name.
 func (e *Engine) Tables(ctx context.Context) ([]TableInfo, error) {
 	if err := e.AwaitReady(ctx); err != nil {
 		return nil, err
@@ -202,7 +207,7 @@ func (en *env) info(t *table) TableInfo {
 	return out
 }
 
-// describeDifferences lists the options that differ from others: what these say, and what the others say.
+// describeDifferences lists the options in which o differs from others, with both values.
 func describeDifferences(o, others TableOptions) string {
 	var out []string
 	theirs := strings.Fields(others.String())
@@ -214,14 +219,15 @@ func describeDifferences(o, others TableOptions) string {
 	return strings.Join(out, "; ")
 }
 
-// AlterTable gives a table other options in the whole cluster; zero fields of o stay as they are. A
-// table cannot become another type, nor change whether it is replicated. When both sides of a split
-// alter a table all changes hold, and of one option the later one. A table in memory has no sync.
-// A handler that replaces another one has to be installed or built in: ErrNoPlugin.
+// AlterTable changes a table's options in the whole cluster. Zero fields of o are left unchanged.
+// The type of a table, and whether it is replicated, cannot change. If both sides of a network
+// split alter a table, all changes apply, and the later one wins where both changed the same
+// option. A table in memory has no sync option. A replacement handler must be installed or built
+// in, or the error is ErrNoPlugin.
 //
-// With storage OnDisk it returns once every connected member with a disc has the table there, which
-// takes as long as writing it does. Meanwhile the table serves as one in memory, and its options say
-// so. After ErrNotAcknowledged the change goes on, and the same call waits for it again.
+// With storage OnDisk the call returns once every connected member with a disk has written the
+// whole table. Until then the table works as an in-memory table, and its options say so. After
+// ErrNotAcknowledged the change continues, and repeating the call waits for it again.
 func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (TableInfo, error) {
 	t, err := e.readable(ctx, name)
 	if err != nil {
@@ -254,7 +260,8 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 	return e.Table(ctx, name)
 }
 
-// prepareAltered refuses options that the cluster cannot have, and brings in the handler that they name, or puts it in force.
+// prepareAltered refuses options that the cluster cannot support, and installs or activates the
+// handler that they name.
 func (e *Engine) prepareAltered(ctx context.Context, t *table, o TableOptions) error {
 	if err := e.core.requireReleaseFour("options that change"); err != nil {
 		return err
@@ -273,14 +280,14 @@ func (e *Engine) prepareAltered(ctx context.Context, t *table, o TableOptions) e
 	return nil
 }
 
-// hasOtherHandler says whether a handler is wanted, and another one is in force or this one disabled.
-// The option alone would not replace one that was activated.
+// hasOtherHandler reports whether a handler is wanted while a different one is active, or that one
+// is disabled. Changing the option alone would not replace an activated handler.
 func (s *store) hasOtherHandler(t *table, wanted string) bool {
 	rec, ok := s.handler(t)
 	return wanted != "" && ok && (rec.Plugin != wanted || rec.Disabled)
 }
 
-// altered are the options of a table once those are changed that o names.
+// altered returns the options that result from applying the non-zero fields of o.
 func altered(is, o TableOptions, name string) (TableOptions, error) {
 	is.Storage = cmp.Or(o.Storage, is.Storage, InMemory)
 	switch {
@@ -298,7 +305,8 @@ func altered(is, o TableOptions, name string) (TableOptions, error) {
 	return withoutDefaults(wanted), err
 }
 
-// writeAltered writes a record for each option that changes, and waits until the connected members have them.
+// writeAltered writes one record for each changed option, and waits until the connected members
+// have them.
 func (e *Engine) writeAltered(ctx context.Context, t *table, changes map[string]string, to Storage) error {
 	var dots []waitDot
 	for _, option := range slices.Sorted(maps.Keys(changes)) {
@@ -321,7 +329,8 @@ func (e *Engine) writeAltered(ctx context.Context, t *table, changes map[string]
 	return e.awaitRecord(ctx, dots...)
 }
 
-// dropAltered deletes what is known of the options of a table that is gone. Records of a later table of that name stay.
+// dropAltered deletes the altered-option records of a dropped table. Records of a later table of
+// that name are kept.
 func (en *env) dropAltered(table string) {
 	en.store.mu.RLock()
 	keys := en.store.facts.AlteredKeys(table)
@@ -366,7 +375,7 @@ func validKey(key string) error {
 	return nil
 }
 
-// normalise fills the defaults of a table's options and refuses unknown ones with ErrBadOption.
+// normalise fills in the defaults of a table's options, and refuses invalid ones with ErrBadOption.
 func normalise(o TableOptions, name string) (TableOptions, error) {
 	if o.Consistency != "" && o.Consistency != kv.Eventual {
 		return o, fmt.Errorf("%w: consistency %.40q: an engine has only tables that are %s", ErrBadOption, o.Consistency, kv.Eventual)
@@ -411,7 +420,8 @@ func normalise(o TableOptions, name string) (TableOptions, error) {
 	return o, nil
 }
 
-// withoutDefaults leaves out the defaults of options that the first release lacks, as the catalogue has them.
+// withoutDefaults returns the options as the catalogue stores them: those that the first release
+// lacks are empty if they have their default.
 func withoutDefaults(o TableOptions) TableOptions {
 	o.Sync, o.Order, o.TTL = unless(o.Sync, SyncAlways), unless(o.Order, kv.AnyOrder), unless(o.TTL, kv.NoTTL)
 	return o
@@ -432,7 +442,7 @@ func errBadAck(a AckLevel) error {
 	return fmt.Errorf("%w: ack %q: use %s, %s, %s or %s", ErrBadOption, a, AckLocal, AckOne, AckQuorum, AckAll)
 }
 
-// exceedsMaxSync says whether a time is beyond what changes wait at most.
+// exceedsMaxSync reports whether s is a duration longer than kv.MaxSync.
 func exceedsMaxSync(s Sync) bool {
 	d, err := time.ParseDuration(string(s))
 	return err == nil && d > kv.MaxSync

@@ -18,23 +18,26 @@ import (
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
-// A context token is opaque to clients: version, hash of (table, epoch, key), the causal context, and a code that only members can make (HMAC, RFC
-// 2104). It is hostile input: a context that was made up could name mutations that are still to come, and hide them from everybody.
+// A context token carries a causal context to the client and back. It consists of a format version,
+// a hash of (table, epoch, key), the context, and an HMAC (RFC 2104) that only members can compute.
+// Tokens are untrusted input: a forged context could cover future mutations, and so hide them from
+// everyone.
 const (
 	tokenVersion = 1
 	tokenHeader  = 1 + 8
 	tokenCode    = 16
 	actorBytes   = 16
-	// usualActors is for how many actors there is room on the stack.
+	// usualActors is the number of actors that fit in a buffer on the stack.
 	usualActors = 8
 )
 
-// token writes what a reader has seen of a key, and which versions stood there, given sorted by dot.
+// token encodes the causal context of a read, and a tag of the versions that were current, which
+// must be sorted by dot.
 func (c *Core) token(t *table, key string, seen clock.Context, current []replica.Version) string {
 	return c.tokenOf(t, key, appendLastDots(make([]clock.Dot, 0, usualActors), seen), current)
 }
 
-// appendLastDots appends a context as the last dot of each actor, sorted.
+// appendLastDots appends the last dot of each actor in seen, and sorts the result.
 func appendLastDots(dots []clock.Dot, seen clock.Context) []clock.Dot {
 	for a, counter := range seen {
 		dots = append(dots, clock.Dot{Actor: a, Counter: counter})
@@ -43,11 +46,11 @@ func appendLastDots(dots []clock.Dot, seen clock.Context) []clock.Dot {
 	return dots
 }
 
-// tokenOf is token for a context in that form.
+// tokenOf is token for a context in the form that appendLastDots returns.
 func (c *Core) tokenOf(t *table, key string, seen []clock.Dot, current []replica.Version) string {
 	secrets := c.store.secrets()
 	if len(secrets) == 0 {
-		return "" // nobody is ready yet, and nobody reads
+		return "" // there is no secret before a node is ready, and no reader either
 	}
 	var tag []byte
 	if c.store.understands(releaseTwo) {
@@ -56,7 +59,7 @@ func (c *Core) tokenOf(t *table, key string, seen []clock.Dot, current []replica
 	return backend.JoinContext(tag, c.store.signer.appendToken(make([]byte, 0, 192), secrets[0], t, key, seen))
 }
 
-// appendToken writes a token into b, which is empty.
+// appendToken encodes a token into b, which must be empty.
 func (s *signer) appendToken(b, secret []byte, t *table, key string, seen []clock.Dot) []byte {
 	b = append(b, tokenVersion)
 	b = binary.BigEndian.AppendUint64(b, tokenBinding(t, key))
@@ -67,7 +70,8 @@ func (s *signer) appendToken(b, secret []byte, t *table, key string, seen []cloc
 	return s.appendCode(b, secret, b)
 }
 
-// readContext reads a token for this table and key as what its reader has seen. ErrBadContext when it is anything else.
+// readContext decodes a context token for this table and key. Anything else, including a bare tag,
+// is ErrBadContext.
 func (c *Core) readContext(t *table, key, text string) (replica.Precondition, error) {
 	seen, err := c.readSeen(t, key, text)
 	if err == nil && seen.Context == nil {
@@ -76,7 +80,7 @@ func (c *Core) readContext(t *table, key, text string) (replica.Precondition, er
 	return seen, err
 }
 
-// readSeen reads a token, or a tag alone, as what somebody has read. A token of the first release does not name the versions.
+// readSeen decodes a context token or a bare tag. Tokens of the first release have no tag.
 func (c *Core) readSeen(t *table, key, text string) (seen replica.Precondition, err error) {
 	tag, token, err := backend.SplitContext(text)
 	switch {
@@ -93,13 +97,13 @@ func (c *Core) readSeen(t *table, key, text string) (seen replica.Precondition, 
 	}
 	seen.Whole = seen.Standing == nil && c.store.understands(releaseTwo)
 	seen.Context, err = c.store.signer.openToken(c.store.secrets(), t, key, token)
-	if !t.options.Local { // its versions keep the names of incarnations that are over everywhere else
+	if !t.options.Local { // a local table's versions keep naming retired actors
 		seen.Over = c.store.takeRetired(seen.Context)
 	}
 	return seen, err
 }
 
-// takeRetired takes out of a context what no clock names any more, and returns it.
+// takeRetired removes the retired actors from a context, and returns their entries.
 func (s *store) takeRetired(seen clock.Context) clock.Context {
 	over := clock.Context{}
 	maps.DeleteFunc(seen, func(a clock.Actor, n uint64) bool {
@@ -111,7 +115,8 @@ func (s *store) takeRetired(seen clock.Context) clock.Context {
 	return over
 }
 
-// readCondition reads what IfUnchanged was given, of which one has to hold. The error is that of the first when none of them is of this table and key.
+// readCondition decodes the space-separated tokens of IfUnchanged, of which one must match. If none
+// is valid for this table and key, it returns the error of the first.
 func (c *Core) readCondition(t *table, key, tokens string) (seen []replica.Precondition, err error) {
 	for token := range strings.FieldsSeq(tokens) {
 		one, bad := c.readSeen(t, key, token)
@@ -127,7 +132,8 @@ func (c *Core) readCondition(t *table, key, tokens string) (seen []replica.Preco
 	return seen, err
 }
 
-// openToken accepts the code of any of the secrets: both sides of a split may have begun with their own.
+// openToken verifies and decodes a token. It accepts any of the secrets, because each side of a
+// network split may have generated its own.
 func (s *signer) openToken(secrets [][]byte, t *table, key string, b []byte) (clock.Context, error) {
 	if len(b) < tokenHeader+tokenCode || b[0] != tokenVersion {
 		return nil, fmt.Errorf("%w (not a token)", ErrBadContext)
@@ -173,19 +179,19 @@ func hash128(b []byte) [16]byte {
 	return xxh3.Hash128(b).Bytes()
 }
 
-// signer makes the codes of tokens. Keying an HMAC costs more than a read does, so it keeps keyed
-// ones. The zero signer is ready, and safe for concurrent use.
+// signer computes the HMACs of tokens. Keying an HMAC costs more than a read, so keyed instances
+// are pooled. The zero value is ready, and safe for concurrent use.
 type signer struct{ pool sync.Pool }
 
 type keyedMAC struct {
 	hash.Hash
 
 	secret []byte
-	body   []byte // a copy, so that the caller's may stay on its stack
+	body   []byte // a copy, so that the caller's buffer does not escape
 	sum    [sha256.Size]byte
 }
 
-// appendCode appends the code of a body to b. The secret must not be changed afterwards.
+// appendCode appends the HMAC of body to b. The caller must not modify secret afterwards.
 func (s *signer) appendCode(b, secret, body []byte) []byte {
 	mac, _ := s.pool.Get().(*keyedMAC)
 	if mac == nil || !hmac.Equal(mac.secret, secret) {
@@ -194,15 +200,17 @@ func (s *signer) appendCode(b, secret, body []byte) []byte {
 	defer s.pool.Put(mac)
 	mac.Reset()
 	mac.body = append(mac.body[:0], body...)
-	_, _ = mac.Write(mac.body) // a hash takes everything
+	_, _ = mac.Write(mac.body) // a hash never fails
 	return append(b, mac.Sum(mac.sum[:0])[:tokenCode]...)
 }
 
-// A tag names the versions that stand at a key: backend.TagVersion, a replica.Standing, and a hash of both with (table, epoch, key). It is equal at all nodes for as
-// long as the versions are. It is compared with what stands, and covers nothing, so that whoever makes one up harms nobody.
+// tagCheck is the length of a tag's checksum. A tag (the HTTP ETag) identifies the current versions
+// of a key. It consists of backend.TagVersion, a replica.VersionTag, and a hash of both with
+// (table, epoch, key). Nodes with the same versions compute the same tag. It needs no HMAC: a tag
+// is only compared, and covers no versions, so a forged one does no harm.
 const tagCheck = 8
 
-// appendTag writes a tag into b, which is empty.
+// appendTag encodes a tag into b, which must be empty.
 func appendTag(b []byte, t *table, key string, current replica.VersionTag) []byte {
 	b = append(append(b, backend.TagVersion), current...)
 	return binary.BigEndian.AppendUint64(b, checkTag(t, key, b))

@@ -20,16 +20,17 @@ import (
 
 var _ kv.Updater = (*Engine)(nil)
 
-// errUnavailable is about siblings whose handler has yet to see them: an update would drop all but one.
+// errUnavailable refuses an update of siblings that the handler cannot resolve yet. The update
+// would discard all but one of them.
 var errUnavailable error = &rewordedError{"the key has versions that its handler cannot judge just now: nothing was written, try again", []error{ErrNotReady}}
 
-// unavailablePause is how long an update waits before it looks at these again, for AckTimeout in all.
+// unavailablePause is the delay before such an update is retried. Retries stop after AckTimeout.
 const unavailablePause = 100 * time.Millisecond
 
-// Update replaces the value of a key by what fn makes of it. While the members see each other no
-// other update, count or conditional write of the key comes between, wherever it is sent. Those
-// wait while fn runs, for a second at most; fn runs in the caller's goroutine, and again if the key
-// has changed all the same. The key ends when it would have, unless WithTTL says otherwise.
+// Update replaces the value of a key with the result of fn. While the members can reach each other,
+// no other update, increment or conditional write of the key intervenes, whichever node receives
+// it. Those wait while fn runs, for at most a second. fn runs on the caller's goroutine, and runs
+// again if the key has changed nevertheless. The key keeps its expiry time unless WithTTL is given.
 //
 // The errors are those of fn and of Put. After ErrNotAcknowledged the value may have been written.
 func (e *Engine) Update(ctx context.Context, table, key string, fn kv.UpdateFunc, opts ...WriteOption) (Written, error) {
@@ -57,9 +58,9 @@ func (e *Engine) Update(ctx context.Context, table, key string, fn kv.UpdateFunc
 	})
 }
 
-// UpdateAll is Update for each key that this node has of a table and that is still there at its
-// turn, one after the other. It is no transaction: what was updated before an error stays. It
-// returns for how many keys fn has given a value or a delete.
+// UpdateAll calls Update, one key at a time, for each key of the table that this node has and that
+// still exists when it is reached. It is not a transaction: updates made before an error remain. It
+// returns the number of keys for which fn returned a value or a delete.
 func (e *Engine) UpdateAll(ctx context.Context, table string, fn kv.UpdateFunc, opts ...WriteOption) (updated int, err error) {
 	t, err := e.readable(ctx, table)
 	if err != nil {
@@ -70,7 +71,8 @@ func (e *Engine) UpdateAll(ctx context.Context, table string, fn kv.UpdateFunc, 
 	})
 }
 
-// updatable finds the table for a verb that needs the home of a key.
+// updatable validates the arguments of a verb that needs the key's home node, and returns the
+// table.
 func (e *Engine) updatable(ctx context.Context, name, key string, o WriteOptions, op string) (*table, error) {
 	if o.Context != "" || o.Exists != nil {
 		return nil, fmt.Errorf("%w: %s takes no context or condition", ErrBadContext, op)
@@ -82,10 +84,11 @@ func (e *Engine) updatable(ctx context.Context, name, key string, o WriteOptions
 	return t, e.core.requireReleaseFour(op)
 }
 
-// revision makes the write of a key out of what is there; kv.ErrLeaveKey stands for none.
+// revision computes the write for a key from its current entry. It returns kv.ErrLeaveKey to write
+// nothing.
 type revision func(there Entry) (replica.Write, error)
 
-// update writes what revise makes of a key as its home has it.
+// update runs a read-modify-write cycle against the key's home node, and retries it on conflict.
 func (e *Engine) update(ctx context.Context, t *table, key string, op operation, revise revision) (Written, error) {
 	for waited := time.Duration(0); ctx.Err() == nil; {
 		out, again, err := e.tryUpdate(ctx, e.core.store.current(t), key, op, revise)
@@ -105,6 +108,8 @@ func (e *Engine) update(ctx context.Context, t *table, key string, op operation,
 	return Written{}, fmt.Errorf("update: %w", ctx.Err())
 }
 
+// tryUpdate is one attempt: it acquires the key's lease, which also fetches the home's versions,
+// calls revise, and writes on condition that the versions are unchanged.
 func (e *Engine) tryUpdate(ctx context.Context, t *table, key string, op operation, revise revision) (out Written, again bool, err error) {
 	now, isEnded := e.core.time(), false
 	if e.core.store.understands(releaseFour) {
@@ -133,7 +138,8 @@ func (e *Engine) tryUpdate(ctx context.Context, t *table, key string, op operati
 	return out, errors.Is(err, ErrConflict), err
 }
 
-// writeIfExists writes a key if readers see a value there, or if they see none.
+// writeIfExists writes a key if it has a visible value (wanted is true), or if it has none (wanted
+// is false).
 func (e *Engine) writeIfExists(ctx context.Context, t *table, w replica.Write, op operation, wanted bool) (Written, error) {
 	return e.update(ctx, t, w.Key, op, func(there Entry) (replica.Write, error) {
 		switch {
@@ -146,15 +152,18 @@ func (e *Engine) writeIfExists(ctx context.Context, t *table, w replica.Write, o
 	})
 }
 
-// counterHandler is the built-in handler whose tables hold the lines of package counter.
+// counterHandler names the built-in handler whose tables store values in the format of package
+// counter.
 const counterHandler = "counter"
 
-// errHasSiblings is a home's answer where it takes a handler to say which number stands at a key.
+// errHasSiblings is a home node's answer when it would have to run a handler to learn the key's
+// number.
 var errHasSiblings = errors.New("the key has siblings")
 
-// Incr adds to the number at a key, at its home, and returns the sum; see [kv.Updater]. In a table
-// whose handler is the built-in counter the value is the lines of package counter, and what both
-// sides of a split have counted adds up. In others it is the decimal number.
+// Incr adds to the number at a key, at its home node, and returns the sum; see [kv.Updater]. If the
+// table's handler is the built-in counter, the value has the format of package counter, and
+// increments on both sides of a network split add up. In other tables the value is a decimal
+// number.
 func (e *Engine) Incr(ctx context.Context, table, key string, by int64, opts ...WriteOption) (kv.Counted, error) {
 	o := GatherOptions(opts...)
 	t, err := e.updatable(ctx, table, key, o, "counting")
@@ -174,7 +183,8 @@ func (e *Engine) Incr(ctx context.Context, table, key string, by int64, opts ...
 	return kv.Counted{Written: written, Number: r.lastAnswer.count}, err
 }
 
-// incrResolved counts on from what the handler, or the policy, makes of siblings.
+// incrResolved increments a key with siblings, as an update of the value that the handler or the
+// policy resolves them to.
 func (e *Engine) incrResolved(ctx context.Context, t *table, key string, op operation) (out kv.Counted, err error) {
 	out.Written, err = e.update(ctx, t, key, operation{Level: op.Level}, func(there Entry) (next replica.Write, err error) {
 		if there.State == Unavailable {
@@ -196,11 +206,11 @@ func (e *Engine) incrResolved(ctx context.Context, t *table, key string, op oper
 	return out, err
 }
 
-// isDecided says whether the value of an entry stands for all its siblings.
+// isDecided reports whether the entry's value accounts for all of its siblings.
 func isDecided(e Entry) bool { return e.State == Single || e.State == Resolved }
 
-// isCounter says whether a table has that handler, or will as soon as its record has arrived. One that
-// is just called so has not asked for it.
+// isCounter reports whether the table uses the counter handler, or will once the handler's record
+// arrives. A table that is merely named "counter" has not asked for it.
 func (s *store) isCounter(t *table) bool {
 	if rec, ok := s.handler(t); ok {
 		return rec.Plugin == counterHandler
@@ -208,7 +218,7 @@ func (s *store) isCounter(t *table) bool {
 	return t.options.Handler == counterHandler && t.name != counterHandler
 }
 
-// countLocked makes the write of a request that of the sum, and returns that.
+// countLocked computes the sum for an increment request, and stores it in the request's write.
 func (en *env) countLocked(t *table, r *request, isCounter bool, now replica.Instant) (sum int64, err error) {
 	w := &r.ws[0]
 	rep := t.partition(w.Key).rep
@@ -227,7 +237,8 @@ func (en *env) countLocked(t *table, r *request, isCounter bool, now replica.Ins
 	return sum, notNumber(w.Key, err)
 }
 
-// expiryAfterIncr is when a key ends on which somebody counts: counting prolongs nothing.
+// expiryAfterIncr returns the expiry time of a key after an increment. An increment never extends
+// an existing expiry time.
 func (op operation) expiryAfterIncr(given, there replica.Instant, exists bool) replica.Instant {
 	if !exists || op.SetsExpiry && there.IsNever() {
 		return given
@@ -248,10 +259,11 @@ func addDecimal(value []byte, by int64) (next []byte, sum int64, err error) {
 	return strconv.AppendInt(nil, sum, 10), sum, nil
 }
 
-// maxCounterBytes bounds the lines that the step reads, under the lock of their partition.
+// maxCounterBytes bounds the size of a counter, since the step parses it under the partition's
+// lock.
 const maxCounterBytes = 256 << 10
 
-// addLine merges the versions of a counter, and counts on the line of this incarnation.
+// addLine merges the versions of a counter, and adds by to this incarnation's line.
 func (en *env) addLine(rep *replica.Replica, versions []replica.Version, by int64) (next []byte, sum int64, err error) {
 	var all []counter.Counter
 	room := maxCounterBytes
@@ -274,7 +286,8 @@ func (en *env) addLine(rep *replica.Replica, versions []replica.Version, by int6
 	return c.Bytes(), sum, err
 }
 
-// hasCounted says whether an incarnation is over, and all that it has counted is in a replica.
+// hasCounted reports whether an incarnation is dead and rep has all of its increments, so that its
+// line can be folded.
 func (en *env) hasCounted(rep *replica.Replica, origin uint64) bool {
 	v := en.published.Load()
 	return origin != en.cfg.Actor.Origin() &&

@@ -14,14 +14,44 @@ import (
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
-// Put writes values and returns what they replaced. Several keys are written together: all are refused or all are applied here; at other nodes they
-// may appear one after the other. Without a context a put replaces everything that this node knows of the key. A condition is decided at the home of its
-// key, and so is every write of a table with kv.HomeOrder, where a batch may end with a kv.RefusedKeysError.
+// The write path.
 //
-// Errors: ErrNoTable, ErrBadKey, ErrValueTooLarge, ErrBadContext, ErrBadTTL, ErrOldMembers, ErrConflict, ErrTooManySiblings, ErrNoQuorum, ErrNotReady and ErrOverloaded leave
-// everything as it was; ErrNotAcknowledged does not. The values are copied.
+// An ordinary write is applied locally first and replicated afterwards. There is no leader.
+//
+//   - Admission. On the caller's goroutine, the write is validated, and refused if its
+//     acknowledgement level cannot be reached with the connected members or if too few disks have
+//     room. It then reserves room in the send backlog, which applies backpressure.
+//   - Local apply. Under the locks of its partitions, the replica assigns a dot, replaces the
+//     versions that the write's causal context covers, and adds the key to its outbox. The keys of
+//     a batch are applied together or not at all.
+//   - Replication. The next step drains the outboxes into mutation frames (write_send.go). A frame
+//     carries the whole state of each key, never an operation, so duplicates and reordering are
+//     harmless. Frames are not retransmitted: a receiver that sees a gap in the sequence numbers
+//     starts anti-entropy (repair.go). A send window for each peer bounds the unacknowledged bytes
+//     (write_window.go).
+//   - Acknowledgement. The caller blocks until enough members are known to have its dots
+//     (write_wait.go). That knowledge comes from ack frames, and from the clocks that anti-entropy
+//     exchanges.
+//
+// A write that is refused during admission or local apply changes nothing. A write that was applied
+// is never rolled back: ErrNotAcknowledged means only that the level was not reached in time.
+//
+// For a table on disk, a member acknowledges once the write is on its disk, unless the table syncs
+// lazily (disk.go). Writes that depend on the current value, and all writes to a table with
+// kv.HomeOrder, are forwarded to the key's home node instead (home.go).
+
+// Put writes values and returns the entries that they replaced. A batch is applied atomically at
+// this node, but other nodes may see its keys appear one by one. Without a causal context, a put
+// replaces all versions of the key that this node knows. The values are copied.
+//
+// Conditional writes, and all writes to a table with kv.HomeOrder, are decided at the key's home
+// node. A batch to such a table may succeed in part and return a kv.RefusedKeysError.
+//
+// After ErrNoTable, ErrBadKey, ErrValueTooLarge, ErrBadContext, ErrBadTTL, ErrOldMembers,
+// ErrConflict, ErrTooManySiblings, ErrNoQuorum, ErrNotReady and ErrOverloaded nothing has changed.
+// After ErrNotAcknowledged the write may have been applied.
 func (e *Engine) Put(ctx context.Context, table string, kvs []KV, opts ...WriteOption) (Written, error) {
-	ws := slices.Grow(make([]replica.Write, 0, 1), len(kvs)) // one needs no allocation
+	ws := slices.Grow(make([]replica.Write, 0, 1), len(kvs)) // a single write stays on the stack
 	for _, given := range kvs {
 		w, err := writeOf(given)
 		if err != nil {
@@ -32,7 +62,8 @@ func (e *Engine) Put(ctx context.Context, table string, kvs []KV, opts ...WriteO
 	return e.write(ctx, table, ws, kvs, GatherOptions(opts...))
 }
 
-// Delete removes keys and returns what was there; an absent key is no error. Options and errors are those of Put.
+// Delete removes keys and returns their previous entries. Deleting an absent key is not an error.
+// Options and errors are those of Put.
 func (e *Engine) Delete(ctx context.Context, table string, keys []string, opts ...WriteOption) (Written, error) {
 	ws := make([]replica.Write, len(keys))
 	for i, key := range keys {
@@ -41,7 +72,7 @@ func (e *Engine) Delete(ctx context.Context, table string, keys []string, opts .
 	return e.write(ctx, table, ws, nil, GatherOptions(opts...))
 }
 
-// write writes ws, which are made of kvs unless they are deletes.
+// write implements Put and Delete. For a put, kvs are the arguments from which ws were built.
 func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs []KV, o WriteOptions) (Written, error) {
 	t, err := e.writable(ctx, name, ws, o)
 	if err != nil {
@@ -75,7 +106,7 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs
 	return e.writeTo(ctx, t, ws, op)
 }
 
-// writable finds the table for writes that are valid.
+// writable validates the writes and returns their table.
 func (e *Engine) writable(ctx context.Context, name string, ws []replica.Write, o WriteOptions) (*table, error) {
 	if err := validWrites(ws, o); err != nil {
 		return nil, err
@@ -83,7 +114,7 @@ func (e *Engine) writable(ctx context.Context, name string, ws []replica.Write, 
 	return e.readable(ctx, name)
 }
 
-// writeTo applies writes and waits for their acknowledgements.
+// writeTo applies writes, locally or at their home nodes, and waits for their acknowledgements.
 func (e *Engine) writeTo(ctx context.Context, t *table, ws []replica.Write, op operation) (Written, error) {
 	level := op.Level
 	if err := e.core.admitWrites(t, ws, level); err != nil {
@@ -97,7 +128,7 @@ func (e *Engine) writeTo(ctx context.Context, t *table, ws []replica.Write, op o
 		return Written{}, err
 	}
 	if len(ws) > 1 || len(done[0].Previous) > 1 {
-		e.wakeLoop() // to describe them may take long
+		e.wakeLoop() // start sending now, since describe may be slow
 	}
 	out := e.describe(ctx, t, ws, done)
 	e.announce(t, ws, done)
@@ -149,7 +180,8 @@ func validOptions(o WriteOptions, keys int) error {
 	return nil
 }
 
-// reachable refuses a write that cannot be acknowledged at its level, before anything is applied.
+// reachable fails if the acknowledgement level cannot be met with the connected members. It is
+// called before anything is applied.
 func (en *env) reachable(t *table, level AckLevel) error {
 	v := en.published.Load()
 	switch {
@@ -172,7 +204,8 @@ func (en *env) reachable(t *table, level AckLevel) error {
 	return nil
 }
 
-// applyBounded applies writes once there is room for them in the queue to the other nodes, and no settlement is in their way.
+// applyBounded applies writes locally. It first waits for room in the send backlog, and for any
+// settlement that must precede them (see settling).
 func (e *Engine) applyBounded(ctx context.Context, t *table, ws []replica.Write) (done []replica.Written, err error) {
 	for {
 		var first *settlement
@@ -192,7 +225,7 @@ func (e *Engine) applyBounded(ctx context.Context, t *table, ws []replica.Write)
 	}
 }
 
-// withRoom takes that room, and runs apply under the locks of all partitions concerned.
+// withRoom reserves backlog room for the writes, and runs apply with all their partitions locked.
 func (e *Engine) withRoom(ctx context.Context, t *table, ws []replica.Write, apply func([]*partition) error) (err error) {
 	size, parts := 0, t.partitionsOf(ws)
 	if !t.options.Local {
@@ -208,7 +241,8 @@ func (e *Engine) withRoom(ctx context.Context, t *table, ws []replica.Write, app
 	return err
 }
 
-// applyNowLocked is applyBounded for the step, which cannot wait.
+// applyNowLocked is applyBounded for use within the step, which must not block: a full backlog is
+// an error.
 func (en *env) applyNowLocked(t *table, ws []replica.Write, parts []*partition) ([]replica.Written, error) {
 	if t.options.Local {
 		return en.applyLocked(t, ws, parts)
@@ -223,7 +257,7 @@ func (en *env) applyNowLocked(t *table, ws []replica.Write, parts []*partition) 
 	return done, err
 }
 
-// sizeOf counts the bytes of the keys and values.
+// sizeOf returns the total size of the keys and values.
 func sizeOf(ws []replica.Write) int {
 	n := 0
 	for _, w := range ws {
@@ -234,7 +268,7 @@ func sizeOf(ws []replica.Write) int {
 
 func writeSize(w replica.Write) int { return len(w.Key) + len(w.Value) + forkBytes(w.Fork) }
 
-// applyLocked writes all or nothing.
+// applyLocked applies all of the writes, or none.
 func (en *env) applyLocked(t *table, ws []replica.Write, parts []*partition) ([]replica.Written, error) {
 	if err := en.checkWritableLocked(parts); err != nil {
 		return nil, err
@@ -242,7 +276,7 @@ func (en *env) applyLocked(t *table, ws []replica.Write, parts []*partition) ([]
 	en.prepareWrites(t, ws)
 	for i := range ws {
 		if len(ws) == 1 && ws[i].Context == nil && ws[i].If == nil && ws[i].Fork == nil {
-			break // it replaces all, which is never refused
+			break // a single blind write cannot be refused
 		}
 		if err := t.partition(ws[i].Key).rep.Check(ws[i]); err != nil {
 			return nil, refusal(ws[i].Key, err)
@@ -259,7 +293,8 @@ func (en *env) applyLocked(t *table, ws []replica.Write, parts []*partition) ([]
 	return done, nil
 }
 
-// prepareWrites tells writes the time, and what their table and the members expect of them.
+// prepareWrites sets the timestamp of the writes, and the flags that depend on the table and the
+// cluster.
 func (en *env) prepareWrites(t *table, ws []replica.Write) {
 	now, origin := en.stamp(), en.store.understands(releaseTwo)
 	alone := t.options.Local || en.published.Load().isOnlyMember()
@@ -272,21 +307,22 @@ func (en *env) prepareWrites(t *table, ws []replica.Write) {
 	}
 }
 
-// checkWritableLocked refuses writes that come when this incarnation is over, or about to be.
+// checkWritableLocked refuses writes while this incarnation is shutting down or the table is moving
+// to a new epoch.
 func (en *env) checkWritableLocked(parts []*partition) error {
 	if parts[0].rep.Self() != en.cfg.Actor {
-		return ErrClosed // a later incarnation has taken the replicas over
+		return ErrClosed // a later incarnation has adopted the replicas
 	}
 	if slices.ContainsFunc(parts, func(p *partition) bool { return p.isMoved }) {
 		return fmt.Errorf("%w: the table is being merged with another one of its name", ErrNotReady)
 	}
 	if en.frozen.Load() {
-		return ErrClosed // it goes down; a peer may have been asked whether it has all that is here
+		return ErrClosed // shutting down: a peer may have confirmed that it has all our data
 	}
 	return nil
 }
 
-// queue leaves what was written to be sent. The partitions are locked.
+// queue schedules applied writes for sending. The partitions must be locked.
 func (en *env) queue(t *table, ws []replica.Write, parts []*partition) {
 	if t.options.Local {
 		for _, p := range parts {
@@ -302,6 +338,7 @@ func (en *env) queue(t *table, ws []replica.Write, parts []*partition) {
 	}
 }
 
+// refusal converts a replica's error into the client's.
 func refusal(key string, err error) error {
 	switch {
 	case errors.Is(err, replica.ErrContextAhead):
@@ -312,12 +349,12 @@ func refusal(key string, err error) error {
 	return fmt.Errorf("key %.64q: %w", key, err)
 }
 
-// announce tells the step of conflicts that began or ended.
+// announce notifies the step of keys at which a conflict may have begun or ended.
 func (e *Engine) announce(t *table, ws []replica.Write, done []replica.Written) {
 	noticeConflicts(ws, done, func(key string) { e.post(conflictNoticed{t: t, key: key}) })
 }
 
-// noticeConflicts names the keys at which writes may have begun or ended a conflict.
+// noticeConflicts calls notice for each key at which the writes may have begun or ended a conflict.
 func noticeConflicts(ws []replica.Write, done []replica.Written, notice func(key string)) {
 	for i, w := range ws {
 		if !done[i].New {
@@ -329,18 +366,18 @@ func noticeConflicts(ws []replica.Write, done []replica.Written, notice func(key
 	}
 }
 
-// describe turns the outcome into entries and tokens.
+// describe builds the client's result: the previous entries and the new causal contexts.
 func (e *Engine) describe(ctx context.Context, t *table, ws []replica.Write, done []replica.Written) Written {
 	out := Written{Previous: make([]Entry, len(ws)), Contexts: make([]string, len(ws))}
 	for i, d := range done {
 		if d.Context == nil {
-			continue // its home has not written it
+			continue // the home node did not apply this write
 		}
 		d.Previous = e.core.unexpired(d.Previous)
 		out.Previous[i] = e.entry(ctx, t, ws[i].Key, canonical(d.Previous))
 		out.Contexts[i] = e.core.token(t, ws[i].Key, d.Context, d.Versions)
 		if len(d.Previous) > 1 {
-			if out.Replaced == nil { // most writes meet no siblings
+			if out.Replaced == nil { // allocated lazily: siblings are rare
 				out.Replaced = make([]int, len(ws))
 			}
 			out.Replaced[i] = replacedBy(ws[i], d)
@@ -349,7 +386,8 @@ func (e *Engine) describe(ctx context.Context, t *table, ws []replica.Write, don
 	return out
 }
 
-// replacedBy counts the versions that the write has replaced: those that its context covers, all without one.
+// replacedBy counts the versions that a write replaced: those that its context covers, or all if it
+// has none.
 func replacedBy(w replica.Write, d replica.Written) (n int) {
 	for _, v := range d.Previous {
 		if d.New && (w.Context == nil || w.Context.Covers(v.Dot)) {
@@ -359,15 +397,16 @@ func replacedBy(w replica.Write, d replica.Written) (n int) {
 	return n
 }
 
-// awaitAcks has the writes sent, and waits until enough members have applied them.
+// awaitAcks triggers sending, and waits until enough members have applied the writes.
 func (e *Engine) awaitAcks(ctx context.Context, t *table, ws []replica.Write, done []replica.Written, level AckLevel) (int, error) {
 	isAlone := t.options.Local || len(e.core.published.Load().peers) == 0
-	// Who waits for the step finds a conflict in the journal afterwards.
+	// A write that met siblings waits for the step even on a single node, so that the conflict is
+	// in the journal when the call returns.
 	isEnough := level == AckLocal || t.options.Local || level == AckAll && isAlone && !slices.ContainsFunc(done, metSiblings)
 	if !isEnough || t.options.Storage == OnDisk || t.parts[0].isPersistent() {
 		return e.awaitWaiter(ctx, newWaiter(t, ws, done, level, e.core.cfg.AckTimeout))
 	}
-	if !isAlone { // else the next tick is early enough to clear up
+	if !isAlone { // without peers, the next tick empties the outbox
 		e.wakeLoop()
 	}
 	return 1, nil
@@ -395,8 +434,8 @@ func (e *Engine) awaitWaiter(ctx context.Context, w *waiter) (int, error) {
 	}
 }
 
-// Set is Put for one key, for callers that need neither what it replaces nor a token. Options and
-// errors are those of Put. The value is copied.
+// Set is a faster Put for one key, for callers that need neither the previous value nor a causal
+// context. Options and errors are those of Put. The value is copied.
 func (e *Engine) Set(ctx context.Context, table, key string, value []byte, opts ...WriteOption) error {
 	if err := checkValue(key, value); err != nil {
 		return err
@@ -416,7 +455,7 @@ func (e *Engine) Set(ctx context.Context, table, key string, value []byte, opts 
 	return e.set(ctx, t, ws, operationFor(t, o).Level)
 }
 
-// set is writeTo for one write that replaces all that is known of its key.
+// set is writeTo for a single write that replaces all known versions of its key.
 func (e *Engine) set(ctx context.Context, t *table, ws []replica.Write, level AckLevel) error {
 	var done replica.Done
 	err := e.core.admitWrites(t, ws, level)
@@ -449,7 +488,8 @@ func (en *env) setLocked(t *table, ws []replica.Write, parts []*partition) (repl
 	return done, nil
 }
 
-// writeOf is the write of what Put was given. It copies the values of siblings; the replica copies a single one.
+// writeOf converts an argument of Put. It copies the values of siblings; a single value is copied
+// later, by the replica.
 func writeOf(kv KV) (replica.Write, error) {
 	w := replica.Write{Key: kv.Key, Value: kv.Value, Ends: instantAt(kv.Expires)}
 	switch {
@@ -490,7 +530,8 @@ func checkValue(key string, value []byte) error {
 	return nil
 }
 
-// withoutDeletes refuses siblings that a table which hides deletes would not show. A base may be one: handlers can do without.
+// withoutDeletes refuses deleted siblings, for a table that hides deletes. A deleted base is
+// dropped instead, since handlers can work without one.
 func withoutDeletes(ws []replica.Write) error {
 	for _, w := range ws {
 		if w.Fork == nil {
@@ -505,14 +546,14 @@ func withoutDeletes(ws []replica.Write) error {
 	return nil
 }
 
-// hideBase leaves a base out that is a delete.
+// hideBase removes the base of a fork if it is a delete.
 func hideBase(f *replica.Fork) {
 	if f.Base != nil && f.Base.Deleted {
 		f.Base = nil
 	}
 }
 
-// forkBytes counts the values of a fork.
+// forkBytes returns the total size of a fork's values.
 func forkBytes(f *replica.Fork) int {
 	if f == nil {
 		return 0
@@ -527,7 +568,7 @@ func forkBytes(f *replica.Fork) int {
 	return n
 }
 
-// siblingsHash identifies siblings, given in canonical order, by their dots.
+// siblingsHash identifies a set of siblings by their dots. They must be in canonical order.
 func siblingsHash(versions []replica.Version) string {
 	b := make([]byte, 0, stackBufferBytes)
 	for _, v := range versions {

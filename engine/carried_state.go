@@ -7,7 +7,9 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// CarriedState is what one incarnation hands to the next in the same process: its replicas, the journal, and what it knows of restarts.
+// CarriedState is what an incarnation passes to its successor: its replicas, the conflict journal,
+// and what it knows of restarts and retirements. Close returns it for a restart within the process,
+// and Reopen reads it from disk.
 type CarriedState struct {
 	store     *store
 	journal   *journal
@@ -18,13 +20,14 @@ type CarriedState struct {
 	deadSince map[clock.Actor]time.Time
 	fenced    map[clock.Actor]struct{}
 	retired   map[clock.Actor]struct{}
-	// before is how far the incarnation was, without its neighbours, which would keep it in memory.
+	// before is the startup state to continue from. It has no pointers to the other components,
+	// which would keep the old Core alive.
 	before boot
-	// routes are where those took routes with whom it was connected.
+	// routes holds the route addresses of the peers that were connected.
 	routes []string
 }
 
-// Cluster is the name of the cluster whose data these are. A nil Legacy is of none.
+// Cluster returns the name of the cluster that the data belongs to, or "" if l is nil.
 func (l *CarriedState) Cluster() string {
 	if l == nil {
 		return ""
@@ -32,7 +35,7 @@ func (l *CarriedState) Cluster() string {
 	return l.cluster
 }
 
-// Routes lists where the other members take routes, sorted. A nil Legacy knows of none.
+// Routes returns the route addresses of the other members, sorted. It returns nil if l is nil.
 func (l *CarriedState) Routes() []string {
 	if l == nil {
 		return nil
@@ -49,14 +52,14 @@ func (l *CarriedState) Routes() []string {
 	return slices.Compact(out)
 }
 
-// boot is how far the next incarnation begins.
+// boot returns the startup state of the next incarnation.
 func (l *CarriedState) boot() boot {
 	b := l.before
 	b.hasReplicas, b.pulled, b.retirementsKnownUntil = true, newBoot().pulled, l.store.retirementsAppliedUntil()
 	return b
 }
 
-// carryOver returns the state for the next incarnation. The core must not be stepped any more.
+// carryOver returns the state for the next incarnation. The Core must not be stepped afterwards.
 func (c *Core) carryOver() *CarriedState {
 	var routes []string
 	for _, p := range c.members.sorted {

@@ -11,17 +11,39 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// putCatalogue writes one record of the catalogue, over all that this node knows of it.
+// The catalogue.
+//
+// The cluster's metadata must stay writable during a network split, like the data. It is therefore
+// kept in a built-in replica, the catalogue, with the same clocks, merge and repair as any table.
+// It holds the tables and their options, plugins with their bytes, handler activations,
+// quarantines, members, retirement records and the token secret. Frames address it as the table
+// with the empty name, and a joining node repairs it before any table.
+//
+// Concurrent writes to a record become siblings. No handler runs on them: package catalogue has a
+// fixed rule for each kind of record, and derives a consistent set of facts (catalogue.Facts) from
+// the siblings. Nodes with equal records derive equal facts.
+//
+// A write goes through decideCatalogue, which reads and replaces a record under one lock. After
+// every change, local or remote, store.refresh updates the facts and opens, replaces or closes
+// tables to match. The next step then reacts to the new facts (Core.applyCatalogueChanges). API
+// calls wait until all connected members have their change.
+//
+// A table is identified by its name and epoch. A drop increments the epoch and the highest epoch
+// wins, so late writes to a dropped table cannot reach its successor. catalogue_drop.go protects
+// tables that the drop did not know of, and catalogue_strong.go handles names that strong tables
+// use.
+
+// putCatalogue writes a catalogue record, replacing all versions that this node knows.
 func (en *env) putCatalogue(key string, record []byte, now clock.Timestamp) (clock.Dot, []Event, error) {
 	return en.decideCatalogue(key, now, func([]replica.Version) ([]byte, error) { return record, nil })
 }
 
-// deleteCatalogue removes one record of the catalogue.
+// deleteCatalogue deletes a catalogue record.
 func (en *env) deleteCatalogue(key string, now clock.Timestamp) (clock.Dot, []Event, error) {
 	return en.decideCatalogue(key, now, func([]replica.Version) ([]byte, error) { return nil, nil })
 }
 
-// deleteRecords removes records that the node does not need any more.
+// deleteRecords deletes obsolete records, and reports any error as an event.
 func (en *env) deleteRecords(keys []string) {
 	for _, key := range keys {
 		_, events, err := en.deleteCatalogue(key, en.stamp())
@@ -29,7 +51,7 @@ func (en *env) deleteRecords(keys []string) {
 	}
 }
 
-// reportWritten reports what came of a record that the node has written by itself.
+// reportWritten reports the outcome of a catalogue write that no client is waiting for.
 func (en *env) reportWritten(events []Event, err error) {
 	en.report(events...)
 	if err != nil {
@@ -37,11 +59,12 @@ func (en *env) reportWritten(events []Event, err error) {
 	}
 }
 
-// decision makes a catalogue record out of the versions held, given in canonical order: nil deletes it, an error leaves it as it is.
+// decision computes a catalogue record from its current versions, which are in canonical order.
+// Returning nil deletes the record, and returning an error leaves it unchanged.
 type decision func(held []replica.Version) ([]byte, error)
 
-// decideCatalogue replaces a record by what decide makes of it. Decision and write are one step, so that nothing is covered that the decision has not
-// seen.
+// decideCatalogue replaces a record with the result of decide. Both happen under one lock, so the
+// write never covers a version that decide has not seen.
 func (en *env) decideCatalogue(key string, now clock.Timestamp, decide decision) (clock.Dot, []Event, error) {
 	var done replica.Written
 	events, err := en.changeCatalogue([]string{key}, func(r *replica.Replica) error {
@@ -54,7 +77,8 @@ func (en *env) decideCatalogue(key string, now clock.Timestamp, decide decision)
 	return done.Dot, events, err
 }
 
-// changeCatalogue lets change write these records in one step. ErrClosed when a later incarnation has taken the replica over.
+// changeCatalogue runs change under the catalogue's lock, and then refreshes the facts that depend
+// on keys. It returns ErrClosed if a later incarnation has adopted the replica.
 func (en *env) changeCatalogue(keys []string, change func(r *replica.Replica) error) ([]Event, error) {
 	err := ErrClosed
 	en.store.catalogue.update(func(r *replica.Replica) {
@@ -69,7 +93,8 @@ func (en *env) changeCatalogue(keys []string, change func(r *replica.Replica) er
 	return en.store.refresh(keys), nil
 }
 
-// decide replaces one record of the catalogue by what becomes of it, and waits until the connected members have that.
+// decide replaces one catalogue record with the result of decide, and waits until the connected
+// members have it.
 func (e *Engine) decide(ctx context.Context, key string, decide decision) error {
 	return e.writeRecord(ctx, func() (clock.Dot, []Event, error) { return e.core.decideCatalogue(key, e.core.stamp(), decide) })
 }
@@ -84,7 +109,8 @@ func (e *Engine) decideWhenReady(ctx context.Context, key string, decide decisio
 	return nil
 }
 
-// writeRecord changes the catalogue, unless no disk would take that, and waits until the connected members have the change.
+// writeRecord changes the catalogue and waits until the connected members have the change. It fails
+// first if no disk could persist the change.
 func (e *Engine) writeRecord(ctx context.Context, write func() (clock.Dot, []Event, error)) error {
 	if err := e.core.checkCatalogueDisks(); err != nil {
 		return err
@@ -97,17 +123,17 @@ func (e *Engine) writeRecord(ctx context.Context, write func() (clock.Dot, []Eve
 	return e.awaitRecord(ctx, waitDot{p: e.core.store.catalogue, dot: dot})
 }
 
-// awaitRecord waits until all connected members have these records of the catalogue.
+// awaitRecord waits until all connected members have the given catalogue mutations.
 func (e *Engine) awaitRecord(ctx context.Context, dots ...waitDot) error {
 	e.wakeLoop()
 	_, err := e.awaitWaiter(ctx, &waiter{dots: dots, level: AckAll, timeout: e.core.cfg.AckTimeout})
 	return err
 }
 
-// errUnchanged ends a decision that changes nothing.
+// errUnchanged is returned by a decision that leaves its record unchanged.
 var errUnchanged = errors.New("the record is as it should be")
 
-// catalogueDots names the mutations that a record of the catalogue consists of.
+// catalogueDots returns the dots of a catalogue record's versions.
 func (s *store) catalogueDots(key string) (dots []clock.Dot) {
 	for _, v := range s.catalogue.versions(key) {
 		dots = append(dots, v.Dot)
@@ -115,7 +141,7 @@ func (s *store) catalogueDots(key string) (dots []clock.Dot) {
 	return dots
 }
 
-// recordDots are these mutations, to be waited for.
+// recordDots is catalogueDots in the form that a waiter needs.
 func (s *store) recordDots(key string) (out []waitDot) {
 	for _, dot := range s.catalogueDots(key) {
 		out = append(out, waitDot{p: s.catalogue, dot: dot})
@@ -123,12 +149,13 @@ func (s *store) recordDots(key string) (out []waitDot) {
 	return out
 }
 
-// refresh derives the facts that depend on these catalogue keys, and opens and closes tables to match.
+// refresh rederives the facts that depend on the given catalogue keys, and opens and closes tables
+// to match.
 func (s *store) refresh(keys []string) []Event {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var events []Event
-	for _, key := range keys { // tables first, while the facts still say what an open table was until now
+	for _, key := range keys { // tables first, while the facts still describe the open ones
 		if name, isTable := strings.CutPrefix(key, catalogue.KeyTable); isTable {
 			events = append(events, s.learnTableLocked(name)...)
 		}
@@ -149,7 +176,8 @@ func (s *store) refresh(keys []string) []Event {
 	return events
 }
 
-// alignLocked opens, replaces or closes the table so that it is what the catalogue says. Tables are replaced, never altered: readers hold them.
+// alignLocked opens, replaces or closes a table to match the catalogue. Tables are replaced, never
+// modified, because readers hold pointers to them.
 func (s *store) alignLocked(name string) []Event {
 	want, known := s.facts.Tables[name]
 	have, open := s.tables[name]
@@ -169,7 +197,7 @@ func (s *store) alignLocked(name string) []Event {
 		s.tables[name] = t
 		s.placeTable(t)
 	case live && (have.options != want.Options || have.storageChange != want.Shift):
-		same := *have // the other side's options win; the index that the keys are in stays as it was built here
+		same := *have // the new options win, but the key index stays as it was built
 		same.options, same.storageChange, same.isPersistent = want.Options, want.Shift, want.IsKept()
 		s.tables[name] = &same
 		s.placeTable(&same)
@@ -178,7 +206,7 @@ func (s *store) alignLocked(name string) []Event {
 	return events
 }
 
-// closeLocked takes a table out of the space.
+// closeLocked removes a table from the store.
 func (s *store) closeLocked(t *table) {
 	delete(s.tables, t.name)
 	for _, p := range t.parts {
@@ -189,7 +217,7 @@ func (s *store) closeLocked(t *table) {
 	s.opened.Add(1)
 }
 
-// optionsDiffer tells that two sides of a split wanted different options.
+// optionsDiffer returns the event for a table that was created concurrently with different options.
 func optionsDiffer(table string, f catalogue.TableFact) Event {
 	attrs := []slog.Attr{slog.Any("held", f.Options)}
 	for _, r := range f.Rejected {

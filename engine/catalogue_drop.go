@@ -14,21 +14,24 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// A drop removes only the tables that its author knew.
+// A drop removes only the tables that its author knew of.
 //
-// Epochs count the drops of a name, from 1 in every cluster, and the highest epoch wins. So a drop can meet a table
-// that was created independently under the same name: on the other side of a network split, or in a cluster that was
-// rebuilt from a backup. That table has the lower epoch, and must survive.
+// Epochs count the drops of a name, starting from 1 in every cluster, and the highest epoch wins.
+// So a drop can meet a table that was created independently under the same name: on the other side
+// of a network split, or in a cluster that was rebuilt from a backup. That table has the lower
+// epoch, but must survive.
 //
-// Detection. A drop overwrites the creation records that its node has, so an unknown creation remains as a sibling.
-// A record can also remain because it was written again under another actor (see takeOverRecords). Therefore a
-// creation is identified by its timestamp, which copies keep, and each drop lists the timestamps that it removed.
+// Detection. A drop overwrites the creation records that its node has, so an unknown creation
+// remains as a sibling. A record can also remain because it was reissued under another actor (see
+// takeOverRecords). Therefore a creation is identified by its timestamp, which copies keep, and
+// each drop lists the timestamps that it removed.
 //
-// Migration. A node whose open table has a surviving creation moves the table to the winning epoch, where it merges
-// with whatever else is there, as independently created tables do. Epochs never decrease, and nodes of earlier
-// releases see an ordinary creation. An actor may have used the same counters in both epochs, so the move renames
-// all actors. Every node computes the same names: replicas that move at different times still merge exactly, and a
-// node that moves late brings back nothing that was overwritten or deleted.
+// Migration. A node whose open table has a surviving creation moves the table to the winning epoch,
+// where it merges with whatever else is there, as independently created tables do. Epochs never
+// decrease, and nodes of earlier releases see an ordinary creation. An actor may have used the same
+// counters in both epochs, so the move renames all actors. Every node computes the same names, so
+// replicas that move at different times still merge exactly, and a node that moves late resurrects
+// nothing that was overwritten or deleted.
 
 // maxRemoved bounds the creations that are remembered as dropped, for each table name.
 const maxRemoved = 64
@@ -36,7 +39,8 @@ const maxRemoved = 64
 var errUnseenDrop = errors.New("a node that did not know this table has dropped or replaced one of the same name: " +
 	"this table is kept, and merged with any replacement; check its keys and options, or drop it again")
 
-// Moved says that a table continues in a later epoch, because the drop that ended its epoch did not know it.
+// Moved reports that a table continues in a later epoch, because the drop that ended its epoch did
+// not know of it.
 type Moved struct {
 	Table    string
 	From, To uint64
@@ -54,7 +58,7 @@ func (m Moved) Actor(a clock.Actor) clock.Actor {
 	return clock.ActorFrom(id)
 }
 
-// creation is one record that says that a table exists.
+// creation identifies one record that creates a table.
 type creation struct {
 	stamp clock.Timestamp
 	actor clock.Actor
@@ -76,7 +80,7 @@ func (en *env) createRecord(name string, decide decision) (dot clock.Dot, events
 	events, err = en.changeCatalogue([]string{key}, func(r *replica.Replica) error {
 		value, err := decide(replica.Canonical(r.Get(key)))
 		if err == nil {
-			// The logical part tells creations of the same millisecond apart, of this node and of others.
+			// The logical part distinguishes creations within one millisecond, on any node.
 			logical := uint16(xxh3.Hash(id[:]) + r.Entry(en.cfg.Actor).Max())
 			dot = r.AddSibling(key, replica.Version{Stamp: now | clock.Timestamp(logical), Value: value})
 		}
@@ -85,9 +89,9 @@ func (en *env) createRecord(name string, decide decision) (dot clock.Dot, events
 	return dot, events, err
 }
 
-// carriedCreation is the record of a table that this node created while it was standalone. If the cluster has that
-// name, its options apply, but keys that are carried over get a creation of their own: a drop may be on its way that
-// knows only the cluster's table.
+// carriedCreation returns the record for a table that this node created while it was standalone. If
+// the cluster has a table of that name, its options apply. Replayed keys still get a creation
+// record of their own, because a drop that knows only the cluster's table may be in flight.
 func (en *env) carriedCreation(held []replica.Version, o TableOptions, hasKeys bool) ([]byte, error) {
 	if fact, _ := catalogue.TableOf(en.codec.Codec, held); fact.Live && hasKeys {
 		return en.codec.Encode(fact.Table), nil
@@ -120,10 +124,11 @@ func (en *env) dropRecord(name string, decide decision) (dot clock.Dot, events [
 	return dot, events, err
 }
 
-// removedIn joins the lists of dropped creations that the versions of a catalogue.KeyRemoved record have.
+// removedIn returns the union of the dropped creations listed in the versions of a
+// catalogue.KeyRemoved record.
 func removedIn(c record.Codec, versions []replica.Version) (all []clock.Timestamp) {
 	for _, v := range versions {
-		stamps, _ := record.Decode[[]clock.Timestamp](c, v.Value) // what cannot be read lists nothing
+		stamps, _ := record.Decode[[]clock.Timestamp](c, v.Value) // an unreadable record lists nothing
 		for _, stamp := range stamps {
 			if !slices.Contains(all, stamp) {
 				all = append(all, stamp)
@@ -133,7 +138,7 @@ func removedIn(c record.Codec, versions []replica.Version) (all []clock.Timestam
 	return all
 }
 
-// survivor is an open table whose epoch was ended by a drop that did not know it.
+// survivor is an open table whose epoch was ended by a drop that did not know of it.
 type survivor struct {
 	*table
 
@@ -143,7 +148,7 @@ type survivor struct {
 	shadow   *catalogue.Handler
 }
 
-// learnTableLocked does what a change of a table's record means for the open table.
+// learnTableLocked applies a change of a table's record: it opens, closes or migrates the table.
 func (s *store) learnTableLocked(name string) (events []Event) {
 	key := catalogue.KeyTable + name
 	versions := replica.Canonical(s.catalogue.versions(key)) // read once: the record may change meanwhile
@@ -167,8 +172,8 @@ func (s *store) learnTableLocked(name string) (events []Event) {
 	return append(events, Event{Kind: EventAlarm, Table: name, Err: errUnseenDrop, Attrs: attrs})
 }
 
-// survivorLocked returns the open table if a later epoch has won, and one of the creations that the table had until
-// now was not dropped.
+// survivorLocked returns the open table if a later epoch has won although one of the table's
+// creations was not dropped.
 func (s *store) survivorLocked(name string, versions []replica.Version) (_ survivor, survives bool) {
 	t, isOpen := s.tables[name]
 	next, _ := catalogue.TableOf(s.codec, versions)
@@ -186,8 +191,9 @@ func (s *store) survivorLocked(name string, versions []replica.Version) (_ survi
 	return survivor{}, false
 }
 
-// withHandlersLocked adds the table's handlers and shadow. It prefers the facts, which do not have yet what has
-// arrived together with the drop: the dropped table's handlers may have the same epoch.
+// withHandlersLocked adds the table's handlers and shadow to t. It prefers the facts to the
+// records, because the facts do not yet include what arrived together with the drop, and the
+// dropped table's handlers may have the same epoch.
 func (s *store) withHandlersLocked(t survivor) survivor {
 	h, has := s.facts.Handlers[t.name]
 	if h.Active.TableEpoch > t.epoch {
@@ -218,7 +224,7 @@ func (s *store) recreateLocked(t survivor) replica.Version {
 	return v
 }
 
-// addRecordLocked adds a record beside those of its key.
+// addRecordLocked adds a record as a sibling of the key's existing versions.
 func (s *store) addRecordLocked(key string, stamp clock.Timestamp, rec any) {
 	s.catalogue.update(func(r *replica.Replica) {
 		r.Bring(key, []replica.Version{{Stamp: stamp, Value: s.codec.Encode(rec)}})
@@ -226,8 +232,8 @@ func (s *store) addRecordLocked(key string, stamp clock.Timestamp, rec any) {
 	s.facts.Learn(key, replica.Canonical(s.catalogue.versions(key)))
 }
 
-// moveLocked fills a table that was just opened with the replicas of its earlier epoch. The next batch writes them
-// to disk whole, together with the catalogue.
+// moveLocked fills a newly opened table with the replicas of its earlier epoch. The next disk batch
+// writes them in full, together with the catalogue.
 func (s *store) moveLocked(from, to *table) Moved {
 	m := Moved{Table: from.name, From: from.epoch, To: to.epoch}
 	for i, p := range from.parts {
@@ -237,10 +243,10 @@ func (s *store) moveLocked(from, to *table) Moved {
 			renamed = r.Renamed(replicaOptions(to.options), m.Actor)
 		})
 		if from.isPersistent {
-			p.leavingDisk.Store(1) // writes that are under way wait for that batch
+			p.leavingDisk.Store(1) // writes in progress wait for that batch
 		}
 		if to.options.Local {
-			dropReplicationState(renamed) // no member lacks anything of it
+			dropReplicationState(renamed) // a local table has nothing to replicate
 		}
 		renamed.Listen(to.parts[i].listener)
 		to.parts[i].replace(renamed)
@@ -249,8 +255,9 @@ func (s *store) moveLocked(from, to *table) Moved {
 	return m
 }
 
-// noteMoved looks at the tables that have moved since the last step. The others may have retired a renamed actor
-// long ago; then this node follows their agreement again, as one that was away does.
+// noteMoved processes the tables that have moved since the last step. The other members may have
+// retired a renamed actor long ago. This node then applies that retirement again, like a node that
+// was down when it happened.
 func (c *Core) noteMoved() {
 	c.store.mu.Lock()
 	c.moved, c.store.moved = c.store.moved, nil

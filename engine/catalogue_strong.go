@@ -15,12 +15,14 @@ import (
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
-// The engine keeps no consistent tables. It carries copies of their names to all members, also to those
-// that no voter reaches, and whoever puts the two kinds together goes by these.
+// Strong and eventual tables share one namespace. The engine stores no strong tables, but the
+// catalogue carries a table directory for each Raft group: a copy of the group's table names, which
+// also reaches members that cannot reach a voter. The router uses it to decide which kind of table
+// serves a name. (In exported names a table directory is called a census.)
 
-// Invite asks all members to get ready for consistent tables, for good, and waits until the connected ones
-// have heard it. It fails with kv.ErrOldMembers while one of them knows no such tables, and else with what
-// precheck says.
+// Invite permanently enables strong tables on all members, and waits until the connected ones know
+// of it. It fails with kv.ErrOldMembers while a member's release lacks strong tables, and otherwise
+// with the error of precheck.
 func (e *Engine) Invite(ctx context.Context, precheck func() error) error {
 	if err := e.AwaitReady(ctx); err != nil {
 		return err
@@ -34,10 +36,12 @@ func (e *Engine) Invite(ctx context.Context, precheck func() error) error {
 	return e.NoteCensus(ctx, backend.TableDirectory{})
 }
 
-// Invited is closed once this node knows of an invitation, or of any census.
+// Invited returns a channel that is closed once this node knows of an invitation or of any table
+// directory.
 func (e *Engine) Invited() <-chan struct{} { return e.core.store.invited }
 
-// Censuses returns the latest that is known of each group. One that was recovered since has no names.
+// Censuses returns the latest known table directory of each group. The directory of a group that
+// has since been recovered has no names.
 func (e *Engine) Censuses() (all []backend.TableDirectory) {
 	s := e.core.store
 	s.mu.RLock()
@@ -51,12 +55,12 @@ func (e *Engine) Censuses() (all []backend.TableDirectory) {
 	return all
 }
 
-// NoteCensus writes a census down, unless it is outdated or says nothing new, and waits until the
+// NoteCensus stores a table directory, unless it is outdated or unchanged, and waits until the
 // connected members have it.
 func (e *Engine) NoteCensus(ctx context.Context, c backend.TableDirectory) error {
 	next := catalogue.TableDirectory{Origin: c.Origin, Generation: c.Generation, Version: c.Version, Voters: c.Voters, Names: c.Names}
 	return e.decideWhenReady(ctx, next.Key(), func(held []replica.Version) ([]byte, error) {
-		isNews := len(held) != 1 // siblings are joined
+		isNews := len(held) != 1 // siblings are replaced by one version
 		for _, v := range held {
 			old, err := record.Decode[catalogue.TableDirectory](e.core.codec.Codec, v.Value)
 			if err != nil || old.Version > next.Version {
@@ -71,14 +75,14 @@ func (e *Engine) NoteCensus(ctx context.Context, c backend.TableDirectory) error
 	})
 }
 
-// DropCensus removes the census of a group of which no member has a copy any more.
+// DropCensus removes the table directory of a group of which no member has a replica any more.
 func (e *Engine) DropCensus(ctx context.Context, g backend.Group) error {
 	key := catalogue.TableDirectory{Origin: g.Origin, Generation: g.Generation}.Key()
 	return e.decideWhenReady(ctx, key, func([]replica.Version) ([]byte, error) { return nil, nil })
 }
 
-// Whose says whether the engine serves a table of this name, and whether a census has the name. It never
-// waits, so a node that is not ready may know neither.
+// Whose reports whether the engine serves a table of this name, and whether a table directory lists
+// the name. It never waits, so a node that is not ready may report neither.
 func (e *Engine) Whose(name string) (isOwn, isTaken bool) {
 	s := e.core.store
 	s.mu.RLock()
@@ -87,7 +91,7 @@ func (e *Engine) Whose(name string) (isOwn, isTaken bool) {
 	return isOpen && !s.isRenamedLocked(t), s.facts.Taken[name]
 }
 
-// inviteLocked tells who waits for the first census.
+// inviteLocked closes the invited channel once the first table directory is known.
 func (s *store) inviteLocked() {
 	select {
 	case <-s.invited:
@@ -98,12 +102,14 @@ func (s *store) inviteLocked() {
 	}
 }
 
-// A table that a split has made under the name of a consistent one is displaced: its keys are moved to
-// a successor, NAME.NODE. The table itself stays, hidden, for a drop would win over what members that
-// are away have been given. What they bring later is moved too.
+// During a network split an eventual table can be created under the name of a strong table. The
+// strong table keeps the name, and the eventual one is renamed (in exported names, displaced): its
+// keys are moved to a successor called NAME.NODE. The original is hidden but not dropped, because a
+// drop would win over writes that unreachable members have accepted. Keys that those members bring
+// later are moved too.
 
-// Contested returns the tables whose names a census has too. There are none while a member of an
-// earlier release would go on serving them.
+// Contested returns the names of the tables that clash with a strong table. It returns none while a
+// member of an earlier release would keep serving them.
 func (e *Engine) Contested() (names []string) {
 	s := e.core.store
 	if !s.understands(releaseSix) {
@@ -120,14 +126,14 @@ func (e *Engine) Contested() (names []string) {
 	return names
 }
 
-// Displace lets a contested table go on under another name, if isBuiltinName confirms that the consistent one
-// is there. A census alone may be late.
+// Displace renames a table whose name clashes, if isTaken confirms that the strong table exists.
+// The table directory alone may be stale.
 func (e *Engine) Displace(ctx context.Context, name string, isTaken func() bool) error {
 	t, err := e.readable(ctx, name)
 	if err != nil || !isTaken() {
 		return err
 	}
-	if err := e.catchUp(ctx, e.core.cfg.AckTimeout); err != nil { // its drop may be on the way
+	if err := e.catchUp(ctx, e.core.cfg.AckTimeout); err != nil { // a drop of the table may be in flight
 		return err
 	}
 	if isOwn, _ := e.Whose(name); !isOwn {
@@ -137,7 +143,8 @@ func (e *Engine) Displace(ctx context.Context, name string, isTaken func() bool)
 	return e.decide(ctx, catalogue.KeyRenamed+name, func([]replica.Version) ([]byte, error) { return e.core.codec.Encode(d), nil })
 }
 
-// successorOf finds a free name, after the member that has created a table or else this one.
+// successorOf picks an unused name for a renamed table. The suffix is the name of the member that
+// created the table, or else that of this node.
 func (c *Core) successorOf(t *table) string {
 	node, creations := c.cfg.Name, creationsIn(c.codec.Codec, c.store.catalogue.versions(catalogue.KeyTable+t.name))
 	for _, m := range slices.Backward(c.published.Load().known) {
@@ -156,8 +163,8 @@ func (c *Core) successorOf(t *table) string {
 	}
 }
 
-// MoveDisplaced moves what displaced tables have to their successors. Every node has to call it now and
-// then. Replicated keys are moved by the first of the ready members.
+// MoveDisplaced moves the keys of renamed tables to their successors. Every node must call it
+// periodically. The keys of replicated tables are moved by the ready member whose name sorts first.
 func (e *Engine) MoveDisplaced(ctx context.Context) (err error) {
 	v := e.core.published.Load()
 	isFirst := !slices.ContainsFunc(v.peers, func(p peerView) bool { return p.ready && p.name < v.self })
@@ -169,10 +176,10 @@ func (e *Engine) MoveDisplaced(ctx context.Context) (err error) {
 	return err
 }
 
-// Vacate drops a displaced table after a last move, so that its name can be given to another. It fails
-// with ErrNoQuorum while a member is away that may still bring keys.
+// Vacate moves the remaining keys of a renamed table and drops it, so that its name can be reused.
+// It fails with ErrNoQuorum while a member that may still have keys is down.
 func (e *Engine) Vacate(ctx context.Context, name string) error {
-	t, _ := e.core.store.table(name) // where there is none, none is in the way
+	t, _ := e.core.store.table(name) // no table, nothing to vacate
 	if t == nil || !e.core.store.isRenamed(t) {
 		return nil
 	}
@@ -181,7 +188,7 @@ func (e *Engine) Vacate(ctx context.Context, name string) error {
 	}
 	err := e.drop(ctx, name, func(held []replica.Version) ([]byte, error) {
 		if fact, _ := catalogue.TableOf(e.core.codec.Codec, held); !fact.Live || fact.Epoch != t.epoch {
-			return nil, errUnchanged // somebody else was quicker, and may have made the next
+			return nil, errUnchanged // another node dropped it first, and may have created a new one
 		}
 		return e.core.codec.Encode(catalogue.Table{Epoch: t.epoch + 1, Options: t.options}), nil
 	})
@@ -191,7 +198,8 @@ func (e *Engine) Vacate(ctx context.Context, name string) error {
 	return err
 }
 
-// drainRenamed moves all that any member has of a table, once all know that they are to write no more.
+// drainRenamed moves the keys that any member has of a renamed table, after making sure that all
+// members know of the rename and accept no more writes.
 func (e *Engine) drainRenamed(ctx context.Context, t *table) error {
 	v := e.core.published.Load()
 	if away := v.disconnected(v.known); away != "" {
@@ -234,7 +242,7 @@ func (e *Engine) move(ctx context.Context, t *table) error {
 	return nil
 }
 
-// makeSuccessor creates the table, and gives it the handler unless it has one.
+// makeSuccessor creates the successor table, and gives it the original's handler unless it has one.
 func (o *restoration) makeSuccessor(ctx context.Context) error {
 	if err := o.makeTable(ctx, o.current); err != nil {
 		return err
@@ -249,7 +257,8 @@ func (o *restoration) makeSuccessor(ctx context.Context) error {
 	return o.writeHandler(ctx, o.current)
 }
 
-// moveKeys deletes exactly the versions that it has copied, once the connected members have the copies.
+// moveKeys copies keys to the successor. Once the connected members have the copies, it deletes
+// exactly the versions that it copied.
 func (o *restoration) moveKeys(ctx context.Context, from *table, keys []string) error {
 	deletes := make([]replica.Write, len(keys))
 	for i, key := range keys {
@@ -280,7 +289,7 @@ func (s *store) isRenamedLocked(t *table) bool {
 	return is
 }
 
-// servedTables returns the open tables that are not displaced, by name.
+// servedTables returns the open tables that have not been renamed, sorted by name.
 func (s *store) servedTables() []*table {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -298,7 +307,7 @@ func (s *store) renamedTables() (all []*table) {
 	return all
 }
 
-// hideLocked ends the watches of a table that is displaced: to them a move would look like deletes.
+// hideLocked ends the watches of a renamed table, to which the move would look like deletes.
 func (s *store) hideLocked(name string) []Event {
 	t, isOpen := s.tables[name]
 	if !isOpen || !s.isRenamedLocked(t) {

@@ -11,84 +11,106 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// Config is everything that Open needs to know. Zero fields mean the defaults of DefaultConfig.
+// Config configures one incarnation of a node. Zero fields take the values of DefaultConfig.
 type Config struct {
-	// Name is the node's name for people; unique among the live members of a cluster. Required.
+	// Name is the node's human-readable name, unique among the live members of a cluster. Required.
 	Name string
 	// Cluster is the cluster's name, shown in Status. Default "kvnode".
 	Cluster string
-	// Actor is this incarnation's identity: random, minted at every start. Required. Its String is the node's ID on the network.
+	// Actor identifies this incarnation. It must be newly generated at every start. Its String is
+	// the node's ID on the network. Required.
 	Actor clock.Actor
-	// HTTP and Route are told to the other members.
+	// HTTP and Route are the addresses advertised to the other members.
 	HTTP  string
 	Route string
-	// ExpectPeers says that this node joins others: it waits up to ReadyWait for a first peer before it serves alone. So does a node whose
-	// Legacy knows of other members.
+	// ExpectPeers says that this node joins an existing cluster: it waits up to ReadyWait for a
+	// first peer before it serves alone. A node whose carried state knows of other members does so
+	// too.
 	ExpectPeers bool
-	// Attached says whether the network lets this node in: one that it never did is not ready. Default: it always does.
+	// Attached reports whether the node has been admitted to the network. It does not become ready
+	// while this returns false. Default: always true.
 	Attached func() bool
-	// ReadyWait is how long a joining node waits for a first peer. Default 3 s. Longer delays a start without peers.
+	// ReadyWait is how long a joining node waits for a first peer. Default 3 s. A longer time
+	// delays a start without peers.
 	ReadyWait time.Duration
-	// HelloInterval is the pause between heartbeats. Default 250 ms. Longer is cheaper and sees cuts later.
+	// HelloInterval is the time between heartbeats. Default 250 ms. A longer time is cheaper but
+	// detects failures later.
 	HelloInterval time.Duration
-	// SuspectAfter is the silence after which a peer counts as gone. Default 1.2 s.
+	// SuspectAfter is how long a peer may be silent before it counts as disconnected. Default 1.2
+	// s.
 	SuspectAfter time.Duration
-	// SyncInterval is the mean pause between repair rounds with a peer whose clocks differ. Default 1 s, jittered.
+	// SyncInterval is the mean time between repair rounds with a peer whose clocks differ. Default
+	// 1 s, with jitter.
 	SyncInterval time.Duration
-	// StableView is how long the members must not have changed before a merger runs a handler. Default 2 s.
+	// StableView is how long the membership must be unchanged before a merger runs a handler.
+	// Default 2 s.
 	StableView time.Duration
 	// AckTimeout bounds the wait for acknowledgements. Default 5 s.
 	AckTimeout time.Duration
-	// ForgetAfter is how long a member may be away before it is forgotten: then nothing waits for it any more. Default 24 h. Shorter frees memory
-	// sooner; a member that comes back later has to take everything anew.
+	// ForgetAfter is how long a member may be down before it is forgotten, after which nothing
+	// waits for it. Default 24 h. A shorter time frees memory sooner, but a member that returns
+	// later needs a full transfer.
 	ForgetAfter time.Duration
-	// LateBytes bounds what this node remembers of overwritten values, which it does for ten minutes: a write that builds on an old read is merged with what was
-	// read. In bytes, of the values and what goes with them; default 64 MiB. With less the conflicts of writers who take long lose their base sooner.
+	// LateBytes bounds the memory for overwritten values, which are kept for ten minutes so that a
+	// write based on an old read can be merged with that read as its base. It includes their
+	// metadata. Default 64 MiB. With less, the conflicts of slow writers lose their base sooner.
 	LateBytes int64
-	// CloseAfter is how long an incarnation must have been gone before the members agree on what it left behind, and forget it. Default 1 min.
+	// CloseAfter is how long an incarnation must have been dead before the members start to retire
+	// its actor. Default 1 min.
 	CloseAfter time.Duration
-	// KeepRetired is how many records of incarnations that are over the cluster keeps for members that were away, for 90 days. Default 4096. With less a node that comes
-	// back with an old disc has to set it aside sooner.
+	// KeepRetired is how many retirement records the cluster keeps, each for up to 90 days, for
+	// members that were down. Default 4096. With fewer, a node that returns with an old disk must
+	// discard its data sooner.
 	KeepRetired int
 	// Restarts counts the restarts that led to this incarnation.
 	Restarts int
-	// OnTrap is what a trap at the merging node leads to. Default RestartInPlace.
+	// OnTrap is what the merging node does when a handler traps. Default RestartInPlace.
 	OnTrap TrapAction
-	// Secret authenticates the tokens of a cluster that this node begins; others take it over. At least 16 random bytes that nobody can guess.
-	// Default: from Random, which is for simulations.
+	// Secret authenticates context tokens if this node starts a new cluster; nodes that join adopt
+	// it. It must be at least 16 unguessable bytes. The default is drawn from Random, which is only
+	// suitable for simulations.
 	Secret []byte
-	// Random drives jitter. Default: seeded from the actor, so that a simulation replays.
+	// Random is the source of jitter. By default it is seeded from the actor, which keeps
+	// simulations deterministic.
 	Random *rand.Rand
-	// Now is the wall clock: it dates what is written. Default time.Now, whose monotonic reading keeps intervals right when the clock is set.
+	// Now is the wall clock, used for timestamps. Default time.Now, whose monotonic reading keeps
+	// intervals correct when the clock is set.
 	Now func() time.Time
-	// Events receives what happens. It is called from several goroutines, and must not block nor call the engine. Default: nowhere.
+	// Events receives the node's events. It is called from several goroutines, and must neither
+	// block nor call the engine. By default events are discarded.
 	Events func(Event)
-	// Builtin returns the handler that this node brings along under a name, if there is one. It is installed when a table that is
-	// created names it, or it is activated. Default: there is none.
+	// Builtin looks up a built-in handler by name. Such a handler is installed when a new table
+	// names it, or when it is activated. By default there are none.
 	Builtin func(name string) (h Builtin, ok bool)
-	// Release is what this node understands of what others write and send. Default LatestRelease; simulations of an upgrade set an earlier one.
+	// Release is the protocol release that this node implements. Default LatestRelease; simulations
+	// of an upgrade set an earlier one.
 	Release Release
-	// Legacy is what an earlier incarnation in this process handed over, or what Reopen has read; or nil.
+	// Legacy is the state carried over from an earlier incarnation in this process, or read by
+	// Reopen. It may be nil.
 	Legacy *CarriedState
-	// Disk is where the catalogue and the tables on disc are written, so that they outlive the process; nil: everything is in memory. It has what Legacy says, or nothing.
+	// Disk stores the catalogue and the persistent tables. If it is nil, everything is in memory.
+	// It must either be empty or contain the state in Legacy.
 	Disk Disk
-	// DiskFails says that Disk takes nothing now, or lacks something of the Legacy; see Engine.MoveTo.
+	// DiskFails says that Disk currently fails writes, or lacks part of Legacy; see Engine.MoveTo.
 	DiskFails bool
-	// Storage is where tables are kept that are created here, and do not say. Default InMemory.
+	// Storage is the default storage of tables created at this node. Default InMemory.
 	Storage Storage
 }
 
-// minSecret is the length of a secret in bytes.
+// minSecret is the minimum length of a secret, in bytes.
 const minSecret = 16
 
-// TrapAction is what follows a trap at the merging node, once the quarantine is known to the connected members.
+// TrapAction is what the merging node does after a trap, once the connected members know of the
+// quarantine.
 type TrapAction string
 
 // The trap actions.
 const (
-	// RestartInPlace asks the embedder to close the engine and open the next incarnation with its Legacy.
+	// RestartInPlace asks the embedding program to close the engine and open the next incarnation
+	// with its carried state.
 	RestartInPlace TrapAction = "restart"
-	// ExitProcess ends the process once a ready peer has this node's full clock; until one has, the node restarts in place instead.
+	// ExitProcess exits the process if a ready peer has all of this node's data. Otherwise the node
+	// restarts in place.
 	ExitProcess TrapAction = "exit"
 )
 
@@ -115,7 +137,7 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate refuses nonsense and names the field.
+// Validate returns an error that names the first invalid field.
 func (c Config) Validate() error {
 	switch {
 	case c.Name == "":

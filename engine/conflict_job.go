@@ -8,7 +8,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// Job is one run of a handler: exactly this record on exactly these siblings.
+// Job is one run of a handler: a specific handler record on a specific set of siblings.
 type Job struct {
 	t        *table
 	key      string

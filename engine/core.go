@@ -9,9 +9,10 @@ import (
 	"github.com/kvnode/kvnode/engine/record"
 )
 
-// Core takes all of a node's decisions in one single-threaded step: events in, effects out. It starts no goroutine and reads no clock, except for the dates that it writes down; the same
-// events on the same state give the same effects. Step must not be called concurrently; the space that it shares with readers and writers has
-// its own locks.
+// Core is the node's state machine: inputs go in, effects come out. It starts no goroutines, and
+// reads the wall clock only for timestamps, so the same inputs on the same state produce the same
+// effects. Step must not be called concurrently. The store, which it shares with readers and
+// writers, has its own locks.
 type Core struct {
 	env
 
@@ -30,14 +31,15 @@ type Core struct {
 	forwarder  forwarder
 	sweeper    sweeper
 	queries    peerQueries
-	// receivers take the frames, by kind.
+	// receivers holds the handler of each kind of frame.
 	receivers []receiver
 
 	nextSweep,
 	nextCleanup,
 	nextHistoryPrune,
 	nextRetirement time.Time
-	// unfinished says that the last step has left work to do: another should follow, with whatever has come by then or nothing.
+	// unfinished is set if the last step left work to do. Another step should follow at once, even
+	// without inputs.
 	unfinished bool
 
 	factsVersion    uint64
@@ -45,11 +47,11 @@ type Core struct {
 	modulesVersion  uint64
 	routes          []string
 	handlers        map[string]catalogue.Handler
-	// localsToPrune are partitions of local tables that may have pasts to forget.
+	// localsToPrune lists the partitions of local tables that may have ancestries to prune.
 	localsToPrune []*partition
 }
 
-// NewCore builds the state machine of one incarnation. The resolver runs handlers for readers too.
+// NewCore builds the state machine of one incarnation. The resolver also runs handlers for readers.
 func NewCore(cfg Config, resolver Resolver) *Core {
 	c := &Core{
 		env:        env{cfg: cfg, codec: codec{record.NewCodec()}, journal: newJournal()},
@@ -87,7 +89,7 @@ func NewCore(cfg Config, resolver Resolver) *Core {
 	return c
 }
 
-// wire gives every part the ground that it stands on, and the neighbours that it needs.
+// wire connects each component to the environment and to the components that it calls.
 func (c *Core) wire() {
 	g := &c.env
 	c.audit.env, c.audit.members, c.audit.retirement, c.audit.repair = g, &c.members, &c.retirement, &c.repair
@@ -116,7 +118,7 @@ func (c *Core) wire() {
 	c.wireHome(piggyback{env: g, members: &c.members, retirement: &c.retirement, outgoing: &c.outgoing, audit: &c.audit})
 }
 
-// wireHome does so for the parts that ask homes, and are one.
+// wireHome does the same for the components of the home protocol.
 func (c *Core) wireHome(by piggyback) {
 	h := &c.home
 	h.piggyback, h.ackTracker, h.conflicts, c.members.home = by, &c.ackTracker, &c.conflicts, h
@@ -125,7 +127,8 @@ func (c *Core) wireHome(by piggyback) {
 	c.forwarder.piggyback, c.forwarder.home, c.forwarder.persister = by, h, &c.persister
 }
 
-// Step takes events in order, at one moment of time, and returns what is to be done, in order.
+// Step processes inputs in order, all at the same time now, and returns the effects to perform, in
+// order.
 func (c *Core) Step(now time.Time, events ...Input) []Effect {
 	c.now, c.wall, c.reissued, c.reaped, c.didSetAside = now, c.cfg.Now(), nil, nil, false
 	c.moved = nil
@@ -137,13 +140,13 @@ func (c *Core) Step(now time.Time, events ...Input) []Effect {
 	}
 	c.applyCatalogueChanges()
 	if len(c.members.sorted) == 0 {
-		c.outgoing.flush() // lone writers wake nobody, and have taken room that the home needs
+		c.outgoing.flush() // without peers writers do not wake the loop: free their backlog for the home
 	}
 	c.home.decideDue()
 	c.outgoing.flush()
 	c.outgoing.sendAcks()
 	c.unfinished = c.repair.serveDue()
-	c.unfinished = c.repair.takeArrived() || c.unfinished // what it learns is acted upon in the next step
+	c.unfinished = c.repair.takeArrived() || c.unfinished // the next step acts on what this one learns
 	c.unfinished = c.boot.continueReplay() || c.unfinished
 	c.unfinished = c.queries.serveDue() || c.unfinished
 	c.outgoing.countWindows()
@@ -160,7 +163,8 @@ func (c *Core) start() {
 	c.boot.advance()
 }
 
-// tick lets time pass: heartbeats, suspicion, deadlines, repair rounds, collection.
+// tick runs everything that depends on time: heartbeats, failure detection, deadlines, repair
+// rounds and garbage collection.
 func (c *Core) tick() {
 	if c.idleFor() > 0 {
 		return
@@ -208,14 +212,14 @@ func (c *Core) tick() {
 	c.lastTick = c.now
 }
 
-// tickHomes goes on with what waits for homes, at this one, and for keys that have none.
+// tickHomes drives the timeouts and retries of the home protocol and its fallback.
 func (c *Core) tickHomes() {
 	c.conflicts.expireKeyFetches()
 	c.forwarder.tick()
 	c.home.tick()
 }
 
-// cleanUp removes what is over.
+// cleanUp runs the periodic garbage collection.
 func (c *Core) cleanUp() {
 	c.store.clusterClock.update(c.published.Load(), c.now, c.wall)
 	c.sweeper.sweep()
@@ -232,20 +236,21 @@ func (c *Core) cleanUp() {
 	c.pruneLocals()
 }
 
-// sweepInterval is the pause between looks for quarantines that are lifted.
+// sweepInterval is the time between scans for obsolete quarantines and absent members.
 const sweepInterval = 10 * time.Second
 
-// cleanupInterval is the pause between looks for the room of changes that no watcher can ask for, and of what versions of local tables have overwritten.
+// cleanupInterval is the time between cleanups of the change logs, the shadow reports and the
+// ancestries of local tables.
 const cleanupInterval = 5 * time.Second
 
-// ageChangeLogs gives it back.
+// ageChangeLogs frees the change log entries that are too old for any watcher to resume from.
 func (c *Core) ageChangeLogs() {
 	for _, t := range c.store.sortedTables() {
 		t.log.Age(c.store.runTime)
 	}
 }
 
-// applyCatalogueChanges acts on changes of the catalogue.
+// applyCatalogueChanges reacts to changes of the catalogue's facts since the last step.
 func (c *Core) applyCatalogueChanges() {
 	c.store.mu.RLock()
 	version, judging, modules := c.store.facts.Version, c.store.facts.Judging, c.store.facts.Modules
@@ -271,7 +276,8 @@ func (c *Core) applyCatalogueChanges() {
 	c.members.publish()
 }
 
-// updateRoutes tells the network the addresses of all known members, so that islands of a long split find each other again.
+// updateRoutes gives the network the addresses of all known members, so that the sides of a long
+// network split can reconnect.
 func (c *Core) updateRoutes() {
 	c.store.mu.RLock()
 	var routes []string
@@ -288,7 +294,8 @@ func (c *Core) updateRoutes() {
 	}
 }
 
-// announceHandlers tells the watchers of a table whose handler changed that what they see of its conflicts may have changed too.
+// announceHandlers notifies the watchers of each table whose handler has changed, since its
+// conflicts may now resolve differently.
 func (c *Core) announceHandlers() {
 	for _, t := range c.store.sortedTables() {
 		rec, _ := c.store.handler(t)
@@ -300,21 +307,22 @@ func (c *Core) announceHandlers() {
 	}
 }
 
-// To wake a process costs more than an idle tick does. So a node at which nothing happens rests: it
-// ticks with its heartbeats alone.
+// Waking a process costs more than an idle tick does. A node without activity therefore enters idle
+// mode, in which it ticks only as often as it sends heartbeats.
 const (
-	// idleAfter is how long nothing but heartbeats must have come and gone.
+	// idleAfter is how long there must be no traffic other than heartbeats.
 	idleAfter = 3 * time.Second
-	// maxIdleTicks is for how many ticks one stands at most.
+	// maxIdleTicks bounds the number of regular ticks that one idle tick replaces.
 	maxIdleTicks = 5
 )
 
-// noteActivity notes that something has happened.
+// noteActivity ends or postpones idle mode.
 func (en *env) noteActivity() { en.lastActivity = en.now }
 
 func (en *env) isIdle() bool { return en.now.Sub(en.lastActivity) >= idleAfter }
 
-// noteStepActivity stirs unless the step has taken and made nothing but ticks and heartbeats.
+// noteStepActivity notes activity unless the step's inputs and effects were only ticks and
+// heartbeats.
 func (c *Core) noteStepActivity(events []Input) {
 	if slices.ContainsFunc(events, isActivity) || slices.ContainsFunc(c.out, isActivity) {
 		c.noteActivity()
@@ -337,16 +345,17 @@ func isHeartbeat(frame []byte) bool {
 	return len(frame) > 1 && (frameKind(frame[1]) == frameBeat || frameKind(frame[1]) == frameHello)
 }
 
-// idleFor is for how long ticks have no effect; not above zero while the node is at work.
+// idleFor returns how long ticks can be skipped. The result is zero or negative while the node is
+// busy.
 func (c *Core) idleFor() time.Duration {
 	if !c.isIdle() || c.needsTicks() {
 		return 0
 	}
-	longest := min(maxIdleTicks*TickInterval, c.cfg.SuspectAfter/4) // or it would seem to have stood still
+	longest := min(maxIdleTicks*TickInterval, c.cfg.SuspectAfter/4) // a longer gap would look like a process pause
 	return min(c.nextHello.Sub(c.now), c.lastTick.Add(longest).Sub(c.now))
 }
 
-// needsTicks says whether a deadline runs, or work is left that is done a little with each tick.
+// needsTicks reports whether a deadline is pending, or work remains that is spread over ticks.
 func (c *Core) needsTicks() bool {
 	isQuiet := func(p *peer) bool { return c.now.Sub(p.heard) > c.cfg.SuspectAfter/2 }
 	return !c.boot.ready || c.stopped || c.leaving != nil || !c.persister.since.IsZero() || !c.audit.pace.allowsIdle() ||

@@ -11,10 +11,10 @@ import (
 // Input is an event for the state machine.
 type Input interface{ apply(c *Core) }
 
-// Tick lets time pass. The shell sends one about every TickInterval.
+// Tick advances time. The event loop sends one about every TickInterval.
 type Tick struct{}
 
-// TickInterval is the pause between ticks.
+// TickInterval is the time between ticks.
 const TickInterval = 50 * time.Millisecond
 
 // Arrived is a payload from the network.
@@ -23,38 +23,38 @@ type Arrived struct {
 	Payload []byte
 }
 
-// Heard says that a part of a payload has come from a node, and the rest of it is on its way.
+// Heard reports that part of a payload has arrived from a node, and the rest is still in transit.
 type Heard struct {
 	From string
 	Lane int
 }
 
-// Flush says that local writes wait to be sent.
+// Flush reports that local writes are waiting to be sent.
 type Flush struct{}
 
-// Lost says that the network may have lost something: repair at once.
+// Lost reports that the network may have lost payloads. It triggers repair at once.
 type Lost struct{}
 
-// Leave announces an orderly end.
+// Leave announces a graceful shutdown.
 type Leave struct{}
 
 // await registers a writer that waits for acknowledgements.
 type await struct{ w *waiter }
 
-// conflictNoticed says that a local write made siblings.
+// conflictNoticed reports that a local write may have begun or ended a conflict.
 type conflictNoticed struct {
 	t   *table
 	key string
 }
 
-// handlerFinished is the outcome of a Judge effect.
+// handlerFinished is the outcome of a RunHandler effect.
 type handlerFinished struct {
 	job  Job
 	view view
 	err  error
 }
 
-// shadowFinished is the outcome of a ShadowConflict effect; live is what readers saw when it began.
+// shadowFinished is the outcome of a ShadowConflict effect. live is what readers saw when it began.
 type shadowFinished struct {
 	job  Job
 	live view
@@ -62,7 +62,7 @@ type shadowFinished struct {
 	err  error
 }
 
-// conflictsEnded says how conflicts have ended here.
+// conflictsEnded reports conflicts that were resolved or settled at this node.
 type conflictsEnded struct{ frame endedFrame }
 
 func (Tick) apply(c *Core) { c.tick() }
@@ -90,15 +90,16 @@ func (e shadowFinished) apply(c *Core) { c.conflicts.onShadowFinished(e) }
 
 func (e conflictsEnded) apply(c *Core) { c.members.broadcast(c.codec.frame(frameEnded, e.frame)) }
 
-// Effect is something that the shell has to do.
+// Effect is an action that the caller of Step must perform.
 type Effect interface{ effect() }
 
-// Transmit sends a payload, to one node, or to all when To is empty.
+// Transmit sends a payload to one node, or to all if To is empty.
 type Transmit struct {
 	To      string
 	Lane    int
 	Payload []byte
-	// early says that it tells nothing that has to be on disc first, patient that nobody waits for it.
+	// early exempts the frame from waiting for the disk. lazy lets it wait without forcing a disk
+	// write.
 	early, lazy bool
 }
 
@@ -111,19 +112,19 @@ type ShadowConflict struct {
 	live view
 }
 
-// PrepareHandlers loads the modules that are in force and closes others.
+// PrepareHandlers loads the active modules and closes the others.
 type PrepareHandlers struct{}
 
 // SetRoutes passes the known members' addresses to the network.
 type SetRoutes struct{ Addrs []string }
 
-// Restart ends this incarnation. Exit asks for the end of the process instead.
+// Restart ends this incarnation and asks for a new one, or for the process to exit if Exit is set.
 type Restart struct {
 	Reason string
 	Exit   bool
 }
 
-// Stop ends the node for good.
+// Stop stops the node permanently.
 type Stop struct{ Err error }
 
 func (Transmit) effect() {}
@@ -140,7 +141,8 @@ func (Restart) effect() {}
 
 func (Stop) effect() {}
 
-// receive takes one payload apart and hands it to its kind.
+// receive decodes a payload and dispatches it by its kind. It drops frames from fenced actors and
+// unknown senders.
 func (c *Core) receive(e Arrived) {
 	if c.stopped {
 		return
@@ -162,10 +164,10 @@ func (c *Core) receive(e Arrived) {
 		p.heard = c.now
 		p.reachability.note(kind)
 		if !isAcceptedWhenStandalone(kind) {
-			p.standaloneSince = time.Time{} // it has begun a cluster, or joined one, and has not come to say so
+			p.standaloneSince = time.Time{} // it is no longer standalone, though its hello does not say so yet
 		}
 	} else if kind != frameHello && kind != frameBye && kind != frameBeat {
-		return // who has not said who it is may belong to another cluster; what is missed is repaired
+		return // the sender may belong to another cluster; repair recovers what is dropped
 	}
 	if c.boot.standalone && !isAcceptedWhenStandalone(kind) {
 		return
@@ -175,10 +177,10 @@ func (c *Core) receive(e Arrived) {
 	}
 }
 
-// receiver takes the body of one kind of frame.
+// receiver handles the body of one kind of frame.
 type receiver func(from clock.Actor, body []byte) error
 
-// newReceivers returns what takes each kind of frame.
+// newReceivers returns the receivers, indexed by frame kind.
 func (c *Core) newReceivers() []receiver {
 	out := make([]receiver, len(frames))
 	for kind, f := range frames {

@@ -11,15 +11,17 @@ import (
 	"time"
 )
 
-// Engine runs one incarnation of a node: the goroutines around a Core. Safe for concurrent use.
+// Engine runs one incarnation of a node: the API, and the goroutines around a Core. Safe for
+// concurrent use.
 //
-// The engine owns three kinds of goroutines: one that steps, those that run handlers for the merger and its shadow, one for each loading of modules. Close ends
-// and awaits them all.
+// It owns the event loop, the goroutines that run handlers and shadows for the merger, and
+// short-lived ones that load modules, write to disk and pass on routes. Close stops and awaits them
+// all.
 type Engine struct {
 	core   *Core
 	peers  Peers
 	inputs chan Input
-	jobs   chan Job // of the merger, with room for all that it has under way
+	jobs   chan Job // the merger's jobs; large enough that sending never blocks
 	wake   chan struct{}
 	ended  chan Ending
 	opened time.Time
@@ -32,26 +34,27 @@ type Engine struct {
 	loop   sync.WaitGroup
 	work   sync.WaitGroup
 
-	// routes are addresses that are not passed on yet; routesMu makes their passing one at a time.
+	// routes holds addresses not yet passed to the network. routesMu serializes passing them.
 	routes   atomic.Pointer[[]string]
 	routesMu sync.Mutex
 
-	moving sync.Mutex // held while the keys of a displaced table are moved
+	moving sync.Mutex // held while the keys of a renamed table are moved
 
-	writers     atomic.Int64  // that wait for acknowledgements
-	failedBatch atomic.Uint64 // the last batch that has failed
+	writers     atomic.Int64  // number of writers waiting for acks
+	failedBatch atomic.Uint64 // number of the last disk batch that failed
 
 	readyOnce sync.Once
 	ready     chan struct{}
 }
 
-// Ending says why an engine must be closed: for a restart, or for good with an error.
+// Ending says why an engine must be closed: for a restart, or permanently with an error.
 type Ending struct {
-	// Restart asks for the next incarnation with this one's Legacy.
+	// Restart asks for a new incarnation with this one's carried state.
 	Restart bool
-	// Exit asks for the end of the process; its replicas are safe at a peer.
+	// Exit asks for the process to exit. A peer has all of its data.
 	Exit bool
-	// Empty asks for what is on disc to be set aside, and for the next incarnation to begin without a Legacy: see StartEmpty.
+	// Empty asks for the data on disk to be set aside, and for a new incarnation without carried
+	// state; see StartEmpty.
 	Empty  bool
 	Reason string
 	Err    error
@@ -76,7 +79,7 @@ func Open(cfg Config, peers Peers, resolver Resolver) (*Engine, error) {
 	return e, nil
 }
 
-// newEngine builds an incarnation that does not run yet. The error names the field of a bad Config.
+// newEngine builds an incarnation without starting it. The error names the invalid field of cfg.
 func newEngine(cfg Config, resolver Resolver) (*Engine, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.Validate(); err != nil {
@@ -95,19 +98,21 @@ func newEngine(cfg Config, resolver Resolver) (*Engine, error) {
 	return e, nil
 }
 
-// Ended delivers at most one Ending; the engine goes on until Close.
+// Ended delivers at most one Ending. The engine keeps running until Close is called.
 func (e *Engine) Ended() <-chan Ending { return e.ended }
 
-// Done is closed when Close begins.
+// Done returns a channel that is closed when Close begins.
 func (e *Engine) Done() <-chan struct{} { return e.ctx.Done() }
 
-// NetworkLost tells the engine that payloads may have been lost: it repairs at once.
+// NetworkLost tells the engine that payloads may have been lost, which triggers repair at once.
 func (e *Engine) NetworkLost() { e.post(Lost{}) }
 
-// Heard tells the engine that a part of a payload has come from a node: it lives, though its heartbeats wait behind the rest.
+// Heard tells the engine that part of a payload has arrived from a node. This shows that the node
+// is alive while its heartbeats are queued behind a large payload.
 func (e *Engine) Heard(from string, lane int) { e.post(Heard{From: from, Lane: lane}) }
 
-// Close says goodbye, ends all goroutines and closes the loaded modules. It returns the state for a next incarnation in this process.
+// Close notifies the peers, stops all goroutines, and closes the loaded modules. It returns the
+// state for the next incarnation in this process.
 func (e *Engine) Close() (*CarriedState, error) {
 	e.post(Leave{})
 	e.cancel()
@@ -147,7 +152,7 @@ func (e *Engine) perform(effect Effect) {
 func (e *Engine) save(f Save) {
 	err := f.Write()
 	if err != nil {
-		e.failedBatch.Store(f.Number) // the step may be over
+		e.failedBatch.Store(f.Number) // for Close, since the loop may have exited
 	}
 	e.post(Saved{Number: f.Number, Err: err})
 }
@@ -160,15 +165,16 @@ func (e *Engine) transmit(f Transmit) {
 	e.check("send", e.peers.Send(f.To, f.Lane, f.Payload))
 }
 
-// check reports an effect that the network refused; repair makes up for what did not leave.
+// check reports the failure of an effect as an event. Repair makes up for frames that were not
+// sent.
 func (e *Engine) check(op string, err error) {
 	if err != nil && e.ctx.Err() == nil {
 		e.core.cfg.Events(Event{Kind: EventError, Err: fmt.Errorf("%s: %w", op, err)})
 	}
 }
 
-// merge runs the merger's jobs until the engine closes. A goroutine for each would spend more on
-// growing its stack than on a small handler.
+// merge runs the merger's jobs until the engine closes. It is a long-lived worker because a new
+// goroutine would spend more time growing its stack than running a small handler.
 func (e *Engine) merge() {
 	for {
 		select {
@@ -198,7 +204,8 @@ func (e *Engine) prepare() {
 	e.check("renew built-in handlers", e.upgradeBuiltins(e.ctx))
 }
 
-// prepareHandlers loads modules, and tells the watchers of conflicts that no handler could judge before, or can any more.
+// prepareHandlers loads the active modules, and notifies the watchers of conflicts whose handler
+// has become available or unavailable.
 func (e *Engine) prepareHandlers(ctx context.Context) error {
 	changed, err := e.core.loader.prepare(ctx)
 	for _, t := range e.core.store.sortedTables() {
@@ -209,7 +216,7 @@ func (e *Engine) prepareHandlers(ctx context.Context) error {
 	return err
 }
 
-// setRoutes passes the newest addresses on; it may take as long as a disk or a network takes.
+// setRoutes passes the latest addresses to the network. It may block on disk or network I/O.
 func (e *Engine) setRoutes() {
 	e.routesMu.Lock()
 	defer e.routesMu.Unlock()
@@ -225,7 +232,7 @@ func (e *Engine) end(why Ending) {
 	}
 }
 
-// abandon ends the waits of writers that are still there.
+// abandon fails all writers that are still waiting for acknowledgements.
 func (e *Engine) abandon() {
 	for _, p := range sortedPartitions(e.core.ackTracker.waiters) {
 		for _, w := range e.core.ackTracker.waiters[p] {
@@ -236,7 +243,8 @@ func (e *Engine) abandon() {
 	}
 }
 
-// AwaitReady waits until this node has caught up with its peers, at most AckTimeout, then answers ErrNotReady.
+// AwaitReady waits until this node has caught up with its peers. It returns ErrNotReady after
+// AckTimeout.
 func (e *Engine) AwaitReady(ctx context.Context) error {
 	if e.ctx.Err() != nil {
 		return ErrClosed
@@ -259,23 +267,25 @@ func (e *Engine) AwaitReady(ctx context.Context) error {
 }
 
 const (
-	// inputBacklog bounds the inputs that wait for the step. A network that delivers faster waits; what it then loses is repaired.
+	// inputBacklog bounds the inputs queued for the step. When it is full the network blocks, and
+	// whatever the network then drops is repaired.
 	inputBacklog = 1024
 	// stepInputs bounds the inputs of one step.
 	stepInputs = 256
 )
 
-// stepState is what belongs to whoever takes a step: the engine's loop, or the goroutine on which a frame
-// has arrived. Inputs leave their queue under its lock, so that they keep their order.
+// stepState is owned by whichever goroutine runs a step: the event loop, or the network goroutine
+// that received a frame. Inputs are dequeued under its lock, so they keep their order.
 type stepState struct {
 	mu sync.Mutex // guards what follows, and the Core
 	// ticker is nil before the first step and after the last.
 	ticker    *time.Ticker
-	idleUntil time.Time // until when; zero while ticks come as usual
+	idleUntil time.Time // zero unless the node is in idle mode
 	batch     []Input
 }
 
-// pace has the next tick come after a rest, or soon if there is none.
+// pace delays the next tick while the node is idle, and restores the regular interval when it is
+// not.
 func (s *stepState) pace(now time.Time, rest time.Duration) {
 	switch {
 	case rest > 0 && s.idleUntil.IsZero():
@@ -291,7 +301,7 @@ func (s *stepState) endIdle() {
 	s.ticker.Reset(TickInterval)
 }
 
-// post hands an input to the step; it waits while the backlog is full.
+// post queues an input for the step, and wakes the loop. It blocks while the queue is full.
 func (e *Engine) post(in Input) {
 	e.enqueue(in)
 	e.wakeLoop()
@@ -310,7 +320,7 @@ func (e *Engine) enqueue(in Input) {
 	}
 }
 
-// wakeLoop wakes the loop, so that it takes the inputs and sends what local writes have left.
+// wakeLoop makes the event loop run a step, which consumes the inputs and sends local writes.
 func (e *Engine) wakeLoop() {
 	select {
 	case e.wake <- struct{}{}:
@@ -318,7 +328,8 @@ func (e *Engine) wakeLoop() {
 	}
 }
 
-// arrive takes a frame, and answers it on the network's goroutine unless a step is under way.
+// arrive queues a frame. If no step is running, it handles a fast-lane frame on the network's
+// goroutine, which saves a context switch.
 func (e *Engine) arrive(from string, lane int, payload []byte, more bool) {
 	e.enqueue(Arrived{From: from, Payload: payload})
 	switch {
@@ -331,7 +342,7 @@ func (e *Engine) arrive(from string, lane int, payload []byte, more bool) {
 	}
 }
 
-// run steps until the engine closes: inputs as they come, many at a time.
+// run is the event loop. It steps until the engine closes.
 func (e *Engine) run() {
 	s, ticker := &e.stepState, time.NewTicker(TickInterval)
 	defer ticker.Stop()
@@ -355,7 +366,7 @@ func (e *Engine) next(ticker *time.Ticker) Input {
 	select {
 	case <-e.wake:
 		if e.writers.Load() > 1 {
-			runtime.Gosched() // those that can run now share a frame
+			runtime.Gosched() // let runnable writers join the same frame
 		}
 		return Flush{}
 	case <-ticker.C:
@@ -365,7 +376,7 @@ func (e *Engine) next(ticker *time.Ticker) Input {
 	}
 }
 
-// stepLocked takes the inputs that wait, and one more.
+// stepLocked runs one step on the queued inputs followed by last, and performs its effects.
 func (e *Engine) stepLocked(last Input) {
 	s := &e.stepState
 	if s.ticker == nil {

@@ -11,34 +11,38 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// env is what all parts of the engine stand on: the configuration, the data, the time of the step under way, and what it wants done. Readers and writers
-// use the first group without asking the step; frozen they read under the lock of a write's partitions.
+// env is the environment that all components of the Core embed: the configuration, the data, the
+// time of the current step, and its pending effects. The first group of fields may also be used
+// from client goroutines, which read frozen under the partition locks of their write. The rest
+// belongs to the step.
 type env struct {
 	cfg     Config
 	codec   codec
 	store   *store
 	journal *journal
 	loader  *loader
-	// published is what readers and writers may know of the cluster.
+	// published is the latest snapshot of the membership, for client goroutines.
 	published atomic.Pointer[clusterView]
-	// frozen says that this node goes down and takes nothing any more.
+	// frozen is set while the node shuts down and accepts no more data.
 	frozen atomic.Bool
 
-	// now is the time of the step, and wall what the wall clock showed then.
+	// now is the time of the current step, and wall the reading of the wall clock at its start.
 	now, wall    time.Time
 	started      time.Time
 	lastTick     time.Time
 	nextHello    time.Time
-	lastActivity time.Time // when something happened last; see rest
+	lastActivity time.Time // see idleFor
 	leaving      *leaving
-	// stopped says that this incarnation is over: another live node has its name, or the others have closed it.
+	// stopped is set once this incarnation has ended, for example because another node has its name
+	// or the others have finalized its actor.
 	stopped bool
 	out     []Effect
-	// reissued is what the last step made again, reaped the deletes that it ended, and packed whether it has set aside what there was.
+	// These record, for the Driver, what the last step did: the mutations that it reissued, the
+	// tombstones that it reaped, and whether it set a standalone node's data aside.
 	reissued    []Reissued
 	reaped      []Reaped
 	didSetAside bool
-	// moved are the tables that the last step found moved to another epoch.
+	// moved lists the tables that the last step found to have moved to another epoch.
 	moved []Moved
 }
 
@@ -54,7 +58,8 @@ func (en *env) report(events ...Event) {
 	}
 }
 
-// stamp is the date that records and writes carry. It is never used to measure time: that is what now is for.
+// stamp returns the timestamp for records and writes. It must not be used to measure intervals; use
+// now for that.
 func (en *env) stamp() clock.Timestamp { return clock.TimestampOf(en.cfg.Now()) }
 
 func (en *env) unixMilli() uint64 { return uint64(en.cfg.Now().UnixMilli()) }
@@ -65,7 +70,7 @@ func (en *env) time() replica.Instant {
 	return replica.InstantOf(last.time + en.cfg.Now().Sub(last.at).Milliseconds())
 }
 
-// everyPartition lists the replicated partitions, catalogue first, then by table and index.
+// everyPartition lists the replicated partitions: the catalogue first, then by table and index.
 func (en *env) everyPartition() []*partition {
 	tables := en.store.sortedTables()
 	out := append(make([]*partition, 0, 1+len(tables)*Partitions), en.store.catalogue)
@@ -80,8 +85,8 @@ func (en *env) everyPartition() []*partition {
 // isFrozen says whether a partition takes nothing any more. The catalogue does to the end: it says who else restarts.
 func (en *env) isFrozen(p *partition) bool { return en.frozen.Load() && p != en.store.catalogue }
 
-// memo remembers the last result of a pure function whose argument seldom changes. Its zero value is
-// empty. Safe for concurrent use.
+// memo caches the last result of a pure function whose argument rarely changes. The zero value is
+// ready. Safe for concurrent use.
 type memo[K comparable, V any] struct {
 	last atomic.Pointer[memoed[K, V]]
 }
@@ -91,7 +96,7 @@ type memoed[K comparable, V any] struct {
 	value V
 }
 
-// of returns what compute does, which must depend on key alone.
+// of returns the result of compute, which must depend only on key.
 func (m *memo[K, V]) of(key K, compute func() V) V {
 	if last := m.last.Load(); last != nil && last.key == key {
 		return last.value

@@ -34,17 +34,20 @@ const (
 	EventError           EventKind = "error"
 )
 
-// What the self-audit finds, and what became of it.
+// Events of the self-audit.
 const (
-	// EventCorrupt says that a key's data are not those that were stored.
+	// EventCorrupt reports that a key's data no longer matches its stored fingerprint.
 	EventCorrupt EventKind = "audit: stored data broke"
-	// EventDiverged says that a member with an equal clock holds other data.
+	// EventDiverged reports that a member with an equal clock has different data.
 	EventDiverged EventKind = "audit: members hold different data under equal clocks"
-	// EventCorruptionRepaired says that a key has the right data again; Peer has them too, and the attribute "how" says why they are right.
+	// EventCorruptionRepaired reports that a key has the correct data again. Peer has the same
+	// data, and the attribute "how" says why it is considered correct.
 	EventCorruptionRepaired EventKind = "audit: data mended"
-	// EventDisputed says that no majority held the same, and that all values of the key are siblings now.
+	// EventDisputed reports that no majority agreed on a key's value, so all values were kept as
+	// siblings.
 	EventDisputed EventKind = "audit: no majority, the values are kept as siblings"
-	// EventCorruptionUnrepaired says, once, that no connected member has what was stored. It is tried again with every pass.
+	// EventCorruptionUnrepaired reports, once, that no connected member has a good copy of a
+	// corrupt key. Every scrub pass tries again.
 	EventCorruptionUnrepaired EventKind = "audit: broken data that no member can mend"
 )
 
@@ -55,6 +58,6 @@ type Event struct {
 	Key   string
 	Peer  string
 	Err   error
-	// Attrs are further facts.
+	// Attrs holds further details.
 	Attrs []slog.Attr
 }

@@ -354,8 +354,9 @@ func (p *peer) noteStandalone(now time.Time) {
 
 func (p *peer) isStandalone() bool { return !p.standaloneSince.IsZero() }
 
-// receiveFenced tells an incarnation that it is closed here, and learns from it if this one is closed there: two sides of a split that have forgotten each
-// other have both closed the other's.
+// receiveFenced tells an incarnation that it has been fenced here, and learns whether this one has
+// been fenced there. Both happen when the two sides of a network split have forgotten each other
+// and each has retired the other's actors.
 func (m *membership) receiveFenced(kind frameKind, from clock.Actor, body []byte) {
 	switch kind { //nolint:exhaustive // nothing else is heard of it
 	case frameHello:

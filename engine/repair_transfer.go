@@ -396,7 +396,7 @@ func (r *repairs) sendChunk(to clock.Actor, f chunkFrame) {
 	r.send(to, LaneBulk, r.codec.frame(frameChunk, f))
 }
 
-// countRepair notes a completed transfer.
+// countRepair counts a completed transfer.
 func (r *repairs) countRepair(full bool) {
 	if full {
 		r.store.counters.byFull.Add(1)

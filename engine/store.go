@@ -15,34 +15,39 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// store holds what this node stores: the catalogue and the tables. It is shared by the state machine, the readers and the writers.
+// store holds this node's data: the catalogue and the tables. It is shared by the step and by
+// client goroutines, and is carried over to the next incarnation.
 type store struct {
 	self clock.Actor
-	// catalogue is the built-in replica of tables, handlers, modules, quarantines and members.
+	// catalogue is the built-in replica that holds the metadata; see catalogue.go.
 	catalogue *partition
 	// mu guards tables and facts. A partition's lock is taken after it, never before.
 	mu     sync.RWMutex
 	tables map[string]*table
 	facts  *catalogue.Facts
-	// creations are, by table, those that the facts were derived from; moved are the moves that the step has yet to see.
+	// creations holds, by table, the creation records from which the facts were derived. moved
+	// lists the epoch moves that the step has yet to process.
 	creations map[string][]creation
 	moved     []Moved
 	codec     record.Codec
-	// invited is closed with the first census.
+	// invited is closed when the first table directory is known.
 	invited chan struct{}
-	// opened counts the tables that were opened or closed.
+	// opened is incremented whenever a table is opened or closed.
 	opened atomic.Uint64
-	// viewsVersion counts how often some table may have got another judge.
+	// viewsVersion is incremented whenever some table's conflicts may resolve differently.
 	viewsVersion atomic.Uint64
-	// retired are the incarnations that no clock names any more; the set is replaced, never changed.
+	// retired is the set of actors that were removed from all local clocks. It is replaced, never
+	// modified.
 	retired atomic.Pointer[map[clock.Actor]struct{}]
-	// release is the latest that every known member understands; 0 before anybody has asked.
+	// release is the latest release that every known member supports, or 0 before it is first
+	// computed.
 	release atomic.Int64
-	// reportedRelease is what the last event said of that; the step owns it.
+	// reportedRelease is the release that the last event announced. The step owns it.
 	reportedRelease Release
-	// runTime is how long the incarnations of this process have been at work; the step owns it.
+	// runTime is the total time that the incarnations of this process have run. The step owns it.
 	runTime time.Duration
-	// runTimeAtResume is what had passed when the node last came back from a long absence, and looked when it last looked at the time; see wake.
+	// runTimeAtResume is the value of runTime when the node last resumed after a long pause, and
+	// lastRunning is when it last ran; see noteRunning.
 	runTimeAtResume time.Duration
 	lastRunning     time.Time
 
@@ -53,10 +58,10 @@ type store struct {
 	runs         *runs
 	shadows      *shadowReports
 	backlog      *backlog
-	// changeLogs bounds what all tables remember for watchers.
+	// changeLogs bounds the total memory of the tables' change logs.
 	changeLogs *changes.Budget
 
-	// dirtySet is what is to be written on disc; nil where there is none.
+	// dirtySet tracks what must be written to disk. It is nil if there is no disk.
 	dirtySet atomic.Pointer[dirtySet]
 
 	toSendMu sync.Mutex
@@ -86,7 +91,8 @@ func newStore(self clock.Actor) *store {
 	return s
 }
 
-// adopt makes everything that an earlier incarnation held this one's. Calls of the earlier one that are still under way find that it is over.
+// adopt transfers all replicas to a new incarnation. Calls of the earlier one that are still in
+// progress fail with ErrClosed.
 func (s *store) adopt(self clock.Actor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -95,14 +101,14 @@ func (s *store) adopt(self clock.Actor) {
 	for _, t := range s.tables {
 		for _, p := range t.parts {
 			if s.adoptPartition(p); t.options.Local {
-				p.update(dropReplicationState) // also after a start from disc, where it could not know that nobody lacks anything
+				p.update(dropReplicationState) // a replica read from disk does not know that it has no peers
 			}
 		}
 		t.log.Reopen()
 	}
 }
 
-// adoptPartition hands one replica over; what waits in its outbox goes out under the new incarnation.
+// adoptPartition transfers one replica. The new incarnation sends whatever is in its outbox.
 func (s *store) adoptPartition(p *partition) {
 	var pending bool
 	p.update(func(r *replica.Replica) {
@@ -124,7 +130,7 @@ func (s *store) table(name string) (*table, error) {
 	return t, nil
 }
 
-// tableAt returns a table, unless it was dropped since it had this epoch.
+// tableAt returns the named table if it has the given epoch, and ErrNoTable otherwise.
 func (s *store) tableAt(name string, epoch uint64) (*table, error) {
 	if t, err := s.table(name); err == nil && t.epoch == epoch {
 		return t, nil
@@ -132,7 +138,8 @@ func (s *store) tableAt(name string, epoch uint64) (*table, error) {
 	return nil, ErrNoTable
 }
 
-// current returns the table as it is now: its options may have changed since t was found. A table that is dropped stays as it was.
+// current returns the latest version of t, whose options may have changed. If the table was
+// dropped, it returns t.
 func (s *store) current(t *table) *table {
 	if now, err := s.tableAt(t.name, t.epoch); err == nil {
 		return now
@@ -140,7 +147,7 @@ func (s *store) current(t *table) *table {
 	return t
 }
 
-// sortedTables returns the open tables by name.
+// sortedTables returns the open tables, sorted by name.
 func (s *store) sortedTables() []*table {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -156,21 +163,22 @@ func (s *store) sortedTablesLocked() []*table {
 	return out
 }
 
-// handler returns the record in force for an open table; see catalogue.Facts.Handler.
+// handler returns the active handler record of an open table; see catalogue.Facts.Handler.
 func (s *store) handler(t *table) (catalogue.Handler, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.facts.Handler(t.name, t.epoch, t.options.Handler)
 }
 
-// modulesVersion counts the changes of modules' bytes that are known here.
+// modulesVersion is incremented whenever the stored bytes of some module change.
 func (s *store) modulesVersion() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.facts.Modules
 }
 
-// retirements returns the records of dead incarnations, in the order of their actors.
+// retirements returns all retirement records, including those only reported by peers, sorted by
+// actor.
 func (s *store) retirements() []catalogue.Retirement {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -181,28 +189,29 @@ func (s *store) retirements() []catalogue.Retirement {
 	return slices.SortedFunc(maps.Values(all), func(a, b catalogue.Retirement) int { return a.Actor.Compare(b.Actor) })
 }
 
-// retirement returns the record of a dead incarnation.
+// retirement returns the retirement record of an actor.
 func (s *store) retirement(a clock.Actor) (catalogue.Retirement, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.facts.Seal(a)
 }
 
-// setRetired says which incarnations no clock names any more.
+// setRetired publishes a copy of the set of retired actors.
 func (s *store) setRetired(actors map[clock.Actor]struct{}) {
 	set := maps.Clone(actors)
 	s.retired.Store(&set)
 }
 
-// isRetired says whether no clock names the incarnation any more.
+// isRetired reports whether an actor has been removed from all local clocks.
 func (s *store) isRetired(a clock.Actor) bool {
 	_, retired := (*s.retired.Load())[a]
 	return retired
 }
 
-// hasLostMutation reports whether an object has a mutation that does not count, of an incarnation that is over. Its sender will
-// make that again. Until then no part of it may be taken: what the mutation has replaced would go with nothing in its place.
-// The replicas see to that for incarnations that they still name.
+// hasLostMutation reports whether an object contains a mutation of a retired actor that the
+// retirement record declares lost. Its sender will reissue that mutation. Until then no part of the
+// object may be applied, or the versions that the mutation replaced would vanish with nothing in
+// their place. For actors that are not yet retired, the replicas make this check themselves.
 func (s *store) hasLostMutation(p *partition, object replica.Packed) bool {
 	return object.Brings(func(d clock.Dot) bool {
 		if !s.isRetired(d.Actor) {
@@ -213,19 +222,21 @@ func (s *store) hasLostMutation(p *partition, object replica.Packed) bool {
 	})
 }
 
-// secrets are what tokens are authenticated with, the current one first. They must not be changed.
+// secrets returns the keys that authenticate tokens, the current one first. The caller must not
+// modify them.
 func (s *store) secrets() [][]byte {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.facts.Secrets
 }
 
-// hasLocalKeys says whether a table that is not replicated has keys.
+// hasLocalKeys reports whether any local table has keys.
 func (s *store) hasLocalKeys() bool {
 	return slices.ContainsFunc(s.sortedTables(), func(t *table) bool { return t.options.Local && slices.ContainsFunc(t.parts[:], (*partition).hasKeys) })
 }
 
-// find returns the partition that a frame names, nil when this node has no such table of this epoch.
+// find returns the partition that a frame names, or nil if this node has no such replicated table
+// and epoch.
 func (s *store) find(id catalogue.PartitionID) *partition {
 	if id.Table == "" {
 		return s.catalogue
@@ -239,7 +250,8 @@ func (s *store) find(id catalogue.PartitionID) *partition {
 	return t.parts[id.Index]
 }
 
-// replicated returns the partitions of a table that peers hold too; of the catalogue for the empty name.
+// replicated returns the partitions of a replicated table, or nil. The empty name means the
+// catalogue.
 func (s *store) replicated(name string, epoch uint64) []*partition {
 	if name == "" {
 		return []*partition{s.catalogue}
@@ -263,7 +275,7 @@ func (s *store) markToSend(p *partition) {
 	s.toSend = append(s.toSend, p)
 }
 
-// takeToSend returns the partitions that have mutations to send, in a fixed order.
+// takeToSend returns and clears the partitions that have mutations to send, in a fixed order.
 func (s *store) takeToSend() []*partition {
 	s.toSendMu.Lock()
 	out := s.toSend
@@ -273,7 +285,7 @@ func (s *store) takeToSend() []*partition {
 	return out
 }
 
-// putBack returns partitions that could not be sent.
+// putBack requeues partitions that could not be sent.
 func (s *store) putBack(ps []*partition) {
 	s.toSendMu.Lock()
 	defer s.toSendMu.Unlock()
@@ -300,7 +312,7 @@ func (s *store) tableFact(name string) (catalogue.TableFact, bool) {
 	return f, ok
 }
 
-// discard empties the outboxes of partitions.
+// discard empties the outboxes of the partitions without sending anything.
 func (s *store) discard(toSend []*partition) {
 	for _, p := range toSend {
 		p.hasOutgoing.Store(false)

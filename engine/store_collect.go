@@ -9,7 +9,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// collect drops the log entries of mutations that all known members have, and ends deletes.
+// collect drops the log entries of mutations that all known members have, and reaps tombstones.
 func (c *Core) collect() {
 	known, connected := c.members.knownActors(), c.members.reapers()
 	for _, p := range c.everyPartition() {
@@ -30,14 +30,15 @@ func (c *Core) collect() {
 	c.reapLocals()
 }
 
-// Reaped is a mutation by which a node has ended visible deletes that were alone at their key.
+// Reaped is a mutation with which a node removed a tombstone: a visible delete that was all that
+// remained of its key.
 type Reaped struct {
 	Table string
 	Epoch uint64
 	replica.Reaped
 }
 
-// reapers are the connected members that can end deletes.
+// reapers returns the connected members that can reap tombstones.
 func (m *membership) reapers() []clock.Actor {
 	var out []clock.Actor
 	for _, p := range m.sorted {
@@ -48,8 +49,8 @@ func (m *membership) reapers() []clock.Actor {
 	return out
 }
 
-// reapLocked ends the deletes of a partition that are alone, stable, and this node's to end. A node that is not ready, or goes down, leaves that to
-// others.
+// reapLocked removes the tombstones of a partition that are causally stable and that this node is
+// responsible for. A node that is not ready or is shutting down leaves them to others.
 func (c *Core) reapLocked(p *partition, known, connected []clock.Actor) bool {
 	if p.rep.NumLone() == 0 || !c.boot.ready || c.leaving != nil || c.frozen.Load() || p.rep.Self() != c.cfg.Actor {
 		return false
@@ -61,7 +62,7 @@ func (c *Core) reapLocked(p *partition, known, connected []clock.Actor) bool {
 	return len(reaped) > 0
 }
 
-// reapLocals ends the deletes of tables that are not replicated: what this node has, all have.
+// reapLocals removes the tombstones of local tables, which need not wait for other members.
 func (c *Core) reapLocals() {
 	for _, t := range c.store.sortedTables() {
 		if !t.options.Local {
@@ -77,7 +78,7 @@ func (c *Core) reapLocals() {
 	}
 }
 
-// numTombstones counts the keys of all tables of which nothing but deletes is left.
+// numTombstones counts the keys of all tables of which only deletes remain.
 func (s *store) numTombstones() int {
 	n := 0
 	for _, t := range s.sortedTables() {

@@ -13,47 +13,50 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// partition is one replica with its lock. Whoever alters what it knows or holds does so by change, or updateAll; others only look.
+// partition is one replica and its lock. All modifications go through update or updateAll.
 type partition struct {
 	id catalogue.PartitionID
-	// mu guards rep and waiting. Several partitions are locked in the order of their index.
+	// mu guards rep and backlogBytes. Several partitions are locked in index order.
 	mu  sync.RWMutex
 	rep *replica.Replica
-	// listener hears of what the replica learns; nil for the catalogue.
+	// listener is notified of each mutation that the replica learns. It is nil for the catalogue.
 	listener replica.Listener
-	// backlogBytes is how much of the space's backlog is this partition's.
+	// backlogBytes is this partition's share of the send backlog.
 	backlogBytes int
 	hasOutgoing  atomic.Bool
-	// expires says that some key ends.
+	// expires is set while some key has an expiry time.
 	expires atomic.Bool
-	// dirtySet takes what changes, where the partition is to outlive the process.
+	// dirtySet is notified of changes. It is nil unless the partition is persistent.
 	dirtySet atomic.Pointer[dirtySet]
-	isNew    bool // nothing on disc is of it; guarded by mu
-	// isMoved says that its keys continue in another epoch, so that it takes no writes; guarded by mu.
+	isNew    bool // the next batch first clears its range on disk; guarded by mu
+	// isMoved is set once the keys have moved to another epoch, after which writes are refused.
+	// Guarded by mu.
 	isMoved bool
-	// isPartial says that the disc has yet to get some of its keys.
+	// isPartial is set while a backfill has yet to write some of the keys to disk.
 	isPartial atomic.Bool
-	// storageStamp is the stamp of the shift that has brought it to disc, lingers that of a shift to memory of which the disc does not know yet; 0 for none.
+	// storageStamp is the stamp of the storage change that moved the partition to disk. leavingDisk
+	// is that of a change to memory that is not yet recorded on disk. Each is 0 if there is none.
 	storageStamp, leavingDisk atomic.Uint64
-	// syncDelay is how long what changes may wait to be written there, a time.Duration.
+	// syncDelay is how long changes may wait before they are written, as a time.Duration.
 	syncDelay atomic.Int64
 }
 
-// view runs do on the replica, while nobody changes it.
+// view runs do on the replica under the read lock.
 func (p *partition) view(do func(r *replica.Replica)) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	do(p.rep)
 }
 
-// update runs do on the replica, with nobody else at it.
+// update runs do on the replica under the write lock.
 func (p *partition) update(do func(r *replica.Replica)) {
 	p.mu.Lock()
 	defer p.unlock()
 	do(p.rep)
 }
 
-// unlock ends a change. All changes of data pass here: what is to be kept elsewhere too is told in this place.
+// unlock releases the write lock. Every modification passes through here, so this is where the
+// partition joins the dirty set.
 func (p *partition) unlock() {
 	if s := p.dirtySet.Load(); s != nil && p.rep.IsUnkept() {
 		s.add(p)
@@ -64,7 +67,7 @@ func (p *partition) unlock() {
 	p.mu.Unlock()
 }
 
-// replace puts another replica in the place of this one, which it returns.
+// replace swaps in another replica, and returns the previous one.
 func (p *partition) replace(by *replica.Replica) (was *replica.Replica) {
 	p.update(func(r *replica.Replica) {
 		if was, p.rep = r, by; p.isPersistent() {
@@ -75,14 +78,14 @@ func (p *partition) replace(by *replica.Replica) (was *replica.Replica) {
 	return was
 }
 
-// read returns the versions of a key, and what is known of it.
+// read returns the versions and the causal context of a key.
 func (p *partition) read(key string) ([]replica.Version, clock.Context) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	return p.rep.Get(key), p.rep.Context(key)
 }
 
-// readDots is read without a map: it appends the last known dot of each actor to seen.
+// readDots is read without allocating a map: it appends the last known dot of each actor to seen.
 func (p *partition) readDots(key string, seen []clock.Dot) ([]replica.Version, []clock.Dot) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
@@ -102,13 +105,13 @@ func (p *partition) sole(key string) (replica.Version, bool) {
 	return p.rep.Sole(key)
 }
 
-// abandon gives up what waits to be sent, and returns its size.
+// abandon resets the partition's share of the send backlog, and returns it.
 func (p *partition) abandon() (size int) {
 	p.update(func(*replica.Replica) { size, p.backlogBytes = p.backlogBytes, 0 })
 	return size
 }
 
-// persistTo has the partition kept from now on, whole.
+// persistTo makes the partition persistent. The next batch writes all of it.
 func (p *partition) persistTo(s *dirtySet) {
 	p.update(func(r *replica.Replica) {
 		p.dirtySet.Store(s)
@@ -118,7 +121,7 @@ func (p *partition) persistTo(s *dirtySet) {
 	})
 }
 
-// resumeFrom takes the replica that is on disc, and has it kept from there on.
+// resumeFrom installs a replica that was read from disk, and persists its further changes.
 func (p *partition) resumeFrom(r *replica.Replica, s *dirtySet) {
 	p.update(func(*replica.Replica) {
 		p.rep, p.isNew = r, false
@@ -127,10 +130,11 @@ func (p *partition) resumeFrom(r *replica.Replica, s *dirtySet) {
 	})
 }
 
-// isPersistent says whether the partition may outlive the process. It takes no lock: every write asks.
+// isPersistent reports whether the partition may survive the process. It takes no lock, since every
+// write calls it.
 func (p *partition) isPersistent() bool { return p.dirtySet.Load() != nil || p.leavingDisk.Load() != 0 }
 
-// takeChangesLocked returns what of a partition has changed since it was kept last.
+// takeChangesLocked returns the disk changes for everything that was modified since the last call.
 func (p *partition) takeChangesLocked() (out []DiskChange) {
 	prefix := partitionKey(p.id)
 	if p.isNew {
@@ -150,10 +154,10 @@ func (p *partition) takeChangesLocked() (out []DiskChange) {
 	return append(out, DiskChange{Key: stateKey(prefix), Value: kept.State})
 }
 
-// isLazySync says whether writers do not wait for the disc.
+// isLazySync reports whether writers do not wait for the disk.
 func (p *partition) isLazySync() bool { return p.syncDelay.Load() > 0 }
 
-// isBlank says whether nothing is known of the partition.
+// isBlank reports whether the partition has never seen a mutation.
 func (p *partition) isBlank() bool {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
@@ -190,9 +194,9 @@ func (p *partition) clock() clock.Clock {
 	return p.rep.Clock()
 }
 
-// digest hashes what the partition knows, and what it holds.
+// digest returns the hash of the partition's clock and the checksum of its data.
 func (p *partition) digest() (clocks, sum uint64) {
-	p.mu.Lock() // it remembers the hash
+	p.mu.Lock() // the replica caches the hash
 	defer p.mu.Unlock()
 	return p.digestLocked()
 }
@@ -202,7 +206,8 @@ func (p *partition) digestLocked() (clocks, sum uint64) {
 	return p.rep.ClockHash(), s[0] ^ s[1]
 }
 
-// equals says whether the partition's clock hashes like another's, and is all that is known.
+// equals reports whether the partition's clock has the given hash, and the replica has no unknown
+// losses.
 func (p *partition) equals(clocks uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -215,14 +220,14 @@ func (p *partition) actors() []clock.Actor {
 	return p.rep.Actors()
 }
 
-// entry is what is known of an incarnation's mutations.
+// entry returns the clock entry of an actor.
 func (p *partition) entry(a clock.Actor) clock.Entry {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	return p.rep.Entry(a)
 }
 
-// hasRemainsOf says whether something is left of an incarnation.
+// hasRemainsOf reports whether anything of an actor remains that prevents its retirement.
 func (p *partition) hasRemainsOf(a clock.Actor) bool {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
@@ -270,7 +275,8 @@ func (p *partition) numAncestries() int {
 	return p.rep.NumPasts()
 }
 
-// pruneAncestries forgets pasts of some thousand keys, and reports whether there may be more.
+// pruneAncestries prunes the ancestries of a few thousand keys, and reports whether there may be
+// more.
 func (p *partition) pruneAncestries() (more bool) {
 	p.update(func(r *replica.Replica) { more = r.CollectAged(nil) > 0 })
 	return more
@@ -288,14 +294,15 @@ func (p *partition) witnessDots(member clock.Actor, dots []clock.Dot) {
 	p.update(func(r *replica.Replica) { r.WitnessDots(member, dots) })
 }
 
-// stripContexts gives room back that the keys of a transfer took while its clock was not known. Others get the lock in between.
+// stripContexts frees the per-key contexts that a transfer stored while its clock was still
+// unknown. It releases the lock between batches.
 func (p *partition) stripContexts() {
 	for more := true; more; {
 		p.update(func(r *replica.Replica) { more = r.Tidy() })
 	}
 }
 
-// witness notes that a member has what its clock says.
+// witness records that a member has everything in the given clock.
 func (p *partition) witness(member clock.Actor, has clock.Clock) {
 	p.update(func(r *replica.Replica) { r.Witness(member, has) })
 }
@@ -361,7 +368,7 @@ func (p *partition) stopPersisting() {
 	before.markStale(p.id)
 }
 
-// updateAll runs do with nobody else at the replicas of these partitions.
+// updateAll runs do with all of the partitions write-locked. It sorts parts.
 func updateAll(parts []*partition, do func()) {
 	slices.SortFunc(parts, func(p, q *partition) int { return p.id.Index - q.id.Index })
 	for _, p := range parts {
@@ -375,13 +382,13 @@ func updateAll(parts []*partition, do func()) {
 	do()
 }
 
-// dropReplicationState drops what a table that is not replicated has for others.
+// dropReplicationState drops the outbox and the dot log, which a local table does not need.
 func dropReplicationState(r *replica.Replica) {
 	r.Discard()
 	r.Collect(nil)
 }
 
-// sortedPartitions puts partitions in a fixed order, so that a simulation replays.
+// sortedPartitions returns the keys of ps in a fixed order, which keeps simulations deterministic.
 func sortedPartitions[T any](ps map[*partition]T) []*partition {
 	if len(ps) == 0 {
 		return nil

@@ -14,10 +14,11 @@ import (
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
-// Partitions is the number of replicas of a table at every node; the same in the whole cluster.
+// Partitions is the number of partitions of every table. It is the same in the whole cluster.
 const Partitions = changes.Partitions
 
-// table is one open table: a name with an epoch.
+// table is one open table, identified by its name and epoch. Its fields never change: altering a
+// table replaces the struct with a copy that shares the partitions.
 type table struct {
 	name    string
 	epoch   uint64
@@ -25,7 +26,8 @@ type table struct {
 	parts   [Partitions]*partition
 	views   *viewCache
 	log     *changes.Log
-	// storageChange is the last change of its storage, and isPersistent says that it is on disc or on its way there.
+	// storageChange is the last change of the table's storage. isPersistent is set if the table is
+	// on disk or being moved there.
 	storageChange catalogue.StorageChange
 	isPersistent  bool
 }
@@ -43,7 +45,7 @@ func newTable(name string, epoch uint64, o TableOptions, self clock.Actor) *tabl
 	return t
 }
 
-// replicaOptions are those of a table's replicas.
+// replicaOptions returns the options for a table's replicas.
 func replicaOptions(o TableOptions) replica.Options {
 	return replica.Options{Ordered: o.Type == OrderedSet}
 }
@@ -52,7 +54,7 @@ func (t *table) partition(key string) *partition {
 	return t.parts[xxh3.HashString(key)%Partitions]
 }
 
-// partitionsOf returns the partitions of all keys.
+// partitionsOf returns the distinct partitions of the writes' keys.
 func (t *table) partitionsOf(ws []replica.Write) []*partition {
 	if len(ws) == 1 {
 		i := t.partition(ws[0].Key).id.Index
@@ -97,7 +99,7 @@ func (t *table) conflicts() []string {
 	return out
 }
 
-// numConflicts is the number of keys of a replica with two or more versions that the table shows.
+// numConflicts counts the keys of a replica that have two or more visible versions.
 func (t *table) numConflicts(r *replica.Replica) int {
 	if t.options.Deletes == VisibleDeletes {
 		return r.NumConflicts()
@@ -105,7 +107,8 @@ func (t *table) numConflicts(r *replica.Replica) int {
 	return r.NumContested()
 }
 
-// state reads what the table shows of a key's versions, in canonical order, and what a write has to expect to replace exactly these.
+// state returns the visible versions of a key in canonical order, and the precondition under which
+// a write replaces exactly those.
 func (t *table) state(key string, now replica.Instant) ([]replica.Version, []replica.Precondition) {
 	versions, seen := t.partition(key).read(key)
 	versions = replica.Unexpired(versions, now)
@@ -113,7 +116,7 @@ func (t *table) state(key string, now replica.Instant) ([]replica.Version, []rep
 	return t.visible(replica.Canonical(versions)), []replica.Precondition{{Context: seen, Standing: &current}}
 }
 
-// describeKey tells which versions of a key are here, and which mutations of it are known.
+// describeKey returns the dots of a key's local versions, and its causal context.
 func (t *table) describeKey(key string) replyFrame {
 	versions, seen := t.partition(key).read(key)
 	reply := replyFrame{Knows: true}
@@ -140,14 +143,15 @@ func (t *table) hasAllFinalized() bool {
 	return has
 }
 
-// A partition's keys are read some at a time under its lock: few at first, for who wants few.
+// A cursor reads a partition's keys in pages, each under the lock. Pages start small, so that a
+// short scan is cheap, and then grow.
 const (
 	firstKeys = 2
 	mostKeys  = 256
 )
 
-// keys yields, in a selection's order, the keys that it may have: others may be among them, also some
-// at which readers see nothing. No lock is held while it yields.
+// keys yields the candidate keys of a selection, in its order. The caller must filter them: they
+// may include keys that do not match or have no visible value. No lock is held while it yields.
 func (t *table) keys(s backend.Selection) iter.Seq[string] {
 	switch {
 	case t.options.Type != OrderedSet && s.Order == backend.AnyOrder:
@@ -158,10 +162,10 @@ func (t *table) keys(s backend.Selection) iter.Seq[string] {
 	return t.sortedKeys(s.Range.After(s.Last, s.Order), s.Order)
 }
 
-// allKeys yields all keys; those of an ordered table in order.
+// allKeys yields all keys, in key order if the table is ordered.
 func (t *table) allKeys() iter.Seq[string] { return t.keys(backend.Selection{Order: backend.AnyOrder}) }
 
-// placedKeys yields the keys behind one in the order in which repair walks them.
+// placedKeys yields the keys after last in storage order: by partition, then by key hash.
 func (t *table) placedKeys(last string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		parts := t.parts[:]
@@ -179,7 +183,7 @@ func (t *table) placedKeys(last string) iter.Seq[string] {
 	}
 }
 
-// mergedKeys merges the keys of partitions that have them in order.
+// mergedKeys merges the key-ordered indexes of the partitions.
 func (t *table) mergedKeys(within backend.Range, o backend.Order) iter.Seq[string] {
 	walk := func(r *replica.Replica, last string) iter.Seq[string] {
 		left := within.After(last, o)
@@ -204,7 +208,7 @@ func (t *table) mergedKeys(within backend.Range, o backend.Order) iter.Seq[strin
 	}
 }
 
-// sortedKeys looks at all keys, and sorts no more of them than are taken.
+// sortedKeys collects all keys in a heap, so that it sorts only as many as the caller consumes.
 func (t *table) sortedKeys(within backend.Range, o backend.Order) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		left := &keyHeap{order: o}
@@ -236,17 +240,17 @@ func (h *keyHeap) Pop() (key any) {
 	return key
 }
 
-// cursor walks the keys of one partition, page by page.
+// cursor iterates over the keys of one partition, page by page.
 type cursor struct {
 	p *partition
-	// walk yields the keys behind one; all behind the empty one.
+	// walk yields the keys after last, or all keys if last is empty.
 	walk func(r *replica.Replica, last string) iter.Seq[string]
 	last string
 	page []string
 	size int
 }
 
-// more fills an empty page and says whether there is a key.
+// more refills an empty page, and reports whether a key is available.
 func (c *cursor) more() bool {
 	if len(c.page) > 0 {
 		return true

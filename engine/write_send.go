@@ -9,13 +9,14 @@ import (
 )
 
 const (
-	// frameBytes is the size at which a mutations frame is full.
+	// frameBytes is the size at which a mutation frame is full.
 	frameBytes = 256 << 10
-	// sentRetention is how long a late acknowledgement still counts.
+	// sentRetention is how long a sent frame is remembered, so that a late ack still counts.
 	sentRetention = 10 * time.Second
 )
 
-// outgoing is what this node has sent and who has confirmed it.
+// outgoing sends local mutations to the peers, tracks their acknowledgements, and applies the
+// mutations that peers send. See the overview in api_write.go.
 type outgoing struct {
 	*env
 
@@ -25,13 +26,14 @@ type outgoing struct {
 	repair     *repairs
 	ackTracker *ackTracker
 	conflicts  *conflictManager
-	// catchUps learn what has been confirmed.
+	// catchUps is notified of acknowledgements.
 	catchUps *catchUps
 
 	sequence uint64
 	sent     map[uint64]*sentFrame
 	acks     pendingAcks
-	// buffer holds the delta that is being sent or taken, encoded the groups of the next frame.
+	// buffer holds the delta being sent or received, and encoded the groups of the next frame. Both
+	// are reused to avoid allocations.
 	buffer  replica.Buffer
 	encoded []byte
 }
@@ -51,7 +53,8 @@ func newOutgoing() outgoing {
 	return outgoing{sent: map[uint64]*sentFrame{}, acks: newPendingAcks()}
 }
 
-// flush sends what local writes have left in the replicas. It never waits in order to batch: what gathered since the last flush goes together.
+// flush sends the mutations in the replicas' outboxes. It never delays in order to batch: a frame
+// holds whatever has accumulated since the last flush.
 func (o *outgoing) flush() {
 	for !o.isWindowFull() && !o.stopped {
 		toSend := o.store.takeToSend()
@@ -60,7 +63,7 @@ func (o *outgoing) flush() {
 		}
 		o.noteActivity()
 		if len(o.members.sorted) == 0 || o.boot.standalone {
-			o.store.discard(toSend) // whoever comes repairs
+			o.store.discard(toSend) // peers that connect later catch up by repair
 			return
 		}
 		o.flushPartitions(toSend)
@@ -94,7 +97,8 @@ func (o *outgoing) flushPartitions(toSend []*partition) {
 	}
 }
 
-// drain takes a frame's worth of mutations out of a partition's outbox.
+// drain takes up to one frame of mutations from a partition's outbox. It returns their dots, and
+// whether the outbox has more.
 func (o *outgoing) drain(p *partition) (g mutationGroup, own []clock.Dot, more bool) {
 	p.hasOutgoing.Store(false)
 	p.update(func(r *replica.Replica) {
@@ -124,14 +128,14 @@ func (o *outgoing) sendMutations(f mutationsFrame, sent []sentGroup, size int) {
 	}
 }
 
-// onMutations applies a frame group by group and confirms what was applied.
+// onMutations applies a frame group by group, and queues an ack for the groups that were applied.
 func (o *outgoing) onMutations(from clock.Actor, f mutationsFrame) error {
 	member, ok := o.members.peers[from]
 	if !ok {
 		return nil
 	}
 	if f.Sequence > member.sequence+1 {
-		member.nextSync = o.now // frames are missing: repair at once
+		member.nextSync = o.now // frames were lost: repair at once
 		o.members.home.handoff.invalidate()
 	}
 	member.sequence, member.arriving = max(member.sequence, f.Sequence), time.Time{}
@@ -155,7 +159,8 @@ func (o *outgoing) onMutations(from clock.Actor, f mutationsFrame) error {
 	return nil
 }
 
-// applyGroup receives one partition's objects. What cannot be taken now is dropped and repaired later.
+// applyGroup merges the objects of one partition. Anything that cannot be applied now is dropped,
+// and recovered later by repair.
 func (o *outgoing) applyGroup(g mutationGroup) error {
 	p := o.store.find(g.ID)
 	if p == nil || o.isFrozen(p) {
@@ -180,8 +185,8 @@ func (o *outgoing) applyGroup(g mutationGroup) error {
 	return nil
 }
 
-// relevantKeys returns the keys that have changed, or none if that concerns nobody: they are of a
-// table's partition that had no conflicts before or afterwards.
+// relevantKeys filters the changed keys down to those that need further processing. There are none
+// if the partition belongs to a table and had no conflicts before or after the change.
 func (o *outgoing) relevantKeys(p *partition, keys []string, conflicts int) []string {
 	if conflicts == 0 && p != o.store.catalogue {
 		return nil
@@ -189,7 +194,8 @@ func (o *outgoing) relevantKeys(p *partition, keys []string, conflicts int) []st
 	return keys
 }
 
-// changed tells everyone concerned that remote state altered these keys.
+// changed reacts to keys that were changed other than by a client: it refreshes the catalogue's
+// facts, or looks for conflicts.
 func (o *outgoing) changed(p *partition, keys []string) {
 	if len(keys) == 0 {
 		return
@@ -214,14 +220,14 @@ func (o *outgoing) confirmSent(seq uint64, s *sentFrame, by clock.Actor) {
 	}
 }
 
-// forgetSent stops waiting for a member that is gone.
+// forgetSent stops expecting acks from a member that has disconnected.
 func (o *outgoing) forgetSent(member clock.Actor) {
 	for seq, s := range o.sent {
 		o.confirmSent(seq, s, member)
 	}
 }
 
-// expireSent forgets frames that nobody confirms: repair will see to them.
+// expireSent forgets frames that were not acknowledged in time. Repair delivers their contents.
 func (o *outgoing) expireSent() {
 	for seq, s := range o.sent {
 		if o.now.Sub(s.at) > sentRetention {
@@ -229,15 +235,20 @@ func (o *outgoing) expireSent() {
 		}
 	}
 	o.expireWindows()
-	o.buffer, o.encoded = replica.Buffer{}, nil // they may hold large values
+	o.buffer, o.encoded = replica.Buffer{}, nil // release any large values
 }
 
-// pendingAcks are what this step confirms to the senders of mutations. Once a member has confirmed a mutation others may drop their last copy of what it has replaced: so it is on disc
-// first where it is to be. Of a table whose writers do not wait for that they are told at once that it is in memory, which nobody else relies on.
+// pendingAcks collects the acknowledgements that the current step owes to the senders of mutations.
+// Once a member acknowledges a mutation, others may drop their last copy of what it replaced, so a
+// mutation of a persistent table is acknowledged only when it is on disk. For lazily synced tables
+// the sender also gets an immediate frameApplied, which releases its writers and on which nothing
+// else relies.
 type pendingAcks struct {
-	// volatile have nothing that is to be on disc, kept have, and lax are of these what nobody waits for.
+	// The acks are grouped by when they may be sent: volatile ones cover no persistent partition
+	// and go at once, durable ones force a disk write and follow it, and lazy ones follow the next
+	// disk write without forcing it.
 	volatile, durable, lazy map[clock.Actor][]frameAcked
-	// applied is what is to be told of the lax ones.
+	// applied reports the groups of lazily synced partitions that are now in memory.
 	applied map[clock.Actor][]frameAcked
 }
 
@@ -248,7 +259,8 @@ func newPendingAcks() pendingAcks {
 	}
 }
 
-// add notes what a frame of mutations is answered, and where its groups were applied: nil stands for one that was skipped.
+// add queues the ack for one mutation frame. applied holds the partition of each of the frame's
+// groups, or nil for a group that was skipped.
 func (a *pendingAcks) add(to clock.Actor, ack frameAcked, applied []*partition) {
 	durable, lazy := 0, 0
 	for _, p := range applied {
@@ -271,7 +283,7 @@ func (a *pendingAcks) add(to clock.Actor, ack frameAcked, applied []*partition) 
 	}
 }
 
-// lazyGroupsOnly confirms those groups alone whose writers do not wait for the disc.
+// lazyGroupsOnly returns an ack that covers only the groups of lazily synced partitions.
 func lazyGroupsOnly(sequence uint64, applied []*partition) frameAcked {
 	ack := frameAcked{Sequence: sequence}
 	for i, p := range applied {
@@ -309,13 +321,14 @@ func (o *outgoing) onAck(from clock.Actor, f ackFrame) error {
 	return nil
 }
 
-// onApplied learns that a member has mutations in memory which are to be on disc.
+// onApplied records that a member has mutations in memory that it has yet to write to disk.
 func (o *outgoing) onApplied(from clock.Actor, f ackFrame) error {
 	o.confirmed(from, f, func(g sentGroup) { o.ackTracker.noteApplied(from, g.p, g.dots) })
 	return nil
 }
 
-// confirmed has each group noted that a member confirms, and tells those who wait for it.
+// confirmed calls note for each group that f acknowledges, advances the sender's window, and
+// rechecks the writers that wait for those partitions.
 func (o *outgoing) confirmed(from clock.Actor, f ackFrame, note func(sentGroup)) {
 	touched := make([]*partition, 0, Partitions)
 	for _, a := range f.Acks {

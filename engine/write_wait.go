@@ -11,7 +11,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// ackTracker is who waits for acknowledgements.
+// ackTracker tracks the writers that wait for acknowledgements, indexed by partition.
 type ackTracker struct {
 	*env
 
@@ -20,41 +20,44 @@ type ackTracker struct {
 	persister *persister
 
 	waiters map[*partition][]*waiter
-	// round counts the looks at them.
+	// round counts the calls of checkWaiters, so that each call checks a waiter only once.
 	round uint64
-	// applied is what members have in memory of lax partitions, and may not have on disc yet.
+	// applied records, for lazily synced partitions, what members have in memory but perhaps not on
+	// disk.
 	applied map[*partition]*inMemory
 }
 
-// inMemory is what each member has in memory of a partition. It is kept for a while when nobody waits: an answer may be here before the writer asks.
+// inMemory holds the dots of one partition that each member has applied in memory. It is kept
+// briefly even without waiters, since a report can arrive before the writer registers.
 type inMemory struct {
 	by     map[clock.Actor]*clock.Clock
-	isIdle bool // nothing has come since the last look
+	isIdle bool // no report has arrived since the last tick
 }
 
 func newAckTracker() ackTracker {
 	return ackTracker{waiters: map[*partition][]*waiter{}, applied: map[*partition]*inMemory{}}
 }
 
-// waiter is a writer that waits until enough members have its dots.
+// waiter is a write that waits until enough members have its dots.
 type waiter struct {
 	dots  []waitDot
 	level AckLevel
-	// table is that of the dots' keys, whose homes have to have them too; nil where that does not matter.
+	// table is set if the home nodes of the keys must have the dots too; see isAtHome.
 	table *table
-	// onDisk says that the table is: then those that have written it there count alone.
+	// onDisk is set for a table on disk, where only members that persist it count.
 	onDisk bool
-	// lazySync says that it is enough if they have it in memory.
+	// lazySync means that it is enough for those members to have the dots in memory.
 	lazySync bool
 	// timeout bounds the wait; deadline is set when the wait begins.
 	timeout  time.Duration
 	deadline time.Time
-	// done is called once, in the step, with the number of members, this one included, that have all dots.
+	// done is called once, from the step, with the number of members that have all dots, including
+	// this one.
 	done func(acked int, err error)
 	over bool
-	// checked is the round in which it was looked at last.
+	// checked is the last round in which the waiter was checked.
 	checked uint64
-	// first is room for the dot of a single write.
+	// first backs dots for a single write, which saves an allocation.
 	first [1]waitDot
 }
 
@@ -64,7 +67,7 @@ type waitDot struct {
 	key string
 }
 
-// newWaiter waits for writes that were applied here.
+// newWaiter returns a waiter for writes that were applied locally.
 func newWaiter(t *table, ws []replica.Write, done []replica.Written, level AckLevel, timeout time.Duration) *waiter {
 	if t.options.Local {
 		level = AckLocal
@@ -86,6 +89,7 @@ func newWaiter(t *table, ws []replica.Write, done []replica.Written, level AckLe
 	return w
 }
 
+// await registers a waiter, unless it is satisfied already.
 func (tr *ackTracker) await(w *waiter) {
 	w.deadline = tr.now.Add(w.timeout)
 	slices.SortStableFunc(w.dots, func(a, b waitDot) int { return catalogue.ComparePartitions(a.p.id, b.p.id) })
@@ -99,7 +103,8 @@ func (tr *ackTracker) await(w *waiter) {
 	}
 }
 
-// checkWaiter ends the wait if it can, and says whether it is over.
+// checkWaiter completes the waiter if it is satisfied or has timed out, and reports whether it is
+// done.
 func (tr *ackTracker) checkWaiter(w *waiter) bool {
 	if w.over {
 		return true
@@ -108,13 +113,14 @@ func (tr *ackTracker) checkWaiter(w *waiter) bool {
 	switch {
 	case enough && tr.isAtHome(w):
 		tr.end(w, acked, nil)
-	case !tr.now.Before(w.deadline) || tr.stopped: // then nobody confirms anything any more
+	case !tr.now.Before(w.deadline) || tr.stopped: // a stopped node receives no more acks
 		tr.end(w, acked, ErrNotAcknowledged)
 	}
 	return w.over
 }
 
-// end tells the writer, once what it has written here is on disc if it is to be.
+// end completes a waiter. If the write must be durable, the writer is answered only once it is on
+// the local disk.
 func (tr *ackTracker) end(w *waiter, acked int, err error) {
 	if w.lazySync || !slices.ContainsFunc(w.dots, func(d waitDot) bool { return d.p.isPersistent() }) {
 		w.end(acked, cmp.Or(err, tr.checkCatalogueSaved(w)))
@@ -124,7 +130,8 @@ func (tr *ackTracker) end(w *waiter, acked int, err error) {
 	tr.persister.whenDurable(func(failed error) { w.done(acked, cmp.Or(err, errUnsaved(failed), tr.checkCatalogueSaved(w))) })
 }
 
-// errUnsaved is the error of a write whose batch has failed, if it has.
+// errUnsaved converts the error of a failed disk batch into the writer's error. It returns nil for
+// nil.
 func errUnsaved(failed error) error {
 	if failed == nil {
 		return nil
@@ -132,8 +139,9 @@ func errUnsaved(failed error) error {
 	return fmt.Errorf("%w: this node could not write it to its disc: %w", ErrNotAcknowledged, failed)
 }
 
-// isAtHome says whether the homes of the keys have the dots. Else a condition could hold there that a confirmed write has ended. One that is behind is sent
-// nothing: it sees that it misses frames, and asks the members before it decides.
+// isAtHome reports whether the home node of each key has the write. Without this, a home could
+// accept a condition that an acknowledged write has invalidated. A home that is behind is exempt:
+// it gets no frames, notices the gap, and reads from the other members before it decides.
 func (tr *ackTracker) isAtHome(w *waiter) bool {
 	if w.table == nil || !tr.store.hasHomes(w.table) {
 		return true
@@ -149,7 +157,8 @@ func (w *waiter) end(acked int, err error) {
 	w.done(acked, err)
 }
 
-// countAcks counts the members that have the dots, this one included. Of a table on disc only those count that keep it there.
+// countAcks counts the members that have the dots, including this one, and reports whether that
+// meets the level. For a table on disk only members that persist it count.
 func (tr *ackTracker) countAcks(w *waiter) (acked int, enough bool) {
 	if !w.onDisk || tr.persists() {
 		acked = tr.weight(tr.cfg.Actor, w)
@@ -176,7 +185,8 @@ func (tr *ackTracker) countAcks(w *waiter) (acked int, enough bool) {
 	return acked, acked > 0
 }
 
-// hasQuorum says whether most of the known members that count have the dots, this one included: also those that have left since they confirmed.
+// hasQuorum reports whether a majority of the eligible known members has the dots. That includes
+// this node, and members that have disconnected since they acknowledged.
 func (tr *ackTracker) hasQuorum(w *waiter) bool {
 	v := tr.published.Load()
 	known, n := v.known, tr.weight(tr.cfg.Actor, w)
@@ -193,18 +203,19 @@ func (tr *ackTracker) hasQuorum(w *waiter) bool {
 	return n >= quorum(len(known))
 }
 
-// quorum is the majority of the known members; a node that is not listed yet counts as the only one.
+// quorum returns the majority of the known members. A node that is not registered yet counts as a
+// cluster of one.
 func quorum(known int) int { return max(known, 1)/2 + 1 }
 
-// knows says whether a member has what a writer waits for.
+// knows reports whether a member is known to have all of a waiter's dots.
 func (tr *ackTracker) knows(member clock.Actor, w *waiter) bool {
 	return !slices.ContainsFunc(w.dots, func(d waitDot) bool { return tr.lacks(member, w, d) })
 }
 
-// overdueAfter is how long a confirmation may take before it is taken for one that will not come.
+// overdueAfter is how long an ack may take before it is presumed lost.
 const overdueAfter = time.Second
 
-// isOverdue says whether a writer has waited that long for a member that is not known to have its mutation in a partition.
+// isOverdue reports whether a writer to p has waited overdueAfter for an ack from member.
 func (tr *ackTracker) isOverdue(member clock.Actor, p *partition) bool {
 	return slices.ContainsFunc(tr.waiters[p], func(w *waiter) bool {
 		return !w.over && w.timeout-w.deadline.Sub(tr.now) >= overdueAfter && !tr.knows(member, w)
@@ -220,7 +231,7 @@ func (tr *ackTracker) hasApplied(member clock.Actor, d waitDot) bool {
 	return has != nil && has.by[member] != nil && has.by[member].Has(d.dot)
 }
 
-// noteApplied notes that a member has mutations in memory.
+// noteApplied records that a member has the dots in memory.
 func (tr *ackTracker) noteApplied(member clock.Actor, p *partition, dots []clock.Dot) {
 	has := tr.applied[p]
 	if has == nil {
@@ -235,7 +246,8 @@ func (tr *ackTracker) noteApplied(member clock.Actor, p *partition, dots []clock
 	}
 }
 
-// checkWaiters looks at the waiters of partitions of which some member's knowledge grew, each once.
+// checkWaiters rechecks the waiters of partitions for which a member's acknowledged state has
+// advanced.
 func (tr *ackTracker) checkWaiters(touched []*partition) {
 	tr.round++
 	for _, p := range touched {
@@ -256,7 +268,7 @@ func (tr *ackTracker) checkPartitionWaiters(p *partition) {
 	tr.waiters[p] = left
 }
 
-// checkAllWaiters looks at every wait: time has passed, or the members have changed.
+// checkAllWaiters rechecks every waiter, after a tick or a membership change.
 func (tr *ackTracker) checkAllWaiters() {
 	for p, has := range tr.applied {
 		if has.isIdle && len(tr.waiters[p]) == 0 {

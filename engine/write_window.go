@@ -12,21 +12,25 @@ import (
 )
 
 const (
-	// windowBytes bounds what is sent to a member and not confirmed by it. While that of a member is full, mutations wait, and coalesce by key.
+	// windowBytes bounds the unacknowledged bytes sent to one peer. While any peer's window is
+	// full, mutations stay in the outboxes, where writes to the same key coalesce.
 	windowBytes = 8 << 20
-	// windowTimeout is how long a full window holds the mutations for the other members up. Then the member is behind.
+	// windowTimeout is how long a full window may stall sending to all peers. After that the slow
+	// peer is marked as behind, and skipped.
 	windowTimeout = time.Second
-	// maxBacklog bounds the mutations that wait to be sent, in bytes of keys and values. Past it writes wait, and in the end are refused.
+	// maxBacklog bounds the bytes of keys and values that wait to be sent. Beyond it writes block,
+	// and eventually fail with ErrOverloaded.
 	maxBacklog = 64 << 20
 )
 
-// window is what one member was sent and has not confirmed.
+// window is the flow-control window of one peer: the frames that it has not acknowledged yet.
 type window struct {
-	frames []windowFrame // by sequence
+	frames []windowFrame // in sequence order
 	bytes  int
-	full   time.Time // since when; zero while it is not
-	// behind says that the member does not keep up: it is sent no more mutations until it has confirmed what is on its way. What it misses it
-	// sees in the sequence numbers, and takes by repair, at its own pace.
+	full   time.Time // when the window filled up; zero while it has room
+	// behind marks a peer that cannot keep up. It gets no more mutations until its window has
+	// drained. It notices the gap in the sequence numbers, and catches up by repair at its own
+	// pace.
 	behind bool
 }
 
@@ -44,12 +48,14 @@ func (w *window) add(sequence uint64, size int, now time.Time) {
 	}
 }
 
-// confirm frees the window of frames up to a sequence number: what was sent before a confirmed frame has arrived as well, or never will.
+// confirm frees the frames up to and including sequence. The network keeps order, so earlier frames
+// have either arrived or are lost.
 func (w *window) confirm(sequence uint64) {
 	w.free(func(f windowFrame) bool { return f.sequence <= sequence })
 }
 
-// expire frees the window of what is so old that it must be lost, and finds out whether the member is behind.
+// expire frees frames that are old enough to count as lost, and reports whether the peer has just
+// fallen behind.
 func (w *window) expire(now time.Time) (fallsBehind bool) {
 	w.free(func(f windowFrame) bool { return now.Sub(f.at) > sentRetention })
 	fallsBehind = !w.behind && !w.full.IsZero() && now.Sub(w.full) > windowTimeout
@@ -63,7 +69,7 @@ func (w *window) free(gone func(windowFrame) bool) {
 		w.bytes -= w.frames[n].bytes
 		n++
 	}
-	w.frames = w.frames[n:] // the others stay where they are
+	w.frames = w.frames[n:] // avoids moving the remaining frames
 	if w.bytes < windowBytes {
 		w.full = time.Time{}
 	}
@@ -72,12 +78,12 @@ func (w *window) free(gone func(windowFrame) bool) {
 	}
 }
 
-// isWindowFull says whether a member's window is full, so that mutations wait.
+// isWindowFull reports whether sending is stalled by the full window of a peer that is not behind.
 func (o *outgoing) isWindowFull() bool {
 	return slices.ContainsFunc(o.members.sorted, func(p *peer) bool { return !p.window.behind && p.window.bytes >= windowBytes })
 }
 
-// expireWindows finds members that do not keep up.
+// expireWindows detects peers that cannot keep up.
 func (o *outgoing) expireWindows() {
 	for _, p := range o.members.sorted {
 		if p.window.expire(o.now) {
@@ -86,8 +92,9 @@ func (o *outgoing) expireWindows() {
 	}
 }
 
-// sendToAll sends mutations to the members that keep up, and returns them. When there are no others it is a broadcast; else the network would queue
-// it for those too.
+// sendToAll sends a mutation frame to all peers that are not behind, and returns them. It
+// broadcasts only if that is every member, because the network would otherwise queue the frame for
+// slow and unreachable members too.
 func (o *outgoing) sendToAll(sequence uint64, frame []byte, size int) []clock.Actor {
 	to := make([]clock.Actor, 0, len(o.members.sorted))
 	for _, p := range o.members.sorted {
@@ -107,18 +114,20 @@ func (o *outgoing) sendToAll(sequence uint64, frame []byte, size int) []clock.Ac
 	return to
 }
 
-// backlog counts the bytes that were written here and wait to be sent. Safe for concurrent use.
+// backlog counts the bytes that were written locally and have not been sent yet. Safe for
+// concurrent use.
 type backlog struct {
 	mu      sync.Mutex // guards what follows
 	bytes   int
 	refused uint64
-	room    chan struct{} // closed and replaced when there is more room and a write waits for it
+	room    chan struct{} // closed and replaced to wake blocked writers
 	awaited bool
 }
 
 func newBacklog() *backlog { return &backlog{room: make(chan struct{})} }
 
-// reserve takes room for a write of some bytes if there is any; else it returns a channel that is closed when it should be tried again.
+// reserve claims size bytes and returns nil. If the backlog is full, it instead returns a channel
+// that is closed when the caller should retry.
 func (b *backlog) reserve(size int) <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -130,7 +139,7 @@ func (b *backlog) reserve(size int) <-chan struct{} {
 	return b.room
 }
 
-// release gives room back.
+// release returns reserved bytes, and wakes blocked writers if there is room now.
 func (b *backlog) release(size int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -141,7 +150,7 @@ func (b *backlog) release(size int) {
 	}
 }
 
-// refuse counts a write that found no room.
+// refuse counts a write that found the backlog full, and returns its error.
 func (b *backlog) refuse() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -155,7 +164,8 @@ func (b *backlog) counts() (bytes int, refused uint64) {
 	return b.bytes, b.refused
 }
 
-// awaitRoom takes room for a write in the queue to the other nodes. It waits for it, at most AckTimeout, then answers ErrOverloaded.
+// awaitRoom reserves backlog room for a write. It fails with ErrOverloaded after waiting for
+// AckTimeout.
 func (e *Engine) awaitRoom(ctx context.Context, size int) error {
 	b := e.core.store.backlog
 	again := b.reserve(size)
@@ -179,7 +189,7 @@ func (e *Engine) awaitRoom(ctx context.Context, size int) error {
 	return nil
 }
 
-// countWindows notes how far the members are behind what was sent to them.
+// countWindows updates the send-window gauges.
 func (o *outgoing) countWindows() {
 	most, behind := 0, 0
 	for _, p := range o.members.sorted {
