@@ -50,7 +50,7 @@ func ExampleNode_ClearTable() {
 	ctx, node, done := withCarts() // anna, bert and cleo have apples
 	defer done()
 
-	orEnd(node.ClearTable(ctx, "carts"))
+	check(node.ClearTable(ctx, "carts"))
 	fmt.Println(must(node.Count(ctx, "carts", kvnode.Query{})))
 	// Output: 0
 }
@@ -59,7 +59,7 @@ func ExampleNode_DropTable() {
 	ctx, node, done := withCarts() // anna, bert and cleo have apples
 	defer done()
 
-	orEnd(node.DropTable(ctx, "carts"))
+	check(node.DropTable(ctx, "carts"))
 	_, err := node.Table(ctx, "carts")
 	fmt.Println(errors.Is(err, kvnode.ErrNoTable))
 	// Output: true
@@ -70,8 +70,8 @@ func ExampleNode_AwaitReady() {
 	defer done()
 
 	other := must(kvnode.Open(ctx, kvnode.Config{Name: "b", HTTP: "-", Route: "127.0.0.1:0", Join: []string{node.RouteAddr()}, ReadyWait: time.Minute}))
-	defer func() { orEnd(other.Close(ctx)) }()
-	orEnd(other.AwaitReady(ctx))
+	defer func() { check(other.Close(ctx)) }()
+	check(other.AwaitReady(ctx))
 	fmt.Printf("%s\n", must(other.Get(ctx, "carts", "anna")).Value)
 	// Output: apples
 }
@@ -90,7 +90,7 @@ func ExampleNode_Forget() {
 	ctx, node, done := withCarts() // anna, bert and cleo have apples
 	defer done()
 
-	err := node.Forget(ctx, "b") // a member that is gone for good
+	err := node.Forget(ctx, "b") // a member that is permanently gone
 	fmt.Println("it never was one:", errors.Is(err, kvnode.ErrNoMember))
 	// Output: it never was one: true
 }
@@ -109,8 +109,8 @@ func ExampleNode_Restore() {
 	defer done()
 
 	var file bytes.Buffer
-	orEnd(node.Backup(ctx, &file))
-	orEnd(node.DropTable(ctx, "carts"))
+	check(node.Backup(ctx, &file))
+	check(node.DropTable(ctx, "carts"))
 	must(node.Restore(ctx, bytes.NewReader(file.Bytes())))
 	fmt.Println(must(node.Count(ctx, "carts", kvnode.Query{})))
 	// Output: 3
@@ -120,7 +120,7 @@ func ExampleNode_Close() {
 	ctx, node, done := withCarts() // anna, bert and cleo have apples
 	defer done()
 
-	orEnd(node.Close(ctx))
+	check(node.Close(ctx))
 	_, err := node.Get(ctx, "carts", "anna")
 	fmt.Println(errors.Is(err, kvnode.ErrClosed))
 	// Output: true
@@ -130,7 +130,7 @@ func ExampleNode_Reload() {
 	ctx := context.Background()
 	config := kvnode.Config{Name: "a", HTTP: "-", Route: "127.0.0.1:0"}
 	node := must(kvnode.Open(ctx, config))
-	defer func() { orEnd(node.Close(ctx)) }()
+	defer func() { check(node.Close(ctx)) }()
 
 	config.ForgetAfter = time.Hour
 	fmt.Println("needs a restart:", must(node.Reload(ctx, config))) // users, certificates and secrets are read again

@@ -10,7 +10,7 @@ import (
 	"github.com/kvnode/kvnode/plugins/examples"
 )
 
-// withConflict is withCarts with two versions of one key, which nobody decides.
+// withConflict is withCarts with two siblings at one key, and no handler to merge them.
 func withConflict() (ctx context.Context, node *kvnode.Node, done func()) {
 	ctx, node, done = withCarts()
 	both := []kvnode.Version{{Value: []byte("apples")}, {Value: []byte("plums")}}
@@ -79,8 +79,9 @@ func ExampleNode_InstallPlugin() {
 	ctx, node, done := withConflict() // anna has both apples and plums
 	defer done()
 
-	module := examples.Union()                                      // the bytes of a .wasm file
-	must(node.InstallPlugin(ctx, "carts", module, kvnode.Limits{})) // it judges the table of its name
+	module := examples.Union() // the bytes of a .wasm file
+	// It becomes the handler of the table with the same name.
+	must(node.InstallPlugin(ctx, "carts", module, kvnode.Limits{}))
 	fmt.Printf("%s\n", must(node.Get(ctx, "carts", "anna")).Value)
 	// Output:
 	// apples
@@ -200,7 +201,7 @@ func ExampleNode_RemovePlugin() {
 	defer done()
 
 	must(node.InstallPlugin(ctx, "union", examples.Union(), kvnode.Limits{}))
-	orEnd(node.RemovePlugin(ctx, "union"))
+	check(node.RemovePlugin(ctx, "union"))
 	fmt.Println(len(must(node.Plugins(ctx))))
 	// Output: 0
 }
@@ -213,7 +214,7 @@ func ExampleNode_HandlerLog() {
 	must(node.Activate(ctx, "carts", "union"))
 	fmt.Printf("%s\n", must(node.Get(ctx, "carts", "anna")).Value)
 	for line, err := range node.HandlerLog(ctx, "union", false) { // this one prints nothing
-		orEnd(err)
+		check(err)
 		fmt.Println(line.Text)
 	}
 	// Output:

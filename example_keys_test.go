@@ -19,15 +19,15 @@ func withCarts() (ctx context.Context, node *kvnode.Node, done func()) {
 	for _, key := range []string{"anna", "bert", "cleo"} {
 		must(node.Put(ctx, "carts", []kvnode.KV{{Key: key, Value: []byte("apples")}}))
 	}
-	return ctx, node, func() { orEnd(node.Close(ctx)) }
+	return ctx, node, func() { check(node.Close(ctx)) }
 }
 
 func must[T any](result T, err error) T {
-	orEnd(err)
+	check(err)
 	return result
 }
 
-func orEnd(err error) {
+func check(err error) {
 	if err != nil {
 		log.Panic(err)
 	}
@@ -80,7 +80,7 @@ func ExampleNode_Match() {
 	defer done()
 
 	for entry, err := range node.Match(ctx, "carts", kvnode.Pattern{Key: "*e*"}) {
-		orEnd(err)
+		check(err)
 		fmt.Println(entry.Key)
 	}
 	// Output:
@@ -93,7 +93,7 @@ func ExampleNode_Scan() {
 	defer done()
 
 	for entry, err := range node.Scan(ctx, "carts", kvnode.Query{From: "a", To: "c", Reverse: true}) {
-		orEnd(err)
+		check(err)
 		fmt.Println(entry.Key)
 	}
 	// Output:
@@ -133,12 +133,12 @@ func ExampleNode_WatchSince() {
 	token := kvnode.SinceNow
 	catchUp := func() { // at this node or any other
 		for change, err := range must(node.WatchSince(ctx, "carts", kvnode.Pattern{}, token)) {
-			orEnd(err)
+			check(err)
 			switch token = change.Token; change.Mark {
 			case kvnode.Restarted:
 				fmt.Println("forget everything: all entries follow")
 			case kvnode.Synced, kvnode.Progressed:
-				return // or stay, for what changes next
+				return // or keep going, to see further changes
 			default:
 				fmt.Println(change.Entry.Key, "deleted:", change.Deleted)
 			}

@@ -11,7 +11,7 @@ import (
 	"github.com/kvnode/kvnode"
 )
 
-// nextNumber returns a number that nobody else gets while the nodes see each other.
+// nextNumber returns a number that is unique as long as the nodes are connected.
 func nextNumber(ctx context.Context, node *kvnode.Node) (next int64, err error) {
 	_, err = node.Update(ctx, "sequences", "invoice", func(e kvnode.Entry) ([]byte, error) {
 		last, err := e.Number() // 0 while the key is absent
@@ -21,8 +21,8 @@ func nextNumber(ctx context.Context, node *kvnode.Node) (next int64, err error) 
 	return next, err
 }
 
-// Two nodes give out sequence numbers at the same time. After a split, in which both sides would
-// give out the same ones, the handler max lets the sequence go on from the higher one.
+// Two nodes hand out sequence numbers at the same time. During a split both sides would hand out
+// the same ones; afterwards the handler max continues the sequence from the higher one.
 func Example_sequenceNumber() {
 	ctx := context.Background()
 	lab, err := kvnode.OpenLab(ctx, []string{"a", "b"}, nil)

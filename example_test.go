@@ -72,7 +72,7 @@ func ExampleNode_Watch() {
 		log.Fatal(err)
 	}
 
-	changes := node.Watch(ctx, "carts", kvnode.Pattern{Key: "a*"}) // what is written from here on is seen
+	changes := node.Watch(ctx, "carts", kvnode.Pattern{Key: "a*"}) // sees every write from here on
 	for _, key := range []string{"bert", "anna"} {
 		if _, err := node.Put(ctx, "carts", []kvnode.KV{{Key: key, Value: []byte("apples")}}); err != nil {
 			log.Fatal(err)
@@ -88,7 +88,7 @@ func ExampleNode_Watch() {
 	// Output: anna has apples
 }
 
-// Two writers who have read the same, and neither of whom has seen what the other wrote.
+// Two writers read the same version, and then write concurrently.
 func Example_conflict() {
 	ctx := context.Background()
 	node, err := kvnode.Open(ctx, kvnode.Config{Name: "a", HTTP: "-", Route: "127.0.0.1:0"})
@@ -116,7 +116,7 @@ func Example_conflict() {
 		fmt.Printf("- %s\n", version.Value)
 	}
 
-	// A write that has seen both ends the conflict.
+	// A write that has seen both siblings resolves the conflict.
 	if _, err := node.Put(ctx, "carts", []kvnode.KV{{Key: "anna", Value: []byte("apples and pears")}}, kvnode.WithContext(both.Context)); err != nil {
 		log.Fatal(err)
 	}
@@ -152,7 +152,7 @@ func ExampleNode_Backup() {
 		log.Fatal(err)
 	}
 
-	var file bytes.Buffer // an *os.File does as well
+	var file bytes.Buffer // an *os.File works too
 	if err := nodes[0].Backup(ctx, &file); err != nil {
 		log.Fatal(err)
 	}

@@ -10,13 +10,13 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// withBank returns a node with the consistent table bank, in which anna has 50.
+// withBank returns a node with the strong table bank, in which anna has 50.
 func withBank() (ctx context.Context, node *kvnode.Node, done func()) {
 	ctx = context.Background()
 	node = must(kvnode.Open(ctx, kvnode.Config{HTTP: "-", Route: "127.0.0.1:0"}))
 	must(node.CreateTable(ctx, "bank", kvnode.TableOptions{Consistency: kvnode.Strong}))
-	orEnd(node.Set(ctx, "bank", "anna", []byte("50")))
-	return ctx, node, func() { orEnd(node.Close(ctx)) }
+	check(node.Set(ctx, "bank", "anna", []byte("50")))
+	return ctx, node, func() { check(node.Close(ctx)) }
 }
 
 func ExampleNode_Transact() {
@@ -83,12 +83,12 @@ func ExampleNode_Voters() {
 
 func ExampleNode_SetVoters() {
 	ctx, dir := context.Background(), must(os.MkdirTemp("", "kvnode"))
-	defer func() { orEnd(os.RemoveAll(dir)) }()
+	defer func() { check(os.RemoveAll(dir)) }()
 	node := must(kvnode.Open(ctx, kvnode.Config{Name: "a", HTTP: "-", Route: "127.0.0.1:0", DataDir: dir}))
-	defer func() { orEnd(node.Close(ctx)) }()
+	defer func() { check(node.Close(ctx)) }()
 	must(node.CreateTable(ctx, "bank", kvnode.TableOptions{Consistency: kvnode.Strong}))
 
-	orEnd(node.SetVoters(ctx, []string{"a"})) // nodes that join get a copy, and no vote
+	check(node.SetVoters(ctx, []string{"a"})) // nodes that join get a replica, but no vote
 	voters := must(node.Voters(ctx))
 	fmt.Println(voters.Names(), voters.Fixed)
 	// Output: [a] true
@@ -98,7 +98,8 @@ func ExampleNode_Recover() {
 	ctx, node, done := withBank()
 	defer done()
 
-	// Without names it says who is lost. With those of the lost voters it goes on without them.
+	// Without names it only reports which voters are lost. Given their names, it continues without
+	// them.
 	_, err := node.Recover(ctx, nil)
 	fmt.Println(err)
 	// Output: not supported: a majority of the voters is reachable, so there is nothing to recover
@@ -108,7 +109,8 @@ func ExampleNode_Adopt() {
 	ctx, node, done := withBank()
 	defer done()
 
-	// A node that answers ErrTwoGroups gets the new names of its tables.
+	// Call this at a node that answers ErrTwoGroups. It returns the new names of that node's
+	// tables.
 	_, err := node.Adopt(ctx)
 	fmt.Println(err)
 	// Output: not supported: this node hears no other group of voters, so nothing is to be adopted

@@ -11,11 +11,11 @@ import (
 	"github.com/kvnode/kvnode/plugins/examples"
 )
 
-// TestDocumentThatBothSidesOfASplitChangedIsMergedFieldByField follows the base from the store through a module to what clients see: without it,
-// the merge could not tell the field that one side has changed from the one that it has left alone.
+// This test follows the base from the store through a module to the client. Without the base, the
+// merge could not tell a field that one side changed from one that it left alone.
 func TestDocumentThatBothSidesOfASplitChangedIsMergedFieldByField(t *testing.T) {
 	t.Parallel()
-	ctx := patient(t)
+	ctx := testContext(t)
 	l := lab(t, nil, "a", "b", "c")
 	tables := []engine.Deletes{kvnode.HiddenDeletes, kvnode.VisibleDeletes}
 	put := func(node, table, value string, ack engine.AckLevel) {
@@ -46,7 +46,7 @@ func TestDocumentThatBothSidesOfASplitChangedIsMergedFieldByField(t *testing.T) 
 				e, err = l.Node(node).Get(ctx, string(table), "doc:1")
 				return err == nil && e.State == kvnode.Resolved
 			}
-			require.Eventually(t, isMerged, patience, 10*time.Millisecond, "deletes %s at %s", table, node)
+			require.Eventually(t, isMerged, testTimeout, 10*time.Millisecond, "deletes %s at %s", table, node)
 			require.JSONEq(t, `{"title":"Prune","tags":["fruit","blue"]}`, string(e.Value), "deletes %s at %s", table, node)
 		}
 	}

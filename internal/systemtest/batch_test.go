@@ -12,8 +12,8 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-func TestKeyThatComesTwiceCountsOnceWithItsLastValue(t *testing.T) {
-	ctx := patient(t)
+func TestDuplicateKeyInABatchCountsOnceWithItsLastValue(t *testing.T) {
+	ctx := testContext(t)
 	n := open(t, local("a"))
 	_, err := n.CreateTable(ctx, "carts", kvnode.TableOptions{})
 	require.NoError(t, err)
@@ -51,8 +51,8 @@ func TestKeyThatComesTwiceCountsOnceWithItsLastValue(t *testing.T) {
 	require.ErrorIs(t, err, engine.ErrBadContext)
 }
 
-func TestNothingToWriteIsNoError(t *testing.T) {
-	ctx := patient(t)
+func TestEmptyBatchIsNotAnError(t *testing.T) {
+	ctx := testContext(t)
 	n := open(t, local("a"))
 	_, err := n.CreateTable(ctx, "carts", kvnode.TableOptions{Ack: engine.AckOne})
 	require.NoError(t, err)

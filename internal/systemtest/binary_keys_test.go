@@ -11,7 +11,7 @@ import (
 
 func TestBinaryPrefixSelectsTheSameKeysInEveryVerb(t *testing.T) {
 	t.Parallel()
-	ctx, n := patient(t), open(t, consistentAt("a", ""))
+	ctx, n := testContext(t), open(t, configWithDir("a", ""))
 	client := must(rest.NewClient(n.HTTPAddr()))
 	t.Cleanup(client.Close)
 	for table, options := range map[string]kv.TableOptions{"set": {}, "ordered": {Type: kv.OrderedSet}, "strong": {Consistency: kv.Strong}} {

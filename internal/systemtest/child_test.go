@@ -17,12 +17,12 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// childVariable makes this test binary a child process of another: its value says which.
+// childVariable makes this test binary run as a child process. Its value names the child's role.
 const childVariable = "KVNODE_TEST_CHILD"
 
-// beChild does what a child process is for, and returns its exit code.
-func beChild(kind string) int {
-	children := map[string]func() error{"node": beNode, "full at start": beFullAtStart, "full at run time": beFullAtRunTime}
+// runChild plays the role of a child process, and returns its exit code.
+func runChild(kind string) int {
+	children := map[string]func() error{"node": runChildNode, "full at start": runFullAtStart, "full at run time": runFullAtRunTime}
 	if err := children[kind](); err != nil {
 		_, _ = fmt.Fprintln(os.Stderr, err)
 		return 1
@@ -30,11 +30,11 @@ func beChild(kind string) int {
 	return 0
 }
 
-// nodeAddrs is what a child node says of itself.
+// nodeAddrs are the addresses that a child node prints when it has started.
 type nodeAddrs struct{ HTTP, Route string }
 
-// beNode runs the node that the second environment variable describes, until standard input ends.
-func beNode() error {
+// runChildNode runs the node that KVNODE_TEST_NODE configures, until standard input is closed.
+func runChildNode() error {
 	var cfg kvnode.Config
 	if err := json.Unmarshal([]byte(os.Getenv("KVNODE_TEST_NODE")), &cfg); err != nil {
 		return fmt.Errorf("decode configuration: %w", err)
@@ -50,7 +50,8 @@ func beNode() error {
 	return errors.Join(err, n.Close(context.Background()))
 }
 
-// childCommand is this test binary as a child process that ends with the test.
+// childCommand returns a command that runs this test binary as a child, and is killed with the
+// test.
 func childCommand(t *testing.T, kind string, env ...string) *exec.Cmd {
 	t.Helper()
 	binary, err := os.Executable()
@@ -68,7 +69,7 @@ type childNode struct {
 	process *os.Process
 }
 
-// startChild starts a node in a process of its own; it ends with the test.
+// startChild starts a node in its own process, which stops with the test.
 func startChild(t *testing.T, name string, join ...string) childNode {
 	t.Helper()
 	cfg, err := json.Marshal(map[string]any{

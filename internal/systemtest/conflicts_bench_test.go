@@ -13,9 +13,9 @@ import (
 	"github.com/kvnode/kvnode/plugins/examples"
 )
 
-// BenchmarkHealConflicts writes each key on both sides of a split, and measures from the meeting
-// until the nodes are equal and one has read what the C handler makes of every key.
-// Use -benchtime 100000x.
+// BenchmarkHealConflicts writes each key on both sides of a split. It measures from the
+// reconnection until the nodes have converged and one of them has read every key, merged by the C
+// handler. Use -benchtime 100000x.
 func BenchmarkHealConflicts(b *testing.B) {
 	ctx, l := b.Context(), threeNodes(b, nil)
 	_, err := l.Node("a").InstallPlugin(ctx, "lines", examples.Union(), kvnode.Limits{})

@@ -15,7 +15,7 @@ import (
 	"github.com/kvnode/kvnode/kv/archive"
 )
 
-// interrupted does something before each write.
+// interrupted calls a function before each write.
 type interrupted struct {
 	io.Writer
 
@@ -27,9 +27,9 @@ func (w interrupted) Write(p []byte) (int, error) {
 	return w.Writer.Write(p)
 }
 
-func TestBackupHasOneVersionOfAllConsistentTablesAndFoundsThemAgain(t *testing.T) {
+func TestBackupHasOneVersionOfAllStrongTablesAndRestoreBootstrapsThem(t *testing.T) {
 	t.Parallel()
-	ctx, a := patient(t), open(t, consistentAt("a", t.TempDir()))
+	ctx, a := testContext(t), open(t, configWithDir("a", t.TempDir()))
 	require.NoError(t, createBank(ctx, a))
 	must(a.CreateTable(ctx, "vault", kvnode.TableOptions{Consistency: kvnode.Strong, TTL: "1h"}))
 	filler := []kv.KV{{Key: "large", Value: make([]byte, kv.MaxValueBytes)}}
@@ -49,7 +49,7 @@ func TestBackupHasOneVersionOfAllConsistentTablesAndFoundsThemAgain(t *testing.T
 	var file bytes.Buffer
 	require.NoError(t, a.Backup(ctx, interrupted{&file, transfer}))
 
-	b := open(t, consistentAt("b", ""))
+	b := open(t, configWithDir("b", ""))
 	require.ErrorIs(t, errOf(b.Restore(ctx, bytes.NewReader(file.Bytes()[:file.Len()-1]))), kv.ErrBadBackup)
 	require.Empty(t, must(b.Tables(ctx)))
 	restored := must(b.Restore(ctx, bytes.NewReader(file.Bytes())))
@@ -64,9 +64,9 @@ func TestBackupHasOneVersionOfAllConsistentTablesAndFoundsThemAgain(t *testing.T
 	require.Equal(t, []kv.RestoredTable{{Name: "vault", Equal: 3}}, again.Tables)
 }
 
-func TestRestoreThatIsRefusedFoundsNoGroup(t *testing.T) {
+func TestRefusedRestoreBootstrapsNoGroup(t *testing.T) {
 	t.Parallel()
-	ctx, a, b := patient(t), open(t, consistentAt("a", "")), open(t, consistentAt("b", ""))
+	ctx, a, b := testContext(t), open(t, configWithDir("a", "")), open(t, configWithDir("b", ""))
 	require.NoError(t, createBank(ctx, a))
 	for _, n := range []*kvnode.Node{a, b} {
 		must(n.CreateTable(ctx, "carts", kvnode.TableOptions{}))
@@ -78,9 +78,9 @@ func TestRestoreThatIsRefusedFoundsNoGroup(t *testing.T) {
 	require.Empty(t, must(b.Voters(ctx)).Seats)
 }
 
-func TestBackupWithBadOptionsIsRefusedAlikeBeforeAndAfterTheFirstConsistentTable(t *testing.T) {
+func TestBackupWithBadOptionsIsRefusedBeforeAndAfterTheFirstStrongTable(t *testing.T) {
 	t.Parallel()
-	ctx, n := patient(t), open(t, consistentAt("a", ""))
+	ctx, n := testContext(t), open(t, configWithDir("a", ""))
 	var file bytes.Buffer
 	w := must(archive.NewWriter(&file, archive.Head{}))
 	require.NoError(t, w.Write(archive.Record{Consistent: &archive.Table{Name: "seats", Options: kv.TableOptions{Handler: "counter"}}}))

@@ -22,23 +22,24 @@ func tableNamesAt(t *testing.T, n *kvnode.Node) (names []string) {
 	return names
 }
 
-// voterAndLearner returns two nodes with a copy of the table bank, and what the learner was opened with.
+// voterAndLearner returns two nodes with a replica of the table bank, and the learner's
+// configuration.
 func voterAndLearner(t *testing.T) (a, b *kvnode.Node, cfg kvnode.Config) {
 	t.Helper()
-	a = open(t, consistentAt("a", t.TempDir()))
-	require.NoError(t, createBank(patient(t), a))
-	cfg = consistentAt("b", t.TempDir(), a.RouteAddr())
+	a = open(t, configWithDir("a", t.TempDir()))
+	require.NoError(t, createBank(testContext(t), a))
+	cfg = configWithDir("b", t.TempDir(), a.RouteAddr())
 	b = open(t, cfg)
 	setEventually(t, b, "bank", "1")
 	return a, b, cfg
 }
 
-func TestTableThatASplitHasMadeUnderTheNameOfAConsistentOneGoesOnUnderAnother(t *testing.T) {
+func TestEventualTableIsRenamedWhenASplitGaveItsNameToAStrongOne(t *testing.T) {
 	t.Parallel()
-	ctx := patient(t)
-	l, _ := labOnDiscs(t, "a", "b")
+	ctx := testContext(t)
+	l, _ := labOnDisks(t, "a", "b")
 	a, b := l.Node("a"), l.Node("b")
-	awaitEnd(t, nil, func() error {
+	retryUntil(t, nil, func() error {
 		return errOf(a.CreateTable(ctx, "first", kvnode.TableOptions{Consistency: kvnode.Strong}))
 	})
 	l.Cut([]string{"a"}, []string{"b"})
@@ -64,11 +65,11 @@ func TestTableThatASplitHasMadeUnderTheNameOfAConsistentOneGoesOnUnderAnother(t 
 
 func TestNodeThatNoVoterReachesKnowsTheNamesUntilTheGroupIsExtinct(t *testing.T) {
 	t.Parallel()
-	ctx := patient(t)
+	ctx := testContext(t)
 	a, b, cfg := voterAndLearner(t)
 	must(b.CreateTable(ctx, "carts", kvnode.TableOptions{Storage: kvnode.OnDisk}))
-	closed(t, a)
-	closed(t, b)
+	closeNode(t, a)
+	closeNode(t, b)
 	require.NoError(t, os.RemoveAll(filepath.Join(cfg.DataDir, "consistent")))
 
 	cfg.Join, cfg.ReadyWait = nil, time.Millisecond
@@ -85,28 +86,28 @@ func TestNodeThatNoVoterReachesKnowsTheNamesUntilTheGroupIsExtinct(t *testing.T)
 	require.NotErrorIs(t, err, kvnode.ErrNoTable)
 	require.Contains(t, must(b.Status(ctx)).Consistent.Problem, "no copy")
 
-	awaitEnd(t, nil, func() error { return b.Forget(ctx, "a") })
-	awaitEnd(t, kvnode.ErrNoTable, set)
-	awaitEnd(t, nil, func() error { return createBank(ctx, b) })
+	retryUntil(t, nil, func() error { return b.Forget(ctx, "a") })
+	retryUntil(t, kvnode.ErrNoTable, set)
+	retryUntil(t, nil, func() error { return createBank(ctx, b) })
 }
 
 func TestSmallerGroupRefusesASharedNameAlsoAfterARestartAlone(t *testing.T) {
 	t.Parallel()
-	ctx, a := patient(t), open(t, consistentAt("a", t.TempDir()))
+	ctx, a := testContext(t), open(t, configWithDir("a", t.TempDir()))
 	require.NoError(t, createBank(ctx, a))
-	b := open(t, consistentAt("b", t.TempDir(), a.RouteAddr()))
-	awaitEnd(t, nil, func() error { return a.SetVoters(ctx, []string{"a", "b"}) })
-	cfg := consistentAt("x", t.TempDir())
+	b := open(t, configWithDir("b", t.TempDir(), a.RouteAddr()))
+	retryUntil(t, nil, func() error { return a.SetVoters(ctx, []string{"a", "b"}) })
+	cfg := configWithDir("x", t.TempDir())
 	x := open(t, cfg)
 	require.NoError(t, createBank(ctx, x))
-	closed(t, x)
+	closeNode(t, x)
 
 	cfg.Join = []string{a.RouteAddr()}
 	x = open(t, cfg)
-	awaitEnd(t, kv.ErrTwoGroups, func() error { return errOf(x.Get(ctx, "bank", "k")) })
-	require.Eventually(t, func() bool { return recalledVoters(x) == 2 }, patience, 20*time.Millisecond)
+	retryUntil(t, kv.ErrTwoGroups, func() error { return errOf(x.Get(ctx, "bank", "k")) })
+	require.Eventually(t, func() bool { return votersInDirectory(x) == 2 }, testTimeout, 20*time.Millisecond)
 	for _, n := range []*kvnode.Node{x, a, b} {
-		closed(t, n)
+		closeNode(t, n)
 	}
 	cfg.Join, cfg.ReadyWait = nil, time.Millisecond
 	x = open(t, cfg)
@@ -115,34 +116,34 @@ func TestSmallerGroupRefusesASharedNameAlsoAfterARestartAlone(t *testing.T) {
 
 func TestSmallerGroupServesAgainOnceTheNodesOfTheLargerAreForgotten(t *testing.T) {
 	t.Parallel()
-	ctx := patient(t)
+	ctx := testContext(t)
 	a, b, _ := voterAndLearner(t)
-	awaitEnd(t, nil, func() error { return a.SetVoters(ctx, []string{"a", "b"}) })
-	cfg := consistentAt("x", t.TempDir())
+	retryUntil(t, nil, func() error { return a.SetVoters(ctx, []string{"a", "b"}) })
+	cfg := configWithDir("x", t.TempDir())
 	x := open(t, cfg)
 	require.NoError(t, createBank(ctx, x))
 	setEventually(t, x, "bank", "restored")
-	closed(t, x)
-	closed(t, b)
+	closeNode(t, x)
+	closeNode(t, b)
 
 	cfg.Join, cfg.ReadyWait = []string{a.RouteAddr()}, time.Millisecond
 	x = open(t, cfg)
-	awaitEnd(t, kv.ErrTwoGroups, func() error { return errOf(x.Get(ctx, "bank", "k")) })
-	require.Eventually(t, func() bool { return strings.Contains(must(x.Status(ctx)).Consistent.Problem, "(a) has no majority") }, patience, 20*time.Millisecond)
-	require.Eventually(t, func() bool { return recalledVoters(x) == 2 }, patience, 20*time.Millisecond)
-	closed(t, a)
-	awaitEnd(t, nil, func() error { return x.Forget(ctx, "a") })
+	retryUntil(t, kv.ErrTwoGroups, func() error { return errOf(x.Get(ctx, "bank", "k")) })
+	require.Eventually(t, func() bool { return strings.Contains(must(x.Status(ctx)).Consistent.Problem, "(a) has no majority") }, testTimeout, 20*time.Millisecond)
+	require.Eventually(t, func() bool { return votersInDirectory(x) == 2 }, testTimeout, 20*time.Millisecond)
+	closeNode(t, a)
+	retryUntil(t, nil, func() error { return x.Forget(ctx, "a") })
 	if err := x.Forget(ctx, "b"); err != nil {
 		require.ErrorIs(t, err, kvnode.ErrNoMember)
 	}
 	awaitValue(t, x, "bank", "restored")
 }
 
-func TestNodeThatStartsWithAnOldCopyWaitsForTheTableThatHasTheNameNow(t *testing.T) {
+func TestNodeWithAStaleReplicaWaitsForTheTableThatHasTheNameNow(t *testing.T) {
 	t.Parallel()
-	ctx := patient(t)
+	ctx := testContext(t)
 	a, b, cfg := voterAndLearner(t)
-	closed(t, b)
+	closeNode(t, b)
 	awaitGone(t, a, "b")
 	require.NoError(t, a.DropTable(ctx, "bank"))
 	must(a.CreateTable(ctx, "bank", kvnode.TableOptions{}))

@@ -14,7 +14,7 @@ import (
 )
 
 //nolint:gochecknoglobals // a flag of the test binary.
-var writeConsistent = flag.String("write-consistent", "", "write a data directory with consistent tables there, for testdata/consistent")
+var writeStrong = flag.String("write-consistent", "", "write a data directory with strong tables there, for testdata/consistent")
 
 func payOnce(ctx context.Context, n *kvnode.Node) (kv.TxnResult, error) {
 	return n.Txn(kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: "pay"}), kv.Txn{Then: []kv.Step{
@@ -22,9 +22,9 @@ func payOnce(ctx context.Context, n *kvnode.Node) (kv.TxnResult, error) {
 	}})
 }
 
-func fillConsistent(t *testing.T, dir string) {
+func fillStrong(t *testing.T, dir string) {
 	t.Helper()
-	ctx, n := patient(t), open(t, consistentAt("a", dir))
+	ctx, n := testContext(t), open(t, configWithDir("a", dir))
 	require.NoError(t, createBank(ctx, n))
 	for _, name := range []string{"seats", "dropped"} {
 		must(n.CreateTable(ctx, name, kvnode.TableOptions{Consistency: kvnode.Strong, TTL: "36500d", Ack: kvnode.AckAll}))
@@ -34,28 +34,28 @@ func fillConsistent(t *testing.T, dir string) {
 	must(n.Put(ctx, "bank", []kv.KV{{Key: "anna", Value: []byte("100")}, {Key: "gone", Value: make([]byte, 2<<10)}}))
 	must(n.Delete(ctx, "bank", []string{"gone"}))
 	must(payOnce(ctx, n))
-	closed(t, n)
-	closed(t, open(t, consistentAt("a", dir))) // a start sorts what was written into files
+	closeNode(t, n)
+	closeNode(t, open(t, configWithDir("a", dir))) // a start flushes the write-ahead log into sorted files
 	for _, name := range []string{"cache", "members.json"} {
 		require.NoError(t, os.RemoveAll(filepath.Join(dir, name)))
 	}
 }
 
-// TestConsistentTablesOfAllFormatsOpen opens what was written in each format, so that none changes unnoticed.
-func TestConsistentTablesOfAllFormatsOpen(t *testing.T) {
+// This test opens data directories of every format, so that no format changes unnoticed.
+func TestStrongTablesOfAllFormatsOpen(t *testing.T) {
 	t.Parallel()
-	if *writeConsistent != "" {
-		fillConsistent(t, *writeConsistent)
+	if *writeStrong != "" {
+		fillStrong(t, *writeStrong)
 		return
 	}
 	formats := must(filepath.Glob(inRepo("testdata/consistent/*")))
 	require.NotEmpty(t, formats)
 	for _, format := range formats {
 		t.Run(filepath.Base(format), func(t *testing.T) {
-			ctx, dir := patient(t), t.TempDir()
+			ctx, dir := testContext(t), t.TempDir()
 			require.NoError(t, os.CopyFS(dir, os.DirFS(format)))
-			n := open(t, consistentAt("a", dir))
-			must(payOnce(ctx, n)) // again, which changes nothing
+			n := open(t, configWithDir("a", dir))
+			must(payOnce(ctx, n)) // a repeat, which the stored idempotency key turns into a no-op
 			require.Equal(t, "anna=70 bob=30", pairsOf(n.Scan(ctx, "bank", kvnode.Query{})))
 			require.Equal(t, []string{"bank", "seats"}, tableNamesAt(t, n))
 			seat := must(n.Get(ctx, "seats", "bytes \x00\xff"))
@@ -65,8 +65,8 @@ func TestConsistentTablesOfAllFormatsOpen(t *testing.T) {
 			require.Equal(t, []any{1, kvnode.AckAll, []string{"a"}}, []any{info.Keys, info.Options.Ack, info.Voters})
 			must(n.Put(ctx, "seats", []kv.KV{{Key: seat.Key}}, kv.WithContext(seat.Context)))
 
-			joiner := open(t, consistentAt("b", "", n.RouteAddr())) // its snapshot has every row
-			awaitEnd(t, nil, func() error { return errOf(joiner.Get(ctx, "bank", "bob")) })
+			joiner := open(t, configWithDir("b", "", n.RouteAddr())) // its snapshot has every row
+			retryUntil(t, nil, func() error { return errOf(joiner.Get(ctx, "bank", "bob")) })
 		})
 	}
 }

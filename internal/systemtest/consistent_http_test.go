@@ -12,34 +12,35 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// passingOn is a node that is not ready, and knows one that is.
-type passingOn struct{ *kvnode.Node }
+// forwardingNode claims not to be ready, so that its HTTP server forwards requests to the real
+// node.
+type forwardingNode struct{ *kvnode.Node }
 
-func (passingOn) Ready() bool                 { return false }
-func (p passingOn) ReadyPeer() (string, bool) { return p.HTTPAddr(), true }
+func (forwardingNode) Ready() bool                 { return false }
+func (p forwardingNode) ReadyPeer() (string, bool) { return p.HTTPAddr(), true }
 
-func TestConsistentTablesHeedTermsOverHTTPAlsoThroughAPeer(t *testing.T) {
+func TestCallOptionsApplyOverHTTPAlsoWhenForwarded(t *testing.T) {
 	t.Parallel()
-	ctx, n := patient(t), open(t, consistentAt("a", ""))
+	ctx, n := testContext(t), open(t, configWithDir("a", ""))
 	require.NoError(t, createBank(ctx, n))
-	front := httptest.NewServer(must(rest.NewServer(rest.Config{Store: passingOn{n}})))
+	front := httptest.NewServer(must(rest.NewServer(rest.Config{Store: forwardingNode{n}})))
 	t.Cleanup(front.Close)
 	for _, addr := range []string{n.HTTPAddr(), front.URL} {
 		client := must(rest.NewClient(addr))
 		t.Cleanup(client.Close)
 		for range 3 {
-			var basis kv.VersionInfo
-			counted := must(client.Incr(kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: "x", Report: func(b kv.VersionInfo) { basis = b }}), "bank", "n", 1))
+			var info kv.VersionInfo
+			counted := must(client.Incr(kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: "x", Report: func(b kv.VersionInfo) { info = b }}), "bank", "n", 1))
 			require.EqualValues(t, 1, counted.Number)
-			require.Equal(t, strconv.FormatUint(basis.Version, 10), kv.Tag(counted.Contexts[0]))
-			require.Equal(t, "1", string(must(client.Value(kv.WithCallOptions(ctx, kv.CallOptions{Local: true, AtLeast: basis.Version}), "bank", "n"))))
+			require.Equal(t, strconv.FormatUint(info.Version, 10), kv.Tag(counted.Contexts[0]))
+			require.Equal(t, "1", string(must(client.Value(kv.WithCallOptions(ctx, kv.CallOptions{Local: true, AtLeast: info.Version}), "bank", "n"))))
 		}
 	}
 }
 
 func TestSessionOverHTTPIsOneTransaction(t *testing.T) {
 	t.Parallel()
-	ctx, n := patient(t), open(t, consistentAt("a", ""))
+	ctx, n := testContext(t), open(t, configWithDir("a", ""))
 	require.NoError(t, createBank(ctx, n))
 	client := must(rest.NewClient(n.HTTPAddr()))
 	t.Cleanup(client.Close)
@@ -69,7 +70,7 @@ func TestSessionOverHTTPIsOneTransaction(t *testing.T) {
 
 func TestKindOfATableIsNotAlteredOverHTTP(t *testing.T) {
 	t.Parallel()
-	ctx, n := patient(t), open(t, consistentAt("a", ""))
+	ctx, n := testContext(t), open(t, configWithDir("a", ""))
 	require.NoError(t, createBank(ctx, n))
 	client, eventual := clientOf(t, n), kvnode.TableOptions{Consistency: kvnode.Eventual}
 	require.ErrorIs(t, errOf(client.AlterTable(ctx, "bank", eventual)), kvnode.ErrBadOption)

@@ -24,11 +24,11 @@ func clientOf(t *testing.T, n *kvnode.Node) *rest.Client {
 	return client
 }
 
-// awaitEnd repeats a call until it ends with this error, or with none for nil.
-func awaitEnd(t *testing.T, want error, call func() error) {
+// retryUntil repeats a call until it returns the wanted error, which may be nil.
+func retryUntil(t *testing.T, want error, call func() error) {
 	t.Helper()
 	err := call()
-	for ctx := patient(t); !errors.Is(err, want) && ctx.Err() == nil; err = call() {
+	for ctx := testContext(t); !errors.Is(err, want) && ctx.Err() == nil; err = call() {
 		<-time.After(20 * time.Millisecond)
 	}
 	require.ErrorIs(t, err, want)
@@ -36,7 +36,7 @@ func awaitEnd(t *testing.T, want error, call func() error) {
 
 func awaitValue(t *testing.T, n *kvnode.Node, table, want string) {
 	t.Helper()
-	awaitEnd(t, nil, func() error {
+	retryUntil(t, nil, func() error {
 		e, err := n.Get(t.Context(), table, "k")
 		if err == nil && string(e.Value) != want {
 			return fmt.Errorf("%s has %q, not %q", table, e.Value, want)
@@ -47,28 +47,28 @@ func awaitValue(t *testing.T, n *kvnode.Node, table, want string) {
 
 func setEventually(t *testing.T, n *kvnode.Node, table, value string) {
 	t.Helper()
-	awaitEnd(t, nil, func() error { return n.Set(t.Context(), table, "k", []byte(value)) })
+	retryUntil(t, nil, func() error { return n.Set(t.Context(), table, "k", []byte(value)) })
 }
 
-func TestRecoveryWhileTheLostLiveLosesNothingThatTheyHave(t *testing.T) {
+func TestRecoveryWhileTheLostVotersStillRunLosesNoneOfTheirData(t *testing.T) {
 	t.Parallel()
-	ctx, dir := patient(t), t.TempDir()
+	ctx, dir := testContext(t), t.TempDir()
 	l := lab(t, func(c *kvnode.Config) { c.DataDir = filepath.Join(dir, c.Name) }, "a", "b", "c", "learner")
 	a, b, c, learner := l.Node("a"), l.Node("b"), l.Node("c"), l.Node("learner")
-	awaitEnd(t, nil, func() error { return createBank(ctx, a) })
-	awaitEnd(t, nil, func() error { return a.SetVoters(ctx, []string{"a", "b", "c"}) })
+	retryUntil(t, nil, func() error { return createBank(ctx, a) })
+	retryUntil(t, nil, func() error { return a.SetVoters(ctx, []string{"a", "b", "c"}) })
 	setEventually(t, a, "bank", "before")
 	awaitValue(t, learner, "bank", "before")
-	awaitEnd(t, strong.ErrHasMajority, func() error { return errOf(a.Recover(ctx, []string{"x"})) })
+	retryUntil(t, strong.ErrHasMajority, func() error { return errOf(a.Recover(ctx, []string{"x"})) })
 
 	l.Cut([]string{"a", "learner"}, []string{"b", "c"})
 	asked := clientOf(t, learner)
 	require.Eventually(t, func() bool {
 		plan, err := asked.Recover(ctx, nil)
 		return err == nil && !plan.Done && len(plan.Lost) == 2
-	}, patience, 20*time.Millisecond)
+	}, testTimeout, 20*time.Millisecond)
 	require.ErrorContains(t, errOf(asked.Recover(ctx, []string{"b"})), "the unreachable voters are")
-	awaitEnd(t, nil, func() error { return errOf(asked.Recover(ctx, []string{"b", "c"})) })
+	retryUntil(t, nil, func() error { return errOf(asked.Recover(ctx, []string{"b", "c"})) })
 	awaitValue(t, a, "bank", "before")
 	setEventually(t, learner, "bank", "recovered")
 	setEventually(t, b, "bank", "lost")
@@ -76,10 +76,10 @@ func TestRecoveryWhileTheLostLiveLosesNothingThatTheyHave(t *testing.T) {
 
 	l.Heal()
 	for _, lost := range []*kvnode.Node{b, c} {
-		awaitEnd(t, kv.ErrTwoGroups, func() error { return errOf(lost.Get(ctx, "bank", "k")) })
+		retryUntil(t, kv.ErrTwoGroups, func() error { return errOf(lost.Get(ctx, "bank", "k")) })
 	}
-	awaitEnd(t, nil, func() error { return errOf(b.Get(kv.WithCallOptions(ctx, kv.CallOptions{Local: true}), "bank", "k")) })
-	require.Eventually(t, func() bool { return strings.Contains(must(b.Status(ctx)).Consistent.Problem, "cluster adopt") }, patience, 20*time.Millisecond)
+	retryUntil(t, nil, func() error { return errOf(b.Get(kv.WithCallOptions(ctx, kv.CallOptions{Local: true}), "bank", "k")) })
+	require.Eventually(t, func() bool { return strings.Contains(must(b.Status(ctx)).Consistent.Problem, "cluster adopt") }, testTimeout, 20*time.Millisecond)
 	adopted := adopt(t, b)
 	require.Regexp(t, `^bank\.[0-9a-f]{8}$`, adopted[0].Name)
 	for _, n := range []*kvnode.Node{a, b, c, learner} {
@@ -89,11 +89,11 @@ func TestRecoveryWhileTheLostLiveLosesNothingThatTheyHave(t *testing.T) {
 	require.Len(t, must(filepath.Glob(filepath.Join(dir, "c", "consistent.until-*"))), 1)
 }
 
-// adopt repeats an adoption, as one does that has broken off.
+// adopt retries an adoption until it succeeds, as an operator would after an interruption.
 func adopt(t *testing.T, n *kvnode.Node) (tables []kv.RestoredTable) {
 	t.Helper()
 	client := clientOf(t, n)
-	awaitEnd(t, nil, func() (err error) {
+	retryUntil(t, nil, func() (err error) {
 		tables, err = client.Adopt(t.Context())
 		return err
 	})
@@ -102,18 +102,18 @@ func adopt(t *testing.T, n *kvnode.Node) (tables []kv.RestoredTable) {
 
 func TestSmallerOfTwoGroupsRefusesSharedNamesUntilItIsAdopted(t *testing.T) {
 	t.Parallel()
-	ctx, a := patient(t), open(t, consistentAt("a", t.TempDir()))
+	ctx, a := testContext(t), open(t, configWithDir("a", t.TempDir()))
 	require.NoError(t, createBank(ctx, a))
 	setEventually(t, a, "bank", "larger")
-	open(t, consistentAt("b", t.TempDir(), a.RouteAddr()))
-	awaitEnd(t, nil, func() error { return a.SetVoters(ctx, []string{"a", "b"}) })
+	open(t, configWithDir("b", t.TempDir(), a.RouteAddr()))
+	retryUntil(t, nil, func() error { return a.SetVoters(ctx, []string{"a", "b"}) })
 
-	cfg := consistentAt("x", t.TempDir())
+	cfg := configWithDir("x", t.TempDir())
 	x := open(t, cfg)
 	require.NoError(t, createBank(ctx, x))
 	must(x.CreateTable(ctx, "own", kvnode.TableOptions{Consistency: kvnode.Strong}))
 	setEventually(t, x, "bank", "smaller")
-	yCfg := consistentAt("y", t.TempDir(), x.RouteAddr())
+	yCfg := configWithDir("y", t.TempDir(), x.RouteAddr())
 	y := open(t, yCfg)
 	awaitValue(t, y, "bank", "smaller")
 	require.ErrorContains(t, errOf(x.Adopt(ctx)), "nothing to adopt")
@@ -121,8 +121,8 @@ func TestSmallerOfTwoGroupsRefusesSharedNamesUntilItIsAdopted(t *testing.T) {
 
 	cfg.Join, yCfg.Join = []string{a.RouteAddr()}, []string{a.RouteAddr()}
 	x, y = open(t, cfg), open(t, yCfg)
-	awaitEnd(t, kv.ErrTwoGroups, func() error { return errOf(x.Get(ctx, "bank", "k")) })
-	awaitEnd(t, kv.ErrTwoGroups, func() error { return x.Transact(ctx, func(tx *kvnode.Tx) error { return errOf(tx.Get("bank", "k")) }) })
+	retryUntil(t, kv.ErrTwoGroups, func() error { return errOf(x.Get(ctx, "bank", "k")) })
+	retryUntil(t, kv.ErrTwoGroups, func() error { return x.Transact(ctx, func(tx *kvnode.Tx) error { return errOf(tx.Get("bank", "k")) }) })
 	setEventually(t, y, "own", "late")
 	awaitValue(t, a, "bank", "larger")
 	require.ErrorContains(t, errOf(a.Adopt(ctx)), "this node")
@@ -140,11 +140,11 @@ func TestSmallerOfTwoGroupsRefusesSharedNamesUntilItIsAdopted(t *testing.T) {
 	require.Contains(t, must(y.Status(ctx)).Consistent.Problem, "an adoption is unfinished")
 }
 
-func TestNodeWithAnOldCopyOfItsDiscJoinsAsANewOne(t *testing.T) {
+func TestNodeWithAnOldCopyOfItsDiskJoinsAsANewOne(t *testing.T) {
 	t.Parallel()
-	ctx, a := patient(t), open(t, consistentAt("a", t.TempDir()))
+	ctx, a := testContext(t), open(t, configWithDir("a", t.TempDir()))
 	require.NoError(t, createBank(ctx, a))
-	cfg, old := consistentAt("b", t.TempDir(), a.RouteAddr()), filepath.Join(t.TempDir(), "old")
+	cfg, old := configWithDir("b", t.TempDir(), a.RouteAddr()), filepath.Join(t.TempDir(), "old")
 	store := filepath.Join(cfg.DataDir, "consistent")
 	run := func(value string) {
 		b := open(t, cfg)
@@ -159,15 +159,15 @@ func TestNodeWithAnOldCopyOfItsDiscJoinsAsANewOne(t *testing.T) {
 	require.Len(t, must(filepath.Glob(store+".until-*")), 1)
 }
 
-func TestNodeWithADamagedCopyServesItsOtherTablesAndJoinsOnceThatIsRemoved(t *testing.T) {
+func TestNodeWithADamagedReplicaServesItsOtherTablesAndJoinsOnceThatIsRemoved(t *testing.T) {
 	t.Parallel()
-	ctx, a := patient(t), open(t, consistentAt("a", t.TempDir()))
+	ctx, a := testContext(t), open(t, configWithDir("a", t.TempDir()))
 	require.NoError(t, createBank(ctx, a))
 	must(a.CreateTable(ctx, "carts", kvnode.TableOptions{}))
-	cfg := consistentAt("b", t.TempDir(), a.RouteAddr())
+	cfg := configWithDir("b", t.TempDir(), a.RouteAddr())
 	b, store := open(t, cfg), filepath.Join(cfg.DataDir, "consistent")
 	setEventually(t, b, "bank", "1")
-	closed(t, b)
+	closeNode(t, b)
 	for _, file := range must(filepath.Glob(filepath.Join(store, "*", "MANIFEST*"))) {
 		require.NoError(t, os.WriteFile(file, []byte(strings.Repeat("x", 200)), 0o600))
 	}

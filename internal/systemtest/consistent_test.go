@@ -15,7 +15,7 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-func consistentAt(name, dir string, join ...string) kvnode.Config {
+func configWithDir(name, dir string, join ...string) kvnode.Config {
 	cfg := local(name)
 	cfg.DataDir, cfg.Join = dir, join
 	return cfg
@@ -25,9 +25,9 @@ func createBank(ctx context.Context, n *kvnode.Node) error {
 	return errOf(n.CreateTable(ctx, "bank", kvnode.TableOptions{Consistency: kvnode.Strong}))
 }
 
-func TestConsistentTablesReachALaterNodeAndOutliveATrap(t *testing.T) {
+func TestStrongTablesReachALaterNodeAndSurviveATrap(t *testing.T) {
 	t.Parallel()
-	ctx, cfg := patient(t), consistentAt("a", t.TempDir())
+	ctx, cfg := testContext(t), configWithDir("a", t.TempDir())
 	a := open(t, cfg)
 	require.NoError(t, createBank(ctx, a))
 	changes := a.Watch(ctx, "bank", kvnode.Pattern{})
@@ -37,7 +37,7 @@ func TestConsistentTablesReachALaterNodeAndOutliveATrap(t *testing.T) {
 		require.Eventually(t, func() bool {
 			s, err := a.Status(ctx)
 			return err == nil && s.Restarts == 1
-		}, patience, 10*time.Millisecond)
+		}, testTimeout, 10*time.Millisecond)
 		return tx.Put("bank", "k", []byte("1"))
 	}, kvnode.Attempts(1)))
 	for c, err := range changes {
@@ -46,15 +46,15 @@ func TestConsistentTablesReachALaterNodeAndOutliveATrap(t *testing.T) {
 		break
 	}
 
-	b := open(t, consistentAt("b", "", a.RouteAddr()))
+	b := open(t, configWithDir("b", "", a.RouteAddr()))
 	require.NoError(t, createBank(ctx, b))
 	require.EqualValues(t, 2, must(b.Incr(ctx, "bank", "k", 1)).Number)
 	require.Equal(t, []string{"a"}, must(b.Table(ctx, "bank")).Voters)
 }
 
-func TestConsistentTablesHaveTheVerbsOfTheLibrary(t *testing.T) {
+func TestStrongTablesHaveTheVerbsOfTheLibrary(t *testing.T) {
 	t.Parallel()
-	ctx, n := patient(t), open(t, consistentAt("a", ""))
+	ctx, n := testContext(t), open(t, configWithDir("a", ""))
 	require.NoError(t, createBank(ctx, n))
 	w := must(n.Put(ctx, "bank", []kv.KV{{Key: "k"}, {Key: "k", Value: []byte("1")}, {Key: "ended", Expires: time.Unix(1, 0)}}, kv.WithTTL(time.Hour)))
 	require.Equal(t, "k=1", pairsOf(n.Match(ctx, "bank", kv.Pattern{})))
@@ -91,9 +91,9 @@ func TestConsistentTablesHaveTheVerbsOfTheLibrary(t *testing.T) {
 	require.Equal(t, 2, must(n.Count(ctx, "bank", kv.Query{})))
 }
 
-func TestPutOverHTTPTellsWhatItHasReplacedOnlyIfAsked(t *testing.T) {
+func TestPutOverHTTPReturnsThePreviousValueOnlyIfAsked(t *testing.T) {
 	t.Parallel()
-	ctx, n := patient(t), open(t, consistentAt("a", ""))
+	ctx, n := testContext(t), open(t, configWithDir("a", ""))
 	require.NoError(t, createBank(ctx, n))
 	client := must(rest.NewClient(n.HTTPAddr()))
 	defer client.Close()
@@ -106,7 +106,7 @@ func TestPutOverHTTPTellsWhatItHasReplacedOnlyIfAsked(t *testing.T) {
 
 func TestLargeValueIsReplacedAndDeletedUnderIdempotencyKeys(t *testing.T) {
 	t.Parallel()
-	ctx, n := patient(t), open(t, consistentAt("a", ""))
+	ctx, n := testContext(t), open(t, configWithDir("a", ""))
 	require.NoError(t, createBank(ctx, n))
 	client := must(rest.NewClient(n.HTTPAddr()))
 	defer client.Close()

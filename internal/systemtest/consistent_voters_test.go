@@ -14,16 +14,16 @@ func awaitGone(t *testing.T, at *kvnode.Node, name string) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		return !slices.ContainsFunc(must(at.Members(t.Context())), func(m kvnode.Member) bool { return m.Name == name && m.Connected })
-	}, patience, 10*time.Millisecond)
+	}, testTimeout, 10*time.Millisecond)
 }
 
 func TestVotersAreChosenAndAForgottenOneIsReplaced(t *testing.T) {
 	t.Parallel()
-	ctx, a := patient(t), open(t, consistentAt("a", t.TempDir()))
+	ctx, a := testContext(t), open(t, configWithDir("a", t.TempDir()))
 	require.ErrorIs(t, a.SetVoters(ctx, []string{"a"}), kvnode.ErrUnsupported)
 	require.NoError(t, createBank(ctx, a))
 	join := func(name, dir string) *kvnode.Node {
-		n := open(t, consistentAt(name, dir, a.RouteAddr()))
+		n := open(t, configWithDir(name, dir, a.RouteAddr()))
 		require.NoError(t, errOf(n.Incr(ctx, "bank", "k", 1)))
 		return n
 	}
@@ -47,16 +47,16 @@ func TestVotersAreChosenAndAForgottenOneIsReplaced(t *testing.T) {
 
 func TestVotersThatComeBackUnderOtherNamesKeepTheirSeats(t *testing.T) {
 	t.Parallel()
-	ctx, dirs := patient(t), []string{t.TempDir(), t.TempDir()}
-	a := open(t, consistentAt("a", dirs[0]))
+	ctx, dirs := testContext(t), []string{t.TempDir(), t.TempDir()}
+	a := open(t, configWithDir("a", dirs[0]))
 	require.NoError(t, createBank(ctx, a))
-	b := open(t, consistentAt("b", dirs[1], a.RouteAddr()))
-	awaitEnd(t, nil, func() error { return a.SetVoters(ctx, []string{"a", "b"}) })
+	b := open(t, configWithDir("b", dirs[1], a.RouteAddr()))
+	retryUntil(t, nil, func() error { return a.SetVoters(ctx, []string{"a", "b"}) })
 	setEventually(t, b, "bank", "before")
-	closed(t, a)
-	closed(t, b)
+	closeNode(t, a)
+	closeNode(t, b)
 
-	x := open(t, consistentAt("x", dirs[0]))
-	awaitValue(t, open(t, consistentAt("y", dirs[1], x.RouteAddr())), "bank", "before")
-	require.Eventually(t, func() bool { return slices.Equal(must(x.Voters(ctx)).Names(), []string{"x", "y"}) }, patience, 20*time.Millisecond)
+	x := open(t, configWithDir("x", dirs[0]))
+	awaitValue(t, open(t, configWithDir("y", dirs[1], x.RouteAddr())), "bank", "before")
+	require.Eventually(t, func() bool { return slices.Equal(must(x.Voters(ctx)).Names(), []string{"x", "y"}) }, testTimeout, 20*time.Millisecond)
 }

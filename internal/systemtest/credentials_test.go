@@ -49,7 +49,7 @@ func usersText(users ...tokenUser) string {
 	return strings.Join(lines, "")
 }
 
-// at returns the user's client of a node; with a CA it speaks HTTPS.
+// at returns a client of a node that logs in as this user. With a CA it uses HTTPS.
 func (u tokenUser) at(t *testing.T, n *kvnode.Node, ca string) *rest.Client {
 	t.Helper()
 	cfg := rest.ClientConfig{Addrs: []string{n.HTTPAddr()}, Token: u.token}
@@ -64,36 +64,36 @@ func (u tokenUser) at(t *testing.T, n *kvnode.Node, ca string) *rest.Client {
 	return client
 }
 
-// nodeCertificate returns a certificate for loopback from a new authority.
+// nodeCertificate returns a certificate for loopback from a new CA.
 func nodeCertificate(t *testing.T) kvnode.TLSFiles {
 	t.Helper()
-	authority, err := certs.NewCA("test", time.Now().Add(48*time.Hour))
+	ca, err := certs.NewCA("test", time.Now().Add(48*time.Hour))
 	require.NoError(t, err)
-	pair, err := authority.Node("node", []string{"127.0.0.1", "localhost"}, time.Now().Add(24*time.Hour))
+	pair, err := ca.Node("node", []string{"127.0.0.1", "localhost"}, time.Now().Add(24*time.Hour))
 	require.NoError(t, err)
-	return kvnode.TLSFiles{Cert: fileWith(t, string(pair.Cert)), Key: fileWith(t, string(pair.Key)), CA: fileWith(t, string(authority.Cert))}
+	return kvnode.TLSFiles{Cert: fileWith(t, string(pair.Cert)), Key: fileWith(t, string(pair.Key)), CA: fileWith(t, string(ca.Cert))}
 }
 
-// awaitStatus returns the first status of a node of which something holds.
+// awaitStatus returns the node's first status that satisfies a condition.
 func awaitStatus(t *testing.T, n *kvnode.Node, holds func(kvnode.Status) bool) (s kvnode.Status) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		var err error
 		s, err = n.Status(t.Context())
 		return err == nil && holds(s)
-	}, patience, 20*time.Millisecond)
+	}, testTimeout, 20*time.Millisecond)
 	return s
 }
 
 func isReady(s kvnode.Status) bool { return s.Ready }
 
-func TestARequestIsPassedOnOverHTTPSWithTheCredentialsOfItsClient(t *testing.T) {
+func TestRequestIsForwardedOverHTTPSWithTheCredentialsOfItsClient(t *testing.T) {
 	t.Parallel()
-	ctx := patient(t)
+	ctx := testContext(t)
 	root, reader, stranger := newTokenUser("root", "admin"), newTokenUser("reader", "read"), newTokenUser("stranger", "read")
 	cfg, registry := local("a"), prometheus.NewRegistry()
 	cfg.TLS, cfg.UsersFile, cfg.Metrics = nodeCertificate(t), fileWith(t, usersText(root, reader)), registry
-	cfg.RouteTLS, cfg.StaleAfter = cfg.TLS, patience
+	cfg.RouteTLS, cfg.StaleAfter = cfg.TLS, testTimeout
 	a := open(t, cfg)
 	_, err := a.CreateTable(ctx, "t", kvnode.TableOptions{})
 	require.NoError(t, err)
@@ -102,10 +102,10 @@ func TestARequestIsPassedOnOverHTTPSWithTheCredentialsOfItsClient(t *testing.T) 
 	_, err = a.Put(ctx, "t", []kvnode.KV{{Key: "k", Value: []byte("v")}, {Key: "large", Value: large}})
 	require.NoError(t, err)
 
-	cfg.Name, cfg.Join, cfg.Metrics, cfg.ReadyWait = "b", []string{a.RouteAddr()}, nil, patience
+	cfg.Name, cfg.Join, cfg.Metrics, cfg.ReadyWait = "b", []string{a.RouteAddr()}, nil, testTimeout
 	cfg.UsersFile = fileWith(t, usersText(root, reader, stranger))
 	cfg.WrapBus = func(c bus.Config) bus.Config {
-		c.OnPart = func(string, int) { <-ctx.Done() } // the large value never arrives, so b does not get ready
+		c.OnPart = func(string, int) { <-ctx.Done() } // the large value never arrives, so b does not become ready
 		return c
 	}
 	b := open(t, cfg)
@@ -118,7 +118,7 @@ func TestARequestIsPassedOnOverHTTPSWithTheCredentialsOfItsClient(t *testing.T) 
 	require.Eventually(t, func() bool {
 		addr, _ := b.ReadyPeer()
 		return addr == "https://"+a.HTTPAddr()
-	}, patience, 10*time.Millisecond)
+	}, testTimeout, 10*time.Millisecond)
 
 	e, err := reader.at(t, b, cfg.TLS.CA).Get(ctx, "t", "k")
 	require.NoError(t, err)
@@ -132,18 +132,18 @@ func TestARequestIsPassedOnOverHTTPSWithTheCredentialsOfItsClient(t *testing.T) 
 	require.InDelta(t, time.Now().Add(24*time.Hour).Unix(), valueOf(atA["kvnode_certificate_expiry_timestamp_seconds"], "route"), 3600)
 }
 
-func TestANodeWhoseSecretDoesNotFitDoesNotStart(t *testing.T) {
+func TestNodeWithTheWrongSecretDoesNotStart(t *testing.T) {
 	t.Parallel()
 	secret, cfg := rand.Text(), local("a")
 	cfg.ClusterSecretFile = fileWith(t, secret)
 	a := open(t, cfg)
-	cfg.Name, cfg.Join, cfg.ReadyWait = "b", []string{a.RouteAddr()}, patience
+	cfg.Name, cfg.Join, cfg.ReadyWait = "b", []string{a.RouteAddr()}, testTimeout
 	for _, cfg.ClusterSecretFile = range []string{"", fileWith(t, rand.Text())} {
-		_, err := kvnode.Open(patient(t), cfg)
+		_, err := kvnode.Open(testContext(t), cfg)
 		require.ErrorIs(t, err, bus.ErrTLS)
 	}
 	cfg.ClusterSecretFile = secret
-	_, err := kvnode.Open(patient(t), cfg)
+	_, err := kvnode.Open(testContext(t), cfg)
 	require.ErrorIs(t, err, os.ErrNotExist)
 	require.NotContains(t, err.Error(), secret)
 
@@ -158,24 +158,24 @@ func TestANodeShowsItsCertificateToAnExternalNATS(t *testing.T) {
 	require.NoError(t, err)
 	cfg := local("a")
 	cfg.NATSURL = startNATS(t, &server.Options{
-		Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true, TLSConfig: mutual, TLSVerify: true, TLSTimeout: patience.Seconds(),
+		Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true, TLSConfig: mutual, TLSVerify: true, TLSTimeout: testTimeout.Seconds(),
 	}).ClientURL()
 	cfg.NATSTLS, cfg.ReadyWait = kvnode.TLSFiles{CA: files.CA}, time.Millisecond
-	_, err = kvnode.Open(patient(t), cfg)
+	_, err = kvnode.Open(testContext(t), cfg)
 	require.Error(t, err)
 	cfg.NATSTLS = files
 	require.Equal(t, "tls", awaitStatus(t, open(t, cfg), isReady).Routes)
 }
 
-func TestBrokenUsersMeanNoStart(t *testing.T) {
+func TestInvalidUsersFilePreventsTheStart(t *testing.T) {
 	t.Parallel()
 	cfg := local("a")
 	cfg.UsersFile = fileWith(t, usersText(newTokenUser("reader", "read")))
-	_, err := kvnode.Open(patient(t), cfg)
+	_, err := kvnode.Open(testContext(t), cfg)
 	require.ErrorContains(t, err, "admin")
 }
 
-func TestASecretInPlaceOfItsPathIsNotRepeated(t *testing.T) {
+func TestSecretGivenInPlaceOfItsPathIsNotEchoed(t *testing.T) {
 	t.Parallel()
 	cfg := local("a")
 	cfg.NATSURL, cfg.ClusterSecretFile = "nats://127.0.0.1:1", "hunter2"
@@ -188,23 +188,23 @@ func TestAClientsCertificateIsNotTakenForTheServers(t *testing.T) {
 	cfg := local("a")
 	cfg.TLS = nodeCertificate(t)
 	n := open(t, cfg)
-	authority, err := certs.NewCA("other", time.Now().Add(48*time.Hour))
+	ca, err := certs.NewCA("other", time.Now().Add(48*time.Hour))
 	require.NoError(t, err)
-	pair, err := authority.Client("anna", time.Now().Add(time.Hour))
+	pair, err := ca.Client("anna", time.Now().Add(time.Hour))
 	require.NoError(t, err)
 	overwrite(t, cfg.TLS.Cert, string(pair.Cert))
 	overwrite(t, cfg.TLS.Key, string(pair.Key))
-	_, err = n.Reload(patient(t), cfg)
+	_, err = n.Reload(testContext(t), cfg)
 	require.ErrorContains(t, err, "serverAuth")
-	_, err = tokenUser{}.at(t, n, cfg.TLS.CA).Status(patient(t))
+	_, err = tokenUser{}.at(t, n, cfg.TLS.CA).Status(testContext(t))
 	require.NoError(t, err)
-	_, err = kvnode.Open(patient(t), cfg)
+	_, err = kvnode.Open(testContext(t), cfg)
 	require.ErrorContains(t, err, "serverAuth")
 }
 
 func TestAUserChoosesOnlyAmongHandlersThatItMaySee(t *testing.T) {
 	t.Parallel()
-	ctx, cfg, user := patient(t), local("a"), newTokenUser("anna", "admin")
+	ctx, cfg, user := testContext(t), local("a"), newTokenUser("anna", "admin")
 	user.line = strings.Replace(user.line, "'*'", "'w*', '[0-9a-f]*'", 1)
 	cfg.UsersFile = fileWith(t, usersText(newTokenUser("root", "admin"), user))
 	n := open(t, cfg)
@@ -232,5 +232,5 @@ func TestAUserChoosesOnlyAmongHandlersThatItMaySee(t *testing.T) {
 	require.NoError(t, err)
 	require.Nil(t, named.Active, "a table's name is not taken for a hash")
 	require.NoError(t, errOf(n.Activate(ctx, "w3", "payroll")))
-	require.NoError(t, errOf(anna.Activate(ctx, "w1", "payroll")), "it judges one of her tables now")
+	require.NoError(t, errOf(anna.Activate(ctx, "w1", "payroll")), "it is the handler of one of her tables now")
 }

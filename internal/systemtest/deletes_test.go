@@ -10,10 +10,10 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// TestModuleSeesADeleteBesideAValueAndLetsEitherWin follows the flag from a client's delete through a module to what clients see.
+// This test follows the deleted flag from a client's delete through a module back to the client.
 func TestModuleSeesADeleteBesideAValueAndLetsEitherWin(t *testing.T) {
 	n := open(t, local("a"))
-	ctx := patient(t)
+	ctx := testContext(t)
 	_, err := n.CreateTable(ctx, "t", kvnode.TableOptions{Deletes: kvnode.VisibleDeletes})
 	require.NoError(t, err)
 	_, err = n.InstallPlugin(ctx, "t", plugintest.Module(t, "deletes"), kvnode.Limits{})

@@ -21,7 +21,7 @@ import (
 	"github.com/kvnode/kvnode/plugins/examples"
 )
 
-// setFileLimit bounds the files that this process writes, as a disk without room does.
+// setFileLimit limits the size of the files that this process writes, to simulate a full disk.
 func setFileLimit(bytes uint64) error {
 	signal.Ignore(syscall.SIGXFSZ)
 	var limit syscall.Rlimit
@@ -35,8 +35,8 @@ func setFileLimit(bytes uint64) error {
 // dataDir is the data directory of a child process.
 func dataDir() string { return os.Getenv("KVNODE_TEST_DATA") }
 
-// beFullAtStart opens a node on a disk without room, and expects to be told.
-func beFullAtStart() error {
+// runFullAtStart opens a node on a full disk, and expects ErrDataDir.
+func runFullAtStart() error {
 	if err := setFileLimit(0); err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func beFullAtStart() error {
 	return nil
 }
 
-// errorsSeen keeps the errors that a node reports.
+// errorsSeen collects the errors in a node's events.
 type errorsSeen struct {
 	mu   sync.Mutex
 	seen []error
@@ -74,10 +74,10 @@ func (e *errorsSeen) has(target error) bool {
 	return false
 }
 
-// beFullAtRunTime opens a node, lets its disk run full and its directory go, and expects it to say so, to serve on, also after restarts, and to write
-// again once there is room.
-func beFullAtRunTime() error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+// runFullAtRunTime opens a node, fills its disk, and then takes its directory away. The node must
+// report that, keep serving across restarts in place, and write again once there is room.
+func runFullAtRunTime() error {
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	var reported errorsSeen
 	cfg := local("a")
@@ -137,15 +137,15 @@ func restarts(ctx context.Context, n *kvnode.Node) int {
 	return s.Restarts
 }
 
-// until waits until something is so.
-func until(ctx context.Context, what string, so func() bool) error {
+// until waits until a condition is true.
+func until(ctx context.Context, what string, condition func() bool) error {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for !so() {
+	for !condition() {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("waited in vain: %s", what)
+			return fmt.Errorf("timed out waiting until %s", what)
 		}
 	}
 	return nil
@@ -160,7 +160,7 @@ func createWithTrap(ctx context.Context, n *kvnode.Node, table string) error {
 	return err
 }
 
-// conflictOnTrap makes a conflict in such a table.
+// conflictOnTrap creates a conflict in such a table.
 func conflictOnTrap(ctx context.Context, n *kvnode.Node, table string) error {
 	before, err := n.Get(ctx, table, "poison")
 	if !errors.Is(err, engine.ErrNotFound) {
@@ -175,13 +175,13 @@ func conflictOnTrap(ctx context.Context, n *kvnode.Node, table string) error {
 	return nil
 }
 
-func TestDataDirectoryWithoutRoomIsSaidAtStart(t *testing.T) {
-	said, err := childCommand(t, "full at start", "KVNODE_TEST_DATA="+t.TempDir()).CombinedOutput()
-	require.NoError(t, err, "%s", said)
+func TestFullDataDirectoryIsReportedAtStart(t *testing.T) {
+	logged, err := childCommand(t, "full at start", "KVNODE_TEST_DATA="+t.TempDir()).CombinedOutput()
+	require.NoError(t, err, "%s", logged)
 }
 
-func TestNodeServesOnWhenItsDiskRunsFullAndWritesAgainWhenThereIsRoom(t *testing.T) {
+func TestNodeKeepsServingWhenItsDiskFillsAndWritesAgainWhenThereIsRoom(t *testing.T) {
 	t.Parallel()
-	said, err := childCommand(t, "full at run time", "KVNODE_TEST_DATA="+t.TempDir()).CombinedOutput()
-	require.NoError(t, err, "%s", said)
+	logged, err := childCommand(t, "full at run time", "KVNODE_TEST_DATA="+t.TempDir()).CombinedOutput()
+	require.NoError(t, err, "%s", logged)
 }

@@ -22,9 +22,9 @@ func awaitOtherUsers(t *testing.T, n *kvnode.Node, want map[string]kv.UsersMisma
 func TestMembersWithOtherUsersAreNamed(t *testing.T) {
 	t.Parallel()
 	users, registry := usersText(newTokenUser("root", "admin")), prometheus.NewRegistry()
-	logger, said := captureLog()
+	logger, logged := captureLog()
 	cfgA, cfgB, cfgC := local("a"), local("b"), local("c")
-	cfgA.UsersFile, cfgA.Logger, cfgA.Metrics, cfgA.StaleAfter = fileWith(t, users), logger, registry, patience
+	cfgA.UsersFile, cfgA.Logger, cfgA.Metrics, cfgA.StaleAfter = fileWith(t, users), logger, registry, testTimeout
 	a := open(t, cfgA)
 	cfgB.UsersFile = fileWith(t, users+newTokenUser("reader", "read").line)
 	cfgB.Join, cfgC.Join = []string{a.RouteAddr()}, []string{a.RouteAddr()}
@@ -34,33 +34,34 @@ func TestMembersWithOtherUsersAreNamed(t *testing.T) {
 	awaitOtherUsers(t, c, map[string]kv.UsersMismatch{"a": kv.UsersDifferent, "b": kv.UsersDifferent})
 	require.InDelta(t, 2, valueOf(gather(t, registry)["kvnode_members_with_other_users"]), 0)
 	overwrite(t, cfgB.UsersFile, "# the same in another layout\n"+users)
-	_, err := b.Reload(patient(t), cfgB)
+	_, err := b.Reload(testContext(t), cfgB)
 	require.NoError(t, err)
 	awaitOtherUsers(t, a, map[string]kv.UsersMismatch{"c": kv.UsersNone})
-	require.Eventually(t, func() bool { return strings.Contains(said(), "peer=c users=none") }, patience, 20*time.Millisecond)
+	require.Eventually(t, func() bool { return strings.Contains(logged(), "peer=c users=none") }, testTimeout, 20*time.Millisecond)
 }
 
-func TestAMemberThatDoesNotTellItsUsersIsNamed(t *testing.T) {
+func TestMemberThatDoesNotReportItsUsersIsNamed(t *testing.T) {
 	t.Parallel()
 	cfg := local("silent")
-	cfg.NATSURL = externalNATS(t) // there a node without users has no port for them, like one of an earlier release
+	// Here a node without users does not take part in the check, like one of an earlier release.
+	cfg.NATSURL = externalNATS(t)
 	open(t, cfg)
 	cfg.Name, cfg.UsersFile = "a", fileWith(t, usersText(newTokenUser("root", "admin")))
 	awaitOtherUsers(t, open(t, cfg), map[string]kv.UsersMismatch{"silent": kv.UsersUnknown})
 }
 
-func TestTheBytesInWhichANodeTellsItsUsers(t *testing.T) {
+func TestWireFormatOfTheUserCheck(t *testing.T) {
 	t.Parallel()
 	cfg := local("a")
 	cfg.NATSURL, cfg.UsersFile = externalNATS(t), fileWith(t, usersText(newTokenUser("root", "admin")))
-	other, err := bus.Open(patient(t), bus.Config{ID: "other", Cluster: cfg.Cluster, URL: cfg.NATSURL})
+	other, err := bus.Open(testContext(t), bus.Config{ID: "other", Cluster: cfg.Cluster, URL: cfg.NATSURL})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, other.Close()) }()
 	port, err := other.Port("users")
 	require.NoError(t, err)
 	var heard lockedBuffer
 	port.Listen(func(_ string, _ int, payload []byte) { _, _ = heard.Write([]byte("<" + string(payload) + ">")) })
-	status, err := open(t, cfg).Status(patient(t))
+	status, err := open(t, cfg).Status(testContext(t))
 	require.NoError(t, err)
 	require.NotEmpty(t, status.Users)
 	for _, payload := range []string{"\x01", "\x02?later", "\x01?" + strings.Repeat("0", 200), "\x01?0123456789abcdef"} {
@@ -70,7 +71,7 @@ func TestTheBytesInWhichANodeTellsItsUsers(t *testing.T) {
 	require.Eventually(t, func() bool {
 		_, later, _ := strings.Cut(heard.String(), answer)
 		return strings.Contains(later, question)
-	}, patience, 20*time.Millisecond)
+	}, testTimeout, 20*time.Millisecond)
 	require.Equal(t, 1, strings.Count(heard.String(), answer), "only the last payload is a question")
 }
 
@@ -104,13 +105,13 @@ func TestANodeThatIsOpenBeyondLoopbackSaysSo(t *testing.T) {
 		{"0.0.0.0:0", "127.0.0.1:0", users, false},
 		{"-", "0.0.0.0:0", "", true},
 	} {
-		logger, said := captureLog()
+		logger, logged := captureLog()
 		registry := prometheus.NewRegistry()
 		n := open(t, kvnode.Config{Name: "a", HTTP: c.http, Route: c.route, UsersFile: c.users, Logger: logger, Metrics: registry})
 		require.Equal(t, c.exposed, awaitStatus(t, n, isReady).Exposed, c)
 		require.Equal(t, c.exposed, valueOf(gather(t, registry)["kvnode_exposed"]) == 1, c)
-		require.Equal(t, c.exposed, strings.Contains(said(), "whoever reaches this address"), c)
-		require.Equal(t, c.users != "", strings.Contains(said(), "travel in the clear"), c)
-		require.NoError(t, n.Close(patient(t)))
+		require.Equal(t, c.exposed, strings.Contains(logged(), "whoever reaches this address"), c)
+		require.Equal(t, c.users != "", strings.Contains(logged(), "travel in the clear"), c)
+		require.NoError(t, n.Close(testContext(t)))
 	}
 }

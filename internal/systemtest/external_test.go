@@ -26,7 +26,7 @@ func TestNodeThatItsNATSRefusesIsReadyWhenItIsLetIn(t *testing.T) {
 		nodes = append(nodes, open(t, cfg))
 	}
 	require.Never(t, func() bool { return nodes[0].Ready() || nodes[1].Ready() }, time.Second, 10*time.Millisecond)
-	status, err := nodes[0].Status(patient(t))
+	status, err := nodes[0].Status(testContext(t))
 	require.NoError(t, err)
 	require.Contains(t, status.Network, "refused")
 	require.NotContains(t, status.Network, "u:p")
@@ -34,29 +34,29 @@ func TestNodeThatItsNATSRefusesIsReadyWhenItIsLetIn(t *testing.T) {
 	options.Users = []*server.User{{Username: "u", Password: "p"}}
 	require.NoError(t, s.ReloadOptions(&options))
 	for _, n := range nodes {
-		require.NoError(t, n.AwaitReady(patient(t)))
+		require.NoError(t, n.AwaitReady(testContext(t)))
 	}
-	seesTwo(t, nodes[0])
+	awaitTwoMembers(t, nodes[0])
 }
 
-func TestNodeServesOnWithoutItsExternalNATSAndMeetsTheOthersWhenItIsBack(t *testing.T) {
+func TestNodeKeepsServingWithoutItsExternalNATSAndRejoinsWhenItIsBack(t *testing.T) {
 	t.Parallel()
-	ctx := patient(t)
+	ctx := testContext(t)
 	options := server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true}
 	s := startNATS(t, &options)
 	options.Port = s.Addr().(*net.TCPAddr).Port
 	registry := prometheus.NewRegistry()
 	cfg := local("a")
 	cfg.NATSURL, cfg.Metrics = s.ClientURL(), registry
-	var said func() string
-	cfg.Logger, said = captureLog()
+	var logged func() string
+	cfg.Logger, logged = captureLog()
 	a := open(t, cfg)
 	cfg = local("b")
 	cfg.NATSURL = s.ClientURL()
 	b := open(t, cfg)
 	require.NoError(t, a.AwaitReady(ctx))
 	require.NoError(t, b.AwaitReady(ctx))
-	seesTwo(t, a)
+	awaitTwoMembers(t, a)
 	require.InDelta(t, 1, valueOf(gather(t, registry)["kvnode_network_up"]), 0)
 	_, err := a.CreateTable(ctx, "t", kvnode.TableOptions{})
 	require.NoError(t, err)
@@ -71,19 +71,19 @@ func TestNodeServesOnWithoutItsExternalNATSAndMeetsTheOthersWhenItIsBack(t *test
 	_, err = a.Put(ctx, "t", []kvnode.KV{{Key: "k", Value: []byte("alone")}}, kvnode.WithAck("local"))
 	require.NoError(t, err)
 
-	require.Eventually(t, func() bool { return strings.Contains(said(), "external NATS") }, 10*time.Second, 10*time.Millisecond)
-	require.NotContains(t, said(), "broadcast:", "it is said once, not with every heartbeat")
+	require.Eventually(t, func() bool { return strings.Contains(logged(), "external NATS") }, 10*time.Second, 10*time.Millisecond)
+	require.NotContains(t, logged(), "broadcast:", "it is logged once, not with every heartbeat")
 
 	startNATS(t, &options)
 	require.Eventually(t, func() bool {
 		e, err := b.Get(ctx, "t", "k")
 		return err == nil && string(e.Value) == "alone"
 	}, 30*time.Second, 10*time.Millisecond)
-	seesTwo(t, a)
+	awaitTwoMembers(t, a)
 }
 
-// seesTwo waits until the node is well, and connected to another.
-func seesTwo(t *testing.T, n *kvnode.Node) {
+// awaitTwoMembers waits until the node's network is healthy and it is connected to one other node.
+func awaitTwoMembers(t *testing.T, n *kvnode.Node) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		status, err := n.Status(t.Context())

@@ -14,10 +14,11 @@ import (
 	"github.com/kvnode/kvnode/plugins/examples"
 )
 
-// ignite opens three nodes on real routes, whose handler runs out of fuel on every conflict, and writes to them at all levels.
-func ignite(t *testing.T, onTrap string, events func(engine.Event)) (*kvnode.Lab, *fire.Crew) {
+// startUnderLoad opens three nodes on real routes, with a handler that runs out of fuel on every
+// conflict, and starts writing to them at all acknowledgement levels.
+func startUnderLoad(t *testing.T, onTrap string, events func(engine.Event)) (*kvnode.Lab, *fire.Crew) {
 	t.Helper()
-	ctx := patient(t)
+	ctx := testContext(t)
 	names := []string{"a", "b", "c"}
 	l, err := kvnode.OpenLab(ctx, names, func(c *kvnode.Config) { c.OnTrap, c.Events = onTrap, events })
 	require.NoError(t, err)
@@ -33,11 +34,11 @@ func ignite(t *testing.T, onTrap string, events func(engine.Event)) (*kvnode.Lab
 	return l, crew
 }
 
-// heldBy is all that a node holds: the values of each key's siblings.
-func heldBy(t *testing.T, n *kvnode.Node) map[string][]string {
+// siblingValues returns the values of each key's siblings at a node.
+func siblingValues(t *testing.T, n *kvnode.Node) map[string][]string {
 	t.Helper()
 	out := map[string][]string{}
-	for e, err := range n.Match(patient(t), "t", engine.Pattern{}) {
+	for e, err := range n.Match(testContext(t), "t", engine.Pattern{}) {
 		require.NoError(t, err)
 		for _, v := range e.Siblings {
 			out[e.Key] = append(out[e.Key], string(v.Value))
@@ -46,10 +47,10 @@ func heldBy(t *testing.T, n *kvnode.Node) map[string][]string {
 	return out
 }
 
-// equal waits until these nodes know the same.
-func equal(t *testing.T, nodes ...*kvnode.Node) {
+// awaitConverged waits until these nodes are ready and have the same data.
+func awaitConverged(t *testing.T, nodes ...*kvnode.Node) {
 	t.Helper()
-	ctx := patient(t)
+	ctx := testContext(t)
 	require.Eventually(t, func() bool {
 		digests := map[string]struct{}{}
 		for _, n := range nodes {
@@ -60,31 +61,31 @@ func equal(t *testing.T, nodes ...*kvnode.Node) {
 			digests[s.Digest] = struct{}{}
 		}
 		return len(digests) == 1
-	}, patience, 50*time.Millisecond)
+	}, testTimeout, 50*time.Millisecond)
 }
 
-func TestNodesThatRestartUnderFireLoseNoWriteOverRealRoutes(t *testing.T) {
+func TestNodesThatRestartUnderLoadLoseNoWriteOverRealRoutes(t *testing.T) {
 	var restarts atomic.Int64
-	l, crew := ignite(t, kvnode.OnTrapRestart, func(e engine.Event) {
+	l, crew := startUnderLoad(t, kvnode.OnTrapRestart, func(e engine.Event) {
 		if e.Kind == engine.EventRestart {
 			restarts.Add(1)
 		}
 	})
 	defer func() { require.NoError(t, l.Close(context.WithoutCancel(t.Context()))) }()
-	require.Eventually(t, func() bool { return restarts.Load() >= 2 }, patience, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return restarts.Load() >= 2 }, testTimeout, 10*time.Millisecond)
 	crew.Stop()
-	require.NoError(t, l.AwaitWhole(patient(t)))
+	require.NoError(t, l.AwaitWhole(testContext(t)))
 	nodes := []*kvnode.Node{l.Node("a"), l.Node("b"), l.Node("c")}
-	equal(t, nodes...)
+	awaitConverged(t, nodes...)
 	for _, n := range nodes {
-		require.Empty(t, crew.Verify(heldBy(t, n)))
+		require.Empty(t, crew.Verify(siblingValues(t, n)))
 	}
 	require.Positive(t, crew.Ledger().Counts().Reads)
 	require.LessOrEqual(t, restarts.Load(), int64(3))
 }
 
-func TestProcessThatExitsUnderFireLeavesAllThatItAcknowledged(t *testing.T) {
-	l, crew := ignite(t, kvnode.OnTrapExit, nil)
+func TestProcessThatExitsUnderLoadLosesNoAcknowledgedWrite(t *testing.T) {
+	l, crew := startUnderLoad(t, kvnode.OnTrapExit, nil)
 	exited := make(chan string, 3)
 	for _, name := range []string{"a", "b", "c"} {
 		go func() {
@@ -102,9 +103,9 @@ func TestProcessThatExitsUnderFireLeavesAllThatItAcknowledged(t *testing.T) {
 			left = append(left, l.Node(name))
 		}
 	}
-	equal(t, left...)
+	awaitConverged(t, left...)
 	for _, n := range left {
-		require.Empty(t, crew.Verify(heldBy(t, n)))
+		require.Empty(t, crew.Verify(siblingValues(t, n)))
 	}
-	require.ErrorIs(t, l.Close(patient(t)), kvnode.ErrExitOnTrap)
+	require.ErrorIs(t, l.Close(testContext(t)), kvnode.ErrExitOnTrap)
 }

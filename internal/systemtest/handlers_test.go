@@ -14,7 +14,7 @@ import (
 )
 
 func TestWhatHandlersPrintAndWhyTheyTrapIsKeptOverRestarts(t *testing.T) {
-	ctx := patient(t)
+	ctx := testContext(t)
 	n := open(t, local("a"))
 	require.NoError(t, n.AwaitReady(ctx))
 	_, err := n.CreateTable(ctx, "t", kvnode.TableOptions{})
@@ -29,10 +29,10 @@ func TestWhatHandlersPrintAndWhyTheyTrapIsKeptOverRestarts(t *testing.T) {
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	forkAt(ctx, t, n, "l") // it logs a warning
+	forkAt(ctx, t, n, "l") // for this key the module logs a warning
 	_, err = n.Get(ctx, "t", "l")
 	require.NoError(t, err)
-	forkAt(ctx, t, n, "E") // it logs an error, and traps
+	forkAt(ctx, t, n, "E") // for this key it logs an error and traps
 	var lines []kvnode.LogLine
 	for line, err := range n.HandlerLog(ctx, "t", true) {
 		require.NoError(t, err)
@@ -49,7 +49,7 @@ func TestWhatHandlersPrintAndWhyTheyTrapIsKeptOverRestarts(t *testing.T) {
 	require.Eventually(t, func() bool {
 		s, err := n.Status(ctx)
 		return err == nil && s.Restarts == 1 && s.Ready
-	}, patience, 10*time.Millisecond)
+	}, testTimeout, 10*time.Millisecond)
 	seen := false
 	kept, err := client.HandlerLog(ctx, plugin.SHA256[:8], false)
 	require.NoError(t, err)
@@ -74,7 +74,7 @@ func forkAt(ctx context.Context, t *testing.T, n *kvnode.Node, key string) {
 }
 
 func TestAFileIsReplayedAsANodeWould(t *testing.T) {
-	ctx := patient(t)
+	ctx := testContext(t)
 	n := open(t, local("a"))
 	require.NoError(t, n.AwaitReady(ctx))
 	_, err := n.CreateTable(ctx, "t", kvnode.TableOptions{Handler: "lww"})
@@ -86,7 +86,7 @@ func TestAFileIsReplayedAsANodeWould(t *testing.T) {
 	require.NoError(t, err)
 	want, err := n.Replay(ctx, kvnode.ReplayQuery{Table: "t"})
 	require.NoError(t, err)
-	require.False(t, want[0].Changed, "the handler in force has judged it")
+	require.False(t, want[0].Changed, "the active handler has resolved it")
 
 	module, err := os.ReadFile(inRepo("testdata/modules/echo.wasm"))
 	require.NoError(t, err)

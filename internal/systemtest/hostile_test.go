@@ -18,16 +18,17 @@ import (
 )
 
 const (
-	// hostileBytes is the size up to which hostile modules are installed in these tests.
+	// hostileBytes is the size of the largest hostile module that these tests install.
 	hostileBytes = 8 << 10
-	// leftBytes is what may stay in the heap of a node that has run them all.
+	// leftBytes is how much the heap of a node may have grown after it has run them all.
 	leftBytes = 32 << 20
-	// writtenKeys is how many keys are written meanwhile, again and again.
+	// writtenKeys is the number of keys that are overwritten continuously meanwhile.
 	writtenKeys = 1000
 )
 
-// acknowledged writes 0, 1 and so on to the keys of a table in turn until stop is closed, each until it is acknowledged, and returns how many were.
-func acknowledged(n *kvnode.Node, table string, stop <-chan struct{}) (count int, err error) {
+// writeUntilStopped writes 0, 1 and so on to the keys of a table in turn, retrying each write until
+// it is acknowledged. It returns the number of writes.
+func writeUntilStopped(n *kvnode.Node, table string, stop <-chan struct{}) (count int, err error) {
 	for {
 		select {
 		case <-stop:
@@ -44,10 +45,11 @@ func acknowledged(n *kvnode.Node, table string, stop <-chan struct{}) (count int
 	}
 }
 
-// suffer installs a hostile module for the table named like it and has it judge a conflict, by a read.
-func suffer(t *testing.T, n *kvnode.Node, name string, m hostile.Module) error {
+// runHostile installs a hostile module as the handler of a new table, and makes it run by reading a
+// conflict.
+func runHostile(t *testing.T, n *kvnode.Node, name string, m hostile.Module) error {
 	t.Helper()
-	ctx := patient(t)
+	ctx := testContext(t)
 	if _, err := n.CreateTable(ctx, name, kvnode.TableOptions{}); err != nil {
 		return err
 	}
@@ -81,27 +83,27 @@ func TestHostileHandlersOfOneTableHarmNoOther(t *testing.T) {
 	cfg := local("a")
 	cfg.LateBytes = 1 << 20 // so that the heap does not depend on how many values the writer replaces
 	n := open(t, cfg)
-	ctx := patient(t)
+	ctx := testContext(t)
 	_, err := n.CreateTable(ctx, "other", kvnode.TableOptions{})
 	require.NoError(t, err)
-	before := reachable()
+	before := liveHeapBytes()
 
 	stop := make(chan struct{})
 	var writer sync.WaitGroup
 	var writes int
 	var writeErr error
-	writer.Go(func() { writes, writeErr = acknowledged(n, "other", stop) })
+	writer.Go(func() { writes, writeErr = writeUntilStopped(n, "other", stop) })
 	for i, m := range hostile.Modules() {
 		if len(m.Code) > hostileBytes {
 			continue
 		}
-		err := suffer(t, n, "victim"+strconv.Itoa(i), m)
-		for try := 0; try < 20 && isRestarting(err); try++ { // the merger has met a trap before the reader
+		err := runHostile(t, n, "victim"+strconv.Itoa(i), m)
+		for try := 0; try < 20 && isRestarting(err); try++ { // the merger ran into the trap before the reader did
 			require.Eventually(t, func() bool {
 				_, err := n.Get(ctx, "other", "0")
 				return !isRestarting(err)
 			}, time.Minute, 10*time.Millisecond)
-			err = suffer(t, n, "victim"+strconv.Itoa(i)+"-"+strconv.Itoa(try), m)
+			err = runHostile(t, n, "victim"+strconv.Itoa(i)+"-"+strconv.Itoa(try), m)
 		}
 		require.NoError(t, err, m.Name)
 	}
@@ -114,13 +116,13 @@ func TestHostileHandlersOfOneTableHarmNoOther(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, strconv.Itoa(i), string(e.Value), "the last write that was acknowledged")
 	}
-	left := reachable() - before
+	left := liveHeapBytes() - before
 	t.Logf("%d writes beside; %d KiB left", writes, left>>10)
 	require.Less(t, left, leftBytes)
 }
 
-// reachable is the heap after a collection.
-func reachable() int {
+// liveHeapBytes returns the size of the heap after garbage collection.
+func liveHeapBytes() int {
 	runtime.GC()
 	runtime.GC() // the first one runs finalizers
 	var m runtime.MemStats
@@ -128,8 +130,10 @@ func reachable() int {
 	return int(m.HeapAlloc)
 }
 
-// BenchmarkOtherTablesBesideHostileHandlers writes and reads one table, by turns alone and while another one's handler runs for ever, takes all memory or
-// keeps the compiler busy. Of each the best of the turns counts, so that other load on the machine does not. It takes ten seconds a case: -benchtime 1x.
+// BenchmarkOtherTablesBesideHostileHandlers writes and reads one table, alternately alone and while
+// the handler of another table loops, takes all its memory or keeps the compiler busy. It reports
+// the best round of each, to exclude other load on the machine. Each case takes ten seconds: use
+// -benchtime 1x.
 func BenchmarkOtherTablesBesideHostileHandlers(b *testing.B) {
 	modules := map[string][]byte{}
 	for _, m := range hostile.Modules() {
@@ -141,10 +145,10 @@ func BenchmarkOtherTablesBesideHostileHandlers(b *testing.B) {
 		each time.Duration
 	}{
 		{"nothing", func(*testing.B, *kvnode.Node, int) {}, time.Second},
-		{"an endless loop each second", judging(modules["endless loop"]), time.Second},
-		{"ten endless loops each second", judging(modules["endless loop"]), time.Second / 10},
+		{"an endless loop each second", resolving(modules["endless loop"]), time.Second},
+		{"ten endless loops each second", resolving(modules["endless loop"]), time.Second / 10},
 		{"long loops at all processors", flooding(modules["long loop"]), time.Microsecond},
-		{"all memory ten times each second", judging(modules["all memory, written to"]), time.Second / 10},
+		{"all memory ten times each second", resolving(modules["all memory, written to"]), time.Second / 10},
 		{"compilations without end", compiling(modules["6,500 branches"]), time.Microsecond},
 	} {
 		b.Run(c.name, func(b *testing.B) {
@@ -173,7 +177,7 @@ func BenchmarkOtherTablesBesideHostileHandlers(b *testing.B) {
 	}
 }
 
-// repeat does something every so often, or without a pause where it takes longer, until the context ends.
+// repeat calls a function at an interval, or back to back if it takes longer, until ctx is done.
 func repeat(ctx context.Context, each time.Duration, do func()) {
 	tick := time.NewTicker(each)
 	defer tick.Stop()
@@ -187,8 +191,8 @@ func repeat(ctx context.Context, each time.Duration, do func()) {
 	}
 }
 
-// judging has a module judge one conflict after the other.
-func judging(module []byte) func(*testing.B, *kvnode.Node, int) {
+// resolving returns a load that runs a module on one new conflict for each call.
+func resolving(module []byte) func(*testing.B, *kvnode.Node, int) {
 	return func(b *testing.B, n *kvnode.Node, i int) {
 		b.Helper()
 		if i == 0 {
@@ -206,24 +210,26 @@ func judging(module []byte) func(*testing.B, *kvnode.Node, int) {
 	}
 }
 
-// flooding has a module judge a conflict at each processor, and one more.
+// flooding returns a load that runs a module on one more conflict at a time than there are
+// processors.
 func flooding(module []byte) func(*testing.B, *kvnode.Node, int) {
-	judge := judging(module)
+	resolve := resolving(module)
 	return func(b *testing.B, n *kvnode.Node, i int) {
 		b.Helper()
 		many := runtime.GOMAXPROCS(0) + 1
 		if i == 0 {
-			judge(b, n, 0)
+			resolve(b, n, 0)
 		}
 		var readers sync.WaitGroup
 		for r := range many {
-			readers.Go(func() { judge(b, n, i*many+r+1) })
+			readers.Go(func() { resolve(b, n, i*many+r+1) })
 		}
 		readers.Wait()
 	}
 }
 
-// compiling installs one module after the other, whose bytes differ in a custom section that means nothing.
+// compiling returns a load that installs a new module for each call. The modules differ only in a
+// meaningless custom section.
 func compiling(module []byte) func(*testing.B, *kvnode.Node, int) {
 	return func(b *testing.B, n *kvnode.Node, i int) {
 		b.Helper()
@@ -239,13 +245,13 @@ const (
 	benchInterval = 500 * time.Microsecond
 )
 
-// figures are how long a write and a read took together.
+// figures summarize the latency of a write followed by a read.
 type figures struct{ p50, p99, longest time.Duration }
 
-// unmeasured is worse than anything that is measured.
+// unmeasured returns figures that are worse than any measurement.
 func unmeasured() figures { return figures{time.Hour, time.Hour, time.Hour} }
 
-// best takes the better ones.
+// best returns the minimum of each figure.
 func (f figures) best(g figures) figures {
 	return figures{min(f.p50, g.p50), min(f.p99, g.p99), min(f.longest, g.longest)}
 }
@@ -257,7 +263,7 @@ func (f figures) report(b *testing.B, when string) {
 	b.ReportMetric(float64(f.longest.Microseconds()), "longest-"+when+"-µs")
 }
 
-// latencies writes and reads a key every so often.
+// latencies writes and reads a key at a fixed interval.
 func latencies(b *testing.B, n *kvnode.Node) figures {
 	b.Helper()
 	var all []time.Duration
@@ -281,7 +287,7 @@ func latencies(b *testing.B, n *kvnode.Node) figures {
 	return figures{all[len(all)/2], all[len(all)*99/100], all[len(all)-1]}
 }
 
-// unlessRestarting does something, again while the node restarts for a trap.
+// unlessRestarting retries a call while the node is restarting after a trap.
 func unlessRestarting(b *testing.B, do func() error) {
 	b.Helper()
 	err := do()

@@ -11,8 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// BenchmarkStrongHotKey alternates between clients that put their own keys and clients that all increment
-// one key, and reports the ratio of the two rates. Any error, and any sum that is not exact, fails it.
+// BenchmarkStrongHotKey alternates between clients that put their own keys and clients that all
+// increment one key, and reports the ratio of the two rates. Any error, and any sum that is not
+// exact, fails it.
 func BenchmarkStrongHotKey(b *testing.B) {
 	for _, load := range []struct{ clients, nodes int }{{1, 1}, {64, 1}, {64, 3}, {256, 3}} {
 		b.Run(fmt.Sprintf("clients=%d/nodes=%d", load.clients, load.nodes), func(b *testing.B) {
@@ -35,13 +36,13 @@ func BenchmarkStrongHotKey(b *testing.B) {
 	}
 }
 
-// throughput adds up calls and the time that they took.
+// throughput accumulates calls and the time that they took.
 type throughput struct {
 	calls atomic.Int64
 	took  time.Duration
 }
 
-// measure lets each client call again and again for half a second, with the default timeout.
+// measure lets each client call in a loop for half a second, with the default timeout.
 func (t *throughput) measure(b *testing.B, clients int, call func(ctx context.Context, client int) error) {
 	b.Helper()
 	ctx, began := b.Context(), time.Now()

@@ -14,8 +14,8 @@ import (
 func TestJoinThatNamesTheHTTPAddressOfANodeIsRefusedAndSaysSo(t *testing.T) {
 	a := open(t, local("a"))
 	cfg := local("b")
-	cfg.Join, cfg.ReadyWait = []string{a.HTTPAddr()}, patience
-	_, err := kvnode.Open(patient(t), cfg)
+	cfg.Join, cfg.ReadyWait = []string{a.HTTPAddr()}, testTimeout
+	_, err := kvnode.Open(testContext(t), cfg)
 	require.ErrorIs(t, err, bus.ErrHTTP)
 	require.ErrorContains(t, err, "'kvnode cluster members --addr "+a.HTTPAddr()+"' shows")
 }
@@ -25,15 +25,16 @@ func TestHTTPAddressAmongTheJoinAddressesStopsNoNode(t *testing.T) {
 	a := open(t, local("a"))
 	cfg := local("b")
 	cfg.Join, cfg.ReadyWait = []string{a.HTTPAddr(), "127.0.0.1:1"}, 4*time.Second
-	log, said := captureLog()
+	log, logged := captureLog()
 	cfg.Logger = log
-	require.NoError(t, open(t, cfg).AwaitReady(patient(t)))
-	require.Contains(t, said(), "it speaks HTTP")
+	require.NoError(t, open(t, cfg).AwaitReady(testContext(t)))
+	require.Contains(t, logged(), "it speaks HTTP")
 }
 
-// TestNodeThatRestartsOutlivesAStrangerAtItsJoinAddress has another cluster take the address while the node runs: it has the only copy of its data.
-func TestNodeThatRestartsOutlivesAStrangerAtItsJoinAddress(t *testing.T) {
-	ctx := patient(t)
+// Another cluster takes the join address while the node runs. The restart must not fail on that,
+// because the node has the only copy of its data.
+func TestRestartSucceedsThoughAnotherClusterHasTakenTheJoinAddress(t *testing.T) {
+	ctx := testContext(t)
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	addr := l.Addr().String()
@@ -49,13 +50,14 @@ func TestNodeThatRestartsOutlivesAStrangerAtItsJoinAddress(t *testing.T) {
 	require.Eventually(t, func() bool {
 		s, err := n.Status(ctx)
 		return err == nil && s.Restarts == 1 && s.Ready
-	}, patience, 10*time.Millisecond)
+	}, testTimeout, 10*time.Millisecond)
 }
 
-// TestFirstNodeThatStartsAgainIsReadyOnceItHasEverything is about restarts in turn: whoever is told that the first node is ready stops the next one.
+// This matters for rolling restarts: as soon as the first node reports ready, the operator stops
+// the next.
 func TestFirstNodeThatStartsAgainIsReadyOnceItHasEverything(t *testing.T) {
 	t.Parallel()
-	ctx := patient(t)
+	ctx := testContext(t)
 	first := local("a")
 	first.AwaitOthers, first.ReadyWait = true, 100*time.Millisecond
 	a, err := kvnode.Open(ctx, first)
@@ -70,7 +72,7 @@ func TestFirstNodeThatStartsAgainIsReadyOnceItHasEverything(t *testing.T) {
 	_, err = b.Put(ctx, "t", []kvnode.KV{{Key: "k", Value: []byte("precious")}})
 	require.NoError(t, err)
 
-	first.Route, first.ReadyWait = a.RouteAddr(), patience
+	first.Route, first.ReadyWait = a.RouteAddr(), testTimeout
 	require.NoError(t, a.Close(ctx))
 	a = open(t, first)
 	require.NoError(t, a.AwaitReady(ctx))

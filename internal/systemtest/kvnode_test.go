@@ -24,37 +24,38 @@ import (
 
 func TestMain(m *testing.M) {
 	if kind := os.Getenv(childVariable); kind != "" {
-		os.Exit(beChild(kind))
+		os.Exit(runChild(kind))
 	}
-	waitTogether()
+	raiseParallelism()
 	goleak.VerifyTestMain(m)
 }
 
-// waitTogether lets more parallel tests run at a time than there are processors, unless the command line says otherwise: they wait for timeouts more than they compute.
-func waitTogether() {
+// raiseParallelism runs more tests at a time than there are processors, because they mostly wait
+// for timeouts. The command line can override it.
+func raiseParallelism() {
 	if err := flag.Set("test.parallel", "6"); err != nil {
 		panic(err)
 	}
 }
 
-// patience bounds what a test waits for; it is no measure of speed.
-const patience = 2 * time.Minute
+// testTimeout bounds every wait of a test. It is not a measure of speed.
+const testTimeout = 2 * time.Minute
 
-func patient(t *testing.T) context.Context {
+func testContext(t *testing.T) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// local is a node's configuration on free ports.
+// local returns the configuration of a node on free ports.
 func local(name string) kvnode.Config {
 	return kvnode.Config{Name: name, HTTP: "127.0.0.1:0", Route: "127.0.0.1:0", Cluster: "test"}
 }
 
 func open(t *testing.T, cfg kvnode.Config) *kvnode.Node {
 	t.Helper()
-	n, err := kvnode.Open(patient(t), cfg)
+	n, err := kvnode.Open(testContext(t), cfg)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, n.Close(context.WithoutCancel(t.Context()))) })
 	return n
@@ -62,14 +63,14 @@ func open(t *testing.T, cfg kvnode.Config) *kvnode.Node {
 
 func lab(t *testing.T, configure func(*kvnode.Config), names ...string) *kvnode.Lab {
 	t.Helper()
-	l, err := kvnode.OpenLab(patient(t), names, configure)
+	l, err := kvnode.OpenLab(testContext(t), names, configure)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, l.Close(context.WithoutCancel(t.Context()))) })
 	return l
 }
 
 func TestNodeServesHTTPAndTheLibraryAlike(t *testing.T) {
-	ctx := patient(t)
+	ctx := testContext(t)
 	n := open(t, local("a"))
 	_, err := n.CreateTable(ctx, "carts", kvnode.TableOptions{})
 	require.NoError(t, err)
@@ -85,7 +86,7 @@ func TestNodeServesHTTPAndTheLibraryAlike(t *testing.T) {
 
 func TestRequestWaitsUntilANodeWithoutReadyPeersIsReady(t *testing.T) {
 	t.Parallel()
-	ctx := patient(t)
+	ctx := testContext(t)
 	cfg := local("a")
 	cfg.Join, cfg.ReadyWait = []string{"127.0.0.1:1"}, time.Second
 	n := open(t, cfg)
@@ -99,7 +100,7 @@ func TestRequestWaitsUntilANodeWithoutReadyPeersIsReady(t *testing.T) {
 }
 
 func TestBadModulesAreRefusedAlikeEverywhere(t *testing.T) {
-	ctx := patient(t)
+	ctx := testContext(t)
 	n := open(t, local("a"))
 	client, err := rest.NewClient(n.HTTPAddr())
 	require.NoError(t, err)
@@ -119,29 +120,29 @@ func TestBadModulesAreRefusedAlikeEverywhere(t *testing.T) {
 	require.Empty(t, plugins)
 }
 
-func TestPortInUseIsSaidAtStart(t *testing.T) {
+func TestPortInUseIsReportedAtStart(t *testing.T) {
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer func() { require.NoError(t, l.Close()) }()
 
 	cfg := local("a")
 	cfg.HTTP = l.Addr().String()
-	_, err = kvnode.Open(patient(t), cfg)
+	_, err = kvnode.Open(testContext(t), cfg)
 	require.ErrorContains(t, err, "is in use")
 	require.ErrorContains(t, err, "choose another with --http (Config.HTTP)", "both the program and its callers read it")
 	require.ErrorContains(t, err, "--http")
 
 	cfg = local("a")
 	cfg.Route = l.Addr().String()
-	_, err = kvnode.Open(patient(t), cfg)
+	_, err = kvnode.Open(testContext(t), cfg)
 	require.ErrorIs(t, err, bus.ErrAddrInUse)
 }
 
-func TestDataDirectoryThatIsAFileIsSaidAtStart(t *testing.T) {
+func TestDataDirectoryThatIsAFileIsReportedAtStart(t *testing.T) {
 	cfg := local("a")
 	cfg.DataDir = filepath.Join(t.TempDir(), "file")
 	require.NoError(t, os.WriteFile(cfg.DataDir, nil, 0o600))
-	_, err := kvnode.Open(patient(t), cfg)
+	_, err := kvnode.Open(testContext(t), cfg)
 	require.ErrorIs(t, err, kvnode.ErrDataDir)
 }
 
@@ -150,36 +151,36 @@ func TestUnreachableJoinIsWarnedOfAndTheNodeServesAlone(t *testing.T) {
 	cfg := local("a")
 	cfg.Join = []string{"127.0.0.1:1"}
 	cfg.ReadyWait = time.Second
-	log, said := captureLog()
+	log, logged := captureLog()
 	cfg.Logger = log
 	n := open(t, cfg)
-	require.NoError(t, n.AwaitReady(patient(t)))
-	require.Contains(t, said(), "none of the --join addresses answers")
-	require.Contains(t, said(), "127.0.0.1:1")
+	require.NoError(t, n.AwaitReady(testContext(t)))
+	require.Contains(t, logged(), "none of the --join addresses answers")
+	require.Contains(t, logged(), "127.0.0.1:1")
 }
 
 func TestNodeOfAnotherClusterIsRefused(t *testing.T) {
 	a := open(t, local("a"))
 	cfg := local("b")
 	cfg.Cluster, cfg.Join = "other", []string{a.RouteAddr()}
-	_, err := kvnode.Open(patient(t), cfg)
+	_, err := kvnode.Open(testContext(t), cfg)
 	require.ErrorIs(t, err, bus.ErrClusterName)
 	require.ErrorContains(t, err, "other")
 }
 
-func TestSecondLiveNodeOfANameEnds(t *testing.T) {
+func TestSecondLiveNodeWithTheSameNameStops(t *testing.T) {
 	a := open(t, local("a"))
-	require.NoError(t, a.AwaitReady(patient(t)))
+	require.NoError(t, a.AwaitReady(testContext(t)))
 	cfg := local("a")
 	cfg.Join = []string{a.RouteAddr()}
-	twin, err := kvnode.Open(patient(t), cfg)
+	twin, err := kvnode.Open(testContext(t), cfg)
 	require.NoError(t, err)
 	require.ErrorIs(t, twin.Wait(), engine.ErrNameTaken)
 	require.True(t, a.Ready())
 }
 
 func TestOneJoinAddressIsEnough(t *testing.T) {
-	ctx := patient(t)
+	ctx := testContext(t)
 	l := lab(t, nil, "a", "b", "c")
 	_, err := l.Node("c").CreateTable(ctx, "t", kvnode.TableOptions{})
 	require.NoError(t, err)
@@ -191,7 +192,7 @@ func TestOneJoinAddressIsEnough(t *testing.T) {
 }
 
 func TestNodeFindsItsClusterAgainByItsDataDirectory(t *testing.T) {
-	ctx := patient(t)
+	ctx := testContext(t)
 	a := open(t, local("a"))
 	cfg := local("b")
 	cfg.Join, cfg.DataDir = []string{a.RouteAddr()}, t.TempDir()
@@ -203,7 +204,7 @@ func TestNodeFindsItsClusterAgainByItsDataDirectory(t *testing.T) {
 	require.Eventually(t, func() bool {
 		_, err := os.Stat(filepath.Join(cfg.DataDir, "members.json"))
 		return err == nil
-	}, patience, 10*time.Millisecond)
+	}, testTimeout, 10*time.Millisecond)
 	require.NoError(t, b.Close(ctx))
 
 	cfg.Join = nil
@@ -213,10 +214,10 @@ func TestNodeFindsItsClusterAgainByItsDataDirectory(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// trapOn makes a conflict on which the active handler traps, at the lab's table t.
+// trapOn creates the table t with a handler that traps, and a conflict in it.
 func trapOn(t *testing.T, n *kvnode.Node) {
 	t.Helper()
-	ctx := patient(t)
+	ctx := testContext(t)
 	_, err := n.CreateTable(ctx, "t", kvnode.TableOptions{})
 	require.NoError(t, err)
 	_, err = n.InstallPlugin(ctx, "t", examples.Trap(), kvnode.Limits{})
@@ -232,14 +233,14 @@ func trapOn(t *testing.T, n *kvnode.Node) {
 }
 
 func TestTrapRestartsTheNodeWithItsDataOnTheSamePort(t *testing.T) {
-	ctx := patient(t)
+	ctx := testContext(t)
 	n := open(t, local("a"))
 	http, route := n.HTTPAddr(), n.RouteAddr()
 	trapOn(t, n)
 	require.Eventually(t, func() bool {
 		s, err := n.Status(ctx)
 		return err == nil && s.Restarts == 1 && s.Ready
-	}, patience, 10*time.Millisecond)
+	}, testTimeout, 10*time.Millisecond)
 	require.Equal(t, http, n.HTTPAddr())
 	require.Equal(t, route, n.RouteAddr())
 	e, err := n.Get(ctx, "t", "poison")
@@ -249,7 +250,7 @@ func TestTrapRestartsTheNodeWithItsDataOnTheSamePort(t *testing.T) {
 }
 
 func TestRestartListensWhereTheNodeListenedNotWhereOthersAreSent(t *testing.T) {
-	ctx := patient(t)
+	ctx := testContext(t)
 	cfg := local("a")
 	cfg.Advertise = "127.0.0.1:1"
 	n := open(t, cfg)
@@ -259,13 +260,13 @@ func TestRestartListensWhereTheNodeListenedNotWhereOthersAreSent(t *testing.T) {
 	require.Eventually(t, func() bool {
 		s, err := n.Status(ctx)
 		return err == nil && s.Restarts == 1 && s.Ready
-	}, patience, 10*time.Millisecond)
+	}, testTimeout, 10*time.Millisecond)
 	require.Equal(t, listens, n.ListenAddr())
 	require.Equal(t, cfg.Advertise, n.RouteAddr())
 }
 
 func TestDialLeadsRoutesThroughAProxy(t *testing.T) {
-	ctx := patient(t)
+	ctx := testContext(t)
 	links := bus.NewLinks()
 	t.Cleanup(links.Close)
 	cfg := local("a")
@@ -284,9 +285,9 @@ func TestDialLeadsRoutesThroughAProxy(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func TestTrapEndsTheNodeOnceAPeerHasEverything(t *testing.T) {
+func TestTrapStopsTheNodeOnceAPeerHasEverything(t *testing.T) {
 	t.Parallel()
-	ctx := patient(t)
+	ctx := testContext(t)
 	l, err := kvnode.OpenLab(ctx, []string{"a", "b"}, func(c *kvnode.Config) { c.OnTrap = kvnode.OnTrapExit })
 	require.NoError(t, err)
 	trapOn(t, l.Node("a"))
@@ -307,7 +308,7 @@ func TestTrapEndsTheNodeOnceAPeerHasEverything(t *testing.T) {
 }
 
 func TestExternalNATSCarriesACluster(t *testing.T) {
-	ctx := patient(t)
+	ctx := testContext(t)
 	url := externalNATS(t)
 	var nodes []*kvnode.Node
 	for _, name := range []string{"a", "b"} {
@@ -329,9 +330,9 @@ func TestExternalNATSCarriesACluster(t *testing.T) {
 
 func TestReadinessIsVisibleOverHTTP(t *testing.T) {
 	n := open(t, local("a"))
-	require.NoError(t, n.AwaitReady(patient(t)))
+	require.NoError(t, n.AwaitReady(testContext(t)))
 	for _, path := range []string{"/healthz", "/readyz"} {
-		req, err := http.NewRequestWithContext(patient(t), http.MethodGet, "http://"+n.HTTPAddr()+path, nil)
+		req, err := http.NewRequestWithContext(testContext(t), http.MethodGet, "http://"+n.HTTPAddr()+path, nil)
 		require.NoError(t, err)
 		resp, err := http.DefaultClient.Do(req)
 		require.NoError(t, err)
@@ -341,8 +342,8 @@ func TestReadinessIsVisibleOverHTTP(t *testing.T) {
 	http.DefaultClient.CloseIdleConnections()
 }
 
-func TestATableIsJudgedByTheBuiltinHandlerThatItNames(t *testing.T) {
-	ctx := patient(t)
+func TestTableUsesTheBuiltinHandlerThatItNames(t *testing.T) {
+	ctx := testContext(t)
 	n := open(t, local("a"))
 	_, err := n.CreateTable(ctx, "scores", kvnode.TableOptions{Handler: "max"})
 	require.NoError(t, err)
@@ -365,16 +366,16 @@ func TestATableIsJudgedByTheBuiltinHandlerThatItNames(t *testing.T) {
 	require.False(t, installed[0].Checked.OtherLimits)
 }
 
-func TestClientWhoTakesTooLongIsNoFailureOfANodeThatEnds(t *testing.T) {
+func TestSlowClientDoesNotMakeCloseFail(t *testing.T) {
 	t.Parallel()
 	n := open(t, local("a"))
 	body, more := io.Pipe()
-	req, err := http.NewRequestWithContext(patient(t), http.MethodPost, "http://"+n.HTTPAddr()+"/v1/restore", body)
+	req, err := http.NewRequestWithContext(testContext(t), http.MethodPost, "http://"+n.HTTPAddr()+"/v1/restore", body)
 	require.NoError(t, err)
-	req.Header.Set("Expect", "100-continue") // nothing is sent before the node reads it
+	req.Header.Set("Expect", "100-continue") // so the body is not sent until the node reads it
 	ended := make(chan error, 1)
 	go func() {
-		resp, err := (&http.Transport{ExpectContinueTimeout: patience}).RoundTrip(req)
+		resp, err := (&http.Transport{ExpectContinueTimeout: testTimeout}).RoundTrip(req)
 		if err == nil {
 			_ = resp.Body.Close()
 		}
@@ -382,7 +383,7 @@ func TestClientWhoTakesTooLongIsNoFailureOfANodeThatEnds(t *testing.T) {
 	}()
 	_, err = more.Write([]byte("kvnode backup 1.0\n"))
 	require.NoError(t, err)
-	closed(t, n)
+	closeNode(t, n)
 	require.NoError(t, more.Close()) // the client's transport waits for it
 	require.Error(t, <-ended)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 )
 
-// leaving is a node that is forgotten when it is closed.
+// leaving returns the configuration of a node that leaves the cluster when it is closed.
 func leaving(name string, join ...string) kvnode.Config {
 	cfg := local(name)
 	cfg.ForgetOnLeave, cfg.Join = true, join
@@ -20,7 +20,7 @@ func leaving(name string, join ...string) kvnode.Config {
 
 func TestNodesThatAreReplacedUnderNewNamesLeaveNobodyBehind(t *testing.T) {
 	t.Parallel()
-	ctx := patient(t)
+	ctx := testContext(t)
 	a := open(t, leaving("a"))
 	require.NoError(t, a.AwaitReady(ctx))
 	_, err := a.CreateTable(ctx, "t", kvnode.TableOptions{Ack: engine.AckQuorum})
@@ -35,14 +35,14 @@ func TestNodesThatAreReplacedUnderNewNamesLeaveNobodyBehind(t *testing.T) {
 		_, err = a.Put(ctx, "t", []kvnode.KV{{Key: "k", Value: []byte(name)}})
 		require.NoError(t, err, "the quorum is right at once")
 		_, err = a.Get(ctx, "t", name)
-		require.NoError(t, err, "what only the node had that has left is here")
+		require.NoError(t, err, "the node handed over its data before it left")
 	}
 }
 
 func TestNodeThatRestartsForATrapStaysAMember(t *testing.T) {
 	t.Parallel()
-	ctx := patient(t)
-	log, said := captureLog()
+	ctx := testContext(t)
+	log, logged := captureLog()
 	cfg := leaving("a")
 	cfg.Logger = log
 	a, err := kvnode.Open(ctx, cfg)
@@ -57,13 +57,13 @@ func TestNodeThatRestartsForATrapStaysAMember(t *testing.T) {
 		require.NoError(t, err)
 		return s.Restarts
 	}
-	require.Eventually(t, func() bool { return restarts(a)+restarts(b) == 1 && a.Ready() && b.Ready() }, patience, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return restarts(a)+restarts(b) == 1 && a.Ready() && b.Ready() }, testTimeout, 10*time.Millisecond)
 	for _, n := range []*kvnode.Node{a, b} {
 		members, err := n.Members(ctx)
 		require.NoError(t, err)
 		require.Len(t, members, 2)
 	}
-	require.NotContains(t, said(), "left the cluster")
+	require.NotContains(t, logged(), "left the cluster")
 	require.NoError(t, a.Close(context.WithoutCancel(ctx)))
-	require.Contains(t, said(), "left the cluster")
+	require.Contains(t, logged(), "left the cluster")
 }

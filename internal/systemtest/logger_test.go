@@ -17,8 +17,8 @@ func TestNodeServesAndClosesWhileItsLoggerBlocks(t *testing.T) {
 	cfg := local("a")
 	cfg.Logger = slog.New(slog.NewTextHandler(log, nil))
 	n := open(t, cfg)
-	_, err := n.CreateTable(patient(t), "t", kvnode.TableOptions{})
+	_, err := n.CreateTable(testContext(t), "t", kvnode.TableOptions{})
 	require.NoError(t, err)
-	require.NoError(t, n.DropTable(patient(t), "t"))
-	require.NoError(t, n.Close(patient(t)))
+	require.NoError(t, n.DropTable(testContext(t), "t"))
+	require.NoError(t, n.Close(testContext(t)))
 }

@@ -12,17 +12,17 @@ import (
 
 func TestStartWarnsOfTablesInMemoryThatCameBackEmpty(t *testing.T) {
 	t.Parallel()
-	cfg := onDisc("a", t.TempDir())
+	cfg := onDisk("a", t.TempDir())
 	n := open(t, cfg)
 	for name, where := range map[string]kvnode.Storage{"cache": kvnode.InMemory, "orders": kvnode.OnDisk} {
-		_, err := n.CreateTable(patient(t), name, kvnode.TableOptions{Storage: where})
+		_, err := n.CreateTable(testContext(t), name, kvnode.TableOptions{Storage: where})
 		require.NoError(t, err)
 	}
-	closed(t, n)
+	closeNode(t, n)
 
-	var said func() string
-	cfg.Logger, said = captureLog()
+	var logged func() string
+	cfg.Logger, logged = captureLog()
 	open(t, cfg)
-	require.Eventually(t, func() bool { return strings.Contains(said(), "came back empty") }, time.Minute, 10*time.Millisecond)
-	require.Regexp(t, `level=WARN msg="tables came back empty.* tables=\[cache\] .*table alter`, said())
+	require.Eventually(t, func() bool { return strings.Contains(logged(), "came back empty") }, time.Minute, 10*time.Millisecond)
+	require.Regexp(t, `level=WARN msg="tables came back empty.* tables=\[cache\] .*table alter`, logged())
 }

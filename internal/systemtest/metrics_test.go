@@ -57,9 +57,9 @@ func TestTheMetricsOfANodeAreThoseOfTheirPage(t *testing.T) {
 	cfg, registry := local("a"), prometheus.NewRegistry()
 	cfg.Metrics, cfg.DataDir, cfg.TLS = registry, t.TempDir(), nodeCertificate(t)
 	n := open(t, cfg)
-	_, err := n.CreateTable(patient(t), "t", kvnode.TableOptions{})
+	_, err := n.CreateTable(testContext(t), "t", kvnode.TableOptions{})
 	require.NoError(t, err)
-	require.NoError(t, createBank(patient(t), n))
+	require.NoError(t, createBank(testContext(t), n))
 	var shown []string
 	for _, f := range gather(t, registry) {
 		shown = append(shown, row(f))
@@ -76,7 +76,7 @@ func TestTheMetricsOfANodeAreThoseOfTheirPage(t *testing.T) {
 }
 
 func TestMetricsFollowWhatTheNodesDo(t *testing.T) {
-	ctx := patient(t)
+	ctx := testContext(t)
 	registries := map[string]*prometheus.Registry{"a": prometheus.NewRegistry(), "b": prometheus.NewRegistry()}
 	l := lab(t, func(c *kvnode.Config) { c.Metrics = registries[c.Name] }, "a", "b")
 	a := l.Node("a")
@@ -107,8 +107,8 @@ func TestMetricsFollowWhatTheNodesDo(t *testing.T) {
 
 func TestMetricsAreServedOverHTTP(t *testing.T) {
 	n := open(t, local("a"))
-	require.NoError(t, n.AwaitReady(patient(t)))
-	req, err := http.NewRequestWithContext(patient(t), http.MethodGet, "http://"+n.HTTPAddr()+"/metrics", nil)
+	require.NoError(t, n.AwaitReady(testContext(t)))
+	req, err := http.NewRequestWithContext(testContext(t), http.MethodGet, "http://"+n.HTTPAddr()+"/metrics", nil)
 	require.NoError(t, err)
 	defer http.DefaultClient.CloseIdleConnections()
 	resp, err := http.DefaultClient.Do(req)
@@ -117,21 +117,21 @@ func TestMetricsAreServedOverHTTP(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, resp.Body.Close())
 	require.Contains(t, string(body), "\nkvnode_ready 1\n")
-	require.Contains(t, string(body), "\nkvnode_http_requests 0\n", "what is asked of the node about itself does not count")
+	require.Contains(t, string(body), "\nkvnode_http_requests 0\n", "a scrape does not count as a request")
 	require.Contains(t, string(body), "\ngo_goroutines ")
 }
 
-func TestMetricsCountOnWhenTheNodeRestarts(t *testing.T) {
+func TestCountersSurviveARestartInPlace(t *testing.T) {
 	cfg, registry := local("a"), prometheus.NewRegistry()
 	cfg.Metrics = registry
 	n := open(t, cfg)
-	require.NoError(t, n.AwaitReady(patient(t)))
+	require.NoError(t, n.AwaitReady(testContext(t)))
 	before := gather(t, registry)
 	trapOn(t, n)
 	require.Eventually(t, func() bool {
 		now := gather(t, registry)
 		return valueOf(now["kvnode_restarts_total"]) == 1 && valueOf(now["kvnode_ready"]) == 1
-	}, patience, patience/1000)
+	}, testTimeout, testTimeout/1000)
 	after := gather(t, registry)
 	require.InDelta(t, 1, valueOf(after["kvnode_traps_total"]), 0)
 	require.InDelta(t, 1, valueOf(after["kvnode_quarantines"]), 0)
@@ -139,7 +139,7 @@ func TestMetricsCountOnWhenTheNodeRestarts(t *testing.T) {
 	require.Greater(t, valueOf(after["kvnode_bus_sent_frames_total"], "control"), valueOf(before["kvnode_bus_sent_frames_total"], "control"))
 }
 
-func TestMetricsGoWithTheirNode(t *testing.T) {
+func TestMetricsAreUnregisteredWhenTheirNodeStops(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	labelled := func(name string) prometheus.Registerer {
 		return prometheus.WrapRegistererWith(prometheus.Labels{"node": name}, registry)
@@ -147,11 +147,11 @@ func TestMetricsGoWithTheirNode(t *testing.T) {
 	first, second := local("a"), local("b")
 	first.Metrics, second.Metrics = labelled("a"), labelled("a")
 	n := open(t, first)
-	_, err := kvnode.Open(patient(t), second)
+	_, err := kvnode.Open(testContext(t), second)
 	require.ErrorIs(t, err, kvnode.ErrMetrics)
 	second.Metrics = labelled("b")
 	open(t, second)
-	require.NoError(t, n.Close(patient(t)))
+	require.NoError(t, n.Close(testContext(t)))
 	require.Len(t, gather(t, registry)["kvnode_ready"].GetMetric(), 1)
 }
 

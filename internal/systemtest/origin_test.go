@@ -11,10 +11,10 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// TestModuleAndClientsAreToldWhatAConflictComesFrom uses a module that answers with its frame.
-func TestModuleAndClientsAreToldWhatAConflictComesFrom(t *testing.T) {
+// This test uses a module that returns its input frame as the merged value.
+func TestModuleAndClientsSeeWhetherAConflictHasABase(t *testing.T) {
 	n := open(t, local("a"))
-	ctx := patient(t)
+	ctx := testContext(t)
 	_, err := n.CreateTable(ctx, "t", kvnode.TableOptions{})
 	require.NoError(t, err)
 	_, err = n.InstallPlugin(ctx, "t", plugintest.Module(t, "echo"), kvnode.Limits{})

@@ -22,13 +22,15 @@ import (
 )
 
 const (
-	// outstanding is how much these tests write while a member reads nothing, in MiB; keptKeys MiB of it are the tables' own in the end.
-	outstanding, keptKeys = 200, 8
-	// heldLimit is what may wait for that member: a window, what the network has taken over, and room for chance. In bytes.
+	// These tests write outstandingMiB while a member reads nothing. They overwrite the same keys,
+	// which hold keptKeys MiB.
+	outstandingMiB, keptKeys = 200, 8
+	// heldLimit bounds the bytes that may be queued for that member: one send window, what the
+	// network has buffered, and some slack.
 	heldLimit = 48 << 20
 )
 
-// mebibyte is the i-th batch of 16 entries that these tests write.
+// mebibyte returns the i-th batch that these tests write: 16 entries of 64 KiB.
 func mebibyte(i int) []kvnode.KV {
 	kvs := make([]kvnode.KV, 16)
 	for j := range kvs {
@@ -37,7 +39,7 @@ func mebibyte(i int) []kvnode.KV {
 	return kvs
 }
 
-// metric reads a metric without labels from a node's page.
+// metric scrapes a metric without labels from a node.
 func metric(ctx context.Context, t *testing.T, addr, name string) float64 {
 	t.Helper()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/metrics", nil)
@@ -57,7 +59,7 @@ func metric(ctx context.Context, t *testing.T, addr, name string) float64 {
 }
 
 func TestMemberThatReadsNothingOverTCPCostsTheOthersABoundedNumberOfBytes(t *testing.T) {
-	ctx := patient(t)
+	ctx := testContext(t)
 	registry := prometheus.NewRegistry()
 	l := lab(t, func(c *kvnode.Config) {
 		if c.Name == "a" {
@@ -69,7 +71,7 @@ func TestMemberThatReadsNothingOverTCPCostsTheOthersABoundedNumberOfBytes(t *tes
 	require.NoError(t, err)
 
 	l.Cut([]string{"c"}, []string{"a", "b"}) // the connections stay open, and what is sent is not read
-	for i := range outstanding {
+	for i := range outstandingMiB {
 		_, err := a.Put(ctx, "t", mebibyte(i), kvnode.WithAck(engine.AckLocal))
 		require.NoError(t, err)
 		if i%10 == 0 {
@@ -85,7 +87,7 @@ func TestMemberThatReadsNothingOverTCPCostsTheOthersABoundedNumberOfBytes(t *tes
 	require.Equal(t, 2, written.Acked)
 	l.Heal()
 	require.NoError(t, l.AwaitWhole(ctx))
-	require.Eventually(t, func() bool { return equalDigests(ctx, a, l.Node("b"), l.Node("c")) }, patience, patience/1000)
+	require.Eventually(t, func() bool { return equalDigests(ctx, a, l.Node("b"), l.Node("c")) }, testTimeout, testTimeout/1000)
 }
 
 // digester is a node, or a client of one.
@@ -122,8 +124,8 @@ func connected(ctx context.Context, n digester) int {
 	return count
 }
 
-func TestStoppedProcessHoldsNobodyUpAndCatchesUpWhenItGoesOn(t *testing.T) {
-	ctx := patient(t)
+func TestPausedProcessBlocksNobodyAndCatchesUpWhenItResumes(t *testing.T) {
+	ctx := testContext(t)
 	defer http.DefaultClient.CloseIdleConnections()
 	a := startChild(t, "a")
 	b := startChild(t, "b", a.Route)
@@ -139,7 +141,7 @@ func TestStoppedProcessHoldsNobodyUpAndCatchesUpWhenItGoesOn(t *testing.T) {
 	if _, err := a.Put(ctx, "t", mebibyte(0), rest.WithAck(engine.AckAll)); err != nil {
 		require.ErrorIs(t, err, engine.ErrNotAcknowledged)
 	}
-	for i := range outstanding {
+	for i := range outstandingMiB {
 		_, err := a.Put(ctx, "t", mebibyte(i), rest.WithAck(engine.AckLocal))
 		require.NoError(t, err)
 		if i%20 == 0 {
@@ -158,9 +160,9 @@ func TestStoppedProcessHoldsNobodyUpAndCatchesUpWhenItGoesOn(t *testing.T) {
 	require.Equal(t, mebibyte(1)[0].Value, e.Value)
 }
 
-func TestManyConcurrentWritersOfLargeValuesAreServedOrToldToComeBack(t *testing.T) {
+func TestManyConcurrentWritersOfLargeValuesAreServedOrToldToRetry(t *testing.T) {
 	const clients, rounds = 64, 3
-	ctx := patient(t)
+	ctx := testContext(t)
 	defer http.DefaultClient.CloseIdleConnections()
 	n := startChild(t, "a")
 	require.NoError(t, until(ctx, "it is ready", func() bool { return connected(ctx, n) == 1 }))
@@ -184,5 +186,5 @@ func TestManyConcurrentWritersOfLargeValuesAreServedOrToldToComeBack(t *testing.
 	writers.Wait()
 	require.NoError(t, until(ctx, "no body is held", func() bool { return metric(ctx, t, n.HTTP, "kvnode_http_body_bytes") == 0 }))
 	_, err = n.Put(ctx, "t", mebibyte(0))
-	require.NoError(t, err, "it is over without anybody's help")
+	require.NoError(t, err, "the overload ends by itself")
 }

@@ -53,7 +53,7 @@ func TestReadmeHandlerBreaksNoLaw(t *testing.T) {
 }
 
 func TestReadmeHandlerMergesWhatTwoClientsWroteAtOnce(t *testing.T) {
-	ctx := patient(t)
+	ctx := testContext(t)
 	n := open(t, local("a"))
 	_, err := n.CreateTable(ctx, "tags", kvnode.TableOptions{})
 	require.NoError(t, err)

@@ -13,7 +13,7 @@ import (
 
 func TestAReloadEndsTheWatchOfAUserWhoIsGone(t *testing.T) {
 	t.Parallel()
-	ctx := patient(t)
+	ctx := testContext(t)
 	root, reader, cfg := newTokenUser("root", "admin"), newTokenUser("reader", "read"), local("a")
 	cfg.UsersFile, cfg.TLS = fileWith(t, usersText(root, reader)), nodeCertificate(t)
 	n := open(t, cfg)
@@ -47,7 +47,7 @@ func TestAReloadEndsTheWatchOfAUserWhoIsGone(t *testing.T) {
 
 func TestWhatWasReloadedOutlastsBrokenFilesAndARestartInPlace(t *testing.T) {
 	t.Parallel()
-	ctx := patient(t)
+	ctx := testContext(t)
 	former, present, secret, cfg := newTokenUser("former", "admin"), newTokenUser("present", "admin"), rand.Text(), local("a")
 	cfg.UsersFile = fileWith(t, usersText(former))
 	n := open(t, cfg)
@@ -83,7 +83,7 @@ func TestAReloadNamesEveryFieldThatNeedsARestart(t *testing.T) {
 	t.Parallel()
 	const addr = "127.0.0.1:1"
 	files := kvnode.TLSFiles{Cert: "x", Key: "x", CA: "x"}
-	waiting, err := open(t, local("a")).Reload(patient(t), kvnode.Config{
+	waiting, err := open(t, local("a")).Reload(testContext(t), kvnode.Config{
 		Name: "x", HTTP: addr, Route: addr, Advertise: addr, Join: []string{addr}, Dial: map[string]string{addr: addr}, Cluster: "x",
 		DataDir: "x", Storage: kvnode.OnDisk, CacheDir: "x", NATSURL: addr, OnTrap: kvnode.OnTrapExit, ReadyWait: 1, AwaitOthers: true,
 		ForgetAfter: 1, LateBytes: 1, ForgetOnLeave: true, StaleAfter: 1, NATSTLS: files, NATSCredentialsFile: "x", TLS: files,

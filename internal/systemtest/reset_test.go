@@ -14,10 +14,10 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// fork makes siblings of a key: writes that have not seen each other.
+// fork gives a key siblings, by concurrent writes.
 func fork(t *testing.T, n *kvnode.Node, table, key string, values ...string) {
 	t.Helper()
-	require.NoError(t, siblings(patient(t), n, table, key, values...))
+	require.NoError(t, siblings(testContext(t), n, table, key, values...))
 }
 
 func siblings(ctx context.Context, n *kvnode.Node, table, key string, values ...string) error {
@@ -34,7 +34,7 @@ func siblings(ctx context.Context, n *kvnode.Node, table, key string, values ...
 }
 
 func TestHandlerThatIsNotResetAndShouldBeRaisesAnAlarmAndIsResetFromThenOn(t *testing.T) {
-	ctx := patient(t)
+	ctx := testContext(t)
 	var mu sync.Mutex
 	var alarms []kvnode.Event
 	cfg := local("a")
@@ -45,7 +45,7 @@ func TestHandlerThatIsNotResetAndShouldBeRaisesAnAlarmAndIsResetFromThenOn(t *te
 			alarms = append(alarms, e)
 		}
 	}
-	logger, said := captureLog()
+	logger, logged := captureLog()
 	cfg.Logger = logger
 	n := open(t, cfg)
 	_, err := n.CreateTable(ctx, "counts", kvnode.TableOptions{})
@@ -77,6 +77,6 @@ func TestHandlerThatIsNotResetAndShouldBeRaisesAnAlarmAndIsResetFromThenOn(t *te
 	require.Len(t, alarms, 1)
 	require.Equal(t, "counts", alarms[0].Table)
 	require.InDelta(t, 1, metric(ctx, t, n.HTTPAddr(), "kvnode_alarms_total"), 0)
-	require.Contains(t, said(), "level=ERROR")
-	require.Contains(t, said(), "a reused instance came to")
+	require.Contains(t, logged(), "level=ERROR")
+	require.Contains(t, logged(), "a reused instance came to")
 }

@@ -17,7 +17,7 @@ func TestListOfMembersMayBeEmptyOrSavedAgainByAnEditor(t *testing.T) {
 		cfg := local("a")
 		cfg.DataDir = t.TempDir()
 		require.NoError(t, os.WriteFile(filepath.Join(cfg.DataDir, "members.json"), []byte(text), 0o600))
-		require.NoError(t, open(t, cfg).AwaitReady(patient(t)), "%q", text)
+		require.NoError(t, open(t, cfg).AwaitReady(testContext(t)), "%q", text)
 	}
 }
 

@@ -15,8 +15,8 @@ import (
 	"github.com/kvnode/kvnode"
 )
 
-// BenchmarkPutOnDisc writes 100 bytes at level all of three nodes in one process.
-func BenchmarkPutOnDisc(b *testing.B) {
+// BenchmarkPutOnDisk writes 100 bytes at level all of three nodes in one process.
+func BenchmarkPutOnDisk(b *testing.B) {
 	dir := b.TempDir()
 	lab, err := kvnode.OpenLab(b.Context(), []string{"a", "b", "c"}, func(c *kvnode.Config) {
 		c.DataDir, c.Storage = filepath.Join(dir, c.Name), kvnode.OnDisk
@@ -54,7 +54,8 @@ func BenchmarkPutOnDisc(b *testing.B) {
 	}
 }
 
-// BenchmarkStartWithAMillionKeys is from the start of a lone node until it serves a million values of 100 bytes from its disc.
+// BenchmarkStartWithAMillionKeys measures the start of a standalone node, until it serves a million
+// values of 100 bytes from its disk.
 func BenchmarkStartWithAMillionKeys(b *testing.B) {
 	dir := b.TempDir()
 	start := func() *kvnode.Node {
@@ -97,5 +98,5 @@ func BenchmarkStartWithAMillionKeys(b *testing.B) {
 		}
 		return err
 	}))
-	b.ReportMetric(float64(size)/keys, "disc-B/key")
+	b.ReportMetric(float64(size)/keys, "disk-B/key")
 }

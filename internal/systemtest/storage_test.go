@@ -16,21 +16,21 @@ import (
 	"github.com/kvnode/kvnode"
 )
 
-// onDisc is a node that keeps its tables in a directory.
-func onDisc(name, dir string) kvnode.Config {
+// onDisk returns the configuration of a node that keeps its tables on disk.
+func onDisk(name, dir string) kvnode.Config {
 	cfg := local(name)
 	cfg.DataDir, cfg.Storage = dir, kvnode.OnDisk
 	return cfg
 }
 
-func closed(t *testing.T, n *kvnode.Node) {
+func closeNode(t *testing.T, n *kvnode.Node) {
 	t.Helper()
-	require.NoError(t, n.Close(patient(t)))
+	require.NoError(t, n.Close(testContext(t)))
 }
 
-func TestTableOnDiscIsThereWhenTheNodeStartsAgain(t *testing.T) {
+func TestTableOnDiskSurvivesARestart(t *testing.T) {
 	dir := t.TempDir()
-	n := open(t, onDisc("a", dir))
+	n := open(t, onDisk("a", dir))
 	_, err := n.CreateTable(t.Context(), "t", kvnode.TableOptions{})
 	require.NoError(t, err)
 	_, err = n.Put(t.Context(), "t", []kvnode.KV{{Key: "k", Value: []byte("v")}})
@@ -39,10 +39,10 @@ func TestTableOnDiscIsThereWhenTheNodeStartsAgain(t *testing.T) {
 	require.NoError(t, err)
 	_, err = n.Put(t.Context(), "memory", []kvnode.KV{{Key: "k", Value: []byte("v")}})
 	require.NoError(t, err)
-	closed(t, n)
+	closeNode(t, n)
 
-	cfg := onDisc("a", dir)
-	cfg.Storage = "" // what is on disc is there all the same
+	cfg := onDisk("a", dir)
+	cfg.Storage = "" // tables that are on disk are loaded regardless
 	n = open(t, cfg)
 	e, err := n.Get(t.Context(), "t", "k")
 	require.NoError(t, err)
@@ -51,62 +51,62 @@ func TestTableOnDiscIsThereWhenTheNodeStartsAgain(t *testing.T) {
 	require.ErrorIs(t, err, kvnode.ErrNotFound)
 }
 
-func TestNewDataDirectoryIsSaid(t *testing.T) {
+func TestNewDataDirectoryIsLogged(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "mistyped")
 	for _, isNew := range []bool{true, false} {
-		cfg := onDisc("a", dir)
-		logger, said := captureLog()
+		cfg := onDisk("a", dir)
+		logger, logged := captureLog()
 		cfg.Logger = logger
-		closed(t, open(t, cfg))
+		closeNode(t, open(t, cfg))
 		if isNew {
-			require.Contains(t, said(), `level=INFO msg="data directory has no store yet: creating a new one" node=a directory=`+dir)
+			require.Contains(t, logged(), `level=INFO msg="data directory has no store yet: creating a new one" node=a directory=`+dir)
 		} else {
-			require.NotContains(t, said(), "no store yet")
+			require.NotContains(t, logged(), "no store yet")
 		}
 	}
 }
 
 func TestSecondNodeInADirectoryIsRefused(t *testing.T) {
 	dir := t.TempDir()
-	require.NoError(t, open(t, onDisc("a", dir)).AwaitReady(patient(t)))
+	require.NoError(t, open(t, onDisk("a", dir)).AwaitReady(testContext(t)))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
-	_, err := kvnode.Open(ctx, onDisc("b", dir))
+	_, err := kvnode.Open(ctx, onDisk("b", dir))
 	require.ErrorIs(t, err, kvnode.ErrStore)
 	require.ErrorContains(t, err, "belongs to another node that is running")
 }
 
-func TestSecondNodeInADirectoryWaitsForTheFirstAndThenDoesWithoutADisc(t *testing.T) {
+func TestSecondNodeInADirectoryWaitsForTheFirstAndThenRunsWithoutADisk(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	first, err := kvnode.Open(t.Context(), onDisc("a", dir))
+	first, err := kvnode.Open(t.Context(), onDisk("a", dir))
 	require.NoError(t, err)
-	_, err = first.CreateTable(patient(t), "t", kvnode.TableOptions{})
+	_, err = first.CreateTable(testContext(t), "t", kvnode.TableOptions{})
 	require.NoError(t, err)
 	left := make(chan error)
 	time.AfterFunc(time.Second, func() { left <- first.Close(t.Context()) })
-	_, err = open(t, onDisc("a", dir)).Table(patient(t), "t")
+	_, err = open(t, onDisk("a", dir)).Table(testContext(t), "t")
 	require.NoError(t, errors.Join(err, <-left), "it has taken over")
 
 	cfg := local("b")
 	logger, log := captureLog()
 	cfg.DataDir, cfg.Logger = dir, logger
-	_, err = open(t, cfg).CreateTable(patient(t), "u", kvnode.TableOptions{})
+	_, err = open(t, cfg).CreateTable(testContext(t), "u", kvnode.TableOptions{})
 	require.NoError(t, err)
 	require.Contains(t, log(), "this node runs without a store on disk")
 }
 
-func TestDataOfAnotherClusterAreRefused(t *testing.T) {
+func TestDataOfAnotherClusterIsRefused(t *testing.T) {
 	dir := t.TempDir()
-	closed(t, open(t, onDisc("a", dir)))
-	cfg := onDisc("a", dir)
+	closeNode(t, open(t, onDisk("a", dir)))
+	cfg := onDisk("a", dir)
 	cfg.Cluster = "other"
 	_, err := kvnode.Open(t.Context(), cfg)
 	require.ErrorIs(t, err, kvnode.ErrStore)
 	require.ErrorContains(t, err, `but this node is configured for cluster "other"`)
 }
 
-// damage overwrites the middle of every table and log of a store.
+// damage corrupts the middle of every sstable and write-ahead log of a store.
 func damage(t *testing.T, dir string) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "store", "pebble", "*"))
@@ -126,8 +126,8 @@ func damage(t *testing.T, dir string) {
 
 func TestDamagedStoreIsRepairedFromAnotherMemberOrNamed(t *testing.T) {
 	first, second := t.TempDir(), t.TempDir()
-	a := open(t, onDisc("a", first))
-	cfg := onDisc("b", second)
+	a := open(t, onDisk("a", first))
+	cfg := onDisk("b", second)
 	cfg.Join = []string{a.RouteAddr()}
 	b := open(t, cfg)
 	_, err := a.CreateTable(t.Context(), "t", kvnode.TableOptions{})
@@ -136,10 +136,10 @@ func TestDamagedStoreIsRepairedFromAnotherMemberOrNamed(t *testing.T) {
 		_, err = a.Put(t.Context(), "t", []kvnode.KV{{Key: string(rune('a' + i)), Value: make([]byte, 1000)}})
 		require.NoError(t, err)
 	}
-	closed(t, b)
+	closeNode(t, b)
 	damage(t, second)
 	b = open(t, cfg)
-	require.NoError(t, b.AwaitReady(patient(t)))
+	require.NoError(t, b.AwaitReady(testContext(t)))
 	info, err := b.Table(t.Context(), "t")
 	require.NoError(t, err)
 	require.Equal(t, 200, info.Keys)
@@ -149,18 +149,18 @@ func TestDamagedStoreIsRepairedFromAnotherMemberOrNamed(t *testing.T) {
 	status, err := b.Status(t.Context())
 	require.NoError(t, err)
 	require.Empty(t, status.Disc, "the other member had everything")
-	closed(t, b)
-	closed(t, a)
+	closeNode(t, b)
+	closeNode(t, a)
 
 	damage(t, first)
 	require.NoError(t, os.RemoveAll(filepath.Join(first, "members.json")))
-	_, err = kvnode.Open(t.Context(), onDisc("a", first))
+	_, err = kvnode.Open(t.Context(), onDisk("a", first))
 	require.ErrorIs(t, err, kvnode.ErrStore)
 	require.ErrorContains(t, err, "no other member is known that may have the data")
 }
 
-// scratch overwrites some bytes in the middle of the largest table of a store.
-func scratch(t *testing.T, dir string) {
+// damageOneBlock corrupts a few bytes in the middle of the largest sstable of a store.
+func damageOneBlock(t *testing.T, dir string) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "store", "pebble", "*.sst"))
 	require.NoError(t, err)
@@ -179,10 +179,10 @@ func scratch(t *testing.T, dir string) {
 	require.NoError(t, os.WriteFile(name, largest, 0o600))
 }
 
-func TestLossOfANodeThatIsAloneIsToldUntilSomebodyHasLookedAfterIt(t *testing.T) {
+func TestDataLossOfAStandaloneNodeIsReportedUntilTheOperatorClearsIt(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	n := open(t, onDisc("a", dir))
+	n := open(t, onDisk("a", dir))
 	_, err := n.CreateTable(t.Context(), "t", kvnode.TableOptions{})
 	require.NoError(t, err)
 	const keys = 500
@@ -190,29 +190,29 @@ func TestLossOfANodeThatIsAloneIsToldUntilSomebodyHasLookedAfterIt(t *testing.T)
 		_, err = n.Put(t.Context(), "t", []kvnode.KV{{Key: strconv.Itoa(i), Value: []byte(rand.Text() + strings.Repeat("-", 1000))}})
 		require.NoError(t, err)
 	}
-	disc := func() string {
-		s, err := n.Status(patient(t))
+	diskProblems := func() string {
+		s, err := n.Status(testContext(t))
 		require.NoError(t, err)
 		return s.Disc
 	}
-	require.Empty(t, disc())
-	closed(t, n)
-	n = open(t, onDisc("a", dir)) // it moves what was logged into tables
-	closed(t, n)
-	scratch(t, dir)
+	require.Empty(t, diskProblems())
+	closeNode(t, n)
+	n = open(t, onDisk("a", dir)) // a start flushes the write-ahead log into sstables
+	closeNode(t, n)
+	damageOneBlock(t, dir)
 
-	n = open(t, onDisc("a", dir))
-	info, err := n.Table(patient(t), "t")
+	n = open(t, onDisk("a", dir))
+	info, err := n.Table(testContext(t), "t")
 	require.NoError(t, err)
 	require.Positive(t, info.Keys)
 	require.Less(t, info.Keys, keys)
-	require.Contains(t, disc(), "could not be read")
+	require.Contains(t, diskProblems(), "could not be read")
 	aside := filepath.Join(dir, "store.aside-1")
 	onlyLoss := "some of the data could not be read when the node started alone, and may be lost: restore a backup with --merge if you have one, then remove " + aside
-	require.Eventually(t, func() bool { return disc() == onlyLoss }, patience, 50*time.Millisecond)
-	closed(t, n)
-	n = open(t, onDisc("a", dir))
-	require.Equal(t, onlyLoss, disc(), "the next start knows it too")
+	require.Eventually(t, func() bool { return diskProblems() == onlyLoss }, testTimeout, 50*time.Millisecond)
+	closeNode(t, n)
+	n = open(t, onDisk("a", dir))
+	require.Equal(t, onlyLoss, diskProblems(), "the next start knows it too")
 	require.NoError(t, os.RemoveAll(aside))
-	require.Empty(t, disc())
+	require.Empty(t, diskProblems())
 }

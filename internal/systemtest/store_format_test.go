@@ -15,12 +15,13 @@ import (
 //nolint:gochecknoglobals // a flag of the test binary.
 var writeStore = flag.String("write-store", "", "write a data directory of the current format there, for testdata/store")
 
-// stored says what is in the data directories under testdata/store: all releases find it there.
+// stored names a table in the data directories under testdata/store, which every release must be
+// able to read.
 const stored = "lists"
 
 func fillStore(t *testing.T, dir string) {
 	t.Helper()
-	n := open(t, onDisc("a", dir))
+	n := open(t, onDisk("a", dir))
 	_, err := n.InstallPlugin(t.Context(), "max-file", examples.Max(), kvnode.Limits{})
 	require.NoError(t, err)
 	_, err = n.CreateTable(t.Context(), stored, kvnode.TableOptions{Type: kvnode.OrderedSet, Deletes: kvnode.VisibleDeletes})
@@ -41,11 +42,11 @@ func fillStore(t *testing.T, dir string) {
 	require.NoError(t, err)
 	_, err = n.Incr(t.Context(), "sessions", "visits", 3)
 	require.NoError(t, err)
-	closed(t, n)
-	closed(t, open(t, onDisc("a", dir))) // moves what is in the log into a table
+	closeNode(t, n)
+	closeNode(t, open(t, onDisk("a", dir))) // a start flushes the write-ahead log into an sstable
 }
 
-// TestStoresOfAllFormatsOpen opens what each release that changed the format has written.
+// This test opens a data directory from each release that changed the format.
 func TestStoresOfAllFormatsOpen(t *testing.T) {
 	t.Parallel()
 	if *writeStore != "" {
@@ -61,8 +62,8 @@ func TestStoresOfAllFormatsOpen(t *testing.T) {
 		t.Run(filepath.Base(format), func(t *testing.T) {
 			dir := t.TempDir()
 			require.NoError(t, os.CopyFS(dir, os.DirFS(format)))
-			n := open(t, onDisc("b", dir))
-			require.NoError(t, n.AwaitReady(patient(t)))
+			n := open(t, onDisk("b", dir))
+			require.NoError(t, n.AwaitReady(testContext(t)))
 			for key, want := range map[string]string{"plain": "value", "bytes \x00\xff": "\x00\xff"} {
 				e, err := n.Get(t.Context(), stored, key)
 				require.NoError(t, err)
@@ -80,7 +81,7 @@ func TestStoresOfAllFormatsOpen(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, examples.Max(), module)
 			if filepath.Base(format) == "1" {
-				return // nothing in it ends
+				return // this format has no expiry
 			}
 			counted, err := n.Incr(t.Context(), "sessions", "visits", 1)
 			require.NoError(t, err)

@@ -65,7 +65,7 @@ func openStrong(b *testing.B) (context.Context, *kvnode.Node) {
 	b.Helper()
 	ctx, cancel := context.WithTimeout(b.Context(), time.Hour)
 	b.Cleanup(cancel)
-	n := must(kvnode.Open(ctx, consistentAt("a", b.TempDir())))
+	n := must(kvnode.Open(ctx, configWithDir("a", b.TempDir())))
 	b.Cleanup(func() { require.NoError(b, n.Close(context.WithoutCancel(ctx))) })
 	require.NoError(b, createBank(ctx, n))
 	return ctx, n
@@ -86,8 +86,8 @@ func putKeys(ctx context.Context, n *kvnode.Node, keys int) {
 	}
 }
 
-// dropAndSweep returns when the keys of the dropped table are deleted. The drop takes a version, and so do
-// each full batch and the last one.
+// dropAndSweep returns when the keys of the dropped table have been deleted. The drop uses up one
+// version, and so does each batch of deletes.
 func dropAndSweep(ctx context.Context, b *testing.B, n *kvnode.Node, keys int) {
 	b.Helper()
 	const batchKeys = 5000
@@ -104,8 +104,8 @@ func dropAndSweep(ctx context.Context, b *testing.B, n *kvnode.Node, keys int) {
 	}
 }
 
-// BenchmarkStrongScale reports the processor time of jobs on a strong table of one node, and from
-// the second size on how many times that of the size before it is. Run it with -benchtime 1x.
+// BenchmarkStrongScale reports the processor time of jobs on a strong table at one node, and for
+// each size the ratio to the previous size. Run it with -benchtime 1x.
 func BenchmarkStrongScale(b *testing.B) {
 	before := map[string]time.Duration{}
 	for _, keys := range []int{100_000, 1_000_000} {

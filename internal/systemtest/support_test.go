@@ -17,7 +17,7 @@ import (
 	"github.com/kvnode/kvnode/internal/nodetest"
 )
 
-// captureLog returns a logger and what it has said.
+// captureLog returns a logger, and a function that returns its output so far.
 func captureLog() (*slog.Logger, func() string) {
 	var b lockedBuffer
 	logger, queue := logqueue.Wrap(slog.New(slog.NewTextHandler(&b, nil)))
@@ -50,7 +50,7 @@ func externalNATS(t *testing.T) string {
 	return startNATS(t, &server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true}).ClientURL()
 }
 
-// startNATS starts a NATS server that ends with the test.
+// startNATS starts a NATS server that stops with the test.
 func startNATS(t *testing.T, options *server.Options) *server.Server {
 	t.Helper()
 	s, err := server.NewServer(options.Clone())
@@ -74,8 +74,8 @@ func must[T any](result T, err error) T {
 	return result
 }
 
-// recalledVoters returns the size of the largest Raft group in the catalogue of a ready node.
-func recalledVoters(n *kvnode.Node) (most int) {
+// votersInDirectory returns the size of the largest Raft group in the catalogue of a ready node.
+func votersInDirectory(n *kvnode.Node) (most int) {
 	e := nodetest.Engine(n)
 	if e == nil || !e.Ready() {
 		return 0

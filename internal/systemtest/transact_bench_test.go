@@ -18,8 +18,8 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// opening is what each account of a bank begins with.
-const opening = 100
+// openingBalance is the initial balance of each account.
+const openingBalance = 100
 
 func account(i int) string { return fmt.Sprintf("account:%08d", i) }
 
@@ -36,7 +36,7 @@ func openBank(b *testing.B, accounts int) (context.Context, *voters) {
 	for from := 0; from < accounts; from += kv.MaxBatch {
 		require.NoError(b, v.at(0).Transact(ctx, func(tx *kvnode.Tx) (err error) {
 			for i := from; err == nil && i < min(from+kv.MaxBatch, accounts); i++ {
-				err = tx.Put("bank", account(i), []byte(strconv.Itoa(opening)))
+				err = tx.Put("bank", account(i), []byte(strconv.Itoa(openingBalance)))
 			}
 			return err
 		}))
@@ -44,8 +44,8 @@ func openBank(b *testing.B, accounts int) (context.Context, *voters) {
 	return ctx, v
 }
 
-// The reads are linearizable, and go to the three nodes in turns.
-func BenchmarkConsistentOrderAtAMillionKeys(b *testing.B) {
+// The reads are linearizable, and go to the three nodes in turn.
+func BenchmarkStrongOrderAtAMillionKeys(b *testing.B) {
 	const accounts = 1_000_000
 	ctx, v := openBank(b, accounts)
 	finds := func(i, want int, find func(*kvnode.Tx) (kv.Entry, error)) error {
@@ -89,7 +89,7 @@ func median(b *testing.B, name string, do func(i int) error) {
 	})
 }
 
-func BenchmarkConsistentFoldBeside64Clients(b *testing.B) {
+func BenchmarkStrongFoldBeside64Clients(b *testing.B) {
 	const accounts = 100_000
 	ctx, v := openBank(b, accounts)
 	var isDone atomic.Bool
@@ -114,15 +114,15 @@ func BenchmarkConsistentFoldBeside64Clients(b *testing.B) {
 		runs := 0
 		require.NoError(b, v.at(i).Transact(ctx, func(tx *kvnode.Tx) error {
 			runs++
-			return levy(tx, accounts*opening)
+			return sumAndTransfer(tx, accounts*openingBalance)
 		}, kvnode.Attempts(10)))
 		most = max(most, runs)
 	}
 	b.ReportMetric(float64(most), "most-runs")
 }
 
-// levy checks the sum of all accounts, and moves a little from one to another.
-func levy(tx *kvnode.Tx, want int64) error {
+// sumAndTransfer checks the sum of all accounts, and moves 1 from one account to another.
+func sumAndTransfer(tx *kvnode.Tx, want int64) error {
 	var sum int64
 	for e, err := range tx.Scan("bank", kv.Query{}) {
 		if err != nil {

@@ -25,7 +25,7 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-var errAbort = errors.New("the function has a reason")
+var errAbort = errors.New("aborted by the function")
 
 // voters are three real nodes with data directories.
 type voters struct {
@@ -36,21 +36,21 @@ type voters struct {
 
 func (v *voters) at(i int) *kvnode.Node { return v.nodes[i%len(v.nodes)] }
 
-// table makes a consistent table that no other test has.
+// table creates a strong table that no other test uses.
 func (v *voters) table(t *testing.T, suffix string) string {
 	t.Helper()
 	name := t.Name()[strings.LastIndex(t.Name(), "/")+1:] + suffix
-	info, err := v.at(len(name)).CreateTable(patient(t), name, kvnode.TableOptions{Consistency: kvnode.Strong})
+	info, err := v.at(len(name)).CreateTable(testContext(t), name, kvnode.TableOptions{Consistency: kvnode.Strong})
 	require.NoError(t, err)
 	require.Equal(t, []string{"a", "b", "c"}, info.Voters)
 	return name
 }
 
-// everywhere requires that all nodes show a table so.
-func (v *voters) everywhere(t *testing.T, table, want string) {
+// requireEverywhere requires that a table has these contents at every node.
+func (v *voters) requireEverywhere(t *testing.T, table, want string) {
 	t.Helper()
 	for _, n := range v.nodes {
-		require.Equal(t, want, pairsOf(n.Scan(patient(t), table, kvnode.Query{})))
+		require.Equal(t, want, pairsOf(n.Scan(testContext(t), table, kvnode.Query{})))
 	}
 }
 
@@ -86,7 +86,7 @@ func TestTransactionsOverRealNodes(t *testing.T) {
 	}, "a", "b", "c")
 	v.nodes = []*kvnode.Node{v.lab.Node("a"), v.lab.Node("b"), v.lab.Node("c")}
 	t.Run("a commit is seen whole everywhere", v.commits)
-	t.Run("a write at level all is in every copy", v.spreads)
+	t.Run("a write at level all is in every replica", v.replicatesToAll)
 	t.Run("an abort leaves nothing", v.aborts)
 	t.Run("only the exact value is removed", v.removesExactly)
 	t.Run("100 clients count to 100", v.counts)
@@ -96,13 +96,13 @@ func TestTransactionsOverRealNodes(t *testing.T) {
 	t.Run("and so is one whose answer was lost", v.losesAnswer)
 	t.Run("tables are cleared and dropped at any node", v.drops)
 	t.Run("random transactions equal a model", v.followsModel)
-	t.Run("a change of the leader lets no conflict pass", v.changesLeader)
+	t.Run("a change of leader hides no conflict", v.changesLeader)
 	t.Run("a minority loses its locks and commits nothing", v.splits)
 	t.Run("restarts lose and repeat nothing", v.restarts) // it closes the nodes
 }
 
 func (v *voters) commits(t *testing.T) {
-	ctx, one, two := patient(t), v.table(t, "1"), v.table(t, "2")
+	ctx, one, two := testContext(t), v.table(t, "1"), v.table(t, "2")
 	for i, n := range v.nodes {
 		value := strconv.Itoa(i)
 		require.NoError(t, n.Transact(ctx, func(tx *kvnode.Tx) error {
@@ -116,14 +116,14 @@ func (v *voters) commits(t *testing.T) {
 	}
 }
 
-func (v *voters) spreads(t *testing.T) {
-	ctx, table := patient(t), v.table(t, "")
+func (v *voters) replicatesToAll(t *testing.T) {
+	ctx, table := testContext(t), v.table(t, "")
 	must(v.at(0).AlterTable(ctx, table, kvnode.TableOptions{Ack: kvnode.AckAll}))
 	for i, n := range v.nodes {
-		require.Eventually(t, func() bool { // on a busy machine a copy may have been silent for a second
+		require.Eventually(t, func() bool { // on a busy machine a replica may have been silent for a second
 			counted, err := n.Incr(ctx, table, strconv.Itoa(i), 1)
 			return err == nil && counted.Acked == len(v.nodes)
-		}, patience, time.Millisecond)
+		}, testTimeout, time.Millisecond)
 		local := kv.WithCallOptions(ctx, kv.CallOptions{Local: true})
 		for _, other := range v.nodes {
 			require.Equal(t, pairsOf(n.Scan(local, table, kvnode.Query{})), pairsOf(other.Scan(local, table, kvnode.Query{})))
@@ -132,10 +132,10 @@ func (v *voters) spreads(t *testing.T) {
 }
 
 func (v *voters) aborts(t *testing.T) {
-	ctx, table := patient(t), v.table(t, "")
+	ctx, table := testContext(t), v.table(t, "")
 	require.ErrorIs(t, v.at(0).Transact(ctx, func(tx *kvnode.Tx) error {
 		require.NoError(t, tx.Nest(func(tx *kvnode.Tx) error { return tx.Put(table, "k", nil) }))
-		v.everywhere(t, table, "")
+		v.requireEverywhere(t, table, "")
 		return errAbort
 	}), errAbort)
 	require.PanicsWithValue(t, errAbort, func() {
@@ -145,30 +145,30 @@ func (v *voters) aborts(t *testing.T) {
 		})
 	})
 	require.NoError(t, v.at(2).Set(ctx, table, "free", nil))
-	v.everywhere(t, table, "free=")
+	v.requireEverywhere(t, table, "free=")
 }
 
 func (v *voters) removesExactly(t *testing.T) {
-	ctx, table := patient(t), v.table(t, "")
+	ctx, table := testContext(t), v.table(t, "")
 	require.NoError(t, v.at(0).Set(ctx, table, "k", []byte("1")))
 	for i, left := range []string{"k=1", ""} {
 		require.NoError(t, errOf(v.at(i).Txn(ctx, kv.Txn{
 			If: []kv.Condition{{Table: table, Key: "k", Value: []byte(strconv.Itoa(i))}}, Then: []kv.Step{{Op: kv.OpDelete, Table: table, Key: "k"}},
 		})))
-		v.everywhere(t, table, left)
+		v.requireEverywhere(t, table, left)
 	}
 }
 
 func (v *voters) counts(t *testing.T) {
-	ctx, table := patient(t), v.table(t, "")
+	ctx, table := testContext(t), v.table(t, "")
 	require.NoError(t, atOnce(100, func(i int) error {
 		return v.at(i).Transact(ctx, func(tx *kvnode.Tx) error { return errOf(tx.Incr(table, "n", 1)) })
 	}))
-	v.everywhere(t, table, "n=100")
+	v.requireEverywhere(t, table, "n=100")
 }
 
 func (v *voters) locks(t *testing.T) {
-	ctx, table := patient(t), v.table(t, "")
+	ctx, table := testContext(t), v.table(t, "")
 	does := map[string]func(*kvnode.Tx) error{
 		"key":        func(tx *kvnode.Tx) error { return tx.Lock(table, "k") },
 		"read key":   func(tx *kvnode.Tx) error { return tx.RLock(table, "k") },
@@ -202,7 +202,7 @@ func (v *voters) locks(t *testing.T) {
 }
 
 func (v *voters) crossesLocks(t *testing.T) {
-	ctx, table := patient(t), v.table(t, "")
+	ctx, table := testContext(t), v.table(t, "")
 	var holding sync.WaitGroup
 	holding.Add(2)
 	require.NoError(t, atOnce(2, func(i int) error {
@@ -214,19 +214,19 @@ func (v *voters) crossesLocks(t *testing.T) {
 			return errors.Join(err, tx.Lock(table, strconv.Itoa(1-i)), errOf(tx.Incr(table, "0", 1)))
 		})
 	}))
-	v.everywhere(t, table, "0=2")
+	v.requireEverywhere(t, table, "0=2")
 }
 
 func (v *voters) repeats(t *testing.T) {
-	ctx, table := kv.WithCallOptions(patient(t), kv.CallOptions{IdempotencyKey: "once"}), v.table(t, "")
+	ctx, table := kv.WithCallOptions(testContext(t), kv.CallOptions{IdempotencyKey: "once"}), v.table(t, "")
 	require.NoError(t, atOnce(6, func(i int) error {
 		return v.at(i).Transact(ctx, func(tx *kvnode.Tx) error { return errOf(tx.Incr(table, "n", 1)) })
 	}))
-	v.everywhere(t, table, "n=1")
+	v.requireEverywhere(t, table, "n=1")
 }
 
 func (v *voters) losesAnswer(t *testing.T) {
-	ctx, table := kv.WithCallOptions(patient(t), kv.CallOptions{IdempotencyKey: "lost"}), v.table(t, "")
+	ctx, table := kv.WithCallOptions(testContext(t), kv.CallOptions{IdempotencyKey: "lost"}), v.table(t, "")
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: v.at(0).HTTPAddr()})
 	proxy.ModifyResponse = func(*http.Response) error { return errAbort }
 	proxy.ErrorHandler = func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) }
@@ -236,50 +236,51 @@ func (v *voters) losesAnswer(t *testing.T) {
 	defer client.Close()
 	count := kv.Txn{Then: []kv.Step{{Op: kv.OpIncr, Table: table, Key: "n", By: 1}}}
 	require.Error(t, errOf(client.Txn(ctx, count)))
-	v.everywhere(t, table, "n=1")
+	v.requireEverywhere(t, table, "n=1")
 	require.Equal(t, "1", string(must(clientOf(t, v.at(1)).Txn(ctx, count)).Entries[0].Value))
-	v.everywhere(t, table, "n=1")
+	v.requireEverywhere(t, table, "n=1")
 }
 
-// changesLeader takes the leader's vote between the read of a transaction and its commit, and lets another count meanwhile.
+// changesLeader removes the leader's vote between a transaction's read and its commit, while
+// another client increments the same key.
 func (v *voters) changesLeader(t *testing.T) {
-	ctx, table, all, runs := patient(t), v.table(t, ""), []string{"a", "b", "c"}, 0
+	ctx, table, all, runs := testContext(t), v.table(t, ""), []string{"a", "b", "c"}, 0
 	leader := func() string { return must(v.at(0).Status(ctx)).Consistent.Leader }
 	require.NoError(t, v.at(0).Transact(ctx, func(tx *kvnode.Tx) error {
 		_, err := tx.Incr(table, "n", 1)
 		if runs++; runs == 1 {
 			before := leader()
 			others := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return name == before })
-			awaitEnd(t, nil, func() error { return v.at(1).SetVoters(ctx, others) })
-			require.Eventually(t, func() bool { return slices.Contains(others, leader()) }, patience, 10*time.Millisecond)
+			retryUntil(t, nil, func() error { return v.at(1).SetVoters(ctx, others) })
+			require.Eventually(t, func() bool { return slices.Contains(others, leader()) }, testTimeout, 10*time.Millisecond)
 			must(v.at(2).Incr(ctx, table, "n", 1))
 		}
 		return err
 	}))
 	require.Greater(t, runs, 1)
-	v.everywhere(t, table, "n=2")
-	for _, n := range v.nodes { // each sees it before the next test asks
-		awaitEnd(t, nil, func() error { return n.SetVoters(ctx, all) })
+	v.requireEverywhere(t, table, "n=2")
+	for _, n := range v.nodes { // so that every node has seen the change before the next test
+		retryUntil(t, nil, func() error { return n.SetVoters(ctx, all) })
 	}
 }
 
 func (v *voters) drops(t *testing.T) {
-	ctx := patient(t)
+	ctx := testContext(t)
 	for i, n := range v.nodes {
 		table := v.table(t, strings.Repeat("x", i))
 		require.NoError(t, errOf(n.CreateTable(ctx, table, kvnode.TableOptions{Consistency: kvnode.Strong})))
 		require.ErrorIs(t, errOf(n.CreateTable(ctx, table, kvnode.TableOptions{Consistency: kvnode.Strong, TTL: "1h"})), kvnode.ErrTableExists)
 		require.NoError(t, errors.Join(v.at(i+1).Set(ctx, table, "k", nil), n.ClearTable(ctx, table)))
-		v.everywhere(t, table, "")
+		v.requireEverywhere(t, table, "")
 		require.NoError(t, n.DropTable(ctx, table))
-		v.everywhere(t, table, kvnode.ErrNoTable.Error())
+		v.requireEverywhere(t, table, kvnode.ErrNoTable.Error())
 		require.ErrorIs(t, v.at(i+1).DropTable(ctx, table), kvnode.ErrNoTable)
 		require.ErrorIs(t, v.at(i+2).ClearTable(ctx, table), kvnode.ErrNoTable)
 	}
 }
 
 func (v *voters) followsModel(t *testing.T) {
-	ctx, table, random := patient(t), v.table(t, ""), rand.New(rand.NewPCG(1, 2))
+	ctx, table, random := testContext(t), v.table(t, ""), rand.New(rand.NewPCG(1, 2))
 	model := map[string]string{}
 	between := func(after, before string) (pairs []string) {
 		for _, key := range slices.Sorted(maps.Keys(model)) {
@@ -327,13 +328,13 @@ func (v *voters) followsModel(t *testing.T) {
 	}
 	for i := range 60 {
 		require.Contains(t, []error{nil, errAbort}, v.at(i).Transact(ctx, play, kvnode.Attempts(1)))
-		v.everywhere(t, table, strings.Join(between("", "z"), " "))
+		v.requireEverywhere(t, table, strings.Join(between("", "z"), " "))
 	}
 }
 
-// splits cuts a node off while its client holds a lock: to the others it is dead.
+// splits cuts a node off while its client holds a lock. The other nodes treat it as dead.
 func (v *voters) splits(t *testing.T) {
-	ctx, table, a := patient(t), v.table(t, ""), v.at(0)
+	ctx, table, a := testContext(t), v.table(t, ""), v.at(0)
 	require.NoError(t, errOf(a.CreateTable(ctx, "always", kvnode.TableOptions{Ack: kvnode.AckLocal})))
 	require.ErrorIs(t, a.Transact(ctx, func(tx *kvnode.Tx) error {
 		require.NoError(t, tx.Lock(table, "k"))
@@ -349,11 +350,11 @@ func (v *voters) splits(t *testing.T) {
 		require.NoError(t, a.Set(ctx, "always", "k", nil))
 		return tx.Put(table, "k", []byte("taken for dead"))
 	}, kvnode.Attempts(1)), kvnode.ErrLocked)
-	v.everywhere(t, table, "k=majority")
+	v.requireEverywhere(t, table, "k=majority")
 }
 
 func (v *voters) restarts(t *testing.T) {
-	ctx, table := patient(t), v.table(t, "")
+	ctx, table := testContext(t), v.table(t, "")
 	require.Error(t, v.at(2).Transact(ctx, func(tx *kvnode.Tx) error { // the others have to free its lock
 		require.NoError(t, errors.Join(tx.LockTable(table), tx.Put(table, "of a client that has died", nil)))
 		return v.at(2).Close(ctx)
@@ -373,11 +374,11 @@ func (v *voters) restarts(t *testing.T) {
 		cfg.ReadyWait = 100 * time.Millisecond
 		v.nodes[i] = open(t, cfg)
 	}
-	v.everywhere(t, table, strings.Join(want, " "))
+	v.requireEverywhere(t, table, strings.Join(want, " "))
 
 	require.NoError(t, v.at(2).Close(ctx))
 	v.configs[2].DataDir = t.TempDir() // so it needs a snapshot
 	v.nodes[2] = open(t, v.configs[2])
-	awaitEnd(t, nil, func() error { return errOf(v.at(2).Get(ctx, table, "00")) })
-	v.everywhere(t, table, strings.Join(want, " "))
+	retryUntil(t, nil, func() error { return errOf(v.at(2).Get(ctx, table, "00")) })
+	v.requireEverywhere(t, table, strings.Join(want, " "))
 }

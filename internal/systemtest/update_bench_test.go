@@ -27,8 +27,9 @@ func threeNodes(b *testing.B, tables map[string]kvnode.TableOptions) *kvnode.Lab
 	return l
 }
 
-// BenchmarkAtHome lets 64 clients of three nodes in one process add to ten keys, at level all.
-func BenchmarkAtHome(b *testing.B) {
+// BenchmarkUpdateAtHomeNode lets 64 clients of three nodes in one process add to ten keys, at level
+// all.
+func BenchmarkUpdateAtHomeNode(b *testing.B) {
 	for verb, handler := range map[string]string{"update": "", "incr": "counter"} {
 		b.Run(verb, func(b *testing.B) {
 			l := threeNodes(b, map[string]kvnode.TableOptions{"t": {Handler: handler}})
@@ -49,10 +50,10 @@ func BenchmarkAtHome(b *testing.B) {
 	}
 }
 
-// BenchmarkPutWhileKeysEnd holds a million keys with a time to live at three nodes, beside 16 writers.
-// In every other second as many end as are deleted in one, so that seconds with and without that work
-// can be compared in turns. Then the rest ends at once.
-func BenchmarkPutWhileKeysEnd(b *testing.B) {
+// BenchmarkPutWhileKeysExpire runs 16 writers beside a million keys with a time to live, at three
+// nodes. In every other second as many keys expire as can be deleted in one second, so that seconds
+// with and without that work can be compared. Then all the rest expire at once.
+func BenchmarkPutWhileKeysExpire(b *testing.B) {
 	const keys, wave, waves, last = 1_000_000, 2_500, 30, 20 * time.Second
 	n := threeNodes(b, map[string]kvnode.TableOptions{"sessions": {}, "t": {}}).Node("a")
 	begin := time.Now().Add(40 * time.Second)
@@ -83,7 +84,7 @@ func BenchmarkPutWhileKeysEnd(b *testing.B) {
 	b.ReportMetric(float64(keys-waves*wave-info.Bytes/100)/last.Seconds(), "deleted/s")
 }
 
-// putsUntil counts what 16 writers put.
+// putsUntil runs 16 writers until a deadline, and returns the number of puts.
 func putsUntil(b *testing.B, n *kvnode.Node, end time.Time) float64 {
 	b.Helper()
 	var puts atomic.Int64

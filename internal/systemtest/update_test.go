@@ -17,8 +17,8 @@ import (
 
 const hotKeys = 10
 
-// atAllNodes makes calls on ten keys, by 64 clients at the nodes a, b and c, and returns how long
-// each took, the shortest first.
+// atAllNodes makes calls on ten keys from 64 clients at the nodes a, b and c, and returns their
+// latencies in ascending order.
 func atAllNodes(tb testing.TB, l *kvnode.Lab, calls int, call func(n *kvnode.Node, key string) error) []time.Duration {
 	tb.Helper()
 	var next atomic.Int64
@@ -44,7 +44,7 @@ func oneMore(e kvnode.Entry) ([]byte, error) {
 	return strconv.AppendInt(nil, n+1, 10), err
 }
 
-// sumOf adds up what readers see of the ten keys.
+// sumOf adds up the values of the ten keys.
 func sumOf(ctx context.Context, n *kvnode.Node, table string) (sum int) {
 	for e, err := range n.Match(ctx, table, kvnode.Pattern{}) {
 		if number, none := e.Number(); err == nil && none == nil {
@@ -55,7 +55,7 @@ func sumOf(ctx context.Context, n *kvnode.Node, table string) (sum int) {
 }
 
 func TestSumsAreExactWhileConnectedAndAfterBothSidesOfASplitHaveCounted(t *testing.T) {
-	l, ctx := lab(t, nil, "a", "b", "c"), patient(t)
+	l, ctx := lab(t, nil, "a", "b", "c"), testContext(t)
 	_, err := l.Node("a").CreateTable(ctx, "hits", kvnode.TableOptions{Handler: "counter"})
 	require.NoError(t, err)
 	atAllNodes(t, l, 640, func(n *kvnode.Node, key string) error {

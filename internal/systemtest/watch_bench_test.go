@@ -17,8 +17,9 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// BenchmarkStrongIdleWatchers reports the processor time of a write beside 500 watchers that it does not
-// concern, divided by that of a write without watchers. The two alternate, at one node with one client.
+// BenchmarkStrongIdleWatchers reports the processor time of a write beside 500 watchers of other
+// keys, divided by that of a write without watchers. The two alternate, at one node with one
+// client.
 func BenchmarkStrongIdleWatchers(b *testing.B) {
 	const watchers, writes = 500, 2000
 	for _, watched := range []string{"other", "busy"} {
@@ -52,7 +53,8 @@ func BenchmarkStrongIdleWatchers(b *testing.B) {
 	}
 }
 
-// watchIdly returns once some watchers have caught up. Each has a prefix under which nobody writes.
+// watchIdly starts watchers on prefixes that nobody writes to, and returns once they have caught
+// up.
 func watchIdly(b *testing.B, n *kvnode.Node, table string, watchers int) (stop func()) {
 	b.Helper()
 	ctx, cancel := context.WithCancel(b.Context())

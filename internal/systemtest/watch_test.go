@@ -17,7 +17,7 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// mirror is a table as a watcher knows it.
+// mirror is a watcher's copy of a table.
 type mirror struct {
 	mu     sync.Mutex
 	values map[string]string
@@ -54,8 +54,8 @@ func (m *mirror) equals(entries []kvnode.Entry) bool {
 	return maps.Equal(values, m.values)
 }
 
-// churn writes and deletes at all nodes, dead or alive. It moves on through the keys, so that what a
-// watcher has missed is not made good by a later write.
+// churn writes and deletes at all nodes, dead or alive. It moves through the keys, so that a later
+// write cannot hide a change that a watcher has missed.
 func churn(ctx context.Context, nodes []childNode, prefix string) {
 	pace := time.NewTicker(2 * time.Millisecond)
 	defer pace.Stop()
@@ -80,7 +80,7 @@ func TestAWatcherWhoseNodesAreKilledOneByOneKnowsTheTableInTheEnd(t *testing.T) 
 		n := startChild(t, name, nodes[0].Route)
 		nodes, addrs = append(nodes, n), append(addrs, n.HTTP)
 	}
-	await := func(so func() bool) { require.Eventually(t, so, time.Minute, 10*time.Millisecond) }
+	await := func(condition func() bool) { require.Eventually(t, condition, time.Minute, 10*time.Millisecond) }
 	for _, n := range nodes {
 		await(func() bool {
 			status, err := n.Status(t.Context())
