@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -15,18 +16,6 @@ import (
 
 	"github.com/kvnode/kvnode"
 )
-
-// onDisk returns the configuration of a node that keeps its tables on disk.
-func onDisk(name, dir string) kvnode.Config {
-	cfg := local(name)
-	cfg.DataDir, cfg.Storage = dir, kvnode.OnDisk
-	return cfg
-}
-
-func closeNode(t *testing.T, n *kvnode.Node) {
-	t.Helper()
-	require.NoError(t, n.Close(testContext(t)))
-}
 
 func TestTableOnDiskSurvivesARestart(t *testing.T) {
 	dir := t.TempDir()
@@ -215,4 +204,38 @@ func TestDataLossOfAStandaloneNodeIsReportedUntilTheOperatorClearsIt(t *testing.
 	require.Equal(t, onlyLoss, diskProblems(), "the next start knows it too")
 	require.NoError(t, os.RemoveAll(aside))
 	require.Empty(t, diskProblems())
+}
+
+func TestStartWarnsOfTablesInMemoryThatCameBackEmpty(t *testing.T) {
+	t.Parallel()
+	cfg := onDisk("a", t.TempDir())
+	n := open(t, cfg)
+	for name, where := range map[string]kvnode.Storage{"cache": kvnode.InMemory, "orders": kvnode.OnDisk} {
+		_, err := n.CreateTable(testContext(t), name, kvnode.TableOptions{Storage: where})
+		require.NoError(t, err)
+	}
+	closeNode(t, n)
+
+	var logged func() string
+	cfg.Logger, logged = captureLog()
+	open(t, cfg)
+	require.Eventually(t, func() bool { return strings.Contains(logged(), "came back empty") }, time.Minute, 10*time.Millisecond)
+	require.Regexp(t, `level=WARN msg="tables came back empty.* tables=\[cache\] .*table alter`, logged())
+}
+
+func TestListOfMembersMayBeEmptyOrSavedAgainByAnEditor(t *testing.T) {
+	for _, text := range []string{"", "\ufeff[]\r\n", "\xff\xfe[\x00]\x00"} {
+		cfg := local("a")
+		cfg.DataDir = t.TempDir()
+		require.NoError(t, os.WriteFile(filepath.Join(cfg.DataDir, "members.json"), []byte(text), 0o600))
+		require.NoError(t, open(t, cfg).AwaitReady(testContext(t)), "%q", text)
+	}
+}
+
+func TestReportMayHaveBeenSavedAgainByAnEditor(t *testing.T) {
+	sha := strings.Repeat("ab", 32)
+	report := fmt.Sprintf("\ufeff{\"sha256\":%q,\r\n\"laws\":[{\"needed\":true,\"state\":\"held\"}]}\r\n", sha)
+	summary, err := kvnode.ReadCheck([]byte(report), sha)
+	require.NoError(t, err)
+	require.Equal(t, 1, summary.NeededHeld)
 }

@@ -13,26 +13,8 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/rest"
 	"github.com/kvnode/kvnode/strong"
 )
-
-func clientOf(t *testing.T, n *kvnode.Node) *rest.Client {
-	t.Helper()
-	client := must(rest.NewClient(n.HTTPAddr()))
-	t.Cleanup(client.Close)
-	return client
-}
-
-// retryUntil repeats a call until it returns the wanted error, which may be nil.
-func retryUntil(t *testing.T, want error, call func() error) {
-	t.Helper()
-	err := call()
-	for ctx := testContext(t); !errors.Is(err, want) && ctx.Err() == nil; err = call() {
-		<-time.After(20 * time.Millisecond)
-	}
-	require.ErrorIs(t, err, want)
-}
 
 func awaitValue(t *testing.T, n *kvnode.Node, table, want string) {
 	t.Helper()

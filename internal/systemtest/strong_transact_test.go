@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"maps"
 	"math/rand/v2"
 	"net/http"
@@ -52,29 +51,6 @@ func (v *voters) requireEverywhere(t *testing.T, table, want string) {
 	for _, n := range v.nodes {
 		require.Equal(t, want, pairsOf(n.Scan(testContext(t), table, kvnode.Query{})))
 	}
-}
-
-func pairsOf(entries iter.Seq2[kvnode.Entry, error]) string {
-	var all []string
-	for e, err := range entries {
-		if err != nil {
-			return err.Error()
-		}
-		all = append(all, e.Key+"="+string(e.Value))
-	}
-	return strings.Join(all, " ")
-}
-
-func errOf[T any](_ T, err error) error { return err }
-
-func atOnce(clients int, do func(i int) error) error {
-	var all sync.WaitGroup
-	errs := make([]error, clients)
-	for i := range errs {
-		all.Go(func() { errs[i] = do(i) })
-	}
-	all.Wait()
-	return errors.Join(errs...)
 }
 
 func TestTransactionsOverRealNodes(t *testing.T) {

@@ -3,8 +3,10 @@ package systemtest_test
 import (
 	"crypto/rand"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +19,7 @@ import (
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/certs"
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
 
@@ -73,19 +76,6 @@ func nodeCertificate(t *testing.T) kvnode.TLSFiles {
 	require.NoError(t, err)
 	return kvnode.TLSFiles{Cert: fileWith(t, string(pair.Cert)), Key: fileWith(t, string(pair.Key)), CA: fileWith(t, string(ca.Cert))}
 }
-
-// awaitStatus returns the node's first status that satisfies a condition.
-func awaitStatus(t *testing.T, n *kvnode.Node, holds func(kvnode.Status) bool) (s kvnode.Status) {
-	t.Helper()
-	require.Eventually(t, func() bool {
-		var err error
-		s, err = n.Status(t.Context())
-		return err == nil && holds(s)
-	}, testTimeout, 20*time.Millisecond)
-	return s
-}
-
-func isReady(s kvnode.Status) bool { return s.Ready }
 
 func TestRequestIsForwardedOverHTTPSWithTheCredentialsOfItsClient(t *testing.T) {
 	t.Parallel()
@@ -233,4 +223,198 @@ func TestAUserChoosesOnlyAmongHandlersThatItMaySee(t *testing.T) {
 	require.Nil(t, named.Active, "a table's name is not taken for a hash")
 	require.NoError(t, errOf(n.Activate(ctx, "w3", "payroll")))
 	require.NoError(t, errOf(anna.Activate(ctx, "w1", "payroll")), "it is the handler of one of her tables now")
+}
+
+func awaitOtherUsers(t *testing.T, n *kvnode.Node, want map[string]kv.UsersMismatch) {
+	t.Helper()
+	awaitStatus(t, n, func(s kvnode.Status) bool { return maps.Equal(s.OtherUsers, want) })
+}
+
+func TestMembersWithOtherUsersAreNamed(t *testing.T) {
+	t.Parallel()
+	users, registry := usersText(newTokenUser("root", "admin")), prometheus.NewRegistry()
+	logger, logged := captureLog()
+	cfgA, cfgB, cfgC := local("a"), local("b"), local("c")
+	cfgA.UsersFile, cfgA.Logger, cfgA.Metrics, cfgA.StaleAfter = fileWith(t, users), logger, registry, testTimeout
+	a := open(t, cfgA)
+	cfgB.UsersFile = fileWith(t, users+newTokenUser("reader", "read").line)
+	cfgB.Join, cfgC.Join = []string{a.RouteAddr()}, []string{a.RouteAddr()}
+	b, c := open(t, cfgB), open(t, cfgC)
+
+	awaitOtherUsers(t, a, map[string]kv.UsersMismatch{"b": kv.UsersDifferent, "c": kv.UsersNone})
+	awaitOtherUsers(t, c, map[string]kv.UsersMismatch{"a": kv.UsersDifferent, "b": kv.UsersDifferent})
+	require.InDelta(t, 2, valueOf(gather(t, registry)["kvnode_members_with_other_users"]), 0)
+	overwrite(t, cfgB.UsersFile, "# the same in another layout\n"+users)
+	_, err := b.Reload(testContext(t), cfgB)
+	require.NoError(t, err)
+	awaitOtherUsers(t, a, map[string]kv.UsersMismatch{"c": kv.UsersNone})
+	require.Eventually(t, func() bool { return strings.Contains(logged(), "peer=c users=none") }, testTimeout, 20*time.Millisecond)
+}
+
+func TestMemberThatDoesNotReportItsUsersIsNamed(t *testing.T) {
+	t.Parallel()
+	cfg := local("silent")
+	// Here a node without users does not take part in the check, like one of an earlier release.
+	cfg.NATSURL = externalNATS(t)
+	open(t, cfg)
+	cfg.Name, cfg.UsersFile = "a", fileWith(t, usersText(newTokenUser("root", "admin")))
+	awaitOtherUsers(t, open(t, cfg), map[string]kv.UsersMismatch{"silent": kv.UsersUnknown})
+}
+
+func TestWireFormatOfTheUserCheck(t *testing.T) {
+	t.Parallel()
+	cfg := local("a")
+	cfg.NATSURL, cfg.UsersFile = externalNATS(t), fileWith(t, usersText(newTokenUser("root", "admin")))
+	other, err := bus.Open(testContext(t), bus.Config{ID: "other", Cluster: cfg.Cluster, URL: cfg.NATSURL})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, other.Close()) }()
+	port, err := other.Port("users")
+	require.NoError(t, err)
+	var heard lockedBuffer
+	port.Listen(func(_ string, _ int, payload []byte) { _, _ = heard.Write([]byte("<" + string(payload) + ">")) })
+	status, err := open(t, cfg).Status(testContext(t))
+	require.NoError(t, err)
+	require.NotEmpty(t, status.Users)
+	for _, payload := range []string{"\x01", "\x02?later", "\x01?" + strings.Repeat("0", 200), "\x01?0123456789abcdef"} {
+		require.NoError(t, port.Broadcast(bus.LaneControl, []byte(payload)))
+	}
+	question, answer := "<\x01?"+status.Users+">", "<\x01="+status.Users+">"
+	require.Eventually(t, func() bool {
+		_, later, _ := strings.Cut(heard.String(), answer)
+		return strings.Contains(later, question)
+	}, testTimeout, 20*time.Millisecond)
+	require.Equal(t, 1, strings.Count(heard.String(), answer), "only the last payload is a question")
+}
+
+func TestUsersNeedProtectedRoutesBeyondLoopback(t *testing.T) {
+	t.Parallel()
+	for _, cfg := range []kvnode.Config{
+		{Route: "0.0.0.0:6222"}, {Route: ":6222"}, {Route: "node.example:6222"}, {Advertise: "192.0.2.1:6222"}, {Join: []string{"192.0.2.1:6222"}},
+	} {
+		require.NoError(t, cfg.Validate())
+		cfg.UsersFile = "users.yaml"
+		require.ErrorContains(t, cfg.Validate(), "--cluster-secret-file")
+		cfg.ClusterSecretFile = "secret"
+		require.NoError(t, cfg.Validate())
+		cfg.ClusterSecretFile, cfg.RouteTLS = "", kvnode.TLSFiles{Cert: "a.crt", Key: "a.key", CA: "ca.crt"}
+		require.NoError(t, cfg.Validate())
+	}
+	for _, route := range []string{"", "localhost:6222", "[::1]:6222", "127.0.0.2:6222"} {
+		require.NoError(t, kvnode.Config{Route: route, HTTP: ":7070", UsersFile: "users.yaml"}.Validate())
+	}
+}
+
+func TestANodeThatIsOpenBeyondLoopbackSaysSo(t *testing.T) {
+	t.Parallel()
+	users := fileWith(t, usersText(newTokenUser("root", "admin")))
+	for _, c := range []struct {
+		http, route, users string
+		exposed            bool
+	}{
+		{"127.0.0.1:0", "127.0.0.1:0", "", false},
+		{"0.0.0.0:0", "127.0.0.1:0", "", true},
+		{"0.0.0.0:0", "127.0.0.1:0", users, false},
+		{"-", "0.0.0.0:0", "", true},
+	} {
+		logger, logged := captureLog()
+		registry := prometheus.NewRegistry()
+		n := open(t, kvnode.Config{Name: "a", HTTP: c.http, Route: c.route, UsersFile: c.users, Logger: logger, Metrics: registry})
+		require.Equal(t, c.exposed, awaitStatus(t, n, isReady).Exposed, c)
+		require.Equal(t, c.exposed, valueOf(gather(t, registry)["kvnode_exposed"]) == 1, c)
+		require.Equal(t, c.exposed, strings.Contains(logged(), "whoever reaches this address"), c)
+		require.Equal(t, c.users != "", strings.Contains(logged(), "travel in the clear"), c)
+		require.NoError(t, n.Close(testContext(t)))
+	}
+}
+
+func TestAReloadEndsTheWatchOfAUserWhoIsGone(t *testing.T) {
+	t.Parallel()
+	ctx := testContext(t)
+	root, reader, cfg := newTokenUser("root", "admin"), newTokenUser("reader", "read"), local("a")
+	cfg.UsersFile, cfg.TLS = fileWith(t, usersText(root, reader)), nodeCertificate(t)
+	n := open(t, cfg)
+	_, err := n.CreateTable(ctx, "t", kvnode.TableOptions{})
+	require.NoError(t, err)
+	watch := func(u tokenUser) func() (string, error) {
+		changes, err := u.at(t, n, cfg.TLS.CA).Watch(ctx, "t", kvnode.Pattern{})
+		require.NoError(t, err)
+		return func() (string, error) {
+			for change, err := range changes {
+				return change.Entry.Key, err
+			}
+			return "", nil
+		}
+	}
+	stays, ends := watch(root), watch(reader)
+
+	overwrite(t, cfg.UsersFile, usersText(root))
+	overwrite(t, cfg.TLS.Cert, "broken, which must not keep the reader in")
+	_, err = n.Reload(ctx, cfg)
+	require.ErrorContains(t, err, "the certificates for HTTP were not reloaded")
+	_, err = root.at(t, n, cfg.TLS.CA).Put(ctx, "t", []kvnode.KV{{Key: "k"}})
+	require.NoError(t, err)
+
+	_, err = ends()
+	require.Error(t, err)
+	key, err := stays()
+	require.NoError(t, err)
+	require.Equal(t, "k", key)
+}
+
+func TestWhatWasReloadedOutlastsBrokenFilesAndARestartInPlace(t *testing.T) {
+	t.Parallel()
+	ctx := testContext(t)
+	former, present, secret, cfg := newTokenUser("former", "admin"), newTokenUser("present", "admin"), rand.Text(), local("a")
+	cfg.UsersFile = fileWith(t, usersText(former))
+	n := open(t, cfg)
+	require.Equal(t, "plain", awaitStatus(t, n, isReady).Routes)
+	overwrite(t, cfg.UsersFile, usersText(present))
+	cfg.ClusterSecretFile = fileWith(t, secret)
+	waiting, err := n.Reload(ctx, cfg)
+	require.NoError(t, err)
+	require.Empty(t, waiting, "the ports that the node has taken are no change")
+
+	overwrite(t, cfg.UsersFile, "users: [")
+	overwrite(t, cfg.ClusterSecretFile, "short")
+	_, err = n.Reload(ctx, cfg)
+	require.ErrorContains(t, err, cfg.UsersFile)
+	require.ErrorContains(t, err, cfg.ClusterSecretFile)
+	_, err = n.Reload(ctx, local("a"))
+	require.ErrorContains(t, err, "cannot be switched off")
+
+	trapOn(t, n)
+	awaitStatus(t, n, func(s kvnode.Status) bool { return s.Restarts == 1 && s.Ready })
+	_, err = former.at(t, n, "").Status(ctx)
+	require.ErrorIs(t, err, access.ErrUnauthenticated)
+	status, err := present.at(t, n, "").Status(ctx)
+	require.NoError(t, err)
+	require.Equal(t, "tls", status.Routes)
+
+	require.NoError(t, n.Close(ctx))
+	_, err = n.Reload(ctx, local("a"))
+	require.ErrorIs(t, err, kvnode.ErrClosed)
+}
+
+func TestAReloadNamesEveryFieldThatNeedsARestart(t *testing.T) {
+	t.Parallel()
+	const addr = "127.0.0.1:1"
+	files := kvnode.TLSFiles{Cert: "x", Key: "x", CA: "x"}
+	waiting, err := open(t, local("a")).Reload(testContext(t), kvnode.Config{
+		Name: "x", HTTP: addr, Route: addr, Advertise: addr, Join: []string{addr}, Dial: map[string]string{addr: addr}, Cluster: "x",
+		DataDir: "x", Storage: kvnode.OnDisk, CacheDir: "x", NATSURL: addr, OnTrap: kvnode.OnTrapExit, ReadyWait: 1, AwaitOthers: true,
+		ForgetAfter: 1, LateBytes: 1, ForgetOnLeave: true, StaleAfter: 1, NATSTLS: files, NATSCredentialsFile: "x", TLS: files,
+		RequireClientCert: true, UsersFile: "x", OpenMetrics: true, AllowOrigins: []string{"https://app.example"}, MaxConnections: 1,
+	})
+	require.NoError(t, err)
+	var want []string
+	for field := range reflect.TypeFor[kvnode.Config]().Fields() {
+		switch field.Name {
+		case "ClusterSecretFile", "RouteTLS", "Logger", "Events", "Metrics", "WrapBus":
+		case "TLS", "NATSTLS":
+			want = append(want, field.Name+".Cert", field.Name+".Key", field.Name+".CA")
+		default:
+			want = append(want, field.Name)
+		}
+	}
+	require.ElementsMatch(t, want, waiting)
 }

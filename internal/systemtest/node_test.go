@@ -1,9 +1,8 @@
 package systemtest_test
 
 import (
-	"context"
-	"flag"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"os"
@@ -13,61 +12,12 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/plugins/examples"
 	"github.com/kvnode/kvnode/rest"
 )
-
-func TestMain(m *testing.M) {
-	if kind := os.Getenv(childVariable); kind != "" {
-		os.Exit(runChild(kind))
-	}
-	raiseParallelism()
-	goleak.VerifyTestMain(m)
-}
-
-// raiseParallelism runs more tests at a time than there are processors, because they mostly wait
-// for timeouts. The command line can override it.
-func raiseParallelism() {
-	if err := flag.Set("test.parallel", "6"); err != nil {
-		panic(err)
-	}
-}
-
-// testTimeout bounds every wait of a test. It is not a measure of speed.
-const testTimeout = 2 * time.Minute
-
-func testContext(t *testing.T) context.Context {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
-	t.Cleanup(cancel)
-	return ctx
-}
-
-// local returns the configuration of a node on free ports.
-func local(name string) kvnode.Config {
-	return kvnode.Config{Name: name, HTTP: "127.0.0.1:0", Route: "127.0.0.1:0", Cluster: "test"}
-}
-
-func open(t *testing.T, cfg kvnode.Config) *kvnode.Node {
-	t.Helper()
-	n, err := kvnode.Open(testContext(t), cfg)
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, n.Close(context.WithoutCancel(t.Context()))) })
-	return n
-}
-
-func lab(t *testing.T, configure func(*kvnode.Config), names ...string) *kvnode.Lab {
-	t.Helper()
-	l, err := kvnode.OpenLab(testContext(t), names, configure)
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, l.Close(context.WithoutCancel(t.Context()))) })
-	return l
-}
 
 func TestNodeServesHTTPAndTheLibraryAlike(t *testing.T) {
 	ctx := testContext(t)
@@ -212,24 +162,6 @@ func TestNodeFindsItsClusterAgainByItsDataDirectory(t *testing.T) {
 	require.NoError(t, again.AwaitReady(ctx))
 	_, err = again.Table(ctx, "t")
 	require.NoError(t, err)
-}
-
-// trapOn creates the table t with a handler that traps, and a conflict in it.
-func trapOn(t *testing.T, n *kvnode.Node) {
-	t.Helper()
-	ctx := testContext(t)
-	_, err := n.CreateTable(ctx, "t", kvnode.TableOptions{})
-	require.NoError(t, err)
-	_, err = n.InstallPlugin(ctx, "t", examples.Trap(), kvnode.Limits{})
-	require.NoError(t, err)
-	_, err = n.Put(ctx, "t", []kvnode.KV{{Key: "poison", Value: []byte("0")}})
-	require.NoError(t, err)
-	seen, err := n.Get(ctx, "t", "poison")
-	require.NoError(t, err)
-	for _, value := range []string{"1", "2"} {
-		_, err = n.Put(ctx, "t", []kvnode.KV{{Key: "poison", Value: []byte(value)}}, engine.WithContext(seen.Context))
-		require.NoError(t, err)
-	}
 }
 
 func TestTrapRestartsTheNodeWithItsDataOnTheSamePort(t *testing.T) {
@@ -386,4 +318,17 @@ func TestSlowClientDoesNotMakeCloseFail(t *testing.T) {
 	closeNode(t, n)
 	require.NoError(t, more.Close()) // the client's transport waits for it
 	require.Error(t, <-ended)
+}
+
+func TestNodeServesAndClosesWhileItsLoggerBlocks(t *testing.T) {
+	t.Parallel()
+	unread, log := io.Pipe()
+	defer func() { require.NoError(t, unread.Close()) }()
+	cfg := local("a")
+	cfg.Logger = slog.New(slog.NewTextHandler(log, nil))
+	n := open(t, cfg)
+	_, err := n.CreateTable(testContext(t), "t", kvnode.TableOptions{})
+	require.NoError(t, err)
+	require.NoError(t, n.DropTable(testContext(t), "t"))
+	require.NoError(t, n.Close(testContext(t)))
 }
