@@ -17,6 +17,7 @@ import (
 )
 
 func TestWhatHandlersPrintAndWhyTheyTrapIsKeptOverRestarts(t *testing.T) {
+	t.Parallel()
 	ctx := testContext(t)
 	n := open(t, local("a"))
 	require.NoError(t, n.AwaitReady(ctx))

@@ -17,6 +17,7 @@ import (
 )
 
 func TestJoinThatNamesTheHTTPAddressOfANodeIsRefusedAndSaysSo(t *testing.T) {
+	t.Parallel()
 	a := open(t, local("a"))
 	cfg := local("b")
 	cfg.Join, cfg.ReadyWait = []string{a.HTTPAddr()}, testTimeout

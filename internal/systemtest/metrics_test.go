@@ -122,6 +122,7 @@ func TestMetricsAreServedOverHTTP(t *testing.T) {
 }
 
 func TestCountersSurviveARestartInPlace(t *testing.T) {
+	t.Parallel()
 	cfg, registry := local("a"), prometheus.NewRegistry()
 	cfg.Metrics = registry
 	n := open(t, cfg)

@@ -165,6 +165,7 @@ func TestNodeFindsItsClusterAgainByItsDataDirectory(t *testing.T) {
 }
 
 func TestTrapRestartsTheNodeWithItsDataOnTheSamePort(t *testing.T) {
+	t.Parallel()
 	ctx := testContext(t)
 	n := open(t, local("a"))
 	http, route := n.HTTPAddr(), n.RouteAddr()
@@ -182,6 +183,7 @@ func TestTrapRestartsTheNodeWithItsDataOnTheSamePort(t *testing.T) {
 }
 
 func TestRestartListensWhereTheNodeListenedNotWhereOthersAreSent(t *testing.T) {
+	t.Parallel()
 	ctx := testContext(t)
 	cfg := local("a")
 	cfg.Advertise = "127.0.0.1:1"
@@ -240,6 +242,7 @@ func TestTrapStopsTheNodeOnceAPeerHasEverything(t *testing.T) {
 }
 
 func TestExternalNATSCarriesACluster(t *testing.T) {
+	t.Parallel()
 	ctx := testContext(t)
 	url := externalNATS(t)
 	var nodes []*kvnode.Node

@@ -18,17 +18,21 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/rest"
 )
 
 const (
-	// These tests write outstandingMiB while a member reads nothing. They overwrite the same keys,
-	// which hold keptKeys MiB.
-	outstandingMiB, keptKeys = 200, 8
-	// heldLimit bounds the bytes that may be queued for that member: one send window, what the
+	// keptKeys is the number of batches, of 1 MiB each, that these tests overwrite in turn.
+	keptKeys = 8
+	// heldLimit bounds the bytes that may be queued for such a member: one send window, what the
 	// network has buffered, and some slack.
 	heldLimit = 48 << 20
 )
+
+// outstandingMiB is how much these tests write while a member reads nothing. Both sizes exceed
+// every limit that they check.
+func outstandingMiB() int { return testsize.Pick(90, 200) }
 
 // mebibyte returns the i-th batch that these tests write: 16 entries of 64 KiB.
 func mebibyte(i int) []kvnode.KV {
@@ -71,7 +75,7 @@ func TestMemberThatReadsNothingOverTCPCostsTheOthersABoundedNumberOfBytes(t *tes
 	require.NoError(t, err)
 
 	l.Cut([]string{"c"}, []string{"a", "b"}) // the connections stay open, and what is sent is not read
-	for i := range outstandingMiB {
+	for i := range outstandingMiB() {
 		_, err := a.Put(ctx, "t", mebibyte(i), kvnode.WithAck(engine.AckLocal))
 		require.NoError(t, err)
 		if i%10 == 0 {
@@ -141,7 +145,7 @@ func TestPausedProcessBlocksNobodyAndCatchesUpWhenItResumes(t *testing.T) {
 	if _, err := a.Put(ctx, "t", mebibyte(0), rest.WithAck(engine.AckAll)); err != nil {
 		require.ErrorIs(t, err, engine.ErrNotAcknowledged)
 	}
-	for i := range outstandingMiB {
+	for i := range outstandingMiB() {
 		_, err := a.Put(ctx, "t", mebibyte(i), rest.WithAck(engine.AckLocal))
 		require.NoError(t, err)
 		if i%20 == 0 {
@@ -161,7 +165,7 @@ func TestPausedProcessBlocksNobodyAndCatchesUpWhenItResumes(t *testing.T) {
 }
 
 func TestManyConcurrentWritersOfLargeValuesAreServedOrToldToRetry(t *testing.T) {
-	const clients, rounds = 64, 3
+	clients, rounds := 64, testsize.Pick(1, 3)
 	ctx := testContext(t)
 	defer http.DefaultClient.CloseIdleConnections()
 	n := startChild(t, "a")

@@ -56,6 +56,7 @@ func TestNewDataDirectoryIsLogged(t *testing.T) {
 }
 
 func TestSecondNodeInADirectoryIsRefused(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	require.NoError(t, open(t, onDisk("a", dir)).AwaitReady(testContext(t)))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -114,6 +115,7 @@ func damage(t *testing.T, dir string) {
 }
 
 func TestDamagedStoreIsRepairedFromAnotherMemberOrNamed(t *testing.T) {
+	t.Parallel()
 	first, second := t.TempDir(), t.TempDir()
 	a := open(t, onDisk("a", first))
 	cfg := onDisk("b", second)
@@ -224,6 +226,7 @@ func TestStartWarnsOfTablesInMemoryThatCameBackEmpty(t *testing.T) {
 }
 
 func TestListOfMembersMayBeEmptyOrSavedAgainByAnEditor(t *testing.T) {
+	t.Parallel()
 	for _, text := range []string{"", "\ufeff[]\r\n", "\xff\xfe[\x00]\x00"} {
 		cfg := local("a")
 		cfg.DataDir = t.TempDir()

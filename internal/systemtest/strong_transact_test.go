@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -302,7 +303,7 @@ func (v *voters) followsModel(t *testing.T) {
 		}
 		return nil
 	}
-	for i := range 60 {
+	for i := range testsize.Pick(20, 60) {
 		require.Contains(t, []error{nil, errAbort}, v.at(i).Transact(ctx, play, kvnode.Attempts(1)))
 		v.requireEverywhere(t, table, strings.Join(between("", "z"), " "))
 	}
