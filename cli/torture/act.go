@@ -11,7 +11,7 @@ import (
 	"github.com/kvnode/kvnode/cli/torture/ledger"
 )
 
-// play plays an episode: when it returns all has healed.
+// play runs an episode. When it returns, all its faults have healed.
 func (r *run) play(ctx context.Context, e episode) {
 	began := time.Now()
 	var lanes sync.WaitGroup
@@ -28,7 +28,7 @@ func (r *run) play(ctx context.Context, e episode) {
 	lanes.Wait()
 }
 
-// sleep lets time pass; false when ctx ended.
+// sleep waits for d. It returns false if ctx is done first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -40,10 +40,11 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// breathe is the pause before something is tried again.
+// backOff waits before a retry.
 func breathe(ctx context.Context) { sleep(ctx, pollEvery) }
 
-// act makes one trouble, and undoes it after its time. It reports whether the lane can go on.
+// inject injects one fault and undoes it after its duration. It reports whether the lane can
+// continue.
 func (r *run) act(ctx context.Context, a action) bool {
 	a = r.aim(ctx, a)
 	n := r.cluster.nodes[a.nodes[0]]
@@ -68,7 +69,7 @@ func (r *run) act(ctx context.Context, a action) bool {
 	return ctx.Err() == nil
 }
 
-// count notes a trouble that begins.
+// count records the start of a fault.
 func (r *run) count(a action) {
 	r.note("%s", a)
 	r.mu.Lock()
@@ -78,7 +79,8 @@ func (r *run) count(a action) {
 	}
 }
 
-// lose ends a process and starts it again. It reports whether the node has caught up, so that another may go.
+// restartNode stops a node's process and starts it again. It reports whether the node has caught
+// up, after which it is safe to stop another.
 func (r *run) lose(ctx context.Context, n *node, a action) bool {
 	p := n.takeDown()
 	if p == nil {
@@ -100,7 +102,7 @@ func (r *run) lose(ctx context.Context, n *node, a action) bool {
 			r.ledger.Fail("the directory of node %s cannot be removed: %v", n.name, err)
 		}
 	}
-	// What consistent tables have agreed on is on a majority's discs, whoever has caught up.
+	// Committed writes to strong tables are on a majority's disks, so there is no need to wait.
 	return sleep(ctx, a.lasts) && r.revive(ctx, n) && (r.o.Consistent || n.awaitReady(ctx, startPatience))
 }
 
@@ -116,7 +118,8 @@ func (r *run) revive(ctx context.Context, n *node) bool {
 	return true
 }
 
-// loseAll ends all processes at the same moment, and starts them again, together or one after the other. It reports whether they run; they may not be ready.
+// powerCycle kills all processes at once, and restarts them together or one by one. It reports
+// whether they are all running; they may not be ready yet.
 func (r *run) loseAll(ctx context.Context, a action) bool {
 	var killed []*process
 	var losses []*ledger.Loss
@@ -130,7 +133,7 @@ func (r *run) loseAll(ctx context.Context, a action) bool {
 		p.signal(syscall.SIGKILL)
 	}
 	for i, p := range killed {
-		p.kill() // it waits for the end
+		p.kill() // waits for the process to exit
 		r.ledger.EndLoss(losses[i])
 	}
 	r.note("all are gone")
@@ -143,7 +146,7 @@ func (r *run) loseAll(ctx context.Context, a action) bool {
 	return !slices.ContainsFunc(r.cluster.nodes, func(n *node) bool { return n.running() == nil })
 }
 
-// stop keeps a process from running for a time.
+// suspend suspends a node's process for a time.
 func (r *run) stop(ctx context.Context, n *node, lasts time.Duration) {
 	if p := n.running(); p != nil {
 		p.signal(stopSignal)

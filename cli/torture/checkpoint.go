@@ -13,27 +13,28 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// calmPatience bounds how long the nodes may take to meet, and to hold the same, once nothing troubles them.
+// settleTimeout bounds how long the nodes may take to reconnect and converge once all faults have
+// healed.
 const calmPatience = 90 * time.Second
 
-// errApart says in what nodes differ that should not.
+// errDiverged means that nodes differ when they should not.
 var errApart = errors.New("nodes differ")
 
-// shown is what a node shows of a key.
+// keyView is what a node returns for a key.
 type shown struct {
 	ids   []string
 	state kv.State
 	value string
 }
 
-// picture is all that a node shows.
+// snapshot is the full state that a node returns.
 type picture struct {
 	digest   string
 	restarts int
 	keys     map[ledger.Place]shown
 }
 
-// checkpoint waits until all nodes have met and hold the same, and checks what they hold. The clients pause meanwhile.
+// checkpoint pauses the clients, waits until all nodes have converged, and checks their data.
 func (r *run) checkpoint(ctx context.Context, e episode) {
 	r.pace.Lock()
 	defer r.pace.Unlock()
@@ -46,7 +47,8 @@ func (r *run) checkpoint(ctx context.Context, e episode) {
 	r.checkRestarts(ctx, e)
 }
 
-// agree returns what all nodes hold. That they do not come to hold the same is a broken promise.
+// awaitConvergence returns the data on which all nodes agree. If they do not converge in time, it
+// records a violation.
 func (r *run) agree(ctx context.Context) (map[ledger.Place][]string, bool) {
 	ctx, cancel := context.WithTimeout(ctx, calmPatience)
 	defer cancel()
@@ -79,7 +81,7 @@ func idsOf(p picture) map[ledger.Place][]string {
 	return out
 }
 
-// survey looks at all nodes.
+// snapshotAll takes a snapshot of every node.
 func (r *run) survey(ctx context.Context) ([]picture, error) {
 	var out []picture
 	for _, n := range r.cluster.nodes {
@@ -92,7 +94,7 @@ func (r *run) survey(ctx context.Context) ([]picture, error) {
 	return out, nil
 }
 
-// look returns what a node shows that is ready and sees all others.
+// snapshotNode takes a snapshot of a node, which must be ready and connected to all others.
 func (r *run) look(ctx context.Context, n *node) (picture, error) {
 	api, err := n.ask(ctx)
 	if err != nil {
@@ -117,7 +119,7 @@ func (r *run) look(ctx context.Context, n *node) (picture, error) {
 	return out, nil
 }
 
-// whole says what a node lacks that should be ready and see all others.
+// checkConnected returns an error unless the node is ready and connected to all others.
 func (r *run) whole(s kv.Status) error {
 	var lacks []string
 	for _, m := range s.Members {
@@ -135,7 +137,7 @@ func (r *run) whole(s kv.Status) error {
 	}
 }
 
-// compare says in what the nodes differ.
+// compare returns the first difference between the nodes.
 func compare(pictures []picture) error {
 	first := pictures[0]
 	for i, p := range pictures {
@@ -169,7 +171,7 @@ func compareKey(at ledger.Place, i int, a, b shown) error {
 	}
 }
 
-// isUnion reports whether the handler has made what it should of the versions: each of them is a line.
+// isUnion reports whether the handler's result is correct: one line for each version.
 func isUnion(s shown) bool {
 	var lines []string
 	for line := range strings.SplitSeq(s.value, "\n") {
@@ -179,7 +181,7 @@ func isUnion(s shown) bool {
 	return slices.Equal(lines, s.ids)
 }
 
-// checkWatchers checks that the watches which have not broken were told of every change.
+// checkWatchers checks that every unbroken watch has seen every change.
 func (r *run) checkWatchers(ctx context.Context, agreed map[ledger.Place][]string) {
 	ctx, cancel := context.WithTimeout(ctx, calmPatience)
 	defer cancel()
@@ -194,7 +196,7 @@ func (r *run) checkWatchers(ctx context.Context, agreed map[ledger.Place][]strin
 	}
 }
 
-// checkStable checks that nothing but the values remains of what all members know.
+// checkStable checks that the nodes drop their bookkeeping for mutations that all members have.
 func (r *run) checkStable(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, calmPatience)
 	defer cancel()
@@ -206,7 +208,7 @@ func (r *run) checkStable(ctx context.Context) {
 	}
 }
 
-// unstable says what a node still keeps for others; nothing when that is nothing.
+// unstable describes the unconfirmed mutations that a node still keeps, or returns "".
 func (r *run) unstable(ctx context.Context, n *node) string {
 	api, err := n.ask(ctx)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// showing is a picture of one key.
+// snapshotOf returns a snapshot of one key.
 func showing(p ledger.Place, s shown) picture {
 	return picture{digest: "d", keys: map[ledger.Place]shown{p: s}}
 }

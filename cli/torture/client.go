@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	// callPatience bounds one call: longer than any stop of a process and any wait for
+	// callTimeout bounds one call. It is longer than any suspension of a process or wait for
 	// acknowledgements.
 	callPatience = 60 * time.Second
-	// breath is the longest pause of a client between two calls.
+	// maxThinkTime is a client's longest pause between two calls.
 	breath = 40 * time.Millisecond
 	// maxTokens bounds the reads that a client remembers.
 	maxTokens = 24
-	// wanders is the chance that a client asks another node than its own.
+	// otherNodeChance is the probability that a client calls a node other than its own.
 	wanders = 0.1
 )
 
@@ -35,7 +35,7 @@ type client struct {
 	writes int
 }
 
-// token is what a client read of a key.
+// token is the causal context of a client's read, with the ledger's record of that read.
 type token struct {
 	context string
 	sight   *ledger.Observation
@@ -46,7 +46,7 @@ type placedToken struct {
 	token token
 }
 
-// work calls until ctx ends. While a checkpoint is taken it waits.
+// work makes calls until ctx is done. It pauses during checkpoints.
 func (c *client) work(ctx context.Context) {
 	pause := time.NewTimer(0)
 	defer pause.Stop()
@@ -63,7 +63,7 @@ func (c *client) work(ctx context.Context) {
 	}
 }
 
-// call makes one call at a node that is up; when its node is down it makes none.
+// call makes one random call, unless the chosen node is down.
 func (c *client) call(ctx context.Context) {
 	at := c.home
 	if c.rand.Float64() < wanders {
@@ -102,7 +102,7 @@ func (c *client) call(ctx context.Context) {
 
 func pick[T any](r *rand.Rand, of []T) T { return of[r.IntN(len(of))] }
 
-// read reads a key, checks what it is shown, and remembers it.
+// read reads a key, and remembers its context for later writes.
 func (c *client) read(ctx context.Context, n *node, api *rest.Client, p ledger.Place) {
 	t, err := c.run.read(ctx, n, api, p)
 	if err != nil {
@@ -114,7 +114,8 @@ func (c *client) read(ctx context.Context, n *node, api *rest.Client, p ledger.P
 	c.tokens = append(c.tokens, placedToken{place: p, token: t})
 }
 
-// read reads a key at a node. The error says that nothing was read.
+// read reads a key at a node and records the result in the ledger. An error means that nothing was
+// read.
 func (r *run) read(ctx context.Context, n *node, api *rest.Client, p ledger.Place) (token, error) {
 	sight := r.ledger.Look(p)
 	entry, err := api.Get(ctx, p.Table, p.Key)
@@ -130,12 +131,12 @@ type write struct {
 	place     ledger.Place
 	others    []string // further keys of a batch
 	deleted   bool
-	unchanged bool // only if the token has seen all
+	unchanged bool // conditional on the key being unchanged since the read
 	token     *token
 	level     kv.AckLevel
 }
 
-// withToken makes the write one of a client that has read before, of the key that it has read.
+// withToken bases the write on one of the client's earlier reads, and targets that read's key.
 func (c *client) withToken(w write) write {
 	if len(c.tokens) == 0 {
 		w.unchanged = false
@@ -146,7 +147,7 @@ func (c *client) withToken(w write) write {
 	return w
 }
 
-// batch writes some keys at once, most of which are left alone for long.
+// batch returns a write of several keys, most of which are rarely written.
 func (c *client) batch() write {
 	w := write{place: ledger.Place{Table: pick(c.rand, tableNames())}, deleted: c.rand.Float64() < 0.2}
 	first := c.rand.IntN(numColdKeys)
@@ -163,7 +164,7 @@ func (c *client) write(ctx context.Context, n *node, api *rest.Client, w write) 
 	c.run.write(ctx, n, api, w, fmt.Sprintf("%s-%d", c.name, c.writes), c.rand.IntN(100) == 0)
 }
 
-// write writes, and tells the ledger what came of it. The node may let another one answer.
+// write sends a write and records its outcome in the ledger. The node may forward it to another.
 func (r *run) write(ctx context.Context, n *node, api *rest.Client, w write, id string, long bool) {
 	var kvs []kv.KV
 	var entries []*ledger.Write
@@ -207,7 +208,7 @@ func (w write) send(ctx context.Context, api *rest.Client, kvs []kv.KV) (kv.Writ
 	return api.Put(ctx, w.place.Table, kvs, options...)
 }
 
-// describe says of a write what people want to know.
+// describe formats a write for violation reports.
 func (w write) describe(id, node string) string {
 	verb := "put"
 	if w.deleted {
@@ -223,12 +224,12 @@ func (w write) describe(id, node string) string {
 	return fmt.Sprintf("%s %s at %s, %s, %s", id, verb, node, level, time.Now().UTC().Format("15:04:05.000"))
 }
 
-// judge says what an error promises about the write.
+// classify returns what an error guarantees about the write.
 func (w write) judge(err error) ledger.Answer {
 	switch {
 	case err == nil:
 		return ledger.Answer{Outcome: ledger.Written}
-	case errors.Is(err, kv.ErrNotAcknowledged) && w.unchanged: // the home of the key may never have heard of it
+	case errors.Is(err, kv.ErrNotAcknowledged) && w.unchanged: // the key's home node may never have received it
 		return ledger.Answer{Outcome: ledger.Unknown, Why: err}
 	case errors.Is(err, kv.ErrNotAcknowledged):
 		return ledger.Answer{Outcome: ledger.Written, Acked: 1, Why: err}

@@ -19,19 +19,20 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// node is one member of the cluster: a process, and the next one after it was killed.
+// node is one member of the cluster, across restarts of its process.
 type node struct {
 	name string
 	log  *os.File
 	data string // its directory; empty when all is in memory
-	// route is where it takes routes. After a power cut nodes find each other sooner when that is where it was.
+	// route is the node's route address. Keeping it fixed lets the nodes reconnect sooner after a
+	// power cut.
 	route string
 
 	mu     sync.Mutex // guards what follows, and the log
 	proc   *process   // nil while it is down
 	client *rest.Client
 	up     chan struct{} // closed while client is set
-	downs  []string      // whom it lost sight of since the last checkpoint
+	downs  []string      // peers that it reported as down since the last checkpoint
 }
 
 // cluster is all nodes, with the links between them.
@@ -41,7 +42,7 @@ type cluster struct {
 	links   *bus.Links
 	nodes   []*node
 	ledger  *ledger.Ledger
-	watches sync.WaitGroup // of the processes
+	watches sync.WaitGroup // the goroutines that wait for the processes to exit
 }
 
 // nodeNames names the nodes of a cluster.
@@ -70,7 +71,8 @@ func newCluster(ctx context.Context, name string, o Options, l *ledger.Ledger) (
 	return c, nil
 }
 
-// freeRoute finds an address that stays free while nobody listens there: the system gives others ports above these.
+// freeRoute returns a free address below the ephemeral port range, so that it stays free while the
+// node is down.
 func freeRoute(ctx context.Context) string {
 	for {
 		addr := "127.0.0.1:" + strconv.Itoa(12_000+rand.IntN(20_000))
@@ -83,7 +85,8 @@ func freeRoute(ctx context.Context) string {
 	}
 }
 
-// start starts a node, with what it has on disc. It listens when start returns.
+// start starts a node on its existing data directory, if any. The node is listening when start
+// returns.
 func (c *cluster) start(ctx context.Context, n *node) error {
 	args, err := c.arguments(n)
 	if err != nil {
@@ -107,7 +110,8 @@ func (c *cluster) start(ctx context.Context, n *node) error {
 	return nil
 }
 
-// arguments tell a node to know the others by addresses at which nobody listens, and to dial its proxies instead.
+// arguments returns a node's command line. It knows its peers by placeholder addresses and dials
+// proxies instead.
 func (c *cluster) arguments(n *node) ([]string, error) {
 	args := []string{
 		"--name", n.name, "--cluster", c.name, "--http", "127.0.0.1:0", "--route", n.route, "--advertise", c.links.Addr(n.name),
@@ -129,8 +133,7 @@ func (c *cluster) arguments(n *node) ([]string, error) {
 	return args, nil
 }
 
-// mourn waits for the end of a process; one that nobody asked for is a broken promise; but a kill may cut a
-// commit off that nobody was told of, and the node has to say so.
+// awaitExit waits for a process to exit, and records a violation if that was not requested.
 func (c *cluster) mourn(ctx context.Context, n *node, p *process) {
 	<-p.done
 	if !p.wanted.Load() && ctx.Err() == nil {
@@ -138,7 +141,7 @@ func (c *cluster) mourn(ctx context.Context, n *node, p *process) {
 	}
 }
 
-// takeDown makes the node one that is down, and returns its process, nil if it was down.
+// takeDown marks the node as down and returns its process, or nil if it was already down.
 func (n *node) takeDown() *process {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -165,7 +168,7 @@ func (n *node) api() *rest.Client {
 	return n.client
 }
 
-// ask returns a client of the node as soon as it is up.
+// awaitClient waits until the node is up, and returns a client for it.
 func (n *node) ask(ctx context.Context) (*rest.Client, error) {
 	for {
 		n.mu.Lock()
@@ -182,7 +185,7 @@ func (n *node) ask(ctx context.Context) (*rest.Client, error) {
 	}
 }
 
-// hear takes a line of the node's log. An alarm, or a finding of the audit, is a broken promise.
+// scanLogLine saves a line of the node's log. An alarm, an audit finding or a panic is a violation.
 func (n *node) hear(line string, l *ledger.Ledger) {
 	n.mu.Lock()
 	_, err := n.log.WriteString(line + "\n")
@@ -193,7 +196,8 @@ func (n *node) hear(line string, l *ledger.Ledger) {
 	if err != nil {
 		l.Fail("the log of node %s cannot be written: %v", n.name, err)
 	}
-	// A kill may cut commits off, and on a busy machine a disc may take seconds.
+	// Two alarms are expected: a kill may cut off unacknowledged commits, and a busy machine's disk
+	// may stall for seconds.
 	isExcused := strings.Contains(line, "a crash has cut off the last commits") || strings.Contains(line, " tables: disk does not answer")
 	isAlarm := strings.Contains(line, "msg=alarm") && !isExcused
 	if isAlarm || strings.Contains(line, `msg="audit:`) || strings.HasPrefix(line, "panic:") {
@@ -201,14 +205,14 @@ func (n *node) hear(line string, l *ledger.Ledger) {
 	}
 }
 
-// field is the value of an attribute in a line of a log.
+// field returns the value of an attribute in a log line.
 func field(line, name string) string {
 	_, value, _ := strings.Cut(line, name+"=")
 	value, _, _ = strings.Cut(value, " ")
 	return value
 }
 
-// takeDowns returns whom the node lost sight of since the last call.
+// takeDowns returns the peers that the node reported as down since the last call.
 func (n *node) takeDowns() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -217,7 +221,7 @@ func (n *node) takeDowns() []string {
 	return downs
 }
 
-// awaitReady waits until the node has caught up, alone or from others; it reports whether it has within the time.
+// awaitReady waits until the node is ready, and reports whether that happened in time.
 func (n *node) awaitReady(ctx context.Context, within time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
@@ -231,10 +235,10 @@ func (n *node) awaitReady(ctx context.Context, within time.Duration) bool {
 	})
 }
 
-// pollEvery is the pause between two looks at what another process does.
+// pollEvery is the interval at which other processes are polled.
 const pollEvery = 100 * time.Millisecond
 
-// poll looks again and again until it sees what it waits for, or ctx ends.
+// poll calls look until it returns true. It returns false if ctx is done first.
 func poll(ctx context.Context, look func() bool) bool {
 	ticker := time.NewTicker(pollEvery)
 	defer ticker.Stop()

@@ -14,10 +14,10 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// errSeats says that the voters are not as they are to be.
+// errSeats means that the set of voters is not yet as expected.
 var errSeats = errors.New("the voters have not settled")
 
-// tortureConsistent founds consistent tables, and plays episodes on them: at least one.
+// tortureStrong creates strong tables and runs at least one episode on them.
 func (r *run) tortureConsistent(ctx context.Context) error {
 	w := workload.New(workload.Config{
 		Nodes: r.o.Nodes, Clients: r.o.Nodes * r.o.Clients, Seed: r.o.Seed,
@@ -47,7 +47,8 @@ func (r *run) tortureConsistent(ctx context.Context) error {
 	return nil
 }
 
-// found makes the tables when all nodes know each other: only those that are known become voters.
+// bootstrap creates the tables once all nodes are connected, because only known nodes become
+// voters.
 func (r *run) found(ctx context.Context, w *workload.Workload) error {
 	ctx, cancel := context.WithTimeout(ctx, calmPatience)
 	defer cancel()
@@ -67,7 +68,7 @@ func (r *run) found(ctx context.Context, w *workload.Workload) error {
 	return r.awaitSeats(ctx)
 }
 
-// playRound plays an episode while the clients work. The error is a broken promise.
+// playRound runs an episode while the clients work. An error is a violation.
 func (r *run) playRound(ctx context.Context, w *workload.Workload, e episode) error {
 	r.do("%s", e)
 	stop := w.Begin(ctx, e.has(LostDisk))
@@ -86,7 +87,8 @@ func (r *run) playRound(ctx context.Context, w *workload.Workload, e episode) er
 	return w.Judge()
 }
 
-// recuperate waits until every node has its seat, and the clients have done enough to prove something.
+// awaitRecovery waits until every node has its seat, and enough operations have succeeded for the
+// checks to be meaningful.
 func (r *run) recuperate(ctx context.Context, w *workload.Workload) error {
 	if err := r.awaitSeats(ctx); err != nil {
 		return err
@@ -107,7 +109,7 @@ func (r *run) awaitSeats(ctx context.Context) error {
 	})
 }
 
-// seated says what keeps a cluster from losing a disc and going on.
+// checkSeats returns an error unless the cluster could survive the loss of a disk.
 func seated(v kv.Voters, nodes int) error {
 	present := 0
 	for _, s := range v.Seats {
@@ -121,7 +123,7 @@ func seated(v kv.Voters, nodes int) error {
 	return nil
 }
 
-// awaitAll asks one node after the other until it has nothing to complain of, or ctx ends.
+// awaitAll polls each node in turn until ask succeeds for it, or ctx is done.
 func (r *run) awaitAll(ctx context.Context, ask func(*rest.Client) error) error {
 	for _, n := range r.cluster.nodes {
 		var complaint error

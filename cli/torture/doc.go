@@ -1,13 +1,20 @@
-// Package torture runs a cluster of real processes, troubles it, and holds what its clients saw
-// against what kvnode promises (docs/GUARANTEES.md).
+// Package torture runs a cluster of real processes, injects faults, and checks what the clients saw
+// against kvnode's guarantees, in the manner of Jepsen.
 //
-// Nodes are child processes; all routes between them lead through proxies of this process, which
-// cuts them. Faults are drawn from a seed, in episodes; their timing is real. Clients write unique
-// values and remember what they had seen when they wrote. After each episode everything heals, the
-// clients pause, and a checkpoint follows: all nodes must hold equal siblings and show equal views
-// of every key, and package ledger, which was told all that the clients did, must find nothing
-// wrong with them.
+// Nodes are child processes. All routes between them go through proxies in this process, which can
+// cut them. A run is a series of episodes, each a few seconds of concurrent faults. The faults are
+// drawn from a seed, but their timing is real, so a run is not exactly repeatable.
 //
-// Consistent tables (docs/CONSISTENT-TABLES.md) get the same processes and troubles, many of them aimed at
-// the leader, and lose discs too. Their clients and checks are those of package workload.
+// For eventual tables, clients write unique values and record what they had read before each write.
+// After each episode all faults heal, the clients pause, and a checkpoint follows. All nodes must
+// then have the same siblings and return the same view of every key, and package ledger, which has
+// the full history, must find no violation.
+//
+// Strong tables get the same faults, many of them aimed at the leader, and also lose disks. Their
+// clients and checks are in package workload.
+//
+// run.go has the main loop, and strong.go its counterpart for strong tables. plan.go and
+// plan_strong.go draw episodes, and inject.go carries them out. cluster.go and process.go manage
+// the nodes. client.go, watcher.go, traps.go and checkpoint.go are the workload and checks for
+// eventual tables.
 package torture

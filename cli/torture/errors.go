@@ -3,10 +3,11 @@ package torture
 import "errors"
 
 var (
-	// ErrFault says that a word names no kind of trouble.
+	// ErrFault means that a name is not that of a fault.
 	ErrFault = errors.New("no such fault")
-	// ErrOptions says that options do not go together.
+	// ErrOptions means that the options are invalid or conflict.
 	ErrOptions = errors.New("options do not fit")
-	// ErrCluster says that the nodes did not start or cannot be run: nothing is known of the promises. The nodes' logs say more.
+	// ErrCluster means that the nodes could not be run, so nothing was checked. Their logs have the
+	// details.
 	ErrCluster = errors.New("the cluster did not start: see the logs of the nodes")
 )

@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// aimPatience is how long a trouble waits for somebody to lead, before it strikes as it was planned.
+// aimTimeout is how long a fault waits for a leader before it falls back to its planned target.
 const aimPatience = time.Second
 
-// aim lets an action that is meant for the leader of the consistent tables strike that node. It is
-// no longer aimed if nobody leads.
+// aim redirects an aimed action to the current leader of the strong tables. If there is no leader,
+// it clears isAimed.
 func (r *run) aim(ctx context.Context, a action) action {
 	if !a.isAimed {
 		return a
@@ -23,7 +23,7 @@ func (r *run) aim(ctx context.Context, a action) action {
 	return a.swapped(a.nodes[0], leader)
 }
 
-// swapped is the action with two nodes in each other's roles.
+// swapped returns the action with the roles of two nodes exchanged.
 func (a action) swapped(x, y int) action {
 	a.nodes, a.others = slices.Clone(a.nodes), slices.Clone(a.others)
 	for _, side := range [][]int{a.nodes, a.others} {
@@ -39,7 +39,8 @@ func (a action) swapped(x, y int) action {
 	return a
 }
 
-// leader returns the first node that says that it leads. All are asked at once: some may be stopped.
+// leader returns the first node that claims to be the leader. It asks all concurrently, because
+// some may be suspended.
 func (c *cluster) leader(ctx context.Context) (int, bool) {
 	var asks sync.WaitGroup
 	defer asks.Wait()

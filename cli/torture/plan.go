@@ -9,43 +9,43 @@ import (
 	"time"
 )
 
-// Fault is a kind of trouble.
+// Fault is a kind of fault.
 type Fault string
 
-// The kinds of trouble.
+// The kinds of fault.
 const (
-	// Kill ends a process at once; it starts again with empty memory, or with what it has on disc.
+	// Kill kills a process. It restarts with empty memory, or with its data on disk.
 	Kill Fault = "kill"
-	// Leave ends a process in order; it starts again as after a kill.
+	// Leave stops a process gracefully. It restarts as after Kill.
 	Leave Fault = "leave"
-	// Stop keeps a process from running for some seconds.
+	// Stop suspends a process for a few seconds.
 	Stop Fault = "stop"
-	// Cut stops everything between two nodes.
+	// Cut blocks all traffic between two nodes.
 	Cut Fault = "cut"
 	// Split cuts the cluster into two groups.
 	Split Fault = "split"
-	// OneWay stops everything that one node sends to another.
+	// OneWay blocks the traffic from one node to another.
 	OneWay Fault = "oneway"
-	// Trap makes a conflict on whose siblings the handler traps, so that the merging node restarts.
+	// Trap creates a conflict on which the handler traps, so that the merging node restarts.
 	Trap Fault = "trap"
-	// Power ends all processes at the same moment; they start again with what they have on disc.
+	// Power kills all processes at once. They restart with their data on disk.
 	Power Fault = "power"
-	// LostDisk ends a process at once; it starts again with an empty directory.
+	// LostDisk kills a process, which restarts with an empty data directory.
 	LostDisk Fault = "lost-disc"
 )
 
-// Faults returns all kinds of trouble that a cluster in memory may have.
+// Faults returns the faults that apply to in-memory tables.
 func Faults() []Fault { return []Fault{Kill, Leave, Stop, Cut, Split, OneWay, Trap} }
 
-// FaultsOnDisk returns all kinds of trouble that a cluster may have whose tables are on disc.
+// FaultsOnDisk returns the faults that apply to eventual tables on disk.
 func FaultsOnDisk() []Fault { return append(Faults(), Power) }
 
-// StrongTableFaults returns all kinds of trouble that a cluster with consistent tables may have.
+// StrongTableFaults returns the faults that apply to strong tables.
 func StrongTableFaults() []Fault {
 	return []Fault{Kill, Leave, Stop, Cut, Split, OneWay, Power, LostDisk}
 }
 
-// ParseFaults reads kinds separated by commas; none given are those of a cluster in memory.
+// ParseFaults parses a comma-separated list of faults. The empty string means [Faults].
 func ParseFaults(text string) ([]Fault, error) {
 	if text == "" {
 		return Faults(), nil
@@ -53,7 +53,8 @@ func ParseFaults(text string) ([]Fault, error) {
 	return parseFaults(text, FaultsOnDisk())
 }
 
-// ParseStrongTableFaults is ParseFaults for consistent tables; none given are all.
+// ParseStrongTableFaults is ParseFaults for strong tables. The empty string means
+// [StrongTableFaults].
 func ParseStrongTableFaults(text string) ([]Fault, error) {
 	if text == "" {
 		return StrongTableFaults(), nil
@@ -83,14 +84,14 @@ func names(faults []Fault) string {
 	return strings.Join(words, ", ")
 }
 
-// action is one trouble within an episode: it begins at a time and lasts.
+// action is one fault within an episode, with its start time and duration.
 type action struct {
 	fault  Fault
 	at     time.Duration
-	lasts  time.Duration // after a power cut, the pause between two starts
-	nodes  []int         // whom it strikes; of a split one side, of a one-way cut the sender first, after a power cut who starts first
+	lasts  time.Duration // for Power, the delay between two restarts
+	nodes  []int         // the targets: one side of a split, the sender of OneWay, the restart order of Power
 	others []int         // the other side
-	// isAimed says that the leader of the consistent tables changes places with the first of nodes.
+	// isAimed means that the leader of the strong tables takes the place of nodes[0].
 	isAimed bool
 }
 
@@ -105,7 +106,8 @@ func (a action) String() string {
 	return fmt.Sprintf("%s at %s for %s", text, a.at.Round(time.Millisecond), a.lasts.Round(time.Millisecond))
 }
 
-// episode is what happens between two checkpoints: lanes beside each other, the actions of a lane one after the other.
+// episode is the faults between two checkpoints. Its lanes run concurrently, and the actions of a
+// lane in sequence.
 type episode struct {
 	lasts time.Duration
 	lanes [][]action
@@ -127,15 +129,15 @@ func (e episode) String() string {
 	return strings.Join(words, "; ")
 }
 
-// has reports whether a trouble of one of these kinds is in the episode.
+// has reports whether the episode contains any of these faults.
 func (e episode) has(faults ...Fault) bool {
 	return slices.ContainsFunc(e.lanes, func(lane []action) bool {
 		return slices.ContainsFunc(lane, func(a action) bool { return slices.Contains(faults, a.fault) })
 	})
 }
 
-// planner draws episodes. The lanes keep them apart from what nothing could survive: memories are lost one after the other, and a process that is
-// stopped is another one.
+// planner draws episodes. It uses lanes to avoid combinations that no system could survive: nodes
+// lose their memory one at a time, and the suspended node is never one of them.
 type planner struct {
 	rand   *rand.Rand
 	nodes  int
@@ -145,17 +147,20 @@ type planner struct {
 const (
 	shortest = 3 * time.Second
 	spread   = 4 * time.Second
-	// likely is the chance that a lane of an episode has trouble.
+	// faultChance is the probability that a lane of an episode has a fault.
 	likely = 0.65
-	// cruel is the chance that a node loses its memory while it is cut off, if it may at all.
+	// isolatedChance is the probability that a fault targets a node while it is cut off, if it can.
 	cruel = 0.8
-	// mergerPatience is how long a conflict is left alone, so that the merging node judges it before any reader does.
+	// mergerDelay is how long a conflict is left alone, so that the merging node resolves it before
+	// any reader does.
 	mergerPatience = 4 * time.Second
-	// maxLosses is how many memories an episode loses at most.
+	// maxLosses is the most nodes that lose their memory in one episode.
 	maxLosses = 2
-	// load is how long clients write at most before the power goes, where nothing else is to happen.
+	// powerOnlyLoad is the longest time that clients write before a power cut, if that is the only
+	// fault.
 	load = 700 * time.Millisecond
-	// flickers is the chance that the power goes once more, within recovery: the nodes may not be ready yet.
+	// secondCutChance is the probability of a second power cut within recovery of the first, when
+	// the nodes may not be ready yet.
 	flickers = 0.3
 	recovery = 1500 * time.Millisecond
 )
@@ -183,12 +188,12 @@ func (p *planner) next() episode {
 
 func (p *planner) upTo(d time.Duration) time.Duration { return time.Duration(p.rand.Int64N(int64(d))) }
 
-// allowed keeps those of some kinds that were asked for.
+// allowed filters kinds by the faults that were requested.
 func (p *planner) allowed(kinds ...Fault) []Fault {
 	return slices.DeleteFunc(kinds, func(f Fault) bool { return !slices.Contains(p.faults, f) })
 }
 
-// draw picks one of these kinds, if there is any among those asked for and chance wants it.
+// draw picks one of the allowed kinds, with probability faultChance.
 func (p *planner) draw(kinds ...Fault) (Fault, bool) {
 	kinds = p.allowed(kinds...)
 	if wanted := p.rand.Float64() < likely; !wanted || len(kinds) == 0 {
@@ -205,7 +210,7 @@ func (p *planner) network(lasts time.Duration) []action {
 	return []action{p.sever(fault, lasts)}
 }
 
-// sever draws one trouble of the network.
+// networkFault draws one network fault.
 func (p *planner) sever(fault Fault, lasts time.Duration) action {
 	order := p.rand.Perm(p.nodes)
 	a := action{fault: fault, at: p.upTo(lasts / 2), nodes: order[:1], others: order[1:2]}
@@ -217,7 +222,8 @@ func (p *planner) sever(fault Fault, lasts time.Duration) action {
 	return a
 }
 
-// losses takes memories. The first is often that of a node which the network has just cut off: what it wrote meanwhile is nowhere else.
+// losses draws process failures. The target is often a node that has just been cut off, whose
+// latest writes exist nowhere else.
 func (p *planner) losses(lasts time.Duration, nodes []int, network []action) []action {
 	fault, ok := p.draw(Kill, Kill, Leave, Power, Power)
 	switch {
@@ -240,7 +246,7 @@ func (p *planner) losses(lasts time.Duration, nodes []int, network []action) []a
 	return lane
 }
 
-// power takes all processes within a time, once or twice. They start again at once, or one after the other.
+// power draws one or two power cuts within a time. The nodes restart together or one by one.
 func (p *planner) power(within time.Duration) []action {
 	lane := []action{{fault: Power, at: p.upTo(within)}}
 	if p.rand.Float64() < flickers {
@@ -263,7 +269,8 @@ func (p *planner) stops(lasts time.Duration, nodes []int) []action {
 	return []action{{fault: fault, at: p.upTo(lasts), lasts: 200*time.Millisecond + p.upTo(lasts/2), nodes: nodes}}
 }
 
-// traps makes a conflict between two nodes, or at a node that the network cuts off for long: it restarts, and only its memory has what it wrote.
+// traps draws a trapping conflict, either between two nodes or on one that is cut off for a long
+// time. In the latter case the node restarts while its writes exist only in its memory.
 func (p *planner) traps(lasts time.Duration, network []action) []action {
 	fault, ok := p.draw(Trap)
 	if !ok {

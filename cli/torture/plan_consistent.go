@@ -7,23 +7,24 @@ import (
 )
 
 const (
-	// slot is the time for one trouble of the network, one stop, and one end of a process.
+	// slot is the time for one network fault, one suspension and one process failure.
 	slot = 3500 * time.Millisecond
-	// replacementSlots fill the ten seconds that a new disc waits for its vote.
+	// replacementSlots cover the ten seconds that a node with a new disk waits to become a voter.
 	replacementSlots = 3
-	// aimed is the chance that a trouble goes to whoever leads when it begins.
+	// aimChance is the probability that a fault targets the current leader.
 	aimed = 0.6
-	// pause is the shortest stop or cut: others take over from a leader within it.
+	// pause is the shortest suspension or cut. It is long enough for a new leader to take over.
 	pause = time.Second
-	// outage is longer than a node tries to get a write through, so that it has to say what became of it.
+	// outage is longer than a node retries a write, so that the node has to report the write's
+	// outcome.
 	outage = 6 * time.Second
 )
 
-// dealer draws the episodes of consistent tables. It deals the kinds of trouble like cards, so that each
-// comes about as often as the others.
+// strongPlanner draws the episodes for strong tables. It samples faults without replacement, so
+// that all kinds occur about equally often.
 type dealer struct {
 	planner
-	// losses has hands of what ends processes in one episode, cuts what troubles the network.
+	// losses holds the groups of process failures for one episode, and cuts the network faults.
 	losses deck[[]Fault]
 	cuts   deck[Fault]
 }
@@ -38,7 +39,8 @@ func newDealer(p planner) *dealer {
 	return d
 }
 
-// next has at most one lost disc, and its checkpoint waits until the new one votes.
+// next draws an episode. It has at most one lost disk, and its checkpoint waits until that node is
+// a voter again.
 func (d *dealer) next() episode {
 	hand, _ := d.losses.deal(d.rand)
 	slots := max(1, len(hand))
@@ -61,7 +63,7 @@ func (d *dealer) next() episode {
 	return episode{lasts: time.Duration(slots) * slot, lanes: slices.DeleteFunc(lanes, func(lane []action) bool { return lane == nil })}
 }
 
-// loss plays the first card of a hand.
+// loss draws the first failure of a group.
 func (d *dealer) loss(hand []Fault) []action {
 	switch {
 	case len(hand) == 0:
@@ -86,14 +88,16 @@ func (d *dealer) trouble() []action {
 	return []action{a}
 }
 
-// prolonged makes an outage of the first action of a lane, in place of those that would begin meanwhile.
+// prolonged extends the first action of a lane to an outage, dropping the actions that it would
+// overlap.
 func prolonged(lane []action) []action {
 	first := lane[0]
 	first.at, first.lasts = min(first.at, slot), outage
 	return append([]action{first}, slices.DeleteFunc(lane[1:], func(a action) bool { return a.at < first.at+outage })...)
 }
 
-// stall stops a process less often than the rest happens: beside it there is seldom a majority.
+// stall draws a suspension. These are rarer than other faults, because combined with one they
+// usually leave no majority.
 func (d *dealer) stall() []action {
 	if d.rand.Float64() >= 0.4 || !slices.Contains(d.faults, Stop) {
 		return nil
@@ -101,7 +105,7 @@ func (d *dealer) stall() []action {
 	return []action{{fault: Stop, at: d.upTo(slot - 2*pause), lasts: pause + d.upTo(pause), nodes: []int{d.rand.IntN(d.nodes)}}}
 }
 
-// deck deals all its cards in a random order, again and again.
+// shuffleBag returns all its items in random order, and then reshuffles.
 type deck[T any] struct{ all, left []T }
 
 func (d *deck[T]) deal(r *rand.Rand) (card T, ok bool) {

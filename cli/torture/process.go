@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// startPatience bounds the start of a process, leavePatience its end after it was asked to leave.
+	// startTimeout bounds the start of a process, and leaveTimeout its graceful stop.
 	startPatience = 60 * time.Second
 	leavePatience = 60 * time.Second
 )
@@ -23,16 +23,17 @@ const (
 // process is one running node.
 type process struct {
 	cmd *exec.Cmd
-	// http and listens are where it takes requests and routes.
+	// http and listens are its HTTP and route addresses.
 	http, listens string
-	// done is closed when it has ended; err is set before.
+	// done is closed when the process has exited, after err is set.
 	done chan struct{}
 	err  error
-	// wanted says that this process wants it to end.
+	// wanted means that its exit was requested.
 	wanted atomic.Bool
 }
 
-// startProcess starts a node and waits until it says where it listens. It ends with ctx. What it says goes to log, line by line.
+// startProcess starts a node and waits until it announces its addresses. The process is killed when
+// ctx is done. Its standard error goes to log, line by line.
 func startProcess(ctx context.Context, program string, args []string, log func(line string)) (*process, error) {
 	lines := newLineWriter(log)
 	p := &process{cmd: exec.CommandContext(ctx, program), done: make(chan struct{})}
@@ -63,7 +64,7 @@ func startProcess(ctx context.Context, program string, args []string, log func(l
 	return nil, fmt.Errorf("%w: it does not say where it listens", ErrCluster)
 }
 
-// environment is this process's without what would configure a node.
+// environment returns this process's environment without the variables that configure a node.
 func environment() []string {
 	var out []string
 	for _, entry := range os.Environ() {
@@ -74,14 +75,14 @@ func environment() []string {
 	return out
 }
 
-// kill ends the process at once, and waits for its end.
+// kill kills the process and waits for it to exit.
 func (p *process) kill() {
 	p.wanted.Store(true)
-	_ = p.cmd.Process.Kill() // that it has ended is as good
+	_ = p.cmd.Process.Kill() // it may have exited already
 	<-p.done
 }
 
-// leave asks the process to end in order, and reports whether it does.
+// leave asks the process to stop gracefully, and reports whether it did so in time.
 func (p *process) leave() bool {
 	p.wanted.Store(true)
 	_ = p.cmd.Process.Signal(syscall.SIGTERM)
@@ -96,10 +97,10 @@ func (p *process) leave() bool {
 	}
 }
 
-// signal stops the process or lets it go on.
+// signal sends s to the process.
 func (p *process) signal(s syscall.Signal) { _ = p.cmd.Process.Signal(s) }
 
-// lineWriter passes whole lines on, and finds where the node listens, in the first line that it says.
+// lineWriter passes complete lines to log, and extracts the node's addresses from its startup line.
 type lineWriter struct {
 	log          func(line string)
 	announcement *regexp.Regexp

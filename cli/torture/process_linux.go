@@ -2,8 +2,8 @@ package torture
 
 import "syscall"
 
-// apart keeps a child out of this process's group, so that an interrupt at the keyboard reaches this process alone, and lets it end with this process,
-// however that ends.
+// childAttributes puts a child in its own process group, so that Ctrl-C reaches only this process,
+// and has the kernel kill it when this process dies.
 func apart() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }

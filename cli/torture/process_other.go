@@ -4,5 +4,5 @@ package torture
 
 import "syscall"
 
-// apart keeps a child out of this process's group, so that an interrupt at the keyboard reaches this process alone.
+// childAttributes puts a child in its own process group, so that Ctrl-C reaches only this process.
 func apart() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }

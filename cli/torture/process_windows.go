@@ -2,7 +2,7 @@ package torture
 
 import "syscall"
 
-// Windows has no signals that stop a process or ask it to leave, so Run refuses to begin.
+// Windows has no signals to suspend a process or stop it gracefully, so Run refuses to start.
 const (
 	hasSignals     = false
 	stopSignal     = syscall.Signal(0)

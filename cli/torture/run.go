@@ -18,25 +18,26 @@ import (
 	"github.com/kvnode/kvnode/plugins/examples"
 )
 
-// Options say what to run. Zero fields but Program and Logs mean the defaults.
+// Options configure a run. Program and Logs are required; other zero fields take their defaults.
 type Options struct {
 	// Program is the path of the binary whose command "start" runs a node.
 	Program string
-	// Logs is the directory that gets the logs of the nodes, the episodes, and what is wrong. It must exist.
+	// Logs is an existing directory for the nodes' logs and the log of episodes and violations.
 	Logs string
 	// Nodes is the size of the cluster, from 2 to 9. Default 5.
 	Nodes int
-	// Duration is how long to go on; the last checkpoint comes after it. Default one minute.
+	// Duration is how long to keep starting episodes. The last checkpoint comes after it. Default
+	// one minute.
 	Duration time.Duration
 	// Episodes is how many episodes to play, instead of a Duration. Default: as many as there is time for.
 	Episodes int
-	// OnDisc says that the nodes have directories that outlive their processes, and tables on disc.
+	// OnDisc gives the nodes data directories that survive restarts, and puts the tables on disk.
 	OnDisc bool
-	// Consistent says that the tables are consistent ones. That needs three nodes, and means OnDisc.
+	// Consistent selects strong tables. It requires three nodes and implies OnDisc.
 	Consistent bool
 	// Seed gives the episodes and the clients' choices. Default: a random one.
 	Seed uint64
-	// Faults are the kinds of trouble. Default: all.
+	// Faults are the kinds of fault to inject. Default: all.
 	Faults []Fault
 	// Clients is how many clients each node has. Default 3.
 	Clients int
@@ -44,39 +45,40 @@ type Options struct {
 	Progress func(Progress)
 }
 
-// Progress is how far a run is.
+// Progress is the state of a run in progress.
 type Progress struct {
 	Elapsed, Of time.Duration
 	Doing       string
-	Episodes    int // that are over
+	Episodes    int // completed
 	Counts      ledger.Counts
 	Violations  int
 }
 
-// Report is what came of a run.
+// Report is the result of a run.
 type Report struct {
 	ledger.Counts
 
 	Seed     uint64
 	Elapsed  time.Duration
 	Episodes int
-	// Faults counts what was done to the nodes.
+	// Faults counts the injected faults.
 	Faults map[Fault]int
-	// Restarts counts the restarts after traps that checkpoints saw, Watches the watches that lived from one checkpoint to the next and missed nothing.
+	// Restarts counts the restarts after traps that checkpoints saw. Watches counts the watches
+	// that lasted from one checkpoint to the next and missed nothing.
 	Restarts, Watches int
-	// Refusals counts the refused writes by the beginning of the reason.
+	// Refusals counts the refused writes by the prefix of their error.
 	Refusals map[string]int
-	// What follows up to Violations is of consistent tables. AtLeader counts the Faults that were aimed at
-	// the leader and found one, Operations what the clients did.
+	// The fields from here to Violations apply to strong tables. AtLeader counts the faults that
+	// hit a leader, and Operations the clients' operations.
 	AtLeader   map[Fault]int
 	Operations map[string]int
-	// LoneTakeovers are those of the Takeovers beside which there was no other trouble.
+	// LoneTakeovers are the Takeovers during which no other fault was active.
 	Takeovers, LoneTakeovers Takeovers
-	// Violations are the broken promises, each with the story of its key.
+	// Violations are the violated guarantees, each with the history of its key.
 	Violations []string
 }
 
-// minVoters is the least number of voters that outlives the loss of a disc.
+// minVoters is the smallest number of voters that survives the loss of a disk.
 const minVoters = 3
 
 func (o Options) withDefaults() Options {
@@ -107,19 +109,20 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// run is one run under way.
+// run is the state of one run.
 type run struct {
 	o        Options
-	ctx      context.Context //nolint:containedctx // the run's own lifetime: it tells an interrupt from a time that is over
+	ctx      context.Context //nolint:containedctx // the run's lifetime, which distinguishes an interrupt from a timeout
 	began    time.Time
 	cluster  *cluster
 	ledger   *ledger.Ledger
 	watchers []*watcher
 	log      *os.File
-	// pace is held for reading by each client's call, and for writing by a checkpoint.
+	// clientGate is read-locked by each client call, and write-locked by a checkpoint.
 	pace sync.RWMutex
 
-	// What follows belongs to the goroutine that plays the episodes; traps to the one lane of an episode that has traps.
+	// These fields belong to the goroutine that runs the episodes, except that an episode's trap
+	// lane uses traps.
 	report   Report
 	pictures []picture
 	before   []int // restarts at the last checkpoint, by node
@@ -130,12 +133,13 @@ type run struct {
 
 	mu            sync.Mutex // guards what follows
 	doing         string
-	over          int // episodes
+	over          int // completed episodes
 	faults, aimed map[Fault]int
 }
 
-// Run runs a cluster, troubles it until the time is over or a promise is broken, and says what it found. All processes have ended when it returns.
-// The error says that it could not be done, ErrOptions or ErrCluster, or that ctx ended; the report counts what was done until then.
+// Run starts a cluster, injects faults until the time is up or a guarantee is violated, and reports
+// the results. All processes have exited when it returns. The error is ErrOptions, ErrCluster or
+// that of ctx, and the report then covers what was done so far.
 func Run(ctx context.Context, o Options) (Report, error) {
 	o = o.withDefaults()
 	switch {
@@ -205,7 +209,7 @@ func (r *run) open(ctx context.Context) (err error) {
 	return errors.Join(starts...)
 }
 
-// furnish waits until the nodes have met, and makes the tables.
+// setUpTables waits until the nodes are ready, and creates the tables.
 func (r *run) furnish(ctx context.Context) error {
 	for _, n := range r.cluster.nodes {
 		if !n.awaitReady(ctx, calmPatience) {
@@ -234,7 +238,7 @@ func (r *run) furnish(ctx context.Context) error {
 	return nil
 }
 
-// torture makes always writable tables, and plays episodes, each followed by a checkpoint.
+// torture creates eventual tables and runs episodes, each followed by a checkpoint.
 func (r *run) torture(ctx context.Context) error {
 	if err := r.furnish(ctx); err != nil {
 		return err
@@ -258,7 +262,7 @@ func (r *run) torture(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return fmt.Errorf("interrupted: %w", context.Cause(ctx))
 	}
-	r.pace.Lock() // for good: the clients' work is done
+	r.pace.Lock() // wait for calls in progress before stopping the clients
 	stop()
 	r.pace.Unlock()
 	if len(r.ledger.Violations()) == 0 {
@@ -274,7 +278,7 @@ func (r *run) endEpisode() {
 	r.over++
 }
 
-// goesOn says whether there is another episode to play.
+// hasNextEpisode reports whether to run another episode.
 func (r *run) goesOn() bool {
 	if r.o.Episodes > 0 {
 		return r.report.Episodes < r.o.Episodes
@@ -282,7 +286,7 @@ func (r *run) goesOn() bool {
 	return time.Since(r.began) < r.o.Duration
 }
 
-// employ starts the clients and the watchers.
+// startClients starts the clients and the watchers.
 func (r *run) employ(ctx context.Context, work *sync.WaitGroup) {
 	for i, n := range r.cluster.nodes {
 		for j := range r.o.Clients {
@@ -297,7 +301,7 @@ func (r *run) employ(ctx context.Context, work *sync.WaitGroup) {
 	work.Go(func() { r.tell(ctx) })
 }
 
-// tell reports progress until ctx ends.
+// reportProgress reports progress until ctx is done.
 func (r *run) tell(ctx context.Context) {
 	poll(ctx, func() bool {
 		r.mu.Lock()
@@ -311,7 +315,7 @@ func (r *run) tell(ctx context.Context) {
 	})
 }
 
-// do says what is being done.
+// setActivity sets and logs the current activity.
 func (r *run) do(format string, args ...any) {
 	r.mu.Lock()
 	r.doing = fmt.Sprintf(format, args...)
@@ -319,14 +323,15 @@ func (r *run) do(format string, args ...any) {
 	r.note(format, args...)
 }
 
-// note writes a line to the run's own log. When that cannot be written, the report still says what is wrong.
+// note writes a line to the run's log. It ignores write errors, since the report has the violations
+// too.
 func (r *run) note(format string, args ...any) {
 	if r.log != nil {
 		_, _ = fmt.Fprintf(r.log, "%s %s\n", time.Now().UTC().Format("15:04:05.000"), strings.TrimSpace(fmt.Sprintf(format, args...)))
 	}
 }
 
-// rearm makes the handler judge again after it was disabled for trapping too often.
+// rearm reactivates the handler if it was disabled for trapping too often.
 func (r *run) rearm(ctx context.Context) {
 	api, err := r.cluster.nodes[0].ask(ctx)
 	if err != nil {
@@ -336,7 +341,7 @@ func (r *run) rearm(ctx context.Context) {
 	if err != nil || info.Active == nil || !info.Active.Disabled {
 		return
 	}
-	// Siblings that trapped already would trap again, and be taken for the same conflict.
+	// Overwrite the old siblings first, or they would trap again and count as the same conflict.
 	w := write{place: ledger.Place{Table: judgedTable, Key: poisonKey}, level: kv.AckAll}
 	r.traps++
 	r.write(ctx, r.cluster.nodes[0], api, w, fmt.Sprintf("antidote-%d", r.traps), false)

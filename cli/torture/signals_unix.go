@@ -4,7 +4,7 @@ package torture
 
 import "syscall"
 
-// The signals that keep a process from running, and let it go on.
+// The signals that suspend and resume a process.
 const (
 	hasSignals     = true
 	stopSignal     = syscall.SIGSTOP

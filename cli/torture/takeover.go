@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// Takeovers are times from a kill of the leader to the success of a write that began after it.
+// Takeovers summarises failover times: from killing the leader to the success of a write that began
+// afterwards.
 type Takeovers struct {
 	Count   int
 	Longest time.Duration
@@ -13,17 +14,17 @@ type Takeovers struct {
 
 func (t *Takeovers) add(took time.Duration) { t.Count, t.Longest = t.Count+1, max(t.Longest, took) }
 
-// stopwatch measures takeovers. Other troubles may leave no majority for seconds, so it keeps those
-// apart that had none beside them. It is safe for concurrent use.
+// stopwatch measures takeovers. Other faults may leave no majority for seconds, so it counts
+// separately the takeovers during which none was active. It is safe for concurrent use.
 type stopwatch struct {
 	mu         sync.Mutex // guards what follows
-	troubles   int        // under way
-	killed     time.Time  // zero while it does not run
+	troubles   int        // faults in progress
+	killed     time.Time  // zero if no takeover is being measured
 	isAlone    bool
 	all, alone Takeovers
 }
 
-// trouble notes that one begins, and end that it is over.
+// beginFault records the start of a fault, and returns a function that records its end.
 func (s *stopwatch) trouble() (end func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -35,7 +36,7 @@ func (s *stopwatch) trouble() (end func()) {
 	}
 }
 
-// start is called within the trouble that kills a leader.
+// start is called during the fault that kills a leader.
 func (s *stopwatch) start(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

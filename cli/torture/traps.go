@@ -9,7 +9,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// poison makes two concurrent versions of the key on which the handler traps: two writes, at two nodes, of clients that have seen the same.
+// poison creates two concurrent versions of the key on which the handler traps, by writing to two
+// nodes with the same context.
 func (r *run) poison(ctx context.Context, first, second *node) {
 	p := ledger.Place{Table: judgedTable, Key: poisonKey}
 	one, err := first.ask(ctx)
@@ -34,12 +35,13 @@ func (r *run) poison(ctx context.Context, first, second *node) {
 type restartLedger struct {
 	// by has the nodes, by conflict and module.
 	by map[string][]string
-	// limits says how many nodes each may cost.
+	// limits has the number of restarts that each conflict may cause.
 	limits map[string]int
 	total  int
 }
 
-// checkRestarts checks that a trap costs at most one restart where all nodes saw each other all the time, and that nobody restarts without one.
+// checkRestarts checks, for an episode in which all nodes stayed connected, that each trap caused
+// at most one restart and that no node restarted without one.
 func (r *run) checkRestarts(ctx context.Context, e episode) {
 	calm := r.calm(e)
 	fresh := 0
@@ -81,7 +83,7 @@ func (r *run) journal(ctx context.Context, n *node) ([]kv.Conflict, error) {
 	return slices.DeleteFunc(journal, func(c kv.Conflict) bool { return c.Restarted == "" }), nil
 }
 
-// add notes the restart that a journal tells of, and returns 1 if it is the first for its conflict.
+// add records a restart from a journal, and returns 1 if it is the first for its conflict.
 func (l *restartLedger) add(c kv.Conflict, calm bool, nodes int) int {
 	id := c.ID + " of " + c.Key + " under " + c.SHA256
 	before, known := l.by[id]
@@ -98,7 +100,7 @@ func (l *restartLedger) add(c kv.Conflict, calm bool, nodes int) int {
 	return 1
 }
 
-// tooMany tells of the conflicts that cost more restarts than they may.
+// tooMany describes the conflicts that caused too many restarts.
 func (l *restartLedger) tooMany() []string {
 	var out []string
 	for id, nodes := range l.by {
@@ -109,7 +111,8 @@ func (l *restartLedger) tooMany() []string {
 	return out
 }
 
-// calm reports whether, in the episode, each node saw all others all the time, but for those that restarted because of a trap.
+// stayedConnected reports whether all nodes were connected throughout the episode, apart from
+// restarts after traps.
 func (r *run) calm(e episode) bool {
 	restarted := map[string]bool{}
 	for i, p := range r.pictures {

@@ -10,18 +10,20 @@ import (
 
 // The tables that clients write to.
 const (
-	// plainTable keeps siblings, latestTable shows the latest of them, judgedTable has a handler: the union of all lines, which traps on poisonKey.
+	// plainTable keeps siblings, and latestTable shows the latest. handlerTable has a handler that
+	// returns the union of all lines and traps on poisonKey.
 	plainTable  = "plain"
 	latestTable = "latest"
 	judgedTable = "judged"
 
 	poisonKey = "poison"
-	// numKeys is how many keys of each table clients write to: few enough that their writes meet.
+	// numKeys is the number of hot keys in each table. It is small so that writes conflict.
 	numKeys = 24
-	// numColdKeys is over how many keys batches are spread, of so many keys each: most values outlive many troubles.
+	// Batches of up to maxBatch keys are spread over numColdKeys keys, so that most of their values
+	// live through many faults.
 	numColdKeys = 1000
 	maxBatch    = 10
-	// bulk is the length of a long value in bytes: some hundred of them do not fit into one frame.
+	// longValueBytes is the size of a long value. A few hundred of them exceed one frame.
 	bulk = 20_000
 )
 
@@ -38,16 +40,16 @@ func optionsOf(table string) kv.TableOptions {
 	}
 }
 
-// idSeparator ends the identity of a value; what follows is ballast.
+// idSeparator ends a value's ID. The rest is padding.
 const idSeparator = ":"
 
-// idOf is the identity of a value: each is written once.
+// idOf returns a value's ID, which is unique to its write.
 func idOf(value string) string {
 	id, _, _ := strings.Cut(value, idSeparator)
 	return id
 }
 
-// valueOf is a value with this identity, long or short.
+// valueOf returns a long or short value with this ID.
 func valueOf(id string, long bool) string {
 	if long {
 		return id + idSeparator + strings.Repeat("-", bulk)
@@ -55,14 +57,14 @@ func valueOf(id string, long bool) string {
 	return id
 }
 
-// ids names the versions of an entry, sorted.
+// ids returns the sorted IDs of an entry's versions.
 func ids(e kv.Entry) []string {
 	out := make([]string, 0, len(e.Siblings))
 	for _, v := range e.Siblings {
 		out = append(out, idOf(string(v.Value)))
 	}
 	if len(out) == 0 && e.Value != nil {
-		out = append(out, idOf(string(e.Value))) // left out where they would only repeat the value
+		out = append(out, idOf(string(e.Value))) // Siblings is omitted if it would only repeat Value
 	}
 	slices.Sort(out)
 	return out

@@ -9,7 +9,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// watchedKeys are all keys but the one on which the handler traps: a reader whose run traps first costs no restart.
+// watchedKeys matches all keys but poisonKey. If a reader's call of the handler trapped first,
+// there would be no restart.
 const watchedKeys = "k*"
 
 // watcher follows the changes of one table at one node.
@@ -19,13 +20,14 @@ type watcher struct {
 	table string
 
 	mu sync.Mutex // guards what follows
-	// last is what it was shown last of each key; whole says that it has been told of every key, since the checkpoint before.
+	// last is the last state seen of each key. complete means that it covers every key, as the
+	// watch has been open since the previous checkpoint.
 	last  map[string][]string
 	alive bool
 	whole bool
 }
 
-// work watches, again and again, until ctx ends.
+// work watches until ctx is done, reconnecting after errors.
 func (w *watcher) work(ctx context.Context) {
 	for ctx.Err() == nil {
 		w.watch(ctx)
@@ -70,7 +72,8 @@ func (w *watcher) take(e kv.Entry) {
 	w.last[e.Key] = ids(e)
 }
 
-// differs names a key of which the watcher was last shown something else than what is there; none when the watch broke meanwhile.
+// differs returns a key whose last watched state is not the agreed one. It finds none if the watch
+// has broken.
 func (w *watcher) differs(agreed map[ledger.Place][]string) (key string, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -89,7 +92,8 @@ func (w *watcher) differs(agreed map[ledger.Place][]string) (key string, ok bool
 
 func (w *watcher) follows(p ledger.Place) bool { return p.Table == w.table && p.Key != poisonKey }
 
-// base makes what is there at a checkpoint the watcher's beginning. It reports whether the watch has lived since the one before.
+// rebase sets the watcher's state to that of a checkpoint. It reports whether the watch has been
+// open since the previous one.
 func (w *watcher) base(agreed map[ledger.Place][]string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

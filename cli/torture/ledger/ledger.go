@@ -1,21 +1,21 @@
-// Package ledger keeps a ledger of what the clients of a cluster wrote and were shown, and finds in
-// it the promises that were broken. It is told everything and asks nobody, so that it serves real
-// processes and clusters in memory alike.
+// Package ledger records what the clients of a cluster wrote and read, and checks that history
+// against the guarantees of eventual tables. It is passive and makes no calls, so it serves both
+// real processes and in-memory clusters.
 //
-// Every value is written once, so that it names its write. Now and then, at a checkpoint, the
-// clients pause, and the ledger is told what all nodes hold. It finds
+// Every value is written only once, so a value identifies its write. At a checkpoint the clients
+// pause, and the ledger is given the data on which all nodes agree. It detects:
 //
-//   - a value that nobody wrote there, or whose write was refused;
-//   - a version beside another one that has replaced it;
-//   - a version that is there although it was replaced or deleted by a write that had to survive;
-//   - a version that all nodes had replaced or deleted, and that comes back;
-//   - a write that had to survive, is not there, and was replaced by nothing;
-//   - a conditional write that was taken though its author cannot have seen what it replaced;
-//   - a reader who was shown less than the node that answered had acknowledged.
+//   - a value that nobody wrote to that key, or whose write was refused;
+//   - a version that is a sibling of one that replaced it;
+//   - a version that exists although a durable write replaced or deleted it;
+//   - a version that reappears after all nodes had replaced or deleted it;
+//   - a durable write that is missing although nothing replaced it;
+//   - a conditional write that succeeded although its client cannot have seen what it replaced;
+//   - a read that missed a write that the same node had acknowledged.
 //
-// What had to survive: as many nodes had a write as acknowledged it, so it outlives fewer losses of
-// a node's memory. A checkpoint, after which all nodes hold the same, begins the count anew. With
-// tables on disc all that was acknowledged had to survive, and all that a checkpoint found.
+// A write is durable if more nodes acknowledged it than have lost their memory since. The count
+// restarts at each checkpoint, when all nodes have the same data. With tables on disk, every
+// acknowledged write is durable, and so is everything that a checkpoint found.
 package ledger
 
 import (
@@ -26,14 +26,14 @@ import (
 	"sync"
 )
 
-// Ledger is all writes, as far as clients can know of them, and what is wrong with them. It is safe
-// for concurrent use.
+// Ledger holds the clients' view of all writes, and the violations found. It is safe for concurrent
+// use.
 type Ledger struct {
 	nodes  []string
 	onDisc bool
 
 	mu      sync.Mutex // guards what follows, and the writes
-	now     int        // counts what happens, for its order
+	now     int        // logical clock that orders events
 	values  map[string]*Write
 	stories map[Place]*story
 	losses  []*Loss
@@ -42,31 +42,30 @@ type Ledger struct {
 	reasons map[string]int // of refusals
 }
 
-// story is what happened to a key since the last checkpoint.
+// keyHistory is the history of one key since the last checkpoint.
 type story struct {
-	// writes are those that began since, and those that the checkpoint found.
+	// writes holds the writes that the checkpoint found, and those begun since.
 	writes []*Write
-	// visible is what a reader has to be shown, or something that has replaced it, by node.
+	// visible holds, by node, the writes that a reader must see unless they have been replaced.
 	visible map[string][]*Write
-	// reads are those since the first of these.
+	// reads holds the reads since the first of these writes.
 	reads []*Observation
 }
 
 // Loss is the loss of one node's memory.
 type Loss struct{ ended int } // 0 until the process is gone
 
-// Counts is how much has happened.
+// Counts counts the events of a run.
 type Counts struct {
-	// Writes counts those that were applied, Refused those of which nothing was, Unknown those
-	// without an answer that tells.
+	// Writes counts the applied writes, Refused those that had no effect, and Unknown those with an
+	// unknown outcome.
 	Writes, Refused, Unknown int
 	// Acknowledged counts writes that more than one node confirmed, Reads those that clients made
 	// between checkpoints.
 	Acknowledged, Reads int
 	// Conflicts counts the reads and checkpoints that saw siblings.
 	Conflicts int
-	// Checkpoints counts the times that all nodes were compared, Keys the keys that were compared
-	// there.
+	// Checkpoints counts the comparisons of all nodes, and Keys the keys that were compared.
 	Checkpoints, Keys int
 }
 
@@ -75,36 +74,36 @@ func New(nodes ...string) *Ledger {
 	return &Ledger{nodes: nodes, values: map[string]*Write{}, stories: map[Place]*story{}, reasons: map[string]int{}}
 }
 
-// NewOnDisk returns the ledger of a cluster that keeps its tables on disc: what it has acknowledged
-// outlives its processes.
+// NewOnDisk returns a ledger for a cluster whose tables are on disk, so that acknowledged writes
+// survive its processes.
 func NewOnDisk(nodes ...string) *Ledger {
 	l := New(nodes...)
 	l.onDisc = true
 	return l
 }
 
-// Fail records a broken promise that is not about one key.
+// Fail records a violation that does not concern a single key.
 func (l *Ledger) Fail(format string, args ...any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.found = append(l.found, fmt.Sprintf(format, args...))
 }
 
-// Violations returns the broken promises that were found so far, each with the story of its key.
+// Violations returns the violations found so far, each with the history of its key.
 func (l *Ledger) Violations() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.found)
 }
 
-// Refusals counts the refused writes by the beginning of their reasons.
+// Refusals counts the refused writes by the prefix of their error.
 func (l *Ledger) Refusals() map[string]int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return maps.Clone(l.reasons)
 }
 
-// Counts returns how much has happened so far.
+// Counts returns the counts so far.
 func (l *Ledger) Counts() Counts {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -166,8 +165,8 @@ func (l *Ledger) countLocked(a Answer) {
 	}
 }
 
-// revealLocked makes a write visible to the readers of the nodes that have it for sure, in place of
-// all that led to it.
+// revealLocked makes a write visible on the nodes that are known to have it, replacing the writes
+// that it overwrote.
 func (l *Ledger) revealLocked(w *Write) {
 	s := l.storyLocked(w.Place)
 	replaced := covers([]*Write{w}, certain)
@@ -183,7 +182,7 @@ func (l *Ledger) revealLocked(w *Write) {
 	}
 }
 
-// holdersLocked are the nodes of which it is known that they have a write.
+// holdersLocked returns the nodes that are known to have a write.
 func (l *Ledger) holdersLocked(w *Write) []string {
 	switch {
 	case w.outcome != Written || w.acked == 0 || l.lostSinceLocked(w.begun) > 0:
@@ -200,7 +199,8 @@ func (l *Ledger) holdersLocked(w *Write) []string {
 // Look records that a client is about to read a key, and that any node may answer.
 func (l *Ledger) Look(p Place) *Observation { return l.LookAt("", p) }
 
-// LookAt is as Look, where the node is known that answers: it has to show what it has acknowledged.
+// LookAt is like Look for a read that a known node answers. That node must return the writes that
+// it has acknowledged.
 func (l *Ledger) LookAt(node string, p Place) *Observation {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -211,7 +211,7 @@ func (l *Ledger) LookAt(node string, p Place) *Observation {
 	return out
 }
 
-// Show records the values that a read has shown, and where.
+// Show records the values that a read returned. where names the source, for reports.
 func (l *Ledger) Show(r *Observation, where string, values []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -230,7 +230,7 @@ func (l *Ledger) BeginLoss() *Loss {
 	loss := &Loss{}
 	l.losses = append(l.losses, loss)
 	for _, s := range l.stories {
-		clear(s.visible) // it is not known whose memory it is
+		clear(s.visible) // the ledger does not know which node it is
 	}
 	return loss
 }
@@ -256,7 +256,7 @@ func (l *Ledger) storyLocked(p Place) *story {
 	return s
 }
 
-// failLocked records that a promise is broken, with the story of the key.
+// failLocked records a violation, with the history of the key.
 func (l *Ledger) failLocked(p Place, format string, args ...any) {
 	lines := []string{p.String() + ": " + fmt.Sprintf(format, args...)}
 	if s := l.stories[p]; s != nil {
@@ -267,7 +267,7 @@ func (l *Ledger) failLocked(p Place, format string, args ...any) {
 	l.found = append(l.found, strings.Join(lines, "\n    "))
 }
 
-// lostSinceLocked counts the memories that were lost since a moment.
+// lostSinceLocked counts the memory losses since logical time t, including those in progress.
 func (l *Ledger) lostSinceLocked(moment int) int {
 	lost := 0
 	for _, loss := range l.losses {

@@ -10,7 +10,7 @@ import (
 	"github.com/kvnode/kvnode/cli/torture/ledger"
 )
 
-// story drives a ledger of one key as clients of three nodes would.
+// scenario drives a ledger of one key as the clients of three nodes would.
 type story struct {
 	*ledger.Ledger
 
@@ -29,8 +29,8 @@ func newStoryOnDisc(t *testing.T) story {
 	return story{t: t, Ledger: ledger.NewOnDisk("n0", "n1", "n2")}
 }
 
-// writes records a write with its whole answer. Of one whose author has read nothing, previous is
-// what it replaced.
+// writes records a write and its response. For a write without a read, previous is what it
+// replaced.
 func (s story) writes(w *ledger.Write, acked int, previous ...string) {
 	s.t.Helper()
 	w.Place, w.What = at(), w.ID
@@ -49,7 +49,7 @@ func (s story) deletes(id string, acked int, read *ledger.Observation, previous 
 	s.writes(&ledger.Write{ID: id, Deleted: true, Read: read}, acked, previous...)
 }
 
-// sends records a write without an answer that tells.
+// sends records a write with an inconclusive response.
 func (s story) sends(id string, o ledger.Outcome) {
 	s.t.Helper()
 	w := &ledger.Write{ID: id, Place: at(), What: id}
@@ -64,7 +64,7 @@ func (s story) reads(values ...string) *ledger.Observation {
 	return r
 }
 
-// readsAt records a read of which the node is known that answers.
+// readsAt records a read that a known node answers.
 func (s story) readsAt(node string, values ...string) {
 	s.t.Helper()
 	s.Show(s.LookAt(node, at()), "node "+node, values)

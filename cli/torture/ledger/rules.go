@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// lookLocked checks siblings that somebody was shown, and returns their writes.
+// lookLocked checks the siblings that a client was shown, and returns their writes.
 func (l *Ledger) lookLocked(p Place, where string, values []string) []*Write {
 	if len(values) > 1 {
 		l.counts.Conflicts++
@@ -46,8 +46,8 @@ func (l *Ledger) checkUnchangedLocked(w *Write, held []*Write) {
 	}
 }
 
-// Checkpoint checks what all nodes hold while no client is at work, and forgets what is over. Held
-// has the values of every key that is there.
+// Checkpoint checks the data on which all nodes agree, and discards finished history. held has the
+// values of every existing key. No client may be active.
 func (l *Ledger) Checkpoint(held map[Place][]string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -71,14 +71,14 @@ func (l *Ledger) Checkpoint(held map[Place][]string) {
 	l.losses = slices.DeleteFunc(l.losses, func(loss *Loss) bool { return loss.ended > 0 })
 }
 
-// survivesLocked reports whether a write must be known to some node: it is on disc, or fewer memories
-// were lost since it began than nodes had it.
+// survivesLocked reports whether a write is durable: it is on disk, or more nodes had it than have
+// lost their memory since it began.
 func (l *Ledger) survivesLocked(w *Write) bool {
 	return w.kept || w.outcome == Written && l.lostSinceLocked(w.begun) < w.acked
 }
 
-// checkLostLocked checks that each write that had to survive is there, or may be replaced by one
-// that is, or by a delete.
+// checkLostLocked checks that each durable write exists, or may have been replaced by one that
+// exists or by a delete.
 func (l *Ledger) checkLostLocked(p Place, writes, held []*Write) {
 	excused := excusedBy(held, writes, math.MaxInt)
 	for _, w := range writes {
@@ -89,8 +89,7 @@ func (l *Ledger) checkLostLocked(p Place, writes, held []*Write) {
 	}
 }
 
-// checkReplacedLocked checks that nothing is there that was replaced by a write which had to
-// survive.
+// checkReplacedLocked checks that no version exists that a durable write replaced.
 func (l *Ledger) checkReplacedLocked(p Place, writes, held []*Write) {
 	for _, w := range writes {
 		if len(held) == 0 || !l.survivesLocked(w) {
@@ -105,8 +104,8 @@ func (l *Ledger) checkReplacedLocked(p Place, writes, held []*Write) {
 	}
 }
 
-// checkReadsLocked checks that each reader was shown what the node had acknowledged before, or what
-// may have replaced it by then.
+// checkReadsLocked checks that each read returned the writes that its node had acknowledged, or
+// ones that may have replaced them by then.
 func (l *Ledger) checkReadsLocked(p Place, s *story) {
 	for _, r := range s.reads {
 		if len(r.must) == 0 || l.lostSinceLocked(r.begun) > 0 {
@@ -121,7 +120,8 @@ func (l *Ledger) checkReadsLocked(p Place, s *story) {
 	}
 }
 
-// noteRevivedLocked notes for each reader what stands, though it may have seen that replaced.
+// noteRevivedLocked records, for each read, the surviving writes that its reader may have seen as
+// replaced.
 func (l *Ledger) noteRevivedLocked(s *story, held []*Write) {
 	for _, r := range s.reads {
 		for _, w := range held {
@@ -143,8 +143,8 @@ func idsOf(writes []*Write) []string {
 	return out
 }
 
-// excusedBy returns all writes that may have been replaced at a moment at which these were shown:
-// by them, or by a delete. A blind write may have replaced all that began before it ended.
+// excusedBy returns the writes that may have been replaced by logical time t, either by the shown
+// writes or by a delete. A blind write may have replaced any write that began before it ended.
 func excusedBy(shown, writes []*Write, moment int) map[*Write]struct{} {
 	begun := func(w *Write) bool { return w.begun <= moment }
 	roots := slices.Clone(shown)
@@ -180,7 +180,7 @@ func (w *Write) revived() []*Write {
 	return w.Read.revived
 }
 
-// blindUntil returns when the last of the blind ones among these writes ended.
+// blindUntil returns the latest end time of the blind writes for which counts is true.
 func blindUntil(writes iter.Seq[*Write], counts func(*Write) bool) int {
 	end := 0
 	for w := range writes {
@@ -191,11 +191,11 @@ func blindUntil(writes iter.Seq[*Write], counts func(*Write) bool) int {
 	return end
 }
 
-// certain tells of a write whether it is known what it replaced.
+// certain reports whether it is known what w replaced.
 func certain(w *Write) bool { return !w.blind }
 
-// covers returns all writes that the given ones have replaced, directly or through others. Those
-// are followed of which through says so.
+// covers returns all writes that the given ones replaced, directly or transitively. It follows only
+// writes for which through is true.
 func covers(writes []*Write, through func(*Write) bool) map[*Write]struct{} {
 	covered := map[*Write]struct{}{}
 	var visit func(w *Write)
@@ -216,9 +216,9 @@ func covers(writes []*Write, through func(*Write) bool) map[*Write]struct{} {
 	return covered
 }
 
-// buryLocked ends the story of a key at a checkpoint: what is not there is gone for ever, what is
-// there is everywhere. Writes of unknown outcome stay for one more checkpoint: a node that took the
-// request may still be about to carry it out.
+// compactLocked resets a key's history at a checkpoint: a write that is present is now on all
+// nodes, and one that is absent must never reappear. A write with an unknown outcome is kept for
+// one more checkpoint, because a node may still be about to apply it.
 func (l *Ledger) buryLocked(s *story, held []string) {
 	var next []*Write
 	for _, w := range s.writes {
@@ -233,7 +233,7 @@ func (l *Ledger) buryLocked(s *story, held []string) {
 		case w.outcome != Refused:
 			w.buried = true
 		}
-		w.seen = nil // all of it is over
+		w.seen = nil // no longer needed
 	}
 	*s = story{writes: next, visible: map[string][]*Write{}}
 }

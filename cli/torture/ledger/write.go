@@ -11,14 +11,14 @@ func (p Place) String() string { return p.Table + "/" + p.Key }
 type Outcome int
 
 const (
-	// Pending says that there is no answer yet.
+	// Pending means that there is no response yet.
 	Pending Outcome = iota
-	// Refused says that the answer promises that nothing was written.
+	// Refused means that the response guarantees that nothing was written.
 	Refused
-	// Written says that it is applied at the node that answered; perhaps it was not acknowledged at
-	// its level.
+	// Written means that the responding node applied the write, though possibly without reaching
+	// its acknowledgement level.
 	Written
-	// Unknown says that no answer came, or one that promises nothing.
+	// Unknown means that there was no response, or one that guarantees nothing.
 	Unknown
 )
 
@@ -26,33 +26,35 @@ func (o Outcome) String() string {
 	return [...]string{"pending", "refused", "written", "unknown"}[o]
 }
 
-// Write is one write of a client, who fills the exported fields. From [Ledger.Begin] on they belong
-// to the ledger.
+// Write is one write of a client. The client fills in the exported fields, and must not change them
+// after [Ledger.Begin].
 type Write struct {
 	// ID is the value that it puts, or the name of a delete. No other write has the same.
 	ID      string
 	Place   Place
 	Deleted bool
-	// Node is the node that answers; empty where another one may answer in its place.
+	// Node is the node that responds. It is empty if the request may be forwarded.
 	Node string
-	// What says more, for people.
+	// What describes the write in reports.
 	What string
-	// Read is what the author had read, and replaces; nil when it replaces whatever its node holds.
+	// Read is the read whose versions the write replaces. If it is nil, the write replaces whatever
+	// its node has.
 	Read *Observation
-	// Unchanged says that it is to be refused if the key's home holds more than Read has shown.
+	// Unchanged means that the write must be refused if the key's home node has versions that Read
+	// did not see.
 	Unchanged bool
 
-	// seen are the writes of the key that the author knew of, and replaced. When it is not known
-	// what a write replaced, blind says so: it may be every write that began before the answer.
+	// seen holds the writes that this one replaced. blind means that they are unknown, and could be
+	// any write that began before the response.
 	seen  []*Write
 	blind bool
 
 	begun, ended int
 	outcome      Outcome
 	acked        int  // nodes that had it when it was acknowledged
-	kept         bool // it is on disc, and outlives every process
-	// shown says that somebody has seen it, buried that a checkpoint did not find it any more,
-	// doubted that its outcome is unknown and one checkpoint has not found it.
+	kept         bool // on disk, so it survives every process
+	// shown means that a client has seen the write. gone means that a checkpoint found it absent.
+	// missedOnce means that its outcome is unknown and one checkpoint did not find it.
 	shown, buried, doubted bool
 }
 
@@ -68,10 +70,10 @@ func (w *Write) String() string {
 	return text
 }
 
-// Answer is what a client was told of its write.
+// Answer is the response to a write.
 type Answer struct {
 	Outcome Outcome
-	// Acked counts the nodes that have it for sure.
+	// Acked counts the nodes that are known to have the write.
 	Acked int
 	// Previous are the values that the node held before, if Told.
 	Previous []string
@@ -80,15 +82,15 @@ type Answer struct {
 	Why error
 }
 
-// Observation is a read of a key, and what it has shown.
+// Observation is a read of a key, and its result.
 type Observation struct {
 	place Place
 	where string
-	// must is what the node that answers has acknowledged, and no later write there has replaced.
+	// must holds the writes that the responding node had acknowledged and not yet replaced.
 	must []*Write
 	seen []*Write
-	// revived may have been replaced for this reader, by a write that was lost since. They stand
-	// again, and its token covers them.
+	// revived holds writes that this reader may have seen as replaced, by a write that has since
+	// been lost. They are current again, and the reader's context covers them.
 	revived []*Write
 
 	begun, ended int

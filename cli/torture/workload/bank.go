@@ -10,8 +10,8 @@ import (
 
 const numAccounts = 12
 
-// bank moves money by transactions. Accounts begin absent, which is a balance of 0, so their sum is
-// always 0. Each value names the transaction that wrote it.
+// bank is the workload that transfers money in transactions. Accounts start absent, which counts as
+// 0, so their sum is always 0. Each value includes the ID of the transaction that wrote it.
 type bank struct {
 	*desk
 	books
@@ -32,7 +32,8 @@ func accountNames() (names []string) {
 	return names
 }
 
-// transfer moves an amount that depends on a third account, if none of the three has changed.
+// transfer moves an amount that depends on a third account, on condition that none of the three has
+// changed.
 func (b *bank) transfer(ctx context.Context, c caller) error {
 	names := accountNames()
 	c.rand.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
@@ -58,7 +59,8 @@ func (b *bank) audit(ctx context.Context, c caller) error {
 	return err
 }
 
-// glance scans the bank, or a node's copy of it. That may be old, but it is of one moment.
+// scan scans the bank, half the time from a node's local replica. That may be stale, but must be a
+// consistent snapshot.
 func (b *bank) glance(ctx context.Context, c caller) error {
 	began := b.moment()
 	if c.rand.IntN(2) == 0 {
@@ -71,8 +73,8 @@ func (b *bank) glance(ctx context.Context, c caller) error {
 	return err
 }
 
-// close writes all accounts once more. No transfer of unknown outcome can be applied after that, so the
-// next round needs to know nothing of this one but that last transaction.
+// close rewrites all accounts. No transfer with an unknown outcome can commit after that, so the
+// next round needs to know only this transaction.
 func (b *bank) close(ctx context.Context, c caller) error {
 	all, err := b.read(ctx, c, accountNames())
 	if err != nil {
@@ -95,7 +97,7 @@ func (b *bank) read(ctx context.Context, c caller, names []string) ([]account, e
 	return b.note(began, names, result.Entries), nil
 }
 
-// note books a read of some accounts. Those without an entry are absent.
+// note records a read of some accounts. Those without an entry are absent.
 func (b *bank) note(began int64, names []string, entries []kv.Entry) []account {
 	found := map[string]account{}
 	for _, e := range entries {

@@ -13,8 +13,9 @@ type (
 	sight = check.Observation[string]
 )
 
-// books are the transactions of one round, beginning with the one that closed the round before. Begin,
-// end and abandon are safe for concurrent use; the rest is for the time when no client works.
+// txnLog holds the transactions of one round, starting with the one that closed the previous round.
+// begin, end and abandon are safe for concurrent use. The other methods require that no client is
+// active.
 type books struct {
 	// first is the ID of runs[0], and opened its version. Both are 0 in the first round.
 	first  int
@@ -24,7 +25,7 @@ type books struct {
 	runs []*run
 }
 
-// begin books a transaction, as one that has not committed, and returns its ID.
+// begin records a transaction as uncommitted, and returns its ID.
 func (b *books) begin(began int64, read, written []account) int {
 	r := &run{Began: began, Reads: b.sightsOf(read)}
 	for _, a := range written {
@@ -55,13 +56,14 @@ func (b *books) sightsOf(read []account) (all []sight) {
 	return all
 }
 
-// closing is the transaction that has closed the round.
+// closing returns the transaction that closed the round.
 func (b *books) closing() *run { return b.runs[len(b.runs)-1] }
 
-// check finds out whether the transactions are serializable, and whether the watcher was told of just
-// their writes. It has followed since a version.
+// check verifies that the transactions are serializable, and that the watcher saw exactly their
+// writes after version since.
 func (b *books) check(watched []account, since uint64) error {
-	// As a run that did not commit the watcher has no place in the order, but what it saw was committed.
+	// Model the watcher as an uncommitted transaction: it needs no place in the order, but may see
+	// only committed writes.
 	watcher := &run{Reads: b.sightsOf(watched)}
 	runs := append(slices.Clone(b.runs), watcher)
 	for _, r := range runs {

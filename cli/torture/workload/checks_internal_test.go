@@ -13,7 +13,7 @@ import (
 	"github.com/kvnode/kvnode/strong/check"
 )
 
-// says requires an error with these words, or none if there are none.
+// requireErrorText requires an error that contains words, or no error if words is empty.
 func says(t *testing.T, words string, err error) {
 	t.Helper()
 	if words == "" {

@@ -17,7 +17,7 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// What is counted when it succeeds.
+// The names under which successful operations are counted.
 const (
 	countReads       = "reads of keys"
 	countWrites      = "writes of keys"
@@ -29,12 +29,12 @@ const (
 	countChanges     = "changes watched"
 	countMoves       = "watches resumed"
 
-	// enough is how often each has to succeed in a round.
+	// minSuccesses is how often each must succeed in a round.
 	enough = 3
 )
 
-// desk is what all clients share: the clock, the counts, and the first promise that was broken. It is
-// safe for concurrent use.
+// recorder is the state that all clients share: a logical clock, the counts, and the first
+// violation. It is safe for concurrent use.
 type desk struct {
 	clock atomic.Int64
 	wrote func(began time.Time)
@@ -46,21 +46,21 @@ type desk struct {
 	broken error
 }
 
-// Counts says how often each kind of call has succeeded, and how the others have ended.
+// Counts returns how often each kind of call has succeeded, and how the others failed.
 func (d *desk) Counts() map[string]int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return maps.Clone(d.counts)
 }
 
-// Broken returns the first broken promise that showed in a single answer.
+// Broken returns the first violation that was evident from a single response.
 func (d *desk) Broken() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.broken
 }
 
-// moment is later than all before it.
+// tick advances the logical clock and returns its time.
 func (d *desk) moment() int64 { return d.clock.Add(1) }
 
 func (d *desk) count(what string) {
@@ -78,7 +78,7 @@ func (d *desk) fail(format string, args ...any) {
 	d.broken = cmp.Or(d.broken, fmt.Errorf(format, args...))
 }
 
-// expect counts how a call has failed. Some answers no fault explains.
+// expect counts a failed call. Errors that no fault can explain are violations.
 func (d *desk) expect(err error) {
 	switch {
 	case err == nil:
@@ -100,7 +100,7 @@ func (d *desk) versionOf(e kv.Entry) uint64 {
 	return version
 }
 
-// isUnknown reports whether a write that ended so may have been applied, or may still be.
+// isUnknown reports whether a write that failed with err may have been applied, or may still be.
 func isUnknown(err error) bool {
 	refusals := []error{
 		kv.ErrConflict, kv.ErrLocked, kv.ErrNoQuorum, kv.ErrNotReady, kv.ErrClosed, kv.ErrOverloaded, kv.ErrNoTable, syscall.ECONNREFUSED,
@@ -108,7 +108,7 @@ func isUnknown(err error) bool {
 	return err != nil && !slices.ContainsFunc(refusals, func(r error) bool { return errors.Is(err, r) })
 }
 
-// lacks names what has not succeeded often enough between two counts.
+// lacks returns the operations that have not succeeded often enough between two counts.
 func lacks(before, now map[string]int) []string {
 	return slices.DeleteFunc([]string{
 		countReads, countWrites, countConditional, countTransfers, countSums, countTickets, countRepeated, countChanges, countMoves,

@@ -16,13 +16,13 @@ import (
 
 const (
 	numRegisters = 4
-	// maxDoubts bounds the deletes of a key that are under way or of unknown outcome: each doubles the
-	// search for an order.
+	// maxPendingDeletes bounds a key's deletes that are in flight or of unknown outcome, because
+	// each doubles the search for a linearization.
 	maxDoubts = 3
 )
 
-// registers are single keys that clients get, put, delete, and put under a condition. Each round has its
-// own, since a write of unknown outcome may still be applied in the next.
+// registers is the workload of single keys, with get, put, delete and conditional put. Each round
+// uses new keys, since a write of unknown outcome may still be applied in the next.
 type registers struct {
 	*desk
 	all []*register
@@ -32,7 +32,7 @@ type register struct {
 	key string
 
 	mu sync.Mutex // guards what follows
-	// seen is what somebody has read last.
+	// seen is the result of the latest read.
 	seen     kv.Entry
 	doubts   int
 	accesses []check.Access
@@ -89,7 +89,7 @@ func (rs *registers) write(ctx context.Context, c caller) (err error) {
 	return nil
 }
 
-// plan chooses a write by a chance from 0 to 1.
+// plan chooses a write, given a random number from 0 to 1.
 func (r *register) plan(began int64, chance float64) (check.Access, []rest.WriteOption) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -105,7 +105,8 @@ func (r *register) plan(began int64, chance float64) (check.Access, []rest.Write
 	return a, nil
 }
 
-// note writes down how a write has ended. One that was surely not applied is left out: nobody may see its value.
+// note records a write's outcome. A write that was certainly not applied is left out, so that any
+// read of its value fails the check.
 func (r *register) note(a check.Access, ended int64, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -13,21 +13,22 @@ import (
 
 const counterKey = "next"
 
-// tickets are increments of one counter, each under an idempotency key, and sent again and again to any
-// node. Each must be counted once, so that their numbers are 1, 2, 3 and so on.
+// tickets is the workload that increments one counter. Each increment has an idempotency key, and
+// is sent repeatedly to any node. It must count exactly once, so the results must be 1, 2, 3 and so
+// on.
 type tickets struct {
 	*desk
 	// before is how many were drawn in earlier rounds.
 	before int
 
 	mu sync.Mutex // guards what follows
-	// numbers are the answers to this round's tickets, 0 while there is none.
+	// numbers holds the results of this round's tickets, or 0 for those without one yet.
 	numbers []int64
-	// totals are what the counter showed after all had their answers.
+	// totals holds the counter's values, read after all tickets had results.
 	totals []int64
 }
 
-// draw sends a new ticket, one that has no answer yet, or any other.
+// draw sends a new ticket, one without a result yet, or a random earlier one.
 func (ts *tickets) draw(ctx context.Context, c caller) error {
 	ts.mu.Lock()
 	i := slices.Index(ts.numbers, 0)
@@ -63,7 +64,7 @@ func (ts *tickets) note(i int, number int64) {
 	}
 }
 
-// settle gets an answer for each ticket, and then reads the counter. No client works meanwhile.
+// settle gets a result for each ticket, and then reads the counter. No client may be active.
 func (ts *tickets) settle(ctx context.Context, c caller) error {
 	for i, number := range ts.numbers {
 		if number != 0 {

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// stay is how long the watcher stays at a node once it has an answer. It leaves sooner after up to
-	// maxTaken changes, also in the middle of a transaction.
+	// stay is how long the watcher stays on a node once the watch is open. It leaves earlier after
+	// a random number of changes up to maxTaken, even in the middle of a transaction.
 	stay     = 300 * time.Millisecond
 	maxTaken = 60
 )
@@ -23,11 +23,12 @@ var errBehind = errors.New("the watcher is not told of the last transaction")
 // watcher follows the bank, at one node after the other. It belongs to one goroutine at a time.
 type watcher struct {
 	*desk
-	// token is empty until it has been told all entries: at first, and after the change log has left it behind.
+	// token is the resume token. It is empty until the initial listing is complete, and again after
+	// the change log is compacted past it.
 	token string
-	// isResuming says that the current watch has said nothing yet.
+	// isResuming means that the current watch has delivered nothing yet.
 	isResuming bool
-	// It has to see each change after version from, and changes are those that it has.
+	// The watcher must see every change after version from. changes holds those seen so far.
 	from    uint64
 	changes []account
 	feed    check.Feed[string]
@@ -61,7 +62,7 @@ func (w *watcher) visit(ctx context.Context, c caller) error {
 	return nil
 }
 
-// end takes the error that has ended a watch.
+// end handles the error that ended a watch.
 func (w *watcher) end(err error) error {
 	if errors.Is(err, kv.ErrCompacted) {
 		w.token = ""
@@ -92,7 +93,7 @@ func (w *watcher) take(c kv.Change) {
 	w.token = c.Token
 }
 
-// catchUp succeeds when the watcher has all of a transaction that wrote every account.
+// catchUp succeeds once the watcher has seen all changes of a transaction that wrote every account.
 func (w *watcher) catchUp(ctx context.Context, c caller, version uint64) error {
 	if w.has(version) {
 		return nil
@@ -111,7 +112,7 @@ func (w *watcher) has(version uint64) bool {
 	return last.version >= version && last.key == accountNames()[numAccounts-1]
 }
 
-// forget drops the changes of a round. Whatever comes from before their end is still out of order.
+// forget drops a round's changes. A change older than them is still detected as out of order.
 func (w *watcher) forget() {
 	for _, a := range w.changes {
 		w.from = max(w.from, a.version)

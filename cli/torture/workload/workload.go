@@ -1,9 +1,10 @@
-// Package workload is the clients of a real cluster with consistent tables, and what they check.
+// Package workload has the clients and checks with which package torture tests strong tables.
 //
-// They read and write single keys, which must be linearizable (registers.go), move money in a bank whose
-// sum stays 0 (bank.go), draw tickets under idempotency keys (tickets.go), and watch the bank from one
-// node after the other (watcher.go). They work in rounds. Each is judged and forgotten at its end, so that
-// a long run needs no more memory than a short one.
+// The clients read and write single keys, which must be linearizable (registers.go). They transfer
+// money between accounts whose sum must stay 0 (bank.go), increment a counter under idempotency
+// keys (tickets.go), and watch the accounts while moving from node to node (watcher.go). They work
+// in rounds. Each round is checked and then discarded, so a long run needs no more memory than a
+// short one.
 package workload
 
 import (
@@ -24,25 +25,25 @@ const (
 	bankTable     = "bank"
 	ticketTable   = "tickets"
 
-	// breath is the longest pause of a client between two calls.
+	// maxThinkTime is a client's longest pause between two calls.
 	breath = 60 * time.Millisecond
-	// callPatience is longer than a node tries, so that the caller hears what it says when it gives up.
+	// callTimeout is longer than a node retries, so that the caller gets the node's own error.
 	callPatience = 10 * time.Second
 )
 
-// Config says whom to ask.
+// Config configures a Workload.
 type Config struct {
 	// Nodes is the size of the cluster, and Clients how many call at the same time.
 	Nodes, Clients int
 	Seed           uint64
 	// Node returns a client of a node, or nil while that is down.
 	Node func(i int) *rest.Client
-	// Wrote is told, by any goroutine, when a write began that has just succeeded.
+	// Wrote is called with the start time of each successful write. It may be called concurrently.
 	Wrote func(began time.Time)
 }
 
-// Workload plays rounds: Open, then Begin, Conclude and Judge again and again. Only Counts and Lacks may
-// be called beside the others.
+// Workload runs rounds. Call Open once, and then Begin, Conclude and Judge for each round. Only
+// Counts and Lacks may be called concurrently with other methods.
 type Workload struct {
 	cfg  Config
 	rand *rand.Rand
@@ -56,7 +57,7 @@ type Workload struct {
 	before map[string]int
 }
 
-// New returns a workload that has asked nobody yet.
+// New returns a workload. It makes no calls yet.
 func New(cfg Config) *Workload {
 	w := &Workload{cfg: cfg, rand: rand.New(rand.NewPCG(cfg.Seed, 1))}
 	w.wrote = cfg.Wrote
@@ -64,7 +65,8 @@ func New(cfg Config) *Workload {
 	return w
 }
 
-// Open makes the tables, the first of which founds the group. It tries until ctx ends.
+// Open creates the tables, the first of which bootstraps the Raft group. It retries until ctx is
+// done.
 func (w *Workload) Open(ctx context.Context) error {
 	for _, table := range []string{registerTable, bankTable, ticketTable} {
 		err := w.insist(ctx, 0, func(ctx context.Context, c caller) error {
@@ -78,8 +80,8 @@ func (w *Workload) Open(ctx context.Context) error {
 	return nil
 }
 
-// Begin begins a round. The clients work until stop is called, which waits for their last calls. With
-// losesDisc a node may come back that has never heard of the tables.
+// Begin starts a round. The clients work until stop is called, which waits for their last calls.
+// losesDisk means that a node may return without knowing the tables.
 func (w *Workload) Begin(ctx context.Context, losesDisc bool) (stop func()) {
 	w.rounds++
 	w.registers, w.before, w.mayLackTables = newRegisters(&w.desk, w.rounds), w.Counts(), losesDisc
@@ -105,8 +107,8 @@ func (w *Workload) Begin(ctx context.Context, losesDisc bool) (stop func()) {
 	}
 }
 
-// operate makes one call. Most give up early: else all clients would soon wait at a node that is cut
-// off or stopped, and nobody would ask it after the others have gone on.
+// operate makes one call. Most have short timeouts. Otherwise all clients would soon be stuck on an
+// isolated or suspended node, and none would query it after the others have moved on.
 func (w *Workload) operate(ctx context.Context, c caller) error {
 	ctx, cancel := context.WithTimeout(ctx, pick(c.rand, breath, 4*breath, 4*breath, 4*breath, time.Second, time.Second, callPatience))
 	defer cancel()
@@ -116,11 +118,12 @@ func (w *Workload) operate(ctx context.Context, c caller) error {
 	)(ctx, c)
 }
 
-// Lacks names what has succeeded too seldom in this round to prove anything; nothing when there is enough.
+// Lacks returns the operations that have succeeded too rarely in this round for the checks to be
+// meaningful.
 func (w *Workload) Lacks() []string { return lacks(w.before, w.Counts()) }
 
-// Conclude settles what is open, and reads everything at every node. It is for a cluster that nothing
-// troubles, after the clients have stopped, and tries until ctx ends.
+// Conclude settles writes of unknown outcome, and reads everything on every node. Call it after all
+// faults have healed and the clients have stopped. It retries until ctx is done.
 func (w *Workload) Conclude(ctx context.Context) error {
 	for i := range w.cfg.Nodes {
 		for _, do := range []func(context.Context, caller) error{w.registers.getAll, w.bank.audit, w.tickets.settle} {
@@ -137,7 +140,7 @@ func (w *Workload) Conclude(ctx context.Context) error {
 	})
 }
 
-// Judge checks a round that was concluded, and forgets it. The error says which promises were broken.
+// Judge checks a concluded round and discards it. The error lists the violations.
 func (w *Workload) Judge() error {
 	err := errors.Join(w.Broken(), w.registers.check(), w.tickets.check(), w.bank.check(w.watcher.changes, w.watcher.from))
 	w.tickets.forget()
@@ -146,7 +149,7 @@ func (w *Workload) Judge() error {
 	return err
 }
 
-// insist asks a node until it succeeds or ctx ends.
+// retry calls do on a node until it succeeds or ctx is done.
 func (w *Workload) insist(ctx context.Context, node int, do func(context.Context, caller) error) error {
 	err := rest.ErrUnreachable
 	for pause(ctx, w.rand) {
@@ -157,7 +160,7 @@ func (w *Workload) insist(ctx context.Context, node int, do func(context.Context
 		switch failed := do(ctx, caller{api, w.rand}); {
 		case failed == nil:
 			return nil
-		case ctx.Err() == nil: // that the time is over says less than the answer before
+		case ctx.Err() == nil: // a timeout says less than the previous error
 			err = failed
 		}
 	}
@@ -172,7 +175,7 @@ type caller struct {
 
 func pick[T any](r *rand.Rand, of ...T) T { return of[r.IntN(len(of))] }
 
-// pause takes a breath, and reports whether ctx lasts.
+// pause waits for a random think time. It returns false if ctx is done.
 func pause(ctx context.Context, r *rand.Rand) bool {
 	select {
 	case <-time.After(time.Duration(r.Int64N(int64(breath)))):
