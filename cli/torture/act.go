@@ -18,7 +18,7 @@ func (r *run) play(ctx context.Context, e episode) {
 	for _, lane := range e.lanes {
 		lanes.Go(func() {
 			for _, a := range lane {
-				if !sleep(ctx, time.Until(began.Add(a.at))) || !r.act(ctx, a) {
+				if !sleep(ctx, time.Until(began.Add(a.at))) || !r.inject(ctx, a) {
 					return
 				}
 			}
@@ -41,25 +41,25 @@ func sleep(ctx context.Context, d time.Duration) bool {
 }
 
 // backOff waits before a retry.
-func breathe(ctx context.Context) { sleep(ctx, pollEvery) }
+func backOff(ctx context.Context) { sleep(ctx, pollEvery) }
 
 // inject injects one fault and undoes it after its duration. It reports whether the lane can
 // continue.
-func (r *run) act(ctx context.Context, a action) bool {
+func (r *run) inject(ctx context.Context, a action) bool {
 	a = r.aim(ctx, a)
 	n := r.cluster.nodes[a.nodes[0]]
 	if a.fault == Stop && n.running() == nil {
 		return true
 	}
 	r.count(a)
-	defer r.stopwatch.trouble()()
+	defer r.stopwatch.beginFault()()
 	switch a.fault {
 	case Kill, Leave, LostDisk:
-		return r.lose(ctx, n, a)
+		return r.restartNode(ctx, n, a)
 	case Power:
-		return r.loseAll(ctx, a)
+		return r.powerCycle(ctx, a)
 	case Stop:
-		r.stop(ctx, n, a.lasts)
+		r.suspend(ctx, n, a.lasts)
 	case Trap:
 		r.poison(ctx, n, r.cluster.nodes[a.others[0]])
 		sleep(ctx, a.lasts)
@@ -81,7 +81,7 @@ func (r *run) count(a action) {
 
 // restartNode stops a node's process and starts it again. It reports whether the node has caught
 // up, after which it is safe to stop another.
-func (r *run) lose(ctx context.Context, n *node, a action) bool {
+func (r *run) restartNode(ctx context.Context, n *node, a action) bool {
 	p := n.takeDown()
 	if p == nil {
 		return false
@@ -90,7 +90,7 @@ func (r *run) lose(ctx context.Context, n *node, a action) bool {
 	if a.fault != Leave {
 		p.kill()
 	} else if !p.leave() {
-		r.ledger.Fail("node %s does not end in order within %s of SIGTERM", n.name, leavePatience)
+		r.ledger.Fail("node %s does not end in order within %s of SIGTERM", n.name, leaveTimeout)
 	}
 	r.ledger.EndLoss(l)
 	if a.isAimed && a.fault != Leave {
@@ -103,7 +103,7 @@ func (r *run) lose(ctx context.Context, n *node, a action) bool {
 		}
 	}
 	// Committed writes to strong tables are on a majority's disks, so there is no need to wait.
-	return sleep(ctx, a.lasts) && r.revive(ctx, n) && (r.o.Consistent || n.awaitReady(ctx, startPatience))
+	return sleep(ctx, a.lasts) && r.revive(ctx, n) && (r.o.Consistent || n.awaitReady(ctx, startTimeout))
 }
 
 // revive starts a node again.
@@ -120,7 +120,7 @@ func (r *run) revive(ctx context.Context, n *node) bool {
 
 // powerCycle kills all processes at once, and restarts them together or one by one. It reports
 // whether they are all running; they may not be ready yet.
-func (r *run) loseAll(ctx context.Context, a action) bool {
+func (r *run) powerCycle(ctx context.Context, a action) bool {
 	var killed []*process
 	var losses []*ledger.Loss
 	for _, n := range r.cluster.nodes {
@@ -147,7 +147,7 @@ func (r *run) loseAll(ctx context.Context, a action) bool {
 }
 
 // suspend suspends a node's process for a time.
-func (r *run) stop(ctx context.Context, n *node, lasts time.Duration) {
+func (r *run) suspend(ctx context.Context, n *node, lasts time.Duration) {
 	if p := n.running(); p != nil {
 		p.signal(stopSignal)
 		sleep(ctx, lasts)

@@ -15,30 +15,30 @@ import (
 
 // settleTimeout bounds how long the nodes may take to reconnect and converge once all faults have
 // healed.
-const calmPatience = 90 * time.Second
+const settleTimeout = 90 * time.Second
 
 // errDiverged means that nodes differ when they should not.
-var errApart = errors.New("nodes differ")
+var errDiverged = errors.New("nodes differ")
 
 // keyView is what a node returns for a key.
-type shown struct {
+type keyView struct {
 	ids   []string
 	state kv.State
 	value string
 }
 
 // snapshot is the full state that a node returns.
-type picture struct {
+type snapshot struct {
 	digest   string
 	restarts int
-	keys     map[ledger.Place]shown
+	keys     map[ledger.Place]keyView
 }
 
 // checkpoint pauses the clients, waits until all nodes have converged, and checks their data.
 func (r *run) checkpoint(ctx context.Context, e episode) {
-	r.pace.Lock()
-	defer r.pace.Unlock()
-	agreed, ok := r.agree(ctx)
+	r.clientGate.Lock()
+	defer r.clientGate.Unlock()
+	agreed, ok := r.awaitConvergence(ctx)
 	if !ok {
 		return
 	}
@@ -49,31 +49,31 @@ func (r *run) checkpoint(ctx context.Context, e episode) {
 
 // awaitConvergence returns the data on which all nodes agree. If they do not converge in time, it
 // records a violation.
-func (r *run) agree(ctx context.Context) (map[ledger.Place][]string, bool) {
-	ctx, cancel := context.WithTimeout(ctx, calmPatience)
+func (r *run) awaitConvergence(ctx context.Context) (map[ledger.Place][]string, bool) {
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
-	var pictures []picture
+	var snapshots []snapshot
 	var differ error
 	if poll(ctx, func() bool {
 		var err error
-		if pictures, err = r.survey(ctx); err == nil {
-			err = compare(pictures)
+		if snapshots, err = r.snapshotAll(ctx); err == nil {
+			err = compare(snapshots)
 		}
 		if ctx.Err() == nil {
 			differ = err
 		}
 		return err == nil
 	}) {
-		r.pictures = pictures
-		return idsOf(pictures[0]), true
+		r.snapshots = snapshots
+		return idsOf(snapshots[0]), true
 	}
 	if r.ctx.Err() == nil {
-		r.ledger.Fail("nothing has troubled the nodes for %s, and they do not hold the same: %v", calmPatience, differ)
+		r.ledger.Fail("nothing has troubled the nodes for %s, and they do not hold the same: %v", settleTimeout, differ)
 	}
 	return nil, false
 }
 
-func idsOf(p picture) map[ledger.Place][]string {
+func idsOf(p snapshot) map[ledger.Place][]string {
 	out := make(map[ledger.Place][]string, len(p.keys))
 	for at, s := range p.keys {
 		out[at] = s.ids
@@ -82,10 +82,10 @@ func idsOf(p picture) map[ledger.Place][]string {
 }
 
 // snapshotAll takes a snapshot of every node.
-func (r *run) survey(ctx context.Context) ([]picture, error) {
-	var out []picture
+func (r *run) snapshotAll(ctx context.Context) ([]snapshot, error) {
+	var out []snapshot
 	for _, n := range r.cluster.nodes {
-		p, err := r.look(ctx, n)
+		p, err := r.snapshotNode(ctx, n)
 		if err != nil {
 			return nil, fmt.Errorf("node %s: %w", n.name, err)
 		}
@@ -95,32 +95,32 @@ func (r *run) survey(ctx context.Context) ([]picture, error) {
 }
 
 // snapshotNode takes a snapshot of a node, which must be ready and connected to all others.
-func (r *run) look(ctx context.Context, n *node) (picture, error) {
-	api, err := n.ask(ctx)
+func (r *run) snapshotNode(ctx context.Context, n *node) (snapshot, error) {
+	api, err := n.awaitClient(ctx)
 	if err != nil {
-		return picture{}, err
+		return snapshot{}, err
 	}
 	status, err := api.Status(ctx)
 	if err != nil {
-		return picture{}, fmt.Errorf("status: %w", err)
+		return snapshot{}, fmt.Errorf("status: %w", err)
 	}
-	if err := r.whole(status); err != nil {
-		return picture{}, err
+	if err := r.checkConnected(status); err != nil {
+		return snapshot{}, err
 	}
-	out := picture{digest: status.Digest, restarts: status.Restarts, keys: map[ledger.Place]shown{}}
+	out := snapshot{digest: status.Digest, restarts: status.Restarts, keys: map[ledger.Place]keyView{}}
 	for _, table := range tableNames() {
 		for entry, err := range api.Match(ctx, table, kv.Pattern{}) {
 			if err != nil {
-				return picture{}, fmt.Errorf("match %s: %w", table, err)
+				return snapshot{}, fmt.Errorf("match %s: %w", table, err)
 			}
-			out.keys[ledger.Place{Table: table, Key: entry.Key}] = shown{ids: ids(entry), state: entry.State, value: string(entry.Value)}
+			out.keys[ledger.Place{Table: table, Key: entry.Key}] = keyView{ids: ids(entry), state: entry.State, value: string(entry.Value)}
 		}
 	}
 	return out, nil
 }
 
 // checkConnected returns an error unless the node is ready and connected to all others.
-func (r *run) whole(s kv.Status) error {
+func (r *run) checkConnected(s kv.Status) error {
 	var lacks []string
 	for _, m := range s.Members {
 		if !m.Connected || !m.Ready {
@@ -129,18 +129,18 @@ func (r *run) whole(s kv.Status) error {
 	}
 	switch {
 	case !s.Ready:
-		return fmt.Errorf("%w: it is not ready", errApart)
+		return fmt.Errorf("%w: it is not ready", errDiverged)
 	case len(lacks) > 0 || len(s.Members) != len(r.cluster.nodes):
-		return fmt.Errorf("%w: of %d members it misses %s", errApart, len(s.Members), strings.Join(lacks, ", "))
+		return fmt.Errorf("%w: of %d members it misses %s", errDiverged, len(s.Members), strings.Join(lacks, ", "))
 	default:
 		return nil
 	}
 }
 
 // compare returns the first difference between the nodes.
-func compare(pictures []picture) error {
-	first := pictures[0]
-	for i, p := range pictures {
+func compare(snapshots []snapshot) error {
+	first := snapshots[0]
+	for i, p := range snapshots {
 		for at := range maps.Keys(first.keys) {
 			if err := compareKey(at, i, first.keys[at], p.keys[at]); err != nil {
 				return err
@@ -148,31 +148,31 @@ func compare(pictures []picture) error {
 		}
 		switch {
 		case len(p.keys) != len(first.keys):
-			return fmt.Errorf("%w: n0 has %d keys, n%d %d", errApart, len(first.keys), i, len(p.keys))
+			return fmt.Errorf("%w: n0 has %d keys, n%d %d", errDiverged, len(first.keys), i, len(p.keys))
 		case p.digest != first.digest:
-			return fmt.Errorf("%w: n0 and n%d show the same, and know different mutations", errApart, i)
+			return fmt.Errorf("%w: n0 and n%d show the same, and know different mutations", errDiverged, i)
 		}
 	}
 	return nil
 }
 
-func compareKey(at ledger.Place, i int, a, b shown) error {
+func compareKey(at ledger.Place, i int, a, b keyView) error {
 	switch {
 	case !slices.Equal(a.ids, b.ids):
-		return fmt.Errorf("%w: of %s n0 has %v, n%d %v", errApart, at, a.ids, i, b.ids)
+		return fmt.Errorf("%w: of %s n0 has %v, n%d %v", errDiverged, at, a.ids, i, b.ids)
 	case a.state != b.state || a.value != b.value:
-		return fmt.Errorf("%w: of %s n0 shows %s %.60q, n%d %s %.60q", errApart, at, a.state, a.value, i, b.state, b.value)
+		return fmt.Errorf("%w: of %s n0 shows %s %.60q, n%d %s %.60q", errDiverged, at, a.state, a.value, i, b.state, b.value)
 	case b.state == kv.Unavailable:
-		return fmt.Errorf("%w: the handler of %s cannot run at n%d", errApart, at, i)
-	case at.Table == judgedTable && b.state == kv.Resolved && !isUnion(b):
-		return fmt.Errorf("%w: of %s n%d shows %.60q, which is not the union of %v", errApart, at, i, b.value, b.ids)
+		return fmt.Errorf("%w: the handler of %s cannot run at n%d", errDiverged, at, i)
+	case at.Table == handlerTable && b.state == kv.Resolved && !isUnion(b):
+		return fmt.Errorf("%w: of %s n%d shows %.60q, which is not the union of %v", errDiverged, at, i, b.value, b.ids)
 	default:
 		return nil
 	}
 }
 
 // isUnion reports whether the handler's result is correct: one line for each version.
-func isUnion(s shown) bool {
+func isUnion(s keyView) bool {
 	var lines []string
 	for line := range strings.SplitSeq(s.value, "\n") {
 		lines = append(lines, idOf(line))
@@ -183,14 +183,14 @@ func isUnion(s shown) bool {
 
 // checkWatchers checks that every unbroken watch has seen every change.
 func (r *run) checkWatchers(ctx context.Context, agreed map[ledger.Place][]string) {
-	ctx, cancel := context.WithTimeout(ctx, calmPatience)
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	for _, w := range r.watchers {
 		if !poll(ctx, func() bool { _, differs := w.differs(agreed); return !differs }) && r.ctx.Err() == nil {
 			key, _ := w.differs(agreed)
 			r.ledger.Fail("the watch of %s at %s was not told of the last change of %s: it is %v", w.table, w.node.name, key, agreed[ledger.Place{Table: w.table, Key: key}])
 		}
-		if w.base(agreed) {
+		if w.rebase(agreed) {
 			r.report.Watches++
 		}
 	}
@@ -198,7 +198,7 @@ func (r *run) checkWatchers(ctx context.Context, agreed map[ledger.Place][]strin
 
 // checkStable checks that the nodes drop their bookkeeping for mutations that all members have.
 func (r *run) checkStable(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, calmPatience)
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	for _, n := range r.cluster.nodes {
 		var left string
@@ -210,7 +210,7 @@ func (r *run) checkStable(ctx context.Context) {
 
 // unstable describes the unconfirmed mutations that a node still keeps, or returns "".
 func (r *run) unstable(ctx context.Context, n *node) string {
-	api, err := n.ask(ctx)
+	api, err := n.awaitClient(ctx)
 	if err != nil {
 		return err.Error()
 	}

@@ -13,58 +13,58 @@ import (
 )
 
 // snapshotOf returns a snapshot of one key.
-func showing(p ledger.Place, s shown) picture {
-	return picture{digest: "d", keys: map[ledger.Place]shown{p: s}}
+func snapshotOf(p ledger.Place, s keyView) snapshot {
+	return snapshot{digest: "d", keys: map[ledger.Place]keyView{p: s}}
 }
 
-func TestNodesThatDifferInAnythingAreApart(t *testing.T) {
+func TestAnyDifferenceBetweenNodesIsFound(t *testing.T) {
 	t.Parallel()
-	same := shown{ids: []string{"a", "b"}, state: kv.Resolved, value: "a\nb"}
-	judged := ledger.Place{Table: judgedTable, Key: keyOf(1)}
-	require.NoError(t, compare([]picture{showing(judged, same), showing(judged, same)}))
-	for says, other := range map[string]picture{
-		"of judged/k1 n0 has [a b], n1 [a]":           showing(judged, shown{ids: []string{"a"}, state: kv.Resolved, value: "a\nb"}),
-		`n0 shows resolved "a\nb", n1 kept "a\nb"`:    showing(judged, shown{ids: same.ids, state: kv.Kept, value: same.value}),
-		`n0 shows resolved "a\nb", n1 resolved "b"`:   showing(judged, shown{ids: same.ids, state: kv.Resolved, value: "b"}),
-		"n0 has 1 keys, n1 2":                         {digest: "d", keys: map[ledger.Place]shown{judged: same, {Table: judgedTable, Key: "other"}: same}},
-		"of judged/k1 n0 has [a b], n1 []":            {digest: "d", keys: map[ledger.Place]shown{}},
-		"show the same, and know different mutations": {digest: "e", keys: map[ledger.Place]shown{judged: same}},
+	same := keyView{ids: []string{"a", "b"}, state: kv.Resolved, value: "a\nb"}
+	judged := ledger.Place{Table: handlerTable, Key: keyOf(1)}
+	require.NoError(t, compare([]snapshot{snapshotOf(judged, same), snapshotOf(judged, same)}))
+	for says, other := range map[string]snapshot{
+		"of judged/k1 n0 has [a b], n1 [a]":           snapshotOf(judged, keyView{ids: []string{"a"}, state: kv.Resolved, value: "a\nb"}),
+		`n0 shows resolved "a\nb", n1 kept "a\nb"`:    snapshotOf(judged, keyView{ids: same.ids, state: kv.Kept, value: same.value}),
+		`n0 shows resolved "a\nb", n1 resolved "b"`:   snapshotOf(judged, keyView{ids: same.ids, state: kv.Resolved, value: "b"}),
+		"n0 has 1 keys, n1 2":                         {digest: "d", keys: map[ledger.Place]keyView{judged: same, {Table: handlerTable, Key: "other"}: same}},
+		"of judged/k1 n0 has [a b], n1 []":            {digest: "d", keys: map[ledger.Place]keyView{}},
+		"show the same, and know different mutations": {digest: "e", keys: map[ledger.Place]keyView{judged: same}},
 	} {
-		err := compare([]picture{showing(judged, same), other})
-		require.ErrorIs(t, err, errApart)
+		err := compare([]snapshot{snapshotOf(judged, same), other})
+		require.ErrorIs(t, err, errDiverged)
 		require.ErrorContains(t, err, says)
 	}
 }
 
 func TestViewThatIsWrongEverywhereIsFound(t *testing.T) {
 	t.Parallel()
-	wrong := shown{ids: []string{"a", "b"}, state: kv.Resolved, value: "b"}
-	p := showing(ledger.Place{Table: judgedTable, Key: keyOf(1)}, wrong)
-	require.ErrorContains(t, compare([]picture{p, p}), "not the union")
-	p = showing(ledger.Place{Table: latestTable, Key: keyOf(1)}, wrong)
-	require.NoError(t, compare([]picture{p, p}), "another table has no handler")
-	long := shown{ids: []string{"a", "b"}, state: kv.Resolved, value: valueOf("a", true) + "\nb"}
+	wrong := keyView{ids: []string{"a", "b"}, state: kv.Resolved, value: "b"}
+	p := snapshotOf(ledger.Place{Table: handlerTable, Key: keyOf(1)}, wrong)
+	require.ErrorContains(t, compare([]snapshot{p, p}), "not the union")
+	p = snapshotOf(ledger.Place{Table: latestTable, Key: keyOf(1)}, wrong)
+	require.NoError(t, compare([]snapshot{p, p}), "another table has no handler")
+	long := keyView{ids: []string{"a", "b"}, state: kv.Resolved, value: valueOf("a", true) + "\nb"}
 	require.True(t, isUnion(long))
-	p = showing(ledger.Place{Table: judgedTable, Key: keyOf(1)}, shown{ids: wrong.ids, state: kv.Unavailable})
-	require.ErrorContains(t, compare([]picture{p, p}), "cannot run")
+	p = snapshotOf(ledger.Place{Table: handlerTable, Key: keyOf(1)}, keyView{ids: wrong.ids, state: kv.Unavailable})
+	require.ErrorContains(t, compare([]snapshot{p, p}), "cannot run")
 }
 
-func TestNodeIsWholeWhenItIsReadyAndSeesAllOthersReady(t *testing.T) {
+func TestNodeIsConnectedWhenItAndAllPeersAreReady(t *testing.T) {
 	t.Parallel()
 	r := &run{cluster: &cluster{nodes: make([]*node, 2)}}
 	both := []kv.Member{{Name: "a", Connected: true, Ready: true}, {Name: "b", Connected: true, Ready: true}}
-	require.NoError(t, r.whole(kv.Status{Ready: true, Members: both}))
-	require.ErrorIs(t, r.whole(kv.Status{Members: both}), errApart)
-	require.ErrorIs(t, r.whole(kv.Status{Ready: true, Members: both[:1]}), errApart)
+	require.NoError(t, r.checkConnected(kv.Status{Ready: true, Members: both}))
+	require.ErrorIs(t, r.checkConnected(kv.Status{Members: both}), errDiverged)
+	require.ErrorIs(t, r.checkConnected(kv.Status{Ready: true, Members: both[:1]}), errDiverged)
 	both[1].Ready = false
-	require.ErrorContains(t, r.whole(kv.Status{Ready: true, Members: both}), "b (connected true, ready false)")
+	require.ErrorContains(t, r.checkConnected(kv.Status{Ready: true, Members: both}), "b (connected true, ready false)")
 }
 
 func TestWatchThatMissesAChangeIsFound(t *testing.T) {
 	t.Parallel()
 	key, other := ledger.Place{Table: plainTable, Key: "k1"}, ledger.Place{Table: plainTable, Key: "k2"}
 	w := &watcher{table: plainTable}
-	require.False(t, w.base(map[ledger.Place][]string{key: {"a"}}), "it does not watch yet")
+	require.False(t, w.rebase(map[ledger.Place][]string{key: {"a"}}), "it does not watch yet")
 	w.begin()
 	w.take(kv.Entry{Key: "k1", Siblings: []kv.Version{{Value: []byte("b")}, {Value: []byte("a")}}})
 	_, differs := w.differs(map[ledger.Place][]string{key: {"a", "b"}, other: {"x"}})
@@ -73,9 +73,9 @@ func TestWatchThatMissesAChangeIsFound(t *testing.T) {
 	require.True(t, differs)
 	require.Equal(t, "k1", missed)
 
-	now := map[ledger.Place][]string{key: {"a", "b"}, other: {"x"}, {Table: judgedTable, Key: "k3"}: {"y"}}
-	require.False(t, w.base(now), "it began after the checkpoint before")
-	require.True(t, w.base(now))
+	now := map[ledger.Place][]string{key: {"a", "b"}, other: {"x"}, {Table: handlerTable, Key: "k3"}: {"y"}}
+	require.False(t, w.rebase(now), "it began after the checkpoint before")
+	require.True(t, w.rebase(now))
 	missed, differs = w.differs(map[ledger.Place][]string{key: {"a", "b"}, other: {"z"}})
 	require.True(t, differs)
 	require.Equal(t, "k2", missed)
@@ -91,7 +91,7 @@ func TestWatchThatMissesAChangeIsFound(t *testing.T) {
 	require.False(t, differs, "the watch broke")
 }
 
-func TestSecondRestartForOneConflictIsOneTooManyWhenAllWasCalm(t *testing.T) {
+func TestSecondRestartForOneConflictIsOneTooManyWhenAllStayedConnected(t *testing.T) {
 	t.Parallel()
 	l := restartLedger{by: map[string][]string{}, limits: map[string]int{}}
 	conflict := kv.Conflict{ID: "x", Key: poisonKey, SHA256: "s", Restarted: "n0"}
@@ -109,13 +109,13 @@ func TestSecondRestartForOneConflictIsOneTooManyWhenAllWasCalm(t *testing.T) {
 	require.Empty(t, l.tooMany(), "each island may have one")
 }
 
-func TestLogOfANodeIsKeptAndAnAlarmInItIsABrokenPromise(t *testing.T) {
+func TestLogOfANodeIsKeptAndAnAlarmInItIsAViolation(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "n0.log")
 	log, err := os.Create(path)
 	require.NoError(t, err)
 	n, l := &node{name: "n0", log: log}, ledger.New(nodeNames(2)...)
-	w := newLineWriter(func(line string) { n.hear(line, l) })
+	w := newLineWriter(func(line string) { n.scanLogLine(line, l) })
 	text := `node n0 of cluster c: HTTP on 127.0.0.1:1, routes on 127.0.0.1:2, known to others as 127.0.0.1:3
 level=INFO msg="member down" node=n0 peer=n1 incarnation=x
 level=ERROR msg=alarm node=n0 error="a crash has cut off the last commits: log 1 ends within a commit"
@@ -155,7 +155,7 @@ func TestOptionsThatDoNotFitAreRefused(t *testing.T) {
 	}
 }
 
-func TestProgramThatIsNoNodeIsAnErrorAndNoBrokenPromise(t *testing.T) {
+func TestProgramThatIsNotANodeIsAnErrorNotAViolation(t *testing.T) {
 	t.Parallel()
 	report, err := Run(t.Context(), Options{Program: "true", Logs: t.TempDir(), Nodes: 2})
 	require.ErrorIs(t, err, ErrCluster)

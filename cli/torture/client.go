@@ -16,13 +16,13 @@ import (
 const (
 	// callTimeout bounds one call. It is longer than any suspension of a process or wait for
 	// acknowledgements.
-	callPatience = 60 * time.Second
+	callTimeout = 60 * time.Second
 	// maxThinkTime is a client's longest pause between two calls.
-	breath = 40 * time.Millisecond
+	maxThinkTime = 40 * time.Millisecond
 	// maxTokens bounds the reads that a client remembers.
 	maxTokens = 24
 	// otherNodeChance is the probability that a client calls a node other than its own.
-	wanders = 0.1
+	otherNodeChance = 0.1
 )
 
 // client makes random calls, most of them at one node, until the run ends.
@@ -37,8 +37,8 @@ type client struct {
 
 // token is the causal context of a client's read, with the ledger's record of that read.
 type token struct {
-	context string
-	sight   *ledger.Observation
+	context     string
+	observation *ledger.Observation
 }
 
 type placedToken struct {
@@ -56,26 +56,26 @@ func (c *client) work(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		c.run.pace.RLock()
+		c.run.clientGate.RLock()
 		c.call(ctx)
-		c.run.pace.RUnlock()
-		pause.Reset(time.Duration(c.rand.Int64N(int64(breath))))
+		c.run.clientGate.RUnlock()
+		pause.Reset(time.Duration(c.rand.Int64N(int64(maxThinkTime))))
 	}
 }
 
 // call makes one random call, unless the chosen node is down.
 func (c *client) call(ctx context.Context) {
 	at := c.home
-	if c.rand.Float64() < wanders {
+	if c.rand.Float64() < otherNodeChance {
 		at = c.rand.IntN(len(c.run.cluster.nodes))
 	}
 	n := c.run.cluster.nodes[at]
-	ctx, cancel := context.WithTimeout(ctx, callPatience)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if n.running() == nil {
 		return
 	}
-	api, err := n.ask(ctx)
+	api, err := n.awaitClient(ctx)
 	if err != nil {
 		return
 	}
@@ -117,13 +117,13 @@ func (c *client) read(ctx context.Context, n *node, api *rest.Client, p ledger.P
 // read reads a key at a node and records the result in the ledger. An error means that nothing was
 // read.
 func (r *run) read(ctx context.Context, n *node, api *rest.Client, p ledger.Place) (token, error) {
-	sight := r.ledger.Look(p)
+	observation := r.ledger.Look(p)
 	entry, err := api.Get(ctx, p.Table, p.Key)
 	if err != nil && !errors.Is(err, kv.ErrNotFound) {
 		return token{}, err
 	}
-	r.ledger.Show(sight, "node "+n.name, ids(entry))
-	return token{context: entry.Context, sight: sight}, nil
+	r.ledger.Show(observation, "node "+n.name, ids(entry))
+	return token{context: entry.Context, observation: observation}, nil
 }
 
 // write is one write of a client.
@@ -175,14 +175,14 @@ func (r *run) write(ctx context.Context, n *node, api *rest.Client, w write, id 
 		}
 		e := &ledger.Write{ID: name, Place: ledger.Place{Table: w.place.Table, Key: key}, Deleted: w.deleted, What: w.describe(name, n.name), Unchanged: w.unchanged}
 		if w.token != nil {
-			e.Read = w.token.sight
+			e.Read = w.token.observation
 		}
 		r.ledger.Begin(e)
 		kvs, entries = append(kvs, kv.KV{Key: key, Value: []byte(valueOf(name, long))}), append(entries, e)
 	}
 	done, err := w.send(ctx, api, kvs)
 	for i, e := range entries {
-		a := w.judge(err)
+		a := w.classify(err)
 		if err == nil {
 			a.Acked, a.Told = done.Acked, true
 			a.Previous = ids(done.Previous[i])
@@ -225,7 +225,7 @@ func (w write) describe(id, node string) string {
 }
 
 // classify returns what an error guarantees about the write.
-func (w write) judge(err error) ledger.Answer {
+func (w write) classify(err error) ledger.Answer {
 	switch {
 	case err == nil:
 		return ledger.Answer{Outcome: ledger.Written}

@@ -22,8 +22,8 @@ func TestErrorsSayWhatTheyPromise(t *testing.T) {
 		rest.ErrUnreachable:   ledger.Unknown,
 		rest.ErrPeerFailed:    ledger.Unknown,
 	} {
-		require.Equal(t, want, write{}.judge(err).Outcome, "%v", err)
+		require.Equal(t, want, write{}.classify(err).Outcome, "%v", err)
 	}
-	require.Equal(t, 1, write{}.judge(kv.ErrNotAcknowledged).Acked)
-	require.Equal(t, ledger.Unknown, write{unchanged: true}.judge(kv.ErrNotAcknowledged).Outcome)
+	require.Equal(t, 1, write{}.classify(kv.ErrNotAcknowledged).Acked)
+	require.Equal(t, ledger.Unknown, write{unchanged: true}.classify(kv.ErrNotAcknowledged).Outcome)
 }

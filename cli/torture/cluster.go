@@ -92,7 +92,7 @@ func (c *cluster) start(ctx context.Context, n *node) error {
 	if err != nil {
 		return err
 	}
-	p, err := startProcess(ctx, c.program, args, func(line string) { n.hear(line, c.ledger) })
+	p, err := startProcess(ctx, c.program, args, func(line string) { n.scanLogLine(line, c.ledger) })
 	if err != nil {
 		return fmt.Errorf("node %s: %w", n.name, err)
 	}
@@ -102,7 +102,7 @@ func (c *cluster) start(ctx context.Context, n *node) error {
 		p.kill()
 		return fmt.Errorf("node %s: %w", n.name, err)
 	}
-	c.watches.Go(func() { c.mourn(ctx, n, p) })
+	c.watches.Go(func() { c.awaitExit(ctx, n, p) })
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.proc, n.client = p, client
@@ -134,7 +134,7 @@ func (c *cluster) arguments(n *node) ([]string, error) {
 }
 
 // awaitExit waits for a process to exit, and records a violation if that was not requested.
-func (c *cluster) mourn(ctx context.Context, n *node, p *process) {
+func (c *cluster) awaitExit(ctx context.Context, n *node, p *process) {
 	<-p.done
 	if !p.wanted.Load() && ctx.Err() == nil {
 		c.ledger.Fail("node %s ended by itself: %v; its log says more", n.name, p.err)
@@ -169,7 +169,7 @@ func (n *node) api() *rest.Client {
 }
 
 // awaitClient waits until the node is up, and returns a client for it.
-func (n *node) ask(ctx context.Context) (*rest.Client, error) {
+func (n *node) awaitClient(ctx context.Context) (*rest.Client, error) {
 	for {
 		n.mu.Lock()
 		client, up := n.client, n.up
@@ -186,7 +186,7 @@ func (n *node) ask(ctx context.Context) (*rest.Client, error) {
 }
 
 // scanLogLine saves a line of the node's log. An alarm, an audit finding or a panic is a violation.
-func (n *node) hear(line string, l *ledger.Ledger) {
+func (n *node) scanLogLine(line string, l *ledger.Ledger) {
 	n.mu.Lock()
 	_, err := n.log.WriteString(line + "\n")
 	if _, peer, ok := strings.Cut(line, `msg="member down"`); ok {
@@ -226,7 +226,7 @@ func (n *node) awaitReady(ctx context.Context, within time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	return poll(ctx, func() bool {
-		client, err := n.ask(ctx)
+		client, err := n.awaitClient(ctx)
 		if err != nil {
 			return false
 		}

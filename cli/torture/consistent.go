@@ -18,22 +18,22 @@ import (
 var errSeats = errors.New("the voters have not settled")
 
 // tortureStrong creates strong tables and runs at least one episode on them.
-func (r *run) tortureConsistent(ctx context.Context) error {
+func (r *run) tortureStrong(ctx context.Context) error {
 	w := workload.New(workload.Config{
 		Nodes: r.o.Nodes, Clients: r.o.Nodes * r.o.Clients, Seed: r.o.Seed,
 		Node:  func(i int) *rest.Client { return r.cluster.nodes[i].api() },
 		Wrote: func(began time.Time) { r.stopwatch.wrote(began, time.Now()) },
 	})
-	if err := r.found(ctx, w); err != nil {
+	if err := r.bootstrap(ctx, w); err != nil {
 		return errors.Join(fmt.Errorf("%w: %w", ErrCluster, err), ctx.Err())
 	}
-	telling, stop := context.WithCancel(ctx)
-	var teller sync.WaitGroup
-	defer teller.Wait()
+	reporting, stop := context.WithCancel(ctx)
+	var reporter sync.WaitGroup
+	defer reporter.Wait()
 	defer stop()
-	teller.Go(func() { r.tell(telling) })
-	plan := newDealer(planner{rand: rand.New(rand.NewPCG(r.o.Seed, 0)), nodes: r.o.Nodes, faults: r.o.Faults})
-	for ctx.Err() == nil && (r.report.Episodes == 0 || r.goesOn()) && len(r.ledger.Violations()) == 0 {
+	reporter.Go(func() { r.reportProgress(reporting) })
+	plan := newStrongPlanner(planner{rand: rand.New(rand.NewPCG(r.o.Seed, 0)), nodes: r.o.Nodes, faults: r.o.Faults})
+	for ctx.Err() == nil && (r.report.Episodes == 0 || r.hasNextEpisode()) && len(r.ledger.Violations()) == 0 {
 		r.report.Episodes++
 		if err := r.playRound(ctx, w, plan.next()); err != nil && ctx.Err() == nil {
 			r.ledger.Fail("%v", err)
@@ -49,15 +49,15 @@ func (r *run) tortureConsistent(ctx context.Context) error {
 
 // bootstrap creates the tables once all nodes are connected, because only known nodes become
 // voters.
-func (r *run) found(ctx context.Context, w *workload.Workload) error {
-	ctx, cancel := context.WithTimeout(ctx, calmPatience)
+func (r *run) bootstrap(ctx context.Context, w *workload.Workload) error {
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	err := r.awaitAll(ctx, func(api *rest.Client) error {
 		status, err := api.Status(ctx)
 		if err != nil {
 			return err
 		}
-		return r.whole(status)
+		return r.checkConnected(status)
 	})
 	if err != nil {
 		return err
@@ -70,26 +70,26 @@ func (r *run) found(ctx context.Context, w *workload.Workload) error {
 
 // playRound runs an episode while the clients work. An error is a violation.
 func (r *run) playRound(ctx context.Context, w *workload.Workload, e episode) error {
-	r.do("%s", e)
+	r.setActivity("%s", e)
 	stop := w.Begin(ctx, e.has(LostDisk))
 	r.play(ctx, e)
-	r.do("all heals, and what the clients saw is checked")
-	ctx, cancel := context.WithTimeout(ctx, calmPatience)
+	r.setActivity("all heals, and what the clients saw is checked")
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
-	err := r.recuperate(ctx, w)
+	err := r.awaitRecovery(ctx, w)
 	stop()
 	if err == nil {
 		err = w.Conclude(ctx)
 	}
 	if err != nil {
-		return errors.Join(w.Broken(), fmt.Errorf("nothing has troubled the nodes for %s: %w", calmPatience, err))
+		return errors.Join(w.Broken(), fmt.Errorf("nothing has troubled the nodes for %s: %w", settleTimeout, err))
 	}
 	return w.Judge()
 }
 
 // awaitRecovery waits until every node has its seat, and enough operations have succeeded for the
 // checks to be meaningful.
-func (r *run) recuperate(ctx context.Context, w *workload.Workload) error {
+func (r *run) awaitRecovery(ctx context.Context, w *workload.Workload) error {
 	if err := r.awaitSeats(ctx); err != nil {
 		return err
 	}
@@ -105,12 +105,12 @@ func (r *run) awaitSeats(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return seated(voters, r.o.Nodes)
+		return checkSeats(voters, r.o.Nodes)
 	})
 }
 
 // checkSeats returns an error unless the cluster could survive the loss of a disk.
-func seated(v kv.Voters, nodes int) error {
+func checkSeats(v kv.Voters, nodes int) error {
 	present := 0
 	for _, s := range v.Seats {
 		if s.Connected && !s.Lost {
@@ -126,18 +126,18 @@ func seated(v kv.Voters, nodes int) error {
 // awaitAll polls each node in turn until ask succeeds for it, or ctx is done.
 func (r *run) awaitAll(ctx context.Context, ask func(*rest.Client) error) error {
 	for _, n := range r.cluster.nodes {
-		var complaint error
+		var lastErr error
 		if !poll(ctx, func() bool {
-			api, err := n.ask(ctx)
+			api, err := n.awaitClient(ctx)
 			if err == nil {
 				err = ask(api)
 			}
-			if complaint == nil || ctx.Err() == nil {
-				complaint = err
+			if lastErr == nil || ctx.Err() == nil {
+				lastErr = err
 			}
 			return err == nil
 		}) {
-			return fmt.Errorf("node %s: %w", n.name, complaint)
+			return fmt.Errorf("node %s: %w", n.name, lastErr)
 		}
 	}
 	return nil

@@ -13,11 +13,11 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-func TestHalfAnHourHasFiftyFaultsOfEachKindAndNoTwoLostDiscsInAnEpisode(t *testing.T) {
+func TestHalfAnHourHasFiftyFaultsOfEachKindAndNoTwoLostDisksInAnEpisode(t *testing.T) {
 	t.Parallel()
 	const checking = 4 * time.Second // after each episode, on a slow machine
 	for seed := range uint64(20) {
-		d, all, atLeader := newDealer(planOf(seed, 5, StrongTableFaults())), map[Fault]int{}, map[Fault]int{}
+		d, all, atLeader := newStrongPlanner(planOf(seed, 5, StrongTableFaults())), map[Fault]int{}, map[Fault]int{}
 		for spent := time.Duration(0); spent < 30*time.Minute; {
 			e, lost := d.next(), all[LostDisk]
 			for _, a := range slices.Concat(e.lanes...) {
@@ -37,7 +37,7 @@ func TestHalfAnHourHasFiftyFaultsOfEachKindAndNoTwoLostDiscsInAnEpisode(t *testi
 
 func TestSomeCutsOutlastAWriteAndNoneMeetsTheNext(t *testing.T) {
 	t.Parallel()
-	d, outages := newDealer(planOf(1, 3, []Fault{Split, LostDisk})), 0
+	d, outages := newStrongPlanner(planOf(1, 3, []Fault{Split, LostDisk})), 0
 	for range 50 {
 		var healed time.Duration
 		e := d.next()
@@ -52,10 +52,10 @@ func TestSomeCutsOutlastAWriteAndNoneMeetsTheNext(t *testing.T) {
 	require.Positive(t, outages)
 }
 
-func TestDealerDealsOnlyWhatWasAskedFor(t *testing.T) {
+func TestStrongPlannerDrawsOnlyWhatWasAskedFor(t *testing.T) {
 	t.Parallel()
 	for _, f := range StrongTableFaults() {
-		d, dealt := newDealer(planOf(1, 3, []Fault{f})), map[Fault]bool{}
+		d, dealt := newStrongPlanner(planOf(1, 3, []Fault{f})), map[Fault]bool{}
 		for range 30 {
 			for _, a := range slices.Concat(d.next().lanes...) {
 				dealt[a.fault] = true
@@ -72,11 +72,11 @@ func TestLeaderChangesPlacesWithTheNodeThatWasPlanned(t *testing.T) {
 	require.Equal(t, split, split.swapped(0, 0))
 }
 
-func TestNoFurtherDiscIsLostUntilTheNewOneVotes(t *testing.T) {
+func TestNoFurtherDiskIsLostUntilTheNewOneVotes(t *testing.T) {
 	t.Parallel()
 	voter, learner, lost := kv.Seat{Votes: true, Connected: true}, kv.Seat{Connected: true}, kv.Seat{Votes: true, Lost: true}
-	require.NoError(t, seated(kv.Voters{Seats: []kv.Seat{voter, voter, voter}}, 3))
-	require.NoError(t, seated(kv.Voters{Seats: []kv.Seat{voter, voter, voter, learner}}, 4))
+	require.NoError(t, checkSeats(kv.Voters{Seats: []kv.Seat{voter, voter, voter}}, 3))
+	require.NoError(t, checkSeats(kv.Voters{Seats: []kv.Seat{voter, voter, voter, learner}}, 4))
 	for _, v := range []kv.Voters{
 		{},
 		{Seats: []kv.Seat{voter, voter, lost}},
@@ -84,7 +84,7 @@ func TestNoFurtherDiscIsLostUntilTheNewOneVotes(t *testing.T) {
 		{Seats: []kv.Seat{voter, learner, learner}},
 		{Seats: []kv.Seat{voter, voter, voter}, Changing: true},
 	} {
-		require.ErrorIs(t, seated(v, 3), errSeats, "%+v", v)
+		require.ErrorIs(t, checkSeats(v, 3), errSeats, "%+v", v)
 	}
 }
 
@@ -92,28 +92,28 @@ func TestTakeoverEndsWithTheFirstWriteThatBeganAfterTheKill(t *testing.T) {
 	t.Parallel()
 	var s stopwatch
 	at := func(second int64) time.Time { return time.Unix(second, 0) }
-	end := s.trouble()
+	end := s.beginFault()
 	s.start(at(10))
 	s.wrote(at(9), at(11))
 	s.wrote(at(11), at(12))
 	s.wrote(at(11), at(19))
 	end()
-	s.trouble()
+	s.beginFault()
 	s.start(at(20))
-	s.trouble()
+	s.beginFault()
 	s.wrote(at(24), at(25))
 	require.Equal(t, Takeovers{Count: 2, Longest: 5 * time.Second}, s.all)
 	require.Equal(t, Takeovers{Count: 1, Longest: 2 * time.Second}, s.alone)
 }
 
-func TestSlowDiscBreaksNoPromiseAndOtherAlarmsOfConsistentTablesDo(t *testing.T) {
+func TestSlowDiskIsNotAViolationButOtherStrongAlarmsAre(t *testing.T) {
 	t.Parallel()
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	require.NoError(t, err)
 	n, l := &node{log: log}, ledger.New()
-	n.hear(`level=ERROR msg=alarm error="consistent tables: disk does not answer"`, l)
+	n.scanLogLine(`level=ERROR msg=alarm error=" tables: disk does not answer"`, l)
 	require.Empty(t, l.Violations())
-	n.hear(`level=ERROR msg=alarm error="consistent tables: diverged"`, l)
+	n.scanLogLine(`level=ERROR msg=alarm error="consistent tables: diverged"`, l)
 	require.Len(t, l.Violations(), 1)
 	require.NoError(t, log.Close())
 }

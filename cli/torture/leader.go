@@ -8,7 +8,7 @@ import (
 )
 
 // aimTimeout is how long a fault waits for a leader before it falls back to its planned target.
-const aimPatience = time.Second
+const aimTimeout = time.Second
 
 // aim redirects an aimed action to the current leader of the strong tables. If there is no leader,
 // it clears isAimed.
@@ -44,7 +44,7 @@ func (a action) swapped(x, y int) action {
 func (c *cluster) leader(ctx context.Context) (int, bool) {
 	var asks sync.WaitGroup
 	defer asks.Wait()
-	ctx, cancel := context.WithTimeout(ctx, aimPatience)
+	ctx, cancel := context.WithTimeout(ctx, aimTimeout)
 	defer cancel()
 	found := make(chan int, len(c.nodes))
 	for i, n := range c.nodes {
@@ -63,7 +63,7 @@ func (c *cluster) leader(ctx context.Context) (int, bool) {
 }
 
 func (n *node) leads(ctx context.Context) bool {
-	api, err := n.ask(ctx)
+	api, err := n.awaitClient(ctx)
 	if err != nil {
 		return false
 	}

@@ -148,26 +148,26 @@ const (
 	shortest = 3 * time.Second
 	spread   = 4 * time.Second
 	// faultChance is the probability that a lane of an episode has a fault.
-	likely = 0.65
+	faultChance = 0.65
 	// isolatedChance is the probability that a fault targets a node while it is cut off, if it can.
-	cruel = 0.8
+	isolatedChance = 0.8
 	// mergerDelay is how long a conflict is left alone, so that the merging node resolves it before
 	// any reader does.
-	mergerPatience = 4 * time.Second
+	mergerDelay = 4 * time.Second
 	// maxLosses is the most nodes that lose their memory in one episode.
 	maxLosses = 2
 	// powerOnlyLoad is the longest time that clients write before a power cut, if that is the only
 	// fault.
-	load = 700 * time.Millisecond
+	powerOnlyLoad = 700 * time.Millisecond
 	// secondCutChance is the probability of a second power cut within recovery of the first, when
 	// the nodes may not be ready yet.
-	flickers = 0.3
-	recovery = 1500 * time.Millisecond
+	secondCutChance = 0.3
+	recovery        = 1500 * time.Millisecond
 )
 
 func (p *planner) next() episode {
 	if slices.Equal(p.faults, []Fault{Power}) {
-		lane := p.power(load)
+		lane := p.power(powerOnlyLoad)
 		return episode{lasts: lane[len(lane)-1].at + recovery, lanes: [][]action{lane}}
 	}
 	e := episode{lasts: shortest + p.upTo(spread)}
@@ -196,7 +196,7 @@ func (p *planner) allowed(kinds ...Fault) []Fault {
 // draw picks one of the allowed kinds, with probability faultChance.
 func (p *planner) draw(kinds ...Fault) (Fault, bool) {
 	kinds = p.allowed(kinds...)
-	if wanted := p.rand.Float64() < likely; !wanted || len(kinds) == 0 {
+	if wanted := p.rand.Float64() < faultChance; !wanted || len(kinds) == 0 {
 		return "", false
 	}
 	return kinds[p.rand.IntN(len(kinds))], true
@@ -207,11 +207,11 @@ func (p *planner) network(lasts time.Duration) []action {
 	if !ok {
 		return nil
 	}
-	return []action{p.sever(fault, lasts)}
+	return []action{p.networkFault(fault, lasts)}
 }
 
 // networkFault draws one network fault.
-func (p *planner) sever(fault Fault, lasts time.Duration) action {
+func (p *planner) networkFault(fault Fault, lasts time.Duration) action {
 	order := p.rand.Perm(p.nodes)
 	a := action{fault: fault, at: p.upTo(lasts / 2), nodes: order[:1], others: order[1:2]}
 	a.lasts = lasts/4 + p.upTo(lasts/2)
@@ -239,7 +239,7 @@ func (p *planner) losses(lasts time.Duration, nodes []int, network []action) []a
 	}
 	slices.SortFunc(lane, func(a, b action) int { return cmp.Compare(a.at, b.at) })
 	for _, cut := range network {
-		if slices.Contains(nodes, cut.nodes[0]) && p.rand.Float64() < cruel {
+		if slices.Contains(nodes, cut.nodes[0]) && p.rand.Float64() < isolatedChance {
 			lane = []action{{fault: fault, at: cut.at + p.upTo(cut.lasts), lasts: p.upTo(time.Second), nodes: cut.nodes[:1]}}
 		}
 	}
@@ -249,7 +249,7 @@ func (p *planner) losses(lasts time.Duration, nodes []int, network []action) []a
 // power draws one or two power cuts within a time. The nodes restart together or one by one.
 func (p *planner) power(within time.Duration) []action {
 	lane := []action{{fault: Power, at: p.upTo(within)}}
-	if p.rand.Float64() < flickers {
+	if p.rand.Float64() < secondCutChance {
 		lane = append(lane, action{fault: Power, at: lane[0].at + p.upTo(recovery)})
 	}
 	for i := range lane {
@@ -278,10 +278,10 @@ func (p *planner) traps(lasts time.Duration, network []action) []action {
 	}
 	order := p.rand.Perm(p.nodes)
 	for i, cut := range network {
-		if cut.fault == Split && len(cut.nodes) == 1 && p.rand.Float64() < cruel {
-			network[i].lasts = max(cut.lasts, 2*mergerPatience)
-			return []action{{fault: fault, at: cut.at, lasts: mergerPatience, nodes: cut.nodes, others: cut.nodes}}
+		if cut.fault == Split && len(cut.nodes) == 1 && p.rand.Float64() < isolatedChance {
+			network[i].lasts = max(cut.lasts, 2*mergerDelay)
+			return []action{{fault: fault, at: cut.at, lasts: mergerDelay, nodes: cut.nodes, others: cut.nodes}}
 		}
 	}
-	return []action{{fault: fault, at: p.upTo(lasts / 2), lasts: mergerPatience, nodes: order[:1], others: order[1:2]}}
+	return []action{{fault: fault, at: p.upTo(lasts / 2), lasts: mergerDelay, nodes: order[:1], others: order[1:2]}}
 }

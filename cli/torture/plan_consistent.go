@@ -12,7 +12,7 @@ const (
 	// replacementSlots cover the ten seconds that a node with a new disk waits to become a voter.
 	replacementSlots = 3
 	// aimChance is the probability that a fault targets the current leader.
-	aimed = 0.6
+	aimChance = 0.6
 	// pause is the shortest suspension or cut. It is long enough for a new leader to take over.
 	pause = time.Second
 	// outage is longer than a node retries a write, so that the node has to report the write's
@@ -22,18 +22,18 @@ const (
 
 // strongPlanner draws the episodes for strong tables. It samples faults without replacement, so
 // that all kinds occur about equally often.
-type dealer struct {
+type strongPlanner struct {
 	planner
 	// losses holds the groups of process failures for one episode, and cuts the network faults.
-	losses deck[[]Fault]
-	cuts   deck[Fault]
+	losses shuffleBag[[]Fault]
+	cuts   shuffleBag[Fault]
 }
 
-func newDealer(p planner) *dealer {
-	d := &dealer{planner: p, cuts: deck[Fault]{all: p.allowed(Cut, Split, OneWay)}}
-	for _, hand := range [][]Fault{{Kill, Leave}, {Power}, {LostDisk, Kill}} {
-		if hand = p.allowed(hand...); len(hand) > 0 {
-			d.losses.all = append(d.losses.all, hand)
+func newStrongPlanner(p planner) *strongPlanner {
+	d := &strongPlanner{planner: p, cuts: shuffleBag[Fault]{all: p.allowed(Cut, Split, OneWay)}}
+	for _, group := range [][]Fault{{Kill, Leave}, {Power}, {LostDisk, Kill}} {
+		if group = p.allowed(group...); len(group) > 0 {
+			d.losses.all = append(d.losses.all, group)
 		}
 	}
 	return d
@@ -41,18 +41,18 @@ func newDealer(p planner) *dealer {
 
 // next draws an episode. It has at most one lost disk, and its checkpoint waits until that node is
 // a voter again.
-func (d *dealer) next() episode {
-	hand, _ := d.losses.deal(d.rand)
-	slots := max(1, len(hand))
-	if slices.Contains(hand, LostDisk) {
+func (d *strongPlanner) next() episode {
+	group, _ := d.losses.take(d.rand)
+	slots := max(1, len(group))
+	if slices.Contains(group, LostDisk) {
 		slots = replacementSlots
 	}
 	lanes := make([][]action, 3)
 	for i := range slots {
-		for lane, actions := range [][]action{d.loss(hand[min(i, len(hand)):]), d.trouble(), d.stall()} {
+		for lane, actions := range [][]action{d.loss(group[min(i, len(group)):]), d.cut(), d.stall()} {
 			for _, a := range actions {
 				a.at += time.Duration(i) * slot
-				a.isAimed = a.fault != Power && d.rand.Float64() < aimed
+				a.isAimed = a.fault != Power && d.rand.Float64() < aimChance
 				lanes[lane] = append(lanes[lane], a)
 			}
 		}
@@ -64,26 +64,26 @@ func (d *dealer) next() episode {
 }
 
 // loss draws the first failure of a group.
-func (d *dealer) loss(hand []Fault) []action {
+func (d *strongPlanner) loss(group []Fault) []action {
 	switch {
-	case len(hand) == 0:
+	case len(group) == 0:
 		return nil
-	case hand[0] == Power:
+	case group[0] == Power:
 		return d.power(slot / 2)
 	default:
-		return []action{{fault: hand[0], at: d.upTo(slot / 2), lasts: d.upTo(2 * pause), nodes: []int{d.rand.IntN(d.nodes)}}}
+		return []action{{fault: group[0], at: d.upTo(slot / 2), lasts: d.upTo(2 * pause), nodes: []int{d.rand.IntN(d.nodes)}}}
 	}
 }
 
-func (d *dealer) trouble() []action {
+func (d *strongPlanner) cut() []action {
 	if d.rand.Float64() >= 0.8 {
 		return nil
 	}
-	fault, ok := d.cuts.deal(d.rand)
+	fault, ok := d.cuts.take(d.rand)
 	if !ok {
 		return nil
 	}
-	a := d.sever(fault, slot)
+	a := d.networkFault(fault, slot)
 	a.lasts = min(max(a.lasts, pause), slot-a.at)
 	return []action{a}
 }
@@ -98,7 +98,7 @@ func prolonged(lane []action) []action {
 
 // stall draws a suspension. These are rarer than other faults, because combined with one they
 // usually leave no majority.
-func (d *dealer) stall() []action {
+func (d *strongPlanner) stall() []action {
 	if d.rand.Float64() >= 0.4 || !slices.Contains(d.faults, Stop) {
 		return nil
 	}
@@ -106,16 +106,16 @@ func (d *dealer) stall() []action {
 }
 
 // shuffleBag returns all its items in random order, and then reshuffles.
-type deck[T any] struct{ all, left []T }
+type shuffleBag[T any] struct{ all, left []T }
 
-func (d *deck[T]) deal(r *rand.Rand) (card T, ok bool) {
+func (d *shuffleBag[T]) take(r *rand.Rand) (item T, ok bool) {
 	if len(d.left) == 0 {
 		d.left = slices.Clone(d.all)
 		r.Shuffle(len(d.left), func(i, j int) { d.left[i], d.left[j] = d.left[j], d.left[i] })
 	}
 	if len(d.left) == 0 {
-		return card, false
+		return item, false
 	}
-	card, d.left = d.left[0], d.left[1:]
-	return card, true
+	item, d.left = d.left[0], d.left[1:]
+	return item, true
 }

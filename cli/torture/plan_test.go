@@ -80,7 +80,7 @@ func TestWhereOnlyThePowerGoesEachEpisodeIsShortAndHasIt(t *testing.T) {
 	for range 100 {
 		e := p.next()
 		require.True(t, e.has(Power))
-		require.Less(t, e.lasts, load+2*recovery)
+		require.Less(t, e.lasts, powerOnlyLoad+2*recovery)
 	}
 }
 

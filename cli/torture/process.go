@@ -16,8 +16,8 @@ import (
 
 const (
 	// startTimeout bounds the start of a process, and leaveTimeout its graceful stop.
-	startPatience = 60 * time.Second
-	leavePatience = 60 * time.Second
+	startTimeout = 60 * time.Second
+	leaveTimeout = 60 * time.Second
 )
 
 // process is one running node.
@@ -40,7 +40,7 @@ func startProcess(ctx context.Context, program string, args []string, log func(l
 	p.cmd.Args = append([]string{"kvnode", "start"}, args...)
 	p.cmd.Env = environment()
 	p.cmd.Stdout, p.cmd.Stderr = io.Discard, lines
-	p.cmd.SysProcAttr = apart()
+	p.cmd.SysProcAttr = childAttributes()
 	p.cmd.WaitDelay = time.Second
 	if err := p.cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start %s: %w", program, err)
@@ -49,7 +49,7 @@ func startProcess(ctx context.Context, program string, args []string, log func(l
 		p.err = p.cmd.Wait()
 		close(p.done)
 	}()
-	timer := time.NewTimer(startPatience)
+	timer := time.NewTimer(startTimeout)
 	defer timer.Stop()
 	select {
 	case at := <-lines.listens:
@@ -86,7 +86,7 @@ func (p *process) kill() {
 func (p *process) leave() bool {
 	p.wanted.Store(true)
 	_ = p.cmd.Process.Signal(syscall.SIGTERM)
-	timer := time.NewTimer(leavePatience)
+	timer := time.NewTimer(leaveTimeout)
 	defer timer.Stop()
 	select {
 	case <-p.done:

@@ -5,4 +5,4 @@ package torture
 import "syscall"
 
 // childAttributes puts a child in its own process group, so that Ctrl-C reaches only this process.
-func apart() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+func childAttributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }

@@ -9,4 +9,4 @@ const (
 	continueSignal = syscall.Signal(0)
 )
 
-func apart() *syscall.SysProcAttr { return nil }
+func childAttributes() *syscall.SysProcAttr { return nil }

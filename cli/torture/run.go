@@ -119,21 +119,21 @@ type run struct {
 	watchers []*watcher
 	log      *os.File
 	// clientGate is read-locked by each client call, and write-locked by a checkpoint.
-	pace sync.RWMutex
+	clientGate sync.RWMutex
 
 	// These fields belong to the goroutine that runs the episodes, except that an episode's trap
 	// lane uses traps.
-	report   Report
-	pictures []picture
-	before   []int // restarts at the last checkpoint, by node
-	restarts restartLedger
-	traps    int
+	report    Report
+	snapshots []snapshot
+	before    []int // restarts at the last checkpoint, by node
+	restarts  restartLedger
+	traps     int
 
 	stopwatch stopwatch
 
 	mu            sync.Mutex // guards what follows
 	doing         string
-	over          int // completed episodes
+	completed     int // completed episodes
 	faults, aimed map[Fault]int
 }
 
@@ -166,7 +166,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	switch {
 	case err != nil:
 	case o.Consistent:
-		err = r.tortureConsistent(ctx)
+		err = r.tortureStrong(ctx)
 	default:
 		err = r.torture(ctx)
 	}
@@ -195,7 +195,7 @@ func (r *run) open(ctx context.Context) (err error) {
 	if r.log, err = os.Create(filepath.Join(r.o.Logs, "torture.log")); err != nil {
 		return fmt.Errorf("logs: %w", err)
 	}
-	r.do("start %d nodes", r.o.Nodes)
+	r.setActivity("start %d nodes", r.o.Nodes)
 	name := "torture-" + strconv.FormatUint(r.o.Seed, 10) + "-" + strconv.Itoa(os.Getpid())
 	if r.cluster, err = newCluster(ctx, name, r.o, r.ledger); err != nil {
 		return err
@@ -210,13 +210,13 @@ func (r *run) open(ctx context.Context) (err error) {
 }
 
 // setUpTables waits until the nodes are ready, and creates the tables.
-func (r *run) furnish(ctx context.Context) error {
+func (r *run) setUpTables(ctx context.Context) error {
 	for _, n := range r.cluster.nodes {
-		if !n.awaitReady(ctx, calmPatience) {
+		if !n.awaitReady(ctx, settleTimeout) {
 			return fmt.Errorf("%w: node %s does not become ready", ErrCluster, n.name)
 		}
 	}
-	api, err := r.cluster.nodes[0].ask(ctx)
+	api, err := r.cluster.nodes[0].awaitClient(ctx)
 	if err != nil {
 		return err
 	}
@@ -229,10 +229,10 @@ func (r *run) furnish(ctx context.Context) error {
 			return fmt.Errorf("create table %s: %w", table, err)
 		}
 	}
-	if _, err := api.InstallPlugin(ctx, judgedTable, examples.Trap(), kv.Limits{}); err != nil {
+	if _, err := api.InstallPlugin(ctx, handlerTable, examples.Trap(), kv.Limits{}); err != nil {
 		return fmt.Errorf("install handler: %w", err)
 	}
-	if _, ok := r.agree(ctx); !ok {
+	if _, ok := r.awaitConvergence(ctx); !ok {
 		return fmt.Errorf("%w: the nodes do not meet", ErrCluster)
 	}
 	return nil
@@ -240,21 +240,21 @@ func (r *run) furnish(ctx context.Context) error {
 
 // torture creates eventual tables and runs episodes, each followed by a checkpoint.
 func (r *run) torture(ctx context.Context) error {
-	if err := r.furnish(ctx); err != nil {
+	if err := r.setUpTables(ctx); err != nil {
 		return err
 	}
 	working, stop := context.WithCancel(ctx)
 	var work sync.WaitGroup
 	defer work.Wait()
 	defer stop()
-	r.employ(working, &work)
+	r.startClients(working, &work)
 	plan := planner{rand: rand.New(rand.NewPCG(r.o.Seed, 0)), nodes: r.o.Nodes, faults: r.o.Faults}
-	for ctx.Err() == nil && r.goesOn() && len(r.ledger.Violations()) == 0 {
+	for ctx.Err() == nil && r.hasNextEpisode() && len(r.ledger.Violations()) == 0 {
 		e := plan.next()
 		r.report.Episodes++
-		r.do("%s", e)
+		r.setActivity("%s", e)
 		r.play(ctx, e)
-		r.do("all heals, and the nodes are compared")
+		r.setActivity("all heals, and the nodes are compared")
 		r.checkpoint(ctx, e)
 		r.rearm(ctx)
 		r.endEpisode()
@@ -262,11 +262,11 @@ func (r *run) torture(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return fmt.Errorf("interrupted: %w", context.Cause(ctx))
 	}
-	r.pace.Lock() // wait for calls in progress before stopping the clients
+	r.clientGate.Lock() // wait for calls in progress before stopping the clients
 	stop()
-	r.pace.Unlock()
+	r.clientGate.Unlock()
 	if len(r.ledger.Violations()) == 0 {
-		r.do("all that is confirmed is forgotten")
+		r.setActivity("all that is confirmed is forgotten")
 		r.checkStable(ctx)
 	}
 	return nil
@@ -275,11 +275,11 @@ func (r *run) torture(ctx context.Context) error {
 func (r *run) endEpisode() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.over++
+	r.completed++
 }
 
 // hasNextEpisode reports whether to run another episode.
-func (r *run) goesOn() bool {
+func (r *run) hasNextEpisode() bool {
 	if r.o.Episodes > 0 {
 		return r.report.Episodes < r.o.Episodes
 	}
@@ -287,7 +287,7 @@ func (r *run) goesOn() bool {
 }
 
 // startClients starts the clients and the watchers.
-func (r *run) employ(ctx context.Context, work *sync.WaitGroup) {
+func (r *run) startClients(ctx context.Context, work *sync.WaitGroup) {
 	for i, n := range r.cluster.nodes {
 		for j := range r.o.Clients {
 			number := i*r.o.Clients + j
@@ -298,14 +298,14 @@ func (r *run) employ(ctx context.Context, work *sync.WaitGroup) {
 		r.watchers = append(r.watchers, w)
 		work.Go(func() { w.work(ctx) })
 	}
-	work.Go(func() { r.tell(ctx) })
+	work.Go(func() { r.reportProgress(ctx) })
 }
 
 // reportProgress reports progress until ctx is done.
-func (r *run) tell(ctx context.Context) {
+func (r *run) reportProgress(ctx context.Context) {
 	poll(ctx, func() bool {
 		r.mu.Lock()
-		doing, over := r.doing, r.over
+		doing, over := r.doing, r.completed
 		r.mu.Unlock()
 		r.o.Progress(Progress{
 			Elapsed: time.Since(r.began), Of: r.o.Duration, Doing: doing, Episodes: over,
@@ -316,7 +316,7 @@ func (r *run) tell(ctx context.Context) {
 }
 
 // setActivity sets and logs the current activity.
-func (r *run) do(format string, args ...any) {
+func (r *run) setActivity(format string, args ...any) {
 	r.mu.Lock()
 	r.doing = fmt.Sprintf(format, args...)
 	r.mu.Unlock()
@@ -333,19 +333,19 @@ func (r *run) note(format string, args ...any) {
 
 // rearm reactivates the handler if it was disabled for trapping too often.
 func (r *run) rearm(ctx context.Context) {
-	api, err := r.cluster.nodes[0].ask(ctx)
+	api, err := r.cluster.nodes[0].awaitClient(ctx)
 	if err != nil {
 		return
 	}
-	info, err := api.Table(ctx, judgedTable)
+	info, err := api.Table(ctx, handlerTable)
 	if err != nil || info.Active == nil || !info.Active.Disabled {
 		return
 	}
 	// Overwrite the old siblings first, or they would trap again and count as the same conflict.
-	w := write{place: ledger.Place{Table: judgedTable, Key: poisonKey}, level: kv.AckAll}
+	w := write{place: ledger.Place{Table: handlerTable, Key: poisonKey}, level: kv.AckAll}
 	r.traps++
 	r.write(ctx, r.cluster.nodes[0], api, w, fmt.Sprintf("antidote-%d", r.traps), false)
-	if _, err := api.Activate(ctx, judgedTable, judgedTable); err != nil && ctx.Err() == nil {
+	if _, err := api.Activate(ctx, handlerTable, handlerTable); err != nil && ctx.Err() == nil {
 		r.ledger.Fail("the handler cannot be activated again: %v", err)
 	}
 }

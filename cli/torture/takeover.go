@@ -18,21 +18,21 @@ func (t *Takeovers) add(took time.Duration) { t.Count, t.Longest = t.Count+1, ma
 // separately the takeovers during which none was active. It is safe for concurrent use.
 type stopwatch struct {
 	mu         sync.Mutex // guards what follows
-	troubles   int        // faults in progress
+	faults     int        // faults in progress
 	killed     time.Time  // zero if no takeover is being measured
 	isAlone    bool
 	all, alone Takeovers
 }
 
 // beginFault records the start of a fault, and returns a function that records its end.
-func (s *stopwatch) trouble() (end func()) {
+func (s *stopwatch) beginFault() (end func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.troubles, s.isAlone = s.troubles+1, false
+	s.faults, s.isAlone = s.faults+1, false
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.troubles--
+		s.faults--
 	}
 }
 
@@ -41,7 +41,7 @@ func (s *stopwatch) start(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.killed.IsZero() {
-		s.killed, s.isAlone = now, s.troubles == 1
+		s.killed, s.isAlone = now, s.faults == 1
 	}
 }
 

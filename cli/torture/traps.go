@@ -12,12 +12,12 @@ import (
 // poison creates two concurrent versions of the key on which the handler traps, by writing to two
 // nodes with the same context.
 func (r *run) poison(ctx context.Context, first, second *node) {
-	p := ledger.Place{Table: judgedTable, Key: poisonKey}
-	one, err := first.ask(ctx)
+	p := ledger.Place{Table: handlerTable, Key: poisonKey}
+	one, err := first.awaitClient(ctx)
 	if err != nil {
 		return
 	}
-	other, err := second.ask(ctx)
+	other, err := second.awaitClient(ctx)
 	if err != nil {
 		return
 	}
@@ -43,7 +43,7 @@ type restartLedger struct {
 // checkRestarts checks, for an episode in which all nodes stayed connected, that each trap caused
 // at most one restart and that no node restarted without one.
 func (r *run) checkRestarts(ctx context.Context, e episode) {
-	calm := r.calm(e)
+	connected := r.stayedConnected(e)
 	fresh := 0
 	for _, n := range r.cluster.nodes {
 		journal, err := r.journal(ctx, n)
@@ -54,17 +54,17 @@ func (r *run) checkRestarts(ctx context.Context, e episode) {
 			return
 		}
 		for _, c := range journal {
-			fresh += r.restarts.add(c, calm, len(r.cluster.nodes))
+			fresh += r.restarts.add(c, connected, len(r.cluster.nodes))
 		}
 	}
 	for _, text := range r.restarts.tooMany() {
 		r.ledger.Fail("%s", text)
 	}
 	total := 0
-	for _, p := range r.pictures {
+	for _, p := range r.snapshots {
 		total += p.restarts
 	}
-	if calm && total-r.restarts.total > fresh {
+	if connected && total-r.restarts.total > fresh {
 		r.ledger.Fail("%d nodes have restarted, for %d traps", total-r.restarts.total, fresh)
 	}
 	r.report.Restarts += max(0, total-r.restarts.total)
@@ -72,7 +72,7 @@ func (r *run) checkRestarts(ctx context.Context, e episode) {
 }
 
 func (r *run) journal(ctx context.Context, n *node) ([]kv.Conflict, error) {
-	api, err := n.ask(ctx)
+	api, err := n.awaitClient(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +84,7 @@ func (r *run) journal(ctx context.Context, n *node) ([]kv.Conflict, error) {
 }
 
 // add records a restart from a journal, and returns 1 if it is the first for its conflict.
-func (l *restartLedger) add(c kv.Conflict, calm bool, nodes int) int {
+func (l *restartLedger) add(c kv.Conflict, connected bool, nodes int) int {
 	id := c.ID + " of " + c.Key + " under " + c.SHA256
 	before, known := l.by[id]
 	if !slices.Contains(before, c.Restarted) {
@@ -94,7 +94,7 @@ func (l *restartLedger) add(c kv.Conflict, calm bool, nodes int) int {
 		return 0
 	}
 	l.limits[id] = nodes
-	if calm {
+	if connected {
 		l.limits[id] = 1
 	}
 	return 1
@@ -113,17 +113,17 @@ func (l *restartLedger) tooMany() []string {
 
 // stayedConnected reports whether all nodes were connected throughout the episode, apart from
 // restarts after traps.
-func (r *run) calm(e episode) bool {
+func (r *run) stayedConnected(e episode) bool {
 	restarted := map[string]bool{}
-	for i, p := range r.pictures {
+	for i, p := range r.snapshots {
 		restarted[r.cluster.nodes[i].name] = p.restarts != r.before[i]
 		r.before[i] = p.restarts
 	}
-	calm := !e.has(Kill, Leave, Stop, Cut, Split, OneWay, Power)
+	connected := !e.has(Kill, Leave, Stop, Cut, Split, OneWay, Power)
 	for _, n := range r.cluster.nodes {
 		for _, peer := range n.takeDowns() {
-			calm = calm && (restarted[peer] || restarted[n.name])
+			connected = connected && (restarted[peer] || restarted[n.name])
 		}
 	}
-	return calm
+	return connected
 }

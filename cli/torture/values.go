@@ -12,9 +12,9 @@ import (
 const (
 	// plainTable keeps siblings, and latestTable shows the latest. handlerTable has a handler that
 	// returns the union of all lines and traps on poisonKey.
-	plainTable  = "plain"
-	latestTable = "latest"
-	judgedTable = "judged"
+	plainTable   = "plain"
+	latestTable  = "latest"
+	handlerTable = "judged"
 
 	poisonKey = "poison"
 	// numKeys is the number of hot keys in each table. It is small so that writes conflict.
@@ -24,17 +24,17 @@ const (
 	numColdKeys = 1000
 	maxBatch    = 10
 	// longValueBytes is the size of a long value. A few hundred of them exceed one frame.
-	bulk = 20_000
+	longValueBytes = 20_000
 )
 
-func tableNames() []string { return []string{plainTable, latestTable, judgedTable} }
+func tableNames() []string { return []string{plainTable, latestTable, handlerTable} }
 
 func optionsOf(table string) kv.TableOptions {
 	switch table {
 	case latestTable:
 		return kv.TableOptions{Type: kv.OrderedSet, Ack: kv.AckOne, Unresolved: kv.LWW}
-	case judgedTable:
-		return kv.TableOptions{Ack: kv.AckQuorum, Handler: judgedTable}
+	case handlerTable:
+		return kv.TableOptions{Ack: kv.AckQuorum, Handler: handlerTable}
 	default:
 		return kv.TableOptions{}
 	}
@@ -52,7 +52,7 @@ func idOf(value string) string {
 // valueOf returns a long or short value with this ID.
 func valueOf(id string, long bool) string {
 	if long {
-		return id + idSeparator + strings.Repeat("-", bulk)
+		return id + idSeparator + strings.Repeat("-", longValueBytes)
 	}
 	return id
 }

@@ -22,9 +22,9 @@ type watcher struct {
 	mu sync.Mutex // guards what follows
 	// last is the last state seen of each key. complete means that it covers every key, as the
 	// watch has been open since the previous checkpoint.
-	last  map[string][]string
-	alive bool
-	whole bool
+	last     map[string][]string
+	alive    bool
+	complete bool
 }
 
 // work watches until ctx is done, reconnecting after errors.
@@ -32,12 +32,12 @@ func (w *watcher) work(ctx context.Context) {
 	for ctx.Err() == nil {
 		w.watch(ctx)
 		w.forget()
-		breathe(ctx)
+		backOff(ctx)
 	}
 }
 
 func (w *watcher) watch(ctx context.Context) {
-	api, err := w.node.ask(ctx)
+	api, err := w.node.awaitClient(ctx)
 	if err != nil {
 		return
 	}
@@ -57,13 +57,13 @@ func (w *watcher) watch(ctx context.Context) {
 func (w *watcher) begin() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.last, w.alive, w.whole = map[string][]string{}, true, false
+	w.last, w.alive, w.complete = map[string][]string{}, true, false
 }
 
 func (w *watcher) forget() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.last, w.alive, w.whole = nil, false, false
+	w.last, w.alive, w.complete = nil, false, false
 }
 
 func (w *watcher) take(e kv.Entry) {
@@ -83,7 +83,7 @@ func (w *watcher) differs(agreed map[ledger.Place][]string) (key string, ok bool
 		}
 	}
 	for p, held := range agreed {
-		if w.whole && w.follows(p) && !slices.Equal(w.last[p.Key], held) {
+		if w.complete && w.follows(p) && !slices.Equal(w.last[p.Key], held) {
 			return p.Key, true
 		}
 	}
@@ -94,14 +94,14 @@ func (w *watcher) follows(p ledger.Place) bool { return p.Table == w.table && p.
 
 // rebase sets the watcher's state to that of a checkpoint. It reports whether the watch has been
 // open since the previous one.
-func (w *watcher) base(agreed map[ledger.Place][]string) bool {
+func (w *watcher) rebase(agreed map[ledger.Place][]string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.alive {
 		return false
 	}
-	before := w.whole
-	w.whole = true
+	before := w.complete
+	w.complete = true
 	for p, held := range agreed {
 		if w.follows(p) {
 			w.last[p.Key] = held

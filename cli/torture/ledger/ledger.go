@@ -30,20 +30,20 @@ import (
 // use.
 type Ledger struct {
 	nodes  []string
-	onDisc bool
+	onDisk bool
 
-	mu      sync.Mutex // guards what follows, and the writes
-	now     int        // logical clock that orders events
-	values  map[string]*Write
-	stories map[Place]*story
-	losses  []*Loss
-	found   []string
-	counts  Counts
-	reasons map[string]int // of refusals
+	mu        sync.Mutex // guards what follows, and the writes
+	now       int        // logical clock that orders events
+	values    map[string]*Write
+	histories map[Place]*keyHistory
+	losses    []*Loss
+	found     []string
+	counts    Counts
+	reasons   map[string]int // of refusals
 }
 
 // keyHistory is the history of one key since the last checkpoint.
-type story struct {
+type keyHistory struct {
 	// writes holds the writes that the checkpoint found, and those begun since.
 	writes []*Write
 	// visible holds, by node, the writes that a reader must see unless they have been replaced.
@@ -71,14 +71,14 @@ type Counts struct {
 
 // New returns the ledger of a cluster of these nodes.
 func New(nodes ...string) *Ledger {
-	return &Ledger{nodes: nodes, values: map[string]*Write{}, stories: map[Place]*story{}, reasons: map[string]int{}}
+	return &Ledger{nodes: nodes, values: map[string]*Write{}, histories: map[Place]*keyHistory{}, reasons: map[string]int{}}
 }
 
 // NewOnDisk returns a ledger for a cluster whose tables are on disk, so that acknowledged writes
 // survive its processes.
 func NewOnDisk(nodes ...string) *Ledger {
 	l := New(nodes...)
-	l.onDisc = true
+	l.onDisk = true
 	return l
 }
 
@@ -120,7 +120,7 @@ func (l *Ledger) Begin(w *Write) {
 		w.seen = w.Read.seen
 	}
 	l.values[w.ID] = w
-	s := l.storyLocked(w.Place)
+	s := l.historyLocked(w.Place)
 	s.writes = append(s.writes, w)
 }
 
@@ -129,7 +129,7 @@ func (l *Ledger) End(w *Write, a Answer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	w.ended, w.outcome, w.acked = l.tickLocked(), a.Outcome, a.Acked
-	w.kept = l.onDisc && a.Outcome == Written && a.Why == nil
+	w.persisted = l.onDisk && a.Outcome == Written && a.Why == nil
 	l.countLocked(a)
 	if a.Why != nil {
 		w.What += " (" + a.Why.Error() + ")"
@@ -168,7 +168,7 @@ func (l *Ledger) countLocked(a Answer) {
 // revealLocked makes a write visible on the nodes that are known to have it, replacing the writes
 // that it overwrote.
 func (l *Ledger) revealLocked(w *Write) {
-	s := l.storyLocked(w.Place)
+	s := l.historyLocked(w.Place)
 	replaced := covers([]*Write{w}, certain)
 	for _, node := range l.holdersLocked(w) {
 		visible := slices.DeleteFunc(slices.Clone(s.visible[node]), func(v *Write) bool {
@@ -205,7 +205,7 @@ func (l *Ledger) LookAt(node string, p Place) *Observation {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	out := &Observation{place: p, begun: l.now}
-	if s := l.stories[p]; s != nil && node != "" {
+	if s := l.histories[p]; s != nil && node != "" {
 		out.must = s.visible[node]
 	}
 	return out
@@ -218,7 +218,7 @@ func (l *Ledger) Show(r *Observation, where string, values []string) {
 	l.counts.Reads++
 	r.where, r.ended = where, l.tickLocked()
 	r.seen = l.lookLocked(r.place, where, values)
-	if s := l.stories[r.place]; s != nil {
+	if s := l.histories[r.place]; s != nil {
 		s.reads = append(s.reads, r)
 	}
 }
@@ -229,7 +229,7 @@ func (l *Ledger) BeginLoss() *Loss {
 	defer l.mu.Unlock()
 	loss := &Loss{}
 	l.losses = append(l.losses, loss)
-	for _, s := range l.stories {
+	for _, s := range l.histories {
 		clear(s.visible) // the ledger does not know which node it is
 	}
 	return loss
@@ -247,11 +247,11 @@ func (l *Ledger) tickLocked() int {
 	return l.now
 }
 
-func (l *Ledger) storyLocked(p Place) *story {
-	s := l.stories[p]
+func (l *Ledger) historyLocked(p Place) *keyHistory {
+	s := l.histories[p]
 	if s == nil {
-		s = &story{visible: map[string][]*Write{}}
-		l.stories[p] = s
+		s = &keyHistory{visible: map[string][]*Write{}}
+		l.histories[p] = s
 	}
 	return s
 }
@@ -259,7 +259,7 @@ func (l *Ledger) storyLocked(p Place) *story {
 // failLocked records a violation, with the history of the key.
 func (l *Ledger) failLocked(p Place, format string, args ...any) {
 	lines := []string{p.String() + ": " + fmt.Sprintf(format, args...)}
-	if s := l.stories[p]; s != nil {
+	if s := l.histories[p]; s != nil {
 		for _, w := range s.writes {
 			lines = append(lines, w.String())
 		}
@@ -268,10 +268,10 @@ func (l *Ledger) failLocked(p Place, format string, args ...any) {
 }
 
 // lostSinceLocked counts the memory losses since logical time t, including those in progress.
-func (l *Ledger) lostSinceLocked(moment int) int {
+func (l *Ledger) lostSinceLocked(t int) int {
 	lost := 0
 	for _, loss := range l.losses {
-		if loss.ended == 0 || loss.ended > moment {
+		if loss.ended == 0 || loss.ended > t {
 			lost++
 		}
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // scenario drives a ledger of one key as the clients of three nodes would.
-type story struct {
+type scenario struct {
 	*ledger.Ledger
 
 	t *testing.T
@@ -19,19 +19,19 @@ type story struct {
 
 func at() ledger.Place { return ledger.Place{Table: "plain", Key: "k1"} }
 
-func newStory(t *testing.T) story {
+func newScenario(t *testing.T) scenario {
 	t.Helper()
-	return story{t: t, Ledger: ledger.New("n0", "n1", "n2")}
+	return scenario{t: t, Ledger: ledger.New("n0", "n1", "n2")}
 }
 
-func newStoryOnDisc(t *testing.T) story {
+func newScenarioOnDisk(t *testing.T) scenario {
 	t.Helper()
-	return story{t: t, Ledger: ledger.NewOnDisk("n0", "n1", "n2")}
+	return scenario{t: t, Ledger: ledger.NewOnDisk("n0", "n1", "n2")}
 }
 
 // writes records a write and its response. For a write without a read, previous is what it
 // replaced.
-func (s story) writes(w *ledger.Write, acked int, previous ...string) {
+func (s scenario) writes(w *ledger.Write, acked int, previous ...string) {
 	s.t.Helper()
 	w.Place, w.What = at(), w.ID
 	s.Begin(w)
@@ -39,25 +39,25 @@ func (s story) writes(w *ledger.Write, acked int, previous ...string) {
 }
 
 // wrote records a put. Without a read it replaces what the node held.
-func (s story) wrote(id string, acked int, read *ledger.Observation, previous ...string) {
+func (s scenario) wrote(id string, acked int, read *ledger.Observation, previous ...string) {
 	s.t.Helper()
 	s.writes(&ledger.Write{ID: id, Read: read}, acked, previous...)
 }
 
-func (s story) deletes(id string, acked int, read *ledger.Observation, previous ...string) {
+func (s scenario) deletes(id string, acked int, read *ledger.Observation, previous ...string) {
 	s.t.Helper()
 	s.writes(&ledger.Write{ID: id, Deleted: true, Read: read}, acked, previous...)
 }
 
 // sends records a write with an inconclusive response.
-func (s story) sends(id string, o ledger.Outcome) {
+func (s scenario) sends(id string, o ledger.Outcome) {
 	s.t.Helper()
 	w := &ledger.Write{ID: id, Place: at(), What: id}
 	s.Begin(w)
 	s.End(w, ledger.Answer{Outcome: o, Why: errors.New("why: because")})
 }
 
-func (s story) reads(values ...string) *ledger.Observation {
+func (s scenario) reads(values ...string) *ledger.Observation {
 	s.t.Helper()
 	r := s.Look(at())
 	s.Show(r, "a node", values)
@@ -65,14 +65,14 @@ func (s story) reads(values ...string) *ledger.Observation {
 }
 
 // readsAt records a read that a known node answers.
-func (s story) readsAt(node string, values ...string) {
+func (s scenario) readsAt(node string, values ...string) {
 	s.t.Helper()
 	s.Show(s.LookAt(node, at()), "node "+node, values)
 }
 
-func (s story) loses() { s.EndLoss(s.BeginLoss()) }
+func (s scenario) loses() { s.EndLoss(s.BeginLoss()) }
 
-func (s story) holds(values ...string) {
+func (s scenario) holds(values ...string) {
 	s.t.Helper()
 	held := map[ledger.Place][]string{}
 	if len(values) > 0 {
@@ -81,19 +81,19 @@ func (s story) holds(values ...string) {
 	s.Checkpoint(held)
 }
 
-func (s story) isClean() {
+func (s scenario) isClean() {
 	s.t.Helper()
 	require.Empty(s.t, s.Violations())
 }
 
-func (s story) isCaught(says string) {
+func (s scenario) isCaught(says string) {
 	s.t.Helper()
 	require.Contains(s.t, strings.Join(s.Violations(), "\n"), says)
 }
 
 func TestConcurrentWritesStayAndCoveredOnesGo(t *testing.T) {
 	t.Parallel()
-	s := newStory(t)
+	s := newScenario(t)
 	s.wrote("a", 3, nil)
 	seen := s.reads("a")
 	s.wrote("b", 2, seen, "a")
@@ -108,7 +108,7 @@ func TestConcurrentWritesStayAndCoveredOnesGo(t *testing.T) {
 
 func TestAcknowledgedWriteThatIsMissingIsFound(t *testing.T) {
 	t.Parallel()
-	s := newStory(t)
+	s := newScenario(t)
 	s.wrote("a", 2, nil)
 	s.loses()
 	s.holds()
@@ -117,7 +117,7 @@ func TestAcknowledgedWriteThatIsMissingIsFound(t *testing.T) {
 
 func TestWriteThatACheckpointFoundIsEverywhere(t *testing.T) {
 	t.Parallel()
-	s := newStory(t)
+	s := newScenario(t)
 	s.wrote("a", 1, nil)
 	s.holds("a")
 	s.loses()
@@ -128,7 +128,7 @@ func TestWriteThatACheckpointFoundIsEverywhere(t *testing.T) {
 
 func TestWriteOfWhichEveryHolderLostItsMemoryMayBeMissing(t *testing.T) {
 	t.Parallel()
-	s := newStory(t)
+	s := newScenario(t)
 	s.wrote("a", 2, nil)
 	s.loses()
 	s.loses()
@@ -138,7 +138,7 @@ func TestWriteOfWhichEveryHolderLostItsMemoryMayBeMissing(t *testing.T) {
 
 func TestLossThatWasOverBeforeAWriteBeganDoesNotCount(t *testing.T) {
 	t.Parallel()
-	s := newStory(t)
+	s := newScenario(t)
 	s.loses()
 	s.wrote("a", 1, nil)
 	s.holds()
@@ -147,7 +147,7 @@ func TestLossThatWasOverBeforeAWriteBeganDoesNotCount(t *testing.T) {
 
 func TestLossUnderWayCountsForWritesThatBeginMeanwhile(t *testing.T) {
 	t.Parallel()
-	s := newStory(t)
+	s := newScenario(t)
 	l := s.BeginLoss()
 	s.wrote("a", 1, nil)
 	s.EndLoss(l)
@@ -157,25 +157,25 @@ func TestLossUnderWayCountsForWritesThatBeginMeanwhile(t *testing.T) {
 
 func TestMissingWriteIsExcusedByWhatMayHaveReplacedIt(t *testing.T) {
 	t.Parallel()
-	for name, replace := range map[string]func(s story) []string{
-		"a put that is there": func(s story) []string {
+	for name, replace := range map[string]func(s scenario) []string{
+		"a put that is there": func(s scenario) []string {
 			s.wrote("b", 1, nil, "a")
 			return []string{"b"}
 		},
-		"a put through another": func(s story) []string {
+		"a put through another": func(s scenario) []string {
 			s.wrote("b", 1, nil, "a")
 			s.wrote("c", 1, nil, "b")
 			return []string{"c"}
 		},
-		"a delete": func(s story) []string {
+		"a delete": func(s scenario) []string {
 			s.deletes("b", 1, nil, "a")
 			return nil
 		},
-		"a put of unknown outcome that is there": func(s story) []string {
+		"a put of unknown outcome that is there": func(s scenario) []string {
 			s.sends("b", ledger.Unknown)
 			return []string{"b"}
 		},
-		"a put through one of unknown outcome": func(s story) []string {
+		"a put through one of unknown outcome": func(s scenario) []string {
 			s.sends("b", ledger.Unknown)
 			s.wrote("c", 1, nil, "b")
 			return []string{"c"}
@@ -183,7 +183,7 @@ func TestMissingWriteIsExcusedByWhatMayHaveReplacedIt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newStory(t)
+			s := newScenario(t)
 			s.wrote("a", 3, nil)
 			s.holds(replace(s)...)
 			s.isClean()
@@ -193,33 +193,33 @@ func TestMissingWriteIsExcusedByWhatMayHaveReplacedIt(t *testing.T) {
 
 func TestMissingWriteIsNotExcusedByWhatCannotHaveReplacedIt(t *testing.T) {
 	t.Parallel()
-	for name, others := range map[string]func(s story) []string{
-		"a concurrent put": func(s story) []string {
+	for name, others := range map[string]func(s scenario) []string{
+		"a concurrent put": func(s scenario) []string {
 			s.wrote("b", 3, &ledger.Observation{})
 			return []string{"b"}
 		},
-		"a delete that had not seen it": func(s story) []string {
+		"a delete that had not seen it": func(s scenario) []string {
 			s.deletes("b", 3, &ledger.Observation{})
 			return nil
 		},
-		"a refused write": func(s story) []string {
+		"a refused write": func(s scenario) []string {
 			s.sends("b", ledger.Refused)
 			return nil
 		},
-		"a refused delete": func(s story) []string {
+		"a refused delete": func(s scenario) []string {
 			w := &ledger.Write{ID: "b", Place: at(), Deleted: true}
 			s.Begin(w)
 			s.End(w, ledger.Answer{Outcome: ledger.Refused, Why: errors.New("why")})
 			return nil
 		},
-		"a write of unknown outcome that is not there": func(s story) []string {
+		"a write of unknown outcome that is not there": func(s scenario) []string {
 			s.sends("b", ledger.Unknown)
 			return nil
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newStory(t)
+			s := newScenario(t)
 			s.wrote("a", 3, nil)
 			s.holds(others(s)...)
 			s.isCaught("a is lost")
@@ -229,7 +229,7 @@ func TestMissingWriteIsNotExcusedByWhatCannotHaveReplacedIt(t *testing.T) {
 
 func TestWriteThatBeganAfterAnUnknownOneEndedIsNotExcusedByIt(t *testing.T) {
 	t.Parallel()
-	s := newStory(t)
+	s := newScenario(t)
 	s.sends("b", ledger.Unknown)
 	s.wrote("a", 3, nil)
 	s.holds("b")
@@ -238,7 +238,7 @@ func TestWriteThatBeganAfterAnUnknownOneEndedIsNotExcusedByIt(t *testing.T) {
 
 func TestReplacedVersionThatIsThereIsFound(t *testing.T) {
 	t.Parallel()
-	s := newStory(t)
+	s := newScenario(t)
 	s.wrote("a", 3, nil)
 	s.wrote("b", 2, nil, "a")
 	s.wrote("c", 2, nil, "b")
@@ -248,7 +248,7 @@ func TestReplacedVersionThatIsThereIsFound(t *testing.T) {
 
 func TestDeletedVersionThatIsThereIsFound(t *testing.T) {
 	t.Parallel()
-	s := newStory(t)
+	s := newScenario(t)
 	s.wrote("a", 3, nil)
 	s.deletes("b", 2, s.reads("a"), "a")
 	s.holds("a")
@@ -257,7 +257,7 @@ func TestDeletedVersionThatIsThereIsFound(t *testing.T) {
 
 func TestDeleteThatMayBeLostExcusesTheVersion(t *testing.T) {
 	t.Parallel()
-	s := newStory(t)
+	s := newScenario(t)
 	s.wrote("a", 3, nil)
 	s.deletes("b", 1, s.reads("a"), "a")
 	s.loses()
@@ -267,7 +267,7 @@ func TestDeleteThatMayBeLostExcusesTheVersion(t *testing.T) {
 
 func TestVersionBesideWhatReplacedItIsFoundAtOnce(t *testing.T) {
 	t.Parallel()
-	s := newStory(t)
+	s := newScenario(t)
 	s.wrote("a", 1, nil)
 	s.wrote("b", 1, nil, "a")
 	s.reads("a", "b")
@@ -276,7 +276,7 @@ func TestVersionBesideWhatReplacedItIsFoundAtOnce(t *testing.T) {
 
 func TestVersionThatComesBackAfterACheckpointIsFound(t *testing.T) {
 	t.Parallel()
-	s := newStory(t)
+	s := newScenario(t)
 	s.wrote("a", 1, nil)
 	s.deletes("b", 1, nil, "a")
 	s.holds()
@@ -287,7 +287,7 @@ func TestVersionThatComesBackAfterACheckpointIsFound(t *testing.T) {
 
 func TestWriteOfUnknownOutcomeMayComeLate(t *testing.T) {
 	t.Parallel()
-	s := newStory(t)
+	s := newScenario(t)
 	s.sends("a", ledger.Unknown)
 	s.holds()
 	s.reads("a")
@@ -303,28 +303,28 @@ func TestWriteOfUnknownOutcomeMayComeLate(t *testing.T) {
 
 func TestWhatNobodyWroteIsFound(t *testing.T) {
 	t.Parallel()
-	s := newStory(t)
+	s := newScenario(t)
 	s.reads("a")
 	s.isCaught("which nobody wrote there")
 
-	s = newStory(t)
+	s = newScenario(t)
 	s.Begin(&ledger.Write{ID: "a", Place: ledger.Place{Table: "plain", Key: "other"}})
 	s.reads("a")
 	s.isCaught("which nobody wrote there")
 
-	s = newStory(t)
+	s = newScenario(t)
 	s.Checkpoint(map[ledger.Place][]string{at(): {"a"}})
 	s.isCaught("which nobody wrote there")
 }
 
 func TestRefusedWriteThatIsThereIsFound(t *testing.T) {
 	t.Parallel()
-	s := newStory(t)
+	s := newScenario(t)
 	s.sends("a", ledger.Refused)
 	s.reads("a")
 	s.isCaught("a, which was refused")
 
-	s = newStory(t)
+	s = newScenario(t)
 	w := &ledger.Write{ID: "a", Place: at()}
 	s.Begin(w)
 	s.reads("a")
@@ -335,7 +335,7 @@ func TestRefusedWriteThatIsThereIsFound(t *testing.T) {
 
 func TestConditionalWriteThatReplacedWhatItsClientCannotHaveSeenIsFound(t *testing.T) {
 	t.Parallel()
-	s := newStory(t)
+	s := newScenario(t)
 	s.wrote("a", 3, nil)
 	seen := s.reads("a")
 	s.wrote("b", 3, nil, "a")
@@ -343,9 +343,9 @@ func TestConditionalWriteThatReplacedWhatItsClientCannotHaveSeenIsFound(t *testi
 	s.isCaught("the conditional write c was taken, although the node held b")
 }
 
-func TestViolationTellsTheStoryOfItsKey(t *testing.T) {
+func TestViolationIncludesTheHistoryOfItsKey(t *testing.T) {
 	t.Parallel()
-	s := newStory(t)
+	s := newScenario(t)
 	s.wrote("a", 3, nil)
 	s.wrote("b", 3, &ledger.Observation{}, "a")
 	s.holds("b")
@@ -356,7 +356,7 @@ func TestViolationTellsTheStoryOfItsKey(t *testing.T) {
 
 func TestDeleteIsNoValueThatCouldBeThere(t *testing.T) {
 	t.Parallel()
-	s := newStory(t)
+	s := newScenario(t)
 	s.deletes("a", 3, nil)
 	s.reads("a")
 	s.isCaught("which nobody wrote there")
@@ -364,7 +364,7 @@ func TestDeleteIsNoValueThatCouldBeThere(t *testing.T) {
 
 func TestWriteThatOnlyItsNodeHadIsFoundMissing(t *testing.T) {
 	t.Parallel()
-	s := newStory(t)
+	s := newScenario(t)
 	w := &ledger.Write{ID: "a", Place: at()}
 	s.Begin(w)
 	s.End(w, ledger.Answer{Outcome: ledger.Written, Acked: 1, Why: errors.New("not acknowledged")})
@@ -374,7 +374,7 @@ func TestWriteThatOnlyItsNodeHadIsFoundMissing(t *testing.T) {
 
 func TestWriteThatNobodyHasForSureMayBeMissingAndWhatItReplacedMayBeThere(t *testing.T) {
 	t.Parallel()
-	s := newStory(t)
+	s := newScenario(t)
 	s.wrote("a", 3, nil)
 	s.wrote("b", 0, nil, "a")
 	s.holds("a")
@@ -383,21 +383,21 @@ func TestWriteThatNobodyHasForSureMayBeMissingAndWhatItReplacedMayBeThere(t *tes
 
 func TestReaderWhoIsShownLessThanTheNodeHasAcknowledgedIsFound(t *testing.T) {
 	t.Parallel()
-	for name, write := range map[string]func(s story){
-		"there":      func(s story) { s.writes(&ledger.Write{ID: "a", Node: "n1"}, 1) },
-		"everywhere": func(s story) { s.wrote("a", 3, nil) },
-		"there, after another": func(s story) {
+	for name, write := range map[string]func(s scenario){
+		"there":      func(s scenario) { s.writes(&ledger.Write{ID: "a", Node: "n1"}, 1) },
+		"everywhere": func(s scenario) { s.wrote("a", 3, nil) },
+		"there, after another": func(s scenario) {
 			s.wrote("x", 3, nil)
 			s.writes(&ledger.Write{ID: "a", Node: "n1"}, 2, "x")
 		},
-		"there, beside another": func(s story) {
+		"there, beside another": func(s scenario) {
 			s.writes(&ledger.Write{ID: "a", Node: "n1"}, 1)
 			s.writes(&ledger.Write{ID: "x", Node: "n1", Read: &ledger.Observation{}}, 1)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newStory(t)
+			s := newScenario(t)
 			write(s)
 			s.readsAt("n1")
 			s.holds("a")
@@ -408,7 +408,7 @@ func TestReaderWhoIsShownLessThanTheNodeHasAcknowledgedIsFound(t *testing.T) {
 
 func TestReaderMayBeShownWhatHasReplacedTheAcknowledgedWrite(t *testing.T) {
 	t.Parallel()
-	s := newStory(t)
+	s := newScenario(t)
 	s.writes(&ledger.Write{ID: "a", Node: "n1"}, 1)
 	s.readsAt("n0")
 	s.readsAt("n1", "a")
@@ -423,14 +423,14 @@ func TestReaderMayBeShownWhatHasReplacedTheAcknowledgedWrite(t *testing.T) {
 
 func TestWriteThatBeganAfterAReadExcusesNothingThatItShouldHaveShown(t *testing.T) {
 	t.Parallel()
-	s := newStory(t)
+	s := newScenario(t)
 	s.writes(&ledger.Write{ID: "a", Node: "n1"}, 1)
 	s.readsAt("n1")
 	s.deletes("b", 3, nil, "a")
 	s.holds()
 	s.isCaught("and not a, which was acknowledged there")
 
-	s = newStory(t)
+	s = newScenario(t)
 	s.writes(&ledger.Write{ID: "a", Node: "n1"}, 1)
 	d := &ledger.Write{ID: "d", Place: at(), Deleted: true}
 	s.Begin(d)
@@ -443,7 +443,7 @@ func TestWriteThatBeganAfterAReadExcusesNothingThatItShouldHaveShown(t *testing.
 
 func TestNodesOweReadersNothingThatWentWithAMemory(t *testing.T) {
 	t.Parallel()
-	s := newStory(t)
+	s := newScenario(t)
 	s.writes(&ledger.Write{ID: "a", Node: "n1"}, 1)
 	s.loses()
 	s.readsAt("n1")
@@ -465,7 +465,7 @@ func TestNodesOweReadersNothingThatWentWithAMemory(t *testing.T) {
 
 func TestWhatHappenedIsCounted(t *testing.T) {
 	t.Parallel()
-	s := newStory(t)
+	s := newScenario(t)
 	s.wrote("a", 3, nil)
 	s.wrote("b", 1, &ledger.Observation{}, "a")
 	s.sends("c", ledger.Refused)
@@ -479,26 +479,26 @@ func TestWhatHappenedIsCounted(t *testing.T) {
 	require.Equal(t, []string{"n0 is gone"}, s.Violations())
 }
 
-func TestWhatWasAcknowledgedOnDiscOutlivesAllProcesses(t *testing.T) {
+func TestWhatWasAcknowledgedOnDiskOutlivesAllProcesses(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
-		happens func(s story)
+		happens func(s scenario)
 		then    []string
 		says    string
 	}{
-		"a put at one node": {func(s story) { s.wrote("a", 1, nil) }, nil, "a is lost"},
-		"a delete at one node": {func(s story) {
+		"a put at one node": {func(s scenario) { s.wrote("a", 1, nil) }, nil, "a is lost"},
+		"a delete at one node": {func(s scenario) {
 			s.wrote("a", 1, nil)
 			s.deletes("b", 1, nil, "a")
 		}, []string{"a"}, "a, which b has replaced or deleted"},
-		"a write without an answer that was there": {func(s story) {
+		"a write without an answer that was there": {func(s scenario) {
 			s.sends("a", ledger.Unknown)
 			s.holds("a")
 		}, nil, "a is lost"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newStoryOnDisc(t)
+			s := newScenarioOnDisk(t)
 			tc.happens(s)
 			for range 3 {
 				s.loses()
@@ -510,9 +510,9 @@ func TestWhatWasAcknowledgedOnDiscOutlivesAllProcesses(t *testing.T) {
 	}
 }
 
-func TestWhatWasNotAcknowledgedOnDiscMayGoWithItsProcess(t *testing.T) {
+func TestWhatWasNotAcknowledgedOnDiskMayGoWithItsProcess(t *testing.T) {
 	t.Parallel()
-	s := newStoryOnDisc(t)
+	s := newScenarioOnDisk(t)
 	s.sends("a", ledger.Unknown)
 	w := &ledger.Write{ID: "b", Place: at()}
 	s.Begin(w)

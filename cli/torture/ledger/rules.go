@@ -21,7 +21,7 @@ func (l *Ledger) lookLocked(p Place, where string, values []string) []*Write {
 			continue
 		case w.outcome == Refused:
 			l.failLocked(p, "%s shows %s, which was refused: %s", where, w.ID, w)
-		case w.buried:
+		case w.gone:
 			l.failLocked(p, "%s shows %s again, which all nodes had replaced or deleted before", where, w.ID)
 		}
 		w.shown = true
@@ -54,19 +54,19 @@ func (l *Ledger) Checkpoint(held map[Place][]string) {
 	l.counts.Checkpoints++
 	l.counts.Keys += len(held)
 	for p := range held {
-		if _, ok := l.stories[p]; !ok {
+		if _, ok := l.histories[p]; !ok {
 			l.failLocked(p, "all nodes hold %.40q, which nobody wrote there", held[p])
 		}
 	}
-	for p, s := range l.stories {
+	for p, s := range l.histories {
 		found := l.lookLocked(p, "every node", held[p])
 		l.checkLostLocked(p, s.writes, found)
 		l.checkReplacedLocked(p, s.writes, found)
 		l.checkReadsLocked(p, s)
 		l.noteRevivedLocked(s, found)
 	}
-	for p, s := range l.stories {
-		l.buryLocked(s, held[p])
+	for p, s := range l.histories {
+		l.compactLocked(s, held[p])
 	}
 	l.losses = slices.DeleteFunc(l.losses, func(loss *Loss) bool { return loss.ended > 0 })
 }
@@ -74,7 +74,7 @@ func (l *Ledger) Checkpoint(held map[Place][]string) {
 // survivesLocked reports whether a write is durable: it is on disk, or more nodes had it than have
 // lost their memory since it began.
 func (l *Ledger) survivesLocked(w *Write) bool {
-	return w.kept || w.outcome == Written && l.lostSinceLocked(w.begun) < w.acked
+	return w.persisted || w.outcome == Written && l.lostSinceLocked(w.begun) < w.acked
 }
 
 // checkLostLocked checks that each durable write exists, or may have been replaced by one that
@@ -106,7 +106,7 @@ func (l *Ledger) checkReplacedLocked(p Place, writes, held []*Write) {
 
 // checkReadsLocked checks that each read returned the writes that its node had acknowledged, or
 // ones that may have replaced them by then.
-func (l *Ledger) checkReadsLocked(p Place, s *story) {
+func (l *Ledger) checkReadsLocked(p Place, s *keyHistory) {
 	for _, r := range s.reads {
 		if len(r.must) == 0 || l.lostSinceLocked(r.begun) > 0 {
 			continue
@@ -122,7 +122,7 @@ func (l *Ledger) checkReadsLocked(p Place, s *story) {
 
 // noteRevivedLocked records, for each read, the surviving writes that its reader may have seen as
 // replaced.
-func (l *Ledger) noteRevivedLocked(s *story, held []*Write) {
+func (l *Ledger) noteRevivedLocked(s *keyHistory, held []*Write) {
 	for _, r := range s.reads {
 		for _, w := range held {
 			if w.begun > r.ended || slices.Contains(r.seen, w) {
@@ -145,8 +145,8 @@ func idsOf(writes []*Write) []string {
 
 // excusedBy returns the writes that may have been replaced by logical time t, either by the shown
 // writes or by a delete. A blind write may have replaced any write that began before it ended.
-func excusedBy(shown, writes []*Write, moment int) map[*Write]struct{} {
-	begun := func(w *Write) bool { return w.begun <= moment }
+func excusedBy(shown, writes []*Write, t int) map[*Write]struct{} {
+	begun := func(w *Write) bool { return w.begun <= t }
 	roots := slices.Clone(shown)
 	for _, w := range writes {
 		if w.Deleted && w.outcome != Refused && begun(w) {
@@ -219,21 +219,21 @@ func covers(writes []*Write, through func(*Write) bool) map[*Write]struct{} {
 // compactLocked resets a key's history at a checkpoint: a write that is present is now on all
 // nodes, and one that is absent must never reappear. A write with an unknown outcome is kept for
 // one more checkpoint, because a node may still be about to apply it.
-func (l *Ledger) buryLocked(s *story, held []string) {
+func (l *Ledger) compactLocked(s *keyHistory, held []string) {
 	var next []*Write
 	for _, w := range s.writes {
 		switch {
 		case slices.Contains(held, w.ID):
 			w.outcome, w.acked, w.begun, w.blind = Written, len(l.nodes), l.tickLocked(), false
-			w.kept = l.onDisc
+			w.persisted = l.onDisk
 			next = append(next, w)
-		case w.outcome == Unknown && !w.doubted:
-			w.doubted = true
+		case w.outcome == Unknown && !w.missedOnce:
+			w.missedOnce = true
 			next = append(next, w)
 		case w.outcome != Refused:
-			w.buried = true
+			w.gone = true
 		}
 		w.seen = nil // no longer needed
 	}
-	*s = story{writes: next, visible: map[string][]*Write{}}
+	*s = keyHistory{writes: next, visible: map[string][]*Write{}}
 }

@@ -52,10 +52,10 @@ type Write struct {
 	begun, ended int
 	outcome      Outcome
 	acked        int  // nodes that had it when it was acknowledged
-	kept         bool // on disk, so it survives every process
+	persisted    bool // on disk, so it survives every process
 	// shown means that a client has seen the write. gone means that a checkpoint found it absent.
 	// missedOnce means that its outcome is unknown and one checkpoint did not find it.
-	shown, buried, doubted bool
+	shown, gone, missedOnce bool
 }
 
 func (w *Write) String() string {

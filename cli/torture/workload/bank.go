@@ -13,8 +13,8 @@ const numAccounts = 12
 // bank is the workload that transfers money in transactions. Accounts start absent, which counts as
 // 0, so their sum is always 0. Each value includes the ID of the transaction that wrote it.
 type bank struct {
-	*desk
-	books
+	*recorder
+	txnLog
 }
 
 // account is a key of the bank as it was read, or as it is to be written.
@@ -61,8 +61,8 @@ func (b *bank) audit(ctx context.Context, c caller) error {
 
 // scan scans the bank, half the time from a node's local replica. That may be stale, but must be a
 // consistent snapshot.
-func (b *bank) glance(ctx context.Context, c caller) error {
-	began := b.moment()
+func (b *bank) scan(ctx context.Context, c caller) error {
+	began := b.tick()
 	if c.rand.IntN(2) == 0 {
 		began, ctx = 0, kv.WithCallOptions(ctx, kv.CallOptions{Local: true, AtLeast: b.opened})
 	}
@@ -89,7 +89,7 @@ func (b *bank) read(ctx context.Context, c caller, names []string) ([]account, e
 	for _, name := range names {
 		txn.Then = append(txn.Then, kv.Step{Op: kv.OpGet, Table: bankTable, Key: name})
 	}
-	began := b.moment()
+	began := b.tick()
 	result, err := c.api.Txn(ctx, txn)
 	if err != nil {
 		return nil, err
@@ -108,14 +108,14 @@ func (b *bank) note(began int64, names []string, entries []kv.Entry) []account {
 		read[i] = found[name]
 		read[i].key = name
 	}
-	b.end(b.begin(began, read, nil), b.moment(), 0)
+	b.end(b.begin(began, read, nil), b.tick(), 0)
 	return read
 }
 
 // commit writes accounts if those that were read are unchanged.
 func (b *bank) commit(ctx context.Context, c caller, read, written []account) error {
 	var txn kv.Txn
-	id, began := b.begin(b.moment(), read, written), time.Now()
+	id, began := b.begin(b.tick(), read, written), time.Now()
 	for _, a := range read {
 		txn.If = append(txn.If, kv.Condition{Table: bankTable, Key: a.key, Version: &a.version})
 	}
@@ -129,7 +129,7 @@ func (b *bank) commit(ctx context.Context, c caller, read, written []account) er
 	case !result.Succeeded:
 		return kv.ErrConflict
 	default:
-		b.end(id, b.moment(), result.Version)
+		b.end(id, b.tick(), result.Version)
 		b.wrote(began)
 		return nil
 	}
@@ -145,7 +145,7 @@ func (b *bank) checkSum(all []account) {
 	}
 }
 
-func (d *desk) accountOf(e kv.Entry) account {
+func (d *recorder) accountOf(e kv.Entry) account {
 	a := account{key: e.Key}
 	if e.Deleted {
 		return a

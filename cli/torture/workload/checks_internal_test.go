@@ -14,7 +14,7 @@ import (
 )
 
 // requireErrorText requires an error that contains words, or no error if words is empty.
-func says(t *testing.T, words string, err error) {
+func requireErrorText(t *testing.T, words string, err error) {
 	t.Helper()
 	if words == "" {
 		require.NoError(t, err)
@@ -37,19 +37,19 @@ func TestValueMayBeReadUnlessItsWriteWasRefused(t *testing.T) {
 		kv.ErrConflict:           {seen: refused, missed: refused}, // its condition held
 	} {
 		for value, words := range map[string]string{"1": is.seen, "": is.missed} {
-			rs := newRegisters(new(desk), 1)
+			rs := newRegisters(new(recorder), 1)
 			r := rs.all[0]
 			write, _ := r.plan(1, 0)
 			r.note(write, 2, err)
 			r.accesses = append(r.accesses, check.Access{Began: 3, Ended: 4, Value: value})
-			says(t, words, rs.check())
+			requireErrorText(t, words, rs.check())
 		}
 	}
 }
 
 func TestDeletesOfUnknownOutcomeAreBounded(t *testing.T) {
 	t.Parallel()
-	for err, want := range map[error]int{nil: 20, kv.ErrOutcomeUnknown: maxDoubts} {
+	for err, want := range map[error]int{nil: 20, kv.ErrOutcomeUnknown: maxPendingDeletes} {
 		r, deletes := new(register), 0
 		for range 20 {
 			a, _ := r.plan(1, 0.55)
@@ -73,24 +73,24 @@ func TestReadWithAnotherSumOrAStrangeValueIsRefused(t *testing.T) {
 		"nobody wrote": {entry("a", 1, "x")},
 		"version of a": {{Key: "a", Value: []byte("0 0")}},
 	} {
-		b := &bank{desk: new(desk)}
+		b := &bank{recorder: new(recorder)}
 		b.checkSum(b.note(1, accountNames(), entries))
-		says(t, words, b.Broken())
+		requireErrorText(t, words, b.Broken())
 	}
 }
 
-func TestBooksRefuseWhatNoOrderOfTransactionsExplains(t *testing.T) {
+func TestTxnLogRefusesWhatNoOrderOfTransactionsExplains(t *testing.T) {
 	t.Parallel()
 	old, closed, moved := account{key: "a", version: 1}, account{key: "a", version: 2, author: 1}, account{key: "a", version: 3, author: 2}
-	commits := func(b *books, id int) { b.end(id, 6, 3) }
-	isLost := func(b *books, id int) { b.abandon(id, true) }
-	isRefused := func(b *books, id int) { b.abandon(id, false) }
+	commits := func(b *txnLog, id int) { b.end(id, 6, 3) }
+	isLost := func(b *txnLog, id int) { b.abandon(id, true) }
+	isRefused := func(b *txnLog, id int) { b.abandon(id, false) }
 	for name, is := range map[string]struct {
-		transfer func(*books, int)
-		read     account
-		watched  []account
-		since    uint64
-		says     string
+		transfer         func(*txnLog, int)
+		read             account
+		watched          []account
+		since            uint64
+		want string
 	}{
 		"in order":                {commits, moved, []account{moved}, 2, ""},
 		"unknown and applied":     {isLost, moved, []account{moved}, 2, ""},
@@ -107,14 +107,14 @@ func TestBooksRefuseWhatNoOrderOfTransactionsExplains(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := new(books)
+			b := new(txnLog)
 			b.end(b.begin(1, nil, []account{old}), 2, 1)
 			b.end(b.begin(3, []account{old}, []account{old}), 4, 2)
 			b.forget()
 			require.Len(t, b.runs, 1)
 			is.transfer(b, b.begin(5, []account{closed}, []account{closed}))
 			b.end(b.begin(7, []account{is.read}, nil), 8, 0)
-			says(t, is.says, b.check(is.watched, is.since))
+			requireErrorText(t, is.requireErrorText, b.check(is.watched, is.since))
 		})
 	}
 }
@@ -122,8 +122,8 @@ func TestBooksRefuseWhatNoOrderOfTransactionsExplains(t *testing.T) {
 func TestEachTicketIsCountedOnce(t *testing.T) {
 	t.Parallel()
 	for _, is := range []struct {
-		numbers, totals []int64
-		says            string
+		numbers, totals  []int64
+		want string
 	}{
 		{[]int64{4, 3}, []int64{4, 4}, ""},
 		{[]int64{3, 3}, []int64{4}, "with 3 where 4 was due"},
@@ -133,13 +133,13 @@ func TestEachTicketIsCountedOnce(t *testing.T) {
 		ts := &tickets{numbers: []int64{1, 2}, totals: []int64{2}}
 		ts.forget()
 		ts.numbers, ts.totals = append(ts.numbers, is.numbers...), append(ts.totals, is.totals...)
-		says(t, is.says, ts.check())
+		requireErrorText(t, is.requireErrorText, ts.check())
 	}
 }
 
 func TestRepeatedWriteGetsItsFirstAnswer(t *testing.T) {
 	t.Parallel()
-	ts := &tickets{desk: new(desk), numbers: []int64{0}}
+	ts := &tickets{recorder: new(recorder), numbers: []int64{0}}
 	ts.note(0, 7)
 	ts.note(0, 7)
 	require.NoError(t, ts.Broken())
@@ -150,7 +150,7 @@ func TestRepeatedWriteGetsItsFirstAnswer(t *testing.T) {
 // watching returns a watcher that began at version 4, and has seen version 5.
 func watching(t *testing.T) *watcher {
 	t.Helper()
-	w := &watcher{desk: new(desk)}
+	w := &watcher{recorder: new(recorder)}
 	for _, c := range []kv.Change{
 		{Mark: kv.Restarted},
 		{Entry: entry("a", 4, "4 0")},
@@ -176,24 +176,24 @@ func TestWatcherRefusesAChangeTwiceAlsoInTheNextRound(t *testing.T) {
 	}
 }
 
-func TestWatchBeginsAnewOnlyAfterItWasCompacted(t *testing.T) {
+func TestWatchRestartsOnlyAfterItWasCompacted(t *testing.T) {
 	t.Parallel()
 	for ended, words := range map[error]string{kv.ErrCompacted: "", rest.ErrUnreachable: "begins again"} {
 		w := watching(t)
 		require.ErrorIs(t, w.end(ended), ended)
 		w.take(kv.Change{Mark: kv.Restarted})
-		says(t, words, w.Broken())
+		requireErrorText(t, words, w.Broken())
 	}
 }
 
-func TestResumedWatchMayBeginAnewOnlyWithItsFirstLine(t *testing.T) {
+func TestResumedWatchMayRestartOnlyWithItsFirstLine(t *testing.T) {
 	t.Parallel()
 	for first, words := range map[kv.WatchMark]string{kv.Restarted: "", kv.Synced: "begins again"} {
 		w := watching(t)
 		w.isResuming = true
 		w.take(kv.Change{Mark: first, Token: "next"})
 		w.take(kv.Change{Mark: kv.Restarted})
-		says(t, words, w.Broken())
+		requireErrorText(t, words, w.Broken())
 	}
 }
 
@@ -207,21 +207,21 @@ func TestWatcherHasATransactionWithItsLastKey(t *testing.T) {
 	require.False(t, w.has(6))
 }
 
-func TestOnlyANodeThatLostItsDiscMayLackTheTables(t *testing.T) {
+func TestOnlyANodeThatLostItsDiskMayLackTheTables(t *testing.T) {
 	t.Parallel()
 	for _, is := range []struct {
-		err       error
-		losesDisc bool
-		says      string
+		err              error
+		losesDisk        bool
+		want string
 	}{
 		{kv.ErrNoQuorum, false, ""},
 		{kv.ErrNoTable, true, ""},
 		{kv.ErrNoTable, false, "forgotten"},
 		{kv.ErrBadToken, true, "forgotten"},
 	} {
-		d := &desk{mayLackTables: is.losesDisc}
+		d := &recorder{mayLackTables: is.losesDisk}
 		d.expect(is.err)
-		says(t, is.says, d.Broken())
+		requireErrorText(t, is.requireErrorText, d.Broken())
 	}
 }
 
@@ -232,7 +232,7 @@ func TestRoundInWhichSomethingSucceedsTooSeldomProvesNothing(t *testing.T) {
 	all := w.Lacks()
 	require.Contains(t, all, countTransfers)
 	for _, what := range all {
-		for range enough {
+		for range minSuccesses {
 			require.Contains(t, w.Lacks(), what)
 			w.count(what)
 		}

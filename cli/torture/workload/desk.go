@@ -30,12 +30,12 @@ const (
 	countMoves       = "watches resumed"
 
 	// minSuccesses is how often each must succeed in a round.
-	enough = 3
+	minSuccesses = 3
 )
 
 // recorder is the state that all clients share: a logical clock, the counts, and the first
 // violation. It is safe for concurrent use.
-type desk struct {
+type recorder struct {
 	clock atomic.Int64
 	wrote func(began time.Time)
 	// mayLackTables is set between rounds.
@@ -47,23 +47,23 @@ type desk struct {
 }
 
 // Counts returns how often each kind of call has succeeded, and how the others failed.
-func (d *desk) Counts() map[string]int {
+func (d *recorder) Counts() map[string]int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return maps.Clone(d.counts)
 }
 
 // Broken returns the first violation that was evident from a single response.
-func (d *desk) Broken() error {
+func (d *recorder) Broken() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.broken
 }
 
 // tick advances the logical clock and returns its time.
-func (d *desk) moment() int64 { return d.clock.Add(1) }
+func (d *recorder) tick() int64 { return d.clock.Add(1) }
 
-func (d *desk) count(what string) {
+func (d *recorder) count(what string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.counts == nil {
@@ -72,14 +72,14 @@ func (d *desk) count(what string) {
 	d.counts[what]++
 }
 
-func (d *desk) fail(format string, args ...any) {
+func (d *recorder) fail(format string, args ...any) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.broken = cmp.Or(d.broken, fmt.Errorf(format, args...))
 }
 
 // expect counts a failed call. Errors that no fault can explain are violations.
-func (d *desk) expect(err error) {
+func (d *recorder) expect(err error) {
 	switch {
 	case err == nil:
 	case errors.Is(err, kv.ErrNoTable) && !d.mayLackTables, errors.Is(err, kv.ErrBadToken):
@@ -92,7 +92,7 @@ func (d *desk) expect(err error) {
 }
 
 // versionOf reads the version of an entry.
-func (d *desk) versionOf(e kv.Entry) uint64 {
+func (d *recorder) versionOf(e kv.Entry) uint64 {
 	version, err := strconv.ParseUint(e.Context, 10, 64)
 	if err != nil {
 		d.fail("the version of %s is %q", e.Key, e.Context)
@@ -112,5 +112,5 @@ func isUnknown(err error) bool {
 func lacks(before, now map[string]int) []string {
 	return slices.DeleteFunc([]string{
 		countReads, countWrites, countConditional, countTransfers, countSums, countTickets, countRepeated, countChanges, countMoves,
-	}, func(what string) bool { return now[what]-before[what] >= enough })
+	}, func(what string) bool { return now[what]-before[what] >= minSuccesses })
 }

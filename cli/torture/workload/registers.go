@@ -18,13 +18,13 @@ const (
 	numRegisters = 4
 	// maxPendingDeletes bounds a key's deletes that are in flight or of unknown outcome, because
 	// each doubles the search for a linearization.
-	maxDoubts = 3
+	maxPendingDeletes = 3
 )
 
 // registers is the workload of single keys, with get, put, delete and conditional put. Each round
 // uses new keys, since a write of unknown outcome may still be applied in the next.
 type registers struct {
-	*desk
+	*recorder
 	all []*register
 }
 
@@ -33,13 +33,13 @@ type register struct {
 
 	mu sync.Mutex // guards what follows
 	// seen is the result of the latest read.
-	seen     kv.Entry
-	doubts   int
-	accesses []check.Access
+	seen           kv.Entry
+	pendingDeletes int
+	accesses       []check.Access
 }
 
-func newRegisters(d *desk, round int) *registers {
-	rs := &registers{desk: d}
+func newRegisters(d *recorder, round int) *registers {
+	rs := &registers{recorder: d}
 	for i := range numRegisters {
 		rs.all = append(rs.all, &register{key: fmt.Sprintf("r%d.%d", round, i), seen: kv.Entry{Context: "0"}})
 	}
@@ -58,7 +58,7 @@ func (rs *registers) getAll(ctx context.Context, c caller) (err error) {
 }
 
 func (rs *registers) read(ctx context.Context, c caller, r *register) error {
-	began := rs.moment()
+	began := rs.tick()
 	e, err := c.api.Get(ctx, registerTable, r.key)
 	if err != nil && !errors.Is(err, kv.ErrNotFound) {
 		return err
@@ -66,19 +66,19 @@ func (rs *registers) read(ctx context.Context, c caller, r *register) error {
 	rs.count(countReads)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.seen, r.accesses = e, append(r.accesses, check.Access{Began: began, Ended: rs.moment(), Value: string(e.Value)})
+	r.seen, r.accesses = e, append(r.accesses, check.Access{Began: began, Ended: rs.tick(), Value: string(e.Value)})
 	return nil
 }
 
 func (rs *registers) write(ctx context.Context, c caller) (err error) {
 	r, began := pick(c.rand, rs.all...), time.Now()
-	a, options := r.plan(rs.moment(), c.rand.Float64())
+	a, options := r.plan(rs.tick(), c.rand.Float64())
 	if a.Value == "" {
 		_, err = c.api.Delete(ctx, registerTable, []string{r.key})
 	} else {
 		_, err = c.api.Put(ctx, registerTable, []kv.KV{{Key: r.key, Value: []byte(a.Value)}}, options...)
 	}
-	r.note(a, rs.moment(), err)
+	r.note(a, rs.tick(), err)
 	if err != nil {
 		return err
 	}
@@ -98,9 +98,9 @@ func (r *register) plan(began int64, chance float64) (check.Access, []rest.Write
 	case chance < 0.5:
 		a.IsConditional, a.Expects = true, string(r.seen.Value)
 		return a, []rest.WriteOption{rest.IfUnchanged(r.seen.Context)}
-	case chance < 0.6 && r.doubts < maxDoubts:
+	case chance < 0.6 && r.pendingDeletes < maxPendingDeletes:
 		a.Value = ""
-		r.doubts++
+		r.pendingDeletes++
 	}
 	return a, nil
 }
@@ -112,7 +112,7 @@ func (r *register) note(a check.Access, ended int64, err error) {
 	defer r.mu.Unlock()
 	a.Ended, a.IsRefused, a.IsUnknown = ended, errors.Is(err, kv.ErrConflict), isUnknown(err)
 	if a.Value == "" && !a.IsUnknown {
-		r.doubts--
+		r.pendingDeletes--
 	}
 	if err == nil || a.IsUnknown || a.IsRefused && a.IsConditional {
 		r.accesses = append(r.accesses, a)
@@ -122,13 +122,13 @@ func (r *register) note(a check.Access, ended int64, err error) {
 func (rs *registers) check() error {
 	for _, r := range rs.all {
 		if !check.IsLinearizable(r.accesses) {
-			return fmt.Errorf("the %d operations on key %s are not linearizable%s", len(r.accesses), r.key, r.story())
+			return fmt.Errorf("the %d operations on key %s are not linearizable%s", len(r.accesses), r.key, r.history())
 		}
 	}
 	return nil
 }
 
-func (r *register) story() string {
+func (r *register) history() string {
 	var text strings.Builder
 	for _, a := range r.accesses {
 		_, _ = fmt.Fprintf(&text, "\n  %+v", a)

@@ -17,7 +17,7 @@ const counterKey = "next"
 // is sent repeatedly to any node. It must count exactly once, so the results must be 1, 2, 3 and so
 // on.
 type tickets struct {
-	*desk
+	*recorder
 	// before is how many were drawn in earlier rounds.
 	before int
 

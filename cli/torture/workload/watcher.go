@@ -22,7 +22,7 @@ var errBehind = errors.New("the watcher is not told of the last transaction")
 
 // watcher follows the bank, at one node after the other. It belongs to one goroutine at a time.
 type watcher struct {
-	*desk
+	*recorder
 	// token is the resume token. It is empty until the initial listing is complete, and again after
 	// the change log is compacted past it.
 	token string
@@ -38,7 +38,7 @@ type watcher struct {
 func (w *watcher) visit(ctx context.Context, c caller) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	leave := time.AfterFunc(pick(c.rand, stay, stay, stay, callPatience), cancel)
+	leave := time.AfterFunc(pick(c.rand, stay, stay, stay, callTimeout), cancel)
 	defer leave.Stop()
 	changes, err := c.api.WatchSince(ctx, bankTable, kv.Pattern{}, cmp.Or(w.token, kv.SinceStart))
 	if err != nil {

@@ -26,9 +26,9 @@ const (
 	ticketTable   = "tickets"
 
 	// maxThinkTime is a client's longest pause between two calls.
-	breath = 60 * time.Millisecond
+	maxThinkTime = 60 * time.Millisecond
 	// callTimeout is longer than a node retries, so that the caller gets the node's own error.
-	callPatience = 10 * time.Second
+	callTimeout = 10 * time.Second
 )
 
 // Config configures a Workload.
@@ -47,7 +47,7 @@ type Config struct {
 type Workload struct {
 	cfg  Config
 	rand *rand.Rand
-	desk
+	recorder
 	rounds    int
 	registers *registers
 	bank      *bank
@@ -61,7 +61,7 @@ type Workload struct {
 func New(cfg Config) *Workload {
 	w := &Workload{cfg: cfg, rand: rand.New(rand.NewPCG(cfg.Seed, 1))}
 	w.wrote = cfg.Wrote
-	w.bank, w.tickets, w.watcher = &bank{desk: &w.desk}, &tickets{desk: &w.desk}, &watcher{desk: &w.desk}
+	w.bank, w.tickets, w.watcher = &bank{recorder: &w.recorder}, &tickets{recorder: &w.recorder}, &watcher{recorder: &w.recorder}
 	return w
 }
 
@@ -69,7 +69,7 @@ func New(cfg Config) *Workload {
 // done.
 func (w *Workload) Open(ctx context.Context) error {
 	for _, table := range []string{registerTable, bankTable, ticketTable} {
-		err := w.insist(ctx, 0, func(ctx context.Context, c caller) error {
+		err := w.retry(ctx, 0, func(ctx context.Context, c caller) error {
 			_, err := c.api.CreateTable(ctx, table, kv.TableOptions{Consistency: kv.Strong})
 			return err
 		})
@@ -82,12 +82,12 @@ func (w *Workload) Open(ctx context.Context) error {
 
 // Begin starts a round. The clients work until stop is called, which waits for their last calls.
 // losesDisk means that a node may return without knowing the tables.
-func (w *Workload) Begin(ctx context.Context, losesDisc bool) (stop func()) {
+func (w *Workload) Begin(ctx context.Context, losesDisk bool) (stop func()) {
 	w.rounds++
-	w.registers, w.before, w.mayLackTables = newRegisters(&w.desk, w.rounds), w.Counts(), losesDisc
+	w.registers, w.before, w.mayLackTables = newRegisters(&w.recorder, w.rounds), w.Counts(), losesDisk
 	var isOver atomic.Bool
 	var clients sync.WaitGroup
-	employ := func(work func(context.Context, caller) error) {
+	startClient := func(work func(context.Context, caller) error) {
 		random := rand.New(rand.NewPCG(w.rand.Uint64(), 0))
 		clients.Go(func() {
 			for !isOver.Load() && pause(ctx, random) {
@@ -98,9 +98,9 @@ func (w *Workload) Begin(ctx context.Context, losesDisc bool) (stop func()) {
 		})
 	}
 	for range w.cfg.Clients {
-		employ(w.operate)
+		startClient(w.operate)
 	}
-	employ(w.watcher.visit)
+	startClient(w.watcher.visit)
 	return func() {
 		isOver.Store(true)
 		clients.Wait()
@@ -110,11 +110,11 @@ func (w *Workload) Begin(ctx context.Context, losesDisc bool) (stop func()) {
 // operate makes one call. Most have short timeouts. Otherwise all clients would soon be stuck on an
 // isolated or suspended node, and none would query it after the others have moved on.
 func (w *Workload) operate(ctx context.Context, c caller) error {
-	ctx, cancel := context.WithTimeout(ctx, pick(c.rand, breath, 4*breath, 4*breath, 4*breath, time.Second, time.Second, callPatience))
+	ctx, cancel := context.WithTimeout(ctx, pick(c.rand, maxThinkTime, 4*maxThinkTime, 4*maxThinkTime, 4*maxThinkTime, time.Second, time.Second, callTimeout))
 	defer cancel()
 	return pick(c.rand,
 		w.registers.get, w.registers.get, w.registers.get, w.registers.write, w.registers.write,
-		w.bank.transfer, w.bank.audit, w.bank.glance, w.tickets.draw,
+		w.bank.transfer, w.bank.audit, w.bank.scan, w.tickets.draw,
 	)(ctx, c)
 }
 
@@ -127,15 +127,15 @@ func (w *Workload) Lacks() []string { return lacks(w.before, w.Counts()) }
 func (w *Workload) Conclude(ctx context.Context) error {
 	for i := range w.cfg.Nodes {
 		for _, do := range []func(context.Context, caller) error{w.registers.getAll, w.bank.audit, w.tickets.settle} {
-			if err := w.insist(ctx, i, do); err != nil {
+			if err := w.retry(ctx, i, do); err != nil {
 				return err
 			}
 		}
 	}
-	if err := w.insist(ctx, w.rand.IntN(w.cfg.Nodes), w.bank.close); err != nil {
+	if err := w.retry(ctx, w.rand.IntN(w.cfg.Nodes), w.bank.close); err != nil {
 		return fmt.Errorf("close the books: %w", err)
 	}
-	return w.insist(ctx, w.rand.IntN(w.cfg.Nodes), func(ctx context.Context, c caller) error {
+	return w.retry(ctx, w.rand.IntN(w.cfg.Nodes), func(ctx context.Context, c caller) error {
 		return w.watcher.catchUp(ctx, c, w.bank.closing().Version)
 	})
 }
@@ -150,7 +150,7 @@ func (w *Workload) Judge() error {
 }
 
 // retry calls do on a node until it succeeds or ctx is done.
-func (w *Workload) insist(ctx context.Context, node int, do func(context.Context, caller) error) error {
+func (w *Workload) retry(ctx context.Context, node int, do func(context.Context, caller) error) error {
 	err := rest.ErrUnreachable
 	for pause(ctx, w.rand) {
 		api := w.cfg.Node(node)
@@ -178,7 +178,7 @@ func pick[T any](r *rand.Rand, of ...T) T { return of[r.IntN(len(of))] }
 // pause waits for a random think time. It returns false if ctx is done.
 func pause(ctx context.Context, r *rand.Rand) bool {
 	select {
-	case <-time.After(time.Duration(r.Int64N(int64(breath)))):
+	case <-time.After(time.Duration(r.Int64N(int64(maxThinkTime)))):
 	case <-ctx.Done():
 	}
 	return ctx.Err() == nil
