@@ -86,11 +86,11 @@ func TestTxnLogRefusesWhatNoOrderOfTransactionsExplains(t *testing.T) {
 	isLost := func(b *txnLog, id int) { b.abandon(id, true) }
 	isRefused := func(b *txnLog, id int) { b.abandon(id, false) }
 	for name, is := range map[string]struct {
-		transfer         func(*txnLog, int)
-		read             account
-		watched          []account
-		since            uint64
-		want string
+		transfer func(*txnLog, int)
+		read     account
+		watched  []account
+		since    uint64
+		want     string
 	}{
 		"in order":                {commits, moved, []account{moved}, 2, ""},
 		"unknown and applied":     {isLost, moved, []account{moved}, 2, ""},
@@ -122,8 +122,8 @@ func TestTxnLogRefusesWhatNoOrderOfTransactionsExplains(t *testing.T) {
 func TestEachTicketIsCountedOnce(t *testing.T) {
 	t.Parallel()
 	for _, is := range []struct {
-		numbers, totals  []int64
-		want string
+		numbers, totals []int64
+		want            string
 	}{
 		{[]int64{4, 3}, []int64{4, 4}, ""},
 		{[]int64{3, 3}, []int64{4}, "with 3 where 4 was due"},
@@ -210,9 +210,9 @@ func TestWatcherHasATransactionWithItsLastKey(t *testing.T) {
 func TestOnlyANodeThatLostItsDiskMayLackTheTables(t *testing.T) {
 	t.Parallel()
 	for _, is := range []struct {
-		err              error
-		losesDisk        bool
-		want string
+		err       error
+		losesDisk bool
+		want      string
 	}{
 		{kv.ErrNoQuorum, false, ""},
 		{kv.ErrNoTable, true, ""},
