@@ -114,7 +114,7 @@ func TestTxnLogRefusesWhatNoOrderOfTransactionsExplains(t *testing.T) {
 			require.Len(t, b.runs, 1)
 			is.transfer(b, b.begin(5, []account{closed}, []account{closed}))
 			b.end(b.begin(7, []account{is.read}, nil), 8, 0)
-			requireErrorText(t, is.requireErrorText, b.check(is.watched, is.since))
+			requireErrorText(t, is.want, b.check(is.watched, is.since))
 		})
 	}
 }
@@ -133,7 +133,7 @@ func TestEachTicketIsCountedOnce(t *testing.T) {
 		ts := &tickets{numbers: []int64{1, 2}, totals: []int64{2}}
 		ts.forget()
 		ts.numbers, ts.totals = append(ts.numbers, is.numbers...), append(ts.totals, is.totals...)
-		requireErrorText(t, is.requireErrorText, ts.check())
+		requireErrorText(t, is.want, ts.check())
 	}
 }
 
@@ -221,7 +221,7 @@ func TestOnlyANodeThatLostItsDiskMayLackTheTables(t *testing.T) {
 	} {
 		d := &recorder{mayLackTables: is.losesDisk}
 		d.expect(is.err)
-		requireErrorText(t, is.requireErrorText, d.Broken())
+		requireErrorText(t, is.want, d.Broken())
 	}
 }
 
