@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// SetAside moves a store that is damaged out of the way, so that Open begins a new one in its place. It returns where the
-// old one is: beside it, under a name that says what it is. Nobody may have it open.
+// SetAside renames a damaged store, so that Open creates a new one in its place. It returns the old
+// store's new path, dir.aside-N. The store must not be open.
 func SetAside(dir string) (moved string, err error) { return setAside(vfs.Default, dir) }
 
 func setAside(files vfs.FS, dir string) (string, error) {
@@ -37,8 +37,7 @@ func setAside(files vfs.FS, dir string) (string, error) {
 	}
 }
 
-// Rename gives a store that nobody has open another place on the same file system, where nothing is. It is there after a
-// crash, too.
+// Rename durably moves a store that is not open to a new path on the same file system.
 func Rename(dir, to string) error {
 	if err := vfs.Default.Rename(dir, to); err != nil {
 		return fmt.Errorf("rename the store: %w", err)

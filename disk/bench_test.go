@@ -79,7 +79,7 @@ func BenchmarkOpenAndScan(b *testing.B) {
 
 func scattered(i int) []byte { return fmt.Appendf(nil, "%016x", uint64(i)*0x9e3779b97f4a7c15) }
 
-// resident is the memory of this process, in MiB, or 0 where the system does not tell.
+// resident returns this process's resident memory in MiB, or 0 if the system does not report it.
 func resident(b *testing.B) float64 {
 	b.Helper()
 	status, err := os.ReadFile("/proc/self/status")

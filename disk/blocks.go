@@ -9,15 +9,18 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Pebble looks for the bit that has flipped in a block that it cannot read: it tries 300,000 of them, each with a sum over the whole block. A value makes its block as large
-// as it is, and one of a megabyte would hold up a start for a minute, again and again. So large blocks are summed up here, and Pebble hears that they are damaged.
+// When a block fails its checksum, Pebble searches for the flipped bit: it tries 300,000 of them,
+// and checksums the whole block for each. A block is as large as the value in it, so a corrupt
+// value of a megabyte would delay every start by a minute. Large blocks are therefore verified
+// here, and reported to Pebble as a read error.
 
 const (
-	// smallBlock is how much Pebble may read that is not looked at here. What it reads besides blocks is smaller.
+	// smallBlock is the read size from which checksums are verified here. Pebble's reads of
+	// anything but blocks are smaller.
 	smallBlock = 1 << 10
-	// blockSum is the length of the sum at the end of a block.
+	// blockSum is the length of the checksum at the end of a block.
 	blockSum = 4
-	// tableSuffix is how the names of the files end that have blocks, beside those of a queue.
+	// tableSuffix is the extension of sstables. They consist of blocks, as do blob files.
 	tableSuffix = ".sst"
 )
 
@@ -30,7 +33,7 @@ func (g *gate) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
 	return tableFile{f, name}, nil
 }
 
-// tableFile is a file of blocks, which Pebble reads one at a time.
+// tableFile verifies the blocks of a file, which Pebble reads one at a time.
 type tableFile struct {
 	vfs.File
 

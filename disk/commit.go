@@ -10,29 +10,30 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// maxSyncs is how many commits can wait for the sync after the one that is under way.
+// maxSyncs is how many commits can queue for the next sync while one is in progress.
 const maxSyncs = 1024
 
-// keptBatch is up to which size the memory of a batch that was built serves a later one.
+// keptBatch is the size up to which Build's buffers are reused.
 const keptBatch = 16 << 20
 
-// Batch is changes that are there as a whole or not at all; later ones win over earlier ones. The zero value is empty
-// and ready. Keys and values are copied. It holds almost 4 GiB: a commit of more is refused, with ErrTooLarge.
+// Batch is an atomic set of changes, in which later changes override earlier ones. The zero value
+// is an empty batch. Keys and values are copied. It holds almost 4 GiB; committing more fails with
+// ErrTooLarge.
 type Batch struct {
 	changes pebble.Batch
-	lent    *pebble.Batch // in place of changes, during Build
-	isOver  bool          // more than it holds was put into it
-	holds   int           // maxBatch, unless a test sets less
+	lent    *pebble.Batch // used instead of changes during Build
+	isOver  bool          // the size limit was exceeded
+	holds   int           // overrides maxBatch in tests
 
 	numDeletions int
 }
 
-// maxBatch is what Pebble takes, but for the heads of a last change.
+// maxBatch is Pebble's limit, less some room for the header of the last change.
 const maxBatch = math.MaxInt & (4<<30 - 1<<10)
 
 func (b *Batch) all() *pebble.Batch { return cmp.Or(b.lent, &b.changes) }
 
-// hasRoom says whether some bytes more fit in.
+// hasRoom reports whether parts fit, and marks the batch as too large if not.
 func (b *Batch) hasRoom(parts ...[]byte) bool {
 	size := b.Size()
 	for _, part := range parts {
@@ -42,7 +43,7 @@ func (b *Batch) hasRoom(parts ...[]byte) bool {
 	return !b.isOver
 }
 
-// Set gives a key a value.
+// Set sets a key's value.
 func (b *Batch) Set(key, value []byte) {
 	b.SetJoined(key, value, nil)
 }
@@ -65,7 +66,7 @@ func (b *Batch) Delete(key []byte) {
 	}
 }
 
-// DeleteRange removes the keys from one, included, to another, excluded.
+// DeleteRange removes the keys in [from, to).
 func (b *Batch) DeleteRange(from, to []byte) {
 	if bytes.Compare(from, to) < 0 && b.hasRoom(from, to) {
 		_ = b.all().DeleteRange(from, to, nil)
@@ -85,7 +86,7 @@ func (b *Batch) Reset() {
 	b.isOver, b.numDeletions = false, 0
 }
 
-// commit is a batch on its way to the disk.
+// commit is a batch queued for writing.
 type commit struct {
 	changes *pebble.Batch
 	sync    bool
@@ -94,15 +95,17 @@ type commit struct {
 	numDeletions int
 }
 
-// Commit applies a batch. With sync it returns when the batch and all that was committed before are on the disk.
-// Without, they are there after the next synced commit, be it of an empty batch, or Close; the end of the process may lose
-// them. Whoever syncs seldom learns late that the log is damaged: what no later sync vouches for looks cut off by a crash.
-// The batch stays the caller's, to be changed or committed again.
+// Commit applies a batch. With sync, it returns once this batch and all earlier ones are durable.
+// Without sync, they become durable at the next synced commit, even an empty one, or at Close, and
+// a crash may lose them. The caller keeps the batch, and may change or commit it again.
+//
+// Corruption in the WAL is detected only in data that a later sync has confirmed; anything after
+// that looks like a torn write. So infrequent syncs leave more undetected.
 func (s *Store) Commit(b *Batch, sync bool) error {
 	if err := s.check(b); err != nil {
 		return err
 	}
-	// A copy, since a commit that fails may keep its batch for ever.
+	// Copy the batch, since a commit that fails may never release it.
 	changes := s.db.NewBatch()
 	if err := changes.Apply(b.all(), nil); err != nil {
 		return fmt.Errorf("copy batch: %w", err)
@@ -110,8 +113,8 @@ func (s *Store) Commit(b *Batch, sync bool) error {
 	return s.submit(changes, b.numDeletions, sync)
 }
 
-// Build is Commit without a copy, for a batch of about size bytes that fill makes and does not keep. With an error from
-// fill nothing is written.
+// Build is like Commit, but avoids the copy: fill adds about size bytes of changes to a batch,
+// which it must not retain. If fill returns an error, nothing is written.
 func (s *Store) Build(size int, sync bool, fill func(*Batch) error) error {
 	b := Batch{lent: s.db.NewBatchWithSize(min(size, maxBatch), pebble.WithMaxRetainedSizeBytes(keptBatch))}
 	if err := fill(&b); err != nil {
@@ -152,7 +155,7 @@ func (s *Store) submit(changes *pebble.Batch, numDeletions int, sync bool) error
 	}
 }
 
-// admit refuses what cannot be written, before Pebble meets it.
+// admit refuses a write that would fail, before it reaches Pebble.
 func (s *Store) admit(size int) error {
 	select {
 	case <-s.closing:
@@ -164,8 +167,8 @@ func (s *Store) admit(size int) error {
 	}
 }
 
-// apply puts one commit after the other into the log and into memory. It ends with the store, or is lost in a write
-// that fails.
+// apply writes commits to the WAL and the memtable, one at a time, until the store closes. It
+// blocks forever if a write fails.
 func (s *Store) apply() {
 	defer close(s.syncs)
 	for {
@@ -185,7 +188,8 @@ func (s *Store) apply() {
 	}
 }
 
-// sync makes the log last, once for all commits that wait for it. Before it ends with the store, it does so for the rest.
+// sync performs group commit: it syncs the WAL once for all waiting commits. When the store closes,
+// it syncs the remaining commits and writes a final sync marker.
 func (s *Store) sync() {
 	var synced uint64
 	var err error
@@ -204,7 +208,8 @@ func (s *Store) sync() {
 	}
 }
 
-// mark writes into the log up to where it is synced, see markOf, and returns up to where it was written before that.
+// writeSyncMarker writes a marker for sequence number synced to the WAL (see syncMarker). It
+// returns the sequence number that the WAL had reached.
 func (s *Store) mark(synced uint64, o *pebble.WriteOptions) (written uint64, err error) {
 	b := s.db.NewBatch()
 	if err := errors.Join(b.LogData(markOf(synced), nil), s.write(b, o)); err != nil {
@@ -214,7 +219,8 @@ func (s *Store) mark(synced uint64, o *pebble.WriteOptions) (written uint64, err
 	return written, b.Close()
 }
 
-// write hands a batch to Pebble. A fatal error is told to the logger alone, and shuts the gate.
+// write hands a batch to Pebble. Pebble reports fatal errors only to the logger, which stops the
+// file system, so that is checked too.
 func (s *Store) write(b *pebble.Batch, o *pebble.WriteOptions) error {
 	if err := s.db.Apply(b, o); err != nil {
 		return fmt.Errorf("commit: %w", err)

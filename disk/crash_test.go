@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 
 const numWriters = 8
 
-// writeForEver commits numbers from several goroutines, and says of each when it is synced.
+// writeForEver commits numbers from several goroutines, and prints each once it is synced.
 func writeForEver(dir string) error {
 	s, err := disk.Open(dir, disk.Options{ReserveBytes: 1})
 	if err != nil {
@@ -99,7 +99,8 @@ func TestKilledProcessKeepsWhatWasSynced(t *testing.T) {
 	require.Positive(t, synced[0])
 }
 
-// TestPowerLossKeepsAPrefixOfAllCommits cuts the power at many moments; of what was not synced, any page may be there.
+// TestPowerLossKeepsAPrefixOfAllCommits cuts the power at many points. Any unsynced page may
+// survive.
 func TestPowerLossKeepsAPrefixOfAllCommits(t *testing.T) {
 	t.Parallel()
 	const dir = "/data/store"
@@ -162,7 +163,8 @@ func TestTornTailIsCutAndReported(t *testing.T) {
 	require.Len(t, logs, 1)
 	text, err := os.ReadFile(logs[0])
 	require.NoError(t, err)
-	// The last mark of a sync, the commit of b, and before it the mark and the commit of a: cut within b.
+	// From the end, the WAL has a sync marker, the commit of b, a marker and the commit of a. Cut
+	// within b.
 	at := lastIndex(text, "b")
 	clear(text[at:])
 	require.NoError(t, os.WriteFile(logs[0], text, 0o600))
@@ -176,7 +178,7 @@ func TestTornTailIsCutAndReported(t *testing.T) {
 	require.ErrorContains(t, said.all[0].Err, "ends within a commit")
 }
 
-// lastIndex returns where a key of one letter stands in a log.
+// lastIndex returns the offset of a one-letter key in a WAL.
 func lastIndex(log []byte, key string) int {
 	for i := len(log) - 2; i > 0; i-- {
 		if log[i-1] == 1 && string(log[i:i+1]) == key {

@@ -16,7 +16,7 @@ import (
 	"github.com/kvnode/kvnode/disk"
 )
 
-// numKeys is how many keys the stores have that are damaged.
+// numKeys is the number of keys in the stores that get corrupted.
 const numKeys = 1600
 
 func keyOf(i int) string { return fmt.Sprintf("key-%06d", i) }
@@ -59,7 +59,7 @@ func flip(tb testing.TB, name string, at int64) {
 	require.NoError(tb, err)
 }
 
-// places are offsets all over a file, with more of them where something begins or ends.
+// sampleOffsets returns offsets throughout a file, denser near boundaries.
 func places(size int64) []int64 {
 	if size < 4096 {
 		return slices.DeleteFunc([]int64{0, size / 3, size * 2 / 3, size - 1}, func(int64) bool { return size == 0 })
@@ -144,7 +144,7 @@ func checkDamaged(t *testing.T, dir, what string) *disk.Damage {
 			continue
 		}
 		require.True(t, isLost(damage, key), "%s: %s is missing in silence", what, key)
-		// A newer value may be above the damage, where it takes the key to find it.
+		// A newer value may shadow the corruption, in which case only Get finds it.
 		if one, err := s.Get([]byte(key)); err == nil {
 			require.Equal(t, want, string(one), what)
 		} else {
@@ -166,7 +166,7 @@ func TestDamageBeforeTheLastSyncIsFoundAfterAKill(t *testing.T) {
 			require.NoError(t, s.Commit(new(disk.Batch), true))
 		}
 	}
-	// One more sync: what the last one wrote, nothing vouches for.
+	// Sync once more, since no marker confirms the data of the last sync.
 	set(t, s, "a", "1")
 	logs, err := filepath.Glob(filepath.Join(dir, "pebble", "*.log"))
 	require.NoError(t, err)
@@ -216,7 +216,7 @@ func TestDamageInALargeValueHoldsNobodyUp(t *testing.T) {
 	random := rand.NewChaCha8([32]byte{})
 	value := make([]byte, 2<<20)
 	for _, key := range []string{"a", "b", "c", "d"} {
-		_, _ = random.Read(value) // as it does not get smaller
+		_, _ = random.Read(value) // incompressible
 		set(t, s, key, string(value))
 	}
 	require.NoError(t, s.Close())

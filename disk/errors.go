@@ -9,7 +9,7 @@ import (
 var (
 	// ErrInUse is returned when another store, in this process or another, has the directory open.
 	ErrInUse = errors.New("directory is in use")
-	// ErrForeign is returned for a directory with files in it that no store has written.
+	// ErrForeign is returned for a directory that contains files but is not a store.
 	ErrForeign = errors.New("directory holds something else")
 	// ErrLater is returned for a store that a later release has written.
 	ErrLater = errors.New("store is of a later format")
@@ -19,19 +19,19 @@ var (
 var (
 	// ErrNotFound is returned by Get for a key that is not there.
 	ErrNotFound = errors.New("key not found")
-	// ErrFull is returned while the disk has less room than the reserve. Nothing of the batch was written, and the
-	// same call works again once there is room.
+	// ErrFull is returned while the free space is below the reserve. Nothing of the batch was
+	// written, and the call can be retried once there is space.
 	ErrFull = errors.New("disk is full")
-	// ErrTooLarge is returned for a batch of more than it holds. Nothing of it was written.
+	// ErrTooLarge is returned for a batch that exceeds the size limit. Nothing of it was written.
 	ErrTooLarge = errors.New("batch is too large")
-	// ErrFailed is returned once something could not be written. Whether the commit that met it is there shows when
-	// the store is opened again; all later ones are not.
+	// ErrFailed is returned once a write has failed. The commit that failed may or may not be
+	// present when the store is reopened; later ones are not.
 	ErrFailed = errors.New("store has failed")
 	// ErrClosed is returned after Close.
 	ErrClosed = errors.New("store is closed")
 )
 
-// Span is the keys from From, included, to To, excluded. A nil To is the end of all keys.
+// Span is the key range [From, To). A nil To means no upper bound.
 type Span struct{ From, To []byte }
 
 func (s Span) String() string {
@@ -41,12 +41,13 @@ func (s Span) String() string {
 	return fmt.Sprintf("from %q to %q", s.From, s.To)
 }
 
-// Damage is what has changed on the disk since it was written, or is missing there.
+// Damage reports data that is corrupt or missing on disk.
 type Damage struct {
 	Dir string
-	// Lost are the keys that could not be read, in order. From Open it is empty: there the whole store is lost.
+	// Lost holds the unreadable key ranges, in order. It is empty in an error from Open, where the
+	// whole store is lost.
 	Lost []Span
-	// Err is what was found first.
+	// Err is the first error encountered.
 	Err error
 }
 

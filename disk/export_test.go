@@ -6,16 +6,16 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// OpenOn is Open on another file system, with another patience of Close.
+// OpenOn is Open with another file system and another timeout for Close.
 func OpenOn(files vfs.FS, dir string, o Options, patience time.Duration) (*Store, error) {
 	o.files, o.patience = files, patience
 	return Open(dir, o)
 }
 
-// BatchOf is an empty batch that holds some bytes.
+// BatchOf returns an empty batch with a size limit.
 func BatchOf(size int) *Batch { return &Batch{holds: size} }
 
-// OpenReclaiming is Open with another interval between looks for space to reclaim.
+// OpenReclaiming is Open with another reclaim interval.
 func OpenReclaiming(dir string, o Options, interval time.Duration) (*Store, error) {
 	o.reclaimInterval = interval
 	return Open(dir, o)

@@ -20,14 +20,14 @@ func openFaulty(files *faultyFS, dir string) (*disk.Store, error) {
 	return disk.OpenOn(files, dir, disk.Options{}, time.Second)
 }
 
-// large is a batch whose value fills the memory between log and tables after some eighty commits.
+// large returns a batch so large that about eighty of them fill a memtable.
 func large(i int) *disk.Batch {
 	var b disk.Batch
 	b.Set(fmt.Appendf(nil, "large-%04d", i), bytes.Repeat([]byte{byte(i)}, 64<<10))
 	return &b
 }
 
-// TestNoFailureHangsLiesOrEndsTheProcess breaks each kind of write at a time when the store is at work.
+// TestNoFailureHangsLiesOrEndsTheProcess fails each kind of write while the store is busy.
 func TestNoFailureHangsLiesOrEndsTheProcess(t *testing.T) {
 	t.Parallel()
 	for _, fault := range []struct{ verb, ending string }{
@@ -74,8 +74,8 @@ func TestNoFailureHangsLiesOrEndsTheProcess(t *testing.T) {
 	}
 }
 
-// requirePrefix checks that a store has the first of the large commits, at least up to the last that returned synced, and
-// none without those before.
+// requirePrefix checks that a store has a prefix of the large commits, which includes the last one
+// that was synced.
 func requirePrefix(t *testing.T, s *disk.Store, written int) {
 	t.Helper()
 	lastSynced := (written - 2) / 10 * 10

@@ -12,10 +12,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// The versions of everything in the directory: of Pebble's files, and of how they are laid out. A store has the earliest that will do.
+// Format versions, which cover Pebble's files and the layout of the directory. A store uses the
+// lowest version that supports its options.
 const (
 	firstFormat = 1
-	// queueFormat may have values in files of their own.
+	// queueFormat allows values in separate blob files.
 	queueFormat  = 2
 	latestFormat = queueFormat
 )
@@ -28,8 +29,8 @@ const (
 	lockFile   = "LOCK"
 )
 
-// claim makes a directory this process's own: it creates what is missing, refuses what is not a store of a known
-// format, and locks it. It returns the directory's one true name.
+// claim creates a directory if necessary, locks it, and checks that it is a store of a known
+// format. It returns the canonical path.
 func claim(files vfs.FS, dir string, format int) (string, io.Closer, error) {
 	if err := files.MkdirAll(dir, 0o750); err != nil {
 		return dir, nil, fmt.Errorf("create the directory of the store: %w", err)
@@ -48,8 +49,8 @@ func claim(files vfs.FS, dir string, format int) (string, io.Closer, error) {
 	return dir, lock, nil
 }
 
-// locate returns a directory's one true name, by which locks in one process know each other. It refuses a directory with
-// files in it that no store has written.
+// locate returns a directory's canonical path, which locks within one process need in order to
+// conflict. It refuses a directory that contains files but is not a store.
 func locate(files vfs.FS, dir string) (string, error) {
 	if absolute, err := filepath.Abs(dir); err == nil {
 		dir = absolute
@@ -68,7 +69,7 @@ func refuseForeign(files vfs.FS, dir string) error {
 	if slices.Contains(names, markerFile) {
 		return nil
 	}
-	// A store that was not created to the end has no marker yet, and only these.
+	// A partly created store has no marker yet, and only these files.
 	isForeign := func(name string) bool { return name != lockFile && name != newMarker }
 	if i := slices.IndexFunc(names, isForeign); i >= 0 {
 		return fmt.Errorf("%w: %s has %q but no file %s; give the store an empty directory", ErrForeign, dir, names[i], markerFile)
@@ -90,7 +91,8 @@ func lockDir(files vfs.FS, dir string) (io.Closer, error) {
 	}
 }
 
-// checkFormat reads the marker, and writes it where there is none, or one of an earlier format than is needed.
+// checkFormat validates the format marker. It writes the marker if it is missing or lower than
+// format.
 func checkFormat(files vfs.FS, dir string, format int) error {
 	name := filepath.Join(dir, markerFile)
 	text, err := readFile(files, name)
@@ -108,7 +110,7 @@ func checkFormat(files vfs.FS, dir string, format int) error {
 		return fmt.Errorf("%w: %s has format %d, and this release knows formats up to %d; start the release that wrote it, "+
 			"or give this one an empty directory", ErrLater, dir, found, latestFormat)
 	}
-	if found < format { // before Pebble brings its files forward, so that no earlier release meets them unwarned
+	if found < format { // before Pebble upgrades its files, so that older releases refuse them cleanly
 		return writeMarker(files, dir, format)
 	}
 	return nil
@@ -123,7 +125,7 @@ func readFile(files vfs.FS, name string) ([]byte, error) {
 	return text, errors.Join(err, f.Close())
 }
 
-// writeMarker writes the marker so that it is whole or absent after a crash, and there before any data.
+// writeMarker writes the format marker atomically, and makes it durable before any data is written.
 func writeMarker(files vfs.FS, dir string, format int) error {
 	temporary := filepath.Join(dir, newMarker)
 	f, err := files.Create(temporary, vfs.WriteCategoryUnspecified)
@@ -137,14 +139,15 @@ func writeMarker(files vfs.FS, dir string, format int) error {
 	if err := files.Rename(temporary, filepath.Join(dir, markerFile)); err != nil {
 		return fmt.Errorf("write the format of the store: %w", err)
 	}
-	// Those further up may be new too. One that cannot be synced is somebody else's, and was there before.
+	// Ancestors may be new too. One that cannot be synced belongs to someone else, and already
+	// existed.
 	for up := filepath.Dir(dir); up != filepath.Dir(up); up = filepath.Dir(up) {
 		_ = syncDir(files, filepath.Dir(up))
 	}
 	return errors.Join(syncDir(files, dir), syncDir(files, filepath.Dir(dir)))
 }
 
-// syncDir makes the names in a directory last.
+// syncDir makes a directory's entries durable.
 func syncDir(files vfs.FS, dir string) error {
 	d, err := files.OpenDir(dir)
 	if err != nil {

@@ -11,26 +11,27 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// gate is the file system as Pebble sees it. The first write that fails shuts it, and from then on nothing is written:
-// on the disk it looks as if the process had been killed at that moment, which is what recovery is made for.
+// failStopFS is the file system that Pebble uses. The first failed write stops it, and nothing is
+// written afterwards. The disk then looks as if the process had been killed at that point, a case
+// that recovery handles.
 //
-// Whoever writes through a shut gate waits for ever. An error would be worse: when Pebble cannot end one log and begin
-// the next it panics without the lock that a deferred call then releases, and that ends the process. So a store with a
-// shut gate is left to itself, and never closed.
+// Writes to a stopped failStopFS block forever. Returning an error would be worse: if Pebble cannot
+// rotate its WAL, it panics without holding a lock that a deferred call then releases, which kills
+// the process. So the database on a stopped failStopFS is abandoned and never closed.
 type gate struct {
 	vfs.FS
 
-	// writing is held, shared, by each write that is under way.
+	// writing is read-locked by each write in progress.
 	writing sync.RWMutex
 	once    sync.Once
-	// shut is closed once err is set.
+	// stopped is closed once err is set.
 	shut chan struct{}
 	err  error
 }
 
 func newGate(files vfs.FS) *gate { return &gate{FS: files, shut: make(chan struct{})} }
 
-// close shuts the gate for a reason; only the first one counts.
+// stop blocks all further writes. Only the first reason is kept.
 func (g *gate) close(reason error) {
 	g.once.Do(func() {
 		g.err = reason
@@ -47,13 +48,13 @@ func (g *gate) isShut() bool {
 	}
 }
 
-// settle waits until the last write that came through has ended.
+// drain waits for the writes in progress.
 func (g *gate) settle() {
 	g.writing.Lock()
-	g.writing.Unlock() //nolint:staticcheck // An empty section: having had the lock is all that is wanted.
+	g.writing.Unlock() //nolint:staticcheck // The critical section is empty: acquiring the lock is the wait.
 }
 
-// pass lets a change of the disk through, unless the gate is shut.
+// pass runs change and returns its error. It blocks forever if the file system is stopped.
 func (g *gate) pass(change func() error) error {
 	g.writing.RLock()
 	if g.isShut() {
@@ -64,7 +65,7 @@ func (g *gate) pass(change func() error) error {
 	return change()
 }
 
-// write is pass for what must not fail.
+// write is like pass, but an error stops the file system and blocks forever.
 func (g *gate) write(change func() error) {
 	if err := g.pass(change); err != nil {
 		g.close(err)
@@ -130,7 +131,8 @@ func (g *gate) open(open func() (vfs.File, error)) (vfs.File, error) {
 	return &gatedFile{File: f, gate: g}, nil
 }
 
-// Rename, Link, Remove, RemoveAll and MkdirAll change directories. To remove what is gone is no failure.
+// Rename, Link, Remove, RemoveAll and MkdirAll change directories. Only a failed Rename stops the
+// file system; a file to be removed may be gone already.
 func (g *gate) Rename(old, name string) error {
 	g.write(func() error { return g.FS.Rename(old, name) })
 	return nil
@@ -152,13 +154,13 @@ func (g *gate) MkdirAll(name string, mode fs.FileMode) error {
 	return g.pass(func() error { return g.FS.MkdirAll(name, mode) })
 }
 
-// Lock locks nothing: whoever opens a store has locked its directory before Pebble sees it.
+// Lock does nothing: Open has locked the directory already.
 func (g *gate) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
 
-// Unwrap returns the file system behind the gate.
+// Unwrap returns the underlying file system.
 func (g *gate) Unwrap() vfs.FS { return g.FS }
 
-// gatedFile is a file, or directory, that is written through a gate.
+// failStopFile is a file or directory whose writes go through a failStopFS.
 type gatedFile struct {
 	vfs.File
 
@@ -199,7 +201,7 @@ func (f *gatedFile) SyncTo(length int64) (full bool, err error) {
 	return full, nil
 }
 
-// Preallocate may fail: a file that was not given its room before grows as it is written.
+// Preallocate may fail harmlessly: the file then grows as it is written.
 func (f *gatedFile) Preallocate(at, length int64) error {
 	return f.gate.pass(func() error { return f.File.Preallocate(at, length) })
 }

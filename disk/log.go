@@ -16,17 +16,21 @@ import (
 	"github.com/cockroachdb/pebble/v2/wal"
 )
 
-// Pebble reads its log up to the first piece that is not whole, and forgets the rest. That is right where a crash has cut
-// the log. Where a bit has flipped it would forget what was synced. It looks for proof of that behind the place, but not in
-// the same block of 32 KiB, and the proof that it writes leaves out most of what large batches fill. So each sync puts a
-// mark into the log that says how far the sync before it came, and checkLog looks for marks behind the end.
-// Close leaves one for the last sync. After a kill nothing vouches for that one: damage there is reported as a cut.
+// Pebble replays its WAL up to the first invalid chunk and ignores the rest. That is right for a
+// write torn by a crash, but after a flipped bit it would silently drop synced data. Pebble does
+// look for evidence of later syncs, but not in the same 32 KiB block, and its evidence misses most
+// of the space that large batches fill.
+//
+// So each sync also writes a sync marker, which records how far the previous sync reached, and
+// checkLog looks for markers beyond the readable end. Close writes a marker for the last sync.
+// After a kill the last sync has none, so corruption in its data is reported as a torn write.
 
-// markOf is the entry of the log that says that all changes below a sequence number are synced.
+// syncMarker returns the WAL entry which says that all changes below a sequence number are synced.
 func markOf(synced uint64) []byte { return binary.BigEndian.AppendUint64(nil, synced) }
 
-// A piece of the log begins with a checksum, its length, its kind, the number of the log and how many bytes of the log
-// were synced, and stays within a block; see package record of Pebble. These are the kinds that this format of the log has.
+// A WAL chunk begins with a checksum, its length, its type, the log number and the synced offset,
+// and does not cross a block boundary; see Pebble's package record. wholeKind to lastKind are the
+// chunk types of this WAL format.
 const (
 	logBlock = 32 << 10
 	logHead  = 19
@@ -35,8 +39,8 @@ const (
 	lastKind  = 12
 )
 
-// checkLog looks at the end of a store's newest log. It returns what a crash has cut off, if anything, and a *Damage when
-// something is missing there that was synced.
+// checkLog inspects the end of the newest WAL. cut describes a torn write, if there is one. err is
+// a *Damage if synced data is missing.
 func checkLog(files vfs.FS, dir string) (cut, err error) {
 	logs, err := wal.Scan(wal.Dir{FS: files, Dirname: filepath.Join(dir, dataFolder)})
 	switch {
@@ -64,16 +68,17 @@ func checkLog(files vfs.FS, dir string) (cut, err error) {
 	}
 }
 
-// logRead is how far a log can be read.
+// logRead describes the readable part of a WAL.
 type logRead struct {
-	// first and next are the sequence numbers of the first change and after the last, or 0 when there is none.
+	// first is the sequence number of the first change, and next the one after the last. Both are 0
+	// if there are no changes.
 	first, next uint64
-	// end is where the log ends, in bytes.
+	// end is the offset at which the readable part ends.
 	end int
 }
 
-// readLog reads a log as Pebble does. Why it ends is told by what is behind, and, if it is damage that Pebble finds, by
-// Pebble.
+// readLog reads a WAL as Pebble does. It ignores the error that ends it: the caller inspects the
+// bytes that follow, and Pebble reports the corruption that it detects itself.
 func readLog(log wal.LogicalLog) (read logRead) {
 	records := log.OpenForRead()
 	defer func() { _ = records.Close() }()
@@ -98,14 +103,14 @@ func readLog(log wal.LogicalLog) (read logRead) {
 	}
 }
 
-// logText is the bytes of a log.
+// rawLog is the contents of a WAL file.
 type logText struct {
 	text   []byte
 	number uint32
 }
 
-// begins tells whether a piece of this log begins at a place, whole or not. Behind the end of a log are zeros, or pieces of
-// an older one whose file it has taken over.
+// chunkStartsAt reports whether a chunk of this WAL, valid or not, starts at an offset. Past the
+// end of a WAL there are zeros, or chunks of an older WAL whose file was recycled.
 func (l logText) begins(at int) bool {
 	const numberAt, numberEnd = 7, 11
 	if at+numberEnd > len(l.text) {
@@ -115,8 +120,8 @@ func (l logText) begins(at int) bool {
 	return kind >= wholeKind && kind <= lastKind && binary.LittleEndian.Uint32(l.text[at+numberAt:]) == l.number
 }
 
-// isSyncedBehind tells whether anything behind the end says that more was synced than can be read: up to the end in bytes,
-// and to the sequence number next.
+// isSyncedBeyond reports whether any chunk after offset end shows that data was synced beyond that
+// offset, or beyond sequence number next.
 func (l logText) isSyncedBehind(end int, next uint64) bool {
 	for at := end + 1; at+logHead <= len(l.text); at++ {
 		if !l.begins(at) {
@@ -133,7 +138,7 @@ func (l logText) isSyncedBehind(end int, next uint64) bool {
 	return false
 }
 
-// body returns what the piece at a place holds, if it is whole.
+// body returns the payload of the chunk at an offset, if the chunk is valid.
 func (l logText) body(at int) ([]byte, error) {
 	end := at + logHead + int(binary.LittleEndian.Uint16(l.text[at+4:]))
 	if end > min(len(l.text), (at/logBlock+1)*logBlock) {
@@ -145,13 +150,13 @@ func (l logText) body(at int) ([]byte, error) {
 	return l.text[at+logHead : end], nil
 }
 
-// checksum is what Pebble writes beside everything.
+// checksum is Pebble's masked CRC-32C.
 func checksum(b []byte) uint32 {
 	sum := crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli))
 	return (sum>>15 | sum<<17) + 0xa282ead8
 }
 
-// readMark returns what a mark says, or 0 for anything else.
+// readSyncMarker returns the sequence number in a sync marker, or 0 if body is not one.
 func readMark(body []byte) uint64 {
 	changes := batchrepr.Read(body)
 	kind, text, _, ok, err := changes.Next()

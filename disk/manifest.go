@@ -13,22 +13,22 @@ import (
 	"github.com/cockroachdb/pebble/v2/wal"
 )
 
-// manifestState is what the readable part of Pebble's list of tables says of the logs.
+// manifestState is what the readable part of Pebble's manifest says about the WALs.
 type manifestState struct {
-	// firstLog is the number of the oldest log whose changes are not all in tables.
+	// firstLog is the number of the oldest WAL that has not been fully flushed to sstables.
 	firstLog uint64
-	// last is the highest sequence number that was given when the list was written.
+	// last is the highest sequence number assigned when the manifest was written.
 	last uint64
 }
 
-// checkManifest looks at the end of Pebble's list of tables. Pebble leaves out what it cannot read there: a crash has cut
-// it, and then what these tables hold is still in the logs. When it is not there either, the list is damaged, and its
-// last tables would be missed by nobody.
+// checkManifest inspects the end of Pebble's manifest, its list of sstables. Pebble ignores an
+// unreadable tail, assuming a torn write, in which case the data of the missing sstables is still
+// in the WALs. If it is not, the manifest is corrupt, and those sstables would be dropped silently.
 func checkManifest(files vfs.FS, dir string) error {
 	data := filepath.Join(dir, dataFolder)
 	found, _ := pebble.Peek(data, files)
 	if found == nil || !found.Exists {
-		// There is none yet, or Pebble will say what is wrong.
+		// There is no manifest yet, or Pebble will report the problem.
 		return nil
 	}
 	state, isWhole, err := readManifest(files, found.ManifestFilename)
@@ -53,7 +53,7 @@ func checkManifest(files vfs.FS, dir string) error {
 	return &Damage{Dir: dir, Err: fmt.Errorf("%s cannot be read to its end", found.ManifestFilename)}
 }
 
-// firstSequence is the number of a store's first change.
+// firstSequence is the sequence number of a store's first change.
 const firstSequence = 10
 
 func readManifest(files vfs.FS, name string) (state manifestState, isWhole bool, err error) {
@@ -81,7 +81,7 @@ func readManifest(files vfs.FS, name string) (state manifestState, isWhole bool,
 	}
 }
 
-// read takes over what the head of an entry says: numbered fields, up to the last sequence number.
+// read decodes the tagged fields at the start of a version edit, up to the last sequence number.
 func (m *manifestState) read(text []byte) {
 	number := func() uint64 {
 		n, size := binary.Uvarint(text)
@@ -90,13 +90,13 @@ func (m *manifestState) read(text []byte) {
 	}
 	for len(text) > 0 {
 		switch number() {
-		case 1: // The name of the order of keys.
+		case 1: // The comparator's name.
 			text = text[min(number(), uint64(len(text))):]
 		case 2:
 			m.firstLog = number()
-		case 3, 9, 106: // The number of the next file, of an old log, of a table that is gone.
+		case 3, 9, 106: // The next file number, the previous log number, or a removed backing table.
 			number()
-		case 105: // A table that others share, and its size.
+		case 105: // A created backing table and its size.
 			number()
 			number()
 		case 4:

@@ -11,24 +11,27 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// The values of a queue, see [Options], are much, seldom read and soon removed. So they are written once, into files of their own, which
-// merges leave alone and the system does not keep in memory.
+// The values of a queue (see [Options]) are bulky, rarely read and soon deleted. They are therefore
+// written once to separate blob files, which compactions do not rewrite and which are kept out of
+// the page cache.
 
 const (
-	// queueValueBytes is from which size on a value of the queue lies apart from its key.
+	// queueValueBytes is the size from which a queue's value goes into a blob file.
 	queueValueBytes = 1 << 10
-	// queueSuffix is how the names of the files end that have such values.
+	// queueSuffix is the extension of blob files.
 	queueSuffix = ".blob"
 )
 
-// keepApart tells Pebble of a queue.
+// separateValues configures Pebble's value separation for a queue.
 func keepApart(queue Span, o *pebble.Options) {
 	o.FormatMajorVersion = pebble.FormatValueSeparation
 	o.Experimental.ValueSeparationPolicy = func() pebble.ValueSeparationPolicy {
-		// A queue is removed from its beginning, so its files go as a whole: none has to be written again.
+		// A queue is deleted from the front, so its blob files become garbage whole and need no
+		// rewriting.
 		return pebble.ValueSeparationPolicy{Enabled: true, MinimumSize: queueValueBytes, MaxBlobReferenceDepth: math.MaxInt32, TargetGarbageRatio: 1}
 	}
-	// The first files of all keys are of the queue's, or soon merged. Each costs several syncs, and the queue is not worth compressing.
+	// Level 0 files hold the queue's data or are soon compacted. Make them large, since each costs
+	// several syncs, and do not compress them.
 	o.TargetFileSizes[0] = int64(o.MemTableSize)
 	o.Levels[0].Compression = func() *sstable.CompressionProfile { return sstable.NoCompression }
 	o.Levels[1].Compression = func() *sstable.CompressionProfile { return sstable.SnappyCompression }
@@ -49,7 +52,7 @@ func (s *Store) isQueued(key []byte) bool {
 	return bytes.Compare(key, s.queue.From) >= 0 && bytes.Compare(key, s.queue.To) < 0
 }
 
-// getQueued is Get by way of valueAt.
+// getQueued is Get for a key in the queue. It reads through valueAt, which recovers from panics.
 func (s *Store) getQueued(key []byte) ([]byte, error) {
 	view := s.View()
 	defer view.Close()
@@ -61,8 +64,8 @@ func (s *Store) getQueued(key []byte) ([]byte, error) {
 	return found, cmp.Or(err, missing)
 }
 
-// valueAt returns the value at which an iterator stands. Pebble panics where it means to report that the file of a value is
-// missing, or damaged at its end; it holds no lock then.
+// valueAt returns an iterator's current value. Pebble panics, with no lock held, if the value's
+// blob file is missing or its end is corrupt; valueAt turns that into an error.
 func valueAt(keys *pebble.Iterator) (value []byte, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -72,7 +75,7 @@ func valueAt(keys *pebble.Iterator) (value []byte, err error) {
 	return keys.ValueAndErr()
 }
 
-// queueFile is a file with values of a queue that is being written.
+// queueFile is a blob file being written. It evicts its data from the page cache.
 type queueFile struct{ vfs.File }
 
 // SyncTo implements vfs.File.

@@ -29,7 +29,7 @@ func item(i int) []byte {
 	return value
 }
 
-// enqueue also changes a key at each side of the queue, so that files are merged.
+// enqueue also changes a key on each side of the queue, to cause compactions.
 func enqueue(tb testing.TB, s *disk.Store, from, to int) {
 	tb.Helper()
 	for i := from; i < to; i++ {
@@ -54,7 +54,7 @@ func items(tb testing.TB, s *disk.Store, first int) (n int) {
 	return n
 }
 
-// filesOf returns Pebble's files with an ending, and their size together.
+// filesOf returns Pebble's files with an extension, and their total size.
 func filesOf(tb testing.TB, dir, ending string) (names []string, size int) {
 	tb.Helper()
 	names, err := filepath.Glob(filepath.Join(dir, "pebble", "*"+ending))
@@ -146,7 +146,7 @@ func TestDamageInAQueueIsFoundAndEndsNoProcess(t *testing.T) {
 		}
 		_, err = s.Get(itemKey(20))
 		require.ErrorIs(t, err, disk.ErrNotFound)
-		enqueue(t, s, 20, 60) // merges do not read the file
+		enqueue(t, s, 20, 60) // compactions do not read the file
 		require.NoError(t, s.Close())
 	}
 }

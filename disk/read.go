@@ -36,19 +36,21 @@ func (s *Store) Get(key []byte) ([]byte, error) {
 	return value, nil
 }
 
-// Scan calls do for each key from one, included, to another, excluded, in ascending order, as they are when it begins.
-// A nil from is the first key, a nil to the end. Key and value are do's until it returns; an error from it ends the scan
-// and is returned.
+// Scan calls do for each key in [from, to) in ascending order, on a snapshot. A nil bound is open.
+// The key and value are valid only during the call. An error from do stops the scan and is
+// returned.
 //
-// What is damaged is left out, and named by a *Damage at the end. The store goes on with it, but what is lost stays
-// lost, and Pebble tries to merge it again and again: it is best to begin anew with what can be read, see SetAside.
+// Scan skips corrupt ranges, and lists them in a *Damage at the end. The store remains usable, but
+// the lost data does not come back, and Pebble keeps trying to compact it. It is best to copy what
+// is readable to a new store; see SetAside.
 func (s *Store) Scan(from, to []byte, do func(key, value []byte) error) error {
 	if !s.reading.TryRLock() {
 		return ErrClosed
 	}
 	defer s.reading.RUnlock()
-	// One iterator fixes what is seen, and is never moved: the others are its clones. A snapshot would do the same, but
-	// to close one waits for the list of tables, which a disk that fails may hold for ever.
+	// This iterator pins the snapshot and is never moved; its clones do the reading. A Pebble
+	// snapshot would work too, but closing one takes the manifest lock, which a failed disk may
+	// hold forever.
 	view, err := s.db.NewIter(nil)
 	if err != nil {
 		return fmt.Errorf("scan: %w", err)
@@ -77,12 +79,13 @@ func (s *Store) Scan(from, to []byte, do func(key, value []byte) error) error {
 	}
 }
 
-// unreadableError ends a run over keys where the disk does not give back what was written.
+// unreadableError means that scanRange reached corrupt data.
 type unreadableError struct{ err error }
 
 func (e *unreadableError) Error() string { return e.err.Error() }
 
-// run calls do for the keys from next on, and leaves the first key there that do has not seen.
+// scanRange calls do for the keys from *next on, and sets *next to the first key that do has not
+// seen.
 func (s *Store) run(view *pebble.Iterator, next *[]byte, to []byte, do func(key, value []byte) error) error {
 	keys, err := clone(view, *next, to)
 	if err != nil {
@@ -109,7 +112,7 @@ func (s *Store) run(view *pebble.Iterator, next *[]byte, to []byte, do func(key,
 	return unreadable(keys.Error())
 }
 
-// unreadable returns what an error of an iterator means for a run.
+// unreadable classifies an iterator's error for scanRange.
 func unreadable(err error) error {
 	switch {
 	case err == nil:
@@ -121,8 +124,9 @@ func unreadable(err error) error {
 	}
 }
 
-// findReadable returns the first key behind an unreadable one that can be read again, or to if there is none. It takes
-// keys for numbers and halves the distance: what is lost ends with a block of a table, and Pebble does not say where.
+// findReadable returns the first readable key after bad, or to if there is none. The lost range
+// ends with an sstable block, but Pebble does not say where, so it does a binary search, treating
+// keys as numbers.
 func findReadable(view *pebble.Iterator, bad, to []byte) []byte {
 	width := max(len(bad), len(to), 64) + 1
 	number := func(key []byte) *big.Int {
@@ -132,7 +136,8 @@ func findReadable(view *pebble.Iterator, bad, to []byte) []byte {
 	if to != nil {
 		high = number(to)
 	}
-	// A distance of so many bits, or fewer, is too small for keys that are as long as the two at its ends.
+	// Stop at a distance of this many bits, which is too small to hold another key as long as those
+	// at its ends.
 	enough := 1
 	found := to
 	for new(big.Int).Sub(high, low).BitLen() > enough {
@@ -152,8 +157,8 @@ func findReadable(view *pebble.Iterator, bad, to []byte) []byte {
 	return found
 }
 
-// firstFrom returns the first key from one on, or nil if there is none. It takes an iterator of its own: one that has met
-// damage may report it again for keys behind all tables.
+// firstFrom returns the first key at or after from, or nil. It uses a new iterator, because one
+// that has hit corruption may report it again for keys beyond all sstables.
 func firstFrom(view *pebble.Iterator, from, to []byte) (key []byte, err error) {
 	keys, err := clone(view, from, to)
 	if err != nil {
@@ -170,10 +175,11 @@ func clone(view *pebble.Iterator, from, to []byte) (*pebble.Iterator, error) {
 	return view.Clone(pebble.CloneOptions{IterOptions: &pebble.IterOptions{LowerBound: from, UpperBound: to}})
 }
 
-// after returns the key that follows directly.
+// after returns the immediate successor of key.
 func after(key []byte) []byte { return append(slices.Clip(key), 0) }
 
-// isPassing tells whether the process, not the disk, is why something could not be read.
+// isTransient reports whether a read failed for lack of process resources rather than because of
+// the disk.
 func isPassing(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
 }

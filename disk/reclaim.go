@@ -24,18 +24,19 @@ import (
 //  3. It compacts the regions that are worth it, one at a time, so that little free space is needed.
 
 const (
-	// reclaimInterval is the time between looks at the store.
+	// reclaimInterval is the time between checks of the store.
 	reclaimInterval = 5 * time.Second
-	// maxPostponed is for how many looks the reclaimer waits for a busy store to become quiet.
+	// maxPostponed is how many checks the reclaimer waits for a busy store to become quiet.
 	maxPostponed = 8
-	// quietBytes is how much a quiet store commits between two looks at most.
+	// quietBytes is the most that a quiet store commits between two checks.
 	quietBytes = 1 << 20
 	// maxDeletions bounds the deleted keys and ranges that are remembered. Pebble's statistics cover
 	// the others, but assume that each deleted value has the average size.
 	maxDeletions = 1024
 	// minDeletionBytes is the size from which a deletion counts: estimates include whole blocks.
 	minDeletionBytes = 32 << 10
-	// A region is compacted when it has minGarbageBytes, and one part in garbageShare is garbage.
+	// A region is compacted once its garbage reaches both minGarbageBytes and 1/garbageShare of its
+	// size.
 	minGarbageBytes = 256 << 10
 	garbageShare    = 8
 )
@@ -57,8 +58,9 @@ type reclaimer struct {
 	bufferBytes uint64
 	report      func(Notice)
 
-	// These belong to run. lastBytes is pending.bytes at the last look, and numRechecks for how many
-	// more looks the statistics are read: Pebble computes those of a new table in the background.
+	// These belong to run. lastBytes is pending.bytes at the last check. numRechecks is for how
+	// many more checks the statistics are read, since Pebble computes those of a new table in the
+	// background.
 	lastBytes, numPostponed, numRechecks int
 
 	mu      sync.Mutex // guards pending
@@ -94,7 +96,7 @@ func (r *reclaimer) add(a activity) {
 	r.pending.deletions = append(r.pending.deletions, a.deletions...)
 }
 
-// run looks at the store until ctx ends. It is lost, like any writer, when the disk fails.
+// run checks the store until ctx is done. Like any writer, it blocks forever if the disk fails.
 func (r *reclaimer) run(ctx context.Context, interval time.Duration) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
@@ -105,7 +107,7 @@ func (r *reclaimer) run(ctx context.Context, interval time.Duration) {
 			return
 		case <-tick.C:
 		}
-		// Damage is reported where Pebble meets it.
+		// Corruption is reported by the event listener.
 		if err := r.look(ctx); err != nil && ctx.Err() == nil && !pebble.IsCorruptionError(err) {
 			r.report(Notice{Text: backgroundFailed, Err: err})
 		}
@@ -147,13 +149,13 @@ func (r *reclaimer) take() (a activity, isQuiet bool) {
 	}
 	a = r.pending
 	r.pending.deletions, r.numPostponed = nil, 0
-	if a.isLarge() { // else it adds up
+	if a.isLarge() { // small activity keeps accumulating
 		r.pending, r.lastBytes = activity{}, 0
 	}
 	return a, isQuiet
 }
 
-// isWorthAFlush spares a store with a trickle of small deletions a new table at every look.
+// isWorthAFlush keeps a trickle of small deletions from creating a new table at every check.
 func (r *reclaimer) isWorthAFlush(a activity) bool {
 	return a.isLarge() || slices.ContainsFunc(a.deletions, func(s Span) bool { return r.size(s) >= minDeletionBytes })
 }

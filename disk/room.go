@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	// roomInterval and roomBytes are how long, and for how many bytes of batches, a look at the free space counts;
-	// for fewer bytes with a small reserve.
+	// The free space is measured again after spaceCheckInterval, or after spaceCheckBytes of
+	// batches, or fewer if the reserve is small.
 	roomInterval = 250 * time.Millisecond
 	roomBytes    = 16 << 20
 )
 
-// room watches how much of the disk is free.
+// spaceMonitor tracks the disk's free space and enforces the reserve.
 type room struct {
 	files   vfs.FS
 	dir     string
@@ -32,7 +32,8 @@ type room struct {
 	overdrawn uint64
 }
 
-// take asks for room for some bytes. With none it asks whether the reserve is free.
+// take returns ErrFull unless size bytes may be written. With size 0 it only checks that the
+// reserve is free.
 func (r *room) take(size int) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -48,7 +49,7 @@ func (r *room) take(size int) error {
 	return nil
 }
 
-// free returns the free bytes, a moment ago.
+// free returns a recent measurement of the free bytes.
 func (r *room) free() uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()

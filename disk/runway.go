@@ -3,20 +3,22 @@ package disk
 import "github.com/cockroachdb/pebble/v2/vfs"
 
 const (
-	// logSuffix is how the names of Pebble's logs end.
+	// logSuffix is the extension of Pebble's WAL files.
 	logSuffix = ".log"
-	// runwayBytes is how many zeros are put behind the end of a log at a time.
+	// preallocBytes is how many zeros are appended to a WAL at a time.
 	runwayBytes = 128 << 10
-	// smallSync is up to how many bytes a sync is worth them: they are written twice.
+	// smallSync is the largest sync for which that pays off, since those bytes are written twice.
 	smallSync = runwayBytes / 8
 )
 
-// runway is a new log with zeros behind its end. The sync of a file that has grown also writes its length, which takes half as long
-// again; so it grows seldom. To its readers it is like a log that has taken over the file of an older one.
+// preallocatedWAL is a new WAL file that is padded with zeros ahead of the writes. Syncing a file
+// that has grown also writes its length, which takes 50% longer, so the file grows in large steps.
+// To a reader it looks like a recycled WAL file.
 type runway struct {
 	vfs.File
 
-	// The log ends at end, did so at synced when it was last synced, and the file has length bytes if that is more.
+	// end is the end of the data, synced its value at the last sync, and length the padded file
+	// size.
 	end, synced, length int64
 }
 

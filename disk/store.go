@@ -1,10 +1,3 @@
-// Package disk keeps bytes that outlive the process: one ordered map of keys to values in a directory, written in
-// batches that are there as a whole or not at all. It is the one place that knows Pebble, and knows nothing of what the
-// bytes mean.
-//
-// After a crash there is a prefix of all commits, with at least everything up to the last one that was synced. Whatever
-// the disk does, no call ends the process, returns a wrong value, or says that something is written which is not.
-// The space of deleted keys is returned to the file system in the background, also while nothing is written.
 package disk
 
 import (
@@ -23,13 +16,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// DefaultReserve is how much of the disk stays free, see [Options].
+// DefaultReserve is the default of Options.ReserveBytes.
 const DefaultReserve = 256 << 20
 
 const (
 	// memtableBytes is the default of BufferBytes. Pebble takes two memtables from its cache.
 	memtableBytes = 4 << 20
-	// closePatience is how long Close waits for the disk, and for reads that are under way.
+	// closeTimeout is how long Close waits for the disk and for reads in progress.
 	closePatience = 10 * time.Second
 	// dataFolder is where Pebble's files are, below the store's directory.
 	dataFolder = "pebble"
@@ -37,33 +30,35 @@ const (
 	backgroundFailed = "disk work in the background failed"
 )
 
-// Options say how a store behaves. The zero value is what a node uses.
+// Options configure a store. The zero value is what a node uses.
 type Options struct {
-	// Report is told what an operator may want to know. It is called with locks held: it must return soon, and not
-	// call the store.
+	// Report receives notices for the operator. It is called with locks held, so it must return
+	// quickly and must not call the store.
 	Report func(Notice)
-	// ReserveBytes is how much of the disk stays free: below it commits are refused. Default 256 MiB. With less than
-	// what the store needs to tidy up, some 50 MiB, it may fail instead of refusing.
+	// ReserveBytes is the free space below which commits are refused. Default 256 MiB. If it is
+	// less than compactions need, about 50 MiB, the store may fail instead of refusing.
 	ReserveBytes uint64
-	// GraceBytes is how much is still committed after the disk has reached the reserve. That goes into
-	// the log, whose space is allocated in advance, so it should be far less than BufferBytes. Default none.
+	// GraceBytes is how much may still be committed once the reserve is reached. It goes into the
+	// WAL's preallocated space, so it should be far less than BufferBytes. Default none.
 	GraceBytes uint64
-	// CacheBytes is the memory for blocks that were read. Default none, which suits data that is read once, at the start.
+	// CacheBytes is the size of the block cache. Default none, which suits data that is read only
+	// at startup.
 	CacheBytes int64
-	// BufferBytes is how much is written before it is sorted into a file; twice that is held in memory. Default 4 MiB.
-	// With more, files are merged less often, and a start after a crash reads more.
+	// BufferBytes is the size of a memtable, of which two are held in memory. Default 4 MiB. A
+	// larger one means fewer compactions, and more to replay after a crash.
 	BufferBytes int64
-	// Queue are keys that are written in order, seldom read, and removed in the same order, as those of a log. Their
-	// values are not copied again when others are merged. It takes both ends, and format 2. Default none.
+	// Queue is a key range that is written in order, rarely read, and deleted in the same order,
+	// like a log. Compactions do not rewrite its values. It needs both bounds, and raises the store
+	// to format 2. Default none.
 	Queue Span
 
-	// These are for tests: another file system, closePatience and reclaimInterval.
+	// These are for tests: another file system, closeTimeout and reclaimInterval.
 	files           vfs.FS
 	patience        time.Duration
 	reclaimInterval time.Duration
 }
 
-// format is the earliest in which a store can have these options.
+// format returns the lowest format that supports these options.
 func (o Options) format() int {
 	if o.Queue.To == nil {
 		return firstFormat
@@ -71,11 +66,11 @@ func (o Options) format() int {
 	return queueFormat
 }
 
-// Notice is something that happened on the disk and that no call returned.
+// Notice is an event on the disk that no call returned as an error.
 type Notice struct {
-	// Text says what, and is the same whenever it happens.
+	// Text is a constant description of the kind of event.
 	Text string
-	// Err has the details: a *Damage when it is that.
+	// Err has the details. It is a *Damage for corruption.
 	Err error
 }
 
@@ -90,15 +85,15 @@ type Store struct {
 
 	reclaimer      *reclaimer
 	stopReclaiming context.CancelFunc
-	// patience is how long Close waits for the disk.
+	// timeout is how long Close waits for the disk.
 	patience time.Duration
 
 	commits chan *commit
 	syncs   chan *commit
-	// working are the goroutines that commit; they end once closing is closed.
+	// working tracks the background goroutines, which stop once closing is closed.
 	working sync.WaitGroup
 
-	// reading is held, shared, while somebody reads; Close takes it for good. closing is closed before that.
+	// reading is read-locked during each read. Close locks it permanently, after closing closing.
 	reading   sync.RWMutex
 	closeOnce sync.Once
 	closing   chan struct{}
@@ -107,8 +102,8 @@ type Store struct {
 	views sync.Map
 }
 
-// Open opens the store in a directory, and creates both where they are missing. Its errors are ErrInUse, ErrForeign,
-// ErrLater and ErrFull, *Damage when what is there cannot be read, and those of the file system.
+// Open opens the store in a directory, creating both if necessary. Errors: ErrInUse, ErrForeign,
+// ErrLater, ErrFull, a *Damage if the existing store is unreadable, and file system errors.
 func Open(dir string, o Options) (*Store, error) {
 	if o.files == nil {
 		o.files = vfs.Default
@@ -150,7 +145,8 @@ func (s *Store) startReclaiming(o Options) {
 	s.working.Go(func() { s.reclaimer.run(ctx, cmp.Or(o.reclaimInterval, reclaimInterval)) })
 }
 
-// open opens the database, in a goroutine that is lost when the disk fails meanwhile.
+// open opens the database on a separate goroutine, which blocks forever if the disk fails
+// meanwhile.
 func (s *Store) open(o Options) (*pebble.DB, error) {
 	cut, err := checkLog(s.gate.FS, s.dir)
 	if err = errors.Join(err, checkManifest(s.gate.FS, s.dir)); err != nil {
@@ -185,8 +181,8 @@ func (s *Store) open(o Options) (*pebble.DB, error) {
 	}
 }
 
-// openData opens Pebble's database, and a new one twice: it begins in an early format, and so would its first log, which
-// could not be checked.
+// openData opens Pebble's database. It opens a new one twice, because Pebble starts in an old
+// format, and checkLog could not check a first WAL in that format.
 func openData(dir string, o *pebble.Options) (*pebble.DB, error) {
 	found, err := pebble.Peek(dir, o.FS)
 	if err != nil || !found.Exists {
@@ -201,23 +197,25 @@ func openData(dir string, o *pebble.Options) (*pebble.DB, error) {
 	return pebble.Open(dir, o)
 }
 
-// options are Pebble's.
+// options returns Pebble's options.
 func (s *Store) options(given Options) *pebble.Options {
 	var told sync.Map
 	report, buffer := throttled(given.Report), cmp.Or(given.BufferBytes, memtableBytes)
 	o := &pebble.Options{
 		FS: s.gate,
-		// Pebble moves files to a later format by itself and never back. A release that pins another one here writes
-		// another number into the store's marker, so that earlier releases say what is wrong.
+		// Pebble upgrades files to this format automatically and irreversibly. A release that
+		// changes it must also raise the store's format marker, so that older releases give a clear
+		// error.
 		FormatMajorVersion: pebble.FormatWALSyncChunks,
 		CacheSize:          2*buffer + given.CacheBytes,
 		MemTableSize:       uint64(buffer),
-		// Commits never wait for tables to be merged: where one is damaged that would be for ever.
+		// Never stall commits for compactions: with a corrupt sstable, they would wait forever.
 		L0StopWritesThreshold: math.MaxInt32,
 		Logger:                logger{report: report, fail: s.gate.close},
 		EventListener: &pebble.EventListener{
 			BackgroundError: func(err error) {
-				// Damage is told once, below; Pebble meets it each time that it tries to merge the table.
+				// Corruption is reported once, below. Pebble hits it at every attempt to compact
+				// the table.
 				if !pebble.IsCorruptionError(err) {
 					report(Notice{Text: backgroundFailed, Err: err})
 				}
@@ -231,7 +229,7 @@ func (s *Store) options(given Options) *pebble.Options {
 			},
 		},
 	}
-	// No compactions because of reads: reads must not wait for the disk to write.
+	// Disable read-triggered compactions: reads must not wait for disk writes.
 	o.Experimental.ReadSamplingMultiplier = -1
 	if given.format() == queueFormat {
 		keepApart(given.Queue, o)
@@ -239,7 +237,7 @@ func (s *Store) options(given Options) *pebble.Options {
 	return o
 }
 
-// explain says what an error of opening means for whoever started the node.
+// explain turns an error from opening into one that an operator can act on.
 func explain(dir string, err error) error {
 	var damage *Damage
 	switch {
@@ -254,9 +252,9 @@ func explain(dir string, err error) error {
 	}
 }
 
-// Close ends the store. Reads that are under way end early, with ErrClosed. It returns after ten seconds at most; if
-// the disk has not answered by then, or had failed before, the store's memory is not given back, some 20 MiB. What was
-// committed without sync is on the disk if Close returns nil.
+// Close closes the store. Reads in progress fail with ErrClosed. It waits up to ten seconds for the
+// disk. If the disk does not respond, or had already failed, the store's memory of about 20 MiB is
+// leaked. If Close returns nil, all commits are durable.
 func (s *Store) Close() error {
 	s.closeOnce.Do(func() {
 		close(s.closing)
@@ -289,15 +287,16 @@ func (s *Store) close() error {
 	}
 }
 
-// Stats is how a store is doing.
+// Stats describes the state of a store.
 type Stats struct {
-	// Bytes is what the store takes on the disk, and FreeBytes what is left there for everybody.
+	// Bytes is the store's size on disk, and FreeBytes the free space of its file system.
 	Bytes, FreeBytes uint64
-	// Refusal is why commits are refused now: ErrFull, ErrFailed or ErrClosed, with the cause. It is nil while they are not.
+	// Refusal is why commits are currently refused: ErrFull, ErrFailed or ErrClosed, with the
+	// cause. It is nil if they are accepted.
 	Refusal error
 }
 
-// Stats looks at the disk.
+// Stats measures the store and its file system.
 func (s *Store) Stats() Stats {
 	stats := Stats{Refusal: s.admit(0)}
 	files := s.gate.FS
@@ -315,11 +314,11 @@ func (s *Store) Stats() Stats {
 	return stats
 }
 
-// FreeBytes returns how much space the disk had left a moment ago, or math.MaxUint64 if the system
-// does not say. Unlike Stats it is cheap enough to call for every write.
+// FreeBytes returns a recent measurement of the free space, or math.MaxUint64 if the system does
+// not report it. Unlike Stats it is cheap enough to call for every write.
 func (s *Store) FreeBytes() uint64 { return s.room.free() }
 
-// release lets others open the directory, once nothing of this store can be written any more.
+// release unlocks the directory, once this store can no longer write to it.
 func (s *Store) release() error {
 	s.gate.close(ErrClosed)
 	released := make(chan error, 1)
@@ -335,7 +334,7 @@ func (s *Store) release() error {
 	}
 }
 
-// failure is what callers get once the gate is shut.
+// failure returns the error for callers once the file system has stopped.
 func (s *Store) failure() error {
 	if errors.Is(s.gate.err, ErrClosed) {
 		return ErrClosed
@@ -343,7 +342,7 @@ func (s *Store) failure() error {
 	return fmt.Errorf("%w, and must be opened again: %w", ErrFailed, s.gate.err)
 }
 
-// logger is what Pebble tells. Its default one ends the process when something fatal happens.
+// logger is Pebble's logger. The default one exits the process on a fatal error.
 type logger struct {
 	report func(Notice)
 	fail   func(error)
@@ -355,5 +354,6 @@ func (l logger) Errorf(format string, args ...any) {
 	l.report(Notice{Text: "store reports an error", Err: fmt.Errorf(format, args...)})
 }
 
-// Fatalf returns, and Pebble goes on. It can do no harm: nothing that it does from now on reaches the disk.
+// Fatalf stops the file system and returns. Pebble continues, but nothing that it does reaches the
+// disk any more.
 func (l logger) Fatalf(format string, args ...any) { l.fail(fmt.Errorf(format, args...)) }

@@ -3,7 +3,8 @@ package disk_test
 import "time"
 
 const (
-	// patience is how long a test waits for what must happen, and tick how often it looks.
+	// waitTimeout is how long a test waits for something that must happen, and tick how often it
+	// checks.
 	patience = 10 * time.Second
 	tick     = time.Millisecond
 )

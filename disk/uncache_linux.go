@@ -5,7 +5,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// uncache lets the system forget what it has written of the first bytes of a file; 0 means all.
+// uncache evicts the first length bytes of a file from the page cache, or all of it for 0.
 func uncache(f vfs.File, length int64) {
 	if fd := f.Fd(); fd != vfs.InvalidFd {
 		_ = unix.Fadvise(int(fd), 0, length, unix.FADV_DONTNEED) // only advice

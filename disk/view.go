@@ -9,24 +9,25 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// View is a store as it was at one moment. It keeps the files and memory of that moment until it or
-// the store is closed. It is safe for concurrent use.
+// View is a snapshot of a store. It pins the files and memory that it needs until it or the store
+// is closed. It is safe for concurrent use.
 type View struct {
 	store *Store
 
 	mu sync.Mutex // guards what follows
-	// keys is never moved, as in Scan; nil when the view is closed.
+	// keys pins the snapshot and is never moved, as in Scan. It is nil once the view is closed.
 	keys *pebble.Iterator
-	// spare is the iterator of the last Get, or nil. It has the blocks that a Get of a nearby key needs.
+	// spare is the iterator of the last Get, or nil. It has the blocks loaded that a Get of a
+	// nearby key needs.
 	spare *pebble.Iterator
 }
 
-// View returns the store as it is now. Of a closed store it returns a closed view.
+// View returns a snapshot of the store. If the store is closed, so is the view.
 func (s *Store) View() *View {
 	v := &View{store: s}
 	if s.reading.TryRLock() {
 		defer s.reading.RUnlock()
-		v.keys, _ = s.db.NewIter(nil) // only options can be refused
+		v.keys, _ = s.db.NewIter(nil) // fails only for invalid options
 		s.views.Store(v, nil)
 	}
 	return v
@@ -42,7 +43,7 @@ func (v *View) Get(key []byte) (value []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	isFound := keys.SeekPrefixGE(key) // the whole key is its prefix, so no other is looked at
+	isFound := keys.SeekPrefixGE(key) // the prefix is the whole key, so no other key matches
 	if isFound {
 		value, err = valueAt(keys)
 		value = bytes.Clone(value)
@@ -57,8 +58,8 @@ func (v *View) Get(key []byte) (value []byte, err error) {
 	return value, nil
 }
 
-// Walk visits the keys from one, included, to another, excluded, until visit returns false. Key and value
-// are visit's until it returns. Unlike Scan it leaves nothing out: it ends at the first damage.
+// Walk visits the keys in [from, to) until visit returns false. The key and value are valid only
+// during the call. Unlike Scan, it stops at the first corruption.
 func (v *View) Walk(from, to []byte, backwards bool, visit func(key, value []byte) bool) error {
 	if !v.store.reading.TryRLock() {
 		return ErrClosed
@@ -85,7 +86,7 @@ func (v *View) Walk(from, to []byte, backwards bool, visit func(key, value []byt
 	return v.explain(cmp.Or(err, keys.Error()), from, to)
 }
 
-// explain says what an iterator's error between two keys means.
+// explain classifies an iterator's error for a key range.
 func (v *View) explain(err error, from, to []byte) error {
 	switch {
 	case err == nil:
@@ -97,9 +98,9 @@ func (v *View) explain(err error, from, to []byte) error {
 	}
 }
 
-// Close ends the view. Later walks return ErrClosed.
+// Close releases the view. Later reads return ErrClosed.
 func (v *View) Close() {
-	if v.store.reading.TryRLock() { // else the store closes it
+	if v.store.reading.TryRLock() { // otherwise the store is closing, and releases it
 		defer v.store.reading.RUnlock()
 		v.release()
 	}
