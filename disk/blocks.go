@@ -25,7 +25,7 @@ const (
 )
 
 // Open opens a file for reading.
-func (g *gate) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
+func (g *failStopFS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
 	f, err := g.FS.Open(name, o...)
 	if err != nil || !strings.HasSuffix(name, tableSuffix) && !strings.HasSuffix(name, queueSuffix) {
 		return f, err

@@ -20,10 +20,10 @@ const keptBatch = 16 << 20
 // is an empty batch. Keys and values are copied. It holds almost 4 GiB; committing more fails with
 // ErrTooLarge.
 type Batch struct {
-	changes pebble.Batch
-	lent    *pebble.Batch // used instead of changes during Build
-	isOver  bool          // the size limit was exceeded
-	holds   int           // overrides maxBatch in tests
+	changes  pebble.Batch
+	external *pebble.Batch // used instead of changes during Build
+	tooLarge bool          // the size limit was exceeded
+	limit    int           // overrides maxBatch in tests
 
 	numDeletions int
 }
@@ -31,7 +31,7 @@ type Batch struct {
 // maxBatch is Pebble's limit, less some room for the header of the last change.
 const maxBatch = math.MaxInt & (4<<30 - 1<<10)
 
-func (b *Batch) all() *pebble.Batch { return cmp.Or(b.lent, &b.changes) }
+func (b *Batch) all() *pebble.Batch { return cmp.Or(b.external, &b.changes) }
 
 // hasRoom reports whether parts fit, and marks the batch as too large if not.
 func (b *Batch) hasRoom(parts ...[]byte) bool {
@@ -39,8 +39,8 @@ func (b *Batch) hasRoom(parts ...[]byte) bool {
 	for _, part := range parts {
 		size += len(part)
 	}
-	b.isOver = b.isOver || size > cmp.Or(b.holds, maxBatch)
-	return !b.isOver
+	b.tooLarge = b.tooLarge || size > cmp.Or(b.limit, maxBatch)
+	return !b.tooLarge
 }
 
 // Set sets a key's value.
@@ -51,10 +51,10 @@ func (b *Batch) Set(key, value []byte) {
 // SetJoined is Set for a value in two parts.
 func (b *Batch) SetJoined(key, head, tail []byte) {
 	if b.hasRoom(key, head, tail) {
-		room := b.all().SetDeferred(len(key), len(head)+len(tail))
-		copy(room.Key, key)
-		copy(room.Value[copy(room.Value, head):], tail)
-		_ = room.Finish()
+		op := b.all().SetDeferred(len(key), len(head)+len(tail))
+		copy(op.Key, key)
+		copy(op.Value[copy(op.Value, head):], tail)
+		_ = op.Finish()
 	}
 }
 
@@ -83,7 +83,7 @@ func (b *Batch) Size() int { return b.all().Len() }
 // Reset empties the batch, and keeps its memory for the next changes.
 func (b *Batch) Reset() {
 	b.all().Reset()
-	b.isOver, b.numDeletions = false, 0
+	b.tooLarge, b.numDeletions = false, 0
 }
 
 // commit is a batch queued for writing.
@@ -116,18 +116,18 @@ func (s *Store) Commit(b *Batch, sync bool) error {
 // Build is like Commit, but avoids the copy: fill adds about size bytes of changes to a batch,
 // which it must not retain. If fill returns an error, nothing is written.
 func (s *Store) Build(size int, sync bool, fill func(*Batch) error) error {
-	b := Batch{lent: s.db.NewBatchWithSize(min(size, maxBatch), pebble.WithMaxRetainedSizeBytes(keptBatch))}
+	b := Batch{external: s.db.NewBatchWithSize(min(size, maxBatch), pebble.WithMaxRetainedSizeBytes(keptBatch))}
 	if err := fill(&b); err != nil {
 		return err
 	}
 	if err := s.check(&b); err != nil {
 		return err
 	}
-	return s.submit(b.lent, b.numDeletions, sync)
+	return s.submit(b.external, b.numDeletions, sync)
 }
 
 func (s *Store) check(b *Batch) error {
-	if b.isOver {
+	if b.tooLarge {
 		return ErrTooLarge
 	}
 	return s.admit(b.Size())
@@ -137,7 +137,7 @@ func (s *Store) submit(changes *pebble.Batch, numDeletions int, sync bool) error
 	c := &commit{changes: changes, sync: sync, done: make(chan error, 1), numDeletions: numDeletions}
 	select {
 	case s.commits <- c:
-	case <-s.gate.shut:
+	case <-s.files.stopped:
 		return s.failure()
 	case <-s.closing:
 		return ErrClosed
@@ -145,7 +145,7 @@ func (s *Store) submit(changes *pebble.Batch, numDeletions int, sync bool) error
 	select {
 	case err := <-c.done:
 		return err
-	case <-s.gate.shut:
+	case <-s.files.stopped:
 	}
 	select {
 	case err := <-c.done:
@@ -160,10 +160,10 @@ func (s *Store) admit(size int) error {
 	select {
 	case <-s.closing:
 		return ErrClosed
-	case <-s.gate.shut:
+	case <-s.files.stopped:
 		return s.failure()
 	default:
-		return s.room.take(size)
+		return s.space.take(size)
 	}
 }
 
@@ -198,21 +198,21 @@ func (s *Store) sync() {
 		for range len(s.syncs) {
 			waiting = append(waiting, <-s.syncs)
 		}
-		synced, err = s.mark(synced, pebble.Sync)
+		synced, err = s.writeSyncMarker(synced, pebble.Sync)
 		for _, c := range waiting {
 			c.done <- err
 		}
 	}
-	if synced, err = s.mark(synced, pebble.Sync); err == nil {
-		_, _ = s.mark(synced, pebble.NoSync)
+	if synced, err = s.writeSyncMarker(synced, pebble.Sync); err == nil {
+		_, _ = s.writeSyncMarker(synced, pebble.NoSync)
 	}
 }
 
 // writeSyncMarker writes a marker for sequence number synced to the WAL (see syncMarker). It
 // returns the sequence number that the WAL had reached.
-func (s *Store) mark(synced uint64, o *pebble.WriteOptions) (written uint64, err error) {
+func (s *Store) writeSyncMarker(synced uint64, o *pebble.WriteOptions) (written uint64, err error) {
 	b := s.db.NewBatch()
-	if err := errors.Join(b.LogData(markOf(synced), nil), s.write(b, o)); err != nil {
+	if err := errors.Join(b.LogData(syncMarker(synced), nil), s.write(b, o)); err != nil {
 		return synced, err
 	}
 	written = uint64(b.SeqNum())
@@ -225,7 +225,7 @@ func (s *Store) write(b *pebble.Batch, o *pebble.WriteOptions) error {
 	if err := s.db.Apply(b, o); err != nil {
 		return fmt.Errorf("commit: %w", err)
 	}
-	if s.gate.isShut() {
+	if s.files.isStopped() {
 		return s.failure()
 	}
 	return nil

@@ -108,7 +108,7 @@ func TestPowerLossKeepsAPrefixOfAllCommits(t *testing.T) {
 	files := vfs.NewCrashableMem()
 	next := 0
 	for range 40 {
-		s, err := disk.OpenOn(files, dir, disk.Options{}, patience)
+		s, err := disk.OpenOn(files, dir, disk.Options{}, waitTimeout)
 		require.NoError(t, err)
 		found := 0
 		require.NoError(t, s.Scan(nil, nil, func(key, value []byte) error {

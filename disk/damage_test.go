@@ -60,7 +60,7 @@ func flip(tb testing.TB, name string, at int64) {
 }
 
 // sampleOffsets returns offsets throughout a file, denser near boundaries.
-func places(size int64) []int64 {
+func sampleOffsets(size int64) []int64 {
 	if size < 4096 {
 		return slices.DeleteFunc([]int64{0, size / 3, size * 2 / 3, size - 1}, func(int64) bool { return size == 0 })
 	}
@@ -99,7 +99,7 @@ func TestEveryFlippedBitIsFoundOrDoesNoHarm(t *testing.T) {
 	for _, name := range append(files, filepath.Join(dir, "FORMAT")) {
 		info, err := os.Stat(name)
 		require.NoError(t, err)
-		for _, at := range places(info.Size()) {
+		for _, at := range sampleOffsets(info.Size()) {
 			damaged := copyOf(t, dir)
 			relative, err := filepath.Rel(dir, name)
 			require.NoError(t, err)
@@ -183,7 +183,7 @@ func TestDamageBeforeTheLastSyncIsFoundAfterAKill(t *testing.T) {
 	}
 }
 
-func TestCommitsGoOnBesideDamage(t *testing.T) {
+func TestCommitsContinueDespiteDamage(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	s := open(t, dir)
@@ -209,7 +209,7 @@ func TestCommitsGoOnBesideDamage(t *testing.T) {
 }
 
 // Pebble would look for the flipped bit for minutes.
-func TestDamageInALargeValueHoldsNobodyUp(t *testing.T) {
+func TestDamageInALargeValueIsFoundQuickly(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	s := open(t, dir)

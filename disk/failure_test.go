@@ -119,7 +119,7 @@ func TestCloseDoesNotWaitForADiskThatHangs(t *testing.T) {
 	require.Eventually(t, func() bool {
 		s, err = openFaulty(files, dir)
 		return err == nil
-	}, patience, tick)
+	}, waitTimeout, tick)
 	require.NoError(t, s.Close())
 }
 
@@ -133,7 +133,7 @@ func TestFullDiskRefusesCommitsUntilThereIsRoom(t *testing.T) {
 	files.free.Store(255 << 20)
 	var b disk.Batch
 	b.Set([]byte("a"), []byte("2"))
-	require.Eventually(t, func() bool { return errors.Is(s.Commit(&b, false), disk.ErrFull) }, patience, tick)
+	require.Eventually(t, func() bool { return errors.Is(s.Commit(&b, false), disk.ErrFull) }, waitTimeout, tick)
 	require.ErrorIs(t, s.Commit(large(0), true), disk.ErrFull)
 	require.ErrorIs(t, s.Stats().Refusal, disk.ErrFull)
 	require.Equal(t, uint64(255<<20), s.Stats().FreeBytes)
@@ -141,12 +141,12 @@ func TestFullDiskRefusesCommitsUntilThereIsRoom(t *testing.T) {
 	require.ErrorIs(t, err, disk.ErrNotFound)
 
 	files.free.Store(256 << 20)
-	require.Eventually(t, func() bool { return s.Commit(&b, true) == nil }, patience, tick)
+	require.Eventually(t, func() bool { return s.Commit(&b, true) == nil }, waitTimeout, tick)
 	require.Equal(t, []string{"a=2"}, content(t, s, nil, nil))
 	require.NoError(t, s.Stats().Refusal)
 }
 
-func TestRoomIsLookedForBeforeManyBytesAreWritten(t *testing.T) {
+func TestFreeSpaceIsCheckedBeforeLargeWrites(t *testing.T) {
 	t.Parallel()
 	files := newFaultyFS()
 	s, err := openFaulty(files, t.TempDir())
@@ -197,7 +197,7 @@ func TestFullDiskTakesSmallCommitsUntilItsGraceIsUsedUp(t *testing.T) {
 	t.Parallel()
 	files := newFaultyFS()
 	files.free.Store(0)
-	s, err := disk.OpenOn(files, t.TempDir(), disk.Options{GraceBytes: 100 << 10}, patience)
+	s, err := disk.OpenOn(files, t.TempDir(), disk.Options{GraceBytes: 100 << 10}, waitTimeout)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, s.Close()) }()
 	require.Zero(t, s.FreeBytes())

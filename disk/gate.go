@@ -18,30 +18,32 @@ import (
 // Writes to a stopped failStopFS block forever. Returning an error would be worse: if Pebble cannot
 // rotate its WAL, it panics without holding a lock that a deferred call then releases, which kills
 // the process. So the database on a stopped failStopFS is abandoned and never closed.
-type gate struct {
+type failStopFS struct {
 	vfs.FS
 
 	// writing is read-locked by each write in progress.
 	writing sync.RWMutex
 	once    sync.Once
 	// stopped is closed once err is set.
-	shut chan struct{}
-	err  error
+	stopped chan struct{}
+	err     error
 }
 
-func newGate(files vfs.FS) *gate { return &gate{FS: files, shut: make(chan struct{})} }
+func newFailStopFS(files vfs.FS) *failStopFS {
+	return &failStopFS{FS: files, stopped: make(chan struct{})}
+}
 
 // stop blocks all further writes. Only the first reason is kept.
-func (g *gate) close(reason error) {
+func (g *failStopFS) stop(reason error) {
 	g.once.Do(func() {
 		g.err = reason
-		close(g.shut)
+		close(g.stopped)
 	})
 }
 
-func (g *gate) isShut() bool {
+func (g *failStopFS) isStopped() bool {
 	select {
-	case <-g.shut:
+	case <-g.stopped:
 		return true
 	default:
 		return false
@@ -49,15 +51,15 @@ func (g *gate) isShut() bool {
 }
 
 // drain waits for the writes in progress.
-func (g *gate) settle() {
+func (g *failStopFS) drain() {
 	g.writing.Lock()
 	g.writing.Unlock() //nolint:staticcheck // The critical section is empty: acquiring the lock is the wait.
 }
 
 // pass runs change and returns its error. It blocks forever if the file system is stopped.
-func (g *gate) pass(change func() error) error {
+func (g *failStopFS) pass(change func() error) error {
 	g.writing.RLock()
-	if g.isShut() {
+	if g.isStopped() {
 		g.writing.RUnlock()
 		select {}
 	}
@@ -66,20 +68,20 @@ func (g *gate) pass(change func() error) error {
 }
 
 // write is like pass, but an error stops the file system and blocks forever.
-func (g *gate) write(change func() error) {
+func (g *failStopFS) write(change func() error) {
 	if err := g.pass(change); err != nil {
-		g.close(err)
+		g.stop(err)
 		select {}
 	}
 }
 
 // Create, OpenReadWrite and ReuseForWrite open a file for writing.
-func (g *gate) Create(name string, use vfs.DiskWriteCategory) (vfs.File, error) {
+func (g *failStopFS) Create(name string, use vfs.DiskWriteCategory) (vfs.File, error) {
 	return g.open(func() (vfs.File, error) {
 		f, err := g.FS.Create(name, use)
 		switch filepath.Ext(name) {
 		case logSuffix:
-			f = &runway{File: f}
+			f = &preallocatedWAL{File: f}
 		case queueSuffix:
 			f = queueFile{f}
 		}
@@ -98,103 +100,103 @@ func mustBeNamedFirst(name string) bool {
 	return strings.HasPrefix(name, "MANIFEST-") || strings.HasPrefix(name, "marker.")
 }
 
-func (g *gate) OpenReadWrite(name string, use vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
+func (g *failStopFS) OpenReadWrite(name string, use vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
 	return g.open(func() (vfs.File, error) { return g.FS.OpenReadWrite(name, use, o...) })
 }
 
-func (g *gate) ReuseForWrite(old, name string, use vfs.DiskWriteCategory) (vfs.File, error) {
+func (g *failStopFS) ReuseForWrite(old, name string, use vfs.DiskWriteCategory) (vfs.File, error) {
 	return g.open(func() (vfs.File, error) {
 		f, err := g.FS.ReuseForWrite(old, name, use)
 		if errors.Is(err, fs.ErrNotExist) { // the reclaimer has removed the old log
 			f, err = g.FS.Create(name, use)
-			f = &runway{File: f}
+			f = &preallocatedWAL{File: f}
 		}
 		return f, err
 	})
 }
 
 // OpenDir opens a directory, so that it can be synced.
-func (g *gate) OpenDir(name string) (vfs.File, error) {
+func (g *failStopFS) OpenDir(name string) (vfs.File, error) {
 	f, err := g.FS.OpenDir(name)
 	if err != nil {
 		return nil, err
 	}
-	return &gatedFile{File: f, gate: g}, nil
+	return &failStopFile{File: f, fs: g}, nil
 }
 
-func (g *gate) open(open func() (vfs.File, error)) (vfs.File, error) {
+func (g *failStopFS) open(open func() (vfs.File, error)) (vfs.File, error) {
 	var f vfs.File
 	g.write(func() (err error) {
 		f, err = open()
 		return err
 	})
-	return &gatedFile{File: f, gate: g}, nil
+	return &failStopFile{File: f, fs: g}, nil
 }
 
 // Rename, Link, Remove, RemoveAll and MkdirAll change directories. Only a failed Rename stops the
 // file system; a file to be removed may be gone already.
-func (g *gate) Rename(old, name string) error {
+func (g *failStopFS) Rename(old, name string) error {
 	g.write(func() error { return g.FS.Rename(old, name) })
 	return nil
 }
 
-func (g *gate) Link(old, name string) error {
+func (g *failStopFS) Link(old, name string) error {
 	return g.pass(func() error { return g.FS.Link(old, name) })
 }
 
-func (g *gate) Remove(name string) error {
+func (g *failStopFS) Remove(name string) error {
 	return g.pass(func() error { return g.FS.Remove(name) })
 }
 
-func (g *gate) RemoveAll(name string) error {
+func (g *failStopFS) RemoveAll(name string) error {
 	return g.pass(func() error { return g.FS.RemoveAll(name) })
 }
 
-func (g *gate) MkdirAll(name string, mode fs.FileMode) error {
+func (g *failStopFS) MkdirAll(name string, mode fs.FileMode) error {
 	return g.pass(func() error { return g.FS.MkdirAll(name, mode) })
 }
 
 // Lock does nothing: Open has locked the directory already.
-func (g *gate) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
+func (g *failStopFS) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
 
 // Unwrap returns the underlying file system.
-func (g *gate) Unwrap() vfs.FS { return g.FS }
+func (g *failStopFS) Unwrap() vfs.FS { return g.FS }
 
 // failStopFile is a file or directory whose writes go through a failStopFS.
-type gatedFile struct {
+type failStopFile struct {
 	vfs.File
 
-	gate *gate
+	fs *failStopFS
 }
 
-func (f *gatedFile) Write(p []byte) (n int, err error) {
-	f.gate.write(func() error {
+func (f *failStopFile) Write(p []byte) (n int, err error) {
+	f.fs.write(func() error {
 		n, err = f.File.Write(p)
 		return err
 	})
 	return n, nil
 }
 
-func (f *gatedFile) WriteAt(p []byte, at int64) (n int, err error) {
-	f.gate.write(func() error {
+func (f *failStopFile) WriteAt(p []byte, at int64) (n int, err error) {
+	f.fs.write(func() error {
 		n, err = f.File.WriteAt(p, at)
 		return err
 	})
 	return n, nil
 }
 
-func (f *gatedFile) Sync() error {
-	f.gate.write(f.File.Sync)
+func (f *failStopFile) Sync() error {
+	f.fs.write(f.File.Sync)
 	return nil
 }
 
-func (f *gatedFile) SyncData() error {
-	f.gate.write(f.File.SyncData)
+func (f *failStopFile) SyncData() error {
+	f.fs.write(f.File.SyncData)
 	return nil
 }
 
-func (f *gatedFile) SyncTo(length int64) (full bool, err error) {
-	f.gate.write(func() error {
+func (f *failStopFile) SyncTo(length int64) (full bool, err error) {
+	f.fs.write(func() error {
 		full, err = f.File.SyncTo(length)
 		return err
 	})
@@ -202,11 +204,11 @@ func (f *gatedFile) SyncTo(length int64) (full bool, err error) {
 }
 
 // Preallocate may fail harmlessly: the file then grows as it is written.
-func (f *gatedFile) Preallocate(at, length int64) error {
-	return f.gate.pass(func() error { return f.File.Preallocate(at, length) })
+func (f *failStopFile) Preallocate(at, length int64) error {
+	return f.fs.pass(func() error { return f.File.Preallocate(at, length) })
 }
 
-func (f *gatedFile) Close() error {
-	f.gate.write(f.File.Close)
+func (f *failStopFile) Close() error {
+	f.fs.write(f.File.Close)
 	return nil
 }

@@ -26,7 +26,7 @@ import (
 // After a kill the last sync has none, so corruption in its data is reported as a torn write.
 
 // syncMarker returns the WAL entry which says that all changes below a sequence number are synced.
-func markOf(synced uint64) []byte { return binary.BigEndian.AppendUint64(nil, synced) }
+func syncMarker(synced uint64) []byte { return binary.BigEndian.AppendUint64(nil, synced) }
 
 // A WAL chunk begins with a checksum, its length, its type, the log number and the synced offset,
 // and does not cross a block boundary; see Pebble's package record. wholeKind to lastKind are the
@@ -57,11 +57,11 @@ func checkLog(files vfs.FS, dir string) (cut, err error) {
 	}
 	read := readLog(newest)
 	end := read.end
-	l := logText{text: text, number: uint32(newest.Num)}
+	l := rawLog{text: text, number: uint32(newest.Num)}
 	switch {
-	case l.isSyncedBehind(end, read.next):
+	case l.isSyncedBeyond(end, read.next):
 		return nil, &Damage{Dir: dir, Err: fmt.Errorf("log %s cannot be read from byte %d on, and was synced further", name, end)}
-	case l.begins(end):
+	case l.chunkStartsAt(end):
 		return fmt.Errorf("log %s ends within a commit, at byte %d", name, end), nil
 	default:
 		return nil, nil
@@ -104,14 +104,14 @@ func readLog(log wal.LogicalLog) (read logRead) {
 }
 
 // rawLog is the contents of a WAL file.
-type logText struct {
+type rawLog struct {
 	text   []byte
 	number uint32
 }
 
 // chunkStartsAt reports whether a chunk of this WAL, valid or not, starts at an offset. Past the
 // end of a WAL there are zeros, or chunks of an older WAL whose file was recycled.
-func (l logText) begins(at int) bool {
+func (l rawLog) chunkStartsAt(at int) bool {
 	const numberAt, numberEnd = 7, 11
 	if at+numberEnd > len(l.text) {
 		return len(bytes.TrimLeft(l.text[min(at, len(l.text)):], "\x00")) > 0
@@ -122,16 +122,16 @@ func (l logText) begins(at int) bool {
 
 // isSyncedBeyond reports whether any chunk after offset end shows that data was synced beyond that
 // offset, or beyond sequence number next.
-func (l logText) isSyncedBehind(end int, next uint64) bool {
+func (l rawLog) isSyncedBeyond(end int, next uint64) bool {
 	for at := end + 1; at+logHead <= len(l.text); at++ {
-		if !l.begins(at) {
+		if !l.chunkStartsAt(at) {
 			continue
 		}
 		body, err := l.body(at)
 		if err != nil {
 			continue
 		}
-		if binary.LittleEndian.Uint64(l.text[at+11:]) > uint64(end) || next > 0 && readMark(body) > next {
+		if binary.LittleEndian.Uint64(l.text[at+11:]) > uint64(end) || next > 0 && readSyncMarker(body) > next {
 			return true
 		}
 	}
@@ -139,7 +139,7 @@ func (l logText) isSyncedBehind(end int, next uint64) bool {
 }
 
 // body returns the payload of the chunk at an offset, if the chunk is valid.
-func (l logText) body(at int) ([]byte, error) {
+func (l rawLog) body(at int) ([]byte, error) {
 	end := at + logHead + int(binary.LittleEndian.Uint16(l.text[at+4:]))
 	if end > min(len(l.text), (at/logBlock+1)*logBlock) {
 		return nil, errors.New("too long")
@@ -157,7 +157,7 @@ func checksum(b []byte) uint32 {
 }
 
 // readSyncMarker returns the sequence number in a sync marker, or 0 if body is not one.
-func readMark(body []byte) uint64 {
+func readSyncMarker(body []byte) uint64 {
 	changes := batchrepr.Read(body)
 	kind, text, _, ok, err := changes.Next()
 	if !ok || err != nil || kind != pebble.InternalKeyKindLogData || len(text) != 8 {

@@ -19,7 +19,7 @@ func TestPowerCutWhileTheManifestIsRotatedLosesNothing(t *testing.T) {
 	t.Parallel()
 	const dir = "/data/store"
 	files := vfs.NewCrashableMem()
-	s, err := disk.OpenOn(files, dir, disk.Options{}, patience)
+	s, err := disk.OpenOn(files, dir, disk.Options{}, waitTimeout)
 	require.NoError(t, err)
 	set(t, s, "a", "1")
 	require.NoError(t, s.Close())
@@ -38,13 +38,13 @@ func TestPowerCutWhileTheManifestIsRotatedLosesNothing(t *testing.T) {
 		}
 		return nil
 	})
-	s, err = disk.OpenOn(errorfs.Wrap(files, cut), dir, disk.Options{}, patience)
+	s, err = disk.OpenOn(errorfs.Wrap(files, cut), dir, disk.Options{}, waitTimeout)
 	require.NoError(t, err)
 	require.NoError(t, s.Close())
 
 	require.Greater(t, len(crashed), 60)
 	for _, files := range crashed {
-		s, err := disk.OpenOn(files, dir, disk.Options{}, patience)
+		s, err := disk.OpenOn(files, dir, disk.Options{}, waitTimeout)
 		require.NoError(t, err)
 		require.Equal(t, []string{"a=1"}, content(t, s, nil, nil))
 		require.NoError(t, s.Close())

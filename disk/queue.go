@@ -23,7 +23,7 @@ const (
 )
 
 // separateValues configures Pebble's value separation for a queue.
-func keepApart(queue Span, o *pebble.Options) {
+func separateValues(queue Span, o *pebble.Options) {
 	o.FormatMajorVersion = pebble.FormatValueSeparation
 	o.Experimental.ValueSeparationPolicy = func() pebble.ValueSeparationPolicy {
 		// A queue is deleted from the front, so its blob files become garbage whole and need no

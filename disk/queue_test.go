@@ -67,7 +67,7 @@ func filesOf(tb testing.TB, dir, ending string) (names []string, size int) {
 	return names, size
 }
 
-func TestQueueIsWrittenOnceAndItsRoomComesBack(t *testing.T) {
+func TestQueueIsWrittenOnceAndItsSpaceIsReclaimed(t *testing.T) {
 	t.Parallel()
 	const length, dropped = 400, 380
 	dir := t.TempDir()
@@ -90,7 +90,7 @@ func TestQueueIsWrittenOnceAndItsRoomComesBack(t *testing.T) {
 	require.Eventually(t, func() bool {
 		_, size := filesOf(t, dir, ".blob")
 		return size < 150*itemBytes
-	}, patience, tick)
+	}, waitTimeout, tick)
 	require.Equal(t, length+100-dropped, items(t, s, dropped))
 }
 
@@ -124,7 +124,7 @@ func TestDamageInAQueueIsFoundAndEndsNoProcess(t *testing.T) {
 		func(name string) { require.NoError(t, os.Truncate(name, 10)) },
 		func(name string) { require.NoError(t, os.Truncate(name, info.Size()/2)) },
 	}
-	for _, at := range places(info.Size()) {
+	for _, at := range sampleOffsets(info.Size()) {
 		harms = append(harms, func(name string) { flip(t, name, at) })
 	}
 	for i, harm := range harms {
@@ -156,7 +156,7 @@ func TestPowerLossKeepsWhatWasSyncedOfAQueue(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	files, synced := vfs.NewCrashableMem(), 0
 	for range 12 {
-		s, err := disk.OpenOn(files, "/var/data/store", withQueue(), patience)
+		s, err := disk.OpenOn(files, "/var/data/store", withQueue(), waitTimeout)
 		require.NoError(t, err)
 		require.Equal(t, synced, items(t, s, 0))
 		next := synced + 1 + random.IntN(24)

@@ -24,7 +24,7 @@ func (s *Store) Get(key []byte) ([]byte, error) {
 	switch {
 	case errors.Is(err, pebble.ErrNotFound):
 		return nil, ErrNotFound
-	case isPassing(err):
+	case isTransient(err):
 		return nil, fmt.Errorf("get: %w", err)
 	case err != nil:
 		return nil, &Damage{Dir: s.dir, Lost: []Span{{From: key, To: after(key)}}, Err: err}
@@ -59,7 +59,7 @@ func (s *Store) Scan(from, to []byte, do func(key, value []byte) error) error {
 	next := slices.Clone(from)
 	var damage *Damage
 	for {
-		err := s.run(view, &next, to, do)
+		err := s.scanRange(view, &next, to, do)
 		var met *unreadableError
 		switch {
 		case errors.As(err, &met):
@@ -86,7 +86,7 @@ func (e *unreadableError) Error() string { return e.err.Error() }
 
 // scanRange calls do for the keys from *next on, and sets *next to the first key that do has not
 // seen.
-func (s *Store) run(view *pebble.Iterator, next *[]byte, to []byte, do func(key, value []byte) error) error {
+func (s *Store) scanRange(view *pebble.Iterator, next *[]byte, to []byte, do func(key, value []byte) error) error {
 	keys, err := clone(view, *next, to)
 	if err != nil {
 		return fmt.Errorf("scan: %w", err)
@@ -117,7 +117,7 @@ func unreadable(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case isPassing(err):
+	case isTransient(err):
 		return fmt.Errorf("scan: %w", err)
 	default:
 		return &unreadableError{err}
@@ -180,6 +180,6 @@ func after(key []byte) []byte { return append(slices.Clip(key), 0) }
 
 // isTransient reports whether a read failed for lack of process resources rather than because of
 // the disk.
-func isPassing(err error) bool {
+func isTransient(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
 }

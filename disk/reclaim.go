@@ -54,7 +54,7 @@ type reclaimer struct {
 	db          *pebble.DB
 	files       vfs.FS
 	dir         string
-	room        *room
+	space       *spaceMonitor
 	bufferBytes uint64
 	report      func(Notice)
 
@@ -108,13 +108,13 @@ func (r *reclaimer) run(ctx context.Context, interval time.Duration) {
 		case <-tick.C:
 		}
 		// Corruption is reported by the event listener.
-		if err := r.look(ctx); err != nil && ctx.Err() == nil && !pebble.IsCorruptionError(err) {
+		if err := r.check(ctx); err != nil && ctx.Err() == nil && !pebble.IsCorruptionError(err) {
 			r.report(Notice{Text: backgroundFailed, Err: err})
 		}
 	}
 }
 
-func (r *reclaimer) look(ctx context.Context) error {
+func (r *reclaimer) check(ctx context.Context) error {
 	a, isQuiet := r.take()
 	if r.isWorthAFlush(a) {
 		if err := r.flush(ctx, isQuiet); err != nil {
@@ -135,7 +135,7 @@ func (r *reclaimer) look(ctx context.Context) error {
 
 // take returns the pending activity if it has deletions and it is time to act on them.
 func (r *reclaimer) take() (a activity, isQuiet bool) {
-	free := r.room.free()
+	free := r.space.free()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	isQuiet = r.pending.bytes-r.lastBytes < quietBytes
@@ -212,7 +212,7 @@ func (r *reclaimer) compact(ctx context.Context, deletions []Span) error {
 		if g.garbage < size/garbageShare {
 			continue
 		}
-		if live := size - min(size, g.garbage); live > 0 && r.room.free() < live+r.room.reserve {
+		if live := size - min(size, g.garbage); live > 0 && r.space.free() < live+r.space.reserve {
 			r.numRechecks = max(r.numRechecks, 1)
 			continue
 		}

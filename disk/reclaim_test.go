@@ -64,7 +64,7 @@ func TestIdleStoreReturnsTheSpaceOfWhatWasDeleted(t *testing.T) {
 				s, err = disk.OpenReclaiming(dir, o, 20*time.Millisecond)
 				require.NoError(t, err)
 			}
-			require.Eventually(t, func() bool { return s.Stats().Bytes < total/8 }, patience, 10*tick)
+			require.Eventually(t, func() bool { return s.Stats().Bytes < total/8 }, waitTimeout, 10*tick)
 
 			fillWith(t, s, "m", 3<<10, 1<<10) // the next logs have no old file to reuse
 			require.NoError(t, s.Close())

@@ -12,12 +12,12 @@ import (
 const (
 	// The free space is measured again after spaceCheckInterval, or after spaceCheckBytes of
 	// batches, or fewer if the reserve is small.
-	roomInterval = 250 * time.Millisecond
-	roomBytes    = 16 << 20
+	spaceCheckInterval = 250 * time.Millisecond
+	spaceCheckBytes    = 16 << 20
 )
 
 // spaceMonitor tracks the disk's free space and enforces the reserve.
-type room struct {
+type spaceMonitor struct {
 	files   vfs.FS
 	dir     string
 	reserve uint64
@@ -25,7 +25,7 @@ type room struct {
 
 	// mu guards what follows.
 	mu      sync.Mutex
-	looked  time.Time
+	checked time.Time
 	written uint64
 	avail   uint64
 	// overdrawn is how much of the grace is used.
@@ -34,7 +34,7 @@ type room struct {
 
 // take returns ErrFull unless size bytes may be written. With size 0 it only checks that the
 // reserve is free.
-func (r *room) take(size int) error {
+func (r *spaceMonitor) take(size int) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.written += uint64(size)
@@ -50,15 +50,15 @@ func (r *room) take(size int) error {
 }
 
 // free returns a recent measurement of the free bytes.
-func (r *room) free() uint64 {
+func (r *spaceMonitor) free() uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.freeLocked()
 }
 
-func (r *room) freeLocked() uint64 {
-	if r.written > min(roomBytes, max(r.reserve/4, roomBytes/16)) || time.Since(r.looked) > roomInterval {
-		r.looked, r.written, r.avail = time.Now(), 0, math.MaxUint64
+func (r *spaceMonitor) freeLocked() uint64 {
+	if r.written > min(spaceCheckBytes, max(r.reserve/4, spaceCheckBytes/16)) || time.Since(r.checked) > spaceCheckInterval {
+		r.checked, r.written, r.avail = time.Now(), 0, math.MaxUint64
 		if usage, err := r.files.GetDiskUsage(r.dir); err == nil {
 			r.avail = usage.AvailBytes
 		}

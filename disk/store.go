@@ -23,7 +23,7 @@ const (
 	// memtableBytes is the default of BufferBytes. Pebble takes two memtables from its cache.
 	memtableBytes = 4 << 20
 	// closeTimeout is how long Close waits for the disk and for reads in progress.
-	closePatience = 10 * time.Second
+	closeTimeout = 10 * time.Second
 	// dataFolder is where Pebble's files are, below the store's directory.
 	dataFolder = "pebble"
 	// backgroundFailed is the text of notices about flushes and compactions.
@@ -54,7 +54,7 @@ type Options struct {
 
 	// These are for tests: another file system, closeTimeout and reclaimInterval.
 	files           vfs.FS
-	patience        time.Duration
+	timeout         time.Duration
 	reclaimInterval time.Duration
 }
 
@@ -77,16 +77,16 @@ type Notice struct {
 // Store is an open store. It is safe for concurrent use.
 type Store struct {
 	dir   string
-	gate  *gate
+	files *failStopFS
 	lock  io.Closer
 	db    *pebble.DB
-	room  *room
+	space *spaceMonitor
 	queue Span
 
 	reclaimer      *reclaimer
 	stopReclaiming context.CancelFunc
 	// timeout is how long Close waits for the disk.
-	patience time.Duration
+	timeout time.Duration
 
 	commits chan *commit
 	syncs   chan *commit
@@ -114,16 +114,16 @@ func Open(dir string, o Options) (*Store, error) {
 	if o.ReserveBytes == 0 {
 		o.ReserveBytes = DefaultReserve
 	}
-	if o.patience == 0 {
-		o.patience = closePatience
+	if o.timeout == 0 {
+		o.timeout = closeTimeout
 	}
 	dir, lock, err := claim(o.files, dir, o.format())
 	if err != nil {
 		return nil, explain(dir, err)
 	}
 	s := &Store{
-		dir: dir, gate: newGate(o.files), lock: lock, patience: o.patience, queue: o.Queue,
-		room:    &room{files: o.files, dir: dir, reserve: o.ReserveBytes, grace: o.GraceBytes},
+		dir: dir, files: newFailStopFS(o.files), lock: lock, timeout: o.timeout, queue: o.Queue,
+		space:   &spaceMonitor{files: o.files, dir: dir, reserve: o.ReserveBytes, grace: o.GraceBytes},
 		commits: make(chan *commit), syncs: make(chan *commit, maxSyncs), closing: make(chan struct{}),
 	}
 	if s.db, err = s.open(o); err != nil {
@@ -137,7 +137,7 @@ func Open(dir string, o Options) (*Store, error) {
 
 func (s *Store) startReclaiming(o Options) {
 	s.reclaimer = &reclaimer{
-		db: s.db, files: s.gate, dir: filepath.Join(s.dir, dataFolder), room: s.room,
+		db: s.db, files: s.files, dir: filepath.Join(s.dir, dataFolder), space: s.space,
 		bufferBytes: uint64(cmp.Or(o.BufferBytes, memtableBytes)), report: throttled(o.Report),
 	}
 	ctx, stop := context.WithCancel(context.Background())
@@ -148,8 +148,8 @@ func (s *Store) startReclaiming(o Options) {
 // open opens the database on a separate goroutine, which blocks forever if the disk fails
 // meanwhile.
 func (s *Store) open(o Options) (*pebble.DB, error) {
-	cut, err := checkLog(s.gate.FS, s.dir)
-	if err = errors.Join(err, checkManifest(s.gate.FS, s.dir)); err != nil {
+	cut, err := checkLog(s.files.FS, s.dir)
+	if err = errors.Join(err, checkManifest(s.files.FS, s.dir)); err != nil {
 		return nil, explain(s.dir, err)
 	}
 	if cut != nil {
@@ -173,11 +173,11 @@ func (s *Store) open(o Options) (*pebble.DB, error) {
 	select {
 	case r := <-opened:
 		if r.err != nil {
-			s.gate.close(r.err)
+			s.files.stop(r.err)
 		}
 		return r.db, explain(s.dir, r.err)
-	case <-s.gate.shut:
-		return nil, explain(s.dir, s.gate.err)
+	case <-s.files.stopped:
+		return nil, explain(s.dir, s.files.err)
 	}
 }
 
@@ -199,10 +199,10 @@ func openData(dir string, o *pebble.Options) (*pebble.DB, error) {
 
 // options returns Pebble's options.
 func (s *Store) options(given Options) *pebble.Options {
-	var told sync.Map
+	var reported sync.Map
 	report, buffer := throttled(given.Report), cmp.Or(given.BufferBytes, memtableBytes)
 	o := &pebble.Options{
-		FS: s.gate,
+		FS: s.files,
 		// Pebble upgrades files to this format automatically and irreversibly. A release that
 		// changes it must also raise the store's format marker, so that older releases give a clear
 		// error.
@@ -211,7 +211,7 @@ func (s *Store) options(given Options) *pebble.Options {
 		MemTableSize:       uint64(buffer),
 		// Never stall commits for compactions: with a corrupt sstable, they would wait forever.
 		L0StopWritesThreshold: math.MaxInt32,
-		Logger:                logger{report: report, fail: s.gate.close},
+		Logger:                logger{report: report, fail: s.files.stop},
 		EventListener: &pebble.EventListener{
 			BackgroundError: func(err error) {
 				// Corruption is reported once, below. Pebble hits it at every attempt to compact
@@ -221,7 +221,7 @@ func (s *Store) options(given Options) *pebble.Options {
 				}
 			},
 			DataCorruption: func(i pebble.DataCorruptionInfo) {
-				if _, again := told.LoadOrStore(i.Path, true); again {
+				if _, again := reported.LoadOrStore(i.Path, true); again {
 					return
 				}
 				lost := []Span{{From: i.Bounds.Start, To: i.Bounds.End.Key}}
@@ -232,7 +232,7 @@ func (s *Store) options(given Options) *pebble.Options {
 	// Disable read-triggered compactions: reads must not wait for disk writes.
 	o.Experimental.ReadSamplingMultiplier = -1
 	if given.format() == queueFormat {
-		keepApart(given.Queue, o)
+		separateValues(given.Queue, o)
 	}
 	return o
 }
@@ -269,7 +269,7 @@ func (s *Store) close() error {
 	go func() {
 		s.reading.Lock()
 		s.working.Wait()
-		if !s.gate.isShut() {
+		if !s.files.isStopped() {
 			for v := range s.views.Range {
 				v.(*View).release()
 			}
@@ -279,10 +279,10 @@ func (s *Store) close() error {
 	select {
 	case err := <-closed:
 		return err
-	case <-s.gate.shut:
+	case <-s.files.stopped:
 		return s.failure()
-	case <-time.After(s.patience):
-		s.gate.close(fmt.Errorf("close store %s: the disk has not answered for %v", s.dir, s.patience))
+	case <-time.After(s.timeout):
+		s.files.stop(fmt.Errorf("close store %s: the disk has not answered for %v", s.dir, s.timeout))
 		return s.failure()
 	}
 }
@@ -299,7 +299,7 @@ type Stats struct {
 // Stats measures the store and its file system.
 func (s *Store) Stats() Stats {
 	stats := Stats{Refusal: s.admit(0)}
-	files := s.gate.FS
+	files := s.files.FS
 	data := filepath.Join(s.dir, dataFolder)
 	names, _ := files.List(data)
 	for _, name := range names {
@@ -316,30 +316,30 @@ func (s *Store) Stats() Stats {
 
 // FreeBytes returns a recent measurement of the free space, or math.MaxUint64 if the system does
 // not report it. Unlike Stats it is cheap enough to call for every write.
-func (s *Store) FreeBytes() uint64 { return s.room.free() }
+func (s *Store) FreeBytes() uint64 { return s.space.free() }
 
 // release unlocks the directory, once this store can no longer write to it.
 func (s *Store) release() error {
-	s.gate.close(ErrClosed)
+	s.files.stop(ErrClosed)
 	released := make(chan error, 1)
 	go func() {
-		s.gate.settle()
+		s.files.drain()
 		released <- s.lock.Close()
 	}()
 	select {
 	case err := <-released:
 		return err
-	case <-time.After(s.patience):
+	case <-time.After(s.timeout):
 		return fmt.Errorf("%w until the disk answers: %s", ErrInUse, s.dir)
 	}
 }
 
 // failure returns the error for callers once the file system has stopped.
 func (s *Store) failure() error {
-	if errors.Is(s.gate.err, ErrClosed) {
+	if errors.Is(s.files.err, ErrClosed) {
 		return ErrClosed
 	}
-	return fmt.Errorf("%w, and must be opened again: %w", ErrFailed, s.gate.err)
+	return fmt.Errorf("%w, and must be opened again: %w", ErrFailed, s.files.err)
 }
 
 // logger is Pebble's logger. The default one exits the process on a fatal error.

@@ -66,7 +66,7 @@ func TestLaterChangesOfABatchWin(t *testing.T) {
 	require.Equal(t, []string{"d=old"}, content(t, s, []byte("d"), []byte("e")))
 }
 
-func TestBatchThatIsBuiltIsThereAsAWholeOrNotAtAll(t *testing.T) {
+func TestBuiltBatchIsAtomic(t *testing.T) {
 	dir := t.TempDir()
 	s, err := disk.Open(dir, disk.Options{ReserveBytes: 1, BufferBytes: 1 << 20, Queue: disk.Span{From: []byte("b"), To: []byte("c")}})
 	require.NoError(t, err)
@@ -141,7 +141,7 @@ func TestCloseEndsAScan(t *testing.T) {
 		go func() { closed <- s.Close() }()
 		require.Eventually(t, func() bool {
 			return errors.Is(s.Commit(new(disk.Batch), false), disk.ErrClosed)
-		}, patience, tick)
+		}, waitTimeout, tick)
 		return nil
 	})
 	require.ErrorIs(t, err, disk.ErrClosed)

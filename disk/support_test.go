@@ -5,6 +5,6 @@ import "time"
 const (
 	// waitTimeout is how long a test waits for something that must happen, and tick how often it
 	// checks.
-	patience = 10 * time.Second
-	tick     = time.Millisecond
+	waitTimeout = 10 * time.Second
+	tick        = time.Millisecond
 )

@@ -91,7 +91,7 @@ func (v *View) explain(err error, from, to []byte) error {
 	switch {
 	case err == nil:
 		return nil
-	case isPassing(err):
+	case isTransient(err):
 		return fmt.Errorf("walk: %w", err)
 	default:
 		return &Damage{Dir: v.store.dir, Lost: []Span{{From: from, To: to}}, Err: err}
