@@ -357,3 +357,18 @@ func (l logger) Errorf(format string, args ...any) {
 // Fatalf stops the file system and returns. Pebble continues, but nothing that it does reaches the
 // disk any more.
 func (l logger) Fatalf(format string, args ...any) { l.fail(fmt.Errorf(format, args...)) }
+
+// throttled passes on each kind of notice once a second at most. Pebble retries failed background
+// work without a pause, and reports every attempt.
+func throttled(report func(Notice)) func(Notice) {
+	var mu sync.Mutex
+	last := map[string]time.Time{} // by Text, of which there are only a few
+	return func(n Notice) {
+		mu.Lock()
+		defer mu.Unlock()
+		if time.Since(last[n.Text]) >= time.Second {
+			last[n.Text] = time.Now()
+			report(n)
+		}
+	}
+}
