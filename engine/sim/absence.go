@@ -8,14 +8,14 @@ import (
 	"github.com/kvnode/kvnode/engine"
 )
 
-// unheard is the silence after which others take a node for gone.
-const unheard = 1500 * time.Millisecond
+// failureTimeout is the silence after which others take a node for gone.
+const failureTimeout = 1500 * time.Millisecond
 
 // absence takes a node away for longer than the others may wait: it is down without memory, down with its memory, or cut off. Some of the others
 // forget it meanwhile; some nodes never come back.
 func (h *history) absence() {
 	n := h.anyNode()
-	if !n.isUp() || n.ending || n.paused {
+	if !n.isUp() || n.stopping || n.paused {
 		return
 	}
 	h.counts[CountAbsence]++
@@ -33,9 +33,9 @@ func (h *history) absence() {
 		n.comeBack(back, nil)
 	case h.chance(0.5):
 		h.note("%s is gone for %v", n.name, back)
-		legacy := n.sayGoodbye()
+		carried := n.closeGracefully()
 		n.takeDown()
-		n.comeBack(back, legacy)
+		n.comeBack(back, carried)
 	default:
 		h.note("%s is cut off for %v", n.name, back)
 		h.net.split(map[string]int{n.name: 1})
@@ -47,13 +47,13 @@ func (h *history) absence() {
 		})
 	}
 	for range 2 {
-		h.after(unheard+h.upTo(back-unheard), func() { h.forget(n) })
+		h.after(failureTimeout+h.upTo(back-failureTimeout), func() { h.forget(n) })
 	}
 }
 
 // forget makes somebody forget a node.
 func (h *history) forget(n *node) {
-	if others := slices.DeleteFunc(h.up(), func(m *node) bool { return m == n }); len(others) > 0 && !h.calmed {
+	if others := slices.DeleteFunc(h.up(), func(m *node) bool { return m == n }); len(others) > 0 && !h.faultsStopped {
 		pick(h.world, others).forget(n)
 	}
 }

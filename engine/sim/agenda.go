@@ -2,21 +2,21 @@ package sim
 
 import "time"
 
-// entry is something that will happen, so long after the history began; order makes the agenda total.
-type entry struct {
+// scheduled is something that will happen, so long after the history began; order makes the agenda total.
+type scheduled struct {
 	at    time.Duration
 	order uint64
 	do    func()
 }
 
-func (e entry) isBefore(other entry) bool {
+func (e scheduled) isBefore(other scheduled) bool {
 	return e.at < other.at || e.at == other.at && e.order < other.order
 }
 
-// agenda is a binary heap of entries, the next one first. Package heap would allocate for each that comes and goes.
-type agenda []entry
+// eventQueue is a binary heap of entries, the next one first. Package heap would allocate for each that comes and goes.
+type eventQueue []scheduled
 
-func (a *agenda) push(e entry) {
+func (a *eventQueue) push(e scheduled) {
 	*a = append(*a, e)
 	h, i := *a, len(*a)-1
 	for ; i > 0 && e.isBefore(h[(i-1)/2]); i = (i - 1) / 2 {
@@ -25,7 +25,7 @@ func (a *agenda) push(e entry) {
 	h[i] = e
 }
 
-func (a *agenda) pop() entry {
+func (a *eventQueue) pop() scheduled {
 	h := *a
 	first, last := h[0], h[len(h)-1]
 	*a = h[:len(h)-1]

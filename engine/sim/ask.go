@@ -61,7 +61,7 @@ func (n *node) checkEntry(table string, entry engine.Entry) *story {
 	if err != nil || !same {
 		n.w.fail("%s reads siblings %v of %s/%s and holds %v: %w", n.name, entry.Siblings, table, entry.Key, held.Versions, err)
 	}
-	n.w.ledger.names(n, place{table, entry.Key}, held.Epoch, held.Versions, entry.Context)
+	n.w.ledger.names(n, tableKey{table, entry.Key}, held.Epoch, held.Versions, entry.Context)
 	return n.story(table, held.Epoch, entry.Key)
 }
 

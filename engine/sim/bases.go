@@ -87,7 +87,7 @@ func (w *world) checkBases() {
 		for _, key := range keys() {
 			knows := map[bool]string{}
 			for _, n := range w.staying() {
-				if siblings := n.judged(table, key); len(siblings) > 1 {
+				if siblings := n.conflictVersions(table, key); len(siblings) > 1 {
 					knows[!isUnknown(n.baseOf(siblings))] = n.name
 				}
 			}
@@ -107,8 +107,8 @@ func (n *node) baseOf(siblings []replica.Version) *replica.Ancestor {
 	return base
 }
 
-// judged returns the versions of a key that the table shows, where they differ and the table has a handler.
-func (n *node) judged(table, key string) []replica.Version {
+// conflictVersions returns the versions of a key that the table shows, where they differ and the table has a handler.
+func (n *node) conflictVersions(table, key string) []replica.Version {
 	if n.w.err != nil || n.table(table).Active == nil {
 		return nil
 	}

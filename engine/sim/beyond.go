@@ -9,35 +9,35 @@ import (
 	"github.com/kvnode/kvnode/engine"
 )
 
-// errBeyond ends a history in which something has happened that the guarantees allow, and the oracle cannot follow.
-var errBeyond = errors.New("beyond what is promised")
+// errUnverifiable ends a history in which something has happened that the guarantees allow, and the oracle cannot follow.
+var errUnverifiable = errors.New("beyond what is promised")
 
-// The causes of errBeyond. Each is counted under its name, and all of them under CountBeyond.
+// The causes of errUnverifiable. Each is counted under its name, and all of them under CountBeyond.
 const (
-	beyondOutlasted  = CountBeyond + ": a member outlasted what the others remember"
-	beyondInherited  = CountBeyond + ": only lagging members are left"
-	beyondUnfollowed = CountBeyond + ": a write was made again in the step that removed its table"
+	causeOutlasted  = CountBeyond + ": a member outlasted what the others remember"
+	causeInherited  = CountBeyond + ": only lagging members are left"
+	causeUnfollowed = CountBeyond + ": a write was made again in the step that removed its table"
 )
 
-// unfinishedShare is the share of all histories that may end with errBeyond.
+// unfinishedShare is the share of all histories that may end with errUnverifiable.
 const unfinishedShare = 0.001
 
-// excuse ends the history with errBeyond if one of its causes explains why the node shows what it does.
-func (n *node) excuse(s *story, held engine.Held) {
+// abandonIfExcused ends the history with errUnverifiable if one of its causes explains why the node shows what it does.
+func (n *node) abandonIfExcused(s *story, held engine.Held) {
 	var cause string
 	switch {
 	case n.w.err != nil:
 		return
 	case n.bringsBack(s, held):
-		cause = beyondOutlasted
+		cause = causeOutlasted
 	case n.inherits(s, held):
-		cause = beyondInherited
+		cause = causeInherited
 	case n.showsUnfollowed(s, held):
-		cause = beyondUnfollowed
+		cause = causeUnfollowed
 	default:
 		return
 	}
-	n.w.err = errBeyond
+	n.w.err = errUnverifiable
 	n.w.counts[CountBeyond]++
 	n.w.counts[cause]++
 }
@@ -49,7 +49,7 @@ func (c Counts) CheckUnfinished(histories int) error {
 		return nil
 	}
 	var causes []string
-	for _, cause := range []string{beyondOutlasted, beyondInherited, beyondUnfollowed} {
+	for _, cause := range []string{causeOutlasted, causeInherited, causeUnfollowed} {
 		if c[cause] > 0 {
 			causes = append(causes, fmt.Sprintf("%s (%d)", strings.TrimPrefix(cause, CountBeyond+": "), c[cause]))
 		}

@@ -132,7 +132,7 @@ func (n *node) alter(what string, call func(ctx context.Context, e *engine.Engin
 	if err == nil || errors.Is(err, engine.ErrNotReady) || errors.Is(err, kv.ErrOldMembers) && n.driver.Release() < engine.LatestRelease {
 		return err
 	}
-	isFull := func(m *node) bool { return !m.relies() }
+	isFull := func(m *node) bool { return !m.hasReliableDisk() }
 	if errors.Is(err, engine.ErrNoQuorum) && slices.ContainsFunc(n.w.nodes, isFull) { // nobody may be there who could keep the table
 		return err
 	}

@@ -33,7 +33,7 @@ func (t *token) isNamed() bool { return engine.Tag(t.text) != t.text }
 func (t *token) lapsedAt(n *node, held engine.Held) ghost.Set {
 	lapsed := t.lapsed
 	for _, i := range t.over.Events() {
-		if e := t.story.Events[i]; stands(e, held) && !held.Over(e.Dot) && !slices.Contains(t.members, n.name) {
+		if e := t.story.Events[i]; isHeld(e, held) && !held.Over(e.Dot) && !slices.Contains(t.members, n.name) {
 			lapsed = lapsed.With(i)
 			n.w.counts[CountUnnamed]++
 		}
@@ -58,7 +58,7 @@ const bulk = 140 << 10
 const maxTokens = 24
 
 func (c *clients) start() {
-	c.w.after(c.w.about(c.w.weather.calls), func() {
+	c.w.after(c.w.about(c.w.profile.calls), func() {
 		if c.over {
 			return
 		}
@@ -80,7 +80,7 @@ func (c *clients) reachable() []*node {
 
 // call makes one random call. These clients go on whatever they are told; what the outcome may be is checked elsewhere.
 func (c *clients) call(n *node) {
-	c.w.rove()
+	c.w.stepWatchers()
 	if c.updaters != nil {
 		c.updaters.call(n)
 		return
@@ -121,7 +121,7 @@ func (c *clients) call(n *node) {
 // table draws a table; the local one less often.
 func (c *clients) table() string {
 	all := []string{"carts", "lists"}
-	if c.w.weather.locals && c.w.chance(0.2) {
+	if c.w.profile.locals && c.w.chance(0.2) {
 		return local
 	}
 	return pick(c.w, all)
@@ -136,7 +136,7 @@ func (c *clients) someKeys() []string {
 
 // alter makes one random call that changes the catalogue.
 func (c *clients) alter(n *node, table string) {
-	v := c.w.weather
+	v := c.w.profile
 	switch x := c.w.rand.Float64(); {
 	case x < 0.5:
 		_ = n.create(table, c.options(table))
@@ -176,7 +176,7 @@ func (c *clients) value() string {
 	}
 	c.values++
 	v := fmt.Sprintf("v%d", c.values)
-	if c.w.weather.bulky && c.w.chance(0.3) {
+	if c.w.profile.bulky && c.w.chance(0.3) {
 		v += strings.Repeat("-", bulk)
 	}
 	return v
@@ -184,11 +184,11 @@ func (c *clients) value() string {
 
 func (c *clients) options(table string) engine.TableOptions {
 	unresolved := []engine.Policy{engine.Keep, engine.Keep, engine.LWW, engine.RestartNode}
-	if !c.w.weather.traps {
+	if !c.w.profile.traps {
 		unresolved = unresolved[:3]
 	}
 	var order kv.Order
-	if table == "lists" && c.w.options.Seed%8 == 0 && c.w.weather.upgrade == 0 {
+	if table == "lists" && c.w.options.Seed%8 == 0 && c.w.profile.upgrade == 0 {
 		order = kv.HomeOrder
 	}
 	return engine.TableOptions{
@@ -205,9 +205,9 @@ func (c *clients) options(table string) engine.TableOptions {
 func (c *clients) module() string {
 	modules := []string{"union", "latest", "remove", "keep", "delete", "fail", "poison", "poison", "trap"}
 	switch {
-	case c.w.weather.mines:
+	case c.w.profile.alwaysTrap:
 		modules = []string{"trap", "poison"}
-	case !c.w.weather.traps:
+	case !c.w.profile.traps:
 		modules = modules[:6]
 	}
 	return pick(c.w, modules) + fmt.Sprintf(" %d", c.w.rand.IntN(3))
@@ -237,7 +237,7 @@ func (c *clients) read(n *node, table, key string) {
 		c.tokens = c.tokens[1:]
 	}
 	t := token{story: story, text: entry.Context, seen: n.known[story.ID], isRevived: n.showsRevived(table, story)}
-	if t.lapsed, t.over = n.unnamed(story); n.w.weather.upgrade > 0 || len(t.over.Events()) > 0 {
+	if t.lapsed, t.over = n.unnamed(story); n.w.profile.upgrade > 0 || len(t.over.Events()) > 0 {
 		for _, m := range n.members() {
 			t.members = append(t.members, m.Name)
 		}

@@ -10,11 +10,11 @@ import (
 	"github.com/kvnode/kvnode/engine/sim"
 )
 
-var seedDisc = flag.Uint64("disc", 0, "replay this history of nodes with discs alone, and trace it")
+var seedDisk = flag.Uint64("disc", 0, "replay this history of nodes with discs alone, and trace it")
 
-func TestHistoriesOfNodesWithDiscs(t *testing.T) {
-	if *seedDisc != 0 {
-		_, err := sim.Run(t.Context(), sim.Options{Seed: *seedDisc, Discs: true, Trace: os.Stdout})
+func TestHistoriesOfNodesWithDisks(t *testing.T) {
+	if *seedDisk != 0 {
+		_, err := sim.Run(t.Context(), sim.Options{Seed: *seedDisk, Discs: true, Trace: os.Stdout})
 		require.NoError(t, err)
 		return
 	}
@@ -28,8 +28,8 @@ func TestHistoriesOfNodesWithDiscs(t *testing.T) {
 	}
 	require.Greater(t, counts[sim.CountReopened], 40)
 	require.Greater(t, counts[sim.CountPowerCut], 2)
-	require.Greater(t, counts[sim.CountDiscFull], 5)
-	require.Greater(t, counts[sim.CountDiscReplaced], 5)
+	require.Greater(t, counts[sim.CountDiskFull], 5)
+	require.Greater(t, counts[sim.CountDiskReplaced], 5)
 	require.Greater(t, counts[sim.CountAckedFull], 50)
 }
 
@@ -39,7 +39,7 @@ func TestDeleteOfNothingInALocalTableThatHasMovedIsNoMutation(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func TestDiscOfANodeThatWasAwayTooLongIsSetAside(t *testing.T) {
+func TestDiskOfANodeThatWasDownTooLongIsSetAside(t *testing.T) {
 	for seed := range uint64(300) {
 		report, err := sim.Run(t.Context(), sim.Options{Seed: seed, Discs: true, Faults: sim.Crash | sim.Restart | sim.Forget})
 		require.NoError(t, err)

@@ -24,9 +24,9 @@ type expiry struct {
 
 // session is a key that was written once.
 type session struct {
-	key    string
-	ends   time.Time
-	author holder
+	key     string
+	expires time.Time
+	author  holder
 }
 
 // call writes a session and reads the last ones.
@@ -35,7 +35,7 @@ func (x *expiry) call(n *node) {
 		return
 	}
 	ttl := pick(x.w, []time.Duration{time.Second, 3 * time.Second, time.Hour})
-	s := session{key: strconv.Itoa(len(x.all)), ends: x.w.now.Add(ttl), author: holder{name: n.name, memory: n.memory}}
+	s := session{key: strconv.Itoa(len(x.all)), expires: x.w.now.Add(ttl), author: holder{name: n.name, memory: n.memory}}
 	err := n.invoke("begin session "+s.key, func(ctx context.Context, e *engine.Engine) error {
 		_, err := e.Put(ctx, sessions, []engine.KV{{Key: s.key}}, kv.WithTTL(ttl), engine.WithAck(engine.AckLocal))
 		return err
@@ -51,7 +51,7 @@ func (x *expiry) call(n *node) {
 // isSure says whether a node can tell the time: it knows two other members, and has heard them in
 // time. Where members are forgotten that does not last.
 func (x *expiry) isSure(n *node) bool {
-	if v := x.w.weather; v.forgetAfter+v.absences+v.pauses+v.slows > 0 || x.sure[n.actor] {
+	if v := x.w.profile; v.forgetAfter+v.absences+v.pauses+v.slows > 0 || x.sure[n.actor] {
 		return x.sure[n.actor]
 	}
 	met := n.connected()
@@ -63,8 +63,8 @@ func (x *expiry) isSure(n *node) bool {
 
 func (x *expiry) read(n *node, s session) {
 	held, _ := n.driver.Held(sessions, s.key)
-	has := len(held.Versions) > 0 || n.disc == nil && s.author == holder{name: n.name, memory: n.memory}
-	switch left, isSeen := s.ends.Sub(x.w.now), n.get(place{sessions, s.key}).Exists(); {
+	has := len(held.Versions) > 0 || n.disk == nil && s.author == holder{name: n.name, memory: n.memory}
+	switch left, isSeen := s.expires.Sub(x.w.now), n.get(tableKey{sessions, s.key}).Exists(); {
 	case isSeen && left < -clockError:
 		x.w.fail("%s shows session %s, which has ended %v ago", n.name, s.key, -left)
 	case !isSeen && has && left > clockError:
@@ -81,7 +81,7 @@ func (x *expiry) check(n *node) {
 	}
 	for _, s := range x.all {
 		x.read(n, s)
-		if held, _ := n.driver.Held(sessions, s.key); len(held.Versions) > 0 && s.ends.Before(x.w.now) {
+		if held, _ := n.driver.Held(sessions, s.key); len(held.Versions) > 0 && s.expires.Before(x.w.now) {
 			x.w.fail("%s still holds session %s", n.name, s.key)
 		}
 	}

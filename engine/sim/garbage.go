@@ -13,22 +13,22 @@ const maxRecent = 8
 
 // garbage sends a node what is no frame, or none of this cluster. Nothing must come of it.
 func (h *history) garbage(n *node) {
-	if !n.isUp() || n.ending || n.paused {
+	if !n.isUp() || n.stopping || n.paused {
 		return
 	}
 	n.step(engine.Flush{}) // what clients have left is not the garbage's doing
-	if !n.isUp() || n.ending {
+	if !n.isUp() || n.stopping {
 		return
 	}
 	if h.chance(0.2) {
-		h.stranger(n)
+		h.foreignNode(n)
 		return
 	}
-	n.takeGarbage(h.liar(n), h.rubbish())
+	n.takeGarbage(h.forgedSender(n), h.garbagePayload())
 }
 
-// liar is who the garbage claims to come from.
-func (h *history) liar(n *node) string {
+// forgedSender is who the garbage claims to come from.
+func (h *history) forgedSender(n *node) string {
 	switch h.rand.IntN(4) {
 	case 0:
 		return h.actor().String()
@@ -40,8 +40,8 @@ func (h *history) liar(n *node) string {
 	return pick(h.world, h.up()).actor.String()
 }
 
-// rubbish is random bytes, random bytes after the beginning of a frame, or a frame that is cut short.
-func (h *history) rubbish() []byte {
+// garbagePayload is random bytes, random bytes after the beginning of a frame, or a frame that is cut short.
+func (h *history) garbagePayload() []byte {
 	b := make([]byte, h.rand.IntN(200))
 	for i := range b {
 		b[i] = byte(h.rand.Uint32())
@@ -65,15 +65,15 @@ func (n *node) takeGarbage(from string, payload []byte) {
 	n.step(engine.Arrived{From: from, Payload: payload})
 	n.isGarbled = false
 	switch {
-	case !n.isUp() || n.ending:
+	case !n.isUp() || n.stopping:
 		n.w.fail("%s goes down because of garbage %x from %s", n.name, payload, from)
 	case !slices.Equal(before, n.driver.Digests()) || !slices.Equal(members, n.connected()):
 		n.w.fail("%s has changed because of garbage %x from %s", n.name, payload, from)
 	}
 }
 
-// stranger lets a node of another cluster, which has this node's name, say what nodes say when they start.
-func (h *history) stranger(n *node) {
+// foreignNode lets a node of another cluster, which has this node's name, say what nodes say when they start.
+func (h *history) foreignNode(n *node) {
 	cfg := engine.DefaultConfig()
 	cfg.Name, cfg.Cluster, cfg.Actor = n.name, "another", h.actor()
 	cfg.Now, cfg.Random = n.clock, rand.New(rand.NewPCG(h.rand.Uint64(), 2))

@@ -19,13 +19,13 @@ const maxJoined = 5
 
 func newHistory(o Options) *history {
 	h := &history{world: newWorld(o)}
-	h.weather, h.length = drawWeather(h.world, o.Faults)
+	h.profile, h.length = drawProfile(h.world, o.Faults)
 	if o.Discs {
-		h.weather.keepRetired = pick(h.world, []int{1, 4, 4096})
+		h.profile.keepRetired = pick(h.world, []int{1, 4, 4096})
 	}
-	h.weather.upgrade, h.weather.full = drawUpgrade(o), drawFull(o)
-	if h.weather.rebuilds = drawRebuilds(o, h.weather); h.weather.rebuilds > 0 {
-		h.weather.oneSecret = false // a new cluster draws its own
+	h.profile.upgrade, h.profile.full = drawUpgrade(o), drawFull(o)
+	if h.profile.rebuilds = drawRebuilds(o, h.profile); h.profile.rebuilds > 0 {
+		h.profile.oneSecret = false // a new cluster draws its own
 	}
 	if o.Length > 0 {
 		h.length = o.Length
@@ -54,20 +54,20 @@ func (h *history) play() (err error) {
 			err = h.err
 		}
 	}()
-	h.note("weather %+v", h.weather)
+	h.note("weather %+v", h.profile)
 	h.clients.start()
-	h.troubles()
+	h.scheduleFaults()
 	h.upgrade()
 	h.run(h.length)
 	h.clients.over = true
-	h.rest()
+	h.quiesce()
 	if u := h.clients.updaters; u != nil {
 		u.check()
 	}
 	for _, n := range h.running() {
 		n.driver.Cancel()
 	}
-	if errors.Is(h.err, errBeyond) {
+	if errors.Is(h.err, errUnverifiable) {
 		return nil
 	}
 	return h.err

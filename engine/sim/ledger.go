@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// told is how long after a trap the members of its island may still not know of it.
-	told = 3 * time.Second
+	// trapNewsDelay is how long after a trap the members of its island may still not know of it.
+	trapNewsDelay = 3 * time.Second
 	// window and intensity bound the restarts for one module, as the design says.
-	window    = time.Minute
-	intensity = 3
+	window      = time.Minute
+	maxRestarts = 3
 	// trustedSkew is from which age on a node believes the date of a restart.
 	trustedSkew = 10 * time.Minute
-	// settled is how long after a boot the nodes' views of one another may still differ.
-	settled = 10 * time.Second
+	// settleTime is how long after a boot the nodes' views of one another may still differ.
+	settleTime = 10 * time.Second
 )
 
 // ledger is what the cluster as a whole has to keep to: restarts, mergers, and what readers see of equal siblings.
@@ -50,7 +50,7 @@ func newLedger() ledger {
 }
 
 // names checks that a tag, if a context has one, names these versions of a key, wherever and whenever they are read, and nothing else.
-func (l *ledger) names(n *node, key place, epoch uint64, versions []replica.Version, context string) {
+func (l *ledger) names(n *node, key tableKey, epoch uint64, versions []replica.Version, context string) {
 	tag := engine.Tag(context)
 	if tag == context {
 		return
@@ -78,8 +78,8 @@ func (n *node) traps(e engine.Event) {
 		what: fmt.Sprintf("%s/%d/%s %s %s", e.Table, info.Epoch, e.Key, n.siblings(e.Table, e.Key), record(info)),
 		node: n.name, module: e.Table + " " + record(info),
 	}
-	isNews := n.catalogue != n.driver.Mark("", "") // a handler that the same step has brought came too late
-	if _, ran := n.outcomes[place{e.Table, e.Key}]; !ran && info.Active != nil && !isNews {
+	catalogueChanged := n.catalogue != n.driver.Mark("", "") // a handler that the same step has brought came too late
+	if _, ran := n.outcomes[tableKey{e.Table, e.Key}]; !ran && info.Active != nil && !catalogueChanged {
 		n.w.fail("%s means to restart for %s, which it has not run as the merging node", n.name, n.trapped.what)
 	}
 }
@@ -94,13 +94,13 @@ func (l *ledger) restarts(n *node) {
 		switch {
 		case before.what == r.what && l.knewOf(n, before):
 			n.w.fail("%s restarts for %s, as %s did at %v", n.name, r.what, before.node, before.at.Sub(n.w.begin))
-		case n.w.weather.isStill() && n.w.node(before.node).isRestarting:
+		case n.w.profile.isFaultFree() && n.w.node(before.node).isRestarting:
 			n.w.fail("%s restarts while %s does", n.name, before.node)
 		}
 	}
 	n.isRestarting = true
 	l.traps = append(l.traps, r)
-	if n.w.weather.isStill() && l.recent(n, r) > intensity {
+	if n.w.profile.isFaultFree() && l.recent(n, r) > maxRestarts {
 		n.w.fail("%d restarts within %v because of %s", l.recent(n, r), window, r.module)
 	}
 }
@@ -108,8 +108,8 @@ func (l *ledger) restarts(n *node) {
 // merges checks that one node alone runs a handler on a conflict as the merging node, when nothing troubles the nodes' views of one another.
 func (l *ledger) merges(n *node, job string) {
 	before, ok := l.mergers[job]
-	isCalm := n.w.weather.isStill() && n.w.now.Sub(n.w.booted) > settled && len(l.traps) == 0
-	if ok && before != n.name && isCalm {
+	isQuiet := n.w.profile.isFaultFree() && n.w.now.Sub(n.w.booted) > settleTime && len(l.traps) == 0
+	if ok && before != n.name && isQuiet {
 		n.w.fail("%s runs the handler for %s, as %s did", n.name, job, before)
 	}
 	if ok && before != n.name {
@@ -134,7 +134,7 @@ func (l *ledger) recent(n *node, r trapRestart) int {
 // knewOf reports whether the node must have known of a restart: it was its own and it has its memory, or it had been told, in a network that loses nothing and had not
 // changed about that time. Nobody need know when all who were there have lost their memory since.
 func (l *ledger) knewOf(n *node, r trapRestart) bool {
-	v := n.w.weather
+	v := n.w.profile
 	remembers := func(h holder) bool { return n.w.node(h.name).memory == h.memory }
 	if v.crashes > 0 || n.w.counts[CountRebuild] > 0 || v.upgrade > 0 || !slices.ContainsFunc(r.island, remembers) {
 		return false
@@ -143,9 +143,9 @@ func (l *ledger) knewOf(n *node, r trapRestart) bool {
 	if r.node == n.name && hasMemory {
 		return true
 	}
-	calm := v.loss == 0 && v.pauses == 0 && (hasMemory || v.slows == 0) && !n.w.net.changedWithin(r.at.Add(-told), r.at.Add(told))
+	calm := v.loss == 0 && v.pauses == 0 && (hasMemory || v.slows == 0) && !n.w.net.changedWithin(r.at.Add(-trapNewsDelay), r.at.Add(trapNewsDelay))
 	wasThere := slices.ContainsFunc(r.island, func(h holder) bool { return h.name == n.name })
-	return calm && wasThere && n.w.now.Sub(r.at) > told
+	return calm && wasThere && n.w.now.Sub(r.at) > trapNewsDelay
 }
 
 // record names a table's handler record, or its policy.

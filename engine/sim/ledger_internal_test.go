@@ -9,7 +9,7 @@ import (
 
 func TestRestartIsKnownAsLongAsSomebodyRemembersIt(t *testing.T) {
 	w := newWorld(Options{Seed: 1})
-	w.weather = weather{}
+	w.profile = faultProfile{}
 	n, other := w.node("n0"), w.node("n1")
 	alone := trapRestart{node: "n0", island: []holder{{name: "n0"}}}
 	both := trapRestart{node: "n0", island: []holder{{name: "n0"}, {name: "n1"}}}
@@ -17,9 +17,9 @@ func TestRestartIsKnownAsLongAsSomebodyRemembersIt(t *testing.T) {
 	n.memory++
 	require.False(t, w.ledger.knewOf(n, alone))
 	require.True(t, w.ledger.knewOf(n, both))
-	w.weather.slows = time.Second
+	w.profile.slows = time.Second
 	require.False(t, w.ledger.knewOf(n, both), "a slow node loses frames")
-	w.weather.slows = 0
+	w.profile.slows = 0
 	other.memory++
 	require.False(t, w.ledger.knewOf(n, both))
 }

@@ -10,13 +10,13 @@ import (
 // restart ends the incarnation soon, as the node has asked for; the next one keeps the memory, unless it is the process that ends.
 func (n *node) restart(e engine.Restart) {
 	switch {
-	case n.ending:
+	case n.stopping:
 		return
 	case n.isTwin():
 		n.takeDown()
 		return
 	}
-	n.ending = true
+	n.stopping = true
 	n.w.counts[CountTrapRestart]++
 	if e.Exit {
 		n.w.counts[CountExit]++
@@ -24,63 +24,63 @@ func (n *node) restart(e engine.Restart) {
 		n.end(nil)
 		return
 	}
-	life := n.life
+	generation := n.generation
 	n.w.after(n.w.upTo(20*time.Millisecond), func() {
-		if n.life == life {
-			n.closeInOrder()
+		if n.generation == generation {
+			n.restartGracefully()
 		}
 	})
 }
 
-func (n *node) closeInOrder() { n.end(n.sayGoodbye()) }
+func (n *node) restartGracefully() { n.end(n.closeGracefully()) }
 
-// sayGoodbye closes the incarnation and returns its memory.
-func (n *node) sayGoodbye() *engine.CarriedState {
+// closeGracefully closes the incarnation and returns its memory.
+func (n *node) closeGracefully() *engine.CarriedState {
 	if number, err := n.finishSave(); err != nil {
 		n.driver.Step(n.w.now, engine.Saved{Number: number, Err: err}) // it goes down: nothing else comes of that
 	}
-	effects, legacy, err := n.driver.Close(n.w.now)
+	effects, carried, err := n.driver.Close(n.w.now)
 	if err != nil && !errors.Is(err, errFull) {
 		n.w.fail("close %s: %w", n.name, err)
 	}
 	n.moved(n.driver.Moved())
-	n.again(n.driver.MadeAgain())
+	n.recordReissued(n.driver.MadeAgain())
 	n.reaped(n.driver.Reaped())
 	n.observe()
-	n.hear()
+	n.handleEvents()
 	for _, e := range effects {
 		if f, ok := e.(engine.Transmit); ok {
 			n.w.net.transmit(n, f)
 		}
 	}
-	return legacy
+	return carried
 }
 
 // end takes the node down; it comes back after a while.
-func (n *node) end(legacy *engine.CarriedState) {
+func (n *node) end(carried *engine.CarriedState) {
 	n.takeDown()
 	n.restarts++
-	n.comeBack(50*time.Millisecond+n.w.upTo(1500*time.Millisecond), legacy)
+	n.comeBack(50*time.Millisecond+n.w.upTo(1500*time.Millisecond), carried)
 }
 
-func (n *node) comeBack(in time.Duration, legacy *engine.CarriedState) {
-	life := n.life
+func (n *node) comeBack(in time.Duration, carried *engine.CarriedState) {
+	generation := n.generation
 	n.w.after(in, func() {
-		if n.life == life && !n.isUp() {
-			n.boot(legacy)
+		if n.generation == generation && !n.isUp() {
+			n.boot(carried)
 		}
 	})
 }
 
 func (n *node) takeDown() {
 	n.w.note("%s goes down", n.name)
-	n.w.estates[n.actor] = n.estate()
-	if n.isLatecomer() {
-		n.latecomerLeft = n.w.now
+	n.w.snapshots[n.actor] = n.snapshot()
+	if n.isOutdated() {
+		n.outdatedLeft = n.w.now
 	}
 	n.driver.Cancel()
 	n.driver = nil
-	n.life++
+	n.generation++
 	n.inbox, n.raised, n.fresh, n.watches = nil, nil, nil, nil
 	if n.isTwinned() {
 		n.twin.takeDown()

@@ -15,19 +15,19 @@ type written struct {
 	event *ghost.Event
 }
 
-// drawLoners draws how often nodes come back that know nobody. It has a source of its own: a history without them is as it would be if there were no such trouble.
-func drawLoners(w *world) time.Duration {
+// drawStandalones draws how often nodes come back that know nobody. It has a source of its own: a history without them is as it would be if there were no such trouble.
+func drawStandalones(w *world) time.Duration {
 	from := rand.New(rand.NewPCG(w.options.Seed, 0x6c6f6e6572))
 	return []time.Duration{0, 0, 0, 6 * time.Second}[from.IntN(4)]
 }
 
-// loner ends a node with all its memory. It starts again, knows nobody and serves alone; clients use it like any other, and the others find it later.
-func (h *history) loner() {
+// standalone ends a node with all its memory. It starts again, knows nobody and serves alone; clients use it like any other, and the others find it later.
+func (h *history) standalone() {
 	n := h.anyNode()
-	if !n.isUp() || n.ending || n.paused || n.isTwinned() {
+	if !n.isUp() || n.stopping || n.paused || n.isTwinned() {
 		return
 	}
-	h.counts[CountLoner]++
+	h.counts[CountStandalone]++
 	h.note("%s crashes, and will know nobody", n.name)
 	n.crash()
 	for _, m := range h.nodes {
@@ -36,10 +36,10 @@ func (h *history) loner() {
 			h.net.mute(m.name, n.name)
 		}
 	}
-	n.isStranger = true
+	n.knowsNoPeers = true
 	n.comeBack(50*time.Millisecond+h.upTo(500*time.Millisecond), nil)
 	h.after(600*time.Millisecond, func() {
-		if n.isUp() && n.isStranger {
+		if n.isUp() && n.knowsNoPeers {
 			n.useAlone(h.clients)
 		}
 	})
@@ -52,11 +52,11 @@ func (h *history) loner() {
 // useAlone makes the calls with which a program begins that finds an empty node.
 func (n *node) useAlone(c *clients) {
 	for _, table := range tables() {
-		if isLocal(table) && !n.w.weather.locals {
+		if isLocal(table) && !n.w.profile.locals {
 			continue
 		}
 		_ = n.create(table, c.options(table))
-		if n.w.weather.drops && n.w.chance(0.2) {
+		if n.w.profile.drops && n.w.chance(0.2) {
 			_ = n.drop(table)
 			_ = n.create(table, c.options(table))
 		}
@@ -90,20 +90,20 @@ func (n *node) noteTables() {
 	}
 }
 
-// packs notes that the node has set everything aside. Nobody else has heard of it: in the end other writes must stand for what clients saw there.
-func (n *node) packs() {
+// setsAside notes that the node has set everything aside. Nobody else has heard of it: in the end other writes must stand for what clients saw there.
+func (n *node) setsAside() {
 	n.w.note("%s sets aside what it was given alone", n.name)
-	n.w.counts[CountLonerFound]++
+	n.w.counts[CountStandaloneFound]++
 	for _, id := range n.w.storyIDs() {
 		s, known := n.w.stories.Story(id), n.known[id]
 		for _, i := range known.Events() {
 			e := s.Events[i]
 			e.Lost = true
-			stands := n.before[id.table] == id.epoch && slices.Contains(s.Shown(known), e)
-			if stands {
-				n.luggage = append(n.luggage, written{s, e})
+			isCurrent := n.before[id.table] == id.epoch && slices.Contains(s.Shown(known), e)
+			if isCurrent {
+				n.toReplay = append(n.toReplay, written{s, e})
 			}
-			if !stands || e.Deleted {
+			if !isCurrent || e.Deleted {
 				delete(n.w.holders, e) // the node has replaced, deleted or dropped it alone
 			}
 		}
@@ -125,9 +125,9 @@ func (n *node) forgetHeld(s *story) {
 	}
 }
 
-// unpacks checks that all that the node has set aside stands there.
-func (n *node) unpacks() {
-	for _, was := range n.luggage {
+// checkReplayed checks that all that the node has set aside stands there.
+func (n *node) checkReplayed() {
+	for _, was := range n.toReplay {
 		at := was.story.ID
 		held, err := n.driver.Held(at.table, at.key)
 		i := slices.IndexFunc(held.Versions, func(v replica.Version) bool {
@@ -143,12 +143,12 @@ func (n *node) unpacks() {
 		s := n.story(at.table, held.Epoch, at.key)
 		for _, e := range s.Events {
 			if e.Dot == held.Versions[i].Dot && e != was.event {
-				n.w.brought[was.event] = written{s, e}
-				n.w.counts[CountLonerWrite]++
+				n.w.replayed[was.event] = written{s, e}
+				n.w.counts[CountStandaloneWrite]++
 			}
 		}
 	}
-	n.luggage = nil
+	n.toReplay = nil
 }
 
 // isReplaced reports whether the step under way has put this table in the place of another one, with all that was written there.

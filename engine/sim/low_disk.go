@@ -15,13 +15,13 @@ const countDropOnFullDisk = "drop acknowledged on a full disk"
 
 // Space tells the engine whether only the reserve is left. A disk that is full says nothing, so
 // that writes fail without a warning.
-func (d *disc) Space() (isLow, isExhausted bool) { return d.isLow, false }
+func (d *disk) Space() (isLow, isExhausted bool) { return d.isLow, false }
 
 // runLow leaves most disks with their reserve alone for a while, and fills some of them completely.
 // Meanwhile an operator drops a table, and the node that has acknowledged that crashes.
 func (h *history) runLow() {
 	for _, n := range h.nodes {
-		if d := n.disc; d != nil && !d.isLow && h.chance(0.8) {
+		if d := n.disk; d != nil && !d.isLow && h.chance(0.8) {
 			h.note("the disk of %s has only its reserve left", n.name)
 			lasts := h.about(2 * time.Second)
 			if d.isLow = true; h.now.Add(lasts).After(h.lowUntil) {
@@ -29,12 +29,12 @@ func (h *history) runLow() {
 			}
 			h.after(lasts, func() { d.isLow = false })
 			if h.chance(0.3) {
-				h.fillDiscOf(n)
+				h.fillDiskOf(n)
 			}
 		}
 	}
 	h.after(h.upTo(time.Second), func() {
-		if n := h.anyNode(); h.weather.drops && !h.calmed && n.isUp() && !n.paused {
+		if n := h.anyNode(); h.profile.drops && !h.faultsStopped && n.isUp() && !n.paused {
 			h.dropAndCrash(n, h.clients.table())
 		}
 	})
@@ -42,7 +42,7 @@ func (h *history) runLow() {
 
 func (h *history) dropAndCrash(n *node, table string) {
 	epoch, _ := n.driver.TableEpoch(table)
-	life := n.life
+	generation := n.generation
 	h.countDrop()
 	h.noteDrop(table)
 	err := n.invoke("drop "+table, func(ctx context.Context, e *engine.Engine) error { return e.DropTable(ctx, table) }, func(_ int, err error) {
@@ -54,7 +54,7 @@ func (h *history) dropAndCrash(n *node, table string) {
 			h.fail("%s acknowledges the drop of %s, and every disk still has the table", n.name, table)
 		}
 		h.after(0, func() {
-			if n.life == life && n.isUp() && !h.calmed {
+			if n.generation == generation && n.isUp() && !h.faultsStopped {
 				h.note("%s crashes", n.name)
 				n.crash()
 				n.comeBack(50*time.Millisecond+h.upTo(time.Second), nil)
@@ -62,7 +62,7 @@ func (h *history) dropAndCrash(n *node, table string) {
 		})
 	})
 	n.observe()
-	areAllWorking := !slices.ContainsFunc(h.nodes, func(m *node) bool { return !m.relies() })
+	areAllWorking := !slices.ContainsFunc(h.nodes, func(m *node) bool { return !m.hasReliableDisk() })
 	if errors.Is(err, engine.ErrDiskFull) || areAllWorking && errors.Is(err, engine.ErrNoQuorum) {
 		h.fail("%s does not drop %s from the reserve: %w", n.name, table, err)
 	}
@@ -70,12 +70,12 @@ func (h *history) dropAndCrash(n *node, table string) {
 
 // startsWith says whether a process that started from the node's disk would have a table.
 func (n *node) startsWith(table string, epoch uint64) bool {
-	legacy, _, err := engine.Reopen(n.disc)
-	if legacy == nil || err != nil {
+	carried, _, err := engine.Reopen(n.disk)
+	if carried == nil || err != nil {
 		return false
 	}
 	cfg := engine.DefaultConfig()
-	cfg.Name, cfg.Actor, cfg.Legacy, cfg.Now, cfg.Random = n.called(), n.actor, legacy, n.clock, rand.New(rand.NewPCG(0, 0))
+	cfg.Name, cfg.Actor, cfg.Legacy, cfg.Now, cfg.Random = n.called(), n.actor, carried, n.clock, rand.New(rand.NewPCG(0, 0))
 	cfg.Events = func(engine.Event) {}
 	driver, err := engine.NewDriver(cfg, recorder{n: n})
 	if err != nil {

@@ -85,7 +85,7 @@ func (n *node) moved(moves []engine.Moved) {
 		}
 		for _, made := range n.driver.MadeAgain() {
 			if made.Table == m.Table && made.Epoch == m.From {
-				n.moveMadeAgain(m, made)
+				n.moveReissued(m, made)
 			}
 		}
 	}
@@ -100,7 +100,7 @@ func (n *node) moveStory(m engine.Moved, from, to *story) {
 	for i, e := range from.Events {
 		c := ghost.Event{Dot: rename(e.Dot), Deleted: e.Deleted, Visible: e.Visible, Value: e.Value}
 		c.Past, c.Had = copiesOf(copies, e.Past), copiesOf(copies, e.Had)
-		isSettled := (e.Lost || e.Over) && !stands(&c, held)
+		isSettled := (e.Lost || e.Over) && !isHeld(&c, held)
 		switch at := slices.IndexFunc(to.Events, func(f *ghost.Event) bool { return f.Dot == c.Dot }); {
 		case at >= 0:
 			copies[i] = to.Events[at]
@@ -119,22 +119,22 @@ func (n *node) moveStory(m engine.Moved, from, to *story) {
 	}
 }
 
-// moveMadeAgain adds to the new epoch what the node has made again in the very step in which it moved the table.
-func (n *node) moveMadeAgain(m engine.Moved, made engine.Reissued) {
+// moveReissued adds to the new epoch what the node has made again in the very step in which it moved the table.
+func (n *node) moveReissued(m engine.Moved, made engine.Reissued) {
 	s := n.story(m.Table, m.To, made.Key)
 	held, _ := n.driver.Held(m.Table, made.Key)
 	past := n.known[s.ID]
 	for _, e := range s.Shown(past) {
-		if stands(e, held) {
+		if isHeld(e, held) {
 			past = past.Without(ghost.Set{}.With(e.Index))
 		}
 	}
-	if len(n.luggage) > 0 {
+	if len(n.toReplay) > 0 {
 		past = nil // who wrote alone had seen nothing
 	}
 	for _, dot := range made.Dots {
-		e := madeAgain(clock.Dot{Actor: m.Actor(dot.Actor), Counter: dot.Counter}, past, n.known[s.ID], held)
-		if s.Add(e); len(n.luggage) > 0 { // members that have not moved yet may be sent the original
+		e := reissuedEvent(clock.Dot{Actor: m.Actor(dot.Actor), Counter: dot.Counter}, past, n.known[s.ID], held)
+		if s.Add(e); len(n.toReplay) > 0 { // members that have not moved yet may be sent the original
 			e.Dot, e.Had = dot, nil
 			n.story(m.Table, m.From, made.Key).Add(e)
 		}

@@ -38,7 +38,7 @@ func (t *network) transmit(from *node, f engine.Transmit) {
 			continue
 		}
 		t.send(from, to, f)
-		if !t.w.calmed && t.w.chance(t.w.weather.twice) {
+		if !t.w.faultsStopped && t.w.chance(t.w.profile.duplicate) {
 			t.w.counts[CountFrameTwice]++
 			t.send(from, to, f)
 		}
@@ -47,7 +47,7 @@ func (t *network) transmit(from *node, f engine.Transmit) {
 
 func (t *network) send(from, to *node, f engine.Transmit) {
 	d := direction{from.name, to.name}
-	if t.cut[d] || !t.w.calmed && t.w.chance(t.w.weather.loss) {
+	if t.cut[d] || !t.w.faultsStopped && t.w.chance(t.w.profile.loss) {
 		t.w.counts[CountFrameLost]++
 		return
 	}
@@ -58,9 +58,9 @@ func (t *network) send(from, to *node, f engine.Transmit) {
 		at = t.next[lane]
 	}
 	t.next[lane] = at
-	sender, life := from.address, to.life
+	sender, generation := from.address, to.generation
 	t.w.after(at.Sub(t.w.now), func() {
-		if to.life == life && !t.cut[d] {
+		if to.generation == generation && !t.cut[d] {
 			t.w.counts[CountFrame]++
 			to.arrive(d.from, engine.Arrived{From: sender, Payload: f.Payload})
 		}
@@ -77,10 +77,10 @@ func (t *network) remember(payload []byte) {
 }
 
 func (t *network) delay() time.Duration {
-	v := t.w.weather
+	v := t.w.profile
 	d := v.latency + t.w.upTo(v.jitter)
-	if !t.w.calmed && t.w.chance(0.01) {
-		d += t.w.upTo(v.straggle)
+	if !t.w.faultsStopped && t.w.chance(0.01) {
+		d += t.w.upTo(v.tailLatency)
 	}
 	return d
 }

@@ -25,12 +25,12 @@ type node struct {
 	address string
 	// release is that of the incarnation.
 	release engine.Release
-	// latecomerLeft is when an incarnation that was one has ended: its frames may still be under way.
-	latecomerLeft time.Time
-	// life counts boots and ends: what was on the agenda for an earlier life does not happen. memory counts the losses of memory.
-	life, memory int
-	restarts     int
-	ending       bool
+	// outdatedLeft is when an incarnation that was one has ended: its frames may still be under way.
+	outdatedLeft time.Time
+	// generation counts boots and ends: what was on the agenda for an earlier life does not happen. memory counts the losses of memory.
+	generation, memory int
+	restarts           int
+	stopping           bool
 
 	paused, tickOwed, awake, isSlow, isReady, isAlone bool
 	inbox                                             []engine.Input
@@ -39,26 +39,26 @@ type node struct {
 	// isRetired: gone for good. isForgotten: somebody has forgotten it, and it has not come back yet. isGarbled: what arrives now is garbage.
 	isRetired, isForgotten, isGarbled bool
 	twin                              *node // a second node of this name, or nil
-	// isStranger: it is told of nobody when it starts. luggage is what clients saw there while it was alone, until that stands again.
-	isStranger bool
-	luggage    []written
-	before     map[string]uint64 // the epochs of its tables before the step under way
-	created    map[string]uint64 // the epochs of the tables that it has created since the last drop of their names
-	movedTo    map[string]uint64 // the epochs to which it has moved tables, which have no log of what came before
-	watches    []*watch
-	purged     []purged
-	disc       *disc // what outlives its crashes, or nil
+	// knowsNoPeers: it is told of nobody when it starts. luggage is what clients saw there while it was alone, until that stands again.
+	knowsNoPeers bool
+	toReplay     []written
+	before       map[string]uint64 // the epochs of its tables before the step under way
+	created      map[string]uint64 // the epochs of the tables that it has created since the last drop of their names
+	movedTo      map[string]uint64 // the epochs to which it has moved tables, which have no log of what came before
+	watches      []*watch
+	purged       []purged
+	disk         *disk // what outlives its crashes, or nil
 
 	// outcomes are the places of the handler runs, as the merging node, whose outcomes the next look at the inbox takes; trapped is what this incarnation means to
 	// restart for. isRestarting holds from then on until the next one is ready.
-	outcomes     map[place]struct{}
+	outcomes     map[tableKey]struct{}
 	trapped      trapRestart
 	isRestarting bool
 
 	// fresh are the writes whose wait begins with the next step.
-	fresh []*asked
+	fresh []*pendingWrite
 	// unanswered are those that wait at a node with a disc.
-	unanswered []*asked
+	unanswered []*pendingWrite
 
 	// raised are the events of the step under way; ran are the handler runs of the call under way.
 	raised []engine.Event
@@ -68,23 +68,23 @@ type node struct {
 	known  map[storyID]ghost.Set
 	epochs map[string]uint64
 	marks  marks
-	shown  map[place]bool
+	shown  map[tableKey]bool
 	// present is what the others knew when this incarnation booted.
 	present map[holder]map[storyID]ghost.Set
-	// hearsay is what of this they knew from contexts alone, by their names.
-	hearsay map[string]map[storyID]ghost.Set
+	// contextOnly is what of this they knew from contexts alone, by their names.
+	contextOnly map[string]map[storyID]ghost.Set
 	// catalogue is its mark before the step under way.
 	catalogue engine.Mark
 }
 
 // What a slow node has room for, and how late it looks.
 const (
-	slowRoom = 16
-	slowest  = 800 * time.Millisecond
+	slowInboxSize = 16
+	maxSlowDelay  = 800 * time.Millisecond
 )
 
-// place is a key of a table.
-type place struct{ table, key string }
+// tableKey is a key of a table.
+type tableKey struct{ table, key string }
 
 func (n *node) isUp() bool { return n.driver != nil }
 
@@ -92,33 +92,33 @@ func (n *node) isUp() bool { return n.driver != nil }
 func (n *node) clock() time.Time { return n.w.now.Add(n.skew) }
 
 // boot starts an incarnation: with empty memory, or with what an earlier one handed over.
-func (n *node) boot(legacy *engine.CarriedState) {
-	if !n.w.wrong.reuseActor || legacy != nil || n.actor.IsZero() {
+func (n *node) boot(carried *engine.CarriedState) {
+	if !n.w.bug.reuseActor || carried != nil || n.actor.IsZero() {
 		n.actor = n.w.actor()
 		n.address = n.actor.String()
 	}
-	n.life++
-	isFromDisc := false
-	if legacy == nil {
-		legacy = n.reopen()
-		isFromDisc = legacy != nil
+	n.generation++
+	isFromDisk := false
+	if carried == nil {
+		carried = n.reopen()
+		isFromDisk = carried != nil
 	}
-	cfg := n.config(legacy)
-	if isFromDisc {
-		n.remember()
+	cfg := n.config(carried)
+	if isFromDisk {
+		n.resetToDisk()
 	}
-	if legacy == nil {
-		n.purged, n.luggage = nil, nil
+	if carried == nil {
+		n.purged, n.toReplay = nil, nil
 		n.memory++
 		n.known, n.epochs = map[storyID]ghost.Set{}, map[string]uint64{}
 	}
-	n.outcomes, n.present, n.hearsay = map[place]struct{}{}, n.w.presence(), n.w.hearsay()
+	n.outcomes, n.present, n.contextOnly = map[tableKey]struct{}{}, n.w.presence(), n.w.contextOnly()
 	n.w.booted, n.bootedAt = n.w.now, n.w.now
-	n.marks, n.shown, n.inbox, n.watches = marks{}, map[place]bool{}, nil, nil
+	n.marks, n.shown, n.inbox, n.watches = marks{}, map[tableKey]bool{}, nil, nil
 	n.unanswered = nil
-	n.awake, n.paused, n.isSlow, n.isReady, n.ending = false, false, false, false, false
+	n.awake, n.paused, n.isSlow, n.isReady, n.stopping = false, false, false, false, false
 	var err error
-	if n.w.wrong.forget {
+	if n.w.bug.forget {
 		cfg.Legacy = nil
 	}
 	if n.driver, err = engine.NewDriver(cfg, recorder{n: n}); err != nil {
@@ -127,53 +127,53 @@ func (n *node) boot(legacy *engine.CarriedState) {
 	}
 	n.driver.WatchDecisions(n.decides)
 	n.forgetUnsavedCreations()
-	if n.disc != nil && n.disc.lacks {
-		n.mendDisc()
+	if n.disk != nil && n.disk.lacks {
+		n.scheduleDiskRebuild()
 	}
-	if isFromDisc && !n.driver.HasLuggage() {
-		n.luggage = nil // it has what it was given alone as before
+	if isFromDisk && !n.driver.HasLuggage() {
+		n.toReplay = nil // it has what it was given alone as before
 	}
 	if n.isForgotten {
 		n.countCollected()
 	}
-	n.w.note("%s boots as %s, kept memory %v", n.name, n.actor.Short(), legacy != nil)
-	n.tick(n.life)
+	n.w.note("%s boots as %s, kept memory %v", n.name, n.actor.Short(), carried != nil)
+	n.tick(n.generation)
 }
 
 // config is that of the incarnation that boots.
-func (n *node) config(legacy *engine.CarriedState) engine.Config {
+func (n *node) config(carried *engine.CarriedState) engine.Config {
 	cfg := engine.DefaultConfig()
-	cfg.Name, cfg.Actor, cfg.Restarts, cfg.Legacy = n.called(), n.actor, n.restarts, legacy
-	cfg.CloseAfter = n.w.weather.closeAfter
-	cfg.ExpectPeers = !n.isStranger && (legacy != nil || len(n.w.nodes) > 1)
+	cfg.Name, cfg.Actor, cfg.Restarts, cfg.Legacy = n.called(), n.actor, n.restarts, carried
+	cfg.CloseAfter = n.w.profile.closeAfter
+	cfg.ExpectPeers = !n.knowsNoPeers && (carried != nil || len(n.w.nodes) > 1)
 	cfg.Now, cfg.Random = n.clock, rand.New(rand.NewPCG(n.w.rand.Uint64(), 1))
 	cfg.Events = func(e engine.Event) {
 		n.raised = append(n.raised, e)
 		n.noteDown(e)
 	}
-	cfg.ForgetAfter = n.w.weather.forgetAfter
+	cfg.ForgetAfter = n.w.profile.forgetAfter
 	n.release = n.w.release()
 	cfg.Release = n.release
-	if n.w.weather.oneSecret {
+	if n.w.profile.oneSecret {
 		cfg.Secret = []byte("known to all from the start")
 	}
-	if n.w.weather.exit {
+	if n.w.profile.exit {
 		cfg.OnTrap = engine.ExitProcess
 	}
-	if n.disc != nil {
-		cfg.Disk, cfg.DiskFails, cfg.KeepRetired = n.disc, n.disc.lacks, n.w.weather.keepRetired
+	if n.disk != nil {
+		cfg.Disk, cfg.DiskFails, cfg.KeepRetired = n.disk, n.disk.lacks, n.w.profile.keepRetired
 	}
 	return cfg
 }
 
 // tick lets the node look at the clock now and in every interval.
-func (n *node) tick(life int) {
+func (n *node) tick(generation int) {
 	switch {
-	case n.life != life:
+	case n.generation != generation:
 	case n.paused:
 		n.tickOwed = true
 	default:
-		n.w.after(engine.TickInterval, func() { n.tick(life) })
+		n.w.after(engine.TickInterval, func() { n.tick(generation) })
 		n.step(engine.Tick{})
 	}
 }
@@ -184,12 +184,12 @@ func (n *node) arrive(from string, in engine.Arrived) {
 		n.w.note("%s <- %s %s", n.name, from, kind)
 	}
 	switch {
-	case !n.isSlow || n.w.calmed:
+	case !n.isSlow || n.w.faultsStopped:
 		n.inbox = append(n.inbox, in)
 		n.wake(n.w.upTo(time.Millisecond))
-	case len(n.inbox) < slowRoom:
+	case len(n.inbox) < slowInboxSize:
 		n.inbox = append(n.inbox, in)
-		n.wake(n.w.upTo(slowest))
+		n.wake(n.w.upTo(maxSlowDelay))
 	default:
 		n.w.counts[CountOverflow]++
 	}
@@ -201,9 +201,9 @@ func (n *node) wake(d time.Duration) {
 		return
 	}
 	n.awake = true
-	life := n.life
+	generation := n.generation
 	n.w.after(d, func() {
-		if n.life == life && !n.paused {
+		if n.generation == generation && !n.paused {
 			n.takeInbox()
 		}
 	})
@@ -224,9 +224,9 @@ func (n *node) pause(d time.Duration) {
 	n.w.counts[CountPause]++
 	n.w.note("%s pauses for %v", n.name, d)
 	n.paused, n.awake = true, false
-	life := n.life
+	generation := n.generation
 	n.w.after(d, func() {
-		if n.life == life {
+		if n.generation == generation {
 			n.resume()
 		}
 	})
@@ -237,13 +237,13 @@ func (n *node) resume() {
 	n.w.note("%s goes on", n.name)
 	if n.tickOwed && n.w.chance(0.5) {
 		n.tickOwed = false
-		n.tick(n.life)
+		n.tick(n.generation)
 	}
 	n.wake(0)
 	if n.tickOwed {
 		n.tickOwed = false
-		life := n.life
-		n.w.after(time.Millisecond, func() { n.tick(life) })
+		generation := n.generation
+		n.w.after(time.Millisecond, func() { n.tick(generation) })
 	}
 }
 
@@ -260,22 +260,22 @@ func (n *node) step(in ...engine.Input) {
 	repairs := n.driver.Transfers()
 	effects := n.driver.Step(n.w.now, in...)
 	if n.driver.Packed() {
-		n.packs()
+		n.setsAside()
 	}
 	n.moved(n.driver.Moved())
-	n.again(n.driver.MadeAgain())
+	n.recordReissued(n.driver.MadeAgain())
 	n.reaped(n.driver.Reaped())
 	n.countRepairs(repairs, in)
 	n.observe()
-	n.hear()
+	n.handleEvents()
 	n.beginWaits()
 	if n.driver.Resume() {
 		n.wake(0)
 	}
-	life := n.life
+	generation := n.generation
 	for _, e := range effects {
 		n.w.trace.effect(n, e)
-		if n.isUp() && n.life == life {
+		if n.isUp() && n.generation == generation {
 			n.perform(e)
 		}
 	}
@@ -286,7 +286,7 @@ func (n *node) perform(effect engine.Effect) {
 	case engine.Transmit:
 		n.w.net.transmit(n, e)
 	case engine.RunHandler:
-		n.judge(e.Job)
+		n.runHandler(e.Job)
 	case engine.ShadowConflict:
 		n.shadow(e)
 	case engine.PrepareHandlers:
@@ -303,23 +303,23 @@ func (n *node) perform(effect engine.Effect) {
 	}
 }
 
-// judge runs a handler as the merger does; its outcome comes some time later.
-func (n *node) judge(job engine.Job) {
-	isNews := n.catalogue != n.driver.Mark("", "") // what the same step has brought came too late
-	if n.driver.Quarantined(job.Table(), job.Key()) && !isNews {
+// runHandler runs a handler as the merger does; its outcome comes some time later.
+func (n *node) runHandler(job engine.Job) {
+	catalogueChanged := n.catalogue != n.driver.Mark("", "") // what the same step has brought came too late
+	if n.driver.Quarantined(job.Table(), job.Key()) && !catalogueChanged {
 		n.w.fail("%s runs a handler on siblings that it knows to be quarantined: %s/%s", n.name, job.Table(), job.Key())
 	}
 	n.w.note("%s judges %s/%s", n.name, job.Table(), job.Key())
 	n.w.counts[CountMergerRun]++
 	n.w.ledger.merges(n, job.String())
-	n.willHear(n.driver.Judge(job), func() { n.outcomes[place{job.Table(), job.Key()}] = struct{}{} })
+	n.deliverOutcome(n.driver.Judge(job), func() { n.outcomes[tableKey{job.Table(), job.Key()}] = struct{}{} })
 }
 
-// willHear brings the outcome of a handler's run to the node some time later.
-func (n *node) willHear(outcome engine.Input, heard func()) {
-	life := n.life
+// deliverOutcome brings the outcome of a handler's run to the node some time later.
+func (n *node) deliverOutcome(outcome engine.Input, heard func()) {
+	generation := n.generation
 	n.w.after(n.w.upTo(100*time.Millisecond), func() {
-		if n.life == life {
+		if n.generation == generation {
 			n.inbox = append(n.inbox, outcome)
 			heard()
 			n.wake(0)
@@ -331,16 +331,16 @@ func (n *node) willHear(outcome engine.Input, heard func()) {
 func (n *node) shadow(f engine.ShadowConflict) {
 	n.w.note("%s lets the shadow judge %s/%s", n.name, f.Job.Table(), f.Job.Key())
 	n.w.counts[CountShadowRun]++
-	n.willHear(n.driver.Shadow(f), func() {})
+	n.deliverOutcome(n.driver.Shadow(f), func() {})
 }
 
-// hear goes through what the node has reported.
-func (n *node) hear() {
+// handleEvents goes through what the node has reported.
+func (n *node) handleEvents() {
 	raised := n.raised
 	n.raised = nil
 	for _, e := range raised {
 		n.w.counts[string(e.Kind)]++
-		n.w.hear(n, e)
+		n.w.recordEvent(n, e)
 		switch {
 		case !n.mayReport(e):
 			n.w.fail("%s reports %s %s: %w", n.name, e.Kind, e.Table, e.Err)
@@ -354,7 +354,7 @@ func (n *node) hear() {
 		case e.Kind == engine.EventClosed, e.Kind == engine.EventRetired:
 			n.w.note("%s: %s %s", n.name, e.Kind, e.Peer)
 		case e.Kind == engine.EventWritesReplayed:
-			n.unpacks()
+			n.checkReplayed()
 		case e.Kind == engine.EventReady:
 			n.becomesReady(e)
 		}
@@ -364,17 +364,17 @@ func (n *node) hear() {
 // mayReport says whether an event is nothing to worry about.
 func (n *node) mayReport(e engine.Event) bool {
 	switch {
-	case e.Kind == engine.EventAlarm && n.w.weather.hidesMembers() && strings.Contains(e.Err.Error(), "found and lost again"):
+	case e.Kind == engine.EventAlarm && n.w.profile.hidesMembers() && strings.Contains(e.Err.Error(), "found and lost again"):
 		return true
-	case e.Kind == engine.EventAlarm && n.disc != nil && strings.Contains(e.Err.Error(), "so old that nobody knows"):
+	case e.Kind == engine.EventAlarm && n.disk != nil && strings.Contains(e.Err.Error(), "so old that nobody knows"):
 		return true
 	case e.Kind == engine.EventAlarm && (errors.Is(e.Err, errFull) || strings.Contains(e.Err.Error(), "did not know this table")):
 		return true
 	case e.Kind == engine.EventAlarm, strings.HasPrefix(string(e.Kind), "audit"):
 		return false
 	case e.Kind == engine.EventNameTaken:
-		return n.isTwin() || n.isLatecomer()
-	case e.Kind == engine.EventError && (n.isGarbled || n.w.refusesLatecomer(e.Err)):
+		return n.isTwin() || n.isOutdated()
+	case e.Kind == engine.EventError && (n.isGarbled || n.w.refusesOutdated(e.Err)):
 		return true
 	}
 	return e.Err == nil || strings.Contains(e.Err.Error(), "module's bytes are not all here")

@@ -29,14 +29,14 @@ func (n *node) observe() {
 			}
 			n.marks[i][j] = m
 			if m.Epoch > 0 {
-				n.check(place{table, key})
+				n.check(tableKey{table, key})
 			}
 		}
 	}
 }
 
 // check learns which writes of a key the node knows by now, and checks that it shows what must be shown to whoever knows these.
-func (n *node) check(at place) {
+func (n *node) check(at tableKey) {
 	held, err := n.driver.Held(at.table, at.key)
 	if err != nil {
 		n.w.fail("%s holds %v: %w", n.name, at, err)
@@ -50,7 +50,7 @@ func (n *node) check(at place) {
 	n.learn(s, held)
 	n.countRemoved(at, held)
 	if err := s.Check(n.known[s.ID], n.withoutRevived(s, held.Versions)); err != nil {
-		n.excuse(s, held)
+		n.abandonIfExcused(s, held)
 		n.noteStory(s)
 		n.w.fail("%s shows %w", n.name, err)
 	}
@@ -88,7 +88,7 @@ func (n *node) inherits(s *story, held engine.Held) bool {
 			return false
 		}
 		others = slices.DeleteFunc(slices.Clone(others), func(v replica.Version) bool {
-			return slices.ContainsFunc(s.Events, func(e *ghost.Event) bool { return e.Dot == v.Dot && e.Over && stands(e, theirs) })
+			return slices.ContainsFunc(s.Events, func(e *ghost.Event) bool { return e.Dot == v.Dot && e.Over && isHeld(e, theirs) })
 		})
 	}
 	return s.Check(n.known[s.ID], others) == nil
@@ -107,7 +107,7 @@ func (n *node) learn(s *story, held engine.Held) {
 	for i, e := range s.Events {
 		e.End(held.Lost(e.Dot), held.Over(e.Dot))
 		// The record that said that it is over may have been dropped: who comes later takes what came of it, and never hears of it.
-		isTaken := known.Has(i) || n.disc != nil && !n.isForgotten && !n.mayLag()
+		isTaken := known.Has(i) || n.disk != nil && !n.isForgotten && !n.mayLag()
 		switch has := held.Has(e.Dot) || e.Over && isTaken; {
 		case known.Has(i) && !has && e.Lost:
 			known = known.Without(ghost.Set{}.With(i))
@@ -115,7 +115,7 @@ func (n *node) learn(s *story, held engine.Held) {
 			e.Nameless = e.Nameless || held.Vague
 		case known.Has(i) && !has:
 			n.w.fail("%s forgot of %v write %v", n.name, s.ID, e.Dot)
-		case has && !known.Has(i) && !cameToNothing(s, e, held):
+		case has && !known.Has(i) && !hadNoEffect(s, e, held):
 			known = known.With(i)
 		}
 	}
@@ -123,16 +123,16 @@ func (n *node) learn(s *story, held engine.Held) {
 		n.w.noteNameless(s)
 		known = s.WithNameless(known, held.Versions)
 	}
-	known = n.withoutRumours(s, n.purge(s, known, held), held)
+	known = n.withoutUnreceived(s, n.purge(s, known, held), held)
 	n.known[s.ID] = known
-	n.checkPasts(s, known)
+	n.checkPredecessors(s, known)
 }
 
-// withoutRumours takes away the lost writes that the node would have to show, and never had. A context that is read where their incarnation is closed covers
+// withoutUnreceived takes away the lost writes that the node would have to show, and never had. A context that is read where their incarnation is closed covers
 // the gaps that they have left.
-func (n *node) withoutRumours(s *story, known ghost.Set, held engine.Held) ghost.Set {
+func (n *node) withoutUnreceived(s *story, known ghost.Set, held engine.Held) ghost.Set {
 	for _, e := range s.Shown(known) {
-		if e.Lost && !n.known[s.ID].Has(e.Index) && !stands(e, held) && held.Made(e.Dot.Actor) < e.Dot.Counter {
+		if e.Lost && !n.known[s.ID].Has(e.Index) && !isHeld(e, held) && held.Made(e.Dot.Actor) < e.Dot.Counter {
 			known = known.Without(ghost.Set{}.With(e.Index))
 		}
 	}
@@ -149,19 +149,19 @@ func (w *world) noteNameless(s *story) {
 	}
 }
 
-// cameToNothing says whether a write is lost, and what it had replaced stands: it has reached nobody before its incarnation was closed or, in a local
+// hadNoEffect says whether a write is lost, and what it had replaced stands: it has reached nobody before its incarnation was closed or, in a local
 // table, whose clock forgets nobody, not the disc before a crash.
-func cameToNothing(s *story, e *ghost.Event, held engine.Held) bool {
+func hadNoEffect(s *story, e *ghost.Event, held engine.Held) bool {
 	isLost := e.Lost && !held.Has(e.Dot) || isLocal(s.ID.table) && e.Over && held.Made(e.Dot.Actor) < e.Dot.Counter
-	return isLost && slices.ContainsFunc(e.Past.Events(), func(i int) bool { return stands(s.Events[i], held) })
+	return isLost && slices.ContainsFunc(e.Past.Events(), func(i int) bool { return isHeld(s.Events[i], held) })
 }
 
-func stands(e *ghost.Event, held engine.Held) bool {
+func isHeld(e *ghost.Event, held engine.Held) bool {
 	return slices.ContainsFunc(held.Versions, func(v replica.Version) bool { return v.Dot == e.Dot })
 }
 
-// checkPasts finds writes of which the node knows, and not of all that they replaced.
-func (n *node) checkPasts(s *story, known ghost.Set) {
+// checkPredecessors finds writes of which the node knows, and not of all that they replaced.
+func (n *node) checkPredecessors(s *story, known ghost.Set) {
 	enough := known.And(s.Settled())
 	for i, e := range s.Events {
 		if known.Has(i) && !e.Over && !enough.Covers(e.Past) {
@@ -177,12 +177,12 @@ func (n *node) checkPasts(s *story, known ghost.Set) {
 func (n *node) purge(s *story, known ghost.Set, held engine.Held) ghost.Set {
 	var past ghost.Set // what need not stand again
 	if n.mayLag() {
-		past = n.pastOfPurged(s)
+		past = n.replacedByPurged(s)
 	}
 	for {
 		shown := s.Shown(known)
 		at := slices.IndexFunc(shown, func(e *ghost.Event) bool {
-			return !stands(e, held) && (e.Over || past.Has(e.Index))
+			return !isHeld(e, held) && (e.Over || past.Has(e.Index))
 		})
 		if at < 0 {
 			return known
@@ -195,8 +195,8 @@ func (n *node) purge(s *story, known ghost.Set, held engine.Held) ghost.Set {
 	}
 }
 
-// pastOfPurged is what writes have replaced that the node has dropped, that are over, or that are lost.
-func (n *node) pastOfPurged(s *story) ghost.Set {
+// replacedByPurged is what writes have replaced that the node has dropped, that are over, or that are lost.
+func (n *node) replacedByPurged(s *story) ghost.Set {
 	return s.ReplacedBy(func(e *ghost.Event) bool { return e.Over || e.Lost || slices.Contains(n.purged, purged{s, e}) })
 }
 
@@ -239,16 +239,16 @@ func (n *node) checkPurged(donor map[storyID]ghost.Set) {
 	for _, p := range n.purged {
 		n.w.counts[CountPurged]++
 		id := p.story.ID
-		if epoch, _ := n.driver.TableEpoch(id.table); epoch == id.epoch && p.isReplaced(n.audible(p.story, donor[id])) && !p.isReplaced(n.known[id]) {
+		if epoch, _ := n.driver.TableEpoch(id.table); epoch == id.epoch && p.isReplaced(n.learnable(p.story, donor[id])) && !p.isReplaced(n.known[id]) {
 			n.w.fail("%s is ready, has dropped of %v write %v, and does not know what replaced it", n.name, id, p.event.Dot)
 		}
 	}
 	n.purged = nil
 }
 
-// audible leaves out the writes of which a node that lags cannot have heard: no clock names those that are over, and what these have replaced it has
+// learnable leaves out the writes of which a node that lags cannot have heard: no clock names those that are over, and what these have replaced it has
 // dropped. None of them stands, and what has replaced them stays in.
-func (n *node) audible(s *story, writes ghost.Set) ghost.Set {
+func (n *node) learnable(s *story, writes ghost.Set) ghost.Set {
 	for _, i := range writes.Events() {
 		if e := s.Events[i]; e.Over && n.mayLag() {
 			writes = writes.Without(e.Past.With(i))
@@ -267,8 +267,8 @@ func (n *node) knows(id storyID, events ghost.Set) bool {
 	return n.known[id].And(n.w.stories.Story(id).Settled()).Covers(events)
 }
 
-// again tells the oracle what the node has made again: new writes of what it shows, and of what it had seen replaced.
-func (n *node) again(made []engine.Reissued) {
+// recordReissued tells the oracle what the node has made again: new writes of what it shows, and of what it had seen replaced.
+func (n *node) recordReissued(made []engine.Reissued) {
 	for _, m := range made {
 		held, err := n.driver.Held(m.Table, m.Key)
 		if m.Table == "" || err != nil || held.Epoch != m.Epoch {
@@ -276,23 +276,23 @@ func (n *node) again(made []engine.Reissued) {
 			n.w.unfollowed[id] = append(n.w.unfollowed[id], m.Dots...)
 			continue
 		}
-		n.w.counts[CountMadeAgain] += len(m.Dots)
+		n.w.counts[CountReissued] += len(m.Dots)
 		s := n.story(m.Table, m.Epoch, m.Key)
 		past := n.replaced(s, held)
-		if len(n.luggage) > 0 {
+		if len(n.toReplay) > 0 {
 			past = nil // who wrote alone had seen nothing
 		}
 		for _, i := range past.Events() { // what these had replaced need not be known any more, and stays replaced
 			past = past.And(s.Settled().Without(s.Settled().Without(s.Events[i].Past)))
 		}
 		for _, dot := range m.Dots {
-			s.Add(madeAgain(dot, past, n.known[s.ID], held))
+			s.Add(reissuedEvent(dot, past, n.known[s.ID], held))
 		}
 	}
 }
 
-// madeAgain is the write that a dot stands for: the version that is held under it, or else a delete.
-func madeAgain(dot clock.Dot, past, had ghost.Set, held engine.Held) ghost.Event {
+// reissuedEvent is the write that a dot stands for: the version that is held under it, or else a delete.
+func reissuedEvent(dot clock.Dot, past, had ghost.Set, held engine.Held) ghost.Event {
 	e := ghost.Event{Dot: dot, Past: past, Had: had, Deleted: true}
 	if at := slices.IndexFunc(held.Versions, func(v replica.Version) bool { return v.Dot == dot }); at >= 0 {
 		e.Deleted, e.Value = held.Versions[at].Deleted, string(held.Versions[at].Value)
@@ -306,7 +306,7 @@ func (n *node) replaced(s *story, held engine.Held) ghost.Set {
 	known := n.known[s.ID]
 	out := known
 	for _, e := range s.Shown(known) {
-		if e.Lost = e.Lost || held.Lost(e.Dot); !e.Lost || stands(e, held) { // its incarnation's turn has not come
+		if e.Lost = e.Lost || held.Lost(e.Dot); !e.Lost || isHeld(e, held) { // its incarnation's turn has not come
 			out = out.Without(ghost.Set{}.With(e.Index))
 		}
 	}
@@ -320,7 +320,7 @@ func (n *node) replaced(s *story, held engine.Held) ghost.Set {
 }
 
 // acknowledged checks that those who are said to have a write do have it, and remembers who they are.
-func (n *node) acknowledged(w *asked, nodes int) {
+func (n *node) acknowledged(w *pendingWrite, nodes int) {
 	for _, p := range w.parts {
 		if p.made != nil {
 			n.w.holders[p.made] = n.holdersOf(w, p, nodes)
@@ -329,18 +329,18 @@ func (n *node) acknowledged(w *asked, nodes int) {
 }
 
 // neverListed counts the members that were awaited, and have gone while this node wrote to its disc, before anybody listed them.
-func (n *node) neverListed(w *asked, members []engine.Member) (gone int) {
+func (n *node) neverListed(w *pendingWrite, members []engine.Member) (gone int) {
 	for _, a := range w.awaited {
 		isListed := slices.ContainsFunc(members, func(m engine.Member) bool { return m.Incarnation == a })
-		if n.disc != nil && !isListed {
+		if n.disk != nil && !isListed {
 			gone++
 		}
 	}
 	return gone
 }
 
-func (n *node) holdersOf(w *asked, p *part, nodes int) []holder {
-	holders := []holder{{n.name, n.memory, n.relies()}}
+func (n *node) holdersOf(w *pendingWrite, p *keyWrite, nodes int) []holder {
+	holders := []holder{{n.name, n.memory, n.hasReliableDisk()}}
 	if isLocal(w.table) {
 		return holders
 	}
@@ -348,7 +348,7 @@ func (n *node) holdersOf(w *asked, p *part, nodes int) []holder {
 	gone := n.neverListed(w, members)
 	for _, m := range members {
 		if m.Self || !m.Connected || !slices.Contains(awaited, m.Incarnation) {
-			if n.disc != nil && !m.Self {
+			if n.disk != nil && !m.Self {
 				gone++ // it may have gone while this node wrote to its disc
 			}
 			continue // nothing travels between a node that serves alone and others
@@ -359,7 +359,7 @@ func (n *node) holdersOf(w *asked, p *part, nodes int) []holder {
 			gone++
 		case peer.has(p.story.ID, p.made):
 			holders = append(holders, holder{peer.name, peer.memory, false})
-		case w.level == engine.AckAll && peer.relies() && slices.Contains(w.awaited, peer.actor) && !slices.Contains(w.left, peer.actor):
+		case w.level == engine.AckAll && peer.hasReliableDisk() && slices.Contains(w.awaited, peer.actor) && !slices.Contains(w.left, peer.actor):
 			n.w.fail("%s acknowledged %v of %v at level all, but %s lacks it", n.name, p.made.Dot, p.story.ID, peer.name)
 		}
 	}
@@ -371,11 +371,11 @@ func (n *node) holdersOf(w *asked, p *part, nodes int) []holder {
 
 // needed is how many nodes must have a write when it is acknowledged, as far as that can be told from outside.
 func (n *node) needed(level engine.AckLevel) int {
-	isCalm := n.w.weather.isStill() && n.w.now.Sub(n.w.booted) > settled
+	isQuiet := n.w.profile.isFaultFree() && n.w.now.Sub(n.w.booted) > settleTime
 	switch {
 	case level == engine.AckOne:
 		return 2
-	case level == engine.AckQuorum && isCalm:
+	case level == engine.AckQuorum && isQuiet:
 		return len(n.members())/2 + 1
 	}
 	return 1
@@ -404,34 +404,34 @@ var _ engine.Resolver = recorder{}
 
 // Load implements engine.Resolver.
 func (r recorder) Load(ctx context.Context, module []byte, l engine.Limits) (engine.LoadedHandler, error) {
-	judge, err := r.Resolver.Load(ctx, module, l)
-	return recordedJudge{judge: judge, n: r.n}, err
+	handler, err := r.Resolver.Load(ctx, module, l)
+	return recordedHandler{handler: handler, n: r.n}, err
 }
 
-type recordedJudge struct {
-	judge engine.LoadedHandler
-	n     *node
+type recordedHandler struct {
+	handler engine.LoadedHandler
+	n       *node
 }
 
 // Judge implements engine.Judge.
-func (j recordedJudge) Judge(ctx context.Context, key string, versions []replica.Version, base *replica.Version) (engine.Verdict, error) {
-	v, err := j.judge.Judge(ctx, key, versions, base)
+func (j recordedHandler) Judge(ctx context.Context, key string, versions []replica.Version, base *replica.Version) (engine.Verdict, error) {
+	v, err := j.handler.Judge(ctx, key, versions, base)
 	return j.record(key, v), err //nolint:wrapcheck // the recorder adds nothing
 }
 
 // JudgeNew implements engine.Discerner.
-func (j recordedJudge) JudgeNew(ctx context.Context, key string, versions []replica.Version) (engine.Verdict, error) {
-	discerner, ok := j.judge.(engine.NewKeyHandler)
+func (j recordedHandler) JudgeNew(ctx context.Context, key string, versions []replica.Version) (engine.Verdict, error) {
+	newKeyHandler, ok := j.handler.(engine.NewKeyHandler)
 	if !ok {
 		return j.Judge(ctx, key, versions, nil)
 	}
-	v, err := discerner.JudgeNew(ctx, key, versions)
+	v, err := newKeyHandler.JudgeNew(ctx, key, versions)
 	return j.record(key, v), err //nolint:wrapcheck // the recorder adds nothing
 }
 
-func (j recordedJudge) record(key string, v engine.Verdict) engine.Verdict {
+func (j recordedHandler) record(key string, v engine.Verdict) engine.Verdict {
 	j.n.ran = append(j.n.ran, key)
-	if j.n.w.wrong.biased {
+	if j.n.w.bug.biased {
 		v.Value = append(v.Value, j.n.name...)
 	}
 	j.n.w.trace.add([]byte(j.n.name + " ran on " + key + ": " + string(v.Kind) + v.Reason))
@@ -440,4 +440,4 @@ func (j recordedJudge) record(key string, v engine.Verdict) engine.Verdict {
 }
 
 // Close implements engine.Judge.
-func (j recordedJudge) Close() error { return j.judge.Close() } //nolint:wrapcheck // the recorder adds nothing
+func (j recordedHandler) Close() error { return j.handler.Close() } //nolint:wrapcheck // the recorder adds nothing

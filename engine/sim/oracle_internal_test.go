@@ -25,18 +25,18 @@ func TestForgottenMemberShowsWhatIsLostForTheOthersUntilItIsBack(t *testing.T) {
 	require.Equal(t, versions, n.withoutRevived(s, versions), "it is back, and has made again what only it had")
 }
 
-func TestNodeThatLagsNeedNotHaveHeardOfWhatIsOver(t *testing.T) {
+func TestLaggingNodeNeedNotKnowWritesOfRetiredActors(t *testing.T) {
 	w := newWorld(Options{Seed: 1})
 	n, s := &node{w: w}, w.stories.Story(storyID{table: "carts"})
 	first := ghost.Set{}.With(0)
 	dropped := purged{s, s.Add(ghost.Event{Value: "x"})}
 	s.Add(ghost.Event{Deleted: true, Past: first, Over: true})
 	s.Add(ghost.Event{Value: "y", Past: first.With(1)})
-	require.False(t, dropped.isReplaced(n.audible(s, first.With(1))))
-	require.True(t, dropped.isReplaced(n.audible(s, first.With(1).With(2))), "what stands it must have")
+	require.False(t, dropped.isReplaced(n.learnable(s, first.With(1))))
+	require.True(t, dropped.isReplaced(n.learnable(s, first.With(1).With(2))), "what stands it must have")
 }
 
-func TestLostDeleteThatCouldNotBeMadeAgainMayTakeEffect(t *testing.T) {
+func TestLostDeleteThatCouldNotBeReissuedMayTakeEffect(t *testing.T) {
 	w := newWorld(Options{Seed: 1})
 	s, known := w.stories.Story(storyID{table: "carts"}), ghost.Set{}.With(0)
 	put := s.Add(ghost.Event{Dot: clock.Dot{Actor: w.actor(), Counter: 1}, Value: "x"})
@@ -51,7 +51,7 @@ func TestLostDeleteThatCouldNotBeMadeAgainMayTakeEffect(t *testing.T) {
 }
 
 // A node that has heard that a write is over lacks it for that reason, and knows nothing of what else the delete has removed.
-func TestLostDeleteIsNotTakenToHaveReachedANodeThatLacksItsPast(t *testing.T) {
+func TestLostDeleteHasNotReachedANodeThatLacksItsPredecessors(t *testing.T) {
 	w := newWorld(Options{Seed: 1})
 	s, known := w.stories.Story(storyID{table: "carts"}), ghost.Set{}.With(0)
 	s.Add(ghost.Event{Value: "x", Over: true})

@@ -38,7 +38,7 @@ func isChunk(in engine.Input) bool {
 }
 
 // countRemoved counts a key that is gone with the end of a full repair.
-func (n *node) countRemoved(at place, held engine.Held) {
+func (n *node) countRemoved(at tableKey, held engine.Held) {
 	was := n.shown[at]
 	n.shown[at] = len(held.Versions) > 0
 	fully := func(e engine.Event) bool { return e.Kind == engine.EventRepaired && e.Table == at.table && isFull(e) }

@@ -23,9 +23,9 @@ func (w *world) presence() map[holder]map[storyID]ghost.Set {
 	return out
 }
 
-// hearsay is what the nodes that run know of writes that they have not got: the object of a key that travels to or from its home tells of those that its
+// contextOnly is what the nodes that run know of writes that they have not got: the object of a key that travels to or from its home tells of those that its
 // sender has forgotten, and does not bring them.
-func (w *world) hearsay() map[string]map[storyID]ghost.Set {
+func (w *world) contextOnly() map[string]map[storyID]ghost.Set {
 	out := map[string]map[storyID]ghost.Set{}
 	for _, n := range w.running() {
 		out[n.name] = map[storyID]ghost.Set{}
@@ -51,7 +51,7 @@ func (n *node) becomesReady(e engine.Event) {
 	if n.isAlone = !isRepaired; n.isAlone {
 		return
 	}
-	n.isStranger = false
+	n.knowsNoPeers = false
 	n.marks = marks{}
 	n.observe() // what is over now, is so for keys too that have not changed
 	member := n.w.node(name).among(n.members())
@@ -61,7 +61,7 @@ func (n *node) becomesReady(e engine.Event) {
 		if epoch, _ := n.driver.TableEpoch(id.table); epoch > id.epoch || isLocal(id.table) {
 			continue
 		}
-		if s := n.w.stories.Story(id); !n.hasCaughtUp(s, n.audible(s, known), n.hearsay[member.name][id]) {
+		if s := n.w.stories.Story(id); !n.hasCaughtUp(s, n.learnable(s, known), n.contextOnly[member.name][id]) {
 			n.noteStory(s)
 			n.w.fail("%s is ready, and lacks writes of %v that %s had when it booted: %v", n.name, id, name, known.Without(n.known[id]).Events())
 		}
@@ -69,9 +69,9 @@ func (n *node) becomesReady(e engine.Event) {
 }
 
 // hasCaughtUp reports whether the node knows the writes that a member knew. Of that one's hearsay it may lack what would change nothing for its readers.
-func (n *node) hasCaughtUp(s *story, theirs, hearsay ghost.Set) bool {
+func (n *node) hasCaughtUp(s *story, theirs, contextOnly ghost.Set) bool {
 	ours := n.known[s.ID]
-	return n.knows(s.ID, theirs) || n.knows(s.ID, theirs.Without(hearsay)) && s.ShowsSame(ours, ours.And(theirs))
+	return n.knows(s.ID, theirs) || n.knows(s.ID, theirs.Without(contextOnly)) && s.ShowsSame(ours, ours.And(theirs))
 }
 
 // among returns which node of this name these members mean: the second one is repaired from as well, until it is refused.
@@ -86,7 +86,7 @@ func (n *node) among(members []engine.Member) *node {
 // presentAt is what a member knew when this node booted, without what it has lost since: it may have come back with its disc, on which the last writes were not.
 func (n *node) presentAt(member *node) map[storyID]ghost.Set {
 	had := n.present[holder{name: member.name, memory: member.memory}]
-	if member.disc == nil || !member.bootedAt.After(n.bootedAt) {
+	if member.disk == nil || !member.bootedAt.After(n.bootedAt) {
 		return had
 	}
 	out := map[storyID]ghost.Set{}

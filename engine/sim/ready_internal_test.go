@@ -14,7 +14,7 @@ import (
 func TestWriteThatAMemberLostWithItsMemoryIsNotWhatOthersRepairFromIt(t *testing.T) {
 	id := storyID{table: "carts"}
 	one, both := ghost.Set{}.With(0), ghost.Set{}.With(0).With(1)
-	member := &node{name: "n0", disc: &disc{}, known: map[storyID]ghost.Set{id: one}}
+	member := &node{name: "n0", disk: &disk{}, known: map[storyID]ghost.Set{id: one}}
 	n := &node{present: map[holder]map[storyID]ghost.Set{{name: "n0"}: {id: both}}}
 	require.Equal(t, []int{0, 1}, n.presentAt(member)[id].Events(), "it is up since then")
 	member.bootedAt = n.bootedAt.Add(time.Second)
@@ -31,7 +31,7 @@ func TestSecondNodeOfANameIsNotTakenForTheFirst(t *testing.T) {
 	require.Same(t, first.twin, first.among([]engine.Member{{Incarnation: first.twin.actor, Connected: true}}))
 }
 
-func TestRepairedNodeMayLackHearsayThatChangesNothingForItsReaders(t *testing.T) {
+func TestRepairedNodeMayLackInvisibleContextOnlyWrites(t *testing.T) {
 	w := newWorld(Options{Seed: 1})
 	n, s := &node{w: w, known: map[storyID]ghost.Set{}}, w.stories.Story(storyID{table: "carts"})
 	put := ghost.Set{}.With(0)

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// drawRebuilds draws how often the cluster is rebuilt from a backup. It has a source of its own, as drawLoners.
-func drawRebuilds(o Options, v weather) time.Duration {
+// drawRebuilds draws how often the cluster is rebuilt from a backup. It has a source of its own, as drawStandalones.
+func drawRebuilds(o Options, v faultProfile) time.Duration {
 	from := rand.New(rand.NewPCG(o.Seed, 0x72656275696c64))
-	if from.IntN(8) > 0 || !o.Faults.Has(Crash) || !o.Faults.Has(Drop) || v.mines || v.upgrade > 0 {
+	if from.IntN(8) > 0 || !o.Faults.Has(Crash) || !o.Faults.Has(Drop) || v.alwaysTrap || v.upgrade > 0 {
 		return 0
 	}
 	return 12 * time.Second
@@ -19,7 +19,7 @@ func drawRebuilds(o Options, v weather) time.Duration {
 // with its data. All others start empty and create and fill the tables, as a restore does. Then the old node starts.
 func (h *history) rebuild() {
 	old := h.anyNode()
-	if !old.isUp() || !old.isReady || old.ending || old.paused || old.isTwinned() || len(h.staying()) < 3 {
+	if !old.isUp() || !old.isReady || old.stopping || old.paused || old.isTwinned() || len(h.staying()) < 3 {
 		return
 	}
 	h.counts[CountRebuild]++
@@ -27,17 +27,17 @@ func (h *history) rebuild() {
 	if table := h.clients.table(); h.clients.updaters == nil && old.drop(table) == nil && h.chance(0.5) {
 		_ = old.create(table, h.clients.options(table))
 	}
-	legacy := old.sayGoodbye()
+	carried := old.closeGracefully()
 	old.takeDown()
-	if old.disc != nil {
-		legacy = nil
+	if old.disk != nil {
+		carried = nil
 	}
-	old.comeBack(9*time.Second+h.upTo(3*time.Second), legacy)
+	old.comeBack(9*time.Second+h.upTo(3*time.Second), carried)
 	others := slices.DeleteFunc(h.staying(), func(n *node) bool { return n == old })
 	for _, n := range others {
 		n.crash()
-		n.life++ // a start that was due does not happen
-		n.disc = h.disc()
+		n.generation++ // a start that was due does not happen
+		n.disk = h.disk()
 		n.comeBack(50*time.Millisecond+h.upTo(500*time.Millisecond), nil)
 	}
 	h.after(4*time.Second, func() {

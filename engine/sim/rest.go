@@ -12,48 +12,48 @@ import (
 )
 
 const (
-	// patience is how long a cluster may take to come to rest.
-	patience = 90 * time.Second
-	// calm is how long it must stay at rest: longer than a stable view, a repair round and a restart take.
-	calm = 6 * time.Second
+	// quiesceTimeout is how long a cluster may take to come to rest.
+	quiesceTimeout = 90 * time.Second
+	// quietPeriod is how long it must stay at rest: longer than a stable view, a repair round and a restart take.
+	quietPeriod = 6 * time.Second
 )
 
-// rest takes all trouble away, waits until the nodes are equal, reads everything everywhere, waits again, and holds the cluster against the oracle.
-func (w *world) rest() {
-	w.calmed = true
+// quiesce takes all trouble away, waits until the nodes are equal, reads everything everywhere, waits again, and holds the cluster against the oracle.
+func (w *world) quiesce() {
+	w.faultsStopped = true
 	w.net.heal()
 	w.note("the world calms down")
-	w.awaitRest()
-	w.checkJudged()
+	w.awaitQuiescence()
+	w.checkResolved()
 	for _, n := range w.staying() {
 		w.readAll(n)
 	}
-	w.awaitRest()
+	w.awaitQuiescence()
 	w.checkEqual()
 	w.checkBases()
 	w.checkWatches()
 	w.checkAcknowledged()
 }
 
-// awaitRest lets time pass until the nodes have been at rest for a while.
-func (w *world) awaitRest() {
+// awaitQuiescence lets time pass until the nodes have been at rest for a while.
+func (w *world) awaitQuiescence() {
 	since := w.now
-	for end := w.now.Add(patience); w.err == nil; w.run(250 * time.Millisecond) {
+	for end := w.now.Add(quiesceTimeout); w.err == nil; w.run(250 * time.Millisecond) {
 		w.forgetRetired()
-		w.rove()
-		switch why := w.unrest(); {
-		case why == "" && w.now.Sub(since) >= calm:
+		w.stepWatchers()
+		switch why := w.pendingWork(); {
+		case why == "" && w.now.Sub(since) >= quietPeriod:
 			return
 		case why != "" && w.now.After(end):
-			w.fail("no rest after %v: %s", patience, why)
+			w.fail("no rest after %v: %s", quiesceTimeout, why)
 		case why != "":
 			since = w.now
 		}
 	}
 }
 
-// unrest says what there is left to do, "" when nothing.
-func (w *world) unrest() string {
+// pendingWork says what there is left to do, "" when nothing.
+func (w *world) pendingWork() string {
 	var first []string
 	for _, n := range w.staying() {
 		switch {
@@ -63,7 +63,7 @@ func (w *world) unrest() string {
 			return n.name + " is not ready"
 		case n.isTwinned():
 			return n.name + " is not alone with its name"
-		case n.ending, n.paused:
+		case n.stopping, n.paused:
 			return n.name + " is about to go down, or pauses"
 		}
 		d := n.driver.Digests()
@@ -95,9 +95,9 @@ func (w *world) readAll(n *node) {
 	w.run(100 * time.Millisecond)
 }
 
-// checkJudged checks that the merger of every conflict has seen to it, though nobody has read it. Nobody can while the handler's bytes are nowhere:
+// checkResolved checks that the merger of every conflict has seen to it, though nobody has read it. Nobody can while the handler's bytes are nowhere:
 // the only node that had them died before they had spread, and the records that name them were faster. Installing the module again cures that.
-func (w *world) checkJudged() {
+func (w *world) checkResolved() {
 	seen := map[string]engine.State{}
 	for _, n := range w.staying() {
 		for _, c := range n.conflicts() {
@@ -147,19 +147,19 @@ func (w *world) checkEqual() {
 		if w.err != nil {
 			return
 		}
-		sight := n.sight()
+		visibleState := n.visibleState()
 		if first == "" {
-			first = sight
+			first = visibleState
 		}
-		if sight != first {
-			w.fail("%s and %s see different things:\n%s\n%s", w.staying()[0].name, n.name, first, sight)
+		if visibleState != first {
+			w.fail("%s and %s see different things:\n%s\n%s", w.staying()[0].name, n.name, first, visibleState)
 		}
 	}
 	w.trace.add([]byte(first))
 }
 
-// sight is all that readers can see at a node.
-func (n *node) sight() string {
+// visibleState is all that readers can see at a node.
+func (n *node) visibleState() string {
 	var b strings.Builder
 	for _, table := range tables() {
 		info := n.table(table)
@@ -211,7 +211,7 @@ func (w *world) checkAcknowledged() {
 // kept reports whether the node knows a write, or, when the write does not count any more, one that was made having seen it: whoever had it has made
 // it again, or something has replaced it. Of a delete that does not count it is enough that nothing stands that it had removed.
 func (n *node) kept(s *story, e *ghost.Event) bool {
-	if by, ok := n.w.brought[e]; ok {
+	if by, ok := n.w.replayed[e]; ok {
 		return n.kept(by.story, by.event)
 	}
 	if held, err := n.driver.Held(s.ID.table, s.ID.key); err == nil && held.Epoch == s.ID.epoch && held.Lost(e.Dot) {

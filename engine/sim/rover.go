@@ -11,10 +11,10 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// rover is a watcher that goes from node to node with its last token, also in the middle of what it
+// roamingWatcher is a watcher that goes from node to node with its last token, also in the middle of what it
 // is given, across cuts and after crashes. Whenever it has taken all, it must know what its node
 // holds. It has random numbers of its own and runs no handler: a history is the same without it.
-type rover struct {
+type roamingWatcher struct {
 	w     *world
 	rand  *rand.Rand
 	table string
@@ -26,20 +26,20 @@ type rover struct {
 	sub    *engine.Subscription // nil between two nodes
 }
 
-// rove lets each rover take a step.
-func (w *world) rove() {
-	if w.rovers == nil {
+// stepWatchers lets each rover take a step.
+func (w *world) stepWatchers() {
+	if w.roamingWatchers == nil {
 		for i, table := range tables() {
 			r := rand.New(rand.NewPCG(w.options.Seed, uint64(i)))
-			w.rovers = append(w.rovers, &rover{w: w, rand: r, table: table, token: kv.SinceStart, knows: map[string][]clock.Dot{}})
+			w.roamingWatchers = append(w.roamingWatchers, &roamingWatcher{w: w, rand: r, table: table, token: kv.SinceStart, knows: map[string][]clock.Dot{}})
 		}
 	}
-	for _, r := range w.rovers {
+	for _, r := range w.roamingWatchers {
 		r.step()
 	}
 }
 
-func (r *rover) step() {
+func (r *roamingWatcher) step() {
 	if r.sub != nil && (!r.at.isUp() || r.at.driver != r.driver || r.rand.IntN(16) == 0) {
 		r.leave()
 	}
@@ -51,12 +51,12 @@ func (r *rover) step() {
 	}
 }
 
-func (r *rover) leave() {
+func (r *roamingWatcher) leave() {
 	r.sub.Close()
 	r.sub = nil
 }
 
-func (r *rover) arrive() {
+func (r *roamingWatcher) arrive() {
 	up := r.w.up()
 	if len(up) == 0 {
 		return
@@ -77,7 +77,7 @@ func (r *rover) arrive() {
 	}
 }
 
-func (r *rover) look() {
+func (r *roamingWatcher) look() {
 	stays := true
 	err := r.sub.Keys(func(key string, mark kv.WatchMark, token string) bool {
 		if r.token = token; mark == kv.Restarted {
@@ -101,7 +101,7 @@ func (r *rover) look() {
 }
 
 // held names the versions of a key that is not absent.
-func (r *rover) held(key string) (dots []clock.Dot) {
+func (r *roamingWatcher) held(key string) (dots []clock.Dot) {
 	if versions := r.sub.Versions(key); !replica.IsAbsent(versions) {
 		for _, v := range versions {
 			dots = append(dots, v.Dot)

@@ -9,7 +9,7 @@ import (
 )
 
 // The end of a visible delete changes nothing at one node, and meets a new value at another.
-func TestAWatcherMovesWhileAVisibleDeleteEnds(t *testing.T) {
+func TestWatcherMovesWhileATombstoneIsReaped(t *testing.T) {
 	t.Parallel()
 	for _, seed := range []uint64{1956694510, 1956695527} {
 		_, err := sim.Run(t.Context(), sim.Options{Seed: seed})

@@ -37,7 +37,7 @@ func TestScenarios(t *testing.T) {
 		s := &scenario{
 			world: newWorld(Options{Seed: 1}), reads: map[string]token{},
 		}
-		s.weather = weather{oneSecret: true, latency: time.Millisecond, jitter: time.Microsecond, calls: time.Hour}
+		s.profile = faultProfile{oneSecret: true, latency: time.Millisecond, jitter: time.Microsecond, calls: time.Hour}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			t.Helper()
 			s.t, s.d = t, d
@@ -232,20 +232,20 @@ func (s *scenario) dump() string {
 	var order []string
 	by := map[string][]string{}
 	for _, n := range s.up() {
-		sight := s.sight(n)
-		if by[sight] == nil {
-			order = append(order, sight)
+		visibleState := s.visibleState(n)
+		if by[visibleState] == nil {
+			order = append(order, visibleState)
 		}
-		by[sight] = append(by[sight], n.name)
+		by[visibleState] = append(by[visibleState], n.name)
 	}
 	var b strings.Builder
-	for _, sight := range order {
-		fmt.Fprintf(&b, "%s:\n%s", strings.Join(by[sight], " "), sight)
+	for _, visibleState := range order {
+		fmt.Fprintf(&b, "%s:\n%s", strings.Join(by[visibleState], " "), visibleState)
 	}
 	return b.String()
 }
 
-func (s *scenario) sight(n *node) string {
+func (s *scenario) visibleState(n *node) string {
 	var b strings.Builder
 	for _, table := range tables() {
 		info := n.table(table)

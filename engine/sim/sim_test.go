@@ -104,7 +104,7 @@ func reached() map[string]int {
 		string(engine.EventHandlerDisabled): 10, sim.CountRollBack: 100, string(engine.EventOptionsDiffer): 50,
 		sim.CountAcked + " at one": 2_500, sim.CountAcked + " at quorum": 2_500, sim.CountAcked + " at all": 2_500, sim.CountNotAcked: 500,
 		sim.CountReaped: 900, sim.CountBoth: 1_000, sim.CountBehind: 50, sim.CountUpgrade: 50,
-		sim.CountRebuild: 10, sim.CountMoved: 20, sim.CountLoner: 100, sim.CountLonerFound: 100, sim.CountLonerWrite: 250,
+		sim.CountRebuild: 10, sim.CountMoved: 20, sim.CountStandalone: 100, sim.CountStandaloneFound: 100, sim.CountStandaloneWrite: 250,
 		sim.CountBase: 3_000, sim.CountLateBase: 500, sim.CountNew: 1_000,
 		sim.CountAtHome: 2_500, sim.CountUnanswered: 50, sim.CountUpdate: 2_500,
 		sim.CountMatch: 1_000, sim.CountWatch: 500, sim.CountChange: 2_500, sim.CountMove: 4_000, sim.CountReset: 1_000,
@@ -220,7 +220,7 @@ func TestOracleGoesByWhatNodesHoldOfWritesThatAreLost(t *testing.T) {
 	}
 }
 
-func TestNodeThatFindsAPausingMemberInVainMayRaiseItsAlarm(t *testing.T) {
+func TestNodeThatKeepsLosingAPausedMemberMayRaiseAnAlarm(t *testing.T) {
 	t.Parallel()
 	_, err := sim.Run(t.Context(), sim.Options{Seed: 674517018})
 	require.NoError(t, err)
@@ -234,7 +234,7 @@ func TestWatcherThatMovesHearsOfARemovalThatNoMutationHadExplained(t *testing.T)
 }
 
 // A member comes back, and is asked for its data before it has heard that an incarnation is over of which it has more than counts.
-func TestWhatWasLostWithAnIncarnationThatIsOverComesBackWithAMember(t *testing.T) {
+func TestLostWritesOfARetiredActorReturnWithAMember(t *testing.T) {
 	t.Parallel()
 	for _, seed := range []uint64{2750326743, 2750329053} {
 		_, err := sim.Run(t.Context(), sim.Options{Seed: seed})
@@ -243,7 +243,7 @@ func TestWhatWasLostWithAnIncarnationThatIsOverComesBackWithAMember(t *testing.T
 }
 
 // The home of a key has heard from a member that it is deleted, and has got neither the value nor the delete when another node is repaired from it.
-func TestNodeIsRepairedFromOneThatKnowsOfADeleteByHearsay(t *testing.T) {
+func TestRepairFromNodeThatKnowsADeleteOnlyByContext(t *testing.T) {
 	t.Parallel()
 	_, err := sim.Run(t.Context(), sim.Options{Seed: 3383854568})
 	require.NoError(t, err)
@@ -263,7 +263,7 @@ func TestConflictThatIsQuarantinedIsNotListedAsPending(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func TestDeleteAtANodeThatLagsRemovesWhatIsOverElsewhere(t *testing.T) {
+func TestDeleteOnLaggingNodeRemovesVersionOfRetiredActor(t *testing.T) {
 	t.Parallel()
 	_, err := sim.Run(t.Context(), sim.Options{Seed: 1397231431})
 	require.NoError(t, err)

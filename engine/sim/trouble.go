@@ -7,42 +7,42 @@ import (
 	"github.com/kvnode/kvnode/engine"
 )
 
-// troubles lets everything happen that the weather has.
-func (h *history) troubles() {
-	v := h.weather
-	h.trouble(v.cuts, h.cut)
-	h.trouble(v.crashes, h.crash)
-	h.trouble(v.pauses, func() { h.anyNode().pause(h.about(2 * time.Second)) })
-	h.trouble(v.joins, h.join)
-	h.trouble(v.skews, h.setClock)
-	h.trouble(v.restarts, func() { h.anyNode().askRestart() })
-	h.trouble(v.slows, func() { h.anyNode().slowDown(h.about(2 * time.Second)) })
-	h.trouble(v.absences, h.absence)
-	h.trouble(v.garbage, func() { h.garbage(h.anyNode()) })
-	h.trouble(v.twins, h.twin)
-	h.trouble(v.loners, h.loner)
-	h.trouble(v.full, h.fillDisc)
-	h.trouble(v.rebuilds, h.rebuild)
+// scheduleFaults lets everything happen that the weather has.
+func (h *history) scheduleFaults() {
+	v := h.profile
+	h.repeat(v.cuts, h.cut)
+	h.repeat(v.crashes, h.crash)
+	h.repeat(v.pauses, func() { h.anyNode().pause(h.about(2 * time.Second)) })
+	h.repeat(v.joins, h.join)
+	h.repeat(v.skews, h.setClock)
+	h.repeat(v.restarts, func() { h.anyNode().askRestart() })
+	h.repeat(v.slows, func() { h.anyNode().slowDown(h.about(2 * time.Second)) })
+	h.repeat(v.absences, h.absence)
+	h.repeat(v.garbage, func() { h.garbage(h.anyNode()) })
+	h.repeat(v.twins, h.twin)
+	h.repeat(v.standalones, h.standalone)
+	h.repeat(v.full, h.fillDisk)
+	h.repeat(v.rebuilds, h.rebuild)
 }
 
 func (h *history) anyNode() *node { return pick(h.world, h.nodes) }
 
-// trouble makes something happen again and again.
-func (h *history) trouble(every time.Duration, do func()) {
+// repeat makes something happen again and again.
+func (h *history) repeat(every time.Duration, do func()) {
 	if every == 0 {
 		return
 	}
 	h.after(h.about(every), func() {
-		if !h.calmed {
+		if !h.faultsStopped {
 			do()
-			h.trouble(every, do)
+			h.repeat(every, do)
 		}
 	})
 }
 
 // cut splits the network, or breaks one direction of one connection; it heals some time later.
 func (h *history) cut() {
-	if h.chance(h.weather.oneWay) {
+	if h.chance(h.profile.oneWay) {
 		h.mute()
 	} else {
 		h.split()
@@ -141,9 +141,9 @@ func (n *node) slowDown(d time.Duration) {
 	n.w.counts[CountSlow]++
 	n.w.note("%s is slow for %v", n.name, d)
 	n.isSlow = true
-	life := n.life
+	generation := n.generation
 	n.w.after(d, func() {
-		if n.life != life {
+		if n.generation != generation {
 			return
 		}
 		n.isSlow = false
@@ -162,10 +162,10 @@ func (n *node) lose() {
 
 // askRestart makes an operator restart a node.
 func (n *node) askRestart() {
-	if !n.isUp() || n.ending || n.paused {
+	if !n.isUp() || n.stopping || n.paused {
 		return
 	}
 	n.w.counts[CountOrderly]++
-	n.ending = true
-	n.closeInOrder()
+	n.stopping = true
+	n.restartGracefully()
 }

@@ -15,7 +15,7 @@ const established = 10 * time.Second
 // mistake.
 func (h *history) twin() {
 	n := h.anyNode()
-	if !n.isUp() || n.ending || n.paused || n.isTwinned() || !n.driver.Ready() || h.now.Sub(n.bootedAt) < established {
+	if !n.isUp() || n.stopping || n.paused || n.isTwinned() || !n.driver.Ready() || h.now.Sub(n.bootedAt) < established {
 		return
 	}
 	h.counts[CountTwin]++
@@ -36,7 +36,7 @@ func (n *node) isTwinned() bool { return n.twin != nil && n.twin.isUp() }
 // stops takes the end of a node that was refused: only a second node of a name may be, and one that comes too late for its release.
 func (n *node) stops(why error) {
 	switch {
-	case n.isLatecomer():
+	case n.isOutdated():
 		n.end(nil)
 		return
 	case !n.isTwin():

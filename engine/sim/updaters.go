@@ -26,17 +26,17 @@ const (
 // updaters are these clients, with their oracle. An update adds a name to the list at a key.
 type updaters struct {
 	w        *world
-	deeds    []*deed
+	updates  []*update
 	sessions expiry
 	// taken is what a client has got for itself alone: a version to replace, or a number.
-	taken map[string]*deed
+	taken map[string]*update
 	// wereApart says that a home has decided while two ready nodes had not met.
 	wereApart bool
 }
 
-// deed is one update or count.
-type deed struct {
-	place
+// update is one update or count.
+type update struct {
+	tableKey
 
 	name string
 	by   int64
@@ -52,7 +52,7 @@ func drawUpdaters(w *world) *updaters {
 	if r.Float64() > 0.08 && !w.options.Updates {
 		return nil
 	}
-	v := &w.weather
+	v := &w.profile
 	v.skew, v.skews, v.upgrade, v.twins, v.full, v.garbage = 0, 0, 0, 0, 0, 0
 	if r.Float64() < 0.4 { // members join and frames are late, and that is all
 		*v = v.only(Join | Delay | Duplicate)
@@ -60,12 +60,12 @@ func drawUpdaters(w *world) *updaters {
 			v.joins = 4 * time.Second
 		}
 	}
-	return &updaters{w: w, taken: map[string]*deed{}, sessions: expiry{w: w, sure: map[clock.Actor]bool{}}}
+	return &updaters{w: w, taken: map[string]*update{}, sessions: expiry{w: w, sure: map[clock.Actor]bool{}}}
 }
 
 // call makes one random call.
 func (u *updaters) call(n *node) {
-	at := place{pick(u.w, []string{seats, seats, hits, hits, sessions}), pick(u.w, keys())}
+	at := tableKey{pick(u.w, []string{seats, seats, hits, hits, sessions}), pick(u.w, keys())}
 	_, isThere := n.driver.TableEpoch(at.table)
 	switch {
 	case !n.driver.Ready() || n.paused:
@@ -74,13 +74,13 @@ func (u *updaters) call(n *node) {
 	case at.table == sessions:
 		u.sessions.call(n)
 	default:
-		u.do(n, &deed{place: at, name: strconv.Itoa(len(u.deeds)), by: 1 + u.w.rand.Int64N(3)})
+		u.do(n, &update{tableKey: at, name: strconv.Itoa(len(u.updates)), by: 1 + u.w.rand.Int64N(3)})
 	}
 }
 
-func (u *updaters) do(n *node, d *deed) {
-	u.deeds = append(u.deeds, d)
-	r := &errand{what: fmt.Sprint("update ", d.name, " of ", d.place)}
+func (u *updaters) do(n *node, d *update) {
+	u.updates = append(u.updates, d)
+	r := &homeCall{what: fmt.Sprint("update ", d.name, " of ", d.tableKey)}
 	r.decides = func(home *node, _ engine.Decision) engine.Observer {
 		return observer{func(err error) { u.decided(home, d, err) }, func(int, error) {}}
 	}
@@ -93,13 +93,13 @@ func (u *updaters) do(n *node, d *deed) {
 }
 
 // call returns the number that the client has got, or the versions that it has replaced.
-func (d *deed) call(ctx context.Context, e *engine.Engine, level engine.WriteOption) (got string, err error) {
+func (d *update) call(ctx context.Context, e *engine.Engine, level engine.WriteOption) (got string, err error) {
 	if d.table == hits {
 		counted, err := e.Incr(ctx, d.table, d.key, d.by, level)
 		return strconv.FormatInt(counted.Number, 10), err
 	}
 	_, err = e.Update(ctx, d.table, d.key, func(there engine.Entry) ([]byte, error) {
-		got = face(there)
+		got = describe(there)
 		return []byte(strings.Join(append(namesIn(there), d.name), " ")), nil
 	}, level)
 	return got, err
@@ -113,11 +113,11 @@ func namesIn(e engine.Entry) (names []string) {
 	return slices.Compact(names)
 }
 
-func (u *updaters) decided(home *node, d *deed, err error) {
+func (u *updaters) decided(home *node, d *update, err error) {
 	if err != nil {
 		return
 	}
-	if d.isApplied = true; home.disc == nil {
+	if d.isApplied = true; home.disk == nil {
 		d.holders = append(d.holders, holder{name: home.name, memory: home.memory})
 	}
 	ready := slices.DeleteFunc(u.w.up(), func(n *node) bool { return !n.driver.Ready() })
@@ -128,19 +128,19 @@ func (u *updaters) decided(home *node, d *deed, err error) {
 }
 
 // told checks that, while the members see each other, no two clients get the same.
-func (u *updaters) told(n *node, d *deed, got string, err error) {
-	isCalm := u.w.weather.isStill() && !u.wereApart
+func (u *updaters) told(n *node, d *update, got string, err error) {
+	isQuiet := u.w.profile.isFaultFree() && !u.wereApart
 	if err != nil {
-		if isCalm && !errors.Is(err, engine.ErrNoQuorum) && !errors.Is(err, engine.ErrOverloaded) {
+		if isQuiet && !errors.Is(err, engine.ErrNoQuorum) && !errors.Is(err, engine.ErrOverloaded) {
 			u.w.fail("%s: no trouble in the world, and update %s fails: %w", n.name, d.name, err)
 		}
 		return
 	}
 	u.w.counts[CountUpdate]++
 	d.holders = append(d.holders, holder{name: n.name, memory: n.memory})
-	got = fmt.Sprint(d.place, " ", got)
+	got = fmt.Sprint(d.tableKey, " ", got)
 	if other := u.taken[got]; other != nil {
-		if u.w.counts[CountTwoHomes]++; isCalm {
+		if u.w.counts[CountTwoHomes]++; isQuiet {
 			u.w.fail("updates %s and %s have both got %s", other.name, d.name, got)
 		}
 	}
@@ -153,30 +153,30 @@ func (u *updaters) check() {
 	for _, n := range u.w.staying() {
 		for _, key := range keys() {
 			if u.w.err == nil {
-				u.checkNames(n, place{seats, key})
-				u.checkSum(n, place{hits, key})
+				u.checkNames(n, tableKey{seats, key})
+				u.checkSum(n, tableKey{hits, key})
 			}
 		}
 		u.sessions.check(n)
 	}
 }
 
-func (u *updaters) checkNames(n *node, at place) {
+func (u *updaters) checkNames(n *node, at tableKey) {
 	names := namesIn(n.get(at))
-	for _, d := range u.deeds {
-		if _, has := slices.BinarySearch(names, d.name); d.place == at && (has && !d.isApplied || !has && u.w.remembers(d.holders)) {
+	for _, d := range u.updates {
+		if _, has := slices.BinarySearch(names, d.name); d.tableKey == at && (has && !d.isApplied || !has && u.w.remembers(d.holders)) {
 			u.w.fail("%s has update %s of %v: %v; applied %v, at %v", n.name, d.name, at, has, d.isApplied, d.holders)
 		}
 	}
 }
 
-func (u *updaters) checkSum(n *node, at place) {
+func (u *updaters) checkSum(n *node, at tableKey) {
 	var least, most int64
-	for _, d := range u.deeds {
-		if d.place == at && d.isApplied {
+	for _, d := range u.updates {
+		if d.tableKey == at && d.isApplied {
 			most += d.by
 		}
-		if d.place == at && u.w.remembers(d.holders) {
+		if d.tableKey == at && u.w.remembers(d.holders) {
 			least += d.by
 		}
 	}
@@ -193,7 +193,7 @@ func (u *updaters) checkSum(n *node, at place) {
 }
 
 // get reads a key of which the oracle has no story.
-func (n *node) get(at place) (entry engine.Entry) {
+func (n *node) get(at tableKey) (entry engine.Entry) {
 	_, _ = n.driver.Call(func(ctx context.Context, e *engine.Engine) (err error) { // without a table nothing is there
 		entry, err = e.Get(ctx, at.table, at.key)
 		return err

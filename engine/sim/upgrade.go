@@ -21,7 +21,7 @@ func drawUpgrade(o Options) time.Duration {
 
 // release is that of nodes which boot now.
 func (w *world) release() engine.Release {
-	if w.now.Sub(w.begin) < w.weather.upgrade {
+	if w.now.Sub(w.begin) < w.profile.upgrade {
 		return engine.FirstRelease
 	}
 	return engine.LatestRelease
@@ -29,10 +29,10 @@ func (w *world) release() engine.Release {
 
 // upgrade replaces the nodes one by one, each once the one before it is ready, or has had its time. Their memory goes with their processes.
 func (h *history) upgrade() {
-	if h.weather.upgrade == 0 {
+	if h.profile.upgrade == 0 {
 		return
 	}
-	h.after(h.weather.upgrade, func() { h.replace(h.staying()) })
+	h.after(h.profile.upgrade, func() { h.replace(h.staying()) })
 }
 
 func (h *history) replace(left []*node) {
@@ -40,25 +40,25 @@ func (h *history) replace(left []*node) {
 		return
 	}
 	n := left[0]
-	if n.isUp() && !n.ending && n.release != h.release() {
+	if n.isUp() && !n.stopping && n.release != h.release() {
 		h.counts[CountUpgrade]++
 		h.note("%s is upgraded", n.name)
-		n.sayGoodbye()
+		n.closeGracefully()
 		n.takeDown()
 		n.comeBack(100*time.Millisecond, nil)
 	}
 	h.after(3*time.Second, func() { h.replace(left[1:]) })
 }
 
-// isLatecomer reports whether the node is of the first release and was never ready beside others: once the others have gone on to the next one they refuse it, and somebody
+// isOutdated reports whether the node is of the first release and was never ready beside others: once the others have gone on to the next one they refuse it, and somebody
 // upgrades it.
-func (n *node) isLatecomer() bool {
-	return n.isUp() && n.release == engine.FirstRelease && (!n.isReady || n.isAlone) && n.restarts == 0 && n.w.now.Sub(n.w.begin) >= n.w.weather.upgrade
+func (n *node) isOutdated() bool {
+	return n.isUp() && n.release == engine.FirstRelease && (!n.isReady || n.isAlone) && n.restarts == 0 && n.w.now.Sub(n.w.begin) >= n.w.profile.upgrade
 }
 
-// refusesLatecomer reports whether an error says that such a node is to be upgraded.
-func (w *world) refusesLatecomer(err error) bool {
+// refusesOutdated reports whether an error says that such a node is to be upgraded.
+func (w *world) refusesOutdated(err error) bool {
 	return strings.Contains(err.Error(), "upgrade it") && slices.ContainsFunc(w.nodes, func(n *node) bool {
-		return n.isLatecomer() || w.now.Sub(n.latecomerLeft) < 30*time.Second && strings.Contains(err.Error(), n.name+" understands")
+		return n.isOutdated() || w.now.Sub(n.outdatedLeft) < 30*time.Second && strings.Contains(err.Error(), n.name+" understands")
 	})
 }

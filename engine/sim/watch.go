@@ -28,13 +28,13 @@ func (n *node) watch(table string) {
 	w := &watch{table: table, epoch: n.table(table).Epoch, sub: sub, last: map[string]string{}}
 	for _, key := range keys() {
 		e, _, _ := n.read(table, key)
-		w.last[key] = face(e)
+		w.last[key] = describe(e)
 	}
 	n.watches = append(n.watches, w)
 }
 
-// face is what a reader sees of a key.
-func face(e engine.Entry) string {
+// describe is what a reader sees of a key.
+func describe(e engine.Entry) string {
 	dots := make([]string, len(e.Siblings))
 	for i, v := range e.Siblings {
 		dots[i] = v.Dot
@@ -56,27 +56,27 @@ func (n *node) lookAtWatches() {
 func (n *node) lookAt(w *watch) bool {
 	changes, err := w.sub.Changes()
 	switch {
-	case errors.Is(err, engine.ErrNoTable) && n.hasEnded(w):
+	case errors.Is(err, engine.ErrNoTable) && n.isTableGone(w):
 		return false
 	case err != nil:
 		n.w.fail("%s ends the watch of %s: %w", n.name, w.table, err)
 		return false
-	case n.hasEnded(w):
+	case n.isTableGone(w):
 		return true // the reader has yet to see that the end came after these changes
 	}
 	for _, c := range changes {
 		n.w.counts[CountChange]++
 		n.checkEntry(w.table, c.Entry)
 		if gone := len(c.Entry.Siblings) == 0 || c.Entry.Deleted; gone != c.Deleted {
-			n.w.fail("%s tells a watcher that %s/%s is gone: %v; it sees %s", n.name, w.table, c.Entry.Key, c.Deleted, face(c.Entry))
+			n.w.fail("%s tells a watcher that %s/%s is gone: %v; it sees %s", n.name, w.table, c.Entry.Key, c.Deleted, describe(c.Entry))
 		}
-		w.last[c.Entry.Key] = face(c.Entry)
+		w.last[c.Entry.Key] = describe(c.Entry)
 	}
 	return true
 }
 
-// hasEnded reports whether the table that is watched is gone.
-func (n *node) hasEnded(w *watch) bool {
+// isTableGone reports whether the table that is watched is gone.
+func (n *node) isTableGone(w *watch) bool {
 	epoch, isLive := n.driver.TableEpoch(w.table)
 	return epoch != w.epoch || !isLive
 }
@@ -89,7 +89,7 @@ func (w *world) checkWatches() {
 		}
 		n.lookAtWatches()
 		for _, watch := range n.watches {
-			if !n.hasEnded(watch) {
+			if !n.isTableGone(watch) {
 				n.checkWatch(watch)
 			}
 		}
@@ -99,7 +99,7 @@ func (w *world) checkWatches() {
 func (n *node) checkWatch(w *watch) {
 	for _, key := range keys() {
 		e, _, err := n.read(w.table, key)
-		if now := face(e); n.w.err == nil && w.last[key] != now {
+		if now := describe(e); n.w.err == nil && w.last[key] != now {
 			n.w.fail("a watcher of %s at %s last saw of %s %s, a reader sees %s: %v", w.table, n.name, key, w.last[key], now, err)
 		}
 	}

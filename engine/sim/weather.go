@@ -2,24 +2,24 @@ package sim
 
 import "time"
 
-// weather is how rough the surroundings are.
-type weather struct {
+// faultProfile is how rough the surroundings are.
+type faultProfile struct {
 	// latency is the least time a frame takes; jitter is added, evenly; one in a hundred takes a straggle longer.
-	latency, jitter, straggle time.Duration
+	latency, jitter, tailLatency time.Duration
 	// loss and twice are the chances of each frame to get lost, or to arrive twice.
-	loss, twice float64
+	loss, duplicate float64
 	// closeAfter is how long an incarnation must have been gone before the members agree on what it left.
 	closeAfter time.Duration
 	// skew bounds the error of the nodes' clocks; skews is the mean time between their being set anew.
 	skew, skews time.Duration
 	// exit makes nodes end their process on a trap where others restart in place.
 	exit bool
-	// mines makes all handlers trap.
-	mines bool
+	// alwaysTrap makes all handlers trap.
+	alwaysTrap bool
 	// oneSecret gives all nodes the same secret from the start, so that each takes the others' tokens at once.
 	oneSecret bool
 	// Mean times between troubles, zero for never.
-	cuts, crashes, pauses, joins, restarts, slows, absences, garbage, twins, loners, rebuilds time.Duration
+	cuts, crashes, pauses, joins, restarts, slows, absences, garbage, twins, standalones, rebuilds time.Duration
 	// keepRetired is how many records of incarnations that are over are kept, where nodes have discs.
 	keepRetired int
 	// full is the mean time between discs that take nothing for a while.
@@ -40,14 +40,14 @@ type weather struct {
 	locals bool
 }
 
-// drawWeather draws the weather of a history, and how long it lasts. What the faults exclude is drawn all the same, so that a history without one
+// drawProfile draws the weather of a history, and how long it lasts. What the faults exclude is drawn all the same, so that a history without one
 // kind of trouble is otherwise as it was for as long as possible.
-func drawWeather(w *world, faults Faults) (weather, time.Duration) {
+func drawProfile(w *world, faults Faults) (faultProfile, time.Duration) {
 	length := 20 * time.Second
-	v := weather{
+	v := faultProfile{
 		latency: 200 * time.Microsecond, jitter: pick(w, []time.Duration{time.Millisecond, 20 * time.Millisecond, 80 * time.Millisecond}),
-		straggle: pick(w, []time.Duration{0, 300 * time.Millisecond}),
-		loss:     pick(w, []float64{0, 0, 0.02, 0.15}), twice: pick(w, []float64{0, 0.03}),
+		tailLatency: pick(w, []time.Duration{0, 300 * time.Millisecond}),
+		loss:        pick(w, []float64{0, 0, 0.02, 0.15}), duplicate: pick(w, []float64{0, 0.03}),
 		skew: pick(w, []time.Duration{0, 30 * time.Millisecond, 3 * time.Minute, 7 * time.Hour}), exit: w.chance(0.3),
 		cuts:    pick(w, []time.Duration{0, 4 * time.Second, 10 * time.Second}),
 		crashes: pick(w, []time.Duration{0, 0, 4 * time.Second, 12 * time.Second}),
@@ -57,22 +57,22 @@ func drawWeather(w *world, faults Faults) (weather, time.Duration) {
 		drops: true, handlers: true, traps: true,
 		closeAfter: pick(w, []time.Duration{2 * time.Second, 5 * time.Second, time.Minute}),
 	}
-	v.drawRest(w)
+	v.drawRareFaults(w)
 	if w.chance(0.05) { // long enough for quarantines to be lifted, and for restarts to be forgotten
 		length, v.calls = 150*time.Second, 250*time.Millisecond
 	}
 	if w.chance(0.2) { // where restarts can be told apart
-		v.mines, v.exit, v.loss, v.crashes, v.pauses = true, false, 0, 0, 0
+		v.alwaysTrap, v.exit, v.loss, v.crashes, v.pauses = true, false, 0, 0, 0
 		v.restarts, v.slows, v.absences, v.twins = 0, 0, 0, 0
 		v.cuts = pick(w, []time.Duration{0, 10 * time.Second})
-	} else if v.loners = drawLoners(w); v.loners > 0 {
+	} else if v.standalones = drawStandalones(w); v.standalones > 0 {
 		v.oneSecret = false // who knows nobody knows no secret
 	}
 	return v.only(faults), length
 }
 
-// drawRest draws what comes more seldom.
-func (v *weather) drawRest(w *world) {
+// drawRareFaults draws what comes more seldom.
+func (v *faultProfile) drawRareFaults(w *world) {
 	second := time.Second
 	v.skews = pick(w, []time.Duration{0, 0, 5 * second})
 	v.restarts = pick(w, []time.Duration{0, 0, 8 * second})
@@ -87,24 +87,24 @@ func (v *weather) drawRest(w *world) {
 }
 
 // only takes away what is none of these faults.
-func (v weather) only(f Faults) weather {
+func (v faultProfile) only(f Faults) faultProfile {
 	for _, off := range []struct {
 		kinds Faults
 		do    func()
 	}{
 		{Loss, func() { v.loss = 0 }},
-		{Duplicate, func() { v.twice = 0 }},
-		{Delay, func() { v.jitter, v.straggle = time.Microsecond, 0 }},
+		{Duplicate, func() { v.duplicate = 0 }},
+		{Delay, func() { v.jitter, v.tailLatency = time.Microsecond, 0 }},
 		{Cut | Asymmetric, func() { v.cuts = 0 }},
 		{Cut, func() { v.oneWay = 1 }},
 		{Asymmetric, func() { v.oneWay = 0 }},
 		{Pause, func() { v.pauses = 0 }},
-		{Crash, func() { v.crashes, v.loners = 0, 0 }},
+		{Crash, func() { v.crashes, v.standalones = 0, 0 }},
 		{Join, func() { v.joins = 0 }},
 		{Skew, func() { v.skew, v.skews = 0, 0 }},
 		{Drop, func() { v.drops = false }},
 		{Handler, func() { v.handlers = false }},
-		{Trap, func() { v.traps, v.mines, v.exit = false, false, false }},
+		{Trap, func() { v.traps, v.alwaysTrap, v.exit = false, false, false }},
 		{Bulk, func() { v.bulky = false }},
 		{Restart, func() { v.restarts = 0 }},
 		{Slow, func() { v.slows = 0 }},
@@ -119,11 +119,13 @@ func (v weather) only(f Faults) weather {
 	return v
 }
 
-// isStill reports whether no trouble ever comes but what the handlers make.
-func (v weather) isStill() bool {
-	troubles := v.cuts + v.crashes + v.pauses + v.restarts + v.slows + v.absences + v.twins + v.upgrade + v.loners + v.full + v.rebuilds
-	return v.loss == 0 && troubles == 0
+// isFaultFree reports whether no trouble ever comes but what the handlers make.
+func (v faultProfile) isFaultFree() bool {
+	faults := v.cuts + v.crashes + v.pauses + v.restarts + v.slows + v.absences + v.twins + v.upgrade + v.standalones + v.full + v.rebuilds
+	return v.loss == 0 && faults == 0
 }
 
 // hidesMembers reports whether members that a node has found may be out of its reach a moment later, again and again.
-func (v weather) hidesMembers() bool { return v.cuts+v.pauses+v.absences+v.loners+v.rebuilds > 0 }
+func (v faultProfile) hidesMembers() bool {
+	return v.cuts+v.pauses+v.absences+v.standalones+v.rebuilds > 0
+}

@@ -19,14 +19,14 @@ type world struct {
 	rand    *rand.Rand
 	now     time.Time
 	begin   time.Time
-	agenda  agenda
+	queue   eventQueue
 	entries uint64
 	actors  uint64
 
-	// weather is what the history has; calmed says that it is over, and nothing gets lost any more.
-	weather weather
-	calmed  bool
-	wrong   wrong
+	// profile is what the history has; calmed says that it is over, and nothing gets lost any more.
+	profile       faultProfile
+	faultsStopped bool
+	bug           bug
 	// lowUntil is when the last disk that was down to its reserve gets room again; zero if none ever was.
 	lowUntil time.Time
 	// creations says for each table name how it was created.
@@ -36,20 +36,20 @@ type world struct {
 	stories   ghost.Histories[storyID]
 	// holders are who had a write when it was acknowledged.
 	holders map[*ghost.Event][]holder
-	// brought are the writes that stand for those which a node was given alone.
-	brought map[*ghost.Event]written
+	// replayed are the writes that stand for those which a node was given alone.
+	replayed map[*ghost.Event]written
 	// unfollowed are the mutations that were made again in a table that was gone by the end of the step.
 	unfollowed map[storyID][]clock.Dot
-	// estates are what those knew who are down.
-	estates map[clock.Actor]estate
-	// errands are the calls for which homes were asked.
-	errands map[engine.Ticket]*errand
-	rovers  []*rover
-	trace   *trace
-	ledger  ledger
-	counts  Counts
-	bases   map[string]clock.Dot // of siblings
-	origins map[string]origin
+	// snapshots are what those knew who are down.
+	snapshots map[clock.Actor]snapshot
+	// homeCalls are the calls for which homes were asked.
+	homeCalls       map[engine.Ticket]*homeCall
+	roamingWatchers []*roamingWatcher
+	trace           *trace
+	ledger          ledger
+	counts          Counts
+	bases           map[string]clock.Dot // of siblings
+	origins         map[string]origin
 	// told are the engines' events, and answer is the outcome of the last call that waited, for scenarios.
 	told   []string
 	answer string
@@ -60,8 +60,8 @@ type world struct {
 	err         error // the first violation, or why the history was interrupted
 }
 
-// wrong makes nodes break a rule, to prove that the oracle would notice. The zero value breaks none.
-type wrong struct {
+// bug makes nodes break a rule, to prove that the oracle would notice. The zero value breaks none.
+type bug struct {
 	reuseActor bool // a node without memory goes on under its old identity
 	forget     bool // a restart in place loses the memory
 	biased     bool // handlers decide by where they run
@@ -71,10 +71,10 @@ func newWorld(o Options) *world {
 	begin := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	w := &world{
 		options: o, rand: rand.New(rand.NewPCG(o.Seed, 0x73696d)), now: begin, begin: begin, stories: ghost.Histories[storyID]{},
-		holders: map[*ghost.Event][]holder{}, brought: map[*ghost.Event]written{}, unfollowed: map[storyID][]clock.Dot{},
-		estates: map[clock.Actor]estate{}, trace: newTrace(o.Trace),
+		holders: map[*ghost.Event][]holder{}, replayed: map[*ghost.Event]written{}, unfollowed: map[storyID][]clock.Dot{},
+		snapshots: map[clock.Actor]snapshot{}, trace: newTrace(o.Trace),
 		ledger: newLedger(), counts: Counts{}, bases: map[string]clock.Dot{}, origins: map[string]origin{},
-		errands: map[engine.Ticket]*errand{}, interrupted: func() error { return nil },
+		homeCalls: map[engine.Ticket]*homeCall{}, interrupted: func() error { return nil },
 	}
 	w.net = newNetwork(w)
 	return w
@@ -98,18 +98,18 @@ func (w *world) note(format string, args ...any) {
 // after puts something on the agenda.
 func (w *world) after(d time.Duration, do func()) {
 	w.entries++
-	w.agenda.push(entry{at: w.now.Sub(w.begin) + d, order: w.entries, do: do})
+	w.queue.push(scheduled{at: w.now.Sub(w.begin) + d, order: w.entries, do: do})
 }
 
 // run lets time pass, and stops at the first violation.
 func (w *world) run(d time.Duration) {
 	end := w.now.Sub(w.begin) + d
-	for len(w.agenda) > 0 && w.agenda[0].at <= end && w.err == nil {
+	for len(w.queue) > 0 && w.queue[0].at <= end && w.err == nil {
 		if why := w.interrupted(); why != nil {
 			w.err = fmt.Errorf("simulate seed %d: %w", w.options.Seed, why)
 			return
 		}
-		e := w.agenda.pop()
+		e := w.queue.pop()
 		w.now = w.begin.Add(e.at)
 		e.do()
 	}
@@ -146,21 +146,21 @@ func (w *world) actor() clock.Actor {
 func (w *world) node(name string) *node {
 	i, found := slices.BinarySearchFunc(w.nodes, name, func(n *node, name string) int { return strings.Compare(n.name, name) })
 	if !found {
-		w.nodes = slices.Insert(w.nodes, i, &node{w: w, name: name, skew: w.anySkew(), disc: w.disc()})
+		w.nodes = slices.Insert(w.nodes, i, &node{w: w, name: name, skew: w.anySkew(), disk: w.disk()})
 	}
 	return w.nodes[i]
 }
 
 // anySkew draws how wrong a clock is.
-func (w *world) anySkew() time.Duration { return w.upTo(2*w.weather.skew) - w.weather.skew }
+func (w *world) anySkew() time.Duration { return w.upTo(2*w.profile.skew) - w.profile.skew }
 
 // up returns the nodes that run, by name.
 func (w *world) up() []*node {
 	return slices.DeleteFunc(slices.Clone(w.nodes), func(n *node) bool { return !n.isUp() })
 }
 
-// isNews says which events scenarios show.
-func isNews(kind engine.EventKind) bool {
+// isShownInScenarios says which events scenarios show.
+func isShownInScenarios(kind engine.EventKind) bool {
 	quiet := []engine.EventKind{
 		engine.EventMemberUp, engine.EventMemberDown, engine.EventReady, engine.EventRepaired, engine.EventHandlerActive, engine.EventError,
 		engine.EventRelease,
@@ -173,9 +173,9 @@ func (w *world) staying() []*node {
 	return slices.DeleteFunc(slices.Clone(w.nodes), func(n *node) bool { return n.isRetired })
 }
 
-// hear keeps a node's event for scenarios.
-func (w *world) hear(n *node, e engine.Event) {
-	if isNews(e.Kind) {
+// recordEvent keeps a node's event for scenarios.
+func (w *world) recordEvent(n *node, e engine.Event) {
+	if isShownInScenarios(e.Kind) {
 		w.told = append(w.told, strings.TrimSpace(fmt.Sprintf("%s: %s %s %s", n.name, e.Kind, e.Table, e.Key)))
 	}
 }

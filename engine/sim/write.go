@@ -80,13 +80,13 @@ func (w write) call(ctx context.Context, e *engine.Engine) error {
 	return err //nolint:wrapcheck // the client's own call
 }
 
-// asked is a write that a client waits for.
-type asked struct {
+// pendingWrite is a write that a client waits for.
+type pendingWrite struct {
 	write
 
 	there bool // whether there was a table
 	level engine.AckLevel
-	parts []*part
+	parts []*keyWrite
 	// knowsTags says that all members known to the node understand tokens that name versions.
 	knowsTags bool
 	// awaited are the members that were connected when the wait began.
@@ -98,8 +98,8 @@ type asked struct {
 	isAtHome bool
 }
 
-// part is what a write does to one key.
-type part struct {
+// keyWrite is what a write does to one key.
+type keyWrite struct {
 	key    string
 	story  *story
 	before engine.Held
@@ -108,7 +108,7 @@ type part struct {
 }
 
 // changes reports whether a blind write has anything to do, as the oracle sees it.
-func (p *part) changes(w write) bool {
+func (p *keyWrite) changes(w write) bool {
 	shown := p.story.Shown(p.known)
 	if w.isDelete {
 		return !ghost.IsAbsent(shown)
@@ -116,9 +116,9 @@ func (p *part) changes(w write) bool {
 	return len(shown) != 1 || shown[0].Deleted || shown[0].Value != w.value
 }
 
-// counting leaves out what does not count as far as the node knows: only a member that was forgotten had it, and makes it again when it comes back, whatever
+// withoutLost leaves out what does not count as far as the node knows: only a member that was forgotten had it, and makes it again when it comes back, whatever
 // its readers have written over it elsewhere.
-func (p *part) counting(seen ghost.Set) ghost.Set {
+func (p *keyWrite) withoutLost(seen ghost.Set) ghost.Set {
 	for _, i := range seen.Events() {
 		if p.before.Lost(p.story.Events[i].Dot) {
 			seen = seen.Without(ghost.Set{}.With(i))
@@ -143,18 +143,18 @@ func (n *node) unnamed(s *story) (lost, over ghost.Set) {
 	return lost, over
 }
 
-func (w *asked) hasMade() bool {
-	return slices.ContainsFunc(w.parts, func(p *part) bool { return p.made != nil })
+func (w *pendingWrite) hasMade() bool {
+	return slices.ContainsFunc(w.parts, func(p *keyWrite) bool { return p.made != nil })
 }
 
 // ask notes what a node holds before a write.
-func (n *node) ask(w write) *asked {
-	a := &asked{write: w, there: true, level: n.levelOf(w), knowsTags: w.token != nil && n.driver.Release() > engine.FirstRelease}
+func (n *node) ask(w write) *pendingWrite {
+	a := &pendingWrite{write: w, there: true, level: n.levelOf(w), knowsTags: w.token != nil && n.driver.Release() > engine.FirstRelease}
 	for _, key := range w.keys {
 		before, err := n.driver.Held(w.table, key)
 		a.there = a.there && err == nil
 		s := n.story(w.table, before.Epoch, key)
-		a.parts = append(a.parts, &part{key: key, story: s, before: before, known: n.known[s.ID]})
+		a.parts = append(a.parts, &keyWrite{key: key, story: s, before: before, known: n.known[s.ID]})
 	}
 	return a
 }
@@ -169,15 +169,15 @@ func (n *node) write(w write) error {
 		return nil
 	}
 	waits, err := n.begin(w.String(), w.call, func(nodes int, err error) { n.onAck(a, nodes, err) })
-	n.took(a, err)
+	n.recordOutcome(a, err)
 	if err == nil && !waits && a.level == engine.AckAll && !w.isClear && !n.table(w.table).Options.Local {
 		n.onAck(a, 1, nil) // it claims to be alone
 	}
 	return err
 }
 
-// took tells the oracle that the node has applied a write, or why not.
-func (n *node) took(a *asked, err error) {
+// recordOutcome tells the oracle that the node has applied a write, or why not.
+func (n *node) recordOutcome(a *pendingWrite, err error) {
 	if err != nil {
 		n.checkRefusal(a, err)
 		return
@@ -189,7 +189,7 @@ func (n *node) took(a *asked, err error) {
 }
 
 // wrote tells the oracle of a write that a node has taken. The mutations of one partition are numbered in the order of the keys.
-func (n *node) wrote(a *asked) {
+func (n *node) wrote(a *pendingWrite) {
 	last := map[uint64]uint64{}
 	for _, p := range a.parts {
 		at := xxh3.HashString(p.key) % engine.Partitions
@@ -216,7 +216,7 @@ func (n *node) wrote(a *asked) {
 			continue
 		}
 		last[at]++
-		n.tell(a.write, p, last[at])
+		n.recordWrite(a.write, p, last[at])
 	}
 	for _, p := range a.parts {
 		if held, err := n.driver.Held(a.table, p.key); err != nil || held.Made(n.actor) != last[xxh3.HashString(p.key)%engine.Partitions] {
@@ -228,23 +228,23 @@ func (n *node) wrote(a *asked) {
 
 // lacksLog reports whether the node's replicas of a table may have begun without a log: read from disk, or moved to this epoch.
 func (n *node) lacksLog(table string, epoch uint64) bool {
-	return n.disc != nil || n.movedTo[table] == epoch
+	return n.disk != nil || n.movedTo[table] == epoch
 }
 
 // wasRevived reports whether the node showed a value before a write that has been replaced elsewhere: see withoutRevived.
-func (n *node) wasRevived(p *part) bool {
+func (n *node) wasRevived(p *keyWrite) bool {
 	held := p.before.Versions
 	return !replica.IsAbsent(held) && len(n.withoutRevived(p.story, held)) < len(held)
 }
 
-// tell tells the oracle of one mutation.
-func (n *node) tell(w write, p *part, counter uint64) {
+// recordWrite tells the oracle of one mutation.
+func (n *node) recordWrite(w write, p *keyWrite, counter uint64) {
 	n.w.counts[CountWrite]++
 	e := ghost.Event{Dot: clock.Dot{Actor: n.actor, Counter: counter}, Past: p.known, Had: p.known, Deleted: w.isDelete, Value: w.value}
 	if w.token != nil && !w.byTag {
 		lapsed := w.token.lapsedAt(n, p.before)
 		p.story.Lapse(lapsed, p.known)
-		e.Past = p.counting(w.token.seen.Without(lapsed))
+		e.Past = p.withoutLost(w.token.seen.Without(lapsed))
 		e.Lapsed = w.token.seen.Without(e.Past)
 	}
 	if w.isDelete {
@@ -254,7 +254,7 @@ func (n *node) tell(w write, p *part, counter uint64) {
 }
 
 // checkTaken checks that a write with a token was right to be taken.
-func (n *node) checkTaken(a *asked, p *part) {
+func (n *node) checkTaken(a *pendingWrite, p *keyWrite) {
 	switch {
 	case a.token == nil:
 	case a.token.story != p.story:
@@ -265,14 +265,14 @@ func (n *node) checkTaken(a *asked, p *part) {
 }
 
 // heldWhatWasRead reports whether the node held exactly the versions that a token's reader was shown.
-func (p *part) heldWhatWasRead(a *asked) bool {
+func (p *keyWrite) heldWhatWasRead(a *pendingWrite) bool {
 	read := p.story.Shown(a.token.seen)
-	return len(read) == len(p.before.Versions) && !slices.ContainsFunc(read, func(e *ghost.Event) bool { return !stands(e, p.before) })
+	return len(read) == len(p.before.Versions) && !slices.ContainsFunc(read, func(e *ghost.Event) bool { return !isHeld(e, p.before) })
 }
 
 // isRefused reports whether the condition of a write does not hold: the versions are not those that were read. A token that does not name them tells only
 // whether there are others, and nodes that know tags bring nothing back for it.
-func (p *part) isRefused(a *asked) bool {
+func (p *keyWrite) isRefused(a *pendingWrite) bool {
 	isGone := ghost.IsAbsent(p.story.Shown(p.known)) && !ghost.IsAbsent(p.story.Shown(a.token.seen))
 	if a.token.isNamed() {
 		return !p.story.ShowsSame(p.known, a.token.seen)
@@ -282,12 +282,12 @@ func (p *part) isRefused(a *asked) bool {
 
 // mayRefuse reports whether a conditional write may be refused. A token that does not name the versions is of no use on an absent key, and one that names what is
 // over nowhere else.
-func (p *part) mayRefuse(a *asked) bool {
+func (p *keyWrite) mayRefuse(a *pendingWrite) bool {
 	return p.isRefused(a) || a.token.isRevived || !a.token.isNamed() && a.knowsTags && ghost.IsAbsent(p.story.Shown(p.known))
 }
 
 // checkRefusal checks that a write was refused for a reason, and changed nothing.
-func (n *node) checkRefusal(a *asked, err error) {
+func (n *node) checkRefusal(a *pendingWrite, err error) {
 	p := a.parts[0]
 	isForeign := a.token != nil && a.token.story != p.story
 	reasons := []struct {
@@ -295,11 +295,11 @@ func (n *node) checkRefusal(a *asked, err error) {
 		valid bool
 	}{
 		{engine.ErrNotReady, true},
-		{engine.ErrClosed, n.ending || n.w.weather.exit}, // a node that is to exit looks for a mirror first
+		{engine.ErrClosed, n.stopping || n.w.profile.exit}, // a node that is to exit looks for a mirror first
 		{engine.ErrNoTable, !a.there},
 		{engine.ErrDiskFull, n.mayLackRoom(a)},
-		{engine.ErrNoQuorum, a.there && (!isLocal(a.table) || !n.relies())},
-		{engine.ErrBadContext, isForeign || !n.w.weather.oneSecret && a.token != nil || n.isLeftBehind(a)},
+		{engine.ErrNoQuorum, a.there && (!isLocal(a.table) || !n.hasReliableDisk())},
+		{engine.ErrBadContext, isForeign || !n.w.profile.oneSecret && a.token != nil || n.isLeftBehind(a)},
 		{engine.ErrConflict, a.ifUnchanged && a.token != nil && !isForeign && p.mayRefuse(a)},
 	}
 	if errors.Is(err, replica.ErrBehind) {
@@ -320,20 +320,20 @@ func (n *node) checkRefusal(a *asked, err error) {
 
 // mayLackRoom reports whether a write needs room that some disk may not have, as far as the node can
 // know. Where no message is lost or held up, it must learn within seconds that there is room again.
-func (n *node) mayLackRoom(a *asked) bool {
-	w, v := n.w, n.w.weather
+func (n *node) mayLackRoom(a *pendingWrite) bool {
+	w, v := n.w, n.w.profile
 	mayBeUninformed := v.loss > 0 || v.slows > 0 || v.hidesMembers()
 	return a.there && !a.isDelete && !w.lowUntil.IsZero() && (mayBeUninformed || w.now.Sub(w.lowUntil) < 3*time.Second)
 }
 
 // isLeftBehind reports whether a token comes from a node that did not count this one among the members, and went on to a release that it does not understand.
-func (n *node) isLeftBehind(a *asked) bool {
+func (n *node) isLeftBehind(a *pendingWrite) bool {
 	return n.release == engine.FirstRelease && a.token != nil && a.token.isNamed() && !slices.Contains(a.token.members, n.name)
 }
 
 // isBehind lets the client of a conditional write try again: the node has said that it lacks what was read, and asks the others for it. Of many versions,
 // and of incarnations that are over, it cannot tell.
-func (n *node) isBehind(a *asked, p *part) {
+func (n *node) isBehind(a *pendingWrite, p *keyWrite) {
 	n.w.counts[CountBehind]++
 	read := p.story.Shown(a.token.seen)
 	lacks := !n.known[p.story.ID].Covers(a.token.seen)
@@ -343,22 +343,22 @@ func (n *node) isBehind(a *asked, p *part) {
 		n.w.fail("%s says that it lacks what %v has read, and has all of it", n.name, a)
 	case a.isAtHome: // it has asked, or does so now
 		return
-	case a.isRetry && n.w.weather.isStill() && lacks && !isLocal(a.table):
+	case a.isRetry && n.w.profile.isFaultFree() && lacks && !isLocal(a.table):
 		n.w.fail("%s still lacks what %v has read", n.name, a)
 	case a.isRetry:
 		return
 	}
-	life, again := n.life, a.write
+	generation, again := n.generation, a.write
 	again.isRetry = true
 	n.w.after(2*time.Second, func() {
-		if n.life == life && !n.paused {
+		if n.generation == generation && !n.paused {
 			_ = n.write(again) // what the outcome must be, write checks
 		}
 	})
 }
 
 // onAck takes what a client is told in the end.
-func (n *node) onAck(w *asked, nodes int, err error) {
+func (n *node) onAck(w *pendingWrite, nodes int, err error) {
 	w.isOver = true
 	n.w.answered(n, w.String(), nodes, err)
 	switch {
@@ -366,7 +366,7 @@ func (n *node) onAck(w *asked, nodes int, err error) {
 		n.w.counts[CountAcked]++
 		n.w.counts[CountAcked+" at "+string(w.level)]++
 		n.acknowledged(w, nodes)
-		if n.w.isAnyDiscFull() {
+		if n.w.isAnyDiskFull() {
 			n.w.counts[CountAckedFull]++
 		}
 	case err == nil:
@@ -390,10 +390,10 @@ func (n *node) beginWaits() {
 
 // noteLeft notes which members are away of those that writes wait for.
 func (n *node) noteLeft() {
-	if n.disc == nil {
+	if n.disk == nil {
 		return
 	}
-	n.unanswered = append(slices.DeleteFunc(n.unanswered, func(w *asked) bool { return w.isOver }), n.fresh...)
+	n.unanswered = append(slices.DeleteFunc(n.unanswered, func(w *pendingWrite) bool { return w.isOver }), n.fresh...)
 	now := n.driver.Awaited()
 	for _, w := range n.unanswered {
 		for _, a := range w.awaited {
@@ -406,7 +406,7 @@ func (n *node) noteLeft() {
 
 // noteDown notes at once which member is away: it may be back before the step ends that has let writes go without it.
 func (n *node) noteDown(e engine.Event) {
-	if n.disc == nil || e.Kind != engine.EventMemberDown {
+	if n.disk == nil || e.Kind != engine.EventMemberDown {
 		return
 	}
 	for _, w := range append(slices.Clone(n.unanswered), n.fresh...) {
@@ -443,8 +443,8 @@ func (n *node) members() []engine.Member {
 }
 
 // mustAcknowledge reports whether nothing has happened that keeps a write from being acknowledged.
-func (n *node) mustAcknowledge(w *asked) bool {
-	return n.w.weather.isStill() && len(n.w.ledger.traps) == 0 && n.table(w.table).Epoch == w.parts[0].story.ID.epoch
+func (n *node) mustAcknowledge(w *pendingWrite) bool {
+	return n.w.profile.isFaultFree() && len(n.w.ledger.traps) == 0 && n.table(w.table).Epoch == w.parts[0].story.ID.epoch
 }
 
 func (n *node) levelOf(w write) engine.AckLevel {

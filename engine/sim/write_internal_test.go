@@ -13,8 +13,8 @@ import (
 // A node with a disc answers later than it knows who has a write. Whoever was away in between need not have it, also when it is back within the same step.
 func TestMemberThatWasAwayForAMomentNeedNotHaveAWrite(t *testing.T) {
 	left, stayed := clock.ActorFrom([clock.ActorSize]byte{1}), clock.ActorFrom([clock.ActorSize]byte{2})
-	write := &asked{awaited: []clock.Actor{left, stayed}}
-	n := &node{disc: &disc{}, unanswered: []*asked{write}}
+	write := &pendingWrite{awaited: []clock.Actor{left, stayed}}
+	n := &node{disk: &disk{}, unanswered: []*pendingWrite{write}}
 	n.noteDown(engine.Event{Kind: engine.EventMemberDown, Attrs: []slog.Attr{slog.String("incarnation", left.Short())}})
 	require.Equal(t, []clock.Actor{left}, write.left)
 }

@@ -9,28 +9,28 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestOracleNoticesBrokenRules breaks one rule at a time: soon some history must show it.
-func TestOracleNoticesBrokenRules(t *testing.T) {
+// TestOracleDetectsInjectedBugs breaks one rule at a time: soon some history must show it.
+func TestOracleDetectsInjectedBugs(t *testing.T) {
 	rules := map[string]struct {
-		wrong wrong
-		says  string
+		bug  bug
+		says string
 	}{
-		"an actor is never used again":              {wrong{reuseActor: true}, "mutations of this actor that were never made"},
-		"a restart in place keeps the memory":       {wrong{forget: true}, "forgot|went back|lacks writes"},
-		"a handler decides by what it is told only": {wrong{biased: true}, "sees of"},
+		"an actor is never used again":              {bug{reuseActor: true}, "mutations of this actor that were never made"},
+		"a restart in place keeps the memory":       {bug{forget: true}, "forgot|went back|lacks writes"},
+		"a handler decides by what it is told only": {bug{biased: true}, "sees of"},
 	}
 	for rule, r := range rules {
 		t.Run(rule, func(t *testing.T) {
 			t.Parallel()
-			require.Regexp(t, r.says, firstViolation(r.wrong))
+			require.Regexp(t, r.says, firstViolation(r.bug))
 		})
 	}
 }
 
-func firstViolation(w wrong) error {
+func firstViolation(w bug) error {
 	for seed := range uint64(100) {
 		h := newHistory(Options{Seed: seed})
-		h.wrong, h.weather.crashes = w, 4*time.Second
+		h.bug, h.profile.crashes = w, 4*time.Second
 		if err := h.play(); err != nil {
 			return err
 		}
@@ -39,11 +39,11 @@ func firstViolation(w wrong) error {
 }
 
 func TestViolationNamesTheHistoryThatShowsIt(t *testing.T) {
-	v, ok := errors.AsType[*Violation](firstViolation(wrong{biased: true}))
+	v, ok := errors.AsType[*Violation](firstViolation(bug{biased: true}))
 	require.True(t, ok)
 	require.Positive(t, v.At)
 	require.Contains(t, v.Error(), fmt.Sprintf("seed %d after ", v.Options.Seed))
 	h := newHistory(v.Options)
-	h.wrong, h.weather.crashes = wrong{biased: true}, 4*time.Second
+	h.bug, h.profile.crashes = bug{biased: true}, 4*time.Second
 	require.Equal(t, v, h.play())
 }

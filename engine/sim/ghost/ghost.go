@@ -85,8 +85,8 @@ func (s *Story[K]) Lapse(lost, known Set) {
 	}
 }
 
-// stands reports whether the event is a version until another one succeeds it.
-func (e *Event) stands() bool { return !e.Deleted || e.Visible }
+// leavesVersion reports whether the event is a version until another one succeeds it.
+func (e *Event) leavesVersion() bool { return !e.Deleted || e.Visible }
 
 // IsAbsent reports whether there is no put among the events: then readers see nothing.
 func IsAbsent(events []*Event) bool {
@@ -101,7 +101,7 @@ func (s *Story[K]) Shown(known Set) []*Event {
 	}
 	var out []*Event
 	for i := range left.all {
-		if e := s.Events[i]; e.stands() {
+		if e := s.Events[i]; e.leavesVersion() {
 			out = append(out, e)
 		}
 	}
@@ -110,7 +110,7 @@ func (s *Story[K]) Shown(known Set) []*Event {
 
 // Bases returns the versions that siblings come from: those that a node shows which knows what all their authors had seen, and nothing else.
 func (s *Story[K]) Bases(siblings []replica.Version) []*Event {
-	common, _ := s.pasts(siblings, nil)
+	common, _ := s.predecessors(siblings, nil)
 	return s.Shown(common)
 }
 
@@ -121,7 +121,7 @@ func (s *Story[K]) CheckBase(siblings []replica.Version, base *replica.Ancestor)
 		return nil
 	}
 	e, ok := s.byDot[base.Dot]
-	common, all := s.pasts(siblings, e)
+	common, all := s.predecessors(siblings, e)
 	switch {
 	case !ok || e.Deleted != base.Deleted || !common.Has(e.Index):
 		return fmt.Errorf("%v: not all of %d siblings come from %v", s.ID, len(siblings), base.Dot)
@@ -131,7 +131,7 @@ func (s *Story[K]) CheckBase(siblings []replica.Version, base *replica.Ancestor)
 		return nil
 	}
 	for _, i := range all.Without(e.Past).Events() {
-		if !s.Events[i].stands() {
+		if !s.Events[i].leavesVersion() {
 			return nil
 		}
 	}
@@ -143,7 +143,7 @@ func (s *Story[K]) CheckBase(siblings []replica.Version, base *replica.Ancestor)
 func (s *Story[K]) CheckOrigin(siblings []replica.Version, base *replica.Ancestor, isSure bool) error {
 	hadDelete := slices.ContainsFunc(siblings, func(v replica.Version) bool {
 		e, ok := s.byDot[v.Dot]
-		return ok && slices.ContainsFunc(e.Had.Events(), func(i int) bool { return !s.Events[i].stands() })
+		return ok && slices.ContainsFunc(e.Had.Events(), func(i int) bool { return !s.Events[i].leavesVersion() })
 	})
 	switch {
 	case hadDelete:
@@ -153,7 +153,7 @@ func (s *Story[K]) CheckOrigin(siblings []replica.Version, base *replica.Ancesto
 	}
 	for i := range siblings {
 		for j := range i {
-			if common, _ := s.pasts([]replica.Version{siblings[i], siblings[j]}, nil); len(s.Shown(common)) > 0 {
+			if common, _ := s.predecessors([]replica.Version{siblings[i], siblings[j]}, nil); len(s.Shown(common)) > 0 {
 				return fmt.Errorf("%v: siblings %v and %v come from %s, and are said to come from nothing", s.ID, siblings[i].Dot, siblings[j].Dot, Dots(s.Shown(common)))
 			}
 		}
@@ -161,9 +161,9 @@ func (s *Story[K]) CheckOrigin(siblings []replica.Version, base *replica.Ancesto
 	return nil
 }
 
-// pasts returns the writes that all authors of siblings had seen, and those that the node of any had. Of
+// predecessors returns the writes that all authors of siblings had seen, and those that the node of any had. Of
 // the lapsed ones only the base counts, which may be nil: a node need not remember them.
-func (s *Story[K]) pasts(siblings []replica.Version, base *Event) (common, all Set) {
+func (s *Story[K]) predecessors(siblings []replica.Version, base *Event) (common, all Set) {
 	for i, v := range siblings {
 		e, ok := s.byDot[v.Dot]
 		if !ok {
@@ -210,7 +210,7 @@ func (s *Story[K]) WithNameless(known Set, versions []replica.Version) Set {
 		isRemoved := func(old *Event) bool {
 			return e.Past.Has(old.Index) && !slices.ContainsFunc(versions, func(v replica.Version) bool { return v.Dot == old.Dot })
 		}
-		if e.Nameless && !e.stands() && slices.ContainsFunc(s.Shown(known), isRemoved) && known.And(s.Settled()).Covers(e.Past) {
+		if e.Nameless && !e.leavesVersion() && slices.ContainsFunc(s.Shown(known), isRemoved) && known.And(s.Settled()).Covers(e.Past) {
 			known = known.With(i)
 		}
 	}
